@@ -19,15 +19,15 @@ func (l *Link) SetAddresses(list []string) {
 	}
 }
 
-// addresses returns the newest addresses. Do not change the slice.
+// addresses returns the current addresses of the primary's nodes. Do not change the slice.
 func (l *Link) addresses() []string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.wanted
 }
 
-// readdress gives the followers and the heartbeats the newest addresses, while none of them runs.
-// The returned context ends with the next change.
+// readdress gives the primary's newest addresses to the goroutines that read its log and send
+// heartbeats, while none of them runs. The returned context ends with the next change of addresses.
 func (l *Link) readdress(ctx context.Context) (context.Context, context.CancelFunc) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -57,7 +57,8 @@ func (l *Link) readdress(ctx context.Context) (context.Context, context.CancelFu
 	return ctx, l.interrupt
 }
 
-// forgetAddresses drops the records that refer to an address by its index.
+// forgetAddresses drops what is recorded about the primary's nodes by their index in the address
+// list, because that list has changed.
 func (v *view) forgetAddresses() {
 	v.mu.Lock()
 	defer v.mu.Unlock()

@@ -13,8 +13,8 @@ import (
 	"github.com/understudy-mq/understudy/link/wire"
 )
 
-// answer is the response to a read, as it arrives. A pause of answerTimeout ends it. If the read
-// was upgraded to a stream, further answers follow.
+// answer is the primary's response to a request for log entries, as it arrives. A pause of
+// answerTimeout ends it. If the request was upgraded to a stream, further responses follow.
 type answer struct {
 	*wire.Reader
 	acks    io.Writer // nil unless the read was upgraded
@@ -54,7 +54,8 @@ func (c *client) read(ctx context.Context, address string, upgrade bool, q wire.
 	return a, nil
 }
 
-// open reads the first header. The response's body is closed when the answer's context ends.
+// open reads the header of the primary's first batch of entries. The HTTP response's body is closed
+// when the answer's context ends.
 func (a *answer) open(r *http.Response) error {
 	context.AfterFunc(a.ctx, func() { _ = r.Body.Close() })
 	body, err := decoded(r)
@@ -71,7 +72,7 @@ func (a *answer) open(r *http.Response) error {
 	return err
 }
 
-// next returns the next item, or io.EOF at the end of the answer.
+// next returns the next log entry, or io.EOF at the end of the primary's response.
 func (a *answer) next() (wire.Item, error) {
 	a.timer.Reset(answerTimeout)
 	item, err := a.Next()
@@ -84,7 +85,7 @@ func (a *answer) next() (wire.Item, error) {
 	return item, err
 }
 
-// nextAnswer reads the header of a stream's next answer.
+// nextAnswer reads the header of the next batch of entries that the primary streams.
 func (a *answer) nextAnswer() error {
 	a.timer.Reset(a.wait + answerTimeout)
 	switch _, err := a.in.Peek(1); {

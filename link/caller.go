@@ -15,12 +15,13 @@ func NewCaller(tokenFile string, secure *tls.Config) *Caller {
 	return NewCallerOn(platform.Host{}, tokenFile, secure)
 }
 
-// NewCallerOn is NewCaller with the network and the files of a host.
+// NewCallerOn returns a Caller that uses the given host's network and files; see NewCaller.
 func NewCallerOn(host platform.Host, tokenFile string, secure *tls.Config) *Caller {
 	return &Caller{newClient(host, tokenFile, secure, nil)}
 }
 
-// Call posts request to a path, and decodes a successful response. Errors name the remedy.
+// Call posts request to a path, and decodes a successful response. Errors include advice for the
+// operator.
 func (x *Caller) Call(ctx context.Context, address, path string, request, response any) error {
 	return x.c.call(ctx, address, path, request, response)
 }

@@ -41,7 +41,8 @@ var (
 	errUntold     = errors.New("this switchover can be cancelled once the primary has undone the previous one")
 )
 
-// Cluster is this node's cluster as the conductor sees and changes it.
+// Cluster is the interface through which a Conductor reads and changes this node's cluster, to
+// attach or promote it.
 type Cluster interface {
 	ID() string // returns the cluster's UUID, or "" while the cluster is forming
 	// Groups returns the system group and then every group that it lists, including those that this
@@ -111,7 +112,8 @@ func NewConductor(c Cluster, l *Link, logger *slog.Logger) *Conductor {
 	}
 }
 
-// Run performs the conductor's background work until ctx ends.
+// Run attaches the standby, continues promotions and switchovers, and fences the former primary,
+// until ctx ends.
 func (c *Conductor) Run(ctx context.Context) {
 	context.AfterFunc(ctx, func() { c.stop() })
 	var wait sync.WaitGroup
@@ -362,8 +364,8 @@ func (c *Conductor) drain(ctx context.Context, d wire.Drain) error {
 // informs the primary. It returns ErrCancelled with the reason, or nil if the promotion came first.
 //
 // The state records only one switchover, so an earlier cancellation must not be overwritten until
-// the primary has carried it out. Otherwise the primary would stay fenced, and if all the earlier
-// fences arrived late, this standby would accept that switchover.
+// the primary has carried it out. Otherwise the primary would stay fenced, and if that switchover's
+// fence entries all arrived late, this standby would accept it.
 func (c *Conductor) cancel(id string, reason error) error {
 	ctx, stop := context.WithTimeout(c.lifetime, 2*exchangeLimit)
 	defer stop()
@@ -408,7 +410,7 @@ func (c *Conductor) replaceable(first Standing) bool {
 		!slices.ContainsFunc(c.cluster.Groups(), func(g uint64) bool { return c.cluster.Standing(g).Undone != first.Switch })
 }
 
-// cancelAbandoned retries the cancellation of the oldest switchover that cancel could not record.
+// cancelAbandoned retries the oldest cancellation of a switchover that could not be committed.
 func (c *Conductor) cancelAbandoned(first Standing) {
 	c.mu.Lock()
 	if len(c.abandoned) > 0 && (first.Role != Standby || first.Cancelled && first.Switch == c.abandoned[0]) {
@@ -459,7 +461,7 @@ func (c *Conductor) finishFencing(ctx context.Context) {
 	}
 }
 
-// deliver sends the fence to one node of the former primary, repeatedly, until ctx ends.
+// deliver repeatedly asks one node of the former primary to fence its cluster, until ctx ends.
 func (c *Conductor) deliver(ctx context.Context, address string) {
 	for ctx.Err() == nil {
 		pause := fencePause

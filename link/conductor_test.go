@@ -50,7 +50,7 @@ func (a *assembly) whole() bool {
 	return len(a.promoted) == len(a.groups)
 }
 
-// member implements Cluster for one node of an assembly.
+// member implements Cluster for one node of the fake standby cluster.
 type member struct {
 	*assembly
 	id int
@@ -135,7 +135,7 @@ func (m member) apply(group uint64, s *Standing, cmd entry.Command) (counts bool
 
 var _ Cluster = member{}
 
-// conduct runs a node's conductor until the test ends or stop is called.
+// conduct calls Conductor.Run for a node, until the test ends or stop is called.
 func conduct(t *testing.T, a *assembly, id int) (c *Conductor, stop func()) {
 	t.Helper()
 	c = NewConductor(member{a, id}, New(Options{Logger: discard()}), discard())

@@ -14,10 +14,10 @@ import (
 	"github.com/understudy-mq/understudy/link/wire"
 )
 
-// State is the state of a follower.
+// State is the state of one group's replication from the primary.
 type State string
 
-// The states of a follower.
+// The states of a group's replication from the primary.
 const (
 	Idle      State = "idle"      // this node does not read, or the cluster is not a standby
 	Seeding   State = "seeding"   // downloading a snapshot
@@ -37,29 +37,31 @@ const (
 	// stallTimeout is how long forwarded entries may remain unapplied before they are read again.
 	// The leader, or the message to it, may have been lost.
 	stallTimeout = time.Second
-	// silentBefore is how long a group may be behind the primary before a node other than its
-	// leader reads too.
+	// silentBefore is how long a standby's group may be behind the primary before a node other than
+	// its leader also fetches the primary's entries.
 	silentBefore = 500 * time.Millisecond
-	// helpLasts is how long a node other than the leader keeps reading after it has caught up, if it
-	// has had to step in twice within that time. Otherwise each synchronous confirm would wait for
-	// silentBefore.
+	// helpLasts is how long a standby's node that is not the leader keeps fetching the primary's
+	// entries after catching up, if it has had to stand in for the leader twice within that time.
+	// Otherwise each synchronous confirm would be delayed by silentBefore.
 	helpLasts = 10 * time.Second
-	// nearerPause separates two attempts to read from a replica instead of through a relay. The
-	// replica may be slow, so that the relay is the better choice again.
+	// nearerPause separates two attempts to switch from a node of the primary that only relays a
+	// group's log to one that stores it. The latter may be slow, so that the relaying node is the
+	// better choice again.
 	nearerPause = 10 * time.Second
 )
 
 // Replica is this node's replica of a Raft group of the standby.
 type Replica interface {
 	Standing() Standing
-	// Replay forwards the primary's entries to the group's leader. They continue Standing's
-	// position or the previous call. Delivery is not guaranteed: lost entries are read again.
+	// Replay forwards the primary's entries to the group's leader. They follow the group's applied
+	// position, or the entries of the previous call. Delivery is not guaranteed: lost entries are read
+	// again.
 	Replay(entries []entry.Replay) error
-	// Wait returns once the position is at index or beyond, or ctx ends.
+	// Wait returns once the group has applied the primary's entry at index, or ctx ends.
 	Wait(ctx context.Context, index uint64)
 }
 
-// follower replays one group.
+// follower reads one group's log from the primary, and passes it to the standby's group.
 type follower struct {
 	group   uint64
 	replica Replica
@@ -106,8 +108,8 @@ func (f *follower) run(ctx context.Context) {
 	}
 }
 
-// toRead reports whether this node should read the group: it is the leader, or the group has been
-// behind the primary for silentBefore and no other node's reads advance it.
+// toRead reports whether this node should fetch the group's entries from the primary: it is the
+// leader, or the group has been behind for silentBefore and no other node advances it.
 func (f *follower) toRead(now Standing) bool {
 	if at := now.Position.Index; at != f.position {
 		f.position = at
@@ -127,8 +129,9 @@ func (f *follower) toRead(now Standing) bool {
 	return f.leads(now) || f.helping
 }
 
-// leads reports whether this node leads the group. A former leader continues for handOver, so that
-// no confirm waits until its successor has begun.
+// leads reports whether this node leads the group. It stays true for the duration handOver after a
+// leader change, so that replication and confirms do not pause until the new leader has begun to
+// read.
 func (f *follower) leads(now Standing) bool {
 	if now.Leads {
 		f.led = time.Now()
@@ -204,7 +207,8 @@ func (f *follower) failed(ctx context.Context, status wire.Status, err error) {
 	}
 }
 
-// concluded sets the state and backs off after every node of the primary has failed.
+// concluded sets the group's replication state and backs off, after reads from all nodes of the
+// primary have failed.
 func (f *follower) concluded(ctx context.Context, err error) {
 	ahead, purged := 0, 0
 	for _, s := range f.round {
@@ -273,7 +277,8 @@ func (f *follower) read(ctx context.Context, now Standing) (wire.Status, error) 
 	return status, err
 }
 
-// take forwards the entries of one answer to a request that was sent at asked.
+// take forwards the entries in one response of the primary to the group's leader. asked is when the
+// request was sent.
 func (f *follower) take(ctx context.Context, a *answer, p *pipeline, asked time.Time) (wire.Status, error) {
 	if p.source != "" && a.Cluster != p.source && f.shared.reaches(p.source) {
 		// This node missed its site's rejoin and still has the old cluster id. That does not mean that
@@ -296,7 +301,7 @@ func (f *follower) take(ctx context.Context, a *answer, p *pipeline, asked time.
 	return a.Status, nil
 }
 
-// classed wraps a permanent error in halt.
+// classed wraps an error in the type halt if a retry cannot resolve it.
 func (f *follower) classed(err error) error {
 	if r, ok := errors.AsType[*refusal](err); ok && r.reason == source.ReasonSelf {
 		return halt{errors.New("the primary is this standby itself: point --link-source at the other cluster")}
@@ -334,8 +339,8 @@ func Follows(last entry.Position, item wire.Item) (entry.Position, error) {
 	return next, nil
 }
 
-// follows is Follows, and also checks that this version can read the entry. Applying an unreadable
-// entry would stop the node.
+// follows checks that an entry of the primary is the next one, matches its rolling hash, and can be
+// read by this version. Applying an unreadable entry would stop the node.
 func (f *follower) follows(last entry.Position, item wire.Item) (entry.Position, error) {
 	next, err := Follows(last, item)
 	if errors.Is(err, errDiverged) {
@@ -361,7 +366,8 @@ func (f *follower) await(ctx context.Context, index uint64, timeout time.Duratio
 	f.replica.Wait(ctx, index)
 }
 
-// diverged counts and returns the error of a state that differs from the primary's.
+// diverged counts a mismatch between the standby's state and the primary's, and returns the error
+// for it.
 func (f *follower) diverged(now Standing) error {
 	f.differs()
 	return halt{errors.New("diverged: " + now.Diverged)}
@@ -373,7 +379,7 @@ func (f *follower) differs() {
 	f.mu.Unlock()
 }
 
-// show sets the state, and logs it if it has changed.
+// show sets the group's replication state, and logs it if it has changed.
 func (f *follower) show(s State, err string) {
 	f.mu.Lock()
 	changed := s != f.state || err != f.err

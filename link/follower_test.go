@@ -14,7 +14,7 @@ import (
 	"github.com/understudy-mq/understudy/link/wire"
 )
 
-// same reports whether the replica has applied exactly the entries of the history.
+// same reports whether the replica has applied exactly the entries of the fake primary's log.
 func same(r *replica, h *history) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -71,7 +71,7 @@ type Link struct {
 	told      []failure // the last error logged for each node of the primary
 }
 
-// shared is the state that all followers of a node use.
+// shared is the state that a standby's node shares between the replication of all its groups.
 type shared struct {
 	addresses []string
 	client    *client
@@ -151,10 +151,10 @@ func (l *Link) Add(group uint64, r Replica) {
 	}
 }
 
-// all returns the followers. Do not change the slice.
+// all returns the objects that each replicate one group from the primary. Do not change the slice.
 func (l *Link) all() []*follower { return *l.followers.Load() }
 
-// follower returns a group's follower, or nil.
+// follower returns the object that replicates a group from the primary, or nil.
 func (l *Link) follower(group uint64) *follower {
 	all := l.all()
 	if i := slices.IndexFunc(all, func(f *follower) bool { return f.group == group }); i >= 0 {
@@ -303,7 +303,8 @@ func (l *Link) toProve(i int, positions []wire.Position) (groups []uint64) {
 	return groups
 }
 
-// recordProgress updates the view from the heartbeat answer of the primary's node i.
+// recordProgress records how far the primary's node i is in each group, from its heartbeat
+// response.
 func (l *Link) recordProgress(i int, asked time.Time, groups []wire.GroupBeat) {
 	v := l.shared.view
 	for _, g := range groups {

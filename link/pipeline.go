@@ -10,8 +10,9 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// The window limits the entries that are forwarded to the leader and not yet applied here. It
-// covers the standby's own commits only: TCP's window covers the distance to the primary.
+// These constants limit the entries that are forwarded to the standby's leader and not yet applied
+// here. They need to cover only the standby's own commit latency: TCP's window covers the distance
+// to the primary.
 const (
 	windowBytes = 16 << 20
 	windowItems = 512
@@ -31,7 +32,8 @@ type pipeline struct {
 	bytes     int       // total size of unapplied
 }
 
-// portion is a run of forwarded entries.
+// portion is the last index and the size of a batch of entries that was forwarded to the standby's
+// leader.
 type portion struct {
 	last  uint64
 	bytes int
@@ -43,7 +45,8 @@ func (f *follower) newPipeline(now Standing) *pipeline {
 	return p
 }
 
-// forward passes on the entries of an answer. After an error it passes on the intact part.
+// forward passes the entries in a response of the primary to the standby's leader. After an error
+// it still passes on the intact ones.
 func (p *pipeline) forward(ctx context.Context, a *answer) error {
 	for {
 		item, err := a.next()
@@ -68,7 +71,8 @@ func (p *pipeline) forward(ctx context.Context, a *answer) error {
 	}
 }
 
-// flush forwards the held entries, and waits until at most half a window is unapplied.
+// flush forwards the buffered entries to the leader, and waits until the unapplied ones are down to
+// half their limit.
 func (p *pipeline) flush(ctx context.Context, a *answer) error {
 	if len(p.held) == 0 {
 		return nil

@@ -9,7 +9,8 @@ import (
 	"github.com/understudy-mq/understudy/link/wire"
 )
 
-// conflicting answers as a primary does to requests that name no switchover.
+// conflicting is a fake primary that responds with a conflict, as a real one does to a request
+// without a switchover id.
 type conflicting struct{ t *testing.T }
 
 func (c conflicting) Drain(_ context.Context, d wire.Drain) (wire.DrainAnswer, error) {

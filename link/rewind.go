@@ -48,7 +48,8 @@ func AskCuts(ctx context.Context, o SeedOptions, former string) (told Cuts, err 
 	return told, errors.Join(failed...)
 }
 
-// cuts requests the cuts from one node, and adds the size of the response to bytes.
+// cuts asks one node of the promoted cluster for the last entries that it replicated from the
+// former primary, and adds the size of the response to bytes.
 func (c *client) cuts(ctx context.Context, address string, q wire.RewindRequest, bytes *int64) (r wire.Rewind, err error) {
 	ctx, cancel := context.WithTimeout(ctx, seedCall)
 	defer cancel()

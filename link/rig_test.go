@@ -128,7 +128,7 @@ func (h *history) Changed() <-chan struct{} {
 
 var _ source.Log = (*history)(nil)
 
-// notes records the positions that readers report.
+// notes records the log positions that standbys report to the fake primary.
 type notes struct {
 	mu   sync.Mutex
 	list map[string]wire.Position
@@ -288,19 +288,20 @@ func tokenFile(t *testing.T, lines ...string) string {
 	return name
 }
 
-// follow runs a standby node's link to the addresses.
+// follow starts a standby node's replication from the primary at the given addresses.
 func follow(t *testing.T, r *replica, token string, addresses ...string) *Link {
 	t.Helper()
 	return followReading(t, r, token, nil, addresses...)
 }
 
-// followReading is follow for a standby that can decode only the entries that readable accepts.
+// followReading starts replication for a standby that can decode only the entries that readable
+// accepts.
 func followReading(t *testing.T, r *replica, token string, readable func([]byte) error, addresses ...string) *Link {
 	t.Helper()
 	return followWith(t, r, Options{Readable: readable, Addresses: addresses, TokenFile: token})
 }
 
-// followWith is follow with further options.
+// followWith starts a standby node's replication with custom options.
 func followWith(t *testing.T, r *replica, o Options) *Link {
 	t.Helper()
 	o.Name = func() string { return "reader" }

@@ -23,8 +23,8 @@ const (
 // errStreamDone ends a stream that is no longer wanted, through no fault of the primary.
 var errStreamDone = errors.New("the stream is no longer needed")
 
-// stream forwards the entries of an upgraded read as they arrive, while another goroutine
-// acknowledges them as they are applied. It returns like read.
+// stream forwards the entries that the primary streams as they arrive, while another goroutine
+// acknowledges them as they are applied. It returns the status or the error that ended the stream.
 func (f *follower) stream(ctx context.Context, a *answer, now Standing, asked time.Time) (wire.Status, error) {
 	ctx, end := context.WithCancelCause(ctx)
 	var running sync.WaitGroup
@@ -46,7 +46,8 @@ func (f *follower) stream(ctx context.Context, a *answer, now Standing, asked ti
 	}
 }
 
-// receive forwards one answer after another, until one has no entries to offer or something fails.
+// receive forwards the batches that the primary streams, until the primary reports that it cannot
+// supply entries or something fails.
 func (f *follower) receive(ctx context.Context, a *answer, p *pipeline, asked time.Time) (wire.Status, error) {
 	for {
 		if status, err := f.take(ctx, a, p, asked); status != wire.Entries || err != nil {
@@ -59,7 +60,8 @@ func (f *follower) receive(ctx context.Context, a *answer, p *pipeline, asked ti
 	}
 }
 
-// acknowledge reports the position whenever it advances. It returns the reason to end the stream.
+// acknowledge sends the standby's position to the primary whenever it advances. It returns the
+// reason to end the stream.
 func (f *follower) acknowledge(ctx context.Context, a *answer, received *atomic.Uint64, acked uint64) error {
 	ackedAt := time.Now()
 	movedAt := time.Now()

@@ -23,7 +23,8 @@ import (
 	"github.com/understudy-mq/understudy/link/wire"
 )
 
-// unapplied returns the number and the size of the entries that the replica keeps back.
+// unapplied returns the number and the size of the entries that the fake replica has received and
+// not applied.
 func (r *replica) unapplied() (entries, size int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -42,7 +43,7 @@ type inMemory struct {
 	received atomic.Int64 // bytes that the standby has read
 }
 
-// serveInMemory serves a history. edit may change each request first.
+// serveInMemory serves a fake primary's log without sockets. edit may change each request first.
 func serveInMemory(t *testing.T, h *history, edit func(*http.Request), change func(*source.Options)) *inMemory {
 	m := &inMemory{notes: &notes{list: map[string]wire.Position{}}, conns: make(chan net.Conn), closed: make(chan struct{})}
 	o := source.Options{

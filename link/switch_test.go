@@ -71,7 +71,7 @@ func (s *handsOver) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// change changes a group of the assembly.
+// change edits the state of a group of the fake standby cluster.
 func (a *assembly) change(group uint64, how func(*Standing)) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -80,8 +80,8 @@ func (a *assembly) change(group uint64, how func(*Standing)) {
 	a.groups[group] = s
 }
 
-// conductors runs the conductors of three nodes against the primary's addresses, and returns the
-// first.
+// conductors runs a Conductor for each of three standby nodes against the primary's addresses, and
+// returns the first.
 func conductors(t *testing.T, a *assembly, addresses ...string) (first *Conductor) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
@@ -161,7 +161,8 @@ func TestASwitchIsTakenBackOnlyOnceTheStandbyHasCancelledIt(t *testing.T) {
 	if early || len(s.drains) == 0 || !first.Cancelled || first.Role != Standby {
 		t.Fatalf("told before it was recorded: %v; told %d times; %+v", early, len(s.drains), first)
 	}
-	// Fences that arrive after the cancellation must not cause a promotion.
+	// The primary's fence entries must not cause a promotion if they arrive after the switchover was
+	// cancelled.
 	for g := range uint64(3) {
 		a.change(g, func(s *Standing) { s.Fence = first.Switch })
 	}
@@ -327,7 +328,8 @@ func TestTheFenceIsDeliveredUntilTheFormerSourceTakesIt(t *testing.T) {
 	}
 }
 
-// Each group's leader attaches it, once a node of the primary has reported its cluster id.
+// Each group's leader attaches its group to the primary, once a node of the primary has reported
+// its cluster id.
 func TestAStandbyIsAttachedOnceTheSourceHasSaidWhoItIs(t *testing.T) {
 	a := newAssembly()
 	for g := range a.groups {

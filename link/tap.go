@@ -25,7 +25,7 @@ func NewTap(id, tokenFile string, secure *tls.Config) *Tap {
 	return NewTapOn(platform.Host{}, id, tokenFile, secure)
 }
 
-// NewTapOn is NewTap with the network and the files of a host.
+// NewTapOn returns a Tap that uses the given host's network and files; see NewTap.
 func NewTapOn(host platform.Host, id, tokenFile string, secure *tls.Config) *Tap {
 	return &Tap{client: newClient(host, tokenFile, secure, nil), reader: wire.BackupName(id)}
 }

@@ -13,10 +13,11 @@ type sighting struct {
 }
 
 const (
-	// sightingsMax bounds the sightings of one group. Beyond it, every second one is dropped.
+	// sightingsMax limits the samples of the primary's log index that are kept for one group. Beyond
+	// it, every second one is dropped.
 	sightingsMax = 256
-	// proofPause is how long a group may go without a proof before every node of the primary is
-	// asked for one, instead of only the leader.
+	// proofPause is how long a group may go without a quorum-confirmed commit index before every node
+	// of the primary is asked for one, instead of only the leader.
 	proofPause = 500 * time.Millisecond
 )
 
@@ -37,8 +38,8 @@ type groupView struct {
 	prover    int            // index of the address that is asked for proofs
 	caughtUp  time.Time      // the recovery point; zero if none is known
 	byAddress map[int]uint64 // the highest index that each node has applied
-	// direct has, by address, when the node last said that it has a replica, and the zero time if it
-	// has said otherwise since.
+	// direct has, for each node of the primary, when it last reported having a replica of the group,
+	// or the zero time if it has reported otherwise since.
 	direct map[int]time.Time
 }
 
@@ -69,8 +70,8 @@ func (v *view) contact(group uint64, i int, index uint64, asked time.Time) {
 	}
 }
 
-// proof records that the node at address i has proven that nothing beyond index was committed at
-// asked. The time of the answer does not matter.
+// proof records that the primary had committed nothing beyond index at the time asked, as its node
+// i has confirmed with a quorum. The time of the response does not matter.
 func (v *view) proof(group uint64, i int, index uint64, asked time.Time) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -79,7 +80,8 @@ func (v *view) proof(group uint64, i int, index uint64, asked time.Time) {
 		g.prover = i
 	}
 	g.proven = later(g.proven, asked)
-	// A proof with a higher index and an earlier time than another is redundant.
+	// An upper bound on the primary's commit index is redundant if another is both lower and more
+	// recent.
 	g.proofs = slices.DeleteFunc(g.proofs, func(p sighting) bool { return p.index >= index && !p.at.After(asked) })
 	n := 0
 	for n < len(g.proofs) && g.proofs[n].index <= index {
@@ -125,8 +127,8 @@ func (v *view) nearer(group uint64, i int) (best int, found bool) {
 	return best, found
 }
 
-// toProve reports whether to ask the node at address i for a proof: it is the current prover, or no
-// node has given one for proofPause.
+// toProve reports whether to ask the primary's node i for a quorum-confirmed commit index: it is
+// the node that currently supplies them, or none has done so for proofPause.
 func (v *view) toProve(group uint64, i int) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -162,7 +164,8 @@ func (v *view) settled(group, position uint64) {
 	v.group(group).settle(position)
 }
 
-// settle drops the sightings up to the position, and advances the recovery point.
+// settle drops the samples of the primary's log index that the standby has reached, and advances
+// the recovery point.
 func (g *groupView) settle(position uint64) {
 	reached := func(s sighting) bool { return s.index <= position }
 	for _, p := range g.proofs {
@@ -174,7 +177,8 @@ func (g *groupView) settle(position uint64) {
 	g.known = slices.DeleteFunc(g.known, reached)
 }
 
-// behindFor returns the age of the oldest known entry beyond the position, or 0 if there is none.
+// behindFor returns the age of the oldest known entry of the primary beyond the standby's position,
+// or 0 if there is none.
 func (v *view) behindFor(group, position uint64) time.Duration {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -186,8 +190,8 @@ func (v *view) behindFor(group, position uint64) time.Duration {
 	return max(v.now().Sub(g.known[0].at), 0)
 }
 
-// better returns the address of the most advanced node if the primary has been beyond the position
-// for silentBefore, and the node at address i is not beyond it.
+// better returns the primary's most advanced node to read from instead of node i, if the standby
+// has been behind for silentBefore and node i has no new entries for it.
 func (v *view) better(group uint64, i int, position uint64) (int, bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -208,17 +212,20 @@ func (v *view) better(group uint64, i int, position uint64) (int, bool) {
 // Lag is a group's replication lag, as this node knows it.
 type Lag struct {
 	Entries uint64
-	// Seconds is the age of the oldest known entry of the primary that is not applied here. If the
-	// primary has given no proof for a while, it is at least the time since the last one.
+	// Seconds is the age of the oldest known entry of the primary that is not applied here. If no
+	// quorum of the primary has confirmed its commit index for a while, it is at least the time since
+	// the last confirmation.
 	Seconds float64
-	// ContactAge is the seconds since the newest answer was requested, or negative without one.
+	// ContactAge is the seconds since the last request that the primary answered was sent, or negative
+	// if it has answered none.
 	ContactAge float64
 	// CaughtUp is the recovery point by this node's clock: the latest time at which the primary had
 	// committed nothing that is not applied here. It is zero if none is known.
 	CaughtUp time.Time
 }
 
-// silence is how long a group may go without a proof before that time counts as lag.
+// silence is how long the primary may fail to confirm a group's commit index before that time is
+// reported as replication lag.
 const silence = 2 * time.Second
 
 // lag returns the replication lag at a position.

@@ -43,12 +43,13 @@ type Options struct {
 	Codec    Codec
 	Observer Observer
 
-	// Standby makes groups that have applied only ControlLocal commands wait to be attached to a
-	// primary. Seeded does the same for state machines that hold a primary's snapshot, and makes an
-	// empty log start after that snapshot. Both are ignored once a group has been attached or
-	// promoted.
+	// Standby makes a group wait to be attached to a primary, if it has applied nothing but the
+	// cluster's own setup commands (ControlLocal). Seeded does the same for state machines that hold a
+	// primary's snapshot, and makes an empty log start after that snapshot. Both are ignored once a
+	// group has been attached or promoted.
 	Standby, Seeded bool
-	// SeededGroups is how many of the groups the snapshot had, if others were added since; 0 is all.
+	// SeededGroups is the number of groups in the standby's initial snapshot, if others were added
+	// since. 0 means that it had all groups.
 	SeededGroups int
 	// Known reports whether a node has taken part in this cluster before. It supplements the
 	// registrations, because a standby's nodes do not register. May be nil. Safe from any goroutine.
@@ -58,8 +59,9 @@ type Options struct {
 	// goroutine.
 	ClusterID func() string
 
-	// Memory reports whether a data group has the memory class: an entry counts once it is written,
-	// and is synced within 100 ms. It is polled. May be nil. Safe from any goroutine.
+	// Memory reports whether a data group has the durability class "memory": an entry counts towards a
+	// commit once it is written, and is synced within 100 ms. It is polled. May be nil. Safe from any
+	// goroutine.
 	Memory func(group uint64) bool
 	// Boot identifies the host's current boot. If it is "", every crash counts as a loss of power.
 	Boot string

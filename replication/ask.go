@@ -46,7 +46,7 @@ func (n *Node) Ask(ctx context.Context, peer uint64, question []byte) ([]byte, e
 	}
 }
 
-// tellPeer sends a question whose answer is ignored.
+// tellPeer sends a request to a peer, and ignores the response.
 func (n *Node) tellPeer(peer uint64, question []byte) {
 	n.net.Send(peer, transport.Frame{Kind: transport.Ask, Payload: numbered{0, question}.encode()})
 }
@@ -57,7 +57,7 @@ type asking struct {
 	answers chan []byte // has capacity 1; closed if the peer disconnects
 }
 
-// abandonAsks ends the questions to a peer that has hung up.
+// abandonAsks fails the pending requests to a peer that has disconnected.
 func (n *Node) abandonAsks(peer uint64) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

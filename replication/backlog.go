@@ -3,22 +3,24 @@ package replication
 import "slices"
 
 const (
-	// backlogBytesMax limits the effects that a replica keeps for one other node.
+	// backlogBytesMax limits the effects (confirms and deliveries) that a replica keeps for the
+	// clients of one other node.
 	backlogBytesMax = 32 << 20
 	// fedEntryBytes is the approximate memory of a fedEntry without its effects.
 	fedEntryBytes = 64
-	// feedBytes is the size at which a frame of the feed is closed.
+	// feedBytes is the size at which a frame of effects for a node without a replica is full.
 	feedBytes = 1 << 20
 )
 
-// fedEntry is the effects of one entry for one node.
+// fedEntry is the effects (confirms and deliveries) of one log entry for the clients of one node.
 type fedEntry struct {
 	index   uint64
 	effects []byte
 	bodies  []byte // kept only for the round that applied the entry
 }
 
-// backlog is the effects that a node has not acknowledged.
+// backlog is the effects (confirms and deliveries) for another node's clients that the node has not
+// acknowledged.
 type backlog struct {
 	since   uint64 // the backlog is complete for all entries after this index
 	entries []fedEntry
@@ -29,8 +31,8 @@ type backlog struct {
 	told       registered // the node's registration as sent in the last frame
 }
 
-// backlogs keeps the client effects of the nodes that are not voters. Every replica does so, so a
-// new leader continues each feed at the next entry. It belongs to the apply goroutine.
+// backlogs keeps the effects for the clients of nodes that are not voters. Every replica does so,
+// so a new leader can continue sending them from the next entry. It belongs to the apply goroutine.
 type backlogs struct {
 	machine Machine
 	feeder  Feeder // nil if the state machine does not implement Feeder
@@ -81,7 +83,7 @@ func (s *backlogs) of(node uint64) *backlog {
 	return b
 }
 
-// gather takes the effects of the entry that was just applied.
+// gather stores the effects that the entry just applied has for other nodes' clients.
 func (s *backlogs) gather(index uint64) {
 	if s.feeder == nil {
 		return
@@ -109,7 +111,7 @@ func (b *backlog) trim(index uint64) {
 	b.since = max(b.since, index)
 }
 
-// after returns the position of the first entry after index.
+// after returns the offset in b.entries of the first entry whose log index is above index.
 func (b *backlog) after(index uint64) int {
 	n, _ := slices.BinarySearchFunc(b.entries, index, func(e fedEntry, index uint64) int {
 		if e.index <= index {
@@ -120,7 +122,8 @@ func (b *backlog) after(index uint64) int {
 	return n
 }
 
-// serve takes a node's acknowledgement, and starts, continues or ends its feed.
+// serve processes a node's acknowledgement of its clients' effects, and starts, continues or stops
+// sending them to it.
 func (s *backlogs) serve(node uint64, q feedRequest) {
 	if s.feeder == nil || len(s.voters) == 0 {
 		return
@@ -138,7 +141,8 @@ func (s *backlogs) serve(node uint64, q feedRequest) {
 	b.trim(q.cursor)
 }
 
-// round sends the new effects to the subscribers, and forgets nodes that are no longer registered.
+// round sends the new effects to the nodes that have requested them, and forgets nodes that are no
+// longer registered.
 func (s *backlogs) round() {
 	for node, b := range s.nodes {
 		if b.subscribed {

@@ -87,7 +87,8 @@ func TestAVoterIsReportedAsEmptiedOnlyIfItsHandshakesKeepSayingSo(t *testing.T) 
 	})
 }
 
-// A transfer would end the snapshot's stream, and the next leader would start it again.
+// A leadership transfer would abort the snapshot that is being sent, and the next leader would
+// start it again.
 func TestLeadershipIsNotHandedOverForBalanceWhileAFollowerIsSentASnapshot(t *testing.T) {
 	g := elected(t)
 	g.raw.ApplyConfChange(&pb.ConfChange{Type: pb.ConfChangeAddNode.Enum(), NodeId: new(uint64(3))})

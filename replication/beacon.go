@@ -8,8 +8,9 @@ import (
 )
 
 const (
-	// beaconGroup marks a frame as a beacon. Older releases close the connection on a frame of an
-	// unknown kind, but ignore a frame for an unknown group.
+	// beaconGroup is the group id that marks a frame as a node's periodic status message. Older
+	// releases close the connection on a frame of an unknown kind, but ignore a frame for an unknown
+	// group.
 	beaconGroup = math.MaxUint64
 	beaconTicks = 10
 )
@@ -32,7 +33,8 @@ func (b beacon) encode() []byte {
 	return out
 }
 
-// decodeBeacon ignores trailing bytes, so that a later release can add fields.
+// decodeBeacon parses a peer's periodic status message. It ignores trailing bytes, so that a later
+// release can add fields.
 func decodeBeacon(payload []byte) (beacon, error) {
 	r := reader{b: payload}
 	b := beacon{wall: int64(r.uvarint()), vote: int64(r.uvarint()), fault: FaultKind(r.octet())}
@@ -51,7 +53,8 @@ func (n *Node) sendBeacon(to uint64, urgent bool) {
 	n.net.Send(to, transport.Frame{Kind: transport.Retained, Group: beaconGroup, Urgent: urgent, Payload: b.encode()})
 }
 
-// tickBeacons is called once a tick.
+// tickBeacons sends this node's periodic status message to its peers when that is due. It is called
+// once a tick.
 func (n *Node) tickBeacons() {
 	if n.ticks++; n.ticks%beaconTicks != 0 {
 		return

@@ -6,25 +6,26 @@ import (
 )
 
 const (
-	// bulkSubmitBytes is the size from which a submit counts as bulk.
+	// bulkSubmitBytes is the size from which a call of Submit is "bulk", and is throttled so that it
+	// does not delay small ones.
 	bulkSubmitBytes = 32 << 10
-	// bulkFloorBytes is the minimum size of the window for unapplied bulk submits.
+	// bulkFloorBytes is the lowest limit on the bytes of large submits that may wait to be applied.
 	bulkFloorBytes = 1 << 20
-	// bulkHorizon is about the longest time for which bulk delays the commands behind it.
+	// bulkHorizon is about the longest time for which large submits delay the commands after them.
 	bulkHorizon = 50 * time.Millisecond
 )
 
-// bulkWindow limits a node's unapplied bulk to the bytes that the group has recently applied in
-// bulkHorizon. Commands are applied in order, so with a fixed window one client's burst would delay
-// all others by the window divided by the disk's rate: half a second on a slow or shared disk. A
-// group that keeps up opens the window within a few round trips.
+// bulkWindow limits a node's unapplied large submits to the bytes that the group has recently
+// applied in bulkHorizon. Commands are applied in order, so with a fixed limit one client's burst
+// would delay all others by that limit divided by the disk's rate: half a second on a slow or
+// shared disk. If the group keeps up, the limit rises within a few round trips.
 type bulkWindow struct {
 	unapplied int
 	recent    float64   // applied bytes, decaying exponentially over bulkHorizon
 	at        time.Time // when recent was last updated
 }
 
-// bulkOf returns the bulk in a submit of the given size: all of it, or none.
+// bulkOf returns a submit's size if it is large enough to be throttled, and otherwise 0.
 func bulkOf(bytes int) int {
 	if bytes < bulkSubmitBytes {
 		return 0
@@ -32,10 +33,10 @@ func bulkOf(bytes int) int {
 	return bytes
 }
 
-// full reports whether more bulk must wait.
+// full reports whether further large submits must wait for earlier ones to be applied.
 func (w *bulkWindow) full() bool { return w.unapplied >= bulkFloorBytes+int(w.recentAt(time.Now())) }
 
-// applied records an applied batch and the bulk in it.
+// applied records an applied batch, and how many of its bytes came from large submits.
 func (w *bulkWindow) applied(now time.Time, bytes, bulk int) {
 	w.unapplied -= bulk
 	w.recent = w.recentAt(now) + float64(bytes)

@@ -10,8 +10,8 @@ const (
 	clockWaitElections = 5
 )
 
-// stampClock makes a group's stamps from the node's monotonic clock. All offsets in this file are
-// Unix microseconds minus the monotonic clock's microseconds.
+// stampClock makes the timestamps of a group's entries from the node's monotonic clock. All offsets
+// in this file are Unix microseconds minus the monotonic clock's microseconds.
 type stampClock struct {
 	offset int64
 	at     time.Duration // monotonic time of the last slew
@@ -20,7 +20,7 @@ type stampClock struct {
 	agreed agreement     // refreshed every tick
 }
 
-// observe makes sure that no stamp below stampMillis will be made.
+// observe makes sure that no later entry gets a timestamp below stampMillis.
 func (c *stampClock) observe(stampMillis int64, mono time.Duration) {
 	if stampMillis > 0 { // stamps are rounded up, so this is the earliest time that gives stampMillis
 		c.offset = max(c.offset, stampMillis*1000-999-mono.Microseconds())
@@ -38,7 +38,8 @@ func (c *stampClock) slew(a agreement, mono time.Duration) {
 	c.at = mono
 }
 
-// target returns the offset after a step to the time that a majority's clocks have reached.
+// target returns the offset from the monotonic clock that the group's clock has once it has jumped
+// to the time that a majority's clocks have reached.
 func (c *stampClock) target() int64 {
 	if c.agreed.known {
 		return max(c.offset, c.agreed.earliest)
@@ -49,8 +50,8 @@ func (c *stampClock) target() int64 {
 	return c.offset
 }
 
-// stamp returns the stamp (Unix ms) for an entry made now, and the step that it took to get there
-// from an earlier stamp. It rounds up, so that no entry is dated before its commands were sent.
+// stamp returns the timestamp (Unix ms) for an entry made now, and by how much the clock has jumped
+// since an earlier one. It rounds up, so that no entry is dated before its commands were sent.
 func (c *stampClock) stamp(mono time.Duration) (stampMillis int64, step time.Duration) {
 	to := c.target()
 	if c.known {
@@ -71,9 +72,9 @@ func (g *Group) tickClock() {
 	g.clockOffset.Store(g.clock.target())
 }
 
-// awaitsClocks reports whether the leader must not stamp yet. After the whole group was down, an
-// entry that is stamped before the step would be dated too early, and its messages would expire
-// early.
+// awaitsClocks reports whether the leader must wait for the voters' clock readings before it
+// timestamps entries. After the whole group was down, its clock is behind until then, so an entry
+// would be dated too early, and its messages would expire early.
 func (g *Group) awaitsClocks() bool {
 	if g.clock.live || g.standby || g.env.opts.Offline {
 		return false
@@ -89,7 +90,7 @@ func (g *Group) awaitsClocks() bool {
 	return false
 }
 
-// stampNow returns the leader's stamp.
+// stampNow returns the timestamp for an entry that the leader makes now.
 func (g *Group) stampNow() int64 {
 	stamp, step := g.clock.stamp(g.env.mono())
 	if step > SkewMax {

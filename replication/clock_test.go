@@ -92,8 +92,8 @@ func TestCorrectingOneOfTwoClocksCorrectsTheTime(t *testing.T) {
 	}
 }
 
-// A leader that was paused reads the beacons of that time late. If it took them for clocks that are
-// behind, it would slew back, and the next timely beacon would make messages expire early.
+// A leader that was paused receives its peers' clock readings late. If it took them for clocks that
+// are behind, it would slow its own, and the next timely reading would make messages expire early.
 func TestAPauseDoesNotSetTheTimeBack(t *testing.T) {
 	for pause := 100 * time.Millisecond; pause < (votesKept-1)*time.Second; pause += 100 * time.Millisecond {
 		c := newTestClocks(0)

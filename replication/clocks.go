@@ -14,10 +14,11 @@ const (
 	// nearMicros is a difference between clocks that is too small to matter: network delay, or a
 	// correction by NTP.
 	nearMicros = 250_000
-	// readingLife is how long a peer's clock reading counts if the peer falls silent.
+	// readingLife is how long a silent peer's last clock reading is still used for cluster time.
 	readingLife = 90 * time.Second
-	// votesKept is how many of a peer's last votes are compared. They span more than an election
-	// timeout, so a leader that was paused, and reads its peers' votes late, still has a timely one.
+	// votesKept is how many of a peer's last clock readings are compared to find the least delayed.
+	// They span more than an election timeout, so a leader that was paused, and receives them late,
+	// still has a timely one.
 	votesKept = 4
 )
 
@@ -31,8 +32,8 @@ type reading struct {
 	votes     []int64       // a peer's last votes, of which vote is the least delayed
 }
 
-// agreement is the time according to a group's voters, as offsets. With the readings of all three
-// voters, earliest and latest are both the median.
+// agreement is the time according to a group's voters, as offsets from this node's monotonic clock.
+// With the readings of all three voters, earliest and latest are both the median.
 type agreement struct {
 	known    bool  // clock readings of a majority are available
 	earliest int64 // a majority's clocks have reached this time
@@ -81,7 +82,8 @@ func (c *clocks) refresh() reading {
 	return own
 }
 
-// own returns this node's wall clock and vote in Unix microseconds.
+// own returns this node's wall clock, and the time that it proposes as cluster time, in Unix
+// microseconds.
 func (c *clocks) own() (wall, vote int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -89,8 +91,8 @@ func (c *clocks) own() (wall, vote int64) {
 	return r.wall + r.at.Microseconds(), r.vote + r.at.Microseconds()
 }
 
-// record notes a peer's wall clock and vote, given in Unix microseconds. An estimate does not
-// replace a reading that the peer sent.
+// record stores a peer's wall clock and the time that it proposes as cluster time (vote), in Unix
+// microseconds. An estimate does not replace a reading that the peer sent.
 func (c *clocks) record(peer uint64, wall, vote int64, estimated bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -112,7 +114,7 @@ func (c *clocks) forget(peer uint64) {
 	delete(c.readings, peer)
 }
 
-// agree returns the time according to voters.
+// agree returns the time on which a majority of the given voters' clocks agrees.
 func (c *clocks) agree(voters []uint64) agreement {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -128,7 +128,7 @@ func respond(number uint64, err error, retry bool) response {
 	return response{number: number, retry: retry, text: err.Error()}
 }
 
-// serve carries out a peer's request and sends the answer.
+// serve carries out a peer's membership request and sends the response.
 func (n *Node) serve(g *Group, from uint64, q request) {
 	g.in.put(event{kind: eventCall, call: func(g *Group) {
 		g.change(q, func(err error, retry bool) {
@@ -294,8 +294,9 @@ func (n *Node) HandOver(ctx context.Context) {
 	}
 }
 
-// balance hands one group over if this node leads more than its share: the one that its own clients
-// have lately used least. Remote groups count too, or two nodes would each take the other for idle.
+// balance transfers the leadership of one group if this node leads more than its share: the one
+// that its own clients have lately used least. The shares include groups without a replica here, or
+// two nodes would each take the other for idle.
 func (n *Node) balance() {
 	loads := map[uint64]int{}
 	mine := []*Group{}

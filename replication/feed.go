@@ -9,13 +9,15 @@ import (
 // The node takes each entry's effects once, from the feed or from its own replica, so it can gain
 // or lose a replica while its clients work.
 
-// catchUpEntries is how far a new replica may be behind the feed when it takes over.
+// catchUpEntries is how many entries a new replica may lag when the node starts taking its clients'
+// effects from it instead of from the leader.
 const catchUpEntries = 256
 
 const (
 	// queuedFeedBytesMax limits the frames that wait for the apply goroutine. The last may exceed it.
 	queuedFeedBytesMax = 32 << 20
-	// feedFrameBytes is the approximate memory of a waiting frame without its entries.
+	// feedFrameBytes is the approximate memory of a queued frame of effects from the leader, without
+	// its entries.
 	feedFrameBytes = 512
 )
 
@@ -30,7 +32,8 @@ type Feeder interface {
 	// Effects encodes the collected effects of one node. bodies has the message bodies that the entry
 	// carries; it is nil unless requested, and Deliver works without it. Both belong to the caller.
 	Effects(node uint64, withBodies bool) (effects, bodies []byte)
-	// Deliver adds another replica's Effects to those of the next Round. It may keep the slices.
+	// Deliver queues effects that another replica has encoded, so that the next call of Round passes
+	// them to this node's clients. It may keep the slices.
 	Deliver(effects, bodies []byte) error
 	// Mute sets whether Apply discards this node's own effects.
 	Mute(on bool)
@@ -53,7 +56,8 @@ type feed struct {
 	delivered bool // effects wait for a Round
 }
 
-// begin takes the effects after an entry from the feed, unless the replica has reached that entry.
+// begin starts taking the clients' effects after an entry from the leader, unless the local replica
+// has reached that entry.
 func (f *feed) begin(index uint64) {
 	if applied, _ := f.machine.Applied(); f.active.Load() || f.machine.Conf() == nil || applied < index {
 		f.cursor.Store(index)
@@ -61,7 +65,8 @@ func (f *feed) begin(index uint64) {
 	}
 }
 
-// resume takes the effects from the feed, because the replica's state is about to be replaced.
+// resume goes back to taking the clients' effects from the leader, because the local replica's
+// state is about to be replaced.
 func (f *feed) resume() {
 	if f.feeder != nil && !f.active.Swap(true) {
 		applied, _ := f.machine.Applied()
@@ -69,7 +74,8 @@ func (f *feed) resume() {
 	}
 }
 
-// end takes all further effects from the replica.
+// end takes all further effects for this node's clients from the local replica instead of the
+// leader.
 func (f *feed) end() {
 	f.active.Store(false)
 	f.cursor.Store(0)
@@ -118,8 +124,9 @@ func (f *feed) take(frame *feedFrame) error {
 	return nil
 }
 
-// handOver ends the feed once the replica is close behind it. A replica that is ahead has
-// discarded effects that the feed must still deliver.
+// handOver switches from the effects that the leader sends to the local replica's own, once the
+// replica is only slightly behind them. It must not be ahead, because it has then discarded effects
+// that the leader must still deliver.
 func (f *feed) handOver() {
 	applied, _ := f.machine.Applied()
 	if cursor := f.cursor.Load(); applied <= cursor && cursor-applied <= catchUpEntries && f.machine.Conf() != nil {
@@ -127,7 +134,8 @@ func (f *feed) handOver() {
 	}
 }
 
-// before prepares the machine for an entry: it is muted if the feed supplies the effects.
+// before prepares the state machine for an entry: it must discard the effects for this node's
+// clients if the leader supplies them.
 func (f *feed) before(index uint64) {
 	if f.active.Load() {
 		f.handOver()
@@ -139,7 +147,7 @@ func (f *feed) before(index uint64) {
 }
 
 // requestFeed acknowledges this node's effects to every replica, and asks the leader for more if
-// the feed is active. With restart, the leader repeats the frames after the cursor.
+// the node gets them from there. With restart, the leader resends all unacknowledged effects.
 func (g *Group) requestFeed(restart bool) {
 	if g.me.incarnation == 0 || g.system() || g.members.voter(g.env.self) || g.apply.feed.feeder == nil {
 		return
@@ -164,7 +172,8 @@ func (g *Group) requestFeed(restart bool) {
 	}
 }
 
-// beginFeed starts the feed after the entry at which this node was registered.
+// beginFeed starts receiving the clients' effects from the leader, after the entry at which this
+// node was registered.
 func (g *Group) beginFeed(index uint64) {
 	g.apply.put(work{feed: func() error {
 		g.apply.feed.begin(index)
@@ -182,7 +191,9 @@ func (g *Group) endFeed() {
 	}
 }
 
-// fed handles a frame that the apply goroutine has taken under a registration.
+// fed updates this node's registration after the apply goroutine has processed a frame of effects
+// from the leader. After a gap it requests the effects again, and if they are lost it registers
+// anew.
 func (g *Group) fed(f *feedFrame, gap bool) {
 	switch {
 	case g.err != nil || g.me.incarnation == 0 || f.index < g.me.index && f.yours.nonce != g.me.nonce:
@@ -198,7 +209,8 @@ func (g *Group) fed(f *feedFrame, gap bool) {
 	}
 }
 
-// tickFeed repeats the request, and gives up a registration whose feed has stopped.
+// tickFeed repeats the request for this node's effects, and gives up the node's registration if the
+// leader has stopped sending them.
 func (g *Group) tickFeed() {
 	if !g.apply.feed.active.Load() || g.apply.busy.Load() || g.leader == 0 {
 		g.me.fedAt = g.ticks
@@ -211,7 +223,7 @@ func (g *Group) tickFeed() {
 	}
 }
 
-// feedRequest acknowledges the effects up to cursor.
+// feedRequest is a node's acknowledgement of its clients' effects up to the log index cursor.
 type feedRequest struct {
 	cursor             uint64
 	subscribe, restart bool

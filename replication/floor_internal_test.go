@@ -14,7 +14,7 @@ type durableTo struct {
 
 func (d durableTo) Durable() (index, term uint64) { return d.index, 1 }
 
-// snapAt is a snapshot at an entry.
+// snapAt is a fake snapshot at a given log index.
 type snapAt struct {
 	Snapshot
 	index uint64
@@ -22,7 +22,8 @@ type snapAt struct {
 
 func (c snapAt) Index() uint64 { return c.index }
 
-// none is the floor of a leader that keeps no log for a follower.
+// none is the value of the oldest log index kept for followers when a leader keeps nothing for
+// them.
 const none = ^uint64(0)
 
 func TestLogIsKeptBehindSnapshotsThatAreOnTheirWay(t *testing.T) {

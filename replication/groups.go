@@ -47,8 +47,9 @@ func (n *Node) addGroups(groups ...*Group) {
 	n.groups.Store(t)
 }
 
-// AddGroup adds a data group while the node runs. A group without data is remote until Found or
-// AddReplica. It fails if the node has the group already, or is stopping.
+// AddGroup adds a data group while the node runs. If the node has no data of the group, it has no
+// replica until Found or AddReplica is called. It fails if the node has the group already, or is
+// stopping.
 func (n *Node) AddGroup(id uint64, m Machine) (*Group, error) {
 	n.adding.Lock()
 	defer n.adding.Unlock()

@@ -30,7 +30,8 @@ const (
 	holdGrace = time.Minute
 	// holdForgotten is how long an expired log retention is still listed before it is deleted.
 	holdForgotten = 7 * 24 * time.Hour
-	// holdsMax limits the readers with log retention. Beyond it, the least recently seen is evicted.
+	// holdsMax limits the standbys and backups with log retention. Beyond it, the least recently seen
+	// is evicted.
 	holdsMax = 16
 )
 
@@ -89,8 +90,8 @@ type hold struct {
 	Level    uint64            `json:"level"`
 	Seen     time.Time         `json:"seen"`
 	Reserved bool              `json:"reserved,omitempty"` // the reader has not read yet, or is not a standby
-	// Earlier marks the groups whose replica came to this node after the reader's position. The
-	// older replicas have the entries in between, so they are not lost.
+	// Earlier marks the groups whose log on this node starts after the standby's position, because the
+	// replica moved here later. The older replicas have the entries in between, so they are not lost.
 	Earlier   map[uint64]bool `json:"earlier,omitempty"`
 	shared    time.Time       // when the other nodes were last told of a reservation
 	endReason string          // why the retention has ended, or "" while it lasts
@@ -107,7 +108,7 @@ func newHolds(o *Options) *holds {
 	return h
 }
 
-// load reads the saved holds. If the file is corrupt, the holds are lost, but the node still
+// load reads the saved log retentions. If the file is corrupt, they are lost, but the node still
 // starts.
 func (h *holds) load() error {
 	b, err := durable.Read(h.fs, h.path, holdsBytes)
@@ -132,8 +133,8 @@ func (h *holds) load() error {
 	return nil
 }
 
-// save deletes long-expired holds, and writes the rest if they have changed. It writes at most once
-// per holdsSaveEvery, unless last is set.
+// save deletes long-expired log retentions, and writes the rest if they have changed. It writes at
+// most once per holdsSaveEvery, unless last is set.
 func (h *holds) save(last bool) error {
 	h.mu.Lock()
 	for name, x := range h.list {
@@ -197,7 +198,7 @@ func (h *holds) drop(name string) {
 	h.dirty = true
 }
 
-// reserve retains the log for a reader that has not read yet, or is no standby. It reports whether
+// reserve retains the log for a backup, or for a standby that has not read yet. It reports whether
 // it is time to tell the other nodes.
 func (h *holds) reserve(name string, level uint64, after map[uint64]uint64) (tell bool) {
 	h.mu.Lock()
@@ -209,8 +210,8 @@ func (h *holds) reserve(name string, level uint64, after map[uint64]uint64) (tel
 	return tell
 }
 
-// reserveLocked updates a reader's positions in the given groups. It keeps those in other groups,
-// because the reader may not know a new group yet.
+// reserveLocked updates the positions of a standby or backup in the given groups. It keeps those in
+// other groups, because the caller may not know a new group yet.
 func (h *holds) reserveLocked(name string, level uint64, after map[uint64]uint64) *hold {
 	x := h.list[name]
 	if x == nil {
@@ -303,7 +304,8 @@ func (h *holds) lasts(x *hold) bool {
 	return x.endReason == ""
 }
 
-// lapsed reports whether the reader of x has been silent for too long. mu is held.
+// lapsed reports whether the standby or backup for which x retains log has been silent for too
+// long. mu is held.
 func (h *holds) lapsed(x *hold) bool {
 	return h.now().Sub(x.Seen) > h.silent && h.now().Sub(x.recalled) > holdGrace
 }
@@ -336,7 +338,8 @@ func (h *holds) stretch(is bool) {
 	h.mu.Unlock()
 }
 
-// report describes the holds; firsts are the groups' first entries.
+// report describes the log retention for each standby. firsts has the index of the first entry in
+// each group's log.
 func (h *holds) report(segments []log.SegmentInfo, firsts map[uint64]uint64) []Hold {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -368,7 +371,8 @@ func (h *holds) report(segments []log.SegmentInfo, firsts map[uint64]uint64) []H
 	return list
 }
 
-// missingFrom returns a group in which the reader's next entry has been deleted, if there is one.
+// missingFrom returns a group in which the next entry that a standby or backup needs has been
+// deleted, if there is one.
 func (x *hold) missingFrom(firsts map[uint64]uint64) (group uint64, ok bool) {
 	for _, group := range slices.Sorted(maps.Keys(x.After)) {
 		if x.After[group]+1 < firsts[group] && !x.Earlier[group] {
@@ -401,8 +405,8 @@ func (n *Node) Hold(name string, level, group, after uint64) {
 	}
 }
 
-// Reserve is Hold for a standby that has not read yet, or for a reader that is not a standby. It
-// sets the positions of several groups at once, on this node only.
+// Reserve retains log for a backup, or for a standby that has not read yet. Unlike Hold, it sets
+// the positions of several groups at once, on this node only.
 func (n *Node) Reserve(name string, level uint64, after map[uint64]uint64) {
 	n.holds.reserve(name, level, after)
 }

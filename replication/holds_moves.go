@@ -12,18 +12,19 @@ import (
 	"github.com/understudy-mq/understudy/internal/panics"
 )
 
-// Every node knows every hold in every group, so a node that gains a replica retains its log from
-// the start. That log begins at a snapshot, and until the readers have passed it they depend on the
-// older replicas: see MayRetire.
+// Every node knows the positions of all standbys and backups in every group, so a node that gains a
+// replica retains its log from the start. That log begins at a snapshot, and until they have passed
+// it they depend on the older replicas: see MayRetire.
 
 const (
-	// gainedLasts is how long after the arrival of a replica a hold may be learned that predates it.
+	// gainedLasts is how long after gaining a replica a node may still learn of a log retention that
+	// began before the replica arrived.
 	gainedLasts = 5 * holdsTellEvery
-	// endedLasts is how long the other nodes' reports of a reader are ignored after its end.
+	// endedLasts is how long other nodes' reports of a log retention are ignored after it has ended.
 	endedLasts = time.Minute
 )
 
-// added makes every hold retain a new group's log from its start.
+// added retains a new group's log from its start for every standby and backup.
 func (h *holds) added(group uint64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -35,7 +36,8 @@ func (h *holds) added(group uint64) {
 	}
 }
 
-// observe updates hold.Earlier. firsts has the first entry of each group with a replica here.
+// observe marks the groups whose replica arrived here too late to have a standby's next entry
+// (hold.Earlier). firsts has the first entry of each group with a replica here.
 func (h *holds) observe(groups []uint64, firsts map[uint64]uint64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -63,7 +65,8 @@ func (h *holds) observe(groups []uint64, firsts map[uint64]uint64) {
 	}
 }
 
-// observeHolds is holds.observe for the present groups, and returns their first entries.
+// observeHolds updates the log retentions for the replicas that this node has now, and returns the
+// first log index of each.
 func (n *Node) observeHolds() (firsts map[uint64]uint64) {
 	firsts = map[uint64]uint64{}
 	for _, g := range n.replicas() {
@@ -75,22 +78,24 @@ func (n *Node) observeHolds() (firsts map[uint64]uint64) {
 	return firsts
 }
 
-// reservation is a hold as one node reports it to the others.
+// reservation is the log retention for a standby or backup, as one node reports it to the others.
 type reservation struct {
 	Name  string            `json:"name"`
 	Level uint64            `json:"level"`
 	After map[uint64]uint64 `json:"after"`
 }
 
-// ReserveEverywhere is Reserve for a reader that may not call every node. If the nodes have
-// different groups, the others are told every few seconds. Safe from any goroutine.
+// ReserveEverywhere retains log, as Reserve does, for a standby or backup that might not contact
+// every node. If the nodes have different groups, the others are told every few seconds. Safe from
+// any goroutine.
 func (n *Node) ReserveEverywhere(name string, level uint64, after map[uint64]uint64) {
 	if n.holds.reserve(name, level, after) {
 		n.tellHold(relayReserve, reservation{name, level, after})
 	}
 }
 
-// UnholdEverywhere ends a reservation on the nodes that ReserveEverywhere reaches.
+// UnholdEverywhere ends a log retention on this node, and on the others that ReserveEverywhere has
+// told of it.
 func (n *Node) UnholdEverywhere(name string) {
 	n.holds.end(name)
 	n.tellHold(relayUnhold, reservation{Name: name})
@@ -107,7 +112,7 @@ func (n *Node) tellHold(verb uint64, r reservation) {
 	}
 }
 
-// adopt carries out another node's report of a reservation.
+// adopt applies a change of log retention that another node has reported.
 func (h *holds) adopt(q relayed) error {
 	var r reservation
 	if json.Unmarshal(q.data, &r) != nil || len(r.Name) > standbyNameMax {
@@ -137,7 +142,8 @@ func (h *holds) end(name string) {
 	h.dirty = true
 }
 
-// retained is the log of one replica, and the positions of the readers for which it is retained.
+// retained describes one replica's log, and the positions of the standbys and backups for which it
+// is retained.
 type retained struct {
 	First uint64            `json:"first"`
 	After map[string]uint64 `json:"after"` // the last entry that each reader has, by name
@@ -160,9 +166,10 @@ func (n *Node) retentionOf(g *Group, out []byte) ([]byte, error) {
 	return append(out, b...), err
 }
 
-// MayRetire returns nil unless a reader still needs entries that only some of a group's replicas
-// have, among them that of node. It asks the replicas, and can be called on any node. Readers for
-// which counts returns false are ignored, and so are those whose retention has ended.
+// MayRetire returns nil if node's replica of a group may be discarded. It may not while a standby
+// or backup needs entries that this replica has and some others lack. It asks the replicas, and can
+// be called on any node. Standbys and backups for which counts returns false are ignored, and so
+// are those whose retention has ended.
 func (n *Node) MayRetire(ctx context.Context, group, node uint64, counts func(reader string) bool) error {
 	g := n.Group(group)
 	if g == nil {
@@ -172,8 +179,8 @@ func (n *Node) MayRetire(ctx context.Context, group, node uint64, counts func(re
 	return mayRetire(n.retainedBy(ctx, s), s.Voters, node, counts)
 }
 
-// Readers returns the position in a group of each reader whose log retention is in effect. It asks
-// the replicas, and can be called on any node.
+// Readers returns the position in a group of each standby or backup whose log retention is in
+// effect. It asks the replicas, and can be called on any node.
 func (n *Node) Readers(ctx context.Context, group uint64) (map[string]uint64, error) {
 	g := n.Group(group)
 	if g == nil {
@@ -187,7 +194,8 @@ func (n *Node) Readers(ctx context.Context, group uint64) (map[string]uint64, er
 	return positionsIn(logs), nil
 }
 
-// retainedBy returns the logs of those of a group's replicas that answer.
+// retainedBy asks a group's replicas which log they retain and for whom, and returns the responses
+// that arrive.
 func (n *Node) retainedBy(ctx context.Context, s Status) map[uint64]retained {
 	group, logs := s.Group, map[uint64]retained{}
 	var mu sync.Mutex
@@ -218,7 +226,8 @@ func positionsIn(logs map[uint64]retained) map[string]uint64 {
 	return positions
 }
 
-// mayRetire decides MayRetire from the logs of the replicas that have answered.
+// mayRetire returns an error if a standby or backup still needs a replica's log, judging by the
+// replicas that have responded.
 func mayRetire(logs map[uint64]retained, voters []uint64, node uint64, counts func(reader string) bool) error {
 	staying := slices.DeleteFunc(slices.Clone(voters), func(id uint64) bool {
 		_, answered := logs[id]
@@ -232,7 +241,8 @@ func mayRetire(logs map[uint64]retained, voters []uint64, node uint64, counts fu
 	for _, name := range slices.Sorted(maps.Keys(positions)) {
 		after := positions[name]
 		missing := slices.DeleteFunc(slices.Clone(staying), func(id uint64) bool { return logs[id].has(after) })
-		// An unreachable replica is waited for only if it may have the last copy.
+		// The removal of an unreachable replica is delayed only if it may have the last copy of entries
+		// that a standby or backup needs.
 		needed := reachable && leaving.has(after) && len(missing) > 0 || !reachable && len(missing) == len(staying)
 		if needed && counts(name) {
 			return fmt.Errorf("waiting for %s, which is at entry %d, to reach entry %d, where the log of node %d starts",

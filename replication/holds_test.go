@@ -13,7 +13,7 @@ import (
 	"github.com/understudy-mq/understudy/replication/log"
 )
 
-// holdsRig wraps holds with a fake clock and a fake volume usage.
+// holdsRig runs the log retention for standbys with a fake clock and a fake volume usage.
 type holdsRig struct {
 	*holds
 	t     *testing.T
@@ -34,7 +34,7 @@ func newHoldsRig(t *testing.T) *holdsRig {
 	return r
 }
 
-// open loads the holds as a starting node does.
+// open loads the saved log retentions as a starting node does.
 func (r *holdsRig) open() {
 	o := Options{FS: r.fs, Dir: "/", Wall: func() time.Time { return r.clock }}
 	o.EnsureDefaults()
@@ -47,7 +47,7 @@ func (r *holdsRig) open() {
 
 func (r *holdsRig) pass(d time.Duration) { r.clock = r.clock.Add(d) }
 
-// one returns the report of the only hold, for a log that begins at index first.
+// one returns the status of the only log retention, for a log that begins at index first.
 func (r *holdsRig) one(first uint64) Hold {
 	r.t.Helper()
 	list := r.report([]log.SegmentInfo{

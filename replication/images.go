@@ -55,14 +55,15 @@ func (i *image) reached(at map[uint64]uint64) bool {
 	return true
 }
 
-// images tracks a node's rewind images. It belongs to the keeper's goroutine.
+// images tracks the copies of the store that a node keeps for rewinding. It belongs to the
+// goroutine that makes checkpoints and drops segments.
 type images struct {
 	fs    vfs.FS
 	dir   string // the images' directory; "" disables images
 	list  []image
 	begun uint64 // the number of the latest image that was begun
-	// spentAt has the segments that the current state does not need any more. An image that was begun
-	// before a segment was spent may need it, a later one does not.
+	// spentAt has the log segments that the current state no longer needs. An image that was begun
+	// while a segment was still needed may refer to it; a later one does not.
 	spentAt map[uint64]spentSegment
 	tried   time.Duration
 	written uint64 // bytes that the log had written when the latest image was made
@@ -167,14 +168,15 @@ func (x *images) spentBytes() (sum int64) {
 	return sum
 }
 
-// need reports whether an image may need a spent segment, for bodies that are live in the image or
-// for the entries after it. An image that was begun after the segment was spent needs neither,
-// because a segment is spent only once a checkpoint has passed it.
+// need reports whether an image may need a log segment that the current state does not, for bodies
+// that are live in the image or for the entries after it. An image that was begun after the segment
+// became obsolete needs neither, because a checkpoint had passed the segment by then.
 func (x *images) need(segment uint64) bool {
 	return slices.ContainsFunc(x.list, func(i image) bool { return i.Number <= x.spentAt[segment].begun })
 }
 
-// following is the input from which plan decides which images to keep.
+// following is what the node knows about its standbys, from which it decides which rewind images to
+// keep.
 type following struct {
 	at       map[uint64]uint64 // by group: the lowest position of all standbys
 	followed bool              // there is a standby that the log is kept for

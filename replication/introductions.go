@@ -3,10 +3,12 @@ package replication
 import "slices"
 
 // A node learns of new members from the system group's leader. If it was away while that leader
-// joined, it would refuse the leader's connections, and so never learn of it. Beacons therefore
-// name the system group's voters, and a node admits those that a known member has named.
+// joined, it would refuse the leader's connections, and so never learn of it. The nodes' periodic
+// status messages (beacons) therefore name the system group's voters, and a node admits those that
+// a known member has named.
 
-// takeIntroductions records the voters that a peer has named.
+// takeIntroductions records the voters that a peer has named, so that this node accepts their
+// connections.
 func (n *Node) takeIntroductions(from uint64, voters []uint64) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -21,8 +23,8 @@ func (n *Node) takeIntroductions(from uint64, voters []uint64) {
 	}
 }
 
-// endIntroductionsLocked forgets the introduced nodes of which this node has now learnt from the
-// log, and returns those that were removed meanwhile.
+// endIntroductionsLocked forgets the nodes that peers had named as voters, once this node has
+// learnt of them from the log. It returns those that were removed from the cluster meanwhile.
 func (n *Node) endIntroductionsLocked() (gone []uint64) {
 	system := n.conf[n.opts.Groups[0]]
 	for id := range n.introduced {

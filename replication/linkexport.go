@@ -10,19 +10,20 @@ import (
 	"time"
 )
 
-// A node without a replica fetches an Export from another node, one chunk per question.
+// A node without a replica fetches a group's snapshot from another node, one chunk per request.
 
 const (
 	chunkBytes = 1 << 20
-	// exportsMax bounds the exports that other nodes are fetching from this one.
+	// exportsMax limits the snapshots that other nodes are fetching from this one.
 	exportsMax = 16
-	// exportTimeout is how long either side waits for the other.
+	// exportTimeout is how long the nodes that send and fetch a snapshot wait for each other.
 	exportTimeout = time.Minute
 )
 
 var errExportGone = errors.New("the transfer of the snapshot was interrupted")
 
-// Export is Group.Export on any replica.
+// Export takes a snapshot of the group for a standby or backup, on this node or on another that has
+// a replica.
 func (l LinkLog) Export(ctx context.Context) (e *Export, err error) {
 	if l.g.HasReplica() {
 		if e, err = l.g.Export(ctx); !errors.Is(err, errNoReplica) {
@@ -71,7 +72,7 @@ func (s *fetchedSnapshot) Close() error {
 	return nil
 }
 
-// lentExport is an Export that another node fetches.
+// lentExport is a snapshot that another node is fetching from this one.
 type lentExport struct {
 	ctx    context.Context
 	stop   context.CancelFunc
@@ -132,7 +133,7 @@ func (x *lentExport) send(c chunk) error {
 	return errExportGone
 }
 
-// nextChunk appends an export's next chunk to out.
+// nextChunk appends to out the next chunk of a snapshot that another node is fetching.
 func (n *Node) nextChunk(ctx context.Context, id uint64, out []byte) ([]byte, error) {
 	n.relays.mu.Lock()
 	x := n.relays.exports[id]

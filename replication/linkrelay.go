@@ -19,18 +19,20 @@ import (
 // too late, it relays the request to the nodes that have one. link/DESIGN.md has the reasons.
 
 const (
-	// relayPrefix begins the questions of this file. They have their own pool of relaysMax, because
-	// most of them wait for an entry, and must not displace other questions.
+	// relayPrefix begins the requests that one node relays to another for a standby or backup. They
+	// have their own concurrency limit, relaysMax, because most of them wait for an entry, and must
+	// not displace other requests.
 	relayPrefix = "\x00link"
 	relaysMax   = 4096
-	// relayTimeout limits one replica's answer, and relayWait its wait for an entry.
+	// relayTimeout limits the wait for one replica's response to a relayed request. relayWait is how
+	// long that replica waits for a new entry.
 	relayTimeout = 2 * time.Second
 	relayWait    = time.Second
 	// relayPause is the delay before a relayed request is retried after a failure.
 	relayPause = 50 * time.Millisecond
 )
 
-// The verbs of a relayed question.
+// The kinds of request that a node relays to a replica for a standby or backup.
 const (
 	relayRead = iota + 1
 	relayAwait
@@ -43,7 +45,7 @@ const (
 	relayUnhold
 )
 
-// The first byte of an answer.
+// The first byte of the response to a relayed request.
 const (
 	relayOK = iota + 1
 	relayFailed
@@ -57,14 +59,15 @@ var (
 	errNoRelay   = errors.New("the node runs an older version")
 )
 
-// relays is a node's state for the questions that it answers.
+// relays is a node's state for serving the log and snapshot requests that other nodes relay to it.
 type relays struct {
 	slots   chan struct{}
 	mu      sync.Mutex
 	exports map[uint64]*lentExport
 }
 
-// relayed is a question. The meaning of the numbers and of data depends on the verb.
+// relayed is a request that a node passes to a replica for a standby or backup. The meaning of the
+// numbers and of data depends on its kind (verb).
 type relayed struct {
 	verb, group uint64
 	numbers     [4]uint64
@@ -84,7 +87,8 @@ func (q relayed) encode() []byte {
 
 func isRelayed(question []byte) bool { return bytes.HasPrefix(question, []byte(relayPrefix)) }
 
-// relay asks a node, which may be this one, and returns a reader of the answer.
+// relay sends a request about a group's log to a node, which may be this one, and returns a decoder
+// for the response.
 func (n *Node) relay(ctx context.Context, to uint64, q relayed, timeout time.Duration) (*reader, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -117,7 +121,8 @@ func (n *Node) answerRelayed(_ uint64, question []byte) []byte {
 	return answer
 }
 
-// carryOutRelayed appends the answer to out.
+// carryOutRelayed serves a request that another node has relayed for a standby or backup, and
+// appends the response to out.
 func (n *Node) carryOutRelayed(ctx context.Context, q relayed, out []byte) ([]byte, error) {
 	switch q.verb {
 	case relayChunk:
@@ -158,7 +163,8 @@ func (n *Node) carryOutRelayed(ctx context.Context, q relayed, out []byte) ([]by
 	return nil, errNoRelay
 }
 
-// readReplica is ReadLink, but fails if the replica is discarded meanwhile.
+// readReplica reads entries for a standby or backup from the local replica, and fails if that is
+// discarded meanwhile.
 func (g *Group) readReplica(index, term, hash uint64, bytesMax int) (r LinkRead, err error) {
 	if g.HasReplica() {
 		if r, err = g.ReadLink(index, term, hash, bytesMax); g.HasReplica() {
@@ -209,16 +215,16 @@ type LinkLog struct {
 	g *Group
 }
 
-// LinkLog returns the log of one of this node's groups, which may be remote.
+// LinkLog returns a group's log for standbys and backups, even if this node has no replica of it.
 func (n *Node) LinkLog(g *Group) LinkLog { return LinkLog{n, g} }
 
-// Status is Group.Status.
+// Status returns the group's status as this node sees it.
 func (l LinkLog) Status() Status { return l.g.Status() }
 
-// Changed is Group.Changed.
+// Changed returns a channel that is closed when the group's status changes.
 func (l LinkLog) Changed() <-chan struct{} { return l.g.Changed() }
 
-// Committed is Group.Committed.
+// Committed returns the group's commit index as a majority confirms it; see Group.Committed.
 func (l LinkLog) Committed(ctx context.Context) (uint64, error) { return l.g.Committed(ctx) }
 
 // Now returns the group's cluster time, or the system group's without a replica.
@@ -239,14 +245,14 @@ func (l LinkLog) others(s Status) (ids []uint64) {
 	return ids
 }
 
-// ReadLink is Read without a deadline of the caller's.
+// ReadLink returns the applied entries after a position. It calls Read without a deadline.
 func (l LinkLog) ReadLink(index, term, hash uint64, bytesMax int) (LinkRead, error) {
 	return l.Read(l.n.ctx, index, term, hash, bytesMax)
 }
 
-// Read is Group.ReadLink on a replica that has the entries. A bytesMax of 0 may return none.
-// The status is ReadPurged only if a majority of the voters lacks them, and no replica that answers
-// has them. Errors: the log cannot be read, or too few replicas answer.
+// Read returns the applied entries after a position, from any replica that has them. A bytesMax of
+// 0 may return none. The status is ReadPurged only if a majority of the voters lacks them, and no
+// replica that answers has them. Errors: the log cannot be read, or too few replicas answer.
 func (l LinkLog) Read(ctx context.Context, index, term, hash uint64, bytesMax int) (LinkRead, error) {
 	best, err := l.g.readReplica(index, term, hash, bytesMax)
 	if best.Status != ReadPurged && !errors.Is(err, errNoReplica) {
@@ -266,7 +272,8 @@ func (l LinkLog) Read(ctx context.Context, index, term, hash uint64, bytesMax in
 		case failure != nil:
 			err = failure
 		}
-		// An older node has every group, so a reader can ask it directly.
+		// A node of an older release serves no relayed reads, and is treated as lacking the entries. It
+		// has every group, so a standby can ask it directly.
 		if slices.Contains(s.Voters, id) && (r.Status == ReadPurged || errors.Is(failure, errNoRelay)) {
 			purged++
 		}
@@ -338,8 +345,9 @@ func (l LinkLog) awaitLeader(ctx context.Context, leader, index uint64) (uint64,
 	return answer.uvarint(), nil
 }
 
-// BeforePromotion is Group.BeforePromotion on a replica whose log reaches back far enough. Errors:
-// raft.ErrCompacted if no replica that answers has such a log; no replica answers.
+// BeforePromotion returns the position just before the group's promotion, from a replica whose log
+// reaches back that far. It fails if no replica answers, and with raft.ErrCompacted if none that
+// answers has such a log.
 func (l LinkLog) BeforePromotion(ctx context.Context) (index, term, hash uint64, err error) {
 	for _, id := range append([]uint64{l.n.opts.NodeID}, l.others(l.g.Status())...) {
 		r, failure := l.n.relay(ctx, id, relayed{verb: relayPromotion, group: l.g.id}, relayTimeout)

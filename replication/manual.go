@@ -109,14 +109,15 @@ func (m *Manual) Change(group uint64, verb Verb, node uint64, address string, an
 	g.change(request{verb: uint64(verb), node: node, address: address}, func(err error, _ bool) { answer(err) })
 }
 
-// Move is Change for a step of a move. other is the voter that Swap replaces, or for Host the
-// applied index in the new node's Status.
+// Move requests one step of moving a replica, from a group that this node leads. For the step Swap,
+// other is the voter to replace; for Host, it is the applied index in the new node's Status.
 func (m *Manual) Move(group uint64, verb Verb, node, other uint64, answer func(error)) {
 	q := request{verb: uint64(verb), node: node, other: other}
 	m.node.Group(group).change(q, func(err error, _ bool) { answer(err) })
 }
 
-// Committed is Group.Committed with a callback, which is called at most once.
+// Committed requests the group's read index (see Group.Committed), and passes it to a callback at
+// most once.
 func (m *Manual) Committed(group uint64, answer func(index uint64)) {
 	m.node.Group(group).inquire(context.Background(), answer)
 }

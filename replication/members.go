@@ -151,7 +151,7 @@ func (g *Group) proposeChange(w *waiter) {
 	}
 }
 
-// checkWaiters answers the changes that have been carried out.
+// checkWaiters responds to the membership requests that have taken effect.
 func (g *Group) checkWaiters() {
 	kept := g.waiters[:0]
 	for _, w := range g.waiters {

@@ -191,7 +191,8 @@ func TestFollowerTooFarBehindIsBroughtUpByASnapshot(t *testing.T) {
 	})
 }
 
-// stalling is a state machine whose first Stage blocks until may is closed.
+// stalling is a state machine that blocks while receiving its first snapshot, until the channel may
+// is closed.
 type stalling struct {
 	*simtest.Machine
 	begun, may chan struct{}
@@ -273,8 +274,8 @@ func (o observed) Checkpoint(done func(error)) bool {
 	return o.Machine.Checkpoint(done)
 }
 
-// A snapshot that pins the log while the keeper checks a segment for live bodies may need bodies
-// that were live a moment before.
+// A snapshot may pin the log just while a segment is being checked for deletion. It may then need
+// message bodies that the current state has only just released.
 func TestLogThatIsPinnedWhileItIsLookedThroughIsKept(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := options(t, 1)

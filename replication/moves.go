@@ -15,7 +15,8 @@ import (
 // A replica moves in three steps, each of which can be repeated under any leader: AddReplica on the
 // new node, SwapVoters, and RetireReplica. They need feature level 3 on every node.
 
-// retired is the context of a removal that leaves the node in the cluster.
+// retired is the Context of a Raft configuration change that removes a node from one group, but not
+// from the cluster.
 const retired = "retired"
 
 // notYet wraps a temporary refusal, after which the request is retried.
@@ -94,7 +95,7 @@ func (n *Node) RetireReplica(ctx context.Context, group, node uint64) error {
 	return n.changeOne(ctx, group, request{verb: verbRetire, node: node})
 }
 
-// admissibleMove is admissible for the verbs of this file.
+// admissibleMove returns an error if a step of moving a replica is not allowed now.
 func (g *Group) admissibleMove(q request) error {
 	m := g.members
 	switch {
@@ -127,7 +128,8 @@ func (g *Group) admissibleMove(q request) error {
 	return nil
 }
 
-// mayDemote checks that voters keep a quorum without node. A leader hands over first.
+// mayDemote checks that the other voters keep a quorum without node. If node is the leader, it
+// transfers the leadership first.
 func (g *Group) mayDemote(node uint64, voters []uint64) error {
 	rest, reachable := 0, 0
 	for _, id := range voters {
@@ -166,7 +168,7 @@ func (g *Group) matchOf(node uint64) (match uint64) {
 	return match
 }
 
-// confChange returns the change that carries out a request.
+// confChange returns the Raft configuration change for a membership request.
 func (g *Group) confChange(q request) *pb.ConfChangeV2 {
 	kind := map[uint64]pb.ConfChangeType{
 		verbAdd: pb.ConfChangeAddLearnerNode, verbHost: pb.ConfChangeAddLearnerNode, verbDemote: pb.ConfChangeAddLearnerNode,

@@ -25,8 +25,8 @@ func (o *openSnapshots) take(m Machine) (Snapshot, error) {
 	return s, nil
 }
 
-// closeAll runs after the apply goroutines have ended. It waits for snapshots that are being
-// written, whose next write fails.
+// closeAll closes the remaining snapshots, after the apply goroutines have ended. It waits for
+// those that are being written, whose next write fails.
 func (o *openSnapshots) closeAll() (err error) {
 	for s := range o.open.Range {
 		err = errors.Join(err, s.(*openSnapshot).Close())

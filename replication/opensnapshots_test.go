@@ -87,7 +87,8 @@ func (s stopScene) delaySnapshots() {
 	}
 }
 
-// stopScenes each leave a snapshot in another state. They return the check that follows the stop.
+// stopScenes are test cases that each put a snapshot into a different state before the node stops.
+// Each returns the check to run after the stop.
 var stopScenes = map[string]func(*testing.T, stopScene) func(){
 	"taken for a follower": func(t *testing.T, s stopScene) func() {
 		s.delaySnapshots()

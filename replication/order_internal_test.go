@@ -22,7 +22,7 @@ func (l *lateLog) sync() {
 	l.done = l.done[1:]
 }
 
-// slowInstall is a state machine that calls meanwhile during Install.
+// slowInstall is a state machine that runs the hook "meanwhile" while it installs a snapshot.
 type slowInstall struct {
 	Machine
 	meanwhile func()
@@ -87,8 +87,8 @@ func inOrder(g *Group) (out []uint64) {
 func TestResponsesOfTheLogDoNotOvertakeAnInstallation(t *testing.T) {
 	for _, c := range []struct {
 		what string
-		// The number of writes that complete before the installation, during it, and while its response
-		// is delivered.
+		// The numbers of log writes that complete before a snapshot's installation, during it, and while
+		// its response is delivered to Raft.
 		ahead, meanwhile, told int
 	}{
 		{"all are there before", 3, 0, 0},

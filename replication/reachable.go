@@ -13,10 +13,12 @@ func (n *Node) Reachable(peer uint64) bool {
 	return at != 0 && n.mono()-at < 3*time.Duration(n.opts.ElectionTicks)*n.opts.TickInterval
 }
 
-// Silence returns the time since a peer last sent this node anything but its clock.
+// Silence returns the time since a peer last sent this node anything but its periodic clock
+// reading.
 func (n *Node) Silence(peer uint64) time.Duration { return n.mono() - n.heard(peer) }
 
-// Detour returns the node through which this one reaches a peer, or 0 if it uses no detour.
+// Detour returns the third node that forwards this node's connection to a peer, or 0 if there is
+// none.
 func (n *Node) Detour(peer uint64) (via uint64) {
 	if n.wires == nil {
 		return 0

@@ -9,7 +9,8 @@ import (
 	"github.com/understudy-mq/understudy/replication/log"
 )
 
-// vacate discards a replica that the group has retired. The term and the vote stay.
+// vacate discards this node's replica after the node was removed from the group. Raft's term and
+// vote are kept.
 func (g *Group) vacate(b *bulletin) {
 	if g.apply.feed.feeder == nil || (logEnd{b.term, b.index}).before(g.logEnd()) {
 		return // the bulletin is older than this replica
@@ -20,8 +21,8 @@ func (g *Group) vacate(b *bulletin) {
 	}
 }
 
-// discard begins to replace the replica by an empty state at index and term, and reports whether
-// it could. b describes the group from then on, and may be nil.
+// discard begins to replace the replica by an empty state at index and term, and reports whether it
+// could. b is the leader's status report, which describes the group from then on, and may be nil.
 func (g *Group) discard(index, term uint64, b *bulletin) bool {
 	fed := g.me.incarnation != 0
 	hide := func() { // readers must not see the empty state
@@ -95,7 +96,8 @@ func (g *Group) rebuild(index, term uint64, change func() error) bool {
 	return true
 }
 
-// marker is the write that makes the log empty after an entry. It keeps a later term and its vote.
+// marker returns the write that empties the log, so that it starts after the given entry. If Raft's
+// current term is at least the entry's, that term and its vote are kept.
 func (g *Group) marker(index, term uint64) log.Write {
 	hard, _, _ := g.log.InitialState()
 	vote := uint64(0)

@@ -90,12 +90,12 @@ func (a *appended) behind(bytes int64) uint64 {
 // needless returns the newest entry that neither a restart nor a follower needs from the log. A
 // leader keeps up to FollowerLagBytes for a slow follower, and more after sending it a snapshot
 // (see retention). A follower keeps a quarter of that in case it becomes leader, and also the
-// entries that the leader's notices name.
+// entries that the leader has announced it keeps for others.
 func (g *Group) needless() uint64 { return g.needlessBefore(0) }
 
-// needlessBefore is needless for a segment that is followed by the given number of bytes, of all
-// groups. Those count as lag too, or an idle group's entries would keep the shared log from being
-// truncated.
+// needlessBefore returns the newest entry that neither a restart nor a follower needs, for a
+// segment that is followed by the given number of bytes of all groups. Those bytes count towards a
+// follower's lag too, or an idle group's entries would keep the shared log from being truncated.
 func (g *Group) needlessBefore(after int64) uint64 {
 	durable, _ := g.machine.Durable()
 	limit := min(durable, g.snapshots.floor(), g.noticedFloor())
@@ -187,8 +187,8 @@ func (k *keeper) reclaim(ctx context.Context) {
 	}
 }
 
-// segments returns the log's segments. Of a discarded replica they leave out the entries that were
-// never committed, because no checkpoint would ever pass those.
+// segments returns the log's segments. Their index ranges leave out the uncommitted entries of a
+// discarded replica, because no checkpoint would ever cover those and let the segment be dropped.
 func (n *Node) segments() []log.SegmentInfo {
 	list := n.log.Segments()
 	for i, s := range list {

@@ -26,8 +26,9 @@ const (
 	pauseElections = 40
 	// noticeTicks is the interval at which a leader announces the log that it keeps for followers.
 	noticeTicks = 10
-	// noticeElections is the number of election timeouts for which a leader's notice stays valid. That
-	// is enough to elect another leader, which then repeats the notice.
+	// noticeElections is the number of election timeouts for which a leader's announcement of the log
+	// that it keeps for a follower stays valid. That is enough to elect another leader, which then
+	// repeats it.
 	noticeElections = 4
 )
 
@@ -202,7 +203,8 @@ func (g *Group) announceRetained() {
 	}
 }
 
-// takeNotice stores a leader's notice, unless one from a later term is stored.
+// takeNotice stores a leader's announcement of the log that it keeps for a follower, unless one
+// from a later term is stored.
 func (g *Group) takeNotice(n notice) {
 	s := &g.snapshots
 	if s.notices == nil {
@@ -214,15 +216,16 @@ func (g *Group) takeNotice(n notice) {
 	}
 }
 
-// freshNotices deletes the expired notices, and returns the rest.
+// freshNotices returns the leader's announcements of the log that it keeps for followers, after
+// deleting the expired ones.
 func (g *Group) freshNotices() map[uint64]notice {
 	old := noticeElections * uint64(g.env.opts.ElectionTicks)
 	maps.DeleteFunc(g.snapshots.notices, func(_ uint64, n notice) bool { return g.ticks-n.tick > old })
 	return g.snapshots.notices
 }
 
-// noticedFloor returns the index after which the leader's notices require the log to be kept. It
-// returns the maximum uint64 if there is no notice, or the volume is too full.
+// noticedFloor returns the index after which the log must be kept for followers, as the leader has
+// announced. It returns the maximum uint64 if there is no announcement, or the volume is too full.
 func (g *Group) noticedFloor() uint64 {
 	low := ^uint64(0)
 	for _, n := range g.freshNotices() {

@@ -95,8 +95,8 @@ func bare(self uint64) (*Group, *sink) {
 	return g, net
 }
 
-// leading makes a bare group the ready leader of term 5, with node 2 registered as incarnation 7,
-// its last batch 3.
+// leading makes a test group the ready leader of term 5. Node 2 is registered as incarnation 7, and
+// its last batch is number 3.
 func leading() (*Group, *sink) {
 	g, net := bare(1)
 	g.term, g.leader = 5, 1
@@ -192,8 +192,8 @@ func TestADroppedExpectFrameIsSentAgain(t *testing.T) {
 	}
 }
 
-// follower makes a bare group node 2, registered as incarnation 7, that has sent batches 1 to n to
-// leader 1 in term 5.
+// follower sets up a test group as node 2, which is registered as incarnation 7 and has sent
+// batches 1 to n to leader 1 in term 5.
 func follower(t *testing.T, n int) (*Group, *sink) {
 	g, net := bare(2)
 	g.term, g.leader = 5, 1
@@ -392,7 +392,8 @@ func TestBatchesAndEntriesLeaveEveryMillisecondWhileCommitsAreSlow(t *testing.T)
 	}
 }
 
-// Under load, more batches would only be smaller ones, each with its own system calls.
+// Under load, allowing more batches in flight would only make them smaller, and each costs its own
+// system calls.
 func TestBatchesAndEntriesAreNotSpacedUnderLoad(t *testing.T) {
 	const unapplied = 32 << 10
 	s := newSubmitter(func() {}, func() time.Duration { return time.Second })
@@ -536,7 +537,7 @@ func checkWriteBack[T any](t *testing.T, b []byte, decode func([]byte) (T, error
 	}
 }
 
-// shortLog is a log of which only the beginning is known.
+// shortLog is a fake log that implements only FirstIndex.
 type shortLog struct {
 	GroupLog
 	first uint64
@@ -544,7 +545,7 @@ type shortLog struct {
 
 func (l shortLog) FirstIndex() (uint64, error) { return l.first, nil }
 
-// cutAt is a snapshot at an index.
+// cutAt is a fake snapshot at a given log index.
 type cutAt uint64
 
 func (c cutAt) Index() uint64                       { return uint64(c) }

@@ -302,7 +302,7 @@ func (s *snapshots) release() {
 }
 
 // installed updates the group after a snapshot has replaced the state. The effects of the skipped
-// entries were never produced on this node. A learner gets them from the feed. A voter closes its
+// entries were never produced on this node. A learner gets them from the leader. A voter closes its
 // clients, and their sessions resume.
 func (g *Group) installed(r *report) {
 	g.snapshots.release()

@@ -8,8 +8,8 @@ import (
 )
 
 // A standby's group originates nothing. Its leader proposes only the primary's entries (Replay) and
-// local facts (ControlLocal), with the last applied timestamp. There is no Tick, NodeUp, NodeDown,
-// LeaderUp or batch until the state machine reports the promotion.
+// commands about the standby cluster itself (ControlLocal), with the last applied timestamp. There
+// is no Tick, NodeUp, NodeDown, LeaderUp or batch until the state machine reports the promotion.
 
 const (
 	// replaysInFlight limits the primary's entries that are proposed and not yet applied.
@@ -54,7 +54,8 @@ func (g *Group) sendReplay(index uint64, envelope []byte) {
 	}
 }
 
-// receiveReplay decodes a frame of sendReplay. The envelope is copied.
+// receiveReplay decodes a frame in which a peer forwards an entry of the primary. The entry's bytes
+// are copied.
 func receiveReplay(from uint64, payload []byte) (event, error) {
 	index, n := binary.Uvarint(payload)
 	if n <= 0 {
@@ -64,15 +65,17 @@ func receiveReplay(from uint64, payload []byte) (event, error) {
 	return event{kind: eventCall, from: from, size: len(payload), call: func(g *Group) { g.takeReplay(index, envelope) }}, nil
 }
 
-// ControlLocal is Control for local facts: replication commands, ClusterInit and NodeAddress. A
-// standby's leader accepts no other commands.
+// ControlLocal sends the leader commands that concern only this cluster: replication commands,
+// ClusterInit and NodeAddress. It works as Control does, but a standby's leader accepts no other
+// commands.
 func (g *Group) ControlLocal(commands []byte) error {
 	commands = append([]byte(nil), commands...)
 	g.in.put(event{kind: eventCall, call: func(g *Group) { g.sendForward(forward{seq: controlLocal, commands: commands}) }})
 	return nil
 }
 
-// controlLocal is the sequence number that marks local facts among control commands.
+// controlLocal is the sequence number that marks a control command as concerning only this cluster,
+// so that a standby accepts it.
 const controlLocal = 1
 
 // Changed returns a channel that is closed when this node applies another entry of the group, or
@@ -111,7 +114,7 @@ func (o *Options) seeded(group uint64) bool {
 	return o.Seeded && (o.SeededGroups == 0 || group < uint64(o.SeededGroups))
 }
 
-// replays is the part of leadership that only a standby uses.
+// replays is the state with which a standby's leader proposes the primary's entries.
 type replays struct {
 	next    uint64 // the primary's index that is accepted next; 0 if not yet known
 	pending [][]byte
@@ -136,7 +139,8 @@ func (g *Group) takeReplay(index uint64, envelope []byte) {
 	g.submits.landed.Add(int64(len(envelope))) // count replay as load, so that leader balancing moves an idle group instead
 }
 
-// packReplays proposes each pending envelope as an entry. Those that Raft refuses stay pending.
+// packReplays proposes each pending entry of the primary as an entry of the standby's log. Those
+// that Raft refuses stay pending.
 func (g *Group) packReplays() {
 	l := g.lead
 	r := &l.replays
@@ -156,7 +160,8 @@ func (g *Group) packReplays() {
 	r.pending = r.pending[:rest]
 }
 
-// standing updates whether the group is a standby, and handles the change of role.
+// standing updates whether the group is a standby, and switches its behaviour when it becomes one
+// or is promoted.
 func (g *Group) standing(r *report) {
 	was := g.standby
 	g.standby = g.standsBy(r)

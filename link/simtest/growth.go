@@ -8,8 +8,8 @@ import (
 	"github.com/understudy-mq/understudy/replication"
 )
 
-// At either site one node may lack the replica of a data group, and knows that group only from late
-// bulletins. The primary may add groups.
+// At either site one node may lack the replica of a data group, and knows that group only from its
+// leader's delayed status reports. The primary may add groups.
 
 const (
 	groupMark = "group"
@@ -48,7 +48,8 @@ func (w *World) addGroup() {
 	}
 }
 
-// openGroup lets the standby's nodes open a group that it has replayed. w.mu is held.
+// openGroup lets the standby's nodes open a new group, whose creation the standby has replayed.
+// w.mu is held.
 func (w *World) openGroup() {
 	id := uint64(len(w.standby))
 	w.standby = append(w.standby, newStandbyGroup(int(id)%nodes))
@@ -68,7 +69,8 @@ func (w *World) logs(node int) map[uint64]source.Log {
 	return logs
 }
 
-// Read is ReadLink for a log that may relay.
+// Read returns the entries after a position, also on a node that must fetch them from another's
+// replica.
 func (l sourceLog) Read(_ context.Context, index, term, hash uint64, bytesMax int) (replication.LinkRead, error) {
 	return l.ReadLink(index, term, hash, bytesMax)
 }

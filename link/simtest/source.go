@@ -238,7 +238,8 @@ func (s sourceNode) Drain(_ context.Context, d wire.Drain) (wire.DrainAnswer, er
 	return wire.DrainAnswer{State: "fenced"}, nil
 }
 
-// Fence fences the primary permanently, after checking that the cuts are positions in its log.
+// Fence fences the primary permanently, after checking that its log contains the positions at which
+// the standby was promoted.
 func (s sourceNode) Fence(_ context.Context, f wire.Fence) (wire.FenceAnswer, error) {
 	s.w.mu.Lock()
 	defer s.w.mu.Unlock()

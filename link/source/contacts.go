@@ -11,8 +11,8 @@ import (
 	"github.com/understudy-mq/understudy/link/wire"
 )
 
-// contactLasts is how long a refusal or an alert is current. Callers repeat both every second or
-// more often.
+// contactLasts is how long a refused request, or a health alert from the other cluster, is still
+// reported. Both recur at least once a second while the problem lasts.
 const contactLasts = 3 * time.Second
 
 // Contacts summarizes the refusals, alerts and encryption settings seen on the link port in the
@@ -23,12 +23,12 @@ type Contacts struct {
 	// may only read.
 	Unfenced string
 	Alerts   []wire.Alert // the alerts of the standbys' nodes, sorted by node
-	// Plain and Encrypting name the readers by how they store the log. A standby whose nodes differ
-	// is in both.
+	// Plain and Encrypting name the standbys and backups that store the log unencrypted and encrypted.
+	// A standby whose nodes differ is in both.
 	Plain, Encrypting []string
 }
 
-// storage records whether a reader encrypts the log that it stores.
+// storage records whether a standby or backup encrypts the log that it stores.
 type storage struct {
 	reader    string
 	encrypted bool
@@ -115,5 +115,6 @@ func (c *contacts) at(now time.Time) Contacts {
 	return all
 }
 
-// Contacts returns the current refusals and alerts.
+// Contacts returns the recently refused callers of the link port, and the standbys' recent health
+// alerts.
 func (s *Server) Contacts() Contacts { return s.contacts.at(time.Now()) }

@@ -19,12 +19,12 @@ import (
 
 const (
 	stepBytes = 1 << 20 // size of one read from the log
-	// pace is the minimum time between two answers about a group to one reader. It batches entries,
-	// because an answer costs both sides more than its entries do. It does not apply while a
-	// confirm waits for the reader, or to a stream that is catching up.
+	// pace is the minimum time between two responses with a group's entries to one standby or backup.
+	// It batches entries, because a response costs both sides more than its entries do. It does not
+	// apply while a confirm waits for the standby, or to a stream that is catching up.
 	pace = 20 * time.Millisecond
-	// proveTimeout is how long a heartbeat waits for a quorum before it is answered without a
-	// proof.
+	// proveTimeout is how long a heartbeat waits for a quorum to confirm the commit index, before it
+	// is answered without that index.
 	proveTimeout = 500 * time.Millisecond
 )
 
@@ -62,14 +62,15 @@ func (s *Server) read(w http.ResponseWriter, r *http.Request) {
 	s.answer(w, log, q)
 }
 
-// acknowledges reports whether a read's position counts as an acknowledgement: the reader must be a
-// standby of this cluster. A node that has missed a switchover still asks for the log of its former
-// primary.
+// acknowledges reports whether a request for entries also acknowledges the earlier ones, which
+// requires that the caller is a standby of this cluster. A node that has missed a switchover still
+// asks for the log of its former primary.
 func (s *Server) acknowledges(q wire.ReadRequest) bool {
 	return !wire.IsBackup(q.Reader) && (q.Cluster == "" || q.Cluster == s.o.Identity().Cluster)
 }
 
-// await waits until there is an entry after the position and pace has elapsed.
+// await waits until there is an entry after the position, and the minimum time between two
+// responses (pace) has elapsed.
 func (s *Server) await(ctx context.Context, log Log, q wire.ReadRequest) {
 	ctx, cancel := context.WithTimeout(ctx, time.Duration(min(max(q.WaitMillis, 0), wire.WaitMillisMax))*time.Millisecond)
 	defer cancel()
@@ -148,8 +149,9 @@ func (s *Server) begin(log Log, q wire.ReadRequest) (wire.Head, []replication.Li
 	return head, first.Entries, nil
 }
 
-// outgrown reports whether a read is from a backup of an older version that lacks a group. It would
-// never notice the group, so it must be made to begin again.
+// outgrown reports whether a read comes from an older release's backup that does not know all of
+// the cluster's groups. It would never notice an added group, so it must be made to start a new
+// backup.
 func (s *Server) outgrown(q wire.ReadRequest) bool {
 	if q.Level >= entry.LevelGuards || !wire.IsBackup(q.Reader) {
 		return false
@@ -250,13 +252,13 @@ func (s *Server) beat(w http.ResponseWriter, r *http.Request) {
 	wire.WriteJSON(w, http.StatusOK, a)
 }
 
-// backupNotes is an optional interface of Notes.
+// backupNotes is implemented by a Notes that also records the progress of backups.
 type backupNotes interface {
 	// BackedUp records that a backup of this cluster can be restored up to a time (Unix ms).
 	BackedUp(until int64)
 }
 
-// done forgets a reader, and releases its log retention and its snapshot.
+// done forgets a standby or backup, and releases its log retention and its snapshot.
 func (s *Server) done(reader string) {
 	s.o.Notes.Done(reader)
 	if s.o.Seeds != nil {

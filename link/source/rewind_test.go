@@ -10,7 +10,8 @@ import (
 	"github.com/understudy-mq/understudy/link/wire"
 )
 
-// cutsOf is Options.Cuts of a cluster that was promoted in the place of former.
+// cutsOf returns a fake Options.Cuts, which reports how far a promoted cluster had replicated the
+// cluster former.
 func cutsOf(former string) func(string) ([]wire.Cut, error) {
 	return func(cluster string) ([]wire.Cut, error) {
 		if cluster != former {

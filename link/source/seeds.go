@@ -82,7 +82,7 @@ func OpenSeedsOn(fs vfs.FS, dir string, groups map[uint64]Exporter, logger *slog
 
 var errTooManySeeds = errors.New("this node has reached its limit of initial snapshots: try again in 10 minutes, or use another node")
 
-// get returns a reader's snapshot, and starts creating one if there is none.
+// get returns the snapshot for a standby or backup, and starts creating one if there is none.
 func (s *Seeds) get(reader string, base wire.Seed) (*spool, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -116,7 +116,8 @@ func (s *Seeds) expire() {
 	}
 }
 
-// drop deletes a reader's snapshot. One that is still being written expires later.
+// drop deletes the snapshot made for a standby or backup. One that is still being written expires
+// later.
 func (s *Seeds) drop(reader string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -221,8 +222,8 @@ func (s *Server) seed(w http.ResponseWriter, r *http.Request) {
 	wire.WriteJSON(w, http.StatusOK, p.Seed)
 }
 
-// hold starts log retention for a reader before its snapshot is taken. Each snapshot request renews
-// it.
+// hold starts log retention for a standby or backup before its snapshot is taken. Each snapshot
+// request renews it.
 func (s *Server) hold(reader, standby string) {
 	s.mu.Lock()
 	known := s.readers[reader]

@@ -37,7 +37,7 @@ func (p *picture) Export(context.Context) (*replication.Export, error) {
 	return &replication.Export{Snapshot: cut{p.text}, Hash: 9, Fingerprint: 8}, nil
 }
 
-// cut is a replication.Snapshot.
+// cut is a fake replication.Snapshot whose content is a fixed text.
 type cut struct{ text string }
 
 func (c cut) Index() uint64                      { return 5 }

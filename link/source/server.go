@@ -28,7 +28,7 @@ type Log interface {
 
 // relayingLog is an optional interface of a Log that may read from other nodes.
 type relayingLog interface {
-	// Read is ReadLink with a deadline.
+	// Read returns the applied entries after a position, and gives up when ctx ends.
 	Read(ctx context.Context, index, term, hash uint64, bytesMax int) (replication.LinkRead, error)
 	// AwaitEntry returns when there is an entry after index, or when ctx ends.
 	AwaitEntry(ctx context.Context, index uint64)
@@ -49,23 +49,25 @@ type Identity struct {
 	Fenced     bool
 }
 
-// Notes records the readers' positions, for log retention and synchronous confirms.
+// Notes records the positions of standbys and backups, for log retention and synchronous confirms.
 type Notes interface {
 	// Note records that a reader has all entries up to these positions, and the feature level that its
 	// members support.
 	Note(reader, standby string, level uint64, positions []wire.Position)
-	// Done ends a reader's log retention.
+	// Done ends the log retention for a standby or backup.
 	Done(reader string)
 	// Returned records that the former primary with this UUID is rejoining as a standby.
 	Returned(former string)
-	// Held returns the state of a reader's log retention on this node, or nil if it has none.
+	// Held returns the state of this node's log retention for a standby or backup, or nil if there is
+	// none.
 	Held(reader string) *wire.Hold
 	// Hurried reports whether confirms in the group wait for the standby, so that entries must be sent
 	// without a batching delay.
 	Hurried(group uint64) bool
 }
 
-// Failover exchanges the messages of automatic failover with standbys that may fence.
+// Failover exchanges the messages of automatic failover with standbys that have the permission to
+// fence this cluster.
 type Failover interface {
 	// Beat receives the failover message in a heartbeat of the standby with the given UUID.
 	Beat(standby string, note []byte)
@@ -227,7 +229,8 @@ func (s *Server) decode(w http.ResponseWriter, r *http.Request, v any) bool {
 	return true
 }
 
-// checkReader reports whether a reader may be served. If not, it responds with 409 Conflict.
+// checkReader reports whether a standby or backup may be served. If not, it responds with 409
+// Conflict.
 func (s *Server) checkReader(w http.ResponseWriter, r *http.Request, reader, standby string) bool {
 	reason := s.admits(reader, standby)
 	if reason != "" {
@@ -236,7 +239,7 @@ func (s *Server) checkReader(w http.ResponseWriter, r *http.Request, reader, sta
 	return reason == ""
 }
 
-// admits returns the reason to refuse a reader, or "" if it may be served.
+// admits returns the reason to refuse a standby or backup, or "" if it may be served.
 func (s *Server) admits(reader, standby string) string {
 	id := s.o.Identity()
 	switch {
@@ -255,13 +258,13 @@ func (s *Server) admits(reader, standby string) string {
 // RoleStandby is the Identity.Role of a cluster that replays another.
 const RoleStandby = "standby"
 
-// Reasons for refusing a reader.
+// Reasons for refusing a standby or backup.
 const (
 	ReasonSelf    = "the source is the standby itself"
 	ReasonStandby = "this cluster is a standby itself: point --link-source at its primary"
 )
 
-// note records a reader's positions.
+// note records the log positions of a standby or backup.
 func (s *Server) note(reader, standby string, level uint64, positions []wire.Position) {
 	s.o.Notes.Note(reader, standby, level, positions)
 	s.mu.Lock()
@@ -303,10 +306,11 @@ func (s *Server) answered(q wire.ReadRequest) {
 	}
 }
 
-// readersMax limits the readers that are remembered, because callers choose their own names.
+// readersMax limits the standbys and backups that are remembered, because callers choose their own
+// names.
 const readersMax = 64
 
-// Readers returns the readers that have contacted this node since it started.
+// Readers returns the standbys and backups that have contacted this node since it started.
 func (s *Server) Readers() []Reader {
 	s.mu.Lock()
 	defer s.mu.Unlock()

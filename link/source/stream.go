@@ -18,11 +18,13 @@ import (
 )
 
 const (
-	// streamsMax bounds the open streams. Further reads are answered once, without an upgrade.
+	// streamsMax limits the connections that stream log entries. Further requests get a single
+	// response, without the HTTP upgrade.
 	streamsMax = 256
 	// ackTimeout ends a stream whose standby is silent. A standby acknowledges every second.
 	ackTimeout = 10 * time.Second
-	// keepAlive is the longest pause between answers, and between checks of the reader's rights.
+	// keepAlive is the longest pause between a stream's responses, and between checks that the standby
+	// is still authorized.
 	keepAlive = time.Second
 )
 
@@ -127,7 +129,8 @@ func (x *stream) receiveAcks(r io.Reader, q wire.ReadRequest) {
 
 var errRevoked = errors.New("the reader is no longer admitted")
 
-// send writes answers until one has a status other than Entries, or something fails.
+// send streams batches of entries until a read of the log gives a status other than Entries, or
+// something fails.
 func (x *stream) send(ctx context.Context) error {
 	out, flush, err := x.accept()
 	if err != nil {
@@ -160,8 +163,8 @@ func (x *stream) send(ctx context.Context) error {
 	}
 }
 
-// accept answers the upgrade. It returns the writer for the answers, and a function that sends
-// them.
+// accept confirms the HTTP upgrade to a stream. It returns the writer for the responses, and a
+// function that flushes them.
 func (x *stream) accept() (out io.Writer, flush func() error, err error) {
 	response := "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: " + duplex.Protocol + "\r\n"
 	w := bufio.NewWriterSize(x.conn, 64<<10)
@@ -176,7 +179,8 @@ func (x *stream) accept() (out io.Writer, flush func() error, err error) {
 	return z, func() error { return errors.Join(z.Flush(), w.Flush()) }, err
 }
 
-// admitted repeats the checks that a read passes, since tokens, keys and roles change.
+// admitted checks again that the receiver of an open stream may read the log, since tokens, keys
+// and roles change.
 func (x *stream) admitted() bool {
 	s := x.server
 	return s.mayRead(x.request) && (!x.pinned || s.trusts(x.request)) && s.admits(x.read.Reader, x.read.Standby) == ""

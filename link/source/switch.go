@@ -17,7 +17,8 @@ type Switch interface {
 	// Drain drains and fences the cluster for a switchover, or undoes both. It returns the progress so
 	// far, and is called repeatedly until it is done.
 	Drain(ctx context.Context, d wire.Drain) (wire.DrainAnswer, error)
-	// Fence fences the cluster permanently, provided that the cuts are positions in its own log.
+	// Fence fences the cluster permanently, provided that its log contains the positions at which the
+	// standby was promoted.
 	Fence(ctx context.Context, f wire.Fence) (wire.FenceAnswer, error)
 }
 

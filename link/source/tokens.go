@@ -42,7 +42,7 @@ func OpenTokens(path string, logger *slog.Logger) (*Tokens, error) {
 	return OpenTokensOn(platform.Host{}, path, logger)
 }
 
-// OpenTokensOn is OpenTokens for a file of a host.
+// OpenTokensOn reads a token file from the given host's file system; see OpenTokens.
 func OpenTokensOn(host platform.Host, path string, logger *slog.Logger) (*Tokens, error) {
 	t := &Tokens{host: host, path: path, logger: logger}
 	seen, hashes, err := t.read(true)

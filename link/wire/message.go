@@ -29,10 +29,11 @@ const (
 	NameBytesMax  = 128      // length of a reader's name
 )
 
-// backupPrefix begins the name of every reader that is a backup rather than a standby.
+// backupPrefix begins the name under which a backup reads the log, which distinguishes it from a
+// standby.
 const backupPrefix = "backup-"
 
-// BackupName returns the reader name of the backup with the given id.
+// BackupName returns the name under which the backup with the given id reads the log.
 func BackupName(id string) string { return backupPrefix + id }
 
 // IsBackup reports whether a reader is a backup. Neither confirms nor feature upgrades wait for a
@@ -66,7 +67,8 @@ type Beat struct {
 	Level     uint64     `json:"level"`
 	Positions []Position `json:"positions"`
 	// Remote are the positions in the groups of which the standby's node has no replica. They may be
-	// outdated, so they serve proofs only.
+	// outdated, so the primary uses them only to check that its log contains them before it reports
+	// GroupBeat.Committed.
 	Remote []Position `json:"remote,omitempty"`
 	// Prove lists the groups for which the node should obtain a commit index that a quorum confirms;
 	// see GroupBeat.Committed.

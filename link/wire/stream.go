@@ -11,7 +11,7 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// magic begins an answer; its digit is the format's version.
+// magic begins every response with log entries; its digit is the format's version.
 const magic = "understudy link 1\n"
 
 // FrameBytesMax bounds a frame's payload: an entry of the log is no longer than 16 MiB.
@@ -31,7 +31,7 @@ var ErrDamaged = errors.New("the primary's answer is corrupt")
 // Status is the outcome of a read.
 type Status uint8
 
-// The kinds of answer.
+// The outcomes of a request for log entries.
 const (
 	Entries  Status = 1 // success, with the entries after the position if there are any
 	Purged   Status = 2 // the node has deleted the next entries; Head.First is its oldest
@@ -65,7 +65,7 @@ type Item struct {
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// Writer writes an answer.
+// Writer encodes the primary's response to a request for log entries.
 type Writer struct {
 	w    io.Writer
 	sum  uint32
@@ -73,7 +73,7 @@ type Writer struct {
 	err  error
 }
 
-// NewWriter begins an answer.
+// NewWriter writes the header of a response with log entries, and returns a Writer for the rest.
 func NewWriter(w io.Writer, h Head) *Writer {
 	x := &Writer{w: w}
 	x.write([]byte(magic))
@@ -88,7 +88,7 @@ func NewWriter(w io.Writer, h Head) *Writer {
 	return x
 }
 
-// Item writes one item. The data is not kept.
+// Item writes one log entry. The data is not kept.
 func (x *Writer) Item(i Item) error {
 	b := binary.AppendUvarint(x.head[:0], i.Index)
 	b = binary.AppendUvarint(b, i.Term)
@@ -131,7 +131,7 @@ func (x *Writer) write(b []byte) {
 	_, x.err = x.w.Write(b)
 }
 
-// Reader reads an answer.
+// Reader decodes the primary's response to a request for log entries.
 type Reader struct {
 	r   io.Reader
 	sum uint32

@@ -23,7 +23,8 @@ type insert struct {
 	data []byte
 }
 
-// add appends a record with data; h.size, dataCRC and chain are filled in.
+// add appends a record with data to the buffer, and fills in the size and the checksums of its
+// header h.
 func (b *buffer) add(h *recordHeader, seed uint32, data []byte) {
 	var zero [recordHeaderBytes]byte
 	at := len(b.own)

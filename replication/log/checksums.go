@@ -34,7 +34,8 @@ func (g *Group) Checksum(index, term uint64) (crc uint32, known bool) {
 	return s.crc, s.position == position{index, term}
 }
 
-// overChunk has the effect of one more chunk on each bit of a checksum. A CRC is linear.
+// overChunk is a table of how each bit of a CRC affects the CRC after one more chunk of data. A CRC
+// is linear, so these effects can be combined by XOR.
 var overChunk = sync.OnceValue(func() (bits *[32]uint32) {
 	bits = new([32]uint32)
 	zeros := make([]byte, chunkBytes)
@@ -44,7 +45,8 @@ var overChunk = sync.OnceValue(func() (bits *[32]uint32) {
 	return bits
 })
 
-// extend is updateChecksum for a chunk whose own checksum is known.
+// extend continues crc over a chunk whose own checksum is known. A full-size chunk need not be read
+// for that.
 func extend(crc uint32, chunk []byte, own uint32) uint32 {
 	if len(chunk) != chunkBytes {
 		return updateChecksum(crc, chunk)

@@ -2,9 +2,9 @@ package log
 
 import "golang.org/x/sys/cpu"
 
-// appendSums is appendEachSum, for three chunks in parallel where possible. The access pattern of
-// hash/crc32 defeats the prefetcher, so it is less than half as fast on data outside this core's
-// cache. DESIGN.md has the gain.
+// appendSums appends the checksum of each chunk of data, computing three in parallel where
+// possible. The access pattern of hash/crc32 defeats the prefetcher, so it is less than half as
+// fast on data outside this core's cache. DESIGN.md has the gain.
 func appendSums(sums []uint32, data []byte) []uint32 {
 	for ; cpu.X86.HasSSE42 && len(data) >= 3*chunkBytes; data = data[3*chunkBytes:] {
 		a, b, c := sumThreeSSE42((*[3 * chunkBytes]byte)(data))

@@ -106,7 +106,8 @@ type crashImage struct {
 	keep  int
 }
 
-// crashRig runs a log over a crashable disk and keeps images of it at syncs.
+// crashRig runs a log on a simulated disk, and at syncs saves copies of the disk as a power loss
+// would leave it.
 type crashRig struct {
 	t      *testing.T
 	rng    *rand.Rand
@@ -122,7 +123,8 @@ type crashRig struct {
 	syncs  int
 }
 
-// observe takes crash images before each sync, when the most data is unsynced.
+// observe copies the disk as a power loss would leave it, before each sync, when the most data is
+// unsynced.
 func (r *crashRig) observe(op errorfs.Op) error {
 	if op.Kind != errorfs.OpFileSync && op.Kind != errorfs.OpFileSyncData {
 		return nil
@@ -213,8 +215,8 @@ func (r *crashRig) take(s step) {
 	r.steps = append(r.steps, s)
 }
 
-// verify opens an image and finds which prefix of the steps it holds: it must hold all that was
-// acknowledged.
+// verify opens the log on a crashed copy of the disk, and checks that it holds a prefix of the
+// writes that includes all acknowledged ones.
 func (r *crashRig) verify(img crashImage) (held []*modelGroup) {
 	l, err := Open(Options{Dir: "/log", FS: img.fs, SegmentBytes: 64 << 10, TailBytes: 4 << 10, Fatal: func(err error) { r.t.Error(err) }})
 	if err != nil {

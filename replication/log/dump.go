@@ -29,8 +29,8 @@ func Dump(fs vfs.FS, dir string, visit func(Record) error) error {
 	return DumpAfter(fs, dir, nil, visit)
 }
 
-// DumpAfter is Dump without each group's entries up to an index. Their data is neither read nor
-// checked, so the end of a long log is found quickly.
+// DumpAfter visits the log's records as Dump does, but skips each group's entries up to an index.
+// Their data is neither read nor checked, so the end of a long log is found quickly.
 func DumpAfter(fs vfs.FS, dir string, after map[uint64]uint64, visit func(Record) error) error {
 	found, err := list(fs, dir)
 	if err != nil {

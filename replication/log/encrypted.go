@@ -14,7 +14,7 @@ import (
 // the log starts a new segment and replaces its spare files. A separate rewrite handles the sealed
 // segments.
 
-// allocate reserves a new spare file's space.
+// allocate reserves the disk space of a file that will become a segment.
 func allocate(f vfs.File, size int64) error {
 	if f, ok := f.(*atrest.File); ok {
 		return f.Reserve(size, reserve)
@@ -36,7 +36,7 @@ func complete(f vfs.File) {
 	}
 }
 
-// stale reports whether a file has another key than a new one would get.
+// stale reports whether a file's encryption key differs from the one that a new file would get.
 func stale(f vfs.File) bool {
 	encrypted, ok := f.(*atrest.File)
 	return ok && encrypted.Stale()

@@ -137,7 +137,8 @@ func newFullRig(t *testing.T, kinds ...errorfs.OpKind) *fullRig {
 	return newWaitingRig(t, syscall.ENOSPC, kinds...)
 }
 
-// newWaitingRig is newFullRig with a given error instead of ENOSPC.
+// newWaitingRig opens a log on which the given kinds of file operation can be made to fail with the
+// error reason.
 func newWaitingRig(t *testing.T, reason error, kinds ...errorfs.OpKind) *fullRig {
 	r := &fullRig{faults: newFaults(reason, kinds...), told: make(chan error, 100)}
 	o := testOptions(t, errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(r.inject)))

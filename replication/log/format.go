@@ -47,7 +47,8 @@ func (k Kind) String() string {
 	return "unknown"
 }
 
-// The values of a barrier's term field, which marks the last write before a clean close.
+// The values of the term field in a barrier, the record that starts each write. The field marks the
+// last write before a clean close.
 const (
 	barrierOpen   = 0
 	barrierClosed = 1
@@ -109,7 +110,8 @@ func parseRecordHeader(b []byte, seed uint32) (h recordHeader, ok bool) {
 	return h, crc32.Update(seed, castagnoli, b[4:recordHeaderBytes]) == h.chain
 }
 
-// barrier is the data of a KindBarrier record.
+// barrier is the data of the record that starts each write, and states how much of the segment was
+// synced before it.
 type barrier struct {
 	nonce   uint64
 	offset  int64  // the barrier's own offset in the segment

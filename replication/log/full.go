@@ -51,7 +51,8 @@ func (l *Log) isWaiting() bool {
 	return l.full != nil || l.stuck != nil
 }
 
-// refill makes a spare file if there is none, and lets a stuck write try again.
+// refill preallocates a file for the next segment if there is none, and lets a write that found the
+// disk full try again.
 func (l *Log) refill() {
 	l.sparesMu.Lock()
 	var err error

@@ -31,7 +31,7 @@ type Group struct {
 
 var _ raft.Storage = (*Group)(nil)
 
-// pin keeps entries from index on.
+// pin keeps a group's entries from index on readable, even if the log is truncated beyond them.
 type pin struct{ index uint64 }
 
 // Write is what one Append persists, in this order: the snapshot marker, the hard state, the
@@ -99,7 +99,8 @@ func (g *Group) append(w Write, o op) error {
 	return nil
 }
 
-// admit puts entries into the index and into o. Entries that are truncated already are passed over.
+// admit adds entries to the in-memory index and to the write request o. It skips those that are
+// already truncated.
 func (g *Group) admit(entries []*raftpb.Entry, o *op) error {
 	for len(entries) > 0 && entries[0].GetIndex() <= g.index.truncated.index {
 		entries = entries[1:]
@@ -141,7 +142,8 @@ func (g *Group) TruncateTo(index, term uint64) {
 	g.log.enqueue(op{group: g, truncate: p})
 }
 
-// trim drops the index slots that neither Raft nor a pin needs. g.mu is held.
+// trim drops from the in-memory index the entries that Raft does not need and no caller has pinned.
+// g.mu is held.
 func (g *Group) trim() {
 	keep := g.index.truncated.index + 1
 	for p := range g.pins {
@@ -206,7 +208,7 @@ func (g *Group) place(marks []mark) {
 	}
 }
 
-// forget evicts the written entries up to index from the tail cache.
+// forget evicts the written entries up to index from the cache of recent entries.
 func (g *Group) forget(index uint64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

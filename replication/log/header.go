@@ -57,10 +57,12 @@ func newNonce() uint64 {
 
 func (h *header) generation() uint32 { return uint32(h.nonce) }
 
-// barrierSeed seeds the crc of the segment's barriers.
+// barrierSeed returns the initial CRC value for the segment's barriers, the records that start each
+// write.
 func (h *header) barrierSeed() uint32 { return uint32(h.nonce >> 32) }
 
-// encode returns the header's bytes and fills in bytes and chain. On disk, little endian:
+// encode serializes the segment header, and stores its size and CRC in the fields bytes and chain.
+// On disk, little endian:
 //
 //	0 crc of the rest   4 version   8 magic   16 id   24 nonce   32 size   40 groups   44 seals   48 zero
 //	64 groups: group, term, vote, commit, truncated index and term, last index and term

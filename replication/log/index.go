@@ -43,7 +43,7 @@ func (x *index) lastPosition() position {
 	return x.truncated
 }
 
-// at returns the slot of an entry that is kept for Raft or for a pin.
+// at returns the disk location of an entry that Raft still needs or a caller has pinned.
 func (x *index) at(i uint64) (slot, error) {
 	if i < x.base {
 		return slot{}, raft.ErrCompacted
@@ -54,7 +54,7 @@ func (x *index) at(i uint64) (slot, error) {
 	return x.slots[i-x.base], nil
 }
 
-// upTo returns the remaining slots of the entries up to index last.
+// upTo returns the disk locations of the entries up to index last that are still indexed.
 func (x *index) upTo(last uint64) []slot {
 	end := min(last, x.last()) + 1
 	if end <= x.base {
@@ -103,8 +103,9 @@ func (x *index) cut(i uint64) {
 // reset empties the log; it begins after p.
 func (x *index) reset(p position) { *x = index{truncated: p, base: p.index + 1} }
 
-// put stores the slot of entry i, and drops any later ones. If that leaves a gap, it drops the
-// older slots too. Recovery checks at its end that the entries in such a gap were truncated.
+// put stores the disk location of entry i, and drops those of later entries. If that leaves a gap,
+// it drops the older ones too. Recovery checks at its end that the entries in such a gap were
+// truncated.
 func (x *index) put(i uint64, s slot) {
 	x.cut(i)
 	if i != x.last()+1 {
@@ -128,8 +129,8 @@ func (x *index) truncate(p position) {
 	x.truncated = p
 }
 
-// trim drops the slots below keep, except those that Raft needs, in amortized constant time per
-// slot.
+// trim forgets the entries below keep, except those that Raft needs, in amortized constant time per
+// entry.
 func (x *index) trim(keep uint64) {
 	keep = min(keep, x.truncated.index+1)
 	if keep <= x.base {

@@ -181,7 +181,8 @@ func (l *Log) Stats() Stats {
 	return s
 }
 
-// seals lists the ends of the segments, all of which are sealed or about to be.
+// seals returns the end offset and last CRC of each segment. All of them are closed for writing, or
+// about to be.
 func (l *Log) seals() []seal {
 	l.segmentsMu.RLock()
 	defer l.segmentsMu.RUnlock()
@@ -210,7 +211,7 @@ func (l *Log) hasFailed() bool {
 	return l.failed
 }
 
-// enqueue gives o to the writer.
+// enqueue queues the request o for the goroutine that writes the log.
 func (l *Log) enqueue(o op) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -281,8 +282,9 @@ func (l *Log) takeBatch(dst []op) []op {
 	return dst
 }
 
-// takeTruncations takes the truncations and flushes, which may overtake appends that wait for disk
-// space. A truncation must not overtake its group's snapshot marker. mu is held.
+// takeTruncations dequeues the truncations and flushes, which may overtake appends that wait for
+// disk space. A truncation must not overtake the record that resets its group's log for a snapshot.
+// mu is held.
 func (l *Log) takeTruncations(dst []op) []op {
 	marked := map[*Group]bool{}
 	l.queue = slices.DeleteFunc(l.queue, func(o op) bool {

@@ -118,7 +118,7 @@ var ErrClosed = errors.New("log is closed")
 // that is pinned.
 var ErrNeeded = errors.New("segment is still needed")
 
-// ErrBounds is returned by Bytes for a piece that lies outside its entry's data.
+// ErrBounds is returned by Bytes for a byte range that lies outside its entry's data.
 var ErrBounds = errors.New("range is outside the entry")
 
 // DamageError reports the file and offset at which synced data is corrupt.

@@ -116,7 +116,7 @@ func (g *Group) Entries(lo, hi, maxSize uint64) ([]*raftpb.Entry, error) {
 }
 
 // choose returns as many entries from lo on as maxSize allows, and at least one. The first len(old)
-// are not in memory: they are nil in out, and old has their slots. g.mu is held.
+// are not in memory: they are nil in out, and old has their disk locations. g.mu is held.
 func (g *Group) choose(lo, hi, maxSize uint64) (out []*raftpb.Entry, old []slot) {
 	total := uint64(0)
 	for i := lo; i < hi; i++ {
@@ -134,7 +134,7 @@ func (g *Group) choose(lo, hi, maxSize uint64) (out []*raftpb.Entry, old []slot)
 	return out, old
 }
 
-// readEntries reads the entries from lo on, whose slots are given, into out.
+// readEntries reads the entries from lo on, whose disk locations are given, into out.
 func (g *Group) readEntries(lo uint64, slots []slot, out []*raftpb.Entry) error {
 	for i := 0; i < len(slots); {
 		n := span(slots[i:])
@@ -157,8 +157,8 @@ func (g *Group) readEntries(lo uint64, slots []slot, out []*raftpb.Entry) error 
 	return nil
 }
 
-// span counts how many of the slots, from the first on, lie so close together that one read should
-// fetch them.
+// span counts how many of the entries, from the first on, lie so close together on disk that one
+// read should fetch them.
 func span(slots []slot) int {
 	first := slots[0]
 	end := int64(first.offset) + int64(first.bytes())

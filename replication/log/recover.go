@@ -58,7 +58,7 @@ func (l *Log) recover() (*writer, error) {
 	return w, w.follow(scanners)
 }
 
-// follow replays the segments and begins the next one.
+// follow replays the existing segments, and starts a new segment for writing.
 func (w *writer) follow(scanners []*scanner) error {
 	l := w.log
 	scanners, ends := live(scanners)
@@ -205,7 +205,7 @@ func walk(s *scanner, end seal, sealed bool, visit func(record) error) error {
 }
 
 // endOrDamage classifies the first invalid record of an unsealed segment. It returns a DamageError
-// if a later barrier proves that the record was synced, and nil for a torn write.
+// if a later write proves that the record was synced, and nil for a torn write.
 func (s *scanner) endOrDamage(reason string) error {
 	at, err := s.vouched()
 	if err != nil {

@@ -8,8 +8,8 @@ import "fmt"
 // place is sure to put it on disk. So the next process copies the tail into a new file, and trusts
 // the old file only up to the tail's start.
 
-// truncationRoom is extra space after the copied tail, so that truncations can be written even if
-// the disk is full when the log is opened.
+// truncationRoom is extra space in the segment that recovery starts, after the records that it
+// copies there. It lets truncations be written even if the disk is full when the log is opened.
 const truncationRoom = 64 << 10
 
 // tail describes the possibly unsynced records at the end of an unsealed segment.
@@ -37,9 +37,9 @@ func (s *scanner) findTail() (tail, error) {
 	return t, err
 }
 
-// renew copies the previous segment's tail into a new segment, and replays it. The scanner must be
-// at the tail's start. The new file gets its segment name only once it is synced, so after a crash
-// the old segment still supplies the tail.
+// renew copies the possibly unsynced records at the end of the previous segment into a new segment,
+// and replays them. The scanner must be at the first of them. The new file gets its segment name
+// only once it is synced, so after a crash the old segment still supplies them.
 func (w *writer) renew(s *scanner, t tail) error {
 	for _, g := range w.log.allGroups() {
 		g.written = g.replayed()

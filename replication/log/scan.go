@@ -32,7 +32,7 @@ type scanner struct {
 	skims  bool              // skip the data of all entries
 	after  map[uint64]uint64 // by group: skip the data of the entries up to this index
 	buf    []byte
-	// barrier is the last barrier record that was read.
+	// barrier is the last start-of-write record (KindBarrier) that was read.
 	barrier record
 }
 
@@ -197,7 +197,8 @@ func (s *scanner) impossible(format string, args ...any) error {
 	return &DamageError{File: s.path, Offset: s.offset, Reason: fmt.Sprintf(format, args...)}
 }
 
-// parse decodes the barrier or the vote from a record's data.
+// parse decodes the data of a start-of-write record (KindBarrier), or the Raft vote of a hard
+// state.
 func (r *record) parse(data []byte) {
 	switch {
 	case r.kind == KindBarrier && len(data) >= barrierDataBytes:
@@ -236,9 +237,9 @@ func (s *scanner) checkShape(r *record) error {
 	return nil
 }
 
-// vouched searches the rest of the file for a barrier that proves a sync beyond the scanner's
-// offset, in which case the bytes there are damaged rather than torn. It returns that barrier's
-// offset, or 0.
+// vouched searches the rest of the file for a start-of-write record (KindBarrier) that proves a
+// sync beyond the scanner's offset, in which case the bytes there are damaged rather than torn. It
+// returns that record's offset, or 0.
 func (s *scanner) vouched() (int64, error) {
 	const overlap = barrierBytes - recordAlign
 	for at := s.offset; s.limit-at >= barrierBytes; at += int64(len(s.buf) - overlap) {
@@ -258,8 +259,8 @@ func (s *scanner) vouched() (int64, error) {
 	return 0, nil
 }
 
-// vouches reports whether b, found at offset at, is a barrier of this segment whose synced offset
-// is beyond the scanner's.
+// vouches reports whether b, found at offset at, is a start-of-write record (KindBarrier) of this
+// segment, and states that the file was synced beyond the scanner's offset.
 func (s *scanner) vouches(b []byte, at int64) bool {
 	if Kind(b[16]) != KindBarrier || binary.LittleEndian.Uint32(b[12:]) != s.header.generation() {
 		return false

@@ -112,7 +112,7 @@ type spare struct {
 	size   int64
 }
 
-// takeSpare returns a spare file, and creates one if none is available.
+// takeSpare returns a preallocated file for the next segment, and creates one if none is available.
 func (l *Log) takeSpare() (spare, error) {
 	l.sparesMu.Lock()
 	defer l.sparesMu.Unlock()
@@ -241,8 +241,9 @@ func (l *Log) remove(s *segment) error {
 	return err
 }
 
-// takeOut does the part of remove that needs sparesMu, and returns a deleted file for the caller to
-// close. Closing takes milliseconds, during which the writer may need a spare file.
+// takeOut recycles or deletes a segment's file under sparesMu. It returns a deleted file for the
+// caller to close outside the lock, because closing takes milliseconds, during which the writer may
+// need a spare file.
 func (l *Log) takeOut(s *segment) (gone vfs.File, err error) {
 	l.sparesMu.Lock()
 	defer l.sparesMu.Unlock()

@@ -32,8 +32,8 @@ func (d *syncLoad) synced(begun time.Time, took time.Duration) {
 	d.ended = begun.Add(took)
 }
 
-// handsOver reports whether a sync of this size should release its processor. sole is true if the
-// process has only one.
+// handsOver reports whether the goroutine should release its Go scheduler processor during a sync
+// of this size. sole is true if the process has only one.
 func (d *syncLoad) handsOver(bytes int64, sole bool) bool {
 	return bytes >= busySyncBytes || d.syncing >= slowSync || sole && syncLoadParts*d.syncing > d.syncing+d.idle
 }

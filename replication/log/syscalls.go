@@ -14,10 +14,10 @@ import (
 // Every confirm waits for one write and one sync. On the real file system both may bypass vfs. Any
 // other file system, such as those of tests, sees one WriteAt and one SyncData.
 
-// piecesMax is how many pieces one pwritev takes (IOV_MAX).
+// piecesMax is how many buffers one pwritev takes (IOV_MAX).
 const piecesMax = 1024
 
-// writeAt writes pieces consecutively, and consumes the list.
+// writeAt writes the buffers in pieces one after another, and may modify that list.
 func writeAt(fs vfs.FS, f vfs.File, pieces [][]byte, offset int64) error {
 	if f, ok := f.(*atrest.File); ok {
 		return f.WritePieces(pieces, offset)
@@ -29,7 +29,7 @@ func writeAt(fs vfs.FS, f vfs.File, pieces [][]byte, offset int64) error {
 	return writeAll(pieces, offset, func(pieces [][]byte, offset int64) (int, error) { return unix.Pwritev(int(f.Fd()), pieces, offset) })
 }
 
-// writeAll repeats a write until it has taken all pieces.
+// writeAll repeats a vectored write until all buffers are written.
 func writeAll(pieces [][]byte, offset int64, write func([][]byte, int64) (int, error)) error {
 	for len(pieces) > 0 {
 		n, err := write(pieces[:min(len(pieces), piecesMax)], offset)
@@ -52,7 +52,8 @@ func writeAll(pieces [][]byte, offset int64, write func([][]byte, int64) (int, e
 	return nil
 }
 
-// syncData makes a file's data durable. With handOver, it releases the processor meanwhile.
+// syncData makes a file's data durable. With handOver, it releases its Go scheduler processor to
+// other goroutines meanwhile.
 func syncData(fs vfs.FS, f vfs.File, handOver bool) error {
 	if f, ok := f.(*atrest.File); ok {
 		return f.SyncWith(func(raw vfs.File) error { return syncData(fs.Unwrap(), raw, handOver) })

@@ -38,7 +38,8 @@ func (c *verifiedCache) leadsTo(index uint64, offset int) bool {
 	return offset > 0 && c.get(index, offset-1, 1) != nil
 }
 
-// put caches a piece, and evicts the oldest ones to stay within the limits.
+// put caches a verified part of an entry's data, and evicts the oldest parts to stay within the
+// limits.
 func (c *verifiedCache) put(index uint64, from int, data []byte) {
 	if len(data) > verifiedBytes/4 {
 		return

@@ -48,7 +48,8 @@ type tailRange struct {
 	bytes int64
 }
 
-// writer encodes ops and writes them. One goroutine owns it.
+// writer encodes the queued appends and truncations, and writes them to the segment files. One
+// goroutine owns it.
 type writer struct {
 	log      *Log
 	current  *segment
@@ -199,7 +200,7 @@ func (w *writer) encode(o *op) error {
 	return nil
 }
 
-// truncate applies a truncation to the written state.
+// truncate advances a group's truncation point to p, and also its last index if that is lower.
 func (s *groupState) truncate(p position) {
 	if p.index > s.truncated.index {
 		s.truncated = p
@@ -246,7 +247,8 @@ func (w *writer) record(h *recordHeader, data []byte) error {
 	return w.put(h, data)
 }
 
-// put appends a record to the buffer, after a barrier if it is the first of its write.
+// put appends a record to the buffer. The first record of each write is preceded by a KindBarrier
+// record.
 func (w *writer) put(h *recordHeader, data []byte) error {
 	if w.buf.bytes >= batchBytesMax {
 		if err := w.flush(); err != nil {
@@ -278,7 +280,8 @@ func (w *writer) makeRoom(n int) error {
 	return w.roll()
 }
 
-// barrier starts a write. term is barrierClosed for the last write before a clean close.
+// barrier adds the record that starts each write. term is barrierClosed for the last write before a
+// clean close.
 func (w *writer) barrier(term uint64) {
 	w.number++
 	seg := w.current.header
@@ -324,7 +327,7 @@ func (w *writer) end() error {
 	return w.sync()
 }
 
-// begin starts the next segment in a spare file, which keeps its name for now.
+// begin starts the next segment in a preallocated file, which is renamed to a segment only later.
 func (w *writer) begin(s spare) error {
 	if w.next > segmentIDLimit {
 		return fmt.Errorf("log: segment numbers are exhausted; replace this node")
@@ -449,8 +452,8 @@ func (w *writer) sync() error {
 	return nil
 }
 
-// farewell syncs everything and appends a closing barrier. After it, corruption cannot be mistaken
-// for a torn write, and the next Open has no tail to rewrite.
+// farewell syncs everything and appends a record that marks a clean close. After it, corruption
+// cannot be mistaken for a torn write, and the next Open has no unsynced records to rewrite.
 func (w *writer) farewell() error {
 	if err := w.sync(); err != nil {
 		return err

@@ -39,8 +39,8 @@ func (s *Sim) check() error {
 	return nil
 }
 
-// checkRegistration verifies that a registration's values were applied in order: all of them if it
-// is still in force, and any prefix if it was lost.
+// checkRegistration verifies that the values that a node submitted under one registration were
+// applied in order: all of them if it is still registered, and otherwise any prefix.
 func checkRegistration(r *registration, whole bool, place map[uint64]int) error {
 	last, ended := -1, false
 	for i, v := range r.values {

@@ -69,14 +69,15 @@ func Attach(position uint64) []byte { return appendVarints([]byte{cmdAttach}, po
 // Promote encodes the command that makes a standby an ordinary machine.
 func Promote() []byte { return []byte{cmdPromote} }
 
-// Value encodes a command that the machine remembers.
+// Value encodes a command that makes the test state machine record a value.
 func Value(v uint64) []byte { return appendVarints([]byte{cmdValue}, v) }
 
-// Settle encodes the command after which nothing applied before it is live.
+// Settle encodes the command after which the test state machine needs no earlier entry's data from
+// the log.
 func Settle() []byte { return SettleFrom(0) }
 
-// SettleFrom encodes a command that settles every entry with at least the given number of live
-// bytes. A Value counts as 8 bytes.
+// SettleFrom encodes a command that releases every log entry of which the test state machine still
+// needs at least the given number of bytes. A Value counts as 8 bytes.
 func SettleFrom(bytes uint64) []byte { return binary.AppendUvarint([]byte{cmdSettle}, bytes) }
 
 // Bytes encodes a command of size bytes.

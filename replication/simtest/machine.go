@@ -127,8 +127,8 @@ func (s *state) applyEntry(index uint64, data []byte, keep bool) error {
 	return s.apply(index, inner, keep)
 }
 
-// mute applies a standby's own commands. Only attach and promote are allowed; others are counted in
-// Own.
+// mute applies a standby's own commands. Only attach and promote are allowed; others are counted as
+// violations, which Own returns.
 func (s *state) mute(index uint64, commands []byte) error {
 	d := decoder{b: commands}
 	for len(d.b) > 0 && d.err == nil {
@@ -367,7 +367,8 @@ func (m *Machine) RollingHash() (index, hash uint64) {
 	return m.state.Index, m.state.Rolling
 }
 
-// LeaderTerm is the term of the last LeaderUp applied.
+// LeaderTerm returns the term of the last applied LeaderUp, the command with which a new leader
+// announces itself.
 func (m *Machine) LeaderTerm() uint64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -381,10 +382,11 @@ func (m *Machine) Own() int {
 	return m.state.Own
 }
 
-// valueBytes is the size that Live reports for one Value.
+// valueBytes is the number of log bytes that one recorded value is reported to keep in use.
 const valueBytes = 8
 
-// Live counts values that were not settled, and their bytes.
+// Live returns the number and the size of the values that the state machine still needs from the
+// log.
 func (m *Machine) Live(from, to uint64) (references int, bytes int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

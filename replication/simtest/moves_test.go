@@ -33,8 +33,8 @@ type growth struct {
 	met     map[string]int
 }
 
-// account tracks one registration in the data group. The effect of applying a value is the value
-// itself.
+// account tracks the test values of one node's registration in the data group. Applying a value
+// returns that same value to the node as its effect.
 type account struct {
 	node      uint64
 	submitted []uint64
@@ -95,7 +95,8 @@ func (h *host) Deliver(effects, _ []byte) error {
 	return nil
 }
 
-// Round checks that a registration gets the effects of its values once each, and in order.
+// Round checks that a registered node gets the result of each value that it has submitted once, and
+// in order.
 func (h *host) Round() {
 	for _, v := range h.own {
 		if a := h.sim.owners[v]; a == h.open {
@@ -283,7 +284,8 @@ func (h *host) move(load bool) {
 	}
 }
 
-// reshape asks every node that believes it leads for one step of a move, in any order.
+// reshape asks every node that believes it leads for one step of moving a replica, regardless of
+// the steps' proper order.
 func (s *growth) reshape() {
 	for _, h := range s.running() {
 		st := h.status()
@@ -358,7 +360,8 @@ func (s *growth) doubtful() (n int) {
 
 func (h *host) served() bool { return h.open != nil && h.open.delivered == len(h.open.submitted) }
 
-// settle ends the faults, and waits until every node has the effects of a new value.
+// settle ends the faults, and waits until every node has received the result of a newly submitted
+// value.
 func (s *growth) settle() {
 	s.heal()
 	for i := range 1500 {
@@ -376,7 +379,8 @@ func (s *growth) settle() {
 	}
 }
 
-// lost returns a value whose effect was delivered, but which the leader does not have.
+// lost returns a value that was confirmed to the node that submitted it, but which the leader does
+// not have.
 func (s *growth) lost() (value uint64) {
 	for _, h := range s.running() {
 		if h.status().Role != "leader" {
@@ -391,7 +395,8 @@ func (s *growth) lost() (value uint64) {
 	return 0
 }
 
-// simulate runs a scenario for each seed, and checks that the seeds together meet the named events.
+// simulate runs a scenario for each random seed, and checks that each of the named events occurs in
+// some run.
 func simulate(t *testing.T, memory bool, scenario func(*growth), events ...string) {
 	simulateSeeds(t, *moveRuns, memory, scenario, events...)
 }

@@ -33,7 +33,7 @@ type parcel struct {
 	due   int // the step at which the frame arrives
 }
 
-// network is the links of a cluster.
+// network holds the simulated connections between a cluster's nodes.
 type network struct {
 	rng   *rand.Rand
 	links map[[3]uint64]*link
@@ -73,7 +73,7 @@ type wire struct {
 
 var _ replication.Network = wire{}
 
-// Send puts a frame on its link, if that is up.
+// Send queues a frame on the simulated connection to a peer, if that is up.
 func (w wire) Send(to uint64, f transport.Frame) bool {
 	l := w.link(w.self, to, f.Urgent)
 	if !l.up {
@@ -95,7 +95,7 @@ func (w wire) Send(to uint64, f transport.Frame) bool {
 	return true
 }
 
-// Stream delivers a snapshot piece by piece, or fails at random. It runs inside a transfer of the
+// Stream delivers a snapshot in chunks, or fails at random. It runs in a background task of the
 // sending node.
 func (w wire) Stream(ctx context.Context, to, group uint64, header []byte, body io.WriterTo) error {
 	if w.torn > 0 {
@@ -121,7 +121,7 @@ func (w wire) Stream(ctx context.Context, to, group uint64, header []byte, body 
 	return target.node.ReceiveSnapshot(w.self, group, header, r)
 }
 
-// pieces yields the bytes of each Write that body makes. Each Write blocks until its piece is
+// pieces yields the bytes of each Write that body makes. Each Write blocks until its bytes are
 // consumed.
 func pieces(body io.WriterTo) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
@@ -181,7 +181,7 @@ func (r *pieceReader) Close() error {
 	return nil
 }
 
-// SetPeer makes the links to a peer.
+// SetPeer creates the simulated connections to a peer.
 func (w wire) SetPeer(id uint64, _ string) {
 	w.link(w.self, id, false)
 	w.link(w.self, id, true)

@@ -74,8 +74,8 @@ type simNode struct {
 	// open is the current registration, or nil. all lists every registration of the node.
 	open *registration
 	all  []*registration
-	// stale is the registration that was current when a snapshot was installed. It must end in the
-	// next turn.
+	// stale is the registration that was current when a snapshot was installed. It must end the next
+	// time that the group processes its events.
 	stale *registration
 }
 
@@ -204,7 +204,8 @@ func (n *simNode) submit() {
 	s.Submitted++
 }
 
-// move runs one turn of a node's group, and at random syncs its disk and applies entries.
+// move lets a node's group process its queued events, and at random syncs its disk and applies
+// entries.
 func (n *simNode) move() {
 	n.node.Turn(0)
 	n.sim.known = max(n.sim.known, n.node.Group(0).Status().Commit)

@@ -17,8 +17,8 @@ const (
 	lagBytes      = 2048
 	retentionLags = 8
 	entryBytes    = 16
-	// loadBytes is how much write appends per tick. A snapshot stream at pace 1 is slightly faster, at
-	// pieceBytes times turnsTick per tick.
+	// loadBytes is how much the test's load appends to the log per tick. A snapshot stream at pace 1
+	// is slightly faster, at pieceBytes times turnsTick per tick.
 	loadBytes = 300
 )
 

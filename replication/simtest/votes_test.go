@@ -16,7 +16,7 @@ func (s *growth) leader() *host {
 	return nil
 }
 
-// await lets time pass, with clients, until done returns true.
+// await advances the simulation under client load until done returns true.
 func (s *growth) await(what string, done func() bool) {
 	for range 500 {
 		if s.tick(true); done() {
@@ -26,7 +26,7 @@ func (s *growth) await(what string, done func() bool) {
 	panic("timeout: " + what)
 }
 
-// step repeats a step of a move until the leader has carried it out.
+// step repeats a membership request until the leader has carried it out.
 func (s *growth) step(verb replication.Verb, node, other uint64) {
 	done := false
 	s.await("a membership change", func() bool {
@@ -37,7 +37,7 @@ func (s *growth) step(verb replication.Verb, node, other uint64) {
 	})
 }
 
-// isolate leaves only the links between the given nodes.
+// isolate cuts all connections except those between the given nodes.
 func (s *growth) isolate(ids ...uint64) {
 	for _, l := range s.net.order {
 		l.blocked = !slices.Contains(ids, l.from) || !slices.Contains(ids, l.to)

@@ -19,16 +19,17 @@ import (
 // greet each other as on a direct connection, so every check and guarantee applies.
 
 const (
-	// The pause between attempts at a detour doubles from firstDetourPause to lastDetourPause, because
-	// most unreachable peers are simply down.
+	// The pause between attempts to connect to a peer through a third node doubles from
+	// firstDetourPause to lastDetourPause, because most unreachable peers are simply down.
 	firstDetourPause = 500 * time.Millisecond
 	lastDetourPause  = 8 * time.Second
-	// forwardAfter is how long a node must have reached a peer before it forwards to it. After the
-	// peer's restart, the direct connections of all nodes thus come first.
+	// forwardAfter is how long a node must have been connected to a peer before it forwards other
+	// nodes' connections to it. After the peer's restart, they thus have time to connect directly.
 	forwardAfter = 2 * backoffMax
 )
 
-// Detour returns the node through which this one reaches a peer, or 0 if it uses no detour.
+// Detour returns the third node that forwards this node's connection to a peer, or 0 if there is
+// none.
 func (t *Transport) Detour(id uint64) (via uint64) {
 	p := t.peer(id)
 	if p == nil {
@@ -50,7 +51,7 @@ func (t *Transport) reachesDirectly(id uint64) bool {
 	return p.bulk.up && p.bulk.via == 0 && time.Since(p.bulk.since) >= forwardAfter
 }
 
-// forwarders returns the nodes that may offer a detour to a peer.
+// forwarders returns the nodes that may be able to forward a connection to a peer.
 func (t *Transport) forwarders(to uint64) []uint64 {
 	if refusal, _ := t.Refusal(to); refusal != "" || t.opts.Detours == nil || !t.opts.Detours() {
 		return nil
@@ -61,8 +62,8 @@ func (t *Transport) forwarders(to uint64) []uint64 {
 	return slices.DeleteFunc(ids, func(id uint64) bool { return id == to || !t.reachesDirectly(id) })
 }
 
-// beginDetours connects the pipe through other nodes in the background. end stops that and waits
-// for it.
+// beginDetours tries, in the background, to connect to the peer through other nodes. end stops that
+// and waits for it.
 func (p *pipe) beginDetours(ctx context.Context) (end func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup
@@ -108,7 +109,8 @@ func (t *Transport) requestDetour(conn net.Conn, via, to uint64) error {
 	return err
 }
 
-// forward serves a request for a detour. The request names a peer, never an address.
+// forward serves a node's request to forward its connection to another peer. The request names a
+// peer, never an address.
 func (t *Transport) forward(conn net.Conn, fr *frameReader) error {
 	f, err := fr.next()
 	if err != nil {
@@ -146,7 +148,8 @@ func (t *Transport) connectOnward(to uint64) (net.Conn, error) {
 }
 
 // expiringWriter lets a connection fail once nothing has been written for stageMax, the longest
-// silence of any role. That ends a detour of which both ends have vanished.
+// that any kind of connection may be silent. That ends a forwarded connection of which both ends
+// have vanished.
 type expiringWriter struct{ conn net.Conn }
 
 func (w expiringWriter) Write(b []byte) (int, error) {

@@ -90,8 +90,8 @@ func (x *errorLog) connected() bool {
 	return say
 }
 
-// over resets the suppression after a long-lived connection has ended. Very recent causes stay
-// suppressed, because the peer's other connection has just logged them.
+// over lets a peer's errors be logged again after a long-lived connection has ended. Very recent
+// ones stay suppressed, because the peer's other connection has just logged them.
 func (x *errorLog) over(now time.Time) {
 	x.mu.Lock()
 	defer x.mu.Unlock()

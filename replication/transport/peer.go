@@ -132,8 +132,8 @@ func (p *pipe) run(ctx context.Context) {
 	}
 }
 
-// awaitDirect dials until it has a direct connection, and uses detours meanwhile. It returns nil
-// when ctx ends.
+// awaitDirect dials until it has a direct connection, and meanwhile connects through other nodes.
+// It returns nil when ctx ends.
 func (p *pipe) awaitDirect(ctx context.Context) (net.Conn, *frameReader) {
 	endDetours := p.beginDetours(ctx)
 	defer endDetours()
@@ -163,8 +163,8 @@ func (p *pipe) log(err error) {
 	}
 }
 
-// stand serves a direct connection. If it lasted for soundAfter, its failure is logged as a new
-// one.
+// stand sends frames on a direct connection until it fails. If it lasted for soundAfter, the
+// failure is logged even if the same error was logged before.
 func (p *pipe) stand(ctx context.Context, conn net.Conn, fr *frameReader) error {
 	begun := time.Now()
 	err := p.serve(ctx, conn, fr, 0)
@@ -251,7 +251,8 @@ func (p *pipe) send(conn net.Conn, failed chan error) error {
 	}
 }
 
-// smallBytes is the payload up to which copying is cheaper than one more piece in a vectored write.
+// smallBytes is the payload size up to which copying is cheaper than one more buffer in a vectored
+// write.
 const smallBytes = 4096
 
 // writer assembles frames for a vectored write. It copies prefixes and small payloads into one

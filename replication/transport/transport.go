@@ -32,10 +32,10 @@ type Options struct {
 
 	// Receive takes a frame; an error closes the connection.
 	Receive func(from uint64, f Frame) error
-	// Connected is called for each new bulk connection to a peer.
+	// Connected is called for each new connection that carries bulk data, such as entries, to a peer.
 	Connected func(peer uint64)
-	// HungUp is called when a peer closes its urgent connection to this node, as happens when its
-	// process dies. May be nil.
+	// HungUp is called when a peer closes the connection that carries its heartbeats and votes, as
+	// happens when its process dies. May be nil.
 	HungUp func(peer uint64)
 	// Snapshot receives a snapshot, and returns nil once it is on disk.
 	Snapshot func(ctx context.Context, from, group uint64, header []byte, r io.ReadCloser) error
@@ -201,7 +201,7 @@ func (t *Transport) peer(id uint64) *peer {
 	return t.peers[id]
 }
 
-// connect opens a connection to a peer's address, without a greeting.
+// connect opens a connection to a peer's address, without the handshake.
 func (t *Transport) connect(ctx context.Context, to uint64) (net.Conn, error) {
 	a := t.address(to)
 	if a == "" {
@@ -213,7 +213,8 @@ func (t *Transport) connect(ctx context.Context, to uint64) (net.Conn, error) {
 	return t.host.DialContext(ctx, "tcp", a)
 }
 
-// dial opens a connection of a role to a peer: through the node via, or directly if that is 0.
+// dial opens a connection for the given purpose (role) to a peer: through the node via, or directly
+// if via is 0.
 func (t *Transport) dial(ctx context.Context, to, via uint64, r role) (net.Conn, *frameReader, error) {
 	ctx, cancel := context.WithTimeout(ctx, handshakeTime)
 	defer cancel()

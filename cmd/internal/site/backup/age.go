@@ -19,7 +19,8 @@ import (
 )
 
 const (
-	// recipientsMax keeps the manifest and the headers of files small.
+	// recipientsMax limits the public keys to which a backup is encrypted, so that the manifest and
+	// the files' headers stay small.
 	recipientsMax = 20
 	// keyFileBytes limits the number of bytes read from a file with age keys.
 	keyFileBytes = 1 << 20
@@ -179,8 +180,8 @@ func (t *taking) putSnapshot(ctx context.Context, name string, from io.Reader, s
 	return err
 }
 
-// encryptPiece encrypts a log piece except for its first line. That line has only log positions,
-// which a run needs in order to resume without a private key.
+// encryptPiece encrypts a file of log entries except for its first line. That line has only log
+// positions, which are needed to resume the backup without a private key.
 func (r Recipients) encryptPiece(piece []byte) ([]byte, error) {
 	if len(r.keys) == 0 {
 		return piece, nil
@@ -234,7 +235,7 @@ func (b *Backup) errLocked() error {
 		ErrLocked, b.ID, strings.Join(names, ", "))
 }
 
-// decryptPiece undoes encryptPiece, if the backup is encrypted.
+// decryptPiece decrypts a file of log entries, if the backup is encrypted.
 func (b *Backup) decryptPiece(name string, piece []byte) ([]byte, error) {
 	if b.manifest.Encryption == nil {
 		return piece, nil

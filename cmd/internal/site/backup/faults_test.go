@@ -24,7 +24,8 @@ import (
 	"github.com/understudy-mq/understudy/link/wire"
 )
 
-// narrow is a Place that fails with ENOSPC when a file exceeds the remaining room, in bytes.
+// narrow is a backup storage that fails with ENOSPC when a file exceeds the remaining room, in
+// bytes.
 type narrow struct {
 	Place
 	room atomic.Int64
@@ -168,7 +169,7 @@ func TestASnapshotThatIsDamagedOnTheWayIsTakenAgain(t *testing.T) {
 	})
 }
 
-// stuck is a Place whose Put blocks until the run is interrupted.
+// stuck is a backup storage whose Put blocks until the backup is interrupted.
 type stuck struct {
 	Place
 	reached chan struct{}

@@ -20,8 +20,8 @@ import (
 // partSuffix ends the names of files that are being written.
 const partSuffix = ".part"
 
-// folder is a Place in a directory of a file system. The process's umask decides who may read its
-// files.
+// folder stores backups in a directory of a file system. The process's umask decides who may read
+// its files.
 type folder struct {
 	fs   vfs.FS
 	path string
@@ -51,8 +51,8 @@ func (f folder) String() string { return f.path }
 
 func (f folder) at(name string) string { return f.fs.PathJoin(f.path, filepath.FromSlash(name)) }
 
-// putAgain accepts a file that exists, if it has the same content. Two runs that continue one
-// backup can make the same piece.
+// putAgain accepts a file that exists, if it has the same content. Two processes that continue one
+// backup can write the same file of log entries.
 func (f folder) putAgain(at string, from io.Reader) error {
 	file, err := f.fs.Open(at)
 	if err != nil {
@@ -79,7 +79,7 @@ func (f folder) Put(_ context.Context, name string, from io.Reader, size int64) 
 	if err := durable.MakeDir(f.fs, f.fs.PathDir(at), 0o700); err != nil {
 		return placeError{err}
 	}
-	// Two runs can store the same log piece at once, so each call has its own temporary file.
+	// Two backup processes can store the same file at once, so each call has its own temporary file.
 	part := at + "." + rand.Text() + partSuffix
 	err := f.fill(part, from, size)
 	if err == nil {

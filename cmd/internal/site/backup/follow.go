@@ -63,7 +63,8 @@ func (r *run) old(began time.Time) bool {
 	return age > r.o.Pace.Renew || age < -time.Hour
 }
 
-// step polls the cluster once for new entries, and writes a log piece if one is due.
+// step polls the cluster once for new entries, and writes the buffered ones to a file if that is
+// due.
 func (t *taking) step(ctx context.Context) error {
 	if t.piece.bytes < pieceBytes { // a piece that is still full has failed to be written, and is retried first
 		more, err := t.poll(ctx)
@@ -99,7 +100,7 @@ func (t *taking) logReachability() {
 	t.alone = len(list) == 0
 }
 
-// conclude reads the cluster's latest entries and writes a final log piece, so that every entry
+// conclude reads the cluster's latest entries and writes a final log file, so that every entry
 // received is stored.
 func (t *taking) conclude() error {
 	ctx, cancel := context.WithTimeout(context.Background(), writeLast)

@@ -32,8 +32,8 @@ const (
 	pieceBytesMax    = pieceBytes + 2*wire.FrameBytesMax
 )
 
-// manifest describes a backup's snapshots. It is written after them and after the first log piece;
-// a backup without a manifest is unfinished.
+// manifest describes a backup's snapshots. It is written after them and after the first file of log
+// entries; a backup without a manifest is unfinished.
 type manifest struct {
 	Format  int    `json:"format"`
 	Version string `json:"version"` // version of the program that wrote the backup
@@ -45,8 +45,8 @@ type manifest struct {
 	Encryption *encryption `json:"encryption,omitempty"`
 }
 
-// pieceHead is the first line of a log piece, in JSON. Each Raft group's entries follow it, in the
-// format of wire.Writer.
+// pieceHead is the first line of a backup's log file, in JSON. Each Raft group's entries follow it,
+// in the format of wire.Writer.
 type pieceHead struct {
 	At      []wire.Position `json:"at"`      // each group's log position at the end of the piece
 	Lengths []int           `json:"lengths"` // size of each group's entries, in bytes
@@ -105,7 +105,7 @@ type damaged struct{ Name, What string }
 
 func (d damaged) Error() string { return d.Name + ": " + d.What }
 
-// pieceFile is a stored log piece, with the values parsed from its file name.
+// pieceFile is a stored file of log entries, with the values parsed from its name.
 type pieceFile struct {
 	File
 	number int
@@ -116,7 +116,8 @@ func pieceName(id string, number int, until time.Time, b []byte) string {
 	return sealed(fmt.Sprintf("%s/%08d-%s", id, number, until.UTC().Format(pieceTime)), pieceEnd, b)
 }
 
-// asPiece parses a file name without its directory, and reports whether it names a log piece.
+// asPiece parses a file name without its directory, and reports whether it names a file of log
+// entries.
 func asPiece(f File, name string) (p pieceFile, ok bool) {
 	number, rest, _ := strings.Cut(name, "-")
 	if len(rest) < len(pieceTime) || !strings.HasSuffix(name, pieceEnd) {
@@ -148,8 +149,8 @@ func (p *piece) add(group uint64, item wire.Item, now time.Time) {
 // itemBytes estimates the size of an entry apart from its data.
 const itemBytes = 64
 
-// encode returns the content of the piece's file. at has every group's log position at the end of
-// the piece, in group order.
+// encode returns the buffered entries as the content of a log file. at has every group's log
+// position at the end of the file, in group order.
 func (p *piece) encode(m *manifest, at []wire.Position) ([]byte, error) {
 	var body bytes.Buffer
 	h := pieceHead{At: at, Lengths: make([]int, len(at))}
@@ -176,11 +177,11 @@ func (p *piece) encode(m *manifest, at []wire.Position) ([]byte, error) {
 	return append(append(head, '\n'), body.Bytes()...), nil
 }
 
-// errHead means that the header line of a log piece is invalid or does not match the rest.
+// errHead means that the header line of a backup's log file is invalid or does not match the rest.
 var errHead = errors.New("its header does not match its content")
 
-// decodePiece returns the header of a log piece. Unless each is nil, it also calls each for every
-// entry, one group after the other.
+// decodePiece returns the header of a backup's log file. Unless each is nil, it also calls each for
+// every entry, one group after the other.
 func decodePiece(b []byte, each func(group uint64, item wire.Item) error) (h pieceHead, err error) {
 	line, rest, ok := bytes.Cut(b, []byte("\n"))
 	if !ok || json.Unmarshal(line, &h) != nil || len(h.At) != len(h.Lengths) {

@@ -41,7 +41,7 @@ type Backup struct {
 	Bytes int64     `json:"bytes"`
 	Files int       `json:"files"`
 	State State     `json:"state"`
-	// Fault explains any State other than Whole.
+	// Fault says what is wrong with the backup, if its State is not Whole.
 	Fault string `json:"trouble,omitempty"`
 	// EncryptedTo are the public keys of an encrypted backup.
 	EncryptedTo []string `json:"encrypted_to,omitempty"`
@@ -108,8 +108,8 @@ func List(ctx context.Context, p Place) ([]*Backup, error) {
 	return list, nil
 }
 
-// addFile records a file as the backup's manifest, a log piece or a snapshot. Files must be added
-// in the order of their names.
+// addFile records a file as the backup's manifest, a log file or a snapshot. Files must be added in
+// the order of their names.
 func (b *Backup) addFile(ctx context.Context, f File, name string) error {
 	switch x, ok := asPiece(f, name); {
 	case ok:
@@ -131,7 +131,7 @@ func (b *Backup) addFile(ctx context.Context, f File, name string) error {
 	return nil
 }
 
-// read returns the content of a manifest or a log piece, after verifying its checksum.
+// read returns the content of a manifest or a log file, after verifying its checksum.
 func (b *Backup) read(ctx context.Context, name string, bytesMax int64) ([]byte, error) {
 	in, err := b.in.Open(ctx, name)
 	if err != nil {
@@ -183,7 +183,7 @@ func (b *Backup) validate() {
 	b.Until = b.pieces[len(b.pieces)-1].until
 }
 
-// end returns the header of the last log piece, which has the positions at which the backup ends.
+// end returns the header of the last log file, which has the positions at which the backup ends.
 func (b *Backup) end(ctx context.Context) (pieceHead, error) {
 	x := b.pieces[len(b.pieces)-1]
 	text, err := b.read(ctx, x.Name, pieceBytesMax)

@@ -20,8 +20,8 @@ import (
 	"github.com/understudy-mq/understudy/link/wire"
 )
 
-// clocksApart is the margin for differences between clocks. A point-in-time restore reads log
-// pieces until their recovery point is this much later than the requested time.
+// clocksApart is the margin for differences between clocks. A point-in-time restore reads log files
+// until their recovery point is this much later than the requested time.
 const clocksApart = time.Hour
 
 // Past is the content of a backup up to a point in time. It implements standby.Past.
@@ -125,8 +125,8 @@ func (p *Past) Fetch(ctx context.Context, fs vfs.FS, dir string) error {
 	return nil
 }
 
-// snapshot copies snapshot i to a writer and verifies its checksum. If the backup is locked it
-// copies the ciphertext. A missing or corrupt file gives a damaged error.
+// snapshot copies snapshot i to a writer and verifies its checksum. Without the key to an encrypted
+// backup it copies the ciphertext. A missing or corrupt file gives an error of type damaged.
 func (b *Backup) snapshot(ctx context.Context, i int, to io.Writer) error {
 	name := snapshotName(b.ID, i)
 	f := b.manifest.Seed.Files[i]
@@ -192,8 +192,8 @@ func (p *Past) Entries(ctx context.Context, each func(group uint64, item wire.It
 }
 
 // log calls each once for every entry after the snapshots, in log order within a group. The last
-// log piece that it reads is the first for which more returns false. A corrupt piece or a gap gives
-// a damaged error.
+// log file that it reads is the first for which more returns false. A corrupt file or a gap gives
+// an error of type damaged.
 func (b *Backup) log(ctx context.Context, more func(pieceFile) bool, each func(group uint64, item wire.Item) error, m *meter) error {
 	at := b.manifest.positions()
 	pieces := b.pieces

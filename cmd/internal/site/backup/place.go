@@ -27,7 +27,7 @@ type Place interface {
 	String() string
 }
 
-// File describes a file in a Place.
+// File describes a file in the backup storage.
 type File struct {
 	Name    string
 	Bytes   int64

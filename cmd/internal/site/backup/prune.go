@@ -10,7 +10,8 @@ import (
 // abandoned.
 const unfinishedExpiry = 24 * time.Hour
 
-// pruneEvery is the longest time between two rounds of the pruner.
+// pruneEvery is the longest time between two searches for old backups and abandoned uploads to
+// delete.
 const pruneEvery = 6 * time.Hour
 
 // startPruner prunes in the background of a continuous backup: on request, and periodically for
@@ -102,7 +103,7 @@ func lastWritten(list []*Backup) (at time.Time) {
 	return at
 }
 
-// last returns the time at which the backup's newest snapshot or log piece was written.
+// last returns the time at which the backup's newest snapshot or log file was written.
 func (b *Backup) last() (at time.Time) {
 	for _, f := range b.seeds {
 		at = latest(at, f.Written)

@@ -6,7 +6,8 @@ import (
 	"sync"
 )
 
-// Limits of the pieces that are fetched ahead of their use. One piece is fetched whatever its size.
+// Limits of the backup's log files that are fetched ahead of their use. One file is always fetched,
+// whatever its size.
 const (
 	aheadPieces = 32
 	aheadBytes  = 64 << 20
@@ -17,8 +18,8 @@ type fetched struct {
 	err  error
 }
 
-// readPieces yields the contents of pieces in order, while it fetches the following ones in
-// parallel. Those of a locked backup stay encrypted.
+// readPieces yields the contents of a backup's log files in order, while it fetches the following
+// ones in parallel. Encrypted files stay encrypted if the key was not given.
 func (b *Backup) readPieces(ctx context.Context, pieces []pieceFile) iter.Seq2[pieceFile, fetched] {
 	return func(yield func(pieceFile, fetched) bool) {
 		var fetching sync.WaitGroup

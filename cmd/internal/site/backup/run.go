@@ -42,7 +42,7 @@ type Pace struct {
 	Retry   time.Duration // delay after a failure of the storage or of the cluster
 }
 
-// DefaultPace is the pace that Run uses if RunOptions.Pace is zero.
+// DefaultPace has the intervals and timeouts that Run uses if RunOptions.Pace is zero.
 var DefaultPace = Pace{
 	Poll: time.Second, Piece: 8 * time.Second, Mark: 5 * time.Minute, Renew: 7 * 24 * time.Hour, Again: 10 * time.Minute,
 	Timeout: 15 * time.Second, Retry: 5 * time.Second,

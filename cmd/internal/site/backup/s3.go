@@ -29,10 +29,10 @@ const (
 	s3Tries    = 5 // attempts per request, with growing delays
 )
 
-// s3DialTimeout is the limit that the S3 client's own dialer has.
+// s3DialTimeout limits connecting to S3. It equals the S3 client library's own timeout.
 const s3DialTimeout = 30 * time.Second
 
-// bucket is a Place in an S3 store.
+// bucket stores backups in S3.
 type bucket struct {
 	client minio.Core
 	name   string
@@ -216,7 +216,7 @@ func (b *bucket) List(ctx context.Context) (list []File, err error) {
 	return list, ctx.Err()
 }
 
-// Remove implements Place, with one request for 1,000 files.
+// Remove implements Place. It deletes up to 1,000 files per request.
 func (b *bucket) Remove(ctx context.Context, names ...string) (err error) {
 	objects := make(chan minio.ObjectInfo, len(names))
 	for _, name := range names {

@@ -34,7 +34,8 @@ func (w *warnings) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// The first upload of a file, of a part, the first download and the first listing each stall.
+// Four kinds of S3 request each stall the first time: the upload of a file, the upload of a part, a
+// download and a listing.
 func TestStalledTransfersAreRetriedAndLogged(t *testing.T) {
 	synctest.Test(t, stallEveryKindOfTransfer)
 }
@@ -163,7 +164,7 @@ func TestFollowingGoesOnWhileOldBackupsAreDeletedInBulk(t *testing.T) {
 	})
 }
 
-// countingPlace has empty files and counts how many were opened.
+// countingPlace is a backup storage of empty files, which counts how many were opened.
 type countingPlace struct {
 	Place
 	opened atomic.Int64

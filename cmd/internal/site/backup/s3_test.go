@@ -27,7 +27,7 @@ func store(t *testing.T, fault func(w http.ResponseWriter, r *http.Request) bool
 	storeOn(t, nodetest.Host(), "127.0.0.1:0", fault)
 }
 
-// storeOn is like store, but listens on the given host and address.
+// storeOn starts an in-memory S3 server on the given host and address.
 func storeOn(t *testing.T, host platform.Host, address string, fault func(w http.ResponseWriter, r *http.Request) bool) {
 	t.Helper()
 	back := s3mem.New()

@@ -8,7 +8,8 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
 )
 
-// Both restored clusters give the same numbers to messages with the same bodies.
+// Two clusters that are restored from one backup give the same sequence numbers to new messages
+// with the same bodies. The shovels' destination must not drop them as duplicates.
 func TestShovelsOfTwoRestoresOfOneBackupLoseNothing(t *testing.T) {
 	nodetest.Simulate(t, func(t *testing.T) {
 		c, o := source(t)

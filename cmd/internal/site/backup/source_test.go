@@ -28,7 +28,8 @@ func TestNoConfirmWaitsForABackup(t *testing.T) {
 	})
 }
 
-// The run has the addresses of both clusters, and backs up whichever is the primary.
+// The backup is given the addresses of a primary and its standby, and reads from whichever is the
+// primary at the time.
 func TestABackupFollowsATakeOverWithAnotherBackup(t *testing.T) {
 	nodetest.Simulate(t, func(t *testing.T) {
 		c, o := source(t)

@@ -17,7 +17,7 @@ import (
 	"github.com/understudy-mq/understudy/link/wire"
 )
 
-// pieceBytes is the size at which the buffered entries are written as a log piece without delay.
+// pieceBytes is the size at which the buffered entries are written to a log file without delay.
 const pieceBytes = 8 << 20
 
 // Time limits for reading and for writing the last entries when a run ends.
@@ -197,8 +197,8 @@ func (t *taking) catchUp(ctx context.Context) error {
 	}
 }
 
-// poll reads the new entries of every group. If the log piece becomes full, poll writes it and
-// returns true, because more entries may be waiting.
+// poll reads the new entries of every group. If the buffer becomes full, poll writes it to a file
+// and returns true, because more entries may be waiting.
 func (t *taking) poll(ctx context.Context) (more bool, err error) {
 	t.grow()
 	for n := range t.at {
@@ -224,7 +224,7 @@ func (t *taking) grow() {
 	}
 }
 
-// read buffers the new entries of group i, until the log piece is full. A temporary failure is not
+// read buffers the new entries of group i, until the buffer is full. A temporary failure is not
 // returned as an error; it only keeps the recovery point from advancing.
 func (t *taking) read(ctx context.Context, i int) error {
 	nodes := t.watch.furthest(t.m.Seed.Cluster, t.at[i], t.node[i])
@@ -260,7 +260,7 @@ func (t *taking) read(ctx context.Context, i int) error {
 	return nil
 }
 
-// write stores the buffered entries as the next log piece, and advances the recovery point.
+// write stores the buffered entries as the backup's next log file, and advances the recovery point.
 func (t *taking) write(ctx context.Context) error {
 	t.newest = max(t.newest, t.piece.stamp)
 	t.grow()

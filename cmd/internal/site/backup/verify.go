@@ -16,8 +16,8 @@ type Fault struct {
 }
 
 // Verify reads all files of a backup, checks their checksums and the continuity of the log, and
-// returns the faults. For a locked backup it checks only the ciphertext. An error means that the
-// storage cannot be read.
+// returns the faults. Without the key to an encrypted backup it checks only the ciphertext. An
+// error means that the storage cannot be read.
 func Verify(ctx context.Context, b *Backup, progress func(done, total int64)) (faults []Fault, err error) {
 	note := func(err error) error {
 		if d, ok := errors.AsType[damaged](err); ok {

@@ -16,11 +16,12 @@ import (
 type Plan struct {
 	Dir  string    `json:"dir"`  // has the snapshots, named by link.SeedPath
 	Seed wire.Seed `json:"seed"` // describes the snapshots
-	// Key encrypts the copy if the node encrypts its files. It is never stored.
+	// Key encrypts the drill's copy of the standby's data if the node encrypts its files. It is never
+	// stored.
 	Key *[atrest.KeyBytes]byte `json:"key,omitempty"`
 }
 
-// FS returns the file system of the copy.
+// FS returns the file system for the drill's copy of the standby's data.
 func (p *Plan) FS() vfs.FS {
 	if p.Key == nil {
 		return vfs.Default
@@ -28,14 +29,15 @@ func (p *Plan) FS() vfs.FS {
 	return atrest.New(vfs.Default, atrest.KeyOf(*p.Key))
 }
 
-// Event is a line of the child's standard output.
+// Event is a line that the drill's child process writes to its standard output.
 type Event struct {
 	Step  string          `json:"step,omitempty"` // a check that begins
 	Check *api.DrillCheck `json:"check,omitempty"`
 	Done  *Outcome        `json:"done,omitempty"` // the last event, once no check has failed
 }
 
-// Outcome describes the copy, which keeps serving.
+// Outcome describes the promoted copy of the standby, which keeps serving clients after the drill's
+// checks.
 type Outcome struct {
 	Version string           `json:"version"`
 	AMQP    string           `json:"amqp"`

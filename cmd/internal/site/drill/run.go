@@ -32,7 +32,7 @@ const (
 	stderrKept     = 1024            // bytes of the child's log that a report quotes
 )
 
-// run is one drill.
+// run is the state of one drill, which promotes and tests a copy of the standby.
 type run struct {
 	s       *Service
 	keep    time.Duration
@@ -73,8 +73,8 @@ func (d *run) run(ctx context.Context) {
 	check := func(name string, run func(context.Context) (string, error)) bool {
 		return Check(d.note, name, func() (string, error) { return run(ctx) })
 	}
-	// The copy is tested even if these two checks fail, because that test matters most during an
-	// outage.
+	// The standby's copy is tested even if the checks of replication and the witness fail, because
+	// that test matters most during an outage.
 	following := check("replication", d.replication)
 	witnessed := check("witness", d.witness)
 	if !check("snapshot", d.snapshot) || !d.rehearse(ctx) {
@@ -90,8 +90,8 @@ func (d *run) run(ctx context.Context) {
 	}
 }
 
-// replication requires that every group replicates, which means that no fingerprint has
-// differed.
+// replication checks that every group is replicating from the primary, which implies that no
+// fingerprint has differed from the primary's.
 func (d *run) replication(ctx context.Context) (string, error) {
 	for began := time.Now(); ; {
 		lag, err := following(d.s.o.Link())
@@ -170,8 +170,8 @@ func (d *run) export(ctx context.Context, r *groups.Replica) (err error) {
 	return nil
 }
 
-// meter counts the copied bytes, and stops the copy when the disk could not hold them a second
-// time, in the child's store.
+// meter counts the copied snapshot bytes, and stops copying when the disk could not hold them a
+// second time, in the store of the drill's child process.
 type meter struct {
 	ctx  context.Context
 	s    *Service
@@ -188,10 +188,11 @@ func (m *meter) Write(b []byte) (int, error) {
 	return len(b), m.ctx.Err()
 }
 
-// childBytes is the room for the child's log.
+// childBytes is the disk space allowed for the Raft log of the drill's child process.
 const childBytes = 256 << 20
 
-// rehearse has the child promote and use the copy, and reports whether all its checks have passed.
+// rehearse has a child process promote and use the copy of the standby, and reports whether all its
+// checks have passed.
 func (d *run) rehearse(ctx context.Context) bool {
 	var log head
 	events, err := d.spawn(&log)
@@ -217,14 +218,14 @@ func (d *run) rehearse(ctx context.Context) bool {
 	})
 }
 
-// spawn starts the child. It gets none of the node's settings.
+// spawn starts the child process that runs the standby's copy. It gets none of the node's settings.
 func (d *run) spawn(log io.Writer) (events io.Reader, err error) {
 	program, err := os.Executable()
 	if err != nil {
 		return nil, err
 	}
 	cmd := exec.Command(program, d.s.o.Child...)
-	// Leave the other processors to the standby.
+	// Limit the child process's CPU use, so that the running standby keeps the remaining processors.
 	cmd.Env = []string{"GOMAXPROCS=1"}
 	cmd.Stderr = log
 	in, inErr := cmd.StdinPipe()
@@ -237,7 +238,7 @@ func (d *run) spawn(log io.Writer) (events io.Reader, err error) {
 	return events, nil
 }
 
-// stop ends the child, and returns how it has ended.
+// stop ends the drill's child process, and returns how it has ended.
 func (d *run) stop() error {
 	if d.child == nil {
 		return nil
@@ -253,7 +254,8 @@ func (d *run) release() {
 	d.s.removeCopy()
 }
 
-// head keeps the first stderrKept bytes, which name the cause of a crash.
+// head keeps the first stderrKept bytes of the child process's standard error, which name the cause
+// of a crash.
 type head struct{ kept bytes.Buffer }
 
 func (t *head) Write(b []byte) (int, error) {

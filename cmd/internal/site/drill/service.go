@@ -35,12 +35,13 @@ type Options struct {
 	Groups  *groups.Set
 	Logger  *slog.Logger
 	Version string
-	// Child are the arguments with which this program runs rehearsal.Run; nil if it cannot.
+	// Child are the arguments that start this program as a drill's child process (rehearsal.Run); nil
+	// if it cannot run as one.
 	Child []string
 	Link  func() api.Link
 	// Spare returns the bytes that may be written before the disk alarm is raised.
 	Spare func() int64
-	// Witness tests the witness on its scratch key; nil if there is no witness.
+	// Witness tests the witness store, using a key reserved for tests; nil if there is no witness.
 	Witness func(ctx context.Context, name string) error
 	Audit   func(audit.Event)
 }
@@ -127,8 +128,8 @@ func (s *Service) Run(ctx context.Context) {
 	}
 }
 
-// serve runs a drill, and keeps its copy running for the requested time. If another request arrives
-// meanwhile, serve removes the copy and returns that request.
+// serve runs a drill, and keeps the promoted copy of the standby running for the requested time. If
+// another request arrives meanwhile, serve removes the copy and returns that request.
 func (s *Service) serve(ctx context.Context, r request) *request {
 	d := newRun(s, r)
 	defer d.release()

@@ -6,7 +6,8 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// A primary that is lost while it adds a group leaves its standby with a group that has no guard.
+// If a primary is lost while it adds a group, the standby's copy of that group lacks the guard, the
+// entry that makes confirms wait for the standby.
 func TestAGroupWithoutAGuardDelaysTheProtectionButNotTheFailover(t *testing.T) {
 	guard := entry.Guard{Number: 3, Standby: "b"}
 	record := Record{Pair: "pair", Seq: 9, Active: "a", Standby: "b", Guard: guard.Number}

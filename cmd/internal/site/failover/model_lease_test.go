@@ -8,8 +8,9 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// leaseWorld is a protected pair with a clock that ticks in whole seconds. Every message, write and
-// proposal may be delayed for any time, and the standby's leader may be replaced.
+// leaseWorld models a primary and a standby that may take over, with a clock that ticks in whole
+// seconds. Every message, write and proposal may be delayed for any time, and the standby's leader
+// may be replaced.
 type leaseWorld struct {
 	now              Time
 	primary, standby Node
@@ -25,7 +26,8 @@ type leaseWorld struct {
 	late        Action // the standby's action under way
 }
 
-// leaseRules are the parts of the lease that a variant replaces.
+// leaseRules are the parts of the lease logic that a test can replace with deliberately faulty
+// ones.
 type leaseRules struct {
 	decide func(*Site, *Node, Time) Action
 	wrote  func(n *Node, s *Site, r Record, asked, now Time)
@@ -46,7 +48,8 @@ func (w *leaseWorld) sites() (primary, standby Site) {
 	return primary, standby
 }
 
-// leaseSteps each change a world, or leave it as it is.
+// leaseSteps are the model's transitions. Each changes the model's state, or does nothing if it
+// does not apply.
 func leaseSteps(r leaseRules) []func(w *leaseWorld, p, s *Site) {
 	return []func(w *leaseWorld, p, s *Site){
 		func(w *leaseWorld, _, _ *Site) { w.now += time.Second },

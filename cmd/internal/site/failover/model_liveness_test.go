@@ -2,14 +2,15 @@ package failover
 
 import "time"
 
-// The parties that can be lost.
+// The parties that can fail: the two sites and the witness.
 const (
 	lostPrimary = iota
 	lostStandby
 	lostWitness
 )
 
-// stuck returns which party's loss would stop the service permanently in w, or "".
+// stuck returns the party (a site or the witness) whose loss in the state w would stop the service
+// permanently, or "".
 func (m *model) stuck(w world) string {
 	p := 0
 	if w.clusters[2].exists {
@@ -42,7 +43,8 @@ func (m *model) stuck(w world) string {
 	return ""
 }
 
-// recovers restarts the two remaining parties, lets them talk, and reports whether a site serves.
+// recovers reports whether a site serves again after one of primary, standby and witness is lost,
+// and the other two restart and communicate.
 func (m *model) recovers(w world, p, lost int) bool {
 	var nodes [2]Node
 	for now := modelNow; now < modelNow+20*time.Second; now += time.Second / 2 {
@@ -76,7 +78,8 @@ func (m *model) recovers(w world, p, lost int) bool {
 	return false
 }
 
-// exchange is one beat, its answer, and the acknowledgement of the answer.
+// exchange simulates a standby's heartbeat, the primary's response, and the standby's
+// acknowledgement of it.
 func (m *model) exchange(sites *[2]Site, nodes *[2]Node, now Time) {
 	beat, answer := nodes[1].Note(&sites[1], now), nodes[0].Note(&sites[0], now)
 	if m.privateBeats {

@@ -17,8 +17,9 @@ var long = flag.Bool("long", false, "run the model checks and the simulation at 
 // record, and lets a leader decide from any combination of past values, with any timer expired or
 // not. That covers deposed leaders, lagging nodes, late proposals and late writes.
 //
-// Clients are implicit: a group whose guard is even has confirmed a message that follows that guard
-// in its log. The message is lost if the standby was promoted without the group's next guard.
+// Clients are implicit. While a group's guard counter is even, confirms do not wait for the
+// standby, so the group is assumed to have confirmed a message. That message is lost if the standby
+// was promoted without the entry that next raises the counter.
 
 // Cluster 0 is the first primary, 1 its standby, and 2 is cluster 0 after it has rejoined.
 var names = [...]string{"A", "B", "C"}
@@ -87,7 +88,7 @@ type rules struct {
 
 var realRules = rules{decide: Decide, over: entry.Guard.Over}
 
-// scope bounds a search.
+// scope limits the states that the model checker explores.
 type scope struct {
 	name               string
 	guard, seq         uint64 // the highest guard and sequence number in the search
@@ -139,7 +140,8 @@ func (m *model) newCluster(state State, standby bool) modelCluster {
 	return modelCluster{exists: true, standby: standby, guards: [modelGroups]history{none, none}, states: m.states.add("", state)}
 }
 
-// seenGuards returns the guards that cluster i has applied: its own, or its primary's.
+// seenGuards returns the guards (entries that set whether confirms wait for the standby) that
+// cluster i has applied: its own, or its primary's.
 func (w *world) seenGuards(i int) (guards [modelGroups]history) {
 	c := &w.clusters[i]
 	if !c.standby {
@@ -169,7 +171,7 @@ func (m *model) site(w *world, i int) Site {
 	return s
 }
 
-// notes returns every note that the other site's leader may have sent to cluster i.
+// notes returns every failover message that the other site's leader may have sent to cluster i.
 func (m *model) notes(w *world, i int) (notes []Note) {
 	add := func(n Note) {
 		if !slices.Contains(notes, n) {
@@ -259,7 +261,8 @@ func (m *model) decideAll(list []Action, s *Site, records []Record, notes []Note
 	return list
 }
 
-// apply carries out an action of cluster i. A guard is committed in group g alone.
+// apply carries out an action of cluster i. An action that commits an entry in several groups (a
+// guard) takes effect in group g alone.
 func (m *model) apply(w world, i int, a Action, g int) world {
 	c := &w.clusters[i]
 	switch a.Kind {
@@ -283,7 +286,7 @@ func (m *model) apply(w world, i int, a Action, g int) world {
 	return w
 }
 
-// next calls visit for every successor of w.
+// next calls visit for every state that the model can reach from w in one step.
 func (m *model) next(w world, visit func(next world, i int, step any)) {
 	for i, c := range w.clusters {
 		if !c.exists {
@@ -401,7 +404,7 @@ func check(r rules, s scope) (states int, violation string) {
 	return len(queue), ""
 }
 
-// String prints the part of an action that counts.
+// String prints an action, with only the fields that its kind uses.
 func (a Action) String() string {
 	switch a.Kind {
 	case Save:

@@ -8,7 +8,7 @@ import (
 // Fault is the reason why the witness cannot be used.
 type Fault uint8
 
-// The faults.
+// The reasons why the witness may be unusable.
 const (
 	NoFault     Fault = iota
 	Unreachable       // no answer, a refusal, or an answer that is not a record
@@ -25,20 +25,21 @@ type Note struct {
 	// Sound reports that the site has a quorum in every group.
 	Sound bool `json:"sound,omitempty"`
 
-	// The remaining fields count only if Leads is set.
+	// The remaining fields are valid only if the sender is its site's leader (Leads).
 
 	Witness  bool   `json:"witness,omitempty"`  // the witness answers
 	Stranded bool   `json:"stranded,omitempty"` // the witness has not answered for waiveAfter
 	Complete bool   `json:"complete,omitempty"` // see Site
 	Hosts    string `json:"hosts,omitempty"`
-	// Replayed is the guard that the standby has in every group, or 0.
+	// Replayed is the primary's guard counter (see Record.Guard) as the standby has replayed it, or 0
+	// if its groups differ.
 	Replayed uint64 `json:"replayed,omitempty"`
 	Bid      uint64 `json:"bid,omitempty"`
 	Waiver   uint64 `json:"waiver,omitempty"`
 }
 
-// Node is what one node remembers. It is lost in a restart, and the zero Node is always safe. Its
-// methods do no I/O and read no clock.
+// Node is one node's in-memory failover state. It is lost in a restart, and the zero Node is always
+// safe. Its methods do no I/O and read no clock.
 type Node struct {
 	Known   Record // the newest record, from any source
 	Changed Time   // when Known was learned
@@ -60,7 +61,8 @@ type Node struct {
 	Exposure int      // the number of recent exposures
 }
 
-// Observe updates the timers that depend on the site. Call it before Decide.
+// Observe updates the node's failover timers from the cluster's current state. Call it before
+// Decide.
 func (n *Node) Observe(s *Site, now Time) {
 	n.Learn(s, s.State.Seen, now)
 	if s.Term != n.Term {
@@ -117,7 +119,8 @@ func (n *Node) settle() time.Duration {
 	return min(settleAgain<<min(n.Exposure-1, 8), settleLongest)
 }
 
-// Learn takes a record from any source. One that is older, or of another pair, is ignored.
+// Learn remembers a witness record, whoever has reported it. It ignores one that is older than the
+// known one, or belongs to another pair of clusters.
 func (n *Node) Learn(s *Site, r Record, now Time) {
 	if r.Pair != s.State.Settings.Pair {
 		return
@@ -143,14 +146,16 @@ func (n *Node) Read(s *Site, r, floor Record, asked, now Time) {
 	}
 }
 
-// ReadOnly is Read for a witness that refuses this site's writes, and so counts as unreachable.
+// ReadOnly records the result of a read from a witness that refuses this site's writes, and so is
+// treated as unreachable.
 func (n *Node) ReadOnly(s *Site, r, floor Record, now Time) {
 	n.Read(s, r, floor, 0, now)
 	n.Fault = cmp.Or(n.Fault, Unreachable)
 }
 
 // Wrote records that the witness has acknowledged a write that began at the time asked. The write
-// extends the primary's lease, because the standby waits for After once it sees a change.
+// extends the primary's lease, because the standby restarts its failover timeout when it sees the
+// record change.
 func (n *Node) Wrote(s *Site, r Record, asked, now Time) {
 	n.Read(s, r, Record{}, asked, now)
 	if !s.Standby {
@@ -158,7 +163,8 @@ func (n *Node) Wrote(s *Site, r Record, asked, now Time) {
 	}
 }
 
-// Extend begins the primary's lease anew at a time, unless it began later.
+// Extend restarts the primary's lease (permission to serve) at the given time, unless the current
+// one began later.
 func (n *Node) Extend(from Time) { n.Lease = max(n.Lease, from) }
 
 // reaches reports whether the witness answers, and accepts writes.
@@ -167,12 +173,12 @@ func (n *Node) reaches(s *Site, now Time) bool {
 }
 
 // stranded reports whether the site has been without the witness for waiveAfter. A new leader knows
-// its predecessor's last contact, but first tries its own path.
+// its predecessor's last contact, but first tries to reach the witness itself.
 func (n *Node) stranded(now Time) bool {
 	return n.Leads != 0 && now-n.Leads >= DefaultAfter && now-cmp.Or(n.Contact, n.Leads) >= waiveAfter
 }
 
-// Note returns this node's note for the other site.
+// Note returns this node's failover message for the other site.
 func (n *Node) Note(s *Site, now Time) Note {
 	note := Note{Cluster: s.Cluster, Record: n.Known, Settings: s.State.Settings, Sound: s.sound(now)}
 	if n.Leads != 0 {
@@ -188,9 +194,10 @@ func (n *Node) Note(s *Site, now Time) Note {
 	return note
 }
 
-// HearStandby takes a standby's note on a primary node. It reports whether the sender's
-// acknowledgements extend the lease: it is the standby of the guard, or the candidate for the next
-// guard, whose lease must be running before that guard is committed.
+// HearStandby processes a standby's failover message on a primary node. It reports whether the
+// sender's acknowledgements extend the primary's lease. They do for the standby that confirms wait
+// for, or else for the candidate for that role, because the lease must be running before confirms
+// begin to wait.
 func (n *Node) HearStandby(s *Site, note Note, at Time) (counts bool) {
 	n.Learn(s, note.Record, at)
 	top := s.top()
@@ -210,8 +217,9 @@ func (n *Node) HearStandby(s *Site, note Note, at Time) (counts bool) {
 	return true
 }
 
-// HearPrimary takes the primary's note on a standby node, and reports whether to acknowledge it.
-// Only a confirmed leader acknowledges, so its successor knows when the last lease ends.
+// HearPrimary processes the primary's failover message on a standby node, and reports whether to
+// acknowledge it, which extends the primary's lease. Only a leader that a quorum has recently
+// confirmed acknowledges, so its successor knows when the last lease ends.
 func (n *Node) HearPrimary(s *Site, note Note, now Time) (grant bool) {
 	if note.Cluster != s.Source {
 		return false
@@ -252,6 +260,7 @@ func (n *Node) Serves(s *Site, now Time) bool {
 	return within(n.Lease, s.State.Settings.lease(), now)
 }
 
-// Keeps reports whether this node may keep the clients that it has. They outlast a brief lapse of
-// the lease, because their confirms wait for the standby, but not the standby's timeout.
+// Keeps reports whether this node may keep its connected clients. They stay for a moment after the
+// primary's lease has expired, because their confirms wait for the standby, but are closed before
+// the standby can take over.
 func (n *Node) Keeps(s *Site, now Time) bool { return n.Serves(s, now-s.State.Settings.grace()) }

@@ -50,7 +50,8 @@ func save(s *Site, change func(*State)) Action {
 	return a
 }
 
-// write replaces the known record by one that names this cluster as active.
+// write returns the action that replaces the witness's record by one that names this cluster as
+// active.
 func write(s *Site, n *Node, generation uint64, guard entry.Guard) Action {
 	return Action{Kind: Write, Record: Record{
 		Pair: n.Known.Pair, Seq: n.Known.Seq + 1, Generation: generation,
@@ -89,9 +90,9 @@ func decidePrimary(s *Site, n *Node, now Time) Action {
 	return Action{}
 }
 
-// release returns an even guard that a group still needs, and that the record or another group
-// already has. An even guard is never derived from an older one: a write that timed out may still
-// reach the witness.
+// release returns a guard with an even number, which stops confirms from waiting for the standby,
+// if a group still needs it and the witness's record or another group already has it. The number is
+// never derived from an older one: a write that timed out may still reach the witness.
 func release(s *Site, r Record) (even entry.Guard, ok bool) {
 	even.Off = !s.State.Settings.Enabled
 	if s.owns(r) && !r.Protected() {
@@ -107,8 +108,8 @@ func release(s *Site, r Record) (even entry.Guard, ok bool) {
 	})
 }
 
-// decideHeld returns the next action of a primary whose confirms wait for the standby: its highest
-// guard is odd.
+// decideHeld returns the next action of a primary whose confirms wait for the standby, which an odd
+// number in top indicates.
 func decideHeld(s *Site, n *Node, top entry.Guard, now Time) Action {
 	r := n.Known
 	set := s.State.Settings
@@ -126,8 +127,8 @@ func decideHeld(s *Site, n *Node, top entry.Guard, now Time) Action {
 	case slices.ContainsFunc(s.Guards[1:], top.Over): // rule Protect: give the remaining data groups the guard
 		return Action{Kind: GuardData, Guard: top}
 	case top.Over(s.Guards[0]):
-		// The system group comes last, so that its guard follows every vhost and user that a data
-		// group relied on while it did not wait.
+		// The system group is the last to get the entry that makes confirms wait. A standby that has that
+		// entry then also has every vhost and user that a data group relied on before it waited.
 		return Action{Kind: GuardAll, Guard: top}
 	case waived || !s.owns(r):
 		return Action{}
@@ -139,7 +140,8 @@ func decideHeld(s *Site, n *Node, top entry.Guard, now Time) Action {
 	return Action{}
 }
 
-// torn reports whether two leaders have committed the same guard for different standbys.
+// torn reports whether groups wait for different standbys under the same guard number, because two
+// leaders have each chosen one.
 func torn(s *Site, top entry.Guard) bool {
 	return slices.ContainsFunc(s.Guards, func(g entry.Guard) bool { return g.Number == top.Number && g != top })
 }
@@ -177,7 +179,7 @@ func decideStandby(s *Site, n *Node, now Time) Action {
 	return Action{}
 }
 
-// obstacle returns why a standby may not try to take over from a record, or "".
+// obstacle returns why a standby may not try to take over, given the witness's record r, or "".
 func obstacle(s *Site, r Record) string {
 	switch set := s.State.Settings; {
 	case !set.Enabled:
@@ -200,7 +202,7 @@ func obstacle(s *Site, r Record) string {
 	return ""
 }
 
-// Resume ends a pause.
+// Resume ends a pause of automatic failover.
 func (s *Settings) Resume() {
 	s.Revision++
 	s.Paused = false

@@ -15,7 +15,8 @@ var seedFlag = flag.Int("seed", -1, "run only the simulation with this seed")
 
 const simStep = 200 * time.Millisecond
 
-// simEntry is a guard, or a publish or a delivery that a client may have been told of.
+// simEntry is a simulated log entry: a change of whether confirms wait for the standby (a guard),
+// or a publish or delivery that a client may have been told of.
 type simEntry struct {
 	guard *entry.Guard
 	kind  string
@@ -239,7 +240,8 @@ func (x *simulation) runNode(place, i int) (violation string) {
 	return x.violation
 }
 
-// send delivers to a node's present process, unless the link is cut.
+// send delivers a simulated message to the process that now runs on a node, unless the sites are
+// disconnected.
 func (x *simulation) send(from int, to *simNode, deliver func(now Time)) {
 	if epoch := to.epoch; !x.fault(linkFrom, from) && !x.fault(siteDown, 1-from) {
 		x.later(func() {
@@ -268,7 +270,8 @@ func (x *simulation) beat(place int, n *simNode, i int) {
 	})
 }
 
-// callWitness reads the record, or writes one. The request and the answer may each be late or lost.
+// callWitness reads or writes the witness's record. The request and the response may each be late
+// or lost.
 func (x *simulation) callWitness(place int, n *simNode, write Record) {
 	if x.fault(witnessFrom, place) {
 		return
@@ -372,7 +375,8 @@ func (x *simulation) protected() bool {
 	})
 }
 
-// simulate runs a pair through two minutes of faults, heals them, and waits until it is protected.
+// simulate runs a primary and its standby through two minutes of faults, heals them, and waits
+// until automatic failover is possible again.
 func simulate(r rules, seed uint64) (x *simulation, violation string) {
 	x = &simulation{rules: r, random: rand.New(rand.NewPCG(seed, 35))}
 	first := x.newCluster(nil)

@@ -14,12 +14,14 @@ type Time = time.Duration
 // Record is the value that the witness stores.
 type Record struct {
 	Pair string `json:"pair"`
-	// Seq rises by one with every write. Some stores keep their version if the bytes are the same.
+	// Seq rises by one with every write, so that the bytes always differ. Some witness stores would
+	// otherwise not change the key's version.
 	Seq        uint64 `json:"seq"`
 	Generation uint64 `json:"generation"`
 	Active     string `json:"active"`            // UUID of the cluster that may serve
 	Standby    string `json:"standby,omitempty"` // UUID of the cluster that may take over
-	// Guard only rises within a generation. While it is odd, Standby may take over.
+	// Guard is a counter that only rises within a generation. While it is odd, the primary's confirms
+	// wait for Standby, which may take over.
 	Guard uint64 `json:"guard"`
 	Hosts string `json:"hosts,omitempty"` // the active cluster's client addresses, with commas
 }
@@ -27,7 +29,7 @@ type Record struct {
 // Protected reports whether the record allows a failover.
 func (r Record) Protected() bool { return r.Guard%2 == 1 }
 
-// Valid reports whether r could have been written by these rules.
+// Valid reports whether r is a witness record that this package could have written.
 func (r Record) Valid() bool {
 	const huge = 1 << 62 // so that no counter overflows
 	return r.Pair != "" && r.Active != "" && r.Seq > 0 && max(r.Seq, r.Guard, r.Generation) < huge && r.Protected() == (r.Standby != "")
@@ -59,8 +61,9 @@ const (
 	// to take over.
 	waiveAfter = 30 * time.Second
 
-	// The standby must keep up for settleFirst before it is protected. After an exposure it must do
-	// so for settleAgain, doubled for each further one until none has occurred for exposureMemory.
+	// The standby must keep up for settleFirst before it may take over. Once confirms have stopped
+	// waiting for it, it must keep up for settleAgain. That time doubles with each such incident,
+	// until there has been none for exposureMemory.
 	settleFirst    = time.Second
 	settleAgain    = 10 * time.Second
 	settleLongest  = 5 * time.Minute
@@ -76,37 +79,43 @@ func (s Settings) fresh() time.Duration { return s.Timeout() / 3 }
 // lease is how long the primary serves after the standby or the witness last acknowledged it.
 func (s Settings) lease() time.Duration { return 2 * s.fresh() }
 
-// grace is the longest lapse of the lease that closes no client.
+// grace is how long clients stay connected after the primary's lease (permission to serve) has
+// expired.
 func (s Settings) grace() time.Duration { return s.fresh() * 3 / 4 }
 
-// DefaultOnLoss is the link-on-loss time of a vhost without a policy.
+// DefaultOnLoss is how long confirms wait for a lost standby in a vhost without a link-on-loss
+// policy.
 func (s Settings) DefaultOnLoss() time.Duration { return s.Timeout() + time.Second }
 
-// State is a cluster's durable part in failover. It is a register of the system group and changes
-// only by compare-and-swap, so a deposed leader cannot overwrite a newer one.
+// State is a cluster's durable failover state. It is stored in the system group and changes only by
+// compare-and-swap, so a deposed leader cannot overwrite a newer one.
 type State struct {
 	Revision uint64   `json:"-"`
 	Settings Settings `json:"settings"`
-	// Seen is the newest record known to the cluster, apart from renewals.
+	// Seen is the newest witness record known to the cluster, ignoring writes that changed only Seq.
 	Seen Record `json:"seen"`
-	// Bid is the Seq of the record that this standby may be replacing, or 0.
+	// Bid is the Seq of the witness record that this standby may be overwriting in order to take over,
+	// or 0.
 	Bid uint64 `json:"bid,omitempty"`
 	// Won records that this cluster has replaced the witness's record to take over.
 	Won bool `json:"won,omitempty"`
-	// Waiver is the guard up to which this standby has promised never to take over.
+	// Waiver records this standby's promise never to take over while Record.Guard is at most this
+	// value.
 	Waiver uint64 `json:"waiver,omitempty"`
-	// Waived is the guard up to which this primary has its standby's promise.
+	// Waived records, on a primary, its standby's promise never to take over while Record.Guard is at
+	// most this value.
 	Waived uint64 `json:"waived,omitempty"`
 }
 
-// Site is a cluster as one of its nodes has applied it. Any part of it may be out of date.
+// Site is a cluster's state as one of its nodes sees it, the input to failover decisions. Any part
+// of it may be out of date.
 type Site struct {
 	Cluster    string
 	Standby    bool   // the system group replays Source
 	Source     string // UUID of the present or former primary
 	Generation uint64 // a standby has its primary's generation
-	// Guards has one guard for each group, the system group's first. A standby has those that it
-	// has replayed.
+	// Guards has each group's guard, the counter that is odd while confirms wait for the standby. The
+	// system group's is first. A standby has the values that it has replayed.
 	Guards []entry.Guard
 	State  State
 	Hosts  string
@@ -125,7 +134,8 @@ type Site struct {
 	Wall   int64         // the wall clock in Unix ms; used only to end a pause
 }
 
-// top returns the highest guard of any group.
+// top returns the highest of the groups' guard counters, which are odd while confirms wait for the
+// standby.
 func (s *Site) top() (top entry.Guard) {
 	for _, g := range s.Guards {
 		if g.Over(top) {
@@ -135,7 +145,8 @@ func (s *Site) top() (top entry.Guard) {
 	return top
 }
 
-// common returns the guard that all groups have, or the zero Guard if they differ.
+// common returns the guard counter (see Record.Guard) that all groups share, or the zero Guard if
+// they differ.
 func (s *Site) common() entry.Guard {
 	for _, g := range s.Guards[1:] {
 		if g != s.Guards[0] {
@@ -145,8 +156,9 @@ func (s *Site) common() entry.Guard {
 	return s.Guards[0]
 }
 
-// guardedBy reports whether every group has a guard, apart from data groups that have none. Under a
-// protected record those were added later, and confirm nothing before the standby has their guard.
+// guardedBy reports whether every group has applied the given guard, the entry that makes confirms
+// wait for the standby. It ignores data groups without any guard: if the witness allows a failover,
+// those were added later, and confirm nothing before the standby has theirs.
 func (s *Site) guardedBy(guard entry.Guard) bool {
 	return s.Guards[0] == guard && !slices.ContainsFunc(s.Guards, func(g entry.Guard) bool { return g != guard && g != entry.Guard{} })
 }
@@ -162,12 +174,13 @@ func (s *Site) On() bool {
 }
 
 // Retracts reports whether failover was turned off without the witness, whose record r may still
-// let the standby take over. After `disable --force` that standby has given no waiver.
+// let the standby take over. After `disable --force` the standby has not promised to refrain from
+// that.
 func (s *Site) Retracts(r Record) bool {
 	return !s.Standby && !s.On() && s.owns(r) && r.Generation == s.Generation && r.Guard < s.top().Number
 }
 
-// owns reports whether a record names this cluster as the active one.
+// owns reports whether a witness record names this cluster as the active one.
 func (s *Site) owns(r Record) bool { return r.Seq > 0 && r.Active == s.Cluster }
 
 // sound reports whether every group has had a quorum recently enough for the site to count as up.

@@ -36,7 +36,8 @@ func Unprotected(s *Site, n *Node, now Time) string {
 	return "the standby is catching up"
 }
 
-// threatened returns why a standby that the record protects could not take over, or "".
+// threatened returns why the standby could not take over although the witness's record allows it,
+// or "".
 func (n *Node) threatened(s *Site, now Time) string {
 	switch set := s.State.Settings; {
 	case !within(n.Heard, set.Timeout(), now):
@@ -54,7 +55,7 @@ func (n *Node) threatened(s *Site, now Time) string {
 }
 
 // Dependent reports whether the primary would stop serving without its standby: it cannot use the
-// witness, and the standby has not waived yet.
+// witness, and the standby has not yet promised not to take over.
 func Dependent(s *Site, n *Node, now Time) bool {
 	if !s.Standby {
 		return !s.Stopped && !s.Disarmed() && !n.reaches(s, now)
@@ -71,9 +72,9 @@ func (s *Site) Disarmed() bool {
 	return !top.Holds() || s.State.Waived >= top.Number
 }
 
-// Restart returns the record with which enabling failover replaces found, which is the zero Record
-// if the witness has none. The new record allows no failover yet, so writing it is safe whatever
-// the groups' guards are.
+// Restart returns the witness record to write when failover is enabled. found is the witness's
+// current record, or the zero Record. The new record allows no failover yet, so writing it is safe
+// whether or not confirms wait for the standby.
 func Restart(s *Site, n *Node, found Record, pair string) Record {
 	guard := s.top().Number
 	if s.owns(found) {
@@ -85,6 +86,6 @@ func Restart(s *Site, n *Node, found Record, pair string) Record {
 	}
 }
 
-// Force records a waiver that the standby has not given. If the standby takes over nonetheless,
-// both sites confirm.
+// Force records that the standby has promised not to take over, although it has not. If it takes
+// over nonetheless, both sites confirm publishes.
 func (s *Site) Force(st *State) { st.Waived = s.top().Number }

@@ -8,7 +8,8 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// misled returns the real rules, deciding from a falsified copy of their input.
+// misled returns a deliberately faulty decision function, which runs the real failover rules on a
+// falsified copy of their input.
 func misled(falsify func(s *Site, n *Node)) rules {
 	return deciding(func(s *Site, n *Node, now Time) Action {
 		site, node := *s, *n
@@ -18,7 +19,8 @@ func misled(falsify func(s *Site, n *Node)) rules {
 	})
 }
 
-// amended returns the real rules with their result changed.
+// amended returns a deliberately faulty decision function, which runs the real failover rules and
+// changes their result.
 func amended(amend func(a Action, s *Site, n *Node) Action) rules {
 	return deciding(func(s *Site, n *Node, now Time) Action { return amend(Decide(s, n, now), s, n) })
 }

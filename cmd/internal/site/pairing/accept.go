@@ -56,7 +56,7 @@ func Accept(ctx context.Context, port *Port, log *slog.Logger, waiting func(reas
 	return &api.Cluster{ID: k.StandbyID(), Groups: k.now.Load().Groups}, nil
 }
 
-// alone returns --cluster without the other members.
+// alone returns the value of --cluster reduced to this node.
 func alone(cfg *config.Config) string {
 	members, _ := cfg.Members() // the settings were validated
 	if cfg.Cluster == "" || members[cfg.NodeID] == "" {
@@ -89,7 +89,8 @@ func redeemAt(ctx context.Context, port *Port, v invitation, log *slog.Logger, w
 	if err != nil {
 		return err
 	}
-	// The key and the id are saved first, so that a repeated request is the same request.
+	// This node's key and the standby's cluster id are saved first, so that a retry sends the same
+	// request.
 	err = k.update(func(s *stored) {
 		if s.Cluster == "" {
 			s.Cluster = uuid.NewString()
@@ -128,7 +129,7 @@ func redeemAt(ctx context.Context, port *Port, v invitation, log *slog.Logger, w
 	}
 }
 
-// ask tries each node of the invitation once.
+// ask presents the invitation to the primary's nodes that it lists, at most once to each.
 func ask(ctx context.Context, port *Port, v invitation, q redemption) (w welcome, err error) {
 	client := newClient(port.host, port.keys.clientTLS(func(key string) bool { return pinned(v.Nodes, key) }))
 	defer client.CloseIdleConnections()

@@ -23,7 +23,8 @@ const (
 
 const callTimeout = 5 * time.Second
 
-// redemption presents an invitation. The key to pin is that of the TLS connection.
+// redemption is the request in which a standby's node presents its invitation. The primary pins the
+// client key of the request's TLS connection.
 type redemption struct {
 	Secret  string   `json:"secret"`
 	Node    uint64   `json:"node"`
@@ -32,7 +33,8 @@ type redemption struct {
 	Cluster string   `json:"cluster"` // the id that the first node proposes for it
 }
 
-// welcome is what a node needs to start as a member of the standby.
+// welcome is the primary's response to a valid invitation: the data that a node needs to start as a
+// member of the standby.
 type welcome struct {
 	Cluster string         `json:"cluster"` // the standby's id
 	Groups  int            `json:"groups"`
@@ -44,7 +46,7 @@ type nodeList struct {
 	Nodes []api.PairNode `json:"nodes"`
 }
 
-// refusal is an answer that a retry cannot change.
+// refusal is an error response to a pairing request that a retry cannot change.
 type refusal string
 
 func (r refusal) Error() string { return string(r) }
@@ -61,7 +63,8 @@ func newClient(host platform.Host, secure *tls.Config) *http.Client {
 	}
 }
 
-// call posts a request to a link port. Errors: refusal; errUnpinned; temporary ones.
+// call posts a request to a link port. The error is a refusal if the request is rejected
+// permanently, errUnpinned if the server's key is unknown, and otherwise temporary.
 func call(ctx context.Context, c *http.Client, address, path string, request, answer any) error {
 	r, err := http.NewRequestWithContext(ctx, http.MethodPost, "https://"+address+path, bytes.NewReader(encode(request)))
 	if err != nil {

@@ -99,7 +99,7 @@ func (s *Service) mayInvite() error {
 	return nil
 }
 
-// unlisted returns the members that have not published a key.
+// unlisted returns the cluster's members whose public key for replication is not recorded yet.
 func (s *Service) unlisted() []uint64 {
 	nodes := s.read().Pair.Nodes
 	return slices.DeleteFunc(s.set.Members(), func(id uint64) bool { return find(nodes, id).Key != "" })
@@ -155,7 +155,8 @@ func (s *Service) redeem(w http.ResponseWriter, r *http.Request) {
 	reply(w, answer, err)
 }
 
-// redeem applies a redemption. It is idempotent for the same key. Errors: refusal; temporary ones.
+// redeem records that a standby's node has used an invitation. It is idempotent for the same key.
+// An error of type refusal is permanent, and others are temporary.
 func (r *register) redeem(q redemption, key string, now time.Time) (welcome, error) {
 	id := invitation{Secret: q.Secret}.id()
 	at := slices.IndexFunc(r.Invitations, func(i issued) bool { return i.ID == id })

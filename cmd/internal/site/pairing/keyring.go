@@ -22,8 +22,8 @@ import (
 	"github.com/understudy-mq/understudy/replication/durable"
 )
 
-// Dir is the part of a data directory, readable by its owner alone, in which file holds the node's
-// private key and the pinned keys of both sites.
+// Dir is the subdirectory of a data directory that holds the node's private key and the pinned keys
+// of both sites. Only its owner can read it.
 const (
 	Dir  = "link-pair"
 	file = Dir + "/keys.json"
@@ -33,7 +33,7 @@ const (
 // certificate of --link-tls-cert. It is never resolved.
 const serverName = "pair.understudy.invalid"
 
-// stored is the content of file.
+// stored is the content of the keyring's file.
 type stored struct {
 	Seed []byte   `json:"private_key"` // the seed of an Ed25519 key
 	Pair api.Pair `json:"pair"`
@@ -113,14 +113,14 @@ func (k *Keyring) update(change func(*stored)) error {
 	return k.certify(next.Seed)
 }
 
-// Adopt merges what another node of this cluster knows about the pair.
+// Adopt merges in the keys and addresses of both sites that another node of this cluster knows.
 func (k *Keyring) Adopt(p api.Pair) error {
 	return k.update(func(s *stored) { s.Pair = merge(s.Pair, p) })
 }
 
 func (k *Keyring) hasKey() bool { return k != nil && k.cert.Load() != nil }
 
-// key returns the pin of this node's key.
+// key returns this node's public key, in the form in which other nodes pin it.
 func (k *Keyring) key() string { return digest(k.cert.Load().Leaf.RawSubjectPublicKeyInfo) }
 
 // Pair returns the pinned keys and the link addresses of both sites.
@@ -159,7 +159,8 @@ func (k *Keyring) trusts(key string) bool {
 	return pinned(p.Nodes, key) || pinned(p.Other.Nodes, key)
 }
 
-// peerKey returns the pin of the key that the other end has proved to own, or "".
+// peerKey returns the public key that the TLS peer has proved to own, in the form in which it is
+// pinned, or "".
 func peerKey(c *tls.ConnectionState) string {
 	if c == nil || len(c.PeerCertificates) == 0 {
 		return ""
@@ -167,7 +168,7 @@ func peerKey(c *tls.ConnectionState) string {
 	return digest(c.PeerCertificates[0].RawSubjectPublicKeyInfo)
 }
 
-// errUnpinned is the client's verdict on a server with an unknown key.
+// errUnpinned means that the server has presented a key that this node does not trust.
 var errUnpinned = errors.New("its key is not pinned: it does not belong to the paired cluster")
 
 // ClientTLS returns the configuration for connections to a link port of either site.

@@ -12,8 +12,8 @@ import (
 // removed ones.
 const siteNodesMax = 2 * placement.NodesMax
 
-// merge combines two views of a pair. The order of merges does not matter, so the register, each
-// node's file and the other site converge.
+// merge combines two versions of the paired sites' keys and addresses. The order of merges does not
+// matter, so the copies in group 0, in each node's file and at the other site converge.
 func merge(a, b api.Pair) api.Pair {
 	if b.Other.Epoch > a.Other.Epoch {
 		a, b = b, a
@@ -42,7 +42,7 @@ func mergeNodes(a, b []api.PairNode) []api.PairNode {
 	return all
 }
 
-// with returns the list in which a node has the given key and address.
+// with returns a site's list of nodes, updated so that one node has the given key and address.
 func with(nodes []api.PairNode, next api.PairNode) []api.PairNode {
 	was := find(nodes, next.ID)
 	if was.Key == next.Key && was.Address == next.Address {

@@ -20,8 +20,8 @@ const (
 	handshakeTimeout = 10 * time.Second
 )
 
-// Port is the link port as a paired node uses it. If tokens or certificates have opened the port
-// already, pinned keys share it.
+// Port is the listener for replication between paired clusters. If the settings have already opened
+// it for callers with tokens or certificates, callers with pinned keys use the same listener.
 type Port struct {
 	host   platform.Host
 	keys   *Keyring
@@ -33,7 +33,7 @@ type Port struct {
 	address string       // where the other site reaches this node; "" while the port is closed
 }
 
-// NewPort returns a closed port.
+// NewPort returns a Port that does not listen yet.
 func NewPort(host platform.Host, keys *Keyring, cfg *config.Config) *Port {
 	return &Port{host: host, keys: keys, cfg: cfg}
 }
@@ -87,7 +87,8 @@ func (p *Port) open() (address string, err error) {
 	return p.address, nil
 }
 
-// listenAddress returns --link. Its defaults are the host of --peer, and the port 100 above.
+// listenAddress returns the address in --link. It defaults to the host of --peer, and that flag's
+// port plus 100.
 func (p *Port) listenAddress() (host, port string) {
 	peerHost, peerPort, _ := net.SplitHostPort(p.cfg.Peer)
 	host, port, _ = net.SplitHostPort(p.cfg.Link)
@@ -157,7 +158,8 @@ func (l eitherListener) Accept() (net.Conn, error) {
 	return &eitherConn{Conn: c, stream: &peekedConn{c, bufio.NewReader(c)}, keys: l.keys}, nil
 }
 
-// eitherConn is TLS if its first byte begins a handshake.
+// eitherConn is a connection that uses TLS if its first byte begins a TLS handshake, and plain text
+// otherwise.
 type eitherConn struct {
 	net.Conn
 	stream net.Conn

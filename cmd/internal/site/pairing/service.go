@@ -32,11 +32,11 @@ const (
 	syncInterval     = 500 * time.Millisecond // the time between comparisons of the keyring and the register
 	exchangeInterval = 2 * time.Second        // the time between key exchanges with the other site
 	commitTimeout    = 4 * time.Second
-	// registerBytes is the largest value that fits into a register of the system group.
+	// registerBytes is the largest value that the system group can store under one key.
 	registerBytes = 255 << 10
 )
 
-// register is the cluster's copy of the pair, in a register of the system group.
+// register is the cluster's pairing state, such as both sites' keys, as stored in the system group.
 type register struct {
 	Pair        api.Pair `json:"pair"`
 	Invitations []issued `json:"invitations"`
@@ -57,8 +57,8 @@ type Options struct {
 	Serve func(net.Listener, http.Handler, *tls.Config) *http.Server
 }
 
-// Service issues invitations, and keeps a running node's keyring, its cluster's register and the
-// other site up to date.
+// Service issues invitations. It also keeps the pinned keys up to date in a running node's keyring,
+// in its cluster's system group and at the other site.
 type Service struct {
 	o       Options
 	keys    *Keyring
@@ -80,8 +80,8 @@ func (s *Service) Keyring() *Keyring { return s.keys }
 // Pair returns the pinned keys, and reports whether the cluster has ever invited or been invited.
 func (s *Service) Pair() (api.Pair, bool) { return s.keys.Pair(), s.keys.hasKey() }
 
-// Guard returns the link port's handler. Of the callers that use pairing's TLS, only those with a
-// pinned key reach link. It is called once, before the Tasks start.
+// Guard wraps link, the link port's handler, so that it refuses callers that use pairing's TLS
+// without a pinned key. It is called once, before the Tasks start.
 func (s *Service) Guard(link http.Handler) http.Handler {
 	routes := func(w http.ResponseWriter, r *http.Request) {
 		switch {
@@ -115,7 +115,7 @@ func (s *Service) Trusted(r *http.Request) bool {
 	return s.keys.trusts(key) || s.adopt() == nil && s.keys.trusts(key)
 }
 
-// read returns the register as this node has applied it.
+// read returns the cluster's replicated pairing state as this node has applied it.
 func (s *Service) read() (r register) {
 	var value string
 	s.set.View(groups.System, func(m *core.Machine) { value, r.revision = m.Register(registerName) })
@@ -125,7 +125,7 @@ func (s *Service) read() (r register) {
 	return r
 }
 
-// adopt merges the register into the keyring.
+// adopt merges the cluster's replicated pairing state into this node's keyring.
 func (s *Service) adopt() error {
 	r := s.read()
 	if r.revision == s.adopted.Load() {
@@ -138,8 +138,9 @@ func (s *Service) adopt() error {
 	return nil
 }
 
-// change merges the keyring into the register and applies edit, by compare-and-swap. It returns
-// once edit, which must be idempotent, leaves the committed register unchanged.
+// change merges this node's keyring into the cluster's replicated pairing state and applies edit,
+// by compare-and-swap. It returns once edit, which must be idempotent, leaves the committed state
+// unchanged.
 func (s *Service) change(ctx context.Context, edit func(*register) error) error {
 	ctx, cancel := context.WithTimeout(ctx, commitTimeout)
 	defer cancel()
@@ -187,7 +188,8 @@ func (s *Service) Close() error {
 	return s.server.Close()
 }
 
-// publish lists this node in the register, and unpins the removed members.
+// publish adds this node's key to the cluster's replicated pairing state, and revokes the keys of
+// removed members.
 func (s *Service) publish(ctx context.Context) error {
 	address, closed := s.serve() // a node with a closed port can still call the other site
 	status := s.set.Status(groups.System)
@@ -204,8 +206,8 @@ func (s *Service) publish(ctx context.Context) error {
 	}))
 }
 
-// Tasks returns the tasks that keep the keyring and the register up to date. They pass the other
-// site's link addresses to sources.
+// Tasks returns the tasks that keep this node's keyring and the cluster's replicated pairing state
+// up to date. They pass the other site's link addresses to sources.
 func (s *Service) Tasks(sources func([]string)) []task.Task {
 	logged := ""
 	update := func(ctx context.Context) error {
@@ -275,7 +277,7 @@ func (s *Service) exchangeKeys(ctx context.Context) {
 	}
 }
 
-// exchanged handles the request that exchangeKeys sends from the other site.
+// exchanged serves the request in which the other site sends its nodes' keys and gets this site's.
 func (s *Service) exchanged(w http.ResponseWriter, r *http.Request) {
 	var list nodeList
 	other := s.keys.Pair().Other
@@ -286,7 +288,7 @@ func (s *Service) exchanged(w http.ResponseWriter, r *http.Request) {
 	reply(w, nodeList{s.read().Pair.Nodes}, s.vouched(other, list))
 }
 
-// vouched pins the nodes that the other site has listed.
+// vouched starts trusting the keys of the nodes that the other site has listed.
 func (s *Service) vouched(other api.PairSite, list nodeList) error {
 	if slices.ContainsFunc(list.Nodes, func(n api.PairNode) bool { return len(n.Key)+len(n.Address) > nameBytesMax }) {
 		return refuse("the list of nodes is malformed")

@@ -16,10 +16,12 @@ import (
 	"github.com/understudy-mq/understudy/link/wire"
 )
 
-// Pattern is the pattern under which the link port serves ServeHTTP, to callers that may fence.
+// Pattern is the HTTP route of rejoin requests on the link port. Callers need the permission to
+// fence this cluster.
 const Pattern = "POST " + route
 
-// ServeHTTP answers an offer, and accepts its plan if the node may.
+// ServeHTTP answers a request to rejoin as a standby, and accepts it if this node may leave its
+// cluster.
 func (s *Service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	var o offer
 	if wire.ReadJSON(r.Body, &o) != nil {
@@ -76,8 +78,8 @@ func (s *Service) describe(a *reply) {
 	a.Complete = a.Voters > 0 && s.joined != nil && len(s.missingMembers()) == 0
 }
 
-// describeAbsent adds the members of this node's plan that have not arrived, so that the next plan
-// keeps them.
+// describeAbsent adds to a reply the nodes that have yet to join the new standby cluster, so that
+// the next rejoin still includes them.
 func (s *Service) describeAbsent(a *reply) {
 	for _, id := range s.missingMembers() {
 		a.Members[id] = cmp.Or(a.Members[id], s.joined.Plan.Members[id])
@@ -90,8 +92,8 @@ func (s *Service) describeAbsent(a *reply) {
 // superseded reports whether the cluster is fenced permanently, because another one was promoted.
 func (s *Service) superseded() bool { return s.groups.Link(groups.System).Fence.By.Number > 0 }
 
-// mayLeave reports whether the offer is about this node's cluster, and that cluster cannot serve
-// clients through this node.
+// mayLeave reports whether a request to rejoin is about this node's cluster, and that cluster
+// cannot serve clients through this node.
 func (s *Service) mayLeave(o *offer) bool {
 	own := s.o.Dir.Identity().ClusterID
 	system := s.groups.Status(groups.System)
@@ -102,13 +104,13 @@ func (s *Service) mayLeave(o *offer) bool {
 		leaderless := system.Leader == 0 || !s.groups.Node().Reachable(system.Leader) // a learner never forgets its leader
 		return s.superseded() || leaderless && o.Generation.Over(s.groups.Link(groups.System).Generation)
 	}
-	// The standby of a plan may be replaced until it has two voters.
+	// The standby cluster that a rejoin is forming may be replaced by another until it has two voters.
 	return s.joined != nil && s.joined.Former == o.Former && s.groups.Link(groups.System).Role != core.RolePromoted &&
 		len(system.Voters) < 2 && o.Plan != nil && (o.Plan.Attempt > s.joined.Plan.Attempt || o.Generation.Over(s.joined.Generation))
 }
 
-// consider checks that this node can replicate from the promoted cluster, and then accepts the
-// offer's plan if it has one.
+// consider checks that this node can replicate from the promoted cluster. If the request describes
+// a standby cluster to join, it then accepts that plan.
 func (s *Service) consider(ctx context.Context, o offer) (err error) {
 	if o.LateGroups == 0 { // a late node skips this check: the other site may be a new cluster by now
 		o.Sources, err = s.reach(ctx, &o)

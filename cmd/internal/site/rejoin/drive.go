@@ -23,7 +23,7 @@ import (
 	"github.com/understudy-mq/understudy/internal/task"
 )
 
-// register is the system group's register that holds the progress.
+// register is the key under which the system group stores the progress of a rejoin.
 const register = "rejoin"
 
 // progress is the promoted cluster's replicated record of a rejoin.
@@ -38,8 +38,8 @@ type progress struct {
 	Reason  string   `json:"reason,omitempty"`
 }
 
-// load returns the progress of the present former primary's rejoin, and the register's revision.
-// State is api.RejoinNone if none was requested.
+// load returns the stored progress of the latest former primary's rejoin, and that value's
+// revision. State is api.RejoinNone if no rejoin was requested.
 func (s *Service) load() (p progress, revision uint64, ok bool) {
 	var value string
 	ok = s.groups.TryView(groups.System, func(m *core.Machine) { value, revision = m.Register(register) })
@@ -49,7 +49,7 @@ func (s *Service) load() (p progress, revision uint64, ok bool) {
 	return p, revision, ok
 }
 
-// save commits the progress, and reports whether it is the register's value now.
+// save commits the rejoin's progress, and reports whether it is the stored value now.
 func (s *Service) save(ctx context.Context, p *progress, revision uint64) bool {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
@@ -105,7 +105,7 @@ func (s *Service) Request(ctx context.Context, by string) error {
 	return nil
 }
 
-// driver is the leader's memory between rounds.
+// driver is the in-memory state that the promoted cluster's leader keeps while it directs a rejoin.
 type driver struct {
 	standby string    // the standby cluster id of the plan that is being watched
 	alive   time.Time // when that plan was made, or its cluster last answered or advanced
@@ -113,11 +113,12 @@ type driver struct {
 	surveys int       // the rounds of offers since the plan was carried out
 }
 
-// lastSurveys is how often the nodes are asked for a missing export before it is reported.
+// lastSurveys is how many times the former primary's nodes are polled before a missing export of
+// unreplicated messages is reported.
 const lastSurveys = 4
 
-// unexamined returns the former primary's data groups that no quorum of their voters has exported.
-// A smaller number of logs may lack a confirmed message.
+// unexamined returns the former primary's data groups for which less than a quorum of voters has
+// exported the unreplicated messages. So few logs may all lack a confirmed message.
 func unexamined(answers []answer) (ids []uint64) {
 	byNode, count := map[uint64]map[uint64]int{}, 0
 	for _, a := range answers {
@@ -140,15 +141,15 @@ func unexamined(answers []answer) (ids []uint64) {
 	return ids
 }
 
-// answer is the result of an offer to one address.
+// answer is the result of a rejoin request to one address of the former primary.
 type answer struct {
 	reply
 	address string
 	err     error
 }
 
-// drive runs one round on the leader of a promoted cluster: it surveys the former primary's nodes,
-// commits the progress, and sends the plan to the nodes whose turn it is.
+// drive advances a rejoin by one round, on the leader of a promoted cluster: it polls the former
+// primary's nodes, commits the progress, and tells those whose turn it is to join the new standby.
 func (s *Service) drive(ctx context.Context, d *driver) {
 	if !s.groups.Leads(groups.System) || !s.promoted() {
 		*d = driver{}
@@ -211,7 +212,7 @@ func union(a, b []string) []string {
 	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(a, b))))
 }
 
-// advance updates the progress from a survey.
+// advance updates the rejoin's progress from the responses of the former primary's nodes.
 func (p *progress) advance(answers []answer, d *driver, now time.Time, repickAfter time.Duration) {
 	if p.Plan != nil && d.standby != p.Plan.Standby {
 		*d = driver{standby: p.Plan.Standby, alive: now}
@@ -257,7 +258,7 @@ func (p *progress) advance(answers []answer, d *driver, now time.Time, repickAft
 	p.State, p.Reason = p.summary(complete, blocked, silent, d.step)
 }
 
-// summary returns the state and its reason.
+// summary returns the state of the rejoin, and the reason for it.
 func (p *progress) summary(complete bool, blocked, silent, step string) (state, reason string) {
 	switch {
 	case complete:
@@ -275,8 +276,8 @@ func (p *progress) summary(complete bool, blocked, silent, step string) (state, 
 	return api.RejoinRunning, "the other nodes are joining; start any that are stopped"
 }
 
-// due returns the addresses of the nodes that are to carry out the plan now: the first node, and
-// once that runs as a standby all others.
+// due returns the addresses of the former primary's nodes that are to rejoin now: the one that
+// founds the standby cluster, and once that runs, all others.
 func (p *progress) due(answers []answer) (addresses []string) {
 	for _, a := range answers {
 		if a.err == nil && p.Plan != nil && a.Cluster != p.Plan.Standby && (p.Started || a.Node == p.Plan.First) {

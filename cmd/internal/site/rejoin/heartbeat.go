@@ -25,8 +25,8 @@ type heartbeat struct {
 }
 
 // ReportProgress tells the primary whenever the work of the returned context has advanced, until
-// stop is called. The first node of a plan needs that, because it answers no offer while it starts.
-// Other nodes send nothing.
+// stop is called. The node that founds the new standby needs that, because it answers no requests
+// while it starts. Other nodes send nothing.
 func ReportProgress(
 	ctx context.Context, host platform.Host, dir *datadir.Dir, cfg config.Config, log *slog.Logger,
 ) (_ context.Context, stop func()) {

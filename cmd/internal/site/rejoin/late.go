@@ -13,7 +13,8 @@ import (
 )
 
 // This file lets a rejoined cluster bring in its own nodes that have missed the rejoin. The other
-// site offers a plan only while it is the primary, and only to the cluster that it has replaced.
+// site asks nodes to rejoin only while it is the primary, and only those of the cluster that it has
+// replaced.
 
 const (
 	lateInterval = 2 * time.Second
@@ -21,14 +22,15 @@ const (
 	predecessorsKept = 32
 )
 
-// predecessor is a former cluster of a site.
+// predecessor is a cluster that this site's nodes belonged to before a rejoin.
 type predecessor struct {
 	Cluster  string            `json:"cluster"`
 	Cuts     map[uint64]uint64 `json:"cuts,omitempty"`     // the last replicated entry, by group
 	Lossless bool              `json:"lossless,omitempty"` // no confirmed message follows the cuts
 }
 
-// predecessors returns the former clusters of the record's site, oldest first. r may be nil.
+// predecessors returns the clusters that this site's nodes belonged to before their rejoins, oldest
+// first. r may be nil.
 func (r *record) predecessors() []predecessor {
 	if r == nil {
 		return nil
@@ -40,8 +42,9 @@ func (r *record) predecessors() []predecessor {
 	return all[max(0, len(all)-predecessorsKept):]
 }
 
-// fetchLateNodes offers this cluster's plan to members that still run in a former cluster. Every
-// node does so, because the leader may have joined without a plan.
+// fetchLateNodes asks the members that have missed the rejoin, and still run in a former cluster,
+// to join this one. Every node does so, because the leader may have been added later and have no
+// record of the rejoin.
 func (s *Service) fetchLateNodes(ctx context.Context) {
 	system := s.groups.Status(groups.System)
 	final := len(system.Voters) > 1 || s.groups.Link(groups.System).Role == core.RolePromoted
@@ -69,8 +72,8 @@ func (s *Service) fetchLateNodes(ctx context.Context) {
 	})
 }
 
-// lateOffer returns the offer for a node that runs in a former cluster of this site, or in the
-// standby of a plan that was replaced.
+// lateOffer returns the rejoin request for a node that still runs in a former cluster of this site,
+// or in the standby of an abandoned attempt to rejoin.
 func (s *Service) lateOffer(r reply) (o offer, ok bool) {
 	o = s.joined.offer
 	o.Earlier = s.joined.predecessors()

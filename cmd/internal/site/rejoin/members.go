@@ -23,15 +23,16 @@ type Members interface {
 }
 
 const (
-	// firstVoters is the number of nodes that get every group before the planner takes over.
+	// firstVoters is the number of rejoining nodes that get a replica of every group. Automatic
+	// placement decides for the later ones.
 	firstVoters = 3
-	// arrivalTimeout is how long a newly added node counts towards firstVoters while it is
-	// unreachable.
+	// arrivalTimeout is how long a newly added node may be unreachable before another takes its place
+	// among the first nodes, which get every group.
 	arrivalTimeout = 10 * time.Second
 )
 
-// missingMembers returns the members of this node's plan that have not run in the new cluster or
-// still need a vote, unless an operator has removed them.
+// missingMembers returns the nodes that are to rejoin and have not run in the new cluster or must
+// still become voters, unless an operator has removed them.
 func (s *Service) missingMembers() (ids []uint64) {
 	var started []core.NodeAddress
 	s.groups.TryView(groups.System, func(m *core.Machine) { started = m.Addresses() })
@@ -45,7 +46,8 @@ func (s *Service) missingMembers() (ids []uint64) {
 	return ids
 }
 
-// needsVote reports whether a node must be promoted, because the planner does not do that.
+// needsVote reports whether the rejoin must make a node a voter, because automatic placement will
+// not.
 func (s *Service) needsVote(statuses []replication.Status, id uint64) bool {
 	if !slices.Contains(statuses[groups.System].Voters, id) {
 		return !s.o.Members.Planned() && !slices.Contains(s.joined.Plan.Proxies, id)
@@ -53,8 +55,8 @@ func (s *Service) needsVote(statuses []replication.Status, id uint64) bool {
 	return slices.ContainsFunc(statuses, func(g replication.Status) bool { return slices.Contains(g.Learners, id) })
 }
 
-// addMembers adds the plan's other nodes as learners, and promotes those that have caught up. The
-// leader of the system group does it.
+// addMembers adds the other rejoining nodes as learners, and promotes those that have caught up.
+// The leader of the system group does it.
 func (s *Service) addMembers(ctx context.Context) {
 	if s.joined == nil || !s.groups.Leads(groups.System) || s.o.Ready() != nil {
 		return
@@ -78,7 +80,8 @@ func (s *Service) addMembers(ctx context.Context) {
 	}
 }
 
-// crowded reports whether further nodes should wait for the planner, and not get every group.
+// crowded reports whether enough nodes have rejoined that further ones should wait for automatic
+// placement, instead of getting a replica of every group.
 func (s *Service) crowded() bool {
 	arriving := slices.DeleteFunc(s.groups.Members(), func(id uint64) bool {
 		gone := !s.groups.Node().Reachable(id) && time.Since(s.added[id]) > arrivalTimeout

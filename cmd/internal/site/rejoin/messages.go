@@ -16,7 +16,7 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// route is the link port's route for offers.
+// route is the link port's route for requests to rejoin as a standby.
 const route = "/link/v1/rejoin"
 
 // plan describes the standby cluster that a former primary becomes.
@@ -40,23 +40,25 @@ type offer struct {
 	Plan       *plan             `json:"plan,omitempty"`    // set if the node is to carry it out now
 	Links      []string          `json:"links,omitempty"`   // the former primary's link addresses
 
-	// Lossless means that the former primary has confirmed no message after the cuts.
+	// Lossless means that the promoted cluster has every message that the former primary confirmed.
 	Lossless bool `json:"lossless,omitempty"`
-	// Heartbeat is set, and nothing else, in a call from the plan's first node to the primary.
+	// Heartbeat is the only field set when the new standby's first node reports its progress to the
+	// primary.
 	Heartbeat *heartbeat `json:"heartbeat,omitempty"`
-	// LateGroups is set if the plan's own cluster sends the offer. It is its number of data groups.
+	// LateGroups is the rejoined cluster's number of data groups. It is set only when that cluster
+	// calls one of its own nodes that has missed the rejoin.
 	LateGroups int `json:"late_groups,omitempty"`
-	// Earlier lists the site's former clusters. It is set in an offer to a late node, and in a saved
-	// record.
+	// Earlier lists the site's former clusters. It is set in a request to a node that has missed the
+	// rejoin, and in the copy that a node saves.
 	Earlier []predecessor `json:"earlier,omitempty"`
 }
 
-// reply is a node's answer to an offer.
+// reply is a node's response to a request to rejoin as a standby.
 type reply struct {
 	Node    uint64 `json:"node"`
 	Cluster string `json:"cluster"`
 	Former  string `json:"former,omitempty"` // the cluster from which the node has rejoined
-	// Willing means that the node would accept a plan. Otherwise Blocked may name an obstacle that
+	// Willing means that the node would agree to rejoin. Otherwise Blocked may name an obstacle that
 	// needs an operator.
 	Willing bool   `json:"willing,omitempty"`
 	Blocked string `json:"blocked,omitempty"`
@@ -67,8 +69,8 @@ type reply struct {
 	Links   []string          `json:"links,omitempty"`
 	Proxies []uint64          `json:"proxies,omitempty"` // the members that are proxies
 	Balance bool              `json:"balance,omitempty"`
-	// Voters are the voters of every group, if the node is ready. Complete means that no member of
-	// the plan remains to be added.
+	// Voters are the voters of every group, if the node is ready. Complete means that no node remains
+	// to be added to the new standby.
 	Voters   int  `json:"voters,omitempty"`
 	Complete bool `json:"complete,omitempty"`
 	// A node that has rejoined reports the former primary's number of data groups, and the groups of
@@ -77,17 +79,19 @@ type reply struct {
 	Examined     map[uint64]int `json:"examined,omitempty"`
 }
 
-// recordFile is the node's record of the last plan that it has accepted.
+// recordFile is the file in which a node saves the last rejoin request that it has accepted.
 const recordFile = "rejoin.json"
 
-// record is the content of recordFile.
+// record is the last rejoin request that a node has accepted, as saved in recordFile.
 type record struct {
 	offer
 	Node   uint64 `json:"node"`
 	Groups int    `json:"groups"` // data groups
-	// Left is the cluster that the node has left: Former, or the standby of a replaced plan.
+	// Left is the cluster that the node has left: the former primary, or the standby of an abandoned
+	// attempt to rejoin.
 	Left string `json:"left"`
-	// Configured means that Sources came from --link-source, whose later changes then count.
+	// Configured means that the primary's addresses came from --link-source, so that later changes of
+	// that flag take effect.
 	Configured bool `json:"configured,omitempty"`
 	// FormerGroups is the former primary's number of data groups, and Quorums has the size of the
 	// quorum of each group in which this node was a voter.
@@ -95,7 +99,7 @@ type record struct {
 	Quorums      map[uint64]int `json:"quorums,omitempty"`
 }
 
-// examined returns the Quorums of the groups whose unreplicated messages the node has exported.
+// examined returns the quorum size of each group whose unreplicated messages the node has exported.
 func (r *record) examined(dir *datadir.Dir) map[uint64]int {
 	var ids []uint64
 	text, _ := dir.ReadFile(filepath.Join(formerDir, r.Former, exportedFile)) // the export may have failed
@@ -105,7 +109,7 @@ func (r *record) examined(dir *datadir.Dir) map[uint64]int {
 	return quorums
 }
 
-// readRecord returns the record, or nil if there is none.
+// readRecord returns the last rejoin request that the node has accepted, or nil if there is none.
 func readRecord(dir *datadir.Dir) (*record, error) {
 	b, err := dir.ReadFile(recordFile)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -121,7 +125,7 @@ func readRecord(dir *datadir.Dir) (*record, error) {
 	return r, nil
 }
 
-// check refuses an incomplete record. Its ids become file names.
+// check validates a saved rejoin request, because its cluster ids become file names.
 func (r *record) check() error {
 	if r.Plan == nil || r.Plan.Members[r.Node] == "" || r.Plan.Members[r.Plan.First] == "" || len(r.Sources) == 0 {
 		return fmt.Errorf("the plan does not list node %d, its first node or the primary", r.Node)

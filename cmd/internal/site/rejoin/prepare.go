@@ -34,7 +34,7 @@ const (
 	// exportedFile marks a directory in formerDir whose unreplicated messages are exported. It
 	// lists the groups that were examined.
 	exportedFile = "exported"
-	// nextDir receives the result of a rewind.
+	// nextDir receives the former primary's state after it is rewound to the point of the failover.
 	nextDir = "rejoin-next"
 	// tailPrefix starts the name of a file with unreplicated messages.
 	tailPrefix = "lost-tail-"
@@ -42,14 +42,16 @@ const (
 
 func tailFile(cluster string) string { return tailPrefix + cluster + ".jsonl" }
 
-// clusterFiles belong to the node's cluster, and not to its host.
+// clusterFiles are the files that a rejoin moves aside, because they belong to the node's cluster
+// and not to its host.
 var clusterFiles = []string{
 	datadir.LogDir, datadir.StoreDir, datadir.StreamsDir, datadir.ImagesDir,
 	standby.SeedFile, standby.SeedDir, standby.SeedsDir, standby.PromotionFile,
 }
 
-// Export writes the publishes that a former primary's log has after the cuts. It returns the groups
-// whose log the node has from the cut on. It calls advanced for each record that it reads.
+// Export writes the publishes in a former primary's log that follow the cuts, the last entries that
+// the standby replicated. It returns the groups for which the node has that part of the log. It
+// calls advanced for each record that it reads.
 type Export func(former *datadir.Dir, cuts map[uint64]uint64, to io.Writer, advanced func()) (examined []uint64, err error)
 
 // preparation converts a node's data directory after it has stopped as a former primary, and before
@@ -63,9 +65,9 @@ type preparation struct {
 	export Export
 }
 
-// Prepare carries out the plan that the node has accepted, as far as that is not done, and adjusts
-// cfg to it. It changes nothing on a node that has never rejoined. Without export, old data is
-// never removed.
+// Prepare carries out the remaining steps of a rejoin that the node has accepted, and adjusts cfg
+// for the new standby cluster. It changes nothing on a node that has never rejoined. If export is
+// nil, old data is never removed.
 func Prepare(ctx context.Context, host platform.Host, dir *datadir.Dir, cfg *config.Config, export Export, log *slog.Logger) error {
 	r, err := readRecord(dir)
 	if err != nil || r == nil {
@@ -123,7 +125,8 @@ func (p *preparation) run(ctx context.Context) error {
 	})
 }
 
-// useFormer exports from the former primary's data, and rewinds from there on the first node.
+// useFormer exports the unreplicated messages from the former primary's data. On the new standby's
+// first node, it also rewinds that data to make the initial snapshot.
 func (p *preparation) useFormer(ctx context.Context, first bool) error {
 	former, err := p.dir.OpenAside(filepath.Join(formerDir, p.Former))
 	removed := errors.Is(err, datadir.ErrNoData) && p.Left != p.Former // deleted after an earlier plan had exported it
@@ -179,8 +182,8 @@ func (p *preparation) exportTail(ctx context.Context, former *datadir.Dir) error
 	return former.Replace(exportedFile, list)
 }
 
-// seed gives the first node its initial snapshot by a rewind, or else the record that makes the
-// node download one. It waits while the primary is unreachable.
+// seed makes the new standby's initial snapshot by rewinding the node's old data, or else arranges
+// for the node to download one. It waits while the primary is unreachable.
 func (p *preparation) seed(ctx context.Context, former *datadir.Dir) error {
 	if _, err := p.dir.FS().Stat(p.dir.Path(standby.SeedFile)); err == nil {
 		return nil
@@ -223,7 +226,8 @@ func (p *preparation) seed(ctx context.Context, former *datadir.Dir) error {
 	return p.dir.Replace(standby.SeedFile, record)
 }
 
-// removeFormer removes the old data for which expired returns true, if its export has succeeded.
+// removeFormer removes the data of the former clusters for which expired returns true, if their
+// unreplicated messages have been exported.
 func removeFormer(dir *datadir.Dir, log *slog.Logger, expired func(cluster string, exported time.Time) bool) {
 	names, _ := dir.FS().List(dir.Path(formerDir)) // the directory may not exist
 	for _, name := range names {

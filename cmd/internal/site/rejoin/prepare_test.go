@@ -29,7 +29,8 @@ func check(t *testing.T, err error) {
 	}
 }
 
-// accepted returns the file system of node 2, which has accepted a plan whose first node is 1.
+// accepted returns the file system of node 2, which has agreed to join a standby cluster that node
+// 1 founds.
 func accepted(t *testing.T, path string) (*vfs.MemFS, *record) {
 	mem, former := vfs.NewCrashableMem(), uuid.NewString()
 	r := &record{Node: 2, Groups: 1, Left: former, offer: offer{

@@ -25,7 +25,8 @@ import (
 const (
 	offerInterval = 500 * time.Millisecond
 	callTimeout   = 5 * time.Second
-	// repickTimeout is how long the first plan may show no progress before it is replaced.
+	// repickTimeout is how long the first attempt at a rejoin may show no progress before a new one
+	// replaces it.
 	repickTimeout = time.Minute
 )
 
@@ -65,7 +66,7 @@ type Service struct {
 	accepted chan struct{}
 	leaving  longlock.Mutex // held while a plan is accepted
 
-	// heartbeat is the newest progress report for the current plan, until drive consumes it.
+	// heartbeat is the newest unprocessed progress report from the new standby's first node.
 	heartbeat atomic.Pointer[heartbeat]
 }
 
@@ -78,7 +79,8 @@ func New(o Options) (*Service, error) {
 	return s, err
 }
 
-// newCaller is New without the handler for other members, and works without Options.Groups.
+// newCaller returns a Service that serves no requests from other members, and so works without
+// Options.Groups.
 func newCaller(o Options) (*Service, error) {
 	o.RepickAfter = cmp.Or(o.RepickAfter, repickTimeout)
 	s := &Service{o: o, groups: o.Groups, log: o.Logger, accepted: make(chan struct{}), added: map[uint64]time.Time{}}
@@ -113,11 +115,11 @@ func tlsFiles(c *config.Config) certs.Files {
 // been a primary has no such setting, and presents its own fence token.
 func tokenFile(c *config.Config) string { return cmp.Or(c.LinkTokenFile, c.LinkFenceTokenFile) }
 
-// Accepted is closed once this node has accepted a plan. The caller then stops the node and starts
-// it again.
+// Accepted is closed once this node has agreed to rejoin as a standby. The caller then stops the
+// node and starts it again.
 func (s *Service) Accepted() <-chan struct{} { return s.accepted }
 
-// Tasks returns the tasks that offer plans, add members and remove old data.
+// Tasks returns the tasks that ask nodes to rejoin, add members and remove old data.
 func (s *Service) Tasks() []task.Task {
 	var d driver
 	var fetched time.Time

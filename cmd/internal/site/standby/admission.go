@@ -16,7 +16,8 @@ import (
 // amqp.Options.HandshakesMax, so that further clients still receive the refusal.
 const ParkedMax = 512
 
-// parkInterval is how often a parked client checks whether this node serves.
+// parkInterval is how often a client that waits for the standby's promotion checks whether this
+// node serves.
 const parkInterval = 25 * time.Millisecond
 
 // ErrUnregistered is why a node without a leader of the system group admits no client.
@@ -26,7 +27,8 @@ var ErrUnregistered = errors.New("no quorum: this node cannot reach a leader of 
 func (s *Site) Parked() int { return int(s.parked.Load()) }
 
 // Admit returns an error if a client may not connect: the system group is fenced, the cluster is a
-// standby that does not park clients, or this node does not receive changes of permissions.
+// standby that does not let clients wait for a promotion, or this node does not receive changes of
+// permissions.
 func (s *Site) Admit(ctx context.Context) error {
 	if fence := s.groups.Link(groups.System).Fence; fence.Fenced {
 		return &session.Error{Code: core.CodeConnectionForced, Text: fence.Reason()}

@@ -13,7 +13,8 @@ import (
 // gateInterval is how often the standby's lag is checked.
 const gateInterval = 100 * time.Millisecond
 
-// gateTask returns the task that runs the gate's timeouts, and blocks or unblocks publishers.
+// gateTask returns the task that times out the confirms' wait for the standby, and blocks or
+// unblocks publishers.
 func (s *Site) gateTask() task.Task {
 	var waits map[string]string
 	return task.Task{Name: "synchronous replication", Interval: gateInterval, On: s.groups.Changes(), Step: func(context.Context) error {
@@ -70,8 +71,9 @@ func (s *Site) gateChanged(group uint64, state entry.GateState, standby, why str
 	}
 }
 
-// covered records a standby's position, and forwards it to the other nodes at once if they may
-// be waiting for it. This node cannot tell that for a remote group.
+// covered records a standby's position, and forwards it to the other nodes at once if their
+// confirms may be waiting for it. Without a replica of the group, this node cannot tell whether
+// they are.
 func (s *Site) covered(name string, group, index uint64) {
 	if s.gate.Covered(name, group, index) &&
 		(s.gate.Wants(group) || s.concernsRemote(group, func(uint64) bool { return true }) || s.failover.Enabled()) {

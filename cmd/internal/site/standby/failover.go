@@ -32,7 +32,7 @@ func WitnessOptions(host platform.Host, c *config.Config) witness.Options {
 // Failover returns this node's part in automatic failover.
 func (s *Site) Failover() *driver.Driver { return s.failover }
 
-// ForcePromote is Promote without the consent of automatic failover.
+// ForcePromote promotes this standby even if the rules of automatic failover forbid it.
 func (s *Site) ForcePromote(ctx context.Context) (api.Promotion, error) {
 	return s.promoted(ctx, func(ctx context.Context, c *link.Conductor) error { return c.Promote(ctx) })
 }

@@ -14,7 +14,8 @@ import (
 // ReaderName is a standby's name on its primary. All nodes of the standby use the same one.
 func ReaderName(cluster string) string { return "standby-" + cluster }
 
-// replica adapts a group to link.Replica. The group may be remote, or not open yet.
+// replica adapts a group to link.Replica. The group may be stored only on other nodes, or not be
+// open yet.
 type replica struct {
 	set   *groups.Set
 	group uint64

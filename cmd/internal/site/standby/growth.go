@@ -16,11 +16,13 @@ import (
 
 // This file keeps replication between clusters correct while replicas move and groups are added.
 
-// guardTimeout is how long a client waits for a new group's guard.
+// guardTimeout is how long a client waits for a new group to start holding its confirms for the
+// standby.
 const guardTimeout = 5 * time.Second
 
-// Enter is groups.Set.Enter. While automatic failover is possible, it also waits until the group
-// has the system group's guard, because a new group would otherwise confirm without the standby.
+// Enter makes a group ready for this node's clients (see groups.Set.Enter). While automatic
+// failover is possible, it also waits until the group holds its confirms for the standby, which a
+// new group does not do at first.
 func (s *Site) Enter(ctx context.Context, group uint64) error {
 	if err := s.groups.Enter(ctx, group); err != nil {
 		return err
@@ -46,7 +48,8 @@ func (s *Site) MayRetire(ctx context.Context, group, node uint64) error {
 	return s.groups.Node().MayRetire(ctx, group, node, func(reader string) bool { return kindOf(reader) != health.KindFormerPrimary })
 }
 
-// linkLog returns the log of a group of All.
+// linkLog returns a group's log for standbys and backups. The group must be one that groups.Set.All
+// lists.
 func (s *Site) linkLog(group uint64) replication.LinkLog {
 	return s.groups.Node().LinkLog(s.groups.Replicas()[group].Raft())
 }
@@ -73,8 +76,9 @@ func (s *Site) exporters() map[uint64]source.Exporter {
 	return all
 }
 
-// concernsRemote reports whether holds is true for a remote group whose confirms depend on the
-// standby's position in group: that group itself, or any if it is the system group.
+// concernsRemote reports whether the predicate holds is true for some group without a replica here
+// whose confirms depend on the standby's position in group. Each group depends on its own position
+// and on the system group's.
 func (s *Site) concernsRemote(group uint64, holds func(id uint64) bool) bool {
 	ids := []uint64{group}
 	if group == groups.System {
@@ -86,7 +90,8 @@ func (s *Site) concernsRemote(group uint64, holds func(id uint64) bool) bool {
 	})
 }
 
-// waitsElsewhere reports whether confirms of a remote group wait for the position in group.
+// waitsElsewhere reports whether a group without a replica here holds its confirms for the
+// standby's progress in the given group.
 func (s *Site) waitsElsewhere(group uint64) bool {
 	return s.concernsRemote(group, func(id uint64) bool { return s.groups.Link(id).Confirms != entry.GateOff })
 }

@@ -42,7 +42,7 @@ func (s *Site) Facts() health.Link {
 	return l
 }
 
-// addPrimary adds a standby's view of its primary.
+// addPrimary adds what a standby knows about its primary to the input of the health checks.
 func (s *Site) addPrimary(l *health.Link) {
 	l.Primary, l.Followers = s.groups.Link(groups.System).Source, s.linkGroups()
 	if s.follow == nil {
@@ -98,13 +98,14 @@ func kindOf(reader string) health.ReaderKind {
 	return health.KindStandby
 }
 
-// progress is sampled whenever the facts are collected, which is at least once a second.
+// progress has samples of each group's progress, from which the standbys' lag is computed. The
+// health checks take one at least once a second.
 type progress struct {
 	mu sync.Mutex
 	of map[uint64]health.Progress // by group
 }
 
-// lags takes a sample, and returns the lag of each standby over all groups.
+// lags samples the groups' progress, and returns the lag of each standby over all groups.
 func (p *progress) lags(statuses []replication.Status, standbys []replication.Hold) map[string]health.Lag {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -134,7 +135,7 @@ func (s *Site) ProbeFence(ctx context.Context) error {
 	return s.follow.ProbeFence(ctx)
 }
 
-// WithProgress adds the cluster's role and the state of a running promotion to a plan.
+// WithProgress adds the cluster's role and the state of a running promotion to the API response p.
 func (s *Site) WithProgress(p api.LinkPlan) api.LinkPlan {
 	p.Role, p.Switch = s.role(), s.planned()
 	running, err := s.takeover.state()
@@ -157,7 +158,8 @@ func (s *Site) AdoptFences(addresses []string) {
 	}
 }
 
-// Forget stops retaining this node's log for a reader, and reports whether it was retained.
+// Forget stops retaining this node's log for a standby or backup, and reports whether it was
+// retained.
 func (s *Site) Forget(name string) bool {
 	known := slices.ContainsFunc(s.groups.Node().Holds(), func(h replication.Hold) bool { return h.Name == name })
 	s.groups.Node().Unhold(name)

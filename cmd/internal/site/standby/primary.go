@@ -93,7 +93,7 @@ func (x linkNotes) Note(reader, _ string, level uint64, positions []wire.Positio
 	}
 }
 
-// BackedUp records the report of a backup.
+// BackedUp records the time up to which a backup of this cluster can be restored.
 func (x linkNotes) BackedUp(until int64) { x.s.o.BackedUp(until) }
 
 // Done implements source.Notes.

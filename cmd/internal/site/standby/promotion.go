@@ -17,11 +17,12 @@ import (
 // PromotionFile holds the report of the cluster's promotion, as this node saw it.
 const PromotionFile = "promotion.json"
 
-// sessionsInterval is the maximum age of the session count in a report. Counting visits each
-// session.
+// sessionsInterval is the maximum age of the session count in the promotion report. The count is
+// cached because counting visits each session.
 const sessionsInterval = 2 * time.Second
 
-// cutTimeout is how long the report, and so the first client, waits for the last group's promotion.
+// cutTimeout is how long the promotion report waits for the last group to be promoted. Clients are
+// served only after that report.
 const cutTimeout = 5 * time.Second
 
 // reports holds what the node knew about the primary at the promotion.

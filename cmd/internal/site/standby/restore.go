@@ -187,7 +187,7 @@ func (x *replaying) grow(ctx context.Context, highest uint64) error {
 	return nil
 }
 
-// flush returns once the held entries are applied.
+// flush proposes the buffered entries of the backup, and returns once they are applied.
 func (x *replaying) flush(ctx context.Context) error {
 	if len(x.held) == 0 {
 		return nil

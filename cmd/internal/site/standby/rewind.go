@@ -70,11 +70,12 @@ var ErrNoRewind = errors.New("the node cannot be rewound")
 // replicated. Another node of the former primary has that entry.
 var ErrLagged = errors.New("this node was lagging when its cluster was lost")
 
-// Rewind creates in o.To the data directory of a standby's first node, at the position where the
-// former primary was cut. It copies a checkpoint or image from before the cut, applies the node's
-// own log up to the cut, and compares term, rolling hash and fingerprint with the promoted
-// cluster's. The former directory keeps its content, and o.To appears only when it is complete.
-// Errors: ErrNoRewind; ErrLagged; temporary ones, such as an unreachable cluster or a full disk.
+// Rewind creates in o.To the data directory of a standby's first node, at the cut: the last entry
+// that the promoted cluster replicated from the former primary. It copies a checkpoint or image
+// from before the cut, applies the node's own log up to the cut, and compares term, rolling hash
+// and fingerprint with the promoted cluster's. The former directory keeps its content, and o.To
+// appears only when it is complete. Errors: ErrNoRewind; ErrLagged; temporary ones, such as an
+// unreachable cluster or a full disk.
 func Rewind(ctx context.Context, o RewindOptions) (*Rewound, error) {
 	standby := uuid.NewString()
 	told, err := AskCuts(ctx, o, standby)
@@ -84,8 +85,9 @@ func Rewind(ctx context.Context, o RewindOptions) (*Rewound, error) {
 	return RewindTo(ctx, o, standby, told)
 }
 
-// AskCuts asks the promoted cluster where the former primary was cut, and makes it retain its log
-// for the standby with the given id. Errors other than ErrNoRewind are temporary.
+// AskCuts asks the promoted cluster for the last entries that it replicated from the former
+// primary, and makes it retain its log for the standby with the given id. Errors other than
+// ErrNoRewind are temporary.
 func AskCuts(ctx context.Context, o RewindOptions, standby string) (link.Cuts, error) {
 	secure, err := linkClientTLS(&config.Config{
 		LinkSource:    strings.Join(o.Sources, ","),
@@ -106,7 +108,8 @@ func AskCuts(ctx context.Context, o RewindOptions, standby string) (link.Cuts, e
 	return told, err
 }
 
-// RewindTo is Rewind with the promoted cluster's answer at hand. standby is the new cluster id.
+// RewindTo rewinds a former primary's node to positions that the promoted cluster has already
+// reported; see Rewind. standby is the new cluster id.
 func RewindTo(ctx context.Context, o RewindOptions, standby string, told link.Cuts) (*Rewound, error) {
 	r := &rewind{o: o, fs: o.Dir.FS(), part: o.To + ".part"}
 	r.cuts = told.Cuts
@@ -136,7 +139,8 @@ type rewind struct {
 	spoiled map[string]error
 }
 
-// finish writes the seed record and renames the directory.
+// finish records the rewound state as the standby's initial snapshot, and gives the new data
+// directory its final name.
 func (r *rewind) finish(s *Seed) error {
 	if err := errors.Join(r.fs.RemoveAll(filepath.Join(r.part, RewindDir)),
 		durable.SyncDir(r.fs, filepath.Join(r.part, SeedDir))); err != nil {
@@ -151,7 +155,7 @@ func (r *rewind) finish(s *Seed) error {
 	return nil
 }
 
-// files writes each group's snapshot at its cut.
+// files writes each group's snapshot as of the last entry that the promoted cluster replicated.
 func (r *rewind) files(ctx context.Context) (files []wire.SeedFile, err error) {
 	failed := make(chan error, 1)
 	r.log, err = log.Open(log.Options{
@@ -203,7 +207,8 @@ func (r *rewind) attempt(ctx context.Context) (files []wire.SeedFile, err error)
 	return files, nil
 }
 
-// choose finds, for each group, the store with its newest state at or before the cut.
+// choose finds, for each group, the store with its newest state that is not beyond the last entry
+// that the promoted cluster replicated.
 func (r *rewind) choose() (from map[string][]wire.Cut, err error) {
 	ids := make([]uint64, len(r.cuts))
 	for i, c := range r.cuts {
@@ -246,7 +251,8 @@ func (r *rewind) choose() (from map[string][]wire.Cut, err error) {
 	return from, nil
 }
 
-// reaches checks that the log has every entry between a state and the cut.
+// reaches checks that the log has every entry from a saved state up to the rewind's target
+// position.
 func (r *rewind) reaches(c wire.Cut, from uint64) error {
 	g := r.log.Group(c.Former.Group)
 	first, err1 := g.FirstIndex()
@@ -267,7 +273,8 @@ func (r *rewind) reaches(c wire.Cut, from uint64) error {
 // streamsOf is the suffix of the directory with a copied store's streams.
 const streamsOf = "-streams"
 
-// replay copies the store in dir, advances the groups of cuts there, and writes their snapshots.
+// replay copies the store in dir, applies the log to the copy up to the target positions in cuts,
+// and writes those groups' snapshots.
 func (r *rewind) replay(ctx context.Context, dir, copied string, cuts []wire.Cut) (files []wire.SeedFile, err error) {
 	if err := store.CopyImage(r.fs, dir, copied); err != nil {
 		return nil, err
@@ -301,7 +308,7 @@ func (r *rewind) replay(ctx context.Context, dir, copied string, cuts []wire.Cut
 	}
 }
 
-// group advances a group to its cut and writes its snapshot.
+// group advances a group to the rewind's target position, and writes its snapshot.
 func (r *rewind) group(ctx context.Context, db *store.DB, c wire.Cut) (f wire.SeedFile, err error) {
 	id := c.Former.Group
 	g, err := db.Group(id, store.GroupOptions{Node: ^uint64(0), ReadEntry: r.log.Group(id).Bytes})
@@ -326,7 +333,8 @@ func (r *rewind) group(ctx context.Context, db *store.DB, c wire.Cut) (f wire.Se
 // rewindBytes is how many bytes of entries are read at a time.
 const rewindBytes = 4 << 20
 
-// apply applies the node's log to a group up to the cut.
+// apply applies the node's log to a group, up to the last entry that the promoted cluster
+// replicated.
 func (r *rewind) apply(ctx context.Context, g *store.Group, c wire.Cut) error {
 	entries := r.log.Group(c.Former.Group)
 	for began := time.Now(); ; {
@@ -360,7 +368,8 @@ func (r *rewind) apply(ctx context.Context, g *store.Group, c wire.Cut) error {
 	}
 }
 
-// fits compares a group at its cut with the promoted cluster's values.
+// fits checks that a rewound group has the log position and fingerprint that the promoted cluster
+// has reported.
 func fits(g *store.Group, c wire.Cut) error {
 	index, term := g.Applied()
 	_, hash := g.RollingHash()

@@ -39,11 +39,12 @@ type Seed struct {
 	Taken   bool         `json:"taken"` // every group has loaded its snapshot
 	// Rewound means that the files were made by Rewind, not downloaded.
 	Rewound bool `json:"rewound,omitempty"`
-	// Source is the cluster that a rejoin follows. It is empty for other snapshots.
+	// Source is the cluster from which a rejoining former primary will replicate. It is empty unless
+	// the snapshot is for a rejoin.
 	Source string `json:"source,omitempty"`
 }
 
-// readSeed returns the record, or nil if there is none.
+// readSeed returns the record of the data directory's initial snapshot, or nil if there is none.
 func readSeed(dir *datadir.Dir) (*Seed, error) {
 	b, err := dir.ReadFile(SeedFile)
 	if errors.Is(err, os.ErrNotExist) {

@@ -132,7 +132,7 @@ func (s *Site) Connect(clients driver.Clients, health Health) {
 	s.failover.Connect(clients)
 }
 
-// gated is a group's state as a gate.FedGroup.
+// gated adapts a group's store to the interface gate.FedGroup.
 type gated struct{ *store.Group }
 
 func (g gated) Feed() (fed bool, index uint64, summary *core.Summary) {

@@ -59,8 +59,8 @@ func linkHold(h replication.Hold) api.LinkHold {
 	}
 }
 
-// planned returns the current or last switchover. A primary derives it from its fences, a standby
-// from the replayed fences and its own decision.
+// planned returns the current or last switchover. A primary derives it from the log entries that
+// fenced it, a standby from its copies of those entries and its own decision.
 func (s *Site) planned() *api.LinkSwitch {
 	first := s.groups.Link(groups.System)
 	now := api.LinkSwitch{}
@@ -166,12 +166,13 @@ func (s *Site) linkGroups() []api.LinkGroup {
 	return rows
 }
 
-// linkPosition converts a follower's position for the API.
+// linkPosition converts the position of a standby's group to the API's type.
 func linkPosition(f link.Follower) api.LinkPosition {
 	return api.LinkPosition{Index: f.Position.Index, Term: f.Position.Term, Stamp: f.Stamp, Hash: fmt.Sprintf("%016x", f.Position.Hash)}
 }
 
-// age returns nil for a negative age, which means no contact.
+// age converts a time since the last contact for the API. It returns nil for a negative value,
+// which means that there was no contact.
 func age(seconds float64) *float64 {
 	if seconds < 0 {
 		return nil

@@ -18,11 +18,11 @@ import (
 )
 
 const (
-	// drainSlack is how much longer than the requested drain deliveries stay paused, so that the
-	// fence comes first.
+	// drainSlack is how much longer than the requested drain time deliveries stay paused, so that the
+	// primary is fenced before they would resume.
 	drainSlack = 15 * time.Second
 	drainMax   = time.Hour
-	// switchoverStep limits one request of the standby, which retries.
+	// switchoverStep is the timeout for one switchover request from the standby, which then retries.
 	switchoverStep = 5 * time.Second
 )
 
@@ -51,7 +51,8 @@ func (h *switchover) Drain(ctx context.Context, d wire.Drain) (wire.DrainAnswer,
 	}
 	drain := &entry.LinkDrain{Cluster: d.Cluster, Switch: d.Switch, Millis: (h.length(d) + drainSlack).Milliseconds()}
 	err := h.everywhere(ctx, func(uint64) entry.Command { return drain },
-		// Another switchover's drain does not count: the state machine keeps the shorter of two.
+		// A group that drains for another switchover still needs this command. The state machine keeps
+		// the shorter of the two drain times.
 		func(l core.Link) bool { return l.Fence.Drain != 0 && l.Fence.Switch == d.Switch || l.Fence.Fenced })
 	if err != nil {
 		return wire.DrainAnswer{State: "draining"}, err
@@ -133,7 +134,8 @@ func (h *switchover) stages() []func() []uint64 {
 	return []func() []uint64{func() []uint64 { return []uint64{groups.System} }, h.s.groups.AwaitListed}
 }
 
-// everywhere is carriedOut for all stages.
+// everywhere proposes a command and waits for its effect, first in the system group and then in all
+// data groups.
 func (h *switchover) everywhere(ctx context.Context, command func(group uint64) entry.Command, done func(core.Link) bool) error {
 	for _, stage := range h.stages() {
 		if err := h.carriedOut(ctx, stage(), command, done); err != nil {
@@ -202,9 +204,9 @@ func (h *switchover) Fence(ctx context.Context, f wire.Fence) (wire.FenceAnswer,
 	return wire.FenceAnswer{Fenced: true}, nil
 }
 
-// verify compares the cuts with the groups' logs, so that a cluster with another history cannot
-// fence this one. A cut that is no longer in the log, or in no log that can be reached, proves
-// nothing, but at least one must be there.
+// verify compares the positions at which the other cluster was promoted with the groups' logs, so
+// that a cluster with another history cannot fence this one. A position that is in no reachable log
+// any more proves nothing, but at least one must be found.
 func (h *switchover) verify(ctx context.Context, f wire.Fence, cuts map[uint64]entry.Position) error {
 	own := h.s.groups.Link(groups.System).Generation
 	if !f.Generation.Over(own) {

@@ -23,10 +23,10 @@ type tail struct {
 // Lossless reports whether this cluster was promoted with every confirmed message.
 func (s *Site) Lossless() bool { return s.reports.get().NothingCanMissing }
 
-// HeardLossless records that the cluster that has replaced this one is Lossless.
+// HeardLossless records that the cluster that has replaced this one has every confirmed message.
 func (s *Site) HeardLossless() { s.tail.lossless.Store(true) }
 
-// countTail counts, once, the publishes that follow the promoted cluster's positions.
+// countTail counts, once, the publishes that the promoted cluster has not replicated.
 func (s *Site) countTail(ctx context.Context, f wire.Fence, cuts map[uint64]entry.Position) {
 	if f.Planned || s.tail.counted.Swap(true) {
 		return
@@ -39,7 +39,7 @@ func (s *Site) countTail(ctx context.Context, f wire.Fence, cuts map[uint64]entr
 	}
 }
 
-// countPublishes counts the publishes in the entries before the index of the fence.
+// countPublishes counts the publishes in the log entries before the one that fenced the group.
 func countPublishes(entries []replication.LinkEntry, fence uint64) (n uint64) {
 	for _, x := range entries {
 		if x.Own || x.Index >= fence || entry.IsReplay(x.Data) {

@@ -25,7 +25,7 @@ type takeover struct {
 	err  error              // why the last promotion or switchover failed
 }
 
-// begin starts run in the background, unless one is running.
+// begin starts a promotion or switchover (run) in the background, unless one is running.
 func (t *takeover) begin(log *slog.Logger, run func(context.Context) error) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()

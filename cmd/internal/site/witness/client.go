@@ -21,7 +21,7 @@ import (
 	"github.com/understudy-mq/understudy/internal/tokenfile"
 )
 
-// answerBytesMax bounds an answer of the store.
+// answerBytesMax limits the size of a response from the witness store.
 const answerBytesMax = 64 << 10
 
 var errMalformed = errors.New("the answer is not that of the expected kind of store: check the scheme and the port of --witness")
@@ -140,7 +140,7 @@ func (c *client) do(r *http.Request) (answer, error) {
 	return answer{response.StatusCode, response.Header, body}, nil
 }
 
-// explain adds the remedy to an error of the connection.
+// explain adds advice for the operator to a connection error.
 func explain(err error) error {
 	if wrapped := (*url.Error)(nil); errors.As(err, &wrapped) {
 		err = wrapped.Err

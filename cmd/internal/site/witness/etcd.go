@@ -51,7 +51,8 @@ func (e *etcd) post(ctx context.Context, path, session string, request object) (
 	return result, nil
 }
 
-// etcdRefusal adds the remedy to the refusals that etcd's defaults cause.
+// etcdRefusal converts etcd's error response to an error, with advice for the failures that etcd's
+// default settings cause.
 func etcdRefusal(a answer) error {
 	switch {
 	case a.status == http.StatusNotFound:
@@ -62,7 +63,7 @@ func etcdRefusal(a answer) error {
 	return a.refusal()
 }
 
-// call logs in first if there are credentials and no session.
+// call sends a request to etcd. It logs in first if there are credentials and no session.
 func (e *etcd) call(ctx context.Context, path string, request object) (etcdAnswer, error) {
 	if e.tokenFile == "" {
 		return e.post(ctx, path, "", request)

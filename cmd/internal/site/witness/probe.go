@@ -5,11 +5,12 @@ import (
 	"errors"
 )
 
-// noRace is the value of a scratch key that a probe has had to create.
+// noRace is the value with which a write probe creates the witness's test key if that is missing.
 var noRace = tally{}.encode()
 
-// ProbeWrite returns nil if the store writes. It stores the scratch key's own value again, so a
-// race that is under way keeps its count. A conflict shows that the store has just written.
+// ProbeWrite returns nil if the store accepts writes. It rewrites the test key with its current
+// value, so as not to disturb a running test of concurrent writers. A conflict is a success too,
+// because it shows that the store has just accepted another write.
 func ProbeWrite(ctx context.Context, scratch Store) error {
 	value, version, err := scratch.Get(ctx)
 	if err != nil {

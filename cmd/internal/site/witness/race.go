@@ -17,13 +17,14 @@ const (
 	raceRounds = 12
 )
 
-// Errors of a race.
+// Errors of the test in which concurrent writers check the witness's compare-and-swap.
 var (
 	ErrUnconditional = errors.New("the store ignores the conditions of writes, so two sites could both take over: use another store")
 	ErrSeparate      = errors.New("the two sites do not reach the same key: give all nodes the same --witness, for Consul with the same dc")
 )
 
-// tally is the value of the scratch key during a race.
+// tally is the value of the witness's test key, in which concurrent writers count their successful
+// writes.
 type tally struct {
 	Race   string `json:"race"`
 	Wins   int    `json:"wins"`
@@ -43,8 +44,9 @@ func readTally(ctx context.Context, s Store, race string) (t tally, version Vers
 	return t, version, err
 }
 
-// Check tests a store's conditions on its scratch key, and leaves the key ready for a race with a
-// unique name. Both sites then call Race, at the same time if possible, and one calls Verify.
+// Check tests a store's conditional writes on its test key, and prepares the key for a uniquely
+// named test with concurrent writers. Both sites then call Race, at the same time if possible, and
+// one calls Verify.
 func Check(ctx context.Context, s Store, race string) error {
 	var first Version
 	for _, writer := range []string{"first", "second"} {
@@ -65,8 +67,8 @@ func Check(ctx context.Context, s Store, race string) error {
 	return nil
 }
 
-// overwrite stores a tally, and returns the version that it has replaced. It tries several times,
-// because a probe may write in between.
+// overwrite sets the test key's value, and returns the version that it has replaced. It tries
+// several times, because a periodic write probe may get in between.
 func overwrite(ctx context.Context, s Store, t tally) (version Version, err error) {
 	for range raceRounds {
 		if _, version, err = s.Get(ctx); err == nil {
@@ -79,7 +81,8 @@ func overwrite(ctx context.Context, s Store, t tally) (version Version, err erro
 	return version, err
 }
 
-// Race has several writers increment the scratch key at once, and returns how many succeeded.
+// Race has several writers increment the witness's test key at once, and returns how many
+// succeeded.
 func Race(ctx context.Context, log *slog.Logger, s Store, race, site string) (wins int, err error) {
 	for range raceRounds {
 		t, version, err := readTally(ctx, s, race)
@@ -107,7 +110,8 @@ func Race(ctx context.Context, log *slog.Logger, s Store, race, site string) (wi
 	return wins, nil
 }
 
-// Verify returns an error unless the scratch key has counted every success of both sites.
+// Verify returns an error unless the counter in the witness's test key matches the successful
+// writes of both sites.
 func Verify(ctx context.Context, s Store, race string, wins int) error {
 	t, _, err := readTally(ctx, s, race)
 	if err == nil && (t.Wins != wins || wins == 0) {

@@ -31,7 +31,8 @@ type Options struct {
 	Host          platform.Host // has the network and the token file
 }
 
-// A Witness has the key of a pair's record, and a scratch key for tests of the store.
+// A Witness has two keys in the store: one for the failover record of a primary and its standby,
+// and a scratch key for tests of the store.
 type Witness struct {
 	Record, Scratch Store
 	client          *client

@@ -126,7 +126,7 @@ func TestCredentialsComeFromFilesThatMayBeReplaced(t *testing.T) {
 	}
 }
 
-// memory is a store in which a write may get past its condition.
+// memory is a fake store that can be made to accept a compare-and-swap that should fail.
 type memory struct {
 	mu      sync.Mutex
 	value   []byte

@@ -15,7 +15,8 @@ import (
 )
 
 const (
-	// commitTimeout is how long a proposal is waited for. The rules then decide again.
+	// commitTimeout is how long to wait for a proposed command to commit, before the next failover
+	// step is decided afresh.
 	commitTimeout = time.Second
 	retryPause    = 200 * time.Millisecond
 )
@@ -26,7 +27,7 @@ var (
 	errOvertaken = errors.New("the state of failover has changed meanwhile")
 )
 
-// act carries out actions until the rules have none, or one fails.
+// act carries out the actions that failover.Decide returns, until there is none or one fails.
 func (d *Driver) act(ctx context.Context, _ *failover.Site) {
 	var last failover.Action
 	for ctx.Err() == nil {
@@ -98,7 +99,7 @@ func (d *Driver) save(ctx context.Context, s *failover.Site, st failover.State) 
 	return err
 }
 
-// get reads the record. A missing one is the zero Record.
+// get reads the failover record from the witness. A missing one is the zero Record.
 func get(ctx context.Context, record witness.Store) (r failover.Record, version witness.Version, err error) {
 	value, version, err := record.Get(ctx)
 	if err != nil || version == "" {
@@ -115,7 +116,8 @@ func swap(ctx context.Context, record witness.Store, version witness.Version, r 
 	return record.Swap(ctx, version, value)
 }
 
-// read reads the record into the node's memory, and reports whether it may be replaced.
+// read reads the witness's record into the node's memory, and reports whether the record may be
+// overwritten.
 func (d *Driver) read(ctx context.Context, record witness.Store) (r failover.Record, version witness.Version, ok bool) {
 	_, n := d.snapshot()
 	asked := d.now()

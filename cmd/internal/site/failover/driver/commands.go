@@ -20,8 +20,8 @@ import (
 // commandTimeout bounds an operator's command.
 const commandTimeout = 25 * time.Second
 
-// race is the standby's part in a test of the witness. The primary sends the name, and the
-// standby's leader returns the result.
+// race is the standby's part in a test in which both sites write to the witness concurrently. The
+// primary sends the test's name, and the standby's leader returns the result.
 type race struct {
 	Name  string `json:"name,omitempty"`
 	Done  bool   `json:"done,omitempty"`
@@ -49,7 +49,7 @@ func (d *Driver) command(ctx context.Context, run func(context.Context, *failove
 	}
 }
 
-// change edits the settings.
+// change edits the cluster's failover settings.
 func (d *Driver) change(ctx context.Context, edit func(*failover.Site, *failover.State)) error {
 	for {
 		s := d.refresh()
@@ -122,7 +122,8 @@ func (d *Driver) mayEnable(ctx context.Context) error {
 	return nil
 }
 
-// testWitness races writers of both sites on the scratch key.
+// testWitness checks the witness's compare-and-swap, by having both sites write to a test key
+// concurrently.
 func (d *Driver) testWitness(ctx context.Context) error {
 	store := d.witness.Scratch
 	name := uuid.NewString()
@@ -160,7 +161,8 @@ func (d *Driver) setRace(r race) {
 	d.race = r
 }
 
-// joinRace runs the standby's part of testWitness.
+// joinRace makes the standby's writes in a test in which both sites write to the witness
+// concurrently.
 func (d *Driver) joinRace(ctx context.Context, s *failover.Site) {
 	r := d.getRace()
 	if !s.Standby || r.Name == "" || r.Done {
@@ -200,7 +202,7 @@ func (d *Driver) restart(ctx context.Context) (failover.Record, error) {
 }
 
 // Disable turns failover off, and returns once no standby can take over. With force it needs
-// neither the standby nor the witness, and both sites may confirm.
+// neither the standby nor the witness, at the risk that both sites confirm publishes.
 func (d *Driver) Disable(ctx context.Context, force bool) error {
 	return d.command(ctx, func(ctx context.Context, s *failover.Site) error {
 		if !s.On() {
@@ -237,7 +239,7 @@ func (d *Driver) Pause(ctx context.Context, length time.Duration) error {
 	})
 }
 
-// Resume ends a pause.
+// Resume lets the standby take over again after automatic failover was paused.
 func (d *Driver) Resume(ctx context.Context) error {
 	return d.whileEnabled(ctx, func(ctx context.Context) error {
 		return d.change(ctx, func(_ *failover.Site, st *failover.State) { st.Settings.Resume() })

@@ -8,14 +8,14 @@ import (
 )
 
 // detourAfter is how long a standby's leader must get no response from the primary before its
-// followers relay its heartbeat notes.
+// followers relay its failover messages in their heartbeats.
 const detourAfter = 600 * time.Millisecond
 
-// notes has one encoded envelope for each address of the primary.
+// notes has one encoded failover message for each address of the primary.
 type notes = map[string]json.RawMessage
 
-// detour carries notes between the primary and a standby's leader that has no path to it. Each note
-// is passed on once, so to both ends a detour is only a slow heartbeat.
+// detour relays failover messages between the primary and a standby's leader that cannot reach it.
+// Each message is passed on once, so to both ends relaying looks like a slow heartbeat.
 type detour struct {
 	answered failover.Time // when the primary last answered this node itself
 	wanted   bool          // the leader has asked this node to relay notes
@@ -23,7 +23,8 @@ type detour struct {
 	beats    notes         // the leader's notes, which this node sends instead of its own
 }
 
-// keep stores an answer of the primary for the leader, if the leader wants it.
+// keep stores the primary's heartbeat response for the standby's leader, if that leader has asked
+// this node to relay.
 func (x *detour) keep(address string, note []byte) {
 	if !x.wanted {
 		return
@@ -34,7 +35,8 @@ func (x *detour) keep(address string, note []byte) {
 	x.answers[address] = note
 }
 
-// takeAnswers returns the stored answers, and forgets them.
+// takeAnswers returns the primary's heartbeat responses that wait to be relayed to the standby's
+// leader, and forgets them.
 func (d *Driver) takeAnswers() notes {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -43,8 +45,8 @@ func (d *Driver) takeAnswers() notes {
 	return answers
 }
 
-// hearCarried processes the primary's responses that a follower has relayed, and returns the notes
-// for that follower's next heartbeats. d.mu is held.
+// hearCarried processes the primary's responses that a follower has relayed, and returns the
+// failover messages for that follower's next heartbeats. d.mu is held.
 func (d *Driver) hearCarried(answers notes) notes {
 	beats := notes{}
 	for address, note := range answers {

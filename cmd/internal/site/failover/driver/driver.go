@@ -24,16 +24,18 @@ const (
 	shareInterval = 250 * time.Millisecond
 	readInterval  = 500 * time.Millisecond
 	idleInterval  = 250 * time.Millisecond // the time between steps while failover is off
-	// clockStart keeps the zero Time, which means never, far in the past.
+	// clockStart is the first reading of the driver's clock. It keeps the zero Time, which means
+	// never, far in the past.
 	clockStart = 24 * time.Hour
-	// stateRegister is the system group's register that holds failover.State.
+	// stateRegister is the key under which group 0 stores failover.State.
 	stateRegister = "failover"
 )
 
 // Options connect a Driver to its node.
 type Options struct {
 	Groups *groups.Set
-	// Witness is where the record is. Its URL is "" if the node has no witness setting.
+	// Witness has the address and credentials of the witness store. Its URL is "" if the node has no
+	// witness setting.
 	Witness   witness.Options
 	ClusterID func() string
 	Hosts     func() []string // the client addresses of this cluster
@@ -86,13 +88,13 @@ type proof struct {
 	led, proven failover.Time
 }
 
-// policies summarises the vhosts' policies.
+// policies summarises how the vhosts' policies make confirms wait for the standby.
 type policies struct {
 	onLoss time.Duration
 	lossy  []string
 }
 
-// sample is how far each group had applied at a time.
+// sample is each group's applied index at one moment, from which the standby's lag is measured.
 type sample struct {
 	applied []uint64
 	at      failover.Time
@@ -112,7 +114,8 @@ func New(o Options) *Driver {
 	return d
 }
 
-// Clients are the connections that a node closes when its lease ends.
+// Clients are the connections that a primary's node closes when its lease, the time-limited
+// permission to serve, ends.
 type Clients interface{ CloseAll(reason string) }
 
 // Connect must be called before the Tasks start.
@@ -129,7 +132,7 @@ func (d *Driver) Open() (err error) {
 
 func (d *Driver) now() failover.Time { return clockStart + time.Since(d.began) }
 
-// snapshot returns copies of the site and of the node's memory.
+// snapshot returns copies of the cluster's failover state and of this node's in-memory one.
 func (d *Driver) snapshot() (failover.Site, failover.Node) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -185,7 +188,7 @@ func (d *Driver) task(name string, interval time.Duration, take step) task.Task 
 	}
 }
 
-// whileOn skips a step while failover is off.
+// whileOn wraps a background task's function, so that it does nothing while failover is off.
 func whileOn(take step) step {
 	return func(ctx context.Context, site *failover.Site) {
 		if site.On() {
@@ -194,7 +197,7 @@ func whileOn(take step) step {
 	}
 }
 
-// refresh reads the site from the Raft groups, and returns it.
+// refresh reads the cluster's failover state from the Raft groups, and returns it.
 func (d *Driver) refresh() failover.Site {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -246,7 +249,8 @@ func (d *Driver) refresh() failover.Site {
 	return s
 }
 
-// readState updates a State from its register. While the group is stuck, the State stays as it is.
+// readState updates a failover State from the value stored in group 0. While that group is stuck,
+// the State stays as it is.
 func (d *Driver) readState(st *failover.State) {
 	d.o.Groups.TryView(groups.System, func(m *core.Machine) {
 		if value, revision := m.Register(stateRegister); revision != st.Revision {

@@ -46,8 +46,9 @@ func shorter(a, b time.Duration) time.Duration {
 	return min(cmp.Or(a, b), b)
 }
 
-// readPolicies finds the shortest link-on-loss time, and the vhosts that may lose confirms. A group
-// that does not answer keeps its last answer; without one, all its vhosts count as lossy.
+// readPolicies finds the shortest time for which a vhost waits for a lost standby (link-on-loss),
+// and the vhosts that may lose confirmed messages in a failover. For a group that does not respond
+// it uses the last response; without one, it assumes that all the group's vhosts may lose messages.
 func (d *Driver) readPolicies(ctx context.Context, s *failover.Site) {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
@@ -94,7 +95,8 @@ func (d *Driver) Lossless() bool {
 	})
 }
 
-// groupProgress has a replica's applied index, and the group's guard at that index.
+// groupProgress has a replica's applied index, and the group's guard at that index: the counter
+// that is odd while confirms wait for the standby.
 type groupProgress struct {
 	Applied uint64
 	Guard   entry.Guard
@@ -137,7 +139,8 @@ func (d *Driver) AwaitStandby(ctx context.Context) error {
 }
 
 // awaitGroup waits until the standby has replicated a group up to p, or the group's confirms no
-// longer wait for it (an even guard). A new group has no guard yet, and uses the system group's.
+// longer wait for the standby (its guard counter is even). A new group has no such counter yet, and
+// uses the system group's.
 func (d *Driver) awaitGroup(ctx context.Context, id uint64, p groupProgress) error {
 	set := d.o.Groups
 	for ; ctx.Err() == nil; task.Sleep(ctx, 2*time.Millisecond) {

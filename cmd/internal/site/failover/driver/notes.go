@@ -30,10 +30,12 @@ type stamp struct {
 	At      failover.Time `json:"at,omitempty"`
 }
 
-// takesPart reports whether this node exchanges notes with the other site. d.mu is held.
+// takesPart reports whether this node exchanges failover messages with the other site. d.mu is
+// held.
 func (d *Driver) takesPart() bool { return d.site.Guards != nil && (d.witness != nil || d.site.On()) }
 
-// encode returns a note, or nil if this node takes no part. d.mu is held.
+// encode returns this node's failover message for the other site, or nil if it exchanges none. d.mu
+// is held.
 func (d *Driver) encode(s stamp) []byte {
 	if !d.takesPart() {
 		return nil
@@ -42,12 +44,13 @@ func (d *Driver) encode(s stamp) []byte {
 	return b
 }
 
-// decode reads a note of the other site. d.mu is held.
+// decode parses a failover message from the other site. d.mu is held.
 func (d *Driver) decode(note []byte) (e envelope, ok bool) {
 	return e, d.takesPart() && json.Unmarshal(note, &e) == nil && (e.Record == failover.Record{} || e.Record.Valid())
 }
 
-// Note returns the note that this standby node attaches to its heartbeat to an address, or nil.
+// Note returns the failover message that this standby node attaches to its heartbeat to an address,
+// or nil.
 func (d *Driver) Note(address string) []byte {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -61,7 +64,8 @@ func (d *Driver) Note(address string) []byte {
 	return d.encode(d.echoes[address])
 }
 
-// Heard processes the note in a heartbeat response from the primary's node at an address.
+// Heard processes the failover message in a heartbeat response from the primary's node at an
+// address.
 func (d *Driver) Heard(address string, note []byte) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -71,7 +75,8 @@ func (d *Driver) Heard(address string, note []byte) {
 	}
 }
 
-// hear is Heard for an answer from any source, and reports whether it is valid. d.mu is held.
+// hear processes a failover message from the primary, received directly or relayed, and reports
+// whether it is valid. d.mu is held.
 func (d *Driver) hear(address string, note []byte) bool {
 	e, ok := d.decode(note)
 	if !ok || !d.site.Standby {
@@ -110,7 +115,8 @@ func (d *Driver) Answer() []byte {
 	return d.encode(stamp{d.process, d.now()})
 }
 
-// The callers of these methods set shorter deadlines, which depend on the failover timeout.
+// The callers of these requests between nodes set shorter deadlines than those given here,
+// depending on the failover timeout.
 var (
 	digestMethod = peer.Method[digest, digest]{Name: "failover", Prefixed: true, Timeout: time.Hour}
 	relayMethod  = peer.Method[relayMessage, relayMessage]{Name: "witness", Prefixed: true, Timeout: time.Hour}
@@ -132,7 +138,7 @@ type digest struct {
 
 	LeaseAge time.Duration `json:"lease_age"` // used only in a response
 
-	// The remaining fields count only in the leader's answer.
+	// The remaining fields are used only when they come from the leader.
 
 	ContactAge time.Duration  `json:"contact_age"`
 	Fault      failover.Fault `json:"fault"`
@@ -140,7 +146,8 @@ type digest struct {
 	Detour     bool           `json:"detour,omitempty"` // the leader asks its followers to relay its notes
 }
 
-// digest returns this node's digest. d.mu is held.
+// digest returns the failover state that this node shares with other nodes of its site. d.mu is
+// held.
 func (d *Driver) digest(carried notes) digest {
 	n, now := &d.node, d.now()
 	age := func(t failover.Time) time.Duration {
@@ -156,7 +163,8 @@ func (d *Driver) digest(carried notes) digest {
 	}
 }
 
-// before converts an age in a digest to a time. A negative age means never, and returns 0.
+// before converts an age that another node has reported to a local time. A negative age means
+// never, and returns 0.
 func before(at failover.Time, age time.Duration) failover.Time {
 	if age < 0 {
 		return 0
@@ -164,8 +172,8 @@ func before(at failover.Time, age time.Duration) failover.Time {
 	return max(at-age, 0)
 }
 
-// merge updates this node's knowledge from another node's digest, whose ages count back from at.
-// d.mu is held.
+// merge updates this node's failover state from that of another node, whose ages count back from
+// at. d.mu is held.
 func (d *Driver) merge(g *digest, at failover.Time) {
 	s, n := &d.site, &d.node
 	n.Learn(s, g.Known, d.now())
@@ -177,7 +185,7 @@ func (d *Driver) merge(g *digest, at failover.Time) {
 	}
 }
 
-// share exchanges digests with the leader.
+// share exchanges failover state with the site's leader.
 func (d *Driver) share(ctx context.Context, s *failover.Site) {
 	answers := d.takeAnswers()
 	leader := d.o.Groups.Status(groups.System).Leader
@@ -200,11 +208,12 @@ func (d *Driver) share(ctx context.Context, s *failover.Site) {
 	}
 }
 
-// lenders is how many nodes borrow asks at a time.
+// lenders is how many other nodes are asked at a time for a newer lease (permission to serve).
 const lenders = 3
 
-// borrow asks other nodes for their lease when this node's is getting old. The standby may not call
-// this node, which is usual for a proxy, and the leader may be down or not be called either.
+// borrow asks other nodes for a newer lease (permission to serve) when this node's is getting old.
+// The standby's heartbeats, which renew it, may not reach this node, as is usual for a proxy. The
+// leader may be down, or get none either.
 func (d *Driver) borrow(ctx context.Context, s *failover.Site) {
 	timeout := s.State.Settings.Timeout()
 	if _, n := d.snapshot(); s.Standby || s.Stopped || !s.Guards[0].Holds() || d.now()-n.Lease < timeout/3 {
@@ -228,8 +237,8 @@ func (d *Driver) borrow(ctx context.Context, s *failover.Site) {
 	})
 }
 
-// exchange exchanges digests with a node, and takes over its lease. Ages count from the time of the
-// question, so a shared lease never ends later than the other node's.
+// exchange exchanges failover state with a node, and adopts its lease (permission to serve). Ages
+// count from the time of the request, so an adopted lease never ends later than the other node's.
 func (d *Driver) exchange(ctx context.Context, node uint64, carried notes) (g digest, asked failover.Time, ok bool) {
 	d.mu.Lock()
 	question := d.digest(carried)
@@ -246,7 +255,7 @@ func (d *Driver) exchange(ctx context.Context, node uint64, carried notes) (g di
 	return g, asked, true
 }
 
-// answerDigest merges the digest of another node, and returns that of this node.
+// answerDigest merges the failover state that another node has sent, and returns that of this node.
 func (d *Driver) answerDigest(from uint64, g digest) (digest, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

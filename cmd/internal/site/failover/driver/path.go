@@ -15,18 +15,18 @@ import (
 // cannot.
 
 const (
-	// probeInterval is the time between two tests of a path that the site may need now, and
-	// spareProbeInterval that of any other.
+	// probeInterval is the time between two tests of a node's access to the witness if the site may
+	// need that access now. spareProbeInterval applies to the other nodes.
 	probeInterval      = 4 * time.Second
 	spareProbeInterval = 20 * time.Second
-	// storeInterval is the time between two tests that store a value. etcd and versioned buckets
-	// keep every such write.
+	// storeInterval is the time between two tests of the witness that really store a value. etcd and
+	// versioned buckets keep every such write.
 	storeInterval = time.Minute
-	// offerLasts is how long a follower's report of a working path counts.
+	// offerLasts is how long the leader relies on a follower's report that it can reach the witness.
 	offerLasts = 3 * shareInterval
 )
 
-// path is the state of this node's own path to the witness.
+// path records whether this node can reach the witness directly.
 type path struct {
 	probed, stored failover.Time
 	fault          string // the error of the last failed request; cleared by a successful write
@@ -51,7 +51,8 @@ func (d *Driver) probe(ctx context.Context, s *failover.Site) {
 	if !wanted || p.works() && now-p.probed < interval {
 		return
 	}
-	// Writing the record takes two requests within the failover timeout, so one request gets half.
+	// Writing the witness's record takes two requests within the failover timeout, so one request gets
+	// half.
 	test := witness.ProbeAdmission
 	timeout := s.State.Settings.Timeout() / 2
 	if !p.works() || inUse && now-p.stored >= storeInterval {
@@ -72,7 +73,8 @@ func (d *Driver) probe(ctx context.Context, s *failover.Site) {
 	}
 }
 
-// noteFault records the failure of a request on this node's own path, and returns the error.
+// noteFault records that a direct request from this node to the witness has failed, and returns the
+// error.
 func (d *Driver) noteFault(err error) error {
 	if err != nil && !errors.Is(err, witness.ErrConflict) {
 		d.mu.Lock()
@@ -121,7 +123,8 @@ type relayed struct {
 	node uint64
 }
 
-// relayMessage is a relayed request, which is a read if it has no value, or its answer.
+// relayMessage is a witness request that goes through another node, or the response to it. A
+// request without a value is a read.
 type relayMessage struct {
 	Version  witness.Version `json:"version,omitempty"`
 	Value    []byte          `json:"value,omitempty"`

@@ -10,8 +10,9 @@ import (
 	"github.com/understudy-mq/understudy/internal/panics"
 )
 
-// prove asks for the confirmation of a quorum: of every group on a primary, and of the system group
-// on a standby, whose leader must keep granting the lease while another group has no quorum.
+// prove checks that the site still has its quorums. A primary checks every group. A standby checks
+// only the system group, whose leader must keep renewing the primary's lease while another group
+// has no quorum.
 func (d *Driver) prove(ctx context.Context, s *failover.Site) {
 	set, asked, ids := d.o.Groups, d.now(), d.o.Groups.All()
 	if s.Standby {
@@ -44,7 +45,8 @@ func (d *Driver) proveStandby(ctx context.Context, s *failover.Site) {
 }
 
 // haveQuorums reports whether a quorum of each group answers in time. A standby's node must also
-// have applied the system group's entries, which hold its bids and waivers.
+// have applied the system group's entries, which record its attempts to take over and its promises
+// not to.
 func (d *Driver) haveQuorums(ctx context.Context, s *failover.Site, ids []uint64) bool {
 	ctx, cancel := context.WithTimeout(ctx, s.State.Settings.Timeout()/3)
 	defer cancel()

@@ -14,7 +14,8 @@ import (
 	"github.com/understudy-mq/understudy/internal/task"
 )
 
-// closeInterval is the time between two closings of all clients while the lease has ended.
+// closeInterval is how often all clients are closed while the primary's lease (permission to serve)
+// is expired.
 const closeInterval = time.Second
 
 var errLease = errors.New("this site reaches neither its standby nor the witness, so the standby may take over: connect to the other site")
@@ -30,13 +31,14 @@ type history struct {
 	counts             Counts
 }
 
-// Counts are the totals of this process.
+// Counts are the number of failovers and the time spent unprotected, since this process started.
 type Counts struct {
 	Exposed   time.Duration // spent unprotected while failover was enabled
 	Failovers uint64
 }
 
-// Counts returns the totals of this process.
+// Counts returns the number of failovers and the time spent unprotected, since this process
+// started.
 func (d *Driver) Counts() Counts {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -50,9 +52,9 @@ func (d *Driver) Enabled() bool {
 	return s.State.Settings.Enabled
 }
 
-// AwaitSettings returns once a standby has stored its primary's settings. A switchover before that
-// would turn failover off. A primary without a witness sends none, so the wait for the first note
-// is bounded. The error is that of ctx.
+// AwaitSettings returns once a standby has stored its primary's failover settings. A switchover
+// before that would turn failover off. A primary without a witness sends none, so the wait for its
+// first message is bounded. The error is that of ctx.
 func (d *Driver) AwaitSettings(ctx context.Context) error {
 	for began := time.Now(); d.witness != nil && ctx.Err() == nil; task.Sleep(ctx, stepInterval) {
 		s, n := d.snapshot()
@@ -83,7 +85,8 @@ func (d *Driver) StandbyHosts() []string {
 
 // Refusal returns why automatic failover forbids this node of a primary to serve clients, or nil.
 func (d *Driver) Refusal() error {
-	// After a restart, the node may have replayed its promotion or a guard since the last observation.
+	// After a restart, the cached state may be outdated: the node may since have replayed its
+	// promotion, or an entry that changes whether confirms wait for the standby.
 	if s, _ := d.snapshot(); s.Standby || s.Stopped || s.Guards == nil || s.Guards[0] != d.o.Groups.Link(groups.System).Guard {
 		d.refresh()
 	}
@@ -169,7 +172,8 @@ func summary(f *api.Failover, standby bool) string {
 	return fmt.Sprintf("If %s is lost now, %s takes over and nothing is lost.", lost, other)
 }
 
-// report logs, audits and counts each change, and closes the clients while the lease has ended.
+// report logs, audits and counts each change of the failover status, and closes the clients while
+// the primary's lease (permission to serve) is expired.
 func (d *Driver) report() {
 	f := d.Status()
 	d.mu.Lock()
