@@ -301,7 +301,7 @@ func (c *Config) bind(f *pflag.FlagSet) {
 		"maximum number of named sessions per user and vhost, attached or not")
 	f.StringVar(&c.OTLPEndpoint, "otlp-endpoint", c.OTLPEndpoint,
 		"URL of an OpenTelemetry collector for the spans of traced messages: http://HOST:4318, or http://HOST:4317 for gRPC (default: $OTEL_EXPORTER_OTLP_ENDPOINT, else off)")
-	f.StringVar(&c.Trace, "trace", c.Trace, "messages to trace: follow (those that their publishers sampled), off, or also a share such as 1% of those without a traceparent (default: $OTEL_TRACES_SAMPLER, else follow)")
+	f.StringVar(&c.Trace, "trace", c.Trace, "messages to trace: off; follow, for those that their publishers sampled; or a share such as 1%, for those and that share of the messages without a traceparent (default: $OTEL_TRACES_SAMPLER, else follow)")
 	f.Int64Var(&c.TracesPerSecondMax, "traces-per-second-max", c.TracesPerSecondMax,
 		"maximum number of traces that this node starts per second")
 	f.BoolVar(&c.TraceInject, "trace-inject", c.TraceInject,
