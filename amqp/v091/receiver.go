@@ -376,8 +376,7 @@ func checkTable(id wire.ID, table []byte) *fault {
 // refusal converts a session's error to an error that closes the connection, and names method id as
 // its cause.
 func refusal(err error, id wire.ID) *fault {
-	var e *session.Error
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[*session.Error](err); ok {
 		return &fault{code: e.Code, text: e.Text, id: id, hard: true, named: e.Named}
 	}
 	return &fault{code: core.CodeInternalError, text: err.Error(), id: id, hard: true}

@@ -68,8 +68,7 @@ func malformed(err error) *fault { return refuse(decodeError, "%v", err) }
 
 // refusal converts a session's error to an AMQP 1.0 error for the client.
 func refusal(err error) *fault {
-	var e *session.Error
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[*session.Error](err); ok {
 		if e.Credential {
 			return refuse(unauthorized, "%s", e.Text)
 		}

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"testing"
 	"time"
+
+	"github.com/understudy-mq/understudy/internal/task"
 )
 
 // Patience is the timeout for events that must happen. It is generous, because the host may be busy
@@ -21,10 +23,8 @@ func Await(timeout time.Duration, condition func(ctx context.Context) error) err
 		if err == nil {
 			return nil
 		}
-		select {
-		case <-ctx.Done():
+		if !task.Sleep(ctx, 20*time.Millisecond) {
 			return errors.Join(fmt.Errorf("not within %v", timeout), err)
-		case <-time.After(20 * time.Millisecond):
 		}
 	}
 }

@@ -16,6 +16,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/understudy-mq/understudy/internal/task"
 )
 
 // Node is one broker process and what it keeps over restarts: its data directory, its ports, its
@@ -178,8 +180,8 @@ func (n *Node) Pause() error {
 	return Await(Patience, func(context.Context) error { return allThreadsStopped(n.Pid()) })
 }
 
-// allThreadsStopped returns an error if any thread of the process is not stopped. It returns nil if the
-// process has exited.
+// allThreadsStopped returns an error if any thread of the process is not stopped. It returns nil if
+// the process has exited.
 func allThreadsStopped(pid int) error {
 	threads, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", pid))
 	if err != nil {
@@ -260,10 +262,8 @@ func (n *Node) WaitReady(ctx context.Context) error {
 		if !n.Running() {
 			return fmt.Errorf("node %d ended instead of becoming ready:\n%s", n.ID, n.LogTail(2000))
 		}
-		select {
-		case <-ctx.Done():
+		if !task.Sleep(ctx, 20*time.Millisecond) {
 			return fmt.Errorf("node %d is not ready: %w", n.ID, ctx.Err())
-		case <-time.After(20 * time.Millisecond):
 		}
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/loopback"
+	"github.com/understudy-mq/understudy/internal/task"
 )
 
 // StartWitness runs etcd until the test ends, and returns the arguments of serve that name it.
@@ -109,9 +110,7 @@ func (c *Cluster) Move(ctx context.Context, group uint64, from, to int) error {
 		if g := groups[group]; g.Role == "remote" && slices.Contains(g.Voters, to) {
 			return nil
 		}
-		select {
-		case <-time.After(time.Second / 4):
-		case <-ctx.Done():
+		if !task.Sleep(ctx, time.Second/4) {
 			return errors.Join(fmt.Errorf("group %d has not moved from node %d to node %d: %w", group, from, to, ctx.Err()), err)
 		}
 	}

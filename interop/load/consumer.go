@@ -8,6 +8,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/interop/checker"
 )
 
@@ -229,10 +230,8 @@ func (l *Load) WaitEmpty(ctx context.Context) error {
 		if left == 0 {
 			return nil
 		}
-		select {
-		case <-ctx.Done():
+		if !task.Sleep(ctx, 50*time.Millisecond) {
 			return fmt.Errorf("%d messages are still ready: %w", left, ctx.Err())
-		case <-time.After(50 * time.Millisecond):
 		}
 	}
 }
@@ -249,10 +248,8 @@ func (l *Load) Drain(ctx context.Context) error {
 		if l.left() == 0 {
 			return nil
 		}
-		select {
-		case <-ctx.Done():
+		if !task.Sleep(ctx, 200*time.Millisecond) {
 			return nil
-		case <-time.After(200 * time.Millisecond):
 		}
 	}
 }

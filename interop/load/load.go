@@ -13,6 +13,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/interop/checker"
 )
 
@@ -181,10 +182,7 @@ func (l *Load) visit(ctx context.Context, at int, rng *rand.Rand, work func(node
 		if useful {
 			wait = 20 * time.Millisecond
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(wait + time.Duration(rng.Int64N(int64(wait)))):
-		}
+		task.Sleep(ctx, wait+time.Duration(rng.Int64N(int64(wait))))
 		wait = min(2*wait, 500*time.Millisecond)
 	}
 }
@@ -237,10 +235,8 @@ func (l *Load) Anywhere(ctx context.Context, what func(*amqp.Channel) error) err
 		if err == nil {
 			return nil
 		}
-		select {
-		case <-ctx.Done():
+		if !task.Sleep(ctx, 100*time.Millisecond) {
 			return errors.Join(ctx.Err(), err)
-		case <-time.After(100 * time.Millisecond):
 		}
 	}
 }

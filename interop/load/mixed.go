@@ -9,6 +9,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/interop/checker"
 )
 
@@ -146,10 +147,7 @@ func (c *consumer) rest(ctx context.Context) {
 	if c.queue.Slow == 0 {
 		return
 	}
-	select {
-	case <-ctx.Done():
-	case <-time.After(c.queue.Slow):
-	}
+	task.Sleep(ctx, c.queue.Slow)
 }
 
 // transact publishes in transactions until its channel fails, and returns the number committed.

@@ -1,6 +1,7 @@
 package log
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -41,15 +42,9 @@ func (o *Options) EnsureDefaults() {
 	if o.FS == nil {
 		o.FS = vfs.Default
 	}
-	if o.SegmentBytes == 0 {
-		o.SegmentBytes = 64 << 20
-	}
-	if o.TailBytes == 0 {
-		o.TailBytes = 32 << 20
-	}
-	if o.CheckBytes == 0 {
-		o.CheckBytes = 256 << 20
-	}
+	o.SegmentBytes = cmp.Or(o.SegmentBytes, 64<<20)
+	o.TailBytes = cmp.Or(o.TailBytes, 32<<20)
+	o.CheckBytes = cmp.Or(o.CheckBytes, 256<<20)
 	if o.Full == nil {
 		o.Full = func(error) {}
 	}

@@ -102,8 +102,7 @@ func (x *errorLog) over(now time.Time) {
 // cause returns an error's text without the addresses of a network error, whose local port differs
 // each time.
 func cause(err error) string {
-	var op *net.OpError
-	if errors.As(err, &op) {
+	if op, ok := errors.AsType[*net.OpError](err); ok {
 		return fmt.Sprintf("%s: %v", op.Op, op.Err)
 	}
 	return err.Error()

@@ -82,12 +82,8 @@ type Transport struct {
 
 // Start listens and begins to accept peers.
 func Start(o Options) (*Transport, error) {
-	if o.Advertise == "" {
-		o.Advertise = o.Listen
-	}
-	if o.ConnectionsMax == 0 {
-		o.ConnectionsMax = 1024
-	}
+	o.Advertise = cmp.Or(o.Advertise, o.Listen)
+	o.ConnectionsMax = cmp.Or(o.ConnectionsMax, 1024)
 	t := &Transport{opts: o, peers: map[uint64]*peer{}, errorLogs: map[uint64]*errorLog{}, slots: make(chan struct{}, o.ConnectionsMax)}
 	t.host.Network = o.Network
 	t.ctx, t.cancel = context.WithCancel(task.WithOrigin(context.Background(), o.TickOrigin))

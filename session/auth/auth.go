@@ -1,6 +1,7 @@
 package auth
 
 import (
+	"cmp"
 	"fmt"
 	"net"
 	"net/netip"
@@ -101,9 +102,7 @@ func New(o Options) *Authenticator {
 	if o.Now == nil {
 		o.Now = time.Now
 	}
-	if o.Iterations == 0 {
-		o.Iterations = iterations
-	}
+	o.Iterations = cmp.Or(o.Iterations, iterations)
 	return &Authenticator{users: o.Users, limiter: newLimiter(o.Limit.withDefaults(), o.Now), verifier: newVerifier(o.Iterations)}
 }
 

@@ -108,8 +108,7 @@ func decodeWith(w http.ResponseWriter, d *json.Decoder, v any) bool {
 
 // unreadable writes the error response for a body that is too long or malformed.
 func unreadable(w http.ResponseWriter, err error) {
-	var big *http.MaxBytesError
-	if errors.As(err, &big) {
+	if big, ok := errors.AsType[*http.MaxBytesError](err); ok {
 		fail(w, http.StatusRequestEntityTooLarge, "bad_request", fmt.Sprintf("the request body exceeds the limit of %d bytes", big.Limit))
 		return
 	}

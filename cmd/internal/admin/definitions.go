@@ -78,8 +78,7 @@ func (h *Handler) importDefinitions(w http.ResponseWriter, r *http.Request) {
 	} else {
 		leftOut, err = h.on(r).Definitions.ImportDefinitions(r.Context(), caller(r).Name, vhost, skip, sources...)
 	}
-	var faults definitions.Faults
-	if errors.As(err, &faults) {
+	if faults, ok := errors.AsType[definitions.Faults](err); ok {
 		answer(w, http.StatusBadRequest, api.Error{Error: "bad_request", Reason: oneLine(faults), Faults: faults})
 		return
 	}

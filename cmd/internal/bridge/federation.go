@@ -485,3 +485,26 @@ func (b *binder) keep(ctx context.Context, c *client, stop context.CancelCauseFu
 	}
 	stop(fmt.Errorf("upstream: %w", err))
 }
+
+// ClientValue converts a field table's value to the type that the AMQP client library uses.
+func ClientValue(value any) any {
+	switch v := value.(type) {
+	case message.Table:
+		t := amqp.Table{}
+		for _, f := range v {
+			t[f.Key] = ClientValue(f.Value)
+		}
+		return t
+	case []any:
+		list := make([]any, len(v))
+		for i := range v {
+			list[i] = ClientValue(v[i])
+		}
+		return list
+	case message.Timestamp:
+		return time.Unix(int64(v), 0)
+	case message.Decimal:
+		return amqp.Decimal{Scale: v.Scale, Value: v.Value}
+	}
+	return value
+}

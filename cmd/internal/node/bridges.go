@@ -200,33 +200,5 @@ func bridgesLook(v vhostReader, all *fragments.Service) bridge.Look {
 // tableOf converts a field table for the client library that bridges use.
 func tableOf(b []byte) amqp.Table {
 	t, _ := message.ParseTable(b) // the state machine stores only valid tables
-	return clientTable(t)
-}
-
-func clientTable(t message.Table) amqp.Table {
-	out := amqp.Table{}
-	for _, field := range t {
-		out[field.Key] = clientValue(field.Value)
-	}
-	return out
-}
-
-func clientValue(v any) any {
-	switch v := v.(type) {
-	case message.Table:
-		return clientTable(v)
-	case []any:
-		list := make([]any, len(v))
-		for i := range v {
-			list[i] = clientValue(v[i])
-		}
-		return list
-	case message.Timestamp:
-		return time.Unix(int64(v), 0)
-	case message.Decimal:
-		return amqp.Decimal{Scale: v.Scale, Value: v.Value}
-	case uint64:
-		return int64(v)
-	}
-	return v
+	return bridge.ClientValue(t).(amqp.Table)
 }

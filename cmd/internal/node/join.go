@@ -204,8 +204,7 @@ func (j *joining) call(ctx context.Context, method, to string, body, into any) e
 // unanswered classifies a failed HTTP request. A network error is temporary; a TLS or protocol
 // error is final.
 func unanswered(err error) error {
-	var where *url.Error
-	if errors.As(err, &where) {
+	if where, ok := errors.AsType[*url.Error](err); ok {
 		err = where.Err // the rest repeats the URL
 	}
 	if errors.As(err, new(net.Error)) || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, context.Canceled) {

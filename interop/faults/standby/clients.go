@@ -8,6 +8,8 @@ import (
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
+
+	"github.com/understudy-mq/understudy/internal/task"
 )
 
 const (
@@ -67,10 +69,8 @@ func (c *client) dial(ctx context.Context) (*amqp.Connection, *amqp.Channel, pla
 			return conn, ch, p, nil // the next dial starts at this node
 		}
 		c.at++
-		select {
-		case <-ctx.Done():
+		if !task.Sleep(ctx, 20*time.Millisecond) {
 			return nil, nil, p, errors.Join(ctx.Err(), err)
-		case <-time.After(20 * time.Millisecond):
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
@@ -34,10 +35,7 @@ func (f *fences) watch(ctx context.Context, nodes []*harness.Node) {
 					f.saw(n.ID, l.Fenced, last)
 					last = asked
 				}
-				select {
-				case <-ctx.Done():
-				case <-time.After(50 * time.Millisecond):
-				}
+				task.Sleep(ctx, 50*time.Millisecond)
 			}
 		})
 	}

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
+
+	"github.com/understudy-mq/understudy/internal/task"
 )
 
 // Besides plain messages, each vhost has a mixed load: expiry, rejections, delays, transactions and
@@ -136,10 +138,8 @@ func (x *transactor) run(ctx context.Context) {
 			return
 		}
 		for x.transact(a) == nil {
-			select {
-			case <-ctx.Done():
+			if !task.Sleep(ctx, batchPause) {
 				return
-			case <-time.After(batchPause):
 			}
 		}
 	})

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
@@ -78,10 +79,7 @@ func (r *round) await(ctx context.Context, want step) step {
 		if at := r.now(ctx); at >= want || ctx.Err() != nil {
 			return at
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(5 * time.Millisecond):
-		}
+		task.Sleep(ctx, 5*time.Millisecond)
 	}
 }
 

@@ -6,13 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/fragments"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/internal/panics"
+	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/session"
 )
 
@@ -157,16 +157,11 @@ func (c *Cluster) controlFragments(ctx context.Context, v core.RegisteredVhost, 
 	if v.Fragments == "" {
 		return c.controlGroup(ctx, v.Group, cmd, shows)
 	}
-	var running sync.WaitGroup
 	failures := make([]error, v.Fragments.Len())
-	for i, group := range v.Groups() {
-		failures[i] = errors.New("internal error")
-		running.Go(func() {
-			defer panics.Recover(c.log, panics.Request, nil)
-			failures[i] = c.in(group).controlGroup(ctx, group, cmd, shows)
-		})
-	}
-	running.Wait()
+	task.Each(c.log, panics.Request, v.Groups(), func(i int, group uint64) {
+		failures[i] = errors.New("internal error") // stays after a panic
+		failures[i] = c.in(group).controlGroup(ctx, group, cmd, shows)
+	})
 	return cmp.Or(failures...)
 }
 

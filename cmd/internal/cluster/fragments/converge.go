@@ -5,7 +5,6 @@ import (
 	"errors"
 	"maps"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
@@ -140,21 +139,16 @@ func (s *Service) converge(ctx context.Context, v session.Fragmented, version ui
 // advanceAll moves each lagging fragment one step towards the newest topology, concurrently.
 func (s *Service) advanceAll(ctx context.Context, v session.Fragmented, all states, behind []uint64) {
 	source := all.source()
-	var running sync.WaitGroup
-	defer running.Wait()
-	for _, group := range behind {
+	task.Each(s.o.Logger, panics.Task, behind, func(_ int, group uint64) {
 		have := all[group].Topology
 		want := all[source].Topology
 		if source == 0 || have == want || have.Version > want.Version {
-			continue
+			return
 		}
-		running.Go(func() {
-			defer panics.Recover(s.o.Logger, panics.Task, nil)
-			if err := s.advance(ctx, v, source, group, have); err != nil {
-				s.o.Logger.Debug("cannot copy the topology yet", "vhost", v.Name, "group", group, "error", err)
-			}
-		})
-	}
+		if err := s.advance(ctx, v, source, group, have); err != nil {
+			s.o.Logger.Debug("cannot copy the topology yet", "vhost", v.Name, "group", group, "error", err)
+		}
+	})
 }
 
 // advance copies the next topology changes to a lagging fragment. If the up-to-date fragment no

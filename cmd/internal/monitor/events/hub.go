@@ -165,14 +165,8 @@ func (h *Hub) logDrops(log *slog.Logger) {
 // Flush waits until the pending events, log lines and firehose messages are published, or ctx is
 // done.
 func (h *Hub) Flush(ctx context.Context) {
-	tick := time.NewTicker(5 * time.Millisecond)
-	defer tick.Stop()
-	for h.pendingBytes() > 0 {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return
-		}
+	for h.pendingBytes() > 0 && ctx.Err() == nil {
+		task.Sleep(ctx, 5*time.Millisecond)
 	}
 }
 

@@ -66,7 +66,8 @@ func TestImportsPointDownwards(t *testing.T) {
 				t.Fatal(err)
 			}
 			ours, ok := strings.CutPrefix(path, modulePath+"/")
-			if !ok || mayImport(l, ours) || slices.Contains(forTests, ours) && (f.test || l.folder == "interop") ||
+			if !ok || mayImport(l, ours) || l.folder == "interop" && ours == "internal/task" ||
+				slices.Contains(forTests, ours) && (f.test || l.folder == "interop") ||
 				exceptions[[2]string{f.dir, ours}] != "" {
 				continue
 			}

@@ -11,6 +11,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"github.com/understudy-mq/understudy/cmd/internal/bridge"
 	"github.com/understudy-mq/understudy/cmd/internal/tools/amqpclient"
 	"github.com/understudy-mq/understudy/core/message"
 )
@@ -160,7 +161,7 @@ func (p *lostPublish) publishing() (amqp.Publishing, error) {
 		if acting[key] {
 			key = lostPrefix + key
 		}
-		m.Headers[key] = headerOf(h.Value)
+		m.Headers[key] = bridge.ClientValue(h.Value)
 	}
 	for name, value := range map[string]string{"expiration": props.Expiration, "user-id": props.UserID, "cluster-id": props.ClusterID} {
 		if value != "" {
@@ -178,26 +179,3 @@ func (p *lostPublish) publishing() (amqp.Publishing, error) {
 
 // entry returns the message's position in the former primary's log, as GROUP/INDEX/NUMBER.
 func (p *lostPublish) entry() string { return fmt.Sprintf("%d/%d/%d", p.group, p.index, p.place) }
-
-// headerOf converts a field table's value to the type that the AMQP client library uses.
-func headerOf(value any) any {
-	switch v := value.(type) {
-	case message.Table:
-		t := amqp.Table{}
-		for _, f := range v {
-			t[f.Key] = headerOf(f.Value)
-		}
-		return t
-	case []any:
-		list := make([]any, len(v))
-		for i := range v {
-			list[i] = headerOf(v[i])
-		}
-		return list
-	case message.Timestamp:
-		return time.Unix(int64(v), 0)
-	case message.Decimal:
-		return amqp.Decimal{Scale: v.Scale, Value: v.Value}
-	}
-	return value
-}

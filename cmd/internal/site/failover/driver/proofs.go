@@ -2,12 +2,12 @@ package driver
 
 import (
 	"context"
-	"sync"
 	"sync/atomic"
 
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/site/failover"
 	"github.com/understudy-mq/understudy/internal/panics"
+	"github.com/understudy-mq/understudy/internal/task"
 )
 
 // prove checks that the site still has its quorums. A primary checks every group. A standby checks
@@ -50,24 +50,20 @@ func (d *Driver) proveStandby(ctx context.Context, s *failover.Site) {
 func (d *Driver) haveQuorums(ctx context.Context, s *failover.Site, ids []uint64) bool {
 	ctx, cancel := context.WithTimeout(ctx, s.State.Settings.Timeout()/3)
 	defer cancel()
-	var asking sync.WaitGroup // asking many groups one after another would exceed the timeout
 	var proven atomic.Int64
-	for _, id := range ids {
-		asking.Go(func() {
-			defer panics.Recover(d.o.Logger, panics.Link, nil)
-			g, err := d.o.Groups.Raft(id)
-			if err != nil {
-				return
-			}
-			index, err := g.Committed(ctx)
-			if err == nil && s.Standby && id == groups.System {
-				err = g.Await(ctx, func() bool { return g.Status().Applied >= index })
-			}
-			if err == nil {
-				proven.Add(1)
-			}
-		})
-	}
-	asking.Wait()
+	// Asking many groups one after another would exceed the timeout.
+	task.Each(d.o.Logger, panics.Link, ids, func(_ int, id uint64) {
+		g, err := d.o.Groups.Raft(id)
+		if err != nil {
+			return
+		}
+		index, err := g.Committed(ctx)
+		if err == nil && s.Standby && id == groups.System {
+			err = g.Await(ctx, func() bool { return g.Status().Applied >= index })
+		}
+		if err == nil {
+			proven.Add(1)
+		}
+	})
 	return proven.Load() == int64(len(ids))
 }
