@@ -150,7 +150,7 @@ func rulesVerb(use, short string, count int, run func(c *client, path string, ar
 
 func setRules() *cobra.Command {
 	var cmd *cobra.Command
-	cmd = rulesVerb("set oauth2|ldap FILE", "Set a backend's rules from a JSON file, or from standard input with -",
+	cmd = rulesVerb("set oauth2|ldap FILE", "Set the OAuth 2 or LDAP login rules from a JSON file ('-' for standard input)",
 		2, func(c *client, path string, args []string) error {
 			from := cmd.InOrStdin()
 			if strings.HasPrefix(strings.TrimSpace(args[1]), "{") {
@@ -178,7 +178,7 @@ func setRules() *cobra.Command {
 }
 
 func showRules() *cobra.Command {
-	return rulesVerb("show oauth2|ldap", "Print a backend's rules, without their secrets",
+	return rulesVerb("show oauth2|ldap", "Print the OAuth 2 or LDAP login rules, without their secrets",
 		1, func(c *client, _ string, args []string) error {
 			var all []api.GlobalParameter
 			if err := c.Fetch("/api/global-parameters", &all); err != nil {
@@ -197,7 +197,7 @@ func showRules() *cobra.Command {
 }
 
 func clearRules() *cobra.Command {
-	return rulesVerb("clear oauth2|ldap", "Remove a backend's rules, which closes the connections of its users",
+	return rulesVerb("clear oauth2|ldap", "Remove the OAuth 2 or LDAP login rules, and disconnect their users",
 		1, func(c *client, path string, _ []string) error {
 			return c.Delete(path)
 		})

@@ -86,7 +86,7 @@ func (c *client) call(method, path string, body, v any) (printed bool, err error
 func vhostVerb(use, short string, args cobra.PositionalArgs, run func(c *client, vhost string, args []string) error) *cobra.Command {
 	var vhost string
 	cmd := verb(use, short, args, func(c *client, args []string) error { return run(c, vhost, args) })
-	cmd.Flags().StringVar(&vhost, "vhost", "/", "vhost")
+	cmd.Flags().StringVar(&vhost, "vhost", "/", "name of the vhost")
 	return cmd
 }
 

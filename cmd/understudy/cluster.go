@@ -87,7 +87,7 @@ func memberTable(c *client, members []api.Member) error {
 
 func membersCommand() *cobra.Command {
 	return group("members", "List, add, drain and remove the nodes of the cluster",
-		verb("list", "List the members", cobra.NoArgs, func(c *client, _ []string) error {
+		verb("list", "List the cluster's nodes", cobra.NoArgs, func(c *client, _ []string) error {
 			var members []api.Member
 			if printed, err := c.get("/api/cluster/members", &members); err != nil || printed {
 				return err
@@ -95,7 +95,7 @@ func membersCommand() *cobra.Command {
 			return memberTable(c, members)
 		}),
 		addMember(),
-		verb("promote ID", "Promote a learner that has caught up to a voter", cobra.ExactArgs(1),
+		verb("promote ID", "Make a learner a voter, once it has caught up", cobra.ExactArgs(1),
 			memberVerb(http.MethodPost, "/promote")),
 		removeMember(), drainMember(), replaceMember(),
 		verb("transfer-leader GROUP ID", "Make a node the leader of a Raft group", cobra.ExactArgs(2), transferLeader),

@@ -13,7 +13,7 @@ import (
 
 func ctlCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "ctl COMMAND", Short: "Run a command of rabbitmqctl, rabbitmq-diagnostics or rabbitmq-plugins; a link with one of these names does the same",
+		Use: "ctl COMMAND", Short: "Run a command of rabbitmqctl, rabbitmq-diagnostics or rabbitmq-plugins; a symlink with one of these names does the same",
 		DisableFlagParsing: true,
 		Run: func(cmd *cobra.Command, args []string) {
 			os.Exit(ctl.Run(cmd.Context(), toolProcess("understudy ctl"), args))

@@ -24,7 +24,7 @@ var drillChild = []string{"link", "drill", "--child"}
 func drillCommand() *cobra.Command {
 	var keep time.Duration
 	var last, child bool
-	cmd := verb("drill", "Prove on a copy that this standby can take over, while replication continues", cobra.NoArgs,
+	cmd := verb("drill", "Test a failover on a copy of this standby's data, while replication continues", cobra.NoArgs,
 		func(c *client, _ []string) error {
 			n := api.NewDrill{KeepSeconds: keep.Seconds()}
 			switch {
@@ -43,7 +43,7 @@ func drillCommand() *cobra.Command {
 			}
 			return c.drillReport(id)
 		})
-	cmd.Long = `Prove on a copy that this standby can take over, while replication continues. The node at --admin-url
+	cmd.Long = `Test a failover on a copy of this standby's data, while replication continues. The node at --admin-url
 copies its state, and a separate process promotes the copy, resumes a session, and publishes and consumes
 in each vhost. The node needs free disk space of twice its data, and the memory for a second copy.
 

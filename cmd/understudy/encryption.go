@@ -21,14 +21,15 @@ import (
 
 func encryptionCommand() *cobra.Command {
 	return group("encryption", "Manage encryption at rest", generateKeyCommand(),
-		verb("status", "Show each node's encrypted and plain bytes, and the keys that it needs", cobra.NoArgs, encryptionStatus),
+		verb("status", "Show each node's encrypted and unencrypted bytes on disk, and the keys that it needs", cobra.NoArgs,
+			encryptionStatus),
 		rewriteCommand(), decryptCommand())
 }
 
 // keyFlags adds the settings for master keys to a command that opens a data directory.
 func keyFlags(cmd *cobra.Command, keys *keyring.Source) {
 	cmd.Flags().StringVar(&keys.File, "encryption-key-file", "", "file with the node's encryption keys")
-	cmd.Flags().StringVar(&keys.Command, "encryption-key-command", "", "command that prints them")
+	cmd.Flags().StringVar(&keys.Command, "encryption-key-command", "", "command that prints the node's encryption keys")
 }
 
 // keyArguments returns the encryption flag for a suggested command line, with a placeholder instead
@@ -112,7 +113,7 @@ func printEncryption(out io.Writer, e api.Encryption) error {
 
 func rewriteCommand() *cobra.Command {
 	var detach bool
-	cmd := verb("rewrite", "Rewrite all files that are plain or have an old key, while the nodes run", cobra.NoArgs,
+	cmd := verb("rewrite", "Rewrite data files that do not use the current encryption key, while the nodes run", cobra.NoArgs,
 		func(c *client, _ []string) error {
 			var e api.Encryption
 			text, err := c.Do(http.MethodPost, "/api/encryption/rewrite", nil)
@@ -136,7 +137,7 @@ func rewriteCommand() *cobra.Command {
 If the first line of a node's keys is "none", its files are decrypted. Clients are served meanwhile. A
 node needs free space for its largest file. Interrupting this command does not stop the nodes; after a
 node's restart, run it again. The exit code is 1 unless every member has finished.`
-	cmd.Flags().BoolVar(&detach, "detach", false, "start the rewrite, and return")
+	cmd.Flags().BoolVar(&detach, "detach", false, "start the rewrite without waiting for it to finish")
 	return cmd
 }
 

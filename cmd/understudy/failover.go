@@ -37,7 +37,7 @@ From then on, a vhost without a link-confirm policy is synchronous. Run it again
 		}
 		return c.changeFailover("disable", api.FailoverChange{Force: force})
 	})
-	forceFlags(disable, &force, &other, "serve without the consent of the standby or the witness; if the standby has taken over, both sites confirm")
+	forceFlags(disable, &force, &other, "serve without the consent of the standby or the witness; if the standby has taken over, both sites serve clients")
 
 	pause := verb("pause", "Keep the standby from taking over during maintenance", cobra.NoArgs, func(c *client, _ []string) error {
 		return c.changeFailover("pause", api.FailoverChange{ForSeconds: length.Seconds()})

@@ -19,9 +19,9 @@ const movesPath = "/api/cluster/moves"
 
 func groupsCommand() *cobra.Command {
 	return group("groups", "List, add and move the Raft groups",
-		verb("list", "List the groups with their rules, classes and replicas", cobra.NoArgs, listGroups),
-		verb("plan", "Show the moves in progress and those that balancing would make, with their reasons", cobra.NoArgs, showPlan),
-		verb("balance on|off", "Let the cluster move replicas and leaders by itself, or stop that", cobra.ExactArgs(1), setBalance),
+		verb("list", "List the Raft groups with their placement rules, durability classes and replicas", cobra.NoArgs, listGroups),
+		verb("plan", "Show the running and planned moves of replicas and leaders, with their reasons", cobra.NoArgs, showPlan),
+		verb("balance on|off", "Turn automatic balancing of replicas and leaders on or off", cobra.ExactArgs(1), setBalance),
 		addGroups(), moveGroup())
 }
 
@@ -89,7 +89,7 @@ func setBalance(c *client, args []string) error {
 
 func addGroups() *cobra.Command {
 	var g api.NewGroups
-	cmd := verb("add [COUNT]", "Add one or more groups, for new vhosts", cobra.MaximumNArgs(1), func(c *client, args []string) error {
+	cmd := verb("add [COUNT]", "Add one or more Raft groups for new vhosts", cobra.MaximumNArgs(1), func(c *client, args []string) error {
 		count, err := strconv.Atoi(append(args, "1")[0])
 		switch {
 		case err != nil || count < 1 || count > placement.GroupsMax:

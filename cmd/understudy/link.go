@@ -52,7 +52,7 @@ understudy link switchover, which loses nothing; on a terminal, this command the
 Run it against any node of the standby; repeating it is safe. It returns once clients are served, and reports what may be
 missing. The former primary is fenced as soon as it is reachable.`
 	forceFlags(cmd, &force, &other, "promote although automatic failover does not allow it; confirmed messages may be lost")
-	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for the name of a primary that is running")
+	cmd.Flags().BoolVar(&yes, "yes", false, "skip the confirmation prompt that appears if the primary is still running")
 	return cmd
 }
 
@@ -83,7 +83,7 @@ primary's --link-fence-token-file; understudy link plan checks that.
 If the switchover cannot complete, or this command is interrupted, it is cancelled and the primary resumes, unless the
 standby has already begun its promotion.`
 	cmd.Flags().Float64Var(&drain, "drain-timeout",
-		5, fmt.Sprintf("seconds that consumers have to acknowledge, %d at most", api.DrainSecondsMax))
+		5, fmt.Sprintf("seconds to wait for acknowledgements from consumers, %d at most", api.DrainSecondsMax))
 	return cmd
 }
 

@@ -23,9 +23,9 @@ type sampleFlags struct{ tokenFile, user, passwordFile, rulesFile string }
 
 func (f *sampleFlags) add(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.tokenFile, "try-token", "", "file with an access token to try with the translated rules; - is standard input")
-	cmd.Flags().StringVar(&f.user, "try-login", "", "user whose login to try with the translated rules, at the directory")
+	cmd.Flags().StringVar(&f.user, "try-login", "", "LDAP user whose login to test with the translated rules")
 	cmd.Flags().StringVar(&f.passwordFile, "try-password-file", "-", "file with the password of --try-login; - is standard input")
-	cmd.Flags().StringVar(&f.rulesFile, "try-rules", "", "edited file of --write-logins, whose rules the samples get instead")
+	cmd.Flags().StringVar(&f.rulesFile, "try-rules", "", "edited output of --write-logins, to test with --try-login or --try-token")
 }
 
 // read returns the sample token and password that the flags name. conf is the value of

@@ -30,7 +30,7 @@ func opener(keys keyring.Source) datadir.Program {
 func dumpLogCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "dump-log",
-		Short: "Print a stopped node's log, one record per line",
+		Short: "Print a stopped node's Raft log, one record per line",
 		Args:  arguments(cobra.NoArgs),
 	}
 	data, keys := dataFlag(cmd), keyring.Source{}
@@ -90,7 +90,7 @@ With --data and --at, print the fingerprints of a stopped node as of the given l
 compare a former primary with the positions and fingerprints in the promoted cluster's
 GET /api/link/promotion.`
 	cmd.Flags().StringVar(&data, "data", "", "data directory of a stopped node")
-	cmd.Flags().StringToInt64Var(&at, "at", nil, "with --data: the log entries, as GROUP=INDEX,...")
+	cmd.Flags().StringToInt64Var(&at, "at", nil, "with --data: the log index at which to hash each group, as GROUP=INDEX,...")
 	keyFlags(cmd, &keys)
 	return cmd
 }

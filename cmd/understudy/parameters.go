@@ -21,30 +21,33 @@ func parameterPath(component, vhost, name string) string {
 }
 
 func listParameters() *cobra.Command {
-	return filteredListVerb("List parameters", "/api/parameters", []string{"VHOST", "COMPONENT", "NAME", "VALUE"},
+	return filteredListVerb("List runtime parameters, such as federation upstreams",
+		"/api/parameters", []string{"VHOST", "COMPONENT", "NAME", "VALUE"},
 		func(p api.Parameter) []any { return []any{p.Vhost, p.Component, p.Name, string(p.Value)} })
 }
 
 func setParameter() *cobra.Command {
-	cmd := vhostVerb("set COMPONENT NAME VALUE", "Set a parameter", cobra.ExactArgs(3), func(c *client, vhost string, args []string) error {
-		if err := named(args[1]); err != nil {
-			return err
-		}
-		if !json.Valid([]byte(args[2])) {
-			return console.Usagef(`VALUE is not valid JSON: expected a value such as '{"uri":"amqp://HOST"}'`)
-		}
-		return c.Put(parameterPath(args[0], vhost, args[1]), api.NewParameter{Value: json.RawMessage(args[2])})
-	})
+	cmd := vhostVerb("set COMPONENT NAME VALUE", "Set a runtime parameter, such as a federation upstream", cobra.ExactArgs(3),
+		func(c *client, vhost string, args []string) error {
+			if err := named(args[1]); err != nil {
+				return err
+			}
+			if !json.Valid([]byte(args[2])) {
+				return console.Usagef(`VALUE is not valid JSON: expected a value such as '{"uri":"amqp://HOST"}'`)
+			}
+			return c.Put(parameterPath(args[0], vhost, args[1]), api.NewParameter{Value: json.RawMessage(args[2])})
+		})
 	cmd.Long = `Set a parameter of a vhost. COMPONENT is shovel, federation-upstream or federation-upstream-set; VALUE is JSON with RabbitMQ's keys.`
 	cmd.Example = `  understudy parameters set federation-upstream paris '{"uri":"amqp://USER:PASSWORD@paris.example.com"}'`
 	return cmd
 }
 
 func clearParameter() *cobra.Command {
-	return vhostVerb("clear COMPONENT NAME", "Remove a parameter", cobra.ExactArgs(2), func(c *client, vhost string, args []string) error {
-		if err := named(args[1]); err != nil {
-			return err
-		}
-		return c.Delete(parameterPath(args[0], vhost, args[1]))
-	})
+	return vhostVerb("clear COMPONENT NAME", "Remove a runtime parameter, such as a federation upstream", cobra.ExactArgs(2),
+		func(c *client, vhost string, args []string) error {
+			if err := named(args[1]); err != nil {
+				return err
+			}
+			return c.Delete(parameterPath(args[0], vhost, args[1]))
+		})
 }

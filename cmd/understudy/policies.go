@@ -79,7 +79,7 @@ named sessions: {"session":"connection-name","session-expiry":120}. The other ke
 With --apply-to vhost, PATTERN matches vhost names and DEFINITION sets whether confirms wait for a
 standby: {"link-confirm":"sync","link-on-loss":"degrade(30s)"}.`
 	cmd.Flags().StringVar(&apply, "apply-to", "all", "what the policy applies to: all, queues, classic_queues, quorum_queues, exchanges, connections or vhost")
-	cmd.Flags().Int64Var(&rank, "priority", 0, "priority; the highest matching policy applies")
+	cmd.Flags().Int64Var(&rank, "priority", 0, "if several policies match, the one with the highest priority applies")
 	path = policyFlags(cmd, "/")
 	return cmd
 }

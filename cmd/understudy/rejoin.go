@@ -53,7 +53,7 @@ are printed. If it is interrupted, run it again.`,
 	f.StringVar(&j.TLS.CA, "link-tls-ca", "", "CA that verifies the new primary (PEM)")
 	f.StringVar(&j.TLS.Cert, "link-tls-cert", "", "client certificate (PEM)")
 	f.StringVar(&j.TLS.Key, "link-tls-key", "", "private key of --link-tls-cert (PEM)")
-	f.BoolVar(&j.Seed, "seed", false, "do not rewind the node; start from an initial snapshot of the new primary")
+	f.BoolVar(&j.Seed, "seed", false, "start from a snapshot of the new primary instead of rolling back the node's data")
 	keyFlags(cmd, &j.Program.Keys)
 	c := &client{}
 	c.flags(cmd)

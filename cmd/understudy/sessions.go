@@ -27,7 +27,7 @@ func sessionsCommand() *cobra.Command {
 }
 
 func showSession() *cobra.Command {
-	return sessionVerb("show ID", "Show a session", func(c *client, path string) error {
+	return sessionVerb("show ID", "Show the state of a named session", func(c *client, path string) error {
 		var s api.Session
 		if printed, err := c.get(path, &s); err != nil || printed {
 			return err
@@ -71,8 +71,8 @@ func sessionVerb(use, short string, run func(c *client, path string) error) *cob
 		}
 		return run(c, path)
 	})
-	cmd.Flags().StringVar(&vhost, "vhost", "/", "vhost")
+	cmd.Flags().StringVar(&vhost, "vhost", "/", "name of the vhost")
 	cmd.Flags().StringVar(&of, "of", "", "user of the session, if several users have a session with this ID")
-	cmd.Flags().StringVar(&owner, "owner", "", "the session's owner in --json, if users share a name; empty for the local user")
+	cmd.Flags().StringVar(&owner, "owner", "", "if users share a name: the field owner of 'sessions list --json'; empty for a local user")
 	return cmd
 }

@@ -22,10 +22,11 @@ func accountCommands() []*cobra.Command {
 	return []*cobra.Command{
 		vhostsCommand(), definitionsCommand(),
 		group("users", "Manage users", listUsers(),
-			verb("add NAME PASSWORD [TAG...]", "Add a user; the password - is read from standard input", cobra.MinimumNArgs(2), addUser),
+			verb("add NAME PASSWORD [TAG...]",
+				"Add a user; if PASSWORD is '-', read it from standard input", cobra.MinimumNArgs(2), addUser),
 			verb("delete NAME", "Delete a user and close its connections", cobra.ExactArgs(1), deleteUser),
 			verb("password NAME PASSWORD",
-				"Change a user's password; the password - is read from standard input", cobra.ExactArgs(2), setPassword),
+				"Change a user's password; if PASSWORD is '-', read it from standard input", cobra.ExactArgs(2), setPassword),
 			verb("tags NAME [TAG...]",
 				"Set a user's tags: administrator, monitoring, policymaker, management, impersonator", cobra.MinimumNArgs(1), setTags)),
 		permissionsCommand(),

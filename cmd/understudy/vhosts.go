@@ -76,7 +76,7 @@ func addVhost() *cobra.Command {
 func moveVhost() *cobra.Command {
 	var m api.NewVhostMove
 	var cancel, noWait bool
-	cmd := verb("move NAME", "Move a virtual host to another Raft group, or into fragments", cobra.ExactArgs(1),
+	cmd := verb("move NAME", "Move a virtual host to another Raft group, or split it over several", cobra.ExactArgs(1),
 		func(c *client, args []string) (err error) {
 			switch path := adminclient.VhostPath(args[0]) + "/move"; {
 			case cancel == (m != api.NewVhostMove{}) || m.ToGroup != 0 && m.Fragments != 0:

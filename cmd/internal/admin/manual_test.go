@@ -35,7 +35,7 @@ var purposes = map[string]string{
 	"/api/vhosts/{vhost}/move":          "starts to move the vhost to another Raft group (`{\"to_group\"}`) or to split it (`{\"fragments\"}`). `GET` shows the move, and `DELETE` cancels it",
 	"/api/cluster/moves/{id}":           "cancels the move of a replica in the Raft group `{id}`",
 	"/api/groups":                       "each Raft group's placement rule, durability class, replicas, leader and progress; `POST {\"rule\",\"total\"}` adds groups until the rule has `total` of them",
-	"/api/status":                       "the [verdict](monitoring.md): role, quorum, node states, replication lag and problems",
+	"/api/status":                       "the cluster's [health](monitoring.md), role, quorum, node states, replication lag and problems",
 	"/api/upgrade":                      "each node's version, and the deadline for a downgrade",
 	"/api/link/rejoin":                  "`POST` makes the former primary a standby of this cluster; `GET` returns the progress",
 	"/api/encryption":                   "for each node, the bytes on disk that are encrypted and unencrypted, and the ids of its keys",
@@ -45,20 +45,20 @@ var purposes = map[string]string{
 	"/api/node/stop":                    "stops the node but not its process, for `rabbitmqctl stop_app`; served only on the data directory's socket",
 	"/api/sessions":                     "the named sessions of all vhosts",
 	"/api/sessions/{vhost}":             "a vhost's named sessions",
-	"/api/sessions/{vhost}/{id}":        "one session; `DELETE` ends it",
-	"/api/link":                         "replication status: role, lag, readers and log retention",
+	"/api/sessions/{vhost}/{id}":        "`GET` returns a named session's state; `DELETE` ends the session",
+	"/api/link":                         "this cluster's replication status: its role, the lag, the standbys and backups that read its log, and the log retained for them",
 	"/api/link/promotion":               "the report of this cluster's last promotion from standby to primary",
-	"/api/link/publishes":               "after a failover, whether clients have sent given unreplicated publishes again to this cluster",
+	"/api/link/publishes":               "takes a list of messages that a failover left on the former primary, and returns for each whether its publisher has resent it to this cluster. `link lost-tail` uses this to avoid duplicates",
 	"/api/link/readers/{name}":          "stops retaining the log for a standby or backup that is permanently gone",
-	"/api/link/promote":                 "failover: promotes this standby; `?force=true` overrides automatic failover",
-	"/api/link/switchover":              "switchover to this standby; `DELETE` cancels it. With `?wait=false`, this route and `promote` return 202 at once",
-	"/api/link/failover/enable":         "`{\"after_seconds\"}`: enables automatic failover",
-	"/api/link/failover/disable":        "`{\"force\"}`: disables automatic failover",
-	"/api/link/failover/pause":          "`{\"for_seconds\"}`: pauses automatic failover",
+	"/api/link/promote":                 "failover: promotes this standby; `?force=true` does so even if automatic failover does not allow it",
+	"/api/link/switchover":              "`POST` starts a switchover to this standby; `DELETE` cancels it. With `?wait=false`, this route and `promote` return 202 at once",
+	"/api/link/failover/enable":         "enables automatic failover; `{\"after_seconds\"}` is how long the primary must be unreachable first",
+	"/api/link/failover/disable":        "disables automatic failover; `{\"force\":true}` does so without the consent of the standby or the witness",
+	"/api/link/failover/pause":          "pauses automatic failover; `{\"for_seconds\"}` limits the length of the pause",
 	"/api/link/failover/resume":         "resumes automatic failover after a pause",
-	"/api/link/drill":                   "`{\"keep_seconds\"}`: starts a [drill](standby.md#drills) on this node; `GET` returns its progress",
-	"/api/link/drill/report":            "the report of this node's last drill",
-	"/api/link/pair":                    "the pinned keys and link addresses of a paired cluster",
+	"/api/link/drill":                   "`POST` starts a [drill](standby.md#drills), a test failover on a copy of this standby node's data; `{\"keep_seconds\"}` keeps the copy running that long. `GET` returns the progress",
+	"/api/link/drill/report":            "the report of this node's last drill (test failover)",
+	"/api/link/pair":                    "the keys and replication addresses that this cluster has recorded by pairing",
 	"/api/link/invitations":             "issues an [invitation](standby.md#set-up-a-standby) for a standby",
 	"/api/link/plan":                    "whether a switchover or failover is possible, and what it would lose",
 
@@ -66,28 +66,28 @@ var purposes = map[string]string{
 	"/api/sign-in":                                     "the providers for [single sign-on](#single-sign-on); `POST {\"id\",\"page\"}` returns the URL at which to sign in",
 	"/api/signed-in":                                   "the URI to which a single sign-on provider redirects the browser",
 	"/api/problems":                                    "current [problems](troubleshooting.md#problems)",
-	"/api/audit":                                       "the audit log of all nodes, newest first; `?count=&before=MS&changes=true`",
-	"/api/exchanges/{vhost}/{name}/route":              "tests routing: takes the body of a publish, and publishes nothing",
+	"/api/audit":                                       "the audit log of all nodes, newest first. `?count=` limits the entries, `?before=` selects those before a time in Unix ms, and `?changes=true` selects only changes",
+	"/api/exchanges/{vhost}/{name}/route":              "shows how a message would be routed, without publishing it; takes the same JSON as the exchange's `publish` route",
 	"/api/queues/{vhost}/{name}/move":                  "moves ready messages to the queue in `{\"to\"}`, or with `{\"back\":true}` returns dead letters to their original queues. `?dry-run=true` only counts the messages",
 	"/api/queues/{vhost}/{name}/pause":                 "pauses the queue's deliveries to consumers",
 	"/api/queues/{vhost}/{name}/resume":                "resumes the deliveries of a paused queue",
 	"/api/history":                                     "past message counts and rates of the cluster and of each node, sampled every 5 s for the last hour and every minute for the last day; `?from=` is the start in Unix ms",
-	"/api/queues/{vhost}/{name}/messages":              "ready messages, without consuming them; `?from=&count=&truncate=`, up to 100 or 1 MiB. Needs read permission",
-	"/api/queues/{vhost}/{name}/unacked":               "unacknowledged deliveries and their consumers, oldest first; `?count=`",
-	"/api/sessions/{vhost}/{id}/deliveries":            "a session's unacknowledged deliveries, oldest first; `?count=`",
+	"/api/queues/{vhost}/{name}/messages":              "up to 100 (or 1 MiB) of a queue's ready messages, without consuming them. `?from=` is the first position, `?count=` the number of messages, and `?truncate=` the bytes of each body. Needs read permission",
+	"/api/queues/{vhost}/{name}/unacked":               "unacknowledged deliveries and their consumers, oldest first; `?count=` limits their number",
+	"/api/sessions/{vhost}/{id}/deliveries":            "a session's unacknowledged deliveries, oldest first; `?count=` limits their number",
 	"/api/version":                                     "the RabbitMQ version that is reported to tools",
 	"/api/whoami/permissions":                          "the permissions of the logged-in user",
 	"/api/auth":                                        "whether the web UI has single sign-on",
-	"/api/auth/explain":                                "checks `{\"username\",\"password\"}`, where the password may be a [token](oauth.md), and returns each step and the rights",
+	"/api/auth/explain":                                "tests a login with `{\"username\",\"password\"}`, where the password may be a [token](oauth.md), and returns the result of each check and the user's permissions",
 	"/api/policies":                                    "policies of all vhosts",
 	"/api/shovels":                                     "[shovels](bridges.md) and their status",
 	"/api/shovels/{vhost}":                             "a vhost's shovels",
-	"/api/shovels/vhost/{vhost}/{name}":                "one shovel; `DELETE` removes it",
+	"/api/shovels/vhost/{vhost}/{name}":                "`GET` returns a shovel's status; `DELETE` deletes the shovel",
 	"/api/shovels/vhost/{vhost}/{name}/restart":        "restarts a shovel",
 	"/api/feature-flags/{name}/enable":                 "succeeds for RabbitMQ's feature flags, which are always enabled",
 	"/api/exchanges/{vhost}/{name}/bindings/{end}":     "bindings that have the exchange as `source` or `destination`",
 	"/api/topic-permissions/{vhost}/{user}/{exchange}": "revokes a user's topic permission for one exchange",
-	"/api/bindings/{vhost}/e/{source}/e/{destination}/{properties}":       "one binding between exchanges",
+	"/api/bindings/{vhost}/e/{source}/e/{destination}/{properties}":       "returns or deletes one binding between two exchanges",
 	"/api/aliveness-test/{vhost}":                                         "200 while this node serves clients and the vhost exists",
 	"/api/healthchecks/node":                                              "200 while this node serves clients and there is no memory or disk alarm; for older tools",
 	"/api/healthchecks/node/{name}":                                       "200 while this node serves clients and there is no memory or disk alarm; the name is ignored",
@@ -126,7 +126,7 @@ func TestTheManualHasEveryRoute(t *testing.T) {
 		if purposes[path] == "" {
 			t.Errorf("add %s to purposes", path)
 		}
-		who := "everybody"
+		who := "none (no login)"
 		if !slices.ContainsFunc(open, func(r route) bool { return r.path == path }) {
 			who = whoMay(own[path])
 		}
@@ -137,12 +137,12 @@ func TestTheManualHasEveryRoute(t *testing.T) {
 			t.Errorf("%s is in purposes, and no route", path)
 		}
 	}
-	manual.Check(t, manual.Reference, "own routes", manual.Table([]string{"Route", "Methods", "Access", "Purpose"}, rows))
+	manual.Check(t, manual.Reference, "own routes", manual.Table([]string{"Route", "Methods", "User tag needed", "Purpose"}, rows))
 	rows = nil
 	for _, path := range slices.Sorted(maps.Keys(known)) {
 		rows = append(rows, []string{"`" + path + "`", methods(known[path]), whoMay(known[path])})
 	}
-	manual.Check(t, manual.Reference, "routes of RabbitMQ", manual.Table([]string{"Route", "Methods", "Access"}, rows))
+	manual.Check(t, manual.Reference, "routes of RabbitMQ", manual.Table([]string{"Route", "Methods", "User tag needed"}, rows))
 }
 
 var variable = regexp.MustCompile(`\{[^}]*\}`)
@@ -166,14 +166,23 @@ func methods(routes []route) string {
 
 // whoMay returns the tags that a path's methods require: a single tag if it is the same for all.
 func whoMay(routes []route) string {
-	var all []string
+	var tags []string
+	byTag := map[string][]route{}
 	for _, r := range routes {
-		who := wants(r)
-		if len(all) == 0 || all[len(all)-1] != who {
-			all = append(all, who)
+		tag := wants(r)
+		if byTag[tag] == nil {
+			tags = append(tags, tag)
 		}
+		byTag[tag] = append(byTag[tag], r)
 	}
-	return strings.Join(all, ", then ")
+	if len(tags) == 1 {
+		return tags[0]
+	}
+	var all []string
+	for _, tag := range tags {
+		all = append(all, methods(byTag[tag])+": "+tag)
+	}
+	return strings.Join(all, "; ")
 }
 
 func wants(r route) (who string) {

@@ -200,7 +200,7 @@ func (c *Config) bind(f *pflag.FlagSet) {
 	f.StringVar(&c.AMQP, "amqp", c.AMQP, "listen address for AMQP 0-9-1 and 1.0 clients")
 	f.StringVar(&c.AMQPS, "amqps", c.AMQPS, "listen address for AMQP over TLS (off by default; requires --tls-cert and --tls-key)")
 	f.StringVar(&c.ProductName, "product-name", c.ProductName,
-		"product that is reported to AMQP clients: rabbitmq, with its version, or understudy, with which Celery and RabbitMQ's AMQP 1.0 libraries lose features")
+		"product name reported to AMQP clients: rabbitmq, or understudy, with which Celery and RabbitMQ's AMQP 1.0 libraries lose features")
 	f.StringVar(&c.Admin, "admin", c.Admin, "listen address for the web UI, the admin API, /metrics and /health")
 	f.StringVar(&c.Metrics, "metrics", c.Metrics, "listen address for /metrics and /health without TLS or authentication, such as :15692 (off by default)")
 	f.StringVar(&c.Peer, "peer", c.Peer, "address for Raft traffic between the nodes")
@@ -229,7 +229,7 @@ func (c *Config) bind(f *pflag.FlagSet) {
 	f.StringVar(&c.PairFile, "pair-file", c.PairFile, "file with the output of 'link invite': start an empty cluster as the inviting cluster's standby; ignored once the node is paired")
 	f.StringVar(&c.LinkAdvertise, "link-advertise", c.LinkAdvertise,
 		"HOST:PORT at which the paired site reaches this node's link port, if not at --link, as behind NAT")
-	f.StringVar(&c.LinkSource, "link-source", c.LinkSource, "link addresses of the primary, HOST:LINKPORT,...")
+	f.StringVar(&c.LinkSource, "link-source", c.LinkSource, "replication addresses of the primary's nodes, HOST:LINKPORT,...")
 	f.StringVar(&c.LinkTokenFile, "link-token-file", c.LinkTokenFile,
 		"file with the token to present to the primary (reloaded when it changes)")
 	f.BoolVar(&c.LinkCompress, "link-compress", c.LinkCompress,
@@ -238,17 +238,17 @@ func (c *Config) bind(f *pflag.FlagSet) {
 	f.Uint64Var(&c.LinkSeed, "link-seed", c.LinkSeed,
 		"ID of the node that loads the initial snapshot from the primary; ignored once it has data")
 	f.StringVar(&c.StandbyClients, "standby-clients", c.StandbyClients,
-		"how a standby treats AMQP clients: refuse, or park them until a promotion")
+		"how a standby treats AMQP clients: refuse, or park (keep them waiting until it is promoted)")
 	f.StringVar(&c.LinkServeTokenFile, "link-serve-token-file", c.LinkServeTokenFile,
 		"file with the tokens that may read this cluster's log: one per line, at most two")
 	f.StringVar(&c.LinkFenceTokenFile, "link-fence-token-file", c.LinkFenceTokenFile,
-		"file with the tokens that may also drain and fence this cluster, as a switchover does")
+		"file with the tokens that let a standby read this cluster's log and also fence it in a switchover")
 	f.Float64Var(&c.LinkHoldSeconds, "link-hold-seconds", c.LinkHoldSeconds,
 		"log retention for an unreachable standby, in seconds or as a duration such as 6h")
 	f.IntVar(&c.LinkHoldDiskPercent, "link-hold-disk-percent", c.LinkHoldDiskPercent,
 		"disk usage above which no log is retained for standbys, and little for lagging members")
 	f.Float64Var(&c.BackupAgeMax, "backup-age-max", c.BackupAgeMax,
-		"age of the last backup above which it is a problem, in seconds or as a duration such as 26h; 0 for no check")
+		"age of the last backup above which a problem is reported, in seconds or as a duration such as 26h; 0 for no check")
 	f.StringVar(&c.LinkTLSCert, "link-tls-cert", c.LinkTLSCert,
 		"certificate for replication: the primary's server certificate or a standby's client certificate (PEM; reloaded when it changes)")
 	f.StringVar(&c.LinkTLSKey, "link-tls-key", c.LinkTLSKey, "private key of --link-tls-cert (PEM)")
@@ -263,7 +263,7 @@ func (c *Config) bind(f *pflag.FlagSet) {
 	f.StringVar(&c.EncryptionKeyFile, "encryption-key-file", c.EncryptionKeyFile,
 		"file with the keys that encrypt the data directory, one per line, the current one first (reloaded when it changes)")
 	f.StringVar(&c.EncryptionKeyCommand, keyCommandKey, c.EncryptionKeyCommand,
-		"shell command that prints those keys instead, as from Vault or a KMS (run at the start, and every minute)")
+		"shell command that prints the data directory's encryption keys, as from Vault or a KMS (run at the start, and every minute)")
 	f.StringVar(&c.DefaultUser, "default-user", c.DefaultUser,
 		"administrator created with a new cluster; any name but guest requires a password")
 	f.StringVar(&c.DefaultPass, passKey, c.DefaultPass, "password of --default-user; as a flag it is visible to other users of this host (default: guest for guest)")
@@ -298,7 +298,7 @@ func (c *Config) bind(f *pflag.FlagSet) {
 	f.Int64Var(&c.SessionExpiryMax, "session-expiry-max", c.SessionExpiryMax,
 		"maximum time that a session outlives its connection, in seconds or as a duration such as 12h")
 	f.Int64Var(&c.SessionsPerUserMax, "sessions-per-user-max", c.SessionsPerUserMax,
-		"maximum number of named sessions per user and vhost, attached or not")
+		"maximum number of named sessions per user and vhost, connected or not")
 	f.StringVar(&c.OTLPEndpoint, "otlp-endpoint", c.OTLPEndpoint,
 		"URL of an OpenTelemetry collector for the spans of traced messages: http://HOST:4318, or http://HOST:4317 for gRPC (default: $OTEL_EXPORTER_OTLP_ENDPOINT, else off)")
 	f.StringVar(&c.Trace, "trace", c.Trace, "messages to trace: off; follow, for those that their publishers sampled; or a share such as 1%, for those and that share of the messages without a traceparent (default: $OTEL_TRACES_SAMPLER, else follow)")
