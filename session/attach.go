@@ -65,7 +65,11 @@ func (b *Broker) Connect(ctx context.Context, a Attach, e Endpoint) (*Session, e
 	if err := b.o.Admit(ctx); err != nil {
 		return nil, err
 	}
-	return b.Attach(ctx, a, e)
+	s, err := b.Attach(ctx, a, e)
+	if err == nil {
+		s.allowRelaxed(&a)
+	}
+	return s, err
 }
 
 // Attach attaches endpoint e to a session, and returns when the state machine has applied that. A

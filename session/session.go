@@ -85,6 +85,8 @@ type Session struct {
 	later bool   // the last submit was deferrable, and may still be waiting
 	err   error  // the error of an earlier submit
 
+	promises promises
+
 	pause pause
 	ahead readAhead
 
@@ -130,6 +132,7 @@ func (s *Session) Do(cmd entry.Addressed) {
 // DoValidated is Do for a command that the caller has passed to Validate. An import of definitions
 // uses it to restore objects that an earlier version accepted and Validate refuses.
 func (s *Session) DoValidated(cmd entry.Addressed) {
+	s.promises.trackConfirms(cmd)
 	if s.access != nil {
 		if text := s.authorizeChannel(cmd); text != "" {
 			s.refuse(channelOf(cmd), cmd.Kind(), core.CodeNotAllowed, text)
@@ -152,6 +155,7 @@ func (s *Session) DoValidated(cmd entry.Addressed) {
 	if cmd.Address(s.id, s.epoch); s.pull != nil {
 		s.pullFor(cmd)
 	}
+	s.promises.add(cmd)
 	s.buf = entry.Append(s.buf, cmd)
 	s.encoded()
 }
@@ -159,6 +163,7 @@ func (s *Session) DoValidated(cmd entry.Addressed) {
 // Publish encodes a publish; rec is copied. If fragmented is set, the body is the channel's
 // fragments followed by rec.Body.
 func (s *Session) Publish(channel uint16, mandatory, fragmented bool, rec *message.Record) {
+	s.promises.addPublish(channel)
 	if !s.allows(channel, rec) {
 		return
 	}
@@ -185,6 +190,7 @@ func (s *Session) Publish(channel uint16, mandatory, fragmented bool, rec *messa
 // PublishKnown encodes a mandatory publish of a named session, with a deduplication id that the
 // endpoint chose. A repeat has no effect. first marks a new message, even if its id is known.
 func (s *Session) PublishKnown(channel uint16, fragmented bool, rec *message.Record, id []byte, first bool) {
+	s.promises.made = true
 	if s.allows(channel, rec) {
 		s.publish(&entry.Publish{Ref: s.ref(channel), Mandatory: true, Fragmented: fragmented, DedupID: id, First: first}, rec)
 	}
@@ -284,7 +290,7 @@ func (s *Session) Flush() error {
 		return s.err
 	}
 	s.later = false
-	return s.submitWith(s.group.submitter.Submit)
+	return s.submitWith(s.submitNow)
 }
 
 // FlushLater is Flush for commands that nobody waits for, such as the acknowledgements of a client
@@ -294,7 +300,7 @@ func (s *Session) FlushLater() error {
 		return s.err
 	}
 	s.later = true
-	return s.submitWith(s.group.submitter.SubmitLater)
+	return s.submitWith(s.submitLater)
 }
 
 func (s *Session) submitWith(submit func([]byte, int) error) error {
@@ -304,6 +310,7 @@ func (s *Session) submitWith(submit func([]byte, int) error) error {
 	s.pause.await(s.endpoint)
 	s.err = submit(s.buf, s.n)
 	s.n = 0
+	s.promises.made = false
 	if s.buf = s.buf[:0]; cap(s.buf) > 6*flushBytes {
 		s.buf = nil // one large fragment must not leave a large buffer behind
 	}
@@ -319,13 +326,13 @@ func (s *Session) Written(channel uint16, tag uint64) error {
 	s.written.Lock()
 	defer s.written.Unlock()
 	s.written.buf = entry.Append(s.written.buf[:0], &entry.Written{Ref: s.ref(channel), Tag: tag})
-	return s.group.submitter.Submit(s.written.buf, 1)
+	return s.submitRelaxed(s.written.buf, 1, false)
 }
 
 // Progress reports that a stream's consumer has settled all messages before offset. It may run
 // concurrently with the command methods. If it fails, the session has ended (Endpoint.Closed).
 func (s *Session) Progress(channel uint16, consumer string, offset uint64) {
-	_ = s.group.submitter.SubmitLater(entry.Append(nil, &entry.Progress{Ref: s.ref(channel), Tag: consumer, Offset: offset}), 1)
+	_ = s.submitRelaxed(entry.Append(nil, &entry.Progress{Ref: s.ref(channel), Tag: consumer, Offset: offset}), 1, true)
 }
 
 // Read returns a reader of the stream that a core.EffectReading names.

@@ -60,6 +60,13 @@ func (c *Commands) Publish(channel uint16, mandatory, fragmented bool, rec *mess
 	c.Session.Publish(channel, mandatory, fragmented, rec)
 }
 
+// Presettled declares that the client awaits no outcome of the next Publish.
+func (c *Commands) Presettled() {
+	if s, ok := c.Session.(*session.Session); ok {
+		s.Presettled()
+	}
+}
+
 // PublishKnown encodes a publish with a deduplication id; rec is copied.
 func (c *Commands) PublishKnown(channel uint16, fragmented bool, rec *message.Record, id []byte, first bool) {
 	c.urgent()

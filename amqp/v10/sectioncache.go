@@ -59,6 +59,9 @@ func (r *receiver) publishCached(l *inLink, x *wire.Transfer, b []byte) bool {
 	rec.Sections = b[:at]
 	rec.BodySize = uint64(len(b) - at)
 	rec.Body = b[at:]
+	if x.Settled {
+		r.session.Presettled()
+	}
 	r.session.Publish(l.channel, !topic, false, rec)
 	rec.Sections = nil
 	rec.Body = nil

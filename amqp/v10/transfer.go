@@ -295,6 +295,9 @@ func (r *receiver) publish(l *inLink) *fault {
 	if a.sum != nil {
 		r.session.of(l.channel).PublishKnown(terminusChannel, a.pieces, &r.record, a.identity(), !a.resumed)
 	} else {
+		if a.settled {
+			r.session.Presettled()
+		}
 		r.session.Publish(l.on(), !topic, a.pieces, &r.record)
 	}
 	r.record = message.Record{}

@@ -1,0 +1,97 @@
+package session
+
+import (
+	"math/big"
+
+	"github.com/understudy-mq/understudy/core/entry"
+)
+
+// Relaxer is an optional interface of a Submitter, for the durability class "confirmed".
+type Relaxer interface {
+	// SubmitRelaxed is Submit, or with later SubmitLater, for commands whose results promise nothing
+	// durable. The group may apply them before they are synced.
+	SubmitRelaxed(commands []byte, n int, later bool) error
+}
+
+// promises tracks whether a session's encoded commands must be synced before they are applied.
+type promises struct {
+	relaxer    Relaxer // nil if all of the session's commands are synced; constant after Connect
+	made       bool    // a command in the session's buffer must be synced
+	presettled bool    // the client awaits no outcome of the next publish
+	confirming big.Int // bit set of the channels in confirm mode
+}
+
+// allowRelaxed lets an anonymous client's session submit relaxed commands.
+func (s *Session) allowRelaxed(a *Attach) {
+	if !a.Own && !s.grant.Named {
+		s.promises.relaxer, _ = s.group.submitter.(Relaxer)
+	}
+}
+
+// Presettled declares that the client awaits no outcome of the next Publish, although its channel
+// is in confirm mode.
+func (s *Session) Presettled() { s.promises.presettled = true }
+
+// trackConfirms records which channels are in confirm mode. It must see every command of the
+// session, including those that are answered without a log entry.
+func (p *promises) trackConfirms(cmd entry.Command) {
+	switch x := cmd.(type) {
+	case *entry.ConfirmSelect:
+		p.confirming.SetBit(&p.confirming, int(x.Channel), 1)
+	case *entry.ChannelClose:
+		p.confirming.SetBit(&p.confirming, int(x.Channel), 0)
+	}
+}
+
+// addPublish records a publish that is about to be encoded.
+func (p *promises) addPublish(channel uint16) {
+	if !p.made && !p.presettled {
+		p.made = p.confirming.Bit(int(channel)) != 0
+	}
+	p.presettled = false
+}
+
+// add records a command that is about to be encoded.
+func (p *promises) add(cmd entry.Command) { p.made = p.made || isPromise(cmd) }
+
+// isPromise reports whether a command must survive a loss of power once it is answered. That is the
+// default, so that a new kind of command is safe.
+func isPromise(cmd entry.Command) bool {
+	switch x := cmd.(type) {
+	case *entry.QueueDeclare:
+		return x.Durable && !x.Passive
+	case *entry.ExchangeDeclare:
+		return x.Durable && !x.Passive
+	case *entry.ChannelOpen, *entry.ChannelClose, *entry.ConfirmSelect, *entry.Qos, *entry.TxSelect, *entry.TxRollback,
+		*entry.Consume, *entry.Cancel, *entry.Credit, *entry.Get, *entry.Browse, *entry.Modify, *entry.Recover, *entry.Detach:
+		return false
+	}
+	return true
+}
+
+// submitNow submits the session's buffer.
+func (s *Session) submitNow(commands []byte, n int) error {
+	if s.promises.made {
+		return s.group.submitter.Submit(commands, n)
+	}
+	return s.submitRelaxed(commands, n, false)
+}
+
+// submitLater submits the session's buffer as deferrable.
+func (s *Session) submitLater(commands []byte, n int) error {
+	if s.promises.made {
+		return s.group.submitter.SubmitLater(commands, n)
+	}
+	return s.submitRelaxed(commands, n, true)
+}
+
+// submitRelaxed submits commands that promise nothing. It is safe from any goroutine.
+func (s *Session) submitRelaxed(commands []byte, n int, later bool) error {
+	switch {
+	case s.promises.relaxer != nil:
+		return s.promises.relaxer.SubmitRelaxed(commands, n, later)
+	case later:
+		return s.group.submitter.SubmitLater(commands, n)
+	}
+	return s.group.submitter.Submit(commands, n)
+}
