@@ -37,7 +37,7 @@ func (m *Machine) applyBrowse(x *entry.Browse) {
 		e.Count = uint32(priorityOf(&r))
 		e.Number = r.Number
 		if e.Active = !m.isExpired(q, &r, false); e.Active {
-			e.Redelivered = r.Flags&flagRedelivered != 0
+			e.Redelivered = q.vhost.redelivered(&r)
 			e.Loc, e.Size, e.Parts, e.Extra = message.Loc(r.Loc), r.Size, q.vhost.partsOf(&r), m.extraOf(q, &r)
 		}
 	}

@@ -123,7 +123,7 @@ func (m *Machine) deliver(q *queue, c *consumer) {
 	r := m.takeReady(q)
 	h := c.channel
 	tag := m.fly(h, q, c, r, c.NoAck)
-	h.session.counters().delivered(&q.counters, c.NoAck, r.Flags&flagRedelivered != 0)
+	h.session.counters().delivered(&q.counters, c.NoAck, q.vhost.redelivered(&r))
 	m.tries(q, r.Number)
 	h.Served = c.Number
 	h.give()
@@ -143,7 +143,7 @@ func (m *Machine) deliver(q *queue, c *consumer) {
 
 // describe fills in which message an effect is about.
 func (m *Machine) describe(e *Effect, q *queue, r *ready.Ref) {
-	e.Redelivered = r.Flags&flagRedelivered != 0
+	e.Redelivered = q.vhost.redelivered(r)
 	m.locate(&e.Content, q.vhost, r)
 	if r.Flags&^(flagRedelivered|flagFragmented) != 0 {
 		e.Extra = m.extraOf(q, r)
@@ -197,7 +197,7 @@ func (m *Machine) applyGet(x *entry.Get) {
 }
 
 func (m *Machine) got(h *channel, q *queue, tag uint64, r *ready.Ref, noAck bool) {
-	h.session.counters().got(&q.counters, noAck, r.Flags&flagRedelivered != 0)
+	h.session.counters().got(&q.counters, noAck, q.vhost.redelivered(r))
 	m.tries(q, r.Number)
 	if e := m.emit(h.session, EffectGot, h.Number); e != nil {
 		e.Command, e.Tag, e.NoAck, e.Messages = entry.KindGet, tag, noAck, uint32(q.ready.len())

@@ -190,7 +190,7 @@ func (m *Machine) deliverLetter(v *vhost, x *delayedRow, p *annotationData, rout
 	m.freshen(v)
 	v.Messages++
 	m.touch(v)
-	n := ready.Ref{Number: v.Messages, Loc: uint64(x.Loc), Size: x.Size}
+	n := ready.Ref{Number: v.Messages, Loc: uint64(x.Loc), Size: x.Size, Flags: v.letterFlags(x)}
 	if t := v.tracedBy(x.Number); t != nil {
 		m.dies(t, x.Queue, len(routes), n.Number)
 	}

@@ -26,7 +26,7 @@ var tails = []string{".Granted", ".Given", ".Crashed", ".Waited", ".Annotations.
 	".Fragments", ".Topology.Version", ".Topology.Step", queueCreated, ".Purged", ".To", ".RemoteQueue",
 	".Barred", ".Holds", ".Shuns", ".Reports", ".Predates", ".Skips",
 	".Copy", ".MoveOf", ".Phase", ".Imported.Section", ".Imported.Object", ".Imported.Part", ".Imported.Item", ".Staged", ".Lenient",
-	".FirstID", ".Record", ".Moving", ".Halted"}
+	".FirstID", ".Record", ".Moving", ".Halted", ".Relaxes", ".OwnAtLoss", ".PulledAtLoss"}
 
 // sessionOwner names a session's optional field Owner, as opposed to a queue's mandatory one.
 const sessionOwner = ".Session.Owner"

@@ -11,6 +11,7 @@ type headerRow struct {
 	Chunks     uint64 // number of the last chunk of deduplication ids
 	Level      uint64 // the feature level that may be needed to read the log
 	Predates   bool   // the group has risen to entry.LevelReports from an earlier level
+	Relaxes    bool   // the group has the durability class "confirmed"
 }
 
 type header struct {
@@ -28,8 +29,8 @@ func (h *headerRow) code(c *rowCoder) {
 	c.u64(&h.Generation)
 	c.u64(&h.Chunks)
 	c.u64(&h.Level)
-	if c.tail(h.Predates) {
-		c.boolean(&h.Predates)
+	if c.tail(h.Predates || h.Relaxes) {
+		c.booleans(&h.Predates, &h.Relaxes)
 	}
 }
 

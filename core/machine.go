@@ -332,6 +332,8 @@ func (m *Machine) apply(cmd entry.Command) {
 		m.applyLeaderUp(x)
 	case *entry.LevelRaise:
 		m.applyLevelRaise(x)
+	case *entry.Relax:
+		m.applyRelax(x)
 	case *entry.Tick:
 		m.applyTick()
 	case *entry.ClusterInit:

@@ -65,15 +65,23 @@ func (m *Machine) applyNodeUp(x *entry.NodeUp) {
 }
 
 func (m *Machine) applyNodeDown(x *entry.NodeDown) {
-	n := m.node(x.Node)
-	if n == nil || n.Incarnation != x.Incarnation || !n.Up {
+	if *x == *entry.PossibleLoss() {
+		m.applyPossibleLoss()
+	} else if n := m.node(x.Node); n != nil && n.Incarnation == x.Incarnation {
+		m.markDown(n)
+	}
+}
+
+// markDown ends a node's registration, and detaches its sessions.
+func (m *Machine) markDown(n *node) {
+	if !n.Up {
 		return
 	}
 	n.Up = false
 	n.Alarms = 0
 	m.touch(n)
-	m.passOverGroup(passNodeDown, x.Node)
-	m.fx.List = append(m.fx.List, Effect{Kind: EffectNode, Node: x.Node, Request: n.Nonce})
+	m.passOverGroup(passNodeDown, n.Node)
+	m.fx.List = append(m.fx.List, Effect{Kind: EffectNode, Node: n.Node, Request: n.Nonce})
 }
 
 func (m *Machine) applyLeaderUp(x *entry.LeaderUp) {

@@ -52,7 +52,7 @@ func readHistory(b []byte) (h history, ok bool) {
 func (q *queue) appendHistory(dst []byte, r *ready.Ref) []byte {
 	v := q.vhost
 	h := history{
-		Redelivered: r.Flags&flagRedelivered != 0,
+		Redelivered: v.redelivered(r),
 		Failures:    uint16(r.Flags >> countShift),
 		Rank:        uint8(q.rankOf(r)),
 		Expires:     q.expiresAt(r),

@@ -23,7 +23,7 @@ func (m *Machine) Messages(vhost, queue string, from, limit int) (list []Message
 	}
 	q := v.queueByName[queue]
 	for i, r := range q.ready.part(from, limit) {
-		list = append(list, MessageInfo{Place: from + i, Redelivered: r.Flags&flagRedelivered != 0, Content: Content{
+		list = append(list, MessageInfo{Place: from + i, Redelivered: v.redelivered(&r), Content: Content{
 			Number: r.Number, Loc: message.Loc(r.Loc), Size: r.Size, Parts: v.partsOf(&r), Extra: m.extraOf(q, &r),
 		}})
 	}
@@ -159,7 +159,7 @@ func (h *channel) delivery(tag uint64, queue string) (DeliveryInfo, bool) {
 		Queue:       q.Name,
 		Number:      r.Number,
 		Size:        s.vhost.sizeOf(&r.Ref),
-		Redelivered: r.Flags&flagRedelivered != 0,
+		Redelivered: s.vhost.redelivered(&r.Ref),
 	}
 	if c := s.vhost.consumer[r.Consumer]; c != nil {
 		x.Consumer = c.Tag

@@ -30,6 +30,7 @@ func (e *exporter) vhost() bool {
 	e.object(&vhostRow{
 		Messages: v.Messages, Queues: v.Queues, Consumers: v.Consumers, Delayed: v.Delayed,
 		QueueType: v.QueueType, MaxQueues: v.MaxQueues, MaxConnections: v.MaxConnections, copyRow: copyRow{Lenient: v.lenient()},
+		lossRow: v.lossRow,
 	})
 	return true
 }
@@ -49,10 +50,12 @@ func (in *importer) vhost() {
 	v.Lenient = row.Lenient
 	if v.pulls == nil {
 		v.Messages = row.Messages
+		v.lossRow = row.lossRow
 		return
 	}
 	// The messages count as pulled, so that a fragment's share of a length limit drops none.
 	v.pulls.Pulled = max(v.pulls.Pulled, row.Messages)
+	v.PulledAtLoss = row.OwnAtLoss
 	v.pulls.PulledTimes.note(v.pulls.Pulled, in.m.header.Stamp)
 	in.m.touch(v.pulls)
 }

@@ -56,7 +56,7 @@ func TestScriptsSayTheSameWhateverHappensBetweenTheirEntries(t *testing.T) {
 		scripts := []string{
 			"acquired", "arguments", "basics", "bindings", "confirms", "consumers", "deadletters",
 			"delays", "exchangetypes", "fragments", "limits", "moves",
-			"listeners", "priorities", "pulls", "queues", "routing", "settle", "streams", "timeouts", "ttl", "tx",
+			"listeners", "priorities", "pulls", "queues", "relaxed", "routing", "settle", "streams", "timeouts", "ttl", "tx",
 		}
 		if name == "restart" { // a leader change would restart the expiry of these scripts' queues and sessions
 			scripts = append(scripts, "expiry", "policies", "adoption", "claims", "crossings", "dedup", "patience", "recover", "redelivery",

@@ -132,6 +132,18 @@ func (x *storm) node() {
 
 func (x *storm) leader() { x.control(&entry.LeaderUp{Node: 1, Term: x.r.Uint64()}) }
 
+// relax changes the durability class, or reports a loss and registers the nodes again.
+func (x *storm) relax() {
+	if !x.coin(4) {
+		x.control(&entry.Relax{On: !x.coin(3)})
+		return
+	}
+	x.control(entry.PossibleLoss())
+	for _, n := range x.d.Machine.Nodes() {
+		x.control(&entry.NodeUp{Node: n.Node, Nonce: x.r.Uint64() | 1})
+	}
+}
+
 func (x *storm) vhost() {
 	switch x.one(4) {
 	case 0:

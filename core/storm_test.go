@@ -261,6 +261,7 @@ func (x *storm) step() {
 		{3, x.restart},
 		{1, x.node},
 		{1, x.leader},
+		{1, x.relax},
 		{1, x.vhost},
 		{4, x.policy},
 		{1, x.fence},

@@ -23,6 +23,7 @@ type vhostRow struct {
 	rollout
 	fragmentRow
 	copyRow
+	lossRow
 }
 
 type vhost struct {
@@ -111,7 +112,8 @@ func (v *vhostRow) code(c *rowCoder) {
 	if n == 0 {
 		v.Remains = nil
 	}
-	moved := v.copyRow != copyRow{}
+	lost := v.lossRow != lossRow{}
+	moved := v.copyRow != copyRow{} || lost
 	if c.tail(v.Busy != 0 || v.rollout != rollout{} || v.fragmentRow != fragmentRow{} || moved) {
 		c.i64(&v.Busy)
 		v.rollout.code(c)
@@ -121,6 +123,9 @@ func (v *vhostRow) code(c *rowCoder) {
 	}
 	if c.tail(moved) {
 		v.copyRow.code(c)
+	}
+	if c.tail(lost) {
+		v.lossRow.code(c)
 	}
 }
 

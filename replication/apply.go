@@ -47,6 +47,8 @@ type report struct {
 	summary   []byte
 	news      bool // the summary has changed
 	err       error
+
+	relaxes, relaxesNow bool // the results of Relaxer.Relaxes
 }
 
 // applier runs a group's machine. Only its goroutine calls the machine.
@@ -290,6 +292,9 @@ func (a *applier) survey(r *report) {
 	r.stamp = a.machine.Stamp()
 	r.deadline = a.machine.NextDeadline()
 	r.print = a.machine.Fingerprint()
+	if m, ok := a.machine.(Relaxer); ok {
+		r.relaxes, r.relaxesNow = m.Relaxes()
+	}
 	if a.summary != nil {
 		r.summary, r.news = a.summary()
 	}

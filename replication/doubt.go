@@ -74,6 +74,7 @@ func (g *Group) takeLogEnd(from, term uint64, end logEnd, flags uint64) {
 	}
 	if flags&endDoubtful != 0 {
 		g.suspect(from)
+		g.loss.doubted = max(g.loss.doubted, term)
 	}
 	if flags&endAsks != 0 {
 		g.sendLogEnd(from, false)
@@ -120,7 +121,7 @@ func (g *Group) clearSuspects(r *report) {
 	if g.lostEntries() && r.leadTerm <= g.lostTerm && g.lead == nil {
 		return
 	}
-	if g.lostEntries() && g.lead != nil {
+	if g.lostEntries() && g.lead != nil && !r.relaxes { // in the confirmed class, PossibleLoss has ended them
 		for _, n := range r.nodes {
 			if n.nonce != 0 {
 				g.lead.control = append(g.lead.control, g.env.opts.Codec.NodeDown(n.node, n.incarnation)...)
@@ -135,6 +136,7 @@ func (g *Group) beginDoubt() {
 	g.doubt = &doubt{term: g.term, ends: map[uint64]logEnd{}}
 	g.logger.Warn("the host has restarted without a clean stop: this replica has no vote until it has caught up")
 	g.suspect(g.env.self)
+	g.loss.doubted = g.term
 }
 
 func (g *Group) tickDoubt() {
@@ -201,7 +203,7 @@ func (g *Group) endTerm(node uint64) {
 // outlivedLoss discards a learner's replica that has entries which all voters have lost, and
 // reports whether that explains the fault.
 func (g *Group) outlivedLoss(f Fault) bool {
-	if f.Kind != FaultDiverged || g.syncing.recorded == markSynced || !g.members.learner(g.env.self) {
+	if f.Kind != FaultDiverged || g.syncing.recorded == markSynced && !g.last.relaxes || !g.members.learner(g.env.self) {
 		return false
 	}
 	const reason = "the group's voters have lost entries that this replica has applied"
@@ -219,6 +221,8 @@ func campaigns(m *pb.Message) bool { return m.GetType() == pb.MsgPreVote || m.Ge
 type Durability struct {
 	// Memory is set while entries are acknowledged before their sync.
 	Memory bool `json:"memory,omitempty"`
+	// Confirmed is set if the group has the confirmed class, in which only promises wait for a sync.
+	Confirmed bool `json:"confirmed,omitempty"`
 	// Doubtful is set while this replica has no vote, because its host restarted without a clean stop.
 	Doubtful bool `json:"doubtful,omitempty"`
 	// LostAt is when this process found that a majority was doubtful, so that the group may have

@@ -92,6 +92,7 @@ type Group struct {
 	suspects []uint64 // the voters that have reported possibly lost entries since the last leader
 	lostAt   time.Time
 	lostTerm uint64 // the term at the time lostAt
+	loss     lossWatch
 
 	appended appended
 	acked    lastAck
@@ -381,6 +382,8 @@ func (g *Group) step(from uint64, m *pb.Message) {
 		}
 		g.contact = 0
 		g.clock.live = true
+	case pb.MsgTimeoutNow:
+		g.loss.handedOver = m.GetTerm()
 	case pb.MsgReadIndex:
 		if !g.knowsCommitted() {
 			return // the follower repeats its request
@@ -560,6 +563,7 @@ func (g *Group) reported(r *report) {
 	g.last = *r
 	g.hashes.applied(r.index, r.print)
 	g.standing(r)
+	g.loss.applied = max(g.loss.applied, r.leadTerm)
 	if g.blank && r.index > firstIndex {
 		g.blank = false
 		g.askRegistration()

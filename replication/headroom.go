@@ -25,8 +25,8 @@ func (c *Codec) inPlace(a *arrival) bool {
 }
 
 // entryOf turns a batch into an entry by writing the headers into its headroom.
-func (c *Codec) entryOf(a *arrival, stamp int64) []byte {
-	heads := c.AppendBatchHead(c.AppendHeader(make([]byte, 0, headroom), stamp), a.node, a.incarnation, a.seq, len(a.commands))
+func (c *Codec) entryOf(a *arrival, header []byte) []byte {
+	heads := c.AppendBatchHead(header, a.node, a.incarnation, a.seq, len(a.commands))
 	data := a.roomy[headroom-len(heads):]
 	copy(data, heads)
 	return data

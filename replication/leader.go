@@ -35,6 +35,7 @@ type leadership struct {
 
 	entries, entriesBytes int           // count and size of this leader's proposed, unapplied entries
 	proposedAt            time.Duration // when the latest entry was proposed
+	sincePromise          int           // entries proposed since the last one for which promises was true
 	replays               replays
 	tickStamp             int64  // timestamp of a Tick that is proposed and not yet applied, or 0
 	alarm                 int64  // the deadline for which a timer is set
@@ -67,6 +68,9 @@ func (g *Group) startLeading() {
 
 // takeOffice starts the commands that a leader originates. A standby's leader does so on promotion.
 func (g *Group) takeOffice() {
+	if report := g.env.opts.Codec.PossibleLoss; report != nil && !g.system() && g.mayHaveLost() {
+		g.lead.control = append(g.lead.control, report()...)
+	}
 	g.lead.control = append(g.lead.control, g.env.opts.Codec.LeaderUp(g.env.self, g.term)...)
 	g.tickClock()
 }
@@ -280,7 +284,7 @@ func (g *Group) fill() (data []byte, n int) {
 		stamp = g.stampNow()
 	}
 	if len(l.control) == 0 && codec.inPlace(&l.pending[0]) {
-		return codec.entryOf(&l.pending[0], stamp), 1
+		return codec.entryOf(&l.pending[0], g.appendHeader(make([]byte, 0, headroom), stamp, 1)), 1
 	}
 	size := 2*batchHeadBytes + len(l.control)
 	for n < len(l.pending) && size < entryBytes && !codec.inPlace(&l.pending[n]) {
@@ -291,7 +295,7 @@ func (g *Group) fill() (data []byte, n int) {
 		size += next
 		n++
 	}
-	b := codec.AppendHeader(make([]byte, 0, size), stamp)
+	b := g.appendHeader(make([]byte, 0, size), stamp, n)
 	if len(l.control) > 0 {
 		b = codec.AppendBatch(b, g.env.self, 0, 0, l.control)
 	}
@@ -305,6 +309,10 @@ func (g *Group) fill() (data []byte, n int) {
 func (g *Group) packed(bytes, n int) {
 	l := g.lead
 	l.entries++
+	l.sincePromise++
+	if l.promises(n) {
+		l.sincePromise = 0
+	}
 	l.entriesBytes += bytes
 	l.proposedAt = g.env.mono()
 	for _, p := range l.pending[:n] {

@@ -98,6 +98,12 @@ type Codec struct {
 	NodeDown func(node, incarnation uint64) []byte
 	LeaderUp func(node, term uint64) []byte
 	Tick     func() []byte
+	// These functions are for the confirmed class, and may all be nil. AppendRelaxedHeader is
+	// AppendHeader for an entry that IsRelaxed recognizes. PossibleLoss encodes the control command
+	// that precedes the LeaderUp of a leader that may lack committed entries, in any class.
+	AppendRelaxedHeader func(dst []byte, stamp int64) []byte
+	IsRelaxed           func(data []byte) bool
+	PossibleLoss        func() []byte
 	// Hash returns an entry's contribution to the log's rolling hash. data is nil for Raft's empty and
 	// membership entries.
 	Hash func(index, term uint64, data []byte) uint64

@@ -90,6 +90,7 @@ func (g *Group) registration(index, term uint64, me registered) {
 	switch {
 	case me.nonce == g.me.nonce && g.me.incarnation == 0:
 		g.me.incarnation = me.incarnation
+		g.loss.registered = true
 		g.flight = nil
 		g.me.fedAt = g.ticks
 		if g.remote() {
@@ -217,7 +218,7 @@ func (g *Group) sendFlight() {
 
 func (g *Group) sendBatch(to uint64, b *batch) bool {
 	b.sent++
-	f := forward{incarnation: g.me.incarnation, seq: b.seq, commands: b.commands}
+	f := forward{incarnation: g.me.incarnation, seq: b.seq, commands: b.commands, relaxed: b.relaxed && g.relaxes()}
 	if to == g.env.self {
 		if b.sent == 1 { // a resent batch's buffer may be an entry of an earlier term, and must not be overwritten
 			f.roomy = b.roomy
@@ -225,7 +226,7 @@ func (g *Group) sendBatch(to uint64, b *batch) bool {
 		g.takeForward(to, f)
 		return true
 	}
-	return g.env.network.Send(to, transport.Frame{Kind: transport.Batch, Group: g.id, Payload: f.head(), Rest: [][]byte{f.commands}})
+	return g.env.network.Send(to, transport.Frame{Kind: transport.Batch, Group: g.id, Payload: f.head(), Rest: f.rest()})
 }
 
 // node returns a node's registration from the report.

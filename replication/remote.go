@@ -81,6 +81,7 @@ type bulletin struct {
 	yours       registered // the receiver's registration
 	members     membership
 	summary     []byte // the result of Options.Summary
+	relaxes     bool   // the group has the confirmed class
 }
 
 func (b *bulletin) encode(members []byte) []byte {
@@ -88,7 +89,11 @@ func (b *bulletin) encode(members []byte) []byte {
 	for _, n := range []uint64{b.term, b.index, b.print, b.position, bit(b.standby), b.yours.incarnation, b.yours.nonce, b.yours.seq} {
 		out = binary.AppendUvarint(out, n)
 	}
-	return appendBytes(appendBytes(out, members), b.summary)
+	out = appendBytes(appendBytes(out, members), b.summary)
+	if b.relaxes {
+		out = append(out, 1)
+	}
+	return out
 }
 
 // decodeBulletin ignores trailing bytes, so that a later release can add fields.
@@ -99,6 +104,7 @@ func decodeBulletin(r *reader) (b *bulletin, err error) {
 	if b.summary = r.bytes(); err != nil || r.failed {
 		return nil, errFrame
 	}
+	b.relaxes = len(r.b) > 0 && r.octet() == 1
 	return b, nil
 }
 
@@ -130,6 +136,7 @@ func (g *Group) sendBulletins(to func(node uint64) bool) {
 			position: g.last.position,
 			standby:  g.standby,
 			summary:  g.last.summary,
+			relaxes:  g.last.relaxes,
 		}
 		b.yours, _ = g.last.node(id)
 		g.sendRemote(id, true, b.encode(members))

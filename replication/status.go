@@ -57,7 +57,12 @@ func (g *Group) publish() {
 	s.Position = g.last.position
 	s.Remote = g.remote() && !g.system()
 	s.Role = g.roleName()
-	s.Durability = Durability{Memory: g.syncing.unsynced, Doubtful: g.doubt != nil, LostAt: g.lostAt}
+	s.Durability = Durability{
+		Memory:    g.syncing.unsynced && g.syncing.memory,
+		Confirmed: g.relaxes(),
+		Doubtful:  g.doubt != nil,
+		LostAt:    g.lostAt,
+	}
 	m := g.members
 	if b := g.bulletin; s.Remote && b != nil {
 		m = b.members

@@ -106,7 +106,7 @@ func (g *Group) storageAppend(m *pb.Message) {
 	// A change of only the commit index is not written. A restart recovers it, and each write would
 	// cost a follower a sync.
 	if hard := g.hardState(m); hard != nil || len(w.Entries) > 0 || !raft.IsEmptySnap(m.GetSnapshot()) {
-		w.Sync = hard != nil || !g.syncing.unsynced || !raft.IsEmptySnap(m.GetSnapshot()) || slices.ContainsFunc(w.Entries, changesMembers)
+		w.Sync = hard != nil || !raft.IsEmptySnap(m.GetSnapshot()) || slices.ContainsFunc(w.Entries, g.needsSync)
 		if m.Term != nil {
 			w.HardState = &pb.HardState{Term: m.Term, Vote: m.Vote, Commit: m.Commit}
 		}

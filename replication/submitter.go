@@ -40,7 +40,8 @@ type batch struct {
 	n        int
 	bulk     int // bytes that count against the bulk window
 	sealed   time.Time
-	sent     int // number of times sent
+	sent     int  // number of times sent
+	relaxed  bool // all commands came from SubmitRelaxed
 }
 
 // submitter batches one node's commands for one group. Any goroutine may submit. The group's
@@ -59,6 +60,7 @@ type submitter struct {
 	openN       int
 	openBulk    int
 	urgent      bool // the open batch has a command that must not be deferred
+	promises    bool // the open batch has a command that did not come from SubmitRelaxed
 	later       *time.Timer
 	armed       bool          // the timer later is running
 	sealed      []batch       // sealed and not yet taken
@@ -84,6 +86,11 @@ func newSubmitter(wake func(), mono func() time.Duration) *submitter {
 // submit appends n encoded commands to the open batch. It blocks while the window is full.
 // If later is set, the commands may wait for up to laterDelay.
 func (s *submitter) submit(commands []byte, n int, later bool) error {
+	return s.add(commands, n, later, false)
+}
+
+// add is submit for commands that may be relaxed.
+func (s *submitter) add(commands []byte, n int, later, relaxed bool) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err := s.reserve(len(commands)); err != nil {
@@ -94,6 +101,7 @@ func (s *submitter) submit(commands []byte, n int, later bool) error {
 	}
 	s.open = append(s.open, commands...)
 	s.openN += n
+	s.promises = s.promises || n > 0 && !relaxed
 	s.openBulk += bulkOf(len(commands))
 	if len(s.open) >= batchBytes || s.openN >= batchCommands {
 		s.seal()
@@ -187,7 +195,8 @@ func (s *submitter) due() bool { return len(s.sealed) > 0 && !s.held }
 
 func (s *submitter) seal() {
 	s.seq++
-	b := batch{seq: s.seq, commands: s.open, n: s.openN, bulk: s.openBulk, sealed: time.Now()}
+	b := batch{seq: s.seq, commands: s.open, n: s.openN, bulk: s.openBulk, sealed: time.Now(), relaxed: !s.promises}
+	s.promises = false
 	s.open = nil
 	s.openN = 0
 	s.openBulk = 0
@@ -270,6 +279,7 @@ func (s *submitter) close(err error) {
 	s.open = nil
 	s.openN = 0
 	s.urgent = false
+	s.promises = false
 	s.sealed = nil
 	s.flying = 0
 	s.bytes = 0

@@ -120,7 +120,7 @@ func (n *Node) syncSoon() {
 }
 
 // SyncLog returns when every applied entry is on disk. A checkpoint must wait for that, because it
-// refers to bodies in the log. It returns at once unless a group has the memory class.
+// refers to bodies in the log. It returns at once unless a group has the memory or confirmed class.
 func (n *Node) SyncLog() error {
 	if !n.marks.any.Load() || n.log == nil {
 		return nil
@@ -143,7 +143,8 @@ func (g *Group) syncForReader() error {
 
 // syncing is a group's durability class on this node.
 type syncing struct {
-	unsynced  bool     // entries are acknowledged before their sync
+	unsynced  bool     // entries may be acknowledged before their sync
+	memory    bool     // that applies to all entries, and not only to relaxed ones
 	recorded  syncMark // the group's mark in unsyncedFile
 	recording bool     // unsyncedFile is being updated
 }
@@ -151,10 +152,14 @@ type syncing struct {
 // tickSyncing follows the group's class. A standby always syncs: its primary relies on that.
 func (g *Group) tickSyncing() {
 	s, want := &g.syncing, markSynced
-	switch memory := g.env.opts.Memory; {
-	case g.doubt != nil:
+	memory := g.env.opts.Memory
+	primary := !g.system() && !g.standby && !g.remote()
+	s.memory = primary && !g.last.relaxes && memory != nil && memory(g.id)
+	switch {
+	// No other node would remember a sole voter's doubt if it crashed before reporting the loss.
+	case g.doubt != nil, s.recorded == markDoubtful && g.soleVoter() && g.loss.pending():
 		want = markDoubtful
-	case memory != nil && !g.system() && !g.standby && !g.remote() && memory(g.id):
+	case s.memory, primary && g.last.relaxes:
 		want = markUnsynced
 		g.env.marks.any.Store(true)
 	}

@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 
@@ -34,9 +35,20 @@ type forward struct {
 	incarnation, seq uint64
 	commands         []byte
 	roomy            []byte // headroom and the commands, where that memory may become an entry; else nil
+	// relaxed is set if all commands came from SubmitRelaxed. Older versions cannot decode it, so it
+	// is set only in a group of the confirmed class.
+	relaxed bool
 }
 
-func (f forward) encode() []byte { return append(f.head(), f.commands...) }
+func (f forward) encode() []byte { return append(f.head(), bytes.Join(f.rest(), nil)...) }
+
+// rest returns the parts of the frame that follow its head.
+func (f forward) rest() [][]byte {
+	if f.relaxed {
+		return [][]byte{f.commands, {1}}
+	}
+	return [][]byte{f.commands}
+}
 
 // head encodes the part of the frame that precedes the commands.
 func (f forward) head() []byte {
@@ -47,7 +59,11 @@ func (f forward) head() []byte {
 
 func decodeForward(b []byte) (forward, error) {
 	r := reader{b: b}
-	return forward{incarnation: r.uvarint(), seq: r.uvarint(), commands: r.bytes()}, r.end()
+	f := forward{incarnation: r.uvarint(), seq: r.uvarint(), commands: r.bytes()}
+	if f.relaxed = len(r.b) == 1 && r.b[0] == 1; f.relaxed {
+		r.octet()
+	}
+	return f, r.end()
 }
 
 // request asks a group's leader for a membership change or a leadership transfer.

@@ -72,6 +72,10 @@ func (l *line) control() entry.Command {
 		return &entry.NodeDown{Node: l.number("node"), Incarnation: l.number("incarnation")}
 	case "leader-up":
 		return &entry.LeaderUp{Node: l.number("node"), Term: l.number("term")}
+	case "relax":
+		return &entry.Relax{On: l.flag("on")}
+	case "possible-loss":
+		return entry.PossibleLoss()
 	case "tick":
 		return &entry.Tick{}
 	case "cluster-init":

@@ -395,6 +395,7 @@ var makers = [256]func() Command{
 	KindVhostParameter:       func() Command { return new(VhostParameter) },
 	KindNodeAddress:          func() Command { return new(NodeAddress) },
 	KindBrowse:               func() Command { return new(Browse) },
+	KindRelax:                func() Command { return new(Relax) },
 	KindBar:                  func() Command { return new(Bar) },
 	KindAttachOwned:          func() Command { return new(AttachOwned) },
 	KindAttachClient:         func() Command { return new(AttachClient) },

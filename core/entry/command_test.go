@@ -30,6 +30,7 @@ func known() []Kind {
 		{KindFragmentedPut, kindFragmentsEnd},
 		{KindPullOffer, kindPullEnd},
 		{KindVhostPlace, kindRelocateEnd},
+		{KindRelax, KindRelax + 1},
 	} {
 		for k := r[0]; k < r[1]; k++ {
 			all = append(all, k)

@@ -320,6 +320,12 @@ func (g *Group) Incarnation(node uint64) (incarnation, nonce, seq uint64) {
 	return g.m.Incarnation(node)
 }
 
+// Relaxes implements replication.Relaxer: see core.Machine.Relaxes.
+func (g *Group) Relaxes() (class, now bool) {
+	g.View(func(m *core.Machine) { class, now = m.Relaxes() })
+	return class, now
+}
+
 // Stamp returns the timestamp of the newest applied entry, in Unix milliseconds.
 func (g *Group) Stamp() int64 {
 	g.machineMu.Lock()

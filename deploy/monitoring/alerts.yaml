@@ -50,7 +50,7 @@ groups:
         expr: max by (cluster_id, problem, severity, nodes) (understudy_problem{problem="recent-writes-lost"})
         for: 10s
         annotations:
-          summary: "A group with sync: memory in cluster {{ $labels.cluster_id }} may have lost confirmed messages"
+          summary: "A group in cluster {{ $labels.cluster_id }} may have lost its last writes: with sync: memory, even confirmed messages"
           remedy: "Publish the messages from just before the failure again, and check the standby."
 
       - alert: UnderstudyNodeUnreachable

@@ -493,7 +493,7 @@ type Group struct {
 	LastIndex   uint64   `json:"last_index"`
 	Error       string   `json:"error,omitempty"` // why the group has stopped
 
-	// Rule and Class (durable, memory or single) are empty for the system group.
+	// Rule and Class (durable, confirmed, memory or single) are empty for the system group.
 	Rule     string       `json:"rule"`
 	Class    string       `json:"class"`
 	Replicas int          `json:"replicas"`       // the number that the placement rule specifies

@@ -5,7 +5,7 @@ type Vhost struct {
 	Name  string `json:"name"`
 	ID    string `json:"id"`    // changes if the vhost is deleted and created again
 	Group uint64 `json:"group"` // the Raft group that holds the vhost
-	Class string `json:"class"` // its group's durability class: durable, memory or single
+	Class string `json:"class"` // its group's durability class: durable, confirmed, memory or single
 	// Fragments is the number of fragments of a fragmented vhost, and Groups has the group of each.
 	Fragments int      `json:"fragments,omitempty"`
 	Groups    []uint64 `json:"groups,omitempty"`

@@ -35,6 +35,7 @@ func TestFeaturesOfLevelThreeWorkBeforeALaterUpgradeIsFinalized(t *testing.T) {
 			`"signing_keys":{"k":{"kty":"oct","k":"MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIzNDU2Nzg5MDE"}}}}`
 		nodetest.Talk(t, n, []nodetest.Exchange{
 			{"PUT", "/api/global-parameters/placement", `{"value":{"default":{"replicas":1}}}`, 201, ""},
+			{"PUT", "/api/global-parameters/placement", `{"value":{"default":{"sync":"confirmed"}}}`, 400, "needs feature level 4"},
 			{"POST", "/api/groups", `{"total":3}`, 204, ""},
 			{"PUT", "/api/vhosts/jobs", `{"fragments":3}`, 201, ""},
 			{"PUT", "/api/vhosts/traced", `{"tracing":true}`, 201, ""},

@@ -124,6 +124,10 @@ func codec() replication.Codec {
 		LeaderUp: func(node, term uint64) []byte { return entry.Append(nil, &entry.LeaderUp{Node: node, Term: term}) },
 		Hash:     entry.Hash,
 		Tick:     func() []byte { return entry.Append(nil, &entry.Tick{}) },
+
+		AppendRelaxedHeader: entry.AppendRelaxedHeader,
+		IsRelaxed:           entry.IsRelaxed,
+		PossibleLoss:        func() []byte { return entry.Append(nil, entry.PossibleLoss()) },
 	}
 }
 

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
-	"github.com/understudy-mq/understudy/cmd/internal/cluster/placement"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/relocate"
 	"github.com/understudy-mq/understudy/core"
 )
@@ -21,7 +20,7 @@ const (
 func newRelocator(n *Node) *relocate.Service {
 	return relocate.New(relocate.Options{
 		Groups: n.groups, Logger: n.log, ClusterID: n.ClusterID,
-		MayLoseEntries:  func(group uint64) bool { return n.mover.Class(group) == placement.Memory },
+		MayLoseEntries:  func(group uint64) bool { return n.mover.MayLoseEntries(group) },
 		StandbyPosition: n.gate.Position,
 		Readers:         n.site.Readers,
 		Blocked: func(group uint64) string {

@@ -84,6 +84,14 @@ func (r *Replica) SubmitLater(commands []byte, n int) error {
 	return errStarting
 }
 
+// SubmitRelaxed implements session.Relaxer.
+func (r *Replica) SubmitRelaxed(commands []byte, n int, later bool) error {
+	if g := r.Raft(); g != nil {
+		return g.SubmitRelaxed(commands, n, later)
+	}
+	return errStarting
+}
+
 func (r *Replica) readEntry(index uint64, offset, size int) ([]byte, error) {
 	if g := r.Raft(); g != nil {
 		return g.ReadEntry(index, offset, size)

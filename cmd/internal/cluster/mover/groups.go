@@ -42,6 +42,9 @@ func (s *Service) CheckRules(value []byte) (err error) {
 		if v.level < entry.LevelGuards {
 			return errLevel
 		}
+		if v.level < entry.LevelReports && slices.ContainsFunc(rules, relaxes) {
+			return errConfirmedLevel
+		}
 	}
 	for id := uint64(1); id <= v.groups(); id++ {
 		if name := v.ruleName(id); rules.Named(name).Name != name {

@@ -114,6 +114,7 @@ func (s *Service) Tasks() []task.Task {
 		moves,
 		s.task("placement settings", limited(s.announce)),
 		s.task("new groups", limited(s.openGroups)),
+		s.task("durability classes", limited(s.recordClasses)),
 		s.task("placement planner", limited(s.lead)),
 		s.task("drained clients", s.closeClients),
 	}

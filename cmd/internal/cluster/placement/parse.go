@@ -127,8 +127,8 @@ func parseRule(name string, text []byte) (Rule, error) {
 		case "leaders":
 			r.Leaders, err = parseZones(field, value)
 		case "sync":
-			if r.Sync = stringOf(value); r.Sync != SyncDisk && r.Sync != SyncMemory {
-				return fmt.Errorf("%s: must be %q or %q, not %.40s", field, SyncDisk, SyncMemory, value)
+			if r.Sync = stringOf(value); r.Sync != SyncDisk && r.Sync != SyncConfirmed && r.Sync != SyncMemory {
+				return fmt.Errorf("%s: must be %q, %q or %q, not %.40s", field, SyncDisk, SyncConfirmed, SyncMemory, value)
 			}
 		default:
 			return fmt.Errorf("%s: unknown key %.40q: the keys are vhosts, groups, replicas, zones, leaders and sync", place, key)

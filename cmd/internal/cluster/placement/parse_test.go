@@ -62,7 +62,7 @@ var malformed = map[string]string{
 	`{"default": {"replicas": null}}`:                  "placement.default.replicas: must be 1, 3 or 5",
 	`{"default": {"groups": 0}}`:                       "placement.default.groups: must be an integer from 1 to 4096",
 	`{"default": {"groups": 99999999999999999999}}`:    "placement.default.groups: must be an integer",
-	`{"default": {"sync": "none"}}`:                    `placement.default.sync: must be "disk" or "memory", not "none"`,
+	`{"default": {"sync": "none"}}`:                    `placement.default.sync: must be "disk", "confirmed" or "memory", not "none"`,
 	`{"default": {"sync": true}}`:                      "placement.default.sync: must be",
 	`{"default": {"sync": "memory", "replicas": 1}}`:   `placement.default.sync: "memory" needs 3 or 5 replicas`,
 	`{"default": {"vhosts": "x"}}`:                     "placement.default.vhosts: the default rule takes every vhost",

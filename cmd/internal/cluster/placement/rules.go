@@ -17,8 +17,9 @@ const (
 
 // The values of Rule.Sync.
 const (
-	SyncDisk   = "disk"
-	SyncMemory = "memory"
+	SyncDisk      = "disk"
+	SyncConfirmed = "confirmed"
+	SyncMemory    = "memory"
 )
 
 // Class is a durability class. It says what a confirm promises.
@@ -26,9 +27,10 @@ type Class string
 
 // The durability classes.
 const (
-	Durable Class = "durable" // synced to the disks of a majority
-	Memory  Class = "memory"  // written by a majority, and synced soon after
-	Single  Class = "single"  // synced to one node's disk
+	Durable   Class = "durable"   // synced to the disks of a majority
+	Confirmed Class = "confirmed" // as Durable, but deliveries and most replies do not wait for the sync
+	Memory    Class = "memory"    // written by a majority, and synced soon after
+	Single    Class = "single"    // synced to one node's disk
 )
 
 // Rule says where its groups live, and which new vhosts go to them.
@@ -52,6 +54,8 @@ func (r Rule) Class() Class {
 		return Single
 	case r.Sync == SyncMemory:
 		return Memory
+	case r.Sync == SyncConfirmed:
+		return Confirmed
 	}
 	return Durable
 }

@@ -20,7 +20,7 @@ type Options struct {
 	Groups    *groups.Set
 	Logger    *slog.Logger
 	ClusterID func() string
-	// MayLoseEntries reports whether a group is of the memory class.
+	// MayLoseEntries reports whether a group is of the memory or the confirmed class.
 	MayLoseEntries func(group uint64) bool
 	// Blocked returns the alarm that blocks a group's publishers, or "".
 	Blocked func(group uint64) string

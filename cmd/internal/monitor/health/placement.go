@@ -90,7 +90,7 @@ func groupsWithoutQuorum(f *Facts) []api.Problem {
 			groups = append(groups, g.ID)
 			nodes = append(nodes, missing...)
 			if g.Doubtful {
-				doubt = " After a host has failed, a group of the memory class without a leader needs all its replicas."
+				doubt = " After a host has failed, a group of the memory or confirmed class without a leader needs all its replicas."
 			}
 		}
 	}
@@ -196,9 +196,23 @@ func blockedDrains(f *Facts) (found []api.Problem) {
 	return found
 }
 
+func lostUnconfirmedWrites(g Group) api.Problem {
+	return api.Problem{
+		ID: api.ProblemWritesLost, Severity: api.Warning, About: fmt.Sprint("group ", g.ID),
+		What: fmt.Sprintf("Raft group %d may have lost its last 100 ms of acknowledgements and unconfirmed messages", g.ID),
+		Why: fmt.Sprintf("Its rule has sync: confirmed, and the hosts of a majority of its replicas failed together. "+
+			"It continued at %s with every confirmed message.", g.LostAt.UTC().Format(time.RFC3339)),
+		Remedy: "Expect repeated deliveries, which are flagged as redelivered. Resend messages that were published without confirms.",
+	}
+}
+
 func lostWrites(f *Facts) (found []api.Problem) {
 	for _, g := range f.Groups {
 		if g.LostAt.IsZero() || f.Now.Sub(g.LostAt) > lossShownFor {
+			continue
+		}
+		if g.Confirmed {
+			found = append(found, lostUnconfirmedWrites(g))
 			continue
 		}
 		found = append(found, api.Problem{

@@ -11,6 +11,7 @@ var everything = Catalog{
 	Workloads: []Part[Workload]{
 		{PlainQueues, anyWorld},
 		{MemoryQueues, anyWorld},
+		{ConfirmedQueues, anyWorld},
 		{SingleQueues, anyWorld},
 		{FragmentedQueues, anyWorld},
 		{DeadLettersAndTransactions, anyWorld},

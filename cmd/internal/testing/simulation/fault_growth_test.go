@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
-	"github.com/understudy-mq/understudy/cmd/internal/cluster/placement"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 )
 
@@ -144,7 +143,7 @@ func LoseNodeForGood(w *World, random *rand.Rand) (end func()) {
 // survivesLossOfANode reports whether three nodes would remain, and no group may need all of its
 // replicas, as those of the single and the memory class do.
 func survivesLossOfANode(s *Site) bool {
-	fragile := func(g api.Group) bool { return len(g.Voters) < 3 || g.Class == string(placement.Memory) }
+	fragile := func(g api.Group) bool { return len(g.Voters) < 3 || defersSyncs(g.Class) }
 	views := s.views()
 	return len(replicaHolders(s)) > 3 && len(views) > 0 &&
 		!slices.ContainsFunc(views, func(v view) bool { return slices.ContainsFunc(v.groups, fragile) })

@@ -128,7 +128,7 @@ func majorityFor(clients Clients, members []view) bool {
 func areMajority(members []view, voters []uint64, class string) bool {
 	votes := 0
 	for _, m := range members {
-		if slices.Contains(voters, m.node.Config.NodeID) && (class != string(placement.Memory) || !m.node.rebooted) {
+		if slices.Contains(voters, m.node.Config.NodeID) && (!defersSyncs(class) || !m.node.rebooted) {
 			votes++
 		}
 	}

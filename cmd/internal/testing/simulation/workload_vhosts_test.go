@@ -64,6 +64,16 @@ func MemoryQueues(w *World) Clients {
 	return queuesIn(w, addVhost(w, "memory", placementRule{Sync: "memory"}, api.NewVhost{}))
 }
 
+// ConfirmedQueues is PlainQueues in the confirmed class.
+func ConfirmedQueues(w *World) Clients {
+	return queuesIn(w, addVhost(w, "confirmed", placementRule{Sync: "confirmed"}, api.NewVhost{}))
+}
+
+// defersSyncs reports whether a replica of a class may lose entries that it has acknowledged.
+func defersSyncs(class string) bool {
+	return class == string(placement.Memory) || class == string(placement.Confirmed)
+}
+
 // SingleQueues is PlainQueues in the single class.
 func SingleQueues(w *World) Clients {
 	return queuesIn(w, addVhost(w, "single", placementRule{Replicas: 1}, api.NewVhost{}))
@@ -98,13 +108,30 @@ func (t *Traffic) applyLimitsOfVhost() {
 	for _, loss := range t.world.losses {
 		t.loseWrites(loss.from, loss.until)
 	}
-	if t.vhost.Class != string(placement.Memory) {
+	if !defersSyncs(t.vhost.Class) {
 		return
+	}
+	lose := t.loseWrites
+	if t.vhost.Class == string(placement.Confirmed) {
+		lose = t.loseAcknowledgements
 	}
 	for _, s := range t.world.Sites {
 		for i, at := range s.reboots {
 			if s.founders == 1 || i > 0 && at.Sub(s.reboots[i-1]) <= memoryLoss {
-				t.loseWrites(at.Add(-memoryLoss), at.Add(memoryLoss)) // replies may be under way
+				lose(at.Add(-memoryLoss), at.Add(memoryLoss)) // replies may be under way
+			}
+		}
+	}
+}
+
+// loseAcknowledgements excuses the loss of the acknowledgements that the broker applied between two
+// times. Their messages may come again, but must be flagged.
+func (t *Traffic) loseAcknowledgements(from, until time.Time) {
+	began := time.Now().Add(-time.Duration(t.History.Now()))
+	for _, c := range t.History.Consumers {
+		for i, d := range c.Deliveries {
+			if at := began.Add(time.Duration(d.Committed)); !at.Before(from) && !at.After(until) {
+				c.Deliveries[i].Committed = 0
 			}
 		}
 	}

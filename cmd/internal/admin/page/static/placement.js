@@ -8,6 +8,7 @@ import { Table } from "./table.js";
 /** @type {Record<string, string>} */
 const promises = {
   durable: "A confirmed message is on the disks of a majority.",
+  confirmed: "A confirmed message is on the disks of a majority. Deliveries may repeat after a loss of power.",
   memory: "A confirmed message is written by a majority, and on disk within 100 ms.",
   single: "A confirmed message is on one node's disk.",
 };

@@ -1,0 +1,31 @@
+package entry
+
+// KindRelax is of feature level 4.
+const KindRelax Kind = 200
+
+// Relax is the control command that sets whether a group has the durability class "confirmed". Its
+// leader may then mark entries as relaxed: they count before they are synced.
+type Relax struct{ On bool }
+
+// Kind implements Command.
+func (*Relax) Kind() Kind { return KindRelax }
+
+func (x *Relax) code(c *coder) { c.boolean(&x.On) }
+
+// PossibleLoss returns the command with which a new leader reports that relaxed entries may have
+// been lost. It is a NodeDown of no node, which all versions can read and older ones ignore.
+func PossibleLoss() *NodeDown { return &NodeDown{} }
+
+// relaxedMark is an empty control batch of no node, with sequence number 1. It has no effect.
+const relaxedMark = "\x00\x00\x01\x00"
+
+// AppendRelaxedHeader is AppendHeader for a relaxed entry.
+func AppendRelaxedHeader(dst []byte, stamp int64) []byte {
+	return append(AppendHeader(dst, stamp), relaxedMark...)
+}
+
+// IsRelaxed reports whether an entry begins with the header of AppendRelaxedHeader.
+func IsRelaxed(data []byte) bool {
+	const end = headerBytes + len(relaxedMark)
+	return len(data) >= end && data[0] == Version && string(data[headerBytes:end]) == relaxedMark
+}

@@ -1,0 +1,88 @@
+package replication
+
+import (
+	"slices"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+)
+
+// In a group of the confirmed class, the leader marks the entries that promise nothing as relaxed.
+// Replicas treat those as the memory class does, and sync all others before they acknowledge them.
+
+// Relaxer is an optional interface of Machine, for the confirmed class. It needs the Codec's
+// functions for relaxed entries.
+type Relaxer interface {
+	// Relaxes reports whether the group has the class, and whether its next entry may be relaxed.
+	// Commands from SubmitRelaxed must not make it unsafe to relax the entries after them.
+	Relaxes() (class, now bool)
+}
+
+// SubmitRelaxed is Submit, or with later SubmitLater, for commands whose results need not survive a
+// loss of power. A group of the confirmed class may apply them before they are synced.
+func (g *Group) SubmitRelaxed(commands []byte, n int, later bool) error {
+	if err := g.env.readOnly(); err != nil {
+		return err
+	}
+	return g.submits.add(commands, n, later, true)
+}
+
+// relaxes reports whether the group has the confirmed class, as far as this node knows.
+func (g *Group) relaxes() bool {
+	if g.bulletin != nil && g.remote() {
+		return g.bulletin.relaxes
+	}
+	return g.last.relaxes
+}
+
+// promises reports whether the entry with the control commands and the first n pending batches has
+// a command that was not submitted as relaxed.
+func (l *leadership) promises(n int) bool {
+	return len(l.control) > 0 || slices.ContainsFunc(l.pending[:n], func(a arrival) bool { return !a.relaxed })
+}
+
+// appendHeader begins the entry with the first n pending batches, and marks it if it may be
+// relaxed. The machine's consent counts only if no entry that could withdraw it is still unapplied.
+func (g *Group) appendHeader(dst []byte, stamp int64, n int) []byte {
+	l, codec := g.lead, &g.env.opts.Codec
+	if g.last.relaxesNow && l.entries <= l.sincePromise && !l.promises(n) && codec.AppendRelaxedHeader != nil {
+		return codec.AppendRelaxedHeader(dst, stamp)
+	}
+	return codec.AppendHeader(dst, stamp)
+}
+
+// needsSync reports whether this replica must sync an entry before it acknowledges it.
+func (g *Group) needsSync(e *pb.Entry) bool {
+	if !g.syncing.unsynced || changesMembers(e) {
+		return true
+	}
+	isRelaxed := g.env.opts.Codec.IsRelaxed
+	return !g.syncing.memory && (isRelaxed == nil || !isRelaxed(e.GetData()))
+}
+
+// lossWatch is the evidence from which a new leader decides whether it reports a possible loss. A
+// leader that lacks a committed entry needs the vote of a replica that has lost it, and that
+// replica has first told every member of its doubt.
+type lossWatch struct {
+	doubted    uint64 // the newest term of which a replica may have lost entries; 0 for none
+	applied    uint64 // the newest term whose LeaderUp this process has applied
+	handedOver uint64 // the newest term whose leader has transferred its leadership to this node
+	// registered is set once this process has registered. That synced entry has settled all doubts
+	// that only an earlier process knew of.
+	registered bool
+}
+
+// pending reports whether a replica has been doubtful, and no later leader has taken office.
+func (w *lossWatch) pending() bool { return w.doubted != 0 && w.applied <= w.doubted }
+
+// mayHaveLost reports whether this new leader may lack entries that were committed.
+func (g *Group) mayHaveLost() bool {
+	w := &g.loss
+	if w.handedOver != 0 && w.handedOver == w.applied && w.handedOver+1 == g.term && !g.lostEntries() {
+		return false // this node has the whole log of the previous leader
+	}
+	return w.pending() || !w.registered && !g.soleVoter()
+}
+
+func (g *Group) soleVoter() bool {
+	return len(g.members.raft.GetVoters()) == 1 && !g.members.joint() && g.members.voter(g.env.self)
+}
