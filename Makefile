@@ -11,16 +11,17 @@ CLIENT ?=
 ONLY ?=
 RUNS ?=
 SEED ?=
+PGO ?= off
 PACKAGES := $(GO) list ./...
 
 # Tests are built without vet, which lint runs, and without symbols. Parallel tests mostly wait, so four run at once.
 RUNTESTS := $(GO) run ./cmd/internal/testing/runtests -vet=off -ldflags='-s -w' -parallel 4
 
 # Compilers, linters and tests spend a quarter of their time on garbage collection at the default GOGC.
-test check lint lint-go macos race simulate: export GOGC ?= 400
+build test check lint lint-go macos race simulate: export GOGC ?= 400
 
 # A profile guides the compiler (make profile), which then compiles every package a second time.
-# make test saves that time, and the time for debug information. make interop and make failover
+# make build and make test save that time; make test also saves the time for debug information. make interop and make failover
 # test the binary as it is released.
 test unit check lint lint-go race simulate cost: export GOFLAGS := $(shell $(GO) env GOFLAGS) -pgo=off -gcflags=all=-dwarf=false -ldflags=-w
 
@@ -41,8 +42,9 @@ help: ## list the targets
 	@grep -hE '^[a-z]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 12
 
 .PHONY: build
-build: ## build bin/understudy
-	$(GO) build -o bin/understudy ./cmd/understudy
+build: ## build bin/understudy; with PGO=auto as it is released, which takes twice as long
+	@[ -e bin/understudy ] || echo "The first build downloads and compiles the dependencies, which takes a minute or two." >&2
+	$(GO) build -pgo=$(PGO) -o bin/understudy ./cmd/understudy
 
 .PHONY: build-powercut
 build-powercut:
@@ -187,7 +189,7 @@ interop: runner ## real clients against one node and against three; CLIENT=suite
 # The suites share the binaries, which each would otherwise build for itself.
 .PHONY: failover
 failover: runner ## real processes under load and faults, as root; ONLY=suites RUNS=n SEED=n LIST=1 RESUME=1
-	@$(if $(LIST)$(UNDERSTUDY_BINARY),,$(MAKE) --no-print-directory build >&2)
+	@$(if $(LIST)$(UNDERSTUDY_BINARY),,$(MAKE) --no-print-directory build PGO=auto >&2)
 	@$(if $(LIST)$(UNDERSTUDY_POWERCUT_BINARY),,$(MAKE) --no-print-directory build-powercut >&2)
 	@UNDERSTUDY_BINARY=$(or $(UNDERSTUDY_BINARY),$(CURDIR)/bin/understudy) \
 	  UNDERSTUDY_POWERCUT_BINARY=$(or $(UNDERSTUDY_POWERCUT_BINARY),$(CURDIR)/bin/understudy-powercut) \
