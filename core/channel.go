@@ -106,7 +106,7 @@ func (m *Machine) channelOf(r *entry.Ref) *channel {
 	return nil
 }
 
-func (m *Machine) applyChannelOpen(x *entry.ChannelOpen) {
+func (m *Machine) applyChannelOpen(x *entry.ChannelOpen, answered bool) {
 	s := m.sessionOf(&x.Ref)
 	if s == nil || s.Failed {
 		return
@@ -135,7 +135,7 @@ func (m *Machine) applyChannelOpen(x *entry.ChannelOpen) {
 	s.counters().ChannelsOpened++
 	m.reportChannelOpened(h)
 	m.touch(h)
-	m.reply(h, entry.KindChannelOpen, false)
+	m.reply(h, entry.KindChannelOpen, answered)
 }
 
 func (m *Machine) applyChannelClose(x *entry.ChannelClose) {
@@ -342,7 +342,7 @@ func (m *Machine) applyConfirmSelect(x *entry.ConfirmSelect) {
 	m.reply(h, entry.KindConfirmSelect, x.NoWait)
 }
 
-func (m *Machine) applyQos(x *entry.Qos) {
+func (m *Machine) applyQos(x *entry.Qos, answered bool) {
 	h := m.channelOf(&x.Ref)
 	if h == nil {
 		return
@@ -354,7 +354,7 @@ func (m *Machine) applyQos(x *entry.Qos) {
 		h.Limit = 0
 	}
 	m.touch(h)
-	m.reply(h, entry.KindQos, false)
+	m.reply(h, entry.KindQos, answered)
 	m.regainAll(h)
 }
 

@@ -103,3 +103,16 @@ func Census(m *Machine) map[string]int {
 	})
 	return n
 }
+
+// FingerprintWithout returns the fingerprint without the bookkeeping of any command: a node's count
+// of batches, and the work that is charged to vhosts.
+func FingerprintWithout(m *Machine, node uint64) uint64 {
+	sum := m.fingerprint - m.node(node).hash
+	for _, v := range m.vhosts {
+		busy := v.Busy
+		v.Busy = 0
+		sum += m.rowHash(v) - v.hash
+		v.Busy = busy
+	}
+	return sum
+}

@@ -208,12 +208,8 @@ func (m *Machine) applyFenced(b []byte) (rest []byte, err error) {
 	}
 	if m.passes(cmd.Kind()) {
 		m.apply(cmd)
-	} else if x, ok := cmd.(*entry.Attach); ok && m.fence != &m.muted {
-		m.refuseAttach(x, CodeConnectionForced, m.fence.Reason())
-	} else if x, ok := cmd.(*entry.AttachClient); ok && m.fence != &m.muted {
-		m.refuseAttach(&x.Attach, CodeConnectionForced, m.fence.Reason())
-	} else if x, ok := cmd.(*entry.AttachOwned); ok && m.fence != &m.muted {
-		m.refuseAttach(&x.Attach, CodeConnectionForced, m.fence.Reason())
+	} else if x, ok := cmd.(attaching); ok && m.fence != &m.muted {
+		m.refuseAttach(x.Plain(), CodeConnectionForced, m.fence.Reason())
 	}
 	return rest, nil
 }

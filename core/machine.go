@@ -78,6 +78,7 @@ type current struct {
 	reading   reading  // work on the dead letters whose records came with this entry
 
 	batch      entry.Batch
+	opened     opened
 	commandAt  int         // the command's offset in batch
 	commands   uint64      // commands since the process started; identifies this command
 	waiting    []*queue    // to be served when the command ends
@@ -226,6 +227,7 @@ func (m *Machine) run(index uint64, data []byte, r entry.Reader, fx *Effects) (e
 // duplicate, out of order, or from an earlier registration.
 func (m *Machine) applyBatch(b entry.Batch) error {
 	m.batch = b
+	m.opened = opened{}
 	m.commandAt = 0
 	if b.Incarnation != 0 {
 		n := m.node(b.Node)
@@ -357,6 +359,12 @@ func (m *Machine) apply(cmd entry.Command) {
 		m.applyAttach(&entry.AttachOwned{AttachClient: *x})
 	case *entry.AttachOwned:
 		m.applyAttach(x)
+	case *entry.AttachEarly:
+		m.applyAttachEarly(x)
+	case *entry.AnsweredEarly:
+		m.applyAnsweredEarly(x)
+	case *entry.Barrier:
+		m.applyBarrier(x)
 	case *entry.Bar:
 		m.applyBar(x)
 	case *entry.Detach:
@@ -385,13 +393,13 @@ func (m *Machine) apply(cmd entry.Command) {
 func (m *Machine) applyOnChannel(cmd entry.Command) {
 	switch x := cmd.(type) {
 	case *entry.ChannelOpen:
-		m.applyChannelOpen(x)
+		m.applyChannelOpen(x, false)
 	case *entry.ChannelClose:
 		m.applyChannelClose(x)
 	case *entry.ConfirmSelect:
 		m.applyConfirmSelect(x)
 	case *entry.Qos:
-		m.applyQos(x)
+		m.applyQos(x, false)
 	case *entry.ExchangeDeclare:
 		m.applyExchangeDeclare(x)
 	case *entry.ExchangeDelete:

@@ -48,19 +48,15 @@ func (m *Machine) Interrupted() (id CommandID, name, vhost, user string, ok bool
 	}
 	cmd, _, _ := entry.Next(m.batch.Commands[m.commandAt:])
 	switch x := cmd.(type) {
-	case *entry.Attach:
-		vhost, user = x.Vhost, x.User
-	case *entry.AttachClient:
-		vhost, user = x.Vhost, x.User
-	case *entry.AttachOwned:
-		vhost, user = x.Vhost, x.User
+	case attaching:
+		vhost, user = x.Plain().Vhost, x.Plain().User
 	case *entry.PolicySet:
 		vhost = x.Vhost
 	case *entry.PolicyDelete:
 		vhost = x.Vhost
 	}
 	if ref, addressed := entry.RefOf(cmd); addressed {
-		s := m.session[ref.Session]
+		s := m.addressed(ref.Session)
 		if s != nil {
 			vhost, user = s.vhost.Name, s.User
 		}

@@ -147,12 +147,15 @@ func (s *session) inFlight() int { return s.flying }
 func (m *Machine) sessionOf(r *entry.Ref) *session {
 	s := m.lastUsed
 	if s == nil || s.ID != r.Session {
-		if s = m.session[r.Session]; s == nil {
+		if s = m.addressed(r.Session); s == nil {
 			return nil
 		}
 		m.lastUsed = s
 	}
-	if s.Epoch != r.Epoch || s.Node != m.batch.Node || s.Incarnation != m.batch.Incarnation || s.Node == 0 || s.vhost.suspended() {
+	if s.Epoch != r.Epoch && !entry.IsProvisional(r.Session) {
+		return nil
+	}
+	if s.Node != m.batch.Node || s.Incarnation != m.batch.Incarnation || s.Node == 0 || s.vhost.suspended() {
 		return nil
 	}
 	m.payer = s.vhost
@@ -270,3 +273,6 @@ func (m *Machine) closeChannels(s *session, how ending) {
 	s.channels = nil
 	s.lastUsed = nil
 }
+
+// attaching is any of the commands that attach a session.
+type attaching interface{ Plain() *entry.Attach }

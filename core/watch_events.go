@@ -74,7 +74,7 @@ func (m *Machine) noteActor(cmd entry.Command) {
 	if !ok || cmd.Kind() == entry.KindEnd || cmd.Kind() == entry.KindDetach {
 		return
 	}
-	if s := m.session[x.Sender().Session]; s != nil {
+	if s := m.addressed(x.Sender().Session); s != nil {
 		m.actor = s.User
 	}
 }

@@ -60,21 +60,22 @@ type Grant struct {
 	Identified   bool   // Attach.Client is registered (needs feature level 3); anonymous sessions set it too
 }
 
-// Connect is Attach for a client's connection, subject to Options.Admit.
+// Connect is Attach for a client's connection, subject to Options.Admit. With a Previewer it may
+// return before the state machine has the session.
 func (b *Broker) Connect(ctx context.Context, a Attach, e Endpoint) (*Session, error) {
 	if err := b.o.Admit(ctx); err != nil {
 		return nil, err
 	}
-	s, err := b.Attach(ctx, a, e)
-	if err == nil {
-		s.allowRelaxed(&a)
-	}
-	return s, err
+	return b.attach(ctx, a, e, true)
 }
 
 // Attach attaches endpoint e to a session, and returns when the state machine has applied that. A
 // refusal is an *Error.
 func (b *Broker) Attach(ctx context.Context, a Attach, e Endpoint) (*Session, error) {
+	return b.attach(ctx, a, e, false)
+}
+
+func (b *Broker) attach(ctx context.Context, a Attach, e Endpoint, client bool) (*Session, error) {
 	if b.o.AwaitVhost != nil {
 		b.o.AwaitVhost(ctx, a.Vhost)
 	}
@@ -143,7 +144,13 @@ func (b *Broker) Attach(ctx context.Context, a Attach, e Endpoint) (*Session, er
 		unreadable, err = b.unreadable(s, cmd.Key)
 	}
 	if err == nil {
-		err = g.attach(ctx, &entry.AttachOwned{AttachClient: *s.identify(a, cmd), Owner: s.owner(), Unreadable: unreadable}, s)
+		full := &entry.AttachOwned{AttachClient: *s.identify(a, cmd), Owner: s.owner(), Unreadable: unreadable}
+		if client {
+			s.allowRelaxed(&a)
+		}
+		if !client || !g.attachEarly(full, s) {
+			err = g.attach(ctx, full, s)
+		}
 	}
 	if err == nil && s.fragments != nil && !a.Own {
 		err = s.admitToFragment(ctx, a)
@@ -272,6 +279,7 @@ func (g *group) attach(ctx context.Context, cmd *entry.AttachOwned, s *Session) 
 	}
 	defer g.abandon(request)
 	cmd.Request = request
+	g.submitRecords() // limits and client ids must take this node's earlier connections into account
 	if err := g.submitter.Submit(encodeAttach(cmd), 1); err != nil {
 		return &Error{Code: core.CodeConnectionForced, Text: "node cannot reach the vhost's leader: " + err.Error()}
 	}
@@ -322,19 +330,25 @@ func (g *group) attached(e core.Attached) {
 	}
 	delete(g.attaching, e.Attempt)
 	s := try.session
+	if entry.IsProvisional(s.id) {
+		g.replaceProvisional(s, e.Session)
+	} else {
+		g.sessions[e.Session] = s
+		s.grant.State = e.State
+		s.grant.Address = e.Address
+		s.grant.InFlight = e.InFlight
+		s.grant.Released = e.Released
+	}
 	s.id = e.Session
 	s.epoch = e.Epoch
-	s.grant.State = e.State
-	s.grant.Address = e.Address
-	s.grant.InFlight = e.InFlight
-	s.grant.Released = e.Released
-	g.sessions[e.Session] = try.session
 	try.answer <- nil
 }
 
 func (g *group) refused(e *Event) {
 	if try := g.attaching[e.Request]; e.Kind == core.EffectRefused && e.Node == g.o.Node && try != nil {
 		delete(g.attaching, e.Request)
-		try.answer <- &Error{Code: e.Code, Text: e.Text}
+		refusal := &Error{Code: e.Code, Text: e.Text}
+		g.revokeProvisional(try.session, refusal)
+		try.answer <- refusal
 	}
 }

@@ -16,19 +16,22 @@ func (s *Session) End() { s.leave(&entry.End{}, nil) }
 // Detach reports that the session's connection is lost. No events follow.
 func (s *Session) Detach() { s.leave(&entry.Detach{}, nil) }
 
-// Close is End, but returns nil only after this node has applied the end. The session's earlier
-// commands, such as acknowledgements, are then on a majority's disks. Otherwise it returns an
-// *Error, and they may be lost.
+// Close is End, but returns nil only once the session's earlier commands, such as acknowledgements,
+// are on a majority's disks. Otherwise it returns an *Error, and they may be lost.
 func (s *Session) Close() error {
+	end := time.Now().Add(closeWait)
+	if s.closeEarly(end) {
+		return nil
+	}
 	applied := make(chan *Error, 1)
 	if !s.leave(&entry.End{}, applied) {
 		return unconfirmedClose("the session has already ended")
 	}
-	defer s.group.stopWaiting(s.id, applied)
+	defer s.group.stopWaiting(s, applied)
 	if s.err != nil {
 		return unconfirmedClose(s.err.Error())
 	}
-	for end := time.Now().Add(closeWait); time.Now().Before(end) && !s.endpoint.Ending(); {
+	for time.Now().Before(end) && !s.endpoint.Ending() {
 		select {
 		case why := <-applied:
 			if why != nil {
@@ -77,11 +80,11 @@ func (g *group) forget(s *Session, applied chan *Error) (registration uint64, ok
 	return g.registration, true
 }
 
-func (g *group) stopWaiting(session uint64, applied chan *Error) {
+func (g *group) stopWaiting(s *Session, applied chan *Error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.closing[session] == applied {
-		delete(g.closing, session)
+	if g.closing[s.id] == applied {
+		delete(g.closing, s.id)
 	}
 }
 

@@ -51,6 +51,9 @@ func (b *Broker) Dispatch(id uint64, fx *core.Effects) {
 			s = nil
 			continue
 		}
+		if (e.Kind == core.EffectReply || e.Kind == core.EffectRefused) && s.early != nil && g.observe(s, e) {
+			continue
+		}
 		if e.Kind == core.EffectConsumerCancelled {
 			s.reading.remove(e.Channel, e.Name)
 		}

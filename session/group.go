@@ -27,6 +27,7 @@ type group struct {
 	sessions     map[uint64]*Session
 	closing      map[uint64]chan *Error // by session, while Close waits; buffered
 	asking       map[uint64]chan Event  // pending requests for a core.EffectTopology, by request number; buffered
+	recorder     recorder
 
 	touched []*Session // sessions with pending events in the current Dispatch
 	spare   [][]Event  // slices for the sessions of the next round; an idle session keeps none
@@ -45,6 +46,7 @@ func (b *Broker) newGroup(id uint64, s Submitter, c Contents) *group {
 		attaching: map[uint64]*attempt{},
 		sessions:  map[uint64]*Session{},
 		closing:   map[uint64]chan *Error{},
+		recorder:  recorder{waiting: map[*Session]uint64{}},
 		asking:    map[uint64]chan Event{},
 	}
 }

@@ -103,8 +103,7 @@ func (s *Session) barBefore(cmd entry.Addressed) {
 		return
 	}
 	if set := Barred(guard, s.access, s.vhost); (set != 0 || opens) && guard.Guards(s.home.Group) {
-		s.buf = entry.Append(s.buf, &entry.Bar{Ref: s.ref(0), Reports: uint8(set)})
-		s.encoded()
+		s.add(&entry.Bar{Reports: uint8(set)})
 	}
 }
 

@@ -86,6 +86,8 @@ type Session struct {
 	err   error  // the error of an earlier submit
 
 	promises promises
+	early    *early // nil if every reply comes from the log
+	behind   bool   // catchUp has work to do
 
 	pause pause
 	ahead readAhead
@@ -98,11 +100,23 @@ type Session struct {
 	}
 }
 
-// Attachment returns the reference that identifies this attachment in the state machine.
-func (s *Session) Attachment() entry.Ref { return s.ref(0) }
+// Attachment returns the reference that identifies this attachment in the state machine. It is a
+// command method: after an early attach it submits that, and waits for the session's id.
+func (s *Session) Attachment() entry.Ref {
+	s.catchUp()
+	if s.early != nil && s.early.attaching {
+		s.err = s.Flush()
+		s.catchUp()
+	}
+	return s.ref(0)
+}
 
-// ID returns the session's id in the state machine.
-func (s *Session) ID() uint64 { return s.id }
+// ID returns the session's id in the state machine, or its provisional id after an early attach.
+func (s *Session) ID() uint64 {
+	s.group.mu.Lock()
+	defer s.group.mu.Unlock()
+	return s.id
+}
 
 // Epoch returns the attachment's epoch, which rises with each attach.
 func (s *Session) Epoch() uint64 { return s.epoch }
@@ -152,17 +166,39 @@ func (s *Session) DoValidated(cmd entry.Addressed) {
 	if x, closes := cmd.(*entry.ChannelClose); closes {
 		s.releaseWithheld(func(channel uint16) bool { return channel == x.Channel })
 	}
-	if cmd.Address(s.id, s.epoch); s.pull != nil {
+	if s.pull != nil {
+		cmd.Address(s.id, s.epoch)
 		s.pullFor(cmd)
 	}
-	s.promises.add(cmd)
+	s.add(cmd)
+}
+
+// add encodes an accepted command, for an early answer or for the log.
+func (s *Session) add(cmd entry.Addressed) {
+	if !s.askEarly(cmd) {
+		s.catchUp()
+		s.appendCommand(cmd)
+		s.flushIfFull()
+	}
+}
+
+func (s *Session) appendCommand(cmd entry.Addressed) {
+	if e := s.early; e != nil {
+		channel := channelOf(cmd)
+		e.setUse(channel, e.channels[channel].after(cmd))
+	}
+	cmd.Address(s.id, s.epoch)
+	if cmd.Kind() != entry.KindBar {
+		s.promises.add(cmd)
+	}
 	s.buf = entry.Append(s.buf, cmd)
-	s.encoded()
+	s.n++
 }
 
 // Publish encodes a publish; rec is copied. If fragmented is set, the body is the channel's
 // fragments followed by rec.Body.
 func (s *Session) Publish(channel uint16, mandatory, fragmented bool, rec *message.Record) {
+	s.catchUp()
 	s.promises.addPublish(channel)
 	if !s.allows(channel, rec) {
 		return
@@ -190,6 +226,7 @@ func (s *Session) Publish(channel uint16, mandatory, fragmented bool, rec *messa
 // PublishKnown encodes a mandatory publish of a named session, with a deduplication id that the
 // endpoint chose. A repeat has no effect. first marks a new message, even if its id is known.
 func (s *Session) PublishKnown(channel uint16, fragmented bool, rec *message.Record, id []byte, first bool) {
+	s.catchUp()
 	s.promises.made = true
 	if s.allows(channel, rec) {
 		s.publish(&entry.Publish{Ref: s.ref(channel), Mandatory: true, Fragmented: fragmented, DedupID: id, First: first}, rec)
@@ -232,6 +269,7 @@ func (s *Session) reportDenial(text string) {
 
 // refuse encodes a refusal in a command's place.
 func (s *Session) refuse(channel uint16, kind entry.Kind, code core.Code, text string) {
+	s.catchUp()
 	if code != core.CodePreconditionFailed && code != core.CodeNotFound {
 		s.reportDenial(text)
 	}
@@ -246,6 +284,7 @@ func (s *Session) Fragment(channel uint16, piece []byte) { s.FragmentOf(channel,
 // without a copy, after the commands encoded so far. It may delay them by a few milliseconds for
 // the rest of the body, which the client is still writing.
 func (s *Session) FragmentOf(channel uint16, pieces [][]byte) {
+	s.catchUp()
 	size := 0
 	for _, p := range pieces {
 		size += len(p)
@@ -254,6 +293,9 @@ func (s *Session) FragmentOf(channel uint16, pieces [][]byte) {
 	if j, ok := s.group.submitter.(Joiner); ok {
 		s.n++
 		s.later = false
+		if s.early != nil {
+			s.early.needed = s.early.sent + 1
+		}
 		s.err = s.submitWith(func(before []byte, n int) error { return j.SubmitJoined(append([][]byte{before}, pieces...), n) })
 		return
 	}
@@ -266,6 +308,7 @@ func (s *Session) FragmentOf(channel uint16, pieces [][]byte) {
 // Settle encodes the outcome of the deliveries first to last. With multiple it covers all unsettled
 // deliveries up to last, or all of them if last is 0.
 func (s *Session) Settle(channel uint16, outcome entry.Outcome, multiple bool, first, last uint64) {
+	s.catchUp()
 	x := entry.Settle{Ref: s.ref(channel), Outcome: outcome, Multiple: multiple, First: first, Last: last}
 	s.buf = entry.AppendSettle(s.buf, &x)
 	s.encoded()
@@ -277,6 +320,10 @@ func (s *Session) ref(channel uint16) entry.Ref {
 
 func (s *Session) encoded() {
 	s.n++
+	s.flushIfFull()
+}
+
+func (s *Session) flushIfFull() {
 	if len(s.buf) >= flushBytes {
 		s.err = s.Flush()
 	}
@@ -286,6 +333,7 @@ func (s *Session) encoded() {
 // back-pressure on this connection. An error means that the node cannot write to the group;
 // Endpoint.Closed gets the reason.
 func (s *Session) Flush() error {
+	s.endBurst()
 	if s.n == 0 && !s.later {
 		return s.err
 	}
@@ -296,6 +344,7 @@ func (s *Session) Flush() error {
 // FlushLater is Flush for commands that nobody waits for, such as the acknowledgements of a client
 // with enough credit. The next Flush ends their wait, even if it has no commands.
 func (s *Session) FlushLater() error {
+	s.endBurst()
 	if s.n == 0 {
 		return s.err
 	}
@@ -310,6 +359,7 @@ func (s *Session) submitWith(submit func([]byte, int) error) error {
 	s.pause.await(s.endpoint)
 	s.err = submit(s.buf, s.n)
 	s.n = 0
+	s.submitted()
 	s.promises.made = false
 	if s.buf = s.buf[:0]; cap(s.buf) > 6*flushBytes {
 		s.buf = nil // one large fragment must not leave a large buffer behind

@@ -21,7 +21,7 @@ func (s *Session) releaseWithheld(on func(channel uint16) bool) {
 	if s.group.o.Withheld == nil || s.grant.Named {
 		return
 	}
-	list := s.group.o.Withheld(s.home.Group, s.id, on)
+	list := s.group.o.Withheld(s.home.Group, s.ID(), on)
 	cancelled := map[Delivery]bool{}
 	for _, d := range list { // cancel first, or the consumers would get the requeued messages again
 		if d.Tag = 0; d.Consumer != "" && !cancelled[d] {

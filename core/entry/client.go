@@ -47,3 +47,6 @@ func (x *AttachOwned) code(c *coder) {
 	c.str(&x.Owner)
 	c.str(&x.Unreadable)
 }
+
+// Plain returns the part that all kinds of attach have in common.
+func (x *Attach) Plain() *Attach { return x }

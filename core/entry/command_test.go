@@ -27,6 +27,7 @@ func known() []Kind {
 		{KindMove, KindQueuePause + 1},
 		{KindVhostParameter, KindVhostParameter + 1},
 		{KindBrowse, KindBar + 1},
+		{KindAttachEarly, kindEarlyEnd},
 		{KindFragmentedPut, kindFragmentsEnd},
 		{KindPullOffer, kindPullEnd},
 		{KindVhostPlace, kindRelocateEnd},

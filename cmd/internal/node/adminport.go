@@ -71,7 +71,7 @@ func (n *Node) serveAdmin() error {
 		Logger:      n.log,
 		Reader:      func(ctx context.Context) admin.Reader { return m.For(ctx) },
 	})
-	n.openAdmin(page, page.Plain())
+	n.openAdmin(n.afterRecords(page), n.afterRecords(page.Plain()))
 	return nil
 }
 
@@ -193,4 +193,15 @@ func (n *Node) readAdminTLS() (err error) {
 		n.adminTLS, err = certs.Server(certs.Files{Cert: n.cfg.AdminTLSCert, Key: n.cfg.AdminTLSKey}, n.log)
 	}
 	return err
+}
+
+// afterRecords makes the API and the metrics show the steps that this node has answered early.
+// Health checks never wait.
+func (n *Node) afterRecords(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if !strings.HasPrefix(strings.TrimPrefix(r.URL.Path, "/api"), "/health") {
+			n.broker.AwaitRecords(r.Context())
+		}
+		next.ServeHTTP(w, r)
+	})
 }

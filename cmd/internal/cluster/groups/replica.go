@@ -36,6 +36,7 @@ func (s *Set) newReplica(id uint64) *Replica {
 var (
 	_ session.Submitter  = (*Replica)(nil)
 	_ session.Fetcher    = (*Replica)(nil)
+	_ session.Previewer  = (*Replica)(nil)
 	_ session.Finder     = (*Replica)(nil)
 	_ session.Joiner     = (*Replica)(nil)
 	_ replication.Feeder = (*store.Group)(nil)

@@ -106,7 +106,9 @@ func (l *lostCommand) describe(cmd entry.Command) {
 		return
 	}
 	exchange := string(m.Exchange)
-	l.Session = x.Session
+	if !entry.IsProvisional(x.Session) {
+		l.Session = x.Session
+	}
 	l.Exchange = &exchange
 	l.RoutingKey = string(m.RoutingKey)
 	l.Body = m.Body

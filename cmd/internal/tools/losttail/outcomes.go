@@ -95,6 +95,7 @@ type groupReplay struct {
 	cut, base uint64 // indexes of the last replicated entry, and of the checkpoint that the replay starts from
 
 	outcomes   map[tailKey]*tailOutcome
+	earlyVhost string // of the latest entry.AttachEarly, to which provisional session ids refer
 	identities map[string]bool
 	inFlight   map[tailChannel]map[uint64]tailDelivery // unsettled deliveries, by channel and delivery tag
 	acked      map[tailCopy]bool
@@ -164,6 +165,8 @@ func (s *groupReplay) entry(r *log.Record) error {
 	var publishes []*entry.Publish
 	err := commandsOf(r, func(cmd entry.Command) error {
 		switch x := cmd.(type) {
+		case *entry.AttachEarly:
+			s.earlyVhost = x.Vhost
 		case *entry.Publish:
 			if r.Index > s.cut {
 				s.outcomes[tailKey{r.Group, r.Index, len(publishes)}] = s.begin(r, x)
@@ -201,7 +204,10 @@ func (s *groupReplay) begin(r *log.Record, x *entry.Publish) *tailOutcome {
 	offset := reflect.ValueOf(x.Record).Pointer() - reflect.ValueOf(r.Data).Pointer() // commands point into the entry
 	f := &tailOutcome{surviving: api.Unknown, loc: message.NewLoc(r.Index, int(offset))}
 	session, known := s.m.SessionByID(x.Session)
-	if f.vhost = session.Vhost; !known {
+	f.vhost = session.Vhost
+	if entry.IsProvisional(x.Session) {
+		f.vhost = s.earlyVhost
+	} else if !known {
 		if all := s.m.Vhosts(); len(all) == 1 {
 			f.vhost = all[0].Name
 		}

@@ -1,0 +1,40 @@
+package groups
+
+import (
+	"context"
+	"time"
+
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/entry"
+)
+
+// previewTimeout is how long a client's step waits for a quorum before it goes through the log.
+const previewTimeout = time.Second
+
+var previewQuery = NewQuery("preview", (*core.Machine).Preview)
+
+// Preview implements session.Previewer. A node with a replica looks there first, so that a step
+// which needs the log anyway does not wait for a quorum twice.
+func (r *Replica) Preview(q core.PreviewRequest) core.Preview {
+	if !r.registered.Load() || !r.Local() && r.set.Level(r.ID) < entry.LevelReports {
+		return core.Preview{}
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), previewTimeout)
+	defer cancel()
+	q.Now = r.set.Now(r.ID).UnixMilli()
+	var declined core.Preview
+	if r.Local() {
+		if p, _ := previewQuery.run(r, q, false); !p.OK {
+			return p
+		}
+		declined.Supported = true
+	}
+	if full, _ := r.set.node.ReadOnly(); full {
+		return declined
+	}
+	if _, err := r.set.CatchUp(ctx, r.ID); err != nil {
+		return declined
+	}
+	p, _ := previewQuery.Ask(ctx, r.set, r.ID, q)
+	return p
+}

@@ -1,0 +1,127 @@
+package core
+
+import "github.com/understudy-mq/understudy/core/entry"
+
+// PreviewRequest asks whether some commands of an anonymous session would change nothing.
+type PreviewRequest struct {
+	Vhost, VhostID string
+	Session        uint64 // may be provisional
+	Commands       []byte // encoded; at most PreviewBytes
+	Now            int64  // cluster time, in Unix ms
+}
+
+// PreviewBytes bounds the work of a preview: the size of its commands, together with that of the
+// stored arguments to which they are compared.
+const PreviewBytes = 8 << 10
+
+// Preview is the answer to a PreviewRequest.
+type Preview struct {
+	// Supported is set if sessions of the vhost may answer early at all.
+	Supported bool
+	// OK is set if every command would succeed and change nothing durable.
+	OK bool
+	// Counts has the messages and consumers for the reply to each QueueDeclare, in order.
+	Counts [][2]uint32
+}
+
+// Preview evaluates commands without applying them. It does not examine their channels, which the
+// session's node knows. It declines every case that is not plain, and the commands then go through
+// the log.
+func (m *Machine) Preview(q PreviewRequest) (p Preview) {
+	v := m.vhost[q.Vhost]
+	p.Supported = v != nil && v.ID == q.VhostID && m.header.Level >= entry.LevelReports && !v.fragmented() && !m.waitsForStandby()
+	if !p.Supported || v.suspended() || len(v.backlog) > 0 || m.link.Role == RoleStandby || m.link.Fence.Holds() {
+		return p
+	}
+	if due := m.NextDeadline(); due != 0 && due <= q.Now { // the next Tick may expire or release messages
+		return p
+	}
+	if s := m.session[q.Session]; !entry.IsProvisional(q.Session) && (s == nil || s.vhost != v || s.Failed) {
+		return p
+	}
+	x := previewing{m: m, room: PreviewBytes - len(q.Commands)}
+	x.session = &session{vhost: v, sessionRow: sessionRow{ID: q.Session}}
+	for rest := q.Commands; len(rest) > 0; {
+		cmd, next, err := entry.Next(rest)
+		if err != nil || x.room < 0 || !x.changesNothing(cmd) {
+			return p
+		}
+		rest = next
+	}
+	p.OK = true
+	p.Counts = x.counts
+	return p
+}
+
+// previewing is a Preview in progress, on a stand-in for the client's channel.
+type previewing struct {
+	channel
+	m      *Machine
+	room   int // the bytes that may still be compared
+	counts [][2]uint32
+}
+
+func (p *previewing) changesNothing(cmd entry.Command) bool {
+	v := p.session.vhost
+	switch x := cmd.(type) {
+	case *entry.ChannelOpen, *entry.ChannelClose, *entry.ConfirmSelect, *entry.Qos:
+		return true
+	case *entry.Bar:
+		p.session.Barred = ReportSet(x.Reports)
+		return true
+	case *entry.AttachEarly:
+		return v.MaxConnections == none && !x.Sole && !v.clientIDTaken(client{ClientID: x.ClientID}, nil)
+	case *entry.Get:
+		q := p.usable(x.Queue)
+		return q != nil && q.stream == nil && q.ready.len() == 0 && p.admitted(q)
+	case *entry.QueueDeclare:
+		return p.declared(x)
+	case *entry.ExchangeDeclare:
+		old := v.exchange[x.Name]
+		return old != nil && x.Name != "" && (x.Passive || p.fits(old.Arguments) && accepted(v.checkExchangeDeclare(x, old)))
+	case *entry.QueueBind:
+		b := p.stored(&x.Binding, true)
+		return b != nil && p.admitted(b.queue)
+	case *entry.ExchangeBind:
+		b := p.stored(&x.Binding, false)
+		return b != nil && b.Shuns&^p.session.Barred == 0
+	}
+	return false
+}
+
+func accepted(code Code, _ string) bool { return code == CodeOK }
+
+func (p *previewing) fits(arguments []byte) bool {
+	p.room -= len(arguments)
+	return p.room >= 0
+}
+
+// usable returns a queue if the session may use it, and if that would not renew its expiry.
+func (p *previewing) usable(name string) *queue {
+	if q, code, _ := p.find(name); code == CodeOK && q.set.expires == none && q.Used == 0 && !isReplies(name) {
+		return q
+	}
+	return nil
+}
+
+// admitted reports whether admitUser would accept the session and change nothing.
+func (p *previewing) admitted(q *queue) bool { return q.Holds == 0 && p.session.Barred&^q.Shuns == 0 }
+
+func (p *previewing) declared(x *entry.QueueDeclare) bool {
+	q := p.usable(x.Name)
+	if q == nil || x.Generated {
+		return false
+	}
+	p.counts = append(p.counts, [2]uint32{uint32(q.messages()), uint32(len(q.consumers))})
+	q.vhost.giveType(x)
+	return x.Passive || p.fits(q.Arguments) && accepted(q.checkDeclare(x, p.session))
+}
+
+// stored returns the existing binding that a command repeats, or nil.
+func (p *previewing) stored(x *entry.Binding, toQueue bool) *binding {
+	b, _, code, _ := p.m.prepareBinding(&p.channel, x, toQueue)
+	if code != CodeOK || Builtin(x.Source).Reports != 0 {
+		return nil
+	}
+	return p.session.vhost.binding[b.identity]
+}
