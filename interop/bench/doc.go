@@ -1,8 +1,8 @@
 // Package bench measures the broker's cost per message: throughput, latency, CPU, syncs, system
 // calls and allocations, on one node and on three, with amqp091-go and with plain sockets.
 //
-// Guarantees: every measured message is persistent, confirmed, consumed and acknowledged. A wrong
-// order or body size fails the measurement.
+// Guarantees: every message of a load is persistent, confirmed, consumed and acknowledged. A wrong
+// order or body size fails the measurement. The everyday workloads (shapes) use no confirms.
 //
 // Not guaranteed: that figures from different hosts or times are comparable. No test asserts a
 // figure.
