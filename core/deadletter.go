@@ -209,7 +209,7 @@ func (q *queue) turnsAway(body uint64) bool {
 }
 
 // afterDeath returns a message's annotations with this death added. old is its previous
-// annotations, or nil if it was published to the default exchange.
+// annotations, or nil. Without them, the queue's name is taken as the original routing key.
 func afterDeath(x *delayedRow, old *annotationData) *annotationData {
 	d := Death{Queue: x.From, Reason: reasonNames[x.Reason], Count: 1, Time: x.Died / 1000, Published: true}
 	p := &annotationData{

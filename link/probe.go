@@ -10,8 +10,9 @@ import (
 )
 
 // ProbeFence returns nil if a node of the primary accepts this node's credentials for a switchover
-// or a fence. It changes nothing: it sends a drain that names no switchover, which every release
-// refuses with a conflict after it has checked the credentials.
+// or a fence. It changes nothing: it sends a switchover's first request, to stop taking messages,
+// without the required switchover id, which every release refuses with a conflict after it has
+// checked the credentials.
 func (l *Link) ProbeFence(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
 	defer cancel()
