@@ -113,6 +113,7 @@ func FingerprintWithout(m *Machine, node uint64) uint64 {
 		v.Busy = 0
 		sum += m.rowHash(v) - v.hash
 		v.Busy = busy
+		m.rowHash(v) // restores the row's weight
 	}
 	return sum
 }

@@ -353,6 +353,7 @@ var derived = map[string]string{
 	"Machine.sessions":             "rows",
 	"Machine.session":              "index of sessions",
 	"config.skip":                  "set by the node",
+	"current.opened":               "of the entry at hand",
 	"current.commandAt":            "of the entry at hand",
 	"Machine.lastUsed":             "cache of an index",
 	"scratch.queuePool":            "spare memory",

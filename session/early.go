@@ -37,6 +37,7 @@ type early struct {
 	channels map[uint16]channelUse // the open channels
 	sent     uint64                // the number of the last barrier
 	needed   uint64                // the first barrier that follows all submitted commands; it may be unsent
+	opened   uint64                // the first barrier that follows all submitted ChannelOpens
 	bursts   int                   // the submits that will still get a barrier
 
 	// These are guarded by group.mu.
@@ -128,8 +129,14 @@ func earlyStepOf(cmd entry.Addressed) (step earlyStep, ok bool) {
 	case *entry.ExchangeDeclare:
 		step = earlyStep{reads: true, silent: x.NoWait}
 	case *entry.QueueBind:
+		if Announces(x.Source) {
+			return step, false
+		}
 		step = earlyStep{reads: true, silent: x.NoWait}
 	case *entry.ExchangeBind:
+		if Announces(x.Source) {
+			return step, false
+		}
 		step = earlyStep{reads: true, silent: x.NoWait}
 	default:
 		return step, false
@@ -256,7 +263,7 @@ func (s *Session) mayBeEarly() bool {
 // channel rules those out. group.mu is held.
 func (s *Session) usesAfter(steps []earlyStep) map[uint16]channelUse {
 	e := s.early
-	if !s.mayBeEarly() {
+	if !s.mayBeEarly() || e.passed < e.opened { // the reply to an open would release an awaited close
 		return nil
 	}
 	settled := e.passed >= e.needed

@@ -54,6 +54,19 @@ func (g *group) attachEarly(cmd *entry.AttachOwned, s *Session) bool {
 	return true
 }
 
+// provisionalSessions returns the sessions that were admitted early and have no final id yet.
+func (g *group) provisionalSessions() map[*Session]bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	sessions := map[*Session]bool{}
+	for _, try := range g.attaching {
+		if entry.IsProvisional(try.session.id) {
+			sessions[try.session] = true
+		}
+	}
+	return sessions
+}
+
 // replaceProvisional lists a session under the id that the state machine has given it. g.mu is
 // held.
 func (g *group) replaceProvisional(s *Session, id uint64) {

@@ -75,7 +75,16 @@ func visitUnlocked[T any](mu sync.Locker, values iter.Seq[T], visit func(T)) {
 // eachSession calls visit, without a lock, for each session that is attached to this node.
 func (b *Broker) eachSession(visit func(*Session)) {
 	for _, g := range *b.groups.Load() {
-		visitUnlocked(&g.mu, maps.Values(g.sessions), visit)
+		// A session that gets its final id moves within g.sessions, so the iteration could miss it.
+		provisional := g.provisionalSessions()
+		for s := range provisional {
+			visit(s)
+		}
+		visitUnlocked(&g.mu, maps.Values(g.sessions), func(s *Session) {
+			if !provisional[s] {
+				visit(s)
+			}
+		})
 	}
 }
 

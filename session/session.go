@@ -108,6 +108,11 @@ func (s *Session) Attachment() entry.Ref {
 		s.err = s.Flush()
 		s.catchUp()
 	}
+	if s.early != nil { // other sessions may now depend on this one, so its end must be applied
+		s.group.mu.Lock()
+		s.early.off = true
+		s.group.mu.Unlock()
+	}
 	return s.ref(0)
 }
 
@@ -186,6 +191,9 @@ func (s *Session) appendCommand(cmd entry.Addressed) {
 	if e := s.early; e != nil {
 		channel := channelOf(cmd)
 		e.setUse(channel, e.channels[channel].after(cmd))
+		if cmd.Kind() == entry.KindChannelOpen {
+			e.opened = e.sent + 1
+		}
 	}
 	cmd.Address(s.id, s.epoch)
 	if cmd.Kind() != entry.KindBar {

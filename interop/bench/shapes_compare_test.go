@@ -38,7 +38,7 @@ func TestShapes(t *testing.T) {
 		return
 	}
 	if !wanted("shapes") {
-		t.Skip("-only does not name shapes")
+		return
 	}
 	var report strings.Builder
 	for _, size := range []int{1, 3} {

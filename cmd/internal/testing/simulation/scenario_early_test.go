@@ -180,13 +180,13 @@ func (g *growingQueues) read(ctx context.Context, n *Node, random *rand.Rand) {
 	for task.Sleep(ctx, 200*time.Millisecond) {
 		ch, err := channelUntil(ctx, g.world, n.AMQPURL())
 		for err == nil && task.Sleep(ctx, Between(random, 0, 100*time.Millisecond)) {
-			least := g.raiseCount(g.stored.Load())
+			countMin := g.raiseCount(g.stored.Load())
 			if random.IntN(2) == 0 {
 				var found bool
 				if _, found, err = ch.Get(n.Name, true); found || err != nil {
 					taken++
-				} else if taken < least {
-					g.world.Errorf("a stale read at %s: a get is empty after %d of %d messages", n.Name, taken, least)
+				} else if taken < countMin {
+					g.world.Errorf("a stale read at %s: a get is empty after %d of %d messages", n.Name, taken, countMin)
 				}
 				continue
 			}
@@ -200,8 +200,8 @@ func (g *growingQueues) read(ctx context.Context, n *Node, random *rand.Rand) {
 			}
 			g.reads.Add(1)
 			g.raiseCount(int64(q.Messages))
-			if count := int64(q.Messages); count < least || count > g.begun.Load() {
-				g.world.Errorf("a stale read at %s: a declare counts %d messages, not %d to %d", n.Name, count, least, g.begun.Load())
+			if count := int64(q.Messages); count < countMin || count > g.begun.Load() {
+				g.world.Errorf("a stale read at %s: a declare counts %d messages, not %d to %d", n.Name, count, countMin, g.begun.Load())
 			}
 		}
 	}
