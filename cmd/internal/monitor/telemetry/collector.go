@@ -176,11 +176,11 @@ func logRows() []row {
 	count := prometheus.CounterValue
 	gauge := prometheus.GaugeValue
 	return []row{
-		read("written_bytes_total", "Bytes written to the log.", count, func(l *Log) float64 { return float64(l.Bytes) }),
-		read("writes_total", "Writes to the log.", count, func(l *Log) float64 { return float64(l.Writes) }),
+		read("written_bytes_total", "Bytes written to the Raft log.", count, func(l *Log) float64 { return float64(l.Bytes) }),
+		read("writes_total", "Writes to the Raft log.", count, func(l *Log) float64 { return float64(l.Writes) }),
 		read("syncs_total", "fdatasyncs of the log.", count, func(l *Log) float64 { return float64(l.Syncs) }),
-		read("segments", "Segments of the log.", gauge, func(l *Log) float64 { return float64(l.Segments) }),
-		read("bytes", "Size of the log's segments.", gauge, func(l *Log) float64 { return float64(l.SegmentBytes) }),
+		read("segments", "Files of the Raft log.", gauge, func(l *Log) float64 { return float64(l.Segments) }),
+		read("bytes", "Size of the files of the Raft log.", gauge, func(l *Log) float64 { return float64(l.SegmentBytes) }),
 	}
 }
 

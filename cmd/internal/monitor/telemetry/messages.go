@@ -77,7 +77,9 @@ var churnRows = []counterRow{
 	{"rabbitmq_queues_created", "Queues created.", func(m *Messages) uint64 { return m.QueuesCreated }},
 	{"rabbitmq_queues_deleted", "Queues deleted.", func(m *Messages) uint64 { return m.QueuesDeleted }},
 	{"understudy_messages_nacked", "Publishes refused to a confirming publisher.", func(m *Messages) uint64 { return m.Nacked }},
-	{"understudy_sessions_attached", "Sessions attached.", func(m *Messages) uint64 { return m.SessionsAttached }},
+	{"understudy_sessions_attached", "Times that a connection has created or resumed a session, named or not.", func(m *Messages) uint64 {
+		return m.SessionsAttached
+	}},
 }
 
 // sizes returns the histogram of the sizes of published messages.

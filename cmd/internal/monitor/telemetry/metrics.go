@@ -107,7 +107,7 @@ func NewMetrics(logger *slog.Logger) *Metrics {
 		}),
 		checkpointBytes: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "understudy_checkpoint_bytes_total",
-			Help: "Changes written by checkpoints.",
+			Help: "Bytes of changed state that this node has saved to disk.",
 		}),
 		evacuated: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "understudy_log_evacuated_bytes_total",
