@@ -143,6 +143,8 @@ type Config struct {
 	LogExchange        bool   `yaml:"log-exchange"`
 	LogExchangeLevel   string `yaml:"log-exchange-level" as:"choice"`
 	EventExchangeVhost string `yaml:"event-exchange-vhost"` // "" for no event exchange
+
+	RabbitMQConfig bool `yaml:"rabbitmq-config"`
 }
 
 // Default returns the settings of a single node that needs no setup.
@@ -316,6 +318,8 @@ func (c *Config) bind(f *pflag.FlagSet) {
 	f.StringVar(&c.LogExchangeLevel, "log-exchange-level", c.LogExchangeLevel, "log level of --log-exchange: debug, info, warn or error")
 	f.StringVar(&c.EventExchangeVhost, "event-exchange-vhost", c.EventExchangeVhost,
 		"vhost of amq.rabbitmq.event, whose readers see the events of all vhosts (in / they need the monitoring tag); empty for no event exchange; the same on every node")
+	f.BoolVar(&c.RabbitMQConfig, "rabbitmq-config", c.RabbitMQConfig,
+		"read RabbitMQ's configuration from its usual files and variables, and use its default ports; Understudy's own settings override it")
 }
 
 // Proxy reports whether the node holds no replicas of data groups.
