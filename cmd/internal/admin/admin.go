@@ -109,8 +109,11 @@ type Options struct {
 	// State and the other fields whose interfaces it embeds.
 	Reader  func(context.Context) Reader
 	Metrics http.Handler // serves /metrics and the paths below it
-	Version string
-	Logger  *slog.Logger
+	// MetricsPerObject makes /metrics of the metrics port answer like /metrics/per-object. The admin
+	// port is unaffected, because it names queues only after a login.
+	MetricsPerObject bool
+	Version          string
+	Logger           *slog.Logger
 }
 
 // Handler answers the requests of an admin port.
@@ -162,8 +165,15 @@ var _ http.Handler = (*Handler)(nil)
 // Plain returns the handler for the metrics port, which has no TLS and no authentication. It serves
 // /health and all metrics.
 func (h *Handler) Plain() http.Handler {
-	return append(h.watchRoutes(), route{"GET", "/metrics/per-object", h.o.Metrics.ServeHTTP},
+	routes := append(h.watchRoutes(), route{"GET", "/metrics/per-object", h.o.Metrics.ServeHTTP},
 		route{"GET", "/metrics/detailed", h.o.Metrics.ServeHTTP})
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if h.o.MetricsPerObject && r.URL.Path == "/metrics" {
+			r = r.Clone(r.Context())
+			r.URL.Path = "/metrics/per-object"
+		}
+		routes.ServeHTTP(w, r)
+	})
 }
 
 // watchRoutes returns the routes for health checks and monitoring.

@@ -51,7 +51,8 @@ type Config struct {
 	Admin string `yaml:"admin" as:"listener"`
 	Peer  string `yaml:"peer" as:"listener"`
 
-	Metrics string `yaml:"metrics" as:"optional"` // "" is off
+	Metrics          string `yaml:"metrics" as:"optional"` // "" is off
+	MetricsPerObject bool   `yaml:"metrics-per-object"`
 
 	Cluster string `yaml:"cluster" as:"members"` // 1=HOST:PORT,2=...; "" is this node alone
 	Join    string `yaml:"join" as:"urls"`       // URL,...; "" is none
@@ -205,6 +206,8 @@ func (c *Config) bind(f *pflag.FlagSet) {
 		"product name reported to AMQP clients: rabbitmq, or understudy, with which Celery and RabbitMQ's AMQP 1.0 libraries lose features")
 	f.StringVar(&c.Admin, "admin", c.Admin, "listen address for the web UI, the admin API, /metrics and /health")
 	f.StringVar(&c.Metrics, "metrics", c.Metrics, "listen address for /metrics and /health without TLS or authentication, such as :15692 (off by default)")
+	f.BoolVar(&c.MetricsPerObject, "metrics-per-object", c.MetricsPerObject,
+		"on the metrics port, serve /metrics with a series for each queue, channel and connection instead of sums")
 	f.StringVar(&c.Peer, "peer", c.Peer, "address for Raft traffic between the nodes")
 	f.StringVar(&c.Cluster, "cluster", c.Cluster,
 		"initial members, 1=HOST:PEERPORT,2=...; ignored once the node has data (default: this node alone)")

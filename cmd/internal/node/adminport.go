@@ -70,6 +70,8 @@ func (n *Node) serveAdmin() error {
 		Version:     n.o.Version,
 		Logger:      n.log,
 		Reader:      func(ctx context.Context) admin.Reader { return m.For(ctx) },
+
+		MetricsPerObject: n.cfg.MetricsPerObject,
 	})
 	n.openAdmin(n.afterRecords(page), n.afterRecords(page.Plain()))
 	return nil

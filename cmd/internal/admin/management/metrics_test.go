@@ -116,3 +116,18 @@ func TestTheFirstRequestForAQueueHasSamples(t *testing.T) {
 	})
 	talk(t, n, []exchange{{http.MethodGet, path + "0", "", http.StatusBadRequest, "Invalid range parameters: age 60, incr 0"}})
 }
+
+func TestMetricsPerObjectAppliesOnlyToTheMetricsPort(t *testing.T) {
+	settings := settings(t, 1)
+	settings.Metrics = "127.0.0.1:0"
+	settings.MetricsPerObject = true
+	n := start(t, settings)
+	ready(t, n)
+	talk(t, n, []exchange{{http.MethodPut, "/api/queues/%2f/orders", `{"durable":true}`, http.StatusCreated, ""}})
+	if !strings.Contains(scrape(t, n, "/metrics"), `rabbitmq_queue_messages{vhost="/",queue="orders"} 0`) {
+		t.Error("the metrics port has no series for the queue")
+	}
+	if _, text := ask(t, n, "/metrics"); strings.Contains(text, "orders") {
+		t.Error("the admin port names a queue on a route that needs no login")
+	}
+}
