@@ -15,6 +15,16 @@ type lowWater struct {
 	bytes int  // read in the current measurement
 	since time.Time
 	extra time.Duration // added to lowWaterSpan and quietTimeout
+
+	run      int  // publishes and settlements since the last command for which the client waited
+	stepwise bool // the previous run was shorter than lowWaterRunMin
+}
+
+// endRun records a command for which the client waits. A client that sends little between such
+// commands gets no mark, because its next small frame would lie below the mark until the timeout.
+func (l *lowWater) endRun() {
+	l.stepwise = l.run < lowWaterRunMin
+	l.run = 0
 }
 
 // widen lengthens the intended time between socket reads to half the interval at which commands are
@@ -26,6 +36,12 @@ func (l *lowWater) widen(interval time.Duration) {
 // record counts a read. The mark falls with the rate at once, but rises only when the rate has
 // doubled, because each change is a system call.
 func (l *lowWater) record(bytes int, now time.Time) {
+	if l.stepwise && l.run < lowWaterRunMin {
+		l.mark = 0
+		l.bytes = 0
+		l.since = now
+		return
+	}
 	l.bytes += bytes
 	took := now.Sub(l.since)
 	span := lowWaterSpan + l.extra

@@ -83,3 +83,25 @@ func TestTheMarkOfABigBodyIsNeverMoreThanWhatIsOwed(t *testing.T) {
 		}
 	}
 }
+
+func TestAClientThatWaitsAfterEveryFewMessagesGetsNoMark(t *testing.T) {
+	for _, size := range []int{300, 4200, 60_000} {
+		for _, run := range []int{1, lowWaterRunMin - 1, 100} {
+			s := newSocket(true)
+			for range 1000 {
+				s.Urgent()
+				s.EndBurst(s.now)
+				s.read(Read{Bytes: 20})
+				for range run {
+					s.now = s.now.Add(100 * time.Microsecond)
+					s.Published()
+					s.EndBurst(s.now)
+					s.read(Read{Bytes: size})
+				}
+			}
+			if pipelines := run >= lowWaterRunMin; (s.changes > 0) != pipelines || s.changes > 3 {
+				t.Errorf("runs of %d messages of %d bytes changed the mark %d times", run, size, s.changes)
+			}
+		}
+	}
+}

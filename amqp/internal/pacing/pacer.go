@@ -76,7 +76,10 @@ func (p *Pacer) AfterRead(r Read, now time.Time) (plan Plan) {
 func (p *Pacer) Urgent() { p.urgent = true }
 
 // Published records a publish, whose submission may be delayed for batching.
-func (p *Pacer) Published() { p.linger.published++ }
+func (p *Pacer) Published() {
+	p.linger.published++
+	p.lowWater.run++
+}
 
 // Prefetch records a prefetch count that the client has set; 0 is unlimited.
 func (p *Pacer) Prefetch(n uint64) { p.acks.setPrefetch(n) }
@@ -84,6 +87,7 @@ func (p *Pacer) Prefetch(n uint64) { p.acks.setPrefetch(n) }
 // Settled records a settlement of about n deliveries. delivered is the number of deliveries that
 // the client was ever sent to settle.
 func (p *Pacer) Settled(o entry.Outcome, n, delivered uint64) {
+	p.lowWater.run++
 	if p.acks.record(n, delivered) || o != entry.Accepted {
 		p.urgent = true
 	}
@@ -96,6 +100,9 @@ func (p *Pacer) EndBurst(now time.Time) (urgent bool) {
 	if urgent {
 		p.acks.submitted = p.acks.settled
 		p.linger.submit(now, p.deferred)
+	}
+	if p.urgent {
+		p.lowWater.endRun()
 	}
 	p.urgent = false
 	p.deferred = !urgent

@@ -29,6 +29,7 @@ const (
 	lingerBriskWindow = 32     // minimum confirm window of a brisk client; a smaller one would lose too much speed
 
 	lowWaterSpans    = 4         // spans measured before the mark moves
+	lowWaterRunMin   = 8         // publishes and settlements in a row that show a pipelining client
 	lowWaterBytesMin = 64        // a lower mark is not worth a timer
 	lowWaterBytesMax = 64 << 10  // highest mark for small messages
 	lowWaterBulk     = 256 << 10 // highest mark within a large body
