@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"slices"
+	"sync/atomic"
 
 	"go.etcd.io/raft/v3"
 )
@@ -27,6 +28,8 @@ type inquiries struct {
 	begun   uint64    // the tick at which the latest round began
 	due     bool      // another round must be started
 	waiting []inquiry // sorted by round
+
+	alone atomic.Uint64 // the result of AloneSince; 0 for none
 }
 
 // Committed returns Raft's read index: at the time of the call, no node knew of a committed entry
@@ -43,6 +46,15 @@ func (g *Group) Committed(ctx context.Context) (uint64, error) {
 	case <-ctx.Done():
 		return 0, fmt.Errorf("group %d: no quorum confirmed the commit index: %w", g.id, ctx.Err())
 	}
+}
+
+// AloneSince reports whether this node is known to lead the group as its only member, and returns
+// an index beyond which no other node has applied an entry. Once this node has applied that index,
+// its state includes everything that any client has seen. Committed renews the knowledge after a
+// change of the members. Safe from any goroutine.
+func (g *Group) AloneSince() (index uint64, alone bool) {
+	index = g.inquiries.alone.Load()
+	return index, index != 0
 }
 
 // inquire queues answer, to be called once with the result of a read-index round that has not begun
@@ -66,6 +78,10 @@ func (g *Group) beginRound() {
 	}
 	if q.life == 0 {
 		q.life = nonce()
+	}
+	if g.lead != nil && g.soleVoter() && len(g.members.raft.GetLearners()) == 0 {
+		status := g.raw.BasicStatus()
+		q.alone.Store(status.GetCommit())
 	}
 	q.due = false
 	q.begun = g.ticks

@@ -77,3 +77,21 @@ func TestWhatIsCommittedIsNotToldWithoutAMajority(t *testing.T) {
 		}
 	})
 }
+
+func TestANodeIsAloneOnlyUntilItsGroupGainsAMember(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ms := cluster(t, 1)
+		m := ms[led(t, ms)]
+		committed, err := m.group().Committed(t.Context())
+		if index, alone := m.group().AloneSince(); err != nil || !alone || index != committed {
+			t.Fatalf("alone is %v since %d, with the commit index %d: %v", alone, index, committed, err)
+		}
+		if err := m.node.AddMember(t.Context(), 2, peerAddress(2)); err != nil {
+			t.Fatal(err)
+		}
+		_, err = m.group().Committed(t.Context())
+		if _, alone := m.group().AloneSince(); alone || err != nil {
+			t.Errorf("alone is %v beside a learner: %v", alone, err)
+		}
+	})
+}

@@ -586,6 +586,7 @@ func (g *Group) fail(err error) {
 
 func (g *Group) stop(err error) {
 	g.err = err
+	g.inquiries.alone.Store(0)
 	g.stopLeading()
 	g.leader = 0 // nothing is proposed from a state that no longer follows the log
 	g.stall.entry.Store(0)
@@ -599,6 +600,7 @@ func (g *Group) stop(err error) {
 
 func (g *Group) setMembers(m membership) {
 	g.members = m
+	g.inquiries.alone.Store(0)
 	g.hasReplica.Store(g.system() || !g.remote() && !g.rebuilding)
 	g.env.peers(g.id, m)
 	g.rewatch()

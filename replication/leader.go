@@ -80,6 +80,7 @@ func (g *Group) stopLeading() {
 		return
 	}
 	g.lead = nil
+	g.inquiries.alone.Store(0)
 	g.submits.leads.Store(false)
 	g.snapshots.drop()
 	g.failWaiters()

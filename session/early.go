@@ -13,8 +13,8 @@ import (
 
 // Previewer is an optional interface of a Submitter. Without it, every reply comes from the log.
 type Previewer interface {
-	// Preview is core.Machine.Preview. If the result is OK, it reflects every entry that was committed
-	// before the call. Preview sets the request's Now, and gives up within about a second.
+	// Preview is core.Machine.Preview. If the result is OK, it reflects every entry that any node had
+	// applied before the call. Preview sets the request's Now, and gives up within about a second.
 	Preview(core.PreviewRequest) core.Preview
 }
 

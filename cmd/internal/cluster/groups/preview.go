@@ -19,22 +19,35 @@ func (r *Replica) Preview(q core.PreviewRequest) core.Preview {
 	if !r.registered.Load() || !r.Local() && r.set.Level(r.ID) < entry.LevelReports {
 		return core.Preview{}
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), previewTimeout)
-	defer cancel()
 	q.Now = r.set.Now(r.ID).UnixMilli()
+	full, _ := r.set.node.ReadOnly()
 	var declined core.Preview
 	if r.Local() {
-		if p, _ := previewQuery.run(r, q, false); !p.OK {
+		final := !full && r.isOnlyCopy()
+		if p, _ := previewQuery.run(r, q, false); !p.OK || final {
 			return p
 		}
 		declined.Supported = true
 	}
-	if full, _ := r.set.node.ReadOnly(); full {
+	if full {
 		return declined
 	}
+	ctx, cancel := context.WithTimeout(context.Background(), previewTimeout)
+	defer cancel()
 	if _, err := r.set.CatchUp(ctx, r.ID); err != nil {
 		return declined
 	}
 	p, _ := previewQuery.Ask(ctx, r.set, r.ID, q)
 	return p
+}
+
+// isOnlyCopy reports whether no other replica can be ahead of this one.
+func (r *Replica) isOnlyCopy() bool {
+	g := r.Raft()
+	if g == nil {
+		return false
+	}
+	since, alone := g.AloneSince()
+	applied, _ := r.State.Applied()
+	return alone && applied >= since
 }
