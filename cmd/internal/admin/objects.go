@@ -117,8 +117,9 @@ func (h *Handler) bindingsBetween(w http.ResponseWriter, r *http.Request, toQueu
 
 func (h *Handler) bindingBetween(w http.ResponseWriter, r *http.Request, toQueue bool) {
 	if at, ok := h.bindingRef(w, r, toQueue); ok {
+		key := api.ListedPropertiesKey(r.PathValue("properties"))
 		one(h, w, r, func(string) []api.Binding { return h.bindingsAt(r, at) },
-			func(b api.Binding) bool { return b.PropertiesKey == api.ListedPropertiesKey(r.PathValue("properties")) })
+			func(b api.Binding) bool { return b.PropertiesKey == key || b.UniqueKey == key })
 	}
 }
 

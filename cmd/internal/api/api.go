@@ -331,6 +331,7 @@ type Binding struct {
 	RoutingKey      string         `json:"routing_key"`
 	Arguments       map[string]any `json:"arguments"`
 	PropertiesKey   string         `json:"properties_key"`
+	UniqueKey       string         `json:"-"` // accepted in a path in place of PropertiesKey
 }
 
 // QueueRef names a queue inside another row.

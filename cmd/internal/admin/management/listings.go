@@ -240,6 +240,7 @@ func bindingRow(b core.BindingInfo) api.Binding {
 	row := api.Binding{
 		Source: b.Source, Vhost: b.Vhost, Destination: b.Destination, DestinationType: "exchange", RoutingKey: b.Key,
 		Arguments: jsontable.Decode(b.Arguments), PropertiesKey: propertiesKeyOf(b.Key, b.Arguments),
+		UniqueKey: uniqueKeyOf(b.Key, b.Arguments),
 	}
 	if b.ToQueue {
 		row.DestinationType = "queue"

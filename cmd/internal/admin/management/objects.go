@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/base64"
+	"encoding/binary"
 	"fmt"
 	"slices"
 
@@ -13,6 +14,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/text/jsontable"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/session"
 )
 
@@ -130,9 +132,9 @@ func (c *Cluster) Bind(ctx context.Context, user string, at api.BindingRef, b ap
 func (c *Cluster) Unbind(ctx context.Context, user string, at api.BindingRef, propertiesKey string) error {
 	at.Source, at.Destination = session.CleanName(at.Source), session.CleanName(at.Destination) // look up the stored names
 	return c.run(ctx, user, at.Vhost, func() (entry.Addressed, error) {
-		b, ok := c.binding(at, propertiesKey)
-		if !ok {
-			return nil, api.NotFound{Err: fmt.Errorf("no binding '%s' from '%s' to '%s'", propertiesKey, at.Source, at.Destination)}
+		b, err := c.binding(at, propertiesKey)
+		if err != nil {
+			return nil, err
 		}
 		body := bindingAt(at, b.Key, b.Arguments)
 		if at.ToQueue {
@@ -146,24 +148,43 @@ func bindingAt(at api.BindingRef, key string, arguments []byte) entry.Binding {
 	return entry.Binding{Ref: adminRef(), Source: at.Source, Destination: at.Destination, Key: key, Arguments: arguments}
 }
 
-func (c *Cluster) binding(at api.BindingRef, propertiesKey string) (core.BindingInfo, bool) {
+func (c *Cluster) binding(at api.BindingRef, propertiesKey string) (core.BindingInfo, error) {
 	var list []core.BindingInfo
 	each(c, newPace(), at.Vhost, listBindingsTo, destination{at.Vhost, at.Destination, at.ToQueue},
 		rowsAtOnce, func(part []core.BindingInfo) {
 			list = append(list, part...)
 		})
-	i := slices.IndexFunc(list, func(b core.BindingInfo) bool {
-		return b.Source == at.Source && propertiesKeyOf(b.Key, b.Arguments) == propertiesKey
+	list = slices.DeleteFunc(list, func(b core.BindingInfo) bool {
+		return b.Source != at.Source ||
+			propertiesKeyOf(b.Key, b.Arguments) != propertiesKey && uniqueKeyOf(b.Key, b.Arguments) != propertiesKey
 	})
-	if i < 0 {
-		return core.BindingInfo{}, false
+	switch len(list) {
+	case 0:
+		return core.BindingInfo{}, api.NotFound{
+			Err: fmt.Errorf("no binding '%s' from '%s' to '%s'", propertiesKey, at.Source, at.Destination),
+		}
+	case 1:
+		return list[0], nil
 	}
-	return list[i], true
+	return core.BindingInfo{}, api.Conflict{Err: fmt.Errorf("%d bindings have the key '%s': use a unique key instead, such as '%s' or '%s'",
+		len(list), propertiesKey, uniqueKeyOf(list[0].Key, list[0].Arguments), uniqueKeyOf(list[1].Key, list[1].Arguments))}
 }
 
-// propertiesKeyOf returns a binding's properties key. RabbitMQ uses another hash; tools take the
-// key from a listing.
+// propertiesKeyOf returns the properties key that a binding has in RabbitMQ, which tools such as
+// Terraform store. Its hash has 32 bits, so two bindings can share a key.
 func propertiesKeyOf(key string, arguments []byte) string {
+	if len(arguments) == 0 {
+		return api.PropertiesKey(key, "")
+	}
+	table, _ := message.ParseTable(jsontable.Sorted(arguments)) // Sorted returns a valid table
+	var hash termHash
+	hash.table(table)
+	return api.PropertiesKey(key, base64.RawURLEncoding.EncodeToString(binary.BigEndian.AppendUint32(nil, uint32(hash))))
+}
+
+// uniqueKeyOf returns a properties key that no other binding shares. Earlier releases listed this
+// key, so requests may still use it.
+func uniqueKeyOf(key string, arguments []byte) string {
 	if len(arguments) == 0 {
 		return api.PropertiesKey(key, "")
 	}

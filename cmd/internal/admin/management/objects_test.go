@@ -95,6 +95,26 @@ func TestExchangesAndBindingsAreMadeAndUndoneOverTheAPI(t *testing.T) {
 	})
 }
 
+func TestABindingIsFoundByThePropertiesKeyOfRabbitMQOrOfEarlierReleases(t *testing.T) {
+	n := start(t, settings(t, 1))
+	ready(t, n)
+	const at = "/api/bindings/%2F/e/amq.headers/e/amq.direct"
+	talk(t, n, []exchange{
+		{"POST", at, `{"routing_key":"k","arguments":{"x-match":"all","n":5,"l":[1.5,true,{"b":"","a":"é"}]}}`, 201, ""},
+		{"GET", at + "/k~sMsIqw", "", 200, "x-match"},
+		{"DELETE", at + "/k~sMsIqw", "", 204, ""},
+		{"POST", at, `{"routing_key":"k","arguments":{"a":1}}`, 201, ""},
+		{"GET", at + "/k~PyMyfvynUn_iSFB30PP9dg", "", 200, "k~Ajat_Q"},
+		{"DELETE", at + "/k~PyMyfvynUn_iSFB30PP9dg", "", 204, ""},
+		// RabbitMQ's hash is the same for these two.
+		{"POST", at, `{"routing_key":"k","arguments":{"a":78290}}`, 201, ""},
+		{"POST", at, `{"routing_key":"k","arguments":{"a":104084}}`, 201, ""},
+		{"DELETE", at + "/k~LsoKYw", "", 409, "k~XQrm-piOSrRxgzWWT71PGw"},
+		{"DELETE", at + "/k~XQrm-piOSrRxgzWWT71PGw", "", 204, ""},
+		{"GET", at + "/k~LsoKYw", "", 200, "78290"},
+	})
+}
+
 func TestABindingMadeOverTheAPIRoutes(t *testing.T) {
 	n := start(t, settings(t, 1))
 	ready(t, n)

@@ -204,7 +204,7 @@ func bindingOfCommand(cmd entry.Addressed) *core.BindingInfo {
 
 // bindingID identifies a binding within its vhost.
 func bindingID(b *core.BindingInfo) [4]string {
-	return [4]string{b.Source, fmt.Sprint(b.ToQueue), b.Destination, propertiesKeyOf(b.Key, jsontable.Sorted(b.Arguments))}
+	return [4]string{b.Source, fmt.Sprint(b.ToQueue), b.Destination, uniqueKeyOf(b.Key, jsontable.Sorted(b.Arguments))}
 }
 
 // bindingText describes a binding for people, with its routing key and arguments as they were
