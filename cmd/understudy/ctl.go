@@ -13,7 +13,7 @@ import (
 
 func ctlCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "ctl COMMAND", Short: "Run a command of rabbitmqctl, rabbitmq-diagnostics or rabbitmq-plugins; a symlink with one of these names does the same",
+		Use: "ctl COMMAND", Short: "Run a command of rabbitmqctl or another of RabbitMQ's tools; a symlink with the tool's name does the same",
 		DisableFlagParsing: true,
 		Run: func(cmd *cobra.Command, args []string) {
 			os.Exit(ctl.Run(cmd.Context(), toolProcess("understudy ctl"), args))
@@ -35,6 +35,8 @@ func standIn() {
 	switch name := filepath.Base(os.Args[0]); {
 	case slices.Contains(ctl.Tools, name):
 		os.Exit(ctl.Run(context.Background(), toolProcess(name), os.Args[1:]))
+	case name == "rabbitmq-server":
+		os.Exit(ctl.Server(context.Background(), toolProcess(name), os.Args[1:], func() int { return runCommand([]string{"serve"}) }))
 	case name == "sh":
 		os.Exit(ctl.Shell(toolProcess(name), os.Args[1:]))
 	}

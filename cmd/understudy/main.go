@@ -29,18 +29,27 @@ func main() {
 	syscall.Umask(0o077) // data directories hold messages and password hashes
 	daemon.UseRabbitMQVolume()
 	standIn()
-	err := root().Execute()
+	if code := runCommand(os.Args[1:]); code != 0 {
+		os.Exit(code)
+	}
+}
+
+// runCommand runs a subcommand, prints its error, and returns the exit code.
+func runCommand(args []string) int {
+	cmd := root()
+	cmd.SetArgs(args)
+	err := cmd.Execute()
 	if err == nil {
-		return
+		return 0
 	}
 	fmt.Fprintln(os.Stderr, "understudy: "+err.Error())
 	if exit := (exitError{}); errors.As(err, &exit) {
-		os.Exit(exit.code)
+		return exit.code
 	}
 	if console.IsUsage(err) || errors.As(err, new(keyring.Error)) {
-		os.Exit(exitUsage)
+		return exitUsage
 	}
-	os.Exit(exitFailure)
+	return exitFailure
 }
 
 // root returns the command with all subcommands.
@@ -110,6 +119,9 @@ func isSwitchValue(arg string) bool {
 
 // suggestion names the subcommand that a mistyped name may have meant.
 func suggestion(cmd *cobra.Command, typed string) string {
+	if typed == "rabbitmq-server" {
+		return "; use serve, or the image with the tag VERSION-rabbitmq"
+	}
 	cmd.SuggestionsMinimumDistance = 2
 	if names := cmd.SuggestionsFor(typed); len(names) > 0 {
 		return "; did you mean " + names[0] + "?"

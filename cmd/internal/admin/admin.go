@@ -198,6 +198,7 @@ func (h *Handler) openRoutes() router {
 		{"POST", signInPath, h.beginSignIn},
 		{"GET", signedInPath, h.finishSignIn},
 		{"GET", "/", h.front},
+		{"GET", "/cli/rabbitmqadmin", serveRabbitMQAdmin},
 		{"GET", "/static/{file}", page.Serve},
 		{"GET", "/static/vendor/{file}", page.Serve},
 	}...)

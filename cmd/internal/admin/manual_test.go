@@ -15,6 +15,7 @@ import (
 // purposes has the manual's description of each route that RabbitMQ does not have.
 var purposes = map[string]string{
 	"/":                                 "the web UI",
+	"/cli/rabbitmqadmin":                "RabbitMQ's script `rabbitmqadmin`, if it is [installed](rabbitmq.md#puppet-and-ansible)",
 	"/health/live":                      "200 while the process responds",
 	"/health/ready":                     "200 while the node is [ready](monitoring.md#health-checks), otherwise 503 with the reason",
 	"/health/active":                    "200 only while this node serves clients; for load balancers",

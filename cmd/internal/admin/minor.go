@@ -49,7 +49,7 @@ func (h *Handler) minorRoutes() router {
 		}},
 		{"PUT", "/api/cluster-name", h.administrators(h.setClusterName)},
 		{"GET", "/api/extensions", fixed([]any{})},
-		{"GET", "/api/feature-flags", fixed(featureFlags)},
+		{"GET", "/api/feature-flags", fixed(FeatureFlags)},
 		{"PUT", "/api/feature-flags/{name}/enable", h.administrators(enableFeature)},
 		{"GET", "/api/deprecated-features", fixed(deprecatedFeatures)},
 		{"GET", "/api/deprecated-features/used", fixed([]any{})},
@@ -110,13 +110,14 @@ func (h *Handler) loginAttempts(w http.ResponseWriter, r *http.Request) {
 	answer(w, http.StatusOK, rows)
 }
 
-// featureFlags are the RabbitMQ feature flags that apply to this broker.
-var featureFlags = []api.FeatureFlag{
+// FeatureFlags are the RabbitMQ feature flags that apply to this broker.
+var FeatureFlags = []api.FeatureFlag{
 	flag("detailed_queues_endpoint", "/api/queues/detailed"),
 	flag("drop_unroutable_metric", "Counts dropped unroutable messages"),
 	flag("empty_basic_get_metric", "Counts basic.get calls on empty queues"),
 	flag("implicit_default_bindings", "Every queue is bound to the default exchange without a binding of its own"),
 	flag("khepri_db", "Definitions are replicated by Raft"),
+	flag("maintenance_mode_status", "rabbitmq-upgrade drain and revive"),
 	flag("message_containers", "Messages are converted between protocols only when needed"),
 	flag("quorum_queue", "Quorum queues"),
 	flag("rabbit_exchange_type_local_random", "The exchange type x-local-random"),
@@ -154,7 +155,7 @@ func deprecated(name string, permitted bool, desc string) api.DeprecatedFeature 
 // enableFeature accepts any known feature flag without a change, because all are always enabled.
 func enableFeature(w http.ResponseWriter, r *http.Request) {
 	name := r.PathValue("name")
-	if !slices.ContainsFunc(featureFlags, func(f api.FeatureFlag) bool { return f.Name == name }) {
+	if !slices.ContainsFunc(FeatureFlags, func(f api.FeatureFlag) bool { return f.Name == name }) {
 		fail(w, http.StatusBadRequest, "bad_request", "unsupported") // RabbitMQ's wording
 		return
 	}

@@ -3,10 +3,13 @@ package api
 // Paths that only the data directory's socket serves.
 const (
 	// StopPath stops the node but not its process, on POST. While the node is stopped, GET returns
-	// its name, and every other path 503.
+	// its name, and the API's other paths 503.
 	StopPath = "/api/node/stop"
 	// StartPath starts a stopped node, on POST.
 	StartPath = "/api/node/start"
+	// MaintenancePath marks a stopped node as being in maintenance mode, on POST. GET succeeds only
+	// in that mode.
+	MaintenancePath = "/api/node/maintenance"
 )
 
 // AlarmLimits changes when a node blocks publishers. An omitted limit stays as it is.

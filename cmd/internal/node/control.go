@@ -8,8 +8,10 @@ import (
 	"math"
 	"net/http"
 	"sync"
+	"sync/atomic"
 
 	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
+	"github.com/understudy-mq/understudy/cmd/internal/admin"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/host/alarm"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
@@ -110,10 +112,25 @@ func (c *Control) Rest() (wanted <-chan struct{}, release func() error, err erro
 		_ = http.NewResponseController(w).Flush() // send the response before the server is closed
 		once()
 	})
+	var maintenance atomic.Bool
+	routes.HandleFunc(api.MaintenancePath, func(w http.ResponseWriter, r *http.Request) {
+		if r.Method == http.MethodPost {
+			maintenance.Store(true)
+		} else if !maintenance.Load() {
+			w.WriteHeader(http.StatusNotFound)
+		}
+	})
+	routes.HandleFunc("GET /api/feature-flags", func(w http.ResponseWriter, _ *http.Request) { // Ansible reads them before revive
+		w.Header().Set("Content-Type", contentTypeJSON)
+		_ = json.NewEncoder(w).Encode(admin.FeatureFlags)
+	})
 	routes.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", contentTypeJSON)
 		w.WriteHeader(http.StatusServiceUnavailable)
-		_ = json.NewEncoder(w).Encode(api.Health{Status: "failed", Reason: "it was stopped with stop_app: run rabbitmqctl start_app"})
+		_ = json.NewEncoder(w).Encode(api.Health{
+			Status: "failed",
+			Reason: "it was stopped with stop_app or drain: run rabbitmqctl start_app",
+		})
 	})
 	server := &http.Server{Handler: routes, ReadHeaderTimeout: httpHeaderTimeout, IdleTimeout: httpIdleTimeout}
 	go func() {

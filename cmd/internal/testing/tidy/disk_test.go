@@ -11,7 +11,7 @@ var pastVFS = map[string]string{
 	"amqp/v091/wire/internal/gen":  "a generator: what it writes is committed",
 	"cmd/golden":                   "tests",
 	"cmd/internal/host/certs":      "certstest: tests",
-	"cmd/internal/tools/ctl":       "an export, for whoever runs the command",
+	"cmd/internal/tools/ctl":       "an export, a pid file, a log and the list of plugins, all outside the data directory",
 	"cmd/internal/node/rehearsal":  "a copy, which the next start throws away",
 	"cmd/internal/testing/manual":  "tests",
 	"cmd/internal/host/datadir":    "the lock file, which has no content",

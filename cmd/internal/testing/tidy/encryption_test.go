@@ -17,6 +17,7 @@ var pastEncryption = map[string]string{
 	"cmd/internal/host/alarm/gauges.go":         "asks for the free space",
 	"cmd/internal/access/audit/audit.go":        "the default of an option that the node sets",
 	"cmd/internal/tools/ctl/objects.go":         "an export, to the caller's path",
+	"cmd/internal/tools/ctl/server.go":          "the pid file, the log and the list of plugins",
 	"cmd/internal/host/datadir/dir.go":          "the lock file, and the file system below the encryption",
 	"cmd/internal/site/drill/protocol.go":       "below the copy's own encryption",
 	"cmd/internal/node/rehearsal/rehearsal.go":  "writes to /proc",

@@ -1,5 +1,5 @@
-// Package ctl stands in for rabbitmqctl, rabbitmq-diagnostics and rabbitmq-plugins. It is a client
-// of the admin API, so validation, permissions and the audit log are those of that API.
+// Package ctl stands in for RabbitMQ's programs, such as rabbitmqctl and rabbitmq-server. It is a
+// client of the admin API, so validation, permissions and the audit log are those of that API.
 //
 // Guarantees: a command has the arguments, standard output and exit code that it has in RabbitMQ
 // 4.2, as testdata/rabbitmq.txt records them. A command that cannot be carried out here is refused
@@ -8,5 +8,5 @@
 // Not guaranteed: the wording on standard error; the order of rows; facts about Erlang, which are
 // omitted from reports and empty in listings.
 //
-// Concurrency: each call of Run is independent.
+// Concurrency: each call of Run is independent. Server changes the environment of the process.
 package ctl

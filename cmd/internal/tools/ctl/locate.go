@@ -58,6 +58,8 @@ func (c *call) newRequest(method, path string, body io.Reader) (r *http.Request,
 	return r, nil
 }
 
+var errNotRunning = errors.New("no node is running")
+
 func (c *call) dial(ctx context.Context, _, _ string) (net.Conn, error) {
 	dir, err := c.dataDirectory()
 	if err != nil {
@@ -69,7 +71,7 @@ func (c *call) dial(ctx context.Context, _, _ string) (net.Conn, error) {
 		return nil, fmt.Errorf("%w for its data directory %s: run this as the node's user or with sudo, or set %s and %s",
 			os.ErrPermission, dir, urlVariable, userVariable)
 	case errors.Is(err, os.ErrNotExist) || errors.Is(err, syscall.ECONNREFUSED):
-		return nil, fmt.Errorf("no node is running in the data directory %s: start it, or name another with --data or UNDERSTUDY_DATA", dir)
+		return nil, fmt.Errorf("%w in the data directory %s: start it, or name another with --data or UNDERSTUDY_DATA", errNotRunning, dir)
 	}
 	return conn, err
 }
@@ -103,9 +105,9 @@ func (c *call) dataDirectory() (string, error) {
 // readyWait is how long a command waits for a node that is starting or electing a leader.
 const readyWait = 5 * time.Second
 
-// connect learns the node's name, and waits for the state that the command needs.
-func (c *call) connect() error {
-	if c.command.needs == needsNothing {
+// connect learns the node's name, and waits for the state that a command needs.
+func (c *call) connect(state need) error {
+	if state == needsNothing {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(c.ctx, readyWait)
@@ -113,11 +115,11 @@ func (c *call) connect() error {
 	_, err := poll(ctx, func() (bool, error) {
 		err := c.identify()
 		if errors.As(err, new(notReady)) {
-			return c.command.needs == needsProcess, err
+			return state == needsProcess, err
 		}
 		return !errors.Is(err, errNameUnknown), err
 	})
-	if errors.As(err, new(notReady)) && c.command.needs == needsProcess {
+	if errors.As(err, new(notReady)) && state == needsProcess {
 		return nil
 	}
 	return err

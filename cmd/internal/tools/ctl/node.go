@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
@@ -41,7 +40,8 @@ var nodeCommands = []command{
 		usage: "set_cluster_name NAME", banner: "Setting cluster name to {0} ...",
 		run: func(c *call) error { return c.put(path("cluster-name"), object{"name": c.args[0]}) },
 	},
-	{usage: "list_feature_flags [COLUMN...]", banner: "Listing feature flags ...", run: list},
+	{usage: "eval EXPRESSION", needs: needsNothing, run: eval},
+	{usage: "list_feature_flags [COLUMN...]", banner: "Listing feature flags ...", needs: needsProcess, run: listFeatureFlags},
 	{
 		usage: "enable_feature_flag NAME [-e/--experimental] [-o/--opt-in]", run: enableFeatureFlag, announce: func(c *call) string {
 			if c.args[0] == "all" {
@@ -59,6 +59,15 @@ func serverVersion(c *call) error {
 		c.report(version, object{"result": "ok", "value": version})
 	}
 	return err
+}
+
+func listFeatureFlags(c *call) error {
+	if !c.isDrained() {
+		if err := c.connect(needsReady); err != nil {
+			return err
+		}
+	}
+	return list(c)
 }
 
 func enableFeatureFlag(c *call) error {
@@ -108,19 +117,20 @@ func (c *call) awaitReady(grace context.Context) error {
 	})
 }
 
-// wait waits until the node is ready, and fails if the given process ends. A node writes no pid
-// file, so one that does not exist is not waited for.
+// wait waits until the node is ready, and fails if the given process ends. Only rabbitmq-server
+// writes a pid file, so one that does not exist is not waited for.
 func wait(c *call) error {
 	process := c.number("pid")
 	if len(c.args) == 0 && process <= 0 {
 		return c.misuse("No pid or pidfile specified")
 	}
+	began := time.Now()
 	err := c.await(c.identify, func() error {
-		if len(c.args) > 0 {
+		if len(c.args) > 0 && time.Since(began) > min(readyWait, c.timeout()/2) { // a starting node first replaces a stale file
 			text, _ := os.ReadFile(c.args[0])
 			process, _ = strconv.Atoi(strings.TrimSpace(string(text)))
 		}
-		if process > 0 && syscall.Kill(process, 0) == syscall.ESRCH {
+		if process > 0 && hasEnded(process) {
 			return fail(exitSoftware, "process is not running.")
 		}
 		return nil

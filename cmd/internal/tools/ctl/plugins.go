@@ -10,8 +10,9 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
 
-// explicitPlugin is the only plugin that is listed as explicitly enabled. Configuration tools try
-// to disable every other such plugin that they do not know.
+// explicitPlugin is the only plugin that is listed as explicitly enabled, if there is no file
+// enabled_plugins. Configuration tools try to disable every other such plugin that they do not
+// know.
 const explicitPlugin = "rabbitmq_management"
 
 const pluginFlags = " [PLUGIN...] [--all] [--online] [--offline]"
@@ -20,16 +21,27 @@ var pluginCommands = []command{
 	{
 		usage: "list [PATTERN] [-m/--minimal] [-v/--verbose] [-E/--enabled] [-e/--implicitly-enabled]",
 		needs: needsNothing,
-		run:   listPlugins,
+		run:   withPlugins(listPlugins),
 		announce: func(c *call) string {
 			return `Listing plugins with pattern "` + cmp.Or(when(len(c.args) > 0, "{0}"), ".*") + `" ...`
 		},
 	},
-	{usage: "enable" + pluginFlags, needs: needsNothing, run: enablePlugins},
-	{usage: "disable" + pluginFlags, needs: needsNothing, run: disablePlugins},
+	{usage: "enable" + pluginFlags, needs: needsNothing, run: withPlugins(enablePlugins)},
+	{usage: "set [PLUGIN...] [--online] [--offline]", needs: needsNothing, run: withPlugins(setPlugins)},
+	{usage: "disable" + pluginFlags, needs: needsNothing, run: withPlugins(disablePlugins)},
 	{
-		usage: "is_enabled PLUGIN... [--online] [--offline]", needs: needsNothing, run: isEnabled,
+		usage: "is_enabled PLUGIN... [--online] [--offline]", needs: needsNothing, run: withPlugins(isEnabled),
 	},
+}
+
+func withPlugins(run func(*call, pluginFile) error) func(*call) error {
+	return func(c *call) error {
+		f, err := c.readPlugins()
+		if err != nil {
+			return err
+		}
+		return run(c, f)
+	}
 }
 
 func isBuiltIn(plugin string) bool { return slices.Contains(api.BuiltInPlugins, plugin) }
@@ -49,13 +61,17 @@ func (c *call) inform(line string) {
 	}
 }
 
-func listPlugins(c *call) error {
+func listPlugins(c *call, f pluginFile) error {
 	pattern, err := regexp.Compile(strings.Join(c.args, ""))
 	if err != nil {
 		return fail(exitData, "%q is not a regular expression", c.args[0])
 	}
+	mark := func(name string) string {
+		return cmp.Or(when(slices.Contains(f.names, name), "E"), when(f.isOn(name), "e"), " ")
+	}
+	selected := cmp.Or(when(c.on("implicitly-enabled"), "Ee"), when(c.on("enabled"), "E"), "Ee ")
 	names := slices.DeleteFunc(slices.Clone(api.BuiltInPlugins), func(name string) bool {
-		return !pattern.MatchString(name) || c.on("enabled") && !c.on("implicitly-enabled") && name != explicitPlugin
+		return !pattern.MatchString(name) || !strings.Contains(selected, mark(name))
 	})
 	running := c.pluginNode()
 	width := slices.Max(append(convert(names, func(name string) int { return len(name) }), 0))
@@ -65,15 +81,15 @@ func listPlugins(c *call) error {
 			cmp.Or(when(running, "* = running on "+c.node), "[failed to contact "+c.node+" - status not shown]") + "\n |/")
 		lines = convert(names, func(name string) string {
 			return fmt.Sprintf("[%s%s] %-*s %s",
-				cmp.Or(when(name == explicitPlugin, "E"), "e"), cmp.Or(when(running, "*"), " "), width, name, api.CompatibleVersion)
+				mark(name), cmp.Or(when(running && f.isOn(name), "*"), " "), width, name, api.CompatibleVersion)
 		})
 	}
 	c.report(strings.Join(lines, "\n"), object{
 		"status": cmp.Or(when(running, "running"), "node_down"), "format": "normal", "plugins": convert(names, func(name string) object {
 			return object{
 				"name":    name,
-				"enabled": cmp.Or(when(name == explicitPlugin, "enabled"), "implicit"),
-				"running": running,
+				"enabled": map[string]string{"E": "enabled", "e": "implicit", " ": "not_enabled"}[mark(name)],
+				"running": running && f.isOn(name),
 				"version": api.CompatibleVersion,
 			}
 		}),
@@ -81,19 +97,31 @@ func listPlugins(c *call) error {
 	return nil
 }
 
-// changePlugins prints the result of enable or disable, neither of which changes anything.
-func (c *call) changePlugins(verb string, refused error) error {
-	if len(c.args) == 0 && !c.on("all") {
+// changePlugins records the new list of enabled plugins, unless the change is refused, and prints
+// the result.
+func (c *call) changePlugins(verb string, before pluginFile, names []string, refused error) error {
+	if len(c.args) == 0 && !c.on("all") && c.command.name() != "set" {
 		return c.misuse("not enough arguments")
 	}
-	c.pluginNode()
+	running := c.pluginNode()
 	c.inform(verb + " plugins on node " + c.node + ":\n" + strings.Join(c.args, "\n"))
 	if refused != nil {
 		return refused
 	}
-	c.report("The following plugins have been configured:\n  "+strings.Join(api.BuiltInPlugins, "\n  ")+
-		"\nApplying plugin configuration to "+c.node+"...\nPlugin configuration unchanged.",
-		object{"set": api.BuiltInPlugins, "enabled": []string{}, "started": []string{}, "stopped": []string{}})
+	changed, err := before.save(names)
+	if err != nil {
+		return err
+	}
+	after := pluginFile{before.path, names}
+	if running && !c.on("offline") && after.isOn(metricsPlugin) != before.isOn(metricsPlugin) {
+		return fail(exitSoftware, "%s is updated, but the change of %s takes effect only when you restart the node",
+			after.path, metricsPlugin)
+	}
+	on := slices.DeleteFunc(slices.Clone(api.BuiltInPlugins), func(name string) bool { return !after.isOn(name) })
+	c.report("The following plugins have been configured:\n  "+strings.Join(on, "\n  ")+
+		"\nApplying plugin configuration to "+c.node+"...\n"+cmp.Or(when(changed, "Updated "+after.path),
+		"Plugin configuration unchanged."),
+		object{"set": on, "enabled": []string{}, "started": []string{}, "stopped": []string{}})
 	return nil
 }
 
@@ -106,17 +134,28 @@ func (c *call) missingPlugins(code int) error {
 	return nil
 }
 
-func enablePlugins(c *call) error { return c.changePlugins("Enabling", c.missingPlugins(exitSoftware)) }
-
-func disablePlugins(c *call) error {
-	var refused error
-	if c.on("all") || slices.ContainsFunc(c.args, isBuiltIn) {
-		refused = fail(exitSoftware, "A built-in plugin cannot be disabled. Restrict its use with permissions, --admin or --bridge-hosts instead")
+func enablePlugins(c *call, f pluginFile) error {
+	names := slices.Concat(f.names, c.args)
+	if c.on("all") {
+		names = append(names, api.BuiltInPlugins...)
 	}
-	return c.changePlugins("Disabling", refused)
+	return c.changePlugins("Enabling", f, names, c.missingPlugins(exitSoftware))
 }
 
-func isEnabled(c *call) error {
+func setPlugins(c *call, f pluginFile) error {
+	return c.changePlugins("Enabling", f, c.args, c.missingPlugins(exitSoftware))
+}
+
+func disablePlugins(c *call, f pluginFile) error {
+	names := slices.DeleteFunc(slices.Clone(f.names), func(name string) bool { return slices.Contains(c.args, name) })
+	var refused error
+	if c.on("all") || slices.ContainsFunc(c.args, pluginFile{f.path, names}.isOn) {
+		refused = fail(exitSoftware, "A built-in plugin cannot be disabled. Restrict its use with permissions, --admin or --bridge-hosts instead")
+	}
+	return c.changePlugins("Disabling", f, names, refused)
+}
+
+func isEnabled(c *call, f pluginFile) error {
 	subject := "Plugin " + c.args[0] + " is"
 	if len(c.args) > 1 {
 		subject = "Plugins " + strings.Join(c.args, ", ") + " are"
@@ -127,6 +166,9 @@ func isEnabled(c *call) error {
 	c.inform("Asking node " + c.node + " if p" + subject[1:] + " enabled...")
 	if err := c.missingPlugins(exitUnavailable); err != nil {
 		return err
+	}
+	if slices.Contains(c.args, metricsPlugin) && !f.isOn(metricsPlugin) {
+		return fail(exitUnavailable, "Plugin %s is not enabled in %s", metricsPlugin, f.path)
 	}
 	text := subject + " enabled on node " + c.node
 	c.report(text, object{"message": text, "result": "ok"})

@@ -15,7 +15,7 @@ import (
 )
 
 // Tools are the names of RabbitMQ's programs that Run stands in for.
-var Tools = []string{"rabbitmqctl", "rabbitmq-diagnostics", "rabbitmq-plugins"}
+var Tools = []string{"rabbitmqctl", "rabbitmq-diagnostics", "rabbitmq-plugins", "rabbitmq-queues", "rabbitmq-streams", "rabbitmq-upgrade"}
 
 // Process is the environment of a command line.
 type Process struct {
@@ -69,6 +69,11 @@ func Run(ctx context.Context, p Process, args []string) int {
 	if err == nil {
 		err = c.execute()
 	}
+	return c.finish(err)
+}
+
+// finish prints a command's error, if any, and returns the exit code.
+func (c *call) finish(err error) int {
 	if c.web != nil {
 		c.web.CloseIdleConnections()
 	}
@@ -92,7 +97,7 @@ func (c *call) execute() error {
 	ctx, cancel := context.WithTimeout(c.ctx, c.timeout())
 	defer cancel()
 	c.ctx = ctx
-	if err := c.connect(); err != nil {
+	if err := c.connect(c.command.needs); err != nil {
 		return err
 	}
 	if banner := c.banner(); banner != "" && !c.quiet() && !c.isJSON() && c.flags["formatter"] != "csv" {

@@ -122,6 +122,11 @@ func status(c *call) error {
 	size := func(n int64) string {
 		return strconv.FormatFloat(math.Round(float64(n)/sizeUnits[unit]*1e4)/1e4, 'f', -1, 64) + " " + unit
 	}
+	if c.isDrained() {
+		c.report(section("Runtime", "Is under maintenance?: true", "RabbitMQ version: "+api.CompatibleVersion, "Node name: "+c.node),
+			object{"is_under_maintenance": true, "rabbitmq_version": api.CompatibleVersion})
+		return nil
+	}
 	var vhosts []api.Name
 	s, err := c.survey()
 	if err = cmp.Or(err, c.get(path("vhosts")+"?columns=name", &vhosts)); err != nil {

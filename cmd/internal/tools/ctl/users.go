@@ -157,24 +157,34 @@ func setTags(kind string) func(*call) error {
 	return func(c *call) error { return c.put(path(kind, c.args[0]), object{"tags": c.args[1:]}) }
 }
 
-// authenticate logs in to the admin API, which checks the password before the tags.
 func authenticate(c *call) error {
 	password, err := c.password(1)
 	if err != nil {
 		return err
 	}
-	if strings.Contains(c.args[0], ":") {
-		return fail(exitUsage, "HTTP cannot authenticate a user name with a colon: log in with an AMQP client instead")
-	}
-	err = c.send(http.MethodGet, path("whoami"), nil, func(r *http.Request) { r.SetBasicAuth(c.args[0], password) })
-	switch {
-	case err == nil || err.Error() == "Not management user":
-		c.say("Success")
-		return nil
-	case hasStatus(err, http.StatusUnauthorized):
+	switch valid, err := c.checkPassword(c.args[0], password); {
+	case err != nil:
+		return err
+	case !valid:
 		return fail(exitData, "failed to authenticate user %q: invalid credentials", c.args[0])
 	}
-	return err
+	c.say("Success")
+	return nil
+}
+
+// checkPassword logs in to the admin API, which checks the password before the tags.
+func (c *call) checkPassword(user, password string) (valid bool, err error) {
+	if strings.Contains(user, ":") {
+		return false, fail(exitUsage, "HTTP cannot authenticate a user name with a colon: log in with an AMQP client instead")
+	}
+	err = c.send(http.MethodGet, path("whoami"), nil, func(r *http.Request) { r.SetBasicAuth(user, password) })
+	switch {
+	case err == nil || err.Error() == "Not management user":
+		return true, nil
+	case hasStatus(err, http.StatusUnauthorized):
+		return false, nil
+	}
+	return false, err
 }
 
 func announceHash(c *call) string {

@@ -40,7 +40,7 @@ func Run(o node.Options) error {
 		if err != nil {
 			return err
 		}
-		why := awaitStop(n, signals)
+		why := awaitStop(n, o, signals)
 		if why == signalled {
 			notify(extendTimeout(cfg.Drain()+extension) + "STOPPING=1")
 			return drain(n, cfg, signals, o.Logger)
@@ -84,7 +84,7 @@ func awaitStartApp(n *node.Node, signals <-chan os.Signal, logger *slog.Logger) 
 }
 
 // awaitStop announces the node once it serves. It returns when the node has to stop.
-func awaitStop(n *node.Node, signals <-chan os.Signal) stopCause {
+func awaitStop(n *node.Node, o node.Options, signals <-chan os.Signal) stopCause {
 	up, ends := context.WithCancel(context.Background())
 	defer ends()
 	go announce(up, n)
@@ -92,6 +92,7 @@ func awaitStop(n *node.Node, signals <-chan os.Signal) stopCause {
 		select {
 		case <-started:
 			fmt.Println("ready:", n.Describe())
+			logStartup(o, n.Listeners())
 			if os.Getenv("GOMAXPROCS") == "" {
 				go process.FitProcessors(task.WithOrigin(up, n.Tasks().Origin()), process.WatchPauses(n.LogReads))
 			}

@@ -1,0 +1,100 @@
+package main
+
+import (
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"testing"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/tools/ctl"
+	"github.com/understudy-mq/understudy/cmd/loopback"
+)
+
+// commands.txt lists the commands of RabbitMQ 4.2.5 and of its plugins.
+func TestEveryCommandOfRabbitMQWorksOrNamesItsAlternative(t *testing.T) {
+	text, err := os.ReadFile("../internal/tools/ctl/testdata/commands.txt")
+	succeeds(t, err)
+	for name := range strings.FieldsSeq(string(text)) {
+		if out, code := ctlWith(t, nil, name, "--help"); code != 0 && !strings.Contains(out, "does not support '"+name+"': ") {
+			t.Errorf("%s: exit %d, %s", name, code, out)
+		}
+	}
+}
+
+func TestTheLogHasTheLineThatTestcontainersWaitsFor(t *testing.T) {
+	t.Parallel()
+	s := serveNode(t)
+	s.signal(syscall.SIGTERM)
+	if s.exit(); strings.Count(s.log.String(), "Server startup complete;") != 1 {
+		t.Errorf("the log is:\n%s", s.log)
+	}
+}
+
+func TestScriptsForRabbitMQStartProvisionAndStopANode(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	ports := loopback.Addresses(t, 3)
+	script := exec.Command("bash", "../internal/tools/ctl/testdata/lifecycle.sh", dir)
+	script.Env = []string{
+		asProgram + "=1", "PATH=" + links(t, ctl.Tools...) + ":" + links(t, "rabbitmq-server") + ":" + os.Getenv("PATH"),
+		"UNDERSTUDY_AMQP=" + ports[0], "UNDERSTUDY_ADMIN=" + ports[1], "UNDERSTUDY_PEER=" + ports[2],
+		"UNDERSTUDY_GROUPS=1", "UNDERSTUDY_DISK_FREE_MIN=0", "GORACE=atexit_sleep_ms=0",
+	}
+	if out, err := script.CombinedOutput(); err != nil {
+		t.Errorf("%v:\n%s", err, out)
+	}
+}
+
+func TestPluginCommandsEditEnabledPlugins(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "enabled_plugins")
+	env := map[string]string{"RABBITMQ_ENABLED_PLUGINS_FILE": file, "UNDERSTUDY_DATA": t.TempDir(), "UNDERSTUDY_RABBITMQ_CONFIG": "true"}
+	const shovel, both = "[rabbitmq_shovel].\n", "[rabbitmq_prometheus,rabbitmq_shovel].\n"
+	for _, c := range []struct {
+		before, args, after string
+		code                int
+	}{
+		{"", "enable --offline rabbitmq_shovel", shovel, 0},
+		{"\ufeff% a comment\r\n[ 'rabbitmq_shovel'\r\n].", "--offline enable rabbitmq_prometheus", both, 0},
+		{both, "disable rabbitmq_prometheus", shovel, 0},
+		{both, "set rabbitmq_shovel", shovel, 0},
+		{"[other,rabbitmq_shovel].", "disable other", shovel, 0},
+		{shovel, "enable rabbitmq_prometheus other", shovel, 70},
+		{shovel, "disable rabbitmq_shovel", shovel, 70},
+		{"[broken", "enable rabbitmq_shovel", "[broken", 70},
+		{shovel, "is_enabled --offline rabbitmq_prometheus", shovel, 69},
+		{both, "is_enabled --offline rabbitmq_prometheus", both, 0},
+	} {
+		succeeds(t, os.WriteFile(file, []byte(c.before), 0o600))
+		out, code := ctlWith(t, env, strings.Fields(c.args)...)
+		if after, _ := os.ReadFile(file); code != c.code || string(after) != c.after {
+			t.Errorf("%s on %q: exit %d and %q, want %d and %q\n%s", c.args, c.before, code, after, c.code, c.after, out)
+		}
+	}
+	delete(env, "UNDERSTUDY_RABBITMQ_CONFIG")
+	ctlWith(t, env, "set", "rabbitmq_federation")
+	if after, _ := os.ReadFile(file); string(after) != both {
+		t.Errorf("a file that the node does not read was changed to %q", after)
+	}
+}
+
+func TestAwaitOnlineQuorumPlusOneWaitsUntilTheNodeMayStop(t *testing.T) {
+	var checks atomic.Int32
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == api.StopPath || strings.HasSuffix(r.URL.Path, "quorum-critical") && checks.Add(1) < 3 {
+			w.WriteHeader(http.StatusServiceUnavailable)
+		}
+		_, _ = io.WriteString(w, "{}")
+	}))
+	defer node.Close()
+	out, code := ctlWith(t, map[string]string{"UNDERSTUDY_ADMIN_URL": node.URL}, "await_online_quorum_plus_one")
+	if code != 0 || checks.Load() != 3 {
+		t.Errorf("exit %d after %d checks, want 0 after 3: %s", code, checks.Load(), out)
+	}
+}
