@@ -6,7 +6,8 @@
 // version, with the modules in go.sum. The same commit, version and Go release give the same bytes.
 //
 // Not guaranteed: that the release matches the working tree. The binary has no uncommitted changes,
-// but the packages' other files come from the working tree.
+// but the packages' other files come from the working tree. The switching image has Debian's
+// current packages, so its bytes change when Debian updates one of them.
 //
 // Concurrency: only one run at a time may write to an output directory.
 package main

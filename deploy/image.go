@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/pem"
 	"io"
+	"maps"
 	"strings"
 	"time"
 
@@ -34,46 +35,14 @@ func (r *release) image(b build) error {
 		{name: "var/lib/rabbitmq/mnesia/", mode: 0o700, owner: imageUser},
 	}
 	programs := []entry{{name: "usr/bin/understudy", path: b.binary, mode: 0o755}}
-	for _, name := range []string{
-		"usr/bin/rabbitmqctl", "usr/bin/rabbitmq-diagnostics", "usr/bin/rabbitmq-plugins", "usr/bin/sh", "bin/sh",
-	} {
-		programs = append(programs, entry{name: name, link: "/usr/bin/understudy", mode: 0o777})
-	}
-	image := mutate.MediaType(empty.Image, "application/vnd.docker.distribution.manifest.v2+json")
-	for _, entries := range [][]entry{base, programs} {
-		var layer bytes.Buffer
-		if err := r.tar(&layer, entries); err != nil {
-			return err
-		}
-		l, err := tarball.LayerFromOpener(func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(layer.Bytes())), nil })
-		if err != nil {
-			return err
-		}
-		if image, err = mutate.Append(image, mutate.Addendum{Layer: l, History: v1.History{Created: v1.Time{Time: r.at}}}); err != nil {
-			return err
-		}
-	}
-	image, err := mutate.ConfigFile(image, r.config(image, b))
+	programs = append(programs, programLinks("usr/bin", tools...)...)
+	programs = append(programs, programLinks("usr/bin", "sh")...)
+	programs = append(programs, programLinks("bin", "sh")...)
+	image, err := r.withLayers(empty.Image, base, programs)
 	if err != nil {
 		return err
 	}
-	tag, err := name.NewTag("understudy:" + r.version)
-	if err != nil {
-		return err
-	}
-	return tarball.WriteToFile(r.file(b, "_image.tar"), tag, image)
-}
-
-func (r *release) config(image v1.Image, b build) *v1.ConfigFile {
-	c, err := image.ConfigFile()
-	if err != nil {
-		panic(err) // the image is in memory
-	}
-	c = c.DeepCopy()
-	c.OS = "linux"
-	c.Architecture = b.arch
-	c.Created = v1.Time{Time: r.at}
-	c.Config = v1.Config{
+	return r.writeImage(r.file(b, "_image.tar"), r.version, b, image, v1.Config{
 		User: "10001:10001", WorkingDir: home, Entrypoint: []string{"/usr/bin/understudy"}, Cmd: []string{"serve"},
 		Env:     []string{"PATH=/usr/bin", "UNDERSTUDY_DATA=" + home + "/data", "UNDERSTUDY_IMAGE=1"},
 		Volumes: map[string]struct{}{home: {}}, StopSignal: "SIGTERM",
@@ -84,15 +53,73 @@ func (r *release) config(image v1.Image, b build) *v1.ConfigFile {
 			Timeout:     5 * time.Second,
 			StartPeriod: time.Minute,
 		},
-		Labels: map[string]string{
-			"org.opencontainers.image.title":    "Understudy",
-			"org.opencontainers.image.version":  r.version,
-			"org.opencontainers.image.revision": r.commit,
-			"org.opencontainers.image.source":   "https://" + modulePath,
-			"org.opencontainers.image.licenses": "Apache-2.0",
-		},
+		Labels: map[string]string{"org.opencontainers.image.licenses": "Apache-2.0"},
+	})
+}
+
+// tools are the command-line tools of RabbitMQ that the program stands in for.
+var tools = []string{"rabbitmqctl", "rabbitmq-diagnostics", "rabbitmq-plugins", "rabbitmq-queues", "rabbitmq-streams", "rabbitmq-upgrade"}
+
+// programLinks returns a symbolic link to the program for each name in a directory.
+func programLinks(dir string, names ...string) (links []entry) {
+	for _, name := range names {
+		links = append(links, entry{name: dir + "/" + name, link: "/usr/bin/understudy", mode: 0o777})
 	}
-	return c
+	return links
+}
+
+// withLayers returns the image with one more layer for each list of files.
+func (r *release) withLayers(image v1.Image, layers ...[]entry) (v1.Image, error) {
+	for _, entries := range layers {
+		var archive bytes.Buffer
+		err := r.tar(&archive, entries)
+		if err != nil {
+			return nil, err
+		}
+		if image, err = r.withArchive(image, archive.Bytes()); err != nil {
+			return nil, err
+		}
+	}
+	return image, nil
+}
+
+// withArchive returns the image with a tar archive as one more layer.
+func (r *release) withArchive(image v1.Image, archive []byte) (v1.Image, error) {
+	open := func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(archive)), nil }
+	layer, err := tarball.LayerFromOpener(open, tarball.WithCompressedCaching)
+	if err != nil {
+		return nil, err
+	}
+	return mutate.Append(image, mutate.Addendum{Layer: layer, History: v1.History{Created: v1.Time{Time: r.at}}})
+}
+
+// writeImage writes an image to a file, with its settings and the release's labels.
+func (r *release) writeImage(file, tag string, b build, image v1.Image, settings v1.Config) error {
+	c, err := image.ConfigFile()
+	if err != nil {
+		return err
+	}
+	c = c.DeepCopy()
+	c.OS = "linux"
+	c.Architecture = b.arch
+	c.Created = v1.Time{Time: r.at}
+	c.Config = settings
+	c.Config.Labels = map[string]string{
+		"org.opencontainers.image.title":    "Understudy",
+		"org.opencontainers.image.version":  r.version,
+		"org.opencontainers.image.revision": r.commit,
+		"org.opencontainers.image.source":   "https://" + modulePath,
+	}
+	maps.Copy(c.Config.Labels, settings.Labels)
+	image, err = mutate.ConfigFile(mutate.MediaType(image, "application/vnd.docker.distribution.manifest.v2+json"), c)
+	if err != nil {
+		return err
+	}
+	reference, err := name.NewTag("understudy:" + tag)
+	if err != nil {
+		return err
+	}
+	return tarball.WriteToFile(file, reference, image)
 }
 
 // authorities returns the CAs that browsers trust, which the image uses to verify HTTPS servers.

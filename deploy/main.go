@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"time"
 
@@ -28,6 +29,7 @@ type release struct {
 	at      time.Time // the commit's time, used as the time of every file
 	work    string    // temporary directory
 	dist    string
+	binary  string // if set, only the images are built, with this program
 	proxy   string // directory in the layout of a Go module proxy
 }
 
@@ -44,6 +46,7 @@ func main() {
 	flag.StringVar(&r.commit, "commit", "HEAD", "commit to release")
 	flag.StringVar(&r.dist, "dist", "../dist", "output directory, which is emptied first")
 	flag.StringVar(&r.proxy, "proxy", "", "directory to keep the module in, for GOPROXY=file://DIR")
+	flag.StringVar(&r.binary, "binary", "", "build only the images, with this Linux binary for the host's architecture")
 	systems := flag.String("os", "linux,darwin", "operating systems")
 	archs := flag.String("arch", "amd64,arm64", "CPU architectures")
 	flag.Parse()
@@ -73,6 +76,10 @@ func (r *release) write(ctx context.Context, systems, archs []string) (err error
 	if err := errors.Join(os.RemoveAll(r.dist), os.MkdirAll(r.dist, 0o755)); err != nil {
 		return err
 	}
+	if r.binary != "" {
+		b := build{os: "linux", arch: runtime.GOARCH, binary: r.binary}
+		return errors.Join(r.image(b), r.switchingImage(b))
+	}
 	builds, err := r.build(ctx, systems, archs)
 	if err != nil {
 		return err
@@ -83,7 +90,7 @@ func (r *release) write(ctx context.Context, systems, archs []string) (err error
 	for _, b := range builds {
 		parts := []func(build) error{r.archive, r.bom}
 		if b.os == "linux" {
-			parts = append(parts, r.packages, r.image)
+			parts = append(parts, r.packages, r.image, r.switchingImage)
 		}
 		for _, part := range parts {
 			if err := part(b); err != nil {

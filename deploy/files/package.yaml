@@ -22,6 +22,10 @@ contents:
   - {src: ../../../bin/understudy, dst: /usr/lib/understudy/bin/rabbitmqctl, type: symlink}
   - {src: ../../../bin/understudy, dst: /usr/lib/understudy/bin/rabbitmq-diagnostics, type: symlink}
   - {src: ../../../bin/understudy, dst: /usr/lib/understudy/bin/rabbitmq-plugins, type: symlink}
+  - {src: ../../../bin/understudy, dst: /usr/lib/understudy/bin/rabbitmq-queues, type: symlink}
+  - {src: ../../../bin/understudy, dst: /usr/lib/understudy/bin/rabbitmq-server, type: symlink}
+  - {src: ../../../bin/understudy, dst: /usr/lib/understudy/bin/rabbitmq-streams, type: symlink}
+  - {src: ../../../bin/understudy, dst: /usr/lib/understudy/bin/rabbitmq-upgrade, type: symlink}
   - src: files/understudy.service
     dst: /usr/lib/systemd/system/understudy.service
     file_info: {mode: 0644}

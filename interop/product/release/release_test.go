@@ -61,7 +61,7 @@ func TestTheSameCommitGivesTheSameBytes(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if !bytes.Equal(sums[0], sums[1]) || bytes.Count(sums[0], []byte("\n")) != 14 {
+	if !bytes.Equal(sums[0], sums[1]) || bytes.Count(sums[0], []byte("\n")) != 16 {
 		t.Errorf("the same commit gave\n%sand\n%s", sums[0], sums[1])
 	}
 	check := exec.Command("sha256sum", "-c", "SHA256SUMS")
@@ -193,4 +193,8 @@ func TestTheRPM(t *testing.T) {
 
 func TestTheImage(t *testing.T) {
 	inRoot(t, "image.sh", part(t, made.first, "*_"+runtime.GOARCH+"_image.tar"))
+}
+
+func TestTheSwitchingImage(t *testing.T) {
+	inRoot(t, "switching.sh", part(t, made.first, "*_"+runtime.GOARCH+"_rabbitmq-image.tar"))
 }
