@@ -218,6 +218,7 @@ endif
 # The default is the families that make test runs.
 FOR ?= amqp091go goamqp pika amqplib rhea page ldap
 NEEDS_witness := ip:iproute2 nsenter:util-linux haproxy:haproxy
+NEEDS_haproxy := $(NEEDS_witness) openssl:openssl
 NEEDS_cost := valgrind:valgrind
 NEEDS_all := etcd:etcd-server strace:strace promtool:prometheus openssl:openssl
 NEEDS_pika := python3:python3 ensurepip:python3-venv

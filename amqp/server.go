@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net"
@@ -12,7 +13,7 @@ import (
 
 	"github.com/understudy-mq/understudy/amqp/endpoint"
 	"github.com/understudy-mq/understudy/amqp/listener"
-	"github.com/understudy-mq/understudy/amqp/v091"
+	v091 "github.com/understudy-mq/understudy/amqp/v091"
 	"github.com/understudy-mq/understudy/internal/limits"
 	"github.com/understudy-mq/understudy/internal/panics"
 )
@@ -31,6 +32,9 @@ type Options struct {
 	HandshakesMax       int           // maximum connections in their handshake; default 1024
 	TLSHandshakeTimeout time.Duration // default 5 s
 	Logger              *slog.Logger  // nil discards the log
+
+	// Balancers finds the addresses of clients behind load balancers; nil trusts no balancer.
+	Balancers *listener.Balancers
 }
 
 // ConnectionInfo is what listings show of a connection.
@@ -58,6 +62,7 @@ func New(o Options) *Server {
 	o.TLSHandshakeTimeout = cmp.Or(o.TLSHandshakeTimeout, 5*time.Second)
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	o.Endpoint.Logger = cmp.Or(o.Endpoint.Logger, o.Logger)
+	o.Balancers = cmp.Or(o.Balancers, listener.NewBalancers(nil, o.Logger))
 	o.Endpoint.EnsureDefaults()
 	spoken, newConn := o.dialect()
 	return &Server{
@@ -132,17 +137,24 @@ func (s *Server) serve(nc net.Conn, t *tls.Config) {
 // greet detects a client's protocol and returns its endpoint, or nil on failure. It is a separate
 // function so that its stack frame is freed, which lets an idle connection's stack fit into 4 KiB.
 func (s *Server) greet(nc net.Conn, t *tls.Config) *endpoint.Conn {
-	log := s.opts.Logger.With("peer", nc.RemoteAddr().String())
-	secured, err := s.secure(nc, t)
+	client, err := s.opts.Balancers.Resolve(nc, s.opts.Endpoint.HandshakeTimeout)
 	if err != nil {
-		log.Debug("TLS handshake failed", "error", err)
+		_ = nc.Close()
+		return nil
+	}
+	secured, err := s.secure(client, t)
+	if err != nil {
+		s.logFailedTLS(client, err)
 		_ = nc.Close()
 		return nil
 	}
 	since := time.Now()
 	speak, err := sniff(secured, s.protocols, since.Add(s.opts.Endpoint.HandshakeTimeout))
 	if err != nil {
-		log.Debug("not an AMQP client", "error", err)
+		if input, ok := errors.AsType[headerError](err); ok {
+			s.opts.Balancers.ExplainRefusal(client, string(input))
+		}
+		s.opts.Logger.Debug("not an AMQP client", "peer", client.RemoteAddr().String(), "error", err)
 		_ = secured.Close()
 		return nil
 	}
@@ -162,4 +174,18 @@ func (s *Server) secure(nc net.Conn, t *tls.Config) (net.Conn, error) {
 	defer cancel()
 	c := tls.Server(nc, t)
 	return c, c.HandshakeContext(ctx)
+}
+
+// logFailedTLS logs a port probe at debug level, and any other failure, such as a missing client
+// certificate, at info level.
+func (s *Server) logFailedTLS(nc net.Conn, err error) {
+	level := slog.LevelInfo
+	record, notTLS := errors.AsType[tls.RecordHeaderError](err)
+	if notTLS {
+		s.opts.Balancers.ExplainRefusal(nc, string(record.RecordHeader[:]))
+	}
+	if notTLS || listener.Abandoned(err) {
+		level = slog.LevelDebug
+	}
+	s.opts.Logger.Log(context.Background(), level, "TLS handshake failed", "peer", nc.RemoteAddr().String(), "error", err)
 }

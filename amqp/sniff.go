@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/amqp/endpoint"
-	"github.com/understudy-mq/understudy/amqp/v091"
-	"github.com/understudy-mq/understudy/amqp/v10"
+	v091 "github.com/understudy-mq/understudy/amqp/v091"
+	v10 "github.com/understudy-mq/understudy/amqp/v10"
 )
 
 // lingerTimeout is how long a refused peer has to read the answer.
@@ -30,6 +30,11 @@ var protocols = []protocol{
 	{v091.Header, v091.New}, {v091.HeaderOld, v091.New}, {v10.HeaderSASL, v10.NewSASL}, {v10.Header, v10.New},
 }
 
+// headerError holds the first bytes of a connection, which match no supported protocol.
+type headerError string
+
+func (e headerError) Error() string { return fmt.Sprintf("protocol header begins with %q", string(e)) }
+
 // sniff reads a connection's protocol header and returns the matching protocol. As soon as the
 // input cannot be a supported header, it replies with the header of AMQP 0-9-1 and returns an error
 // that quotes the input.
@@ -42,7 +47,7 @@ func sniff(c net.Conn, protocols []protocol, until time.Time) (speaker, error) {
 		at := slices.IndexFunc(protocols, func(p protocol) bool { return strings.HasPrefix(p.header, string(b[:n])) })
 		if at < 0 {
 			refuse(c)
-			return nil, fmt.Errorf("protocol header begins with %q", b[:n])
+			return nil, headerError(b[:n])
 		}
 		if n == len(b) {
 			return protocols[at].speak, c.SetDeadline(time.Time{})

@@ -114,6 +114,9 @@ func (b *Broker) attach(ctx context.Context, a Attach, e Endpoint, client bool) 
 		level:      b.o.Level,
 		reports:    b.o.Reports,
 	}
+	if a.User != "" { // the broker's own reports keep their times
+		s.timestamps = b.o.Timestamps
+	}
 	if home.Fragments != "" {
 		s.fragments = b.o.Fragments
 		s.pinned = a.Group != 0

@@ -110,6 +110,8 @@ type Options struct {
 	// ExpiryMax caps a session's expiry, in seconds. SessionsMax limits the named sessions of a
 	// user in a vhost. 0 is unlimited.
 	ExpiryMax, SessionsMax uint32
+	// Timestamps applies to all messages that users publish.
+	Timestamps Timestamps
 	// Trace returns the entry.Publish.Trace of a publish, or nil if it is not traced. Published
 	// receives the result of a traced publish after its confirm; client is Attach.Connection. Both
 	// are nil if tracing is off, and safe from any goroutine.

@@ -61,6 +61,7 @@ type Session struct {
 	external   *external    // nil for a local user
 	reading    reading
 	links      bool // Client.Links
+	timestamps Timestamps
 	share      share
 	reports    Reports // may be nil
 	denied     func(user, principal, vhost, text string)
@@ -259,6 +260,13 @@ func (s *Session) allows(channel uint16, rec *message.Record) bool {
 }
 
 func (s *Session) publish(x *entry.Publish, rec *message.Record) {
+	if s.timestamps != TimestampsOff {
+		var err *Error
+		if rec, err = s.timestamps.stamp(rec, time.Now()); err != nil {
+			s.refuse(x.Channel, entry.KindPublish, err.Code, err.Text)
+			return
+		}
+	}
 	if s.trace != nil {
 		x.Trace = s.trace(s.vhost, s.home.Group, rec)
 	}

@@ -17,6 +17,7 @@ const (
 	keyRoutingKey  = "x-routing-key"
 	keyCopies      = "x-cc"
 	keyDeaths      = "x-opt-deaths"
+	keyReceived    = "x-opt-rabbitmq-received-time"
 	keyDedup       = "x-opt-dedup-id" // removed at delivery, so that a republished message is not taken for a duplicate
 	headerDeaths   = "x-death"
 	headerCount    = "x-delivery-count"

@@ -20,6 +20,8 @@ type Delivery struct {
 	// Remarks is an encoded field table of the annotations that consumers added with a modified
 	// outcome.
 	Remarks []byte
+	// ReceivedTime repeats the header message.HeaderReceived as an annotation.
+	ReceivedTime bool
 }
 
 // Sections appends the AMQP 1.0 encoding of everything that precedes a record's body. core.Render
@@ -31,20 +33,20 @@ func Sections(dst []byte, r *message.Record, parts [][]byte, d Delivery) []byte 
 		if x.Set&^(message.PropDeliveryMode|message.PropPriority|message.PropExpiration) == 0 {
 			return amqp10.AppendDataHead(route(dst, r), r.BodySize)
 		}
-		return foreign(dst, r, parts)
+		return foreign(dst, r, parts, d)
 	}
 	var h amqp10.Head
 	if err := amqp10.ParseSections(r.Sections, &h); err != nil {
 		return append(dst, r.Sections...)
 	}
-	if h.MessageAnnotations == nil && d.Remarks == nil && !d.Read && !mayHaveHistory(x.Headers) {
+	if h.MessageAnnotations == nil && d.Remarks == nil && !d.Read && !d.ReceivedTime && !mayHaveHistory(x.Headers) {
 		dst = route(dst, r)
 	} else {
 		own, _ := parseMap("", h.MessageAnnotations)
 		said, _ := message.ParseTable(d.Remarks)
 		headers, _ := message.ParseTable(x.Headers)
 		own = remarked(remarked(own, said), ofBroker(headers))
-		dst = amqp10.AppendSection(dst, amqp10.SectionMessageAnnotations, annotations(own, r, headers))
+		dst = amqp10.AppendSection(dst, amqp10.SectionMessageAnnotations, d.annotations(own, r, headers))
 	}
 	return append(dst, r.Sections[h.Bare:]...)
 }
@@ -126,19 +128,37 @@ func remarked(own amqp10.Map, said message.Table) amqp10.Map {
 }
 
 // annotations returns the publisher's message annotations together with the broker's.
-func annotations(own amqp10.Map, r *message.Record, headers message.Table) amqp10.Map {
+func (d Delivery) annotations(own amqp10.Map, r *message.Record, headers message.Table) amqp10.Map {
 	own = slices.DeleteFunc(withArrays(own), func(p amqp10.Pair) bool {
 		key, _ := amqp10.Text(p.Key)
 		return key == keyExchange || key == keyRoutingKey || key == keyDeaths || key == keyDedup
 	})
 	own = append(own, amqp10.Pair{Key: amqp10.Symbol(keyExchange), Value: string(text(r.Exchange))},
 		amqp10.Pair{Key: amqp10.Symbol(keyRoutingKey), Value: string(text(r.RoutingKey))})
+	if d.ReceivedTime {
+		own = withReceivedTime(own, headers)
+	}
 	if list, ok := headers.Get(headerDeaths); ok {
 		if deaths := deathsOf(list); len(deaths) > 0 {
 			own = append(own, amqp10.Pair{Key: amqp10.Symbol(keyDeaths), Value: deaths})
 		}
 	}
 	return own
+}
+
+// withReceivedTime sets the annotation with a message's time of arrival, if the headers have that
+// time.
+func withReceivedTime(own amqp10.Map, headers message.Table) amqp10.Map {
+	value, _ := headers.Get(message.HeaderReceived)
+	at, ok := message.Integer(value)
+	if !ok {
+		return own
+	}
+	own = slices.DeleteFunc(own, func(p amqp10.Pair) bool {
+		key, _ := amqp10.Text(p.Key)
+		return key == keyReceived
+	})
+	return append(own, amqp10.Pair{Key: amqp10.Symbol(keyReceived), Value: amqp10.Timestamp(at)})
 }
 
 // deathsOf converts the x-death header to its AMQP 1.0 form.
@@ -186,7 +206,7 @@ func areSections(parts [][]byte, last []byte) bool {
 
 // foreign appends the sections of a message that was published over AMQP 0-9-1, up to the octets of
 // its body.
-func foreign(dst []byte, r *message.Record, parts [][]byte) []byte {
+func foreign(dst []byte, r *message.Record, parts [][]byte, d Delivery) []byte {
 	p, _ := message.ParseProperties(r.Properties)
 	headers, _ := message.ParseTable(p.Headers)
 	encoded := p.Type == TypeSections && areSections(parts, r.Body)
@@ -206,7 +226,7 @@ func foreign(dst []byte, r *message.Record, parts [][]byte) []byte {
 	if p.Has(message.PropType) && !encoded {
 		own = append(own, amqp10.Pair{Key: amqp10.Symbol(keyType), Value: text(p.Type)})
 	}
-	dst = amqp10.AppendSection(dst, amqp10.SectionMessageAnnotations, annotations(own, r, headers))
+	dst = amqp10.AppendSection(dst, amqp10.SectionMessageAnnotations, d.annotations(own, r, headers))
 	if list := properties10(&p); list != nil {
 		dst = amqp10.AppendSection(dst, amqp10.SectionProperties, list)
 	}

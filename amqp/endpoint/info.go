@@ -27,6 +27,7 @@ type Info struct {
 	Owner     string               // auth.Identity.Owner of an external user
 	Mechanism string               // SASL mechanism
 	TLS       *tls.ConnectionState // only for a Watcher; nil without TLS
+	Secure    bool                 // the connection uses TLS
 	Group     uint64               // the Raft group of its session; 0 until the client is attached
 }
 
@@ -63,6 +64,7 @@ func (c *Conn) Info() Info {
 	}
 	x.Name = c.name
 	x.Protocol = c.protocol.Name
+	_, x.Secure = c.nc.(*tls.Conn)
 	x.Since = c.since
 	x.Peer, x.Local = addressOf(c.nc.RemoteAddr()), addressOf(c.nc.LocalAddr())
 	x.Channels = c.Channels()

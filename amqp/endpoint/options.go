@@ -121,6 +121,11 @@ type Options struct {
 	// Flow says when publishers are blocked; nil means never.
 	Flow *session.Flow
 
+	// Tuning is proposed to clients; the zero value means DefaultTuning.
+	Tuning Tuning
+	// ReceivedTime gives AMQP 1.0 consumers the header message.HeaderReceived as an annotation.
+	ReceivedTime bool
+
 	MaxMessageBytes  uint64        // default 16 MiB
 	HandshakeTimeout time.Duration // from the protocol header to the attached session, excluding authentication; default 10 s
 	CloseTimeout     time.Duration // for the client's reply to a close, and for the last write; default 3 s
@@ -153,6 +158,7 @@ type Options struct {
 
 // EnsureDefaults sets zero fields to their defaults.
 func (o *Options) EnsureDefaults() {
+	o.Tuning = cmp.Or(o.Tuning, DefaultTuning())
 	o.MaxMessageBytes = cmp.Or(o.MaxMessageBytes, 16<<20)
 	o.HandshakeTimeout = cmp.Or(o.HandshakeTimeout, 10*time.Second)
 	o.CloseTimeout = cmp.Or(o.CloseTimeout, 3*time.Second)

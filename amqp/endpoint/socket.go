@@ -8,6 +8,8 @@ import (
 	"syscall"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/understudy-mq/understudy/amqp/listener"
 )
 
 // socket reads from a client. On plain TCP it holds no buffer while it waits for data, because most
@@ -23,6 +25,9 @@ type socket struct {
 
 func (s *socket) open(nc net.Conn) {
 	s.Conn = nc
+	if proxied, ok := nc.(*listener.ProxiedTCP); ok {
+		nc = proxied.TCPConn
+	}
 	if tcp, ok := nc.(*net.TCPConn); ok {
 		if raw, err := tcp.SyscallConn(); err == nil {
 			s.raw = raw

@@ -87,7 +87,7 @@ func (o *Options) EnsureDefaults() {
 		AssemblyBytes:    assembliesBuffered * e.MaxMessageBytes,
 		ChannelMax:       cmp.Or(o.ChannelMax, channelMax),
 		FrameMax:         cmp.Or(o.FrameMax, frameMax),
-		Heartbeat:        cmp.Or(o.Heartbeat, heartbeatInterval),
+		Heartbeat:        cmp.Or(o.Heartbeat, e.Tuning.Heartbeat),
 		HandshakeTimeout: e.HandshakeTimeout,
 		CloseTimeout:     e.CloseTimeout,
 		LoginDelay:       e.LoginDelay,
@@ -130,11 +130,13 @@ func (o *Options) attach(ctx context.Context, a session.Attach, e session.Endpoi
 //
 // Deprecated: Use [endpoint.NewConn] with [New].
 func NewConn(nc net.Conn, since time.Time, opts *Options) *Conn {
-	return endpoint.NewConn(nc, since, opts.endpoint(), func(c *endpoint.Conn, o *endpoint.Options) endpoint.Protocol {
-		p := New(c, o)
-		p.Receiver.(*receiver).proposal = &proposal{min(opts.ChannelMax, channelMax), min(opts.FrameMax, frameMax), opts.Heartbeat}
-		return p
-	})
+	o := opts.endpoint()
+	o.Tuning = endpoint.Tuning{
+		Heartbeat:  opts.Heartbeat,
+		ChannelMax: min(opts.ChannelMax, channelMax),
+		FrameMax:   min(opts.FrameMax, frameMax),
+	}
+	return endpoint.NewConn(nc, since, o, New)
 }
 
 // basicSession extends a Session to an endpoint.Session that cannot read streams.

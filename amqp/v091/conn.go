@@ -1,27 +1,16 @@
 package v091
 
 import (
-	"time"
-
 	"github.com/understudy-mq/understudy/amqp/endpoint"
 	"github.com/understudy-mq/understudy/session"
 )
 
-// The limits that the broker proposes in connection.tune. A client may lower them.
 const (
-	channelMax        = 2047
-	frameMax          = 131072
-	heartbeatInterval = time.Minute
+	// channelMax is the highest channel number of endpoint.DefaultTuning.
+	channelMax = 2047
+	// frameMax bounds the payload of every frame but a body frame, whatever size was negotiated.
+	frameMax = 131072
 )
-
-// proposal holds the values of connection.tune.
-type proposal struct {
-	channelMax uint16
-	frameMax   uint32
-	heartbeat  time.Duration
-}
-
-var defaultProposal = proposal{channelMax, frameMax, heartbeatInterval}
 
 // New returns the AMQP 0-9-1 Protocol for a connection whose protocol header, Header or HeaderOld,
 // has been read.

@@ -3,6 +3,7 @@ package v091
 import (
 	"cmp"
 	"errors"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -102,7 +103,7 @@ func (r *receiver) startOk(m *wire.ConnectionStartOk) *fault {
 	}
 	r.phase = awaitTuneOk
 	r.out.Notify(&wire.ConnectionTune{
-		ChannelMax: r.proposal.channelMax, FrameMax: r.proposal.frameMax, Heartbeat: uint16(r.proposal.heartbeat.Seconds()),
+		ChannelMax: r.opts.Tuning.ChannelMax, FrameMax: r.opts.Tuning.FrameMax, Heartbeat: uint16(r.opts.Tuning.Heartbeat.Seconds()),
 	})
 	return nil
 }
@@ -170,8 +171,8 @@ func shown(properties message.Table) (table []byte, omitted bool) {
 func (r *receiver) tuneOk(m *wire.ConnectionTuneOk) *fault {
 	const lower = "negotiated %s = %d is lower than the minimum allowed value (%d)"
 	const higher = "negotiated %s = %d is higher than the maximum allowed value (%d)"
-	frameMax := r.proposal.frameMax
-	channelMax := r.proposal.channelMax
+	frameMax := r.opts.Tuning.FrameMax
+	channelMax := cmp.Or(r.opts.Tuning.ChannelMax, math.MaxUint16)
 	m.FrameMax = cmp.Or(m.FrameMax, frameMax)
 	m.ChannelMax = cmp.Or(m.ChannelMax, channelMax)
 	switch {

@@ -3,7 +3,9 @@ package v091
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
+	"math"
 	"sync/atomic"
 	"time"
 
@@ -66,8 +68,9 @@ func newShared(status *endpoint.Status) *shared {
 // bits is a set of channel numbers. Most clients use only low numbers, so the bits from 64 up are
 // allocated on demand.
 type bits struct {
-	low  atomic.Uint64
-	high atomic.Pointer[[channelMax/64 + 1]atomic.Uint64]
+	low   atomic.Uint64
+	high  atomic.Pointer[[channelMax/64 + 1]atomic.Uint64]
+	extra atomic.Pointer[[math.MaxUint16/64 + 1]atomic.Uint64] // for the numbers above channelMax
 }
 
 // word returns the word that holds a channel's bit, or nil if it is not allocated.
@@ -75,8 +78,11 @@ func (b *bits) word(channel uint16) *atomic.Uint64 {
 	if channel < 64 {
 		return &b.low
 	}
-	if high := b.high.Load(); high != nil {
+	if high := b.high.Load(); high != nil && channel <= channelMax {
 		return &high[channel/64]
+	}
+	if extra := b.extra.Load(); extra != nil && channel > channelMax {
+		return &extra[channel/64]
 	}
 	return nil
 }
@@ -87,7 +93,11 @@ func (b *bits) has(channel uint16) bool {
 }
 
 func (b *bits) add(channel uint16) {
-	if b.word(channel) == nil {
+	switch {
+	case b.word(channel) != nil:
+	case channel > channelMax:
+		b.extra.CompareAndSwap(nil, new([math.MaxUint16/64 + 1]atomic.Uint64))
+	default:
 		b.high.CompareAndSwap(nil, new([channelMax/64 + 1]atomic.Uint64))
 	}
 	b.word(channel).Or(1 << (channel % 64))
@@ -115,7 +125,6 @@ type receiver struct {
 	client     clientInfo
 	session    *endpoint.Commands
 	grant      session.Grant
-	proposal   *proposal
 	frameMax   uint32
 	channelMax uint16
 
@@ -135,7 +144,7 @@ type incoming struct {
 func newReceiver(opts *endpoint.Options, log *slog.Logger, w world, out *endpoint.Outbox, sh *shared) *receiver {
 	return &receiver{
 		opts: opts, log: log, world: w, out: out, shared: sh,
-		proposal: &defaultProposal, frameMax: earlyFrameMax, channelMax: channelMax, random: endpoint.RandomName,
+		frameMax: earlyFrameMax, channelMax: channelMax, random: endpoint.RandomName,
 	}
 }
 
@@ -174,6 +183,10 @@ func (r *receiver) Input(b []byte) (n int) {
 			return n
 		}
 		if w > uncopiedFrameBytes {
+			if f.Type != wire.FrameBody && len(f.Payload) > frameMax {
+				r.broken(fmt.Errorf("a method or content header has %d bytes; at most %d are allowed", len(f.Payload), frameMax))
+				return len(b)
+			}
 			if taken := r.bulk(f.Channel, b[n:]); taken > 0 {
 				n += taken
 				continue

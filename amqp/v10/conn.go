@@ -1,8 +1,6 @@
 package v10
 
 import (
-	"time"
-
 	"github.com/understudy-mq/understudy/amqp/endpoint"
 	"github.com/understudy-mq/understudy/amqp/v10/wire"
 	"github.com/understudy-mq/understudy/session"
@@ -14,14 +12,16 @@ const (
 	Header     = "AMQP\x00\x01\x00\x00"
 )
 
+// frameMax bounds a frame before the connection is open, and a frame without its message payload
+// afterwards.
+const frameMax = 131072
+
 // The limits that the broker announces to clients.
 const (
-	frameMax    = 131072
-	frameMin    = 512
-	channelMax  = 1023
-	handleMax   = 1023
-	tagMax      = 32
-	idleTimeOut = 30 * time.Second // a client is disconnected after twice this time without a frame
+	frameMin   = 512
+	channelMax = 1023
+	handleMax  = 1023
+	tagMax     = 32
 	// windowFrames is a session's incoming window, in transfers. creditMax is a publisher's link
 	// credit, in messages.
 	windowFrames = 4096
@@ -45,6 +45,7 @@ func speak(c *endpoint.Conn, opts *endpoint.Options, begins phase) endpoint.Prot
 	r.api.call = c.CallAPI
 	r.call = func(f func(*receiver)) { c.Call(func() { f(r) }) }
 	out := newSender(c.Log(), sh, c.Session, r.call, c)
+	out.receivedTime = opts.ReceivedTime
 	out.traced = c.Traced()
 	return endpoint.Protocol{
 		Name:     "AMQP 1-0",

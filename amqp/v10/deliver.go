@@ -172,7 +172,7 @@ func (s *sender) content(o *outgoing, last *outSectionCache) (ok bool) {
 	last.learn(e, record, &s.record)
 	core.Render(&s.record, e.Extra)
 	s.traced.Add(e, &s.record)
-	d := convert.Delivery{First: !e.Redelivered, Read: endpoint.OfStream(e.Tag)}
+	d := convert.Delivery{First: !e.Redelivered, Read: endpoint.OfStream(e.Tag), ReceivedTime: s.receivedTime}
 	if e.Extra != nil {
 		d.Failed = e.Extra.Failed + e.Extra.EarlierFailures
 		d.Remarks = e.Extra.Remarks

@@ -108,7 +108,7 @@ func (r *receiver) open(code wire.Code, list []byte) *fault {
 	if name, ok := strings.CutPrefix(x.Hostname, "vhost:"); ok {
 		r.vhost = name
 	}
-	r.shared.FrameMax.Store(min(x.MaxFrameSize, frameMax))
+	r.shared.FrameMax.Store(min(x.MaxFrameSize, r.opts.Tuning.FrameMax))
 	properties := convert.Table(x.Properties)
 	about := endpoint.Info{
 		Title:      x.ContainerID,
@@ -130,7 +130,7 @@ func (r *receiver) open(code wire.Code, list []byte) *fault {
 	}
 	r.sole = client.Sole && s.Grant().Identified
 	r.session = newCommands(r.shared.Commands(s))
-	r.world.Heartbeats(idleTimeOut, idle)
+	r.world.Heartbeats(r.idleTimeOut(), idle)
 	r.phase = running
 	r.FlowChanged()
 	r.out.Notify(frameNotice{body: r.opened(false)})
@@ -158,9 +158,9 @@ func (r *receiver) opened(failed bool) *wire.Open {
 	product, version := r.opts.Identity()
 	x := &wire.Open{
 		ContainerID:         r.opts.ClusterName(),
-		MaxFrameSize:        frameMax,
+		MaxFrameSize:        r.opts.Tuning.FrameMax,
 		ChannelMax:          channelMax,
-		IdleTimeOut:         wire.Some(uint32(idleTimeOut.Milliseconds())),
+		IdleTimeOut:         wire.Some(uint32(r.idleTimeOut().Milliseconds())),
 		OfferedCapabilities: []amqp10.Symbol{"ANONYMOUS-RELAY"},
 		Properties: amqp10.Map{
 			symbol("product", product), symbol("version", version), symbol("platform", r.opts.Platform),
@@ -178,3 +178,7 @@ func (r *receiver) opened(failed bool) *wire.Open {
 	}
 	return x
 }
+
+// idleTimeOut returns the value that the broker announces. As the specification advises, it is half
+// the time after which an idle client is disconnected.
+func (r *receiver) idleTimeOut() time.Duration { return r.opts.Tuning.Heartbeat / 2 }

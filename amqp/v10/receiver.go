@@ -7,6 +7,7 @@ import (
 	"github.com/understudy-mq/understudy/amqp/endpoint"
 	"github.com/understudy-mq/understudy/amqp/v10/wire"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/core/message/amqp10"
 	"github.com/understudy-mq/understudy/session"
 )
 
@@ -86,7 +87,17 @@ func (r *receiver) FrameSize(b []byte) (octets, limit int) {
 	if r.phase == awaitHeader {
 		return len(Header), frameMax
 	}
-	return wire.FrameBytes(b), frameMax
+	if r.session == nil {
+		return wire.FrameBytes(b), frameMax
+	}
+	return wire.FrameBytes(b), int(r.opts.Tuning.FrameMax)
+}
+
+// performativeFits reports whether a frame of more than frameMax bytes has a complete performative
+// within that many.
+func performativeFits(frame []byte) bool {
+	_, _, err := amqp10.Next(frame[4*int(frame[4]) : frameMax])
+	return err == nil
 }
 
 // addressBytes is how many bytes at the start of a frame are searched for a management request's
@@ -115,6 +126,9 @@ func (r *receiver) Input(b []byte) (n int) {
 			r.phase = finished // frame boundaries are lost, so no further input can be read
 		case size > len(b)-n:
 			return n
+		case size > frameMax && !performativeFits(b[n:]):
+			r.refuse(refuse(framingError, "a performative is malformed or has more than %d bytes", frameMax))
+			r.phase = finished
 		default:
 			if f := r.take(b[n : n+size]); f != nil {
 				r.refuse(f)

@@ -44,7 +44,7 @@ func (r *receiver) publishCached(l *inLink, x *wire.Transfer, b []byte) bool {
 		return false
 	}
 	at, ok := l.last.body(b)
-	if !ok {
+	if !ok || len(b) > fragmentBytes {
 		return false
 	}
 	topic, f := r.address(l, l.last.properties, l.last.toTopic)

@@ -81,6 +81,8 @@ type sender struct {
 	record   message.Record // scratch
 	transfer wire.Transfer
 	tag      [8]byte
+
+	receivedTime bool // endpoint.Options.ReceivedTime
 }
 
 func newSender(log *slog.Logger, sh *shared, s func() endpoint.Session, call func(func(*receiver)), w io.Writer) *sender {

@@ -211,7 +211,8 @@ func (r *receiver) submit(s *inSession, l *inLink, b []byte, whole bool) *fault 
 // copies the sections, because b is reused before the message is complete.
 func (a *assembly) begin(b []byte, keep bool) (body []byte, f *fault) {
 	var h amqp10.Head
-	if err := amqp10.ParseHead(b, &h); errors.Is(err, amqp10.ErrIncomplete) && len(b) >= fragmentBytes {
+	bounded := b[:min(len(b), fragmentBytes+frameMax)] // large frames must not raise the limit
+	if err := amqp10.ParseHead(bounded, &h); errors.Is(err, amqp10.ErrIncomplete) && len(b) >= fragmentBytes {
 		return nil, refuse(messageSize, "properties and annotations of the message exceed the limit of %d bytes: move large values to the body", fragmentBytes)
 	} else if err != nil {
 		return nil, malformed(err)

@@ -143,5 +143,9 @@ type Numbered struct {
 // HeaderOffset is the header that carries a message's offset in its stream.
 const HeaderOffset = "x-stream-offset"
 
+// HeaderReceived is the header with the time at which the broker received a message, in Unix
+// milliseconds.
+const HeaderReceived = "timestamp_in_ms"
+
 // ErrStreamOver is returned to the readers of a deleted stream.
 var ErrStreamOver = errors.New("the stream was deleted")

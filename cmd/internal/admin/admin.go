@@ -114,6 +114,8 @@ type Options struct {
 	MetricsPerObject bool
 	Version          string
 	Logger           *slog.Logger
+
+	PathPrefix string // the path of the web UI, for the overview; see Below
 }
 
 // Handler answers the requests of an admin port.

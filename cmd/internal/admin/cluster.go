@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"math"
 	"net/http"
 	"slices"
@@ -42,7 +43,8 @@ func (h *Handler) overview(w http.ResponseWriter, r *http.Request) {
 	for _, l := range listeners {
 		if l.Protocol == "http" || l.Protocol == "https" {
 			o.Contexts = append(o.Contexts, api.Context{
-				Node: l.Node, Description: "Understudy Management", Path: "/", IP: l.IPAddress, Port: strconv.Itoa(l.Port),
+				Node: l.Node, Description: "Understudy Management", Path: cmp.Or(h.o.PathPrefix, "/"),
+				IP: l.IPAddress, Port: strconv.Itoa(l.Port),
 			})
 		}
 	}

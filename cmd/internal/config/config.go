@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/understudy-mq/understudy/amqp/endpoint"
 	"github.com/understudy-mq/understudy/cmd/internal/host/alarm"
 	"github.com/understudy-mq/understudy/cmd/internal/host/certs"
 )
@@ -46,13 +47,21 @@ type Config struct {
 	Data   string `yaml:"data" as:"path"`
 	NodeID uint64 `yaml:"node-id"`
 
-	AMQP  string `yaml:"amqp" as:"listener"`
+	AMQP  string `yaml:"amqp" as:"optional"`  // "" is off
 	AMQPS string `yaml:"amqps" as:"optional"` // "" is off
 	Admin string `yaml:"admin" as:"listener"`
 	Peer  string `yaml:"peer" as:"listener"`
 
 	Metrics          string `yaml:"metrics" as:"optional"` // "" is off
 	MetricsPerObject bool   `yaml:"metrics-per-object"`
+
+	ProxyProtocolFrom    string `yaml:"proxy-protocol-from" as:"networks"`
+	TLSRequireClientCert bool   `yaml:"tls-require-client-cert"`
+	AdminPathPrefix      string `yaml:"admin-path-prefix"`
+	HeartbeatSeconds     int64  `yaml:"heartbeat-seconds" as:"whole-seconds"`
+	ChannelMax           int    `yaml:"channel-max"`
+	FrameMax             int64  `yaml:"frame-max" as:"size"`
+	IncomingTimestamps   string `yaml:"incoming-timestamps" as:"choice"`
 
 	Cluster string `yaml:"cluster" as:"members"` // 1=HOST:PORT,2=...; "" is this node alone
 	Join    string `yaml:"join" as:"urls"`       // URL,...; "" is none
@@ -150,6 +159,7 @@ type Config struct {
 
 // Default returns the settings of a single node that needs no setup.
 func Default() Config {
+	tuning := endpoint.DefaultTuning()
 	return Config{
 		Data:           "./understudy-data",
 		NodeID:         1,
@@ -159,6 +169,11 @@ func Default() Config {
 		Groups:         4,
 		TLSLoginFrom:   certs.DistinguishedName,
 		StandbyClients: ClientsRefuse,
+
+		HeartbeatSeconds:   int64(tuning.Heartbeat.Seconds()),
+		ChannelMax:         int(tuning.ChannelMax),
+		FrameMax:           int64(tuning.FrameMax),
+		IncomingTimestamps: "off",
 
 		Role:                RoleReplica,
 		Weight:              1,
@@ -200,8 +215,9 @@ func (c *Config) bind(f *pflag.FlagSet) {
 	})
 	f.StringVar(&c.Data, "data", c.Data, "data directory of this node")
 	f.Uint64Var(&c.NodeID, "node-id", c.NodeID, "ID of this node, unique in the cluster")
-	f.StringVar(&c.AMQP, "amqp", c.AMQP, "listen address for AMQP 0-9-1 and 1.0 clients")
+	f.StringVar(&c.AMQP, "amqp", c.AMQP, "listen address for AMQP 0-9-1 and 1.0 clients without TLS, or off")
 	f.StringVar(&c.AMQPS, "amqps", c.AMQPS, "listen address for AMQP over TLS (off by default; requires --tls-cert and --tls-key)")
+	c.bindClients(f)
 	f.StringVar(&c.ProductName, "product-name", c.ProductName,
 		"product name reported to AMQP clients: rabbitmq, or understudy, with which Celery and RabbitMQ's AMQP 1.0 libraries lose features")
 	f.StringVar(&c.Admin, "admin", c.Admin, "listen address for the web UI, the admin API, /metrics and /health")
@@ -299,7 +315,7 @@ func (c *Config) bind(f *pflag.FlagSet) {
 	f.Float64Var(&c.DrainSeconds, "drain-seconds", c.DrainSeconds,
 		"time limit for a graceful shutdown, in seconds or as a duration such as 1m")
 	f.StringVar(&c.AMQPAdvertise, "amqp-advertise", c.AMQPAdvertise,
-		"HOST:PORT that is advertised to clients for this node (default: the host of --peer and the port of --amqp)")
+		"HOST:PORT that is advertised to clients for this node (default: the host of --peer and the port of --amqp, or of --amqps if --amqp is off)")
 	f.Int64Var(&c.SessionExpiryMax, "session-expiry-max", c.SessionExpiryMax,
 		"maximum time that a session outlives its connection, in seconds or as a duration such as 12h")
 	f.Int64Var(&c.SessionsPerUserMax, "sessions-per-user-max", c.SessionsPerUserMax,

@@ -69,6 +69,7 @@ var kinds = map[string]kind{
 	"addresses": {expects: "a list of addresses", example: "[10.0.0.1:7500, 10.0.0.2:7500]", shape: several, canonical: asWritten},
 	"urls":      {expects: "a list of URLs", example: `["http://10.0.0.1:15672"]`, shape: several, canonical: asWritten},
 	"ldap-urls": {expects: "a list of URLs", example: `["ldaps://10.0.0.1", "ldaps://10.0.0.2"]`, shape: several, canonical: asWritten},
+	"networks":  {expects: "a list of IP addresses and networks", example: "[10.0.0.5, 10.1.0.0/24]", shape: several, canonical: asWritten},
 	"hosts": {
 		expects: "a list of hosts", example: `["*.example.com", 10.0.0.0/8]`,
 		shape: several, needsItem: true, canonical: asWritten,

@@ -61,6 +61,7 @@ var forms = map[string]struct {
 	"urls":          {map[string]string{`["http://a:1", "http://b:1"]`: "http://a:1,http://b:1"}, "[[a]]"},
 	"ldap-urls":     {map[string]string{`["ldaps://a", "ldap://b:1"]`: "ldaps://a,ldap://b:1"}, "a:389"},
 	"hosts":         {map[string]string{`["*.a.b", 10.0.0.0/8]`: "*.a.b,10.0.0.0/8"}, "[]"},
+	"networks":      {map[string]string{"[10.0.0.5, 10.1.0.0/24]": "10.0.0.5,10.1.0.0/24", "[]": ""}, "balancer"},
 	"floors":        {map[string]string{"[1GiB, 5%]": "1GiB,5%", "1GiB,5%": "1GiB,5%", "2Gi": "2147483648", "0": "0"}, "plenty"},
 	"members": {map[string]string{
 		"{1: a:1, 2: b:2}": "1=a:1,2=b:2",
@@ -122,11 +123,11 @@ func TestEveryWrongValueIsReportedWithItsSettingAndOrigin(t *testing.T) {
 func TestASettingsNameAgreesWithItsKind(t *testing.T) {
 	for key, f := range allSettings() {
 		for pattern, want := range map[string]string{
-			"-(seconds|timeout)$":       "seconds",
-			"-bytes$":                   "size",
-			"-percent$":                 "percent",
-			"token-file$":               "tokens",
-			"-(cert|key|ca|pass-file)$": "path",
+			"-(seconds|timeout)$":             "seconds",
+			"-bytes$":                         "size",
+			"-percent$":                       "percent",
+			"token-file$":                     "tokens",
+			"(tls-cert|-key|-ca|-pass-file)$": "path",
 		} {
 			if regexp.MustCompile(pattern).MatchString(key) && !strings.HasSuffix(kindName(f), want) {
 				t.Errorf(`%s needs the tag as:"%s"`, key, want)

@@ -54,6 +54,7 @@ func (c Config) Validate() error { return c.faults().orNil() }
 func (c Config) faults() (f Faults) {
 	c.checkNode(&f)
 	c.checkAddresses(&f)
+	c.checkClients(&f)
 	c.checkMembers(&f)
 	c.checkPlacement(&f)
 	c.checkTLS(&f)
@@ -108,7 +109,7 @@ func (c Config) checkAddresses(f *Faults) {
 		host         bool // must name a host: others dial it
 	}{{"amqp", c.AMQP, false}, {"amqps", c.AMQPS, false}, {"admin", c.Admin, false}, {"peer", c.Peer, false},
 		{"metrics", c.Metrics, false}} {
-		if (a.key == "amqps" || a.key == "metrics") && a.address == "" {
+		if (a.key == "amqp" || a.key == "amqps" || a.key == "metrics") && a.address == "" {
 			continue
 		}
 		if err := checkAddress(a.address, a.host); err != nil {

@@ -58,14 +58,15 @@ func (n *Node) correctPeerAddress(ctx context.Context) {
 }
 
 // ClientAddress returns the address that is advertised to clients: the configured one, or else that
-// of the AMQP listener. A wildcard host is replaced by the host of the peer address.
+// of the first AMQP listener, which has TLS only if the plain port is off. A wildcard host is
+// replaced by the host of the peer address.
 func (n *Node) ClientAddress() string {
 	if n.cfg.AMQPAdvertise != "" {
 		return n.cfg.AMQPAdvertise
 	}
 	host, _ := management.HostPort(n.cfg.Peer)
 	for _, l := range n.listeners {
-		if l.protocol != protocolAMQP {
+		if l.protocol != protocolAMQP && l.protocol != protocolAMQPS {
 			continue
 		}
 		own, port := management.HostPort(l.Addr().String())

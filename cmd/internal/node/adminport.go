@@ -66,6 +66,7 @@ func (n *Node) serveAdmin() error {
 		Members:     m.Placement,
 		Placement:   m.Placement,
 		Rejoins:     n.rejoin,
+		PathPrefix:  n.cfg.PathPrefix(),
 		Metrics:     metrics,
 		Version:     n.o.Version,
 		Logger:      n.log,
@@ -171,10 +172,11 @@ func (n *Node) openAdmin(page, plain http.Handler) {
 	if n.adminHandler.now.Swap(&page) != nil { // the ports are served already
 		return
 	}
+	web := admin.Below(n.cfg.PathPrefix(), &n.adminHandler)
 	if n.adminTLS == nil {
-		n.serveOn(n.listeners, protocolHTTP, &n.adminHandler, nil, n.shares.Admin)
+		n.serveOn(n.listeners, protocolHTTP, web, nil, n.shares.Admin)
 	} else {
-		n.serveOn(n.listeners, protocolHTTPS, withHSTS(&n.adminHandler), n.adminTLS, n.shares.Admin)
+		n.serveOn(n.listeners, protocolHTTPS, withHSTS(web), n.adminTLS, n.shares.Admin)
 	}
 	serveSocket(n)
 	n.serveOn(n.listeners, protocolPrometheus, &n.metricsHandler, nil, n.shares.Admin)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/understudy-mq/understudy/amqp"
 	"github.com/understudy-mq/understudy/amqp/endpoint"
+	"github.com/understudy-mq/understudy/amqp/listener"
 	"github.com/understudy-mq/understudy/cmd/internal/admin/management"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/fragments"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/tracing"
@@ -17,6 +18,10 @@ import (
 
 // openClients makes the AMQP server; its listeners are served once the node is ready.
 func (n *Node) openClients() error {
+	balancers, err := n.cfg.Balancers()
+	if err != nil {
+		return err
+	}
 	n.announcer = &announcer{
 		groups:  n.groups,
 		broker:  n.broker,
@@ -46,6 +51,8 @@ func (n *Node) openClients() error {
 			Refresh:         n.logins.Refresh,
 			Certified:       n.logins.Certificate,
 			MaxMessageBytes: uint64(n.cfg.MaxMessageBytes),
+			Tuning:          n.cfg.Tuning(),
+			ReceivedTime:    n.cfg.Timestamps() != session.TimestampsOff,
 			Flow:            n.broker.Flow(),
 			Product:         n.cfg.Product(),
 			Version:         n.o.Version,
@@ -61,6 +68,7 @@ func (n *Node) openClients() error {
 			Context:         injected,
 			TraceID:         tracing.ID,
 		},
+		Balancers:      listener.NewBalancers(balancers, n.log),
 		ConnectionsMax: n.ClientsMax,
 		Logger:         n.log,
 	})

@@ -115,6 +115,7 @@ func (n *Node) newBroker() *session.Broker {
 		ExpiryMax:      uint32(n.cfg.SessionExpiryMax),
 		SessionsMax:    uint32(n.cfg.SessionsPerUserMax),
 		Reports:        n.reports,
+		Timestamps:     n.cfg.Timestamps(),
 		Trace:          trace,
 		Published:      published,
 		Level:          func(group uint64) (uint64, string) { return n.groups.Level(group), n.levels.levelHeld() },

@@ -46,7 +46,7 @@ func (n *Node) listen() (err error) {
 	n.linkPort = pairing.NewPort(n.linkHost, n.keys, &n.cfg)
 	n.onClose(n.closePorts)
 	if n.cfg.AMQPS != "" {
-		files := certs.Files{Cert: n.cfg.TLSCert, Key: n.cfg.TLSKey, CA: n.cfg.TLSCA}
+		files := certs.Files{Cert: n.cfg.TLSCert, Key: n.cfg.TLSKey, CA: n.cfg.TLSCA, RequireClient: n.cfg.TLSRequireClientCert}
 		if n.clientTLS, err = certs.Server(files, n.log); err != nil {
 			return err
 		}

@@ -45,7 +45,7 @@ func (c *Cluster) ownConnections() []api.Connection {
 			UserWhoPerformedAction: x.User,
 			Owner:                  x.Owner,
 			Group:                  x.Group,
-			SSL:                    c.secured(port),
+			SSL:                    x.Secure,
 			AuthMechanism:          x.Mechanism,
 			ClientProperties:       jsontable.Decode(x.Properties),
 		}
@@ -61,11 +61,6 @@ func (c *Cluster) Connections(ctx context.Context) []api.Connection {
 	}
 	slices.SortFunc(rows, func(a, b api.Connection) int { return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Node, b.Node)) })
 	return rows
-}
-
-// secured reports whether port is this node's port for AMQP over TLS.
-func (c *Cluster) secured(port int) bool {
-	return slices.ContainsFunc(c.Listeners(), func(l api.Listener) bool { return l.Protocol == ProtocolAMQPS && l.Port == port })
 }
 
 // CloseConnection closes the named connection with reply code 320, on whichever node has it. It

@@ -19,10 +19,13 @@ import (
 type Files struct {
 	Cert, Key string // "" for a client without a certificate
 	CA        string // verifies the peer's certificate; "" for none
+
+	RequireClient bool // Server refuses clients without a certificate from CA
 }
 
-// Server returns the TLS configuration for a listener. Client certificates are optional, but are
-// verified against f.CA if that is set. It fails if the files cannot be read or do not match.
+// Server returns the TLS configuration for a listener. Client certificates are optional unless f
+// requires them, and are verified against f.CA if that is set. It fails if the files cannot be read
+// or do not match.
 func Server(f Files, log *slog.Logger) (*tls.Config, error) {
 	s, err := newSource(f, log)
 	if err != nil {
@@ -35,6 +38,9 @@ func Server(f Files, log *slog.Logger) (*tls.Config, error) {
 		if now.pool != nil {
 			c.ClientCAs = now.pool
 			c.ClientAuth = tls.VerifyClientCertIfGiven
+			if f.RequireClient {
+				c.ClientAuth = tls.RequireAndVerifyClientCert
+			}
 		}
 		return c, nil
 	}

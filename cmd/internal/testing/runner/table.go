@@ -134,7 +134,7 @@ const interopDirs = `clients/amqp091go clients/goamqp clients/pika clients/amqpl
 	clients/aiopika clients/kombu clients/php clients/bunny clients/librabbitmq clients/lapin clients/watermill
 	clients/rabbithole clients/proton rabbitmq/tools rabbitmq/ansible rabbitmq/bridges differential
 	faults/tracing faults/streams faults/s3
-	product/page product/ldap product/identity product/release product/compose product/manual product/samba`
+	product/page product/ldap product/identity product/release product/compose product/manual product/samba product/haproxy`
 
 // otherDirs are test directories that other make targets cover. `make interop` runs one only if
 // CLIENT names it.
