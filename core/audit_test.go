@@ -196,6 +196,7 @@ func (a *audit) vhost(v *vhost) {
 	})
 	same(a, v.toRead, toRead, "dead letters to be read")
 	a.references(v, h)
+	a.keys(v, h)
 	for _, q := range v.queues {
 		a.queue(q, h)
 	}

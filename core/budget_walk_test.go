@@ -104,6 +104,24 @@ var loads = append([]load{
 			x.wait(10)
 		}
 	}},
+	{"queues that deduplicate", 20_000, func(x *tenant, n int, _ *rand.Rand) func() {
+		x.fanOut(n, table(deduplication, true))
+		return sending(x, publishTo("amq.fanout", "", table(deduplicationHeader, "k")))
+	}},
+	{"deduplication keys", 60_000, func(x *tenant, n int, r *rand.Rand) func() {
+		x.queues(1, table(deduplication, true))
+		x.do(&entry.ExchangeDeclare{Ref: ref, Name: "x", Type: deduplication, Arguments: table("x-cache-size", int32(n))},
+			bindTo("x", nth(0), "", nil))
+		if r.IntN(2) == 0 {
+			inFlight(x, 0)
+		}
+		x.each(n, func(i int) entry.Command { return publishTo("x", "", table(deduplicationHeader, nth(i))) })
+		return func() {
+			x.do(&entry.Settle{Ref: ref, Multiple: true})
+			x.do(&entry.ExchangeDelete{Ref: ref, Name: "x"}, &entry.QueueDelete{Ref: ref, Name: nth(0)})
+			x.wait(10)
+		}
+	}},
 	{"fan-out", 100_000, func(x *tenant, n int, r *rand.Rand) func() {
 		x.fanOut(n, oneOf(r, nil, table("x-message-ttl", int32(0)),
 			table("x-max-length", int32(0), "x-dead-letter-exchange", "amq.direct")))

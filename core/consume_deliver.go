@@ -104,6 +104,7 @@ func (m *Machine) fly(h *channel, q *queue, c *consumer, r ready.Ref, noAck bool
 	}
 	if noAck {
 		rec.Flags |= flagNoAck
+		m.releaseKey(q, &r) // the client may publish the key again before the delivery is reported as written
 	} else {
 		q.Unacked++
 		q.vhost.unacked++

@@ -1,16 +1,47 @@
 package core
 
 import (
+	"cmp"
 	"fmt"
 	"sort"
+
+	"github.com/understudy-mq/understudy/core/entry"
 )
 
 // As in RabbitMQ, a channel is closed if a delivery is not settled in time. To save memory,
 // consecutive deliveries within one second share a timestamp; these are called a run.
 
-// consumerTimeout is how long a delivery may await its settlement unless its consumer or queue says
-// otherwise, in milliseconds.
+// consumerTimeout is how long a delivery may await its settlement unless its consumer, queue or
+// group says otherwise, in milliseconds. Deliveries with longer timeouts are checked this often.
 const consumerTimeout = 30 * 60 * 1000
+
+// timeout returns the group's acknowledgement timeout in milliseconds.
+func (h *header) timeout() int64 { return cmp.Or(h.Timeout, consumerTimeout) }
+
+// timeoutSetBy returns a command's acknowledgement timeout. The longest timeout stands for none.
+func timeoutSetBy(x *entry.ConsumerTimeout) int64 {
+	if x.Millis <= 0 {
+		return expiryMax
+	}
+	return min(x.Millis, expiryMax)
+}
+
+// HasConsumerTimeout reports whether the group already has the timeout that the command sets.
+func (m *Machine) HasConsumerTimeout(x entry.ConsumerTimeout) bool {
+	return m.header.timeout() == timeoutSetBy(&x)
+}
+
+func (m *Machine) applyConsumerTimeout(x *entry.ConsumerTimeout) {
+	if m.header.Level < entry.LevelReports {
+		return
+	}
+	before := m.header.timeout()
+	m.header.Timeout = timeoutSetBy(x)
+	m.touch(&m.header)
+	if m.header.Timeout < before {
+		m.passOverGroup(passShortenTimeout, uint64(m.header.Timeout))
+	}
+}
 
 // runMillis is the period within which deliveries share one timestamp.
 const runMillis = 1000
@@ -46,7 +77,7 @@ func (m *Machine) flown(h *channel, q *queue, c *consumer, tag uint64) {
 	if n := len(h.Runs); n == 0 || m.header.Stamp-h.Runs[n-1].Stamp >= runMillis {
 		h.beginRun(tag, m.header.Stamp)
 	}
-	m.allow(h, timeoutOf(q, c))
+	m.allow(h, m.header.timeoutOf(q, c))
 }
 
 // allow makes the channel's timer cover a delivery that times out in limit milliseconds.
@@ -90,14 +121,14 @@ func (h *channel) beginRun(tag uint64, stamp int64) {
 }
 
 // timeoutOf returns a delivery's acknowledgement timeout in milliseconds; q and c may be nil.
-func timeoutOf(q *queue, c *consumer) int64 {
+func (h *header) timeoutOf(q *queue, c *consumer) int64 {
 	switch {
 	case c != nil && c.Timeout != none:
 		return c.Timeout
 	case q != nil && q.set.consumerExpiry != none:
 		return q.set.consumerExpiry
 	}
-	return consumerTimeout
+	return h.timeout()
 }
 
 // madeBy returns an upper bound of the time at which a delivery was made.
@@ -146,7 +177,7 @@ func (m *Machine) findLate(h *channel, t *task) (done bool) {
 	m.touch(h)
 	for tag := h.flight.Next(max(t.Cursor, 1)); tag != 0; tag = h.flight.Next(tag + 1) {
 		if r := h.flight.Get(tag); r.Flags&(flagNoAck|flagOwed) == 0 {
-			limit := timeoutOf(v.queueByID(r.Queue), v.consumerByNumber(r.Consumer))
+			limit := m.header.timeoutOf(v.queueByID(r.Queue), v.consumerByNumber(r.Consumer))
 			at := h.madeBy(tag) + limit
 			if at <= m.header.Stamp {
 				m.refuseAs(h, 0, CodePreconditionFailed, fmt.Sprintf(timedOutText, h.Number, limit), late)

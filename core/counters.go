@@ -29,6 +29,7 @@ type Counters struct {
 	QueuesDeclared uint64 // declares, including those of existing queues
 	QueuesCreated  uint64
 	QueuesDeleted  uint64
+	Deduplicated   uint64 // duplicates that exchanges and queues have stopped; counted for node 0
 }
 
 // SizeBounds are the upper bounds of the buckets of Counters.Sizes, in bytes, as in RabbitMQ.
@@ -178,7 +179,7 @@ func (c *Counters) counts() []*uint64 {
 		&c.Published, &c.PublishedConfirm, &c.PublishedBytes, &c.Routed, &c.Returned, &c.Dropped, &c.Confirmed, &c.Nacked,
 		&c.Delivered, &c.DeliveredNoAck, &c.Redelivered, &c.Got, &c.GotNoAck, &c.GotEmpty, &c.Acknowledged,
 		&c.ChannelsOpened, &c.ChannelsClosed, &c.SessionsOpened, &c.SessionsClosed, &c.QueuesDeclared, &c.QueuesCreated,
-		&c.QueuesDeleted,
+		&c.QueuesDeleted, &c.Deduplicated,
 	}
 	for i := range c.Sizes {
 		list = append(list, &c.Sizes[i])

@@ -34,6 +34,7 @@ func (l *letterRow) code(c *rowCoder) {
 // deadLetter disposes of a rejected, expired or dropped message, and dead-letters it if its queue
 // has a dead-letter exchange.
 func (m *Machine) deadLetter(q *queue, r *ready.Ref, why reason) {
+	m.releaseKey(q, r) // the dead letter may wait, or return to this queue
 	switch why {
 	case reasonExpired:
 		m.ends(StepExpired, q.vhost, r, q.ID, "")
@@ -136,15 +137,17 @@ func (m *Machine) publishLetter(v *vhost, x *delayedRow, said *annotationData) m
 	}
 	p := afterDeath(x, old)
 	p.EarlierFailures = m.failuresAtDeath(q, x, old)
+	key := m.screenLetter(v, said)
 	routes := m.routeLetter(v, x, p, old, said)
+	v.router.Screen(nil)
 	m.deadLetterRoutes = routes[:0]
 	size := p.size()
 	m.steps += size / 4
-	if !m.routed(v, len(routes), size+said.size()) {
+	if !m.routed(v, len(routes), size+said.size()) || !m.keysFit(v, key, routes) {
 		m.holdBack(m.tooMuchRouting(v, x.Exchange))
 		return needsBudget
 	}
-	if m.unread {
+	if m.unread || said == nil && v.deduplicating(routes) > 0 {
 		return needsRead
 	}
 	if size > m.budget.sideRow && m.header.guarded() {
@@ -152,7 +155,7 @@ func (m *Machine) publishLetter(v *vhost, x *delayedRow, said *annotationData) m
 			v.named("queue", x.From), m.budget.sideRow))
 		return needsBudget
 	}
-	routes = m.confineLetter(v, x, routes)
+	routes = m.skipDuplicates(v, key, m.confineLetter(v, x, routes))
 	full := false
 	noLoss := q != nil && q.set.deadNoLoss
 	ring := false
@@ -172,20 +175,21 @@ func (m *Machine) publishLetter(v *vhost, x *delayedRow, said *annotationData) m
 	}
 	routes, p.Spread = m.limitSpread(v, x.Exchange, routes, p.Spread, (*queue).diesAlone)
 	held := v.router.Held()
-	if ifUnroutable != nothing && (full || len(routes)+len(held) == 0) {
+	if ifUnroutable != nothing && (full || len(routes)+len(held) == 0 && !key.absorbed()) {
 		return ifUnroutable
 	}
+	m.concludeKey(v, key, len(routes)+len(held))
 	for _, name := range held {
 		m.delayLetter(v, x, name, p, old, said)
 	}
 	if len(routes) > 0 {
-		m.deliverLetter(v, x, p, routes)
+		m.deliverLetter(v, x, p, key, routes)
 	}
 	return nothing
 }
 
 // deliverLetter enters a dead letter into its queues.
-func (m *Machine) deliverLetter(v *vhost, x *delayedRow, p *annotationData, routes []uint32) {
+func (m *Machine) deliverLetter(v *vhost, x *delayedRow, p *annotationData, key *messageKey, routes []uint32) {
 	v.arrived++
 	m.freshen(v)
 	v.Messages++
@@ -195,7 +199,7 @@ func (m *Machine) deliverLetter(v *vhost, x *delayedRow, p *annotationData, rout
 		m.dies(t, x.Queue, len(routes), n.Number)
 	}
 	m.putSideData(v, &n, len(routes), sideData{of: x.Number, queue: x.Queue, annotations: p})
-	meta := messageMeta{rank: rank{p.Priority, p.Lowest}, ttl: none, body: x.Body}
+	meta := messageMeta{rank: rank{p.Priority, p.Lowest}, ttl: none, body: x.Body, key: key}
 	for _, id := range routes {
 		m.live.add(n.Loc, n.Size)
 		m.enter(v.queueByID(id), n, &meta)

@@ -159,29 +159,33 @@ func (x *delayed) due(m *Machine) {
 		return
 	}
 	p := x.Annotations.annotationData
+	key := m.keyOfAnnotated(v, p)
+	v.screen(key, true)
 	v.router.Waited(true)
 	m.routes = m.routeKeys(v, x.Exchange, p.Key, p.tableOfHeaders, m.routes[:0], p.CC, p.BCC)
 	v.router.Waited(false)
-	if !m.routed(v, len(m.routes), 0) {
+	v.router.Screen(nil)
+	if !m.routed(v, len(m.routes), 0) || !m.keysFit(v, key, m.routes) {
 		m.holdBack(m.tooMuchRouting(v, x.Exchange))
 		x.Until = m.nextTry(v)
 		m.touch(x)
 		return
 	}
 	m.endDelay(x)
-	m.arrive(x)
+	m.arrive(x, key)
 	m.live.remove(uint64(x.Loc), x.Size)
 }
 
 // arrive enters a message whose delay is over into the queues that it is routed to.
-func (m *Machine) arrive(x *delayed) {
-	m.routes = m.skipListeners(x.vhost, m.routes, x.Skips)
+func (m *Machine) arrive(x *delayed, key *messageKey) {
+	m.routes = m.skipDuplicates(x.vhost, key, m.skipListeners(x.vhost, m.routes, x.Skips))
 	spread := x.Annotations.Spread
 	if x.Annotations.Moved { // it is in a loop if its queues send it back here
 		back := func(q *queue) bool { return q.diesAlone() && q.set.deadExchange == x.Exchange }
 		m.routes, spread = m.limitSpread(x.vhost, x.Exchange, m.routes, spread, back)
 	}
 	if len(m.routes) == 0 {
+		m.concludeKey(x.vhost, key, 0)
 		m.strays(x)
 		m.live.removeParts(x.Parts)
 		return
@@ -191,7 +195,7 @@ func (m *Machine) arrive(x *delayed) {
 	v.Messages++
 	m.touch(v)
 	r := ready.Ref{Number: v.Messages, Loc: uint64(x.Loc), Size: x.Size}
-	meta := messageMeta{rank: rank{x.Annotations.Priority, x.Annotations.Lowest}, ttl: x.TTL, body: x.Body}
+	meta := messageMeta{rank: rank{x.Annotations.Priority, x.Annotations.Lowest}, ttl: x.TTL, body: x.Body, key: key}
 	with := sideData{parts: x.Parts, annotations: x.Annotations.annotationData}
 	if x.Trace != "" {
 		with.tracing = &x.tracing
@@ -204,6 +208,7 @@ func (m *Machine) arrive(x *delayed) {
 		m.turnAway(v, r, &meta, with)
 		return
 	}
+	m.concludeKey(v, key, len(m.routes))
 	m.enqueueAll(v, r, &meta, &with)
 }
 

@@ -28,6 +28,7 @@
 //	counters     statistics, which are not replicated
 //	deadletter   dead-lettering
 //	delayed      messages that wait for a delay or a retry
+//	duplicates   exchanges and queues that deduplicate by a header
 //	effect       the output of Apply
 //	exchange     exchanges, and the table of the built-in ones
 //	fingerprint  the hash of the state, and change tracking

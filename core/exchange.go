@@ -20,6 +20,7 @@ type exchangeRow struct {
 	Delayed    bool // an x-delayed-message exchange, which routes like Type
 	Arguments  []byte
 	chosenRow
+	Cache uint32 // identifies its deduplication keys, and is no queue's id; 0 if it does not deduplicate
 }
 
 type exchange struct {
@@ -45,8 +46,11 @@ func (x *exchangeRow) code(c *rowCoder) {
 	c.boolean(&x.Internal)
 	c.boolean(&x.Delayed)
 	c.bytes(&x.Arguments)
-	if c.tail(x.chosenRow != chosenRow{}) {
+	if c.tail(x.chosenRow != chosenRow{} || x.Cache != 0) {
 		x.chosenRow.code(c)
+	}
+	if c.tail(x.Cache != 0) {
+		c.u32(&x.Cache)
 	}
 }
 
@@ -80,6 +84,9 @@ func (v *vhost) addExchange(row exchangeRow, policies chosen) *exchange {
 	if x.Delayed {
 		v.delaying++
 	}
+	if x.Cache != 0 {
+		v.keys.users++
+	}
 	v.configureExchange(x)
 	return x
 }
@@ -104,6 +111,9 @@ func (v *vhost) exchangeType(x *entry.ExchangeDeclare) (kind route.Kind, delayed
 	if name == typeUpstream && v.header.Level >= 2 {
 		return route.Fanout, false, true
 	}
+	if name == typeDeduplicating {
+		return route.Fanout, delayed, v.header.Level >= entry.LevelReports
+	}
 	kind, ok = route.ParseKind(name)
 	return kind, delayed, ok && (kind != route.LocalRandom || v.header.Level >= 2)
 }
@@ -111,6 +121,9 @@ func (v *vhost) exchangeType(x *entry.ExchangeDeclare) (kind route.Kind, delayed
 func (x *exchange) typeName() string {
 	if x.Delayed {
 		return typeDelayed
+	}
+	if x.Cache != 0 {
+		return typeDeduplicating
 	}
 	return x.Type.String()
 }
@@ -134,6 +147,9 @@ func (v *vhost) checkExchangeArguments(x *entry.ExchangeDeclare) (Code, string) 
 					typeName(value), key, v.named("exchange", x.Name))
 			}
 		}
+	}
+	if declaresDeduplication(x) {
+		return v.checkCache(x.Name, t)
 	}
 	return v.checkHashed(x, t)
 }
@@ -194,6 +210,11 @@ func (m *Machine) applyExchangeDeclare(x *entry.ExchangeDeclare) {
 		kind, delayed, _ := v.exchangeType(x)
 		row := exchangeRow{Vhost: v.Vhost, Name: x.Name, Type: kind, Delayed: delayed, Durable: x.Durable,
 			AutoDelete: x.AutoDelete, Internal: x.Internal, Arguments: clone(x.Arguments)}
+		if declaresDeduplication(x) {
+			v.Queues++
+			m.touch(v)
+			row.Cache = v.Queues
+		}
 		v.recordChosen(&row.chosenRow, policies)
 		at, _ := v.searchExchange(x.Name)
 		m.steps += stepsObject + (len(v.exchanges)-at)/pointersMoved
@@ -208,6 +229,8 @@ func (m *Machine) applyExchangeDeclare(x *entry.ExchangeDeclare) {
 func (v *vhost) checkExchangeDeclare(x *entry.ExchangeDeclare, old *exchange) (Code, string) {
 	kind, delayed, ok := v.exchangeType(x)
 	switch {
+	case !ok && declaresDeduplication(x):
+		return CodePreconditionFailed, "exchange type '" + typeDeduplicating + "' needs feature level 4: finish the upgrade of the cluster"
 	case !ok && delayed:
 		return CodePreconditionFailed, "Invalid argument, 'x-delayed-type' must be an existing exchange type"
 	case !ok:
@@ -220,7 +243,7 @@ func (v *vhost) checkExchangeDeclare(x *entry.ExchangeDeclare, old *exchange) (C
 		return v.checkExchangeArguments(x)
 	}
 	what := v.named("exchange", x.Name)
-	if delayed != old.Delayed || !delayed && kind != old.Type {
+	if delayed != old.Delayed || !delayed && (kind != old.Type || declaresDeduplication(x) != (old.Cache != 0)) {
 		return inequivalent("type", what, x.Type, old.typeName())
 	}
 	for _, f := range []struct {
@@ -307,6 +330,10 @@ func (m *Machine) removeExchange(v *vhost, x *exchange) {
 	v.router.Delete(x.Name)
 	if x.Delayed {
 		v.delaying--
+	}
+	if x.Cache != 0 {
+		v.keys.users--
+		m.retireCache(v, x.Cache)
 	}
 	v.lastExchange = nil
 	m.touch(x)

@@ -5,6 +5,7 @@ import (
 	"math/bits"
 
 	"github.com/cespare/xxhash/v2"
+
 	"github.com/understudy-mq/understudy/core/internal/ledger"
 	"github.com/understudy-mq/understudy/core/internal/ready"
 )
@@ -197,6 +198,9 @@ func (m *Machine) each(visit func(object)) {
 		visitAll(v.policies, visit)
 		visitAll(v.parameters, visit)
 		v.delayed.each(func(x *delayed) { visit(x) })
+		for _, list := range v.keys.lists() {
+			list.each(func(k *storedKey) { visit(k) })
+		}
 		v.eachBacklogged(func(x *backlogged) { visit(x) })
 	}
 	m.sessions.each(func(s *session) {

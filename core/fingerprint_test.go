@@ -114,6 +114,8 @@ func populated(t *testing.T) *Machine {
 	apply(0, 0, 0, &entry.VhostCreate{ID: "busy", Name: "busy"}, &entry.PolicySet{Vhost: "busy", Name: "p", ApplyTo: "all"},
 		&entry.PolicyDelete{Vhost: "busy", Name: "p"})
 	m.budget = ourBudget
+	m.storeKey(m.vhosts[0], storedKeyRow{Cache: 1, Number: 2, Expires: 9000, Digest: "digest"})
+	m.settleRows()
 	return m
 }
 
@@ -185,6 +187,10 @@ var derived = map[string]string{
 	"current.cause":            "of the command at hand",
 	"current.multiple":         "of the command at hand",
 
+	"vhost.keys":                   "the objects themselves are rows",
+	"storedKey.cache":              "by id",
+	"storedKey.timer":              "from the row and the cache",
+	"scratch.key":                  "of the command at hand",
 	"vhost.sharing":                "memory",
 	"vhost.settings":               "memory",
 	"vhost.ready":                  "sum over the queues",
@@ -487,7 +493,7 @@ func TestFingerprintChangesWithAnyReplicatedField(t *testing.T) {
 			f.Set(old)
 		}
 	})
-	if len(seen) != 31 {
+	if len(seen) != 32 {
 		t.Errorf("only %d kinds of rows were there: %v", len(seen), seen)
 	}
 }
@@ -515,6 +521,7 @@ func TestEveryFieldIsReplicatedOrHasAReasonNotToBe(t *testing.T) {
 		pulls{},
 		streamState{},
 		closedSegment{},
+		storedKey{},
 		window{},
 		publisher{},
 		accessVersion{},

@@ -75,6 +75,37 @@ func (q *queue) shareInfo() *QueueShare {
 // FragmentRefusal returns why a fragmented vhost refuses a command with CodeNotImplemented, or "".
 func FragmentRefusal(vhost string, cmd entry.Command) string {
 	feature, reason := unfragmentable(cmd)
+	return refusalInFragments(vhost, feature, reason)
+}
+
+// FragmentRefusalOfNew is FragmentRefusal for a command that creates its object. A queue with
+// x-message-deduplication that an earlier version has stored may still be declared again.
+func FragmentRefusalOfNew(vhost string, cmd entry.Command) string {
+	feature, reason := unfragmentableIfNew(cmd)
+	return refusalInFragments(vhost, feature, reason)
+}
+
+func unfragmentableIfNew(cmd entry.Command) (feature, reason string) {
+	if x, ok := cmd.(*entry.QueueDeclare); ok && !x.Passive && asksForDeduplication(tableOf(x.Arguments)) {
+		return argumentDeduplication, keysApart
+	}
+	return unfragmentable(cmd)
+}
+
+// fragmentRefusal is FragmentRefusal by the rules of the group's feature level.
+func (v *vhost) fragmentRefusal(cmd entry.Command) string {
+	check := unfragmentable
+	if x, ok := cmd.(*entry.QueueDeclare); ok && v.queueByName[cleanName(x.Name)] == nil && v.header.Level >= entry.LevelReports {
+		check = unfragmentableIfNew
+	}
+	feature, reason := check(cmd)
+	if feature == argumentDeduplication && v.header.Level < entry.LevelReports {
+		return ""
+	}
+	return refusalInFragments(v.Name, feature, reason)
+}
+
+func refusalInFragments(vhost, feature, reason string) string {
 	if feature == "" {
 		return ""
 	}
@@ -86,6 +117,7 @@ const (
 	useOrdinary  = "use an ordinary vhost"
 	notAtomic    = "the fragments cannot be checked at one moment; delete without the condition"
 	notInOrder   = "the fragments have no common order; use an ordinary vhost"
+	keysApart    = "a fragment knows only its own messages; use an ordinary vhost"
 	reportsApart = "the event and log exchanges"
 )
 
@@ -104,6 +136,9 @@ func unfragmentable(cmd entry.Command) (feature, reason string) {
 	case *entry.Browse:
 		return "browsing a queue", notInOrder
 	case *entry.ExchangeDeclare:
+		if !x.Passive && !reserved(x.Name) && declaresDeduplication(x) {
+			return argumentDeduplication, keysApart
+		}
 		return unfragmentableExchange(x.Name)
 	case *entry.QueueBind:
 		return unfragmentableExchange(x.Source)
@@ -112,6 +147,9 @@ func unfragmentable(cmd entry.Command) (feature, reason string) {
 	case *entry.PolicySet:
 		if _, expires := tableOf(x.Definition).Get("expires"); expires {
 			return "the policy key expires", oneFragment
+		}
+		if asksForDeduplication(tableOf(x.Definition)) {
+			return argumentDeduplication, keysApart
 		}
 	}
 	return "", ""

@@ -198,7 +198,7 @@ func (m *Machine) acceptsSetting(v *vhost, cmd entry.Command) bool {
 	if v.suspended() {
 		return false
 	}
-	return !v.fragmented() || m.standIn.copying || v.decides() && FragmentRefusal(v.Name, cmd) == ""
+	return !v.fragmented() || m.standIn.copying || v.decides() && v.fragmentRefusal(cmd) == ""
 }
 
 // recordSetting gives a version to a change of a policy or limit that fragment 0 has accepted.
@@ -237,7 +237,7 @@ func (m *Machine) decide(v *vhost, cmd entry.Command, barred ReportSet) Effect {
 	if x, ok := cmd.(*entry.QueueDeclare); ok {
 		v.giveType(x)
 	}
-	if text := FragmentRefusal(v.Name, cmd); text != "" {
+	if text := v.fragmentRefusal(cmd); text != "" {
 		return Effect{Code: CodeNotImplemented, Text: text}
 	}
 	if m.satisfied(h, cmd) {

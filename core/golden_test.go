@@ -26,7 +26,12 @@ var tails = []string{".Granted", ".Given", ".Crashed", ".Waited", ".Annotations.
 	".Fragments", ".Topology.Version", ".Topology.Step", queueCreated, ".Purged", ".To", ".RemoteQueue",
 	".Barred", ".Holds", ".Shuns", ".Reports", ".Predates", ".Skips",
 	".Copy", ".MoveOf", ".Phase", ".Imported.Section", ".Imported.Object", ".Imported.Part", ".Imported.Item", ".Staged", ".Lenient",
-	".FirstID", ".Record", ".Moving", ".Halted", ".Relaxes", ".OwnAtLoss", ".PulledAtLoss"}
+	".FirstID", ".Record", ".Moving", ".Halted", ".Relaxes", ".OwnAtLoss", ".PulledAtLoss",
+	headerTimeout, ".Cache", ".KeysAfter"}
+
+// headerTimeout names the header's optional field Timeout, as opposed to a consumer's mandatory
+// one.
+const headerTimeout = ".Header.Timeout"
 
 // sessionOwner names a session's optional field Owner, as opposed to a queue's mandatory one.
 const sessionOwner = ".Session.Owner"
@@ -57,6 +62,12 @@ func TestDeliveryCountsLookAsTheirFormatSays(t *testing.T) {
 	golden.Check(t, "testdata/counts.golden", fmt.Sprintf("annotations %x\nremarks %x\n", letter.buf, requeued.buf))
 }
 
+func TestPendingKeysLookAsTheirFormatSays(t *testing.T) {
+	c := rowCoder{encoding: true}
+	(&pending{Key: &pendingKey{keyRow{"digest", 300, []uint64{301}, true}, 302, "x", annotationData{Key: "k"}}}).code(&c)
+	golden.Check(t, "testdata/keys.golden", fmt.Sprintf("pending %x\n", c.buf))
+}
+
 // The golden file has one stored row per table, with a distinct value in each field, under the
 // store's format version.
 func TestRowsLookAsTheirFormatSays(t *testing.T) {
@@ -74,9 +85,15 @@ func TestRowsLookAsTheirFormatSays(t *testing.T) {
 				x.value.SetZero() // TestDeliveryCountsLookAsTheirFormatSays covers them
 				return true
 			}
-			return table == byte(tableBacklog) && slices.Contains(taskFields, x.name)
+			return strings.HasPrefix(x.name, ".Pending.Key.") || table == byte(tableBacklog) && slices.Contains(taskFields, x.name)
 		})
+		if h, ok := o.(*channel); ok {
+			h.Pending[0].Key = nil // TestPendingKeysLookAsTheirFormatSays covers it
+		}
 		for i, x := range fields {
+			if table == byte(tableHeader) && x.name == ".Timeout" {
+				fields[i].name = headerTimeout
+			}
 			if table == byte(tableSession) && x.name == ".Owner" {
 				fields[i].name = sessionOwner
 			}

@@ -12,6 +12,7 @@ type headerRow struct {
 	Level      uint64 // the feature level that may be needed to read the log
 	Predates   bool   // the group has risen to entry.LevelReports from an earlier level
 	Relaxes    bool   // the group has the durability class "confirmed"
+	Timeout    int64  // replaces consumerTimeout unless it is 0
 }
 
 type header struct {
@@ -29,8 +30,11 @@ func (h *headerRow) code(c *rowCoder) {
 	c.u64(&h.Generation)
 	c.u64(&h.Chunks)
 	c.u64(&h.Level)
-	if c.tail(h.Predates || h.Relaxes) {
+	if c.tail(h.Predates || h.Relaxes || h.Timeout != 0) {
 		c.booleans(&h.Predates, &h.Relaxes)
+	}
+	if c.tail(h.Timeout != 0) {
+		c.i64(&h.Timeout)
 	}
 }
 

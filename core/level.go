@@ -37,6 +37,9 @@ func (m *Machine) applyLevelRaise(x *entry.LevelRaise) {
 		}
 		v.router.Limit(m.messageSteps())
 		m.recordAllChosen(v)
+		if from < entry.LevelReports && x.Level >= entry.LevelReports {
+			v.beginDeduplication()
+		}
 		if from < entry.LevelReports && !v.Deleted {
 			m.protectReports(v)
 		}

@@ -11,6 +11,7 @@ type Limits struct {
 	Cascades     Overrun // a dead letter of a dead letter was treated as unroutable
 	SessionIDs   Overrun // a session forgot deduplication ids as soon as it had recorded them
 	GroupIDs     Overrun // the group forgot deduplication ids to make room
+	ExchangeKeys Overrun // a vhost forgot a key of a deduplicating exchange to make room
 	InFlight     Overrun // deliveries to a named session were paused
 	Incarnations Overrun // a session forgot its oldest former incarnation
 	Traces       Overrun // a message is no longer traced

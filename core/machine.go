@@ -104,8 +104,9 @@ type scratch struct {
 	coder     rowCoder
 
 	publish          entry.Publish
-	marked           bool  // publish has a deduplication token
-	token            token // the current publish's deduplication token
+	marked           bool        // publish has a deduplication token
+	token            token       // the current publish's deduplication token
+	key              *messageKey // the current publish's x-deduplication-header, if its vhost deduplicates
 	hashing          []byte
 	settle           entry.Settle
 	written          entry.Written
@@ -336,6 +337,8 @@ func (m *Machine) apply(cmd entry.Command) {
 		m.applyLevelRaise(x)
 	case *entry.Relax:
 		m.applyRelax(x)
+	case *entry.ConsumerTimeout:
+		m.applyConsumerTimeout(x)
 	case *entry.Tick:
 		m.applyTick()
 	case *entry.ClusterInit:

@@ -88,6 +88,10 @@ var policyKeys = []policyKey{
 	{key: "delayed-retry-max", argument: "x-delayed-retry-max", check: checkTime, since: 2},
 	{key: "alternate-exchange", argument: argumentAlternate, check: checkText},
 	{key: policyTrace, check: checkTrace, since: 2},
+	{key: argumentDeduplication, argument: argumentDeduplication, check: checkBool, since: entry.LevelReports},
+	{key: argumentCacheSize, argument: argumentCacheSize, check: checkPositive, since: entry.LevelReports},
+	{key: argumentCacheTTL, argument: argumentCacheTTL, check: checkPositive, since: entry.LevelReports},
+	{key: argumentCachePersistence, check: checkPersistence, since: entry.LevelReports},
 
 	{key: "consumer-disconnected-timeout"},
 	{key: "federation-upstream"},
@@ -161,6 +165,9 @@ func PolicyLevel(x *entry.PolicySet) uint64 {
 	if err != nil {
 		return 0
 	}
+	if slices.ContainsFunc(p.definition, func(f message.Field) bool { return isDeduplicationKey(f.Key) }) {
+		return entry.LevelReports
+	}
 	return p.level()
 }
 
@@ -216,6 +223,9 @@ func newPolicy(vhost uint32, x *entry.PolicySet, level uint64) (*policy, error) 
 	}
 	if err := p.checkSize(); err != nil && level >= entry.LevelGuards {
 		return nil, err
+	}
+	if level >= entry.LevelReports && x.ApplyTo == stream.target() && asksForDeduplication(p.definition) {
+		return nil, fmt.Errorf("definition of policy '%s': %s", p.Name, textStreamDuplicates)
 	}
 	if err := checkConfirm(p.definition); err != nil {
 		return nil, fmt.Errorf("definition of policy '%s': %w", p.Name, err)
@@ -358,10 +368,10 @@ func (v *vhost) withPolicy(own, definition message.Table) message.Table {
 }
 
 // overrules reports whether a policy's value overrides the queue's argument. It does for all keys
-// of a stream, and for a quorum queue's overflow and retry type.
+// of a stream, for those of deduplication, and for a quorum queue's overflow and retry type.
 func overrules(key string, own message.Table) bool {
 	of := typeOf(own)
-	return of == stream || (key == "x-overflow" || key == "x-delayed-retry-type") && of == quorum
+	return of == stream || isDeduplicationKey(key) || (key == "x-overflow" || key == "x-delayed-retry-type") && of == quorum
 }
 
 // configure computes a queue's settings from its arguments and policies, and reports whether they
@@ -378,6 +388,7 @@ func (v *vhost) configure(q *queue) bool {
 		s.retryMax = s.retryMin
 	}
 	s.ranked = s.quorum && s.maxPriority == 0 && v.header.Level >= 2
+	s.deduplicates = s.deduplicates && v.header.Level >= entry.LevelReports && !v.fragmented()
 	if q.configured && s == *q.set {
 		return false
 	}
@@ -395,7 +406,7 @@ func (v *vhost) configure(q *queue) bool {
 	limited := s.maxLength != none || s.maxBytes != none
 	q.trims = limited && s.overflow == dropHead
 	q.counts = s.quorum || s.deliveryLimit != none
-	q.plain = s.ttl == none && s.expires == none && !limited && s.maxPriority == 0
+	q.plain = s.ttl == none && s.expires == none && !limited && s.maxPriority == 0 && !s.deduplicates
 	if s.maxBytes == none {
 		q.bodies = 0
 	} else if !counted {
@@ -418,6 +429,9 @@ func (v *vhost) configureExchange(x *exchange) {
 	args, _ := message.ParseTable(x.Arguments) // the declare has validated the arguments
 	t := v.withPolicy(args, v.definitionFor(x.policy, x.operator, 0))
 	v.router.Configure(x.Name, text(t, argumentAlternate), v.hashed(t))
+	if x.Cache != 0 {
+		v.configureCache(x, t)
+	}
 	if x.Delayed && v.header.Level >= 2 { // below level 2, only the exchange named in the publish delays
 		v.router.Delay(x.Name)
 	}

@@ -380,8 +380,8 @@ func (m *Machine) reconfigure(q *queue) (timeout int64) {
 	if q.stream != nil {
 		m.touch(q.stream)
 	}
-	if q.Unacked > 0 && q.set.consumerExpiry != none {
-		return q.set.consumerExpiry
+	if q.Unacked > 0 {
+		return m.header.timeoutOf(q, nil)
 	}
 	return consumerTimeout
 }
@@ -392,6 +392,7 @@ func (m *Machine) reconfigureExchange(v *vhost, x *exchange) {
 		m.touch(x)
 	}
 	v.configureExchange(x)
+	m.cacheChanged(v, x.Cache)
 }
 
 // matchAnew matches all objects of a vhost against its policies again, after a new feature level

@@ -37,10 +37,16 @@ func (m *Machine) applyPublish(x *entry.Publish, loc message.Loc) {
 	if len(held) > 0 && m.header.Level < 2 {
 		m.routes = m.routes[:0]
 	}
+	if meta.key != nil {
+		m.routes = m.skipDuplicates(v, meta.key, m.routes)
+	}
 	full := m.refuses(v, meta.body)
-	if m.marked && m.halts(h, x, full, meta.body, len(held) > 0) {
+	if m.marked && m.halts(h, x, full, meta.body, len(held) > 0 || meta.key.absorbed()) {
 		m.live.removeParts(parts)
 		return
+	}
+	if meta.key != nil && full == nil {
+		m.concludeKey(v, meta.key, len(m.routes)+len(held))
 	}
 	var traced *tracing
 	if len(x.Trace) > 0 {
@@ -80,6 +86,9 @@ func (m *Machine) applyPublish(x *entry.Publish, loc message.Loc) {
 			m.published(h, x, r.Number, traced, TroubleQueueFull)
 		}
 		return
+	case len(m.routes) == 0 && meta.key.absorbed():
+		m.live.removeParts(parts)
+		m.rememberPublish(h.session)
 	case len(m.routes) == 0:
 		cause = m.unroutable(h, x, &r, parts)
 	default:
@@ -140,6 +149,10 @@ func (m *Machine) admit(h *channel, x *entry.Publish) bool {
 		m.refuse(h, entry.KindPublish, CodeInternalError, err.Error())
 		return false
 	}
+	m.key = nil
+	if h.session.vhost.keys.users > 0 {
+		m.key = m.keyOfRecord()
+	}
 	if len(x.Queue) > 0 {
 		m.routes = m.routes[:0]
 		if q := h.session.vhost.queueByName[string(x.Queue)]; q != nil {
@@ -148,7 +161,13 @@ func (m *Machine) admit(h *channel, x *entry.Publish) bool {
 		h.publishes = true
 		return true
 	}
-	code, text := m.route(h.session.vhost, h.session.reports())
+	var code Code
+	var text string
+	if m.key == nil {
+		code, text = m.route(h.session.vhost, h.session.reports())
+	} else {
+		code, text = m.routeKeyed(h, x)
+	}
 	if code == CodeOK {
 		code, text = m.confinePublish(h.session)
 	}

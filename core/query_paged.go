@@ -227,7 +227,7 @@ func (m *Machine) Consumers(vhost string, at *Place, limit int) []ConsumerInfo {
 			Priority:      c.Priority,
 			Prefetch:      c.Limit,
 			InFlight:      c.InFlight,
-			TimeoutMillis: timeoutOf(q, c),
+			TimeoutMillis: q.vhost.header.timeoutOf(q, c),
 			Arguments:     c.Arguments,
 			Reading:       c.reading(),
 		})

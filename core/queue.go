@@ -31,6 +31,7 @@ type queueRow struct {
 	chosenRow
 	milestones
 	listening
+	KeysAfter uint64 // a purge has voided the deduplication keys of the messages up to this number
 }
 
 type queue struct {
@@ -96,10 +97,11 @@ func (q *queueRow) code(c *rowCoder) {
 	named := q.chosenRow != chosenRow{}
 	fragmented := q.milestones != milestones{}
 	marked := q.listening != listening{}
-	if !c.tail(q.Paused || q.Behind || named || fragmented || marked) {
+	voided := q.KeysAfter != 0
+	if !c.tail(q.Paused || q.Behind || named || fragmented || marked || voided) {
 		return // keeps the row format of feature level 1
 	}
-	if c.booleans(&q.Paused, &q.Behind, &named, &fragmented, &marked); named {
+	if c.booleans(&q.Paused, &q.Behind, &named, &fragmented, &marked, &voided); named {
 		q.chosenRow.code(c)
 	}
 	if fragmented {
@@ -109,6 +111,9 @@ func (q *queueRow) code(c *rowCoder) {
 	if marked {
 		c.u8((*uint8)(&q.Holds))
 		c.u8((*uint8)(&q.Shuns))
+	}
+	if voided {
+		c.u64(&q.KeysAfter)
 	}
 }
 
@@ -174,6 +179,9 @@ func (v *vhost) countQueue(q *queue, n int) {
 	}
 	if len(q.Arguments) > largeArguments {
 		v.argumentBytes += n * len(q.Arguments)
+	}
+	if q.deduplicates() {
+		v.keys.users += n
 	}
 	if q.set.noLocal != "" {
 		v.noLocal += n
@@ -405,6 +413,7 @@ func (m *Machine) dissolveQueue(q *queue) {
 	}
 	m.deleteDoomed(v)
 	delete(v.queue, q.ID)
+	m.retireCache(v, q.ID)
 	v.unacked -= uint64(q.Unacked)
 	delete(v.queueByName, q.Name)
 	v.router.Unname(q.Name)

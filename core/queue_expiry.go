@@ -10,6 +10,7 @@ type messageMeta struct {
 	rank
 	ttl  int64 // milliseconds, or none if the message has no expiration
 	body uint64
+	key  *messageKey // nil unless the message can be deduplicated
 }
 
 // rank is a message's priority. lowest marks an explicit 0, which quorum queues distinguish from a
@@ -21,7 +22,7 @@ type rank struct {
 
 // messageMetaOf returns the priority, TTL and body size of the current publish.
 func (m *Machine) messageMetaOf() messageMeta {
-	x := messageMeta{ttl: none, body: m.record.BodySize}
+	x := messageMeta{ttl: none, body: m.record.BodySize, key: m.key}
 	x.read(m.record.Properties, m.header.Level >= 2)
 	return x
 }
@@ -69,12 +70,16 @@ func (m *Machine) enter(q *queue, r ready.Ref, x *messageMeta) {
 	if q.set.ttl != none && (ttl == none || q.set.ttl < ttl) {
 		ttl = q.set.ttl
 	}
-	if ttl != none || q.set.maxBytes != none {
+	keyed := x.key != nil && q.deduplicates()
+	if ttl != none || q.set.maxBytes != none || keyed {
 		note := ready.Note{Number: r.Number, Body: x.body}
 		if ttl != none {
 			note.Expires = max(m.header.Stamp+ttl, 1)
 		}
 		m.addNote(q, &r, note)
+		if keyed {
+			m.storeKey(q.vhost, storedKeyRow{Cache: q.ID, Number: r.Number, Expires: note.Expires, Digest: x.key.Digest})
+		}
 	}
 	m.enqueue(q, r)
 	if ttl == 0 {
@@ -94,6 +99,7 @@ func (m *Machine) addNote(q *queue, r *ready.Ref, note ready.Note) {
 // is nil if the queue was deleted.
 func (m *Machine) dispose(v *vhost, q *queue, r *ready.Ref) {
 	if r.Flags&flagNoted != 0 && q != nil {
+		m.releaseKey(q, r)
 		if note, ok := q.notes.Remove(&m.queuePool, r.Number); ok {
 			m.fingerprint -= noteHash(q, &note)
 			m.touch(q)

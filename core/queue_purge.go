@@ -49,6 +49,7 @@ func (v *vhost) code(c *rowCoder) {
 
 // clearQueue drops the ready messages.
 func (m *Machine) clearQueue(q *queue) {
+	q.voidKeys()
 	n := q.ready.len()
 	q.vhost.ready -= uint64(n)
 	if n > m.clearLeft {
@@ -150,6 +151,9 @@ func (m *Machine) takeApart(v *vhost) bool {
 		if m.deleteExchange(v, x); v.tearingDown() {
 			return false
 		}
+	}
+	if !m.drainKeys(v) {
+		return false
 	}
 	v.ranking = nil
 	v.operatorRanking = nil

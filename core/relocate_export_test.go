@@ -110,6 +110,10 @@ func (d *description) object(o object) {
 		x.flight.Each(func(tag uint64, r *ledger.Record) {
 			d.add(d.name(x.Session), x.Number, tag, r.Queue, r.Consumer, d.message(r.Ref))
 		})
+	case *storedKey:
+		if x.cache.size > 0 && (x.Number != 0 || x.Expires == 0) { // Ticks free the others in a paused vhost too
+			d.add(encoded(x))
+		}
 	case *window:
 		if d.m.bounds.groupIDs == ourBounds.groupIDs { // otherwise one copy evicts the other's
 			d.add(d.name(x.Session), x.Stamp, d.session.mask(clone(x.Digests)))

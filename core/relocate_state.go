@@ -38,6 +38,8 @@ var sections = [...]section{
 	sectionOfContents: {(*exporter).ready, (*importer).ready},
 	{(*exporter).deliveries, (*importer).delivery},
 	{(*exporter).delayed, (*importer).delayed},
+	{(*exporter).exchangeKeys, (*importer).storedKey},
+	{(*exporter).queueKeys, (*importer).storedKey},
 }
 
 const (

@@ -14,7 +14,7 @@ func (e *exporter) refuseInFragments(kind, name string, cmd entry.Command) {
 	if !e.Fragmented {
 		return
 	}
-	if feature, _ := unfragmentable(cmd); feature != "" {
+	if feature, _ := unfragmentableIfNew(cmd); feature != "" {
 		e.Obstacle = fmt.Sprintf("%s '%s' needs a feature that a fragmented vhost does not support: %s", kind, name, feature)
 	}
 }
@@ -87,7 +87,7 @@ func (e *exporter) exchanges() bool {
 		if e.Fragmented && Builtin(x.Name).OnDemand && len(x.from)+len(x.to) == 0 {
 			return
 		}
-		e.refuseInFragments("exchange", x.Name, &entry.ExchangeDeclare{Name: x.Name})
+		e.refuseInFragments("exchange", x.Name, &entry.ExchangeDeclare{Name: x.Name, Type: x.typeName(), Arguments: x.Arguments})
 		e.object(&x.exchangeRow)
 	})
 }

@@ -88,6 +88,8 @@ func (m *Machine) loadOfVhost(t table, c *rowCoder) {
 		m.loadBinding(c)
 	case tableDelayed:
 		m.loadDelayed(c)
+	case tableKey:
+		m.loadKey(c)
 	case tableBacklog:
 		m.loadBacklogged(c)
 	case tablePulls:

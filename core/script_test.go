@@ -55,7 +55,7 @@ func TestScriptsSayTheSameWhateverHappensBetweenTheirEntries(t *testing.T) {
 	} {
 		scripts := []string{
 			"acquired", "arguments", "basics", "bindings", "confirms", "consumers", "deadletters",
-			"delays", "exchangetypes", "fragments", "limits", "moves",
+			"delays", "duplicates", "exchangetypes", "fragments", "limits", "moves",
 			"listeners", "priorities", "pulls", "queues", "relaxed", "routing", "settle", "streams", "timeouts", "ttl", "tx",
 		}
 		if name == "restart" { // a leader change would restart the expiry of these scripts' queues and sessions

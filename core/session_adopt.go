@@ -63,7 +63,7 @@ func (m *Machine) revive(c *consumer, h *channel, row consumerRow) {
 	if from != h {
 		m.move(c, from, h)
 	}
-	m.allow(h, timeoutOf(c.queue, c)) // the timeout also covers deliveries that are not resent
+	m.allow(h, m.header.timeoutOf(c.queue, c)) // the timeout also covers deliveries that are not resent
 	m.touch(c)
 }
 
@@ -220,7 +220,7 @@ func (m *Machine) sendAgain(h *channel, tag uint64) {
 	m.countDelivery()
 	m.steps += (len(h.Runs) - h.runOf(tag)) / pointersMoved
 	h.setRun(tag, run{Stamp: m.header.Stamp, Epoch: h.session.Epoch})
-	m.allow(h, timeoutOf(h.session.vhost.queueByID(r.Queue), m.holder(h, r)))
+	m.allow(h, m.header.timeoutOf(h.session.vhost.queueByID(r.Queue), m.holder(h, r)))
 	m.counts.Redelivered++
 }
 

@@ -48,6 +48,7 @@ type settings struct {
 	maxPriority    uint8
 	ranked         bool // it has a quorum queue's priorities: see queue_lanes.go
 	singleActive   bool
+	deduplicates   bool
 	deliveryLimit  int64
 	consumerExpiry int64 // acknowledgement timeout
 	retry          retry
@@ -106,6 +107,7 @@ func settingsOf(t message.Table) settings {
 	s.retryMin, s.retryMax = max(number("x-delayed-retry-min"), 0), number("x-delayed-retry-max")
 	single, _ := t.Get("x-single-active-consumer")
 	s.singleActive = single == true
+	s.deduplicates = asksForDeduplication(t) && kind != queueTypeStream
 	s.noLocal = text(t, ArgumentNoLocal)
 	if kind == queueTypeStream {
 		s.ofStream(t)
@@ -174,12 +176,13 @@ func (of queueTypes) rejects(argument string) bool {
 func SplitArguments(arguments []byte) (known []byte, unsupported []string) {
 	t := tableOf(arguments)
 	of := typeOf(t)
-	rest := slices.DeleteFunc(slices.Clone(t), func(f message.Field) bool { return of.rejects(f.Key) })
+	rejected := func(f message.Field) bool { return of.rejects(f.Key) || checkDeduplication(f, of) != "" }
+	rest := slices.DeleteFunc(slices.Clone(t), rejected)
 	if len(rest) == len(t) {
 		return arguments, nil
 	}
 	for _, f := range t {
-		if of.rejects(f.Key) {
+		if rejected(f) {
 			unsupported = append(unsupported, f.Key)
 		}
 	}
@@ -214,6 +217,9 @@ func (v *vhost) checkQueueArguments(name string, arguments []byte) (Code, string
 		}
 	}
 	for _, f := range t {
+		if wrong := checkDeduplication(f, of); wrong != "" && v.header.Level >= entry.LevelReports {
+			return CodePreconditionFailed, fmt.Sprintf("invalid arg '%s' for %s: %s", f.Key, what, wrong)
+		}
 		if v.header.Level >= 2 && of.rejects(f.Key) {
 			return CodePreconditionFailed, fmt.Sprintf("invalid arg '%s' for %s of queue type rabbit_%s_queue", f.Key, what, of)
 		}

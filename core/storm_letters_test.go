@@ -1,6 +1,7 @@
 package core_test
 
 import (
+	"bytes"
 	"fmt"
 	"reflect"
 	"slices"
@@ -223,7 +224,7 @@ func (q *inquest) explain(at core.MessageOf) {
 	case ok:
 		q.arrived(at, &letter, keys, loc)
 		return
-	case !all:
+	case !all || q.mayBeDuplicate(loc):
 		q.seen.unknown++
 		return
 	}
@@ -327,9 +328,16 @@ func (q *inquest) published(vhost uint32) (list []corpse) {
 // headersOf are the headers that a message was published with.
 func (q *inquest) headersOf(loc message.Loc) []byte { return q.records[loc].headers }
 
+// mayBeDuplicate reports whether deduplication may change a message's routes.
+// TestDeduplicationBehavesAsTheModel predicts those.
+func (q *inquest) mayBeDuplicate(loc message.Loc) bool {
+	p, known := q.records[loc]
+	return !known || bytes.Contains(p.headers, []byte(deduplicationHeader))
+}
+
 // arrived checks that a dead letter is in the expected queues.
 func (q *inquest) arrived(at core.MessageOf, x *core.Annotations, keys []string, loc message.Loc) {
-	if !q.still {
+	if !q.still || q.mayBeDuplicate(loc) {
 		return
 	}
 	q.seen.destinations++
@@ -351,7 +359,7 @@ func (q *inquest) arrived(at core.MessageOf, x *core.Annotations, keys []string,
 func (q *inquest) deaths() {
 	for loc, list := range q.victims {
 		for _, v := range list {
-			if v.number != 0 || !v.certain || !v.look.DeadLetters || !q.still {
+			if v.number != 0 || !v.certain || !v.look.DeadLetters || !q.still || q.mayBeDuplicate(loc) {
 				continue
 			}
 			q.seen.deaths++

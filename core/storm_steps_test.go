@@ -130,7 +130,10 @@ func (x *storm) node() {
 	x.control(&entry.NodeUp{Node: node, Nonce: x.r.Uint64() | 1})
 }
 
-func (x *storm) leader() { x.control(&entry.LeaderUp{Node: 1, Term: x.r.Uint64()}) }
+func (x *storm) leader() {
+	x.control(&entry.LeaderUp{Node: 1, Term: x.r.Uint64()})
+	x.control(&entry.ConsumerTimeout{Millis: pick(x, int64(0), 20_000, 1_800_000, 3_600_000)})
+}
 
 // relax changes the durability class, or reports a loss and registers the nodes again.
 func (x *storm) relax() {
@@ -219,7 +222,7 @@ func (x *storm) policy() {
 		x.field("max-length-bytes", i32(0, 40, 80)...), x.field("overflow", "drop-head", "reject-publish", "reject-publish-dlx"),
 		x.field("dead-letter-exchange", "", "amq.fanout", "e1", "later"), x.field("dead-letter-routing-key", "q0", "q1", "a.b"),
 		x.field("delivery-limit", i32(0, 1, 2, -1)...), x.field("consumer-timeout", i32(500, 3000)...),
-		x.field("alternate-exchange", "amq.fanout", "e0"))
+		x.field("alternate-exchange", "amq.fanout", "e0"), x.field(deduplication, true, false), x.field("x-cache-size", i32(1, 5)...))
 	x.control(&entry.PolicySet{
 		Vhost:      vhost,
 		Name:       name,
@@ -278,6 +281,12 @@ func (x *storm) declareExchange(ref entry.Ref) entry.Command {
 		Passive:    x.coin(8),
 		Type:       pick(x, "direct", "fanout", "topic", "headers", "x-consistent-hash", "x-random", "x-modulus-hash"),
 	}
+	if d.Name != "later" && x.coin(3) {
+		d.Type = deduplication
+		d.Arguments = append(table("x-cache-size", pick(x, i32(1, 2, 9)...)),
+			x.fields(2, x.field("x-cache-ttl", i32(20, 5000)...), x.field("alternate-exchange", "amq.fanout", "e0", "later"))...)
+		return d
+	}
 	if d.Name != "later" {
 		d.Arguments = x.fields(5, x.field("alternate-exchange", "amq.fanout", "e0", "later"))
 		return d
@@ -309,6 +318,7 @@ func (x *storm) declareQueue(ref entry.Ref) entry.Command {
 		{x.field("x-dead-letter-exchange", "", "e1"), x.field("x-dead-letter-routing-key", x.queue())},
 		{x.field("x-dead-letter-strategy", "at-least-once", "at-most-once")},
 		{x.field("x-consumer-timeout", i32(500, 3000)...)},
+		{x.field(deduplication, true)}, {x.field(deduplication, true)},
 		{x.field("x-expires", i32(5000, 100_000)...)},
 	}
 	fields := []func() (string, any){x.field("x-queue-type", "classic", "quorum", "quorum")}
@@ -463,6 +473,10 @@ func (x *storm) publishTo(ref entry.Ref) *entry.Publish {
 	if h := x.fields(rarely, x.field("h", "1", "2"), x.field("x-delay", i32(0, 15, 60, 5000)...),
 		x.field("CC", []any{x.queue()}, []any{"a.b", x.queue()}), x.field("BCC", []any{x.queue()})); h != nil {
 		p.Set, p.Headers = p.Set|message.PropHeaders, h
+	}
+	if x.coin(3) {
+		p.Set |= message.PropHeaders
+		p.Headers = append(p.Headers, table(deduplicationHeader, pick(x, "a", "a", "b", "c"))...)
 	}
 	cmd := &entry.Publish{Ref: ref, Mandatory: x.coin(4), Record: coretest.RecordWith(&p, exchange, key, x.fresh("body "))}
 	if x.coin(3) {

@@ -31,6 +31,7 @@ type pending struct {
 	Token       token
 	Annotated   bool
 	Annotations annotationsRow
+	Key         *pendingKey // nil unless the message can be deduplicated
 }
 
 func (p *pending) code(c *rowCoder) {
@@ -38,7 +39,13 @@ func (p *pending) code(c *rowCoder) {
 		c.u64((*uint64)(&p.Loc))
 	}
 	c.u32(&p.Size)
-	c.booleans(&p.Mandatory, &p.Lowest)
+	keyed := p.Key != nil
+	if c.booleans(&p.Mandatory, &p.Lowest, &keyed); keyed {
+		if !c.encoding {
+			p.Key = &pendingKey{}
+		}
+		p.Key.code(c)
+	}
 	c.parts(&p.Parts)
 	c.u64s(&p.Routes)
 	c.u8(&p.Priority)
@@ -143,7 +150,7 @@ func (m *Machine) gather(
 		return
 	}
 	p := pending{Loc: loc, Size: uint32(len(x.Record)), Mandatory: x.Mandatory && !m.toReplies(), Parts: parts,
-		Priority: meta.priority, Lowest: meta.lowest, TTL: meta.ttl, Body: meta.body}
+		Priority: meta.priority, Lowest: meta.lowest, TTL: meta.ttl, Body: meta.body, Key: m.pendingKeyOf(h.session.vhost, meta)}
 	p.Routes = slices.Grow(p.Routes, len(m.routes))
 	for _, id := range m.routes {
 		p.Routes = append(p.Routes, uint64(id))
@@ -256,14 +263,16 @@ func (m *Machine) applyTxCommit(x *entry.TxCommit) {
 func (m *Machine) commit(h *channel) {
 	published, settlements := m.takeTransaction(h)
 	m.freshen(h.session.vhost)
+	room := m.budget.message / rerouteShare
 	for i := range published {
-		m.commitPublish(h, &published[i])
+		m.commitPublish(h, &published[i], &room)
 	}
 	m.commitSettlements(h, settlements)
 }
 
-// commitPublish enqueues a transaction's message in those of its queues that still exist.
-func (m *Machine) commitPublish(h *channel, p *pending) {
+// commitPublish enqueues a transaction's message in those of its queues that still exist. room is
+// the work that the commit may still spend on routing duplicates.
+func (m *Machine) commitPublish(h *channel, p *pending, room *int) {
 	v := h.session.vhost
 	if !p.Token.none() && m.recognise(h.session, &p.Token) == isRepeated {
 		m.counts.Duplicates++
@@ -271,16 +280,24 @@ func (m *Machine) commitPublish(h *channel, p *pending) {
 		m.live.removeParts(p.Parts)
 		return
 	}
-	held, more := strings.CutSuffix(p.Exchange, "\n")
+	names, more := strings.CutSuffix(p.Exchange, "\n")
 	m.routes = m.routes[:0]
 	for _, id := range p.Routes {
 		if v.queueByID(uint32(id)) != nil && (p.Wait == 0 || more) {
 			m.routes = append(m.routes, uint32(id))
 		}
 	}
+	var held []string
+	if p.Wait > 0 {
+		held = strings.Split(names, "\n")
+	}
+	key, held := m.commitKey(h.session, p, held, room)
 	refused := m.refuses(v, p.Body) != nil
+	if !refused {
+		m.concludeKey(v, key, len(m.routes)+len(held))
+	}
 	if p.Wait > 0 && !refused {
-		m.commitDelays(h.session, p, strings.Split(held, "\n"))
+		m.commitDelays(h.session, p, held)
 		if len(m.routes) == 0 {
 			m.remember(h.session, &p.Token)
 			m.live.remove(uint64(p.Loc), p.Size)
@@ -291,13 +308,16 @@ func (m *Machine) commitPublish(h *channel, p *pending) {
 	v.Messages++
 	m.touch(v)
 	r := ready.Ref{Number: v.Messages, Loc: uint64(p.Loc), Size: p.Size}
-	x := messageMeta{rank: rank{p.Priority, p.Lowest}, ttl: p.TTL, body: p.Body}
+	x := messageMeta{rank: rank{p.Priority, p.Lowest}, ttl: p.TTL, body: p.Body, key: key}
 	with := sideData{parts: p.Parts, annotations: p.Annotations.inQueues(p.Wait)}
 	switch {
 	case refused:
 		m.turnAway(v, r, &x, with)
 	case len(m.routes) > 0:
 		m.enqueueAll(v, r, &x, &with)
+		m.remember(h.session, &p.Token)
+	case key.absorbed():
+		m.live.removeParts(p.Parts)
 		m.remember(h.session, &p.Token)
 	default:
 		if !p.Mandatory {

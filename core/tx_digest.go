@@ -55,6 +55,9 @@ func (m *Machine) digest(h *channel) *gathered {
 		g.publishes.add(p, g.summed)
 		g.copies += len(p.Routes)
 		g.steps += p.commitSteps()
+		if p.Key != nil {
+			g.steps += int(p.Key.Steps)
+		}
 	}
 	for int(g.settlements.count) < len(h.Settled) {
 		g.settlements.add(&h.Settled[g.settlements.count], g.summed)

@@ -12,7 +12,7 @@ type vhostRow struct {
 	Vhost                     uint32
 	ID, Name                  string
 	Messages                  uint64 // number of the last message
-	Queues                    uint32 // id of the last queue
+	Queues                    uint32 // id of the last queue or deduplicating exchange
 	Consumers                 uint32 // number of the last consumer
 	Delayed                   uint64 // id of the last delayed message
 	Deleted                   bool   // the vhost is deleted, and Ticks are freeing its objects
@@ -87,6 +87,7 @@ type vhost struct {
 	noLocal                  int                     // queues that skip their own client's messages
 	fragment                 int                     // its place among Fragments
 	journal                  journal
+	keys                     vhostKeys
 }
 
 func (v *vhost) key(dst []byte) []byte { return keyOf(dst, tableVhost, uint64(v.Vhost)) }

@@ -74,6 +74,8 @@ func (l *line) control() entry.Command {
 		return &entry.LeaderUp{Node: l.number("node"), Term: l.number("term")}
 	case "relax":
 		return &entry.Relax{On: l.flag("on")}
+	case "consumer-timeout":
+		return &entry.ConsumerTimeout{Millis: l.signed("millis")}
 	case "possible-loss":
 		return entry.PossibleLoss()
 	case "tick":

@@ -396,6 +396,7 @@ var makers = [256]func() Command{
 	KindNodeAddress:          func() Command { return new(NodeAddress) },
 	KindBrowse:               func() Command { return new(Browse) },
 	KindRelax:                func() Command { return new(Relax) },
+	KindConsumerTimeout:      func() Command { return new(ConsumerTimeout) },
 	KindBar:                  func() Command { return new(Bar) },
 	KindAttachEarly:          func() Command { return new(AttachEarly) },
 	KindAnsweredEarly:        func() Command { return new(AnsweredEarly) },

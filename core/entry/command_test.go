@@ -32,6 +32,7 @@ func known() []Kind {
 		{KindPullOffer, kindPullEnd},
 		{KindVhostPlace, kindRelocateEnd},
 		{KindRelax, KindRelax + 1},
+		{KindConsumerTimeout, KindConsumerTimeout + 1},
 	} {
 		for k := r[0]; k < r[1]; k++ {
 			all = append(all, k)

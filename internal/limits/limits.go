@@ -45,6 +45,11 @@ var (
 		Effect: "The oldest ids were forgotten early: a repeated message would be enqueued again.",
 		Remedy: "Number messages with a publisher sequence instead of ids, or spread the vhosts over more groups.",
 	}
+	ExchangeKeys = &Limit{
+		Name: "keys of deduplicating exchanges in a vhost", Value: "1,000,000",
+		Effect: "The oldest keys were forgotten early: a duplicate would be routed again.",
+		Remedy: "Lower x-cache-size or x-cache-ttl, or spread the exchanges over more vhosts.",
+	}
 	InFlight = &Limit{
 		Name: "unacknowledged deliveries of a named session", Value: "200,000",
 		Effect: "Deliveries to the session pause until it acknowledges some. No message is lost.",

@@ -135,6 +135,8 @@ type Config struct {
 	DiskFreeMin     string  `yaml:"disk-free-min" as:"floors"` // alarm.ParseFloors
 	DrainSeconds    float64 `yaml:"drain-seconds" as:"seconds"`
 
+	ConsumerTimeoutSeconds float64 `yaml:"consumer-timeout-seconds" as:"seconds"` // 0 is no timeout
+
 	ProductName string `yaml:"product-name" as:"choice"`
 
 	AMQPAdvertise      string `yaml:"amqp-advertise" as:"address"` // HOST:PORT; "" is the peer address's host and the AMQP port
@@ -193,6 +195,8 @@ func Default() Config {
 		ProductName:        "rabbitmq",
 		SessionExpiryMax:   86400,
 		SessionsPerUserMax: 1_000_000,
+
+		ConsumerTimeoutSeconds: 1800,
 
 		TracesPerSecondMax: 1000,
 
@@ -314,6 +318,8 @@ func (c *Config) bind(f *pflag.FlagSet) {
 		"free disk space below which publishers are blocked: sizes and percentages, of which the lowest applies (0: no limit)")
 	f.Float64Var(&c.DrainSeconds, "drain-seconds", c.DrainSeconds,
 		"time limit for a graceful shutdown, in seconds or as a duration such as 1m")
+	f.Float64Var(&c.ConsumerTimeoutSeconds, "consumer-timeout-seconds", c.ConsumerTimeoutSeconds,
+		"time to acknowledge a delivery unless its consumer, queue or policy sets one, in seconds or as a duration such as 4h (0: no limit); the same on every node")
 	f.StringVar(&c.AMQPAdvertise, "amqp-advertise", c.AMQPAdvertise,
 		"HOST:PORT that is advertised to clients for this node (default: the host of --peer and the port of --amqp, or of --amqps if --amqp is off)")
 	f.Int64Var(&c.SessionExpiryMax, "session-expiry-max", c.SessionExpiryMax,

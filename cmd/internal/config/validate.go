@@ -305,6 +305,9 @@ func (c Config) checkLimits(f *Faults) {
 	if _, err := alarm.ParseFloors(c.DiskFreeMin); err != nil {
 		f.add("disk-free-min", "%v", err)
 	}
+	if !(c.ConsumerTimeoutSeconds >= 0 && c.ConsumerTimeoutSeconds <= 3650*24*3600) {
+		f.add("consumer-timeout-seconds", "%v seconds is out of range: expected up to 3650d, or 0 for no limit", c.ConsumerTimeoutSeconds)
+	}
 	if c.SessionExpiryMax < 1 || c.SessionExpiryMax > math.MaxUint32 {
 		f.add("session-expiry-max", "%d is out of range: expected 1 to %d seconds", c.SessionExpiryMax, uint32(math.MaxUint32))
 	}

@@ -50,8 +50,9 @@ func (u *bucket) remove(b *binding) {
 type exchange struct {
 	name              string
 	kind              Kind
-	delays            bool // it delays messages that have x-delay
-	sealed            bool // no binding or alternate leads into it
+	delays            bool   // it delays messages that have x-delay
+	sealed            bool   // no binding or alternate leads into it
+	keyCache          uint32 // identifies its deduplication keys; 0 if it does not deduplicate
 	alternate, hashed string
 	gone              bool   // deleted; bindings of others may still lead here
 	round             uint64 // the last walk that visited it

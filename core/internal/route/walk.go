@@ -23,6 +23,8 @@ type walk struct {
 	limit     int // the maximum steps of a run
 	exchanges map[string]*exchange
 	way       *Way // records the route for Explain; nil otherwise
+
+	isDuplicate func(cache uint32) bool // see Router.Screen
 }
 
 // run appends the ids of the queues that w.keys reach from the exchange first, unordered and
@@ -47,7 +49,9 @@ func (w *walk) run(first *exchange, read func() message.Table, out []uint32) []u
 		}
 		w.found = false
 		w.way.enter(x)
-		out = w.leave(x, out)
+		if x.keyCache == 0 || !w.stops(x) {
+			out = w.leave(x, out)
+		}
 		if other := w.exchanges[x.alternate]; !w.found && other != nil && !other.sealed && !x.sealed && w.kinds == 0 {
 			w.way.resort(x, other)
 			w.visit(other)

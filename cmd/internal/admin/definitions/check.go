@@ -73,7 +73,7 @@ func (w *Within) refusal(cmd entry.Command) error {
 	if !w.fragmented {
 		return nil
 	}
-	if text := core.FragmentRefusal(w.Vhost, cmd); text != "" {
+	if text := core.FragmentRefusalOfNew(w.Vhost, cmd); text != "" {
 		return errors.New(text)
 	}
 	return nil

@@ -62,7 +62,8 @@ const ratesMode = "basic"
 // use a feature.
 var plugins = []string{
 	"rabbitmq_consistent_hash_exchange", "rabbitmq_delayed_message_exchange", "rabbitmq_management",
-	"rabbitmq_management_agent", "rabbitmq_prometheus",
+	"rabbitmq_management_agent", "rabbitmq_message_deduplication",
+	"rabbitmq_prometheus",
 	"rabbitmq_random_exchange",
 }
 

@@ -77,6 +77,8 @@ var churnRows = []counterRow{
 	{"rabbitmq_queues_created", "Queues created.", func(m *Messages) uint64 { return m.QueuesCreated }},
 	{"rabbitmq_queues_deleted", "Queues deleted.", func(m *Messages) uint64 { return m.QueuesDeleted }},
 	{"understudy_messages_nacked", "Publishes refused to a confirming publisher.", func(m *Messages) uint64 { return m.Nacked }},
+	{"understudy_messages_deduplicated", "Duplicates that exchanges and queues stopped by x-deduplication-header, in the groups that this node leads.",
+		func(m *Messages) uint64 { return m.Deduplicated }},
 	{"understudy_sessions_attached", "Times that a connection has created or resumed a session, named or not.", func(m *Messages) uint64 {
 		return m.SessionsAttached
 	}},

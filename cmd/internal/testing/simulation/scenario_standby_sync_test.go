@@ -24,8 +24,8 @@ func consumerExit(c scriptedClient, queue string, noAck bool) messageExit {
 	return messageExit{queue, func() string { return string((<-deliveries).Body) }}
 }
 
-// receiverExit attaches an AMQP 1.0 receiver.
-func receiverExit(n *Node, queue string) messageExit {
+// openSession10 connects an AMQP 1.0 client that stays until the simulation ends.
+func (n *Node) openSession10() *amqp10.Session {
 	w, ctx := n.world, context.Background()
 	socket, err := w.Clients.DialContext(ctx, "tcp", n.Name+amqpPort)
 	w.Must("connect", err)
@@ -34,7 +34,13 @@ func receiverExit(n *Node, queue string) messageExit {
 	w.Must("open a connection", err)
 	session, err := conn.NewSession(ctx, nil)
 	w.Must("begin a session", err)
-	receiver, err := session.NewReceiver(ctx, "/queues/"+queue, nil)
+	return session
+}
+
+// receiverExit attaches an AMQP 1.0 receiver.
+func receiverExit(n *Node, queue string) messageExit {
+	w, ctx := n.world, context.Background()
+	receiver, err := n.openSession10().NewReceiver(ctx, "/queues/"+queue, nil)
 	w.Must("attach a receiver", err)
 	return messageExit{queue, func() string {
 		m, err := receiver.Receive(ctx, nil)

@@ -30,6 +30,12 @@ var differences = []difference{
 		queues(func(q *api.DefinedQueue) bool {
 			return argument(q, "x-max-priority") != "" && argument(q, "x-max-length")+argument(q, "x-max-length-bytes") != ""
 		})},
+	{"queue with x-message-deduplication", "it drops duplicates without a plugin, and confirms them instead of sending a nack",
+		queues(func(q *api.DefinedQueue) bool { return argument(q, "x-message-deduplication") == "true" })},
+	{"policy with x-message-deduplication", "its queues confirm duplicates instead of sending a nack",
+		policies(func(p *api.DefinedPolicy) bool { return string(p.Definition["x-message-deduplication"]) == "true" })},
+	{"exchange of the type x-message-deduplication", "it starts with an empty cache, because its keys are not migrated",
+		exchanges(func(x *api.DefinedExchange) bool { return x.Type == "x-message-deduplication" })},
 	{"delayed-message exchange", "a dead-lettered message that returns to it is delayed again",
 		exchanges(func(x *api.DefinedExchange) bool { return x.Type == "x-delayed-message" })},
 	{"exchange of the type x-local-random", "it chooses among all bound queues, because all queues of a vhost are on the same nodes",

@@ -22,6 +22,7 @@ const queueKeys = {
 export const queueArguments = {
   ...Object.fromEntries(Object.entries(queueKeys).map(([key, spec]) => ["x-" + key, spec])),
   "x-max-priority": ["number", "Enables priorities from 0 to this number."],
+  "x-message-deduplication": ["boolean", "Drops a message if the queue has one with the same x-deduplication-header."],
   "x-single-active-consumer": ["boolean", "Only one consumer at a time receives messages."],
 };
 
@@ -29,6 +30,8 @@ export const queueArguments = {
 export const exchangeArguments = {
   "alternate-exchange": ["text", "Receives the messages that this exchange cannot route."],
   "x-delayed-type": [["direct", "topic", "fanout", "headers"], "How an x-delayed-message exchange routes."],
+  "x-cache-size": ["number", "Number of keys that an x-message-deduplication exchange remembers. Required for that type."],
+  "x-cache-ttl": ["number", "Milliseconds for which an x-message-deduplication exchange remembers a key."],
 };
 
 /** @type {Keys} */
@@ -44,6 +47,9 @@ export const operatorPolicyKeys = Object.fromEntries(
 export const policyKeys = {
   ...queueKeys,
   "alternate-exchange": exchangeArguments["alternate-exchange"],
+  "x-message-deduplication": queueArguments["x-message-deduplication"],
+  "x-cache-size": exchangeArguments["x-cache-size"],
+  "x-cache-ttl": exchangeArguments["x-cache-ttl"],
   "federation-upstream": ["text", "Federates from the upstream with this name."],
   "federation-upstream-set": ["text", "Federates from a set of upstreams, or from all."],
   "link-confirm": [["sync", "bounded", "async"], "Whether confirms wait for the standby. Apply the policy to the vhost."],

@@ -1,0 +1,45 @@
+package node
+
+import (
+	"context"
+	"log/slog"
+	"math"
+	"sync"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/task"
+)
+
+// consumerTimeoutTask writes this node's consumer timeout into the log of each group that it leads.
+// All replicas of a group therefore use one value, even if their nodes' settings differ.
+func consumerTimeoutTask(set *groups.Set, seconds float64, log *slog.Logger) task.Task {
+	cmd := entry.ConsumerTimeout{Millis: int64(math.Ceil(seconds * 1000))}
+	warn := sync.OnceFunc(func() {
+		log.Warn("consumer-timeout-seconds needs feature level 4: the timeout is 30 minutes until the cluster's upgrade is finished")
+	})
+	step := func(context.Context) error {
+		again := false
+		for _, id := range set.Data() {
+			current := true
+			if set.Leads(id) {
+				set.View(id, func(m *core.Machine) { current = m.HasConsumerTimeout(cmd) })
+			}
+			if current || set.ReadOnly() != nil {
+				continue
+			}
+			if level := set.Level(id); level >= entry.LevelReports {
+				again = true
+				if err := set.Propose(id, entry.Append(nil, &cmd)); err != nil {
+					log.Debug("proposal refused", "group", id, "error", err)
+				}
+			} else if level > 0 { // a new group has no level yet
+				warn()
+			}
+		}
+		return task.AgainIf(again)
+	}
+	return task.Task{Name: "consumer timeout", Interval: time.Second, On: set.Changes(), Step: step}
+}

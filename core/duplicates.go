@@ -1,0 +1,185 @@
+package core
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"slices"
+
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/message"
+)
+
+// Exchanges and queues can drop messages that repeat an x-deduplication-header, like RabbitMQ's
+// plugin rabbitmq-message-deduplication. A message with that header goes through three steps:
+// screen before it is routed, skipDuplicates afterwards, and concludeKey when its fate is certain.
+// Only the last step changes the state, so a message that is refused can be sent again.
+
+const headerDeduplication = "x-deduplication-header"
+
+// messageKey is the deduplication state of a message on its way to its queues. A message without
+// the header has a nil key.
+type messageKey struct {
+	keyRow
+	atExchanges, atQueues int // the places at which the message is a duplicate
+}
+
+// keyRow is the part of a messageKey that waits in a transaction.
+type keyRow struct {
+	Digest string
+	TTL    int64    // the header x-cache-ttl; 0 for none
+	Passed []uint64 // the caches of the exchanges that the message has passed
+	Quiet  bool     // a duplicate is not returned, because its publisher would send it again
+}
+
+// newKey returns the key for the values of the headers x-deduplication-header and x-cache-ttl.
+func (m *Machine) newKey(value, ttl any) *messageKey {
+	if b, ok := value.([]byte); ok {
+		value = string(b)
+	} else if n, ok := message.Integer(value); ok {
+		value = n
+	}
+	if value == nil {
+		return nil
+	}
+	encoded := message.AppendTable(nil, message.Table{{Value: value}})
+	m.steps += stepsKey + len(encoded)
+	sum := sha256.Sum256(encoded)
+	return &messageKey{keyRow: keyRow{Digest: string(sum[:digestBytes]), TTL: min(positive(ttl), expiryMax)}}
+}
+
+// keyOfRecord returns the key of the current record.
+func (m *Machine) keyOfRecord() *messageKey {
+	header := func(name string) any {
+		if b := message.Header(m.record.Properties, name); len(b) > 0 {
+			return message.Value(b)
+		}
+		return nil
+	}
+	m.steps += len(m.record.Properties) / 8
+	value := header(headerDeduplication)
+	if value == nil {
+		return nil
+	}
+	return m.newKey(value, header(argumentCacheTTL))
+}
+
+// keyOfAnnotated returns the key of a dead letter or delayed message. p may be nil.
+func (m *Machine) keyOfAnnotated(v *vhost, p *annotationData) *messageKey {
+	if v.keys.users == 0 || p == nil {
+		return nil
+	}
+	m.steps += len(p.Headers)
+	headers := p.tableOfHeaders()
+	value, _ := headers.Get(headerDeduplication)
+	ttl, _ := headers.Get(argumentCacheTTL)
+	return m.newKey(value, ttl)
+}
+
+// screen makes the router stop a message at the exchanges that remember its key, and note the other
+// deduplicating exchanges in k. Without enforce, every exchange lets the message pass. The caller
+// must reset the router's screen.
+func (v *vhost) screen(k *messageKey, enforce bool) {
+	if k == nil {
+		return
+	}
+	v.router.Screen(func(cache uint32) bool {
+		if enforce && v.liveKey(cache, k.Digest) != nil {
+			k.atExchanges++
+			return true
+		}
+		k.Passed = append(k.Passed, uint64(cache))
+		return false
+	})
+}
+
+// routeKeyed is route for a publish with a key. A transaction finds its duplicates at the commit.
+func (m *Machine) routeKeyed(h *channel, x *entry.Publish) (Code, string) {
+	v := h.session.vhost
+	m.key.Quiet = m.marked && x.Ordered() || m.record.Form != message.FormAMQP091
+	v.screen(m.key, !h.Tx)
+	defer v.router.Screen(nil)
+	code, text := m.route(v, h.session.reports())
+	if code == CodeOK && !m.keysFit(v, m.key, m.routes) {
+		m.work.Refused++
+		return CodePreconditionFailed, m.tooMuchRouting(v, string(m.record.Exchange))
+	}
+	return code, text
+}
+
+// screenLetter is screen for a dead letter, and returns its key. If its headers are not read yet, a
+// deduplicating exchange asks for them.
+func (m *Machine) screenLetter(v *vhost, said *annotationData) *messageKey {
+	if said == nil && v.keys.users > 0 {
+		v.router.Screen(func(uint32) bool {
+			m.unread = true
+			return false
+		})
+	}
+	k := m.keyOfAnnotated(v, said)
+	v.screen(k, true)
+	return k
+}
+
+func (q *queue) deduplicates() bool { return q.set.deduplicates }
+
+// deduplicating counts the queues among routes that drop duplicates.
+func (v *vhost) deduplicating(routes []uint32) int {
+	if v.keys.users == 0 {
+		return 0
+	}
+	return countQueues(v, routes, (*queue).deduplicates)
+}
+
+// keySteps returns the cost of storing a message's key wherever it is routed.
+func (v *vhost) keySteps(k *messageKey, routes []uint32) int {
+	return (len(k.Passed) + v.deduplicating(routes)) * stepsKeyStored
+}
+
+// keysFit reports whether a routed message's keys can be stored within the work limit.
+func (m *Machine) keysFit(v *vhost, k *messageKey, routes []uint32) bool {
+	return k == nil || v.keySteps(k, routes) <= m.budget.message/2
+}
+
+// skipDuplicates returns routes without the queues that hold a message with the same key.
+func (m *Machine) skipDuplicates(v *vhost, k *messageKey, routes []uint32) []uint32 {
+	if k == nil {
+		return routes
+	}
+	m.steps += len(routes) * stepsVisit
+	rest := slices.DeleteFunc(routes, func(id uint32) bool {
+		q := v.queueByID(id)
+		held := v.liveKey(id, k.Digest)
+		return q.deduplicates() && held != nil && held.Number > q.KeysAfter
+	})
+	k.atQueues = len(routes) - len(rest)
+	return rest
+}
+
+// absorbed reports whether a message counts as routed even if it enters no queue.
+func (k *messageKey) absorbed() bool {
+	return k != nil && (k.atQueues > 0 || k.Quiet && k.atExchanges > 0)
+}
+
+// concludeKey counts a message's duplicates. If the message has a destination, the exchanges that
+// it has passed remember its key.
+func (m *Machine) concludeKey(v *vhost, k *messageKey, destinations int) {
+	if k == nil {
+		return
+	}
+	v.countersOf(0).Deduplicated += uint64(k.atExchanges + k.atQueues)
+	if destinations+k.atQueues == 0 {
+		return
+	}
+	slices.Sort(k.Passed) // the router's order differs between replicas
+	for _, id := range k.Passed {
+		c := v.keys.caches[uint32(id)]
+		if c == nil || c.size == 0 { // the exchange was deleted during the transaction
+			continue
+		}
+		row := storedKeyRow{Cache: uint32(id), Digest: k.Digest}
+		if ttl := cmp.Or(k.TTL, c.ttl); ttl != 0 {
+			row.Expires = m.header.Stamp + ttl
+		}
+		m.storeKey(v, row)
+	}
+}

@@ -1,0 +1,111 @@
+package core
+
+import (
+	"slices"
+
+	"github.com/understudy-mq/understudy/core/internal/route"
+)
+
+// A transaction routes a publish as if it were no duplicate, and decides at the commit. A rollback
+// therefore leaves no key behind, and of two open transactions the first to commit wins.
+
+// pendingKey is the deduplication key of a publish that waits for its commit.
+type pendingKey struct {
+	keyRow
+	Steps uint64 // the work that the key adds to the commit
+	// These fields route the message again. They are set if it has passed a deduplicating exchange.
+	Exchange string
+	Routing  annotationData
+}
+
+func (k *pendingKey) code(c *rowCoder) {
+	c.str(&k.Digest)
+	c.i64(&k.TTL)
+	c.u64s(&k.Passed)
+	c.boolean(&k.Quiet)
+	c.u64(&k.Steps)
+	c.str(&k.Exchange)
+	k.Routing.code(c)
+}
+
+// rerouteShare divides a commit's work limit to give the work that it may spend on routing
+// duplicates again. Each publish reserves this multiple of its routing, so the share suffices
+// unless the new routes cost much more.
+const rerouteShare = 2
+
+// pendingKeyOf returns the key of the current publish for its transaction, or nil.
+func (m *Machine) pendingKeyOf(v *vhost, meta *messageMeta) *pendingKey {
+	if meta.key == nil {
+		return nil
+	}
+	k := &pendingKey{keyRow: meta.key.keyRow}
+	steps := (len(k.Passed) + len(m.routes)) * stepsKeyStored // a policy may make any queue deduplicate before the commit
+	if len(k.Passed) > 0 {
+		slices.Sort(k.Passed)
+		k.Exchange = string(m.record.Exchange)
+		k.Routing = *m.newAnnotations(v, meta, true)
+		routing, _ := v.router.Steps()
+		steps += rerouteShare * (routing + k.Routing.steps())
+	}
+	k.Steps = uint64(steps)
+	return k
+}
+
+// commitKey removes from m.routes the queues for which a committed publish is a duplicate. It
+// returns the message's key and the exchanges that delay it. room is the work that the commit may
+// still spend on routing; without it, a duplicate passes the exchanges, which loses no message.
+func (m *Machine) commitKey(s *session, p *pending, held []string, room *int) (*messageKey, []string) {
+	if p.Key == nil {
+		return nil, held
+	}
+	v := s.vhost
+	k := &messageKey{keyRow: p.Key.keyRow}
+	repeats := slices.ContainsFunc(k.Passed, func(id uint64) bool { return v.liveKey(uint32(id), k.Digest) != nil })
+	if repeats && *room > 0 {
+		if again, routes := m.reroute(v, p.Key, room); *room >= 0 {
+			k = again
+			held = v.router.Held()
+			m.takeNewRoutes(s, p, routes, len(held) > 0)
+		}
+	}
+	m.routes = m.skipDuplicates(v, k, m.routes)
+	return k, held
+}
+
+// reroute routes a duplicate again, and subtracts the work from room. The result is valid only if
+// room is not negative afterwards.
+func (m *Machine) reroute(v *vhost, p *pendingKey, room *int) (*messageKey, []uint32) {
+	k := &messageKey{keyRow: p.keyRow}
+	k.Passed = nil
+	v.screen(k, true)
+	v.router.Limit(*room)
+	routes := m.routeKeys(v, p.Exchange, p.Routing.Key, p.Routing.tableOfHeaders, nil, p.Routing.CC, p.Routing.BCC)
+	steps, ok := v.router.Steps()
+	v.router.Limit(m.messageSteps())
+	v.router.Screen(nil)
+	m.steps += steps
+	if !ok {
+		*room = -1
+		return nil, nil
+	}
+	enqueuing := v.copySteps(len(routes)) + v.keySteps(k, routes) + heldSteps(len(v.router.Held()), p.Routing.size())
+	*room -= steps + p.Routing.steps() + max(enqueuing-int(p.Steps), 0)
+	return k, routes
+}
+
+// takeNewRoutes replaces a committed publish's routes, and gives it the annotations that they need.
+func (m *Machine) takeNewRoutes(s *session, p *pending, routes []uint32, delayed bool) {
+	v := s.vhost
+	m.routes = m.skipListeners(v, routes, v.carried(s.Barred))
+	if v.noLocal > 0 {
+		m.skipLocal(s)
+	}
+	annotations := p.Key.Routing
+	p.Annotations = annotationsRow{sideRow{Vhost: v.Vhost}, &annotations}
+	if delayed {
+		p.Wait = min(route.Wait(annotations.tableOfHeaders()), expiryMax)
+	} else {
+		p.Wait = 0
+		annotations.Headers = nil
+	}
+}
