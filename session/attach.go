@@ -254,6 +254,10 @@ func (b *Broker) enter(s *Session, part bool) error {
 	var ok bool
 	if x := s.external; x != nil {
 		s.access, ok = b.o.Access.EnterWith(x.lease, s.vhost, x.isTopic)
+		if err := x.lease.Identity().Remote().RecentFailure(); !ok && err != nil {
+			b.o.DeniedTo(s.user, s.principal(), s.vhost, err.Error())
+			return unavailable(err)
+		}
 	} else {
 		s.access, ok = b.o.Access.Enter(s.user, s.vhost, func(exchange string) bool { return b.o.IsTopic(s.vhost, exchange) })
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
-// external is the additional state of a session whose user logged in with OAuth 2 or LDAP. A
+// external is the additional state of a session whose user is not a local one. A
 // token's scopes without a routing key allow no key of a topic exchange, so the type of an exchange
 // matters for most publishes.
 type external struct {
@@ -77,9 +77,9 @@ func (x *external) note(cmd entry.Addressed) {
 // refuseAccess encodes a refusal for lack of permission. An external user who lacks only a routing
 // key for an exchange that does not exist is told that it does not exist.
 func (s *Session) refuseAccess(channel uint16, kind entry.Kind, op auth.Operation, exchange, text string) {
-	if x := s.external; x != nil && exchange != "" && !Announces(exchange) && s.access.May(op, auth.Exchange, exchange) == "" {
+	if x := s.external; x != nil && exchange != "" && !Announces(exchange) {
 		_, declared := x.declared[exchange]
-		if _, known := x.typeOf(exchange); !known && !declared {
+		if _, known := x.typeOf(exchange); !known && !declared && s.access.May(op, auth.Exchange, exchange) == "" {
 			s.refuse(channel, kind, core.CodeNotFound, fmt.Sprintf("no exchange '%s' in vhost '%s'", exchange, s.vhost))
 			return
 		}
@@ -154,7 +154,10 @@ func (b *Broker) unreadable(s *Session, key string) (string, error) {
 	}
 	var lines strings.Builder
 	for _, queue := range queues {
-		if !strings.HasPrefix(queue, replyTo) && s.access.StillReads(queue) != "" && lines.Len() < unreadableBytesMax {
+		if !strings.HasPrefix(queue, replyTo) && s.access.May(auth.Read, auth.Queue, queue) != "" && lines.Len() < unreadableBytesMax {
+			if err := s.access.Remote().RecentFailure(); err != nil {
+				return "", unavailable(err)
+			}
 			lines.WriteString(queue + "\n")
 		}
 	}

@@ -51,7 +51,11 @@ func (s *Session) checkReportExchange(cmd entry.Addressed) *Error {
 		}
 		local = "" // an external user does not get the tags of a local user with the same name
 	}
-	if why := s.reports.Forbidden(local, s.vhost, name); why != "" {
+	why := s.reports.Forbidden(local, s.vhost, name)
+	if s.access.Remote() != nil {
+		why = "a user of the HTTP authentication service needs the monitoring tag for it"
+	}
+	if why != "" {
 		return &Error{
 			Code: core.CodeAccessRefused,
 			Text: "read access to exchange '" + name + "' in vhost '" + s.vhost + "' refused for user '" + s.user + "': " + why,
@@ -74,12 +78,14 @@ func monitors(a *auth.Access) bool { return a.Tagged("monitoring") || a.Tagged("
 
 // Barred returns the reports of a vhost that a user may not read. It belongs to a's goroutine.
 func Barred(guard ReportsGuard, a *auth.Access, vhost string) core.ReportSet {
-	return barred(guard, a, vhost, func(exchange string) string { return a.May(auth.Read, auth.Exchange, exchange) })
+	return barred(guard, a, vhost, a.ReadsExchange)
 }
 
-func barred(guard ReportsGuard, a *auth.Access, vhost string, refusal func(exchange string) string) (set core.ReportSet) {
+func barred(guard ReportsGuard, a *auth.Access, vhost string, reads func(exchange string) bool) (set core.ReportSet) {
+	// An authentication service gets no request about reports for the users without the tag.
+	remote := a.Remote() != nil
 	for _, x := range builtinExchanges {
-		if x.Reports != 0 && (!monitors(a) && guard.NeedsTag(vhost, x) || refusal(x.Name) != "") {
+		if x.Reports != 0 && (!monitors(a) && (remote || guard.NeedsTag(vhost, x)) || !reads(x.Name)) {
 			set |= x.Reports
 		}
 	}
@@ -149,7 +155,8 @@ func (b *Broker) EvictListeners(group uint64, listeners []core.Listener) {
 		}
 		set, known := checked[l.Session]
 		if !known {
-			set = barred(guard, s.access, s.vhost, s.access.StillReads) // a pattern treats queues and exchanges alike
+			// A pattern treats queues and exchanges alike.
+			set = barred(guard, s.access, s.vhost, func(exchange string) bool { return s.access.StillReads(exchange) == "" })
 			checked[l.Session] = set
 		}
 		if set&l.Holds == 0 {

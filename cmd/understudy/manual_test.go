@@ -18,6 +18,7 @@ import (
 var chapters = map[string]string{
 	"data": "Node", "cluster": "Cluster", "tls-cert": "TLS", "link": "Replication", "default-user": "Users and definitions",
 	"ldap-servers": "LDAP", "max-message-bytes": "Limits", "log-level": "Logging and settings file", "otlp-endpoint": "Tracing",
+	"auth-backends": "Login backends and HTTP authentication",
 }
 
 func TestTheManualHasEverySetting(t *testing.T) {

@@ -49,6 +49,7 @@ type Access struct {
 	of      *snapshot // the snapshot for which the cached decisions are valid
 	grant   *grant    // nil: nothing is allowed any more
 	decided map[decision]verdict
+	remote  *remoteDecisions // replaces decided if an Authorizer decides
 
 	published []byte // the exchange of the last publish
 	name      string // published, as a string
@@ -96,6 +97,10 @@ func (a *Access) refresh() {
 	a.decided = map[decision]verdict{}
 	a.published = nil
 	a.may = false
+	a.remote = nil
+	if a.grant != nil && a.grant.remote != nil {
+		a.remote = &remoteDecisions{remote: a.grant.remote, known: map[Question]remoteDecision{}}
+	}
 	a.topic = nil
 }
 
@@ -104,6 +109,9 @@ func (a *Access) refresh() {
 func (a *Access) May(op Operation, kind, name string) string {
 	if kind == Exchange && name == "" {
 		name = "amq.default"
+	}
+	if a.refresh(); a.remote != nil {
+		return a.mayRemotely(op, kind, name)
 	}
 	return a.refusal(a.decide(op, kind, name), op, kind, name)
 }
@@ -116,7 +124,6 @@ func (a *Access) refusal(v verdict, op Operation, kind, name string) string {
 }
 
 func (a *Access) decide(op Operation, kind, name string) verdict {
-	a.refresh()
 	d := decision{op, kind, name}
 	v, ok := a.decided[d]
 	if ok {
@@ -134,6 +141,9 @@ func (a *Access) decide(op Operation, kind, name string) verdict {
 // It returns "" if the key is allowed, and otherwise the text of the refusal.
 func (a *Access) MayTopic(op Operation, exchange, key string) string {
 	a.refresh()
+	if a.remote != nil {
+		return a.mayTopicRemotely(op, exchange, key)
+	}
 	if a.grant != nil && a.grant.rights != nil {
 		if exchange == "" || a.grant.rights.AllowsKey(op, exchange, key) || !a.isTopic(exchange) {
 			return ""
@@ -158,6 +168,9 @@ func (a *Access) topicRefusal(v verdict, op Operation, exchange, key string) str
 // keys must be checked with MayTopic. Consecutive publishes to one exchange allocate nothing.
 func (a *Access) MayPublish(exchange, key []byte) (refusal string, topics bool) {
 	if a.source.Load() != a.of || a.published == nil || !bytes.Equal(exchange, a.published) {
+		if a.refresh(); a.remote != nil { // a.published stays nil
+			return a.mayPublishRemotely(exchange, key)
+		}
 		a.cacheExchange(exchange)
 	}
 	switch {
@@ -224,9 +237,14 @@ type Revision struct{ of *snapshot }
 // from any goroutine.
 func (a *Access) Revision() Revision { return Revision{a.source.Load()} }
 
-// StillReads returns "" if a queue may be read now, or the text of a refusal.
+// StillReads returns "" if a consumer may continue to read a queue, or the text of a refusal. It
+// never blocks: the permission of an Authorizer lasts as long as the consumer.
 func (a *Access) StillReads(queue string) string {
-	return a.refusal(a.grantIn(a.source.Load()).check(Read, queue), Read, Queue, queue)
+	g := a.grantIn(a.source.Load())
+	if g != nil && g.remote != nil {
+		return ""
+	}
+	return a.refusal(g.check(Read, queue), Read, Queue, queue)
 }
 
 // Tagged reports whether the user has a tag.

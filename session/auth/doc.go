@@ -17,7 +17,8 @@
 // Registry is current. Its owner must update it.
 //
 // Concurrency: Authenticator, Registry, Lease and Throttle are safe from any goroutine. An Access
-// belongs to one goroutine, unless a method says otherwise.
+// belongs to one goroutine, unless a method says otherwise. For a user with an Authorizer,
+// EnterWith and the checks on that goroutine may block; the methods for any goroutine never do.
 //
 // Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package auth

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Grants are the permissions of an external user. They are immutable.
+// Grants are the permissions of an external user. They are immutable, except for a Remote.
 type Grants interface {
 	// In returns the permissions in a vhost, or nil if the user may not enter it.
 	In(vhost string) Rights

@@ -46,7 +46,9 @@ func (t *term) grantIn(vhost string) *grant {
 	x := t.last.Load()
 	if x == nil || x.vhost != vhost {
 		x = &vhostGrant{vhost: vhost}
-		if rights := t.who.Grants.In(vhost); rights != nil {
+		if r := t.who.Remote(); r != nil { // EnterWith checks the vhost, because this method must not block
+			x.grant = &grant{remote: r}
+		} else if rights := t.who.Grants.In(vhost); rights != nil {
 			x.grant = &grant{rights: rights}
 		}
 		t.last.Store(x)
@@ -197,7 +199,7 @@ func (r *Registry) EnterWith(l *Lease, vhost string, isTopic func(exchange strin
 		isTopic = func(string) bool { return true }
 	}
 	t := l.current.Load().external
-	if t.grantIn(vhost) == nil {
+	if r := t.who.Remote(); t.grantIn(vhost) == nil || r != nil && r.In(vhost) == nil {
 		return nil, false
 	}
 	return &Access{registry: r, source: &l.current, user: t.who.User, vhost: vhost, isTopic: isTopic}, true

@@ -74,6 +74,7 @@ type grant struct {
 	patterns [operations]*pattern.Pattern
 	topics   map[string]*grant // permissions for routing keys, by exchange; Configure is unused
 	rights   Rights            // an external user's permissions, which replace the other fields
+	remote   *Remote           // set instead of rights if an Authorizer decides
 }
 
 // NewRegistry returns an empty Registry. The named users are LoopbackOnly. The default is guest,

@@ -28,18 +28,18 @@ func (h *Handler) authenticated(next http.Handler) http.Handler {
 		}
 		if caller, relayed := r.Context().Value(relayedKey{}).(api.Whoami); relayed {
 			if tagged(w, r, caller) {
-				next.ServeHTTP(w, by(r, caller))
+				serveAs(caller, next, w, r)
 			}
 			return
 		}
 		if !fromPage(r) && (r.Header.Get("Authorization") != "" || h.secretOf(r) == "") {
 			if caller, ok := h.byHeader(w, r); ok {
-				next.ServeHTTP(w, by(r, caller))
+				serveAs(caller, next, w, r)
 			}
 			return
 		}
 		if caller, ok := h.loggedIn(w, r); ok && onlyJSON(w, r) {
-			next.ServeHTTP(w, by(r, caller))
+			serveAs(caller, next, w, r)
 		}
 	})
 }

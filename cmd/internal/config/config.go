@@ -125,6 +125,21 @@ type Config struct {
 	LDAPTLSCert          string `yaml:"ldap-tls-cert" as:"path"`
 	LDAPTLSKey           string `yaml:"ldap-tls-key" as:"path"`
 
+	AuthBackends              string  `yaml:"auth-backends" as:"backends"`
+	AuthHTTPUserPath          string  `yaml:"auth-http-user-path" as:"url"`
+	AuthHTTPVhostPath         string  `yaml:"auth-http-vhost-path" as:"url"`
+	AuthHTTPResourcePath      string  `yaml:"auth-http-resource-path" as:"url"`
+	AuthHTTPTopicPath         string  `yaml:"auth-http-topic-path" as:"url"`
+	AuthHTTPMethod            string  `yaml:"auth-http-method" as:"choice"`
+	AuthHTTPRequestTimeout    float64 `yaml:"auth-http-request-timeout" as:"seconds"`
+	AuthHTTPConnectionTimeout float64 `yaml:"auth-http-connection-timeout" as:"seconds"`
+	AuthHTTPTLSCA             string  `yaml:"auth-http-tls-ca" as:"path"`
+	AuthHTTPTLSCert           string  `yaml:"auth-http-tls-cert" as:"path"`
+	AuthHTTPTLSKey            string  `yaml:"auth-http-tls-key" as:"path"`
+	AuthHTTPTLSServerName     string  `yaml:"auth-http-tls-server-name"`
+	AuthCacheSeconds          float64 `yaml:"auth-cache-seconds" as:"seconds"`
+	AuthCacheRefusals         bool    `yaml:"auth-cache-refusals"`
+
 	LoadDefinitions string `yaml:"load-definitions" as:"path"` // a file or directory; "" is none
 	SkipRefused     bool   `yaml:"skip-refused"`
 
@@ -180,6 +195,9 @@ func Default() Config {
 		Role:                RoleReplica,
 		Weight:              1,
 		ReplaceAfterSeconds: 300,
+
+		AuthHTTPMethod:         "get",
+		AuthHTTPRequestTimeout: 5,
 
 		LinkHoldSeconds:     3600,
 		LinkHoldDiskPercent: 80,
@@ -310,6 +328,7 @@ func (c *Config) bind(f *pflag.FlagSet) {
 	f.StringVar(&c.LDAPTLSCA, "ldap-tls-ca", c.LDAPTLSCA, "CA that verifies the LDAP servers (PEM; default: the system's CAs)")
 	f.StringVar(&c.LDAPTLSCert, "ldap-tls-cert", c.LDAPTLSCert, "client certificate for the LDAP servers (PEM; reloaded when it changes)")
 	f.StringVar(&c.LDAPTLSKey, "ldap-tls-key", c.LDAPTLSKey, "private key of --ldap-tls-cert (PEM)")
+	c.authFlags(f)
 	f.Int64Var(&c.MaxMessageBytes, "max-message-bytes", c.MaxMessageBytes,
 		"maximum size of a message body, in bytes or such as 16MiB (at most 128MiB)")
 	f.Float64Var(&c.MemoryHigh, "memory-high", c.MemoryHigh,
@@ -363,6 +382,7 @@ func (c *Config) Files() []*string {
 		&c.PeerTLSCert, &c.PeerTLSKey, &c.PeerTLSCA, &c.LinkTokenFile, &c.LinkServeTokenFile, &c.LinkFenceTokenFile,
 		&c.LinkTLSCert, &c.LinkTLSKey, &c.LinkTLSCA, &c.WitnessTokenFile, &c.WitnessTLSCert, &c.WitnessTLSKey, &c.WitnessTLSCA,
 		&c.PairFile, &c.LDAPBindPasswordFile, &c.LDAPTLSCA, &c.LDAPTLSCert, &c.LDAPTLSKey,
+		&c.AuthHTTPTLSCA, &c.AuthHTTPTLSCert, &c.AuthHTTPTLSKey,
 	}
 }
 

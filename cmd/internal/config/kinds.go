@@ -70,6 +70,10 @@ var kinds = map[string]kind{
 	"urls":      {expects: "a list of URLs", example: `["http://10.0.0.1:15672"]`, shape: several, canonical: asWritten},
 	"ldap-urls": {expects: "a list of URLs", example: `["ldaps://10.0.0.1", "ldaps://10.0.0.2"]`, shape: several, canonical: asWritten},
 	"networks":  {expects: "a list of IP addresses and networks", example: "[10.0.0.5, 10.1.0.0/24]", shape: several, canonical: asWritten},
+	"backends": {
+		expects: "a list of login backends", example: "[local, http]",
+		shape: several, needsItem: true, canonical: canonicalBackend,
+	},
 	"hosts": {
 		expects: "a list of hosts", example: `["*.example.com", 10.0.0.0/8]`,
 		shape: several, needsItem: true, canonical: asWritten,

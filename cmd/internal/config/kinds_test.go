@@ -60,6 +60,7 @@ var forms = map[string]struct {
 	"addresses":     {map[string]string{"[a:1, b:2]": "a:1,b:2", `["[::1]:1"]`: "[::1]:1", "a:1,[::1]:2": "a:1,[::1]:2"}, "[a]"},
 	"urls":          {map[string]string{`["http://a:1", "http://b:1"]`: "http://a:1,http://b:1"}, "[[a]]"},
 	"ldap-urls":     {map[string]string{`["ldaps://a", "ldap://b:1"]`: "ldaps://a,ldap://b:1"}, "a:389"},
+	"backends":      {map[string]string{"[Internal, rabbit_auth_backend_http]": "local,http"}, "kerberos"},
 	"hosts":         {map[string]string{`["*.a.b", 10.0.0.0/8]`: "*.a.b,10.0.0.0/8"}, "[]"},
 	"networks":      {map[string]string{"[10.0.0.5, 10.1.0.0/24]": "10.0.0.5,10.1.0.0/24", "[]": ""}, "balancer"},
 	"floors":        {map[string]string{"[1GiB, 5%]": "1GiB,5%", "1GiB,5%": "1GiB,5%", "2Gi": "2147483648", "0": "0"}, "plenty"},

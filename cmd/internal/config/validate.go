@@ -59,6 +59,8 @@ func (c Config) faults() (f Faults) {
 	c.checkPlacement(&f)
 	c.checkTLS(&f)
 	c.checkLDAP(&f)
+	c.checkAuthBackends(&f)
+	c.checkAuthHTTP(&f)
 	c.checkLink(&f)
 	c.checkLimits(&f)
 	c.checkTracing(&f)

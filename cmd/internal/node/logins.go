@@ -7,6 +7,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/access/identity/ldap"
 
 	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
+	"github.com/understudy-mq/understudy/cmd/internal/access/httpauth"
 	"github.com/understudy-mq/understudy/cmd/internal/access/identity"
 	"github.com/understudy-mq/understudy/cmd/internal/access/identity/signin"
 	"github.com/understudy-mq/understudy/cmd/internal/access/login"
@@ -30,6 +31,14 @@ func (n *Node) openAudit() (err error) {
 func (n *Node) checkLDAP() error {
 	n.ldap = n.cfg.LDAP()
 	_, err := ldap.New(identity.Host{Logger: n.log}, n.ldap)
+	return err
+}
+
+// prepareAuthHTTP creates the backend for an HTTP authentication service, if the node uses one.
+func (n *Node) prepareAuthHTTP() (err error) {
+	if settings, used := n.cfg.AuthHTTP(); used {
+		n.authHTTP, err = httpauth.New(settings, n.o.host(), n.log)
+	}
 	return err
 }
 
@@ -77,7 +86,10 @@ func (n *Node) openLogins() error {
 		return err
 	}
 	users := auth.New(auth.Options{Users: n.accounts.Registry()})
-	n.identities = identity.New(identity.Options{Host: host, Users: users, Keys: keyStore{n.accounts, n.groups}, Directory: directory})
+	n.identities = identity.New(identity.Options{
+		Host: host, Users: users, Keys: keyStore{n.accounts, n.groups}, Directory: directory,
+		HTTP: n.authHTTP, Order: n.cfg.AuthOrder(), Loopback: n.cfg.LoopbackUsers(),
+	})
 	n.signIn = signin.New(n.identities.OAuth())
 	n.logins = login.New(login.Options{
 		Users: users, Identities: n.identities, Logger: n.log,

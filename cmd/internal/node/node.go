@@ -16,6 +16,7 @@ import (
 
 	"github.com/understudy-mq/understudy/amqp"
 	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
+	"github.com/understudy-mq/understudy/cmd/internal/access/httpauth"
 	"github.com/understudy-mq/understudy/cmd/internal/access/identity"
 	"github.com/understudy-mq/understudy/cmd/internal/access/identity/signin"
 	"github.com/understudy-mq/understudy/cmd/internal/access/login"
@@ -139,7 +140,8 @@ type Node struct {
 	audit          *audit.Log
 	logins         *login.Service
 	identities     *identity.Service
-	ldap           ldap.Settings // zero in an offline node, whose host may lack the files
+	ldap           ldap.Settings     // zero in an offline node, whose host may lack the files
+	authHTTP       *httpauth.Backend // nil unless it is configured, and in an offline node
 	signIn         *signin.Flow
 
 	password   string // the password of a new cluster's first user

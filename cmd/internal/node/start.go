@@ -74,6 +74,7 @@ func (n *Node) startSteps(ctx context.Context) []step {
 		n.loader.takeDefinitions,
 		n.takePassword,
 		n.checkLDAP,
+		n.prepareAuthHTTP,
 		func() error { return n.acceptInvitation(ctx) },
 		func() error { return n.fetchSeed(ctx) },
 		func() error { return n.claim(ctx) },

@@ -20,5 +20,6 @@ const (
 func IsExternalOwner(owner string) bool { return strings.HasPrefix(owner, ExternalOwnerPrefix) }
 
 // ErrExternalOwner refuses a bridge that would need the rights of an external user.
-var ErrExternalOwner = errors.New("a bridge outlives a login, so it cannot use the rights of an OAuth 2 or LDAP user: " +
+var ErrExternalOwner = errors.New("a bridge outlives a login, so it cannot use the rights of an OAuth 2 or LDAP user, " +
+	"or of a user of an HTTP authentication service: " +
 	"give each URI of a shovel a user and password, or define the bridge as a local user")

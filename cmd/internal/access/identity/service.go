@@ -9,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/understudy-mq/understudy/cmd/internal/access/httpauth"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/internal/limits"
 	"github.com/understudy-mq/understudy/internal/panics"
@@ -32,6 +33,13 @@ type Options struct {
 	// Directory is the LDAP backend, which checks the passwords that are not those of local users. May
 	// be nil.
 	Directory Backend
+	// HTTP is the backend for an HTTP authentication service. May be nil.
+	HTTP *httpauth.Backend
+	// Order names the backends that may admit users, in the order in which they are tried. nil means
+	// DefaultOrder.
+	Order []string
+	// Loopback names the users whom the HTTP backend admits only from a loopback address.
+	Loopback []string
 }
 
 // Service passes each login to its backend, and keeps the backends configured.
@@ -43,8 +51,8 @@ type Service struct {
 	refreshes tally
 	probes    probes
 
-	tokenFailures, directoryFailures *auth.Throttle
-	directoryTurns                   chan struct{}
+	tokenFailures, directoryFailures, httpFailures *auth.Throttle
+	directoryTurns                                 chan struct{}
 
 	version     atomic.Uint64
 	configuring sync.Mutex
@@ -58,6 +66,13 @@ func New(o Options) *Service {
 		tokenFailures: auth.NewThrottle(auth.Limit{}), directoryFailures: auth.NewThrottle(auth.Limit{}),
 		directoryTurns: make(chan struct{}, directoryLoginsMax), logins: map[string]*tally{LocalName: {}},
 		probes: probes{wake: task.NewSignal()},
+	}
+	if o.Order == nil {
+		s.o.Order = DefaultOrder()
+	}
+	if o.HTTP != nil {
+		s.httpFailures = auth.NewThrottle(auth.Limit{})
+		s.logins[httpauth.Name] = &tally{}
 	}
 	if s.backends = []Backend{s.oauth}; o.Directory != nil {
 		s.backends = append(s.backends, o.Directory)
@@ -143,8 +158,11 @@ func (s *Service) Version() uint64 { return s.version.Load() }
 
 // Restore rebuilds an identity from its auth.Origin's Backend and Record.
 func (s *Service) Restore(backend string, record []byte) (*auth.Identity, error) {
+	if backend == httpauth.Name && s.o.HTTP != nil {
+		return s.o.HTTP.Restore(record)
+	}
 	b := s.backend(backend)
-	if b == nil || !b.Enabled() {
+	if b == nil || !b.Enabled() || !s.Uses(backend) {
 		return nil, fmt.Errorf("the login backend %.32q is not configured", backend)
 	}
 	return b.Restore(record)
@@ -157,6 +175,9 @@ func (s *Service) Run(ctx context.Context) {
 		all.Go(func() { task.Restart(ctx, s.o.Host.Logger, panics.Task, b.Run) })
 	}
 	all.Go(func() { task.Restart(ctx, s.o.Host.Logger, panics.Task, s.probe) })
+	if s.o.HTTP != nil {
+		s.o.HTTP.Run(ctx)
+	}
 	all.Wait()
 }
 
@@ -168,31 +189,20 @@ type Secret struct {
 	Peer   net.Addr // may be nil
 }
 
-// BackendFor returns the name of the backend that checks a secret.
-func (s *Service) BackendFor(x Secret) string {
-	token := auth.IsToken(x.Password)
-	if x.Bearer || token && s.oauth.Enabled() {
-		return OAuthName
-	}
-	u, _ := s.o.Host.Local(x.User)
-	if d := s.o.Directory; d != nil && d.Enabled() && !token && u.PasswordHash == "" &&
-		x.User != "" && x.Password != "" && len(x.User) <= nameBytesMax {
-		return d.Name()
-	}
-	return LocalName
-}
-
-// Login checks a secret. t may be nil. Errors: *auth.Refusal, Unavailable.
-func (s *Service) Login(ctx context.Context, x Secret, t *Trace) (*auth.Identity, error) {
-	backend := s.BackendFor(x)
+// loginAt checks a secret with one backend.
+func (s *Service) loginAt(ctx context.Context, backend string, x Secret, t *Trace) (*auth.Identity, error) {
 	if t != nil {
 		t.backend = backend
 	}
 	switch {
+	case !s.Uses(backend):
+		return nil, t.Fail("backend", "only the backend %s could check this login, and the setting auth-backends omits it", backend)
 	case backend == OAuthName:
 		return s.loginByToken(ctx, x, t)
 	case auth.Loggable(x.User) != x.User:
 		return nil, t.Fail("user", "the user name is a token: send the token as the password")
+	case backend == httpauth.Name:
+		return s.loginByHTTP(x, t)
 	case backend != LocalName:
 		return s.loginByDirectory(ctx, x, t)
 	}

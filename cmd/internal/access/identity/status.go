@@ -1,12 +1,14 @@
 package identity
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/understudy-mq/understudy/cmd/internal/access/httpauth"
 	"github.com/understudy-mq/understudy/internal/task"
 )
 
@@ -67,7 +69,11 @@ func (s *Service) Status() Status {
 	}
 	s.probes.mu.Lock()
 	defer s.probes.mu.Unlock()
-	x.Probes = maps.Clone(s.probes.results)
+	x.Probes = map[string]string{}
+	maps.Copy(x.Probes, s.probes.results)
+	if s.o.HTTP != nil {
+		x.Probes[httpauth.Name] = cmp.Or(s.o.HTTP.Failure(), x.Probes[httpauth.Name])
+	}
 	return x
 }
 
@@ -76,15 +82,12 @@ func (s *Service) Status() Status {
 func (s *Service) probe(ctx context.Context) {
 	for pause := retryInterval; ; {
 		results, failed := map[string]string{}, false
-		for _, b := range s.backends {
-			if !b.Enabled() {
-				continue
-			}
+		for name, probe := range s.probesInUse {
 			bounded, cancel := context.WithTimeout(ctx, probeTimeout)
-			results[b.Name()] = ""
-			if err := b.Probe(bounded); err != nil {
+			results[name] = ""
+			if err := probe(bounded); err != nil {
 				if failed = true; pause > retryInterval { // not the first failure in a row
-					results[b.Name()] = err.Error()
+					results[name] = err.Error()
 				}
 			}
 			cancel()
@@ -104,5 +107,17 @@ func (s *Service) probe(ctx context.Context) {
 		case <-s.probes.wake:
 		case <-time.After(wait):
 		}
+	}
+}
+
+// probesInUse yields the name and the probe of each backend that is configured and may admit users.
+func (s *Service) probesInUse(yield func(string, func(context.Context) error) bool) {
+	for _, b := range s.backends {
+		if b.Enabled() && s.Uses(b.Name()) && !yield(b.Name(), b.Probe) {
+			return
+		}
+	}
+	if s.o.HTTP != nil {
+		yield(httpauth.Name, s.o.HTTP.Probe)
 	}
 }

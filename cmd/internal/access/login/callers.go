@@ -10,6 +10,7 @@ import (
 
 	"github.com/understudy-mq/understudy/amqp"
 	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
+	"github.com/understudy-mq/understudy/cmd/internal/access/httpauth"
 	"github.com/understudy-mq/understudy/cmd/internal/access/identity"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/core"
@@ -41,7 +42,7 @@ func (s *Service) client(c Credentials, how string) (*auth.Identity, error) {
 	if errors.As(err, new(identity.Unavailable)) {
 		return nil, &session.Error{Code: core.CodeConnectionForced, Text: s.silent(c, err).Error()}
 	}
-	s.count(&s.attempts.amqp091, c, err)
+	s.count(&s.attempts.amqp091, c, who, err)
 	if err != nil {
 		s.recordRefusal(c, reasonOf(err))
 		return nil, errors.New(reasonOf(err))
@@ -63,16 +64,20 @@ func (s *Service) recordRefusal(c Credentials, text string) {
 // unauthenticated caller.
 func (s *Service) silent(c Credentials, err error) error {
 	s.o.Logger.Warn("cannot check a login", "user", s.userOf(c), "from", peerText(c.Peer), "error", err)
+	if errors.As(err, new(httpauth.Error)) {
+		s.recordRefusal(c, err.Error())
+		return fmt.Errorf("the login cannot be checked now, because %w: try again", err)
+	}
 	if errors.Is(err, identity.ErrBusy) {
 		return fmt.Errorf("the login cannot be checked now, because %w: try again", identity.ErrBusy)
 	}
 	return errors.New("the login cannot be checked now, because the directory does not answer: try again")
 }
 
-func (s *Service) count(protocol *tally, c Credentials, err error) {
+func (s *Service) count(protocol *tally, c Credentials, who *auth.Identity, err error) {
 	protocol.note(err)
 	if c.Certificate == nil {
-		s.o.Identities.CountLogin(s.o.Identities.BackendFor(c.secret()), err)
+		s.o.Identities.CountLogin(s.o.Identities.BackendOf(c.secret(), who), err)
 	}
 }
 
@@ -113,7 +118,7 @@ func (s *Service) admin(c Credentials) (api.Whoami, error) {
 	if why := s.undecided(); err != nil && why != nil {
 		return api.Whoami{}, api.Unavailable{Err: fmt.Errorf("%w; the login does not match the users that this node knew last", why)}
 	}
-	s.count(&s.attempts.http, c, err)
+	s.count(&s.attempts.http, c, who, err)
 	if r := (*auth.Refusal)(nil); errors.As(err, &r) {
 		s.recordRefusal(c, "admin API: "+r.Reason)
 		return api.Whoami{}, errors.New(r.Reason) // logged, but not shown to the caller

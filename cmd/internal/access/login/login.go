@@ -84,6 +84,9 @@ func (s *Service) Authenticate(ctx context.Context, c Credentials) (*auth.Identi
 	defer cancel()
 	return s.byNewestRules(func() (*auth.Identity, error) {
 		if c.Certificate != nil {
+			if !s.o.Identities.Uses(identity.LocalName) {
+				return nil, &auth.Refusal{Reason: "a certificate logs in only a local user, and the setting auth-backends omits local"}
+			}
 			return s.o.Users.Certified(s.userOf(c), c.Peer)
 		}
 		if b, ok := c.Peer.(Bridge); ok && c.User == b.Owner && c.Password == "" {

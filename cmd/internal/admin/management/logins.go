@@ -15,6 +15,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/understudy-mq/understudy/cmd/internal/access/httpauth"
 	"github.com/understudy-mq/understudy/cmd/internal/access/identity"
 	"github.com/understudy-mq/understudy/cmd/internal/access/identity/ldap"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
@@ -253,7 +254,7 @@ func (s *Logins) BeginLogin(ctx context.Context, caller api.Whoami, grant []byte
 }
 
 // BeginPasswordLogin begins a web UI login for a caller who has given a password. If an LDAP
-// directory has checked the password, the login lasts only while the directory accepts it.
+// or HTTP server has checked the password, the login lasts only while that server accepts it.
 func (s *Logins) BeginPasswordLogin(ctx context.Context, caller api.Whoami, password string) string {
 	return s.beginLogin(ctx, caller, nil, password)
 }
@@ -261,17 +262,17 @@ func (s *Logins) BeginPasswordLogin(ctx context.Context, caller api.Whoami, pass
 func (s *Logins) beginLogin(ctx context.Context, caller api.Whoami, grant []byte, password string) string {
 	secret := rand.Text()
 	x := login{Hash: hashOf(secret), User: caller.Name}
-	var byDirectory bool
+	var rechecked bool
 	if caller.External != nil {
 		x.Proof, x.External = externalProof, s.externalOf(caller.External, secret, grant, 0)
-		byDirectory = x.External.Backend == ldap.Parameter
+		rechecked = x.External.Backend == ldap.Parameter || x.External.Backend == httpauth.Name
 	} else if u, there := s.accounts.Registry().User(caller.Name); there {
 		x.Proof = proofOf(u)
-		byDirectory = u.PasswordHash == ""
+		rechecked = u.PasswordHash == ""
 	} else {
 		return ""
 	}
-	if byDirectory && password != "" {
+	if rechecked && password != "" {
 		x.Password = loginCipher(secret, forPassword).Seal(nil, nil, []byte(password), nil)
 	}
 	s.syncLogins(ctx, []login{x})
@@ -301,7 +302,7 @@ func (s *Logins) LoggedIn(ctx context.Context, secret string, peer net.Addr) (ap
 		s.accounts.Refresh() // this node's copy of the users may be stale
 		u, same = s.sameUser(x)
 	}
-	if !same || !u.MayComeFrom(peer) {
+	if !same || !u.MayComeFrom(peer) || u.PasswordHash != "" && !s.identities.Uses(identity.LocalName) {
 		return api.Whoami{}, false
 	}
 	if u.PasswordHash == "" { // a directory has checked the password

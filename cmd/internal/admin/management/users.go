@@ -47,12 +47,14 @@ func checkTopicExchange(name string) error {
 	return checkName("exchange name", name)
 }
 
-// MayUse returns the names of the permissions that a user has for a queue.
+// MayUse returns the names of the permissions that a user has for a queue, for the web UI's
+// buttons. It returns all names for a user of an HTTP authentication service, which decides only on
+// use.
 func (a *Accounts) MayUse(ctx context.Context, user, vhost, queue string) []string {
 	may := []string{}
 	access, enters := a.enter(ctx, user, vhost, nil)
 	for _, x := range []auth.Operation{auth.Configure, auth.Write, auth.Read} {
-		if enters && access.May(x, auth.Queue, queue) == "" {
+		if enters && (access.Remote() != nil || access.May(x, auth.Queue, queue) == "") {
 			may = append(may, x.String())
 		}
 	}

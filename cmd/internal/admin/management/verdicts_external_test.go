@@ -14,7 +14,7 @@ import (
 type externalBackend func(t *testing.T, n *running) (admit func(user string, scopes []string) (password string))
 
 // externalBackends are the kinds of token and LDAP login that the permission tests cover.
-var externalBackends = map[string]externalBackend{"oauth2": tokenUsers, "ldap": directoryUsers}
+var externalBackends = map[string]externalBackend{"oauth2": tokenUsers, "ldap": directoryUsers, "http": serviceUsers}
 
 func tokenUsers(t *testing.T, n *running) func(string, []string) string {
 	const key = "a key of the tests, with more than 32 bytes"
@@ -52,7 +52,7 @@ func TestEveryEntranceGivesExternalUsersTheVerdictsOfLocalOnes(t *testing.T) {
 	}
 	for backend, configure := range externalBackends {
 		t.Run(backend, func(t *testing.T) {
-			n := start(t, withDirectory(t, settings(t, 1)))
+			n := start(t, withService(t, withDirectory(t, settings(t, 1)), byScopes))
 			ready(t, n)
 			admit := configure(t, n)
 			for _, u := range users {

@@ -15,9 +15,11 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/testing/entrances"
 )
 
-// startForAllLogins starts a node that has an LDAP directory and a port for client certificates.
+// startForAllLogins starts a node that has an LDAP directory, an HTTP authentication service and a
+// port for client certificates.
 func startForAllLogins(t *testing.T) (*running, *certstest.Authority) {
-	authority, c := certstest.New(t), withDirectory(t, settings(t, 1))
+	authority := certstest.New(t)
+	c := withService(t, withDirectory(t, settings(t, 1)), byScopes)
 	files, _ := authority.Issue("broker")
 	c.AMQPS = "127.0.0.1:0"
 	c.TLSCert = files.Cert
@@ -69,6 +71,7 @@ func allLoginMethods(t *testing.T, n *running, authority *certstest.Authority, f
 		"EXTERNAL":  bySASL("amqps", "EXTERNAL", &amqp.ExternalAuth{}, certified),
 		"oauth2":    over091(t, n, "holder", token, "oauth2"),
 		"ldap":      over091(t, n, "member", password, "ldap"),
+		"service":   over091(t, n, "customer", serviceUsers(t, n)("customer", scopes), "service"),
 		"basic":     overHTTP(t, n, "tenant:secret", "basic", false),
 		"bearer":    overAPI(t, "bearer", false, withBearer(t, n, token)),
 		"cookie": overAPI(t, "cookie", false, func(method, path, body string) (int, string) {

@@ -15,7 +15,11 @@ func silentBackends(f *Facts) (found []api.Problem) {
 		}
 		server := "LDAP directory"
 		effect := "Connections stay open, but new logins of its users may fail."
-		if name == "oauth2" {
+		switch name {
+		case "http":
+			server = "HTTP authentication service"
+			effect = "Connections keep the permissions that they have used, but new logins and permission checks of its users may fail."
+		case "oauth2":
 			server = "OAuth 2 provider"
 			effect = "Tokens with a known signing key are still accepted until they expire."
 		}

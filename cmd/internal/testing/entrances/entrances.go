@@ -29,6 +29,7 @@ var LoginMethods = List{
 	"EXTERNAL":  {"sasl.External", "login.Service.Certificate"},
 	"oauth2":    {"backend in cmd/internal/access/identity"},
 	"ldap":      {"backend in cmd/internal/access/identity/ldap"},
+	"service":   {"backend in cmd/internal/access/httpauth"},
 	"basic":     {"login.Service.Admin"},
 	"bearer":    {"login.Service.Bearer"},
 	"cookie":    nil, // continues one of the other logins

@@ -1,0 +1,177 @@
+package httpauth
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/netip"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/host/certs"
+	"github.com/understudy-mq/understudy/internal/platform"
+	"github.com/understudy-mq/understudy/session/auth"
+)
+
+// Name is the backend's name in settings, principals and metrics.
+const Name = "http"
+
+// Settings say how a node reaches the service.
+type Settings struct {
+	UserURL, VhostURL, ResourceURL, TopicURL string
+
+	Post           bool          // send forms instead of GET requests
+	Timeout        time.Duration // for a request, including the wait for its turn
+	ConnectTimeout time.Duration // 0 for Timeout
+	TLS            certs.Files
+	ServerName     string // the name in the service's certificate; "" for the URL's host
+
+	CacheLifetime time.Duration // 0 for no cache
+	CacheRefusals bool
+}
+
+// Backend passes logins and permission checks to the service.
+type Backend struct {
+	settings Settings
+	client   *client
+	cache    *cache
+
+	user, vhost, resource, topic *endpoint
+}
+
+// New returns a Backend. It checks the files of the settings, and connects nowhere.
+func New(s Settings, network platform.Network, log *slog.Logger) (*Backend, error) {
+	c, err := newClient(s, network, log)
+	if err != nil {
+		return nil, err
+	}
+	logins := make(chan struct{}, requestsMax)
+	checks := make(chan struct{}, requestsMax)
+	return &Backend{
+		settings: s, client: c, cache: newCache(s.CacheLifetime),
+		user:     &endpoint{setting: "auth-http-user-path", url: s.UserURL, turns: logins, givesTags: true},
+		vhost:    &endpoint{setting: "auth-http-vhost-path", url: s.VhostURL, turns: logins},
+		resource: &endpoint{setting: "auth-http-resource-path", url: s.ResourceURL, turns: checks},
+		topic:    &endpoint{setting: "auth-http-topic-path", url: s.TopicURL, turns: checks},
+	}, nil
+}
+
+// Run waits until ctx ends, and then cancels all requests and closes the connections.
+func (b *Backend) Run(ctx context.Context) {
+	<-ctx.Done()
+	b.client.close()
+}
+
+// Probe returns an error if the service accepts no connection. It sends no request.
+func (b *Backend) Probe(ctx context.Context) error { return b.client.probe(ctx, b.user.url) }
+
+// Failure describes for an operator why the latest request to one of the paths has failed, or
+// returns "".
+func (b *Backend) Failure() string {
+	return cmp.Or(b.user.recentFailure(), b.vhost.recentFailure(), b.resource.recentFailure(), b.topic.recentFailure())
+}
+
+// LoginsFail reports whether the latest check of a password has ended without a decision.
+func (b *Backend) LoginsFail() bool { return b.user.recentFailure() != "" }
+
+// Credentials are a login for the service.
+type Credentials struct {
+	User, Password string
+	Owner          string   // the user's principal
+	Peer           net.Addr // may be nil
+	Uncached       bool     // bypass the cache
+}
+
+// Login checks a password. Errors: *auth.Refusal, Error.
+func (b *Backend) Login(c Credentials) (*auth.Identity, error) {
+	d, err := b.decide(b.user, c.Uncached, "username", c.User, "password", c.Password)
+	if err != nil {
+		return nil, err
+	}
+	if !d.allowed {
+		return nil, &auth.Refusal{Reason: fmt.Sprintf("user '%s' - denied by the HTTP authentication service", c.User)}
+	}
+	return b.identityOf(account{User: c.User, Owner: c.Owner, Tags: d.tags, IP: ipOf(c.Peer)}), nil
+}
+
+// ipOf returns a client's IP address, or "unknown" for a client without one, such as a shovel.
+func ipOf(peer net.Addr) string {
+	if peer != nil && peer.Network() == "tcp" {
+		if at, err := netip.ParseAddrPort(peer.String()); err == nil {
+			return at.Addr().Unmap().String()
+		}
+	}
+	return "unknown"
+}
+
+// account is a user whom the service has admitted. It implements auth.Origin.
+type account struct {
+	User  string   `json:"user"`
+	Owner string   `json:"owner"`
+	Tags  []string `json:"tags"`
+	IP    string   `json:"ip"`
+}
+
+func (account) Backend() string { return Name }
+
+func (account) Current(who *auth.Identity) (*auth.Identity, error) { return who, nil }
+
+func (a account) Record() []byte {
+	record, _ := json.Marshal(a) // strings cannot fail
+	return record
+}
+
+// Restore rebuilds an identity from its auth.Origin's Record, without a request.
+func (b *Backend) Restore(record []byte) (*auth.Identity, error) {
+	var a account
+	if err := json.Unmarshal(record, &a); err != nil {
+		return nil, fmt.Errorf("read the record of a login: %w", err)
+	}
+	return b.identityOf(a), nil
+}
+
+func (b *Backend) identityOf(a account) *auth.Identity {
+	grants := auth.NewRemote(func(q auth.Question) (bool, error) {
+		d, err := b.authorize(a, q)
+		return d.allowed, err
+	})
+	return &auth.Identity{User: a.User, Owner: a.Owner, Tags: a.Tags, Grants: grants, Origin: a}
+}
+
+func (b *Backend) authorize(a account, q auth.Question) (decision, error) {
+	tags := strings.Join(a.Tags, " ")
+	if q.Kind == auth.Vhost {
+		return b.decide(b.vhost, false, "username", a.User, "vhost", q.Vhost, "ip", a.IP, "tags", tags)
+	}
+	fields := []string{"username", a.User, "vhost", q.Vhost, "resource", q.Kind, "name", q.Name, "permission", q.Operation.String()}
+	fields = append(fields, "tags", tags)
+	if q.Kind != auth.Topic {
+		return b.decide(b.resource, false, fields...)
+	}
+	fields = append(fields, "routing_key", q.Key, "variable_map.username", a.User, "variable_map.vhost", q.Vhost)
+	return b.decide(b.topic, false, fields...)
+}
+
+// decide returns the decision from the cache or the service. fields alternates between names and
+// values, in RabbitMQ's order.
+func (b *Backend) decide(e *endpoint, uncached bool, fields ...string) (decision, error) {
+	var pairs []string
+	for pair := range slices.Chunk(fields, 2) {
+		pairs = append(pairs, pair[0]+"="+url.QueryEscape(pair[1]))
+	}
+	form := strings.Join(pairs, "&")
+	key := b.cache.keyOf(e.setting, form)
+	if d, ok := b.cache.find(key); ok && !uncached {
+		return d, nil
+	}
+	d, err := b.client.request(e, form)
+	if err == nil && (d.allowed || b.settings.CacheRefusals) {
+		b.cache.add(key, d)
+	}
+	return d, err
+}
