@@ -63,6 +63,7 @@ func TestPluginCommandsEditEnabledPlugins(t *testing.T) {
 		{"", "enable --offline rabbitmq_shovel", shovel, 0},
 		{"\ufeff% a comment\r\n[ 'rabbitmq_shovel'\r\n].", "--offline enable rabbitmq_prometheus", both, 0},
 		{both, "disable rabbitmq_prometheus", shovel, 0},
+		{"", "enable rabbitmq_auth_backend_ldap", "[rabbitmq_auth_backend_ldap].\n", 0},
 		{both, "set rabbitmq_shovel", shovel, 0},
 		{"[other,rabbitmq_shovel].", "disable other", shovel, 0},
 		{shovel, "enable rabbitmq_prometheus other", shovel, 70},

@@ -15,6 +15,10 @@ import (
 // metricsPlugin is the only plugin that can be off. It opens the port for metrics.
 const metricsPlugin = "rabbitmq_prometheus"
 
+// configuredPlugins matches the plugins that are not listed as built in, but that may be enabled:
+// the node applies or refuses their settings when it starts.
+var configuredPlugins = regexp.MustCompile(`^rabbitmq_(auth_backend_(ldap|http|cache)|peer_discovery_\w+|(shovel|federation)_prometheus)$`)
+
 // pluginFile is the content of RabbitMQ's file enabled_plugins.
 type pluginFile struct {
 	path  string // "" if the node does not read such a file

@@ -125,9 +125,10 @@ func (c *call) changePlugins(verb string, before pluginFile, names []string, ref
 	return nil
 }
 
-// missingPlugins returns an error that names the arguments that are not built in, or nil.
-func (c *call) missingPlugins(code int) error {
-	if missing := slices.DeleteFunc(slices.Clone(c.args), isBuiltIn); len(missing) > 0 {
+// missingPlugins returns an error that names the arguments that cannot be enabled, or nil.
+func (c *call) missingPlugins(f pluginFile, code int) error {
+	known := func(name string) bool { return isBuiltIn(name) || f.path != "" && configuredPlugins.MatchString(name) }
+	if missing := slices.DeleteFunc(slices.Clone(c.args), known); len(missing) > 0 {
 		return fail(code, "Understudy does not have %s, and cannot load plugins. Built in are: %s",
 			strings.Join(missing, ", "), strings.Join(api.BuiltInPlugins, ", "))
 	}
@@ -139,11 +140,11 @@ func enablePlugins(c *call, f pluginFile) error {
 	if c.on("all") {
 		names = append(names, api.BuiltInPlugins...)
 	}
-	return c.changePlugins("Enabling", f, names, c.missingPlugins(exitSoftware))
+	return c.changePlugins("Enabling", f, names, c.missingPlugins(f, exitSoftware))
 }
 
 func setPlugins(c *call, f pluginFile) error {
-	return c.changePlugins("Enabling", f, c.args, c.missingPlugins(exitSoftware))
+	return c.changePlugins("Enabling", f, c.args, c.missingPlugins(f, exitSoftware))
 }
 
 func disablePlugins(c *call, f pluginFile) error {
@@ -164,11 +165,13 @@ func isEnabled(c *call, f pluginFile) error {
 		return c.identify()
 	}
 	c.inform("Asking node " + c.node + " if p" + subject[1:] + " enabled...")
-	if err := c.missingPlugins(exitUnavailable); err != nil {
+	if err := c.missingPlugins(f, exitUnavailable); err != nil {
 		return err
 	}
-	if slices.Contains(c.args, metricsPlugin) && !f.isOn(metricsPlugin) {
-		return fail(exitUnavailable, "Plugin %s is not enabled in %s", metricsPlugin, f.path)
+	for _, name := range c.args {
+		if !f.isOn(name) && !slices.Contains(f.names, name) {
+			return fail(exitUnavailable, "Plugin %s is not enabled in %s", name, f.path)
+		}
 	}
 	text := subject + " enabled on node " + c.node
 	c.report(text, object{"message": text, "result": "ok"})
