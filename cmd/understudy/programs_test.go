@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"strings"
 	"sync/atomic"
-	"syscall"
 	"testing"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
@@ -25,15 +24,6 @@ func TestEveryCommandOfRabbitMQWorksOrNamesItsAlternative(t *testing.T) {
 		if out, code := ctlWith(t, nil, name, "--help"); code != 0 && !strings.Contains(out, "does not support '"+name+"': ") {
 			t.Errorf("%s: exit %d, %s", name, code, out)
 		}
-	}
-}
-
-func TestTheLogHasTheLineThatTestcontainersWaitsFor(t *testing.T) {
-	t.Parallel()
-	s := serveNode(t)
-	s.signal(syscall.SIGTERM)
-	if s.exit(); strings.Count(s.log.String(), "Server startup complete;") != 1 {
-		t.Errorf("the log is:\n%s", s.log)
 	}
 }
 

@@ -29,7 +29,10 @@ func TestAHealthyNodeLogsOnlyItsStartElectionsAndStop(t *testing.T) {
 		}
 		got = append(got, line.Msg)
 	}
-	if want := []string{"starting", "leader changed", "leader changed", "stopping", "stopped"}; !slices.Equal(got, want) { // two elections
+	// two elections
+	if want := []string{
+		"starting", "leader changed", "leader changed", "Server startup complete; the node is ready", "stopping", "stopped",
+	}; !slices.Equal(got, want) {
 		t.Errorf("it logged %q, want %q", got, want)
 	}
 }

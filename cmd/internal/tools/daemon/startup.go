@@ -10,17 +10,19 @@ import (
 )
 
 // logStartup reports that the node serves clients. It uses RabbitMQ's words, because Testcontainers
-// and scripts wait for them.
+// and scripts wait for them. In RabbitMQ's place it prints to standard output, as RabbitMQ's image
+// does.
 func logStartup(o node.Options, listeners []api.Listener) {
-	report := func(line string) { o.Logger.Info(line) }
-	if o.Config.RabbitMQConfig { // RabbitMQ's image logs to standard output, and some scripts read only that
-		report = func(line string) { fmt.Println(line) }
+	const complete = "Server startup complete; the node is ready"
+	if !o.Config.RabbitMQConfig {
+		o.Logger.Info(complete)
+		return
 	}
 	kinds := map[string]string{"amqp": "TCP", "amqp/ssl": "TLS (SSL)"}
 	for _, l := range listeners {
 		if kind, ok := kinds[l.Protocol]; ok {
-			report("started " + kind + " listener on " + net.JoinHostPort(l.IPAddress, strconv.Itoa(l.Port)))
+			fmt.Println("started", kind, "listener on", net.JoinHostPort(l.IPAddress, strconv.Itoa(l.Port)))
 		}
 	}
-	report(fmt.Sprintf("Server startup complete; %d plugins started.", len(api.BuiltInPlugins)))
+	fmt.Println(complete)
 }
