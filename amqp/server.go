@@ -63,6 +63,7 @@ func New(o Options) *Server {
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	o.Endpoint.Logger = cmp.Or(o.Endpoint.Logger, o.Logger)
 	o.Balancers = cmp.Or(o.Balancers, listener.NewBalancers(nil, o.Logger))
+	o.Endpoint.Streams = cmp.Or(o.Endpoint.Streams, &endpoint.StreamCounts{})
 	o.Endpoint.EnsureDefaults()
 	spoken, newConn := o.dialect()
 	return &Server{
@@ -71,6 +72,9 @@ func New(o Options) *Server {
 		listeners: map[net.Listener]struct{}{}, sockets: map[net.Conn]bool{}, conns: map[*endpoint.Conn]struct{}{},
 	}
 }
+
+// Streams returns the counts of the deliveries from streams to the server's clients.
+func (s *Server) Streams() *endpoint.StreamCounts { return s.opts.Endpoint.Streams }
 
 // Serve accepts clients on port until ctx ends or the server is closed, and then closes port and
 // returns nil. If t is not nil, clients must use TLS.

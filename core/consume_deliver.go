@@ -124,7 +124,7 @@ func (m *Machine) deliver(q *queue, c *consumer) {
 	r := m.takeReady(q)
 	h := c.channel
 	tag := m.fly(h, q, c, r, c.NoAck)
-	h.session.counters().delivered(&q.counters, c.NoAck, q.vhost.redelivered(&r))
+	h.session.counters().of(q).delivered(&q.counters, c.NoAck, q.vhost.redelivered(&r))
 	m.tries(q, r.Number)
 	h.Served = c.Number
 	h.give()
@@ -182,7 +182,7 @@ func (m *Machine) applyGet(x *entry.Get) {
 	some := !m.fence.Holds() && !q.Paused && m.expireHead(q)
 	m.wait(q) // the messages after the expired ones may now be deliverable
 	if !some {
-		h.session.counters().GotEmpty++
+		h.session.counters().of(q).GotEmpty++
 		q.counters.GotEmpty++
 		if e := m.emit(h.session, EffectGetEmpty, h.Number); e != nil {
 			e.Command = entry.KindGet
@@ -198,7 +198,7 @@ func (m *Machine) applyGet(x *entry.Get) {
 }
 
 func (m *Machine) got(h *channel, q *queue, tag uint64, r *ready.Ref, noAck bool) {
-	h.session.counters().got(&q.counters, noAck, q.vhost.redelivered(r))
+	h.session.counters().of(q).got(&q.counters, noAck, q.vhost.redelivered(r))
 	m.tries(q, r.Number)
 	if e := m.emit(h.session, EffectGot, h.Number); e != nil {
 		e.Command, e.Tag, e.NoAck, e.Messages = entry.KindGet, tag, noAck, uint32(q.ready.len())

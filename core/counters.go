@@ -1,5 +1,7 @@
 package core
 
+import "slices"
+
 // Counters count what has passed through a vhost since this replica of it was loaded. They are no
 // part of the state: they are neither stored nor in the fingerprint, and replicas that were loaded
 // at different times differ.
@@ -47,8 +49,10 @@ type QueueCounters struct {
 // ExchangeCounters count the messages that have passed through one exchange since this replica was
 // loaded.
 type ExchangeCounters struct {
-	In  uint64 // messages published to it
-	Out uint64 // copies that went to queues
+	In                uint64 // messages published to it
+	Out               uint64 // copies that went to queues
+	Confirmed         uint64 // publishes confirmed
+	Returned, Dropped uint64 // unroutable messages
 }
 
 // Buried counts the dead letters since this replica was loaded, by reason.
@@ -88,16 +92,6 @@ func (b *Buried) Add(x Buried) {
 	b.Arrived += x.Arrived
 }
 
-// counters returns the counters for the session's vhost and node.
-func (s *session) counters() *Counters {
-	if s.counted == nil || s.counted.Node != s.Node {
-		if s.counted = s.vhost.countersOf(s.Node); s.reports() {
-			s.counted = &Counters{Node: s.Node}
-		}
-	}
-	return s.counted
-}
-
 // answered counts a publisher confirm or nack.
 func (c *Counters) answered(kind EffectKind) {
 	if kind == EffectNacked {
@@ -105,46 +99,6 @@ func (c *Counters) answered(kind EffectKind) {
 	} else {
 		c.Confirmed++
 	}
-}
-
-func (c *Counters) delivered(q *QueueCounters, noAck, again bool) {
-	if noAck {
-		c.DeliveredNoAck++
-		q.DeliveredNoAck++
-	} else {
-		c.Delivered++
-		q.Delivered++
-	}
-	c.again(q, again)
-}
-
-func (c *Counters) got(q *QueueCounters, noAck, again bool) {
-	if noAck {
-		c.GotNoAck++
-		q.GotNoAck++
-	} else {
-		c.Got++
-		q.Got++
-	}
-	c.again(q, again)
-}
-
-func (c *Counters) again(q *QueueCounters, again bool) {
-	if again {
-		c.Redelivered++
-		q.Redelivered++
-	}
-}
-
-func (v *vhost) countersOf(node uint64) *Counters {
-	for _, c := range v.counted {
-		if c.Node == node {
-			return c
-		}
-	}
-	c := &Counters{Node: node}
-	v.counted = append(v.counted, c)
-	return c
 }
 
 // Add adds the counts of b to a, and leaves a.Node unchanged.
@@ -190,19 +144,14 @@ func (c *Counters) counts() []*uint64 {
 // Counters returns a vhost's counters for each node, in no order, and its dead-letter counts. Node
 // 0 has the activity that no client caused.
 func (m *Machine) Counters(vhost string) (list []Counters, deadLettered Buried) {
-	v := m.vhost[vhost]
-	if v == nil {
-		return nil, Buried{}
+	traffic, letters := m.Traffic(vhost)
+	for i := range traffic {
+		c := &traffic[i].Counters
+		if at := slices.IndexFunc(list, func(x Counters) bool { return x.Node == c.Node }); at >= 0 {
+			list[at].Add(c)
+		} else {
+			list = append(list, *c)
+		}
 	}
-	for _, c := range v.counted {
-		list = append(list, *c)
-	}
-	b := &v.deadLettered
-	return list, Buried{
-		Rejected:      b[reasonRejected],
-		Expired:       b[reasonExpired],
-		MaxLength:     b[reasonMaxLength],
-		DeliveryLimit: b[reasonDeliveryLimit],
-		Arrived:       v.arrived,
-	}
+	return list, letters.Forwarded()
 }

@@ -83,7 +83,7 @@ func TestCountersCountWhatPasses(t *testing.T) {
 		t.Errorf("q:\n got %+v\nwant %+v", q, want)
 	}
 	for _, x := range coretest.Exchanges(d.Machine, "/") {
-		if want := (core.ExchangeCounters{In: 2, Out: 4}); x.Name == "amq.fanout" && x.Counters != want {
+		if want := (core.ExchangeCounters{In: 2, Out: 4, Confirmed: 2}); x.Name == "amq.fanout" && x.Counters != want {
 			t.Errorf("amq.fanout: %+v, want %+v", x.Counters, want)
 		}
 	}

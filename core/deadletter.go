@@ -43,8 +43,8 @@ func (m *Machine) deadLetter(q *queue, r *ready.Ref, why reason) {
 	case reasonDeliveryLimit:
 		m.ends(StepDropped, q.vhost, r, q.ID, TroubleDeliveryLimit)
 	}
+	q.vhost.deadLettered.count(q, why)
 	if q.set.deadLetters && !q.vhost.Deleted {
-		q.vhost.deadLettered[why]++
 		m.steps += stepsLetter
 		x := delayedRow{
 			Vhost:     q.Vhost,
@@ -190,7 +190,7 @@ func (m *Machine) publishLetter(v *vhost, x *delayedRow, said *annotationData) m
 
 // deliverLetter enters a dead letter into its queues.
 func (m *Machine) deliverLetter(v *vhost, x *delayedRow, p *annotationData, key *messageKey, routes []uint32) {
-	v.arrived++
+	v.deadLettered.of(v.queue[x.Queue], reason(x.Reason)).Arrived++
 	m.freshen(v)
 	v.Messages++
 	m.touch(v)

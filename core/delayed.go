@@ -104,6 +104,7 @@ func (v *vhost) addDelayed(row delayedRow) *delayed {
 		v.pulls.outgoing[peer] = append(v.pulls.outgoing[peer], x)
 	}
 	v.countUnread(x, 1)
+	v.countDelayed(x, 1)
 	return x
 }
 
@@ -123,6 +124,7 @@ func (m *Machine) addDelay(v *vhost, row delayedRow) *delayed {
 func (m *Machine) endDelay(x *delayed) {
 	m.steps += stepsObject
 	x.vhost.countUnread(x, -1)
+	x.vhost.countDelayed(x, -1)
 	x.markOverBudget(false)
 	if q := x.vhost.queue[x.Queue]; q != nil {
 		if y := take(&q.delayed, x.atQueue); y != nil {

@@ -166,7 +166,7 @@ func (m *Machine) concludeKey(v *vhost, k *messageKey, destinations int) {
 	if k == nil {
 		return
 	}
-	v.countersOf(0).Deduplicated += uint64(k.atExchanges + k.atQueues)
+	v.countersOf(0, false).Deduplicated += uint64(k.atExchanges + k.atQueues)
 	if destinations+k.atQueues == 0 {
 		return
 	}

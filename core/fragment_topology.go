@@ -257,7 +257,7 @@ func (m *Machine) decide(v *vhost, cmd entry.Command, barred ReportSet) Effect {
 func (m *Machine) enterStandIn(v *vhost, copying bool) *channel {
 	s := &session{vhost: v, sessionRow: sessionRow{ID: teardownLine, Node: m.batch.Node}}
 	if copying {
-		s.counted = &Counters{Node: s.Node} // fragment 0 has counted the change
+		s.counted = &Traffic{Counters: Counters{Node: s.Node}} // fragment 0 has counted the change
 	}
 	m.standIn = standIn{channel: &channel{session: s}, copying: copying}
 	m.payer = v

@@ -401,6 +401,7 @@ func (v *vhost) configure(q *queue) bool {
 		v.settings = &next
 	}
 	q.set = v.settings
+	q.kind = kindOfQueue(q.Name, q.set)
 	q.configured = true
 	q.ready.ranked = s.ranked
 	limited := s.maxLength != none || s.maxBytes != none

@@ -31,6 +31,9 @@ func (m *Machine) applyPublish(x *entry.Publish, loc message.Loc) {
 		held, wait = m.heldBack(v)
 	}
 	if h.Tx {
+		if len(m.routes) == 0 && len(held) == 0 && !meta.key.absorbed() {
+			m.countUnroutable(v, x.Mandatory)
+		}
 		m.gather(h, x, loc, &meta, held, wait, parts)
 		return
 	}
@@ -42,6 +45,7 @@ func (m *Machine) applyPublish(x *entry.Publish, loc message.Loc) {
 	}
 	full := m.refuses(v, meta.body)
 	if m.marked && m.halts(h, x, full, meta.body, len(held) > 0 || meta.key.absorbed()) {
+		m.countRefusal(h, x)
 		m.live.removeParts(parts)
 		return
 	}
@@ -79,6 +83,7 @@ func (m *Machine) applyPublish(x *entry.Publish, loc message.Loc) {
 	cause := Trouble("")
 	switch {
 	case full != nil:
+		m.countRefusal(h, x)
 		m.turnAway(v, r, &meta, with)
 		m.confirm(h, EffectNacked, full.Name)
 		m.routes = m.routes[:0]
@@ -126,16 +131,23 @@ func (m *Machine) countPublish(h *channel) {
 	h.publishes = true
 	c := h.session.counters()
 	c.published(m.record.BodySize)
+	x := &h.session.vhost.defaultExchange
+	if len(m.record.Exchange) > 0 {
+		x = &h.session.vhost.lastExchange.counters
+	}
+	x.In++
+	x.Out += uint64(len(m.routes))
 	if h.Confirm {
 		c.PublishedConfirm++
+		x.Confirmed++
 	}
 	if len(m.routes) > 0 {
 		c.Routed++
 	}
-	if len(m.record.Exchange) > 0 {
-		x := &h.session.vhost.lastExchange.counters
-		x.In++
-		x.Out += uint64(len(m.routes))
+	if !h.Tx {
+		c.Copies += uint64(len(m.routes))
+	} else if !h.Confirm {
+		c.Transactional++
 	}
 }
 
@@ -280,7 +292,9 @@ func (m *Machine) recordHeaders() message.Table {
 
 // unroutable drops a message without a queue, or returns it to its publisher if it is mandatory.
 func (m *Machine) unroutable(h *channel, x *entry.Publish, r *ready.Ref, parts []message.Part) (cause Trouble) {
-	if !x.Mandatory || m.toReplies() {
+	returned := x.Mandatory && !m.toReplies()
+	m.countUnroutable(h.session.vhost, returned)
+	if !returned {
 		h.session.counters().Dropped++
 	} else {
 		cause = TroubleNoRoute

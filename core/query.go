@@ -19,6 +19,7 @@ type VhostInfo struct {
 	Detached  int // named sessions without a connection
 	// Ready and Unacknowledged count messages.
 	Ready, Unacknowledged uint64
+	Delayed               int // messages that wait at x-delayed-message exchanges
 	// MaxQueues and MaxConnections are -1 for no limit.
 	MaxQueues, MaxConnections int64
 	// Fragments is set if the vhost is fragmented, and Fragment is the index of this group's fragment.
@@ -106,6 +107,7 @@ type ExchangeInfo struct {
 	Arguments                     []byte // a field table, as declared
 	Policy, OperatorPolicy        string // names of the effective policies, "" for none
 	Counters                      ExchangeCounters
+	Delayed                       int // messages that wait at an x-delayed-message exchange
 }
 
 // BindingInfo is a binding, for listings. Those of the default exchange are implied and not listed.
@@ -270,6 +272,7 @@ func (v *vhost) info() VhostInfo {
 		Detached:       v.detached,
 		Ready:          v.ready,
 		Unacknowledged: v.unacked,
+		Delayed:        v.delayedTotal,
 		MaxQueues:      v.MaxQueues,
 		MaxConnections: v.MaxConnections,
 		Fragments:      v.Fragments,
@@ -386,13 +389,13 @@ func (m *Machine) Exchange(vhost, name string) (ExchangeInfo, bool) {
 }
 
 func (v *vhost) defaultExchangeInfo() ExchangeInfo {
-	return ExchangeInfo{Vhost: v.Name, Type: "direct", Durable: true}
+	return ExchangeInfo{Vhost: v.Name, Type: "direct", Durable: true, Counters: v.defaultExchange}
 }
 
 func (x *exchange) info(v *vhost) ExchangeInfo {
 	return ExchangeInfo{Vhost: v.Name, Name: x.Name, Type: x.typeName(), Durable: x.Durable,
 		AutoDelete: x.AutoDelete, Internal: x.Internal, Arguments: x.Arguments,
-		Policy: x.policy.nameOf(), OperatorPolicy: x.operator.nameOf(), Counters: x.counters}
+		Policy: x.policy.nameOf(), OperatorPolicy: x.operator.nameOf(), Counters: x.counters, Delayed: v.delayedAt[x.Name]}
 }
 
 func (b *binding) info(v *vhost) BindingInfo {

@@ -256,15 +256,24 @@ func (m *Machine) CountDemand(vhost, queue string, at *Place, limit int) (consum
 }
 
 // Clients counts a node's consumers, and its open channels that have published.
-type Clients struct{ Publishers, Consumers int }
+type Clients struct {
+	Publishers, Consumers     int
+	Publishers10, Consumers10 int // the part of each that uses AMQP 1.0
+}
 
 // CountClients adds a node's publishers and consumers to the totals. It examines up to limit of the
 // group's sessions and channels.
 func (m *Machine) CountClients(node uint64, to *Clients, at *Place, limit int) {
-	within(at, m.sessions.list, channelsOf(func(s *session) bool { return s.Node == node }), limit, func(_ *session, h *channel) {
-		to.Consumers += len(h.consumers)
+	within(at, m.sessions.list, channelsOf(func(s *session) bool { return s.Node == node }), limit, func(s *session, h *channel) {
+		publishers := 0
 		if h.publishes {
-			to.Publishers++
+			publishers = 1
+		}
+		to.Publishers += publishers
+		to.Consumers += len(h.consumers)
+		if s.client != (client{}) {
+			to.Publishers10 += publishers
+			to.Consumers10 += len(h.consumers)
 		}
 	})
 }

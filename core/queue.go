@@ -44,8 +44,9 @@ type queue struct {
 	stream    *streamState // nil unless the queue is a stream
 	set       *settings    // immutable, and shared by queues with equal settings
 	plain     bool         // the settings need no per-message note of expiry or size
-	trims     bool         // it drops messages when it is too full
-	counts    bool         // clients see how many deliveries failed
+	kind      QueueKind
+	trims     bool // it drops messages when it is too full
+	counts    bool // clients see how many deliveries failed
 	timer     timer
 	ready     lanes
 	notes     ready.Notes
@@ -390,7 +391,7 @@ func (m *Machine) unlistQueues(v *vhost, gone []*queue) {
 func (m *Machine) dissolveQueue(q *queue) {
 	v := q.vhost
 	if v.fragment == 0 {
-		v.countersOf(0).QueuesDeleted++
+		v.countersOf(0, false).QueuesDeleted++
 	}
 	m.steps += stepsObject
 	consumers := slices.Clone(q.consumers)

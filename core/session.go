@@ -29,7 +29,7 @@ type session struct {
 	publishers []*publisher
 	lastUsed   *channel
 	lastEffect int // place of its newest effect in Effects.List
-	counted    *Counters
+	counted    *Traffic
 	holdings
 }
 

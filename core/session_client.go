@@ -78,6 +78,7 @@ func (s *session) countClient(n int) {
 func (s *session) setClient(c client) {
 	s.countClient(-1)
 	s.client = c
+	s.counted = nil // the protocol may have changed
 	s.countClient(1)
 }
 

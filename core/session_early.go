@@ -48,8 +48,9 @@ func (m *Machine) applyAnsweredEarly(x *entry.AnsweredEarly) {
 	case entry.KindQueueDeclare:
 		s.counters().QueuesDeclared += uint64(x.Count)
 	case entry.KindGet:
-		s.counters().GotEmpty += uint64(x.Count)
-		if q := s.vhost.queueByName[x.Queue]; q != nil {
+		q := s.vhost.queueByName[x.Queue]
+		s.counters().of(q).GotEmpty += uint64(x.Count)
+		if q != nil {
 			q.counters.GotEmpty += uint64(x.Count)
 		}
 	}

@@ -165,7 +165,7 @@ func (m *Machine) discard(h *channel, tag uint64, outcome entry.Outcome) {
 func (m *Machine) drop(h *channel, tag uint64) {
 	r, q := m.takeFlight(h, tag)
 	if r.Flags&flagNoAck == 0 {
-		h.session.counters().Acknowledged++
+		h.session.counters().of(q).Acknowledged++
 		if q != nil {
 			q.counters.Acknowledged++
 		}

@@ -287,6 +287,7 @@ func (m *Machine) commitPublish(h *channel, p *pending, room *int) {
 			m.routes = append(m.routes, uint32(id))
 		}
 	}
+	h.session.counters().Copies += uint64(len(m.routes))
 	var held []string
 	if p.Wait > 0 {
 		held = strings.Split(names, "\n")

@@ -67,15 +67,17 @@ type vhost struct {
 	lastQueue                *queue
 	lastConsumer             *consumer
 	lastExchange             *exchange
-	counted                  []*Counters // by node, in no order
-	deadLettered             [len(reasonNames)]uint64
-	arrived                  uint64 // dead letters that reached a queue
-	fresh                    uint64 // the last message number before the command freshIn
-	freshIn                  uint64 // Machine.commands when fresh was set
-	pulls                    *pulls // nil unless it is a fragment
-	pulledBelow              uint64 // messages with lower numbers came from another fragment
-	ready                    uint64 // messages in the queues
-	unacked                  uint64 // deliveries in flight that await a settlement
+	counted                  []*Traffic // by node and protocol, in no order
+	deadLettered             DeadLetters
+	defaultExchange          ExchangeCounters
+	delayedAt                map[string]int // the number of messages that wait at each delayed exchange
+	delayedTotal             int            // the sum of delayedAt
+	fresh                    uint64         // the last message number before the command freshIn
+	freshIn                  uint64         // Machine.commands when fresh was set
+	pulls                    *pulls         // nil unless it is a fragment
+	pulledBelow              uint64         // messages with lower numbers came from another fragment
+	ready                    uint64         // messages in the queues
+	unacked                  uint64         // deliveries in flight that await a settlement
 	sessions                 series[*session]
 	detached                 int                     // named sessions without a connection
 	byKey                    map[sessionKey]*session // the named sessions

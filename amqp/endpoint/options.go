@@ -154,6 +154,8 @@ type Options struct {
 	Logger *slog.Logger // nil discards the log
 
 	secrets chan struct{} // has an element for each connection that reads a large token
+	// Streams counts the deliveries from streams; it may be nil.
+	Streams *StreamCounts
 }
 
 // EnsureDefaults sets zero fields to their defaults.

@@ -46,10 +46,12 @@ type Readers struct {
 	named  map[readerKey]*reader
 	turns  turns
 	events []session.Event
+	counts *StreamCounts // may be nil
 
 	mu       sync.Mutex // guards the following fields, and the readers' credit and progress
 	channels map[uint16]*streamChannel
-	moved    []*reader // the readers that may have progress to report
+	moved    []*reader       // the readers that may have progress to report
+	counters *streamCounters // the part of counts for the connection's protocol; set with channels
 }
 
 type readerKey struct {
@@ -147,6 +149,7 @@ func (r *Readers) Change(e *session.Event, s Session, sent uint64, to Taker) {
 	r.turns.add(x)
 	r.some.Store(true)
 	if r.channels == nil {
+		r.counters = r.counts.of(to != nil)
 		r.channels = map[uint16]*streamChannel{}
 		r.named = map[readerKey]*reader{}
 	}
@@ -373,8 +376,10 @@ func (r *Readers) lend(x *reader, list []message.Numbered) {
 	r.noteMoved(x)
 	if x.next = list[len(list)-1].Offset + 1; x.noAck {
 		c.tag += uint64(len(list))
+		r.counters.deliveredNoAck.Add(uint64(len(list)))
 		return
 	}
+	r.counters.delivered.Add(uint64(len(list)))
 	b := &batch{reader: x, first: c.tag + 1, unsettled: len(list)}
 	b.element = x.batches.PushBack(b)
 	for i := range list {
@@ -403,6 +408,7 @@ func (r *Readers) Settle(channel uint16, tag uint64, multiple, named bool) (read
 	case OfStream(tag):
 		return named && tag <= c.tag, 0 // on false, the state machine refuses the unknown tag
 	}
+	before := c.settled
 	switch {
 	case !multiple:
 		r.settle(c, at)
@@ -414,6 +420,7 @@ func (r *Readers) Settle(channel uint16, tag uint64, multiple, named bool) (read
 	default: // a queue's tag: settles the stream deliveries that were sent before it
 		r.settleUpTo(c, sort.Search(len(c.lent), func(i int) bool { return c.lent[i].queues >= tag }))
 	}
+	r.counters.settled.Add(uint64(c.settled - before))
 	c.tidy()
 	r.wake()
 	return read, queues

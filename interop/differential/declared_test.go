@@ -75,6 +75,9 @@ func TestTheManualDeclaresEveryAcceptedDifference(t *testing.T) {
 	for _, x := range declarations {
 		subjects = append(subjects, x.subject)
 	}
+	for _, x := range metricDeclarations {
+		subjects = append(subjects, x.subject)
+	}
 	for _, x := range accepted {
 		subjects = append(subjects, x.subject)
 	}

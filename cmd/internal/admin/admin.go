@@ -168,7 +168,7 @@ var _ http.Handler = (*Handler)(nil)
 // /health and all metrics.
 func (h *Handler) Plain() http.Handler {
 	routes := append(h.watchRoutes(), route{"GET", "/metrics/per-object", h.o.Metrics.ServeHTTP},
-		route{"GET", "/metrics/detailed", h.o.Metrics.ServeHTTP})
+		route{"GET", "/metrics/detailed", h.o.Metrics.ServeHTTP}, route{"GET", "/metrics/memory-breakdown", h.o.Metrics.ServeHTTP})
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if h.o.MetricsPerObject && r.URL.Path == "/metrics" {
 			r = r.Clone(r.Context())
@@ -246,5 +246,6 @@ func (h *Handler) stateRoutes() router {
 		{"GET", "/api/audit", h.administrators(h.audit)},
 		{"GET", "/metrics/per-object", h.monitors(h.o.Metrics.ServeHTTP)}, // needs a login: unlike /metrics, it names queues
 		{"GET", "/metrics/detailed", h.monitors(h.o.Metrics.ServeHTTP)},
+		{"GET", "/metrics/memory-breakdown", h.monitors(h.o.Metrics.ServeHTTP)},
 	}
 }

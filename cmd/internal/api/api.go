@@ -314,6 +314,9 @@ type Exchange struct {
 	Policy         *string        `json:"policy"`
 	OperatorPolicy *string        `json:"operator_policy"`
 	MessageStats   map[string]any `json:"message_stats"`
+	// MessagesDelayed is the number of messages that wait at an x-delayed-message exchange. Other
+	// types omit it.
+	MessagesDelayed *int `json:"messages_delayed,omitempty"`
 }
 
 // ExchangeDetails is /api/exchanges/VHOST/NAME.

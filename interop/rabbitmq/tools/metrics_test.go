@@ -96,7 +96,7 @@ func move(t *testing.T, url string) {
 		_, err := ch.QueueDeclare(name, true, false, false, false, arguments)
 		must(t, err)
 	}
-	declare("m.q", nil)
+	declare("m.q", amqp.Table{"x-queue-type": "quorum", "x-dead-letter-strategy": "at-least-once", "x-overflow": "reject-publish"})
 	declare("m.short", amqp.Table{"x-max-length": 1})
 	declare("m.often", amqp.Table{"x-queue-type": "quorum", "x-delivery-limit": 1})
 	_, err = ch.QueueDeclare("m.dead", true, false, false, false, nil)

@@ -91,6 +91,10 @@ func summed[T any](c *Cluster, vhost string, list func(*Cluster) []T, name func(
 func addExchange(sum, x *core.ExchangeInfo) {
 	sum.Counters.In += x.Counters.In
 	sum.Counters.Out += x.Counters.Out
+	sum.Counters.Confirmed += x.Counters.Confirmed
+	sum.Counters.Returned += x.Counters.Returned
+	sum.Counters.Dropped += x.Counters.Dropped
+	sum.Delayed += x.Delayed
 }
 
 // asFragment returns a queue's counts and limits in one fragment as a list of one row. The list is

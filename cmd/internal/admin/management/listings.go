@@ -10,6 +10,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/monitor/telemetry"
 	"github.com/understudy-mq/understudy/cmd/internal/text/jsontable"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/internal/limits"
@@ -130,7 +131,8 @@ func (c *Cluster) queueRow(now time.Time, spans api.Ranges, group uint64, q *det
 		SingleActiveConsumerTag: orNull(q.Active), MessageStats: statsOf(now, spans.Rates, passed[:], q.Passed),
 	}
 	row.MessagesPersistent = row.Messages
-	row.ConsumerCapacity, row.ConsumerUtilisation = consumerCapacity(&q.QueueInfo), consumerCapacity(&q.QueueInfo)
+	row.ConsumerCapacity = float64(telemetry.ConsumerCapacity(&q.QueueInfo))
+	row.ConsumerUtilisation = row.ConsumerCapacity
 	row.Fragments = q.Fragments
 	row.IdleSince = q.IdleSince
 	row.Waiting = limits.DeadLetterWork.ReasonIf(q.HeldBack > 0)
@@ -189,11 +191,15 @@ func (c *Cluster) Exchanges(vhost string) []api.Exchange {
 			})
 	}
 	return gather(c, vhost, rated, func(x ratedExchange) api.Exchange {
-		return api.Exchange{
+		row := api.Exchange{
 			Name: x.Name, Vhost: x.Vhost, Type: x.Type, Durable: x.Durable, AutoDelete: x.AutoDelete, Internal: x.Internal,
 			Arguments: jsontable.Listed(x.Arguments), Policy: orNull(x.Policy), OperatorPolicy: orNull(x.OperatorPolicy),
 			MessageStats: statsOf(now, api.Range{}, exchangeCounts(&x.Counters), x.Passed),
 		}
+		if x.Type == "x-delayed-message" {
+			row.MessagesDelayed = new(x.Delayed)
+		}
+		return row
 	})
 }
 

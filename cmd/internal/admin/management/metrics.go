@@ -14,14 +14,19 @@ import (
 // Sources returns the functions that supply the values of /metrics.
 func (c *Cluster) Sources() telemetry.Sources {
 	return telemetry.Sources{
-		Messages:  c.messages,
-		Totals:    c.totals,
-		Sessions:  c.sessionCounts,
-		Groups:    c.groupMetrics,
-		Log:       c.logStats,
-		ClusterID: c.o.Node.ClusterID,
-		Alarms:    c.o.Alarms.Metrics,
-		Ready:     func() bool { return c.o.Node.Ready() == nil },
+		Messages:    c.messages,
+		Totals:      c.totals,
+		Sessions:    c.sessionCounts,
+		Groups:      c.groupMetrics,
+		Log:         c.logStats,
+		ClusterID:   c.o.Node.ClusterID,
+		ClusterName: c.clusterName,
+		Logins:      c.o.Logins.Attempts,
+		EachQueue:   c.eachLedQueue,
+		EachChannel: c.eachReportedChannel,
+		Connections: c.connectionSums,
+		Alarms:      c.o.Alarms.Metrics,
+		Ready:       func() bool { return c.o.Node.Ready() == nil },
 	}
 }
 
@@ -45,8 +50,8 @@ func (c *Cluster) messages() telemetry.Messages {
 		}
 		read := c.groups.TryView(s.Group, func(m *core.Machine) {
 			for _, v := range m.Vhosts() {
-				counters, deadLettered := m.Counters(v.Name)
-				c.tally.vhost(seen, source{s.Group, v.ID, 0}, s.Leader == c.cfg.NodeID, c.reportsOn(&s), counters, deadLettered)
+				traffic, letters := m.Traffic(v.Name)
+				c.tally.vhost(seen, source{group: s.Group, vhost: v.ID}, s.Leader == c.cfg.NodeID, c.reportsOn(&s), traffic, letters)
 			}
 		})
 		for at, last := range c.tally.seen {
@@ -57,6 +62,9 @@ func (c *Cluster) messages() telemetry.Messages {
 	}
 	c.tally.seen = seen
 	out := c.tally.sum
+	for _, amqp10 := range []bool{false, true} {
+		out.AddTraffic(c.clients.Streams().Traffic(amqp10), &core.Traffic{})
+	}
 	out.SessionsAttached = c.broker.Stats.Attached.Load()
 	return out
 }
@@ -74,9 +82,8 @@ func (c *Cluster) sessionCounts() telemetry.Sessions {
 // totals counts the objects and messages in the groups that this node leads, and this node's
 // clients.
 func (c *Cluster) totals() telemetry.Totals {
-	t, clients := c.leading(), c.ownClients()
-	t.Publishers = uint64(clients.Publishers)
-	t.OwnConsumers = uint64(clients.Consumers)
+	t := c.leading()
+	t.Clients = c.ownClients()
 	return t
 }
 
@@ -92,6 +99,7 @@ func (c *Cluster) leading() (t telemetry.Totals) {
 				if v.Fragment == 0 {
 					t.Queues += uint64(v.Queues)
 				}
+				t.Delayed += uint64(v.Delayed)
 				t.Ready += v.Ready
 				t.Unacked += v.Unacknowledged
 				t.Consumers += uint64(v.Consumers)

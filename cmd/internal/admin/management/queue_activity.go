@@ -10,15 +10,6 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// consumerCapacity returns 1 if a queue's consumers take its messages at once, and 0 if it has a
-// backlog or no consumer. RabbitMQ reports the average of this over time.
-func consumerCapacity(q *core.QueueInfo) float64 {
-	if q.Consumers > 0 && !q.Paused && (q.Ready == 0 || q.Stream != nil) {
-		return 1
-	}
-	return 0
-}
-
 // idleSince returns the time of the sample since which a queue has had the given counts. It returns
 // "" if they have just changed, or if the queue has counted nothing since the node's start.
 func (m *meter) idleSince(now time.Time, whose subject, counts []count) string {

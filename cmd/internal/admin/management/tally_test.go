@@ -30,10 +30,10 @@ func TestNoTotalFallsWhateverBecomesOfWhatIsCounted(t *testing.T) {
 	} {
 		seen := map[source]counted{}
 		if l.there {
-			c.vhost(seen, source{group: 1, vhost: "id"}, l.leads, func(node uint64) bool { return node == 7 }, []core.Counters{
-				{Node: 7, Published: l.published},
-				{Node: 8, Published: 100},
-			}, core.Buried{Expired: l.deadLettered})
+			c.vhost(seen, source{group: 1, vhost: "id"}, l.leads, func(node uint64) bool { return node == 7 }, []core.Traffic{
+				{Counters: core.Counters{Node: 7, Published: l.published}},
+				{Counters: core.Counters{Node: 8, Published: 100}},
+			}, core.DeadLetters{{core.StrategyAtMostOnce: {Expired: l.deadLettered}}})
 		}
 		if c.seen = seen; c.sum.Counters.Published != l.total || c.sum.Buried.Expired != l.dead {
 			t.Errorf("%s: %d published, %d dead, want %d and %d", l.name, c.sum.Counters.Published, c.sum.Buried.Expired, l.total, l.dead)

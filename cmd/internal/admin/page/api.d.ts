@@ -211,6 +211,7 @@ declare namespace api {
     policy: string | null;
     operator_policy: string | null;
     message_stats: Record<string, any>;
+    messages_delayed?: number;
   }
   interface ExchangeDetails extends Exchange {
     may: string[];

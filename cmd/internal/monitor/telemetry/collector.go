@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/understudy-mq/understudy/core"
 )
 
 // row is one metric that a scrape reads.
@@ -39,6 +41,7 @@ type collector struct {
 	build    *prometheus.Desc
 	sizes    *prometheus.Desc
 	ready    *prometheus.Desc
+	logins   []*prometheus.Desc // all, succeeded, failed
 	rows     []row
 	groups   []groupRow
 	process  []processRow
@@ -51,18 +54,24 @@ type processRow struct {
 
 var _ prometheus.Collector = (*collector)(nil)
 
-// protocol labels the message counters as RabbitMQ does.
-var protocol = prometheus.Labels{"protocol": "amqp091"}
+// endpointLabel names the route of a scrape. Dashboards select by it, so that they count a node
+// once even if several routes are scraped.
+const endpointLabel = "rabbitmq_endpoint"
 
 func newCollector(id Identity, s Sources) *collector {
 	c := &collector{id: id, sources: s, started: time.Now()}
-	c.identity = prometheus.NewDesc("rabbitmq_identity_info", "Always 1; the labels identify the node and its cluster.",
-		[]string{"rabbitmq_node", "rabbitmq_cluster", "rabbitmq_endpoint"}, nil)
-	c.build = prometheus.NewDesc("rabbitmq_build_info", "Versions.",
+	c.identity = prometheus.NewDesc("rabbitmq_identity_info", "Always 1; the labels identify the node, its cluster and the scraped route.",
+		[]string{"rabbitmq_node", "rabbitmq_cluster", "rabbitmq_cluster_permanent_id", endpointLabel}, nil)
+	c.build = prometheus.NewDesc("rabbitmq_build_info", "Always 1; the labels give the version of Understudy, and of the RabbitMQ that it is compatible with.",
 		[]string{"rabbitmq_version", "product_name", "product_version"}, nil)
-	c.sizes = prometheus.NewDesc("rabbitmq_message_size_bytes", "Size of the bodies published.", nil, protocol)
+	c.sizes = prometheus.NewDesc("rabbitmq_message_size_bytes", "Size of the bodies published.", []string{"protocol"}, nil)
 	c.ready = prometheus.NewDesc("understudy_ready", "1 if the node has a quorum and has caught up, also on a standby.", nil, nil)
-	c.rows = slices.Concat(totalRows(), messageRows(), sessionRows(), logRows(), alarmRows())
+	c.rows = slices.Concat(totalRows(), clientRows(), messageRows(), sessionRows(), logRows(), alarmRows())
+	c.logins = []*prometheus.Desc{
+		prometheus.NewDesc("rabbitmq_auth_attempts_total", "Logins that this node has checked.", []string{"protocol"}, nil),
+		prometheus.NewDesc("rabbitmq_auth_attempts_succeeded_total", "Logins that this node has accepted.", []string{"protocol"}, nil),
+		prometheus.NewDesc("rabbitmq_auth_attempts_failed_total", "Logins that this node has refused.", []string{"protocol"}, nil),
+	}
 	c.groups = groupRows()
 	c.process = c.processRows()
 	return c
@@ -74,6 +83,9 @@ func (c *collector) Describe(ch chan<- *prometheus.Desc) {
 	ch <- c.build
 	ch <- c.sizes
 	ch <- c.ready
+	for _, d := range c.logins {
+		ch <- d
+	}
 	for _, r := range c.rows {
 		ch <- r.desc
 	}
@@ -87,12 +99,19 @@ func (c *collector) Describe(ch chan<- *prometheus.Desc) {
 
 // Collect implements prometheus.Collector.
 func (c *collector) Collect(ch chan<- prometheus.Metric) {
-	cluster := c.sources.ClusterID()
-	ch <- prometheus.MustNewConstMetric(c.identity, prometheus.GaugeValue, 1, c.id.Node, cluster, "prometheus")
+	ch <- prometheus.MustNewConstMetric(c.identity, prometheus.GaugeValue, 1,
+		c.id.Node, c.sources.ClusterName(), c.sources.ClusterID(), "aggregated")
 	ch <- prometheus.MustNewConstMetric(c.build, prometheus.GaugeValue, 1, c.id.RabbitMQ, "Understudy", c.id.Version)
 	ch <- prometheus.MustNewConstMetric(c.ready, prometheus.GaugeValue, truth(c.sources.Ready()))
 	now := reading{c.sources.Messages(), c.sources.Totals(), c.sources.Sessions(), c.sources.Log(), c.sources.Alarms()}
-	ch <- sizes(c.sizes, &now.messages)
+	for i, protocol := range protocols {
+		ch <- sizes(c.sizes, &now.messages.ByProtocol[i].Counters, protocol)
+	}
+	for _, x := range c.sources.Logins() {
+		for i, n := range []uint64{x.All, x.Succeeded, x.Failed} {
+			ch <- prometheus.MustNewConstMetric(c.logins[i], prometheus.CounterValue, float64(n), x.Protocol)
+		}
+	}
 	for _, r := range c.rows {
 		ch <- prometheus.MustNewConstMetric(r.desc, r.kind, r.value(&now))
 	}
@@ -120,20 +139,12 @@ func totalRows() []row {
 		return row{prometheus.NewDesc(name, help, nil, nil), prometheus.GaugeValue,
 			func(r *reading) float64 { return float64(value(&r.totals)) }}
 	}
-	global := func(name, help string, value func(*Totals) uint64) row {
-		return row{prometheus.NewDesc("rabbitmq_global_"+name, help, nil, protocol), prometheus.GaugeValue,
-			func(r *reading) float64 { return float64(value(&r.totals)) }}
-	}
 	return []row{
 		gauge("rabbitmq_queues", "Queues of the groups that this node leads.", func(t *Totals) uint64 { return t.Queues }),
 		gauge("rabbitmq_consumers", "Consumers of the queues that this node leads.", func(t *Totals) uint64 { return t.Consumers }),
-		gauge("rabbitmq_queue_messages_ready",
-			"Ready messages of the queues that this node leads.", func(t *Totals) uint64 { return t.Ready }),
-		gauge("rabbitmq_queue_messages_unacked",
-			"Unacknowledged messages of the queues that this node leads.", func(t *Totals) uint64 { return t.Unacked }),
-		gauge("rabbitmq_queue_messages", "Messages of the queues that this node leads.", func(t *Totals) uint64 {
-			return t.Ready + t.Unacked
-		}),
+		gauge("rabbitmq_exchange_messages_delayed", delayedMessages.help, func(t *Totals) uint64 { return t.Delayed }),
+		gauge("rabbitmq_alarms_file_descriptor_limit", "1 if the limit of open files leaves no room for another client.",
+			func(t *Totals) uint64 { return uint64(truth(t.SocketsMax > 0 && t.Sockets >= t.SocketsMax)) }),
 		gauge("rabbitmq_connections", "Client connections.", func(t *Totals) uint64 { return t.Connections }),
 		gauge("rabbitmq_process_open_tcp_sockets", "Sockets of clients.", func(t *Totals) uint64 { return t.Sockets }),
 		gauge("rabbitmq_process_max_tcp_sockets",
@@ -141,12 +152,28 @@ func totalRows() []row {
 				return t.SocketsMax
 			}),
 		gauge("rabbitmq_channels", "Open channels.", func(t *Totals) uint64 { return t.Channels }),
-		global("publishers", "Channels of this node's clients that have published.", func(t *Totals) uint64 { return t.Publishers }),
-		global("consumers", "Consumers of this node's clients.", func(t *Totals) uint64 { return t.OwnConsumers }),
 		gauge("understudy_sessions_attached", "Named sessions with a connection, in the groups that this node leads.",
 			func(t *Totals) uint64 { return t.SessionsAttached }),
 		gauge("understudy_sessions_detached", "Named sessions without a connection, in the groups that this node leads.",
 			func(t *Totals) uint64 { return t.SessionsDetached }),
+	}
+}
+
+// clientRows returns the numbers of publishers and consumers by protocol.
+func clientRows() []row {
+	gauge := func(name, help, protocol string, value func(core.Clients) int) row {
+		return row{prometheus.NewDesc("rabbitmq_global_"+name, help, nil, prometheus.Labels{"protocol": protocol}), prometheus.GaugeValue,
+			func(r *reading) float64 { return float64(value(r.totals.Clients)) }}
+	}
+	const (
+		publishers = "Open channels and links of this node's clients that have published."
+		consumers  = "Consumers of this node's clients."
+	)
+	return []row{
+		gauge("publishers", publishers, amqp091, func(c core.Clients) int { return c.Publishers - c.Publishers10 }),
+		gauge("publishers", publishers, amqp10, func(c core.Clients) int { return c.Publishers10 }),
+		gauge("consumers", consumers, amqp091, func(c core.Clients) int { return c.Consumers - c.Consumers10 }),
+		gauge("consumers", consumers, amqp10, func(c core.Clients) int { return c.Consumers10 }),
 	}
 }
 
@@ -213,6 +240,8 @@ func groupRows() []groupRow {
 		raft("commit_index", "Index of the last committed Raft entry.", func(g Group) float64 { return float64(g.Commit) }),
 		raft("log_commit_index", "Index of the last committed Raft entry.", func(g Group) float64 { return float64(g.Commit) }),
 		raft("log_last_applied_index", "Index of the last applied Raft entry.", func(g Group) float64 { return float64(g.Applied) }),
+		raft("last_applied", "Index of the last applied Raft entry.", func(g Group) float64 { return float64(g.Applied) }),
+		raft("last_index", "Index of the last entry in the Raft log.", func(g Group) float64 { return float64(g.Last) }),
 		raft("last_written_index", "Index of the last entry in the Raft log.", func(g Group) float64 { return float64(g.Last) }),
 		raft("log_last_written_index", "Index of the last entry in the Raft log.", func(g Group) float64 { return float64(g.Last) }),
 		raft("snapshot_index", "Index of the last entry that was compacted from the Raft log.", func(g Group) float64 {

@@ -24,7 +24,7 @@ type healthCollector struct {
 	cluster func() string
 	status  func() api.Status
 
-	verdict, problem, active, member, voters, reachable, tolerated, replication, lag *prometheus.Desc
+	verdict, problem, active, member, voters, reachable, tolerated, replication, lag, unreachable *prometheus.Desc
 }
 
 // WatchHealth adds the verdict of the health model. cluster returns the cluster's id.
@@ -46,13 +46,15 @@ func (m *Metrics) WatchHealth(cluster func() string, status func() api.Status) e
 		replication: desc("replication_state", "1 for the state of replication to each standby, or from the primary.", "remote", "state"),
 		lag: desc("replication_lag_seconds",
 			"Age of the oldest entry that the standby is missing. Absent if it is not known.", "remote"),
+		unreachable: prometheus.NewDesc("rabbitmq_unreachable_cluster_peers_count",
+			"Cluster members that this node cannot reach.", nil, nil),
 	}, m.logger})
 }
 
 // Describe implements prometheus.Collector.
 func (c *healthCollector) Describe(ch chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{
-		c.verdict, c.problem, c.active, c.member, c.voters, c.reachable, c.tolerated, c.replication, c.lag,
+		c.verdict, c.problem, c.active, c.member, c.voters, c.reachable, c.tolerated, c.replication, c.lag, c.unreachable,
 	} {
 		ch <- d
 	}
@@ -74,9 +76,12 @@ func (c *healthCollector) Collect(ch chan<- prometheus.Metric) {
 	gauge(c.voters, float64(s.Quorum.Voters))
 	gauge(c.reachable, float64(s.Quorum.Reachable))
 	gauge(c.tolerated, float64(s.Quorum.Tolerates))
+	unreachable := 0.0
 	for _, n := range s.Nodes {
 		oneOf(c.member, nodeStates, n.State, n.Name)
+		unreachable += truth(n.State == api.NodeUnreachable)
 	}
+	ch <- prometheus.MustNewConstMetric(c.unreachable, prometheus.GaugeValue, unreachable)
 	for _, r := range s.Replication {
 		oneOf(c.replication, replicationStates, r.State, r.Name)
 		if r.LagSeconds != nil {

@@ -2,13 +2,16 @@ package telemetry
 
 import (
 	"log/slog"
+	"maps"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/testing/manual"
+	"github.com/understudy-mq/understudy/core"
 )
 
 var metricInText = regexp.MustCompile(`\bunderstudy_[a-z_]+[a-z]\b`)
@@ -17,6 +20,8 @@ var emptySources = Sources{
 	Messages: func() (x Messages) { return }, Totals: func() (x Totals) { return }, Sessions: func() (x Sessions) { return },
 	Groups: func() []Group { return []Group{{}} }, Log: func() (x Log) { return }, Alarms: func() (x Alarms) { return },
 	ClusterID: func() string { return "" }, Ready: func() bool { return true },
+	ClusterName: func() string { return "" }, Logins: func() []api.LoginAttempts { return []api.LoginAttempts{{}} },
+	EachQueue: only(queue{}), EachChannel: only(core.ChannelInfo{}), Connections: func() (x Connection) { return },
 }
 
 // allMetrics returns Metrics in which every metric has a sample.
@@ -60,7 +65,7 @@ func allMetrics(t *testing.T) *Metrics {
 }
 
 func TestTheManualHasEveryMetric(t *testing.T) {
-	families, err := allMetrics(t).registry.Gather()
+	families, err := allMetrics(t).aggregated().Gather()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -74,8 +79,12 @@ func TestTheManualHasEveryMetric(t *testing.T) {
 	}
 	manual.Check(t, manual.Reference, "metrics", manual.Table([]string{"metric", "type", "what"}, rows))
 	rows = nil
-	for _, f := range append(append([]family{}, objectFamilies...), clusterFamilies...) {
-		rows = append(rows, []string{"`" + f.name + "`", "`" + strings.Join(f.metrics, "`, `") + "`"})
+	metrics := maps.Clone(nodeFamilies)
+	for _, f := range slices.Concat(objectFamilies, clusterFamilies, []family{consumerCount}) {
+		metrics[f.name] = slices.Concat(metrics[f.name], f.metrics)
+	}
+	for _, name := range slices.Sorted(maps.Keys(metrics)) {
+		rows = append(rows, []string{"`" + name + "`", "`" + strings.Join(metrics[name], "`, `") + "`"})
 	}
 	manual.Check(t, manual.Reference, "families", manual.Table([]string{"family", "metrics"}, rows))
 	for page, text := range manual.Pages(t) {

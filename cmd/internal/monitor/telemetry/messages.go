@@ -6,69 +6,147 @@ import (
 	"github.com/understudy-mq/understudy/core"
 )
 
+// The values of the label "protocol".
+const (
+	amqp091 = "amqp091"
+	amqp10  = "amqp10"
+)
+
+// RabbitMQ's label values, in the order in which Messages has their counters.
+var (
+	protocols  = [...]string{amqp091, amqp10}
+	queueTypes = [core.QueueKinds]string{"rabbit_classic_queue", "rabbit_quorum_queue", "rabbit_stream_queue", "rabbit_volatile_queue"}
+	strategies = [core.Strategies]string{"disabled", "at_most_once", "at_least_once"}
+)
+
+// AddTraffic adds the increase between two readings of the same clients' counters.
+func (m *Messages) AddTraffic(now, earlier *core.Traffic) {
+	m.Counters.Add(new(now.Since(earlier.Counters)))
+	sum := &m.ByProtocol[0]
+	if now.AMQP10 {
+		sum = &m.ByProtocol[1]
+	}
+	sum.AddIncrease(now, earlier)
+}
+
+// AddDeadLetters adds the increase between two readings of a vhost's dead letters.
+func (m *Messages) AddDeadLetters(now, earlier *core.DeadLetters) {
+	for kind := range now {
+		for strategy, counts := range now[kind] {
+			m.DeadLetters[kind][strategy].Add(counts.Since(earlier[kind][strategy]))
+		}
+	}
+	m.Buried = m.DeadLetters.Forwarded()
+}
+
 // messageRows are the counters that RabbitMQ's dashboards read, and some of ours.
 func messageRows() []row {
-	var rows []row
-	counter := func(name, help string, labels prometheus.Labels, value func(*Messages) uint64) {
-		rows = append(rows, row{prometheus.NewDesc(name, help, nil, labels), prometheus.CounterValue,
-			func(r *reading) float64 { return float64(value(&r.messages)) }})
+	const global = "rabbitmq_global_messages_"
+	rows := counterRows("", churnRows, nil, func(m *Messages) *Messages { return m })
+	for i, protocol := range protocols {
+		rows = append(rows, counterRows(global, publishRows, prometheus.Labels{"protocol": protocol},
+			func(m *Messages) *core.Traffic { return &m.ByProtocol[i] })...)
+		for kind, queueType := range queueTypes {
+			rows = append(rows, counterRows(global, deliveryRows(), prometheus.Labels{"protocol": protocol, "queue_type": queueType},
+				func(m *Messages) *core.QueueCounters { return &m.ByProtocol[i].ByKind[kind] })...)
+		}
 	}
-	for _, g := range globalRows {
-		counter("rabbitmq_global_messages_"+g.name+"_total", g.help, protocol, g.value)
-	}
-	letters := prometheus.Labels{"queue_type": "rabbit_quorum_queue", "dead_letter_strategy": "at_least_once"}
-	for _, g := range letterRows {
-		counter("rabbitmq_global_messages_dead_lettered_"+g.name+"_total", g.help, letters, g.value)
-	}
-	for _, g := range churnRows {
-		counter(g.name+"_total", g.help, nil, g.value)
+	for kind, queueType := range queueTypes {
+		for i, strategy := range strategies {
+			labels := prometheus.Labels{"queue_type": queueType, "dead_letter_strategy": strategy}
+			rows = append(rows, counterRows(global+"dead_lettered_", letterRows(core.QueueKind(kind), i), labels,
+				func(m *Messages) *core.Buried { return &m.DeadLetters[kind][i] })...)
+		}
 	}
 	return rows
 }
 
-type counterRow struct {
-	name, help string
-	value      func(*Messages) uint64
+// counterRows returns a counter for each metric, which reads the given part of Messages.
+func counterRows[T any](prefix string, metrics []metric[T], labels prometheus.Labels, part func(*Messages) *T) (rows []row) {
+	for _, m := range metrics {
+		rows = append(rows, row{prometheus.NewDesc(prefix+m.name+"_total", m.help, nil, labels), prometheus.CounterValue,
+			func(r *reading) float64 { return float64(m.value(part(&r.messages))) }})
+	}
+	return rows
 }
 
-// globalRows count the messages of this node's clients.
-var globalRows = []counterRow{
-	{"received", "Messages published.", func(m *Messages) uint64 { return m.Published }},
-	{"received_confirm", "Messages published on channels that confirm.", func(m *Messages) uint64 { return m.PublishedConfirm }},
-	{"routed", "Messages published that went to a queue.", func(m *Messages) uint64 { return m.Routed }},
-	{"confirmed", "Publishes confirmed.", func(m *Messages) uint64 { return m.Confirmed }},
-	{"unroutable_dropped", "Messages published that went to no queue.", func(m *Messages) uint64 { return m.Dropped }},
-	{"unroutable_returned", "Mandatory publishes returned.", func(m *Messages) uint64 { return m.Returned }},
-	{"delivered", "Deliveries to consumers and gets.", func(m *Messages) uint64 {
-		return m.Delivered + m.DeliveredNoAck + m.Got + m.GotNoAck
-	}},
-	{"delivered_consume_manual_ack", "Deliveries to consumers with manual acknowledgement.",
-		func(m *Messages) uint64 { return m.Delivered }},
-	{"delivered_consume_auto_ack", "Deliveries to consumers with automatic acknowledgement.", func(m *Messages) uint64 {
-		return m.DeliveredNoAck
-	}},
-	{"delivered_get_manual_ack", "Messages fetched by basic.get with manual acknowledgement.", func(m *Messages) uint64 { return m.Got }},
-	{"delivered_get_auto_ack", "Messages fetched by basic.get with automatic acknowledgement.",
-		func(m *Messages) uint64 { return m.GotNoAck }},
-	{"redelivered", "Messages redelivered.", func(m *Messages) uint64 { return m.Redelivered }},
-	{"acknowledged", "Deliveries acknowledged.", func(m *Messages) uint64 { return m.Acknowledged }},
-	{"get_empty", "Calls of basic.get on an empty queue.", func(m *Messages) uint64 { return m.GotEmpty }},
+// Help texts that the node's counters share with those of exchanges.
+const (
+	helpPublished = "Messages that clients have published."
+	helpConfirmed = "Messages confirmed to their publishers."
+	helpDropped   = "Messages dropped because no queue was bound for them."
+	helpReturned  = "Mandatory messages returned to their publishers because no queue was bound for them."
+)
+
+// publishRows count the publishes of this node's clients.
+var publishRows = []metric[core.Traffic]{
+	{"received", helpPublished, func(t *core.Traffic) uint64 { return t.Published }},
+	{"received_confirm", "Messages published with confirms or in transactions.",
+		func(t *core.Traffic) uint64 { return t.PublishedConfirm + t.Transactional }},
+	{"routed", "Published messages that were routed, counted once for each queue.", func(t *core.Traffic) uint64 { return t.Copies }},
+	{"confirmed", helpConfirmed, func(t *core.Traffic) uint64 { return t.Confirmed }},
+	{"unroutable_dropped", helpDropped, func(t *core.Traffic) uint64 { return t.Dropped }},
+	{"unroutable_returned", helpReturned, func(t *core.Traffic) uint64 { return t.Returned }},
 }
 
-// letterRows count the dead letters of the groups that this node leads. A message leaves its queue
-// and enters the dead-letter queues in one step, so the strategy is always at-least-once, whatever
-// the queue's setting.
-var letterRows = []counterRow{
-	{"rejected", "Dead letters that a client rejected.", func(m *Messages) uint64 { return m.Rejected }},
-	{"expired", "Dead letters that expired.", func(m *Messages) uint64 { return m.Expired }},
-	{"maxlen", "Messages dead-lettered by a queue's length limit.", func(m *Messages) uint64 { return m.MaxLength }},
-	{"delivery_limit", "Dead letters that were delivered too often.", func(m *Messages) uint64 { return m.DeliveryLimit }},
-	{"confirmed", "Dead letters that reached a queue.", func(m *Messages) uint64 { return m.Arrived }},
+// deliveryCounters have one name among the node's metrics, and another among those of queues.
+var deliveryCounters = []struct {
+	global, perQueue, help string
+	value                  func(*core.QueueCounters) uint64
+}{
+	{"delivered_consume_manual_ack", "messages_delivered_ack", "Deliveries to consumers with manual acknowledgement.",
+		func(c *core.QueueCounters) uint64 { return c.Delivered }},
+	{"delivered_consume_auto_ack", "messages_delivered", "Deliveries to consumers with automatic acknowledgement.",
+		func(c *core.QueueCounters) uint64 { return c.DeliveredNoAck }},
+	{"delivered_get_manual_ack", "get_ack", "Messages fetched by basic.get with manual acknowledgement.",
+		func(c *core.QueueCounters) uint64 { return c.Got }},
+	{"delivered_get_auto_ack", "get", "Messages fetched by basic.get with automatic acknowledgement.",
+		func(c *core.QueueCounters) uint64 { return c.GotNoAck }},
+	{"redelivered", "messages_redelivered", "Deliveries of messages that had been delivered before.",
+		func(c *core.QueueCounters) uint64 { return c.Redelivered }},
+	{"acknowledged", "messages_acked", "Deliveries that clients have acknowledged.",
+		func(c *core.QueueCounters) uint64 { return c.Acknowledged }},
+	{"get_empty", "get_empty", "Calls of basic.get on an empty queue.",
+		func(c *core.QueueCounters) uint64 { return c.GotEmpty }},
+}
+
+// deliveryRows returns the counters of the deliveries to this node's clients.
+func deliveryRows() []metric[core.QueueCounters] {
+	rows := []metric[core.QueueCounters]{{"delivered", "Messages delivered to consumers or fetched by basic.get.", deliveries}}
+	for _, c := range deliveryCounters {
+		rows = append(rows, metric[core.QueueCounters]{c.global, c.help, c.value})
+	}
+	return rows
+}
+
+func deliveries(c *core.QueueCounters) uint64 {
+	return c.Delivered + c.DeliveredNoAck + c.Got + c.GotNoAck
+}
+
+// letterRows returns the counters of dead letters that apply to a kind of queue and a strategy.
+// They cover the groups that this node leads.
+func letterRows(kind core.QueueKind, strategy int) []metric[core.Buried] {
+	if kind == core.QueueStream || kind == core.QueueReplies && strategy != core.StrategyDisabled {
+		return nil
+	}
+	rows := []metric[core.Buried]{
+		{"rejected", "Messages dead-lettered or dropped because a client rejected them.",
+			func(b *core.Buried) uint64 { return b.Rejected }},
+		{"expired", "Messages dead-lettered or dropped because they expired.", func(b *core.Buried) uint64 { return b.Expired }},
+		{"maxlen", "Messages dead-lettered or dropped because their queue was full.", func(b *core.Buried) uint64 { return b.MaxLength }},
+		{"delivery_limit", "Messages dead-lettered or dropped because they were delivered too often.",
+			func(b *core.Buried) uint64 { return b.DeliveryLimit }},
+	}
+	if strategy == core.StrategyAtLeastOnce {
+		rows = append(rows, metric[core.Buried]{"confirmed", "Messages dead-lettered with the at-least-once strategy that reached a queue.",
+			func(b *core.Buried) uint64 { return b.Arrived }})
+	}
+	return rows
 }
 
 // churnRows count the objects that this node's clients create and close. Deleted queues are the
 // exception: the group's leader counts them.
-var churnRows = []counterRow{
+var churnRows = []metric[Messages]{
 	{"rabbitmq_connections_opened", "Connections opened.", func(m *Messages) uint64 { return m.SessionsOpened }},
 	{"rabbitmq_connections_closed", "Connections closed.", func(m *Messages) uint64 { return m.SessionsClosed }},
 	{"rabbitmq_channels_opened", "Channels opened.", func(m *Messages) uint64 { return m.ChannelsOpened }},
@@ -85,12 +163,12 @@ var churnRows = []counterRow{
 }
 
 // sizes returns the histogram of the sizes of published messages.
-func sizes(desc *prometheus.Desc, m *Messages) prometheus.Metric {
+func sizes(desc *prometheus.Desc, m *core.Counters, protocol string) prometheus.Metric {
 	buckets := make(map[float64]uint64, len(core.SizeBounds))
 	below := uint64(0)
 	for i, bound := range core.SizeBounds {
 		below += m.Sizes[i]
 		buckets[float64(bound)] = below
 	}
-	return prometheus.MustNewConstHistogram(desc, m.Published, float64(m.PublishedBytes), buckets)
+	return prometheus.MustNewConstHistogram(desc, m.Published, float64(m.PublishedBytes), buckets, protocol)
 }

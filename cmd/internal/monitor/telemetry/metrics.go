@@ -1,6 +1,7 @@
 package telemetry
 
 import (
+	"errors"
 	"log/slog"
 	"net/http"
 	"time"
@@ -9,6 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
+	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/core"
 )
 
@@ -25,6 +27,8 @@ type Identity struct {
 type Messages struct {
 	core.Counters
 	core.Buried
+	ByProtocol       [len(protocols)]core.Traffic
+	DeadLetters      core.DeadLetters
 	SessionsAttached uint64
 }
 
@@ -33,9 +37,9 @@ type Messages struct {
 type Totals struct {
 	Queues, Ready, Unacked, Consumers uint64
 	Connections, Channels             uint64
-	Sockets, SocketsMax               uint64 // client sockets, logged in or not, and their limit
-	Publishers                        uint64 // channels of the node's clients that have published
-	OwnConsumers                      uint64 // the consumers of this node's clients
+	Sockets, SocketsMax               uint64       // client sockets, logged in or not, and their limit
+	Delayed                           uint64       // messages that wait at delayed exchanges
+	Clients                           core.Clients // of this node
 	// The numbers of named sessions in the groups that the node leads.
 	SessionsAttached, SessionsDetached uint64
 }
@@ -62,19 +66,27 @@ type Log struct {
 
 // Sources are the functions that return current values to a scrape. None may block.
 type Sources struct {
-	Messages  func() Messages
-	Totals    func() Totals
-	Sessions  func() Sessions
-	Groups    func() []Group
-	Log       func() Log
-	Alarms    func() Alarms
-	ClusterID func() string
-	Ready     func() bool
+	Messages    func() Messages
+	Totals      func() Totals
+	Sessions    func() Sessions
+	Groups      func() []Group
+	Log         func() Log
+	Alarms      func() Alarms
+	ClusterID   func() string
+	Ready       func() bool
+	ClusterName func() string
+	Logins      func() []api.LoginAttempts
+
+	// These functions supply the sums that /metrics has in place of per-object series.
+	EachQueue   func(visit func(*core.QueueInfo))
+	EachChannel func(visit func(*core.ChannelInfo))
+	Connections func() Connection // summed
 }
 
 // Metrics are a node's metrics.
 type Metrics struct {
 	registry                   *prometheus.Registry
+	sums                       *prometheus.Registry // the sums of per-object metrics, which only /metrics has
 	fsync                      prometheus.Histogram
 	leaders                    prometheus.Counter
 	checkpoint                 prometheus.Histogram
@@ -91,6 +103,7 @@ type Metrics struct {
 func NewMetrics(logger *slog.Logger) *Metrics {
 	m := &Metrics{
 		registry: prometheus.NewRegistry(),
+		sums:     prometheus.NewRegistry(),
 		fsync: prometheus.NewHistogram(prometheus.HistogramOpts{
 			Name:    "understudy_log_fsync_seconds",
 			Help:    "Time that an fdatasync of the log took.",
@@ -140,13 +153,16 @@ func (m *Metrics) LeaderChanged() { m.leaders.Inc() }
 
 // Watch registers the metrics whose values are read from the node at each scrape.
 func (m *Metrics) Watch(id Identity, s Sources) error {
-	return m.registry.Register(contained{newCollector(id, s), m.logger})
+	return errors.Join(m.registry.Register(contained{newCollector(id, s), m.logger}), m.sums.Register(contained{sumCollector{s}, m.logger}))
 }
+
+// aggregated returns the source of /metrics.
+func (m *Metrics) aggregated() prometheus.Gatherer { return prometheus.Gatherers{m.registry, m.sums} }
 
 // Handler serves /metrics. If traced is set it also offers the OpenMetrics format, whose exemplars
 // carry trace ids.
 func (m *Metrics) Handler(traced bool) http.Handler {
-	return promhttp.HandlerFor(m.registry, promhttp.HandlerOpts{
+	return promhttp.HandlerFor(m.aggregated(), promhttp.HandlerOpts{
 		ErrorLog:          slog.NewLogLogger(m.logger.Handler(), slog.LevelWarn),
 		ErrorHandling:     promhttp.ContinueOnError,
 		EnableOpenMetrics: traced,

@@ -43,10 +43,11 @@ const (
 // selection is the subset of objects that one scrape requests.
 type selection struct {
 	Objects
-	vhosts []string
-	queue  func(name string) bool
-	queues []*core.QueueInfo // cached after the first read
-	read   bool
+	vhosts    []string
+	queue     func(name string) bool
+	queues    []*core.QueueInfo // cached after the first read
+	read      bool
+	exchanges []*core.ExchangeInfo // cached after the first read
 }
 
 func (s *selection) allQueues() []*core.QueueInfo {
@@ -57,6 +58,20 @@ func (s *selection) allQueues() []*core.QueueInfo {
 		}
 	}
 	return s.queues
+}
+
+func (s *selection) allExchanges() []*core.ExchangeInfo {
+	if s.exchanges == nil {
+		s.exchanges = each(Objects.Exchanges)(s)
+	}
+	return s.exchanges
+}
+
+// where returns a function that lists only the rows for which keep is true.
+func where[T any](rows func(*selection) []*T, keep func(*T) bool) func(*selection) []*T {
+	return func(s *selection) []*T {
+		return slices.DeleteFunc(slices.Clone(rows(s)), func(row *T) bool { return !keep(row) })
+	}
 }
 
 // each returns a function that calls list for every selected vhost and joins the results.
@@ -78,7 +93,7 @@ func appendPointers[T any](all []*T, rows []T) []*T {
 	return all
 }
 
-// metric is a per-object metric for objects of type T.
+// metric is a metric whose value is read from a T.
 type metric[T any] struct {
 	name, help string // a name that ends in _total is a counter's
 	value      func(*T) uint64
@@ -137,150 +152,14 @@ func labelled(labels []string) string {
 	return string(append(b, "} "...))
 }
 
-func one[T any](*T) uint64 { return 1 }
-
-type queue = core.QueueInfo
-
-func ofQueue(q *queue) []string { return []string{"vhost", q.Vhost, "queue", q.Name} }
-
-func ofExchange(x *core.ExchangeInfo) []string {
-	return []string{"vhost", x.Vhost, "exchange", x.Name}
-}
-
-func ofChannel(h *core.ChannelInfo) []string {
-	return []string{"channel", h.Session.Connection + " (" + strconv.Itoa(int(h.Number)) + ")"}
-}
-
-var consumers = metric[queue]{"queue_consumers", "Consumers on a queue.", func(q *queue) uint64 { return uint64(q.Consumers) }}
-
-// objectFamilies are the families of /metrics/per-object and /metrics/detailed. RabbitMQ's metrics
-// that have no true value here are omitted.
-var objectFamilies = []family{
-	familyOf("queue_coarse_metrics", (*selection).allQueues, ofQueue,
-		metric[queue]{"queue_messages_ready", "Messages that are ready.", func(q *queue) uint64 { return uint64(q.Ready) }},
-		metric[queue]{"queue_messages_unacked", "Messages in flight.", func(q *queue) uint64 { return uint64(q.Unacknowledged) }},
-		metric[queue]{"queue_messages", "Messages in a queue, including unacknowledged ones.", func(q *queue) uint64 {
-			return uint64(q.Ready + q.Unacknowledged + q.Waiting)
-		}}),
-	familyOf("queue_metrics", (*selection).allQueues, ofQueue, consumers,
-		metric[queue]{"queue_process_memory_bytes", "Estimated memory use of a queue.", func(q *queue) uint64 { return q.MemoryBytes }},
-		metric[queue]{"queue_messages_persistent", "Messages of a queue on disk. Every message is stored on disk.", func(q *queue) uint64 {
-			return uint64(q.Ready + q.Unacknowledged + q.Waiting)
-		}},
-		metric[queue]{"queue_messages_bytes", "Size of all messages.", func(q *queue) uint64 {
-			return q.ReadyBytes + q.UnacknowledgedBytes
-		}},
-		metric[queue]{"queue_messages_persistent_bytes", "Size of the messages on disk.", func(q *queue) uint64 {
-			return q.ReadyBytes + q.UnacknowledgedBytes
-		}},
-		metric[queue]{"queue_messages_ready_bytes", "Size of the ready messages.", func(q *queue) uint64 { return q.ReadyBytes }},
-		metric[queue]{"queue_messages_unacked_bytes", "Size of the messages in flight.", func(q *queue) uint64 {
-			return q.UnacknowledgedBytes
-		}}),
-	familyOf("queue_delivery_metrics", (*selection).allQueues, ofQueue,
-		metric[queue]{"queue_get_ack_total", "Messages fetched by basic.get with manual acknowledgement.", func(q *queue) uint64 {
-			return q.Counters.Got
-		}},
-		metric[queue]{"queue_get_total", "Messages fetched by basic.get with automatic acknowledgement.", func(q *queue) uint64 {
-			return q.Counters.GotNoAck
-		}},
-		metric[queue]{"queue_messages_delivered_ack_total", "Deliveries to consumers with manual acknowledgement.", func(q *queue) uint64 {
-			return q.Counters.Delivered
-		}},
-		metric[queue]{"queue_messages_delivered_total", "Deliveries to consumers with automatic acknowledgement.", func(q *queue) uint64 {
-			return q.Counters.DeliveredNoAck
-		}},
-		metric[queue]{"queue_messages_redelivered_total", "Messages redelivered.", func(q *queue) uint64 {
-			return q.Counters.Redelivered
-		}},
-		metric[queue]{"queue_messages_acked_total", "Deliveries acknowledged.", func(q *queue) uint64 { return q.Counters.Acknowledged }},
-		metric[queue]{"queue_get_empty_total", "Calls of basic.get on an empty queue.", func(q *queue) uint64 {
-			return q.Counters.GotEmpty
-		}}),
-	familyOf("channel_queue_exchange_metrics", (*selection).allQueues, func(q *queue) []string {
-		return []string{"queue_vhost", q.Vhost, "queue", q.Name}
-	},
-		metric[queue]{"queue_messages_published_total", "Messages that entered a queue.", func(q *queue) uint64 {
-			return q.Counters.Published
-		}}),
-	familyOf("exchange_metrics", each(Objects.Exchanges), ofExchange,
-		metric[core.ExchangeInfo]{"exchange_messages_published_total",
-			"Messages published to an exchange.", func(x *core.ExchangeInfo) uint64 {
-				return x.Counters.In
-			}}),
-	familyOf("channel_metrics", each(Objects.Channels), ofChannel,
-		metric[core.ChannelInfo]{"channel_consumers", "Consumers on a channel.", func(h *core.ChannelInfo) uint64 {
-			return uint64(h.Consumers)
-		}},
-		metric[core.ChannelInfo]{"channel_messages_unacked", "Deliveries in flight.", func(h *core.ChannelInfo) uint64 {
-			return uint64(h.Unacknowledged)
-		}},
-		metric[core.ChannelInfo]{"channel_messages_uncommitted",
-			"Publishes in a channel's uncommitted transaction.", func(h *core.ChannelInfo) uint64 {
-				return uint64(h.PendingPublishes)
-			}},
-		metric[core.ChannelInfo]{"channel_acks_uncommitted", "Acknowledgements in a channel's uncommitted transaction.",
-			func(h *core.ChannelInfo) uint64 {
-				return uint64(h.PendingSettles)
-			}},
-		metric[core.ChannelInfo]{"consumer_prefetch", "Prefetch limit of each consumer on a channel.", func(h *core.ChannelInfo) uint64 {
-			return uint64(h.Prefetch)
-		}},
-		metric[core.ChannelInfo]{"channel_prefetch", "Prefetch limit that a channel's consumers share.", func(h *core.ChannelInfo) uint64 {
-			return uint64(h.GlobalPrefetch)
-		}}),
-	familyOf("connection_coarse_metrics", connections, ofConnection,
-		metric[Connection]{"connection_incoming_bytes_total", "Bytes received.", func(c *Connection) uint64 { return c.Received }},
-		metric[Connection]{"connection_outgoing_bytes_total", "Bytes sent.", func(c *Connection) uint64 { return c.Sent }}),
-	familyOf("connection_metrics", connections, ofConnection,
-		metric[Connection]{"connection_channels", "Channels on a connection.", func(c *Connection) uint64 { return uint64(c.Channels) }}),
-}
-
-func connections(s *selection) []*Connection { return appendPointers(nil, s.Connections()) }
-
-// ofConnection returns a connection's labels. As in RabbitMQ, the label is named "channel".
-func ofConnection(c *Connection) []string { return []string{"channel", c.Name} }
-
-// consumerCount is a subset of queue_metrics, for scrapers that need only the number of consumers.
-var consumerCount = familyOf("queue_consumer_count", (*selection).allQueues, ofQueue, consumers)
-
-// clusterFamilies are the families of /metrics/detailed whose metrics start with prefixCluster.
-var clusterFamilies = []family{
-	familyOf("vhost_status", func(s *selection) []*string {
-		return appendPointers(nil, s.vhosts)
-	}, func(v *string) []string { return []string{"vhost", *v} },
-		metric[string]{"vhost_status", "1 for each existing vhost.", one[string]}),
-	familyOf("exchange_names", each(Objects.Exchanges), func(x *core.ExchangeInfo) []string {
-		return append(ofExchange(x), "type", x.Type)
-	},
-		metric[core.ExchangeInfo]{"exchange_name", "1 for each existing exchange.", one[core.ExchangeInfo]}),
-	familyOf("exchange_bindings", boundExchanges, func(x *bound) []string { return append(ofExchange(&x.ExchangeInfo), "type", x.Type) },
-		metric[bound]{"exchange_bindings", "Bindings from an exchange.", func(x *bound) uint64 { return x.bindings }}),
-}
-
-type bound struct {
-	core.ExchangeInfo
-	bindings uint64
-}
-
-func boundExchanges(s *selection) (all []*bound) {
-	for _, vhost := range s.vhosts {
-		from := map[string]uint64{}
-		for _, b := range s.Bindings(vhost) {
-			from[b.Source]++
-		}
-		for _, x := range s.Exchanges(vhost) {
-			all = append(all, &bound{x, from[x.Name]})
-		}
-	}
-	return all
-}
-
 // nodeFamilies maps a family to its node-wide metrics, which are named as in /metrics but without
 // the prefix.
 var nodeFamilies = map[string][]string{
 	"connection_churn_metrics": {"connections_opened_total", "connections_closed_total", "channels_opened_total", "channels_closed_total",
 		"queues_declared_total", "queues_created_total", "queues_deleted_total"},
+	"auth_attempt_metrics": {"auth_attempts_total", "auth_attempts_succeeded_total", "auth_attempts_failed_total"},
+	"ra_metrics": {"raft_term", "raft_commit_index", "raft_last_applied", "raft_last_index", "raft_last_written_index",
+		"raft_snapshot_index", "raft_commit_latency_seconds"},
 	"node_coarse_metrics": {"process_open_fds", "process_resident_memory_bytes", "disk_space_available_bytes"},
 	"node_metrics":        {"process_max_fds", "resident_memory_limit_bytes", "disk_space_available_limit_bytes", "erlang_uptime_seconds"},
 }
@@ -290,7 +169,7 @@ var nodeFamilies = map[string][]string{
 func (m *Metrics) PerObject(o Objects) http.Handler {
 	return m.objects(func(_ http.ResponseWriter, _ *http.Request, out *bufio.Writer) {
 		s := &selection{Objects: o, vhosts: o.Vhosts(), queue: func(string) bool { return true }}
-		m.nodeWide(out, func(name string) string {
+		m.nodeWide(out, "per-object", func(name string) string {
 			if slices.ContainsFunc(objectFamilies, func(f family) bool {
 				return slices.Contains(f.metrics, strings.TrimPrefix(name, prefixPlain))
 			}) {
@@ -301,6 +180,7 @@ func (m *Metrics) PerObject(o Objects) http.Handler {
 		for _, f := range objectFamilies {
 			f.write(out, prefixPlain, s)
 		}
+		queueInfo.write(out, prefixPlain, s)
 	})
 }
 
@@ -323,17 +203,14 @@ func (m *Metrics) Detailed(o Objects) http.Handler {
 			s.queue = matcher.MatchString
 		}
 		asked := func(name string) bool { return slices.Contains(q["family"], name) }
-		m.nodeWide(out, func(name string) string {
+		m.nodeWide(out, "detailed", func(name string) string {
 			short := strings.TrimPrefix(name, prefixPlain)
 			for family, names := range nodeFamilies {
 				if asked(family) && slices.Contains(names, short) {
 					return prefixDetailed + short
 				}
 			}
-			if short == "identity_info" || short == "build_info" {
-				return name
-			}
-			return ""
+			return onlyIdentity(name)
 		})
 		for _, f := range objectFamilies {
 			if asked(f.name) {
@@ -343,12 +220,36 @@ func (m *Metrics) Detailed(o Objects) http.Handler {
 		if asked(consumerCount.name) && !asked("queue_metrics") {
 			consumerCount.write(out, prefixDetailed, s)
 		}
+		if asked("queue_coarse_metrics") || asked("queue_metrics") || asked(consumerCount.name) {
+			queueInfo.write(out, prefixDetailed, s)
+		}
 		for _, f := range clusterFamilies {
 			if asked(f.name) {
 				f.write(out, prefixCluster, s)
 			}
 		}
 	})
+}
+
+// MemoryBreakdown serves /metrics/memory-breakdown. RabbitMQ's categories are parts of the Erlang
+// runtime, so all memory counts as "other system", as in the HTTP API.
+func (m *Metrics) MemoryBreakdown() http.Handler {
+	return m.objects(func(_ http.ResponseWriter, _ *http.Request, out *bufio.Writer) {
+		m.nodeWide(out, "memory-breakdown", func(name string) string {
+			if name == "rabbitmq_process_resident_memory_bytes" {
+				return "rabbitmq_memory_other_system_bytes"
+			}
+			return onlyIdentity(name)
+		})
+	})
+}
+
+// onlyIdentity returns the name of a metric that every route has, and "" for other names.
+func onlyIdentity(name string) string {
+	if name == "rabbitmq_identity_info" || name == "rabbitmq_build_info" {
+		return name
+	}
+	return ""
 }
 
 const patternBytesMax = 2000 // the same limit as in RabbitMQ
@@ -370,9 +271,9 @@ func (m *Metrics) objects(write func(w http.ResponseWriter, r *http.Request, out
 	})
 }
 
-// nodeWide writes the metrics of /metrics under the names that rename returns. It omits a metric if
-// rename returns "".
-func (m *Metrics) nodeWide(out *bufio.Writer, rename func(name string) string) {
+// nodeWide writes the node's metrics for a route, under the names that rename returns. It omits a
+// metric if rename returns "".
+func (m *Metrics) nodeWide(out *bufio.Writer, endpoint string, rename func(name string) string) {
 	families, err := m.registry.Gather()
 	if err != nil { // the metrics that were gathered are still valid
 		m.logger.Warn("metrics of the node", "error", err)
@@ -380,6 +281,11 @@ func (m *Metrics) nodeWide(out *bufio.Writer, rename func(name string) string) {
 	for _, f := range families {
 		if name := rename(f.GetName()); name != "" {
 			f.Name = &name
+			for _, label := range f.GetMetric()[0].GetLabel() {
+				if label.GetName() == endpointLabel {
+					label.Value = &endpoint
+				}
+			}
 			_, _ = expfmt.MetricFamilyToText(out, f) // out keeps the first error
 		}
 	}

@@ -3,6 +3,7 @@ package telemetry
 import (
 	"bufio"
 	"bytes"
+	"net/http/httptest"
 	"slices"
 	"strings"
 	"testing"
@@ -17,19 +18,25 @@ import (
 // oneOfEach has one object of every kind, so that every metric shows its labels.
 type oneOfEach struct{}
 
-func (oneOfEach) Vhosts() []string                     { return []string{"/"} }
-func (oneOfEach) Queues(string) []*core.QueueInfo      { return []*core.QueueInfo{{}} }
-func (oneOfEach) Exchanges(string) []core.ExchangeInfo { return make([]core.ExchangeInfo, 1) }
-func (oneOfEach) Bindings(string) []core.BindingInfo   { return make([]core.BindingInfo, 1) }
-func (oneOfEach) Channels(string) []core.ChannelInfo   { return make([]core.ChannelInfo, 1) }
-func (oneOfEach) Connections() []Connection            { return make([]Connection, 1) }
+func (oneOfEach) Vhosts() []string { return []string{"/"} }
+func (oneOfEach) Queues(string) []*core.QueueInfo {
+	return []*core.QueueInfo{{Stream: &core.StreamInfo{}, Counters: core.QueueCounters{Published: 1, Got: 1}}}
+}
+func (oneOfEach) Exchanges(string) []core.ExchangeInfo {
+	return []core.ExchangeInfo{{Type: "x-delayed-message", Counters: core.ExchangeCounters{In: 1}}}
+}
+func (oneOfEach) Bindings(string) []core.BindingInfo { return make([]core.BindingInfo, 1) }
+func (oneOfEach) Channels(string) []core.ChannelInfo { return make([]core.ChannelInfo, 1) }
+func (oneOfEach) Connections() []Connection          { return make([]Connection, 1) }
 
 func TestSurfaceOfMetrics(t *testing.T) {
 	lines := metricLines(t, "", func(out *bufio.Writer) {
-		allMetrics(t).nodeWide(out, func(name string) string { return name })
+		w := httptest.NewRecorder()
+		allMetrics(t).Handler(false).ServeHTTP(w, httptest.NewRequest("GET", "/metrics", nil))
+		_, _ = w.Body.WriteTo(out) // out keeps the first error
 	})
 	objects := &selection{Objects: oneOfEach{}, vhosts: []string{"/"}, queue: func(string) bool { return true }}
-	for _, f := range slices.Concat(objectFamilies, clusterFamilies, []family{consumerCount}) {
+	for _, f := range slices.Concat(objectFamilies, clusterFamilies, []family{consumerCount, queueInfo}) {
 		lines = append(lines, metricLines(t, f.name+": ", func(out *bufio.Writer) { f.write(out, "", objects) })...)
 	}
 	surface.Check(t, "metrics.txt", lines)

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/core"
 )
 
@@ -34,22 +35,14 @@ func TestMetricsSayWhatTheNodeSays(t *testing.T) {
 	m.LeaderChanged()
 	text := scrape(t, m, Sources{
 		Messages: func() Messages {
-			return Messages{
+			m := Messages{
 				Counters: core.Counters{
 					Confirmed:        1,
 					Nacked:           2,
 					Returned:         3,
-					Delivered:        4,
-					DeliveredNoAck:   5,
-					Redelivered:      6,
-					Got:              7,
-					GotEmpty:         8,
-					GotNoAck:         31,
 					Published:        3,
 					PublishedConfirm: 33,
-					Routed:           34,
 					Dropped:          35,
-					Acknowledged:     36,
 					PublishedBytes:   5050,
 					Sizes:            [9]uint64{1, 1, 0, 0, 0, 0, 0, 0, 1},
 					ChannelsOpened:   37,
@@ -60,22 +53,26 @@ func TestMetricsSayWhatTheNodeSays(t *testing.T) {
 					QueuesCreated:    42,
 					QueuesDeleted:    43,
 				},
-				Buried:           core.Buried{Rejected: 51, Expired: 52, MaxLength: 53, DeliveryLimit: 54, Arrived: 55},
 				SessionsAttached: 9,
 			}
+			m.ByProtocol[0] = core.Traffic{Counters: m.Counters, Copies: 34}
+			m.ByProtocol[0].ByKind[core.QueueQuorum] = core.QueueCounters{
+				Delivered: 4, DeliveredNoAck: 5, Redelivered: 6, Got: 7, GotEmpty: 8, GotNoAck: 31, Acknowledged: 36,
+			}
+			m.DeadLetters[core.QueueQuorum][core.StrategyAtLeastOnce] = core.Buried{
+				Rejected: 51, Expired: 52, MaxLength: 53, DeliveryLimit: 54, Arrived: 55,
+			}
+			return m
 		},
 		Totals: func() Totals {
 			return Totals{
 				Queues:           11,
-				Ready:            12,
-				Unacked:          13,
 				Consumers:        14,
 				Connections:      15,
 				Sockets:          56,
 				SocketsMax:       57,
 				Channels:         16,
-				Publishers:       17,
-				OwnConsumers:     18,
+				Clients:          core.Clients{Publishers: 17, Consumers: 18},
 				SessionsAttached: 19,
 				SessionsDetached: 20,
 			}
@@ -103,26 +100,31 @@ func TestMetricsSayWhatTheNodeSays(t *testing.T) {
 		Alarms: func() Alarms {
 			return Alarms{Memory: true, PublishersWait: true, MemoryLimitBytes: 26, DiskLimitBytes: 27}
 		},
-		ClusterID: func() string { return "c" },
-		Ready:     func() bool { return true },
+		ClusterID:   func() string { return "c" },
+		ClusterName: func() string { return "shop" },
+		Logins:      func() []api.LoginAttempts { return []api.LoginAttempts{{Protocol: "http", Failed: 58}} },
+		EachQueue:   only(queue{Ready: 12, Unacknowledged: 13}),
+		EachChannel: emptySources.EachChannel,
+		Connections: emptySources.Connections,
+		Ready:       func() bool { return true },
 	})
 	for _, line := range []string{
-		`rabbitmq_identity_info{rabbitmq_cluster="c",rabbitmq_endpoint="prometheus",rabbitmq_node="n@1"} 1`,
+		`rabbitmq_identity_info{rabbitmq_cluster="shop",rabbitmq_cluster_permanent_id="c",rabbitmq_endpoint="aggregated",rabbitmq_node="n@1"} 1`,
 		`rabbitmq_build_info{product_name="Understudy",product_version="v",rabbitmq_version="3"} 1`,
-		"understudy_ready 1",
+		"understudy_ready 1", `rabbitmq_auth_attempts_failed_total{protocol="http"} 58`,
 		`rabbitmq_global_messages_confirmed_total{protocol="amqp091"} 1`,
 		"understudy_messages_nacked_total 2",
 		`rabbitmq_global_messages_unroutable_returned_total{protocol="amqp091"} 3`,
-		`rabbitmq_global_messages_delivered_consume_manual_ack_total{protocol="amqp091"} 4`,
-		`rabbitmq_global_messages_delivered_consume_auto_ack_total{protocol="amqp091"} 5`,
-		`rabbitmq_global_messages_delivered_total{protocol="amqp091"} 47`,
-		`rabbitmq_global_messages_delivered_get_manual_ack_total{protocol="amqp091"} 7`,
-		`rabbitmq_global_messages_delivered_get_auto_ack_total{protocol="amqp091"} 31`,
+		`rabbitmq_global_messages_delivered_consume_manual_ack_total{protocol="amqp091",queue_type="rabbit_quorum_queue"} 4`,
+		`rabbitmq_global_messages_delivered_consume_auto_ack_total{protocol="amqp091",queue_type="rabbit_quorum_queue"} 5`,
+		`rabbitmq_global_messages_delivered_total{protocol="amqp091",queue_type="rabbit_quorum_queue"} 47`,
+		`rabbitmq_global_messages_delivered_get_manual_ack_total{protocol="amqp091",queue_type="rabbit_quorum_queue"} 7`,
+		`rabbitmq_global_messages_delivered_get_auto_ack_total{protocol="amqp091",queue_type="rabbit_quorum_queue"} 31`,
 		`rabbitmq_global_messages_received_total{protocol="amqp091"} 3`,
 		`rabbitmq_global_messages_received_confirm_total{protocol="amqp091"} 33`,
 		`rabbitmq_global_messages_routed_total{protocol="amqp091"} 34`,
 		`rabbitmq_global_messages_unroutable_dropped_total{protocol="amqp091"} 35`,
-		`rabbitmq_global_messages_acknowledged_total{protocol="amqp091"} 36`,
+		`rabbitmq_global_messages_acknowledged_total{protocol="amqp091",queue_type="rabbit_quorum_queue"} 36`,
 		`rabbitmq_message_size_bytes_bucket{protocol="amqp091",le="100"} 1`,
 		`rabbitmq_message_size_bytes_bucket{protocol="amqp091",le="1000"} 2`,
 		`rabbitmq_message_size_bytes_bucket{protocol="amqp091",le="1e+08"} 2`,
@@ -138,8 +140,8 @@ func TestMetricsSayWhatTheNodeSays(t *testing.T) {
 		`rabbitmq_global_messages_dead_lettered_maxlen_total{dead_letter_strategy="at_least_once",queue_type="rabbit_quorum_queue"} 53`,
 		`rabbitmq_global_messages_dead_lettered_delivery_limit_total{dead_letter_strategy="at_least_once",queue_type="rabbit_quorum_queue"} 54`,
 		`rabbitmq_global_messages_dead_lettered_confirmed_total{dead_letter_strategy="at_least_once",queue_type="rabbit_quorum_queue"} 55`,
-		`rabbitmq_global_messages_redelivered_total{protocol="amqp091"} 6`,
-		`rabbitmq_global_messages_get_empty_total{protocol="amqp091"} 8`,
+		`rabbitmq_global_messages_redelivered_total{protocol="amqp091",queue_type="rabbit_quorum_queue"} 6`,
+		`rabbitmq_global_messages_get_empty_total{protocol="amqp091",queue_type="rabbit_quorum_queue"} 8`,
 		"understudy_sessions_attached_total 9",
 		"rabbitmq_queues 11", "rabbitmq_queue_messages_ready 12", "rabbitmq_queue_messages_unacked 13", "rabbitmq_queue_messages 25",
 		"rabbitmq_consumers 14", "rabbitmq_connections 15", "rabbitmq_process_open_tcp_sockets 56",

@@ -72,6 +72,7 @@ export function Exchange({ route }) {
   const x = live.data, isDefault = name === "amq.default";
   const rate = (/** @type {string} */ title, /** @type {string} */ counter) => (
     { title, value: html`<${Rate} of=${rateOf(x?.message_stats, counter)} />`, note: `${count(x?.message_stats?.[counter] ?? 0)} in total` });
+  const delayed = typeof x?.messages_delayed === "number" ? [{ title: "Delayed", value: count(x.messages_delayed), note: "not yet routed" }] : [];
   return html`
     <p class="breadcrumb"><a href=${href(["exchanges"])}>Exchanges</a> in vhost <a href=${href(["exchanges", vhost])}><${Name} of=${vhost} /></a></p>
     <header class="bar">
@@ -87,7 +88,7 @@ export function Exchange({ route }) {
             <p>This deletes <${Name} of=${name} /> and all its bindings. Clients that still publish to it get a channel error. Queued messages stay.</p>
           </${Action}>`}
       </div>
-      <${Figures} list=${[rate("Rate in", "publish_in"), rate("Rate out", "publish_out")]} />
+      <${Figures} list=${[rate("Rate in", "publish_in"), rate("Rate out", "publish_out"), ...delayed]} />
       ${isDefault ? html`<p>The default exchange routes a message to the queue that its routing key names. Its bindings cannot be changed.</p>` : html`
         <${Bindings} title="Bindings" vhost=${vhost} end=${{ source: name }} editable=${x.may.includes("read")} />
         <${Bindings} title="Incoming bindings" vhost=${vhost} end=${{ destination: name, destination_type: "exchange" }} editable=${x.may.includes("write")} />`}

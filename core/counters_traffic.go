@@ -1,0 +1,228 @@
+package core
+
+import "github.com/understudy-mq/understudy/core/entry"
+
+// QueueKind is a queue's type, as an index into statistics.
+type QueueKind uint8
+
+// The kinds of queue. QueueKinds is their number.
+const (
+	QueueClassic QueueKind = iota
+	QueueQuorum
+	QueueStream
+	QueueReplies // the hidden queue of a direct reply-to consumer
+	QueueKinds
+)
+
+func kindOfQueue(name string, s *settings) QueueKind {
+	switch {
+	case s.quorum:
+		return QueueQuorum
+	case s.stream:
+		return QueueStream
+	case isReplies(name):
+		return QueueReplies
+	}
+	return QueueClassic
+}
+
+// Traffic has the Counters of one node's clients of one protocol, with more detail.
+type Traffic struct {
+	Counters
+	AMQP10        bool   // the clients have registered a container id, as those of AMQP 1.0 do
+	Copies        uint64 // messages routed, counted once for each queue; in a transaction, at the commit
+	Transactional uint64 // messages received in transactions, on channels without confirms
+	// ByKind has the deliveries by kind of queue; Published is not set. Machine.Traffic sums them into
+	// Counters.
+	ByKind [QueueKinds]QueueCounters
+}
+
+// AddIncrease adds the increase of each count between two readings; see Risen.
+func (t *Traffic) AddIncrease(now, earlier *Traffic) {
+	sum := t.allCounts()
+	after := now.allCounts()
+	before := earlier.allCounts()
+	for i := range sum {
+		*sum[i] += Risen(*after[i], *before[i])
+	}
+}
+
+func (t *Traffic) allCounts() []*uint64 {
+	list := append(t.counts(), &t.Copies, &t.Transactional)
+	for i := range t.ByKind {
+		k := &t.ByKind[i]
+		list = append(list, &k.Delivered, &k.DeliveredNoAck, &k.Redelivered, &k.Got, &k.GotNoAck, &k.GotEmpty, &k.Acknowledged)
+	}
+	return list
+}
+
+// counters returns the counters for the session's vhost, node and protocol.
+func (s *session) counters() *Traffic {
+	if s.counted == nil || s.counted.Node != s.Node {
+		if s.counted = s.vhost.countersOf(s.Node, s.client != client{}); s.reports() {
+			s.counted = &Traffic{Counters: Counters{Node: s.Node}}
+		}
+	}
+	return s.counted
+}
+
+func (v *vhost) countersOf(node uint64, amqp10 bool) *Traffic {
+	for _, t := range v.counted {
+		if t.Node == node && t.AMQP10 == amqp10 {
+			return t
+		}
+	}
+	t := &Traffic{Counters: Counters{Node: node}, AMQP10: amqp10}
+	v.counted = append(v.counted, t)
+	return t
+}
+
+// of returns the counters for a queue's kind. A deleted queue, which is nil, counts as classic.
+func (t *Traffic) of(q *queue) *QueueCounters {
+	if q == nil {
+		return &t.ByKind[QueueClassic]
+	}
+	return &t.ByKind[q.kind]
+}
+
+func (c *QueueCounters) delivered(q *QueueCounters, noAck, again bool) {
+	if noAck {
+		c.DeliveredNoAck++
+		q.DeliveredNoAck++
+	} else {
+		c.Delivered++
+		q.Delivered++
+	}
+	c.again(q, again)
+}
+
+func (c *QueueCounters) got(q *QueueCounters, noAck, again bool) {
+	if noAck {
+		c.GotNoAck++
+		q.GotNoAck++
+	} else {
+		c.Got++
+		q.Got++
+	}
+	c.again(q, again)
+}
+
+func (c *QueueCounters) again(q *QueueCounters, again bool) {
+	if again {
+		c.Redelivered++
+		q.Redelivered++
+	}
+}
+
+// exchangeCounters returns the counters of the exchange through which the current publish was
+// routed.
+func (m *Machine) exchangeCounters(v *vhost) *ExchangeCounters {
+	if x := v.exchange[string(m.record.Exchange)]; x != nil {
+		return &x.counters
+	}
+	return &v.defaultExchange
+}
+
+// countRefusal takes back the confirm that countPublish has counted for the current publish's
+// exchange.
+func (m *Machine) countRefusal(h *channel, x *entry.Publish) {
+	if h.Confirm && len(x.Queue) == 0 {
+		m.exchangeCounters(h.session.vhost).Confirmed--
+	}
+}
+
+// countUnroutable counts the current publish at its exchange as returned or dropped.
+func (m *Machine) countUnroutable(v *vhost, returned bool) {
+	if c := m.exchangeCounters(v); returned {
+		c.Returned++
+	} else {
+		c.Dropped++
+	}
+}
+
+// The dead-letter strategies, as indexes into DeadLetters. Strategies is their number.
+const (
+	StrategyDisabled = iota // the queue has no dead-letter exchange
+	StrategyAtMostOnce
+	StrategyAtLeastOnce
+	Strategies
+)
+
+// DeadLetters counts the messages that were rejected, expired or over a limit, by their queue's
+// kind and dead-letter strategy.
+type DeadLetters [QueueKinds][Strategies]Buried
+
+// Forwarded returns the sum over the queues that have a dead-letter exchange.
+func (d *DeadLetters) Forwarded() (sum Buried) {
+	for kind := range d {
+		sum.Add(d[kind][StrategyAtMostOnce])
+		sum.Add(d[kind][StrategyAtLeastOnce])
+	}
+	return sum
+}
+
+// of returns the counters for a queue with a dead-letter exchange. A deleted queue, which is nil,
+// counts as classic.
+func (d *DeadLetters) of(q *queue, why reason) *Buried {
+	switch {
+	case q == nil:
+		return &d[QueueClassic][StrategyAtMostOnce]
+	case q.set.deadNoLoss && why != reasonMaxLength:
+		return &d[q.kind][StrategyAtLeastOnce]
+	}
+	return &d[q.kind][StrategyAtMostOnce]
+}
+
+func (d *DeadLetters) count(q *queue, why reason) {
+	b := &d[q.kind][StrategyDisabled]
+	if q.set.deadLetters {
+		b = d.of(q, why)
+	}
+	switch why {
+	case reasonRejected:
+		b.Rejected++
+	case reasonExpired:
+		b.Expired++
+	case reasonMaxLength:
+		b.MaxLength++
+	case reasonDeliveryLimit:
+		b.DeliveryLimit++
+	}
+}
+
+// countDelayed adds n to the number of messages that wait at x's exchange, if x is such a message.
+func (v *vhost) countDelayed(x *delayed, n int) {
+	if x.Queue != 0 || x.Died != 0 {
+		return
+	}
+	if v.delayedAt == nil {
+		v.delayedAt = map[string]int{}
+	}
+	v.delayedTotal += n
+	if v.delayedAt[x.Exchange] += n; v.delayedAt[x.Exchange] == 0 {
+		delete(v.delayedAt, x.Exchange)
+	}
+}
+
+// Traffic is like Counters, but returns an element for each node and protocol, and details the dead
+// letters.
+func (m *Machine) Traffic(vhost string) (list []Traffic, letters DeadLetters) {
+	v := m.vhost[vhost]
+	if v == nil {
+		return nil, letters
+	}
+	for _, counted := range v.counted {
+		t := *counted
+		for _, k := range t.ByKind {
+			t.Delivered += k.Delivered
+			t.DeliveredNoAck += k.DeliveredNoAck
+			t.Redelivered += k.Redelivered
+			t.Got += k.Got
+			t.GotNoAck += k.GotNoAck
+			t.GotEmpty += k.GotEmpty
+			t.Acknowledged += k.Acknowledged
+		}
+		list = append(list, t)
+	}
+	return list, v.deadLettered
+}
