@@ -7,8 +7,10 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"net/url"
 	"os"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -16,6 +18,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/access/identity/rabbitconf"
 	"github.com/understudy-mq/understudy/cmd/internal/admin/management"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
+	"github.com/understudy-mq/understudy/cmd/internal/config/rabbitkeys"
 	"github.com/understudy-mq/understudy/cmd/internal/tools/adminclient"
 	"github.com/understudy-mq/understudy/cmd/internal/tools/console"
 	"github.com/understudy-mq/understudy/cmd/internal/tools/migrate"
@@ -39,7 +42,7 @@ func checkMigration() *cobra.Command {
 		"  understudy migrate check http://rabbit.example:15672 --rabbitmq-conf rabbitmq.conf --try-token - < token.jwt"
 	c.credentials(cmd)
 	cmd.Flags().BoolVar(&c.json, "json", false, "print the findings as JSON")
-	conf := cmd.Flags().String("rabbitmq-conf", "", "RabbitMQ's settings file, whose OAuth 2 and LDAP settings are then translated; its API does not show them")
+	conf := cmd.Flags().String("rabbitmq-conf", "", "RabbitMQ's rabbitmq.conf or its directory, which is then checked and translated; its API does not show the settings")
 	to := cmd.Flags().String("write-logins", "",
 		"new file for the translated global parameters, with their secrets, for 'definitions import'")
 	var try sampleFlags
@@ -62,15 +65,19 @@ func checkMigration() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		logins, err := translateLogins(cmd.Context(), *conf, *to)
+		translated, err := translateConfiguration(cmd.Context(), *conf, *to)
 		if err != nil {
 			return err
+		}
+		var logins *rabbitconf.Translation
+		if translated != nil {
+			logins = translated.Logins
 		}
 		tried, err := try.logins(logins)
 		if err != nil {
 			return err
 		}
-		r, err := migrate.Check(c.Get, management.DefinitionRules(), logins)
+		r, err := migrate.Check(c.Get, management.DefinitionRules(), translated)
 		if err == nil && *to != "" {
 			err = writeLogins(*to, logins)
 		}
@@ -95,19 +102,19 @@ func checkMigration() *cobra.Command {
 	return cmd
 }
 
-// translateLogins translates the login settings of a rabbitmq.conf. It returns nil without a file.
-func translateLogins(ctx context.Context, conf, to string) (*rabbitconf.Translation, error) {
+// translateConfiguration translates RabbitMQ's configuration. It returns nil without a file.
+func translateConfiguration(ctx context.Context, conf, to string) (*rabbitkeys.Result, error) {
 	if conf == "" && to != "" {
 		return nil, console.Usagef("--write-logins requires --rabbitmq-conf")
 	} else if conf == "" {
 		return nil, nil
 	}
-	text, err := config.ReadFile(conf)
+	ask := func(rules identity.ProviderRules) (string, error) { return identity.AnnouncedIssuer(ctx, rules) }
+	translated, err := config.TranslateRabbitMQ(conf, os.Environ(), ask)
 	if err != nil {
 		return nil, fmt.Errorf("--rabbitmq-conf: %w", err)
 	}
-	ask := func(rules identity.ProviderRules) (string, error) { return identity.AnnouncedIssuer(ctx, rules) }
-	return rabbitconf.TranslateAsking(text, ask), nil
+	return translated, nil
 }
 
 // writeLogins writes the translated login rules to a new file. It never replaces a file, because
@@ -127,9 +134,12 @@ func printReport(c *client, r *migrate.Report) error {
 	fmt.Fprintf(c.out, "RabbitMQ %s at %s: %s, %s, %s; moving them takes about %v\n", console.Cell(r.Version), c.URL,
 		console.Counted(r.Queues, "queue"), console.Counted(int(r.Messages), "message"), console.Bytes(int64(r.Bytes)), r.Duration())
 	finding := func(f migrate.Finding) []any { return []any{f.What, f.Remedy} }
+	setting := func(name string) []any { return []any{name, cmp.Or(r.Settings[name], "off")} }
 	err := errors.Join(
 		section(c, []string{"BLOCKER", "REMEDY"}, rowsOf(r.InTheWay, finding)),
-		section(c, []string{"DIFFERENT", "HERE"}, rowsOf(r.Differs, finding)))
+		section(c, []string{"DIFFERENT", "HERE"}, rowsOf(r.Differs, finding)),
+		section(c, []string{"SETTING", "VALUE"}, rowsOf(slices.Sorted(maps.Keys(r.Settings)), setting)),
+		section(c, []string{"NO EFFECT HERE"}, rowsOf(r.Ignored, func(key string) []any { return []any{key} })))
 	if r.Logins != nil && len(r.Logins.Parameters) > 0 {
 		fmt.Fprint(c.out, "\n", r.Logins)
 	}

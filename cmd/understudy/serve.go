@@ -31,7 +31,8 @@ it immediately.`,
 		Args: arguments(cobra.NoArgs),
 	}
 	config.Flags(cmd.Flags())
-	file := cmd.Flags().String("config", os.Getenv("UNDERSTUDY_CONFIG"), "YAML settings file; its keys are the flag names")
+	file := cmd.Flags().String("config", os.Getenv("UNDERSTUDY_CONFIG"),
+		"YAML settings file, whose keys are the flag names; or RabbitMQ's rabbitmq.conf, or its directory")
 	show := cmd.Flags().Bool("print-config", false, "print the settings as YAML and exit, without passwords")
 	secrets := cmd.Flags().Bool("show-secrets", false, "include passwords in --print-config")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
@@ -47,7 +48,7 @@ it immediately.`,
 			return console.Usage(err)
 		}
 		if *show {
-			warn(cmd.ErrOrStderr(), cfg.Warnings())
+			warn(cmd.ErrOrStderr(), append(cfg.Warnings(), cfg.Unprinted()...))
 			b, err := cfg.YAML(*secrets)
 			if err != nil {
 				return err
@@ -58,7 +59,7 @@ it immediately.`,
 		if err := (process.Pipes{}).Buffer(cfg.Files()...); err != nil {
 			return console.Usage(err)
 		}
-		return serve(cfg.Config, append(cfg.Warnings(), daemon.ImageWarnings()...), execErr)
+		return serve(cfg.Config, append(cfg.Warnings(), daemon.ImageWarnings(cfg.Config)...), execErr)
 	}
 	return cmd
 }

@@ -45,6 +45,9 @@ func TestSurfaceOfSettings(t *testing.T) {
 	flags := serveCommand().Flags()
 	for _, field := range reflect.VisibleFields(reflect.TypeFor[config.Config]()) {
 		key, _, _ := strings.Cut(field.Tag.Get("yaml"), ",")
+		if key == "-" {
+			continue
+		}
 		if f := flags.Lookup(key); f != nil {
 			lines = append(lines, key+" "+config.Variable(key)+" "+f.Value.Type())
 		}

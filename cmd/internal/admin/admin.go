@@ -72,6 +72,7 @@ type Login func(user, password string, peer net.Addr) (api.Whoami, error)
 
 // Options configure a Handler.
 type Options struct {
+	QueueType   string // the default queue type of new vhosts; "" is classic
 	Failover    Failover
 	State       State
 	Cluster     Cluster

@@ -21,7 +21,7 @@ func (h *Handler) overview(w http.ResponseWriter, r *http.Request) {
 	listeners := h.o.Cluster.Listeners()
 	o := api.Overview{
 		ManagementVersion: api.CompatibleVersion,
-		DefaultQueueType:  "classic",
+		DefaultQueueType:  cmp.Or(h.o.QueueType, "classic"),
 		OperatorPolicies:  true,
 		RatesMode:         "basic",
 		ExchangeTypes:     api.ExchangeTypes,

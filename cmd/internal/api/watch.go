@@ -39,6 +39,7 @@ const (
 	ProblemVersions     = "versions-mixed"
 	ProblemGuest        = "guest"
 	ProblemPlainPort    = "port-without-tls"
+	ProblemRabbitMQ     = "rabbitmq-config"
 )
 
 // The severities of problems, the worst first.

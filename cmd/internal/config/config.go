@@ -63,6 +63,8 @@ type Config struct {
 	FrameMax             int64  `yaml:"frame-max" as:"size"`
 	IncomingTimestamps   string `yaml:"incoming-timestamps" as:"choice"`
 
+	ExtraListeners string `yaml:"extra-listeners" as:"listeners"` // PROTOCOL://HOST:PORT,...
+
 	Cluster string `yaml:"cluster" as:"members"` // 1=HOST:PORT,2=...; "" is this node alone
 	Join    string `yaml:"join" as:"urls"`       // URL,...; "" is none
 	Groups  int    `yaml:"groups"`               // data groups, in addition to the system group
@@ -118,6 +120,8 @@ type Config struct {
 	DefaultVhost    string `yaml:"default-vhost"`
 	Loopback        string `yaml:"loopback-users" as:"names"` // USER,... or NoLoopbackUsers
 
+	DefaultQueueType string `yaml:"default-queue-type" as:"choice"`
+
 	LDAPServers          string `yaml:"ldap-servers" as:"ldap-urls"`
 	LDAPBindDN           string `yaml:"ldap-bind-dn"`
 	LDAPBindPasswordFile string `yaml:"ldap-bind-password-file" as:"path"`
@@ -146,7 +150,9 @@ type Config struct {
 	BridgeHosts string `yaml:"bridge-hosts" as:"hosts"` // "" is everywhere
 
 	MaxMessageBytes int64   `yaml:"max-message-bytes" as:"size"`
-	MemoryHigh      float64 `yaml:"memory-high" as:"share"`    // share; 0 is off
+	MemoryHigh      float64 `yaml:"memory-high" as:"share"` // share; 0 is off
+	MemoryHighBytes int64   `yaml:"memory-high-bytes" as:"size"`
+	ConnectionsMax  int     `yaml:"connections-max"`
 	DiskFreeMin     string  `yaml:"disk-free-min" as:"floors"` // alarm.ParseFloors
 	DrainSeconds    float64 `yaml:"drain-seconds" as:"seconds"`
 
@@ -171,7 +177,9 @@ type Config struct {
 	LogExchangeLevel   string `yaml:"log-exchange-level" as:"choice"`
 	EventExchangeVhost string `yaml:"event-exchange-vhost"` // "" for no event exchange
 
-	RabbitMQConfig bool `yaml:"rabbitmq-config"`
+	RabbitMQConfig bool   `yaml:"rabbitmq-config"`
+	RabbitMQIgnore string `yaml:"rabbitmq-ignore" as:"names"`
+	RabbitMQ       Switch `yaml:"-"`
 }
 
 // Default returns the settings of a single node that needs no setup.
@@ -216,6 +224,7 @@ func Default() Config {
 
 		ConsumerTimeoutSeconds: 1800,
 
+		DefaultQueueType:   "classic",
 		TracesPerSecondMax: 1000,
 
 		LogLevel:  "info",
@@ -247,6 +256,8 @@ func (c *Config) bind(f *pflag.FlagSet) {
 	f.BoolVar(&c.MetricsPerObject, "metrics-per-object", c.MetricsPerObject,
 		"on the metrics port, serve /metrics with a series for each queue, channel and connection instead of sums")
 	f.StringVar(&c.Peer, "peer", c.Peer, "address for Raft traffic between the nodes")
+	f.StringVar(&c.ExtraListeners, "extra-listeners", c.ExtraListeners,
+		"further listen addresses: amqp://HOST:PORT, amqps://HOST:PORT, or http://HOST:PORT for the admin port without TLS")
 	f.StringVar(&c.Cluster, "cluster", c.Cluster,
 		"initial members, 1=HOST:PEERPORT,2=...; ignored once the node has data (default: this node alone)")
 	f.StringVar(&c.Join, "join", c.Join, "admin URLs of a cluster to join as a learner, URL,...; authenticates as --default-user and retries for two minutes. With --cluster, only a node that is not an initial member, or was removed, joins; it becomes a voter automatically")
@@ -313,6 +324,8 @@ func (c *Config) bind(f *pflag.FlagSet) {
 	f.StringVar(&c.DefaultPassFile, "default-pass-file", c.DefaultPassFile, "file with the password of --default-user")
 	f.StringVar(&c.DefaultVhost, "default-vhost", c.DefaultVhost,
 		"vhost created with a new cluster, in which --default-user has all permissions")
+	f.StringVar(&c.DefaultQueueType, "default-queue-type", c.DefaultQueueType,
+		"default queue type of new vhosts that name none: classic, quorum or stream; the same on every node")
 	f.StringVar(&c.Loopback, "loopback-users", c.Loopback, "users that may connect only from the node's own host, USER,..., or none")
 	f.StringVar(&c.LoadDefinitions, "load-definitions", c.LoadDefinitions,
 		"file or directory of RabbitMQ definitions (JSON), imported at the first start and at each start after a change; at the first start its users replace --default-user")
@@ -333,6 +346,10 @@ func (c *Config) bind(f *pflag.FlagSet) {
 		"maximum size of a message body, in bytes or such as 16MiB (at most 128MiB)")
 	f.Float64Var(&c.MemoryHigh, "memory-high", c.MemoryHigh,
 		"share of the host's or cgroup's memory above which publishers are blocked, such as 0.6 or 60% (0: no limit)")
+	f.Int64Var(&c.MemoryHighBytes, "memory-high-bytes", c.MemoryHighBytes,
+		"memory use above which publishers are blocked, such as 2GiB; unless it is 0, it replaces --memory-high")
+	f.IntVar(&c.ConnectionsMax, "connections-max", c.ConnectionsMax,
+		"maximum number of AMQP connections to this node (0: as the limit of open files allows)")
 	f.StringVar(&c.DiskFreeMin, "disk-free-min", c.DiskFreeMin,
 		"free disk space below which publishers are blocked: sizes and percentages, of which the lowest applies (0: no limit)")
 	f.Float64Var(&c.DrainSeconds, "drain-seconds", c.DrainSeconds,
@@ -364,6 +381,8 @@ func (c *Config) bind(f *pflag.FlagSet) {
 		"vhost of amq.rabbitmq.event, whose readers see the events of all vhosts (in / they need the monitoring tag); empty for no event exchange; the same on every node")
 	f.BoolVar(&c.RabbitMQConfig, "rabbitmq-config", c.RabbitMQConfig,
 		"read RabbitMQ's configuration from its usual files and variables, and use its default ports; Understudy's own settings override it")
+	f.StringVar(&c.RabbitMQIgnore, "rabbitmq-ignore", c.RabbitMQIgnore,
+		"keys of RabbitMQ that cannot be honoured and that the node may do without, KEY,...; a key includes those below it, and * is any text")
 }
 
 // Proxy reports whether the node holds no replicas of data groups.
@@ -392,13 +411,16 @@ func (c Config) Product() string {
 	return map[string]string{"rabbitmq": "RabbitMQ", "understudy": "Understudy"}[strings.ToLower(c.ProductName)]
 }
 
+// NewVhostQueueType returns --default-queue-type as a vhost stores it: "" stands for classic.
+func (c Config) NewVhostQueueType() string { return strings.TrimPrefix(c.DefaultQueueType, "classic") }
+
 // Drain returns the time limit for a graceful shutdown.
 func (c Config) Drain() time.Duration { return time.Duration(c.DrainSeconds * float64(time.Second)) }
 
 // Alarms returns the limits for memory and disk.
 func (c Config) Alarms() alarm.Limits {
 	floors, _ := alarm.ParseFloors(c.DiskFreeMin) // Validate has checked it
-	return alarm.Limits{MemoryHigh: c.MemoryHigh, DiskFree: floors}
+	return alarm.Limits{MemoryHigh: c.MemoryHigh, MemoryFixed: uint64(c.MemoryHighBytes), DiskFree: floors}
 }
 
 // BackupAgeLimit returns the age above which the last backup is a problem, or 0 for no check.

@@ -85,6 +85,9 @@ func TestEverySettingIsAFlagAVariableAndAKey(t *testing.T) {
 	for i := range settings.NumField() {
 		f := settings.Field(i)
 		key := f.Tag.Get("yaml")
+		if key == "-" {
+			continue
+		}
 		delete(given, key)
 		flag := flags.Lookup(key)
 		if flag == nil {
@@ -216,7 +219,7 @@ func TestAnEmptyValueOfWhatIsMeasuredIsNotSet(t *testing.T) {
 		}
 		want, err := load(t, nil, key+": "+other+"\n")
 		got, err2 := load(t, nil, key+": "+other+"\n", variable)
-		if err != nil || err2 != nil || got != want || got == Default() {
+		if err != nil || err2 != nil || !reflect.DeepEqual(got, want) || got == Default() {
 			t.Errorf("%s: an empty variable beats the file: %v, %v, %v", key, valueOf(t, got, key), err, err2)
 		}
 	}

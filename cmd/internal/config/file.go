@@ -22,15 +22,16 @@ const fileBytesMax = 1 << 20
 // yamlSetting matches a line of a settings file, as opposed to one of rabbitmq.conf.
 var yamlSetting = regexp.MustCompile(`(?m)^[a-z-]+:(\s|$)`)
 
-// file takes the settings of a YAML file. It returns an error if the file cannot be parsed at all,
-// and collects the faults of single settings.
+// file takes the settings of a YAML file, or notes that the path is RabbitMQ's configuration. It
+// returns an error if the file cannot be parsed at all, and collects the faults of single settings.
 func (l *loader) file(path string) error {
-	text, err := ReadFile(path)
+	places, text, err := placesOf(path)
 	if err != nil {
 		return fmt.Errorf("cannot read the settings file: %w", err)
 	}
-	if theirs := ofRabbitMQ(text); theirs != "" && !yamlSetting.MatchString(text) {
-		return fmt.Errorf("settings file %s: %s", path, theirs)
+	if places.Main == "" || isRabbitMQFile(path, text) {
+		l.theirs = &places
+		return nil
 	}
 	root, more, ok := parseMap(text)
 	if !ok {

@@ -1,18 +1,28 @@
 package config
 
-import "strings"
+import (
+	"strings"
+
+	"github.com/understudy-mq/understudy/cmd/internal/text/rabbitfile"
+)
 
 // ImageVariable is an environment variable that the container image sets, so that a node knows that
 // it runs there.
 const ImageVariable = "UNDERSTUDY_IMAGE"
 
 // rabbitMQEnvironment applies the environment variables of RabbitMQ's container image to the
-// corresponding settings, unless those are set in another way.
+// corresponding settings, unless those are set in another way. It is for nodes that do not read the
+// rest of RabbitMQ's configuration.
 func (l *loader) rabbitMQEnvironment(environ []string) {
 	env := map[string]string{}
 	for _, v := range environ {
 		name, text, _ := strings.Cut(v, "=")
 		env[name] = text
+	}
+	for _, name := range append([]string{"RABBITMQ_CONFIG_FILE", "RABBITMQ_NODE_PORT"}, rabbitfile.ArgumentVariables...) {
+		if env[name] != "" {
+			l.warnings = append(l.warnings, name+" is not read: set "+Variable("rabbitmq-config")+"=true to apply it")
+		}
 	}
 	has := func(key string) bool {
 		_, ok := l.given[key]

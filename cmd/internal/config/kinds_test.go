@@ -63,6 +63,7 @@ var forms = map[string]struct {
 	"backends":      {map[string]string{"[Internal, rabbit_auth_backend_http]": "local,http"}, "kerberos"},
 	"hosts":         {map[string]string{`["*.a.b", 10.0.0.0/8]`: "*.a.b,10.0.0.0/8"}, "[]"},
 	"networks":      {map[string]string{"[10.0.0.5, 10.1.0.0/24]": "10.0.0.5,10.1.0.0/24", "[]": ""}, "balancer"},
+	"listeners":     {map[string]string{`["amqp://:1", "http://a:2"]`: "amqp://:1,http://a:2"}, "a:1"},
 	"floors":        {map[string]string{"[1GiB, 5%]": "1GiB,5%", "1GiB,5%": "1GiB,5%", "2Gi": "2147483648", "0": "0"}, "plenty"},
 	"members": {map[string]string{
 		"{1: a:1, 2: b:2}": "1=a:1,2=b:2",

@@ -15,7 +15,16 @@ func (c Config) LDAP() ldap.Settings {
 	}
 }
 
+// bindsAsInRabbitMQ reports whether the password of --ldap-bind-dn is in RabbitMQ's configuration.
+func (c Config) bindsAsInRabbitMQ() bool {
+	t := c.RabbitMQ.Translated
+	return t != nil && c.LDAPBindPasswordFile == "" && t.Settings["ldap-bind-dn"].Text != ""
+}
+
 func (c Config) ldapPassword() (string, error) {
+	if c.bindsAsInRabbitMQ() {
+		return c.RabbitMQ.Translated.Logins.Directory().Password()
+	}
 	password, err := passwordIn(c.LDAPBindPasswordFile)
 	if err != nil {
 		return "", fmt.Errorf("--ldap-bind-password-file: %w", err)
@@ -32,7 +41,7 @@ func (c Config) checkLDAP(f *Faults) {
 	if c.LDAPServers == "" && c.LDAPBindDN+c.LDAPBindPasswordFile+c.LDAPTLSCA+c.LDAPTLSCert != "" {
 		f.add("ldap-servers", "is required by the other --ldap settings")
 	}
-	if (c.LDAPBindDN == "") != (c.LDAPBindPasswordFile == "") {
+	if (c.LDAPBindDN == "") != (c.LDAPBindPasswordFile == "") && !c.bindsAsInRabbitMQ() {
 		f.add("ldap-bind-dn", "must be set together with --ldap-bind-password-file")
 	}
 	if (c.LDAPTLSCert == "") != (c.LDAPTLSKey == "") {

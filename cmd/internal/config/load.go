@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/pflag"
 	"go.yaml.in/yaml/v3"
 
+	"github.com/understudy-mq/understudy/cmd/internal/text/rabbitfile"
 	"github.com/understudy-mq/understudy/cmd/internal/text/safetext"
 )
 
@@ -57,10 +58,10 @@ type given struct {
 	origin string // "FILE, line N", a variable's name, or empty for a flag
 }
 
-// Load gathers the settings: the defaults, then the YAML file at path (none if it is empty), then
-// environ (as from os.Environ), then the flags that were given. It returns an error for a file that
-// cannot be parsed, or Faults with every unknown key and every value of the wrong type. Validate
-// checks the rest.
+// Load gathers the settings: the defaults, then RabbitMQ's configuration, then the YAML file at
+// path (none if it is empty), then environ (as from os.Environ), then the flags that were given. It
+// returns an error for a file that cannot be parsed, or Faults with every unknown key and every
+// value of the wrong type. Validate checks the rest.
 func Load(flags *pflag.FlagSet, path string, environ []string) (Settings, error) {
 	c := Default()
 	l := loader{known: pflag.NewFlagSet("", pflag.ContinueOnError), given: map[string]given{}}
@@ -72,7 +73,10 @@ func Load(flags *pflag.FlagSet, path string, environ []string) (Settings, error)
 	}
 	l.environment(environ)
 	flags.Visit(l.flag)
-	l.rabbitMQEnvironment(environ)
+	var err error
+	if c.RabbitMQ, err = l.rabbitMQ(environ); err != nil {
+		return Settings{}, append(l.faults, err)
+	}
 	if l.known.VisitAll(l.apply); len(l.faults) > 0 {
 		return Settings{}, l.faults
 	}
@@ -106,6 +110,7 @@ func withHint(text, value string) string {
 type loader struct {
 	known    *pflag.FlagSet // bound to the result
 	given    map[string]given
+	theirs   *rabbitfile.Places // RabbitMQ's configuration; nil if it is not read
 	faults   Faults
 	warnings []string
 }

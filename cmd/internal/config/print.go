@@ -34,3 +34,15 @@ func (c Config) YAML(secrets bool) ([]byte, error) {
 	settings.Content = kept
 	return yaml.Marshal(&settings)
 }
+
+// Unprinted returns a line for each part of RabbitMQ's configuration that YAML leaves out.
+func (c Config) Unprinted() (lines []string) {
+	for _, f := range c.RabbitMQ.Findings() {
+		lines = append(lines, f.String())
+	}
+	if t := c.RabbitMQ.Translated; t != nil &&
+		(t.Parameters != nil || t.UserTags != nil || t.UserPermissions != nil || t.OnlyTLS13 != nil) {
+		lines = append(lines, "global parameters, TLS versions and the default user's rights have no settings, so they are not printed")
+	}
+	return lines
+}

@@ -2,143 +2,193 @@ package config
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
+	"maps"
+	"math"
+	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/understudy-mq/understudy/cmd/internal/access/identity/rabbitconf"
+	"github.com/understudy-mq/understudy/cmd/internal/config/rabbitkeys"
+	"github.com/understudy-mq/understudy/cmd/internal/host/alarm"
+	"github.com/understudy-mq/understudy/cmd/internal/text/rabbitfile"
+	"github.com/understudy-mq/understudy/cmd/internal/text/units"
 )
 
-// equivalent maps a key of rabbitmq.conf to one of our settings, or to advice. The value is kept
-// unless convert is set. docs/reference.md has the same table.
-type equivalent struct {
-	theirs  string // RabbitMQ's key; * matches any suffix
-	ours    string
-	convert func(string) string
+// RabbitMQDir is the usual directory of RabbitMQ's configuration.
+const RabbitMQDir = "/etc/rabbitmq"
+
+// ceilings are the highest values of the settings for which RabbitMQ allows more.
+var ceilings = map[string]int64{
+	"max-message-bytes": MessageBytesMax,
+	"frame-max":         FrameBytesMax,
+	"channel-max":       math.MaxUint16,
+	"heartbeat-seconds": math.MaxUint16,
+
+	"consumer-timeout-seconds": 3650 * 24 * 3600,
 }
 
-var equivalents = []equivalent{
-	{"listeners.tcp.*", "amqp", address},
-	{"listeners.ssl.*", "amqps", address},
-	{"ssl_options.certfile", "tls-cert", nil},
-	{"ssl_options.keyfile", "tls-key", nil},
-	{"ssl_options.cacertfile", "tls-ca", nil},
-	{"ssl_cert_login_from", "tls-login-from", nil},
-	{"management.tcp.port", "admin", address},
-	{"management.ssl.port", "admin", address},
-	{"management.ssl.certfile", "admin-tls-cert", nil},
-	{"management.ssl.keyfile", "admin-tls-key", nil},
-	{"prometheus.tcp.port", "metrics", address},
-	{"prometheus.*", "nothing to set: `/metrics` has the sums, `/metrics/per-object` the rest", nil},
-	{"default_user", "default-user", nil},
-	{"default_pass", "default-pass", nil},
-	{"default_vhost", "default-vhost", nil},
-	{"default_user_tags.*", "the first user is an administrator", nil},
-	{"default_permissions.*", "the first user may do everything", nil},
-	{"loopback_users", "loopback-users", nil},
-	{"loopback_users.guest", "loopback-users", func(only string) string {
-		if only == "false" {
-			return NoLoopbackUsers
+// Switch holds the parts of a RabbitMQ deployment that are not settings.
+type Switch struct {
+	// Translated is RabbitMQ's configuration, or nil if it is not read.
+	Translated *rabbitkeys.Result
+
+	findings *[]rabbitkeys.Finding // a pointer keeps Config comparable
+}
+
+// Findings returns the parts of the deployment that cannot be honoured, except for those that
+// --rabbitmq-ignore lists.
+func (s Switch) Findings() []rabbitkeys.Finding {
+	if s.findings == nil {
+		return nil
+	}
+	return *s.findings
+}
+
+// Refusal returns Faults with the findings that keep a new node from starting, or nil.
+func (s Switch) Refusal() error {
+	var faults Faults
+	var keys []string
+	for _, f := range s.Findings() {
+		if f.Blocker {
+			faults = append(faults, errors.New(f.String()))
+			keys = append(keys, f.Key)
 		}
-		return "guest"
-	}},
-	{"auth_backends.*", "nothing to set, or `authorization` in the global parameter `ldap`", nil},
-	{"auth_ldap.*", "the `ldap-` settings and the global parameter `ldap`; queries become a map of groups to scopes", nil},
-	{"auth_oauth2.*", "the global parameter `oauth2`, with the same keys", nil},
-	{"management.oauth_*", "`sign_in` in the global parameter `oauth2`", nil},
-	{"load_definitions", "load-definitions", nil},
-	{"management.load_definitions", "load-definitions", nil},
-	{"definitions.local.path", "load-definitions", nil},
-	{"definitions.https.url", "`load-definitions`, of a file that was fetched before the start", nil},
-	{"definitions.*", "nothing to set: files are loaded again once they have changed", nil},
-	{"vm_memory_high_watermark.relative", "memory-high", nil},
-	{"vm_memory_high_watermark.absolute", "`memory-high`, a share of the memory", nil},
-	{"disk_free_limit.absolute", "disk-free-min", nil},
-	{"disk_free_limit.relative", "`disk-free-min`, a percentage of the disk", nil},
-	{"max_message_size", "max-message-bytes", nil},
-	{"cluster_formation.*", "`cluster` for the first members, `join` for later ones", nil},
-	{"cluster_name", "PUT /api/cluster-name", nil},
-	{"event_exchange.vhost", "event-exchange-vhost", nil},
-	{"event_exchange.protocol", "nothing to set: events have the headers of AMQP 0-9-1", nil},
-	{"log.exchange", "log-exchange", nil},
-	{"log.exchange.level", "log-exchange-level", logLevel},
-	{"log.exchange.formatter", "`log-format`: text or json", nil},
-	{"log.console.level", "log-level", logLevel},
-	{"log.file.level", "log-level", logLevel},
-	{"log.console.formatter", "`log-format`: text or json", nil},
-	{"log.*", "nothing to set: the log goes to standard error", nil},
-	{"consumer_timeout", "a policy with consumer-timeout", nil},
-	{"default_queue_type", "default_queue_type of each vhost", nil},
-	{"deprecated_features.*", "nothing to set: leave it out", nil},
-	{"collect_statistics*", "nothing to set: leave it out", nil},
+	}
+	if len(faults) == 0 {
+		return nil
+	}
+	return append(faults, fmt.Errorf("to start anyway, add %s to %s", strings.Join(slices.Compact(keys), ","), Variable("rabbitmq-ignore")))
 }
 
-// address turns a bare port into a listen address.
-func address(text string) string {
-	if strings.Contains(text, ":") {
-		return text
-	}
-	return ":" + text
+// isRabbitMQFile reports whether the file of --config has one of RabbitMQ's formats.
+func isRabbitMQFile(path, text string) bool {
+	keys := slices.Collect(maps.Keys(rabbitfile.Skim(text)))
+	return !yamlSetting.MatchString(text) && (hasUsualName(path) || erlangTerms.MatchString(text) ||
+		slices.ContainsFunc(keys, rabbitkeys.Known) || len(keys) > 0 && filepath.Ext(path) == ".conf")
 }
 
-// logLevel returns our closest level to one of RabbitMQ's.
-func logLevel(theirs string) string {
-	switch theirs {
-	case "notice":
-		return "info"
-	case "warning":
-		return "warn"
-	case "critical", "alert", "emergency", "none":
-		return "error"
-	}
-	return theirs
+var erlangTerms = regexp.MustCompile(`^(\s|%.*\n)*\[(\s|%.*\n)*\{\s*\w+\s*,`)
+
+func hasUsualName(path string) bool {
+	return slices.Contains([]string{"rabbitmq.conf", "rabbitmq.config"}, filepath.Base(path))
 }
 
-// theirLine is a setting of rabbitmq.conf.
-var theirLine = regexp.MustCompile(`(?m)^[ \t]*([a-z][\w.$-]*)[ \t]*=[ \t]*(.*?)[ \t\r]*$`)
-
-// ofRabbitMQ detects a text in the format of rabbitmq.conf, and returns advice with the equivalent
-// Understudy settings. It returns "" for any other text.
-func ofRabbitMQ(text string) string {
-	lines := theirLine.FindAllStringSubmatch(text, -1)
-	if len(lines) == 0 {
-		return ""
-	}
-	var b strings.Builder
-	b.WriteString("this is RabbitMQ's file format (KEY = VALUE), but Understudy reads YAML (KEY: VALUE). The equivalent settings are")
-	logins := rabbitconf.Translate(text)
-	for _, line := range lines {
-		if rabbitconf.IsSecret(line[1]) {
-			line[2] = "..." // the error may be logged
-		}
-		fmt.Fprintf(&b, "\n  %s = %s\n      %s", line[1], line[2], cmp.Or(logins.Lines[line[1]], equivalentOf(line[1], line[2])))
-	}
-	if len(logins.Parameters) > 0 {
-		fmt.Fprintf(&b, "\n%s", logins)
-		for _, f := range slices.Concat(logins.Blockers, logins.Differences) {
-			if key, _, _ := strings.Cut(f.What, " "); logins.Lines[key] != f.Remedy { // otherwise the remedy was already printed
-				fmt.Fprintf(&b, "Note: %s: %s\n", f.What, f.Remedy)
+// placesOf returns the places of the configuration that a path names. A directory, or a main file
+// with its usual name, brings the other files with it. The text of a file is returned too, because
+// a pipe can be read only once.
+func placesOf(path string) (p rabbitfile.Places, text string, err error) {
+	if info, err := os.Stat(path); err == nil && info.IsDir() {
+		for _, name := range []string{"rabbitmq.conf", "rabbitmq.config", "conf.d", "advanced.config", "enabled_plugins"} {
+			if _, err := os.Stat(filepath.Join(path, name)); err == nil {
+				return rabbitfile.Places{Dir: path, ReadFile: ReadFile}, "", nil
 			}
 		}
-		b.WriteString(`"understudy migrate check --rabbitmq-conf FILE --write-logins FILE" saves the parameters for an import`)
 	}
-	return b.String()
+	if p.Main = path; hasUsualName(path) {
+		p.Dir = filepath.Dir(path)
+	}
+	text, err = ReadFile(path)
+	p.ReadFile = func(name string) (string, error) {
+		if name == path {
+			return text, nil
+		}
+		return ReadFile(name)
+	}
+	return p, text, err
 }
 
-func equivalentOf(key, value string) string {
-	for _, e := range equivalents {
-		prefix, any := strings.CutSuffix(e.theirs, "*")
-		if key != e.theirs && !(any && strings.HasPrefix(key, prefix)) {
-			continue
-		}
-		if strings.Contains(e.ours, " ") {
-			return e.ours
-		}
-		if e.convert != nil {
-			value = e.convert(value)
-		}
-		return fmt.Sprintf("%s: '%s'", e.ours, strings.ReplaceAll(strings.Trim(value, `'"`), "'", "''"))
+// TranslateRabbitMQ translates the configuration at a path without starting a node. Errors in
+// the files become blockers.
+func TranslateRabbitMQ(path string, environ []string, ask rabbitconf.AskIssuer) (*rabbitkeys.Result, error) {
+	places, _, err := placesOf(path)
+	if err != nil {
+		return nil, err
 	}
-	return "there is no equivalent"
+	result, err := translate(places, environ, rabbitkeys.Node{AskIssuer: ask})
+	if err != nil {
+		for line := range strings.SplitSeq(err.Error(), "\n") {
+			place, cause, _ := strings.Cut(line, ": ")
+			result.Findings = append(result.Findings, rabbitkeys.Finding{Key: place, Remedy: cause, Blocker: true})
+		}
+	}
+	return result, nil
+}
+
+func translate(places rabbitfile.Places, environ []string, n rabbitkeys.Node) (*rabbitkeys.Result, error) {
+	n.Hostname, _ = os.Hostname() // without a name, the node is in no list of nodes
+	n.MemoryBytes = alarm.System(".")().MemoryTotal
+	n.Ceilings = ceilings
+	places.Environ = append([]string{"HOSTNAME=" + n.Hostname}, environ...)
+	entries, syntax := rabbitfile.Read(places)
+	result, values := rabbitkeys.Translate(entries, n)
+	return result, errors.Join(syntax, values)
+}
+
+// rabbitMQ fills the settings that were not given from RabbitMQ's configuration, if that is to be
+// read, and looks for RabbitMQ's data.
+func (l *loader) rabbitMQ(environ []string) (s Switch, err error) {
+	data := cmp.Or(l.given["data"].text, Default().Data)
+	volumes := []string{data, filepath.Dir(data)}
+	usual, _ := units.Switch(l.given["rabbitmq-config"].text)
+	if usual || lookupEnv(environ, ImageVariable) != "" {
+		volumes = append(volumes, lookupEnv(environ, "SYS_PREFIX")+rabbitkeys.Home)
+	}
+	if usual && l.theirs == nil {
+		l.theirs = &rabbitfile.Places{Dir: lookupEnv(environ, "SYS_PREFIX") + RabbitMQDir, ReadFile: ReadFile}
+	}
+	var findings []rabbitkeys.Finding
+	if l.theirs == nil {
+		l.rabbitMQEnvironment(environ)
+	} else {
+		if s.Translated, err = translate(*l.theirs, environ, rabbitkeys.Node{Own: l.own(), Data: data}); err != nil {
+			return s, err
+		}
+		for name, setting := range s.Translated.Settings {
+			l.given[name] = given{setting.Text, setting.Origin}
+		}
+		l.warnings = append(l.warnings, s.Translated.Warnings...)
+		findings = s.Translated.Findings
+		volumes = append(volumes, s.Translated.DataPlaces...)
+	}
+	s.keep(slices.Concat(findings, rabbitkeys.FindData(volumes...)), list(strings.ReplaceAll(l.given["rabbitmq-ignore"].text, "\n", ",")))
+	return s, nil
+}
+
+// keep records the findings that match none of the patterns to ignore. Only a node that reads
+// RabbitMQ's configuration has blockers.
+func (s *Switch) keep(findings []rabbitkeys.Finding, ignore []string) {
+	var kept []rabbitkeys.Finding
+	for _, f := range findings {
+		if f.Blocker = f.Blocker && s.Translated != nil; !slices.ContainsFunc(ignore, f.Matches) {
+			kept = append(kept, f)
+			s.findings = &kept
+		} else if s.Translated != nil {
+			s.Translated.Ignored = append(s.Translated.Ignored, f.Key)
+		}
+	}
+}
+
+// own returns the texts of the settings that were given so far, with "" for a listener that is off.
+func (l *loader) own() map[string]string {
+	texts := map[string]string{}
+	for name, value := range l.given {
+		if texts[name] = value.text; kindName(l.known.Lookup(name)) == "optional" && saysOff(value.text) {
+			texts[name] = ""
+		}
+	}
+	return texts
+}
+
+func lookupEnv(environ []string, name string) (value string) {
+	for _, v := range environ {
+		if text, ok := strings.CutPrefix(v, name+"="); ok {
+			value = text
+		}
+	}
+	return value
 }

@@ -1,59 +1,110 @@
 package config
 
 import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
+	"unicode/utf16"
 
+	"github.com/cockroachdb/datadriven"
 	"github.com/spf13/pflag"
-
-	"github.com/understudy-mq/understudy/cmd/internal/testing/manual"
 )
 
-func TestRabbitMQsFileIsAnsweredWithTheEquivalents(t *testing.T) {
-	_, err := Load(pflag.NewFlagSet("", pflag.ContinueOnError), "testdata/rabbitmq.conf", nil)
+var sectionLine = regexp.MustCompile(`(?m)^== (.*)\n`)
+
+// loadDeployment writes the sections of a script's input to files in ./etc/rabbitmq, saved by save,
+// and describes the settings. The lines before the first section are environment variables.
+func loadDeployment(t *testing.T, input string, save func(name, text string) string) string {
+	t.Chdir(t.TempDir())
+	texts := sectionLine.Split(input+"\n", -1)
+	for i, m := range sectionLine.FindAllStringSubmatch(input+"\n", -1) {
+		path := filepath.Join("etc/rabbitmq", m[1])
+		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700),
+			os.WriteFile(path, []byte(save(m[1], texts[i+1])), 0o600)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	environ := strings.Split("SYS_PREFIX=.\nUNDERSTUDY_RABBITMQ_CONFIG=true\n"+texts[0], "\n")
+	s, err := Load(pflag.NewFlagSet("", pflag.ContinueOnError), lookupEnv(environ, "UNDERSTUDY_CONFIG"), environ)
 	if err == nil {
-		t.Fatal("it is taken")
+		err = s.Validate()
 	}
-	for _, want := range []string{
-		"this is RabbitMQ's file", "load-definitions: '/etc/rabbitmq/definitions.json'", "disk-free-min: '2GB'", "memory-high: '0.6'",
-		"prometheus.tcp.port = 15692\n      metrics: ':15692'", "stream.listeners.tcp.1 = 5552\n      there is no equivalent",
-	} {
-		if !strings.Contains(err.Error(), want) {
-			t.Errorf("no %q in:\n%v", want, err)
-		}
+	if err != nil {
+		return "error: " + err.Error()
 	}
-	for line, want := range map[string]string{
-		"loopback_users = none":        "loopback-users: 'none'",
-		"loopback_users.guest = false": "loopback-users: 'none'",
-		"listeners.tcp.default = 5673": "amqp: ':5673'",
-		"default_user = it's":          "default-user: 'it''s'",
-		"default_pass = secret":        "default-pass: '...'",
-		"auth_ldap.servers.1 = a\nauth_ldap.other_bind.user_dn = cn=a\nauth_ldap.other_bind.password = secret": "ldap-servers: 'ldap://a:389'",
-		"auth_oauth2.issuer = https://a\nmanagement.oauth_client_secret = secret":                              `"issuer": "https://a"`,
-	} {
-		_, err := load(t, nil, line)
-		if err == nil || !strings.Contains(err.Error(), want) || regexp.MustCompile(`\bsecret`).MatchString(err.Error()) {
-			t.Errorf("%s: %v, want %s", line, err, want)
-		}
-	}
+	return describeDeployment(t, s)
 }
 
-// Each row of the table that translates rabbitmq.conf keys must name an existing setting, and
-// appear in the manual.
-func TestTheManualHasTheTableOfEquivalents(t *testing.T) {
-	var rows [][]string
-	flags := pflag.NewFlagSet("", pflag.ContinueOnError)
-	Flags(flags)
-	for _, e := range equivalents {
-		ours := e.ours
-		if !strings.Contains(ours, " ") {
-			if flags.Lookup(ours) == nil {
-				t.Errorf("%s: there is no setting %s", e.theirs, ours)
-			}
-			ours = "`" + ours + "`"
+func describeDeployment(t *testing.T, s Settings) string {
+	var b strings.Builder
+	if x := s.RabbitMQ.Translated; x != nil {
+		for _, name := range slices.Sorted(maps.Keys(x.Settings)) {
+			fmt.Fprintf(&b, "%s: '%v'\n", name, valueOf(t, s.Config, name))
 		}
-		rows = append(rows, []string{"`" + e.theirs + "`", ours})
+		for _, p := range x.Parameters {
+			fmt.Fprintf(&b, "parameter %s: %s\n", p.Name, p.Value)
+		}
+		if s.LDAPBindDN != "" {
+			password, _ := s.ldapPassword()
+			fmt.Fprintln(&b, "LDAP password:", password)
+		}
+		if x.External {
+			fmt.Fprintln(&b, "EXTERNAL is offered")
+		}
+		if x.Ignored != nil {
+			fmt.Fprintln(&b, "no effect:", strings.Join(x.Ignored, " "))
+		}
 	}
-	manual.Check(t, manual.Reference, "equivalents", manual.Table([]string{"rabbitmq.conf", "Understudy"}, rows))
+	for _, f := range s.RabbitMQ.Findings() {
+		fmt.Fprintln(&b, map[bool]string{true: "blocker:", false: "problem:"}[f.Blocker], f.Subject())
+	}
+	for _, text := range s.Warnings() {
+		fmt.Fprintln(&b, "warning:", text)
+	}
+	return b.String()
+}
+
+// savings are ways to save a file that must not change its meaning.
+var savings = map[string]func(name, text string) string{
+	"CRLF and a byte order mark": func(_, text string) string { return "\ufeff" + strings.ReplaceAll(text, "\n", "\r\n") },
+	"CR without a final one":     func(_, text string) string { return strings.ReplaceAll(strings.TrimSpace(text), "\n", "\r") },
+	"indentation":                func(_, text string) string { return " " + strings.ReplaceAll(text, "\n", " \n\t") },
+	"UTF-16": func(_, text string) string {
+		raw, _ := binary.Append(nil, binary.LittleEndian, utf16.Encode([]rune("\ufeff"+text)))
+		return string(raw)
+	},
+	"comments": func(name, text string) string {
+		if strings.HasSuffix(name, ".conf") {
+			return strings.ReplaceAll(text, "\n", " # it's \"a\" = b\n")
+		}
+		return strings.ReplaceAll(text, "\n", " % it's {a\n")
+	},
+	"single quotes": func(_, text string) string { return plainValue.ReplaceAllString(text, "='$1'") },
+	"double quotes": func(_, text string) string {
+		if strings.Contains(text, "pass") { // quotes around a password give a warning
+			return text
+		}
+		return plainValue.ReplaceAllString(text, ` = "$1"`)
+	},
+}
+
+var plainValue = regexp.MustCompile(`(?m) = ([^'"#\n]+)$`)
+
+func TestRabbitMQsConfigurationHoweverItIsSaved(t *testing.T) {
+	datadriven.RunTest(t, "testdata/rabbitmq.txt", func(t *testing.T, d *datadriven.TestData) string {
+		clean := loadDeployment(t, d.Input, func(_, text string) string { return text })
+		for name, save := range savings {
+			if got := loadDeployment(t, d.Input, save); got != clean {
+				t.Errorf("%s, with %s:\n%s\nwant:\n%s", d.Pos, name, got, clean)
+			}
+		}
+		return clean
+	})
 }

@@ -65,6 +65,7 @@ func (c Config) faults() (f Faults) {
 	c.checkLimits(&f)
 	c.checkTracing(&f)
 	c.checkEncryption(&f)
+	c.checkExtraListeners(&f)
 	return f
 }
 
@@ -86,6 +87,9 @@ func (c Config) checkNode(f *Faults) {
 	}
 	if c.DefaultPass != "" && c.DefaultPassFile != "" {
 		f.add("default-pass-file", "cannot be combined with --default-pass: remove one of them")
+	}
+	if t := c.DefaultQueueType; t != "classic" && t != "quorum" && t != "stream" {
+		f.add("default-queue-type", "%q is not a queue type: expected classic, quorum or stream", t)
 	}
 	var level slog.Level
 	if err := level.UnmarshalText([]byte(c.LogLevel)); err != nil {
@@ -303,6 +307,12 @@ func (c Config) checkLimits(f *Faults) {
 	}
 	if !(c.MemoryHigh >= 0 && c.MemoryHigh <= 1) {
 		f.add("memory-high", "%v is out of range: expected 0 to 1, or a percentage such as 60%%", c.MemoryHigh)
+	}
+	if c.MemoryHighBytes < 0 {
+		f.add("memory-high-bytes", "must be 0 or more")
+	}
+	if c.ConnectionsMax < 0 {
+		f.add("connections-max", "must be 0 or more")
 	}
 	if _, err := alarm.ParseFloors(c.DiskFreeMin); err != nil {
 		f.add("disk-free-min", "%v", err)

@@ -39,6 +39,7 @@ func (n *Node) serveAdmin() error {
 	metrics.Handle("/metrics/detailed", n.metrics.Detailed(m.Objects()))
 	metrics.Handle("/metrics/memory-breakdown", n.metrics.MemoryBreakdown())
 	page := admin.New(admin.Options{
+		QueueType:   n.cfg.DefaultQueueType,
 		State:       m,
 		Cluster:     m,
 		Connections: m,
@@ -174,9 +175,8 @@ func (n *Node) openAdmin(page, plain http.Handler) {
 		return
 	}
 	web := admin.Below(n.cfg.PathPrefix(), &n.adminHandler)
-	if n.adminTLS == nil {
-		n.serveOn(n.listeners, protocolHTTP, web, nil, n.shares.Admin)
-	} else {
+	n.serveOn(n.listeners, protocolHTTP, web, nil, n.shares.Admin)
+	if n.adminTLS != nil {
 		n.serveOn(n.listeners, protocolHTTPS, withHSTS(web), n.adminTLS, n.shares.Admin)
 	}
 	serveSocket(n)

@@ -49,7 +49,7 @@ func (n *Node) openClients() error {
 			Attach:          holders.attachClient,
 			Identify:        n.logins.Password,
 			Refresh:         n.logins.Refresh,
-			Certified:       n.logins.Certificate,
+			Certified:       n.certificateLogin(),
 			MaxMessageBytes: uint64(n.cfg.MaxMessageBytes),
 			Tuning:          n.cfg.Tuning(),
 			ReceivedTime:    n.cfg.Timestamps() != session.TimestampsOff,

@@ -9,7 +9,6 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/mover"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/vhosts"
@@ -53,6 +52,7 @@ func (n *Node) form(ctx context.Context) {
 		if err := n.Ready(); err == nil || errors.Is(err, mover.ErrDrained) {
 			n.loader.pending.Store(nil) // a standby gets its definitions from the primary
 			n.logIgnoredDefaultUser()
+			n.warnOfOpenGuest()
 			n.admitClients()
 			return
 		}
@@ -122,7 +122,7 @@ func (n *Node) missing() (kind entry.Kind, group uint64, command func() entry.Co
 	case n.groups.ClusterID() == "":
 		return entry.KindClusterInit, groups.System, func() entry.Command { return &entry.ClusterInit{ID: uuid.NewString()} }
 	case !servesFirstVhost(n.groups, n.cfg.DefaultVhost):
-		return missingVhost(n.groups, n.cfg.DefaultVhost)
+		return missingVhost(n.groups, n.cfg.DefaultVhost, n.cfg.NewVhostQueueType())
 	}
 	return entry.KindUserPut, groups.System, n.firstUser
 }
@@ -131,7 +131,7 @@ func (n *Node) missing() (kind entry.Kind, group uint64, command func() entry.Co
 // the first vhost.
 func (n *Node) firstUser() entry.Command {
 	return &entry.UserPut{
-		Name: n.cfg.DefaultUser, Hash: auth.HashSlowly(n.password), Algorithm: auth.AlgorithmSlow, Tags: api.TagAdministrator,
+		Name: n.cfg.DefaultUser, Hash: auth.HashSlowly(n.password), Algorithm: auth.AlgorithmSlow, Tags: n.firstUserTags(),
 		FirstIn: n.cfg.DefaultVhost,
 	}
 }
@@ -242,7 +242,7 @@ func hasUsers(set *groups.Set) (has bool) {
 
 // missingVhost returns the next command that is needed to create the cluster's first vhost. In old
 // data directories a data group has it although the system group does not.
-func missingVhost(set *groups.Set, name string) (kind entry.Kind, group uint64, command func() entry.Command) {
+func missingVhost(set *groups.Set, name, queueType string) (kind entry.Kind, group uint64, command func() entry.Command) {
 	v, _, ever := registeredFirst(set, name)
 	if ever {
 		return entry.KindVhostCreate, v.Group, func() entry.Command { return vhosts.Create(v) }
@@ -253,7 +253,7 @@ func missingVhost(set *groups.Set, name string) (kind entry.Kind, group uint64, 
 		}
 	}
 	return entry.KindVhostPut, groups.System, func() entry.Command {
-		return &entry.VhostPut{ID: uuid.NewString(), Name: name, Groups: uint64(len(set.Data())), First: true}
+		return &entry.VhostPut{ID: uuid.NewString(), Name: name, QueueType: queueType, Groups: uint64(len(set.Data())), First: true}
 	}
 }
 

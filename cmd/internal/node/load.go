@@ -64,11 +64,14 @@ func (l *loader) takeDefinitions() error {
 	if !errors.Is(err, os.ErrNotExist) {
 		return fmt.Errorf("data directory: %w", err)
 	}
-	if l.cfg.LoadDefinitions == "" || l.cfg.Join != "" {
+	sources := l.translatedParameters()
+	once := l.translatedPermissions()
+	if l.cfg.LoadDefinitions == "" && sources == nil && once == nil || l.cfg.Join != "" {
 		return nil
 	}
-	sources, err := readSources(l.cfg.LoadDefinitions)
-	load := toLoad{sources: sources, first: l.dir.Fresh(), hash: hashOf(sources)}
+	files, err := readSources(l.cfg.LoadDefinitions)
+	sources = append(sources, files...)
+	load := toLoad{sources: append(once, sources...), first: l.dir.Fresh(), hash: hashOf(sources)}
 	switch {
 	case err != nil && load.first:
 		return fmt.Errorf("--load-definitions: %w", err)
@@ -120,6 +123,9 @@ func (l *loader) takeChanged(load *toLoad) {
 // readSources reads a file, or a directory's files in name order. Hidden files, such as the
 // versions that Kubernetes keeps, are skipped.
 func readSources(path string) ([]definitions.Source, error) {
+	if path == "" {
+		return nil, nil
+	}
 	info, err := os.Stat(path)
 	if err != nil {
 		return nil, err
@@ -257,7 +263,11 @@ func (n *Node) loaded(ctx context.Context, load *toLoad) error {
 	if !load.first {
 		return n.dir.Replace(loadedFile, []byte(load.hash))
 	}
-	if err := n.dropFirstUser(ctx, load.sources); err != nil {
+	err := n.dropFirstUser(ctx, load.sources)
+	if err != nil { // another initial member may have dropped the user at the same moment
+		err = n.dropFirstUser(ctx, load.sources)
+	}
+	if err != nil {
 		return err
 	}
 	return n.dir.Remove(pendingFile)
@@ -269,6 +279,9 @@ func (n *Node) dropFirstUser(ctx context.Context, sources []definitions.Source) 
 	d, err := definitions.Read("", sources...)
 	if err != nil {
 		return err
+	}
+	if n.loader.onlyDefinedUsers() {
+		return n.keepToDefinitions(ctx, d)
 	}
 	if itself, another := n.loader.administratorIn(d); itself || !another || !hasUser(n.groups, n.cfg.DefaultUser) {
 		return nil

@@ -12,8 +12,8 @@ import (
 // neither does a standby, which gets its users from the primary.
 func (n *Node) takePassword() error {
 	n.password, n.noPassword = n.cfg.Password()
-	if n.noPassword != nil && n.cfg.DefaultPassFile == "" && n.loader.bringsAdministrator() {
-		// The definitions have an administrator, so nobody needs to know this password.
+	if n.lockedFirstUser() || n.noPassword != nil && n.cfg.DefaultPassFile == "" && n.loader.bringsAdministrator() {
+		// The definitions provide the users, so nobody needs to know this password.
 		n.password = rand.Text()
 		n.noPassword = nil
 	}

@@ -1,12 +1,14 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
 	"log"
 	"log/slog"
+	"math"
 	"net"
 	"net/http"
 	"strings"
@@ -54,14 +56,21 @@ func (n *Node) listen() (err error) {
 	if err := n.readAdminTLS(); err != nil {
 		return fmt.Errorf("--admin-tls-cert: %w", err)
 	}
+	n.restrictTLS("tls-cert", n.clientTLS)
+	n.restrictTLS("admin-tls-cert", n.adminTLS)
 	web := protocolHTTP
 	if n.adminTLS != nil {
 		web = protocolHTTPS
 	}
-	for _, l := range []struct{ protocol, flag, address string }{
+	type wanted struct{ protocol, flag, address string }
+	all := []wanted{
 		{protocolAMQP, "amqp", n.cfg.AMQP}, {protocolAMQPS, "amqps", n.cfg.AMQPS}, {web, "admin", n.cfg.Admin},
 		{protocolLink, "link", n.cfg.LinkAddress()}, {protocolPrometheus, "metrics", n.cfg.Metrics},
-	} {
+	}
+	for _, l := range n.cfg.Extra() {
+		all = append(all, wanted{strings.Replace(l.Protocol, "amqps", protocolAMQPS, 1), "extra-listeners", l.Address})
+	}
+	for _, l := range all {
 		if l.address == "" {
 			continue
 		}
@@ -93,8 +102,10 @@ func occupied(flag string, err error) error {
 }
 
 // ClientsMax returns how many clients may be connected: the limit of open files, less the shares of
-// the log, the store and the other ports.
-func (n *Node) ClientsMax() int { return n.shares.Clients(n.groups.Node().Stats().Segments) }
+// the log, the store and the other ports, or --connections-max if that is lower.
+func (n *Node) ClientsMax() int {
+	return min(n.shares.Clients(n.groups.Node().Stats().Segments), cmp.Or(n.cfg.ConnectionsMax, math.MaxInt))
+}
 
 // These timeouts limit how long a slow or idle HTTP client can hold a connection.
 const (

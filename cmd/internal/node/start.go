@@ -70,6 +70,7 @@ type step func() error
 // those that change the data directory.
 func (n *Node) startSteps(ctx context.Context) []step {
 	return []step{
+		n.checkRabbitMQ,
 		n.listen,
 		n.loader.takeDefinitions,
 		n.takePassword,

@@ -93,6 +93,9 @@ func testMigration(t *testing.T, d *domain, _ node) {
 func admitAfterMigration(t *testing.T, d *domain, report, logins, user string) {
 	var args []string
 	for _, m := range printedSetting.FindAllStringSubmatch(report, -1) {
+		if m[1] == "auth-backends" { // the test administers the node as a local user
+			continue
+		}
 		args = append(args, "--"+m[1], strings.Replace(m[2], "/etc/understudy/ldap-password", d.passwordFile, 1))
 	}
 	n := startNode(t, args...)

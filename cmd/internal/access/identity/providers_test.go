@@ -20,6 +20,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/access/identity"
 	"github.com/understudy-mq/understudy/cmd/internal/access/identity/rabbitconf"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/text/rabbitfile"
 )
 
 // The documents and tokens here were written after the shapes that the providers document, with
@@ -254,8 +255,8 @@ func TestRabbitMQsDocumentedSettingsAdmitTheirUserOrHaveABlocker(t *testing.T) {
 			return identity.AnnouncedIssuerAt(t.Context(), rules, m)
 		}
 		for translated, blocker := range map[*rabbitconf.Translation]string{
-			rabbitconf.TranslateAsking(common+c.conf, ask): c.asked,
-			rabbitconf.Translate(common + c.conf):          c.unasked,
+			rabbitconf.Translate(rabbitfile.Skim(common+c.conf).Values(), ask): c.asked,
+			rabbitconf.Translate(rabbitfile.Skim(common+c.conf).Values(), nil): c.unasked,
 		} {
 			if blockers := translated.Blockers; blocker != "" || len(blockers) > 0 {
 				if len(blockers) != 1 || blocker == "" || !strings.Contains(blockers[0].Remedy, blocker) {

@@ -24,6 +24,9 @@ func at() entry.Ref { return entry.Ref{Channel: Channel} }
 func (c *check) exchange(x api.DefinedExchange) {
 	exact := exactIn(x.Exact)
 	x.Name = exactText(x.Name, exact.Name)
+	if x.Name == "" && x.Type == "direct" {
+		return // every vhost has the default exchange
+	}
 	c.declare("exchanges", x.Vhost, x.Name, x.Arguments, exact, func(arguments []byte) entry.Addressed {
 		return &entry.ExchangeDeclare{
 			Ref: at(), Name: x.Name, Type: x.Type, Durable: bool(x.Durable), AutoDelete: bool(x.AutoDelete), Internal: bool(x.Internal),

@@ -56,6 +56,9 @@ func (h *Health) facts() *health.Facts {
 	if full, why := h.o.Groups.Node().ReadOnly(); full {
 		f.ReadOnly = why
 	}
+	for _, x := range h.o.Config.RabbitMQ.Findings() {
+		f.Unhonoured = append(f.Unhonoured, health.Unhonoured{Key: x.Key, Text: x.String()})
+	}
 	encryption := h.o.Encryption.Last()
 	f.PlainBytes = encryption.PlainBytes
 	f.KeyError = encryption.KeyError

@@ -156,6 +156,9 @@ func (c *Cluster) putVhost(ctx context.Context, by, owner, name string, v api.Ne
 	if err := errors.Join(checkName("vhost name", name), describe(&cmd, now, v)); err != nil {
 		return false, err
 	}
+	if !exists && cmd.QueueType == "" {
+		cmd.QueueType = c.cfg.NewVhostQueueType()
+	}
 	if err := c.checkTracing(v.Tracing); err != nil {
 		return false, err
 	}

@@ -26,7 +26,7 @@ var rules = []func(*Facts) []api.Problem{
 	stoppedGroups, stalledGroups, shortages, damagedStreams, recentPanics, failingTasks,
 	skewedClocks, driftedTime, misaddressedNode, plainPort, defaultUser, expiringCertificates, mixedVersions,
 	failingBridges, overruns, reachedLimits, staleBackups, silentBackends,
-	unencryptedCopies, unusableKeys,
+	unencryptedCopies, unusableKeys, unhonouredKeys,
 	splitBrain, fencedCluster, relayedAlert, primarySide, standbySide, automaticFailover, blockedRejoin, lostTailFiles,
 }
 

@@ -36,6 +36,7 @@ type Facts struct {
 	Clocks       Clocks
 	Port         PeerPort
 	Certificates []api.Expiring
+	Unhonoured   []Unhonoured
 	Guest        bool              // the user guest has its default password, and this is not a trial node
 	PlainBytes   int64             // the size of the unencrypted files
 	KeyError     string            // why the configured encryption keys cannot be used

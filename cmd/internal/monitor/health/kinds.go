@@ -85,6 +85,7 @@ var kinds = map[string]kind{
 
 	api.ProblemLoginBackend: {common: true},
 	api.ProblemCertificate:  {alike: true, canWait: true},
+	api.ProblemRabbitMQ:     {alike: true, canWait: true},
 	api.ProblemVersions:     {delay: 7 * 24 * time.Hour, ownView: true, canWait: true},
 	api.ProblemGuest:        {ownView: true, canWait: true, acceptable: true},
 	api.ProblemPlainPort:    {common: true, canWait: true, acceptable: true},

@@ -5,6 +5,7 @@ import (
 	"net"
 	"net/netip"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
@@ -45,6 +46,31 @@ func expiringCertificates(f *Facts) (found []api.Problem) {
 		found = append(found, p)
 	}
 	return found
+}
+
+// Unhonoured is a part of a RabbitMQ deployment that the node cannot honour.
+type Unhonoured struct {
+	Key  string
+	Text string // names the key, its place and the remedy
+}
+
+func unhonouredKeys(f *Facts) []api.Problem {
+	if len(f.Unhonoured) == 0 {
+		return nil
+	}
+	var keys, texts []string
+	for _, u := range f.Unhonoured {
+		keys = append(keys, u.Key)
+		texts = append(texts, u.Text+".")
+	}
+	return []api.Problem{{
+		ID:       api.ProblemRabbitMQ,
+		Severity: api.Warning,
+		Node:     f.name(),
+		What:     "A part of RabbitMQ's configuration or data is not used on " + f.name(),
+		Why:      strings.Join(texts, " "),
+		Remedy:   "Apply the remedies, or add " + strings.Join(slices.Compact(keys), ",") + " to --rabbitmq-ignore. Then restart the node.",
+	}}
 }
 
 func defaultUser(f *Facts) []api.Problem {

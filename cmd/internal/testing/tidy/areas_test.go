@@ -17,7 +17,7 @@ var areas = []struct{ name, imports string }{
 	{"bridge", ""},
 	{"cluster", "text api host"},
 	{"monitor", "text api access bridge cluster"},
-	{"config", "text host access bridge cluster monitor"},
+	{"config", "text api host access bridge cluster monitor"},
 	{"site", "text api host access cluster monitor config"},
 	{"admin", "text api host access bridge cluster monitor config"},
 	{"node", "text api host access bridge cluster monitor config site admin"},

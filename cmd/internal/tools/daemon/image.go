@@ -31,11 +31,11 @@ func UseRabbitMQVolume() {
 }
 
 // ImageWarnings warns of RabbitMQ's settings that are mounted into the container without effect.
-func ImageWarnings() []string {
-	const dir = "/etc/rabbitmq"
-	if files, _ := os.ReadDir(dir); len(files) == 0 || os.Getenv(config.ImageVariable) == "" {
+func ImageWarnings(cfg config.Config) []string {
+	if files, _ := os.ReadDir(config.RabbitMQDir); len(files) == 0 ||
+		os.Getenv(config.ImageVariable) == "" || cfg.RabbitMQ.Translated != nil {
 		return nil
 	}
-	return []string{"RabbitMQ's settings in " + dir + " are not read: understudy serve --config " + dir +
-		"/rabbitmq.conf prints their equivalents, and UNDERSTUDY_LOAD_DEFINITIONS loads definitions"}
+	return []string{"RabbitMQ's settings in " + config.RabbitMQDir + " are not read: use the switching image, or set " +
+		config.Variable("rabbitmq-config") + "=true"}
 }

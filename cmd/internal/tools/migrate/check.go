@@ -12,6 +12,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/access/identity/rabbitconf"
 	"github.com/understudy-mq/understudy/cmd/internal/admin/definitions"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/config/rabbitkeys"
 	"github.com/understudy-mq/understudy/cmd/internal/text/jsontext"
 )
 
@@ -25,6 +26,10 @@ type Report struct {
 	Messages uint64    `json:"messages"`
 	Bytes    uint64    `json:"bytes"` // total size of the message bodies
 	Seconds  float64   `json:"seconds"`
+	// Settings are the equivalents of RabbitMQ's configuration, without passwords, if it was given.
+	Settings map[string]string `json:"settings,omitempty"`
+	// Ignored are the keys of that configuration that have no effect here.
+	Ignored []string `json:"ignored,omitempty"`
 	// Logins are the translated login settings, if RabbitMQ's settings file was given.
 	Logins *rabbitconf.Translation `json:"logins,omitempty"`
 	// Trials are the results of sample logins with the translated login settings.
@@ -49,9 +54,9 @@ const (
 type Get func(path string) ([]byte, error)
 
 // Check examines a running RabbitMQ for migration blockers and differences. Its definitions are
-// validated against rules, as for a new cluster. logins is the translation of its settings file, or
+// validated against rules, as for a new cluster. conf is the translation of its configuration, or
 // nil.
-func Check(get Get, rules definitions.State, logins *rabbitconf.Translation) (*Report, error) {
+func Check(get Get, rules definitions.State, conf *rabbitkeys.Result) (*Report, error) {
 	rules.Vhost = func(name string) (definitions.Vhost, bool) { return definitions.Vhost{}, name == "/" }
 	var about struct {
 		Version string `json:"rabbitmq_version"`
@@ -97,14 +102,9 @@ func Check(get Get, rules definitions.State, logins *rabbitconf.Translation) (*R
 	for _, n := range nodes {
 		enabled = append(enabled, n.Plugins...)
 	}
-	for _, p := range plugins {
-		if slices.Contains(enabled, p.name) {
-			r.InTheWay = append(r.InTheWay, Finding{"plugin " + p.name + " is enabled: " + p.does, p.remedy})
-		}
-	}
 	r.Differs = append(r.Differs,
 		slices.Concat(differencesOf(&d.Definitions), bridgeFindings(d.Parameters), firehoses(vhosts), otherPlugins(enabled))...)
-	r.addLogins(enabled, logins)
+	r.addConfiguration(enabled, conf)
 	return r, nil
 }
 
@@ -128,15 +128,6 @@ type queue struct {
 	Name, Vhost, Type string
 	Messages          uint64
 	Bytes             uint64 `json:"message_bytes"`
-}
-
-type plugin struct{ name, does, remedy string }
-
-// plugins lists the RabbitMQ plugins that block a migration, because clients depend on them and
-// this broker has no equivalent.
-var plugins = []plugin{
-	{"rabbitmq_auth_backend_http", "authentication by an external server",
-		"give its users passwords, client certificates, OAuth 2 tokens or LDAP entries"},
 }
 
 // foreign returns a finding for each unsupported protocol that a connected client uses.

@@ -2,13 +2,15 @@ package migrate
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"slices"
 	"strings"
 	"testing"
 
-	"github.com/understudy-mq/understudy/cmd/internal/access/identity/rabbitconf"
 	"github.com/understudy-mq/understudy/cmd/internal/admin/management"
+	"github.com/understudy-mq/understudy/cmd/internal/config/rabbitkeys"
+	"github.com/understudy-mq/understudy/cmd/internal/text/rabbitfile"
 )
 
 // answers is a fake management API of RabbitMQ: response bodies by path.
@@ -145,13 +147,34 @@ func TestLoginPluginsAreBlockersUntilTheirSettingsAreTranslated(t *testing.T) {
 		t.Errorf("without the file: %+v", r)
 	}
 	const oauth = "auth_oauth2.resource_server_id = mq\nauth_oauth2.issuer = https://sso.example.org\n"
-	r, err := Check(a.get, management.DefinitionRules(), rabbitconf.Translate(oauth))
+	r, err := Check(a.get, management.DefinitionRules(), translated(t, oauth))
 	if err != nil || len(r.InTheWay) > 0 || len(r.Differs) != 3 || !strings.Contains(r.Differs[0].What, "LDAP") ||
 		r.Logins.Parameters["oauth2"] == nil {
 		t.Errorf("with OAuth 2 alone: %+v, %v", r, err)
 	}
-	r, err = Check(a.get, management.DefinitionRules(), rabbitconf.Translate(oauth+"auth_ldap.queries.tags = []\n"))
+	r, err = Check(a.get, management.DefinitionRules(), translated(t, oauth+"auth_ldap.queries.tags = []\n"))
 	if err != nil || !slices.ContainsFunc(r.InTheWay, func(f Finding) bool { return strings.Contains(f.What, "auth_ldap.queries.tags") }) {
 		t.Errorf("with a query: %+v, %v", r, err)
+	}
+}
+
+func translated(t *testing.T, text string) *rabbitkeys.Result {
+	t.Helper()
+	conf, err := rabbitkeys.Translate(rabbitfile.Skim(text), rabbitkeys.Node{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return conf
+}
+
+func TestEveryKeyOfTheConfigurationIsInTheReport(t *testing.T) {
+	conf := translated(t, "proxy_protocol = true\nvhost_max = 5\nnet_ticktime = 9\nmanagement.path_prefix = /mq\ndefault_pass = hunter2")
+	r, err := Check(with(nil).get, management.DefinitionRules(), conf)
+	if err != nil || len(r.InTheWay) != 1 || len(r.Differs) != 1 {
+		t.Fatalf("%+v, %v", r, err)
+	}
+	const want = "proxy_protocol (rabbitmq.conf, line 1) vhost_max (rabbitmq.conf, line 2) [net_ticktime] map[admin-path-prefix:/mq]\n"
+	if got := fmt.Sprintln(r.InTheWay[0].What, r.Differs[0].What, r.Ignored, r.Settings); got != want {
+		t.Errorf("got %swant %s", got, want)
 	}
 }

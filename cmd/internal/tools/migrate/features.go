@@ -10,11 +10,10 @@ import (
 )
 
 // otherPlugins returns a finding for each enabled plugin that this broker does not have, except for
-// login plugins and known blockers.
+// login plugins.
 func otherPlugins(enabled []string) (list []Finding) {
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(enabled))) {
-		inTheWay := slices.ContainsFunc(plugins, func(p plugin) bool { return p.name == name })
-		if !inTheWay && !isLoginPlugin(name) && !slices.Contains(api.BuiltInPlugins, name) {
+		if !isLoginPlugin(name) && !slices.Contains(api.BuiltInPlugins, name) {
 			list = append(list, Finding{"plugin " + name + " is enabled", "there is no such plugin: check that nothing depends on it"})
 		}
 	}

@@ -2,6 +2,7 @@ package rabbitconf
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 )
 
@@ -9,7 +10,7 @@ import (
 type usage int
 
 const (
-	unknown usage = iota // the file has no auth_backends, which may be in advanced.config
+	unknown usage = iota // the configuration has no auth_backends
 	unused
 	used
 	untranslatable
@@ -17,9 +18,10 @@ const (
 
 // backends records which login backends RabbitMQ's setting auth_backends enables.
 type backends struct {
-	ldap, oauth2 usage
-	local        bool // LDAP checks the passwords, and local users have the permissions
-	cached       bool // LDAP is behind the cache backend
+	ldap, oauth2, http usage
+	order              []string // the backends that are used, by Understudy's names
+	local              bool     // LDAP checks the passwords, and local users have the permissions
+	cached             string   // the backend that is behind the cache
 }
 
 func backendName(text string) string {
@@ -39,50 +41,46 @@ func (t *Translation) pair(key string) (authn, authz string) {
 func (t *Translation) backends() (b backends) {
 	defer t.dismiss("auth_cache.", nothingToSet+": LDAP logins are always cached")
 	entries := t.names("auth_backends.")
-	internal := false
 	if len(entries) == 0 {
 		return b
 	}
 	b.ldap = unused
 	b.oauth2 = unused
+	b.http = unused
 	for _, entry := range entries {
 		key := "auth_backends." + entry
 		authn, authz := t.pair(key)
 		cachedN, cachedZ := t.pair("auth_cache.cached_backend")
 		if authn == "cache" {
 			authn = cmp.Or(cachedN, "internal")
-			b.cached = b.cached || cachedN == "ldap"
+			b.cached = authn
 		}
 		if authz == "cache" {
 			authz = cmp.Or(cachedZ, "internal")
 		}
 		var keys []string
 		for _, k := range []string{key, key + ".authn", key + ".authz"} {
-			if _, set := t.take(k,
-				nothingToSet+": a token goes to OAuth 2, a local user's password is checked locally, and others go to LDAP"); set {
+			if _, set := t.take(k, "part of the setting auth-backends"); set {
 				keys = append(keys, k)
 			}
 		}
-		if len(keys) > 0 {
-			internal = t.backend(&b, keys[len(keys)-1], authn, authz) || internal
+		name := strings.Replace(authn, "internal", "local", 1)
+		if len(keys) > 0 && t.backend(&b, keys[len(keys)-1], authn, authz) && !slices.Contains(b.order, name) {
+			b.order = append(b.order, name)
 		}
 	}
-	if !internal {
-		t.Differences = append(t.Differences,
-			Finding{
-				"auth_backends does not accept local passwords",
-				"local users with a password can always log in: delete them, or clear their passwords",
-			})
+	if len(b.order) > 0 {
+		t.Settings["auth-backends"] = strings.Join(b.order, ",")
 	}
 	return b
 }
 
-// backend records one entry of auth_backends in b, and reports whether the entry selects RabbitMQ's
-// internal users.
-func (t *Translation) backend(b *backends, key, authn, authz string) (internal bool) {
+// backend records one entry of auth_backends in b, and reports whether the entry has an equivalent.
+func (t *Translation) backend(b *backends, key, authn, authz string) bool {
 	switch {
 	case authn == "internal" && authz == "internal":
-		return true
+	case authn == "http" && authz == "http":
+		b.http = used
 	case authn == "oauth2" && authz == "oauth2":
 		b.oauth2 = used
 	case authn == "ldap" && (authz == "ldap" || authz == "internal"):
@@ -103,7 +101,8 @@ func (t *Translation) backend(b *backends, key, authn, authz string) (internal b
 		if authn != authz {
 			authn += " with permissions from " + authz
 		}
-		t.block(key, "there is no equivalent of the backend "+authn+": use local users, OAuth 2 or LDAP")
+		t.block(key, "there is no equivalent of the backend "+authn+": use local users, OAuth 2, LDAP or HTTP")
+		return false
 	}
-	return false
+	return true
 }

@@ -36,7 +36,7 @@ func (t *Translation) ldap(use backends) object {
 	} else {
 		t.ldapForPermissions(rules)
 	}
-	if ms, err := strconv.Atoi(t.values["auth_cache.cache_ttl"]); err == nil && use.cached {
+	if ms, err := strconv.Atoi(t.values["auth_cache.cache_ttl"]); err == nil && use.cached == "ldap" {
 		rules["cache_seconds"] = ms / 1000
 		t.Lines["auth_cache.cache_ttl"] = "cache_seconds " + inLDAP
 	}
@@ -150,7 +150,7 @@ func (t *Translation) tlsOptions(prefix string) {
 		case ".crl_check":
 			t.onlyIf(key, value != "false", "revocation lists are not checked")
 		case ".sni":
-			t.onlyIf(key, value != "none", "the certificate must name the host of the server's URL")
+			t.onlyIf(key, value != "none" && t.Lines[key] == "", "the certificate must name the host of the server's URL")
 		case ".cert", ".psk_identity", ".key.RSAPrivateKey", ".key.DSAPrivateKey", ".key.PrivateKeyInfo":
 			t.block(key, "a client certificate and its key must be PEM files")
 		}

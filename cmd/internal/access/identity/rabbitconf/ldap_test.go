@@ -33,7 +33,7 @@ func TestActiveDirectorySetupsGiveWorkingRulesOrABlocker(t *testing.T) {
 		{conf: groups + byUPN, blocker: "Active Directory refuses anonymous ones"},
 		{conf: groups + reader + "auth_ldap.user_dn_pattern = ${username}@x\n", blocker: "set dn_lookup_base and dn_lookup_attribute"},
 	} {
-		x := Translate("auth_ldap.servers.1 = a\n" + c.conf)
+		x := translateText("auth_ldap.servers.1 = a\n" + c.conf)
 		wrongRules := c.rules != "" && (strings.TrimSpace(string(x.Parameters["ldap"])) != c.rules || len(x.Blockers) > 0)
 		if wrongRules || !strings.Contains(shown(x), c.blocker) {
 			t.Errorf("%s gives:\n%s", c.conf, shown(x))

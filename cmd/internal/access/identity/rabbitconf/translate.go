@@ -40,23 +40,22 @@ type Finding struct{ What, Remedy string }
 type object = map[string]any
 
 var (
-	settingLine = regexp.MustCompile(`^\s*([^\s=#]+)\s*=\s*(.*?)\s*$`)
-	loginKey    = regexp.MustCompile(`^(auth_(backends|cache|ldap|oauth2)\.|management\.(oauth_|disable_basic_auth|enable_uaa|uaa_))`)
-	secretKey   = regexp.MustCompile(`pass|secret|\.key\.|assertion`)
+	loginKey  = regexp.MustCompile(`^(auth_(backends|cache|http|ldap|oauth2)\.|management\.(oauth_|disable_basic_auth|enable_uaa|uaa_))`)
+	secretKey = regexp.MustCompile(`(?i)pass|secret|\.key\.|assertion`)
 )
 
 // IsSecret reports whether the value of a key of rabbitmq.conf must not be shown.
 func IsSecret(key string) bool { return secretKey.MatchString(key) }
 
-// Translate translates the text of a rabbitmq.conf. It reads the files with public keys and CA
-// certificates that the text names, because the parameter oauth2 holds their content.
-func Translate(text string) *Translation { return TranslateAsking(text, nil) }
-
-// TranslateAsking is Translate, but learns from each OAuth 2 provider which issuer its tokens have.
-func TranslateAsking(text string, ask AskIssuer) *Translation {
+// Translate translates the keys and values of a rabbitmq.conf. It reads the files with public keys
+// and CA certificates that they name, because the parameter oauth2 holds their content. Unless ask
+// is nil, it learns from each OAuth 2 provider which issuer its tokens have.
+func Translate(values map[string]string, ask AskIssuer) *Translation {
+	values = maps.Clone(values)
+	maps.DeleteFunc(values, func(key, _ string) bool { return !loginKey.MatchString(key) })
 	t := &Translation{
 		Settings: map[string]string{}, Parameters: map[string]json.RawMessage{}, Lines: map[string]string{},
-		values: parse(text), secrets: map[string]json.RawMessage{}, ask: ask,
+		values: values, secrets: map[string]json.RawMessage{}, ask: ask,
 	}
 	use := t.backends()
 	if t.wanted(use.ldap, "auth_ldap.") {
@@ -64,6 +63,9 @@ func TranslateAsking(text string, ask AskIssuer) *Translation {
 			_, err := ldap.ParseRules(text)
 			return err
 		})
+	}
+	if t.wanted(use.http, "auth_http.") {
+		t.http(use)
 	}
 	if t.wanted(use.oauth2, "auth_oauth2.") {
 		t.parameter("oauth2", t.oauth2(), identity.CheckOAuth)
@@ -82,30 +84,6 @@ func TranslateAsking(text string, ask AskIssuer) *Translation {
 		}
 	}
 	return t
-}
-
-// parse returns the login settings of a file. As in RabbitMQ, the last line of a key counts, and #
-// begins a comment unless the value is in single quotes.
-func parse(text string) map[string]string {
-	values, inBlock := map[string]string{}, false
-	for line := range strings.Lines(text) {
-		m := settingLine.FindStringSubmatch(line)
-		if inBlock || m == nil {
-			inBlock = inBlock && !strings.Contains(line, ">>")
-			continue
-		}
-		value, _, _ := strings.Cut(m[2], "#")
-		if end := strings.LastIndexByte(m[2], '\''); end > 0 && m[2][0] == '\'' {
-			value = m[2][1:end]
-		} else if value = strings.TrimSpace(value); len(value) > 1 && value[0] == '"' && value[len(value)-1] == '"' {
-			value = value[1 : len(value)-1]
-		}
-		inBlock = value == "<<"
-		if loginKey.MatchString(m[1]) {
-			values[m[1]] = value
-		}
-	}
-	return values
 }
 
 // keys returns the keys with a prefix. Numbered ones come in their numeric order.
@@ -173,7 +151,7 @@ func (t *Translation) onlyIf(key string, differs bool, here string) {
 }
 
 func (t *Translation) quote(key string) string {
-	if value := t.values[key]; !IsSecret(key) && len(value) <= 60 && value != "<<" {
+	if value := t.values[key]; !IsSecret(key) && len(value) <= 60 && !strings.Contains(value, "\n") {
 		return key + " = " + safetext.Redact(value)
 	}
 	return key

@@ -13,6 +13,8 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/datadriven"
+
+	"github.com/understudy-mq/understudy/cmd/internal/text/rabbitfile"
 )
 
 // keyFiles writes public.pem, and private.pem with a private key, and returns their directory.
@@ -49,7 +51,7 @@ func shown(x *Translation) string {
 func TestScripts(t *testing.T) {
 	t.Chdir(keyFiles(t))
 	datadriven.RunTest(t, script, func(t *testing.T, d *datadriven.TestData) string {
-		x := Translate(d.Input)
+		x := translateText(d.Input)
 		if text := shown(x) + fmt.Sprint(x.Lines); strings.Contains(text, "hunter2") || strings.Contains(text, "PRIVATE KEY") {
 			t.Errorf("a secret is shown:\n%s", text)
 		}
@@ -72,9 +74,9 @@ func TestNoKeyOfRabbitMQIsDroppedWithoutAnAnswer(t *testing.T) {
 	const base = "auth_ldap.servers.9 = a\nauth_ldap.dn_lookup_attribute = uid\nauth_ldap.dn_lookup_base = dc=x\n" +
 		"auth_oauth2.resource_server_id = a\nauth_oauth2.issuer = https://a\nauth_oauth2.resource_servers.1.id = 1\n" +
 		"management.oauth_enabled = true\nmanagement.oauth_client_id = a\n"
-	before := Translate(base)
+	before := translateText(base)
 	for key := range strings.FieldsSeq(string(keys)) {
-		x := Translate(base + key + " = other\n")
+		x := translateText(base + key + " = other\n")
 		answer := x.Lines[key]
 		changed := shown(x)+string(x.Definitions()) != shown(before)+string(before.Definitions())
 		needsPartner := slices.ContainsFunc([]string{"_bind.password", "use_ssl", "use_starttls", ".disabled"}, func(s string) bool {
@@ -92,9 +94,11 @@ func FuzzEveryLoginKeyIsAnswered(f *testing.F) {
 		if strings.Contains(text, "signing_keys") || strings.Contains(text, "cacertfile") {
 			return // these settings would make the test read arbitrary files
 		}
-		x := Translate(text)
-		if got, want := slices.Sorted(maps.Keys(x.Lines)), slices.Sorted(maps.Keys(parse(text))); !slices.Equal(got, want) {
+		x := translateText(text)
+		if got, want := slices.Sorted(maps.Keys(x.Lines)), slices.Sorted(maps.Keys(x.values)); !slices.Equal(got, want) {
 			t.Errorf("answered %q of %q", got, want)
 		}
 	})
 }
+
+func translateText(text string) *Translation { return Translate(rabbitfile.Skim(text).Values(), nil) }

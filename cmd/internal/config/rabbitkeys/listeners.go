@@ -1,0 +1,147 @@
+package rabbitkeys
+
+import (
+	"cmp"
+	"net"
+	"slices"
+	"strings"
+
+	"github.com/understudy-mq/understudy/cmd/internal/text/rabbitfile"
+)
+
+// address returns a listen address for RabbitMQ's host and port.
+func address(host, port string) string {
+	host = strings.Trim(host, "[]")
+	if host == "auto" || net.ParseIP(host).IsUnspecified() {
+		host = "" // one socket serves IPv4 and IPv6
+	}
+	return net.JoinHostPort(host, port)
+}
+
+// addExtra adds a listener to the setting extra-listeners.
+func (t *translator) addExtra(protocol, address string, from entry) {
+	t.set("extra-listeners", strings.TrimPrefix(t.Settings["extra-listeners"].Text+","+protocol+"://"+address, ","), from)
+}
+
+func (t *translator) amqpListeners() {
+	if !t.listenerList("amqp", "listeners.tcp") {
+		host := t.get("RABBITMQ_NODE_IP_ADDRESS")
+		port := t.get("RABBITMQ_NODE_PORT")
+		t.set("amqp", address(host.Value, cmp.Or(port.Value, "5672")), cmp.Or(port, host))
+	}
+	t.listenerList("amqps", "listeners.ssl")
+	if e := t.get("proxy_protocol"); t.isOn(e) && t.Own["proxy-protocol-from"] == "" {
+		t.report(blocker, e, "PROXY headers are accepted only from known addresses: set proxy-protocol-from to those of the load balancers")
+	}
+}
+
+// listenerList translates the listeners below a key, and reports whether the setting is decided.
+func (t *translator) listenerList(setting, key string) bool {
+	if t.owns(setting) {
+		return true
+	}
+	list, origin := t.items(key)
+	t.set(setting, "", origin)
+	seen := map[string]bool{}
+	for _, e := range list {
+		colon := strings.LastIndexByte(e.Value, ':') // RabbitMQ writes IPv6 addresses without brackets
+		at := address(e.Value[:max(colon, 0)], e.Value[colon+1:])
+		if len(seen) == 0 {
+			t.set(setting, at, e)
+		} else if !seen[at] {
+			t.addExtra(setting, at, e)
+		}
+		seen[at] = true
+	}
+	return isSet(origin)
+}
+
+func (t *translator) clientTLS() {
+	if t.value("amqps") == "" {
+		return
+	}
+	t.certificate("tls", "ssl_options")
+	switch verify := t.get("ssl_options.verify"); verify.Value {
+	case "", "verify_none":
+		return
+	case "verify_peer":
+		t.carry("tls-ca", "ssl_options.cacertfile")
+		required := t.get("ssl_options.fail_if_no_peer_cert") // Erlang's default with verify_peer is true
+		t.set("tls-require-client-cert", cmp.Or(required.Value, "true"), cmp.Or(required, verify))
+	default:
+		t.invalid(verify, "verify_peer or verify_none")
+	}
+	if e := t.get("ssl_cert_login_from"); strings.HasPrefix(e.Value, "subject_alt") && !t.owns("tls-login-from") {
+		t.report(blocker, e, "the user's name must be in the certificate's subject: use common_name or distinguished_name")
+	} else {
+		t.set("tls-login-from", e.Value, e)
+	}
+}
+
+// certificate translates a section of TLS options to the settings with a prefix.
+func (t *translator) certificate(prefix, section string) {
+	t.carry(prefix+"-cert", section+".certfile")
+	t.carry(prefix+"-key", section+".keyfile", section+".certfile")
+	versions, origin := t.items(section + ".versions")
+	if hasValue(versions, "tlsv1.3") && !hasValue(versions, "tlsv1.2") {
+		t.OnlyTLS13 = append(t.OnlyTLS13, prefix+"-cert")
+	}
+	switch {
+	case isSet(origin) && !hasValue(versions, "tlsv1.2", "tlsv1.3"):
+		t.report(blocker, origin, "versions before TLS 1.2 are refused: update the clients, and list tlsv1.2 or tlsv1.3")
+	case hasValue(versions, "tlsv1", "tlsv1.1"):
+		t.report(problem, origin, "versions before TLS 1.2 are refused: update the clients that need them, and shorten the list")
+	}
+}
+
+// httpAddress returns the listen address in a section such as management.tcp, and its origin.
+func (t *translator) httpAddress(section, defaultPort string) (string, entry) {
+	host := t.get(section + ".ip")
+	port := t.get(section + ".port")
+	return address(host.Value, cmp.Or(port.Value, defaultPort)), cmp.Or(port, host)
+}
+
+func (t *translator) adminListeners() {
+	t.carry("admin-path-prefix", "management.path_prefix")
+	plain, plainFrom := t.httpAddress("management.tcp", "15672")
+	secure, secureFrom := t.httpAddress("management.ssl", "15671")
+	legacy, legacyFrom := t.httpAddress("management.listener", "15672")
+	options := "management.ssl"
+	secureFrom = cmp.Or(secureFrom, t.get(options+".certfile"))
+	switch ssl := t.get("management.listener.ssl"); {
+	case t.isOn(ssl) && !isSet(secureFrom):
+		secure, secureFrom = legacy, ssl
+		options = "management.listener.ssl_opts"
+	case t.isOn(ssl) || !isSet(legacyFrom):
+	case !isSet(plainFrom):
+		plain, plainFrom = legacy, legacyFrom
+	case legacy != plain && !t.owns("admin"):
+		t.addExtra("http", legacy, legacyFrom)
+	}
+	if !isSet(secureFrom) {
+		t.set("admin", plain, plainFrom)
+		return
+	}
+	if !isSet(t.get(options + ".certfile")) {
+		options = "ssl_options"
+	}
+	t.set("admin", secure, secureFrom)
+	if t.certificate("admin-tls", options); t.value("admin-tls-cert") == "" && !t.owns("admin-tls-cert") {
+		t.invalid(secureFrom, "usable without a certificate: set management.ssl.certfile and management.ssl.keyfile")
+	}
+	if isSet(plainFrom) && !t.owns("admin") {
+		t.addExtra("http", plain, plainFrom)
+	}
+}
+
+func (t *translator) metrics() {
+	t.carry("metrics-per-object", "prometheus.return_per_object_metrics")
+	plugin := t.get("plugin.rabbitmq_prometheus", "plugin.rabbitmq_shovel_prometheus", "plugin.rabbitmq_federation_prometheus")
+	disabled := !isSet(plugin) && len(t.entries.Below(rabbitfile.Plugin)) > 0
+	// A port that RabbitMQ would protect stays closed, even if the node starts despite the blocker.
+	protected := slices.ContainsFunc(t.Findings, func(f Finding) bool { return f.Blocker && f.Matches("prometheus") })
+	if !disabled && !protected && t.get("prometheus.tcp.listener").Value != "none" {
+		at, from := t.httpAddress("prometheus.tcp", "15692")
+		t.set("metrics", at, cmp.Or(from, plugin))
+	}
+}

@@ -1,0 +1,223 @@
+package rabbitkeys
+
+import (
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/understudy-mq/understudy/cmd/internal/text/rabbitfile"
+)
+
+// outcome says how a key of RabbitMQ is treated.
+type outcome int
+
+const (
+	applied outcome = iota // some values may still cause a finding
+	ignored                // it has no meaning here
+	problem                // it cannot be honoured, and the status says so
+	blocker                // it cannot be honoured, and concerns security, access or data
+)
+
+// row gives the outcome for some keys.
+type row struct {
+	outcome outcome
+	// keys are patterns, separated by spaces. * matches any text, {a,b} matches a or b, and a pattern
+	// with "=" matches only that value.
+	keys string
+	text string // the equivalent settings, the reason, or the remedy
+}
+
+// tlsSections are the prefixes of the TLS options of RabbitMQ's listeners.
+const tlsSections = "{ssl_options,management.ssl,management.listener.ssl_opts}"
+
+// table has the outcome of every key. The first row that matches counts. The functions in steps
+// translate the keys that are applied.
+var table = []row{
+	// Values that describe what Understudy does anyway.
+	{ignored, "*.crl_check=false management.*.fail_if_no_peer_cert=false management.*disable_basic_auth=false " +
+		"management.restrictions.*=false management.cors.allow_origins=none prometheus.authentication.enabled=false " +
+		"prometheus.path=/metrics {proxy_protocol,reverse_dns_lookups,prevent_startup_if_node_was_reset}=false " +
+		"anonymous_login_{user,pass}=guest {queue_types,exchange_types}.*=true deprecated_features.permit.*=true " +
+		"credential_validator.validation_backend=*accept_everything log.{file,syslog,journald}=false RABBITMQ_LOGS=- " +
+		"definitions.skip_if_unchanged=true event_exchange.protocol=amqp_0_9_1 shovel.topology.predeclared=false " +
+		"handshake_timeout=10000 {*_max,*_max_per_*,cluster_*_limit}=infinity",
+		"Understudy behaves this way without a setting"},
+
+	// Listeners and TLS.
+	{applied, "listeners.{tcp,ssl} listeners.{tcp,ssl}.* RABBITMQ_NODE_{PORT,IP_ADDRESS}", "`amqp`, `amqps`, `extra-listeners`"},
+	{applied, "ssl_options ssl_options.{certfile,keyfile,cacertfile,verify,fail_if_no_peer_cert} ssl_cert_login_from",
+		"`tls-cert`, `tls-key`, `tls-ca`, `tls-require-client-cert`, `tls-login-from`"},
+	{applied, "management.{tcp,ssl,listener}.{port,ip} management.listener.{ssl,ssl_opts} management.{ssl,listener.ssl_opts}.{certfile,keyfile}",
+		"`admin`, `admin-tls-cert`, `admin-tls-key`, `extra-listeners`"},
+	{applied, tlsSections + ".versions.*", "TLS 1.2 is accepted only if it is listed, and 1.3 always; older versions are not"},
+	{applied, "management.path_prefix", "`admin-path-prefix`"},
+	{applied, "plugin.rabbitmq_*prometheus prometheus.tcp.{port,ip,listener} prometheus.return_per_object_metrics",
+		"`metrics`, `metrics-per-object`"},
+	{applied, "proxy_protocol", "a blocker unless `proxy-protocol-from` names the load balancers"},
+	{blocker, tlsSections + ".{password,cert,key.*,psk_identity}", "give the certificate and its key as PEM files without a password"},
+	{blocker, tlsSections + ".ciphers.*", "cipher suites cannot be chosen: remove the list, or end TLS at a proxy"},
+	{blocker, "*.crl_check ssl_options.crl_sources.*",
+		"revocation lists are not checked: use short-lived certificates, or end TLS at a proxy"},
+	{blocker, "management.*.fail_if_no_peer_cert", "the admin port cannot require client certificates: put a proxy in front of it"},
+	{blocker, "prometheus.ssl.* prometheus.authentication.enabled",
+		"the metrics port has neither TLS nor logins: remove the key, set `metrics` to off, and scrape /metrics on the admin port"},
+	{blocker, "plugin.rabbitmq_trust_store trust_store.* ssl_cert_login_san_*",
+		"client certificates need a CA in `tls-ca`, and the user's name in their subject"},
+	{blocker, "RABBITMQ_{SSL,MANAGEMENT_SSL}_*FILE RABBITMQ_DEFAULT_USER_FILE",
+		"RabbitMQ 4 does not read this variable either: use rabbitmq.conf"},
+	{problem, tlsSections + ".depth=0", "certificates from intermediate CAs are accepted too"},
+	{ignored, tlsSections + ".{depth,dh,dhfile,honor_*,log_*,reuse_sessions,*renegotiat*,bypass_pem_cache,cacertfile,verify} " +
+		"ssl_allow_poodle_attack", "tuning of Erlang's TLS library"},
+	{ignored, "tcp_listen_options* num_acceptors.* socket_writer.* initial_frame_max " +
+		"{management,prometheus}.*.{backlog,compress,*_timeout,max_keepalive}", "tuning of Erlang's sockets"},
+
+	// Users and logins.
+	{applied, "default_{user,pass,vhost} RABBITMQ_DEFAULT_{USER,PASS,PASS_FILE,VHOST}",
+		"`default-user`, `default-pass`, `default-pass-file`, `default-vhost`"},
+	{applied, "default_user_tags default_user_tags.* default_permissions.{configure,write,read}",
+		"the tags and permissions of `default-user`"},
+	{applied, "loopback_users loopback_users.*", "`loopback-users`"},
+	{applied, "auth_mechanisms.*", "EXTERNAL is offered only if it is listed; a list without PLAIN or AMQPLAIN is a blocker"},
+	{blocker, "management.disable_basic_auth", "passwords always work for the HTTP API: delete the local users that must not log in"},
+	{applied, "auth_{backends,cache,http,ldap,oauth2}.* management.oauth_*",
+		"the `auth-` and `ldap-` settings, and the global parameters `ldap` and `oauth2`; LDAP queries are blockers"},
+	{blocker, "http_dispatch.auth_backends.*", "the HTTP API uses the same backends as AMQP: list them in auth_backends"},
+	{blocker, "credential_validator.*", "new passwords are not checked against rules: check them before they are set, or use LDAP or OAuth 2"},
+	{blocker, "default_users.*", "new vhosts get no users: put the users and their permissions into the definitions"},
+	{problem, "anonymous_login_{user,pass}=none", "ANONYMOUS works wherever guest can log in with the password guest: delete that user"},
+	{blocker, "anonymous_login_{user,pass}", "ANONYMOUS always logs in as guest: give the clients a name and a password"},
+	{blocker, "management.restrictions.operator_policy_changes.disabled",
+		"administrators can always change operator policies: give other users the tag policymaker instead"},
+	{ignored, "password_hashing_module=*sha256 credentials_obfuscation.*", "Understudy protects passwords in its own way"},
+	{problem, "password_hashing_module", "an imported hash counts as SHA-256 unless its user has a hashing_algorithm: add that field"},
+
+	// Definitions.
+	{applied, "load_definitions management.load_definitions definitions.{local.path,import_backend}", "`load-definitions`"},
+	{applied, "cluster_name cluster_tags.*", "the global parameters `cluster_name` and `cluster_tags`"},
+	{applied, "default_queue_type", "`default-queue-type`"},
+	{blocker, "definitions.https.url", "definitions are not downloaded: fetch the file before the start, and set `load-definitions`"},
+	{problem, "definitions.skip_if_unchanged",
+		"definitions are loaded again only if they have changed: use `understudy definitions import`"},
+	{ignored, "definitions.{tls,hashing}.*", "details of how RabbitMQ loads definitions"},
+	{blocker, "default_policies.*", "new vhosts get no operator policies: put the policies into the definitions"},
+	{blocker, "shovel.shovels", "there are no static shovels: put them into the definitions as dynamic ones"},
+
+	// Limits and messages.
+	{applied, "heartbeat channel_max frame_max", "`heartbeat-seconds`, `channel-max`, `frame-max`"},
+	{applied, "consumer_timeout", "`consumer-timeout-seconds`"},
+	{applied, "max_message_size", "`max-message-bytes`"},
+	{applied, "connection_max ranch_connection_max", "`connections-max`"},
+	{applied, "vm_memory_high_watermark.{relative,absolute} total_memory_available_override_value", "`memory-high`, `memory-high-bytes`"},
+	{applied, "disk_free_limit.{relative,absolute}", "`disk-free-min`"},
+	{applied, "message_interceptors.incoming.set_header_timestamp.overwrite plugin.rabbitmq_message_timestamp", "`incoming-timestamps`"},
+	{blocker, "*message_interceptors.*", "only the time of arrival can be added to messages: let the publishers set other headers"},
+	{problem, "default_limits.* channel_max_per_node cluster_{queue,exchange}_limit vhost_max runtime_parameters.limits.*",
+		"there is no such limit: set limits on vhosts or users"},
+	{problem, "consumer_max_per_channel session_max_per_connection link_max_per_session {,ssl_}handshake_timeout " +
+		"management.{http.max_body_size,login_session_timeout}", "this limit is fixed: remove the key"},
+	{problem, "default_consumer_prefetch", "consumers have no default prefetch: let them call basic.qos"},
+	{problem, "{queue_types,exchange_types}.* deprecated_features.permit.*", "features cannot be turned off: remove the key"},
+	{problem, "quorum_queue.property_equivalence.*=true", "a redeclaration must name the queue's type, or none: change the clients"},
+	{problem, "shovel.topology.predeclared", "set src-predeclared and dest-predeclared on each shovel"},
+	{problem, "RABBITMQ_VM_MEMORY_HIGH_WATERMARK", "RabbitMQ 4 does not read this variable either: set `memory-high`"},
+
+	// Clusters and storage.
+	{applied, "cluster_formation.{peer_discovery_backend,classic_config.nodes*,target_cluster_size_hint} " +
+		"distribution.listener.interface RABBITMQ_NODENAME",
+		"`cluster`, `node-id` and `peer` for a list of nodes; other backends are blockers unless `cluster` or `join` is set"},
+	{ignored, "cluster_formation.* aws.* plugin.rabbitmq_{peer_discovery_*,aws}", "details of RabbitMQ's peer discovery"},
+	{applied, "RABBITMQ_MNESIA_{BASE,DIR}", "searched for RabbitMQ's data; a blocker unless `data` is inside"},
+	{blocker, "{raft,stream}.data_dir RABBITMQ_{QUORUM,STREAM}_DIR",
+		"all data is in one directory: put `data` on the volume, and remove the key"},
+	{blocker, "prevent_startup_if_node_was_reset",
+		"a single node starts even if its data directory was emptied: check the volume before the start"},
+	{ignored, "cluster_{partition_handling*,keepalive_interval} net_ticktime distribution.* mirroring_* queue_{master,leader}_locator " +
+		"{raft,quorum_queue,classic_queue,metadata_store,stream.replication}.* stream.read_ahead " +
+		"{mnesia,message_store,msg_store,queue_index}_* vhost_restart_strategy management.restrictions.quorum_*",
+		"Understudy replicates and stores all queues in its own way"},
+
+	// Logs and monitoring.
+	{applied, "log.{console,file,default}.level log.{console,file}.formatter", "`log-level`, `log-format`"},
+	{applied, "log.exchange log.exchange.level event_exchange.vhost", "`log-exchange`, `log-exchange-level`, `event-exchange-vhost`"},
+	{problem, "log.{file,dir,syslog,journald,*.file} management.http_log_dir RABBITMQ_{LOGS,LOG_BASE}",
+		"the log goes only to standard error: collect it there"},
+	{ignored, "log.* log_levels.*", "layout and categories of RabbitMQ's log"},
+	{problem, "event_exchange.protocol", "events have the headers of AMQP 0-9-1: read those"},
+	{problem, "prometheus.path *.filter_aggregated_queue_metrics_pattern", "/metrics covers all queues: change the job in Prometheus"},
+	{problem, "management.{cors,csp,hsts,headers}.*", "HTTP headers are fixed: set them in a proxy"},
+	{problem, "reverse_dns_lookups product.{name,version} motd_file node_tags.* RABBITMQ_{PRODUCT_*,MOTD_FILE}",
+		"this information is not shown: remove the key"},
+	{ignored, "collect_statistics{,_interval} management_agent.* management.{rates_mode,sample_retention_policies.*,disable_stats," +
+		"enable_queue_totals,db_cache_multiplier,delegate_count,require_auth_for_api_reference}", "tuning of RabbitMQ's management plugin"},
+
+	// Plugins. Those in api.BuiltInPlugins are always on.
+	{blocker, "plugin.rabbitmq_{,web_}mqtt*", "there is no MQTT: move its clients to AMQP, and disable the plugin"},
+	{problem, "{,web_}mqtt.*", "there is no MQTT: remove the key"},
+	{blocker, "plugin.rabbitmq_{,web_}stomp*", "there is no STOMP: move its clients to AMQP, and disable the plugin"},
+	{problem, "{,web_}stomp.*", "there is no STOMP: remove the key"},
+	{blocker, "plugin.rabbitmq_stream{,_management}", "there is no stream protocol: use streams over AMQP, and disable the plugin"},
+	{problem, "stream.*", "there is no stream protocol: remove the key"},
+	{problem, "tracing.*", "traces are not written to files: consume the firehose"},
+	{ignored, "plugin.{rabbitmq_auth_backend_*,oauth2_client}", "auth_backends selects the backends"},
+	{applied, "plugin.*", "built-in plugins are always on; any other is a problem"},
+
+	// The runtime.
+	{applied, "RABBITMQ_{CONFIG_FILE,CONFIG_FILES,ADVANCED_CONFIG_FILE,CONF_ENV_FILE,ENABLED_PLUGINS,ENABLED_PLUGINS_FILE,SERVER_*_ARGS}",
+		"read as in RabbitMQ"},
+	{blocker, "rabbitmq-env.conf", "only assignments are read, and no command is run: write NAME=VALUE"},
+	{blocker, "erlang.{config,args_file}", "this file is not read: move its settings to advanced.config"},
+	{ignored, "erlang.* hipe_compile background_gc_* delegate_count default_worker_pool_size sysmon_handler.* credit_flow_* " +
+		"memory_monitor_interval vm_memory_{calculation_strategy,high_watermark_paging_ratio} federation.* shovel.*",
+		"tuning of Erlang's runtime and processes"},
+	{ignored, "RABBITMQ_*", "other variables concern Erlang, or RabbitMQ does not read them either"},
+}
+
+// The outcomes of keys that the table does not have.
+var (
+	unknownKey  = row{outcome: blocker, text: "RabbitMQ 4.2 has no such key: correct it, or remove it"}
+	unknownTerm = row{outcome: problem, text: "this term has no known equivalent: write it as in rabbitmq.conf, or remove it"}
+	encrypted   = row{outcome: blocker, text: "encrypted values cannot be read: give the plain value, for example as $(VARIABLE)"}
+
+	// sensitiveTerms are the unknown terms that are blockers.
+	sensitiveTerms = "*{auth,ssl,tls,pass,user,permission,listener,definitions}*"
+)
+
+// rowOf returns the row for an entry.
+func rowOf(e entry) row {
+	i := slices.IndexFunc(table, func(r row) bool { return matches(r.keys, e) })
+	switch {
+	case i >= 0 && table[i].outcome == applied && strings.HasPrefix(e.Value, rabbitfile.Encrypted):
+		return encrypted
+	case i >= 0:
+		return table[i]
+	case !e.Term:
+		return unknownKey
+	case matches(sensitiveTerms, e):
+		return row{outcome: blocker, text: unknownTerm.text}
+	}
+	return unknownTerm
+}
+
+// Known reports whether rabbitmq.conf has a key.
+func Known(key string) bool { return rowOf(entry{Key: key}) != unknownKey }
+
+// matches reports whether an entry matches one of the patterns; see row.keys.
+func matches(patterns string, e entry) bool {
+	for pattern := range strings.FieldsSeq(patterns) {
+		key, value, valued := strings.Cut(pattern, "=")
+		if (!valued || glob(value, e.Value)) && glob(key, e.Key) {
+			return true
+		}
+	}
+	return false
+}
+
+func glob(pattern, text string) bool {
+	before, rest, hasChoices := strings.Cut(pattern, "{")
+	if !hasChoices {
+		ok, _ := path.Match(pattern, text) // a malformed pattern matches nothing
+		return ok
+	}
+	choices, after, _ := strings.Cut(rest, "}")
+	return slices.ContainsFunc(strings.Split(choices, ","), func(choice string) bool { return glob(before+choice+after, text) })
+}

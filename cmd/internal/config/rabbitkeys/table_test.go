@@ -1,0 +1,58 @@
+package rabbitkeys
+
+import (
+	"fmt"
+	"os"
+	"reflect"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/understudy-mq/understudy/cmd/internal/testing/manual"
+	"github.com/understudy-mq/understudy/cmd/internal/text/rabbitfile"
+)
+
+// schemaKeys returns the keys in the schemas of RabbitMQ and its plugins, with 1 for each $name.
+func schemaKeys(t *testing.T) []string {
+	text, err := os.ReadFile("testdata/keys-4.2.5.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return strings.Fields(regexp.MustCompile(`\$\w+`).ReplaceAllString(string(text), "1"))
+}
+
+func TestEveryKeyOfRabbitMQHasARowAndLeavesATrace(t *testing.T) {
+	node := Node{Data: "data"}
+	empty, _ := Translate(nil, node)
+	implied := "definitions.import_backend prometheus.tcp.listener" // with this value, they change nothing
+	for _, key := range schemaKeys(t) {
+		if !Known(key) {
+			t.Errorf("%s has no row", key)
+		}
+		got, err := Translate(rabbitfile.Skim(key+" = 7"), node)
+		if err == nil && reflect.DeepEqual(got, empty) && !matches(implied, entry{Key: key}) {
+			t.Errorf("%s is neither applied nor reported", key)
+		}
+	}
+}
+
+func TestNoReportHasASecret(t *testing.T) {
+	const backends = "auth_backends.1 = ldap\nauth_backends.2 = oauth2\nauth_backends.3 = http\n"
+	for _, key := range schemaKeys(t) {
+		if matches("*{pass,password,secret,secret_key,acl_token} *.key.*", entry{Key: key}) {
+			got, err := Translate(rabbitfile.Skim(backends+key+` = "hunter2"`), Node{})
+			if text := fmt.Sprint(got.Findings, got.Ignored, got.Warnings, err); strings.Contains(text, "hunter2") {
+				t.Errorf("%s: %s", key, text)
+			}
+		}
+	}
+}
+
+func TestTheManualHasEveryRow(t *testing.T) {
+	var rows [][]string
+	for _, r := range table {
+		name := [...]string{applied: "applied", ignored: "no effect", problem: "problem", blocker: "blocker"}[r.outcome]
+		rows = append(rows, []string{"`" + strings.ReplaceAll(r.keys, " ", "`, `") + "`", name, r.text})
+	}
+	manual.Check(t, manual.Reference, "equivalents", manual.Table([]string{"RabbitMQ", "Outcome", "In Understudy"}, rows))
+}

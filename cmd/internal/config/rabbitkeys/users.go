@@ -1,0 +1,132 @@
+package rabbitkeys
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/understudy-mq/understudy/cmd/internal/access/identity/rabbitconf"
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+)
+
+const guest = "guest"
+
+func (t *translator) defaultUser() {
+	t.carry("default-vhost", "RABBITMQ_DEFAULT_VHOST", "default_vhost")
+	if t.owns("default-user") { // the other keys describe another user
+		return
+	}
+	user := t.get("RABBITMQ_DEFAULT_USER", "default_user")
+	t.set("default-user", user.Value, user)
+	if !t.owns("default-pass", "default-pass-file") {
+		t.defaultPassword(user)
+	}
+	if tags, origin := t.enabled("default_user_tags"); isSet(origin) {
+		t.UserTags = &tags
+	}
+	pattern := func(name string) string {
+		if e := t.get("default_permissions." + name); isSet(e) {
+			return e.Value
+		}
+		return ".*"
+	}
+	p := api.Permission{Configure: pattern("configure"), Write: pattern("write"), Read: pattern("read")}
+	if p.Configure != ".*" || p.Write != ".*" || p.Read != ".*" {
+		t.UserPermissions = &p
+	}
+}
+
+func (t *translator) defaultPassword(user entry) {
+	switch e := t.get("RABBITMQ_DEFAULT_PASS", "RABBITMQ_DEFAULT_PASS_FILE", "default_pass"); {
+	case e.Key == "RABBITMQ_DEFAULT_PASS_FILE":
+		t.set("default-pass-file", e.Value, e)
+	case isSet(e):
+		t.set("default-pass", e.Value, e)
+	case isSet(user) && user.Value != guest:
+		t.set("default-pass", guest, user)
+		t.Warnings = append(t.Warnings,
+			originOf(user)+": no password is set, so a new cluster's user has the password guest, as in RabbitMQ")
+	}
+}
+
+// enabled returns the names below a key that are set to true, separated by commas.
+func (t *translator) enabled(key string) (string, entry) {
+	var names []string
+	list, origin := t.items(key)
+	for _, e := range list {
+		if t.isOn(e) {
+			names = append(names, strings.ReplaceAll(e.Key[len(key)+1:], `\.`, "."))
+		}
+	}
+	return strings.Join(names, ","), origin
+}
+
+func (t *translator) loopbackUsers() {
+	names, origin := t.enabled("loopback_users")
+	t.set("loopback-users", cmp.Or(names, "none"), origin)
+}
+
+func (t *translator) mechanisms() {
+	list, origin := t.items("auth_mechanisms")
+	t.External = hasValue(list, "EXTERNAL") || t.owns("tls-ca", "tls-login-from")
+	if isSet(origin) && !hasValue(list, "PLAIN", "AMQPLAIN") {
+		t.report(blocker, origin, "logins with a password cannot be turned off: clear the users' passwords, and add PLAIN to the list")
+	}
+	for _, e := range list {
+		if !slices.Contains([]string{"PLAIN", "AMQPLAIN", "ANONYMOUS", "EXTERNAL"}, e.Value) {
+			t.report(blocker, e, "there is no such mechanism: use PLAIN, AMQPLAIN or EXTERNAL")
+		}
+	}
+}
+
+// logins takes the settings, parameters and findings of the login backends from package rabbitconf.
+func (t *translator) logins() {
+	if t.Data != "" && len(t.entries.Below("auth_backends")) == 0 && !t.owns("auth-backends") {
+		return // RabbitMQ then admits only its local users
+	}
+	t.Logins = rabbitconf.Translate(t.entries.Values(), t.AskIssuer)
+	for key := range t.Logins.Lines {
+		t.used[key] = true
+	}
+	for setting, text := range t.Logins.Settings {
+		if setting != "ldap-bind-password-file" { // the node takes the password from Logins
+			t.set(setting, text, t.loginSection(setting))
+		}
+	}
+	for _, f := range t.Logins.Blockers {
+		t.reportLogin(blocker, f)
+	}
+	for _, f := range t.Logins.Differences {
+		if t.Data == "" || !strings.HasSuffix(f.What, "_bind.password") {
+			t.reportLogin(problem, f)
+		}
+	}
+	if len(t.Logins.Blockers) > 0 { // incomplete rules could grant too much
+		t.Warnings = append(t.Warnings, "no OAuth 2 or LDAP rules are imported while a login setting is a blocker: put them into the definitions")
+		return
+	}
+	secrets := t.Logins.Secrets()
+	for _, name := range slices.Sorted(maps.Keys(secrets)) {
+		t.Parameters = append(t.Parameters, api.GlobalParameter{Name: name, Value: []byte(secrets[name])})
+	}
+}
+
+// loginSection returns an entry that stands for the keys of the backend that a text mentions.
+func (t *translator) loginSection(text string) entry {
+	for _, name := range []string{"ldap", "oauth2", "http", "cache", "backends"} {
+		if list := t.entries.Below("auth_" + name); len(list) > 0 && (strings.Contains(text, name) || name == "backends") {
+			return entry{Key: "auth_" + name, Origin: list[0].Origin}
+		}
+	}
+	return entry{Key: "auth_backends", Origin: "auth_backends"}
+}
+
+func (t *translator) reportLogin(o outcome, f rabbitconf.Finding) {
+	key, _, _ := strings.Cut(f.What, " ")
+	if e := t.get(key); isSet(e) {
+		t.report(o, e, f.Remedy)
+	} else {
+		t.report(o, t.loginSection(f.What), f.What+": "+f.Remedy)
+	}
+}

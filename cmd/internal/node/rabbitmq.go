@@ -1,0 +1,134 @@
+package node
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"net"
+	"slices"
+	"strings"
+
+	"github.com/understudy-mq/understudy/cmd/internal/admin/definitions"
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/text/jsontext"
+	"github.com/understudy-mq/understudy/session/auth"
+)
+
+// checkRabbitMQ refuses a first start if RabbitMQ's configuration has blockers, and otherwise logs
+// the keys that are not applied. A node that has data always starts.
+func (n *Node) checkRabbitMQ() error {
+	if err := n.cfg.RabbitMQ.Refusal(); err != nil && n.dir.Fresh() {
+		return err
+	}
+	if t := n.cfg.RabbitMQ.Translated; t != nil && len(t.Ignored) > 0 {
+		n.log.Info("these settings of RabbitMQ have no effect here", "keys", strings.Join(t.Ignored, " "))
+	}
+	for _, f := range n.cfg.RabbitMQ.Findings() {
+		n.log.Warn("a part of the RabbitMQ deployment is not honoured", "key", f.Subject(), "remedy", f.Remedy)
+	}
+	return nil
+}
+
+// warnOfOpenGuest logs if RabbitMQ's configuration lets anybody log in as guest.
+func (n *Node) warnOfOpenGuest() {
+	const guest = "guest"
+	if n.cfg.RabbitMQ.Translated == nil {
+		return
+	}
+	if u, ok := n.accounts.Registry().User(guest); ok && !u.LoopbackOnly && auth.Verify(u.PasswordHash, u.Algorithm, guest) {
+		n.log.Warn("the user guest is open to the network with its public password: change the password, or set UNDERSTUDY_LOOPBACK_USERS=guest")
+	}
+}
+
+// certificateLogin returns the function for logins with EXTERNAL, or nil if RabbitMQ would not
+// offer that mechanism.
+func (n *Node) certificateLogin() func(*x509.Certificate, net.Addr) (string, error) {
+	if t := n.cfg.RabbitMQ.Translated; t != nil && !t.External {
+		return nil
+	}
+	return n.logins.Certificate
+}
+
+// restrictTLS makes a listener refuse TLS 1.2 if RabbitMQ's configuration says so. setting names
+// the listener's certificate, and server is nil or comes from certs.Server.
+func (n *Node) restrictTLS(setting string, server *tls.Config) {
+	if t := n.cfg.RabbitMQ.Translated; t == nil || server == nil || !slices.Contains(t.OnlyTLS13, setting) {
+		return
+	}
+	current := server.GetConfigForClient
+	server.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+		c, err := current(hello)
+		if err == nil {
+			c.MinVersion = tls.VersionTLS13
+		}
+		return c, err
+	}
+}
+
+// firstUserTags returns the tags of a new cluster's first user.
+func (n *Node) firstUserTags() string {
+	if t := n.cfg.RabbitMQ.Translated; t != nil && t.UserTags != nil {
+		return *t.UserTags
+	}
+	return api.TagAdministrator
+}
+
+func translatedSource(list string, entries any) []definitions.Source {
+	return []definitions.Source{{Name: "RabbitMQ's configuration", Text: jsontext.Marshal(map[string]any{list: entries})}}
+}
+
+// startsAsStandby reports whether the cluster gets its definitions from a primary.
+func (l *loader) startsAsStandby() bool {
+	return l.cfg.Standby || l.cfg.LinkSeed != 0 || l.cfg.PairFile != ""
+}
+
+// translatedParameters returns the global parameters of RabbitMQ's configuration as definitions.
+func (l *loader) translatedParameters() []definitions.Source {
+	t := l.cfg.RabbitMQ.Translated
+	if t == nil || t.Parameters == nil || l.startsAsStandby() {
+		return nil
+	}
+	return translatedSource("global_parameters", t.Parameters)
+}
+
+// translatedPermissions returns default_permissions as definitions, at a first start.
+func (l *loader) translatedPermissions() []definitions.Source {
+	t := l.cfg.RabbitMQ.Translated
+	if t == nil || t.UserPermissions == nil || !l.dir.Fresh() || l.startsAsStandby() {
+		return nil
+	}
+	p := *t.UserPermissions
+	p.User = l.cfg.DefaultUser
+	p.Vhost = l.cfg.DefaultVhost
+	return translatedSource("permissions", []api.Permission{p})
+}
+
+// onlyDefinedUsers reports whether RabbitMQ's configuration loads definitions, in which case
+// RabbitMQ creates no default user.
+func (l *loader) onlyDefinedUsers() bool {
+	t := l.cfg.RabbitMQ.Translated
+	return t != nil && t.OnlyDefinedUsers
+}
+
+// keepToDefinitions takes from the first user all access that the definitions do not give it.
+func (n *Node) keepToDefinitions(ctx context.Context, d *definitions.File) error {
+	user := n.cfg.DefaultUser
+	vhost := n.cfg.DefaultVhost
+	granted := slices.ContainsFunc(d.Permissions, func(p api.Permission) bool { return p.User == user && p.Vhost == vhost })
+	switch defined, _ := n.loader.administratorIn(d); {
+	case !hasUser(n.groups, user):
+	case defined && !granted && n.accounts.MayEnter(user, vhost):
+		return n.accounts.ClearPermission(ctx, loadedBy, user, vhost)
+	case !defined && len(d.Users) > 0:
+		return n.accounts.DeleteUser(ctx, loadedBy, user)
+	case !defined && n.lockedFirstUser():
+		n.log.Warn("the definitions have no users, so guest cannot log in, as in RabbitMQ: add users, or set RABBITMQ_DEFAULT_PASS")
+	}
+	return nil
+}
+
+// lockedFirstUser reports whether the first user must not get the public password. A cluster needs
+// a user even where RabbitMQ would create none.
+func (n *Node) lockedFirstUser() bool {
+	return n.loader.onlyDefinedUsers() && n.cfg.DefaultPass == "" && n.cfg.DefaultPassFile == "" && n.cfg.Join == ""
+}

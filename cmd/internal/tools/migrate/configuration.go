@@ -1,0 +1,58 @@
+package migrate
+
+import (
+	"slices"
+
+	"github.com/understudy-mq/understudy/cmd/internal/config/rabbitkeys"
+	"github.com/understudy-mq/understudy/cmd/internal/text/safetext"
+)
+
+// loginPlugin is a plugin of RabbitMQ whose settings become a global parameter or a setting.
+type loginPlugin struct{ name, does, becomes string }
+
+var loginPlugins = []loginPlugin{
+	{"rabbitmq_auth_backend_ldap", "LDAP authentication", "ldap"},
+	{"rabbitmq_auth_backend_oauth2", "OAuth 2 authentication", "oauth2"},
+	{"rabbitmq_auth_backend_http", "authentication by an external server", "auth-http-user-path"},
+}
+
+// isLoginPlugin reports whether a RabbitMQ plugin is a login backend whose settings the migration
+// check examines.
+func isLoginPlugin(name string) bool {
+	return name == "rabbitmq_auth_backend_cache" || name == "oauth2_client" ||
+		slices.ContainsFunc(loginPlugins, func(p loginPlugin) bool { return p.name == name })
+}
+
+// addConfiguration adds the outcome of RabbitMQ's configuration to the report. It also
+// reports each enabled login plugin for which no settings were translated.
+func (r *Report) addConfiguration(enabled []string, conf *rabbitkeys.Result) {
+	for _, p := range loginPlugins {
+		what := "plugin " + p.name + " is enabled: " + p.does
+		switch {
+		case !slices.Contains(enabled, p.name):
+		case conf == nil:
+			r.InTheWay = append(r.InTheWay, Finding{what, "RabbitMQ's API does not show its settings: pass the file with --rabbitmq-conf"})
+		case conf.Logins.Parameters[p.becomes] == nil && conf.Logins.Settings[p.becomes] == "":
+			r.Differs = append(r.Differs,
+				Finding{what, "the file does not use it, so it is not carried over: check that advanced.config does not either"})
+		}
+	}
+	if conf == nil {
+		return
+	}
+	r.Logins = conf.Logins
+	r.Ignored = conf.Ignored
+	r.Settings = map[string]string{}
+	for name, s := range conf.Settings {
+		if name != "default-pass" && name != "node-id" {
+			r.Settings[name] = safetext.Redact(s.Text)
+		}
+	}
+	for _, f := range conf.Findings {
+		if f.Blocker {
+			r.InTheWay = append(r.InTheWay, Finding{f.Subject(), f.Remedy})
+		} else {
+			r.Differs = append(r.Differs, Finding{f.Subject(), f.Remedy})
+		}
+	}
+}
