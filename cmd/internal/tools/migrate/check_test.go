@@ -80,9 +80,14 @@ func TestEachDifferenceIsFoundWhereItMatters(t *testing.T) {
 		{"name":"b","vhost":"/","durable":true,"arguments":{"x-overflow":"reject-publish"}},
 		{"name":"c","vhost":"/","durable":true,"auto_delete":true},
 		{"name":"d","vhost":"/","durable":true,"arguments":{"x-queue-type":"quorum","x-max-priority":3}},
-		{"name":"e","vhost":"/","durable":true,"arguments":{"x-max-priority":3,"x-max-length":5}}`
-	const exchanges = `{"name":"f","vhost":"/","type":"x-delayed-message","arguments":{"x-delayed-type":"fanout"}},{"name":"g","vhost":"/","type":"x-local-random"}`
-	const policies = `{"name":"h","vhost":"/","pattern":"(?<!a)b","apply-to":"all","definition":{"max-length":1}},{"name":"i","vhost":"/","pattern":".","apply-to":"all","definition":{"ha-mode":"all"}}`
+		{"name":"e","vhost":"/","durable":true,"arguments":{"x-max-priority":3,"x-max-length":5}},
+		{"name":"f","vhost":"/","durable":true,"arguments":{"x-message-deduplication":true}}`
+	const exchanges = `{"name":"h","vhost":"/","type":"x-message-deduplication","arguments":{"x-cache-size":5}},
+		{"name":"i","vhost":"/","type":"x-delayed-message","arguments":{"x-delayed-type":"fanout"}},
+		{"name":"j","vhost":"/","type":"x-local-random"}`
+	const policies = `{"name":"g","vhost":"/","pattern":"^g","apply-to":"queues","definition":{"x-message-deduplication":true}},
+		{"name":"k","vhost":"/","pattern":"(?<!a)b","apply-to":"all","definition":{"max-length":1}},
+		{"name":"l","vhost":"/","pattern":".","apply-to":"all","definition":{"ha-mode":"all"}}`
 	r := check(t, with(answers{
 		"/api/definitions": `{"vhosts":[{"name":"/"}],"queues":[` + queues +
 			`],"exchanges":[` + exchanges + `],"policies":[` + policies + `]}`,
