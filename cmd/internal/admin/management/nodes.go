@@ -132,14 +132,14 @@ func (c *Cluster) LoginAttempts(ctx context.Context, name string) ([]api.LoginAt
 }
 
 // Certificates returns the certificates that the node presents to clients, other nodes, the other
-// site, the witness and LDAP servers. One that cannot be read counts as expired.
+// site, the witness and login services. One that cannot be read counts as expired.
 func (c *Cluster) Certificates() []api.Expiring { return certificates(&c.cfg) }
 
 func certificates(cfg *config.Config) []api.Expiring {
 	rows := []api.Expiring{}
 	for _, x := range []struct{ listener, file string }{
 		{ProtocolAMQPS, cfg.TLSCert}, {"https", cfg.AdminTLSCert}, {ProtocolClustering, cfg.PeerTLSCert}, {"link", cfg.LinkTLSCert},
-		{"witness", cfg.WitnessTLSCert}, {"ldap", cfg.LDAPTLSCert},
+		{"witness", cfg.WitnessTLSCert}, {"ldap", cfg.LDAPTLSCert}, {"auth-http", cfg.AuthHTTPTLSCert},
 	} {
 		if x.file == "" {
 			continue

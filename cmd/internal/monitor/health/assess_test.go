@@ -281,6 +281,9 @@ var states = append(placementStates, []state{
 	{"rejoin-blocked", "wrong token", changes{former, func(f *Facts) {
 		f.Rejoin = api.Rejoin{State: api.RejoinBlocked, Reason: "wrong token"}
 	}}},
+	{"rabbitmq-config", "add log.syslog to --rabbitmq-ignore", changes{func(f *Facts) {
+		f.Unhonoured = []Unhonoured{{Key: "log.syslog", Text: "log.syslog is not supported"}}
+	}}},
 	{"lost-tail-file", "/data/lost-tail-x.jsonl", changes{func(f *Facts) { f.LostTails = []string{"/data/lost-tail-x.jsonl"} }}},
 	{"fenced", "Cluster new was promoted", changes{fenced, standbyGone, shovelDown, policy(-1, false)}},
 	{"fenced!", "link cancel", changes{func(f *Facts) { f.Fence.Fenced = true }}},
