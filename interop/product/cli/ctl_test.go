@@ -67,7 +67,7 @@ func TestCtlActsOnTheWholeClusterAndChecksItsOwnNode(t *testing.T) {
 	two.prints("ping", unavailable, "no node is running")
 	one.soonPrints("check_running", unavailable, "no quorum")
 	one.prints("ping", 0, "")
-	one.prints("status", 0, "Readiness: no quorum")
+	one.soonPrints("status", 0, "Readiness: no quorum")
 }
 
 func TestCtlReadsAStandbyAndChangesItOnlyAfterItsPromotion(t *testing.T) {

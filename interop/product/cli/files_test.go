@@ -82,6 +82,9 @@ var fileSettings = map[string]string{
 	"ldap-tls-cert":           "cert",
 	"ldap-tls-key":            "key",
 	"ldap-tls-ca":             "cert",
+	"auth-http-tls-cert":      "cert",
+	"auth-http-tls-key":       "key",
+	"auth-http-tls-ca":        "cert",
 	"encryption-key-file":     "master keys",
 }
 
@@ -114,8 +117,9 @@ func cleanFiles(t *testing.T) map[string]string {
 
 func TestEverySettingThatNamesAFileHasItsKind(t *testing.T) {
 	printed := environment{}.ok(t, "serve", "--print-config")
-	for _, m := range regexp.MustCompile(`(?m)^(\S+-(file|cert|key|ca|definitions)):`).FindAllStringSubmatch(printed, -1) {
-		if fileSettings[m[1]] == "" && m[1] != "pair-file" { // an invitation is generated, not edited
+	for _, m := range regexp.MustCompile(`(?m)^(\S+-(file|cert|key|ca|definitions)): ?(.*)`).FindAllStringSubmatch(printed, -1) {
+		isSwitch := m[3] == "false"
+		if fileSettings[m[1]] == "" && !isSwitch && m[1] != "pair-file" { // an invitation is generated, not edited
 			t.Errorf("%s is missing in fileSettings", m[1])
 		}
 	}
@@ -179,6 +183,9 @@ func settings(t *testing.T, files map[string]string, addresses []string) string 
 	}
 	text += "witness: consul://" + addresses[1] + "/mq\n"                       // unused while failover is off
 	text += "ldap-servers: ldaps://" + addresses[1] + "\nldap-bind-dn: cn=mq\n" // unused without rules
+	for _, question := range []string{"user", "vhost", "resource"} {            // unused for local users
+		text += "auth-http-" + question + "-path: https://" + addresses[1] + "\n"
+	}
 	for key, kind := range fileSettings {
 		text += key + ": " + files[kind] + "\n"
 	}
