@@ -35,7 +35,7 @@ var (
 	// ErrCancelled means that the switchover was cancelled, and this cluster stays a standby.
 	ErrCancelled = errors.New("the switchover was cancelled")
 	errNotYet    = errors.New("not carried out yet")
-	errNoSource  = errors.New("no node of the primary answers; if it is lost, promote this standby (understudy link promote)")
+	errNoSource  = errors.New("no node of the primary answers; if it is lost, promote this standby (understudy standby promote)")
 	// These errors explain why a switchover could not be cancelled.
 	errNoMajority = errors.New("the switchover could not be cancelled, and the primary may stay fenced: start a majority of the standby's nodes")
 	errUntold     = errors.New("this switchover can be cancelled once the primary has undone the previous one")
@@ -454,7 +454,7 @@ func (c *Conductor) finishFencing(ctx context.Context) {
 		if open && first.Leads && first.Fence == seen {
 			d := wire.Drain{Standby: c.cluster.ID(), Cluster: first.Source, Switch: first.Fence, Hosts: c.cluster.Hosts()}
 			if err := c.drain(ctx, d); err != nil {
-				c.logger.Warn("cannot continue the switchover: start the primary's nodes, or run understudy link cancel", "error", err)
+				c.logger.Warn("cannot continue the switchover: start the primary's nodes, or run understudy standby cancel", "error", err)
 			}
 		}
 		seen = first.Fence

@@ -145,7 +145,7 @@ func TestAStandbyThatIsNotAttachedSaysWhatItWaitsFor(t *testing.T) {
 		{"", "good", false, true, "own cluster's id"},
 		{standbyID, "bad", true, true, "refuses the token"},
 		{standbyID, "good", true, true, "attaching it"},
-		{standbyID, "good", true, false, "`understudy link status` on that node"},
+		{standbyID, "good", true, false, "`understudy standby status` on that node"},
 	} {
 		r := newReplica()
 		r.set(func(s *Standing) { s.Role, s.Leads = Primary, c.leads })

@@ -364,7 +364,7 @@ func (l *Link) unattached(leads bool) string {
 	if _, known := l.identity(); known && leads {
 		return "this node leads the group and is attaching it to the primary"
 	} else if known {
-		return "the group's leader has not attached it to the primary yet: run `understudy link status` on that node"
+		return "the group's leader has not attached it to the primary yet: run `understudy standby status` on that node"
 	}
 	for _, n := range l.Sources() {
 		if n.Error != "" {

@@ -50,7 +50,7 @@ func (f Fault) Cause() string {
 
 // Remedy tells the operator how to resolve the fault.
 func (f Fault) Remedy() string {
-	replace := fmt.Sprintf("run \"understudy members remove %d\" and join the node under a new id with an empty data directory", f.Node)
+	replace := fmt.Sprintf("run \"understudy nodes delete %d\" and join the node under a new id with an empty data directory", f.Node)
 	switch f.Kind {
 	case FaultRefused: // either of the two nodes may be misconfigured
 		return "Check --data and --node-id of both nodes, and stop any node that was removed from the cluster"

@@ -25,7 +25,8 @@ import (
 const authInputBytesMax = 512 << 10
 
 func authCommand() *cobra.Command {
-	return group("auth", "Configure OAuth 2 and LDAP, and explain logins", explainLogin(), setRules(), showRules(), clearRules())
+	return group("auth", "Configure OAuth 2 and LDAP, and explain logins", explainLogin(), setRules(), showRules(),
+		alias("clear", deleteRules()))
 }
 
 func readAuthInput(from io.Reader) ([]byte, error) {
@@ -196,8 +197,8 @@ func showRules() *cobra.Command {
 		})
 }
 
-func clearRules() *cobra.Command {
-	return rulesVerb("clear oauth2|ldap", "Remove the OAuth 2 or LDAP login rules, and disconnect their users",
+func deleteRules() *cobra.Command {
+	return rulesVerb("delete oauth2|ldap", "Remove the OAuth 2 or LDAP login rules, and disconnect their users",
 		1, func(c *client, path string, _ []string) error {
 			return c.Delete(path)
 		})

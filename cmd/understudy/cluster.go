@@ -85,8 +85,8 @@ func memberTable(c *client, members []api.Member) error {
 	return table(c.out, titles, rows)
 }
 
-func membersCommand() *cobra.Command {
-	return group("members", "List, add, drain and remove the nodes of the cluster",
+func nodesCommand() *cobra.Command {
+	return group("nodes", "List, add, drain and delete the nodes of the cluster",
 		verb("list", "List the cluster's nodes", cobra.NoArgs, func(c *client, _ []string) error {
 			var members []api.Member
 			if printed, err := c.get("/api/cluster/members", &members); err != nil || printed {
@@ -97,14 +97,14 @@ func membersCommand() *cobra.Command {
 		addMember(),
 		verb("promote ID", "Make a learner a voter, once it has caught up", cobra.ExactArgs(1),
 			memberVerb(http.MethodPost, "/promote")),
-		removeMember(), drainMember(), replaceMember(),
+		alias("remove", removeMember()), drainMember(), replaceMember(),
 		verb("transfer-leader GROUP ID", "Make a node the leader of a Raft group", cobra.ExactArgs(2), transferLeader),
 	)
 }
 
 func removeMember() *cobra.Command {
 	force := false
-	cmd := verb("remove ID", "Remove a node from the cluster", cobra.ExactArgs(1), func(c *client, args []string) error {
+	cmd := verb("delete ID", "Remove a node from the cluster", cobra.ExactArgs(1), func(c *client, args []string) error {
 		action := ""
 		if force {
 			action = "?force=true"

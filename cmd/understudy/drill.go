@@ -49,7 +49,7 @@ in each vhost. The node needs free disk space of twice its data, and the memory 
 
 The report goes to standard output, and the SHA-256 of its JSON form into the node's audit log. The exit
 code is 1 if a check has failed. The drill continues if this command is interrupted.`
-	cmd.Example = "  understudy link drill > report.txt\n  understudy link drill --last --json > report.json"
+	cmd.Example = "  understudy standby drill > report.txt\n  understudy standby drill --last --json > report.json"
 	f := cmd.Flags()
 	f.DurationVar(&keep, "keep", 0, "let applications on the node's host use the copy for this long, such as 1h, or until the next drill")
 	f.BoolVar(&last, "last", false, "print the report of the node's last drill instead of running one")

@@ -14,6 +14,17 @@ import (
 )
 
 func failoverCommand() *cobra.Command {
+	cmd := group("failover", "Fail over to the standby, or manage automatic failover", automaticFailoverCommands()...)
+	cmd.AddCommand(replicationStatusCommand(), linkPlan(), promoteCommand())
+	cmd.Long = `Fail over to the standby, or manage automatic failover. Without a subcommand, nothing is changed.
+
+If the primary is lost, run "understudy failover plan" against the standby to see the possible loss, and then
+"understudy failover promote". If the primary is running, use "understudy standby switchover", which loses nothing.
+The subcommands status, plan and promote are the same as those of "understudy standby".`
+	return cmd
+}
+
+func automaticFailoverCommands() []*cobra.Command {
 	var after, length time.Duration
 	var force bool
 	var other string
@@ -47,7 +58,7 @@ From then on, a vhost without a link-confirm policy is synchronous. Run it again
 	resume := verb("resume", "End a pause of automatic failover", cobra.NoArgs, func(c *client, _ []string) error {
 		return c.changeFailover("resume", api.FailoverChange{})
 	})
-	return group("failover", "Manage automatic failover between two sites", enable, disable, pause, resume)
+	return []*cobra.Command{enable, disable, pause, resume}
 }
 
 func forceFlags(cmd *cobra.Command, force *bool, other *string, usage string) {

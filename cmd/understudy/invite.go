@@ -28,7 +28,7 @@ each node of the second site with its usual settings, an empty data directory an
 
 The nodes of both sites make their own keys and pin each other's; nothing is restarted here. The
 invitation admits one cluster. Until then it is a secret: its holder can read all data.`
-	cmd.Example = "  understudy link invite > invitation"
+	cmd.Example = "  understudy standby invite > invitation"
 	cmd.Flags().DurationVar(&valid, "valid", time.Hour, "time within which the second site's nodes must start, such as 30m or 24h")
 	return cmd
 }

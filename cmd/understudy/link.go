@@ -19,11 +19,14 @@ import (
 // promoteTimeout is how long a promotion is waited for.
 const promoteTimeout = 3 * time.Minute
 
-func linkCommand() *cobra.Command {
-	status := verb("status", "Show the state of replication as one node sees it, on the primary or the standby", cobra.NoArgs, linkStatus)
-	return group("link", "Manage replication to a standby cluster, failover and switchover",
-		status, inviteCommand(), linkPlan(), drillCommand(), failoverCommand(), promoteCommand(),
+func standbyCommand() *cobra.Command {
+	return group("standby", "Set up, test and promote a standby cluster at another site",
+		replicationStatusCommand(), inviteCommand(), linkPlan(), drillCommand(), promoteCommand(),
 		switchoverCommand(), cancelSwitchover(), rejoinCommand(), lostTailCommand(), forgetCommand())
+}
+
+func replicationStatusCommand() *cobra.Command {
+	return verb("status", "Show the state of replication as one node sees it, on the primary or the standby", cobra.NoArgs, linkStatus)
 }
 
 func promoteCommand() *cobra.Command {
@@ -47,7 +50,7 @@ func promoteCommand() *cobra.Command {
 			return c.promote("/api/link/promote", nil)
 		})
 	cmd.Long = `Make this standby the primary, permanently. Use it when the primary is lost. If the primary is running, use
-understudy link switchover, which loses nothing; on a terminal, this command then asks for the primary's name first.
+understudy standby switchover, which loses nothing; on a terminal, this command then asks for the primary's name first.
 
 Run it against any node of the standby; repeating it is safe. It returns once clients are served, and reports what may be
 missing. The former primary is fenced as soon as it is reachable.`
@@ -62,7 +65,7 @@ func forgetCommand() *cobra.Command {
 			return c.Delete("/api/link/readers/" + url.PathEscape(args[0]))
 		})
 	cmd.Long = `Stop retaining the log for a standby, a backup or a former primary that is permanently gone, and end its problems.
-Run it on the primary, with a name from understudy link status. If the reader returns, it may need a new initial snapshot.`
+Run it on the primary, with a name from understudy standby status. If the reader returns, it may need a new initial snapshot.`
 	return cmd
 }
 
@@ -78,7 +81,7 @@ func switchoverCommand() *cobra.Command {
 		})
 	cmd.Long = `Make this standby the primary without loss. The primary stops delivering, gives consumers --drain-timeout seconds to
 acknowledge, and fences itself. The standby then promotes itself. The token in --link-token-file must be listed in the
-primary's --link-fence-token-file; understudy link plan checks that.
+primary's --link-fence-token-file; understudy standby plan checks that.
 
 If the switchover cannot complete, or this command is interrupted, it is cancelled and the primary resumes, unless the
 standby has already begun its promotion.`

@@ -100,12 +100,3 @@ func rowsOf[T any](items []T, row func(T) []any) [][]any {
 	}
 	return rows
 }
-
-// listCommands returns the subcommands for the objects in a vhost and for clients.
-func listCommands() []*cobra.Command {
-	return []*cobra.Command{
-		group("queues", "Manage queues", listQueues(), showQueue(), addQueue(), peekMessages(), listUnacked(), moveMessages(),
-			pauseQueue(true), pauseQueue(false), purgeQueue(), deleteQueue()),
-		exchangesCommand(), bindingsCommand(), consumersCommand(), connectionsCommand(),
-	}
-}

@@ -68,16 +68,7 @@ func root() *cobra.Command {
 	cmd.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
 		return console.Usagef("%w (see %s)", err, helpFor(cmd))
 	})
-	cmd.AddCommand(serveCommand(), statusCommand(), membersCommand(), groupsCommand(), linkCommand(),
-		upgradeCommand(), healthCommand(), demoCommand(), fingerprintCommand())
-	cmd.AddCommand(listCommands()...)
-	cmd.AddCommand(accountCommands()...)
-	cmd.AddCommand(sessionsCommand(), policiesCommand(), shovelsCommand(), parametersCommand(),
-		problemsCommand(), historyCommand(), auditCommand(), authCommand())
-	cmd.AddCommand(publishCommand(), getCommand(), consumeCommand(), benchCommand())
-	cmd.AddCommand(migrateCommand(), backupCommand(), restoreCommand(), dumpLogCommand(), recoverCommand())
-	cmd.AddCommand(encryptionCommand())
-	cmd.AddCommand(versionCommand(), preStopCommand(), ctlCommand())
+	addCommands(cmd)
 	acceptCommonForms(cmd)
 	return cmd
 }

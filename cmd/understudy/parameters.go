@@ -13,7 +13,7 @@ import (
 // parametersCommand returns the equivalents of rabbitmqctl's parameter commands.
 func parametersCommand() *cobra.Command {
 	return group("parameters", "Manage vhost parameters: shovels and federation upstreams", listParameters(),
-		setParameter(), clearParameter())
+		setParameter(), alias("clear", deleteParameter()))
 }
 
 func parameterPath(component, vhost, name string) string {
@@ -42,8 +42,8 @@ func setParameter() *cobra.Command {
 	return cmd
 }
 
-func clearParameter() *cobra.Command {
-	return vhostVerb("clear COMPONENT NAME", "Remove a runtime parameter, such as a federation upstream", cobra.ExactArgs(2),
+func deleteParameter() *cobra.Command {
+	return vhostVerb("delete COMPONENT NAME", "Remove a runtime parameter, such as a federation upstream", cobra.ExactArgs(2),
 		func(c *client, vhost string, args []string) error {
 			if err := named(args[1]); err != nil {
 				return err

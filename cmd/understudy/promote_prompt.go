@@ -46,7 +46,7 @@ func (c *client) confirmPromotion(in io.Reader) error {
 		return nil
 	}
 	fmt.Fprintf(c.Progress, "The primary %q is running. If it is not fenced, both clusters will serve clients (split brain),\n"+
-		"and messages that it confirms from now on will be missing here. \"understudy link switchover\" loses nothing.\n"+
+		"and messages that it confirms from now on will be missing here. \"understudy standby switchover\" loses nothing.\n"+
 		"Type the primary's name to promote this standby anyway: ", p.Source)
 	typed, _ := bufio.NewReader(in).ReadString('\n') // the end of input is a wrong name
 	if strings.TrimSpace(typed) != p.Source || p.Source == "" {

@@ -169,3 +169,8 @@ func deleteQueue() *cobra.Command {
 func queuePath(vhost, name string) string {
 	return "/api/queues/" + url.PathEscape(vhost) + "/" + url.PathEscape(name)
 }
+
+func queuesCommand() *cobra.Command {
+	return group("queues", "Manage queues", listQueues(), showQueue(), addQueue(), peekMessages(), listUnacked(), moveMessages(),
+		pauseQueue(true), pauseQueue(false), purgeQueue(), deleteQueue())
+}

@@ -76,7 +76,7 @@ func recoverGroup(cmd *cobra.Command, o node.Options, group uint64, asJSON bool)
 	}
 	return printResult(cmd.OutOrStdout(), asJSON, map[string]any{"group": group, "others": append([]uint64{}, others...)},
 		"This node is now the only voter of group %d. Messages that only the other nodes had are lost.\n"+
-			"Start it, and run \"understudy members remove\" for these nodes: %s. Never start them with their old data again.",
+			"Start it, and run \"understudy nodes delete\" for these nodes: %s. Never start them with their old data again.",
 		group, cmp.Or(console.Joined(others), "none"))
 }
 

@@ -17,8 +17,8 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/tools/offline"
 )
 
-// offlineRejoinFlags are the flags that make link rejoin work on a stopped node's data directory,
-// instead of on a running cluster.
+// offlineRejoinFlags are the flags that make standby rejoin work on a stopped node's data
+// directory, instead of on a running cluster.
 var offlineRejoinFlags = []string{"data", "source", "seed", "link-token-file", "link-tls-ca", "link-tls-cert", "link-tls-key"}
 
 func rejoinCommand() *cobra.Command {
@@ -40,7 +40,7 @@ reaches the promotion, and that the new primary still has its log since then (--
 Otherwise the reason is printed and the node starts from an initial snapshot, as with --seed. A node
 that was lagging when its cluster failed is left unchanged: use another one.
 
-Nothing is deleted. The old data is moved to a sibling directory, for "understudy link lost-tail". Run
+Nothing is deleted. The old data is moved to a sibling directory, for "understudy standby lost-tail". Run
 the command on one node; the others join that node with empty data directories. The commands for this
 are printed. If it is interrupted, run it again.`,
 		Args: arguments(cobra.NoArgs),
@@ -105,8 +105,8 @@ func commandsAfterRejoin(j *offline.Rejoin, id uint64, former string) []string {
 	return []string{
 		fmt.Sprintf("understudy serve --data %s --node-id %d --link-seed %d %s", j.Data, id, id, follow),
 		fmt.Sprintf("understudy serve --data DIR --node-id N --join http://ADMIN-ADDRESS --peer ADDRESS %s", follow),
-		"understudy members promote N --admin-url http://ADMIN-ADDRESS",
-		fmt.Sprintf("understudy link lost-tail --data %s --admin-url URL-OF-THE-NEW-PRIMARY%s", former, keyArguments(j.Program.Keys)),
+		"understudy nodes promote N --admin-url http://ADMIN-ADDRESS",
+		fmt.Sprintf("understudy standby lost-tail --data %s --admin-url URL-OF-THE-NEW-PRIMARY%s", former, keyArguments(j.Program.Keys)),
 	}
 }
 

@@ -13,17 +13,13 @@ import (
 )
 
 func TestSurfaceOfCommands(t *testing.T) {
-	surface.Check(t, "commands.txt", commandLines(root()))
+	surface.Check(t, "commands.txt", commandLines(root(), "understudy"))
 }
 
-// commandLines returns a line for the command, for each alias and flag, and for those of its
-// subcommands.
-func commandLines(cmd *cobra.Command) []string {
-	path := cmd.CommandPath()
+// commandLines returns a line for the command at a path and for each flag, and the lines of its
+// subcommands under each of their names.
+func commandLines(cmd *cobra.Command, path string) []string {
 	lines := []string{path}
-	for _, alias := range cmd.Aliases {
-		lines = append(lines, path+" alias "+alias)
-	}
 	add := func(f *pflag.Flag) {
 		lines = append(lines, path+" --"+f.Name+" "+f.Value.Type())
 		if f.Shorthand != "" {
@@ -33,7 +29,9 @@ func commandLines(cmd *cobra.Command) []string {
 	cmd.LocalFlags().VisitAll(add)
 	cmd.InheritedFlags().VisitAll(add)
 	for _, sub := range cmd.Commands() {
-		lines = append(lines, commandLines(sub)...)
+		for _, name := range append([]string{sub.Name()}, sub.Aliases...) {
+			lines = append(lines, commandLines(sub, path+" "+name)...)
+		}
 	}
 	return lines
 }

@@ -17,20 +17,15 @@ import (
 	"github.com/understudy-mq/understudy/internal/textfile"
 )
 
-// accountCommands returns the subcommands for vhosts, definitions, users and permissions.
-func accountCommands() []*cobra.Command {
-	return []*cobra.Command{
-		vhostsCommand(), definitionsCommand(),
-		group("users", "Manage users", listUsers(),
-			verb("add NAME PASSWORD [TAG...]",
-				"Add a user; if PASSWORD is '-', read it from standard input", cobra.MinimumNArgs(2), addUser),
-			verb("delete NAME", "Delete a user and close its connections", cobra.ExactArgs(1), deleteUser),
-			verb("password NAME PASSWORD",
-				"Change a user's password; if PASSWORD is '-', read it from standard input", cobra.ExactArgs(2), setPassword),
-			verb("tags NAME [TAG...]",
-				"Set a user's tags: administrator, monitoring, policymaker, management, impersonator", cobra.MinimumNArgs(1), setTags)),
-		permissionsCommand(),
-	}
+func usersCommand() *cobra.Command {
+	return group("users", "Manage users", listUsers(),
+		verb("add NAME PASSWORD [TAG...]",
+			"Add a user; if PASSWORD is '-', read it from standard input", cobra.MinimumNArgs(2), addUser),
+		verb("delete NAME", "Delete a user and close its connections", cobra.ExactArgs(1), deleteUser),
+		verb("password NAME PASSWORD",
+			"Change a user's password; if PASSWORD is '-', read it from standard input", cobra.ExactArgs(2), setPassword),
+		verb("tags NAME [TAG...]",
+			"Set a user's tags: administrator, monitoring, policymaker, management, impersonator", cobra.MinimumNArgs(1), setTags))
 }
 
 func listUsers() *cobra.Command {
@@ -64,10 +59,10 @@ func permissionsCommand() *cobra.Command {
 				p := api.Permission{User: args[0], Vhost: vhost, Configure: args[1], Write: args[2], Read: args[3]}
 				return c.Put(permissionPath("permissions", vhost, args[0]), p)
 			}),
-		vhostVerb("clear USER", "Revoke a user's permissions in a vhost", cobra.ExactArgs(1),
+		alias("clear", vhostVerb("delete USER", "Revoke a user's permissions in a vhost", cobra.ExactArgs(1),
 			func(c *client, vhost string, args []string) error {
 				return c.Delete(permissionPath("permissions", vhost, args[0]))
-			}),
+			})),
 		topicsCommand())
 }
 
@@ -80,14 +75,15 @@ func topicsCommand() *cobra.Command {
 				p := api.TopicPermission{User: args[0], Vhost: vhost, Exchange: args[1], Write: args[2], Read: args[3]}
 				return c.Put(permissionPath("topic-permissions", vhost, args[0]), p)
 			}),
-		vhostVerb("clear USER [EXCHANGE]", "Remove a user's topic permissions, for one exchange or for all", cobra.RangeArgs(1, 2),
+		alias("clear", vhostVerb("delete USER [EXCHANGE]",
+			"Remove a user's topic permissions, for one exchange or for all", cobra.RangeArgs(1, 2),
 			func(c *client, vhost string, args []string) error {
 				path := permissionPath("topic-permissions", vhost, args[0])
 				if len(args) > 1 {
 					path += "/" + url.PathEscape(args[1])
 				}
 				return c.Delete(path)
-			}))
+			})))
 }
 
 func permissionPath(kind, vhost, user string) string {

@@ -1,7 +1,7 @@
 # Automatic failover for the pair in compose.standby.yaml, with etcd as the witness. On one host this
 # is for trying it out: in production the witness is at a third location.
 #   docker compose -f compose.yaml -f compose.standby.yaml -f compose.witness.yaml up -d
-#   UNDERSTUDY_USER=admin:PASSWORD understudy link failover enable
+#   UNDERSTUDY_USER=admin:PASSWORD understudy failover enable
 # Then kill node1, node2 and node3. The standby takes over, and they rejoin when you start them again.
 x-witnessed: &witnessed
   environment:

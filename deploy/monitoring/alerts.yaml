@@ -86,7 +86,7 @@ groups:
         for: 10s
         annotations:
           summary: "Standby {{ $labels.cluster_id }} cannot reach its primary"
-          remedy: "Repair the primary or the network, or fail over with understudy link promote."
+          remedy: "Repair the primary or the network, or fail over with understudy standby promote."
 
       - alert: UnderstudyReplicationStopped
         expr: max by (cluster_id, problem, severity, nodes) (understudy_problem{problem=~"standby-absent|link-refused|link-halted|hold-running-out"})
@@ -132,7 +132,7 @@ groups:
           severity: warning
         annotations:
           summary: "Automatic failover is not possible for cluster {{ $labels.cluster_id }}"
-          remedy: "Run understudy link status, which begins with the reason. Restore the standby and the witness."
+          remedy: "Run understudy standby status, which begins with the reason. Restore the standby and the witness."
 
       - alert: UnderstudyNotProtected
         expr: |
@@ -143,7 +143,7 @@ groups:
           severity: critical
         annotations:
           summary: "Automatic failover is not possible for cluster {{ $labels.cluster_id }}"
-          remedy: "Run understudy link status, which begins with the reason. Restore the standby and the witness."
+          remedy: "Run understudy standby status, which begins with the reason. Restore the standby and the witness."
 
       - alert: UnderstudySplitBrain
         expr: max by (cluster_id, problem, severity, nodes) (understudy_problem{problem="split-brain"})
@@ -157,7 +157,7 @@ groups:
         for: 30s
         annotations:
           summary: "A former primary has not rejoined as a standby"
-          remedy: "Recover its unreplicated messages with understudy link lost-tail, then run understudy link rejoin against the promoted cluster."
+          remedy: "Recover its unreplicated messages with understudy standby lost-tail, then run understudy standby rejoin against the promoted cluster."
 
       - alert: UnderstudyBridgeStuck
         expr: max by (cluster_id, problem, severity, nodes) (understudy_problem{problem=~"bridge-down|bridge-waiting|bridge-set-aside"})

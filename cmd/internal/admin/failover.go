@@ -59,7 +59,7 @@ func (h *Handler) failoverForbidsStop() string {
 		return ""
 	}
 	return "the primary cannot use the witness, so it serves only while the standby answers: " +
-		"repair the witness, wait 30 seconds, or run `understudy link failover pause`"
+		"repair the witness, wait 30 seconds, or run `understudy failover pause`"
 }
 
 // standbyTimeout is how long the answer to a change waits for the standby.
@@ -72,7 +72,7 @@ var siteOnly = []string{
 }
 
 var errUnreplicated = errors.New("the change was made on this site, but the standby does not have it yet, so a failover would undo it: " +
-	"check `understudy link status`, and repeat the request")
+	"check `understudy standby status`, and repeat the request")
 
 // replicated delays the success of a change until a failover would keep the change.
 func (h *Handler) replicated(next http.Handler) http.Handler {

@@ -50,7 +50,7 @@ var purposes = map[string]string{
 	"/api/sessions/{vhost}/{id}":        "`GET` returns a named session's state; `DELETE` ends the session",
 	"/api/link":                         "this cluster's replication status: its role, the lag, the standbys and backups that read its log, and the log retained for them",
 	"/api/link/promotion":               "the report of this cluster's last promotion from standby to primary",
-	"/api/link/publishes":               "takes a list of messages that a failover left on the former primary, and returns for each whether its publisher has resent it to this cluster. `link lost-tail` uses this to avoid duplicates",
+	"/api/link/publishes":               "takes a list of messages that a failover left on the former primary, and returns for each whether its publisher has resent it to this cluster. `standby lost-tail` uses this to avoid duplicates",
 	"/api/link/readers/{name}":          "stops retaining the log for a standby or backup that is permanently gone",
 	"/api/link/promote":                 "failover: promotes this standby; `?force=true` does so even if automatic failover does not allow it",
 	"/api/link/switchover":              "`POST` starts a switchover to this standby; `DELETE` cancels it. With `?wait=false`, this route and `promote` return 202 at once",

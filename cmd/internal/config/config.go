@@ -280,7 +280,7 @@ func (c *Config) bind(f *pflag.FlagSet) {
 	f.StringVar(&c.PeerTLSKey, "peer-tls-key", c.PeerTLSKey, "private key of --peer-tls-cert (PEM)")
 	f.StringVar(&c.PeerTLSCA, "peer-tls-ca", c.PeerTLSCA, "CA that verifies the other nodes (PEM)")
 	f.StringVar(&c.Link, "link", c.Link, "listen address for replication to standbys and backups (default: once paired, the host of --peer and its port plus 100; with a link token or CA, :7500, on loopback unless it has TLS)")
-	f.StringVar(&c.PairFile, "pair-file", c.PairFile, "file with the output of 'link invite': start an empty cluster as the inviting cluster's standby; ignored once the node is paired")
+	f.StringVar(&c.PairFile, "pair-file", c.PairFile, "file with the output of 'standby invite': start an empty cluster as the inviting cluster's standby; ignored once the node is paired")
 	f.StringVar(&c.LinkAdvertise, "link-advertise", c.LinkAdvertise,
 		"HOST:PORT at which the paired site reaches this node's link port, if not at --link, as behind NAT")
 	f.StringVar(&c.LinkSource, "link-source", c.LinkSource, "replication addresses of the primary's nodes, HOST:LINKPORT,...")

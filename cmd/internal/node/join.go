@@ -148,7 +148,7 @@ func (j *joining) at(ctx context.Context, base string) (api.Cluster, error) {
 		self.Role = api.RoleProxy
 	}
 	for _, m := range cluster.Members {
-		if m.ID == self.ID && m.Address == self.Address && j.cfg.Proxy() { // "members add" may not have named the role
+		if m.ID == self.ID && m.Address == self.Address && j.cfg.Proxy() { // "nodes add" may not have named the role
 			break
 		}
 		if m.ID == j.cfg.NodeID && m.Address == j.cfg.Peer { // an earlier attempt has added this node

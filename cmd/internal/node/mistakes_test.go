@@ -88,7 +88,7 @@ func TestAReplacedDataDirectoryIsNamedWithItsRemedy(t *testing.T) {
 			eventually(t, "the others say: "+x.cause, func() bool {
 				return slices.ContainsFunc(nodes[0].management.Health.Status(t.Context()).Problems, func(p api.Problem) bool {
 					return p.ID == "node-excluded" && p.Node == n.Name() && strings.Contains(p.Why, x.cause) &&
-						strings.Contains(p.Remedy, "members remove 3")
+						strings.Contains(p.Remedy, "nodes delete 3")
 				})
 			})
 			stop(t, n)

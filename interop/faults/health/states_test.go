@@ -17,7 +17,7 @@ type state struct {
 	name         string
 	cause        cause
 	alerts       string // the alerts that must fire, without the prefix Understudy
-	noSwitchover bool   // link plan must not promise a switchover
+	noSwitchover bool   // standby plan must not promise a switchover
 	quick        bool   // the state is also tested without -long
 }
 
@@ -104,5 +104,5 @@ func standbyGone(t *testing.T, r *rig) (expectation, func()) {
 	if r.prometheus != nil {
 		r.prometheus.scrape(t, r)
 	}
-	return sides(want{problem: "standby-absent", says: "link forget " + s.Replication[0].Name}, want{}), func() { run(t, forget...) }
+	return sides(want{problem: "standby-absent", says: "standby forget " + s.Replication[0].Name}, want{}), func() { run(t, forget...) }
 }

@@ -92,14 +92,14 @@ func TestABadInvitationIsRefusedWithItsCauseAndRemedy(t *testing.T) {
 	second := site(t, 1, 0)
 	n := second.Node(1)
 	wantRefused(t, n, write(t, string(text[:len(text)-20])), "truncated", "copy the whole file")
-	wantRefused(t, n, write(t, "a token of the tests"), "not an invitation", "link invite")
-	wantRefused(t, n, write(t, ""), "empty", "link invite")
+	wantRefused(t, n, write(t, "a token of the tests"), "not an invitation", "standby invite")
+	wantRefused(t, n, write(t, ""), "empty", "standby invite")
 	harness.Eventually(t, func(context.Context) error { return expiredBy(expiring) })
-	wantRefused(t, n, expiring, "expired at", "link invite")
+	wantRefused(t, n, expiring, "expired at", "standby invite")
 
 	awaitStandby(t, first, start(t, second, "--pair-file", file)) // the refused attempts have left no state that prevents pairing
 	third := site(t, 1, 0)
-	wantRefused(t, third.Node(1), file, "already been used", "link invite")
+	wantRefused(t, third.Node(1), file, "already been used", "standby invite")
 	wantRefused(t, site(t, 2, 0).Node(2), file, "already been used by another cluster")
 	_, errs, _ := run(t, n, "link", "invite")
 	wantText(t, errs, "is a standby", "primary")
@@ -108,7 +108,7 @@ func TestABadInvitationIsRefusedWithItsCauseAndRemedy(t *testing.T) {
 	first.KillAll()
 	must(t, os.RemoveAll(first.Node(1).Data))
 	invite(t, start(t, first)) // another cluster at the same address
-	wantRefused(t, third.Node(1), unused, "another cluster answers", "link invite")
+	wantRefused(t, third.Node(1), unused, "another cluster answers", "standby invite")
 	first.KillAll()
 	wantRefused(t, first.Node(1), file, "must start empty")
 

@@ -24,10 +24,10 @@ func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 // command, with the test that covers each. Their flags are still checked.
 var elsewhere = map[string]string{
 	"make demo":                                     "cmd/understudy runs the demo",
-	"understudy link failover":                      "interop/faults/witness starts the stores",
+	"understudy failover":                      "interop/faults/witness starts the stores",
 	`echo '{"resource_server_id"`:                   "interop/product/identity starts a provider",
-	"understudy members replace":                    "interop/faults/growth replaces nodes",
-	"understudy members drain":                      "interop/faults/growth drains nodes",
+	"understudy nodes replace":                    "interop/faults/growth replaces nodes",
+	"understudy nodes drain":                      "interop/faults/growth drains nodes",
 	"make release":                                  "interop/product/release makes a release",
 	"sudo apt install":                              "interop/product/release installs the package",
 	"echo 'PASSWORD' | sudo":                        "interop/product/release installs the package",
@@ -167,7 +167,7 @@ func follow(t *testing.T, p *page, start prerequisite) {
 
 // query matches the manual's code blocks that only report a state, and may have to wait for it.
 var query = regexp.MustCompile(
-	`^(export .*\n)?understudy (status|problems|members list|shovels list|groups plan|link status|link plan)\b.*\n$|understudy auth explain`)
+	`^(export .*\n)?understudy (status|problems|nodes list|shovels list|groups plan|standby status|standby plan)\b.*\n$|understudy auth explain`)
 
 // compare runs a block and compares its output with the page's. A query is repeated until it
 // matches. The function run appends its argument to the block's last command.

@@ -109,7 +109,7 @@ func (s *sites) awaitVoters(hosts []string) {
 	for _, host := range hosts {
 		s.awaitReady(loopbackOf(host) + ":" + s.ports["15692"])
 	}
-	list := "understudy members list --admin-url https://" + hosts[0] + ":15672 --admin-ca ca.crt --user admin:PASSWORD 2>&1 || true"
+	list := "understudy nodes list --admin-url https://" + hosts[0] + ":15672 --admin-ca ca.crt --user admin:PASSWORD 2>&1 || true"
 	err := harness.Await(harness.Patience, func(context.Context) error {
 		if members := s.run(list, localhost); strings.Count(members, " voter") != len(hosts) {
 			return fmt.Errorf("the members are\n%s", members)

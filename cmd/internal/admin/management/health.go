@@ -121,7 +121,7 @@ func (h *Health) Forget(ctx context.Context, name string) error {
 		}
 	}
 	if !slices.Contains(slices.Collect(maps.Values(answers)), true) {
-		return api.NotFound{Err: fmt.Errorf("no log is retained for %q: understudy link status lists the names", name)}
+		return api.NotFound{Err: fmt.Errorf("no log is retained for %q: understudy standby status lists the names", name)}
 	}
 	return nil
 }

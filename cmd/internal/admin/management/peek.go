@@ -111,7 +111,7 @@ func (c *Cluster) peekMessages(vhost, queue string, p api.Peek, barred core.Repo
 	defer cancel()
 	if c.o.Standby.AwaitStandby(ctx, c.groupOf(home.Group), vhost) != nil {
 		return api.Peeked{}, api.Unavailable{Err: fmt.Errorf(
-			"vhost '%s' has link-confirm: sync, and the standby did not catch up within %v: see understudy link status", vhost, controlTimeout)}
+			"vhost '%s' has link-confirm: sync, and the standby did not catch up within %v: see understudy standby status", vhost, controlTimeout)}
 	}
 	return out, nil
 }

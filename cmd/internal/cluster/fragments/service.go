@@ -152,7 +152,7 @@ func (s *Service) through(ctx context.Context, v session.Fragmented, change func
 	}
 	for _, group := range v.Fragments.Groups() {
 		if err := s.o.AwaitStandby(ctx, group, v.Name); err != nil {
-			return fmt.Errorf("vhost '%s' waits for its standby (see understudy link status); %s", v.Name, inDoubt)
+			return fmt.Errorf("vhost '%s' waits for its standby (see understudy standby status); %s", v.Name, inDoubt)
 		}
 	}
 	return nil

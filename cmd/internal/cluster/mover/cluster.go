@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	// smallCluster is the number of voters below which a cluster grows only by "members promote".
+	// smallCluster is the number of voters below which a cluster grows only by "nodes promote".
 	smallCluster = 3
 	// settleTime is how long this node may take to hear of a change in a remote group.
 	settleTime = 2 * time.Second

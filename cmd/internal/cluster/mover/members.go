@@ -76,7 +76,7 @@ func (s *Service) PromoteMember(ctx context.Context, id uint64) error {
 	case v.Nodes[id].Proxy:
 		return fmt.Errorf("node %d is a proxy, which holds no replicas and has no vote: restart it with --role replica first", id)
 	case v.Nodes[id].Draining:
-		return fmt.Errorf("node %d is draining: end that with \"understudy members drain --cancel %d\" first", id, id)
+		return fmt.Errorf("node %d is draining: end that with \"understudy nodes drain --cancel %d\" first", id, id)
 	}
 	if err := s.set.Node().Change(ctx, groups.System, replication.Promote, id, ""); err != nil {
 		return err

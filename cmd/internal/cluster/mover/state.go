@@ -40,7 +40,7 @@ type member struct {
 	// ReplacedBy is the node that was added to replace this draining one, or 0. It is set from feature
 	// level 4 on.
 	ReplacedBy uint64 `json:"replaced_by,omitempty"`
-	// Active is false for a learner that waits for "members promote" in a cluster of fewer than
+	// Active is false for a learner that waits for "nodes promote" in a cluster of fewer than
 	// three.
 	Active bool `json:"active,omitempty"`
 }

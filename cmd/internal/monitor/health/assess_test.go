@@ -181,7 +181,7 @@ type state struct {
 }
 
 var states = append(placementStates, []state{
-	{"node-silent", "members remove 2", changes{dead(2)}},
+	{"node-silent", "nodes delete 2", changes{dead(2)}},
 	{"no-leader!", "No quorum: 1 of 3 nodes reachable understudy@1 cannot reach understudy@2 and understudy@3",
 		changes{dead(2, 3), leaderless, shovelDown}},
 	{"node-silent", "", changes{dead(2), func(f *Facts) { f.Accepted = []string{api.ProblemNodeSilent} }}},
@@ -245,7 +245,9 @@ var states = append(placementStates, []state{
 		f.Bridges = make([]bridge.Status, 1)
 		f.Bridges[0].Aside.Messages = 2
 	}}},
-	{"backup-stale", "link forget backup-b", changes{backup(20), func(f *Facts) { f.BackupAge, f.BackupAgeMax = new(21.0), time.Second }}},
+	{"backup-stale", "standby forget backup-b", changes{backup(20), func(f *Facts) {
+		f.BackupAge, f.BackupAgeMax = new(21.0), time.Second
+	}}},
 	{"backup-stale", "is 2h0m0s old", changes{func(f *Facts) { f.BackupAge, f.BackupAgeMax = new(7200.0), time.Hour }}},
 	{"backup-stale", "No backup is known", changes{func(f *Facts) { f.BackupAgeMax = time.Hour }}},
 	{"hold-running-out", "begins another backup", changes{backup(1801)}},
@@ -268,7 +270,7 @@ var states = append(placementStates, []state{
 	{"hold-running-out!", "silent for", changes{standbyGone, func(f *Facts) {
 		f.Link.Readers[0].Holding, f.Link.Readers[0].Reason = false, "silent for 1h"
 	}}},
-	{"standby-absent", "link rejoin", changes{former}},
+	{"standby-absent", "standby rejoin", changes{former}},
 	{"lost-tail", "confirmed after 2001-09-09T01:46:40Z", changes{former, func(f *Facts) {
 		f.Link.Failover = &api.Promotion{At: 2e12, Groups: []api.PromotionGroup{{MissingSince: new(start.UnixMilli())}}}
 	}}},
@@ -286,7 +288,7 @@ var states = append(placementStates, []state{
 	}}},
 	{"lost-tail-file", "/data/lost-tail-x.jsonl", changes{func(f *Facts) { f.LostTails = []string{"/data/lost-tail-x.jsonl"} }}},
 	{"fenced", "Cluster new was promoted", changes{fenced, standbyGone, shovelDown, policy(-1, false)}},
-	{"fenced!", "link cancel", changes{func(f *Facts) { f.Fence.Fenced = true }}},
+	{"fenced!", "standby cancel", changes{func(f *Facts) { f.Fence.Fenced = true }}},
 	{"lost-tail!", "at least 1474 messages", changes{fenced, on(2, fenced, func(f *Facts) { f.Link.Unreplicated = 1474 })}},
 
 	{"primary-unreachable!", "for 4m7s: connection refused. A failover now loses at most", changes{

@@ -30,7 +30,7 @@ func staleBackups(f *Facts) (found []api.Problem) {
 			Why: fmt.Sprintf("It has not called for %v. The log is retained for it for %v (--link-hold-seconds).",
 				rounded(r.Silent), f.Link.Retention),
 			Remedy: "Start understudy backup run again. Within the retention it resumes; later it begins another backup, which leaves a gap. " +
-				"If it is not needed: understudy link forget " + r.Name,
+				"If it is not needed: understudy standby forget " + r.Name,
 		}
 		if duration(r.Silent) > f.Link.Retention/2 {
 			p.ID, p.Node = api.ProblemHold, f.name()

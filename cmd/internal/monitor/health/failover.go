@@ -20,7 +20,7 @@ func automaticFailover(f *Facts) (found []api.Problem) {
 	case a.Paused:
 		p := api.Problem{
 			ID: api.ProblemFailoverPaused, Severity: api.Warning, What: "Automatic failover is paused",
-			Why: "The standby does not take over until the pause is ended.", Remedy: "On the primary, run: understudy link failover resume",
+			Why: "The standby does not take over until the pause is ended.", Remedy: "On the primary, run: understudy failover resume",
 		}
 		if a.PausedUntil != 0 {
 			p.Why = "The standby does not take over until " + time.UnixMilli(a.PausedUntil).UTC().Format(time.RFC3339) + "."
@@ -30,7 +30,7 @@ func automaticFailover(f *Facts) (found []api.Problem) {
 		p := api.Problem{
 			ID: api.ProblemExposed, Severity: api.Warning, What: "The pair is not protected by automatic failover", Why: a.Summary,
 			Remedy: "Bring back the standby, its nodes and the witness; protection then resumes by itself. " +
-				"If the primary is lost meanwhile, run on the standby: understudy link promote --force",
+				"If the primary is lost meanwhile, run on the standby: understudy standby promote --force",
 		}
 		if f.Now.Sub(time.UnixMilli(a.Since)) >= exposedCritical {
 			p.Severity = api.Critical
@@ -52,7 +52,7 @@ func automaticFailover(f *Facts) (found []api.Problem) {
 	default:
 		p.ID, p.Severity, p.What = api.ProblemWitnessRewound, api.Critical, "The witness returns a wrong record to "+f.name()
 		p.Remedy = "Check that all nodes have the same --witness, and that nothing restores or overwrites its key. " +
-			"Then run on the primary: understudy link failover enable"
+			"Then run on the primary: understudy failover enable"
 	}
 	return append(found, p)
 }

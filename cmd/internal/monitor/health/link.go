@@ -39,11 +39,11 @@ func splitBrain(f *Facts) []api.Problem {
 		ID: api.ProblemSplitBrain, Severity: api.Critical, What: "Split brain: two clusters may be serving clients",
 		Why: sentence("The reason: " + f.Link.SplitBrain),
 		Remedy: "Stop the former primary, or let the promoted cluster fence it: that needs the network and a token of its --link-fence-token-file. " +
-			"Then list its unreplicated messages: understudy link lost-tail. If it is permanently lost, restart the promoted nodes without --link-source.",
+			"Then list its unreplicated messages: understudy standby lost-tail. If it is permanently lost, restart the promoted nodes without --link-source.",
 	}}
 }
 
-const rejoinRemedy = "make it a standby of the promoted cluster: understudy link rejoin"
+const rejoinRemedy = "make it a standby of the promoted cluster: understudy standby rejoin"
 
 func fencedCluster(f *Facts) []api.Problem {
 	if f.role() != api.RoleFenced {
@@ -52,13 +52,13 @@ func fencedCluster(f *Facts) []api.Problem {
 	p := api.Problem{
 		ID: api.ProblemFenced, Severity: api.Warning, What: "This cluster is fenced and serves no clients",
 		Why:    "Cluster " + f.Fence.By.Cluster + " was promoted in its place.",
-		Remedy: "Send clients to the promoted cluster. After a failover, check for unreplicated messages with understudy link lost-tail. Then " + rejoinRemedy,
+		Remedy: "Send clients to the promoted cluster. After a failover, check for unreplicated messages with understudy standby lost-tail. Then " + rejoinRemedy,
 	}
 	switch n := f.Link.Unreplicated; {
 	case f.Fence.By.Number == 0:
 		p.Severity = api.Critical
 		p.Why = "It was fenced for a switchover, and the standby has not reported its promotion."
-		p.Remedy = "On the standby, check understudy link status. Complete the switchover there, or run: understudy link cancel"
+		p.Remedy = "On the standby, check understudy standby status. Complete the switchover there, or run: understudy standby cancel"
 	case f.Link.Lossless:
 		p.Why += " It has every message that was confirmed here."
 		p.Remedy = "Send clients to the promoted cluster. This cluster is about to rejoin as its standby."
@@ -68,7 +68,7 @@ func fencedCluster(f *Facts) []api.Problem {
 		p.What = "This cluster is fenced and has unreplicated messages"
 		p.Why += fmt.Sprintf(" It lacks at least %d %s published here.",
 			n, plural(int(min(n, 2)), "message that was", "messages that were"))
-		p.Remedy = "Save or replay them with understudy link lost-tail. Then " + rejoinRemedy
+		p.Remedy = "Save or replay them with understudy standby lost-tail. Then " + rejoinRemedy
 	}
 	return []api.Problem{p}
 }

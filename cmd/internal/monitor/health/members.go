@@ -178,7 +178,7 @@ func unreachableNodes(f *Facts) (found []api.Problem) {
 			ID: api.ProblemNodeSilent, Severity: api.Warning, Node: api.NodeName(m.ID), What: api.NodeName(m.ID) + " is unreachable",
 			Why: fmt.Sprintf("It has not answered at %s for %v. It is stopped, frozen or cut off.%s",
 				m.Address, m.Silence.Round(time.Second), f.dispensable(m)),
-			Remedy: fmt.Sprintf("Start the node, or repair the network. If it is permanently lost: understudy members remove %d", m.ID),
+			Remedy: fmt.Sprintf("Start the node, or repair the network. If it is permanently lost: understudy nodes delete %d", m.ID),
 		})
 	}
 	return found

@@ -137,7 +137,7 @@ func unpromotedNodes(f *Facts) (found []api.Problem) {
 		found = append(found, api.Problem{
 			ID: api.ProblemUnpromoted, Severity: api.Warning, Node: name, What: name + " has joined, but is not a voter",
 			Why:    "A cluster with fewer than three voters tolerates no failure, and promotes no new node by itself.",
-			Remedy: fmt.Sprintf("Once three nodes run: understudy members promote %d", m.ID),
+			Remedy: fmt.Sprintf("Once three nodes run: understudy nodes promote %d", m.ID),
 		})
 	}
 	return found
@@ -189,7 +189,7 @@ func blockedDrains(f *Facts) (found []api.Problem) {
 			found = append(found, api.Problem{
 				ID: api.ProblemDrainBlocked, Severity: api.Warning, Node: name, What: "The drain of " + name + " cannot finish",
 				Why:    sentence("The reason: " + err.Error()),
-				Remedy: fmt.Sprintf("Start or add a node, or cancel the drain: understudy members drain %d --cancel", n.ID),
+				Remedy: fmt.Sprintf("Start or add a node, or cancel the drain: understudy nodes drain %d --cancel", n.ID),
 			})
 		}
 	}
@@ -220,7 +220,7 @@ func lostWrites(f *Facts) (found []api.Problem) {
 			What: fmt.Sprintf("Raft group %d may have lost its last 100 ms of confirmed messages", g.ID),
 			Why: fmt.Sprintf("Its rule has sync: memory, and the hosts of a majority of its replicas failed together. It continued from the longest log at %s.",
 				g.LostAt.UTC().Format(time.RFC3339)),
-			Remedy: "Publish the messages from just before the failure again. Check the standby, which may need a new initial snapshot: understudy link status",
+			Remedy: "Publish the messages from just before the failure again. Check the standby, which may need a new initial snapshot: understudy standby status",
 		})
 	}
 	return found

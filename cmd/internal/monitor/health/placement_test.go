@@ -85,7 +85,7 @@ var placementStates = []state{
 		f.Placement.Rules, _ = placement.Parse([]byte(`{"default": {"leaders": ["x"]}}`))
 	}}},
 	{"rule-unmet", "must be an object", changes{func(f *Facts) { f.Placement.RulesError = "placement: must be an object" }}},
-	{"node-not-promoted", "members promote 3", changes{func(f *Facts) { f.Members[2].Voter = false }}},
+	{"node-not-promoted", "nodes promote 3", changes{func(f *Facts) { f.Members[2].Voter = false }}},
 	{"move-stuck", "1h0m0s ago, and its step is copying (group 2: move a replica from node 4 to node 1", changes{grown, moving(time.Hour)}},
 	{"drain-blocked drain-blocked drain-blocked", "only 2 can hold replicas", changes{grown, draining(3, 4, 5), placed}},
 	{"recent-writes-lost", "group 1 may have lost", changes{on(2, lostAt(time.Hour)), on(3, lostAt(time.Minute))}},

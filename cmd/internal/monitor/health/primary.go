@@ -99,7 +99,7 @@ func absentStandby(name string, r *Reader) api.Problem {
 		ID: api.ProblemStandbyAbsent, Severity: api.Warning, About: name, What: "The standby is not connected",
 		Why: name + " is not connected.",
 		Remedy: "Start the standby, or repair its path to the link port. If it has been promoted, stop this cluster. " +
-			"If it is permanently gone: understudy link forget " + name,
+			"If it is permanently gone: understudy standby forget " + name,
 	}
 	if r != nil {
 		p.Why = fmt.Sprintf("%s has not called for %v.", name, rounded(r.Silent))
@@ -120,7 +120,7 @@ func laggingStandby(r *Reader) api.Problem {
 
 // formerPrimary describes a former primary that has not returned as a standby.
 func formerPrimary(l *Link, r *Reader) api.Problem {
-	forget := ". If it is not to return: understudy link forget " + r.Name
+	forget := ". If it is not to return: understudy standby forget " + r.Name
 	if l.Failover == nil {
 		return api.Problem{
 			ID:       api.ProblemStandbyAbsent,
@@ -128,14 +128,14 @@ func formerPrimary(l *Link, r *Reader) api.Problem {
 			About:    r.Name,
 			What:     "The former primary has not rejoined as a standby",
 			Why:      "Until it does, this cluster has no standby.",
-			Remedy:   "Start it; without automatic failover, then run here: understudy link rejoin" + forget,
+			Remedy:   "Start it; without automatic failover, then run here: understudy standby rejoin" + forget,
 		}
 	}
 	return api.Problem{
 		ID: api.ProblemLostTail, Severity: api.Warning, About: r.Name, What: "The former primary may have unreplicated messages",
 		Why: strings.TrimSpace("This cluster was promoted without a switchover, and has no standby now. " +
 			recoveryPoint(l.Failover) + " " + l.Failover.PullWarning()),
-		Remedy: "Recover them with understudy link lost-tail, then run here: understudy link rejoin" + forget,
+		Remedy: "Recover them with understudy standby lost-tail, then run here: understudy standby rejoin" + forget,
 	}
 }
 
@@ -208,7 +208,7 @@ func blockedConfirms(l *Link, blocked []Policy) api.Problem {
 	}
 	if l.Automatic != nil && slices.ContainsFunc(blocked, func(p Policy) bool { return p.Degrade >= 0 }) {
 		p.Why = "With automatic failover they wait for the standby, until the witness has recorded that it may not take over. " + cause.Why
-		p.Remedy = "Bring back the standby or the witness. Only if the standby is certainly down: understudy link failover disable --force"
+		p.Remedy = "Bring back the standby or the witness. Only if the standby is certainly down: understudy failover disable --force"
 	}
 	return p
 }
@@ -247,7 +247,7 @@ func (l *Link) cause(name string) api.Problem {
 	case r != nil && r.Kind == KindFormerPrimary:
 		return api.Problem{
 			Why:    "The former primary has not rejoined as a standby.",
-			Remedy: "Start it, then run here: understudy link rejoin",
+			Remedy: "Start it, then run here: understudy standby rejoin",
 		}
 	}
 	return absentStandby(name, r)

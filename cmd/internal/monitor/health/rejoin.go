@@ -28,6 +28,6 @@ func lostTailFiles(f *Facts) []api.Problem {
 		ID: api.ProblemLostTailFile, Severity: api.Warning, Node: api.NodeName(f.Self),
 		What:   api.NodeName(f.Self) + " saved unreplicated messages when it rejoined",
 		Why:    "They are in " + strings.Join(f.LostTails, ", ") + ". They may never have been confirmed.",
-		Remedy: review + ", replay them with understudy link lost-tail if necessary, and then move the files away on every node.",
+		Remedy: review + ", replay them with understudy standby lost-tail if necessary, and then move the files away on every node.",
 	}}
 }

@@ -113,7 +113,7 @@ func standbySide(f *Facts) (found []api.Problem) {
 			"Give the standby a new initial snapshot: start its nodes with empty data directories.")
 	case s.State == api.ReplicationDisconnected:
 		add(api.ProblemPrimaryUnreachable, api.Critical, "The primary is unreachable from ", l.silence()+l.consequences(),
-			"Start the primary, or repair the network. If the primary is lost, make sure that it is stopped, and fail over: understudy link promote")
+			"Start the primary, or repair the network. If the primary is lost, make sure that it is stopped, and fail over: understudy standby promote")
 	case s.State == api.ReplicationLagging && !l.otherHasNoQuorum():
 		add(api.ProblemStandbyLagging, api.Warning, fmt.Sprintf("The replication lag is %v on ", rounded(*s.LagSeconds)),
 			l.backlog(s.LagEntries), lagRemedy)

@@ -31,7 +31,7 @@ func (m *Metrics) WatchPlacement(read func() Placement) error {
 	return m.registry.Register(contained{&placementCollector{
 		read:     read,
 		info:     desc("node_info", "Always 1, with this node's zone and its role: replica or proxy.", "zone", "role"),
-		draining: desc("node_draining", "1 from members drain until this node is removed or the drain is cancelled."),
+		draining: desc("node_draining", "1 from nodes drain until this node is removed or the drain is cancelled."),
 		replicas: desc("node_replicas", "Data groups that have a replica on this node."),
 		leaders:  desc("node_leaders", "Data groups that this node leads."),
 		moves:    desc("node_moves", "Moves of a replica or a leader in progress, to or from this node."),

@@ -104,14 +104,14 @@ func (d *run) replication(ctx context.Context) (string, error) {
 
 func following(l api.Link) (lag float64, err error) {
 	if l.Role != "standby" || len(l.Groups) == 0 {
-		return 0, errors.New("this node does not replicate from a primary: see `understudy link status`")
+		return 0, errors.New("this node does not replicate from a primary: see `understudy standby status`")
 	}
 	for _, g := range l.Groups {
 		switch {
 		case g.Error != nil:
 			return 0, fmt.Errorf("group %d is %s: %s", g.Group, g.State, *g.Error)
 		case g.State == string(link.Halted) || g.ContactAge == nil || *g.ContactAge > followTimeout.Seconds():
-			return 0, fmt.Errorf("group %d has no contact with the primary: see `understudy link status`", g.Group)
+			return 0, fmt.Errorf("group %d has no contact with the primary: see `understudy standby status`", g.Group)
 		}
 		lag = max(lag, g.LagSeconds)
 	}

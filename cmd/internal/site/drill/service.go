@@ -104,7 +104,7 @@ func (s *Service) BeginDrill(ctx context.Context, by string, n api.NewDrill) (ap
 		return api.Drill{}, api.Conflict{Err: errors.New("a node that is embedded in another program cannot run a drill")}
 	case s.status.Running:
 		return api.Drill{}, api.Conflict{
-			Err: errors.New("a drill is running on this node: wait for its end, then run `understudy link drill --last`"),
+			Err: errors.New("a drill is running on this node: wait for its end, then run `understudy standby drill --last`"),
 		}
 	}
 	s.status = api.Drill{ID: uuid.NewString(), Running: true, Step: "start"}

@@ -18,7 +18,7 @@ const (
 	invitationPrefix   = "understudy-invitation."
 	invitationFormat   = "1"
 	invitationBytesMax = 256 << 10
-	inviteAgain        = "run `understudy link invite` on the primary for a new one"
+	inviteAgain        = "run `understudy standby invite` on the primary for a new one"
 )
 
 // invitation is the content of --pair-file.
@@ -62,7 +62,7 @@ func parseInvitation(text string) (v invitation, err error) {
 	case text == "":
 		return v, errors.New("the file is empty: " + inviteAgain)
 	case !ok && !strings.HasPrefix(invitationPrefix, text):
-		return v, errors.New("the file is not an invitation: it must hold the output of `understudy link invite`")
+		return v, errors.New("the file is not an invitation: it must hold the output of `understudy standby invite`")
 	case len(parts) != 3 || parts[2] != checksum(parts[1]):
 		return v, errDamaged
 	case parts[0] != invitationFormat:

@@ -180,7 +180,7 @@ func (s *Service) drive(ctx context.Context, d *driver) {
 				return
 			}
 			p.Reason = fmt.Sprintf("the groups %.200s may have unreplicated messages that were not exported: "+
-				"too few of their nodes have rejoined with the log; run understudy link lost-tail on any other", fmt.Sprint(ids))
+				"too few of their nodes have rejoined with the log; run understudy standby lost-tail on any other", fmt.Sprint(ids))
 			s.log.Warn("the former primary's log was not examined completely", "groups", ids)
 		}
 	}

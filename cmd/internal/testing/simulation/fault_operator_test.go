@@ -104,7 +104,7 @@ func DrainNode(w *World, random *rand.Rand) (end func()) {
 	})
 }
 
-// ReplaceNode is the operation of "understudy members replace". Other faults may strike both nodes.
+// ReplaceNode is the operation of "understudy nodes replace". Other faults may strike both nodes.
 func ReplaceNode(w *World, random *rand.Rand) (end func()) {
 	return alone(w, "placement", func(s *Site) func() {
 		old := Pick(random, s.Nodes)

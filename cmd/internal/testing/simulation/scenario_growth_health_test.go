@@ -100,7 +100,7 @@ func TestTheSecondAndThirdNodeAreAProblemUntilTheyArePromoted(t *testing.T) {
 			w.AwaitReady()
 		}
 		for _, id := range []string{"2", "3"} {
-			s.contact().awaitText("/api/problems", "members promote "+id)
+			s.contact().awaitText("/api/problems", "nodes promote "+id)
 			s.contact().awaitSubmit(http.MethodPost, "/api/cluster/members/"+id+"/promote", "")
 		}
 		s.contact().awaitOnlyProblems()

@@ -56,7 +56,7 @@ func TestASiteShowsThatTheOtherIsRefusedDeadOrGone(t *testing.T) {
 		reader := mustGet[api.Status](n, "/api/status").Replication[0].Name
 		n.mustRefuse(http.MethodDelete, "/api/link/readers/"+reader, "", "is connected")
 		p.standby.killNodes()
-		absent.says = "link forget " + reader
+		absent.says = "standby forget " + reader
 		w.showsUntil(p.bySite(absent, shown{}), func() { n.mustSubmit(http.MethodDelete, "/api/link/readers/"+reader, "") })
 	})
 }
@@ -132,8 +132,8 @@ func TestBothSitesShowAFormerPrimaryUntilItRejoins(t *testing.T) {
 		p.standby.contact().awaitText("/api/link/plan", `"planned":true`)
 		p.standby.contact().mustSubmit(http.MethodPost, "/api/link/switchover", "{}")
 		w.showsUntil(p.bySite(
-			shown{problem: api.ProblemFenced, says: "link rejoin", alert: "FormerPrimary"},
-			shown{problem: api.ProblemStandbyAbsent, says: "link rejoin", alert: "ReplicationStopped"},
+			shown{problem: api.ProblemFenced, says: "standby rejoin", alert: "FormerPrimary"},
+			shown{problem: api.ProblemStandbyAbsent, says: "standby rejoin", alert: "ReplicationStopped"},
 		), p.requestRejoin)
 	})
 }
@@ -145,7 +145,7 @@ func TestBothSitesShowUnreplicatedMessagesUntilTheRejoin(t *testing.T) {
 		p.primary.contact().storeWork(5)
 		p.standby.contact().mustSubmit(http.MethodPost, "/api/link/promote", "")
 		heal()
-		tail := shown{problem: api.ProblemLostTail, says: "link lost-tail", alert: "FormerPrimary"}
+		tail := shown{problem: api.ProblemLostTail, says: "standby lost-tail", alert: "FormerPrimary"}
 		w.showsUntil(p.bySite(tail, tail), p.requestRejoin)
 	})
 }

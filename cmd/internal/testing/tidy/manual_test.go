@@ -14,8 +14,8 @@ import (
 func TestASearchOfTheManualFindsTheAnswer(t *testing.T) {
 	pages := manual.Pages(t)
 	for _, c := range []struct{ term, page, answer string }{
-		{"failover", "standby", "understudy link promote"},
-		{"failback", "standby", "understudy link rejoin"},
+		{"failover", "standby", "understudy standby promote"},
+		{"failback", "standby", "understudy standby rejoin"},
 		{"RPO", "standby", "recovery point objective"},
 		{"RTO", "standby", "recovery time objective"},
 		{"split brain", "standby", "fences the former primary"},

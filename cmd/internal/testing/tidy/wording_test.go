@@ -179,7 +179,7 @@ func TestTheWordingCheckSeparatesPrivateFromStandardSenses(t *testing.T) {
 		{"docs/a.md", "The standby follows its source.", 2},
 		{"docs/a.md", "Clients go\non at the standby after a take-over.", 2},
 		{"docs/a.md", "A shovel reads its source. `--link-source` names the primary.", 0},
-		{"docs/a.md", "Set link-source, then run `understudy link lost-tail`.", 0},
+		{"docs/a.md", "Set link-source, then run `understudy standby lost-tail`.", 0},
 		{"docs/a.md", "A state machine, a certificate authority, a Raft follower, troubleshooting.", 0},
 		{"docs/a.md", "The message goes back to its queue, which holds it.", 0},
 		{"docs/bridges.md", "The source is down.", 0},

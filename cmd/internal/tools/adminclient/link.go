@@ -53,7 +53,7 @@ func (c *Client) RunDrill(n api.NewDrill) (string, error) {
 		time.Sleep(drillPoll)
 		switch err := c.drillStatus(http.MethodGet, nil, &now); {
 		case err != nil:
-			return "", fmt.Errorf("%w; the drill may still finish: see `understudy link drill --last`", err)
+			return "", fmt.Errorf("%w; the drill may still finish: see `understudy standby drill --last`", err)
 		case now.ID != began.ID:
 			return "", fmt.Errorf("%s no longer knows the drill: the node has restarted, or the URL leads to several nodes", c.URL)
 		case !now.Running:

@@ -35,7 +35,7 @@ type sent struct {
 
 func openQuarantine(broker, source, vhost string) (*quarantine, error) {
 	properties := amqp.NewConnectionProperties()
-	properties["connection_name"] = "understudy link lost-tail"
+	properties["connection_name"] = "understudy standby lost-tail"
 	properties["x-session-id"] = "lost-tail of " + source
 	properties["x-session-expiry"] = quarantineKept
 	properties["x-session-on-close"] = "keep"

@@ -10,7 +10,7 @@ grep -q "needs a password" /tmp/said
 understudy --version | grep -F " $3 "
 bash -c '. /usr/share/bash-completion/completions/understudy && complete -p understudy'
 dpkg-deb --fsys-tarfile "$1" | tar -xO ./usr/share/man/man1/understudy.1.gz | gzip -d >/tmp/understudy.1
-grep -F 'members remove ID' /tmp/understudy.1
+grep -F 'nodes delete ID' /tmp/understudy.1
 grep -F '\-\-default\-pass\-file' /tmp/understudy.1
 [ "$(stat -c '%U %G %a' /var/lib/understudy)" = "understudy understudy 700" ]
 [ "$(stat -c '%U %G %a' /etc/understudy/understudy.yaml)" = "root understudy 640" ]

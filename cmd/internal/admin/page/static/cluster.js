@@ -122,5 +122,5 @@ const retentionColumns = [
 const PrimaryDetails = ({ link, status }) => html`
   ${link.holds.length > 0 && html`<${Table} caption="Log retention for standbys and backups" rows=${link.holds} id=${["name"]} columns=${retentionColumns} />`}
   ${status?.role === "primary" && html`<p class="quiet">${status.replication.length > 0
-    ? html`To switch over, open this page on the standby, or run <code>understudy link switchover</code> there.`
-    : html`A standby at another site protects against the loss of this whole cluster. <code>understudy link invite</code> sets one up.`}</p>`}`;
+    ? html`To switch over, open this page on the standby, or run <code>understudy standby switchover</code> there.`
+    : html`A standby at another site protects against the loss of this whole cluster. <code>understudy standby invite</code> sets one up.`}</p>`}`;

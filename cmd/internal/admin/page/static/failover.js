@@ -92,6 +92,6 @@ export function PromotionReport() {
       </${Status}>
       ${!p.nothing_can_be_missing && html`
         <${Table} caption="Possible loss by Raft group" rows=${p.groups} id=${["group"]} columns=${lossColumns} />
-        <p class="quiet"><code>understudy link lost-tail</code> lists the former primary's unreplicated messages.</p>`}
+        <p class="quiet"><code>understudy standby lost-tail</code> lists the former primary's unreplicated messages.</p>`}
     </${Section}>`;
 }

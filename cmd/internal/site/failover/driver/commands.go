@@ -216,7 +216,7 @@ func (d *Driver) Disable(ctx context.Context, force bool) error {
 		})
 		if err == nil && !d.await(ctx, func(s *failover.Site, _ *failover.Node) bool { return !s.On() }) {
 			return api.Unavailable{Err: errors.New("failover stays on until the standby or the witness answers; " +
-				"if the other site is certainly down, use `understudy link failover disable --force`")}
+				"if the other site is certainly down, use `understudy failover disable --force`")}
 		}
 		return err
 	})
@@ -249,7 +249,7 @@ func (d *Driver) Resume(ctx context.Context) error {
 func (d *Driver) whileEnabled(ctx context.Context, run func(context.Context) error) error {
 	return d.command(ctx, func(ctx context.Context, s *failover.Site) error {
 		if !s.State.Settings.Enabled {
-			return conflict("automatic failover is not enabled: run `understudy link failover enable`")
+			return conflict("automatic failover is not enabled: run `understudy failover enable`")
 		}
 		return run(ctx)
 	})
@@ -272,7 +272,7 @@ func (d *Driver) MayPromote(ctx context.Context) error {
 		case !s.Standby, n.Known.Active == s.Cluster:
 			return !s.Standby
 		case n.Heard > begun:
-			reason = "the primary is running; `understudy link switchover` changes the roles without loss"
+			reason = "the primary is running; `understudy standby switchover` changes the roles without loss"
 		case why != "":
 			reason = why
 		default:
@@ -283,6 +283,6 @@ func (d *Driver) MayPromote(ctx context.Context) error {
 	if s = d.refresh(); !s.Standby {
 		return nil
 	}
-	return conflict("automatic failover does not allow a promotion: %s. If the primary is certainly down, use `understudy link promote --force`: "+
+	return conflict("automatic failover does not allow a promotion: %s. If the primary is certainly down, use `understudy standby promote --force`: "+
 		"confirmed messages that this standby lacks are lost, and a primary that is still running may confirm too", reason)
 }

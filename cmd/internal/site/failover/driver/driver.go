@@ -256,7 +256,7 @@ func (d *Driver) readState(st *failover.State) {
 		if value, revision := m.Register(stateRegister); revision != st.Revision {
 			*st = failover.State{Revision: revision}
 			if json.Unmarshal([]byte(value), st) != nil {
-				d.o.Logger.Error("the stored state of automatic failover is corrupt: run `understudy link failover enable` again")
+				d.o.Logger.Error("the stored state of automatic failover is corrupt: run `understudy failover enable` again")
 			}
 		}
 	})

@@ -1,0 +1,133 @@
+package main
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+)
+
+// helpSection is a heading of the program's help, with the commands below it.
+type helpSection struct {
+	title    string
+	commands []*cobra.Command
+}
+
+// helpSections returns the documented commands in the order of the help. A new command needs one
+// line here.
+func helpSections() []helpSection {
+	return []helpSection{
+		{"Get started", []*cobra.Command{
+			serveCommand(),
+			demoCommand(),
+			statusCommand(),
+		}},
+		{"Send and receive messages", []*cobra.Command{
+			publishCommand(),
+			getCommand(),
+			consumeCommand(),
+			benchCommand(),
+		}},
+		{"Queues and routing", []*cobra.Command{
+			queuesCommand(),
+			exchangesCommand(),
+			bindingsCommand(),
+			policiesCommand(),
+			shovelsCommand(),
+			parametersCommand(),
+			vhostsCommand(),
+			definitionsCommand(),
+		}},
+		{"Clients and access", []*cobra.Command{
+			connectionsCommand(),
+			consumersCommand(),
+			sessionsCommand(),
+			usersCommand(),
+			permissionsCommand(),
+			authCommand(),
+		}},
+		{"Monitor and troubleshoot", []*cobra.Command{
+			problemsCommand(),
+			healthCommand(),
+			historyCommand(),
+			auditCommand(),
+		}},
+		{"Manage the cluster", []*cobra.Command{
+			nodesCommand(),
+			groupsCommand(),
+			upgradeCommand(),
+			encryptionCommand(),
+		}},
+		{"Survive a disaster", []*cobra.Command{
+			standbyCommand(),
+			failoverCommand(),
+			backupCommand(),
+			restoreCommand(),
+			recoverCommand(),
+		}},
+		{"Move from RabbitMQ", []*cobra.Command{
+			migrateCommand(),
+			ctlCommand(),
+		}},
+		{"Low-level tools", []*cobra.Command{
+			dumpLogCommand(),
+			fingerprintCommand(),
+			preStopCommand(),
+		}},
+	}
+}
+
+// addCommands adds all subcommands to the root command.
+func addCommands(root *cobra.Command) {
+	sections := helpSections()
+	for _, s := range sections {
+		root.AddCommand(s.commands...)
+	}
+	root.AddCommand(versionCommand())
+
+	link := formerName("link", standbyCommand())
+	link.AddCommand(group("failover", "Manage automatic failover between two sites", automaticFailoverCommands()...))
+	root.AddCommand(link, formerName("members", nodesCommand()))
+
+	standard := (&cobra.Command{}).UsageFunc()
+	root.SetUsageFunc(func(cmd *cobra.Command) error {
+		if cmd.HasParent() {
+			return standard(cmd)
+		}
+		_, err := fmt.Fprint(cmd.OutOrStderr(), overview(sections))
+		return err
+	})
+}
+
+// overview returns the list of commands for the program's help. Cobra's own help would sort each
+// section by name.
+func overview(sections []helpSection) string {
+	var text strings.Builder
+	text.WriteString("Usage:\n  understudy COMMAND [flags]\n")
+	for _, s := range sections {
+		fmt.Fprintf(&text, "\n%s:\n", s.title)
+		for _, cmd := range s.commands {
+			fmt.Fprintf(&text, "  %-15s %s\n", cmd.Name(), cmd.Short)
+		}
+	}
+	return text.String() + `
+About this program:
+  help COMMAND    Explain a command and its flags
+  version         Print the version
+  completion      Print a completion script for a shell
+`
+}
+
+// formerName gives a command the name that earlier releases used, and hides it from the help.
+func formerName(name string, cmd *cobra.Command) *cobra.Command {
+	cmd.Long = fmt.Sprintf("%s.\n\nThis is the former name of \"understudy %s\". It keeps working.", cmd.Short, cmd.Name())
+	cmd.Use = name
+	cmd.Hidden = true
+	return cmd
+}
+
+// alias lets a command also be called by another name.
+func alias(name string, cmd *cobra.Command) *cobra.Command {
+	cmd.Aliases = append(cmd.Aliases, name)
+	return cmd
+}
