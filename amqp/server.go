@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/understudy-mq/understudy/amqp/endpoint"
@@ -43,6 +44,7 @@ type ConnectionInfo = endpoint.Info
 // Server serves AMQP on any number of listeners.
 type Server struct {
 	opts       Options
+	endpoint   atomic.Pointer[endpoint.Options] // for new connections; SetLimits replaces it
 	protocols  []protocol
 	newConn    connMaker
 	handshakes chan struct{} // a slot for each connection that is not open yet
@@ -66,11 +68,22 @@ func New(o Options) *Server {
 	o.Endpoint.Streams = cmp.Or(o.Endpoint.Streams, &endpoint.StreamCounts{})
 	o.Endpoint.EnsureDefaults()
 	spoken, newConn := o.dialect()
-	return &Server{
+	s := &Server{
 		opts: o, protocols: spoken, newConn: newConn,
 		handshakes: make(chan struct{}, o.HandshakesMax), done: make(chan struct{}),
 		listeners: map[net.Listener]struct{}{}, sockets: map[net.Conn]bool{}, conns: map[*endpoint.Conn]struct{}{},
 	}
+	s.endpoint.Store(&s.opts.Endpoint)
+	return s
+}
+
+// SetLimits replaces the Tuning and MaxMessageBytes of Options.Endpoint for new connections.
+func (s *Server) SetLimits(tuning endpoint.Tuning, maxMessageBytes uint64) {
+	o := s.opts.Endpoint
+	o.Tuning = tuning
+	o.MaxMessageBytes = maxMessageBytes
+	o.EnsureDefaults()
+	s.endpoint.Store(&o)
 }
 
 // Streams returns the counts of the deliveries from streams to the server's clients.
@@ -162,7 +175,7 @@ func (s *Server) greet(nc net.Conn, t *tls.Config) *endpoint.Conn {
 		_ = secured.Close()
 		return nil
 	}
-	c := s.newConn(secured, since, &s.opts.Endpoint, speak)
+	c := s.newConn(secured, since, s.endpoint.Load(), speak)
 	if !s.add(nc, c) {
 		_ = secured.Close()
 		return nil

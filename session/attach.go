@@ -217,7 +217,7 @@ func (b *Broker) attachCommand(a Attach, s *Session) (entry.Attach, error) {
 	cmd.Expect = entry.Expect(r.Expect)
 	cmd.KeepInFlight = r.KeepInFlight
 	cmd.KeepOnClose = r.KeepOnClose
-	cmd.SessionsMax = b.o.SessionsMax
+	cmd.SessionsMax = b.sessionsMax.Load()
 	cmd.Address = rand.Text()
 	return cmd, nil
 }
@@ -235,14 +235,15 @@ func (b *Broker) policyOf(a Attach) (core.SessionPolicy, error) {
 // cappedExpiry returns the expiry that a session gets. Bridges and the parts of a connection ask
 // for an expiry that no user chose, so their cap is not reported.
 func (b *Broker) cappedExpiry(a Attach, asked uint32) uint32 {
-	if b.o.ExpiryMax == 0 || asked <= b.o.ExpiryMax {
+	limit := b.expiryMax.Load()
+	if limit == 0 || asked <= limit {
 		return asked
 	}
 	if _, bridge := a.Properties.Get("x-session-bridge"); !bridge && a.Part == nil {
 		limits.SessionExpiry.Report(b.o.Logger, fmt.Sprintf("a session of user '%s' in vhost '%s', which asked for %d s and got %d s",
-			a.User, a.Vhost, asked, b.o.ExpiryMax))
+			a.User, a.Vhost, asked, limit))
 	}
-	return b.o.ExpiryMax
+	return limit
 }
 
 // enter checks the user's access to the vhost, and the user's connection limit.

@@ -16,6 +16,8 @@ type Broker struct {
 	usage     *usage
 	flow      Flow
 	readAhead atomic.Int64 // bytes that all sessions have fetched and not yet sent
+
+	expiryMax, sessionsMax atomic.Uint32
 }
 
 // Stats are counters since the node's start. The state machines have their own (core.Counters).
@@ -25,12 +27,19 @@ type Stats struct{ Attached atomic.Uint64 }
 func New(o Options) *Broker {
 	b := &Broker{o: o, usage: newUsage(&o)}
 	b.o.ensureDefaults()
+	b.SetLimits(b.o.ExpiryMax, b.o.SessionsMax)
 	groups := map[uint64]*group{}
 	for id, s := range o.Submit {
 		groups[id] = b.newGroup(id, s, o.Contents[id])
 	}
 	b.groups.Store(&groups)
 	return b
+}
+
+// SetLimits replaces Options.ExpiryMax and Options.SessionsMax for connections that attach later.
+func (b *Broker) SetLimits(expiryMax, sessionsMax uint32) {
+	b.expiryMax.Store(expiryMax)
+	b.sessionsMax.Store(sessionsMax)
 }
 
 // AddGroup adds a data group that the cluster has gained. Calls must not overlap.

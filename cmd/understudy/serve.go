@@ -8,6 +8,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/host/process"
+	"github.com/understudy-mq/understudy/cmd/internal/monitor/logs"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/telemetry"
 	"github.com/understudy-mq/understudy/cmd/internal/node"
 	"github.com/understudy-mq/understudy/cmd/internal/tools/console"
@@ -24,6 +25,8 @@ Flags override the environment (--node-id is UNDERSTUDY_NODE_ID), which override
 --config. All three take the same forms: sizes such as 16MiB, durations such as 90s or 1h, shares such
 as 60%, yes or no, a bare port for a listen address, and lists as a,b or [a, b]. An empty variable or
 key leaves a number, size or switch unset. Invalid settings are listed together, with exit code 2.
+
+SIGHUP reloads the settings file, as "understudy settings reload" does, and logs the result.
 
 SIGTERM or SIGINT starts a graceful shutdown: connections are closed with 320 (CONNECTION_FORCED),
 leadership is transferred, and the process exits with 0 within --drain-seconds. A second signal ends
@@ -56,21 +59,24 @@ it immediately.`,
 			_, err = cmd.OutOrStdout().Write(b)
 			return err
 		}
+		live := config.NewLive(cfg, cmd.Flags(), *file, os.Environ()) // before the paths of pipes are replaced
 		if err := (process.Pipes{}).Buffer(cfg.Files()...); err != nil {
 			return console.Usage(err)
 		}
-		return serve(cfg.Config, append(cfg.Warnings(), daemon.ImageWarnings(cfg.Config)...), execErr)
+		return serve(cfg.Config, live, append(cfg.Warnings(), daemon.ImageWarnings(cfg.Config)...), execErr)
 	}
 	return cmd
 }
 
 // serve runs a node until a signal stops it. It first logs the warnings, and execErr, any error
 // from tuning the Go runtime with process.KeepSysmonAwake.
-func serve(cfg config.Config, warnings []string, execErr error) error {
+func serve(cfg config.Config, live *config.Live, warnings []string, execErr error) error {
 	logger, err := telemetry.NewLogger(os.Stderr, cfg.LogLevel, cfg.LogFormat)
 	if err != nil {
 		return console.Usage(err)
 	}
+	log := logs.New(cfg.Level())
+	logger = log.Logger(logger)
 	if execErr != nil {
 		logger.Warn("cannot restart the process with tuned runtime settings; the node will use more CPU", "error", execErr)
 	}
@@ -79,6 +85,8 @@ func serve(cfg config.Config, warnings []string, execErr error) error {
 		logger.Warn("a setting may not be what was intended", "detail", text)
 	}
 	o := nodeOptions(cfg, logger)
+	o.Live = live
+	o.Log = log
 	o.Newer = newer
 	o.DrillChild = drillChild
 	return daemon.Run(o)

@@ -91,6 +91,8 @@ type Options struct {
 	Drills      Drills
 	Encryption  Encryption
 	Node        Node
+	Settings    Settings
+	Support     Support
 	Messages    Messages
 	Definitions Definitions
 	Bridges     Bridges
@@ -211,7 +213,7 @@ func (h *Handler) apiRoutes() router {
 	return slices.Concat(h.stateRoutes(), h.policyRoutes(false), h.policyRoutes(true), h.limitRoutes(), h.objectRoutes(),
 		h.messageRoutes(), h.clientRoutes(), h.sessionRoutes(), h.healthRoutes(), h.minorRoutes(),
 		h.bridgeRoutes(), h.definitionRoutes(), h.vhostRoutes(),
-		h.nodeRoutes(), h.placementRoutes())
+		h.nodeRoutes(), h.settingsRoutes(), h.supportRoutes(), h.placementRoutes())
 }
 
 // stateRoutes returns the routes that list objects and manage the cluster.

@@ -24,6 +24,8 @@ type Status struct {
 	Accepted []Problem `json:"accepted"`
 	// Unknown lists what the node cannot vouch for at present, a sentence each.
 	Unknown []string `json:"unknown"`
+	// DifferentSettings are the settings that differ between the nodes. They do not affect Verdict.
+	DifferentSettings []SettingDifference `json:"different_settings,omitempty"`
 }
 
 // Excluded reports whether the answering node cannot take part in its cluster.

@@ -11,5 +11,6 @@
 // Not guaranteed: that an address can be bound or that a certificate matches its key. The node
 // checks both when it starts.
 //
-// Concurrency: a Config is a value, and does not change after Load.
+// Concurrency: a Config is a value, and does not change after Load. A reload (Live) makes a new
+// one.
 package config

@@ -2,6 +2,7 @@ package config
 
 import (
 	"fmt"
+	"maps"
 	"strings"
 
 	"github.com/spf13/pflag"
@@ -49,6 +50,8 @@ type Settings struct {
 	Config
 	given    map[string]given
 	warnings []string
+
+	overridden []string // notes on the values in files that have no effect
 }
 
 // given holds a setting's text exactly as it was written. The text is kept because a value that
@@ -71,6 +74,7 @@ func Load(flags *pflag.FlagSet, path string, environ []string) (Settings, error)
 			return Settings{}, err
 		}
 	}
+	inFile := maps.Clone(l.given)
 	l.environment(environ)
 	flags.Visit(l.flag)
 	var err error
@@ -80,7 +84,7 @@ func Load(flags *pflag.FlagSet, path string, environ []string) (Settings, error)
 	if l.known.VisitAll(l.apply); len(l.faults) > 0 {
 		return Settings{}, l.faults
 	}
-	return Settings{c, l.given, l.warnings}, nil
+	return Settings{c, l.given, l.warnings, append(l.overridden(inFile), l.overriddenInRabbitMQ(c.RabbitMQ)...)}, nil
 }
 
 // Validate is Config.Validate with the file and line, or the variable, of each faulty value.

@@ -65,6 +65,8 @@ func (n *Node) serveAdmin() error {
 		Drills:      n.drills,
 		Encryption:  m,
 		Node:        n.Control,
+		Settings:    n.settings,
+		Support:     n.support,
 		Members:     m.Placement,
 		Placement:   m.Placement,
 		Rejoins:     n.rejoin,
@@ -107,6 +109,7 @@ func relayAPI(handler http.Handler, accounts *management.Accounts) func(context.
 func (n *Node) openManagement() error {
 	n.management = management.New(management.Options{
 		Config:     n.cfg,
+		Settings:   n.settings,
 		Version:    n.o.Version,
 		Logger:     n.log,
 		Audit:      n.audit,

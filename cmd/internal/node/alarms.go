@@ -43,14 +43,13 @@ type alarms struct {
 
 func (a *alarms) limits() alarm.Limits { return *cmp.Or(a.changed.Load(), &a.configured) }
 
-// change edits the memory and disk limits, puts them into force, and returns them.
-func (a *alarms) change(edit func(*alarm.Limits)) alarm.Limits {
+// edit changes the memory and disk limits for the next evaluation, and returns them.
+func (a *alarms) edit(change func(*alarm.Limits)) alarm.Limits {
 	a.mu.Lock()
+	defer a.mu.Unlock()
 	limits := a.limits()
-	edit(&limits)
+	change(&limits)
 	a.changed.Store(&limits)
-	a.mu.Unlock()
-	a.evaluate()
 	return limits
 }
 

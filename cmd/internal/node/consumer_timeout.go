@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/internal/task"
@@ -15,12 +16,12 @@ import (
 
 // consumerTimeoutTask writes this node's consumer timeout into the log of each group that it leads.
 // All replicas of a group therefore use one value, even if their nodes' settings differ.
-func consumerTimeoutTask(set *groups.Set, seconds float64, log *slog.Logger) task.Task {
-	cmd := entry.ConsumerTimeout{Millis: int64(math.Ceil(seconds * 1000))}
+func consumerTimeoutTask(set *groups.Set, live *config.Live, log *slog.Logger) task.Task {
 	warn := sync.OnceFunc(func() {
 		log.Warn("consumer-timeout-seconds needs feature level 4: the timeout is 30 minutes until the cluster's upgrade is finished")
 	})
 	step := func(context.Context) error {
+		cmd := entry.ConsumerTimeout{Millis: int64(math.Ceil(live.Now().ConsumerTimeoutSeconds * 1000))}
 		again := false
 		for _, id := range set.Data() {
 			current := true

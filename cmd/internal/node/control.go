@@ -40,7 +40,7 @@ func (c *Control) SetAlarmLimits(ctx context.Context, change api.AlarmLimits, by
 	if err != nil {
 		return fmt.Errorf("disk_free_min: %w", err)
 	}
-	limits := n.alarms.change(func(l *alarm.Limits) {
+	limits := n.alarms.edit(func(l *alarm.Limits) {
 		if change.MemoryHigh != nil {
 			l.MemoryFixed = max(memory, 1) // as in RabbitMQ, 0 raises the alarm
 		}
@@ -48,6 +48,7 @@ func (c *Control) SetAlarmLimits(ctx context.Context, change api.AlarmLimits, by
 			l.DiskFree = []alarm.Floor{{Bytes: disk}}
 		}
 	})
+	n.alarms.evaluate()
 	if change.MemoryHigh != nil && n.o.MemoryLimitChanged != nil {
 		n.o.MemoryLimitChanged(memory)
 	}

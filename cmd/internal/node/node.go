@@ -21,6 +21,8 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/access/identity/signin"
 	"github.com/understudy-mq/understudy/cmd/internal/access/login"
 	"github.com/understudy-mq/understudy/cmd/internal/admin/management"
+	"github.com/understudy-mq/understudy/cmd/internal/admin/reconfigure"
+	"github.com/understudy-mq/understudy/cmd/internal/admin/support"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/bridge"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
@@ -28,6 +30,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/host/alarm"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/host/descriptors"
+	"github.com/understudy-mq/understudy/cmd/internal/monitor/logs"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/telemetry"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/tracing"
 	"github.com/understudy-mq/understudy/cmd/internal/site/drill"
@@ -50,6 +53,10 @@ type Options struct {
 	Config  config.Config
 	Version string
 	Logger  *slog.Logger
+	// Live reloads the settings; nil keeps those of Config.
+	Live *config.Live
+	// Log has the levels and the recent lines of Logger. May be nil.
+	Log *logs.Log
 	// FS is the file system of the data directory, the token files and the invitation; nil is the
 	// operating system's.
 	FS vfs.FS
@@ -63,6 +70,8 @@ type Options struct {
 	Gauges alarm.Gauges
 	// MemoryLimitChanged is called when an administrator sets the memory alarm's limit. May be nil.
 	MemoryLimitChanged func(bytes uint64)
+	// MemoryLimitReloaded is called when a reload changes the memory alarm's limit. May be nil.
+	MemoryLimitReloaded func(bytes uint64)
 	// Fatal ends the process, for example after a failed fsync.
 	Fatal func(error)
 	// Newer adds to the feature level that the node supports. Tests use it to simulate a newer
@@ -99,7 +108,7 @@ type Node struct {
 	Control *Control
 
 	o       Options
-	cfg     config.Config
+	cfg     config.Config // as at the start; o.Live has the current values of reloadable settings
 	log     *slog.Logger
 	limits  *limits.Tally
 	metrics *telemetry.Metrics
@@ -129,6 +138,8 @@ type Node struct {
 	gate       *gate.Gate
 
 	management *management.Cluster
+	settings   *reconfigure.Service
+	support    *support.Service
 	rejoin     *rejoin.Service
 	tasks
 	paired

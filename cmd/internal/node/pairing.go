@@ -63,6 +63,7 @@ func newPairing(n *Node) *pairing.Service {
 		AddMember: func(ctx context.Context, id uint64, address string) error {
 			return n.mover.AddMember(ctx, id, address, false)
 		},
+		Report: func(ctx context.Context, seconds uint64) api.SupportReport { return n.support.Own(ctx, seconds) },
 		Serve: func(l net.Listener, h http.Handler, secure *tls.Config) *http.Server {
 			return n.serveOn([]port{{l, protocolLink}}, protocolLink, h, secure, n.shares.Link)
 		},

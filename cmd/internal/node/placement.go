@@ -19,7 +19,7 @@ func (n *Node) newMover() *mover.Service {
 // turned the limit of the disk off.
 func (n *Node) diskUsage() (used, size uint64) {
 	r := n.alarms.gauges()
-	if n.cfg.Alarms().DiskBytes(r) == 0 {
+	if n.o.Live.Now().Alarms().DiskBytes(r) == 0 {
 		return 0, 0
 	}
 	return r.DiskTotal - min(r.DiskFree, r.DiskTotal), r.DiskTotal

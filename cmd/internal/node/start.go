@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/understudy-mq/understudy/amqp/listener"
+	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/host/descriptors"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/telemetry"
@@ -41,6 +42,9 @@ func Start(ctx context.Context, o Options) (*Node, error) {
 }
 
 func newNode(o Options, dir *datadir.Dir) *Node {
+	if o.Live == nil {
+		o.Live = config.Fixed(o.Config)
+	}
 	n := &Node{
 		o:      o,
 		cfg:    o.Config,
@@ -89,7 +93,9 @@ func (n *Node) startSteps(ctx context.Context) []step {
 		n.openClients,
 		n.openBridges,
 		n.openRejoin,
+		n.openSettings,
 		n.openManagement,
+		n.openSupport,
 		n.connect,
 		func() error { return n.installSeed(ctx) },
 		func() error { return n.startRaft(n.cfg.Peer) },
@@ -110,6 +116,7 @@ func (n *Node) offlineSteps(ctx context.Context) []step {
 		n.openLogins,
 		n.openClients,
 		n.openBridges,
+		n.openSettings,
 		n.openManagement,
 		n.connect,
 		func() error { return n.installSeed(ctx) },

@@ -39,7 +39,7 @@ func (n *Node) startTasks() error {
 		n.fragments.Task(),
 		n.letters.Task(),
 		n.pulls.Task(),
-		consumerTimeoutTask(n.groups, n.cfg.ConsumerTimeoutSeconds, n.log),
+		consumerTimeoutTask(n.groups, n.o.Live, n.log),
 		{Name: "feature level", Interval: levelInterval, On: changes, Step: n.levels.step},
 		{Name: "interrupted changes of vhosts", Interval: reconcileInterval, On: changes, Step: n.reconciler.step},
 		{Name: "bindings of reports", Interval: bindingsInterval, On: changes, Step: n.reports.checkBindings},

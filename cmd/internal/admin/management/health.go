@@ -48,7 +48,23 @@ func (a *assessment) get() (health.Verdict, time.Time) {
 // Status gets fresh health reports from the members, and returns the cluster's health.
 func (h *Health) Status(ctx context.Context) api.Status {
 	h.contacts.askMembers(ctx)
-	return h.Assess()
+	status := h.Assess()
+	summaries := map[uint64]map[string]string{h.o.Config.NodeID: h.o.Settings.Summary()}
+	for _, n := range status.Nodes {
+		m := health.Member{ID: n.ID}
+		h.contacts.fill(&m)
+		if n.Answers() && m.Report != nil && m.Report.Settings != nil {
+			summaries[n.ID] = m.Report.Settings
+		}
+	}
+	status.DifferentSettings = h.o.Settings.Differences(summaries)
+	return status
+}
+
+// Last returns the result of the latest assessment.
+func (h *Health) Last() api.Status {
+	v, _ := h.assessment.get()
+	return v.Status
 }
 
 // Assess returns the cluster's health according to this node's current state and the members' last
@@ -95,6 +111,7 @@ func (h *Health) ownReport() *health.Report {
 	}
 	facts := h.memberFacts()
 	r := facts.Report(time.Now(), v.Findings, time.Since(at))
+	r.Settings = h.o.Settings.Summary()
 	r.Fenced = h.o.Link.ConfirmedFences()
 	return r
 }

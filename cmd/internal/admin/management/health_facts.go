@@ -49,7 +49,7 @@ func (h *Health) facts() *health.Facts {
 		Memory:       health.Resource{Alarm: alarms.Memory, Bytes: process.ResidentBytes, Limit: int64(alarms.MemoryLimitBytes)},
 		Disk:         health.Resource{Alarm: alarms.Disk, Bytes: process.DiskFreeBytes, Limit: int64(alarms.DiskLimitBytes)},
 		Certificates: certificates(&h.o.Config), Guest: h.hasGuest(), Accepted: h.acceptedWarnings(),
-		Bridges: h.o.Bridges.Status(), LostMessages: h.lost(), BackupAgeMax: h.o.Config.BackupAgeLimit(),
+		Bridges: h.o.Bridges.Status(), LostMessages: h.lost(), BackupAgeMax: h.o.Settings.Now().BackupAgeLimit(),
 		Work: map[uint64]core.Work{}, Limits: h.o.Limits.Reached(), Panics: panics.Recorded(h.o.Logger),
 		FailingTasks: h.o.Tasks.Failing(),
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/understudy-mq/understudy/amqp"
 	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
 	"github.com/understudy-mq/understudy/cmd/internal/access/identity"
+	"github.com/understudy-mq/understudy/cmd/internal/admin/reconfigure"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/bridge"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/fragments"
@@ -58,7 +59,8 @@ type Rejoin interface {
 
 // Options are the parts of the node that the admin API reads and changes.
 type Options struct {
-	Config     config.Config
+	Config     config.Config // as at the start
+	Settings   *reconfigure.Service
 	Version    string
 	Logger     *slog.Logger
 	Limits     *limits.Tally // the reached limits that Logger has recorded; may be nil

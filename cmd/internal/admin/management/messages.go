@@ -280,7 +280,7 @@ func (c *Cluster) recordOf(ctx context.Context, user, exchange string, p api.Pub
 	default:
 		return rec, nil, fmt.Errorf("unknown payload_encoding '%s': use string or base64", p.PayloadEncoding)
 	}
-	if limit := int64(c.cfg.MaxMessageBytes); int64(len(body)) > limit {
+	if limit := c.o.Settings.Now().MaxMessageBytes; int64(len(body)) > limit {
 		return rec, nil, fmt.Errorf("message size %d is larger than configured max size %d", len(body), limit)
 	}
 	properties, err := encodeProperties(p.Properties)

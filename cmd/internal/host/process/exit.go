@@ -19,7 +19,7 @@ import (
 // Files in the data directory.
 const (
 	crashFile     = "crash.txt"      // the runtime's crash output; empty while the process runs
-	lastCrashFile = "last-crash.txt" // the most recent earlier crash
+	LastCrashFile = "last-crash.txt" // the most recent earlier crash
 )
 
 // crashBytesMax limits the kept crash output. The cause comes first, and the other goroutines
@@ -43,7 +43,7 @@ func RecordCrashes(fs vfs.FS, data string, logger *slog.Logger) error {
 		return err
 	}
 	path := filepath.Join(data, crashFile)
-	last := filepath.Join(data, lastCrashFile)
+	last := filepath.Join(data, LastCrashFile)
 	if info, err := os.Stat(path); err == nil && info.Size() > 0 {
 		if err := errors.Join(os.Truncate(path, min(info.Size(), crashBytesMax)), durable.Rename(fs, path, last)); err != nil {
 			return err

@@ -202,4 +202,6 @@ type Report struct {
 	// Fenced are the addresses at which a former primary has confirmed its fence. Only the leader
 	// hears that, and the next leader must not suspect a split brain.
 	Fenced []string `json:"fenced,omitempty"`
+	// Settings are the sender's comparable settings, without defaults; nil from an older release.
+	Settings map[string]string `json:"settings,omitzero"`
 }

@@ -37,7 +37,7 @@ type Options struct {
 // Tracer makes spans and sends them.
 type Tracer struct {
 	node     uint64
-	sampling core.Sampling
+	sampling atomic.Pointer[core.Sampling]
 	step     func(string, time.Duration, [16]byte)
 	begun    limit
 
@@ -86,7 +86,6 @@ func begin(o Options) (*Tracer, error) {
 	ctx, giveUp := context.WithCancel(context.Background())
 	t := &Tracer{
 		node:     o.Node,
-		sampling: sampling,
 		step:     o.Step,
 		begun:    limit{limit: float64(o.PerSecondMax)},
 		finished: make(chan finished, batching("MAX_QUEUE_SIZE", finishedMax, spansMax)),
@@ -95,6 +94,7 @@ func begin(o Options) (*Tracer, error) {
 		done:     make(chan struct{}),
 		giveUp:   giveUp,
 	}
+	t.sampling.Store(&sampling)
 	if t.exporter, err = newExporter(ctx, to, &o); err != nil {
 		giveUp()
 		return nil, err
@@ -104,7 +104,19 @@ func begin(o Options) (*Tracer, error) {
 }
 
 // Sampling returns the node's sampling setting.
-func (t *Tracer) Sampling() core.Sampling { return t.sampling }
+func (t *Tracer) Sampling() core.Sampling { return *t.sampling.Load() }
+
+// Configure replaces Options.Trace, which must be valid, and Options.PerSecondMax.
+func (t *Tracer) Configure(trace string, perSecondMax int64) {
+	if t == nil {
+		return
+	}
+	sampling, _ := samplingOf(trace, t.exporter.log)
+	t.sampling.Store(&sampling)
+	t.begun.mu.Lock()
+	defer t.begun.mu.Unlock()
+	t.begun.limit = float64(perSecondMax)
+}
 
 // Begin decides whether a newly received message is traced. It returns the value for
 // entry.Publish.Trace, or nil if the message is not traced. able reports whether the state machine

@@ -245,8 +245,8 @@ func TestSettingsOfOpenTelemetryCount(t *testing.T) {
 				t.Fatal(err)
 			case (x == nil) != c.off:
 				t.Fatalf("tracing is off: %v", x == nil)
-			case x != nil && x.sampling.Share != c.share:
-				t.Errorf("the share is %v, want %v", x.sampling.Share, c.share)
+			case x != nil && x.Sampling().Share != c.share:
+				t.Errorf("the share is %v, want %v", x.Sampling().Share, c.share)
 			}
 			if err := x.Stop(t.Context()); err != nil {
 				t.Error(err)

@@ -6,6 +6,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"net/url"
 	"time"
@@ -66,6 +67,11 @@ func newClient(host platform.Host, secure *tls.Config) *http.Client {
 // call posts a request to a link port. The error is a refusal if the request is rejected
 // permanently, errUnpinned if the server's key is unknown, and otherwise temporary.
 func call(ctx context.Context, c *http.Client, address, path string, request, answer any) error {
+	return post(ctx, c, address, path, request, func(body io.Reader) error { return wire.ReadJSON(body, answer) })
+}
+
+// post is call with a function that reads the body of a successful response.
+func post(ctx context.Context, c *http.Client, address, path string, request any, read func(io.Reader) error) error {
 	r, err := http.NewRequestWithContext(ctx, http.MethodPost, "https://"+address+path, bytes.NewReader(encode(request)))
 	if err != nil {
 		return err
@@ -76,7 +82,7 @@ func call(ctx context.Context, c *http.Client, address, path string, request, an
 	}
 	defer response.Body.Close()
 	if response.StatusCode == http.StatusOK {
-		return wire.ReadJSON(response.Body, answer)
+		return read(response.Body)
 	}
 	why := wire.Refusal{Reason: response.Status}
 	_ = wire.ReadJSON(response.Body, &why)

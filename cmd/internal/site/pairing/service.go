@@ -53,6 +53,8 @@ type Options struct {
 	Audit  func(audit.Event)
 	// AddMember adds a node to this cluster. It can be repeated.
 	AddMember func(ctx context.Context, id uint64, address string) error
+	// Report returns this node's part of a support bundle.
+	Report func(ctx context.Context, profileSeconds uint64) api.SupportReport
 	// Serve serves a listener with TLS.
 	Serve func(net.Listener, http.Handler, *tls.Config) *http.Server
 }
@@ -91,6 +93,8 @@ func (s *Service) Guard(link http.Handler) http.Handler {
 			reply(w, nil, refuse("the caller's key is not pinned: it is not a member of the paired site, or a newer invitation has replaced that site"))
 		case r.URL.Path == pathNodes:
 			s.exchanged(w, r)
+		case r.URL.Path == pathReport:
+			s.serveReport(w, r)
 		default:
 			link.ServeHTTP(w, r)
 		}

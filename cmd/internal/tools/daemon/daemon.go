@@ -6,7 +6,8 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
-	"runtime/debug"
+	"os/signal"
+	"syscall"
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/admin/definitions"
@@ -20,19 +21,19 @@ import (
 )
 
 // Run tunes the Go runtime, and runs a node until a signal stops it. It starts the node again, in
-// the same process, for a rejoin and after rabbitmqctl start_app.
+// the same process, for a rejoin and after rabbitmqctl start_app. o.Live must be set.
 func Run(o node.Options) error {
-	cfg := o.Config
 	process.CrashBySignal()
 	process.SampleHeapRarely()
 	if os.Getenv("GOGC") == "" {
 		process.TuneGC()
 	}
 	signals := process.StopSignals()
+	reloads := make(chan os.Signal, 1) // keeps a signal that arrives while no node runs
+	signal.Notify(reloads, syscall.SIGHUP)
 	for {
-		if limit := cfg.Alarms().MemoryBytes(alarm.System(cfg.Data)()); limit > 0 && os.Getenv("GOMEMLIMIT") == "" {
-			debug.SetMemoryLimit(int64(limit)) // collect garbage before it raises the alarm
-		}
+		o.Config = o.Live.Updated(o.Config)
+		process.SetMemoryLimit(o.Config.Alarms().MemoryBytes(alarm.System(o.Config.Data)()))
 		n, err := start(o, signals)
 		if errors.As(err, new(definitions.Faults)) || errors.As(err, new(config.Faults)) {
 			return console.Usage(err)
@@ -40,8 +41,9 @@ func Run(o node.Options) error {
 		if err != nil {
 			return err
 		}
-		why := awaitStop(n, o, signals)
+		why := awaitStop(n, o, signals, reloads)
 		if why == signalled {
+			cfg := *o.Live.Now()
 			notify(extendTimeout(cfg.Drain()+extension) + "STOPPING=1")
 			return drain(n, cfg, signals, o.Logger)
 		}
@@ -84,10 +86,11 @@ func awaitStartApp(n *node.Node, signals <-chan os.Signal, logger *slog.Logger) 
 }
 
 // awaitStop announces the node once it serves. It returns when the node has to stop.
-func awaitStop(n *node.Node, o node.Options, signals <-chan os.Signal) stopCause {
+func awaitStop(n *node.Node, o node.Options, signals, reloads <-chan os.Signal) stopCause {
 	up, ends := context.WithCancel(context.Background())
 	defer ends()
 	go announce(up, n)
+	go reloadOnSignal(up, n, reloads)
 	for started := n.Started(); ; started = nil {
 		select {
 		case <-started:
@@ -102,6 +105,18 @@ func awaitStop(n *node.Node, o node.Options, signals <-chan os.Signal) stopCause
 			return rejoining
 		case <-n.Control.Suspending():
 			return suspended
+		}
+	}
+}
+
+// reloadOnSignal reloads the node's settings at each signal, until ctx ends.
+func reloadOnSignal(ctx context.Context, n *node.Node, reloads <-chan os.Signal) {
+	for {
+		select {
+		case <-reloads:
+			n.Control.Reload()
+		case <-ctx.Done():
+			return
 		}
 	}
 }
@@ -147,6 +162,7 @@ func start(o node.Options, signals chan os.Signal) (*node.Node, error) {
 	o.Export = losttail.Export
 	o.Opened = func() { crashFileErr = process.RecordCrashes(fs, o.Config.Data, o.Logger) }
 	o.MemoryLimitChanged = process.RaiseMemoryLimit
+	o.MemoryLimitReloaded = process.SetMemoryLimit
 	n, err := node.Start(ctx, withFaults(o))
 	if err == nil && crashFileErr != nil { // otherwise err reports the directory's fault
 		o.Logger.Warn("cannot create crash.txt; a crash will be reported on standard error only", "error", crashFileErr)

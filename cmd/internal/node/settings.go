@@ -1,0 +1,67 @@
+package node
+
+import (
+	"slices"
+	"strconv"
+
+	"github.com/understudy-mq/understudy/cmd/internal/admin/reconfigure"
+	"github.com/understudy-mq/understudy/cmd/internal/config"
+	"github.com/understudy-mq/understudy/cmd/internal/host/alarm"
+)
+
+// openSettings creates the service that changes settings while the node runs.
+func (n *Node) openSettings() error {
+	n.settings = reconfigure.New(reconfigure.Options{
+		Live:      n.o.Live,
+		Log:       n.o.Log,
+		Groups:    n.groups,
+		Logger:    n.log,
+		Audit:     n.audit.Keep,
+		Apply:     n.applySettings,
+		Overrides: func() map[string]string { return n.alarms.overrides(n.o.Live.Now().Alarms()) },
+		Traces:    n.tracer != nil,
+	})
+	return nil
+}
+
+// Reload reads the settings files again, and logs the result.
+func (c *Control) Reload() { c.n.settings.ReloadOnSignal() }
+
+// applySettings passes reloaded settings to the parts that keep a copy. The other parts read
+// Options.Live at each use.
+func (n *Node) applySettings(before, after *config.Config) {
+	n.clients.SetLimits(after.Tuning(), uint64(after.MaxMessageBytes))
+	n.broker.SetLimits(uint32(after.SessionExpiryMax), uint32(after.SessionsPerUserMax))
+	n.tracer.Configure(after.Trace, after.TracesPerSecondMax)
+	n.groups.Changes().Notify() // runs the tasks for the consumer timeout and the trace policies
+
+	// An alarm's limit from rabbitmqctl stays in force unless its own setting has changed.
+	memoryChanged := before.MemoryHigh != after.MemoryHigh || before.MemoryHighBytes != after.MemoryHighBytes
+	wanted := after.Alarms()
+	limits := n.alarms.edit(func(l *alarm.Limits) {
+		if memoryChanged {
+			l.MemoryHigh = wanted.MemoryHigh
+			l.MemoryFixed = wanted.MemoryFixed
+		}
+		if before.DiskFreeMin != after.DiskFreeMin {
+			l.DiskFree = wanted.DiskFree
+		}
+	})
+	if memoryChanged && n.o.MemoryLimitReloaded != nil {
+		n.o.MemoryLimitReloaded(limits.MemoryBytes(n.alarms.gauges()))
+	}
+}
+
+// overrides returns the limits that an administrator has set in place of the configured ones, by
+// the names of their settings.
+func (a *alarms) overrides(configured alarm.Limits) map[string]string {
+	values := map[string]string{}
+	now := a.limits()
+	if now.MemoryFixed != configured.MemoryFixed {
+		values["memory-high-bytes"] = strconv.FormatUint(now.MemoryFixed, 10)
+	}
+	if len(now.DiskFree) == 1 && !slices.Equal(now.DiskFree, configured.DiskFree) {
+		values["disk-free-min"] = strconv.FormatUint(now.DiskFree[0].Bytes, 10)
+	}
+	return values
+}
