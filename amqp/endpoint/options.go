@@ -150,8 +150,9 @@ type Options struct {
 	// TraceID extracts the trace id from core.Step.Trace, for the log; may be nil.
 	TraceID func(string) string
 	// Hosts are the addresses, host:port, at which the cluster serves clients; may be nil.
-	Hosts  func() []string
-	Logger *slog.Logger // nil discards the log
+	Hosts       func() []string
+	HostsUseTLS bool         // the addresses of Hosts require TLS
+	Logger      *slog.Logger // nil discards the log
 
 	secrets chan struct{} // has an element for each connection that reads a large token
 	// Streams counts the deliveries from streams; it may be nil.

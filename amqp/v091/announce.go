@@ -19,13 +19,22 @@ import (
 // AnnounceHosts returns the message that lists the cluster's nodes, in the format of the given
 // status exchange.
 func AnnounceHosts(exchange string, hosts []string) (key string, properties, body []byte) {
+	return AnnounceListeners(exchange, hosts, false)
+}
+
+// AnnounceListeners is AnnounceHosts for addresses that require TLS if secure is set.
+func AnnounceListeners(exchange string, hosts []string, secure bool) (key string, properties, body []byte) {
+	scheme := "amqp:tcp:"
+	if secure {
+		scheme = "amqp:ssl:"
+	}
 	key = "hosts"
 	headers := message.Table{{Key: "x-session-hosts", Value: joinHosts(hosts)}}
 	if exchange != "amq.session" {
 		key = "cluster"
 		urls := make([]any, len(hosts))
 		for i, h := range hosts {
-			urls[i] = "amqp:tcp:" + h
+			urls[i] = scheme + h
 		}
 		headers = message.Table{{Key: "amq.failover", Value: urls}}
 	}
@@ -78,7 +87,7 @@ func (r *receiver) bindAnnouncements(ch *channel, m *wire.QueueBind) *fault {
 func (s *sender) bound(w wanted, e *session.Event) {
 	switch w.purpose {
 	case wantHosts:
-		_, properties, body := AnnounceHosts(w.source, s.hosts())
+		_, properties, body := AnnounceListeners(w.source, s.hosts(), s.hostsTLS)
 		s.announce(w.queue, properties, body)
 	case wantGeneration:
 		generation, _ := core.EpochParts(e.Epoch)

@@ -37,6 +37,7 @@ type sender struct {
 	shared   *shared
 	session  func() endpoint.Session
 	hosts    func() []string
+	hostsTLS bool
 	announce func(queue string, properties, body []byte) // publishes the broker's own message
 	w        socket
 
@@ -74,7 +75,7 @@ func newSender(
 	opts *endpoint.Options, log *slog.Logger, sh *shared,
 	s func() endpoint.Session, announce func(string, []byte, []byte), w socket,
 ) *sender {
-	return &sender{log: log, shared: sh, session: s, hosts: opts.Hosts, announce: announce, w: w}
+	return &sender{log: log, shared: sh, session: s, hosts: opts.Hosts, hostsTLS: opts.HostsUseTLS, announce: announce, w: w}
 }
 
 func (s *sender) channel(number uint16) *outChannel {

@@ -50,6 +50,7 @@ type announcer struct {
 	log     *slog.Logger
 	ready   func() error
 	hosts   func() []string
+	secure  bool // the addresses require TLS
 	pending chan announcement
 	woken   task.Signal
 }
@@ -138,7 +139,7 @@ func (a *announcer) listening(group uint64) (names []string) {
 func (a *announcer) announce(ctx context.Context, vhost string, now announced, moved, promoted bool) {
 	if moved {
 		for _, exchange := range hostExchanges {
-			key, properties, body := v091.AnnounceHosts(exchange, now.hosts)
+			key, properties, body := v091.AnnounceListeners(exchange, now.hosts, a.secure)
 			a.publish(ctx, announcement{vhost, exchange, key, properties, body})
 		}
 	}

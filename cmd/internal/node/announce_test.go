@@ -1,6 +1,7 @@
 package node
 
 import (
+	"fmt"
 	"testing"
 
 	amqp "github.com/rabbitmq/amqp091-go"
@@ -69,4 +70,32 @@ func TestAClientFindsANodeWhereItsPeersDoUnlessItIsSaid(t *testing.T) {
 			t.Errorf("%+v: %s:%d", c, host, port)
 		}
 	}
+}
+
+func TestQpidClientsLearnThatAnAddressRequiresTLS(t *testing.T) {
+	t.Parallel()
+	c := settings(t, 1)
+	client := enableTLS(t, &c)
+	c.AMQP = ""
+	n := serving(t, c)
+	eventually(t, "the cluster knows this node's address", func() bool { return len(n.Hosts()) == 1 })
+	conn, err := amqp.DialTLS("amqps://"+n.ClientAddress(), client)
+	succeed(t, err)
+	defer conn.Close()
+	ch, err := conn.Channel()
+	succeed(t, err)
+	_, err = ch.QueueDeclare("q", true, false, false, false, nil)
+	succeed(t, err)
+	await := func(address string) {
+		eventually(t, address+" is announced", func() bool {
+			d, _, err := ch.Get("q", true)
+			succeed(t, err)
+			return fmt.Sprint(d.Headers["amq.failover"]) == "[amqp:ssl:"+address+"]"
+		})
+	}
+	succeed(t, ch.QueueBind("q", "", "amq.failover", false, nil))
+	await(n.ClientAddress())
+	moved := &entry.NodeAddress{Cluster: n.ClusterID(), Node: 1, Address: "elsewhere:1"}
+	succeed(t, n.groups.System().Raft().Control(entry.Append(nil, moved)))
+	await(moved.Address)
 }

@@ -28,6 +28,7 @@ func (n *Node) openClients() error {
 		log:     n.log,
 		ready:   n.Ready,
 		hosts:   n.Hosts,
+		secure:  n.cfg.AMQP == "",
 		pending: make(chan announcement, announcementsMax),
 		woken:   task.NewSignal(),
 	}
@@ -58,6 +59,7 @@ func (n *Node) openClients() error {
 			Version:         n.o.Version,
 			ClusterName:     n.ClusterID,
 			Hosts:           func() []string { return append(n.Hosts(), n.site.Failover().StandbyHosts()...) },
+			HostsUseTLS:     n.announcer.secure,
 			Announce:        n.announcer.announceToQueue,
 			Occupied:        holders.occupied,
 			OccupiedWait:    holderWaitMax,
