@@ -126,8 +126,18 @@ func checkListener(kind, text string) func(*call) error {
 	}
 }
 
-func checkRunning(c *call) error {
+// running is identify, but accepts a drained node, so that a liveness probe does not end its
+// maintenance.
+func (c *call) running() error {
 	err := c.identify()
+	if errors.As(err, new(notReady)) && c.isDrained() {
+		return nil
+	}
+	return err
+}
+
+func checkRunning(c *call) error {
+	err := c.running()
 	if err == nil {
 		c.say(c.expand(runningText))
 	}
@@ -138,7 +148,7 @@ func checkRunning(c *call) error {
 // check, it succeeds in both cases.
 func (c *call) isReady(ready, otherwise string, resultIfReady bool) error {
 	text, result := c.expand(ready), resultIfReady
-	if err := c.identify(); errors.As(err, new(notReady)) {
+	if err := c.running(); errors.As(err, new(notReady)) {
 		text, result = c.expand(otherwise), !result
 	} else if err != nil {
 		return err

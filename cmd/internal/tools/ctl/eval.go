@@ -19,7 +19,8 @@ var expressions = []struct {
 }{
 	{`rabbit_access_control:check_user_pass_login\(` + erlangBinary + `,` + erlangBinary + `\)`, needsReady, evalLogin},
 	{`node\(\)`, needsProcess, func(c *call, _ []string) (string, error) { return c.node, nil }},
-	{`rabbit:is_(?:running|booted|serving)\(\)`, needsProcess, evalReady},
+	{`rabbit:is_(?:running|booted)\(\)`, needsProcess, evalRunning},
+	{`rabbit:is_serving\(\)`, needsProcess, evalReady},
 	{`rabbit_nodes:reached_target_cluster_size\(\)`, needsProcess, evalReady},
 }
 
@@ -42,8 +43,11 @@ func eval(c *call) error {
 	return fail(exitUsage, "Understudy does not support 'eval' of this expression: %s", noErlang)
 }
 
-func evalReady(c *call, _ []string) (string, error) {
-	err := c.identify()
+func evalReady(c *call, _ []string) (string, error)   { return erlangBoolean(c.identify()) }
+func evalRunning(c *call, _ []string) (string, error) { return erlangBoolean(c.running()) }
+
+// erlangBoolean converts the result of a readiness check.
+func erlangBoolean(err error) (string, error) {
 	if errors.As(err, new(notReady)) {
 		return "false", nil
 	}

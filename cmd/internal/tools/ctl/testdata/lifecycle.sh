@@ -3,7 +3,7 @@
 # files in the directory $1.
 set -eux
 cd "$1"
-export UNDERSTUDY_DATA=$1/mnesia/understudy RABBITMQ_LOG_BASE=$1 RABBITMQ_NODENAME=rabbit@localhost
+export SYS_PREFIX=$1 UNDERSTUDY_DATA=$1/mnesia/understudy RABBITMQ_LOG_BASE=$1 RABBITMQ_NODENAME=rabbit@localhost
 export RABBITMQ_CONFIG_FILE=$1/rabbitmq.conf RABBITMQ_CONFIG_FILES=$1/conf.d RABBITMQ_CONF_ENV_FILE=$1/env.conf
 export RABBITMQ_ENABLED_PLUGINS_FILE=$1/plugins RABBITMQ_ADVANCED_CONFIG_FILE=$1/advanced.config
 mkdir conf.d
@@ -42,6 +42,9 @@ rabbitmq-queues rebalance all
 rabbitmq-upgrade await_online_quorum_plus_one -t 604800
 rabbitmq-upgrade drain -t 604800
 expect 0 false rabbitmqctl eval 'rabbit:is_serving().'
+expect 0 true rabbitmqctl eval 'rabbit:is_running().'
+expect 0 'booted and running' rabbitmq-diagnostics is_running
+rabbitmq-diagnostics check_running
 
 # Ansible revives a node.
 expect 0 $'maintenance_mode_status\tenabled' rabbitmqctl list_feature_flags -q
