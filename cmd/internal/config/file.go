@@ -29,7 +29,7 @@ func (l *loader) file(path string) error {
 	if err != nil {
 		return fmt.Errorf("cannot read the settings file: %w", err)
 	}
-	if places.Main == "" || isRabbitMQFile(path, text) {
+	if places.Main == "" || isRabbitMQFile(path, text) && !l.isSettingsFile(text) {
 		l.theirs = &places
 		return nil
 	}
@@ -43,6 +43,12 @@ func (l *loader) file(path string) error {
 	}
 	l.entries(path, root)
 	return nil
+}
+
+// isSettingsFile reports whether a text is a YAML map that begins with a setting or a merge key.
+func (l *loader) isSettingsFile(text string) bool {
+	root, _, ok := parseMap(text)
+	return ok && len(root.Content) > 0 && (l.lookup(root.Content[0].Value) != nil || root.Content[0].ShortTag() == "!!merge")
 }
 
 // ReadFile returns the text of a settings file, in this broker's format or another.

@@ -12,10 +12,13 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/spf13/pflag"
+
 	"github.com/understudy-mq/understudy/cmd/internal/access/identity/rabbitconf"
 	"github.com/understudy-mq/understudy/cmd/internal/config/rabbitkeys"
 	"github.com/understudy-mq/understudy/cmd/internal/host/alarm"
 	"github.com/understudy-mq/understudy/cmd/internal/text/rabbitfile"
+	"github.com/understudy-mq/understudy/cmd/internal/text/safetext"
 	"github.com/understudy-mq/understudy/cmd/internal/text/units"
 )
 
@@ -110,13 +113,39 @@ func TranslateRabbitMQ(path string, environ []string, ask rabbitconf.AskIssuer) 
 		return nil, err
 	}
 	result, err := translate(places, environ, rabbitkeys.Node{AskIssuer: ask})
-	if err != nil {
+	if err == nil {
+		result.Findings = append(result.Findings, invalidSettings(result)...)
+	} else {
 		for line := range strings.SplitSeq(err.Error(), "\n") {
 			place, cause, _ := strings.Cut(line, ": ")
 			result.Findings = append(result.Findings, rabbitkeys.Finding{Key: place, Remedy: cause, Blocker: true})
 		}
 	}
 	return result, nil
+}
+
+// invalidSettings returns a blocker for each translated setting that a node would refuse.
+func invalidSettings(result *rabbitkeys.Result) (findings []rabbitkeys.Finding) {
+	c := Default()
+	c.RabbitMQ.Translated = result
+	l := loader{known: pflag.NewFlagSet("", pflag.ContinueOnError), given: map[string]given{}}
+	c.bind(l.known)
+	for name, setting := range result.Settings {
+		if name != "cluster" && name != "node-id" && name != "peer" { // these are valid only on a node's own host
+			l.given[name] = given{setting.Text, setting.Origin}
+		}
+	}
+	if l.known.VisitAll(l.apply); len(l.faults) == 0 {
+		l.faults = c.faults()
+	}
+	for _, err := range l.faults {
+		if f, ok := errors.AsType[fault](err); ok {
+			findings = append(findings, rabbitkeys.Finding{
+				Key: f.key, Origin: l.given[f.key].origin, Remedy: safetext.Redact(f.text), Blocker: true,
+			})
+		}
+	}
+	return findings
 }
 
 func translate(places rabbitfile.Places, environ []string, n rabbitkeys.Node) (*rabbitkeys.Result, error) {

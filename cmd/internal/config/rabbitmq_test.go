@@ -108,3 +108,61 @@ func TestRabbitMQsConfigurationHoweverItIsSaved(t *testing.T) {
 		return clean
 	})
 }
+
+func writeRabbitMQConf(t *testing.T, text string) string {
+	path := filepath.Join(t.TempDir(), "rabbitmq.conf")
+	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
+// Version 0.3.0 starts with each of these files, and ignores these variables.
+func TestASettingsFileMayHaveRabbitMQsName(t *testing.T) {
+	environ := []string{ImageVariable + "=1", "RABBITMQ_NODE_PORT=many", "RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS=-rabbit {"}
+	want := Default()
+	want.NodeID = 2
+	for _, text := range []string{"node-id: 2", "node_id: 2", "  node-id: 2", "NODE_ID : 2", `{"node-id": 2}`, "<<: {node-id: 2}"} {
+		s, err := Load(pflag.NewFlagSet("", pflag.ContinueOnError), writeRabbitMQConf(t, text), environ)
+		s.RabbitMQ.findings = nil // this host may have RabbitMQ's data
+		if err != nil || s.Config != want {
+			t.Errorf("%s: %v, %+v", text, err, s.Config)
+		}
+	}
+}
+
+func TestTheMigrationCheckAgreesWithANode(t *testing.T) {
+	const user = "auth_http.user_path = http://127.0.0.1/u\n"
+	const paths = user + "auth_http.vhost_path = http://127.0.0.1/v\nauth_http.resource_path = http://127.0.0.1/r\n"
+	for text, starts := range map[string]bool{
+		paths:                            true,
+		paths + "auth_backends.1 = http": true,
+		user + "auth_backends.1 = http":  false,
+		"auth_backends.1 = http":         false,
+		"proxy_protocol = true":          false,
+		"listeners.tcp = none":           false,
+		"listeners.ssl.default = 5671":   false,
+		"management.path_prefix = /api":  false,
+		"default_user = app":             true,
+
+		"prometheus.return_per_object_metrics = true": true,
+		"prometheus.return_per_object_metrics = some": false,
+
+		"message_interceptors.incoming.set_header_timestamp.overwrite = true": true,
+	} {
+		path := writeRabbitMQConf(t, text)
+		checked, err := TranslateRabbitMQ(path, nil, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		s, err := Load(pflag.NewFlagSet("", pflag.ContinueOnError), path, nil)
+		if err == nil {
+			err = errors.Join(s.Validate(), s.RabbitMQ.Refusal())
+		}
+		if (err == nil) != starts || (len(checked.Findings) == 0) != starts {
+			t.Errorf("%s: the node says %v, and the check %v", text, err, checked.Findings)
+		} else if starts && !maps.Equal(checked.Settings, s.RabbitMQ.Translated.Settings) {
+			t.Errorf("%s: the node has %v, and the check %v", text, s.RabbitMQ.Translated.Settings, checked.Settings)
+		}
+	}
+}

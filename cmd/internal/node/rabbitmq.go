@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"net"
 	"slices"
 	"strings"
@@ -49,20 +50,36 @@ func (n *Node) certificateLogin() func(*x509.Certificate, net.Addr) (string, err
 	return n.logins.Certificate
 }
 
-// restrictTLS makes a listener refuse TLS 1.2 if RabbitMQ's configuration says so. setting names
-// the listener's certificate, and server is nil or comes from certs.Server.
+// restrictTLS applies the TLS versions and the depth of RabbitMQ's configuration to a listener.
+// setting names the listener's certificate, and server is nil or comes from certs.Server.
 func (n *Node) restrictTLS(setting string, server *tls.Config) {
-	if t := n.cfg.RabbitMQ.Translated; t == nil || server == nil || !slices.Contains(t.OnlyTLS13, setting) {
+	t := n.cfg.RabbitMQ.Translated
+	if t == nil || server == nil {
 		return
 	}
 	current := server.GetConfigForClient
 	server.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		c, err := current(hello)
-		if err == nil {
+		if err != nil {
+			return nil, err
+		}
+		if slices.Contains(t.OnlyTLS13, setting) {
 			c.MinVersion = tls.VersionTLS13
 		}
-		return c, err
+		if t.ChainLength > 0 {
+			c.VerifyConnection = func(s tls.ConnectionState) error { return checkChainLength(s.VerifiedChains, t.ChainLength) }
+		}
+		return c, nil
 	}
+}
+
+// checkChainLength refuses a client certificate whose chains all have more than length
+// certificates.
+func checkChainLength(chains [][]*x509.Certificate, length int) error {
+	if len(chains) == 0 || slices.ContainsFunc(chains, func(chain []*x509.Certificate) bool { return len(chain) <= length }) {
+		return nil
+	}
+	return errors.New("the client's certificate has more intermediate CAs than ssl_options.depth allows")
 }
 
 // firstUserTags returns the tags of a new cluster's first user.

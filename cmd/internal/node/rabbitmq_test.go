@@ -2,11 +2,17 @@ package node
 
 import (
 	"crypto/tls"
+	"crypto/x509"
 	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 	"github.com/spf13/pflag"
@@ -18,12 +24,12 @@ import (
 
 // switched returns the settings for a rabbitmq.conf, with the directory and the ports of base. The
 // text may refer to a file with the definitions as $(DEFINITIONS).
-func switched(t *testing.T, base config.Config, conf, definitions string) config.Config {
+func switched(t *testing.T, base config.Config, conf, definitions string, environ ...string) config.Config {
 	t.Helper()
 	dir := t.TempDir()
 	succeed(t, os.WriteFile(filepath.Join(dir, "rabbitmq.conf"), []byte(conf), 0o600))
 	succeed(t, os.WriteFile(filepath.Join(dir, "d.json"), []byte(definitions), 0o600))
-	s, err := config.Load(pflag.NewFlagSet("", pflag.ContinueOnError), dir, []string{"DEFINITIONS=" + filepath.Join(dir, "d.json")})
+	s, err := config.Load(pflag.NewFlagSet("", pflag.ContinueOnError), dir, append(environ, "DEFINITIONS="+filepath.Join(dir, "d.json")))
 	succeed(t, err)
 	s.Data = base.Data
 	s.Groups = base.Groups
@@ -120,4 +126,115 @@ func TestRabbitMQsTLSVersionsLimitAListener(t *testing.T) {
 			t.Errorf("%s: %v", tls.VersionName(version), err)
 		}
 	}
+}
+
+func TestRabbitMQsDepthLimitsAClientsCertificateChain(t *testing.T) {
+	t.Parallel()
+	var files config.Config
+	client := enableTLS(t, &files)
+	n := serving(t, switched(t, settings(t, 1), fmt.Sprintf(`
+		listeners.ssl.1 = 127.0.0.1:0
+		ssl_options.certfile = %s
+		ssl_options.keyfile = %s
+		ssl_options.cacertfile = %s
+		ssl_options.verify = verify_peer
+		ssl_options.fail_if_no_peer_cert = true
+		ssl_options.depth = 0`, files.TLSCert, files.TLSKey, files.TLSCA), ""))
+	wantLogin(t, n, "", client, "guest", true)
+	anonymous := client.Clone()
+	anonymous.Certificates = nil
+	wantLogin(t, n, "", anonymous, "guest", false)
+	server, err := n.clientTLS.GetConfigForClient(nil)
+	succeed(t, err)
+	if server.VerifyConnection(tls.ConnectionState{VerifiedChains: [][]*x509.Certificate{{{}, {}, {}}}}) == nil {
+		t.Error("a certificate from an intermediate CA is accepted")
+	}
+}
+
+func TestRabbitMQsArgumentsAndKeysReachClients(t *testing.T) {
+	t.Parallel()
+	n := serving(t, switched(t, settings(t, 1), `
+		message_interceptors.incoming.set_header_timestamp.overwrite = true
+		management.path_prefix = /rabbitmq
+		prometheus.tcp.ip = 127.0.0.1
+		prometheus.tcp.port = 0
+		prometheus.return_per_object_metrics = true`, "",
+		"RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS=-rabbit heartbeat 600 channel_max 4007 consumer_timeout 36000000"))
+	c, err := nodetest.DialConfig("amqp://"+address(n, protocolAMQP), amqp.Config{ChannelMax: 5000, Heartbeat: time.Hour})
+	succeed(t, err)
+	defer c.Close()
+	if c.Config.Heartbeat != 600*time.Second || c.Config.ChannelMax != 4007 {
+		t.Errorf("negotiated %+v", c.Config)
+	}
+	send(t, c, "q", "body")
+	ch, err := c.Channel()
+	succeed(t, err)
+	deliveries, err := ch.Consume("q", "", false, false, false, false, nil)
+	succeed(t, err)
+	if d := <-deliveries; d.Timestamp.IsZero() || d.Headers["timestamp_in_ms"] == nil {
+		t.Errorf("the message has no time of arrival: %+v", d)
+	}
+	awaitInResponse(t, address(n, protocolHTTP)+"/rabbitmq/api/consumers", `"consumer_timeout":36000000`)
+	awaitInResponse(t, address(n, protocolPrometheus)+"/metrics", `queue="q"`)
+}
+
+// awaitInResponse waits until guest gets a text from HOST:PORT/PATH.
+func awaitInResponse(t *testing.T, target, text string) {
+	t.Helper()
+	eventually(t, target+" has "+text, func() bool {
+		response, err := nodetest.WebClient().Get("http://guest:guest@" + target)
+		succeed(t, err)
+		defer response.Body.Close()
+		body, err := io.ReadAll(response.Body)
+		return err == nil && strings.Contains(string(body), text)
+	})
+}
+
+func TestRabbitMQsKeysSelectTheHTTPBackendBehindABalancer(t *testing.T) {
+	t.Parallel()
+	var logins atomic.Int64
+	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		decision := "deny"
+		if r.PostFormValue("password") == "app" {
+			logins.Add(1)
+			decision = "allow"
+		} else if r.PostFormValue("ip") == "192.0.2.7" {
+			decision = "allow"
+		}
+		_, _ = io.WriteString(w, decision)
+	}))
+	t.Cleanup(service.Close)
+	n := serving(t, switched(t, settings(t, 1), `
+		proxy_protocol = true
+		auth_backends.1 = cache
+		auth_cache.cached_backend = http
+		auth_cache.cache_ttl = 3600000
+		auth_http.http_method = post
+		auth_http.request_timeout = 60000
+		auth_http.user_path = $(SERVICE)/user
+		auth_http.vhost_path = $(SERVICE)/vhost
+		auth_http.resource_path = $(SERVICE)/resource`, "", "SERVICE="+service.URL, "UNDERSTUDY_PROXY_PROTOCOL_FROM=127.0.0.0/8"))
+	wantLogin(t, n, "PROXY TCP4 192.0.2.7 192.0.2.1 5 443\r\n", nil, "app", true)
+	wantLogin(t, n, "PROXY TCP4 127.0.0.1 127.0.0.1 5 443\r\n", nil, "guest", false)
+	if logins.Load() != 1 {
+		t.Errorf("the service has checked the cached password %d times", logins.Load())
+	}
+}
+
+func TestAnImportedQueueDropsAndCountsDuplicatesOrIsRefused(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		n := serving(t, settings(t, 1))
+		const queue = `{"queues":[{"name":"q","vhost":"/","durable":true,"arguments":{"x-message-deduplication":%s}}]}`
+		talk(t, n, []exchange{
+			{"POST", "/api/definitions", fmt.Sprintf(queue, `"yes"`), 400, "true or false"},
+			{"POST", "/api/definitions", fmt.Sprintf(queue, `true,"x-queue-type":"stream"`), 400, "a stream cannot"},
+		})
+		administer(t, n, "POST", "/api/definitions", fmt.Sprintf(queue, "true"))
+		for range 3 {
+			administer(t, n, "POST", "/api/exchanges/%2F/amq.default/publish",
+				`{"routing_key":"q","payload":"x","payload_encoding":"string","properties":{"headers":{"x-deduplication-header":"k"}}}`)
+		}
+		awaitInResponse(t, address(n, protocolHTTP)+"/api/queues/%2F/q", `"messages":1,`)
+		awaitInResponse(t, address(n, protocolHTTP)+"/metrics", "\nunderstudy_messages_deduplicated_total 2\n")
+	})
 }

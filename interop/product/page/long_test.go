@@ -41,6 +41,21 @@ func TestTheLoginOutlivesItsNodeBehindOneAddress(t *testing.T) {
 	b.shows("There are no queues yet")
 }
 
+func TestThePageWorksBelowTheNodesPathPrefix(t *testing.T) {
+	node := harness.StartNode(t, harness.Options{Args: []string{"--admin-path-prefix=/ops/rabbitmq"}})
+	play(t, node)
+	b := open(t, "http://"+node.Admin)
+	b.logIn("guest", "guest")
+	b.follow("Queues")
+	b.shows("billing")
+	b.visit("queues/%2F/billing")
+	b.shows("billing-worker")
+	const outside = `performance.getEntriesByType("resource").map((r) => r.name).filter((u) => !u.includes("/ops/rabbitmq/")).join()`
+	if urls := ask(b, chromedp.Evaluate[string](outside)); urls != "" {
+		t.Errorf("requests without the prefix: %s", urls)
+	}
+}
+
 // behindOneAddress returns the URL of a reverse proxy with a path prefix, which forwards to the
 // first running node.
 func behindOneAddress(t *testing.T, cluster *harness.Cluster) string {

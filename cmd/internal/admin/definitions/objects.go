@@ -50,6 +50,12 @@ func (c *check) queue(q api.DefinedQueue) {
 			Arguments:  arguments,
 		}
 	})
+	// A queue must not silently keep duplicates. Understudy's own export has such an argument only
+	// where it had no effect.
+	if i := slices.Index(unsupported, "x-message-deduplication"); i >= 0 && (c.skip || !c.plan.Restores) {
+		c.fault("queues: '%s': %s must be true or false, and a stream cannot deduplicate: correct or remove the argument", q.Name, unsupported[i])
+		unsupported = slices.Delete(unsupported, i, i+1)
+	}
 	if len(unsupported) > 0 && c.skip {
 		c.fault("queues: '%s': this queue type does not support %s", q.Name, strings.Join(unsupported, ", "))
 	}

@@ -39,6 +39,12 @@ const Home = "/var/lib/rabbitmq"
 // FindData returns a blocker if one of the directories holds the data of a RabbitMQ node.
 func FindData(dirs ...string) []Finding {
 	for _, dir := range dirs {
+		if path := filepath.Join(dir, "mnesia"); isUnreadable(path) {
+			return []Finding{{
+				Key: dataKey, Origin: path, Blocker: true,
+				Remedy: "the node cannot read this directory, which may hold a broker's data: give the node's user access to it",
+			}}
+		}
 		for _, pattern := range []string{"msg_stores", "*@*/msg_stores", "mnesia/*@*"} {
 			paths, _ := filepath.Glob(filepath.Join(dir, pattern)) // a malformed pattern finds nothing
 			if i := slices.IndexFunc(paths, mayHaveFiles); i >= 0 {
@@ -56,4 +62,11 @@ func FindData(dirs ...string) []Finding {
 func mayHaveFiles(dir string) bool {
 	files, err := os.ReadDir(dir)
 	return len(files) > 0 || errors.Is(err, fs.ErrPermission)
+}
+
+// isUnreadable reports whether a directory exists, but may not be listed.
+func isUnreadable(dir string) bool {
+	_, missing := os.Stat(dir)
+	_, err := os.ReadDir(dir)
+	return missing == nil && errors.Is(err, fs.ErrPermission)
 }

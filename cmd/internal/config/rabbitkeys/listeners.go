@@ -2,6 +2,7 @@ package rabbitkeys
 
 import (
 	"cmp"
+	"math"
 	"net"
 	"slices"
 	"strings"
@@ -68,6 +69,9 @@ func (t *translator) clientTLS() {
 		t.carry("tls-ca", "ssl_options.cacertfile")
 		required := t.get("ssl_options.fail_if_no_peer_cert") // Erlang's default with verify_peer is true
 		t.set("tls-require-client-cert", cmp.Or(required.Value, "true"), cmp.Or(required, verify))
+		if e := t.get("ssl_options.depth"); isSet(e) {
+			t.ChainLength = int(min(t.number(e), math.MaxUint8)) + 2 // the client's certificate and the root
+		}
 	default:
 		t.invalid(verify, "verify_peer or verify_none")
 	}
@@ -122,8 +126,10 @@ func (t *translator) adminListeners() {
 		t.set("admin", plain, plainFrom)
 		return
 	}
+	t.adminClientCertificates(options)
 	if !isSet(t.get(options + ".certfile")) {
 		options = "ssl_options"
+		t.adminClientCertificates(options)
 	}
 	t.set("admin", secure, secureFrom)
 	if t.certificate("admin-tls", options); t.value("admin-tls-cert") == "" && !t.owns("admin-tls-cert") {
@@ -131,6 +137,16 @@ func (t *translator) adminListeners() {
 	}
 	if isSet(plainFrom) && !t.owns("admin") {
 		t.addExtra("http", plain, plainFrom)
+	}
+}
+
+// adminClientCertificates reports a blocker if a section of TLS options requires client
+// certificates.
+func (t *translator) adminClientCertificates(section string) {
+	verify := t.get(section + ".verify")
+	required := t.get(section + ".fail_if_no_peer_cert")
+	if t.isOn(required) || verify.Value == "verify_peer" && !isSet(required) {
+		t.report(blocker, cmp.Or(required, verify), "the admin port cannot require client certificates: put a proxy in front of it")
 	}
 }
 

@@ -34,7 +34,7 @@ const tlsSections = "{ssl_options,management.ssl,management.listener.ssl_opts}"
 // translate the keys that are applied.
 var table = []row{
 	// Values that describe what Understudy does anyway.
-	{ignored, "*.crl_check=false management.*.fail_if_no_peer_cert=false management.*disable_basic_auth=false " +
+	{ignored, "*.crl_check=false management.*disable_basic_auth=false " +
 		"management.restrictions.*=false management.cors.allow_origins=none prometheus.authentication.enabled=false " +
 		"prometheus.path=/metrics {proxy_protocol,reverse_dns_lookups,prevent_startup_if_node_was_reset}=false " +
 		"anonymous_login_{user,pass}=guest {queue_types,exchange_types}.*=true deprecated_features.permit.*=true " +
@@ -58,15 +58,16 @@ var table = []row{
 	{blocker, tlsSections + ".ciphers.*", "cipher suites cannot be chosen: remove the list, or end TLS at a proxy"},
 	{blocker, "*.crl_check ssl_options.crl_sources.*",
 		"revocation lists are not checked: use short-lived certificates, or end TLS at a proxy"},
-	{blocker, "management.*.fail_if_no_peer_cert", "the admin port cannot require client certificates: put a proxy in front of it"},
+	{applied, "management.{ssl,listener.ssl_opts}.{verify,fail_if_no_peer_cert}",
+		"a blocker if the admin port is to require client certificates, which is the default with verify_peer"},
 	{blocker, "prometheus.ssl.* prometheus.authentication.enabled",
 		"the metrics port has neither TLS nor logins: remove the key, set `metrics` to off, and scrape /metrics on the admin port"},
 	{blocker, "plugin.rabbitmq_trust_store trust_store.* ssl_cert_login_san_*",
 		"client certificates need a CA in `tls-ca`, and the user's name in their subject"},
 	{blocker, "RABBITMQ_{SSL,MANAGEMENT_SSL}_*FILE RABBITMQ_DEFAULT_USER_FILE",
 		"RabbitMQ 4 does not read this variable either: use rabbitmq.conf"},
-	{problem, tlsSections + ".depth=0", "certificates from intermediate CAs are accepted too"},
-	{ignored, tlsSections + ".{depth,dh,dhfile,honor_*,log_*,reuse_sessions,*renegotiat*,bypass_pem_cache,cacertfile,verify} " +
+	{applied, "ssl_options.depth", "limits the intermediate CAs of a client's certificate"},
+	{ignored, tlsSections + ".{depth,dh,dhfile,honor_*,log_*,reuse_sessions,*renegotiat*,bypass_pem_cache,cacertfile} " +
 		"ssl_allow_poodle_attack", "tuning of Erlang's TLS library"},
 	{ignored, "tcp_listen_options* num_acceptors.* socket_writer.* initial_frame_max " +
 		"{management,prometheus}.*.{backlog,compress,*_timeout,max_keepalive}", "tuning of Erlang's sockets"},
@@ -215,7 +216,8 @@ func matches(patterns string, e entry) bool {
 func glob(pattern, text string) bool {
 	before, rest, hasChoices := strings.Cut(pattern, "{")
 	if !hasChoices {
-		ok, _ := path.Match(pattern, text) // a malformed pattern matches nothing
+		plain := func(s string) string { return strings.ReplaceAll(s, "/", "\x00") } // in a path, * would stop at a slash
+		ok, _ := path.Match(plain(pattern), plain(text))                             // a malformed pattern matches nothing
 		return ok
 	}
 	choices, after, _ := strings.Cut(rest, "}")

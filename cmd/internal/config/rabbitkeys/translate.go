@@ -41,6 +41,7 @@ type Result struct {
 	OnlyDefinedUsers bool                  // the users of the definitions replace the default user
 	External         bool                  // clients may log in with their certificates
 	OnlyTLS13        []string              // the listeners that refuse TLS 1.2, as "tls-cert" or "admin-tls-cert"
+	ChainLength      int                   // the most certificates in an AMQP client's chain, with the root; 0 for any number
 	DataPlaces       []string              // the directories that variables name for RabbitMQ's data
 }
 

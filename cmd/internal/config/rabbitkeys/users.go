@@ -82,10 +82,16 @@ func (t *translator) mechanisms() {
 
 // logins takes the settings, parameters and findings of the login backends from package rabbitconf.
 func (t *translator) logins() {
-	if t.Data != "" && len(t.entries.Below("auth_backends")) == 0 && !t.owns("auth-backends") {
-		return // RabbitMQ then admits only its local users
+	values := t.entries.Values()
+	if len(t.entries.Below("auth_backends")) == 0 && !t.owns("auth-backends") {
+		if t.Data != "" {
+			return // RabbitMQ then admits only its local users
+		}
+		// "migrate check" still offers the OAuth 2 and LDAP rules, which apply only once they are
+		// imported.
+		maps.DeleteFunc(values, func(key, _ string) bool { return strings.HasPrefix(key, "auth_http.") })
 	}
-	t.Logins = rabbitconf.Translate(t.entries.Values(), t.AskIssuer)
+	t.Logins = rabbitconf.Translate(values, t.AskIssuer)
 	for key := range t.Logins.Lines {
 		t.used[key] = true
 	}
