@@ -78,6 +78,7 @@ func (r *release) switchingFiles(b build) (files []entry) {
 		{name: "opt/rabbitmq/plugins/", mode: 0o755, owner: rabbitUser},
 		{name: "plugins", link: "/opt/rabbitmq/plugins", mode: 0o777},
 		{name: "usr/bin/understudy", path: b.binary, mode: 0o755},
+		{name: "usr/local/bin/apk", path: "files/switching/apk.sh", mode: 0o755},
 		{name: "usr/local/bin/docker-entrypoint.sh", path: "files/switching/docker-entrypoint.sh", mode: 0o755},
 		{name: "usr/local/bin/rabbitmqadmin", link: "/usr/share/understudy/rabbitmqadmin", mode: 0o777},
 		{name: "usr/share/doc/understudy/copyright", path: filepath.Join(r.source, "LICENSE"), mode: 0o644},

@@ -73,6 +73,9 @@ extraSecrets: {}
 
 # Node settings, written as in the settings file. For example:
 #   settings: {memory-high: 50%, max-message-bytes: 64MiB, log-format: json}
+# With tls.clientSecret, these settings admit only TLS clients with a certificate from the Secret's ca.crt:
+#   settings: {amqp: "off", tls-ca: /etc/understudy/client/ca.crt, tls-require-client-cert: true}
+# The ports of extra-listeners need networkPolicy.extraPorts and a Service of your own.
 settings: {}
 
 volume:

@@ -14,3 +14,8 @@ imagePullSecrets:
 {{- define "understudy.text" -}}
 {{ kindIs "string" . | ternary . (toJson .) }}
 {{- end }}
+
+{{/* Not empty if the settings turn the plain AMQP port off. YAML reads an unquoted off as false. */}}
+{{- define "understudy.onlyTLS" -}}
+{{ if has (.Values.settings | default dict | dig "amqp" "on" | toString | lower) (list "off" "false" "no" "none" "") }}true{{ end }}
+{{- end }}

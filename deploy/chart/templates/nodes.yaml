@@ -7,6 +7,9 @@
 {{- $_ := required "replication.tokenSecret: name a Secret with the sites' common token under the key token" $pair.tokenSecret }}
 {{- $_ := required "tls.nodeSecret: name a Secret with the nodes' certificate, because the sites connect over TLS" .Values.tls.nodeSecret }}
 {{- end }}
+{{- if include "understudy.onlyTLS" . }}
+{{- $_ := required "tls.clientSecret: name a Secret with the certificate for clients, because settings.amqp is off" .Values.tls.clientSecret }}
+{{- end }}
 {{- $keys := (.Values.encryption | default dict).secret }}
 {{- $secrets := dict "encryption" $keys "password" $password "client" .Values.tls.clientSecret "node" .Values.tls.nodeSecret "admin" .Values.tls.adminSecret "token" .Values.backup.tokenSecret "pair" $pair.tokenSecret "witness" $pair.witnessSecret }}
 {{- range $volume, $secret := .Values.extraSecrets }}
@@ -219,7 +222,9 @@ metadata:
 spec:
   selector: {app.kubernetes.io/name: understudy, app.kubernetes.io/instance: {{ $name }}}
   ports:
+    {{- if not (include "understudy.onlyTLS" .) }}
     - {name: amqp, port: 5672}
+    {{- end }}
     {{- if .Values.tls.clientSecret }}
     - {name: amqps, port: 5671}
     {{- end }}
@@ -237,7 +242,9 @@ metadata:
 spec:
   selector: {app.kubernetes.io/name: understudy, app.kubernetes.io/instance: {{ $name }}, app.kubernetes.io/component: proxy}
   ports:
+    {{- if not (include "understudy.onlyTLS" .) }}
     - {name: amqp, port: 5672}
+    {{- end }}
     {{- if .Values.tls.clientSecret }}
     - {name: amqps, port: 5671}
     {{- end }}

@@ -120,6 +120,19 @@ func TestTheChartEncryptsVolumesAndBackupsOnRequest(t *testing.T) {
 	}
 }
 
+func TestNoServiceOffersAPlainPortThatIsOff(t *testing.T) {
+	for _, off := range []any{"off", false} {
+		values := needed(object{"settings": object{"amqp": off}, "proxies": object{"count": 1}})
+		if _, err := render(t, values); err == nil || !strings.Contains(err.Error(), "tls.clientSecret: ") {
+			t.Errorf("%v without a certificate: %v", off, err)
+		}
+		values["tls"] = object{"clientSecret": "clients"}
+		if text, err := render(t, values); err != nil || strings.Contains(text, "amqp, port") || strings.Count(text, "amqps, port") != 2 {
+			t.Errorf("%v: %v\n%s", off, err, text)
+		}
+	}
+}
+
 func TestZonesAndProxiesThatCannotWorkAreRefused(t *testing.T) {
 	for want, values := range map[string]object{
 		"zones.podLabel: ": {"zones": object{"enabled": true}},

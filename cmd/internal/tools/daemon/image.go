@@ -24,10 +24,22 @@ func UseRabbitMQVolume() {
 	mounts, _ := os.ReadFile("/proc/self/mounts") // after an error, no volume is found
 	for _, volume := range []string{"/var/lib/rabbitmq/mnesia", "/var/lib/rabbitmq"} {
 		if strings.Contains(string(mounts), " "+volume+" ") {
-			_ = os.Setenv(variable, volume+"/understudy") // the name is valid
+			_ = os.Setenv(variable, dataIn(volume)) // the name is valid
 			return
 		}
 	}
+}
+
+// dataIn returns the data directory in a volume: that of the switching image, if only that one
+// exists.
+func dataIn(volume string) string {
+	own := volume + "/understudy"
+	for _, dir := range []string{own, volume + "/mnesia/understudy"} {
+		if _, err := os.Stat(dir); err == nil {
+			return dir
+		}
+	}
+	return own
 }
 
 // ImageWarnings warns of RabbitMQ's settings that are mounted into the container without effect.

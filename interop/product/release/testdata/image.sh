@@ -55,3 +55,17 @@ $as rabbitmqctl authenticate_user app secret
 [ ! -e /tmp/volume/data ]
 kill $node
 wait $node
+
+# The node continues with data that the switching image has left in the volume.
+mv /tmp/rabbitmq/understudy /tmp/rabbitmq/mnesia
+$as $program serve --print-config | grep '^data: /var/lib/rabbitmq/mnesia/understudy'
+
+# A directory that the node's user cannot read is reported.
+chown 999:999 /tmp/rabbitmq/mnesia
+chmod 700 /tmp/rabbitmq/mnesia
+$as $program serve >/tmp/log 2>&1 &
+node=$!
+$as rabbitmqctl wait --pid $node --timeout 120
+grep 'WARN.*mnesia.*cannot read' /tmp/log
+kill $node
+wait $node

@@ -47,6 +47,7 @@ inside sh -ec 'apt-get check; useradd other; su rabbitmq -c "rabbitmqctl version
 for name in rabbitmq-env rabbitmq-defaults vmware-rabbitmq; do
 	inside sh -c "$name; test \$? = 64"
 done
+inside sh -c '! apk add curl' 2>&1 | grep 'apt-get install'
 inside rabbitmq-plugins enable --offline rabbitmq_shovel
 grep -Fx '[rabbitmq_management,rabbitmq_prometheus,rabbitmq_shovel].' root/etc/rabbitmq/enabled_plugins
 
@@ -59,7 +60,20 @@ inside rabbitmqadmin declare queue name=orders
 get 15672/cli/rabbitmqadmin | cmp - root/usr/share/understudy/rabbitmqadmin
 inside rabbitmqadmin -H $outside list queues
 grep 'WARN.*guest' log
+
+# The node continues with data that the minimal image has left in either of its volumes.
+for earlier in root/var/lib/{rabbitmq/understudy,understudy/data}; do
+	inside rabbitmqctl stop
+	wait $node
+	mkdir -p "${earlier%/*}"
+	mv "root$(inside realpath /var/lib/rabbitmq/mnesia/understudy)" "$earlier"
+	rm -r root/var/lib/rabbitmq/mnesia
+	chown -R 10001:10001 "$earlier"
+	start "$command"
+	[ "$(inside rabbitmqctl -s list_queues name)" = orders ]
+done
 stop
+rm -r root/var/lib/understudy
 
 # With a default user, a shell command and an arbitrary user ID: metrics are on RabbitMQ's port.
 user=1234:0
