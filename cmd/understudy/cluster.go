@@ -58,6 +58,7 @@ func printStatus(c *client, cluster *api.Cluster, s *api.Status) {
 	}
 	printReplication(c, s)
 	fmt.Fprintf(c.out, "last good backup: %s\n", backupAge(cluster.BackupAge))
+	printDifferentSettings(c, s)
 	c.printVerdict(s)
 }
 

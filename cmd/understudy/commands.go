@@ -51,10 +51,13 @@ func helpSections() []helpSection {
 			healthCommand(),
 			historyCommand(),
 			auditCommand(),
+			logLevelCommand(),
+			supportBundleCommand(),
 		}},
 		{"Manage the cluster", []*cobra.Command{
 			nodesCommand(),
 			groupsCommand(),
+			settingsCommand(),
 			upgradeCommand(),
 			encryptionCommand(),
 		}},

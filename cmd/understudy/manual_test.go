@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/testing/manual"
 	"github.com/understudy-mq/understudy/cmd/internal/tools/ctl"
 )
@@ -35,7 +36,11 @@ func TestTheManualHasEverySetting(t *testing.T) {
 			rows = nil
 			fmt.Fprintf(&text, "### %s\n\n", title)
 		}
-		rows = append(rows, []string{"`" + f.Name + "`", defaultOf(f), f.Usage})
+		meaning := f.Usage
+		if config.Reloadable(f.Name) {
+			meaning += " ([reloadable](operate.md#change-settings))"
+		}
+		rows = append(rows, []string{"`" + f.Name + "`", defaultOf(f), meaning})
 	})
 	text.WriteString(manual.Table(titles, rows))
 	for name := range chapters {

@@ -1067,6 +1067,51 @@ declare namespace api {
     expires_at: number | null;
     waiting?: string;
   }
+  interface NodeChoice {
+    nodes?: number[];
+    local?: boolean;
+  }
+  interface NodeSettings {
+    node: string;
+    error?: string;
+    settings: Setting[];
+    log_levels: LogLevel[];
+    restart?: SettingChange[];
+  }
+  interface Setting {
+    name: string;
+    value: string;
+    origin: string;
+    reloadable: boolean;
+  }
+  interface SettingChange {
+    name: string;
+    from: string;
+    to: string;
+  }
+  interface SettingDifference {
+    name: string;
+    values: Record<string, string>;
+  }
+  interface Reload extends NodeChoice {
+    dry_run?: boolean;
+  }
+  interface Reloaded {
+    node: string;
+    changed?: SettingChange[];
+    restart?: SettingChange[];
+    notes?: string[];
+  }
+  interface LogLevel {
+    component: string;
+    level: string;
+    until?: number;
+  }
+  interface LogLevelChange extends NodeChoice {
+    components?: string[];
+    level: string;
+    seconds?: number;
+  }
   interface SignInOption {
     id: string;
     label: string;
@@ -1093,6 +1138,7 @@ declare namespace api {
     problems: Problem[];
     accepted: Problem[];
     unknown: string[];
+    different_settings?: SettingDifference[];
   }
   interface Quorum {
     voters: number;
@@ -1118,6 +1164,24 @@ declare namespace api {
     lag_seconds: number | null;
     lag_entries: number;
     contact_age_seconds: number | null;
+  }
+  interface SupportIndex {
+    cluster: string;
+    nodes: number[];
+    keys?: string[];
+    paired?: PairNode[];
+    replicates: boolean;
+  }
+  interface SupportReport {
+    version: string;
+    role: string;
+    files: SupportFile[];
+  }
+  interface SupportFile {
+    name: string;
+    description: string;
+    data?: number[];
+    missing?: string;
   }
   interface Upgrade {
     level: number;

@@ -20,7 +20,7 @@ const lifetimeMax = 366 * 24 * time.Hour
 
 var levelNames = map[string]slog.Level{
 	"debug": slog.LevelDebug, "info": slog.LevelInfo, "notice": slog.LevelInfo, "warn": slog.LevelWarn, "warning": slog.LevelWarn,
-	"error": slog.LevelError, "critical": slog.LevelError, "none": levelNone,
+	"error": slog.LevelError, "critical": slog.LevelError, "alert": slog.LevelError, "emergency": slog.LevelError, "none": levelNone,
 }
 
 // override is a level that an operator has set.

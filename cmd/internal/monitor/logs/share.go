@@ -16,7 +16,7 @@ var (
 	// text.
 	sharedKeys = strings.Fields(`address addresses after alarms at at_most backup before by cause cert cluster component components
 		connection data directory effect error file from heartbeat held_by id kind level_set limit limits listener name node peer primary queue
-		reason recorded remedy remote result scope seed server setting source standby state step subject task to trace trace_id type
+		reason recorded remedy remote result scope server setting standby state step subject task to trace trace_id type
 		version vhost want witness`)
 
 	// loginLine matches the messages of failed logins. Their explanations repeat the claimed user

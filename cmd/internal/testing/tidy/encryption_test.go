@@ -24,6 +24,7 @@ var pastEncryption = map[string]string{
 	"cmd/internal/monitor/telemetry/process.go": "asks for the free space",
 	"cmd/internal/tools/offline/replay.go":      "below the encryption of a temporary restore",
 	"cmd/internal/host/process/exit.go":         "the runtime's stack traces",
+	"cmd/understudy/support.go":                 "a support bundle at the caller's path, without messages or secrets",
 	"cmd/understudy/definitions.go":             "an export, to the caller's path",
 	"cmd/internal/tools/demo/demo.go":           "the demo's token",
 	"cmd/internal/tools/daemon/faults.go":       "the file system below the encryption",
