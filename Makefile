@@ -155,6 +155,18 @@ profile: build ## write cmd/understudy/default.pgo, which guides the compiler; a
 release: ## write a release of the last commit to dist/: make release VERSION=0.4.0
 	cd deploy && $(GO) run . -version "$(VERSION)"
 
+.PHONY: sign
+sign: ## sign the release in dist/ or DIST: make sign KEY=private-key.pem
+	@deploy/signature.sh sign "$(KEY)" "$(or $(DIST),dist)"
+
+.PHONY: verify
+verify: ## check the signature and files of the release in dist/ or DIST: make verify KEY=public-key.pem
+	@deploy/signature.sh verify "$(KEY)" "$(or $(DIST),dist)"
+
+.PHONY: govulncheck
+govulncheck: build ## check the binary for known vulnerabilities; VULNDB=file:///DIR for a local database
+	$(GO) run golang.org/x/vuln/cmd/govulncheck@v1.11.0 $(if $(VULNDB),-db "$(VULNDB)") -mode binary bin/understudy
+
 .PHONY: fuzz
 fuzz: ## every fuzz target for T (default 30s) each
 	@grep -rlE '^func Fuzz' --include='*_test.go' . | sort | while read -r file; do \
