@@ -27,6 +27,8 @@ func bindingRow(b binding) []any {
 func bindingsCommand() *cobra.Command {
 	return group("bindings", "Manage bindings",
 		listVerb("List bindings", "/api/bindings", bindingTitles, bindingRow),
+		vhostVerb("show EXCHANGE DESTINATION",
+			"Show the bindings from an exchange to a queue or an exchange", cobra.ExactArgs(2), showBindings),
 		bindingVerb("add", "Bind a queue or an exchange to an exchange; succeeds if the binding exists", addBinding),
 		bindingVerb("delete", "Delete the binding with this routing key and these arguments", deleteBinding))
 }
@@ -56,6 +58,11 @@ func bindingVerb(name, short string, run func(c *client, path string, b api.NewB
 	cmd.Flags().BoolVar(&toExchange, "to-exchange", false, "DESTINATION is an exchange, not a queue")
 	cmd.Flags().StringVar(&arguments, "arguments", "{}", "binding arguments as JSON, such as "+example)
 	return cmd
+}
+
+func showBindings(c *client, vhost string, args []string) error {
+	return showAll(c, exchangePath(vhost, args[0])+"/bindings/source", fmt.Sprintf("binding from %q to %q", args[0], args[1]),
+		func(b binding) bool { return b.Destination == args[1] })
 }
 
 func addBinding(c *client, path string, b api.NewBinding) error {

@@ -15,8 +15,9 @@ import (
 // client is the admin API client of a subcommand, with the destination and format of its results.
 type client struct {
 	adminclient.Client
-	out  io.Writer
-	json bool // the flag --json
+	out     io.Writer
+	json    bool // the flag --json
+	verbose bool // print full tables, with internals and exact numbers
 }
 
 // flags declares the flags of every subcommand that calls the admin API.
@@ -95,6 +96,24 @@ func (c *client) attach(cmd *cobra.Command) {
 	c.out = cmd.OutOrStdout()
 	c.Progress = cmd.ErrOrStderr()
 	c.Status = reporterFor(cmd)
+	c.Pinned = contextOf(cmd) != ""
+	c.verbose = isVerbose(cmd)
+}
+
+// withVerbose adds --verbose to a subcommand that has short and full tables.
+func withVerbose(cmd *cobra.Command) *cobra.Command {
+	cmd.Flags().BoolP("verbose", "v", false, "print the full tables, with internals and exact numbers")
+	return cmd
+}
+
+// isVerbose reports whether a command prints its full tables. Scripts for earlier releases read
+// their columns, so full tables are the default under a former name, and for status without a
+// terminal.
+func isVerbose(cmd *cobra.Command) bool {
+	if f := cmd.Flags().Lookup("verbose"); f != nil && f.Changed {
+		return f.Value.String() == "true"
+	}
+	return cmd.HasParent() && cmd.Parent().Hidden || cmd.CommandPath() == "understudy status" && !isTerminal(cmd.OutOrStdout())
 }
 
 // result prints a command's result: as JSON with --json, and otherwise as formatted text.

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -17,7 +18,7 @@ import (
 )
 
 func statusCommand() *cobra.Command {
-	return verb("status", "Show the cluster's health, nodes and Raft groups as one node sees them", cobra.NoArgs,
+	return withVerbose(verb("status", "Show the cluster's health, nodes and Raft groups as one node sees them", cobra.NoArgs,
 		func(c *client, _ []string) (err error) {
 			var s struct {
 				Cluster api.Cluster `json:"cluster"`
@@ -36,6 +37,9 @@ func statusCommand() *cobra.Command {
 			if c.json {
 				return json.NewEncoder(c.out).Encode(s)
 			}
+			if c.Pinned {
+				fmt.Fprintf(c.out, "connected to %s by a saved context\n", c.URL)
+			}
 			printStatus(c, &s.Cluster, &s.Status)
 			fmt.Fprintln(c.out)
 			if err := memberTable(c, s.Cluster.Members); err != nil {
@@ -43,7 +47,7 @@ func statusCommand() *cobra.Command {
 			}
 			fmt.Fprintln(c.out)
 			return groupTable(c, s.Groups)
-		})
+		}))
 }
 
 func printStatus(c *client, cluster *api.Cluster, s *api.Status) {
@@ -63,6 +67,14 @@ func printStatus(c *client, cluster *api.Cluster, s *api.Status) {
 }
 
 func groupTable(c *client, groups []api.Group) error {
+	if !c.verbose {
+		total := len(groups)
+		groups = slices.DeleteFunc(groups, func(g api.Group) bool { return g.Leader != 0 && g.Error == "" })
+		fmt.Fprintf(c.out, "%d of %s are running and have a leader\n", total-len(groups), console.Counted(total, "Raft group"))
+		return section(c, []string{"GROUP", "PROBLEM"}, rowsOf(groups, func(g api.Group) []any {
+			return []any{g.Group, cmp.Or(g.Error, "this node knows no leader")}
+		}))
+	}
 	return tableOf(c.out, []string{"GROUP", "ROLE", "LEADER", "TERM", "APPLIED", "FINGERPRINT", "ERROR"}, groups, func(g api.Group) []any {
 		return []any{g.Group, g.Role, g.Leader, g.Term, g.Applied, g.Fingerprint, g.Error}
 	})
@@ -83,24 +95,40 @@ func memberTable(c *client, members []api.Member) error {
 			m.Zone, m.Weight, len(m.Replicas), m.Draining,
 		}[:len(titles)]
 	}
+	if !c.verbose {
+		running := slices.Index(titles, "RUNNING") // STATE includes it
+		titles = slices.Delete(titles, running, running+1)
+		for i, row := range rows {
+			rows[i] = slices.Delete(row, running, running+1)
+		}
+	}
 	return table(c.out, titles, rows)
 }
 
 func nodesCommand() *cobra.Command {
 	return group("nodes", "List, add, drain and delete the nodes of the cluster",
-		verb("list", "List the cluster's nodes", cobra.NoArgs, func(c *client, _ []string) error {
+		withVerbose(verb("list", "List the cluster's nodes", cobra.NoArgs, func(c *client, _ []string) error {
 			var members []api.Member
 			if printed, err := c.get("/api/cluster/members", &members); err != nil || printed {
 				return err
 			}
 			return memberTable(c, members)
-		}),
+		})),
+		verb("show ID", "Show a node's role, state and replicas", cobra.ExactArgs(1), showNode),
 		addMember(),
 		verb("promote ID", "Make a learner a voter, once it has caught up", cobra.ExactArgs(1),
 			memberVerb(http.MethodPost, "/promote")),
 		alias("remove", removeMember()), drainMember(), replaceMember(),
 		verb("transfer-leader GROUP ID", "Make a node the leader of a Raft group", cobra.ExactArgs(2), transferLeader),
 	)
+}
+
+func showNode(c *client, args []string) error {
+	id, err := parseNode(args[0])
+	if err != nil {
+		return err
+	}
+	return showOne(c, "/api/cluster/members", "node "+args[0], func(x api.Member) bool { return x.ID == id })
 }
 
 func removeMember() *cobra.Command {

@@ -21,6 +21,7 @@ func helpSections() []helpSection {
 			serveCommand(),
 			demoCommand(),
 			statusCommand(),
+			contextCommand(),
 		}},
 		{"Send and receive messages", []*cobra.Command{
 			publishCommand(),

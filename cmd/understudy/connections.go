@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"fmt"
 	"net/url"
 	"sync"
 
@@ -18,9 +19,12 @@ func connectionsCommand() *cobra.Command {
 				return []any{x.Name, x.User, x.Vhost, x.Protocol, x.SSL, x.Channels, x.State, orDash(clientName(x))}
 			})
 		}),
-		verb("close NAME", "Close a client connection; NAME is the first column of connections list", cobra.ExactArgs(1),
-			func(c *client, args []string) error { return c.Delete("/api/connections/" + url.PathEscape(args[0])) }))
+		showVerb("Show a client connection; NAME is the first column of connections list", connectionPath),
+		alias("delete", verb("close NAME", "Close a client connection; NAME is the first column of connections list", cobra.ExactArgs(1),
+			func(c *client, args []string) error { return c.Delete(connectionPath(args[0])) })))
 }
+
+func connectionPath(name string) string { return "/api/connections/" + url.PathEscape(name) }
 
 var consumerTitles = []string{"VHOST", "QUEUE", "TAG", "ACK", "PREFETCH", "CONNECTION", "CLIENT"}
 
@@ -30,7 +34,13 @@ func consumerRow(x api.Consumer, clientOf func(string) string) []any {
 }
 
 func consumersCommand() *cobra.Command {
-	return group("consumers", "Inspect consumers", clientListVerb("List consumers", "/api/consumers", consumerTitles, consumerRow))
+	return group("consumers", "Inspect consumers", clientListVerb("List consumers", "/api/consumers", consumerTitles, consumerRow),
+		vhostVerb("show TAG", "Show the consumers with a tag", cobra.ExactArgs(1), showConsumers))
+}
+
+func showConsumers(c *client, vhost string, args []string) error {
+	return showAll(c, "/api/consumers/"+url.PathEscape(vhost), fmt.Sprintf("consumer %q", args[0]),
+		func(x api.Consumer) bool { return x.ConsumerTag == args[0] })
 }
 
 // clientName returns the name that a client gave itself: its connection name or its container ID.

@@ -14,6 +14,8 @@ func exchangesCommand() *cobra.Command {
 			func(x api.Exchange) []any {
 				return []any{x.Vhost, x.Name, x.Type, x.Durable, x.AutoDelete, x.Internal}
 			}),
+		vhostVerb("show NAME", "Show an exchange's type and arguments", cobra.ExactArgs(1),
+			func(c *client, vhost string, args []string) error { return c.show(exchangePath(vhost, args[0])) }),
 		addExchange(), deleteExchange(), routeMessage())
 }
 

@@ -14,8 +14,8 @@ import (
 )
 
 func failoverCommand() *cobra.Command {
-	cmd := group("failover", "Fail over to the standby, or manage automatic failover", automaticFailoverCommands()...)
-	cmd.AddCommand(replicationStatusCommand(), linkPlan(), promoteCommand())
+	cmd := group("failover", "Fail over to the standby, or manage automatic failover",
+		append(automaticFailoverCommands(), replicationStatusCommand(), linkPlan(), promoteCommand())...)
 	cmd.Long = `Fail over to the standby, or manage automatic failover. Without a subcommand, nothing is changed.
 
 If the primary is lost, run "understudy failover plan" against the standby to see the possible loss, and then

@@ -20,6 +20,7 @@ const movesPath = "/api/cluster/moves"
 func groupsCommand() *cobra.Command {
 	return group("groups", "List, add and move the Raft groups",
 		verb("list", "List the Raft groups with their placement rules, durability classes and replicas", cobra.NoArgs, listGroups),
+		verb("show GROUP", "Show a Raft group's replicas and log positions", cobra.ExactArgs(1), showGroup),
 		verb("plan", "Show the running and planned moves of replicas and leaders, with their reasons", cobra.NoArgs, showPlan),
 		verb("balance on|off", "Turn automatic balancing of replicas and leaders on or off", cobra.ExactArgs(1), setBalance),
 		addGroups(), moveGroup())
@@ -35,6 +36,14 @@ func listGroups(c *client, _ []string) error {
 			g.Group, cmp.Or(g.Rule, "-"), cmp.Or(g.Class, "-"), g.Leader, console.Joined(g.Voters), console.Joined(g.Learners), move,
 		}
 	})
+}
+
+func showGroup(c *client, args []string) error {
+	id, err := parseGroup(args[0])
+	if err != nil {
+		return err
+	}
+	return showOne(c, "/api/groups", "Raft group "+args[0], func(x api.Group) bool { return x.Group == id })
 }
 
 func showPlan(c *client, _ []string) error {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -22,11 +23,12 @@ const promoteTimeout = 3 * time.Minute
 func standbyCommand() *cobra.Command {
 	return group("standby", "Set up, test and promote a standby cluster at another site",
 		replicationStatusCommand(), inviteCommand(), linkPlan(), drillCommand(), promoteCommand(),
-		switchoverCommand(), cancelSwitchover(), rejoinCommand(), lostTailCommand(), forgetCommand())
+		switchoverCommand(), cancelSwitchover(), rejoinCommand(), lostTailCommand(), alias("delete", forgetCommand()))
 }
 
 func replicationStatusCommand() *cobra.Command {
-	return verb("status", "Show the state of replication as one node sees it, on the primary or the standby", cobra.NoArgs, linkStatus)
+	return withVerbose(verb("status", "Show the state of replication as one node sees it, on the primary or the standby",
+		cobra.NoArgs, linkStatus))
 }
 
 func promoteCommand() *cobra.Command {
@@ -138,6 +140,9 @@ func linkStatus(c *client, _ []string) error {
 	if err != nil {
 		return err
 	}
+	if i := slices.IndexFunc(s.Replication, func(r api.Replication) bool { return r.Role == api.RolePrimary }); i >= 0 && !c.verbose {
+		l.Source = cmp.Or(s.Replication[i].Name, l.Source) // the name that the plan and the problems use
+	}
 	c.printFailover(l.Failover)
 	fmt.Fprintf(c.out, "%s, generation %d", l.Role, max(l.Generation, l.SourceGeneration))
 	step := ""
@@ -159,6 +164,9 @@ func linkStatus(c *client, _ []string) error {
 	}
 	printReplication(c, &s)
 	c.printVerdict(&s)
+	if !c.verbose {
+		return replicationSummary(c, &l)
+	}
 	for _, show := range []func(*client, api.Link) error{linkGroupTable, linkSourceTable, linkReaderTable, linkHoldTable} {
 		if err := show(c, l); err != nil {
 			return err
@@ -228,7 +236,7 @@ func linkHoldTable(c *client, l api.Link) error {
 }
 
 func linkPlan() *cobra.Command {
-	return verb("plan", "Show whether a switchover is possible now, and what a failover would lose", cobra.NoArgs,
+	return withVerbose(verb("plan", "Show whether a switchover is possible now, and what a failover would lose", cobra.NoArgs,
 		func(c *client, _ []string) error {
 			var p api.LinkPlan
 			if printed, err := c.get("/api/link/plan", &p); err != nil || printed {
@@ -241,10 +249,13 @@ func linkPlan() *cobra.Command {
 			c.printFailover(p.Failover)
 			printPlan(c, &p)
 			c.printVerdict(&s)
+			if !c.verbose {
+				return lossSummary(c, &p)
+			}
 			return section(c, []string{"GROUP", "STATE", "KNOWN MISSING", "LOSS SECONDS"}, rowsOf(p.Groups, func(g api.LinkLoss) []any {
 				return []any{g.Group, g.State, g.LagEntries, seconds(g.Seconds)}
 			}))
-		})
+		}))
 }
 
 func printPlan(c *client, p *api.LinkPlan) {

@@ -48,7 +48,7 @@ session (--session-expiry-max: a day by default, and a week at most).`
 	cmd.Flags().StringVar(&data, "data", "", "data directory of a stopped node of the former primary")
 	cmd.Flags().StringVar(&to.Vhost, "into", "", "publish the messages to this vhost instead of printing them")
 	cmd.Flags().BoolVar(&to.All, "all", false, "with --into: include messages that were consumed or that the new primary has")
-	broker = amqpFlags(cmd)
+	broker = brokerFlags(cmd, &to.Vhost)
 	keyFlags(cmd, &keys)
 	return cmd
 }

@@ -38,9 +38,12 @@ func main() {
 func runCommand(args []string) int {
 	cmd := root()
 	cmd.SetArgs(args)
-	err := cmd.Execute()
+	cmd, err := cmd.ExecuteC()
 	if err == nil {
 		return 0
+	}
+	if name := contextOf(cmd); name != "" && !console.IsUsage(err) {
+		err = fmt.Errorf("context %q: %w", name, err)
 	}
 	fmt.Fprintln(os.Stderr, "understudy: "+err.Error())
 	if exit := (exitError{}); errors.As(err, &exit) {
@@ -66,16 +69,23 @@ func root() *cobra.Command {
 		RunE:              func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	cmd.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
+		if words := cmd.Flags().Args(); cmd.HasSubCommands() && len(words) > 0 {
+			return unknownCommand(cmd, words)
+		}
 		return console.Usagef("%w (see %s)", err, helpFor(cmd))
 	})
 	addCommands(cmd)
+	acceptContext(cmd)
 	acceptCommonForms(cmd)
 	return cmd
 }
 
-// prepare completes a command's flags from the environment and from pipes.
+// prepare completes a command's flags from the environment, the saved context and pipes.
 func prepare(cmd *cobra.Command, args []string) error {
 	if err := fromEnvironment(cmd, args); err != nil || cmd.Name() == "serve" { // serve has more sources of settings
+		return err
+	}
+	if err := fromContext(cmd); err != nil {
 		return err
 	}
 	if err := keepPipedFlags(cmd); err != nil {
@@ -92,7 +102,7 @@ func arguments(check cobra.PositionalArgs) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		if err := check(cmd, args); err != nil {
 			if !cmd.HasParent() {
-				return console.Usagef("%w%s (see understudy help)", err, suggestion(cmd, args[0]))
+				return unknownCommand(cmd, args)
 			}
 			if slices.ContainsFunc(args, isSwitchValue) && cmd.Flags().NFlag() > 0 {
 				err = fmt.Errorf("%w; a switch takes its value after =, as in --FLAG=yes", err)
@@ -108,30 +118,22 @@ func isSwitchValue(arg string) bool {
 	return ok && len(arg) > 1
 }
 
-// suggestion names the subcommand that a mistyped name may have meant.
-func suggestion(cmd *cobra.Command, typed string) string {
-	if typed == "rabbitmq-server" {
-		return "; use serve, or the image with the tag VERSION-rabbitmq"
-	}
-	cmd.SuggestionsMinimumDistance = 2
-	if names := cmd.SuggestionsFor(typed); len(names) > 0 {
-		return "; did you mean " + names[0] + "?"
-	}
-	return ""
-}
-
-// group returns a command that only has subcommands.
+// group returns a command that only has subcommands. If they manage a single object, show is
+// another name for status.
 func group(use, short string, verbs ...*cobra.Command) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: use, Short: short,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) > 0 {
-				return console.Usagef("unknown subcommand %q of %s%s (see %s)", args[0], cmd.Name(), suggestion(cmd, args[0]), helpFor(cmd))
+				return unknownCommand(cmd, args)
 			}
 			return cmd.Help()
 		},
 	}
 	cmd.AddCommand(verbs...)
+	if status := subcommandsNamed(cmd, "status"); status != nil && subcommandsNamed(cmd, "show", "list") == nil {
+		alias("show", status[0])
+	}
 	return cmd
 }
 

@@ -18,10 +18,11 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/amqp/v091"
+	v091 "github.com/understudy-mq/understudy/amqp/v091"
 	"github.com/understudy-mq/understudy/amqp/v091/wire"
 	"github.com/understudy-mq/understudy/cmd/internal/host/process"
 	"github.com/understudy-mq/understudy/cmd/internal/tools/amqpclient"
+	"github.com/understudy-mq/understudy/cmd/internal/tools/contexts"
 	"github.com/understudy-mq/understudy/cmd/loopback"
 )
 
@@ -44,6 +45,10 @@ func TestMain(m *testing.M) {
 		}
 		main()
 		return
+	}
+	// No test may read or change the developer's saved contexts.
+	if err := os.Setenv(contexts.FileVariable, ""); err != nil {
+		panic(err)
 	}
 	os.Exit(m.Run())
 }

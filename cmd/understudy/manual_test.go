@@ -89,7 +89,7 @@ func TestTheManualInventsNoFlag(t *testing.T) {
 }
 
 // common lists the flags that the manual describes once, instead of for each command.
-var common = []string{"admin-url", "admin-ca", "user", "json", "amqp-url", "help"}
+var common = []string{"admin-url", "admin-ca", "user", "json", "amqp-url", "amqp-ca", "context", "help"}
 
 func TestTheManualHasEveryCommand(t *testing.T) {
 	var rows [][]string

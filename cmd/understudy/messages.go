@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"net/url"
 	"regexp"
 	"strconv"
 	"time"
@@ -18,10 +19,42 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/tools/console"
 )
 
-// amqpFlags declares --amqp-url.
+// amqpFlags declares --amqp-url, --amqp-ca and --vhost. When the command runs, the returned URL
+// includes all three.
 func amqpFlags(cmd *cobra.Command) *string {
-	return cmd.Flags().String("amqp-url", "amqp://guest:guest@127.0.0.1:5672/",
+	return brokerFlags(cmd, cmd.Flags().String("vhost", "", "name of the vhost (default: the one in --amqp-url, or /)"))
+}
+
+// brokerFlags declares --amqp-url and --amqp-ca. When the command runs, the returned URL includes
+// the CA and the vhost, unless they are empty.
+func brokerFlags(cmd *cobra.Command, vhost *string) *string {
+	broker := cmd.Flags().String("amqp-url", "amqp://guest:guest@127.0.0.1:5672/",
 		"AMQP URL with user, password and vhost (or UNDERSTUDY_AMQP_URL, which other users of this host cannot see)")
+	ca := cmd.Flags().String("amqp-ca", "",
+		"CA that verifies an amqps:// URL (PEM; or ?cacertfile=FILE in the URL; default: the system's CAs)")
+	cmd.PreRunE = func(*cobra.Command, []string) error {
+		if *ca == "" && *vhost == "" {
+			return nil
+		}
+		u, err := url.Parse(*broker)
+		switch {
+		case err != nil:
+			return console.Usagef("--amqp-url: expected amqp://USER:PASSWORD@HOST:PORT, with special characters percent-encoded")
+		case *ca != "" && u.Scheme != "amqps":
+			return console.Usagef("--amqp-ca needs an --amqp-url that begins with amqps://")
+		case *ca != "":
+			query := u.Query()
+			query.Set("cacertfile", *ca)
+			u.RawQuery = query.Encode()
+		}
+		if *vhost != "" {
+			u.Path = "/" + *vhost
+			u.RawPath = "/" + url.PathEscape(*vhost)
+		}
+		*broker = u.String()
+		return nil
+	}
+	return broker
 }
 
 func publishCommand() *cobra.Command {
@@ -32,7 +65,7 @@ func publishCommand() *cobra.Command {
 The command fails if the message is not routed to any queue.`,
 		Args: arguments(cobra.RangeArgs(1, 2)),
 	}
-	url := amqpFlags(cmd)
+	broker := amqpFlags(cmd)
 	exchange := cmd.Flags().String("exchange", "", "exchange to publish to (default: the default exchange, which routes by queue name)")
 	contentType := cmd.Flags().String("content-type", "", "content type of the body")
 	transient := cmd.Flags().Bool("transient", false, "publish with delivery mode 1 instead of 2")
@@ -49,7 +82,7 @@ The command fails if the message is not routed to any queue.`,
 				return fmt.Errorf("read the body: %w", err)
 			}
 		}
-		return amqpclient.WithChannel(*url, func(ch *amqp.Channel) error { return amqpclient.Publish(ch, *exchange, args[0], m) })
+		return amqpclient.WithChannel(*broker, func(ch *amqp.Channel) error { return amqpclient.Publish(ch, *exchange, args[0], m) })
 	}
 	return cmd
 }
@@ -97,7 +130,7 @@ func getCommand() *cobra.Command {
 		Short: "Fetch messages from a queue, without waiting for more",
 		Args:  arguments(cobra.ExactArgs(1)),
 	}
-	url := amqpFlags(cmd)
+	broker := amqpFlags(cmd)
 	count := cmd.Flags().Int("count", 1, "maximum number of messages")
 	requeue := cmd.Flags().Bool("requeue", false, "requeue the messages instead of acknowledging them")
 	asJSON := cmd.Flags().Bool("json", false, "print one JSON object per message")
@@ -105,8 +138,16 @@ func getCommand() *cobra.Command {
 		if *count < 1 {
 			return console.Usagef("--count: %d is out of range: expected 1 or more", *count)
 		}
-		return amqpclient.WithChannel(*url, func(ch *amqp.Channel) error {
-			return amqpclient.Get(ch, args[0], *count, *requeue, printer(cmd, *asJSON))
+		return amqpclient.WithChannel(*broker, func(ch *amqp.Channel) error {
+			empty := true
+			err := amqpclient.Get(ch, args[0], *count, *requeue, func(d *amqp.Delivery) error {
+				empty = false
+				return show(cmd.OutOrStdout(), *asJSON, d)
+			})
+			if err == nil && empty && !*asJSON {
+				fmt.Fprintf(cmd.ErrOrStderr(), "queue %q has no message to deliver\n", args[0])
+			}
+			return err
 		})
 	}
 	return cmd
@@ -118,7 +159,7 @@ func consumeCommand() *cobra.Command {
 		Short: "Print and acknowledge a queue's messages as they arrive",
 		Args:  arguments(cobra.ExactArgs(1)),
 	}
-	url := amqpFlags(cmd)
+	broker := amqpFlags(cmd)
 	count := cmd.Flags().Int("count", 0, "stop after this many messages (default: never)")
 	prefetch := cmd.Flags().Int("prefetch", 100, "maximum number of unacknowledged messages")
 	offset := cmd.Flags().String("offset", "", `where to start in a stream: first, last, next, an offset, -N for the last N, an age such as 2h, or a time such as "2027-03-01 11:59"`)
@@ -136,7 +177,7 @@ func consumeCommand() *cobra.Command {
 		}
 		ctx, stop := console.Interruptible(context.Background())
 		defer stop()
-		return amqpclient.WithChannel(*url, func(ch *amqp.Channel) error {
+		return amqpclient.WithChannel(*broker, func(ch *amqp.Channel) error {
 			if err := ch.Qos(*prefetch, 0, false); err != nil {
 				return err
 			}

@@ -13,6 +13,10 @@ import (
 // parametersCommand returns the equivalents of rabbitmqctl's parameter commands.
 func parametersCommand() *cobra.Command {
 	return group("parameters", "Manage vhost parameters: shovels and federation upstreams", listParameters(),
+		vhostVerb("show COMPONENT NAME", "Show a runtime parameter", cobra.ExactArgs(2),
+			func(c *client, vhost string, args []string) error {
+				return c.show(parameterPath(args[0], vhost, args[1]))
+			}),
 		setParameter(), alias("clear", deleteParameter()))
 }
 

@@ -12,7 +12,7 @@ import (
 
 // policiesCommand returns the subcommands for policies and operator policies.
 func policiesCommand() *cobra.Command {
-	return group("policies", "Manage policies and operator policies", listPolicies(), setPolicy(), deletePolicy())
+	return group("policies", "Manage policies and operator policies", listPolicies(), showPolicy(), setPolicy(), deletePolicy())
 }
 
 // policyFlags declares --operator and --vhost. It returns a function from a policy's name to its
@@ -48,6 +48,18 @@ func listPolicies() *cobra.Command {
 			})
 	})
 	path = policyFlags(cmd, "")
+	return cmd
+}
+
+func showPolicy() *cobra.Command {
+	var path func(string) string
+	cmd := verb("show NAME", "Show a policy", cobra.ExactArgs(1), func(c *client, args []string) error {
+		if err := named(args[0]); err != nil {
+			return err
+		}
+		return c.show(path(args[0]))
+	})
+	path = policyFlags(cmd, "/")
 	return cmd
 }
 

@@ -23,7 +23,7 @@ func sessionRow(s api.Session, clientOf func(string) string) []any {
 func sessionsCommand() *cobra.Command {
 	return group("sessions", "Manage named sessions, which outlive their connections",
 		clientListVerb("List named sessions", "/api/sessions", sessionTitles, sessionRow),
-		showSession(), sessionDeliveries(), closeSession())
+		showSession(), sessionDeliveries(), alias("delete", closeSession()))
 }
 
 func showSession() *cobra.Command {

@@ -2,6 +2,7 @@ package main
 
 import (
 	"encoding/json"
+	"fmt"
 	"net/url"
 
 	"github.com/spf13/cobra"
@@ -12,6 +13,7 @@ import (
 
 func shovelsCommand() *cobra.Command {
 	return group("shovels", "Manage shovels, which move messages between queues, vhosts and brokers", listShovels(), setShovel(),
+		vhostVerb("show NAME", "Show a shovel's state", cobra.ExactArgs(1), showShovel),
 		onShovel("delete", "Delete a shovel", ""), onShovel("restart", "Restart a shovel", "/restart"))
 }
 
@@ -47,4 +49,9 @@ func onShovel(name, short, path string) *cobra.Command {
 		}
 		return c.Delete("/api/shovels/vhost/" + url.PathEscape(vhost) + "/" + url.PathEscape(args[0]) + path)
 	})
+}
+
+func showShovel(c *client, vhost string, args []string) error {
+	return showOne(c, "/api/shovels/"+url.PathEscape(vhost), fmt.Sprintf("shovel %q", args[0]),
+		func(s api.Shovel) bool { return s.Name == args[0] })
 }

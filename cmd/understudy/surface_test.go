@@ -21,6 +21,9 @@ func TestSurfaceOfCommands(t *testing.T) {
 func commandLines(cmd *cobra.Command, path string) []string {
 	lines := []string{path}
 	add := func(f *pflag.Flag) {
+		if f.Name == "context" { // it accompanies the recorded URL flags, which a test of the contexts checks
+			return
+		}
 		lines = append(lines, path+" --"+f.Name+" "+f.Value.Type())
 		if f.Shorthand != "" {
 			lines = append(lines, path+" --"+f.Name+" alias -"+f.Shorthand)

@@ -18,7 +18,7 @@ import (
 )
 
 func usersCommand() *cobra.Command {
-	return group("users", "Manage users", listUsers(),
+	return group("users", "Manage users", listUsers(), showVerb("Show a user's tags and limits", userPath),
 		verb("add NAME PASSWORD [TAG...]",
 			"Add a user; if PASSWORD is '-', read it from standard input", cobra.MinimumNArgs(2), addUser),
 		verb("delete NAME", "Delete a user and close its connections", cobra.ExactArgs(1), deleteUser),
@@ -54,6 +54,10 @@ func permissionsCommand() *cobra.Command {
 	return group("permissions", "Manage permissions",
 		filteredListVerb("List permissions", "/api/permissions", []string{"VHOST", "USER", "CONFIGURE", "WRITE", "READ"},
 			func(p api.Permission) []any { return []any{p.Vhost, p.User, p.Configure, p.Write, p.Read} }),
+		vhostVerb("show USER", "Show a user's permissions in a vhost", cobra.ExactArgs(1),
+			func(c *client, vhost string, args []string) error {
+				return c.show(permissionPath("permissions", vhost, args[0]))
+			}),
 		vhostVerb("set USER CONFIGURE WRITE READ", "Set a user's permissions in a vhost, as regular expressions", cobra.ExactArgs(4),
 			func(c *client, vhost string, args []string) error {
 				p := api.Permission{User: args[0], Vhost: vhost, Configure: args[1], Write: args[2], Read: args[3]}
@@ -70,6 +74,10 @@ func topicsCommand() *cobra.Command {
 	return group("topic", "Manage topic permissions, which restrict routing keys",
 		filteredListVerb("List topic permissions", "/api/topic-permissions", []string{"VHOST", "USER", "EXCHANGE", "WRITE", "READ"},
 			func(p api.TopicPermission) []any { return []any{p.Vhost, p.User, p.Exchange, p.Write, p.Read} }),
+		vhostVerb("show USER", "Show a user's topic permissions in a vhost", cobra.ExactArgs(1),
+			func(c *client, vhost string, args []string) error {
+				return c.show(permissionPath("topic-permissions", vhost, args[0]))
+			}),
 		vhostVerb("set USER EXCHANGE WRITE READ", "Set the routing keys that a user may use, as regular expressions", cobra.ExactArgs(4),
 			func(c *client, vhost string, args []string) error {
 				p := api.TopicPermission{User: args[0], Vhost: vhost, Exchange: args[1], Write: args[2], Read: args[3]}

@@ -14,6 +14,7 @@ import (
 
 func vhostsCommand() *cobra.Command {
 	return group("vhosts", "Manage virtual hosts", listVhosts(), addVhost(), moveVhost(),
+		showVerb("Show a virtual host's settings, placement and totals", adminclient.VhostPath),
 		verb("delete NAME", "Delete a virtual host and everything in it, and close its connections", cobra.ExactArgs(1),
 			func(c *client, args []string) error { return c.Delete(adminclient.VhostPath(args[0])) }))
 }

@@ -59,6 +59,10 @@ func buildDir() string {
 // ready returns the binary that the environment variable names. If the variable is unset, it builds
 // one.
 func ready(variable, name string, flags ...string) (string, error) {
+	// Commands under test must not reach a cluster that the developer has saved as a context.
+	if err := os.Setenv("UNDERSTUDY_CONTEXT_FILE", ""); err != nil {
+		return "", err
+	}
 	if path := os.Getenv(variable); path != "" {
 		return path, nil
 	}

@@ -24,10 +24,10 @@ func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 // command, with the test that covers each. Their flags are still checked.
 var elsewhere = map[string]string{
 	"make demo":                                     "cmd/understudy runs the demo",
-	"understudy failover":                      "interop/faults/witness starts the stores",
+	"understudy failover":                           "interop/faults/witness starts the stores",
 	`echo '{"resource_server_id"`:                   "interop/product/identity starts a provider",
-	"understudy nodes replace":                    "interop/faults/growth replaces nodes",
-	"understudy nodes drain":                      "interop/faults/growth drains nodes",
+	"understudy nodes replace":                      "interop/faults/growth replaces nodes",
+	"understudy nodes drain":                        "interop/faults/growth drains nodes",
 	"make release":                                  "interop/product/release makes a release",
 	"sudo apt install":                              "interop/product/release installs the package",
 	"echo 'PASSWORD' | sudo":                        "interop/product/release installs the package",
@@ -43,6 +43,7 @@ var elsewhere = map[string]string{
 // before lists commands that prepare the state that a code block of the manual needs, by a prefix
 // of its first command.
 var before = map[string]string{
+	"echo guest | understudy context set":   "unset UNDERSTUDY_ADMIN_URL UNDERSTUDY_AMQP_URL",
 	"understudy groups add":                 "understudy vhosts add shop",
 	"understudy queues move dead":           "understudy queues add dead",
 	"understudy queues show orders":         "understudy queues add orders",

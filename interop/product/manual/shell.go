@@ -51,6 +51,7 @@ func newShell(t testing.TB, limit time.Duration) *shell {
 	cmd := exec.Command("bash", "-e")
 	cmd.Dir = s.dir
 	cmd.Env = append(os.Environ(), "binary="+binary, "HOME="+s.dir, "TZ=UTC", "UNDERSTUDY_DISK_FREE_MIN=0")
+	cmd.Env = append(cmd.Env, "UNDERSTUDY_CONTEXT_FILE="+filepath.Join(s.dir, "contexts.yaml"))
 	for _, v := range []string{"AMQP=127.0.0.1:5672", "ADMIN=127.0.0.1:15672", "PEER=127.0.0.1:7400",
 		"ADMIN_URL=http://127.0.0.1:15672", "AMQP_URL=amqp://guest:guest@127.0.0.1:5672/"} {
 		cmd.Env = append(cmd.Env, "UNDERSTUDY_"+s.localize(v, localhost))

@@ -20,6 +20,7 @@ var pastVFS = map[string]string{
 	"cmd/powercut":                 "it is the file system whose power goes",
 	"cmd/understudy":               "exports, to the caller's path",
 	"cmd/internal/host/process":    "a crash's trace, and files in memory",
+	"cmd/internal/tools/contexts":  "a file in the caller's home directory",
 	"cmd/internal/tools/demo":      "a temporary directory",
 	"cmd/internal/tools/offline":   "a temporary restore, and the removal of an unused rewind",
 	"cmd/internal/testing/runner":  "the logs of tests",
@@ -38,6 +39,7 @@ var plain = map[string]string{
 	"cmd/internal/node/rehearsal": "a copy, which the next start throws away",
 	"cmd/internal/access/audit":   "several files move on and one sync serves them all",
 	"cmd/powercut":                "it is a file system",
+	"cmd/internal/tools/contexts": "concurrent commands each need a private temporary file",
 	"internal/atrest":             "it is a file system, below replication/durable",
 	"interop/internal/encrypted":  "tests replace a key file",
 }

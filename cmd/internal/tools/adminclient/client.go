@@ -32,6 +32,7 @@ type Client struct {
 	Progress io.Writer        // receives the steps and warnings of long operations
 	Status   console.Reporter // reports that a slow request is still running
 	Activity string           // describes a request that is expected to take long
+	Pinned   bool             // follow no redirect, which could take the login to another URL
 
 	web *http.Client // created by the first request
 }
@@ -64,6 +65,9 @@ func (c *Client) Ask(ctx context.Context, method, path string, body any) ([]byte
 	if c.web == nil {
 		if c.web, err = certs.Web(c.CA); err != nil {
 			return nil, console.Usagef("--admin-ca: %w", err)
+		}
+		if c.Pinned {
+			c.web.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 		}
 	}
 	answer, text, err := Send(c.web, r)
@@ -119,6 +123,9 @@ func (c *Client) refused(path string, answer *http.Response, body []byte) error 
 	var e api.Error
 	status := strings.ToLower(answer.Status)
 	switch {
+	case c.Pinned && answer.StatusCode/100 == 3:
+		return fmt.Errorf("%s redirects to %q, and a context's login is sent only to its own URL: save the final URL",
+			c.URL, answer.Header.Get("Location"))
 	case certs.WantsTLS(answer, body):
 		return console.Usagef("--admin-url: %s requires HTTPS: begin the URL with https://", c.URL)
 	case json.Unmarshal(body, &e) == nil && len(e.Faults) > 0:

@@ -2,8 +2,13 @@ package amqpclient
 
 import (
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
+	"io/fs"
+	"strings"
+	"syscall"
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
@@ -27,14 +32,39 @@ func WithChannel(url string, f func(*amqp.Channel) error) error {
 		Properties: amqp.Table{"connection_name": "understudy command line"},
 	})
 	if err != nil {
-		return fmt.Errorf("cannot connect: %w (check the host, user, password and vhost in --amqp-url)", err)
+		return fmt.Errorf("cannot connect: %w (%s)", plain(err), adviceFor(err))
 	}
 	defer conn.Close()
 	ch, err := conn.Channel()
 	if err != nil {
 		return fmt.Errorf("open a channel: %w", err)
 	}
-	return f(ch)
+	return plain(f(ch))
+}
+
+// adviceFor returns the remedy for a failure to connect.
+func adviceFor(err error) string {
+	switch {
+	case errors.As(err, new(x509.UnknownAuthorityError)):
+		return "pass the broker's CA certificate with --amqp-ca"
+	case errors.As(err, new(*tls.CertificateVerificationError)):
+		return "the broker's certificate must be valid now, and name the host in --amqp-url"
+	case errors.As(err, new(tls.RecordHeaderError)):
+		return "this port does not use TLS: check the port in --amqp-url"
+	case errors.As(err, new(*fs.PathError)):
+		return "check the path of the certificate file"
+	case errors.Is(err, syscall.ECONNREFUSED):
+		return "is the node running? Use --amqp-url or understudy context set for another address"
+	}
+	return "check the host, user, password and vhost in --amqp-url"
+}
+
+// plain replaces the client library's wrapper in an error's text by the broker's reason.
+func plain(err error) error {
+	if e, ok := errors.AsType[*amqp.Error](err); ok && e != nil {
+		return errors.New(strings.Replace(err.Error(), e.Error(), e.Reason, 1))
+	}
+	return err
 }
 
 // Publish publishes with the mandatory flag and waits for the confirm. The broker returns an
@@ -60,11 +90,18 @@ func Publish(ch *amqp.Channel, exchange, key string, m amqp.Publishing) error {
 	}
 	select {
 	case r := <-returned:
+		if exchange == "" {
+			return fmt.Errorf("the message was returned: %s: there is no queue %q in this vhost; see understudy queues list",
+				r.ReplyText, key)
+		}
 		return fmt.Errorf("the message was returned: %s (exchange %q, routing key %q): check the bindings",
 			r.ReplyText, r.Exchange, r.RoutingKey)
 	default:
 	}
 	if !confirm.Acked() {
+		if ch.IsClosed() { // the client library also reports a closed channel as a nack
+			return fmt.Errorf("not confirmed: %w", ended(closed))
+		}
 		return errors.New("a queue rejected the message (nack): check its length limit")
 	}
 	return nil

@@ -24,6 +24,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/host/process"
 	"github.com/understudy-mq/understudy/cmd/internal/site/witness"
 	"github.com/understudy-mq/understudy/cmd/internal/tools/adminclient"
+	"github.com/understudy-mq/understudy/cmd/internal/tools/console"
 	"github.com/understudy-mq/understudy/cmd/loopback"
 	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/session/resume"
@@ -326,6 +327,8 @@ func (n *node) get(ctx context.Context, path string, v any) error {
 }
 
 func (d *demo) await(ctx context.Context, what string, is func() bool) error {
+	progress := console.Reporter{Out: os.Stderr, Terminal: console.IsScreen(os.Stderr)}
+	defer progress.Start(func() string { return "waiting until " + what })()
 	for !is() {
 		if !task.Sleep(ctx, 20*time.Millisecond) {
 			return fmt.Errorf("timed out waiting until %s: check that this host is not overloaded", what)

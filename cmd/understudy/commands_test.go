@@ -1,0 +1,215 @@
+package main
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"regexp"
+	"strings"
+	"testing"
+
+	amqp "github.com/rabbitmq/amqp091-go"
+	"github.com/spf13/cobra"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/testing/manual"
+)
+
+// allCommands returns a command and all commands below it.
+func allCommands(cmd *cobra.Command) []*cobra.Command {
+	all := []*cobra.Command{cmd}
+	for _, sub := range cmd.Commands() {
+		all = append(all, allCommands(sub)...)
+	}
+	return all
+}
+
+// execute runs a command line in this process, and returns all its output followed by its error.
+func execute(line string, more ...string) (string, error) {
+	var out bytes.Buffer
+	cmd := root()
+	cmd.SetOut(&out)
+	cmd.SetErr(&out)
+	cmd.SetArgs(append(strings.Fields(line), more...))
+	err := cmd.Execute()
+	if err != nil {
+		out.WriteString(err.Error())
+	}
+	return strings.Join(strings.Fields(out.String()), " "), err
+}
+
+func wantSuccess(t *testing.T, line, says string, more ...string) string {
+	t.Helper()
+	out, err := execute(line, more...)
+	if err != nil || !strings.Contains(out, says) {
+		t.Errorf("%s: want success and %q, got: %s", line, says, out)
+	}
+	return out
+}
+
+func wantFailure(t *testing.T, line, says string) {
+	t.Helper()
+	if out, err := execute(line); err == nil || !strings.Contains(out, says) {
+		t.Errorf("%s: want a failure and %q, got: %s", line, says, out)
+	}
+}
+
+func TestTheHelpBeginsWithServeAndHasEveryCommand(t *testing.T) {
+	help := wantSuccess(t, "--help", "[flags] Get started: serve ")
+	for _, cmd := range root().Commands() {
+		if listed := strings.Contains(help, cmd.Name()+" "+cmd.Short); listed == cmd.Hidden && cmd.Name() != "version" {
+			t.Errorf("%s: helpSections must have exactly the commands that are not hidden", cmd.Name())
+		}
+	}
+}
+
+func TestEveryKindOfObjectHasShowAndDelete(t *testing.T) {
+	for _, cmd := range allCommands(root())[1:] {
+		has := func(names ...string) bool { return subcommandsNamed(cmd, names...) != nil }
+		if has("list", "status", "set") && !has("show") {
+			t.Errorf("%s has no show", cmd.CommandPath())
+		}
+		if has("add", "set", "close", "forget") && !has("delete") && cmd.Name() != "groups" { // Raft groups cannot be deleted
+			t.Errorf("%s has no delete", cmd.CommandPath())
+		}
+		if synonyms[cmd.Name()] == "delete" {
+			t.Errorf("%s must be named delete", cmd.CommandPath())
+		}
+	}
+}
+
+func TestTheManualAndTheHelpUseNoFormerName(t *testing.T) {
+	former := regexp.MustCompile(`understudy (link|members|\w+ (clear|remove))\b`)
+	texts := manual.Pages(t)
+	for _, cmd := range allCommands(root()) {
+		texts[cmd.CommandPath()] = cmd.Long + cmd.Example
+	}
+	for name, text := range texts {
+		if found := former.FindString(text); found != "" {
+			t.Errorf("%s has the former name %q", name, found)
+		}
+	}
+}
+
+func TestAWrongGuessLeadsToTheCommand(t *testing.T) {
+	for line, want := range map[string]string{
+		"cluster status":          "status or nodes",
+		"cluster status --json":   "status or nodes",
+		"backup restore --from x": "understudy restore",
+		"switchover":              "understudy standby switchover",
+		"failback":                "understudy standby rejoin",
+		"standby failover":        "understudy failover",
+		"list queues":             "understudy queues list",
+		"add_user bob":            "understudy users add",
+		"node list":               "nodes",
+		"queues rm q":             "delete",
+		"policies create":         "set",
+		"users describe bob":      "show",
+		"stnadby":                 "standby",
+	} {
+		wantFailure(t, line, "did you mean "+want+"?")
+	}
+}
+
+func TestFormerNamesSendTheSameRequests(t *testing.T) {
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.WriteHeader(http.StatusConflict)
+		_ = json.NewEncoder(w).Encode(api.Error{Reason: r.Method + " " + r.URL.Path})
+	}))
+	defer node.Close()
+	for request, lines := range map[string][]string{
+		"POST /api/link/promote":              {"link promote", "standby promote", "failover promote"},
+		"/api/link/failover":                  {"link failover pause", "failover pause"},
+		"DELETE /api/link/readers/x":          {"link forget x", "standby forget x", "standby delete x"},
+		"POST /api/cluster/members/2/promote": {"members promote 2", "nodes promote 2"},
+		"DELETE /api/cluster/members/2":       {"members remove 2", "nodes delete 2"},
+		"DELETE /api/parameters/shovel/v/s":   {"parameters clear shovel s --vhost v", "parameters delete shovel s --vhost v"},
+	} {
+		for _, line := range lines {
+			wantFailure(t, line+" --admin-url "+node.URL, request)
+		}
+	}
+	t.Setenv("UNDERSTUDY_ADMIN_URL", node.URL)
+	wantSuccess(t, "failover", "nothing is changed")
+	wantSuccess(t, "link failover", "Manage automatic failover")
+}
+
+func TestShortTablesHaveUnitsAndFormerNamesKeepTheirColumns(t *testing.T) {
+	answers := map[string]any{
+		"/api/status": api.Status{Verdict: api.VerdictOK, Replication: []api.Replication{{Role: api.RolePrimary, Name: "paris"}}},
+		"/api/link": api.Link{
+			Role: api.RoleStandby, Source: "long-id", Groups: []api.LinkGroup{{State: "following", LagSeconds: 2}},
+			Holds: []api.LinkHold{{Held: 3 << 30, Left: -1}},
+		},
+		"/api/groups":          []api.Group{{Leader: 1}, {Group: 1}, {Group: 2, Leader: 1, Error: "damaged"}},
+		"/api/cluster/members": []api.Member{{Role: "voter", Running: true, State: "running"}},
+	}
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		_ = json.NewEncoder(w).Encode(answers[r.URL.Path])
+	}))
+	defer node.Close()
+	t.Setenv("UNDERSTUDY_ADMIN_URL", node.URL)
+	for _, says := range []string{"primary: paris", "replicating 2.0 s unknown", "3.0 GiB unknown"} {
+		wantSuccess(t, "standby status", says)
+	}
+	wantSuccess(t, "standby status --verbose", wantSuccess(t, "link status", "3221225472 -1"))
+	wantSuccess(t, "nodes list", "voter running")
+	wantSuccess(t, "nodes list -v", wantSuccess(t, "members list", "voter true running"))
+	wantSuccess(t, "status", "TERM APPLIED FINGERPRINT")
+	wantSuccess(t, "status --verbose=no", "1 of 3 Raft groups are running and have a leader GROUP PROBLEM 1 this node knows no leader 2 damaged")
+}
+
+func TestShowPrintsAnObjectOrSaysThatItIsMissing(t *testing.T) {
+	s := serveNode(t)
+	t.Setenv("UNDERSTUDY_ADMIN_URL", s.admin)
+	t.Setenv("UNDERSTUDY_AMQP_URL", s.amqp)
+	for _, line := range []string{
+		"queues add q", "bindings add amq.topic q key", `policies set p ^q {"max-length":3}`, "permissions topic set guest amq.topic w r",
+		`shovels set s {"src-uri":"amqp://","src-queue":"a","dest-uri":"amqp://","dest-queue":"b"}`,
+	} {
+		wantSuccess(t, line, "")
+	}
+	wantSuccess(t, "get q", `queue "q" has no message`)
+	wantFailure(t, "publish typo x", `no queue "typo"`)
+	wantFailure(t, "publish q x --exchange typo", "not confirmed: NOT_FOUND - no exchange")
+	conn, err := amqp.Dial(s.amqp)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	ch, err := conn.Channel()
+	if err == nil {
+		_, err = ch.Consume("q", "tag", false, false, false, false, nil)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct{ line, name, says string }{
+		{"users show", "guest", "administrator"},
+		{"vhosts show", "/", "name /"},
+		{"exchanges show", "amq.topic", "type topic"},
+		{"bindings show amq.topic", "q", "routing_key key"},
+		{"policies show", "p", "definition.max-length 3"},
+		{"permissions show", "guest", "read .*"},
+		{"permissions topic show", "guest", "write w"},
+		{"parameters show shovel", "s", "value.src-queue a"},
+		{"shovels show", "s", "name s"},
+		{"consumers show", "tag", "queue.name q"},
+		{"connections show", fmt.Sprint(conn.LocalAddr(), " -> ", conn.RemoteAddr()), "user guest"},
+		{"nodes show", "1", "role voter"},
+		{"groups show", "1", "leader 1"},
+	} {
+		if out := wantSuccess(t, c.line, c.says, c.name); strings.Contains(out, "password_hash ") {
+			t.Errorf("%s prints a password hash", c.line)
+		}
+		if out := wantSuccess(t, c.line+" --json", "{", c.name); !json.Valid([]byte(out)) {
+			t.Errorf("%s --json prints %s", c.line, out)
+		}
+		wantFailure(t, c.line+" 77", "77")
+		if out, err := execute(c.line, ""); err == nil {
+			t.Errorf("%s with an empty name prints %s", c.line, out)
+		}
+	}
+}
