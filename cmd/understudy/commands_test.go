@@ -68,7 +68,7 @@ func TestTheHelpBeginsWithServeAndHasEveryCommand(t *testing.T) {
 func TestEveryKindOfObjectHasShowAndDelete(t *testing.T) {
 	for _, cmd := range allCommands(root())[1:] {
 		has := func(names ...string) bool { return subcommandsNamed(cmd, names...) != nil }
-		if has("list", "status", "set") && !has("show") {
+		if has("list", "status", "set") && !has("show") && cmd.Name() != "backup" { // its list has every property
 			t.Errorf("%s has no show", cmd.CommandPath())
 		}
 		if has("add", "set", "close", "forget") && !has("delete") && cmd.Name() != "groups" { // Raft groups cannot be deleted
@@ -173,7 +173,7 @@ func TestShowPrintsAnObjectOrSaysThatItIsMissing(t *testing.T) {
 	}
 	wantSuccess(t, "get q", `queue "q" has no message`)
 	wantFailure(t, "publish typo x", `no queue "typo"`)
-	wantFailure(t, "publish q x --exchange typo", "not confirmed: NOT_FOUND - no exchange")
+	wantFailure(t, "publish q x --exchange typo", "not confirmed: 404 NOT_FOUND - no exchange")
 	conn, err := amqp.Dial(s.amqp)
 	if err != nil {
 		t.Fatal(err)

@@ -80,6 +80,10 @@ func fromContext(cmd *cobra.Command) error {
 	if err != nil {
 		return console.Usage(err)
 	}
+	ownLogin := flags.Changed("user") || !chosen && os.Getenv(config.Variable("user")) != ""
+	if flags.Changed("also") && !ownLogin { // further URLs of support-bundle
+		return console.Usagef("--also needs --user: a context's login is sent only to its own URLs")
+	}
 	if !chosen { // variables override the current context, but not --context
 		saved.User = cmp.Or(os.Getenv(config.Variable("user")), saved.User)
 		saved.AdminCA = cmp.Or(os.Getenv(config.Variable("admin-ca")), saved.AdminCA)

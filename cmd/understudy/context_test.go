@@ -65,7 +65,7 @@ func TestOneContextServesHTTPAndAMQPOverTLS(t *testing.T) {
 	wantSuccess(t, "publish q hello --vhost a/b", "")
 	wantSuccess(t, "get q --vhost a/b", "hello")
 	if out, text, _ := run(t, "bench", "--vhost", "missing"); !strings.Contains(text,
-		`context "a": cannot connect: NOT_ALLOWED - vhost`) {
+		`context "a": cannot connect: 530 NOT_ALLOWED`) {
 		t.Errorf("bench did not log in with the context: %s%s", out, text)
 	}
 	wantFailure(t, "get q --amqp-url amqps://"+byName(amqps), "with --amqp-ca")

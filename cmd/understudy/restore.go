@@ -108,7 +108,7 @@ final addresses and certificates. It records its --peer address as long as it is
 Join each further node with an empty data directory:
 
   understudy serve --data DIR --node-id N --join http://ADMIN-ADDRESS --peer ADDRESS
-  understudy members promote N --admin-url http://ADMIN-ADDRESS
+  understudy nodes promote N --admin-url http://ADMIN-ADDRESS
 `, cfg.Data, cfg.NodeID, cfg.Peer, keyArguments(cfg.EncryptionKeys()))
 	return err
 }

@@ -59,10 +59,10 @@ func adviceFor(err error) string {
 	return "check the host, user, password and vhost in --amqp-url"
 }
 
-// plain replaces the client library's wrapper in an error's text by the broker's reason.
+// plain replaces the client library's wrapper in an error's text by the reply code and reason.
 func plain(err error) error {
 	if e, ok := errors.AsType[*amqp.Error](err); ok && e != nil {
-		return errors.New(strings.Replace(err.Error(), e.Error(), e.Reason, 1))
+		return errors.New(strings.Replace(err.Error(), e.Error(), fmt.Sprint(e.Code, " ", e.Reason), 1))
 	}
 	return err
 }
