@@ -135,6 +135,7 @@ func TestASavedLoginIsNotRedirectedOrSentWithoutTLS(t *testing.T) {
 	saveContext(t, contexts.Context{AdminURL: node.URL, User: "ann:x"})
 	wantFailure(t, "queues list", "redirects to")
 	wantFailure(t, "context set b --admin-url "+node.URL, "redirects to")
+	wantFailure(t, "support-bundle --also "+other.URL, "--also needs --user")
 	wantFailure(t, "get q", "no AMQP address")
 	if got := reportedBroker("https://node", &api.Overview{Listeners: []api.Listener{{Protocol: "amqp", Port: 5672}}}); got != "" {
 		t.Errorf("a login for HTTPS would go to %s", got)
