@@ -30,6 +30,11 @@ func NewTapOn(host platform.Host, id, tokenFile string, secure *tls.Config) *Tap
 	return &Tap{client: newClient(host, tokenFile, secure, nil), reader: wire.BackupName(id)}
 }
 
+// NewTapThrough returns a Tap that sends its requests through transport, without a token.
+func NewTapThrough(transport http.RoundTripper, id string) *Tap {
+	return &Tap{client: &client{scheme: "http", http: &http.Client{Transport: transport}}, reader: wire.BackupName(id)}
+}
+
 // Close closes the idle connections.
 func (t *Tap) Close() { t.client.http.CloseIdleConnections() }
 

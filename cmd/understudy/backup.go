@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/host/certs"
 	"github.com/understudy-mq/understudy/cmd/internal/site/backup"
@@ -21,7 +22,8 @@ import (
 )
 
 func backupCommand() *cobra.Command {
-	return group("backup", "Take, list and verify backups", backupRunCommand(),
+	return group("backup", "Schedule, take, list and verify backups",
+		backupSetCommand(), backupShowCommand(), backupDeleteCommand(), backupRunCommand(),
 		backupListCommand(), backupVerifyCommand(), backupKeyCommand())
 }
 
@@ -57,39 +59,43 @@ func identityFlag(cmd *cobra.Command) func() (backup.Identities, error) {
 
 func backupRunCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "run --source HOST:LINKPORT,... --link-token-file FILE --to PLACE",
+		Use:   "run --to PLACE",
 		Short: "Take a backup of a running cluster",
-		Long: `Take a backup of a running cluster through its link port: a snapshot, and the log committed while the
-snapshot was transferred. The cluster keeps serving clients. It needs --link-serve-token-file, whose
-tokens are read-only. List several nodes in --source; one reachable node is enough.
+		Long: `Take a backup of a running cluster: a snapshot, and the log committed while the snapshot was
+transferred. The cluster keeps serving clients. The command needs only an administrator's login, and
+writes to --to from this host. For regular backups, see "understudy backup set".
 
-With --follow the backup is continuous and runs until it is stopped. A commit is in the backup within
-ten seconds, and any point in time since the backup began can be restored. After a restart it resumes
-if the cluster still has the log (its --link-hold-seconds). Otherwise, and once a week, it starts a
-new backup.
+With --source it reads through the link port instead, with a read-only token from the cluster's
+--link-serve-token-file. List several nodes; one reachable node is enough. With --source and --follow
+the backup is continuous and runs until it is stopped. A commit is in the backup within ten seconds,
+and any point in time since the backup began can be restored. After a restart it resumes if the
+cluster still has the log (its --link-hold-seconds). Otherwise, and once a week, it starts a new
+backup.
 
-S3 is configured by the standard AWS variables: AWS_ENDPOINT_URL for a store other than Amazon's,
-AWS_REGION, and AWS_ACCESS_KEY_ID with AWS_SECRET_ACCESS_KEY, or ~/.aws/credentials.
+S3 is configured by the --s3 flags, or by this host's standard AWS variables, profile or role.
 
-The files hold messages and password hashes. They are unencrypted unless --encrypt-to is given, even if
-the cluster encrypts its own files.`,
+The files hold messages and password hashes. They are unencrypted unless --encrypt-to is given. Without
+--source, a cluster that encrypts its own files requires --encrypt-to or --unencrypted.`,
 		Args: arguments(cobra.NoArgs),
 	}
 	o := backup.RunOptions{Version: version()}
 	files := certs.Files{}
-	asJSON := false
+	c := &client{}
+	c.flags(cmd)
+	var encryption encryptionFlags
+	encryption.declare(cmd)
 	f := cmd.Flags()
 	sources := f.String("source", "", "link addresses of the cluster's nodes")
 	f.StringVar(&o.TokenFile, "link-token-file", "", "file with the token to present to the cluster")
 	to := f.String("to", "", "destination directory, or s3://BUCKET/PATH")
-	recipients := f.StringSlice("encrypt-to", nil, "encrypt to these age public keys (age1...), or to those in these files")
 	f.BoolVar(&o.Follow, "follow", false, "back up continuously, until stopped")
 	f.IntVar(&o.Keep, "keep", 0, "number of the cluster's backups to keep once a new one is complete; 0 keeps all")
 	linkTLSFlags(cmd, &files)
 	open := placeFlags(cmd)
-	f.BoolVar(&asJSON, "json", false, "print JSON")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) (err error) {
-		if o.Sources, err = config.ParseAddresses(*sources); err == nil && len(o.Sources) == 0 {
+		c.attach(cmd)
+		byLink := f.Changed("source") || o.TokenFile+files.CA+files.Cert+files.Key != ""
+		if o.Sources, err = config.ParseAddresses(*sources); err == nil && byLink && len(o.Sources) == 0 {
 			err = errors.New("it must name the cluster's link addresses, such as 10.0.0.1:7500")
 		}
 		switch {
@@ -99,11 +105,11 @@ the cluster encrypts its own files.`,
 			return console.Usagef("--to must name the destination directory, or s3://BUCKET/PATH")
 		case o.Keep < 0:
 			return console.Usagef("--keep: expected a number of backups, or 0 to keep all")
-		case f.Changed("encrypt-to") && len(*recipients) == 0:
-			return console.Usagef("--encrypt-to is empty: name an age public key, or leave the flag out for an unencrypted backup")
+		case o.Follow && !byLink:
+			return console.Usagef("--follow needs --source: for a continuous backup without a token, use understudy backup set")
 		}
-		if o.EncryptTo, err = backup.ParseRecipients(*recipients); err != nil {
-			return console.Usagef("--encrypt-to: %w", err)
+		if o.EncryptTo, err = encryption.read(cmd); err != nil {
+			return err
 		}
 		ctx, stop := console.Interruptible(cmd.Context())
 		defer stop()
@@ -119,15 +125,36 @@ the cluster encrypts its own files.`,
 			return console.Usage(err)
 		}
 		o.Progress = console.Progress(os.Stderr, "snapshots")
-		b, err := backup.Run(ctx, o)
+		var b *backup.Backup
+		if byLink {
+			b, err = backup.Run(ctx, o)
+		} else {
+			b, err = downloadBackup(ctx, c, o, encryption.unencrypted)
+		}
 		if err != nil || b == nil {
 			return err
 		}
-		return printResult(cmd.OutOrStdout(), asJSON, b,
+		return c.result(b,
 			"Backup %s of cluster %s is in %s: %s, recovery point %s.",
 			b.ID, b.Cluster, o.To, console.Bytes(b.Bytes), instant(b.Until))
 	}
 	return cmd
+}
+
+// downloadBackup takes a single backup through the admin API.
+func downloadBackup(ctx context.Context, c *client, o backup.RunOptions, unencrypted bool) (b *backup.Backup, err error) {
+	encryption := api.BackupEncryption{EncryptTo: o.EncryptTo.PublicKeys(), Unencrypted: unencrypted}
+	err = c.DownloadBackup(ctx, encryption, func(archive io.Reader) (err error) {
+		b, err = backup.Receive(ctx, o, archive)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	if err := c.Post("/api/backup/download/receipt", api.BackupReceipt{Cluster: b.Cluster, Until: b.Until}); err != nil {
+		warn(c.Progress, []string{"the backup is stored, but the cluster has not recorded its age: " + err.Error()})
+	}
+	return b, nil
 }
 
 func linkTLSFlags(cmd *cobra.Command, files *certs.Files) {
@@ -141,12 +168,25 @@ func linkTLSFlags(cmd *cobra.Command, files *certs.Files) {
 // with them.
 func placeFlags(cmd *cobra.Command) func(ctx context.Context, where string) (backup.Place, error) {
 	var o backup.PlaceOptions
+	var flags s3Flags
+	flags.declare(cmd)
+	cmd.Flags().BoolVar(&o.InstanceRole, "s3-instance-role", false,
+		"get S3 credentials from the cloud's instance metadata service, if there are no others")
 	cmd.Flags().DurationVar(&o.StallTimeout, "s3-stall-timeout", backup.DefaultStallTimeout,
 		"retry an S3 request that transfers no data for this long")
 	return func(ctx context.Context, where string) (backup.Place, error) {
 		if o.StallTimeout <= 0 || o.StallTimeout > stallTimeoutMax {
 			return nil, fmt.Errorf("--s3-stall-timeout must be above 0 and at most %v", stallTimeoutMax)
 		}
+		store, err := flags.read()
+		if err != nil {
+			return nil, err
+		}
+		o.Endpoint = store.Endpoint
+		o.Region = store.Region
+		o.CA = store.CA
+		o.AccessKey = store.AccessKey
+		o.SecretKey = store.SecretKey
 		o.Logger = stderrLogger("info")
 		return o.Open(ctx, where)
 	}

@@ -171,7 +171,7 @@ groups:
         for: 30s
         annotations:
           summary: "The backup of cluster {{ $labels.cluster_id }} is stale"
-          remedy: "Run understudy backup run, and check the job that should run it."
+          remedy: "See understudy backup show, or check the job that should run understudy backup run."
 
       # Every problem that has no rule above, including those of later releases.
       - alert: UnderstudyProblem

@@ -1,9 +1,24 @@
 package source
 
-import "net/http"
+import (
+	"net/http"
+
+	"github.com/understudy-mq/understudy/link/wire"
+)
 
 // HandleFencing adds a route for callers that may fence this cluster. pattern is that of
 // http.ServeMux.
 func (s *Server) HandleFencing(pattern string, handler http.HandlerFunc) {
 	s.mux.HandleFunc(pattern, s.fencing(handler))
+}
+
+// Local returns the routes that a backup needs, without authentication. It is for a backup in the
+// node's own process, and must not be served on a port.
+func (s *Server) Local() http.Handler {
+	mux := http.NewServeMux()
+	mux.HandleFunc("POST "+wire.PathRead, s.read)
+	mux.HandleFunc("POST "+wire.PathBeat, s.beat)
+	mux.HandleFunc("POST "+wire.PathSeed, s.seed)
+	mux.HandleFunc("GET "+wire.PathSeed+"/{id}/{group}", s.seedFile)
+	return mux
 }

@@ -89,6 +89,7 @@ type Options struct {
 	Rejoins     Rejoins
 	Pairing     Pairing
 	Drills      Drills
+	Backups     Backups
 	Encryption  Encryption
 	Node        Node
 	Settings    Settings
@@ -211,7 +212,7 @@ func (h *Handler) openRoutes() router {
 
 func (h *Handler) apiRoutes() router {
 	return slices.Concat(h.stateRoutes(), h.policyRoutes(false), h.policyRoutes(true), h.limitRoutes(), h.objectRoutes(),
-		h.messageRoutes(), h.clientRoutes(), h.sessionRoutes(), h.healthRoutes(), h.minorRoutes(),
+		h.messageRoutes(), h.clientRoutes(), h.sessionRoutes(), h.healthRoutes(), h.backupRoutes(), h.minorRoutes(),
 		h.bridgeRoutes(), h.definitionRoutes(), h.vhostRoutes(),
 		h.nodeRoutes(), h.settingsRoutes(), h.supportRoutes(), h.placementRoutes())
 }

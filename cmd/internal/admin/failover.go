@@ -68,6 +68,7 @@ const standbyTimeout = 10 * time.Second
 // siteOnly are the routes whose changes are not replicated, and so do not wait for the standby.
 // Some of them are needed to repair replication.
 var siteOnly = []string{
+	"/api/backup/download",
 	"/api/link/", "/api/cluster/", "/api/rebalance/", "/api/upgrade/", "/api/encryption/", "/api/connections/", "/api/auth/", "/api/node/",
 }
 

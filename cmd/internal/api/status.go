@@ -113,6 +113,7 @@ const (
 	ProblemNotReady           = "not-ready"
 	ProblemPartition          = "partition"
 	ProblemBackupStale        = "backup-stale"
+	ProblemBackupUnverified   = "backup-unverified"
 	ProblemStandbyAbsent      = "standby-absent"
 	ProblemPrimaryUnreachable = "primary-unreachable"
 	ProblemLinkRefused        = "link-refused"

@@ -101,6 +101,7 @@ type Config struct {
 	LinkHoldSeconds     float64 `yaml:"link-hold-seconds" as:"seconds"`
 	LinkHoldDiskPercent int     `yaml:"link-hold-disk-percent" as:"percent"`
 	BackupAgeMax        float64 `yaml:"backup-age-max" as:"seconds"`
+	S3InstanceRole      bool    `yaml:"s3-instance-role"`
 	LinkTLSCert         string  `yaml:"link-tls-cert" as:"path"`
 	LinkTLSKey          string  `yaml:"link-tls-key" as:"path"`
 	LinkTLSCA           string  `yaml:"link-tls-ca" as:"path"`
@@ -301,6 +302,8 @@ func (c *Config) bind(f *pflag.FlagSet) {
 		"log retention for an unreachable standby, in seconds or as a duration such as 6h")
 	f.IntVar(&c.LinkHoldDiskPercent, "link-hold-disk-percent", c.LinkHoldDiskPercent,
 		"disk usage above which no log is retained for standbys, and little for lagging members")
+	f.BoolVar(&c.S3InstanceRole, "s3-instance-role", c.S3InstanceRole,
+		"get S3 credentials for backups and the witness from the cloud's instance metadata service, if there are no others")
 	f.Float64Var(&c.BackupAgeMax, "backup-age-max", c.BackupAgeMax,
 		"age of the last backup above which a problem is reported, in seconds or as a duration such as 26h; 0 for no check")
 	f.StringVar(&c.LinkTLSCert, "link-tls-cert", c.LinkTLSCert,

@@ -28,7 +28,7 @@ func (n *Node) serveAdmin() error {
 	if err := errors.Join(n.metrics.WatchLink(n.site.Metrics), n.metrics.WatchFailover(n.site.FailoverMetrics),
 		n.metrics.WatchEncryption(n.encryption.Last),
 		n.metrics.WatchLogins(n.identities.Status), n.metrics.WatchPlacement(n.management.PlacementMetrics),
-		n.metrics.WatchBackup(n.backedUp.Age), n.metrics.WatchDrills(n.drills.Passed),
+		n.metrics.WatchBackup(n.backedUp.Age, n.backups.Verified), n.metrics.WatchDrills(n.drills.Passed),
 		n.metrics.WatchHealth(n.ClusterID, n.management.Health.Assess)); err != nil {
 		return fmt.Errorf("metrics: %w", err)
 	}
@@ -63,6 +63,7 @@ func (n *Node) serveAdmin() error {
 		SignIn:      n.signIn,
 		Pairing:     n.pairing,
 		Drills:      n.drills,
+		Backups:     n.backups,
 		Encryption:  m,
 		Node:        n.Control,
 		Settings:    n.settings,
@@ -125,6 +126,7 @@ func (n *Node) openManagement() error {
 		Link:       n.site,
 		Standby:    &n.holding,
 		Backup:     n.backedUp,
+		AutoBackup: n.backups,
 		Limits:     n.limits,
 		Encryption: n.encryption,
 		Mover:      n.mover,

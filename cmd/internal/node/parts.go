@@ -166,5 +166,6 @@ func (n *Node) openSite() error {
 	})
 	n.relocator = newRelocator(n)
 	n.drills = newDrills(n)
+	n.backups = newBackups(n)
 	return nil
 }

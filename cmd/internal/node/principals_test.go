@@ -40,6 +40,7 @@ var auditedChanges = [][3]string{
 var auditedEvents = strings.Fields(`user_put user_limit user_deleted permission_set permission_cleared topic_permission_set
 	topic_permission_cleared vhost_put vhost_protected vhost_tracing vhost_limit vhost_deleted definitions_imported policy_set policy_deleted
 	operator_policy_set operator_policy_deleted parameter_set parameter_cleared queue_paused queue_resumed session_closed alarm_limits_set
+	backup_deleted backup_downloaded
 	login_explained encryption_rewrite invitation promotion switchover switchover_cancelled reader_forgotten failover_disable`)
 
 // administratorToken configures OAuth 2, and returns an administrator's token.

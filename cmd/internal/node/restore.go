@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
+	"github.com/understudy-mq/understudy/cmd/internal/site/autobackup"
 	"github.com/understudy-mq/understudy/cmd/internal/site/standby"
 )
 
@@ -43,7 +44,10 @@ func (n *Node) restore(ctx context.Context, past standby.Past) (r standby.Restor
 	}
 	err = n.withRaft(ctx, func() (err error) {
 		r, err = standby.Relive(ctx, n.groups, n.levels.reads, n.cfg.Peer, n.seed, past)
-		return err
+		if err != nil {
+			return err
+		}
+		return autobackup.Pause(ctx, n.groups)
 	})
 	if err != nil {
 		return r, err

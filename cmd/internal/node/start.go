@@ -100,6 +100,7 @@ func (n *Node) startSteps(ctx context.Context) []step {
 		func() error { return n.installSeed(ctx) },
 		func() error { return n.startRaft(n.cfg.Peer) },
 		n.startSite,
+		n.connectBackups,
 		n.serveAdmin,
 		n.startTasks,
 	}

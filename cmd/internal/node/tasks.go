@@ -9,6 +9,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/pull"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/relocate"
 	"github.com/understudy-mq/understudy/cmd/internal/host/encryption"
+	"github.com/understudy-mq/understudy/cmd/internal/site/autobackup"
 	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/internal/task"
 )
@@ -18,6 +19,7 @@ type tasks struct {
 	alarms     *alarms
 	announcer  *announcer
 	backedUp   *lastBackup
+	backups    *autobackup.Service
 	encryption *encryption.Service
 	fragments  *fragments.Service
 	letters    *letterReader
@@ -36,6 +38,7 @@ func (n *Node) startTasks() error {
 		n.accounts.Task(changes),
 		n.announcer.Task(),
 		n.backedUp.Task(),
+		n.backups.Task(),
 		n.fragments.Task(),
 		n.letters.Task(),
 		n.pulls.Task(),

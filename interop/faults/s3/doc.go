@@ -5,7 +5,9 @@
 // with micromamba into the user's cache directory. MinIO listens on loopback, with update checks
 // and telemetry off.
 //
-// Guarantees: a pass means that a backup with a multipart upload was restored byte for byte.
+// Guarantees: a pass means that a backup with a multipart upload was restored byte for byte, and
+// that a cluster's automatic backup survived the loss of its node and was restored to a chosen
+// second.
 //
 // Not guaranteed: anything about other S3 stores.
 //

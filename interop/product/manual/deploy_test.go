@@ -28,7 +28,9 @@ func deploy(t *testing.T, all map[string]*page) {
 	d.follow("sh", "export UNDERSTUDY_AMQP_URL=amqp://admin:PASSWORD@10.0.0.1:5672/\nunderstudy queues add orders\nunderstudy publish orders book")
 	d.section("standby", "Tokens and certificates")
 	d.section("backup", "Back up")
+	d.section("backup", "Take a single backup")
 	d.section("backup", "Restore")
+	d.section("backup", "Turn automatic backups off")
 
 	d.exchangeSites() // "Prepare them in the same way, but do not start them."
 	for _, b := range d.blocks("production", "Deploy three nodes") {

@@ -66,6 +66,7 @@ func (h *Health) facts() *health.Facts {
 	f.Rejoin = h.o.Rejoin.Status()
 	f.LostTails = h.o.Rejoin.LostTails()
 	f.BackupAge = h.o.Backup.Age()
+	f.AutoBackup = h.o.AutoBackup.Facts()
 	for _, g := range h.o.Groups.All() {
 		h.o.Groups.TryView(g, func(m *core.Machine) { f.Work[g] = m.Work() })
 	}

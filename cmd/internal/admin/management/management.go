@@ -82,6 +82,7 @@ type Options struct {
 	Standby    Standby
 	Rejoin     Rejoin
 	Backup     interface{ Age() *float64 } // seconds since the last good backup; nil if there is none
+	AutoBackup interface{ Facts() api.BackupStatus }
 	Logins     interface{ Attempts() []api.LoginAttempts }
 	Renewer    Renewer
 	Link       Link

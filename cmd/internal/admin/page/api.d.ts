@@ -365,6 +365,44 @@ declare namespace api {
     before: string;
     changes: boolean;
   }
+  interface BackupPlan extends BackupEncryption {
+    to: string;
+    keep: number;
+    every_seconds: number;
+    verify_every_seconds: number;
+    point_in_time: boolean;
+    s3: BackupStore;
+  }
+  interface BackupEncryption {
+    encrypt_to?: string[];
+    unencrypted?: boolean;
+  }
+  interface BackupStore {
+    endpoint?: string;
+    region?: string;
+    ca?: string;
+    access_key?: string;
+    secret_key?: string;
+  }
+  interface BackupStatus {
+    state: string;
+    plan?: BackupPlan;
+    node?: string;
+    backup?: string;
+    until: string;
+    overdue?: boolean;
+    error?: string;
+    verified: string;
+    damaged?: string[];
+    verify_error?: string;
+  }
+  interface BackupAccepted {
+    warnings?: string[];
+  }
+  interface BackupReceipt {
+    cluster: string;
+    until: string;
+  }
   interface Shovel {
     name: string;
     vhost: string;

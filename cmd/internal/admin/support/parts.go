@@ -61,6 +61,7 @@ func (s *Service) parts(scrubber safetext.Scrubber, profile time.Duration) []par
 		{"groups.json", "Raft groups", route("/api/groups")},
 		{"placement.json", "moves of replicas", route("/api/cluster/placement")},
 		{"replication.json", "replication between the sites", route("/api/link")},
+		{"backup.json", "state of the automatic backups", route("/api/backup")},
 		{"upgrade.json", "feature levels", route("/api/upgrade")},
 		{"queues.json", "names and counters of the 100 longest queues", route(longestQueues)},
 		{"heap.pprof", "memory use by function, without the memory's content", namedProfile("heap", 0)},

@@ -25,7 +25,7 @@ var rules = []func(*Facts) []api.Problem{
 	groupsWithoutQuorum, missingReplicas, unpromotedNodes, unmetRules, stuckMoves, blockedDrains, lostWrites,
 	stoppedGroups, stalledGroups, shortages, damagedStreams, recentPanics, failingTasks,
 	skewedClocks, driftedTime, misaddressedNode, plainPort, defaultUser, expiringCertificates, mixedVersions,
-	failingBridges, overruns, reachedLimits, staleBackups, silentBackends,
+	failingBridges, overruns, reachedLimits, staleBackups, failingAutoBackup, unverifiedBackups, silentBackends,
 	unencryptedCopies, unusableKeys, unhonouredKeys,
 	splitBrain, fencedCluster, relayedAlert, primarySide, standbySide, automaticFailover, blockedRejoin, lostTailFiles,
 }

@@ -250,6 +250,11 @@ var states = append(placementStates, []state{
 	}}},
 	{"backup-stale", "is 2h0m0s old", changes{func(f *Facts) { f.BackupAge, f.BackupAgeMax = new(7200.0), time.Hour }}},
 	{"backup-stale", "No backup is known", changes{func(f *Facts) { f.BackupAgeMax = time.Hour }}},
+	{"backup-stale", "are paused", changes{func(f *Facts) { f.AutoBackup.State = api.BackupPaused }}},
+	{"backup-stale", "is full", changes{func(f *Facts) { f.AutoBackup.Error = "the volume is full" }}},
+	{"backup-stale", "is overdue", changes{func(f *Facts) { f.AutoBackup.Overdue = true }}},
+	{"backup-unverified", "is corrupt", changes{func(f *Facts) { f.AutoBackup.Damaged = []string{"the file is corrupt"} }}},
+	{"backup-unverified", "cannot be verified", changes{func(f *Facts) { f.AutoBackup.VerifyError = "access denied" }}},
 	{"hold-running-out", "begins another backup", changes{backup(1801)}},
 
 	{"standby-absent", "has not called for 16s", changes{standbyGone, on(2, standbyGone)}},

@@ -32,6 +32,9 @@ func staleBackups(f *Facts) (found []api.Problem) {
 			Remedy: "Start understudy backup run again. Within the retention it resumes; later it begins another backup, which leaves a gap. " +
 				"If it is not needed: understudy standby forget " + r.Name,
 		}
+		if f.AutoBackup.State != "" {
+			p.Remedy = "An automatic backup resumes by itself: see understudy backup show. For another backup: " + p.Remedy
+		}
 		if duration(r.Silent) > f.Link.Retention/2 {
 			p.ID, p.Node = api.ProblemHold, f.name()
 		}
@@ -47,6 +50,53 @@ func staleBackups(f *Facts) (found []api.Problem) {
 	}
 	if f.BackupAge != nil {
 		p.What = fmt.Sprintf("The last backup is %v old", rounded(*f.BackupAge))
+	}
+	return []api.Problem{p}
+}
+
+// failingAutoBackup reports automatic backups that are paused, fail or are overdue.
+func failingAutoBackup(f *Facts) []api.Problem {
+	b := f.AutoBackup
+	p := api.Problem{
+		ID: api.ProblemBackupStale, Severity: api.Warning, About: "automatic", Why: b.Error,
+		Remedy: "Repair the destination, or choose another with understudy backup set. The cluster retries by itself.",
+	}
+	switch {
+	case b.State == api.BackupPaused:
+		p.What = "Automatic backups are paused"
+		p.Why = "This cluster was restored, and the original cluster may still use the destination."
+		p.Remedy = "Run understudy backup set to resume them, or understudy backup delete if this cluster is a temporary copy."
+	case b.Error != "" && b.State == api.BackupStandby:
+		p.What = "This cluster could not continue the backups after a failover"
+	case b.Error != "":
+		p.What = "The automatic backup fails"
+	case b.Overdue:
+		p.What = "The automatic backup is overdue"
+		p.Why = "No backup is complete yet."
+		if !b.Until.IsZero() {
+			p.Why = "Its recovery point is " + b.Until.Format(time.RFC3339) + "."
+		}
+		p.Remedy = "Check the speed of the destination, and the log of " + b.Node + "."
+	default:
+		return nil
+	}
+	return []api.Problem{p}
+}
+
+// unverifiedBackups reports automatic backups that are damaged or cannot be read.
+func unverifiedBackups(f *Facts) []api.Problem {
+	p := api.Problem{ID: api.ProblemBackupUnverified, Severity: api.Warning}
+	switch b := f.AutoBackup; {
+	case len(b.Damaged) > 0:
+		p.What = "A backup is damaged"
+		p.Why = b.Damaged[0]
+		p.Remedy = "Check the storage. Then remove the damaged backups, which understudy backup show lists, from the destination."
+	case b.VerifyError != "":
+		p.What = "The backups cannot be verified"
+		p.Why = b.VerifyError
+		p.Remedy = "Allow the nodes to list and read the destination. The cluster retries by itself."
+	default:
+		return nil
 	}
 	return []api.Problem{p}
 }

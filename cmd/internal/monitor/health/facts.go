@@ -45,6 +45,7 @@ type Facts struct {
 	LostMessages map[string]uint64 // by stream: messages that no node has
 	BackupAge    *float64          // in seconds; nil if no backup is known
 	BackupAgeMax time.Duration     // 0 for no limit
+	AutoBackup   api.BackupStatus  // zero if automatic backups are off
 	Work         map[uint64]core.Work
 	Limits       map[*limits.Limit]limits.Summary
 	Panics       map[panics.Scope]panics.Summary

@@ -83,6 +83,8 @@ var kinds = map[string]kind{
 	api.ProblemLimitReached: {},
 	api.ProblemBackupStale:  {delay: 2 * time.Second},
 
+	api.ProblemBackupUnverified: {delay: 2 * time.Second},
+
 	api.ProblemLoginBackend: {common: true},
 	api.ProblemCertificate:  {alike: true, canWait: true},
 	api.ProblemRabbitMQ:     {alike: true, canWait: true},

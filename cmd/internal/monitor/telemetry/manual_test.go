@@ -37,7 +37,7 @@ func allMetrics(t *testing.T) *Metrics {
 	if err := m.WatchPlacement(func() Placement { return Placement{ApplyTime: map[uint64]time.Duration{0: 0}} }); err != nil {
 		t.Fatal(err)
 	}
-	if err := m.WatchBackup(func() *float64 { return nil }); err != nil {
+	if err := m.WatchBackup(func() *float64 { return nil }, func() float64 { return 0 }); err != nil {
 		t.Fatal(err)
 	}
 	if err := m.WatchLink(func() Link {

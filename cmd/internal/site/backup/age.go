@@ -39,6 +39,7 @@ type Recipients struct {
 // ParseRecipients parses values that are each an age public key or the path of a file with such
 // keys.
 func ParseRecipients(values []string) (r Recipients, err error) {
+	var texts []string
 	for _, value := range values {
 		text := value
 		if _, missing := os.Stat(value); !isSecret(value) && (missing == nil || !strings.HasPrefix(value, "age1")) {
@@ -46,6 +47,17 @@ func ParseRecipients(values []string) (r Recipients, err error) {
 				return r, fmt.Errorf("expected a public key (age1...) or a file with some: %w", err)
 			}
 		}
+		texts = append(texts, text)
+	}
+	return ParsePublicKeys(texts)
+}
+
+// PublicKeys returns the keys in text form, sorted.
+func (r Recipients) PublicKeys() []string { return r.names }
+
+// ParsePublicKeys parses texts with age public keys, one a line. It reads no file.
+func ParsePublicKeys(texts []string) (r Recipients, err error) {
+	for _, text := range texts {
 		if isSecret(text) {
 			return r, errors.New("a private key was given: only its public key (age1...) belongs on the host that takes backups")
 		}

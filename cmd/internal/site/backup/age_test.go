@@ -12,7 +12,6 @@ import (
 
 	"filippo.io/age"
 
-	"github.com/understudy-mq/understudy/cmd/internal/node"
 	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
 )
 
@@ -123,13 +122,13 @@ func TestAnEncryptedBackupIsResumedAndVerifiedWithoutItsKeyAndRestoredWithIt(t *
 
 		into := nodetest.Settings(t, 1)
 		past, b, _ := Choose(all, "", time.Time{}, func(int64, int64) {})
-		_, err := node.Restore(t.Context(), node.RestoreOptions{Options: options(t, into), Past: past})
+		_, err := RestoreNode(t, into, past)
 		if unlock := b.Unlock(wrong); !errors.Is(err, ErrLocked) || !errors.Is(unlock, ErrLocked) ||
 			!strings.Contains(unlock.Error(), to.names[0]) {
 			t.Errorf("without the key: %v; with another: %v", err, unlock)
 		}
 		err = b.Unlock(ids)
-		if _, restoreErr := node.Restore(t.Context(), node.RestoreOptions{Options: options(t, into), Past: past}); errors.Join(err,
+		if _, restoreErr := RestoreNode(t, into, past); errors.Join(err,
 			restoreErr) != nil {
 			t.Fatal(err, restoreErr)
 		}

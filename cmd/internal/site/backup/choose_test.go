@@ -81,3 +81,15 @@ func TestOnlyOlderBackupsOfTheSameClusterGo(t *testing.T) {
 		}
 	}
 }
+
+func TestAFormerPrimaryRemovesNoBackupWhileItsSuccessorWrites(t *testing.T) {
+	successor := made("2", "b", "a", 2, 5)
+	successor.manifest.Seed.Generation.Number = 2
+	list := []*Backup{made("1", "a", "", 1, 3), successor, made("3", "a", "", 3, 5)}
+	if gone := Superseded(list, list[2], 1); len(gone) > 0 {
+		t.Errorf("the former primary removes %d backups", len(gone))
+	}
+	if gone := Superseded(list, successor, 1); len(gone) != 1 || gone[0].ID != "1" {
+		t.Errorf("the new primary removes %v", gone)
+	}
+}

@@ -19,7 +19,6 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/understudy-mq/understudy/cmd/internal/node"
 	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
 	"github.com/understudy-mq/understudy/link/wire"
 )
@@ -276,7 +275,7 @@ func TestARestoreIntoAFolderThatIsInUseIsRefused(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if _, err := node.Start(t.Context(), options(t, into)); err == nil || !strings.Contains(err.Error(), "is half restored") {
+		if _, err := StartNode(t, into); err == nil || !strings.Contains(err.Error(), "is half restored") {
 			t.Errorf("a node starts on it: %v", err)
 		}
 		if _, err := restored(t, o.To, time.Time{}, into); err != nil {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/internal/task"
 )
 
@@ -48,7 +49,10 @@ func (r *run) follow(ctx context.Context) error {
 			if t, err = r.anew(ctx, 0); err != nil { // ctx has ended
 				return nil
 			}
-		case err != nil:
+		case err == nil:
+			r.o.Stored(t.id, t.until)
+		default:
+			r.o.Failed(err)
 			r.o.Logger.Error("the backup failed temporarily; retrying", "backup", t.id, "until", t.until, "error", err)
 			task.Sleep(ctx, r.o.Pace.Retry)
 		}
@@ -122,6 +126,9 @@ func (t *taking) conclude() error {
 // its retention limits, so that the next run can resume this backup.
 func (t *taking) suspend() error {
 	defer t.stop()
+	if t.o.HandOver {
+		return nil
+	}
 	return t.conclude()
 }
 
@@ -158,6 +165,7 @@ func (r *run) aside(ctx context.Context) *beginning {
 	b := &beginning{stop, make(chan *taking, 1)}
 	r.began = time.Now()
 	go func() {
+		defer panics.Recover(r.o.Logger, panics.Task, func() { b.whole <- nil })
 		t, err := r.begin(ctx, 1)
 		if err != nil && ctx.Err() == nil {
 			r.o.Logger.Warn("the next backup failed; continuing the current one", "error", err)
@@ -208,7 +216,14 @@ func (r *run) resume(ctx context.Context) (*taking, error) {
 		if b.State != Whole || b.Cluster != cluster || r.old(b.Began) || !slices.Equal(b.EncryptedTo, r.o.EncryptTo.names) {
 			continue
 		}
+		if !r.o.Resumes(b.ID) {
+			continue
+		}
 		h, err := b.end(ctx)
+		if errors.As(err, new(damaged)) {
+			r.o.Logger.Warn("a damaged backup is not resumed; starting a new one", "backup", b.ID, "error", err)
+			return nil, nil
+		}
 		if err != nil {
 			return nil, err
 		}
@@ -221,6 +236,8 @@ func (r *run) resume(ctx context.Context) (*taking, error) {
 		t.readFrom(h.At)
 		t.whole = true
 		t.watch.restorable(t.until)
+		_, _ = t.watch.await(ctx, r.o.Pace.Timeout) // the first step reports a cluster that stays unavailable
+
 		r.pruneSoon(b.Cluster) // the last run may have been stopped while it pruned
 		r.o.Logger.Info("resuming an existing backup", "backup", t.id, "cluster", b.Cluster, "until", t.until)
 		return t, nil

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -200,6 +201,36 @@ func TestEveryChangedByteIsNamedAndNothingIsRestoredOfIt(t *testing.T) {
 			}
 			if err := os.WriteFile(at, was, 0o600); err != nil {
 				t.Fatal(err)
+			}
+		}
+	})
+}
+
+func TestTwoRunsThatContinueOneBackupKeepItIntact(t *testing.T) {
+	nodetest.Simulate(t, func(t *testing.T) {
+		c, o := source(t)
+		client := nodetest.Dial(t, start(t, c))
+		o.HandOver = true
+		endFirst := follow(t, o)
+		reaches(t, o.To)
+		o.Pace.Piece *= 3 // the runs divide the log into different files
+		endSecond := follow(t, o)
+		const messages = 40
+		for i := range messages {
+			nodetest.Send(t, client, "work", strconv.Itoa(i))
+			time.Sleep(o.Pace.Poll)
+		}
+		time.Sleep(time.Second)
+		endFirst()
+		endSecond()
+		if all := list(t, o.To); len(all) != 1 || len(all[0].pieces) == all[0].pieces[len(all[0].pieces)-1].number {
+			t.Fatal("the runs did not write to the same backup")
+		}
+		to, _ := restoreTo(t, o.To, time.Time{})
+		client = nodetest.Dial(t, start(t, to))
+		for i := range messages {
+			if body := nodetest.Take(t, client, "work"); body != strconv.Itoa(i) {
+				t.Fatalf("restored message %d is %q", i, body)
 			}
 		}
 	})

@@ -49,6 +49,12 @@ type PlaceOptions struct {
 	StallTimeout time.Duration // a request that transfers no data for this long is retried
 	Logger       *slog.Logger
 	Host         platform.Host // provides the file system, and the network to the S3 store
+
+	// Endpoint, Region and the keys take precedence over the AWS variables.
+	Endpoint, Region     string
+	AccessKey, SecretKey string
+	CA                   string // PEM certificates that replace the system's CAs
+	InstanceRole         bool   // allows requests to the cloud's instance metadata service
 }
 
 // Open calls PlaceOptions.Open with the default options.
@@ -56,9 +62,12 @@ func Open(ctx context.Context, where string) (Place, error) { return PlaceOption
 
 // Open opens the backup storage at where, which is s3://BUCKET/PATH or an existing directory.
 func (o PlaceOptions) Open(ctx context.Context, where string) (Place, error) {
-	if !strings.HasPrefix(where, s3Scheme) {
+	if !InS3(where) {
 		return openFolder(o.Host.Disk(), where)
 	}
 	o.StallTimeout, o.Logger = cmp.Or(o.StallTimeout, DefaultStallTimeout), cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	return openBucket(ctx, where, o)
 }
+
+// InS3 reports whether a backup location is in an S3 store.
+func InS3(where string) bool { return strings.HasPrefix(where, s3Scheme) }

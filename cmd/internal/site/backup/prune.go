@@ -4,6 +4,8 @@ import (
 	"context"
 	"slices"
 	"time"
+
+	"github.com/understudy-mq/understudy/internal/panics"
 )
 
 // unfinishedExpiry is the time without a write after which a backup that has no manifest counts as
@@ -22,6 +24,7 @@ func (r *run) startPruner(ctx context.Context) (stop func()) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
+		defer panics.Recover(r.o.Logger, panics.Task, nil)
 		for cluster := ""; ; {
 			select {
 			case cluster = <-r.due:
@@ -126,3 +129,28 @@ func family(list []*Backup, cluster string) map[string]bool {
 	}
 	return kin
 }
+
+// Related returns the backups of a cluster and of the clusters related to it by promotions, and the
+// backups that are too damaged to name their cluster.
+func Related(list []*Backup, cluster string) []*Backup {
+	kin := family(list, cluster)
+	return slices.DeleteFunc(slices.Clone(list), func(b *Backup) bool {
+		return !kin[b.Cluster] && (b.Cluster != "" || b.State != Damaged)
+	})
+}
+
+// Superseded returns the backups that may be removed once current is verified, if keep backups are
+// to be kept; 0 keeps all. It returns none while a later primary writes to the same location,
+// because the caller is then a former primary that has missed the failover.
+func Superseded(list []*Backup, current *Backup, keep int) []*Backup {
+	replaced := slices.ContainsFunc(Related(list, current.Cluster), func(b *Backup) bool {
+		return b.manifest.Seed.Generation.Over(current.manifest.Seed.Generation) && current.From.Sub(b.Until) < unfinishedExpiry
+	})
+	if keep == 0 || replaced {
+		return nil
+	}
+	return slices.DeleteFunc(surplus(list, current.Cluster, keep, lastWritten(list)), func(b *Backup) bool { return b == current })
+}
+
+// Remove deletes the files of a backup that List has returned.
+func (b *Backup) Remove(ctx context.Context) error { return remove(ctx, b.in, b.ID) }

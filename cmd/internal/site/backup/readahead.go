@@ -3,7 +3,10 @@ package backup
 import (
 	"context"
 	"iter"
+	"log/slog"
 	"sync"
+
+	"github.com/understudy-mq/understudy/internal/panics"
 )
 
 // Limits of the backup's log files that are fetched ahead of their use. One file is always fetched,
@@ -37,10 +40,14 @@ func (b *Backup) readPieces(ctx context.Context, pieces []pieceFile) iter.Seq2[p
 				ahead = append(ahead, done)
 				bytes += next.Bytes
 				fetching.Go(func() {
-					text, err := b.read(ctx, next.Name, pieceBytesMax)
-					if err == nil && !b.Locked() {
-						text, err = b.decryptPiece(next.Name, text)
-					}
+					var text []byte
+					err := panics.Try(slog.Default(), panics.Task, func() (err error) {
+						text, err = b.read(ctx, next.Name, pieceBytesMax)
+						if err == nil && !b.Locked() {
+							text, err = b.decryptPiece(next.Name, text)
+						}
+						return err
+					})
 					done <- fetched{text, err}
 				})
 			}

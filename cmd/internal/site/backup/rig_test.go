@@ -10,9 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
-	"github.com/understudy-mq/understudy/cmd/internal/host/alarm"
-	"github.com/understudy-mq/understudy/cmd/internal/node"
 	"github.com/understudy-mq/understudy/cmd/internal/site/standby"
 	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
 	"github.com/understudy-mq/understudy/cmd/loopback"
@@ -25,20 +24,25 @@ var quick = Pace{
 	Timeout: 5 * time.Second, Retry: 50 * time.Millisecond,
 }
 
-func options(t *testing.T, c config.Config) node.Options {
-	return node.Options{
-		Config: c, Version: "test", Logger: slog.New(slog.DiscardHandler),
-		Network: nodetest.Host().Network, FS: nodetest.Host().FS,
-		Fatal: func(err error) { t.Errorf("node %d: fatal: %v", c.NodeID, err) },
-		Gauges: func() alarm.Reading {
-			return alarm.Reading{MemoryTotal: 1 << 40, DiskTotal: 1 << 40, DiskFree: 1 << 40}
-		},
-	}
+// TestingNode is a running node, with the parts of it that these tests read.
+type TestingNode struct {
+	nodetest.Node
+	ClusterID func() string
+	Cluster   func() api.Cluster
+	Groups    func() []api.Group
+	Link      func() api.Link
 }
 
-func start(t *testing.T, c config.Config) *node.Node {
+// Package node imports this package, so only the external tests can import it. They set these
+// functions in TestMain.
+var (
+	StartNode   func(*testing.T, config.Config) (*TestingNode, error)
+	RestoreNode func(*testing.T, config.Config, *Past) (standby.Restored, error)
+)
+
+func start(t *testing.T, c config.Config) *TestingNode {
 	t.Helper()
-	n, err := node.Start(t.Context(), options(t, c))
+	n, err := StartNode(t, c)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -109,11 +113,11 @@ func restored(t *testing.T, p Place, at time.Time, c config.Config) (standby.Res
 	if err != nil {
 		return standby.Restored{}, err
 	}
-	return node.Restore(t.Context(), node.RestoreOptions{Options: options(t, c), Past: past})
+	return RestoreNode(t, c, past)
 }
 
 // stopped reports whether the test has already stopped the node.
-func stopped(n *node.Node) bool {
+func stopped(n *TestingNode) bool {
 	err := n.Ready()
 	return err != nil && err.Error() == "node is stopping"
 }

@@ -7,8 +7,10 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net/http"
 	"time"
 
+	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/internal/platform"
 	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/link"
@@ -29,6 +31,17 @@ type RunOptions struct {
 	// Progress is called with the received and the total bytes of the snapshots. It may be nil.
 	Progress func(done, total int64)
 	Pace     Pace // zero is DefaultPace
+
+	// Transport, if set, carries the requests to the cluster in place of Host, TokenFile and TLS.
+	Transport http.RoundTripper
+	// Stored is called with the ID and the recovery point of a continuous backup whenever that has
+	// polled the cluster, and Failed with each error that is retried. Both may be nil.
+	Stored func(id string, until time.Time)
+	Failed func(error)
+	// Resumes reports whether a stored backup may be continued. If it is nil, any backup may.
+	Resumes func(id string) bool
+	// HandOver ends a continuous backup without a final write, because another run will resume it.
+	HandOver bool
 }
 
 // Pace holds the intervals and timeouts of a backup run.
@@ -56,13 +69,8 @@ const beginTries = 5
 // returns no backup and no error. A later call with Follow resumes that backup if the cluster still
 // has the log, and otherwise starts a new one.
 func Run(ctx context.Context, o RunOptions) (*Backup, error) {
-	if o.Pace == (Pace{}) {
-		o.Pace = DefaultPace
-	}
-	if o.Progress == nil {
-		o.Progress = func(int64, int64) {}
-	}
-	r := &run{o: o}
+	r := newRun(o)
+	defer r.cancel()
 	if o.Follow {
 		return nil, r.follow(ctx)
 	}
@@ -80,6 +88,31 @@ type run struct {
 	o     RunOptions
 	began time.Time   // when the latest backup was started
 	due   chan string // the cluster whose backups the pruner is to prune next
+
+	// lifetime bounds the heartbeats, so that none continue after a panic.
+	lifetime context.Context
+	cancel   context.CancelFunc
+}
+
+func newRun(o RunOptions) *run {
+	if o.Pace == (Pace{}) {
+		o.Pace = DefaultPace
+	}
+	if o.Progress == nil {
+		o.Progress = func(int64, int64) {}
+	}
+	if o.Stored == nil {
+		o.Stored = func(string, time.Time) {}
+	}
+	if o.Failed == nil {
+		o.Failed = func(error) {}
+	}
+	if o.Resumes == nil {
+		o.Resumes = func(string) bool { return true }
+	}
+	r := &run{o: o}
+	r.lifetime, r.cancel = context.WithCancel(context.Background())
+	return r
 }
 
 // begin takes a complete backup in at most tries attempts; 0 means unlimited attempts. It removes
@@ -91,6 +124,10 @@ func (r *run) begin(ctx context.Context, tries int) (*taking, error) {
 		if err == nil {
 			return t, nil
 		}
+		if r.o.HandOver && t.completing && ctx.Err() != nil { // the next run may have resumed this backup already
+			t.stop()
+			return nil, err
+		}
 		t.leave()
 		if left := t.discard(); left != nil {
 			err = fmt.Errorf("%w; the incomplete backup %s could not be removed: %w", err, t.id, left)
@@ -101,6 +138,7 @@ func (r *run) begin(ctx context.Context, tries int) (*taking, error) {
 		if tries > 0 && (try == tries || ofPlace(err) || errors.Is(err, errNobody)) {
 			return nil, err
 		}
+		r.o.Failed(err)
 		r.o.Logger.Warn("the backup must start again", "error", err)
 		task.Sleep(ctx, r.o.Pace.Retry)
 	}
@@ -108,13 +146,17 @@ func (r *run) begin(ctx context.Context, tries int) (*taking, error) {
 
 func (r *run) taking(id string) *taking {
 	t := &taking{o: &r.o, id: id, tap: link.NewTapOn(r.o.Host, id, r.o.TokenFile, r.o.TLS)}
+	if r.o.Transport != nil {
+		t.tap = link.NewTapThrough(r.o.Transport, id)
+	}
 	t.watch = newWatch(t.tap, r.o.Sources)
 	t.watch.encrypted = len(r.o.EncryptTo.keys) > 0
-	ctx, stop := context.WithCancel(context.Background())
+	ctx, stop := context.WithCancel(r.lifetime)
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		t.watch.run(ctx)
+		defer panics.Recover(r.o.Logger, panics.Task, nil)
+		t.watch.run(ctx, r.o.Logger)
 	}()
 	t.stop = func() {
 		stop()

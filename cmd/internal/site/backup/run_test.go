@@ -24,7 +24,7 @@ func TestABackupIsRestoredToANewClusterWithTheSourcesState(t *testing.T) {
 			t.Fatalf("%v, %v", faults, err)
 		}
 		want := map[uint64]string{}
-		for _, g := range n.Management().Groups() {
+		for _, g := range n.Groups() {
 			want[g.Group] = g.Fingerprint
 		}
 		to, r := restoreTo(t, o.To, time.Time{})

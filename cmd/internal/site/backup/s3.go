@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
@@ -18,6 +20,7 @@ import (
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
+	"github.com/understudy-mq/understudy/cmd/internal/site/s3auth"
 	"github.com/understudy-mq/understudy/internal/task"
 )
 
@@ -42,7 +45,7 @@ type bucket struct {
 }
 
 // openBucket opens s3://BUCKET/PATH. The endpoint, region and credentials come from the standard
-// AWS environment variables and files.
+// AWS environment variables and files, unless the options have them.
 func openBucket(ctx context.Context, where string, o PlaceOptions) (Place, error) {
 	name, path, _ := strings.Cut(strings.TrimPrefix(where, s3Scheme), "/")
 	if strings.Contains(where, "@") && strings.ContainsAny(name, ":@") { // a secret key may contain a slash
@@ -51,29 +54,24 @@ func openBucket(ctx context.Context, where string, o PlaceOptions) (Place, error
 	if name == "" {
 		return nil, fmt.Errorf("%s names no bucket: write s3://BUCKET/PATH", where)
 	}
-	endpoint, err := url.Parse(cmp.Or(os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL"), "https://s3.amazonaws.com"))
+	endpoint, err := url.Parse(cmp.Or(o.Endpoint, os.Getenv("AWS_ENDPOINT_URL_S3"),
+		os.Getenv("AWS_ENDPOINT_URL"), "https://s3.amazonaws.com"))
 	if err != nil || endpoint.Host == "" || endpoint.Scheme != "https" && endpoint.Scheme != "http" {
-		return nil, errors.New("AWS_ENDPOINT_URL must have the form https://HOST[:PORT]")
+		return nil, errors.New("--s3-endpoint or AWS_ENDPOINT_URL must have the form https://HOST[:PORT]")
 	}
-	who := credentials.NewChainCredentials([]credentials.Provider{new(credentials.EnvAWS), new(credentials.FileAWSCredentials)})
-	if v, err := who.GetWithContext(nil); err != nil || v.AccessKeyID == "" {
-		return nil, errors.New("no S3 credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or put them in ~/.aws/credentials (AWS_PROFILE)")
-	}
-	transport, err := minio.DefaultTransport(endpoint.Scheme == "https")
+	who, err := o.credentials()
 	if err != nil {
 		return nil, err
 	}
-	transport.DialContext = func(ctx context.Context, network, address string) (net.Conn, error) {
-		ctx, cancel := context.WithTimeout(ctx, s3DialTimeout)
-		defer cancel()
-		return o.Host.DialContext(ctx, network, address)
+	transport, err := o.transport(endpoint.Scheme == "https")
+	if err != nil {
+		return nil, err
 	}
-	transport.MaxIdleConnsPerHost = aheadPieces
 	client, err := minio.New(endpoint.Host, &minio.Options{
 		Transport:  stallGuard{transport, o.StallTimeout, o.Logger},
 		Creds:      who,
 		Secure:     endpoint.Scheme == "https",
-		Region:     cmp.Or(os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION")),
+		Region:     cmp.Or(o.Region, os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION")),
 		MaxRetries: s3Tries,
 	})
 	if err != nil {
@@ -84,6 +82,9 @@ func openBucket(ctx context.Context, where string, o PlaceOptions) (Place, error
 		b.prefix = path + "/"
 	}
 	there, err := client.BucketExists(ctx, name)
+	if errors.As(err, new(*tls.CertificateVerificationError)) {
+		err = fmt.Errorf("%w: set --s3-ca to the CA of the store", err)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("%s at %s: %w", where, endpoint.Host, err)
 	}
@@ -91,6 +92,35 @@ func openBucket(ctx context.Context, where string, o PlaceOptions) (Place, error
 		return nil, fmt.Errorf("the bucket %s does not exist at %s: create it first", name, endpoint.Host)
 	}
 	return b, nil
+}
+
+func (o PlaceOptions) credentials() (*credentials.Credentials, error) {
+	if o.AccessKey != "" {
+		return credentials.NewStaticV4(o.AccessKey, o.SecretKey, ""), nil
+	}
+	return s3auth.Find(s3auth.Options{Host: o.Host, InstanceRole: o.InstanceRole})
+}
+
+func (o PlaceOptions) transport(secure bool) (*http.Transport, error) {
+	transport, err := minio.DefaultTransport(secure)
+	if err != nil {
+		return nil, err
+	}
+	transport.DialContext = func(ctx context.Context, network, address string) (net.Conn, error) {
+		ctx, cancel := context.WithTimeout(ctx, s3DialTimeout)
+		defer cancel()
+		return o.Host.DialContext(ctx, network, address)
+	}
+	transport.MaxIdleConnsPerHost = aheadPieces
+	if o.CA == "" {
+		return transport, nil
+	}
+	pool := x509.NewCertPool()
+	if !secure || !pool.AppendCertsFromPEM([]byte(o.CA)) {
+		return nil, errors.New("--s3-ca needs a PEM certificate, and an endpoint that begins with https://")
+	}
+	transport.TLSClientConfig.RootCAs = pool
+	return transport, nil
 }
 
 func (b *bucket) String() string { return b.where }

@@ -19,7 +19,6 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
-	"github.com/understudy-mq/understudy/cmd/internal/node"
 	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/internal/platform"
@@ -200,7 +199,7 @@ func TestEveryNodeShowsTheAgeOfTheLastBackupAlsoAfterARestart(t *testing.T) {
 		first, o := source(t)
 		settings := nodetest.Together(t, 2)
 		settings[0].Link, settings[0].LinkServeTokenFile = first.Link, first.LinkServeTokenFile
-		halt := func(n *node.Node, c config.Config) { // without a majority an orderly stop would wait in vain
+		halt := func(n *TestingNode, c config.Config) { // without a majority an orderly stop would wait in vain
 			ctx, cancel := context.WithTimeout(context.Background(), 200*time.Millisecond)
 			defer cancel()
 			if stopped(n) {
@@ -212,15 +211,15 @@ func TestEveryNodeShowsTheAgeOfTheLastBackupAlsoAfterARestart(t *testing.T) {
 				return err == nil && dir.Close() == nil
 			})
 		}
-		launch := func(c config.Config) *node.Node {
-			n, err := node.Start(t.Context(), options(t, c))
+		launch := func(c config.Config) *TestingNode {
+			n, err := StartNode(t, c)
 			if err != nil {
 				t.Fatal(err)
 			}
 			t.Cleanup(func() { halt(n, c) })
 			return n
 		}
-		knows := func(n *node.Node) bool { return n.Management().Cluster().BackupAge != nil }
+		knows := func(n *TestingNode) bool { return n.Cluster().BackupAge != nil }
 		asked, other := launch(settings[0]), launch(settings[1])
 		nodetest.Ready(t, asked, other)
 		if knows(asked) {

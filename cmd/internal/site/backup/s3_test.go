@@ -40,13 +40,12 @@ func storeOn(t *testing.T, host platform.Host, address string, fault func(w http
 			serve.ServeHTTP(w, r)
 		}
 	})
+	nodetest.WithoutAWS(t)
 	for name, value := range map[string]string{
-		"AWS_ENDPOINT_URL":            "http://" + address,
-		"AWS_ENDPOINT_URL_S3":         "",
-		"AWS_REGION":                  "us-east-1",
-		"AWS_ACCESS_KEY_ID":           "who",
-		"AWS_SECRET_ACCESS_KEY":       secretKey,
-		"AWS_SHARED_CREDENTIALS_FILE": os.DevNull,
+		"AWS_ENDPOINT_URL":      "http://" + address,
+		"AWS_REGION":            "us-east-1",
+		"AWS_ACCESS_KEY_ID":     "who",
+		"AWS_SECRET_ACCESS_KEY": secretKey,
 	} {
 		t.Setenv(name, value)
 	}

@@ -69,13 +69,13 @@ func TestASourceKeepsNothingForABackupThatIsWhole(t *testing.T) {
 		n := start(t, c)
 		end := follow(t, o)
 		reaches(t, o.To)
-		if l := n.Site().Link(); len(l.Holds) != 1 || !wire.IsBackup(l.Holds[0].Name) || !l.Holds[0].Holding || l.Level.HeldBy != "" {
+		if l := n.Link(); len(l.Holds) != 1 || !wire.IsBackup(l.Holds[0].Name) || !l.Holds[0].Holding || l.Level.HeldBy != "" {
 			t.Errorf("while it follows: %+v, %+v", l.Holds, l.Level)
 		}
 		end()
-		followed := n.Site().Link().Holds
+		followed := n.Link().Holds
 		take(t, o)
-		if l := n.Site().Link(); len(l.Holds) != 1 || l.Holds[0].Name != followed[0].Name {
+		if l := n.Link(); len(l.Holds) != 1 || l.Holds[0].Name != followed[0].Name {
 			t.Errorf("a backup that is whole has left %+v", l.Holds)
 		}
 	})

@@ -9,6 +9,8 @@ import (
 	"log/slog"
 	"net/http"
 	"time"
+
+	"github.com/understudy-mq/understudy/internal/panics"
 )
 
 // answerBytesMax bounds a response that is not a file, such as a page of a listing.
@@ -66,6 +68,7 @@ func (g stallGuard) watch(r *http.Request) *transfer {
 	t := &transfer{timeout: g.timeout}
 	t.ctx, t.cancel = context.WithCancelCause(r.Context())
 	t.timer = time.AfterFunc(g.timeout, func() {
+		defer panics.Recover(g.log, panics.Task, nil)
 		if t.ctx.Err() == nil {
 			g.log.Warn("an S3 transfer has stalled and is aborted for a retry",
 				"method", r.Method, "path", r.URL.Path, "timeout", g.timeout)

@@ -7,7 +7,6 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/cmd/internal/node"
 	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
 )
 
@@ -48,7 +47,7 @@ func TestARestoredStreamIsReadFromItsFirstMessageOn(t *testing.T) {
 	})
 }
 
-func reads(t *testing.T, n *node.Node, messages int) {
+func reads(t *testing.T, n *TestingNode, messages int) {
 	t.Helper()
 	ch, err := nodetest.Dial(t, n).Channel()
 	if err == nil {

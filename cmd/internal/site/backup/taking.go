@@ -12,6 +12,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/link"
 	"github.com/understudy-mq/understudy/link/wire"
@@ -25,6 +26,8 @@ const (
 	readLast  = 5 * time.Second
 	writeLast = 30 * time.Second
 )
+
+const noQuorum = "the cluster has no quorum, so the backup may be missing its newest entries; it has all entries of the reachable nodes"
 
 // taking is a backup in progress.
 type taking struct {
@@ -50,6 +53,8 @@ type taking struct {
 	bytes    int64
 	whole    bool // the manifest is written
 	alone    bool // no node of the cluster is available
+
+	completing bool // the write of the manifest has begun
 }
 
 // Errors after which a backup cannot be continued, so that a new one must be started.
@@ -103,6 +108,7 @@ func (t *taking) begin(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	t.completing = true
 	if err := t.put(ctx, sealed(t.id+"/"+manifestName, manifestEnd, b), b); err != nil {
 		return err
 	}
@@ -151,7 +157,9 @@ func (t *taking) snapshot(ctx context.Context, address string, i int, progress f
 	came := make(chan error, 1)
 	go func() {
 		sum := sha256.New()
-		err := t.tap.File(ctx, address, t.m.Seed, f, io.MultiWriter(in, sum), progress)
+		err := panics.Try(t.o.Logger, panics.Task, func() error {
+			return t.tap.File(ctx, address, t.m.Seed, f, io.MultiWriter(in, sum), progress)
+		})
 		if err == nil && hex.EncodeToString(sum.Sum(nil)) != f.SHA256 {
 			err = fmt.Errorf("%w: its checksum differs from the announced one", wire.ErrDamaged)
 		}
@@ -181,7 +189,7 @@ func (t *taking) catchUp(ctx context.Context) error {
 		complete := !t.watch.complete(t.at).IsZero()
 		t.unproven = !complete && !more && time.Now().After(end)
 		if t.unproven {
-			t.o.Logger.Warn("the cluster has no quorum, so the backup may be missing its newest entries; it has all entries of the reachable nodes")
+			t.o.Logger.Warn(noQuorum)
 		}
 		if complete || t.unproven {
 			return t.write(ctx)
@@ -302,7 +310,7 @@ func (m *manifest) from() (stamp int64) {
 func (t *taking) leave() {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 	defer cancel()
-	t.watch.done(ctx)
+	t.watch.done(ctx, t.o.Logger)
 	t.stop()
 }
 

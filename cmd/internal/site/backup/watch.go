@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"math"
 	"slices"
 	"strings"
@@ -12,6 +13,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/link"
 	"github.com/understudy-mq/understudy/link/wire"
@@ -66,10 +68,11 @@ func newWatch(tap *link.Tap, addresses []string) *watch {
 }
 
 // run sends heartbeats to all nodes until ctx ends.
-func (w *watch) run(ctx context.Context) {
+func (w *watch) run(ctx context.Context, log *slog.Logger) {
 	var wait sync.WaitGroup
 	for i := range w.addresses {
 		wait.Go(func() {
+			defer panics.Recover(log, panics.Task, nil)
 			for ctx.Err() == nil {
 				w.beat(ctx, i)
 				task.Sleep(ctx, beatEvery)
@@ -109,7 +112,7 @@ func (w *watch) beat(ctx context.Context, i int) {
 }
 
 // done notifies every node that it need not retain its log for this backup any longer.
-func (w *watch) done(ctx context.Context) {
+func (w *watch) done(ctx context.Context, log *slog.Logger) {
 	var wait sync.WaitGroup
 	for i, a := range w.addresses {
 		w.mu.Lock()
@@ -117,7 +120,10 @@ func (w *watch) done(ctx context.Context) {
 		last := wire.Beat{Done: true, Cluster: w.cluster, Restorable: w.until}
 		w.mu.Unlock()
 		if knows {
-			wait.Go(func() { _, _ = w.tap.Beat(ctx, a, last) }) // a node that misses this retains its log up to its limits
+			wait.Go(func() {
+				defer panics.Recover(log, panics.Task, nil)
+				_, _ = w.tap.Beat(ctx, a, last) // a node that misses this retains its log up to its limits
+			})
 		}
 	}
 	wait.Wait()

@@ -26,6 +26,7 @@ func (s *Site) newFailover() *driver.Driver {
 func WitnessOptions(host platform.Host, c *config.Config) witness.Options {
 	return witness.Options{
 		Host: host, URL: c.Witness, TokenFile: c.WitnessTokenFile, CA: c.WitnessTLSCA, Cert: c.WitnessTLSCert, Key: c.WitnessTLSKey,
+		InstanceRole: c.S3InstanceRole,
 	}
 }
 

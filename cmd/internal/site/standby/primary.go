@@ -48,6 +48,9 @@ func (s *Site) serveLink(routes map[string]http.HandlerFunc) error {
 	return nil
 }
 
+// LocalLog returns the handler from which a backup in this process reads. Call it after Start.
+func (s *Site) LocalLog() http.Handler { return s.source.Local() }
+
 // Identity returns what this node reports about its cluster to standbys.
 func (s *Site) Identity() source.Identity {
 	state := s.groups.Link(groups.System)

@@ -11,7 +11,10 @@ import (
 	"fmt"
 	"net/http"
 
+	"github.com/minio/minio-go/v7/pkg/credentials"
 	"github.com/minio/minio-go/v7/pkg/signer"
+
+	"github.com/understudy-mq/understudy/cmd/internal/site/s3auth"
 )
 
 const s3Credentials = "ACCESS_KEY:SECRET_KEY"
@@ -21,15 +24,32 @@ const s3Credentials = "ACCESS_KEY:SECRET_KEY"
 type s3 struct {
 	*client
 	path, region string
+	provided     *credentials.Credentials // the host's credentials; nil with a token file
 }
 
-func openS3(c *client, key, region string) (Store, error) {
-	_, _, err := c.pair(s3Credentials)
-	return &s3{c, "/" + key, cmp.Or(region, "us-east-1")}, err
+func openS3(c *client, key, region string, instanceRole bool) (_ Store, err error) {
+	s := &s3{client: c, path: "/" + key, region: cmp.Or(region, "us-east-1")}
+	if c.tokenFile != "" {
+		_, _, err = c.pair(s3Credentials)
+		return s, err
+	}
+	if s.provided, err = s3auth.Find(s3auth.Options{Host: c.host, InstanceRole: instanceRole}); err != nil {
+		return nil, fmt.Errorf("the witness has no --witness-token-file with %s, and %w", s3Credentials, err)
+	}
+	return s, nil
+}
+
+// keys returns the credentials with which to sign a request.
+func (s *s3) keys(ctx context.Context) (v credentials.Value, err error) {
+	if s.provided != nil {
+		return s.provided.GetWithContext(&credentials.CredContext{Context: ctx})
+	}
+	v.AccessKeyID, v.SecretAccessKey, err = s.pair(s3Credentials)
+	return v, err
 }
 
 func (s *s3) call(ctx context.Context, method string, header http.Header, body []byte) (answer, error) {
-	access, secret, err := s.pair(s3Credentials)
+	keys, err := s.keys(ctx)
 	if err != nil {
 		return answer{}, err
 	}
@@ -37,7 +57,11 @@ func (s *s3) call(ctx context.Context, method string, header http.Header, body [
 	sum := sha256.Sum256(body)
 	r.Header = header
 	r.Header.Set("X-Amz-Content-Sha256", hex.EncodeToString(sum[:]))
-	return s.do(signer.SignV4(*r, access, secret, "", s.region))
+	a, err := s.do(signer.SignV4(*r, keys.AccessKeyID, keys.SecretAccessKey, keys.SessionToken, s.region))
+	if keys.SessionToken != "" && a.status != http.StatusOK { // S3 quotes a token that it refuses
+		a.body = bytes.ReplaceAll(a.body, []byte(keys.SessionToken), []byte("***"))
+	}
+	return a, err
 }
 
 func missing(a answer) bool {

@@ -29,6 +29,8 @@ type Options struct {
 	TokenFile     string
 	CA, Cert, Key string        // PEM files; without CA, the system's CAs are trusted
 	Host          platform.Host // has the network and the token file
+	// InstanceRole lets an S3 witness without a TokenFile use the role of the cloud instance.
+	InstanceRole bool
 }
 
 // A Witness has two keys in the store: one for the failover record of a primary and its standby,
@@ -56,7 +58,7 @@ func Open(o Options) (*Witness, error) {
 		case "etcd":
 			*store = &etcd{client: c, key: []byte(key)}
 		default:
-			if *store, err = openS3(c, key, at.Query.Get("region")); err != nil {
+			if *store, err = openS3(c, key, at.Query.Get("region"), o.InstanceRole); err != nil {
 				return nil, err
 			}
 		}

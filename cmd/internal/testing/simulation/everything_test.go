@@ -21,6 +21,7 @@ var everything = Catalog{
 		{NamedSessionsInFragments, anyWorld},
 		{ChangingTopology, oneSite},
 		{FollowingBackup, oneSiteWithLink},
+		{AutomaticBackup, oneSite},
 	},
 	Faults: []Part[Fault]{
 		{StopNode, anyWorld},

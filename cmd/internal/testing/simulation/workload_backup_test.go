@@ -86,17 +86,7 @@ func (b *backedUp) Finish() {
 // checkRestore restores a backup on a new machine, whose kept messages must equal the cluster's.
 func (b *backedUp) checkRestore(saved *backup.Backup) {
 	w := b.world
-	n := w.AddSite("restored", 1).Nodes[0]
-	w.Sites = w.Sites[:len(w.Sites)-1] // it is not a standby, and no check examines it
-	past, _, err := backup.Choose([]*backup.Backup{saved}, "", time.Time{}, func(_, _ int64) {})
-	w.Must("choose the backup", err)
-	o := node.Options{
-		Config: n.Config, FS: n.disk, Logger: slog.New(slog.DiscardHandler),
-		Fatal: func(err error) { w.Errorf("the restore has a fatal error: %v", err) },
-	}
-	_, err = node.Restore(context.Background(), node.RestoreOptions{Options: o, Past: past})
-	w.Must("restore the backup", err)
-	n.Start()
+	n := w.startRestored("restored-"+b.vhost.Name, saved)
 	defer n.Stop()
 	w.Await("the restored node has the kept messages", func() error {
 		var got, want api.Queue
@@ -110,4 +100,20 @@ func (b *backedUp) checkRestore(saved *backup.Backup) {
 		}
 		return nil
 	})
+}
+
+// startRestored restores a backup on a new machine, and starts its node.
+func (w *World) startRestored(name string, saved *backup.Backup) *Node {
+	n := w.AddSite(name, 1).Nodes[0]
+	w.Sites = w.Sites[:len(w.Sites)-1] // it is not a standby, and no check examines it
+	past, _, err := backup.Choose([]*backup.Backup{saved}, "", time.Time{}, func(_, _ int64) {})
+	w.Must("choose the backup", err)
+	o := node.Options{
+		Config: n.Config, FS: n.disk, Logger: slog.New(slog.DiscardHandler),
+		Fatal: func(err error) { w.Errorf("the restore has a fatal error: %v", err) },
+	}
+	_, err = node.Restore(context.Background(), node.RestoreOptions{Options: o, Past: past})
+	w.Must("restore the backup", err)
+	n.Start()
+	return n
 }

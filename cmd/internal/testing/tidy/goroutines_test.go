@@ -9,9 +9,9 @@ import (
 	"testing"
 )
 
-// outsideTheNode lists the packages whose goroutines need not recover from panics. They run in a
-// command's own process, or handle the signals and memory of a whole process.
-var outsideTheNode = []string{"cmd/internal/site/backup", "cmd/internal/host/process"}
+// outsideTheNode lists the packages whose goroutines need not recover from panics. They handle
+// the signals and memory of a whole process.
+var outsideTheNode = []string{"cmd/internal/host/process"}
 
 // isGuarded reports whether a directory's code runs in a serving node.
 func isGuarded(dir string) bool {

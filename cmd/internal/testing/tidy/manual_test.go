@@ -29,7 +29,7 @@ func TestASearchOfTheManualFindsTheAnswer(t *testing.T) {
 		{"firewall", "production", "7400"},
 		{"mTLS", "production", "tls-ca"},
 		{"alert", "monitoring", "understudy_"},
-		{"point-in-time", "backup", "--follow"},
+		{"point-in-time", "backup", "backup set"},
 		{"troubleshooting", "troubleshooting", "understudy problems"},
 		{"exactly once", "guarantees", "deduplication id"},
 		{"rabbitmqctl", "rabbitmq", "understudy ctl"},

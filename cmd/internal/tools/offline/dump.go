@@ -8,6 +8,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/understudy-mq/understudy/cmd/internal/site/autobackup"
 	"github.com/understudy-mq/understudy/cmd/internal/tools/console"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/replication/log"
@@ -116,6 +117,9 @@ func decodeCommands(b []byte) (list []dumpedCommand, err error) {
 		var cmd entry.Command
 		if cmd, b, err = entry.Next(b); err != nil {
 			return list, err
+		}
+		if p, ok := cmd.(*entry.Parameter); ok && p.Name == autobackup.PlanParameter && p.Value != "" {
+			p.Value = "***" // the plan has S3 keys
 		}
 		list = append(list, dumpedCommand{strings.TrimPrefix(fmt.Sprintf("%T", cmd), "*entry."), cmd})
 	}

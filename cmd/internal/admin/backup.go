@@ -1,0 +1,98 @@
+package admin
+
+import (
+	"context"
+	"io"
+	"net/http"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+)
+
+// Backups are the backups that the cluster takes itself.
+type Backups interface {
+	// Status returns the state of the automatic backups, without secrets. Errors: Unavailable.
+	Status(ctx context.Context) (api.BackupStatus, error)
+	// Set tests the plan's destination, and stores the plan. Errors: Conflict, Unavailable.
+	Set(ctx context.Context, by string, p api.BackupPlan) (api.BackupAccepted, error)
+	Delete(ctx context.Context, by string) error
+	// Download writes a single backup to w as a tar archive. Errors: Conflict, Unavailable.
+	Download(ctx context.Context, by string, e api.BackupEncryption, w io.Writer) error
+	Confirm(r api.BackupReceipt) error
+}
+
+// downloadStall is how long the receiver of a backup may accept no data.
+const downloadStall = 10 * time.Minute
+
+func (h *Handler) backupRoutes() router {
+	return router{
+		{"GET", "/api/backup", h.monitors(h.backupStatus)},
+		{"PUT", "/api/backup", h.administrators(h.setBackup)},
+		{"DELETE", "/api/backup", h.administrators(h.deleteBackup)},
+		{"POST", "/api/backup/download", h.administrators(h.downloadBackup)},
+		{"POST", "/api/backup/download/receipt", h.administrators(h.confirmBackup)},
+	}
+}
+
+func (h *Handler) backupStatus(w http.ResponseWriter, r *http.Request) {
+	status, err := h.o.Backups.Status(r.Context())
+	if err != nil {
+		done(w, err)
+		return
+	}
+	answer(w, http.StatusOK, status)
+}
+
+func (h *Handler) setBackup(w http.ResponseWriter, r *http.Request) {
+	plan := api.DefaultBackupPlan()
+	if !decodeStrictly(w, r, &plan) {
+		return
+	}
+	accepted, err := h.o.Backups.Set(r.Context(), caller(r).Name, plan)
+	if err != nil {
+		done(w, err)
+		return
+	}
+	answer(w, http.StatusOK, accepted)
+}
+
+func (h *Handler) deleteBackup(w http.ResponseWriter, r *http.Request) {
+	done(w, h.o.Backups.Delete(r.Context(), caller(r).Name))
+}
+
+func (h *Handler) confirmBackup(w http.ResponseWriter, r *http.Request) {
+	var receipt api.BackupReceipt
+	if decodeStrictly(w, r, &receipt) {
+		done(w, h.o.Backups.Confirm(receipt))
+	}
+}
+
+func (h *Handler) downloadBackup(w http.ResponseWriter, r *http.Request) {
+	var encryption api.BackupEncryption
+	if !decodeStrictly(w, r, &encryption) {
+		return
+	}
+	out := &backupResponse{w: w}
+	switch err := h.o.Backups.Download(r.Context(), caller(r).Name, encryption, out); {
+	case err == nil:
+	case out.begun:
+		breakOff(w, err)
+	default:
+		done(w, err)
+	}
+}
+
+// backupResponse begins a response at the first write, so that earlier errors get a status code.
+type backupResponse struct {
+	w     http.ResponseWriter
+	begun bool
+}
+
+func (b *backupResponse) Write(p []byte) (int, error) {
+	if !b.begun {
+		b.w.Header().Set("Content-Type", "application/x-tar")
+		b.begun = true
+	}
+	_ = http.NewResponseController(b.w).SetWriteDeadline(time.Now().Add(downloadStall)) // a request over AMQP has no deadline
+	return b.w.Write(p)
+}

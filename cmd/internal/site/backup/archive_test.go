@@ -1,0 +1,45 @@
+package backup
+
+import (
+	"archive/tar"
+	"bytes"
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
+)
+
+func TestOnlyAnIntactArchiveLeavesFiles(t *testing.T) {
+	nodetest.Simulate(t, func(t *testing.T) {
+		c, o := source(t)
+		nodetest.Send(t, nodetest.Dial(t, start(t, c)), "work", "1")
+		var sent, escaping bytes.Buffer
+		outside := &tar.Header{Name: newID(time.Now()) + "/../../manifest"}
+		if err := errors.Join(Send(t.Context(), o, &sent), tar.NewWriter(&escaping).WriteHeader(outside)); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := Receive(t.Context(), o, &escaping); err == nil || !strings.Contains(err.Error(), "unexpected file") {
+			t.Errorf("a file outside the backup returns %v", err)
+		}
+		intact := bytes.TrimRight(sent.Bytes(), "\x00")
+		broken := [][]byte{bytes.Clone(intact)}
+		broken[0][520]++ // in the first snapshot
+		for size := 0; size < len(intact); size += 256 {
+			broken = append(broken, intact[:size])
+		}
+		for _, archive := range broken {
+			if _, err := Receive(t.Context(), o, bytes.NewReader(archive)); err == nil || len(list(t, o.To)) > 0 {
+				t.Fatalf("a broken archive of %d bytes is accepted or leaves files: %v", len(archive), err)
+			}
+		}
+		if _, err := Receive(t.Context(), o, &sent); err != nil {
+			t.Fatal(err)
+		}
+		to, _ := restoreTo(t, o.To, time.Time{})
+		if body := nodetest.Take(t, nodetest.Dial(t, start(t, to)), "work"); body != "1" {
+			t.Errorf("the restored message is %q", body)
+		}
+	})
+}

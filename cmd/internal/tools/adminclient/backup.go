@@ -1,0 +1,71 @@
+package adminclient
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+)
+
+// downloadStall is how long a node may send no data of a backup. It sends none while it takes the
+// snapshots.
+const downloadStall = 30 * time.Minute
+
+// DownloadBackup has the node take a backup, and passes the archive to receive as it arrives.
+func (c *Client) DownloadBackup(ctx context.Context, e api.BackupEncryption, receive func(io.Reader) error) error {
+	// A small request comes first, for Ask's explanations of a wrong address, certificate or login.
+	if _, err := c.Ask(ctx, http.MethodGet, "/api/whoami", nil); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	stall := time.AfterFunc(downloadStall, func() { cancel(fmt.Errorf("no data for %v", downloadStall)) })
+	defer stall.Stop()
+	const path = "/api/backup/download"
+	r, err := c.request(ctx, http.MethodPost, path, e)
+	if err != nil {
+		return err
+	}
+	stop := c.Status.Start(func() string { return "waiting for the snapshots" })
+	response, err := c.web.Do(r)
+	stop()
+	if err != nil {
+		return fmt.Errorf("no backup was taken: %w", err)
+	}
+	defer response.Body.Close()
+	switch response.StatusCode {
+	case http.StatusOK:
+		return receive(io.TeeReader(response.Body, stallTimer{stall}))
+	case http.StatusNotFound:
+		return errors.New("this version of the node cannot send a backup: upgrade it, or use --source")
+	}
+	reason, _ := io.ReadAll(io.LimitReader(response.Body, 1<<20)) // without a reason, the status is shown
+	return c.refused(path, response, reason)
+}
+
+// stallTimer is a writer that restarts a download's timeout.
+type stallTimer struct{ timer *time.Timer }
+
+func (s stallTimer) Write(b []byte) (int, error) {
+	s.timer.Reset(downloadStall)
+	return len(b), nil
+}
+
+// AwaitBackup returns once the cluster's current automatic backup is verified, or has failed.
+func (c *Client) AwaitBackup() (status api.BackupStatus, err error) {
+	err = c.Await(func() (string, error) {
+		status = api.BackupStatus{}
+		switch err := c.Fetch("/api/backup", &status); {
+		case err != nil, status.State != api.BackupStarting:
+			return "", err
+		case status.Backup == "":
+			return "taking the first backup", nil
+		}
+		return "verifying backup " + status.Backup, nil
+	})
+	return status, err
+}
