@@ -6,13 +6,16 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/tools/adminclient"
 	"github.com/understudy-mq/understudy/cmd/internal/tools/console"
 )
@@ -92,10 +95,17 @@ func printDifferentSettings(c *client, s *api.Status) {
 
 func reloadCommand() *cobra.Command {
 	var r api.Reload
-	var data string
+	var data, file string
 	cmd := nodesVerb("reload", "Apply the nodes' settings files, and list the changes that need a restart", cobra.NoArgs,
 		func(c *client, nodes api.NodeChoice, _ []string) error {
 			r.NodeChoice = nodes
+			if file != "" && data == "" {
+				s, err := config.Load(&pflag.FlagSet{}, file, os.Environ())
+				if err != nil {
+					return fmt.Errorf("%w\nnothing has changed", err)
+				}
+				data = s.Data
+			}
 			if data != "" {
 				c.Client = *adminclient.OverSocket(data)
 				r.Local = len(r.Nodes) == 0
@@ -115,6 +125,7 @@ Flags and environment variables still override the file. If a node's file has an
 does not answer, no node changes. A standby is a cluster of its own: reload it separately.`
 	cmd.Flags().BoolVar(&r.DryRun, "dry-run", false, "check the files and list the changes, but apply none")
 	cmd.Flags().StringVar(&data, "data", "", "data directory of a running node on this host: reload that node, without a login")
+	cmd.Flags().StringVar(&file, "config", "", "settings file of a running node on this host: reload that node, without a login")
 	return cmd
 }
 
@@ -136,7 +147,7 @@ func nodesVerb(use, short string, args cobra.PositionalArgs, run func(*client, a
 		var choice api.NodeChoice
 		for _, list := range given {
 			for text := range strings.SplitSeq(list, ",") {
-				id, err := strconv.ParseUint(strings.TrimPrefix(text, strings.TrimSuffix(api.NodeName(0), "0")), 10, 64)
+				id, err := strconv.ParseUint(strings.TrimPrefix(text, api.NodePrefix), 10, 64)
 				if err != nil {
 					return console.Usagef("--node: %q is not a node id, such as 2", text)
 				}

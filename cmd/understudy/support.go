@@ -68,7 +68,7 @@ func (f *bundleFlags) run(c *client, _ []string) error {
 	return c.result(struct {
 		File string `json:"file"`
 		bundle.Contents
-	}{path, contents}, "%s\nwritten to %s\n", contents.Text(), path)
+	}{path, contents}, "%s\nwritten to %s", contents.Text(), path)
 }
 
 // save writes a bundle to a new file, and removes the file after an error.

@@ -168,6 +168,7 @@ func (c Config) rabbitMQParts() map[string]any {
 		"RabbitMQ's default user":                      []any{t.UserTags, t.UserPermissions, t.OnlyDefinedUsers},
 		"RabbitMQ's auth_mechanisms":                   t.External,
 		"RabbitMQ's TLS versions":                      slices.Sorted(slices.Values(t.OnlyTLS13)),
+		"RabbitMQ's ssl_options.depth":                 t.ChainLength,
 		"RabbitMQ's LDAP password":                     password,
 	}
 }

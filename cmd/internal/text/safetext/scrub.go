@@ -16,13 +16,17 @@ const Hidden = "***"
 // guest, is also an ordinary word, and hiding that word would reveal the secret.
 const secretBytesMin = 8
 
+// ordinaryWords are longer passwords that hiding would reveal in the same way.
+var ordinaryWords = []string{"understudy", "rabbitmq", "password", "localhost"}
+
 var (
 	nextURL   = regexp.MustCompile(`,([a-z][\w+]*://)`)
 	urlRest   = regexp.MustCompile(`://\S*[^\s,.:;"')]`)
 	urlHost   = regexp.MustCompile(`^(\[[\w:.%]+\]|[\w.-]*)(:\d{1,5})?$`)
-	openQuote = regexp.MustCompile(`"|\B'`)
-	// opaque matches JSON Web Tokens, PEM blocks, long runs of Base64 or hex, and printed byte slices.
-	opaque = regexp.MustCompile(`eyJ[\w.=-]{8,}|(?s:-----BEGIN.*)|[A-Za-z0-9+]{40,}=*|[A-Za-z0-9+/]{42,}=+|\[\d+( \d+){9,}\]`)
+	openQuote = regexp.MustCompile(`\S*?("|\B')`) // with the word that it is in
+	// opaque matches USER:PASSWORD@, JSON Web Tokens, PEM blocks, long runs of Base64 or hex, and
+	// printed byte slices.
+	opaque = regexp.MustCompile(`[^\s:]+:\S+@|eyJ[\w.=-]{8,}|(?s:-----BEGIN.*)|[A-Za-z0-9+]{40,}=*|[A-Za-z0-9+/]{42,}=+|\[\d+( \d+){9,}\]`)
 	// foreign matches the start of text that another program or host has written, and that text.
 	foreign = regexp.MustCompile(`(?s)(exit status \d+: |signal: [a-z ]+: |body: |desc = |Bearer |Basic ).*`)
 )
@@ -55,7 +59,7 @@ type Scrubber struct{ known *strings.Replacer }
 func NewScrubber(secrets []string) Scrubber {
 	var forms, pairs []string
 	for _, s := range secrets {
-		if b := []byte(s); len(b) >= secretBytesMin {
+		if b := []byte(s); len(b) >= secretBytesMin && !slices.Contains(ordinaryWords, s) {
 			forms = append(forms, s, url.QueryEscape(s), url.PathEscape(s), hex.EncodeToString(b), base64.RawStdEncoding.EncodeToString(b))
 		}
 	}
@@ -68,7 +72,7 @@ func NewScrubber(secrets []string) Scrubber {
 
 // Name removes known secrets, tokens, keys and the private parts of URLs.
 func (s Scrubber) Name(text string) string {
-	return opaque.ReplaceAllString(s.known.Replace(Hosts(text)), Hidden)
+	return opaque.ReplaceAllString(Hosts(s.known.Replace(text)), Hidden)
 }
 
 // Sentence is Name for an error or another explanation. It also removes the output of other

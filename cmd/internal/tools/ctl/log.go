@@ -23,7 +23,7 @@ var logLevels = []string{"debug", "info", "notice", "warning", "error", "critica
 
 func setLogLevel(c *call) error {
 	if !slices.Contains(logLevels, c.args[0]) {
-		return fail(exitData, "'%s' is not a log level: use debug, info, warning, error or none", c.args[0])
+		return fail(exitUnavailable, "'%s' is not a log level: use debug, info, warning, error or none", c.args[0])
 	}
 	return c.put(path("cluster", "log-level"), api.LogLevelChange{NodeChoice: api.NodeChoice{Local: true}, Level: c.args[0]})
 }

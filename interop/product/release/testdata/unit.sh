@@ -11,6 +11,12 @@ understudy publish hello "Hello World!"
 systemctl restart understudy
 [ "$(understudy get hello)" = "Hello World!" ]
 
+echo "channel-max: many" >>/etc/understudy/understudy.yaml
+if systemctl reload understudy; then exit 1; fi
+sed -i 's/^channel-max: many/channel-max: 77/' /etc/understudy/understudy.yaml
+systemctl reload understudy
+understudy settings show channel-max | grep ' 77 '
+
 # An upgrade leaves the process alone.
 before=$(systemctl show -p MainPID --value understudy)
 dpkg -i /srv/package

@@ -215,6 +215,8 @@ eventually '! rabbitmq-diagnostics check_local_alarms'
 rabbitmqctl set_disk_free_limit mem_relative 0.0
 eventually 'rabbitmq-diagnostics check_local_alarms'
 rabbitmqctl set_disk_free_limit much
+rabbitmqctl set_log_level warning
+rabbitmqctl set_log_level loud
 rabbitmqctl stop_app
 rabbitmqctl stop_app
 rabbitmq-diagnostics -q ping
