@@ -68,7 +68,7 @@ func TestTheHelpBeginsWithServeAndHasEveryCommand(t *testing.T) {
 func TestEveryKindOfObjectHasShowAndDelete(t *testing.T) {
 	for _, cmd := range allCommands(root())[1:] {
 		has := func(names ...string) bool { return subcommandsNamed(cmd, names...) != nil }
-		if has("list", "status", "set") && !has("show") && cmd.Name() != "backup" { // its list has every property
+		if has("list", "status", "set") && !has("show") {
 			t.Errorf("%s has no show", cmd.CommandPath())
 		}
 		if has("add", "set", "close", "forget") && !has("delete") && cmd.Name() != "groups" { // Raft groups cannot be deleted
