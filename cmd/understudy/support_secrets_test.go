@@ -15,13 +15,18 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 
 	amqp10 "github.com/Azure/go-amqp"
+	"github.com/johannesboyne/gofakes3"
+	"github.com/johannesboyne/gofakes3/backend/s3mem"
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/host/certs/certstest"
+	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
 	"github.com/understudy-mq/understudy/cmd/internal/tools/adminclient"
 	"github.com/understudy-mq/understudy/cmd/loopback"
 )
@@ -83,6 +88,7 @@ func TestTheSearchFindsEncodedAndCompressedSecrets(t *testing.T) {
 
 // TestNoSettingShowsASecret in package config plants a marker in each single setting.
 func TestABundleHasNoPlantedSecret(t *testing.T) {
+	nodetest.WithoutAWS(t)
 	echo := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, fmt.Sprint(r.URL, r.Header), http.StatusBadRequest) // repeats the credentials
 	}))
@@ -112,10 +118,11 @@ func TestABundleHasNoPlantedSecret(t *testing.T) {
 	s.signal(syscall.SIGHUP)
 
 	plantByAPI(t, s, ports[2])
+	plantInBackups(t, s)
 	plantByAMQP(t, s)
 	plantByLogins(t, s, ports[0], ports[1])
 	plantInEveryRoute(t, s)
-	for _, line := range []string{"cannot reload", "[bridges]", "WARN [tracing]", "[auth]", "DEBUG [amqp]", marker} {
+	for _, line := range []string{"cannot reload", "[bridges]", "ERROR [backup]", "WARN [tracing]", "[auth]", "DEBUG [amqp]", marker} {
 		s.awaitLog(line)
 	}
 	var user struct {
@@ -148,6 +155,28 @@ func plantByAPI(t *testing.T, s *server, host string) {
 			t.Errorf("%s: %v", x[0], err)
 		}
 	}
+}
+
+// plantInBackups stores the keys of an S3 store. The store passes the check of a new destination,
+// which writes one object, and then repeats the keys in its errors.
+func plantInBackups(t *testing.T, s *server) {
+	memory := s3mem.New()
+	succeeds(t, memory.CreateBucket("backups"))
+	working := gofakes3.New(memory).Server()
+	var probe atomic.Value
+	store := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Method != http.MethodPut || probe.CompareAndSwap(nil, r.URL.Path) || probe.Load() == r.URL.Path {
+			working.ServeHTTP(w, r)
+			return
+		}
+		http.Error(w, "<Error><Code>Odd</Code><Message>bad "+marker+"access, "+marker+"s3</Message></Error>", http.StatusBadRequest)
+	}))
+	t.Cleanup(store.Close)
+	plan := api.DefaultBackupPlan()
+	plan.To = "s3://backups/" + marker + "prefix"
+	plan.Unencrypted = true
+	plan.S3 = api.BackupStore{Endpoint: store.URL, Region: "us-east-1", AccessKey: marker + "access", SecretKey: marker + "s3"}
+	succeeds(t, s.api().Put("/api/backup", plan))
 }
 
 // plantByAMQP sends secrets in messages, in client properties and in requests that fail.

@@ -23,7 +23,7 @@ func (n *Node) openSupport() error {
 		Audit:     n.audit.Note,
 		ClusterID: n.ClusterID,
 		Settings:  n.settings.Own,
-		Secrets:   func() []string { return n.o.Config.Secrets(os.Environ()) },
+		Secrets:   func() []string { return append(n.o.Config.Secrets(os.Environ()), n.backups.Secrets()...) },
 		Status:    n.management.Health.Last,
 		Get: func(ctx context.Context, path string) ([]byte, error) {
 			if n.adminHandler.now.Load() == nil {

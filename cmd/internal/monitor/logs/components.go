@@ -14,7 +14,7 @@ const otherComponent = "node"
 var packages = map[string][]string{
 	"amqp":     {"amqp", "session"},
 	"auth":     {"cmd/internal/access", "session/auth"},
-	"backup":   {"cmd/internal/site/backup"},
+	"backup":   {"cmd/internal/site/backup", "cmd/internal/site/autobackup"},
 	"bridges":  {"cmd/internal/bridge"},
 	"cluster":  {"cmd/internal/cluster"},
 	"failover": {"cmd/internal/site/failover", "cmd/internal/site/witness"},

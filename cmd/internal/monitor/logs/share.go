@@ -15,7 +15,7 @@ var (
 	// names, addresses and the broker's own explanations. Do not list a key that holds a client's
 	// text.
 	sharedKeys = strings.Fields(`address addresses after alarms at at_most backup before by cause cert cluster component components
-		connection data directory effect error file from heartbeat held_by id kind level_set limit limits listener name node peer primary queue
+		connection data destination directory effect error fault file from heartbeat held_by id kind level_set limit limits listener name node peer primary queue
 		reason recorded remedy remote result scope server setting standby state step subject task to trace trace_id type
 		version vhost want witness`)
 

@@ -60,6 +60,12 @@ func (p *plan) withoutSecrets() *api.BackupPlan {
 	return &shown
 }
 
+// Secrets returns the stored S3 keys, so that a support bundle can remove them from errors.
+func (s *Service) Secrets() []string {
+	keys := s.view.Load().plan.S3
+	return []string{keys.AccessKey, keys.SecretKey}
+}
+
 // validate checks a plan without contacting its destination. Its errors quote no value, because a
 // misplaced one may be a secret.
 func validate(p api.BackupPlan) error {

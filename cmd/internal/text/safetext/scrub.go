@@ -28,7 +28,7 @@ var (
 	// printed byte slices.
 	opaque = regexp.MustCompile(`[^\s:]+:\S+@|eyJ[\w.=-]{8,}|(?s:-----BEGIN.*)|[A-Za-z0-9+]{40,}=*|[A-Za-z0-9+/]{42,}=+|\[\d+( \d+){9,}\]`)
 	// foreign matches the start of text that another program or host has written, and that text.
-	foreign = regexp.MustCompile(`(?s)(exit status \d+: |signal: [a-z ]+: |body: |desc = |Bearer |Basic ).*`)
+	foreign = regexp.MustCompile(`(?s)(exit status \d+: |signal: [a-z ]+: |body: |desc = |Credential=|Bearer |Basic ).*`)
 )
 
 // Hosts reduces each URL in text to its scheme, host and port. Any other part may be a secret.
