@@ -1,8 +1,8 @@
-// Package amqp accepts AMQP clients. It runs the listeners and TLS, and picks the protocol by the
-// connection's protocol header.
+// Package amqp accepts clients. It runs the listeners, TLS and WebSocket. On an AMQP port, it picks
+// the version by the connection's protocol header; MQTT and STOMP have ports of their own.
 //
-// Guarantees: a peer that does not speak AMQP receives a supported protocol header and is
-// disconnected. The number of connections is limited, and so are the time and memory of a
+// Guarantees: on an AMQP port, a peer that does not speak AMQP receives a supported protocol header
+// and is disconnected. The number of connections is limited, and so are the time and memory of a
 // connection that has not logged in. Close sends every client the reason and waits for its reply.
 //
 // Not guaranteed: an early refusal. Limits per user or vhost are checked when the connection is

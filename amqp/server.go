@@ -41,7 +41,7 @@ type Options struct {
 // ConnectionInfo is what listings show of a connection.
 type ConnectionInfo = endpoint.Info
 
-// Server serves AMQP on any number of listeners.
+// Server serves clients on any number of listeners.
 type Server struct {
 	opts       Options
 	endpoint   atomic.Pointer[endpoint.Options] // for new connections; SetLimits replaces it
@@ -89,9 +89,21 @@ func (s *Server) SetLimits(tuning endpoint.Tuning, maxMessageBytes uint64) {
 // Streams returns the counts of the deliveries from streams to the server's clients.
 func (s *Server) Streams() *endpoint.StreamCounts { return s.opts.Endpoint.Streams }
 
-// Serve accepts clients on port until ctx ends or the server is closed, and then closes port and
-// returns nil. If t is not nil, clients must use TLS.
+// DroppedQoS0 returns the number of MQTT messages that were dropped for slow subscribers.
+func (s *Server) DroppedQoS0() uint64 { return s.opts.Endpoint.DroppedQoS0.Load() }
+
+// Serve accepts AMQP clients on port until ctx ends or the server is closed, and then closes port
+// and returns nil. If t is not nil, clients must use TLS.
 func (s *Server) Serve(ctx context.Context, port net.Listener, t *tls.Config) error {
+	return s.ServePort(ctx, port, Port{Protocol: AMQP, TLS: t})
+}
+
+// ServePort is Serve for any protocol. All listeners share the limits on connections.
+func (s *Server) ServePort(ctx context.Context, port net.Listener, p Port) error {
+	if p.Protocol != AMQP && frontEnds[p.Protocol].speak == nil {
+		return errors.Join(fmt.Errorf("the protocol %q is unknown", p.Protocol), port.Close())
+	}
+	served := &servedPort{Port: p}
 	l := listener.New(port, listener.Options{Open: s.Sockets, Max: s.opts.ConnectionsMax, Logger: s.opts.Logger})
 	if !s.listen(l) {
 		return l.Close()
@@ -116,14 +128,14 @@ func (s *Server) Serve(ctx context.Context, port net.Listener, t *tls.Config) er
 			if ctx.Err() != nil || s.isClosed() {
 				return nil
 			}
-			return fmt.Errorf("accept AMQP clients on %s: %w", l.Addr(), err)
+			return fmt.Errorf("accept clients on %s: %w", l.Addr(), err)
 		}
 		if !s.enter(nc) {
 			<-s.handshakes
 			_ = nc.Close()
 			continue
 		}
-		go s.serve(nc, t)
+		go s.serve(nc, served)
 	}
 }
 
@@ -135,17 +147,17 @@ func (s *Server) Take(nc net.Conn) {
 	}
 	go func() {
 		s.handshakes <- struct{}{}
-		s.serve(nc, nil)
+		s.serve(nc, &servedPort{Port: Port{Protocol: AMQP}})
 	}()
 }
 
 // serve handles one connection until it ends.
-func (s *Server) serve(nc net.Conn, t *tls.Config) {
+func (s *Server) serve(nc net.Conn, p *servedPort) {
 	release := sync.OnceFunc(func() { <-s.handshakes })
 	defer s.leave(nc)
 	defer release()
 	defer panics.Recover(s.opts.Logger, panics.Connection, func() { _ = nc.Close() })
-	if c := s.greet(nc, t); c != nil {
+	if c := s.greet(nc, p); c != nil {
 		defer s.remove(c)
 		c.Serve(release)
 	}
@@ -153,30 +165,20 @@ func (s *Server) serve(nc net.Conn, t *tls.Config) {
 
 // greet detects a client's protocol and returns its endpoint, or nil on failure. It is a separate
 // function so that its stack frame is freed, which lets an idle connection's stack fit into 4 KiB.
-func (s *Server) greet(nc net.Conn, t *tls.Config) *endpoint.Conn {
+func (s *Server) greet(nc net.Conn, p *servedPort) *endpoint.Conn {
 	client, err := s.opts.Balancers.Resolve(nc, s.opts.Endpoint.HandshakeTimeout)
 	if err != nil {
 		_ = nc.Close()
 		return nil
 	}
-	secured, err := s.secure(client, t)
+	secured, err := s.secure(client, p.TLS)
 	if err != nil {
 		s.logFailedTLS(client, err)
 		_ = nc.Close()
 		return nil
 	}
-	since := time.Now()
-	speak, err := sniff(secured, s.protocols, since.Add(s.opts.Endpoint.HandshakeTimeout))
-	if err != nil {
-		if input, ok := errors.AsType[headerError](err); ok {
-			s.opts.Balancers.ExplainRefusal(client, string(input))
-		}
-		s.opts.Logger.Debug("not an AMQP client", "peer", client.RemoteAddr().String(), "error", err)
-		_ = secured.Close()
-		return nil
-	}
-	c := s.newConn(secured, since, s.endpoint.Load(), speak)
-	if !s.add(nc, c) {
+	c := s.open(secured, p)
+	if c == nil || !s.add(nc, c) {
 		_ = secured.Close()
 		return nil
 	}

@@ -39,6 +39,8 @@ type Attach struct {
 	InFragment func(group uint64)
 	// TopologyWait bounds the wait of a command for all fragments; 0 is the default.
 	TopologyWait time.Duration
+	// Protocol labels the statistics of an MQTT or STOMP client. AMQP clients leave it zero.
+	Protocol entry.Protocol
 }
 
 // Part is a part of a connection that outlives it.

@@ -1,6 +1,7 @@
 package endpoint
 
 import (
+	"cmp"
 	"crypto/tls"
 	"errors"
 	"os"
@@ -29,6 +30,7 @@ type Info struct {
 	TLS       *tls.ConnectionState // only for a Watcher; nil without TLS
 	Secure    bool                 // the connection uses TLS
 	Group     uint64               // the Raft group of its session; 0 until the client is attached
+	ClientID  string               // MQTT's client id, or the session header of STOMP's CONNECTED
 }
 
 // Name returns the connection's display name.
@@ -63,13 +65,13 @@ func (c *Conn) Info() Info {
 		x.State = "closing"
 	}
 	x.Name = c.name
-	x.Protocol = c.protocol.Name
-	_, x.Secure = c.nc.(*tls.Conn)
+	x.Protocol = c.protocolName(x.Protocol)
+	_, x.Secure = c.transport().(*tls.Conn)
 	x.Since = c.since
 	x.Peer, x.Local = addressOf(c.nc.RemoteAddr()), addressOf(c.nc.LocalAddr())
 	x.Channels = c.Channels()
 	x.FrameMax = c.status.FrameMax.Load()
-	x.Heartbeat = time.Duration(c.silence.Load())
+	x.Heartbeat = cmp.Or(x.Heartbeat, time.Duration(c.silence.Load()))
 	x.Received, x.Sent = c.received.Load(), c.sent.Load()
 	return x
 }

@@ -8,6 +8,7 @@ import (
 	"encoding/base64"
 	"log/slog"
 	"net"
+	"sync/atomic"
 	"time"
 
 	"github.com/understudy-mq/understudy/core"
@@ -157,6 +158,11 @@ type Options struct {
 	secrets chan struct{} // has an element for each connection that reads a large token
 	// Streams counts the deliveries from streams; it may be nil.
 	Streams *StreamCounts
+
+	MQTT  *MQTTOptions  // nil means DefaultMQTT
+	STOMP *STOMPOptions // nil means DefaultSTOMP
+	// DroppedQoS0 counts the MQTT messages that were dropped because their subscriber did not read.
+	DroppedQoS0 *atomic.Uint64
 }
 
 // EnsureDefaults sets zero fields to their defaults.
@@ -169,6 +175,9 @@ func (o *Options) EnsureDefaults() {
 	o.OccupiedWait = cmp.Or(o.OccupiedWait, 10*time.Second)
 	o.Product = cmp.Or(o.Product, compatibleProduct)
 	o.Platform = cmp.Or(o.Platform, "Go")
+	o.MQTT = cmp.Or(o.MQTT, DefaultMQTT())
+	o.STOMP = cmp.Or(o.STOMP, DefaultSTOMP())
+	o.DroppedQoS0 = cmp.Or(o.DroppedQoS0, &atomic.Uint64{})
 	if o.secrets == nil {
 		o.secrets = make(chan struct{}, secretsAtOnce)
 	}

@@ -20,7 +20,7 @@ type Watcher interface {
 
 // tlsState returns nil for a connection without TLS.
 func (c *Conn) tlsState() *tls.ConnectionState {
-	secured, ok := c.nc.(interface{ ConnectionState() tls.ConnectionState })
+	secured, ok := c.transport().(interface{ ConnectionState() tls.ConnectionState })
 	if !ok {
 		return nil
 	}

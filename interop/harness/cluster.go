@@ -37,6 +37,8 @@ type Options struct {
 	NodeArgs func(n *Node) []string
 	// Zones are given to the nodes in turn, spares included; nil for none.
 	Zones []string
+	// FrontEnds opens the listeners for MQTT and STOMP, over TCP and over WebSocket.
+	FrontEnds bool
 }
 
 // Cluster is a set of nodes and the network between them.
@@ -171,6 +173,9 @@ func New(t testing.TB, o Options) *Cluster {
 	c.connect()
 	for _, n := range c.nodes {
 		n.binary, n.args, n.env = binary, c.serve(n), o.Env
+		if o.FrontEnds {
+			n.openFrontEnds(loopback.Addresses(t, 4))
+		}
 		if o.Wrap != nil {
 			n.wrap = o.Wrap(n)
 		}

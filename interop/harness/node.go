@@ -31,6 +31,8 @@ type Node struct {
 	Data  string // data directory
 	Log   string // the file with the node's output
 
+	MQTT, WebMQTT, STOMP, WebSTOMP string // host:port; empty without Options.FrontEnds
+
 	wrap   []string // the command that runs the binary, if there is one
 	binary string
 	args   []string
@@ -44,6 +46,16 @@ type Node struct {
 
 // URL is where AMQP clients find the node.
 func (n *Node) URL() string { return "amqp://guest:guest@" + n.AMQP + "/" }
+
+// openFrontEnds makes the node listen for MQTT and STOMP at four addresses. The node's arguments
+// can turn each listener off again.
+func (n *Node) openFrontEnds(addresses []string) {
+	n.MQTT = addresses[0]
+	n.WebMQTT = addresses[1]
+	n.STOMP = addresses[2]
+	n.WebSTOMP = addresses[3]
+	n.args = slices.Insert(n.args, 1, "--mqtt", n.MQTT, "--web-mqtt", n.WebMQTT, "--stomp", n.STOMP, "--web-stomp", n.WebSTOMP)
+}
 
 // start starts the process. Pdeathsig kills it when the test process ends, for whatever reason.
 func (n *Node) start() error {

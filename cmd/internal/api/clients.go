@@ -58,7 +58,7 @@ type Expiring struct {
 
 // LoginAttempts is one row of /api/auth/attempts/NODE: logins since the node's start.
 type LoginAttempts struct {
-	Protocol  string `json:"protocol"` // amqp091 or http
+	Protocol  string `json:"protocol"` // amqp091, http, mqtt or stomp
 	All       uint64 `json:"auth_attempts"`
 	Failed    uint64 `json:"auth_attempts_failed"`
 	Succeeded uint64 `json:"auth_attempts_succeeded"`

@@ -34,9 +34,9 @@ var (
 // bindClients declares the flags that say how clients connect and publish.
 func (c *Config) bindClients(f *pflag.FlagSet) {
 	f.StringVar(&c.ProxyProtocolFrom, "proxy-protocol-from", c.ProxyProtocolFrom,
-		"IP addresses and networks of load balancers, which must then begin AMQP connections with a PROXY header (version 1 or 2)")
+		"IP addresses and networks of load balancers, which must then begin client connections with a PROXY header (version 1 or 2)")
 	f.BoolVar(&c.TLSRequireClientCert, "tls-require-client-cert", c.TLSRequireClientCert,
-		"refuse clients of --amqps that have no certificate from --tls-ca")
+		"refuse TLS clients that have no certificate from --tls-ca")
 	f.StringVar(&c.AdminPathPrefix, "admin-path-prefix", c.AdminPathPrefix,
 		"path of the web UI and the admin API, such as /rabbitmq; the API also stays at /api")
 	f.Int64Var(&c.HeartbeatSeconds, "heartbeat-seconds", c.HeartbeatSeconds,

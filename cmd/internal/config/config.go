@@ -65,6 +65,48 @@ type Config struct {
 
 	ExtraListeners string `yaml:"extra-listeners" as:"listeners"` // PROTOCOL://HOST:PORT,...
 
+	MQTT                 string  `yaml:"mqtt" as:"optional"`
+	MQTTS                string  `yaml:"mqtts" as:"optional"`
+	WebMQTT              string  `yaml:"web-mqtt" as:"optional"`
+	WebMQTTS             string  `yaml:"web-mqtts" as:"optional"`
+	MQTTVhost            string  `yaml:"mqtt-vhost"`
+	MQTTExchange         string  `yaml:"mqtt-exchange"`
+	MQTTPrefetch         int     `yaml:"mqtt-prefetch"`
+	MQTTSessionExpiryMax int64   `yaml:"mqtt-session-expiry-max" as:"whole-seconds"`
+	MQTTQueueType        string  `yaml:"mqtt-queue-type" as:"choice"`
+	MQTTTopicAliasMax    int     `yaml:"mqtt-topic-alias-max"`
+	MQTTConnectBytesMax  int64   `yaml:"mqtt-connect-bytes-max" as:"size"`
+	MQTTPacketBytesMax   int64   `yaml:"mqtt-packet-bytes-max" as:"size"`
+	MQTTKeepUnauthorized bool    `yaml:"mqtt-keep-unauthorized"`
+	MQTTIgnoreColons     bool    `yaml:"mqtt-ignore-colons"`
+	MQTTCertLogin        bool    `yaml:"mqtt-cert-login"`
+	MQTTAnonymousUser    string  `yaml:"mqtt-anonymous-user"`
+	MQTTAnonymousPass    string  `yaml:"mqtt-anonymous-pass"`
+	MQTTLoginTimeout     float64 `yaml:"mqtt-login-timeout" as:"seconds"`
+
+	STOMP                string  `yaml:"stomp" as:"optional"`
+	STOMPS               string  `yaml:"stomps" as:"optional"`
+	WebSTOMP             string  `yaml:"web-stomp" as:"optional"`
+	WebSTOMPS            string  `yaml:"web-stomps" as:"optional"`
+	STOMPVhost           string  `yaml:"stomp-vhost"`
+	STOMPTopicExchange   string  `yaml:"stomp-topic-exchange"`
+	STOMPNackRequeue     bool    `yaml:"stomp-nack-requeue"`
+	STOMPImplicitConnect bool    `yaml:"stomp-implicit-connect"`
+	STOMPHideServerInfo  bool    `yaml:"stomp-hide-server-info"`
+	STOMPTrailingLF      bool    `yaml:"stomp-trailing-lf"`
+	STOMPFrameBytesMax   int64   `yaml:"stomp-frame-bytes-max" as:"size"`
+	STOMPCertLogin       bool    `yaml:"stomp-cert-login"`
+	STOMPAnonymousUser   string  `yaml:"stomp-anonymous-user"`
+	STOMPAnonymousPass   string  `yaml:"stomp-anonymous-pass"`
+	STOMPLoginTimeout    float64 `yaml:"stomp-login-timeout" as:"seconds"`
+
+	WebMQTTPath    string `yaml:"web-mqtt-path"`
+	WebSTOMPPath   string `yaml:"web-stomp-path"`
+	WebSTOMPFrames string `yaml:"web-stomp-frames" as:"choice"`
+	WebOrigins     string `yaml:"web-origins" as:"origins"`
+	WebTLSCert     string `yaml:"web-tls-cert" as:"path"`
+	WebTLSKey      string `yaml:"web-tls-key" as:"path"`
+
 	Cluster string `yaml:"cluster" as:"members"` // 1=HOST:PORT,2=...; "" is this node alone
 	Join    string `yaml:"join" as:"urls"`       // URL,...; "" is none
 	Groups  int    `yaml:"groups"`               // data groups, in addition to the system group
@@ -186,6 +228,8 @@ type Config struct {
 // Default returns the settings of a single node that needs no setup.
 func Default() Config {
 	tuning := endpoint.DefaultTuning()
+	mqtt := endpoint.DefaultMQTT()
+	stomp := endpoint.DefaultSTOMP()
 	return Config{
 		Data:           "./understudy-data",
 		NodeID:         1,
@@ -200,6 +244,29 @@ func Default() Config {
 		ChannelMax:         int(tuning.ChannelMax),
 		FrameMax:           int64(tuning.FrameMax),
 		IncomingTimestamps: "off",
+
+		MQTTVhost:            mqtt.Vhost,
+		MQTTExchange:         mqtt.Exchange,
+		MQTTPrefetch:         int(mqtt.Prefetch),
+		MQTTSessionExpiryMax: int64(mqtt.SessionExpiryMax.Seconds()),
+		MQTTQueueType:        mqtt.QueueType,
+		MQTTTopicAliasMax:    int(mqtt.TopicAliasMax),
+		MQTTConnectBytesMax:  int64(mqtt.ConnectBytesMax),
+		MQTTPacketBytesMax:   int64(mqtt.PacketBytesMax),
+		MQTTAnonymousUser:    mqtt.AnonymousUser,
+		MQTTLoginTimeout:     10,
+
+		STOMPVhost:         stomp.Vhost,
+		STOMPTopicExchange: stomp.TopicExchange,
+		STOMPNackRequeue:   stomp.NackRequeue,
+		STOMPTrailingLF:    stomp.TrailingLF,
+		STOMPFrameBytesMax: int64(stomp.FrameBytesMax),
+		STOMPAnonymousUser: stomp.AnonymousUser,
+		STOMPLoginTimeout:  10,
+
+		WebMQTTPath:    "/ws",
+		WebSTOMPPath:   "/ws",
+		WebSTOMPFrames: "text",
 
 		Role:                RoleReplica,
 		Weight:              1,
@@ -250,6 +317,9 @@ func (c *Config) bind(f *pflag.FlagSet) {
 	f.StringVar(&c.AMQP, "amqp", c.AMQP, "listen address for AMQP 0-9-1 and 1.0 clients without TLS, or off")
 	f.StringVar(&c.AMQPS, "amqps", c.AMQPS, "listen address for AMQP over TLS (off by default; requires --tls-cert and --tls-key)")
 	c.bindClients(f)
+	c.bindMQTT(f)
+	c.bindSTOMP(f)
+	c.bindWebSocket(f)
 	f.StringVar(&c.ProductName, "product-name", c.ProductName,
 		"product name reported to AMQP clients: rabbitmq, or understudy, with which Celery and RabbitMQ's AMQP 1.0 libraries lose features")
 	f.StringVar(&c.Admin, "admin", c.Admin, "listen address for the web UI, the admin API, /metrics and /health")
@@ -258,7 +328,7 @@ func (c *Config) bind(f *pflag.FlagSet) {
 		"on the metrics port, serve /metrics with a series for each queue, channel and connection instead of sums")
 	f.StringVar(&c.Peer, "peer", c.Peer, "address for Raft traffic between the nodes")
 	f.StringVar(&c.ExtraListeners, "extra-listeners", c.ExtraListeners,
-		"further listen addresses: amqp://HOST:PORT, amqps://HOST:PORT, or http://HOST:PORT for the admin port without TLS")
+		"further listen addresses: amqp://HOST:PORT, likewise amqps, mqtt, web-stomp and so on, or http for the admin port without TLS")
 	f.StringVar(&c.Cluster, "cluster", c.Cluster,
 		"initial members, 1=HOST:PEERPORT,2=...; ignored once the node has data (default: this node alone)")
 	f.StringVar(&c.Join, "join", c.Join, "admin URLs of a cluster to join as a learner, URL,...; authenticates as --default-user and retries for two minutes. With --cluster, only a node that is not an initial member, or was removed, joins; it becomes a voter automatically")
@@ -268,7 +338,7 @@ func (c *Config) bind(f *pflag.FlagSet) {
 	f.IntVar(&c.Weight, "weight", c.Weight, "this node's share of replicas and leaders relative to the other nodes, 1 to 1000")
 	f.Float64Var(&c.ReplaceAfterSeconds, "replace-after-seconds", c.ReplaceAfterSeconds,
 		"time after which the replicas of an unreachable node are replaced, in seconds or as a duration such as 10m; the same on every node")
-	f.StringVar(&c.TLSCert, "tls-cert", c.TLSCert, "server certificate for --amqps (PEM; reloaded when it changes)")
+	f.StringVar(&c.TLSCert, "tls-cert", c.TLSCert, "server certificate for --amqps, --mqtts and --stomps (PEM; reloaded when it changes)")
 	f.StringVar(&c.TLSKey, "tls-key", c.TLSKey, "private key of --tls-cert (PEM)")
 	f.StringVar(&c.TLSCA, "tls-ca", c.TLSCA, "CA that verifies client certificates, if clients present one (PEM)")
 	f.StringVar(&c.TLSLoginFrom, "tls-login-from", c.TLSLoginFrom,
@@ -352,7 +422,7 @@ func (c *Config) bind(f *pflag.FlagSet) {
 	f.Int64Var(&c.MemoryHighBytes, "memory-high-bytes", c.MemoryHighBytes,
 		"memory use above which publishers are blocked, such as 2GiB; unless it is 0, it replaces --memory-high")
 	f.IntVar(&c.ConnectionsMax, "connections-max", c.ConnectionsMax,
-		"maximum number of AMQP connections to this node (0: as the limit of open files allows)")
+		"maximum number of client connections to this node (0: as the limit of open files allows)")
 	f.StringVar(&c.DiskFreeMin, "disk-free-min", c.DiskFreeMin,
 		"free disk space below which publishers are blocked: sizes and percentages, of which the lowest applies (0: no limit)")
 	f.Float64Var(&c.DrainSeconds, "drain-seconds", c.DrainSeconds,
@@ -404,7 +474,7 @@ func (c *Config) Files() []*string {
 		&c.PeerTLSCert, &c.PeerTLSKey, &c.PeerTLSCA, &c.LinkTokenFile, &c.LinkServeTokenFile, &c.LinkFenceTokenFile,
 		&c.LinkTLSCert, &c.LinkTLSKey, &c.LinkTLSCA, &c.WitnessTokenFile, &c.WitnessTLSCert, &c.WitnessTLSKey, &c.WitnessTLSCA,
 		&c.PairFile, &c.LDAPBindPasswordFile, &c.LDAPTLSCA, &c.LDAPTLSCert, &c.LDAPTLSKey,
-		&c.AuthHTTPTLSCA, &c.AuthHTTPTLSCert, &c.AuthHTTPTLSKey,
+		&c.AuthHTTPTLSCA, &c.AuthHTTPTLSCert, &c.AuthHTTPTLSKey, &c.WebTLSCert, &c.WebTLSKey,
 	}
 }
 

@@ -196,7 +196,8 @@ func TestTextIsTakenAsItIsWrittenWhateverYAMLMakesOfIt(t *testing.T) {
 			"0123456", "1e5", "1_000", "0x1F", "+7", "true", "No", "2026-01-31", "12:30", ".inf", "1.10", `"~"`, `""`,
 		} {
 			keywords := slices.Contains([]string{"choice", "sampling", "optional"}, kindName(allSettings()[key]))
-			if (key == "disk-free-min" || key == passKey) && text == `""` || keywords && (text == "No" || text == "0x1F") {
+			if (key == "disk-free-min" || isPassword(key)) && text == `""` ||
+				keywords && (text == "No" || text == "true" || text == "0x1F") {
 				continue
 			}
 			c, err := load(t, nil, key+": "+text+"\n")
@@ -210,6 +211,9 @@ func TestTextIsTakenAsItIsWrittenWhateverYAMLMakesOfIt(t *testing.T) {
 func TestAnEmptyValueOfWhatIsMeasuredIsNotSet(t *testing.T) {
 	others := map[string]string{"uint64": "7", "int": "7", "int64": "7", "float64": "0.5", "bool": "true"}
 	check := func(key, other string) {
+		if allSettings()[key].DefValue == "true" {
+			other = "false"
+		}
 		variable := Variable(key) + "="
 		for _, file := range []string{key + ":\n", key + ": \"\"\n", key + ": ~\n", ""} {
 			c, err := load(t, nil, file, variable)

@@ -111,7 +111,7 @@ func (l *loader) entries(path string, root *yaml.Node) {
 			l.fail(f, origin, "is also set in line %d: remove one of the two", lines[normalized(key.Value)])
 		case !isNull(value):
 			l.putNode(f, value, origin)
-		case !measured(f) && f.DefValue != "", f.Name == passKey: // YAML reads #secret as a comment
+		case !measured(f) && f.DefValue != "", isPassword(f.Name): // YAML reads #secret as a comment
 			l.faults.add(f.Name, "has no value in %s: a string that is empty or begins with # belongs in quotes", origin)
 		}
 		lines[normalized(key.Value)] = key.Line

@@ -75,6 +75,7 @@ var kinds = map[string]kind{
 		shape: several, needsItem: true, canonical: canonicalBackend,
 	},
 	"listeners": {expects: "a list of URLs", example: `["amqp://127.0.0.1:5673"]`, shape: several, canonical: asWritten},
+	"origins":   {expects: "a list of origins", example: `["https://*.example.com"]`, shape: several, canonical: asWritten},
 	"hosts": {
 		expects: "a list of hosts", example: `["*.example.com", 10.0.0.0/8]`,
 		shape: several, needsItem: true, canonical: asWritten,

@@ -172,9 +172,9 @@ func (l *loader) flag(flag *pflag.Flag) {
 func (l *loader) apply(f *pflag.Flag) {
 	switch value, ok := l.given[f.Name]; {
 	case !ok:
-	case value.text == "" && f.Name == passKey: // such as from a variable that was not set
+	case value.text == "" && isPassword(f.Name): // such as from a variable that was not set
 		l.fail(f, value.origin, "must not be empty")
-	case !kindOf(f).set(f.Value, value.text, f.DefValue):
+	case !kindOf(f).set(f.Value, usualAddress(f.Name, value.text), f.DefValue):
 		l.fail(f, value.origin, "%s", withHint(fmt.Sprintf("%q is not %s", value.text, expected(f)), value.text))
 	default:
 		for _, note := range doubtsOf(f, value.text) {

@@ -12,8 +12,10 @@ import (
 // connect only from the node's own host.
 const guest = "guest"
 
-// passKey is the setting that is a password.
+// passKey is the setting with the default user's password.
 const passKey = "default-pass"
+
+func isPassword(setting string) bool { return strings.HasSuffix(setting, "-pass") }
 
 // passwordBytesMax limits the size of a password file.
 const passwordBytesMax = 1024

@@ -19,9 +19,9 @@ func (c Config) YAML(secrets bool) ([]byte, error) {
 	for pair := range slices.Chunk(settings.Content, 2) {
 		key, value := pair[0], pair[1]
 		switch {
-		case key.Value == passKey && c.DefaultPass == "":
+		case isPassword(key.Value) && value.Value == "":
 			continue
-		case !secrets && (key.Value == passKey || key.Value == keyCommandKey && value.Value != ""):
+		case !secrets && (isPassword(key.Value) || key.Value == keyCommandKey && value.Value != ""):
 			note = "# " + key.Value + " is set but hidden: --show-secrets prints it"
 			continue
 		case !secrets:

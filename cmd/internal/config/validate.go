@@ -53,7 +53,10 @@ func (c Config) Validate() error { return c.faults().orNil() }
 
 func (c Config) faults() (f Faults) {
 	c.checkNode(&f)
+	c.checkClientPorts(&f)
 	c.checkAddresses(&f)
+	c.checkFrontEnds(&f)
+	c.checkWebSocket(&f)
 	c.checkClients(&f)
 	c.checkMembers(&f)
 	c.checkPlacement(&f)
@@ -113,9 +116,8 @@ func (c Config) checkAddresses(f *Faults) {
 	for _, a := range []struct {
 		key, address string
 		host         bool // must name a host: others dial it
-	}{{"amqp", c.AMQP, false}, {"amqps", c.AMQPS, false}, {"admin", c.Admin, false}, {"peer", c.Peer, false},
-		{"metrics", c.Metrics, false}} {
-		if (a.key == "amqp" || a.key == "amqps" || a.key == "metrics") && a.address == "" {
+	}{{"admin", c.Admin, false}, {"peer", c.Peer, false}, {"metrics", c.Metrics, false}} {
+		if a.key == "metrics" && a.address == "" {
 			continue
 		}
 		if err := checkAddress(a.address, a.host); err != nil {
@@ -194,12 +196,6 @@ func (c Config) checkPlacement(f *Faults) {
 }
 
 func (c Config) checkTLS(f *Faults) {
-	if c.AMQPS != "" && (c.TLSCert == "" || c.TLSKey == "") {
-		f.add("amqps", "requires --tls-cert and --tls-key")
-	}
-	if c.AMQPS == "" && (c.TLSCert != "" || c.TLSKey != "" || c.TLSCA != "") {
-		f.add("tls-cert", "has no effect without --amqps, nor have --tls-key and --tls-ca: set --amqps, such as :5671")
-	}
 	if c.TLSLoginFrom != certs.DistinguishedName && c.TLSLoginFrom != certs.CommonName {
 		f.add("tls-login-from", "%q is not a certificate field: expected %s or %s",
 			c.TLSLoginFrom, certs.DistinguishedName, certs.CommonName)

@@ -60,7 +60,7 @@ func doubtsOf(f *pflag.Flag, text string) []string {
 	case strings.HasPrefix(text, "~/") && kindName(f) != "string":
 		return append(doubts(text, false), "~ is not expanded: write the full path")
 	}
-	return doubts(text, f.Name == passKey)
+	return doubts(text, isPassword(f.Name))
 }
 
 // Warnings returns a line for each setting, password file or token file that is valid but probably

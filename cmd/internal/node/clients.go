@@ -2,12 +2,12 @@ package node
 
 import (
 	"context"
-	"crypto/tls"
 
 	"github.com/understudy-mq/understudy/amqp"
 	"github.com/understudy-mq/understudy/amqp/endpoint"
 	"github.com/understudy-mq/understudy/amqp/listener"
 	"github.com/understudy-mq/understudy/cmd/internal/admin/management"
+	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/fragments"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/tracing"
 	"github.com/understudy-mq/understudy/core"
@@ -77,19 +77,15 @@ func (n *Node) openClients() error {
 	return nil
 }
 
-// serveClients starts to accept AMQP connections. Earlier ones have waited in the listen backlog.
+// serveClients starts to accept client connections. Earlier ones have waited in the listen backlog.
 func (n *Node) serveClients() {
 	for _, l := range n.listeners {
-		var secure *tls.Config
-		switch l.protocol {
-		case protocolAMQPS:
-			secure = n.clientTLS
-		case protocolAMQP:
-		default:
+		kind, ok := api.ClientPortOf(l.protocol)
+		if !ok {
 			continue
 		}
 		n.runner.Start(task.Once(l.protocol+" port", panics.Connection, func(ctx context.Context) {
-			if err := n.clients.Serve(ctx, l.Listener, secure); err != nil {
+			if err := n.clients.ServePort(ctx, l.Listener, n.clientPort(kind)); err != nil {
 				n.o.Fatal(err)
 			}
 		}))

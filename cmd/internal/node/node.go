@@ -130,6 +130,7 @@ type Node struct {
 	clients    *amqp.Server
 	bridges    *bridge.Supervisor
 	clientTLS  *tls.Config
+	webTLS     *tls.Config // nil unless WebSocket has a certificate of its own
 	accounts   *management.Accounts
 	site       *standby.Site
 	downloaded bool          // this process has downloaded an initial snapshot

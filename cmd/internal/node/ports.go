@@ -47,10 +47,15 @@ func (n *Node) listen() (err error) {
 	}
 	n.linkPort = pairing.NewPort(n.linkHost, n.keys, &n.cfg)
 	n.onClose(n.closePorts)
-	if n.cfg.AMQPS != "" {
+	if n.cfg.TLSCert != "" {
 		files := certs.Files{Cert: n.cfg.TLSCert, Key: n.cfg.TLSKey, CA: n.cfg.TLSCA, RequireClient: n.cfg.TLSRequireClientCert}
 		if n.clientTLS, err = certs.Server(files, n.log); err != nil {
 			return err
+		}
+	}
+	if n.cfg.WebTLSCert != "" {
+		if n.webTLS, err = certs.Server(certs.Files{Cert: n.cfg.WebTLSCert, Key: n.cfg.WebTLSKey}, n.log); err != nil {
+			return fmt.Errorf("--web-tls-cert: %w", err)
 		}
 	}
 	if err := n.readAdminTLS(); err != nil {
@@ -58,19 +63,8 @@ func (n *Node) listen() (err error) {
 	}
 	n.restrictTLS("tls-cert", n.clientTLS)
 	n.restrictTLS("admin-tls-cert", n.adminTLS)
-	web := protocolHTTP
-	if n.adminTLS != nil {
-		web = protocolHTTPS
-	}
-	type wanted struct{ protocol, flag, address string }
-	all := []wanted{
-		{protocolAMQP, "amqp", n.cfg.AMQP}, {protocolAMQPS, "amqps", n.cfg.AMQPS}, {web, "admin", n.cfg.Admin},
-		{protocolLink, "link", n.cfg.LinkAddress()}, {protocolPrometheus, "metrics", n.cfg.Metrics},
-	}
-	for _, l := range n.cfg.Extra() {
-		all = append(all, wanted{strings.Replace(l.Protocol, "amqps", protocolAMQPS, 1), "extra-listeners", l.Address})
-	}
-	for _, l := range all {
+	n.restrictTLS("web-tls-cert", n.webTLS)
+	for _, l := range n.wantedPorts() {
 		if l.address == "" {
 			continue
 		}
@@ -84,6 +78,28 @@ func (n *Node) listen() (err error) {
 		n.listeners = append(n.listeners, port{open, l.protocol})
 	}
 	return nil
+}
+
+// wantedPort is a listener in the settings. Its address is empty if it is off.
+type wantedPort struct{ protocol, flag, address string }
+
+func (n *Node) wantedPorts() (all []wantedPort) {
+	for _, p := range api.ClientPorts {
+		all = append(all, wantedPort{p.Name, p.Setting, n.cfg.Address(p)})
+	}
+	web := protocolHTTP
+	if n.adminTLS != nil {
+		web = protocolHTTPS
+	}
+	all = append(all,
+		wantedPort{web, "admin", n.cfg.Admin},
+		wantedPort{protocolLink, "link", n.cfg.LinkAddress()},
+		wantedPort{protocolPrometheus, "metrics", n.cfg.Metrics})
+	for _, l := range n.cfg.Extra() {
+		p, _ := api.ClientPortOf(l.Protocol)
+		all = append(all, wantedPort{cmp.Or(p.Name, l.Protocol), "extra-listeners", l.Address})
+	}
+	return all
 }
 
 // closePorts also ends the admin server of a node that has not finished its start.

@@ -8,7 +8,7 @@ import (
 
 // attempts counts logins since the node started, by protocol. Logins that could not be checked are
 // not counted.
-type attempts struct{ amqp091, http tally }
+type attempts struct{ amqp091, http, mqtt, stomp tally }
 
 type tally struct{ succeeded, failed atomic.Uint64 }
 
@@ -28,5 +28,11 @@ func (t *tally) row(protocol string) api.LoginAttempts {
 
 // Attempts returns the login counters of this node.
 func (s *Service) Attempts() []api.LoginAttempts {
-	return []api.LoginAttempts{s.attempts.amqp091.row("amqp091"), s.attempts.http.row("http")}
+	rows := []api.LoginAttempts{s.attempts.amqp091.row("amqp091"), s.attempts.http.row("http")}
+	for _, row := range []api.LoginAttempts{s.attempts.mqtt.row("mqtt"), s.attempts.stomp.row("stomp")} {
+		if row.All > 0 {
+			rows = append(rows, row)
+		}
+	}
+	return rows
 }

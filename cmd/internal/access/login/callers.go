@@ -24,17 +24,21 @@ func (s *Service) Password(user, password string, peer net.Addr) (*auth.Identity
 	if _, ok := peer.(Bridge); ok {
 		how = "within the process"
 	}
-	return s.client(Credentials{User: user, Password: password, Peer: peer}, how)
+	return s.client(&s.attempts.amqp091, Credentials{User: user, Password: password, Peer: peer}, how)
 }
 
 // Certificate authenticates an AMQP client that uses SASL EXTERNAL, and returns the user's name.
 func (s *Service) Certificate(cert *x509.Certificate, peer net.Addr) (string, error) {
-	return amqp.NameOf(s.client(Credentials{Certificate: cert, Peer: peer}, "certificate "+cert.SerialNumber.Text(16)))
+	return s.certified(&s.attempts.amqp091, cert, peer)
 }
 
-// client authenticates an AMQP client, and records the attempt. how describes the mechanism in the
-// audit log. Only a *session.Error is shown to the client; other errors are only logged.
-func (s *Service) client(c Credentials, how string) (*auth.Identity, error) {
+func (s *Service) certified(counts *tally, cert *x509.Certificate, peer net.Addr) (string, error) {
+	return amqp.NameOf(s.client(counts, Credentials{Certificate: cert, Peer: peer}, "certificate "+cert.SerialNumber.Text(16)))
+}
+
+// client authenticates a messaging client, and records the attempt. how describes the mechanism in
+// the audit log. Only a *session.Error is shown to the client; other errors are only logged.
+func (s *Service) client(counts *tally, c Credentials, how string) (*auth.Identity, error) {
 	if err := s.undecided(); err != nil {
 		return nil, &session.Error{Code: core.CodeConnectionForced, Text: err.Error()}
 	}
@@ -42,7 +46,7 @@ func (s *Service) client(c Credentials, how string) (*auth.Identity, error) {
 	if errors.As(err, new(identity.Unavailable)) {
 		return nil, &session.Error{Code: core.CodeConnectionForced, Text: s.silent(c, err).Error()}
 	}
-	s.count(&s.attempts.amqp091, c, who, err)
+	s.count(counts, c, who, err)
 	if err != nil {
 		s.recordRefusal(c, reasonOf(err))
 		return nil, errors.New(reasonOf(err))

@@ -1,0 +1,14 @@
+// Package websocket carries a byte stream in WebSocket messages (RFC 6455), for MQTT and STOMP.
+//
+// It uses the handshake and the frame headers of github.com/gobwas/ws. The connection types of
+// WebSocket libraries fail permanently after a read deadline, with which package endpoint wakes its
+// reader.
+//
+// Guarantees: the handshake's size is limited. No message is buffered, so its announced size costs
+// no memory. A read that has passed its deadline can be repeated, and loses nothing. A page from an
+// origin that is not allowed is refused. Cookies and Authorization headers are ignored.
+//
+// Not guaranteed: compression, or that an incoming text message is valid UTF-8.
+//
+// Concurrency: one goroutine reads a Conn; its other methods are safe from any goroutine.
+package websocket

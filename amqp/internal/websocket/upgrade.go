@@ -1,0 +1,129 @@
+package websocket
+
+import (
+	"bufio"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/gobwas/ws"
+)
+
+const (
+	// requestBytesMax bounds the HTTP request that opens a connection, with its cookies.
+	requestBytesMax = 32 << 10
+	// readAheadBytes holds any control frame. Larger reads bypass the buffer.
+	readAheadBytes = 512
+)
+
+// Options say which clients are accepted.
+type Options struct {
+	Path         string
+	Subprotocols []string
+	// Origins are the allowed origins of pages, in addition to the host of the request. An element is
+	// SCHEME://HOST[:PORT], whose host may begin with "*.", or "*" for all origins.
+	Origins []string
+	// Strict refuses text messages, and clients that offer none of Subprotocols.
+	Strict bool
+	// Text sends valid UTF-8 in text messages instead of binary ones.
+	Text bool
+}
+
+// Upgrade answers a client's HTTP request. The caller sets the deadline, and closes nc after an
+// error.
+func Upgrade(nc net.Conn, o Options) (*Conn, error) {
+	r := request{Options: o}
+	upgrader := ws.Upgrader{
+		OnRequest:       r.noteTarget,
+		OnHost:          r.noteHost,
+		OnHeader:        r.noteHeader,
+		Protocol:        r.offer,
+		OnBeforeUpgrade: r.check,
+	}
+	limited := &io.LimitedReader{R: nc, N: requestBytesMax}
+	_, err := upgrader.Upgrade(struct {
+		io.Reader
+		io.Writer
+	}{limited, nc})
+	switch {
+	case err != nil && limited.N == 0:
+		return nil, fmt.Errorf("the HTTP request has more than %d bytes", requestBytesMax)
+	case err != nil:
+		return nil, err
+	}
+	return &Conn{
+		Conn:        nc,
+		in:          bufio.NewReaderSize(nc, readAheadBytes),
+		state:       ws.StateServerSide,
+		refusesText: o.Strict,
+		sendsText:   o.Text,
+		writing:     make(chan struct{}, 1),
+	}, nil
+}
+
+// request collects the parts of an HTTP request that decide whether it is accepted.
+type request struct {
+	Options
+	path, host string
+	origins    []string
+	agreed     bool // a subprotocol is chosen
+}
+
+func (r *request) noteTarget(uri []byte) error {
+	r.path, _, _ = strings.Cut(string(uri), "?")
+	return nil
+}
+
+func (r *request) noteHost(host []byte) error {
+	r.host = (&url.URL{Host: strings.ToLower(string(host))}).Hostname()
+	return nil
+}
+
+func (r *request) noteHeader(key, value []byte) error {
+	if strings.EqualFold(string(key), "Origin") {
+		r.origins = append(r.origins, strings.ToLower(string(value)))
+	}
+	return nil
+}
+
+func (r *request) offer(subprotocol []byte) bool {
+	r.agreed = slices.Contains(r.Subprotocols, string(subprotocol))
+	return r.agreed
+}
+
+func (r *request) check() (ws.HandshakeHeader, error) {
+	if strings.TrimSuffix(r.path, "/") != strings.TrimSuffix(r.Path, "/") {
+		return nil, refusal(http.StatusNotFound, "the path %.100q is not served: connect to %s", r.path, r.Path)
+	}
+	for _, origin := range r.origins {
+		if !r.allows(origin) {
+			return nil, refusal(http.StatusForbidden, "pages from %.100q may not connect: add that origin to web-origins", origin)
+		}
+	}
+	if r.Strict && !r.agreed {
+		return nil, refusal(http.StatusBadRequest, "the client must offer the subprotocol %s", r.Subprotocols[0])
+	}
+	return nil, nil
+}
+
+func refusal(status int, format string, args ...any) error {
+	return ws.RejectConnectionError(ws.RejectionStatus(status), ws.RejectionReason(fmt.Sprintf(format, args...)))
+}
+
+func (r *request) allows(origin string) bool {
+	if page, err := url.Parse(origin); err == nil && page.Hostname() != "" {
+		if page.Hostname() == r.host || isLoopback(page.Hostname()) && isLoopback(r.host) {
+			return true
+		}
+	}
+	return slices.ContainsFunc(r.Origins, func(allowed string) bool {
+		before, after, wild := strings.Cut(allowed, "*")
+		return origin == allowed || wild && strings.HasPrefix(origin, before) && strings.HasSuffix(origin, after)
+	})
+}
+
+func isLoopback(host string) bool { return host == "localhost" || net.ParseIP(host).IsLoopback() }

@@ -1,0 +1,126 @@
+package amqp
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"log/slog"
+	"net"
+	"sync"
+	"time"
+
+	"github.com/understudy-mq/understudy/amqp/endpoint"
+	"github.com/understudy-mq/understudy/amqp/internal/websocket"
+	"github.com/understudy-mq/understudy/amqp/listener"
+)
+
+// The values of Port.Protocol.
+const (
+	AMQP  = "amqp"
+	MQTT  = "mqtt"
+	STOMP = "stomp"
+)
+
+// frontEnds are the protocols that have listeners of their own, and no protocol header.
+var frontEnds = map[string]struct {
+	speak        speaker
+	subprotocols []string // of WebSocket
+}{
+	MQTT: {
+		subprotocols: []string{"mqtt", "mqttv3.1"},
+
+		speak: nil,
+	},
+	STOMP: {
+		subprotocols: []string{"v12.stomp", "v11.stomp", "v10.stomp"},
+
+		speak: nil,
+	},
+}
+
+// Port says how the clients of a listener connect.
+type Port struct {
+	Protocol  string
+	TLS       *tls.Config // nil for no TLS
+	WebSocket *WebSocket  // nil for no WebSocket; only for MQTT and STOMP
+	// Adjust changes a copy of Options.Endpoint for the listener's clients. It may be nil.
+	Adjust func(*endpoint.Options)
+}
+
+// WebSocket configures a WebSocket listener.
+type WebSocket struct {
+	Path string // default /ws
+	// Origins are the origins whose pages may connect, in addition to the host of the request. An
+	// element is SCHEME://HOST[:PORT] in lower case, whose host may begin with "*.", or "*" for all.
+	Origins []string
+	Text    bool // send valid UTF-8 in text messages
+}
+
+// servedPort is a Port with the options that its connections share.
+type servedPort struct {
+	Port
+	mu             sync.Mutex
+	base, adjusted *endpoint.Options
+}
+
+// options returns the server's current options, as the port adjusts them.
+func (p *servedPort) options(base *endpoint.Options) *endpoint.Options {
+	if p.Adjust == nil {
+		return base
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.base != base {
+		p.base = base
+		p.adjusted = new(*base)
+		p.Adjust(p.adjusted)
+	}
+	return p.adjusted
+}
+
+// openAMQP reads a client's protocol header, and returns its endpoint, or nil on failure.
+func (s *Server) openAMQP(nc net.Conn, o *endpoint.Options) *endpoint.Conn {
+	since := time.Now()
+	speak, err := sniff(nc, s.protocols, since.Add(o.HandshakeTimeout))
+	if err != nil {
+		if input, ok := errors.AsType[headerError](err); ok {
+			s.opts.Balancers.ExplainRefusal(nc, string(input))
+		}
+		s.opts.Logger.Debug("not an AMQP client", "peer", nc.RemoteAddr().String(), "error", err)
+		return nil
+	}
+	return s.newConn(nc, since, o, speak)
+}
+
+// open returns the endpoint of a client whose TLS handshake, if any, is complete, or nil on
+// failure.
+func (s *Server) open(nc net.Conn, p *servedPort) *endpoint.Conn {
+	o := p.options(s.endpoint.Load())
+	if p.Protocol == AMQP {
+		return s.openAMQP(nc, o)
+	}
+	since := time.Now()
+	front := frontEnds[p.Protocol]
+	if p.WebSocket == nil {
+		return endpoint.NewConn(nc, since, o, front.speak)
+	}
+	_ = nc.SetDeadline(since.Add(o.HandshakeTimeout))
+	upgraded, err := websocket.Upgrade(nc, websocket.Options{
+		Path:         cmp.Or(p.WebSocket.Path, "/ws"),
+		Subprotocols: front.subprotocols,
+		Origins:      p.WebSocket.Origins,
+		Strict:       p.Protocol == MQTT,
+		Text:         p.WebSocket.Text,
+	})
+	if err != nil {
+		level := slog.LevelInfo
+		if listener.Abandoned(err) {
+			level = slog.LevelDebug
+		}
+		s.opts.Logger.Log(context.Background(), level, "WebSocket handshake failed", "peer", nc.RemoteAddr().String(), "error", err)
+		return nil
+	}
+	_ = nc.SetDeadline(time.Time{})
+	return endpoint.NewConn(upgraded, since, o, front.speak)
+}
