@@ -304,6 +304,9 @@ func (m *Machine) refuseAs(h *channel, kind entry.Kind, code Code, text string, 
 		return
 	}
 	s := h.session
+	if m.observer != nil && kind == entry.KindPublish {
+		m.observer.routing(IncidentRefused, s.vhost, nil, "refused: "+text)
+	}
 	if e := m.emit(s, EffectRefused, h.Number); e != nil {
 		e.Command = kind
 		e.Code = code

@@ -112,6 +112,9 @@ func (m *Machine) fly(h *channel, q *queue, c *consumer, r ready.Ref, noAck bool
 	}
 	tag = h.flight.Add(&m.tagPool, rec)
 	m.fingerprint += flightHash(h, tag, &rec)
+	if m.observer != nil {
+		m.observer.delivered(h, rec)
+	}
 	h.LastTag = tag
 	if !noAck {
 		m.flown(h, q, c, tag)

@@ -34,6 +34,9 @@ func (l *letterRow) code(c *rowCoder) {
 // deadLetter disposes of a rejected, expired or dropped message, and dead-letters it if its queue
 // has a dead-letter exchange.
 func (m *Machine) deadLetter(q *queue, r *ready.Ref, why reason) {
+	if m.observer != nil {
+		m.observer.died(q, *r, why)
+	}
 	m.releaseKey(q, r) // the dead letter may wait, or return to this queue
 	switch why {
 	case reasonExpired:
@@ -123,9 +126,16 @@ func (m *Machine) ifUnroutable(q *queue, x *delayedRow) missingPart {
 // that would form a cycle without a client's reject. If the exchange is missing or the dead letter
 // cannot arrive, ifUnroutable decides whether it is dropped.
 func (m *Machine) publishLetter(v *vhost, x *delayedRow, said *annotationData) missingPart {
+	if m.observer != nil {
+		m.observer.focus(x.content(v))
+	}
 	q := v.queue[x.Queue]
 	ifUnroutable := m.ifUnroutable(q, x)
 	if x.Exchange != "" && v.exchange[x.Exchange] == nil || v.sealed(x.Exchange) {
+		if m.observer != nil && ifUnroutable == nothing {
+			m.observer.deadLettered(v, x)
+			m.observer.unroutable(v, x.Exchange, false)
+		}
 		return ifUnroutable
 	}
 	old := said
@@ -178,7 +188,13 @@ func (m *Machine) publishLetter(v *vhost, x *delayedRow, said *annotationData) m
 	if ifUnroutable != nothing && (full || len(routes)+len(held) == 0 && !key.absorbed()) {
 		return ifUnroutable
 	}
+	if m.observer != nil {
+		m.observer.deadLettered(v, x)
+	}
 	m.concludeKey(v, key, len(routes)+len(held))
+	if m.observer != nil && len(routes)+len(held) == 0 && !key.absorbed() {
+		m.observer.lostLetter(v, x, full, ring)
+	}
 	for _, name := range held {
 		m.delayLetter(v, x, name, p, old, said)
 	}

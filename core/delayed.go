@@ -117,6 +117,9 @@ func (m *Machine) addDelay(v *vhost, row delayedRow) *delayed {
 	row.ID = v.Delayed
 	x := v.addDelayed(row)
 	m.touch(x)
+	if m.observer != nil {
+		m.observer.delayed(m.group, x)
+	}
 	return x
 }
 
@@ -180,6 +183,9 @@ func (x *delayed) due(m *Machine) {
 
 // arrive enters a message whose delay is over into the queues that it is routed to.
 func (m *Machine) arrive(x *delayed, key *messageKey) {
+	if m.observer != nil {
+		m.observer.focus(x.content(x.vhost))
+	}
 	m.routes = m.skipDuplicates(x.vhost, key, m.skipListeners(x.vhost, m.routes, x.Skips))
 	spread := x.Annotations.Spread
 	if x.Annotations.Moved { // it is in a loop if its queues send it back here
@@ -188,6 +194,9 @@ func (m *Machine) arrive(x *delayed, key *messageKey) {
 	}
 	if len(m.routes) == 0 {
 		m.concludeKey(x.vhost, key, 0)
+		if m.observer != nil && !key.absorbed() {
+			m.observer.unroutable(x.vhost, x.Exchange, false)
+		}
 		m.strays(x)
 		m.live.removeParts(x.Parts)
 		return
@@ -316,5 +325,8 @@ func (x *delayed) droppable() bool { return !x.isUnread() && x.To == 0 || x.vhos
 func (m *Machine) dropOneDelayed(q *queue, x *delayed) {
 	m.endDelay(x)
 	r := x.ref()
+	if m.observer != nil {
+		m.observer.removed(q, r)
+	}
 	m.dispose(q.vhost, q, &r)
 }

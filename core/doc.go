@@ -40,6 +40,7 @@
 //	log          reference counts of message contents in the log
 //	machine      the state machine itself, Apply and the dispatch of commands
 //	node         registrations, addresses and alarms of nodes
+//	observe      incidents of messages, for searches of the message history
 //	policy       policies
 //	publish      the path of a published message
 //	pull         moving messages between the fragments of a vhost

@@ -149,7 +149,12 @@ func (m *Machine) skipDuplicates(v *vhost, k *messageKey, routes []uint32) []uin
 	rest := slices.DeleteFunc(routes, func(id uint32) bool {
 		q := v.queueByID(id)
 		held := v.liveKey(id, k.Digest)
-		return q.deduplicates() && held != nil && held.Number > q.KeysAfter
+		repeated := q.deduplicates() && held != nil && held.Number > q.KeysAfter
+		if m.observer != nil && repeated {
+			m.observer.routing(IncidentDuplicate, v, q,
+				"refused as a duplicate: the queue held a message with the same "+headerDeduplication)
+		}
+		return repeated
 	})
 	k.atQueues = len(routes) - len(rest)
 	return rest
@@ -165,6 +170,9 @@ func (k *messageKey) absorbed() bool {
 func (m *Machine) concludeKey(v *vhost, k *messageKey, destinations int) {
 	if k == nil {
 		return
+	}
+	if m.observer != nil && k.atExchanges > 0 {
+		m.observer.screened(v)
 	}
 	v.countersOf(0, false).Deduplicated += uint64(k.atExchanges + k.atQueues)
 	if destinations+k.atQueues == 0 {

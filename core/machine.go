@@ -42,12 +42,13 @@ type Machine struct {
 
 // config does not change while entries are applied.
 type config struct {
-	group  uint64
-	bounds bounds
-	budget budget
-	reads  uint64                       // the highest feature level that this version reads
-	sides  []flagged                    // the side tables
-	skip   func(CommandID, []byte) bool // nil unless an operator has set commands to skip
+	group    uint64
+	bounds   bounds
+	budget   budget
+	reads    uint64                       // the highest feature level that this version reads
+	sides    []flagged                    // the side tables
+	skip     func(CommandID, []byte) bool // nil unless an operator has set commands to skip
+	observer *observation                 // nil except in a search of the message history
 }
 
 // agenda indexes the work of future Ticks. It is derived from the rows.

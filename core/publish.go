@@ -13,6 +13,9 @@ const partBytesMax = 128 << 20
 // of its record in the log.
 func (m *Machine) applyPublish(x *entry.Publish, loc message.Loc) {
 	h := m.channelOf(&x.Ref)
+	if m.observer != nil {
+		m.observePublish(h, x, loc)
+	}
 	if h == nil || !m.admit(h, x) {
 		return
 	}
@@ -245,6 +248,9 @@ func (m *Machine) refuses(v *vhost, body uint64) *queue {
 
 // turnAway drops a rejected message. Full queues with overflow reject-publish-dlx dead-letter it.
 func (m *Machine) turnAway(v *vhost, r ready.Ref, x *messageMeta, with sideData) {
+	if m.observer != nil {
+		m.observer.turnedAway(m.refuses(v, x.body))
+	}
 	routes := m.routes
 	m.routes = m.routes[:0]
 	for _, id := range routes {
@@ -293,6 +299,9 @@ func (m *Machine) recordHeaders() message.Table {
 // unroutable drops a message without a queue, or returns it to its publisher if it is mandatory.
 func (m *Machine) unroutable(h *channel, x *entry.Publish, r *ready.Ref, parts []message.Part) (cause Trouble) {
 	returned := x.Mandatory && !m.toReplies()
+	if m.observer != nil {
+		m.observer.unroutable(h.session.vhost, string(m.record.Exchange), returned)
+	}
 	m.countUnroutable(h.session.vhost, returned)
 	if !returned {
 		h.session.counters().Dropped++

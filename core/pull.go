@@ -278,12 +278,18 @@ func (m *Machine) applyPullAccept(x *entry.PullAccept, loc message.Loc) {
 	from.Parts = nil
 	q := v.queue[x.Queue]
 	if q == nil || q.stream != nil || !m.admitPulled(q, x.Record) {
+		if m.observer != nil {
+			m.observer.pulled(m.group, v, nil, x, Content{Loc: loc, Size: uint32(len(x.Record)), Parts: parts})
+		}
 		m.live.removeParts(parts)
 		return
 	}
 	v.pulls.Pulled++
 	v.pulls.PulledTimes.note(v.pulls.Pulled, m.header.Stamp)
 	r := ready.Ref{Number: v.pulls.Pulled, Loc: uint64(loc), Size: uint32(len(x.Record))}
+	if m.observer != nil {
+		m.observer.pulled(m.group, v, q, x, Content{Loc: loc, Size: r.Size, Parts: parts})
+	}
 	m.live.add(r.Loc, r.Size)
 	m.steps += stepsDecode + len(x.History)
 	m.restore(q, &r, &h, parts)

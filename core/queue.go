@@ -359,6 +359,9 @@ func (m *Machine) applyQueueDelete(x *entry.QueueDelete) {
 	// Reply before cancelling the consumers, as RabbitMQ does. A client that saw the cancel first
 	// might conclude that another client had deleted the queue.
 	m.replyNamed(h, entry.KindQueueDelete, x.NoWait, x.Name, q.messages(), 0)
+	if m.observer != nil {
+		m.observer.requested(IncidentDeleted, h, q, m.actor)
+	}
 	if !m.deleteQueueLater(q) {
 		m.deleteQueue(q)
 	}
@@ -389,6 +392,10 @@ func (m *Machine) unlistQueues(v *vhost, gone []*queue) {
 // dissolveQueue deletes a queue, but leaves it in its vhost's list for the caller to remove with
 // unlistQueues.
 func (m *Machine) dissolveQueue(q *queue) {
+	if m.observer != nil {
+		m.observer.deleting(q)
+		defer delete(m.observer.removals, q)
+	}
 	v := q.vhost
 	if v.fragment == 0 {
 		v.countersOf(0, false).QueuesDeleted++
@@ -451,6 +458,9 @@ func (m *Machine) applyQueuePurge(x *entry.QueuePurge) {
 	if code != CodeOK {
 		m.refuse(h, entry.KindQueuePurge, code, text)
 		return
+	}
+	if m.observer != nil {
+		m.observer.requested(IncidentPurged, h, q, m.actor)
 	}
 	n := q.ready.len()
 	m.clearQueue(q)

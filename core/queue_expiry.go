@@ -56,6 +56,9 @@ func milliseconds(text []byte) int64 {
 // enter adds a new message to a queue. It selects the priority lane, and records the expiry and
 // body size if they are needed.
 func (m *Machine) enter(q *queue, r ready.Ref, x *messageMeta) {
+	if m.observer != nil {
+		m.observer.entered(q, r, x.ttl)
+	}
 	q.counters.Published++
 	if q.stream != nil {
 		m.keep(q, &r)

@@ -53,6 +53,9 @@ func (m *Machine) applyMove(x *entry.Move) {
 			from.ready.push(&m.queuePool, r)
 			left++
 		default:
+			if m.observer != nil {
+				m.observer.moved(h, from, r)
+			}
 			m.taken(from, &r)
 			m.enqueueMoved(from, to, &r, head)
 			moved++

@@ -49,6 +49,9 @@ func (v *vhost) code(c *rowCoder) {
 
 // clearQueue drops the ready messages.
 func (m *Machine) clearQueue(q *queue) {
+	if m.observer != nil {
+		q.ready.each(func(r ready.Ref) { m.observer.removed(q, r) })
+	}
 	q.voidKeys()
 	n := q.ready.len()
 	q.vhost.ready -= uint64(n)
@@ -139,6 +142,10 @@ func (m *Machine) takeApart(v *vhost) bool {
 		}
 		x := v.delayed.newest()
 		m.endDelay(x)
+		if m.observer != nil {
+			m.observer.focus(x.content(v))
+			m.observer.routing(IncidentDeleted, v, nil, "deleted with its vhost")
+		}
 		m.live.removeParts(x.Parts)
 		r := x.ref()
 		m.dispose(v, nil, &r)

@@ -129,10 +129,15 @@ func (m *Machine) startCopy(v *vhost) {
 	if v.Phase == entry.CopyClosing { // its clients have missed replies
 		m.passOver(v, passVhostMoves, 0)
 	}
+	move := v.MoveOf
+	arrives := v.hidden()
 	v.MoveOf = 0
 	v.Imported = entry.CopyCursor{}
 	v.Staged = 0
 	m.setPhase(v, entry.CopyServing)
+	if m.observer != nil && arrives {
+		m.observer.relocated(IncidentArrived, m.group, v, move)
+	}
 	if len(v.pendingPurges) > 0 {
 		m.drainLater(v)
 	}
@@ -142,6 +147,9 @@ func (m *Machine) startCopy(v *vhost) {
 }
 
 func (m *Machine) setPhase(v *vhost, phase entry.CopyPhase) {
+	if m.observer != nil && phase >= entry.CopyRetired {
+		m.observer.relocated(IncidentLeft, m.group, v, v.MoveOf)
+	}
 	wasSuspended := v.suspended()
 	v.Phase = phase
 	m.touch(v)

@@ -214,6 +214,9 @@ func (m *Machine) giveBackOwed(c *consumer) {
 
 // sendAgain records that a delivery is resent on the session's current connection.
 func (m *Machine) sendAgain(h *channel, tag uint64) {
+	if m.observer != nil {
+		m.observer.flight(IncidentDelivered, h, *h.flight.Get(tag), "delivered again to its resumed session")
+	}
 	m.mark(h, tag, flagRedelivered, flagOwed)
 	r := h.flight.Get(tag)
 	m.owedOne(h, r)

@@ -225,6 +225,9 @@ func (m *Machine) identify(h *channel, x *entry.Publish) (done bool) {
 	if known == isNew {
 		return false
 	}
+	if m.observer != nil && (known == isRepeated || h.Confirm) {
+		m.observer.recognised(h.session.vhost, known)
+	}
 	m.dropParts(h)
 	switch {
 	case known == isRepeated:

@@ -150,6 +150,9 @@ func (m *Machine) settleTag(h *channel, tag uint64, outcome entry.Outcome, gathe
 // discard ends a delivery that was rejected without requeue, and dead-letters its message.
 func (m *Machine) discard(h *channel, tag uint64, outcome entry.Outcome) {
 	r, q := m.takeFlight(h, tag)
+	if m.observer != nil {
+		m.observer.flight(IncidentRejected, h, r, "rejected")
+	}
 	m.settled(StepRejected, h, tag, &r.Ref, r.Queue)
 	if q == nil {
 		m.dispose(h.session.vhost, nil, &r.Ref)
@@ -164,6 +167,9 @@ func (m *Machine) discard(h *channel, tag uint64, outcome entry.Outcome) {
 // drop ends an acknowledged or written no-ack delivery, and releases its message.
 func (m *Machine) drop(h *channel, tag uint64) {
 	r, q := m.takeFlight(h, tag)
+	if m.observer != nil {
+		m.observer.acknowledged(h, r, m.multiple)
+	}
 	if r.Flags&flagNoAck == 0 {
 		h.session.counters().of(q).Acknowledged++
 		if q != nil {
@@ -178,6 +184,9 @@ func (m *Machine) drop(h *channel, tag uint64) {
 // queue was deleted.
 func (m *Machine) giveBack(h *channel, tag uint64, outcome entry.Outcome) {
 	r, q := m.takeFlight(h, tag)
+	if m.observer != nil {
+		m.observer.returned(h, q, r, m.cause)
+	}
 	if q == nil || r.Flags&flagNoAck != 0 {
 		m.dispose(h.session.vhost, q, &r.Ref)
 		return

@@ -26,6 +26,9 @@ func (m *Machine) deleteQueueLater(q *queue) bool {
 	if q.roomAfter(m.teardownRoom(q.vhost)) >= 0 {
 		return false
 	}
+	if m.observer != nil {
+		m.observer.deleting(q)
+	}
 	m.addTask(q.vhost, task{Kind: taskDeleteQueue, Subject: uint64(q.ID)}, nil)
 	return true
 }

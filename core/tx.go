@@ -273,8 +273,14 @@ func (m *Machine) commit(h *channel) {
 // commitPublish enqueues a transaction's message in those of its queues that still exist. room is
 // the work that the commit may still spend on routing duplicates.
 func (m *Machine) commitPublish(h *channel, p *pending, room *int) {
+	if m.observer != nil {
+		m.observer.focus(p.content())
+	}
 	v := h.session.vhost
 	if !p.Token.none() && m.recognise(h.session, &p.Token) == isRepeated {
+		if m.observer != nil {
+			m.observer.recognised(v, isRepeated)
+		}
 		m.counts.Duplicates++
 		m.live.remove(uint64(p.Loc), p.Size)
 		m.live.removeParts(p.Parts)
@@ -321,6 +327,10 @@ func (m *Machine) commitPublish(h *channel, p *pending, room *int) {
 		m.live.removeParts(p.Parts)
 		m.remember(h.session, &p.Token)
 	default:
+		if m.observer != nil && !m.observer.repeated {
+			m.observer.routing(IncidentUnroutable, v, nil,
+				"unroutable: no binding had matched, or its queues were deleted before the commit")
+		}
 		if !p.Mandatory {
 			h.session.counters().Dropped++
 		} else {
@@ -363,6 +373,10 @@ func (m *Machine) applyTxRollback(x *entry.TxRollback) {
 func (m *Machine) rollback(h *channel) {
 	published, settlements := m.takeTransaction(h)
 	for i := range published {
+		if m.observer != nil {
+			m.observer.focus(published[i].content())
+			m.observer.routing(IncidentDropped, h.session.vhost, nil, "dropped, because its transaction was rolled back")
+		}
 		m.live.remove(uint64(published[i].Loc), published[i].Size)
 		m.live.removeParts(published[i].Parts)
 	}

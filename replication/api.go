@@ -79,6 +79,8 @@ type Options struct {
 	ImageDir string
 	Fenced   func() bool
 
+	History HistoryOptions
+
 	PeerTLS *tls.Config // mutual TLS between peers; nil disables TLS
 	// PeerConnectionsMax limits the incoming connections from peers. The default is 1024.
 	PeerConnectionsMax int

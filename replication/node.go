@@ -33,6 +33,8 @@ type Node struct {
 	images *images              // belongs to the keeper's goroutine
 	wires  *transport.Transport // the same value as net; nil in a Manual node
 
+	history history
+
 	groups  atomic.Pointer[groupTable]
 	adding  sync.Mutex // held by AddGroup, and by Stop to exclude it
 	cluster atomic.Pointer[clusterMembers]
@@ -89,6 +91,7 @@ func Start(o Options) (*Node, error) {
 	if err := n.holds.load(); err != nil {
 		n.logger.Error("log retention is lost: a standby may need a new initial snapshot", "error", err)
 	}
+	n.warn("cannot load the message history", n.history.load(n))
 	if err := n.images.load(); err != nil {
 		n.logger.Error("cannot load the rewind images: after a failover this node may need an initial snapshot", "error", err)
 	}

@@ -142,6 +142,7 @@ func (k *keeper) round(ctx context.Context) {
 		k.n.checkpoint(ctx)
 	}
 	k.reclaim(ctx)
+	k.n.history.advance(stats.Bytes)
 	if err := k.n.holds.save(false); err != nil {
 		k.n.logger.Warn("cannot save log retention: after a restart a standby may need a new initial snapshot", "error", err)
 	}
@@ -157,7 +158,7 @@ func (k *keeper) reclaim(ctx context.Context) {
 	held, kept := false, 0
 	defer func() { k.n.holds.stretch(held) }()
 	for ctx.Err() == nil {
-		segments := k.n.segments()[kept:]
+		segments := k.n.segments()[len(k.n.history.Retired)+kept:]
 		if len(segments) == 0 || !segments[0].Sealed || k.n.recent(segments) || !k.n.needless(ctx, segments) {
 			return
 		}
@@ -211,7 +212,8 @@ func (k *keeper) empty(ctx context.Context, segments []log.SegmentInfo) bool {
 	if !ok || oldest.references == 0 {
 		return ok
 	}
-	extent := k.n.log.Stats().SegmentBytes - k.n.images.spentBytes()
+	retired, _ := k.n.history.retiredBytes()
+	extent := k.n.log.Stats().SegmentBytes - k.n.images.spentBytes() - retired
 	if extent <= k.n.opts.LogBytesMax {
 		return false
 	}
@@ -246,14 +248,22 @@ func (n *Node) recent(segments []log.SegmentInfo) bool {
 	return len(segments) <= recentMax && bytes < n.opts.SegmentBytes && !n.holds.pressed()
 }
 
+// drop removes a segment, or leaves that to the history window.
 func (k *keeper) drop(s log.SegmentInfo) error {
+	if k.n.truncate(s); k.n.history.retire(s) {
+		return nil
+	}
+	return k.n.log.Drop(s.ID)
+}
+
+// truncate discards the entries of a segment, and all earlier ones, from their groups' logs.
+func (n *Node) truncate(s log.SegmentInfo) {
 	for _, r := range s.Groups {
-		l := k.n.log.Group(r.Group)
+		l := n.log.Group(r.Group)
 		if term, err := l.Term(r.Last); err == nil {
 			l.TruncateTo(r.Last, term)
 		}
 	}
-	return k.n.log.Drop(s.ID)
 }
 
 // needless reports whether no restart, follower or pin needs the entries of the oldest segment. It

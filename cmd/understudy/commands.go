@@ -24,6 +24,7 @@ func helpSections() []helpSection {
 			contextCommand(),
 		}},
 		{"Send and receive messages", []*cobra.Command{
+			messagesCommand(),
 			publishCommand(),
 			getCommand(),
 			consumeCommand(),

@@ -315,3 +315,14 @@ func Marks(props []byte) (priority uint8, expiration []byte) {
 	}
 	return priority, nil
 }
+
+// Text returns a view of one of a property list's strings, or nil if the list lacks it.
+func Text(props []byte, p Property) []byte {
+	w, err := walkProperties(props)
+	for err == nil && w.next(&err) {
+		if w.property == p {
+			return w.value
+		}
+	}
+	return nil
+}

@@ -270,3 +270,11 @@ func TestOverviewCountsTheConnectionsThatTheCallerMaySee(t *testing.T) {
 		}
 	}
 }
+
+func (f *fake) FindMessages(context.Context, string, string, api.MessageSearch, func(string)) (api.MessageHistory, error) {
+	return api.MessageHistory{}, nil
+}
+
+func (f *fake) RepublishMessages(context.Context, string, string, api.Republish) (api.Republished, error) {
+	return api.Republished{}, nil
+}

@@ -27,6 +27,11 @@ type Messages interface {
 	// MoveMessages moves ready messages to another queue; with dry it only counts them. It may stop
 	// early, and then sets More in the result.
 	MoveMessages(ctx context.Context, user, vhost, queue string, x api.Move, dry bool) (api.Moved, error)
+	// FindMessages searches the message history. It calls progress, unless that is nil, about once a
+	// second.
+	FindMessages(ctx context.Context, user, vhost string, s api.MessageSearch, progress func(string)) (api.MessageHistory, error)
+	// RepublishMessages publishes messages that a search has found again.
+	RepublishMessages(ctx context.Context, user, vhost string, x api.Republish) (api.Republished, error)
 	// Unacked lists up to limit unsettled deliveries of a queue, oldest first. SessionDeliveries does
 	// the same for a session.
 	Unacked(vhost, queue string, limit int) []api.Delivery
@@ -42,6 +47,8 @@ func (h *Handler) messageRoutes() router {
 		{"GET", "/api/queues/{vhost}/{name}/messages", h.peekMessages},
 		{"GET", "/api/queues/{vhost}/{name}/unacked", h.unacked},
 		{"GET", "/api/sessions/{vhost}/{id}/deliveries", h.sessionDeliveries},
+		{"GET", "/api/message-history/{vhost}", h.findMessages},
+		{"POST", "/api/message-history/{vhost}/republish", h.republishMessages},
 	}
 }
 

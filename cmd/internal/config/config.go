@@ -193,6 +193,8 @@ type Config struct {
 	BridgeHosts string `yaml:"bridge-hosts" as:"hosts"` // "" is everywhere
 
 	MaxMessageBytes int64   `yaml:"max-message-bytes" as:"size"`
+	HistoryHours    float64 `yaml:"history-hours" as:"hours"`
+	HistoryBytes    int64   `yaml:"history-bytes" as:"size"`
 	MemoryHigh      float64 `yaml:"memory-high" as:"share"` // share; 0 is off
 	MemoryHighBytes int64   `yaml:"memory-high-bytes" as:"size"`
 	ConnectionsMax  int     `yaml:"connections-max"`
@@ -282,6 +284,8 @@ func Default() Config {
 		DefaultVhost:    "/",
 		Loopback:        guest,
 		MaxMessageBytes: 16 << 20,
+		HistoryHours:    24,
+		HistoryBytes:    96 << 20,
 		MemoryHigh:      0.6,
 		DiskFreeMin:     "1GiB,5%",
 		DrainSeconds:    10,
@@ -415,6 +419,9 @@ func (c *Config) bind(f *pflag.FlagSet) {
 	f.StringVar(&c.LDAPTLSCert, "ldap-tls-cert", c.LDAPTLSCert, "client certificate for the LDAP servers (PEM; reloaded when it changes)")
 	f.StringVar(&c.LDAPTLSKey, "ldap-tls-key", c.LDAPTLSKey, "private key of --ldap-tls-cert (PEM)")
 	c.authFlags(f)
+	f.Float64Var(&c.HistoryHours, "history-hours", c.HistoryHours,
+		"how long the message history is kept, including the bodies of consumed messages; 0 turns it off")
+	f.Int64Var(&c.HistoryBytes, "history-bytes", c.HistoryBytes, "disk space that the message history may add; 0 turns it off")
 	f.Int64Var(&c.MaxMessageBytes, "max-message-bytes", c.MaxMessageBytes,
 		"maximum size of a message body, in bytes or such as 16MiB (at most 128MiB)")
 	f.Float64Var(&c.MemoryHigh, "memory-high", c.MemoryHigh,
@@ -499,6 +506,14 @@ func (c Config) Alarms() alarm.Limits {
 // BackupAgeLimit returns the age above which the last backup is a problem, or 0 for no check.
 func (c Config) BackupAgeLimit() time.Duration {
 	return time.Duration(c.BackupAgeMax * float64(time.Second))
+}
+
+// HistoryWindow returns how long the message history is kept, or 0 if it is off.
+func (c *Config) HistoryWindow() time.Duration {
+	if c.HistoryBytes == 0 {
+		return 0
+	}
+	return time.Duration(c.HistoryHours * float64(time.Hour))
 }
 
 // LinkHold returns how long the log is retained for an unreachable standby.

@@ -137,6 +137,8 @@ func TestAPrintedConfigurationReadsBackAsTheSame(t *testing.T) {
 		LinkFenceTokenFile:  "ft",
 		LinkHoldSeconds:     1.25,
 		LinkHoldDiskPercent: 7,
+		HistoryHours:        1.5,
+		HistoryBytes:        9,
 		LinkTLSCert:         "k",
 		LinkTLSKey:          "l",
 		LinkTLSCA:           "m",

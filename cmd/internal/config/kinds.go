@@ -53,6 +53,7 @@ var kinds = map[string]kind{
 	"stringToInt64": {expects: "a list of KEY=NUMBER", example: "0=120,1=4711", canonical: asWritten},
 
 	"seconds":       {expects: "a duration", example: "90s", canonical: canonicalSeconds},
+	"hours":         {expects: "a number of hours or a duration", example: "7d", canonical: canonicalHours},
 	"whole-seconds": {expects: "a duration in whole seconds", example: "12h", canonical: canonicalSeconds},
 	"size":          {expects: "a size", example: "16MiB", canonical: canonicalSize},
 	"share":         {expects: "a percentage or a fraction", example: "60%", canonical: canonicalShare},
@@ -157,6 +158,14 @@ func canonicalNumber(text, _ string) string {
 func canonicalSeconds(text, _ string) string {
 	d, ok := units.Duration(text)
 	return decimal(canonicalNumber(text, ""), d.Seconds(), ok)
+}
+
+func canonicalHours(text, _ string) string {
+	if x, bare := units.Number(text); bare {
+		return decimal(text, x, true)
+	}
+	d, ok := units.Duration(text)
+	return decimal(text, d.Hours(), ok)
 }
 
 func canonicalDuration(text, _ string) string {

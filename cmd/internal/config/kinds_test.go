@@ -46,6 +46,7 @@ var forms = map[string]struct {
 	"int64":         {map[string]string{"1,000": "1000", "1_000": "1000", "1e3": "1000"}, "1.5"},
 	"uint64":        {map[string]string{"2": "2", "2.0": "2", "18446744073709551615": "18446744073709551615"}, "-1"},
 	"seconds":       {map[string]string{"1h": "3600", "90": "90", "1.5": "1.5", "1500ms": "1.5", "2 minutes": "120"}, "1 month"},
+	"hours":         {map[string]string{"7d": "168", "90m": "1.5", "12": "12"}, "soon"},
 	"whole-seconds": {map[string]string{"1d": "86400", "3_600": "3600", "1h30m": "5400", "1e3": "1000"}, "1500ms"},
 	"size":          {map[string]string{"16MiB": "16777216", "16 MB": "16000000", "1Ki": "1024", "6.7108864e+07": "67108864"}, "16XB"},
 	"share":         {map[string]string{"60%": "0.6", "0.6": "0.6", ".5": "0.5", "0": "0"}, "2GiB"},

@@ -108,7 +108,12 @@ func relayAPI(handler http.Handler, accounts *management.Accounts) func(context.
 
 // openManagement creates the logic behind the admin API.
 func (n *Node) openManagement() error {
+	searches, err := newTimeline(n)
+	if err != nil {
+		return err
+	}
 	n.management = management.New(management.Options{
+		Timeline:   searches,
 		Config:     n.cfg,
 		Settings:   n.settings,
 		Version:    n.o.Version,

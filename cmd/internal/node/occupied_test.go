@@ -39,12 +39,12 @@ func (p *peers) ask(ctx context.Context, node uint64, sessions []management.Sess
 	return here, nil
 }
 
-// timeline simulates which session holds an exclusive queue at a given time after another client's
+// chronicle simulates which session holds an exclusive queue at a given time after another client's
 // declaration.
-type timeline = func(time.Duration) sighting
+type chronicle = func(time.Duration) sighting
 
 // waited returns how long a declaration waits for the holder of an exclusive queue.
-func waited(r *roll, occupant timeline) time.Duration {
+func waited(r *roll, occupant chronicle) time.Duration {
 	began := time.Now()
 	ctx, cancel := context.WithTimeout(context.Background(), holderWaitMax)
 	defer cancel()
@@ -54,7 +54,7 @@ func waited(r *roll, occupant timeline) time.Duration {
 
 // switches simulates a change of an exclusive queue's holder: first gives the holder until the time
 // at, and second afterwards.
-func switches(first timeline, at time.Duration, second timeline) timeline {
+func switches(first chronicle, at time.Duration, second chronicle) chronicle {
 	return func(d time.Duration) sighting {
 		if d < at {
 			return first(d)
@@ -67,16 +67,16 @@ func TestADeclarationWaitsUntilItsQueuesNodeSaysThatTheOwnerIsThere(t *testing.T
 	held := func(node, session, term uint64) sighting {
 		return sighting{node: node, session: management.SessionRef{Group: 1, Session: session}, term: term}
 	}
-	always := func(s sighting) timeline { return func(time.Duration) sighting { return s } }
+	always := func(s sighting) chronicle { return func(time.Duration) sighting { return s } }
 	stays := always(held(2, 7, 1))
 	free := always(sighting{})
 	unanswered := always(sighting{term: 1, failed: true})
 	elections := func(d time.Duration) sighting { return held(2, 7, 1+uint64(d/(4*time.Second))) }
-	freeAfter := func(d time.Duration) timeline { return switches(stays, d, free) }
+	freeAfter := func(d time.Duration) chronicle { return switches(stays, d, free) }
 	for _, c := range []struct {
 		name     string
 		attached map[uint64][]uint64
-		occupant timeline
+		occupant chronicle
 		minimum  time.Duration
 		limit    time.Duration
 	}{

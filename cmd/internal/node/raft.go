@@ -55,6 +55,7 @@ func (n *Node) startRaft(listen string) error {
 		Memory:    func(group uint64) bool { return n.mover.Class(group) == placement.Memory },
 
 		Image: n.store.Image, ImageDir: n.dir.Path(datadir.ImagesDir), Fenced: n.site.Superseded,
+		History:            historyOptions(n),
 		PeerConnectionsMax: n.shares.Peers,
 		HoldSilence:        n.cfg.LinkHold(), HoldDiskPercent: n.cfg.LinkHoldDiskPercent,
 

@@ -80,6 +80,7 @@ var changes = [][3]string{
 	{"POST", "/api/exchanges/VHOST/it/publish", `{"payload":"c","properties":{"headers":{"n":9007199254740993}}}`},
 	{"POST", "/api/exchanges/VHOST/amq.topic/publish", `{"payload":"refused","routing_key":"b"}`},
 	{"POST", "/api/exchanges/VHOST/it/route", `{"routing_key":"k"}`},
+	{"POST", "/api/message-history/VHOST/republish", `{"refs":["1-1"]}`},
 	{"POST", "/api/exchanges/VHOST/missing/route", `{}`},
 	{"POST", "/api/queues/VHOST/gone/get", `{"count":1,"ackmode":"ack_requeue_true","encoding":"auto"}`},
 	{"POST", "/api/queues/VHOST/gone/move?dry-run=true", `{"to":"other"}`},
@@ -165,6 +166,8 @@ func requestsOf(route, vhost string) []string {
 			path, path + spans, path + "?sort=messages&sort_reverse=true&page=1&page_size=2",
 			path + "?only=unconsumed", path + "?sort=type",
 		}
+	case "/api/message-history/{vhost}":
+		return []string{path + "?outcome=moved&bodies=true&since=1999-12-31T23:00:00Z"}
 	case "/api/overview":
 		return []string{
 			path + "?columns=object_totals,queue_totals,message_stats,churn_rates", path + spans + "&columns=queue_totals,message_stats",
@@ -198,7 +201,9 @@ func normalized(t *testing.T, n *Node, path string) string {
 				v["cluster_state"] = state[n.Name()]
 			}
 			for key, x := range v {
-				if scrub(x); slices.Contains([]string{"rate", "samples", "avg", "avg_rate", "recv_oct", "send_oct"}, key) {
+				if scrub(x); slices.Contains([]string{
+					"rate", "samples", "avg", "avg_rate", "recv_oct", "send_oct", "until", "from", "now",
+				}, key) {
 					v[key] = "varies"
 				}
 			}

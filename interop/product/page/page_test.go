@@ -131,6 +131,7 @@ var places = []struct{ name, place, text string }{
 	{"stuck", "queues/%2F/billing", "billing-worker"},
 	{"dots", "queues/%2F/..", "no messages and no consumers"},
 	{"stream", "queues/%2F/events", nasty + " number 2"},
+	{"messages", "messages/%2F?limit=2&bodies=true&queue=" + escape(nasty), "held without an acknowledgement"},
 	{"exchanges", "exchanges", nasty},
 	{"exchange", "exchanges/%2F/" + escape(nasty), "Unbind"},
 	{"routing", "routing?exchange=" + escape(nasty) + "&key=a", "Routed to"},

@@ -38,7 +38,7 @@ func (c *Cluster) Record(ctx context.Context, by, event string) {
 }
 
 // readOnlyEvents are the audit events that record no change.
-var readOnlyEvents = []string{"login", "login_refused", "login_explained", "denied"}
+var readOnlyEvents = []string{"login", "login_refused", "login_explained", "denied", "messages_searched"}
 
 // Audit returns lines from the audit logs of all nodes that respond, newest first.
 func (c *Cluster) Audit(ctx context.Context, ask api.AuditAsk) []api.AuditLine {

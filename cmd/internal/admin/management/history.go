@@ -28,16 +28,16 @@ type moment struct {
 // history keeps an hour of samples, and a day of their means per minute.
 type history struct {
 	mu           sync.Mutex
-	fine, coarse timeline
+	fine, coarse moments
 	counted      []float64 // the counters' values at the time in last
 	last         time.Time
 }
 
-// timeline is a list of samples, oldest first.
-type timeline []moment
+// moments is a list of samples, oldest first.
+type moments []moment
 
 // add inserts a sample unless its time has one, and drops the oldest beyond limit.
-func (t *timeline) add(x moment, limit int) {
+func (t *moments) add(x moment, limit int) {
 	i, found := slices.BinarySearchFunc(*t, x.at, func(m moment, at int64) int { return cmp.Compare(m.at, at) })
 	if !found {
 		*t = slices.Insert(*t, i, x)
@@ -46,7 +46,7 @@ func (t *timeline) add(x moment, limit int) {
 }
 
 // after returns the samples after a time, as rows of api.History.
-func (t timeline) after(from int64) [][]float64 {
+func (t moments) after(from int64) [][]float64 {
 	rows := [][]float64{}
 	for _, x := range t {
 		if x.at > from {

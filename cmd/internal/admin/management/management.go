@@ -18,6 +18,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/host/alarm"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/telemetry"
+	"github.com/understudy-mq/understudy/cmd/internal/monitor/timeline"
 	"github.com/understudy-mq/understudy/internal/limits"
 	"github.com/understudy-mq/understudy/internal/longlock"
 	"github.com/understudy-mq/understudy/internal/panics"
@@ -70,6 +71,7 @@ type Options struct {
 	Groups     *groups.Set
 	Mover      *mover.Service
 	Relocator  *relocate.Service
+	Timeline   *timeline.Service
 	Broker     *session.Broker
 	Reports    session.ReportsGuard
 	Clients    *amqp.Server

@@ -200,6 +200,11 @@ func (c *Cluster) PublishMessage(ctx context.Context, user, vhost, exchange stri
 	if _, err := t.do(ctx, &entry.ConfirmSelect{Ref: adminRef()}); err != nil {
 		return false, err
 	}
+	return t.publish(ctx, rec, body)
+}
+
+// publish sends a mandatory message on a channel in confirm mode, and waits for the confirm.
+func (t *adminSession) publish(ctx context.Context, rec message.Record, body []byte) (routed bool, err error) {
 	fragmented := len(body) > fragmentBytes
 	for len(body) > fragmentBytes {
 		t.Fragment(adminChannel, body[:fragmentBytes])
@@ -280,8 +285,8 @@ func (c *Cluster) recordOf(ctx context.Context, user, exchange string, p api.Pub
 	default:
 		return rec, nil, fmt.Errorf("unknown payload_encoding '%s': use string or base64", p.PayloadEncoding)
 	}
-	if limit := c.o.Settings.Now().MaxMessageBytes; int64(len(body)) > limit {
-		return rec, nil, fmt.Errorf("message size %d is larger than configured max size %d", len(body), limit)
+	if err := c.checkSize(len(body)); err != nil {
+		return rec, nil, err
 	}
 	properties, err := encodeProperties(p.Properties)
 	if err != nil {
@@ -294,14 +299,26 @@ func (c *Cluster) recordOf(ctx context.Context, user, exchange string, p api.Pub
 		Properties: properties,
 		BodySize:   uint64(len(body)),
 	}
-	if err := session.ValidateMessage(&rec); err != nil {
-		return rec, nil, err
+	return rec, body, c.validateRecord(ctx, user, &rec)
+}
+
+func (c *Cluster) checkSize(body int) error {
+	if limit := c.o.Settings.Now().MaxMessageBytes; int64(body) > limit {
+		return fmt.Errorf("message size %d is larger than configured max size %d", body, limit)
+	}
+	return nil
+}
+
+// validateRecord checks a message that a user publishes.
+func (c *Cluster) validateRecord(ctx context.Context, user string, rec *message.Record) error {
+	if err := session.ValidateMessage(rec); err != nil {
+		return err
 	}
 	impersonates := func() bool { return c.accounts.tagged(ctx, user, "impersonator") }
-	if err := session.ValidateProperties(properties, user, impersonates); err != nil {
-		return rec, nil, err
+	if err := session.ValidateProperties(rec.Properties, user, impersonates); err != nil {
+		return err
 	}
-	return rec, body, nil
+	return nil
 }
 
 // encodeProperties encodes message properties as an AMQP 0-9-1 property list.

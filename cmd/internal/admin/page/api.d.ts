@@ -872,6 +872,68 @@ declare namespace api {
     publisher?: number[];
     sequence?: number;
   }
+  interface MessageSearch {
+    id?: string;
+    correlation_id?: string;
+    dedup_id?: string;
+    trace_id?: string;
+    header?: string;
+    routing_key?: string;
+    queue?: string;
+    outcome?: string;
+    since?: number;
+    until?: number;
+    limit?: number;
+    after?: string;
+    bodies?: boolean;
+  }
+  interface MessageHistory {
+    vhost: string;
+    messages: FoundMessage[];
+    from: number;
+    until: number;
+    complete: boolean;
+    gaps: string[];
+    next?: string;
+    restricted: boolean;
+  }
+  interface FoundMessage {
+    ref: string;
+    id: string;
+    correlation_id: string;
+    exchange: string;
+    routing_key: string;
+    bytes: number;
+    events: MessageEvent[];
+    now: MessageEvent[];
+    notes: string[];
+    message?: Message;
+  }
+  interface MessageEvent {
+    time: number;
+    kind: string;
+    queue?: string;
+    text: string;
+    user?: string;
+    consumer?: string;
+    connection?: string;
+    client?: string;
+    session?: string;
+  }
+  interface SearchProgress {
+    progress?: string;
+    result?: MessageHistory;
+    error?: string;
+  }
+  interface Republish {
+    refs: string[];
+    since?: number;
+    to_queue?: string;
+  }
+  interface Republished {
+    count: number;
+    error?: string;
+  }
   type Bool = boolean;
   type Int = number;
   interface GetMessages {

@@ -34,6 +34,7 @@ const (
 	LogDir       = "log"
 	StoreDir     = "store"
 	ImagesDir    = "images"  // earlier states, for a rewind
+	HistoryDir   = "history" // earlier states, for searches of the message history
 	StreamsDir   = "streams" // made with the first stream
 )
 

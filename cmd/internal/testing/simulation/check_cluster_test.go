@@ -81,3 +81,22 @@ func Settled(w *World) error {
 	}
 	return nil
 }
+
+// Replayable is the check that requires a search of the message history to replay each vhost's log
+// up to the present state, at every site.
+func Replayable(w *World) error {
+	for _, s := range w.Sites {
+		for _, vhost := range w.Sites[0].vhosts {
+			var h api.MessageHistory
+			if err := w.Operator.Get(s.Nodes[0], "/api/message-history/"+vhost+"?id=none", &h); err != nil {
+				return err
+			}
+			for _, gap := range h.Gaps {
+				if strings.Contains(gap, "the replay") || strings.Contains(gap, "stopped") || strings.Contains(gap, "not searched") {
+					return fmt.Errorf("the history of /%s at %s has a gap: %s", vhost, s.Name, gap)
+				}
+			}
+		}
+	}
+	return nil
+}

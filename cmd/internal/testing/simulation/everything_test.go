@@ -91,6 +91,7 @@ var everything = Catalog{
 		{EqualReplicas, anyWorld},
 		{Healthy, anyWorld},
 		{Settled, anyWorld},
+		{Replayable, anyWorld},
 	},
 }
 

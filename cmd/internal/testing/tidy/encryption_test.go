@@ -23,6 +23,7 @@ var pastEncryption = map[string]string{
 	"cmd/internal/node/rehearsal/rehearsal.go":  "writes to /proc",
 	"cmd/internal/monitor/telemetry/process.go": "asks for the free space",
 	"cmd/internal/tools/offline/replay.go":      "below the encryption of a temporary restore",
+	"cmd/internal/tools/offline/find.go":        "below the encryption of a temporary copy of backups",
 	"cmd/internal/host/process/exit.go":         "the runtime's stack traces",
 	"cmd/understudy/support.go":                 "a support bundle at the caller's path, without messages or secrets",
 	"cmd/understudy/definitions.go":             "an export, to the caller's path",

@@ -40,6 +40,14 @@ func Time(text string, now time.Time) (time.Time, error) {
 	return time.Time{}, fmt.Errorf("%q %w", text, err)
 }
 
+// PastTime is like Time, but also reads a duration such as 2h as that long ago.
+func PastTime(text string, now time.Time) (time.Time, error) {
+	if t, ok := relative(text+" ago", now); ok && !t.After(now) {
+		return t, nil
+	}
+	return Time(text, now)
+}
+
 func relative(text string, now time.Time) (time.Time, bool) {
 	if m := unixTime.FindStringSubmatch(text); m != nil {
 		millis, _ := strconv.ParseInt((m[1] + m[2] + "000")[:13], 10, 64) // 13 digits always fit

@@ -119,7 +119,7 @@ function Main({ route, health }) {
       return html`<h1 tabindex="-1">${group.title}</h1><${LoadError} error=${error} subject="this page" />`;
     }
     return html`
-      ${group.pages.length > 1 && route.path.length === 1 && html`
+      ${group.pages.length > 1 && View === page?.views[0] && html`
         <header class="bar">
           <h1 tabindex="-1">${group.title}</h1>
           <nav class="tabs" aria-label=${group.title}>

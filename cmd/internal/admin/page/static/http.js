@@ -50,9 +50,31 @@ export async function request(path, { method = "GET", body, headers, signal, tim
   }
   if (response.status === 201 || response.status === 204) return undefined;
   if (response.ok) return response.json();
+  throw await refusalOf(path, response);
+}
+
+/** Sends a GET request without a time limit, and yields each line of JSON as it arrives.
+ * @param {string} path below api/ @param {AbortSignal} signal
+ * @returns {AsyncGenerator<any>} */
+export async function* requestLines(path, signal) {
+  const response = await fetch("api/" + path, { headers: { "Understudy-Page": "1" }, signal });
+  if (!response.ok || !response.body) throw await refusalOf(path, response);
+  const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
+  let rest = "";
+  for (let chunk = await reader.read(); !chunk.done; chunk = await reader.read()) {
+    const lines = chunk.value.split("\n");
+    lines[0] = rest + lines[0];
+    rest = lines.pop() ?? "";
+    yield* lines.map((line) => JSON.parse(line));
+  }
+}
+
+/** Returns the error for a response that is no success.
+ * @param {string} path @param {Response} response */
+async function refusalOf(path, response) {
   if (response.status === 401 && path !== "login") dispatchEvent(new Event(loginEnded));
   const { reason } = await response.json().catch(() => ({}));
-  throw new RequestError(reason?.replace(/^Validation failed[;\s]+|[;\s]+$/g, "") || `The server returned HTTP ${response.status}.`, response.status);
+  return new RequestError(reason?.replace(/^Validation failed[;\s]+|[;\s]+$/g, "") || `The server returned HTTP ${response.status}.`, response.status);
 }
 
 /** Sends a change.

@@ -4,6 +4,7 @@ import { Overview } from "./overview.js";
 import { Queues } from "./queues.js";
 import { Queue } from "./queue.js";
 import { Exchange, Exchanges } from "./exchanges.js";
+import { Find } from "./find.js";
 import { Routing } from "./routing.js";
 import { Connection, Connections, Session, Sessions } from "./clients.js";
 import { Shovels } from "./shovels.js";
@@ -36,7 +37,7 @@ export const groups = [
   { title: "Overview", pages: [page("", "Overview", Overview)] },
   { title: "Queues", pages: [page("queues", "Queues", Queues, Queues, Queue)] },
   { title: "Exchanges", pages: [page("exchanges", "Exchanges", Exchanges, Exchanges, Exchange)] },
-  { title: "Routing", pages: [page("routing", "Routing tester", Routing, Routing)] },
+  { title: "Messages", pages: [page("messages", "Find a message", Find, Find), page("routing", "Routing tester", Routing, Routing)] },
   { title: "Clients", pages: [page("connections", "Connections", Connections, Connection), page("sessions", "Named sessions", Sessions, null, Session)] },
   { title: "Bridges", pages: [page("shovels", "Shovels", Shovels), page("federation", "Federation", Federation)] },
   { title: "Policies", pages: [page("policies", "Policies", Policies), page("operator-policies", "Operator policies", Policies), page("limits", "Limits", Limits)] },

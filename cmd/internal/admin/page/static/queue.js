@@ -14,6 +14,7 @@ import { ClientLink, useClientNames } from "./clientnames.js";
 import { isCustomTag, stuckSeconds, Unacked } from "./unacked.js";
 import { MoveMessages } from "./deadletters.js";
 import { ReadyMessages } from "./messages.js";
+import { QueueHistory } from "./find.js";
 import { Bindings } from "./bindings.js";
 import { Publish } from "./publish.js";
 
@@ -41,6 +42,7 @@ export function Queue({ route }) {
       <${Consumers} queue=${q} />
       <${Bindings} title="Bindings" vhost=${vhost} end=${{ destination: name, destination_type: "queue" }} editable=${q.may.includes("write")} />
       <${ReadyMessages} path=${path} route=${route} stream=${stream} />
+      ${!stream && html`<${QueueHistory} vhost=${vhost} queue=${name} />`}
       <${Section} title="Arguments and policies" id="settings">
         <dl class="facts">
           <dt>Arguments</dt><dd>${Object.keys(q.arguments ?? {}).length ? html`<${Pairs} of=${q.arguments} />` : "none"}</dd>

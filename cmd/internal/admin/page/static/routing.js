@@ -44,7 +44,7 @@ export function Routing({ route }) {
   const found = typeof result === "object" ? result : null, typed = key !== "" || headers !== "";
   const bind = (/** @type {string} */ name) => (/** @type {{ currentTarget: HTMLInputElement }} */ e) => setQuery({ page: "", [name]: e.currentTarget.value });
   return html`
-    <header class="bar"><h1 tabindex="-1">Routing tester</h1><span class="quiet">Nothing is published.</span></header>
+    <p class="quiet">Nothing is published.</p>
     ${exchanges.error && html`<${LoadError} error=${exchanges.error} subject="this vhost" />`}
     <div class="tools">
       <${VhostFilter} route=${route} value=${vhost} />

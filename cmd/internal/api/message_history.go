@@ -1,0 +1,91 @@
+package api
+
+// MessageSearch selects messages in a vhost's history. A message must meet all conditions that are
+// set. It is the query of GET /api/message-history/VHOST.
+type MessageSearch struct {
+	ID            string `json:"id,omitempty"`
+	CorrelationID string `json:"correlation_id,omitempty"`
+	DedupID       string `json:"dedup_id,omitempty"`
+	TraceID       string `json:"trace_id,omitempty"`
+	Header        string `json:"header,omitempty"` // NAME=VALUE
+	RoutingKey    string `json:"routing_key,omitempty"`
+	Queue         string `json:"queue,omitempty"`
+	Outcome       string `json:"outcome,omitempty"` // kinds of event, separated by commas
+	Since         int64  `json:"since,omitempty"`   // Unix ms; 0 for the start of the history
+	Until         int64  `json:"until,omitempty"`   // Unix ms; 0 for now
+	Limit         int    `json:"limit,omitempty"`
+	After         string `json:"after,omitempty"` // MessageHistory.Next of the previous page
+	Bodies        bool   `json:"bodies,omitempty"`
+}
+
+// Texts returns the fields that are strings, by the names of their query parameters.
+func (s *MessageSearch) Texts() map[string]*string {
+	return map[string]*string{
+		"id": &s.ID, "correlation_id": &s.CorrelationID, "dedup_id": &s.DedupID, "trace_id": &s.TraceID, "header": &s.Header,
+		"routing_key": &s.RoutingKey, "queue": &s.Queue, "outcome": &s.Outcome, "after": &s.After,
+	}
+}
+
+// MessageHistory is the result of a search.
+type MessageHistory struct {
+	Vhost    string         `json:"vhost"`
+	Messages []FoundMessage `json:"messages"`
+	From     int64          `json:"from"` // the searched time, in Unix ms
+	Until    int64          `json:"until"`
+	// Complete means that all of the requested time was searched, and that no further message matches.
+	Complete bool     `json:"complete"`
+	Gaps     []string `json:"gaps"`           // the parts that were not searched, each with the reason
+	Next     string   `json:"next,omitempty"` // set if more messages match; pass it as "after"
+	// Restricted means that only the queues that the caller may read were searched.
+	Restricted bool `json:"restricted"`
+}
+
+// FoundMessage is one publish with its timeline.
+type FoundMessage struct {
+	Ref           string         `json:"ref"` // identifies the message in its cluster, for a Republish
+	ID            string         `json:"id"`
+	CorrelationID string         `json:"correlation_id"`
+	Exchange      string         `json:"exchange"`
+	RoutingKey    string         `json:"routing_key"`
+	Bytes         uint64         `json:"bytes"` // of the body
+	Events        []MessageEvent `json:"events"`
+	Now           []MessageEvent `json:"now"`               // the places that still hold the message
+	Notes         []string       `json:"notes"`             // the parts of the timeline or the content that are missing
+	Message       *Message       `json:"message,omitempty"` // properties and body, if they were requested
+}
+
+// MessageEvent is one step of a message's timeline.
+type MessageEvent struct {
+	Time  int64  `json:"time"` // Unix ms, by the cluster's clock
+	Kind  string `json:"kind"`
+	Queue string `json:"queue,omitempty"`
+	Text  string `json:"text"` // the event and its cause, for people
+	// The remaining fields name the client. They are empty if the broker acted.
+	User       string `json:"user,omitempty"`
+	Consumer   string `json:"consumer,omitempty"`
+	Connection string `json:"connection,omitempty"`
+	Client     string `json:"client,omitempty"` // the connection's own name, if it is still open
+	Session    string `json:"session,omitempty"`
+}
+
+// SearchProgress is a line of the response to a search with ?progress=true. The last line has
+// Result or Error.
+type SearchProgress struct {
+	Progress string          `json:"progress,omitempty"`
+	Result   *MessageHistory `json:"result,omitempty"`
+	Error    string          `json:"error,omitempty"`
+}
+
+// Republish is the body of POST /api/message-history/VHOST/republish.
+type Republish struct {
+	Refs    []string `json:"refs"`
+	Since   int64    `json:"since,omitempty"`    // of the search that found the messages; it shortens the replay
+	ToQueue string   `json:"to_queue,omitempty"` // "" for each message's own exchange and routing key
+}
+
+// Republished is the response to a Republish. The first Count messages were routed and confirmed.
+// Without an Error, a further request may send the others.
+type Republished struct {
+	Count int    `json:"count"`
+	Error string `json:"error,omitempty"` // why the next message has failed
+}

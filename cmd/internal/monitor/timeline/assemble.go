@@ -1,0 +1,112 @@
+package timeline
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/core"
+)
+
+// assemble joins the trails of each selected message into one timeline.
+func (s *search) assemble() {
+	sides := s.byHandover()
+	used := map[*trail]bool{}
+	for _, first := range s.trails[:s.selected] {
+		if first.Record != nil {
+			s.result.Records[first.Head.Ref] = first.Record
+		}
+		s.result.LeftOut[first.Head.Ref] = slices.Contains(first.Head.Notes, noteNoRoom)
+		if used[first] {
+			continue
+		}
+		used[first] = true
+		parts := []*trail{first}
+		loose := false
+		for i := 0; i < len(parts); i++ {
+			for h := range parts[i].Handovers {
+				loose = loose || len(sides[h]) == 1
+				for _, other := range sides[h] {
+					if !used[other] {
+						used[other] = true
+						parts = append(parts, other)
+					}
+				}
+			}
+		}
+		found := s.join(parts)
+		if loose {
+			found.Notes = append(found.Notes, "its events in another Raft group may be missing")
+		}
+		s.result.Messages = append(s.result.Messages, found)
+	}
+}
+
+// rank orders the trails of a message: first the one that begins with the publish, and then by
+// their first events.
+func (t *trail) rank() int64 {
+	if len(t.Events) == 0 || t.Events[0].Kind != kindNames[core.IncidentArrived] {
+		return 0
+	}
+	return t.Events[0].Time
+}
+
+// join merges the trails of one message, of which the first was selected.
+func (s *search) join(parts []*trail) api.FoundMessage {
+	found := parts[0].Head
+	found.Notes = append([]string{}, found.Notes...)
+	slices.SortStableFunc(parts, func(a, b *trail) int { return cmp.Compare(a.rank(), b.rank()) })
+	var events, now []event
+	omitted := 0
+	for _, t := range parts {
+		events = append(events, t.Events...)
+		now = append(now, t.Now...)
+		omitted += t.Omitted
+	}
+	if len(events) == 0 || events[0].Kind != kindNames[core.IncidentPublished] {
+		found.Notes = append(found.Notes, "it was published before the history begins")
+	}
+	if omitted > 0 {
+		found.Notes = append(found.Notes, fmt.Sprintf("%d events in the middle are left out", omitted))
+	}
+	slices.SortStableFunc(events, func(a, b event) int { return cmp.Compare(a.Time, b.Time) })
+	found.Events = s.visible(events)
+	found.Now = s.visible(now)
+	return found
+}
+
+// visible returns the events that the caller may see.
+func (s *search) visible(events []event) []api.MessageEvent {
+	list := []api.MessageEvent{}
+	for _, e := range events {
+		if s.MayRead != nil {
+			if e.Private || e.Queue == "" && e.Kind != kindNames[core.IncidentPublished] || e.Queue != "" && !s.mayRead(e.Queue) {
+				continue
+			}
+			e.Session = ""
+		}
+		if e.User == "" && (e.Kind == kindNames[core.IncidentPurged] || e.Kind == kindNames[core.IncidentDeleted]) {
+			e.User = s.requester(&e)
+		}
+		list = append(list, e.MessageEvent)
+	}
+	return list
+}
+
+// requester returns the user who asked the first fragment for a purge or deletion that another
+// fragment has copied. It returns "" unless exactly one user has asked at about that time.
+func (s *search) requester(e *event) (user string) {
+	const nearMillis = 2000
+	for i := range s.requests {
+		r := &s.requests[i]
+		if max(r.Time-e.Time, e.Time-r.Time) > nearMillis || r.Kind != e.Kind || r.Queue != e.Queue {
+			continue
+		}
+		if user != "" && user != r.User {
+			return ""
+		}
+		user = r.User
+	}
+	return user
+}

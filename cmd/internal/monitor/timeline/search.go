@@ -1,0 +1,201 @@
+package timeline
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/message"
+)
+
+// Request is a search with its scope.
+type Request struct {
+	api.MessageSearch
+	Vhost string
+	// Refs, if set, selects these messages. Their timelines may be incomplete.
+	Refs []string
+	// MayRead restricts the search to some queues. It is nil for an administrator.
+	MayRead func(queue string) bool
+	// Progress is called about once a second, in the caller's goroutine. May be nil.
+	Progress func(text string)
+}
+
+// Result is the answer to a Request.
+type Result struct {
+	api.MessageHistory
+	// Records has each message's record with its whole body, by reference, if bodies were requested.
+	Records map[string][]byte
+	// LeftOut has the references of the messages whose bodies did not fit into the result.
+	LeftOut map[string]bool
+}
+
+// search combines the jobs of all groups that have held a vhost.
+type search struct {
+	Request
+	vhostID  string
+	groups   []uint64 // sorted
+	earliest int64    // nothing older is searched
+	run      func(*job) (*report, error)
+
+	result   Result
+	readable map[string]bool
+	trails   []*trail // the selected ones first
+	selected int
+	requests []event
+}
+
+// find runs the search. now is the end of the history.
+func (s *search) find(now int64) (Result, error) {
+	locs := map[uint64][]message.Loc{}
+	for _, text := range s.Refs {
+		r, err := parseRef(text)
+		if err != nil {
+			return Result{}, err
+		}
+		locs[r.group] = append(locs[r.group], r.loc)
+	}
+	if s.Since > now {
+		return Result{}, fmt.Errorf("the search begins at %s, but the history ends at %s", instant(s.Since), instant(now))
+	}
+	s.Limit = cmp.Or(len(s.Refs), s.Limit, MessagesDefault)
+	s.readable = map[string]bool{}
+	s.result = Result{Records: map[string][]byte{}, LeftOut: map[string]bool{}, MessageHistory: api.MessageHistory{
+		Vhost: s.Vhost, Messages: []api.FoundMessage{}, Gaps: []string{}, Restricted: s.MayRead != nil,
+		From: max(s.Since, s.earliest), Until: min(cmp.Or(s.Until, now), now),
+	}}
+	s.selectMessages(locs)
+	if s.selected = len(s.trails); s.Refs == nil {
+		s.followHandovers()
+	}
+	s.assemble()
+	r := &s.result
+	if s.Since != 0 && s.Since < r.From || r.Until < r.From {
+		s.gap("the history begins at " + instant(r.From) + ": search a backup for earlier times")
+		r.Until = max(r.Until, r.From)
+	}
+	r.Complete = len(r.Gaps) == 0 && r.Next == ""
+	return *r, nil
+}
+
+func (s *search) gap(text string) {
+	if !slices.Contains(s.result.Gaps, text) {
+		s.result.Gaps = append(s.result.Gaps, text)
+	}
+}
+
+func (s *search) job(group uint64) *job {
+	return &job{Vhost: s.Vhost, VhostID: s.vhostID, Group: group, Events: min(eventsMax/s.Limit, eventsMax/100)}
+}
+
+// selectMessages asks one group after the other, until the result is full.
+func (s *search) selectMessages(locs map[uint64][]message.Loc) {
+	after, _ := parseRef(s.After) // an empty text gives the zero value
+	room := bodyBytesMax
+	for _, group := range s.groups {
+		if group < after.group || s.Refs != nil && locs[group] == nil {
+			continue
+		}
+		j := s.job(group)
+		j.MessageSearch = s.MessageSearch
+		j.Since = max(s.Since, s.earliest)
+		j.Limit -= len(s.trails)
+		j.Locs = slices.Sorted(slices.Values(locs[group]))
+		j.Restricted = s.MayRead != nil
+		j.BodyBytes = room
+		if group == after.group {
+			j.Above = after.loc
+		}
+		r := s.ask(j)
+		s.result.From = max(s.result.From, r.From)
+		s.trails = append(s.trails, r.Trails...)
+		for _, t := range r.Trails {
+			room -= len(t.Record)
+		}
+		if r.More {
+			s.result.Next = s.trails[len(s.trails)-1].Head.Ref
+			return
+		}
+	}
+}
+
+// ask runs a job, and repeats it until the caller's permission is known for each queue with a
+// match.
+func (s *search) ask(j *job) *report {
+	for {
+		j.Readable = maps.Clone(s.readable)
+		r, err := s.run(j)
+		if err != nil {
+			r = &report{Gaps: []string{fmt.Sprintf("group %d: not searched: %v", j.Group, err)}}
+		}
+		for _, queue := range r.Unchecked {
+			s.mayRead(queue)
+		}
+		if len(r.Unchecked) == 0 {
+			for _, text := range r.Gaps {
+				s.gap(text)
+			}
+			s.requests = append(s.requests, r.Requests...)
+			return r
+		}
+	}
+}
+
+func (s *search) mayRead(queue string) bool {
+	if _, checked := s.readable[queue]; !checked {
+		s.readable[queue] = s.MayRead(queue)
+	}
+	return s.readable[queue]
+}
+
+// byHandover returns the trails that have each handover. A handover with one trail lacks its other
+// side.
+func (s *search) byHandover() map[core.Handover][]*trail {
+	sides := map[core.Handover][]*trail{}
+	for _, t := range s.trails {
+		for h := range t.Handovers {
+			sides[h] = append(sides[h], t)
+		}
+	}
+	return sides
+}
+
+// followHandovers adds the parts of the selected messages' lives in other groups.
+func (s *search) followHandovers() {
+	asked := map[core.Handover]bool{}
+	known := map[string]bool{}
+	for _, t := range s.trails {
+		known[t.Head.Ref] = true
+	}
+	for len(s.trails) < s.selected+4*MessagesMax {
+		open := map[core.Handover]bool{}
+		concerned := map[uint64]bool{} // group 0 stands for all
+		for h, sides := range s.byHandover() {
+			if len(sides) == 1 && !asked[h] {
+				open[h] = true
+				concerned[h.From] = true
+				concerned[h.To] = true
+			}
+		}
+		if maps.Copy(asked, open); len(open) == 0 {
+			return
+		}
+		for _, group := range s.groups {
+			if !concerned[group] && !concerned[0] {
+				continue
+			}
+			j := s.job(group)
+			j.Handovers = open
+			j.Since = s.earliest
+			j.Limit = 2 * MessagesMax
+			for _, t := range s.ask(j).Trails {
+				if !known[t.Head.Ref] {
+					known[t.Head.Ref] = true
+					s.trails = append(s.trails, t)
+				}
+			}
+		}
+	}
+}

@@ -1,0 +1,128 @@
+package timeline
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/store"
+)
+
+// Options are the parts of a node that a search uses.
+type Options struct {
+	Groups *groups.Set
+	Store  *store.DB
+	FS     vfs.FS
+	Logger *slog.Logger
+	Window time.Duration // how far back a search may go; 0 turns the history off
+	// Level and Skip are those of the node's own state machines.
+	Level uint64
+	Skip  func(core.CommandID, []byte) bool
+	// MemoryShort returns an error if the node is close to its memory alarm.
+	MemoryShort func() error
+}
+
+// Service searches the history of a running cluster from one node.
+type Service struct {
+	o         Options
+	searching chan struct{} // held by the search that this node coordinates
+	replaying chan struct{} // held by the replay that this node runs
+
+	mu      sync.Mutex
+	workers map[uint64]*worker // by the coordinating node; nil once closed
+	running sync.WaitGroup
+}
+
+// New returns a Service, and registers its handlers for the other nodes.
+func New(o Options) *Service {
+	s := &Service{o: o, searching: make(chan struct{}, 1), replaying: make(chan struct{}, 1), workers: map[uint64]*worker{}}
+	reachMethod.Serve(o.Groups.Peers(), s.reach)
+	pollMethod.ServeFrom(o.Groups.Peers(), s.poll)
+	return s
+}
+
+// turnTimeout is how long a search waits for the previous one to end.
+const turnTimeout = 5 * time.Second
+
+var errTimeUp = fmt.Errorf("a search may take %v: search a shorter time", searchTimeMax)
+
+// Find runs a search until it is done or ctx ends. Errors: NotFound, Precondition, Unavailable, or
+// a mistake in the request.
+func (s *Service) Find(ctx context.Context, r Request) (Result, error) {
+	if err := Validate(r.MessageSearch); err != nil {
+		return Result{}, err
+	}
+	if s.o.Window == 0 {
+		return Result{}, api.Precondition{
+			Err: errors.New("the message history is off: set history-hours and history-bytes above 0, or search a backup"),
+		}
+	}
+	select {
+	case s.searching <- struct{}{}:
+		defer func() { <-s.searching }()
+	case <-time.After(turnTimeout):
+		return Result{}, api.Unavailable{Err: errors.New("another search is running on this node: try again later")}
+	case <-ctx.Done():
+		return Result{}, api.Unavailable{Err: ctx.Err()}
+	}
+	var vhost core.RegisteredVhost
+	var exists bool
+	if s.o.Groups.View(groups.System, func(m *core.Machine) { vhost, exists = m.RegisteredVhost(r.Vhost) }); !exists {
+		return Result{}, api.NotFound{Err: fmt.Errorf("no vhost '%s': search a backup for a deleted vhost", r.Vhost)}
+	}
+	now := s.o.Groups.Now(groups.System)
+	deadline := time.Now().Add(searchTimeMax)
+	x := search{Request: r, vhostID: vhost.ID, groups: slices.Sorted(slices.Values(vhost.Groups()))}
+	x.earliest = now.Add(-s.o.Window - windowGrace).UnixMilli()
+	if vhost.Relocation != (entry.Relocation{}) { // only the last move is recorded
+		x.groups = s.o.Groups.Data()
+	}
+	x.run = func(j *job) (*report, error) { return s.runAtBest(ctx, j, deadline, r.Progress) }
+	result, err := x.find(now.UnixMilli())
+	if ctx.Err() != nil {
+		return Result{}, api.Unavailable{Err: ctx.Err()}
+	}
+	return result, err
+}
+
+// windowGrace lets a search for exactly the window's length be complete, although the caller has
+// read its clock earlier.
+const windowGrace = time.Minute
+
+// runAtBest runs a job on the replica with the longest history, or on the next if that one fails.
+func (s *Service) runAtBest(ctx context.Context, j *job, deadline time.Time, progress func(string)) (*report, error) {
+	set := s.o.Groups
+	status := set.Status(j.Group)
+	nodes := slices.Concat(status.Voters, status.Learners)
+	if len(nodes) == 0 {
+		nodes = set.Members()
+	}
+	reaches, _ := reachMethod.CallAll(ctx, set.Peers(), nodes, reachRequest{j.Group})
+	nodes = slices.DeleteFunc(slices.Clone(nodes), func(node uint64) bool { return !reaches[node].Has })
+	slices.SortFunc(nodes, func(a, b uint64) int {
+		return cmp.Or(cmp.Compare(reaches[a].Index, reaches[b].Index), cmp.Compare(a^set.Self(), b^set.Self())) // this node wins a tie
+	})
+	failure := errors.New("no node that keeps the group's history responds")
+	for _, node := range nodes {
+		if j.Time = time.Until(deadline); j.Time <= 0 || ctx.Err() != nil {
+			return nil, errTimeUp
+		}
+		r, err := s.runAt(ctx, node, j, progress)
+		if err == nil {
+			return r, nil
+		}
+		failure = fmt.Errorf("node %d: %w", node, err)
+	}
+	return nil, failure
+}

@@ -1,0 +1,97 @@
+package adminclient
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"strconv"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/tools/console"
+)
+
+// searchTimeout is longer than a node's own limit for a search.
+const searchTimeout = 15 * time.Minute
+
+func historyPath(vhost string) string { return "/api/message-history/" + url.PathEscape(vhost) }
+
+func searchQuery(s api.MessageSearch) string {
+	query := url.Values{"progress": {"true"}, "bodies": {strconv.FormatBool(s.Bodies)}, "limit": {strconv.Itoa(s.Limit)}}
+	for name, text := range s.Texts() {
+		if *text != "" {
+			query.Set(name, *text)
+		}
+	}
+	for name, millis := range map[string]int64{"since": s.Since, "until": s.Until} {
+		if millis != 0 {
+			query.Set(name, console.Time(millis))
+		}
+	}
+	return query.Encode()
+}
+
+// FindMessages searches a vhost's message history, and reports the node's progress. The end of ctx
+// cancels the search.
+func (c *Client) FindMessages(ctx context.Context, vhost string, s api.MessageSearch, progress func(string)) (*api.MessageHistory, error) {
+	if _, err := c.Ask(ctx, http.MethodGet, "/api/whoami", nil); err != nil { // explains a wrong address, certificate or password
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, searchTimeout)
+	defer cancel()
+	r, err := c.request(ctx, http.MethodGet, historyPath(vhost)+"?"+searchQuery(s), nil)
+	if err != nil {
+		return nil, err
+	}
+	answer, err := c.web.Do(r)
+	if err != nil {
+		return nil, fmt.Errorf("no response from %s: %w (is the node still running?)", c.URL, errors.Unwrap(err))
+	}
+	defer answer.Body.Close()
+	body := io.LimitReader(answer.Body, 1<<30)
+	if answer.StatusCode != http.StatusOK {
+		text, _ := io.ReadAll(io.LimitReader(body, 1<<20)) // the status is enough for an error
+		return nil, c.refused(historyPath(vhost), answer, text)
+	}
+	lines := json.NewDecoder(body)
+	lines.UseNumber()
+	for {
+		var line api.SearchProgress
+		switch err := lines.Decode(&line); {
+		case err != nil:
+			return nil, fmt.Errorf("the response from %s has broken off: %w", c.URL, err)
+		case line.Error != "":
+			return nil, errors.New(line.Error)
+		case line.Result != nil:
+			return line.Result, nil
+		}
+		progress(line.Progress)
+	}
+}
+
+// Republish publishes found messages again, in as many requests as their size needs, and returns
+// how many were confirmed.
+func (c *Client) Republish(vhost string, x api.Republish) (count int, err error) {
+	c.Timeout = searchTimeout
+	for len(x.Refs) > 0 {
+		c.Activity = "republishing " + console.Counted(len(x.Refs), "message")
+		var done api.Republished
+		text, err := c.Do(http.MethodPost, historyPath(vhost)+"/republish", x)
+		if err == nil {
+			err = c.Decode(text, &done)
+		}
+		if err == nil && (done.Error != "" || done.Count < 1 || done.Count > len(x.Refs)) {
+			err = errors.New(cmp.Or(done.Error, "unexpected response from "+c.URL))
+		}
+		if count += done.Count; err != nil {
+			return count, err
+		}
+		x.Refs = x.Refs[done.Count:]
+	}
+	return count, nil
+}

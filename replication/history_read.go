@@ -1,0 +1,114 @@
+package replication
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/understudy-mq/understudy/replication/log"
+)
+
+// HistoryReach returns the oldest index after which this node can probably replay a group's log. It
+// returns false if only the newest checkpoint is left. Safe from any goroutine.
+func (n *Node) HistoryReach(group uint64) (index uint64, ok bool) {
+	first, _ := n.log.Group(group).FirstIndex() // never fails
+	if first <= firstIndex+1 {                  // the first entry has only the membership
+		return 0, true
+	}
+	for _, s := range slices.Backward(n.log.Segments()) {
+		for _, r := range s.Groups {
+			if r.Group == group && r.Last+1 >= first {
+				first = min(first, r.First)
+			}
+		}
+	}
+	if states := n.history.statesFrom(group, first); len(states) > 0 && first > firstIndex+1 {
+		return states[0].Index, true
+	}
+	return 0, first <= firstIndex+1
+}
+
+// PastState is a copy of the store from which a group's log can be replayed.
+type PastState struct {
+	Dir   string
+	Made  time.Time
+	Index uint64 // a lower bound of the group's applied index
+}
+
+// statesFrom returns the saved states that need no entry of a group before first.
+func (h *history) statesFrom(group, first uint64) (list []PastState) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, s := range h.States {
+		if index, has := s.IndexMin[group]; has && index+1 >= first {
+			list = append(list, PastState{h.path(s.name()), s.Made, index})
+		}
+	}
+	return list
+}
+
+// Past is a group's history window, opened for reading. No segment is dropped until Close, unless
+// the disk fills.
+type Past struct {
+	*log.Archive
+	States  []PastState // the oldest first
+	h       *history
+	unpin   func()
+	written uint64
+}
+
+// OpenPast opens a group's history window. pace is called often, and its error ends the call.
+func (n *Node) OpenPast(group uint64, pace func() error) (_ *Past, err error) {
+	p := &Past{h: &n.history, unpin: n.pin(group, 0), written: n.log.Stats().Bytes}
+	p.h.addReaders(1)
+	if p.Archive, err = n.log.Group(group).Archive(pace); err != nil {
+		p.Close()
+		return nil, err
+	}
+	p.States = p.h.statesFrom(group, p.First())
+	return p, nil
+}
+
+func (h *history) addReaders(n int) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.readers += n
+}
+
+// Err returns an error once the reader must close the window, because it keeps too much log on a
+// full disk.
+func (p *Past) Err() error {
+	n := p.h.n
+	if n.full.Load() != nil || n.log.Stats().Bytes-p.written > uint64(n.opts.SegmentBytes) && p.h.pressed() {
+		return errors.New("the disk is too full to keep the log for a search")
+	}
+	return nil
+}
+
+// Close lets the window move again.
+func (p *Past) Close() {
+	p.h.addReaders(-1)
+	p.unpin()
+}
+
+// AppliedState returns the index of the last applied entry, and the state's fingerprint there.
+func (g *Group) AppliedState(ctx context.Context) (index, fingerprint uint64, err error) {
+	done := make(chan [2]uint64, 1)
+	g.apply.put(work{task: func(m Machine) {
+		if m != nil {
+			applied, _ := m.Applied()
+			done <- [2]uint64{applied, m.Fingerprint()}
+		}
+		close(done)
+	}})
+	select {
+	case state, ok := <-done:
+		if !ok {
+			return 0, 0, errStoppedGroup
+		}
+		return state[0], state[1], nil
+	case <-ctx.Done():
+		return 0, 0, ctx.Err()
+	}
+}
