@@ -89,9 +89,6 @@ func (s *Server) SetLimits(tuning endpoint.Tuning, maxMessageBytes uint64) {
 // Streams returns the counts of the deliveries from streams to the server's clients.
 func (s *Server) Streams() *endpoint.StreamCounts { return s.opts.Endpoint.Streams }
 
-// DroppedQoS0 returns the number of MQTT messages that were dropped for slow subscribers.
-func (s *Server) DroppedQoS0() uint64 { return s.opts.Endpoint.DroppedQoS0.Load() }
-
 // Serve accepts AMQP clients on port until ctx ends or the server is closed, and then closes port
 // and returns nil. If t is not nil, clients must use TLS.
 func (s *Server) Serve(ctx context.Context, port net.Listener, t *tls.Config) error {

@@ -29,12 +29,13 @@ func kindOfQueue(name string, s *settings) QueueKind {
 // Traffic has the Counters of one node's clients of one protocol, with more detail.
 type Traffic struct {
 	Counters
-	AMQP10        bool   // the clients have registered a container id, as those of AMQP 1.0 do
+	AMQP10        bool   // Protocol is entry.ProtocolAMQP10
 	Copies        uint64 // messages routed, counted once for each queue; in a transaction, at the commit
 	Transactional uint64 // messages received in transactions, on channels without confirms
 	// ByKind has the deliveries by kind of queue; Published is not set. Machine.Traffic sums them into
 	// Counters.
-	ByKind [QueueKinds]QueueCounters
+	ByKind   [QueueKinds]QueueCounters
+	Protocol entry.Protocol
 }
 
 // AddIncrease adds the increase of each count between two readings; see Risen.
@@ -56,23 +57,42 @@ func (t *Traffic) allCounts() []*uint64 {
 	return list
 }
 
+func (m *Machine) applySetProtocol(x *entry.SetProtocol) {
+	s := m.sessionOf(&x.Ref)
+	if s == nil || m.header.Level < entry.LevelReports || x.Protocol >= entry.Protocols {
+		return
+	}
+	s.Protocol = x.Protocol
+	s.counted = nil
+	m.touch(s)
+}
+
+// protocol returns the protocol of the session's client. Of the AMQP clients, only those of version
+// 1.0 register a client id.
+func (s *session) protocol() entry.Protocol {
+	if s.Protocol == 0 && s.client != (client{}) {
+		return entry.ProtocolAMQP10
+	}
+	return s.Protocol
+}
+
 // counters returns the counters for the session's vhost, node and protocol.
 func (s *session) counters() *Traffic {
 	if s.counted == nil || s.counted.Node != s.Node {
-		if s.counted = s.vhost.countersOf(s.Node, s.client != client{}); s.reports() {
+		if s.counted = s.vhost.countersOf(s.Node, s.protocol()); s.reports() {
 			s.counted = &Traffic{Counters: Counters{Node: s.Node}}
 		}
 	}
 	return s.counted
 }
 
-func (v *vhost) countersOf(node uint64, amqp10 bool) *Traffic {
+func (v *vhost) countersOf(node uint64, p entry.Protocol) *Traffic {
 	for _, t := range v.counted {
-		if t.Node == node && t.AMQP10 == amqp10 {
+		if t.Node == node && t.Protocol == p {
 			return t
 		}
 	}
-	t := &Traffic{Counters: Counters{Node: node}, AMQP10: amqp10}
+	t := &Traffic{Counters: Counters{Node: node}, Protocol: p, AMQP10: p == entry.ProtocolAMQP10}
 	v.counted = append(v.counted, t)
 	return t
 }

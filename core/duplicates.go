@@ -174,7 +174,7 @@ func (m *Machine) concludeKey(v *vhost, k *messageKey, destinations int) {
 	if m.observer != nil && k.atExchanges > 0 {
 		m.observer.screened(v)
 	}
-	v.countersOf(0, false).Deduplicated += uint64(k.atExchanges + k.atQueues)
+	v.countersOf(0, entry.ProtocolAMQP091).Deduplicated += uint64(k.atExchanges + k.atQueues)
 	if destinations+k.atQueues == 0 {
 		return
 	}

@@ -27,7 +27,7 @@ var tails = []string{".Granted", ".Given", ".Crashed", ".Waited", ".Annotations.
 	".Barred", ".Holds", ".Shuns", ".Reports", ".Predates", ".Skips",
 	".Copy", ".MoveOf", ".Phase", ".Imported.Section", ".Imported.Object", ".Imported.Part", ".Imported.Item", ".Staged", ".Lenient",
 	".FirstID", ".Record", ".Moving", ".Halted", ".Relaxes", ".OwnAtLoss", ".PulledAtLoss",
-	headerTimeout, ".Cache", ".KeysAfter"}
+	headerTimeout, ".Cache", ".KeysAfter", ".Protocol"}
 
 // headerTimeout names the header's optional field Timeout, as opposed to a consumer's mandatory
 // one.

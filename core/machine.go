@@ -371,6 +371,8 @@ func (m *Machine) apply(cmd entry.Command) {
 		m.applyBarrier(x)
 	case *entry.Bar:
 		m.applyBar(x)
+	case *entry.SetProtocol:
+		m.applySetProtocol(x)
 	case *entry.Detach:
 		m.applyDetach(x)
 	case *entry.End:

@@ -3,6 +3,8 @@ package core
 import (
 	"cmp"
 	"slices"
+
+	"github.com/understudy-mq/understudy/core/entry"
 )
 
 // Large listings are read in pages, because a query blocks the group's apply goroutine, and with it
@@ -259,6 +261,7 @@ func (m *Machine) CountDemand(vhost, queue string, at *Place, limit int) (consum
 type Clients struct {
 	Publishers, Consumers     int
 	Publishers10, Consumers10 int // the part of each that uses AMQP 1.0
+	PublishersOf, ConsumersOf [entry.Protocols]int
 }
 
 // CountClients adds a node's publishers and consumers to the totals. It examines up to limit of the
@@ -271,7 +274,10 @@ func (m *Machine) CountClients(node uint64, to *Clients, at *Place, limit int) {
 		}
 		to.Publishers += publishers
 		to.Consumers += len(h.consumers)
-		if s.client != (client{}) {
+		p := s.protocol()
+		to.PublishersOf[p] += publishers
+		to.ConsumersOf[p] += len(h.consumers)
+		if p == entry.ProtocolAMQP10 {
 			to.Publishers10 += publishers
 			to.Consumers10 += len(h.consumers)
 		}

@@ -398,7 +398,7 @@ func (m *Machine) dissolveQueue(q *queue) {
 	}
 	v := q.vhost
 	if v.fragment == 0 {
-		v.countersOf(0, false).QueuesDeleted++
+		v.countersOf(0, entry.ProtocolAMQP091).QueuesDeleted++
 	}
 	m.steps += stepsObject
 	consumers := slices.Clone(q.consumers)

@@ -1,5 +1,7 @@
 package core
 
+import "github.com/understudy-mq/understudy/core/entry"
+
 type sessionRow struct {
 	ID          uint64
 	Epoch       uint64
@@ -10,10 +12,11 @@ type sessionRow struct {
 	Owner       string // identifies an external user; "" for a local one
 	Key         string
 	Connection  string
-	Failed      bool      // a command was refused with a hard code
-	Barred      ReportSet // the broker reports that its user may not read
-	FirstID     uint64    // its id before its vhost first moved; 0 if that has not moved
-	terms                 // only for a named session
+	Failed      bool           // a command was refused with a hard code
+	Barred      ReportSet      // the broker reports that its user may not read
+	FirstID     uint64         // its id before its vhost first moved; 0 if that has not moved
+	Protocol    entry.Protocol // of its last connection; 0 for both versions of AMQP
+	terms                      // only for a named session
 	client
 }
 

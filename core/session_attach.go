@@ -43,6 +43,7 @@ func (m *Machine) applyAttach(full *entry.AttachOwned) {
 	} else {
 		s = m.newSession(v, s, full)
 	}
+	s.Protocol = 0
 	s.setClient(c)
 	m.counts.Attached++
 	s.counters().SessionsOpened++

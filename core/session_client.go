@@ -22,7 +22,8 @@ type client struct {
 // codeClient codes the optional end of a session's row. It writes nothing if those fields are all
 // zero, which keeps the format of feature level 2.
 func (s *sessionRow) codeClient(c *rowCoder) {
-	if c.encoding && s.client == (client{}) && s.Owner == "" && s.Barred == 0 && s.FirstID == 0 || !c.encoding && len(c.buf) == 0 {
+	later := s.FirstID != 0 || s.Protocol != 0
+	if c.encoding && s.client == (client{}) && s.Owner == "" && s.Barred == 0 && !later || !c.encoding && len(c.buf) == 0 {
 		return
 	}
 	if c.encoding && s.Key != "" && !s.Crashed {
@@ -31,14 +32,17 @@ func (s *sessionRow) codeClient(c *rowCoder) {
 	c.str(&s.ClientID)
 	c.boolean(&s.Sole)
 	c.u64(&s.Parent)
-	if c.tail(s.Owner != "" || s.Barred != 0 || s.FirstID != 0) {
+	if c.tail(s.Owner != "" || s.Barred != 0 || later) {
 		c.str(&s.Owner)
 	}
-	if c.tail(s.Barred != 0 || s.FirstID != 0) {
+	if c.tail(s.Barred != 0 || later) {
 		c.u8((*uint8)(&s.Barred))
 	}
-	if c.tail(s.FirstID != 0) {
+	if c.tail(later) {
 		c.u64(&s.FirstID)
+	}
+	if c.tail(s.Protocol != 0) {
+		c.u8((*uint8)(&s.Protocol))
 	}
 }
 

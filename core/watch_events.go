@@ -189,10 +189,11 @@ func (m *Machine) reportConsumer(c *consumer) {
 		"prefetch_count", int64(c.Limit), "arguments", c.Arguments)...)
 }
 
-// hasChannelEvents reports whether the session is a connection of AMQP 0-9-1. As in RabbitMQ, the
-// HTTP API and AMQP 1.0 have no channel events.
+// hasChannelEvents reports whether the session is a connection of AMQP 0-9-1 or STOMP. As in
+// RabbitMQ, the HTTP API, MQTT and AMQP 1.0 have no channel events.
 func (s *session) hasChannelEvents() bool {
-	return s.client == client{} && strings.Contains(s.Connection, " -> ")
+	p := s.protocol()
+	return (p == entry.ProtocolAMQP091 || p == entry.ProtocolSTOMP) && strings.Contains(s.Connection, " -> ")
 }
 
 func (m *Machine) reportChannelOpened(h *channel) {

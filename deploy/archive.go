@@ -40,6 +40,7 @@ func (r *release) archive(b build) error {
 	if b.os == "linux" {
 		for _, name := range []string{
 			program + ".yaml", program + ".service", "compose.yaml", "compose.standby.yaml", "compose.witness.yaml",
+			"compose.protocols.yaml",
 		} {
 			entries = append(entries, entry{name: folder + "/" + name, path: "files/" + name, mode: 0o644})
 		}

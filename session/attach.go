@@ -153,7 +153,7 @@ func (b *Broker) attach(ctx context.Context, a Attach, e Endpoint, client bool) 
 		if client {
 			s.allowRelaxed(&a)
 		}
-		if !client || !g.attachEarly(full, s) {
+		if !client || a.Protocol != 0 || !g.attachEarly(full, s) {
 			err = g.attach(ctx, full, s)
 		}
 	}
@@ -170,6 +170,7 @@ func (b *Broker) attach(ctx context.Context, a Attach, e Endpoint, client bool) 
 		return nil, markNamed(err, cmd.Key != "")
 	}
 	attached = true
+	s.setProtocol(a.Protocol)
 	b.Stats.Attached.Add(1)
 	return s, nil
 }

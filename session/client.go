@@ -54,3 +54,14 @@ func encodeAttach(x *entry.AttachOwned) []byte {
 	}
 	return entry.Append(nil, &x.Attach)
 }
+
+// setProtocol tells the state machine the protocol of an MQTT or STOMP client, with the session's
+// next flush. Below feature level 4, the client's traffic is counted as AMQP.
+func (s *Session) setProtocol(p entry.Protocol) {
+	if p == 0 || s.level == nil {
+		return
+	}
+	if level, _ := s.level(s.home.Group); level >= entry.LevelReports {
+		s.appendCommand(&entry.SetProtocol{Protocol: p})
+	}
+}

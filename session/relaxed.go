@@ -63,7 +63,8 @@ func isPromise(cmd entry.Command) bool {
 	case *entry.ExchangeDeclare:
 		return x.Durable && !x.Passive
 	case *entry.ChannelOpen, *entry.ChannelClose, *entry.ConfirmSelect, *entry.Qos, *entry.TxSelect, *entry.TxRollback,
-		*entry.Consume, *entry.Cancel, *entry.Credit, *entry.Get, *entry.Browse, *entry.Modify, *entry.Recover, *entry.Detach:
+		*entry.Consume, *entry.Cancel, *entry.Credit, *entry.Get, *entry.Browse, *entry.Modify, *entry.Recover, *entry.Detach,
+		*entry.SetProtocol:
 		return false
 	}
 	return true

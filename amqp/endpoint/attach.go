@@ -93,6 +93,7 @@ func (c *Conn) Join(a session.Attach, e session.Endpoint) (Session, error) {
 func (c *Conn) Attach(a session.Attach, about Info) (Session, error) {
 	ctx, cancel := context.WithDeadline(context.Background(), c.due)
 	defer cancel()
+	c.readers.protocol = a.Protocol
 	e := c.endpointFor(&a)
 	s, err := c.attachTo(ctx, a, e)
 	if err != nil {

@@ -8,7 +8,6 @@ import (
 	"encoding/base64"
 	"log/slog"
 	"net"
-	"sync/atomic"
 	"time"
 
 	"github.com/understudy-mq/understudy/core"
@@ -161,8 +160,6 @@ type Options struct {
 
 	MQTT  *MQTTOptions  // nil means DefaultMQTT
 	STOMP *STOMPOptions // nil means DefaultSTOMP
-	// DroppedQoS0 counts the MQTT messages that were dropped because their subscriber did not read.
-	DroppedQoS0 *atomic.Uint64
 }
 
 // EnsureDefaults sets zero fields to their defaults.
@@ -177,7 +174,6 @@ func (o *Options) EnsureDefaults() {
 	o.Platform = cmp.Or(o.Platform, "Go")
 	o.MQTT = cmp.Or(o.MQTT, DefaultMQTT())
 	o.STOMP = cmp.Or(o.STOMP, DefaultSTOMP())
-	o.DroppedQoS0 = cmp.Or(o.DroppedQoS0, &atomic.Uint64{})
 	if o.secrets == nil {
 		o.secrets = make(chan struct{}, secretsAtOnce)
 	}

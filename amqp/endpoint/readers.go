@@ -1,6 +1,7 @@
 package endpoint
 
 import (
+	"cmp"
 	"container/list"
 	"errors"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/internal/limits"
 	"github.com/understudy-mq/understudy/session"
@@ -43,10 +45,11 @@ type Readers struct {
 	// before its first stream consumer starts.
 	lineage func(stream uint64) (core.Lineage, bool)
 
-	named  map[readerKey]*reader
-	turns  turns
-	events []session.Event
-	counts *StreamCounts // may be nil
+	named    map[readerKey]*reader
+	turns    turns
+	events   []session.Event
+	counts   *StreamCounts  // may be nil
+	protocol entry.Protocol // as in session.Attach
 
 	mu       sync.Mutex // guards the following fields, and the readers' credit and progress
 	channels map[uint16]*streamChannel
@@ -149,7 +152,7 @@ func (r *Readers) Change(e *session.Event, s Session, sent uint64, to Taker) {
 	r.turns.add(x)
 	r.some.Store(true)
 	if r.channels == nil {
-		r.counters = r.counts.of(to != nil)
+		r.counters = r.counts.of(cmp.Or(r.protocol, amqpVersion(to != nil)))
 		r.channels = map[uint16]*streamChannel{}
 		r.named = map[readerKey]*reader{}
 	}

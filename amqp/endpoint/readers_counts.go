@@ -4,32 +4,40 @@ import (
 	"sync/atomic"
 
 	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/entry"
 )
 
 // StreamCounts counts the deliveries from streams, which bypass the state machine and its counters.
 // It is safe for concurrent use.
 type StreamCounts struct {
-	v091, v10 streamCounters
+	byProtocol [entry.Protocols]streamCounters
 }
 
 type streamCounters struct{ delivered, deliveredNoAck, settled atomic.Uint64 }
 
 // of returns a protocol's counters. If s is nil, they are new ones that nothing reads.
-func (s *StreamCounts) of(amqp10 bool) *streamCounters {
-	switch {
-	case s == nil:
+func (s *StreamCounts) of(p entry.Protocol) *streamCounters {
+	if s == nil {
 		return &streamCounters{}
-	case amqp10:
-		return &s.v10
 	}
-	return &s.v091
+	return &s.byProtocol[p]
 }
 
-// Traffic returns the counts of AMQP 1.0 or 0-9-1. Every settlement counts as an acknowledgement,
+func amqpVersion(amqp10 bool) entry.Protocol {
+	if amqp10 {
+		return entry.ProtocolAMQP10
+	}
+	return entry.ProtocolAMQP091
+}
+
+// Traffic returns the counts of AMQP 1.0 or 0-9-1.
+func (s *StreamCounts) Traffic(amqp10 bool) *core.Traffic { return s.TrafficOf(amqpVersion(amqp10)) }
+
+// TrafficOf returns the counts of a protocol. Every settlement counts as an acknowledgement,
 // because a stream treats all alike.
-func (s *StreamCounts) Traffic(amqp10 bool) *core.Traffic {
-	c := s.of(amqp10)
-	t := &core.Traffic{AMQP10: amqp10}
+func (s *StreamCounts) TrafficOf(p entry.Protocol) *core.Traffic {
+	c := s.of(p)
+	t := &core.Traffic{Protocol: p, AMQP10: p == entry.ProtocolAMQP10}
 	t.Delivered = c.delivered.Load()
 	t.DeliveredNoAck = c.deliveredNoAck.Load()
 	t.Acknowledged = c.settled.Load()

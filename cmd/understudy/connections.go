@@ -43,15 +43,18 @@ func showConsumers(c *client, vhost string, args []string) error {
 		func(x api.Consumer) bool { return x.ConsumerTag == args[0] })
 }
 
-// clientName returns the name that a client gave itself: its connection name or its container ID.
-func clientName(x api.Connection) string { return cmp.Or(x.UserProvidedName, x.ContainerID) }
+// clientName returns the name that a client gave itself: its connection name, container ID or
+// client ID.
+func clientName(x api.Connection) string {
+	return cmp.Or(x.UserProvidedName, x.ContainerID, x.ClientID)
+}
 
 // clientNames returns a function from a connection to the table cell with its client's name. The
 // first call queries the node. If that fails the cells are "?", and the listing is still printed.
 func (c *client) clientNames() func(connection string) string {
 	names := sync.OnceValues(func() (map[string]string, error) {
 		var all []api.Connection
-		err := c.Fetch("/api/connections?columns=name,user_provided_name,container_id", &all)
+		err := c.Fetch("/api/connections?columns=name,user_provided_name,container_id,client_id", &all)
 		names := make(map[string]string, len(all))
 		for _, x := range all {
 			names[x.Name] = clientName(x)

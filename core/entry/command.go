@@ -398,6 +398,7 @@ var makers = [256]func() Command{
 	KindRelax:                func() Command { return new(Relax) },
 	KindConsumerTimeout:      func() Command { return new(ConsumerTimeout) },
 	KindBar:                  func() Command { return new(Bar) },
+	KindSetProtocol:          func() Command { return new(SetProtocol) },
 	KindAttachEarly:          func() Command { return new(AttachEarly) },
 	KindAnsweredEarly:        func() Command { return new(AnsweredEarly) },
 	KindBarrier:              func() Command { return new(Barrier) },

@@ -26,7 +26,7 @@ func known() []Kind {
 		{KindCredit, KindProgress + 1},
 		{KindMove, KindQueuePause + 1},
 		{KindVhostParameter, KindVhostParameter + 1},
-		{KindBrowse, KindBar + 1},
+		{KindBrowse, KindSetProtocol + 1},
 		{KindAttachEarly, kindEarlyEnd},
 		{KindFragmentedPut, kindFragmentsEnd},
 		{KindPullOffer, kindPullEnd},

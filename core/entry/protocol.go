@@ -13,3 +13,21 @@ const (
 	ProtocolSTOMP
 	Protocols
 )
+
+// KindSetProtocol is of feature level 4.
+const KindSetProtocol = KindBar + 1
+
+// SetProtocol names the protocol of a session's current connection, if that is not AMQP. It has no
+// reply.
+type SetProtocol struct {
+	Ref
+	Protocol Protocol
+}
+
+// Kind implements Command.
+func (*SetProtocol) Kind() Kind { return KindSetProtocol }
+
+func (x *SetProtocol) code(c *coder) {
+	x.Ref.code(c)
+	c.u8((*uint8)(&x.Protocol))
+}

@@ -40,7 +40,7 @@ tls:
 networkPolicy:
   enabled: true
   metricsFrom: [] # more peers, such as [{namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: monitoring}}}]
-  clientsFrom: [] # the peers that may use the AMQP, admin and link ports; empty allows all
+  clientsFrom: [] # the peers that may use the client, admin and link ports; empty allows all
   extraPorts: [] # more ports for those peers, if the settings move a listener
 
 # The metrics port exposes all queue names without a password. The Service RELEASE-nodes always has it.
@@ -75,6 +75,8 @@ extraSecrets: {}
 #   settings: {memory-high: 50%, max-message-bytes: 64MiB, log-format: json}
 # With tls.clientSecret, these settings admit only TLS clients with a certificate from the Secret's ca.crt:
 #   settings: {amqp: "off", tls-ca: /etc/understudy/client/ca.crt, tls-require-client-cert: true}
+# These settings turn on MQTT and STOMP, and add their ports to the Services and the NetworkPolicy:
+#   settings: {mqtt: "on", web-stomp: "on"}
 # The ports of extra-listeners need networkPolicy.extraPorts and a Service of your own.
 settings: {}
 

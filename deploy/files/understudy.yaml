@@ -17,6 +17,10 @@ admin: 127.0.0.1:15672
 # peer: 10.0.0.1:7400
 # cluster: 1=10.0.0.1:7400,2=10.0.0.2:7400,3=10.0.0.3:7400
 
+# MQTT and STOMP are off unless they have an address:
+# mqtt: 127.0.0.1:1883
+# stomp: 127.0.0.1:61613
+
 # To check passwords at an LDAP directory, set these and the global parameter ldap. The group
 # understudy must be able to read the files.
 # ldap-servers: [ldaps://10.0.0.5, ldaps://10.0.0.6]

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"slices"
@@ -75,7 +76,7 @@ func (h *Handler) connections(w http.ResponseWriter, r *http.Request) {
 	if _, ok := h.inVhost(w, r); ok {
 		rows := slices.DeleteFunc(h.clients(r), func(c api.Connection) bool { return !of(r, c.User, c.Vhost) })
 		list(w, r, rows, func(c api.Connection) string { return c.Name }, func(c api.Connection) string { return c.UserProvidedName },
-			func(c api.Connection) string { return c.ContainerID }, func(c api.Connection) string { return c.User })
+			func(c api.Connection) string { return cmp.Or(c.ContainerID, c.ClientID) }, func(c api.Connection) string { return c.User })
 	}
 }
 

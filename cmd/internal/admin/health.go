@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"net/http"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -149,8 +150,20 @@ func (h *Handler) checkPort(w http.ResponseWriter, r *http.Request) {
 	failed(w, api.Health{Reason: "No active listener", Missing: port, Ports: ports})
 }
 
-// protocolNames maps aliases to the protocol names that listeners have.
-var protocolNames = map[string]string{"amqp091": "amqp", "amqp0.9.1": "amqp", "amqp10": "amqp", "amqp1.0": "amqp", "amqps": "amqp/ssl"}
+// versionedProtocol matches a protocol's name with one of its versions, without dots and hyphens.
+var versionedProtocol = regexp.MustCompile(`^(amqp(091|10)|mqtt(31|310|311|5|50)|stomp1[012])$`)
+
+// listenerName returns the name that listeners have for a protocol, which may be given by an alias
+// such as mqtt3.1.1, amqps or web_stomp.
+func listenerName(asked string) string {
+	name := strings.ReplaceAll(strings.ToLower(asked), "_", "-")
+	if bare := strings.NewReplacer(".", "", "-", "").Replace(name); versionedProtocol.MatchString(bare) {
+		return strings.TrimRight(bare, "0123456789")
+	}
+	secured := strings.NewReplacer("/ssl", "s", "/tls", "s", "+ssl", "s", "+tls", "s")
+	p, _ := api.ClientPortOf(secured.Replace(name))
+	return cmp.Or(p.Name, name)
+}
 
 // checkProtocol passes if this node listens for each of the protocols, which commas separate.
 func (h *Handler) checkProtocol(w http.ResponseWriter, r *http.Request) {
@@ -159,7 +172,7 @@ func (h *Handler) checkProtocol(w http.ResponseWriter, r *http.Request) {
 		protocols = append(protocols, l.Protocol)
 	}
 	for asked := range strings.SplitSeq(r.PathValue("protocol"), ",") {
-		if name := cmp.Or(protocolNames[strings.ToLower(asked)], strings.ToLower(asked)); slices.Contains(protocols, name) {
+		if name := listenerName(asked); slices.Contains(protocols, name) {
 			found = append(found, name)
 		} else {
 			missing = append(missing, asked)

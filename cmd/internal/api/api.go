@@ -381,6 +381,7 @@ type Connection struct {
 	Name             string         `json:"name"`
 	UserProvidedName string         `json:"user_provided_name,omitempty"`
 	ContainerID      string         `json:"container_id,omitempty"` // AMQP 1.0 only
+	ClientID         string         `json:"client_id,omitempty"`    // MQTT's client id, or STOMP's session
 	Node             string         `json:"node"`
 	User             string         `json:"user"`
 	Owner            string         `json:"owner,omitempty"` // identifies an OAuth 2 or LDAP user

@@ -1,6 +1,9 @@
 package api
 
-import "slices"
+import (
+	"slices"
+	"strings"
+)
 
 // ClientPort is a kind of listener for messaging clients.
 type ClientPort struct {
@@ -35,4 +38,15 @@ func ClientPortOf(name string) (ClientPort, bool) {
 		return ClientPort{}, false
 	}
 	return ClientPorts[i], true
+}
+
+// ProtocolTerm returns a connection's protocol as RabbitMQ's events and tools print it, such as
+// {0,9,1} for "AMQP 0-9-1", and {'MQTT',{5,0}} for "MQTT 5-0".
+func ProtocolTerm(protocol string) string {
+	family := strings.TrimRight(protocol, " 0123456789.-")
+	version := strings.NewReplacer(" ", "", "-", ",", ".", ",").Replace(protocol[len(family):])
+	if family == "AMQP" {
+		return "{" + version + "}"
+	}
+	return "{'" + family + "',{" + version + "}}"
 }

@@ -33,6 +33,12 @@ var ceilings = map[string]int64{
 	"heartbeat-seconds": math.MaxUint16,
 
 	"consumer-timeout-seconds": 3650 * 24 * 3600,
+
+	"mqtt-prefetch":           math.MaxUint16,
+	"mqtt-session-expiry-max": math.MaxUint32,
+	"mqtt-connect-bytes-max":  FrameBytesMax,
+	"mqtt-packet-bytes-max":   MessageBytesMax,
+	"stomp-frame-bytes-max":   MessageBytesMax,
 }
 
 // Switch holds the parts of a RabbitMQ deployment that are not settings.

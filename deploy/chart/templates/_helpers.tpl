@@ -19,3 +19,15 @@ imagePullSecrets:
 {{- define "understudy.onlyTLS" -}}
 {{ if has (.Values.settings | default dict | dig "amqp" "on" | toString | lower) (list "off" "false" "no" "none" "") }}true{{ end }}
 {{- end }}
+
+{{/* A YAML map from each listener for MQTT or STOMP that the settings turn on to its port. */}}
+{{- define "understudy.protocolPorts" -}}
+{{- $usual := dict "mqtt" 1883 "mqtts" 8883 "web-mqtt" 15675 "web-mqtts" 15676 "stomp" 61613 "stomps" 61614 "web-stomp" 15674 "web-stomps" 15673 }}
+{{- range $key, $value := .Values.settings }}
+{{- $name := lower $key | replace "_" "-" }}
+{{- $text := $value | default "" | toString | lower }}
+{{- if and (hasKey $usual $name) (not (has $text (list "off" "false" "no" "none" ""))) }}
+{{ $name }}: {{ regexFind "[0-9]+$" $text | default (get $usual $name) }}
+{{- end }}
+{{- end }}
+{{- end }}

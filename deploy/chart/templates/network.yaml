@@ -17,7 +17,7 @@ spec:
             matchLabels: {app.kubernetes.io/name: understudy, app.kubernetes.io/instance: {{ $name }}}
     - ports: [{port: 15692}]
       from: {{ toJson (prepend ($policy.metricsFrom | default list) (dict "podSelector" dict)) }}
-    - ports: [{port: 5671}, {port: 5672}, {port: 7500}, {port: 15672}{{ range $policy.extraPorts }}, {port: {{ int . }}}{{ end }}]
+    - ports: [{port: 5671}, {port: 5672}, {port: 7500}, {port: 15672}{{ range include "understudy.protocolPorts" . | fromYaml }}, {port: {{ int . }}}{{ end }}{{ range $policy.extraPorts }}, {port: {{ int . }}}{{ end }}]
       {{- with $policy.clientsFrom }}
       from: {{ toJson . }}
       {{- end }}

@@ -228,6 +228,9 @@ spec:
     {{- if .Values.tls.clientSecret }}
     - {name: amqps, port: 5671}
     {{- end }}
+    {{- range $listener, $port := include "understudy.protocolPorts" . | fromYaml }}
+    - {name: {{ $listener }}, port: {{ int $port }}}
+    {{- end }}
     - {name: admin, port: 15672}
     {{- if .Values.metricsOnClientService }}
     - {name: metrics, port: 15692}
@@ -247,5 +250,8 @@ spec:
     {{- end }}
     {{- if .Values.tls.clientSecret }}
     - {name: amqps, port: 5671}
+    {{- end }}
+    {{- range $listener, $port := include "understudy.protocolPorts" . | fromYaml }}
+    - {name: {{ $listener }}, port: {{ int $port }}}
     {{- end }}
 {{- end }}

@@ -26,6 +26,7 @@ func (c *Cluster) ownConnections() []api.Connection {
 			Name:                   x.Name,
 			UserProvidedName:       x.Title,
 			ContainerID:            x.Container,
+			ClientID:               x.ClientID,
 			Node:                   c.Name(),
 			User:                   x.User,
 			Vhost:                  x.Vhost,

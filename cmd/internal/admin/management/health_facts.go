@@ -3,6 +3,7 @@ package management
 import (
 	"context"
 	"encoding/json"
+	"net"
 	"slices"
 	"sync"
 	"time"
@@ -46,6 +47,7 @@ func (h *Health) facts() *health.Facts {
 	process := telemetry.ReadProcess(h.o.Config.Data)
 	f := &health.Facts{
 		Cluster: h.clusterFacts(), Placement: h.placementFacts(), Link: h.o.Link.Facts(), Clocks: h.clocks(), Port: h.peerPort(),
+		PlainPorts:   plainClientPorts(h.o.Node.Listeners()),
 		Memory:       health.Resource{Alarm: alarms.Memory, Bytes: process.ResidentBytes, Limit: int64(alarms.MemoryLimitBytes)},
 		Disk:         health.Resource{Alarm: alarms.Disk, Bytes: process.DiskFreeBytes, Limit: int64(alarms.DiskLimitBytes)},
 		Certificates: certificates(&h.o.Config), Guest: h.hasGuest(), Accepted: h.acceptedWarnings(),
@@ -132,6 +134,22 @@ func (h *Health) peerPort() health.PeerPort {
 		}
 	}
 	return port
+}
+
+// plainClientPorts returns the settings of the listeners that other hosts can use without TLS,
+// unless AMQP has such a listener too, or none with TLS.
+func plainClientPorts(listeners []api.Listener) (settings []string) {
+	secured := false
+	for _, l := range listeners {
+		secured = secured || l.Protocol == ProtocolAMQPS
+		if p, ok := api.ClientPortOf(l.Protocol); ok && !p.TLS && !net.ParseIP(l.IPAddress).IsLoopback() {
+			settings = append(settings, p.Setting)
+		}
+	}
+	if !secured || slices.Contains(settings, "amqp") {
+		return nil
+	}
+	return settings
 }
 
 func (h *Health) acceptedWarnings() (ids []string) {

@@ -5,9 +5,11 @@ import (
 	"slices"
 	"time"
 
+	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/telemetry"
 	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/replication"
 )
 
@@ -62,9 +64,10 @@ func (c *Cluster) messages() telemetry.Messages {
 	}
 	c.tally.seen = seen
 	out := c.tally.sum
-	for _, amqp10 := range []bool{false, true} {
-		out.AddTraffic(c.clients.Streams().Traffic(amqp10), &core.Traffic{})
+	for p := range entry.Protocols {
+		out.AddTraffic(c.clients.Streams().TrafficOf(p), &core.Traffic{})
 	}
+	out.Plugins = api.ListenerPlugins(c.Listeners())
 	out.SessionsAttached = c.broker.Stats.Attached.Load()
 	return out
 }

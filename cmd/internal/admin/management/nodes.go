@@ -108,7 +108,7 @@ func (c *Cluster) ownRow() api.Node {
 			{Name: "rabbit", Description: "RabbitMQ, as far as clients see it", Version: api.CompatibleVersion},
 			{Name: api.Product, Description: "Understudy", Version: c.o.Version},
 		},
-		EnabledPlugins:  plugins,
+		EnabledPlugins:  slices.Concat(plugins, api.ListenerPlugins(c.Listeners())),
 		RabbitMQVersion: api.CompatibleVersion,
 		DBDir:           c.cfg.Data,
 		NotReady:        notReady,
@@ -138,7 +138,8 @@ func (c *Cluster) Certificates() []api.Expiring { return certificates(&c.cfg) }
 func certificates(cfg *config.Config) []api.Expiring {
 	rows := []api.Expiring{}
 	for _, x := range []struct{ listener, file string }{
-		{ProtocolAMQPS, cfg.TLSCert}, {"https", cfg.AdminTLSCert}, {ProtocolClustering, cfg.PeerTLSCert}, {"link", cfg.LinkTLSCert},
+		{firstSecured(cfg, false), cfg.TLSCert}, {firstSecured(cfg, true), cfg.WebTLSCert},
+		{"https", cfg.AdminTLSCert}, {ProtocolClustering, cfg.PeerTLSCert}, {"link", cfg.LinkTLSCert},
 		{"witness", cfg.WitnessTLSCert}, {"ldap", cfg.LDAPTLSCert}, {"auth-http", cfg.AuthHTTPTLSCert},
 	} {
 		if x.file == "" {
@@ -154,4 +155,15 @@ func certificates(cfg *config.Config) []api.Expiring {
 		rows = append(rows, row)
 	}
 	return rows
+}
+
+// firstSecured returns the name of the first listener that presents --tls-cert, or, if web is set,
+// --web-tls-cert.
+func firstSecured(cfg *config.Config, web bool) string {
+	for _, p := range api.ClientPorts {
+		if p.TLS && cfg.Address(p) != "" && cfg.UsesWebCertificate(p) == web {
+			return p.Name
+		}
+	}
+	return ProtocolAMQPS
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/telemetry"
 	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/entry"
 )
 
 // tally accumulates the increases of the state machines' counters, so that no metric decreases
@@ -25,10 +26,10 @@ type tally struct {
 
 // source identifies the counters of one node's clients of one protocol in one vhost of one group.
 type source struct {
-	group  uint64
-	vhost  string
-	node   uint64
-	amqp10 bool
+	group    uint64
+	vhost    string
+	node     uint64
+	protocol entry.Protocol
 }
 
 type counted struct {
@@ -49,7 +50,7 @@ func (t *tally) vhost(
 	}
 	for i := range traffic {
 		now := &traffic[i]
-		key := source{at.group, at.vhost, now.Node, now.AMQP10}
+		key := source{at.group, at.vhost, now.Node, now.Protocol}
 		if earlier := t.seen[key].traffic; reports(now.Node) && (earlier == nil || *earlier != *now) {
 			t.sum.AddTraffic(now, cmp.Or(earlier, &core.Traffic{}))
 		}

@@ -259,6 +259,7 @@ declare namespace api {
     name: string;
     user_provided_name?: string;
     container_id?: string;
+    client_id?: string;
     node: string;
     user: string;
     owner?: string;

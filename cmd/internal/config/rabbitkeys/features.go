@@ -58,9 +58,10 @@ func (t *translator) logs() {
 }
 
 func (t *translator) plugins() {
+	known := slices.Concat(api.BuiltInPlugins, api.ProtocolPlugins)
 	for _, e := range t.entries.Below(rabbitfile.Plugin) {
 		name := strings.TrimPrefix(e.Key, rabbitfile.Plugin)
-		if !t.used[e.Key] && !slices.Contains(api.BuiltInPlugins, name) && !strings.HasSuffix(name, "prometheus") {
+		if !t.used[e.Key] && !slices.Contains(known, name) && !strings.HasSuffix(name, "prometheus") {
 			t.report(problem, e, "there is no such plugin: check that nothing depends on it, and disable it")
 		}
 		t.used[e.Key] = true

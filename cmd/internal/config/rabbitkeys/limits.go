@@ -41,19 +41,17 @@ func (t *translator) capped(setting string, value float64, from entry) {
 
 func (t *translator) limits() {
 	t.carry("connections-max", "connection_max", "ranch_connection_max")
-	for _, x := range []struct {
-		key, setting string
-		parse        func(entry) float64
-	}{
-		{"heartbeat", "heartbeat-seconds", t.number},
-		{"channel_max", "channel-max", t.number},
-		{"frame_max", "frame-max", t.size},
-		{"max_message_size", "max-message-bytes", t.size},
-		{"consumer_timeout", "consumer-timeout-seconds", t.timeoutSeconds},
-	} {
-		if e := t.get(x.key); isSet(e) {
-			t.capped(x.setting, x.parse(e), e)
-		}
+	t.carryNumber("heartbeat-seconds", "heartbeat", t.number)
+	t.carryNumber("channel-max", "channel_max", t.number)
+	t.carryNumber("frame-max", "frame_max", t.size)
+	t.carryNumber("max-message-bytes", "max_message_size", t.size)
+	t.carryNumber("consumer-timeout-seconds", "consumer_timeout", t.timeoutSeconds)
+}
+
+// carryNumber gives a setting the parsed value of a key, up to the setting's highest value.
+func (t *translator) carryNumber(setting, key string, parse func(entry) float64) {
+	if e := t.get(key); isSet(e) {
+		t.capped(setting, parse(e), e)
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/text/rabbitfile"
 )
 
@@ -31,7 +32,11 @@ func (t *translator) amqpListeners() {
 		t.set("amqp", address(host.Value, cmp.Or(port.Value, "5672")), cmp.Or(port, host))
 	}
 	t.listenerList("amqps", "listeners.ssl")
-	if e := t.get("proxy_protocol"); t.isOn(e) && t.Own["proxy-protocol-from"] == "" {
+	t.proxyProtocol("proxy_protocol")
+}
+
+func (t *translator) proxyProtocol(key string) {
+	if e := t.get(key); t.isOn(e) && t.Own["proxy-protocol-from"] == "" {
 		t.report(blocker, e, "PROXY headers are accepted only from known addresses: set proxy-protocol-from to those of the load balancers")
 	}
 }
@@ -58,7 +63,7 @@ func (t *translator) listenerList(setting, key string) bool {
 }
 
 func (t *translator) clientTLS() {
-	if t.value("amqps") == "" {
+	if !slices.ContainsFunc(api.ClientPorts, t.usesClientTLS) {
 		return
 	}
 	t.certificate("tls", "ssl_options")

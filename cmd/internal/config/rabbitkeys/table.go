@@ -28,7 +28,7 @@ type row struct {
 }
 
 // tlsSections are the prefixes of the TLS options of RabbitMQ's listeners.
-const tlsSections = "{ssl_options,management.ssl,management.listener.ssl_opts}"
+const tlsSections = "{ssl_options,management.ssl,management.listener.ssl_opts,web_mqtt.ssl,web_stomp.ssl}"
 
 // table has the outcome of every key. The first row that matches counts. The functions in steps
 // translate the keys that are applied.
@@ -72,6 +72,36 @@ var table = []row{
 	{ignored, "tcp_listen_options* num_acceptors.* socket_writer.* initial_frame_max " +
 		"{management,prometheus}.*.{backlog,compress,*_timeout,max_keepalive}", "tuning of Erlang's sockets"},
 
+	// MQTT and STOMP. The keys of a plugin that is off have no effect.
+	{ignored, "*{mqtt,stomp}.{proxy_protocol,sparkplug,use_http_auth,ws_opts.compress,ssl.fail_if_no_peer_cert}=false " +
+		"web_*.ssl.verify=verify_none web_*.{max_connections,ws_opts.max_frame_size}=infinity",
+		"Understudy behaves this way without a setting"},
+	{applied, "plugin.rabbitmq_{mqtt,stomp} {mqtt,stomp}.listeners.{tcp,ssl}{,.*}",
+		"`mqtt`, `mqtts`, `stomp`, `stomps`, `extra-listeners`"},
+	{applied, "plugin.rabbitmq_web_{mqtt,stomp} web_{mqtt,stomp}.{tcp,ssl}{,.listener,.ip,.port} web_stomp.port",
+		"`web-mqtt`, `web-mqtts`, `web-stomp`, `web-stomps`; `web-origins` allows all pages, as RabbitMQ does"},
+	{applied, "web_{mqtt,stomp}.{ssl.certfile,ssl.keyfile,ws_path} web_stomp.ws_frame",
+		"`web-tls-cert`, `web-tls-key`, `web-mqtt-path`, `web-stomp-path`, `web-stomp-frames`"},
+	{applied, "{,web_}{mqtt,stomp}.proxy_protocol", "a blocker unless `proxy-protocol-from` names the load balancers"},
+	{applied, "mqtt.{allow_anonymous,ignore_colons_in_username,disconnect_on_unauthorized} " +
+		"{mqtt,stomp}.{default_user,default_pass,ssl_cert_login,login_timeout}", "the `mqtt-` and `stomp-` settings for logins"},
+	{applied, "mqtt.{vhost,exchange,prefetch,durable_queue_type,topic_alias_maximum} mqtt.max_packet_size_{,un}authenticated " +
+		"mqtt.max_session_expiry_interval_seconds", "the other `mqtt-` settings"},
+	{applied, "stomp.default_{vhost,topic_exchange,nack_requeue} stomp.{implicit_connect,hide_server_info,trailing_lf,max_frame_size}",
+		"the other `stomp-` settings"},
+	{blocker, "mqtt.subscription_ttl", "RabbitMQ 4 refuses this key too: use mqtt.max_session_expiry_interval_seconds"},
+	{blocker, "mqtt.ssl_cert_{client_id_from,login_san_*}",
+		"client ids are not compared with certificates: use {username} in topic permissions"},
+	{blocker, "mqtt.sparkplug", "Sparkplug's topics get no special routing keys: adapt the AMQP bindings and topic permissions"},
+	{blocker, "web_stomp.use_http_auth", "HTTP credentials are ignored: send login and passcode in the CONNECT frame"},
+	{problem, "mqtt.retained_message_store=*noop", "retained messages are always stored: let the publishers clear the retain flag"},
+	{problem, "web_{mqtt,stomp}.max_connections", "all listeners share one limit: set `connections-max`"},
+	{problem, "web_{mqtt,stomp}.ws_opts.max_frame_size", "set `mqtt-packet-bytes-max` or `stomp-frame-bytes-max` instead"},
+	{problem, "web_{mqtt,stomp}.ws_opts.compress", "WebSocket messages are not compressed: remove the key"},
+	{ignored, "web_{mqtt,stomp}.ws_opts{,.idle_timeout}", "MQTT's keep alive and STOMP's heart-beats find idle connections"},
+	{ignored, "{,web_}{mqtt,stomp}.{num_acceptors.*,tcp_listen_options*,*.backlog,cowboy_opts*,use_file_handle_cache} " +
+		"mqtt.{retained_message_store*,mailbox_soft_limit}", "tuning of RabbitMQ's plugins"},
+
 	// Users and logins.
 	{applied, "default_{user,pass,vhost} RABBITMQ_DEFAULT_{USER,PASS,PASS_FILE,VHOST}",
 		"`default-user`, `default-pass`, `default-pass-file`, `default-vhost`"},
@@ -85,8 +115,8 @@ var table = []row{
 	{blocker, "http_dispatch.auth_backends.*", "the HTTP API uses the same backends as AMQP: list them in auth_backends"},
 	{blocker, "credential_validator.*", "new passwords are not checked against rules: check them before they are set, or use LDAP or OAuth 2"},
 	{blocker, "default_users.*", "new vhosts get no users: put the users and their permissions into the definitions"},
-	{problem, "anonymous_login_{user,pass}=none", "ANONYMOUS works wherever guest can log in with the password guest: delete that user"},
-	{blocker, "anonymous_login_{user,pass}", "ANONYMOUS always logs in as guest: give the clients a name and a password"},
+	{applied, "anonymous_login_{user,pass}",
+		"`mqtt-anonymous-user`, `mqtt-anonymous-pass`; also a problem, or without MQTT a blocker, because AMQP's ANONYMOUS is always guest"},
 	{blocker, "management.restrictions.operator_policy_changes.disabled",
 		"administrators can always change operator policies: give other users the tag policymaker instead"},
 	{ignored, "password_hashing_module=*sha256 credentials_obfuscation.*", "Understudy protects passwords in its own way"},
@@ -152,10 +182,6 @@ var table = []row{
 		"enable_queue_totals,db_cache_multiplier,delegate_count,require_auth_for_api_reference}", "tuning of RabbitMQ's management plugin"},
 
 	// Plugins. Those in api.BuiltInPlugins are always on.
-	{blocker, "plugin.rabbitmq_{,web_}mqtt*", "there is no MQTT: move its clients to AMQP, and disable the plugin"},
-	{problem, "{,web_}mqtt.*", "there is no MQTT: remove the key"},
-	{blocker, "plugin.rabbitmq_{,web_}stomp*", "there is no STOMP: move its clients to AMQP, and disable the plugin"},
-	{problem, "{,web_}stomp.*", "there is no STOMP: remove the key"},
 	{blocker, "plugin.rabbitmq_stream{,_management}", "there is no stream protocol: use streams over AMQP, and disable the plugin"},
 	{problem, "stream.*", "there is no stream protocol: remove the key"},
 	{problem, "tracing.*", "traces are not written to files: consume the firehose"},

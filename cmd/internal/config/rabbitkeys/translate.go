@@ -40,7 +40,7 @@ type Result struct {
 	UserPermissions  *api.Permission       // of the default user, without its name and vhost; nil for all
 	OnlyDefinedUsers bool                  // the users of the definitions replace the default user
 	External         bool                  // clients may log in with their certificates
-	OnlyTLS13        []string              // the listeners that refuse TLS 1.2, as "tls-cert" or "admin-tls-cert"
+	OnlyTLS13        []string              // the listeners that refuse TLS 1.2, by the setting of their certificate
 	ChainLength      int                   // the most certificates in an AMQP client's chain, with the root; 0 for any number
 	DataPlaces       []string              // the directories that variables name for RabbitMQ's data
 }
@@ -73,16 +73,21 @@ func (f Finding) Matches(pattern string) bool {
 type translator struct {
 	Result
 	Node
-	entries rabbitfile.Entries // those whose outcome is applied
-	used    map[string]bool
-	faults  []error
+	entries     rabbitfile.Entries // those whose outcome is applied
+	used        map[string]bool
+	pluginNames []string // as in enabled_plugins
+	faults      []error
 }
 
 // steps translate the keys that are applied. A key that no step uses, such as a certificate
 // without a TLS listener, is listed as ignored.
 var steps = []func(*translator){
 	(*translator).amqpListeners,
+	(*translator).frontEndListeners,
 	(*translator).clientTLS,
+	(*translator).anonymousUser,
+	(*translator).mqtt,
+	(*translator).stomp,
 	(*translator).adminListeners,
 	(*translator).metrics,
 	(*translator).defaultUser,
@@ -103,7 +108,13 @@ var steps = []func(*translator){
 func Translate(all rabbitfile.Entries, n Node) (*Result, error) {
 	t := &translator{Node: n, entries: rabbitfile.Entries{}, used: map[string]bool{}}
 	t.Settings = map[string]Setting{}
+	for _, e := range all.Below(rabbitfile.Plugin) {
+		t.pluginNames = append(t.pluginNames, strings.TrimPrefix(e.Key, rabbitfile.Plugin))
+	}
 	for _, e := range all.Below("") {
+		if section, _, _ := strings.Cut(e.Key, "."); t.isOff(section) {
+			continue
+		}
 		switch r := rowOf(e); r.outcome {
 		case applied:
 			t.entries[e.Key] = e

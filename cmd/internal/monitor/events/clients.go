@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/amqp/endpoint"
+	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/message"
 )
@@ -57,9 +58,8 @@ func (h *Hub) connection(c *endpoint.Info) message.Table {
 func socket(c *endpoint.Info) message.Table {
 	host, port := erlangAddress(c.Local)
 	peerHost, peerPort := erlangAddress(c.Peer)
-	version := strings.ReplaceAll(strings.TrimPrefix(c.Protocol, "AMQP "), "-", ",")
 	return table("host", host, "port", port, "peer_host", peerHost, "peer_port", peerPort,
-		"protocol", "{"+version+"}", "auth_mechanism", c.Mechanism, "ssl", c.TLS != nil)
+		"protocol", api.ProtocolTerm(c.Protocol), "auth_mechanism", c.Mechanism, "ssl", c.TLS != nil)
 }
 
 // security returns the event fields that describe a connection's TLS. state is nil for a plain

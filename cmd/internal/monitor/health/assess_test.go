@@ -231,6 +231,7 @@ var states = append(placementStates, []state{
 	}}},
 	{"guest", "users delete guest", changes{func(f *Facts) { f.Guest = true }}},
 	{"port-without-tls", "on understudy@1, understudy@2 and understudy@3", changes{openPort, on(2, openPort), on(3, openPort)}},
+	{"port-without-tls", "to off: mqtt", changes{func(f *Facts) { f.PlainPorts = []string{"mqtt"} }}},
 	{"port-without-tls", "--peer-tls-cert", changes{func(f *Facts) { f.Port.IP = "" }}},
 	{"not-encrypted", "understudy@1 still has unencrypted files",
 		changes{encrypted, on(2, encrypted), on(3, encrypted), func(f *Facts) { f.PlainBytes = 1 }}},

@@ -38,6 +38,7 @@ type Facts struct {
 	Certificates []api.Expiring
 	Unhonoured   []Unhonoured
 	Guest        bool              // the user guest has its default password, and this is not a trial node
+	PlainPorts   []string          // if AMQP requires TLS, the settings of the client ports that other hosts can use without TLS
 	PlainBytes   int64             // the size of the unencrypted files
 	KeyError     string            // why the configured encryption keys cannot be used
 	LoginProbes  map[string]string // identity.Status.Probes

@@ -89,7 +89,7 @@ func defaultUser(f *Facts) []api.Problem {
 func plainPort(f *Facts) []api.Problem {
 	ip, _ := netip.ParseAddr(f.Port.IP) // a host name counts as open
 	if f.Port.IP == "localhost" || ip.IsLoopback() || f.Port.TLS {
-		return nil
+		return plainClientPorts(f)
 	}
 	return []api.Problem{{
 		ID: api.ProblemPlainPort, Severity: api.Warning, Node: f.name(), What: "The peer port is open without TLS on " + f.name(),
@@ -136,4 +136,18 @@ func localOnly(address string) bool {
 	host, _, _ := net.SplitHostPort(address)
 	ip, _ := netip.ParseAddr(host)
 	return host == "" || host == "localhost" || ip.IsLoopback() || ip.IsUnspecified()
+}
+
+func plainClientPorts(f *Facts) []api.Problem {
+	if len(f.PlainPorts) == 0 {
+		return nil
+	}
+	return []api.Problem{{
+		ID:       api.ProblemPlainPort,
+		Severity: api.Warning,
+		Node:     f.name(),
+		What:     "A port for MQTT or STOMP is open without TLS on " + f.name(),
+		Why:      "AMQP clients must use TLS, but other clients can send the same passwords and messages unencrypted.",
+		Remedy:   "Move the clients to a TLS port, and set these settings to off: " + strings.Join(f.PlainPorts, ", ") + ".",
+	}}
 }

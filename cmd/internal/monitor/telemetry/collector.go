@@ -7,7 +7,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/entry"
 )
 
 // row is one metric that a scrape reads.
@@ -43,6 +43,7 @@ type collector struct {
 	ready    *prometheus.Desc
 	logins   []*prometheus.Desc // all, succeeded, failed
 	rows     []row
+	traffic  [entry.Protocols][]row
 	groups   []groupRow
 	process  []processRow
 }
@@ -66,7 +67,10 @@ func newCollector(id Identity, s Sources) *collector {
 		[]string{"rabbitmq_version", "product_name", "product_version"}, nil)
 	c.sizes = prometheus.NewDesc("rabbitmq_message_size_bytes", "Size of the bodies published.", []string{"protocol"}, nil)
 	c.ready = prometheus.NewDesc("understudy_ready", "1 if the node has a quorum and has caught up, also on a standby.", nil, nil)
-	c.rows = slices.Concat(totalRows(), clientRows(), messageRows(), sessionRows(), logRows(), alarmRows())
+	c.rows = slices.Concat(totalRows(), messageRows(), sessionRows(), logRows(), alarmRows())
+	for p := range entry.Protocols {
+		c.traffic[p] = protocolRows(p)
+	}
 	c.logins = []*prometheus.Desc{
 		prometheus.NewDesc("rabbitmq_auth_attempts_total", "Logins that this node has checked.", []string{"protocol"}, nil),
 		prometheus.NewDesc("rabbitmq_auth_attempts_succeeded_total", "Logins that this node has accepted.", []string{"protocol"}, nil),
@@ -86,7 +90,7 @@ func (c *collector) Describe(ch chan<- *prometheus.Desc) {
 	for _, d := range c.logins {
 		ch <- d
 	}
-	for _, r := range c.rows {
+	for _, r := range append(slices.Concat(c.traffic[:]...), c.rows...) {
 		ch <- r.desc
 	}
 	for _, r := range c.groups {
@@ -104,15 +108,19 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 	ch <- prometheus.MustNewConstMetric(c.build, prometheus.GaugeValue, 1, c.id.RabbitMQ, "Understudy", c.id.Version)
 	ch <- prometheus.MustNewConstMetric(c.ready, prometheus.GaugeValue, truth(c.sources.Ready()))
 	now := reading{c.sources.Messages(), c.sources.Totals(), c.sources.Sessions(), c.sources.Log(), c.sources.Alarms()}
-	for i, protocol := range protocols {
-		ch <- sizes(c.sizes, &now.messages.ByProtocol[i].Counters, protocol)
+	rows := slices.Clone(c.rows)
+	for p := range entry.Protocols {
+		if now.messages.shows(p) {
+			ch <- sizes(c.sizes, &now.messages.ByProtocol[p].Counters, protocols[p])
+			rows = append(rows, c.traffic[p]...)
+		}
 	}
 	for _, x := range c.sources.Logins() {
 		for i, n := range []uint64{x.All, x.Succeeded, x.Failed} {
 			ch <- prometheus.MustNewConstMetric(c.logins[i], prometheus.CounterValue, float64(n), x.Protocol)
 		}
 	}
-	for _, r := range c.rows {
+	for _, r := range rows {
 		ch <- prometheus.MustNewConstMetric(r.desc, r.kind, r.value(&now))
 	}
 	for _, g := range c.sources.Groups() {
@@ -159,21 +167,15 @@ func totalRows() []row {
 	}
 }
 
-// clientRows returns the numbers of publishers and consumers by protocol.
-func clientRows() []row {
-	gauge := func(name, help, protocol string, value func(core.Clients) int) row {
-		return row{prometheus.NewDesc("rabbitmq_global_"+name, help, nil, prometheus.Labels{"protocol": protocol}), prometheus.GaugeValue,
-			func(r *reading) float64 { return float64(value(r.totals.Clients)) }}
-	}
-	const (
-		publishers = "Open channels and links of this node's clients that have published."
-		consumers  = "Consumers of this node's clients."
-	)
+// clientRows returns the numbers of a protocol's publishers and consumers.
+func clientRows(p entry.Protocol) []row {
+	labels := prometheus.Labels{"protocol": protocols[p]}
 	return []row{
-		gauge("publishers", publishers, amqp091, func(c core.Clients) int { return c.Publishers - c.Publishers10 }),
-		gauge("publishers", publishers, amqp10, func(c core.Clients) int { return c.Publishers10 }),
-		gauge("consumers", consumers, amqp091, func(c core.Clients) int { return c.Consumers - c.Consumers10 }),
-		gauge("consumers", consumers, amqp10, func(c core.Clients) int { return c.Consumers10 }),
+		{prometheus.NewDesc("rabbitmq_global_publishers",
+			"Open channels and links of this node's clients that have published.", nil, labels),
+			prometheus.GaugeValue, func(r *reading) float64 { return float64(r.totals.Clients.PublishersOf[p]) }},
+		{prometheus.NewDesc("rabbitmq_global_consumers", "Consumers of this node's clients.", nil, labels),
+			prometheus.GaugeValue, func(r *reading) float64 { return float64(r.totals.Clients.ConsumersOf[p]) }},
 	}
 }
 

@@ -1,20 +1,17 @@
 package telemetry
 
 import (
+	"slices"
+
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/understudy-mq/understudy/core"
-)
-
-// The values of the label "protocol".
-const (
-	amqp091 = "amqp091"
-	amqp10  = "amqp10"
+	"github.com/understudy-mq/understudy/core/entry"
 )
 
 // RabbitMQ's label values, in the order in which Messages has their counters.
 var (
-	protocols  = [...]string{amqp091, amqp10}
+	protocols  = [entry.Protocols]string{"amqp091", "amqp10", "mqtt310", "mqtt311", "mqtt50", "stomp"}
 	queueTypes = [core.QueueKinds]string{"rabbit_classic_queue", "rabbit_quorum_queue", "rabbit_stream_queue", "rabbit_volatile_queue"}
 	strategies = [core.Strategies]string{"disabled", "at_most_once", "at_least_once"}
 )
@@ -22,11 +19,27 @@ var (
 // AddTraffic adds the increase between two readings of the same clients' counters.
 func (m *Messages) AddTraffic(now, earlier *core.Traffic) {
 	m.Counters.Add(new(now.Since(earlier.Counters)))
-	sum := &m.ByProtocol[0]
-	if now.AMQP10 {
-		sum = &m.ByProtocol[1]
+	m.ByProtocol[now.Protocol].AddIncrease(now, earlier)
+}
+
+// shows reports whether a protocol has series. MQTT and STOMP have none unless the node listens for
+// them, or reports the traffic of a proxy that does.
+func (m *Messages) shows(p entry.Protocol) bool {
+	switch {
+	case p <= entry.ProtocolAMQP10, m.ByProtocol[p] != core.Traffic{}:
+		return true
+	case p == entry.ProtocolSTOMP:
+		return slices.Contains(m.Plugins, "rabbitmq_stomp")
 	}
-	sum.AddIncrease(now, earlier)
+	return slices.Contains(m.Plugins, "rabbitmq_mqtt")
+}
+
+// copies returns the number of routed messages, counted once for each queue.
+func (m *Messages) copies() (sum uint64) {
+	for i := range m.ByProtocol {
+		sum += m.ByProtocol[i].Copies
+	}
+	return sum
 }
 
 // AddDeadLetters adds the increase between two readings of a vhost's dead letters.
@@ -39,18 +52,22 @@ func (m *Messages) AddDeadLetters(now, earlier *core.DeadLetters) {
 	m.Buried = m.DeadLetters.Forwarded()
 }
 
+const global = "rabbitmq_global_messages_"
+
+// protocolRows returns the series of one protocol's clients.
+func protocolRows(p entry.Protocol) []row {
+	rows := counterRows(global, publishRows, prometheus.Labels{"protocol": protocols[p]},
+		func(m *Messages) *core.Traffic { return &m.ByProtocol[p] })
+	for kind, queueType := range queueTypes {
+		rows = append(rows, counterRows(global, deliveryRows(), prometheus.Labels{"protocol": protocols[p], "queue_type": queueType},
+			func(m *Messages) *core.QueueCounters { return &m.ByProtocol[p].ByKind[kind] })...)
+	}
+	return append(rows, clientRows(p)...)
+}
+
 // messageRows are the counters that RabbitMQ's dashboards read, and some of ours.
 func messageRows() []row {
-	const global = "rabbitmq_global_messages_"
 	rows := counterRows("", churnRows, nil, func(m *Messages) *Messages { return m })
-	for i, protocol := range protocols {
-		rows = append(rows, counterRows(global, publishRows, prometheus.Labels{"protocol": protocol},
-			func(m *Messages) *core.Traffic { return &m.ByProtocol[i] })...)
-		for kind, queueType := range queueTypes {
-			rows = append(rows, counterRows(global, deliveryRows(), prometheus.Labels{"protocol": protocol, "queue_type": queueType},
-				func(m *Messages) *core.QueueCounters { return &m.ByProtocol[i].ByKind[kind] })...)
-		}
-	}
 	for kind, queueType := range queueTypes {
 		for i, strategy := range strategies {
 			labels := prometheus.Labels{"queue_type": queueType, "dead_letter_strategy": strategy}

@@ -30,6 +30,7 @@ type Messages struct {
 	ByProtocol       [len(protocols)]core.Traffic
 	DeadLetters      core.DeadLetters
 	SessionsAttached uint64
+	Plugins          []string // the api.ListenerPlugins of the node
 }
 
 // Totals are what a node holds now. Queues, messages and consumers are those of the groups that it

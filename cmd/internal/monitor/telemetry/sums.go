@@ -31,7 +31,7 @@ func (c sumCollector) Collect(ch chan<- prometheus.Metric) {
 	}
 	collectSums(ch, only(exchanges), exchangePublishes("exchange_"), exchangePublishes("channel_"))
 	queues := queue{Counters: core.QueueCounters{
-		Published:      m.ByProtocol[0].Copies + m.ByProtocol[1].Copies,
+		Published:      m.copies(),
 		Delivered:      m.Delivered,
 		DeliveredNoAck: m.DeliveredNoAck,
 		Redelivered:    m.Redelivered,

@@ -11,6 +11,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/entry"
 )
 
 // scrape returns the output of /metrics for a node with these sources.
@@ -72,7 +73,7 @@ func TestMetricsSayWhatTheNodeSays(t *testing.T) {
 				Sockets:          56,
 				SocketsMax:       57,
 				Channels:         16,
-				Clients:          core.Clients{Publishers: 17, Consumers: 18},
+				Clients:          core.Clients{PublishersOf: [entry.Protocols]int{17}, ConsumersOf: [entry.Protocols]int{18}},
 				SessionsAttached: 19,
 				SessionsDetached: 20,
 			}

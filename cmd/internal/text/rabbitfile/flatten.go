@@ -2,6 +2,7 @@ package rabbitfile
 
 import (
 	"cmp"
+	"regexp"
 	"strconv"
 	"strings"
 )
@@ -35,6 +36,8 @@ var renamed = map[string]string{
 	"management.ssl.ssl_opts":           "management.ssl",
 	"prometheus.tcp_config":             "prometheus.tcp",
 	"prometheus.ssl_config":             "prometheus.ssl",
+	"stomp.default_user.login":          "stomp.default_user",
+	"stomp.default_user.passcode":       "stomp.default_pass",
 	"auth_ldap.pool_size":               "auth_ldap.connection_pool_size",
 	"auth_ldap.vhost_access_query":      "auth_ldap.queries.vhost_access",
 	"auth_ldap.resource_access_query":   "auth_ldap.queries.resource_access",
@@ -45,6 +48,14 @@ var renamed = map[string]string{
 	"auth_oauth2.key_config.algorithms": "auth_oauth2.algorithms",
 	"auth_oauth2.key_config.cacertfile": "auth_oauth2.https.cacertfile",
 }
+
+// renamedForProtocols is like renamed, for the sections of MQTT and STOMP.
+var renamedForProtocols = map[string]string{"tcp_config": "tcp", "ssl_config": "ssl", "cowboy_ws_opts": "ws_opts"}
+
+var (
+	protocolSection = regexp.MustCompile(`^(web_)?(mqtt|stomp)\.$`)
+	listenerKey     = regexp.MustCompile(`^(mqtt\.|stomp\.)?listeners\.`)
+)
 
 const classicNodes = "cluster_formation.classic_config.nodes"
 
@@ -94,6 +105,9 @@ func (f flattener) set(application, name string, value term) {
 		return
 	}
 	key := cmp.Or(renamed[prefix+name], prefix+name)
+	if protocolSection.MatchString(prefix) {
+		key = prefix + cmp.Or(renamedForProtocols[name], renamed[name], name)
+	}
 	f.entries.remove(key)
 	f.flatten(key, value)
 }
@@ -125,7 +139,7 @@ func (f flattener) flatten(key string, t term) {
 		f.put(key, "...", t) // reported once, not for each part
 	case strings.HasSuffix(key, ".ip"):
 		f.put(key, hostOf(t), t)
-	case strings.HasPrefix(key, "listeners.") && t.kind == tuple && len(t.items) > 1:
+	case listenerKey.MatchString(key) && t.kind == tuple && len(t.items) > 1:
 		f.put(key, hostOf(t.items[0])+":"+t.items[1].text, t)
 	case t.isPair():
 		f.flatten(key+"."+t.items[0].text, t.items[1])
@@ -136,7 +150,7 @@ func (f flattener) flatten(key string, t term) {
 
 // flattenItems stores the pairs of a list under their names, and other items under numbers.
 func (f flattener) flattenItems(key string, items []term) {
-	numbered := key == "auth_backends" || strings.HasPrefix(key, "listeners.")
+	numbered := key == "auth_backends" || listenerKey.MatchString(key)
 	for i, item := range items {
 		if item.isPair() && !numbered {
 			f.flatten(key+"."+item.items[0].text, item.items[1])

@@ -125,8 +125,6 @@ var Refusals = []Refusal{
 		"use `understudy shovels`, or `/api/federation-links`"},
 	{"add_super_stream delete_super_stream activate_stream_consumer reset_offset list_stream_connections list_stream_consumer_groups list_stream_consumers list_stream_group_consumers list_stream_publishers list_stream_tracking",
 		"streams are served over AMQP only: use `list_queues`, `list_connections` and `list_consumers`"},
-	{"list_mqtt_connections list_web_mqtt_connections list_stomp_connections",
-		"use `list_connections`"},
 	{"add_signing_key add_uaa_key clear_auth_backend_cache",
 		"use `understudy auth`"},
 	{"consume_event_stream list_node_auth_attempt_stats reset_node_auth_attempt_metrics enable_auth_attempt_source_tracking disable_auth_attempt_source_tracking",

@@ -5,7 +5,10 @@ import (
 	"hash/fnv"
 	"net/netip"
 	"slices"
+	"strconv"
 	"strings"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
 
 // listing is a command that prints one route of the API as a table.
@@ -65,6 +68,12 @@ var listings = map[string]listing{
 			"peer_cert_validity channels protocol auth_mechanism vhost container_id timeout frame_max channel_max client_properties " +
 			"recv_oct recv_cnt send_oct send_cnt send_pend connected_at",
 	},
+	"list_mqtt_connections":     mqttListing,
+	"list_web_mqtt_connections": mqttListing,
+	"list_stomp_connections": {
+		route: "connections", standard: "session_id conn_name", streamed: true, adapt: adaptFrontEnd,
+		more: frontEndColumns + "connection version auth_login auth_mechanism peer_addr channels channel_max frame_max client_properties",
+	},
 	"list_channels": {
 		route: "channels", standard: "pid user consumer_count messages_unacknowledged", streamed: true,
 		more: "connection name number vhost transactional confirm messages_uncommitted acks_uncommitted messages_unconfirmed " +
@@ -83,6 +92,13 @@ var listings = map[string]listing{
 	},
 }
 
+const frontEndColumns = "protocol connection_state host port peer_host peer_port ssl "
+
+var mqttListing = listing{
+	route: "connections", standard: "client_id conn_name", streamed: true, adapt: adaptFrontEnd,
+	more: frontEndColumns + "pid vhost user recv_oct send_oct",
+}
+
 const policyColumns = "vhost name pattern apply-to definition priority"
 
 var listingCommands = []command{
@@ -93,12 +109,18 @@ var listingCommands = []command{
 	{usage: "list_exchanges [COLUMN...]", banner: "Listing exchanges for vhost {vhost} ...", run: list},
 	{usage: "list_bindings [COLUMN...]", banner: "Listing bindings for vhost {vhost}...", run: list},
 	{usage: "list_connections [COLUMN...]", banner: "Listing connections ...", run: list},
+	{usage: "list_mqtt_connections [COLUMN...] [--verbose]", banner: "Listing MQTT connections ...", run: listProtocol("MQTT")},
+	{usage: "list_web_mqtt_connections [COLUMN...] [--verbose]", banner: "Listing Web MQTT connections ...", run: listProtocol("Web MQTT")},
+	{usage: "list_stomp_connections [COLUMN...] [--verbose]", banner: "Listing STOMP connections ...", run: listProtocol("STOMP")},
 	{usage: "list_channels [COLUMN...]", banner: "Listing channels ...", run: list},
 	{usage: "list_consumers [COLUMN...]", banner: "Listing consumers in vhost {vhost} ...", run: list},
 }
 
 // selected returns the columns that a listing command prints.
 func (c *call) selected() []string {
+	if c.on("verbose") {
+		return listings[c.command.name()].columns()
+	}
 	if columns := words(c.args...); len(columns) > 0 && c.command.syntax().first == "[COLUMN...]" {
 		return columns
 	}
@@ -143,6 +165,26 @@ func listQueues(c *call) error {
 	})
 }
 
+// listProtocol returns a command that lists the connections of one protocol.
+func listProtocol(name string) func(*call) error {
+	return func(c *call) error {
+		return c.list("", func(r object) bool { return strings.HasPrefix(cellText(r["protocol"]), name+" ") })
+	}
+}
+
+// adaptFrontEnd adds the columns of MQTT and STOMP connections.
+func adaptFrontEnd(r object) {
+	quoted := func(text string) term { return term{strconv.Quote(text), text} }
+	r["version"] = quoted(strings.TrimPrefix(cellText(r["protocol"]), "STOMP "))
+	r["session_id"] = quoted(cellText(r["client_id"]))
+	adaptConnection(r)
+	r["conn_name"] = r["name"]
+	r["connection"] = r["pid"]
+	r["connection_state"] = r["state"]
+	r["auth_login"] = r["user"]
+	r["peer_addr"] = r["peer_host"]
+}
+
 func adaptQueue(r object) {
 	r["arguments"], r["effective_policy_definition"] = fieldTable(r["arguments"]), pairs(r["effective_policy_definition"], `<<"%s">>`)
 	r["pid"] = pid(r["node"], fmt.Sprintf("%q %q", r["vhost"], r["name"]))
@@ -155,6 +197,8 @@ func adaptConnection(r object) {
 	r["pid"], r["client_properties"] = pid(r["node"], r["name"]), fieldTable(r["client_properties"])
 	if version, ok := map[any][]int{"AMQP 0-9-1": {0, 9, 1}, "AMQP 1-0": {1, 0}, "AMQP 1.0": {1, 0}}[r["protocol"]]; ok {
 		r["protocol"] = term{"{" + strings.Trim(jsonText(version), "[]") + "}", version}
+	} else {
+		r["protocol"] = term{strings.ReplaceAll(api.ProtocolTerm(cellText(r["protocol"])), ",", ", "), r["protocol"]}
 	}
 	for _, name := range []string{"host", "peer_host"} {
 		if ip, err := netip.ParseAddr(cellText(r[name])); err == nil && ip.Is4() {

@@ -8,11 +8,12 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/text/units"
 )
 
-// metricsPlugin is the only plugin that can be off. It opens the port for metrics.
+// metricsPlugin opens the port for metrics. Only this plugin and api.ProtocolPlugins can be off.
 const metricsPlugin = "rabbitmq_prometheus"
 
 // configuredPlugins matches the plugins that are not listed as built in, but that may be enabled:
@@ -29,7 +30,11 @@ type pluginFile struct {
 // may belong to a RabbitMQ on the same host, and is left alone.
 func (c *call) readPlugins() (pluginFile, error) {
 	if on, _ := units.Switch(c.Getenv(config.Variable("rabbitmq-config"))); !on || c.remote() != "" {
-		return pluginFile{names: []string{explicitPlugin}}, nil
+		var s survey
+		if c.identify() == nil {
+			_ = c.get(path("overview"), &s.overview) // plugins can be listed while the node starts
+		}
+		return pluginFile{names: append(s.protocolPlugins(c.node), explicitPlugin)}, nil
 	}
 	f := pluginFile{path: cmp.Or(c.Getenv("RABBITMQ_ENABLED_PLUGINS_FILE"), "/etc/rabbitmq/enabled_plugins")}
 	text, err := os.ReadFile(f.path)
@@ -46,6 +51,9 @@ func (c *call) readPlugins() (pluginFile, error) {
 
 // isOn reports whether the node has a plugin's features.
 func (f pluginFile) isOn(plugin string) bool {
+	if slices.Contains(api.ProtocolPlugins, plugin) {
+		return api.Enables(f.names, plugin)
+	}
 	return isBuiltIn(plugin) && (plugin != metricsPlugin || f.path == "" || slices.Contains(f.names, plugin))
 }
 

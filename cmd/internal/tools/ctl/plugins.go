@@ -44,7 +44,10 @@ func withPlugins(run func(*call, pluginFile) error) func(*call) error {
 	}
 }
 
-func isBuiltIn(plugin string) bool { return slices.Contains(api.BuiltInPlugins, plugin) }
+// allPlugins are the plugins whose features the program has.
+var allPlugins = slices.Sorted(slices.Values(slices.Concat(api.BuiltInPlugins, api.ProtocolPlugins)))
+
+func isBuiltIn(plugin string) bool { return slices.Contains(allPlugins, plugin) }
 
 // pluginNode names the node, if one runs. Plugins are part of the program, so they can be listed
 // and enabled without a node, as in the build of an image.
@@ -70,7 +73,7 @@ func listPlugins(c *call, f pluginFile) error {
 		return cmp.Or(when(slices.Contains(f.names, name), "E"), when(f.isOn(name), "e"), " ")
 	}
 	selected := cmp.Or(when(c.on("implicitly-enabled"), "Ee"), when(c.on("enabled"), "E"), "Ee ")
-	names := slices.DeleteFunc(slices.Clone(api.BuiltInPlugins), func(name string) bool {
+	names := slices.DeleteFunc(slices.Clone(allPlugins), func(name string) bool {
 		return !pattern.MatchString(name) || !strings.Contains(selected, mark(name))
 	})
 	running := c.pluginNode()
@@ -113,11 +116,17 @@ func (c *call) changePlugins(verb string, before pluginFile, names []string, ref
 		return err
 	}
 	after := pluginFile{before.path, names}
-	if running && !c.on("offline") && after.isOn(metricsPlugin) != before.isOn(metricsPlugin) {
-		return fail(exitSoftware, "%s is updated, but the change of %s takes effect only when you restart the node",
-			after.path, metricsPlugin)
+	for _, name := range allPlugins {
+		switch {
+		case after.isOn(name) == before.isOn(name):
+		case after.path == "":
+			return fail(exitSoftware, "The node does not read enabled_plugins. Set %s to %s in its settings, and restart it",
+				api.PluginSetting(name), cmp.Or(when(after.isOn(name), "on"), "off"))
+		case running && !c.on("offline"):
+			return fail(exitSoftware, "%s is updated, but the change of %s takes effect only when you restart the node", after.path, name)
+		}
 	}
-	on := slices.DeleteFunc(slices.Clone(api.BuiltInPlugins), func(name string) bool { return !after.isOn(name) })
+	on := slices.DeleteFunc(slices.Clone(allPlugins), func(name string) bool { return !after.isOn(name) })
 	c.report("The following plugins have been configured:\n  "+strings.Join(on, "\n  ")+
 		"\nApplying plugin configuration to "+c.node+"...\n"+cmp.Or(when(changed, "Updated "+after.path),
 		"Plugin configuration unchanged."),
@@ -130,7 +139,7 @@ func (c *call) missingPlugins(f pluginFile, code int) error {
 	known := func(name string) bool { return isBuiltIn(name) || f.path != "" && configuredPlugins.MatchString(name) }
 	if missing := slices.DeleteFunc(slices.Clone(c.args), known); len(missing) > 0 {
 		return fail(code, "Understudy does not have %s, and cannot load plugins. Built in are: %s",
-			strings.Join(missing, ", "), strings.Join(api.BuiltInPlugins, ", "))
+			strings.Join(missing, ", "), strings.Join(allPlugins, ", "))
 	}
 	return nil
 }
@@ -138,7 +147,7 @@ func (c *call) missingPlugins(f pluginFile, code int) error {
 func enablePlugins(c *call, f pluginFile) error {
 	names := slices.Concat(f.names, c.args)
 	if c.on("all") {
-		names = append(names, api.BuiltInPlugins...)
+		names = append(names, allPlugins...)
 	}
 	return c.changePlugins("Enabling", f, names, c.missingPlugins(f, exitSoftware))
 }
@@ -148,7 +157,9 @@ func setPlugins(c *call, f pluginFile) error {
 }
 
 func disablePlugins(c *call, f pluginFile) error {
-	names := slices.DeleteFunc(slices.Clone(f.names), func(name string) bool { return slices.Contains(c.args, name) })
+	names := slices.DeleteFunc(slices.Clone(f.names), func(name string) bool {
+		return slices.ContainsFunc(c.args, func(plugin string) bool { return plugin == name || api.Enables([]string{name}, plugin) })
+	})
 	var refused error
 	if c.on("all") || slices.ContainsFunc(c.args, pluginFile{f.path, names}.isOn) {
 		refused = fail(exitSoftware, "A built-in plugin cannot be disabled. Restrict its use with permissions, --admin or --bridge-hosts instead")
@@ -170,7 +181,7 @@ func isEnabled(c *call, f pluginFile) error {
 	}
 	for _, name := range c.args {
 		if !f.isOn(name) && !slices.Contains(f.names, name) {
-			return fail(exitUnavailable, "Plugin %s is not enabled in %s", name, f.path)
+			return fail(exitUnavailable, "Plugin %s is not enabled in %s", name, cmp.Or(f.path, "the node's settings"))
 		}
 	}
 	text := subject + " enabled on node " + c.node

@@ -59,10 +59,16 @@ func (s survey) listeners(node string) []listener {
 			if strings.Contains(address, ":") || address == "" {
 				address = "[" + cmp.Or(address, "::") + "]"
 			}
-			list = append(list, listener{node, l.Port, l.Protocol, address, purposes[l.Protocol]})
+			kind, _ := api.ClientPortOf(l.Protocol)
+			list = append(list, listener{node, l.Port, l.Protocol, address, cmp.Or(purposes[l.Protocol], kind.Title)})
 		}
 	}
 	return list
+}
+
+// protocolPlugins returns the plugins for MQTT and STOMP whose listeners a node has.
+func (s survey) protocolPlugins(node string) []string {
+	return api.ListenerPlugins(slices.DeleteFunc(slices.Clone(s.overview.Listeners), func(l api.Listener) bool { return l.Node != node }))
 }
 
 func (c *call) listeners() ([]listener, error) {
@@ -141,13 +147,14 @@ func status(c *call) error {
 		return notReady("it is not a member of a cluster yet")
 	}
 	n, totals, listeners := s.nodes[at], s.overview.Totals, s.listeners(c.node)
+	plugins := slices.Concat(api.BuiltInPlugins, s.protocolPlugins(c.node))
 	process, _ := strconv.Atoi(n.OSPid) // 0 if unknown
 	system := cmp.Or(when(runtime.GOOS == "darwin" && c.remote() == "", "macOS"), "Linux")
 	c.report(strings.Join([]string{
 		section("Runtime", "OS PID: "+n.OSPid, "OS: "+system, fmt.Sprint("Uptime (seconds): ", n.Uptime/1000),
 			fmt.Sprint("Is under maintenance?: ", n.BeingDrained), "Product name: Understudy", "Product version: "+n.Version(),
 			"RabbitMQ version: "+n.RabbitMQVersion, "Node name: "+n.Name, "Readiness: "+cmp.Or(n.NotReady, "ready")),
-		section("Plugins", "Enabled plugins:\n", join(api.BuiltInPlugins, "\n", func(name string) string { return " * " + name })),
+		section("Plugins", "Enabled plugins:\n", join(plugins, "\n", func(name string) string { return " * " + name })),
 		section("Data directory", "Node data directory: "+n.DBDir),
 		section("Alarms", convert(alarmsOf(n), alarmText)...),
 		section("Memory", "Total memory used: "+size(n.MemUsed),
@@ -160,7 +167,7 @@ func status(c *call) error {
 	}, "\n\n"), object{
 		"pid": process, "os": system, "uptime": n.Uptime / 1000, "is_under_maintenance": n.BeingDrained,
 		"product_name": "Understudy", "product_version": n.Version(), "rabbitmq_version": n.RabbitMQVersion,
-		"active_plugins": api.BuiltInPlugins, "data_directory": n.DBDir, "alarms": convert(alarmsOf(n), alarmValue),
+		"active_plugins": plugins, "data_directory": n.DBDir, "alarms": convert(alarmsOf(n), alarmValue),
 		"memory": object{"total": object{"rss": n.MemUsed}}, "vm_memory_high_watermark_limit": n.MemLimit,
 		"processes": object{"used": n.ProcUsed, "limit": n.ProcTotal}, "run_queue": n.RunQueue,
 		"file_descriptors": object{

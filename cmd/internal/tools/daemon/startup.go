@@ -18,7 +18,11 @@ func logStartup(o node.Options, listeners []api.Listener) {
 		o.Logger.Info(complete)
 		return
 	}
-	kinds := map[string]string{"amqp": "TCP", "amqp/ssl": "TLS (SSL)"}
+	kinds := map[string]string{
+		"amqp": "TCP", "amqp/ssl": "TLS (SSL)",
+		"mqtt": "MQTT TCP", "mqtt/ssl": "MQTT TLS",
+		"stomp": "STOMP TCP", "stomp/ssl": "STOMP TLS",
+	}
 	for _, l := range listeners {
 		if kind, ok := kinds[l.Protocol]; ok {
 			fmt.Println("started", kind, "listener on", net.JoinHostPort(l.IPAddress, strconv.Itoa(l.Port)))

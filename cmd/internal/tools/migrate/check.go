@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -104,6 +105,7 @@ func Check(get Get, rules definitions.State, conf *rabbitkeys.Result) (*Report, 
 	}
 	r.Differs = append(r.Differs,
 		slices.Concat(differencesOf(&d.Definitions), bridgeFindings(d.Parameters), firehoses(vhosts), otherPlugins(enabled))...)
+	r.Differs = append(r.Differs, protocolPlugins(enabled)...)
 	r.addConfiguration(enabled, conf)
 	return r, nil
 }
@@ -130,11 +132,13 @@ type queue struct {
 	Bytes             uint64 `json:"message_bytes"`
 }
 
+var supportedProtocol = regexp.MustCompile(`^(AMQP|Direct|(Web )?(MQTT|STOMP)) `)
+
 // foreign returns a finding for each unsupported protocol that a connected client uses.
 func foreign(all []connection) (list []Finding) {
 	by := map[string][]string{}
 	for _, c := range all {
-		if !strings.HasPrefix(c.Protocol, "AMQP ") && !strings.HasPrefix(c.Protocol, "Direct ") {
+		if !supportedProtocol.MatchString(c.Protocol) {
 			by[c.Protocol] = append(by[c.Protocol], c.Name)
 		}
 	}

@@ -64,8 +64,8 @@ func TestWhatIsInTheWayIsNamed(t *testing.T) {
 		"unknown exchange type 'x-recent-history'": {
 			"/api/definitions": `{"vhosts":[{"name":"/"}],"exchanges":[{"vhost":"/","name":"x","type":"x-recent-history","durable":true,"arguments":{}}]}`,
 		},
-		"2 clients (such as m1) over MQTT 3.1.1": {
-			"/api/connections": `[{"name":"m1","protocol":"MQTT 3.1.1"},{"name":"m2","protocol":"MQTT 3.1.1"}]`},
+		"2 clients (such as m1) over stream": {
+			"/api/connections": `[{"name":"m1","protocol":"stream"},{"name":"m2","protocol":"stream"}]`},
 		"LDAP authentication": {"/api/nodes": `[{"enabled_plugins":[]},{"enabled_plugins":["rabbitmq_auth_backend_ldap"]}]`},
 	} {
 		r := check(t, with(a))
@@ -181,5 +181,17 @@ func TestEveryKeyOfTheConfigurationIsInTheReport(t *testing.T) {
 	const want = "proxy_protocol (rabbitmq.conf, line 1) vhost_max (rabbitmq.conf, line 2) [net_ticktime] map[admin-path-prefix:/mq]\n"
 	if got := fmt.Sprintln(r.InTheWay[0].What, r.Differs[0].What, r.Ignored, r.Settings); got != want {
 		t.Errorf("got %swant %s", got, want)
+	}
+}
+
+func TestMQTTAndSTOMPClientsAreNoBlockers(t *testing.T) {
+	r := check(t, with(answers{
+		"/api/connections": `[{"name":"m","protocol":"MQTT 3-1-1"},{"name":"s","protocol":"Web STOMP 1.2"}]`,
+		"/api/nodes":       `[{"enabled_plugins":["rabbitmq_mqtt","rabbitmq_web_stomp"]}]`,
+	}))
+	for _, want := range []string{"set mqtt to on", "set stomp to on", "set web-stomp to on", "retained messages"} {
+		if got := fmt.Sprint(r.Differs); len(r.InTheWay) > 0 || !strings.Contains(got, want) || strings.Contains(got, "no such plugin") {
+			t.Errorf("blockers %v and differences %s, want only differences with %q", r.InTheWay, got, want)
+		}
 	}
 }

@@ -13,9 +13,24 @@ import (
 // login plugins.
 func otherPlugins(enabled []string) (list []Finding) {
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(enabled))) {
-		if !isLoginPlugin(name) && !slices.Contains(api.BuiltInPlugins, name) {
+		if !isLoginPlugin(name) && !slices.Contains(api.BuiltInPlugins, name) && !slices.Contains(api.ProtocolPlugins, name) {
 			list = append(list, Finding{"plugin " + name + " is enabled", "there is no such plugin: check that nothing depends on it"})
 		}
+	}
+	return list
+}
+
+// protocolPlugins returns the steps that the clients of MQTT and STOMP need.
+func protocolPlugins(enabled []string) (list []Finding) {
+	for _, name := range api.ProtocolPlugins {
+		if api.Enables(enabled, name) {
+			list = append(list, Finding{"plugin " + name + " is enabled",
+				"its listener is off by default: set " + api.PluginSetting(name) + " to on, or start with RabbitMQ's configuration"})
+		}
+	}
+	if api.Enables(enabled, "rabbitmq_mqtt") {
+		list = append(list, Finding{"MQTT sessions and retained messages are not migrated",
+			"let the subscribers empty their queues first and subscribe again here, and publish the retained messages again"})
 	}
 	return list
 }

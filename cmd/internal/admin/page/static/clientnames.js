@@ -18,14 +18,14 @@ export function useClientNames(vhost, connections) {
   useEffect(() => {
     if (connections.every((name) => known.has(name)) || Date.now() - requestedAt.current < retryMs) return;
     requestedAt.current = Date.now();
-    request(apiPath("vhosts", vhost, "connections") + "?columns=name,user_provided_name,container_id").then(
+    request(apiPath("vhosts", vhost, "connections") + "?columns=name,user_provided_name,container_id,client_id").then(
       (/** @type {api.Connection[]} */ list) => setKnown(new Map(list.map((c) => [c.name, clientName(c)]))), () => {});
   });
   return known;
 }
 
 /** @param {api.Connection} c */
-export const clientName = (c) => c.user_provided_name || c.container_id || "";
+export const clientName = (c) => c.user_provided_name || c.container_id || c.client_id || "";
 
 /** Returns the client's part of a connection's name, "HOST:PORT -> HOST:PORT".
  * @param {string} connection */

@@ -99,6 +99,7 @@ export function Connection({ route }) {
         <dt>Connected</dt><dd>${time(c.connected_at)} (<${Elapsed} since=${c.connected_at} /> ago)</dd>
         <dt>Node</dt><dd>${nodeName(c.node)}</dd>
         <dt>Protocol</dt><dd>${c.protocol}${c.ssl ? " over TLS" : ", not encrypted"}</dd>
+        ${c.client_id && html`<dt>Client ID</dt><dd><${Name} of=${c.client_id} /></dd>`}
         <dt>Heartbeat</dt><dd>${c.timeout ? `${c.timeout} s` : "off"}</dd>
         <dt>Library</dt><dd><${Name} of=${[c.client_properties?.product, c.client_properties?.version].filter((x) => typeof x === "string").join(" ")} none="unknown" /></dd>
         <dt>Traffic</dt><dd><${Bytes} of=${c.recv_oct} /> received, <${Bytes} of=${c.send_oct} /> sent</dd>
