@@ -255,6 +255,7 @@ NEEDS_lapin := cargo:cargo-web
 NEEDS_java := javac:default-jdk-headless mvn:maven
 NEEDS_identity := $(NEEDS_pika) $(NEEDS_amqplib) $(NEEDS_java)
 NEEDS_manual := $(NEEDS_ldap) $(NEEDS_pika) $(NEEDS_java) curl:curl
+NEEDS_stomp := $(NEEDS_pika) $(NEEDS_java) $(NEEDS_page)
 NEEDS_javav10 := $(NEEDS_java)
 NEEDS_tracing := $(NEEDS_pika) $(NEEDS_amqplib) $(NEEDS_java)
 NEEDS_streams := $(NEEDS_pika) $(NEEDS_java)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/amqp/endpoint"
+	"github.com/understudy-mq/understudy/amqp/internal/stomp"
 	"github.com/understudy-mq/understudy/amqp/internal/websocket"
 	"github.com/understudy-mq/understudy/amqp/listener"
 )
@@ -35,7 +36,7 @@ var frontEnds = map[string]struct {
 	STOMP: {
 		subprotocols: []string{"v12.stomp", "v11.stomp", "v10.stomp"},
 
-		speak: nil,
+		speak: stomp.New,
 	},
 }
 

@@ -26,7 +26,7 @@ func TestRabbitMQSendsTheRecordedAuthenticationRequests(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		requests = append(requests, service.requestsOf(t, target{address.Host, r.Admin})...)
+		requests = append(requests, service.requestsOf(t, target{address: address.Host, admin: r.Admin})...)
 	}
 	if !slices.Equal(requests, recordedAuthRequests(t)) {
 		t.Errorf("%s should be:\n%s", authRecord, strings.Join(requests, "\n"))

@@ -147,7 +147,7 @@ func TestAnAuthenticationServiceGetsRabbitMQsRequests(t *testing.T) {
 			args = append(args, fmt.Sprintf("--auth-http-%s-path=%s/%[1]s", path, service.url))
 		}
 		n := harness.Start(t, harness.Options{Args: args}).Node(1)
-		ours = append(ours, service.requestsOf(t, target{n.AMQP, "http://" + n.Admin})...)
+		ours = append(ours, service.requestsOf(t, target{address: n.AMQP, admin: "http://" + n.Admin})...)
 	}
 	theirs := recordedAuthRequests(t)
 	for _, request := range theirs {

@@ -16,7 +16,19 @@ type declaration struct {
 	diverges               bool   // the rest of the dialogue cannot be compared
 }
 
-var declarations = slices.Concat(amqpDeclarations, httpDeclarations)
+var declarations = slices.Concat(amqpDeclarations, httpDeclarations, stompDeclarations)
+
+var stompDeclarations = []declaration{
+	{"STOMP errors", `^STOMP opening`, `^(Version mismatch|Bad CONNECT|Illegal command), closed$`, `, open$`, false},
+	{"STOMP errors", `^STOMP frame`, `^(Malformed frame|Bad CONNECT), closed$`, `^closed$`, false},
+	{"STOMP errors", `^STOMP frame`, `^Invalid header, open$`, `^Processing error, open$`, false},
+	{"STOMP headers", ` to STOMP header (a|b|x-a)$`, `^true string (true|-?\d)$`, `^false none$`, false},
+	{"AMQP 1.0 header", `^1.0 to STOMP persistent`, `^1$`, `^none$`, false},
+	{"AMQP 1.0 header", `^1.0 to STOMP priority`, `^4$`, `^none$`, false},
+	{"Quorum queues", `^STOMP frame .*x-queue-type:quorum`, `^RECEIPT`, `invalid property 'auto-delete'`, false},
+	{"Durable exclusive queue", `^STOMP queue durable`, `^true, exclusive: true$`, `^false, exclusive: true$`, false},
+	{"STOMP selectors", `selector:`, `^Invalid header, open$`, `^RECEIPT`, false},
+}
 
 var amqpDeclarations = []declaration{
 	{"Error texts", `^login wrong password`, `^connection.close 403 .* 10 11$`, `^connection.close 403 .* 0 0$`, false},

@@ -34,11 +34,13 @@ var surfaces = []surface{
 	{"links", playLinks, 20},
 	{"outcomes", playOutcomes, 20},
 	{"management", playManagement, 12},
-	{"messages", playMessages, 20},
+	{"messages", playMatrix, 36},
+	{"stomp", playSTOMP, 48},
+	{"stomp-frames", playSTOMPFrames, 3},
 }
 
 // target holds the addresses of a broker on which the test users have been created.
-type target struct{ address, admin string }
+type target struct{ address, admin, stompAddress string }
 
 // The users besides guest. They may configure, write and read the objects whose names contain
 // "+c", "+w" and "+r". Only writer may also write to the default exchange.
@@ -67,8 +69,8 @@ func prepare(t *testing.T, b target) target {
 
 func startNode(t *testing.T) target {
 	t.Helper()
-	n := harness.Start(t, harness.Options{}).Node(1)
-	return prepare(t, target{n.AMQP, "http://" + n.Admin})
+	n := harness.Start(t, harness.Options{FrontEnds: true, Args: []string{"--mqtt=off", "--web-mqtt=off"}}).Node(1)
+	return prepare(t, target{address: n.AMQP, admin: "http://" + n.Admin, stompAddress: n.STOMP})
 }
 
 func (b target) url(user string) string { return "amqp://" + user + ":" + user + "@" + b.address + "/" }

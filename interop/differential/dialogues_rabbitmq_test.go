@@ -3,24 +3,40 @@
 package differential
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"net/url"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
+	"github.com/understudy-mq/understudy/cmd/loopback"
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
 var record = flag.Bool("record", false, "write RabbitMQ's answers to testdata")
 
 // startRabbitMQ starts RabbitMQ, unless INTEROP_AMQP_URL and INTEROP_ADMIN_URL name a running one.
-func startRabbitMQ(t *testing.T) (admin, amqp string) {
+func startRabbitMQ(t *testing.T, plugins ...string) (admin, amqp string) {
 	if amqp = os.Getenv("INTEROP_AMQP_URL"); amqp != "" {
 		return os.Getenv("INTEROP_ADMIN_URL"), amqp
 	}
-	return harness.StartRabbitMQ(t, bridgePlugins...)
+	return harness.StartRabbitMQ(t, append(plugins, bridgePlugins...)...)
+}
+
+// startRabbitMQWithAllProtocols is startRabbitMQ with STOMP. For a running RabbitMQ,
+// INTEROP_STOMP_ADDRESS gives that listener's HOST:PORT.
+func startRabbitMQWithAllProtocols(t *testing.T) target {
+	stomp := cmp.Or(os.Getenv("INTEROP_STOMP_ADDRESS"), loopback.Addresses(t, 1)[0])
+	dir := t.TempDir()
+	check(t, os.WriteFile(filepath.Join(dir, "protocols.conf"), []byte("stomp.listeners.tcp.1 = "+stomp+"\n"), 0o644))
+	t.Setenv("RABBITMQ_CONFIG_FILES", dir)
+	admin, amqp := startRabbitMQ(t, "rabbitmq_stomp")
+	u, err := url.Parse(amqp)
+	check(t, err)
+	return target{address: u.Host, admin: admin, stompAddress: stomp}
 }
 
 // rabbitTries is how often a conversation is tried with RabbitMQ while the brokers' answers differ,
@@ -28,12 +44,7 @@ func startRabbitMQ(t *testing.T) (admin, amqp string) {
 const rabbitTries = 4
 
 func TestDialoguesMatchRabbitMQ(t *testing.T) {
-	admin, amqp := startRabbitMQ(t)
-	u, err := url.Parse(amqp)
-	if err != nil {
-		t.Fatal(err)
-	}
-	node, rabbit := startNode(t), prepare(t, target{u.Host, admin})
+	node, rabbit := startNode(t), prepare(t, startRabbitMQWithAllProtocols(t))
 	played := 0
 	for _, s := range everySurface {
 		t.Run(s.name, func(t *testing.T) {

@@ -35,8 +35,8 @@ func TestEventsTracesAndLogLinesHaveRabbitMQsHeaders(t *testing.T) {
 		t.Fatal(err)
 	}
 	n := harness.Start(t, harness.Options{Args: []string{"--log-exchange"}}).Node(1)
-	theirReports := reportsOf(t, target{fmt.Sprintf("%s:%d", uri.Host, uri.Port), admin})
-	ourReports := reportsOf(t, target{n.AMQP, "http://" + n.Admin})
+	theirReports := reportsOf(t, target{address: fmt.Sprintf("%s:%d", uri.Host, uri.Port), admin: admin})
+	ourReports := reportsOf(t, target{address: n.AMQP, admin: "http://" + n.Admin})
 	ours := map[string]bool{}
 	theirs := map[string]bool{}
 	limit := time.After(dialogueLimit)

@@ -28,40 +28,6 @@ var (
 	ids10 = list{nil, "id", uint64(7), amqp10.UUID{2}, []byte("binary")}
 )
 
-// playMessages publishes a random message by one protocol, and receives a copy by each.
-func playMessages(d *dialogue) {
-	c := d.client("guest")
-	s := d.session("guest")
-	x := d.later("exchanges", "x"+d.mark)
-	d.must(c.ch.ExchangeDeclare(x, "fanout", true, false, false, false, nil))
-	queues := []string{c.queue("a", nil), c.queue("b", nil)}
-	for _, q := range queues {
-		d.must(c.ch.QueueBind(q, "", x, false, nil))
-	}
-	from := oneOf(d, "0-9-1", "1.0")
-	if from == "1.0" {
-		m := d.message10()
-		d.note("transfer", fmt.Sprint(m.ApplicationProperties, m.Annotations), d.send(d.sender(s, "/exchanges/"+x+"/k"), m))
-	} else {
-		m := d.message091()
-		_, err := c.publish(x, "k", m)
-		c.did("basic.publish", fmt.Sprint(m.Headers), err)
-	}
-	old := c.await(queues[0])
-	d.fields(from+" to 0-9-1", old, "Acknowledger", "Headers", "ConsumerTag", "DeliveryTag", "MessageCount")
-	d.entries(from+" to 0-9-1 header", old.Headers)
-	m := d.receive(d.receiver(s, queues[1]))
-	d.fields(from+" to 1.0", *m, "Header", "Properties", "Annotations", "ApplicationProperties", "DeliveryTag")
-	d.fields(from+" to 1.0 header", orZero(m.Header))
-	d.fields(from+" to 1.0 properties", orZero(m.Properties))
-	d.entries(from+" to 1.0 application property", m.ApplicationProperties)
-	annotations := map[string]any{}
-	for key, value := range m.Annotations {
-		annotations[fmt.Sprint(key)] = value
-	}
-	d.entries(from+" to 1.0 annotation", annotations)
-}
-
 func orZero[T any](p *T) (value T) {
 	if p != nil {
 		value = *p

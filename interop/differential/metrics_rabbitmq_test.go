@@ -27,7 +27,7 @@ func startMonitoredRabbitMQ(t *testing.T) monitored {
 	admin, amqp := harness.StartRabbitMQ(t, "rabbitmq_prometheus")
 	u, err := url.Parse(amqp)
 	check(t, err)
-	b := monitored{[]target{{u.Host, admin}}, ports}
+	b := monitored{[]target{{address: u.Host, admin: admin}}, ports}
 	b.nameCluster(t)
 	return b
 }

@@ -62,7 +62,7 @@ func startMonitored(t *testing.T, nodes int) monitored {
 		check(t, c.StopBalancing(t.Context()))
 	}
 	for _, n := range c.Members() {
-		b.nodes = append(b.nodes, target{n.AMQP, "http://" + n.Admin})
+		b.nodes = append(b.nodes, target{address: n.AMQP, admin: "http://" + n.Admin})
 	}
 	b.nameCluster(t)
 	return b

@@ -101,6 +101,13 @@ func Pika(t testing.TB) Client {
 	return Python(t, "pika-"+version, "pika=="+version)
 }
 
+// StompPy returns a client that runs Python programs with the version of stomp.py that is tested.
+func StompPy(t testing.TB) Client {
+	t.Helper()
+	const version = "9.0.0"
+	return Python(t, "stomp.py-"+version, "stomp.py=="+version)
+}
+
 // GoModule returns a temporary copy of a module: path@version, or the path of one in go.mod.
 func GoModule(t testing.TB, module string) string {
 	t.Helper()

@@ -18,9 +18,13 @@ type sample struct {
 	runs    bool // whether to run it against a node, or only to compile it
 }
 
-// python returns the command that runs a program with pika.
+// python returns the command that runs a program with pika or stomp.py.
 func (s *shell) python(text string) string {
 	s.t.Helper()
+	if strings.Contains(text, "import stomp") {
+		text = strings.Replace(text, `"localhost", 61613`, `"127.0.0.1", `+s.ports["61613"], 1)
+		return programs.StompPy(s.t)("").Path + " " + s.file("sample.py", text) + "\n"
+	}
 	interpreter := programs.Python(s.t, "pika-"+pikaVersion, "pika=="+pikaVersion)("").Path
 	return interpreter + " " + s.file("sample.py", strings.Replace(text, `"localhost"`, `"127.0.0.1", `+s.ports["5672"], 1)) + "\n"
 }

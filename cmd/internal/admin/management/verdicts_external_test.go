@@ -52,7 +52,7 @@ func TestEveryEntranceGivesExternalUsersTheVerdictsOfLocalOnes(t *testing.T) {
 	}
 	for backend, configure := range externalBackends {
 		t.Run(backend, func(t *testing.T) {
-			n := start(t, withService(t, withDirectory(t, settings(t, 1)), byScopes))
+			n := start(t, withService(t, withDirectory(t, withAllProtocols(settings(t, 1))), byScopes))
 			ready(t, n)
 			admit := configure(t, n)
 			for _, u := range users {
@@ -60,13 +60,14 @@ func TestEveryEntranceGivesExternalUsersTheVerdictsOfLocalOnes(t *testing.T) {
 				adminCall(t, n, "PUT", "/api/users/"+u.twin, fmt.Sprintf(`{"password":"secret","tags":%q}`, u.tags), 201)
 				adminCall(t, n, "PUT", "/api/users/"+user, fmt.Sprintf(`{"password_hash":"","tags":%q}`, u.namesakeTags), 201)
 				furnishVhost(t, n, u.twin, u.twin, u.pattern)
-				for _, name := range []string{"091", "10", "http", "api10"} {
+				for _, name := range []string{"091", "10", "stomp", "http", "api10"} {
 					furnishVhost(t, n, user+name, user, u.namesakePattern)
 				}
 				password := admit(user, append(u.scopes, "tag:policymaker"))
 				compareEntrances(t, user, overHTTP(t, n, u.twin+":secret", u.twin, false), map[string]entrance{
 					"091":     over091(t, n, user, password, user+"091"),
 					"10":      over10(t, n, user, password, user+"10"),
+					"stomp":   overSTOMP(t, n, user, password, user+"stomp"),
 					"http":    overHTTP(t, n, user+":"+password, user+"http", false),
 					"inspect": overHTTP(t, n, user+":"+password, user+"http", true),
 					"api10":   overAPI10(t, n, user, password, user+"api10"),

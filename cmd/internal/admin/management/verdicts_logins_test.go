@@ -148,7 +148,7 @@ func checkWorkLimit(t *testing.T, name string, do entrance) {
 
 func TestTheWorkLimitHoldsAtEveryEntrance(t *testing.T) {
 	t.Parallel()
-	n := start(t, settings(t, 1))
+	n := start(t, withAllProtocols(settings(t, 1)))
 	ready(t, n)
 	adminCall(t, n, "PUT", "/api/users/tenant", `{"password":"secret","tags":"policymaker"}`, 201)
 	for name, do := range allEntrances(t, n, "tenant", func(vhost string) { furnishCostly(t, n, vhost) }) {

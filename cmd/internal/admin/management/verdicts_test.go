@@ -7,6 +7,7 @@ import (
 	"testing"
 	"unicode/utf8"
 
+	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/testing/entrances"
 )
 
@@ -74,6 +75,8 @@ func expressible(entrance string, o operation) bool {
 		return slices.Contains([]string{"queue", "exchange", "bind"}, o.verb) && utf8.ValidString(o.name) && o.name != "amq.mine"
 	case "api10": // a request has at most 64 KiB
 		return o.arguments["big"] == nil
+	case "stomp":
+		return expressibleBySTOMP(o)
 	case "shovel":
 		return expressibleByShovel(o)
 	case "inspect":
@@ -96,15 +99,22 @@ func furnishVhost(t *testing.T, n *running, vhost, user, pattern string) {
 	must(ch.QueueDeclare("locked", false, false, true, false, nil))(t)
 }
 
+// withAllProtocols turns on the listeners that are off by default.
+func withAllProtocols(c config.Config) config.Config {
+	c.STOMP = "127.0.0.1:0"
+	return c
+}
+
 // allEntrances returns, for each protocol and API, a client that performs operations as a local
 // user. Each has its own vhost, which the function furnish creates.
 func allEntrances(t *testing.T, n *running, user string, furnish func(vhost string)) map[string]entrance {
-	for _, name := range []string{"091", "10", "http", "shovel", "api10", "definitions"} {
+	for _, name := range []string{"091", "10", "stomp", "http", "shovel", "api10", "definitions"} {
 		furnish(user + name)
 	}
 	all := map[string]entrance{
 		"091":         over091(t, n, user, "secret", user+"091"),
 		"10":          over10(t, n, user, "secret", user+"10"),
+		"stomp":       overSTOMP(t, n, user, "secret", user+"stomp"),
 		"http":        overHTTP(t, n, user+":secret", user+"http", false),
 		"inspect":     overHTTP(t, n, user+":secret", user+"http", true),
 		"api10":       overAPI10(t, n, user, "secret", user+"api10"),
@@ -117,7 +127,7 @@ func allEntrances(t *testing.T, n *running, user string, furnish func(vhost stri
 
 func TestEveryEntranceGivesTheSameVerdict(t *testing.T) {
 	t.Parallel()
-	n := start(t, settings(t, 1))
+	n := start(t, withAllProtocols(settings(t, 1)))
 	ready(t, n)
 	users := [][3]string{
 		{"tenant", "^(?!secret)", "policymaker"},

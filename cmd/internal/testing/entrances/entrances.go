@@ -14,6 +14,7 @@ type List map[string][]string
 var Entrances = List{
 	"091":         {"attach in amqp/v091"},
 	"10":          {"attach in amqp/v10"},
+	"stomp":       {"attach in amqp/internal/stomp"},
 	"http":        {"attach in cmd/internal/admin/management"},
 	"inspect":     nil, // the HTTP routes that read a replica without a session
 	"api10":       {"relay in cmd/internal/node"},

@@ -132,7 +132,7 @@ func singleFaults(o options) []suite {
 // after the directory.
 const interopDirs = `clients/amqp091go clients/goamqp clients/pika clients/amqplib clients/rhea clients/java clients/javav10
 	clients/aiopika clients/kombu clients/php clients/bunny clients/librabbitmq clients/lapin clients/watermill
-	clients/rabbithole clients/proton rabbitmq/tools rabbitmq/ansible rabbitmq/bridges differential
+	clients/rabbithole clients/proton clients/stomp rabbitmq/tools rabbitmq/ansible rabbitmq/bridges differential
 	faults/tracing faults/streams faults/s3
 	product/page product/ldap product/identity product/release product/compose product/manual product/samba product/haproxy`
 

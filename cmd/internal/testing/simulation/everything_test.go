@@ -18,6 +18,7 @@ var everything = Catalog{
 		{Stream, anyWorld},
 		{Shovel, anyWorld},
 		{NamedSessions, anyWorld},
+		{STOMPSessions, anyWorld},
 		{NamedSessionsInFragments, anyWorld},
 		{ChangingTopology, oneSite},
 		{FollowingBackup, oneSiteWithLink},

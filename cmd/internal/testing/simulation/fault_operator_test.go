@@ -127,6 +127,7 @@ func ReplaceNode(w *World, random *rand.Rand) (end func()) {
 			return nil
 		}
 		redirect := func(*Node) error {
+			w.successors.Store(old.Name+stompPort, next.Name+stompPort)
 			w.successors.Store(old.Name+amqpPort, next.Name+amqpPort)
 			return nil
 		}

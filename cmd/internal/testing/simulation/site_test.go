@@ -11,6 +11,7 @@ import (
 
 // The settings that all nodes share.
 const (
+	stompPort = ":61613"
 	amqpPort  = ":5672"
 	adminPort = ":15672"
 	peerPort  = ":7400"
@@ -74,6 +75,7 @@ func (s *Site) addNode() *Node {
 	n.Config.NodeID = uint64(id)
 	n.Config.Groups = 2
 	n.Config.Data = dataDir
+	n.Config.STOMP = stompPort
 	n.Config.AMQP = amqpPort
 	n.Config.Admin = adminPort
 	n.Config.Peer = n.Name + peerPort

@@ -199,13 +199,16 @@ func (r *resumed) awaitReceived(count uint64) {
 
 // Finish implements Clients.
 func (r *resumed) Finish() {
-	w := r.world
 	r.checkThatMovesEndNoConnection()
 	r.stopPublisher()
 	r.awaitReceived(r.published.Load())
-	w.Await("the queue in /"+r.vhost.Name+" is empty", func() error {
+	awaitEmptySessionQueue(r.world, r.vhost)
+}
+
+func awaitEmptySessionQueue(w *World, vhost api.Vhost) {
+	w.Await("the queue in /"+vhost.Name+" is empty", func() error {
 		var q api.Queue
-		if err := w.Operator.Get(primaryNodes(w)[0], "/api/queues/"+r.vhost.Name+"/"+sessionQueue, &q); err != nil || q.Messages == 0 {
+		if err := w.Operator.Get(primaryNodes(w)[0], "/api/queues/"+vhost.Name+"/"+sessionQueue, &q); err != nil || q.Messages == 0 {
 			return err
 		}
 		return fmt.Errorf("it has %d messages", q.Messages)

@@ -1,0 +1,174 @@
+package stomp
+
+import (
+	"crypto/md5"
+	"encoding/base64"
+	"encoding/binary"
+	"fmt"
+	"math"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/session"
+)
+
+// The prefixes of destinations.
+const (
+	toQueue    = "/queue"
+	toTopic    = "/topic"
+	toExchange = "/exchange"
+	toExisting = "/amq/queue"
+	toReply    = "/reply-queue"
+	toTemp     = "/temp-queue"
+)
+
+var prefixes = []string{toQueue, toTopic, toExchange, toExisting, toReply, toTemp}
+
+const (
+	// destinationBytesMax leaves room for an exchange and a routing key with escapes.
+	destinationBytesMax = 2048
+	// declaredKept is how many declared queues a connection remembers. It declares others at each use.
+	declaredKept = 10_000
+)
+
+// destination is a parsed destination header. For a queue, key is the queue's name.
+type destination struct{ prefix, exchange, key string }
+
+// binds reports whether a subscription needs a queue of its own.
+func (d destination) binds() bool { return d.prefix == toTopic || d.prefix == toExchange }
+
+// prefixOf returns the known prefix of a destination, or "".
+func prefixOf(text string) string {
+	for _, prefix := range prefixes {
+		if rest, ok := strings.CutPrefix(text, prefix); ok && (rest == "" || rest[0] == '/') {
+			return prefix
+		}
+	}
+	return ""
+}
+
+// destinationOf returns the destination of a SEND or SUBSCRIBE. A bare name is a queue.
+func (r *receiver) destinationOf(f *frame) (d destination, err *fault) {
+	text, ok := f.lookup("destination")
+	if !ok {
+		return d, missing("Missing destination", f, "destination")
+	}
+	if f.bound("destination", destinationBytesMax); f.invalid != nil {
+		return d, f.invalid
+	}
+	d.prefix = prefixOf(text)
+	if d.prefix == "" && strings.Contains(text, "/") {
+		return d, skipped("Unknown destination", "%.100q must begin with one of %s", text, strings.Join(prefixes, ", "))
+	}
+	name := strings.TrimPrefix(text[len(d.prefix):], "/")
+	d.key = name
+	switch d.prefix {
+	case "":
+		d.prefix = toQueue
+	case toTopic:
+		d.exchange = r.opts.STOMP.TopicExchange
+	case toExchange:
+		name, d.key, _ = strings.Cut(name, "/")
+		d.exchange = strings.ReplaceAll(name, "%2F", "/")
+	case toTemp:
+		return d, skipped(titleInvalidDestination, "%.100q is valid only in the header 'reply-to'", text)
+	}
+	if name == "" || d.prefix != toReply && strings.Contains(d.key, "/") {
+		return d, skipped(titleInvalidDestination, "%.100q needs one name after %s: write a slash in a name as %%2F", text, d.prefix)
+	}
+	d.key = strings.ReplaceAll(d.key, "%2F", "/")
+	return d, nil
+}
+
+// formatDestination returns the destination header of a delivery.
+func formatDestination(exchange, key []byte, topicExchange string) string {
+	var b []byte
+	switch string(exchange) {
+	case "":
+		b = appendName([]byte(toQueue), key)
+	case topicExchange:
+		b = appendName([]byte(toTopic), key)
+	default:
+		if b = appendName([]byte(toExchange), exchange); len(key) > 0 {
+			b = appendName(b, key)
+		}
+	}
+	return string(b)
+}
+
+func appendName(b, name []byte) []byte {
+	b = append(b, '/')
+	for _, c := range name {
+		if c == '/' || c == '%' || c < ' ' || c >= utf8.RuneSelf {
+			b = fmt.Appendf(b, "%%%02X", c)
+		} else {
+			b = append(b, c)
+		}
+	}
+	return b
+}
+
+// durable returns the header durable, which is also called persistent.
+func durable(f *frame, absent bool) bool { return f.flag("durable", f.flag("persistent", absent)) }
+
+// declaration returns the command that declares a destination's queue as the frame's headers ask.
+func declaration(f *frame, d destination, name string) *entry.QueueDeclare {
+	x := &entry.QueueDeclare{Ref: onMain, Name: name, Durable: durable(f, !d.binds())}
+	x.AutoDelete = f.flag("auto-delete", d.binds() || !x.Durable)
+	x.Exclusive = f.flag("exclusive", d.prefix == toExchange || d.prefix == toQueue && !x.Durable)
+	var arguments message.Table
+	for _, h := range f.headers {
+		switch h.name {
+		case "x-dead-letter-exchange", "x-dead-letter-routing-key", "x-max-age", "x-queue-type":
+			arguments = append(arguments, message.Field{Key: h.name, Value: strings.TrimSpace(h.value)})
+		case "x-expires", "x-max-length", "x-max-length-bytes", "x-max-priority", "x-message-ttl",
+			"x-stream-max-segment-size-bytes", "x-stream-filter-size-bytes":
+			arguments = append(arguments, message.Field{Key: h.name, Value: f.number(h.name, 0, math.MaxInt64)})
+		}
+	}
+	x.Arguments = message.AppendTable(nil, arguments)
+	return x
+}
+
+// ensureQueue declares the queue of a /queue destination at the connection's first use, so that
+// later frames need not repeat its arguments. It fails if any header has been found invalid.
+func (r *receiver) ensureQueue(f *frame, d destination, channel uint16) *fault {
+	if d.prefix != toQueue || r.declared[d.key] {
+		return f.invalid
+	}
+	if session.CleanName(d.key) != d.key { // the declare would drop them, and the message would miss its queue
+		return skipped(titleInvalidDestination, "the queue name %.100q must not contain line breaks", d.key)
+	}
+	x := declaration(f, d, d.key)
+	if f.invalid != nil {
+		return f.invalid
+	}
+	x.Channel = channel
+	x.NoWait = true
+	r.session.Do(x)
+	if len(r.declared) < declaredKept {
+		r.declared[strings.Clone(d.key)] = true
+	}
+	return nil
+}
+
+const subscriptionPrefix = "stomp-subscription-"
+
+// durableQueue returns the name that RabbitMQ gives the queue of a durable subscription, so that a
+// subscriber finds its migrated messages. It is a digest of the pair in Erlang's term format.
+func durableQueue(key, id string) string {
+	const versionTag, tupleTag, emptyTag, stringTag = 131, 104, 106, 107
+	term := []byte{versionTag, tupleTag, 2}
+	for _, text := range []string{key, id} {
+		if text == "" {
+			term = append(term, emptyTag)
+			continue
+		}
+		term = binary.BigEndian.AppendUint16(append(term, stringTag), uint16(len(text)))
+		term = append(term, text...)
+	}
+	sum := md5.Sum(term)
+	return subscriptionPrefix + base64.RawURLEncoding.EncodeToString(sum[:])
+}
