@@ -21,9 +21,9 @@ RUNTESTS := $(GO) run ./cmd/internal/testing/runtests -vet=off -ldflags='-s -w' 
 build test check lint lint-go macos race simulate: export GOGC ?= 400
 
 # A profile guides the compiler (make profile), which then compiles every package a second time.
-# make build and make test save that time; make test also saves the time for debug information. make interop and make failover
+# make build and make test save that time; make run and make test also omit debug information. make interop and make failover
 # test the binary as it is released.
-test unit check lint lint-go race simulate cost: export GOFLAGS := $(shell $(GO) env GOFLAGS) -pgo=off -gcflags=all=-dwarf=false -ldflags=-w
+run test unit check lint lint-go race simulate cost: export GOFLAGS := $(shell $(GO) env GOFLAGS) -pgo=off -gcflags=all=-dwarf=false -ldflags=-w
 
 # make test keeps temporary files in memory if 8 GB are free and programs may run from there. Tests share one disk, so one
 # test's writes would delay another's syncs beyond the 200 ms that client libraries' own tests allow. It also saves a fifth
