@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/amqp/endpoint"
+	"github.com/understudy-mq/understudy/amqp/internal/mqtt"
 	"github.com/understudy-mq/understudy/amqp/internal/stomp"
 	"github.com/understudy-mq/understudy/amqp/internal/websocket"
 	"github.com/understudy-mq/understudy/amqp/listener"
@@ -31,7 +32,7 @@ var frontEnds = map[string]struct {
 	MQTT: {
 		subprotocols: []string{"mqtt", "mqttv3.1"},
 
-		speak: nil,
+		speak: mqtt.New,
 	},
 	STOMP: {
 		subprotocols: []string{"v12.stomp", "v11.stomp", "v10.stomp"},

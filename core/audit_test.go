@@ -24,6 +24,7 @@ func Audit(m *Machine) error {
 	a.traced()
 	for _, v := range m.vhosts {
 		a.vhost(v)
+		a.topics(v)
 	}
 	m.sessions.each(func(s *session) { a.session(s) })
 	return errors.Join(a.wrong...)

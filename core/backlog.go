@@ -192,6 +192,8 @@ func (m *Machine) admitNext(b []byte) (rest []byte, err error) {
 	switch x := cmd.(type) {
 	case *entry.Publish:
 		row.Size = uint32(len(x.Record))
+	case *entry.SubscriberOpen:
+		row.Size = uint32(len(x.Will))
 	case *entry.Fragment:
 		row.Size = uint32(len(x.Piece))
 	}

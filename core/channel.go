@@ -312,7 +312,7 @@ func (m *Machine) refuseAs(h *channel, kind entry.Kind, code Code, text string, 
 		e.Code = code
 		e.Text = text
 	}
-	if code.Hard() {
+	if code.Hard() || s.subscriber != nil { // a requeued delivery would lose its packet id
 		m.fail(s)
 		return
 	}

@@ -54,6 +54,7 @@
 //	settle       acknowledgements, rejects and requeues
 //	sidetable    optional per-message rows
 //	stream       streams and their consumers
+//	subscriber   subscriptions, exactly-once handshakes, retained messages and wills
 //	system       the system group: users, permissions, the vhost registry
 //	teardown     work that is too large for one command, and continues in Ticks
 //	timers       deadlines and Ticks

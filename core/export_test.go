@@ -14,6 +14,7 @@ func NewNarrow(group uint64) *Machine {
 	m.bounds = bounds{queues: 12, exchanges: 13, bindings: 30, consumers: 4, copies: 2, windowIDs: 300, groupIDs: 600, numbering: 3,
 		tombstones: 3, clears: 2, dues: 3, unread: 2, trims: 2, cascades: 4, traced: 9, inFlight: 10, sessionConsumers: 6, transacted: 8}
 	m.bounds.exchangeKeys = 3
+	m.bounds.retained = 3
 	m.budget.spread = 6
 	return m
 }

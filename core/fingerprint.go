@@ -106,7 +106,7 @@ func (m *Machine) settleRows() {
 		m.changed(o)
 		switch x := o.(type) {
 		case *queue:
-			if !x.plain || x.Used != 0 || x.timer.place != 0 || x.notes.Len() > 0 || x.Behind {
+			if !x.plain || x.Used != 0 || x.timer.place != 0 || x.notes.Len() > 0 || x.Behind || x.scans != nil {
 				m.schedule(x)
 			}
 			if p := x.vhost.pulls; p != nil {
@@ -126,6 +126,8 @@ func (m *Machine) settleRows() {
 			if x.named() {
 				m.schedule(x)
 			}
+		case *storedMessage:
+			m.schedule(x)
 		case *window:
 			m.schedule(x)
 		case *streamState:
@@ -197,6 +199,7 @@ func (m *Machine) each(visit func(object)) {
 		}
 		visitAll(v.policies, visit)
 		visitAll(v.parameters, visit)
+		v.eachStored(func(x *storedMessage) { visit(x) })
 		v.delayed.each(func(x *delayed) { visit(x) })
 		for _, list := range v.keys.lists() {
 			list.each(func(k *storedKey) { visit(k) })
@@ -208,6 +211,7 @@ func (m *Machine) each(visit func(object)) {
 		visitAll(s.channels, visit)
 		visitAll(s.windows, visit)
 		visitAll(s.publishers, visit)
+		s.subscriber.each(visit)
 	})
 	m.traced.each(func(t *traced) { visit(t) })
 	m.access.each(visit)

@@ -116,6 +116,16 @@ func populated(t *testing.T) *Machine {
 	m.budget = ourBudget
 	m.storeKey(m.vhosts[0], storedKeyRow{Cache: 1, Number: 2, Expires: 9000, Digest: "digest"})
 	m.settleRows()
+	subscriber := entry.Ref{Session: 3, Epoch: 1, Channel: entry.ChannelReliable}
+	apply(0, 0, 0, &entry.VhostCreate{ID: "topics", Name: "topics"})
+	apply(1, 1, seq+1, &entry.Attach{Vhost: "topics", Key: entry.SubscriberPrefix + "c", Expiry: 60},
+		&entry.SubscriberOpen{Ref: subscriber, Will: record}, &entry.Publish{
+			Ref:     subscriber,
+			Record:  record,
+			Retain:  true,
+			Receipt: 1 << 16,
+		},
+		&entry.Subscribe{Ref: subscriber, Subscription: entry.Subscription{Name: "n", Exchange: "amq.topic", Queue: "own", Key: "#"}})
 	return m
 }
 
@@ -134,6 +144,14 @@ var derived = map[string]string{
 	"Machine.agenda":  "by field",
 	"Machine.current": "by field",
 	"Machine.scratch": "by field",
+
+	"vhost.topics":               "the objects themselves are rows",
+	"session.subscriber":         "the objects themselves are rows",
+	"queue.scans":                "index of the subscriptions",
+	"storedMessage.vhost":        "by number",
+	"storedMessage.timer":        "from the row",
+	"storedMessageRow.Loc":       "a location is local knowledge",
+	"storedMessageRow.Parts.Loc": "a location is local knowledge",
 
 	"queue.chosen":             "found among the vhost's policies by the names in the row, or by their patterns",
 	"exchange.chosen":          "likewise",
@@ -496,7 +514,7 @@ func TestFingerprintChangesWithAnyReplicatedField(t *testing.T) {
 			f.Set(old)
 		}
 	})
-	if len(seen) != 32 {
+	if len(seen) != 35 {
 		t.Errorf("only %d kinds of rows were there: %v", len(seen), seen)
 	}
 }
@@ -525,6 +543,9 @@ func TestEveryFieldIsReplicatedOrHasAReasonNotToBe(t *testing.T) {
 		streamState{},
 		closedSegment{},
 		storedKey{},
+		storedMessage{},
+		subscription{},
+		handshakes{},
 		window{},
 		publisher{},
 		accessVersion{},

@@ -17,6 +17,7 @@ type bounds struct {
 	windowIDs        int // deduplication ids that a session keeps at least, if the group has room
 	groupIDs         int // deduplication ids per group; about 60 bytes each
 	exchangeKeys     int // keys of deduplicating exchanges, per vhost; about 250 bytes each
+	retained         int // retained messages per vhost; about 300 bytes each
 	numbering        int // numbering publishers per group; about 700 bytes each
 	tombstones       int // of deleted vhosts, in the system group
 	clears           int // purged messages, and queues of deleted vhosts, that one entry frees
@@ -39,6 +40,7 @@ var ourBounds = bounds{
 	windowIDs:        20_000,
 	groupIDs:         2_000_000,
 	exchangeKeys:     1_000_000,
+	retained:         1_000_000,
 	numbering:        100_000,
 	tombstones:       tombstonesMax,
 	clears:           2_000,

@@ -14,6 +14,7 @@ type Limits struct {
 	ExchangeKeys Overrun // a vhost forgot a key of a deduplicating exchange to make room
 	InFlight     Overrun // deliveries to a named session were paused
 	Incarnations Overrun // a session forgot its oldest former incarnation
+	Retained     Overrun // a message was not retained
 	Traces       Overrun // a message is no longer traced
 }
 

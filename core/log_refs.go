@@ -144,6 +144,7 @@ func (m *Machine) contents(visit func(loc message.Loc, size uint32)) {
 			x.list.Each(func(r ready.Ref) { visit(message.Loc(r.Loc), r.Size) })
 		}
 		v.delayed.each(func(x *delayed) { x.visit(visit) })
+		v.eachStored(func(x *storedMessage) { x.visit(visit) })
 		v.eachBacklogged(func(x *backlogged) { x.visit(visit) })
 		if v.pulls != nil {
 			v.pulls.visit(visit)

@@ -278,10 +278,15 @@ func (m *Machine) applyNext(b []byte) (rest []byte, err error) {
 	m.begin()
 	switch entry.Kind(b[0]) {
 	case entry.KindPublish:
-		if rest, err = entry.DecodePublish(b, &m.publish); err == nil {
-			m.applyPublish(&m.publish, m.locOf(rest, len(m.publish.Record)))
+		if rest, err = entry.DecodePublish(b, &m.publish); err != nil {
+			return rest, err
 		}
-		return rest, err
+		if loc := m.locOf(rest, len(m.publish.Record)); m.publish.Retain || m.publish.Receipt != 0 {
+			m.applyTopicPublish(&m.publish, loc)
+		} else {
+			m.applyPublish(&m.publish, loc)
+		}
+		return rest, nil
 	case entry.KindSettle:
 		if rest, err = entry.DecodeSettle(b, &m.settle); err == nil {
 			m.applySettle(&m.settle)
@@ -300,6 +305,8 @@ func (m *Machine) applyNext(b []byte) (rest []byte, err error) {
 	switch x := cmd.(type) {
 	case *entry.Fragment:
 		m.applyFragment(x, m.locOf(rest, len(x.Piece)))
+	case *entry.SubscriberOpen:
+		m.applySubscriberOpen(x, m.locOf(rest, len(x.Will)))
 	case *entry.CopyContent:
 		m.applyCopyContent(x, m.locOf(rest, len(x.Content)))
 	case *entry.PullPart:
@@ -379,6 +386,14 @@ func (m *Machine) apply(cmd entry.Command) {
 		m.applyEnd(x)
 	case *entry.Answered:
 		m.applyAnswered(x)
+	case *entry.SubscriberUpdate:
+		m.applySubscriberUpdate(x)
+	case *entry.Subscribe:
+		m.applySubscribe(x)
+	case *entry.Unsubscribe:
+		m.applyUnsubscribe(x)
+	case *entry.Handshake:
+		m.applyHandshake(x)
 	case *entry.SessionStatus:
 		m.applySessionStatus(x)
 	case *entry.NodeAddress:

@@ -167,6 +167,11 @@ func (o *observation) survey(v *vhost, wants func(*queue, Incident) bool) {
 			o.explain(Actor{}, "%s", x.purpose())
 		}
 	})
+	v.retained.each(func(x *storedMessage) {
+		if wants(nil, x.incident(IncidentPending)) {
+			o.explain(Actor{}, "retained for new subscriptions")
+		}
+	})
 	v.sessions.each(func(s *session) {
 		for _, h := range s.channels {
 			h.flight.Each(func(_ uint64, r *ledger.Record) {

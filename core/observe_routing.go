@@ -41,8 +41,13 @@ func (m *Machine) observePublish(h *channel, x *entry.Publish, loc message.Loc) 
 		mode := ""
 		if h != nil && h.Tx {
 			mode = ", in a transaction"
+		} else if h != nil && h == m.standIn.channel {
+			mode = ", as the will of a connection that had ended"
 		} else if h != nil && !h.Confirm {
 			mode = ", without confirms"
+		}
+		if x.Retain {
+			mode += ", with the retain flag"
 		}
 		o.explain(s.actor(0), "published to %s with the key '%s'%s", exchangeText(string(r.Exchange)), r.RoutingKey, mode)
 	}

@@ -11,13 +11,13 @@ const partBytesMax = 128 << 20
 
 // applyPublish routes a message and enqueues it in all its queues, atomically. loc is the location
 // of its record in the log.
-func (m *Machine) applyPublish(x *entry.Publish, loc message.Loc) {
+func (m *Machine) applyPublish(x *entry.Publish, loc message.Loc) (accepted bool) {
 	h := m.channelOf(&x.Ref)
 	if m.observer != nil {
 		m.observePublish(h, x, loc)
 	}
 	if h == nil || !m.admit(h, x) {
-		return
+		return false
 	}
 	var parts []message.Part
 	if x.Fragmented {
@@ -38,7 +38,7 @@ func (m *Machine) applyPublish(x *entry.Publish, loc message.Loc) {
 			m.countUnroutable(v, x.Mandatory)
 		}
 		m.gather(h, x, loc, &meta, held, wait, parts)
-		return
+		return true
 	}
 	if len(held) > 0 && m.header.Level < 2 {
 		m.routes = m.routes[:0]
@@ -50,7 +50,7 @@ func (m *Machine) applyPublish(x *entry.Publish, loc message.Loc) {
 	if m.marked && m.halts(h, x, full, meta.body, len(held) > 0 || meta.key.absorbed()) {
 		m.countRefusal(h, x)
 		m.live.removeParts(parts)
-		return
+		return false
 	}
 	if meta.key != nil && full == nil {
 		m.concludeKey(v, meta.key, len(m.routes)+len(held))
@@ -70,7 +70,7 @@ func (m *Machine) applyPublish(x *entry.Publish, loc message.Loc) {
 			if traced != nil {
 				m.published(h, x, 0, traced, "")
 			}
-			return
+			return true
 		}
 	}
 	var with sideData
@@ -93,7 +93,7 @@ func (m *Machine) applyPublish(x *entry.Publish, loc message.Loc) {
 		if traced != nil {
 			m.published(h, x, r.Number, traced, TroubleQueueFull)
 		}
-		return
+		return false
 	case len(m.routes) == 0 && meta.key.absorbed():
 		m.live.removeParts(parts)
 		m.rememberPublish(h.session)
@@ -109,6 +109,7 @@ func (m *Machine) applyPublish(x *entry.Publish, loc message.Loc) {
 	if traced != nil {
 		m.published(h, x, r.Number, traced, cause)
 	}
+	return true
 }
 
 // backlogUnit is the number of body bytes that count as one message in the queue length that is

@@ -63,8 +63,9 @@ type queue struct {
 	last      *consumer
 	exclusive *consumer // the exclusive consumer, or nil
 	bindings  []*binding
-	waiting   bool  // on Machine.waiting
-	heldBack  int32 // dead letters whose last try exceeded the work limit
+	scans     []*subscription // subscriptions that still get retained messages, by name
+	waiting   bool            // on Machine.waiting
+	heldBack  int32           // dead letters whose last try exceeded the work limit
 	counters  QueueCounters
 }
 

@@ -266,7 +266,7 @@ func (q *queue) deadline() int64 {
 	if q.vhost.suspended() {
 		return 0
 	}
-	if q.Behind || q.trims && q.over() {
+	if q.Behind || q.trims && q.over() || q.wantsRetained() {
 		return 1
 	}
 	at := int64(0)
@@ -303,6 +303,9 @@ func (q *queue) due(m *Machine) {
 			m.trim(q)
 		}
 		m.expire(q)
+		if q.wantsRetained() {
+			m.sendRetained(q)
+		}
 		m.wait(q)
 	}
 }

@@ -159,7 +159,7 @@ func (m *Machine) takeApart(v *vhost) bool {
 			return false
 		}
 	}
-	if !m.drainKeys(v) {
+	if !m.drainKeys(v) || !m.drainStored(v) {
 		return false
 	}
 	v.ranking = nil

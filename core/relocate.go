@@ -161,11 +161,12 @@ func (m *Machine) setPhase(v *vhost, phase entry.CopyPhase) {
 	if v.suspended() == wasSuspended {
 		return
 	}
-	m.steps += (len(v.queues) + v.delayed.len() + v.sessions.len()) * stepsSession
+	m.steps += (len(v.queues) + v.delayed.len() + v.wills.len() + v.sessions.len()) * stepsSession
 	for _, q := range v.queues {
 		m.schedule(q)
 	}
 	v.delayed.each(func(x *delayed) { m.schedule(x) })
+	v.wills.each(func(x *storedMessage) { m.schedule(x) })
 	v.sessions.each(func(s *session) {
 		if s.named() {
 			m.schedule(s)

@@ -114,6 +114,11 @@ func (d *description) object(o object) {
 		if x.cache.size > 0 && (x.Number != 0 || x.Expires == 0) { // Ticks free the others in a paused vhost too
 			d.add(encoded(x))
 		}
+	case *storedMessage:
+		row := x.storedMessageRow
+		if row.Due = 0; x.Will != nil || x.Due == 0 { // in a paused vhost too, elections postpone wills, and retained messages expire
+			d.add(encoded(&row), d.message(ready.Ref{Loc: uint64(x.Loc), Size: x.Size}, x.Parts...))
+		}
 	case *window:
 		if d.m.bounds.groupIDs == ourBounds.groupIDs { // otherwise one copy evicts the other's
 			d.add(d.name(x.Session), x.Stamp, d.session.mask(clone(x.Digests)))
@@ -131,7 +136,11 @@ func TestExcerptsLookAsTheirFormatSays(t *testing.T) {
 	for number, s := range sections {
 		e := &exporter{rowCoder: rowCoder{encoding: true}, m: m, v: m.vhosts[0], at: &entry.CopyCursor{Section: uint8(number)}}
 		e.Move = 1
-		s.export(e)
+		if s.export(e); number > sectionOfContents+4 { // the sections of subscriber sessions
+			e.v = m.vhost["topics"]
+			*e.at = entry.CopyCursor{Section: uint8(number)}
+			s.export(e)
+		}
 		fmt.Fprintf(&now, "section %d %x\n", number, e.buf)
 	}
 	golden.Check(t, "testdata/excerpts.golden", now.String())

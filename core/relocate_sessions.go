@@ -45,6 +45,10 @@ func (in *importer) owned(r codable) *session {
 }
 
 func (e *exporter) sessions() bool {
+	if e.Fragmented && e.v.retained.len()+e.v.wills.len() > 0 {
+		e.Obstacle = "a fragmented vhost cannot have MQTT's retained messages and wills: stop the MQTT clients, and delete the retained messages"
+		return false
+	}
 	return e.eachSession(func(s *session) bool {
 		if e.Fragmented && s.named() {
 			e.Obstacle = fmt.Sprintf("the named session %.100q of user '%s' cannot be divided among fragments: "+

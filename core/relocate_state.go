@@ -40,6 +40,10 @@ var sections = [...]section{
 	{(*exporter).delayed, (*importer).delayed},
 	{(*exporter).exchangeKeys, (*importer).storedKey},
 	{(*exporter).queueKeys, (*importer).storedKey},
+	{(*exporter).subscriptions, (*importer).subscription},
+	{(*exporter).handshakes, (*importer).handshakes},
+	{(*exporter).retained, (*importer).stored},
+	{(*exporter).wills, (*importer).stored},
 }
 
 const (

@@ -265,6 +265,10 @@ func RowContents(key, value []byte, visit func(message.Loc, uint32)) error {
 		var row delayedRow
 		row.code(&c)
 		row.visit(visit)
+	case tableStored:
+		var row storedMessageRow
+		row.code(&c)
+		row.visit(visit)
 	case tablePulls:
 		var row pullsRow
 		row.code(&c)

@@ -64,6 +64,10 @@ func (m *Machine) loadRow(t table, c *rowCoder) {
 		if w.session = m.ownerOf(c, w.Session); w.session != nil {
 			m.dedup.add(w)
 		}
+	case tableSubscription:
+		m.loadSubscription(c)
+	case tableHandshakes:
+		m.loadHandshakes(c)
 	case tablePublisher:
 		m.loadPublisher(c)
 	default:
@@ -88,6 +92,8 @@ func (m *Machine) loadOfVhost(t table, c *rowCoder) {
 		m.loadBinding(c)
 	case tableDelayed:
 		m.loadDelayed(c)
+	case tableStored:
+		m.loadStored(c)
 	case tableKey:
 		m.loadKey(c)
 	case tableBacklog:

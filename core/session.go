@@ -30,6 +30,7 @@ type session struct {
 	generated  []*queue   // its server-named queues, by id
 	windows    []*window  // by number
 	publishers []*publisher
+	subscriber *subscriber // nil unless it is a subscriber session
 	lastUsed   *channel
 	lastEffect int // place of its newest effect in Effects.List
 	counted    *Traffic

@@ -38,7 +38,7 @@ func (m *Machine) applyAttach(full *entry.AttachOwned) {
 			"another connection to vhost '"+v.Name+"' has this client id: close it, or use another id")
 		return
 	}
-	if s != nil && x.Expect != entry.ExpectNew {
+	if s != nil && x.Expect != entry.ExpectNew && s.resumable() {
 		m.resume(s, full)
 	} else {
 		s = m.newSession(v, s, full)
@@ -69,6 +69,8 @@ func (m *Machine) validateAttach(v *vhost, s *session, x *entry.AttachOwned) (Co
 		return CodeConnectionForced, "session taken over by a newer incarnation of the client"
 	case s != nil, x.Connection == ReportsConnection && x.User == "" && m.header.guarded():
 		return CodeOK, ""
+	case v.subscribers[x.Key] != nil:
+		return CodeResourceLocked, "a session of another user has this client id: use another id, or have that session closed"
 	case x.Key != "" && x.Expect == entry.ExpectResume:
 		return CodeNotFound, "session not found: it has expired or never existed"
 	case x.Key != "" && x.SessionsMax > 0 && v.namedOf[principal(x.User, x.Owner)] >= x.SessionsMax:
@@ -134,6 +136,7 @@ func (m *Machine) addSession(s *session) {
 	if s.named() {
 		v.byKey[sessionKey{s.principal(), s.Key}] = s
 		v.namedOf[s.principal()]++
+		s.indexSubscriber()
 		if !s.attached() {
 			v.detached++
 		}
@@ -181,6 +184,7 @@ func (m *Machine) detach(s *session, how ending) {
 		return
 	}
 	m.parkAll(s)
+	m.startWill(s)
 	s.setClient(client{})
 	s.counters().SessionsClosed++
 	s.setNode(0)
@@ -226,6 +230,7 @@ func (m *Machine) end(s *session, how ending) {
 	m.steps += stepsObject
 	m.closeChannels(s, how)
 	m.forgetPublishes(s)
+	m.endSubscriber(s)
 	if s.attached() {
 		s.counters().SessionsClosed++
 	}

@@ -119,6 +119,9 @@ func (m *Machine) skipLocal(s *session) {
 	m.steps += len(m.routes) * stepsVisit
 	m.routes = slices.DeleteFunc(m.routes, func(id uint32) bool {
 		q := s.vhost.queueByID(id)
+		if s.subscriber != nil && q.Owner == s.ID {
+			return m.skipsOwn(s.subscriber, q)
+		}
 		if q.set.noLocal == "" {
 			return false
 		}

@@ -2,6 +2,7 @@ package core
 
 import (
 	"github.com/cespare/xxhash/v2"
+
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
@@ -151,6 +152,7 @@ func (m *Machine) restartExpiry(s *session) {
 		return
 	case !s.attached():
 		s.Left = m.header.Stamp
+		m.restartWill(s)
 	case s.Adopt != 0:
 		s.Adopt = m.header.Stamp + adoptWait
 	default:
@@ -179,6 +181,7 @@ func (m *Machine) promoteSession(s *session, generation uint64) {
 	}
 	s.Epoch = generation << epochCounterBits
 	s.Left = 0
+	m.pauseWill(s)
 	s.Tags += gapTags
 	m.touch(s)
 	for _, h := range s.channels {

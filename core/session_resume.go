@@ -103,6 +103,7 @@ func (m *Machine) resume(s *session, x *entry.AttachOwned) {
 			s.noteTakeover(m.header.Stamp)
 		}
 		m.tellTaken(s)
+		m.startWill(s)
 		m.parkAll(s)
 		m.counts.TakenOver++
 	} else {
@@ -284,6 +285,10 @@ func (m *Machine) writtenAgain(h *channel, tag uint64) uint64 {
 // giveUp stops waiting for a reconnected client to resume its former consumers. They are removed,
 // and the deliveries that no consumer has taken over are requeued.
 func (m *Machine) giveUp(s *session) {
+	if s.awaitsConsumers() {
+		m.restartExpiry(s)
+		return
+	}
 	s.Adopt = 0
 	m.touch(s)
 	if t := (task{Kind: taskGiveUp, Subject: s.ID}); s.vhost.tearingDown() || !m.giveUpSlice(s, &t) {

@@ -69,7 +69,7 @@ func (m *Machine) failAnonymous(s *session) {
 // endSession removes a session with its channels and exclusive queues. If that exceeds the work
 // budget, it is done in later Ticks.
 func (m *Machine) endSession(s *session, how ending) {
-	room := m.teardownRoom(s.vhost) - s.channelSteps() - len(s.generated)*stepsRow
+	room := m.teardownRoom(s.vhost) - s.channelSteps() - len(s.generated)*stepsRow - s.subscriber.teardownSteps()
 	for i := 0; i < len(s.exclusive) && room >= 0; i++ {
 		room = s.exclusive[i].roomAfter(room)
 	}

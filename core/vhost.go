@@ -14,7 +14,7 @@ type vhostRow struct {
 	Messages                  uint64 // number of the last message
 	Queues                    uint32 // id of the last queue or deduplicating exchange
 	Consumers                 uint32 // number of the last consumer
-	Delayed                   uint64 // id of the last delayed message
+	Delayed                   uint64 // id of the last delayed or retained message, or will
 	Deleted                   bool   // the vhost is deleted, and Ticks are freeing its objects
 	QueueType                 string // the default queue type, "" for classic
 	MaxQueues, MaxConnections int64  // none for no limit
@@ -86,10 +86,11 @@ type vhost struct {
 	taps                     int                     // bindings of the firehose's exchange
 	listeners                []*queue                // queues that hold reports, by id
 	reporting                int                     // sessions on which nodes publish their reports
-	noLocal                  int                     // queues that skip their own client's messages
+	noLocal                  int                     // queues and subscriptions that skip their own client's messages
 	fragment                 int                     // its place among Fragments
 	journal                  journal
 	keys                     vhostKeys
+	topics
 }
 
 func (v *vhost) key(dst []byte) []byte { return keyOf(dst, tableVhost, uint64(v.Vhost)) }

@@ -29,6 +29,8 @@ type Attach struct {
 	// Part requests a named session for a part of a connection, regardless of properties and
 	// policies. It counts towards the vhost's connection limit, but not the user's.
 	Part *Part
+	// Subscriber requests a subscriber session, regardless of properties and policies.
+	Subscriber *Subscriber
 	// Client registers ClientID in the state machine; may be nil.
 	Client *Client
 	// Lease has the rights of an external user, whose name is User. It is nil for a local user.
@@ -194,6 +196,9 @@ func markNamed(err error, named bool) error {
 // attachCommand builds the Attach command from the client's properties.
 func (b *Broker) attachCommand(a Attach, s *Session) (entry.Attach, error) {
 	cmd := entry.Attach{Vhost: a.Vhost, VhostID: s.home.ID, User: a.User, Connection: a.Connection}
+	if a.Subscriber != nil {
+		return b.subscriberCommand(a, s, cmd)
+	}
 	r, err := Request{Dedup: DedupOff}, error(nil)
 	if a.Part != nil {
 		r.Key = a.Part.Key

@@ -58,6 +58,9 @@ func (s *Session) leave(cmd entry.Addressed, applied chan *Error) bool {
 		return false
 	}
 	defer s.release()
+	if s.willRevoked.Load() {
+		s.Do(&entry.SubscriberUpdate{CancelWill: true})
+	}
 	s.Do(cmd)
 	if s.Flush() != nil { // the other commands are lost, but the end of the attachment must not be
 		go s.group.insist(registration, entry.Append(nil, cmd))

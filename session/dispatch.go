@@ -33,6 +33,9 @@ func (b *Broker) Dispatch(id uint64, fx *core.Effects) {
 		}
 		if s == nil || s.id != e.Session {
 			if s = g.sessions[e.Session]; s == nil {
+				if e.Session == core.WillSession && g.o.Published != nil {
+					g.o.Published("", e)
+				}
 				g.ended(e)
 				continue
 			}

@@ -56,6 +56,9 @@ func (b *Broker) fragmentFor(ctx context.Context, a Attach, home Home) (uint64, 
 		return 0, &Error{Code: core.CodeInternalError, Text: fmt.Sprintf("vhost '%s' has no fragment in group %d", a.Vhost, a.Group)}
 	case a.Group != 0:
 		return a.Group, nil
+	case a.Subscriber != nil: // each fragment would have its own retained messages
+		return 0, &Error{Code: core.CodeNotImplemented, Text: fmt.Sprintf(
+			"vhost '%s' is fragmented and does not support MQTT: use a vhost without fragments", a.Vhost)}
 	case a.Part != nil: // the part would have to be both in its connection's fragment and in its former one
 		return 0, &Error{Code: core.CodeNotImplemented, Text: fmt.Sprintf(
 			"vhost '%s' is fragmented and does not support links that outlive their connection: set no timeout, and use a named session", a.Vhost)}

@@ -81,6 +81,10 @@ func (s *Session) authorizeConsumer(cmd entry.Addressed) string {
 			return ""
 		}
 		return s.reading.admit(x.Channel, x.Tag, x.Queue, func() string { return s.access.May(auth.Read, auth.Queue, x.Queue) })
+	case *entry.Subscribe:
+		return s.reading.admit(x.DeliveryChannel(), x.Queue, x.Queue, func() string {
+			return s.authorizeSubscription(&x.Subscription, x.Arguments)
+		})
 	case *entry.Cancel:
 		s.reading.remove(x.Channel, x.Tag)
 	case *entry.ChannelClose:

@@ -30,6 +30,8 @@ func (s *Session) checkReportExchange(cmd entry.Addressed) *Error {
 		name = x.Name
 	case *entry.QueueBind:
 		name = x.Source
+	case *entry.Subscribe:
+		name = x.Exchange
 	case *entry.ExchangeBind:
 		name = x.Source
 	}
@@ -98,9 +100,10 @@ func barred(guard ReportsGuard, a *auth.Access, vhost string, reads func(exchang
 func (s *Session) barBefore(cmd entry.Addressed) {
 	opens := false
 	switch cmd.(type) {
-	case *entry.ChannelOpen:
+	case *entry.ChannelOpen, *entry.SubscriberOpen:
 		opens = true
-	case *entry.QueueDeclare, *entry.QueueBind, *entry.ExchangeBind, *entry.Consume, *entry.Get, *entry.Browse, *entry.Move:
+	case *entry.QueueDeclare, *entry.QueueBind, *entry.ExchangeBind, *entry.Consume,
+		*entry.Get, *entry.Browse, *entry.Move, *entry.Subscribe:
 	default:
 		return
 	}

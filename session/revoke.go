@@ -1,6 +1,7 @@
 package session
 
 import (
+	"cmp"
 	"fmt"
 	"iter"
 	"maps"
@@ -117,7 +118,12 @@ func (s *Session) reauthorize(byChannel bool) {
 		return
 	}
 	g := s.group
-	if why := s.excluded(); why != nil {
+	why := s.excluded()
+	if text := s.revokedWill(); text != "" {
+		s.willRevoked.Store(true)
+		why = cmp.Or(why, &Error{Code: core.CodeAccessRefused, Text: text})
+	}
+	if why != nil {
 		g.whileAttached(s, func() { g.expel(s, why) })
 		return
 	}
@@ -156,8 +162,13 @@ func (g *group) whileAttached(s *Session, f func()) {
 func (g *group) expel(s *Session, why *Error) {
 	s.cut = true
 	s.endpoint.Closed(why)
-	detach := entry.Append(nil, &entry.Detach{Ref: s.ref(0)})
-	go g.submitter.Submit(detach, 1) //nolint:errcheck // losing the registration ends the session too
+	commands := entry.Append(nil, &entry.Detach{Ref: s.ref(0)})
+	n := 1
+	if s.willRevoked.Load() {
+		commands = append(entry.Append(nil, &entry.SubscriberUpdate{Ref: s.ref(0), CancelWill: true}), commands...)
+		n++
+	}
+	go g.submitter.Submit(commands, n) //nolint:errcheck // losing the registration ends the session too
 }
 
 // closed releases the resources of a session that is no longer attached, and closes its connection

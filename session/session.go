@@ -77,9 +77,11 @@ type Session struct {
 	topologyWait time.Duration
 	pull         func(entry.Command, core.Fragment, uint64) // nil in an ordinary vhost
 
-	grant     Grant
-	dedup     *recogniser // nil if the session is anonymous or deduplication is off
-	takenOver atomic.Bool // another connection has the session now
+	grant       Grant
+	dedup       *recogniser // nil if the session is anonymous or deduplication is off
+	will        *forwarding // the destination of a subscriber session's will, or nil
+	willRevoked atomic.Bool
+	takenOver   atomic.Bool // another connection has the session now
 
 	buf   []byte // commands encoded since the last Flush
 	n     int    // number of commands in buf

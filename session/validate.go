@@ -69,6 +69,8 @@ func Validate(cmd entry.Addressed) *Error {
 		cleanBinding(&x.Binding)
 	case *entry.ExchangeUnbind:
 		cleanBinding(&x.Binding)
+	case *entry.Subscribe:
+		return checkSubscribe(x)
 	case *entry.Consume:
 		return checkName("consumer tag", x.Tag)
 	}

@@ -60,6 +60,12 @@ func (c *Commands) Publish(channel uint16, mandatory, fragmented bool, rec *mess
 	c.Session.Publish(channel, mandatory, fragmented, rec)
 }
 
+// BeforePublish must precede a publish that the caller encodes directly on the session.
+func (c *Commands) BeforePublish() {
+	c.settled.flush(c.Session)
+	c.pacer().Published()
+}
+
 // Presettled declares that the client awaits no outcome of the next Publish.
 func (c *Commands) Presettled() {
 	if s, ok := c.Session.(*session.Session); ok {

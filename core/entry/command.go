@@ -214,6 +214,9 @@ type (
 		// Queue, if set, bypasses routing and names the only destination. It lets a message from another
 		// broker keep its original exchange and routing key.
 		Queue []byte
+
+		Retain  bool    // keep the message for later subscriptions; only in a subscriber session
+		Receipt Receipt // a repeat is confirmed and dropped; only in a subscriber session
 	}
 	// Fragment carries a piece (at most 1 MiB) of a big message's body, ahead of its Publish.
 	Fragment struct {
@@ -406,6 +409,11 @@ var makers = [256]func() Command{
 	KindAttachClient:         func() Command { return new(AttachClient) },
 	KindMove:                 func() Command { return new(Move) },
 	KindQueuePause:           func() Command { return new(QueuePause) },
+	KindSubscriberOpen:       func() Command { return new(SubscriberOpen) },
+	KindSubscriberUpdate:     func() Command { return new(SubscriberUpdate) },
+	KindSubscribe:            func() Command { return new(Subscribe) },
+	KindUnsubscribe:          func() Command { return new(Unsubscribe) },
+	KindHandshake:            func() Command { return new(Handshake) },
 }
 
 // Append appends an encoded command to dst.

@@ -33,6 +33,7 @@ func known() []Kind {
 		{KindVhostPlace, kindRelocateEnd},
 		{KindRelax, KindRelax + 1},
 		{KindConsumerTimeout, KindConsumerTimeout + 1},
+		{KindSubscriberOpen, KindHandshake + 1},
 	} {
 		for k := r[0]; k < r[1]; k++ {
 			all = append(all, k)

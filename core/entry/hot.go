@@ -17,6 +17,7 @@ const (
 	publishFirst // this flag and the following need feature level 2
 	publishTrace
 	publishQueue
+	publishTopic // needs feature level 4
 )
 
 // TraceBytesMax bounds a Publish's Trace.
@@ -39,6 +40,8 @@ func (x *Publish) head(c *coder) {
 		x.Sequence = 0
 		x.Trace = nil
 		x.Queue = nil
+		x.Retain = false
+		x.Receipt = 0
 	}
 	if flags&publishDedupID != 0 {
 		c.bytes(&x.DedupID)
@@ -52,6 +55,10 @@ func (x *Publish) head(c *coder) {
 	}
 	if flags&publishQueue != 0 {
 		c.bytes(&x.Queue)
+	}
+	if flags&publishTopic != 0 {
+		c.boolean(&x.Retain)
+		c.u32((*uint32)(&x.Receipt))
 	}
 }
 
@@ -89,6 +96,9 @@ func (x *Publish) flags() (flags uint8) {
 	}
 	if len(x.Queue) > 0 {
 		flags |= publishQueue
+	}
+	if x.Retain || x.Receipt != 0 {
+		flags |= publishTopic
 	}
 	return flags
 }

@@ -60,6 +60,11 @@ var (
 		Effect: "The oldest incarnation was forgotten. If its process still runs, it could take the session over.",
 		Remedy: "Find out why the client restarts so often, and make sure that its old processes have ended.",
 	}
+	Retained = &Limit{
+		Name: "retained messages of a vhost", Value: "1,000,000",
+		Effect: "A message for a new topic was not retained. At QoS 0 or as a will it was still delivered; otherwise it was refused.",
+		Remedy: "Delete retained messages by publishing empty ones, or give them a message expiry interval.",
+	}
 	Traces = &Limit{
 		Name: "traced messages of a group", Value: "100,000",
 		Effect: "The oldest message is no longer traced. It is still delivered.",

@@ -44,6 +44,7 @@ type Access struct {
 	source      *atomic.Pointer[snapshot] // the registry's, or that of an external user's Lease
 	user, vhost string
 	id          uint64
+	clientID    string // "" unless the client uses MQTT
 	isTopic     func(exchange string) bool
 
 	of      *snapshot // the snapshot for which the cached decisions are valid
@@ -93,7 +94,7 @@ func (a *Access) refresh() {
 		return
 	}
 	a.of = s
-	a.grant = a.grantIn(s)
+	a.grant = a.grantIn(s).forClient(a.clientID)
 	a.decided = map[decision]verdict{}
 	a.published = nil
 	a.may = false

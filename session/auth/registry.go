@@ -71,10 +71,11 @@ type Limits struct{ Connections, Channels int }
 
 // grant is what a user may do in a vhost.
 type grant struct {
-	patterns [operations]*pattern.Pattern
-	topics   map[string]*grant // permissions for routing keys, by exchange; Configure is unused
-	rights   Rights            // an external user's permissions, which replace the other fields
-	remote   *Remote           // set instead of rights if an Authorizer decides
+	patterns  [operations]*pattern.Pattern
+	templates [operations]string // the texts of a topic permission's patterns
+	topics    map[string]*grant  // permissions for routing keys, by exchange; Configure is unused
+	rights    Rights             // an external user's permissions, which replace the other fields
+	remote    *Remote            // set instead of rights if an Authorizer decides
 }
 
 // NewRegistry returns an empty Registry. The named users are LoopbackOnly. The default is guest,
@@ -160,6 +161,7 @@ func (r *Registry) addTopic(old map[string]*pattern.Pattern, s *snapshot, t core
 		in.topics = map[string]*grant{}
 	}
 	in.topics[t.Exchange] = r.grant(old, "", expand(t.Write), expand(t.Read))
+	in.topics[t.Exchange].templates = [operations]string{Write: expand(t.Write), Read: expand(t.Read)}
 }
 
 func (r *Registry) grant(old map[string]*pattern.Pattern, configure, write, read string) *grant {

@@ -18,6 +18,7 @@ type Question struct {
 	Name      string    // of the queue or exchange
 	Key       string    // the routing key, for Topic
 	Operation Operation // never Any; unused for Vhost
+	ClientID  string    // an MQTT client's id, for Topic
 }
 
 // Authorizer has another server decide one user's permission. It is called from any goroutine, and

@@ -124,7 +124,7 @@ func (a *Access) mayRemotely(op Operation, kind, name string) string {
 }
 
 func (a *Access) mayTopicRemotely(op Operation, exchange, key string) string {
-	q := Question{Vhost: a.vhost, Kind: Topic, Name: exchange, Key: key, Operation: op}
+	q := Question{Vhost: a.vhost, Kind: Topic, Name: exchange, Key: key, Operation: op, ClientID: a.clientID}
 	if exchange == "" || !a.remote.known[q].allowed && !a.isTopic(exchange) {
 		return ""
 	}

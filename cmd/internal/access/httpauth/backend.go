@@ -154,6 +154,9 @@ func (b *Backend) authorize(a account, q auth.Question) (decision, error) {
 		return b.decide(b.resource, false, fields...)
 	}
 	fields = append(fields, "routing_key", q.Key, "variable_map.username", a.User, "variable_map.vhost", q.Vhost)
+	if q.ClientID != "" {
+		fields = append(fields, "variable_map.client_id", q.ClientID)
+	}
 	return b.decide(b.topic, false, fields...)
 }
 

@@ -45,7 +45,7 @@ func TestEveryEntranceGivesExternalUsersTheVerdictsOfLocalOnes(t *testing.T) {
 		scopes                        []string
 		namesakePattern, namesakeTags string
 	}{
-		{"tenant", `^(mine|amq\.|locked)`, "policymaker", grant("*/mine*", "*/amq.*", "*/locked", "*/amq.topic/mine.*"),
+		{"tenant", `^(mine|amq\.|locked|mqtt-)`, "policymaker", grant("*/mine*", "*/amq.*", "*/locked", "*/mqtt-*", "*/amq.topic/mine.*"),
 			".*", "administrator,impersonator"},
 		{"nobody", "^$", "policymaker", grant("*/none"), ".*", "administrator,impersonator"},
 		{"proxy", ".*", "policymaker,impersonator", append(grant("*/*/*"), "tag:impersonator"), "^$", ""},
@@ -60,7 +60,7 @@ func TestEveryEntranceGivesExternalUsersTheVerdictsOfLocalOnes(t *testing.T) {
 				adminCall(t, n, "PUT", "/api/users/"+u.twin, fmt.Sprintf(`{"password":"secret","tags":%q}`, u.tags), 201)
 				adminCall(t, n, "PUT", "/api/users/"+user, fmt.Sprintf(`{"password_hash":"","tags":%q}`, u.namesakeTags), 201)
 				furnishVhost(t, n, u.twin, u.twin, u.pattern)
-				for _, name := range []string{"091", "10", "stomp", "http", "api10"} {
+				for _, name := range []string{"091", "10", "stomp", "mqtt", "http", "api10"} {
 					furnishVhost(t, n, user+name, user, u.namesakePattern)
 				}
 				password := admit(user, append(u.scopes, "tag:policymaker"))
@@ -68,6 +68,7 @@ func TestEveryEntranceGivesExternalUsersTheVerdictsOfLocalOnes(t *testing.T) {
 					"091":     over091(t, n, user, password, user+"091"),
 					"10":      over10(t, n, user, password, user+"10"),
 					"stomp":   overSTOMP(t, n, user, password, user+"stomp"),
+					"mqtt":    overMQTT(t, n, user, password, user+"mqtt"),
 					"http":    overHTTP(t, n, user+":"+password, user+"http", false),
 					"inspect": overHTTP(t, n, user+":"+password, user+"http", true),
 					"api10":   overAPI10(t, n, user, password, user+"api10"),

@@ -2,6 +2,7 @@ package management_test
 
 import (
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -129,6 +130,7 @@ func furnishCostly(t *testing.T, n *running, vhost string) {
 	furnishVhost(t, n, vhost, "tenant", ".*")
 	ch := must(inVhost(t, n, vhost).Channel())(t)
 	err := ch.ExchangeDeclare("mine.costly", "fanout", true, false, false, false, nil)
+	err = errors.Join(err, ch.ExchangeBind("mine.costly", "mine.costly", "amq.topic", false, nil)) // for MQTT
 	const bindings = 300
 	for i := 0; i < bindings && err == nil; i++ {
 		selector := amqp.Table{"x-selector": fmt.Sprintf("s LIKE '%%%sy%d' OR s = 'x'", strings.Repeat("x", 100), i)}

@@ -79,6 +79,9 @@ func expressible(entrance string, o operation) bool {
 		return expressibleBySTOMP(o)
 	case "shovel":
 		return expressibleByShovel(o)
+	case "mqtt": // one exchange, and no user-id or CC
+		return o.verb == "bind" && o.source == "amq.topic" ||
+			o.verb == "publish" && o.name == "amq.topic" && o.userID == "" && o.arguments == nil
 	case "inspect":
 		return o.verb == "get" || o.verb == "publish"
 	}
@@ -102,13 +105,14 @@ func furnishVhost(t *testing.T, n *running, vhost, user, pattern string) {
 // withAllProtocols turns on the listeners that are off by default.
 func withAllProtocols(c config.Config) config.Config {
 	c.STOMP = "127.0.0.1:0"
+	c.MQTT = "127.0.0.1:0"
 	return c
 }
 
 // allEntrances returns, for each protocol and API, a client that performs operations as a local
 // user. Each has its own vhost, which the function furnish creates.
 func allEntrances(t *testing.T, n *running, user string, furnish func(vhost string)) map[string]entrance {
-	for _, name := range []string{"091", "10", "stomp", "http", "shovel", "api10", "definitions"} {
+	for _, name := range []string{"091", "10", "stomp", "http", "shovel", "api10", "mqtt", "definitions"} {
 		furnish(user + name)
 	}
 	all := map[string]entrance{
@@ -118,6 +122,7 @@ func allEntrances(t *testing.T, n *running, user string, furnish func(vhost stri
 		"http":        overHTTP(t, n, user+":secret", user+"http", false),
 		"inspect":     overHTTP(t, n, user+":secret", user+"http", true),
 		"api10":       overAPI10(t, n, user, "secret", user+"api10"),
+		"mqtt":        overMQTT(t, n, user, "secret", user+"mqtt"),
 		"shovel":      overShovel(t, n, user, user+"shovel"),
 		"definitions": overDefinitions(t, n, user+"definitions"),
 	}

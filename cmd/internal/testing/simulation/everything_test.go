@@ -20,6 +20,7 @@ var everything = Catalog{
 		{NamedSessions, anyWorld},
 		{STOMPSessions, anyWorld},
 		{NamedSessionsInFragments, anyWorld},
+		{MQTT, anyWorld},
 		{ChangingTopology, oneSite},
 		{FollowingBackup, oneSiteWithLink},
 		{AutomaticBackup, oneSite},

@@ -13,6 +13,7 @@ import (
 const (
 	stompPort = ":61613"
 	amqpPort  = ":5672"
+	mqttPort  = ":1883"
 	adminPort = ":15672"
 	peerPort  = ":7400"
 
@@ -77,6 +78,7 @@ func (s *Site) addNode() *Node {
 	n.Config.Data = dataDir
 	n.Config.STOMP = stompPort
 	n.Config.AMQP = amqpPort
+	n.Config.MQTT = mqttPort
 	n.Config.Admin = adminPort
 	n.Config.Peer = n.Name + peerPort
 	n.Config.DefaultUser = user

@@ -74,6 +74,7 @@ var vhostsTheme = Catalog{
 		{NamedSessions, anyWorld},
 		{DeadLettersAndTransactions, anyWorld},
 		{Shovel, anyWorld},
+		{MQTT, anyWorld},
 	},
 	Faults: []Part[Fault]{{SlowlyMoveVhost, severalNodes}},
 	Checks: everything.Checks,

@@ -1,0 +1,126 @@
+package mqtt
+
+import (
+	"math"
+
+	"github.com/understudy-mq/understudy/amqp/internal/mqtt/wire"
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/session"
+)
+
+const (
+	// lookahead is the number of deliveries that the sender may hold beyond the client's window, so
+	// that the next delivery does not wait for the last acknowledgement to be replicated.
+	lookahead = 128
+	// urgentAcks is the number of acknowledgements that are submitted without a batching delay.
+	urgentAcks = lookahead / 4
+)
+
+// delivery is a message of QoS 1 or 2 that the client has not finished acknowledging.
+type delivery struct {
+	tag    uint64
+	awaits wire.Type // Puback, Pubrec or Pubcomp
+	shared bool
+}
+
+// packetID derives a delivery's packet id from its tag, which is replicated. Tags jump by 1<<32 at
+// a failover. The ids then skip those that an unreplicated delivery may have used.
+func packetID(tag uint64) uint16 {
+	const skip = 4096
+	return uint16((tag-1+tag>>32*skip)%math.MaxUint16 + 1)
+}
+
+// prefetch returns the prefetch of a subscription's consumer. A shared one holds nothing back from
+// the other clients.
+func (r *receiver) prefetch(x *entry.Subscription) uint32 {
+	if x.Shared {
+		return uint32(r.window)
+	}
+	return uint32(r.window + lookahead)
+}
+
+// acknowledge processes a PUBACK, PUBREC, PUBREL or PUBCOMP.
+func (r *receiver) acknowledge(t wire.Type, in *wire.Reader) *wire.Error {
+	id := in.ID()
+	reason, _ := in.Outcome(wire.OfAck)
+	if err := in.End(); err != nil {
+		return err
+	}
+	ref := entry.Ref{Channel: entry.ChannelReliable}
+	failed := reason >= wire.Unspecified
+	switch d, known := r.advance(t, id, failed); {
+	case t == wire.Pubrel:
+		r.commands.Do(&entry.Handshake{Ref: ref, Step: entry.PublishReleased, ID: id})
+	case !known: // a repeat, or for an earlier connection's delivery, which will be sent again
+	case t == wire.Pubcomp:
+		r.commands.DoLater(&entry.Handshake{Ref: ref, Step: entry.DeliveryCompleted, ID: id})
+	case failed:
+		r.commands.Settle(ref.Channel, entry.Rejected, false, d.tag, d.tag)
+	case t == wire.Pubrec:
+		r.commands.Do(&entry.Handshake{Ref: ref, Step: entry.DeliveryReceived, ID: id, Tag: d.tag})
+	default:
+		r.commands.Settle(ref.Channel, entry.Accepted, false, d.tag, d.tag)
+		if r.acks++; d.shared {
+			r.acks = urgentAcks
+		}
+	}
+	return nil
+}
+
+// advance records an acknowledgement, and returns the delivery that awaited it.
+func (r *receiver) advance(t wire.Type, id uint16, failed bool) (d delivery, known bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	switch d = r.inFlight[id]; {
+	case t == wire.Pubrel:
+		delete(r.unreleased, id)
+	case d.awaits != t:
+	case t == wire.Pubrec && !failed:
+		r.inFlight[id] = delivery{awaits: wire.Pubcomp}
+	default:
+		delete(r.inFlight, id)
+		r.wakes = r.wakes || r.stalled
+	}
+	return d, d.awaits == t
+}
+
+// hasRoom reports whether the client's window has room for a delivery, and its packet id is free.
+func (s *sender) hasRoom(tag uint64) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	_, used := s.inFlight[packetID(tag)]
+	s.stalled = used || len(s.inFlight) >= s.window
+	return !s.stalled
+}
+
+// track records a delivery before the client can acknowledge it.
+func (s *sender) track(id uint16, d delivery) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.inFlight == nil {
+		s.inFlight = map[uint16]delivery{}
+	}
+	s.inFlight[id] = d
+}
+
+// answerHandshake sends the PUBREL or PUBCOMP for the reply to an entry.Handshake.
+func (s *sender) answerHandshake(e *session.Event) {
+	switch id := uint16(e.Count); {
+	case entry.HandshakeStep(e.Messages) == entry.DeliveryReceived:
+		s.appendAck(wire.Pubrel, id, nil)
+	case e.Code == core.CodeNotFound:
+		s.appendAck(wire.Pubcomp, id, &wire.Error{Reason: wire.UnknownPacketID})
+	default:
+		s.appendAck(wire.Pubcomp, id, nil)
+	}
+}
+
+// appendAck encodes a PUBACK, PUBREC, PUBREL or PUBCOMP. Only MQTT 5.0 can report err.
+func (s *sender) appendAck(t wire.Type, id uint16, err *wire.Error) {
+	if err == nil || s.version < wire.V5 {
+		s.buf = append(s.buf, byte(t), 2, byte(id>>8), byte(id))
+		return
+	}
+	s.appendPacket(t, []byte{byte(id >> 8), byte(id), byte(err.Reason)}, s.explanation(err), nil)
+}

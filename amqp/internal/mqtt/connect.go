@@ -1,0 +1,246 @@
+package mqtt
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"maps"
+	"math"
+	"slices"
+	"strings"
+	"time"
+	"unicode"
+
+	"github.com/understudy-mq/understudy/amqp/endpoint"
+	"github.com/understudy-mq/understudy/amqp/internal/mqtt/wire"
+	"github.com/understudy-mq/understudy/amqp/sasl"
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/session"
+)
+
+// clientIDBytesMax is the longest client id.
+const clientIDBytesMax = 1000
+
+// versions has the names of each version in listings and in the counters.
+var versions = map[wire.Version]struct {
+	name     string
+	protocol entry.Protocol
+}{
+	wire.V31:  {"MQTT 3-1", entry.ProtocolMQTT310},
+	wire.V311: {"MQTT 3-1-1", entry.ProtocolMQTT311},
+	wire.V5:   {"MQTT 5-0", entry.ProtocolMQTT50},
+}
+
+// connect processes a CONNECT. It blocks until the session is open, so that the packets after the
+// CONNECT wait for it.
+func (r *receiver) connect(in *wire.Reader) *wire.Error {
+	if r.session != nil {
+		return wire.Errorf(wire.ProtocolError, "the client has sent a second CONNECT")
+	}
+	c := in.Connect()
+	r.bridge = c.Bridge
+	r.terms = terms{
+		version:     in.Version,
+		window:      min(int(c.Properties.Number(wire.ReceiveMaximum, math.MaxUint16)), int(r.opts.MQTT.Prefetch), core.IncompleteMax),
+		packetBytes: int(min(c.Properties.Number(wire.MaximumPacketSize, wire.LargestPacket), wire.LargestPacket)),
+		aliases:     min(int(c.Properties.Number(wire.AliasMaximum, 0)), int(r.opts.MQTT.TopicAliasMax)),
+		explains:    c.Properties.Number(wire.RequestProblems, 1) == 1,
+	}
+	r.Outbox().Notify(r.terms)
+	if err := cmp.Or(in.End(), r.checkConnect(&c)); err != nil {
+		return err
+	}
+	if r.clientID = string(c.ClientID); r.clientID == "" {
+		r.clientID = endpoint.RandomName()
+	}
+	vhost, user, err := r.login(&c)
+	if err != nil {
+		return err
+	}
+	if err := r.attach(&c, vhost, user); err != nil {
+		return err
+	}
+	if err = r.resume(&c); err != nil { // a refused connection has no will
+		r.commands.Do(&entry.SubscriberUpdate{CancelWill: true})
+	}
+	return err
+}
+
+func (r *receiver) checkConnect(c *wire.ConnectPacket) *wire.Error {
+	_, enhanced := c.Properties.Get(wire.AuthMethod)
+	switch {
+	case enhanced:
+		return wire.Errorf(wire.BadAuthMethod, "enhanced authentication is not supported: use a password, a token or a certificate")
+	case len(c.ClientID) == 0 && !c.Clean && r.version < wire.V5:
+		return wire.Errorf(wire.InvalidClientID, "a persistent session needs a client id")
+	case len(c.ClientID) > clientIDBytesMax || bytes.ContainsFunc(c.ClientID, unicode.IsControl):
+		return wire.Errorf(wire.InvalidClientID, "a client id may have at most %d bytes, and no control characters", clientIDBytesMax)
+	case c.HasWill:
+		return r.checkMessage(&c.Will)
+	}
+	return nil
+}
+
+// login authenticates the client, and chooses its vhost.
+func (r *receiver) login(c *wire.ConnectPacket) (vhost, user string, refusal *wire.Error) {
+	with := sasl.Credentials{User: string(c.User), Password: string(c.Password), Mechanism: sasl.Plain}
+	if at := strings.LastIndexByte(with.User, ':'); at >= 0 && !r.opts.MQTT.IgnoreColons {
+		vhost = with.User[:at]
+		with.User = with.User[at+1:]
+	}
+	if !c.HasUser && !c.HasPassword {
+		var allowed bool
+		if with, allowed = r.opts.MQTT.Implied(r.Certified()); !allowed {
+			return "", "", wire.Errorf(wire.BadLogin, "anonymous clients are not allowed: send a user name and a password")
+		}
+	}
+	user, err := r.Login(with)
+	if err != nil && !errors.As(err, new(*session.Error)) {
+		return "", "", wire.Errorf(wire.BadLogin, "the login was refused: check the user name and the password")
+	}
+	if err == nil && vhost == "" {
+		vhost, err = r.MappedVhost(with)
+	}
+	if err != nil {
+		return "", "", connectError(err)
+	}
+	return cmp.Or(vhost, r.opts.MQTT.Vhost), user, nil
+}
+
+// connectError converts an error of a login or an attach.
+func connectError(err error) *wire.Error {
+	e, ok := errors.AsType[*session.Error](err)
+	switch {
+	case !ok:
+		return &wire.Error{Reason: wire.Unavailable, Text: err.Error()}
+	case e.Code == core.CodeResourceLocked:
+		return &wire.Error{Reason: wire.InvalidClientID, Text: e.Text}
+	}
+	return errorOf(e)
+}
+
+// cappedExpiry returns the session expiry that a client gets, in seconds.
+func (r *receiver) cappedExpiry(asked uint32) uint32 {
+	return uint32(min(int64(asked), int64(r.opts.MQTT.SessionExpiryMax/time.Second)))
+}
+
+// attach attaches the session, and encodes the command that opens it.
+func (r *receiver) attach(c *wire.ConnectPacket, vhost, user string) *wire.Error {
+	x := &session.Subscriber{Clean: c.Clean, Expiry: r.cappedExpiry(c.Properties.Number(wire.SessionExpiry, 0))}
+	if r.version < wire.V5 && !c.Clean {
+		x.Expiry = r.cappedExpiry(math.MaxUint32)
+	}
+	if c.HasWill {
+		x.Will = new(encoder).record(r.opts.MQTT.Exchange, &c.Will, true)
+		x.WillDelay = c.Will.Properties.Number(wire.WillDelay, 0)
+		x.WillRetain = c.Will.Retain
+	}
+	v := versions[r.version]
+	keepAlive := time.Duration(c.KeepAlive) * time.Second
+	s, err := r.Attach(
+		session.Attach{Vhost: vhost, User: user, ClientID: r.clientID, Level: entry.LevelReports, Protocol: v.protocol, Subscriber: x},
+		endpoint.Info{
+			Protocol: v.name, ClientID: r.clientID, Heartbeat: keepAlive,
+			Properties: message.AppendTable(nil, message.Table{{Key: "client_id", Value: r.clientID}}),
+		})
+	if err != nil {
+		return connectError(err)
+	}
+	var ok bool
+	if r.session, ok = s.(*session.Session); !ok {
+		return wire.Errorf(wire.ImplementationError, "this server's sessions do not support MQTT")
+	}
+	r.commands = r.Status().Commands(s)
+	r.session.OpenSubscriber(x)
+	r.Heartbeats(keepAlive*3/4, 0) // two such intervals are the standard's one and a half
+	return nil
+}
+
+// resume waits for the session's state, checks it against the user's present permissions, accepts
+// the connection, and restarts the deliveries.
+func (r *receiver) resume(c *wire.ConnectPacket) *wire.Error {
+	var state *core.SubscriberState
+	if r.session.Flush() == nil {
+		select {
+		case state = <-r.opened:
+		case <-time.After(r.opts.HandshakeTimeout):
+		}
+	}
+	if state == nil {
+		return wire.Errorf(wire.Unavailable, "the vhost's Raft leader or synchronous standby does not respond: connect again")
+	}
+	revoked, err := r.revoked(state)
+	if err != nil {
+		return err
+	}
+	r.Outbox().Notify(accepted{r.session, state, r.connackProperties(c)})
+	for _, name := range slices.Sorted(maps.Keys(revoked)) {
+		r.remove(request{}, name)
+		queue := queueName(name, "")
+		state.Consumers = slices.DeleteFunc(state.Consumers, func(x entry.Subscription) bool { return x.Shared && x.Queue == queue })
+	}
+	for _, x := range state.Consumers {
+		ref := entry.Ref{Channel: x.DeliveryChannel()}
+		r.commands.Do(&entry.Qos{Ref: ref, Prefetch: r.prefetch(&x)})
+		r.commands.Do(&entry.Consume{Ref: ref, Queue: x.Queue, Tag: x.Queue, NoAck: x.BestEffort, NoWait: true})
+	}
+	for _, x := range state.Broken {
+		if !revoked[x.Name] {
+			r.add(request{subscription: x}, entry.RetainedNever)
+		}
+	}
+	return nil
+}
+
+// revoked returns the names of the subscriptions that the user may no longer have. It refuses a
+// session whose queues the user may not read.
+func (r *receiver) revoked(state *core.SubscriberState) (map[string]bool, *wire.Error) {
+	for _, x := range state.Consumers {
+		if err := r.session.CheckConsumer(x.Queue); err != nil {
+			return nil, errorOf(err)
+		}
+	}
+	names := map[string]bool{}
+	for _, x := range slices.Concat(state.Subscriptions, state.Broken) {
+		switch err := r.session.CheckSubscription(&x); {
+		case err == nil:
+		case err.Code == core.CodeAccessRefused:
+			names[x.Name] = true
+		default:
+			return nil, errorOf(err)
+		}
+	}
+	return names, nil
+}
+
+func (r *receiver) connackProperties(c *wire.ConnectPacket) (list wire.Properties) {
+	list = list.WithNumber(wire.ReceiveMaximum, unreleasedMax)
+	list = list.WithNumber(wire.MaximumPacketSize, uint32(min(r.packetLimit(), wire.LargestPacket)))
+	list = list.WithNumber(wire.AliasMaximum, uint32(r.opts.MQTT.TopicAliasMax))
+	if expiry := r.session.Grant().Expiry; expiry != c.Properties.Number(wire.SessionExpiry, 0) {
+		list = list.WithNumber(wire.SessionExpiry, expiry)
+	}
+	if len(c.ClientID) == 0 {
+		list = list.WithText(wire.AssignedClientID, r.clientID)
+	}
+	return list
+}
+
+func (r *receiver) disconnect(in *wire.Reader) *wire.Error {
+	reason, list := in.Outcome(wire.OfDisconnect)
+	if err := in.End(); err != nil {
+		return err
+	}
+	asked, changes := list.Get(wire.SessionExpiry)
+	expiry := r.cappedExpiry(asked.Number)
+	if expiry > 0 && r.session.Grant().Expiry == 0 {
+		return wire.Errorf(wire.ProtocolError, "a DISCONNECT cannot set a session expiry if the CONNECT had none")
+	}
+	r.commands.Do(&entry.SubscriberUpdate{CancelWill: reason == wire.Success, SetExpiry: changes, Expiry: expiry})
+	r.Status().Closing.Store(true)
+	r.commands.End()
+	r.finished = true
+	return nil
+}

@@ -1,0 +1,195 @@
+package mqtt
+
+import (
+	"slices"
+
+	"github.com/understudy-mq/understudy/amqp/endpoint"
+	"github.com/understudy-mq/understudy/amqp/internal/mqtt/wire"
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/session"
+)
+
+// outgoing is the delivery that is being encoded, with buffers for the next one.
+type outgoing struct {
+	wire.Message
+	record   message.Record
+	parts    [][]byte // the pieces of a large payload that precede record.Body
+	original []byte   // the publisher's topic, if the routing key does not preserve it
+	expired  bool
+	matched  subscriptions
+}
+
+// heldRecordBytes is the size up to which a held delivery keeps its record in memory.
+const heldRecordBytes = 16 << 10
+
+func (s *sender) deliverOrHold(e *session.Event) {
+	if e.NoAck || len(s.held) == 0 && s.hasRoom(e.Tag) {
+		s.deliver(e, e.Resent)
+		return
+	}
+	if len(e.Record) > heldRecordBytes {
+		e.Record = nil
+	}
+	s.held = append(s.held, *e)
+}
+
+func (s *sender) deliverHeld() {
+	for len(s.held) > 0 && !s.closed && s.hasRoom(s.held[0].Tag) {
+		s.deliver(&s.held[0], true)
+		shift(&s.held)
+	}
+}
+
+// deliver sends a PUBLISH, or drops a message that the client must not get. waited is set if the
+// message may have expired since it left its queue.
+func (s *sender) deliver(e *session.Event, waited bool) {
+	o, err := s.read(e)
+	if err != nil {
+		if !s.Ending() { // an ended session has released its messages
+			s.traced.Logger(s.Log(), e).Error("cannot read a message", "number", e.Number, "error", err)
+		}
+		s.close(wire.Errorf(wire.Unspecified, "cannot read message %d: see the node's log", e.Number))
+		return
+	}
+	wanted := s.applySubscriptions(e, o)
+	switch {
+	case e.Resent && o.QoS == 0: // the client may have it already
+		wanted = false
+	case e.Resent && o.QoS == 2: // the client may be waiting to release the packet id
+	case waited && o.expired:
+		wanted = false
+	}
+	wanted = wanted && o.Size(s.version, int(o.record.BodySize)) <= s.packetBytes
+	switch {
+	case e.NoAck:
+		s.reports.Add(e)
+	case !wanted || o.QoS == 0:
+		s.unawaited = append(s.unawaited, e.Tag)
+	default:
+		o.ID = packetID(e.Tag)
+		awaits := [...]wire.Type{1: wire.Puback, 2: wire.Pubrec}[o.QoS]
+		s.track(o.ID, delivery{tag: e.Tag, awaits: awaits, shared: len(o.matched) > 0 && o.matched[0].Shared})
+	}
+	if wanted {
+		o.Duplicate = e.Resent
+		s.traced.Add(e, &o.record)
+		s.appendPublish(o)
+	}
+}
+
+// read loads and converts a delivery's message.
+func (s *sender) read(e *session.Event) (*outgoing, error) {
+	if s.scratch == nil {
+		s.scratch = new(outgoing)
+	}
+	o := s.scratch
+	record, parts, err := s.session.Content(e)
+	if err == nil {
+		err = message.ParseRecord(record, &o.record)
+	}
+	if err != nil {
+		return nil, err
+	}
+	o.parts = parts
+	core.Render(&o.record, e.Extra)
+	o.decode(s.opts.MQTT.Exchange, s.version)
+	if trace := s.traced.Context(e, &o.record); trace != "" {
+		o.Properties = o.Properties.WithUser(endpoint.HeaderTrace, trace)
+	}
+	return o, nil
+}
+
+// retainedFor returns the subscription for which a retained message was copied, or "" for any other
+// delivery.
+func retainedFor(e *session.Event) string {
+	if e.Extra == nil || e.Extra.Moved {
+		return ""
+	}
+	remarks, _ := message.ParseTable(e.Extra.Remarks)
+	value, _ := remarks.Get(core.RemarkRetained)
+	name, _ := value.(string)
+	return name
+}
+
+// applySubscriptions adapts a message to the options of the subscriptions that match it, and
+// reports whether the client gets it. None matches if the subscription has ended, or if the message
+// took another route to the queue.
+func (s *sender) applySubscriptions(e *session.Event, o *outgoing) (wanted bool) {
+	retained := retainedFor(e)
+	o.matched = slices.DeleteFunc(s.subscriptions.match(o.matched[:0], 0, string(o.record.RoutingKey)), func(x *entry.Subscription) bool {
+		return x.Queue != e.Name || retained != "" && x.Name != retained
+	})
+	granted, asPublished := byte(0), false
+	for _, x := range o.matched {
+		granted = max(granted, byte(x.Options&optionQoS))
+		asPublished = asPublished || x.Options&optionRetainAsPublished != 0
+		if id := uint32(x.Options >> identifierShift); id != 0 {
+			o.Properties = o.Properties.WithNumber(wire.SubscriptionID, id)
+		}
+		if len(o.original) > 0 && filterMatches(x.Name, string(o.original)) {
+			o.Topic = append(o.Topic[:0], o.original...)
+		}
+	}
+	switch {
+	case len(o.matched) > 0 || e.NoAck:
+	case e.Resent: // the first attempt may have had QoS 2
+		granted = 2
+	default:
+		granted = 1
+	}
+	o.QoS = min(o.QoS, granted)
+	o.Retain = retained != "" || o.Retain && asPublished
+	return len(o.matched) > 0 || o.Topic[0] != '$'
+}
+
+func (s *sender) appendPublish(o *outgoing) {
+	const aliasBytes = 5 // the property, and the growth of two lengths
+	size := int(o.record.BodySize)
+	if s.aliases > 0 && o.Size(s.version, size)+aliasBytes <= s.packetBytes {
+		s.useAlias(o)
+	}
+	s.buf = o.AppendHead(s.buf, s.version, size)
+	for _, part := range o.parts {
+		s.appendPayload(part)
+	}
+	s.appendPayload(o.record.Body)
+}
+
+func (s *sender) appendPayload(b []byte) {
+	if s.buf = append(s.buf, b...); len(s.buf) >= endpoint.WriteBytes {
+		s.flush()
+	}
+}
+
+// useAlias replaces a message's topic by its alias. The connection's first topics get the aliases.
+func (s *sender) useAlias(o *outgoing) {
+	alias, known := s.aliasOf[string(o.Topic)]
+	switch {
+	case known:
+		o.Topic = o.Topic[:0]
+	case len(s.aliasOf) >= s.aliases:
+		return
+	default:
+		if s.aliasOf == nil {
+			s.aliasOf = map[string]uint16{}
+		}
+		alias = uint16(len(s.aliasOf) + 1)
+		s.aliasOf[string(o.Topic)] = alias
+	}
+	o.Properties = o.Properties.WithNumber(wire.Alias, uint32(alias))
+}
+
+// settleUnawaited settles the deliveries that were dropped or sent at QoS 0.
+func (s *sender) settleUnawaited() {
+	for tags := s.unawaited; len(tags) > 0; {
+		n := 1
+		for n < len(tags) && tags[n] == tags[n-1]+1 {
+			n++
+		}
+		s.session.Accept(entry.ChannelReliable, tags[0], tags[n-1])
+		tags = tags[n:]
+	}
+	s.unawaited = s.unawaited[:0]
+}

@@ -1,0 +1,171 @@
+package mqtt
+
+import (
+	"github.com/understudy-mq/understudy/amqp/endpoint"
+	"github.com/understudy-mq/understudy/amqp/internal/mqtt/wire"
+	"github.com/understudy-mq/understudy/session"
+)
+
+// blockedBytesMax limits the publishes that a connection buffers while publishers are blocked. Up
+// to it, the client's acknowledgements and pings are still read.
+const blockedBytesMax = 1 << 20
+
+// receiver turns the client's packets into commands.
+type receiver struct {
+	*connection
+	terms
+	session  *session.Session // nil before the attach
+	commands *endpoint.Commands
+	clientID string
+	bridge   bool
+	topics   map[uint16][]byte // by the client's alias
+	encoder  encoder
+
+	blocked []byte // PUBLISH packets that wait for the end of an alarm
+	full    bool
+	acks    int  // acknowledgements since the last urgent submit
+	wakes   bool // the sender gets a wake at the end of the burst
+}
+
+// Start implements endpoint.Receiver. The client speaks first.
+func (r *receiver) Start() {}
+
+func (r *receiver) packetLimit() int {
+	if r.session == nil {
+		return r.opts.MQTT.ConnectBytesMax
+	}
+	return r.opts.MQTT.PacketBytesMax
+}
+
+// FrameSize implements endpoint.Receiver.
+func (r *receiver) FrameSize(b []byte) (octets, limit int) {
+	octets, _, _ = wire.Size(b)
+	return octets, min(octets, r.packetLimit())
+}
+
+// MayHoldSecret implements endpoint.SecretReceiver.
+func (r *receiver) MayHoldSecret([]byte) bool { return r.session == nil }
+
+// Input implements endpoint.Receiver.
+func (r *receiver) Input(b []byte) (taken int) {
+	for taken < len(b) && !r.Ending() {
+		rest := b[taken:]
+		size, header, err := wire.Size(rest)
+		switch {
+		case r.session == nil && wire.TypeOf(rest[0]) != wire.Connect:
+			err = wire.Errorf(wire.ProtocolError, "the first packet is not a CONNECT: check the client's protocol, port and TLS setting")
+		case err != nil:
+		case size > r.packetLimit():
+			err = wire.Errorf(wire.TooLarge, "a packet has %d bytes, at most %d are allowed: send less, or raise "+
+				"mqtt-connect-bytes-max or mqtt-packet-bytes-max", size, r.packetLimit())
+		case size == 0 || size > len(rest):
+			return taken
+		default:
+			err = r.packet(rest[:size], header)
+		}
+		if err != nil {
+			r.fail(err)
+		}
+		taken += size
+	}
+	return len(b)
+}
+
+// packet processes one packet, whose fixed header has so many bytes.
+func (r *receiver) packet(b []byte, header int) *wire.Error {
+	in := wire.Reader{Rest: b[header:], Version: r.version}
+	switch t := wire.TypeOf(b[0]); t {
+	case wire.Connect:
+		return r.connect(&in)
+	case wire.Publish:
+		if r.withholds(b) {
+			return nil
+		}
+		return r.publish(b[0], &in)
+	case wire.Puback, wire.Pubrec, wire.Pubrel, wire.Pubcomp:
+		return r.acknowledge(t, &in)
+	case wire.Subscribe:
+		return r.subscribe(&in)
+	case wire.Unsubscribe:
+		return r.unsubscribe(&in)
+	case wire.Pingreq:
+		r.Outbox().Notify(pong{})
+		return in.End()
+	case wire.Disconnect:
+		return r.disconnect(&in)
+	}
+	const duplicate = 8 // MQTT 3.1 has this flag on any repeated packet
+	if r.version == wire.V31 && b[0]&duplicate != 0 {
+		b[0] &^= duplicate
+		return r.packet(b, header)
+	}
+	return wire.Errorf(wire.ProtocolError, "a client must not send a packet that starts with 0x%02x", b[0])
+}
+
+// fail closes the connection with an error.
+func (r *receiver) fail(err *wire.Error) {
+	r.Status().Closing.Store(true)
+	r.Outbox().Notify(err)
+	r.finished = true
+}
+
+// withholds buffers a PUBLISH if publishers are blocked, and reports whether it did.
+func (r *receiver) withholds(packet []byte) bool {
+	if _, blocked := r.opts.Flow.Blocked(r.session.Vhost()); !blocked && r.blocked == nil {
+		return false
+	}
+	r.blocked = append(r.blocked, packet...)
+	r.full = !r.opts.Flow.KeepBack(len(packet)) || len(r.blocked) >= blockedBytesMax
+	r.Status().Blocked.Store(true)
+	return true
+}
+
+// FlowChanged implements endpoint.Receiver.
+func (r *receiver) FlowChanged() {
+	if r.blocked == nil {
+		return
+	}
+	if _, blocked := r.opts.Flow.Blocked(r.session.Vhost()); !blocked {
+		r.Input(r.takeBlocked())
+	}
+}
+
+func (r *receiver) takeBlocked() []byte {
+	packets := r.blocked
+	r.blocked = nil
+	r.full = false
+	r.opts.Flow.KeepBack(-len(packets))
+	r.Status().Blocked.Store(false)
+	return packets
+}
+
+// Full implements endpoint.Receiver.
+func (r *receiver) Full() bool { return r.full }
+
+// Finished implements endpoint.Receiver.
+func (r *receiver) Finished() bool { return r.finished }
+
+// Flush implements endpoint.Receiver.
+func (r *receiver) Flush() error {
+	if r.wakes {
+		r.wakes = false
+		r.Outbox().Notify(wake{})
+	}
+	if r.session == nil {
+		return nil
+	}
+	if err := r.commands.Flush(); err != nil || r.acks < urgentAcks {
+		return err
+	}
+	r.acks = 0
+	return r.session.Flush()
+}
+
+// Leave implements endpoint.Receiver. It detaches at once, so that the will does not wait for the
+// socket to close.
+func (r *receiver) Leave() {
+	r.takeBlocked()
+	if r.session != nil {
+		r.session.Detach()
+	}
+}

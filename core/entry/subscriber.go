@@ -1,0 +1,160 @@
+package entry
+
+// The kinds of command of subscriber sessions. They are of feature level 4.
+const (
+	KindSubscriberOpen Kind = iota + 227
+	KindSubscriberUpdate
+	KindSubscribe
+	KindUnsubscribe
+	KindHandshake
+)
+
+// SubscriberPrefix starts the key of a subscriber session: a named session that also has
+// subscriptions, a will and exactly-once handshakes. The client's id follows, and belongs to one
+// user of the vhost at a time. No client can request such a key, because a session id has no U+00A0.
+const SubscriberPrefix = "mqtt\u00a0"
+
+// The channels of a subscriber session.
+const (
+	ChannelReliable   = 1 // confirmed publishes and acknowledged deliveries
+	ChannelBestEffort = 2 // unconfirmed publishes and no-ack deliveries
+)
+
+// Receipt identifies a publish that must take effect exactly once: its packet id in the upper half,
+// and a checksum of the message in the lower half. The zero value means none.
+type Receipt uint32
+
+// NewReceipt returns the receipt of a packet id, which is not 0.
+func NewReceipt(id, checksum uint16) Receipt { return Receipt(id)<<16 | Receipt(checksum) }
+
+// ID returns the packet id.
+func (r Receipt) ID() uint16 { return uint16(r >> 16) }
+
+// Subscription binds a queue to a topic exchange, and consumes from the queue under the queue's
+// name.
+type Subscription struct {
+	Name            string // unique within the session
+	Exchange, Queue string
+	Key             string // the binding key; only its last word may be '#'
+	Shared          bool   // other sessions may consume from the queue
+	BestEffort      bool   // deliveries use ChannelBestEffort
+	NoLocal         bool   // the session's own publishes are skipped
+	Options         uint64 // stored for the endpoint
+}
+
+// DeliveryChannel returns the channel of the subscription's deliveries.
+func (x *Subscription) DeliveryChannel() uint16 {
+	if x.BestEffort {
+		return ChannelBestEffort
+	}
+	return ChannelReliable
+}
+
+// SendRetained selects when a Subscribe sends the matching retained messages.
+type SendRetained uint8
+
+// The values of SendRetained.
+const (
+	RetainedAlways SendRetained = iota
+	RetainedIfNew
+	RetainedNever
+)
+
+// HandshakeStep is a client's step in the exactly-once transfer of a message.
+type HandshakeStep uint8
+
+// The steps of a Handshake.
+const (
+	PublishReleased   HandshakeStep = iota // the client will not repeat its publish; forgets the Receipt
+	DeliveryReceived                       // settles the delivery, and stores its packet id
+	DeliveryCompleted                      // forgets the delivery's packet id; has no reply
+)
+
+type (
+	// SubscriberOpen is the first command after a subscriber session is attached. It opens both
+	// channels, publishes or cancels the previous connection's will, and stores the new one. The reply
+	// has a core.SubscriberState.
+	SubscriberOpen struct {
+		Ref
+		WillDelay  uint32 // seconds
+		WillRetain bool
+		WillTrace  []byte // as Publish.Trace
+		Will       []byte // a record, or empty
+	}
+	// SubscriberUpdate changes the consequences of the connection's end. It has no reply.
+	SubscriberUpdate struct {
+		Ref
+		CancelWill, SetExpiry bool
+		Expiry                uint32 // seconds
+	}
+	// Subscribe adds a subscription, or replaces the one with the same name. A failure does not close
+	// the channel: the reply has its Code and Text.
+	Subscribe struct {
+		Ref
+		Subscription
+		Retained  SendRetained
+		Prefetch  uint32 // of the consumer, if that is new
+		Arguments []byte // of the queue, if that is new
+	}
+	// Unsubscribe removes a subscription. The reply has CodeNotFound if there was none.
+	Unsubscribe struct {
+		Ref
+		Name string
+	}
+	// Handshake records a step of an exactly-once transfer. The reply has the step in Messages and the
+	// packet id in Count, and CodeNotFound if a released id was unknown.
+	Handshake struct {
+		Ref
+		Step HandshakeStep
+		ID   uint16
+		Tag  uint64 // for DeliveryReceived
+	}
+)
+
+func (*SubscriberOpen) Kind() Kind   { return KindSubscriberOpen }
+func (*SubscriberUpdate) Kind() Kind { return KindSubscriberUpdate }
+func (*Subscribe) Kind() Kind        { return KindSubscribe }
+func (*Unsubscribe) Kind() Kind      { return KindUnsubscribe }
+func (*Handshake) Kind() Kind        { return KindHandshake }
+
+func (x *SubscriberOpen) code(c *coder) {
+	x.Ref.code(c)
+	c.u32(&x.WillDelay)
+	c.boolean(&x.WillRetain)
+	c.bytes(&x.WillTrace)
+	c.bytes(&x.Will)
+}
+
+func (x *SubscriberUpdate) code(c *coder) {
+	x.Ref.code(c)
+	c.boolean(&x.CancelWill)
+	c.boolean(&x.SetExpiry)
+	c.u32(&x.Expiry)
+}
+
+func (x *Subscribe) code(c *coder) {
+	x.Ref.code(c)
+	c.str(&x.Name)
+	c.str(&x.Exchange)
+	c.str(&x.Queue)
+	c.str(&x.Key)
+	c.boolean(&x.Shared)
+	c.boolean(&x.BestEffort)
+	c.boolean(&x.NoLocal)
+	c.u64(&x.Options)
+	c.u8((*uint8)(&x.Retained))
+	c.u32(&x.Prefetch)
+	c.bytes(&x.Arguments)
+}
+
+func (x *Unsubscribe) code(c *coder) {
+	x.Ref.code(c)
+	c.str(&x.Name)
+}
+
+func (x *Handshake) code(c *coder) {
+	x.Ref.code(c)
+	c.u8((*uint8)(&x.Step))
+	c.u16(&x.ID)
+	c.u64(&x.Tag)
+}

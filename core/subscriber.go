@@ -1,0 +1,203 @@
+package core
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/message"
+)
+
+// A subscriber session is a named session for publish/subscribe protocols. Its subscriptions are
+// ordinary queues, bindings and consumers. It adds their options, a will, and the state of
+// exactly-once transfers.
+
+// The tables of subscriber sessions and their messages.
+const (
+	tableSubscription table = iota + 52
+	tableHandshakes
+	tableStored
+)
+
+// subscriber is the additional state of a subscriber session.
+type subscriber struct {
+	subscriptions []*subscription // by name
+	bytes         int             // total size of the subscriptions
+	noLocal       int             // subscriptions that skip the session's own publishes
+	handshakes    *handshakes     // nil before the first exactly-once transfer
+}
+
+// topics is a vhost's state for subscriber sessions.
+type topics struct {
+	subscribers map[string]*session // by key, whatever the user
+	retained    storedMessages      // by exchange and routing key
+	wills       storedMessages      // by session key
+}
+
+// indexSubscriber makes a new or loaded session a subscriber session, if its key says so.
+func (s *session) indexSubscriber() {
+	if !strings.HasPrefix(s.Key, entry.SubscriberPrefix) {
+		return
+	}
+	s.subscriber = &subscriber{}
+	if s.vhost.subscribers == nil {
+		s.vhost.subscribers = map[string]*session{}
+	}
+	s.vhost.subscribers[s.Key] = s
+}
+
+// each visits the rows of a subscriber session. u may be nil.
+func (u *subscriber) each(visit func(object)) {
+	if u == nil {
+		return
+	}
+	visitAll(u.subscriptions, visit)
+	if u.handshakes != nil {
+		visit(u.handshakes)
+	}
+}
+
+// teardownSteps estimates the work of endSubscriber. u may be nil.
+func (u *subscriber) teardownSteps() int {
+	if u == nil {
+		return 0
+	}
+	return len(u.subscriptions)*stepsRow + u.bytes/rowBytes
+}
+
+// endSubscriber deletes the additional rows of an ending session, and makes its will due.
+func (m *Machine) endSubscriber(s *session) {
+	if s.subscriber == nil {
+		return
+	}
+	if w := s.will(); w != nil {
+		w.Will.Delay = 0
+		m.restartWill(s)
+	}
+	s.subscriber.each(func(o object) {
+		o.state().gone = true
+		m.touch(o)
+	})
+	s.vhost.noLocal -= s.subscriber.noLocal
+	if s.vhost.subscribers[s.Key] == s {
+		delete(s.vhost.subscribers, s.Key)
+	}
+}
+
+// resumable reports whether an attach may resume the session. A subscriber session without an
+// expiry ends with its connection, also in a takeover.
+func (s *session) resumable() bool { return s.subscriber == nil || s.Expiry > 0 }
+
+// awaitsConsumers reports whether a subscriber session has consumers that are not resumed yet.
+// Their deliveries are never requeued, because they would lose their packet ids.
+func (s *session) awaitsConsumers() bool {
+	return s.subscriber != nil && slices.ContainsFunc(s.channels, func(h *channel) bool { return len(h.byTag) < len(h.consumers) })
+}
+
+// subscriberOf is sessionOf for the commands of subscriber sessions.
+func (m *Machine) subscriberOf(r *entry.Ref) *session {
+	if s := m.sessionOf(r); s != nil && s.subscriber != nil && m.header.Level >= entry.LevelReports {
+		return s
+	}
+	return nil
+}
+
+// subscriberChannel is channelOf for the commands of subscriber sessions.
+func (m *Machine) subscriberChannel(r *entry.Ref) *channel {
+	if m.subscriberOf(r) == nil {
+		return nil
+	}
+	return m.channelOf(r)
+}
+
+// applySubscriberOpen prepares a subscriber session for its new connection. loc is the location of
+// the will in the log.
+func (m *Machine) applySubscriberOpen(x *entry.SubscriberOpen, loc message.Loc) {
+	m.steps += stepsDecode
+	s := m.subscriberOf(&x.Ref)
+	if s == nil {
+		return
+	}
+	ref := x.Ref
+	for _, ref.Channel = range [...]uint16{entry.ChannelBestEffort, entry.ChannelReliable} {
+		m.applyChannelOpen(&entry.ChannelOpen{Ref: ref}, true)
+	}
+	h := m.channelOf(&ref)
+	if h == nil {
+		return
+	}
+	h.Confirm = true
+	m.replaceWill(s, x, loc)
+	m.steps += 2*s.subscriber.teardownSteps() + s.subscriber.bytes/4
+	if e := m.reply(h, x.Kind(), false); e != nil {
+		c := rowCoder{encoding: true}
+		s.subscriberState().code(&c)
+		e.Text = string(c.buf)
+	}
+}
+
+func (m *Machine) applySubscriberUpdate(x *entry.SubscriberUpdate) {
+	s := m.subscriberOf(&x.Ref)
+	if s == nil {
+		return
+	}
+	if w := s.will(); w != nil && x.CancelWill && w.Due == 0 {
+		m.dropStored(w)
+	}
+	if x.SetExpiry {
+		s.Expiry = x.Expiry
+		for _, w := range s.windows {
+			m.schedule(w)
+		}
+		m.touch(s)
+	}
+}
+
+// SubscriberState is the state of a subscriber session that a new connection continues from.
+type SubscriberState struct {
+	Subscriptions []entry.Subscription
+	// Broken has the other subscriptions, whose queue or binding was deleted. A Subscribe restores
+	// them.
+	Broken []entry.Subscription
+	// Consumers describes the consumers to resume. Only Queue, Shared and BestEffort are set.
+	Consumers []entry.Subscription
+	// Incomplete has the packet ids of the deliveries that were received and not completed, oldest
+	// first.
+	Incomplete []uint16
+}
+
+func (x *SubscriberState) code(c *rowCoder) {
+	codeEach(c, &x.Subscriptions, c.subscription)
+	codeEach(c, &x.Broken, c.subscription)
+	codeEach(c, &x.Consumers, c.subscription)
+	codeEach(c, &x.Incomplete, c.u16)
+}
+
+// SubscriberState decodes the reply to an entry.SubscriberOpen. Errors wrap ErrRow.
+func (e *Effect) SubscriberState() (x SubscriberState, err error) {
+	c := rowCoder{buf: []byte(e.Text)}
+	x.code(&c)
+	return x, c.err
+}
+
+func (s *session) subscriberState() *SubscriberState {
+	x := &SubscriberState{}
+	consumed := map[*queue]bool{}
+	for _, h := range s.channels {
+		for _, c := range h.consumers {
+			consumed[c.queue] = true
+			x.Consumers = append(x.Consumers, entry.Subscription{Queue: c.queue.Name, Shared: c.queue.Owner == 0, BestEffort: c.NoAck})
+		}
+	}
+	for _, sub := range s.subscriber.subscriptions {
+		if b := s.vhost.bindingOf(&sub.Subscription); b != nil && consumed[b.queue] {
+			x.Subscriptions = append(x.Subscriptions, sub.Subscription)
+		} else {
+			x.Broken = append(x.Broken, sub.Subscription)
+		}
+	}
+	if k := s.subscriber.handshakes; k != nil {
+		x.Incomplete = k.Incomplete
+	}
+	return x
+}

@@ -1,0 +1,38 @@
+package core
+
+import "slices"
+
+// topics checks the indexes of a vhost's subscriber sessions, retained messages and wills.
+func (a *audit) topics(v *vhost) {
+	for _, l := range []*storedMessages{&v.retained, &v.wills} {
+		inOrder(a, &l.series, func(x *storedMessage) uint64 { return x.ID }, "stored messages")
+		l.each(func(x *storedMessage) { a.must(l.find(x.Name) == x, "stored message %q is not found", x.Name) })
+		a.must(l.byName == nil || l.byName.Len() == l.len(), "the index of stored messages has extra elements")
+	}
+	a.must(v.retained.len() <= a.m.bounds.retained, "%d messages are retained", v.retained.len())
+	v.wills.each(func(x *storedMessage) {
+		s := v.subscribers[x.Name]
+		a.must(x.Due != 0 || s != nil && s.Left == 0 || v.tearingDown() || v.suspended(), "the will of %q would never be published", x.Name)
+	})
+	noLocal, scans := 0, map[uint32][]*subscription{}
+	v.sessions.each(func(s *session) {
+		if s.subscriber == nil {
+			return
+		}
+		bytes := 0
+		for _, x := range s.subscriber.subscriptions {
+			bytes += subscriptionBytes(&x.Subscription)
+			noLocal += count(x.NoLocal)
+			scans[x.Into] = append(scans[x.Into], x)
+		}
+		same(a, s.subscriber.bytes, bytes, "size of the subscriptions of session %d", s.ID)
+	})
+	for _, q := range v.queues {
+		noLocal += count(q.set.noLocal != "")
+		a.must(slices.Equal(q.scans, scans[q.ID]), "queue %s has the wrong scans", q.Name)
+	}
+	same(a, v.noLocal, noLocal, "no-local queues and subscriptions")
+	for key, s := range v.subscribers {
+		a.must(!s.gone && s.Key == key, "subscriber %q has ended", key)
+	}
+}

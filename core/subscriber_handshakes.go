@@ -1,0 +1,121 @@
+package core
+
+import (
+	"cmp"
+	"encoding/binary"
+	"slices"
+	"sort"
+
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/message"
+)
+
+// IncompleteMax limits a session's deliveries that are received and not completed. An endpoint
+// must pause its deliveries at this number.
+const IncompleteMax = 1024
+
+// receiptBytes is the size of an encoded entry.Receipt.
+const receiptBytes = 4
+
+type handshakesRow struct {
+	Session    uint64
+	Receipts   []byte   // of the publishes that are not released; big-endian and sorted
+	Incomplete []uint16 // see SubscriberState
+}
+
+// handshakes is the state of a session's exactly-once transfers.
+type handshakes struct {
+	meta
+	handshakesRow
+}
+
+func (k *handshakes) key(dst []byte) []byte { return keyOf(dst, tableHandshakes, k.Session) }
+
+func (k *handshakesRow) code(c *rowCoder) {
+	c.u64(&k.Session)
+	c.bytes(&k.Receipts)
+	codeEach(c, &k.Incomplete, c.u16)
+}
+
+// search returns the receipt with a packet id, or 0, and the offset at which it belongs.
+func (k *handshakes) search(id uint16) (found entry.Receipt, offset int) {
+	receipt := func(i int) entry.Receipt { return entry.Receipt(binary.BigEndian.Uint32(k.Receipts[i*receiptBytes:])) }
+	at, ok := sort.Find(len(k.Receipts)/receiptBytes, func(i int) int { return cmp.Compare(id, receipt(i).ID()) })
+	if ok {
+		found = receipt(at)
+	}
+	return found, at * receiptBytes
+}
+
+// changeHandshakes returns a session's handshakes, marked as changed.
+func (m *Machine) changeHandshakes(s *session) *handshakes {
+	k := allocated(&s.subscriber.handshakes)
+	k.Session = s.ID
+	m.steps += (len(k.Receipts)/8 + len(k.Incomplete)) / pointersMoved
+	m.touch(k)
+	return k
+}
+
+// applyTopicPublish applies a publish that is retained or has a receipt.
+func (m *Machine) applyTopicPublish(x *entry.Publish, loc message.Loc) {
+	h := m.subscriberChannel(&x.Ref)
+	if h == nil {
+		if m.observer != nil {
+			m.observePublish(nil, x, loc)
+		}
+		return
+	}
+	if x.Receipt == 0 {
+		m.publishAndRetain(h, x, loc)
+		return
+	}
+	k := m.changeHandshakes(h.session)
+	known, at := k.search(x.Receipt.ID())
+	if known == x.Receipt {
+		m.observeStopped(h, x, loc, IncidentDuplicate, "dropped as a duplicate: its session had already published it with this packet id")
+		m.dropParts(h)
+		m.counts.Duplicates++
+		m.confirm(h, EffectConfirmed, "")
+		return
+	}
+	// A known id with another checksum is a new message: an asynchronous failover has lost the
+	// release.
+	if !m.publishAndRetain(h, x, loc) {
+		return
+	}
+	if known == 0 {
+		k.Receipts = slices.Insert(k.Receipts, at, make([]byte, receiptBytes)...)
+	}
+	binary.BigEndian.PutUint32(k.Receipts[at:], uint32(x.Receipt))
+}
+
+func (m *Machine) applyHandshake(x *entry.Handshake) {
+	h := m.subscriberChannel(&x.Ref)
+	if h == nil {
+		return
+	}
+	k, code := m.changeHandshakes(h.session), CodeOK
+	switch x.Step {
+	case entry.PublishReleased:
+		if known, at := k.search(x.ID); known != 0 {
+			k.Receipts = slices.Delete(k.Receipts, at, at+receiptBytes)
+		} else {
+			code = CodeNotFound
+		}
+	case entry.DeliveryReceived:
+		if len(k.Incomplete) < IncompleteMax && !slices.Contains(k.Incomplete, x.ID) {
+			k.Incomplete = append(k.Incomplete, x.ID)
+		}
+		if h.unsettled(x.Tag) {
+			m.drop(h, x.Tag)
+		}
+	default:
+		k.Incomplete = slices.DeleteFunc(k.Incomplete, func(id uint16) bool { return id == x.ID })
+		return
+	}
+	if e := m.reply(h, x.Kind(), false); e != nil {
+		e.Messages = uint32(x.Step)
+		e.Count = uint32(x.ID)
+		e.Code = code
+	}
+}

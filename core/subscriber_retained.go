@@ -1,0 +1,155 @@
+package core
+
+import (
+	"strings"
+
+	"github.com/RaduBerinde/btreemap"
+
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/ready"
+	"github.com/understudy-mq/understudy/core/message"
+)
+
+// A retained message is the last one of its exchange and routing key that was published with
+// entry.Publish.Retain. A new subscription scans the retained messages in the order of their names,
+// and adds copies to its queue only as fast as the queue drains.
+
+// RemarkRetained is the annotation (Extra.Remarks) of a retained message's copy. Its value is the
+// name of the subscription that the copy was made for.
+const RemarkRetained = "x-retained-for"
+
+// NackRetained is the Name of an EffectNacked at the limit of retained messages. No queue has this
+// name.
+const NackRetained = "\n"
+
+// retainedScan is a subscription's progress through the retained messages. It is zero when done.
+type retainedScan struct {
+	Into   uint32 // the queue's id
+	Next   string // the name at which the scan continues
+	Newest uint64 // messages with a higher version were routed to the subscription when published
+}
+
+// retainedName returns the name under which a message is retained.
+func retainedName(exchange, key string) string { return exchange + "\n" + key }
+
+// publishAndRetain applies a publish, and reports whether it was accepted. With x.Retain the
+// message then replaces the retained one, or deletes that if its body is empty.
+func (m *Machine) publishAndRetain(h *channel, x *entry.Publish, loc message.Loc) bool {
+	if !x.Retain || message.ParseRecord(x.Record, &m.record) != nil {
+		return m.applyPublish(x, loc)
+	}
+	v := h.session.vhost
+	name := retainedName(string(m.record.Exchange), string(m.record.RoutingKey))
+	row := storedMessageRow{Name: name, Loc: loc, Size: uint32(len(x.Record)), Body: m.record.BodySize}
+	if ttl := m.messageMetaOf().ttl; ttl != none {
+		row.Due = max(m.header.Stamp+ttl, 1)
+	}
+	if x.Fragmented {
+		row.Parts = h.Parts
+	}
+	old := v.retained.find(name)
+	if old == nil && row.Body > 0 && v.retained.len() >= m.bounds.retained {
+		v.noteLimit(&m.work.Limits.Retained, "a publish of user", h.session.User)
+		if !h.Confirm { // the publisher cannot be told, so at least the present subscribers get the message
+			return m.applyPublish(x, loc)
+		}
+		m.observeStopped(h, x, loc, IncidentRefused, "refused: the vhost had reached its limit of retained messages")
+		m.dropParts(h)
+		m.confirm(h, EffectNacked, NackRetained)
+		return false
+	}
+	if !m.applyPublish(x, loc) {
+		return false
+	}
+	m.observeUnretained(old, IncidentDeleted, "no longer retained, because a later message to its topic replaced or deleted it")
+	if row.Body > 0 {
+		m.store(v, row, old)
+	} else if old != nil {
+		m.dropStored(old)
+	}
+	return true
+}
+
+// retainedPage is the number of ready messages up to which a scan fills a queue.
+const retainedPage = 1024
+
+func (q *queue) retainedPage() int {
+	if q.set.maxLength == none {
+		return retainedPage
+	}
+	return int(min(max(q.set.maxLength, 1), retainedPage))
+}
+
+// wantsRetained reports whether a Tick must continue the queue's scans.
+func (q *queue) wantsRetained() bool { return len(q.scans) > 0 && q.ready.len() <= q.retainedPage()/2 }
+
+// sendRetained continues a queue's scans until the queue has enough messages, or the work budget is
+// spent.
+func (m *Machine) sendRetained(q *queue) {
+	m.touch(q)
+	for len(q.scans) > 0 {
+		x := q.scans[0]
+		if m.touch(x); !m.scanRetained(q, x) {
+			return
+		}
+		x.retainedScan = retainedScan{}
+		q.scans = q.scans[1:]
+		if m.sliceSpent() {
+			return
+		}
+	}
+	q.scans = nil
+}
+
+// scanRetained continues one scan, and reports whether it is done.
+func (m *Machine) scanRetained(q *queue, x *subscription) (done bool) {
+	if q.vhost.retained.len() == 0 {
+		return true
+	}
+	m.steps += stepsObject
+	first := retainedName(x.Exchange, x.Key)
+	keyAt := len(first) - len(x.Key)
+	wildcard := strings.IndexAny(x.Key, "*#")
+	if wildcard >= 0 {
+		first = retainedName(x.Exchange, strings.TrimSuffix(x.Key[:wildcard], "."))
+	}
+	advanced := false
+	for name, stored := range q.vhost.retained.byName.Ascend(btreemap.GE(max(first, x.Next)), btreemap.Max[string]()) {
+		if !strings.HasPrefix(name, first) || wildcard < 0 && name != first {
+			break
+		}
+		if q.ready.len() >= q.retainedPage() || advanced && m.sliceSpent() {
+			x.Next = name
+			return false
+		}
+		advanced = true
+		m.steps += stepsSession + len(name)
+		if subscriptionMatches(x.Key, name[keyAt:]) && stored.Version <= x.Newest && !stored.isDue(m.header.Stamp) {
+			m.copyRetained(q, stored, name[keyAt:], x.Name)
+		}
+	}
+	return true
+}
+
+// copyRetained enqueues a retained message with a routing key for the named subscription.
+func (m *Machine) copyRetained(q *queue, x *storedMessage, key, subscription string) {
+	v := q.vhost
+	m.steps += stepsObject + len(subscription)
+	m.freshen(v)
+	v.Messages++
+	m.touch(v)
+	r := ready.Ref{Number: v.Messages, Loc: uint64(x.Loc), Size: x.Size}
+	m.holdContent(&x.storedMessageRow)
+	with := sideData{parts: x.Parts}
+	if q.set.deadLetters {
+		with.annotations = &annotationData{Key: key}
+	}
+	m.putSideData(v, &r, 1, with)
+	m.layMore(v, &r, sideData{remarked: true})
+	v.remarks.of[r.Number].say(q.ID, message.AppendTable(nil, message.Table{{Key: RemarkRetained, Value: subscription}}))
+	meta := messageMeta{ttl: none, body: x.Body}
+	if x.Due != 0 {
+		meta.ttl = x.Due - m.header.Stamp
+	}
+	m.enter(q, r, &meta)
+}

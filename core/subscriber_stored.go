@@ -1,0 +1,177 @@
+package core
+
+import (
+	"strings"
+
+	"github.com/RaduBerinde/btreemap"
+
+	"github.com/understudy-mq/understudy/core/message"
+)
+
+// Retained messages and wills are stored outside queues, under a name. Their contents stay in the
+// log, like those of queued messages.
+
+type storedMessageRow struct {
+	Vhost   uint32
+	ID      uint64 // from vhostRow.Delayed
+	Version uint64 // from the same counter; rises when a retained message is replaced
+	Name    string
+	Due     int64 // when a retained message expires or a will is published, Unix ms; 0 for no deadline
+	Loc     message.Loc
+	Size    uint32
+	Body    uint64 // bytes
+	Parts   []message.Part
+	Will    *willRow // nil for a retained message
+}
+
+// storedMessage is a retained message or a will.
+type storedMessage struct {
+	meta
+	storedMessageRow
+	vhost *vhost
+	timer timer
+}
+
+func (x *storedMessage) key(dst []byte) []byte { return keyOf(dst, tableStored, uint64(x.Vhost), x.ID) }
+
+func (x *storedMessageRow) code(c *rowCoder) {
+	c.u32(&x.Vhost)
+	c.u64(&x.ID)
+	c.u64(&x.Version)
+	c.str(&x.Name)
+	c.i64(&x.Due)
+	if !c.hashing {
+		c.u64((*uint64)(&x.Loc))
+	}
+	c.u32(&x.Size)
+	c.u64(&x.Body)
+	c.parts(&x.Parts)
+	isWill := x.Will != nil
+	if c.boolean(&isWill); isWill {
+		allocated(&x.Will).code(c)
+	}
+}
+
+func (x *storedMessageRow) visit(visit func(message.Loc, uint32)) {
+	visit(x.Loc, x.Size)
+	visitParts(x.Parts, visit)
+}
+
+// storedMessages holds a vhost's retained messages, or its wills.
+type storedMessages struct {
+	series[*storedMessage]
+	byName *btreemap.BTreeMap[string, *storedMessage] // nil before the first message
+}
+
+// find returns the message with a name, or nil.
+func (l *storedMessages) find(name string) (x *storedMessage) {
+	if l.byName != nil {
+		_, x, _ = l.byName.Get(name)
+	}
+	return x
+}
+
+func (x *storedMessage) list() *storedMessages {
+	if x.Will != nil {
+		return &x.vhost.wills
+	}
+	return &x.vhost.retained
+}
+
+func (v *vhost) eachStored(visit func(*storedMessage)) {
+	v.retained.each(visit)
+	v.wills.each(visit)
+}
+
+func (v *vhost) indexStored(row storedMessageRow) *storedMessage {
+	x := &storedMessage{storedMessageRow: row, vhost: v}
+	x.timer = timer{table: tableStored, vhost: v.Vhost, id: row.ID, owner: x}
+	l := x.list()
+	if l.byName == nil {
+		const degree = 16
+		l.byName = btreemap.New[string, *storedMessage](degree, strings.Compare)
+	}
+	l.add(x)
+	l.byName.ReplaceOrInsert(x.Name, x)
+	return x
+}
+
+// store adds a retained message or a will. It replaces old, which may be nil.
+func (m *Machine) store(v *vhost, row storedMessageRow, old *storedMessage) {
+	m.steps += stepsObject
+	v.Delayed++
+	m.touch(v)
+	row.Vhost = v.Vhost
+	row.ID = v.Delayed
+	row.Version = v.Delayed
+	m.holdContent(&row)
+	if old == nil {
+		m.touch(v.indexStored(row))
+		return
+	}
+	m.releaseContent(&old.storedMessageRow)
+	row.ID = old.ID
+	row.Name = old.Name // shares its memory with the index
+	old.storedMessageRow = row
+	m.touch(old)
+}
+
+func (m *Machine) holdContent(x *storedMessageRow) {
+	m.steps += len(x.Parts) * stepsVisit
+	m.live.add(uint64(x.Loc), x.Size)
+	m.live.addParts(x.Parts)
+}
+
+func (m *Machine) releaseContent(x *storedMessageRow) {
+	m.steps += len(x.Parts) * stepsVisit
+	m.live.remove(uint64(x.Loc), x.Size)
+	m.live.removeParts(x.Parts)
+}
+
+func (m *Machine) dropStored(x *storedMessage) {
+	m.steps += stepsObject
+	m.releaseContent(&x.storedMessageRow)
+	x.gone = true
+	x.list().byName.Delete(x.Name)
+	x.list().tidy()
+	m.touch(x)
+}
+
+// drainStored frees the retained messages and wills of a deleted vhost, and reports whether none
+// is left.
+func (m *Machine) drainStored(v *vhost) bool {
+	for _, l := range [...]*storedMessages{&v.wills, &v.retained} {
+		for ; l.len() > 0; m.clearLeft-- {
+			if m.clearLeft <= 0 || m.sliceSpent() {
+				return false
+			}
+			m.dropStored(l.newest())
+		}
+	}
+	return true
+}
+
+func (x *storedMessage) timing() *timer { return &x.timer }
+
+// deadline implements timed. Retained messages expire even while their vhost moves, so that
+// pausing the vhost need not visit them.
+func (x *storedMessage) deadline() int64 {
+	if x.Will != nil && x.vhost.suspended() {
+		return 0
+	}
+	return x.Due
+}
+
+func (x *storedMessage) isDue(now int64) bool { return x.Due != 0 && x.Due <= now }
+
+func (x *storedMessage) due(m *Machine) {
+	if x.gone || !x.isDue(m.header.Stamp) {
+		return
+	}
+	if x.Will == nil {
+		m.observeUnretained(x, IncidentExpired, "no longer retained, because it expired")
+	} else if !x.vhost.Deleted {
+		m.publishWill(x)
+	}
+	m.dropStored(x)
+}

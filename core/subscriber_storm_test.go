@@ -1,0 +1,134 @@
+package core_test
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/coretest"
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/message"
+)
+
+var subscriberStorms = coretest.NewWalks("subscriber", "./core -run TestSubscribersMeetEverythingElse", 3000, 300)
+
+// The random commands of TestEverythingTogether also reach the subscriber sessions and their
+// queues, while the vhost moves repeatedly.
+func TestSubscribersMeetEverythingElse(t *testing.T) {
+	moved := map[string]bool{}
+	subscriberStorms.Run(func(seed uint64, operations int) {
+		x := &storm{T: t, seed: seed, r: rand.New(rand.NewPCG(seed, 2)), walks: subscriberStorms, calm: calm{off: true}}
+		x.d = coretest.NewOf(x, pick(x, core.New, core.NewThrifty, core.NewNarrow, core.NewSliced(600, 10)))
+		x.d.Audit = core.Audit
+		x.storm(0)
+		r := &relocation{from: x.d, to: x.d, origin: entry.CopyKey{ID: "v1"}}
+		for range operations {
+			switch {
+			case x.coin(100):
+				r.number++
+				for _, line := range x.relocate(r) {
+					moved[strings.Fields(line)[0]] = true
+				}
+			case x.coin(2):
+				x.step()
+			default:
+				x.subscriberStep()
+			}
+		}
+		changePlaces(x.d)
+	})
+	for _, kind := range []string{"subscription", "handshakes", "storedMessageRow"} {
+		if subscriberStorms.Operations() >= 3000 && !moved["[*core."+kind] {
+			t.Errorf("no move had a %s", kind)
+		}
+	}
+}
+
+func (x *storm) subscriberStep() {
+	all := slices.DeleteFunc(x.sessions(true), func(s core.SessionInfo) bool { return !strings.HasPrefix(s.Key, entry.SubscriberPrefix) })
+	if len(all) == 0 || x.coin(10) {
+		x.entry(uint64(1+x.one(2)), &entry.Attach{
+			Vhost:       pick(x, "/", "/", "/", "w"),
+			User:        pick(x, "u", "u", "u", "v"),
+			Key:         entry.SubscriberPrefix + pick(x, "a", "b", "c"),
+			Expiry:      pick(x, uint32(0), 5, 3600, 3600),
+			Expect:      pick(x, entry.ExpectAny, entry.ExpectAny, entry.ExpectNew),
+			KeepOnClose: true,
+		})
+		return
+	}
+	s := pick(x, all...)
+	ref := entry.Ref{Session: s.ID, Epoch: s.Epoch, Channel: entry.ChannelReliable}
+	switch look, failed := core.LookAt(x.d.Machine, s.ID, ref.Channel); {
+	case failed:
+		x.entry(s.Node, &entry.Detach{Ref: ref})
+	case !look.There || look.Dead:
+		will := pick(x, x.publishTo(ref), x.publishTopic(ref), &entry.Publish{})
+		x.entry(s.Node, &entry.SubscriberOpen{
+			Ref:        ref,
+			Will:       will.Record,
+			WillTrace:  will.Trace,
+			WillRetain: x.coin(2),
+			WillDelay:  uint32(x.one(3)),
+		})
+	default:
+		x.entry(s.Node, slices.Concat(x.subscriberCommands(ref, s.Key, &look), x.subscriberCommands(ref, s.Key, &look))...)
+	}
+}
+
+func (x *storm) publishTopic(ref entry.Ref) *entry.Publish {
+	var p message.Properties
+	if x.coin(4) {
+		p = message.Properties{Set: message.PropExpiration, Expiration: pick(x, "0", "40", "9000")}
+	}
+	body := pick(x, "", x.fresh("body "), x.fresh("body "), x.fresh("body "))
+	record := coretest.RecordWith(&p, "amq.topic", pick(x, "a", "a.b", "a.c", "a.b.c", "b", "$a"), body)
+	return &entry.Publish{
+		Ref:     ref,
+		Record:  record,
+		Retain:  !x.coin(3),
+		Receipt: pick(x, 0, entry.NewReceipt(uint16(1+x.one(3)), uint16(x.one(2)))),
+	}
+}
+
+func (x *storm) subscriberCommands(ref entry.Ref, client string, look *core.ChannelLook) []entry.Command {
+	key := pick(x, "#", "a.*", "a.#", "a.b", "*")
+	sub := entry.Subscription{
+		Name:       key,
+		Exchange:   pick(x, "amq.topic", "amq.topic", x.exchange()),
+		Key:        key,
+		BestEffort: x.coin(3),
+		NoLocal:    x.coin(3),
+	}
+	if sub.Queue = fmt.Sprint("q", client, sub.BestEffort); x.coin(8) {
+		sub.Queue = x.queue()
+	}
+	if x.coin(4) {
+		sub = entry.Subscription{Name: "shared " + key, Exchange: sub.Exchange, Queue: "q shared " + key, Key: key, Shared: true}
+	}
+	switch x.one(10) {
+	case 0, 1, 2:
+		arguments := x.fields(2, x.field("x-max-length", i32(0, 1, 2)...), x.field("x-dead-letter-exchange", "amq.fanout"))
+		return []entry.Command{
+			&entry.Subscribe{Ref: ref, Subscription: sub, Retained: entry.SendRetained(x.one(3)), Prefetch: 1, Arguments: arguments},
+		}
+	case 3:
+		return []entry.Command{&entry.Unsubscribe{Ref: ref, Name: sub.Name}}
+	case 4, 5:
+		return []entry.Command{
+			&entry.Handshake{Ref: ref, Step: entry.HandshakeStep(x.one(3)), ID: uint16(1 + x.one(3)), Tag: x.anyTag(look)},
+		}
+	case 6:
+		return []entry.Command{
+			&entry.SubscriberUpdate{Ref: ref, CancelWill: x.coin(4), SetExpiry: x.coin(4), Expiry: pick(x, uint32(0), 600)},
+		}
+	}
+	p := x.publishTopic(ref)
+	if p.Fragmented = x.coin(4); p.Fragmented {
+		return []entry.Command{&entry.Fragment{Ref: ref, Piece: []byte(x.fresh("piece"))}, p}
+	}
+	return []entry.Command{p}
+}

@@ -1,0 +1,98 @@
+package core
+
+import (
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/message"
+)
+
+// A will is published when its connection has ended without cancelling it. The will belongs to the
+// vhost and not to the session, so that a timer can publish it after the session has ended.
+
+// WillSession is the Session of a traced will's EffectPublished. No session has this id.
+const WillSession = attachLine - 1
+
+type willRow struct {
+	Delay  uint32 // seconds from the end of the connection
+	Retain bool
+	Trace  []byte
+	Record []byte // a copy for routing, because the state machine cannot read the log
+
+	// These fields describe the publisher, as in sessionRow.
+	User, Connection string
+	Barred           ReportSet
+	Protocol         entry.Protocol
+}
+
+func (w *willRow) code(c *rowCoder) {
+	c.u32(&w.Delay)
+	c.boolean(&w.Retain)
+	c.bytes(&w.Trace)
+	c.bytes(&w.Record)
+	c.str(&w.User)
+	c.str(&w.Connection)
+	c.u8((*uint8)(&w.Barred))
+	c.u8((*uint8)(&w.Protocol))
+}
+
+// will returns the will of the last connection with the session's key, or nil.
+func (s *session) will() *storedMessage {
+	if s.subscriber == nil {
+		return nil
+	}
+	return s.vhost.wills.find(s.Key)
+}
+
+// startWill starts the delay of a session's will, unless it is running.
+func (m *Machine) startWill(s *session) {
+	if w := s.will(); w != nil && w.Due == 0 {
+		m.restartWill(s)
+	}
+}
+
+// restartWill starts the delay of a session's will anew.
+func (m *Machine) restartWill(s *session) {
+	if w := s.will(); w != nil {
+		w.Due = max(m.header.Stamp+int64(w.Will.Delay)*1000, 1)
+		m.touch(w)
+	}
+}
+
+// pauseWill stops the delay of a session's will until restartWill.
+func (m *Machine) pauseWill(s *session) {
+	if w := s.will(); w != nil {
+		w.Due = 0
+		m.touch(w)
+	}
+}
+
+// replaceWill stores a new connection's will. If the previous will is due, it is published first:
+// its timer could otherwise overwrite a retained message of the new connection.
+func (m *Machine) replaceWill(s *session, x *entry.SubscriberOpen, loc message.Loc) {
+	if old := s.will(); old != nil {
+		if old.Will.Delay == 0 || old.isDue(m.header.Stamp) {
+			m.publishWill(old)
+		}
+		m.dropStored(old)
+	}
+	if len(x.Will) == 0 {
+		return
+	}
+	m.steps += len(x.Will) / rowBytes
+	will := &willRow{
+		Delay: x.WillDelay, Retain: x.WillRetain, Trace: clone(x.WillTrace), Record: clone(x.Will),
+		User: s.User, Connection: s.Connection, Barred: s.Barred, Protocol: s.Protocol,
+	}
+	m.store(s.vhost, storedMessageRow{Name: s.Key, Loc: loc, Size: uint32(len(x.Will)), Will: will}, nil)
+}
+
+// publishWill publishes a will through a stand-in for its session. The leader reports the publish,
+// because the client's node may be gone.
+func (m *Machine) publishWill(x *storedMessage) {
+	w := x.Will
+	s := &session{vhost: x.vhost, sessionRow: sessionRow{
+		ID: WillSession, Node: m.header.Leader, Key: x.Name, User: w.User, Connection: w.Connection, Barred: w.Barred, Protocol: w.Protocol,
+	}}
+	m.standIn = standIn{channel: &channel{session: s}}
+	m.publishAndRetain(m.standIn.channel, &entry.Publish{Record: w.Record, Trace: w.Trace, Retain: w.Retain}, x.Loc)
+	m.standIn = standIn{}
+}

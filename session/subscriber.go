@@ -1,0 +1,142 @@
+package session
+
+import (
+	"cmp"
+
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/session/auth"
+)
+
+// willBytesMax limits the stored size of a will, which every replica keeps in memory.
+const willBytesMax = 256 << 10
+
+// Subscriber requests a subscriber session (entry.SubscriberPrefix) for Attach.ClientID.
+type Subscriber struct {
+	Expiry uint32 // seconds; Options.ExpiryMax does not apply
+	Clean  bool   // discard an existing session
+
+	Will       *message.Record // may be nil
+	WillDelay  uint32          // seconds
+	WillRetain bool
+}
+
+// subscriberCommand completes the command that attaches a subscriber session. It checks the will
+// first, so that a refused client takes no session over.
+func (b *Broker) subscriberCommand(a Attach, s *Session, cmd entry.Attach) (entry.Attach, error) {
+	if s.access != nil {
+		s.access.SetClientID(a.ClientID)
+	}
+	if will := a.Subscriber.Will; will != nil {
+		if err := cmp.Or(checkLength("the will", message.RecordBytes(will), willBytesMax), s.CheckPublish(will)); err != nil {
+			return cmd, err
+		}
+		s.will = &forwarding{exchange: string(will.Exchange), key: string(will.RoutingKey)}
+	}
+	s.grant = Grant{Named: true, Expiry: a.Subscriber.Expiry}
+	cmd.Key = entry.SubscriberPrefix + a.ClientID
+	cmd.Expiry = a.Subscriber.Expiry
+	cmd.KeepOnClose = true
+	cmd.SessionsMax = b.sessionsMax.Load()
+	if a.Subscriber.Clean {
+		cmd.Expect = entry.ExpectNew
+	}
+	return cmd, nil
+}
+
+// OpenSubscriber encodes the first command of a subscriber session. x is its Attach.Subscriber.
+func (s *Session) OpenSubscriber(x *Subscriber) {
+	cmd := &entry.SubscriberOpen{WillDelay: x.WillDelay, WillRetain: x.WillRetain}
+	if x.Will != nil {
+		cmd.Will = append(message.AppendRecord(nil, x.Will), x.Will.Body...)
+		if s.trace != nil {
+			cmd.WillTrace = s.trace(s.vhost, s.home.Group, x.Will)
+		}
+	}
+	s.Do(cmd)
+}
+
+// denial reports a refusal for lack of permission and returns it, or returns nil if text is empty.
+// If an authentication service has failed to decide, the code is core.CodeConnectionForced.
+func (s *Session) denial(text string) *Error {
+	if text == "" {
+		return nil
+	}
+	s.reportDenial(text)
+	if s.access.Remote().RecentFailure() != nil {
+		return &Error{Code: core.CodeConnectionForced, Text: text}
+	}
+	return &Error{Code: core.CodeAccessRefused, Text: text}
+}
+
+// CheckPublish returns the error with which a publish would be refused, or nil.
+func (s *Session) CheckPublish(rec *message.Record) *Error {
+	if !deliverable(rec) {
+		return ValidateMessage(rec)
+	}
+	return s.denial(s.Forbids(rec))
+}
+
+// PublishTopic is Publish for a subscriber session; see entry.Publish for retain and receipt.
+func (s *Session) PublishTopic(channel uint16, fragmented bool, rec *message.Record, retain bool, receipt entry.Receipt) {
+	if s.allows(channel, rec) {
+		s.publish(&entry.Publish{Ref: s.ref(channel), Fragmented: fragmented, Retain: retain, Receipt: receipt}, rec)
+	}
+}
+
+// CheckSubscription returns the error with which a subscription would be refused, or nil. The rules
+// are those for declaring, binding and consuming its queue.
+func (s *Session) CheckSubscription(x *entry.Subscription) *Error {
+	if err := s.validate(&entry.Subscribe{Subscription: *x}); err != nil || s.access == nil {
+		return err
+	}
+	return s.denial(s.authorizeSubscription(x, nil))
+}
+
+// CheckConsumer returns an error if the user may not consume from a queue.
+func (s *Session) CheckConsumer(queue string) *Error {
+	if s.access == nil {
+		return nil
+	}
+	return s.denial(s.access.May(auth.Read, auth.Queue, queue))
+}
+
+func bindingOf(x *entry.Subscription) *entry.Binding {
+	return &entry.Binding{Source: x.Exchange, Destination: x.Queue, Key: x.Key}
+}
+
+func checkSubscribe(x *entry.Subscribe) *Error {
+	x.Exchange, x.Queue = CleanName(x.Exchange), CleanName(x.Queue)
+	return cmp.Or(checkQueue(&entry.QueueDeclare{Name: x.Queue, Arguments: x.Arguments}), checkBinding(bindingOf(&x.Subscription)),
+		checkLength("the subscription's name", len(x.Name), 2*nameBytesMax))
+}
+
+func (s *Session) authorizeSubscription(x *entry.Subscription, arguments []byte) string {
+	if text := s.authorizeDeclare(auth.Queue, x.Queue, false, arguments, argumentDeadExchange, argumentDeadKey); text != "" {
+		return text
+	}
+	if text := s.authorizeBinding(auth.Queue, bindingOf(x)); text != "" {
+		return text
+	}
+	return s.access.May(auth.Read, auth.Queue, x.Queue)
+}
+
+// StopReading stops checking the permission for a shared subscription that has ended.
+func (s *Session) StopReading(x *entry.Subscription) { s.reading.remove(x.DeliveryChannel(), x.Queue) }
+
+// Accept settles the deliveries first to last, which the client will not acknowledge. It may run
+// concurrently with the command methods. If it fails, the session has ended (Endpoint.Closed).
+func (s *Session) Accept(channel uint16, first, last uint64) {
+	_ = s.submitRelaxed(entry.AppendSettle(nil, &entry.Settle{Ref: s.ref(channel), First: first, Last: last}), 1, false)
+}
+
+// revokedWill returns why the user may no longer publish the session's will, or "". The end of a
+// credential revokes no will, because it ends the connection like a network failure. It is safe
+// from any goroutine.
+func (s *Session) revokedWill() string {
+	if s.will == nil || s.external != nil && s.external.lease.Check() != nil {
+		return ""
+	}
+	return s.access.StillPublishes(s.will.exchange, s.will.key)
+}
