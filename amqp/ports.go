@@ -31,13 +31,11 @@ var frontEnds = map[string]struct {
 }{
 	MQTT: {
 		subprotocols: []string{"mqtt", "mqttv3.1"},
-
-		speak: mqtt.New,
+		speak:        mqtt.New,
 	},
 	STOMP: {
 		subprotocols: []string{"v12.stomp", "v11.stomp", "v10.stomp"},
-
-		speak: stomp.New,
+		speak:        stomp.New,
 	},
 }
 

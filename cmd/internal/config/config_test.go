@@ -11,6 +11,8 @@ import (
 	"testing"
 
 	"github.com/spf13/pflag"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
 
 // load reads settings from flags, a file's text ("" for none) and an environment.
@@ -207,6 +209,21 @@ func TestTextIsTakenAsItIsWrittenWhateverYAMLMakesOfIt(t *testing.T) {
 				t.Errorf("%s: %s was taken as %q, %v", key, text, got, err)
 			}
 		}
+	}
+}
+
+func TestOnSelectsTheUsualPortOfAListener(t *testing.T) {
+	for _, p := range api.ClientPorts {
+		if c, err := load(t, nil, p.Setting+": on\n"); err != nil || c.Address(p) != ":"+p.Port {
+			t.Errorf("%s: %q, %v", p.Setting, c.Address(p), err)
+		}
+	}
+}
+
+func TestThePasswordsOfAnonymousUsersAreNotPrinted(t *testing.T) {
+	c := Config{MQTTAnonymousPass: "hunter2", STOMPAnonymousPass: "hunter2"}
+	if text, err := c.YAML(false); err != nil || strings.Contains(string(text), "hunter2") {
+		t.Errorf("%v\n%s", err, text)
 	}
 }
 

@@ -65,6 +65,8 @@ var fileSettings = map[string]string{
 	"tls-cert":                "cert",
 	"tls-key":                 "key",
 	"tls-ca":                  "cert",
+	"web-tls-cert":            "cert",
+	"web-tls-key":             "key",
 	"admin-tls-cert":          "cert",
 	"admin-tls-key":           "key",
 	"admin-ca":                "cert",
@@ -139,11 +141,11 @@ func TestFilesAsPeopleSaveThemGiveTheCleanResultOrNameTheCause(t *testing.T) {
 				saved[kind] = write(t, kind, v.save(text))
 			}
 			if v.cause != "" {
-				_, log := serve(t, "--config", write(t, "settings", settings(t, saved, loopback.Addresses(t, 5))))
+				_, log := serve(t, "--config", write(t, "settings", settings(t, saved, loopback.Addresses(t, 6))))
 				matches(t, log, "default-pass-file.*"+v.cause)
 				saved["password"] = write(t, "password", clean["password"])
 			}
-			addresses := loopback.Addresses(t, 5)
+			addresses := loopback.Addresses(t, 6)
 			text := settings(t, saved, addresses)
 			printed := func(text string) string {
 				return environment{}.ok(t, "serve", "--print-config", "--config", write(t, "settings", text))
@@ -178,7 +180,7 @@ func TestFilesAsPeopleSaveThemGiveTheCleanResultOrNameTheCause(t *testing.T) {
 func settings(t *testing.T, files map[string]string, addresses []string) string {
 	text := fmt.Sprintf("data: %s\ngroups: 1\ndisk-free-min: 0\ndefault-user: admin\nloopback-users:\n  - jürgen\n",
 		filepath.Join(t.TempDir(), "data"))
-	for i, key := range []string{"admin", "link", "amqp", "amqps", "peer"} {
+	for i, key := range []string{"admin", "link", "amqp", "amqps", "peer", "web-mqtts"} {
 		text += key + ": " + addresses[i] + "\n"
 	}
 	text += "witness: consul://" + addresses[1] + "/mq\n"                       // unused while failover is off

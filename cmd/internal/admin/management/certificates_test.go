@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
 
 func TestEveryCertificateOfTheSettingsIsWatched(t *testing.T) {
@@ -23,5 +25,17 @@ func TestEveryCertificateOfTheSettingsIsWatched(t *testing.T) {
 	slices.Sort(want)
 	if slices.Sort(got); !slices.Equal(got, want) {
 		t.Errorf("watched are %v, want %v", got, want)
+	}
+}
+
+func TestAPlainClientPortIsReportedOnlyIfAMQPRequiresTLS(t *testing.T) {
+	for open, want := range map[string]string{"amqp/ssl mqtt stomp/ssl http": "mqtt", "amqp/ssl amqp mqtt": "", "mqtt": ""} {
+		listeners := []api.Listener{{Protocol: "stomp", IPAddress: "127.0.0.1"}}
+		for protocol := range strings.FieldsSeq(open) {
+			listeners = append(listeners, api.Listener{Protocol: protocol, IPAddress: "::"})
+		}
+		if got := strings.Join(plainClientPorts(listeners), " "); got != want {
+			t.Errorf("%s: %q, want %q", open, got, want)
+		}
 	}
 }
