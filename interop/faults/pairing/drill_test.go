@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 
@@ -114,6 +115,31 @@ func TestADrillPromotesACopyWhileReplicationContinues(t *testing.T) {
 		t.Errorf("the metric is %v", at)
 	}
 	wantNoCopy(t, n)
+}
+
+func TestADrillLeavesTheAutomaticBackupsAlone(t *testing.T) {
+	parallel(t)
+	first := start(t, site(t, 1, 0))
+	second := start(t, site(t, 1, 0), "--pair-file", invite(t, first))
+	publish(t, first.Node(1), 1, 100)
+	destination := t.TempDir()
+	backups := func() []string {
+		names, err := filepath.Glob(filepath.Join(destination, "*", "snapshot-0"))
+		must(t, err)
+		return names
+	}
+	succeed(t, first.Node(1), "backup", "set", "--to", destination, "--keep", "1")
+	before := backups()
+	awaitStandby(t, first, second)
+	r, text, err := drill(t, second.Node(1), "--keep", "1h")
+	if err != nil || r.Result != "passed" {
+		t.Fatalf("%v\n%s", err, text)
+	}
+	wantOrders(t, &harness.Node{AMQP: r.KeptAt}, 1)
+	time.Sleep(3 * time.Second) // a copy that followed the plan would begin a backup within a second
+	if after := backups(); len(before) != 1 || !slices.Equal(before, after) {
+		t.Errorf("the destination had %q before the drill, and has %q", before, after)
+	}
 }
 
 func wantNoCopy(t *testing.T, n *harness.Node) {

@@ -73,17 +73,22 @@ func (j *job) verify(ctx context.Context, place backup.Place, last record, curre
 	next := record{Revision: j.plan.Revision, Backup: current, Verified: last.Verified}
 	next.Damaged = map[string]string{current: current + ": the backup is missing"}
 	var superseded []*backup.Backup
-	for _, b := range backup.Related(list, j.s.o.Groups.ClusterID()) {
+	var intact *backup.Backup // the current backup, if this call has verified it
+	related := backup.Related(list, j.s.o.Groups.ClusterID())
+	for _, b := range related {
 		fault := last.Damaged[b.ID]
 		if all || b.ID == current && last.Backup != current {
 			if fault, err = j.firstFault(ctx, b); err != nil {
 				return err
 			}
 			if b.ID == current && fault == "" {
-				superseded = backup.Superseded(list, b, j.plan.Keep)
+				intact = b
 			}
 		}
 		next.Damaged[b.ID] = fault
+	}
+	if intact != nil {
+		superseded = backup.Superseded(list, intact, retained(related, next.Damaged, j.plan.Keep))
 	}
 	for _, b := range superseded {
 		if err := b.Remove(ctx); err != nil {
@@ -98,6 +103,21 @@ func (j *job) verify(ctx context.Context, place backup.Place, last record, curre
 		next.Verified = j.s.now()
 	}
 	return store(ctx, j.s.o.Groups, recordParameter, encode(next))
+}
+
+// retained returns how many of the newest backups must stay, so that keep of them are intact.
+func retained(list []*backup.Backup, faults map[string]string, keep int) int {
+	missing := keep
+	for _, b := range slices.Backward(list) {
+		switch {
+		case missing == 0, b.State != backup.Whole && b.State != backup.Short:
+		case faults[b.ID] == "":
+			missing--
+		default:
+			keep++
+		}
+	}
+	return keep
 }
 
 // firstFault reads a backup, and describes its first fault. It returns "" for an intact backup.

@@ -235,3 +235,28 @@ func TestTwoRunsThatContinueOneBackupKeepItIntact(t *testing.T) {
 		}
 	})
 }
+
+func TestABackupWhoseLastLogFileIsCorruptIsReplaced(t *testing.T) {
+	nodetest.Simulate(t, func(t *testing.T) {
+		c, o := source(t)
+		o.Pace.Mark = 50 * time.Millisecond
+		client := nodetest.Dial(t, start(t, c))
+		end := follow(t, o)
+		reaches(t, o.To)
+		nodetest.Send(t, client, "work", "1")
+		end()
+		first := list(t, o.To)[0]
+		if err := os.Truncate(filepath.Join(o.To.String(), first.pieces[len(first.pieces)-1].Name), 10); err != nil {
+			t.Fatal(err)
+		}
+		end = follow(t, o)
+		if reaches(t, o.To).ID == first.ID {
+			t.Error("the damaged backup was resumed")
+		}
+		end()
+		to, _ := restoreTo(t, o.To, time.Time{})
+		if body := nodetest.Take(t, nodetest.Dial(t, start(t, to)), "work"); body != "1" {
+			t.Errorf("the restored message is %q", body)
+		}
+	})
+}

@@ -182,5 +182,14 @@ func TestAutomaticBackupsReportFaultsAndKeepTheirSchedule(t *testing.T) {
 		if n.samples()[metric] == 0 {
 			w.Errorf("the metric shows no verification")
 		}
+
+		third := store.wantIntact(2).ID
+		w.Must("damage the backup", store.Remove(context.Background(), third+"/snapshot-0"))
+		if store.setAt(n).Backup == third { // a new plan verifies all backups
+			w.Errorf("the damaged backup is not replaced")
+		}
+		if list, err := backup.List(context.Background(), store.Place); err != nil || list[0].ID != second {
+			w.Errorf("an intact backup was pruned in place of a damaged one (error: %v)", err)
+		}
 	})
 }

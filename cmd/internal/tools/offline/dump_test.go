@@ -1,9 +1,11 @@
 package offline
 
 import (
+	"encoding/json"
 	"strings"
 	"testing"
 
+	"github.com/understudy-mq/understudy/cmd/internal/site/autobackup"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/replication/log"
 )
@@ -49,5 +51,18 @@ func TestADumpedEntryAndItsReplayHaveTheSameSum(t *testing.T) {
 	}
 	if a, b := sum(nil), sum(replay(nil)); a != "" || b != "" {
 		t.Errorf("entries of raft's own have the sums %q and %q", a, b)
+	}
+}
+
+func TestADumpHidesTheS3KeysOfTheBackupPlan(t *testing.T) {
+	command := entry.Append(nil, &entry.Parameter{Name: autobackup.PlanParameter, Value: `{"s3":{"secret_key":"marker"}}`})
+	own := entry.AppendBatch(entry.AppendHeader(nil, 1000), 0, 0, 0, command)
+	replayed := entry.AppendReplay(nil, &entry.Replay{Source: "source", Position: entry.Position{Index: 7, Term: 3}, Inner: own})
+	for _, data := range [][]byte{own, replayed} {
+		d := Describe(&log.Record{Kind: log.KindEntry, Index: 9, Data: data}, true)
+		encoded, err := json.Marshal(d)
+		if text := d.Line() + string(encoded); err != nil || strings.Contains(text, "marker") || !strings.Contains(text, "***") {
+			t.Errorf("the dump is %s: %v", text, err)
+		}
 	}
 }
