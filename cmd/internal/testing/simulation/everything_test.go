@@ -68,6 +68,7 @@ var everything = Catalog{
 		{MoveVhost, anyWorld},
 		{AddGroup, anyWorld},
 		{ChangePolicy, anyWorld},
+		{ReloadSettings, anyWorld},
 		{RotateKey, encrypted},
 	},
 	PairOperations: []Part[Fault]{

@@ -2,6 +2,7 @@ package simulation
 
 import (
 	"net/url"
+	"path/filepath"
 	"sync/atomic"
 	"time"
 
@@ -18,10 +19,11 @@ type Node struct {
 	Config config.Config // the settings for the next start
 	Export rejoin.Export // used from the next start on; may be nil
 
-	world   *World
-	disk    *pagecache.Disk
-	boots   int
-	process *process // nil while the node is down
+	world        *World
+	disk         *pagecache.Disk
+	boots        int
+	settingsFile string   // on the real disk; only a reload reads it
+	process      *process // nil while the node is down
 
 	clockOffset atomic.Int64 // the time.Duration by which the wall clock is wrong
 	diskFull    atomic.Bool
@@ -32,6 +34,7 @@ type Node struct {
 
 func newNode(s *Site, name string) *Node {
 	n := &Node{Name: name, Site: s, world: s.world, disk: pagecache.New(s.world.Random("disk of " + name).Uint64())}
+	n.settingsFile = filepath.Join(s.world.t.TempDir(), "settings.yaml")
 	n.world.Cleanup(n.Stop)
 	return n
 }

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/host/alarm"
 	"github.com/understudy-mq/understudy/cmd/internal/node"
 	"github.com/understudy-mq/understudy/cmd/pagecache"
@@ -26,6 +27,7 @@ type process struct {
 	node      *Node
 	disk      *pagecache.Disk
 	host      *simnet.Host
+	settings  *config.Live
 	terminate context.CancelFunc
 	ended     chan struct{}
 	abandoned atomic.Bool                    // the process has crashed, and its goroutines are being shut down
@@ -36,7 +38,9 @@ func startProcess(n *Node) *process {
 	w := n.world
 	ctx, terminate := context.WithCancel(context.Background())
 	p := &process{world: w, node: n, disk: n.disk, host: w.Network.Host(n.Name), terminate: terminate, ended: make(chan struct{})}
+	p.settings = n.liveSettings()
 	o := node.Options{
+		Live:    p.settings,
 		Config:  n.Config,
 		Version: "simulated",
 		Logger:  slog.New(slog.NewTextHandler(p, &slog.HandlerOptions{ReplaceAttr: withoutTime})),
