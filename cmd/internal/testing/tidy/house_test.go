@@ -16,7 +16,9 @@ import (
 // directories and ignored files.
 var (
 	topFolders = []string{"amqp", "cmd", "core", "deploy", "docs", "internal", "interop", "link", "replication", "session"}
-	topFiles   = []string{"go.mod", "go.sum", "Makefile", "README.md", "LICENSE", "SECURITY.md", "CONTRIBUTING.md", ".gitignore"}
+	topFiles   = []string{
+		"go.mod", "go.sum", "Makefile", "README.md", "LICENSE", "SECURITY.md", "CONTRIBUTING.md", "CHANGELOG.md", ".gitignore",
+	}
 )
 
 func TestTheRootHoldsItsFoldersAndNoOthers(t *testing.T) {
