@@ -379,6 +379,7 @@ var derived = map[string]string{
 	"Machine.vhost":                "index of vhosts",
 	"Machine.sessions":             "rows",
 	"Machine.session":              "index of sessions",
+	"config.observer":              "set only for a search of the message history",
 	"config.skip":                  "set by the node",
 	"current.opened":               "of the entry at hand",
 	"current.commandAt":            "of the entry at hand",

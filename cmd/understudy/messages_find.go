@@ -33,7 +33,11 @@ type finder struct {
 	cmd                           *cobra.Command
 	since, until, backup, toQueue string
 	republish, yes                bool
+	records                       map[string][]byte // of the messages found in a backup, by reference
 }
+
+// recoveredBytes is how much of a backup's messages one command holds in memory to republish them.
+const recoveredBytes = 256 << 20
 
 func findCommand() *cobra.Command {
 	x := &finder{}
@@ -108,8 +112,6 @@ func (x *finder) check() (err error) {
 		return errors.New("--to-queue needs --republish")
 	case x.backup != "" && !f.Changed("from"):
 		return errors.New("--backup needs --from")
-	case x.republish && f.Changed("from"):
-		return errors.New("--republish works only on a running cluster's history: export a backup's messages with --bodies --json")
 	}
 	if x.Since, err = pastMillis("--since", x.since); err != nil {
 		return err
@@ -140,7 +142,16 @@ func (x *finder) search(
 	defer c.Status.Start(func() string { return *activity.Load() })()
 	if x.cmd.Flags().Changed("from") {
 		var result timeline.Result
-		result, err = inBackup(ctx, timeline.Request{MessageSearch: x.MessageSearch, Vhost: vhost, Progress: progress})
+		r := timeline.Request{MessageSearch: x.MessageSearch, Vhost: vhost, Progress: progress}
+		if x.republish {
+			r.Bodies = true
+			r.BodyBytes = recoveredBytes
+		}
+		result, err = inBackup(ctx, r)
+		x.records = result.Records
+		if !x.Bodies {
+			result.Records = nil
+		}
 		found = new(management.WithBodies(result))
 	} else {
 		found, err = c.FindMessages(ctx, vhost, x.MessageSearch, progress)
@@ -188,9 +199,27 @@ func (x *finder) publishAgain(c *client, found *api.MessageHistory) (int, error)
 			return 0, errors.New("nothing was republished: answer y, or add --yes")
 		}
 	}
-	count, err := c.Republish(found.Vhost, request)
+	available, missing := x.withRecords(request)
+	count, err := c.Republish(found.Vhost, available)
+	err = cmp.Or(err, missing)
 	if err != nil && count > 0 && count < len(request.Refs) {
 		err = fmt.Errorf("%w; continue with --after %s --until %s", err, request.Refs[count-1], console.Time(found.Until))
 	}
 	return count, err
+}
+
+// withRecords adds the records of a backup's messages to a request. If a record is missing, it
+// returns the messages before that one, and an error.
+func (x *finder) withRecords(r api.Republish) (api.Republish, error) {
+	if x.records == nil {
+		return r, nil
+	}
+	for i, ref := range r.Refs {
+		if x.records[ref] == nil {
+			r.Refs = r.Refs[:i]
+			return r, fmt.Errorf("the search has not read the body of message %s: see its note", ref)
+		}
+		r.Records = append(r.Records, x.records[ref])
+	}
+	return r, nil
 }

@@ -159,7 +159,8 @@ func New(o Options) *Handler {
 
 func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	highest := int64(bodyBytesMax)
-	if path := r.URL.EscapedPath(); strings.HasPrefix(path, "/api/definitions") || strings.HasSuffix(path, "/publish") {
+	path := r.URL.EscapedPath()
+	if strings.HasPrefix(path, "/api/definitions") || strings.HasSuffix(path, "/publish") || strings.HasSuffix(path, "/republish") {
 		highest = bigBodyBytesMax
 	}
 	r.Body = http.MaxBytesReader(w, r.Body, highest)

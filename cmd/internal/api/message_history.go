@@ -81,6 +81,9 @@ type Republish struct {
 	Refs    []string `json:"refs"`
 	Since   int64    `json:"since,omitempty"`    // of the search that found the messages; it shortens the replay
 	ToQueue string   `json:"to_queue,omitempty"` // "" for each message's own exchange and routing key
+	// Records, if set, has the stored form of each message of Refs, from a backup. Only an
+	// administrator may set it.
+	Records [][]byte `json:"records,omitempty"`
 }
 
 // Republished is the response to a Republish. The first Count messages were routed and confirmed.

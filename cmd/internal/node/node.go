@@ -72,6 +72,9 @@ type Options struct {
 	MemoryLimitChanged func(bytes uint64)
 	// MemoryLimitReloaded is called when a reload changes the memory alarm's limit. May be nil.
 	MemoryLimitReloaded func(bytes uint64)
+	// Replaying is called before and during each replay for a search of the message history. May be
+	// nil.
+	Replaying func()
 	// Fatal ends the process, for example after a failed fsync.
 	Fatal func(error)
 	// Newer adds to the feature level that the node supports. Tests use it to simulate a newer

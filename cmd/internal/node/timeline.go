@@ -14,7 +14,7 @@ import (
 func newTimeline(n *Node) (*timeline.Service, error) {
 	o := timeline.Options{
 		Groups: n.groups, Store: n.store, FS: n.dir.FS(), Logger: n.log,
-		Window: n.cfg.HistoryWindow(), Level: n.levels.reads, MemoryShort: n.alarms.roomForSearch,
+		Window: n.cfg.HistoryWindow(), Level: n.levels.reads, MemoryShort: n.alarms.roomForSearch, Replaying: n.o.Replaying,
 	}
 	skipped, err := readSkips(n.dir)
 	if err != nil {

@@ -13,6 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"filippo.io/age"
+	amqp10 "github.com/Azure/go-amqp"
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/understudy-mq/understudy/interop/harness"
@@ -153,14 +155,18 @@ func TestOneCommandExplainsEachOutcomeOfAMessage(t *testing.T) {
 	d.finds("--outcome purged --republish", "nothing was republished")
 	d.finds("--id stray --republish --yes", "reaches no queue")
 	d.finds("--id stray --republish --yes --to-queue dead", "Republished 1 message")
-	d.finds("--queue orders --outcome purged --republish --yes", "orders: purged [user guest", "Republished 4 messages")
-	for i, body := range purged {
-		m, _, err := d.ch.Get("orders", true)
-		if err != nil || !bytes.Equal(m.Body, body) || m.Headers["n"] != int16(7) || int(m.MessageCount) != len(purged)-1-i {
-			t.Errorf("message %d returns with %d bytes and the headers %v, before %d others: %v",
-				i, len(m.Body), m.Headers, m.MessageCount, err)
+	for _, source := range []string{"", " --from " + backups} {
+		d.finds("--queue orders --outcome purged --republish --yes"+source,
+			"orders: purged [user guest", "Republished 4 messages", "!largelarge")
+		for i, body := range purged {
+			m, _, err := d.ch.Get("orders", true)
+			if err != nil || !bytes.Equal(m.Body, body) || m.Headers["n"] != int16(7) || int(m.MessageCount) != len(purged)-1-i {
+				t.Errorf("message %d returns with %d bytes and the headers %v, before %d others: %v",
+					i, len(m.Body), m.Headers, m.MessageCount, err)
+			}
 		}
 	}
+	d.finds("--id m-old --republish --yes --user clerk:p --from "+backups, "only an administrator")
 	audit, err := d.node.Do(t.Context(), "GET", "/api/audit", nil)
 	if !bytes.Contains(audit, []byte("messages_searched")) || !bytes.Contains(audit, []byte("messages_republished")) {
 		t.Errorf("the audit log has %s: %v", audit, err)
@@ -197,5 +203,51 @@ func (d detective) checkPermissions() {
 	d.must(err)
 	if d.must(answer.Body.Close()); answer.StatusCode != http.StatusNotFound {
 		d.Errorf("republishing the message of an unreadable queue gives %s", answer.Status)
+	}
+}
+
+func TestASearchSpansSeveralEncryptedBackups(t *testing.T) {
+	d := detective{T: t, node: harness.Start(t, harness.Options{}).Node(1)}
+	run := func(args ...string) {
+		t.Helper()
+		_, err := d.node.Command(t.Context(), args...)
+		d.must(err)
+	}
+	identity, err := age.GenerateX25519Identity()
+	d.must(err)
+	key := filepath.Join(t.TempDir(), "key")
+	d.must(os.WriteFile(key, []byte(identity.String()), 0o600))
+	backups := t.TempDir()
+	conn, err := amqp10.Dial(t.Context(), d.node.URL(), nil)
+	d.must(err)
+	defer conn.Close()
+	session, err := conn.NewSession(t.Context(), nil)
+	d.must(err)
+	run("queues", "add", "q")
+	sender, err := session.NewSender(t.Context(), "/queues/q", nil)
+	d.must(err)
+	for _, m := range []*amqp10.Message{{Data: [][]byte{[]byte("monday")}}, {Value: []any{"tuesday"}}} {
+		d.must(sender.Send(t.Context(), m, nil))
+		run("backup", "run", "--to", backups, "--encrypt-to", identity.Recipient().String())
+		run("queues", "purge", "q")
+	}
+	d.finds("--from "+backups, "--identity-file", "!Not found")
+	from := " --from " + backups + " --identity-file " + key
+	d.finds("--id none"+from, "no backup has the events", "!Not found")
+	d.finds("--bodies --republish --yes"+from, "monday", "Republished 2 messages")
+	receiver, err := session.NewReceiver(t.Context(), "/queues/q", &amqp10.ReceiverOptions{Credit: 2})
+	d.must(err)
+	ctx, cancel := context.WithTimeout(t.Context(), harness.Patience)
+	defer cancel()
+	for _, want := range []string{"monday <nil>", " [tuesday]"} {
+		m, err := receiver.Receive(ctx, nil)
+		d.must(err)
+		if got := fmt.Sprintf("%s %v", m.GetData(), m.Value); got != want {
+			t.Errorf("received %q, want %q", got, want)
+		}
+	}
+	_, err = d.node.Do(ctx, "POST", "/api/message-history/%2F/republish", strings.NewReader(`{"refs":["1-1"],"records":["AQABcQIAAAU="]}`))
+	if !strings.Contains(fmt.Sprint(err), "malformed") {
+		t.Errorf("a record without its body gives %v", err)
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/timeline"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/core/message/amqp10"
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
@@ -125,7 +126,7 @@ func (c *Cluster) RepublishMessages(ctx context.Context, user, vhost string, x a
 	if _, err := t.do(brief, &entry.ConfirmSelect{Ref: adminRef()}); err != nil {
 		return done, err
 	}
-	found, err := c.o.Timeline.Find(ctx, r)
+	found, err := c.recordsFor(ctx, r, x.Records)
 	if err != nil {
 		return done, err
 	}
@@ -150,12 +151,45 @@ func (c *Cluster) RepublishMessages(ctx context.Context, user, vhost string, x a
 		done.Error = err.Error()
 	}
 	c.scoped(ctx).audit.Keep(audit.Event{Event: "messages_republished", By: user, Vhost: vhost,
-		Text: fmt.Sprintf("%d of %d messages, from %s on, to %.255s",
+		Text: fmt.Sprintf("%d of %d messages, from %.50s on, to %.255s",
 			done.Count, len(x.Refs), x.Refs[0], cmp.Or(x.ToQueue, "their exchanges"))})
 	if done.Count == 0 {
 		return done, err
 	}
 	return done, nil
+}
+
+// recordsFor returns the records of the messages to republish: those that the caller has read from
+// a backup, or else those of the history.
+func (c *Cluster) recordsFor(ctx context.Context, r timeline.Request, given [][]byte) (found timeline.Result, err error) {
+	switch {
+	case given == nil:
+		return c.o.Timeline.Find(ctx, r)
+	case r.MayRead != nil: // a record's AMQP 1.0 sections could name another user than its properties
+		return found, api.Forbidden{Err: errors.New("only an administrator may republish messages from a backup")}
+	case len(given) != len(r.Refs):
+		return found, errors.New("records and refs must have the same length")
+	}
+	found.Records = map[string][]byte{}
+	for i, ref := range r.Refs {
+		if found.Records[ref] != nil || !wellFormed(given[i]) {
+			return found, fmt.Errorf("message %.50q is malformed or named twice", ref)
+		}
+		found.Records[ref] = given[i]
+	}
+	return found, nil
+}
+
+// wellFormed reports whether a record has a known form and its whole body.
+func wellFormed(record []byte) bool {
+	var r message.Record
+	if message.ParseRecord(record, &r) != nil || r.BodySize != uint64(len(r.Body)) {
+		return false
+	}
+	if r.Form == message.FormData || r.Form == message.FormSections {
+		return len(r.Sections) <= fragmentBytes && amqp10.ParseSections(r.Sections, new(amqp10.Head)) == nil
+	}
+	return r.Form == message.FormAMQP091
 }
 
 // republish publishes a stored record to a queue, or to its own exchange if queue is "".

@@ -154,6 +154,9 @@ func TestTheWorkLimitHoldsAtEveryEntrance(t *testing.T) {
 	ready(t, n)
 	adminCall(t, n, "PUT", "/api/users/tenant", `{"password":"secret","tags":"policymaker"}`, 201)
 	for name, do := range allEntrances(t, n, "tenant", func(vhost string) { furnishCostly(t, n, vhost) }) {
+		if name == "history" { // only an administrator finds a message that the work limit has refused
+			do = overHistory(t, n, "guest:guest", "tenanthistory")
+		}
 		if name != "definitions" {
 			checkWorkLimit(t, name, do)
 			continue

@@ -82,7 +82,7 @@ func expressible(entrance string, o operation) bool {
 	case "mqtt": // one exchange, and no user-id or CC
 		return o.verb == "bind" && o.source == "amq.topic" ||
 			o.verb == "publish" && o.name == "amq.topic" && o.userID == "" && o.arguments == nil
-	case "inspect":
+	case "inspect", "history":
 		return o.verb == "get" || o.verb == "publish"
 	}
 	return true
@@ -126,6 +126,8 @@ func allEntrances(t *testing.T, n *running, user string, furnish func(vhost stri
 		"shovel":      overShovel(t, n, user, user+"shovel"),
 		"definitions": overDefinitions(t, n, user+"definitions"),
 	}
+	furnish(user + "history")
+	all["history"] = overHistory(t, n, user+":secret", user+"history")
 	entrances.Require(t, entrances.Entrances, all)
 	return all
 }
@@ -162,6 +164,7 @@ func TestEveryEntranceGivesTheSameVerdict(t *testing.T) {
 				}
 				got := do(o)
 				sameClass := name == "definitions" || name == "shovel" || name == "10" && o.verb == "publish"
+				sameClass = sameClass || name == "history" && o.verb == "publish" // an unreadable message is not found
 				if got != want && (!sameClass || got == accepted || want == accepted) {
 					t.Errorf("%s, %.200q: %s over %s, %s over HTTP", user, fmt.Sprint(o), got, name, want)
 				}

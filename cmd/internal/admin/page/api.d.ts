@@ -930,6 +930,7 @@ declare namespace api {
     refs: string[];
     since?: number;
     to_queue?: string;
+    records?: number[][];
   }
   interface Republished {
     count: number;

@@ -47,7 +47,7 @@ func FitProcessors(ctx context.Context, pausesExpected func() bool) {
 		total := processorTime()
 		was := l.light()
 		l.observe(float64(total-used) / float64(now.Sub(at)))
-		if pausesExpected() {
+		if pausesExpected() || was && runtime.GOMAXPROCS(0) > 1 { // see UseAllProcessors
 			l = lightSamples - pauseSamples
 		}
 		at, used = now, total
@@ -57,6 +57,14 @@ func FitProcessors(ctx context.Context, pausesExpected func() bool) {
 		case was && !l.light():
 			runtime.SetDefaultGOMAXPROCS() // the runtime tracks the cgroup's CPU limit again
 		}
+	}
+}
+
+// UseAllProcessors undoes a drop to one processor at once. Work that blocks a processor calls it
+// first, because FitProcessors reacts only at its next sample.
+func UseAllProcessors() {
+	if os.Getenv("GOMAXPROCS") == "" && runtime.GOMAXPROCS(0) == 1 {
+		runtime.SetDefaultGOMAXPROCS()
 	}
 }
 

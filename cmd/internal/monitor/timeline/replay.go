@@ -25,9 +25,11 @@ type job struct {
 	// Restricted selects only by incidents in the queues that are true in Readable.
 	Restricted bool
 	Readable   map[string]bool
-	Events     int           // the most events of one message
-	BodyBytes  int           // no further body is read after this many bytes
-	Time       time.Duration // the replay stops after this long
+	// Final ignores the queues that Readable does not list. Their matches are newer than the search.
+	Final     bool
+	Events    int           // the most events of one message
+	BodyBytes int           // no further body is read after this many bytes
+	Time      time.Duration // the replay stops after this long
 }
 
 // report is the result of a job.
@@ -35,6 +37,7 @@ type report struct {
 	Trails    []*trail // by location
 	More      bool     // further messages match
 	From      int64    // the source has all entries from this time on
+	Stopped   bool     // the replay has not reached the end
 	Gaps      []string
 	Unchecked []string // queues with matches that job.Readable does not list
 	Requests  []event  // purges and deletions in the first fragment
@@ -83,7 +86,6 @@ type pass struct {
 	first, last uint64 // the entries to replay, for the progress
 	surveyed    bool   // the messages that existed at the start of the searched time have been examined
 	ending      bool   // the final states are being reported
-	stopped     bool   // the replay has not reached the end
 }
 
 // run carries out a job. A message that is selected after its publish needs a second replay for its
@@ -91,19 +93,19 @@ type pass struct {
 func run(j *job, from source, pace *pacer) *report {
 	p := &pass{job: j, source: from, pace: pace, selection: newSelection(j)}
 	p.play(math.MaxUint64)
-	if p.late && !p.stopped && len(p.Unchecked) == 0 {
+	if p.late && !p.Stopped && len(p.Unchecked) == 0 {
 		pace.release()
 		again := &pass{job: j, source: from, pace: pace, selection: selection{closed: true}}
 		for _, t := range p.Trails {
 			again.Trails = append(again.Trails, &trail{Loc: t.Loc, content: t.content})
 		}
-		if again.play(p.Trails[0].Loc.Index()); again.stopped {
+		if again.play(p.Trails[0].Loc.Index()); again.Stopped {
 			p.Gaps = append(p.Gaps, again.Gaps...)
 		} else {
 			p.Trails = again.Trails
 		}
 	}
-	if p.unreadable > 0 && !p.stopped {
+	if p.unreadable > 0 && !p.Stopped {
 		p.gap("%d older messages could not be compared, because their content has left the history", p.unreadable)
 	}
 	room := j.BodyBytes
@@ -131,15 +133,15 @@ func (p *pass) play(before uint64) {
 		p.surveyAtStart()
 		p.ending = true
 		p.m.Survey()
-		if p.stopped = p.pace.err != nil; p.stopped {
+		if p.Stopped = p.pace.err != nil; p.Stopped {
 			p.gap("the search stopped among the waiting messages: %v", p.pace.err)
 		}
 	case errors.Is(err, errFinished):
 	case p.m == nil:
-		p.stopped = true
+		p.Stopped = true
 		p.gap("not searched: %v", err)
 	default:
-		p.stopped = true
+		p.Stopped = true
 		p.gap("the search stopped at %s, so later events are missing: %v", instant(p.m.Stamp()), err)
 	}
 	p.m = nil
@@ -200,12 +202,12 @@ func (p *pass) read(loc message.Loc, size uint32) ([]byte, error) {
 	if loc.Index() == p.index && p.data != nil {
 		return p.data[loc.Offset():][:size], nil
 	}
+	_ = p.pace.step() // a read may wait for the disk; the next step returns the error again
 	return p.source.content(loc, size)
 }
 
 // describe fills in the facts from a message's record, and with body also the record itself.
 func (p *pass) describe(t *trail, body bool) error {
-	p.pace.tick()
 	t.Head.Ref = ref{p.Group, t.Loc}.String()
 	var r message.Record
 	stored, err := p.read(t.Loc, t.content.Size)

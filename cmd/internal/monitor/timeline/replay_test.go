@@ -2,9 +2,11 @@ package timeline
 
 import (
 	"context"
+	"fmt"
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -108,5 +110,35 @@ func TestASearchThatStopsSaysWhere(t *testing.T) {
 		if r.Complete || len(r.Gaps) != 1 || !strings.Contains(r.Gaps[0], "stopped at "+instant(stamp)) {
 			t.Errorf("the result is %+v", r)
 		}
+	}
+}
+
+func TestARestrictedSearchEndsWhileClientsKeepAddingQueues(t *testing.T) {
+	s := recorded(t)
+	x := search{Request: Request{Vhost: "/", MayRead: func(queue string) bool { return queue == "q" }}, groups: []uint64{1}}
+	replays := 0
+	x.run = func(j *job) (*report, error) {
+		if replays++; replays > 2 {
+			t.Fatal("the search begins a third replay")
+		}
+		on := entry.Ref{Session: 1, Epoch: 1, Channel: 1}
+		name := fmt.Sprint("reply-", replays)
+		last := s.groups[1].stretches[0].last()
+		record := message.Record{Form: message.FormAMQP091, RoutingKey: []byte(name), Properties: []byte{0, 0}}
+		b := entry.Batch{Node: 1, Incarnation: 1, Seq: last - 1}
+		b.Commands = entry.Append(nil, &entry.QueueDeclare{Ref: on, Name: name, Durable: true})
+		b.Commands = entry.Append(b.Commands, &entry.Publish{Ref: on, Record: message.AppendRecord(nil, &record)})
+		err := s.AddEntry(1, last+1, coretest.Entry(int64(last)*1000, b))
+		return run(j, s.groups[1], &pacer{ctx: t.Context(), percent: new(atomic.Int64)}), err
+	}
+	if r, err := x.find(2_000_000); err != nil || !r.Complete || len(r.Messages) != 3 || len(x.readable) != 2 {
+		t.Errorf("%d messages in the queues %v, with the gaps %q: %v", len(r.Messages), x.readable, r.Gaps, err)
+	}
+}
+
+func TestASearchDoesNotContinueAfterAMessageOfAnotherGroup(t *testing.T) {
+	r := Request{Vhost: "/", MessageSearch: api.MessageSearch{After: "2-1"}}
+	if found, err := recorded(t).Find(t.Context(), r, time.Unix(0, 0), time.Unix(2000, 0)); err == nil {
+		t.Errorf("the result is %+v", found)
 	}
 }

@@ -1,7 +1,6 @@
 package timeline
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -55,10 +54,10 @@ func (s *Service) runLocal(ctx context.Context, j *job, percent *atomic.Int64) (
 	pace := &pacer{ctx: ctx, rests: true, percent: percent, resumed: time.Now()}
 	r := &replica{o: &s.o, live: live}
 	defer r.close()
+	pace.check = r.check
 	if err := r.open(ctx, pace); err != nil {
 		return nil, err
 	}
-	pace.check = func() error { return cmp.Or(r.past.Err(), s.o.MemoryShort()) }
 	result := run(j, r, pace)
 	if behind != nil && r.stamp != 0 && (j.Until == 0 || j.Until > r.stamp) {
 		result.Gaps = append(result.Gaps, fmt.Sprintf("group %d: events after %s may be missing: %v", j.Group, instant(r.stamp), behind))
@@ -66,8 +65,19 @@ func (s *Service) runLocal(ctx context.Context, j *job, percent *atomic.Int64) (
 	return result, nil
 }
 
+// check tells the node that a replay runs, and returns an error if the replay must stop.
+func (r *replica) check() error {
+	if r.o.Replaying != nil {
+		r.o.Replaying()
+	}
+	if err := r.o.MemoryShort(); err != nil || r.past == nil {
+		return err
+	}
+	return r.past.Err()
+}
+
 func (r *replica) open(ctx context.Context, pace *pacer) (err error) {
-	if err := r.o.MemoryShort(); err != nil {
+	if err := r.check(); err != nil {
 		return err
 	}
 	if r.past, err = r.o.Groups.Node().OpenPast(r.live.ID, pace.step); err != nil {

@@ -17,6 +17,8 @@ type Request struct {
 	Vhost string
 	// Refs, if set, selects these messages. Their timelines may be incomplete.
 	Refs []string
+	// BodyBytes, if set, replaces the usual limit on the size of the result's bodies.
+	BodyBytes int
 	// MayRead restricts the search to some queues. It is nil for an administrator.
 	MayRead func(queue string) bool
 	// Progress is called about once a second, in the caller's goroutine. May be nil.
@@ -50,12 +52,20 @@ type search struct {
 // find runs the search. now is the end of the history.
 func (s *search) find(now int64) (Result, error) {
 	locs := map[uint64][]message.Loc{}
+	named := map[ref]bool{}
 	for _, text := range s.Refs {
 		r, err := parseRef(text)
 		if err != nil {
 			return Result{}, err
 		}
+		if named[r] {
+			return Result{}, fmt.Errorf("message %s is named twice", r)
+		}
+		named[r] = true
 		locs[r.group] = append(locs[r.group], r.loc)
+	}
+	if after, err := parseRef(s.After); err == nil && !slices.Contains(s.groups, after.group) {
+		return Result{}, fmt.Errorf("%s is not from a search of vhost '%s': begin again without --after", after, s.Vhost)
 	}
 	if s.Since > now {
 		return Result{}, fmt.Errorf("the search begins at %s, but the history ends at %s", instant(s.Since), instant(now))
@@ -73,7 +83,7 @@ func (s *search) find(now int64) (Result, error) {
 	s.assemble()
 	r := &s.result
 	if s.Since != 0 && s.Since < r.From || r.Until < r.From {
-		s.gap("the history begins at " + instant(r.From) + ": search a backup for earlier times")
+		s.gap("the history begins at " + instant(r.From) + ": earlier events need a backup that began earlier")
 		r.Until = max(r.Until, r.From)
 	}
 	r.Complete = len(r.Gaps) == 0 && r.Next == ""
@@ -93,7 +103,7 @@ func (s *search) job(group uint64) *job {
 // selectMessages asks one group after the other, until the result is full.
 func (s *search) selectMessages(locs map[uint64][]message.Loc) {
 	after, _ := parseRef(s.After) // an empty text gives the zero value
-	room := bodyBytesMax
+	room := cmp.Or(s.BodyBytes, bodyBytesMax)
 	for _, group := range s.groups {
 		if group < after.group || s.Refs != nil && locs[group] == nil {
 			continue
@@ -140,6 +150,7 @@ func (s *search) ask(j *job) *report {
 			s.requests = append(s.requests, r.Requests...)
 			return r
 		}
+		j.Final = !r.Stopped && len(r.Unchecked) < rememberedMax
 	}
 }
 

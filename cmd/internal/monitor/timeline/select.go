@@ -73,6 +73,7 @@ func (p *pass) selects(x *core.Incident) bool {
 		return p.hasContent(x)
 	}
 	readable, checked := p.Readable[x.Queue]
+	checked = checked || p.Final
 	if at, noted := slices.BinarySearch(p.Unchecked, x.Queue); !checked && !noted && len(p.Unchecked) < rememberedMax && p.hasContent(x) {
 		p.Unchecked = slices.Insert(p.Unchecked, at, x.Queue)
 	}

@@ -31,6 +31,8 @@ type Options struct {
 	Skip  func(core.CommandID, []byte) bool
 	// MemoryShort returns an error if the node is close to its memory alarm.
 	MemoryShort func() error
+	// Replaying is called before a replay, and several times a second during it. May be nil.
+	Replaying func()
 }
 
 // Service searches the history of a running cluster from one node.

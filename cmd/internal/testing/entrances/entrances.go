@@ -18,6 +18,7 @@ var Entrances = List{
 	"http":        {"attach in cmd/internal/admin/management"},
 	"inspect":     nil, // the HTTP routes that read a replica without a session
 	"mqtt":        {"attach in amqp/internal/mqtt"},
+	"history":     nil, // searches of the message history, and republishing
 	"api10":       {"relay in cmd/internal/node"},
 	"shovel":      {"bridge in cmd/internal/node"}, // federation links use the same connections
 	"definitions": {"unvalidated command in cmd/internal/admin/management"},

@@ -81,7 +81,7 @@ func (c *Client) Republish(vhost string, x api.Republish) (count int, err error)
 	for len(x.Refs) > 0 {
 		c.Activity = "republishing " + console.Counted(len(x.Refs), "message")
 		var done api.Republished
-		text, err := c.Do(http.MethodPost, historyPath(vhost)+"/republish", x)
+		text, err := c.Do(http.MethodPost, historyPath(vhost)+"/republish", firstRequest(x))
 		if err == nil {
 			err = c.Decode(text, &done)
 		}
@@ -92,6 +92,22 @@ func (c *Client) Republish(vhost string, x api.Republish) (count int, err error)
 			return count, err
 		}
 		x.Refs = x.Refs[done.Count:]
+		if x.Records != nil {
+			x.Records = x.Records[done.Count:]
+		}
 	}
 	return count, nil
+}
+
+// firstRequest returns the first messages of x whose records fill one request.
+func firstRequest(x api.Republish) api.Republish {
+	room := 8 << 20
+	for i, record := range x.Records {
+		if room -= len(record); room < 0 && i > 0 {
+			x.Refs = x.Refs[:i]
+			x.Records = x.Records[:i]
+			break
+		}
+	}
+	return x
 }

@@ -83,6 +83,10 @@ func backupsFor(list []*backup.Backup, id string, since, until int64) (chosen []
 			gaps = append(gaps, fmt.Sprintf("backup %s is from before a failover: search it with --backup", b.ID))
 		default:
 			chosen = append(chosen, b)
+			if b.State == backup.Short && b == newest && until == 0 { // otherwise the replay or the caller finds the gap
+				gaps = append(gaps, fmt.Sprintf("backup %s was searched only up to %s: %s",
+					b.ID, console.Time(b.Until.UnixMilli()), b.Fault))
+			}
 		}
 	}
 	return chosen, gaps, nil
