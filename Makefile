@@ -218,10 +218,12 @@ cost: ## count the work per message, against the last release or BEFORE=binary; 
 	$(GO) test -tags interop ./interop/internal/cost -vet=off -count=1 -timeout 40m -v -run '/$(ONLY)' -before='$(abspath $(BEFORE))'
 
 .PHONY: bench
-bench: ## what the broker spends per message; ONLY=loads with commas between them, or shapes; RUNS=n rounds
-	@$(MAKE) --no-print-directory clients FOR=bench
+bench: ## what the broker spends per message; ONLY=loads with commas between them, shapes or mqtt; RUNS=n rounds
+	@$(MAKE) --no-print-directory clients FOR="bench $(if $(findstring mqtt,$(or $(ONLY),mqtt)),mosquitto)"
 ifeq ($(ONLY),shapes)
 	$(GO) test ./interop/bench -count=1 -timeout 60m -v -run Shapes -args -measure -rounds=$(or $(RUNS),5)
+else ifeq ($(ONLY),mqtt)
+	$(GO) test ./interop/bench -count=1 -timeout 60m -v -run MQTT -args -measure -rounds=$(or $(RUNS),3)
 else
 	$(GO) test ./interop/bench -count=1 -timeout 180m -v -args -measure $(if $(ONLY),-only=$(ONLY)) $(if $(RUNS),-rounds=$(RUNS))
 endif
@@ -235,6 +237,7 @@ NEEDS_cost := valgrind:valgrind
 NEEDS_all := etcd:etcd-server strace:strace promtool:prometheus openssl:openssl
 NEEDS_pika := python3:python3 ensurepip:python3-venv
 NEEDS_bench := ip:iproute2 nft:nftables $(NEEDS_pika)
+NEEDS_mosquitto := /usr/sbin/mosquitto:mosquitto
 NEEDS_amqplib := node:nodejs npm:npm
 NEEDS_lint := $(NEEDS_pika) $(NEEDS_amqplib)
 NEEDS_rhea := $(NEEDS_amqplib)

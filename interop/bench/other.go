@@ -41,12 +41,19 @@ func cpuOf(pid int) (time.Duration, error) {
 	if err != nil {
 		return 0, err
 	}
+	for _, child := range childrenOf(pid) {
+		cpu, _ := cpuOf(child)
+		sum += cpu
+	}
+	return sum, nil
+}
+
+func childrenOf(pid int) (pids []int) {
 	children, _ := os.ReadFile(fmt.Sprintf("/proc/%d/task/%d/children", pid, pid)) // the process may have exited meanwhile
 	for _, child := range strings.Fields(string(children)) {
 		if pid, err := strconv.Atoi(child); err == nil {
-			cpu, _ := cpuOf(pid)
-			sum += cpu
+			pids = append(pids, pid)
 		}
 	}
-	return sum, nil
+	return pids
 }

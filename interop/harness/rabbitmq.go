@@ -53,7 +53,7 @@ func StartRabbitMQ3(t testing.TB) *RabbitMQ {
 	if err != nil || len(found) == 0 {
 		t.Fatalf("Debian's RabbitMQ is missing (`make clients FOR=tools` installs it with apt-get): %v", err)
 	}
-	return startRabbitMQs(t, found[0], os.Getenv("PATH"), 1, nil)[0]
+	return startRabbitMQs(t, found[0], os.Getenv("PATH"), []string{""}, nil)[0]
 }
 
 // StartRabbitMQs starts a cluster of RabbitMQ 4.2.5 with the management plugin and the named ones.
@@ -61,21 +61,28 @@ func StartRabbitMQ3(t testing.TB) *RabbitMQ {
 // micromamba.
 func StartRabbitMQs(t testing.TB, nodes int, plugins ...string) []*RabbitMQ {
 	t.Helper()
+	return StartConfiguredRabbitMQs(t, make([]string, nodes), plugins...)
+}
+
+// StartConfiguredRabbitMQs is like StartRabbitMQs. It starts one node for each element of configs,
+// which has further lines for that node's rabbitmq.conf.
+func StartConfiguredRabbitMQs(t testing.TB, configs []string, plugins ...string) []*RabbitMQ {
+	t.Helper()
 	server, err := conda.Install("rabbitmq-4.2.5", "lib/rabbitmq/sbin/rabbitmq-server", "rabbitmq-server=4.2.5")
 	if err != nil {
 		t.Fatal(err)
 	}
 	sbin := filepath.Dir(server)
 	erlang := filepath.Join(sbin, "../../../bin")
-	return startRabbitMQs(t, sbin, erlang+":"+os.Getenv("PATH"), nodes, plugins)
+	return startRabbitMQs(t, sbin, erlang+":"+os.Getenv("PATH"), configs, plugins)
 }
 
-func startRabbitMQs(t testing.TB, sbin, path string, nodes int, plugins []string) (all []*RabbitMQ) {
+func startRabbitMQs(t testing.TB, sbin, path string, configs, plugins []string) (all []*RabbitMQ) {
 	t.Helper()
 	home := t.TempDir()
 	epmd := port(loopback.Addresses(t, 1)[0])
 	t.Cleanup(func() { _ = exec.Command("env", "PATH="+path, "epmd", "-port", epmd, "-kill").Run() })
-	for i := range nodes {
+	for i, config := range configs {
 		dir := t.TempDir()
 		addresses := loopback.Addresses(t, 3)
 		name := "tools"
@@ -86,7 +93,7 @@ func startRabbitMQs(t testing.TB, sbin, path string, nodes int, plugins []string
 			settings += "cluster_formation.peer_discovery_backend = classic_config\ncluster_formation.classic_config.nodes.1 = tools@localhost\n"
 		}
 		for file, text := range map[string]string{
-			"rabbitmq.conf":   settings,
+			"rabbitmq.conf":   settings + config,
 			"enabled_plugins": "[" + strings.Join(append(plugins, "rabbitmq_management"), ",") + "].\n",
 		} {
 			if err := os.WriteFile(filepath.Join(dir, file), []byte(text), 0o644); err != nil {
