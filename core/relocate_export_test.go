@@ -114,6 +114,10 @@ func (d *description) object(o object) {
 		if x.cache.size > 0 && (x.Number != 0 || x.Expires == 0) { // Ticks free the others in a paused vhost too
 			d.add(encoded(x))
 		}
+	case *backlogged:
+		if !x.Kind.holdsTimers() { // an election starts these passes in each copy
+			d.add(encoded(x))
+		}
 	case *storedMessage:
 		row := x.storedMessageRow
 		if row.Due = 0; x.Will != nil || x.Due == 0 { // in a paused vhost too, elections postpone wills, and retained messages expire

@@ -46,7 +46,7 @@ var attachedEvent = Event{
 func TestANamedAttachAsksForWhatTheClientSays(t *testing.T) {
 	f := &fakeGroup{}
 	b := newBroker(f)
-	b.o.ExpiryMax, b.o.SessionsMax = 100, 9
+	b.SetLimits(100, 9)
 	s, cmd, err := asked(t, b, f, &fakeEndpoint{}, properties("x-session-id", "k", "x-session-expiry", "5000", "x-session-incarnation", "i",
 		"x-session-inflight", "keep", "x-session-on-close", "keep", "x-session-expect", "resume", "x-session-numbers", "true"),
 		attachedEvent)
@@ -228,7 +228,7 @@ func TestNobodyElsePublishesToTheBrokersExchanges(t *testing.T) {
 func TestAPartOfAConnectionHasASessionOfItsOwn(t *testing.T) {
 	f := &fakeGroup{arrived: make(chan struct{}, 1)}
 	b := newBroker(f)
-	b.o.ExpiryMax = 100
+	b.SetLimits(100, 0)
 	got := make(chan *Session, 1)
 	go func() {
 		s, _ := b.Attach(t.Context(), Attach{

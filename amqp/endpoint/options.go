@@ -149,6 +149,9 @@ type Options struct {
 	Context func(*core.Step) string
 	// TraceID extracts the trace id from core.Step.Trace, for the log; may be nil.
 	TraceID func(string) string
+	// Referrals returns the AMQP addresses of other nodes for a client that this node cannot serve. It
+	// may be nil.
+	Referrals func() []string
 	// Hosts are the addresses, host:port, at which the cluster serves clients; may be nil.
 	Hosts       func() []string
 	HostsUseTLS bool         // the addresses of Hosts require TLS

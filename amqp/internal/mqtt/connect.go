@@ -62,7 +62,8 @@ func (r *receiver) connect(in *wire.Reader) *wire.Error {
 	if err := r.attach(&c, vhost, user); err != nil {
 		return err
 	}
-	if err = r.resume(&c); err != nil { // a refused connection has no will
+	// After a timeout the will stays, because it may have replaced the previous connection's.
+	if err = r.resume(&c); err != nil && err.Reason == wire.NotAuthorized {
 		r.commands.Do(&entry.SubscriberUpdate{CancelWill: true})
 	}
 	return err

@@ -169,7 +169,7 @@ func (s *sender) appendClose(err *wire.Error) {
 	reason := err.Reason
 	list := wire.Properties(nil).WithText(wire.ReasonString, err.Text)
 	if reason == wire.Unavailable {
-		if hosts := s.hosts(); len(hosts) > 1 {
+		if hosts := s.hosts(); len(hosts) > 0 {
 			reason = wire.UseAnotherServer
 			list = list.WithText(wire.ServerReference, strings.Join(hosts, " "))
 		} else if s.session != nil {
@@ -186,9 +186,12 @@ func (s *sender) appendClose(err *wire.Error) {
 	s.appendPacket(wire.Connack, []byte{0, byte(reason)}, list, nil)
 }
 
-// hosts returns the hosts at which clients can connect, without their AMQP ports.
+// hosts returns the other hosts at which the client can connect, without their AMQP ports.
 func (s *sender) hosts() (list []string) {
-	for _, address := range s.opts.Hosts() {
+	if s.opts.Referrals == nil {
+		return nil
+	}
+	for _, address := range s.opts.Referrals() {
 		if host := address[:max(strings.LastIndexByte(address, ':'), 0)]; host != "" && !slices.Contains(list, host) {
 			list = append(list, host)
 		}

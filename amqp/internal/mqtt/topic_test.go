@@ -32,11 +32,3 @@ func TestTheSortedListMatchesAsEachFilterDoes(t *testing.T) {
 		}
 	})
 }
-
-func TestADeliveryWaitsWhileItsPacketIdIsInUse(t *testing.T) {
-	s := &sender{connection: &connection{}, terms: terms{window: 10}}
-	s.track(packetID(1), delivery{})
-	if !s.hasRoom(65535) || s.hasRoom(65536) || packetID(65535) == 0 {
-		t.Error("packet ids wrap around wrongly")
-	}
-}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
@@ -52,7 +53,8 @@ func (h *Handler) namedSession(w http.ResponseWriter, r *http.Request) (api.Sess
 	query := r.URL.Query()
 	user, id := query.Get("user"), r.PathValue("id")
 	found := slices.DeleteFunc(h.seenSessions(r, vhost), func(s api.Session) bool {
-		return s.ID != id || user != "" && s.User != user || query.Has("owner") && s.Owner != query.Get("owner")
+		typed := strings.Replace(s.ID, "\u00a0", " ", 1) // the broker's own ids have a no-break space
+		return s.ID != id && typed != id || user != "" && s.User != user || query.Has("owner") && s.Owner != query.Get("owner")
 	})
 	switch len(found) {
 	case 0:

@@ -59,6 +59,7 @@ func (n *Node) openClients() error {
 			Version:         n.o.Version,
 			ClusterName:     n.ClusterID,
 			Hosts:           func() []string { return append(n.Hosts(), n.site.Failover().StandbyHosts()...) },
+			Referrals:       func() []string { return n.site.Referrals() },
 			HostsUseTLS:     n.announcer.secure,
 			Announce:        n.announcer.announceToQueue,
 			Occupied:        holders.occupied,

@@ -172,6 +172,15 @@ func (l *leveler) due(level uint64) bool {
 	return false
 }
 
+// levelOf implements session.Options.Level. Each connection calls it, so the costly reason is left
+// out once the group has the newest level.
+func (l *leveler) levelOf(group uint64) (level uint64, held string) {
+	if level = l.groups.Level(group); level < l.reads {
+		held = l.levelHeld()
+	}
+	return level, held
+}
+
 // levelHeld returns why the feature level is not about to be raised, or "".
 func (l *leveler) levelHeld() string {
 	if _, by := l.raisable(); by != "" {

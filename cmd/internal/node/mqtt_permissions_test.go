@@ -55,7 +55,7 @@ func TestAnMQTTSessionBelongsToItsUser(t *testing.T) {
 		if _, _, err := ch.Get("mqtt-subscription-cqos1", true); err == nil {
 			t.Error("another user can read the session's queue")
 		}
-		openMQTT(t, n, mqtttest.Options{ID: "c"}).Send(mqtttest.Disconnect, "").Want("closed")
+		nodetest.Call(t, n, "DELETE", "/api/sessions/%2F/mqtt%20c", "", 204)
 		openMQTT(t, n, mqtttest.Options{ID: "c", User: "device"})
 	})
 }

@@ -118,7 +118,7 @@ func (n *Node) newBroker() *session.Broker {
 		Timestamps:     n.cfg.Timestamps(),
 		Trace:          trace,
 		Published:      published,
-		Level:          func(group uint64) (uint64, string) { return n.groups.Level(group), n.levels.levelHeld() },
+		Level:          func(group uint64) (uint64, string) { return n.levels.levelOf(group) },
 		Read: func(group, stream, offset uint64, since int64) session.Reader {
 			return n.readers.read(n.groups.Replica(group), stream, offset, since)
 		},

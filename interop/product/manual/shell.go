@@ -23,7 +23,9 @@ import (
 )
 
 // ports are the ports that the manual names. Each shell substitutes its own.
-var ports = []string{"5671", "5672", "5673", "5674", "15672", "15673", "15674", "15692", "7400", "7401", "7402", "7403", "7500", "61613"}
+var ports = []string{
+	"1883", "5671", "5672", "5673", "5674", "15672", "15673", "15674", "15692", "7400", "7401", "7402", "7403", "7500", "61613",
+}
 
 //go:embed prelude.sh
 var prelude string

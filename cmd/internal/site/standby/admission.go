@@ -1,8 +1,11 @@
 package standby
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
@@ -43,6 +46,20 @@ func (s *Site) Admit(ctx context.Context) error {
 		return &session.Error{Code: core.CodeConnectionForced, Text: ErrUnregistered.Error()}
 	}
 	return nil
+}
+
+// Referrals returns the client addresses to which this node refers the clients that it cannot
+// serve. A standby knows those of its primary only from the witness.
+func (s *Site) Referrals() []string {
+	fence := s.groups.Link(groups.System).Fence
+	if hosts := cmp.Or(fence.Hosts, s.failover.PrimaryHosts()); hosts != "" {
+		return strings.Split(hosts, ",")
+	}
+	if fence.Fenced || s.groups.IsStandby() {
+		return nil
+	}
+	own := s.o.Node.ClientAddress()
+	return append(slices.DeleteFunc(s.o.Node.Hosts(), func(host string) bool { return host == own }), s.failover.StandbyHosts()...)
 }
 
 // park refuses a client of a standby, or makes it wait until this node serves as a primary.

@@ -1,8 +1,14 @@
 package simulation
 
 import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
 	"testing"
 	"time"
+
+	"github.com/eclipse/paho.golang/paho"
 )
 
 func TestMQTTSessionsSurviveNodeKillsAndAutomaticFailovers(t *testing.T) {
@@ -29,10 +35,29 @@ func TestMQTTSessionsSurviveNodeKillsAndAutomaticFailovers(t *testing.T) {
 		}
 		for _, primary := range w.Sites {
 			w.AwaitProtected(primary)
+			w.Await("the standby refers clients to the primary", func() error { return checkReferral(w, primary) })
 			lose(primary.Nodes...)
 		}
 		w.AwaitProtected(w.Sites[0])
 		clients.Finish()
 		w.Check(EqualReplicas)
 	})
+}
+
+func checkReferral(w *World, primary *Site) error {
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	conn, err := configUntil(ctx, w).Dial("tcp", primary.Other().Nodes[0].Name+mqttPort)
+	if err != nil {
+		return err
+	}
+	login := &paho.Connect{UsernameFlag: true, Username: user, PasswordFlag: true, Password: []byte(password)}
+	ack, err := paho.NewClient(paho.ClientConfig{Conn: conn}).Connect(ctx, login)
+	if ack == nil {
+		return err
+	}
+	if got := strings.Fields(ack.Properties.ServerReference); !slices.Equal(slices.Sorted(slices.Values(got)), Names(primary.Nodes)) {
+		return fmt.Errorf("the server reference is %q", got)
+	}
+	return nil
 }

@@ -83,6 +83,14 @@ func (d *Driver) StandbyHosts() []string {
 	return strings.Split(n.Peer.Hosts, ",")
 }
 
+// PrimaryHosts returns the client addresses of the primary, if the witness names another cluster.
+func (d *Driver) PrimaryHosts() string {
+	if s, n := d.snapshot(); n.Known.Active != s.Cluster && n.Known.Generation >= s.Generation {
+		return n.Known.Hosts
+	}
+	return ""
+}
+
 // Refusal returns why automatic failover forbids this node of a primary to serve clients, or nil.
 func (d *Driver) Refusal() error {
 	// After a restart, the cached state may be outdated: the node may since have replayed its
