@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/amqp/endpoint"
+	"github.com/understudy-mq/understudy/session"
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
@@ -124,7 +125,7 @@ func (s *Server) Users() map[string]int {
 func (s *Server) CloseConnectionsOf(user, reason string) {
 	for _, c := range s.endpoints() {
 		if c.User() == user {
-			c.Close(reason)
+			c.CloseWith(session.Error{Text: reason, Administrative: true})
 		}
 	}
 }
@@ -134,7 +135,7 @@ func (s *Server) CloseConnectionsOf(user, reason string) {
 func (s *Server) CloseConnectionsOfPrincipal(user, principal, reason string) {
 	for _, c := range s.endpoints() {
 		if c.User() == user && auth.Principal(user, c.Info().Owner) == principal {
-			c.Close(reason)
+			c.CloseWith(session.Error{Text: reason, Administrative: true})
 		}
 	}
 }
@@ -143,7 +144,7 @@ func (s *Server) CloseConnectionsOfPrincipal(user, principal, reason string) {
 func (s *Server) CloseConnection(name, reason string) bool {
 	for _, c := range s.endpoints() {
 		if c.Name() == name {
-			c.Close(reason)
+			c.CloseWith(session.Error{Text: reason, Administrative: true})
 			return true
 		}
 	}
@@ -212,7 +213,7 @@ func (s *Server) shut(text string) {
 		}
 	}
 	for c := range s.conns {
-		c.Close(text)
+		c.CloseWith(session.Error{Text: text, Shutdown: true})
 	}
 }
 

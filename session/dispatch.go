@@ -124,6 +124,11 @@ func (g *group) detached(s *Session, e *Event) {
 	if e.Command == entry.KindAttach {
 		s.takenOver.Store(true)
 	}
-	s.closed(&Error{Code: core.CodeConnectionForced, Text: e.Text, Taken: e.Command == entry.KindAttach})
+	s.closed(&Error{
+		Code:           core.CodeConnectionForced,
+		Text:           e.Text,
+		Taken:          e.Command == entry.KindAttach,
+		Administrative: e.Command == entry.KindSessionClose,
+	})
 	delete(g.sessions, s.id)
 }

@@ -30,7 +30,7 @@ func (s *Session) excluded() *Error {
 	}
 	switch s.access.Standing() {
 	case auth.Gone:
-		return &Error{Code: core.CodeConnectionForced, Text: fmt.Sprintf("user '%s' was deleted", s.user)}
+		return &Error{Code: core.CodeConnectionForced, Text: fmt.Sprintf("user '%s' was deleted", s.user), Administrative: true}
 	case auth.Outside:
 		return &Error{Code: core.CodeAccessRefused, Text: noEntry(s.user, s.vhost)}
 	}

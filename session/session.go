@@ -39,6 +39,11 @@ type Error struct {
 	Taken bool
 	// Credential is set if an external user's credential has expired or was withdrawn.
 	Credential bool
+	// Shutdown is set if the node is stopping.
+	Shutdown bool
+	// Administrative is set if an operator has closed the connection or its session, or has deleted
+	// its user.
+	Administrative bool
 }
 
 func (e *Error) Error() string { return e.Text }

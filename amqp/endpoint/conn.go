@@ -25,6 +25,9 @@ type Protocol struct {
 	// Close returns a value that, once queued in the Outbox, makes the Sender write a close frame with
 	// the given error. It is safe from any goroutine.
 	Close func(*session.Error) any
+	// AnswersByClosing is set if the protocol has no reply to a close frame. A client that then closes
+	// its socket counts as alive (Session.Answered).
+	AnswersByClosing bool
 }
 
 // Receiver turns the client's frames into commands. It belongs to the reading goroutine.
@@ -173,7 +176,11 @@ func (c *Conn) leave(err error) {
 	c.unwatch()
 	c.contained(in.Leave)
 	if in.Finished() {
-		c.contained(c.part)
+		c.contained(func() {
+			if s := c.Session(); c.part() && err == nil && s != nil && c.protocol.AnswersByClosing {
+				s.Answered()
+			}
+		})
 	}
 	c.end()
 	<-c.written
@@ -205,25 +212,27 @@ func (c *Conn) expire() {
 }
 
 // part writes the last frames and reads until the client closes the socket or CloseTimeout ends:
-// closing a socket with unread input would reset it.
+// closing a socket with unread input would reset it. It reports whether the client has closed.
 //
 // The side that began the close also ends the stream first. A client that closes in order would
 // take an end of stream directly after the reply for a lost connection (amqp091-go does).
-func (c *Conn) part() {
+func (c *Conn) part() (closed bool) {
 	c.expire()
 	c.out.finish()
 	<-c.written
 	if !c.status.ClosedByClient.Load() {
 		w, ok := c.nc.(interface{ CloseWrite() error })
 		if !ok {
-			return
+			return false
 		}
 		_ = w.CloseWrite()
 	}
-	for err := os.ErrDeadlineExceeded; errors.Is(err, os.ErrDeadlineExceeded); { // Call interrupts a read
+	err := os.ErrDeadlineExceeded
+	for errors.Is(err, os.ErrDeadlineExceeded) { // Call interrupts a read
 		_ = c.nc.SetReadDeadline(time.Time{})
 		_, err = io.Copy(io.Discard, c.nc)
 	}
+	return err == nil
 }
 
 // Events queues the state machine's events for the writer. It never blocks.
@@ -247,10 +256,14 @@ func (c *Conn) Ending() bool { return c.status.Closing.Load() }
 // Close closes the connection with CONNECTION_FORCED and text. Before the client is attached it
 // only closes the socket, because some clients (bunny 2) take a close frame at that point for a
 // wrong password and never reconnect.
-func (c *Conn) Close(text string) {
+func (c *Conn) Close(text string) { c.CloseWith(session.Error{Text: text}) }
+
+// CloseWith is Close for a reason that has more than a text. It sets the code.
+func (c *Conn) CloseWith(why session.Error) {
 	if c.Session() == nil {
 		c.end()
 		return
 	}
-	c.Closed(&session.Error{Code: core.CodeConnectionForced, Text: text})
+	why.Code = core.CodeConnectionForced
+	c.Closed(&why)
 }

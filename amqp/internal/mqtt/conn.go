@@ -70,6 +70,10 @@ func errorOf(e *session.Error) *wire.Error {
 		reason = wire.TakenOver
 	case e.Credential:
 		reason = wire.ConnectTimeExceeded
+	case e.Shutdown:
+		reason = wire.ShuttingDown
+	case e.Administrative:
+		reason = wire.Administrative
 	case e.Code == core.CodeConnectionForced:
 		reason = wire.Unavailable
 	case e.Code == core.CodeAccessRefused, e.Code == core.CodeNotAllowed:

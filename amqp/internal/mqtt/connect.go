@@ -99,6 +99,7 @@ func (r *receiver) login(c *wire.ConnectPacket) (vhost, user string, refusal *wi
 	}
 	user, err := r.Login(with)
 	if err != nil && !errors.As(err, new(*session.Error)) {
+		r.Log().Warn("login refused", "mechanism", with.Mechanism, "client_id", r.clientID, "reason", err)
 		return "", "", wire.Errorf(wire.BadLogin, "the login was refused: check the user name and the password")
 	}
 	if err == nil && vhost == "" {

@@ -129,7 +129,7 @@ func (s *sender) applySubscriptions(e *session.Event, o *outgoing) (wanted bool)
 			o.Properties = o.Properties.WithNumber(wire.SubscriptionID, id)
 		}
 		if len(o.original) > 0 && filterMatches(x.Name, string(o.original)) {
-			o.Topic = append(o.Topic[:0], o.original...)
+			o.Topic = appendOriginal(o.Topic[:0], o.original)
 		}
 	}
 	switch {

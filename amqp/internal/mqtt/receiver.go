@@ -21,7 +21,7 @@ type receiver struct {
 	topics   map[uint16][]byte // by the client's alias
 	encoder  encoder
 
-	blocked []byte // PUBLISH packets that wait for the end of an alarm
+	blocked []byte // PUBLISH and PUBREL packets that wait for the end of an alarm
 	full    bool
 	acks    int  // acknowledgements since the last urgent submit
 	wakes   bool // the sender gets a wake at the end of the burst
@@ -83,6 +83,10 @@ func (r *receiver) packet(b []byte, header int) *wire.Error {
 		}
 		return r.publish(b[0], &in)
 	case wire.Puback, wire.Pubrec, wire.Pubrel, wire.Pubcomp:
+		// A PUBREL must not pass a repeat of its PUBLISH, which would then count as a new message.
+		if t == wire.Pubrel && r.blocked != nil && r.withholds(b) {
+			return nil
+		}
 		return r.acknowledge(t, &in)
 	case wire.Subscribe:
 		return r.subscribe(&in)
@@ -109,7 +113,7 @@ func (r *receiver) fail(err *wire.Error) {
 	r.finished = true
 }
 
-// withholds buffers a PUBLISH if publishers are blocked, and reports whether it did.
+// withholds buffers a packet if publishers are blocked, and reports whether it did.
 func (r *receiver) withholds(packet []byte) bool {
 	if _, blocked := r.opts.Flow.Blocked(r.session.Vhost()); !blocked && r.blocked == nil {
 		return false

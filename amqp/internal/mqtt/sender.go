@@ -149,7 +149,7 @@ func (s *sender) close(err *wire.Error) {
 		return
 	}
 	level := slog.LevelInfo
-	if err.Reason == wire.Unavailable { // concerns all clients of a node at once
+	if err.Reason == wire.Unavailable || err.Reason == wire.ShuttingDown { // concerns all clients of a node at once
 		level = slog.LevelDebug
 	}
 	s.Log().Log(context.Background(), level, "closing an MQTT connection", "client_id", s.Info().ClientID, "reason", err.Text)
@@ -168,19 +168,25 @@ func (s *sender) close(err *wire.Error) {
 func (s *sender) appendClose(err *wire.Error) {
 	reason := err.Reason
 	list := wire.Properties(nil).WithText(wire.ReasonString, err.Text)
-	if reason == wire.Unavailable {
+	if reason == wire.Unavailable || reason == wire.ShuttingDown {
 		if hosts := s.hosts(); len(hosts) > 0 {
-			reason = wire.UseAnotherServer
 			list = list.WithText(wire.ServerReference, strings.Join(hosts, " "))
-		} else if s.session != nil {
-			reason = wire.Administrative
+			if reason == wire.Unavailable {
+				reason = wire.UseAnotherServer
+			}
 		}
 	}
 	if s.session != nil {
+		if reason == wire.Unavailable { // not allowed in a DISCONNECT
+			reason = wire.Administrative
+		}
 		s.appendPacket(wire.Disconnect, []byte{byte(reason)}, list, nil)
 		return
 	}
-	if reason == wire.TakenOver || reason == wire.ConnectTimeExceeded { // not allowed in a CONNACK
+	switch reason { // these are not allowed in a CONNACK
+	case wire.ShuttingDown:
+		reason = wire.Unavailable
+	case wire.TakenOver, wire.ConnectTimeExceeded, wire.Administrative:
 		reason = wire.Unspecified
 	}
 	s.appendPacket(wire.Connack, []byte{0, byte(reason)}, list, nil)

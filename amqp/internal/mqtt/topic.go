@@ -47,7 +47,23 @@ func appendTopic(dst, key []byte) []byte {
 		switch {
 		case c == '.':
 			c = '/'
-		case c == '+', c == '#', unicode.IsControl(c):
+		case c == '+', c == '#', disallowed(c):
+			c = utf8.RuneError
+		}
+		dst = utf8.AppendRune(dst, c)
+	}
+	return dst
+}
+
+// disallowed reports whether the standard lets a client treat a character as a malformed packet.
+func disallowed(c rune) bool {
+	return unicode.IsControl(c) || c > unicode.MaxLatin1 && unicode.Is(unicode.Noncharacter_Code_Point, c)
+}
+
+// appendOriginal appends a publisher's topic, with U+FFFD for its disallowed characters.
+func appendOriginal(dst, topic []byte) []byte {
+	for _, c := range string(topic) {
+		if disallowed(c) {
 			c = utf8.RuneError
 		}
 		dst = utf8.AppendRune(dst, c)

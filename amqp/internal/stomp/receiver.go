@@ -78,6 +78,8 @@ func New(c *endpoint.Conn, opts *endpoint.Options) endpoint.Protocol {
 		Receiver: r,
 		Sender:   &sender{shared: r.shared, call: r.call, traced: c.Traced(), subscriptions: map[string]*subscription{}},
 		Close:    func(e *session.Error) any { return refusal(e.Code, "%s", e.Text) },
+
+		AnswersByClosing: true,
 	}
 }
 

@@ -200,6 +200,30 @@ func TestMQTTClientsStillPingWhilePublishersAreBlocked(t *testing.T) {
 	})
 }
 
+func TestMQTTDropsAQoS2RepeatThatWaitedForTheEndOfAnAlarm(t *testing.T) {
+	withMQTT(t, nil, func(t *testing.T, n *Node) {
+		sub := openMQTT(t, n, mqtttest.Options{}).Subscribe("t", 2).Want("SUBACK 02")
+		m := mqtttest.Message{Topic: "t", QoS: 2}
+		pub := openMQTT(t, n, mqtttest.Options{Version: 4}).Publish(m).Want("PUBREC #1")
+		n.broker.Flow().SetAll("low on disk")
+		pub.Publish(m).Ack(mqtttest.Pubrel, 1).Send(0xc0, "").Want("PINGRESP")
+		n.broker.Flow().SetAll("")
+		sub.Want("t q2 #1", "nothing")
+		pub.Want("PUBREC #1", "PUBCOMP #1")
+	})
+}
+
+func TestMQTTSendsNoTopicThatAClientMayRejectAsMalformed(t *testing.T) {
+	withMQTT(t, nil, func(t *testing.T, n *Node) {
+		c := openMQTT(t, n, mqtttest.Options{}).Subscribe("#", 0).Want("SUBACK 00")
+		for _, start := range []string{"a/", "v1.0/"} {
+			for _, disallowed := range "\x01\u009f\ufdd0\uffff\U0001fffe" {
+				c.Publish(mqtttest.Message{Topic: start + string(disallowed)}).Want(start + "\ufffd q0")
+			}
+		}
+	})
+}
+
 func TestMQTTRefusesWhatItCannotHonour(t *testing.T) {
 	withMQTT(t, func(c *config.Config) { c.MQTTPacketBytesMax = 70_000 }, func(t *testing.T, n *Node) {
 		nodetest.Call(t, n, "PUT", "/api/vhosts/wide", `{"fragments":2}`, 201)

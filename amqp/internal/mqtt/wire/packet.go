@@ -64,6 +64,7 @@ const (
 	BadLogin               Reason = 0x86
 	NotAuthorized          Reason = 0x87
 	Unavailable            Reason = 0x88
+	ShuttingDown           Reason = 0x8b
 	BadAuthMethod          Reason = 0x8c
 	TakenOver              Reason = 0x8e
 	InvalidFilter          Reason = 0x8f
