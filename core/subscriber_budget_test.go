@@ -55,7 +55,10 @@ var subscriptionPopulation = population{"subscriptions of a session", 10_000, 10
 	x.each(n, func(i int) entry.Command { return subscribeTo(longTopic[:80] + nth(i)) })
 }, []event{
 	client("ended", &entry.End{Ref: firstSubscriber}),
-	client("resumed", attachSubscriber(nth(0)), &entry.SubscriberOpen{Ref: entry.Ref{Session: 2, Epoch: 2}}),
+	{"resumed", func(x *tenant) {
+		x.do(attachSubscriber(nth(0)))
+		x.do(&entry.SubscriberOpen{Ref: entry.Ref{Session: 2, Epoch: 2}})
+	}},
 	client("own publish", &entry.Publish{Ref: firstSubscriber, Record: coretest.Record("amq.topic", longTopic[:80]+nth(0), nil, "x")}),
 }}
 
