@@ -16,7 +16,32 @@ type declaration struct {
 	diverges               bool   // the rest of the dialogue cannot be compared
 }
 
-var declarations = slices.Concat(amqpDeclarations, httpDeclarations, stompDeclarations)
+var declarations = slices.Concat(amqpDeclarations, httpDeclarations, stompDeclarations, mqttDeclarations)
+
+var mqttDeclarations = []declaration{
+	{"MQTT features", `^MQTT packet publish at QoS 2`, `^PUBREC$`, `^DISCONNECT 9b$`, false},
+	{"MQTT features", `^MQTT packet subscribe at QoS 2`, `^SUBACK 02$`, `^SUBACK 01$`, false},
+	{"MQTT features", `^MQTT packet messages of a share`, `^1$`, `^0$`, false},
+	{"MQTT features", `^MQTT retained .Topic:t/\+ QoS:1 RetainHandling:[01]`, `^.t/a .* retain:true`, `^\[\]$`, false},
+	{"MQTT logins", `^CONNECT forbidden will`, `^(05|87)$`, `^00$`, false},
+	{"MQTT logins", `^CONNECT another user's id`, `^85$`, `^00$`, false},
+	{"MQTT queues", `^MQTT queue Arguments`, ` map\[(x-max-length:10000)?\]$`, ` map\[(x-expires:\S+)?\]$`, false},
+	{"MQTT queues", `^MQTT queue Exclusive`, `true$`, `false$`, false},
+	{"MQTT queues", `^MQTT queue Type`, `classic$`, `rabbit_mqtt_qos0_queue$`, false},
+	{"MQTT queues", `^CONNECT imported queue`, `00 present:false$`, `00 present:true$`, false},
+	{"MQTT topics", `^MQTT match \S+ t/a\.b$`, `^.t/a\.b `, `^.t/a/b `, false},
+	{"MQTT topics", `^MQTT match \S+ t/a/b\.c$`, `^.t/a/b\.c `, `^.t/a/b/c `, false},
+	{"MQTT topics", `^MQTT (match|topic of a key) \S+ t.[*+]$`, `^.t/[*\x{fffd}] `, `^.t/\+ `, false},
+	{"MQTT topics", `^MQTT packet publish to (a long topic|a wildcard|no topic)`, `^DISCONNECT 90$`, `^PUBACK`, false},
+	{"MQTT topics", `^MQTT packet subscribe to a bad filter`, `^SUBACK 8f$`, `^SUBACK 01$`, false},
+	{"MQTT reason codes", `^MQTT packet .*forbidden`, `^DISCONNECT 87$`, `^closed$`, false},
+	{"MQTT reason codes", `^MQTT packet (late expiry|second CONNECT)`, `^DISCONNECT 82$`, `^closed$`, false},
+	{"MQTT reason codes", `^MQTT packet publish to a full queue`, `^PUBACK 97$`, `^PUBACK 83$`, false},
+	{"MQTT reason codes", `^MQTT packet publish without subscribers`, `^PUBACK 00$`, `^PUBACK 10$`, false},
+	{"MQTT reason codes", `^CONNECT missing vhost`, `^(05|87)$`, `^(04|86)$`, false},
+	{"MQTT reason codes", `^CONNECT unknown version`, `^01$`, `^closed$`, false},
+	{"MQTT expiry", `^MQTT to 1.0 header TTL`, ` 10m0s$`, ` 0s$`, false},
+}
 
 var stompDeclarations = []declaration{
 	{"STOMP errors", `^STOMP opening`, `^(Version mismatch|Bad CONNECT|Illegal command), closed$`, `, open$`, false},

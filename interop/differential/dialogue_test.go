@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"net"
 	"net/http"
 	"slices"
 	"strings"
@@ -34,13 +35,15 @@ var surfaces = []surface{
 	{"links", playLinks, 20},
 	{"outcomes", playOutcomes, 20},
 	{"management", playManagement, 12},
-	{"messages", playMatrix, 36},
+	{"messages", playMatrix, 48},
 	{"stomp", playSTOMP, 48},
 	{"stomp-frames", playSTOMPFrames, 3},
+	{"mqtt", playMQTT, 28},
+	{"mqtt-packets", playMQTTPackets, 3},
 }
 
 // target holds the addresses of a broker on which the test users have been created.
-type target struct{ address, admin, stompAddress string }
+type target struct{ address, admin, stompAddress, mqttAddress string }
 
 // The users besides guest. They may configure, write and read the objects whose names contain
 // "+c", "+w" and "+r". Only writer may also write to the default exchange.
@@ -69,8 +72,8 @@ func prepare(t *testing.T, b target) target {
 
 func startNode(t *testing.T) target {
 	t.Helper()
-	n := harness.Start(t, harness.Options{FrontEnds: true, Args: []string{"--mqtt=off", "--web-mqtt=off"}}).Node(1)
-	return prepare(t, target{address: n.AMQP, admin: "http://" + n.Admin, stompAddress: n.STOMP})
+	n := harness.Start(t, harness.Options{FrontEnds: true}).Node(1)
+	return prepare(t, target{address: n.AMQP, admin: "http://" + n.Admin, stompAddress: n.STOMP, mqttAddress: n.MQTT})
 }
 
 func (b target) url(user string) string { return "amqp://" + user + ":" + user + "@" + b.address + "/" }
@@ -163,7 +166,7 @@ func (d *dialogue) must(err error) {
 // note records a question and the broker's answer for comparison, without the parts that differ
 // between runs.
 func (d *dialogue) note(topic, detail string, answer any) {
-	plain := strings.NewReplacer(d.mark, "", "\t", `\t`, "\n", `\n`, "\r", `\r`, "\x00", `\0`)
+	plain := strings.NewReplacer(d.mark, "", "\t", `\t`, "\n", `\n`, "\r", `\r`, "\x00", `\0`, "\xff\x01", `\xff\x01`)
 	d.lines = append(d.lines, line{topic, plain.Replace(detail), given.ReplaceAllString(plain.Replace(fmt.Sprint(answer)), "amq.$1")})
 }
 
@@ -202,4 +205,28 @@ func typed(v any) string {
 		return "none"
 	}
 	return fmt.Sprintf("%T %v", v, v)
+}
+
+// connectTo returns a socket that lasts for the dialogue.
+func (d *dialogue) connectTo(address string) net.Conn {
+	conn, err := net.Dial("tcp", address)
+	d.must(err)
+	d.cleanup = append(d.cleanup, func() { _ = conn.Close() })
+	deadline, _ := d.ctx.Deadline()
+	d.must(conn.SetDeadline(deadline))
+	return conn
+}
+
+// fetch decodes the HTTP API's answer to a GET.
+func (d *dialogue) fetch(path string, into any) {
+	r, err := (&visit{dialogue: d, user: "guest"}).send("GET "+path, nil)
+	d.must(errors.Join(err, json.Unmarshal(r.body, into)))
+}
+
+// create puts an object by the HTTP API, and deletes it when the test conversation ends.
+func (d *dialogue) create(path string, body any) {
+	status, err := d.call(d.ctx, http.MethodPut, path, body)
+	d.must(err)
+	d.note("PUT", path, status)
+	d.cleanup = append(d.cleanup, func() { _, _ = d.call(d.ctx, http.MethodDelete, path, nil) })
 }

@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"flag"
 	"fmt"
+	"net"
 	"net/url"
 	"os"
 	"path/filepath"
@@ -26,17 +27,20 @@ func startRabbitMQ(t *testing.T, plugins ...string) (admin, amqp string) {
 	return harness.StartRabbitMQ(t, append(plugins, bridgePlugins...)...)
 }
 
-// startRabbitMQWithAllProtocols is startRabbitMQ with STOMP. For a running RabbitMQ,
-// INTEROP_STOMP_ADDRESS gives that listener's HOST:PORT.
+// startRabbitMQWithAllProtocols is startRabbitMQ with STOMP and MQTT. For a running RabbitMQ,
+// INTEROP_STOMP_ADDRESS and INTEROP_MQTT_ADDRESS give these listeners as HOST:PORT.
 func startRabbitMQWithAllProtocols(t *testing.T) target {
-	stomp := cmp.Or(os.Getenv("INTEROP_STOMP_ADDRESS"), loopback.Addresses(t, 1)[0])
+	free := loopback.Addresses(t, 2)
+	stomp := cmp.Or(os.Getenv("INTEROP_STOMP_ADDRESS"), free[0])
+	mqtt := cmp.Or(os.Getenv("INTEROP_MQTT_ADDRESS"), free[1])
 	dir := t.TempDir()
-	check(t, os.WriteFile(filepath.Join(dir, "protocols.conf"), []byte("stomp.listeners.tcp.1 = "+stomp+"\n"), 0o644))
+	settings := fmt.Appendf(nil, "stomp.listeners.tcp.1 = %s\nmqtt.listeners.tcp.1 = %s\n", stomp, mqtt)
+	check(t, os.WriteFile(filepath.Join(dir, "protocols.conf"), settings, 0o644))
 	t.Setenv("RABBITMQ_CONFIG_FILES", dir)
-	admin, amqp := startRabbitMQ(t, "rabbitmq_stomp")
+	admin, amqp := startRabbitMQ(t, "rabbitmq_stomp", "rabbitmq_mqtt")
 	u, err := url.Parse(amqp)
 	check(t, err)
-	return target{address: u.Host, admin: admin, stompAddress: stomp}
+	return target{address: u.Host, admin: admin, stompAddress: stomp, mqttAddress: mqtt}
 }
 
 // rabbitTries is how often a conversation is tried with RabbitMQ while the brokers' answers differ,
@@ -68,6 +72,12 @@ func TestDialoguesMatchRabbitMQ(t *testing.T) {
 			played++
 		})
 	}
+	t.Run("mqtt-port", func(t *testing.T) {
+		s := surface{play: playMQTTPortMapping}
+		if text := compare(s.dialogue(t.Context(), node, 1), s.dialogue(t.Context(), rabbit, 1), &reach{}); text != "" {
+			t.Error(text)
+		}
+	})
 	if played == len(everySurface) && *runs >= seedsForAll {
 		checkEveryRouteWasAsked(t)
 	}
@@ -82,5 +92,16 @@ func (s surface) record(t *testing.T, rabbit target) {
 	})
 	if err := os.WriteFile(s.file(), []byte(strings.Join(dialogues, "\n")+"\n"), 0o644); err != nil {
 		t.Fatal(err)
+	}
+}
+
+// playMQTTPortMapping maps the MQTT port to a vhost that only guest may use. That affects every
+// MQTT client, so no other dialogue may run meanwhile.
+func playMQTTPortMapping(d *dialogue) {
+	_, port, _ := net.SplitHostPort(d.mqttAddress)
+	d.create("vhosts/v"+d.mark, map[string]any{})
+	d.create("global-parameters/mqtt_port_to_vhost_mapping", map[string]any{"value": map[string]any{port: "v" + d.mark}})
+	for _, user := range []string{"guest", limited, "/:" + limited} {
+		d.note("CONNECT", user, connackCode(d.sendConnect(d.mqttLogin(user, user))))
 	}
 }

@@ -3,6 +3,11 @@ package differential
 import (
 	"cmp"
 	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/eclipse/paho.golang/packets"
 
 	"github.com/understudy-mq/understudy/internal/stomptest"
 )
@@ -23,6 +28,7 @@ var matrixProtocols = []matrixProtocol{
 	{"0-9-1", publish091, subscribe091},
 	{"1.0", publish10, subscribe10},
 	{"STOMP", publishSTOMP, subscribeSTOMP},
+	{"MQTT", publishMQTT, subscribeMQTT},
 }
 
 // playMatrix publishes by the protocol whose turn it is, and receives a copy by each.
@@ -37,7 +43,15 @@ func playMatrix(d *dialogue) {
 	for i, receive := range receivers {
 		receive(from.name + " to " + matrixProtocols[i].name)
 	}
+	if from.name == "MQTT" {
+		for i, l := range d.lines {
+			d.lines[i].answer = arrivalTime.ReplaceAllString(l.answer, "${1}of arrival")
+		}
+	}
 }
+
+// arrivalTime matches the timestamp that a broker gives to an MQTT message with an expiry.
+var arrivalTime = regexp.MustCompile(`(time |timestamp:)\d{10,13}`)
 
 func (c *client) topicQueue(name, key string) string {
 	q := c.queue(name, nil)
@@ -122,5 +136,45 @@ func subscribeSTOMP(d *dialogue, key string) func(string) {
 			headers[name] = anonymized(value)
 		}
 		d.entries(topic+" header", headers)
+	}
+}
+
+func publishMQTT(d *dialogue, key string) {
+	p := &packets.Properties{
+		PayloadFormat:   oneOf(d, nil, new(byte(0)), new(byte(1))),
+		MessageExpiry:   oneOf(d, nil, new(uint32(600))),
+		ContentType:     oneOf(d, "", "text/plain", "tëxt"),
+		ResponseTopic:   oneOf(d, "", "re/ply", "r ü/v1.0"),
+		CorrelationData: []byte(oneOf(d, "", "id", "\xff\x01", "urn:uuid:02000000-0000-0000-0000-000000000000", strings.Repeat("c", 300))),
+	}
+	for range d.IntN(5) {
+		p.User = append(p.User, packets.User{Key: oneOf(d, "a", "b", "x-a", "ü", "x-ü"), Value: oneOf(d, "text", "", "ü", "1")})
+	}
+	m := mqttMessage(strings.ReplaceAll(key, ".", "/"), oneOf[byte](d, 0, 1))
+	m.Payload = []byte(oneOf(d, "", "body"))
+	m.Properties = oneOf(d, p, p, p, m.Properties)
+	d.note("PUBLISH", describeMQTT(m), d.mqtt("guest", "p").ask(m))
+}
+
+func subscribeMQTT(d *dialogue, key string) func(string) {
+	c := d.mqtt("guest", "s")
+	c.ask(mqttSubscription(strings.ReplaceAll(key, ".", "/"), 1))
+	return func(topic string) {
+		if strings.Contains(d.lines[0].detail, "x-a:[array]") {
+			return // RabbitMQ 4.2.5 crashes when it converts an array to MQTT
+		}
+		m := c.message()
+		if left := m.Properties.MessageExpiry; left != nil {
+			*left = (*left + 299) / 300 * 300 // the broker subtracts the time that has passed
+		}
+		users := m.Properties.User
+		m.Properties.User = nil
+		if !strings.HasPrefix(topic, "MQTT") { // the other clients send their maps in random order
+			slices.SortFunc(users, func(a, b packets.User) int { return strings.Compare(a.Key, b.Key) })
+		}
+		d.note(topic+" message", "", fmt.Sprintf("%s %q retain:%t", m.Topic, m.Payload, m.Retain))
+		d.note(topic+" QoS", "", m.QoS)
+		d.note(topic+" properties", "", describeProperties(m.Properties))
+		d.note(topic+" user properties", "", users)
 	}
 }

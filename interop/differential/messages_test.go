@@ -23,7 +23,7 @@ var (
 	// property.
 	annotations10 = list{
 		"text", int32(3), uint64(4), true, 2.5, []byte("bytes"), moment, amqp10.Symbol("symbol"),
-		[]string{"a"}, list{"a"}, map[string]any{"k": "v"},
+		[]string{"array"}, list{"a"}, map[string]any{"k": "v"},
 	}
 	ids10 = list{nil, "id", uint64(7), amqp10.UUID{2}, []byte("binary")}
 )

@@ -1,10 +1,8 @@
 package differential
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"regexp"
 	"strings"
@@ -21,12 +19,7 @@ type stompClient struct {
 }
 
 func (d *dialogue) dialSTOMP() *stompClient {
-	conn, err := net.Dial("tcp", d.stompAddress)
-	d.must(err)
-	d.cleanup = append(d.cleanup, func() { _ = conn.Close() })
-	deadline, _ := d.ctx.Deadline()
-	d.must(conn.SetDeadline(deadline))
-	return &stompClient{stomptest.On(conn), d}
+	return &stompClient{stomptest.On(d.connectTo(d.stompAddress)), d}
 }
 
 func (d *dialogue) stomp(user string, headers ...string) *stompClient {
@@ -170,14 +163,13 @@ func playSTOMP(d *dialogue) {
 }
 
 func (d *dialogue) noteQueue(name string) {
-	r, err := (&visit{dialogue: d, user: "guest"}).send("GET /queues/%2F/"+name+"?disable_stats=true", nil)
 	var q struct {
 		Durable, Exclusive bool
 		AutoDelete         bool `json:"auto_delete"`
 		Arguments          map[string]any
 		Error              string
 	}
-	d.must(errors.Join(err, json.Unmarshal(r.body, &q)))
+	d.fetch("/queues/%2F/"+name+"?disable_stats=true", &q)
 	delete(q.Arguments, "x-queue-type")
 	d.note("STOMP queue", "durable", fmt.Sprint(q.Durable, ", exclusive: ", q.Exclusive))
 	d.note("STOMP queue", "auto-delete", fmt.Sprint(q.AutoDelete, q.Arguments, q.Error))

@@ -87,7 +87,7 @@ func (r *receiver) checkConnect(c *wire.ConnectPacket) *wire.Error {
 // login authenticates the client, and chooses its vhost.
 func (r *receiver) login(c *wire.ConnectPacket) (vhost, user string, refusal *wire.Error) {
 	with := sasl.Credentials{User: string(c.User), Password: string(c.Password), Mechanism: sasl.Plain}
-	if at := strings.LastIndexByte(with.User, ':'); at >= 0 && !r.opts.MQTT.IgnoreColons {
+	if at := strings.LastIndexByte(with.User, ':'); at > 0 && !r.opts.MQTT.IgnoreColons {
 		vhost = with.User[:at]
 		with.User = with.User[at+1:]
 	}

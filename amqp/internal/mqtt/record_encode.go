@@ -67,10 +67,14 @@ func (c *encoder) record(exchange string, m *wire.Message, will bool) *message.R
 	if len(list) == 0 && m.QoS < 2 && !m.Retain && bytes.IndexByte(m.Topic, '.') < 0 {
 		return &c.rec
 	}
-	annotations := amqp10.Map{{Key: amqp10.Symbol(annotationOriginal), Value: amqp10.Binary(original(m, list, will))}}
+	var arrived int64 // a will has none, because its expiry starts when it is published
+	if !will {
+		arrived = time.Now().UnixMilli()
+	}
+	annotations := amqp10.Map{{Key: amqp10.Symbol(annotationOriginal), Value: amqp10.Binary(original(m, list, arrived))}}
 	sections := amqp10.AppendSection(nil, amqp10.SectionDeliveryAnnotations, annotations)
 	if len(list) > 0 {
-		c.rec.Properties = properties091(list, m.QoS)
+		c.rec.Properties = properties091(list, m.QoS, arrived)
 		sections = appendSections(sections, list, exchange)
 	}
 	c.rec.Form = message.FormData
@@ -83,17 +87,12 @@ func (c *encoder) release() { c.rec = message.Record{} }
 
 func deliveryMode(qos byte) byte { return 1 + min(qos, 1) }
 
-// original encodes the value of annotationOriginal. A will has no time of arrival, because its
-// expiry starts when it is published.
-func original(m *wire.Message, list wire.Properties, will bool) []byte {
+// original encodes the value of annotationOriginal.
+func original(m *wire.Message, list wire.Properties, arrived int64) []byte {
 	var retain byte
-	var arrived int64
 	var topic []byte
 	if m.Retain {
 		retain = 1
-	}
-	if !will {
-		arrived = time.Now().UnixMilli()
 	}
 	if bytes.IndexByte(m.Topic, '.') >= 0 {
 		topic = m.Topic
@@ -107,7 +106,7 @@ func isASCII(b []byte) bool {
 
 // properties091 converts a message's properties to AMQP 0-9-1's. The headers are sorted, and the
 // first of equal names wins. CC and BCC are left out, because the router would refuse their values.
-func properties091(list wire.Properties, qos byte) []byte {
+func properties091(list wire.Properties, qos byte, arrived int64) []byte {
 	x := message.Properties{Set: message.PropDeliveryMode, DeliveryMode: deliveryMode(qos)}
 	var headers message.Table
 	for p := range list.All {
@@ -116,6 +115,10 @@ func properties091(list wire.Properties, qos byte) []byte {
 		case p.ID == wire.MessageExpiry:
 			x.Set |= message.PropExpiration
 			x.Expiration = strconv.FormatUint(uint64(p.Number)*1000, 10)
+			if arrived != 0 {
+				x.Set |= message.PropTimestamp
+				x.Timestamp = message.Timestamp(arrived / 1000)
+			}
 		case p.ID == wire.ContentType && short && isASCII(p.Value):
 			x.Set |= message.PropContentType
 			x.ContentType = value

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+	"testing/synctest"
+	"time"
 	"unicode"
 
 	"github.com/understudy-mq/understudy/amqp/convert"
@@ -39,6 +41,17 @@ func TestPropertiesConvertToAMQPAndBack(t *testing.T) {
 			t.Errorf("form %d: %q in %+v, want %q", form, got, o.Message, want)
 		}
 	}
+}
+
+func TestAMessageWithAnExpiryHasItsArrivalAsTimestamp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for will, want := range map[bool]int64{false: time.Now().Unix(), true: 0} {
+			x, err := message.ParseProperties(new(encoder).record("x", fullMessage(), will).Properties)
+			if err != nil || int64(x.Timestamp) != want {
+				t.Errorf("will %t: the timestamp is %d (%v), want %d", will, x.Timestamp, err, want)
+			}
+		}
+	})
 }
 
 // FuzzPackets parses its input as a packet of each version. An accepted message must be valid for
