@@ -259,6 +259,7 @@ NEEDS_java := javac:default-jdk-headless mvn:maven
 NEEDS_identity := $(NEEDS_pika) $(NEEDS_amqplib) $(NEEDS_java)
 NEEDS_manual := $(NEEDS_ldap) $(NEEDS_pika) $(NEEDS_java) curl:curl mosquitto_pub:mosquitto-clients
 NEEDS_stomp := $(NEEDS_pika) $(NEEDS_java) $(NEEDS_page)
+NEEDS_mqtt := $(NEEDS_stomp) mosquitto_pub:mosquitto-clients
 NEEDS_javav10 := $(NEEDS_java)
 NEEDS_tracing := $(NEEDS_pika) $(NEEDS_amqplib) $(NEEDS_java)
 NEEDS_streams := $(NEEDS_pika) $(NEEDS_java)

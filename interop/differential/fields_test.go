@@ -31,7 +31,7 @@ var readings = routesOf(`
 	GET /health/checks/alarms /health/checks/local-alarms /health/checks/virtual-hosts /health/checks/is-in-service /health/checks/ready-to-serve-clients
 	GET /health/checks/node-is-quorum-critical /health/checks/metadata-store/initialized /health/checks/metadata-store/initialized/with-data
 	GET /health/checks/certificate-expiration/1/days /health/checks/certificate-expiration/1/ages /health/checks/port-listener/{port} /health/checks/port-listener/1
-	GET /health/checks/protocol-listener/amqp /health/checks/protocol-listener/amqp091,http /health/checks/protocol-listener/mqtt
+	GET /health/checks/protocol-listener/amqp /health/checks/protocol-listener/amqp091,http /health/checks/protocol-listener/stream
 	GET /health/checks/quorum-queues-without-elected-leaders/all-vhosts /health/checks/quorum-queues-without-elected-leaders/vhost/{vhost}
 	GET /health/checks/quorum-queues-without-elected-leaders/all-vhosts/pattern/q /health/checks/quorum-queues-without-elected-leaders/vhost/{vhost}/pattern/q
 	PUT /feature-flags/quorum_queue/enable /feature-flags/khepri_db/enable /feature-flags/nothing/enable

@@ -35,6 +35,7 @@ type PairOptions struct {
 	// the addresses of the primary's spares.
 	SourceSpare, StandbySpare int
 	Zones                     []string // as in Options, on both sides
+	FrontEnds                 bool     // as in Options, on both sides
 }
 
 // Pair is a cluster and the standby that follows it, with a network between them that can be cut.
@@ -60,6 +61,7 @@ func NewPair(t testing.TB, o PairOptions) *Pair {
 		Spare:      o.SourceSpare,
 		Fronts:     o.Fronts,
 		Zones:      o.Zones,
+		FrontEnds:  o.FrontEnds,
 		Direct:     o.Direct,
 		Cuttable:   o.Cuttable,
 		Binary:     o.SourceBinary,
@@ -80,6 +82,7 @@ func NewPair(t testing.TB, o PairOptions) *Pair {
 		Nodes:      nodes,
 		Spare:      spare + o.StandbySpare,
 		Zones:      o.Zones,
+		FrontEnds:  o.FrontEnds,
 		Direct:     o.Direct,
 		Cuttable:   o.Cuttable,
 		Binary:     o.StandbyBinary,

@@ -108,6 +108,13 @@ func StompPy(t testing.TB) Client {
 	return Python(t, "stomp.py-"+version, "stomp.py=="+version)
 }
 
+// Paho returns a client that runs Python programs with the version of Paho that is tested.
+func Paho(t testing.TB) Client {
+	t.Helper()
+	const version = "2.2.0"
+	return Python(t, "paho-mqtt-"+version, "paho-mqtt=="+version)
+}
+
 // GoModule returns a temporary copy of a module: path@version, or the path of one in go.mod.
 func GoModule(t testing.TB, module string) string {
 	t.Helper()

@@ -78,6 +78,9 @@ func failoverSuites(o options) []suite {
 			{dir: "interop/faults/encryption", flags: "-parallel=1", args: o.rounds("6")},
 			{dir: "interop/upgrade", flags: "-run=IsEncryptedUnderLoad", args: []string{"-long", "-rate=10000"}},
 		}},
+		{name: "devices", needs: "pika", shared: true, tests: []goTest{
+			{dir: "interop/faults/devices", flags: "-tags=interop"},
+		}},
 		{name: "transactions", shared: true, tests: []goTest{
 			{dir: "interop/faults/transactions", args: o.rounds("")},
 		}},
@@ -132,7 +135,7 @@ func singleFaults(o options) []suite {
 // after the directory.
 const interopDirs = `clients/amqp091go clients/goamqp clients/pika clients/amqplib clients/rhea clients/java clients/javav10
 	clients/aiopika clients/kombu clients/php clients/bunny clients/librabbitmq clients/lapin clients/watermill
-	clients/rabbithole clients/proton clients/stomp rabbitmq/tools rabbitmq/ansible rabbitmq/bridges differential
+	clients/rabbithole clients/proton clients/stomp clients/mqtt rabbitmq/tools rabbitmq/ansible rabbitmq/bridges differential
 	faults/tracing faults/streams faults/s3
 	product/page product/ldap product/identity product/release product/compose product/manual product/samba product/haproxy`
 
