@@ -232,7 +232,27 @@ func (m *Machine) dismantle(s *session, x *subscription) {
 		m.leaveShared(s.channel(x.DeliveryChannel()), x.Queue)
 	} else if b := s.vhost.bindingOf(&x.Subscription); b != nil && b.queue.Owner == s.ID {
 		m.removeBinding(s.vhost, b)
+		m.removeImportedBinding(s.vhost, b)
 		m.deleteDoomed(s.vhost)
+	}
+}
+
+// removeImportedBinding removes a binding that differs from a subscription's only in its arguments,
+// where RabbitMQ keeps the options of MQTT 5.0. The choice must not depend on the order of the
+// queue's bindings, which differs between replicas.
+func (m *Machine) removeImportedBinding(v *vhost, own *binding) {
+	if len(own.queue.bindings) > 2*subscriptionsMax { // bounds the work
+		return
+	}
+	m.steps += len(own.queue.bindings) * stepsVisit
+	var first *binding
+	for _, b := range own.queue.bindings {
+		if b.source == own.source && b.Key == own.Key && (first == nil || b.identity < first.identity) {
+			first = b
+		}
+	}
+	if first != nil {
+		m.removeBinding(v, first)
 	}
 }
 

@@ -171,6 +171,19 @@ func TestMQTTTakesOverAnImportedQueue(t *testing.T) {
 	})
 }
 
+func TestMQTTUnsubscribesFromAnImportedBinding(t *testing.T) {
+	withMQTT(t, nil, func(t *testing.T, n *Node) {
+		const binding = `{"routing_key":"t","arguments":{"x-binding-key":"t","x-mqtt-subscription-opts":{"qos":1}}}`
+		nodetest.Talk(t, n, []nodetest.Exchange{
+			{"PUT", "/api/queues/%2F/mqtt-subscription-oldqos1", `{"durable":true}`, 201, ""},
+			{"POST", "/api/bindings/%2F/e/amq.topic/q/mqtt-subscription-oldqos1", binding, 201, ""},
+		})
+		c := openMQTT(t, n, mqtttest.Options{ID: "old", Persistent: true})
+		c.Subscribe("t", 1).Subscribe("end", 1).Unsubscribe("t").Want("SUBACK 01", "SUBACK 01", "UNSUBACK 00")
+		c.Publish(mqtttest.Message{Topic: "t"}).Publish(mqtttest.Message{Topic: "end"}).Want("end q0")
+	})
+}
+
 func TestMQTTBoundsTheQoS0MessagesOfAnAbsentClient(t *testing.T) {
 	withMQTT(t, nil, func(t *testing.T, n *Node) {
 		openMQTT(t, n, mqtttest.Options{ID: "c", Persistent: true}).Subscribe("t", 0).Want("SUBACK 00").Send(mqtttest.Disconnect,
