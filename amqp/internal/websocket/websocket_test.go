@@ -153,6 +153,15 @@ func TestDeadlinesAtAnyByteLoseNothing(t *testing.T) {
 	})
 }
 
+func readFrame(t *testing.T, r io.Reader) ws.Frame {
+	t.Helper()
+	f, err := ws.ReadFrame(r)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return f
+}
+
 func TestInvalidAndCloseFramesGetACloseFrame(t *testing.T) {
 	for input, want := range map[string]ws.StatusCode{
 		string(masked(ws.OpClose, true, "")):                      ws.StatusNormalClosure,
@@ -164,7 +173,7 @@ func TestInvalidAndCloseFramesGetACloseFrame(t *testing.T) {
 		c, s := opened(t, Options{Strict: true}, []byte(input), masked(ws.OpBinary, true, "later"))
 		got, _ := io.ReadAll(c)
 		_, err := c.Write([]byte("later"))
-		if code, _ := ws.ParseCloseFrameData(ws.MustReadFrame(&s.out).Payload); code != want || len(got) > 0 || err == nil {
+		if code, _ := ws.ParseCloseFrameData(readFrame(t, &s.out).Payload); code != want || len(got) > 0 || err == nil {
 			t.Errorf("%q: code %d, want %d; read %q; a later write returned %v", input, code, want, got, err)
 		}
 	}
@@ -174,7 +183,7 @@ func TestOnlyValidUTF8IsSentAsText(t *testing.T) {
 	c, s := opened(t, Options{Text: true})
 	for payload, want := range map[string]ws.OpCode{strings.Repeat("é", joinBytes): ws.OpText, "\xff": ws.OpBinary} {
 		_, err := c.Write([]byte(payload))
-		if f := ws.MustReadFrame(&s.out); err != nil || f.Header.OpCode != want || string(f.Payload) != payload {
+		if f := readFrame(t, &s.out); err != nil || f.Header.OpCode != want || string(f.Payload) != payload {
 			t.Errorf("%.5q: %+v, %v", payload, f.Header, err)
 		}
 	}
