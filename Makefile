@@ -230,7 +230,7 @@ endif
 
 # The black-box tests' dependencies other than Go, by client family: a command or a file, and the Debian package that brings it.
 # The default is the families that make test runs.
-FOR ?= amqp091go goamqp pika amqplib rhea page ldap
+FOR ?= amqp091go goamqp pika amqplib rhea page ldap mosquitto-clients
 NEEDS_witness := ip:iproute2 nsenter:util-linux haproxy:haproxy
 NEEDS_haproxy := $(NEEDS_witness) openssl:openssl
 NEEDS_cost := valgrind:valgrind
@@ -238,6 +238,7 @@ NEEDS_all := etcd:etcd-server strace:strace promtool:prometheus openssl:openssl
 NEEDS_pika := python3:python3 ensurepip:python3-venv
 NEEDS_bench := ip:iproute2 nft:nftables $(NEEDS_pika)
 NEEDS_mosquitto := /usr/sbin/mosquitto:mosquitto
+NEEDS_mosquitto-clients := mosquitto_pub:mosquitto-clients
 NEEDS_amqplib := node:nodejs npm:npm
 NEEDS_lint := $(NEEDS_pika) $(NEEDS_amqplib)
 NEEDS_rhea := $(NEEDS_amqplib)
@@ -257,9 +258,9 @@ NEEDS_proton := $(NEEDS_pika) gcc:gcc /usr/include/stdio.h:libc6-dev /usr/includ
 NEEDS_lapin := cargo:cargo-web
 NEEDS_java := javac:default-jdk-headless mvn:maven
 NEEDS_identity := $(NEEDS_pika) $(NEEDS_amqplib) $(NEEDS_java)
-NEEDS_manual := $(NEEDS_ldap) $(NEEDS_pika) $(NEEDS_java) curl:curl mosquitto_pub:mosquitto-clients
+NEEDS_manual := $(NEEDS_ldap) $(NEEDS_pika) $(NEEDS_java) curl:curl $(NEEDS_mosquitto-clients)
 NEEDS_stomp := $(NEEDS_pika) $(NEEDS_java) $(NEEDS_page)
-NEEDS_mqtt := $(NEEDS_stomp) mosquitto_pub:mosquitto-clients
+NEEDS_mqtt := $(NEEDS_stomp) $(NEEDS_mosquitto-clients)
 NEEDS_javav10 := $(NEEDS_java)
 NEEDS_tracing := $(NEEDS_pika) $(NEEDS_amqplib) $(NEEDS_java)
 NEEDS_streams := $(NEEDS_pika) $(NEEDS_java)
