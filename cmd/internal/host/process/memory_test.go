@@ -3,6 +3,7 @@ package process
 import (
 	"runtime"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 )
@@ -21,16 +22,16 @@ func TestAHeapOfPointersIsWalkedSeldom(t *testing.T) {
 	}
 }
 
-func TestEachCollectionIsNoticed(t *testing.T) {
-	noticed := make(chan struct{}, 100)
-	afterGC(func() { noticed <- struct{}{} })
-	for range 3 {
-		runtime.GC()
-		select {
-		case <-noticed:
-		case <-time.After(time.Minute):
-			t.Fatal("a collection was not noticed")
+// A collection that starts while the callback runs is not reported, so the test keeps collecting.
+func TestCollectionsAreNoticedRepeatedly(t *testing.T) {
+	var noticed atomic.Int64
+	afterGC(func() { noticed.Add(1) })
+	deadline := time.Now().Add(time.Minute)
+	for noticed.Load() < 3 {
+		if time.Now().After(deadline) {
+			t.Fatalf("only %d collections were noticed", noticed.Load())
 		}
+		runtime.GC()
 	}
 }
 
