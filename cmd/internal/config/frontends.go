@@ -84,7 +84,7 @@ func (c *Config) bindWebSocket(f *pflag.FlagSet) {
 	f.StringVar(&c.WebOrigins, "web-origins", c.WebOrigins,
 		"origins of web pages that may use WebSocket besides the node's own host, such as https://*.example.com, or * for all")
 	f.StringVar(&c.WebTLSCert, "web-tls-cert", c.WebTLSCert,
-		"server certificate for WebSocket, whose clients then need no certificate (PEM; default: the --tls settings apply)")
+		"server certificate for WebSocket, whose clients then need no certificate (PEM; default: the TLS settings of AMQP)")
 	f.StringVar(&c.WebTLSKey, "web-tls-key", c.WebTLSKey, "private key of --web-tls-cert (PEM)")
 }
 
