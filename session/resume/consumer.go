@@ -299,6 +299,7 @@ func (c *Consumer) sweep(ch settling, done <-chan struct{}) {
 		}
 		c.mu.Lock()
 		sync, upTo, idle := c.sync, c.ledger.mark(), c.unsure == 0
+		began := time.Now() // the call may take long, and proves nothing about later settlements
 		c.unsure = 0
 		mine := c.ch == ch
 		c.mu.Unlock()
@@ -307,7 +308,7 @@ func (c *Consumer) sweep(ch settling, done <-chan struct{}) {
 		}
 		c.mu.Lock()
 		c.ledger.arrived(upTo, ch)
-		c.ledger.prune(time.Now())
+		c.ledger.prune(began)
 		c.mu.Unlock()
 	}
 }

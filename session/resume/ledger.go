@@ -44,6 +44,10 @@ type ledger struct {
 // doneMax bounds the settlements that are remembered.
 const doneMax = 100_000
 
+// redeliveryWait is the shortest time for which a settlement is remembered if the broker may not
+// have received it.
+const redeliveryWait = 10 * time.Second
+
 func newLedger(window time.Duration) ledger {
 	return ledger{window: window, byNumber: map[uint64]*record{}, byMark: map[string]*record{}}
 }
@@ -156,7 +160,11 @@ func (l *ledger) arrived(n int, ch settling) {
 func (l *ledger) prune(now time.Time) {
 	for len(l.done) > 0 {
 		r := l.done[0]
-		recent := now.Sub(r.at) <= l.window || now.Sub(l.attached) <= l.window
+		window := l.window
+		if !r.arrived {
+			window = max(window, redeliveryWait)
+		}
+		recent := now.Sub(r.at) <= window || now.Sub(l.attached) <= window
 		if recent && (!r.arrived || len(l.done) <= doneMax) {
 			return
 		}

@@ -167,3 +167,16 @@ func TestLedgerRemembersAfterAPromotionForAsLongAsBefore(t *testing.T) {
 		t.Error("what was acknowledged before the promotion is forgotten")
 	}
 }
+
+func TestASettlementInFlightIsRememberedWithoutAReplayWindow(t *testing.T) {
+	now := time.Now()
+	l := newLedger(-1)
+	r, _ := l.delivered(7, 1, "")
+	l.settle(r.handle, false, acked, now)
+	l.prune(now.Add(time.Second))
+	l.attach(Resumed, now.Add(time.Hour))
+	l.prune(now.Add(time.Hour + time.Second))
+	if _, fresh := l.delivered(7, 1, ""); fresh {
+		t.Error("an acknowledged message was handed to the application again")
+	}
+}
