@@ -61,9 +61,10 @@ type Service struct {
 	set *groups.Set
 	log *slog.Logger
 
-	clients   *amqp.Server
-	contacts  Contacts
-	retainers []Retainer
+	clients  *amqp.Server
+	contacts Contacts
+	streams  Retainer
+	standbys Retainer // and backups
 
 	view    atomic.Pointer[view]
 	placed  atomic.Bool
@@ -96,10 +97,11 @@ func New(o Options) *Service {
 
 // Connect supplies the parts of the node that depend on the Service. It must be called before the
 // Raft groups start.
-func (s *Service) Connect(clients *amqp.Server, contacts Contacts, retainers ...Retainer) {
+func (s *Service) Connect(clients *amqp.Server, contacts Contacts, streams, standbys Retainer) {
 	s.clients = clients
 	s.contacts = contacts
-	s.retainers = retainers
+	s.streams = streams
+	s.standbys = standbys
 }
 
 // Load reads the system group's state, once an initial snapshot is installed.

@@ -5,12 +5,14 @@ import (
 	"fmt"
 	"math"
 	"net/http"
+	"path"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 )
 
 func TestTwoNodesJoinThreeUnderLoadAndGetTheirShares(t *testing.T) {
@@ -205,5 +207,33 @@ func TestAnInvitedStandbyOfFiveNodesHasThreeReplicasOfEachGroup(t *testing.T) {
 			return nil
 		})
 		p.awaitCaughtUp()
+	})
+}
+
+// A snapshot has no stream messages. If a repair ended before their copy, successive repairs could
+// discard every replica that has them.
+func TestARepairEndsOnlyWhenTheNewReplicaHasTheStreams(t *testing.T) {
+	Run(t, 2, func(w *World) {
+		s := w.addSiteOfGroups("a", 4, 1)
+		s.replaceQuickly()
+		s.Start()
+		w.AwaitReady()
+		clients := Stream(w).(*streamed)
+		voters := s.Nodes[0].awaitLayout(threeAmong(s.Nodes))[clients.vhost.Group-1].Voters
+		clients.AwaitProgress()
+		clients.StopProducers()
+
+		lost := s.Nodes[voters[0]-1]
+		lost.Kill()
+		rest := slices.DeleteFunc(slices.Clone(s.Nodes), func(n *Node) bool { return n == lost })
+		rest[0].awaitLayout(threeAmong(rest))
+		for _, id := range voters {
+			n := s.Nodes[id-1]
+			n.Kill()
+			w.Must("remove the stream files", n.disk.RemoveAll(path.Join(n.Config.Data, datadir.StreamsDir)))
+		}
+		s.Start()
+		w.AwaitReady()
+		clients.Finish()
 	})
 }
