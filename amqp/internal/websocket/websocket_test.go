@@ -155,11 +155,15 @@ func TestDeadlinesAtAnyByteLoseNothing(t *testing.T) {
 
 func readFrame(t *testing.T, r io.Reader) ws.Frame {
 	t.Helper()
-	f, err := ws.ReadFrame(r)
+	header, err := ws.ReadHeader(r)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return f
+	payload := make([]byte, header.Length)
+	if _, err := io.ReadFull(r, payload); err != nil {
+		t.Fatal(err)
+	}
+	return ws.Frame{Header: header, Payload: payload}
 }
 
 func TestInvalidAndCloseFramesGetACloseFrame(t *testing.T) {
