@@ -25,6 +25,9 @@ func (c *conn) fail(cause error) {
 	c.failure = cause
 	delete(c.host.conns, c)
 	delete(c.host.network.streams, c.in)
+	if c.in.path.limited() && len(c.in.underWay) > 0 {
+		c.host.network.requeue(c.in.path) // the dropped data needs no bandwidth
+	}
 	c.in.changed.notify()
 	c.out.changed.notify()
 }

@@ -2,6 +2,7 @@ package simnet
 
 import (
 	"net/netip"
+	"slices"
 	"sync"
 	"time"
 )
@@ -30,6 +31,10 @@ type path struct {
 	from, to *machine
 	cuts     int
 	delay    time.Duration
+
+	limits    []int     // of the bandwidth, in bytes per second
+	busyUntil time.Time // when the last queued segment leaves
+	enqueued  uint64    // the number of the last queued segment
 }
 
 func (p *path) open() bool { return p.cuts == 0 && !p.from.off && !p.to.off }
@@ -137,10 +142,18 @@ func (n *Network) changePaths(change func()) {
 		}
 	}
 	change()
+	var limited []*path
 	for _, s := range stalled {
-		if s.path.open() {
-			s.resend(now)
+		if !s.path.open() {
+			continue
 		}
+		s.resend(now)
+		if s.path.limited() && !slices.Contains(limited, s.path) {
+			limited = append(limited, s.path)
+		}
+	}
+	for _, p := range limited {
+		n.requeue(p)
 	}
 	for s := range n.streams {
 		s.changed.notify()

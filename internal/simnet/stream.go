@@ -33,7 +33,10 @@ type stream struct {
 
 // segment is a chunk of data in transit on a connection, or the marker of the stream's end.
 type segment struct {
-	due  time.Time
+	number uint64    // the position in the path's queue
+	leaves time.Time // when the last byte leaves that queue
+	due    time.Time // when the last byte arrives
+
 	data []byte
 	end  error
 	gone bool // the sender no longer reads either
@@ -55,7 +58,11 @@ func (s *stream) send(x segment) {
 	if s.receiver.failure != nil {
 		return
 	}
-	x.due = time.Now().Add(s.path.delay)
+	for s.path.limited() && len(x.data) > packetBytes {
+		s.send(segment{data: x.data[:packetBytes]})
+		x.data = x.data[packetBytes:]
+	}
+	s.path.enqueue(&x, time.Now())
 	s.underWay = append(s.underWay, x)
 	if len(s.underWay) == 1 && s.readers > 0 { // otherwise a reader waits for an earlier segment
 		s.alarm.Reset(time.Until(earlier(x.due, s.receiver.readDeadline)))
@@ -117,6 +124,7 @@ func (s *stream) advance(now time.Time) (next time.Time) {
 // resend sends again the data that was held up while the network was cut.
 func (s *stream) resend(now time.Time) {
 	for i := range s.underWay {
+		s.underWay[i].leaves = now
 		s.underWay[i].due = now.Add(s.path.delay)
 	}
 }
