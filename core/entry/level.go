@@ -4,7 +4,7 @@ import "fmt"
 
 // Level is the newest feature level that this code supports. A group's level determines which
 // commands its log may contain. It starts at 0, and LevelRaise raises it.
-const Level = 4
+const Level = 5
 
 // LevelStreams is the feature level that introduced streams.
 const LevelStreams = 2
@@ -13,9 +13,12 @@ const LevelStreams = 2
 const LevelGuards = 3
 
 // LevelReports is the feature level from which only the broker can put messages into the event, log
-// and firehose exchanges. Every command, row field and change of behaviour in apply that is newer
-// than LevelGuards depends on this level.
+// and firehose exchanges. It also introduced subscriber sessions and the moving of vhosts.
 const LevelReports = 4
+
+// LevelFleets is the feature level that follows release 0.4.0. Every command, row field and change
+// of behaviour in apply that is newer than LevelReports depends on this level.
+const LevelFleets = 5
 
 // LevelRaise raises a group's feature level, which later entries may then require. This control
 // command is proposed once all members of the cluster and of its standbys support the level. It
