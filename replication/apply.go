@@ -23,6 +23,7 @@ type work struct {
 	held      bool          // the responses come from the log, and must wait for an earlier snapshot installation
 	feed      func() error  // updates the feed or the backlogs; an error stops the group
 	task      func(Machine) // called with nil once the group has stopped, because an entry may be half applied
+	rebuilds  bool          // feed replaces the state, and so begins a new generation
 }
 
 // registered is a node's registration as recorded in the state machine.
@@ -30,6 +31,9 @@ type registered struct{ node, incarnation, nonce, seq uint64 }
 
 // report carries the results of one run of the apply goroutine to the group's goroutine.
 type report struct {
+	// generation identifies the state to which the run applied its entries: see Group.generation.
+	generation uint64
+
 	index     uint64
 	leadTerm  uint64 // the newest term of which a non-empty entry was applied
 	entries   int    // number of non-empty entries of leadTerm in this run; bytes is their size
@@ -72,8 +76,9 @@ type applier struct {
 	feed     feed
 	backlogs backlogs
 
-	spare  []work
-	failed error
+	generation uint64 // the number of rebuilds that have reached the machine
+	spare      []work
+	failed     error
 }
 
 func newApplier(m Machine) *applier {
@@ -121,19 +126,23 @@ func (a *applier) step() bool {
 		a.spent.Add(int64(time.Since(began)))
 		a.busy.Store(false)
 	}()
-	r := &report{}
+	r := &report{generation: a.generation}
 	var responses []*pb.Message
 	applied := false
 	for i := range items {
 		w := &items[i]
 		applied = applied || w.entries != nil
+		if w.rebuilds {
+			a.flush(&responses) // the stopped Raft's responses must not reach the restarted one
+			a.generation++
+		}
 		a.do(w, r)
 		if w.install != nil || w.held {
 			a.flush(&responses)
 			if w.install != nil && r.err == nil {
 				a.round()
 				a.finish(r) // report before responding: Raft's next steps depend on the new membership
-				r, applied = &report{}, false
+				r, applied = &report{generation: a.generation}, false
 			}
 			a.stored(w.responses)
 			a.release()

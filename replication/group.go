@@ -83,6 +83,7 @@ type Group struct {
 	bulletin   *bulletin   // the leader's latest bulletin while this node has no replica, otherwise nil
 	wanted     bool        // this node registers even without a replica
 	rebuilding bool        // Raft is stopped: see rebuild
+	generation uint64      // the number of rebuilds begun; each replaces the state, and outdates its reports
 	founding   atomic.Bool // Found is rebuilding the group
 	hasReplica atomic.Bool
 	newest     atomic.Pointer[bulletin] // the latest bulletin, kept even after this node gains a replica
@@ -551,7 +552,7 @@ func (g *Group) reported(r *report) {
 		g.fail(r.err)
 		return
 	}
-	if g.rebuilding { // the report may describe the empty machine
+	if r.generation != g.generation { // the state has been replaced, or is about to be
 		return
 	}
 	if r.installed != nil {

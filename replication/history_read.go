@@ -92,22 +92,26 @@ func (p *Past) Close() {
 	p.unpin()
 }
 
-// AppliedState returns the index of the last applied entry, and the state's fingerprint there.
+// AppliedState returns the index of the last applied entry, and the state's fingerprint there. It
+// fails if the group has stopped, or this node has no replica.
 func (g *Group) AppliedState(ctx context.Context) (index, fingerprint uint64, err error) {
-	done := make(chan [2]uint64, 1)
+	var state struct{ index, fingerprint uint64 }
+	done := make(chan error, 1)
 	g.apply.put(work{task: func(m Machine) {
-		if m != nil {
-			applied, _ := m.Applied()
-			done <- [2]uint64{applied, m.Fingerprint()}
+		switch {
+		case m == nil:
+			done <- errStoppedGroup
+		case m.Conf() == nil:
+			done <- errNoReplica
+		default:
+			state.index, _ = m.Applied()
+			state.fingerprint = m.Fingerprint()
+			done <- nil
 		}
-		close(done)
 	}})
 	select {
-	case state, ok := <-done:
-		if !ok {
-			return 0, 0, errStoppedGroup
-		}
-		return state[0], state[1], nil
+	case err := <-done:
+		return state.index, state.fingerprint, err
 	case <-ctx.Done():
 		return 0, 0, ctx.Err()
 	}

@@ -73,19 +73,20 @@ func (g *Group) found(conf []byte) {
 
 // rebuild stops Raft, lets change give the machine a state at index and term, and restarts Raft
 // with an empty log after that entry. Raft's unfinished writes and applies complete first, and
-// their responses are discarded. It returns false while a snapshot is being received.
+// their responses and reports are discarded. It returns false while a snapshot is being received.
 func (g *Group) rebuild(index, term uint64, change func() error) bool {
 	if g.rebuilding || !g.snapshots.begin(nil) {
 		return false
 	}
 	g.rebuilding = true
+	g.generation++
 	g.stopLeading()
 	restart := event{kind: eventCall, call: (*Group).rebuilt}
 	changed := event{kind: eventCall, call: func(g *Group) {
 		g.log.Append(g.marker(index, term), func() { g.in.put(restart) })
 	}}
 	g.log.Append(log.Write{}, func() {
-		g.apply.put(work{feed: func() error {
+		g.apply.put(work{rebuilds: true, feed: func() error {
 			if err := change(); err != nil {
 				return err
 			}

@@ -70,8 +70,12 @@ func (g *Group) askRegistration() {
 	g.sendControl(g.env.opts.Codec.NodeUp(g.env.self, g.me.nonce))
 }
 
-// registered takes the node's own registration from a report.
+// registered takes the node's own registration from a report. Without a replica the local machine
+// is empty, and only the leader's bulletins and feed know the registration.
 func (g *Group) registered(r *report) {
+	if g.remote() {
+		return
+	}
 	if me, known := r.node(g.env.self); known {
 		g.registration(r.index, r.term, me)
 	}
