@@ -5,6 +5,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/understudy-mq/understudy/internal/replay"
 )
 
 // packetBytes is the size of the pieces in which data crosses a path with limited bandwidth.
@@ -55,7 +57,7 @@ func (p *path) enqueue(x *segment, now time.Time) {
 // requeue computes new times for the segments that have not left a path's queue. It is needed when
 // the bandwidth changes, and when segments are dropped or must be sent again.
 func (n *Network) requeue(p *path) {
-	now := time.Now()
+	now := replay.TrueNow()
 	var waiting []*segment
 	for s := range n.streams {
 		if s.path != p {

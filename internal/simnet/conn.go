@@ -7,6 +7,8 @@ import (
 	"slices"
 	"syscall"
 	"time"
+
+	"github.com/understudy-mq/understudy/internal/replay"
 )
 
 // conn is one end of a connection.
@@ -41,7 +43,7 @@ func (c *conn) Read(b []byte) (int, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for {
-		now := time.Now()
+		now := replay.TrueNow()
 		next := c.in.advance(now)
 		switch {
 		case c.failure != nil:
@@ -73,7 +75,7 @@ func (c *conn) Write(b []byte) (written int, err error) {
 		n.wait(&c.out.changed, time.Time{}, nil)
 	}
 	for {
-		now := time.Now()
+		now := replay.TrueNow()
 		next := c.in.advance(now) // a reset from the peer arrives on the incoming stream
 		switch {
 		case c.failure != nil:
@@ -117,7 +119,7 @@ func (c *conn) CloseWrite() error {
 func (c *conn) Close() error {
 	return c.change("close", func() {
 		if c.failure == nil {
-			c.in.advance(time.Now())
+			c.in.advance(replay.TrueNow())
 			end := io.EOF
 			if c.in.arrived.Len() > 0 {
 				end = errReset
@@ -137,7 +139,7 @@ func (c *conn) SetDeadline(t time.Time) error {
 
 func (c *conn) SetReadDeadline(t time.Time) error {
 	return c.change("set", func() {
-		c.readDeadline = t
+		c.readDeadline = replay.TrueTime(t)
 		if c.in.readers > 0 {
 			c.in.changed.notify()
 		}
@@ -146,7 +148,7 @@ func (c *conn) SetReadDeadline(t time.Time) error {
 
 func (c *conn) SetWriteDeadline(t time.Time) error {
 	return c.change("set", func() {
-		c.writeDeadline = t
+		c.writeDeadline = replay.TrueTime(t)
 		if c.writing {
 			c.out.changed.notify()
 		}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/internal/platform"
+	"github.com/understudy-mq/understudy/internal/replay"
 )
 
 const (
@@ -231,10 +232,10 @@ func (h *Host) roundTrip(ctx context.Context, to *machine) error {
 	n := h.network
 	there := n.path(h.machine, to)
 	back := n.path(to, h.machine)
-	giveUp := time.Now().Add(connectTimeout)
+	giveUp := replay.TrueNow().Add(connectTimeout)
 	var answered time.Time
 	for {
-		now := time.Now()
+		now := replay.TrueNow()
 		if !there.open() || !back.open() {
 			answered = time.Time{}
 		} else if answered.IsZero() {

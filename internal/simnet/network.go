@@ -5,6 +5,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/understudy-mq/understudy/internal/replay"
 )
 
 // Network connects named machines. Each has one address, and its name resolves to that address.
@@ -133,7 +135,7 @@ func (n *Network) Reset(a, b string) {
 // changePaths cuts or restores traffic between machines. Data that has arrived before the change
 // stays readable, and data that was held up is sent again when its direction is restored.
 func (n *Network) changePaths(change func()) {
-	now := time.Now()
+	now := replay.TrueNow()
 	var stalled []*stream
 	for s := range n.streams {
 		s.advance(now)
@@ -187,7 +189,7 @@ func (n *Network) wait(s *signal, until time.Time, done <-chan struct{}) {
 	defer n.mu.Lock()
 	var due <-chan time.Time
 	if !until.IsZero() {
-		timer := time.NewTimer(time.Until(until))
+		timer := time.NewTimer(timeUntil(until))
 		defer timer.Stop()
 		due = timer.C
 	}
@@ -207,3 +209,7 @@ func earlier(a, b time.Time) time.Time {
 }
 
 func passed(deadline, now time.Time) bool { return !deadline.IsZero() && !now.Before(deadline) }
+
+// timeUntil is like time.Until. The network keeps true time, because the clocks of its processes
+// may drift. A timer runs on its process's clock, so a waiter must check the time again.
+func timeUntil(t time.Time) time.Duration { return t.Sub(replay.TrueNow()) }

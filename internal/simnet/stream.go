@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"syscall"
 	"time"
+
+	"github.com/understudy-mq/understudy/internal/replay"
 )
 
 // bufferBytes is the default of Host.SetSendBuffer.
@@ -62,10 +64,10 @@ func (s *stream) send(x segment) {
 		s.send(segment{data: x.data[:packetBytes]})
 		x.data = x.data[packetBytes:]
 	}
-	s.path.enqueue(&x, time.Now())
+	s.path.enqueue(&x, replay.TrueNow())
 	s.underWay = append(s.underWay, x)
 	if len(s.underWay) == 1 && s.readers > 0 { // otherwise a reader waits for an earlier segment
-		s.alarm.Reset(time.Until(earlier(x.due, s.receiver.readDeadline)))
+		s.alarm.Reset(timeUntil(earlier(x.due, s.receiver.readDeadline)))
 	}
 }
 
@@ -75,7 +77,7 @@ func (s *stream) awaitArrival(until time.Time) {
 	if until.IsZero() {
 		s.alarm.Stop()
 	} else {
-		s.alarm.Reset(time.Until(until))
+		s.alarm.Reset(timeUntil(until))
 	}
 	n, changed := s.receiver.host.network, s.changed.next()
 	s.readers++
