@@ -18,12 +18,12 @@ PACKAGES := $(GO) list ./...
 RUNTESTS := $(GO) run ./cmd/internal/testing/runtests -vet=off -ldflags='-s -w' -parallel 4
 
 # Compilers, linters and tests spend a quarter of their time on garbage collection at the default GOGC.
-build test check lint lint-go macos race simulate: export GOGC ?= 400
+build test check lint lint-go macos race simulate replay: export GOGC ?= 400
 
 # A profile guides the compiler (make profile), which then compiles every package a second time.
 # make build and make test save that time; make run and make test also omit debug information. make interop and make failover
 # test the binary as it is released.
-run test unit check lint lint-go race simulate cost: export GOFLAGS := $(shell $(GO) env GOFLAGS) -pgo=off -gcflags=all=-dwarf=false -ldflags=-w
+run test unit check lint lint-go race simulate replay cost: export GOFLAGS := $(shell $(GO) env GOFLAGS) -pgo=off -gcflags=all=-dwarf=false -ldflags=-w
 
 # make test keeps temporary files in memory if 8 GB are free and programs may run from there. Tests share one disk, so one
 # test's writes would delay another's syncs beyond the 200 ms that client libraries' own tests allow. It also saves a fifth
@@ -97,10 +97,18 @@ check: lint-go ## the fast loop: lint of the main module and the tests beside th
 # Downloads, compiling and waiting overlap. Other languages' packages are installed while the unit tests run, and lint
 # uses the processor time that the black-box tests leave idle. The slowest packages start first.
 .PHONY: test
-test: ## the tests and the lint that CI runs; a skipped test fails it
-	@$(MAKE) --no-print-directory -j2 installs unit
-	@$(GO) list -export -test ./interop/... >/dev/null # or both of the next would compile them
-	@$(MAKE) --no-print-directory -j2 blackbox lint-background
+test: ## the tests and the lint that CI runs, with the time of each phase; a skipped test fails it
+	@$(MAKE) --no-print-directory -j2 phase-installs phase-unit
+	@$(MAKE) --no-print-directory phase-blackbox-compile
+	@$(MAKE) --no-print-directory -j2 phase-blackbox phase-lint-background
+
+phase-%:
+	@$(MAKE) --no-print-directory $*; echo "time  the phase $* took $$SECONDS s"
+
+# Otherwise both the black-box tests and the lint would compile these packages.
+.PHONY: blackbox-compile
+blackbox-compile:
+	@$(GO) list -export -test ./interop/... >/dev/null
 
 .PHONY: installs
 installs: clients
@@ -187,8 +195,18 @@ runner:
 	@$(GO) build -o bin/runner ./cmd/internal/testing/runner
 
 .PHONY: simulate
-simulate: runner ## whole clusters in simulated time, for T (default 10m) or SEEDS=n; SEED=first RACE=1 COVER=1 SHRINK=0
-	@$(RUNNER) -for=$(or $(T),0) -seeds=$(or $(SEEDS),0) -race=$(or $(RACE),0) -cover=$(or $(COVER),0) -shrink=$(or $(SHRINK),1)
+simulate: runner ## whole clusters in simulated time, for T (default 10m) or SEEDS=n; SEED=first TWICE=1 RACE=1 COVER=1 SHRINK=0 PACKAGE= TEST= FLAGS=
+	@$(RUNNER) -for=$(or $(T),0) -seeds=$(or $(SEEDS),0) -race=$(or $(RACE),0) -cover=$(or $(COVER),0) -shrink=$(or $(SHRINK),1) \
+	  -twice=$(or $(TWICE),0) -package=$(PACKAGE) -test='$(TEST)' -flags='$(FLAGS)'
+
+PACKAGE = ./cmd/internal/testing/simulation
+
+.PHONY: replay
+replay: ## repeat one run exactly, by the command that its failure has printed; LOGS=1 adds debug logs, DEBUG=1 starts Delve
+	$(if $(RACE),CGO_ENABLED=1) $(GO) test $(PACKAGE) -c -vet=off -o bin/replay.test -overlay="$$($(GO) run ./cmd/internal/testing/overlay)" \
+	  $(if $(RACE),-race) $(if $(DEBUG),-gcflags='all=-N -l' -ldflags=)
+	cd $(PACKAGE) && $(if $(LOGS),UNDERSTUDY_TEST_LOG=debug) $(if $(DEBUG),dlv exec) $(CURDIR)/bin/replay.test $(if $(DEBUG),--) \
+	  -test.v -test.run='^$(subst /,$$/^,$(or $(TEST),TestEverything))$$' $(FLAGS)
 
 .PHONY: race
 race: runner ## the unit tests under the race detector; ONLY=packages LIST=1 RESUME=1

@@ -4,15 +4,14 @@ import (
 	"context"
 	"math"
 	"net"
-	"runtime"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/understudy-mq/understudy/internal/platform"
+	"github.com/understudy-mq/understudy/internal/replay"
 	"github.com/understudy-mq/understudy/internal/simnet"
 )
 
@@ -25,10 +24,10 @@ var simulated atomic.Pointer[simnet.Host]
 func Simulate(t *testing.T, test func(*testing.T)) {
 	t.Helper()
 	t.Setenv("NO_PROXY", "*") // Setenv also rejects a parallel test
-	emptyPools()
-	defer emptyPools()
+	replay.EmptyPools()
+	defer replay.EmptyPools()
 	defer simulated.Store(nil)
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		const name = "machine"
 		network := simnet.New(0)
 		network.SetDelay(name, name, 500*time.Microsecond) // so that time passes while a client is busy
@@ -38,12 +37,6 @@ func Simulate(t *testing.T, test func(*testing.T)) {
 		t.Cleanup(func() { time.Sleep(Timeout) }) // lets goroutines that wait for a timer finish
 		test(t)
 	})
-}
-
-// emptyPools drops Pebble's pooled channels, which must not pass into or out of a synctest bubble.
-func emptyPools() {
-	runtime.GC()
-	runtime.GC()
 }
 
 // Host returns the machine of the running test. Outside Simulate it has the real network.

@@ -10,6 +10,8 @@ type findings struct {
 	FirstSeed      uint64            `json:"first_seed"`
 	Passed         int               `json:"passed"`
 	Failed         []failedSeed      `json:"failed"`
+	Repeated       int               `json:"repeated"` // seeds that ran twice, with the same turns
+	NotRepeated    []uint64          `json:"not_repeated"`
 	SimulatedHours float64           `json:"simulated_hours"`
 	CPUHours       float64           `json:"cpu_hours"`
 	Coverage       []packageCoverage `json:"coverage,omitempty"`
@@ -18,12 +20,21 @@ type findings struct {
 type failedSeed struct {
 	Seed      uint64 `json:"seed"`
 	Log       string `json:"log"`
+	Replay    string `json:"replay"` // the command that repeats the failure
 	ShrunkLog string `json:"shrunk_log,omitempty"`
 }
 
+// repeatPercent is the share of the seeds that must repeat exactly.
+const repeatPercent = 99
+
+func (f findings) ranTwice() int { return f.Repeated + len(f.NotRepeated) }
+
 func (f findings) summary() string {
 	text := fmt.Sprintf("from seed %d: %d passed, %d failed", f.FirstSeed, f.Passed, len(f.Failed))
-	if f.CPUHours > 0 {
+	if twice := f.ranTwice(); twice > 0 {
+		text += fmt.Sprintf("; %d of %d repeated exactly", f.Repeated, twice)
+	}
+	if f.SimulatedHours > 0 {
 		text += fmt.Sprintf("; %.2f simulated hours, or %.1f per CPU hour", f.SimulatedHours, f.SimulatedHours/f.CPUHours)
 	}
 	return text
@@ -38,13 +49,18 @@ func (f findings) String() string {
 	for _, s := range f.Failed {
 		rows = append(rows, fmt.Sprintf("seed %d failed\t%s %s", s.Seed, s.Log, s.ShrunkLog))
 	}
+	for _, seed := range f.NotRepeated {
+		rows = append(rows, fmt.Sprintf("seed %d did not repeat", seed))
+	}
 	return aligned(append(rows, f.summary()))
 }
 
 func (f findings) err() error {
 	switch {
 	case len(f.Failed) > 0:
-		return fmt.Errorf("the simulation has failed; repeat its first failure with SEED=%d SEEDS=1", f.Failed[0].Seed)
+		return fmt.Errorf("the simulation has failed; repeat its first failure with\n\t%s", f.Failed[0].Replay)
+	case 100*f.Repeated < repeatPercent*f.ranTwice():
+		return fmt.Errorf("fewer than %d %% of the seeds have repeated exactly; see docs/testing.md", repeatPercent)
 	case f.Passed == 0:
 		return errors.New("no seed has finished")
 	}

@@ -10,6 +10,8 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"runtime"
+	"slices"
 	"strconv"
 	"sync"
 	"time"
@@ -17,19 +19,18 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-const (
-	simulationDir = "cmd/internal/testing/simulation"
-	searchDefault = 10 * time.Minute
-)
+const searchDefault = 10 * time.Minute
 
 // simulatedLine matches the line with which a scenario of the simulation ends.
 var simulatedLine = regexp.MustCompile(`1 seeds: (\d+) simulated seconds`)
 
-// search runs successive seeds of the simulation. Each has a process of its own, so a seed that
-// ends its process affects no other.
+// search runs tests in simulated time with successive seeds. Each seed has a process of its own, so
+// a seed that ends its process affects no other.
 type search struct {
 	*settings
+	subject  subject
 	duration time.Duration
+	twice    bool
 	seeds    uint64
 	race     bool
 	cover    bool
@@ -43,10 +44,14 @@ type search struct {
 }
 
 func newSearch(common *settings, flags *flag.FlagSet) *search {
-	s := &search{settings: common, found: findings{Failed: []failedSeed{}}, coverage: coverage{}}
+	s := &search{settings: common, found: findings{Failed: []failedSeed{}, NotRepeated: []uint64{}}, coverage: coverage{}}
 	flags.DurationVar(&s.duration, "for", 0, "start seeds for this long; "+searchDefault.String()+" if -seeds is not given either")
 	flags.Uint64Var(&s.found.FirstSeed, "seed", 1, "the first seed")
 	flags.Uint64Var(&s.seeds, "seeds", 0, "stop after this number of seeds")
+	flags.StringVar(&s.subject.dir, "package", simulationDir, "the directory of the tests")
+	flags.StringVar(&s.subject.tests, "test", "", "the tests; TestEverything, or all that another package runs in simulated time")
+	flags.StringVar(&s.subject.flags, "flags", "", "more flags for the tests")
+	flags.BoolVar(&s.twice, "twice", false, "run every seed twice beside a busy loop, and require that 99 % repeat exactly")
 	flags.BoolVar(&s.race, "race", false, "use the race detector")
 	flags.BoolVar(&s.cover, "cover", false, "report the statement coverage of growth and failover")
 	flags.BoolVar(&s.shrink, "shrink", true, "reduce the first failure to the fewest faults")
@@ -61,7 +66,10 @@ func (s *search) run(ctx context.Context) (err error) {
 		return err
 	}
 	defer func() { _ = os.RemoveAll(s.scratch) }()
-	if err := errors.Join(os.MkdirAll(s.logs, 0o755), s.build(ctx)); err != nil {
+	if err := errors.Join(os.MkdirAll(s.logs, 0o755), s.subject.build(ctx, s.settings, s.scratch, s.race, s.cover)); err != nil {
+		return err
+	}
+	if err := s.subject.chooseTests(ctx, s.settings); err != nil {
 		return err
 	}
 	err = s.runSeeds(ctx)
@@ -69,42 +77,21 @@ func (s *search) run(ctx context.Context) (err error) {
 		s.found.Coverage = s.coverage.byPackage()
 		err = errors.Join(err, s.coverage.write(filepath.Join(s.logs, "coverage.out")))
 	}
-	if s.shrink && len(s.found.Failed) > 0 && ctx.Err() == nil {
+	if s.shrink && s.subject.tests == "TestEverything" && len(s.found.Failed) > 0 && ctx.Err() == nil {
 		err = errors.Join(err, s.shrinkSeed(ctx, &s.found.Failed[0]))
 	}
 	return errors.Join(err, s.print(s.found), s.found.err(), context.Cause(ctx))
 }
 
-func (s *search) binary() string { return filepath.Join(s.scratch, "simulation.test") }
-
-func (s *search) build(ctx context.Context) error {
-	p := process{args: []string{goTool(), "test", "./" + simulationDir, "-c", "-vet=off", "-o", s.binary()}}
-	if s.race {
-		p.args = append(p.args, "-race")
-		p.env = []string{"CGO_ENABLED=1"}
-	}
-	if s.cover {
-		p.args = append(p.args, "-coverpkg="+coveredPackages)
-	}
-	s.sayf("building the simulation")
-	_, err := p.run(ctx, s.progress)
-	return err
-}
-
-func (s *search) child(seed uint64, args ...string) process {
-	return process{
-		args: append([]string{s.binary(), "-test.run=^TestEverything$", fmt.Sprint("-seed=", seed)}, args...),
-		env:  []string{"GOMAXPROCS=1"},
-		dir:  simulationDir,
-	}
-}
-
 func (s *search) runSeeds(ctx context.Context) error {
 	began := time.Now()
 	workers, ctx := errgroup.WithContext(ctx)
-	var reporter sync.WaitGroup
-	defer reporter.Wait()
-	reporter.Go(func() { periodically(ctx, s.sayProgress) })
+	var background sync.WaitGroup
+	defer background.Wait()
+	background.Go(func() { periodically(ctx, s.sayProgress) })
+	if s.twice {
+		background.Go(func() { spin(ctx) })
+	}
 	for range s.jobs {
 		workers.Go(func() error {
 			for ctx.Err() == nil && (s.duration == 0 || time.Since(began) < s.duration) {
@@ -122,6 +109,13 @@ func (s *search) runSeeds(ctx context.Context) error {
 	return workers.Wait()
 }
 
+// spin keeps one processor busy until ctx ends.
+func spin(ctx context.Context) {
+	for ctx.Err() == nil {
+		runtime.Gosched()
+	}
+}
+
 func (s *search) sayProgress() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -136,39 +130,84 @@ func (s *search) nextSeed() (seed uint64, ok bool) {
 	return seed, s.seeds == 0 || s.started <= s.seeds
 }
 
-// runSeed records the result of one seed. It returns an error only if it cannot do that.
-func (s *search) runSeed(ctx context.Context, seed uint64) error {
-	child := s.child(seed, "-seeds=1", "-test.v", "-test.timeout=1h")
-	profile := filepath.Join(s.scratch, fmt.Sprint(seed))
+// attempt is the result of one process with a seed.
+type attempt struct {
+	output string
+	used   time.Duration // processor time
+	err    error
+}
+
+func (s *search) try(ctx context.Context, seed uint64) attempt {
+	child := s.subject.process(seed, "-test.v", "-test.timeout=1h")
 	if s.cover {
-		child.args = append(child.args, "-test.coverprofile="+profile)
+		child.args = append(child.args, "-test.coverprofile="+s.profile(seed))
 	}
 	var output bytes.Buffer
 	used, err := child.run(ctx, &output)
+	return attempt{output.String(), used, err}
+}
+
+func (a attempt) repeats(first attempt) bool {
+	return (a.err == nil) == (first.err == nil) && slices.Equal(fingerprints(a.output), fingerprints(first.output))
+}
+
+func (s *search) profile(seed uint64) string { return filepath.Join(s.scratch, fmt.Sprint(seed)) }
+
+// runSeed records the result of one seed. It returns an error only if it cannot do that. A seed
+// that fails always runs twice, so that its report can say whether it repeats.
+func (s *search) runSeed(ctx context.Context, seed uint64) error {
+	attempts := []attempt{s.try(ctx, seed)}
+	if s.twice || attempts[0].err != nil {
+		attempts = append(attempts, s.try(ctx, seed))
+	}
 	if ctx.Err() != nil {
 		return nil
 	}
-	simulated := 0
-	if match := simulatedLine.FindStringSubmatch(output.String()); match != nil {
-		simulated, _ = strconv.Atoi(match[1]) // the pattern matches only digits
-	} else if err == nil {
-		return fmt.Errorf("seed %d has simulated nothing:\n%s", seed, &output)
-	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.found.SimulatedHours += (time.Duration(simulated) * time.Second).Hours()
-	s.found.CPUHours += used.Hours()
-	if err != nil {
+	s.count(attempts)
+	if len(attempts) == 2 {
+		if err := s.compare(seed, attempts[0], attempts[1]); err != nil {
+			return err
+		}
+	}
+	if i := slices.IndexFunc(attempts, func(a attempt) bool { return a.err != nil }); i >= 0 {
 		log := filepath.Join(s.logs, fmt.Sprintf("seed-%d.log", seed))
-		s.found.Failed = append(s.found.Failed, failedSeed{Seed: seed, Log: log})
-		s.sayf("seed %d failed (%v); the log is %s", seed, err, log)
-		return os.WriteFile(log, output.Bytes(), 0o644)
+		s.found.Failed = append(s.found.Failed, failedSeed{Seed: seed, Log: log, Replay: replayCommand(attempts[i].output)})
+		s.sayf("seed %d failed (%v); the log is %s", seed, attempts[i].err, log)
+		return os.WriteFile(log, []byte(attempts[i].output), 0o644)
+	}
+	if len(fingerprints(attempts[0].output)) == 0 {
+		return fmt.Errorf("seed %d has simulated nothing:\n%s", seed, attempts[0].output)
 	}
 	s.found.Passed++
 	if s.cover {
-		return errors.Join(s.coverage.add(profile), os.Remove(profile))
+		return errors.Join(s.coverage.add(s.profile(seed)), os.Remove(s.profile(seed)))
 	}
 	return nil
+}
+
+// count adds the simulated time and the processor time of a seed. s.mu is held.
+func (s *search) count(attempts []attempt) {
+	for _, a := range attempts {
+		s.found.CPUHours += a.used.Hours()
+		for _, match := range simulatedLine.FindAllStringSubmatch(a.output, -1) {
+			seconds, _ := strconv.Atoi(match[1]) // the pattern matches only digits
+			s.found.SimulatedHours += (time.Duration(seconds) * time.Second).Hours()
+		}
+	}
+}
+
+// compare records whether a seed has repeated, and otherwise keeps both outputs. s.mu is held.
+func (s *search) compare(seed uint64, first, second attempt) error {
+	if second.repeats(first) {
+		s.found.Repeated++
+		return nil
+	}
+	s.found.NotRepeated = append(s.found.NotRepeated, seed)
+	log := filepath.Join(s.logs, fmt.Sprintf("seed-%d-twice.log", seed))
+	s.sayf("seed %d did not repeat; both runs are in %s", seed, log)
+	return os.WriteFile(log, []byte(first.output+"\nThe second run:\n\n"+second.output), 0o644)
 }
 
 func (s *search) shrinkSeed(ctx context.Context, f *failedSeed) error {
@@ -179,6 +218,6 @@ func (s *search) shrinkSeed(ctx context.Context, f *failedSeed) error {
 		return err
 	}
 	// Ignore the result of shrinking the schedule: the seed has already been recorded as failed.
-	_, _ = s.child(f.Seed, "-shrink").run(ctx, io.MultiWriter(log, s.progress))
+	_, _ = s.subject.process(f.Seed, "-shrink").run(ctx, io.MultiWriter(log, s.progress))
 	return log.Close()
 }

@@ -2,6 +2,7 @@ package simulation
 
 import (
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -11,6 +12,10 @@ import (
 // loggedLines is the number of the newest log lines that are always kept for the report of a failed
 // run.
 const loggedLines = 2000
+
+// debugLogs reports whether the journal keeps all lines, also those of the debug level. The nodes
+// always write them, so that this choice cannot change a run.
+var debugLogs = os.Getenv("UNDERSTUDY_TEST_LOG") == "debug"
 
 // journal records a run for the report of its failure.
 type journal struct {
@@ -33,7 +38,10 @@ func (j *journal) event(at time.Duration, text string) {
 func (j *journal) log(at time.Duration, source, text string) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if len(j.lines) == 2*loggedLines {
+	if strings.HasPrefix(text, "level=DEBUG") && !debugLogs {
+		return
+	}
+	if len(j.lines) == 2*loggedLines && !debugLogs {
 		j.lines = slices.Delete(j.lines, 0, loggedLines)
 		j.omitted += loggedLines
 	}
@@ -54,6 +62,6 @@ type journalWriter struct {
 }
 
 func (j journalWriter) Write(line []byte) (int, error) {
-	j.world.journal.log(time.Since(j.world.began), j.source, strings.TrimSpace(string(line)))
+	j.world.journal.log(j.world.elapsed(), j.source, strings.TrimSpace(string(line)))
 	return len(line), nil
 }

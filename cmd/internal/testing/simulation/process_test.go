@@ -43,7 +43,7 @@ func startProcess(n *Node) *process {
 		Live:    p.settings,
 		Config:  n.Config,
 		Version: "simulated",
-		Logger:  slog.New(slog.NewTextHandler(p, &slog.HandlerOptions{ReplaceAttr: withoutTime})),
+		Logger:  slog.New(slog.NewTextHandler(p, &slog.HandlerOptions{Level: slog.LevelDebug, ReplaceAttr: withoutTime})),
 		Network: p.host,
 		FS:      n.disk,
 		Gauges:  n.gauges,
@@ -146,7 +146,7 @@ func (p *process) Write(line []byte) (int, error) {
 		return len(line), nil
 	}
 	text := strings.TrimSpace(string(line))
-	p.world.journal.log(time.Since(p.world.began), p.node.Name, text)
+	p.world.journal.log(p.world.elapsed(), p.node.Name, text)
 	if strings.Contains(text, `error="panic: `) { // the node recovers from panics, so only its log shows them
 		p.failf("has panicked: %s", text)
 	}

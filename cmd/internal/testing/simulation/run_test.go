@@ -10,8 +10,9 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/understudy-mq/understudy/internal/replay"
 )
 
 var (
@@ -20,11 +21,11 @@ var (
 	logsFlag  = flag.Bool("logs", false, "print the schedule and the nodes' logs of runs that pass, too")
 )
 
-// spinTimeout is the processor time that one simulated second may take, and stallTimeout the real
-// time.
+// spinTimeout is the processor time that one simulated second may take, and stallSeconds the real
+// time. Real seconds are counted one by one, so that a stop in a debugger counts as one.
 const (
 	spinTimeout  = time.Minute
-	stallTimeout = 5 * time.Minute
+	stallSeconds = 300
 )
 
 // secondsMax is the simulated time that a run may take.
@@ -46,46 +47,46 @@ func Run(t *testing.T, seeds int, scenario func(*World)) {
 	before := processorTime()
 	for i := range uint64(seeds) {
 		seed := *seedFlag + i
-		replay := replayCommand(t, seed, *faultsFlag)
-		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) { simulated += runSeed(t, seed, replay, scenario) })
+		run := runOf(t, seed, *faultsFlag)
+		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) { simulated += runSeed(t, run, scenario) })
 	}
 	used := processorTime() - before
 	t.Logf("%d seeds: %.0f simulated seconds in %.1f CPU seconds, or %.0f per CPU second",
 		seeds, simulated.Seconds(), used.Seconds(), simulated.Seconds()/used.Seconds())
 }
 
-// replayCommand returns the command that runs one seed ten times. faults is the value of -faults.
-func replayCommand(t *testing.T, seed uint64, faults string) string {
-	command := fmt.Sprintf("go test ./cmd/internal/testing/simulation -run '^%s$' -count 10 -seed %d -seeds 1", t.Name(), seed)
+// runOf describes the run of one seed of a test. faults is the value of -faults.
+func runOf(t *testing.T, seed uint64, faults string) replay.Run {
+	flags := fmt.Sprintf("-seed=%d -seeds=1", seed)
 	if faults != "" {
-		command += " -faults " + faults
+		flags += " -faults=" + faults
 	}
 	if *themeFlag != "" {
-		command += " -theme " + *themeFlag
+		flags += " -theme=" + *themeFlag
 	}
 	if *sitesFlag != 0 {
-		command += fmt.Sprint(" -sites ", *sitesFlag)
+		flags += fmt.Sprint(" -sites=", *sitesFlag)
 	}
-	return command
+	return replay.Run{Test: t.Name(), Seed: seed, Flags: flags}
 }
 
 // runSeed runs the simulation with one seed, and returns the simulated time that its scenario took.
-func runSeed(t *testing.T, seed uint64, replay string, scenario func(*World)) (simulated time.Duration) {
-	j := &journal{title: fmt.Sprintf("seed %d; replay it with\n\t%s", seed, replay)}
+func runSeed(t *testing.T, run replay.Run, scenario func(*World)) (simulated time.Duration) {
+	j := &journal{title: fmt.Sprint("seed ", run.Seed)}
 	var seconds atomic.Int64
-	defer watchClock(j, &seconds)()
-	defer emptyPools()
+	defer watchClock(run, j, &seconds)()
+	defer replay.EmptyPools()
 	defer func() {
 		if deadlock := recover(); deadlock != nil && !onlyFailedFilesAreLeft(j) { // synctest.Test panics if goroutines are left
 			t.Errorf("%v:\n\n%s", deadlock, bubbleStacks())
 		}
-		if t.Failed() || *logsFlag {
+		if t.Failed() || *logsFlag || debugLogs {
 			t.Log(j)
 		}
 	}()
-	synctest.Test(t, func(t *testing.T) {
+	run.Do(t, func(t *testing.T) {
 		defer countSeconds(&seconds)()
-		w := newWorld(t, seed, j)
+		w := newWorld(t, run.Seed, j)
 		defer w.close()
 		defer func() { simulated = time.Since(w.began) }()
 		scenario(w)
@@ -101,14 +102,6 @@ func onlyFailedFilesAreLeft(j *journal) bool {
 		strings.Count(stacks, "synctest bubble") == strings.Count(stacks, "diskHealthCheckingFile).startTicker.func1")
 }
 
-// emptyPools drops the content of every sync.Pool, which takes two collections. Pebble pools
-// objects with channels, and the runtime ends a process that uses a channel of an earlier synctest
-// bubble.
-func emptyPools() {
-	runtime.GC()
-	runtime.GC()
-}
-
 // countSeconds counts simulated seconds until stop is called.
 func countSeconds(seconds *atomic.Int64) (stop func()) {
 	return every(time.Second, func() { seconds.Add(1) })
@@ -116,22 +109,24 @@ func countSeconds(seconds *atomic.Int64) (stop func()) {
 
 // watchClock ends the process with a report if simulated time stops or runs out. Call it outside
 // the synctest bubble.
-func watchClock(j *journal, seconds *atomic.Int64) (stop func()) {
-	last, moved := int64(-1), time.Now()
+func watchClock(run replay.Run, j *journal, seconds *atomic.Int64) (stop func()) {
+	last := int64(-1)
+	stalled := 0 // real seconds since simulated time has moved
 	used := processorTime()
-	// A simulated second may take slowSecond on a busy host. One sample of the stacks proves no
+	// A simulated second may take slowSeconds on a busy host. One sample of the stacks proves no
 	// deadlock, because a goroutine leaves its synctest bubble while it helps the garbage collector.
-	const slowSecond, blockedSamples = 5 * time.Second, 5
+	const slowSeconds, blockedSamples = 5, 5
 	blocked := 0
 	return every(time.Second, func() {
 		if now := seconds.Load(); now != last && now < secondsMax {
 			last = now
 			blocked = 0
-			moved = time.Now()
+			stalled = 0
 			used = processorTime()
 			return
 		}
-		if time.Since(moved) < slowSecond {
+		stalled++
+		if stalled < slowSeconds {
 			return
 		}
 		stacks := bubbleStacks()
@@ -144,12 +139,12 @@ func watchClock(j *journal, seconds *atomic.Int64) (stop func()) {
 			cause = "a wait has no timeout"
 		case blocked >= blockedSamples:
 			cause = "a goroutine waits for a mutex whose holder waits too"
-		case processorTime()-used > spinTimeout, time.Since(moved) > stallTimeout:
+		case processorTime()-used > spinTimeout, stalled > stallSeconds:
 			cause = "a goroutine spins, or waits for something outside the simulation"
 		default:
 			return
 		}
-		fmt.Fprintf(os.Stderr, "%v\n\n%s\n\n", j, stacks)
+		fmt.Fprintf(os.Stderr, "%s\n\n%v\n\n%s\n\n", run.Advice(), j, stacks)
 		panic("the run cannot finish: " + cause + "; see DESIGN.md")
 	})
 }

@@ -10,21 +10,18 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"time"
+
+	"github.com/understudy-mq/understudy/internal/replay"
 )
 
 var (
-	forFlag    = flag.Duration("for", 0, "run successive seeds of TestEverything for this long")
-	shrinkFlag = flag.Bool("shrink", false, "reduce the faults of -seed, or with -for those of the first seed that fails")
+	shrinkFlag = flag.Bool("shrink", false, "reduce the faults of -seed to those that its failure needs")
 	faultsFlag = flag.String("faults", "", "run only the faults of TestEverything with these numbers, such as 2,7; or "+noFaults)
 )
 
 const (
-	noFaults = "none"
-	// shrinkTries is the number of runs that must pass before a shortened schedule of faults counts as
-	// not reproducing a failure.
-	shrinkTries = 4
-	stepFormat  = "fault %d: %v"
+	noFaults   = "none"
+	stepFormat = "fault %d: %v"
 )
 
 // stepLine matches the line that announces a numbered fault in a run's printed schedule.
@@ -34,47 +31,25 @@ func stepSelected(number int) bool {
 	return *faultsFlag == "" || slices.Contains(strings.Split(*faultsFlag, ","), strconv.Itoa(number))
 }
 
-// Search runs a scenario with several seeds. With -for it tries new seeds for that long, and with
-// -shrink it minimizes the faults of a failing seed.
+// Search runs a scenario with several seeds. With -shrink it minimizes the faults of a failing
+// seed instead.
 func Search(t *testing.T, seeds int, scenario func(*World)) {
-	switch {
-	case *forFlag > 0:
-		if failed := runFor(t, *forFlag, scenario); *shrinkFlag && len(failed) > 0 {
-			shrink(t, failed[0])
-		}
-	case *shrinkFlag:
+	if *shrinkFlag {
 		shrink(t, *seedFlag)
-	default:
+	} else {
 		Run(t, seeds, scenario)
 	}
 }
 
-// runFor starts seeds until the time is over, and returns those that have failed.
-func runFor(t *testing.T, duration time.Duration, scenario func(*World)) (failed []uint64) {
-	began, before := time.Now(), processorTime()
-	var simulated time.Duration
-	for seed := *seedFlag; time.Since(began) < duration; seed++ {
-		fmt.Printf("seed %d begins\n", seed) // a panic ends the process without a report
-		replay := replayCommand(t, seed, *faultsFlag)
-		if !t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) { simulated += runSeed(t, seed, replay, scenario) }) {
-			failed = append(failed, seed)
-		}
-		fmt.Printf("%v of %v: %d seeds passed, %d failed; %.2f simulated hours, or %.0f per CPU hour\n",
-			time.Since(began).Round(time.Second), duration, int(seed-*seedFlag)+1-len(failed), len(failed),
-			simulated.Hours(), simulated.Hours()/(processorTime()-before).Hours())
-	}
-	if len(failed) > 0 {
-		t.Errorf("these seeds have failed: %v", failed)
-	}
-	return failed
-}
-
 // shrink fails the test with the shortest schedule of faults in which a seed fails, if it fails at
-// all.
+// all. The report that it prints is that of the last run that failed.
 func shrink(t *testing.T, seed uint64) {
+	if !replay.Exact() {
+		t.Fatalf("shrinking needs exact replay: make replay TEST=%s FLAGS='-seed=%d -shrink'", t.Name(), seed)
+	}
 	report, failed := failsInChild(t, seed, *faultsFlag)
 	if !failed {
-		fmt.Printf("seed %d has passed %d times, so there is nothing to shrink\n", seed, shrinkTries)
+		fmt.Printf("seed %d passes, so there is nothing to shrink\n", seed)
 		return
 	}
 	var steps []string
@@ -89,8 +64,7 @@ func shrink(t *testing.T, seed uint64) {
 		}
 		return failed
 	})
-	t.Errorf("%s\nseed %d needs %d of its faults to fail; replay them with\n\t%s",
-		report, seed, len(steps), replayCommand(t, seed, faultList(steps)))
+	t.Errorf("%s\nseed %d needs %d of its faults to fail; %s", report, seed, len(steps), runOf(t, seed, faultList(steps)).Advice())
 }
 
 // fewest removes faults from a failing schedule, in ever smaller portions, until no single one can
@@ -119,12 +93,10 @@ func faultList(steps []string) string {
 	return strings.Join(steps, ",")
 }
 
-// failsInChild runs a schedule of faults up to shrinkTries times in another process, because some
-// failures end the process.
+// failsInChild runs a schedule of faults in another process, because some failures end the process.
 func failsInChild(t *testing.T, seed uint64, faults string) (output string, failed bool) {
-	child := exec.CommandContext(t.Context(), os.Args[0], "-test.run", "^"+t.Name()+"$", "-test.failfast",
-		"-test.count", fmt.Sprint(shrinkTries), "-seed", fmt.Sprint(seed), "-seeds", "1", "-faults", faults,
-		"-theme", *themeFlag, "-sites", fmt.Sprint(*sitesFlag))
+	args := append([]string{"-test.run=^" + t.Name() + "$"}, strings.Fields(runOf(t, seed, faults).Flags)...)
+	child := exec.CommandContext(t.Context(), os.Args[0], args...)
 	text, err := child.CombinedOutput()
 	if child.ProcessState == nil {
 		t.Fatalf("cannot start the test binary again: %v", err)

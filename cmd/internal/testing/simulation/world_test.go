@@ -17,6 +17,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/host/certs"
 	"github.com/understudy-mq/understudy/cmd/internal/host/certs/certstest"
+	"github.com/understudy-mq/understudy/internal/replay"
 	"github.com/understudy-mq/understudy/internal/simnet"
 )
 
@@ -86,8 +87,11 @@ func (w *World) Target() *Site { return cmp.Or(w.target, w.Sites[0]) }
 
 // Eventf adds a line to the schedule that a failure prints.
 func (w *World) Eventf(format string, args ...any) {
-	w.journal.event(time.Since(w.began), fmt.Sprintf(format, args...))
+	w.journal.event(w.elapsed(), fmt.Sprintf(format, args...))
 }
+
+// elapsed returns the time since the run began, also to a caller whose clock drifts.
+func (w *World) elapsed() time.Duration { return replay.TrueNow().Sub(w.began) }
 
 // Errorf fails the run, which continues. Any goroutine may call it.
 func (w *World) Errorf(format string, args ...any) {
