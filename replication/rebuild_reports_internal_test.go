@@ -82,7 +82,7 @@ func retire(t *testing.T) (g *Group, late []event) {
 	}})
 	g.apply.step()
 	if g.err != nil || g.rebuilding || !g.remote() || g.me.incarnation != 7 {
-		t.Fatalf("after the retirement: error %v, rebuilding %v, remote %v, incarnation %d", g.err, g.rebuilding, g.remote(), g.me.incarnation)
+		t.Fatalf("afterwards: error %v, rebuilding %v, remote %v, incarnation %d", g.err, g.rebuilding, g.remote(), g.me.incarnation)
 	}
 	late, _ = g.in.take(nil)
 	return g, late
