@@ -122,6 +122,8 @@ type Conn struct {
 	received atomic.Uint64
 	sent     atomic.Uint64
 
+	closedFor atomic.Pointer[session.Error] // the broker's first reason to close the connection, for the log
+
 	unwatch func()         // stops watching Options.Flow
 	waits   sync.WaitGroup // goroutines started by Await
 	called  chan struct{}  // wakes the reader while it is not reading; capacity 1
@@ -193,6 +195,10 @@ func (c *Conn) leave(err error) {
 		c.contained(f)
 	}
 	c.contained(func() { c.reportConnection(Watcher.Closed) })
+	if why := c.closedFor.Load(); why != nil {
+		c.log.Debug("connection closed by the broker", "reason", why.Text)
+		return
+	}
 	c.log.Debug("connection closed", "error", err)
 }
 
@@ -245,6 +251,7 @@ func (c *Conn) Events(events []session.Event) {
 // Closed sends the client a close frame with the broker's error. It never blocks.
 func (c *Conn) Closed(e *session.Error) {
 	defer c.contain()
+	c.closedFor.CompareAndSwap(nil, e)
 	c.status.Closing.Store(true)
 	c.out.Notify(c.protocol.Close(e))
 	c.expire()
@@ -260,10 +267,11 @@ func (c *Conn) Close(text string) { c.CloseWith(session.Error{Text: text}) }
 
 // CloseWith is Close for a reason that has more than a text. It sets the code.
 func (c *Conn) CloseWith(why session.Error) {
+	why.Code = core.CodeConnectionForced
 	if c.Session() == nil {
+		c.closedFor.CompareAndSwap(nil, &why)
 		c.end()
 		return
 	}
-	why.Code = core.CodeConnectionForced
 	c.Closed(&why)
 }
