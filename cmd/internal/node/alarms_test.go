@@ -13,6 +13,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/host/alarm"
+	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
 	"github.com/understudy-mq/understudy/core"
 )
 
@@ -20,7 +21,7 @@ import (
 type gauge struct{ now atomic.Pointer[alarm.Reading] }
 
 var (
-	well      = alarm.Reading{MemoryUsed: 1 << 30, MemoryTotal: 16 << 30, DiskFree: 500 << 30, DiskTotal: 1 << 40}
+	well      = nodetest.Healthy
 	lowOnDisk = alarm.Reading{MemoryUsed: 1 << 30, MemoryTotal: 16 << 30, DiskFree: 1 << 20, DiskTotal: 1 << 40}
 	lowOnBoth = alarm.Reading{MemoryUsed: 15 << 30, MemoryTotal: 16 << 30, DiskFree: 1 << 20, DiskTotal: 1 << 40}
 )
@@ -34,12 +35,7 @@ func startGauged(t *testing.T, c config.Config) (*Node, *gauge) {
 	g.now.Store(&well)
 	o := options(t, c)
 	o.Gauges = func() alarm.Reading { return *g.now.Load() }
-	n, err := Start(context.Background(), o)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { stop(t, n) })
-	return n, g
+	return startWith(t, o), g
 }
 
 func blocked(n *Node) string {

@@ -2,6 +2,7 @@ package node
 
 import (
 	"fmt"
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -49,8 +50,9 @@ func TestLogsAuditAndMetricsHaveNoSecretsOrControlCharacters(t *testing.T) {
 	log, err := os.Create(filepath.Join(t.TempDir(), "log"))
 	succeed(t, err)
 	t.Cleanup(func() { _ = log.Close() })
-	o.Logger, err = telemetry.NewLogger(log, "debug", "json")
+	toFile, err := telemetry.NewLogger(log, "debug", "json")
 	succeed(t, err)
+	o.Logger = slog.New(slog.NewMultiHandler(o.Logger.Handler(), toFile.Handler()))
 	n := startWith(t, o)
 	nodetest.Ready(t, n)
 	nodetest.Call(t, n, "PUT", "/api/users/weak", `{"password":"planted1","tags":"management"}`, 201)

@@ -15,12 +15,11 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
-	"github.com/understudy-mq/understudy/cmd/loopback"
 )
 
 func TestANodeWaitsForTheClusterThatItIsToJoin(t *testing.T) {
 	simulate(t, func(t *testing.T) {
-		addresses := loopback.Addresses(t, 2)
+		addresses := nodetest.Addresses(t, 2)
 		c := settings(t, 2)
 		c.Admin, c.Join = addresses[0], "http://"+addresses[1]
 		joined := make(chan *Node)
@@ -92,7 +91,7 @@ func TestWhatMayPassIsWaitedForAndARefusalEndsTheJoinAtOnce(t *testing.T) {
 		{200, `{"id":"x","groups":4097}`, "4097 data groups"},
 	} {
 		j := joiningFake(t, func(int64) (int, string) { return c.status, c.body })
-		j.cfg.Join += "," + "http://" + loopback.Addresses(t, 1)[0] // an unreachable URL, which alone would be retried
+		j.cfg.Join += "," + "http://" + nodetest.Addresses(t, 1)[0] // an unreachable URL, which alone would be retried
 		_, err := j.run(t.Context())
 		wantError(t, err, "cannot join the cluster:", c.want, "connection refused")
 	}

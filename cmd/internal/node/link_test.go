@@ -19,7 +19,6 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/host/certs/certstest"
 	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
-	"github.com/understudy-mq/understudy/cmd/loopback"
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
@@ -31,7 +30,7 @@ func pair(t *testing.T) (source, standby config.Config) {
 		t.Fatal(err)
 	}
 	source, standby = settings(t, 1), settings(t, 1)
-	source.Link = loopback.Addresses(t, 1)[0]
+	source.Link = nodetest.Addresses(t, 1)[0]
 	source.LinkServeTokenFile, source.LinkFenceTokenFile = token, token
 	standby.Data = filepath.Join(t.TempDir(), "standby")
 	standby.LinkSource = source.Link

@@ -51,7 +51,7 @@ func (l *lines) said(t *testing.T, level slog.Level) (messages []string) {
 func startLogged(t *testing.T, c config.Config, to *lines) *Node {
 	t.Helper()
 	o := options(t, c)
-	o.Logger = slog.New(slog.NewJSONHandler(to, nil))
+	o.Logger = slog.New(slog.NewMultiHandler(o.Logger.Handler(), slog.NewJSONHandler(to, nil)))
 	return startWith(t, o)
 }
 

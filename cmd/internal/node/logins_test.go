@@ -6,7 +6,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
-	"github.com/understudy-mq/understudy/cmd/loopback"
+	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
 )
 
 func TestANodeThatHearsNoChangesOfUsersServesNobody(t *testing.T) {
@@ -35,7 +35,7 @@ func TestANodeThatHearsNoChangesOfUsersServesNobody(t *testing.T) {
 // Only the first of three voters runs, so the cluster has no quorum and no users yet.
 func TestANodeThatKnowsNoUsersYetSaysSo(t *testing.T) {
 	simulate(t, func(t *testing.T) {
-		addresses := loopback.Addresses(t, 3)
+		addresses := nodetest.Addresses(t, 3)
 		c := settings(t, 1)
 		c.Peer = addresses[0]
 		c.Cluster = "1=" + addresses[0] + ",2=" + addresses[1] + ",3=" + addresses[2]

@@ -12,7 +12,6 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/host/alarm"
 	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
-	"github.com/understudy-mq/understudy/cmd/loopback"
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
@@ -54,7 +53,7 @@ func TestTheOnlyVoterRecordsThePeerAddressThatItIsStartedWith(t *testing.T) {
 		n := start(t, c)
 		ready(t, n)
 		stop(t, n)
-		c.Peer = loopback.Addresses(t, 1)[0]
+		c.Peer = nodetest.Addresses(t, 1)[0]
 		n = start(t, c)
 		for _, g := range n.groups.All() {
 			eventually(t, "the address is recorded", func() bool { return n.groups.Status(g).Addresses[c.NodeID] == c.Peer })

@@ -41,6 +41,7 @@ import (
 	"github.com/understudy-mq/understudy/internal/limits"
 	"github.com/understudy-mq/understudy/internal/platform"
 	"github.com/understudy-mq/understudy/internal/task"
+	"github.com/understudy-mq/understudy/replication"
 	"github.com/understudy-mq/understudy/session"
 	"github.com/understudy-mq/understudy/session/gate"
 )
@@ -95,7 +96,10 @@ type Options struct {
 	Export      rejoin.Export
 	repickAfter time.Duration // set by tests: rejoin.Options.RepickAfter
 
-	BeforeCommand func(rest []byte) // set by tests, to make a group panic or stall
+	BeforeCommand func(rest []byte)          // set by tests, to make a group panic or stall
+	TuneStore     func(*store.Options)       // set by tests, to change sizes that have no setting
+	TuneRaft      func(*replication.Options) // set by tests, to change sizes and times that have no setting
+	QuickHash     bool                       // set by tests: the first user's password gets a hash that is cheap to check
 }
 
 // host returns the machine on which the node runs.

@@ -5,7 +5,6 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"log/slog"
 	"math"
 	"net"
 	"net/http"
@@ -16,19 +15,23 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
-	"github.com/understudy-mq/understudy/cmd/internal/host/alarm"
 	"github.com/understudy-mq/understudy/cmd/internal/host/certs/certstest"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
-	"github.com/understudy-mq/understudy/cmd/loopback"
 )
 
+// options is launch.Options, which these tests cannot import.
 func options(t *testing.T, c config.Config) Options {
+	p := nodetest.NewProcess(t, c)
 	return Options{
-		Config: c, Version: "test", Logger: slog.New(slog.DiscardHandler),
-		Network: nodetest.Host().Network, FS: nodetest.Host().FS,
-		Fatal:  func(err error) { t.Errorf("node %d: fatal: %v", c.NodeID, err) },
-		Gauges: func() alarm.Reading { return well }, // independent of the host's real memory and disk
+		Config:    c,
+		Version:   "test",
+		Logger:    p.Logger,
+		Network:   p.Network,
+		FS:        p.FS,
+		Fatal:     p.Fatal,
+		Gauges:    p.Gauges,
+		QuickHash: true,
 	}
 }
 
@@ -40,16 +43,7 @@ func start(t *testing.T, c config.Config) *Node {
 // startWith starts a node that is stopped when the test ends, if it was not before.
 func startWith(t *testing.T, o Options) *Node {
 	t.Helper()
-	n, err := Start(context.Background(), o)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if !n.draining.Load() {
-			stop(t, n)
-		}
-	})
-	return n
+	return nodetest.Start(t, Start, o)
 }
 
 func TestANodeAloneServesAndKeepsWhatItConfirmedOverARestart(t *testing.T) {
@@ -155,7 +149,7 @@ func TestAPortInUseStopsTheStartAndGivesTheFolderBack(t *testing.T) {
 func TestANodeThatIsStillFormingIsNotReady(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		c := settings(t, 1)
-		c.Cluster = fmt.Sprintf("1=%s,2=%s", c.Peer, loopback.Addresses(t, 1)[0]) // node 2 never comes: no majority
+		c.Cluster = fmt.Sprintf("1=%s,2=%s", c.Peer, nodetest.Addresses(t, 1)[0]) // node 2 never comes: no majority
 		n := start(t, c)
 		status, body := ask(t, n, "/health/ready")
 		if status != http.StatusServiceUnavailable || !strings.Contains(body, "no quorum") {

@@ -45,7 +45,7 @@ func (n *Node) openStore() error {
 	if err != nil {
 		return err
 	}
-	n.store, err = store.Open(n.dir.FS(), n.dir.Path(datadir.StoreDir), store.Options{
+	o := store.Options{
 		Logger:   n.log,
 		Fatal:    n.o.Fatal,
 		FilesMax: n.shares.Store,
@@ -55,7 +55,11 @@ func (n *Node) openStore() error {
 		Wanted:   n.streams.woken.Wake,
 		Streams:  n.dir.Path(datadir.StreamsDir),
 		Metrics:  store.Metrics{Checkpoint: n.metrics.Checkpoint, Evacuated: n.metrics.Evacuated},
-	})
+	}
+	if n.o.TuneStore != nil {
+		n.o.TuneStore(&o)
+	}
+	n.store, err = store.Open(n.dir.FS(), n.dir.Path(datadir.StoreDir), o)
 	if err != nil {
 		return err
 	}

@@ -7,13 +7,13 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
-	"github.com/understudy-mq/understudy/cmd/loopback"
+	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
 )
 
 func TestNodesWithTheSameSettingsFoundJoinAndSucceedEachOther(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		all := []config.Config{settings(t, 1), settings(t, 2), settings(t, 3)}
-		all[0].Admin = loopback.Addresses(t, 1)[0]
+		all[0].Admin = nodetest.Addresses(t, 1)[0]
 		var nodes []*Node
 		for i := range all {
 			all[i].Cluster, all[i].Join = "1="+all[0].Peer+",2="+all[1].Peer, "http://"+all[0].Admin

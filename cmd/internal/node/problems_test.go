@@ -13,7 +13,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/health"
-	"github.com/understudy-mq/understudy/cmd/loopback"
+	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
@@ -60,7 +60,7 @@ var provocations = map[string]func(t *testing.T) *Node{
 	api.ProblemBridge: func(t *testing.T) *Node {
 		n := serving(t, settings(t, 1))
 		administer(t, n, "PUT", "/api/parameters/shovel/%2F/s",
-			`{"value":{"src-uri":"amqp://","src-queue":"q","dest-uri":"amqp://`+loopback.Addresses(t, 1)[0]+`","dest-queue":"q"}}`)
+			`{"value":{"src-uri":"amqp://","src-queue":"q","dest-uri":"amqp://`+nodetest.Addresses(t, 1)[0]+`","dest-queue":"q"}}`)
 		return n
 	},
 	api.ProblemVersions: func(t *testing.T) *Node {
@@ -89,12 +89,12 @@ var provocations = map[string]func(t *testing.T) *Node{
 		c := settings(t, 2)
 		c.Join = "http://" + address(serving(t, settings(t, 1)), protocolHTTP)
 		stop(t, serving(t, c))
-		c.Peer = loopback.Addresses(t, 1)[0]
+		c.Peer = nodetest.Addresses(t, 1)[0]
 		return start(t, c)
 	},
 	api.ProblemLoginBackend: func(t *testing.T) *Node {
 		n := serving(t, settings(t, 1))
-		rules := `{"resource_server_id":"rabbitmq","issuer":"http://` + loopback.Addresses(t, 1)[0] + `"}`
+		rules := `{"resource_server_id":"rabbitmq","issuer":"http://` + nodetest.Addresses(t, 1)[0] + `"}`
 		eventually(t, "the rules are set", func() bool {
 			return n.management.SetGlobalParameter(t.Context(), "guest", "oauth2", []byte(rules)) == nil
 		})

@@ -31,7 +31,7 @@ func (n *Node) startRaft(listen string) error {
 	}
 	n.mover.Load()
 	n.onClose(n.stopWork) // after the groups have stopped, which ends the tasks' requests to them
-	_, err = replication.Start(replication.Options{
+	o := replication.Options{
 		Opened:  n.groups.Attach,
 		NodeID:  n.cfg.NodeID,
 		Dir:     n.dir.Path(datadir.LogDir),
@@ -67,7 +67,11 @@ func (n *Node) startRaft(listen string) error {
 		TickOrigin: n.runner.Origin(),
 		Summary:    n.groups.Summarize,
 		Answer:     n.groups.Peers().Answer,
-	})
+	}
+	if n.o.TuneRaft != nil {
+		n.o.TuneRaft(&o)
+	}
+	_, err = replication.Start(o)
 	if at := (*net.OpError)(nil); errors.As(err, &at) && at.Op == "listen" {
 		return occupied("peer", at)
 	}

@@ -17,7 +17,6 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
-	"github.com/understudy-mq/understudy/cmd/loopback"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/link"
 	"github.com/understudy-mq/understudy/replication"
@@ -25,7 +24,7 @@ import (
 
 // site returns the settings of a cluster whose nodes serve replication, and their link addresses.
 func site(t *testing.T, nodes int, token string) ([]config.Config, []string) {
-	list, links := nodetest.Together(t, nodes), loopback.Addresses(t, nodes)
+	list, links := nodetest.Together(t, nodes), nodetest.Addresses(t, nodes)
 	for i := range list {
 		list[i].Groups, list[i].Link, list[i].LinkFenceTokenFile = 1, links[i], token
 	}

@@ -16,7 +16,6 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/site/standby"
 	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
-	"github.com/understudy-mq/understudy/cmd/loopback"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/link"
 	"github.com/understudy-mq/understudy/link/wire"
@@ -25,7 +24,7 @@ import (
 // both returns the settings of two clusters, each of which can be the other's primary.
 func both(t *testing.T) (a, b config.Config) {
 	a, b = pair(t)
-	b.Link = loopback.Addresses(t, 1)[0]
+	b.Link = nodetest.Addresses(t, 1)[0]
 	b.LinkServeTokenFile, b.LinkFenceTokenFile = a.LinkServeTokenFile, a.LinkServeTokenFile
 	return a, b
 }
@@ -283,7 +282,7 @@ func TestARewindThatBreaksOffLeavesWhatWasAndIsTakenUpAnew(t *testing.T) {
 		}
 		// The first start after a rewind may be interrupted too, and must not load the same state twice.
 		c := back(a, b)
-		c.LinkSource = loopback.Addresses(t, 1)[0] // unreachable: the start must not need the primary
+		c.LinkSource = nodetest.Addresses(t, 1)[0] // unreachable: the start must not need the primary
 		standby := start(t, c)
 		eventually(t, "the groups stand on it", func() bool {
 			at, _ := local(standby, 1).State.Applied()

@@ -11,6 +11,8 @@ import (
 
 	amqp10 "github.com/Azure/go-amqp"
 	amqp "github.com/rabbitmq/amqp091-go"
+
+	"github.com/understudy-mq/understudy/cmd/internal/node"
 )
 
 // operation is a client request in a form that can be sent through every protocol and API.
@@ -53,7 +55,7 @@ func toJSON(t *testing.T, v any) string {
 	return string(text)
 }
 
-func over091(t *testing.T, n *running, user, password, vhost string) entrance {
+func over091(t *testing.T, n *node.Node, user, password, vhost string) entrance {
 	t.Helper()
 	return overConnection(t, must(amqp.Dial(fmt.Sprintf("amqp://%s:%s@%s/%s", user, password, address(n, "amqp"), vhost)))(t))
 }
@@ -122,12 +124,12 @@ func must[T any](value T, err error) func(*testing.T) T {
 	}
 }
 
-func over10(t *testing.T, n *running, user, password, vhost string) entrance {
+func over10(t *testing.T, n *node.Node, user, password, vhost string) entrance {
 	t.Helper()
 	return dial10(t, n, user, password, vhost).do
 }
 
-func dial10(t *testing.T, n *running, user, password, vhost string) *client10 {
+func dial10(t *testing.T, n *node.Node, user, password, vhost string) *client10 {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	t.Cleanup(cancel)
@@ -220,7 +222,7 @@ func (c *client10) ask(method, path string, o operation) string {
 
 // overHTTP performs operations through the admin API. If inspect is set, it uses /route and
 // /messages instead of /publish and /get.
-func overHTTP(t *testing.T, n *running, who, vhost string, inspect bool) entrance {
+func overHTTP(t *testing.T, n *node.Node, who, vhost string, inspect bool) entrance {
 	return overAPI(t, vhost, inspect, func(method, path, body string) (int, string) { return request(t, n, who, method, path, body) })
 }
 
@@ -242,7 +244,7 @@ func (c *client10) response() (status int, body string) {
 }
 
 // overAPI10 uses the admin API through /management.
-func overAPI10(t *testing.T, n *running, user, password, vhost string) entrance {
+func overAPI10(t *testing.T, n *node.Node, user, password, vhost string) entrance {
 	c := dial10(t, n, user, password, vhost)
 	return overAPI(t, vhost, false, func(method, path, body string) (int, string) {
 		return c.api(method, path, &amqp10.Message{Value: body})
@@ -276,7 +278,7 @@ func overAPI(t *testing.T, vhost string, inspect bool, send func(method, path, b
 
 // overDefinitions performs operations by importing definitions as guest. It can only declare queues
 // and exchanges, and bind them.
-func overDefinitions(t *testing.T, n *running, vhost string) entrance {
+func overDefinitions(t *testing.T, n *node.Node, vhost string) entrance {
 	return func(o operation) string {
 		list := map[string]string{"queue": "queues", "exchange": "exchanges", "bind": "bindings"}[o.verb]
 		entry := map[string]any{

@@ -7,10 +7,11 @@ import (
 	"testing"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/node"
 	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
 )
 
-func historyAt(t *testing.T, n *running) (h api.History) {
+func historyAt(t *testing.T, n *node.Node) (h api.History) {
 	t.Helper()
 	_, text := ask(t, n, "/api/history")
 	if err := json.Unmarshal([]byte(text), &h); err != nil {
@@ -22,7 +23,7 @@ func historyAt(t *testing.T, n *running) (h api.History) {
 func TestTheClusterHistoryOutlivesTheNodeThatHadTheClients(t *testing.T) {
 	t.Parallel()
 	configs := nodetest.Together(t, 3)
-	var nodes []*running
+	var nodes []*node.Node
 	for _, c := range configs {
 		nodes = append(nodes, start(t, c))
 	}

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/node"
 	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
 )
 
@@ -49,7 +50,7 @@ func newChangingDirectory(t *testing.T) *changingDirectory {
 
 // loginAtDirectory logs in as an LDAP user, and tries again because a busy host may exceed the LDAP
 // timeout of 2 seconds.
-func loginAtDirectory(t *testing.T, n *running, user string) *page {
+func loginAtDirectory(t *testing.T, n *node.Node, user string) *page {
 	t.Helper()
 	p := &page{}
 	eventually(t, "the login of "+user, func() bool {
@@ -61,7 +62,7 @@ func loginAtDirectory(t *testing.T, n *running, user string) *page {
 
 func TestALoginLastsOnlyWhileTheDirectoryAcceptsItsPassword(t *testing.T) {
 	d := newChangingDirectory(t)
-	var nodes []*running
+	var nodes []*node.Node
 	for _, c := range nodetest.Together(t, 2) {
 		c.LDAPServers = d.url
 		nodes = append(nodes, start(t, c))

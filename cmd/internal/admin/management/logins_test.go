@@ -10,13 +10,14 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
+	"github.com/understudy-mq/understudy/cmd/internal/node"
 	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
 )
 
 // page calls a node as the web page does, with the cookie that it was given last.
 type page struct{ cookie string }
 
-func (p *page) call(t *testing.T, n *running, method, path, body string) (status int, text string) {
+func (p *page) call(t *testing.T, n *node.Node, method, path, body string) (status int, text string) {
 	t.Helper()
 	r, err := http.NewRequestWithContext(t.Context(), method, "http://"+address(n, "http")+path, strings.NewReader(body))
 	if err != nil {
@@ -40,7 +41,7 @@ func (p *page) call(t *testing.T, n *running, method, path, body string) (status
 	return answer.StatusCode, string(b)
 }
 
-func (p *page) login(t *testing.T, n *running, user, password string) {
+func (p *page) login(t *testing.T, n *node.Node, user, password string) {
 	t.Helper()
 	if status, text := p.call(t, n, "POST", "/api/login", `{"username":"`+user+`","password":"`+password+`"}`); status != 200 {
 		t.Fatalf("login of %s: %d %s", user, status, text)
@@ -48,7 +49,7 @@ func (p *page) login(t *testing.T, n *running, user, password string) {
 }
 
 // in reports whether a node accepts the page's login cookie.
-func (p *page) in(t *testing.T, n *running) bool {
+func (p *page) in(t *testing.T, n *node.Node) bool {
 	t.Helper()
 	status, text := p.call(t, n, "GET", "/api/whoami", "")
 	if status != 200 && status != 401 {
@@ -58,7 +59,7 @@ func (p *page) in(t *testing.T, n *running) bool {
 }
 
 func TestEveryNodeTakesALoginAndOneThatStartsAgainToo(t *testing.T) {
-	var nodes []*running
+	var nodes []*node.Node
 	together := nodetest.Together(t, 3)
 	for _, c := range together {
 		nodes = append(nodes, start(t, c))
@@ -81,7 +82,7 @@ func TestEveryNodeTakesALoginAndOneThatStartsAgainToo(t *testing.T) {
 	if status, _ := p.call(t, again, "DELETE", "/api/login", ""); status != 204 {
 		t.Errorf("logout: %d", status)
 	}
-	for _, n := range []*running{nodes[1], nodes[2], again} {
+	for _, n := range []*node.Node{nodes[1], nodes[2], again} {
 		if p.in(t, n) || !other.in(t, n) {
 			t.Error("a logout ends one login, on all nodes")
 		}

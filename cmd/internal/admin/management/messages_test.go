@@ -6,6 +6,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"github.com/understudy-mq/understudy/cmd/internal/node"
 	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
 )
 
@@ -76,7 +77,7 @@ func TestABigMessageIsPublishedOverTheAPIAsItIs(t *testing.T) {
 
 func TestEveryNodeListsAndClosesTheClientsOfAll(t *testing.T) {
 	t.Parallel()
-	var nodes []*running
+	var nodes []*node.Node
 	for _, c := range nodetest.Together(t, 3) {
 		nodes = append(nodes, start(t, c))
 	}

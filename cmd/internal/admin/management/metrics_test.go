@@ -6,10 +6,12 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+
+	"github.com/understudy-mq/understudy/cmd/internal/node"
 )
 
 // scrape gets a path from the metrics port, without credentials.
-func scrape(t *testing.T, n *running, path string) string {
+func scrape(t *testing.T, n *node.Node, path string) string {
 	t.Helper()
 	a, err := http.Get("http://" + address(n, "http/prometheus") + path)
 	if err != nil {

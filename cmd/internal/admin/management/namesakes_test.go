@@ -22,6 +22,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/access/identity"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
+	"github.com/understudy-mq/understudy/cmd/internal/node"
 	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
 	"github.com/understudy-mq/understudy/session/auth"
 )
@@ -41,7 +42,7 @@ func (u namesake) owner() string {
 	return u.principal
 }
 
-func (u namesake) dial(t *testing.T, n *running, session string) (*amqp.Connection, error) {
+func (u namesake) dial(t *testing.T, n *node.Node, session string) (*amqp.Connection, error) {
 	config := amqp.Config{SASL: []amqp.Authentication{&amqp.PlainAuth{Username: u.name, Password: u.password}}, Vhost: "/"}
 	if session != "" {
 		config.Properties = amqp.Table{"x-session-id": session}
@@ -53,7 +54,7 @@ func (u namesake) dial(t *testing.T, n *running, session string) (*amqp.Connecti
 	return c, err
 }
 
-func getAs[T any](t *testing.T, n *running, login, path string) (value T) {
+func getAs[T any](t *testing.T, n *node.Node, login, path string) (value T) {
 	t.Helper()
 	if status, text := request(t, n, login, "GET", path, ""); status != 200 || json.Unmarshal([]byte(text), &value) != nil {
 		t.Fatalf("GET %s: %d %s", path, status, text)
@@ -63,7 +64,7 @@ func getAs[T any](t *testing.T, n *running, login, path string) (value T) {
 
 // namesakesOf creates a local user and returns it, followed by three token users of the same name:
 // two subjects of one provider, and the first subject at another provider.
-func namesakesOf(t *testing.T, n *running, name, tag string) []namesake {
+func namesakesOf(t *testing.T, n *node.Node, name, tag string) []namesake {
 	t.Helper()
 	const key = "a key of the tests, with more than 32 bytes"
 	const provider = `"%s":{"issuer":"https://%[1]s.invalid","signing_keys":{"default":{"kty":"MAC","value":"` + key + `%[1]s"}}}`
@@ -164,7 +165,7 @@ func wantRefusal(t *testing.T, err error, reason string) {
 }
 
 // seesOnlyItsOwn checks the listings of a user with one connection, channel and session.
-func seesOnlyItsOwn(t *testing.T, n *running, u, other namesake) {
+func seesOnlyItsOwn(t *testing.T, n *node.Node, u, other namesake) {
 	t.Helper()
 	type row struct{ Name, Owner string }
 	for _, path := range []string{"/api/connections", "/api/connections/username/app", "/api/channels", "/api/sessions"} {
@@ -185,7 +186,7 @@ func seesOnlyItsOwn(t *testing.T, n *running, u, other namesake) {
 
 // hasItsOwnCounts checks that a user's limits count only that user. The user has one connection and
 // one channel at n, and uses up the rest at the node far.
-func hasItsOwnCounts(t *testing.T, n, far *running, u namesake) {
+func hasItsOwnCounts(t *testing.T, n, far *node.Node, u namesake) {
 	t.Helper()
 	var second *amqp.Connection
 	eventually(t, "a second connection of "+u.principal+" is admitted", func() bool {

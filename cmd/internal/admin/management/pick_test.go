@@ -13,10 +13,11 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/admin/management"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/node"
 )
 
 // queuesOf lists queues with a query string, and returns their names.
-func queuesOf(t *testing.T, n *running, query string) []string {
+func queuesOf(t *testing.T, n *node.Node, query string) []string {
 	t.Helper()
 	status, text := ask(t, n, "/api/queues?columns=name&"+query)
 	var rows []api.QueueBasics

@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"flag"
 	"fmt"
-	"log/slog"
 	"math"
 	"math/rand/v2"
 	"os"
@@ -19,7 +18,8 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/node"
 	"github.com/understudy-mq/understudy/cmd/internal/site/backup"
-	"github.com/understudy-mq/understudy/cmd/loopback"
+	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
+	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest/launch"
 )
 
 var roundTripSeed = flag.Uint64("round-trip-seed", 1, "seed of the operations before the export and the backup")
@@ -62,7 +62,7 @@ func randomOperation(r *rand.Rand, entrance string) operation {
 
 // stateOf returns the export, and the listing of bindings, whose properties keys hash the
 // arguments.
-func stateOf(t *testing.T, n *running) (export string, bindings map[string]bool) {
+func stateOf(t *testing.T, n *node.Node) (export string, bindings map[string]bool) {
 	t.Helper()
 	_, export = ask(t, n, "/api/definitions")
 	_, text := ask(t, n, "/api/bindings/v")
@@ -77,7 +77,7 @@ func stateOf(t *testing.T, n *running) (export string, bindings map[string]bool)
 	return export, bindings
 }
 
-func wantSameState(t *testing.T, how string, from, to *running) {
+func wantSameState(t *testing.T, how string, from, to *node.Node) {
 	t.Helper()
 	want, wantBindings := stateOf(t, from)
 	got, gotBindings := stateOf(t, to)
@@ -96,22 +96,21 @@ func wantSameState(t *testing.T, how string, from, to *running) {
 	}
 }
 
-func restoredFrom(t *testing.T, c config.Config) *running {
+func restoredFrom(t *testing.T, c config.Config) *node.Node {
 	t.Helper()
-	quiet := slog.New(slog.DiscardHandler)
 	place := must(backup.Open(t.Context(), t.TempDir()))(t)
 	must(backup.Run(t.Context(), backup.RunOptions{
 		Sources:   []string{c.Link},
 		TokenFile: c.LinkServeTokenFile,
 		To:        place,
 		Version:   "test",
-		Logger:    quiet,
+		Logger:    nodetest.Logger(t, "backup"),
 	}))(t)
 	past, _, err := backup.Choose(must(backup.List(t.Context(), place))(t), "", time.Time{}, func(int64, int64) {})
 	if err != nil {
 		t.Fatal(err)
 	}
-	o := node.Options{Config: settings(t, 1), Version: "test", Logger: quiet, Fatal: func(err error) { t.Error(err) }}
+	o := launch.Options(t, settings(t, 1))
 	must(node.Restore(t.Context(), node.RestoreOptions{Options: o, Past: past}))(t)
 	n := start(t, o.Config)
 	ready(t, n)
@@ -122,7 +121,7 @@ func TestEverythingAcceptedSurvivesExportAndBackup(t *testing.T) {
 	t.Parallel()
 	t.Logf("-round-trip-seed %d", *roundTripSeed)
 	c := settings(t, 1)
-	c.Link, c.LinkServeTokenFile = loopback.Addresses(t, 1)[0], filepath.Join(t.TempDir(), "token")
+	c.Link, c.LinkServeTokenFile = nodetest.Addresses(t, 1)[0], filepath.Join(t.TempDir(), "token")
 	if err := os.WriteFile(c.LinkServeTokenFile, []byte(strings.Repeat("t", 40)), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -212,7 +211,7 @@ func TestAnImportLeavesABridgeItsOwner(t *testing.T) {
 		{"POST", "/api/definitions", withoutOwner, 204, ""},
 	})
 	adminCall(t, empty, "POST", "/api/definitions", export, 204)
-	for _, n := range []*running{n, empty} {
+	for _, n := range []*node.Node{n, empty} {
 		talk(t, n, []exchange{{"GET", "/api/definitions", "", 200, `"owner":"maker"`}})
 		eventually(t, "the shovel is refused", func() bool {
 			_, text := ask(t, n, "/api/shovels")

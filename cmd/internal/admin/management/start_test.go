@@ -1,8 +1,6 @@
 package management_test
 
 import (
-	"context"
-	"log/slog"
 	"slices"
 	"testing"
 
@@ -11,6 +9,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/host/alarm"
 	"github.com/understudy-mq/understudy/cmd/internal/node"
 	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
+	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest/launch"
 )
 
 // Short aliases for the helpers of package nodetest.
@@ -20,7 +19,7 @@ type exchange = nodetest.Exchange
 
 var (
 	settings, address, eventually = nodetest.Settings, nodetest.Address, nodetest.Eventually
-	stop                          = nodetest.Stop[*running]
+	start, stop                   = launch.Node, nodetest.Stop[*node.Node]
 	ask, request, talk, talkAs    = nodetest.Ask, nodetest.Request, nodetest.Talk, nodetest.TalkAs
 	adminCall, newUser, permit    = nodetest.Call, nodetest.NewUser, nodetest.Permit
 	vhostPath, vhostOf, urlPath   = nodetest.VhostPath, nodetest.VhostOf, nodetest.URLPath
@@ -30,21 +29,9 @@ var (
 	wantClosed, wantReply         = nodetest.WantClosed, nodetest.WantReply
 )
 
-// running is a node that knows whether it was stopped.
-type running struct {
-	*node.Node
-	stopped bool
-}
-
-// Stop implements nodetest.Node.
-func (r *running) Stop(ctx context.Context) error {
-	r.stopped = true
-	return r.Node.Stop(ctx)
-}
-
 // ready waits until the nodes serve clients, and each gets answers from the others of its cluster.
 // A node is ready with a quorum, which may be before it has connected to every peer.
-func ready(t *testing.T, nodes ...*running) {
+func ready(t *testing.T, nodes ...*node.Node) {
 	t.Helper()
 	nodetest.Ready(t, nodes...)
 	for _, n := range nodes {
@@ -60,28 +47,10 @@ func ready(t *testing.T, nodes ...*running) {
 	}
 }
 
-// start starts a node that is stopped when the test ends, if it was not before.
-func start(t *testing.T, c config.Config) *running {
-	t.Helper()
-	return startOn(t, c, alarm.Reading{MemoryTotal: 16 << 30, DiskFree: 500 << 30, DiskTotal: 1 << 40})
-}
-
 // startOn starts a node whose memory and disk gauges return the given reading.
-func startOn(t *testing.T, c config.Config, machine alarm.Reading) *running {
+func startOn(t *testing.T, c config.Config, machine alarm.Reading) *node.Node {
 	t.Helper()
-	n, err := node.Start(context.Background(), node.Options{
-		Config: c, Version: "test", Logger: slog.New(slog.DiscardHandler), FS: nodetest.Host().FS,
-		Fatal:  func(err error) { t.Errorf("node %d: fatal: %v", c.NodeID, err) },
-		Gauges: func() alarm.Reading { return machine },
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	r := &running{Node: n}
-	t.Cleanup(func() {
-		if !r.stopped {
-			stop(t, r)
-		}
-	})
-	return r
+	o := launch.Options(t, c)
+	o.Gauges = func() alarm.Reading { return machine }
+	return nodetest.Start(t, node.Start, o)
 }

@@ -11,6 +11,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
+	"github.com/understudy-mq/understudy/cmd/internal/node"
 )
 
 func TestAUsersConnectionsAreCountedAndClosedAtOnce(t *testing.T) {
@@ -120,10 +121,10 @@ func TestAnImportedHashLogsInAndBadOnesAreRefused(t *testing.T) {
 }
 
 // revocations are the ways to revoke a consumer's access to its queue.
-var revocations = map[string]func(*testing.T, *running){
-	"read":  func(t *testing.T, n *running) { permit(t, n, "app", "", "", "^other$", 204) },
-	"vhost": func(t *testing.T, n *running) { adminCall(t, n, "DELETE", "/api/permissions/%2F/app", "", 204) },
-	"user":  func(t *testing.T, n *running) { adminCall(t, n, "DELETE", "/api/users/app", "", 204) },
+var revocations = map[string]func(*testing.T, *node.Node){
+	"read":  func(t *testing.T, n *node.Node) { permit(t, n, "app", "", "", "^other$", 204) },
+	"vhost": func(t *testing.T, n *node.Node) { adminCall(t, n, "DELETE", "/api/permissions/%2F/app", "", 204) },
+	"user":  func(t *testing.T, n *node.Node) { adminCall(t, n, "DELETE", "/api/users/app", "", 204) },
 }
 
 // A consumer's permission is revoked while a publisher keeps its queue busy. Within 5 s of the

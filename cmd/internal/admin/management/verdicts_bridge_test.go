@@ -8,6 +8,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/node"
 	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
 )
 
@@ -19,7 +20,7 @@ func expressibleByShovel(o operation) bool {
 
 // overShovel performs operations by shovels that user owns in vhost. Their other ends are in a
 // second vhost, where the user may do everything.
-func overShovel(t *testing.T, n *running, user, vhost string) entrance {
+func overShovel(t *testing.T, n *node.Node, user, vhost string) entrance {
 	other := vhost + "-other"
 	furnishVhost(t, n, other, user, ".*")
 	count := 0

@@ -7,16 +7,18 @@ import (
 	"time"
 
 	"github.com/go-jose/go-jose/v4"
+
+	"github.com/understudy-mq/understudy/cmd/internal/node"
 )
 
 // externalBackend configures OAuth 2 or LDAP on a node. It returns a function that grants a user
 // permissions, written as scopes without a prefix, and returns that user's password.
-type externalBackend func(t *testing.T, n *running) (admit func(user string, scopes []string) (password string))
+type externalBackend func(t *testing.T, n *node.Node) (admit func(user string, scopes []string) (password string))
 
 // externalBackends are the kinds of token and LDAP login that the permission tests cover.
 var externalBackends = map[string]externalBackend{"oauth2": tokenUsers, "ldap": directoryUsers, "http": serviceUsers}
 
-func tokenUsers(t *testing.T, n *running) func(string, []string) string {
+func tokenUsers(t *testing.T, n *node.Node) func(string, []string) string {
 	const key = "a key of the tests, with more than 32 bytes"
 	adminCall(t, n, "PUT", "/api/global-parameters/oauth2",
 		`{"value":{"resource_server_id":"r","scope_prefix":"","signing_keys":{"default":{"kty":"MAC","value":"`+key+`"}}}}`, 201)
@@ -97,7 +99,7 @@ func compareEntrances(t *testing.T, user string, reference entrance, entrances m
 
 // lendsNoAuthority checks that an external policymaker gets no bridge that needs its owner's
 // rights, and none of an administrator's routes.
-func lendsNoAuthority(t *testing.T, n *running, who, vhost string) {
+func lendsNoAuthority(t *testing.T, n *node.Node, who, vhost string) {
 	t.Helper()
 	for path, body := range map[string]string{
 		"/api/parameters/shovel/VHOST/s":              `{"value":{"src-uri":"amqp://","src-queue":"secretq","dest-uri":"amqp://proxy:secret@","dest-queue":"mine"}}`,

@@ -8,11 +8,12 @@ import (
 	"testing"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/node"
 )
 
 // overHistory lets another user publish a message first. A get then searches the history for that
 // message, and a publish republishes it.
-func overHistory(t *testing.T, n *running, who, vhost string) entrance {
+func overHistory(t *testing.T, n *node.Node, who, vhost string) entrance {
 	adminCall(t, n, "POST", "/api/definitions", fmt.Sprintf(`{
 		"users":[{"name":"author","password":"secret","tags":"management,impersonator"}],
 		"permissions":[{"vhost":%q,"user":"author","configure":"","write":".*","read":""}]}`, vhost), 204)

@@ -9,6 +9,7 @@ import (
 	goldap "github.com/go-ldap/ldap/v3"
 
 	"github.com/understudy-mq/understudy/cmd/internal/config"
+	"github.com/understudy-mq/understudy/cmd/internal/node"
 )
 
 // withDirectory gives a node a directory in which every user exists, has the password "ldap", and
@@ -58,7 +59,7 @@ func answerLDAP(conn net.Conn) {
 	}
 }
 
-func directoryUsers(t *testing.T, n *running) func(string, []string) string {
+func directoryUsers(t *testing.T, n *node.Node) func(string, []string) string {
 	return func(user string, scopes []string) string {
 		rules := fmt.Sprintf(`{"value":{"user_dn_pattern":"uid=${username},dc=x","group_lookup_base":"dc=x","cache_seconds":3600,"refresh_seconds":7200,
 			"groups":{"cn=own,uid=%s,dc=x":%s}}}`, user, toJSON(t, scopes))

@@ -13,12 +13,13 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/host/certs"
 	"github.com/understudy-mq/understudy/cmd/internal/host/certs/certstest"
+	"github.com/understudy-mq/understudy/cmd/internal/node"
 	"github.com/understudy-mq/understudy/cmd/internal/testing/entrances"
 )
 
 // startForAllLogins starts a node that has an LDAP directory, an HTTP authentication service and a
 // port for client certificates.
-func startForAllLogins(t *testing.T) (*running, *certstest.Authority) {
+func startForAllLogins(t *testing.T) (*node.Node, *certstest.Authority) {
 	authority := certstest.New(t)
 	c := withService(t, withDirectory(t, settings(t, 1)), byScopes)
 	files, _ := authority.Issue("broker")
@@ -41,7 +42,7 @@ func (anonymous) Response() string  { return "" }
 // allLoginMethods returns a client that performs operations for each login method, in the vhost of
 // that method's name, which the function furnish creates. Each user may use the names that begin
 // with "mine" or "amq.", and no others.
-func allLoginMethods(t *testing.T, n *running, authority *certstest.Authority, furnish func(vhost string)) map[string]entrance {
+func allLoginMethods(t *testing.T, n *node.Node, authority *certstest.Authority, furnish func(vhost string)) map[string]entrance {
 	const pattern = `^(mine|amq\\.|s[0-9])` // s1 is the first shovel's queue for refused messages
 	adminCall(t, n, "PUT", "/api/users/tenant", `{"password":"secret","tags":"policymaker"}`, 201)
 	for method := range entrances.LoginMethods {
@@ -84,7 +85,7 @@ func allLoginMethods(t *testing.T, n *running, authority *certstest.Authority, f
 	return all
 }
 
-func withBearer(t *testing.T, n *running, token string) func(method, path, body string) (int, string) {
+func withBearer(t *testing.T, n *node.Node, token string) func(method, path, body string) (int, string) {
 	return func(method, path, body string) (int, string) {
 		r := must(http.NewRequestWithContext(t.Context(), method, "http://"+address(n, "http")+path, strings.NewReader(body)))(t)
 		r.Header.Set("Authorization", "Bearer "+token)
@@ -126,7 +127,7 @@ func costly(headerBytes int) operation {
 
 // furnishCostly creates a test vhost with an exchange whose bindings' selectors each read the whole
 // header s.
-func furnishCostly(t *testing.T, n *running, vhost string) {
+func furnishCostly(t *testing.T, n *node.Node, vhost string) {
 	furnishVhost(t, n, vhost, "tenant", ".*")
 	ch := must(inVhost(t, n, vhost).Channel())(t)
 	err := ch.ExchangeDeclare("mine.costly", "fanout", true, false, false, false, nil)

@@ -4,12 +4,13 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/understudy-mq/understudy/cmd/internal/node"
 	"github.com/understudy-mq/understudy/cmd/internal/testing/mqtttest"
 )
 
 // overMQTT subscribes in place of a bind. It reaches an exchange other than amq.topic through a
 // binding whose key is that exchange's name.
-func overMQTT(t *testing.T, n *running, user, password, vhost string) entrance {
+func overMQTT(t *testing.T, n *node.Node, user, password, vhost string) entrance {
 	return func(o operation) string {
 		c := mqtttest.Dial(t, n, mqtttest.Options{User: vhost + ":" + user, Password: password}).Want("CONNACK 00")
 		defer c.Close()

@@ -16,6 +16,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/access/identity"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
+	"github.com/understudy-mq/understudy/cmd/internal/node"
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
@@ -34,7 +35,7 @@ func withService(t *testing.T, c config.Config, respond func(path string, form u
 }
 
 // serviceUsers returns passwords for byScopes: the user's scopes in hexadecimal.
-func serviceUsers(*testing.T, *running) func(string, []string) string {
+func serviceUsers(*testing.T, *node.Node) func(string, []string) string {
 	return func(_ string, scopes []string) string { return hex.EncodeToString([]byte(strings.Join(scopes, " "))) }
 }
 

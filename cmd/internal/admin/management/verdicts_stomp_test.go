@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/understudy-mq/understudy/cmd/internal/node"
 	"github.com/understudy-mq/understudy/internal/stomptest"
 )
 
@@ -23,7 +24,7 @@ func expressibleBySTOMP(o operation) bool {
 }
 
 // overSTOMP performs each operation on a new connection, because a refusal ends the connection.
-func overSTOMP(t *testing.T, n *running, user, password, vhost string) entrance {
+func overSTOMP(t *testing.T, n *node.Node, user, password, vhost string) entrance {
 	return func(o operation) string {
 		c := stomptest.On(must(net.Dial("tcp", address(n, "stomp")))(t))
 		defer c.Close()

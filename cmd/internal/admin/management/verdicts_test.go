@@ -8,6 +8,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/understudy-mq/understudy/cmd/internal/config"
+	"github.com/understudy-mq/understudy/cmd/internal/node"
 	"github.com/understudy-mq/understudy/cmd/internal/testing/entrances"
 )
 
@@ -89,7 +90,7 @@ func expressible(entrance string, o operation) bool {
 }
 
 // furnishVhost makes a vhost with the objects that the permission tests operate on.
-func furnishVhost(t *testing.T, n *running, vhost, user, pattern string) {
+func furnishVhost(t *testing.T, n *node.Node, vhost, user, pattern string) {
 	t.Helper()
 	adminCall(t, n, "POST", "/api/definitions", fmt.Sprintf(`{"vhosts":[{"name":%[1]q}],
 		"permissions":[{"vhost":%[1]q,"user":"guest","configure":".*","write":".*","read":".*"},{"vhost":%[1]q,"user":%[2]q,"configure":%[3]q,"write":%[3]q,"read":%[3]q}],
@@ -111,7 +112,7 @@ func withAllProtocols(c config.Config) config.Config {
 
 // allEntrances returns, for each protocol and API, a client that performs operations as a local
 // user. Each has its own vhost, which the function furnish creates.
-func allEntrances(t *testing.T, n *running, user string, furnish func(vhost string)) map[string]entrance {
+func allEntrances(t *testing.T, n *node.Node, user string, furnish func(vhost string)) map[string]entrance {
 	for _, name := range []string{"091", "10", "stomp", "http", "shovel", "api10", "mqtt", "definitions"} {
 		furnish(user + name)
 	}

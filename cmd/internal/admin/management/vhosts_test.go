@@ -12,6 +12,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
+	"github.com/understudy-mq/understudy/cmd/internal/node"
 )
 
 func TestAVhostIsMadeUsedAndDeleted(t *testing.T) {
@@ -121,7 +122,7 @@ func TestVhostsSpreadOverTheGroups(t *testing.T) {
 func TestEveryNodeKnowsOfAVhostAndAnyNodeDeletesIt(t *testing.T) {
 	t.Parallel()
 	both := []config.Config{settings(t, 1), settings(t, 2)}
-	var nodes []*running
+	var nodes []*node.Node
 	for _, c := range both {
 		c.Cluster = fmt.Sprintf("1=%s,2=%s", both[0].Peer, both[1].Peer)
 		nodes = append(nodes, start(t, c))

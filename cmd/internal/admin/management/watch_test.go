@@ -10,11 +10,12 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/host/alarm"
 	"github.com/understudy-mq/understudy/cmd/internal/host/certs/certstest"
+	"github.com/understudy-mq/understudy/cmd/internal/node"
 	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
 )
 
 // problemsAt returns the id and node of each problem that n reports.
-func problemsAt(t *testing.T, n *running) []string {
+func problemsAt(t *testing.T, n *node.Node) []string {
 	t.Helper()
 	status, text := ask(t, n, "/api/problems")
 	var all []api.Problem
@@ -59,7 +60,7 @@ func TestANodeThatIsShortOfEverythingSaysSo(t *testing.T) {
 
 func TestEveryNodeSaysWhichOneIsSilentAndWhenThereIsNoMajority(t *testing.T) {
 	t.Parallel()
-	var nodes []*running
+	var nodes []*node.Node
 	for _, c := range nodetest.Together(t, 3) {
 		nodes = append(nodes, start(t, c))
 	}

@@ -5,15 +5,14 @@ import (
 	"context"
 	"flag"
 	"fmt"
-	"log/slog"
 	"math/rand/v2"
 	"strings"
 	"testing"
 
 	"github.com/understudy-mq/understudy/cmd/internal/bridge"
-	"github.com/understudy-mq/understudy/cmd/internal/host/alarm"
 	"github.com/understudy-mq/understudy/cmd/internal/node"
 	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
+	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest/launch"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/core/message/amqp10"
 )
@@ -129,16 +128,7 @@ func content(t *testing.T, protocol string, m bridge.Raw) string {
 
 func startNode(t *testing.T) *node.Node {
 	t.Helper()
-	n, err := node.Start(t.Context(), node.Options{
-		Config: nodetest.Settings(t, 1), Version: "test", Logger: slog.New(slog.DiscardHandler), Fatal: func(err error) { t.Error(err) },
-		Gauges: func() alarm.Reading {
-			return alarm.Reading{MemoryTotal: 1 << 40, DiskTotal: 1 << 40, DiskFree: 1 << 40}
-		},
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { nodetest.Stop(t, n) })
+	n := launch.Node(t, nodetest.Settings(t, 1))
 	nodetest.Ready(t, n)
 	return n
 }

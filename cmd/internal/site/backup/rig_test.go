@@ -2,7 +2,6 @@ package backup
 
 import (
 	"context"
-	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -14,7 +13,6 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/site/standby"
 	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
-	"github.com/understudy-mq/understudy/cmd/loopback"
 	"github.com/understudy-mq/understudy/internal/platform"
 )
 
@@ -46,11 +44,6 @@ func start(t *testing.T, c config.Config) *TestingNode {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() {
-		if !stopped(n) {
-			nodetest.Stop(t, n)
-		}
-	})
 	nodetest.Ready(t, n)
 	return n
 }
@@ -59,7 +52,7 @@ func start(t *testing.T, c config.Config) *TestingNode {
 func source(t *testing.T) (config.Config, RunOptions) {
 	t.Helper()
 	c := nodetest.Settings(t, 1)
-	c.Link = loopback.Addresses(t, 1)[0]
+	c.Link = nodetest.Addresses(t, 1)[0]
 	c.LinkServeTokenFile = filepath.Join(t.TempDir(), "token")
 	if err := os.WriteFile(c.LinkServeTokenFile, []byte("secret\n"), 0o600); err != nil {
 		t.Fatal(err)
@@ -71,7 +64,7 @@ func source(t *testing.T) (config.Config, RunOptions) {
 		To:        folder{nodetest.Host().FS, t.TempDir()},
 		Version:   "test",
 		Pace:      quick,
-		Logger:    slog.New(slog.DiscardHandler),
+		Logger:    nodetest.Logger(t, "backup"),
 	}
 }
 

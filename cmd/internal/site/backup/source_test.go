@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
-	"github.com/understudy-mq/understudy/cmd/loopback"
 	"github.com/understudy-mq/understudy/link/wire"
 )
 
@@ -37,7 +36,7 @@ func TestABackupFollowsATakeOverWithAnotherBackup(t *testing.T) {
 		c.LinkFenceTokenFile = c.LinkServeTokenFile
 		s := nodetest.Settings(t, 1)
 		s.Data += "-standby"
-		s.Link, s.LinkServeTokenFile = loopback.Addresses(t, 1)[0], c.LinkServeTokenFile
+		s.Link, s.LinkServeTokenFile = nodetest.Addresses(t, 1)[0], c.LinkServeTokenFile
 		s.LinkSource = c.Link
 		s.LinkTokenFile = c.LinkServeTokenFile
 		s.Standby = true

@@ -26,6 +26,26 @@ type Node interface {
 // Timeout bounds every wait.
 const Timeout = 2 * time.Minute
 
+// Addresses reserves n loopback addresses until the test ends. Under Simulate they come from the
+// simulated network, and so are the same in every run.
+func Addresses(t *testing.T, n int) []string {
+	t.Helper()
+	machine := simulated.Load()
+	if machine == nil {
+		return loopback.Addresses(t, n)
+	}
+	addresses := make([]string, n)
+	for i := range addresses {
+		l, err := machine.Listen("tcp", "127.0.0.1:0") // the machine hands out its ports in sequence
+		if err != nil {
+			t.Fatal(err)
+		}
+		addresses[i] = l.Addr().String()
+		_ = l.Close()
+	}
+	return addresses
+}
+
 // Settings returns the configuration of a node with its own ports and two data groups.
 func Settings(t *testing.T, id uint64) config.Config {
 	t.Helper()
@@ -36,7 +56,7 @@ func Settings(t *testing.T, id uint64) config.Config {
 	c.AMQP = "127.0.0.1:0"
 	c.Admin = "127.0.0.1:0"
 	c.Link = "127.0.0.1:0"
-	c.Peer = loopback.Addresses(t, 1)[0]
+	c.Peer = Addresses(t, 1)[0]
 	// Ignore free disk space, which depends on the host that runs the tests.
 	c.DiskFreeMin = "0"
 	c.LinkHoldDiskPercent = 100
@@ -48,7 +68,7 @@ func Together(t *testing.T, nodes int) []config.Config {
 	t.Helper()
 	list := make([]config.Config, nodes)
 	members := make([]string, nodes)
-	for i, peer := range loopback.Addresses(t, nodes) {
+	for i, peer := range Addresses(t, nodes) {
 		list[i] = Settings(t, uint64(i+1))
 		list[i].Peer, members[i] = peer, fmt.Sprintf("%d=%s", i+1, peer)
 	}

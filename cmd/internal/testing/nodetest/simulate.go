@@ -52,25 +52,3 @@ func Host() platform.Host {
 func Connect(network, address string) (net.Conn, error) {
 	return Host().DialContext(context.Background(), network, address)
 }
-
-// sparseFS has real files, so that a test can inspect them, but reserves no space and does not
-// sync. Reserving log segments would take most of a short test's processor time.
-type sparseFS struct{ vfs.FS }
-
-func (fs sparseFS) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
-	f, err := fs.FS.Create(name, category)
-	if err != nil {
-		return nil, err
-	}
-	return sparseFile{f}, nil
-}
-
-// Unwrap returns the underlying file system, so that the data directory is locked as on a real
-// disk.
-func (fs sparseFS) Unwrap() vfs.FS { return fs.FS }
-
-type sparseFile struct{ vfs.File }
-
-func (sparseFile) Preallocate(int64, int64) error { return nil }
-func (sparseFile) Sync() error                    { return nil }
-func (sparseFile) SyncData() error                { return nil }

@@ -22,7 +22,7 @@ var areas = []struct{ name, imports string }{
 	{"admin", "text api host access bridge cluster monitor config"},
 	{"node", "text api host access bridge cluster monitor config site admin"},
 	{"tools", "text api host access bridge cluster monitor config site admin node"},
-	{"testing", "api config"},
+	{"testing", "api host config node"},
 }
 
 // areaOf returns the area of a directory, or "" if the directory is outside cmd/internal.

@@ -1,7 +1,6 @@
 package losttail
 
 import (
-	"log/slog"
 	"slices"
 	"strings"
 	"testing"
@@ -10,6 +9,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/node"
 	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
+	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest/launch"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/replication"
 )
@@ -19,15 +19,7 @@ import (
 func TestTheTailSaysWhichGroupsANodeCannotExamine(t *testing.T) {
 	t.Parallel()
 	start := func(c config.Config) *node.Node {
-		n, err := node.Start(t.Context(), node.Options{
-			Config:  c,
-			Version: "test",
-			Logger:  slog.New(slog.DiscardHandler),
-			Fatal:   func(err error) { t.Error(err) },
-		})
-		if err != nil {
-			t.Fatal(err)
-		}
+		n := launch.Node(t, c)
 		nodetest.Ready(t, n)
 		return n
 	}
