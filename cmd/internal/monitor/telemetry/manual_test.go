@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/understudy-mq/understudy/cmd/internal/access/identity"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/testing/manual"
 	"github.com/understudy-mq/understudy/core"
@@ -57,10 +58,17 @@ func allMetrics(t *testing.T) *Metrics {
 	if err := m.WatchFailover(func() *Failover { return &Failover{WitnessAge: new(0.0)} }); err != nil {
 		t.Fatal(err)
 	}
+	if err := m.WatchLogins(func() identity.Status {
+		return identity.Status{Logins: map[string]identity.Count{"": {}}, Probes: map[string]string{"": ""}}
+	}); err != nil {
+		t.Fatal(err)
+	}
 	m.WatchReports(func(string) (_, _ uint64) { return })
 	m.WatchSpans(func() (x Spans) { return })
-	m.Step("publish", 0, [16]byte{})
-	scrape(t, m, emptySources)
+	m.Step("", 0, [16]byte{})
+	sources := emptySources
+	sources.Messages = func() Messages { return Messages{Plugins: []string{"rabbitmq_mqtt", "rabbitmq_stomp"}} }
+	scrape(t, m, sources)
 	return m
 }
 

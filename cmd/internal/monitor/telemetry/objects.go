@@ -204,9 +204,9 @@ func (m *Metrics) Detailed(o Objects) http.Handler {
 		}
 		asked := func(name string) bool { return slices.Contains(q["family"], name) }
 		m.nodeWide(out, "detailed", func(name string) string {
-			short := strings.TrimPrefix(name, prefixPlain)
+			short, prefixed := strings.CutPrefix(name, prefixPlain) // the library's process_* have the same short names
 			for family, names := range nodeFamilies {
-				if asked(family) && slices.Contains(names, short) {
+				if prefixed && asked(family) && slices.Contains(names, short) {
 					return prefixDetailed + short
 				}
 			}

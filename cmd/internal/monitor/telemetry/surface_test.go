@@ -3,7 +3,11 @@ package telemetry
 import (
 	"bufio"
 	"bytes"
+	"io"
+	"maps"
+	"net/http"
 	"net/http/httptest"
+	"net/url"
 	"slices"
 	"strings"
 	"testing"
@@ -13,6 +17,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/testing/surface"
 	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/message"
 )
 
 // oneOfEach has one object of every kind, so that every metric shows its labels.
@@ -20,7 +25,16 @@ type oneOfEach struct{}
 
 func (oneOfEach) Vhosts() []string { return []string{"/"} }
 func (oneOfEach) Queues(string) []*core.QueueInfo {
-	return []*core.QueueInfo{{Stream: &core.StreamInfo{}, Counters: core.QueueCounters{Published: 1, Got: 1}}}
+	var queues []*core.QueueInfo
+	for _, kind := range []string{"classic", "quorum", "stream"} {
+		queues = append(queues, &core.QueueInfo{
+			Name:      kind,
+			Arguments: message.AppendTable(nil, message.Table{{Key: "x-queue-type", Value: kind}}),
+			Stream:    &core.StreamInfo{},
+			Counters:  core.QueueCounters{Published: 1, Got: 1},
+		})
+	}
+	return queues
 }
 func (oneOfEach) Exchanges(string) []core.ExchangeInfo {
 	return []core.ExchangeInfo{{Type: "x-delayed-message", Counters: core.ExchangeCounters{In: 1}}}
@@ -42,8 +56,37 @@ func TestSurfaceOfMetrics(t *testing.T) {
 	surface.Check(t, "metrics.txt", lines)
 }
 
+// openLabels hold names that users choose, numbers or versions. Every other label has a fixed set of
+// values.
+var openLabels = []string{
+	"channel", "group", "product_version", "queue", "queue_vhost", "rabbitmq_node", "rabbitmq_version", "type", "vhost",
+}
+
+// Dashboards and alerts select series by these values. The sources of allMetrics leave empty the
+// values that other packages supply; TestSurfaceOfSuppliedLabelValues in tidy records those.
+func TestSurfaceOfLabelValues(t *testing.T) {
+	m := allMetrics(t)
+	query := url.Values{"family": slices.Collect(maps.Keys(nodeFamilies))}
+	for _, f := range slices.Concat(objectFamilies, clusterFamilies) {
+		query.Add("family", f.name)
+	}
+	var lines []string
+	for _, route := range []http.Handler{m.Handler(false), m.PerObject(oneOfEach{}), m.Detailed(oneOfEach{}), m.MemoryBreakdown()} {
+		w := httptest.NewRecorder()
+		route.ServeHTTP(w, httptest.NewRequest("GET", "/metrics?"+query.Encode(), nil))
+		for _, x := range parseSeries(t, w.Body) {
+			for label, value := range x.labels {
+				if value != "" && !slices.Contains(openLabels, label) {
+					lines = append(lines, x.name+" "+label+"="+value)
+				}
+			}
+		}
+	}
+	surface.Check(t, "labels.txt", lines)
+}
+
 // metricLines returns a line with the type of each metric that write exposes, and one for each
-// label. The Prometheus library names the metrics of the Go runtime and of the process.
+// label.
 func metricLines(t *testing.T, prefix string, write func(*bufio.Writer)) (lines []string) {
 	t.Helper()
 	var text bytes.Buffer
@@ -52,8 +95,26 @@ func metricLines(t *testing.T, prefix string, write func(*bufio.Writer)) (lines 
 	if err := out.Flush(); err != nil {
 		t.Fatal(err)
 	}
+	for _, x := range parseSeries(t, &text) {
+		lines = append(lines, prefix+x.name+" "+x.kind)
+		for label := range x.labels {
+			lines = append(lines, prefix+x.name+" label "+label)
+		}
+	}
+	return lines
+}
+
+type series struct {
+	name, kind string
+	labels     map[string]string
+}
+
+// parseSeries parses a scrape. It omits the metrics of the Go runtime and of the process, which the
+// Prometheus library names.
+func parseSeries(t *testing.T, scraped io.Reader) (all []series) {
+	t.Helper()
 	parser := expfmt.NewTextParser(model.UTF8Validation)
-	families, err := parser.TextToMetricFamilies(&text)
+	families, err := parser.TextToMetricFamilies(scraped)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -61,12 +122,13 @@ func metricLines(t *testing.T, prefix string, write func(*bufio.Writer)) (lines 
 		if strings.HasPrefix(name, "go_") || strings.HasPrefix(name, "process_") {
 			continue
 		}
-		lines = append(lines, prefix+name+" "+strings.ToLower(f.GetType().String()))
 		for _, m := range f.GetMetric() {
+			labels := map[string]string{}
 			for _, label := range m.GetLabel() {
-				lines = append(lines, prefix+name+" label "+label.GetName())
+				labels[label.GetName()] = label.GetValue()
 			}
+			all = append(all, series{name, strings.ToLower(f.GetType().String()), labels})
 		}
 	}
-	return lines
+	return all
 }
