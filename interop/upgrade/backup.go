@@ -1,7 +1,9 @@
 package upgrade
 
 import (
+	"context"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"testing"
@@ -52,4 +54,38 @@ func (r Release) restore(t testing.TB, binary string) (string, error) {
 		return "", err
 	}
 	return r.inventory(t.Context(), n)
+}
+
+// backupStatus is the state of the automatic backups.
+type backupStatus struct {
+	State, Verified string
+	Plan            map[string]any
+}
+
+// addBackupPlan turns automatic backups on, and waits until the first is verified. The destination
+// ends with the test, so a later version finds the plan but writes nothing.
+func addBackupPlan(t testing.TB, n *harness.Node) error {
+	const plan = `{"to":%q,"keep":3,"every_seconds":7200,"verify_every_seconds":3600,"point_in_time":false}`
+	if err := n.Put(t.Context(), "/api/backup", fmt.Sprintf(plan, t.TempDir())); err != nil {
+		return err
+	}
+	return harness.Await(harness.Patience, func(ctx context.Context) error {
+		var s backupStatus
+		if err := n.Get(ctx, "/api/backup", &s); err != nil || s.Verified != "" {
+			return err
+		}
+		return fmt.Errorf("no automatic backup is verified: the state is %s", s.State)
+	})
+}
+
+// tellBackupPlan records the settings of the automatic backups. A restore pauses them.
+func tellBackupPlan(ctx context.Context, n *harness.Node, tell func(string, ...any)) error {
+	var s backupStatus
+	if err := n.Get(ctx, "/api/backup", &s); err != nil {
+		return err
+	}
+	to, _ := s.Plan["to"].(string)
+	tell("backups to a directory: %v, keep %v, every %v s, verified every %v s, point in time: %v, paused: %v", filepath.IsAbs(to),
+		s.Plan["keep"], s.Plan["every_seconds"], s.Plan["verify_every_seconds"], s.Plan["point_in_time"], s.State == "paused")
+	return nil
 }

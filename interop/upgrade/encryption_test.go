@@ -51,10 +51,7 @@ func TestDataOfAReleaseOpensUnchangedAndIsEncryptedUnderLoad(t *testing.T) {
 	prints := encrypted.Succeed(t, append([]string{"fingerprint", "--data", source.Data, "--at", r.logEnds()}, keys[source].Args()...)...)
 	refuses(now, 2, "upgrade finish", keys[source].Args()...)
 	must(t, errors.Join(p.StartSource(), p.StartStandby(t.Context())))
-	harness.Eventually(t, func(ctx context.Context) error {
-		_, err := source.Do(ctx, "POST", "/api/upgrade/finish", nil)
-		return err
-	})
+	must(t, finalize(source))
 	must(t, p.WaitCaughtUp(harness.Patience))
 
 	l, err := load.Start(t.Context(), load.Options{

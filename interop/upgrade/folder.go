@@ -29,6 +29,9 @@ func (r Release) logEnds() string {
 	if r.hasLevel3() {
 		groups += len(classes)
 	}
+	if r.hasLevel4() {
+		groups++ // for the class "confirmed"
+	}
 	ends := make([]string, groups)
 	for g := range ends {
 		ends[g] = fmt.Sprintf("%d=1000000000", g)
@@ -52,7 +55,16 @@ func (r Release) newPair(t testing.TB, v versions) *harness.Pair {
 	if r.hasLevel3() {
 		args = append(args, directoryArgs(t)...)
 	}
-	return harness.NewPair(t, harness.PairOptions{Direct: true, Args: args, SourceBinary: v.source, StandbyBinary: v.standby})
+	if r.hasLevel4() {
+		args = append(args, level4Args...)
+	}
+	return harness.NewPair(t, harness.PairOptions{
+		Direct:        true,
+		FrontEnds:     r.hasLevel4(),
+		Args:          args,
+		SourceBinary:  v.source,
+		StandbyBinary: v.standby,
+	})
 }
 
 // leave runs the release to write its data directories into testdata, and records what the release
@@ -67,7 +79,7 @@ func (r Release) leave(t testing.TB) error {
 	if err := errors.Join(p.StartSource(), p.StartStandby(t.Context())); err != nil {
 		return err
 	}
-	open, err := r.furnish(t.Context(), source)
+	open, err := r.furnish(t, source)
 	defer func() {
 		for _, conn := range open {
 			_ = conn.CloseDeadline(time.Now())
@@ -144,7 +156,7 @@ func (r Release) open(t testing.TB, folder string, v versions) (string, error) {
 		return "", err
 	}
 	if folder == "standby" {
-		if err := takeOver(t.Context(), p); err != nil {
+		if err := takeOver(t.Context(), p, r.hasLevel4() && v.source == v.standby); err != nil {
 			return "", err
 		}
 	}
@@ -152,15 +164,28 @@ func (r Release) open(t testing.TB, folder string, v versions) (string, error) {
 	return string(prints) + found, err
 }
 
-// takeOver starts the standby, which resumes replication, and performs a switchover.
-func takeOver(ctx context.Context, p *harness.Pair) error {
-	if err := p.StartStandby(ctx); err != nil {
+// finalize raises the cluster's feature level to that of its nodes.
+func finalize(n *harness.Node) error {
+	return harness.Await(harness.Patience, func(ctx context.Context) error {
+		_, err := n.Do(ctx, "POST", "/api/upgrade/finish", nil)
+		return err
+	})
+}
+
+// takeOver starts the standby, which resumes replication, and performs a switchover. If finalized
+// is set, it first finalizes the upgrade, so that both clusters convert their data to a new level.
+func takeOver(ctx context.Context, p *harness.Pair, finalized bool) error {
+	err := p.StartStandby(ctx)
+	if err == nil && finalized {
+		err = finalize(p.Source.Node(1))
+	}
+	if err != nil {
 		return err
 	}
 	if err := p.WaitCaughtUp(harness.Patience); err != nil {
 		return err
 	}
-	_, err := p.Standby.Node(1).Switchover(ctx, time.Second)
+	_, err = p.Standby.Node(1).Switchover(ctx, time.Second)
 	return err
 }
 

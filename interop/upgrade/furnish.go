@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"testing"
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
@@ -71,7 +72,8 @@ var bindings = []struct {
 
 // furnish creates every kind of state that a data directory can hold. It returns the connections
 // that must stay open until the directory is archived.
-func (r Release) furnish(ctx context.Context, n *harness.Node) (open []*amqp.Connection, err error) {
+func (r Release) furnish(t testing.TB, n *harness.Node) (open []*amqp.Connection, err error) {
+	ctx := t.Context()
 	for _, s := range settings {
 		if s.body == "" {
 			_, err = n.Do(ctx, "DELETE", "/api/"+s.path, nil)
@@ -111,7 +113,10 @@ func (r Release) furnish(ctx context.Context, n *harness.Node) (open []*amqp.Con
 	if open = append(open, external...); err != nil {
 		return open, err
 	}
-	return open, addLevel3(ctx, n)
+	if err := addLevel3(ctx, n); err != nil || !r.hasLevel4() {
+		return open, err
+	}
+	return open, addLevel4(t, n)
 }
 
 func (r Release) declare(ch *amqp.Channel) error {

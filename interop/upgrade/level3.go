@@ -27,10 +27,29 @@ const (
 	jobsEach = 3
 )
 
+// classRules are the placement rules of classes.
+const classRules = `"memory":{"vhosts":"^memory$","sync":"memory"},"single":{"vhosts":"^single$","replicas":1}`
+
+// request is a call of the HTTP API. Its path follows /api/.
+type request struct{ method, path, body string }
+
+// sendAll sends the requests in order. It repeats a failed one, because a placement rule's group
+// takes a moment to start.
+func sendAll(n *harness.Node, requests ...request) error {
+	for _, r := range requests {
+		if err := harness.Await(harness.Patience, func(ctx context.Context) error {
+			_, err := n.Do(ctx, r.method, "/api/"+r.path, strings.NewReader(r.body))
+			return err
+		}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // level3Settings are put into a primary by its HTTP API, in this order.
-var level3Settings = []struct{ method, path, body string }{
-	{"PUT", "global-parameters/placement",
-		`{"value":{"memory":{"vhosts":"^memory$","sync":"memory"},"single":{"vhosts":"^single$","replicas":1}}}`},
+var level3Settings = []request{
+	{"PUT", "global-parameters/placement", `{"value":{` + classRules + `}}`},
 	{"PUT", "vhosts/memory", `{}`},
 	{"PUT", "vhosts/single", `{}`},
 	{"PUT", "vhosts/" + fragmented, `{"fragments":2}`},
@@ -50,13 +69,8 @@ var level3Settings = []struct{ method, path, body string }{
 // addLevel3 adds the state of feature level 3, except that of external users. It leaves an AMQP 1.0
 // connection with a client id open, which ends with the node.
 func addLevel3(ctx context.Context, n *harness.Node) error {
-	for _, s := range level3Settings {
-		if err := harness.Await(harness.Patience, func(ctx context.Context) error { // a placement rule's group takes a moment to start
-			_, err := n.Do(ctx, s.method, "/api/"+s.path, strings.NewReader(s.body))
-			return err
-		}); err != nil {
-			return err
-		}
+	if err := sendAll(n, level3Settings...); err != nil {
+		return err
 	}
 	for _, vhost := range classes {
 		if err := inVhost(n, vhost, func(ch *amqp.Channel) error { return addWork(ch, vhost, 1) }); err != nil {
@@ -134,16 +148,9 @@ func awaitMessage(ch *amqp.Channel, queue string) (d amqp.Delivery, err error) {
 // traced message.
 func useLevel3(ctx context.Context, n *harness.Node, tell func(string, ...any)) error {
 	for _, vhost := range slices.Concat(classes, []string{fragmented}) {
-		// On another boot of the host, a killed node assumes a loss of power. The group with the
-		// durability class "memory" then closes its first clients.
-		var lines string
-		if err := harness.Await(harness.Patience, func(ctx context.Context) (err error) {
-			lines, err = describeWork(ctx, n, vhost)
-			return err
-		}); err != nil {
+		if err := tellWork(n, vhost, tell); err != nil {
 			return err
 		}
-		tell("%s", lines)
 	}
 	if _, err := n.Do(ctx, "DELETE", "/api/users/visitor", nil); err != nil {
 		return err
@@ -165,6 +172,19 @@ func useLevel3(ctx context.Context, n *harness.Node, tell func(string, ...any)) 
 	)
 }
 
+// tellWork records the result of describeWork. On another boot of the host, a killed node assumes a
+// loss of power. A group with the durability class "memory" or "confirmed" then closes its first
+// clients.
+func tellWork(n *harness.Node, vhost string, tell func(string, ...any)) error {
+	return harness.Await(harness.Patience, func(ctx context.Context) error {
+		lines, err := describeWork(ctx, n, vhost)
+		if err == nil {
+			tell("%s", lines)
+		}
+		return err
+	})
+}
+
 // describeWork returns a vhost's class, its groups and the messages of its queue "work", which stay
 // there. Fragments keep no order among their messages.
 func describeWork(ctx context.Context, n *harness.Node, vhost string) (string, error) {
@@ -180,14 +200,9 @@ func describeWork(ctx context.Context, n *harness.Node, vhost string) (string, e
 		count = jobsEach - 1
 	}
 	var bodies []string
-	err := inVhost(n, vhost, func(ch *amqp.Channel) error {
-		for {
-			d, ok, err := ch.Get("work", false)
-			if err != nil || !ok {
-				return err
-			}
-			bodies = append(bodies, string(d.Body))
-		}
+	err := inVhost(n, vhost, func(ch *amqp.Channel) (err error) {
+		bodies, err = getBodies(ch, "work")
+		return err
 	})
 	if err == nil && len(bodies) < count {
 		err = fmt.Errorf("vhost %s has the messages %q, want %d", vhost, bodies, count)
@@ -195,4 +210,15 @@ func describeWork(ctx context.Context, n *harness.Node, vhost string) (string, e
 	slices.Sort(bodies)
 	const format = "vhost %s: class %s, fragments in the groups %v\nvhost %[1]s: %[4]q, more: %v"
 	return fmt.Sprintf(format, vhost, v.Class, v.Groups, bodies, len(bodies) > count), err
+}
+
+// getBodies returns the bodies of a queue's messages, and acknowledges none.
+func getBodies(ch *amqp.Channel, queue string) (bodies []string, err error) {
+	for {
+		d, ok, err := ch.Get(queue, false)
+		if err != nil || !ok {
+			return bodies, err
+		}
+		bodies = append(bodies, string(d.Body))
+	}
 }

@@ -141,10 +141,7 @@ func TestThreeNodesOfTheLastReleaseRollForwardBackAndForwardUnderLoad(t *testing
 			}
 		}
 	}
-	harness.Eventually(t, func(ctx context.Context) error {
-		_, err := c.Node(1).Do(ctx, "POST", "/api/upgrade/finish", nil)
-		return err
-	})
+	must(t, finalize(c.Node(1)))
 	l.awaitProgress(t)
 	stop()
 	clients.Wait()

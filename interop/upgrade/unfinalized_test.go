@@ -23,7 +23,7 @@ func TestTheNewestReleaseReadsWhatThisVersionStoresBeforeTheUpgradeIsFinalized(t
 	must(t, p.StartSource())
 	n := p.Source.Node(1)
 	roll(t, harness.Binary(t), n)
-	open, err := r.furnish(t.Context(), n)
+	open, err := r.furnish(t, n)
 	for _, conn := range open {
 		defer func() { _ = conn.CloseDeadline(time.Now()) }()
 	}
@@ -45,4 +45,4 @@ func TestTheNewestReleaseReadsWhatThisVersionStoresBeforeTheUpgradeIsFinalized(t
 	}
 }
 
-var timeless = regexp.MustCompile(`^(session|stream|vhost|event|firehose) `)
+var timeless = regexp.MustCompile(`^(session|stream|vhost|event|firehose|mqtt|backups) `)
