@@ -469,7 +469,8 @@ func (g *Group) tickElection() {
 	}
 }
 
-// ready processes a Raft Ready. Messages to peers are sent without waiting for the local disk.
+// ready processes a Raft Ready. Messages to peers are sent without waiting for the local disk,
+// except requests for votes.
 func (g *Group) ready(rd raft.Ready) {
 	g.complete(rd.Entries)
 	g.follow(rd)
@@ -477,6 +478,7 @@ func (g *Group) ready(rd raft.Ready) {
 		g.roundEnded(s)
 	}
 	var unreachable uint64
+	var voteRequests []*pb.Message
 	for _, m := range rd.Messages {
 		switch m.GetTo() {
 		case raft.LocalAppendThread:
@@ -487,10 +489,15 @@ func (g *Group) ready(rd raft.Ready) {
 			if g.doubt != nil && campaigns(m) {
 				continue
 			}
-			if !g.sendRaft(m) && m.GetType() == pb.MsgApp {
+			if m.GetType() == pb.MsgVote {
+				voteRequests = append(voteRequests, m)
+			} else if !g.sendRaft(m) && m.GetType() == pb.MsgApp {
 				unreachable = m.GetTo()
 			}
 		}
+	}
+	if len(voteRequests) > 0 {
+		g.requestVotes(voteRequests)
 	}
 	if unreachable != 0 {
 		g.raw.ReportUnreachable(unreachable)

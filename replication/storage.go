@@ -134,6 +134,13 @@ func (g *Group) storageAppend(m *pb.Message) {
 	})
 }
 
+// requestVotes sends a candidate's requests once the log has its new term and vote. Raft would send
+// them at once, and can win by the votes of others alone. After a crash this node could then lead
+// again in the same term, and write other entries with the same indexes.
+func (g *Group) requestVotes(requests []*pb.Message) {
+	g.log.Append(log.Write{}, func() { g.toPeers(requests) })
+}
+
 func changesMembers(e *pb.Entry) bool { return e.GetType() != pb.EntryNormal }
 
 // hardState records and returns the message's term and vote if either has changed, and otherwise

@@ -133,6 +133,8 @@ func TestNodeThatIsElectedWithAFullDiskGivesWay(t *testing.T) {
 	successor := s.nodes[old.id%3+1]
 	successor.fill(true)
 	old.node.Change(0, replication.Transfer, successor.id, "", func(error) {})
+	s.until(10, "it does not campaign", func() bool { return successor.node.Group(0).Status().Role == "candidate" })
+	successor.disk.Sync() // the new term is the last write that fits
 	elected := false
 	for range 100 {
 		s.tick(0)

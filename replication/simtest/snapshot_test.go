@@ -199,9 +199,9 @@ func TestSnapshotOfALeaderThatIsFollowedByAnotherIsNotInTheWay(t *testing.T) {
 			for range 5 {
 				s.tick(0)
 			}
+			successor.reclaim() // before it leads, or it may send the follower its log instead of a snapshot
 			end(s, leader, successor)
 			s.until(200, "the successor does not lead", successor.leads)
-			successor.reclaim()
 			s.net.pace = 4
 			installed := func() bool { return follower.machine.Installed == 1 }
 			s.until(300, "the follower gets nothing of the successor", installed)
