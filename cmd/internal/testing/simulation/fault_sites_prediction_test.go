@@ -127,6 +127,10 @@ func (n *Node) probe(ctx context.Context) error {
 // protectedPrimary waits until the status must reflect the faults, and returns a node of the
 // primary if any node says that the pair is protected.
 func protectedPrimary(w *World, random *rand.Rand) *Node {
+	if w.throttled() {
+		w.Eventf("the status may be outdated, because a link is throttled")
+		return nil
+	}
 	time.Sleep(statusDelay - noticeTime + Between(random, 0, time.Second))
 	primary, _, err := w.FindPrimary()
 	if err != nil || w.switching.Load() || !slices.ContainsFunc(w.Nodes(), (*Node).saysProtected) {

@@ -31,7 +31,8 @@ type process struct {
 	terminate context.CancelFunc
 	ended     chan struct{}
 	abandoned atomic.Bool                    // the process has crashed, and its goroutines are being shut down
-	lastDisk  atomic.Pointer[pagecache.Disk] // a copy of the disk from the moment of a fatal error
+	lastDisk  atomic.Pointer[pagecache.Disk] // a copy of the disk from the moment of a fatal error or of a trap
+	trap      atomic.Pointer[trap]           // set while a fault waits for a message
 }
 
 func startProcess(n *Node) *process {
@@ -44,7 +45,7 @@ func startProcess(n *Node) *process {
 		Config:  n.Config,
 		Version: "simulated",
 		Logger:  slog.New(slog.NewTextHandler(p, &slog.HandlerOptions{Level: slog.LevelDebug, ReplaceAttr: withoutTime})),
-		Network: p.host,
+		Network: tappedNetwork{p.host, p},
 		FS:      n.disk,
 		Gauges:  n.gauges,
 		Wall:    func() time.Time { return time.Now().Add(time.Duration(n.clockOffset.Load())) },

@@ -98,7 +98,7 @@ func (w *World) quorums(clients Clients, views []view) (all [][]view) {
 func (w *World) connected(members []view) bool {
 	for _, from := range members {
 		for _, to := range members {
-			if !w.Network.Reaches(from.node.Name, to.node.Name) {
+			if !w.carries(from.node, to.node) {
 				return false
 			}
 		}

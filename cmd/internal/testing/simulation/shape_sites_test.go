@@ -177,7 +177,7 @@ func (w *World) pairMustServe() bool {
 func (w *World) sitesConnected() bool {
 	for _, a := range w.Sites[0].Running() {
 		for _, b := range w.Sites[1].Running() {
-			if !w.Network.Reaches(a.Name, b.Name) || !w.Network.Reaches(b.Name, a.Name) {
+			if !w.carries(a, b) || !w.carries(b, a) {
 				return false
 			}
 		}

@@ -1,0 +1,51 @@
+package simulation
+
+import (
+	"math/rand/v2"
+	"slices"
+)
+
+// ThrottleNode is the fault in which the links between a node and its peers have little bandwidth.
+func ThrottleNode(w *World, random *rand.Rand) (end func()) {
+	return harmNode(w, random, func(n *Node) func() { return throttle(w, random, []string{n.Name}, peersOf(n)) })
+}
+
+// ThrottleSites is the fault in which the links between the sites have little bandwidth.
+func ThrottleSites(w *World, random *rand.Rand) (end func()) {
+	return throttle(w, random, Names(w.Target().Nodes), Names(w.Target().Other().Nodes))
+}
+
+// throttle limits the bandwidth between two sets of machines, in one direction or in both. The
+// lowest limits are below the workloads' traffic, and the highest delay only bursts.
+func throttle(w *World, random *rand.Rand, side, other []string) (end func()) {
+	bytesPerSecond := 2 << 10 << random.IntN(6)
+	out, back := [2][]string{side, other}, [2][]string{other, side}
+	var lifts []func()
+	for _, direction := range Pick(random, [][][2][]string{{out}, {back}, {out, back}}) {
+		w.Eventf("each path from %v to %v carries %d bytes per second", direction[0], direction[1], bytesPerSecond)
+		for _, from := range direction[0] {
+			for _, to := range direction[1] {
+				lifts = append(lifts, w.Network.LimitBandwidth(from, to, bytesPerSecond))
+			}
+		}
+	}
+	return func() {
+		w.Eventf("the paths between %v and %v have their bandwidth again", side, other)
+		inTurn(lifts...)()
+	}
+}
+
+// carries reports whether a path is open and has its full bandwidth. A throttled path may be as
+// useless as a cut one, because its queue can grow until every request times out.
+func (w *World) carries(from, to *Node) bool {
+	return w.Network.Reaches(from.Name, to.Name) && !w.Network.Limited(from.Name, to.Name)
+}
+
+// throttled reports whether any path between nodes has little bandwidth. A growing queue can then
+// make a status untrue at any moment, however long ago the fault began.
+func (w *World) throttled() bool {
+	nodes := w.Nodes()
+	return slices.ContainsFunc(nodes, func(from *Node) bool {
+		return slices.ContainsFunc(nodes, func(to *Node) bool { return w.Network.Limited(from.Name, to.Name) })
+	})
+}
