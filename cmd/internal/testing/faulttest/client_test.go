@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"sync"
 
+	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
@@ -33,7 +34,7 @@ type arrival struct {
 type client struct {
 	ledger
 	ctx     context.Context
-	broker  *session.Broker
+	node    *node
 	session *session.Session
 
 	changed sync.Cond // uses ledger.mu, which also guards the following fields
@@ -43,10 +44,10 @@ type client struct {
 }
 
 // newClient makes a client that gives up when ctx ends.
-func newClient(ctx context.Context, b *session.Broker, owner, vhost string) *client {
-	c := &client{ledger: ledger{owner: owner, vhost: vhost}, ctx: ctx, broker: b}
+func newClient(ctx context.Context, n *node, owner, vhost string) *client {
+	c := &client{ledger: ledger{owner: owner, vhost: vhost}, ctx: ctx, node: n}
 	c.changed.L = &c.mu
-	context.AfterFunc(ctx, func() { c.Closed(&session.Error{Text: "the test is out of patience"}) })
+	context.AfterFunc(ctx, func() { c.close("the test is out of patience") })
 	return c
 }
 
@@ -89,9 +90,15 @@ func (c *client) answered() {
 
 // Closed implements session.Endpoint.
 func (c *client) Closed(err *session.Error) {
+	c.node.log.Debug(nodetest.ClosedByBroker, "connection", c.owner, "reason", err.Text)
+	c.close(err.Text)
+}
+
+// close makes the client's waits fail with errLeft.
+func (c *client) close(reason string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.closed = fmt.Errorf("%w: %s", errLeft, err.Text)
+	c.closed = fmt.Errorf("%w: %s", errLeft, reason)
 	c.changed.Broadcast()
 }
 
@@ -105,7 +112,10 @@ func (c *client) Ending() bool {
 // attach opens a session and a channel in confirm mode. Once it returns, the commands of the
 // client's earlier session are committed.
 func (c *client) attach() error {
-	s, err := c.broker.Attach(c.ctx, session.Attach{Vhost: c.vhost, User: "guest", Connection: c.owner}, c)
+	if err := waitFor("the node knows the vhost "+c.vhost, c.findsVhost); err != nil {
+		return err
+	}
+	s, err := c.node.Broker().Attach(c.ctx, session.Attach{Vhost: c.vhost, User: "guest", Connection: c.owner, Own: true}, c)
 	if err != nil {
 		return fmt.Errorf("%w: %w", errLeft, err)
 	}
@@ -116,6 +126,12 @@ func (c *client) attach() error {
 	ref := entry.Ref{Channel: channel}
 	c.call(&entry.ChannelOpen{Ref: ref})
 	return c.callAndWait(&entry.ConfirmSelect{Ref: ref})
+}
+
+// findsVhost reports whether the client's node knows the vhost, or has crashed.
+func (c *client) findsVhost() bool {
+	_, known := c.node.VhostHome(c.vhost)
+	return known || c.node.down.Load()
 }
 
 // ask records a change to the client's queues, for later verification, before its command is sent.

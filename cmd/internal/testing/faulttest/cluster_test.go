@@ -1,38 +1,44 @@
 package faulttest
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
-	"github.com/google/uuid"
 
-	"github.com/understudy-mq/understudy/cmd/loopback"
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/config"
+	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest/launch"
+	"github.com/understudy-mq/understudy/internal/simnet"
+	"github.com/understudy-mq/understudy/replication"
 )
 
-// cluster is one or three nodes in this process.
+// cluster is one or three nodes in this process, on a network of their own.
 type cluster struct {
-	t     testing.TB
-	id    string // unique, so that nodes reject another test's cluster on a reused port
-	power *power
-	disks map[uint64]*disk
-	nodes map[uint64]*node
-	size  uint64 // the number of initial members, whose ids start at 1
+	t       *testing.T
+	network *simnet.Network
+	power   *power
+	disks   map[uint64]*disk
+	size    uint64 // the number of initial members, whose ids start at 1
 	// wrap puts encryption over a disk. May be nil.
 	wrap func(vfs.FS) vfs.FS
+	// header replaces the function that writes the header of an entry. May be nil.
+	header func([]byte, int64) []byte
 
-	mu        sync.Mutex        // guards addresses, and nodes while clients are running
-	addresses map[uint64]string // each node's current listen address
+	mu    sync.Mutex // guards nodes while clients are running
+	nodes map[uint64]*node
 }
 
 // newCluster makes a cluster of size nodes over disks, or new disks where that is nil. Nothing runs
 // yet.
-func newCluster(t testing.TB, size int, disks map[uint64]*vfs.MemFS) *cluster {
-	c := &cluster{t: t, id: uuid.NewString(), power: &power{}, disks: map[uint64]*disk{}, nodes: map[uint64]*node{}, size: uint64(size),
-		addresses: map[uint64]string{}}
+func newCluster(t *testing.T, size int, disks map[uint64]*vfs.MemFS) *cluster {
+	c := &cluster{t: t, network: simnet.New(0), power: &power{}, disks: map[uint64]*disk{}, nodes: map[uint64]*node{}, size: uint64(size)}
 	for id := range c.first() {
 		mem := disks[id]
 		if mem == nil {
@@ -70,46 +76,74 @@ func (c *cluster) start() error {
 
 // boot boots a node over its disk.
 func (c *cluster) boot(id uint64) error {
-	d := c.disks[id]
-	s := settings{id: id, cluster: c.id, fs: d.fs(), ended: d.freeze}
+	o := launch.Options(c.t, c.settings(id))
+	n := &node{
+		id:     id,
+		disk:   c.disks[id],
+		host:   c.network.Host(machine(id)),
+		log:    o.Logger,
+		failed: make(chan error, 1),
+		up:     make(chan struct{}),
+	}
+	o.Network = n.host
+	o.FS = n.disk.fs()
 	if c.wrap != nil {
-		s.fs = c.wrap(s.fs)
+		o.FS = c.wrap(o.FS)
 	}
-	if c.size > 1 {
-		s.addr, s.peers = c.address, map[uint64]string{}
-		for p := range c.first() {
-			s.peers[p] = elsewhere
+	o.Fatal = n.fatal
+	o.TuneStore = n.tuneStore
+	o.TuneRaft = func(o *replication.Options) {
+		n.tuneRaft(o)
+		o.Join = id > c.size // the test adds the member itself, because there is no admin port
+		o.TickInterval = 5 * time.Millisecond
+		if c.size == 1 {
+			o.TickInterval = 2 * time.Millisecond
 		}
-		s.join = id > c.size
-		s.listen = loopback.Addresses(c.t, 1)[0]
-		c.mu.Lock()
-		c.addresses[id] = s.listen
-		c.mu.Unlock()
+		if c.header != nil {
+			o.Codec.AppendHeader = c.header
+		}
 	}
-	n, err := boot(s)
-	if err == nil {
-		c.mu.Lock()
-		c.nodes[id] = n
-		c.mu.Unlock()
+	if err := n.start(o); err != nil {
+		return err
 	}
-	return err
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.nodes[id] = n
+	return nil
 }
 
-// elsewhere is the placeholder address that is recorded for every member. The method address
-// returns the real one.
-const elsewhere = "127.0.0.1:1"
+// settings returns the configuration of a node whose only port is that for its peers.
+func (c *cluster) settings(id uint64) config.Config {
+	s := config.Default()
+	s.NodeID = id
+	s.Data = dataDir
+	s.Groups = len(groups) - 1
+	s.DefaultVhost = "one"
+	s.AMQP = ""
+	s.Admin = ""
+	s.Link = ""
+	s.Peer = peerAddress(id)
+	s.HistoryBytes = 0 // the message history would retain the log
+	s.LinkHoldDiskPercent = 100
+	if id <= c.size {
+		var members []string
+		for member := range c.first() {
+			members = append(members, fmt.Sprintf("%d=%s", member, peerAddress(member)))
+		}
+		s.Cluster = strings.Join(members, ",")
+	}
+	return s
+}
+
+func machine(id uint64) string { return fmt.Sprintf("n%d", id) }
+
+func peerAddress(id uint64) string { return machine(id) + ":7000" }
 
 // running are the nodes that run at present.
 func (c *cluster) running() map[uint64]*node {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return maps.Clone(c.nodes)
-}
-
-func (c *cluster) address(id uint64) string {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.addresses[id]
 }
 
 // form waits until every node is registered in every group, and the vhosts exist.
@@ -119,12 +153,22 @@ func (c *cluster) form() error {
 			return err
 		}
 	}
-	for _, n := range c.nodes {
-		if err := n.makeVhosts(c.nodes); err != nil {
-			return err
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	defer cancel()
+	admin := c.nodes[1].Management()
+	// Both changes are idempotent, and are repeated if a busy host makes them fail.
+	return waitFor("every node has the vhosts, and no replica moves by itself", func() bool {
+		_, err := admin.PutVhost(ctx, "guest", "two", api.NewVhost{})
+		if err != nil || admin.Placement.SetBalance(ctx, "guest", false) != nil {
+			return false
 		}
-	}
-	return nil
+		for _, n := range c.nodes {
+			if !n.hasVhost("one") || !n.hasVhost("two") {
+				return false
+			}
+		}
+		return true
+	})
 }
 
 // crash stops all nodes abruptly.

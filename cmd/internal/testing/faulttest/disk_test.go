@@ -2,10 +2,12 @@ package faulttest
 
 import (
 	"errors"
+	"io"
 	"math/rand/v2"
 	"path"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -31,6 +33,7 @@ type power struct {
 type disk struct {
 	mem   *vfs.MemFS
 	power *power
+	locks atomic.Int64 // the number of files that a node has locked
 
 	mu     sync.Mutex
 	onSync func(file string)      // called before each sync, outside all locks; may be nil
@@ -81,6 +84,34 @@ func (f *fileSystem) wrap(name string) func(vfs.File, error) (vfs.File, error) {
 		return out, nil
 	}
 }
+
+// Unwrap implements vfs.FS. It hides the file system below, so that the data directory is locked
+// through Lock.
+func (f *fileSystem) Unwrap() vfs.FS { return nil }
+
+// Lock implements vfs.FS.
+func (f *fileSystem) Lock(name string) (io.Closer, error) {
+	held, err := f.FS.Lock(name)
+	if err != nil {
+		return nil, err
+	}
+	f.d.locks.Add(1)
+	return lock{held, f.d}, nil
+}
+
+// lock is the lock of a file, which its disk counts until it is closed.
+type lock struct {
+	io.Closer
+	d *disk
+}
+
+func (l lock) Close() error {
+	defer l.d.locks.Add(-1)
+	return l.Closer.Close()
+}
+
+// unlocked reports whether no node uses the disk. A node releases its data directory last.
+func (d *disk) unlocked() bool { return d.locks.Load() == 0 }
 
 // Rename implements vfs.FS. It also renames the open handle, because the log turns an open spare
 // file into a segment.
@@ -223,7 +254,7 @@ func (d *disk) freeze() bool {
 		return false
 	}
 	d.fault = func(op errorfs.Op) error {
-		if !ofLog(op.Path) {
+		if strings.HasPrefix(op.Path, storeDir) {
 			select {}
 		}
 		return errDisk
@@ -245,5 +276,6 @@ func (d *disk) clone(keep int, rng *rand.Rand) *vfs.MemFS {
 	return d.mem.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: keep, RNG: rng})
 }
 
-// ofLog reports whether a file is one of the log's, as opposed to the store's.
+// ofLog reports whether a file is one of the log's, as opposed to the store's or the
+// node's other files.
 func ofLog(file string) bool { return path.Dir(file) == logDir || file == logDir }

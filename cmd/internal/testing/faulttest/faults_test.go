@@ -166,25 +166,27 @@ func TestEntryOfAnUnknownVersionStopsItsGroupAndNoOther(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
 	var poisoned atomic.Bool
-	d := newDisk(&power{}, vfs.NewCrashableMem())
+	alone := newCluster(t, 1, nil)
+	defer alone.crash()
+	alone.header = func(dst []byte, stamp int64) []byte {
+		at := len(dst)
+		dst = entry.AppendHeader(dst, stamp)
+		if poisoned.CompareAndSwap(true, false) {
+			dst[at] = entry.Version + 1
+		}
+		return dst
+	}
 	start := func() *node {
-		n, err := boot(settings{id: 1, cluster: "unknown version", fs: d.fs(), header: func(dst []byte, stamp int64) []byte {
-			at := len(dst)
-			if dst = entry.AppendHeader(dst, stamp); poisoned.CompareAndSwap(true, false) {
-				dst[at] = entry.Version + 1
-			}
-			return dst
-		}})
-		if err != nil {
+		if err := alone.start(); err != nil {
 			t.Fatal(err)
 		}
-		return n
+		return alone.nodes[1]
 	}
 	n := start()
-	if err := errors.Join(n.awaitRegistered(groups...), n.makeVhosts(map[uint64]*node{1: n})); err != nil {
+	if err := alone.form(); err != nil {
 		t.Fatal(err)
 	}
-	c := newClient(ctx, n.broker, "a client of group 1", "one")
+	c := newClient(ctx, n, "a client of group 1", "one")
 	if err := c.attach(); err != nil {
 		t.Fatal(err)
 	}
@@ -207,7 +209,6 @@ func TestEntryOfAnUnknownVersionStopsItsGroupAndNoOther(t *testing.T) {
 		n.crash()
 		n = start()
 	}
-	n.crash()
 }
 
 // segments lists a disk's log segments, oldest first.
@@ -258,9 +259,10 @@ func TestDamageBeforeTheLogsTailStopsTheNodeNamingFileAndOffset(t *testing.T) {
 	}
 	const at = 4500 // within the first records, since the load decides how full a segment is
 	flip(t, mem, damaged, at)
-	n, err := boot(settings{id: 1, cluster: "damage", fs: newDisk(&power{}, mem).fs()})
+	restarted := newCluster(t, 1, img.disks)
+	err := restarted.start()
 	if err == nil {
-		n.crash()
+		restarted.crash()
 		t.Fatal("a node boots over a damaged log")
 	}
 	var d *log.DamageError

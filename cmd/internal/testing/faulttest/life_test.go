@@ -231,7 +231,7 @@ func (l *life) drained() error {
 func (n *node) deleteQueues(ctx context.Context, vhost string) error {
 	var queues []core.QueueInfo
 	n.states[vhosts[vhost]].View(func(m *core.Machine) { queues = coretest.Queues(m, vhost) })
-	c := newClient(ctx, n.broker, "the last client", vhost)
+	c := newClient(ctx, n, "the last client", vhost)
 	if err := c.attach(); err != nil {
 		return err
 	}
@@ -253,13 +253,6 @@ func (n *node) live() (sum int) {
 		})
 	}
 	return sum
-}
-
-// isRegistered reports whether the node is registered in the groups, and so may submit commands.
-func (n *node) isRegistered(ids ...uint64) bool {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return !slices.ContainsFunc(ids, func(id uint64) bool { return !n.registered[id] })
 }
 
 // faults are the faults that a scenario chooses from.
@@ -405,7 +398,7 @@ func (l *life) changeMembers() error {
 	if err := l.boot(id); err != nil {
 		return err
 	}
-	if err := l.someNode(id).raft.AddMember(ctx, id, elsewhere); err != nil {
+	if err := l.someNode(id).raft.AddMember(ctx, id, peerAddress(id)); err != nil {
 		return fmt.Errorf("add node %d: %w", id, err)
 	}
 	if err := l.someNode(id).raft.PromoteMember(ctx, id); err != nil {

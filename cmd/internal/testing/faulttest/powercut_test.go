@@ -42,7 +42,7 @@ func crew(ctx context.Context, c *cluster, k *cutter, seed, first uint64, enough
 	for id, n := range c.running() {
 		for vhost := range vhosts {
 			number++
-			cl := newClient(ctx, n.broker, fmt.Sprintf("client %d of node %d", number, id), vhost)
+			cl := newClient(ctx, n, fmt.Sprintf("client %d of node %d", number, id), vhost)
 			k.follow(&cl.ledger)
 			s := newScript(cl, number, seed)
 			wait.Go(func() {

@@ -55,7 +55,7 @@ func (n *node) inventory(ctx context.Context, vhost string) (contents, error) {
 	if !n.hasVhost(vhost) {
 		return nil, nil
 	}
-	r := newClient(ctx, n.broker, "the judge", vhost)
+	r := newClient(ctx, n, "the judge", vhost)
 	if err := r.attach(); err != nil {
 		return nil, err
 	}
@@ -124,7 +124,7 @@ func (n *node) goesOn(ctx context.Context, vhost string) error {
 	if !n.hasVhost(vhost) {
 		return nil
 	}
-	c := newClient(ctx, n.broker, "the probe", vhost)
+	c := newClient(ctx, n, "the probe", vhost)
 	if err := c.attach(); err != nil {
 		return err
 	}
