@@ -215,10 +215,7 @@ func (d *DB) writeJobs(jobs []*job) {
 	if len(jobs) == 0 {
 		return
 	}
-	var unsynced error
-	if d.o.SyncLog != nil {
-		unsynced = d.o.SyncLog()
-	}
+	unsynced := d.syncLog()
 	for _, j := range jobs {
 		if j.err = errors.Join(unsynced, d.sync(j.files)); j.err == nil {
 			j.err = d.apply(j.batch)
@@ -234,6 +231,15 @@ func (d *DB) writeJobs(jobs []*job) {
 		}
 		j.finish()
 	}
+}
+
+// syncLog returns when every applied entry is on disk. It must precede each write that depends on
+// the applied state, because Pebble may flush at any time, and the store must not get ahead of the log.
+func (d *DB) syncLog() error {
+	if d.o.SyncLog == nil {
+		return nil
+	}
+	return d.o.SyncLog()
 }
 
 // finish advances the group's durable index if the checkpoint succeeded, and notifies its waiters.

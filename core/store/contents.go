@@ -166,6 +166,10 @@ func (g *Group) evacuate(e *evacuation) error {
 const batchBytes = 1 << 20
 
 func (g *Group) copyContents(e *evacuation, generation uint64) error {
+	// The contents of settled messages are not copied, so those settlements must survive a loss of power.
+	if err := g.db.syncLog(); err != nil {
+		return err
+	}
 	w := bulk{db: g.db, b: g.db.p.NewBatch()}
 	defer w.close()
 	var total int64

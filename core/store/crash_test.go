@@ -59,7 +59,19 @@ func (c *crasher) cut(name string) {
 	if c.ops++; c.rng.IntN(c.every) != 0 {
 		return
 	}
-	k := crash{name: fmt.Sprintf("cut %d, before %s, %d%% kept", c.ops, name, c.percent)}
+	c.save("before " + name)
+}
+
+// cutNow simulates a power loss between two writes.
+func (c *crasher) cutNow(when string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.save(when)
+}
+
+// save records the data that would survive a power loss now. c.mu is held.
+func (c *crasher) save(when string) {
+	k := crash{name: fmt.Sprintf("cut %d, %s, %d%% kept", c.ops, when, c.percent)}
 	c.look(&k)
 	k.fs = c.mem.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: c.percent, RNG: c.rng})
 	c.after(&k)
@@ -78,7 +90,7 @@ func (c *crasher) watch(r *rig, staged *atomic.Bool) {
 	}
 	c.after = func(k *crash) {
 		r.log.mu.Lock()
-		last := r.log.summed
+		last := r.log.synced
 		r.log.mu.Unlock()
 		k.log = r.log.from(first, last)
 	}
@@ -104,9 +116,12 @@ func TestCrashLeavesTheStateOfItsAppliedIndexAndAllItsContents(t *testing.T) {
 		for seed := range int64(3) {
 			t.Run(fmt.Sprintf("%d%% kept, seed %d", percent, seed), func(t *testing.T) {
 				c := newCrasher(seed, percent, 12)
-				r := newRigWith(t, c.fs(), uint64(seed), Options{MemTableBytes: 64 << 10})
+				log := newToyLog()
+				log.lazy = true
+				r := newRigWith(t, c.fs(), uint64(seed), Options{MemTableBytes: 64 << 10, SyncLog: log.sync})
+				r.log = log
 				c.watch(r, nil)
-				busy(r)
+				busy(r, c)
 				crashes := c.taken()
 				if len(crashes) < 10 {
 					t.Fatalf("only %d crashes", len(crashes))
@@ -120,7 +135,7 @@ func TestCrashLeavesTheStateOfItsAppliedIndexAndAllItsContents(t *testing.T) {
 }
 
 // busy runs a workload with every operation that writes to the store.
-func busy(r *rig) {
+func busy(r *rig, c *crasher) {
 	for i := range 120 {
 		r.random(1+r.rng.IntN(20), 300)
 		switch r.rng.IntN(6) {
@@ -144,14 +159,16 @@ func busy(r *rig) {
 				s, err := r.g.Snapshot()
 				r.must(err)
 				r.must(s.Close())
+				r.must(r.db.flush()) // Pebble may flush at any time, for example when another group fills the memtable
+				c.cutNow("after a snapshot")
 			}
 		}
 	}
 	r.g.awaitJob()
 }
 
-// recovers checks that a crash left a valid earlier state, no older than the durable index, and
-// that the store works from there.
+// recovers checks that a crash left a valid earlier state, between the durable index and the log's
+// end, and that the store works from there.
 func recovers(t *testing.T, k crash) {
 	t.Helper()
 	r := revive(t, k)
@@ -159,6 +176,9 @@ func recovers(t *testing.T, k crash) {
 	at, _ := r.g.Applied()
 	if at < k.durable {
 		t.Fatalf("%s: reopened at %d, Durable was %d", k.name, at, k.durable)
+	}
+	if at > k.log.last {
+		t.Fatalf("%s: reopened at %d, but the log ends at %d", k.name, at, k.log.last)
 	}
 	if got, want := r.g.Fingerprint(), r.log.sums[at]; got != want {
 		t.Fatalf("%s: reopened at %d with fingerprint %x, was %x", k.name, at, got, want)

@@ -28,8 +28,8 @@ type Options struct {
 	// are retried, so a checkpoint is only delayed. It may be nil, and must not call the store.
 	NoSpace func(error)
 	Metrics Metrics
-	// SyncLog returns when every applied entry is on disk. It is called before checkpoints are
-	// written. nil if entries are applied only after their sync.
+	// SyncLog returns when every applied entry is on disk. It is called before checkpoints, snapshots
+	// and evacuations, from any goroutine. nil if entries are applied only after their sync.
 	SyncLog func() error
 	// Wanted is called when a reader waits for stream messages that are missing on this node: see
 	// streams.Set.Lacking. It may be nil, and must not block.

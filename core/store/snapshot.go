@@ -41,6 +41,9 @@ type streamRun struct{ stream, from, to uint64 }
 func (g *Group) Snapshot() (Snapshot, error) {
 	g.settle()
 	g.awaitCommit()
+	if err := g.db.syncLog(); err != nil {
+		return nil, err
+	}
 	g.machineMu.Lock()
 	g.m.Exact() // so that no row refers to a consumed message, whose content may be gone
 	g.machineMu.Unlock()

@@ -294,13 +294,12 @@ func TestInstallIsNotUndoneByACheckpointBegunBefore(t *testing.T) {
 	r.g.Checkpoint(nil)
 	// The delay gives a faulty snapshot install time to overtake the pending checkpoint; a correct one
 	// waits for it.
-	time.AfterFunc(20*time.Millisecond, func() { close(hold) })
+	time.AfterFunc(300*time.Millisecond, func() { close(hold) })
 	index, term := source.g.Applied()
 	r.must(r.g.Install(index, term))
 	<-hold
 	r.g.awaitJob()
-	r.checkpoint()
-	r.reopen()
+	r.reopen() // without another checkpoint, which would repair the damage
 	if at, _ := r.g.Applied(); at != index || r.g.Fingerprint() != source.g.Fingerprint() {
 		t.Fatalf("at %d, installed was %d", at, index)
 	}

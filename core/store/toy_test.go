@@ -186,6 +186,8 @@ type toyLog struct {
 	last    uint64
 	sums    map[uint64]uint64 // fingerprint after each entry
 	summed  uint64            // the last entry with a fingerprint
+	synced  uint64            // the last entry that survives a loss of power
+	lazy    bool              // entries are applied before their sync, as in the memory class
 }
 
 func newToyLog() *toyLog {
@@ -205,6 +207,17 @@ func (l *toyLog) note(index, sum uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.sums[index], l.summed = sum, index
+	if !l.lazy {
+		l.synced = index
+	}
+}
+
+// sync makes the applied entries survive a loss of power. It implements Options.SyncLog.
+func (l *toyLog) sync() error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.synced = l.summed
+	return nil
 }
 
 // truncate drops the entries below index.
