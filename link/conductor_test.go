@@ -3,6 +3,7 @@ package link
 import (
 	"context"
 	"errors"
+	"reflect"
 	"strings"
 	"sync"
 	"testing"
@@ -22,6 +23,7 @@ type assembly struct {
 	looks    int            // counts the calls of Serves
 	waits    bool           // the cluster is waiting to be attached to its primary
 	looked   chan struct{}  // closed when the node bystander first calls Waits
+	begins   Beginning      // where every group is to be attached
 	attached map[uint64]*entry.LinkAttach
 	asked    []entry.Kind // the commands proposed to the system group
 	log      []entry.Kind // the proposed commands that changed the system group
@@ -56,11 +58,11 @@ type member struct {
 	id int
 }
 
-func (m member) ID() string                  { return standbyID }
-func (m member) Groups() []uint64            { return []uint64{0, 1, 2} }
-func (m member) Hosts() []string             { return nil }
-func (m member) FenceTaken(string)           {}
-func (m member) Begins(uint64) (b Beginning) { return b }
+func (m member) ID() string              { return standbyID }
+func (m member) Groups() []uint64        { return []uint64{0, 1, 2} }
+func (m member) Hosts() []string         { return nil }
+func (m member) FenceTaken(string)       {}
+func (m member) Begins(uint64) Beginning { return m.begins }
 
 func (m member) Waits() bool {
 	m.mu.Lock()
@@ -281,5 +283,30 @@ func TestAPromotionIsAnsweredOnlyOnceClientsAreServed(t *testing.T) {
 	a.mu.Unlock()
 	if err := <-answer; err != nil {
 		t.Error(err)
+	}
+}
+
+func TestEveryFieldOfABeginningReachesTheStateMachine(t *testing.T) {
+	a := newAssembly()
+	a.groups[0] = Standing{Role: Primary}
+	a.waits = true
+	a.begins = Beginning{
+		At: entry.Position{Index: 9, Term: 2, Hash: 77}, Fingerprint: 5, Rewound: true, Source: sourceID, Generation: sourceGeneration,
+	}
+	for field, value := range reflect.ValueOf(a.begins).Fields() {
+		if value.IsZero() {
+			t.Errorf("give the field %s a value in this test", field.Name)
+		}
+	}
+	l := New(Options{Addresses: []string{"a:1"}, Logger: discard()})
+	l.sources[0] = SourceNode{Answered: time.Now(), Cluster: "an earlier cluster"}
+	NewConductor(member{a, 1}, l, discard()).duties()
+	x := a.attached[0]
+	if x == nil {
+		t.Fatal("the group was not attached")
+	}
+	got := Beginning{At: x.Position, Fingerprint: x.Fingerprint, Rewound: x.Rewound, Source: x.Source, Generation: x.Generation}
+	if got != a.begins {
+		t.Errorf("the group was attached at %+v, want %+v", got, a.begins)
 	}
 }

@@ -1,11 +1,11 @@
 package link
 
 import (
-	"bytes"
 	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"reflect"
 	"strings"
 	"testing"
 
@@ -24,7 +24,12 @@ func same(r *replica, h *history) bool {
 		return false
 	}
 	for i, e := range h.entries {
-		if got := r.applied[i]; got.Position != h.at(i) || !bytes.Equal(got.Inner, e.Data) {
+		want := entry.Replay{
+			Source: sourceID, Generation: sourceGeneration, Group: 1, Position: h.at(i), Fingerprint: e.Fingerprint, Inner: e.Data,
+		}
+		got := r.applied[i]
+		got.Inner = append([]byte{}, got.Inner...) // an empty entry may arrive as nil
+		if !reflect.DeepEqual(got, want) {
 			return false
 		}
 	}
@@ -36,7 +41,10 @@ func TestAStandbyReplaysWhatTheSourceHasAndWhatComes(t *testing.T) {
 	h.many(2, 700)
 	n := serve(t, h, nil)
 	l := follow(t, r, "", n.address())
-	eventually(t, "all is replayed", func() bool { return same(r, h) })
+	eventually(t, "all is replayed", func() bool { return r.Standing().Position == h.last() })
+	if !same(r, h) {
+		t.Fatal("a field of an entry has changed on its way to the standby")
+	}
 	h.add(3, "", "more")
 	eventually(t, "what came later is replayed", func() bool { return same(r, h) })
 	eventually(t, "it follows", func() bool { return l.only().State == Following })

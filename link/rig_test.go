@@ -256,9 +256,12 @@ const (
 	standbyID = "the-standby"
 )
 
+var sourceGeneration = entry.Generation{Number: 3, Cluster: sourceID}
+
 func serve(t *testing.T, log *history, change func(*source.Options)) *sourceNode {
 	t.Helper()
-	n := &sourceNode{log: log, notes: &notes{list: map[string]wire.Position{}}, id: source.Identity{Cluster: sourceID, Role: "primary"}}
+	id := source.Identity{Cluster: sourceID, Generation: sourceGeneration, Role: "primary"}
+	n := &sourceNode{log: log, notes: &notes{list: map[string]wire.Position{}}, id: id}
 	o := source.Options{
 		Node: 1, Logs: map[uint64]source.Log{1: log}, Notes: n.notes, Logger: slog.New(slog.DiscardHandler), Open: true,
 		Identity: func() source.Identity { return n.id },

@@ -48,7 +48,9 @@ func serveInMemory(t *testing.T, h *history, edit func(*http.Request), change fu
 	m := &inMemory{notes: &notes{list: map[string]wire.Position{}}, conns: make(chan net.Conn), closed: make(chan struct{})}
 	o := source.Options{
 		Node: 1, Logs: map[uint64]source.Log{1: h}, Notes: m.notes, Logger: discard(), Open: true,
-		Identity: func() source.Identity { return source.Identity{Cluster: sourceID, Role: "primary"} },
+		Identity: func() source.Identity {
+			return source.Identity{Cluster: sourceID, Generation: sourceGeneration, Role: "primary"}
+		},
 	}
 	if change != nil {
 		change(&o)
@@ -217,7 +219,7 @@ func TestAStreamEndsWhenItsReaderIsNoLongerAdmitted(t *testing.T) {
 				if revoked.Load() {
 					return source.Identity{Cluster: sourceID, Role: source.RoleStandby}
 				}
-				return source.Identity{Cluster: sourceID}
+				return source.Identity{Cluster: sourceID, Generation: sourceGeneration}
 			}
 		},
 	} {

@@ -247,7 +247,7 @@ func TestASourceIsToldOfEachCancelledSwitchThoughAnotherCameBetween(t *testing.T
 				return len(s.drains) > 3
 			})
 			if first := (member{a, 1}).Standing(0); !first.Cancelled || first.Switch != ids[0] {
-				t.Errorf("the first one's record went before the source was told: %+v", first)
+				t.Fatalf("the first one's record went before the source was told: %+v", first)
 			}
 			s.mu.Lock()
 			s.refuses = 0

@@ -5,12 +5,15 @@ import (
 	"flag"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"testing/cryptotest"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/understudy-mq/understudy/replication"
+	"github.com/understudy-mq/understudy/replication/durable"
+	"github.com/understudy-mq/understudy/replication/log"
 )
 
 var moveRuns = flag.Uint64("move-runs", 25, "seeds of the simulations with moves and with the memory class")
@@ -28,6 +31,7 @@ type growth struct {
 	leaders map[uint64]uint64   // the data group's leader, by term
 	applied map[uint64]uint64   // fingerprints by index
 	memory  bool
+	durable bool   // a group of the memory class has the durable class for the time being
 	lossy   bool   // a majority has lost power, so entries may be lost
 	reason  string // why the last registration was lost
 	met     map[string]int
@@ -158,9 +162,22 @@ func (h *host) write() {
 			return
 		}
 		if done := o.done; done != nil {
+			h.checkRecorded(o.write)
 			o.done = nil
 			done()
 		}
+	}
+}
+
+// checkRecorded checks that a node has recorded the data group as unsynced before it acknowledges
+// entries without a sync. Otherwise it would not know after a loss of power that it may lack them.
+func (h *host) checkRecorded(w log.Write) {
+	if len(w.Entries) == 0 {
+		return
+	}
+	marks, err := durable.Read(h.fs, "/unsynced", 1<<10)
+	if err != nil || !strings.Contains(string(marks), fmt.Sprintf("\n%d ", dataGroup)) {
+		h.sim.fail("node %d acknowledges unsynced entries, and its record of that is %q (%v)", h.node.id, marks, err)
 	}
 }
 
@@ -181,7 +198,7 @@ func newGrowth(seed uint64, memory bool, met map[string]int) *growth {
 		logs[dataGroup] = h.disk
 		o.FS = h.fs
 		o.Boot = fmt.Sprint(h.boot)
-		o.Memory = func(uint64) bool { return memory }
+		o.Memory = func(uint64) bool { return memory && !s.durable }
 		o.Dir, o.Observer = "/", h.observer()
 	}
 	s.form(hostCount)
@@ -345,6 +362,12 @@ func (s *growth) injectFault() {
 		s.net.slow = 1 + s.rng.IntN(8)
 	case 19, 20:
 		n.busy = !n.busy && s.rng.IntN(2) == 0
+	case 21, 22: // the log is truncated independently of checkpoints
+		if n.node != nil {
+			n.node.Truncate(dataGroup)
+		}
+	case 23, 24:
+		s.durable = !s.durable
 	}
 }
 

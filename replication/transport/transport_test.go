@@ -216,10 +216,12 @@ func TestHelloRefusalsAreLoggedOnBothSides(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			a, b := pair(t, c.change)
 			for _, e := range []*end{a, b} {
-				eventually(t, "the refusal is logged", func() bool { return strings.Contains(e.logged(), c.want) })
-			}
-			if a.Send(2, Frame{Kind: Raft}) {
-				t.Error("connected all the same")
+				eventually(t, "the refusal is logged", func() bool {
+					if a.Send(2, Frame{Kind: Raft}) {
+						t.Fatal("connected all the same")
+					}
+					return strings.Contains(e.logged(), c.want)
+				})
 			}
 		})
 	}
