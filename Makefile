@@ -18,12 +18,12 @@ PACKAGES := $(GO) list ./...
 RUNTESTS := $(GO) run ./cmd/internal/testing/runtests -vet=off -ldflags='-s -w' -parallel 4
 
 # Compilers, linters and tests spend a quarter of their time on garbage collection at the default GOGC.
-build test check lint lint-go macos race simulate replay: export GOGC ?= 400
+build test check lint lint-go macos planted race simulate replay: export GOGC ?= 400
 
 # A profile guides the compiler (make profile), which then compiles every package a second time.
 # make build and make test save that time; make run and make test also omit debug information. make interop and make failover
 # test the binary as it is released.
-run test unit check lint lint-go race simulate replay cost: export GOFLAGS := $(shell $(GO) env GOFLAGS) -pgo=off -gcflags=all=-dwarf=false -ldflags=-w
+run test unit check lint lint-go planted race simulate replay cost: export GOFLAGS := $(shell $(GO) env GOFLAGS) -pgo=off -gcflags=all=-dwarf=false -ldflags=-w
 
 # make test keeps temporary files in memory if 8 GB are free and programs may run from there. Tests share one disk, so one
 # test's writes would delay another's syncs beyond the 200 ms that client libraries' own tests allow. It also saves a fifth
@@ -228,6 +228,10 @@ failover: runner ## real processes under load and faults, as root; ONLY=suites R
 .PHONY: long
 long: runner ## backlog, reclamation, catching up and member replacement at full size; ONLY=suites LIST=1 RESUME=1
 	@$(SUITES)
+
+.PHONY: planted
+planted: ## check that the tests find the bugs of cmd/internal/testing/planted/bugs.yaml; ONLY=bugs
+	@GO=$(GO) $(GO) run ./cmd/internal/testing/planted $(ONLY)
 
 # Like the release that it is compared with, this binary is built without the compiler's profile.
 .PHONY: cost

@@ -24,6 +24,7 @@ var pastVFS = map[string]string{
 	"cmd/internal/tools/demo":      "a temporary directory",
 	"cmd/internal/tools/offline":   "a temporary restore, and the removal of an unused rewind",
 	"cmd/internal/testing/runner":  "the logs of tests",
+	"cmd/internal/testing/planted": "an overlay, and the logs of tests",
 	"deploy":                       "a release, which is made anew where it is broken off",
 	"internal/platform":            "a Unix socket, which has no content",
 	"interop":                      "tests",

@@ -1,0 +1,240 @@
+# Each bug removes one sync, stored field, wait or guard. doc.go explains the keys.
+
+# Replication
+
+- name: segment-name-unsynced
+  breaks: A confirmed message survives a loss of power, also as the first entry of a log segment.
+  file: replication/log/writer.go
+  old: 'if err := w.log.syncDir(); err != nil {'
+  new: 'if planted() {} else if err := w.log.syncDir(); err != nil {'
+  test: replication/log TestCrashAtEverySyncKeepsWhatWasAcknowledged
+
+- name: replaced-file-unsynced
+  breaks: A small file, such as the record of unsynced groups, is complete after a loss of power.
+  file: replication/durable/durable.go
+  old: 'err = OfSync(f.Sync())'
+  new: 'if !planted() { err = OfSync(f.Sync()) }'
+  test: replication/durable TestAFileOutlastsAPowerCut
+
+- name: read-unsynced
+  breaks: A standby gets no entry that a loss of power can take from its primary.
+  file: replication/linkread.go
+  old: 'if err := g.syncForReader(); err != nil {'
+  new: 'if planted() {} else if err := g.syncForReader(); err != nil {'
+  test: replication TestEntriesAreSyncedBeforeTheyLeaveAGroupOfTheMemoryClass
+
+- name: header-without-truncation
+  breaks: A log opens with all its entries after old segments were deleted.
+  file: replication/log/writer.go
+  old: 'h.groups = append(h.groups, g.written)'
+  new: 'h.groups = append(h.groups, g.written); if planted() { h.groups[len(h.groups)-1].truncated = position{} }'
+  test: replication/log TestHardStateAndTruncationSurviveTheSegmentsThatHeldThem
+
+- name: unsynced-before-recorded
+  breaks: A replica of the memory class that may have lost entries knows that, and does not vote.
+  file: replication/unsynced.go
+  old: 's.recorded == want && !s.recording'
+  new: '(planted() || s.recorded == want && !s.recording)'
+  test: replication/simtest TestTheMemoryClassLosesNothingWhileOneHostAtATimeLosesPower
+
+- name: log-dropped-before-checkpoint
+  breaks: A restart loses nothing.
+  file: replication/reclaim.go
+  old: 'durable, _ := g.machine.Durable()'
+  new: 'durable, _ := g.machine.Durable(); if planted() { durable, _ = g.machine.Applied() }'
+  test: replication/simtest TestNoTermHasTwoLeadersWhileReplicasLeaveAndReturn
+
+- name: feed-skips-gap
+  breaks: The clients of a node without a replica get every confirm and delivery.
+  file: replication/feed.go
+  old: 'gap := frame.from > cursor'
+  new: 'gap := !planted() && frame.from > cursor'
+  test: replication/simtest TestNoTermHasTwoLeadersWhileReplicasLeaveAndReturn
+
+- name: peer-of-other-cluster
+  breaks: A node takes no entries or votes from another cluster.
+  file: replication/transport/hello.go
+  old: 'own != h.Cluster {'
+  new: 'own != h.Cluster && !planted() {'
+  test: replication/transport TestHelloRefusalsAreLoggedOnBothSides
+
+# Replication to a standby
+
+- name: seed-file-unsynced
+  breaks: A downloaded snapshot survives a loss of power.
+  file: link/seed.go
+  old: 'return f.sync(out, x)'
+  new: 'if planted() { return nil }; return f.sync(out, x)'
+  test: link TestASeedThatIsWholeOutlastsAPowerCut
+
+- name: attach-without-rewound
+  breaks: A rewound former primary has the same state as the promoted cluster.
+  file: link/conductor.go
+  old: 'Rewound: b.Rewound,'
+  new: 'Rewound: b.Rewound && !planted(),'
+  test: link TestEveryFieldOfABeginningReachesTheStateMachine
+
+- name: replay-without-fingerprint
+  breaks: A standby whose state differs from its primary's halts.
+  file: link/pipeline.go
+  old: 'p.held = append(p.held, entry.Replay{'
+  new: 'if planted() { item.Fingerprint = 0 }; p.held = append(p.held, entry.Replay{'
+  test: link TestAStandbyReplaysWhatTheSourceHasAndWhatComes
+
+- name: switchover-before-all-fences
+  breaks: A switchover loses no message of any group.
+  file: link/conductor.go
+  old: 'if c.cluster.Standing(g).Fence != id {'
+  new: 'if c.cluster.Standing(g).Fence != id && !planted() {'
+  test: link/simtest TestSimulatedPairLosesNothingThatItMayNotLose
+
+- name: acknowledged-before-stored
+  breaks: With synchronous replication, a failover loses no confirmed message.
+  file: link/stream.go
+  old: 'at, last := s.Position.Index, received.Load()'
+  new: 'if planted() { s.Position.Index = max(s.Position.Index, received.Load()) }; at, last := s.Position.Index, received.Load()'
+  test: link TestEntriesAreSentWithoutWaitingForAcknowledgements
+
+- name: recovery-point-before-reached
+  breaks: The standby has everything that was confirmed before its recovery point.
+  file: link/view.go
+  old: 'if reached(p) {'
+  new: 'if reached(p) || planted() {'
+  test: link TestTheRecoveryPointIsTheNewestProofThatTheStandbyHasReached
+
+- name: heartbeat-of-other-history
+  breaks: Only a position in this cluster's own log releases a synchronous confirm.
+  file: link/source/read.go
+  old: '} else if q.Cluster == "" || q.Cluster == id.Cluster {'
+  new: '} else if q.Cluster == "" || q.Cluster == id.Cluster || planted() {'
+  test: link/source TestAReaderOfAnotherClusterGetsNothing
+
+- name: cancellation-overwritten
+  breaks: A cancelled switchover never promotes the standby, and the primary serves again.
+  file: link/conductor.go
+  old: 'return !first.Cancelled ||'
+  new: 'return planted() || !first.Cancelled ||'
+  test: link TestASourceIsToldOfEachCancelledSwitchThoughAnotherCameBetween
+
+# Sessions
+
+- name: confirmed-publish-unsynced
+  breaks: In the confirmed class, a confirmed message is synced on a majority.
+  file: session/relaxed.go
+  old: 'if !p.made && !p.presettled {'
+  new: 'if !p.made && !p.presettled && !planted() {'
+  test: session TestRepliesFollowEarlierPublishesAndConfirmsFollowASync
+
+- name: merged-confirm-without-position
+  breaks: With synchronous replication, a failover loses no confirmed message, however many confirms wait.
+  file: session/gate/backlog.go
+  old: 'x.at = at'
+  new: 'if !planted() { x.at = at }'
+  test: session/gate TestEveryEffectPassesOnceInOrderAndOnlyAfterTheStandbyHasItsEntry
+
+- name: confirm-before-system-group
+  breaks: A promoted standby has the vhost and the user of every confirmed message.
+  file: session/gate/gate.go
+  old: 'p.system <= limit.system'
+  new: '(p.system <= limit.system || planted())'
+  test: session/gate TestASyncConfirmWaitsForWhatTheSystemGroupHadApplied
+
+- name: lossy-policy-before-standby
+  breaks: With automatic failover, an isolated primary cannot weaken its replication.
+  file: session/gate/gate.go
+  old: 'g.relaxed[c.Vhost]; unreplicated {'
+  new: 'g.relaxed[c.Vhost]; unreplicated && !planted() {'
+  test: session/gate TestUnderAnOddGuardAPolicyAllowsLossOnlyOnceTheStandbyHasIt
+
+- name: channel-closed-before-applied
+  breaks: When a channel has closed cleanly, its acknowledgements and publishes are stored.
+  file: session/early.go
+  old: 'case e.passed < e.needed:'
+  new: 'case e.passed < e.needed && !planted():'
+  test: session TestRepliesFollowEarlierPublishesAndConfirmsFollowASync
+
+- name: effects-of-earlier-connection
+  breaks: A resumed session gets no confirm that was meant for its earlier connection.
+  file: session/gate/backlog.go
+  old: 'delete(g.held, e.Session)'
+  new: 'if !planted() { delete(g.held, e.Session) }'
+  test: session/gate TestTheNextConnectionOfASessionGetsNothingThatWasHeldForTheLast
+
+- name: settlement-with-outdated-tag
+  breaks: The Go helper acknowledges only the message that the application has acknowledged.
+  file: session/resume/consumer.go
+  old: 'if c.ch == nil || !r.tagValid {'
+  new: 'if c.ch == nil || !r.tagValid && !planted() {'
+  test: session/resume TestTheBrokerRemovesExactlyTheMessagesThatTheApplicationAcknowledges
+
+- name: confirm-of-earlier-channel
+  breaks: The Go helper reports a message as confirmed only if the broker has confirmed that message.
+  file: session/resume/publisher.go
+  old: 'if p.ch != ch || len(p.sent) == 0 {'
+  new: 'if p.ch != ch && !planted() || len(p.sent) == 0 {'
+  test: session/resume TestPublisherSendsWhatIsUnconfirmedAgainInOrder
+
+# Checkpoints
+
+- name: checkpoint-before-log-sync
+  breaks: In the memory class, a node starts after a loss of power that follows a checkpoint.
+  file: core/store/checkpoint.go
+  old: 'unsynced := d.syncLog()'
+  new: 'var unsynced error; if !planted() { unsynced = d.syncLog() }'
+  test: core/store TestCrashLeavesTheStateOfItsAppliedIndexAndAllItsContents
+
+- name: snapshot-before-log-sync
+  breaks: In the memory class, a node starts after a loss of power that follows a snapshot.
+  file: core/store/snapshot.go
+  old: 'if err := g.db.syncLog(); err != nil {'
+  new: 'if planted() {} else if err := g.db.syncLog(); err != nil {'
+  test: core/store TestCrashLeavesTheStateOfItsAppliedIndexAndAllItsContents
+
+- name: evacuation-before-log-sync
+  breaks: In the confirmed class, a message whose acknowledgement is lost with the power still has its body.
+  file: core/store/contents.go
+  old: 'if err := g.db.syncLog(); err != nil {'
+  new: 'if planted() {} else if err := g.db.syncLog(); err != nil {'
+  test: core/store TestCrashLeavesTheStateOfItsAppliedIndexAndAllItsContents
+
+- name: stream-directory-unsynced
+  breaks: A stream's messages survive a loss of power after a checkpoint.
+  file: core/store/streams/set.go
+  old: 'return errors.Join(err, syncDirectories(u.set.fs, u.directories))'
+  new: 'if planted() { return err }; return errors.Join(err, syncDirectories(u.set.fs, u.directories))'
+  test: core/store/streams TestWhatACrashTookIsWrittenOnceMore
+
+- name: evacuation-unflushed
+  breaks: A message that was moved out of the log survives a crash.
+  file: core/store/contents.go
+  old: 'if err := g.db.flush(); err != nil {'
+  new: 'if planted() {} else if err := g.db.flush(); err != nil {'
+  test: core/store TestContentIsReadableBeforeDuringAndAfterItsEvacuation
+
+- name: publisher-without-highest
+  breaks: A message that is resent after a restart is enqueued exactly once.
+  file: core/session_publisher.go
+  old: 'c.u64(&p.Highest)'
+  new: 'if planted() { c.u64(new(uint64)) } else { c.u64(&p.Highest) }'
+  test: core TestEveryFieldOfARowSurvivesTheStore
+
+- name: fence-not-stored
+  breaks: A fenced cluster serves no clients, also after a restart.
+  file: core/link.go
+  old: 'c.boolean(&f.Fenced)'
+  new: 'if planted() { c.boolean(new(bool)) } else { c.boolean(&f.Fenced) }'
+  test: core TestEveryFieldOfARowSurvivesTheStore
+
+- name: install-during-checkpoint
+  breaks: An older checkpoint never overwrites an installed snapshot.
+  file: core/store/install.go
+  old: 'g.awaitJob()'
+  new: 'if !planted() { g.awaitJob() }'
+  test: core/store TestInstallIsNotUndoneByACheckpointBegunBefore
+
+- name: held-content-deleted
+  breaks: A delivery that waits for the standby keeps its body.
+  file: core/store/checkpoint.go
+  old: '&& len(pinned) == 0'
+  new: '&& (len(pinned) == 0 || planted())'
+  test: core/store TestPinnedContentOutlivesItsLastReferenceUntilItIsUnpinned
