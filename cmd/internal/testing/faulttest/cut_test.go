@@ -29,6 +29,9 @@ type cutter struct {
 	cluster *cluster
 	pace    pace
 	victim  uint64 // the only node to lose power; 0 copies all disks and lets the nodes continue
+	// recovery restricts the cuts to syncs of the log and the store. Otherwise an early cut in a boot
+	// would nearly always fall into the opening of the data directory, before the recovery.
+	recovery bool
 
 	mu      sync.Mutex
 	rng     *rand.Rand
@@ -78,6 +81,9 @@ func (k *cutter) stop() []image {
 }
 
 func (k *cutter) atSync(file string) {
+	if k.recovery && !ofLog(file) && !ofStore(file) {
+		return
+	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	every := k.pace.ofStore

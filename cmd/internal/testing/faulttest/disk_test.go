@@ -254,7 +254,7 @@ func (d *disk) freeze() bool {
 		return false
 	}
 	d.fault = func(op errorfs.Op) error {
-		if strings.HasPrefix(op.Path, storeDir) {
+		if ofStore(op.Path) {
 			select {}
 		}
 		return errDisk
@@ -276,6 +276,8 @@ func (d *disk) clone(keep int, rng *rand.Rand) *vfs.MemFS {
 	return d.mem.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: keep, RNG: rng})
 }
 
-// ofLog reports whether a file is one of the log's, as opposed to the store's or the
-// node's other files.
+// ofLog reports whether a file is one of the log's.
 func ofLog(file string) bool { return path.Dir(file) == logDir || file == logDir }
+
+// ofStore reports whether a file is one of the store's.
+func ofStore(file string) bool { return strings.HasPrefix(file, storeDir) }

@@ -118,6 +118,7 @@ func survives(t *testing.T, ctx context.Context, img image, again uint64) error 
 	c.wrap = img.wrap
 	k := watch(c, again, pace{2, 2}, int(min(again, 1)))
 	k.clients = img.clients
+	k.recovery = true
 	if err := c.start(); err != nil {
 		return fmt.Errorf("%s: %w", img.name, err)
 	}
