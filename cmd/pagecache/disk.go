@@ -27,6 +27,7 @@ type Disk struct {
 	locks    map[*node]bool
 	readOnly bool // a folder's sync has failed
 	fail     func(errorfs.Op) error
+	delay    func(errorfs.Op)
 }
 
 var _ vfs.FS = (*Disk)(nil)
@@ -44,6 +45,14 @@ func (d *Disk) FailWith(f func(errorfs.Op) error) {
 	d.fail = f
 }
 
+// DelayWith calls f before every call, so that f can let time pass. f may be called by several
+// goroutines at once.
+func (d *Disk) DelayWith(f func(errorfs.Op)) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.delay = f
+}
+
 // Repair ends all failures, and makes a read-only file system writable again.
 func (d *Disk) Repair() {
 	d.mu.Lock()
@@ -55,15 +64,19 @@ func (d *Disk) Repair() {
 // ask returns the error to inject into a call, or nil.
 func (d *Disk) ask(kind errorfs.OpKind, name string, offset int64) error {
 	d.mu.Lock()
-	f, readOnly := d.fail, d.readOnly
+	f, delay, readOnly := d.fail, d.delay, d.readOnly
 	d.mu.Unlock()
+	op := errorfs.Op{Kind: kind, Path: name, Offset: offset}
+	if delay != nil {
+		delay(op)
+	}
 	if readOnly && kind.ReadOrWrite() == errorfs.OpIsWrite && kind != errorfs.OpFileClose {
 		return &os.PathError{Op: "change", Path: name, Err: syscall.EROFS}
 	}
 	if f == nil {
 		return nil
 	}
-	if err := f(errorfs.Op{Kind: kind, Path: name, Offset: offset}); err != nil {
+	if err := f(op); err != nil {
 		return &os.PathError{Op: "call", Path: name, Err: err}
 	}
 	return nil

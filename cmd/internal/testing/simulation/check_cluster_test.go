@@ -52,6 +52,9 @@ func Healthy(w *World) error {
 // those that its settings or its past explain.
 func Settled(w *World) error {
 	explained := []string{"port-without-tls", "exposed", api.ProblemNotEncrypted, api.ProblemRuleUnmet}
+	if w.conditions.driftMax > 0 {
+		explained = append(explained, "clock-skew")
+	}
 	for _, s := range w.Sites {
 		if len(s.reboots) > 0 {
 			explained = append(explained, api.ProblemWritesLost)

@@ -6,8 +6,8 @@
 // if a node fails or panics, if a stopped node has a socket open, or if a goroutine is left. A
 // failure prints the seed, the command that replays it, the schedule and the nodes' logs.
 //
-// Not guaranteed: an exact replay, because the Go scheduler and the nodes' own random choices are
-// not seeded. Disks take no time, and all hosts share one monotonic clock.
+// Not guaranteed: an exact replay without the overlay that internal/replay describes. Without it,
+// disks also take no time, no process pauses, and no clock drifts.
 //
 // Concurrency: one world runs at a time in a process. Only the goroutine of the scenario calls the
 // methods of World, Site and Node, except for World.Errorf.

@@ -35,17 +35,18 @@ func throttle(w *World, random *rand.Rand, side, other []string) (end func()) {
 	}
 }
 
-// carries reports whether a path is open and has its full bandwidth. A throttled path may be as
+// carries reports whether a path is open, has its full bandwidth, and neither node is slow. A throttled path may be as
 // useless as a cut one, because its queue can grow until every request times out.
 func (w *World) carries(from, to *Node) bool {
-	return w.Network.Reaches(from.Name, to.Name) && !w.Network.Limited(from.Name, to.Name)
+	return w.Network.Reaches(from.Name, to.Name) && !w.Network.Limited(from.Name, to.Name) && !from.slow() && !to.slow()
 }
 
-// throttled reports whether any path between nodes has little bandwidth. A growing queue can then
-// make a status untrue at any moment, however long ago the fault began.
-func (w *World) throttled() bool {
+// congested reports whether any disk is slow, or any path between nodes has little bandwidth. A
+// growing queue can then make a status untrue at any moment, however long ago the fault began.
+func (w *World) congested() bool {
 	nodes := w.Nodes()
 	return slices.ContainsFunc(nodes, func(from *Node) bool {
-		return slices.ContainsFunc(nodes, func(to *Node) bool { return w.Network.Limited(from.Name, to.Name) })
+		limited := func(to *Node) bool { return w.Network.Limited(from.Name, to.Name) }
+		return from.slowSyncs.Load() > 0 || slices.ContainsFunc(nodes, limited)
 	})
 }

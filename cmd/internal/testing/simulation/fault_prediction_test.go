@@ -51,15 +51,15 @@ func LoseNodeThatIsTolerated(w *World, random *rand.Rand) (end func()) {
 
 // loseHarmlessly ends a node's process, and waits for the progress of the workloads. The cluster's
 // claims of failure tolerance exclude groups with the durability class "single", so their clients
-// must progress only while they have a quorum. The same holds for all clients while a link is
-// throttled, because the claims say nothing about bandwidth.
+// must progress only while they have a quorum. The same holds for all clients while a link or
+// a disk is slow, because the claims say nothing about speed.
 func loseHarmlessly(n *Node, how func(*Node), workloads []Clients) (end func()) {
 	var groups []api.Group
 	for _, v := range n.Site.views() { // a node that is still joining has no view
 		groups = append(groups, v.groups...)
 	}
 	how(n)
-	if n.world.throttled() {
+	if n.world.congested() {
 		n.world.awaitProgressWithQuorum()
 		return n.Start
 	}

@@ -127,8 +127,8 @@ func (n *Node) probe(ctx context.Context) error {
 // protectedPrimary waits until the status must reflect the faults, and returns a node of the
 // primary if any node says that the pair is protected.
 func protectedPrimary(w *World, random *rand.Rand) *Node {
-	if w.throttled() {
-		w.Eventf("the status may be outdated, because a link is throttled")
+	if w.congested() {
+		w.Eventf("the status may be outdated, because a link or a disk is slow")
 		return nil
 	}
 	time.Sleep(statusDelay - noticeTime + Between(random, 0, time.Second))

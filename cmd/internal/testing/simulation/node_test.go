@@ -26,6 +26,8 @@ type Node struct {
 	process      *process // nil while the node is down
 
 	clockOffset atomic.Int64 // the time.Duration by which the wall clock is wrong
+	slowSyncs   atomic.Int64 // the time.Duration that a sync may take
+	paused      atomic.Pointer[process]
 	diskFull    atomic.Bool
 	diskFails   atomic.Bool // syncs fail, so the process may exit
 	leaving     atomic.Bool // an operator is removing the node, so the process may exit
@@ -35,6 +37,7 @@ type Node struct {
 func newNode(s *Site, name string) *Node {
 	n := &Node{Name: name, Site: s, world: s.world, disk: pagecache.New(s.world.Random("disk of " + name).Uint64())}
 	n.settingsFile = filepath.Join(s.world.t.TempDir(), "settings.yaml")
+	s.hadWrongClock = s.hadWrongClock || s.world.conditions.driftMax > 0
 	n.world.Cleanup(n.Stop)
 	return n
 }

@@ -50,7 +50,11 @@ func (o *Operator) Call(n *Node, method, path string, request, response any) err
 }
 
 // Get is Call for a GET request.
+// It fails at once for a paused node, so that polling other nodes is not delayed.
 func (o *Operator) Get(n *Node, path string, response any) error {
+	if n.paused.Load() != nil {
+		return errors.New(n.Name + " is paused")
+	}
 	return o.Call(n, http.MethodGet, path, nil, response)
 }
 

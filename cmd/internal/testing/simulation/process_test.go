@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -14,6 +15,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/host/alarm"
 	"github.com/understudy-mq/understudy/cmd/internal/node"
 	"github.com/understudy-mq/understudy/cmd/pagecache"
+	"github.com/understudy-mq/understudy/internal/replay"
 	"github.com/understudy-mq/understudy/internal/simnet"
 	"github.com/understudy-mq/understudy/replication/durable"
 )
@@ -33,6 +35,9 @@ type process struct {
 	abandoned atomic.Bool                    // the process has crashed, and its goroutines are being shut down
 	lastDisk  atomic.Pointer[pagecache.Disk] // a copy of the disk from the moment of a fatal error or of a trap
 	trap      atomic.Pointer[trap]           // set while a fault waits for a message
+
+	goroutines *replay.Process
+	stalling   sync.Mutex // held while a goroutine stalls
 }
 
 func startProcess(n *Node) *process {
@@ -40,6 +45,8 @@ func startProcess(n *Node) *process {
 	ctx, terminate := context.WithCancel(context.Background())
 	p := &process{world: w, node: n, disk: n.disk, host: w.Network.Host(n.Name), terminate: terminate, ended: make(chan struct{})}
 	p.settings = n.liveSettings()
+	p.goroutines = replay.NewProcess(w.conditions.drift(w.Random("clock of "+n.Name)), w.began)
+	p.disk.DelayWith(p.delaySync)
 	o := node.Options{
 		Live:    p.settings,
 		Config:  n.Config,
@@ -55,18 +62,23 @@ func startProcess(n *Node) *process {
 
 		TaskFallback: 1000 * time.Hour, // so that a missed change shows as a lack of progress
 	}
-	w.running.Go(func() {
-		defer close(p.ended)
-		for p.serve(ctx, o) {
-			p.checkSockets()
-			select {
-			case n.Site.rejoins <- n:
-			default:
-			}
-		}
-		p.checkSockets()
-	})
+	p.goroutines.Do(func() { w.running.Go(func() { p.run(ctx, o) }) })
+	if limit := w.conditions.stallMax; limit > 0 {
+		w.running.Go(func() { p.stallRepeatedly(limit) })
+	}
 	return p
+}
+
+func (p *process) run(ctx context.Context, o node.Options) {
+	defer close(p.ended)
+	for p.serve(ctx, o) {
+		p.checkSockets()
+		select {
+		case p.node.Site.rejoins <- p.node:
+		default:
+		}
+	}
+	p.checkSockets()
 }
 
 // serve runs a node until ctx ends or the node must start again for a rejoin.
@@ -94,13 +106,20 @@ func (p *process) serve(ctx context.Context, o node.Options) (again bool) {
 
 // checkSockets fails the run if a stopped node has left a socket open.
 func (p *process) checkSockets() {
-	time.Sleep(time.Millisecond) // net/http closes connections in goroutines of their own
+	time.Sleep(time.Millisecond + p.world.conditions.stallMax) // net/http closes connections in goroutines of their own
 	if open := p.host.Sockets(); len(open) > 0 {
 		p.failf("has stopped, and has left open: %s", strings.Join(open, ", "))
 	}
 }
 
+// resume ends a pause, if there is one.
+func (p *process) resume() {
+	p.node.paused.CompareAndSwap(p, nil)
+	p.goroutines.Resume()
+}
+
 func (p *process) stop() {
+	p.resume()
 	p.terminate()
 	<-p.ended
 }
@@ -109,6 +128,7 @@ func (p *process) stop() {
 func (p *process) abandon(disconnect func()) {
 	p.abandoned.Store(true)
 	disconnect()
+	p.resume()
 	p.terminate()
 }
 

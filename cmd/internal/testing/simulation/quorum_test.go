@@ -33,8 +33,13 @@ type view struct {
 	groups []api.Group
 }
 
-// sound reports whether the node has a process and a working disk.
-func (n *Node) sound() bool { return n.Running() && !n.diskFull.Load() && !n.diskFails.Load() }
+// sound reports whether the node has a running process and a working disk.
+func (n *Node) sound() bool {
+	return n.Running() && !n.diskFull.Load() && !n.diskFails.Load() && !n.slow()
+}
+
+// slow reports whether the node is paused, or has a slow disk.
+func (n *Node) slow() bool { return n.paused.Load() != nil || n.slowSyncs.Load() > 0 }
 
 // views returns the views of the site's sound nodes that answer.
 func (s *Site) views() (views []view) {

@@ -103,6 +103,7 @@ func sessionsAtLastNode(w *World) Clients {
 // everythingOrTheme lets most seeds choose among all workloads and faults, and restricts every
 // fourth to a small selection (a theme), unless a flag chooses the theme or the cluster layout.
 func everythingOrTheme(w *World) {
+	chooseConditions(w)
 	names := slices.Sorted(maps.Keys(themes))
 	switch {
 	case slices.Contains(names, *themeFlag):

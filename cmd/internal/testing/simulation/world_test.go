@@ -46,6 +46,7 @@ type World struct {
 	seed       uint64
 	began      time.Time
 	journal    *journal
+	conditions conditions
 	authority  *certstest.Authority // nil until a certificate is needed
 	workloads  []Clients            // the running workloads of a Catalog
 	successors sync.Map             // from the AMQP address of a replaced node to that of the new one
