@@ -10,6 +10,8 @@ type control interface {
 	// locks in files below the directory project can end a turn.
 	Begin(project string, seed uint64, ranked bool, demoteOneIn, yieldOneIn uint64, trace bool)
 	End()
+	// EmptyPools is much faster than the two collections that it replaces.
+	EmptyPools()
 	// Progress describes the turns of the current run so far, or else of the last one.
 	Progress() (turns, fingerprint uint64)
 

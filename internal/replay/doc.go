@@ -2,7 +2,7 @@
 // it. Exact replay needs the overlay of Go's runtime that cmd/internal/testing/overlay writes.
 // Without the overlay a run is an ordinary testing/synctest bubble.
 //
-// Guarantees, with the overlay: one goroutine runs at a time, until it blocks; that is its turn.
+// Guarantees: with the overlay, one goroutine runs at a time, until it blocks; that is its turn.
 // The seed determines the order of turns, select, simultaneous timers, the iteration of maps,
 // math/rand and crypto/rand. The host's load, the garbage collector, the compiler's optimizations
 // and a debugger change nothing. Each run prints a fingerprint of its turns, and a failed run

@@ -68,11 +68,15 @@ func (r Run) Do(t *testing.T, test func(*testing.T)) {
 	finished = true
 }
 
-// EmptyPools drops the content of every sync.Pool, which takes two collections. Call it before and
-// after a run that uses Pebble. Pebble pools objects with channels, and the runtime ends a process
-// that uses a channel outside the bubble that made it.
+// EmptyPools drops the content of every sync.Pool. Call it before and after a run that uses Pebble.
+// Pebble pools objects with channels, and the runtime ends a process that uses a channel outside the
+// bubble that made it.
 func EmptyPools() {
-	runtime.GC()
+	if Exact() {
+		scheduler().EmptyPools()
+		return
+	}
+	runtime.GC() // moves each pool's content to its victim cache
 	runtime.GC()
 }
 

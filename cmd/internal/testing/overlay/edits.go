@@ -163,7 +163,7 @@ var edits = []edit{
 	},
 	{
 		name:  "math/rand",
-		why:   "The package's global functions draw from the seed.",
+		why:   "The package's global functions use the seed.",
 		files: "math/rand/rand.go",
 		old:   "runtime_rand runtime.rand",
 		new:   "runtime_rand runtime.replayValue",
@@ -184,7 +184,7 @@ var edits = []edit{
 	},
 	{
 		name:  "crypto/rand",
-		why:   "Ids, nonces and keys draw from the seed.",
+		why:   "The seed determines ids, nonces and keys.",
 		files: "crypto/internal/fips140/drbg/rand.go",
 		old:   "func Read(b []byte) {",
 		new:   "$0 if replayRead(b) { return };",
@@ -227,6 +227,13 @@ var edits = []edit{
 		files: "internal/runtime/maps/runtime_fast64.go",
 		old:   "func runtime_mapassign_fast64ptr(typ *abi.MapType, m *Map, key unsafe.Pointer) unsafe.Pointer {",
 		new:   "$0 replayAddKey(typ.Key, abi.NoEscape(unsafe.Pointer(&key)));",
+	},
+	{
+		name:  "end of marking",
+		why:   "The hash of a pointer is forgotten before its address is used again.",
+		files: "runtime/mgc.go",
+		old:   "stwSwept = gcSweep(work.mode)",
+		new:   "replayPointers.forgetDead(); $0",
 	},
 	{
 		name:  "sync.Map hashes",

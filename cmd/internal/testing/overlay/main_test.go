@@ -102,7 +102,11 @@ func TestTheOverlay(t *testing.T) {
 	})
 
 	t.Run("a program that is not a test refuses to start", func(t *testing.T) {
-		out, err := exec.CommandContext(t.Context(), "go", "run", "-overlay", overlay, "./testdata/program").CombinedOutput()
+		program := filepath.Join(t.TempDir(), "main.go")
+		if err := os.WriteFile(program, []byte("package main; func main() {}"), 0o644); err != nil {
+			t.Fatal(err)
+		}
+		out, err := exec.CommandContext(t.Context(), "go", "run", "-overlay", overlay, program).CombinedOutput()
 		if err == nil || !strings.Contains(string(out), "only for tests") {
 			t.Errorf("%v:\n%s", err, out)
 		}

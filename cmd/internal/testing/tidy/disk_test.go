@@ -24,6 +24,7 @@ var pastVFS = map[string]string{
 	"cmd/internal/tools/demo":      "a temporary directory",
 	"cmd/internal/tools/offline":   "a temporary restore, and the removal of an unused rewind",
 	"cmd/internal/testing/runner":  "the logs of tests",
+	"cmd/internal/testing/overlay": "an overlay for tests, which every build writes again",
 	"cmd/internal/testing/planted": "an overlay, and the logs of tests",
 	"deploy":                       "a release, which is made anew where it is broken off",
 	"internal/platform":            "a Unix socket, which has no content",
@@ -34,15 +35,16 @@ var pastVFS = map[string]string{
 // plain lists the directories whose code may rename a file or sync a directory without
 // replication/durable. Each has its reason.
 var plain = map[string]string{
-	"replication/durable":         "it is the place for it",
-	"core/store":                  "it only syncs the folder that Pebble writes in",
-	"replication/log":             "it keeps its folder open, and places its syncs among its other steps",
-	"cmd/internal/node/rehearsal": "a copy, which the next start throws away",
-	"cmd/internal/access/audit":   "several files move on and one sync serves them all",
-	"cmd/powercut":                "it is a file system",
-	"cmd/internal/tools/contexts": "concurrent commands each need a private temporary file",
-	"internal/atrest":             "it is a file system, below replication/durable",
-	"interop/internal/encrypted":  "tests replace a key file",
+	"replication/durable":          "it is the place for it",
+	"core/store":                   "it only syncs the folder that Pebble writes in",
+	"replication/log":              "it keeps its folder open, and places its syncs among its other steps",
+	"cmd/internal/node/rehearsal":  "a copy, which the next start throws away",
+	"cmd/internal/access/audit":    "several files move on and one sync serves them all",
+	"cmd/powercut":                 "it is a file system",
+	"cmd/internal/testing/overlay": "an overlay for tests, which every build writes again",
+	"cmd/internal/tools/contexts":  "concurrent commands each need a private temporary file",
+	"internal/atrest":              "it is a file system, below replication/durable",
+	"interop/internal/encrypted":   "tests replace a key file",
 }
 
 // writes lists the functions of package os that change files or their names, except Rename.

@@ -81,6 +81,11 @@ var sources = map[string]func(note func(any)){
 	"small maps":   func(note func(any)) { together(func(int) { iterate(note, 8, func(i int) int { return i }) }) },
 	"string keys":  func(note func(any)) { iterate(note, 2000, func(i int) string { return fmt.Sprint(i) }) },
 	"pointer keys": func(note func(any)) { iterate(note, 2000, func(int) *int { return anywhere() }) },
+	"keys at reused addresses": func(note func(any)) {
+		for range 100 {
+			iterate(note, 20, func(int) *int { return anywhere() })
+		}
+	},
 	"struct keys": func(note func(any)) {
 		type key struct {
 			name   string
