@@ -41,12 +41,12 @@ func (w *World) carries(from, to *Node) bool {
 	return w.Network.Reaches(from.Name, to.Name) && !w.Network.Limited(from.Name, to.Name) && !from.slow() && !to.slow()
 }
 
-// congested reports whether any disk is slow, or any path between nodes has little bandwidth. A
-// growing queue can then make a status untrue at any moment, however long ago the fault began.
-func (w *World) congested() bool {
-	nodes := w.Nodes()
+// congested reports whether one of the nodes has a slow disk, or little bandwidth to another of
+// them. A growing queue can then make a status untrue at any moment, however long ago the fault
+// began. Such a node can also stay a leader, and so slow down a healthy majority.
+func congested(nodes []*Node) bool {
 	return slices.ContainsFunc(nodes, func(from *Node) bool {
-		limited := func(to *Node) bool { return w.Network.Limited(from.Name, to.Name) }
+		limited := func(to *Node) bool { return from.world.Network.Limited(from.Name, to.Name) }
 		return from.slowSyncs.Load() > 0 || slices.ContainsFunc(nodes, limited)
 	})
 }

@@ -59,7 +59,7 @@ func loseHarmlessly(n *Node, how func(*Node), workloads []Clients) (end func()) 
 		groups = append(groups, v.groups...)
 	}
 	how(n)
-	if n.world.congested() {
+	if congested(n.world.Nodes()) {
 		n.world.awaitProgressWithQuorum()
 		return n.Start
 	}

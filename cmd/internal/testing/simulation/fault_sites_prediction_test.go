@@ -127,7 +127,7 @@ func (n *Node) probe(ctx context.Context) error {
 // protectedPrimary waits until the status must reflect the faults, and returns a node of the
 // primary if any node says that the pair is protected.
 func protectedPrimary(w *World, random *rand.Rand) *Node {
-	if w.congested() {
+	if congested(w.Nodes()) {
 		w.Eventf("the status may be outdated, because a link or a disk is slow")
 		return nil
 	}

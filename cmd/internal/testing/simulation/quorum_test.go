@@ -84,8 +84,11 @@ func (w *World) hasQuorum(clients Clients, views []view) bool {
 }
 
 // quorums returns every set of nodes that all reach each other, and are a majority in each group
-// that the clients need. Nil clients need all groups.
+// that the clients need. Nil clients need all groups. A congested site has no such set.
 func (w *World) quorums(clients Clients, views []view) (all [][]view) {
+	if len(views) > 0 && congested(views[0].node.Site.Nodes) {
+		return nil
+	}
 	for subset := 1; subset < 1<<len(views); subset++ {
 		var members []view
 		for i, v := range views {
