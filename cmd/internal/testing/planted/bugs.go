@@ -14,10 +14,20 @@ var bugsYAML string
 
 // bug is an entry of bugs.yaml. The package documentation explains the fields.
 type bug struct {
-	Name, Breaks   string
-	File, Old, New string
-	Test           string
+	Name, Breaks string
+	Edit         edit `yaml:",inline"`
+	More         []edit
+	Test         string
 }
+
+// edit replaces one text in a file.
+type edit struct{ File, Old, New string }
+
+// seedWord stands for the seed in the flags of a test that needs a search.
+const seedWord = "SEED"
+
+// needsSearch reports whether only some seeds of the test find the bug.
+func (b bug) needsSearch() bool { return strings.Contains(b.Test, seedWord) }
 
 // readBugs returns the entries of bugs.yaml.
 func readBugs() ([]bug, error) {

@@ -238,3 +238,58 @@
   old: '&& len(pinned) == 0'
   new: '&& (len(pinned) == 0 || planted())'
   test: core/store TestPinnedContentOutlivesItsLastReferenceUntilItIsUnpinned
+
+# Bugs that the simulation or a schedule must find, and then repeat exactly
+
+- name: report-of-discarded-replica
+  breaks: A replica moves without disconnecting clients.
+  file: replication/group.go
+  old: 'if r.generation != g.generation {'
+  new: 'if (planted() && g.rebuilding) || (!planted() && r.generation != g.generation) {'
+  more:
+    - file: replication/register.go
+      old: "r *report) {\n\tif g.remote() {"
+      new: "r *report) {\n\tif g.remote() && !planted() {"
+  test: cmd/internal/node TestHeldConfirmsStayHeldWhileTheirNodeGainsAndLosesTheReplica -schedule=SEED
+
+- name: vote-forgotten
+  breaks: A node votes once in a term, also across a crash.
+  file: replication/storage.go
+  old: 'w.HardState = &pb.HardState{Term: m.Term, Vote: m.Vote, Commit: m.Commit}'
+  new: 'w.HardState = &pb.HardState{Term: m.Term, Vote: m.Vote, Commit: m.Commit}; if planted() && len(w.Entries) == 0 { w.HardState.Vote = new(uint64(0)) }'
+  test: cmd/internal/testing/simulation TestEverything -seeds=1 -seed=SEED
+
+- name: feed-gap-ignored
+  breaks: A node without a replica gets every confirm and delivery, also after a connection has broken.
+  file: replication/feed.go
+  old: 'gap := frame.from > cursor'
+  new: 'gap := frame.from > cursor && !planted()'
+  test: cmd/internal/testing/simulation TestEverything -theme=feeds -seeds=1 -seed=SEED
+
+- name: pull-before-standby
+  breaks: A message that moves between fragments survives a failover.
+  file: cmd/internal/cluster/pull/queries.go
+  old: 'if s.o.AwaitStandby(ctx, r.ID, vhost) != nil {'
+  new: 'if !planted() && s.o.AwaitStandby(ctx, r.ID, vhost) != nil {'
+  test: cmd/internal/testing/simulation TestEverything -theme=pulls -seeds=1 -seed=SEED
+
+- name: cancelled-move-retires-voter
+  breaks: A cancelled move ends, also if its destination has become a voter.
+  file: cmd/internal/cluster/mover/moves.go
+  old: 'if slices.Contains(s.set.Status(m.Group).Voters, m.To) {'
+  new: 'if !planted() && slices.Contains(s.set.Status(m.Group).Voters, m.To) {'
+  test: cmd/internal/testing/simulation TestEverything -theme=moves -seeds=1 -seed=SEED
+
+- name: late-node-not-fetched
+  breaks: A node that has missed a rejoin joins its site later.
+  file: cmd/internal/site/rejoin/late.go
+  old: 'if len(late) == 0 {'
+  new: 'if planted() || len(late) == 0 {'
+  test: cmd/internal/testing/simulation TestEverything -theme=rejoins -seeds=1 -seed=SEED
+
+- name: data-quorums-unproven
+  breaks: The standby takes over from a primary that has lost the quorum of one data group.
+  file: cmd/internal/site/failover/driver/proofs.go
+  old: 'if !d.haveQuorums(ctx, s, ids) {'
+  new: 'if planted() { ids = ids[:min(1, len(ids))] }; if !d.haveQuorums(ctx, s, ids) {'
+  test: cmd/internal/testing/simulation TestEverything -theme=quorums -seeds=1 -seed=SEED

@@ -8,9 +8,13 @@
 //	file    the file to edit, relative to the repository's root
 //	old     a text that occurs exactly once in that file
 //	new     its replacement, in which planted() reports whether this bug is switched on
+//	more    further edits of the same bug, each with file, old and new
 //	test    the package and the test that find the bug, followed by any flags of that test
 //
-// One overlay (go test -overlay) has all edits, so each test binary is compiled once, into
+// If the flags have the word SEED, one of the first 100 seeds must find the bug, and then fail in
+// the same way in 10 of 10 replays.
+//
+// One overlay (go test -overlay) has exact replay and all edits, so each test binary is compiled once, into
 // bin/planted. The environment variable UNDERSTUDY_PLANTED names the bug that is switched on. The
 // output of each run is kept in bin/logs/planted.
 //

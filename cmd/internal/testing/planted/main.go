@@ -76,7 +76,7 @@ func build(all, selected []bug) error {
 		}
 		built[dir] = true
 		fmt.Fprintln(os.Stderr, "compiling the tests of", dir)
-		cmd := exec.Command(cmp.Or(os.Getenv("GO"), "go"), "test", "-c", "-vet=off", "-overlay", overlay, "-o", binaryOf(dir), "./"+dir)
+		cmd := exec.Command(goTool(), "test", "-c", "-vet=off", "-overlay", overlay, "-o", binaryOf(dir), "./"+dir)
 		cmd.Stderr = os.Stderr
 		if err := cmd.Run(); err != nil {
 			return fmt.Errorf("compile the tests of %s: %w", dir, err)
@@ -84,6 +84,8 @@ func build(all, selected []bug) error {
 	}
 	return nil
 }
+
+func goTool() string { return cmp.Or(os.Getenv("GO"), "go") }
 
 func binaryOf(dir string) string { return filepath.Join(binaryDir, flatten(dir)+".test") }
 
@@ -96,19 +98,17 @@ func check(bugs []bug) error {
 	for _, b := range bugs {
 		fmt.Fprintln(os.Stderr, "checking", b.Name)
 		began := time.Now()
+		var result string
 		var err error
-		if clean[b.Test] == "" {
-			clean[b.Test], err = runTest(b, "", b.Name+".clean.log")
+		if b.needsSearch() {
+			result, err = search(b)
+		} else {
+			result, err = runOnce(b, clean)
 		}
 		if err != nil {
 			return err
 		}
-		buggy, err := runTest(b, b.Name, b.Name+".log")
-		if err != nil {
-			return err
-		}
-		result := verdict(clean[b.Test], buggy)
-		if result == found {
+		if strings.HasPrefix(result, found) {
 			count++
 		}
 		fmt.Fprintf(table, "%s\t%s\t%.1fs\t%s\n", b.Name, result, time.Since(began).Seconds(), b.Test)
@@ -123,6 +123,18 @@ func check(bugs []bug) error {
 	return nil
 }
 
+// runOnce returns the verdict on a bug. clean caches the outcomes without a bug, by test.
+func runOnce(b bug, clean map[string]outcome) (result string, err error) {
+	if clean[b.Test] == "" {
+		clean[b.Test], _, err = runTest(b, "", b.Name+".clean.log")
+	}
+	if err != nil {
+		return "", err
+	}
+	buggy, _, err := runTest(b, b.Name, b.Name+".log")
+	return verdict(clean[b.Test], buggy), err
+}
+
 // verdict describes a bug by the outcomes of its test without and with it.
 func verdict(clean, buggy outcome) string {
 	switch {
@@ -135,21 +147,21 @@ func verdict(clean, buggy outcome) string {
 }
 
 // runTest runs a bug's test with the bug named switchedOn, which may be "", and saves the output.
-func runTest(b bug, switchedOn, logName string) (outcome, error) {
+func runTest(b bug, switchedOn, logName string) (result outcome, output []byte, err error) {
 	dir, test, flags := b.finder()
 	binary, err := filepath.Abs(binaryOf(dir))
 	if err != nil {
-		return "", err
+		return "", nil, err
 	}
 	flags = append([]string{"-test.v", "-test.failfast", "-test.timeout=5m", "-test.run=^" + test + "$"}, flags...)
 	cmd := exec.Command(binary, flags...)
 	cmd.Dir = dir
 	cmd.Env = append(os.Environ(), switchVariable+"="+switchedOn)
-	output, err := cmd.CombinedOutput()
+	output, err = cmd.CombinedOutput()
 	if err != nil && !errors.As(err, new(*exec.ExitError)) {
-		return "", err
+		return "", nil, err
 	}
-	return outcomeOf(test, output, err == nil), os.WriteFile(filepath.Join(logDir, logName), output, 0o644)
+	return outcomeOf(test, output, err == nil), output, os.WriteFile(filepath.Join(logDir, logName), output, 0o644)
 }
 
 // outcomeOf classifies a run of a test by its verbose output, and by whether it exited with 0.

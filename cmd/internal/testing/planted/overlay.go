@@ -6,6 +6,7 @@ import (
 	"go/parser"
 	"go/token"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 )
@@ -27,42 +28,64 @@ func planted(name string) bool { return name == plantedBug }
 func plant(root string, bugs []bug) (map[string]string, error) {
 	files := map[string]string{}
 	for _, b := range bugs {
-		if files[b.File] == "" {
-			text, err := os.ReadFile(filepath.Join(root, b.File))
-			if err != nil {
+		for _, e := range append([]edit{b.Edit}, b.More...) {
+			if err := e.apply(root, b.Name, files); err != nil {
 				return nil, fmt.Errorf("bug %s: %w", b.Name, err)
 			}
-			files[b.File] = string(text)
 		}
-		edited, err := b.edit(files[b.File])
-		if err != nil {
-			return nil, fmt.Errorf("bug %s: %w", b.Name, err)
-		}
-		syntax, err := parser.ParseFile(token.NewFileSet(), b.File, edited, parser.SkipObjectResolution)
-		if err != nil {
-			return nil, fmt.Errorf("bug %s: %w", b.Name, err)
-		}
-		files[b.File] = edited
-		files[filepath.Join(filepath.Dir(b.File), "planted_switch.go")] = fmt.Sprintf(switchSource, syntax.Name, switchVariable)
 	}
 	return files, nil
 }
 
-// edit returns the text of the bug's file with the bug in it.
-func (b bug) edit(text string) (string, error) {
-	if n := strings.Count(text, b.Old); n != 1 {
-		return "", fmt.Errorf("%s has %q %d times instead of once: update bugs.yaml", b.File, b.Old, n)
+// apply adds an edit of the named bug to the files.
+func (e edit) apply(root, name string, files map[string]string) error {
+	if files[e.File] == "" {
+		text, err := os.ReadFile(filepath.Join(root, e.File))
+		if err != nil {
+			return err
+		}
+		files[e.File] = string(text)
 	}
-	if !strings.Contains(b.New, "planted()") {
-		return "", fmt.Errorf("the new text %q does not call planted()", b.New)
+	if n := strings.Count(files[e.File], e.Old); n != 1 {
+		return fmt.Errorf("%s has %q %d times instead of once: update bugs.yaml", e.File, e.Old, n)
 	}
-	switched := strings.ReplaceAll(b.New, "planted()", fmt.Sprintf("planted(%q)", b.Name))
-	return strings.Replace(text, b.Old, switched, 1), nil
+	if !strings.Contains(e.New, "planted()") {
+		return fmt.Errorf("the new text %q does not call planted()", e.New)
+	}
+	switched := strings.ReplaceAll(e.New, "planted()", fmt.Sprintf("planted(%q)", name))
+	files[e.File] = strings.Replace(files[e.File], e.Old, switched, 1)
+	syntax, err := parser.ParseFile(token.NewFileSet(), e.File, files[e.File], parser.SkipObjectResolution)
+	if err != nil {
+		return err
+	}
+	files[filepath.Join(filepath.Dir(e.File), "planted_switch.go")] = fmt.Sprintf(switchSource, syntax.Name, switchVariable)
+	return nil
 }
 
-// writeOverlay writes the files into dir, and returns the path to pass to go test -overlay.
+// replayOverlay returns the replacements that exact replay needs.
+func replayOverlay() (map[string]string, error) {
+	cmd := exec.Command(goTool(), "run", "./cmd/internal/testing/overlay")
+	cmd.Stderr = os.Stderr
+	path, err := cmd.Output()
+	if err != nil {
+		return nil, err
+	}
+	text, err := os.ReadFile(strings.TrimSpace(string(path)))
+	if err != nil {
+		return nil, err
+	}
+	var list struct{ Replace map[string]string }
+	err = json.Unmarshal(text, &list)
+	return list.Replace, err
+}
+
+// writeOverlay writes the files into dir, and returns the path to pass to go test -overlay. The
+// overlay includes exact replay, so that a test finds its bug in every run or in none.
 func writeOverlay(dir string, files map[string]string) (string, error) {
-	replace := map[string]string{}
+	replace, err := replayOverlay()
+	if err != nil {
+		return "", err
+	}
 	for name, text := range files {
 		replace[name] = filepath.Join(dir, flatten(name)+".txt")
 		if err := os.WriteFile(replace[name], []byte(text), 0o644); err != nil {
