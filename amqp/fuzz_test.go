@@ -16,6 +16,7 @@ import (
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/message/amqp10"
 	"github.com/understudy-mq/understudy/internal/panics"
+	"github.com/understudy-mq/understudy/internal/replay"
 )
 
 // conversation10 returns the frames of a client that publishes value, as an annotation and as the
@@ -51,7 +52,7 @@ func conversation10(value any) (links, messages []byte) {
 // returns the broker's replies and its panics. wrap replaces the broker's end of the connection.
 func converse(t *testing.T, wrap func(net.Conn) net.Conn, bursts ...[]byte) (answers []byte, recovered map[panics.Scope]panics.Summary) {
 	log := panics.Recording(slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelError})))
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		m := newMemory(t)
 		s := amqp.New(amqp.Options{Logger: log, Endpoint: endpoint.Options{
 			Attach: endpoint.Sessions(m.broker), Look: m.look(),

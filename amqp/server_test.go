@@ -22,6 +22,7 @@ import (
 	"github.com/understudy-mq/understudy/amqp/endpoint"
 	"github.com/understudy-mq/understudy/amqp/v091"
 	"github.com/understudy-mq/understudy/amqp/v091/wire"
+	"github.com/understudy-mq/understudy/internal/replay"
 	"github.com/understudy-mq/understudy/session"
 )
 
@@ -63,7 +64,7 @@ func (l *memoryListener) dial() net.Conn {
 
 // serveInMemory runs a server inside a synctest bubble.
 func serveInMemory(t *testing.T, change func(*amqp.Options), config *tls.Config, body func(*amqp.Server, *memoryListener)) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		o := amqp.Options{}
 		if change != nil {
 			change(&o)
@@ -97,7 +98,7 @@ func (l *unwell) Accept() (net.Conn, error) {
 }
 
 func TestErrorsOfAcceptDoNotEndTheServer(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		s, l := amqp.New(amqp.Options{}), listenInMemory()
 		served := make(chan error, 1)
 		go func() {

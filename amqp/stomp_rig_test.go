@@ -19,6 +19,7 @@ import (
 	"github.com/understudy-mq/understudy/core/coretest"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/internal/panics"
+	"github.com/understudy-mq/understudy/internal/replay"
 	"github.com/understudy-mq/understudy/internal/stomptest"
 )
 
@@ -34,7 +35,7 @@ type stompRig struct {
 // session.
 func withSTOMP(t *testing.T, test func(*stompRig)) {
 	log := panics.Recording(slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelError})))
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		r := &stompRig{T: t, memory: newMemory(t)}
 		r.opts = endpoint.Options{Attach: endpoint.Sessions(r.broker), Logger: log}
 		r.opts.Authenticate = func(user, password string, _ net.Addr) (string, error) {

@@ -18,6 +18,7 @@ import (
 
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/internal/platform"
+	"github.com/understudy-mq/understudy/internal/replay"
 	"github.com/understudy-mq/understudy/link/internal/duplex"
 	"github.com/understudy-mq/understudy/link/source"
 	"github.com/understudy-mq/understudy/link/wire"
@@ -116,7 +117,7 @@ func (c counted) Read(b []byte) (int, error) {
 
 func TestEntriesAreSentWithoutWaitingForAcknowledgements(t *testing.T) {
 	for _, compress := range []bool{false, true} {
-		synctest.Test(t, func(t *testing.T) {
+		replay.Test(t, func(t *testing.T) {
 			h, r := newHistory(), newReplica()
 			r.hold(1 << 30)
 			m := serveInMemory(t, h, nil, nil)
@@ -143,7 +144,7 @@ func TestEntriesAreSentWithoutWaitingForAcknowledgements(t *testing.T) {
 }
 
 func TestAPrimaryThatDoesNotStreamIsReadInTurn(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		h, r := newHistory(), newReplica()
 		m := serveInMemory(t, h, func(r *http.Request) { r.Header = http.Header{} }, nil)
 		m.follow(t, r, true)
@@ -158,7 +159,7 @@ func TestAPrimaryThatDoesNotStreamIsReadInTurn(t *testing.T) {
 }
 
 func TestAStreamForwardsNoMoreThanAWindowOfBytes(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		h, r := newHistory(), newReplica()
 		for range 2 * windowBytes >> 20 {
 			h.add(2, strings.Repeat("x", 1<<20))
@@ -178,7 +179,7 @@ func TestAStreamForwardsNoMoreThanAWindowOfBytes(t *testing.T) {
 
 func TestCompressionShrinksTextAndKeepsRandomBytes(t *testing.T) {
 	received := func(compress bool, data func(int) string) (n int64) {
-		synctest.Test(t, func(t *testing.T) {
+		replay.Test(t, func(t *testing.T) {
 			h, r := newHistory(), newReplica()
 			m := serveInMemory(t, h, nil, nil)
 			m.follow(t, r, compress)
@@ -223,7 +224,7 @@ func TestAStreamEndsWhenItsReaderIsNoLongerAdmitted(t *testing.T) {
 			}
 		},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		replay.Test(t, func(t *testing.T) {
 			var revoked atomic.Bool
 			m := serveInMemory(t, newHistory(), nil, func(o *source.Options) { admit(o, &revoked) })
 			m.follow(t, newReplica(), false)
@@ -244,7 +245,7 @@ func TestABadOrMissingAcknowledgementEndsTheStreamAndCoversNothing(t *testing.T)
 		return b.Bytes()
 	}
 	for name, sent := range map[string][]byte{"not sent": ack(5, 0), "corrupt": ack(2, 1), "truncated": ack(3, 0)[:20]} {
-		synctest.Test(t, func(t *testing.T) {
+		replay.Test(t, func(t *testing.T) {
 			h := newHistory()
 			h.many(2, 3) // entries 2 to 4
 			m := serveInMemory(t, h, nil, nil)
@@ -270,7 +271,7 @@ func TestABadOrMissingAcknowledgementEndsTheStreamAndCoversNothing(t *testing.T)
 
 // While a standby catches up, its other nodes must not fetch the same entries again.
 func TestANodeDoesNotReadWhileItsLeaderAdvances(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		h, r := newHistory(), newReplica()
 		h.many(2, 100)
 		r.set(func(s *Standing) { s.Leads = false })

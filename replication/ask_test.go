@@ -5,12 +5,13 @@ import (
 	"context"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/understudy-mq/understudy/internal/replay"
 )
 
 func TestANodeAnswersWhatItsPeersAsk(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		const late, tooLong = "late", "too long"
 		release := make(chan struct{})
 		ms := cluster(t, 3, func(m *member) {

@@ -4,10 +4,11 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/understudy-mq/understudy/internal/replay"
 )
 
 type emptyLog struct{ GroupLog }
@@ -66,7 +67,7 @@ func TestTheLeadersOfRemoteGroupsCountInTheBalance(t *testing.T) {
 }
 
 func TestAVoterIsReportedAsEmptiedOnlyIfItsHandshakesKeepSayingSo(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		o := Options{NodeID: 1}
 		o.EnsureDefaults()
 		n := newNode(o)

@@ -4,6 +4,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/understudy-mq/understudy/internal/replay"
 )
 
 // A client floods a group that applies a fixed number of bytes per second, each batch no sooner
@@ -16,7 +18,7 @@ func TestBulkFillsTheGroupButDelaysOthersOnlyBriefly(t *testing.T) {
 		{20 << 20, time.Millisecond}, {100 << 20, time.Millisecond}, {1000 << 20, time.Millisecond},
 		{20 << 20, 40 * time.Millisecond}, {100 << 20, 40 * time.Millisecond},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		replay.Test(t, func(t *testing.T) {
 			s := newSubmitter(func() {}, noTime)
 			s.register(1, 0)
 			go func() {
@@ -50,7 +52,7 @@ func TestBulkFillsTheGroupButDelaysOthersOnlyBriefly(t *testing.T) {
 }
 
 func TestSmallSubmitsPassWaitingBulk(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		s := newSubmitter(func() {}, noTime)
 		s.register(1, 0)
 		_ = s.submitJoined([][]byte{make([]byte, bulkFloorBytes)}, 1)

@@ -6,11 +6,12 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
+
+	"github.com/understudy-mq/understudy/internal/replay"
 )
 
 // led waits until all nodes are registered, and returns the leader's id.
@@ -29,7 +30,7 @@ func led(t *testing.T, ms map[uint64]*member) (leader uint64) {
 // A follower whose disk hangs applies nothing, but Committed must still return the group's current
 // commit index.
 func TestANodeWhoseDiskStallsTellsWhatTheOthersHaveCommitted(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		var stalled atomic.Uint64 // the id of the node whose disk hangs
 		goes := make(chan struct{})
 		resume := sync.OnceFunc(func() {
@@ -62,7 +63,7 @@ func TestANodeWhoseDiskStallsTellsWhatTheOthersHaveCommitted(t *testing.T) {
 }
 
 func TestWhatIsCommittedIsNotToldWithoutAMajority(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		ms := cluster(t, 3)
 		leader := led(t, ms)
 		for _, m := range ms {
@@ -79,7 +80,7 @@ func TestWhatIsCommittedIsNotToldWithoutAMajority(t *testing.T) {
 }
 
 func TestANodeIsAloneOnlyUntilItsGroupGainsAMember(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		ms := cluster(t, 1)
 		m := ms[led(t, ms)]
 		committed, err := m.group().Committed(t.Context())

@@ -7,11 +7,11 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
-	"testing/synctest"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
+	"github.com/understudy-mq/understudy/internal/replay"
 	"github.com/understudy-mq/understudy/replication"
 	"github.com/understudy-mq/understudy/replication/simtest"
 )
@@ -27,7 +27,7 @@ func faultyFS(on *atomic.Bool, kind errorfs.OpKind, err error) vfs.FS {
 }
 
 func TestFullDiskTurnsTheNodeReadOnlyUntilThereIsRoom(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		var full atomic.Bool
 		m := options(t, 1)
 		m.opts.FS = faultyFS(&full, errorfs.OpCreate, syscall.ENOSPC)
@@ -64,7 +64,7 @@ func TestFullDiskTurnsTheNodeReadOnlyUntilThereIsRoom(t *testing.T) {
 // The submits exceed the window of unapplied bytes, so some are blocked when the disk fills. The
 // disk reports ENOSPC only after all of them have started.
 func TestASubmitThatWaitsWhenTheDiskFillsIsAnsweredOnceThereIsRoom(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		const submits = 100
 		var full atomic.Bool
 		var begun sync.WaitGroup
@@ -116,7 +116,7 @@ func TestASubmitThatWaitsWhenTheDiskFillsIsAnsweredOnceThereIsRoom(t *testing.T)
 }
 
 func TestFullDiskGivesLeadershipUp(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		var full [4]atomic.Bool
 		ms := cluster(t, 3, func(m *member) {
 			m.opts.FS = faultyFS(&full[m.opts.NodeID], errorfs.OpCreate, syscall.ENOSPC)
@@ -141,7 +141,7 @@ func TestFullDiskGivesLeadershipUp(t *testing.T) {
 }
 
 func TestFailedSyncIsFatal(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		var broken atomic.Bool
 		m := options(t, 1)
 		m.opts.FS = faultyFS(&broken, errorfs.OpFileSyncData, errors.New("the disk is on fire"))
@@ -172,7 +172,7 @@ func hangingFS(on *atomic.Bool, answer <-chan struct{}) vfs.FS {
 }
 
 func TestADiskThatNeverAnswersEndsTheProcess(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		var hung atomic.Bool
 		answer := make(chan struct{})
 		m := options(t, 1)

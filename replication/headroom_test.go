@@ -6,6 +6,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/understudy-mq/understudy/internal/replay"
 )
 
 func TestALongBatchBecomesAnEntryWhereItLiesAndThatNeverChanges(t *testing.T) {
@@ -72,7 +74,7 @@ func TestLongBatchesWaitForCompanyButNotForLong(t *testing.T) {
 			}
 		}, joinedHeld + 1},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		replay.Test(t, func(t *testing.T) {
 			in := newInbox()
 			s := newSubmitter(in.signal, noTime)
 			s.register(1, 0)
@@ -86,7 +88,7 @@ func TestLongBatchesWaitForCompanyButNotForLong(t *testing.T) {
 }
 
 func TestLongBatchesCountAgainstTheWindow(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		s := newSubmitter(func() {}, noTime)
 		s.register(1, 0)
 		_ = s.submitJoined([][]byte{make([]byte, windowBytes)}, 1)

@@ -5,12 +5,13 @@ import (
 	"errors"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/understudy-mq/understudy/internal/replay"
 )
 
 func TestInsistResendsLostCommandsAndReturnsOnTheirEffect(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		g, _ := bare(1)
 		sent, applied := 0, new(atomic.Bool)
 		lossy := func(commands []byte) error {
@@ -35,7 +36,7 @@ func TestInsistResendsLostCommandsAndReturnsOnTheirEffect(t *testing.T) {
 }
 
 func TestInsistReturnsTheCauseOfItsFailure(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		g, _ := bare(1)
 		never := func() bool { return false }
 		ctx, cancel := context.WithTimeout(t.Context(), 10*insistAgain)

@@ -8,9 +8,9 @@ import (
 	"slices"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/understudy-mq/understudy/internal/replay"
 	"github.com/understudy-mq/understudy/replication"
 	"github.com/understudy-mq/understudy/replication/simtest"
 )
@@ -57,7 +57,7 @@ func (m *member) readAll(at place) (list []replication.LinkEntry, end place) {
 }
 
 func TestALinkReadsEveryEntryWithItsRollingHash(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		m := options(t, 1)
 		m.start()
 		defer m.stop()
@@ -76,7 +76,7 @@ func TestALinkReadsEveryEntryWithItsRollingHash(t *testing.T) {
 }
 
 func TestALinkIsToldThatItsPlaceIsUnknown(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		m := options(t, 1)
 		m.start()
 		defer m.stop()
@@ -105,7 +105,7 @@ func TestALinkIsToldThatItsPlaceIsUnknown(t *testing.T) {
 }
 
 func TestTheRollingHashIsKnownAfterARestart(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		m := options(t, 1)
 		m.start()
 		<-m.reg
@@ -162,7 +162,7 @@ func (m *member) follow(source *member) {
 }
 
 func TestAStandbyFollowsAndServesOnceItIsPromoted(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		source := options(t, 1)
 		source.start()
 		defer source.stop()
@@ -203,7 +203,7 @@ func TestAStandbyFollowsAndServesOnceItIsPromoted(t *testing.T) {
 }
 
 func TestAnExportIsCutWhereItSaysItIs(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		m := options(t, 1)
 		m.start()
 		defer m.stop()
@@ -226,7 +226,7 @@ func TestAnExportIsCutWhereItSaysItIs(t *testing.T) {
 // Entries that a standby has not read stay in the log until its retention ends, even if nothing
 // else needs them.
 func TestTheLogIsKeptForAStandby(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		m := options(t, 1)
 		m.opts.SegmentBytes = 64 << 10
 		m.opts.CheckpointBytes = 16 << 10
@@ -271,7 +271,7 @@ func TestTheLogIsKeptForAStandby(t *testing.T) {
 // Message bodies that were live when an image was begun stay in the log until a newer image
 // replaces it.
 func TestTheLogIsKeptForAnImage(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		m := options(t, 1)
 		m.opts.SegmentBytes, m.opts.CheckpointBytes = 64<<10, 16<<10
 		m.opts.ImageInterval = time.Millisecond
@@ -322,7 +322,7 @@ func TestTheLogIsKeptForAnImage(t *testing.T) {
 // The first image must not trigger a checkpoint. That would leave no state at or before the
 // standby's position, and a primary that failed before the standby caught up could not be rewound.
 func TestTheFirstImageIsOfAStateThatTheNewStandbyHas(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		m := options(t, 1)
 		m.opts.ImageDir = filepath.Join(t.TempDir(), "images")
 		states := make(chan uint64, 1)
@@ -363,7 +363,7 @@ func TestTheFirstImageIsOfAStateThatTheNewStandbyHas(t *testing.T) {
 }
 
 func TestEveryNodeHearsHowFarAStandbyIs(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		type word struct {
 			name         string
 			group, index uint64
@@ -405,7 +405,7 @@ func TestEveryNodeHearsHowFarAStandbyIs(t *testing.T) {
 
 // A follower of the standby forwards the primary's entries, and its leader proposes them.
 func TestAnyNodeOfAStandbyHandsOverWhatItHasRead(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		source := options(t, 1)
 		source.start()
 		defer source.stop()
@@ -435,7 +435,7 @@ func TestAnyNodeOfAStandbyHandsOverWhatItHasRead(t *testing.T) {
 // The restored primary's log grows back to the same index and term with different entries, so only
 // the rolling hash reveals the difference.
 func TestASourceRestoredFromABackupIsNotFollowed(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		m := options(t, 1)
 		m.start()
 		<-m.reg

@@ -8,9 +8,9 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/understudy-mq/understudy/internal/replay"
 	"github.com/understudy-mq/understudy/internal/simnet"
 	"github.com/understudy-mq/understudy/replication"
 	"github.com/understudy-mq/understudy/replication/simtest"
@@ -33,7 +33,7 @@ func joiner(t testing.TB, network *simnet.Network, id uint64) *member {
 }
 
 func TestMemberJoinsByASnapshotIsPromotedAndRemoved(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		ms := cluster(t, 1)
 		one := ms[1]
 		<-one.reg
@@ -69,7 +69,7 @@ func TestMemberJoinsByASnapshotIsPromotedAndRemoved(t *testing.T) {
 }
 
 func TestMembershipChangeIsForcedToDisk(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		one := cluster(t, 1)[1]
 		<-one.reg
 		before := one.machine.Conf()
@@ -87,7 +87,7 @@ func TestMembershipChangeIsForcedToDisk(t *testing.T) {
 }
 
 func TestMembershipChangesThatMakeNoSenseAreRefused(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		one := cluster(t, 1)[1]
 		<-one.reg
 		ctx := within(t)
@@ -111,7 +111,7 @@ func TestMembershipChangesThatMakeNoSenseAreRefused(t *testing.T) {
 }
 
 func TestLeaderMovesOnRequestFromAnyNode(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		ms := cluster(t, 3)
 		for _, m := range ms {
 			<-m.reg
@@ -175,7 +175,7 @@ func (m *member) write(times int) {
 }
 
 func TestFollowerTooFarBehindIsBroughtUpByASnapshot(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		down, up := behind(t)
 		down.start()
 		<-down.reg
@@ -208,7 +208,7 @@ func (s stalling) Stage(ctx context.Context, r io.Reader) (index, term uint64, c
 }
 
 func TestLogIsGivenBackThoughAFollowerDoesNotTakeItsSnapshot(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		down, up := behind(t)
 		s := stalling{down.machine, make(chan struct{}), make(chan struct{}), new(sync.Once)}
 		down.opts.Machines[0] = s
@@ -225,7 +225,7 @@ func TestLogIsGivenBackThoughAFollowerDoesNotTakeItsSnapshot(t *testing.T) {
 }
 
 func TestLogIsGivenBackWhenNothingInItIsLive(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		m := options(t, 1)
 		m.opts.SegmentBytes, m.opts.CheckpointBytes = 64<<10, 64<<10
 		m.start()
@@ -277,7 +277,7 @@ func (o observed) Checkpoint(done func(error)) bool {
 // A snapshot may pin the log just while a segment is being checked for deletion. It may then need
 // message bodies that the current state has only just released.
 func TestLogThatIsPinnedWhileItIsLookedThroughIsKept(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		m := options(t, 1)
 		m.opts.SegmentBytes, m.opts.CheckpointBytes = 64<<10, 64<<10
 		var checkpoints atomic.Int64
@@ -323,7 +323,7 @@ func TestLogThatIsPinnedWhileItIsLookedThroughIsKept(t *testing.T) {
 }
 
 func TestSurvivorsAreMovedOutWhenTheLogIsOverItsBounds(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		m := options(t, 1)
 		m.opts.SegmentBytes = 64 << 10
 		m.opts.CheckpointBytes = 64 << 10
@@ -359,7 +359,7 @@ func TestSurvivorsAreMovedOutWhenTheLogIsOverItsBounds(t *testing.T) {
 }
 
 func TestStopMovesLeadershipAwayFirst(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		var seen [4]atomic.Uint64 // the leader as each node knows it
 		ms := cluster(t, 3, func(m *member) {
 			m.opts.Observer.Leader = func(_, leader, _ uint64) { seen[m.opts.NodeID].Store(leader) }
@@ -376,7 +376,7 @@ func TestStopMovesLeadershipAwayFirst(t *testing.T) {
 }
 
 func TestNodeThatIsDeclaredDownRegistersAnew(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		m := options(t, 1)
 		m.start()
 		defer m.stop()
@@ -396,7 +396,7 @@ func TestNodeThatIsDeclaredDownRegistersAnew(t *testing.T) {
 }
 
 func TestSilentNodeIsDeclaredDown(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		ms := cluster(t, 3)
 		for _, m := range ms {
 			<-m.reg
@@ -412,7 +412,7 @@ func TestSilentNodeIsDeclaredDown(t *testing.T) {
 }
 
 func TestNodeWithoutALeaderClosesItsClients(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		ms := cluster(t, 3)
 		for _, m := range ms {
 			<-m.reg
@@ -430,7 +430,7 @@ func TestNodeWithoutALeaderClosesItsClients(t *testing.T) {
 }
 
 func TestTickIsProposedWhenSomethingIsDue(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		m := options(t, 1)
 		m.start()
 		defer m.stop()
@@ -442,7 +442,7 @@ func TestTickIsProposedWhenSomethingIsDue(t *testing.T) {
 }
 
 func TestGroupThatCannotApplyAnEntryStops(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		m := options(t, 1)
 		m.start()
 		defer m.stop()
@@ -458,7 +458,7 @@ func TestGroupThatCannotApplyAnEntryStops(t *testing.T) {
 }
 
 func TestStoppedGroupHoldsUpNeitherCheckpointsNorTheStop(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		m := options(t, 1)
 		m.start()
 		<-m.reg
@@ -473,7 +473,7 @@ func TestStoppedGroupHoldsUpNeitherCheckpointsNorTheStop(t *testing.T) {
 }
 
 func TestLeadersAreSpreadOverTheVoters(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		groups := []uint64{0, 1, 2}
 		ms := cluster(t, 3, func(m *member) {
 			m.opts.Groups = groups

@@ -17,6 +17,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/understudy-mq/understudy/internal/replay"
 	"github.com/understudy-mq/understudy/internal/simnet"
 	"github.com/understudy-mq/understudy/replication"
 	"github.com/understudy-mq/understudy/replication/simtest"
@@ -133,7 +134,7 @@ func numbers(from, to uint64) []uint64 {
 }
 
 func TestSingleNodeAppliesWhatIsSubmittedInOrder(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		m := options(t, 1)
 		m.start()
 		defer m.stop()
@@ -147,7 +148,7 @@ func TestSingleNodeAppliesWhatIsSubmittedInOrder(t *testing.T) {
 }
 
 func TestSingleNodeComesBackWithItsState(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		m := options(t, 1)
 		m.start()
 		<-m.reg
@@ -224,7 +225,7 @@ func leaderOf(ms map[uint64]*member) uint64 {
 }
 
 func TestThreeNodesSurviveTheLossOfTheLeader(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		ms := cluster(t, 3)
 		for _, m := range ms {
 			<-m.reg
@@ -352,7 +353,7 @@ func (h *halfOpen) carry(near net.Conn, to string) {
 // A founding member has no data until entries from the leader reach it. If it registered before
 // that, peers would take it for a voter that has lost its data, and refuse it permanently.
 func TestAFirstMemberRegistersOnlyOnceItHasData(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		var way *halfOpen
 		ms := cluster(t, 3, func(m *member) {
 			if way == nil {
@@ -387,7 +388,7 @@ func TestAFirstMemberRegistersOnlyOnceItHasData(t *testing.T) {
 }
 
 func TestVoterThatLostItsDataIsKeptOut(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		var logged logBuffer
 		ms := cluster(t, 3, func(m *member) {
 			if m.opts.NodeID == 1 {

@@ -6,9 +6,9 @@ import (
 	"runtime"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/understudy-mq/understudy/internal/replay"
 	"github.com/understudy-mq/understudy/replication"
 	"github.com/understudy-mq/understudy/replication/simtest"
 )
@@ -140,7 +140,7 @@ func TestStopClosesEverySnapshot(t *testing.T) {
 	for name, prepare := range stopScenes {
 		t.Run(name, func(t *testing.T) {
 			watchdog := within(t)
-			synctest.Test(t, func(t *testing.T) {
+			replay.Test(t, func(t *testing.T) {
 				counts := &countingMachine{t: t, taking: func() {}, stopping: make(chan struct{}), watchdog: watchdog}
 				one := cluster(t, 1, func(m *member) { counts.Machine, m.opts.Machines[0] = m.machine, counts })[1]
 				<-one.reg
@@ -164,7 +164,7 @@ func TestStopClosesEverySnapshot(t *testing.T) {
 }
 
 func TestAnExportFailsOnceTheNodeHasStopped(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		one := cluster(t, 1)[1]
 		g, ctx := one.group(), within(t)
 		one.stop()

@@ -4,11 +4,11 @@ import (
 	"errors"
 	"slices"
 	"testing"
-	"testing/synctest"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"github.com/understudy-mq/understudy/internal/replay"
 	"github.com/understudy-mq/understudy/replication/log"
 )
 
@@ -124,7 +124,7 @@ func TestANodeWithoutAReplicaDoesNotTakeItsRegistrationFromItsMachine(t *testing
 }
 
 func TestADiscardedReplicaHasNoAppliedState(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		g, _ := retire(t)
 		go g.runApply(t.Context().Done())
 		if index, _, err := g.AppliedState(t.Context()); !errors.Is(err, errNoReplica) {

@@ -16,6 +16,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/understudy-mq/understudy/internal/replay"
 	"github.com/understudy-mq/understudy/replication/transport"
 )
 
@@ -306,7 +307,7 @@ func TestNodeThatSeesAnotherNonceRegistersAnew(t *testing.T) {
 }
 
 func TestSubmitBlocksBeforeRaftWouldDropAnything(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		s := newSubmitter(func() {}, noTime)
 		s.register(1, 0)
 		command := make([]byte, bulkSubmitBytes/2)
@@ -332,7 +333,7 @@ func TestSubmitBlocksBeforeRaftWouldDropAnything(t *testing.T) {
 }
 
 func TestBlockedSubmitFailsWhenTheRegistrationIsLostThoughANewOneCame(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		s := newSubmitter(func() {}, noTime)
 		s.register(1, 0)
 		_ = s.submit(make([]byte, windowBytes), 1, false)
@@ -408,7 +409,7 @@ func TestBatchesAndEntriesAreNotSpacedUnderLoad(t *testing.T) {
 func noTime() time.Duration { return 0 }
 
 func TestCommandsThatMayComeLaterWaitForCompanyAndNotForLong(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		var woken atomic.Int32
 		s := newSubmitter(func() { woken.Add(1) }, noTime)
 		s.register(1, 0)
@@ -640,7 +641,7 @@ func TestInboxBoundsWhatPeersSend(t *testing.T) {
 // A starting node listens before it has loaded its membership. If it admitted peers then, it would
 // accept any node, and prefer the address that the peer claims to the configured one.
 func TestNobodyIsAdmittedBeforeTheMembersAreKnown(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		o := Options{NodeID: 1}
 		o.EnsureDefaults()
 		o.Groups = []uint64{0}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/understudy-mq/understudy/internal/replay"
 	"github.com/understudy-mq/understudy/replication"
 	"github.com/understudy-mq/understudy/replication/log"
 	"github.com/understudy-mq/understudy/replication/simtest"
@@ -36,7 +37,7 @@ func TestEntriesAreSyncedBeforeTheyLeaveAGroupOfTheMemoryClass(t *testing.T) {
 	}
 	for name, take := range takers {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			replay.Test(t, func(t *testing.T) {
 				fs := vfs.NewCrashableMem()
 				m := options(t, 1)
 				m.opts.FS = fs

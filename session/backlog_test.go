@@ -6,6 +6,7 @@ import (
 
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/replay"
 )
 
 func TestASessionWithABacklogSubmitsNothingUntilItIsGone(t *testing.T) {
@@ -18,7 +19,7 @@ func TestASessionWithABacklogSubmitsNothingUntilItIsGone(t *testing.T) {
 		"worked off":   func(b *Broker) { backlog(b, false) },
 		"unregistered": func(b *Broker) { b.Unregistered(1, "no leader") },
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		replay.Test(t, func(t *testing.T) {
 			f, e := &fakeGroup{}, &fakeEndpoint{}
 			b := newBroker(f)
 			s := &Session{id: 5, group: b.group(1), endpoint: e}

@@ -11,6 +11,7 @@ import (
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/replay"
 )
 
 // fakeGroup records the submitted commands, decoded.
@@ -314,7 +315,7 @@ func TestAClientIsToldThatTheGroupTakesNothing(t *testing.T) {
 }
 
 func TestEndOfASessionIsToldOnceTheGroupTakesItAgain(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		f := &fakeGroup{}
 		b := newBroker(f)
 		s := attach(t, b, f, &fakeEndpoint{}, 9)
@@ -335,7 +336,7 @@ func TestEndOfASessionIsToldOnceTheGroupTakesItAgain(t *testing.T) {
 }
 
 func TestEndOfASessionIsNotToldUnderAnotherRegistration(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		f := &fakeGroup{}
 		b := newBroker(f)
 		s := attach(t, b, f, &fakeEndpoint{}, 9)

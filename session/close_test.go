@@ -9,6 +9,7 @@ import (
 
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/replay"
 )
 
 func TestCloseSucceedsOnlyOnceTheEndIsApplied(t *testing.T) {
@@ -25,7 +26,7 @@ func TestCloseSucceedsOnlyOnceTheEndIsApplied(t *testing.T) {
 		"no response":  {func(*Broker) { time.Sleep(closeWait) }, "does not respond"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			replay.Test(t, func(t *testing.T) {
 				f := &fakeGroup{}
 				b := newBroker(f)
 				s, result := attach(t, b, f, &fakeEndpoint{}, 1), make(chan error, 1)

@@ -5,11 +5,11 @@ import (
 	"math/rand/v2"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/replay"
 )
 
 // remoteContents is a fake store of messages on another node. Each message begins with the low byte
@@ -83,7 +83,7 @@ func TestAMessageThatIsGoneFailsAlone(t *testing.T) {
 }
 
 func TestReadingAheadIsBoundedInAnyOrder(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		var r remoteContents
 		var ahead atomic.Int64
 		random, events := rand.New(rand.NewPCG(1, 2)), deliveries(200, 100<<10)

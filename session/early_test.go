@@ -7,6 +7,7 @@ import (
 
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/replay"
 )
 
 // previewingGroup is a group in which no step changes anything.
@@ -64,7 +65,7 @@ func (c *earlyClient) send(t *testing.T, commands ...entry.Addressed) {
 }
 
 func TestASessionThatIsExpelledBeforeItHasItsIDIsDetached(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		c := admitEarly(t)
 		visits := 0
 		c.broker.eachSession(func(s *Session) {
@@ -80,7 +81,7 @@ func TestASessionThatIsExpelledBeforeItHasItsIDIsDetached(t *testing.T) {
 }
 
 func TestTheReplyToAnOpenDoesNotReleaseALaterClose(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		c := admitEarly(t)
 		c.applyAttach()
 		ref := entry.Ref{Channel: 1}
@@ -94,7 +95,7 @@ func TestTheReplyToAnOpenDoesNotReleaseALaterClose(t *testing.T) {
 }
 
 func TestASessionOnWhichOthersDependDoesNotCloseEarly(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		c := admitEarly(t)
 		c.applyAttach()
 		if id := c.Attachment().Session; id != 11 || c.closeEarly(time.Now().Add(time.Second)) {

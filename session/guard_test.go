@@ -9,6 +9,7 @@ import (
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/replay"
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
@@ -186,7 +187,7 @@ func TestARevokedSessionIsClosedAndHearsNothingMore(t *testing.T) {
 
 func TestARevokedLinkEndsAloneUnlessItsChannelStaysOpen(t *testing.T) {
 	for _, closes := range []bool{true, false} {
-		synctest.Test(t, func(t *testing.T) {
+		replay.Test(t, func(t *testing.T) {
 			s, _, b, e := guarded(t, core.PermissionInfo{Read: ".*"})
 			s.links = true
 			s.Do(&entry.Consume{Ref: entry.Ref{Channel: 1}, Queue: "q", Tag: "t"})

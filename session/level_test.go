@@ -4,8 +4,9 @@ import (
 	"context"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/understudy-mq/understudy/internal/replay"
 )
 
 func TestAnEndpointWaitsForTheFeatureLevelThatItNeeds(t *testing.T) {
@@ -19,7 +20,7 @@ func TestAnEndpointWaitsForTheFeatureLevelThatItNeeds(t *testing.T) {
 		"a member is older":       {time.Hour, "node 2 is older", "not available yet: node 2 is older"},
 		"nobody raises it":        {time.Hour, "", "the cluster's upgrade is not finished"},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		replay.Test(t, func(t *testing.T) {
 			begun := time.Now()
 			b := newBroker(&fakeGroup{})
 			b.o.Level = func(uint64) (uint64, string) {

@@ -11,6 +11,7 @@ import (
 	"github.com/understudy-mq/understudy/core/coretest"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/replay"
 )
 
 // submission is one call of a Submitter.
@@ -174,7 +175,7 @@ func (c *randomClient) close() {
 func TestRepliesFollowEarlierPublishesAndConfirmsFollowASync(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 0))
 	for run := 0; run < 40 && !t.Failed(); run++ {
-		synctest.Test(t, func(t *testing.T) {
+		replay.Test(t, func(t *testing.T) {
 			c := newRandomClient(t, rng)
 			for range 30 {
 				for range 1 + rng.IntN(2) {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/replay"
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
@@ -154,7 +155,7 @@ func TestChangesOfRightsAreCheckedOutsideTheLocks(t *testing.T) {
 		"the expiry":         {func(*backend, *auth.Lease) { time.Sleep(2 * time.Hour) }, 0, true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			replay.Test(t, func(t *testing.T) {
 				x := newBackend(t)
 				s, lease, e := x.connect(false, time.Now().Add(time.Hour))
 				for i := range 3 * lockSlice {
@@ -173,7 +174,7 @@ func TestChangesOfRightsAreCheckedOutsideTheLocks(t *testing.T) {
 }
 
 func TestEachChannelWithARevokedConsumerIsRefusedOnce(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		x := newBackend(t)
 		s, lease, e := x.connect(true, time.Time{})
 		const channels = 2*lockSlice + 1
@@ -195,7 +196,7 @@ func TestEachChannelWithARevokedConsumerIsRefusedOnce(t *testing.T) {
 // Revoking a consumer's read permission must not end a later consumer that reuses its channel and
 // tag.
 func TestAVerdictThatIsOvertakenIsDropped(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		x := newBackend(t)
 		s, lease, e := x.connect(false, time.Time{})
 		consume(s, 1, "t", "lost")
@@ -210,7 +211,7 @@ func TestAVerdictThatIsOvertakenIsDropped(t *testing.T) {
 }
 
 func TestAConsumerThatStartsDuringARevocationIsRefused(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		x := newBackend(t)
 		s, lease, _ := x.connect(false, time.Time{})
 		x.during = func() { _ = lease.Renew(x.identity("other")) }
@@ -223,7 +224,7 @@ func TestAConsumerThatStartsDuringARevocationIsRefused(t *testing.T) {
 }
 
 func TestALocalUserIsRevokedBeforeAnyTokenIsChecked(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		x, local := newBackend(t), &fakeEndpoint{}
 		allow(x.broker, 1, &core.PermissionInfo{})
 		attach(t, x.broker, x.group, local, 1000)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/understudy-mq/understudy/amqp/sasl"
 	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/internal/replay"
 	"github.com/understudy-mq/understudy/session"
 )
 
@@ -216,7 +217,7 @@ func (x *toy) finish() {
 }
 
 func TestAClientThatDoesNotAttachInTimeIsCut(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		began := time.Now()
 		x := connect(t, nil)
 		for range 9 {
@@ -233,7 +234,7 @@ func TestAClientThatDoesNotAttachInTimeIsCut(t *testing.T) {
 // Authentication must not count towards the handshake timeout: after a failover, thousands of
 // clients queue for it.
 func TestLoginTimeDoesNotCountTowardsTheHandshakeTimeout(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		x := connect(t, func(x *toy) {
 			x.opts.Authenticate = func(user, _ string, _ net.Addr) (string, error) {
 				time.Sleep(time.Minute)
@@ -251,7 +252,7 @@ func TestLoginTimeDoesNotCountTowardsTheHandshakeTimeout(t *testing.T) {
 }
 
 func TestHeartbeatsAreSentAndExpectedAtSeparateIntervals(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		x := connect(t, func(x *toy) { x.recv.silence, x.recv.beat = 30*time.Second, 8*time.Second })
 		x.send("a")
 		time.Sleep(20*time.Second + 1)
@@ -269,7 +270,7 @@ func TestHeartbeatsAreSentAndExpectedAtSeparateIntervals(t *testing.T) {
 
 func TestTheReaderIsCalledAlsoWhileItReadsNothing(t *testing.T) {
 	for _, full := range []bool{false, true} {
-		synctest.Test(t, func(t *testing.T) {
+		replay.Test(t, func(t *testing.T) {
 			x := connect(t, nil)
 			x.send("a")
 			x.recv.full = full
@@ -303,7 +304,7 @@ func TestTheReaderIsCalledAlsoWhileItReadsNothing(t *testing.T) {
 func TestWhatIsAwaitedEndsInTimeOrWhenItIsStopped(t *testing.T) {
 	for name, stops := range map[string]bool{"in time": false, "stopped": true} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			replay.Test(t, func(t *testing.T) {
 				x := connect(t, nil)
 				x.send("a")
 				then := time.Duration(-1)
@@ -329,7 +330,7 @@ func TestWhatIsAwaitedEndsInTimeOrWhenItIsStopped(t *testing.T) {
 }
 
 func TestWhatFollowsAWaitIsCalledAlsoWhereTheClientIsGone(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		x := connect(t, nil)
 		x.send("a")
 		called := false
@@ -342,7 +343,7 @@ func TestWhatFollowsAWaitIsCalledAlsoWhereTheClientIsGone(t *testing.T) {
 }
 
 func TestDeliveriesAreReportedAsWrittenOnATick(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		x := connect(t, nil)
 		x.send("a")
 		x.conn.Events([]session.Event{{Kind: core.EffectDelivered, Channel: 1, Tag: 1}})
@@ -361,7 +362,7 @@ func TestDeliveriesAreReportedAsWrittenOnATick(t *testing.T) {
 // If a deadline of the writing goroutine stayed in the past, that goroutine would loop without
 // sleeping. Simulated time would then stop, and this test would hang.
 func TestNothingIsDueOnceAConnectionIsClosed(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		x := connect(t, func(x *toy) { x.recv.silence, x.recv.beat = time.Minute, time.Second })
 		x.send("a")
 		x.conn.Events([]session.Event{{Kind: core.EffectDelivered, Channel: 1, Tag: 1}})
@@ -403,7 +404,7 @@ func TestOnlyAnUncleanDisconnectIsLogged(t *testing.T) {
 		}, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			replay.Test(t, func(t *testing.T) {
 				var log bytes.Buffer
 				x := connect(t, func(x *toy) {
 					x.opts.Logger = slog.New(slog.NewTextHandler(&log, nil))
@@ -421,7 +422,7 @@ func TestOnlyAnUncleanDisconnectIsLogged(t *testing.T) {
 }
 
 func TestARefusedAttachIsReportedToTheClient(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		x := connect(t, func(x *toy) {
 			x.opts.Attach = func(ctx context.Context, _ session.Attach, _ session.Endpoint) (Session, error) {
 				<-ctx.Done()
@@ -446,7 +447,7 @@ func TestARefusedAttachIsReportedToTheClient(t *testing.T) {
 
 // An idle connection has only its reading goroutine, but must still get events and heartbeats.
 func TestAnIdleConnectionHasNoWriterAndIsServedAllTheSame(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		x := connect(t, func(x *toy) { x.recv.silence, x.recv.beat = time.Hour, time.Minute })
 		x.send("a")
 		event := []session.Event{{Kind: core.EffectReply}}

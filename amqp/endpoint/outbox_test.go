@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 
 	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/internal/replay"
 	"github.com/understudy-mq/understudy/session"
 )
 
@@ -27,7 +28,7 @@ func TestNoticesKeepTheirPlaceAmongEvents(t *testing.T) {
 }
 
 func TestAClientIsNotReadWhileItTakesNoAnswers(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		o := NewOutbox()
 		o.Push([]session.Event{event(core.EffectDelivered, answersBytes+1)})
 		o.await() // must not block, because deliveries do not count towards the limit
@@ -83,7 +84,7 @@ func BenchmarkOutbox(b *testing.B) {
 // it, without the help of a later event.
 func TestNoEventIsStrandedWhenAWriterExits(t *testing.T) {
 	const events = 12
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		o := NewOutbox()
 		taken := 0
 		o.writer = func() {
@@ -115,7 +116,7 @@ func TestNoEventIsStrandedWhenAWriterExits(t *testing.T) {
 // deciding whether to exit. Exactly one writer must take the event.
 func TestConcurrentEventsAreTakenByOneWriterAtATime(t *testing.T) {
 	const events = 20_000
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		o := NewOutbox()
 		var taken, writers atomic.Int64
 		o.writer = func() {

@@ -9,11 +9,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/replay"
 	"github.com/understudy-mq/understudy/session"
 )
 
@@ -49,7 +49,7 @@ func TestAConnectionThatIsNotPlainTCPHasNoLowWaterMark(t *testing.T) {
 }
 
 func TestAnyOtherCommandTakesLingeringPublishesAlong(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		var status Status
 		s := &noting{}
 		c := status.Commands(s)

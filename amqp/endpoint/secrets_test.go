@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/understudy-mq/understudy/internal/replay"
 	"github.com/understudy-mq/understudy/session"
 )
 
@@ -73,7 +74,7 @@ func sendLater(c net.Conn, first byte, n int) {
 }
 
 func TestFewLargeTokensAreReadAtOnce(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		clients, checked := tokenClients(t, 10*secretsAtOnce)
 		for round := 1; round <= 2; round++ { // a login, and then a refresh
 			for _, c := range clients {
@@ -88,7 +89,7 @@ func TestFewLargeTokensAreReadAtOnce(t *testing.T) {
 }
 
 func TestClientsThatStopWithinATokenDelayOnlyOtherTokensAndOnlyBriefly(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		clients, checked := tokenClients(t, secretsAtOnce+2)
 		for _, c := range clients[2:] {
 			sendLater(c, 't', 100)

@@ -12,6 +12,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/understudy-mq/understudy/internal/replay"
 )
 
 // port is a fake listener whose Accept returns the connections and errors that the test supplies.
@@ -41,7 +43,7 @@ func (p *port) Close() error {
 func (p *port) Addr() net.Addr { return &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 7} }
 
 func TestNoErrorButAClosedListenerEndsAccept(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		var log bytes.Buffer
 		p := newPort()
 		l := New(p, Options{Logger: slog.New(slog.NewTextHandler(&log, nil))})
@@ -77,7 +79,7 @@ func TestNoErrorButAClosedListenerEndsAccept(t *testing.T) {
 }
 
 func TestAConnectionForWhichThereIsNoRoomIsClosedAndTheLogNamesTheLimit(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		var log bytes.Buffer
 		p, open := newPort(), 2
 		l := New(p, Options{

@@ -11,8 +11,9 @@ import (
 	"strings"
 	"testing"
 	"testing/iotest"
-	"testing/synctest"
 	"time"
+
+	"github.com/understudy-mq/understudy/internal/replay"
 )
 
 // scripted is an in-memory connection from a given address.
@@ -96,7 +97,7 @@ func TestAnInvalidHeaderIsRefusedWithItsRemedy(t *testing.T) {
 }
 
 func TestAMissingHeaderTimesOut(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		pipe, _ := net.Pipe()
 		if _, err := balancers(io.Discard).Resolve(scripted{pipe, pipe, "10.0.0.1"}, time.Second); !errors.Is(err, os.ErrDeadlineExceeded) {
 			t.Error(err)

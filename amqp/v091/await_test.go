@@ -13,6 +13,7 @@ import (
 	"github.com/understudy-mq/understudy/amqp/endpoint"
 	"github.com/understudy-mq/understudy/amqp/v091/wire"
 	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/internal/replay"
 	"github.com/understudy-mq/understudy/session"
 )
 
@@ -200,7 +201,7 @@ func vacating(freed <-chan struct{}) func(*endpoint.Options) {
 }
 
 func TestOtherChannelsAreServedWhileADeclarationWaits(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		freed := make(chan struct{})
 		p := connect(t, vacating(freed))
 		p.session.flushes = true
@@ -240,7 +241,7 @@ func TestAConnectionIsReadWhileADeclarationWaits(t *testing.T) {
 			answer: []session.Event{declared(1, "amq.gen-before")}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			replay.Test(t, func(t *testing.T) {
 				freed := make(chan struct{})
 				p := connect(t, vacating(freed))
 				p.session.grant.Named = c.named
@@ -268,7 +269,7 @@ func TestAConnectionIsReadWhileADeclarationWaits(t *testing.T) {
 }
 
 func TestADeclarationWaitsForABoundedTime(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		p := connect(t, vacating(make(chan struct{})))
 		p.open(0)
 		p.send(declare(1, "mine"))
@@ -283,7 +284,7 @@ func TestADeclarationWaitsForABoundedTime(t *testing.T) {
 }
 
 func TestAClientThatPublishesOnAndOnBehindAWaitingDeclarationEndsTheWait(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		p := connect(t, vacating(make(chan struct{})))
 		p.open(0)
 		began := time.Now()
@@ -319,7 +320,7 @@ func TestAConnectionThatEndsWhileDeclarationsWaitLeavesNothingBehind(t *testing.
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			replay.Test(t, func(t *testing.T) {
 				var flow session.Flow
 				p := connect(t, func(o *endpoint.Options) {
 					o.Flow = &flow
@@ -346,7 +347,7 @@ func TestAConnectionThatEndsWhileDeclarationsWaitLeavesNothingBehind(t *testing.
 }
 
 func TestChannelsThatAreClosedWhileTheyWaitLeaveNothingBehind(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		waiting := 0
 		p := connect(t, func(o *endpoint.Options) {
 			o.Occupied = func(string, string) func(context.Context) {
@@ -390,7 +391,7 @@ func TestADeclarationThatWaitedInVainSparesTheNextOpeningsNoWait(t *testing.T) {
 }
 
 func TestServeComesBackOnceNoWaitIsLeft(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		over := false
 		p := connect(t, func(o *endpoint.Options) {
 			o.Occupied = func(string, string) func(context.Context) {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/understudy-mq/understudy/amqp/endpoint"
 	"github.com/understudy-mq/understudy/amqp/v091/wire"
+	"github.com/understudy-mq/understudy/internal/replay"
 	"github.com/understudy-mq/understudy/session"
 )
 
@@ -210,7 +211,7 @@ func blocking(flow *session.Flow) func(*endpoint.Options) {
 }
 
 func TestAClientThatPublishesOnAndOnIsNotReadUntilTheAlarmIsOver(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		var flow session.Flow
 		p := connect(t, blocking(&flow))
 		p.open(10)
@@ -258,7 +259,7 @@ func TestAClientThatPublishesOnAndOnIsNotReadUntilTheAlarmIsOver(t *testing.T) {
 }
 
 func TestAnIdleClientHearsOfTheEndOfAnAlarmAtOnce(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		var flow session.Flow
 		p := connect(t, blocking(&flow))
 		p.open(0)
@@ -281,7 +282,7 @@ func TestAnIdleClientHearsOfTheEndOfAnAlarmAtOnce(t *testing.T) {
 }
 
 func TestAClientThatGoesDuringAnAlarmLeavesNothingBehind(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		var flow session.Flow
 		p := connect(t, blocking(&flow))
 		p.open(0)

@@ -18,6 +18,7 @@ import (
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/replay"
 	"github.com/understudy-mq/understudy/session"
 )
 
@@ -148,7 +149,7 @@ func TestHandshakeThatStallsIsClosedAfterItsTimeout(t *testing.T) {
 		"half of start-ok": {startOk("guest", "guest")[:20]},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			replay.Test(t, func(t *testing.T) {
 				start := time.Now()
 				p := connect(t, nil)
 				p.send(sent...)
@@ -160,7 +161,7 @@ func TestHandshakeThatStallsIsClosedAfterItsTimeout(t *testing.T) {
 }
 
 func TestHandshakeByOctetsIsClosedAfterItsTimeout(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		start := time.Now()
 		p := connect(t, nil)
 		for _, b := range startOk("guest", "guest") {
@@ -175,7 +176,7 @@ func TestHandshakeByOctetsIsClosedAfterItsTimeout(t *testing.T) {
 }
 
 func TestHeartbeatsAreSentAtHalfTheIntervalWhenIdle(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		p := connect(t, nil)
 		p.open(10)
 		for range 6 {
@@ -190,7 +191,7 @@ func TestHeartbeatsAreSentAtHalfTheIntervalWhenIdle(t *testing.T) {
 }
 
 func TestHeartbeatsAreNotSentWhileThereIsTraffic(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		p := connect(t, nil)
 		p.open(10)
 		for range 10 {
@@ -208,7 +209,7 @@ func TestHeartbeatsAreNotSentWhileThereIsTraffic(t *testing.T) {
 }
 
 func TestSilentClientIsCutAfterTwoIntervals(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		p := connect(t, nil)
 		p.open(1)
 		start := time.Now()
@@ -221,7 +222,7 @@ func TestSilentClientIsCutAfterTwoIntervals(t *testing.T) {
 }
 
 func TestAnyOctetIsASignOfLife(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		p := connect(t, nil)
 		p.open(1)
 		p.send(frame(1, &wire.BasicPublish{}), header(1, 100))
@@ -237,7 +238,7 @@ func TestAnyOctetIsASignOfLife(t *testing.T) {
 }
 
 func TestHeartbeatOfZeroIsOff(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		p := connect(t, nil)
 		p.open(0)
 		time.Sleep(24 * time.Hour)
@@ -249,7 +250,7 @@ func TestHeartbeatOfZeroIsOff(t *testing.T) {
 }
 
 func TestHeartbeatIsUnsigned(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		p := connect(t, nil)
 		p.open(65535)
 		time.Sleep(32767 * time.Second)
@@ -266,7 +267,7 @@ func TestHeartbeatIsUnsigned(t *testing.T) {
 
 func TestRefusedLoginIsAnsweredAfterADelay(t *testing.T) {
 	for _, malformed := range []bool{false, true} {
-		synctest.Test(t, func(t *testing.T) {
+		replay.Test(t, func(t *testing.T) {
 			p := connect(t, func(o *endpoint.Options) {
 				o.Authenticate = func(string, string, net.Addr) (string, error) { return "", errors.New("wrong") }
 			})
@@ -290,7 +291,7 @@ func TestRefusedLoginIsAnsweredAfterADelay(t *testing.T) {
 }
 
 func TestClientThatDoesNotAnswerConnectionCloseIsCut(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		p := connect(t, nil)
 		p.open(0)
 		start := time.Now()
@@ -304,7 +305,7 @@ func TestClientThatDoesNotAnswerConnectionCloseIsCut(t *testing.T) {
 }
 
 func TestClientThatDoesNotAnswerTheMachinesRefusalIsCut(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		p := connect(t, nil)
 		p.open(0)
 		start := time.Now()
@@ -317,7 +318,7 @@ func TestClientThatDoesNotAnswerTheMachinesRefusalIsCut(t *testing.T) {
 }
 
 func TestClientThatTakesNoReturnsCannotPublishOn(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		p := connect(t, nil)
 		p.open(0)
 		_ = p.nc.SetReadDeadline(time.Now()) // the client stops reading
@@ -346,7 +347,7 @@ func TestClientThatTakesNoReturnsCannotPublishOn(t *testing.T) {
 }
 
 func TestClientStillWritingCanReadWhyItIsClosed(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		p := connect(t, nil)
 		p.open(0)
 		p.send([]byte{3, 0, 1, 0xff, 0xff, 0xff, 0xff}) // the header of an oversized frame, whose payload follows
@@ -362,7 +363,7 @@ func TestClientStillWritingCanReadWhyItIsClosed(t *testing.T) {
 }
 
 func TestOrderlyCloseEndsTheSession(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		p := connect(t, nil)
 		p.open(0)
 		p.send(frame(0, &wire.ConnectionClose{ReplyCode: 200}))
@@ -375,7 +376,7 @@ func TestOrderlyCloseEndsTheSession(t *testing.T) {
 }
 
 func TestLostConnectionDetachesTheSession(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		p := connect(t, nil)
 		p.open(0)
 		p.finish()
@@ -386,7 +387,7 @@ func TestLostConnectionDetachesTheSession(t *testing.T) {
 }
 
 func TestBrokerClosesWithItsReason(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		p := connect(t, nil)
 		p.open(0)
 		p.conn.Closed(&session.Error{Code: core.CodeConnectionForced, Text: "no leader"})
@@ -408,7 +409,7 @@ func TestClientThatHasNotOpenedIsCutWithoutAWord(t *testing.T) {
 		"after the login":  {startOk("guest", "guest"), tuneOk(0, 0, 0)},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			replay.Test(t, func(t *testing.T) {
 				p := connect(t, nil)
 				p.send(frames...)
 				p.taken()
@@ -436,7 +437,7 @@ func (s *three) Await(func()) bool { return true }
 func (s *three) Close() error      { return nil }
 
 func TestAClientThatClosesAtOnceHasReadWhatItSettled(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		p := connect(t, nil)
 		p.open(0)
 		p.session.stream = &three{}

@@ -6,12 +6,12 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/understudy-mq/understudy/amqp/v091/wire"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/replay"
 	"github.com/understudy-mq/understudy/session"
 )
 
@@ -37,7 +37,7 @@ func TestHandshakeOfAClientOpensTheConnection(t *testing.T) {
 }
 
 func TestWhatAClientSaysOfItselfIsListedInBounds(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		said := message.Table{
 			{Key: "x-session-id", Value: "secret"}, {Key: "platform", Value: "Atari"}, {Key: "story", Value: strings.Repeat("s", shownMax)},
 			{Key: "capabilities", Value: message.Table{{Key: "basic.nack", Value: true}}},

@@ -3,12 +3,13 @@ package longlock
 import (
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/understudy-mq/understudy/internal/replay"
 )
 
 func TestHoldersTakeTurnsWhileSimulatedTimeAdvances(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		var m Mutex
 		var holders sync.WaitGroup
 		began := time.Now()

@@ -7,11 +7,12 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/internal/platform"
+	"github.com/understudy-mq/understudy/internal/replay"
 	"github.com/understudy-mq/understudy/internal/simnet"
 )
 
 func TestConnectionsAndDialsEndWithTheirScope(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		network := simnet.New(time.Millisecond)
 		l, err := network.Host("server").Listen("tcp", ":1")
 		if err != nil {

@@ -11,8 +11,9 @@ import (
 	"sync"
 	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/understudy-mq/understudy/internal/replay"
 )
 
 const delay = 10 * time.Millisecond
@@ -25,7 +26,7 @@ type pair struct {
 }
 
 func withPair(t *testing.T, test func(t *testing.T, p pair)) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		p := pair{Network: New(delay), t: t}
 		l, err := p.Host("b").Listen("tcp", ":80")
 		p.expect(err, nil)

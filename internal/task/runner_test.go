@@ -11,10 +11,11 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/internal/panics"
+	"github.com/understudy-mq/understudy/internal/replay"
 )
 
 func TestATaskIsRestartedWithGrowingPauses(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		var runs []context.Context
 		start := time.Now()
 		Restart(t.Context(), nil, panics.Task, func(ctx context.Context) {
@@ -62,7 +63,7 @@ func expect(t *testing.T, situation, got, want string) {
 }
 
 func TestATaskStepsOnlyAfterChangesAndAtMostOnceInAnInterval(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		var changes Changes
 		wake := NewSignal()
 		_, stepsIn := start(t, Task{Interval: time.Second, On: &changes, Wake: wake, Step: func(context.Context) error { return nil }})
@@ -78,7 +79,7 @@ func TestATaskStepsOnlyAfterChangesAndAtMostOnceInAnInterval(t *testing.T) {
 }
 
 func TestAChangeDuringAStepAndTheStepsResultCauseFurtherSteps(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		var changes Changes
 		results := []error{nil, Again, After(5 * time.Second), ErrDone}
 		_, stepsIn := start(t, Task{Interval: time.Second, On: &changes, Step: func(context.Context) error {
@@ -95,7 +96,7 @@ func TestAChangeDuringAStepAndTheStepsResultCauseFurtherSteps(t *testing.T) {
 }
 
 func TestATaskIsReportedWhileItKeepsFailing(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		repaired := time.Now().Add(2 * time.Minute)
 		r, stepsIn := start(t, Task{Name: "copy", Interval: 300 * time.Millisecond, On: new(Changes), Step: func(context.Context) error {
 			if time.Now().Before(repaired) {
@@ -115,7 +116,7 @@ func TestATaskIsReportedWhileItKeepsFailing(t *testing.T) {
 }
 
 func TestWorkersFollowTheirKeysAndStopWaitsForThem(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		var workers Workers[int64]
 		var started, running atomic.Int64
 		sets := [][]int64{{1, 10}, {10, 100}}

@@ -3,7 +3,8 @@ package simtest
 import (
 	"flag"
 	"testing"
-	"testing/synctest"
+
+	"github.com/understudy-mq/understudy/internal/replay"
 )
 
 var (
@@ -20,7 +21,7 @@ func TestSimulatedPairLosesNothingThatItMayNotLose(t *testing.T) {
 	}
 	met := map[string]int{}
 	for seed := from; seed < to; seed++ {
-		synctest.Test(t, func(t *testing.T) {
+		replay.Test(t, func(t *testing.T) {
 			w, err := New(seed, t.TempDir())
 			if err == nil {
 				err = w.Run()

@@ -13,9 +13,9 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/understudy-mq/understudy/internal/replay"
 	"github.com/understudy-mq/understudy/link/wire"
 	"github.com/understudy-mq/understudy/replication"
 )
@@ -136,7 +136,7 @@ func TestASeedIsServedInPartsWithItsChecksum(t *testing.T) {
 }
 
 func TestASeedThatTakesLongIsAskedForAgain(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		p := &picture{text: "state", ready: make(chan struct{})}
 		r, _ := seeding(t, p)
 		begin := time.Now()

@@ -13,10 +13,10 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/replay"
 	"github.com/understudy-mq/understudy/link/wire"
 	"github.com/understudy-mq/understudy/replication"
 )
@@ -178,7 +178,7 @@ func TestABusySourceAnswersAReaderFiftyTimesASecondAtMost(t *testing.T) {
 		hurried bool
 		limit   int
 	}{{false, 51}, {true, 2000}} {
-		synctest.Test(t, func(t *testing.T) {
+		replay.Test(t, func(t *testing.T) {
 			r := newRig(t, 1<<40, nil)
 			r.notes.hurried = c.hurried
 			q := ask(0)
@@ -197,7 +197,7 @@ func TestABusySourceAnswersAReaderFiftyTimesASecondAtMost(t *testing.T) {
 }
 
 func TestAReaderThatHasWaitedIsAnsweredAtOnce(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		r := newRig(t, 5, nil)
 		r.read(ask(0))
 		for _, comes := range []time.Duration{time.Second, 5 * time.Millisecond} { // an entry arrives after or within the pace
@@ -212,7 +212,7 @@ func TestAReaderThatHasWaitedIsAnsweredAtOnce(t *testing.T) {
 }
 
 func TestAReaderForWhomNothingComesIsAnsweredInTheEnd(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		r := newRig(t, 5, nil)
 		for millis, want := range map[int]time.Duration{
 			-5: 0, 1500: 1500 * time.Millisecond, 1 << 40: wire.WaitMillisMax * time.Millisecond,
@@ -341,7 +341,7 @@ func TestABeatProvesWhatIsCommittedOnlyWhereThatIsAskedForAndIsTheStandbysHistor
 			wantAnswered: proveTimeout,
 		},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		replay.Test(t, func(t *testing.T) {
 			r := newRig(t, 5, nil)
 			r.log.lone, r.log.other = c.lone, c.other
 			c.beat.Reader, c.beat.Standby = "reader", "standby"

@@ -11,6 +11,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 	"go.etcd.io/raft/v3"
+
+	"github.com/understudy-mq/understudy/internal/replay"
 )
 
 func TestDropIsRefusedWhileAGroupNeedsTheSegment(t *testing.T) {
@@ -174,7 +176,7 @@ func TestFilesAreRecycledAndSparesBounded(t *testing.T) {
 }
 
 func TestABusyLogKeepsMoreSparesAndAQuietOneLetsThemGo(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		mem := vfs.NewMem()
 		l := mustOpen(t, testOptions(t, mem))
 		defer mustClose(t, l)

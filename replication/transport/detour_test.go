@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/understudy-mq/understudy/internal/replay"
 	"github.com/understudy-mq/understudy/internal/simnet"
 )
 
@@ -30,7 +30,7 @@ func triangle(t *testing.T, detours bool) (ends []*end, heal func()) {
 }
 
 func TestFramesAndSnapshotsTakeADetourUntilTheDirectPathWorks(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		ends, heal := triangle(t, true)
 		for i, want := range []uint64{3, 0} {
 			if via := ends[0].Detour(2); via != want {
@@ -48,7 +48,7 @@ func TestFramesAndSnapshotsTakeADetourUntilTheDirectPathWorks(t *testing.T) {
 }
 
 func TestNoDetourIsTriedWhileAPeerMayNotKnowThem(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		if ends, _ := triangle(t, false); ends[0].Send(2, Frame{Kind: Raft}) {
 			t.Error("the peer is connected")
 		}
@@ -56,7 +56,7 @@ func TestNoDetourIsTriedWhileAPeerMayNotKnowThem(t *testing.T) {
 }
 
 func TestANodeForwardsOnlyToPeersThatItReachesDirectly(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		ends, _ := triangle(t, true)
 		for _, to := range []uint64{1, 2, 9} {
 			if _, _, err := ends[2].dial(t.Context(), to, 1, roleBulk); err == nil || !strings.Contains(err.Error(), "does not reach") {

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/understudy-mq/understudy/internal/replay"
 )
 
 // prefix is a fake set of permissions that allows everything in vhost / on the names and routing
@@ -70,7 +72,7 @@ func TestARenewalReplacesCachedDecisions(t *testing.T) {
 }
 
 func TestALeaseEndsAtItsLatestExpiry(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		lease := NewLease(external("", time.Second))
 		a, _ := registry(1).EnterWith(lease, "/", nil)
 		var ended atomic.Bool

@@ -8,6 +8,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/understudy-mq/understudy/internal/replay"
 )
 
 // storm describes clients that reconnect at once from one address, and queue for a slow hash.
@@ -20,7 +22,7 @@ type storm struct {
 // run returns the numbers of successful logins and of slow hashes.
 func (s storm) run(t *testing.T) (in, hashes int64) {
 	var entered, slow atomic.Int64
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		set := Static{}
 		for _, name := range s.users {
 			set[name] = User{Name: name, PasswordHash: hashSlowly("right", 1), Algorithm: AlgorithmSlow}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
 	"unicode"
 
@@ -14,6 +13,7 @@ import (
 	"github.com/understudy-mq/understudy/amqp/internal/mqtt/wire"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/core/message/amqp10"
+	"github.com/understudy-mq/understudy/internal/replay"
 )
 
 func fullMessage() *wire.Message {
@@ -44,7 +44,7 @@ func TestPropertiesConvertToAMQPAndBack(t *testing.T) {
 }
 
 func TestAMessageWithAnExpiryHasItsArrivalAsTimestamp(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		for will, want := range map[bool]int64{false: time.Now().Unix(), true: 0} {
 			x, err := message.ParseProperties(new(encoder).record("x", fullMessage(), will).Properties)
 			if err != nil || int64(x.Timestamp) != want {

@@ -13,6 +13,8 @@ import (
 
 	"github.com/gobwas/ws"
 	"pgregory.net/rapid"
+
+	"github.com/understudy-mq/understudy/internal/replay"
 )
 
 // script is a socket whose reads return the given pieces. A nil piece is a passed deadline.
@@ -194,7 +196,7 @@ func TestOnlyValidUTF8IsSentAsText(t *testing.T) {
 }
 
 func TestAPingDuringABlockedWriteIsAnsweredAfterIt(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		c, s := opened(t, Options{}, masked(ws.OpPing, true, "p"), masked(ws.OpBinary, true, "in"))
 		s.stall = make(chan struct{})
 		go func() { _, _ = c.Write([]byte("out")) }()

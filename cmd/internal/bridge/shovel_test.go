@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+
+	"github.com/understudy-mq/understudy/internal/replay"
 )
 
 func TestAShovelsFaultsAreToldAtOnceAndInRabbitMQsWords(t *testing.T) {
@@ -113,7 +115,7 @@ func TestAURIReadsNoDevicesAndNothingBig(t *testing.T) {
 }
 
 func TestASourceIsReadNoFurtherThanWhatIsHeldAllows(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		near, _ := net.Pipe()
 		s, in := newSocket(t.Context(), near), make(chan *parcel, 3)
 		defer s.cut()

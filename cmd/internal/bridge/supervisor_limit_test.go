@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 
 	"github.com/understudy-mq/understudy/internal/limits"
+	"github.com/understudy-mq/understudy/internal/replay"
 )
 
 // crowd is a supervisor whose bridges never connect. Those with a reconnect delay keep retrying,
@@ -25,7 +26,7 @@ type crowd struct {
 // withCrowd calls f with a supervisor that has the maximum number of shovels. They have the given
 // settings, and never manage to connect.
 func withCrowd(t *testing.T, settings string, f func(*crowd)) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		c := &crowd{t: t, known: map[Bridge]bool{}}
 		c.Supervisor = New(Options{
 			Logger: c.tally.Recording(slog.New(slog.DiscardHandler)),

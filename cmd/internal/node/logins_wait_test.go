@@ -3,12 +3,13 @@ package node
 import (
 	"log/slog"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/understudy-mq/understudy/internal/replay"
 )
 
 func TestAChangeWaitsForAShortCheckOfTheSessionsButNotForALongOne(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		for _, takes := range []time.Duration{time.Second, time.Minute} {
 			began := time.Now()
 			awaitBriefly(slog.New(slog.DiscardHandler), func() { time.Sleep(takes) })

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/admin/management"
+	"github.com/understudy-mq/understudy/internal/replay"
 )
 
 // peers are fake nodes that report which sessions are attached to them. A request to an unknown
@@ -100,7 +101,7 @@ func TestADeclarationWaitsUntilItsQueuesNodeSaysThatTheOwnerIsThere(t *testing.T
 		{"every lookup fails", nil, unanswered, holderWait, holderWait},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			replay.Test(t, func(t *testing.T) {
 				r := newRoll((&peers{attached: c.attached}).ask)
 				if d := waited(r, c.occupant); d < c.minimum || d > c.limit {
 					t.Errorf("it waited %v, want %v to %v", d, c.minimum, c.limit)
@@ -112,7 +113,7 @@ func TestADeclarationWaitsUntilItsQueuesNodeSaysThatTheOwnerIsThere(t *testing.T
 }
 
 func TestThoseWhoAskWhileAQuestionIsUnderWayShareTheNext(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		p := &peers{attached: map[uint64][]uint64{2: nil, 3: nil}, slow: 100 * time.Millisecond}
 		r := newRoll(p.ask)
 		first := r.call(2, management.SessionRef{Group: 1, Session: 7})
@@ -144,7 +145,7 @@ func TestThoseWhoAskWhileAQuestionIsUnderWayShareTheNext(t *testing.T) {
 }
 
 func TestAnAnswerThatFailsSaysNothingOfAnybody(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		r := newRoll(func(context.Context, uint64, []management.SessionRef) ([]bool, error) {
 			return []bool{true, true}, errors.New("it is for others")
 		})

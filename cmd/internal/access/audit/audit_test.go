@@ -12,13 +12,13 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"github.com/understudy-mq/understudy/cmd/pagecache"
+	"github.com/understudy-mq/understudy/internal/replay"
 )
 
 func open(t *testing.T, fs vfs.FS, o Options) *Log {
@@ -258,7 +258,7 @@ func TestAClosedLogLosesLinesQuietly(t *testing.T) {
 }
 
 func TestAListingHasEveryLineThatWasNotedBeforeIt(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		l := open(t, vfs.NewMem(), Options{})
 		for n := 1; n <= 3; n++ {
 			l.Note(Event{Event: "login"})

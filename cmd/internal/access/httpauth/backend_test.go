@@ -18,6 +18,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/host/certs"
 	"github.com/understudy-mq/understudy/cmd/internal/host/certs/certstest"
 	"github.com/understudy-mq/understudy/internal/platform"
+	"github.com/understudy-mq/understudy/internal/replay"
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
@@ -112,7 +113,7 @@ func TestBothCertificatesAreVerified(t *testing.T) {
 }
 
 func TestTheCacheKeepsOnlyDecisionsAndIsBounded(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		for _, c := range []struct {
 			password string
 			refusals bool
@@ -142,7 +143,7 @@ func TestTheCacheKeepsOnlyDecisionsAndIsBounded(t *testing.T) {
 }
 
 func TestHangingLoginsAreBoundedAndDelayNoPermissionCheck(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		var hanging atomic.Int64
 		b := backendOf(t, Settings{}, func(r *http.Request) string {
 			if r.URL.Path == "/user" {

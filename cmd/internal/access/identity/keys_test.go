@@ -20,6 +20,8 @@ import (
 	"time"
 
 	"github.com/go-jose/go-jose/v4"
+
+	"github.com/understudy-mq/understudy/internal/replay"
 )
 
 // rsaKeys returns two keys of 2,048 bits and one of 1,024.
@@ -55,7 +57,7 @@ func TestEachOfTheKeysWithOneIDVerifiesItsTokens(t *testing.T) {
 		"two keys":       {rsaJWK(0, "k", jose.RS256), rsaJWK(1, "k", jose.RS256)},
 		"no ids":         {rsaJWK(0, "", jose.RS256), rsaJWK(1, "", jose.RS256)},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		replay.Test(t, func(t *testing.T) {
 			primary, standby := newSite(nil, keys...), newSite(nil)
 			first := signAs(algorithm(keys[0].Algorithm), keys[0], nil)
 			second := signAs(algorithm(keys[1].Algorithm), keys[1], nil)
@@ -85,7 +87,7 @@ func TestEachOfTheKeysWithOneIDVerifiesItsTokens(t *testing.T) {
 }
 
 func TestANewAlgorithmOfAKnownIDIsFetchedAtTheRateOfUnknownIDs(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		old, added := rsaJWK(0, "k", jose.RS256), rsaJWK(0, "k", jose.RS512)
 		s := newSite(nil, old)
 		must(s.login(signAs(jose.RS256, old, nil)))
@@ -215,7 +217,7 @@ type transportFunc func(*http.Request) (*http.Response, error)
 func (f transportFunc) RoundTrip(r *http.Request) (*http.Response, error) { return f(r) }
 
 func TestSignInsShareOneDiscoveryInTenSecondsWhateverItsResult(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		s := newSite(nil)
 		var requests, status atomic.Int32
 		s.Route(transportFunc(func(r *http.Request) (*http.Response, error) {

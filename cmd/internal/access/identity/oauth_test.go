@@ -24,6 +24,7 @@ import (
 
 	"github.com/go-jose/go-jose/v4"
 
+	"github.com/understudy-mq/understudy/internal/replay"
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
@@ -129,7 +130,7 @@ func (s *site) login(token string) (*auth.Identity, error) {
 }
 
 func TestUnknownKeyIDsCauseOneFetchInTenSeconds(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		a, b := newJWK("a"), newJWK("b")
 		s := newSite(nil, a)
 		_, first := s.login(sign(a, nil))
@@ -153,7 +154,7 @@ func TestUnknownKeyIDsCauseOneFetchInTenSeconds(t *testing.T) {
 }
 
 func TestASilentProviderDelaysNoKnownKeyAndOthersBriefly(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		a := newJWK("a")
 		s := newSite(nil, a)
 		must(s.login(sign(a, nil)))
@@ -174,7 +175,7 @@ func TestASilentProviderDelaysNoKnownKeyAndOthersBriefly(t *testing.T) {
 }
 
 func TestTheLeaderReplicatesKeysAndAWithdrawalEndsTheirLogins(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		a, b := newJWK("a"), newJWK("b")
 		primary, standby := newSite(nil, a, b), newSite(nil)
 		standby.standby = true
@@ -205,7 +206,7 @@ func TestTheLeaderReplicatesKeysAndAWithdrawalEndsTheirLogins(t *testing.T) {
 }
 
 func TestASlowFetchDoesNotUndoNewerKeys(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		a, b := newJWK("a"), newJWK("b")
 		slow, other := newSite(nil, a), newSite(nil, b)
 		slow.hold = make(chan struct{})
@@ -225,7 +226,7 @@ func TestASlowFetchDoesNotUndoNewerKeys(t *testing.T) {
 }
 
 func TestALateCommitDoesNotUndoNewerKeys(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		a, b := newJWK("a"), newJWK("b")
 		late, other := newSite(nil, a), newSite(nil, b)
 		must(late.login(sign(a, nil)))
@@ -424,7 +425,7 @@ func TestEachLoginGoesToOneBackend(t *testing.T) {
 }
 
 func TestFailedLoginsAreLimitedForEveryBackend(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		d, k := &directory{}, newJWK("k")
 		s := newSite(d, k)
 		login := func(host byte, user, password string) error {

@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/understudy-mq/understudy/internal/replay"
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
@@ -79,7 +80,7 @@ func TestAKnownTokenIsRefusedOnceItHasEnded(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			replay.Test(t, func(t *testing.T) {
 				key := newJWK("a")
 				s, token := newSite(nil, key), sign(key, nil)
 				held := must(s.login(token))
@@ -113,7 +114,7 @@ func TestASharedValueLeavesTheTableWithItsLastUser(t *testing.T) {
 }
 
 func TestLargeTokensWaitForTheirTurnAndDelayNoOrdinaryOne(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		key := newJWK("a")
 		s, large := newSite(nil, key), sign(key, claims{"scope": manyScopes()})
 		for range cap(s.oauth.turns.large) {
@@ -129,7 +130,7 @@ func TestLargeTokensWaitForTheirTurnAndDelayNoOrdinaryOne(t *testing.T) {
 }
 
 func TestATokenThatWaitsForItsKeyHoldsNoTurn(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		known, unknown := newJWK("a"), newJWK("b")
 		s := newSite(nil, known)
 		must(s.login(sign(known, nil)))

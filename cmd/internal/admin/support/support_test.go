@@ -6,11 +6,12 @@ import (
 	"log/slog"
 	"strings"
 	"testing"
-	"testing/synctest"
+
+	"github.com/understudy-mq/understudy/internal/replay"
 )
 
 func TestAPartThatHangsFailsOrIsTooLargeCostsNoOther(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		s := &Service{o: Options{Logger: slog.New(slog.DiscardHandler)}}
 		sized := func(n int) reader { return func(context.Context) ([]byte, error) { return make([]byte, n), nil } }
 		parts := []part{

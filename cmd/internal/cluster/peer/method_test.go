@@ -6,8 +6,9 @@ import (
 	"log/slog"
 	"reflect"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/understudy-mq/understudy/internal/replay"
 )
 
 // twoNodes delivers requests to node 2. Every other node is silent.
@@ -33,7 +34,7 @@ type words struct{ List []string }
 
 func TestCallAllSeparatesResponsesFromTimeouts(t *testing.T) {
 	for _, prefixed := range []bool{false, true} {
-		synctest.Test(t, func(t *testing.T) {
+		replay.Test(t, func(t *testing.T) {
 			first, second := routers()
 			echo := Method[words, []string]{Name: "echo", Prefixed: prefixed}
 			for _, r := range []*Router{first, second} {

@@ -17,6 +17,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/host/keyring"
 	"github.com/understudy-mq/understudy/internal/atrest"
+	"github.com/understudy-mq/understudy/internal/replay"
 )
 
 const tableText = "the content of a table"
@@ -73,7 +74,7 @@ func (r *rig) rewriteAll() api.NodeEncryption {
 }
 
 func TestARewriteKeepsHardLinksAndRespectsTheDiskAlarm(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		r, size := newRig(t, atrest.NewKey()), int64(len(tableText))
 		r.spare.Store(size - 1)
 		if n := r.rewriteAll(); !strings.Contains(n.RewriteError, "free some space") || n.PlainBytes != size {
@@ -90,7 +91,7 @@ func TestARewriteKeepsHardLinksAndRespectsTheDiskAlarm(t *testing.T) {
 }
 
 func TestTheStatusSaysWhichKeysAreNeeded(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		a, b := atrest.NewKey(), atrest.NewKey()
 		r := newRig(t, a)
 		size := r.rewriteAll().EncryptedBytes

@@ -8,6 +8,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/understudy-mq/understudy/internal/replay"
 )
 
 func TestALoadIsLightAfterAWhileAndHeavyAtOnce(t *testing.T) {
@@ -53,7 +55,7 @@ func TestANodeHasOneProcessorWhileIdleAndAllUnderLoadAndAsItStops(t *testing.T) 
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(0))
 	runtime.SetDefaultGOMAXPROCS()
 	all := runtime.GOMAXPROCS(0)
-	synctest.Test(t, func(t *testing.T) { // simulated time stands still while the process uses CPU
+	replay.Test(t, func(t *testing.T) { // simulated time stands still while the process uses CPU
 		ctx, stop := context.WithCancel(t.Context())
 		defer stop()
 		expect := func(when string, after time.Duration, want int) {

@@ -10,12 +10,12 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/understudy-mq/understudy/amqp/listener"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/text/safetext"
+	"github.com/understudy-mq/understudy/internal/replay"
 )
 
 func newLog(level slog.Level) (*Log, *slog.Logger) {
@@ -24,7 +24,7 @@ func newLog(level slog.Level) (*Log, *slog.Logger) {
 }
 
 func TestALevelAppliesToItsComponentUntilItEnds(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		l, logger := newLog(slog.LevelInfo)
 		if err := l.Set(api.LogLevelChange{Components: []string{"amqp"}, Level: "debug", Seconds: 60}); err != nil {
 			t.Fatal(err)

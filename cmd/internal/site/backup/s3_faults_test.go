@@ -22,6 +22,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/internal/platform"
+	"github.com/understudy-mq/understudy/internal/replay"
 	"github.com/understudy-mq/understudy/internal/simnet"
 )
 
@@ -36,7 +37,7 @@ func (w *warnings) Write(p []byte) (int, error) {
 // Four kinds of S3 request each stall the first time: the upload of a file, the upload of a part, a
 // download and a listing.
 func TestStalledTransfersAreRetriedAndLogged(t *testing.T) {
-	synctest.Test(t, stallEveryKindOfTransfer)
+	replay.Test(t, stallEveryKindOfTransfer)
 }
 
 func stallEveryKindOfTransfer(t *testing.T) {
@@ -176,7 +177,7 @@ func (p *countingPlace) Open(context.Context, string) (io.ReadCloser, error) {
 
 func TestPiecesAreFetchedAheadWithinBounds(t *testing.T) {
 	for size, want := range map[int64]int64{1: aheadPieces, aheadBytes / 4: 4, 2 * aheadBytes: 1} {
-		synctest.Test(t, func(t *testing.T) {
+		replay.Test(t, func(t *testing.T) {
 			var p countingPlace
 			pieces := make([]pieceFile, 100)
 			for i := range pieces {

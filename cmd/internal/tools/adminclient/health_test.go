@@ -6,8 +6,9 @@ import (
 	"io"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/understudy-mq/understudy/internal/replay"
 )
 
 func TestPreStopWaitsWhileTheQuorumNeedsTheNode(t *testing.T) {
@@ -26,7 +27,7 @@ func TestPreStopWaitsWhileTheQuorumNeedsTheNode(t *testing.T) {
 		"the quorum is lost":     {needed: always, unready: always, after: unreadyFor, reason: "not ready"},
 		"an uninstall":           {needed: always, deleted: always, after: unresolvedFor, reason: "being removed"},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		replay.Test(t, func(t *testing.T) {
 			began := time.Now()
 			during := func(s span) bool { return time.Since(began) >= s.from && time.Since(began) < s.until }
 			ctx, cancel := context.WithTimeout(t.Context(), time.Hour)

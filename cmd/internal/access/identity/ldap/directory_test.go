@@ -10,12 +10,13 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/access/identity"
+	"github.com/understudy-mq/understudy/internal/replay"
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
 // simulated runs a test in simulated time.
 func simulated(t *testing.T, rules string, test func(t *testing.T, w *world)) {
-	synctest.Test(t, func(t *testing.T) { test(t, newWorld(t, rules)) })
+	replay.Test(t, func(t *testing.T) { test(t, newWorld(t, rules)) })
 }
 
 func TestASuccessIsCachedForAMinute(t *testing.T) {

@@ -11,11 +11,11 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/access/identity"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/internal/replay"
 )
 
 // These tests use providers that misbehave. interop/product/page uses real ones.
@@ -173,7 +173,7 @@ func (handle inMemory) RoundTrip(r *http.Request) (*http.Response, error) {
 }
 
 func TestMadeUpCodesReachTheProviderAtALimitedRate(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		oauth := identity.New(identity.Options{}).OAuth()
 		oauth.Configure([]byte(`{"resource_server_id":"mq","jwks_uri":"https://sso.test/keys","sign_in":{"client_id":"ui"},
 			"authorization_endpoint":"https://sso.test/in","token_endpoint":"https://sso.test/token"}`))
