@@ -42,7 +42,7 @@ func (n *Node) Readdress(ctx context.Context, address string) error {
 	return n.changeAll(ctx, request{verb: verbReaddress, node: n.opts.NodeID, address: address})
 }
 
-// TransferLeader makes a voter lead a group.
+// TransferLeader makes a voter lead a group. It gives up if other nodes keep taking the leadership.
 func (n *Node) TransferLeader(ctx context.Context, group, id uint64) error {
 	return n.changeOne(ctx, group, request{verb: verbTransfer, node: id})
 }
@@ -60,10 +60,18 @@ func (n *Node) changeAll(ctx context.Context, q request) error {
 // permanently.
 func (n *Node) ask(ctx context.Context, g *Group, q request) error {
 	var last error
+	term, elections := g.Status().Term, 0
 	for {
 		err, retry := n.askOnce(ctx, g, q)
 		if err == nil || !retry {
 			return err
+		}
+		if now := g.Status().Term; now != term {
+			term = now
+			elections++
+		}
+		if q.verb == verbTransfer && elections > transferElections {
+			return errContested
 		}
 		last = err
 		select {
@@ -76,10 +84,15 @@ func (n *Node) ask(ctx context.Context, g *Group, q request) error {
 	}
 }
 
+// transferElections is the number of elections after which a transfer of leadership gives up. Two
+// transfers to different nodes would otherwise undo each other until they time out.
+const transferElections = 4
+
 var (
-	errStopped  = errors.New("the node is stopping")
-	errNoLeader = errors.New("the Raft group has no leader: check that a majority of the nodes is running")
-	errNoAnswer = errors.New("the Raft group's leader does not respond")
+	errContested = errors.New("the Raft group's leader keeps changing, perhaps because of another transfer: try again later")
+	errStopped   = errors.New("the node is stopping")
+	errNoLeader  = errors.New("the Raft group has no leader: check that a majority of the nodes is running")
+	errNoAnswer  = errors.New("the Raft group's leader does not respond")
 )
 
 func (n *Node) askOnce(ctx context.Context, g *Group, q request) (err error, retry bool) {

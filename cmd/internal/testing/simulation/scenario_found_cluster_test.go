@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -101,5 +103,31 @@ func TestANodeFollowsALeaderThatJoinedWhileItWasDown(t *testing.T) {
 		makeLeader(next, placement.SystemGroup)
 		absent.Start()
 		w.AwaitReady()
+	})
+}
+
+func TestTwoTransfersOfOneLeadershipDoNotUndoEachOtherForever(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		Cluster(3)(w)
+		stopBalancing(w)
+		nodes := w.Nodes()
+		makeLeader(nodes[0], placement.SystemGroup)
+		term := func() uint64 { return mustGet[[]api.Group](nodes[0], "/api/groups")[placement.SystemGroup].Term }
+		before := term()
+		var requests sync.WaitGroup
+		for _, target := range nodes[1:] {
+			requests.Go(func() {
+				transfer := api.Transfer{Group: placement.SystemGroup, ID: target.Config.NodeID}
+				err := request(http.MethodPost, "/api/cluster/transfer-leader", transfer)(nodes[0])
+				if err != nil && !strings.Contains(err.Error(), "another transfer") {
+					w.Errorf("the transfer to %s returns %v", target.Name, err)
+				}
+			})
+			time.Sleep(2 * time.Millisecond) // the second request arrives between the first one's attempts
+		}
+		requests.Wait()
+		if elections := term() - before; elections > 20 {
+			w.Errorf("two transfers have caused %d elections", elections)
+		}
 	})
 }
