@@ -169,6 +169,20 @@ var edits = []edit{
 		new:   "runtime_rand runtime.replayValue",
 	},
 	{
+		name:  "generators seeded by the clock",
+		why:   "Some libraries seed a generator of their own with the real time. It is replaced by the global one.",
+		files: "math/rand/rand.go",
+		old:   "func NewSource(seed int64) Source {",
+		new:   "$0 if replayIsRealTime(seed) { return &runtimeSource{} };",
+	},
+	{
+		name:  "leftover random bytes",
+		why:   "Such a generator must not keep bytes from one run for the next.",
+		files: "math/rand/rand.go",
+		old:   "func (fs *runtimeSource) read(p []byte, readVal *int64, readPos *int8) (n int, err error) {",
+		new:   "$0 readVal, readPos = new(int64), new(int8);",
+	},
+	{
 		name:  "math/rand/v2",
 		why:   "As for math/rand.",
 		files: "math/rand/v2/rand.go",

@@ -93,6 +93,11 @@ var sources = map[string]func(note func(any)){
 		}
 		iterate(note, 2000, func(int) key { return key{"a", [1]any{anywhere()}} })
 	},
+	"a library's generator": func(note func(any)) {
+		b := make([]byte, 10)
+		_, _ = seededByTheClock.Read(b) // it never fails
+		note(b)
+	},
 	"sync.Map": func(note func(any)) {
 		var m sync.Map
 		for i := range 100 {
@@ -120,6 +125,8 @@ var sources = map[string]func(note func(any)){
 		note(pool.Get())
 	},
 }
+
+var seededByTheClock = oldrand.New(oldrand.NewSource(time.Now().UnixNano()))
 
 var garbage atomic.Pointer[[1 << 16]byte]
 
