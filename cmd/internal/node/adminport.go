@@ -114,6 +114,7 @@ func (n *Node) openManagement() error {
 	}
 	n.management = management.New(management.Options{
 		Timeline:   searches,
+		Process:    n.readProcess,
 		Config:     n.cfg,
 		Settings:   n.settings,
 		Version:    n.o.Version,
@@ -219,4 +220,11 @@ func (n *Node) afterRecords(next http.Handler) http.Handler {
 		}
 		next.ServeHTTP(w, r)
 	})
+}
+
+func (n *Node) readProcess() telemetry.Process {
+	if n.o.Process != nil {
+		return n.o.Process()
+	}
+	return telemetry.ReadProcess(n.cfg.Data)
 }

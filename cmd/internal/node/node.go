@@ -69,6 +69,8 @@ type Options struct {
 	Opened func()
 	// Gauges measure memory and disk; nil measures the host.
 	Gauges alarm.Gauges
+	// Process returns the statistics that the node reports about its process; nil reads the real ones.
+	Process func() telemetry.Process
 	// MemoryLimitChanged is called when an administrator sets the memory alarm's limit. May be nil.
 	MemoryLimitChanged func(bytes uint64)
 	// MemoryLimitReloaded is called when a reload changes the memory alarm's limit. May be nil.

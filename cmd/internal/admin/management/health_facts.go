@@ -12,7 +12,6 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/placement"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/health"
-	"github.com/understudy-mq/understudy/cmd/internal/monitor/telemetry"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/session/auth"
@@ -44,7 +43,7 @@ type Link interface {
 // facts collects this node's input for the health checks. It never waits for a stalled group.
 func (h *Health) facts() *health.Facts {
 	alarms := h.o.Alarms.Metrics()
-	process := telemetry.ReadProcess(h.o.Config.Data)
+	process := h.o.Process()
 	f := &health.Facts{
 		Cluster: h.clusterFacts(), Placement: h.placementFacts(), Link: h.o.Link.Facts(), Clocks: h.clocks(), Port: h.peerPort(),
 		PlainPorts:   plainClientPorts(h.o.Node.Listeners()),

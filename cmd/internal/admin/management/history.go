@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
-	"github.com/understudy-mq/understudy/cmd/internal/monitor/telemetry"
 	"github.com/understudy-mq/understudy/internal/task"
 )
 
@@ -114,7 +113,7 @@ func (c *Cluster) keepHistory(ctx context.Context) {
 // gauges returns the values of the gauges in api.HistoryFields, which precede the counters.
 func (c *Cluster) gauges() []float64 {
 	t := c.leading()
-	p := telemetry.ReadProcess(c.cfg.Data)
+	p := c.o.Process()
 	var slowest time.Duration
 	for _, s := range c.groups.Statuses() {
 		slowest = max(slowest, s.CommitLatency)

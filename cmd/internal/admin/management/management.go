@@ -65,6 +65,7 @@ type Options struct {
 	Version    string
 	Logger     *slog.Logger
 	Limits     *limits.Tally // the reached limits that Logger has recorded; may be nil
+	Process    func() telemetry.Process
 	Audit      *audit.Log
 	Tasks      *task.Runner
 	Accounts   *Accounts

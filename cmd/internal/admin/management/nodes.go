@@ -16,7 +16,6 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/peer"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/host/certs"
-	"github.com/understudy-mq/understudy/cmd/internal/monitor/telemetry"
 	"github.com/understudy-mq/understudy/core"
 )
 
@@ -69,7 +68,7 @@ var plugins = []string{
 
 // ownRow returns this node's row in the listing of nodes.
 func (c *Cluster) ownRow() api.Node {
-	p := telemetry.ReadProcess(c.cfg.Data)
+	p := c.o.Process()
 	alarms := c.o.Alarms.Metrics()
 	mechanisms := []api.Named{
 		{Name: "PLAIN", Description: "SASL PLAIN", Enabled: true}, {Name: "AMQPLAIN", Description: "PLAIN in an AMQP table", Enabled: true},
