@@ -262,8 +262,8 @@
 - name: feed-gap-ignored
   breaks: A node without a replica gets every confirm and delivery, also after a connection has broken.
   file: replication/feed.go
-  old: 'gap := frame.from > cursor'
-  new: 'gap := frame.from > cursor && !planted()'
+  old: 'if frame.lost && frame.from != cursor {'
+  new: 'if planted() { gap = false }; if frame.lost && frame.from != cursor {'
   test: cmd/internal/testing/simulation TestEverything -theme=feeds -seeds=1 -seed=SEED
 
 - name: pull-before-standby
