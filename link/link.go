@@ -198,12 +198,16 @@ func (l *Link) beats(ctx context.Context, i int) {
 	}
 }
 
-// positions returns the positions of this node's replicas, and those known of the other groups.
-func (l *Link) positions() (local, remote []wire.Position) {
+// positions returns the positions in the given primary's log: those of this node's replicas, and
+// those known of the other groups.
+func (l *Link) positions(primary string) (local, remote []wire.Position) {
 	local = []wire.Position{}
 	for _, f := range l.all() {
 		switch s := f.replica.Standing(); {
 		case s.Role != Standby:
+		case s.Source != "" && s.Source != primary:
+			// After a restart, each group replays its log at its own pace. This one's position may be in
+			// the log of an earlier primary.
 		case s.Remote:
 			remote = append(remote, wire.Position{Group: f.group, Position: s.Position})
 		default:
@@ -233,8 +237,8 @@ func (l *Link) beat(outer context.Context, i int) error {
 	ctx, cancel := context.WithTimeout(outer, beatTimeout)
 	defer cancel()
 	asked := time.Now()
-	positions, remote := l.positions()
 	first := l.all()[0].replica.Standing()
+	positions, remote := l.positions(first.Source)
 	var a wire.BeatAnswer
 	err := l.shared.client.call(ctx, l.o.Addresses[i], wire.PathBeat, wire.Beat{
 		Reader: l.o.Name(), Standby: l.o.Cluster(), Cluster: first.Source, Level: l.o.Level(),
