@@ -42,7 +42,7 @@ func Healthy(w *World) error {
 			return err
 		}
 		if !status.Ready || status.Verdict != "ok" && status.Verdict != "warning" {
-			return fmt.Errorf("%s reports %s: %s", n.Name, status.Verdict, status.Summary)
+			return fmt.Errorf("%s reports %s: %s; %+v", n.Name, status.Verdict, status.Summary, status.Problems)
 		}
 	}
 	return nil
