@@ -62,6 +62,7 @@ func startProcess(n *Node) *process {
 		Export:  n.Export,
 		Fatal:   p.exit,
 
+		QuickHash:    true,
 		TaskFallback: 1000 * time.Hour, // so that a missed change shows as a lack of progress
 	}
 	p.goroutines.Do(func() { w.running.Go(func() { p.run(ctx, o) }) })

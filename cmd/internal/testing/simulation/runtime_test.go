@@ -10,6 +10,7 @@ import (
 // processor mostly spins.
 func TestMain(m *testing.M) {
 	runtime.GOMAXPROCS(1)
-	debug.SetGCPercent(400)
+	debug.SetGCPercent(1000)
+	debug.SetMemoryLimit(1 << 30)
 	m.Run()
 }
