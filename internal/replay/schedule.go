@@ -25,7 +25,7 @@ func scheduleOf(seed uint64) (s schedule) {
 		s.demoteOneIn = 1 << (8 + random.IntN(8))
 	}
 	if random.IntN(2) == 0 {
-		s.yieldOneIn = 1 << (3 + random.IntN(4))
+		s.yieldOneIn = []uint64{2, 4, 8, 32}[random.IntN(4)]
 	}
 	return s
 }
