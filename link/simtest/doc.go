@@ -10,7 +10,7 @@
 // primary serving and the standby replicating. The former primary is fenced once it is reachable.
 // The faults and their times depend only on the random seed.
 //
-// Not guaranteed: the order of goroutines. Run a failing case several times.
+// Not guaranteed: the order of goroutines, unless the test runs with exact replay (make simulate).
 //
 // Concurrency: a World belongs to one testing/synctest bubble.
 //

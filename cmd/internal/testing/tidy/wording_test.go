@@ -80,6 +80,7 @@ var wordingExceptions = []struct{ path, text, word, reason string }{
 	{"cmd/understudy/bindings.go", "SOURCE", "source", "a released column title: a binding's source exchange"},
 	{"cmd/internal/testing/runner", "", "seed", "the seed of a random generator"},
 	{"cmd/internal/testing/overlay", "", "seed", "the seed of a random generator"},
+	{"cmd/internal/testing/overlay", "NewSource", "source", "a type of math/rand"},
 	{"cmd/internal/testing/planted", "", "seed", "the seed of a random generator"},
 	{"internal/replay", "", "seed", "the seed of a random generator"},
 	{"core/doc.go", "the dispatch of commands", "machine", "a file name, in the index of files"},
