@@ -79,7 +79,12 @@ func LoseStandbyThatIsProtected(w *World, random *rand.Rand) (end func()) {
 	if err := primary.Site.confirmsWithin(probeTime); err != nil {
 		w.Errorf("the primary does not serve after the loss of its standby: %v", err)
 	}
-	w.awaitProgress()
+	views := primary.Site.views()
+	for _, clients := range w.workloads {
+		if w.hasQuorum(clients, views) { // a protected primary may have a full disk under a group's only replica
+			clients.AwaitProgress()
+		}
+	}
 	return end
 }
 
