@@ -46,7 +46,7 @@ func (g *Group) change(q request, answer func(err error, retry bool)) {
 		return
 	}
 	if g.satisfied(q) && (g.lead != nil || q.verb < verbHost && !g.remote()) {
-		answer(nil, false)
+		g.succeed(answer)
 		return
 	}
 	if g.lead == nil {
@@ -60,6 +60,13 @@ func (g *Group) change(q request, answer func(err error, retry bool)) {
 	w := &waiter{request: q, since: g.ticks, answer: answer}
 	g.waiters = append(g.waiters, w)
 	g.proposeChange(w)
+}
+
+// succeed responds to a membership request that has taken effect. The caller's next step may depend
+// on Status, so that must show the change first.
+func (g *Group) succeed(answer func(err error, retry bool)) {
+	g.publish()
+	answer(nil, false)
 }
 
 // satisfied reports whether a requested change is already in effect. A request that is repeated
@@ -156,7 +163,7 @@ func (g *Group) checkWaiters() {
 	kept := g.waiters[:0]
 	for _, w := range g.waiters {
 		if g.satisfied(w.request) {
-			w.answer(nil, false)
+			g.succeed(w.answer)
 		} else {
 			kept = append(kept, w)
 		}
