@@ -72,8 +72,7 @@ func Receive(ctx context.Context, o RunOptions, from io.Reader) (b *Backup, err 
 		defer cancel()
 		return nil, errors.Join(fmt.Errorf("no backup was taken: %w", err), o.To.Remove(ctx, names...))
 	}
-	r.prune(ctx, b.Cluster)
-	return b, nil
+	return b, r.prune(ctx, b.Cluster, b.ID)
 }
 
 // unpack stores an archive's files up to the manifest, and returns the backup's ID and their names.
@@ -121,9 +120,5 @@ func (r *run) verified(ctx context.Context, id string) (*Backup, error) {
 	if i < 0 {
 		return nil, errors.New("the downloaded backup is incomplete, or needs a newer version of this command")
 	}
-	faults, err := Verify(ctx, list[i], func(int64, int64) {})
-	if len(faults) > 0 {
-		err = damaged{faults[0].File, faults[0].What}
-	}
-	return list[i], err
+	return list[i], list[i].intact(ctx)
 }

@@ -2,6 +2,8 @@ package backup
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -32,7 +34,9 @@ func (r *run) startPruner(ctx context.Context) (stop func()) {
 			case <-ctx.Done():
 				return
 			}
-			r.prune(ctx, cluster)
+			if err := r.prune(ctx, cluster, ""); err != nil && ctx.Err() == nil {
+				r.o.Logger.Warn("the backups were not pruned", "error", err)
+			}
 		}
 	}()
 	return func() {
@@ -52,16 +56,17 @@ func (r *run) pruneSoon(cluster string) {
 
 // prune removes abandoned S3 uploads. If Keep is set, it also removes abandoned unfinished backups,
 // and all but the newest Keep usable backups of the cluster and of the clusters related to it by
-// promotions.
-func (r *run) prune(ctx context.Context, cluster string) {
+// promotions. It first verifies the newest of those, unless its ID is verified. If that fails, it
+// removes no backup and returns the reason.
+func (r *run) prune(ctx context.Context, cluster, verified string) error {
 	store, isStore := r.o.To.(*bucket)
 	if r.o.Keep <= 0 && !isStore {
-		return
+		return nil
 	}
 	list, err := List(ctx, r.o.To)
 	if err != nil {
 		r.o.Logger.Warn("older backups are kept: they cannot be listed", "error", err)
-		return
+		return nil
 	}
 	if isStore {
 		if err := store.abortAbandoned(ctx, list); err != nil {
@@ -69,14 +74,34 @@ func (r *run) prune(ctx context.Context, cluster string) {
 		}
 	}
 	if r.o.Keep <= 0 {
-		return
+		return nil
 	}
-	for _, b := range surplus(list, cluster, r.o.Keep, lastWritten(list)) {
+	gone := surplus(list, cluster, r.o.Keep, lastWritten(list))
+	if slices.ContainsFunc(gone, (*Backup).usable) {
+		if err := verifyNewest(ctx, Related(list, cluster), verified); err != nil {
+			return fmt.Errorf("older backups are kept, because the newest could not be verified: %w", err)
+		}
+	}
+	for _, b := range gone {
 		r.o.Logger.Info("removed an old backup", "backup", b.ID, "state", b.State, "keep", r.o.Keep)
 		if err := remove(ctx, r.o.To, b.ID); err != nil {
 			r.o.Logger.Warn("a backup could not be removed", "backup", b.ID, "error", err)
 		}
 	}
+	return nil
+}
+
+// verifyNewest returns nil if the newest usable backup of a list is intact, or has the ID verified.
+func verifyNewest(ctx context.Context, list []*Backup, verified string) error {
+	for _, b := range slices.Backward(list) {
+		switch {
+		case b.ID == verified:
+			return nil
+		case b.usable():
+			return b.intact(ctx)
+		}
+	}
+	return errors.New("no backup is usable")
 }
 
 // surplus returns the backups to remove. Damaged backups and those of a newer format are left to

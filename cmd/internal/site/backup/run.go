@@ -65,9 +65,10 @@ var DefaultPace = Pace{
 const beginTries = 5
 
 // Run takes a backup and returns its description. It fails if the cluster cannot be read or the
-// storage cannot be written. With Follow it keeps storing new entries until ctx ends, and then
-// returns no backup and no error. A later call with Follow resumes that backup if the cluster still
-// has the log, and otherwise starts a new one.
+// storage cannot be written, or if older backups are to be removed and the new one is damaged. With
+// Follow it keeps storing new entries until ctx ends, and then returns no backup and no error. A
+// later call with Follow resumes that backup if the cluster still has the log, and otherwise starts
+// a new one.
 func Run(ctx context.Context, o RunOptions) (*Backup, error) {
 	r := newRun(o)
 	defer r.cancel()
@@ -79,7 +80,9 @@ func Run(ctx context.Context, o RunOptions) (*Backup, error) {
 		return nil, err
 	}
 	defer t.leave()
-	r.prune(ctx, t.m.Seed.Cluster)
+	if err := r.prune(ctx, t.m.Seed.Cluster, ""); err != nil {
+		return nil, err
+	}
 	return t.describe(), nil
 }
 

@@ -63,3 +63,12 @@ func Verify(ctx context.Context, b *Backup, progress func(done, total int64)) (f
 	}
 	return faults, nil
 }
+
+// intact verifies a backup, and returns its first fault as an error.
+func (b *Backup) intact(ctx context.Context) error {
+	faults, err := Verify(ctx, b, func(int64, int64) {})
+	if len(faults) > 0 {
+		return damaged{faults[0].File, faults[0].What}
+	}
+	return err
+}
