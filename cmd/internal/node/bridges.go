@@ -40,7 +40,8 @@ func (n *Node) openBridges() error {
 // uses it.
 type bridgeFinder struct {
 	groups          *groups.Set
-	ready           func() error
+	readyIn         func(ids []uint64) error
+	unserved        func(ids []uint64) (group uint64, found bool)
 	vhostHome       func(vhost string) (session.Home, bool)
 	isAdministrator func(user string) bool
 	federates       map[string]federated   // by vhost
@@ -50,7 +51,8 @@ type bridgeFinder struct {
 func (n *Node) newBridgeFinder() *bridgeFinder {
 	return &bridgeFinder{
 		groups:          n.groups,
-		ready:           n.Ready,
+		readyIn:         n.readyIn,
+		unserved:        n.unserved,
 		vhostHome:       n.VhostHome,
 		isAdministrator: n.accounts.OwnerAdministers,
 		federates:       map[string]federated{},
@@ -58,13 +60,19 @@ func (n *Node) newBridgeFinder() *bridgeFinder {
 }
 
 // knownBridges returns the bridges of this node's replicas, and for each whether this node runs it.
+// It leaves out the data groups that are out of service, so that those stop only their own bridges.
 func (f *bridgeFinder) knownBridges() map[bridge.Bridge]bool {
-	if f.ready() != nil || f.groups.IsStandby() {
+	if f.readyIn([]uint64{groups.System}) != nil || f.groups.IsStandby() {
 		return nil
 	}
 	known := map[bridge.Bridge]bool{}
 	read := map[uint64]bool{}
+	incomplete := false
 	for _, group := range f.groups.Data() {
+		if _, missing := f.unserved([]uint64{group}); missing {
+			incomplete = true
+			continue
+		}
 		var list []bridge.Bridge
 		read[group] = f.groups.View(group, func(m *core.Machine) {
 			for _, p := range m.AllVhostParameters() {
@@ -95,9 +103,12 @@ func (f *bridgeFinder) knownBridges() map[bridge.Bridge]bool {
 		}
 	}
 	// A bridge that is missing counts as deleted, and removes its queue at the other broker. One
-	// whose replica has left this node only stops here.
+	// whose replica has left this node, or which may be in a group that was left out, only stops here.
 	for b, ran := range f.last {
-		if home, ok := f.vhostHome(b.Vhost); ran && ok && !read[home.Group] {
+		_, found := known[b]
+		home, ok := f.vhostHome(b.Vhost)
+		left := ok && !read[home.Group]
+		if ran && (left || (incomplete && !found)) {
 			known[b] = false
 		}
 	}

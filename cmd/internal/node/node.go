@@ -186,7 +186,10 @@ type Node struct {
 var errForming = errors.New("cluster is forming")
 
 // Ready returns nil if the node serves clients, and otherwise the reason.
-func (n *Node) Ready() error {
+func (n *Node) Ready() error { return n.readyIn(n.groups.All()) }
+
+// readyIn is like Ready, but ignores whether the node is registered in other groups than these.
+func (n *Node) readyIn(ids []uint64) error {
 	if n.draining.Load() {
 		return errors.New("node is stopping")
 	}
@@ -199,7 +202,7 @@ func (n *Node) Ready() error {
 	if n.groups.IsStandby() {
 		return n.standbyReady()
 	}
-	if g, missing := n.unserved(); missing {
+	if g, missing := n.unserved(ids); missing {
 		return n.groups.NotServing(g)
 	}
 	if !n.formed.Load() || n.bootstrapping.Load() {

@@ -25,9 +25,9 @@ func (n *Node) diskUsage() (used, size uint64) {
 	return r.DiskTotal - min(r.DiskFree, r.DiskTotal), r.DiskTotal
 }
 
-// unserved returns the first group that this node should be registered in and is not, if any.
-func (n *Node) unserved() (group uint64, found bool) {
-	for _, id := range n.groups.All() {
+// unserved returns the first of the groups that this node should be registered in and is not, if any.
+func (n *Node) unserved(ids []uint64) (group uint64, found bool) {
+	for _, id := range ids {
 		if n.groups.Awaited(id) && !n.mover.Arriving(id) {
 			return id, true
 		}

@@ -55,6 +55,28 @@ func TestAShovelRunsWhileTheLeadersOfItsGroupsAreCutOffFromEachOther(t *testing.
 	})
 }
 
+func TestAShovelRunsWhileAnotherGroupHasNoQuorum(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		Cluster(3)(w)
+		stopBalancing(w)
+		clients := Shovel(w)
+		ConfirmedQueues(w).AwaitProgress()
+		nodes := w.Nodes()
+		nodes[1].Kill()
+		nodes[2].Crash()
+		time.Sleep(noticeTime) // the leaders step down
+		nodes[2].Start()       // its replica of the confirmed class has no vote until a leader has updated it
+		time.Sleep(2 * noticeTime)
+		if w.Operator.Ready(nodes[0]) == nil {
+			w.Errorf("%s is ready, so no group has lost its quorum", nodes[0].Name)
+		}
+		clients.AwaitProgress()
+		nodes[1].Start()
+		w.AwaitReady()
+		clients.Finish()
+	})
+}
+
 func TestNoPredictionCountsOnTwoNodesThatAreCutOffFromEachOther(t *testing.T) {
 	Run(t, 1, func(w *World) {
 		Cluster(3)(w)
