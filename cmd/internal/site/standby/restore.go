@@ -51,12 +51,13 @@ type RestoredGroup struct {
 	Fingerprint string `json:"fingerprint"`
 }
 
-// Relive attaches every group to a backup as a standby would, replays the entries, and promotes the
-// groups. level is the feature level that this version reads, and peer this node's peer address.
-func Relive(ctx context.Context, set *groups.Set, level uint64, peer string, record *Seed, past Past) (r Restored, err error) {
+// Replay attaches every group to a backup as a standby would, and replays the entries. The groups
+// stay standbys, so their time stands still. level is the feature level that this version reads,
+// and peer this node's peer address.
+func Replay(ctx context.Context, set *groups.Set, level uint64, peer string, record *Seed, past Past) error {
 	own := record.Standby
 	if err := carryOut(ctx, set, groups.System, &entry.ClusterInit{ID: own}, func() bool { return set.ClusterID() == own }); err != nil {
-		return r, err
+		return err
 	}
 	for _, f := range record.Seed.Files {
 		g := f.Position.Group
@@ -68,19 +69,25 @@ func Relive(ctx context.Context, set *groups.Set, level uint64, peer string, rec
 			Fingerprint: f.Fingerprint,
 		}
 		if err := carryOut(ctx, set, g, &attach, func() bool { return set.Link(g).Role == core.RoleStandby }); err != nil {
-			return r, fmt.Errorf("%w: the snapshot may not match the backup's manifest", err)
+			return fmt.Errorf("%w: the snapshot may not match the backup's manifest", err)
 		}
 	}
 	x := replaying{set: set, level: level, peer: peer, own: own, seed: record.Seed.Seed, undated: map[uint64][]wire.Item{}}
 	if err := past.Entries(ctx, func(group uint64, item wire.Item) error { return x.take(ctx, group, item) }); err != nil {
-		return r, err
+		return err
 	}
 	if err := x.flush(ctx); err != nil {
+		return err
+	}
+	return x.grow(ctx, uint64(set.Count()))
+}
+
+// Relive replays a backup as Replay does, and promotes the groups.
+func Relive(ctx context.Context, set *groups.Set, level uint64, peer string, record *Seed, past Past) (r Restored, err error) {
+	if err := Replay(ctx, set, level, peer, record, past); err != nil {
 		return r, err
 	}
-	if err := x.grow(ctx, uint64(set.Count())); err != nil {
-		return r, err
-	}
+	own := record.Standby
 	r = Restored{Cluster: own, Former: record.Seed.Cluster}
 	generation := entry.Generation{Number: record.Seed.Generation.Number + 1, Cluster: own}
 	for _, g := range set.All() {
