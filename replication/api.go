@@ -69,6 +69,9 @@ type Options struct {
 	// Placed reports whether the caller decides where leaders are; until then the node balances
 	// them. May be nil. Safe from any goroutine.
 	Placed func() bool
+	// Avoided reports whether the node's own balancing must give a peer no leadership. May be nil. Safe
+	// from any goroutine.
+	Avoided func(node uint64) bool
 
 	// Image copies the state machines, at their newest checkpoints or later, into a new directory.
 	// While the cluster has a standby, images of states that the standby has reached are kept in

@@ -367,6 +367,9 @@ func (g *Group) handTo(loads map[uint64]int) {
 	}
 	best := progress{}
 	for _, p := range g.transferTargets() {
+		if avoided := g.env.opts.Avoided; avoided != nil && avoided(p.node) {
+			continue
+		}
 		if p.match >= g.commit && (best.node == 0 || loads[p.node] < loads[best.node]) {
 			best = p
 		}

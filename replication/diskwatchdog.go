@@ -34,6 +34,12 @@ func (p *diskWatchdog) beat(full bool) (ticks uint64) {
 	return p.ticks.Add(1)
 }
 
+// DiskWait returns how long an append to the log has been waiting for the disk, in whole ticks. It
+// returns 0 while the disk is full.
+func (n *Node) DiskWait() time.Duration {
+	return time.Duration(n.diskWatchdog.ticks.Load()) * n.opts.TickInterval
+}
+
 // beat checks the log's disk once per tick. A paused process gets no ticks, so a pause does not
 // count against the disk.
 func (n *Node) beat() {

@@ -5,6 +5,7 @@ const (
 	ProblemPanic        = "panic"
 	ProblemGroupStalled = "group-stalled"
 	ProblemTaskFailing  = "task-failing"
+	ProblemDiskSlow     = "disk-slow"
 
 	ProblemGroupQuorum  = "group-without-quorum"
 	ProblemFewReplicas  = "too-few-replicas"

@@ -9,8 +9,11 @@ type Status struct {
 	Summary string `json:"summary"` // one line: the worst problem, the first unknown, or "All is well"
 	Node    string `json:"node"`    // the answering node
 	Role    string `json:"role"`    // primary (also after a promotion), standby or fenced
-	Ready   bool   `json:"ready"`   // as /health/ready
-	Active  bool   `json:"active"`  // as /health/active: this node serves clients now
+	Ready   bool   `json:"ready"`   // as /health/ready, whatever the disk's speed
+	Active  bool   `json:"active"`  // this node serves clients now: as /health/active, whatever the disk's speed
+	// Avoid says why load balancers should send new clients to other nodes, although this one may be
+	// ready.
+	Avoid string `json:"avoid,omitempty"`
 	// Reason says why the node serves no clients.
 	Reason string       `json:"reason,omitempty"`
 	Quorum Quorum       `json:"quorum"`

@@ -1,0 +1,199 @@
+package diskspeed
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/understudy-mq/understudy/internal/panics"
+	"github.com/understudy-mq/understudy/internal/task"
+)
+
+const stepInterval = time.Second
+
+// Options connect a Monitor to its node.
+type Options struct {
+	FS        vfs.FS
+	ProbePath string // a file on the log's volume, which exists only during a probe
+	Logger    *slog.Logger
+
+	// Waited returns how long the log's oldest unfinished write has been waiting for the disk.
+	Waited func() time.Duration
+	// Peers returns the other nodes whose reports are current.
+	Peers func() []Peer
+}
+
+// Monitor measures a node's disk.
+type Monitor struct {
+	o Options
+
+	log, probes syncs
+	probeDue    task.Signal
+	probeBegan  atomic.Pointer[time.Time] // nil unless a probe is running
+
+	mu      sync.Mutex
+	verdict verdict
+	avoided []uint64 // the peers that are avoided
+}
+
+// syncs sums the syncs since the last step.
+type syncs struct {
+	mu    sync.Mutex
+	count int
+	total time.Duration
+}
+
+func (s *syncs) add(took time.Duration) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.count++
+	s.total += took
+}
+
+// take returns the mean of the syncs, and forgets them.
+func (s *syncs) take() sample {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	mean := sample{taken: s.count > 0, sync: s.total / time.Duration(max(s.count, 1))}
+	s.count = 0
+	s.total = 0
+	return mean
+}
+
+// New returns a Monitor, which calls the functions in o only from its tasks and from Delay.
+func New(o Options) *Monitor { return &Monitor{o: o, probeDue: task.NewSignal()} }
+
+// Synced notes a sync of the log.
+func (m *Monitor) Synced(took time.Duration) { m.log.add(took) }
+
+// Tasks returns the background work. Probes have a task of their own, because they can hang.
+func (m *Monitor) Tasks() []task.Task {
+	return []task.Task{
+		task.Every("disk speed", stepInterval, func(context.Context) { m.step() }),
+		task.Once("disk probes", panics.Task, m.runProbes),
+	}
+}
+
+func (m *Monitor) step() {
+	s := m.log.take()
+	idle := !s.taken
+	probed := m.probes.take()
+	if idle {
+		s = probed
+	}
+	if waited := m.waited(); waited >= stepInterval {
+		s = sample{taken: true, sync: max(s.sync, waited)}
+	}
+	peers := m.o.Peers()
+
+	m.mu.Lock()
+	before := m.verdict.report
+	m.verdict.step(s, peers)
+	now := m.verdict.report
+	probe := idle && m.verdict.needsSamples(peers)
+	m.avoided = nil
+	for _, p := range peers {
+		if p.Avoided {
+			m.avoided = append(m.avoided, p.ID)
+		}
+	}
+	m.mu.Unlock()
+
+	if probe {
+		m.probeDue.Wake()
+	}
+	m.logChange(before, now)
+}
+
+func (m *Monitor) logChange(before, now Report) {
+	switch {
+	case now.Avoided && !before.Avoided:
+		m.o.Logger.Warn("the disk is slow: this node leaves its leaderships and new clients to faster nodes", "sync", now.Sync())
+	case now.Slow && !now.Avoided && (!before.Slow || before.Avoided):
+		m.o.Logger.Warn("the disk is slow, and no other node is known to be faster", "sync", now.Sync())
+	case before.Slow && !now.Slow:
+		m.o.Logger.Info("the disk no longer counts as slow", "sync", now.Sync())
+	}
+}
+
+// waited returns the age of the oldest unfinished write or probe.
+func (m *Monitor) waited() time.Duration {
+	if began := m.probeBegan.Load(); began != nil {
+		return max(m.o.Waited(), time.Since(*began))
+	}
+	return m.o.Waited()
+}
+
+func (m *Monitor) runProbes(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-m.probeDue:
+		}
+		if err := m.probe(); err != nil { // the log reports a full or failing disk
+			m.o.Logger.Debug("cannot measure the disk", "error", err)
+		}
+	}
+}
+
+// probe times the sync of a small file.
+func (m *Monitor) probe() error {
+	f, err := m.o.FS.Create(m.o.ProbePath, vfs.WriteCategoryUnspecified)
+	if err != nil {
+		return err
+	}
+	_, err = f.Write([]byte{0})
+	if err == nil {
+		err = m.timeSync(f)
+	}
+	return errors.Join(err, f.Close(), m.o.FS.Remove(m.o.ProbePath))
+}
+
+func (m *Monitor) timeSync(f vfs.File) error {
+	began := time.Now()
+	m.probeBegan.Store(&began)
+	defer m.probeBegan.Store(nil)
+	if err := f.SyncData(); err != nil {
+		return err
+	}
+	m.probes.add(time.Since(began))
+	return nil
+}
+
+// Report returns the state of the disk at the last step.
+func (m *Monitor) Report() Report {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.verdict.report
+}
+
+// Delay returns the longest time for which writes have waited in the last seconds. Unlike Report, it
+// reflects a single slow write at once.
+func (m *Monitor) Delay() time.Duration {
+	waited := m.waited()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return max(waited, m.verdict.longest())
+}
+
+// Successors returns the peers that should take over this node's leaderships. There are none unless
+// the node is avoided.
+func (m *Monitor) Successors() []uint64 {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return slices.Clone(m.verdict.successors)
+}
+
+// PeerAvoided reports whether another node should be given no leadership.
+func (m *Monitor) PeerAvoided(id uint64) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return slices.Contains(m.avoided, id)
+}
