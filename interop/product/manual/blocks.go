@@ -1,6 +1,7 @@
 package manual
 
 import (
+	"cmp"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -13,13 +14,22 @@ type page struct {
 	path   string
 	lines  []string
 	blocks []*block
+	steps  []step
+}
+
+// step is a part of a procedure: a code block, or a numbered step that begins with a link to
+// another procedure.
+type step struct {
+	section string // the anchor of the heading above the step
+	block   *block
+	link    string // the linked section, as "page#anchor"
 }
 
 // block is a fenced part of a page.
 type block struct {
 	language string
 	text     string
-	section  string // the heading above it
+	section  string // the anchor of the heading above it
 	indent   string
 	from, to int    // the lines between the fences are lines[from:to]
 	output   *block // the expected output, if the page shows it
@@ -48,12 +58,24 @@ func pages() (map[string]*page, error) {
 		if err != nil {
 			return nil, err
 		}
-		all[strings.TrimSuffix(filepath.Base(path), ".md")] = parsePage(path, string(text))
+		all[pageName(path)] = parsePage(path, string(text))
 	}
 	return all, nil
 }
 
-var fence = regexp.MustCompile("^( *)```(\\w*)$")
+func pageName(path string) string { return strings.TrimSuffix(filepath.Base(path), ".md") }
+
+var (
+	fence       = regexp.MustCompile("^( *)```(\\w*)$")
+	linkedStep  = regexp.MustCompile(`^\d+\. \[[^]]+\]\(([\w-]+\.md)?(#[\w-]+)\)`)
+	notInAnchor = regexp.MustCompile(`[^\w -]`)
+)
+
+// anchor returns the URL fragment that links to a heading's line.
+func anchor(line string) string {
+	words := notInAnchor.ReplaceAllString(strings.ToLower(strings.TrimLeft(line, "# ")), "")
+	return strings.ReplaceAll(words, " ", "-")
+}
 
 func parsePage(path, text string) *page {
 	p := &page{path: path, lines: strings.Split(text, "\n")}
@@ -70,7 +92,10 @@ func parsePage(path, text string) *page {
 		case open != nil:
 			open.text += strings.TrimPrefix(line, open.indent) + "\n"
 		case strings.HasPrefix(line, "#"):
-			section = strings.TrimLeft(line, "# ")
+			section = anchor(line)
+		case linkedStep.MatchString(line):
+			target := linkedStep.FindStringSubmatch(line)
+			p.steps = append(p.steps, step{section: section, link: pageName(cmp.Or(target[1], path)) + target[2]})
 		}
 	}
 	return p
@@ -82,6 +107,16 @@ func (p *page) add(b *block) {
 		return
 	}
 	p.blocks = append(p.blocks, b)
+	p.steps = append(p.steps, step{section: b.section, block: b})
+}
+
+// stepsOf returns the steps of a section, which is named as "page#anchor".
+func stepsOf(all map[string]*page, section string) []step {
+	name, heading, _ := strings.Cut(section, "#")
+	if all[name] == nil {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(all[name].steps), func(s step) bool { return s.section != heading })
 }
 
 // render returns the page with the present text of its expected outputs.

@@ -1,86 +1,215 @@
 package manual
 
 import (
+	"context"
+	"fmt"
+	"net/http"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
-// deploymentPages are the pages of the manual whose commands build on each other, and so run in one
-// test.
-var deploymentPages = []string{"production", "backup", "standby"}
-
-// deployment runs the commands in sections of the deploymentPages.
+// deployment follows sections of the manual on the hosts of two sites.
 type deployment struct {
 	*sites
-	t     *testing.T
 	pages map[string]*page
-	done  map[*block]bool
+	sent  []string // the messages that the queue orders must hold
 }
 
-// deploy takes one message through a backup, a restore, a switchover, a failback and a failover.
-func deploy(t *testing.T, all map[string]*page) {
-	s := &sites{shell: newShell(t, 5*harness.Patience), settings: map[string]map[string]string{}, primary: firstSite, standby: secondSite}
-	d := &deployment{s, t, all, map[*block]bool{}}
-	d.section("production", "Deploy three nodes")
-	d.follow("sh", "export UNDERSTUDY_AMQP_URL=amqp://admin:PASSWORD@10.0.0.1:5672/\nunderstudy queues add orders\nunderstudy publish orders book")
-	d.section("standby", "Tokens and certificates")
-	d.section("backup", "Back up")
-	d.section("backup", "Take a single backup")
-	d.section("backup", "Restore")
-	d.section("backup", "Turn automatic backups off")
-
-	d.exchangeSites() // "Prepare them in the same way, but do not start them."
-	for _, b := range d.blocks("production", "Deploy three nodes") {
-		if d.hostsOf(b.text) != nil && !strings.Contains(b.text, "systemctl") {
-			d.follow(b.language, b.text)
-		}
-	}
-	d.exchangeSites()
-	d.section("standby", "Set up a standby")
-	d.section("standby", "Synchronous replication")
-	d.section("standby", "Drills")
-	d.section("standby", "Switchover")
-
-	d.section("standby", "Failback")
-	d.exchangeSites()
-	d.follow("sh", "export UNDERSTUDY_ADMIN_URL=https://10.0.1.1:15672") // the rejoined standby
-
-	d.follow("sh", "# on each node\nsystemctl kill")
-	d.section("standby", "Failover")
-	if got := d.run("understudy get orders", localhost); got != "book\n" {
-		t.Errorf("in the end the queue has %q", got)
-	}
-	for _, name := range deploymentPages {
-		for _, b := range all[name].blocks {
-			if lookup(elsewhere, b) != "" {
-				tryFlags(t, b.text)
-			} else if !d.done[b] {
-				t.Errorf("nothing follows the section %q of %s", b.section, name)
-			}
-		}
-	}
+// procedure is one task of an operator.
+type procedure struct {
+	name     string
+	given    func(*deployment) // brings about the situation, if the previous procedure has not
+	sections []string          // the sections that the operator follows, as "page#anchor"
+	then     func(*deployment) // checks the result
 }
 
-func (d *deployment) exchangeSites() { d.primary, d.standby = d.standby, d.primary }
-
-func (d *deployment) blocks(name, heading string) []*block {
-	blocks := slices.DeleteFunc(slices.Clone(d.pages[name].blocks), func(b *block) bool { return b.section != heading })
-	if len(blocks) == 0 {
-		d.t.Fatalf("%s has no commands under %q", name, heading)
-	}
-	return blocks
+func newDeployment(t *testing.T, all map[string]*page) *deployment {
+	return &deployment{sites: &sites{newShell(t), roles{firstSite, secondSite, firstWitness, secondWitness}}, pages: all}
 }
 
-// section runs the code blocks under a heading of the manual, and checks their output.
-func (d *deployment) section(name, heading string) {
-	for _, b := range d.blocks(name, heading) {
-		d.done[b] = true
-		compare(d.t, b, func(suffix string) string {
-			// Swapping the two sites' addresses a second time restores those that the manual shows.
-			return d.cast(d.follow(b.language, strings.TrimSpace(b.text)+suffix+"\n"))
+// performAll performs procedures in order, each as a subtest. It stops at a procedure that does
+// not reach its end, because the next one would begin in an unknown state.
+func (d *deployment) performAll(t *testing.T, procedures []procedure) {
+	for _, p := range procedures {
+		interrupted := false
+		t.Run(p.name, func(t *testing.T) {
+			d.t = t
+			interrupted = true
+			d.perform(p)
+			interrupted = false
 		})
+		d.t = t
+		if interrupted {
+			t.FailNow()
+		}
 	}
+}
+
+func (d *deployment) perform(p procedure) {
+	if p.given != nil {
+		p.given(d)
+	}
+	for _, name := range p.sections {
+		d.section(name)
+	}
+	d.findPrimary()
+	if p.then != nil {
+		p.then(d)
+	}
+}
+
+// section follows a section of the manual and those that its steps link to, and checks the output.
+func (d *deployment) section(name string) {
+	d.t.Helper()
+	d.t.Log("following", name)
+	d.findPrimary()
+	d.prepare(name)
+	shown := d.roles
+	for _, step := range stepsOf(d.pages, name) {
+		if step.block == nil {
+			d.section(step.link)
+			d.roles = shown
+		} else {
+			d.block(step.block)
+		}
+	}
+}
+
+// slowFailover keeps a busy test host from causing a failover.
+var slowFailover = strings.NewReplacer("understudy failover enable", "understudy failover enable --after 10s")
+
+// block runs a code block. It checks the output, and that no more than one site is active then.
+func (d *deployment) block(b *block) {
+	d.t.Helper()
+	compare(d.t, b, func(suffix string) string {
+		return d.follow(b.language, slowFailover.Replace(strings.TrimSpace(b.text))+suffix+"\n")
+	})
+	if d.active(d.primary) && d.active(d.standby) && d.active(d.primary) {
+		d.t.Fatalf("both sites are active after\n%s", b.text)
+	}
+}
+
+// sentToStandby lists the sections whose running text says to send their commands to the standby.
+var sentToStandby = []string{"standby#drills", "standby#switchover", "standby#failover"}
+
+// prepare does what a section's running text asks of the reader before the first code block.
+func (d *deployment) prepare(section string) {
+	switch section {
+	case "production#deploy-three-nodes":
+		return
+	case "production#add-backups-a-standby-and-a-witness":
+		d.startWitness(d.witness)
+	case "standby#set-up-a-standby":
+		d.provision(nodesOf(d.standby)...)
+	case "operate#add-a-node":
+		d.addFourthNode(d.primary)
+	}
+	if slices.Contains(sentToStandby, section) {
+		d.pointAt(d.standby + "1")
+	} else {
+		d.pointAt(d.primary + "1")
+	}
+}
+
+// provision installs the checklist's certificates and settings on hosts of one site, and starts
+// nothing.
+func (d *deployment) provision(hosts ...string) {
+	steps := stepsOf(d.pages, "production#deploy-three-nodes")
+	if d.run("[ ! -e witness-ca.crt ] || echo yes", localhost) != "" {
+		steps = append(steps, stepsOf(d.pages, "production#add-backups-a-standby-and-a-witness")...)
+	}
+	site := *d.sites
+	if strings.HasPrefix(hosts[0], d.standby) {
+		site.primary, site.standby = d.standby, d.primary
+	}
+	for _, step := range steps {
+		if b := step.block; b != nil && hostComment.MatchString(b.text) && !startsService.MatchString(b.text) {
+			site.followOn(hosts, b.language, b.text)
+		}
+	}
+}
+
+// addFourthNode follows the running text on adding a node.
+func (d *deployment) addFourthNode(site string) {
+	host := site + "4"
+	d.run(fmt.Sprintf(`openssl req -x509 -newkey rsa:2048 -nodes -days 825 -subj /CN=%[1]s -CA ca.crt -CAkey ca.key \
+		-addext subjectAltName=IP:%[1]s -addext basicConstraints=CA:FALSE -keyout %[1]s.key -out %[1]s.crt`, host), localhost)
+	d.provision(host)
+	d.configure(loopbackOf(host), "# add to the file\njoin: https://"+site+"1:15672\n")
+	d.followOn([]string{host}, "sh", "sudo systemctl start understudy")
+	d.pointAt(site + "1")
+	d.await("understudy nodes list", regexp.MustCompile(`(?m)^4 .* running`).MatchString)
+}
+
+// pointAt points the command line at a node.
+func (d *deployment) pointAt(host string) {
+	d.run(fmt.Sprintf(`export UNDERSTUDY_ADMIN_URL=https://%[1]s:15672
+		export UNDERSTUDY_AMQP_URL="amqps://admin:PASSWORD@%[1]s:5671/?cacertfile=$PWD/ca.crt"`, host), localhost)
+}
+
+// findPrimary exchanges the sites' roles if the standby has become the active site.
+func (d *deployment) findPrimary() {
+	if d.active(d.standby) {
+		d.primary, d.standby = d.standby, d.primary
+	}
+}
+
+// active reports whether the checklist's load balancer would send clients to a site.
+func (d *deployment) active(site string) bool {
+	client := http.Client{Timeout: harness.Patience, Transport: &http.Transport{DisableKeepAlives: true}}
+	return slices.ContainsFunc(nodesOf(site), func(host string) bool {
+		response, err := client.Get("http://" + loopbackOf(host) + ":" + d.ports["15692"] + "/health/active")
+		if err != nil {
+			return false
+		}
+		defer response.Body.Close()
+		return response.StatusCode == http.StatusOK
+	})
+}
+
+// await repeats a command until the function accepts its output.
+func (d *deployment) await(command string, accepts func(output string) bool) {
+	d.t.Helper()
+	harness.Eventually(d.t, func(context.Context) error {
+		output := d.run(command+" 2>&1 || true", localhost)
+		if accepts(output) {
+			return nil
+		}
+		time.Sleep(pollInterval)
+		return fmt.Errorf("%s prints\n%s", command, output)
+	})
+}
+
+// awaitVoters waits until a site has three running voters.
+func (d *deployment) awaitVoters(site string) {
+	d.t.Helper()
+	d.await("understudy nodes list --admin-url https://"+site+"1:15672", func(output string) bool {
+		return strings.Count(squeeze(output), " voter running") == 3
+	})
+}
+
+// send publishes a message that all later procedures must keep.
+func (d *deployment) send() {
+	d.t.Helper()
+	d.pointAt(d.primary + "1")
+	if len(d.sent) == 0 {
+		d.run("understudy queues add orders", localhost)
+	}
+	message := fmt.Sprintf("order-%02d", len(d.sent)+1)
+	d.run("understudy publish orders "+message, localhost)
+	d.sent = append(d.sent, message)
+}
+
+// checkMessages checks that the primary has each message that was sent, once.
+func (d *deployment) checkMessages() {
+	d.t.Helper()
+	d.pointAt(d.primary + "1")
+	d.await("understudy queues messages orders", func(output string) bool {
+		return !slices.ContainsFunc(d.sent, func(message string) bool { return strings.Count(output, message) != 1 })
+	})
 }

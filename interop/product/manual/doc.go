@@ -6,10 +6,21 @@
 // output, "go test ./interop/product/manual -args -rewrite" updates those blocks; read the diff.
 //
 // A block whose first line is a comment such as "# on each node" runs once for each of those hosts.
-// A host is a loopback address with its own directories, and a shell function plays systemctl.
+// A host is a loopback address with its own directories, and a shell function plays systemctl. A
+// block of settings is the whole file, unless its comment begins with "add to", which appends its
+// lines, or with "set in", which replaces the lines of its keys.
+//
+// The pages for several hosts run as procedures, each a list of sections. A numbered step that
+// begins with a link runs the linked section. With the build tag interop, the procedures also run on
+// the full deployment of the production checklist: TLS, backups, a standby and a witness.
+//
+// The test must do no more than a reader would, or it hides a missing step. The method prepare lists
+// what it does because a section's running text asks for it.
 //
 // Guarantees: a command that fails or prints something else fails its page's test. A block that
-// cannot run here is listed with the reason, and its flags are still checked.
+// cannot run here is listed with the reason, and its flags are still checked. After each procedure
+// on the full deployment, the sites are a protected pair again and have every message. Two sites
+// are never both active after a block.
 //
 // Not guaranteed: commands and claims in running text.
 //

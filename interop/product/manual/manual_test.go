@@ -24,10 +24,9 @@ func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 // command, with the test that covers each. Their flags are still checked.
 var elsewhere = map[string]string{
 	"make demo":                                     "cmd/understudy runs the demo",
-	"understudy failover":                           "interop/faults/witness starts the stores",
 	`echo '{"resource_server_id"`:                   "interop/product/identity starts a provider",
-	"understudy nodes replace":                      "interop/faults/growth replaces nodes",
-	"understudy nodes drain":                        "interop/faults/growth drains nodes",
+	"understudy nodes replace":                      "the full deployment replaces a node",
+	"understudy nodes drain":                        "the full deployment retires a node",
 	"make release":                                  "interop/product/release makes a release",
 	"sudo apt install":                              "interop/product/release installs the package",
 	"echo 'PASSWORD' | sudo":                        "interop/product/release installs the package",
@@ -102,7 +101,8 @@ func TestEveryPageDoesWhatItSays(t *testing.T) {
 	}
 	t.Run("deployment", func(t *testing.T) {
 		t.Parallel()
-		deploy(t, all)
+		d := newDeployment(t, all)
+		d.performAll(t, basicProcedures)
 	})
 	for _, list := range []map[string]string{elsewhere, before} {
 		for prefix := range list {
@@ -126,20 +126,20 @@ func follow(t *testing.T, p *page, start prerequisite) {
 	var s *shell
 	if start != nil {
 		prepare := start(t)
-		s = newShell(t, 2*harness.Patience)
+		s = newShell(t)
 		prepare(s)
 	}
 	for _, b := range p.blocks {
-		if lookup(elsewhere, b) != "" {
-			tryFlags(t, b.text)
-			continue
-		}
-		if b.language == "yaml" {
+		if b.language == "yaml" && lookup(elsewhere, b) == "" {
 			tryFile(t, b.text)
 			continue
 		}
+		if lookup(elsewhere, b) != "" || hostComment.MatchString(b.text) {
+			tryFlags(t, b.text)
+			continue
+		}
 		if s == nil {
-			s = newShell(t, 2*harness.Patience)
+			s = newShell(t)
 		}
 		text := b.text
 		if strings.HasPrefix(text, "make run") {
@@ -167,12 +167,12 @@ func follow(t *testing.T, p *page, start prerequisite) {
 }
 
 // query matches the manual's code blocks that only report a state, and may have to wait for it.
-var query = regexp.MustCompile(
-	`^(export .*\n)?understudy (status|problems|nodes list|shovels list|groups plan|standby status|standby plan)\b.*\n$|understudy auth explain`)
+var query = regexp.MustCompile(`^(#.*\n)?(export .*\n)?understudy ` +
+	`(status|problems|nodes list|shovels list|groups plan|standby status|standby plan|backup show)\b.*\n$|understudy auth explain`)
 
 // compare runs a block and compares its output with the page's. A query is repeated until it
 // matches. The function run appends its argument to the block's last command.
-func compare(t *testing.T, b *block, run func(suffix string) string) {
+func compare(t testing.TB, b *block, run func(suffix string) string) {
 	t.Helper()
 	if b.output == nil {
 		run("")
@@ -188,7 +188,7 @@ func compare(t *testing.T, b *block, run func(suffix string) string) {
 			if output = run(" 2>&1 || true"); matches(b.output.text, output) {
 				return nil
 			}
-			time.Sleep(200 * time.Millisecond)
+			time.Sleep(pollInterval)
 			return errors.New("the output differs")
 		})
 	} else {
@@ -210,6 +210,8 @@ func tryFlags(t *testing.T, text string) {
 	for line := range strings.Lines(text) {
 		line, _, _ = strings.Cut(strings.TrimSpace(line), " #")
 		line = strings.TrimSuffix(line, " <<'END'")
+		line = strings.TrimPrefix(line, "sudo -u understudy ")
+		line, _, _ = strings.Cut(line, " > ")
 		if args, ours := strings.CutPrefix(line, "understudy "); ours {
 			if out, err := exec.Command("bash", "-c", `"$0" `+args+" --help", harness.Binary(t)).CombinedOutput(); err != nil {
 				t.Errorf("understudy %s: %v\n%s", args, err, out)

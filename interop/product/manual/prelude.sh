@@ -3,14 +3,29 @@
 binary=${binary:?}
 host=127.0.0.1
 declare -A services
+
+# This is the mount point of the backup volume. The manual must create any directory below it.
 mkdir backups
 
 # A node is always started in the background, where exec makes the job the node itself.
 understudy() {
-	if [ "$1" = serve ]; then
-		exec "$binary" "$@" >>"$HOME/$host.log" 2>&1
+	case " $* " in
+	" serve "*) exec "$binary" "$@" >>"$HOME/$host.log" 2>&1 ;;
+	*" OTHER-SITE "*) confirm_other_site "$@" ;;
+	*) "$binary" "$@" ;;
+	esac
+}
+
+# Like a reader, this takes the other site's cluster ID from the command's refusal.
+confirm_other_site() {
+	local refusal
+	if "$binary" "$@" 2>"$HOME/refusal"; then
+		return
 	fi
-	"$binary" "$@"
+	refusal=$(<"$HOME/refusal")
+	echo "$refusal" >&2
+	[[ $refusal =~ add\ --other-site\ ([0-9a-f-]+) ]] || return
+	"$binary" "${@/#OTHER-SITE/${BASH_REMATCH[1]}}"
 }
 
 sudo() {
@@ -20,24 +35,50 @@ sudo() {
 	"$@"
 }
 
+# A host runs one service. The test exports NOTIFY_SOCKET, and waits there until the service has started.
 systemctl() {
+	local pid=${services[$host]}
 	case $1 in
+	is-active)
+		kill -0 "$pid"
+		return
+		;;
 	kill)
-		kill -9 "${services[$host]}"
-		wait "${services[$host]}" || true
+		if [ -n "$pid" ]; then
+			kill -9 "$pid"
+			wait "$pid" || true
+		fi
 		;;
 	stop | restart)
-		kill "${services[$host]}"
-		wait "${services[$host]}"
+		if [ -n "$pid" ]; then
+			kill "$pid"
+			wait "$pid"
+		fi
+		;;
+	start | enable)
+		if [ -n "$pid" ]; then
+			echo "the service on $host is already running" >&2
+			return 1
+		fi
+		;;
+	*)
+		echo "the test has no stand-in for systemctl $1" >&2
+		return 1
 		;;
 	esac
+	services[$host]=
 	case $1 in
 	start | enable | restart)
-		(
-			unset UNDERSTUDY_AMQP UNDERSTUDY_ADMIN UNDERSTUDY_PEER UNDERSTUDY_ADMIN_CA
-			understudy serve --config "$HOME/$host/etc/understudy.yaml"
-		) &
+		run_service "${!#}" &
 		services[$host]=$!
 		;;
 	esac
+}
+
+run_service() {
+	if [ "$1" = etcd ]; then
+		exec etcd --config-file "$HOME/$host/etc/etcd.yaml" >>"$HOME/$host.log" 2>&1
+	fi
+	unset UNDERSTUDY_AMQP UNDERSTUDY_ADMIN UNDERSTUDY_PEER UNDERSTUDY_ADMIN_CA
+	understudy serve --config "$HOME/$host/etc/understudy.yaml"
 }

@@ -24,7 +24,8 @@ import (
 
 // ports are the ports that the manual names. Each shell substitutes its own.
 var ports = []string{
-	"1883", "5671", "5672", "5673", "5674", "15672", "15673", "15674", "15692", "7400", "7401", "7402", "7403", "7500", "61613",
+	"1883", "2379", "2380", "5671", "5672", "5673", "5674", "7400", "7401", "7402", "7403", "7500",
+	"15672", "15673", "15674", "15692", "61613",
 }
 
 //go:embed prelude.sh
@@ -37,11 +38,15 @@ type shell struct {
 	ports   map[string]string // maps each port in the manual to the port that the test uses
 	in      io.Writer
 	out     *bufio.Reader
+	kill    func() // ends the shell and all processes that it has started
 	serving bool
 	servers [][2]string // the URLs of other servers in the manual, each with the one that the test started
 }
 
-func newShell(t testing.TB, limit time.Duration) *shell {
+// blockTimeout is the time after which a code block counts as hanging.
+const blockTimeout = 2 * harness.Patience
+
+func newShell(t testing.TB) *shell {
 	s := &shell{t: t, dir: t.TempDir(), ports: map[string]string{}}
 	for i, address := range loopback.Addresses(t, len(ports)) {
 		_, s.ports[ports[i]], _ = strings.Cut(address, ":")
@@ -66,17 +71,12 @@ func newShell(t testing.TB, limit time.Duration) *shell {
 		t.Fatal(err)
 	}
 	s.in, s.out = in, bufio.NewReader(out)
-	var ended sync.Once
-	end := func() {
-		ended.Do(func() {
-			_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL)
-			_ = cmd.Wait()
-		})
-	}
-	timer := time.AfterFunc(limit, end) // kills the shell if a block hangs
+	s.kill = sync.OnceFunc(func() {
+		_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL)
+		_ = cmd.Wait()
+	})
 	t.Cleanup(func() {
-		timer.Stop()
-		end()
+		s.kill()
 		s.showLogs()
 	})
 	s.send(prelude)
@@ -106,7 +106,7 @@ func (s *shell) localize(text, host string) string {
 	}
 	text = strings.NewReplacer(
 		"/etc/understudy", filepath.Join(s.dir, host, "etc"), "/var/lib/understudy", filepath.Join(s.dir, host, "var"),
-		"/mnt/backups/mq", filepath.Join(s.dir, "backups"), " -g understudy", "", "10.0.", "127.0.",
+		"/mnt/backups", filepath.Join(s.dir, "backups"), " -o understudy", "", " -g understudy", "", "10.0.", "127.0.",
 	).Replace(text)
 	text = regexp.MustCompile(` (:\d{4})`).ReplaceAllString(text, " "+host+"$1")
 	return portNumber.ReplaceAllStringFunc(text, func(port string) string {
@@ -121,7 +121,7 @@ func (s *shell) localize(text, host string) string {
 // manual shows.
 func (s *shell) generalize(text, host string) string {
 	pairs := []string{filepath.Join(s.dir, host, "etc"), "/etc/understudy", filepath.Join(s.dir, host, "var"), "/var/lib/understudy",
-		filepath.Join(s.dir, "backups"), "/mnt/backups/mq"}
+		filepath.Join(s.dir, "backups"), "/mnt/backups"}
 	for port, own := range s.ports {
 		pairs = append(pairs, ":"+own, ":"+port)
 	}
@@ -165,6 +165,8 @@ func (s *shell) serve(text string) {
 // send passes lines to the shell and waits for them. It fails the test if they end the shell.
 func (s *shell) send(lines string) {
 	s.t.Helper()
+	timer := time.AfterFunc(blockTimeout, s.kill)
+	defer timer.Stop()
 	if _, err := fmt.Fprintf(s.in, "%s\necho $'\\x04' done\n", lines); err != nil {
 		s.t.Fatal(err)
 	}
@@ -177,7 +179,8 @@ func (s *shell) send(lines string) {
 		printed.WriteString(line)
 		if err != nil {
 			script, _ := os.ReadFile(filepath.Join(s.dir, "block.sh"))
-			s.t.Fatalf("the shell ended in\n%s\n%s", script, &printed)
+			output, _ := os.ReadFile(filepath.Join(s.dir, "output"))
+			s.t.Fatalf("a command failed or hung in\n%s\n%s%s", script, output, &printed)
 		}
 	}
 }
