@@ -214,6 +214,9 @@ func (s *Server) beat(w http.ResponseWriter, r *http.Request) {
 	if notes, ok := s.o.Notes.(backupNotes); ok && q.Restorable > 0 && q.Cluster == id.Cluster && wire.IsBackup(q.Reader) {
 		notes.BackedUp(q.Restorable)
 	}
+	if s.o.Seeds != nil && q.Restorable > 0 && wire.IsBackup(q.Reader) { // a complete backup has stored its snapshot
+		s.o.Seeds.drop(q.Reader)
+	}
 	if q.Done && wire.IsBackup(q.Reader) { // only a backup may end its own log retention
 		s.done(q.Reader)
 	} else if q.Cluster == "" || q.Cluster == id.Cluster {
