@@ -89,7 +89,7 @@ The files hold messages and password hashes. They are unencrypted unless --encry
 	f.StringVar(&o.TokenFile, "link-token-file", "", "file with the token to present to the cluster")
 	to := f.String("to", "", "destination directory, or s3://BUCKET/PATH")
 	f.BoolVar(&o.Follow, "follow", false, "back up continuously, until stopped")
-	f.IntVar(&o.Keep, "keep", 0, "number of the cluster's backups to keep once a new one is complete; 0 keeps all")
+	f.IntVar(&o.Keep, "keep", 0, "number of the cluster's intact backups to keep; 0 keeps all")
 	linkTLSFlags(cmd, &files)
 	open := placeFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) (err error) {
@@ -258,6 +258,7 @@ func backupVerifyCommand() *cobra.Command {
 		Long: `Read each backup completely, check every file against its SHA-256 and the log for gaps, and list the
 faults. With --replay each backup is also restored to a temporary directory (under TMPDIR, which
 needs the space) and its state is compared with the cluster's. The exit code is 1 if there are faults.
+If the command may write to the backups, it notes a damaged file there, so that "backup list" shows it.
 
 Without --identity-file only the ciphertext of an encrypted backup is checked. --replay needs that file.`,
 		Args: arguments(cobra.NoArgs),
@@ -302,7 +303,7 @@ type verified struct {
 func verify(ctx context.Context, out io.Writer, list []*backup.Backup, replay, asJSON bool) error {
 	wrong, all := 0, []verified{}
 	for _, b := range list {
-		faults, err := backup.Verify(ctx, b, console.Progress(os.Stderr, b.ID))
+		faults, err := b.Check(ctx, console.Progress(os.Stderr, b.ID))
 		if err == nil && len(faults) == 0 && replay {
 			o := nodeOptions(config.Default(), stderrLogger("warn"))
 			if err = offline.TryRestore(ctx, b, o, console.Progress(os.Stderr, "replaying "+b.ID)); err != nil && ctx.Err() == nil {

@@ -24,6 +24,11 @@ const (
 	// startGrace is the time in which a new leader finds the newest backup, and reports none as
 	// overdue.
 	startGrace = time.Minute
+	// promisedDelay is the time within which a continuous backup stores every change.
+	promisedDelay = 10 * time.Second
+	// writeDelay is the age at which a change is written. The rest of promisedDelay is for the write,
+	// or for the election of a leader that resumes the backup.
+	writeDelay = 6 * time.Second
 )
 
 // errReplace ends the run of a damaged backup, so that a new backup begins.
@@ -40,6 +45,7 @@ type job struct {
 	mu             sync.Mutex
 	current        string    // ID of this cluster's newest complete backup
 	until          time.Time // the recovery point
+	complete       time.Time // see backup.Stored
 	err, verifyErr error
 }
 
@@ -88,6 +94,7 @@ func (j *job) backUp(ctx context.Context) error {
 	if o.To, err = j.s.open(ctx, j.plan.To, j.plan.S3); err != nil {
 		return err
 	}
+	o.SkipVerify = true // keepVerifying does that
 	newest, err := j.newest(ctx, o.To)
 	if err != nil {
 		return err
@@ -140,7 +147,8 @@ func (j *job) continuously(ctx context.Context, o backup.RunOptions, newest *bac
 	o.Follow = true
 	o.HandOver = true
 	o.Pace.Renew = seconds(j.plan.EverySeconds)
-	o.Resumes = func(id string) bool { return newest != nil && id == newest.ID }
+	o.Pace.Piece = writeDelay
+	o.Previous = func() *backup.Backup { return newest }
 	o.Stored = j.stored
 	o.Failed = j.setError
 	_, err := backup.Run(ctx, o)
@@ -153,7 +161,7 @@ func (j *job) periodically(ctx context.Context, o backup.RunOptions, newest *bac
 		if newest != nil {
 			due := min(every, every-j.s.now().Sub(newest.Until))
 			if due > 0 {
-				j.stored(newest.ID, newest.Until)
+				j.stored(backup.Stored{ID: newest.ID, Until: newest.Until})
 			}
 			task.Sleep(ctx, due)
 		}
@@ -165,11 +173,12 @@ func (j *job) periodically(ctx context.Context, o backup.RunOptions, newest *bac
 	return err
 }
 
-func (j *job) stored(id string, until time.Time) {
+func (j *job) stored(s backup.Stored) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	j.current = id
-	j.until = until.UTC()
+	j.current = s.ID
+	j.until = s.Until.UTC()
+	j.complete = s.Complete
 	j.err = nil
 }
 
@@ -177,6 +186,12 @@ func (j *job) setError(err error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.err = err
+}
+
+// late reports whether a continuous backup may be missing a change that is older than
+// promisedDelay. A new leader has that long to find out. The caller holds j.mu.
+func (j *job) late() bool {
+	return j.plan.PointInTime && min(time.Since(j.started), time.Since(j.complete)) > promisedDelay
 }
 
 func (j *job) status() api.BackupStatus {
@@ -194,10 +209,11 @@ func (j *job) status() api.BackupStatus {
 	s.VerifyError = errorText(j.verifyErr)
 	s.Damaged = slices.Sorted(maps.Values(r.Damaged))
 	s.Overdue = time.Since(j.started) > startGrace && now.Sub(cmp.Or(j.until, j.plan.Since)) > j.plan.allowedAge()
+	s.Overdue = s.Overdue || r.Backup != "" && j.late()
 	switch {
 	case j.err != nil, j.verifyErr != nil, r.Damaged[j.current] != "", s.Overdue && j.current != "":
 		s.State = api.BackupFailing
-	case j.current == "" || r.Backup != j.current:
+	case j.current == "" || r.Backup != j.current || j.plan.PointInTime && j.complete.IsZero():
 		s.State = api.BackupStarting
 	default:
 		s.State = api.BackupRunning

@@ -1,6 +1,7 @@
 package autobackup
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -72,7 +73,6 @@ func (j *job) verify(ctx context.Context, place backup.Place, last record, curre
 	}
 	next := record{Revision: j.plan.Revision, Backup: current, Verified: last.Verified}
 	next.Damaged = map[string]string{current: current + ": the backup is missing"}
-	var superseded []*backup.Backup
 	var intact *backup.Backup // the current backup, if this call has verified it
 	related := backup.Related(list, j.s.o.Groups.ClusterID())
 	for _, b := range related {
@@ -87,42 +87,25 @@ func (j *job) verify(ctx context.Context, place backup.Place, last record, curre
 		}
 		next.Damaged[b.ID] = fault
 	}
+	var removed []string
 	if intact != nil {
-		superseded = backup.Superseded(list, intact, retained(related, next.Damaged, j.plan.Keep))
+		removed = backup.Prune(ctx, list, intact, j.plan.Keep, j.s.o.Logger)
 	}
-	for _, b := range superseded {
-		if err := b.Remove(ctx); err != nil {
-			j.s.o.Logger.Warn("a backup could not be removed", "backup", b.ID, "error", err)
-			continue
+	for _, b := range related { // Prune or the command "backup verify" may have found more damage
+		if b.State == backup.Damaged || b.State == backup.Short {
+			next.Damaged[b.ID] = cmp.Or(next.Damaged[b.ID], b.Fault)
 		}
-		j.s.o.Logger.Info("removed an old backup", "backup", b.ID, "keep", j.plan.Keep)
-		delete(next.Damaged, b.ID)
 	}
-	maps.DeleteFunc(next.Damaged, func(_, fault string) bool { return fault == "" })
+	maps.DeleteFunc(next.Damaged, func(id, fault string) bool { return fault == "" || slices.Contains(removed, id) })
 	if all {
 		next.Verified = j.s.now()
 	}
 	return store(ctx, j.s.o.Groups, recordParameter, encode(next))
 }
 
-// retained returns how many of the newest backups must stay, so that keep of them are intact.
-func retained(list []*backup.Backup, faults map[string]string, keep int) int {
-	missing := keep
-	for _, b := range slices.Backward(list) {
-		switch {
-		case missing == 0, b.State != backup.Whole && b.State != backup.Short:
-		case faults[b.ID] == "":
-			missing--
-		default:
-			keep++
-		}
-	}
-	return keep
-}
-
 // firstFault reads a backup, and describes its first fault. It returns "" for an intact backup.
 func (j *job) firstFault(ctx context.Context, b *backup.Backup) (string, error) {
-	faults, err := backup.Verify(ctx, b, func(int64, int64) {})
+	faults, err := b.Check(ctx, func(int64, int64) {})
 	if err != nil || len(faults) == 0 {
 		return "", err
 	}

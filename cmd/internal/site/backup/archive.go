@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"regexp"
-	"slices"
 	"time"
 )
 
@@ -64,15 +63,20 @@ func Receive(ctx context.Context, o RunOptions, from io.Reader) (b *Backup, err 
 	r := newRun(o)
 	defer r.cancel()
 	id, names, err := r.unpack(ctx, tar.NewReader(from))
+	var list []*Backup
 	if err == nil {
-		b, err = r.verified(ctx, id)
+		list, b, err = r.readBack(ctx, id)
 	}
 	if err != nil {
+		if b != nil {
+			names = append(names, b.notes...)
+		}
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), writeLast)
 		defer cancel()
 		return nil, errors.Join(fmt.Errorf("no backup was taken: %w", err), o.To.Remove(ctx, names...))
 	}
-	return b, r.prune(ctx, b.Cluster, b.ID)
+	r.prune(ctx, list, b)
+	return b, nil
 }
 
 // unpack stores an archive's files up to the manifest, and returns the backup's ID and their names.
@@ -108,17 +112,4 @@ func interrupted(err error) error {
 		return err
 	}
 	return fmt.Errorf("the download was interrupted (%w): see the node's log, and try again", err)
-}
-
-// verified returns the stored backup with this ID, if it is intact.
-func (r *run) verified(ctx context.Context, id string) (*Backup, error) {
-	list, err := List(ctx, r.o.To)
-	if err != nil {
-		return nil, err
-	}
-	i := slices.IndexFunc(list, func(b *Backup) bool { return b.ID == id && b.State == Whole })
-	if i < 0 {
-		return nil, errors.New("the downloaded backup is incomplete, or needs a newer version of this command")
-	}
-	return list[i], list[i].intact(ctx)
 }

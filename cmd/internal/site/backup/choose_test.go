@@ -1,7 +1,6 @@
 package backup
 
 import (
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -57,39 +56,5 @@ func TestTheNewestBackupThatHasTheMomentIsRestored(t *testing.T) {
 	}
 	if b, err := choose(list, "z1", time.Time{}); err != nil || b.ID != "z1" {
 		t.Errorf("%v, %v", b, err)
-	}
-}
-
-func TestOnlyOlderBackupsOfTheSameClusterGo(t *testing.T) {
-	now := time.Date(2027, 3, 3, 0, 0, 0, 0, time.UTC)
-	torn := func(id string, written time.Time) *Backup {
-		return &Backup{ID: id, State: Unfinished, seeds: []File{{Written: written}}}
-	}
-	damaged := made("a0", "", "", 0, 1)
-	damaged.State = Damaged
-	list := []*Backup{
-		damaged, made("a1", "a", "", 1, 2), made("z1", "z", "", 1, 2), made("a2", "a", "", 3, 4), torn("old", now.Add(-48*time.Hour)),
-		made("b1", "b", "a", 5, 6), torn("new", now.Add(-time.Hour)), made("b2", "b", "a", 7, 8),
-	}
-	for keep, want := range map[int][]string{1: {"b1", "old", "a2", "a1"}, 3: {"old", "a1"}, 9: {"old"}} {
-		var got []string
-		for _, b := range surplus(list, "b", keep, now) {
-			got = append(got, b.ID)
-		}
-		if !slices.Equal(got, want) {
-			t.Errorf("with %d to keep %v go, want %v", keep, got, want)
-		}
-	}
-}
-
-func TestAFormerPrimaryRemovesNoBackupWhileItsSuccessorWrites(t *testing.T) {
-	successor := made("2", "b", "a", 2, 5)
-	successor.manifest.Seed.Generation.Number = 2
-	list := []*Backup{made("1", "a", "", 1, 3), successor, made("3", "a", "", 3, 5)}
-	if gone := Superseded(list, list[2], 1); len(gone) > 0 {
-		t.Errorf("the former primary removes %d backups", len(gone))
-	}
-	if gone := Superseded(list, successor, 1); len(gone) != 1 || gone[0].ID != "1" {
-		t.Errorf("the new primary removes %v", gone)
 	}
 }

@@ -7,7 +7,8 @@
 // Guarantees: a backup that is listed as complete was once complete and on disk. No file is
 // overwritten. Every file's SHA-256 is known from its name or the manifest, every entry's log
 // position is checked, and a restore uses nothing that fails these checks. Two runs can share a
-// location. Memory is bounded by the size of one log piece.
+// location. An older backup is removed only after as many newer ones as are to be kept have been
+// read back intact. Memory is bounded by the size of one log piece.
 //
 // Not guaranteed: secrecy without RunOptions.EncryptTo. The files contain messages, password hashes
 // and shovel passwords.

@@ -336,6 +336,18 @@ func TestAFolderThatIsNotThereIsNotMade(t *testing.T) {
 	}
 }
 
+func TestNothingIsWrittenOnceTheVolumeIsUnmounted(t *testing.T) {
+	directory := t.TempDir()
+	p := open(t, directory)
+	if err := os.Remove(directory); err != nil {
+		t.Fatal(err)
+	}
+	err := p.Put(t.Context(), newID(time.Now())+"/x", strings.NewReader("x"), 1)
+	if _, missing := os.Stat(directory); !ofPlace(err) || missing == nil {
+		t.Errorf("the write returns %v, and the directory %v", err, missing)
+	}
+}
+
 // After a power cut, each file is either complete or absent.
 func TestWhatAPlaceHasTakenOutlastsAPowerCut(t *testing.T) {
 	mem := vfs.NewCrashableMem()

@@ -34,17 +34,23 @@ func openFolder(fs vfs.FS, path string) (Place, error) {
 	if err != nil {
 		return nil, err
 	}
-	info, err := fs.Stat(path)
-	if errors.Is(err, os.ErrNotExist) {
-		return nil, fmt.Errorf("the directory %s does not exist: mount its volume, or create it", path)
-	}
-	if err == nil && !info.IsDir() {
-		err = fmt.Errorf("%s is not a directory", path)
-	}
-	if err != nil {
+	f := folder{fs, path}
+	if err := f.present(); err != nil {
 		return nil, err
 	}
-	return folder{fs, path}, nil
+	return f, nil
+}
+
+// present returns nil if the directory exists.
+func (f folder) present() error {
+	info, err := f.fs.Stat(f.path)
+	if errors.Is(err, os.ErrNotExist) {
+		return fmt.Errorf("the directory %s does not exist: mount its volume, or create it", f.path)
+	}
+	if err == nil && !info.IsDir() {
+		return fmt.Errorf("%s is not a directory", f.path)
+	}
+	return err
 }
 
 func (f folder) String() string { return f.path }
@@ -75,6 +81,9 @@ func (f folder) Put(_ context.Context, name string, from io.Reader, size int64) 
 	at := f.at(name)
 	if _, err := f.fs.Stat(at); err == nil {
 		return f.putAgain(at, from)
+	}
+	if err := f.present(); err != nil { // the volume may have been unmounted since it was opened
+		return placeError{err}
 	}
 	if err := durable.MakeDir(f.fs, f.fs.PathDir(at), 0o700); err != nil {
 		return placeError{err}

@@ -260,3 +260,64 @@ func TestABackupWhoseLastLogFileIsCorruptIsReplaced(t *testing.T) {
 		}
 	})
 }
+
+func TestAResumedBackupWritesEntriesByTheTimeOfTheirCommit(t *testing.T) {
+	nodetest.Simulate(t, func(t *testing.T) {
+		c, o := source(t)
+		o.Pace = DefaultPace
+		client := nodetest.Dial(t, start(t, c))
+		end := follow(t, o)
+		time.Sleep(3 * time.Second)
+		end()
+		for _, pause := range []time.Duration{5 * time.Second, 20 * time.Second} {
+			sent := time.Now().Truncate(time.Millisecond)
+			nodetest.Send(t, client, "work", "1")
+			time.Sleep(pause)
+			end = follow(t, o)
+			time.Sleep(max(10*time.Second-pause, 3*time.Second))
+			if all := list(t, o.To); len(all) != 1 || all[0].Until.Before(sent) {
+				t.Errorf("after a pause of %v, the first of %d backups ends %v before the message", pause, len(all), sent.Sub(all[0].Until))
+			}
+			end()
+		}
+	})
+}
+
+func TestABackupThatIsDueForRenewalIsResumedUntilTheNextIsComplete(t *testing.T) {
+	nodetest.Simulate(t, func(t *testing.T) {
+		c, o := source(t)
+		o.Pace.Renew = 10 * time.Second
+		client := nodetest.Dial(t, start(t, c))
+		end := follow(t, o)
+		time.Sleep(3 * time.Second)
+		end()
+		time.Sleep(o.Pace.Renew)
+		nodetest.Send(t, client, "work", "1")
+		end = follow(t, o)
+		time.Sleep(5 * time.Second)
+		end()
+		if all := list(t, o.To); len(all) != 2 || all[0].Until.Before(all[1].From) {
+			t.Errorf("there are %d backups, and the first ends at %v", len(all), all[0].Until)
+		}
+	})
+}
+
+func TestABackupThatIsRemovedWhileItIsWrittenIsReplaced(t *testing.T) {
+	nodetest.Simulate(t, func(t *testing.T) {
+		c, o := source(t)
+		o.Pace = DefaultPace
+		client := nodetest.Dial(t, start(t, c))
+		end := follow(t, o)
+		time.Sleep(3 * time.Second)
+		if err := remove(t.Context(), o.To, list(t, o.To)[0].ID); err != nil {
+			t.Fatal(err)
+		}
+		nodetest.Send(t, client, "work", "1")
+		time.Sleep(15 * time.Second)
+		end()
+		to, _ := restoreTo(t, o.To, time.Time{})
+		if body := nodetest.Take(t, nodetest.Dial(t, start(t, to)), "work"); body != "1" {
+			t.Errorf("the restored message is %q", body)
+		}
+	})
+}

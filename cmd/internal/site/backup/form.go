@@ -2,6 +2,7 @@ package backup
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/hex"
@@ -132,8 +133,9 @@ func asPiece(f File, name string) (p pieceFile, ok bool) {
 type piece struct {
 	items map[uint64][]wire.Item
 	bytes int
-	stamp int64     // timestamp of the newest entry, in Unix ms
 	since time.Time // when the first entry arrived
+
+	oldest, stamp int64 // timestamps of the oldest and the newest entry, in Unix ms; 0 if none has one
 }
 
 func (p *piece) add(group uint64, item wire.Item, now time.Time) {
@@ -143,7 +145,10 @@ func (p *piece) add(group uint64, item wire.Item, now time.Time) {
 	}
 	p.items[group] = append(p.items[group], item)
 	p.bytes += len(item.Data) + itemBytes
-	p.stamp = max(p.stamp, entry.Stamp(item.Data))
+	if stamp := entry.Stamp(item.Data); stamp > 0 {
+		p.oldest = min(cmp.Or(p.oldest, stamp), stamp)
+		p.stamp = max(p.stamp, stamp)
+	}
 }
 
 // itemBytes estimates the size of an entry apart from its data.

@@ -23,7 +23,7 @@ type State string
 // The states of a backup.
 const (
 	Whole      State = "whole"
-	Short      State = "short"      // a log piece is missing; times before the gap can be restored
+	Short      State = "short"      // a log piece is missing or damaged; earlier times can be restored
 	Unfinished State = "unfinished" // the backup is in progress, or was interrupted
 	Damaged    State = "damaged"
 	Newer      State = "newer" // the backup's format is too new for this version
@@ -46,10 +46,15 @@ type Backup struct {
 	// EncryptedTo are the public keys of an encrypted backup.
 	EncryptedTo []string `json:"encrypted_to,omitempty"`
 
-	in       Place
-	manifest manifest
-	seeds    []File
-	pieces   []pieceFile
+	in           Place
+	manifest     manifest
+	manifestFile string
+	seeds        []File
+	pieces       []pieceFile
+
+	listed   condition
+	notes    []string // the names of its damage notes
+	verified bool     // it has passed Check
 
 	identities []age.Identity // set by Unlock
 }
@@ -103,18 +108,23 @@ func List(ctx context.Context, p Place) ([]*Backup, error) {
 	}
 	for _, b := range list {
 		b.validate()
+		b.listed = condition{b.State, b.Fault, b.Until}
+		b.applyNotes()
 	}
 	slices.SortStableFunc(list, func(a, b *Backup) int { return a.sortTime().Compare(b.sortTime()) })
 	return list, nil
 }
 
-// addFile records a file as the backup's manifest, a log file or a snapshot. Files must be added in
-// the order of their names.
+// addFile records a file as the backup's manifest, a log file, a damage note or a snapshot. Files
+// must be added in the order of their names.
 func (b *Backup) addFile(ctx context.Context, f File, name string) error {
 	switch x, ok := asPiece(f, name); {
 	case ok:
 		b.pieces = append(b.pieces, x)
+	case strings.HasPrefix(name, notePrefix) && !strings.HasSuffix(name, partSuffix):
+		b.notes = append(b.notes, f.Name)
 	case strings.HasPrefix(name, manifestName) && path.Ext(name) == manifestEnd:
+		b.manifestFile = f.Name
 		text, err := b.read(ctx, f.Name, manifestBytesMax)
 		if err == nil {
 			err = jsontext.Explain(json.Unmarshal(text, &b.manifest))

@@ -185,6 +185,9 @@ func (p *Past) Entries(ctx context.Context, each func(group uint64, item wire.It
 	}, p.meter)
 	if bad := (damaged{}); errors.As(err, &bad) {
 		if i := slices.IndexFunc(p.b.pieces, func(x pieceFile) bool { return x.Name == bad.Name }); i > 0 {
+			if !p.at.IsZero() && !p.at.After(p.b.pieces[i-1].until) { // only the margin for the clocks is damaged
+				return nil
+			}
 			err = fmt.Errorf("%w; the earlier part can be restored with --at %s --backup %s", err, moment(p.b.pieces[i-1].until), p.b.ID)
 		}
 	}

@@ -2,133 +2,126 @@ package backup
 
 import (
 	"context"
-	"errors"
-	"fmt"
+	"log/slog"
 	"slices"
 	"time"
-
-	"github.com/understudy-mq/understudy/internal/panics"
 )
 
-// unfinishedExpiry is the time without a write after which a backup that has no manifest counts as
-// abandoned.
-const unfinishedExpiry = 24 * time.Hour
+const (
+	// unfinishedExpiry is the time without a write after which a backup that has no manifest counts
+	// as abandoned.
+	unfinishedExpiry = 24 * time.Hour
+	// clusterExpiry is the time without a backup after which a related cluster counts as gone. It
+	// exceeds a weekly schedule.
+	clusterExpiry = 8 * 24 * time.Hour
+)
 
-// pruneEvery is the longest time between two searches for old backups and abandoned uploads to
-// delete.
-const pruneEvery = 6 * time.Hour
-
-// startPruner prunes in the background of a continuous backup: on request, and periodically for
-// uploads that were too recent to remove before. It returns the function that stops the pruner.
-func (r *run) startPruner(ctx context.Context) (stop func()) {
-	ctx, cancel := context.WithCancel(ctx)
-	r.due = make(chan string, 1)
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		defer panics.Recover(r.o.Logger, panics.Task, nil)
-		for cluster := ""; ; {
-			select {
-			case cluster = <-r.due:
-			case <-time.After(pruneEvery):
-			case <-ctx.Done():
-				return
-			}
-			if err := r.prune(ctx, cluster, ""); err != nil && ctx.Err() == nil {
-				r.o.Logger.Warn("the backups were not pruned", "error", err)
-			}
-		}
-	}()
-	return func() {
-		cancel()
-		<-done
+// Prune removes the backups of a list that are older than the newest keep intact ones, and
+// abandoned unfinished backups. It returns the IDs of the removed backups, and logs its failures. A
+// keep of 0 keeps all. current is the caller's newest backup, which is never removed.
+//
+// Prune is the only function that removes older backups. A backup counts as intact only if it has
+// passed Check since it was listed, so Prune reads the backups that it keeps.
+func Prune(ctx context.Context, list []*Backup, current *Backup, keep int, log *slog.Logger) (removed []string) {
+	if keep <= 0 {
+		return nil
 	}
+	if later := successor(list, current); later != nil {
+		log.Warn("older backups are kept while a later primary uses the same destination", "cluster", later.Cluster)
+		return nil
+	}
+	gone := surplus(list, current, keep, func(b *Backup) bool { return b.State == Whole })
+	if len(gone) > 0 {
+		gone = surplus(list, current, keep, func(b *Backup) bool { return b.State == Whole && b.counts(ctx, log) })
+	}
+	for _, b := range append(gone, abandoned(list)...) {
+		if err := remove(ctx, b.in, b.ID); err != nil {
+			log.Warn("a backup could not be removed", "backup", b.ID, "error", err)
+			continue
+		}
+		log.Info("removed an old backup", "backup", b.ID, "state", b.State, "keep", keep)
+		removed = append(removed, b.ID)
+	}
+	return removed
 }
 
-// pruneSoon requests a pruning of the cluster's backups, replacing any pending request.
-func (r *run) pruneSoon(cluster string) {
-	select {
-	case <-r.due:
-	default:
+// counts reports whether the backup is intact, and logs the reason if it is not.
+func (b *Backup) counts(ctx context.Context, log *slog.Logger) bool {
+	err := b.intact(ctx)
+	if err != nil && ctx.Err() == nil {
+		log.Warn("a backup is damaged or unreadable, so an older one is kept in its place", "backup", b.ID, "error", err)
 	}
-	r.due <- cluster
+	return err == nil
 }
 
-// prune removes abandoned S3 uploads. If Keep is set, it also removes abandoned unfinished backups,
-// and all but the newest Keep usable backups of the cluster and of the clusters related to it by
-// promotions. It first verifies the newest of those, unless its ID is verified. If that fails, it
-// removes no backup and returns the reason.
-func (r *run) prune(ctx context.Context, cluster, verified string) error {
-	store, isStore := r.o.To.(*bucket)
-	if r.o.Keep <= 0 && !isStore {
-		return nil
-	}
-	list, err := List(ctx, r.o.To)
-	if err != nil {
-		r.o.Logger.Warn("older backups are kept: they cannot be listed", "error", err)
-		return nil
-	}
-	if isStore {
-		if err := store.abortAbandoned(ctx, list); err != nil {
-			r.o.Logger.Warn("abandoned uploads could not be removed", "error", err)
-		}
-	}
-	if r.o.Keep <= 0 {
-		return nil
-	}
-	gone := surplus(list, cluster, r.o.Keep, lastWritten(list))
-	if slices.ContainsFunc(gone, (*Backup).usable) {
-		if err := verifyNewest(ctx, Related(list, cluster), verified); err != nil {
-			return fmt.Errorf("older backups are kept, because the newest could not be verified: %w", err)
-		}
-	}
-	for _, b := range gone {
-		r.o.Logger.Info("removed an old backup", "backup", b.ID, "state", b.State, "keep", r.o.Keep)
-		if err := remove(ctx, r.o.To, b.ID); err != nil {
-			r.o.Logger.Warn("a backup could not be removed", "backup", b.ID, "error", err)
+// successor returns a recent backup of a later primary, or nil. If there is one, current is from a
+// former primary that has missed the failover, or from the original of a restored cluster.
+func successor(list []*Backup, current *Backup) *Backup {
+	for _, b := range Related(list, current.Cluster) {
+		if b.manifest.Seed.Generation.Over(current.manifest.Seed.Generation) && current.From.Sub(b.written()) < unfinishedExpiry {
+			return b
 		}
 	}
 	return nil
 }
 
-// verifyNewest returns nil if the newest usable backup of a list is intact, or has the ID verified.
-func verifyNewest(ctx context.Context, list []*Backup, verified string) error {
-	for _, b := range slices.Backward(list) {
+// surplus returns the backups that are older than the newest keep intact ones of current's series.
+// It spares the newest intact backup of each cluster that may still exist. Backups that have a
+// damaged manifest or a newer format are left to the operator.
+func surplus(list []*Backup, current *Backup, keep int, intact func(*Backup) bool) (gone []*Backup) {
+	last := lastBackups(list)
+	saved := map[string]bool{} // the clusters of which an intact backup is kept
+	for _, b := range slices.Backward(series(list, current)) {
+		needed := keep > 0 || !saved[b.Cluster] && current.From.Sub(last[b.Cluster]) < clusterExpiry
 		switch {
-		case b.ID == verified:
-			return nil
-		case b.usable():
-			return b.intact(ctx)
-		}
-	}
-	return errors.New("no backup is usable")
-}
-
-// surplus returns the backups to remove. Damaged backups and those of a newer format are left to
-// the operator.
-func surplus(list []*Backup, cluster string, keep int, now time.Time) (gone []*Backup) {
-	kin, kept := family(list, cluster), 0
-	for _, b := range slices.Backward(list) {
-		switch {
-		case b.State == Unfinished && now.Sub(b.last()) > unfinishedExpiry:
-			gone = append(gone, b)
-		case !b.usable() || !kin[b.Cluster]:
-		case kept < keep:
-			kept++
-		default:
+		case needed && intact(b):
+			keep--
+			saved[b.Cluster] = true
+		case !needed && b != current:
 			gone = append(gone, b)
 		}
 	}
 	return gone
 }
 
-// lastWritten returns the time of the newest file. Ages are measured against it, because this
-// machine's clock may differ from the store's.
-func lastWritten(list []*Backup) (at time.Time) {
+// series returns the backups of current's cluster, and those of the related clusters that stored
+// nothing after the oldest of them began. Other related clusters run at the same time, as a restored
+// copy does beside its original, and each has its own retention.
+func series(list []*Backup, current *Backup) []*Backup {
+	began := current.From
 	for _, b := range list {
-		at = latest(at, b.last())
+		if b.Cluster == current.Cluster && b.readable() && b.From.Before(began) {
+			began = b.From
+		}
 	}
-	return at
+	last := lastBackups(list)
+	return slices.DeleteFunc(Related(list, current.Cluster), func(b *Backup) bool {
+		return !b.readable() || b.Cluster != current.Cluster && last[b.Cluster].After(began)
+	})
+}
+
+// lastBackups returns the latest time up to which each cluster has written a backup.
+func lastBackups(list []*Backup) map[string]time.Time {
+	last := map[string]time.Time{}
+	for _, b := range list {
+		last[b.Cluster] = latest(last[b.Cluster], b.written())
+	}
+	return last
+}
+
+// written returns the recovery point that the backup would have without its damage notes.
+func (b *Backup) written() time.Time { return latest(b.Until, b.listed.until) }
+
+// abandoned returns the unfinished backups that are no longer written. Ages are measured against
+// the newest file, because this host's clock may differ from the store's.
+func abandoned(list []*Backup) []*Backup {
+	var now time.Time
+	for _, b := range list {
+		now = latest(now, b.last())
+	}
+	return slices.DeleteFunc(slices.Clone(list), func(b *Backup) bool {
+		return b.State != Unfinished || now.Sub(b.last()) <= unfinishedExpiry
+	})
 }
 
 // last returns the time at which the backup's newest snapshot or log file was written.
@@ -163,19 +156,3 @@ func Related(list []*Backup, cluster string) []*Backup {
 		return !kin[b.Cluster] && (b.Cluster != "" || b.State != Damaged)
 	})
 }
-
-// Superseded returns the backups that may be removed once current is verified, if keep backups are
-// to be kept; 0 keeps all. It returns none while a later primary writes to the same location,
-// because the caller is then a former primary that has missed the failover.
-func Superseded(list []*Backup, current *Backup, keep int) []*Backup {
-	replaced := slices.ContainsFunc(Related(list, current.Cluster), func(b *Backup) bool {
-		return b.manifest.Seed.Generation.Over(current.manifest.Seed.Generation) && current.From.Sub(b.Until) < unfinishedExpiry
-	})
-	if keep == 0 || replaced {
-		return nil
-	}
-	return slices.DeleteFunc(surplus(list, current.Cluster, keep, lastWritten(list)), func(b *Backup) bool { return b == current })
-}
-
-// Remove deletes the files of a backup that List has returned.
-func (b *Backup) Remove(ctx context.Context) error { return remove(ctx, b.in, b.ID) }

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
+	"sync/atomic"
 	"time"
 
 	"github.com/understudy-mq/understudy/internal/panics"
@@ -25,7 +26,7 @@ type RunOptions struct {
 	To        Place
 	EncryptTo Recipients
 	Follow    bool
-	Keep      int // number of usable backups to keep; 0 keeps all
+	Keep      int // number of intact backups to keep; 0 keeps all
 	Version   string
 	Logger    *slog.Logger
 	// Progress is called with the received and the total bytes of the snapshots. It may be nil.
@@ -34,20 +35,33 @@ type RunOptions struct {
 
 	// Transport, if set, carries the requests to the cluster in place of Host, TokenFile and TLS.
 	Transport http.RoundTripper
-	// Stored is called with the ID and the recovery point of a continuous backup whenever that has
-	// polled the cluster, and Failed with each error that is retried. Both may be nil.
-	Stored func(id string, until time.Time)
+	// Stored is called whenever a continuous backup has polled the cluster, and Failed with each error
+	// that is retried. Both may be nil.
+	Stored func(Stored)
 	Failed func(error)
-	// Resumes reports whether a stored backup may be continued. If it is nil, any backup may.
-	Resumes func(id string) bool
-	// HandOver ends a continuous backup without a final write, because another run will resume it.
+	// Previous returns the backup to continue, or nil for a new one. If Previous is nil, the run
+	// searches the storage.
+	Previous func() *Backup
+	// HandOver ends a continuous backup without reading the last entries, because another run will
+	// resume it.
 	HandOver bool
+	// SkipVerify leaves the verification of new backups to the caller.
+	SkipVerify bool
+}
+
+// Stored describes how far a continuous backup has come.
+type Stored struct {
+	ID    string
+	Until time.Time // the recovery point, by the cluster's clock
+	// Complete is a time, by this host's clock, before which every commit is provably stored. Unlike
+	// Until, it advances while the cluster is idle. It is zero until the cluster has given a proof.
+	Complete time.Time
 }
 
 // Pace holds the intervals and timeouts of a backup run.
 type Pace struct {
 	Poll    time.Duration // interval between polls for new entries
-	Piece   time.Duration // age of the oldest buffered entry at which a log piece is written
+	Piece   time.Duration // time after the commit of its oldest entry at which a log piece is written
 	Mark    time.Duration // idle time after which an empty log piece advances the recovery point
 	Renew   time.Duration // age at which a continuous backup is replaced by a new one
 	Again   time.Duration // minimum time between the starts of two continuous backups
@@ -64,8 +78,8 @@ var DefaultPace = Pace{
 // beginTries is the number of attempts at a backup that is not continuous.
 const beginTries = 5
 
-// Run takes a backup and returns its description. It fails if the cluster cannot be read or the
-// storage cannot be written, or if older backups are to be removed and the new one is damaged. With
+// Run takes a backup, verifies it, and returns its description. It fails if the cluster cannot be
+// read or the storage cannot be written, or if the new backup is damaged, which it then removes. With
 // Follow it keeps storing new entries until ctx ends, and then returns no backup and no error. A
 // later call with Follow resumes that backup if the cluster still has the log, and otherwise starts
 // a new one.
@@ -80,17 +94,21 @@ func Run(ctx context.Context, o RunOptions) (*Backup, error) {
 		return nil, err
 	}
 	defer t.leave()
-	if err := r.prune(ctx, t.m.Seed.Cluster, ""); err != nil {
-		return nil, err
+	if err := r.upkeep(ctx, t.id, true); err != nil {
+		return nil, errors.Join(fmt.Errorf("no backup was taken, because the storage has damaged it: %w", err), t.discard())
 	}
+	t.watch.restorable(t.until)
 	return t.describe(), nil
 }
 
 // run is the state of one call of Run.
 type run struct {
-	o     RunOptions
-	began time.Time   // when the latest backup was started
-	due   chan string // the cluster whose backups the pruner is to prune next
+	o         RunOptions
+	began     time.Time    // when the latest backup was started
+	restarted time.Time    // when a backup that could not continue was last replaced
+	repaired  time.Time    // when the replacement of a damaged backup was last started
+	due       chan string  // the backup to verify next
+	damaged   atomic.Value // the ID of the last backup that has failed its verification
 
 	// lifetime bounds the heartbeats, so that none continue after a panic.
 	lifetime context.Context
@@ -105,13 +123,10 @@ func newRun(o RunOptions) *run {
 		o.Progress = func(int64, int64) {}
 	}
 	if o.Stored == nil {
-		o.Stored = func(string, time.Time) {}
+		o.Stored = func(Stored) {}
 	}
 	if o.Failed == nil {
 		o.Failed = func(error) {}
-	}
-	if o.Resumes == nil {
-		o.Resumes = func(string) bool { return true }
 	}
 	r := &run{o: o}
 	r.lifetime, r.cancel = context.WithCancel(context.Background())

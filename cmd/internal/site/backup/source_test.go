@@ -96,3 +96,20 @@ func TestASourceThatDoesNotKnowBackupsIsToldNothingAndRefused(t *testing.T) {
 		}
 	})
 }
+
+func TestAContinuousBackupFreesItsSnapshotOnTheNode(t *testing.T) {
+	nodetest.Simulate(t, func(t *testing.T) {
+		c, o := source(t)
+		o.Pace = DefaultPace
+		o.Previous = func() *Backup { return nil }
+		start(t, c)
+		const backups = 3 // a node keeps two snapshots at most
+		for range backups {
+			follow(t, o)
+			time.Sleep(5 * time.Second)
+		}
+		if stored := len(list(t, o.To)); stored != backups {
+			t.Errorf("%d runs have stored %d backups", backups, stored)
+		}
+	})
+}

@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"slices"
 	"time"
 
@@ -23,8 +24,9 @@ const pieceBytes = 8 << 20
 
 // Time limits for reading and for writing the last entries when a run ends.
 const (
-	readLast  = 5 * time.Second
-	writeLast = 30 * time.Second
+	readLast      = 5 * time.Second
+	writeLast     = 30 * time.Second
+	writeHandOver = 2 * time.Second
 )
 
 const noQuorum = "the cluster has no quorum, so the backup may be missing its newest entries; it has all entries of the reachable nodes"
@@ -48,18 +50,21 @@ type taking struct {
 	// until is the recovery point, by the cluster's clocks. It is the latest time at which the backup
 	// provably had every committed entry, or the newest entry's timestamp if that is later.
 	until    time.Time
+	complete time.Time // see Stored.Complete
 	unproven bool      // the cluster had no quorum to prove its commit index
 	written  time.Time // when the last log piece was written
 	bytes    int64
-	whole    bool // the manifest is written
+	damaged  bool // the backup has failed its verification
 	alone    bool // no node of the cluster is available
 
-	completing bool // the write of the manifest has begun
+	completing   bool   // the write of the manifest has begun
+	manifestFile string // empty until the manifest is written
 }
 
 // Errors after which a backup cannot be continued, so that a new one must be started.
 var (
 	errGap      = errors.New("the cluster no longer retains the log entries that the backup needs")
+	errRemoved  = errors.New("the backup was removed from its destination")
 	errReplaced = errors.New("another cluster has become the primary")
 	errHistory  = errors.New("the cluster's history differs from the backup's: its data was restored, or it is another cluster")
 )
@@ -109,11 +114,14 @@ func (t *taking) begin(ctx context.Context) error {
 		return err
 	}
 	t.completing = true
-	if err := t.put(ctx, sealed(t.id+"/"+manifestName, manifestEnd, b), b); err != nil {
+	name := sealed(t.id+"/"+manifestName, manifestEnd, b)
+	if err := t.put(ctx, name, b); err != nil {
 		return err
 	}
-	t.whole = true
-	t.watch.restorable(t.until)
+	t.manifestFile = name
+	if t.o.Follow { // a single backup counts once it is verified
+		t.watch.restorable(t.until)
+	}
 	return nil
 }
 
@@ -274,6 +282,8 @@ func (t *taking) write(ctx context.Context) error {
 	t.grow()
 	if c := t.watch.complete(t.at); !c.IsZero() || t.unproven {
 		t.until = latest(c, time.UnixMilli(t.newest))
+	} else {
+		t.until = latest(t.until, t.watch.covered(t.at).at)
 	}
 	b, err := t.piece.encode(&t.m, t.at)
 	if err == nil {
@@ -289,13 +299,32 @@ func (t *taking) write(ctx context.Context) error {
 	t.piece = piece{}
 	t.written = time.Now()
 	t.watch.keep(t.m.Seed.Cluster, t.at)
-	if t.whole {
+	if t.manifestFile == "" {
+		return nil
+	}
+	if t.removed(ctx) {
+		return errRemoved
+	}
+	if !t.damaged {
 		t.watch.restorable(t.until)
 	}
 	return nil
 }
 
+// removed reports whether the backup's manifest is gone, without which its log files are useless.
+// An operator or another run with a shorter retention may have removed the backup.
+func (t *taking) removed(ctx context.Context) bool {
+	file, err := t.o.To.Open(ctx, t.manifestFile)
+	if err == nil {
+		_, _ = io.Copy(io.Discard, file) // so that the connection to an S3 store is reused
+		_ = file.Close()
+	}
+	return errors.Is(err, os.ErrNotExist)
+}
+
 func latest(times ...time.Time) time.Time { return slices.MaxFunc(times, time.Time.Compare) }
+
+func earliest(times ...time.Time) time.Time { return slices.MinFunc(times, time.Time.Compare) }
 
 // from returns the timestamp of the newest entry in the snapshots, in Unix ms. It is the earliest
 // time to which all groups can be restored.

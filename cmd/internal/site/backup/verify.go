@@ -17,7 +17,7 @@ type Fault struct {
 
 // Verify reads all files of a backup, checks their checksums and the continuity of the log, and
 // returns the faults. Without the key to an encrypted backup it checks only the ciphertext. An
-// error means that the storage cannot be read.
+// error means that the storage cannot be read. Verify ignores damage notes, and writes none.
 func Verify(ctx context.Context, b *Backup, progress func(done, total int64)) (faults []Fault, err error) {
 	note := func(err error) error {
 		if d, ok := errors.AsType[damaged](err); ok {
@@ -26,10 +26,10 @@ func Verify(ctx context.Context, b *Backup, progress func(done, total int64)) (f
 		}
 		return err
 	}
-	if b.State != Whole && b.State != Unfinished {
-		faults = append(faults, Fault{b.ID, b.ID, b.Fault})
+	if b.listed.state != Whole && b.listed.state != Unfinished {
+		faults = append(faults, Fault{b.ID, b.ID, b.listed.fault})
 	}
-	if !b.usable() {
+	if !b.readable() {
 		return faults, nil
 	}
 	m := b.meter(progress)
@@ -62,13 +62,4 @@ func Verify(ctx context.Context, b *Backup, progress func(done, total int64)) (f
 		}
 	}
 	return faults, nil
-}
-
-// intact verifies a backup, and returns its first fault as an error.
-func (b *Backup) intact(ctx context.Context) error {
-	faults, err := Verify(ctx, b, func(int64, int64) {})
-	if len(faults) > 0 {
-		return damaged{faults[0].File, faults[0].What}
-	}
-	return err
 }

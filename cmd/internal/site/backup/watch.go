@@ -22,6 +22,9 @@ import (
 const (
 	beatEvery = time.Second
 	fresh     = 5 * time.Second // how long a node's heartbeat response counts as current
+	// proofsKept is the number of each group's latest proofs that are kept. A busy group has committed
+	// more than the backup has stored whenever its newest proof arrives.
+	proofsKept = 32
 )
 
 // watch sends heartbeats to every node of the cluster. They query the node's log positions, and
@@ -33,12 +36,12 @@ type watch struct {
 	now       func() time.Time
 
 	mu      sync.Mutex
-	nodes   []nodeStatus    // in the order of addresses
-	cluster string          // ID of the backed-up cluster; empty until it is known
-	kept    []wire.Position // by group: the position up to which the backup is stored
-	until   int64           // the recovery point in Unix ms; 0 until the backup is complete
-	proofs  map[uint64]proof
-	changed chan struct{} // closed when the next heartbeat returns
+	nodes   []nodeStatus       // in the order of addresses
+	cluster string             // ID of the backed-up cluster; empty until it is known
+	kept    []wire.Position    // by group: the position up to which the backup is stored
+	until   int64              // the recovery point in Unix ms; 0 until the backup is complete
+	proofs  map[uint64][]proof // by group, oldest first
+	changed chan struct{}      // closed when the next heartbeat returns
 }
 
 // nodeStatus is the result of the latest heartbeat to a node.
@@ -62,7 +65,7 @@ func newWatch(tap *link.Tap, addresses []string) *watch {
 		addresses: addresses,
 		now:       time.Now,
 		nodes:     make([]nodeStatus, len(addresses)),
-		proofs:    map[uint64]proof{},
+		proofs:    map[uint64][]proof{},
 		changed:   make(chan struct{}),
 	}
 }
@@ -103,8 +106,10 @@ func (w *watch) beat(ctx context.Context, i int) {
 		if g.Group == 0 && g.Applied < g.Committed { // the node may not know every group yet
 			continue
 		}
-		if p := w.proofs[g.Group]; a.Cluster == w.cluster && g.Committed > 0 && asked.After(p.asked) {
-			w.proofs[g.Group] = proof{g.Committed, asked, time.UnixMilli(a.Now)}
+		known := w.proofs[g.Group]
+		if a.Cluster == w.cluster && g.Committed > 0 && (len(known) == 0 || asked.After(known[len(known)-1].asked)) {
+			known = append(known, proof{g.Committed, asked, time.UnixMilli(a.Now)})
+			w.proofs[g.Group] = known[max(0, len(known)-proofsKept):]
 		}
 	}
 	close(w.changed)
@@ -262,19 +267,46 @@ func (w *watch) furthest(cluster string, at wire.Position, last int) []int {
 	return list
 }
 
-// complete returns the latest time, by the cluster's clocks, at which provably nothing was
-// committed beyond the given positions. It returns zero if no such time is known.
-func (w *watch) complete(at []wire.Position) (moment time.Time) {
+// complete returns the time of the groups' newest proofs, by the cluster's clocks, if nothing was
+// then committed beyond the given positions. Otherwise it returns zero.
+func (w *watch) complete(at []wire.Position) time.Time { return w.proven(at, 1).at }
+
+// covered returns the latest times at which provably nothing was committed beyond the given
+// positions. They are zero if no such time is known.
+func (w *watch) covered(at []wire.Position) proof { return w.proven(at, proofsKept) }
+
+// proven is covered, but considers only the given number of each group's newest proofs.
+func (w *watch) proven(at []wire.Position, newest int) (all proof) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for i, x := range at {
-		p, ok := w.proofs[x.Group]
-		if !ok || p.index > x.Index {
-			return time.Time{}
+		known := w.proofs[x.Group]
+		var reached proof
+		for _, p := range known[max(0, len(known)-newest):] {
+			if p.index <= x.Index {
+				reached = p
+			}
 		}
-		if i == 0 || p.at.Before(moment) {
-			moment = p.at
+		if reached.index == 0 {
+			return proof{}
+		}
+		if i == 0 {
+			all = reached
+		}
+		all = proof{asked: earliest(all.asked, reached.asked), at: earliest(all.at, reached.at)}
+	}
+	return all
+}
+
+// localTime converts a timestamp of the cluster, in Unix ms, to this host's clock. It returns the
+// current time if the timestamp is 0, or if no node has reported its time.
+func (w *watch) localTime(stamp int64) time.Time {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, n := range w.nodes {
+		if n.Cluster == w.cluster && n.Now > 0 && stamp > 0 {
+			return n.asked.Add(time.UnixMilli(stamp).Sub(time.UnixMilli(n.Now)))
 		}
 	}
-	return moment
+	return w.now()
 }
