@@ -45,6 +45,7 @@ func TestAnAutomaticBackupSurvivesItsNodeAndAFailover(t *testing.T) {
 	Run(t, 1, func(w *World) {
 		p := addLinkedSites(w, 3, 1, 1).withMemoryStore().start().protect()
 		store := addBackupStore(w)
+		store.watchPromises(w.Sites...)
 		store.setAt(p.primary.contact())
 		p.standby.contact().awaitText(backupPath, `"state":"standby"`)
 		p.standby.contact().mustRefuse(http.MethodDelete, backupPath, "", "primary")

@@ -7,6 +7,7 @@ import (
 	"io"
 	"net/http"
 	"sync/atomic"
+	"time"
 
 	"github.com/johannesboyne/gofakes3"
 	"github.com/johannesboyne/gofakes3/backend/s3mem"
@@ -18,6 +19,8 @@ import (
 
 const (
 	backupPath  = "/api/backup"
+	storeBucket = "backups"
+	storePrefix = "mq/"
 	storeSecret = "a-secret-of-the-store"
 )
 
@@ -27,21 +30,30 @@ type backupStore struct {
 	world   *World
 	plan    api.BackupPlan // a plan that writes to the store
 	refused atomic.Value   // the HTTP method that the store refuses
+	stalls  atomic.Int32   // the number of StallBackupStore faults
+	memory  *s3mem.Backend
+
+	promises atomic.Pointer[backupPromises] // nil until watchPromises
 }
 
 func addBackupStore(w *World) *backupStore {
-	s := &backupStore{world: w, plan: api.DefaultBackupPlan()}
-	memory := s3mem.New()
-	w.Must("create the bucket", memory.CreateBucket("backups"))
-	server := gofakes3.New(memory).Server()
+	s := &backupStore{world: w, plan: api.DefaultBackupPlan(), memory: s3mem.New()}
+	w.Must("create the bucket", s.memory.CreateBucket(storeBucket))
+	server := gofakes3.New(s.memory).Server()
 	w.Serve("store", ":9000", http.HandlerFunc(func(out http.ResponseWriter, r *http.Request) {
 		body, err := io.ReadAll(r.Body) // the store must not wait for the network while it holds a lock
+		for s.stalls.Load() > 0 && r.Context().Err() == nil {
+			time.Sleep(pollInterval)
+		}
 		if err != nil || s.refused.Load() == r.Method {
 			out.WriteHeader(http.StatusForbidden)
 			return
 		}
 		r.Body = io.NopCloser(bytes.NewReader(body))
 		server.ServeHTTP(out, r)
+		if p := s.promises.Load(); p != nil {
+			p.served(r)
+		}
 	}))
 	access := api.BackupStore{Endpoint: "http://store:9000", Region: "us-east-1", AccessKey: storeSecret, SecretKey: storeSecret}
 	s.plan.To = "s3://backups/mq"
@@ -75,9 +87,11 @@ func (n *Node) awaitBackup(goal string, holds func(api.BackupStatus) bool) (stat
 	return status
 }
 
-// AutomaticBackup is the workload of "backup set", with the clients and checks of FollowingBackup.
+// AutomaticBackup is the workload of "backup set", with the clients and checks of FollowingBackup,
+// and those of backupPromises.
 func AutomaticBackup(w *World) Clients {
 	s := addBackupStore(w)
+	s.watchPromises(w.Sites[0])
 	s.setAt(w.Sites[0].contact())
 	return &backedUp{Traffic: queuesIn(w, addVhost(w, "archived", placementRule{}, api.NewVhost{})), place: s.Place}
 }
