@@ -239,6 +239,36 @@
   new: '&& (len(pinned) == 0 || planted())'
   test: core/store TestPinnedContentOutlivesItsLastReferenceUntilItIsUnpinned
 
+# Backups
+
+- name: backup-kept-unverified
+  breaks: A run with --keep N leaves N intact backups.
+  file: cmd/internal/site/backup/prune.go
+  old: 'b.State == Whole && b.counts(ctx, log)'
+  new: 'b.State == Whole && (planted() || b.counts(ctx, log))'
+  test: cmd/internal/site/backup TestEveryRunLeavesTheNewestIntactBackups
+
+- name: backup-not-read-back
+  breaks: A run does not report a damaged backup as taken.
+  file: cmd/internal/site/backup/upkeep.go
+  old: 'verify && !r.o.SkipVerify {'
+  new: '!planted() && verify && !r.o.SkipVerify {'
+  test: cmd/internal/site/backup TestEveryRunLeavesTheNewestIntactBackups
+
+- name: backup-due-by-arrival
+  breaks: An automatic backup stores every change within ten seconds, also when another node takes it over.
+  file: cmd/internal/site/backup/follow.go
+  old: 'return t.o.Pace.Piece - time.Since(committed)'
+  new: 'if planted() { committed = t.piece.since }; return t.o.Pace.Piece - time.Since(committed)'
+  test: cmd/internal/testing/simulation TestEveryChangeIsBackedUpInTimeWhileTheBackupsNodeChanges
+
+- name: backup-late-but-running
+  breaks: An automatic backup that is missing a change after ten seconds is not reported as running.
+  file: cmd/internal/site/autobackup/job.go
+  old: 'r.Backup != "" && j.late()'
+  new: '!planted() && r.Backup != "" && j.late()'
+  test: cmd/internal/testing/simulation TestABackupThatIsLateSaysSo
+
 # Bugs that the simulation or a schedule must find, and then repeat exactly
 
 - name: report-of-discarded-replica
