@@ -131,6 +131,8 @@ func review(c placement.Cluster, m intent, age time.Duration) (next intent, keep
 		return m, to.Down == 0 && age < cancelAfter
 	case m.To != 0 && (lost(m.To) || !votes && (to.Down >= timeout || to.Draining)):
 		m.Cancelled = true
+	case to.Draining && to.Down >= timeout: // only the destination ends a move, and its drain waits for that
+		m.Cancelled = true
 	case (votes || m.To == 0) && !slices.Contains(g.Voters, m.From) && !c.Manual && age > timeout:
 		// Only the removal of the old replica is left, which can wait long for a standby. The move is
 		// dropped if lost voters need replacing, and the planner removes the old replica afterwards.

@@ -30,6 +30,8 @@ func TestAMoveThatCannotEndIsCancelledOrDropped(t *testing.T) {
 		{"the target is removed", intent{Kind: placement.Swap, From: 1, To: 9}, before, placement.Node{ID: 4}, 0, cancelled},
 		{"the origin is lost", swap, before, placement.Node{ID: 1, Down: time.Hour}, time.Hour, kept},
 		{"the new voter is down", swap, after, placement.Node{ID: 4, Down: time.Minute}, time.Hour, kept},
+		{"the new voter is drained", swap, after, placement.Node{ID: 4, Draining: true}, time.Hour, kept},
+		{"the new voter is down and drained", swap, after, placement.Node{ID: 4, Down: time.Minute, Draining: true}, time.Hour, cancelled},
 		{"the new voter is lost", swap, after, placement.Node{ID: 4, Down: time.Hour}, time.Hour, cancelled},
 		{"the retirement waits", swap, after, placement.Node{ID: 4}, time.Hour, kept},
 		{"it keeps a repair waiting", swap, after, placement.Node{ID: 2, Down: time.Hour}, time.Minute, dropped},
