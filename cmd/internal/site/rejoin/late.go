@@ -47,8 +47,7 @@ func (r *record) predecessors() []predecessor {
 // record of the rejoin.
 func (s *Service) fetchLateNodes(ctx context.Context) {
 	system := s.groups.Status(groups.System)
-	final := len(system.Voters) > 1 || s.groups.Link(groups.System).Role == core.RolePromoted
-	if s.joined == nil || !final || s.groups.Fenced() || s.o.Ready() != nil {
+	if s.joined == nil || !s.planIsFinal() || s.groups.Fenced() || s.o.Ready() != nil {
 		return
 	}
 	late := slices.DeleteFunc(s.missingMembers(), func(id uint64) bool {
@@ -70,6 +69,13 @@ func (s *Service) fetchLateNodes(ctx context.Context) {
 			s.log.Warn("a late node of this site cannot rejoin", "address", address, "reason", r.Blocked)
 		}
 	})
+}
+
+// planIsFinal reports whether the other site can no longer replace this cluster by one that another
+// node founds. A proxy founds no cluster.
+func (s *Service) planIsFinal() bool {
+	founders := len(s.joined.Plan.Members) - len(s.joined.Plan.Proxies)
+	return founders == 1 || len(s.groups.Status(groups.System).Voters) > 1 || s.groups.Link(groups.System).Role == core.RolePromoted
 }
 
 // lateOffer returns the rejoin request for a node that still runs in a former cluster of this site,
