@@ -323,3 +323,40 @@
   old: 'if !d.haveQuorums(ctx, s, ids) {'
   new: 'if planted() { ids = ids[:min(1, len(ids))] }; if !d.haveQuorums(ctx, s, ids) {'
   test: cmd/internal/testing/simulation TestEverything -theme=quorums -seeds=1 -seed=SEED
+
+# Found by the search of schedules
+
+- name: transfers-undo-each-other
+  breaks: Two transfers of one leadership end after a few elections.
+  file: replication/cluster.go
+  old: 'if q.verb == verbTransfer && elections > transferElections {'
+  new: 'if !planted() && q.verb == verbTransfer && elections > transferElections {'
+  test: cmd/internal/testing/simulation TestTwoTransfersOfOneLeadershipDoNotUndoEachOtherForever
+
+- name: position-in-earlier-primary
+  breaks: A primary retains no log for a position in another cluster's log.
+  file: link/link.go
+  old: 'case s.Source != "" && s.Source != primary:'
+  new: 'case !planted() && s.Source != "" && s.Source != primary:'
+  test: link TestAHeartbeatHasNoPositionInAnotherClustersLog
+
+- name: member-answered-before-status
+  breaks: The leader's status shows a change of members when its request returns.
+  file: replication/members.go
+  old: "g.publish()\n\tanswer(nil, false)"
+  new: "if !planted() { g.publish() }\n\tanswer(nil, false)"
+  test: replication TestTheStatusShowsANewMemberBeforeItsRequestIsAnswered
+
+- name: drain-waits-for-lost-destination
+  breaks: A lost node can be drained although it was the destination of a move.
+  file: cmd/internal/cluster/mover/planner.go
+  old: 'case to.Draining && to.Down >= timeout:'
+  new: 'case !planted() && to.Draining && to.Down >= timeout:'
+  test: cmd/internal/cluster/mover TestAMoveThatCannotEndIsCancelledOrDropped
+
+- name: late-proxy-left-out
+  breaks: A proxy that has missed a rejoin joins a site of one voter.
+  file: cmd/internal/site/rejoin/late.go
+  old: 'return founders == 1 ||'
+  new: 'return !planted() && founders == 1 ||'
+  test: cmd/internal/testing/simulation TestAProxyThatMissedTwoSwitchoversRejoinsASiteOfOneVoter
