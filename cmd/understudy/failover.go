@@ -58,7 +58,67 @@ From then on, a vhost without a link-confirm policy is synchronous. Run it again
 	resume := verb("resume", "End a pause of automatic failover", cobra.NoArgs, func(c *client, _ []string) error {
 		return c.changeFailover("resume", api.FailoverChange{})
 	})
-	return []*cobra.Command{enable, disable, pause, resume}
+	return []*cobra.Command{enable, disable, pause, resume, claimCommand(), clearCommand()}
+}
+
+func claimCommand() *cobra.Command {
+	var cmd *cobra.Command
+	var force bool
+	var other string
+	cmd = verb("claim", "Make this cluster the active site, although the witness names another", cobra.NoArgs,
+		func(c *client, _ []string) error {
+			if force {
+				if err := c.confirmClaim(cmd.InOrStdin(), other); err != nil {
+					return err
+				}
+			}
+			return c.changeFailover("claim", api.FailoverChange{Force: force})
+		})
+	cmd.Long = `Make this cluster the active site, although the witness names another or does not answer. A cluster that was restored,
+recovered or formed anew refuses clients in that case, because the other site may be serving them.
+
+Without --force, nothing is changed, and the command states what the witness says. With --force, this cluster serves at
+once, and replaces the record as soon as the witness answers. The former pair's standby then never takes over by itself,
+and its primary refuses clients once it reads the record. Stop the other site first: until then both sites confirm
+messages. Messages that only the other site has are not served here.`
+	forceFlags(cmd, &force, &other, "serve this cluster's data; messages that only the other site has are given up")
+	return cmd
+}
+
+func clearCommand() *cobra.Command {
+	var force bool
+	cmd := verb("clear", "Clear the witness's record, so that another pair can use its path", cobra.NoArgs, func(c *client, _ []string) error {
+		c.Timeout = promoteTimeout
+		if err := c.Post("/api/link/failover/clear", api.FailoverChange{Force: force}); err != nil {
+			return err
+		}
+		return c.result(struct{}{}, "The witness has no record now.")
+	})
+	cmd.Long = `Clear the witness's record, so that another pair can use its path. Run it against the primary, while automatic failover is off.
+
+Without --force, the record must name this cluster or its former primary. With --force, any value is cleared. A pair that
+still uses the record then loses its automatic failover, and nothing keeps its primary from serving beside this cluster.`
+	cmd.Flags().BoolVar(&force, "force", false, "also clear the record of another cluster, whose pair loses its automatic failover")
+	return cmd
+}
+
+func removeStandbyCommand() *cobra.Command {
+	var force bool
+	cmd := verb("remove", "Remove the standby or the former primary permanently", cobra.NoArgs, func(c *client, _ []string) error {
+		c.Timeout = promoteTimeout
+		if err := c.Post("/api/link/standby/remove", api.StandbyRemoval{Force: force}); err != nil {
+			return err
+		}
+		return c.result(struct{}{}, "This cluster has no standby now, and automatic failover is off.")
+	})
+	cmd.Long = `Remove the standby or the former primary permanently. Stop it first, and run this against the primary. Automatic failover is
+turned off, the other site's keys and all invitations are revoked, confirms stop waiting for it, also in vhosts with a
+link-confirm policy, and its log is no longer retained. A standby that uses a token keeps it until you remove it from the file.
+
+Without --force, the command refuses while the other site is connected, could still take over, or is a former primary that
+is not known to be fenced. With --force, nothing can fence that site, so both sites confirm messages if it ever serves.`
+	cmd.Flags().BoolVar(&force, "force", false, "also remove a site that may still serve clients; it can then no longer be fenced")
+	return cmd
 }
 
 func forceFlags(cmd *cobra.Command, force *bool, other *string, usage string) {
@@ -103,10 +163,28 @@ func (c *client) confirmForce(in io.Reader, named string) error {
 		other = l.Source
 		loss = "messages that it confirmed without this standby are lost"
 	}
-	if other == "" { // the witness names no standby that could take over
+	warning := fmt.Sprintf("--force overrides automatic failover. If the other site, cluster %s, is running, both sites may confirm (split brain), and %s.", other, loss)
+	return c.confirmOtherSite(in, named, other, warning)
+}
+
+// confirmClaim makes the operator confirm a forced claim by giving the ID of the cluster that the
+// witness names.
+func (c *client) confirmClaim(in io.Reader, named string) error {
+	var l api.Link
+	if err := c.Fetch("/api/link", &l); err != nil || l.Contest == nil {
+		return err
+	}
+	other := l.Contest.Active
+	warning := fmt.Sprintf("--force takes the active role from cluster %s. %s.", other, api.ClaimRisk)
+	return c.confirmOtherSite(in, named, other, warning)
+}
+
+// confirmOtherSite returns an error unless the operator names the cluster other, in a flag (named)
+// or at a prompt. If no other cluster is known, there is nothing to confirm.
+func (c *client) confirmOtherSite(in io.Reader, named, other, warning string) error {
+	if other == "" {
 		return nil
 	}
-	warning := fmt.Sprintf("--force overrides automatic failover. If the other site, cluster %s, is running, both sites may confirm (split brain), and %s.", other, loss)
 	if named == "" && isTerminal(in) {
 		fmt.Fprintf(c.Progress, "%s\nType that cluster's ID to continue: ", warning)
 		named, _ = bufio.NewReader(in).ReadString('\n') // the end of input is a wrong ID

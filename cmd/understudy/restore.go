@@ -30,7 +30,10 @@ the node will run as.
 An encrypted backup needs --identity-file. With --encryption-key-file or --encryption-key-command the new
 directory is encrypted; any key will do.
 
-The original cluster is not changed. If it is still running, both serve clients: point them at one.`,
+The original cluster is not changed. If it is still running, or its standby has taken over, both serve
+clients: point them at one. A restored node with the setting witness refuses clients while the witness names
+another active site: see "understudy help failover claim". A standby does not replicate from a restored
+cluster until it is emptied and paired again.`,
 		Args: arguments(cobra.NoArgs),
 	}
 	from, f := fromFlag(cmd), cmd.Flags()
@@ -110,5 +113,20 @@ Join each further node with an empty data directory:
   understudy serve --data DIR --node-id N --join http://ADMIN-ADDRESS --peer ADDRESS
   understudy nodes promote N --admin-url http://ADMIN-ADDRESS
 `, cfg.Data, cfg.NodeID, cfg.Peer, keyArguments(cfg.EncryptionKeys()))
+	if err == nil && r.AutomaticFailover {
+		_, err = fmt.Fprint(out, restoredPairSteps)
+	}
 	return err
 }
+
+// restoredPairSteps follows the report of a restore whose backup came from a pair with a witness.
+const restoredPairSteps = `
+The backup came from a pair with automatic failover, whose other site may be serving clients. With the
+pair's witness setting, this cluster refuses clients until you make it the active site:
+
+  1. Stop every node of the other site. Messages that only that site has are not served here.
+  2. Start this node, and run: understudy failover claim --force
+  3. Run understudy standby invite, and start the other site with that invitation and empty data directories.
+
+To examine the data on a spare host instead, start the node without the witness setting.
+`

@@ -88,6 +88,7 @@ type Options struct {
 	Upgrades    Upgrades
 	Rejoins     Rejoins
 	Pairing     Pairing
+	Standbys    Standbys
 	Drills      Drills
 	Backups     Backups
 	Encryption  Encryption

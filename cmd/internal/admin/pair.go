@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"errors"
 	"net/http"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
@@ -13,6 +14,33 @@ type Pairing interface {
 	Invite(context.Context, api.NewInvitation) (api.Invitation, error)
 	// Pair returns the pinned keys, and reports whether there are any.
 	Pair() (api.Pair, bool)
+}
+
+// Standbys ends the cluster's relation with the other site.
+type Standbys interface {
+	// RemoveStandby returns the names for which the log is still retained. Errors: Conflict,
+	// Unavailable.
+	RemoveStandby(ctx context.Context, force bool) (readers []string, err error)
+}
+
+func (h *Handler) removeStandby(w http.ResponseWriter, r *http.Request) {
+	var removal api.StandbyRemoval
+	if !decodeStrictly(w, r, &removal) {
+		return
+	}
+	event := "standby_removed"
+	if removal.Force {
+		event = "standby_removed_forced"
+	}
+	h.record(r, event)
+	readers, err := h.o.Standbys.RemoveStandby(r.Context(), removal.Force)
+	for _, name := range readers {
+		failure := h.o.Health.Forget(r.Context(), name)
+		if err == nil && !errors.As(failure, new(api.NotFound)) {
+			err = failure
+		}
+	}
+	done(w, err)
 }
 
 func (h *Handler) invite(w http.ResponseWriter, r *http.Request) {

@@ -16,6 +16,9 @@ type Failover struct {
 	Reason  string `json:"reason,omitempty"`
 	// NeedsStandby reports that the primary stops serving if it loses the standby now.
 	NeedsStandby bool `json:"needs_standby,omitempty"`
+	// NeedsClaim reports that the witness names another cluster, and this primary may not replace the
+	// record without an operator.
+	NeedsClaim bool `json:"needs_claim,omitempty"`
 	// Since is when Protected last changed on this node, in Unix ms.
 	Since        int64   `json:"since"`
 	AfterSeconds float64 `json:"after_seconds"`
@@ -51,21 +54,52 @@ const (
 	WitnessForeign     = "foreign"
 )
 
-// FailoverChange is the body of a request that enables, disables, pauses or resumes failover.
+// Contest is why another site may be active beside this primary.
+type Contest struct {
+	// Cause is restored, recovered, new (the cluster was formed without data) or displaced (another
+	// cluster has claimed the witness's record).
+	Cause  string `json:"cause"`
+	Reason string `json:"reason"`
+	// Blocks reports that the node refuses clients. It does not if it has no witness.
+	Blocks bool `json:"blocks"`
+	// Answered reports that the witness has answered, and Active is the other cluster that it names.
+	Answered bool   `json:"answered"`
+	Active   string `json:"active,omitempty"`
+}
+
+// ClaimRemedy names the command by which a primary overrides the witness's record, and ClaimRisk
+// states its consequence.
+const (
+	ClaimRemedy = "If the other site is permanently lost, or stopped and to be emptied, run here: understudy failover claim --force."
+	ClaimRisk   = "Messages that only the other site has are then not served, and if that site is running, " +
+		"both sites confirm messages until it reads the witness"
+)
+
+// StandbyRemoval is the body of a request that removes the standby.
+type StandbyRemoval struct {
+	// Force also removes a standby that is connected or may take over, and a former primary that is
+	// not fenced.
+	Force bool `json:"force,omitempty"`
+}
+
+// FailoverChange is the body of a request that changes automatic failover or the witness's record.
 type FailoverChange struct {
 	// AfterSeconds is how long the primary must be unreachable before a failover; 0 is the default.
 	AfterSeconds float64 `json:"after_seconds,omitempty"`
 	// ForSeconds ends a pause after that time; 0 is until it is resumed.
 	ForSeconds float64 `json:"for_seconds,omitempty"`
-	// Force disables failover without the consent of the standby or the witness.
+	// Force disables failover without the consent of the standby or the witness, or claims or clears
+	// the record of another cluster.
 	Force bool `json:"force,omitempty"`
 }
 
-// Check returns an error if the change does not fit a verb: enable, disable, pause or resume.
+// Check returns an error if the change does not fit a verb: enable, disable, pause, resume, claim
+// or clear.
 func (c FailoverChange) Check(verb string) error {
+	forcible := verb == "disable" || verb == "claim" || verb == "clear"
 	switch {
-	case c.AfterSeconds != 0 && verb != "enable", c.ForSeconds != 0 && verb != "pause", c.Force && verb != "disable":
-		return errors.New("after_seconds belongs to enable, for_seconds to pause, and force to disable")
+	case c.AfterSeconds != 0 && verb != "enable", c.ForSeconds != 0 && verb != "pause", c.Force && !forcible:
+		return errors.New("after_seconds belongs to enable, for_seconds to pause, and force to disable, claim and clear")
 	case c.AfterSeconds != 0 && !(c.AfterSeconds >= 3 && c.AfterSeconds <= 600):
 		return fmt.Errorf("a failover after %v seconds is out of range: expected 3s to 10m", c.AfterSeconds)
 	case c.ForSeconds != 0 && !(c.ForSeconds >= 1 && c.ForSeconds <= 365*24*3600):
@@ -90,4 +124,6 @@ const (
 	ProblemFailoverPaused = "failover-paused"
 	ProblemWitnessSilent  = "witness-silent"
 	ProblemWitnessRewound = "witness-rewound"
+	ProblemOtherSite      = "other-site-active"
+	ProblemCopyOfPair     = "restored-from-pair"
 )

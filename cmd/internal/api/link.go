@@ -9,6 +9,8 @@ import (
 type Link struct {
 	// Failover is absent while automatic failover is off.
 	Failover *Failover `json:"failover,omitempty"`
+	// Contest is absent unless another site may be active beside this primary.
+	Contest *Contest `json:"contest,omitempty"`
 	// SourceGeneration is the generation of a standby's primary.
 	SourceGeneration uint64 `json:"source_generation,omitempty"`
 

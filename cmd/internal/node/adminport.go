@@ -62,6 +62,7 @@ func (n *Node) serveAdmin() error {
 		Explain:     n.logins.Explain,
 		SignIn:      n.signIn,
 		Pairing:     n.pairing,
+		Standbys:    n.site,
 		Drills:      n.drills,
 		Backups:     n.backups,
 		Encryption:  m,

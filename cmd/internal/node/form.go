@@ -12,6 +12,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/mover"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/vhosts"
+	"github.com/understudy-mq/understudy/cmd/internal/site/failover/driver"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/internal/task"
@@ -49,7 +50,7 @@ func (n *Node) form(ctx context.Context) {
 				n.loadDefinitions(ctx)
 			}
 		}
-		if err := n.Ready(); err == nil || errors.Is(err, mover.ErrDrained) {
+		if err := n.Ready(); err == nil || errors.Is(err, mover.ErrDrained) || errors.Is(err, driver.ErrContested) {
 			n.loader.pending.Store(nil) // a standby gets its definitions from the primary
 			n.logIgnoredDefaultUser()
 			n.warnOfOpenGuest()

@@ -143,6 +143,7 @@ type Node struct {
 	accounts   *management.Accounts
 	site       *standby.Site
 	downloaded bool          // this process has downloaded an initial snapshot
+	founding   bool          // this process began with an empty directory, to form a new primary
 	seeded     int           // the number of groups that started from an initial snapshot
 	seed       *standby.Seed // the initial snapshot that is to be installed, or nil
 	gate       *gate.Gate

@@ -143,6 +143,7 @@ func (n *Node) openSite() error {
 		Pairing:     n.pairing,
 		Level:       n.levels.reads,
 		Downloaded:  n.downloaded,
+		Founding:    n.founding,
 		Node:        n,
 		Levels:      n.levels,
 		Audit:       n.audit,

@@ -12,6 +12,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
+	"github.com/understudy-mq/understudy/cmd/internal/site/failover"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/replication"
 )
@@ -100,9 +101,12 @@ func (n *Node) recover(ctx context.Context, discard bool) (r Recovered, err erro
 		}
 	}
 	err = n.withRaft(ctx, func() error {
-		r.Former = n.groups.ClusterID()
+		r.Former = n.dir.Identity().ClusterID // the system group may not have replayed its log yet
 		r.ClusterID = uuid.NewString()
 		err := n.renew(ctx, r.ClusterID)
+		if err == nil {
+			_, err = n.site.Failover().MarkCopy(ctx, failover.Recovered, r.Former)
+		}
 		r.Groups = n.groups.Statuses()
 		return err
 	})

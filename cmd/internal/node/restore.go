@@ -6,6 +6,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/site/autobackup"
+	"github.com/understudy-mq/understudy/cmd/internal/site/failover"
 	"github.com/understudy-mq/understudy/cmd/internal/site/standby"
 )
 
@@ -44,6 +45,10 @@ func (n *Node) restore(ctx context.Context, past standby.Past) (r standby.Restor
 	}
 	err = n.withRaft(ctx, func() (err error) {
 		r, err = standby.Relive(ctx, n.groups, n.levels.reads, n.cfg.Peer, n.seed, past)
+		if err != nil {
+			return err
+		}
+		r.AutomaticFailover, err = n.site.Failover().MarkCopy(ctx, failover.Restored, r.Former)
 		if err != nil {
 			return err
 		}

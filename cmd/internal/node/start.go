@@ -163,6 +163,7 @@ func (n *Node) claim(ctx context.Context) error {
 	case known.Joined: // the cluster's number of groups overrides the setting
 		want.Groups = known.Groups
 	}
+	n.founding = n.dir.Fresh() && !want.Joined && seed == nil && !n.cfg.Standby
 	want.Balance = balanceNewClusters && !want.Joined
 	return n.dir.Claim(want)
 }

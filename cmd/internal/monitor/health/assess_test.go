@@ -286,6 +286,8 @@ var states = append(placementStates, []state{
 	{"failover-paused", "failover resume", changes{exposed, func(f *Facts) { f.Link.Automatic.Paused = true }}},
 	{"witness-silent", "etcd://w:1/mq cannot be used: its error", changes{witnessIs(api.WitnessUnreachable)}},
 	{"witness-rewound!", "failover enable", changes{witnessIs(api.WitnessRewound)}},
+	{"other-site-active!", "failover claim --force", changes{contested(true)}},
+	{"restored-from-pair", "its reason", changes{contested(false)}},
 	{"rejoin-blocked", "wrong token", changes{former, func(f *Facts) {
 		f.Rejoin = api.Rejoin{State: api.RejoinBlocked, Reason: "wrong token"}
 	}}},

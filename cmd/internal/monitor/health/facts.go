@@ -132,6 +132,8 @@ type Link struct {
 	SplitBrain string // why two clusters may be serving; empty if they are not
 	// Automatic is the state of automatic failover, nil while that is off.
 	Automatic *api.Failover
+	// Contest is why another site may be active beside this primary, or nil.
+	Contest *api.Contest
 	// Policies are the vhosts whose confirms should wait for a standby. A standby has them too.
 	Policies []Policy
 	// Alerts are the worst problems that the other cluster's nodes have just reported.

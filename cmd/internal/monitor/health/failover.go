@@ -10,10 +10,51 @@ import (
 // exposedCritical is how long a pair may be unprotected before that is critical.
 const exposedCritical = 5 * time.Minute
 
+// newStandbyRemedy leads a primary whose standby does not return to a new one.
+const newStandbyRemedy = "If the standby is permanently lost, set up a new one: understudy standby invite"
+
+// otherSite reports that another site may be active beside this primary.
+func otherSite(f *Facts) []api.Problem {
+	c := f.Link.Contest
+	if c == nil {
+		return nil
+	}
+	p := api.Problem{
+		ID: api.ProblemOtherSite, Severity: api.Critical, What: "This cluster refuses clients, because another site may be active",
+		Why: sentence("The reason: " + c.Reason),
+		Remedy: api.ClaimRemedy + " " + api.ClaimRisk + ". To keep the other site instead, stop this cluster, " +
+			"and set it up as the standby with empty data directories.",
+	}
+	switch {
+	case !c.Blocks:
+		p.ID = api.ProblemCopyOfPair
+		p.Severity = api.Warning
+		p.What = "This cluster is a copy of a site with automatic failover, and that pair may still serve clients"
+		p.Remedy = "If this cluster replaces the pair, set witness on every node as the pair had it, and restart them. " + api.ClaimRemedy
+	case !c.Answered && c.Active == "":
+		p.Remedy = "Start the witness, or repair the network and the --witness settings. " + p.Remedy
+	}
+	return []api.Problem{p}
+}
+
+// exposedRemedy returns the steps by which a pair that is not protected becomes so.
+func exposedRemedy(f *Facts) string {
+	const bringBack = "Bring back the standby, its nodes and the witness; protection then resumes by itself. "
+	switch {
+	case f.Link.Automatic.NeedsClaim:
+		return "Check that no other pair has the same --witness. " + api.ClaimRemedy + " " + api.ClaimRisk + "."
+	case f.Standby:
+		return bringBack + "If the primary is permanently lost, run on the standby: understudy standby promote --force"
+	case len(f.Link.standbys()) == 0:
+		return "Set up a standby with empty data directories; protection then begins by itself: understudy standby invite"
+	}
+	return bringBack + newStandbyRemedy
+}
+
 // automaticFailover reports why the standby would not take over by itself.
 func automaticFailover(f *Facts) (found []api.Problem) {
 	a := f.Link.Automatic
-	if a == nil || f.role() == api.RoleFenced {
+	if c := f.Link.Contest; a == nil || f.role() == api.RoleFenced || c != nil && c.Blocks {
 		return nil
 	}
 	switch {
@@ -29,8 +70,7 @@ func automaticFailover(f *Facts) (found []api.Problem) {
 	case !a.Protected:
 		p := api.Problem{
 			ID: api.ProblemExposed, Severity: api.Warning, What: "The pair is not protected by automatic failover", Why: a.Summary,
-			Remedy: "Bring back the standby, its nodes and the witness; protection then resumes by itself. " +
-				"If the primary is lost meanwhile, run on the standby: understudy standby promote --force",
+			Remedy: exposedRemedy(f),
 		}
 		if f.Now.Sub(time.UnixMilli(a.Since)) >= exposedCritical {
 			p.Severity = api.Critical
@@ -48,11 +88,24 @@ func automaticFailover(f *Facts) (found []api.Problem) {
 		p.Remedy = "Repair the network and the --witness settings there. Until then, the site uses another node's path."
 	case api.WitnessUnreachable:
 		p.ID, p.Severity, p.What = api.ProblemWitnessSilent, api.Warning, "The witness is unreachable from "+f.name()
-		p.Remedy = "Start the witness, or repair the network and the --witness settings. Until then, the loss of a site can stop the service."
+		p.Remedy = "Start the witness, or repair the network and the --witness settings. Until then, the loss of a site can stop the service. " +
+			"If the witness is permanently lost, run on the primary understudy failover disable, " +
+			"set witness to a new store on every node, restart them, and run on the primary: understudy failover enable"
 	default:
 		p.ID, p.Severity, p.What = api.ProblemWitnessRewound, api.Critical, "The witness returns a wrong record to "+f.name()
-		p.Remedy = "Check that all nodes have the same --witness, and that nothing restores or overwrites its key. " +
-			"Then run on the primary: understudy failover enable"
+		p.Remedy = wrongRecordRemedy(f)
 	}
 	return append(found, p)
+}
+
+// wrongRecordRemedy returns the steps after the witness's record was lost, rolled back or replaced.
+func wrongRecordRemedy(f *Facts) string {
+	const check = "Check that all nodes have the same --witness, and that nothing restores or overwrites its key. "
+	switch a := f.Link.Automatic; {
+	case a.NeedsClaim:
+		return check + api.ClaimRemedy + " " + api.ClaimRisk + "."
+	case a.Witness.State == api.WitnessForeign:
+		return check + "If a restored or recovered cluster has replaced the primary, set this site up as its standby, with empty data directories."
+	}
+	return check + "Then run on the primary: understudy failover enable"
 }

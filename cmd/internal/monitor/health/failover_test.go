@@ -45,3 +45,7 @@ func witnessIs(state string) func(*Facts) {
 		}
 	}
 }
+
+func contested(blocks bool) func(*Facts) {
+	return func(f *Facts) { f.Link.Contest = &api.Contest{Reason: "its reason", Blocks: blocks} }
+}

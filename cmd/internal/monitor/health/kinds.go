@@ -113,6 +113,10 @@ var kinds = map[string]kind{
 	api.ProblemWitnessRewound:     {common: true, relayed: true},
 	api.ProblemRejoinBlocked:      {delay: settle, ownView: true, explains: []string{api.ProblemStandbyAbsent}},
 	api.ProblemLostTailFile:       {common: true, acceptable: true},
+	api.ProblemCopyOfPair:         {ownView: true, acceptable: true},
+	api.ProblemOtherSite: {delay: settle, ownView: true, explains: slices.Concat(unconfirmed, unready, []string{
+		api.ProblemConfirmsBlocked, api.ProblemConfirmsDegraded, api.ProblemUnpromoted,
+	})},
 	api.ProblemSplitBrain: {explains: slices.Concat(unconfirmed, []string{
 		api.ProblemLostTail, api.ProblemConfirmsBlocked, api.ProblemConfirmsDegraded,
 	})},

@@ -10,8 +10,11 @@
 // returns something that is not a record, or returns a record older than one seen before promotes
 // nobody. If clocks run at about the same rate, the primary's lease ends before the standby serves.
 //
+// A cluster that is a copy of another, and a primary whose record another cluster has claimed, have
+// a Doubt, and do not serve while the witness names another active site. Review is those rules.
+//
 // Not guaranteed: anything after the witness has lost an acknowledged write that the standby never
-// saw, or after an operator has forced a promotion or forced failover off. Service while two of
+// saw, or after an operator has forced a promotion, a claim, or failover off. Service while two of
 // the three parties are down.
 //
 // Concurrency: a Node belongs to one goroutine at a time. The rest are values.

@@ -64,6 +64,11 @@ type Node struct {
 // Observe updates the node's failover timers from the cluster's current state. Call it before
 // Decide.
 func (n *Node) Observe(s *Site, now Time) {
+	if n.Known.Seq > 0 && n.Known.Pair != s.State.Settings.Pair { // a claim has begun a new series of records
+		n.Known = Record{}
+		n.Fault = NoFault
+		n.Contact = 0
+	}
 	n.Learn(s, s.State.Seen, now)
 	if s.Term != n.Term {
 		n.Term = s.Term

@@ -33,7 +33,7 @@ type Action struct {
 // link/DESIGN.md explains the rules that the comments name.
 func Decide(s *Site, n *Node, now Time) Action {
 	switch {
-	case n.Leads == 0:
+	case n.Leads == 0, s.Held():
 		return Action{}
 	case n.Known.Seq > s.State.Seen.Seq && !n.Known.renews(s.State.Seen):
 		return save(s, func(st *State) { st.Seen, st.Won = n.Known, st.Won || s.Standby && s.owns(n.Known) })

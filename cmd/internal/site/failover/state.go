@@ -105,6 +105,12 @@ type State struct {
 	// Waived records, on a primary, its standby's promise never to take over while Record.Guard is at
 	// most this value.
 	Waived uint64 `json:"waived,omitempty"`
+	// Doubt is set while this cluster has to assume that another site is active.
+	Doubt Doubt `json:"doubt,omitzero"`
+	// Claims is set from an operator's forced claim until the witness's record names this cluster.
+	Claims bool `json:"claims,omitempty"`
+	// Dismissed is the former primary that an operator has removed, and that need not be fenced.
+	Dismissed string `json:"dismissed,omitempty"`
 }
 
 // Site is a cluster's state as one of its nodes sees it, the input to failover decisions. Any part
@@ -119,6 +125,9 @@ type Site struct {
 	Guards []entry.Guard
 	State  State
 	Hosts  string
+
+	HasWitness bool // this node has a witness setting
+	Founding   bool // this process began with an empty directory, to form a new primary
 
 	Stopped  bool // the system group is fenced, possibly for a switchover that is cancelled later
 	Fenced   bool // every group is fenced permanently

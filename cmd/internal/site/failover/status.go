@@ -20,6 +20,10 @@ func Unprotected(s *Site, n *Node, now Time) string {
 		return ""
 	case s.Stopped, r.Generation > s.Generation:
 		return "this site is fenced"
+	case s.Held():
+		return "another site may be active"
+	case s.State.Claims:
+		return "this site's claim has not reached the witness yet"
 	case !n.Serves(s, now):
 		return "this site's lease has ended, so the standby may have taken over already"
 	case top.Holds() && s.State.Waived < top.Number && s.owns(r) && r.Guard == top.Number:

@@ -87,6 +87,24 @@ func (r *register) spent(i issued, now time.Time) bool {
 	return now.UnixMilli() > i.Expires || i.Cluster != "" && (i.ID != other.Invitation || !slices.ContainsFunc(i.Members, missing))
 }
 
+// Revoke unpins the keys of the other site, and withdraws every invitation. Errors: api.Unavailable.
+func (s *Service) Revoke(ctx context.Context) error {
+	if !s.keys.hasKey() {
+		return nil
+	}
+	err := s.change(ctx, func(r *register) error {
+		r.Invitations = nil
+		if other := r.Pair.Other; len(other.Nodes) > 0 {
+			r.Pair.Other = api.PairSite{Epoch: other.Epoch + 1, Nodes: []api.PairNode{}}
+		}
+		return nil
+	})
+	if err != nil {
+		return api.Unavailable{Err: err}
+	}
+	return nil
+}
+
 func (s *Service) mayInvite() error {
 	switch {
 	case s.set.IsStandby():
@@ -114,7 +132,7 @@ func (s *Service) warnings(v invitation) []string {
 	if slices.ContainsFunc(addresses(v.Nodes), isLoopback) {
 		list = append(list, "a loopback address works only for a standby on the same host: for another host, set --link to an address that it can reach")
 	}
-	if s.keys.Paired() {
+	if len(s.keys.Sources()) > 0 {
 		list = append(list, fmt.Sprintf("the cluster that uses this invitation replaces the paired site at %s, "+
 			"which can then neither replicate from this cluster nor be fenced by it", strings.Join(s.keys.Sources(), ", ")))
 	}

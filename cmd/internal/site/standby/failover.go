@@ -2,6 +2,7 @@ package standby
 
 import (
 	"context"
+	"errors"
 
 	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
@@ -17,6 +18,7 @@ func (s *Site) newFailover() *driver.Driver {
 	return driver.New(driver.Options{
 		Groups: s.groups, ClusterID: s.o.Node.ClusterID, Hosts: standbyCluster{s}.Hosts, Reader: ReaderName, Position: s.gate.Position,
 		Witness:   WitnessOptions(s.o.Host, &s.cfg),
+		Founding:  s.o.Founding,
 		LevelHeld: func() string { return s.o.Levels.Status().HeldBy }, Logger: s.log,
 		Audit: func(event, text string) { s.o.Audit.Keep(audit.Event{Event: event, Text: text}) },
 	})
@@ -35,7 +37,19 @@ func (s *Site) Failover() *driver.Driver { return s.failover }
 
 // ForcePromote promotes this standby even if the rules of automatic failover forbid it.
 func (s *Site) ForcePromote(ctx context.Context) (api.Promotion, error) {
+	if err := s.failover.PrepareForce(ctx); err != nil {
+		return api.Promotion{}, err
+	}
 	return s.promoted(ctx, func(ctx context.Context, c *link.Conductor) error { return c.Promote(ctx) })
+}
+
+// Serves implements link.Cluster. A promotion does not wait for a cluster that refuses clients
+// because another site may be active.
+func (c standbyCluster) Serves() error {
+	if err := c.s.o.Node.Ready(); !errors.Is(err, driver.ErrContested) {
+		return err
+	}
+	return nil
 }
 
 // FailoverMetrics returns the metrics of automatic failover, or nil while it is off.

@@ -91,8 +91,6 @@ func (c standbyCluster) Groups() []uint64 { return c.s.groups.AwaitListed() }
 
 func (c standbyCluster) Standing(group uint64) link.Standing { return standing(c.s.groups, group) }
 
-func (c standbyCluster) Serves() error { return c.s.o.Node.Ready() }
-
 // Propose implements link.Cluster.
 func (c standbyCluster) Propose(group uint64, cmd entry.Command) error {
 	return c.s.groups.ProposeLocal(group, cmd)

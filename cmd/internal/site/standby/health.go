@@ -25,6 +25,7 @@ func (s *Site) Facts() health.Link {
 	_, l.SplitBrain = s.splitBrain()
 	l.Lossless = s.tail.lossless.Load()
 	l.Automatic = s.failover.Status()
+	l.Contest = s.failover.Contest()
 	if s.groups.IsStandby() {
 		s.addPrimary(&l)
 		return l

@@ -41,6 +41,8 @@ type Restored struct {
 	Cluster string          `json:"cluster"`
 	Former  string          `json:"former"` // the backed-up cluster
 	Groups  []RestoredGroup `json:"groups"`
+	// AutomaticFailover reports that the backed-up cluster is known to have had automatic failover.
+	AutomaticFailover bool `json:"automatic_failover"`
 }
 
 // RestoredGroup is the position to which a group was restored, and its fingerprint there.

@@ -39,6 +39,8 @@ type Options struct {
 	Level   uint64 // the feature level that this node reads
 	// Downloaded reports that this process has downloaded an initial snapshot.
 	Downloaded bool
+	// Founding reports that this process began with an empty directory, to form a new primary.
+	Founding bool
 
 	Node   Node
 	Levels Levels

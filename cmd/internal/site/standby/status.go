@@ -31,6 +31,7 @@ func (s *Site) Link() api.Link {
 	l.Level = s.o.Levels.Status()
 	l.Switch = s.planned()
 	l.Failover = s.failover.Status()
+	l.Contest = s.failover.Contest()
 	for _, h := range s.groups.Node().Holds() {
 		l.Holds = append(l.Holds, linkHold(h))
 	}
@@ -111,7 +112,7 @@ func (s *Site) splitBrain() (bool, string) {
 		}
 	}
 	if s.conductor != nil && first.Role == core.RolePromoted && s.groups.Leads(groups.System) && !s.sourceIsFenced() &&
-		!s.failover.Automatic() { // after an automatic failover, the former primary cannot confirm publishes
+		!s.failover.Dismissed() && !s.failover.Automatic() { // after an automatic failover, the former primary cannot confirm publishes
 		return true, "the former primary has not confirmed that it is fenced"
 	}
 	return false, ""

@@ -87,7 +87,10 @@ func (s *Site) promoted(ctx context.Context, how func(context.Context, *link.Con
 	ctx, cancel := context.WithTimeout(ctx, promotionTimeout)
 	defer cancel()
 	err := how(ctx, s.conductor)
-	switch {
+	switch contest := s.failover.Contest(); {
+	case err == nil && contest != nil && contest.Blocks:
+		return api.Promotion{}, api.Conflict{Err: fmt.Errorf("this cluster was promoted, but refuses clients: %s. %s %s",
+			contest.Reason, api.ClaimRemedy, api.ClaimRisk)}
 	case err == nil:
 		p, _ := s.Promotion()
 		return p, nil

@@ -19,11 +19,14 @@ const (
 	// step is decided afresh.
 	commitTimeout = time.Second
 	retryPause    = 200 * time.Millisecond
+	// clearedValue stands for a missing record. The nodes need no permission to delete a key.
+	clearedValue = `{"cleared":true}`
 )
 
 var (
 	errNoWitness = errors.New("this node has no witness: set --witness on every node of both sites, and restart them")
-	errNotRecord = errors.New("the key does not hold a record of Understudy: choose another path in --witness, or delete the key")
+	errNotRecord = errors.New("the key does not hold a record of Understudy: choose another path in --witness, " +
+		"or overwrite the key while automatic failover is off: understudy failover clear --force")
 	errOvertaken = errors.New("the state of failover has changed meanwhile")
 )
 
@@ -99,14 +102,17 @@ func (d *Driver) save(ctx context.Context, s *failover.Site, st failover.State) 
 	return err
 }
 
-// get reads the failover record from the witness. A missing one is the zero Record.
+// get reads the failover record from the witness. A missing or cleared one is the zero Record.
 func get(ctx context.Context, record witness.Store) (r failover.Record, version witness.Version, err error) {
 	value, version, err := record.Get(ctx)
 	if err != nil || version == "" {
 		return r, "", err
 	}
+	if string(value) == clearedValue {
+		return r, version, nil
+	}
 	if json.Unmarshal(value, &r) != nil || !r.Valid() {
-		return failover.Record{}, "", errNotRecord
+		return failover.Record{}, version, errNotRecord
 	}
 	return r, version, nil
 }
@@ -125,6 +131,9 @@ func (d *Driver) read(ctx context.Context, record witness.Store) (r failover.Rec
 	_, writable := d.route()
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	if err == nil {
+		d.sighting.Record = r
+	}
 	switch {
 	case err != nil:
 		d.node.Fault = failover.Unreachable

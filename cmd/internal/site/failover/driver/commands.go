@@ -33,12 +33,40 @@ func conflict(format string, args ...any) error {
 	return api.Conflict{Err: fmt.Errorf(format, args...)}
 }
 
-// command runs an operator's command on a primary, one at a time.
+var errNoQuorum = api.Unavailable{Err: errors.New("the system group has no quorum: start the nodes that are down, and try again")}
+
+// catchUp returns once this node has every change of the failover state that was committed before
+// the call, so that it does not take an old "off" for the present setting.
+func (d *Driver) catchUp(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
+	defer cancel()
+	for ; ctx.Err() == nil; task.Sleep(ctx, retryPause) {
+		if _, err := d.o.Groups.CatchUp(ctx, groups.System); err == nil {
+			return nil
+		}
+	}
+	return errNoQuorum
+}
+
+// command runs an operator's command on a primary that need not assume another active site.
 func (d *Driver) command(ctx context.Context, run func(context.Context, *failover.Site) error) error {
+	return d.primaryCommand(ctx, func(ctx context.Context, s *failover.Site) error {
+		if c := d.Contest(); c != nil && c.Blocks {
+			return claimRefusal(c.Reason)
+		}
+		return run(ctx, s)
+	})
+}
+
+// primaryCommand runs an operator's command on a primary, one at a time.
+func (d *Driver) primaryCommand(ctx context.Context, run func(context.Context, *failover.Site) error) error {
 	d.commands.Lock()
 	defer d.commands.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
+	if s := d.refresh(); !s.Standby && !s.Stopped && d.catchUp(ctx) != nil {
+		return errNoQuorum
+	}
 	switch s := d.refresh(); {
 	case s.Standby:
 		return conflict("this cluster is a standby: run the command against a node of the primary")
@@ -51,18 +79,26 @@ func (d *Driver) command(ctx context.Context, run func(context.Context, *failove
 
 // change edits the cluster's failover settings.
 func (d *Driver) change(ctx context.Context, edit func(*failover.Site, *failover.State)) error {
+	return d.update(ctx, func(s *failover.Site, st *failover.State) {
+		st.Settings.Revision++
+		edit(s, st)
+	})
+}
+
+// update edits the cluster's failover state, again if another node changes it first.
+func (d *Driver) update(ctx context.Context, edit func(*failover.Site, *failover.State)) error {
 	for {
 		s := d.refresh()
+		s.Cluster = d.o.Groups.ClusterID() // a stopped node does not learn a new id
 		st := s.State
 		st.Revision++
-		st.Settings.Revision++
 		edit(&s, &st)
 		switch err := d.save(ctx, &s, st); {
 		case err == nil:
 			d.refresh()
 			return nil
 		case !errors.Is(err, errOvertaken):
-			return api.Unavailable{Err: errors.New("the system group has no quorum: start the nodes that are down, and try again")}
+			return errNoQuorum
 		}
 	}
 }
@@ -78,7 +114,8 @@ func (d *Driver) await(ctx context.Context, holds func(*failover.Site, *failover
 }
 
 // Enable tests the witness from both sites, writes the record and turns failover on. It also
-// replaces a record that is missing or was rolled back.
+// replaces a record that is missing or was rolled back. It returns once the standby has stored the
+// settings, so that the standby never takes failover for off after a success.
 func (d *Driver) Enable(ctx context.Context, after time.Duration) error {
 	return d.command(ctx, func(ctx context.Context, s *failover.Site) error {
 		if err := d.mayEnable(ctx); err != nil {
@@ -94,12 +131,20 @@ func (d *Driver) Enable(ctx context.Context, after time.Duration) error {
 		if err != nil {
 			return conflict("the witness %s cannot be used: %w", d.o.Witness.URL, err)
 		}
-		return d.change(ctx, func(_ *failover.Site, st *failover.State) {
+		err = d.change(ctx, func(_ *failover.Site, st *failover.State) {
 			st.Settings = failover.Settings{Revision: st.Settings.Revision, Pair: r.Pair, Enabled: true, After: after}
 			if r.Pair != st.Seen.Pair || r.Seq > st.Seen.Seq {
 				st.Seen = r
 			}
 		})
+		stored := func(s *failover.Site, n *failover.Node) bool {
+			return n.Peer.Settings.Revision >= s.State.Settings.Revision
+		}
+		if err == nil && !d.await(ctx, stored) {
+			return api.Unavailable{Err: errors.New("automatic failover is on at this site, but the standby has not confirmed that. " +
+				"Bring back the standby, and run again: understudy failover enable")}
+		}
+		return err
 	})
 }
 
@@ -117,7 +162,8 @@ func (d *Driver) mayEnable(ctx context.Context) error {
 	defer cancel()
 	if !d.await(ctx, func(s *failover.Site, n *failover.Node) bool { return d.now()-n.PeerAt < s.State.Settings.Timeout() }) {
 		return conflict("no standby takes part in failover: its nodes must be running with --witness, " +
-			"and, unless the sites are paired, their --link-token-file must hold a token of this site's --link-fence-token-file")
+			"and, unless the sites are paired, their --link-token-file must hold a token of this site's --link-fence-token-file. " +
+			"If the standby is permanently lost, set up a new one: understudy standby invite")
 	}
 	return nil
 }
@@ -194,8 +240,8 @@ func (d *Driver) restart(ctx context.Context) (failover.Record, error) {
 	pair := s.State.Settings.Pair
 	former := found.Generation < s.Generation && (found.Pair == pair || found.Active == s.Source)
 	if found.Seq > 0 && found.Active != s.Cluster && !former {
-		return found, fmt.Errorf("its record names cluster %s as the active site: give each pair a path of its own, "+
-			"or delete the record if that cluster no longer exists", found.Active)
+		return found, fmt.Errorf("its record names cluster %s as the active site: give each pair a path of its own. %s %s",
+			found.Active, api.ClaimRemedy, api.ClaimRisk)
 	}
 	r := failover.Restart(&s, &n, found, cmp.Or(pair, found.Pair, uuid.NewString()))
 	return r, swap(ctx, direct{d}, version, r)
@@ -215,8 +261,9 @@ func (d *Driver) Disable(ctx context.Context, force bool) error {
 			}
 		})
 		if err == nil && !d.await(ctx, func(s *failover.Site, _ *failover.Node) bool { return !s.On() }) {
-			return api.Unavailable{Err: errors.New("failover stays on until the standby or the witness answers; " +
-				"if the other site is certainly down, use `understudy failover disable --force`")}
+			return api.Unavailable{Err: errors.New("failover stays on until the standby or the witness answers. " +
+				"If the standby is permanently lost, or certainly down, run: understudy failover disable --force. " +
+				"A standby that is still running may then take over, and both sites confirm messages")}
 		}
 		return err
 	})
@@ -253,36 +300,4 @@ func (d *Driver) whileEnabled(ctx context.Context, run func(context.Context) err
 		}
 		return run(ctx)
 	})
-}
-
-// MayPromote returns nil if an operator may promote this standby without force: failover is off, or
-// its rules have promoted the standby, which MayPromote waits for if they are about to.
-func (d *Driver) MayPromote(ctx context.Context) error {
-	s := d.refresh()
-	if !s.Standby || !s.On() {
-		return nil
-	}
-	timeout := s.State.Settings.Timeout()
-	ctx, cancel := context.WithTimeout(ctx, 3*timeout)
-	defer cancel()
-	begun := d.now()
-	reason := "the primary still renews its role at the witness"
-	d.await(ctx, func(s *failover.Site, n *failover.Node) bool {
-		switch why := failover.Unprotected(s, n, d.now()); {
-		case !s.Standby, n.Known.Active == s.Cluster:
-			return !s.Standby
-		case n.Heard > begun:
-			reason = "the primary is running; `understudy standby switchover` changes the roles without loss"
-		case why != "":
-			reason = why
-		default:
-			return false
-		}
-		return d.now()-begun > timeout/3
-	})
-	if s = d.refresh(); !s.Standby {
-		return nil
-	}
-	return conflict("automatic failover does not allow a promotion: %s. If the primary is certainly down, use `understudy standby promote --force`: "+
-		"confirmed messages that this standby lacks are lost, and a primary that is still running may confirm too", reason)
 }

@@ -36,7 +36,9 @@ type Options struct {
 	Groups *groups.Set
 	// Witness has the address and credentials of the witness store. Its URL is "" if the node has no
 	// witness setting.
-	Witness   witness.Options
+	Witness witness.Options
+	// Founding reports that this process began with an empty directory, to form a new primary.
+	Founding  bool
 	ClusterID func() string
 	Hosts     func() []string // the client addresses of this cluster
 	// Reader returns the name under which a standby cluster reads the log, and Position the last
@@ -77,6 +79,9 @@ type Driver struct {
 	race       race
 	policies   policies
 	history    history
+	mirror     mirror
+	sighting   failover.Sighting
+	sightErr   error // why the last sighting had no answer
 
 	sample        sample                   // only observe uses it
 	groupPolicies map[uint64]groupPolicies // only readPolicies uses it
@@ -150,6 +155,8 @@ func (d *Driver) Tasks() []task.Task {
 		d.task("actions", stepInterval, d.act), // also while off: a standby learns from a note that failover is enabled
 		d.task("witness reads", readInterval, d.poll),
 		d.task("witness probes", readInterval, d.probe),
+		d.task("check for another active site", shareInterval, d.review),
+		d.task("copy of the settings", shareInterval, d.publishSettings),
 		d.task("proof of quorums", shareInterval, whileOn(d.prove)),
 		d.task("proof of the standby", time.Second, whileOn(d.proveStandby)),
 		d.task("digests", shareInterval, whileOn(d.share)),
@@ -230,6 +237,10 @@ func (d *Driver) refresh() failover.Site {
 		s.Diverged = s.Diverged || l.Diverged != 0
 	}
 	d.readState(&s.State)
+	d.mirror.read(set)
+	d.mirror.inherit(&s.State.Settings)
+	s.HasWitness = d.witness != nil
+	s.Founding = d.o.Founding && s.Source == ""
 	if s.Term, s.Led = 0, 0; status.Leader == set.Self() {
 		s.Term = status.Term
 	}
@@ -246,6 +257,7 @@ func (d *Driver) refresh() failover.Site {
 	}
 	d.site = s
 	d.node.Observe(&s, now)
+	d.node.Learn(&s, d.sighting.Record, now) // it may have been read before the settings were
 	return s
 }
 

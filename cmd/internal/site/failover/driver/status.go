@@ -94,8 +94,9 @@ func (d *Driver) PrimaryHosts() string {
 // Refusal returns why automatic failover forbids this node of a primary to serve clients, or nil.
 func (d *Driver) Refusal() error {
 	// After a restart, the cached state may be outdated: the node may since have replayed its
-	// promotion, or an entry that changes whether confirms wait for the standby.
-	if s, _ := d.snapshot(); s.Standby || s.Stopped || s.Guards == nil || s.Guards[0] != d.o.Groups.Link(groups.System).Guard {
+	// promotion, an entry that changes whether confirms wait for the standby, or a doubt.
+	s, _ := d.snapshot()
+	if s.Standby || s.Stopped || s.Guards == nil || s.Guards[0] != d.o.Groups.Link(groups.System).Guard || d.outdated(s) {
 		d.refresh()
 	}
 	d.mu.Lock()
@@ -103,8 +104,22 @@ func (d *Driver) Refusal() error {
 	return d.refusal()
 }
 
+// outdated reports whether a node with a witness has learned its cluster's id, or applied a change
+// of the failover state, since s was read.
+func (d *Driver) outdated(s failover.Site) bool {
+	if !s.HasWitness {
+		return false
+	}
+	revision := s.State.Revision
+	d.readState(&s.State)
+	return s.State.Revision != revision || s.Cluster != d.o.ClusterID()
+}
+
 func (d *Driver) refusal() error {
 	s := &d.site
+	if err := d.contestRefusal(); err != nil {
+		return err
+	}
 	if !s.On() || s.Standby || s.Stopped || d.node.Serves(s, d.now()) {
 		return nil
 	}
@@ -125,6 +140,7 @@ func (d *Driver) witnessStatus(now failover.Time) api.FailoverWitness {
 	switch {
 	case d.witness == nil:
 		w.State, w.Error = api.WitnessUnreachable, errNoWitness.Error()
+	case d.site.State.Claims && w.Error == "": // the record is about to be replaced
 	case n.Fault == failover.Rewound:
 		w.State = api.WitnessRewound
 		w.Error = "the record is missing, or older than one that it returned before"
@@ -158,6 +174,8 @@ func (d *Driver) Status() *api.Failover {
 		f.Since = time.Now().UnixMilli()
 	}
 	f.NeedsStandby = failover.Dependent(s, &d.node, now)
+	rival := r.Seq > 0 && r.Active != s.Cluster && r.Generation == s.Generation
+	f.NeedsClaim = !s.Standby && (rival || f.Witness.State == api.WitnessForeign)
 	slices.Sort(f.LossyVhosts)
 	f.Summary = summary(f, s.Standby)
 	return f
@@ -204,7 +222,7 @@ func (d *Driver) report() {
 	if refusal == nil {
 		h.closed = 0
 		h.leased = h.leased || d.node.Lease != 0
-	} else if now-h.closed >= closeInterval && !d.node.Keeps(&d.site, now) {
+	} else if now-h.closed >= closeInterval && (errors.Is(refusal, ErrContested) || !d.node.Keeps(&d.site, now)) {
 		h.closed = now
 	}
 	is := *h

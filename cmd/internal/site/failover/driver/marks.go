@@ -1,0 +1,67 @@
+package driver
+
+import (
+	"context"
+
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/site/failover"
+	"github.com/understudy-mq/understudy/core/entry"
+)
+
+// This file has the changes of the failover state that other commands make, also on a stopped node
+// whose Raft groups run without the Driver's tasks.
+
+// MarkCopy records that this cluster was restored or recovered from the cluster former, so that it
+// looks in the witness for another active site before it serves. That cancels a pending claim. It
+// reports whether the former cluster is known to have had automatic failover.
+func (d *Driver) MarkCopy(ctx context.Context, cause failover.Cause, former string) (automatic bool, err error) {
+	err = d.mark(ctx, func(s *failover.Site, st *failover.State) {
+		automatic = s.On()
+		if cause == failover.Restored {
+			// A backup of a version without the copy of the settings may still have a guard in its log.
+			automatic = automatic || d.o.Groups.Link(groups.System).SourceGuard.On()
+			st.Settings = failover.Settings{Revision: st.Settings.Revision + 1, After: st.Settings.After}
+		}
+		st.Claims = false
+		if st.Doubt.Cause == "" {
+			st.Doubt = failover.Doubt{Cause: cause, Former: former, Automatic: automatic}
+		}
+	})
+	return automatic, err
+}
+
+// MarkClaim makes this cluster claim the witness's record as a forced Claim does, once it is not
+// fenced. It changes nothing while failover is off.
+func (d *Driver) MarkClaim(ctx context.Context) error {
+	return d.mark(ctx, func(s *failover.Site, st *failover.State) {
+		if s.On() {
+			st.Settings.Revision++
+			s.Claim(st)
+		}
+	})
+}
+
+// mark edits the failover state of a cluster that is not a standby. Below the feature level of
+// automatic failover, a cluster has no such state.
+func (d *Driver) mark(ctx context.Context, edit func(*failover.Site, *failover.State)) error {
+	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
+	defer cancel()
+	if s := d.refresh(); s.Standby || d.o.Groups.Level(groups.System) < entry.LevelGuards {
+		return nil
+	}
+	return d.update(ctx, edit)
+}
+
+// Dismiss records that an operator has removed the former primary, if there is one.
+func (d *Driver) Dismiss(ctx context.Context) error {
+	if s := d.refresh(); s.Source == s.State.Dismissed {
+		return nil
+	}
+	return d.mark(ctx, func(s *failover.Site, st *failover.State) { st.Dismissed = s.Source })
+}
+
+// Dismissed reports whether an operator has removed this cluster's former primary.
+func (d *Driver) Dismissed() bool {
+	s, _ := d.snapshot()
+	return s.Source != "" && s.State.Dismissed == s.Source
+}

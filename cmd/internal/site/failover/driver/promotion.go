@@ -1,0 +1,93 @@
+package driver
+
+import (
+	"context"
+
+	"github.com/understudy-mq/understudy/cmd/internal/site/failover"
+)
+
+// This file decides on an operator's promotion of a standby.
+
+// MayPromote returns nil if an operator may promote this standby without force: failover is known to
+// be off, or its rules have promoted the standby, which MayPromote waits for if they are about to.
+func (d *Driver) MayPromote(ctx context.Context) error {
+	s := d.refresh()
+	if s.Standby && !s.On() && d.witness != nil {
+		if err := d.catchUp(ctx); err != nil {
+			return err
+		}
+		s = d.refresh()
+	}
+	switch {
+	case !s.Standby:
+		return nil
+	case s.On():
+		return d.awaitFailover(ctx, &s)
+	}
+	if reason, _ := d.unaware(ctx); reason != "" {
+		return promotionRefusal("automatic failover may be on: " + reason)
+	}
+	return nil
+}
+
+func promotionRefusal(reason string) error {
+	return conflict("%s. If the primary is permanently lost, or certainly down, run: understudy standby promote --force. "+
+		"Confirmed messages that this standby lacks are then lost, and a primary that is still running may confirm too", reason)
+}
+
+// unaware asks the witness, and returns why this standby cannot be sure that failover is off, or "".
+// It also returns the witness's record.
+func (d *Driver) unaware(ctx context.Context) (reason string, r failover.Record) {
+	if d.witness == nil {
+		return "", r
+	}
+	s, n := d.snapshot() // before the read, from which the node learns the record
+	seen := d.sight(ctx)
+	return failover.Unaware(&s, &n, seen), seen.Record
+}
+
+// awaitFailover returns nil once the rules have promoted this standby, or else why they do not.
+func (d *Driver) awaitFailover(ctx context.Context, s *failover.Site) error {
+	timeout := s.State.Settings.Timeout()
+	ctx, cancel := context.WithTimeout(ctx, 3*timeout)
+	defer cancel()
+	begun := d.now()
+	reason := "the primary still renews its role at the witness"
+	d.await(ctx, func(s *failover.Site, n *failover.Node) bool {
+		switch why := failover.Unprotected(s, n, d.now()); {
+		case !s.Standby, n.Known.Active == s.Cluster:
+			return !s.Standby
+		case n.Heard > begun:
+			reason = "the primary is running; `understudy standby switchover` changes the roles without loss"
+		case why != "":
+			reason = why
+		default:
+			return false
+		}
+		return d.now()-begun > timeout/3
+	})
+	if now := d.refresh(); !now.Standby {
+		return nil
+	}
+	return promotionRefusal("automatic failover does not allow a promotion: " + reason)
+}
+
+// PrepareForce enables failover in a standby that is about to be promoted by force, if only the
+// witness knows that its primary had it on. The promoted cluster then updates the record, which
+// stops the former primary.
+func (d *Driver) PrepareForce(ctx context.Context) error {
+	s := d.refresh()
+	if !s.Standby || s.State.Settings.Enabled {
+		return nil
+	}
+	reason, r := d.unaware(ctx)
+	if reason == "" || r.Seq == 0 || r.Active != s.Source {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
+	defer cancel()
+	return d.change(ctx, func(_ *failover.Site, st *failover.State) {
+		st.Settings.Enabled = true
+		st.Settings.Pair = r.Pair
+	})
+}

@@ -1,0 +1,96 @@
+package standby
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/monitor/health"
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/task"
+)
+
+const (
+	// removalTimeout is how long a removal waits for the standby to disconnect, and for the groups.
+	removalTimeout = 15 * time.Second
+	removalPoll    = 200 * time.Millisecond
+)
+
+// RemoveStandby makes this primary a cluster without another site: it turns automatic failover off,
+// revokes the other site's keys, and stops confirms from waiting for it. It returns the names of the
+// standbys and former primaries for which the log is retained, which the caller then forgets on all
+// nodes. It can be repeated.
+func (s *Site) RemoveStandby(ctx context.Context, force bool) (readers []string, err error) {
+	if err := s.groups.ReadOnly(); err != nil {
+		return nil, api.Conflict{Err: err}
+	}
+	if err := s.mayRemove(); err != nil && !force {
+		return nil, api.Conflict{Err: err}
+	}
+	if err := s.failover.Disable(ctx, force); err != nil {
+		return nil, err
+	}
+	if err := s.failover.Dismiss(ctx); err != nil {
+		return nil, err
+	}
+	if err := s.o.Pairing.Revoke(ctx); err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, removalTimeout)
+	defer cancel()
+	for s.standbyConnected() {
+		if !task.Sleep(ctx, removalPoll) {
+			return nil, api.Conflict{Err: errors.New("the standby still replicates, with a token or a certificate. " +
+				"Stop the standby, or withdraw its credentials, and run again: understudy standby remove")}
+		}
+	}
+	if err := s.releaseConfirms(ctx); err != nil {
+		return nil, api.Unavailable{Err: err}
+	}
+	for _, r := range s.readers() {
+		if r.Kind != health.KindBackup {
+			readers = append(readers, r.Name)
+		}
+	}
+	return readers, nil
+}
+
+// mayRemove returns why the other site may serve clients after its removal, or nil.
+func (s *Site) mayRemove() error {
+	const risk = "Nothing can then fence that site, so both sites confirm messages if it ever serves"
+	suspected, _ := s.splitBrain()
+	promoted := s.conductor != nil && s.groups.Link(groups.System).Role == core.RolePromoted
+	switch {
+	case s.standbyConnected():
+		return errors.New("the standby is connected, and could be promoted after its removal. Stop the standby first, or add --force. " + risk)
+	case suspected, promoted && !s.sourceIsFenced() && !s.failover.Automatic() && !s.failover.Dismissed():
+		return errors.New("the other site is not known to be fenced. " +
+			"If the other site is permanently lost, run: understudy standby remove --force. " + risk)
+	}
+	return nil
+}
+
+func (s *Site) standbyConnected() bool {
+	return slices.ContainsFunc(s.readers(), func(r health.Reader) bool { return r.Kind == health.KindStandby && r.Connected() })
+}
+
+// releaseConfirms makes every group forget its synchronous standby. The next standby that catches
+// up takes its place.
+func (s *Site) releaseConfirms(ctx context.Context) error {
+	release := &entry.LinkGate{Cluster: s.o.Node.ClusterID(), State: entry.GateOff, Text: "an operator has removed the standby"}
+	for _, id := range s.groups.Data() {
+		released := func() bool { return s.groups.Known(id) && s.groups.Link(id).Confirms == entry.GateOff }
+		if released() {
+			continue
+		}
+		if err := s.groups.CommitLocal(ctx, id, release, released); err != nil {
+			return fmt.Errorf("confirms may still wait for the standby in group %d: start its nodes, and repeat the command: %w", id, err)
+		}
+	}
+	return nil
+}
