@@ -65,19 +65,26 @@ func (f *streamFetcher) answer(q streamQuestion) []byte {
 	return answer
 }
 
-// kindComplete asks a replica whether it has all messages of its streams. The response is empty.
-const kindComplete = "streams complete"
+// kindComplete asks a replica whether it has all messages of its streams. The response is empty, or
+// responseGaps if the replica lacks only messages that no node had when it asked.
+const (
+	kindComplete = "streams complete"
+	responseGaps = "gaps"
+)
 
 func (f *streamFetcher) serveComplete(r *groups.Replica, _ []byte) ([]byte, error) {
 	var missing uint64
 	for _, l := range r.State.Files().Lacking() {
 		missing += l.To - l.From
 	}
-	if missing == 0 {
-		return nil, nil
+	switch {
+	case missing > 0:
+		f.woken.Wake()
+		return nil, fmt.Errorf("%d messages of streams are still to be copied", missing)
+	case len(r.State.Files().Nowhere()) > 0:
+		return []byte(responseGaps), nil
 	}
-	f.woken.Wake()
-	return nil, fmt.Errorf("%d messages of streams are still to be copied", missing)
+	return nil, nil
 }
 
 // MayRetire returns nil if a group's streams do not depend on the replica at node from: a majority
@@ -88,16 +95,30 @@ func (f *streamFetcher) MayRetire(ctx context.Context, group, from uint64) error
 		return groups.ErrNoReplica
 	}
 	others := slices.DeleteFunc(slices.Clone(f.groups.Status(group).Voters), func(id uint64) bool { return id == from })
-	complete := 0
+	complete, gaps := 0, false
 	for _, id := range others {
-		if _, err := r.FetchFrom(ctx, id, groups.Request{Kind: kindComplete}); err == nil {
+		if response, err := r.FetchFrom(ctx, id, groups.Request{Kind: kindComplete}); err == nil {
 			complete++
+			gaps = gaps || len(response) > 0
 		} else if !errors.Is(err, groups.ErrLater) {
 			return err
 		}
 	}
 	if complete <= len(others)/2 {
 		return fmt.Errorf("only %d of %d replicas have confirmed that they have all messages of streams", complete, len(others))
+	}
+	if gaps {
+		return confirmGaps(ctx, r, from)
+	}
+	return nil
+}
+
+// confirmGaps returns nil if the replica at a node lacks stream messages too. The voters may have
+// given up on messages that it has, because they asked while it was replaying its log.
+func confirmGaps(ctx context.Context, r *groups.Replica, node uint64) error {
+	response, err := r.FetchFrom(ctx, node, groups.Request{Kind: kindComplete})
+	if errors.Is(err, groups.ErrLater) || err == nil && len(response) == 0 {
+		return fmt.Errorf("node %d may have messages of streams that the other replicas lack", node)
 	}
 	return nil
 }

@@ -47,7 +47,7 @@ func common(all [][]streamGap) (left []streamGap) {
 }
 
 // mayHaveOnlyCopy reports whether a node may be the only one with some messages of a stream: all
-// other replicas that respond lack them, or none responds.
+// other voters that respond lack them, or none responds.
 func (p *Placement) mayHaveOnlyCopy(ctx context.Context, id uint64) bool {
 	var ids []uint64
 	for _, s := range p.groups.Statuses()[1:] {
@@ -64,7 +64,7 @@ func (p *Placement) mayHaveOnlyCopy(ctx context.Context, id uint64) bool {
 		var all [][]streamGap
 		status := p.groups.Status(group)
 		for node, list := range answers {
-			if node != id && hasReplica(&status, node) {
+			if node != id && slices.Contains(status.Voters, node) { // a learner without its snapshot reports no gaps
 				all = append(all, list)
 			}
 		}

@@ -171,40 +171,5 @@ func (s *Service) carryOut(ctx context.Context, m intent) error {
 	if err != nil || !data || m.From == 0 {
 		return err
 	}
-	if err := s.mayRetire(ctx, m.Group, m.From); err != nil {
-		return err
-	}
-	return node.RetireReplica(ctx, m.Group, m.From)
-}
-
-// mayRetire returns the reason why a node must keep its replica, or nil. The replica of a node that
-// stays down is not kept for a standby, which can start again from a snapshot. It is kept for
-// streams, because it may have the only copy of their messages.
-func (s *Service) mayRetire(ctx context.Context, group, node uint64) error {
-	if !isMember(s.set.Status(group), node) || !slices.Contains(s.set.Members(), node) {
-		return nil
-	}
-	if err := s.streams.MayRetire(ctx, group, node); err != nil {
-		return err
-	}
-	if s.contacts.Down(node) >= s.o.ReplaceAfter {
-		return nil
-	}
-	return s.standbys.MayRetire(ctx, group, node)
-}
-
-// undo removes the learner that a cancelled move has added. If the destination node has become a
-// voter, the old node keeps its replica: the destination is lost, or the planner removes the
-// learner later.
-func (s *Service) undo(ctx context.Context, m intent) error {
-	if m.Group == groups.System || m.Kind == placement.Leader || m.To == 0 {
-		return nil
-	}
-	if !task.Sleep(ctx, retryPause) { // the target asks for its replica until it sees the cancellation
-		return ctx.Err()
-	}
-	if slices.Contains(s.set.Status(m.Group).Voters, m.To) {
-		return nil
-	}
-	return s.set.Node().RetireReplica(ctx, m.Group, m.To)
+	return s.retire(ctx, m.Group, m.From)
 }
