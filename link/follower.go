@@ -55,7 +55,7 @@ type Replica interface {
 	Standing() Standing
 	// Replay forwards the primary's entries to the group's leader. They follow the group's applied
 	// position, or the entries of the previous call. Delivery is not guaranteed: lost entries are read
-	// again.
+	// again. The error is a *Postponed if an entry has to wait for other groups.
 	Replay(entries []entry.Replay) error
 	// Wait returns once the group has applied the primary's entry at index, or ctx ends.
 	Wait(ctx context.Context, index uint64)
@@ -148,6 +148,10 @@ func (f *follower) try(ctx context.Context, now Standing) {
 	}
 	if err == nil && status == wire.Entries {
 		f.succeeded()
+		return
+	}
+	if p, ok := errors.AsType[*Postponed](err); ok {
+		f.awaitPostponed(ctx, p)
 		return
 	}
 	if errors.Is(err, errStalled) { // the primary is not at fault

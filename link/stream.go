@@ -37,7 +37,7 @@ func (f *follower) stream(ctx context.Context, a *answer, now Standing, asked ti
 	})
 	status, err := f.receive(ctx, a, p, asked)
 	switch cause := context.Cause(ctx); {
-	case err == nil || cause == nil || errors.As(err, new(halt)):
+	case err == nil || cause == nil || errors.As(err, new(halt)) || errors.As(err, new(*Postponed)):
 		return status, err
 	case errors.Is(cause, errStreamDone):
 		return wire.Entries, nil

@@ -97,6 +97,11 @@ func (b *Broker) attach(ctx context.Context, a Attach, e Endpoint, client bool) 
 	if !ok || g == nil {
 		return nil, &Error{Code: core.CodeNotAllowed, Text: fmt.Sprintf("vhost %s not found", a.Vhost)}
 	}
+	if b.o.CheckVhost != nil {
+		if err := b.o.CheckVhost(ctx, a.Vhost, home.Group); err != nil {
+			return nil, unavailable(err)
+		}
+	}
 	if b.o.Enter != nil {
 		if err := b.o.Enter(ctx, home.Group); err != nil {
 			return nil, unavailable(err)

@@ -14,4 +14,6 @@ const (
 	ProblemMoveStuck    = "move-stuck"
 	ProblemDrainBlocked = "drain-blocked"
 	ProblemWritesLost   = "recent-writes-lost"
+
+	ProblemVhostDataMissing = "vhost-data-missing"
 )

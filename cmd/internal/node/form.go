@@ -226,7 +226,9 @@ func servesFirstVhost(set *groups.Set, name string) bool {
 	v, there, ever := registeredFirst(set, name)
 	_, local := set.Local(v.Group)
 	late := !local || !set.Registered(v.Group)
-	return ever && (!there || late && hasUsers(set) || holdsVhost(set, v)) // the first user is made after the vhost
+	moved := v.Relocation.Record != "" // a moved vhost is never created anew: see package relocate
+	// The first user is made after the vhost.
+	return ever && (!there || moved || late && hasUsers(set) || holdsVhost(set, v))
 }
 
 // registeredFirst returns the first vhost as the system group has it, and whether any vhost was

@@ -112,6 +112,7 @@ func (n *Node) newBroker() *session.Broker {
 		OwnedElsewhere: usageElsewhere(n.groups),
 		VhostHome:      n.VhostHome,
 		AwaitVhost:     n.awaitMove,
+		CheckVhost:     n.checkVhostData,
 		FindPolicy:     n.lookups.sessionPolicy,
 		IsTopic:        n.lookups.isTopic,
 		ExchangeType:   n.lookups.exchangeType,

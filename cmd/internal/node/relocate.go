@@ -40,3 +40,9 @@ func (n *Node) awaitMove(ctx context.Context, name string) {
 		time.Sleep(movePoll)
 	}
 }
+
+// checkVhostData implements session.Options.CheckVhost.
+func (n *Node) checkVhostData(ctx context.Context, name string, group uint64) error {
+	v, _ := n.accounts.Vhost(name)
+	return n.relocator.CheckData(ctx, v, group)
+}

@@ -187,6 +187,9 @@ func (h *Health) hasGuest() bool {
 
 func (h *Health) placementFacts() health.Placement {
 	p := health.Placement{Cluster: h.o.Mover.Cluster(), Running: h.o.Mover.Moves()}
+	if !h.o.Groups.IsStandby() {
+		p.Vhosts = h.o.Accounts.movedVhosts()
+	}
 	if err := h.o.Mover.RulesError(); err != nil {
 		p.RulesError = err.Error()
 	}

@@ -237,6 +237,7 @@ func (c *Cluster) PlacementMetrics() telemetry.Placement {
 			p.Leaders++
 		}
 	}
+	p.Moves = c.vhostMovesHere()
 	for _, m := range c.o.Mover.Moves() {
 		if m.From == self || m.To == self {
 			p.Moves++

@@ -17,6 +17,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/relocate"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/vhosts"
+	"github.com/understudy-mq/understudy/cmd/internal/monitor/health"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 )
@@ -29,6 +30,7 @@ type homesAt struct {
 	version    uint64
 	byName     map[string]core.RegisteredVhost
 	fragmented []core.RegisteredVhost
+	moved      []health.MovedVhost
 }
 
 // refresh copies the vhosts from the system group, and reports whether they have changed. Calls
@@ -42,6 +44,7 @@ func (h *homes) refresh(m *core.Machine) bool {
 	for _, v := range m.RegisteredVhosts() {
 		if !v.Buried {
 			next.byName[v.Name] = v
+			next.moved = appendMoved(next.moved, v)
 		}
 		if !v.Buried && v.Fragments != "" {
 			next.fragmented = append(next.fragmented, v)
@@ -111,6 +114,7 @@ func (c *Cluster) vhostRow(v core.RegisteredVhost, held totals, serves bool) api
 		DefaultQueueType: cmp.Or(v.QueueType, "classic"),
 	}
 	state := "running"
+	serves = serves && relocate.MissingGroups(v) == nil
 	if !serves || slices.ContainsFunc(v.Groups(), func(group uint64) bool { return c.leaderName(group) == "" }) {
 		state = "stopped"
 	}
@@ -195,6 +199,9 @@ func (c *Cluster) putVhost(ctx context.Context, by, owner, name string, v api.Ne
 		return false, err
 	}
 	c.reportVhost(by, owner, name, e.Count > 0)
+	if may, err := c.mayUpdateInGroups(ctx, there); !may {
+		return false, err // a background task updates the groups once they have the vhost
+	}
 	return e.Count > 0, c.controlFragments(ctx, there, vhosts.Create(there), func(c *Cluster) bool {
 		return askGroup(c, there, vhostByID, there.ID).Value == vhosts.Held(there) || !c.stillRegistered(there)
 	})

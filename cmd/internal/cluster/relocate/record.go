@@ -27,6 +27,8 @@ type record struct {
 	Failure string `json:"failure,omitempty"`
 	Waiting string `json:"waiting,omitempty"`
 	Since   int64  `json:"since"` // Unix ms
+	// Missing lists the vhost's groups that lack its data, if no group has another complete copy.
+	Missing []uint64 `json:"missing,omitempty"`
 }
 
 func (r *record) in(steps ...string) bool { return slices.Contains(steps, r.Step) }

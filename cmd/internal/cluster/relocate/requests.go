@@ -29,6 +29,8 @@ func sameGoal(a, b []uint64) bool { return len(a) == len(b) && (len(a) > 1 || sl
 func (s *Service) Begin(ctx context.Context, id string, to []uint64) error {
 	return s.request(ctx, id, func(v *vhost) error {
 		switch {
+		case v.Missing != nil:
+			return api.Conflict{Err: fmt.Errorf("vhost '%s' cannot move, because its data is missing: run understudy problems", v.Name)}
 		case sameGoal(v.To, to) && (v.advancing() || v.committed()):
 			return nil
 		case v.Relocation.Moving:
@@ -106,6 +108,9 @@ func Describe(registered core.RegisteredVhost) *api.VhostMove {
 		return nil
 	}
 	v := decode(registered)
+	if v.Missing != nil {
+		v.Step, v.Failure = api.VhostMoveFailed, failureMissing
+	}
 	return &api.VhostMove{Step: v.Step, From: v.From, To: v.To, Since: v.Since, Reason: cmp.Or(v.Waiting, v.Failure)}
 }
 

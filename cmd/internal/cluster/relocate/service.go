@@ -3,6 +3,7 @@ package relocate
 import (
 	"context"
 	"log/slog"
+	"sync"
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
@@ -35,6 +36,8 @@ type Service struct {
 	o   Options
 	set *groups.Set
 	log *slog.Logger
+
+	whole sync.Map // the entry.CopyKey of each fragmented copy that checkFragments has found complete
 }
 
 // New returns a Service.
@@ -44,19 +47,26 @@ func New(o Options) *Service { return &Service{o: o, set: o.Groups, log: o.Logge
 // node leads the system group.
 func (s *Service) Tasks() []task.Task {
 	var drivers task.Workers[string]
-	var moving movingVhosts
+	var moving, moved movedVhosts // each task has its own
 	step := func(ctx context.Context) error {
 		s.set.TryView(groups.System, moving.refresh)
-		drivers.Set(ctx, s.log, moving.ids, func(ctx context.Context, id string) {
+		drivers.Set(ctx, s.log, moving.running, func(ctx context.Context, id string) {
 			for task.Sleep(ctx, driveInterval) {
 				s.drive(ctx, id)
 			}
 		})
 		return nil
 	}
+	sweep := func(ctx context.Context) error {
+		if !s.drives() {
+			return nil
+		}
+		s.set.View(groups.System, moved.refresh)
+		return s.sweep(ctx, moved.all)
+	}
 	return []task.Task{
 		{Name: "vhost moves", Interval: driveInterval, On: s.set.Changes(), Step: step, Close: drivers.Wait},
-		{Name: "remains of vhost moves", Interval: sweepInterval, On: s.set.Changes(), Step: s.sweep},
+		{Name: "remains of vhost moves", Interval: sweepInterval, On: s.set.Changes(), Step: sweep},
 	}
 }
 
@@ -64,20 +74,24 @@ func (s *Service) drives() bool {
 	return s.set.Leads(groups.System) && s.set.ReadOnly() == nil && s.set.Level(groups.System) >= entry.LevelReports
 }
 
-// movingVhosts caches the ids of the vhosts whose moves have not ended.
-type movingVhosts struct {
+// movedVhosts caches the vhosts that have the record of a move.
+type movedVhosts struct {
 	version uint64
-	ids     []string
+	all     []vhost
+	running []string // the ids of those whose moves have not ended
 }
 
-func (x *movingVhosts) refresh(m *core.Machine) {
+func (x *movedVhosts) refresh(m *core.Machine) {
 	if x.version == m.VhostsVersion() {
 		return
 	}
-	*x = movingVhosts{version: m.VhostsVersion()}
+	*x = movedVhosts{version: m.VhostsVersion()}
 	for _, v := range m.RegisteredVhosts() {
+		if v.Relocation.Record != "" {
+			x.all = append(x.all, decode(v))
+		}
 		if v.Relocation.Moving {
-			x.ids = append(x.ids, v.ID)
+			x.running = append(x.running, v.ID)
 		}
 	}
 }

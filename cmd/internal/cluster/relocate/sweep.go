@@ -2,6 +2,7 @@ package relocate
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"time"
@@ -44,20 +45,25 @@ func (s *Service) listCopies(ctx context.Context, id string, ids []uint64) (copi
 }
 
 // sweep cleans up every vhost that has a copy which is not serving, or is not one that the registry
-// assigns to the vhost.
-func (s *Service) sweep(ctx context.Context) error {
-	if !s.drives() {
-		return nil
-	}
+// assigns to the vhost. It also checks that each of the moved vhosts has its copy.
+func (s *Service) sweep(ctx context.Context, moved []vhost) error {
 	copies, err := s.listCopies(ctx, "", s.set.Data())
 	suspects := map[string][]uint64{}
+	byVhost := map[string][]placedCopy{}
 	for _, x := range copies {
+		byVhost[x.ID] = append(byVhost[x.ID], x)
 		if v := decode(s.read(x.ID)); x.Phase != entry.CopyServing || !v.isHome(x) {
 			suspects[x.ID] = append(suspects[x.ID], x.group)
 		}
 	}
-	for id, ids := range suspects {
-		_ = s.tidy(ctx, id, append(ids, s.read(id).Groups()...)) // the next sweep tries again
+	for _, v := range moved {
+		if suspects[v.ID] == nil && (v.Missing != nil || v.groupsWithoutCopy(byVhost[v.ID]) != nil) {
+			err = errors.Join(err, s.rescue(ctx, v.ID))
+		}
+	}
+	for id, ids := range suspects { // after an error, the next sweep tries again
+		_ = s.rescue(ctx, id)
+		_ = s.tidy(ctx, id, append(ids, s.read(id).Groups()...))
 	}
 	return task.AgainIf(err != nil || len(suspects) > 0)
 }
@@ -74,6 +80,9 @@ func (s *Service) tidy(ctx context.Context, id string, ids []uint64) error {
 	for _, x := range copies {
 		if phase, needed := v.correction(x, copies); needed {
 			step := &entry.CopyStep{CopyKey: x.CopyKey, Move: x.Move, Phase: phase}
+			if phase == entry.CopyDiscarded && !v.Buried {
+				step.Move = v.serving() // a standby waits until it has that copy
+			}
 			_ = s.set.Propose(x.group, entry.Append(nil, step)) // the caller tries again
 			result = errLeftover
 		}
@@ -84,6 +93,20 @@ func (s *Service) tidy(ctx context.Context, id string, ids []uint64) error {
 // isHome reports whether the registry directs the vhost's clients to the given copy of the vhost.
 func (v *vhost) isHome(x placedCopy) bool {
 	return x.Copy == v.serving() && slices.Contains(v.Groups(), x.group)
+}
+
+// isOrigin reports whether the vhost's last move began with the given copy.
+func (v *vhost) isOrigin(x placedCopy) bool { return x.Copy == v.Origin && x.group == v.From }
+
+// homesComplete reports whether each of the vhost's current groups has its proper copy.
+func (v *vhost) homesComplete(copies []placedCopy) bool {
+	homes := 0
+	for _, x := range copies {
+		if v.isHome(x) && complete(x.CopyInfo) {
+			homes++
+		}
+	}
+	return homes == len(v.Groups())
 }
 
 // correction returns the phase, such as serving or discarded, that a moved vhost's copy should be
@@ -97,18 +120,14 @@ func (v *vhost) correction(x placedCopy, all []placedCopy) (phase entry.CopyPhas
 		return entry.CopyDiscarded, true
 	case v.advancing() && (x.Copy == v.Number || x.Move == v.Number):
 		return 0, false
-	case v.isHome(x), v.advancing() && x.Copy == v.Origin && x.group == v.From:
+	case v.isHome(x), v.advancing() && v.isOrigin(x):
 		return entry.CopyServing, x.Phase != entry.CopyServing
 	}
-	homes := 0
-	for _, other := range all {
-		if v.isHome(other) && complete(other.CopyInfo) {
-			homes++
-		}
-	}
 	phase = entry.CopyDiscarded
-	if x.Copy > v.Number && x.Phase <= entry.CopyRetired {
-		phase = entry.CopyRetired // keep the data: the copy served after a move whose record is lost
+	// Keep the data of a copy that served after a move whose record is lost, and of one that release
+	// 0.4.0 replaced with an empty vhost of the same number.
+	if (x.Copy > v.Number || x.Copy == v.serving()) && hasServed(x.CopyInfo) {
+		phase = entry.CopyRetired
 	}
-	return phase, homes == len(v.Groups()) && x.Phase != phase
+	return phase, v.homesComplete(all) && x.Phase != phase
 }

@@ -4,7 +4,7 @@
 // Guarantees: Plan depends only on the groups' state. Running any part of a plan, in any order,
 // twice or late, and then planning again converges: each registered vhost exists in its group under
 // its registered name, and no group holds a vhost that has a tombstone. No plan deletes a vhost
-// that has no tombstone.
+// that has no tombstone. No plan creates a vhost that has moved: package relocate finds its copy.
 //
 // Not guaranteed: that the input is current. The commands of an outdated plan have no effect, or a
 // later plan reverts them.

@@ -28,6 +28,7 @@ func Plan(system uint64, known []core.RegisteredVhost, held map[uint64][]core.He
 		group uint64
 	}
 	as := make(map[place]core.HeldVhost)
+	elsewhere := map[string]bool{} // the vhosts that are held by a group that is not theirs
 	for _, group := range slices.Sorted(maps.Keys(held)) {
 		for _, h := range held[group] {
 			v, ok := byID[h.ID]
@@ -38,11 +39,16 @@ func Plan(system uint64, known []core.RegisteredVhost, held map[uint64][]core.He
 				steps = append(steps, Step{group, &entry.VhostDelete{ID: h.ID}})
 			default:
 				as[place{h.ID, group}] = h
+				elsewhere[h.ID] = elsewhere[h.ID] || !slices.Contains(v.Groups(), group)
 			}
 		}
 	}
 	for _, v := range known {
+		moved := v.Relocation.Record != "" || elsewhere[v.ID]
 		for _, group := range v.Groups() {
+			if _, exists := as[place{v.ID, group}]; moved && !exists {
+				continue // an empty vhost would hide the loss of its data
+			}
 			if _, is := held[group]; is && !v.Buried && !v.Relocation.Moving && as[place{v.ID, group}] != Held(v) {
 				steps = append(steps, Step{group, Create(v)})
 			}

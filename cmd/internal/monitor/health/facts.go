@@ -104,6 +104,7 @@ type Group struct {
 type Placement struct {
 	placement.Cluster
 	Running    []api.ReplicaMove // the moves in progress
+	Vhosts     []MovedVhost      // empty on a standby, which only replays the primary's moves
 	RulesError string            // why the rules cannot be used
 }
 

@@ -76,6 +76,8 @@ var kinds = map[string]kind{
 	api.ProblemDrainBlocked: {delay: settle, ownView: true},
 	api.ProblemWritesLost:   {common: true, relayed: true, acceptable: true},
 
+	api.ProblemVhostDataMissing: {ownView: true, relayed: true},
+
 	api.ProblemBridge:       {delay: 8 * time.Second},
 	api.ProblemBridgeWaits:  {delay: 5 * time.Second},
 	api.ProblemSetAside:     {},

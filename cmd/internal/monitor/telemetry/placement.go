@@ -34,7 +34,7 @@ func (m *Metrics) WatchPlacement(read func() Placement) error {
 		draining: desc("node_draining", "1 from nodes drain until this node is removed or the drain is cancelled."),
 		replicas: desc("node_replicas", "Data groups that have a replica on this node."),
 		leaders:  desc("node_leaders", "Data groups that this node leads."),
-		moves:    desc("node_moves", "Moves of a replica or a leader in progress, to or from this node."),
+		moves:    desc("node_moves", "Moves of a replica, a leader or a vhost in progress, to or from this node."),
 		apply: desc("group_apply_seconds_total",
 			"Time that this node's replica has spent applying entries. A group cannot exceed a rate of 1.", "group"),
 	}, m.logger})

@@ -62,8 +62,19 @@ func standing(set *groups.Set, group uint64) link.Standing {
 	return st
 }
 
-// Replay implements link.Replica.
+// Replay implements link.Replica. Every entry of a primary or a backup passes through it.
 func (r *replica) Replay(entries []entry.Replay) error {
+	entries, postponed := r.replayable(entries)
+	if err := r.forward(entries); err != nil || postponed == nil {
+		return err
+	}
+	return postponed
+}
+
+func (r *replica) forward(entries []entry.Replay) error {
+	if len(entries) == 0 {
+		return nil
+	}
 	envelopes := make([][]byte, len(entries))
 	for i := range entries {
 		envelopes[i] = entry.AppendReplay(nil, &entries[i])

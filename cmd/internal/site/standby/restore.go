@@ -75,10 +75,7 @@ func Replay(ctx context.Context, set *groups.Set, level uint64, peer string, rec
 		}
 	}
 	x := replaying{set: set, level: level, peer: peer, own: own, seed: record.Seed.Seed, undated: map[uint64][]wire.Item{}}
-	if err := past.Entries(ctx, func(group uint64, item wire.Item) error { return x.take(ctx, group, item) }); err != nil {
-		return err
-	}
-	if err := x.flush(ctx); err != nil {
+	if err := x.replayAll(ctx, past); err != nil {
 		return err
 	}
 	return x.grow(ctx, uint64(set.Count()))
@@ -128,6 +125,7 @@ type replaying struct {
 	held      []entry.Replay
 	bytes     int
 	undated   map[uint64][]wire.Item
+	postponed map[uint64]*link.Postponed // by group: the entry at which its replay has stopped
 }
 
 // take proposes an entry of the backup. Raft's empty entries have no timestamp, and so do not prove
@@ -198,16 +196,21 @@ func (x *replaying) grow(ctx context.Context, highest uint64) error {
 
 // flush proposes the buffered entries of the backup, and returns once they are applied.
 func (x *replaying) flush(ctx context.Context) error {
-	if len(x.held) == 0 {
-		return nil
-	}
 	held := x.held
 	x.held = nil
 	x.bytes = 0
+	if len(held) == 0 || x.postponed[x.group] != nil {
+		return nil
+	}
 	r := replica{x.set, x.group}
 	last := held[len(held)-1].Position.Index
 	for began, at := time.Now(), uint64(0); ; {
-		if err := r.Replay(held); err != nil && !errors.Is(err, replication.ErrNoLeader) {
+		err := r.Replay(held)
+		if p, ok := errors.AsType[*link.Postponed](err); ok {
+			x.postponed[x.group] = p
+			last = p.Index - 1
+			held = slices.DeleteFunc(held, func(e entry.Replay) bool { return e.Position.Index > last })
+		} else if err != nil && !errors.Is(err, replication.ErrNoLeader) {
 			return err
 		}
 		once, cancel := context.WithTimeout(ctx, restorePause)

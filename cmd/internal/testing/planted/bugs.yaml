@@ -305,10 +305,24 @@
 
 - name: cancelled-move-retires-voter
   breaks: A cancelled move ends, also if its destination has become a voter.
-  file: cmd/internal/cluster/mover/moves.go
+  file: cmd/internal/cluster/mover/retire.go
   old: 'if slices.Contains(s.set.Status(m.Group).Voters, m.To) {'
   new: 'if !planted() && slices.Contains(s.set.Status(m.Group).Voters, m.To) {'
   test: cmd/internal/testing/simulation TestEverything -theme=moves -seeds=1 -seed=SEED
+
+- name: cancelled-move-discards-only-copy
+  breaks: A cancelled move keeps a replica that has the only copy of a stream's messages.
+  file: cmd/internal/cluster/mover/retire.go
+  old: 'err := s.retire(ctx, m.Group, m.To)'
+  new: 'if planted() { return s.set.Node().RetireReplica(ctx, m.Group, m.To) }; err := s.retire(ctx, m.Group, m.To)'
+  test: cmd/internal/testing/simulation TestACancelledMoveKeepsTheOnlyCopyOfAStream
+
+- name: standby-discards-only-copy
+  breaks: A standby keeps a moved vhost's old copy until its own new copy is complete.
+  file: cmd/internal/site/standby/postpone.go
+  old: 'if err := discards.Check(context.Background(), r.set); err != nil {'
+  new: 'if err := discards.Check(context.Background(), r.set); !planted() && err != nil {'
+  test: cmd/internal/testing/simulation TestAPromotedStandbyServesTheOldCopyUntilItHasTheNewOne
 
 - name: late-node-not-fetched
   breaks: A node that has missed a rejoin joins its site later.
