@@ -68,14 +68,6 @@ func (s *Site) logs() map[uint64]source.Log {
 	return logs
 }
 
-func (s *Site) exporters() map[uint64]source.Exporter {
-	all := map[uint64]source.Exporter{}
-	for _, id := range s.groups.All() {
-		all[id] = s.linkLog(id)
-	}
-	return all
-}
-
 // concernsRemote reports whether the predicate holds is true for some group without a replica here
 // whose confirms depend on the standby's position in group. Each group depends on its own position
 // and on the system group's.
