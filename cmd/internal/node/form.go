@@ -58,6 +58,7 @@ func (n *Node) form(ctx context.Context) {
 			return
 		}
 		if n.servesInPart(&waiting) {
+			n.bootstrapping.Store(false) // it was set before the log was replayed, and would stop all bridges
 			n.admitClients()
 		}
 		switch {

@@ -77,6 +77,25 @@ func TestAShovelRunsWhileAnotherGroupHasNoQuorum(t *testing.T) {
 	})
 }
 
+func TestAShovelRunsOnNodesThatStartWhileAnotherGroupHasNoQuorum(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		Cluster(3)(w)
+		clients := Shovel(w)
+		ConfirmedQueues(w).AwaitProgress()
+		nodes := w.Nodes()
+		for _, n := range nodes {
+			n.Crash()
+		}
+		nodes[0].Start()
+		nodes[1].Start() // the group of the confirmed class waits for all its replicas
+		time.Sleep(2 * noticeTime)
+		clients.AwaitProgress()
+		nodes[2].Start()
+		w.AwaitReady()
+		clients.Finish()
+	})
+}
+
 func TestNoPredictionCountsOnTwoNodesThatAreCutOffFromEachOther(t *testing.T) {
 	Run(t, 1, func(w *World) {
 		Cluster(3)(w)
