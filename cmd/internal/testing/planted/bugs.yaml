@@ -368,6 +368,20 @@
   new: 'case !planted() && to.Draining && to.Down >= timeout:'
   test: cmd/internal/cluster/mover TestAMoveThatCannotEndIsCancelledOrDropped
 
+- name: started-node-runs-no-bridge
+  breaks: A node that starts while one group has no quorum runs the bridges of the others.
+  file: cmd/internal/node/form.go
+  old: 'n.bootstrapping.Store(false)'
+  new: 'if !planted() { n.bootstrapping.Store(false) }'
+  test: cmd/internal/testing/simulation TestAShovelRunsOnNodesThatStartWhileAnotherGroupHasNoQuorum
+
+- name: snapshot-before-promotion
+  breaks: A standby can continue from every initial snapshot that it gets.
+  file: cmd/internal/site/standby/export.go
+  old: 'if state := e.link(); state.Role == core.RoleStandby ||'
+  new: 'if state := e.link(); !planted() && state.Role == core.RoleStandby ||'
+  test: cmd/internal/site/standby TestNoSnapshotFromBeforeThePromotionLeavesThePrimary
+
 - name: late-proxy-left-out
   breaks: A proxy that has missed a rejoin joins a site of one voter.
   file: cmd/internal/site/rejoin/late.go
