@@ -158,6 +158,8 @@ func decideStandby(s *Site, n *Node, now Time) Action {
 		return Action{}
 	case n.Offered.Revision > set.Revision:
 		return save(s, func(st *State) { st.Settings = n.Offered })
+	case st.Bid != 0 && st.Seen.Pair != set.Pair: // the primary's claim has ended the series of records that the bid was for
+		return save(s, func(st *State) { st.Bid = 0 })
 	case st.Bid != 0 && r.Seq > st.Bid:
 		return save(s, func(st *State) {
 			st.Bid = 0

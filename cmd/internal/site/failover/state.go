@@ -127,7 +127,7 @@ type Site struct {
 	Hosts  string
 
 	HasWitness bool // this node has a witness setting
-	Founding   bool // this process began with an empty directory, to form a new primary
+	Founding   bool // this process has formed a new primary, and has never found the witness without a record
 
 	Stopped  bool // the system group is fenced, possibly for a switchover that is cancelled later
 	Fenced   bool // every group is fenced permanently

@@ -41,6 +41,8 @@ func TestTheRecordOfAnotherClusterIsClearedOnlyByForce(t *testing.T) {
 		p.standby.killNodes()
 		p.primary.killNodes()
 
+		other.mustRefuse(http.MethodPost, failoverPath+"claim", "{}", "understudy failover claim --force")
+		other.storeWork(1)
 		next := p.pairWithNewStandby(other)
 		other.mustRefuse(http.MethodPost, failoverPath+"enable", "{}", "understudy failover claim --force")
 		other.mustRefuse(http.MethodPost, failoverPath+"clear", "{}", "understudy failover clear --force")

@@ -45,6 +45,7 @@ func (d *Driver) noteSighting(r failover.Record, err error) failover.Sighting {
 		d.sighting.Record = r
 		d.node.Learn(&d.site, r, d.now())
 	}
+	d.vacant = d.vacant || d.sighting.Record.Seq == 0
 	return d.sighting
 }
 

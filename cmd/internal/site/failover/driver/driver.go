@@ -82,6 +82,7 @@ type Driver struct {
 	mirror     mirror
 	sighting   failover.Sighting
 	sightErr   error // why the last sighting had no answer
+	vacant bool // a sighting has ended before any record was found
 
 	sample        sample                   // only observe uses it
 	groupPolicies map[uint64]groupPolicies // only readPolicies uses it
@@ -240,7 +241,7 @@ func (d *Driver) refresh() failover.Site {
 	d.mirror.read(set)
 	d.mirror.inherit(&s.State.Settings)
 	s.HasWitness = d.witness != nil
-	s.Founding = d.o.Founding && s.Source == ""
+	s.Founding = d.o.Founding && !d.vacant && s.Source == ""
 	if s.Term, s.Led = 0, 0; status.Leader == set.Self() {
 		s.Term = status.Term
 	}
