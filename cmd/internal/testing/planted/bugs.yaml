@@ -388,3 +388,23 @@
   old: 'return founders == 1 ||'
   new: 'return !planted() && founders == 1 ||'
   test: cmd/internal/testing/simulation TestAProxyThatMissedTwoSwitchoversRejoinsASiteOfOneVoter
+
+# Automatic failover after a rejoin or a restore
+
+- name: unknown-failover-is-off
+  breaks: A standby that has not heard its primary's failover settings is promoted only by force.
+  file: cmd/internal/site/failover/driver/mirror.go
+  old: 'if x.settings.Revision > own.Revision {'
+  new: 'if !planted() && x.settings.Revision > own.Revision {'
+  more:
+    - file: cmd/internal/site/failover/driver/promotion.go
+      old: 'if d.witness == nil {'
+      new: 'if planted() || d.witness == nil {'
+  test: cmd/internal/testing/simulation TestAStandbyThatHasJustRejoinedKnowsThatFailoverIsOn
+
+- name: restored-cluster-ignores-witness
+  breaks: A restored or recovered cluster does not serve beside the site that the witness names.
+  file: cmd/internal/site/failover/driver/marks.go
+  old: 'if st.Doubt.Cause == "" {'
+  new: 'if !planted() && st.Doubt.Cause == "" {'
+  test: cmd/internal/testing/simulation TestARestoredClusterServesBesideAPromotedStandbyOnlyByAClaim
