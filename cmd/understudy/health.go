@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+
+	"github.com/understudy-mq/understudy/cmd/internal/tools/adminclient"
 )
 
 // healthTimeout is shorter than the timeouts of process supervisors.
@@ -14,7 +16,7 @@ func healthCommand() *cobra.Command {
 	ask := func(what, short string) *cobra.Command {
 		return verb(what, short, cobra.NoArgs, func(c *client, _ []string) error {
 			c.Timeout = healthTimeout
-			answer, err := c.Get("/health/" + what)
+			answer, err := c.Get(adminclient.HealthPath(what))
 			if err == nil && !c.json {
 				answer = []byte("ok\n")
 			}

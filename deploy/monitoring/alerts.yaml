@@ -74,6 +74,13 @@ groups:
           summary: "Out of memory or disk space: {{ $labels.nodes }}"
           remedy: "Free disk space or memory, or consume or purge queues."
 
+      - alert: UnderstudyDiskSlow
+        expr: max by (cluster_id, problem, severity, nodes) (understudy_problem{problem="disk-slow"})
+        for: 30s
+        annotations:
+          summary: "Slow disk: {{ $labels.nodes }}"
+          remedy: "Check the volume of the data directory for faults, exhausted I/O limits and other users."
+
       - alert: UnderstudyClockSkew
         expr: max by (cluster_id, problem, severity, nodes) (understudy_problem{problem=~"clock-skew|cluster-time"})
         for: 30s
@@ -178,7 +185,7 @@ groups:
         expr: |
           max by (cluster_id, problem, severity, nodes) (understudy_problem{
             problem!~"no-leader|node-silent|partition|not-ready|node-excluded|group-stalled|group-stopped|memory|disk",
-            problem!~"read-only|clock-skew|cluster-time|primary-unreachable|standby-absent|link-refused|link-halted",
+            problem!~"read-only|disk-slow|clock-skew|cluster-time|primary-unreachable|standby-absent|link-refused|link-halted",
             problem!~"hold-running-out|standby-lagging|standby-unhealthy|primary-unhealthy|confirms-blocked|confirms-degraded",
             problem!~"group-without-quorum|too-few-replicas|node-not-promoted|rule-unmet|move-stuck|drain-blocked|recent-writes-lost",
             problem!~"exposed|split-brain|fenced|lost-tail|bridge-down|bridge-waiting|bridge-set-aside|backup-stale"})

@@ -69,6 +69,7 @@ tests:
       - {series: 'understudy_problem{problem="memory"}', values: 1x20}
       - {series: 'understudy_problem{problem="disk"}', values: 1x20}
       - {series: 'understudy_problem{problem="read-only"}', values: 1x20}
+      - {series: 'understudy_problem{problem="disk-slow"}', values: 1x20}
       - {series: 'understudy_problem{problem="clock-skew"}', values: 1x20}
       - {series: 'understudy_problem{problem="cluster-time"}', values: 1x20}
       - {series: 'understudy_problem{problem="primary-unreachable"}', values: 1x20}
@@ -113,6 +114,7 @@ tests:
           - {labels: '{alertname="UnderstudyResourceAlarm", problem="memory"}', value: 1}
           - {labels: '{alertname="UnderstudyResourceAlarm", problem="disk"}', value: 1}
           - {labels: '{alertname="UnderstudyResourceAlarm", problem="read-only"}', value: 1}
+          - {labels: '{alertname="UnderstudyDiskSlow", problem="disk-slow"}', value: 1}
           - {labels: '{alertname="UnderstudyClockSkew", problem="clock-skew"}', value: 1}
           - {labels: '{alertname="UnderstudyClockSkew", problem="cluster-time"}', value: 1}
           - {labels: '{alertname="UnderstudyPrimaryUnreachable", problem="primary-unreachable"}', value: 1}

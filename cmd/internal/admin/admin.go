@@ -188,8 +188,8 @@ func (h *Handler) Plain() http.Handler {
 func (h *Handler) watchRoutes() router {
 	return router{
 		{"GET", "/health/live", h.live},
-		{"GET", "/health/ready", h.ready},
-		{"GET", "/health/active", h.active},
+		{"GET", "/health/ready", h.forBalancers(isReady)},
+		{"GET", "/health/active", h.forBalancers(isActive)},
 		{"GET", "/health/cluster", h.clusterHealth},
 		{"GET", "/health/may-stop", h.mayStop},
 		{"GET", "/metrics", h.o.Metrics.ServeHTTP},

@@ -129,6 +129,7 @@ func (n *Node) openManagement() error {
 		Bridges:    n.bridges,
 		Logins:     n.logins,
 		Alarms:     n.alarms,
+		Disk:       n.disk,
 		Node:       n,
 		Link:       n.site,
 		Standby:    &n.holding,

@@ -204,7 +204,7 @@ func (n *Node) readyIn(ids []uint64) error {
 		return n.standbyReady()
 	}
 	if g, missing := n.unserved(ids); missing {
-		return n.groups.NotServing(g)
+		return n.notServing(g)
 	}
 	if !n.formed.Load() || n.bootstrapping.Load() {
 		return errForming

@@ -98,6 +98,7 @@ func (n *Node) openBroker() error {
 		Spare:  n.alarms.spareBytes,
 		Logger: n.log,
 	})
+	n.disk = n.newDiskMonitor()
 	n.mover = n.newMover()
 	return nil
 }

@@ -11,7 +11,7 @@ func (n *Node) newMover() *mover.Service {
 	return mover.New(mover.Options{
 		Groups: n.groups, Dir: n.dir, Logger: n.log,
 		Zone: n.cfg.Zone, Weight: n.cfg.Weight, Proxy: n.cfg.Proxy(), ReplaceAfter: n.cfg.ReplaceAfter(),
-		Disk: n.diskUsage,
+		Disk: n.diskUsage, Slow: n.avoided,
 	})
 }
 

@@ -51,6 +51,7 @@ func (n *Node) startRaft(listen string) error {
 		ClusterID: n.ClusterID,
 		PeerTLS:   peerTLS,
 		Placed:    n.mover.Placed,
+		Avoided:   n.avoided,
 		Detours:   func() bool { return n.mover.Level() >= entry.LevelReports },
 		Memory:    func(group uint64) bool { return n.mover.Class(group) == placement.Memory },
 
@@ -111,7 +112,7 @@ func (n *Node) observer() replication.Observer {
 			}
 		},
 		Leader:  func(_, _, _ uint64) { n.metrics.LeaderChanged() },
-		Synced:  n.metrics.Synced,
+		Synced:  n.synced,
 		Changed: n.groups.Changes().Notify,
 	}
 }

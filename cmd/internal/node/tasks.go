@@ -8,6 +8,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/mover"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/pull"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/relocate"
+	"github.com/understudy-mq/understudy/cmd/internal/host/diskspeed"
 	"github.com/understudy-mq/understudy/cmd/internal/host/encryption"
 	"github.com/understudy-mq/understudy/cmd/internal/site/autobackup"
 	"github.com/understudy-mq/understudy/internal/panics"
@@ -20,6 +21,7 @@ type tasks struct {
 	announcer  *announcer
 	backedUp   *lastBackup
 	backups    *autobackup.Service
+	disk       *diskspeed.Monitor
 	encryption *encryption.Service
 	fragments  *fragments.Service
 	letters    *letterReader
@@ -34,7 +36,7 @@ type tasks struct {
 // startTasks starts all background work.
 func (n *Node) startTasks() error {
 	changes := n.groups.Changes()
-	n.runner.Start(slices.Concat(n.management.Tasks(), n.mover.Tasks(), n.relocator.Tasks(), n.rejoin.Tasks(), []task.Task{
+	n.runner.Start(slices.Concat(n.management.Tasks(), n.mover.Tasks(), n.relocator.Tasks(), n.rejoin.Tasks(), n.disk.Tasks(), []task.Task{
 		n.accounts.Task(changes),
 		n.announcer.Task(),
 		n.backedUp.Task(),
@@ -42,6 +44,7 @@ func (n *Node) startTasks() error {
 		n.fragments.Task(),
 		n.letters.Task(),
 		n.pulls.Task(),
+		n.yieldTask(),
 		consumerTimeoutTask(n.groups, n.o.Live, n.log),
 		{Name: "feature level", Interval: levelInterval, On: changes, Step: n.levels.step},
 		{Name: "interrupted changes of vhosts", Interval: reconcileInterval, On: changes, Step: n.reconciler.step},

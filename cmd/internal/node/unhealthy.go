@@ -65,7 +65,7 @@ func (n *Node) unhealthy() error {
 			return fmt.Errorf("group %d has stopped", id)
 		}
 		if entry, stalled := g.Stalled(); stalled {
-			return fmt.Errorf("group %d is stalled at entry %d", id, entry)
+			return n.stalled(id, entry)
 		}
 	}
 	return nil

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/host/diskspeed"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/health"
 	"github.com/understudy-mq/understudy/link/wire"
 )
@@ -84,6 +85,12 @@ func (h *Health) Assess() api.Status {
 func (h *Health) Service() api.Status {
 	facts := h.clusterFacts()
 	return facts.Service()
+}
+
+// PeerDisks returns the state of the other members' disks, from their last reports.
+func (h *Health) PeerDisks() []diskspeed.Peer {
+	facts := h.memberFacts()
+	return facts.PeerDisks()
 }
 
 // Alert returns the problem to report to the other cluster of a pair, or nil.

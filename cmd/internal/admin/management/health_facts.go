@@ -97,6 +97,7 @@ func (h *Health) memberFacts() health.Cluster {
 	}
 	f.Fence = h.o.Groups.Link(groups.System).Fence  // after Ready: a node without a lease becomes ready when it is fenced
 	f.Standby = f.Standby || h.o.Groups.IsStandby() // a starting node may have been ready as a standby
+	f.DiskSpeed = h.o.Disk.Report()
 	faults := map[uint64]*health.Exclusion{}
 	for _, x := range h.o.Groups.Node().Faults() {
 		faults[x.Node] = &health.Exclusion{Cause: x.Cause(), Remedy: x.Remedy()}

@@ -17,6 +17,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/relocate"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/host/alarm"
+	"github.com/understudy-mq/understudy/cmd/internal/host/diskspeed"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/telemetry"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/timeline"
 	"github.com/understudy-mq/understudy/internal/limits"
@@ -79,6 +80,7 @@ type Options struct {
 	Fragments  *fragments.Service
 	Bridges    *bridge.Supervisor
 	Identities *identity.Service
+	Disk       *diskspeed.Monitor
 
 	Node       Node
 	Alarms     Alarms

@@ -1232,6 +1232,7 @@ declare namespace api {
     role: string;
     ready: boolean;
     active: boolean;
+    avoid?: string;
     reason?: string;
     quorum: Quorum;
     nodes: NodeStatus[];

@@ -128,6 +128,7 @@ func (s *Service) nodes(v *view, all []replication.Status) (nodes []placement.No
 			Zone:     m.Zone,
 			Draining: m.Draining,
 			Down:     s.contacts.Down(id),
+			Slow:     s.o.Slow(id),
 			DiskUsed: r.DiskUsed,
 			DiskSize: r.DiskSize,
 		}

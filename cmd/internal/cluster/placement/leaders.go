@@ -9,6 +9,7 @@ import (
 // compareLeaders orders voters by their fitness to lead the group, best first.
 func (g *group) compareLeaders(a, b *node) int {
 	return cmp.Or(
+		number(a.Slow)-number(b.Slow),
 		number(g.rule.leads[b.zone])-number(g.rule.leads[a.zone]),
 		number(a.full())-number(b.full()),
 		taking(a.leaders, a).compare(taking(b.leaders, b)),
@@ -45,13 +46,13 @@ func (s *state) returnLeader(g *group) {
 }
 
 // mayLead reports whether n is as fit to lead as the group's leader, apart from its load.
-// A node whose disk runs full gives its leaderships away, and must not get them back.
+// A node whose disk runs full or is slow gives its leaderships away, and must not get them back.
 func (g *group) mayLead(n *node) bool {
-	return n.usable() && (g.rule.leads[n.zone] || !g.rule.leads[g.leader.zone]) && (!n.full() || g.leader.full())
+	return n.usable() && !n.Slow && (g.rule.leads[n.zone] || !g.rule.leads[g.leader.zone]) && (!n.full() || g.leader.full())
 }
 
 // balanceLeaders evens the leaders of the data groups. It leaves out nodes whose replicas are
-// moving, because their shares of the leaders are about to change.
+// moving, because their shares of the leaders are about to change, and slow nodes, which have none.
 func (s *state) balanceLeaders() {
 	var origins []*node
 	// loadMin becomes the lowest load that any node would have when it gains a leadership. It starts
@@ -60,7 +61,7 @@ func (s *state) balanceLeaders() {
 	leaders := 0
 	weight := 0
 	for _, n := range s.nodes {
-		if n.usable() && !n.copying {
+		if n.usable() && !n.copying && !n.Slow {
 			origins = append(origins, n)
 			leaders += n.leaders
 			weight += n.Weight

@@ -14,7 +14,7 @@ import (
 // TestScripts runs the examples in testdata. The commands:
 //
 //	cluster [manual]   describes a new cluster, with lines like those of "set"
-//	set                node ID [zone=Z] [weight=N] [draining] [down=1m] [disk=PERCENT]
+//	set                node ID [zone=Z] [weight=N] [draining] [slow] [down=1m] [disk=PERCENT]
 //	                   group ID [rule=R] voters=1,2,3 [learners=4] [bytes=N] [traffic=N]
 //	                   rules JSON
 //	                   moving|recent GROUP KIND FROM TO
@@ -128,6 +128,8 @@ func (s *script) options(words []string, n *Node, g *Group) (err error) {
 			n.Weight = int(s.number(value))
 		case "draining":
 			n.Draining = true
+		case "slow":
+			n.Slow = true
 		case "down":
 			n.Down, err = time.ParseDuration(value)
 		case "disk":

@@ -24,7 +24,7 @@ var rules = []func(*Facts) []api.Problem{
 	excludedNodes, unreachableNodes, partitions, leaderlessGroups, unreadyNodes,
 	groupsWithoutQuorum, missingReplicas, unpromotedNodes, unmetRules, stuckMoves, blockedDrains, lostWrites,
 	stuckVhostMoves, vhostsWithoutData,
-	stoppedGroups, stalledGroups, shortages, damagedStreams, recentPanics, failingTasks,
+	stoppedGroups, stalledGroups, shortages, slowDisk, damagedStreams, recentPanics, failingTasks,
 	skewedClocks, driftedTime, misaddressedNode, plainPort, defaultUser, expiringCertificates, mixedVersions,
 	failingBridges, overruns, reachedLimits, staleBackups, failingAutoBackup, unverifiedBackups, silentBackends,
 	unencryptedCopies, unusableKeys, unhonouredKeys,
@@ -222,6 +222,7 @@ func (c *Cluster) Report(now time.Time, findings []api.Problem, age time.Duratio
 		Silence:  map[uint64]float64{},
 	}
 	r.Encrypted = c.Encrypted
+	r.DiskSpeed = c.DiskSpeed
 	for _, m := range c.Members {
 		if m.ID != c.Self {
 			r.Silence[m.ID] = m.Silence.Seconds()

@@ -205,6 +205,11 @@ var states = append(placementStates, []state{
 	{"read-only!", "on understudy@3", changes{on(3, leaderless, func(f *Facts) { f.ReadOnly, f.Disk.Alarm = "no room", true })}},
 	{"group-stopped!", "damage", changes{func(f *Facts) { f.Groups[1] = Group{ID: 1, Error: "damage"} }}},
 	{"group-stalled!", "stalled on understudy@1, understudy@2 and understudy@3", changes{stalled, on(3, stalled), on(2, stalled)}},
+	{"disk-slow", "now take 800ms", changes{func(f *Facts) {
+		f.DiskSpeed.Slow = true
+		f.DiskSpeed.SyncMillis = 800
+		f.NotReady = "this node's disk barely responds"
+	}}},
 	{"stream-damaged!", "has lost 5", changes{func(f *Facts) { f.LostMessages = map[string]uint64{"s": 5} }}},
 	{"task-failing", "no room", changes{func(f *Facts) {
 		f.FailingTasks = []task.Failure{{Name: "new groups", Err: errors.New("no room"), Since: start}}

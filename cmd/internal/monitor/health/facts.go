@@ -6,6 +6,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/bridge"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/placement"
+	"github.com/understudy-mq/understudy/cmd/internal/host/diskspeed"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/internal/limits"
 	"github.com/understudy-mq/understudy/internal/panics"
@@ -65,6 +66,7 @@ type Cluster struct {
 	Groups   []Group
 	// Encrypted is true if this node encrypts new files.
 	Encrypted bool
+	DiskSpeed diskspeed.Report
 }
 
 // Member is a voter or learner of the system group. Silence, Failed and Report are unused for the
@@ -209,4 +211,6 @@ type Report struct {
 	Fenced []string `json:"fenced,omitempty"`
 	// Settings are the sender's comparable settings, without defaults; nil from an older release.
 	Settings map[string]string `json:"settings,omitzero"`
+	// DiskSpeed is the state of the sender's disk; zero from an older release.
+	DiskSpeed diskspeed.Report `json:"disk_speed,omitzero"`
 }

@@ -59,6 +59,7 @@ var kinds = map[string]kind{
 	api.ProblemGroupStalled: {common: true, relayed: true, explainsOnNode: []string{api.ProblemNotReady, api.ProblemStandbyLagging}},
 	api.ProblemMemory:       {relayed: true},
 	api.ProblemDisk:         {relayed: true},
+	api.ProblemDiskSlow:     {relayed: true, explainsOnNode: unready},
 	api.ProblemReadOnly: {relayed: true, explainsOnNode: []string{
 		api.ProblemNotReady, api.ProblemDisk, api.ProblemGroupStalled, api.ProblemStandbyLagging,
 	}},

@@ -20,6 +20,7 @@ const (
 // rest; the routes that load balancers poll need only this part.
 func (c *Cluster) Service() api.Status {
 	s := api.Status{Node: c.name(), Role: c.role(), Ready: c.NotReady == "", Reason: c.NotReady, Nodes: []api.NodeStatus{}}
+	s.Avoid = c.whyAvoided()
 	var running []uint64
 	for i := range c.Members {
 		m := &c.Members[i]

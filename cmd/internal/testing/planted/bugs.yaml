@@ -269,6 +269,29 @@
   new: '!planted() && r.Backup != "" && j.late()'
   test: cmd/internal/testing/simulation TestABackupThatIsLateSaysSo
 
+# Slow disks
+
+- name: slow-node-keeps-leading
+  breaks: A node with a slow disk gives up its leaderships.
+  file: cmd/internal/node/slowdisk.go
+  old: 'if len(successors) == 0 {'
+  new: 'if planted() || len(successors) == 0 {'
+  test: cmd/internal/testing/simulation TestANodeWithASlowDiskLeadsNothingAndGetsNoNewClientsUntilItRecovers
+
+- name: slow-node-balanced
+  breaks: Balancing gives no leadership to a node with a slow disk.
+  file: cmd/internal/node/slowdisk.go
+  old: 'return n.disk.PeerAvoided(id)'
+  new: 'return !planted() && n.disk.PeerAvoided(id)'
+  test: cmd/internal/testing/simulation TestANodeWithASlowDiskLeadsNothingAndGetsNoNewClientsUntilItRecovers
+
+- name: shared-slow-disk-avoided
+  breaks: Load balancers avoid a slow node only while a faster one serves clients.
+  file: cmd/internal/host/diskspeed/verdict.go
+  old: 'v.lagging.on && slices.ContainsFunc(peers, Peer.healthy),'
+  new: 'planted() && v.severe.on || v.lagging.on && slices.ContainsFunc(peers, Peer.healthy),'
+  test: cmd/internal/host/diskspeed TestOnlyADiskThatIsSlowerThanAHealthyNodesIsAvoided
+
 # Bugs that the simulation or a schedule must find, and then repeat exactly
 
 - name: report-of-discarded-replica

@@ -2,10 +2,12 @@ package simulation
 
 import (
 	"math/rand/v2"
+	"path"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
+	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/internal/replay"
 )
 
@@ -37,8 +39,11 @@ func chooseConditions(w *World) {
 func (c conditions) drift(random *rand.Rand) float64 { return c.driftMax * (2*random.Float64() - 1) }
 
 // delaySync lets the sync of a file or directory take time. The holder of a mutex may wait here,
-// which stops simulated time unless replay is exact.
+// which stops simulated time unless replay is exact. Otherwise only the log's data is delayed.
 func (p *process) delaySync(op errorfs.Op) {
+	if !replay.Exact() && (op.Kind != errorfs.OpFileSyncData || path.Base(path.Dir(op.Path)) != datadir.LogDir) {
+		return
+	}
 	limit := max(p.world.conditions.syncMax, time.Duration(p.node.slowSyncs.Load()))
 	if limit > 0 && !p.abandoned.Load() && (op.Kind == errorfs.OpFileSync || op.Kind == errorfs.OpFileSyncData) {
 		time.Sleep(limit/4 + rand.N(limit-limit/4)) // exact replay seeds the global generator

@@ -43,7 +43,8 @@ func (w *World) carries(from, to *Node) bool {
 
 // congested reports whether one of the nodes has a slow disk, or little bandwidth to another of
 // them. A growing queue can then make a status untrue at any moment, however long ago the fault
-// began. Such a node can also stay a leader, and so slow down a healthy majority.
+// began. Such a node can also stay a leader, with a slow disk for about 20 s, and so slow down a
+// healthy majority.
 func congested(nodes []*Node) bool {
 	return slices.ContainsFunc(nodes, func(from *Node) bool {
 		limited := func(to *Node) bool { return from.world.Network.Limited(from.Name, to.Name) }

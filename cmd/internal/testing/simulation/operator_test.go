@@ -61,7 +61,7 @@ func (o *Operator) Get(n *Node, path string, response any) error {
 // Ready returns nil if all the nodes are ready.
 func (o *Operator) Ready(nodes ...*Node) error {
 	for _, n := range nodes {
-		if err := o.Get(n, "/health/ready", nil); err != nil {
+		if err := o.Get(n, "/health/ready?slow=200", nil); err != nil {
 			return err
 		}
 	}

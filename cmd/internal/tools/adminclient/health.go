@@ -44,6 +44,15 @@ const (
 	unresolvedFor = 5 * time.Second
 )
 
+// HealthPath returns the path of a health check. The check "ready" ignores a slow disk here, because
+// its callers decide whether a node is restarted or still counts towards a quorum.
+func HealthPath(check string) string {
+	if check == "ready" {
+		return "/health/ready?slow=200"
+	}
+	return "/health/" + check
+}
+
 // AwaitSafeStop waits until the node can stop without harm to the quorum, and returns the reason
 // why it can. service is the DNS name of the cluster, or empty; the wait also ends if that name
 // vanishes.
@@ -52,7 +61,7 @@ func (c *Client) AwaitSafeStop(ctx context.Context, service string) (reason stri
 	return stopGate{
 		log: c.Progress,
 		check: func(name string) error {
-			_, err := c.Ask(ctx, http.MethodGet, "/health/"+name, nil)
+			_, err := c.Ask(ctx, http.MethodGet, HealthPath(name), nil)
 			return err
 		},
 		deleted: func() bool { return service != "" && isUnknownHost(ctx, service) },

@@ -1,0 +1,38 @@
+package admin
+
+import (
+	"net/http"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+)
+
+// slowStatuses maps the values of the query parameter "slow" to the status with which an avoided
+// node answers. HAProxy can take 404 to mean that a server keeps its clients and gets no new ones.
+var slowStatuses = map[string]int{
+	"":    http.StatusServiceUnavailable,
+	"503": http.StatusServiceUnavailable,
+	"404": http.StatusNotFound,
+	"200": http.StatusOK,
+}
+
+// forBalancers returns a check for load balancers. It fails unless passes accepts the node's status,
+// and also on a node that new clients should avoid. RabbitMQ's checks do not use it, because
+// supervisors restart a node that fails them.
+func (h *Handler) forBalancers(passes func(api.Status) bool) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		status, valid := slowStatuses[r.URL.Query().Get("slow")]
+		switch s := h.o.Health.Service(); {
+		case !valid:
+			fail(w, http.StatusBadRequest, "bad_request", "slow must be 200, 404 or 503")
+		case !passes(s):
+			failed(w, api.Health{Reason: s.Reason})
+		case s.Avoid != "" && status != http.StatusOK:
+			answer(w, status, api.Health{Status: "failed", Reason: s.Avoid})
+		default:
+			healthy(w)
+		}
+	}
+}
+
+func isReady(s api.Status) bool  { return s.Ready }
+func isActive(s api.Status) bool { return s.Active }

@@ -1,0 +1,113 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
+	"github.com/understudy-mq/understudy/cmd/internal/host/diskspeed"
+	"github.com/understudy-mq/understudy/internal/task"
+)
+
+const (
+	probeFile = "probe" // in the log's directory
+
+	// blamedDelay is how long a write must wait before the disk is named as the reason why a node is
+	// not ready.
+	blamedDelay = time.Second
+
+	yieldInterval = time.Second
+	yieldTimeout  = 5 * time.Second
+	// yieldPause follows a failed transfer, because a group takes no commands during each attempt.
+	yieldPause = 30 * time.Second
+)
+
+func (n *Node) newDiskMonitor() *diskspeed.Monitor {
+	return diskspeed.New(diskspeed.Options{
+		FS:        n.dir.FS(),
+		ProbePath: n.dir.Path(datadir.LogDir, probeFile),
+		Logger:    n.log,
+		Waited:    func() time.Duration { return n.groups.Node().DiskWait() },
+		Peers:     func() []diskspeed.Peer { return n.management.Health.PeerDisks() },
+	})
+}
+
+// synced notes a sync of the log.
+func (n *Node) synced(seconds float64) {
+	n.metrics.Synced(seconds)
+	n.disk.Synced(time.Duration(seconds * float64(time.Second)))
+}
+
+// avoided reports whether a member should be given no leadership, because its disk is slow.
+func (n *Node) avoided(id uint64) bool {
+	if id == n.cfg.NodeID {
+		return n.disk.Report().Avoided
+	}
+	return n.disk.PeerAvoided(id)
+}
+
+// diskDelay returns an error if the disk has just been slow enough to keep the node from serving.
+func (n *Node) diskDelay() error {
+	if delay := n.disk.Delay(); delay >= blamedDelay {
+		return fmt.Errorf("this node's disk barely responds: a write has waited for %v", delay.Round(100*time.Millisecond))
+	}
+	return nil
+}
+
+// notServing returns the reason why the node is not registered in a group.
+func (n *Node) notServing(group uint64) error {
+	if err := n.diskDelay(); err != nil && n.groups.Status(group).Leader != 0 {
+		return err
+	}
+	return n.groups.NotServing(group)
+}
+
+// stalled returns the reason why the node is not ready while a group applies nothing.
+func (n *Node) stalled(group, entry uint64) error {
+	if err := n.diskDelay(); err != nil {
+		return fmt.Errorf("group %d is stalled at entry %d: %w", group, entry, err)
+	}
+	return fmt.Errorf("group %d is stalled at entry %d", group, entry)
+}
+
+// yieldTask returns the task with which a node that has a slow disk gives up its leaderships.
+func (n *Node) yieldTask() task.Task {
+	failedAt := map[uint64]time.Time{} // by group
+	return task.Every("leaderships on a slow disk", yieldInterval, func(ctx context.Context) {
+		successors := n.disk.Successors()
+		if len(successors) == 0 {
+			return
+		}
+		for _, group := range n.groups.All() {
+			if !n.groups.Leads(group) || time.Since(failedAt[group]) < yieldPause {
+				continue
+			}
+			if err := yieldLeadership(ctx, n.groups, group, successors); err != nil {
+				n.log.Info("the leader was not moved off the slow disk", "group", group, "error", err)
+				failedAt[group] = time.Now()
+			}
+		}
+	})
+}
+
+// yieldLeadership transfers a group to the successor that leads the fewest groups. It does nothing
+// if no successor is a voter of the group.
+func yieldLeadership(ctx context.Context, set *groups.Set, group uint64, successors []uint64) error {
+	voters := set.Status(group).Voters
+	candidates := slices.DeleteFunc(slices.Clone(successors), func(id uint64) bool { return !slices.Contains(voters, id) })
+	if len(candidates) == 0 {
+		return nil
+	}
+	leads := map[uint64]int{}
+	for _, s := range set.Statuses() {
+		leads[s.Leader]++
+	}
+	to := slices.MinFunc(candidates, func(a, b uint64) int { return cmp.Compare(leads[a], leads[b]) })
+	ctx, cancel := context.WithTimeout(ctx, yieldTimeout)
+	defer cancel()
+	return set.Node().TransferLeader(ctx, group, to)
+}
