@@ -222,6 +222,16 @@ func fromFlag(cmd *cobra.Command) func(ctx context.Context) (backup.Place, []*ba
 	}
 }
 
+// skippedBackups returns a warning for each damaged backup that began after the chosen one.
+func skippedBackups(list []*backup.Backup, chosen *backup.Backup) (warnings []string) {
+	for _, b := range backup.Related(list, chosen.Cluster) {
+		if b.State == backup.Damaged && b.Began.After(chosen.Began) {
+			warnings = append(warnings, fmt.Sprintf("the later backup %s is damaged and is not used: %s", b.ID, b.Fault))
+		}
+	}
+	return warnings
+}
+
 func backupListCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "list --from PLACE", Short: "List backups and the time range that each can restore", Args: arguments(cobra.NoArgs),

@@ -74,6 +74,9 @@ cluster until it is emptied and paired again.`,
 		if err != nil {
 			return fmt.Errorf("%s: %w", p, err)
 		}
+		if when.IsZero() && *id == "" {
+			warn(cmd.ErrOrStderr(), skippedBackups(list, b))
+		}
 		if err := b.Unlock(ids); err != nil {
 			return console.Usage(err)
 		}
