@@ -17,6 +17,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/placement"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/link/wire"
 )
 
@@ -87,7 +88,8 @@ func (r *register) spent(i issued, now time.Time) bool {
 	return now.UnixMilli() > i.Expires || i.Cluster != "" && (i.ID != other.Invitation || !slices.ContainsFunc(i.Members, missing))
 }
 
-// Revoke unpins the keys of the other site, and withdraws every invitation. Errors: api.Unavailable.
+// Revoke unpins the keys of the other site, and withdraws every invitation. It then leaves the
+// other nodes the time to update their keyrings. Errors: api.Unavailable.
 func (s *Service) Revoke(ctx context.Context) error {
 	if !s.keys.hasKey() {
 		return nil
@@ -102,6 +104,7 @@ func (s *Service) Revoke(ctx context.Context) error {
 	if err != nil {
 		return api.Unavailable{Err: err}
 	}
+	task.Sleep(ctx, 2*syncInterval)
 	return nil
 }
 
