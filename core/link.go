@@ -54,7 +54,7 @@ const (
 // Link is a group's replication state.
 type Link struct {
 	Role       Role
-	Generation entry.Generation // this cluster's; zero if it was never promoted
+	Generation entry.Generation // of the last promotion or revival, or zero; a standby replays revivals
 	// A standby's view of its primary. A promotion freezes these fields.
 	Source           string // cluster UUID
 	SourceGeneration entry.Generation
@@ -190,7 +190,7 @@ func (m *Machine) passes(k entry.Kind) bool {
 	switch {
 	case m.replaying && m.fence == &m.muted: // the primary's promotion, replayed after a rewind
 		return k == entry.KindLinkPromote
-	case k >= entry.KindLinkAttach && k <= entry.KindLinkRegister, k == entry.KindClusterInit, k == entry.KindNodeAddress:
+	case k >= entry.KindLinkAttach && k <= entry.KindLinkRevive, k == entry.KindClusterInit, k == entry.KindNodeAddress:
 		return true
 	case m.fence == &m.muted:
 		return false
@@ -300,6 +300,8 @@ func (m *Machine) applyLink(cmd entry.Command) bool {
 		m.applyLinkGuard(x)
 	case *entry.LinkRegister:
 		m.applyLinkRegister(x)
+	case *entry.LinkRevive:
+		m.applyLinkRevive(x)
 	default:
 		return false
 	}
@@ -427,7 +429,7 @@ func (m *Machine) applyLinkFenced(x *entry.LinkFenced) {
 
 // ownGeneration returns the generation of the cluster that wrote the current entry.
 func (m *Machine) ownGeneration() entry.Generation {
-	if m.replaying {
+	if m.replaying && !m.link.Generation.Over(m.link.SourceGeneration) {
 		return m.link.SourceGeneration
 	}
 	return m.link.Generation

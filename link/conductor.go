@@ -99,6 +99,7 @@ type Conductor struct {
 type Delivery struct {
 	Fenced   bool
 	Replaced bool // the address now belongs to a node of another cluster
+	Rival    bool // see wire.FenceAnswer
 	Error    string
 	At       time.Time
 }
@@ -151,30 +152,34 @@ func (c *Conductor) duties() {
 	}
 }
 
-// attach turns the groups that this node leads into standbys, once a node of the primary has
-// reported its cluster id. After the system group is attached, other groups take the id from it,
-// because the primary may be gone by then.
+// attach turns the groups that this node leads into standbys, once the primary's cluster id is
+// known.
 func (c *Conductor) attach(groups []uint64, first Standing) {
-	source := SourceNode{Cluster: first.Source, Generation: first.SourceGeneration}
-	ok := true
-	if first.Role == Primary {
-		source, ok = c.link.identity()
-	}
+	source, ok := c.primary(groups[0], first)
 	if !ok {
 		return
 	}
 	for _, g := range groups {
 		if s := c.cluster.Standing(g); s.Role == Primary && s.Leads && !s.Added {
 			b := c.cluster.Begins(g)
-			if b.Source != "" && first.Role == Primary { // prefer the snapshot's id: the answer may be from an earlier cluster
-				source = SourceNode{Cluster: b.Source, Generation: b.Generation}
-			}
 			c.propose(g, &entry.LinkAttach{
 				Cluster: c.cluster.ID(), Source: source.Cluster, Generation: source.Generation, Position: b.At, Fingerprint: b.Fingerprint,
 				Rewound: b.Rewound,
 			})
 		}
 	}
+}
+
+// primary returns the cluster to which the groups are to be attached. It prefers the system group's
+// state and the initial snapshot to a heartbeat's answer, because the primary may be lost by now.
+func (c *Conductor) primary(system uint64, first Standing) (SourceNode, bool) {
+	if first.Role != Primary {
+		return SourceNode{Cluster: first.Source, Generation: first.SourceGeneration}, true
+	}
+	if b := c.cluster.Begins(system); b.Source != "" {
+		return SourceNode{Cluster: b.Source, Generation: b.Generation}, true
+	}
+	return c.link.identity()
 }
 
 // follow accepts a switchover once the primary has fenced every group for it, and then promotes the
@@ -269,7 +274,8 @@ func (c *Conductor) tryPromotion(first Standing, begun time.Time, step func(Stan
 		case c.now().Sub(begun) < firstContactLimit:
 			return errNotYet
 		}
-		return fmt.Errorf("%w: it is configured as one, but has never reached its primary", ErrNoStandby)
+		return fmt.Errorf("%w: it is configured as one, but has never reached its primary, and so has none of its data. "+
+			"Start the primary. If the primary is permanently lost, restore a backup: understudy restore --from PLACE --data DIR", ErrNoStandby)
 	case Promoted:
 		return nil
 	}
@@ -492,8 +498,9 @@ func (c *Conductor) fence() (wire.Fence, bool) {
 		return wire.Fence{}, false
 	}
 	f := wire.Fence{Generation: first.Generation, Cluster: first.Source, Hosts: c.cluster.Hosts(), Planned: first.Accepted}
+	f.Revived = first.Revived
 	for _, g := range groups {
-		if s := c.cluster.Standing(g); !s.Added {
+		if s := c.cluster.Standing(g); !s.Added && !first.Revived {
 			f.Cuts = append(f.Cuts, wire.Position{Group: g, Position: s.Position})
 		}
 	}
@@ -509,7 +516,7 @@ func (c *Conductor) deliverOnce(ctx context.Context, address string, f wire.Fenc
 	case err != nil:
 		return Delivery{Error: err.Error(), At: c.now()}
 	case !a.Fenced:
-		return Delivery{Replaced: a.Cluster != "", Error: a.Reason, At: c.now()}
+		return Delivery{Replaced: a.Cluster != "", Rival: a.Rival, Error: a.Reason, At: c.now()}
 	}
 	return Delivery{Fenced: true, At: c.now()}
 }

@@ -292,7 +292,7 @@ func (f *follower) take(ctx context.Context, a *answer, p *pipeline, asked time.
 	f.shared.view.contact(f.group, a.address, a.Applied, asked)
 	switch a.Status {
 	case wire.Entries:
-		if err := f.continues(a, p.source); err != nil {
+		if err := f.continues(a, p); err != nil {
 			return wire.Entries, err
 		}
 		return wire.Entries, p.forward(ctx, a)
@@ -314,10 +314,14 @@ func (f *follower) classed(err error) error {
 }
 
 // continues returns an error if the answer is not from this standby's primary.
-func (f *follower) continues(a *answer, source string) error {
+func (f *follower) continues(a *answer, p *pipeline) error {
+	source := p.source
 	if source != "" && a.Cluster != source {
 		f.differs()
 		return halt{fmt.Errorf("--link-source reaches cluster %s, but this standby replicates from %s", a.Cluster, source)}
+	}
+	if source != "" && a.Generation.Over(p.generation) {
+		return halt{errors.New("the primary has been revived since this standby was set up; a new initial snapshot is needed (--link-seed)")}
 	}
 	if a.Cluster == f.shared.cluster() {
 		return halt{errors.New("the primary is this standby itself")}

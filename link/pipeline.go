@@ -25,6 +25,8 @@ type pipeline struct {
 	last     entry.Position // the position of the last entry received
 	received atomic.Uint64  // the index of the last entry forwarded; safe from any goroutine
 
+	generation entry.Generation // the primary's, when this standby was attached
+
 	held      []entry.Replay // entries received and not yet forwarded
 	heldBytes int
 
@@ -40,7 +42,7 @@ type portion struct {
 }
 
 func (f *follower) newPipeline(now Standing) *pipeline {
-	p := &pipeline{follower: f, source: now.Source, last: now.Position}
+	p := &pipeline{follower: f, source: now.Source, generation: now.SourceGeneration, last: now.Position}
 	p.received.Store(now.Position.Index)
 	return p
 }

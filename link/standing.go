@@ -20,6 +20,7 @@ type Standing struct {
 	Remote bool
 	// Added is set if the group was created after the promotion, and so never was a standby.
 	Added      bool
+	Revived    bool // the group was fenced, and serves again because Source was lost
 	Generation entry.Generation
 	// The remaining fields describe a standby. After a promotion they keep their last values.
 	Source           string // the primary's UUID

@@ -39,7 +39,7 @@ func promoteCommand() *cobra.Command {
 	cmd = verb("promote", "Fail over: make this standby the primary, without its former primary", cobra.NoArgs,
 		func(c *client, _ []string) error {
 			if force {
-				if err := c.confirmForce(cmd.InOrStdin(), other); err != nil {
+				if err := c.confirmForcedPromotion(cmd.InOrStdin(), other); err != nil {
 					return err
 				}
 				return c.promote("/api/link/promote?force=true", nil)
@@ -55,8 +55,11 @@ func promoteCommand() *cobra.Command {
 understudy standby switchover, which loses nothing; on a terminal, this command then asks for the primary's name first.
 
 Run it against any node of the standby; repeating it is safe. It returns once clients are served, and reports what may be
-missing. The former primary is fenced as soon as it is reachable.`
-	forceFlags(cmd, &force, &other, "promote although automatic failover does not allow it; confirmed messages may be lost")
+missing. The former primary is fenced as soon as it is reachable.
+
+With --force it also revives a fenced former primary, after the cluster that replaced it is permanently lost. It first
+states what that loses, as understudy standby plan does.`
+	forceFlags(cmd, &force, &other, "promote although automatic failover does not allow it, or revive a fenced cluster; confirmed messages may be lost")
 	cmd.Flags().BoolVar(&yes, "yes", false, "skip the confirmation prompt that appears if the primary is still running")
 	return cmd
 }
@@ -95,6 +98,7 @@ standby has already begun its promotion.`
 // promote asks for a promotion and shows the report.
 func (c *client) promote(path string, body any) error {
 	c.Timeout = promoteTimeout
+	c.Activity = "waiting until this cluster is promoted and serves clients; understudy standby status shows the step"
 	b, err := c.Do(http.MethodPost, path, body)
 	if err != nil {
 		return err
@@ -111,6 +115,9 @@ func (c *client) promote(path string, body any) error {
 }
 
 func (c *client) promotionTable(p api.Promotion) error {
+	if p.Kind == api.PromotionRevived {
+		return printRevival(c.out, p)
+	}
 	fmt.Fprintf(c.out, "cluster %s was promoted (%s), generation %d; its primary was %s\n", p.Cluster, p.Kind, p.Generation, p.Source)
 	if warning := p.PullWarning(); warning != "" {
 		defer fmt.Fprintf(c.out, "\n%s\n", warning)
@@ -123,6 +130,8 @@ func (c *client) promotionTable(p api.Promotion) error {
 		case p.NothingCanMissing:
 		case g.MissingSince != nil:
 			missing = "confirmed after " + console.Time(*g.MissingSince)
+		case g.Position.Stamp > 0:
+			missing = "confirmed after " + console.Time(g.Position.Stamp)
 		default:
 			missing = "not known: no contact"
 		}
@@ -268,7 +277,11 @@ func printPlan(c *client, p *api.LinkPlan) {
 		fmt.Fprintln(c.out, "  "+console.Cell(text))
 	}
 	switch {
+	case p.Fenced:
+		fmt.Fprintf(c.out, "revival by standby promote --force:\n  %s\n  %s\n", revivalLoss(p.GivesUp), recoveryPoint(p.CompleteUntil))
 	case p.Role != api.RoleStandby:
+	case p.Loss == nil && p.CompleteUntil != nil:
+		fmt.Fprintln(c.out, "failover: loses at most what the primary confirmed after "+console.Time(*p.CompleteUntil))
 	case p.Loss == nil:
 		fmt.Fprintln(c.out, "failover: the possible loss is not known")
 	case *p.Loss == 0:

@@ -5,9 +5,11 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"maps"
 
 	"github.com/spf13/cobra"
 
+	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/host/keyring"
 	"github.com/understudy-mq/understudy/cmd/internal/node"
@@ -21,9 +23,17 @@ func recoverCommand() *cobra.Command {
 		Long: `Turn a stopped node into the only member of a new cluster, with the state in its data directory.
 
 Use this only when a majority of the nodes is permanently lost. Run it on one survivor: the one with
-the longest log (see understudy dump-log). It can lose confirmed messages that had not reached this
+the newest data (see --dry-run). It can lose confirmed messages that had not reached this
 node, and can keep messages that were never confirmed. Never start the other nodes with their old data
-again; join them with empty data directories.
+again; join them with empty data directories. --dry-run states the time up to which the node's data is
+complete, and changes nothing.
+
+A fenced former primary serves again afterwards, without anything that happened at the other site. A
+standby stays a standby: start it, and promote it.
+
+If the new primary was lost during or after a rejoin, --former puts back the data that the rejoin has set
+aside. The node's present data is set aside in turn. With --force the node is then a member of its fenced
+cluster again, which understudy standby promote --force revives. With --force-new-cluster it is alone.
 
 If only one data group has lost its majority, --group makes this node that group's only voter. The
 node stays in its cluster. Start it, and remove the group's other nodes from the cluster at once.`,
@@ -32,41 +42,89 @@ node stays in its cluster. Start it, and remove the group's other nodes from the
 	data, keys := dataFlag(cmd), keyring.Source{}
 	keyFlags(cmd, &keys)
 	peer := cmd.Flags().String("peer", config.Default().Peer, "address at which other nodes will reach this one")
-	force := cmd.Flags().Bool("force-new-cluster", false, "accept the possible loss of messages")
-	discard := cmd.Flags().Bool("discard-missing", false, "let the groups of which this node has no replica begin empty")
-	group := cmd.Flags().Uint64("group", 0, "recover only this data group, within the cluster; requires --force")
-	forceGroup := cmd.Flags().Bool("force", false, "with --group: accept the possible loss of messages")
-	asJSON := cmd.Flags().Bool("json", false, "print JSON")
-	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		one := cmd.Flags().Changed("group")
-		switch {
-		case one && (*force || *discard):
-			return console.Usagef("--group keeps the cluster: it cannot be combined with --force-new-cluster or --discard-missing")
-		case one && !*forceGroup:
-			return console.Usagef("recover can lose confirmed messages: read understudy help recover, then add --force")
-		case !one && !*force:
-			return console.Usagef("recover can lose confirmed messages: read understudy help recover, then add --force-new-cluster")
+	r := &recovery{cmd: cmd}
+	f := cmd.Flags()
+	f.BoolVar(&r.newCluster, "force-new-cluster", false, "accept the possible loss of messages")
+	f.BoolVar(&r.discard, "discard-missing", false, "let the groups of which this node has no replica begin empty")
+	f.Uint64Var(&r.group, "group", 0, "recover only this data group, within the cluster; requires --force")
+	f.StringVar(&r.former, "former", "", "put back the data of this former cluster, which a rejoin has set aside")
+	f.BoolVar(&r.force, "force", false, "with --group or --former: accept the possible loss of messages")
+	f.BoolVar(&r.dryRun, "dry-run", false, "state what would be lost, and change nothing")
+	f.BoolVar(&r.json, "json", false, "print JSON")
+	cmd.RunE = func(*cobra.Command, []string) error {
+		if err := r.check(); err != nil {
+			return err
 		}
 		cfg := config.Default()
 		cfg.Data = *data
 		cfg.Peer = *peer
 		cfg.EncryptionKeyFile = keys.File
 		cfg.EncryptionKeyCommand = keys.Command
-		o := nodeOptions(cfg, stderrLogger("warn"))
-		if one {
-			return recoverGroup(cmd, o, *group, *asJSON)
-		}
-		done := working(cmd, "replaying the log")
-		r, err := node.ForceNewCluster(cmd.Context(), o, *discard)
-		if done(); err != nil {
-			return err
-		}
-		if *asJSON {
-			return json.NewEncoder(cmd.OutOrStdout()).Encode(recoveredJSON(r))
-		}
-		return printRecovered(cmd.OutOrStdout(), r)
+		return r.run(nodeOptions(cfg, stderrLogger("warn")))
 	}
 	return cmd
+}
+
+// recovery has the flags of recover.
+type recovery struct {
+	cmd                                      *cobra.Command
+	newCluster, discard, force, dryRun, json bool
+	group                                    uint64
+	former                                   string
+}
+
+func (r *recovery) check() error {
+	const warning = "recover can lose confirmed messages: read understudy help recover, then add "
+	switch one := r.cmd.Flags().Changed("group"); {
+	case one && (r.newCluster || r.discard || r.dryRun || r.former != ""):
+		return console.Usagef("--group keeps the cluster: it cannot be combined with --force-new-cluster, --discard-missing, --former or --dry-run")
+	case r.newCluster || r.dryRun:
+		return nil
+	case !one && r.former == "":
+		return console.Usagef(warning + "--force-new-cluster, or --dry-run to see the loss")
+	case !r.force:
+		return console.Usagef(warning + "--force")
+	}
+	return nil
+}
+
+func (r *recovery) run(o node.Options) error {
+	if r.cmd.Flags().Changed("group") {
+		return recoverGroup(r.cmd, o, r.group, r.json)
+	}
+	plan, err := planRecovery(r.cmd, o, r.former)
+	switch {
+	case err != nil && (r.dryRun || r.former != ""):
+		return err
+	case r.dryRun:
+		return printRecoveryPlan(r.cmd.OutOrStdout(), plan, r.json)
+	case err == nil: // otherwise the recovery reports the error, or works in spite of it
+		if err := printRecoveryPlan(r.cmd.ErrOrStderr(), plan, false); err != nil {
+			return err
+		}
+	}
+	if r.former != "" {
+		if err := node.UndoRejoin(r.cmd.Context(), o, r.former); err != nil {
+			return err
+		}
+	}
+	if !r.newCluster {
+		return printUndone(r.cmd.OutOrStdout(), plan, r.json)
+	}
+	return r.forceNewCluster(o)
+}
+
+func (r *recovery) forceNewCluster(o node.Options) error {
+	done := working(r.cmd, "replaying the log")
+	recovered, err := node.ForceNewCluster(r.cmd.Context(), o, r.discard)
+	done()
+	if err != nil {
+		return err
+	}
+	if r.json {
+		return json.NewEncoder(r.cmd.OutOrStdout()).Encode(recoveredJSON(recovered))
+	}
+	return printRecovered(r.cmd.OutOrStdout(), recovered)
 }
 
 func recoverGroup(cmd *cobra.Command, o node.Options, group uint64, asJSON bool) error {
@@ -86,7 +144,9 @@ func recoveredJSON(r node.Recovered) map[string]any {
 	for i, g := range r.Groups {
 		groups[i] = map[string]uint64{"group": g.Group, "applied": g.Applied, "term": g.Term}
 	}
-	return map[string]any{"cluster": r.ClusterID, "former": r.Former, "groups": groups, "discarded": append([]uint64{}, r.Discarded...)}
+	fields := map[string]any{"cluster": r.ClusterID, "former": r.Former, "groups": groups, "discarded": append([]uint64{}, r.Discarded...)}
+	maps.Copy(fields, lossJSON(r.Copy))
+	return fields
 }
 
 func printRecovered(out io.Writer, r node.Recovered) error {
@@ -100,6 +160,9 @@ func printRecovered(out io.Writer, r node.Recovered) error {
 	}
 	if len(r.Discarded) > 0 {
 		fmt.Fprintf(out, "\nThese groups begin empty: %s.\n", console.Joined(r.Discarded))
+	}
+	if r.Role == api.RoleStandby {
+		fmt.Fprint(out, "\nThe node is still a standby. If the primary is permanently lost, start it and run: understudy standby promote --force\n")
 	}
 	_, err := fmt.Fprint(out, `
 Lost: anything that the other nodes confirmed after these entries.

@@ -81,6 +81,9 @@ func (s *Standby) Follow(inner []byte, fingerprint uint64) {
 	//lint:ignore SA1019 The deprecated copy changes with SourceFence.
 	own.SourceGate = l.SourceFence
 	own.SourceGuard = l.SourceGuard
+	if l.Generation.Cluster == l.Source { // the primary was revived
+		own.Generation = l.Generation
+	}
 	if l != own {
 		s.t.Fatalf("entry %d of the source has made of the standby's own facts %+v, which were %+v", x.Position.Index, l, own)
 	}

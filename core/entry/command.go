@@ -370,6 +370,7 @@ var makers = [256]func() Command{
 	KindLinkGate:             func() Command { return new(LinkGate) },
 	KindLinkGuard:            func() Command { return new(LinkGuard) },
 	KindLinkRegister:         func() Command { return new(LinkRegister) },
+	KindLinkRevive:           func() Command { return new(LinkRevive) },
 	KindVhostPut:             func() Command { return new(VhostPut) },
 	KindVhostBury:            func() Command { return new(VhostBury) },
 	KindVhostFound:           func() Command { return new(VhostFound) },

@@ -23,6 +23,7 @@ const (
 	KindLinkGate
 	KindLinkGuard    // needs LevelGuards
 	KindLinkRegister // needs LevelGuards
+	KindLinkRevive   // needs LevelFleets
 	kindLinkEnd
 )
 

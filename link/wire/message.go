@@ -212,6 +212,9 @@ type Fence struct {
 	Hosts      []string         `json:"hosts,omitempty"`
 	// Planned is set after a switchover: the former primary has no unreplicated messages.
 	Planned bool `json:"planned,omitempty"`
+	// Revived is set by a cluster that has given up Cluster as lost, and serves again. The request has
+	// no Cuts, and only announces that.
+	Revived bool `json:"revived,omitempty"`
 }
 
 // FenceAnswer reports whether the fence is committed in every group, or why not.
@@ -219,6 +222,9 @@ type FenceAnswer struct {
 	Fenced  bool   `json:"fenced"`
 	Reason  string `json:"reason,omitempty"`
 	Cluster string `json:"cluster,omitempty"` // the answering node's cluster, if that is not the one to fence
+	// Rival means that one of the two clusters has given up the other as lost, so that only an
+	// operator can decide between them.
+	Rival bool `json:"rival,omitempty"`
 }
 
 // Refusal is the body of an error response.

@@ -122,7 +122,7 @@ type LinkHold struct {
 // Promotion is /api/link/promotion, and the response to a forced or planned promotion. It records
 // this node's knowledge at the moment when replication ended.
 type Promotion struct {
-	Kind              string           `json:"kind"` // forced, planned or automatic
+	Kind              string           `json:"kind"` // forced, planned, automatic or revived
 	Cluster           string           `json:"cluster"`
 	Source            string           `json:"source"`
 	Generation        uint64           `json:"generation"`
@@ -135,7 +135,14 @@ type Promotion struct {
 	// any age that were last pulled between their fragments, unless their confirms waited for this
 	// standby.
 	FragmentedVhosts []string `json:"fragmented_vhosts,omitempty"`
+	// CompleteUntil is the time before which everything that either site confirmed is present here, in
+	// Unix ms. It is absent if unknown.
+	CompleteUntil *int64 `json:"complete_until,omitempty"`
 }
+
+// PromotionRevived is the Kind of a fenced cluster's promotion. Source is the cluster that was given
+// up as lost, At is 0, and there are no Groups.
+const PromotionRevived = "revived"
 
 // PullWarning returns a warning that the promotion may have lost or duplicated messages of
 // fragmented vhosts, or "" if there are no such vhosts.
@@ -203,6 +210,13 @@ type LinkPlan struct {
 	// Loss seconds. It is null if unknown.
 	Loss   *float64   `json:"loss_seconds"`
 	Groups []LinkLoss `json:"groups"`
+	// CompleteUntil is the time before which a forced promotion keeps everything that either site
+	// confirmed, in Unix ms. It is absent if unknown.
+	CompleteUntil *int64 `json:"complete_until,omitempty"`
+	// Fenced reports that a forced promotion would revive this fenced cluster. That keeps everything
+	// that was confirmed here, and nothing that was confirmed by GivesUp, the cluster that replaced it.
+	Fenced  bool   `json:"fenced,omitempty"`
+	GivesUp string `json:"gives_up,omitempty"`
 	// Running reports whether this node is executing a promotion in the background, as requested with
 	// wait=false. Error is the failure of the last such request.
 	Running bool        `json:"running"`

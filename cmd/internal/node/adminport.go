@@ -148,10 +148,10 @@ func (n *Node) openManagement() error {
 	return nil
 }
 
-// serveStarting serves the admin port until the start has finished. /health/live succeeds, the
-// paths in pages use their handlers, and all others return 503 with reason.
-func (n *Node) serveStarting(reason string, pages map[string]http.HandlerFunc) {
-	page := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+// startingPage returns the admin port's handler for a node that has not finished its start.
+// /health/live succeeds, the paths in pages use their handlers, and all others return 503 with reason.
+func startingPage(reason string, pages map[string]http.HandlerFunc) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", contentTypeJSON)
 		if show := pages[r.URL.Path]; show != nil {
 			show(w, r)
@@ -164,12 +164,17 @@ func (n *Node) serveStarting(reason string, pages map[string]http.HandlerFunc) {
 		w.WriteHeader(http.StatusServiceUnavailable)
 		_ = json.NewEncoder(w).Encode(api.Health{Status: "failed", Reason: reason})
 	})
+}
+
+// serveStarting serves a startingPage on the admin port until the start has finished.
+func (n *Node) serveStarting(reason string, pages map[string]http.HandlerFunc) {
+	page := startingPage(reason, pages)
 	n.openAdmin(page, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if strings.HasPrefix(r.URL.Path, "/api/") {
 			http.NotFound(w, r)
 			return
 		}
-		page(w, r)
+		page.ServeHTTP(w, r)
 	}))
 }
 

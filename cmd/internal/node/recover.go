@@ -10,9 +10,11 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/site/failover"
+	"github.com/understudy-mq/understudy/cmd/internal/site/standby"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/replication"
 )
@@ -24,16 +26,29 @@ type Recovered struct {
 	Former, ClusterID string
 	Groups            []replication.Status
 	Discarded         []uint64 // groups that begin empty
+	standby.Copy               // the data as it was before
 }
 
 // ForceNewCluster makes a stopped node the only voter of every group, under a new cluster id, after
 // a majority was lost permanently. Entries that only the other nodes had are lost, and uncommitted
 // entries in this node's log become committed. The new id keeps the other nodes from rejoining with
-// their old data. After an error it can be called again. o.Config needs Data and Peer. Groups of
-// which the node has no replica are an error, unless discard lets them begin empty.
+// their old data. A fenced cluster is revived, and a standby stays one. After an error it can be
+// called again. o.Config needs Data and Peer. Groups of which the node has no replica are an error,
+// unless discard lets them begin empty.
 func ForceNewCluster(ctx context.Context, o Options, discard bool) (r Recovered, err error) {
-	err = offline(ctx, o, func(n *Node) (err error) {
-		r, err = n.recover(ctx, discard)
+	dir, err := openStopped(o)
+	if err != nil {
+		return r, err
+	}
+	before, err := surveyPresent(ctx, o, dir)
+	if errors.Is(err, standby.ErrNoCopy) {
+		return r, errors.Join(err, dir.Close())
+	}
+	if err != nil { // the recovery itself may still work
+		o.Logger.Warn("cannot determine the recovery point", "error", err)
+	}
+	err = offlineIn(ctx, o, dir, func(n *Node) (err error) {
+		r, err = n.recover(ctx, before, discard)
 		return err
 	})
 	return r, err
@@ -72,24 +87,33 @@ func offline(ctx context.Context, o Options, work func(*Node) error) error {
 	if err := dir.PrepareToWrite(); err != nil {
 		return errors.Join(err, dir.Close())
 	}
+	return offlineIn(ctx, o, dir, work)
+}
+
+// offlineIn is offline for a directory that is open already, and closes it.
+func offlineIn(ctx context.Context, o Options, dir *datadir.Dir, work func(*Node) error) (err error) {
 	o.Config.NodeID, o.Config.Groups, o.Config.Cluster = dir.Identity().NodeID, dir.Identity().Groups, ""
 	n := newNode(o, dir)
+	if n.seed, err = standby.WholeSeed(dir); err != nil {
+		return errors.Join(err, n.close(ctx))
+	}
 	if err := n.take(ctx, n.offlineSteps(ctx)); err != nil {
 		return err
 	}
 	return errors.Join(work(n), n.close(ctx))
 }
 
-func (n *Node) recover(ctx context.Context, discard bool) (r Recovered, err error) {
+func (n *Node) recover(ctx context.Context, before standby.Copy, discard bool) (r Recovered, err error) {
 	ctx, cancel := context.WithTimeout(ctx, recoverTimeout)
 	defer cancel()
+	r.Copy = before
 	for _, g := range n.groups.Replicas() {
 		if len(g.State.Conf()) == 0 {
 			r.Discarded = append(r.Discarded, g.ID)
 		}
 	}
 	if slices.Contains(r.Discarded, groups.System) {
-		return r, errors.New("this node has never been a member of a cluster: choose another survivor")
+		return r, standby.ErrNoCopy
 	}
 	if len(r.Discarded) > 0 && !discard {
 		return r, fmt.Errorf("this node has no replica of the groups %v, so their queues and messages would be lost: "+
@@ -104,6 +128,9 @@ func (n *Node) recover(ctx context.Context, discard bool) (r Recovered, err erro
 		r.Former = n.dir.Identity().ClusterID // the system group may not have replayed its log yet
 		r.ClusterID = uuid.NewString()
 		err := n.renew(ctx, r.ClusterID)
+		if err == nil {
+			err = n.reviveIfFenced(ctx, &r.Copy)
+		}
 		if err == nil {
 			_, err = n.site.Failover().MarkCopy(ctx, failover.Recovered, r.Former)
 		}
@@ -141,10 +168,26 @@ func (n *Node) renew(ctx context.Context, id string) error {
 	}
 	g := n.groups.System().Raft()
 	cmd := entry.ClusterInit{ID: id, Former: n.groups.ClusterID()}
-	if err := g.Insist(ctx, g.Control, entry.Append(nil, &cmd), func() bool { return n.groups.ClusterID() == id }); err != nil {
+	if err := g.Insist(ctx, g.ControlLocal, entry.Append(nil, &cmd), func() bool { return n.groups.ClusterID() == id }); err != nil {
 		return fmt.Errorf("not finished: the cluster still has its former id; run understudy recover again (%w)", err)
 	}
 	return nil
+}
+
+// reviveIfFenced lifts the fence of a recovered cluster, which could otherwise neither serve nor
+// rejoin under its new id.
+func (n *Node) reviveIfFenced(ctx context.Context, before *standby.Copy) error {
+	if !standby.NeedsRevival(n.groups) {
+		return nil
+	}
+	if before.Role != api.RoleFenced { // the recovery point does not allow for the other site
+		before.Role = api.RoleFenced
+		before.CompleteUntil = 0
+	}
+	if err := n.dir.RaiseLevel(entry.LevelFleets); err != nil {
+		return err
+	}
+	return standby.Revive(ctx, n.groups, before.CompleteUntil)
 }
 
 // behind returns why a group's recovery is unfinished, or "" once this node is its leader and only

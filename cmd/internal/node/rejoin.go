@@ -1,8 +1,19 @@
 package node
 
 import (
+	"context"
+
+	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/site/rejoin"
 )
+
+// prepareRejoin carries out the remaining steps of a rejoin, and meanwhile explains them on the admin
+// port.
+func prepareRejoin(ctx context.Context, o *Options, dir *datadir.Dir) error {
+	port := &waitingPort{o: o}
+	defer port.close()
+	return rejoin.Prepare(ctx, o.host(), dir, &o.Config, o.Export, o.Logger, port.explain)
+}
 
 // Rejoining is closed once this node of a former primary has agreed to become a standby. The caller
 // then stops it, and calls Start again with the same options.
@@ -21,6 +32,7 @@ func (n *Node) openRejoin() (err error) {
 		Host:          n.linkHost,
 		Lossless:      n.site.Lossless,
 		HeardLossless: n.site.HeardLossless,
+		Yield:         n.site.Yield,
 		Automatic:     n.site.Failover().Enabled,
 		Audit:         n.audit.Keep,
 	}

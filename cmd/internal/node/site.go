@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"strings"
 	"sync/atomic"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
@@ -53,7 +54,7 @@ func (n *Node) fetchSeed(ctx context.Context) (err error) {
 	}
 	n.seed, err = standby.FetchSeed(ctx, n.o.host(), n.dir, &n.cfg, n.keys, n.log, func(done, total int64) {
 		if ratio.Swap(new(float64(done)/float64(max(total, 1)))) == nil {
-			n.serveStarting("the node is downloading the initial snapshot from the primary", pages)
+			n.serveStarting(strings.TrimSuffix("the node is downloading the initial snapshot from the primary. "+rejoin.WayBack(n.dir), ". "), pages)
 		}
 	})
 	n.downloaded = ratio.Load() != nil

@@ -30,7 +30,7 @@ func Start(ctx context.Context, o Options) (*Node, error) {
 	}
 	ctx, stopReporting := rejoin.ReportProgress(ctx, o.host(), dir, o.Config, o.Logger)
 	defer stopReporting()
-	if err := rejoin.Prepare(ctx, o.host(), dir, &o.Config, o.Export, o.Logger); err != nil {
+	if err := prepareRejoin(ctx, &o, dir); err != nil {
 		return nil, errors.Join(err, dir.Close())
 	}
 	n := newNode(o, dir)

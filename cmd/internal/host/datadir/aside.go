@@ -1,9 +1,11 @@
 package datadir
 
 import (
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -39,16 +41,13 @@ func (d *Dir) Clone(name string, to *Dir) error {
 
 // SetAside moves the node's identity file and the named files into a subdirectory, which appears
 // only when it is complete. The data directory then belongs to no node. After a crash it still has
-// its identity file, and SetAside can be called again.
+// its identity file, and SetAside can be called again. names must begin with LogDir.
 func (d *Dir) SetAside(subdirectory string, names []string) error {
 	names = append(slices.Clone(names), IdentityFile)
-	_, err := d.fs.Stat(d.Path(subdirectory))
-	if errors.Is(err, os.ErrNotExist) {
-		err = d.cloneAll(names, d.Path(subdirectory))
-	}
+	err := d.ensureCopy(subdirectory, names)
 	for _, name := range names {
 		if err == nil {
-			err = d.discard(name)
+			err = d.Discard(name)
 		}
 	}
 	if err != nil {
@@ -57,6 +56,98 @@ func (d *Dir) SetAside(subdirectory string, names []string) error {
 	d.identity = Identity{}
 	d.fresh = true
 	return nil
+}
+
+// ensureCopy returns nil once a subdirectory has a complete copy of the named files. An existing
+// subdirectory counts only if the removal of the originals has begun. Otherwise it may hold older
+// data, such as an operator's copy, and is renamed.
+func (d *Dir) ensureCopy(subdirectory string, names []string) error {
+	exists, err := d.Has(subdirectory)
+	if err != nil {
+		return err
+	}
+	if exists {
+		intact, err := d.Has(LogDir)
+		if err != nil || !intact {
+			return err
+		}
+		path := d.Path(subdirectory)
+		if err := durable.Rename(d.fs, path, path+".earlier-"+rand.Text()); err != nil {
+			return err
+		}
+	}
+	return d.cloneAll(names, d.Path(subdirectory))
+}
+
+// Has reports whether a file or a tree exists in the directory.
+func (d *Dir) Has(name string) (bool, error) {
+	_, err := d.fs.Stat(d.Path(name))
+	if errors.Is(err, os.ErrNotExist) {
+		return false, nil
+	}
+	return err == nil, err
+}
+
+// PutBack undoes SetAside, and removes the subdirectory. The data directory must belong to no node,
+// or hold what an interrupted PutBack has left, after which it can be called again.
+func (d *Dir) PutBack(subdirectory string, names []string) error {
+	id, err := d.IdentityAside(subdirectory)
+	if err != nil {
+		return err
+	}
+	if d.fresh {
+		err = d.adopt(id, names)
+	} else if d.identity.ClusterID != id.ClusterID {
+		err = fmt.Errorf("the directory has the data of cluster %s", d.identity.ClusterID)
+	}
+	for _, name := range names {
+		if err == nil {
+			err = d.takeBack(subdirectory, name)
+		}
+	}
+	if err != nil {
+		return fmt.Errorf("cannot move the data back from %s: %w", d.Path(subdirectory), err)
+	}
+	return d.Discard(subdirectory)
+}
+
+// adopt gives an unused directory the identity of data that was set aside. It first removes the named
+// files, which can only be the beginnings of an initial snapshot.
+func (d *Dir) adopt(id Identity, names []string) error {
+	for _, name := range names {
+		if err := d.Discard(name); err != nil {
+			return err
+		}
+	}
+	if !d.ring.IsZero() {
+		id.Format = FormatEncrypted
+	}
+	return d.write(id)
+}
+
+// takeBack moves a file or a tree out of a subdirectory, if it is still there.
+func (d *Dir) takeBack(subdirectory, name string) error {
+	exists, err := d.Has(filepath.Join(subdirectory, name))
+	if err != nil || !exists {
+		return err
+	}
+	if err := d.Discard(name); err != nil {
+		return err
+	}
+	if err := durable.Rename(d.fs, d.Path(subdirectory, name), d.Path(name)); err != nil {
+		return err
+	}
+	return durable.SyncDir(d.fs, d.Path(subdirectory))
+}
+
+// IdentityAside returns the identity of the data that SetAside has moved into a subdirectory. It
+// fails if a process has that data open.
+func (d *Dir) IdentityAside(subdirectory string) (Identity, error) {
+	aside, err := d.OpenAside(subdirectory)
+	if err != nil {
+		return Identity{}, err
+	}
+	return aside.Identity(), aside.Close()
 }
 
 func (d *Dir) cloneAll(names []string, path string) error {
@@ -73,8 +164,8 @@ func (d *Dir) cloneAll(names []string, path string) error {
 	return durable.Rename(d.fs, part.path, path)
 }
 
-// discard removes a tree atomically, so that Open never finds half of a log or a store.
-func (d *Dir) discard(name string) error {
+// Discard removes a tree atomically, so that Open never finds half of a log or a store.
+func (d *Dir) Discard(name string) error {
 	gone := d.Path(name + ".gone")
 	if err := d.fs.RemoveAll(gone); err != nil {
 		return err

@@ -133,6 +133,9 @@ type PeerPort struct {
 // Link is what a node knows about replication between clusters.
 type Link struct {
 	SplitBrain string // why two clusters may be serving; empty if they are not
+	// Rival is set if the split brain is between a revived cluster and the one that it has given up as
+	// lost. Revived is set on the former.
+	Rival, Revived bool
 	// Automatic is the state of automatic failover, nil while that is off.
 	Automatic *api.Failover
 	// Contest is why another site may be active beside this primary, or nil.
@@ -153,6 +156,8 @@ type Link struct {
 	Unreplicated uint64
 	// Lossless means that none of the unreplicated publishes was confirmed.
 	Lossless bool
+	// Successor is the cluster for which this one was fenced, if that is known.
+	Successor string
 	// Failover is set if this cluster was promoted without a switchover.
 	Failover *api.Promotion
 

@@ -1,6 +1,7 @@
 package health
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -35,15 +36,35 @@ func splitBrain(f *Facts) []api.Problem {
 	if f.Link.SplitBrain == "" {
 		return nil
 	}
-	return []api.Problem{{
+	p := api.Problem{
 		ID: api.ProblemSplitBrain, Severity: api.Critical, What: "Split brain: two clusters may be serving clients",
 		Why: sentence("The reason: " + f.Link.SplitBrain),
 		Remedy: "Stop the former primary, or let the promoted cluster fence it: that needs the network and a token of its --link-fence-token-file. " +
-			"Then list its unreplicated messages: understudy standby lost-tail. If it is permanently lost, restart the promoted nodes without --link-source.",
-	}}
+			"Then list its unreplicated messages: understudy standby lost-tail. " +
+			"If the other site is permanently lost, run: understudy standby remove --force",
+	}
+	switch {
+	case f.Link.Rival && f.Link.Revived:
+		p.Remedy = "Keep clients away from the cluster that has returned. " +
+			"To make it a standby, which saves its own messages in files, run here: understudy standby rejoin"
+	case f.Link.Rival:
+		p.Remedy = "Keep clients away from one of the clusters. " +
+			"To make this one a standby, which saves its own messages in files, run at the other site: understudy standby rejoin"
+	}
+	return []api.Problem{p}
 }
 
-const rejoinRemedy = "make it a standby of the promoted cluster: understudy standby rejoin"
+const rejoinRemedy = "make this cluster a standby, at the other site: understudy standby rejoin"
+
+// RevivalRemedy returns the remedy for a fenced cluster after the loss of its successor, whose id may
+// be "".
+func RevivalRemedy(successor string) string {
+	remedy := "If the other site is permanently lost, make this cluster serve again: understudy standby promote --force"
+	if successor != "" {
+		remedy += " --other-site " + successor
+	}
+	return remedy
+}
 
 func fencedCluster(f *Facts) []api.Problem {
 	if f.role() != api.RoleFenced {
@@ -58,7 +79,7 @@ func fencedCluster(f *Facts) []api.Problem {
 	case f.Fence.By.Number == 0:
 		p.Severity = api.Critical
 		p.Why = "It was fenced for a switchover, and the standby has not reported its promotion."
-		p.Remedy = "On the standby, check understudy standby status. Complete the switchover there, or run: understudy standby cancel"
+		p.Remedy = "On the standby, check understudy standby status. Complete the switchover there, or run on the standby: understudy standby cancel"
 	case f.Link.Lossless:
 		p.Why += " It has every message that was confirmed here."
 		p.Remedy = "Send clients to the promoted cluster. This cluster is about to rejoin as its standby."
@@ -70,6 +91,7 @@ func fencedCluster(f *Facts) []api.Problem {
 			n, plural(int(min(n, 2)), "message that was", "messages that were"))
 		p.Remedy = "Save or replay them with understudy standby lost-tail. Then " + rejoinRemedy
 	}
+	p.Remedy = sentence(p.Remedy) + " " + RevivalRemedy(cmp.Or(f.Fence.By.Cluster, f.Link.Successor))
 	return []api.Problem{p}
 }
 

@@ -234,7 +234,7 @@ func leaderlessGroups(f *Facts) []api.Problem {
 		p.Nodes = voters(f.in(api.NodeUnreachable, api.NodeExcluded))
 		p.What = fmt.Sprintf("No quorum: %d of %d nodes reachable", f.Service().Quorum.Reachable, f.voterCount())
 		p.Why = fmt.Sprintf("%s cannot reach %s, so it cannot commit anything.", f.name(), list(p.Nodes))
-		p.Remedy = "Start those nodes, or repair the network. If they are permanently lost, promote a standby or run: understudy recover --force-new-cluster"
+		p.Remedy = "Start those nodes, or repair the network. If they are permanently lost, promote a standby, or stop this node and run: understudy recover --data DIR --force-new-cluster"
 	}
 	return []api.Problem{p}
 }

@@ -99,7 +99,7 @@ func absentStandby(name string, r *Reader) api.Problem {
 		ID: api.ProblemStandbyAbsent, Severity: api.Warning, About: name, What: "The standby is not connected",
 		Why: name + " is not connected.",
 		Remedy: "Start the standby, or repair its path to the link port. If it has been promoted, stop this cluster. " +
-			"If it is permanently gone: understudy standby forget " + name,
+			"If the standby is permanently gone, run: understudy standby forget " + name,
 	}
 	if r != nil {
 		p.Why = fmt.Sprintf("%s has not called for %v.", name, rounded(r.Silent))
@@ -120,7 +120,7 @@ func laggingStandby(r *Reader) api.Problem {
 
 // formerPrimary describes a former primary that has not returned as a standby.
 func formerPrimary(l *Link, r *Reader) api.Problem {
-	forget := ". If it is not to return: understudy standby forget " + r.Name
+	forget := ". If the former primary is permanently gone, run: understudy standby forget " + r.Name
 	if l.Failover == nil {
 		return api.Problem{
 			ID:       api.ProblemStandbyAbsent,

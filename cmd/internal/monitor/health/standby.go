@@ -110,10 +110,11 @@ func standbySide(f *Facts) (found []api.Problem) {
 		add(api.ProblemLinkHalted, api.Critical,
 			"Replication has halted on ",
 			sentence(fmt.Sprintf("Raft group %d: %s", g.Group, errorOf(g, "its history differs from the primary's"))),
-			"Give the standby a new initial snapshot: start its nodes with empty data directories.")
+			"Give the standby a new initial snapshot: start its nodes with empty data directories. "+
+				"Keep the old directories until it has caught up.")
 	case s.State == api.ReplicationDisconnected:
 		add(api.ProblemPrimaryUnreachable, api.Critical, "The primary is unreachable from ", l.silence()+l.consequences(),
-			"Start the primary, or repair the network. If the primary is lost, make sure that it is stopped, and fail over: understudy standby promote")
+			"Start the primary, or repair the network. If the primary is permanently lost, make sure that it is stopped, and fail over: understudy standby promote")
 	case s.State == api.ReplicationLagging && !l.otherHasNoQuorum():
 		add(api.ProblemStandbyLagging, api.Warning, fmt.Sprintf("The replication lag is %v on ", rounded(*s.LagSeconds)),
 			l.backlog(s.LagEntries), lagRemedy)

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
@@ -39,9 +40,13 @@ func (s *Service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		s.o.HeardLossless()
 	}
 	if o.Former != "" {
+		if err := s.settleRivalry(r.Context(), &o); err != nil {
+			a.Rival = true
+			a.Blocked = err.Error()
+		}
 		s.describe(&a)
 	}
-	if s.mayLeave(&o) {
+	if !a.Rival && s.mayLeave(&o) {
 		a.Links = s.links(r.Context())
 		if err := s.consider(r.Context(), o); err != nil {
 			a.Blocked = err.Error()
@@ -92,6 +97,11 @@ func (s *Service) describeAbsent(a *reply) {
 // superseded reports whether the cluster is fenced permanently, because another one was promoted.
 func (s *Service) superseded() bool { return s.groups.Link(groups.System).Fence.By.Number > 0 }
 
+func (s *Service) leaderless() bool {
+	leader := s.groups.Status(groups.System).Leader
+	return leader == 0 || !s.groups.Node().Reachable(leader) // a learner never forgets its leader
+}
+
 // mayLeave reports whether a request to rejoin is about this node's cluster, and that cluster
 // cannot serve clients through this node.
 func (s *Service) mayLeave(o *offer) bool {
@@ -101,8 +111,7 @@ func (s *Service) mayLeave(o *offer) bool {
 		return false
 	}
 	if own == o.Former { // a node that returns late has missed the fence, and finds no leader
-		leaderless := system.Leader == 0 || !s.groups.Node().Reachable(system.Leader) // a learner never forgets its leader
-		return s.superseded() || leaderless && o.Generation.Over(s.groups.Link(groups.System).Generation)
+		return s.superseded() || s.leaderless() && o.Generation.Over(s.groups.Link(groups.System).Generation)
 	}
 	// The standby cluster that a rejoin is forming may be replaced by another until it has two voters.
 	return s.joined != nil && s.joined.Former == o.Former && s.groups.Link(groups.System).Role != core.RolePromoted &&
@@ -154,6 +163,7 @@ func (s *Service) consider(ctx context.Context, o offer) (err error) {
 		Event: "rejoin",
 		Text:  fmt.Sprintf("cluster %s becomes standby %s of cluster %s", o.Former, o.Plan.Standby, o.Primary),
 	})
+	s.formerData().removeIf(func(cluster string, _ time.Time) bool { return cluster != o.Former }) // the rewind needs the room
 	close(s.accepted)
 	return nil
 }

@@ -4,8 +4,9 @@
 //
 // Guarantees: nothing happens unless automatic failover is enabled or an operator asks. A node that
 // may still serve clients never accepts. Before it gives up its data, it has reached the promoted
-// cluster with its own token and certificate. Its unreplicated messages are exported to a file that
-// is never removed. After a crash at any step, the next start continues.
+// cluster with its own token and certificate. Its unreplicated messages are exported to a file. Its
+// old data is removed only if that file and the new standby have all of it, and until then Undo puts
+// it back. After a crash at any step, the next start continues.
 //
 // Not guaranteed: progress while the former primary has no quorum to commit its fence. DESIGN.md
 // has the reasons.

@@ -26,9 +26,13 @@ import (
 // register is the key under which the system group stores the progress of a rejoin.
 const register = "rejoin"
 
+// pairAnew is the remedy for another site that cannot rejoin.
+const pairAnew = "To set up the other site anew, start its nodes with empty data directories and an invitation: understudy standby invite"
+
 // progress is the promoted cluster's replicated record of a rejoin.
 type progress struct {
 	Former  string   `json:"former"`
+	Revival uint64   `json:"revival,omitempty"` // this cluster's generation, if it was revived
 	Plan    *plan    `json:"plan,omitempty"`
 	Links   []string `json:"links,omitempty"`   // the former primary's link addresses, as its nodes report them
 	Sources []string `json:"sources,omitempty"` // this cluster's link addresses
@@ -43,8 +47,13 @@ type progress struct {
 func (s *Service) load() (p progress, revision uint64, ok bool) {
 	var value string
 	ok = s.groups.TryView(groups.System, func(m *core.Machine) { value, revision = m.Register(register) })
-	if former := s.groups.Link(groups.System).Source; json.Unmarshal([]byte(value), &p) != nil || p.Former != former {
-		p = progress{Former: former, State: api.RejoinNone}
+	own := s.groups.Link(groups.System)
+	none := progress{Former: own.Source, State: api.RejoinNone}
+	if own.Revived() {
+		none.Revival = own.Generation.Number
+	}
+	if json.Unmarshal([]byte(value), &p) != nil || p.Former != none.Former || p.Revival != none.Revival {
+		p = none
 	}
 	return p, revision, ok
 }
@@ -90,8 +99,10 @@ func (s *Service) Request(ctx context.Context, by string) error {
 	switch {
 	case !s.promoted():
 		return api.Conflict{Err: errors.New("this cluster is not a promoted primary: send the command to the cluster that has taken over")}
+	case s.groups.Link(groups.System).Source == "":
+		return api.Conflict{Err: errors.New("this revived cluster does not know which cluster had replaced it. " + pairAnew)}
 	case len(s.otherSite()) == 0:
-		return api.Conflict{Err: errors.New("the former primary's addresses are not known: set --link-source on this cluster's nodes")}
+		return api.Conflict{Err: errors.New("the former primary's addresses are not known: set --link-source on this cluster's nodes. " + pairAnew)}
 	case s.groups.Level(groups.System) < entry.LevelGuards:
 		return api.Conflict{Err: errors.New("the cluster's upgrade is not finished: run understudy upgrade finish, or rejoin a stopped node with --data")}
 	}
@@ -156,14 +167,14 @@ func (s *Service) drive(ctx context.Context, d *driver) {
 		return
 	}
 	p, revision, ok := s.load()
-	if !ok || p.State == api.RejoinDone || p.State == api.RejoinNone && !s.o.Automatic() {
+	if !ok || p.State == api.RejoinDone || p.State == api.RejoinNone && (!s.o.Automatic() || p.Revival > 0) {
 		return
 	}
 	before, _ := json.Marshal(p)
 	p.Sources = union(p.Sources, s.links(ctx))
 	o := offer{
 		Former: p.Former, Primary: s.o.Dir.Identity().ClusterID, Generation: s.groups.Link(groups.System).Generation,
-		Sources: p.Sources, Cuts: map[uint64]uint64{}, Lossless: s.o.Lossless(),
+		Sources: p.Sources, Cuts: map[uint64]uint64{}, Lossless: s.o.Lossless(), Revived: p.Revival > 0,
 	}
 	for _, id := range s.groups.All() {
 		o.Cuts[id] = s.groups.Link(id).Position.Index
@@ -243,7 +254,7 @@ func (p *progress) advance(answers []answer, d *driver, now time.Time, repickAft
 		}
 	}
 	switch {
-	case best == nil || p.Final || complete:
+	case best == nil || p.Final || complete || contested(answers):
 	case p.Plan == nil:
 		p.Plan = &plan{Standby: uuid.NewString(), First: best.Node, Members: best.Members, Proxies: best.Proxies, Balance: best.Balance}
 	case now.Sub(d.alive) > repickAfter<<min(p.Plan.Attempt, 10) && best.Node != p.Plan.First:
@@ -256,6 +267,24 @@ func (p *progress) advance(answers []answer, d *driver, now time.Time, repickAft
 		d.step = ""
 	}
 	p.State, p.Reason = p.summary(complete, blocked, silent, d.step)
+	if a := p.stranger(answers); a != nil && p.State == api.RejoinWaiting {
+		p.Reason = fmt.Sprintf("%s belongs to cluster %.40s, which is not the former primary and cannot rejoin. %s", a.address, a.Cluster, pairAnew)
+	}
+}
+
+// stranger returns the answer of an unrelated cluster, such as a restored one, or nil. It returns nil
+// if any node of the former primary answers.
+func (p *progress) stranger(answers []answer) (found *answer) {
+	for i, a := range answers {
+		switch {
+		case a.err != nil:
+		case a.Cluster == p.Former || a.Former == p.Former:
+			return nil
+		case found == nil:
+			found = &answers[i]
+		}
+	}
+	return found
 }
 
 // summary returns the state of the rejoin, and the reason for it.
@@ -279,6 +308,9 @@ func (p *progress) summary(complete bool, blocked, silent, step string) (state, 
 // due returns the addresses of the former primary's nodes that are to rejoin now: the one that
 // founds the standby cluster, and once that runs, all others.
 func (p *progress) due(answers []answer) (addresses []string) {
+	if contested(answers) {
+		return nil
+	}
 	for _, a := range answers {
 		if a.err == nil && p.Plan != nil && a.Cluster != p.Plan.Standby && (p.Started || a.Node == p.Plan.First) {
 			addresses = append(addresses, a.address)

@@ -31,7 +31,7 @@ func ReportProgress(
 	ctx context.Context, host platform.Host, dir *datadir.Dir, cfg config.Config, log *slog.Logger,
 ) (_ context.Context, stop func()) {
 	r, _ := readRecord(dir) // Prepare returns the error
-	if r == nil || r.Node != r.Plan.First {
+	if r == nil || r.Node != r.Plan.First || r.Undone != "" {
 		return ctx, func() {}
 	}
 	var step atomic.Pointer[string]

@@ -1,6 +1,7 @@
 package rejoin
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -42,6 +43,9 @@ type offer struct {
 
 	// Lossless means that the promoted cluster has every message that the former primary confirmed.
 	Lossless bool `json:"lossless,omitempty"`
+	// Revived means that the sender was revived after the loss of Former, and that an operator has asked
+	// it to fence Former and make it a standby.
+	Revived bool `json:"revived,omitempty"`
 	// Heartbeat is the only field set when the new standby's first node reports its progress to the
 	// primary.
 	Heartbeat *heartbeat `json:"heartbeat,omitempty"`
@@ -62,6 +66,7 @@ type reply struct {
 	// needs an operator.
 	Willing bool   `json:"willing,omitempty"`
 	Blocked string `json:"blocked,omitempty"`
+	Rival   bool   `json:"rival,omitempty"` // the obstacle is that one of the clusters was revived
 	Fenced  bool   `json:"fenced,omitempty"`
 	Applied uint64 `json:"applied,omitempty"` // the sum of the applied indexes of the node's replicas
 	// Members and Links are the peer and link addresses of the node's cluster.
@@ -97,6 +102,8 @@ type record struct {
 	// quorum of each group in which this node was a voter.
 	FormerGroups int            `json:"former_groups,omitempty"`
 	Quorums      map[uint64]int `json:"quorums,omitempty"`
+	// Undone is the cluster whose data an operator has put back. The plan is not carried out any more.
+	Undone string `json:"undone,omitempty"`
 }
 
 // examined returns the quorum size of each group whose unreplicated messages the node has exported.
@@ -130,7 +137,7 @@ func (r *record) check() error {
 	if r.Plan == nil || r.Plan.Members[r.Node] == "" || r.Plan.Members[r.Plan.First] == "" || len(r.Sources) == 0 {
 		return fmt.Errorf("the plan does not list node %d, its first node or the primary", r.Node)
 	}
-	for _, id := range []string{r.Former, r.Left, r.Plan.Standby} {
+	for _, id := range []string{r.Former, r.Left, r.Plan.Standby, cmp.Or(r.Undone, r.Former)} {
 		if uuid.Validate(id) != nil {
 			return fmt.Errorf("%q is not a cluster id", id)
 		}

@@ -2,19 +2,21 @@ package rejoin
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"log/slog"
+	"maps"
 	"path/filepath"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/activity"
@@ -26,14 +28,6 @@ import (
 )
 
 const (
-	// formerDir has one directory for each cluster that the node has left.
-	formerDir = datadir.FormerDir
-	// formerKept is how long a former cluster's data is kept after its unreplicated messages were
-	// exported.
-	formerKept = 7 * 24 * time.Hour
-	// exportedFile marks a directory in formerDir whose unreplicated messages are exported. It
-	// lists the groups that were examined.
-	exportedFile = "exported"
 	// nextDir receives the former primary's state after it is rewound to the point of the failover.
 	nextDir = "rejoin-next"
 	// tailPrefix starts the name of a file with unreplicated messages.
@@ -63,19 +57,26 @@ type preparation struct {
 	cfg    *config.Config
 	log    *slog.Logger
 	export Export
+	// waiting receives the reason why the node does not serve, whenever that changes.
+	waiting func(reason string)
 }
 
 // Prepare carries out the remaining steps of a rejoin that the node has accepted, and adjusts cfg
 // for the new standby cluster. It changes nothing on a node that has never rejoined. If export is
-// nil, old data is never removed.
-func Prepare(ctx context.Context, host platform.Host, dir *datadir.Dir, cfg *config.Config, export Export, log *slog.Logger) error {
+// nil, old data is never removed. waiting is called with the reason for any delay.
+func Prepare(
+	ctx context.Context, host platform.Host, dir *datadir.Dir, cfg *config.Config, export Export, log *slog.Logger, waiting func(string),
+) error {
 	r, err := readRecord(dir)
 	if err != nil || r == nil {
 		return err
 	}
+	if err := r.finishUndo(dir); err != nil {
+		return err
+	}
 	id := dir.Identity().ClusterID
-	if !dir.Fresh() && id != r.Left && id != r.Plan.Standby {
-		return nil
+	if !dir.Fresh() && id != r.Plan.Standby && (id != r.Left || r.Undone != "") {
+		return r.keepLink(dir, cfg)
 	}
 	cfg.NodeID = r.Node
 	cfg.Groups = r.Groups
@@ -90,16 +91,29 @@ func Prepare(ctx context.Context, host platform.Host, dir *datadir.Dir, cfg *con
 	if id == r.Plan.Standby {
 		return nil
 	}
-	p := preparation{r, host, dir, cfg, log, export}
+	p := preparation{r, host, dir, cfg, log, export, waiting}
 	if err := p.run(ctx); err != nil {
 		return fmt.Errorf("cannot rejoin as a standby: %w (the next start continues; the old data is in %s)", err, dir.Path(formerDir))
 	}
 	return nil
 }
 
+// keepLink adjusts cfg for a node that an operator has taken out of the plan, by recover. The node
+// still needs the settings that rejoins have supplied: a standby cannot be promoted without them.
+func (r *record) keepLink(dir *datadir.Dir, cfg *config.Config) error {
+	cfg.Groups = dir.Identity().Groups
+	keys, err := pairing.Open(dir)
+	if err != nil || keys.Paired() {
+		return err
+	}
+	cfg.LinkTokenFile = tokenFile(cfg)
+	cfg.LinkSource = cmp.Or(cfg.LinkSource, strings.Join(r.Sources, ","))
+	return nil
+}
+
 func (p *preparation) run(ctx context.Context) error {
+	p.waiting("the node is rejoining as a standby: it moves its data aside, and exports its unreplicated messages")
 	if !p.dir.Fresh() {
-		removeFormer(p.dir, p.log, func(id string, _ time.Time) bool { return id != p.Former })
 		if err := p.dir.SetAside(filepath.Join(formerDir, p.Left), clusterFiles); err != nil {
 			return err
 		}
@@ -178,6 +192,20 @@ func (p *preparation) exportTail(ctx context.Context, former *datadir.Dir) error
 	if err != nil {
 		return err
 	}
+	return p.markExported(former, examined)
+}
+
+// markExported records the groups whose unreplicated messages were exported. If the log of another
+// group starts after the cut, only the old state has that group's messages, and is marked to be kept.
+func (p *preparation) markExported(former *datadir.Dir, examined []uint64) error {
+	unexamined := func(g uint64) bool { return g != groups.System && !slices.Contains(examined, g) }
+	if !p.Lossless && slices.ContainsFunc(slices.Collect(maps.Keys(p.Quorums)), unexamined) {
+		p.log.Warn("the log does not reach back to the first unreplicated entry: the old data is kept until you remove it",
+			"directory", former.Path())
+		if err := former.Replace(keptFile, nil); err != nil {
+			return err
+		}
+	}
 	list, _ := json.Marshal(examined) // it holds only numbers
 	return former.Replace(exportedFile, list)
 }
@@ -198,13 +226,16 @@ func (p *preparation) seed(ctx context.Context, former *datadir.Dir) error {
 	}
 	cuts, err := standby.AskCuts(ctx, o, p.Plan.Standby)
 	for pause := offerInterval; err != nil && !errors.Is(err, standby.ErrNoRewind); pause = min(2*pause, callTimeout) {
-		p.log.Warn("cannot reach the new primary to rewind; trying again", "error", err)
+		remedy := "Start the primary, or repair the network. " + WayBack(p.dir)
+		p.log.Warn("cannot reach the new primary to rewind; trying again", "error", err, "remedy", remedy)
+		p.waiting("the node is rejoining as a standby, and waits for the primary at " + strings.Join(p.Sources, ", ") + ". " + remedy)
 		if !task.Sleep(ctx, pause) {
 			return err
 		}
 		cuts, err = standby.AskCuts(ctx, o, p.Plan.Standby)
 	}
 	if err == nil {
+		p.waiting("the node is rejoining as a standby, and rewinds its data")
 		_, err = standby.RewindTo(ctx, o, p.Plan.Standby, cuts)
 	}
 	switch {
@@ -224,20 +255,6 @@ func (p *preparation) seed(ctx context.Context, former *datadir.Dir) error {
 		return err
 	}
 	return p.dir.Replace(standby.SeedFile, record)
-}
-
-// removeFormer removes the data of the former clusters for which expired returns true, if their
-// unreplicated messages have been exported.
-func removeFormer(dir *datadir.Dir, log *slog.Logger, expired func(cluster string, exported time.Time) bool) {
-	names, _ := dir.FS().List(dir.Path(formerDir)) // the directory may not exist
-	for _, name := range names {
-		if info, err := dir.FS().Stat(dir.Path(formerDir, name, exportedFile)); err != nil || !expired(name, info.ModTime()) {
-			continue
-		}
-		if err := dir.FS().RemoveAll(dir.Path(formerDir, name)); err != nil {
-			log.Warn("cannot remove the data of a former cluster", "error", err)
-		}
-	}
 }
 
 // LostTails returns the paths of the files with this node's unreplicated messages, except those

@@ -7,10 +7,8 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
-	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
-	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 	"github.com/google/uuid"
 
 	"github.com/understudy-mq/understudy/cmd/internal/config"
@@ -33,7 +31,7 @@ func check(t *testing.T, err error) {
 // 1 founds.
 func accepted(t *testing.T, path string) (*vfs.MemFS, *record) {
 	mem, former := vfs.NewCrashableMem(), uuid.NewString()
-	r := &record{Node: 2, Groups: 1, Left: former, offer: offer{
+	r := &record{Node: 2, Groups: 1, Left: former, Quorums: map[uint64]int{0: 2, 1: 2}, offer: offer{
 		Former: former, Sources: []string{"primary:7500"},
 		Plan: &plan{Standby: uuid.NewString(), First: 1, Members: map[uint64]string{1: "a:7400", 2: "b:7400"}},
 	}}
@@ -57,7 +55,7 @@ func prepare(t *testing.T, fs vfs.FS, path string, r *record, export Export) (*d
 		return nil, cfg, err
 	}
 	defer dir.Close()
-	err = Prepare(t.Context(), platform.Host{}, dir, &cfg, export, slog.New(slog.DiscardHandler))
+	err = Prepare(t.Context(), platform.Host{}, dir, &cfg, export, slog.New(slog.DiscardHandler), func(string) {})
 	return dir, cfg, err
 }
 
@@ -71,15 +69,9 @@ func TestAPowerCutAtAnyStepOfAPreparationLosesNothing(t *testing.T) {
 	path := t.TempDir()
 	for cutAt, finished := 0, false; !finished; cutAt++ {
 		mem, r := accepted(t, path)
-		writes, after := 0, mem
-		_, _, _ = prepare(t, errorfs.Wrap(mem, errorfs.InjectorFunc(func(op errorfs.Op) error {
-			if op.Kind.ReadOrWrite() == errorfs.OpIsWrite {
-				if writes++; writes == cutAt+1 {
-					after = mem.CrashClone(vfs.CrashCloneCfg{})
-				}
-			}
-			return nil
-		})), path, r, exportStream)
+		fs, cut := cutAtWrite(mem, cutAt)
+		_, _, _ = prepare(t, fs, path, r, exportStream)
+		after := cut()
 		if finished = after == mem; finished && cutAt < 20 {
 			t.Fatalf("only %d writes were seen", cutAt)
 		}
@@ -103,24 +95,6 @@ func TestAPowerCutAtAnyStepOfAPreparationLosesNothing(t *testing.T) {
 	}
 }
 
-func TestOldDataIsRemovedOnlyIfItsExportSucceeded(t *testing.T) {
-	for _, failure := range []error{nil, errors.New("damaged")} {
-		path := t.TempDir()
-		mem, r := accepted(t, path)
-		dir, _, err := prepare(t, mem, path, r, func(*datadir.Dir, map[uint64]uint64, io.Writer, func()) ([]uint64, error) {
-			return nil, failure
-		})
-		check(t, err)
-		removeFormer(dir, slog.New(slog.DiscardHandler), func(string, time.Time) bool { return true })
-		if _, err := mem.Stat(dir.Path(formerDir, r.Former)); (err == nil) != (failure != nil) {
-			t.Errorf("after an export with the error %v: %v", failure, err)
-		}
-		if tails := (&Service{o: Options{Dir: dir}}).LostTails(); len(tails) > 0 {
-			t.Errorf("an empty export has left %v", tails)
-		}
-	}
-}
-
 func TestAConfiguredLinkSourceCanBeChangedAfterARejoin(t *testing.T) {
 	for configured, want := range map[bool]string{true: "moved:7500", false: "primary:7500"} {
 		path := t.TempDir()
@@ -128,7 +102,7 @@ func TestAConfiguredLinkSourceCanBeChangedAfterARejoin(t *testing.T) {
 		dir, _, err := prepare(t, mem, path, r, nil)
 		r.Configured = configured
 		cfg := config.Config{LinkSource: "moved:7500"}
-		check(t, errors.Join(err, r.write(dir), Prepare(t.Context(), platform.Host{}, dir, &cfg, nil, slog.New(slog.DiscardHandler))))
+		check(t, errors.Join(err, r.write(dir), Prepare(t.Context(), platform.Host{}, dir, &cfg, nil, slog.New(slog.DiscardHandler), nil)))
 		if cfg.LinkSource != want {
 			t.Errorf("configured %v: link-source is %s", configured, cfg.LinkSource)
 		}
@@ -142,7 +116,7 @@ func TestAPlanIsIgnoredOnceTheNodeBelongsToAThirdCluster(t *testing.T) {
 	check(t, err)
 	check(t, errors.Join(dir.ReplaceClusterID("recovered"), dir.Close()))
 	dir, cfg, err := prepare(t, mem, path, r, exportStream)
-	if _, readErr := dir.ReadFile("images/c"); err != nil || readErr != nil || cfg.LinkSource != "" {
+	if _, readErr := dir.ReadFile("images/c"); err != nil || readErr != nil || cfg.Join == "" || cfg.LinkSeed != 0 {
 		t.Errorf("%v, %v, %+v", err, readErr, cfg)
 	}
 }

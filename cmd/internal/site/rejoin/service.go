@@ -16,6 +16,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/site/pairing"
 	"github.com/understudy-mq/understudy/cmd/internal/site/standby"
+	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/internal/longlock"
 	"github.com/understudy-mq/understudy/internal/platform"
 	"github.com/understudy-mq/understudy/internal/task"
@@ -49,6 +50,8 @@ type Options struct {
 	// HeardLossless is called on the former primary when the promoted cluster says so.
 	Lossless      func() bool
 	HeardLossless func()
+	// Yield fences this cluster in favour of a revived one.
+	Yield func(context.Context, entry.Generation) error
 	// RepickAfter replaces repickTimeout in tests.
 	RepickAfter time.Duration
 }
@@ -134,9 +137,7 @@ func (s *Service) Tasks() []task.Task {
 	}
 	return []task.Task{
 		{Name: "rejoin", Interval: offerInterval, On: s.groups.Changes(), Step: step, Close: s.closeCallers},
-		task.Every("removal of a former primary's data", time.Hour, func(context.Context) {
-			removeFormer(s.o.Dir, s.log, func(_ string, exported time.Time) bool { return time.Since(exported) > formerKept })
-		}),
+		task.Every("removal of a former primary's data", time.Hour, func(context.Context) { s.formerData().removeExpired() }),
 	}
 }
 

@@ -1,17 +1,14 @@
 package standby
 
 import (
-	"context"
 	"errors"
 
 	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
-	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/telemetry"
 	"github.com/understudy-mq/understudy/cmd/internal/site/failover/driver"
 	"github.com/understudy-mq/understudy/cmd/internal/site/witness"
 	"github.com/understudy-mq/understudy/internal/platform"
-	"github.com/understudy-mq/understudy/link"
 )
 
 func (s *Site) newFailover() *driver.Driver {
@@ -34,14 +31,6 @@ func WitnessOptions(host platform.Host, c *config.Config) witness.Options {
 
 // Failover returns this node's part in automatic failover.
 func (s *Site) Failover() *driver.Driver { return s.failover }
-
-// ForcePromote promotes this standby even if the rules of automatic failover forbid it.
-func (s *Site) ForcePromote(ctx context.Context) (api.Promotion, error) {
-	if err := s.failover.PrepareForce(ctx); err != nil {
-		return api.Promotion{}, err
-	}
-	return s.promoted(ctx, func(ctx context.Context, c *link.Conductor) error { return c.Promote(ctx) })
-}
 
 // Serves implements link.Cluster. A promotion does not wait for a cluster that refuses clients
 // because another site may be active.

@@ -41,7 +41,7 @@ func standing(set *groups.Set, group uint64) link.Standing {
 		Role: link.Role(l.Role.String()), Leads: set.Leads(group), Remote: true, Generation: l.Generation,
 		Source: l.Source, SourceGeneration: l.SourceGeneration, Position: l.Position,
 		Switch: l.Switch, Accepted: l.SwitchState == core.SwitchAccepted, Cancelled: l.SwitchState == core.SwitchCancelled,
-		Undone: l.SourceFence.Cancelled,
+		Undone: l.SourceFence.Cancelled, Revived: l.Revived(),
 	}
 	if r, ok := set.Local(group); ok {
 		_, st.Stamp = r.State.Link()

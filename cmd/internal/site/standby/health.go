@@ -23,6 +23,11 @@ import (
 func (s *Site) Facts() health.Link {
 	l := health.Link{Policies: s.policies(), Readers: s.readers(), Retention: s.cfg.LinkHold(), Unreplicated: s.tail.publishes.Load()}
 	_, l.SplitBrain = s.splitBrain()
+	l.Rival = s.rivalry() != ""
+	l.Revived = s.groups.Link(groups.System).Revived()
+	if s.Superseded() {
+		l.Successor = s.successor().cluster
+	}
 	l.Lossless = s.tail.lossless.Load()
 	l.Automatic = s.failover.Status()
 	l.Contest = s.failover.Contest()
@@ -136,14 +141,15 @@ func (s *Site) ProbeFence(ctx context.Context) error {
 	return s.follow.ProbeFence(ctx)
 }
 
-// WithProgress adds the cluster's role and the state of a running promotion to the API response p.
+// WithProgress adds the cluster's role, its recovery point and the state of a running promotion to
+// the API response p.
 func (s *Site) WithProgress(p api.LinkPlan) api.LinkPlan {
 	p.Role, p.Switch = s.role(), s.planned()
 	running, err := s.takeover.state()
 	if p.Running = running; err != nil {
 		p.Error = err.Error()
 	}
-	return p
+	return s.withLoss(p)
 }
 
 // ConfirmedFences returns the addresses at which the former primary has confirmed its fence.

@@ -80,7 +80,7 @@ func (s *Site) watchPromotion(ctx context.Context) {
 			return
 		}
 	}
-	fresh := s.reports.get().At == 0
+	fresh := s.reports.get().At == 0 && !s.groups.Link(groups.System).Revived()
 	whole := s.promotedWhole(ctx, cutTimeout)
 	if fresh {
 		s.keepForFormer()
@@ -142,7 +142,12 @@ func (s *Site) report(live map[uint64]int) {
 			}
 		}
 	})
-	for _, f := range s.follow.Followers() {
+	followers := s.follow.Followers()
+	p.CompleteUntil = known(standbyPoint(followers, now))
+	if p.NothingCanMissing {
+		p.CompleteUntil = known(p.At)
+	}
+	for _, f := range followers {
 		row := api.PromotionGroup{
 			Group: f.Group, Position: linkPosition(f), Fingerprint: fmt.Sprintf("%016x", s.groups.Link(f.Group).Print),
 			LagEntries: f.Lag.Entries, ContactAge: age(f.Lag.ContactAge), Sessions: live[f.Group],
@@ -192,8 +197,11 @@ func (s *Site) keepReport() {
 
 // Promotion returns the promotion report, and false if the cluster was never promoted.
 func (s *Site) Promotion() (api.Promotion, bool) {
-	if s.groups.Link(groups.System).Role != core.RolePromoted {
+	switch l := s.groups.Link(groups.System); {
+	case l.Role != core.RolePromoted:
 		return api.Promotion{}, false
+	case l.Revived():
+		return s.revivalReport(), true
 	}
 	p := s.reports.get()
 	if s.conductor != nil {

@@ -64,7 +64,7 @@ func (s *Site) RemoveStandby(ctx context.Context, force bool) (readers []string,
 func (s *Site) mayRemove() error {
 	const risk = "Nothing can then fence that site, so both sites confirm messages if it ever serves"
 	suspected, _ := s.splitBrain()
-	promoted := s.conductor != nil && s.groups.Link(groups.System).Role == core.RolePromoted
+	promoted := s.conductor != nil && s.groups.Link(groups.System).Role == core.RolePromoted && !s.groups.Link(groups.System).Revived()
 	switch {
 	case s.standbyConnected():
 		return errors.New("the standby is connected, and could be promoted after its removal. Stop the standby first, or add --force. " + risk)

@@ -87,7 +87,7 @@ func seeded(dir *datadir.Dir, group uint64) (b link.Beginning, ok bool) {
 		if x.Position.Group == group {
 			return link.Beginning{
 				At: x.Position.Position, Fingerprint: x.Fingerprint, Rewound: r.Rewound,
-				Source: r.Source, Generation: r.Seed.Generation,
+				Source: cmp.Or(r.Source, r.Seed.Cluster), Generation: r.Seed.Generation,
 			}, true
 		}
 	}

@@ -103,6 +103,9 @@ func (s *Site) splitBrain() (bool, string) {
 	if first.Fence.Fenced {
 		return false, "" // this cluster serves no client
 	}
+	if why := s.rivalry(); why != "" {
+		return true, why
+	}
 	if why := s.switchover.suspected.Load(); why != nil {
 		return true, "another cluster claims to have been promoted in this one's place: " + *why
 	}
@@ -111,7 +114,7 @@ func (s *Site) splitBrain() (bool, string) {
 			return true, "the standby at " + host + " was promoted, and its token may not fence this cluster"
 		}
 	}
-	if s.conductor != nil && first.Role == core.RolePromoted && s.groups.Leads(groups.System) && !s.sourceIsFenced() &&
+	if s.conductor != nil && first.Role == core.RolePromoted && !first.Revived() && s.groups.Leads(groups.System) && !s.sourceIsFenced() &&
 		!s.failover.Dismissed() && !s.failover.Automatic() { // after an automatic failover, the former primary cannot confirm publishes
 		return true, "the former primary has not confirmed that it is fenced"
 	}

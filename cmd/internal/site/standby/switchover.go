@@ -32,6 +32,8 @@ type switchover struct {
 	s *Site
 	// suspected is why the fence of a cluster that claims to be promoted was rejected, or nil.
 	suspected atomic.Pointer[string]
+	// rivalHeard is when the cluster's rival last sent a fence, or nil.
+	rivalHeard atomic.Pointer[time.Time]
 }
 
 var _ source.Switch = (*switchover)(nil)
@@ -172,6 +174,9 @@ func (h *switchover) Fence(ctx context.Context, f wire.Fence) (wire.FenceAnswer,
 	switch {
 	case f.Cluster == "" || own == "":
 		return wire.FenceAnswer{}, fmt.Errorf("%w: it is cluster %s, not %s", source.ErrConflict, own, f.Cluster)
+	case h.fromRival(f):
+		h.rivalHeard.Store(new(time.Now()))
+		return wire.FenceAnswer{Rival: true, Reason: "one of the two clusters has given up the other as lost"}, nil
 	case f.Cluster != own:
 		return wire.FenceAnswer{Cluster: own, Reason: "cluster " + own + " now runs at this address"}, nil
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync/atomic"
 
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/link/wire"
 	"github.com/understudy-mq/understudy/replication"
@@ -21,7 +22,9 @@ type tail struct {
 }
 
 // Lossless reports whether this cluster was promoted with every confirmed message.
-func (s *Site) Lossless() bool { return s.reports.get().NothingCanMissing }
+func (s *Site) Lossless() bool {
+	return s.reports.get().NothingCanMissing && !s.groups.Link(groups.System).Revived()
+}
 
 // HeardLossless records that the cluster that has replaced this one has every confirmed message.
 func (s *Site) HeardLossless() { s.tail.lossless.Store(true) }

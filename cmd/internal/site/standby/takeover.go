@@ -9,12 +9,17 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/monitor/health"
 	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/link"
 )
 
-// promotionTimeout limits the caller's wait. The promotion itself continues.
-const promotionTimeout = 2 * time.Minute
+const (
+	// promotionTimeout limits the caller's wait. The promotion itself continues.
+	promotionTimeout = 2 * time.Minute
+	// revivalTimeout limits each of a revival's waits: for the groups' quorums, and for the node.
+	revivalTimeout = 10 * time.Second
+)
 
 // takeover is a promotion or switchover that runs in the background. The zero value is idle.
 type takeover struct {
@@ -66,7 +71,14 @@ func (s *Site) Promote(ctx context.Context) (api.Promotion, error) {
 	if err := s.failover.MayPromote(ctx); err != nil {
 		return api.Promotion{}, err
 	}
-	return s.ForcePromote(ctx)
+	if NeedsRevival(s.groups) {
+		return api.Promotion{}, api.Conflict{Err: errors.New("this cluster is fenced. " + health.RevivalRemedy(s.successor().cluster))}
+	}
+	return s.promoteStandby(ctx)
+}
+
+func (s *Site) promoteStandby(ctx context.Context) (api.Promotion, error) {
+	return s.promoted(ctx, func(ctx context.Context, c *link.Conductor) error { return c.Promote(ctx) })
 }
 
 // Switchover drains and fences the primary, then promotes this cluster, and returns once it serves.
@@ -87,17 +99,24 @@ func (s *Site) promoted(ctx context.Context, how func(context.Context, *link.Con
 	ctx, cancel := context.WithTimeout(ctx, promotionTimeout)
 	defer cancel()
 	err := how(ctx, s.conductor)
-	switch contest := s.failover.Contest(); {
-	case err == nil && contest != nil && contest.Blocks:
-		return api.Promotion{}, api.Conflict{Err: fmt.Errorf("this cluster was promoted, but refuses clients: %s. %s %s",
-			contest.Reason, api.ClaimRemedy, api.ClaimRisk)}
+	switch {
 	case err == nil:
 		p, _ := s.Promotion()
-		return p, nil
+		return p, s.heldBack()
 	case errors.Is(err, link.ErrNoStandby), errors.Is(err, link.ErrCancelled):
 		return api.Promotion{}, api.Conflict{Err: err}
 	}
 	return api.Promotion{}, api.Unavailable{Err: err}
+}
+
+// heldBack returns an error if this promoted cluster refuses clients, because another site may be
+// active.
+func (s *Site) heldBack() error {
+	contest := s.failover.Contest()
+	if contest == nil || !contest.Blocks {
+		return nil
+	}
+	return api.Conflict{Err: fmt.Errorf("this cluster was promoted, but refuses clients: %s. %s %s", contest.Reason, api.ClaimRemedy, api.ClaimRisk)}
 }
 
 // Begin implements admin.Link.

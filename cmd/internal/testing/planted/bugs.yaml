@@ -361,6 +361,13 @@
   new: 'if planted() { ids = ids[:min(1, len(ids))] }; if !d.haveQuorums(ctx, s, ids) {'
   test: cmd/internal/testing/simulation TestEverything -theme=quorums -seeds=1 -seed=SEED
 
+- name: fenced-survivor-cannot-serve
+  breaks: A fenced former primary can be made to serve after the permanent loss of the other site.
+  file: cmd/internal/site/standby/revive.go
+  old: 'func NeedsRevival(set *groups.Set) bool {'
+  new: 'func NeedsRevival(set *groups.Set) bool { if planted() { return false }'
+  test: cmd/internal/testing/simulation TestEverySurvivingCopyCanServeAndBeProtectedAgain
+
 # Found by the search of schedules
 
 - name: transfers-undo-each-other

@@ -42,9 +42,7 @@ type Client struct {
 func (c *Client) Do(method, path string, body any) ([]byte, error) {
 	ctx, stop := console.Interruptible(context.Background())
 	defer stop()
-	if c.Status.Terminal || c.Activity != "" || c.Timeout > callTimeout {
-		defer c.Status.Start(func() string { return cmp.Or(c.Activity, "waiting for "+c.URL) })()
-	}
+	defer c.Status.Start(func() string { return cmp.Or(c.Activity, "waiting for "+c.URL) })()
 	text, err := c.Ask(ctx, method, path, body)
 	if err != nil && ctx.Err() != nil {
 		return nil, fmt.Errorf("interrupted: the request to %s may still take effect; check before repeating it", c.URL)

@@ -42,6 +42,9 @@ const (
 	// unresolvedFor is how long the DNS name of the cluster's Kubernetes Service must be missing
 	// before the cluster counts as deleted.
 	unresolvedFor = 5 * time.Second
+
+	// explainAgain is the time after which the reason for a wait is printed again.
+	explainAgain = time.Minute
 )
 
 // HealthPath returns the path of a health check. The check "ready" ignores a slow disk here, because
@@ -87,7 +90,7 @@ type stopGate struct {
 func (g stopGate) wait(ctx context.Context) (reason string, err error) {
 	lastReady := time.Now()
 	lastResolved := time.Now()
-	for first := true; ; first = false {
+	for explained := (time.Time{}); ; {
 		refusal := g.check("may-stop")
 		if refusal == nil {
 			return "the cluster keeps its quorum without this node", nil
@@ -95,7 +98,8 @@ func (g stopGate) wait(ctx context.Context) (reason string, err error) {
 		if console.IsUsage(refusal) {
 			return "", refusal
 		}
-		if first {
+		if time.Since(explained) >= explainAgain {
+			explained = time.Now()
 			fmt.Fprintln(g.log, "waiting until this node can stop:", safetext.Escape(safetext.Redact(refusal.Error())))
 		}
 		if g.check("ready") == nil {

@@ -1,16 +1,13 @@
 package adminclient
 
 import (
-	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"net/http"
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/tools/console"
-	"github.com/understudy-mq/understudy/internal/task"
 )
 
 const (
@@ -30,6 +27,7 @@ func (c *Client) ChangeFailover(action string, change api.FailoverChange) (*api.
 	if err := c.Post("/api/link/failover/"+action, change); err != nil {
 		return nil, err
 	}
+	defer c.Status.Start(func() string { return "waiting until the standby may take over" })()
 	for end := time.Now().Add(protectTimeout); ; time.Sleep(200 * time.Millisecond) {
 		var l api.Link
 		err := c.Fetch("/api/link", &l)
@@ -75,34 +73,3 @@ func (c *Client) drillStatus(method string, body any, d *api.Drill) error {
 }
 
 // rejoinPoll is the interval between queries of a rejoin's progress.
-const rejoinPoll = 250 * time.Millisecond
-
-// Rejoin asks the new primary to make its former primary a standby, and waits for it.
-func (c *Client) Rejoin(ctx context.Context) (*api.Rejoin, error) {
-	if err := c.Post("/api/link/rejoin", nil); err != nil {
-		return nil, err
-	}
-	ctx, stop := console.Interruptible(ctx)
-	defer stop()
-	var shown api.Rejoin
-	for blocked := 0; ; {
-		var r api.Rejoin
-		if err := c.Fetch("/api/link/rejoin", &r); err != nil {
-			return nil, fmt.Errorf("%w; the rejoin continues: run this command again to see its progress", err)
-		}
-		switch {
-		case r.State == api.RejoinDone:
-			return &r, nil
-		case r.State == api.RejoinBlocked:
-			if blocked++; blocked > int(3*time.Second/rejoinPoll) { // the state may predate a repair
-				return nil, fmt.Errorf("the rejoin is blocked, and continues by itself once this is fixed: %s", r.Reason)
-			}
-		case r.Reason != shown.Reason && r.Reason != "":
-			fmt.Fprintln(c.Progress, r.Reason)
-			shown = r
-		}
-		if !task.Sleep(ctx, rejoinPoll) {
-			return nil, errors.New("interrupted: the rejoin continues; run this command again to see its progress")
-		}
-	}
-}

@@ -1,0 +1,93 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
+	"github.com/understudy-mq/understudy/cmd/internal/site/rejoin"
+	"github.com/understudy-mq/understudy/cmd/internal/site/standby"
+)
+
+// RecoveryPlan is the result of PlanRecovery.
+type RecoveryPlan struct {
+	standby.Copy
+	SetAside []string // the former clusters whose data the node has kept
+}
+
+// PlanRecovery states what ForceNewCluster would keep of a stopped node's data, and changes none of
+// it. If former is not "", it describes the data of that former cluster instead, which UndoRejoin puts
+// back.
+func PlanRecovery(ctx context.Context, o Options, former string) (p RecoveryPlan, err error) {
+	dir, err := openStopped(o)
+	if err != nil {
+		return p, err
+	}
+	defer func() { err = errors.Join(err, dir.Close()) }()
+	p.SetAside = rejoin.SetAside(dir)
+	if former == "" || former == dir.Identity().ClusterID && !rejoin.Unfinished(dir) {
+		p.Copy, err = surveyPresent(ctx, o, dir)
+		return p, err
+	}
+	aside, err := rejoin.OpenSetAside(dir, former)
+	if err != nil {
+		return p, err
+	}
+	p.Copy, err = standby.Survey(ctx, aside, o.Logger)
+	return p, errors.Join(err, aside.Close())
+}
+
+// UndoRejoin puts back the data of a former cluster that a stopped node has set aside, or was about
+// to. The node is then a member of that fenced cluster again. Its present data is set aside in turn.
+func UndoRejoin(_ context.Context, o Options, former string) error {
+	dir, err := openStopped(o)
+	if err != nil {
+		return err
+	}
+	return errors.Join(rejoin.Undo(dir, former), dir.Close())
+}
+
+// openStopped opens the data directory of a stopped node, which has no identity during some steps of a
+// rejoin.
+func openStopped(o Options) (*datadir.Dir, error) {
+	open := datadir.OpenUsed
+	if _, err := cmp.Or(o.FS, vfs.Default).Stat(filepath.Join(o.Config.Data, datadir.FormerDir)); err == nil {
+		open = datadir.Open
+	}
+	dir, err := open(o.FS, o.Config.Data, o.program())
+	if err != nil {
+		return nil, err
+	}
+	if err := dir.PrepareToWrite(); err != nil {
+		return nil, errors.Join(err, dir.Close())
+	}
+	if err := rejoin.FinishUndo(dir); err != nil {
+		return nil, errors.Join(err, dir.Close())
+	}
+	return dir, nil
+}
+
+// surveyPresent describes a stopped node's present data. If there is none, the error wraps
+// standby.ErrNoCopy, and names the data that a rejoin has set aside.
+func surveyPresent(ctx context.Context, o Options, dir *datadir.Dir) (c standby.Copy, err error) {
+	err = standby.ErrNoCopy
+	if !rejoin.Unfinished(dir) {
+		c, err = standby.Survey(ctx, dir, o.Logger)
+	}
+	if way := rejoin.WayBack(dir); way != "" && errors.Is(err, standby.ErrNoCopy) {
+		err = unfinishedRejoin(fmt.Sprintf("the node in %s has not finished its rejoin, and has no data of its new cluster. %s", dir.Path(), way))
+	}
+	return c, err
+}
+
+// unfinishedRejoin is a standby.ErrNoCopy with a remedy of its own.
+type unfinishedRejoin string
+
+func (e unfinishedRejoin) Error() string { return string(e) }
+
+func (unfinishedRejoin) Unwrap() error { return standby.ErrNoCopy }
