@@ -240,6 +240,7 @@ var loads = append([]load{
 		x.lettersEach = n // routing each dead letter visits all n queues
 		return sending(x, publishTo("amq.fanout", "", nil))
 	}},
+	restoreLoad,
 }, teardownLoads()...)
 
 // measure returns the work that a workload takes, in steps, and whether any of its commands was

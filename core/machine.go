@@ -309,6 +309,8 @@ func (m *Machine) applyNext(b []byte) (rest []byte, err error) {
 		m.applySubscriberOpen(x, m.locOf(rest, len(x.Will)))
 	case *entry.CopyContent:
 		m.applyCopyContent(x, m.locOf(rest, len(x.Content)))
+	case *entry.RestorePart:
+		m.applyRestorePart(x, m.locOf(rest, len(x.Items)))
 	case *entry.PullPart:
 		m.applyPullPart(x, m.locOf(rest, len(x.Piece)))
 	case *entry.PullAccept:

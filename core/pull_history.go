@@ -50,6 +50,11 @@ func readHistory(b []byte) (h history, ok bool) {
 
 // appendHistory encodes the history of a message of the queue.
 func (q *queue) appendHistory(dst []byte, r *ready.Ref) []byte {
+	h := q.historyOf(r)
+	return h.append(dst)
+}
+
+func (q *queue) historyOf(r *ready.Ref) history {
 	v := q.vhost
 	h := history{
 		Redelivered: v.redelivered(r),
@@ -70,6 +75,10 @@ func (q *queue) appendHistory(dst []byte, r *ready.Ref) []byte {
 		h.Attempts = t.attempt(q.ID)
 		h.tracing = tracing{t.Trace, t.Origin}
 	}
+	return h
+}
+
+func (h *history) append(dst []byte) []byte {
 	c := rowCoder{buf: dst, encoding: true}
 	h.code(&c)
 	return c.buf

@@ -225,6 +225,7 @@ type CopyInfo struct {
 	Sync           bool   // its confirms wait for a standby
 	Messages       uint64 // ready, unacknowledged and delayed
 	Unacknowledged uint64
+	Fragments      entry.Fragments
 
 	// These fields are the import progress of a moving vhost's new copy. Broken means that it could
 	// not import a part of the state.
@@ -239,13 +240,14 @@ type CopyInfo struct {
 // vhosts that are moving or have moved.
 func (m *Machine) Copies(id string) (list []CopyInfo) {
 	for _, v := range m.vhosts {
-		if v.Deleted || v.ID != id && (id != "" || v.copyRow == copyRow{}) {
+		if v.Deleted || v.restoring() || v.ID != id && (id != "" || v.copyRow == copyRow{}) {
 			continue
 		}
 		x := CopyInfo{
 			CopyKey: entry.CopyKey{ID: v.ID, Copy: v.Copy}, Vhost: v.Vhost, Move: v.MoveOf, Phase: v.Phase, Still: v.still(),
 			Sync: v.confirm().Mode == ConfirmSync, Messages: v.ready + v.unacked + uint64(v.delayed.len()), Unacknowledged: v.unacked,
 			Imported: v.Imported, Bindings: len(v.bindings), StagedBytes: v.Staged, Broken: v.Imported.Section == sectionBroken,
+			Fragments: v.Fragments,
 		}
 		if v.staging() {
 			x.StagedContents = v.pendingPurges[0].list.Len()

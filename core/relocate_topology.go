@@ -74,12 +74,17 @@ func (in *importer) policy() {
 		return
 	}
 	p.Vhost = v.Vhost
-	v.policies = append(v.policies, p)
+	in.m.insertPolicy(v, len(v.policies), p)
+}
+
+// insertPolicy adds a policy at an index of the list of a vhost that has no queue or exchange yet.
+func (m *Machine) insertPolicy(v *vhost, at int, p *policy) {
+	v.policies = slices.Insert(v.policies, at, p)
 	list := v.rankingOf(p.Operator)
-	at, _ := slices.BinarySearchFunc(*list, p, byRank)
-	*list = slices.Insert(*list, at, p)
-	in.m.steps += p.compileSteps() + v.matchOwn(p)
-	in.m.touch(p)
+	rank, _ := slices.BinarySearchFunc(*list, p, byRank)
+	*list = slices.Insert(*list, rank, p)
+	m.steps += p.compileSteps() + v.matchOwn(p)
+	m.touch(p)
 }
 
 func (e *exporter) exchanges() bool {

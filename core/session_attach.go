@@ -17,7 +17,7 @@ func (m *Machine) applyAttach(full *entry.AttachOwned) {
 	}
 	v := m.vhost[x.Vhost]
 	if v == nil || x.VhostID != "" && v.ID != x.VhostID {
-		m.refuseAttach(x, CodeNotAllowed, "vhost "+x.Vhost+" not found")
+		m.refuseAttach(x, CodeNotAllowed, m.missingText(x))
 		return
 	}
 	if v.suspended() {

@@ -247,6 +247,16 @@ func (m *Machine) keep(q *queue, r *ready.Ref) {
 	if x.Begins {
 		m.closeSegment(s)
 	}
+	size := q.vhost.sizeOf(r)
+	s.Bytes += size
+	s.bytes += size
+	m.dropContent(q.vhost, r)
+	m.countKept(s, stamp)
+	m.retain(s)
+}
+
+// countKept counts one more message in a stream's open segment, except for its size.
+func (m *Machine) countKept(s *streamState, stamp int64) {
 	if s.entry != m.index {
 		s.entry = m.index
 		s.Block = s.Next
@@ -254,16 +264,11 @@ func (m *Machine) keep(q *queue, r *ready.Ref) {
 	if s.Since == 0 {
 		s.Since = stamp
 	}
-	size := q.vhost.sizeOf(r)
 	s.Next++
 	s.Until = stamp
-	s.Bytes += size
-	s.bytes += size
 	s.count++
 	m.steps += stepsCopy
-	m.dropContent(q.vhost, r)
 	m.touch(s)
-	m.retain(s)
 }
 
 // jumpStream advances a stream's next offset at a promotion, past any that the former primary may

@@ -8,7 +8,7 @@ import (
 )
 
 // The system group stores parameters of the cluster and of vhosts for operators and their tools. It
-// interprets only ParameterProtected.
+// interprets only ParameterProtected and ParameterRestored.
 
 const tableParameter table = 36
 

@@ -160,6 +160,7 @@ type RegisteredVhost struct {
 	Buried                 bool // a tombstone: it was deleted
 	Protected              bool // the vhost cannot be deleted
 	Tracing                bool // its firehose is on
+	Restored               bool // its data comes from a backup; the restore may be incomplete
 	// Fragments is set for a fragmented vhost. Group has the first fragment.
 	Fragments entry.Fragments
 	// Relocation is zero unless the vhost was asked to move.
@@ -211,6 +212,7 @@ func (m *Machine) registeredInfo(r *registered) RegisteredVhost {
 		Tags:        splitTags(r.Tags),
 		Buried:      r.Buried != 0,
 		Tracing:     m.Parameter(r.ID, ParameterTracing) != "",
+		Restored:    m.Parameter(r.ID, ParameterRestored) != "",
 		Fragments:   r.Fragments,
 		Relocation:  r.Relocation,
 	}
@@ -220,14 +222,15 @@ func (m *Machine) registeredInfo(r *registered) RegisteredVhost {
 type HeldVhost struct {
 	ID, Name, QueueType string
 	Fragments           entry.Fragments
+	Restoring           bool // its restore from a backup is incomplete; only HeldVhosts lists it
 }
 
 // HeldVhosts lists this group's vhosts in no order, except those being deleted.
 func (m *Machine) HeldVhosts() []HeldVhost {
 	list := make([]HeldVhost, 0, len(m.vhosts))
 	for _, v := range m.vhosts {
-		if v.listed() {
-			list = append(list, HeldVhost{ID: v.ID, Name: v.Name, QueueType: v.QueueType, Fragments: v.Fragments})
+		if v.listed() || v.restoring() {
+			list = append(list, HeldVhost{ID: v.ID, Name: v.Name, QueueType: v.QueueType, Fragments: v.Fragments, Restoring: v.restoring()})
 		}
 	}
 	return list

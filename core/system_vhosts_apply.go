@@ -14,6 +14,8 @@ func (m *Machine) applyVhosts(cmd entry.Command) bool {
 		m.applyVhostPut(x, "")
 	case *entry.FragmentedPut:
 		m.applyVhostPut(&x.VhostPut, x.Fragments)
+	case *entry.RestorePut:
+		m.applyRestorePut(x)
 	case *entry.VhostBury:
 		m.applyVhostTombstone(x)
 	case *entry.VhostFound:

@@ -136,7 +136,7 @@ func (v *vhostRow) code(c *rowCoder) {
 func (m *Machine) applyVhostCreate(x *entry.VhostCreate, fragments entry.Fragments) {
 	v, named := m.vhostByID(x.ID), m.vhost[x.Name]
 	switch {
-	case named != nil && named != v || v != nil && v.Deleted:
+	case named != nil && named != v || v != nil && v.Deleted || m.restoringByID(x.ID) != nil:
 		return
 	case v != nil:
 		m.changeVhost(v, x)
@@ -220,6 +220,10 @@ func newVhost(row vhostRow) *vhost {
 
 func (m *Machine) applyVhostDelete(x *entry.VhostDelete) {
 	if v := m.vhostByID(x.ID); v != nil && !v.Deleted {
+		m.deleteVhost(v)
+	}
+	if v := m.restoringByID(x.ID); v != nil {
+		m.setPhase(v, entry.CopyDiscarded)
 		m.deleteVhost(v)
 	}
 }

@@ -13,7 +13,7 @@ import (
 )
 
 func vhostsCommand() *cobra.Command {
-	return group("vhosts", "Manage virtual hosts", listVhosts(), addVhost(), moveVhost(),
+	return group("vhosts", "Manage virtual hosts", listVhosts(), addVhost(), moveVhost(), restoreVhost(),
 		showVerb("Show a virtual host's settings, placement and totals", adminclient.VhostPath),
 		verb("delete NAME", "Delete a virtual host and everything in it, and close its connections", cobra.ExactArgs(1),
 			func(c *client, args []string) error { return c.Delete(adminclient.VhostPath(args[0])) }))
@@ -38,6 +38,9 @@ func listVhosts() *cobra.Command {
 		})
 		for _, v := range all {
 			printWaiting(c.out, "vhost '"+v.Name+"'", v.Waiting)
+			if v.Restoring {
+				fmt.Fprintf(c.out, "vhost %q refuses clients, because its restore is incomplete: wait for it, or delete the vhost\n", v.Name)
+			}
 			if v.Move.Running() {
 				fmt.Fprintf(c.out, "vhost %q is moving to %s: %s\n", v.Name, console.Joined(v.Move.To), cmp.Or(v.Move.Reason, v.Move.Step))
 			}

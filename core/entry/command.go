@@ -390,6 +390,8 @@ var makers = [256]func() Command{
 	KindCopyStep:             func() Command { return new(CopyStep) },
 	KindCopyContent:          func() Command { return new(CopyContent) },
 	KindCopyState:            func() Command { return new(CopyState) },
+	KindRestorePut:           func() Command { return new(RestorePut) },
+	KindRestorePart:          func() Command { return new(RestorePart) },
 	KindCredit:               func() Command { return new(Credit) },
 	KindDischarge:            func() Command { return new(Discharge) },
 	KindModify:               func() Command { return new(Modify) },

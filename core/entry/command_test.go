@@ -31,6 +31,7 @@ func known() []Kind {
 		{KindFragmentedPut, kindFragmentsEnd},
 		{KindPullOffer, kindPullEnd},
 		{KindVhostPlace, kindRelocateEnd},
+		{KindRestorePut, kindRestoreEnd},
 		{KindRelax, KindRelax + 1},
 		{KindConsumerTimeout, KindConsumerTimeout + 1},
 		{KindSubscriberOpen, KindHandshake + 1},

@@ -161,7 +161,8 @@ func New(o Options) *Handler {
 func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	highest := int64(bodyBytesMax)
 	path := r.URL.EscapedPath()
-	if strings.HasPrefix(path, "/api/definitions") || strings.HasSuffix(path, "/publish") || strings.HasSuffix(path, "/republish") {
+	if strings.HasPrefix(path, "/api/definitions") || strings.HasSuffix(path, "/publish") || strings.HasSuffix(path, "/republish") ||
+		strings.HasSuffix(path, "/restore/parts") {
 		highest = bigBodyBytesMax
 	}
 	r.Body = http.MaxBytesReader(w, r.Body, highest)

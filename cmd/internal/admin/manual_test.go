@@ -35,6 +35,8 @@ var purposes = map[string]string{
 	"/api/cluster/balance":              "`{\"on\"}`: turns the automatic balancing of replicas and leaders on or off",
 	"/api/cluster/moves":                "`{\"group\",\"from\",\"to\"}`: starts to move a Raft group's replica between nodes. Without `from` it only adds a replica, and without `to` it only removes one",
 	"/api/vhosts/{vhost}/move":          "starts to move the vhost to another Raft group (`{\"to_group\"}`) or to split it (`{\"fragments\"}`). `GET` shows the move, and `DELETE` cancels it",
+	"/api/vhosts/{vhost}/restore":       "`{\"id\"}`: begins to [restore a vhost](backup.md#restore-one-vhost) under this name, for `vhosts restore`",
+	"/api/vhosts/{vhost}/restore/parts": "`{\"id\",\"first\",\"items\"}`: adds the next contents to a vhost that is being restored",
 	"/api/cluster/moves/{id}":           "cancels the move of a replica in the Raft group `{id}`",
 	"/api/groups":                       "each Raft group's placement rule, durability class, replicas, leader and progress; `POST {\"rule\",\"total\"}` adds groups until the rule has `total` of them",
 	"/api/status":                       "the cluster's [health](monitoring.md), role, quorum, node states, replication lag and problems",

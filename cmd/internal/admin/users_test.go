@@ -96,6 +96,8 @@ func TestTagsSayWhatACallerMayDo(t *testing.T) {
 		{"GET", "/api/support", nil},
 		{"GET", "/api/support/nodes/1", nil},
 		{"GET", "/api/support/paired/1", nil},
+		{"POST", "/api/vhosts/%2F/restore", nil},
+		{"POST", "/api/vhosts/%2F/restore/parts", nil},
 		{"GET", "/api/users", nil},
 		{"GET", "/api/permissions", nil},
 		{"DELETE", "/api/users/idle", nil},

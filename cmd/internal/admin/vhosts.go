@@ -24,6 +24,10 @@ type Vhosts interface {
 	MoveVhost(ctx context.Context, by, name string, m api.NewVhostMove) error
 	CancelVhostMove(ctx context.Context, by, name string) error
 	VhostMove(ctx context.Context, name string) (*api.VhostMove, error)
+	// BeginVhostRestore registers a vhost that is restored from a backup, and ContinueVhostRestore
+	// adds to its contents.
+	BeginVhostRestore(ctx context.Context, by, name string, x api.NewVhostRestore) error
+	ContinueVhostRestore(ctx context.Context, by, name string, x api.VhostRestorePart) (api.VhostRestoreProgress, error)
 }
 
 func (h *Handler) vhostRoutes() router {
@@ -37,6 +41,8 @@ func (h *Handler) vhostRoutes() router {
 		{"GET", "/api/vhosts/{vhost}/move", h.monitors(h.vhostMove)},
 		{"POST", "/api/vhosts/{vhost}/move", h.administrators(h.moveVhost)},
 		{"DELETE", "/api/vhosts/{vhost}/move", h.administrators(h.cancelVhostMove)},
+		{"POST", "/api/vhosts/{vhost}/restore", h.administrators(h.beginVhostRestore)},
+		{"POST", "/api/vhosts/{vhost}/restore/parts", h.administrators(h.continueVhostRestore)},
 	}
 }
 

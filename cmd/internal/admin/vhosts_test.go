@@ -25,6 +25,14 @@ func (f *fake) VhostMove(context.Context, string) (*api.VhostMove, error) {
 	return &api.VhostMove{}, nil
 }
 
+func (f *fake) BeginVhostRestore(_ context.Context, by, name string, _ api.NewVhostRestore) error {
+	return f.called("%s restores %s", by, name)
+}
+
+func (f *fake) ContinueVhostRestore(_ context.Context, by, name string, _ api.VhostRestorePart) (api.VhostRestoreProgress, error) {
+	return api.VhostRestoreProgress{}, f.called("%s continues the restore of %s", by, name)
+}
+
 func (f *fake) PutVhost(_ context.Context, by, name string, v api.NewVhost) (bool, error) {
 	text := ""
 	if v.Description != nil {

@@ -22,6 +22,8 @@ type Vhost struct {
 	MessageStats                  map[string]any    `json:"message_stats"`
 	// Waiting describes the limit that delays the vhost's commands. It is absent if none does.
 	Waiting string `json:"waiting,omitempty"`
+	// Restoring is set while its restore from a backup is incomplete. It refuses clients until then.
+	Restoring bool `json:"restoring,omitempty"`
 	// Move is its present or last move, without the progress.
 	Move *VhostMove `json:"move,omitempty"`
 }

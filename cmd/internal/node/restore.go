@@ -21,29 +21,43 @@ type RestoreOptions struct {
 // directory must be empty or hold an unfinished restore, which is removed. After an error it is
 // empty.
 func Restore(ctx context.Context, o RestoreOptions) (r standby.Restored, err error) {
-	dir, err := datadir.OpenToRestore(o.FS, o.Config.Data, o.program())
+	n, err := newRestoring(o.Options)
 	if err != nil {
 		return r, err
 	}
-	n := newNode(o.Options, dir)
+	if r, err = n.restore(ctx, o.Past); err == nil {
+		return r, n.close(ctx)
+	}
+	return r, errors.Join(err, n.close(ctx), n.dir.UndoRestore())
+}
+
+// newRestoring returns a node without peers, whose empty data directory is to get a backup.
+func newRestoring(o Options) (*Node, error) {
+	dir, err := datadir.OpenToRestore(o.FS, o.Config.Data, o.program())
+	if err != nil {
+		return nil, err
+	}
+	n := newNode(o, dir)
 	n.cfg.LinkSource = ""
 	n.cfg.Standby = false
 	n.cfg.Cluster = ""
 	n.cfg.Join = ""
-	if r, err = n.restore(ctx, o.Past); err == nil {
-		return r, n.close(ctx)
+	return n, nil
+}
+
+// withPast loads a backup's snapshots, and runs the groups for the duration of work.
+func (n *Node) withPast(ctx context.Context, past standby.Past, work func() error) (err error) {
+	if n.seed, err = standby.SeedFromPast(ctx, n.dir, past); err != nil {
+		return err
 	}
-	return r, errors.Join(err, n.close(ctx), dir.UndoRestore())
+	if err := n.take(ctx, n.offlineSteps(ctx)); err != nil {
+		return err
+	}
+	return n.withRaft(ctx, work)
 }
 
 func (n *Node) restore(ctx context.Context, past standby.Past) (r standby.Restored, err error) {
-	if n.seed, err = standby.SeedFromPast(ctx, n.dir, past); err != nil {
-		return r, err
-	}
-	if err := n.take(ctx, n.offlineSteps(ctx)); err != nil {
-		return r, err
-	}
-	err = n.withRaft(ctx, func() (err error) {
+	err = n.withPast(ctx, past, func() (err error) {
 		r, err = standby.Relive(ctx, n.groups, n.levels.reads, n.cfg.Peer, n.seed, past)
 		if err != nil {
 			return err

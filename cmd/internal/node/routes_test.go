@@ -321,9 +321,9 @@ func TestEveryRouteAnswersAlikeWithAndWithoutAReplica(t *testing.T) {
 
 func TestEveryRouteThatChangesAVhostIsTriedWithoutAReplica(t *testing.T) {
 	// These routes need no request in the list changes: they change only the system group, or are
-	// another name of a route that is tried. The move of a vhost is tried separately, because it
-	// depends on the groups.
-	exempt := regexp.MustCompile(`^POST /api/vhosts/\{vhost\}/move$|^DELETE /api/(vhosts/\{vhost\}|(topic-)?permissions/.*|shovels/vhost/\{vhost\}/\{name\})$`)
+	// another name of a route that is tried. The move and the restore of a vhost are tried separately,
+	// because they depend on the groups.
+	exempt := regexp.MustCompile(`^POST /api/vhosts/\{vhost\}/(move|restore.*)$|^DELETE /api/(vhosts/\{vhost\}|(topic-)?permissions/.*|shovels/vhost/\{vhost\}/\{name\})$`)
 	for _, method := range []string{"PUT", "POST", "DELETE"} {
 		for _, route := range recordedRoutes(t, method) {
 			pattern := regexp.MustCompile("^" + variable.ReplaceAllString(route, `[^/]+`) + `(\?.*)?$`)

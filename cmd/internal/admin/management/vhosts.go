@@ -118,6 +118,7 @@ func (c *Cluster) vhostRow(v core.RegisteredVhost, held totals, serves bool) api
 	if !serves || slices.ContainsFunc(v.Groups(), func(group uint64) bool { return c.leaderName(group) == "" }) {
 		state = "stopped"
 	}
+	restoring, _ := c.restoring(v) // a group that does not answer shows in the state
 	ready, unacknowledged := held.messages()
 	depths := statsOf(time.Now(), api.Range{}, totalCounts(0, 0), held.Depths)
 	return api.Vhost{
@@ -132,6 +133,7 @@ func (c *Cluster) vhostRow(v core.RegisteredVhost, held totals, serves bool) api
 		Fragments:                     v.Fragments.Len(),
 		Groups:                        v.Fragments.Groups(),
 		Waiting:                       held.Waiting,
+		Restoring:                     restoring,
 		Move:                          relocate.Describe(v),
 		Messages:                      ready + unacknowledged,
 		MessagesReady:                 ready,
@@ -158,6 +160,9 @@ func (c *Cluster) putVhost(ctx context.Context, by, owner, name string, v api.Ne
 	cmd := entry.VhostPut{ID: uuid.NewString(), Name: name, Groups: uint64(len(c.groups.Data())), Owner: owner}
 	now, exists := c.accounts.Vhost(name)
 	if err := errors.Join(checkName("vhost name", name), describe(&cmd, now, v)); err != nil {
+		return false, err
+	}
+	if err := c.checkRestored(now); err != nil {
 		return false, err
 	}
 	if !exists && cmd.QueueType == "" {

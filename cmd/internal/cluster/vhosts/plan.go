@@ -37,6 +37,9 @@ func Plan(system uint64, known []core.RegisteredVhost, held map[uint64][]core.He
 				steps = append(steps, Step{system, found(h, group)})
 			case v.Buried:
 				steps = append(steps, Step{group, &entry.VhostDelete{ID: h.ID}})
+			case h.Restoring && !v.Restored:
+				steps = append(steps, Step{system, &entry.Parameter{Vhost: v.ID, Name: core.ParameterRestored, Value: "true"}})
+			case h.Restoring:
 			default:
 				as[place{h.ID, group}] = h
 				elsewhere[h.ID] = elsewhere[h.ID] || !slices.Contains(v.Groups(), group)
@@ -46,7 +49,7 @@ func Plan(system uint64, known []core.RegisteredVhost, held map[uint64][]core.He
 	for _, v := range known {
 		moved := v.Relocation.Record != "" || elsewhere[v.ID]
 		for _, group := range v.Groups() {
-			if _, exists := as[place{v.ID, group}]; moved && !exists {
+			if _, exists := as[place{v.ID, group}]; (moved || v.Restored) && !exists {
 				continue // an empty vhost would hide the loss of its data
 			}
 			if _, is := held[group]; is && !v.Buried && !v.Relocation.Moving && as[place{v.ID, group}] != Held(v) {

@@ -1,0 +1,77 @@
+package simulation
+
+import (
+	"context"
+	"log/slog"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/config"
+	"github.com/understudy-mq/understudy/cmd/internal/node"
+	"github.com/understudy-mq/understudy/cmd/internal/site/backup"
+	"github.com/understudy-mq/understudy/cmd/internal/tools/vhostrestore"
+	"github.com/understudy-mq/understudy/cmd/pagecache"
+)
+
+// vhostRestore is the command "vhosts restore", on the operator's machine.
+type vhostRestore struct {
+	from      backup.Place
+	vhost, as string
+	at        time.Time // zero for the latest
+	// via returns the node that gets the next request. An error ends the command, as a kill would.
+	via func(path string) (*Node, error)
+}
+
+// viaNode sends every request of a restore to one node.
+func viaNode(n *Node) func(string) (*Node, error) {
+	return func(string) (*Node, error) { return n, nil }
+}
+
+// run returns when the command ends. It may be called from any goroutine.
+func (x vhostRestore) run(ctx context.Context, w *World) (*vhostrestore.Plan, error) {
+	list, err := backup.List(ctx, x.from)
+	if err != nil {
+		return nil, err
+	}
+	past, _, err := backup.Choose(list, "", x.at, func(_, _ int64) {})
+	if err != nil {
+		return nil, err
+	}
+	scratch := node.Options{
+		Config: config.Default(), FS: pagecache.New(1), Network: w.Network.Host("operator"), Logger: slog.New(slog.DiscardHandler),
+		Fatal: func(err error) { w.Errorf("the restore has a fatal error: %v", err) },
+	}
+	scratch.Config.Data = "/scratch"
+	return vhostrestore.Run(ctx, vhostrestore.Options{
+		Vhost: x.vhost, As: x.as, Past: past, At: x.at, Scratch: scratch,
+		Post: func(_ context.Context, path string, request, response any) error {
+			n, err := x.via(path)
+			if err != nil {
+				return err
+			}
+			err = w.Operator.Call(n, http.MethodPost, path, request, response)
+			if err != nil && strings.Contains(err.Error(), "503 Service Unavailable") {
+				return api.Unavailable{Err: err}
+			}
+			return err
+		},
+	})
+}
+
+// mustRun restores a vhost, and returns the notes of the plan as one text.
+func (x vhostRestore) mustRun(w *World) string {
+	w.t.Helper()
+	plan, err := x.run(context.Background(), w)
+	w.Must("restore vhost "+x.vhost+" as "+x.as, err)
+	return strings.Join(plan.Notes, "\n")
+}
+
+// mustFail fails the run unless the restore ends with an error that has a text.
+func (x vhostRestore) mustFail(w *World, reason string) {
+	w.t.Helper()
+	if _, err := x.run(context.Background(), w); err == nil || !strings.Contains(err.Error(), reason) {
+		w.Errorf("the restore of %s as %s returns %v, want %q", x.vhost, x.as, err, reason)
+	}
+}

@@ -1,0 +1,33 @@
+package entry
+
+// The commands that restore one vhost from a backup into a running cluster. They need LevelFleets,
+// belong to no session, and may be repeated, delayed or lost.
+const (
+	KindRestorePut Kind = iota + 190
+	KindRestorePart
+	kindRestoreEnd
+)
+
+type (
+	// RestorePut is applied by the system group. It registers a new vhost whose data group must wait
+	// for RestorePart commands. It is refused if another vhost has the name.
+	RestorePut struct{ VhostPut }
+	// RestorePart adds the next items to a hidden vhost in its data group. First is the number of
+	// items that came before, and the part applies only if the vhost has exactly those. The first part
+	// creates the vhost, and the last item lets it serve clients.
+	RestorePart struct {
+		VhostCreate
+		First uint64
+		Items []byte // from core.Salvage
+	}
+)
+
+// Kind implements Command.
+func (*RestorePut) Kind() Kind  { return KindRestorePut }
+func (*RestorePart) Kind() Kind { return KindRestorePart }
+
+func (x *RestorePart) code(c *coder) {
+	x.VhostCreate.code(c)
+	c.u64(&x.First)
+	c.bytes(&x.Items)
+}

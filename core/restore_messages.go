@@ -1,0 +1,183 @@
+package core
+
+import (
+	"errors"
+	"fmt"
+	"math"
+
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/ready"
+	"github.com/understudy-mq/understudy/core/message"
+)
+
+// This file adds messages to a vhost that is being restored. They get new numbers, in the order of
+// their items. No limit applies and nothing expires before the vhost serves.
+
+// restored is the content of a message that a restore adds.
+type restored struct {
+	Content
+	body uint64 // the size of the whole body
+}
+
+func (r *restorer) locOf(x *restoreItem) message.Loc { return r.end - message.Loc(len(x.Content)) }
+
+// piece stages a piece of the next message's body, as a move stages contents.
+func (r *restorer) piece(x *restoreItem) error {
+	v := r.v
+	if len(x.Content) == 0 || v.pendingPurges[0].list.Len() >= restorePiecesMax || v.Staged+uint64(len(x.Content)) > partBytesMax {
+		return errItem
+	}
+	v.Imported.Part++
+	r.m.applyCopyContent(&entry.CopyContent{Vhost: v.Vhost, Origin: v.Imported.Part, Content: x.Content}, r.locOf(x))
+	return nil
+}
+
+// releasePieces drops the references that have kept the staged pieces in the log.
+func (r *restorer) releasePieces() {
+	for staged := &r.v.pendingPurges[0].list; staged.Len() > 0; {
+		piece := staged.Pop(&r.m.queuePool)
+		r.m.fingerprint -= refHash(r.v.Vhost, 0, &piece)
+		r.m.dropContent(r.v, &piece)
+	}
+	r.v.Staged = 0
+}
+
+// message validates an item's record with the staged pieces, and adds the message.
+func (r *restorer) message(x *restoreItem) (err error) {
+	var record message.Record
+	if message.ParseRecord(x.Content, &record) != nil || record.Form < message.FormAMQP091 || record.Form > message.FormSections ||
+		message.CheckProperties(record.Properties) != nil || record.BodySize > r.v.Staged+uint64(len(record.Body)) {
+		return errors.New("a message is malformed")
+	}
+	r.m.steps += len(record.Properties)
+	c := restored{Content{Loc: r.locOf(x), Size: uint32(len(x.Content)), Record: x.Content}, record.BodySize}
+	r.v.pendingPurges[0].list.Each(func(piece ready.Ref) {
+		c.Parts = append(c.Parts, message.Part{Loc: message.Loc(piece.Loc), Size: piece.Size})
+	})
+	switch x.Kind {
+	case itemStreamed:
+		err = r.streamed(x, &c)
+	case itemDelayed:
+		err = r.delayed(x, &c)
+	case itemRetained:
+		err = r.retained(retainedName(string(record.Exchange), string(record.RoutingKey)), x.Stamp, &c)
+	default:
+		for i := 0; i < len(x.Placements) && err == nil; i++ {
+			err = r.place(&x.Placements[i], &c)
+		}
+	}
+	if !x.More {
+		r.releasePieces()
+	}
+	return err
+}
+
+// history decodes and validates the history of a message.
+func (r *restorer) history(encoded []byte) (history, error) {
+	r.m.steps += stepsImport + len(encoded)
+	h, ok := readHistory(encoded)
+	_, err := message.ParseTable(h.Remarks)
+	if !ok || err != nil || h.Trace != "" || h.Expires < 0 {
+		return h, errors.New("the history of a message is malformed")
+	}
+	return h, nil
+}
+
+// hold counts one more reference to a message's content.
+func (r *restorer) hold(c *restored) {
+	r.m.holdContent(&storedMessageRow{Loc: c.Loc, Size: c.Size, Parts: c.Parts})
+}
+
+func (r *restorer) place(p *placement, c *restored) error {
+	m, v := r.m, r.v
+	q := v.queueByName[p.Queue]
+	if q == nil || q.stream != nil {
+		return fmt.Errorf("a message names the missing queue %.255q", p.Queue)
+	}
+	h, err := r.history(p.History)
+	if err != nil {
+		return err
+	}
+	v.Messages++
+	ref := ready.Ref{Number: v.Messages, Loc: uint64(c.Loc), Size: c.Size}
+	r.hold(c)
+	m.restore(q, &ref, &h, c.Parts)
+	if h.Expires != 0 || q.set.maxBytes != none {
+		m.addNote(q, &ref, ready.Note{Number: ref.Number, Expires: h.Expires, Body: c.body})
+	}
+	m.enqueue(q, ref)
+	return nil
+}
+
+func (r *restorer) delayed(x *restoreItem, c *restored) error {
+	h, err := r.history(x.History)
+	if err != nil || h.Annotations == nil || len(x.Name) > 255 || x.TTL < none || x.TTL > expiryMax {
+		return errItem
+	}
+	r.hold(c)
+	r.m.addDelay(r.v, delayedRow{
+		Until: x.Stamp, Loc: c.Loc, Size: c.Size, Exchange: x.Name, TTL: x.TTL, Body: c.body, Parts: c.Parts, Skips: x.Reports.Shuns,
+		Annotations: annotationsRow{sideRow{Vhost: r.v.Vhost}, h.Annotations},
+	})
+	return nil
+}
+
+func (r *restorer) retained(name string, due int64, c *restored) error {
+	v := r.v
+	if due < 0 || v.retained.len() >= r.m.bounds.retained {
+		return errItem
+	}
+	r.m.store(v, storedMessageRow{Name: name, Due: due, Loc: c.Loc, Size: c.Size, Body: c.body, Parts: c.Parts}, v.retained.find(name))
+	return nil
+}
+
+func (r *restorer) stream(name string) (*streamState, error) {
+	if q := r.v.queueByName[name]; q != nil && q.stream != nil {
+		return q.stream, nil
+	}
+	return nil, fmt.Errorf("a message names the missing stream %.255q", name)
+}
+
+func errOffset(s *streamState, offset uint64) error {
+	return fmt.Errorf("offset %d does not continue stream '%s', as after a failover", offset, s.queue.Name)
+}
+
+// segment begins the next segment of a stream. The stream gets the segments of its original, so that
+// its size limit removes nothing that the original had.
+func (r *restorer) segment(x *restoreItem) error {
+	s, err := r.stream(x.Name)
+	if err != nil {
+		return err
+	}
+	if x.Offset < s.Next || x.Offset > math.MaxInt64 || x.Bytes > 2*segmentBytesMax {
+		return errOffset(s, x.Offset)
+	}
+	if s.Next > s.First {
+		r.m.closeSegment(s)
+	}
+	s.bytes += x.Bytes - s.Bytes
+	s.segment = segment{First: x.Offset, Bytes: x.Bytes}
+	s.Next = x.Offset
+	r.m.steps += stepsObject
+	r.m.touch(s)
+	return nil
+}
+
+// streamed appends a message to a stream. A stamp of 0 stands for the present.
+func (r *restorer) streamed(x *restoreItem, c *restored) error {
+	m := r.m
+	s, err := r.stream(x.Name)
+	if err != nil {
+		return err
+	}
+	if x.Offset != s.Next {
+		return errOffset(s, x.Offset)
+	}
+	stamp := max(m.header.Stamp, 1)
+	if x.Stamp > 0 {
+		stamp = min(max(x.Stamp, s.Until), stamp)
+	}
+	m.kept = append(m.kept, Kept{Stream: s.number(), Offset: s.Next, Stamp: stamp, Begins: s.Next == s.First, Content: c.Content})
+	m.countKept(s, stamp)
+	return nil
+}
