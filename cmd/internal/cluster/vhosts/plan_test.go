@@ -262,3 +262,18 @@ func TestOutdatedPlansConverge(t *testing.T) {
 		}
 	}
 }
+
+func TestAVhostThatHasMovedIsNeverCreatedEmpty(t *testing.T) {
+	unrecorded := core.RegisteredVhost{ID: "v", Name: "shop", Group: 1}
+	if plan := Plan(0, []core.RegisteredVhost{unrecorded}, map[uint64][]core.HeldVhost{1: nil, 2: {Held(unrecorded)}}); len(plan) > 0 {
+		t.Errorf("the plan for a vhost that is in another group is %+v", plan)
+	}
+	moved := unrecorded
+	moved.Relocation.Record = "{}"
+	if plan := Plan(0, []core.RegisteredVhost{moved}, map[uint64][]core.HeldVhost{1: nil}); len(plan) > 0 {
+		t.Errorf("the plan for a moved vhost without a copy is %+v", plan)
+	}
+	if plan := Plan(0, []core.RegisteredVhost{moved}, map[uint64][]core.HeldVhost{1: {{ID: "v", Name: "former"}}}); len(plan) != 1 {
+		t.Errorf("the plan for a moved vhost with an outdated name is %+v", plan)
+	}
+}

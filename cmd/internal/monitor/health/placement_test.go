@@ -62,6 +62,13 @@ func moving(age time.Duration) func(*Facts) {
 	}
 }
 
+func movedVhost(name, step string, age time.Duration, missing ...uint64) func(*Facts) {
+	return func(f *Facts) {
+		move := &api.VhostMove{Step: step, Since: start.Add(-age).UnixMilli()}
+		f.Placement.Vhosts = []MovedVhost{{Name: name, Move: move, Missing: missing}}
+	}
+}
+
 func lostAt(ago time.Duration) func(*Facts) {
 	return func(f *Facts) { f.Groups[1].LostAt = start.Add(-ago) }
 }
@@ -87,6 +94,8 @@ var placementStates = []state{
 	{"rule-unmet", "must be an object", changes{func(f *Facts) { f.Placement.RulesError = "placement: must be an object" }}},
 	{"node-not-promoted", "nodes promote 3", changes{func(f *Facts) { f.Members[2].Voter = false }}},
 	{"move-stuck", "1h0m0s ago, and its step is copying (group 2: move a replica from node 4 to node 1", changes{grown, moving(time.Hour)}},
+	{"move-stuck", "vhosts move 'my shop' --cancel", changes{movedVhost("my shop", api.VhostMoveCopying, time.Hour)}},
+	{"vhost-data-missing!", "vhosts delete shop", changes{movedVhost("shop", api.VhostMoveFailed, time.Hour, 2)}},
 	{"drain-blocked drain-blocked drain-blocked", "only 2 can hold replicas", changes{grown, draining(3, 4, 5), placed}},
 	{"recent-writes-lost", "group 1 may have lost", changes{on(2, lostAt(time.Hour)), on(3, lostAt(time.Minute))}},
 	{"primary-unhealthy!", "its group-without-quorum", changes{asStandby, behind, alert(api.ProblemGroupQuorum)}},
@@ -97,6 +106,7 @@ func TestPlannedChangesAndProxiesAreNoProblem(t *testing.T) {
 		"a proxy":          {grown, placed},
 		"a single copy":    {grown, secondGroup(4, 4), single},
 		"a move":           {grown, moving(time.Minute), draining(4), placed},
+		"a vhost's move":   {grown, movedVhost("shop", api.VhostMoveCopying, time.Minute)},
 		"an old loss":      {grown, lostAt(25 * time.Hour)},
 		"a drained node":   {grown, draining(6), placed, func(f *Facts) { f.Members[5].Report.NotReady = "node is drained" }},
 		"that node's view": {grown, draining(6), placed, func(f *Facts) { f.Self, f.NotReady = 6, "node is drained" }},
