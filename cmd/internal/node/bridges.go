@@ -41,7 +41,7 @@ func (n *Node) openBridges() error {
 type bridgeFinder struct {
 	groups          *groups.Set
 	readyIn         func(ids []uint64) error
-	unserved        func(ids []uint64) (group uint64, found bool)
+	outOfService    func(group uint64) bool
 	vhostHome       func(vhost string) (session.Home, bool)
 	isAdministrator func(user string) bool
 	federates       map[string]federated   // by vhost
@@ -52,7 +52,7 @@ func (n *Node) newBridgeFinder() *bridgeFinder {
 	return &bridgeFinder{
 		groups:          n.groups,
 		readyIn:         n.readyIn,
-		unserved:        n.unserved,
+		outOfService:    n.outOfService,
 		vhostHome:       n.VhostHome,
 		isAdministrator: n.accounts.OwnerAdministers,
 		federates:       map[string]federated{},
@@ -69,7 +69,7 @@ func (f *bridgeFinder) knownBridges() map[bridge.Bridge]bool {
 	read := map[uint64]bool{}
 	incomplete := false
 	for _, group := range f.groups.Data() {
-		if _, missing := f.unserved([]uint64{group}); missing {
+		if f.outOfService(group) {
 			incomplete = true
 			continue
 		}

@@ -189,7 +189,7 @@ var errForming = errors.New("cluster is forming")
 // Ready returns nil if the node serves clients, and otherwise the reason.
 func (n *Node) Ready() error { return n.readyIn(n.groups.All()) }
 
-// readyIn is like Ready, but ignores whether the node is registered in other groups than these.
+// readyIn is like Ready, but ignores the state of other groups than these.
 func (n *Node) readyIn(ids []uint64) error {
 	if n.draining.Load() {
 		return errors.New("node is stopping")
@@ -197,7 +197,7 @@ func (n *Node) readyIn(ids []uint64) error {
 	if err := n.excluded(); err != nil {
 		return err
 	}
-	if err := n.unhealthy(); err != nil {
+	if err := n.unhealthy(ids); err != nil {
 		return err
 	}
 	if n.groups.IsStandby() {

@@ -56,11 +56,15 @@ func readSkips(dir *datadir.Dir) (ids []core.CommandID, err error) {
 	return ids, err
 }
 
-// unhealthy returns an error if a group has stopped or is stalled. Anyone may read it at
-// /health/ready, so it names neither vhost nor user.
-func (n *Node) unhealthy() error {
-	for _, r := range n.groups.Locals() {
-		id, g := r.ID, r.Raft()
+// unhealthy returns an error if this node's replica of one of the groups has stopped or is stalled.
+// Anyone may read it at /health/ready, so it names neither vhost nor user.
+func (n *Node) unhealthy(ids []uint64) error {
+	for _, id := range ids {
+		r, local := n.groups.Local(id)
+		if !local {
+			continue
+		}
+		g := r.Raft()
 		if g.Status().Error != "" {
 			return fmt.Errorf("group %d has stopped", id)
 		}
@@ -69,6 +73,13 @@ func (n *Node) unhealthy() error {
 		}
 	}
 	return nil
+}
+
+// outOfService reports whether this node's clients cannot use a group.
+func (n *Node) outOfService(group uint64) bool {
+	ids := []uint64{group}
+	_, missing := n.unserved(ids)
+	return missing || n.unhealthy(ids) != nil
 }
 
 // lateGroupWait is how long a starting node keeps all clients waiting for its slowest data group.
@@ -84,7 +95,7 @@ func (n *Node) servesInPart(since *time.Time) bool {
 		*since = time.Now()
 	}
 	prepared := n.loader.pending.Load() == nil && n.groups.Level(groups.System) > 0
-	return n.unhealthy() != nil || prepared && time.Since(*since) > lateGroupWait
+	return n.unhealthy(n.groups.All()) != nil || prepared && time.Since(*since) > lateGroupWait
 }
 
 // excluded returns the cause and the remedy if this node's data directory keeps it out of its

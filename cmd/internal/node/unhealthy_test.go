@@ -102,6 +102,21 @@ func TestAPanicInApplyStopsOneGroupUntilTheCommandIsSkipped(t *testing.T) {
 	})
 }
 
+func TestAStoppedGroupStopsOnlyItsOwnBridges(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		n := startPoisoned(t, settings(t, 1), explode)
+		nodetest.Ready(t, n)
+		poison(t, n)
+		servesTheRest(t, n, "group-stopped")
+		nodetest.Call(t, n, "PUT", "/api/parameters/shovel/other/s",
+			`{"value":{"src-uri":"amqp:///other","src-queue":"q","dest-uri":"amqp:///other","dest-queue":"to"}}`, 201)
+		nodetest.Eventually(t, "the shovel has moved the message", func() bool {
+			_, queue := nodetest.Ask(t, n, "/api/queues/other/to")
+			return strings.Contains(queue, `"messages":1,`)
+		})
+	})
+}
+
 func TestReplicasAreEqualAfterSkippingACommand(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		settings := nodetest.Together(t, 3)
