@@ -246,10 +246,11 @@ func (n *Node) Stats() log.Stats { return n.log.Stats() }
 func (n *Node) LogReads() uint64 { return n.log.Reads() }
 
 // Stop transfers this node's leaderships, makes a checkpoint, and shuts the node down. ctx limits
-// the first two steps; the shutdown always completes.
+// the first two steps; the shutdown always completes. A node with a full disk makes no checkpoint,
+// because that would wait for space until ctx ends.
 func (n *Node) Stop(ctx context.Context) error {
 	n.HandOver(ctx)
-	if n.faults.own().Kind == 0 {
+	if n.faults.own().Kind == 0 && n.readOnly() == nil {
 		n.checkpoint(ctx)
 	}
 	n.adding.Lock()

@@ -101,7 +101,7 @@ func (p *process) serve(ctx context.Context, o node.Options) (again bool) {
 	defer cancel()
 	if err := n.Stop(stopping); ctx.Err() == nil && durable.IsFull(err) {
 		p.exit(betweenRuns{err})
-	} else if err != nil {
+	} else if err != nil && !durable.IsFull(err) { // a full disk fails the last writes of a stop
 		p.failf("cannot stop: %v", err)
 	}
 	return ctx.Err() == nil
