@@ -89,6 +89,7 @@ func clearCommand() *cobra.Command {
 	var force bool
 	cmd := verb("clear", "Clear the witness's record, so that another pair can use its path", cobra.NoArgs, func(c *client, _ []string) error {
 		c.Timeout = promoteTimeout
+		c.Activity = "waiting for the witness"
 		if err := c.Post("/api/link/failover/clear", api.FailoverChange{Force: force}); err != nil {
 			return err
 		}
@@ -106,6 +107,7 @@ func removeStandbyCommand() *cobra.Command {
 	var force bool
 	cmd := verb("remove", "Remove the standby or the former primary permanently", cobra.NoArgs, func(c *client, _ []string) error {
 		c.Timeout = promoteTimeout
+		c.Activity = "waiting until the standby can no longer take over, and is disconnected"
 		if err := c.Post("/api/link/standby/remove", api.StandbyRemoval{Force: force}); err != nil {
 			return err
 		}

@@ -17,13 +17,22 @@ const (
 	protectTimeout = 10 * time.Second
 )
 
-// ChangeFailover enables, disables, pauses or resumes automatic failover, as action says. It
-// returns the resulting state, which is nil if automatic failover is off.
+// failoverActivities say what each change of automatic failover waits for.
+var failoverActivities = map[string]string{
+	"enable":  "testing the witness from both sites, and waiting for the standby to store the settings",
+	"disable": "waiting until the standby or the witness confirms that no failover can happen",
+	"pause":   "waiting until the standby or the witness confirms that no failover can happen",
+	"claim":   "waiting for the witness to store the claim",
+}
+
+// ChangeFailover enables, disables, pauses or resumes automatic failover, or claims the witness's
+// record, as action says. It returns the resulting state, which is nil if automatic failover is off.
 func (c *Client) ChangeFailover(action string, change api.FailoverChange) (*api.Failover, error) {
 	if err := change.Check(action); err != nil {
 		return nil, console.Usage(err)
 	}
 	c.Timeout = failoverTimeout
+	c.Activity = failoverActivities[action]
 	if err := c.Post("/api/link/failover/"+action, change); err != nil {
 		return nil, err
 	}
@@ -31,7 +40,7 @@ func (c *Client) ChangeFailover(action string, change api.FailoverChange) (*api.
 	for end := time.Now().Add(protectTimeout); ; time.Sleep(200 * time.Millisecond) {
 		var l api.Link
 		err := c.Fetch("/api/link", &l)
-		if f := l.Failover; err != nil || f == nil || f.Protected || f.Paused || !time.Now().Before(end) {
+		if f := l.Failover; err != nil || f == nil || f.Protected || f.Paused || action == "claim" || !time.Now().Before(end) {
 			return f, err
 		}
 	}

@@ -82,7 +82,7 @@ type Driver struct {
 	mirror     mirror
 	sighting   failover.Sighting
 	sightErr   error // why the last sighting had no answer
-	vacant bool // a sighting has ended before any record was found
+	vacant     bool  // a sighting has ended before any record was found
 
 	sample        sample                   // only observe uses it
 	groupPolicies map[uint64]groupPolicies // only readPolicies uses it

@@ -144,8 +144,6 @@ type digest struct {
 	Fault      failover.Fault `json:"fault"`
 	Error      string         `json:"error,omitempty"`
 	Detour     bool           `json:"detour,omitempty"` // the leader asks its followers to relay its notes
-	// Foreign is the witness's record if it belongs to another pair.
-	Foreign failover.Record `json:"foreign,omitzero"`
 }
 
 // digest returns the failover state that this node shares with other nodes of its site. d.mu is
@@ -158,13 +156,12 @@ func (d *Driver) digest(carried notes) digest {
 		}
 		return now - t
 	}
-	var foreign failover.Record
-	if n.Fault == failover.Foreign {
-		foreign = d.sighting.Record
+	known := n.Known
+	if n.Fault == failover.Foreign { // the followers must learn of a claim as soon as the leader
+		known = d.sighting.Record
 	}
 	return digest{
-		Foreign:    foreign,
-		HasWitness: d.witness != nil, Known: n.Known, Peer: n.Peer, PeerAge: age(n.PeerAt), HeardAge: age(n.Heard),
+		HasWitness: d.witness != nil, Known: known, Peer: n.Peer, PeerAge: age(n.PeerAt), HeardAge: age(n.Heard),
 		LeaseAge: age(n.Lease), ContactAge: age(n.Contact), Fault: n.Fault, Error: d.witnessErr,
 		PathWorks: d.path.works(), Carried: carried, Detour: d.site.Standby && now-d.detour.answered > detourAfter,
 	}
@@ -207,7 +204,9 @@ func (d *Driver) share(ctx context.Context, s *failover.Site) {
 		d.node.Contact = max(d.node.Contact, before(asked, g.ContactAge))
 		d.node.Fault = g.Fault
 		d.witnessErr = g.Error
-		d.sighting.Record = cmp.Or(g.Foreign, d.sighting.Record)
+		if g.Fault == failover.Foreign && g.Known.Seq > 0 && g.Known.Pair != s.State.Settings.Pair {
+			d.sighting.Record = g.Known
+		}
 		d.path.needed = !g.PathWorks
 		d.detour.wanted = g.Detour
 		if len(g.Carried) > 0 {
