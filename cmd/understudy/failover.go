@@ -87,7 +87,7 @@ messages. Messages that only the other site has are not served here.`
 
 func clearCommand() *cobra.Command {
 	var force bool
-	cmd := verb("clear", "Clear the witness's record, so that another pair can use its path", cobra.NoArgs, func(c *client, _ []string) error {
+	cmd := verb("clear", "Clear the witness's record, for another pair to use its path", cobra.NoArgs, func(c *client, _ []string) error {
 		c.Timeout = promoteTimeout
 		c.Activity = "waiting for the witness"
 		if err := c.Post("/api/link/failover/clear", api.FailoverChange{Force: force}); err != nil {

@@ -23,7 +23,8 @@ const promoteTimeout = 3 * time.Minute
 func standbyCommand() *cobra.Command {
 	return group("standby", "Set up, test and promote a standby cluster at another site",
 		replicationStatusCommand(), inviteCommand(), linkPlan(), drillCommand(), promoteCommand(),
-		switchoverCommand(), cancelSwitchover(), rejoinCommand(), lostTailCommand(), removeStandbyCommand(), alias("delete", forgetCommand()))
+		switchoverCommand(), cancelSwitchover(), rejoinCommand(), lostTailCommand(),
+		removeStandbyCommand(), alias("delete", forgetCommand()))
 }
 
 func replicationStatusCommand() *cobra.Command {

@@ -66,7 +66,7 @@ var purposes = map[string]string{
 	"/api/link/failover/enable":         "enables automatic failover; `{\"after_seconds\"}` is how long the primary must be unreachable first",
 	"/api/link/failover/disable":        "disables automatic failover; `{\"force\":true}` does so without the consent of the standby or the witness",
 	"/api/link/failover/pause":          "pauses automatic failover; `{\"for_seconds\"}` limits the length of the pause",
-	"/api/link/failover/claim":          "makes this cluster the active site in the witness; it changes nothing without `{\"force\": true}`",
+	"/api/link/failover/claim":          "makes this cluster the active site in the witness; it needs `{\"force\": true}`",
 	"/api/link/failover/clear":          "clears the witness's record; `{\"force\"}` also clears that of another cluster",
 	"/api/link/standby/remove":          "removes the standby permanently; `{\"force\"}` also removes one that may still serve",
 	"/api/link/failover/resume":         "resumes automatic failover after a pause",

@@ -437,4 +437,4 @@
   file: cmd/internal/site/failover/driver/marks.go
   old: 'if st.Doubt.Cause == "" {'
   new: 'if !planted() && st.Doubt.Cause == "" {'
-  test: cmd/internal/testing/simulation TestARestoredClusterServesBesideAPromotedStandbyOnlyByAClaim
+  test: cmd/internal/testing/simulation TestARestoredClusterReplacesAPromotedStandbyOnlyByAClaim

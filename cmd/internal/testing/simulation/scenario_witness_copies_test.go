@@ -17,19 +17,19 @@ import (
 
 const forced = `{"force":true}`
 
-// addSiteBeside adds a site of one node with the pair's witness, which no check examines.
-func (p linkedSites) addSiteBeside(name string) *Node {
+// addThirdSite adds a site of one node with the pair's witness, which no check examines.
+func (p linkedSites) addThirdSite(name string) *Node {
 	n := p.addSiteOfGroups(name, 1, 1).Nodes[0]
 	p.Sites = p.Sites[:len(p.Sites)-1]
 	n.Config.Witness = p.primary.Nodes[0].Config.Witness
 	return n
 }
 
-// restoreBeside backs the primary up, and restores that backup on a new site that is not started.
-func (p linkedSites) restoreBeside() *Node {
+// restoreElsewhere backs the primary up, and restores that backup on a new site that is not started.
+func (p linkedSites) restoreElsewhere() *Node {
 	disk := pagecache.New(1)
 	p.Must("back up", p.backUp(context.Background(), disk, false))
-	n := p.addSiteBeside("c")
+	n := p.addThirdSite("c")
 	automatic := mustGet[api.Link](p.primary.contact(), "/api/link").Failover != nil
 	if restored := restoreOnlyBackup(disk, n); restored.AutomaticFailover != automatic {
 		p.Errorf("the restore reports %+v, want automatic failover %v", restored, automatic)
@@ -63,7 +63,7 @@ func (n *Node) awaitServing() {
 func (p linkedSites) pairWithNewStandby(primary *Node) linkedSites {
 	var invitation api.Invitation
 	p.Must("invite", p.Operator.Call(primary, http.MethodPost, "/api/link/invitations", api.NewInvitation{}, &invitation))
-	n := p.addSiteBeside("d")
+	n := p.addThirdSite("d")
 	n.Config.Witness = primary.Config.Witness
 	n.Config.PairFile = n.WriteFile("invitation", invitation.Invitation)
 	n.Start()
@@ -79,10 +79,10 @@ func (p linkedSites) wantFailover() {
 	p.awaitFailover(failoverBound)
 }
 
-func TestARestoredClusterServesBesideAPromotedStandbyOnlyByAClaim(t *testing.T) {
+func TestARestoredClusterReplacesAPromotedStandbyOnlyByAClaim(t *testing.T) {
 	Run(t, 1, func(w *World) {
 		p := addLinkedSites(w, 1, oneOrThree(w), 1).withMemoryStore().start().protect()
-		restored := p.restoreBeside()
+		restored := p.restoreElsewhere()
 		p.primary.killNodes()
 		p.awaitFailover(failoverBound)
 		other := p.standby.contact()
@@ -108,7 +108,7 @@ func TestARestoredClusterServesBesideAPromotedStandbyOnlyByAClaim(t *testing.T) 
 func TestAStandbyDoesNotTakeOverAfterARestoredClusterHasClaimedTheRecord(t *testing.T) {
 	Run(t, 1, func(w *World) {
 		p := startWitnessedSites(w, 1)
-		restored := p.restoreBeside()
+		restored := p.restoreElsewhere()
 		p.awaitCaughtUp()
 		p.standby.killNodes()
 		p.primary.killNodes()
@@ -139,7 +139,7 @@ func TestAStandbyDoesNotTakeOverAfterARestoredClusterHasClaimedTheRecord(t *test
 func TestACopyServesWithoutAClaimIfNoWitnessNamesAnotherSite(t *testing.T) {
 	t.Run("failover was never enabled", func(t *testing.T) {
 		Run(t, 1, func(w *World) {
-			restored := addLinkedSites(w, 1, 1, 1).withMemoryStore().start().restoreBeside()
+			restored := addLinkedSites(w, 1, 1, 1).withMemoryStore().start().restoreElsewhere()
 			restored.Start()
 			restored.awaitServing()
 		})
@@ -147,7 +147,7 @@ func TestACopyServesWithoutAClaimIfNoWitnessNamesAnotherSite(t *testing.T) {
 	t.Run("a spare host has no witness", func(t *testing.T) {
 		Run(t, 1, func(w *World) {
 			p := startWitnessedSites(w, 1)
-			restored := p.restoreBeside()
+			restored := p.restoreElsewhere()
 			restored.Config.Witness = ""
 			restored.Start()
 			restored.awaitServing()
@@ -157,10 +157,10 @@ func TestACopyServesWithoutAClaimIfNoWitnessNamesAnotherSite(t *testing.T) {
 	})
 }
 
-func TestAnEmptyClusterDoesNotServeBesideTheActiveSite(t *testing.T) {
+func TestAnEmptyClusterDoesNotServeWhileAnotherSiteIsActive(t *testing.T) {
 	Run(t, 1, func(w *World) {
 		p := startWitnessedSites(w, 1)
-		empty := p.addSiteBeside("c")
+		empty := p.addThirdSite("c")
 		empty.Start()
 		empty.awaitHeldBack("formed without data")
 		empty.Kill()

@@ -34,7 +34,7 @@ func TestALostWitnessIsReplacedWithoutForce(t *testing.T) {
 func TestTheRecordOfAnotherClusterIsClearedOnlyByForce(t *testing.T) {
 	Run(t, 1, func(w *World) {
 		p := addLinkedSites(w, 1, 1, 1).withMemoryStore()
-		other := p.addSiteBeside("c")
+		other := p.addThirdSite("c")
 		other.Start()
 		p.start().enableFailover()
 		p.primary.contact().mustRefuse(http.MethodPost, failoverPath+"clear", forced, "understudy failover disable")

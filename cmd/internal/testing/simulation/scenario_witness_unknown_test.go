@@ -18,7 +18,8 @@ func TestAStandbyThatHasJustRejoinedKnowsThatFailoverIsOn(t *testing.T) {
 		p.awaitFailover(failoverBound)
 		former.Start()
 		var l api.Link
-		for began := time.Now(); (l.Role != api.RoleStandby || l.Source == "") && time.Since(began) < Timeout; time.Sleep(5 * time.Millisecond) {
+		for began := time.Now(); (l.Role != api.RoleStandby || l.Source == "") && time.Since(began) < Timeout; {
+			time.Sleep(5 * time.Millisecond)
 			_ = w.Operator.Get(former, "/api/link", &l) // the node restarts meanwhile
 		}
 		healLink := p.cutLink()
