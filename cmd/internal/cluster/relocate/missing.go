@@ -52,14 +52,30 @@ func (s *Service) checkFragments(ctx context.Context, v *vhost) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, listTimeout)
 	defer cancel()
-	answers, failed := copiesQuery.AskEach(ctx, s.set, v.Groups(), v.ID)
-	for group, list := range answers {
-		if !slices.ContainsFunc(list, func(x core.CopyInfo) bool { return v.canServe(placedCopy{x, group}) }) {
-			return fmt.Errorf("vhost '%s' is returning to its old Raft group, because a fragment is incomplete: connect again", v.Name)
-		}
+	answers, _ := copiesQuery.AskEach(ctx, s.set, slices.Compact(slices.Sorted(slices.Values(v.groupsOfMove()))), v.ID)
+	if err := v.mayReturnToOrigin(answers); err != nil {
+		return err
 	}
-	if len(failed) == 0 {
-		s.whole.Store(v.target(), true)
+	s.whole.Store(v.target(), true)
+	return nil
+}
+
+// mayReturnToOrigin returns nil if a split vhost will stay in its fragments: all are complete, or
+// the old copy is gone. answers has the vhost's copies in each group that has responded.
+func (v *vhost) mayReturnToOrigin(answers map[uint64][]core.CopyInfo) error {
+	has := func(group uint64, wanted func(placedCopy) bool) bool {
+		return slices.ContainsFunc(answers[group], func(x core.CopyInfo) bool { return wanted(placedCopy{x, group}) })
+	}
+	_, originResponds := answers[v.From]
+	originIsGone := originResponds && !has(v.From, v.isOrigin)
+	for _, group := range v.Groups() {
+		_, responds := answers[group]
+		switch {
+		case responds && !has(group, v.canServe):
+			return fmt.Errorf("vhost '%s' is returning to its old Raft group, because a fragment is incomplete: connect again", v.Name)
+		case !responds && !originIsGone:
+			return fmt.Errorf("vhost '%s' waits until Raft group %d confirms that it has its fragment: run understudy problems", v.Name, group)
+		}
 	}
 	return nil
 }

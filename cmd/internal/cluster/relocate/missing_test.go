@@ -70,3 +70,29 @@ func TestTheSweepKeepsACopyThatAnEmptyVhostHasReplaced(t *testing.T) {
 		t.Errorf("the old copy goes to phase %d", phase)
 	}
 }
+
+func TestFragmentsServeOnlyIfTheVhostCannotReturnToItsOldCopy(t *testing.T) {
+	const number = 5
+	v := vhost{
+		RegisteredVhost: core.RegisteredVhost{ID: "v", Group: 2, Fragments: entry.FragmentsIn(2, 3)},
+		record:          record{Step: api.VhostMoveDone, From: 1, To: []uint64{2, 3}, Number: number},
+	}
+	old := []core.CopyInfo{{Phase: entry.CopyRetired}}
+	serving := []core.CopyInfo{{CopyKey: entry.CopyKey{Copy: number}, Phase: entry.CopyServing}}
+	arriving := []core.CopyInfo{{CopyKey: entry.CopyKey{Copy: number}, Phase: entry.CopyArriving}}
+	for name, c := range map[string]struct {
+		answers map[uint64][]core.CopyInfo
+		serves  bool
+	}{
+		"all fragments are complete":               {map[uint64][]core.CopyInfo{1: old, 2: serving, 3: serving}, true},
+		"only the old group is silent":             {map[uint64][]core.CopyInfo{2: serving, 3: serving}, true},
+		"a fragment is incomplete":                 {map[uint64][]core.CopyInfo{1: old, 2: serving, 3: arriving}, false},
+		"a fragment is silent beside the old copy": {map[uint64][]core.CopyInfo{1: old, 2: serving}, false},
+		"a fragment and the old group are silent":  {map[uint64][]core.CopyInfo{2: serving}, false},
+		"a fragment is silent after the cleanup":   {map[uint64][]core.CopyInfo{1: nil, 2: serving}, true},
+	} {
+		if err := v.mayReturnToOrigin(c.answers); (err == nil) != c.serves {
+			t.Errorf("%s: the result is %v", name, err)
+		}
+	}
+}
