@@ -188,13 +188,19 @@ func (r *resumed) Groups() []uint64 { return r.world.groupsNeededBy(r.vhost) }
 // AwaitProgress implements Clients.
 func (r *resumed) AwaitProgress() { r.awaitReceived(r.published.Load() + 1) }
 
+// awaitReceived waits until the consumer has a number of messages. Over a slow network its small
+// prefetch lets a backlog grow, so each Timeout needs to bring only a part of them.
 func (r *resumed) awaitReceived(count uint64) {
-	r.world.Await("the sessions in /"+r.vhost.Name+" make progress", func() error {
-		if received := r.received.Load(); received < count {
-			return fmt.Errorf("%d of %d messages have arrived, and %d were published", received, count, r.published.Load())
-		}
-		return nil
-	})
+	const messagesPerTimeout = 50
+	for goal := uint64(0); goal < count; {
+		goal = min(count, r.received.Load()+messagesPerTimeout)
+		r.world.Await("the sessions in /"+r.vhost.Name+" make progress", func() error {
+			if received := r.received.Load(); received < goal {
+				return fmt.Errorf("%d of %d messages have arrived, and %d were published", received, count, r.published.Load())
+			}
+			return nil
+		})
+	}
 }
 
 // Finish implements Clients.
