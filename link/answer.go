@@ -22,6 +22,7 @@ type answer struct {
 
 	in     *bufio.Reader
 	wait   time.Duration // the requested duration of the long poll
+	pause  time.Duration // the time without data after which timer fires
 	ctx    context.Context
 	timer  *time.Timer
 	cancel context.CancelFunc // safe from any goroutine
@@ -36,7 +37,8 @@ var (
 func (c *client) read(ctx context.Context, address string, upgrade bool, q wire.ReadRequest) (*answer, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	a := &answer{ctx: ctx, cancel: func() { cancel(nil) }, wait: time.Duration(q.WaitMillis) * time.Millisecond}
-	a.timer = time.AfterFunc(a.wait+answerTimeout, func() { cancel(errPaused) })
+	a.pause = a.wait + answerTimeout
+	a.timer = time.AfterFunc(a.pause, func() { cancel(errPaused) })
 	var header http.Header
 	if upgrade {
 		header = c.compression()
@@ -67,14 +69,35 @@ func (a *answer) open(r *http.Response) error {
 		a.acks = w
 		size = 64 << 10
 	}
-	a.in = bufio.NewReaderSize(body, size)
+	a.in = bufio.NewReaderSize(arriving{body, a}, size)
 	a.Reader, err = wire.NewReader(a.in)
 	return err
 }
 
+// arriving restarts an answer's timer whenever data arrives, because a large entry can take longer
+// than answerTimeout on a slow path.
+type arriving struct {
+	body   io.Reader
+	answer *answer
+}
+
+func (r arriving) Read(b []byte) (int, error) {
+	n, err := r.body.Read(b)
+	if n > 0 {
+		r.answer.allowPause(r.answer.pause)
+	}
+	return n, err
+}
+
+// allowPause ends the answer if no data arrives for a time.
+func (a *answer) allowPause(pause time.Duration) {
+	a.pause = pause
+	a.timer.Reset(pause)
+}
+
 // next returns the next log entry, or io.EOF at the end of the primary's response.
 func (a *answer) next() (wire.Item, error) {
-	a.timer.Reset(answerTimeout)
+	a.allowPause(answerTimeout)
 	item, err := a.Next()
 	switch {
 	case errors.Is(err, io.EOF) && a.acks == nil:
@@ -87,7 +110,7 @@ func (a *answer) next() (wire.Item, error) {
 
 // nextAnswer reads the header of the next batch of entries that the primary streams.
 func (a *answer) nextAnswer() error {
-	a.timer.Reset(a.wait + answerTimeout)
+	a.allowPause(a.wait + answerTimeout)
 	switch _, err := a.in.Peek(1); {
 	case errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF):
 		return errClosed
