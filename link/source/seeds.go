@@ -29,6 +29,7 @@ import (
 const (
 	seedsMax    = 2                // snapshots kept at once; each takes as much disk space as the state
 	seedIdle    = 10 * time.Minute // a snapshot expires after this long without a request
+	seedUnused  = 30 * time.Second // after this long without a download, a snapshot makes room for another
 	seedTimeout = 5 * time.Second  // how long a request waits for a snapshot before the client must ask again
 )
 
@@ -63,6 +64,8 @@ type spool struct {
 	ready chan struct{} // closed once Files is complete or err is set
 	err   error
 	used  time.Time
+	// downloads counts the requests that are reading its files.
+	downloads int
 }
 
 // OpenSeeds returns a Seeds that stores its files in dir, and deletes any that an earlier process
@@ -80,16 +83,19 @@ func OpenSeedsOn(fs vfs.FS, dir string, groups map[uint64]Exporter, logger *slog
 	return &Seeds{Groups: all, fs: fs, dir: dir, logger: logger, now: time.Now, seeds: map[string]*spool{}}, nil
 }
 
-var errTooManySeeds = errors.New("this node has reached its limit of initial snapshots: try again in 10 minutes, or use another node")
+var errTooManySeeds = errors.New("this node has reached its limit of initial snapshots: try again once another download has ended, or use another node")
 
 // get returns the snapshot for a standby or backup, and starts creating one if there is none.
 func (s *Seeds) get(reader string, base wire.Seed) (*spool, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.expire()
+	s.expire(seedIdle)
 	if p := s.seeds[reader]; p != nil {
 		p.used = s.now()
 		return p, nil
+	}
+	if len(s.seeds) >= seedsMax {
+		s.expire(seedUnused) // a reader does not report that its download is complete
 	}
 	if len(s.seeds) >= seedsMax {
 		return nil, errTooManySeeds
@@ -101,15 +107,15 @@ func (s *Seeds) get(reader string, base wire.Seed) (*spool, error) {
 	return p, nil
 }
 
-// expire deletes the snapshots that have failed or were not requested for seedIdle. s.mu is held.
-func (s *Seeds) expire() {
+// expire deletes the snapshots that have failed or were not used for some time. s.mu is held.
+func (s *Seeds) expire(idle time.Duration) {
 	for reader, p := range s.seeds {
 		select {
 		case <-p.ready:
 		default:
 			continue
 		}
-		if p.err != nil || s.now().Sub(p.used) > seedIdle {
+		if p.err != nil || p.downloads == 0 && s.now().Sub(p.used) > idle {
 			delete(s.seeds, reader)
 			_ = s.fs.RemoveAll(p.dir)
 		}
@@ -123,7 +129,7 @@ func (s *Seeds) drop(reader string) {
 	defer s.mu.Unlock()
 	if p := s.seeds[reader]; p != nil {
 		p.used = time.Time{}
-		s.expire()
+		s.expire(seedIdle)
 	}
 }
 
@@ -171,8 +177,8 @@ func (s *Seeds) write(p *spool, group uint64) (f wire.SeedFile, err error) {
 	return f, errors.Join(err, out.Close())
 }
 
-// open opens one group's file of a snapshot.
-func (s *Seeds) open(id, group string) (vfs.File, error) {
+// open opens one group's file of a snapshot, which is kept until finish has closed the file.
+func (s *Seeds) open(id, group string) (f vfs.File, finish func(), err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, p := range s.seeds {
@@ -182,11 +188,26 @@ func (s *Seeds) open(id, group string) (vfs.File, error) {
 		p.used = s.now()
 		g, err := strconv.ParseUint(group, 10, 64)
 		if err != nil || s.Groups()[g] == nil {
-			return nil, os.ErrNotExist
+			return nil, nil, os.ErrNotExist
 		}
-		return s.fs.Open(filepath.Join(p.dir, strconv.FormatUint(g, 10)))
+		f, err = s.fs.Open(filepath.Join(p.dir, strconv.FormatUint(g, 10)))
+		if err != nil {
+			return nil, nil, err
+		}
+		p.downloads++
+		return f, func() { s.finishDownload(p, f) }, nil
 	}
-	return nil, os.ErrNotExist
+	return nil, nil, os.ErrNotExist
+}
+
+func (s *Seeds) finishDownload(p *spool, f vfs.File) {
+	_ = f.Close() // it was only read
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	p.downloads--
+	if !p.used.IsZero() { // unless it was dropped meanwhile
+		p.used = s.now()
+	}
 }
 
 // seed handles a snapshot request. It responds with the list of files if the snapshot is ready in
@@ -246,12 +267,12 @@ func (s *Server) seedFile(w http.ResponseWriter, r *http.Request) {
 		http.NotFound(w, r)
 		return
 	}
-	f, err := s.o.Seeds.open(r.PathValue("id"), r.PathValue("group"))
+	f, finish, err := s.o.Seeds.open(r.PathValue("id"), r.PathValue("group"))
 	if err != nil {
 		s.refuse(w, r, http.StatusNotFound, "this node does not have that initial snapshot")
 		return
 	}
-	defer f.Close()
+	defer finish()
 	info, err := f.Stat()
 	if err != nil {
 		s.refuse(w, r, http.StatusServiceUnavailable, "this node cannot read that initial snapshot")

@@ -189,6 +189,26 @@ func TestSeedsAreFewAndThoseThatNobodyAsksForGo(t *testing.T) {
 	}
 }
 
+func TestASnapshotThatIsNoLongerDownloadedMakesRoomForAnother(t *testing.T) {
+	r, s := seeding(t, &picture{text: "state"})
+	now := time.Unix(1_700_000_000, 0)
+	s.now = func() time.Time { return now }
+	r.seedFor("finished")
+	slow, _ := r.seedFor("slow")
+	_, finish, err := s.open(slow.ID, "1")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer finish()
+	now = now.Add(seedUnused + time.Second)
+	if _, status := r.seedFor("one more"); status != http.StatusOK {
+		t.Errorf("status %d although one snapshot is unused", status)
+	}
+	if again, _ := r.seedFor("slow"); again.ID != slow.ID {
+		t.Errorf("the snapshot %s was replaced by %s during its download", slow.ID, again.ID)
+	}
+}
+
 // Log retention starts under the standby's name, at the log's end before the snapshot. Repeating
 // the request during the download must not advance it.
 func TestASeedsHoldStaysWhereItBegan(t *testing.T) {
