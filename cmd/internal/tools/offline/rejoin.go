@@ -8,19 +8,20 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
-
-	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/understudy-mq/understudy/cmd/internal/host/certs"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/site/pairing"
 	"github.com/understudy-mq/understudy/cmd/internal/site/standby"
+	"github.com/understudy-mq/understudy/internal/platform"
 	"github.com/understudy-mq/understudy/replication/durable"
 )
 
 // Rejoin prepares a stopped node of a former primary to start as a standby of the new primary.
 type Rejoin struct {
+	Host    platform.Host   // the zero value is the operating system
 	Data    string          // the node's data directory
 	Program datadir.Program // the version and the keys with which Data is opened
 	Sources []string        // link addresses of the new primary
@@ -48,7 +49,7 @@ func (j *Rejoin) Run(ctx context.Context) (*Rejoined, error) {
 	if err := j.undoPartialSwap(next); err != nil {
 		return nil, err
 	}
-	dir, err := datadir.OpenUsed(nil, j.Data, j.Program) // fails if the node is running
+	dir, err := datadir.OpenUsed(j.Host.Disk(), j.Data, j.Program) // fails if the node is running
 	if errors.Is(err, datadir.ErrNoData) {
 		return nil, fmt.Errorf("%w (--data): a node without data needs no rejoin; start it with --link-seed", err)
 	}
@@ -88,7 +89,7 @@ func (j *Rejoin) rewind(ctx context.Context, dir *datadir.Dir, next string) (*st
 		return nil, err
 	}
 	return standby.Rewind(ctx, standby.RewindOptions{
-		Dir: dir, Sources: j.Sources, Token: j.Token, TLS: j.TLS, Keys: keys, To: next, Logger: j.Logger,
+		Host: j.Host, Dir: dir, Sources: j.Sources, Token: j.Token, TLS: j.TLS, Keys: keys, To: next, Logger: j.Logger,
 	})
 }
 
@@ -96,32 +97,34 @@ func (j *Rejoin) rewind(ctx context.Context, dir *datadir.Dir, next string) (*st
 // becomes the data directory; otherwise next is removed.
 func (j *Rejoin) swap(next string, rewound bool) (aside string, err error) {
 	aside = fmt.Sprintf("%s.former-%s", j.Data, time.Now().UTC().Format("20060102T150405"))
-	if err := durable.Rename(vfs.Default, j.Data, aside); err != nil {
+	if err := durable.Rename(j.Host.Disk(), j.Data, aside); err != nil {
 		return "", fmt.Errorf("move the old data directory: %w", err)
 	}
 	if !rewound {
-		return aside, os.RemoveAll(next)
+		return aside, j.Host.Disk().RemoveAll(next)
 	}
-	if err := durable.Rename(vfs.Default, next, j.Data); err != nil {
+	if err := durable.Rename(j.Host.Disk(), next, j.Data); err != nil {
 		return "", fmt.Errorf("move the rewound data into place (the old data is in %s): %w; run the command again", aside, err)
 	}
 	return aside, nil
 }
 
 // HasLinkKeys reports whether a data directory has the keys of a paired node.
-func HasLinkKeys(data string) bool {
-	_, err := os.Stat(filepath.Join(data, pairing.Dir))
+func HasLinkKeys(data string) bool { return hasLinkKeys(platform.Host{}, data) }
+
+func hasLinkKeys(host platform.Host, data string) bool {
+	_, err := host.Stat(filepath.Join(data, pairing.Dir))
 	return err == nil
 }
 
 // keepKeys moves a paired node's keys from its old data directory into the new one.
 func (j *Rejoin) keepKeys(dir *datadir.Dir, former string) error {
-	if !HasLinkKeys(former) {
+	if !hasLinkKeys(j.Host, former) {
 		return nil
 	}
 	from := filepath.Join(former, pairing.Dir)
-	if err := errors.Join(durable.MakeDir(vfs.Default, j.Data, 0o700), dir.ShareKeys(j.Data),
-		durable.Rename(vfs.Default, from, filepath.Join(j.Data, pairing.Dir))); err != nil {
+	if err := errors.Join(durable.MakeDir(j.Host.Disk(), j.Data, 0o700), dir.ShareKeys(j.Data),
+		durable.Rename(j.Host.Disk(), from, filepath.Join(j.Data, pairing.Dir))); err != nil {
 		return fmt.Errorf("keep the node's link keys: %w; move %s into %s before you start the node", err, from, j.Data)
 	}
 	return nil
@@ -130,17 +133,19 @@ func (j *Rejoin) keepKeys(dir *datadir.Dir, former string) error {
 // undoPartialSwap moves the old data directory back if an earlier rejoin was interrupted after
 // renaming it, and before putting the new one in its place.
 func (j *Rejoin) undoPartialSwap(next string) error {
-	if _, err := os.Stat(j.Data); !errors.Is(err, os.ErrNotExist) {
+	if _, err := j.Host.Stat(j.Data); !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
-	if _, err := os.Stat(next); err != nil {
+	if _, err := j.Host.Stat(next); err != nil {
 		return nil
 	}
-	aside, err := filepath.Glob(j.Data + ".former-*")
+	parent := filepath.Dir(j.Data)
+	names, err := j.Host.Disk().List(parent)
+	aside := slices.DeleteFunc(names, func(name string) bool { return !strings.HasPrefix(name, filepath.Base(j.Data)+".former-") })
 	if err != nil || len(aside) == 0 {
 		return err
 	}
-	if err := durable.Rename(vfs.Default, slices.Max(aside), j.Data); err != nil {
+	if err := durable.Rename(j.Host.Disk(), filepath.Join(parent, slices.Max(aside)), j.Data); err != nil {
 		return fmt.Errorf("resume an interrupted rejoin: %w", err)
 	}
 	return nil
