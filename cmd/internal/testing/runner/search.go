@@ -77,11 +77,14 @@ func (s *search) run(ctx context.Context) (err error) {
 		s.found.Coverage = s.coverage.byPackage()
 		err = errors.Join(err, s.coverage.write(filepath.Join(s.logs, "coverage.out")))
 	}
-	if s.shrink && s.subject.tests == "TestEverything" && len(s.found.Failed) > 0 && ctx.Err() == nil {
+	if s.shrink && slices.Contains(shrinkable, s.subject.tests) && len(s.found.Failed) > 0 && ctx.Err() == nil {
 		err = errors.Join(err, s.shrinkSeed(ctx, &s.found.Failed[0]))
 	}
 	return errors.Join(err, s.print(s.found), s.found.err(), context.Cause(ctx))
 }
+
+// shrinkable are the tests that accept the flag -shrink.
+var shrinkable = []string{"TestEverything", "TestAnyOperator"}
 
 func (s *search) runSeeds(ctx context.Context) error {
 	began := time.Now()

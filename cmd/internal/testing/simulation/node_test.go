@@ -9,6 +9,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/site/rejoin"
 	"github.com/understudy-mq/understudy/cmd/pagecache"
+	"github.com/understudy-mq/understudy/replication"
 	"github.com/understudy-mq/understudy/replication/durable"
 )
 
@@ -18,6 +19,10 @@ type Node struct {
 	Site   *Site
 	Config config.Config // the settings for the next start
 	Export rejoin.Export // used from the next start on; may be nil
+	// TuneRaft changes sizes that have no setting, from the next start on. It may be nil.
+	TuneRaft func(*replication.Options)
+	// MayRefuse allows a start to fail, because an operator may have left unsuitable data.
+	MayRefuse bool
 
 	world        *World
 	disk         *pagecache.Disk

@@ -36,6 +36,7 @@ type process struct {
 	abandoned atomic.Bool                    // the process has crashed, and its goroutines are being shut down
 	lastDisk  atomic.Pointer[pagecache.Disk] // a copy of the disk from the moment of a fatal error or of a trap
 	trap      atomic.Pointer[trap]           // set while a fault waits for a message
+	advice    atomic.Pointer[string]         // the last log line or fatal error that names a command
 
 	goroutines *replay.Process
 	stalling   sync.Mutex // held while a goroutine stalls
@@ -46,6 +47,9 @@ func startProcess(n *Node) *process {
 	ctx, terminate := context.WithCancel(context.Background())
 	p := &process{world: w, node: n, disk: n.disk, host: w.Network.Host(n.Name), terminate: terminate, ended: make(chan struct{})}
 	p.settings = n.liveSettings()
+	if w.sendBuffer > 0 {
+		p.host.SetSendBuffer(w.sendBuffer)
+	}
 	p.goroutines = replay.NewProcess(w.conditions.drift(w.Random("clock of "+n.Name)), w.began)
 	p.disk.DelayWith(p.delaySync)
 	o := node.Options{
@@ -62,6 +66,7 @@ func startProcess(n *Node) *process {
 		Export:  n.Export,
 		Fatal:   p.exit,
 
+		TuneRaft:     n.TuneRaft,
 		QuickHash:    true,
 		TaskFallback: 1000 * time.Hour, // so that a missed change shows as a lack of progress
 	}
@@ -145,10 +150,12 @@ func (p *process) exit(err error) {
 		return
 	}
 	between, ok := errors.AsType[betweenRuns](err)
-	if full := ok && durable.IsFull(between.error); !full && !p.node.diskFails.Load() && !p.node.leaving.Load() {
+	refuses := ok && (p.node.MayRefuse || durable.IsFull(between.error))
+	if !refuses && !p.node.diskFails.Load() && !p.node.leaving.Load() {
 		p.failf("has a fatal error: %v", err)
 		return
 	}
+	p.advice.Store(new(err.Error()))
 	p.world.Eventf("%s exits: %v", p.node.Name, err)
 	p.abandon(p.host.Crash)
 	p.lastDisk.CompareAndSwap(nil, p.disk.Restart())
@@ -171,6 +178,9 @@ func (p *process) Write(line []byte) (int, error) {
 	}
 	text := strings.TrimSpace(string(line))
 	p.world.journal.log(p.world.elapsed(), p.node.Name, text)
+	if strings.Contains(text, "understudy ") {
+		p.advice.Store(&text)
+	}
 	if strings.Contains(text, `error="panic: `) { // the node recovers from panics, so only its log shows them
 		p.failf("has panicked: %s", text)
 	}

@@ -16,7 +16,7 @@ import (
 
 var (
 	shrinkFlag = flag.Bool("shrink", false, "reduce the faults of -seed to those that its failure needs")
-	faultsFlag = flag.String("faults", "", "run only the faults of TestEverything with these numbers, such as 2,7; or "+noFaults)
+	faultsFlag = flag.String("faults", "", "run only the faults of a search with these numbers, such as 2,7; or "+noFaults)
 )
 
 const (

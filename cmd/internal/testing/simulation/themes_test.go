@@ -9,7 +9,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
 
-var themeFlag = flag.String("theme", "", "give every world of TestEverything this theme; without it the seed chooses")
+var themeFlag = flag.String("theme", "", "give every world of a search this theme; without it the seed chooses")
 
 // themes are small selections of workloads and faults. Each targets a mechanism that runs only if a
 // certain cluster layout, workload and fault coincide, which a random choice among all seldom

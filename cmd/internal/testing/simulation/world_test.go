@@ -54,6 +54,7 @@ type World struct {
 	switching  atomic.Bool          // a switchover has begun, and is not known to have ended
 	losses     []loss
 	vhostsMove bool // vhosts may move, so clients may need any group
+	sendBuffer int  // of the nodes' connections, in bytes; 0 is the network's default
 	cleanups   []func()
 	running    sync.WaitGroup // servers and processes, including those that have crashed
 }
