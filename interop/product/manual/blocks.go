@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -21,8 +22,10 @@ type page struct {
 // another procedure.
 type step struct {
 	section string // the anchor of the heading above the step
+	number  int    // of the list item that the step belongs to, or 0
 	block   *block
 	link    string // the linked section, as "page#anchor"
+	from    int    // the first list item of the linked section, if the step says "from its step N"
 }
 
 // block is a fenced part of a page.
@@ -67,7 +70,8 @@ func pageName(path string) string { return strings.TrimSuffix(filepath.Base(path
 
 var (
 	fence       = regexp.MustCompile("^( *)```(\\w*)$")
-	linkedStep  = regexp.MustCompile(`^\d+\. \[[^]]+\]\(([\w-]+\.md)?(#[\w-]+)\)`)
+	linkedStep  = regexp.MustCompile(`^\d+\. \[[^]]+\]\(([\w-]+\.md)?(#[\w-]+)\)(?: from its step (\d+))?`)
+	listItem    = regexp.MustCompile(`^(\d+)\. `)
 	notInAnchor = regexp.MustCompile(`[^\w -]`)
 )
 
@@ -79,35 +83,47 @@ func anchor(line string) string {
 
 func parsePage(path, text string) *page {
 	p := &page{path: path, lines: strings.Split(text, "\n")}
-	var section string
+	var place step // the section and list item of the current line
 	var open *block
 	for i, line := range p.lines {
 		switch m := fence.FindStringSubmatch(line); {
 		case m != nil && open == nil:
-			open = &block{language: m[2], section: section, indent: m[1], from: i + 1}
+			open = &block{language: m[2], section: place.section, indent: m[1], from: i + 1}
 		case m != nil:
 			open.to = i
-			p.add(open)
+			p.add(open, place)
 			open = nil
 		case open != nil:
 			open.text += strings.TrimPrefix(line, open.indent) + "\n"
 		case strings.HasPrefix(line, "#"):
-			section = anchor(line)
-		case linkedStep.MatchString(line):
-			target := linkedStep.FindStringSubmatch(line)
-			p.steps = append(p.steps, step{section: section, link: pageName(cmp.Or(target[1], path)) + target[2]})
+			place = step{section: anchor(line)}
+		case listItem.MatchString(line):
+			place.number, _ = strconv.Atoi(listItem.FindStringSubmatch(line)[1])
+			p.addLink(line, place)
 		}
 	}
 	return p
 }
 
-func (p *page) add(b *block) {
+func (p *page) add(b *block, place step) {
 	if n := len(p.blocks); b.language == "text" && n > 0 && p.blocks[n-1].to+2 == b.from {
 		p.blocks[n-1].output = b
 		return
 	}
+	place.block = b
 	p.blocks = append(p.blocks, b)
-	p.steps = append(p.steps, step{section: b.section, block: b})
+	p.steps = append(p.steps, place)
+}
+
+// addLink adds a step if the first line of a list item begins with a link to a section.
+func (p *page) addLink(line string, place step) {
+	m := linkedStep.FindStringSubmatch(line)
+	if m == nil {
+		return
+	}
+	place.link = pageName(cmp.Or(m[1], p.path)) + m[2]
+	place.from, _ = strconv.Atoi(m[3])
+	p.steps = append(p.steps, place)
 }
 
 // stepsOf returns the steps of a section, which is named as "page#anchor".

@@ -18,6 +18,8 @@ type deployment struct {
 	*sites
 	pages map[string]*page
 	sent  []string // the messages that the queue orders must hold
+	// beforeMistake is the time that the reader adds to a restore with --at, or zero.
+	beforeMistake time.Time
 }
 
 // procedure is one task of an operator.
@@ -57,6 +59,7 @@ func (d *deployment) perform(p procedure) {
 	for _, name := range p.sections {
 		d.section(name)
 	}
+	d.beforeMistake = time.Time{}
 	d.findPrimary()
 	if p.then != nil {
 		p.then(d)
@@ -64,30 +67,45 @@ func (d *deployment) perform(p procedure) {
 }
 
 // section follows a section of the manual and those that its steps link to, and checks the output.
-func (d *deployment) section(name string) {
-	d.t.Helper()
+func (d *deployment) section(name string) { d.sectionFrom(name, 0) }
+
+// sectionFrom is like section, but skips the list items before the one with the number first.
+func (d *deployment) sectionFrom(name string, first int) {
 	d.t.Log("following", name)
 	d.findPrimary()
 	d.prepare(name)
-	shown := d.roles
+	primary, standby := d.primary, d.standby
 	for _, step := range stepsOf(d.pages, name) {
-		if step.block == nil {
-			d.section(step.link)
-			d.roles = shown
-		} else {
+		switch {
+		case step.number < first:
+		case step.block == nil:
+			d.sectionFrom(step.link, step.from)
+			d.primary, d.standby = primary, standby
+		default:
 			d.block(step.block)
 		}
 	}
+	if name == "failover#replace-the-witness" {
+		d.witness, d.spareWitness = d.spareWitness, d.witness
+	}
 }
 
-// slowFailover keeps a busy test host from causing a failover.
-var slowFailover = strings.NewReplacer("understudy failover enable", "understudy failover enable --after 10s")
+var restoreSource = regexp.MustCompile(`restore .*--from \S+`)
+
+// withOptions adds the flags that the pages offer in their running text. The longer delay keeps a
+// busy test host from causing a failover.
+func (d *deployment) withOptions(text string) string {
+	if !d.beforeMistake.IsZero() {
+		text = restoreSource.ReplaceAllString(text, "$0 --at "+d.beforeMistake.Format(time.RFC3339Nano))
+	}
+	return strings.ReplaceAll(text, "understudy failover enable", "understudy failover enable --after 10s")
+}
 
 // block runs a code block. It checks the output, and that no more than one site is active then.
 func (d *deployment) block(b *block) {
 	d.t.Helper()
 	compare(d.t, b, func(suffix string) string {
-		return d.follow(b.language, slowFailover.Replace(strings.TrimSpace(b.text))+suffix+"\n")
+		return d.follow(b.language, d.withOptions(strings.TrimSpace(b.text))+suffix+"\n")
 	})
 	if d.active(d.primary) && d.active(d.standby) && d.active(d.primary) {
 		d.t.Fatalf("both sites are active after\n%s", b.text)
@@ -108,6 +126,12 @@ func (d *deployment) prepare(section string) {
 		d.provision(nodesOf(d.standby)...)
 	case "operate#add-a-node":
 		d.addFourthNode(d.primary)
+	case "failover#replace-the-witness":
+		d.startWitness(d.spareWitness)
+	case "disaster#rebuild-a-site-from-one-node":
+		d.provision(d.primary+"2", d.primary+"3")
+	case "disaster#only-a-backup-is-left":
+		d.provision(nodesOf(d.primary)...)
 	}
 	if slices.Contains(sentToStandby, section) {
 		d.pointAt(d.standby + "1")
@@ -125,7 +149,7 @@ func (d *deployment) provision(hosts ...string) {
 	}
 	site := *d.sites
 	if strings.HasPrefix(hosts[0], d.standby) {
-		site.primary, site.standby = d.standby, d.primary
+		site.exchangeSites()
 	}
 	for _, step := range steps {
 		if b := step.block; b != nil && hostComment.MatchString(b.text) && !startsService.MatchString(b.text) {
@@ -155,7 +179,7 @@ func (d *deployment) pointAt(host string) {
 // findPrimary exchanges the sites' roles if the standby has become the active site.
 func (d *deployment) findPrimary() {
 	if d.active(d.standby) {
-		d.primary, d.standby = d.standby, d.primary
+		d.exchangeSites()
 	}
 }
 
@@ -209,7 +233,9 @@ func (d *deployment) send() {
 func (d *deployment) checkMessages() {
 	d.t.Helper()
 	d.pointAt(d.primary + "1")
-	d.await("understudy queues messages orders", func(output string) bool {
-		return !slices.ContainsFunc(d.sent, func(message string) bool { return strings.Count(output, message) != 1 })
-	})
+	d.await("understudy queues messages orders", d.listsAllMessages)
+}
+
+func (d *deployment) listsAllMessages(output string) bool {
+	return !slices.ContainsFunc(d.sent, func(message string) bool { return strings.Count(output, message) != 1 })
 }

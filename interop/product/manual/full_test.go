@@ -1,6 +1,10 @@
 package manual
 
-import "strings"
+import (
+	"encoding/json"
+	"strings"
+	"time"
+)
 
 // fullDeployment sets up the deployment of the production checklist: TLS, backups, a standby and a
 // witness.
@@ -16,6 +20,57 @@ var fullProcedures = []procedure{
 		d.failOver()
 		d.follow("sh", "# on each node\nsystemctl start understudy")
 	}},
+	{name: "clear the record", sections: []string{"failover#clear-the-record", "failover#enable-it"}},
+	{
+		name:     "remove the standby",
+		given:    func(d *deployment) { d.followOn(nodesOf(d.standby), "sh", "systemctl stop understudy") },
+		sections: []string{"failover#remove-the-standby", "disaster#return-to-a-protected-pair"},
+	},
+	{name: "a mistake in one vhost", given: (*deployment).deleteOrders, sections: []string{"disaster#a-mistake-in-one-vhost"}},
+	{name: "a mistake in the whole cluster", given: (*deployment).deleteOrders, sections: []string{"backup#restore-a-pair"}},
+	{name: "witness lost", given: func(d *deployment) { d.destroy(d.witness) }, sections: []string{"disaster#the-witness-is-lost"}},
+	{
+		name:     "standby lost",
+		given:    func(d *deployment) { d.destroy(nodesOf(d.standby)...) },
+		sections: []string{"disaster#the-standby-is-lost"},
+	},
+	{
+		name:     "primary only",
+		given:    func(d *deployment) { d.destroy(append([]string{d.witness}, nodesOf(d.standby)...)...) },
+		sections: []string{"disaster#only-the-primary-is-left"},
+	},
+	{name: "quorum lost", given: (*deployment).losePrimaryQuorum, sections: []string{"disaster#return-to-a-protected-pair"}},
+	{name: "standby only", given: (*deployment).loseExposedPrimary, sections: []string{"disaster#only-the-standby-is-left"}},
+	{
+		name: "fenced former primary only",
+		given: func(d *deployment) {
+			d.failOver()
+			d.destroy(nodesOf(d.standby)...)
+		},
+		sections: []string{"disaster#only-a-fenced-former-primary-is-left"},
+	},
+	{name: "one node of the primary", given: (*deployment).keepOneNode, sections: []string{"disaster#from-a-node-of-the-primary"}},
+	{
+		name: "one node of the standby",
+		given: func(d *deployment) {
+			d.exchangeSites()
+			d.keepOneNode()
+		},
+		sections: []string{"disaster#from-a-node-of-the-standby"},
+	},
+	{
+		name:     "set-aside data only",
+		given:    (*deployment).loseAllAfterARejoin,
+		sections: []string{"disaster#only-the-data-that-a-rejoin-set-aside-is-left"},
+	},
+	{
+		name: "backup only",
+		given: func(d *deployment) {
+			d.awaitBackup()
+			d.destroy(append(nodesOf(d.standby), nodesOf(d.primary)...)...)
+		},
+		sections: []string{"disaster#only-a-backup-is-left"},
+	},
 	// A cluster never uses a node's id twice, and the pages show the ids 1 to 3, so these come last.
 	{name: "add and retire a standby node", given: func(d *deployment) {
 		d.addFourthNode(d.standby)
@@ -50,6 +105,64 @@ func (d *deployment) restartEveryNode() {
 func (d *deployment) failOver() {
 	d.t.Helper()
 	d.crash(nodesOf(d.primary)...)
+	d.awaitFailover()
+}
+
+func (d *deployment) awaitFailover() {
+	d.t.Helper()
 	d.pointAt(d.standby + "1")
 	d.await("understudy health active", func(output string) bool { return strings.HasSuffix(output, "ok\n") })
+}
+
+// losePrimaryQuorum destroys two nodes of the primary, and waits until the standby has taken over.
+func (d *deployment) losePrimaryQuorum() {
+	d.destroy(d.primary+"2", d.primary+"3")
+	d.awaitFailover()
+}
+
+// loseExposedPrimary destroys the primary after it has confirmed a message without the standby,
+// which therefore does not take over by itself.
+func (d *deployment) loseExposedPrimary() {
+	d.crash(nodesOf(d.standby)...)
+	d.await("understudy publish orders unreplicated && echo confirmed", func(output string) bool { return output == "confirmed\n" })
+	d.destroy(nodesOf(d.primary)...)
+	d.exchangeSites()
+	d.follow("sh", "# on each node\nsystemctl start understudy")
+}
+
+// keepOneNode destroys every node but the first that the pages show. That node's site loses its
+// quorum first, so it cannot react to the loss of the other.
+func (d *deployment) keepOneNode() {
+	d.await("understudy queues messages orders --admin-url https://"+d.primary+"1:15672", d.listsAllMessages)
+	d.destroy(append(nodesOf(d.primary)[1:], nodesOf(d.standby)...)...)
+}
+
+// loseAllAfterARejoin lets the standby take over and the former primary rejoin. It then stops the
+// former primary, and destroys the other site.
+func (d *deployment) loseAllAfterARejoin() {
+	d.failOver()
+	d.follow("sh", "# on each node\nsystemctl start understudy")
+	d.await("understudy standby status", func(output string) bool { return strings.HasPrefix(output, "protected") })
+	d.awaitVoters(d.primary)
+	d.crash(nodesOf(d.primary)...)
+	d.destroy(nodesOf(d.standby)...)
+}
+
+// deleteOrders makes a mistake, and waits until the backup has it too.
+func (d *deployment) deleteOrders() {
+	d.beforeMistake = d.awaitBackup()
+	d.run("understudy queues delete orders", localhost)
+	d.awaitBackup()
+}
+
+// awaitBackup waits until the backup has every earlier change, and returns its recovery point. That
+// point hardly advances on an idle cluster, so the function keeps making changes.
+func (d *deployment) awaitBackup() time.Time {
+	now := time.Now()
+	var status struct{ Until time.Time }
+	d.await("understudy queues add tick >/dev/null && understudy queues delete tick >/dev/null && understudy backup show --json",
+		func(output string) bool {
+			return json.Unmarshal([]byte(output), &status) == nil && status.Until.After(now)
+		})
+	return status.Until
 }

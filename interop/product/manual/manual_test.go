@@ -42,11 +42,10 @@ var elsewhere = map[string]string{
 // before lists commands that prepare the state that a code block of the manual needs, by a prefix
 // of its first command.
 var before = map[string]string{
-	"echo guest | understudy context set":   "unset UNDERSTUDY_ADMIN_URL UNDERSTUDY_AMQP_URL",
-	"understudy groups add":                 "understudy vhosts add shop",
-	"understudy queues move dead":           "understudy queues add dead",
-	"understudy queues show orders":         "understudy queues add orders",
-	"sudo -u understudy understudy recover": "kill $(jobs -p); wait; mkdir -p /var/lib/understudy; mv understudy-data /var/lib/understudy/data",
+	"echo guest | understudy context set": "unset UNDERSTUDY_ADMIN_URL UNDERSTUDY_AMQP_URL",
+	"understudy groups add":               "understudy vhosts add shop",
+	"understudy queues move dead":         "understudy queues add dead",
+	"understudy queues show orders":       "understudy queues add orders",
 }
 
 // samples lists the code needed around each Go snippet of the manual, by a prefix of their first
@@ -168,7 +167,7 @@ func follow(t *testing.T, p *page, start prerequisite) {
 
 // query matches the manual's code blocks that only report a state, and may have to wait for it.
 var query = regexp.MustCompile(`^(#.*\n)?(export .*\n)?understudy ` +
-	`(status|problems|nodes list|shovels list|groups plan|standby status|standby plan|backup show)\b.*\n$|understudy auth explain`)
+	`(status|problems|nodes list|shovels list|groups plan|standby status|standby plan|backup show|queues list)\b.*\n$|understudy auth explain`)
 
 // compare runs a block and compares its output with the page's. A query is repeated until it
 // matches. The function run appends its argument to the block's last command.
@@ -203,6 +202,8 @@ func compare(t testing.TB, b *block, run func(suffix string) string) {
 	}
 }
 
+var asServiceUser = regexp.MustCompile(`^sudo -u understudy (--preserve-env=\S+ +)?`)
+
 // tryFlags checks that the program knows the flags of a block's commands.
 func tryFlags(t *testing.T, text string) {
 	t.Helper()
@@ -210,7 +211,7 @@ func tryFlags(t *testing.T, text string) {
 	for line := range strings.Lines(text) {
 		line, _, _ = strings.Cut(strings.TrimSpace(line), " #")
 		line = strings.TrimSuffix(line, " <<'END'")
-		line = strings.TrimPrefix(line, "sudo -u understudy ")
+		line = asServiceUser.ReplaceAllString(line, "")
 		line, _, _ = strings.Cut(line, " > ")
 		if args, ours := strings.CutPrefix(line, "understudy "); ours {
 			if out, err := exec.Command("bash", "-c", `"$0" `+args+" --help", harness.Binary(t)).CombinedOutput(); err != nil {

@@ -12,6 +12,7 @@ understudy() {
 	case " $* " in
 	" serve "*) exec "$binary" "$@" >>"$HOME/$host.log" 2>&1 ;;
 	*" OTHER-SITE "*) confirm_other_site "$@" ;;
+	*" FORMER-ID "*) set_aside "$@" ;;
 	*) "$binary" "$@" ;;
 	esac
 }
@@ -24,14 +25,35 @@ confirm_other_site() {
 	fi
 	refusal=$(<"$HOME/refusal")
 	echo "$refusal" >&2
-	[[ $refusal =~ add\ --other-site\ ([0-9a-f-]+) ]] || return
+	[[ $refusal =~ --other-site\ ([0-9a-f-]+) ]] || return
 	"$binary" "${@/#OTHER-SITE/${BASH_REMATCH[1]}}"
 }
 
+# Like a reader, this takes the former cluster's ID from the name of the directory that a rejoin has set aside.
+set_aside() {
+	local directories=("$HOME/$host"/var/data/former/*)
+	"$binary" "${@/#FORMER-ID/${directories[0]##*/}}"
+}
+
+# Like the real sudo, this drops the reader's variables unless --preserve-env names them. The URLs return to their
+# first values, which stand for the defaults.
+declare -A defaults=([UNDERSTUDY_ADMIN_URL]=$UNDERSTUDY_ADMIN_URL [UNDERSTUDY_AMQP_URL]=$UNDERSTUDY_AMQP_URL)
 sudo() {
-	if [ "$1" = -u ]; then
-		shift 2
+	if [ "$1" != -u ]; then
+		"$@"
+		return
 	fi
+	shift 2
+	local name preserved=
+	if [[ $1 = --preserve-env=* ]]; then
+		preserved=${1#*=}
+		shift
+	fi
+	for name in UNDERSTUDY_{ADMIN_URL,AMQP_URL,ADMIN_CA,USER}; do
+		if [[ ,$preserved, != *,$name,* ]]; then
+			local -x "$name=${defaults[$name]}"
+		fi
+	done
 	"$@"
 }
 

@@ -6,17 +6,19 @@ import (
 )
 
 // deploymentPages are the pages of the manual whose commands need a deployment of several hosts.
-var deploymentPages = []string{"production", "backup", "standby", "failover"}
+var deploymentPages = []string{"production", "backup", "standby", "failover", "disaster"}
 
 // basicProcedures take a message through a backup, a restore, a switchover, a failback and a manual
 // failover. They need no witness.
 var basicProcedures = []procedure{
-	{name: "deploy", sections: []string{"production#deploy-three-nodes", "standby#tokens-and-certificates"}, then: (*deployment).send},
+	{name: "deploy", sections: []string{"production#deploy-three-nodes"}, then: (*deployment).send},
+	{name: "add tokens", sections: []string{"standby#tokens-and-certificates"}},
 	{name: "back up", sections: []string{"backup#back-up", "backup#take-a-single-backup"}},
-	{name: "restore", sections: []string{"backup#restore"}, then: func(d *deployment) { d.awaitVoters(d.primary) }},
+	{name: "restore", sections: []string{"backup#restore"}},
 	{name: "end the backups", sections: []string{"backup#turn-automatic-backups-off"}},
 	{name: "add a standby", sections: []string{"standby#set-up-a-standby"}, then: func(d *deployment) { d.awaitVoters(d.standby) }},
-	{name: "switch over", sections: []string{"standby#synchronous-replication", "standby#drills", "standby#switchover", "standby#failback"}},
+	{name: "drill", sections: []string{"standby#synchronous-replication", "standby#drills"}},
+	{name: "switch over", sections: []string{"standby#switchover", "standby#failback"}},
 	{
 		name:     "fail over",
 		given:    func(d *deployment) { d.crash(nodesOf(d.primary)...) },

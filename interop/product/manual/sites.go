@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -23,10 +24,12 @@ type roles struct {
 
 // cast replaces the manual's addresses in text with those of the hosts that have their roles now.
 // Casting a text twice restores it.
-func (r roles) cast(text string) string {
+func (r *roles) cast(text string) string {
 	return strings.NewReplacer(firstSite, r.primary, secondSite, r.standby, firstWitness, r.witness, secondWitness, r.spareWitness).
 		Replace(text)
 }
+
+func (r *roles) exchangeSites() { r.primary, r.standby = r.standby, r.primary }
 
 // sites simulates the manual's hosts: three at each of two sites, and a witness at a third.
 type sites struct {
@@ -36,27 +39,32 @@ type sites struct {
 
 var (
 	hostComment = regexp.MustCompile(
-		`^# (?:(?:add to |set in )?/etc/\S+ )?on (each node|each standby node|each node of both sites|[\d., and]+)\n`)
+		`^# (?:(?:add to |set in )?/etc/\S+ )?on (each node|each (?:remaining )?standby node|each node of both sites|[\d., and]+)\n`)
 	hostAddress = regexp.MustCompile(`10\.0\.\d\.\d`)
 	ownLine     = regexp.MustCompile(`(?m)^(node-id|peer|sudo install).*`)
 )
 
 func nodesOf(site string) []string { return []string{site + "1", site + "2", site + "3"} }
 
-// hostsOf returns the hosts that a block's first line names, or none.
+// hostsOf returns the hosts that a block's first line names.
 func (s *sites) hostsOf(text string) []string {
 	switch m := hostComment.FindStringSubmatch(text); {
-	case m == nil:
-		return nil
 	case m[1] == "each node":
 		return nodesOf(s.primary)
 	case m[1] == "each standby node":
 		return nodesOf(s.standby)
+	case m[1] == "each remaining standby node":
+		return slices.DeleteFunc(nodesOf(s.standby), s.hasNoData)
 	case m[1] == "each node of both sites":
 		return append(nodesOf(s.standby), nodesOf(s.primary)...)
 	default:
 		return hostAddress.FindAllString(s.cast(m[1]), -1)
 	}
+}
+
+func (s *sites) hasNoData(host string) bool {
+	_, err := os.Stat(filepath.Join(s.dir, loopbackOf(host), "var", "data"))
+	return err != nil
 }
 
 func loopbackOf(host string) string { return "127" + strings.TrimPrefix(host, "10") }
@@ -66,10 +74,10 @@ func loopbackOf(host string) string { return "127" + strings.TrimPrefix(host, "1
 func (s *sites) follow(language, text string) string {
 	s.t.Helper()
 	var output string
-	if hosts := s.hostsOf(text); hosts == nil {
-		output = s.run(s.cast(text), localhost)
+	if hostComment.MatchString(text) {
+		output = s.followOn(s.hostsOf(text), language, text)
 	} else {
-		output = s.followOn(hosts, language, text)
+		output = s.run(s.cast(text), localhost)
 	}
 	return s.cast(strings.ReplaceAll(output, "127.0.", "10.0."))
 }
