@@ -58,6 +58,9 @@ func (x *vhostRestore) run(c *client, args []string) (err error) {
 	if x.o.As == "" {
 		return console.Usagef("--as must name the new vhost")
 	}
+	if _, err := os.Lstat(x.bridgesFile); err == nil {
+		return console.Usagef("--bridges-to: %s already exists", x.bridgesFile)
+	}
 	ctx, stop := console.Interruptible(x.cmd.Context())
 	defer stop()
 	if err := x.chooseBackup(ctx); err != nil {

@@ -187,7 +187,8 @@ func (h *Handler) checkProtocol(w http.ResponseWriter, r *http.Request) {
 
 // whileRunning fails a health check if the vhost in the path, or without one any vhost, is stopped.
 // That can happen on a ready node, if the vhost's group is on other nodes and has no leader. On a
-// node that is not ready, next reports the reason.
+// node that is not ready, next reports the reason. A vhost that is being restored does not count
+// among all vhosts, or a load balancer would take every node out of service.
 func (h *Handler) whileRunning(next http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		vhost, ok := h.inVhost(w, r)
@@ -196,7 +197,7 @@ func (h *Handler) whileRunning(next http.HandlerFunc) http.HandlerFunc {
 		}
 		if h.o.Health.Service().Ready {
 			for _, v := range h.state(r).Vhosts() {
-				if (vhost == "" || v.Name == vhost) && v.ClusterState[h.o.Cluster.Name()] == "stopped" {
+				if (vhost == "" && !v.Restoring || v.Name == vhost) && v.ClusterState[h.o.Cluster.Name()] == "stopped" {
 					which := fmt.Sprint("its Raft group ", v.Group)
 					if v.Fragments > 0 {
 						which = fmt.Sprint("one of its Raft groups ", v.Groups)

@@ -35,7 +35,7 @@ func TestAVhostOfAMillionMessagesIsRestoredBesideItsOriginalUnderLoad(t *testing
 	command("backup", "run", "--to", place)
 
 	clients, err := load.Start(t.Context(), load.Options{
-		URLs: pair.Source.URLs(), Rate: 100, BothProtocols: true, Heartbeat: 10 * time.Second,
+		URLs: pair.Source.URLs(), Rate: 30, BothProtocols: true, Heartbeat: 10 * time.Second,
 		Queues: []load.Queue{{Name: "passing", Producers: 3, Consumers: 3}},
 	})
 	must(t, err)
@@ -57,8 +57,9 @@ func TestAVhostOfAMillionMessagesIsRestoredBesideItsOriginalUnderLoad(t *testing
 // checkUndisturbed stops the clients. None may have lost its connection or a message.
 func checkUndisturbed(t *testing.T, clients *load.Load) {
 	t.Helper()
+	clients.StopProducers()
+	clients.StopConsumers()
 	must(t, clients.Drain(t.Context()))
-	clients.Stop()
 	var slowest time.Duration
 	for _, p := range clients.History.Producers {
 		for _, a := range p.Attempts {

@@ -113,12 +113,17 @@ func (c *Cluster) vhostRow(v core.RegisteredVhost, held totals, serves bool) api
 		Tags:             v.Tags,
 		DefaultQueueType: cmp.Or(v.QueueType, "classic"),
 	}
+	restoring := false
+	if !serves && mayBeRestoring(v) {
+		incomplete, err := c.restoring(v)
+		restoring = incomplete
+		serves = !incomplete && err == nil // the restore may have ended after the totals were read
+	}
 	state := "running"
 	serves = serves && relocate.MissingGroups(v) == nil
 	if !serves || slices.ContainsFunc(v.Groups(), func(group uint64) bool { return c.leaderName(group) == "" }) {
 		state = "stopped"
 	}
-	restoring, _ := c.restoring(v) // a group that does not answer shows in the state
 	ready, unacknowledged := held.messages()
 	depths := statsOf(time.Now(), api.Range{}, totalCounts(0, 0), held.Depths)
 	return api.Vhost{

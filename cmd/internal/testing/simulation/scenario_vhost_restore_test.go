@@ -64,7 +64,7 @@ func (n *Node) checkIncomplete(vhost string) {
 		hangUp(conn)
 		w.Errorf("the incomplete vhost admits a client")
 	}
-	for _, path := range []string{"/api/queues", "/api/definitions", "/api/overview", "/metrics"} {
+	for _, path := range []string{"/api/queues", "/api/definitions", "/api/overview", "/metrics", "/api/health/checks/virtual-hosts"} {
 		w.Must("list the other vhosts", n.shows(path, true))
 	}
 }
