@@ -46,7 +46,7 @@ func TestARevivalRaisesTheFeatureLevelThatAFenceHasFrozen(t *testing.T) {
 	d := coretest.NewReleased(t)
 	d.Control(&entry.LinkFence{Cluster: coretest.SourceCluster, Switch: "a"})
 	d.Control(revival)
-	if level := d.Machine.Level(); level != entry.LevelFleets || d.Machine.Link().Fence.Holds() {
+	if level, fence := d.Machine.Level(), d.Machine.Link().Fence; level != entry.LevelFleets || fence.Holds() {
 		t.Errorf("level %d, %+v", level, d.Machine.Link())
 	}
 }
