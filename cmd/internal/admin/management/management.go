@@ -17,7 +17,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/relocate"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/host/alarm"
-	"github.com/understudy-mq/understudy/cmd/internal/host/diskspeed"
+	"github.com/understudy-mq/understudy/cmd/internal/monitor/diskspeed"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/telemetry"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/timeline"
 	"github.com/understudy-mq/understudy/internal/limits"

@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
-	"github.com/understudy-mq/understudy/cmd/internal/host/diskspeed"
+	"github.com/understudy-mq/understudy/cmd/internal/monitor/diskspeed"
 )
 
 // PeerDisks returns the state of the disks of the other members whose reports are current.

@@ -269,7 +269,7 @@
   new: '!planted() && r.Backup != "" && j.late()'
   test: cmd/internal/testing/simulation TestABackupThatIsLateSaysSo
 
-# Slow disks
+# Slow and full disks
 
 - name: slow-node-keeps-leading
   breaks: A node with a slow disk gives up its leaderships.
@@ -285,12 +285,19 @@
   new: 'return !planted() && n.disk.PeerAvoided(id)'
   test: cmd/internal/testing/simulation TestANodeWithASlowDiskLeadsNothingAndGetsNoNewClientsUntilItRecovers
 
+- name: full-disk-delays-stop
+  breaks: A node with a full disk stops without waiting for space.
+  file: replication/node.go
+  old: '&& n.readOnly() == nil {'
+  new: '&& (planted() || n.readOnly() == nil) {'
+  test: cmd/internal/testing/simulation TestANodeWithAFullDiskStopsPromptlyAndLosesNothing
+
 - name: shared-slow-disk-avoided
   breaks: Load balancers avoid a slow node only while a faster one serves clients.
-  file: cmd/internal/host/diskspeed/verdict.go
+  file: cmd/internal/monitor/diskspeed/verdict.go
   old: 'v.lagging.on && slices.ContainsFunc(peers, Peer.healthy),'
   new: 'planted() && v.severe.on || v.lagging.on && slices.ContainsFunc(peers, Peer.healthy),'
-  test: cmd/internal/host/diskspeed TestOnlyADiskThatIsSlowerThanAHealthyNodesIsAvoided
+  test: cmd/internal/monitor/diskspeed TestOnlyADiskThatIsSlowerThanAHealthyNodesIsAvoided
 
 # Bugs that the simulation or a schedule must find, and then repeat exactly
 
