@@ -58,7 +58,7 @@ From then on, a vhost without a link-confirm policy is synchronous. Run it again
 	resume := verb("resume", "End a pause of automatic failover", cobra.NoArgs, func(c *client, _ []string) error {
 		return c.changeFailover("resume", api.FailoverChange{})
 	})
-	return []*cobra.Command{enable, disable, pause, resume, claimCommand(), clearCommand()}
+	return []*cobra.Command{enable, disable, pause, resume, claimCommand(), resetCommand()}
 }
 
 func claimCommand() *cobra.Command {
@@ -85,12 +85,12 @@ messages. Messages that only the other site has are not served here.`
 	return cmd
 }
 
-func clearCommand() *cobra.Command {
+func resetCommand() *cobra.Command {
 	var force bool
-	cmd := verb("clear", "Clear the witness's record, for another pair to use its path", cobra.NoArgs, func(c *client, _ []string) error {
+	cmd := verb("reset", "Clear the witness's record, for another pair to use its path", cobra.NoArgs, func(c *client, _ []string) error {
 		c.Timeout = promoteTimeout
 		c.Activity = "waiting for the witness"
-		if err := c.Post("/api/link/failover/clear", api.FailoverChange{Force: force}); err != nil {
+		if err := c.Post("/api/link/failover/reset", api.FailoverChange{Force: force}); err != nil {
 			return err
 		}
 		return c.result(struct{}{}, "The witness has no record now.")
@@ -105,10 +105,10 @@ still uses the record then loses its automatic failover, and nothing keeps its p
 
 func removeStandbyCommand() *cobra.Command {
 	var force bool
-	cmd := verb("remove", "Remove the standby or the former primary permanently", cobra.NoArgs, func(c *client, _ []string) error {
+	cmd := verb("unpair", "Remove the standby or the former primary permanently", cobra.NoArgs, func(c *client, _ []string) error {
 		c.Timeout = promoteTimeout
 		c.Activity = "waiting until the standby can no longer take over, and is disconnected"
-		if err := c.Post("/api/link/standby/remove", api.StandbyRemoval{Force: force}); err != nil {
+		if err := c.Post("/api/link/standby/unpair", api.StandbyRemoval{Force: force}); err != nil {
 			return err
 		}
 		return c.result(struct{}{}, "This cluster has no standby now, and automatic failover is off.")

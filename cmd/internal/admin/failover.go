@@ -51,8 +51,8 @@ func (h *Handler) failoverRoutes() router {
 		change("pause", func(ctx context.Context, c api.FailoverChange) error { return h.o.Failover.Pause(ctx, c.For()) }),
 		change("resume", func(ctx context.Context, _ api.FailoverChange) error { return h.o.Failover.Resume(ctx) }),
 		change("claim", func(ctx context.Context, c api.FailoverChange) error { return h.o.Failover.Claim(ctx, c.Force) }),
-		change("clear", func(ctx context.Context, c api.FailoverChange) error { return h.o.Failover.Clear(ctx, c.Force) }),
-		{"POST", "/api/link/standby/remove", h.administrators(h.removeStandby)},
+		change("reset", func(ctx context.Context, c api.FailoverChange) error { return h.o.Failover.Clear(ctx, c.Force) }),
+		{"POST", "/api/link/standby/unpair", h.administrators(h.removeStandby)},
 	}
 }
 

@@ -18,9 +18,9 @@ type Pairing interface {
 
 // Standbys ends the cluster's relation with the other site.
 type Standbys interface {
-	// RemoveStandby returns the names for which the log is still retained. Errors: Conflict,
+	// RemoveStandby returns the name under which the log is still retained. Errors: Conflict,
 	// Unavailable.
-	RemoveStandby(ctx context.Context, force bool) (readers []string, err error)
+	RemoveStandby(ctx context.Context, force bool) (reader string, err error)
 }
 
 func (h *Handler) removeStandby(w http.ResponseWriter, r *http.Request) {
@@ -33,12 +33,12 @@ func (h *Handler) removeStandby(w http.ResponseWriter, r *http.Request) {
 		event = "standby_removed_forced"
 	}
 	h.record(r, event)
-	readers, err := h.o.Standbys.RemoveStandby(r.Context(), removal.Force)
-	for _, name := range readers {
-		failure := h.o.Health.Forget(r.Context(), name)
-		if err == nil && !errors.As(failure, new(api.NotFound)) {
-			err = failure
-		}
+	reader, err := h.o.Standbys.RemoveStandby(r.Context(), removal.Force)
+	if err == nil {
+		err = h.o.Health.Forget(r.Context(), reader)
+	}
+	if errors.As(err, new(api.NotFound)) { // no node has retained any log
+		err = nil
 	}
 	done(w, err)
 }

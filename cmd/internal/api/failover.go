@@ -94,12 +94,12 @@ type FailoverChange struct {
 }
 
 // Check returns an error if the change does not fit a verb: enable, disable, pause, resume, claim
-// or clear.
+// or reset.
 func (c FailoverChange) Check(verb string) error {
-	forcible := verb == "disable" || verb == "claim" || verb == "clear"
+	forcible := verb == "disable" || verb == "claim" || verb == "reset"
 	switch {
 	case c.AfterSeconds != 0 && verb != "enable", c.ForSeconds != 0 && verb != "pause", c.Force && !forcible:
-		return errors.New("after_seconds belongs to enable, for_seconds to pause, and force to disable, claim and clear")
+		return errors.New("after_seconds belongs to enable, for_seconds to pause, and force to disable, claim and reset")
 	case c.AfterSeconds != 0 && !(c.AfterSeconds >= 3 && c.AfterSeconds <= 600):
 		return fmt.Errorf("a failover after %v seconds is out of range: expected 3s to 10m", c.AfterSeconds)
 	case c.ForSeconds != 0 && !(c.ForSeconds >= 1 && c.ForSeconds <= 365*24*3600):

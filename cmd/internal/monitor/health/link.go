@@ -41,7 +41,7 @@ func splitBrain(f *Facts) []api.Problem {
 		Why: sentence("The reason: " + f.Link.SplitBrain),
 		Remedy: "Stop the former primary, or let the promoted cluster fence it: that needs the network and a token of its --link-fence-token-file. " +
 			"Then list its unreplicated messages: understudy standby lost-tail. " +
-			"If the other site is permanently lost, run: understudy standby remove --force",
+			"If the other site is permanently lost, run: understudy standby unpair --force",
 	}
 	switch {
 	case f.Link.Rival && f.Link.Revived:

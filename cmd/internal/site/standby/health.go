@@ -168,7 +168,12 @@ func (s *Site) AdoptFences(addresses []string) {
 // Forget stops retaining this node's log for a standby or backup, and reports whether it was
 // retained.
 func (s *Site) Forget(name string) bool {
-	known := slices.ContainsFunc(s.groups.Node().Holds(), func(h replication.Hold) bool { return h.Name == name })
-	s.groups.Node().Unhold(name)
+	known := false
+	for _, h := range s.groups.Node().Holds() {
+		if h.Name == name || name == EveryStandby && kindOf(h.Name) != health.KindBackup {
+			known = true
+			s.groups.Node().Unhold(h.Name)
+		}
+	}
 	return known
 }

@@ -21,43 +21,41 @@ const (
 	removalPoll    = 200 * time.Millisecond
 )
 
+// EveryStandby is the name by which Forget selects all standbys and former primaries. Each node
+// retains the log for its own list of them.
+const EveryStandby = "the other site"
+
 // RemoveStandby makes this primary a cluster without another site: it turns automatic failover off,
-// revokes the other site's keys, and stops confirms from waiting for it. It returns the names of the
-// standbys and former primaries for which the log is retained, which the caller then forgets on all
-// nodes. It can be repeated.
-func (s *Site) RemoveStandby(ctx context.Context, force bool) (readers []string, err error) {
+// revokes the other site's keys, and stops confirms from waiting for it. It returns the name that the
+// caller then forgets on all nodes, to end their log retention. It can be repeated.
+func (s *Site) RemoveStandby(ctx context.Context, force bool) (reader string, err error) {
 	if err := s.groups.ReadOnly(); err != nil {
-		return nil, api.Conflict{Err: err}
+		return "", api.Conflict{Err: err}
 	}
 	if err := s.mayRemove(); err != nil && !force {
-		return nil, api.Conflict{Err: err}
+		return "", api.Conflict{Err: err}
 	}
 	if err := s.failover.Disable(ctx, force); err != nil {
-		return nil, err
+		return "", err
 	}
 	if err := s.failover.Dismiss(ctx); err != nil {
-		return nil, err
+		return "", err
 	}
 	if err := s.o.Pairing.Revoke(ctx); err != nil {
-		return nil, err
+		return "", err
 	}
 	ctx, cancel := context.WithTimeout(ctx, removalTimeout)
 	defer cancel()
 	for s.standbyConnected() {
 		if !task.Sleep(ctx, removalPoll) {
-			return nil, api.Conflict{Err: errors.New("the standby still replicates, with a token or a certificate. " +
-				"Stop the standby, or withdraw its credentials, and run again: understudy standby remove")}
+			return "", api.Conflict{Err: errors.New("the standby still replicates, with a token or a certificate. " +
+				"Stop the standby, or withdraw its credentials, and run again: understudy standby unpair")}
 		}
 	}
 	if err := s.releaseConfirms(ctx); err != nil {
-		return nil, api.Unavailable{Err: err}
+		return "", api.Unavailable{Err: err}
 	}
-	for _, r := range s.readers() {
-		if r.Kind != health.KindBackup {
-			readers = append(readers, r.Name)
-		}
-	}
-	return readers, nil
+	return EveryStandby, nil
 }
 
 // mayRemove returns why the other site may serve clients after its removal, or nil.
@@ -70,7 +68,7 @@ func (s *Site) mayRemove() error {
 		return errors.New("the standby is connected, and could be promoted after its removal. Stop the standby first, or add --force. " + risk)
 	case suspected, promoted && !s.sourceIsFenced() && !s.failover.Automatic() && !s.failover.Dismissed():
 		return errors.New("the other site is not known to be fenced. " +
-			"If the other site is permanently lost, run: understudy standby remove --force. " + risk)
+			"If the other site is permanently lost, run: understudy standby unpair --force. " + risk)
 	}
 	return nil
 }

@@ -181,9 +181,9 @@ func pairSubcommands() map[string]subcommand {
 		},
 		"failover enable":  {routes: []string{failoverPath + "enable POST"}, role: api.RolePrimary, run: (*disasterRun).enableFailover},
 		"failover disable": forcible(failoverPath+"disable", true),
-		"failover clear":   forcible(failoverPath+"clear", true),
+		"failover reset":   forcible(failoverPath+"reset", true),
 		"failover claim":   claim,
-		"standby remove":   standbyRemoval(),
+		"standby unpair":   standbyRemoval(),
 		"failover pause":   plainRequest(api.RolePrimary, http.MethodPost, failoverPath+"pause", api.FailoverChange{}),
 		"failover resume":  plainRequest(api.RolePrimary, http.MethodPost, failoverPath+"resume", api.FailoverChange{}),
 		"policies set": {
@@ -333,7 +333,7 @@ func forcible(path string, endsFailover bool) subcommand {
 }
 
 func standbyRemoval() subcommand {
-	c := forcible("/api/link/standby/remove", true)
+	c := forcible("/api/link/standby/unpair", true)
 	remove := c.run
 	c.run = func(d *disasterRun, at *Node, line commandLine) error {
 		err := remove(d, at, line)

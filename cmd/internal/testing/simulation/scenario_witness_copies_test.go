@@ -89,7 +89,7 @@ func TestARestoredClusterReplacesAPromotedStandbyOnlyByAClaim(t *testing.T) {
 		restored.Start()
 		restored.awaitHeldBack(mustGet[api.Link](other, "/api/link").Cluster)
 		restored.mustRefuse(http.MethodPost, failoverPath+"claim", "{}", "only the other site has")
-		restored.mustRefuse(http.MethodPost, failoverPath+"clear", forced, "failover claim --force")
+		restored.mustRefuse(http.MethodPost, failoverPath+"reset", forced, "failover claim --force")
 		other.storeWork(1)
 
 		restored.mustSubmit(http.MethodPost, failoverPath+"claim", forced)
@@ -167,7 +167,7 @@ func TestAnEmptyClusterDoesNotServeWhileAnotherSiteIsActive(t *testing.T) {
 		empty.Start()
 		empty.awaitHeldBack("formed without data")
 		p.primary.contact().mustSubmit(http.MethodPost, failoverPath+"disable", "{}")
-		p.primary.contact().mustSubmit(http.MethodPost, failoverPath+"clear", "{}")
+		p.primary.contact().mustSubmit(http.MethodPost, failoverPath+"reset", "{}")
 		empty.awaitServing()
 	})
 }

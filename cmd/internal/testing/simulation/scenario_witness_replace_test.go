@@ -11,7 +11,7 @@ import (
 
 // These scenarios replace the witness or the standby, and end with a failover.
 
-const removalPath = "/api/link/standby/remove"
+const removalPath = "/api/link/standby/unpair"
 
 func TestALostWitnessIsReplacedWithoutForce(t *testing.T) {
 	Run(t, 1, func(w *World) {
@@ -37,7 +37,7 @@ func TestTheRecordOfAnotherClusterIsClearedOnlyByForce(t *testing.T) {
 		other := p.addThirdSite("c")
 		other.Start()
 		p.start().enableFailover()
-		p.primary.contact().mustRefuse(http.MethodPost, failoverPath+"clear", forced, "understudy failover disable")
+		p.primary.contact().mustRefuse(http.MethodPost, failoverPath+"reset", forced, "understudy failover disable")
 		p.standby.killNodes()
 		p.primary.killNodes()
 
@@ -45,8 +45,8 @@ func TestTheRecordOfAnotherClusterIsClearedOnlyByForce(t *testing.T) {
 		other.storeWork(1)
 		next := p.pairWithNewStandby(other)
 		other.mustRefuse(http.MethodPost, failoverPath+"enable", "{}", "understudy failover claim --force")
-		other.mustRefuse(http.MethodPost, failoverPath+"clear", "{}", "understudy failover clear --force")
-		other.mustSubmit(http.MethodPost, failoverPath+"clear", forced)
+		other.mustRefuse(http.MethodPost, failoverPath+"reset", "{}", "understudy failover reset --force")
+		other.mustSubmit(http.MethodPost, failoverPath+"reset", forced)
 		next.enableFailover()
 		next.wantFailover()
 	})
@@ -85,12 +85,38 @@ func TestAFormerPrimaryThatIsNotFencedIsRemovedOnlyByForce(t *testing.T) {
 		n := p.standby.contact()
 		n.mustSubmit(http.MethodPost, "/api/link/promote", "")
 		n.awaitText("/api/problems", api.ProblemSplitBrain)
-		n.mustRefuse(http.MethodPost, removalPath, "{}", "understudy standby remove --force")
+		n.mustRefuse(http.MethodPost, removalPath, "{}", "understudy standby unpair --force")
 		n.mustSubmit(http.MethodPost, removalPath, forced)
 		n.Stop()
 		n.Start()
 		n.awaitServing()
 		time.Sleep(noticeTime)
 		n.awaitOnlyProblems(api.ProblemPlainPort)
+	})
+}
+
+func TestAStandbyIsRemovedThroughANodeThatRetainsNoLogForIt(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		p := addLinkedSites(w, 3, 1, 1).start()
+		p.standby.killNodes()
+		time.Sleep(noticeTime)
+		late := p.primary.AddJoiner()
+		late.Start()
+		w.Await("the new node is ready", func() error { return w.Operator.Ready(late) })
+		late.awaitSubmit(http.MethodPost, removalPath, "{}")
+		for _, n := range p.primary.Nodes {
+			if holds := mustGet[api.Link](n, "/api/link").Holds; len(holds) > 0 {
+				w.Errorf("%s still retains %+v", n.Name, holds)
+			}
+		}
+	})
+}
+
+func TestEnablingFailoverAgainLeavesThePairProtected(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		p := startWitnessedSites(w, 1)
+		p.primary.contact().mustSubmit(http.MethodPost, failoverPath+"enable", "{}")
+		p.primary.killNodes()
+		p.awaitFailover(failoverBound)
 	})
 }

@@ -26,7 +26,7 @@ const (
 var (
 	errNoWitness = errors.New("this node has no witness: set --witness on every node of both sites, and restart them")
 	errNotRecord = errors.New("the key does not hold a record of Understudy: choose another path in --witness, " +
-		"or overwrite the key while automatic failover is off: understudy failover clear --force")
+		"or overwrite the key while automatic failover is off: understudy failover reset --force")
 	errOvertaken = errors.New("the state of failover has changed meanwhile")
 )
 

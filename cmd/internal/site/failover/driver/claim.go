@@ -228,7 +228,7 @@ func (d *Driver) Clear(ctx context.Context, force bool) error {
 			return nil
 		case !own && !force:
 			return conflict("the record names cluster %s as the active site. If the other site is permanently lost, run: "+
-				"understudy failover clear --force. A pair that still uses the record then loses its automatic failover, "+
+				"understudy failover reset --force. A pair that still uses the record then loses its automatic failover, "+
 				"and nothing keeps its primary from serving beside this cluster", r.Active)
 		}
 		return d.witnessFailure(d.witness.Record.Swap(ctx, version, []byte(clearedValue)))

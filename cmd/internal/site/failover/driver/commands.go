@@ -124,27 +124,48 @@ func (d *Driver) Enable(ctx context.Context, after time.Duration) error {
 		if err := d.testWitness(ctx); err != nil {
 			return conflict("the witness %s cannot be used: %w", d.o.Witness.URL, err)
 		}
-		r, err := d.restart(ctx)
-		for errors.Is(err, witness.ErrConflict) { // a renewal of the lease has changed the record
-			r, err = d.restart(ctx)
-		}
-		if err != nil {
-			return conflict("the witness %s cannot be used: %w", d.o.Witness.URL, err)
-		}
-		err = d.change(ctx, func(_ *failover.Site, st *failover.State) {
-			st.Settings = failover.Settings{Revision: st.Settings.Revision, Pair: r.Pair, Enabled: true, After: after}
-			if r.Pair != st.Seen.Pair || r.Seq > st.Seen.Seq {
-				st.Seen = r
+		if !d.inForce(ctx, after) {
+			if err := d.turnOn(ctx, after); err != nil {
+				return err
 			}
-		})
+		}
 		stored := func(s *failover.Site, n *failover.Node) bool {
 			return n.Peer.Settings.Revision >= s.State.Settings.Revision
 		}
-		if err == nil && !d.await(ctx, stored) {
+		if !d.await(ctx, stored) {
 			return api.Unavailable{Err: errors.New("automatic failover is on at this site, but the standby has not confirmed that. " +
 				"Bring back the standby, and run again: understudy failover enable")}
 		}
-		return err
+		return nil
+	})
+}
+
+// inForce reports whether failover is enabled with this timeout already, and the witness's record is
+// intact. A new record would then only expose the pair for a while.
+func (d *Driver) inForce(ctx context.Context, after time.Duration) bool {
+	s, n := d.snapshot()
+	set := s.State.Settings
+	if !set.Enabled || set.Paused || set.After != after || n.Fault != failover.NoFault {
+		return false
+	}
+	r, _, err := get(ctx, direct{d})
+	return err == nil && r.Pair == set.Pair && r.Active == s.Cluster && r.Generation == s.Generation && r.Seq >= n.Known.Seq
+}
+
+// turnOn writes a new record, and stores the settings.
+func (d *Driver) turnOn(ctx context.Context, after time.Duration) error {
+	r, err := d.restart(ctx)
+	for errors.Is(err, witness.ErrConflict) { // a renewal of the lease has changed the record
+		r, err = d.restart(ctx)
+	}
+	if err != nil {
+		return conflict("the witness %s cannot be used: %w", d.o.Witness.URL, err)
+	}
+	return d.change(ctx, func(_ *failover.Site, st *failover.State) {
+		st.Settings = failover.Settings{Revision: st.Settings.Revision, Pair: r.Pair, Enabled: true, After: after}
+		if r.Pair != st.Seen.Pair || r.Seq > st.Seen.Seq {
+			st.Seen = r
+		}
 	})
 }
 
