@@ -15,6 +15,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/node"
+	"github.com/understudy-mq/understudy/replication/durable"
 )
 
 // Each site confirms a number of its own, so that a count shows whose messages a survivor has.
@@ -28,7 +29,7 @@ const (
 // disaster is a pair whose site "a" confirms messages and fails, and whose site "b" is lost.
 type disaster struct {
 	linkedSites
-	first, other string    // the sites' first cluster ids
+	first, other string    // the sites' cluster ids before the failover
 	began        time.Time // when "a" began to confirm
 	diverged     time.Time // when "b" began to confirm
 }
@@ -38,6 +39,15 @@ type sitePair struct {
 	nodes   int // of site "a"; "b" has one
 	link    Link
 	witness bool
+	// seasoned means that the sites have changed roles twice, so that both clusters stem from rejoins.
+	seasoned bool
+}
+
+// switchOver swaps the roles of the sites, and returns the new ones.
+func (p linkedSites) switchOver() linkedSites {
+	p.Await("the switchover is done", func() error { return switchoverCommand(p.standby.contact()) })
+	p.AwaitPair()
+	return linkedSites{p.World, p.standby, p.primary}
 }
 
 func (c sitePair) start(w *World) *disaster {
@@ -53,6 +63,9 @@ func (c sitePair) start(w *World) *disaster {
 	d.awaitCaughtUp()
 	if c.witness {
 		w.EnableFailover(d.primary)
+	}
+	if c.seasoned {
+		d.switchOver().switchOver()
 	}
 	d.first = mustGet[api.Link](d.primary.contact(), "/api/link").Cluster
 	d.other = mustGet[api.Link](d.standby.contact(), "/api/link").Cluster
@@ -107,6 +120,12 @@ func (d *disaster) beginRejoin() {
 func (n *Node) hasFile(name ...string) bool {
 	_, err := n.disk.Stat(path.Join(append([]string{dataDir}, name...)...))
 	return err == nil
+}
+
+// hasRecordOf reports whether a node has accepted a plan to leave a cluster.
+func (n *Node) hasRecordOf(cluster string) bool {
+	record, _ := durable.Read(n.disk, path.Join(dataDir, "rejoin.json"), datadir.FileBytesMax) // there may be none yet
+	return strings.Contains(string(record), `"left": "`+cluster)
 }
 
 // stoppedOptions kills the node, and returns the options of a command that works on its disk.
@@ -225,31 +244,31 @@ type survivor struct {
 }
 
 var survivors = map[string]survivor{
-	"fenced by the witness": {sitePair{3, ByInvitation, true}, escapeFence, confirmedAtFirst},
-	"fenced by the standby": {sitePair{1, ByToken, false}, escapeFence, confirmedAtFirst},
-	"fenced for a switchover": {sitePair{1, ByInvitation, false}, func(d *disaster) {
+	"fenced by the witness": {sitePair{nodes: 3, link: ByInvitation, witness: true}, escapeFence, confirmedAtFirst},
+	"fenced by the standby": {sitePair{nodes: 1, link: ByToken}, escapeFence, confirmedAtFirst},
+	"fenced for a switchover": {sitePair{nodes: 1, link: ByInvitation}, func(d *disaster) {
 		n := d.primary.contact()
 		d.standby.contact().mustSubmit(http.MethodPost, switchoverPath+"?wait=false", "")
 		d.loseOtherWhen(func() bool { return n.shows("/api/link", true, `"step":"fenc`) == nil })
 		d.revive(n)
 	}, confirmedAtFirst},
-	"a minority of a fenced site": {sitePair{3, ByInvitation, true}, func(d *disaster) {
+	"a minority of a fenced site": {sitePair{nodes: 3, link: ByInvitation, witness: true}, func(d *disaster) {
 		d.loseOtherOnceFenced()
 		d.recoverAlone(d.primary.Nodes[1], api.RoleFenced)
 		d.primary.contact().awaitText("/api/problems", "understudy failover claim --force")
 		d.primary.contact().mustSubmit(http.MethodPost, failoverPath+"claim", forced)
 	}, confirmedAtFirst},
-	"a minority of a standby": {sitePair{3, ByToken, false}, func(d *disaster) {
+	"a minority of a standby": {sitePair{nodes: 3, link: ByToken}, func(d *disaster) {
 		d.finishRejoin()
 		d.recoverAlone(d.primary.Nodes[1], api.RoleStandby)
 		d.primary.contact().awaitSubmit(http.MethodPost, forcedPromotionPath, "")
 	}, confirmedAtFirst + confirmedAtOther},
-	"waiting to rewind": {sitePair{3, ByInvitation, true}, func(d *disaster) {
-		n := d.loseOtherDuringRejoin(func(n *Node) bool { return n.hasFile("rejoin.json") })
+	"waiting to rewind": {sitePair{nodes: 3, link: ByInvitation, witness: true, seasoned: true}, func(d *disaster) {
+		n := d.loseOtherDuringRejoin(func(n *Node) bool { return n.hasRecordOf(d.first) })
 		d.undoWaitingRejoin(n, "waits for the primary")
 		d.revive(n)
 	}, confirmedAtFirst},
-	"waiting for a snapshot": {sitePair{1, ByToken, false}, func(d *disaster) {
+	"waiting for a snapshot": {sitePair{nodes: 1, link: ByToken}, func(d *disaster) {
 		d.failOver()
 		d.standby.contact().awaitSubmit(http.MethodPost, "/api/groups", `{"total":2}`) // so that no rewind is possible
 		d.standby.contact().awaitText("/api/groups", `"group":2`)
@@ -259,7 +278,7 @@ var survivors = map[string]survivor{
 		d.undoWaitingRejoin(n, "downloading")
 		d.revive(n)
 	}, confirmedAtFirst},
-	"rewound, without contact": {sitePair{1, ByInvitation, false}, func(d *disaster) {
+	"rewound, without contact": {sitePair{nodes: 1, link: ByInvitation}, func(d *disaster) {
 		n := d.loseOtherDuringRejoin(func(n *Node) bool { return n.hasFile("link-seed.json") })
 		n.awaitText("/api/link/plan", "complete_until")
 		if point := *mustGet[api.LinkPlan](n, "/api/link/plan").CompleteUntil; point > d.diverged.UnixMilli() {
@@ -267,7 +286,7 @@ var survivors = map[string]survivor{
 		}
 		n.mustSubmit(http.MethodPost, forcedPromotionPath, "")
 	}, confirmedAtFirst},
-	"set aside by a finished rejoin": {sitePair{3, ByToken, true}, func(d *disaster) {
+	"set aside by a finished rejoin": {sitePair{nodes: 3, link: ByToken, seasoned: true}, func(d *disaster) {
 		d.finishRejoin()
 		d.primary.killNodes()
 		for _, n := range d.primary.Nodes {
@@ -319,8 +338,8 @@ func TestEverySurvivingCopyCanServeAndBeProtectedAgain(t *testing.T) {
 
 func TestASiteThatWasGivenUpChangesNothingUntilTheOperatorDecides(t *testing.T) {
 	runCases(t, map[string]sitePair{
-		"with a witness": {1, ByInvitation, true},
-		"without":        {1, ByInvitation, false},
+		"with a witness": {nodes: 1, link: ByInvitation, witness: true},
+		"without":        {nodes: 1, link: ByInvitation},
 	}, func(w *World, pair sitePair) {
 		d := pair.start(w)
 		escapeFence(d)
