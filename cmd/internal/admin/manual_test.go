@@ -61,7 +61,7 @@ var purposes = map[string]string{
 	"/api/link/promotion":               "the report of this cluster's last promotion from standby to primary",
 	"/api/link/publishes":               "takes a list of messages that a failover left on the former primary, and returns for each whether its publisher has resent it to this cluster. `standby lost-tail` uses this to avoid duplicates",
 	"/api/link/readers/{name}":          "stops retaining the log for a standby or backup that is permanently gone",
-	"/api/link/promote":                 "failover: promotes this standby; `?force=true` does so even if automatic failover does not allow it",
+	"/api/link/promote":                 "failover: promotes this standby; `?force=true` does so even if automatic failover does not allow it. With `force` it also revives a fenced cluster",
 	"/api/link/switchover":              "`POST` starts a switchover to this standby; `DELETE` cancels it. With `?wait=false`, this route and `promote` return 202 at once",
 	"/api/link/failover/enable":         "enables automatic failover; `{\"after_seconds\"}` is how long the primary must be unreachable first",
 	"/api/link/failover/disable":        "disables automatic failover; `{\"force\":true}` does so without the consent of the standby or the witness",
