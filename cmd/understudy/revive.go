@@ -46,7 +46,8 @@ func (c *client) confirmForcedPromotion(in io.Reader, named string) error {
 // flag or at a prompt.
 func (c *client) confirmRevival(in io.Reader, named string, p *api.LinkPlan) error {
 	fmt.Fprintf(c.Progress, "This cluster is fenced, and --force makes it serve again.\n%s\n%s\n"+
-		"If the other site is running, both sites may confirm messages (split brain).\n", revivalLoss(p.GivesUp), recoveryPoint(p.CompleteUntil))
+		"If the other site is running, both sites may confirm messages (split brain).\n",
+		revivalLoss(p.GivesUp), recoveryPoint(p.CompleteUntil))
 	if p.GivesUp == "" {
 		return nil
 	}

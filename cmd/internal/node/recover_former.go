@@ -1,13 +1,10 @@
 package node
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"path/filepath"
-
-	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/site/rejoin"
@@ -56,7 +53,7 @@ func UndoRejoin(_ context.Context, o Options, former string) error {
 // rejoin.
 func openStopped(o Options) (*datadir.Dir, error) {
 	open := datadir.OpenUsed
-	if _, err := cmp.Or(o.FS, vfs.Default).Stat(filepath.Join(o.Config.Data, datadir.FormerDir)); err == nil {
+	if _, err := o.host().Stat(filepath.Join(o.Config.Data, datadir.FormerDir)); err == nil {
 		open = datadir.Open
 	}
 	dir, err := open(o.FS, o.Config.Data, o.program())

@@ -54,7 +54,8 @@ func (n *Node) fetchSeed(ctx context.Context) (err error) {
 	}
 	n.seed, err = standby.FetchSeed(ctx, n.o.host(), n.dir, &n.cfg, n.keys, n.log, func(done, total int64) {
 		if ratio.Swap(new(float64(done)/float64(max(total, 1)))) == nil {
-			n.serveStarting(strings.TrimSuffix("the node is downloading the initial snapshot from the primary. "+rejoin.WayBack(n.dir), ". "), pages)
+			reason := "the node is downloading the initial snapshot from the primary. " + rejoin.WayBack(n.dir)
+			n.serveStarting(strings.TrimSuffix(reason, ". "), pages)
 		}
 	})
 	n.downloaded = ratio.Load() != nil

@@ -11,11 +11,9 @@ import (
 	"github.com/understudy-mq/understudy/amqp/listener"
 	"github.com/understudy-mq/understudy/cmd/internal/admin"
 	"github.com/understudy-mq/understudy/cmd/internal/host/certs"
+	"github.com/understudy-mq/understudy/cmd/internal/host/descriptors"
 	"github.com/understudy-mq/understudy/internal/panics"
 )
-
-// waitingConnectionsMax limits the connections of a waitingPort.
-const waitingConnectionsMax = 64
 
 // waitingPort serves the admin port while a rejoin converts the data directory, before the node
 // exists. The other ports stay closed, so that clients try their next address at once.
@@ -63,7 +61,8 @@ func (p *waitingPort) listen() (l net.Listener, err error) {
 		ReadHeaderTimeout: httpHeaderTimeout, ReadTimeout: httpReadTimeout, IdleTimeout: httpIdleTimeout,
 		ErrorLog: log.New(httpErrorLog{p.o.Logger}, "", 0),
 	}
-	l = listener.New(l, listener.Options{Open: open.Open, Max: func() int { return waitingConnectionsMax }, Logger: p.o.Logger})
+	share := descriptors.Of(listener.FilesMax()).Admin
+	l = listener.New(l, listener.Options{Open: open.Open, Max: func() int { return share }, Logger: p.o.Logger})
 	if secure != nil {
 		l = tls.NewListener(l, secure)
 	}

@@ -102,7 +102,8 @@ func standbySide(f *Facts) (found []api.Problem) {
 			severity, why = api.Critical, why+l.consequences()
 		}
 		add(api.ProblemLinkRefused, severity, "The primary refuses replication to ", why,
-			"Check --link-token-file, --link-source and the --link-tls settings here against those of the primary.")
+			"Check --link-token-file, --link-source and the --link-tls settings here against those of the primary. "+
+				"If this standby was removed or replaced at the primary, start its nodes with empty data directories and a new invitation.")
 	}
 	switch s := l.standbyState(); {
 	case s.State == api.ReplicationHalted:

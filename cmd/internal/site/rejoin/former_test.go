@@ -58,7 +58,8 @@ func TestAnOlderCopyIsNotTakenForTheDataThatARejoinMovesAside(t *testing.T) {
 	path := t.TempDir()
 	mem, r := accepted(t, path)
 	aside := filepath.Join(formerDir, r.Former)
-	check(t, errors.Join(durable.MakeDir(mem, filepath.Join(path, aside), 0o700), durable.MakeDir(mem, filepath.Join(path, datadir.LogDir), 0o700)))
+	check(t, durable.MakeDir(mem, filepath.Join(path, aside), 0o700))
+	check(t, durable.MakeDir(mem, filepath.Join(path, datadir.LogDir), 0o700))
 	dir, _, err := prepare(t, mem, path, r, nil)
 	check(t, err)
 	if _, err := dir.ReadFile(filepath.Join(aside, "streams/1/a")); err != nil {
@@ -96,7 +97,8 @@ func wantUndone(t *testing.T, fs vfs.FS, path string, r *record, cutAt int) *dat
 	image, _ := dir.ReadFile("images/c")
 	if dir.Identity().ClusterID != r.Former || string(stream) != "streams/1/a" || string(image) != "images/c" ||
 		slices.Contains(SetAside(dir), r.Former) {
-		t.Fatalf("after a cut at write %d the node is %+v with %q and %q, and has set aside %v", cutAt, dir.Identity(), stream, image, SetAside(dir))
+		t.Fatalf("after a cut at write %d the node is %+v with %q and %q, and has set aside %v",
+			cutAt, dir.Identity(), stream, image, SetAside(dir))
 	}
 	return dir
 }

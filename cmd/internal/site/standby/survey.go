@@ -60,7 +60,8 @@ func Survey(ctx context.Context, dir *datadir.Dir, logger *slog.Logger) (c Copy,
 		return c, err
 	}
 	s := surveyor{dir: dir}
-	s.log, err = log.Open(log.Options{Dir: dir.Path(datadir.LogDir), FS: dir.FS(), Logger: logger, Fatal: func(error) {}}) // nothing is appended
+	ignore := func(error) {} // only writes are fatal, and nothing is appended
+	s.log, err = log.Open(log.Options{Dir: dir.Path(datadir.LogDir), FS: dir.FS(), Logger: logger, Fatal: ignore})
 	if err != nil {
 		return c, err
 	}

@@ -116,7 +116,8 @@ func (s *Site) heldBack() error {
 	if contest == nil || !contest.Blocks {
 		return nil
 	}
-	return api.Conflict{Err: fmt.Errorf("this cluster was promoted, but refuses clients: %s. %s %s", contest.Reason, api.ClaimRemedy, api.ClaimRisk)}
+	return api.Conflict{Err: fmt.Errorf("this cluster was promoted, but refuses clients: %s. %s %s",
+		contest.Reason, api.ClaimRemedy, api.ClaimRisk)}
 }
 
 // Begin implements admin.Link.

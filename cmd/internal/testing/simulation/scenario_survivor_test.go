@@ -179,7 +179,8 @@ func (d *disaster) undoRejoin(n *Node) {
 func (d *disaster) undoWaitingRejoin(n *Node, activity string) {
 	remedy := "understudy recover --data DIR --former " + d.first + " --force"
 	d.Await(n.Name+" says why it waits", func() error { return n.shows("/api/problems", false, activity, remedy) })
-	if _, err := node.ForceNewCluster(context.Background(), n.stoppedOptions(), false); err == nil || !strings.Contains(err.Error(), remedy) {
+	_, err := node.ForceNewCluster(context.Background(), n.stoppedOptions(), false)
+	if err == nil || !strings.Contains(err.Error(), remedy) {
 		d.Errorf("a recovery in the middle of a rejoin returns %v", err)
 	}
 	d.undoRejoin(n)
@@ -235,8 +236,8 @@ func (d *disaster) protectAgain(messages int) {
 	next.standby.wantServed(messages + 1)
 }
 
-// survivor is a row of the table in rejoin/DESIGN.md. escape loses site "b", and then makes site "a"
-// serve.
+// survivor is a row of the table in cmd/internal/site/rejoin/DESIGN.md. escape loses site "b", and
+// then makes site "a" serve.
 type survivor struct {
 	pair     sitePair
 	escape   func(*disaster)

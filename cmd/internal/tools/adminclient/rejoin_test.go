@@ -3,10 +3,10 @@ package adminclient
 import (
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/internal/replay"
 )
 
 func TestARejoinRepeatsWhatItWaitsForAndEndsIfItNeedsTheOperator(t *testing.T) {
@@ -19,7 +19,7 @@ func TestARejoinRepeatsWhatItWaitsForAndEndsIfItNeedsTheOperator(t *testing.T) {
 		api.RejoinBlocked: {true, blockedFor},
 		api.RejoinRunning: {false, lasts},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		replay.Test(t, func(t *testing.T) {
 			var printed strings.Builder
 			began := time.Now()
 			_, err := awaitRejoin(t.Context(), &printed, func() (api.Rejoin, error) {
