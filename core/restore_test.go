@@ -289,7 +289,8 @@ var restoreLoad = load{"restore", 100_000, func(x *tenant, n int, r *rand.Rand) 
 // The items of a restore are stored in logs, so their format is pinned.
 func TestItemsOfARestoreLookAsTheirFormatSays(t *testing.T) {
 	d := started(t)
-	large := message.AppendRecord(nil, &message.Record{Form: message.FormAMQP091, RoutingKey: []byte("q"), Properties: []byte{0, 0}, BodySize: 3})
+	head := message.Record{Form: message.FormAMQP091, RoutingKey: []byte("q"), Properties: []byte{0, 0}, BodySize: 3}
+	large := message.AppendRecord(nil, &head)
 	d.Control(&entry.PolicySet{Vhost: "/", Name: "p", Pattern: "^q", ApplyTo: "queues", Definition: table("message-ttl", int32(50))})
 	d.Batch(1,
 		&entry.ExchangeDeclare{Ref: ref, Name: "later", Type: "x-delayed-message", Arguments: table("x-delayed-type", "direct")},

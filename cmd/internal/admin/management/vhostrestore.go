@@ -64,7 +64,9 @@ func (c *Cluster) BeginVhostRestore(ctx context.Context, by, name string, x api.
 
 // ContinueVhostRestore adds items to a vhost that is being restored, and returns the progress. It
 // changes nothing unless the part continues the items that the vhost has.
-func (c *Cluster) ContinueVhostRestore(ctx context.Context, by, name string, x api.VhostRestorePart) (none api.VhostRestoreProgress, err error) {
+func (c *Cluster) ContinueVhostRestore(
+	ctx context.Context, by, name string, x api.VhostRestorePart,
+) (none api.VhostRestoreProgress, err error) {
 	if len(x.Items) == 0 || len(x.Items) > restorePartMax {
 		return none, fmt.Errorf("items must have from 1 to %d bytes", restorePartMax)
 	}
@@ -126,7 +128,8 @@ func (c *Cluster) addRestorePart(
 	if err := cmp.Or(c.publishersBlocked(v.Name), c.readableIn(entry.LevelFleets, v.Name)); err != nil {
 		return now, err
 	}
-	part := &entry.RestorePart{VhostCreate: entry.VhostCreate{ID: v.ID, Name: v.Name, QueueType: v.QueueType}, First: x.First, Items: x.Items}
+	vhost := entry.VhostCreate{ID: v.ID, Name: v.Name, QueueType: v.QueueType}
+	part := &entry.RestorePart{VhostCreate: vhost, First: x.First, Items: x.Items}
 	err = c.controlGroup(ctx, v.Group, part, func(c *Cluster) bool {
 		now = askGroup(c, v, restoreProgress, v.ID)
 		return now != core.RestoreProgress{Items: x.First}

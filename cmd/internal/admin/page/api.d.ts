@@ -720,6 +720,7 @@ declare namespace api {
     summary: string;
     reason?: string;
     needs_standby?: boolean;
+    needs_claim?: boolean;
     since: number;
     after_seconds: number;
     paused: boolean;
@@ -736,6 +737,16 @@ declare namespace api {
     contact_age_seconds: number | null;
     node_error?: string;
   }
+  interface Contest {
+    cause: string;
+    reason: string;
+    blocks: boolean;
+    answered: boolean;
+    active?: string;
+  }
+  interface StandbyRemoval {
+    force?: boolean;
+  }
   interface FailoverChange {
     after_seconds?: number;
     for_seconds?: number;
@@ -743,6 +754,7 @@ declare namespace api {
   }
   interface Link {
     failover?: Failover;
+    contest?: Contest;
     source_generation?: number;
     role: string;
     cluster: string;
@@ -829,6 +841,7 @@ declare namespace api {
     fence_delivered?: Record<string, boolean>;
     nothing_can_be_missing: boolean;
     fragmented_vhosts?: string[];
+    complete_until?: number;
   }
   interface PromotionGroup {
     group: number;
@@ -853,6 +866,9 @@ declare namespace api {
     refused?: boolean;
     loss_seconds: number | null;
     groups: LinkLoss[];
+    complete_until?: number;
+    fenced?: boolean;
+    gives_up?: string;
     running: boolean;
     error?: string;
     switch: LinkSwitch | null;
@@ -1362,6 +1378,22 @@ declare namespace api {
     copied?: number;
     copied_bytes?: number;
   }
+  interface NewVhostRestore {
+    id: string;
+    description?: string;
+    tags?: Tags;
+    default_queue_type?: string;
+    dry_run?: boolean;
+  }
+  interface VhostRestorePart {
+    id: string;
+    first: number;
+    items: number[];
+  }
+  interface VhostRestoreProgress {
+    items: number;
+    done: boolean;
+  }
   interface Vhost extends VhostMetadata {
     name: string;
     id: string;
@@ -1380,6 +1412,7 @@ declare namespace api {
     messages_unacknowledged_details: Rate;
     message_stats: Record<string, any>;
     waiting?: string;
+    restoring?: boolean;
     move?: VhostMove;
   }
   interface VhostMetadata {

@@ -185,7 +185,9 @@ func TestARestoreOfAVhostContinuesAfterALeadersDeathAndAnAlarm(t *testing.T) {
 			n.mustSubmit(http.MethodPut, "/api/node/alarm-limits", `{"memory_high":{"bytes":1000000}}`)
 			time.Sleep(5 * time.Second)
 			raised = time.Now()
-			time.AfterFunc(20*time.Second, func() { _ = n.submit(http.MethodPut, "/api/node/alarm-limits", `{"memory_high":{"bytes":8000000000}}`) })
+			time.AfterFunc(20*time.Second, func() {
+				_ = n.submit(http.MethodPut, "/api/node/alarm-limits", `{"memory_high":{"bytes":8000000000}}`)
+			})
 			return nil
 		})
 		restore.mustRun(w)
