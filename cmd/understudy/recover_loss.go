@@ -48,6 +48,9 @@ func printRecoveryPlan(out io.Writer, p node.RecoveryPlan, asJSON bool) error {
 		lines = append(lines, "This node has no replica of these groups: "+console.Joined(p.Missing)+".")
 	}
 	lines = append(lines, recoveryPoint(completeUntil(p.Copy)))
+	if p.Role != api.RoleFenced && p.Newest > p.CompleteUntil {
+		lines = append(lines, "Later messages are kept too if they reached this node, whose newest entry is from "+console.Time(p.Newest)+".")
+	}
 	if len(p.SetAside) > 0 {
 		lines = append(lines, "Set aside by rejoins, for --former: "+strings.Join(p.SetAside, ", "))
 	}

@@ -31,7 +31,10 @@ type Copy struct {
 	// CompleteUntil is the time before which the node has everything that either site confirmed, in
 	// Unix ms, or 0 if that is not known.
 	CompleteUntil int64
-	Missing       []uint64 // the groups of which the node has no replica
+	// Newest is the time of the node's newest committed entry. It is later than CompleteUntil if a
+	// group was idle, because a single node cannot know that it has missed nothing there.
+	Newest  int64
+	Missing []uint64 // the groups of which the node has no replica
 }
 
 // WholeSeed returns the record of a data directory's initial snapshot, or nil unless it has a
@@ -110,6 +113,7 @@ func (s *surveyor) describe(ctx context.Context, c *Copy, seeded bool) error {
 		}
 		points = append(points, point)
 	}
+	c.Newest = slices.Max(points)
 	switch {
 	case s.system.Fence.Fenced:
 		holds, _ := replication.SavedHolds(s.dir.FS(), s.dir.Path(datadir.LogDir)) // without them the point is unknown
