@@ -97,7 +97,7 @@ func TestAWrongGuessLeadsToTheCommand(t *testing.T) {
 	for line, want := range map[string]string{
 		"cluster status":          "status or nodes",
 		"cluster status --json":   "status or nodes",
-		"backup restore --from x": "understudy restore",
+		"backup restore --from x": "understudy restore or understudy vhosts restore",
 		"switchover":              "understudy standby switchover",
 		"failback":                "understudy standby rejoin",
 		"standby failover":        "understudy failover",
