@@ -18,8 +18,8 @@ type deployment struct {
 	*sites
 	pages map[string]*page
 	sent  []string // the messages that the queue orders must hold
-	// beforeMistake is the time that the reader adds to a restore with --at, or zero.
-	beforeMistake time.Time
+	// restoreFlags are the flags with which the reader chooses the backup or the time to restore.
+	restoreFlags string
 }
 
 // procedure is one task of an operator.
@@ -59,7 +59,7 @@ func (d *deployment) perform(p procedure) {
 	for _, name := range p.sections {
 		d.section(name)
 	}
-	d.beforeMistake = time.Time{}
+	d.restoreFlags = ""
 	d.findPrimary()
 	if p.then != nil {
 		p.then(d)
@@ -95,9 +95,7 @@ var restoreSource = regexp.MustCompile(`restore .*--from \S+`)
 // withOptions adds the flags that the pages offer in their running text. The longer delay keeps a
 // busy test host from causing a failover.
 func (d *deployment) withOptions(text string) string {
-	if !d.beforeMistake.IsZero() {
-		text = restoreSource.ReplaceAllString(text, "$0 --at "+d.beforeMistake.Format(time.RFC3339Nano))
-	}
+	text = restoreSource.ReplaceAllString(text, "$0 "+d.restoreFlags)
 	return strings.ReplaceAll(text, "understudy failover enable", "understudy failover enable --after 10s")
 }
 

@@ -66,7 +66,7 @@ var fullProcedures = []procedure{
 	{
 		name: "backup only",
 		given: func(d *deployment) {
-			d.awaitBackup()
+			d.restoreFlags = "--backup " + d.awaitBackup().Backup
 			d.destroy(append(nodesOf(d.standby), nodesOf(d.primary)...)...)
 		},
 		sections: []string{"disaster#only-a-backup-is-left"},
@@ -150,19 +150,25 @@ func (d *deployment) loseAllAfterARejoin() {
 
 // deleteOrders makes a mistake, and waits until the backup has it too.
 func (d *deployment) deleteOrders() {
-	d.beforeMistake = d.awaitBackup()
+	d.restoreFlags = "--at " + d.awaitBackup().Until.Format(time.RFC3339Nano)
 	d.run("understudy queues delete orders", localhost)
 	d.awaitBackup()
 }
 
-// awaitBackup waits until the backup has every earlier change, and returns its recovery point. That
-// point hardly advances on an idle cluster, so the function keeps making changes.
-func (d *deployment) awaitBackup() time.Time {
+// backupStatus is the ID and the recovery point of the current backup.
+type backupStatus struct {
+	Backup string
+	Until  time.Time
+}
+
+// awaitBackup waits until the backup has every earlier change. Its recovery point hardly advances on
+// an idle cluster, so the function keeps making changes.
+func (d *deployment) awaitBackup() backupStatus {
 	now := time.Now()
-	var status struct{ Until time.Time }
+	var status backupStatus
 	d.await("understudy queues add tick >/dev/null && understudy queues delete tick >/dev/null && understudy backup show --json",
 		func(output string) bool {
 			return json.Unmarshal([]byte(output), &status) == nil && status.Until.After(now)
 		})
-	return status.Until
+	return status
 }
