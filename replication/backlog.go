@@ -70,6 +70,11 @@ func (s *backlogs) configure(index uint64, conf []byte) error {
 	for _, id := range s.voters {
 		delete(s.nodes, id)
 	}
+	// A new voter has no effects from before its snapshot, and may soon lead. The next round therefore
+	// sends a frame to idle nodes too, which takes their feeds past that snapshot.
+	for _, b := range s.nodes {
+		b.told = registered{}
+	}
 	s.feeder.Gather(s.voters)
 	return nil
 }

@@ -1,0 +1,47 @@
+package replication
+
+import "testing"
+
+// idleMachine is a state machine in which every node is registered, and no entry has effects.
+type idleMachine struct {
+	Machine
+	applied uint64
+}
+
+func (m *idleMachine) Applied() (index, term uint64)                       { return m.applied, 1 }
+func (m *idleMachine) Incarnation(uint64) (incarnation, nonce, seq uint64) { return 1, 1, 0 }
+
+type idleFeeder struct{ Feeder }
+
+func (idleFeeder) Gather([]uint64) {}
+
+// A new voter knows no effects from before its snapshot. If it becomes the leader, it can continue
+// only the feeds that have passed that snapshot.
+func TestAnIdleFeedAdvancesWhenTheVotersChange(t *testing.T) {
+	const proxy = 9
+	machine := &idleMachine{applied: 10}
+	var reached uint64
+	s := backlogs{machine: machine, feeder: idleFeeder{}, left: map[uint64]uint64{}, nodes: map[uint64]*backlog{}}
+	s.send = func(to uint64, payload []byte, _ [][]byte) bool {
+		frame, err := decodeFeedFrame(&reader{b: payload[1:]}, to)
+		if err != nil {
+			t.Fatal(err)
+		}
+		reached = frame.to
+		return true
+	}
+	changeVoters := func(voters map[uint64]string) {
+		if err := s.configure(machine.applied, firstMembership(voters).encode()); err != nil {
+			t.Fatal(err)
+		}
+		s.round()
+	}
+
+	changeVoters(map[uint64]string{1: "a"})
+	s.serve(proxy, feedRequest{cursor: 10, subscribe: true})
+	machine.applied = 20
+	changeVoters(map[uint64]string{1: "a", 2: "b"})
+	if reached != 20 {
+		t.Errorf("the feed has reached entry %d, but the voters changed at entry 20", reached)
+	}
+}
