@@ -333,13 +333,15 @@ func (n *Node) balance() {
 	quietest.in.put(event{kind: eventCall, call: func(g *Group) { g.handTo(loads) }})
 }
 
-// transferTargets returns the followers that may take over the leadership: voters that were heard
-// from within three heartbeats. A transfer to a dead node would block proposals for an election
-// timeout.
+// transferTargets returns the followers that may take over the leadership: voters that answer
+// heartbeats. A transfer to a dead node would block proposals for an election timeout.
 func (g *Group) transferTargets() []progress {
-	return slices.DeleteFunc(g.followers(), func(p progress) bool {
-		return !p.voter || g.env.silence(p.node) > 3*heartbeatTicks*g.env.opts.TickInterval
-	})
+	return slices.DeleteFunc(g.followers(), func(p progress) bool { return !p.voter || !g.answersHeartbeats(p.node) })
+}
+
+// answersHeartbeats reports whether this leader has heard from a node within three heartbeats.
+func (g *Group) answersHeartbeats(node uint64) bool {
+	return g.env.silence(node) <= 3*heartbeatTicks*g.env.opts.TickInterval
 }
 
 // giveWay hands leadership to the transfer target whose log reaches furthest, unless there is none

@@ -49,6 +49,22 @@ func elected(t *testing.T) *Group {
 	return g
 }
 
+// Node 2 may have just failed. Without the vote of node 3, the group would then have no quorum.
+func TestNoVoterIsDemotedWhileANeededOneMissesHeartbeats(t *testing.T) {
+	g := elected(t)
+	progress := g.raw.Status().Progress[1]
+	response := &pb.Message{Type: pb.MsgAppResp.Enum(), From: new(uint64(2)), To: new(uint64(1)), Term: &g.term, Index: &progress.Match}
+	if err := g.raw.Step(response); err != nil {
+		t.Fatal(err)
+	}
+	for silence, allowed := range map[time.Duration]bool{300 * time.Millisecond: true, time.Second: false} {
+		g.env.mono = func() time.Duration { return silence }
+		if err := g.mayDemote(3, []uint64{1, 2, 3}); (err == nil) != allowed {
+			t.Errorf("after %v without a message from node 2, the demotion of node 3 returns %v", silence, err)
+		}
+	}
+}
+
 func TestALearnerIsPromotedOnlyOnceItFollows(t *testing.T) {
 	g := elected(t)
 	promote := request{verb: verbPromote, node: 2}

@@ -136,7 +136,7 @@ func (g *Group) mayDemote(node uint64, voters []uint64) error {
 		if id == node {
 			continue
 		}
-		if rest++; id == g.env.self || g.following(id) {
+		if rest++; id == g.env.self || g.answersHeartbeats(id) && g.following(id) {
 			reachable++
 		}
 	}
