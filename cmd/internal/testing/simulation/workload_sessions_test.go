@@ -23,6 +23,9 @@ const (
 	// burstMax is the most messages that are published in one burst. It exceeds the consumer's
 	// prefetch, so that some bodies come from a backlog.
 	burstMax = 6
+	// backlogMax is the most messages by which the publisher gets ahead. Beside a slow network or
+	// disk, the consumer receives only about one message a second.
+	backlogMax = 60
 )
 
 // resumed are a publisher and a consumer with named sessions. The consumer must get every message
@@ -156,6 +159,9 @@ func (r *resumed) publish(ctx context.Context, p *resume.Publisher, random *rand
 	for ctx.Err() == nil {
 		for range 1 + random.IntN(burstMax) {
 			number := r.published.Load()
+			if number >= r.received.Load()+backlogMax {
+				break
+			}
 			message := amqp.Publishing{MessageId: fmt.Sprint(number), Body: numberedBody(number)}
 			if _, err := p.Publish(ctx, "", sessionQueue, true, message); err != nil {
 				if ctx.Err() == nil {
@@ -188,19 +194,13 @@ func (r *resumed) Groups() []uint64 { return r.world.groupsNeededBy(r.vhost) }
 // AwaitProgress implements Clients.
 func (r *resumed) AwaitProgress() { r.awaitReceived(r.published.Load() + 1) }
 
-// awaitReceived waits until the consumer has a number of messages. Over a slow network its small
-// prefetch lets a backlog grow, so each Timeout needs to bring only a part of them.
 func (r *resumed) awaitReceived(count uint64) {
-	const messagesPerTimeout = 50
-	for goal := uint64(0); goal < count; {
-		goal = min(count, r.received.Load()+messagesPerTimeout)
-		r.world.Await("the sessions in /"+r.vhost.Name+" make progress", func() error {
-			if received := r.received.Load(); received < goal {
-				return fmt.Errorf("%d of %d messages have arrived, and %d were published", received, count, r.published.Load())
-			}
-			return nil
-		})
-	}
+	r.world.Await("the sessions in /"+r.vhost.Name+" make progress", func() error {
+		if received := r.received.Load(); received < count {
+			return fmt.Errorf("%d of %d messages have arrived, and %d were published", received, count, r.published.Load())
+		}
+		return nil
+	})
 }
 
 // Finish implements Clients.
