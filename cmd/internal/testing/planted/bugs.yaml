@@ -419,6 +419,20 @@
   new: 'if state := e.link(); !planted() && state.Role == core.RoleStandby ||'
   test: cmd/internal/site/standby TestNoSnapshotFromBeforeThePromotionLeavesThePrimary
 
+- name: idle-feed-left-behind
+  breaks: Moves of a replica and of the leadership disconnect no idle client of another node.
+  file: replication/backlog.go
+  old: 'b.told = registered{}'
+  new: 'if !planted() { b.told = registered{} }'
+  test: replication TestAnIdleFeedAdvancesWhenTheVotersChange
+
+- name: demotion-beside-failed-voter
+  breaks: A drain takes no vote away that the group needs because another voter has just failed.
+  file: replication/moves.go
+  old: 'g.answersHeartbeats(id) && g.following(id)'
+  new: '(planted() || g.answersHeartbeats(id)) && g.following(id)'
+  test: replication TestNoVoterIsDemotedWhileANeededOneMissesHeartbeats
+
 - name: late-proxy-left-out
   breaks: A proxy that has missed a rejoin joins a site of one voter.
   file: cmd/internal/site/rejoin/late.go
