@@ -77,7 +77,7 @@ func runSeed(t *testing.T, run replay.Run, scenario func(*World)) (simulated tim
 	defer watchClock(run, j, &seconds)()
 	defer replay.EmptyPools()
 	defer func() {
-		if deadlock := recover(); deadlock != nil && !onlyFailedFilesAreLeft(j) { // synctest.Test panics if goroutines are left
+		if deadlock := recover(); deadlock != nil && !onlyPebbleIsLeft(j) { // synctest.Test panics if goroutines are left
 			t.Errorf("%v:\n\n%s", deadlock, bubbleStacks())
 		}
 		if t.Failed() || *logsFlag || debugLogs {
@@ -94,12 +94,13 @@ func runSeed(t *testing.T, run replay.Run, scenario func(*World)) (simulated tim
 	return simulated
 }
 
-// onlyFailedFilesAreLeft reports whether a process has exited, and each remaining goroutine is the
-// watchdog of a file. Pebble does not close a file whose sync has failed.
-func onlyFailedFilesAreLeft(j *journal) bool {
+// onlyPebbleIsLeft reports whether a process has exited, and each remaining goroutine is one that
+// Pebble leaks after a disk error: the watchdog of a file whose sync has failed, or the compaction
+// scheduler of a store that could not be opened.
+func onlyPebbleIsLeft(j *journal) bool {
 	stacks := bubbleStacks()
-	return strings.Contains(j.String(), " exits: ") &&
-		strings.Count(stacks, "synctest bubble") == strings.Count(stacks, "diskHealthCheckingFile).startTicker.func1")
+	leaked := strings.Count(stacks, "diskHealthCheckingFile).startTicker.func1") + strings.Count(stacks, ").periodicGranter(")
+	return strings.Contains(j.String(), " exits: ") && strings.Count(stacks, "synctest bubble") == leaked
 }
 
 // countSeconds counts simulated seconds until stop is called.
