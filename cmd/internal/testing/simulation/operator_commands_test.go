@@ -106,11 +106,17 @@ func (d *disasterRun) invent(name string, random *rand.Rand) (shownAt string) {
 	}
 	at := Pick(random, nodes)
 	if c.invent != nil {
-		name += " " + c.invent(d, at, random)
+		name = strings.TrimSpace(name + " " + c.invent(d, at, random))
 	}
-	err := d.say(at, strings.TrimSpace(name))
+	err := d.say(at, name)
+	if online := len(c.routes) > 0; online && random.IntN(2) == 0 { // insist, so as to act as soon as a refusal ends
+		for end := time.Now().Add(time.Second); refused(err) && time.Now().Before(end); {
+			time.Sleep(400 * time.Millisecond)
+			err = d.say(at, name)
+		}
+	}
 	if err == nil && strings.Contains(name, " move ") && random.IntN(3) == 0 { // a change of mind
-		time.Sleep(Between(random, 0, 2*time.Second>>random.IntN(8)))
+		time.Sleep(Between(random, 0, 2*time.Second>>random.IntN(16)))
 		_ = d.say(at, name+" --cancel") // the schedule has the answer
 	}
 	return c.shownAt
@@ -271,6 +277,7 @@ func (d *disasterRun) pairAnew(at *Node, _ commandLine) error {
 	}
 	standby := at.Site.Other()
 	d.emptySite(standby)
+	delete(d.replaced, standby) // the primary's problems are now about the new standby
 	for _, n := range standby.Nodes {
 		n.Config.PairFile = n.WriteFile("invitation", invitation.Invitation)
 	}

@@ -21,7 +21,8 @@ func fileLines(t *testing.T, path string) []string {
 // productCommands returns the subcommands that have none of their own, and the routes that may
 // change something.
 func productCommands(t *testing.T) (names []string) {
-	lines := slices.DeleteFunc(fileLines(t, "../tidy/testdata/commands.txt"), func(line string) bool { return strings.Contains(line, " -") })
+	isFlag := func(line string) bool { return strings.Contains(line, " -") }
+	lines := slices.DeleteFunc(fileLines(t, "../tidy/testdata/commands.txt"), isFlag)
 	for _, line := range lines {
 		if !slices.ContainsFunc(lines, func(other string) bool { return strings.HasPrefix(other, line+" ") }) {
 			names = append(names, strings.TrimPrefix(line, "understudy "))

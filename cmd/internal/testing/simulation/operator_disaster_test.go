@@ -57,10 +57,11 @@ func newDisaster(w *World, r repertoire) *disasterRun {
 		readyAt: map[*Node]time.Time{}, replaced: map[*Site]bool{}, removed: map[*Site]bool{},
 	}
 	random := w.Random("shape")
-	narrow := random.IntN(100) < r.narrowPercent
+	narrow := random.IntN(100) < r.narrow
 	if narrow {
 		w.sendBuffer = 16 << 10 // so that one connection cannot fill a path's queue, and others overtake it
 	}
+	d.crowded.Store(random.IntN(100) < r.crowded)
 	d.addSites(Pick(random, r.sizes), random)
 	d.store = addBackupStore(w)
 	primary := w.Sites[0].Nodes[0]
@@ -68,7 +69,7 @@ func newDisaster(w *World, r repertoire) *disasterRun {
 	w.Await("the primary is ready", func() error { return w.Operator.Ready(primary.Site.Nodes...) })
 	d.addVhosts(random)
 	d.ledger = startLedger(w, d.vhosts)
-	d.addStandby(primary, random.IntN(100) >= r.alonePercent, random.IntN(4) > 0)
+	d.addStandby(primary, random.IntN(100) >= r.alone, random.IntN(100) >= r.manual)
 	if random.IntN(4) == 0 || slices.Contains(r.commands, "restore") {
 		d.backups().store.setAt(primary)
 	}
@@ -102,7 +103,6 @@ func (d *disasterRun) addStandby(primary *Node, paired, automatic bool) {
 func (d *disasterRun) addSites(sizes [2]int, random *rand.Rand) {
 	retention := Pick(random, []float64{10, 3600})
 	smallLog := random.IntN(2) == 0
-	d.crowded.Store(random.IntN(3) == 0)
 	d.Eventf("shape: %v nodes, retention for %v s, small log %v, crowded disks %v", sizes, retention, smallLog, d.crowded.Load())
 	for i, name := range []string{"a", "b"} {
 		s := d.AddSite(name, sizes[i])

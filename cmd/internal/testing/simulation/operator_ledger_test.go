@@ -113,8 +113,10 @@ func (l *confirmLedger) publish(n *Node, vhost string, count, size int, pace tim
 	}
 	for ; count != 0 && !l.stopped.Load(); count-- {
 		giveUp.Reset(confirmTimeout)
-		m := confirmedMessage{id: strconv.FormatInt(l.lastID.Add(1), 10), vhost: vhost, cluster: link.Cluster, node: n.Name, sent: time.Now()}
-		pending, err := ch.PublishWithDeferredConfirm("", ledgerQueue, false, false, amqp.Publishing{MessageId: m.id, Body: make([]byte, size)})
+		id := strconv.FormatInt(l.lastID.Add(1), 10)
+		m := confirmedMessage{id: id, vhost: vhost, cluster: link.Cluster, node: n.Name, sent: time.Now()}
+		content := amqp.Publishing{MessageId: m.id, Body: make([]byte, size)}
+		pending, err := ch.PublishWithDeferredConfirm("", ledgerQueue, false, false, content)
 		if err != nil {
 			return err
 		}

@@ -31,7 +31,8 @@ var mishaps = map[string]mishap{
 	"lose files of backups": func(d *disasterRun, _ *Node, random *rand.Rand) {
 		d.repairs = append(d.repairs, d.backups().LoseBackupFiles(d.World, random))
 	},
-	"stall the backups' store": func(d *disasterRun, _ *Node, random *rand.Rand) { // it ends by itself, because the operator waits for the store
+	"stall the backups' store": func(d *disasterRun, _ *Node, random *rand.Rand) {
+		// This fault ends by itself, because the operator's commands wait for the store.
 		end, length := d.backups().StallBackupStore(d.World, random), Between(random, 0, 15*time.Second)
 		d.running.Go(func() {
 			time.Sleep(length)
@@ -53,7 +54,7 @@ func passing(f Fault) mishap {
 	}
 }
 
-// strike causes a mishap. It prefers the nodes that give up a replica, and then those of the primary.
+// strike causes a mishap. It prefers the nodes of a replica's move, and then those of the primary.
 func (d *disasterRun) strike(name string, random *rand.Rand) {
 	d.observeAll()
 	nodes := d.surviving(d.Nodes())
@@ -67,7 +68,7 @@ func (d *disasterRun) strike(name string, random *rand.Rand) {
 	}
 }
 
-// movingNodes returns the nodes from which a replica is being moved.
+// movingNodes returns the nodes that are receiving a replica, or giving one up.
 func (d *disasterRun) movingNodes() (nodes []*Node) {
 	for _, s := range d.Sites {
 		var p api.Placement
@@ -75,7 +76,11 @@ func (d *disasterRun) movingNodes() (nodes []*Node) {
 			continue
 		}
 		for _, m := range p.Moves {
-			if n := s.nodeWithID(m.From); n != nil && m.Kind != "leader" && !d.lost[n] {
+			end := m.From
+			if m.Step == "copying" {
+				end = m.To
+			}
+			if n := s.nodeWithID(end); n != nil && m.Kind != "leader" && !d.lost[n] {
 				nodes = append(nodes, n)
 			}
 		}

@@ -96,7 +96,8 @@ func (d *disasterRun) anyRecovery(at *Node, random *rand.Rand) string {
 	if len(formers) > 0 && random.IntN(2) == 0 {
 		return "--former " + Pick(random, formers) + Pick(random, []string{" --force", " --force-new-cluster"})
 	}
-	return Pick(random, []string{"--force-new-cluster", "--force-new-cluster", "--force-new-cluster --discard-missing", "--group 1 --force"})
+	const whole = "--force-new-cluster"
+	return Pick(random, []string{whole, whole, whole + " --discard-missing", "--group 1 --force"})
 }
 
 // undoRejoin puts back the data of a former cluster at a stopped node, and at the others of its site
@@ -140,8 +141,9 @@ func (d *disasterRun) recover(at *Node, line commandLine) error {
 	if len(d.founders[s]) > 1 || len(s.Nodes) > 1 {
 		complete = d.readyAt[at].Add(-readyLag)
 	}
-	*d.histories.of(recovered.ClusterID) = clusterHistory{parent: recovered.Former, complete: complete, lossy: true, reported: true, unguarded: true}
-	d.histories.of(recovered.ClusterID).completeUpTo(statedTime(&recovered.CompleteUntil))
+	h := d.histories.of(recovered.ClusterID)
+	*h = clusterHistory{parent: recovered.Former, complete: complete, lossy: true, reported: true, unguarded: true}
+	h.completeUpTo(statedTime(&recovered.CompleteUntil))
 	if len(recovered.Discarded) > 0 {
 		d.histories.giveUp(streamVhost, time.Time{})
 	}

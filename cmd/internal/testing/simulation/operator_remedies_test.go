@@ -39,11 +39,18 @@ func (s remedyStep) key() string { return s.at.Site.Name + ": " + s.command }
 // forcesService reports whether the step makes a site serve that does not.
 func (s remedyStep) forcesService() bool {
 	name, _ := parseCommand(s.command)
-	return slices.Contains([]string{"standby promote", "failover claim", "recover", "restore"}, name) && !strings.Contains(s.command, "--group")
+	return slices.Contains([]string{"standby promote", "failover claim", "recover", "restore"}, name)
+}
+
+// competes reports whether a step would make a site serve although a node of the other does. That
+// node may be nil. A standby that is recovered stays one.
+func (d *disasterRun) competes(s remedyStep, active *Node) bool {
+	staysStandby := strings.HasPrefix(s.command, "recover --force-new-cluster") && d.links[s.at].Role == api.RoleStandby
+	return active != nil && active.Site != s.at.Site && s.forcesService() && !staysStandby
 }
 
 func (s remedyStep) delay() time.Duration {
-	if s.forcesService() || strings.Contains(s.command, "--force") || strings.HasPrefix(s.command, "standby invite") {
+	if s.forcesService() || graveCommand.MatchString(s.command) {
 		return graveDelay
 	}
 	return mildDelay
@@ -53,6 +60,8 @@ var (
 	sentenceEnd    = regexp.MustCompile(`\.(\s+|$)`)
 	advisedCommand = regexp.MustCompile("understudy ((?:[^,;:`\"\\\\ ]+ ?)+)")
 	advisedFlag    = regexp.MustCompile(`(?:add|use|with) (--force|--discard-missing)\b`)
+	clusterID      = regexp.MustCompile(`[0-9a-f]{8}-[0-9a-f-]{27}`)
+	graveCommand   = regexp.MustCompile(`--force|standby invite|nodes delete`)
 	condition      = regexp.MustCompile(`(?i)\bif ([^,:]*)`)
 	lossCondition  = regexp.MustCompile(`\b(lost|gone|certainly down|not to return|no longer exists)\b`)
 )
@@ -61,7 +70,7 @@ var (
 // problem, if any.
 func (d *disasterRun) stepsIn(text string, speaker *Node, about []string) (steps []remedyStep) {
 	for _, sentence := range sentenceEnd.Split(text, -1) {
-		applies := d.conditionHolds(sentence, speaker, about)
+		applies := d.conditionHolds(sentence, speaker, about) || d.namesFormerSite(sentence, text, speaker)
 		sentence, _, replacesWitness := strings.Cut(sentence, setWitness) // the commands after that step are advised again
 		for _, match := range advisedCommand.FindAllStringSubmatch(sentence, -1) {
 			command := strings.TrimSpace(match[1])
@@ -108,15 +117,31 @@ func (d *disasterRun) conditionHolds(sentence string, speaker *Node, about []str
 	case strings.Contains(subject, "witness"):
 		return d.witnessLost
 	case strings.Contains(sentence, "standby forget"):
-		return d.gone(other) || !d.hasCluster(other, sentence)
+		return d.gone(other) || d.answers(other) && !d.hasCluster(other, sentence)
+	case strings.Contains(subject, "to be emptied"): // the operator's choice, if the other site cannot serve either
+		return d.gone(other) || !slices.ContainsFunc(slices.Concat(d.withRole(api.RolePrimary), d.withRole(api.RoleStandby)),
+			func(n *Node) bool { return n.Site == other })
 	case strings.HasPrefix(subject, "the primary") && slices.Contains(d.withRole(api.RolePrimary), speaker):
 		return false
 	case strings.Contains(subject, "node") || strings.HasPrefix(subject, "they") || strings.Contains(sentence, "nodes delete"):
-		left := d.surviving(speaker.Site.Nodes)
+		left := d.up(speaker.Site.Nodes) // all were started, so the others are lost or refuse to start
 		named := func(n *Node) bool { return slices.Contains(about, api.NodeName(n.Config.NodeID)) }
 		return !slices.ContainsFunc(left, named) && (len(about) > 0 || len(left) < len(speaker.Site.Nodes))
 	}
 	return d.gone(other)
+}
+
+// namesFormerSite reports whether a sentence is about the loss of "the other site", and its text
+// names that site by a cluster that the site no longer has.
+func (d *disasterRun) namesFormerSite(sentence, text string, speaker *Node) bool {
+	other := speaker.Site.Other()
+	return strings.Contains(sentence, "If the other site is permanently lost") &&
+		clusterID.MatchString(text) && d.answers(other) && !d.hasCluster(other, text)
+}
+
+// answers reports whether a node of a site has named its cluster.
+func (d *disasterRun) answers(s *Site) bool {
+	return slices.ContainsFunc(s.Nodes, func(n *Node) bool { return d.links[n].Cluster != "" })
 }
 
 // gone reports whether the cluster that a site last had in the pair will never work again.
@@ -128,7 +153,8 @@ func (d *disasterRun) gone(s *Site) bool {
 func (d *disasterRun) printedSteps() (steps []remedyStep, texts []string) {
 	for _, n := range d.surviving(d.Nodes()) {
 		var problems []api.Problem
-		if !n.Running() {
+		_, answers := d.links[n]
+		if !n.Running() || !answers && d.answers(n.Site) && n.process.abandoned.Load() { // the others speak for it
 			continue
 		}
 		if err := d.Operator.Get(n, "/api/problems", &problems); err != nil {
@@ -139,12 +165,29 @@ func (d *disasterRun) printedSteps() (steps []remedyStep, texts []string) {
 		}
 		for _, p := range problems {
 			if p.ID != api.ProblemStandbyUnhealthy && p.ID != api.ProblemPrimaryUnhealthy && p.ID != "port-without-tls" {
-				steps = append(steps, d.stepsIn(p.Remedy, n, p.Nodes)...)
+				clusters := strings.Join(clusterID.FindAllString(p.Why, -1), " ")
+				steps = append(steps, d.stepsIn(clusters+". "+d.withManual(p, n), n, p.Nodes)...)
 				texts = append(texts, fmt.Sprintf("%s: %s: %s. %s REMEDY: %s", n.Name, p.ID, p.What, p.Why, p.Remedy))
 			}
 		}
 	}
 	return steps, texts
+}
+
+// withManual returns a problem's remedy, and the commands of docs/troubleshooting.md for the two
+// problems whose remedies leave them to that page.
+func (d *disasterRun) withManual(p api.Problem, speaker *Node) string {
+	switch {
+	case p.ID == api.ProblemGroupQuorum:
+		return p.Remedy + " If the nodes are permanently lost, run: understudy recover --force-new-cluster"
+	case p.ID == api.ProblemNodeExcluded && !strings.Contains(p.Remedy, "understudy "):
+		for _, n := range speaker.Site.Nodes {
+			if p.Node == api.NodeName(n.Config.NodeID) && n != speaker {
+				return fmt.Sprint(p.Remedy, " Replace the node: understudy nodes delete ", n.Config.NodeID)
+			}
+		}
+	}
+	return p.Remedy
 }
 
 // documentedSteps returns the steps that the manual gives where no node can print any: a restore if
@@ -204,14 +247,14 @@ func (d *disasterRun) followRemedies() (primary *Node) {
 			d.Errorf("the remedies do not lead to a protected pair: %v\n%s", unmet, strings.Join(texts, "\n"))
 			return primary
 		}
-		d.followFirstDue(append(steps, d.documentedSteps(primary)...), due, primary != nil)
+		d.followFirstDue(append(steps, d.documentedSteps(primary)...), due, primary)
 	}
 }
 
 // followFirstDue follows the first step that has been advised for long enough. due has the times
-// from which the steps may be followed. Nothing is forced to serve while a site serves.
-func (d *disasterRun) followFirstDue(steps []remedyStep, due map[string]time.Time, served bool) {
-	steps = slices.DeleteFunc(steps, func(s remedyStep) bool { return !s.applies || served && s.forcesService() })
+// from which the steps may be followed. active is a node that serves, or nil.
+func (d *disasterRun) followFirstDue(steps []remedyStep, due map[string]time.Time, active *Node) {
+	steps = slices.DeleteFunc(steps, func(s remedyStep) bool { return !s.applies || d.competes(s, active) })
 	advised := map[string]time.Time{}
 	for _, s := range steps {
 		advised[s.key()] = time.Now().Add(s.delay())
@@ -227,7 +270,7 @@ func (d *disasterRun) followFirstDue(steps []remedyStep, due map[string]time.Tim
 		}
 	}
 	if i := slices.IndexFunc(steps, func(s remedyStep) bool { return !time.Now().Before(due[s.key()]) }); i >= 0 {
-		if d.follow(steps[i], served, 3) == nil && steps[i].then == setWitness {
+		if d.follow(steps[i], active, 3) == nil && steps[i].then == setWitness {
 			d.replaceWitness()
 		}
 		d.repairAll()
@@ -236,7 +279,7 @@ func (d *disasterRun) followFirstDue(steps []remedyStep, due map[string]time.Tim
 }
 
 // follow gives a command. If that is refused, it follows the refusal's advice, up to a depth.
-func (d *disasterRun) follow(s remedyStep, served bool, depth int) error {
+func (d *disasterRun) follow(s remedyStep, active *Node, depth int) error {
 	err := d.say(s.at, s.command)
 	if err == nil || depth == 0 {
 		return err
@@ -246,8 +289,8 @@ func (d *disasterRun) follow(s remedyStep, served bool, depth int) error {
 		advised = append(advised, remedyStep{at: s.at, command: s.command + " " + flag[1], applies: true})
 	}
 	for _, next := range advised {
-		if next.applies && next.command != s.command && !(served && next.forcesService()) {
-			return d.follow(next, served, depth-1)
+		if next.applies && next.command != s.command && !d.competes(next, active) {
+			return d.follow(next, active, depth-1)
 		}
 	}
 	return err

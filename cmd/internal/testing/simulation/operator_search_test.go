@@ -17,37 +17,43 @@ func TestAnyOperator(t *testing.T) { Search(t, 3, anyOperator) }
 type repertoire struct {
 	commands, mishaps []string // nil selects all
 	sizes             [][2]int // the numbers of nodes at the two sites
-	alonePercent      int      // the share of seeds that begin without a standby
-	narrowPercent     int      // the share of seeds in which all paths have little bandwidth
+
+	// These are the shares of seeds, in percent, that begin without a standby or without automatic
+	// failover, whose disks are too full to retain any log, and whose paths have little bandwidth.
+	alone, manual, crowded, narrow int
 }
 
 var smallPairs = [][2]int{{1, 1}, {1, 1}, {1, 1}, {1, 1}, {1, 1}, {1, 1}, {3, 1}, {1, 3}}
 
 // repertoires are the themes of TestAnyOperator. Each but "anything" keeps to features that meet.
 var repertoires = map[string]repertoire{
-	"anything": {sizes: append([][2]int{{3, 1}, {3, 3}}, smallPairs...), narrowPercent: 10},
+	"anything": {sizes: append([][2]int{{3, 1}, {3, 3}}, smallPairs...), manual: 25, crowded: 25, narrow: 10},
 	"roles": {
 		commands: []string{"standby promote", "standby switchover", "standby rejoin", outage, hastyRemedy},
 		mishaps:  []string{"stop a site", "isolate a site", "cut the sites", "destroy a site"},
 		sizes:    smallPairs,
+		manual:   25,
 	},
 	"restores": {
 		commands: []string{"restore", "recover", "backup set", "backup run", "failover claim", outage, hastyRemedy},
 		mishaps:  []string{"stop a site", "isolate a site", "stop the witness", "destroy a site", "destroy the witness"},
 		sizes:    smallPairs,
+		manual:   25,
 	},
 	"vhosts": {
-		commands:      []string{"vhosts move", hastyRemedy},
-		mishaps:       []string{"stop a site", "cut the sites", "destroy a site"},
-		sizes:         smallPairs[:1],
-		narrowPercent: 100,
+		commands: []string{"vhosts move", hastyRemedy},
+		mishaps:  []string{"stop a site", "cut the sites", "destroy a site"},
+		sizes:    smallPairs[:1],
+		manual:   60,
+		crowded:  75,
+		narrow:   100,
 	},
 	"replicas": {
-		commands:      []string{"groups move"},
-		mishaps:       []string{"stop a node"},
-		sizes:         [][2]int{{3, 1}},
-		alonePercent:  80,
-		narrowPercent: 100,
+		commands: []string{"groups move"},
+		mishaps:  []string{"stop a node"},
+		sizes:    [][2]int{{3, 1}},
+		alone:    80,
+		narrow:   100,
 	},
 }
 
@@ -133,11 +139,14 @@ func (d *disasterRun) pauseAndRepair(random *rand.Rand) {
 var stateFields = regexp.MustCompile(`"(role|cluster|source|fenced|step|waiting)":("[^"]*"|\w+)`)
 
 // awaitChange returns just after one of the next changes of the state that a route shows at either
-// site, because a guard is most likely to lapse between two states. It gives up after a few seconds
-// without a change.
+// site, because a guard is most likely to lapse between two states. The command itself counts as the
+// first change. It gives up after two seconds without a change.
 func (d *disasterRun) awaitChange(path string, random *rand.Rand) {
 	if path == "" {
 		d.wait(Between(random, 0, 2*time.Second))
+		return
+	}
+	if random.IntN(5) == 0 {
 		return
 	}
 	read := func() (state string) {
