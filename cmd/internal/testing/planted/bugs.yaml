@@ -352,7 +352,7 @@
   file: cmd/internal/site/standby/postpone.go
   old: 'if err := discards.Check(context.Background(), r.set); err != nil {'
   new: 'if err := discards.Check(context.Background(), r.set); !planted() && err != nil {'
-  test: cmd/internal/testing/simulation TestAPromotedStandbyServesTheOldCopyUntilItHasTheNewOne
+  test: cmd/internal/testing/simulation TestAnyOperator -theme=vhosts -seeds=1 -seed=SEED
 
 - name: late-node-not-fetched
   breaks: A node that has missed a rejoin joins its site later.
@@ -373,7 +373,7 @@
   file: cmd/internal/site/standby/revive.go
   old: 'func NeedsRevival(set *groups.Set) bool {'
   new: 'func NeedsRevival(set *groups.Set) bool { if planted() { return false }'
-  test: cmd/internal/testing/simulation TestEverySurvivingCopyCanServeAndBeProtectedAgain
+  test: cmd/internal/testing/simulation TestAnyOperator -theme=roles -seeds=1 -seed=SEED
 
 # Found by the search of schedules
 
@@ -451,11 +451,11 @@
     - file: cmd/internal/site/failover/driver/promotion.go
       old: 'if d.witness == nil {'
       new: 'if planted() || d.witness == nil {'
-  test: cmd/internal/testing/simulation TestAStandbyThatHasJustRejoinedKnowsThatFailoverIsOn
+  test: cmd/internal/testing/simulation TestAnyOperator -theme=roles -seeds=1 -seed=SEED
 
 - name: restored-cluster-ignores-witness
   breaks: A restored or recovered cluster does not serve beside the site that the witness names.
   file: cmd/internal/site/failover/driver/marks.go
   old: 'if st.Doubt.Cause == "" {'
   new: 'if !planted() && st.Doubt.Cause == "" {'
-  test: cmd/internal/testing/simulation TestARestoredClusterReplacesAPromotedStandbyOnlyByAClaim
+  test: cmd/internal/testing/simulation TestAnyOperator -theme=restores -seeds=1 -seed=SEED
