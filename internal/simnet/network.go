@@ -85,6 +85,13 @@ func (n *Network) SetDelay(from, to string, delay time.Duration) {
 	n.path(n.machine(from), n.machine(to)).delay = delay
 }
 
+// Delay returns the network latency in one direction.
+func (n *Network) Delay(from, to string) time.Duration {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.path(n.machine(from), n.machine(to)).delay
+}
+
 // Cut stops all traffic in one direction until heal is called. Cuts may overlap: the direction is
 // open once each has been healed. Further calls of heal do nothing.
 func (n *Network) Cut(from, to string) (heal func()) {

@@ -76,7 +76,7 @@ func LoseStandbyThatIsProtected(w *World, random *rand.Rand) (end func()) {
 	}
 	end = primary.Site.Other().lose(random)
 	time.Sleep(takeoverTime + 4*w.Witness.roundTrip() - probeTime)
-	if err := primary.Site.confirmsWithin(probeTime); err != nil {
+	if err := primary.Site.confirmsWithin(probeTime + probeTrips*primary.Site.longestRoundTrip()); err != nil {
 		w.Errorf("the primary does not serve after the loss of its standby: %v", err)
 	}
 	views := primary.Site.views()
@@ -88,8 +88,22 @@ func LoseStandbyThatIsProtected(w *World, random *rand.Rand) (end func()) {
 	return end
 }
 
-// probeTime is the time for a new client's login and first confirm.
-const probeTime = time.Second
+const (
+	// probeTime is the time for a new client's login and first confirm, on a fast network.
+	probeTime = time.Second
+	// probeTrips is the number of round trips between nodes that these steps may take.
+	probeTrips = 8
+)
+
+// longestRoundTrip returns the longest round trip between two nodes of a site.
+func (s *Site) longestRoundTrip() (longest time.Duration) {
+	for i, from := range s.Nodes {
+		for _, to := range s.Nodes[:i] {
+			longest = max(longest, s.world.Network.Delay(from.Name, to.Name)+s.world.Network.Delay(to.Name, from.Name))
+		}
+	}
+	return longest
+}
 
 // confirmsWithin returns nil if some node of a site confirms a message in the default vhost.
 func (s *Site) confirmsWithin(limit time.Duration) (all error) {
