@@ -56,6 +56,7 @@ func moveBehindStandby(w *World, moves []string) (p linkedSites, widen func()) {
 	for _, move := range moves {
 		n.moveAndDiscard("%2F", move)
 	}
+	w.Network.Host(n.Name).SetSendBuffer(narrowPath / 4) // so that the system group does not queue behind the ballast
 	widen = w.Network.LimitBandwidth(n.Name, p.standby.contact().Name, narrowPath)
 	heal()
 	p.standby.contact().awaitText(defaultMovePath, fmt.Sprintf(`"since":%d`, mustGet[api.VhostMove](n, defaultMovePath).Since))
