@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net/http"
 	"slices"
 	"sync"
 	"time"
@@ -66,6 +67,10 @@ func (b *backedUp) Finish() {
 	b.StopProducers()
 	end := time.Now()
 	w.Await("the backup has caught up", func() error {
+		if w.Sites[0].hadWrongClock { // cluster time may lag, and only a change advances the recovery point at once
+			change := request(http.MethodPut, "/api/global-parameters/time", map[string]any{"value": time.Now().UnixMilli()})
+			_ = change(primaryNodes(w)[0]) // the next poll tries again
+		}
 		list, err := backup.List(context.Background(), b.place)
 		if err != nil || len(list) == 0 {
 			return fmt.Errorf("there is no backup (error: %v)", err)
