@@ -38,7 +38,7 @@ standby keep running. The new vhost refuses clients until it is complete, and th
 permissions in it. Restored messages do not expire unless you add --expire. Sessions, shovels and
 federation upstreams are left out.
 
-This command reads the backup, not the nodes. It replays the whole backup in a temporary directory,
+This command reads the backup, not the nodes. It replays the entire backup in a temporary directory,
 so it needs the memory and disk of a node: prefer a host that runs none.`
 	x.from = fromFlag(x.cmd)
 	x.identities = identityFlag(x.cmd)

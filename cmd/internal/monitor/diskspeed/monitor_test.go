@@ -7,12 +7,12 @@ import (
 	"slices"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
+	"github.com/understudy-mq/understudy/internal/replay"
 	"github.com/understudy-mq/understudy/internal/task"
 )
 
@@ -37,7 +37,7 @@ type cluster []*testNode
 
 // withCluster runs a test in simulated time, on busy nodes with fast disks.
 func withCluster(t *testing.T, size int, test func(*testing.T, cluster)) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		quiet := slog.New(slog.DiscardHandler)
 		c := make(cluster, size)
 		for i := range c {

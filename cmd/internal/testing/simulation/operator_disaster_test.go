@@ -280,6 +280,6 @@ func (d *disasterRun) withRole(role string) []*Node {
 
 // send sends a request that changes something, and may take long.
 func (d *disasterRun) send(at *Node, method, path string, request, response any) error {
-	patient := Operator{&http.Client{Transport: d.Operator.web.Transport, Timeout: requestTimeout}}
-	return patient.Call(at, method, path, request, response)
+	slow := Operator{&http.Client{Transport: d.Operator.web.Transport, Timeout: requestTimeout}}
+	return slow.Call(at, method, path, request, response)
 }

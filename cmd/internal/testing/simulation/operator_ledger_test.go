@@ -174,7 +174,7 @@ func (d *disasterRun) checkMessages(primary *Node) {
 	final := d.links[primary].Cluster
 	for _, vhost := range d.vhosts {
 		expected := slices.DeleteFunc(slices.Clone(d.ledger.messages), func(m confirmedMessage) bool {
-			return m.vhost != vhost || d.histories.mayLack(final, m)
+			return m.vhost != vhost || d.histories.mayBeMissing(final, m)
 		})
 		if len(expected) == 0 {
 			continue

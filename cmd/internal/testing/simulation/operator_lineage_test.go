@@ -143,8 +143,8 @@ func (l lineage) since(other, cluster string) (histories []*clusterHistory) {
 	return histories
 }
 
-// mayLack reports whether the product has announced that a cluster may lack a message.
-func (l lineage) mayLack(cluster string, m confirmedMessage) bool {
+// mayBeMissing reports whether the product has announced that a cluster may lack a message.
+func (l lineage) mayBeMissing(cluster string, m confirmedMessage) bool {
 	if from, given := l.givenUp[m.vhost]; given && !m.confirmed.Before(from) {
 		return true
 	}

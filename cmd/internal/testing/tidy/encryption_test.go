@@ -31,7 +31,7 @@ var pastEncryption = map[string]string{
 	"cmd/internal/tools/demo/demo.go":           "the demo's token",
 	"cmd/internal/tools/daemon/faults.go":       "the file system below the encryption",
 	"cmd/understudy/migrate.go":                 "translated settings, to the caller's path",
-	"cmd/internal/tools/offline/rejoin.go":      "renames directories",
+	"cmd/understudy/vhosts_restore.go":          "below the encryption of a temporary restore; an export, to the caller's path",
 	"cmd/internal/host/process/system_linux.go": "a file in memory",
 	"internal/platform/platform.go":             "token files, which are only read, and backups, which age encrypts",
 	"link/seed.go":                              "the default of an option that the node sets",

@@ -12,6 +12,7 @@ import (
 var usesNewestLevel = map[string]string{
 	"cmd/internal/admin/management/definitions.go": "an export names the program's level; an import lowers it to the cluster's",
 	"cmd/internal/node/node.go":                    "the level that the node reads",
+	"cmd/internal/tools/vhostrestore/plan.go":      "an export names the program's level",
 	"cmd/understudy/offline.go":                    "the level that the offline commands read",
 	"cmd/understudy/version.go":                    "it prints the level",
 	"core/machine.go":                              "the level that the state machine reads",
