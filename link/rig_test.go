@@ -211,6 +211,7 @@ func (r *replica) apply() {
 			continue
 		}
 		r.s.Position, r.s.Source = e.Position, e.Source
+		r.s.SourceGeneration = e.Generation
 		r.applied = append(r.applied, e)
 	}
 	close(r.moved)
