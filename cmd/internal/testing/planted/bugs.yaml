@@ -410,7 +410,7 @@
   file: cmd/internal/node/form.go
   old: 'n.bootstrapping.Store(false)'
   new: 'if !planted() { n.bootstrapping.Store(false) }'
-  test: cmd/internal/testing/simulation TestAShovelRunsOnNodesThatStartWhileAnotherGroupHasNoQuorum
+  test: cmd/internal/testing/simulation TestAShovelRunsOnNodesThatStartWhileAnotherGroupHasNoQuorum -seeds=1 -seed=SEED
 
 - name: snapshot-before-promotion
   breaks: A standby can continue from every initial snapshot that it gets.

@@ -77,8 +77,9 @@ func TestAShovelRunsWhileAnotherGroupHasNoQuorum(t *testing.T) {
 	})
 }
 
+// Two schedules in three start a node's tasks before the system group has replayed its log.
 func TestAShovelRunsOnNodesThatStartWhileAnotherGroupHasNoQuorum(t *testing.T) {
-	Run(t, 1, func(w *World) {
+	Run(t, 3, func(w *World) {
 		Cluster(3)(w)
 		clients := Shovel(w)
 		ConfirmedQueues(w).AwaitProgress()
