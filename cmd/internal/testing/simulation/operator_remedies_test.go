@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/mover"
 )
 
 const (
@@ -312,8 +313,8 @@ func (d *disasterRun) followHastily(random *rand.Rand) {
 	}
 }
 
-// protectedPair returns nil if every node is ready, the other site replicates from a primary, and
-// automatic failover protects the pair.
+// protectedPair returns nil if every node is ready or drained, the other site replicates from a
+// primary, and automatic failover protects the pair.
 func (d *disasterRun) protectedPair(primary *Node) error {
 	if primary == nil {
 		return errors.New("no site serves clients")
@@ -322,7 +323,11 @@ func (d *disasterRun) protectedPair(primary *Node) error {
 		return errors.New(d.Nodes()[lost].Name + " is lost, and still a member")
 	}
 	for _, n := range d.Nodes() {
-		if err := errors.Join(d.hasRole(n, primary.Site, d.links[primary].Cluster), d.Operator.Ready(n)); err != nil {
+		unready := d.Operator.Ready(n)
+		if unready != nil && strings.Contains(unready.Error(), mover.ErrDrained.Error()) { // the operator has asked for that
+			unready = nil
+		}
+		if err := errors.Join(d.hasRole(n, primary.Site, d.links[primary].Cluster), unready); err != nil {
 			return err
 		}
 	}
