@@ -496,8 +496,12 @@ func TestAPlanSaysWhatATakeOverLacksAndLoses(t *testing.T) {
 		t.Errorf("with a token that may not fence: %+v", p)
 	}
 	for want, automatic := range map[float64][]*api.Failover{
-		0:   {{Protected: true}},
-		0.4: {{Protected: false}, {Protected: true, LossyVhosts: []string{"v"}}},
+		0: {{Protected: true, AfterSeconds: 3}},
+		0.4: {
+			{Protected: false, AfterSeconds: 3},
+			{Protected: true, AfterSeconds: 3, LossyVhosts: []string{"v"}},
+			{Protected: true, AfterSeconds: 0.05}, // the primary has been silent for longer
+		},
 	} {
 		for _, f.Link.Automatic = range automatic {
 			if loss := *Plan(f, nil).Loss; loss != want {

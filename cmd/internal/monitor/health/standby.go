@@ -45,7 +45,7 @@ func (l *Link) halted() *api.LinkGroup {
 // loss returns at most how many seconds' worth of confirmed messages a failover would lose, or nil
 // if that is not known.
 func (l *Link) loss() (seconds *float64) {
-	if a := l.Automatic; a != nil && a.Protected && len(a.LossyVhosts) == 0 {
+	if a := l.Automatic; a != nil && a.Protected && len(a.LossyVhosts) == 0 && l.heardWithin(a.AfterSeconds) {
 		return new(0.0) // the primary confirms nothing that this standby does not have
 	}
 	for _, g := range l.Followers {
@@ -57,6 +57,14 @@ func (l *Link) loss() (seconds *float64) {
 		}
 	}
 	return seconds
+}
+
+// heardWithin reports whether the primary has answered within a number of seconds. After a longer
+// silence than the failover's timeout, the primary may have continued alone since this standby last
+// read the witness.
+func (l *Link) heardWithin(seconds float64) bool {
+	age := l.contactAge()
+	return age != nil && *age < seconds
 }
 
 // standbyState returns the state of replication as a standby's node sees it.
