@@ -66,13 +66,15 @@ func successor(list []*Backup, current *Backup) *Backup {
 }
 
 // surplus returns the backups that are older than the newest keep intact ones of current's series.
-// It spares the newest intact backup of each cluster that may still exist. Backups that have a
-// damaged manifest or a newer format are left to the operator.
+// Of each other cluster that may still exist, it spares the newest intact backup and the one with
+// the latest recovery point. Backups that have a damaged manifest or a newer format are left to the
+// operator.
 func surplus(list []*Backup, current *Backup, keep int, intact func(*Backup) bool) (gone []*Backup) {
 	last := lastBackups(list)
 	saved := map[string]bool{} // the clusters of which an intact backup is kept
 	for _, b := range slices.Backward(series(list, current)) {
-		needed := keep > 0 || !saved[b.Cluster] && current.From.Sub(last[b.Cluster]) < clusterExpiry
+		furthest := b.Cluster != current.Cluster && b.written().Equal(last[b.Cluster])
+		needed := keep > 0 || (furthest || !saved[b.Cluster]) && current.From.Sub(last[b.Cluster]) < clusterExpiry
 		switch {
 		case needed && intact(b):
 			keep--

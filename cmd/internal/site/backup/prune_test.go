@@ -370,3 +370,26 @@ func TestAFormerPrimaryRemovesNoBackupWhileItsSuccessorWrites(t *testing.T) {
 		t.Errorf("without a successor the primary removes %v", removed)
 	}
 }
+
+// The continuous backup of a former primary may have messages that never reached the standby.
+func TestAFormerClusterKeepsItsLatestRecoveryPointBesideANewerSnapshot(t *testing.T) {
+	whole := func(id, cluster, former string, from, until int64) *Backup {
+		b := &Backup{ID: id, Cluster: cluster, From: time.Unix(from, 0), Until: time.Unix(until, 0), State: Whole}
+		b.listed.state = Whole
+		b.manifest.Former = former
+		return b
+	}
+	list := []*Backup{
+		whole("old", "a", "", 1, 4),
+		whole("continuous", "a", "", 5, 14),
+		whole("single", "a", "", 9, 10),
+		whole("current", "b", "a", 15, 16),
+	}
+	var gone []string
+	for _, b := range surplus(list, list[3], 2, func(*Backup) bool { return true }) {
+		gone = append(gone, b.ID)
+	}
+	if !slices.Equal(gone, []string{"old"}) {
+		t.Errorf("the backups %v are removed, want only the old one", gone)
+	}
+}
