@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"log/slog"
+	"maps"
 	"math/rand/v2"
 	"net/http"
 	"slices"
@@ -121,8 +122,8 @@ func (p *backupPromises) observe(n *Node, seen []commits) ([]commits, error) {
 	for len(seen) > 0 && asked.Sub(seen[0].at) > promisedDelay {
 		promised := p.always.Load() || status.State == api.BackupRunning && seen[0].history == current
 		if promised && !p.stored(seen[0]) {
-			return nil, fmt.Errorf("no intact backup has the entries that were committed %v ago, and %s reports %q until %v",
-				asked.Sub(seen[0].at), n.Name, status.State, status.Until)
+			return nil, fmt.Errorf("no intact backup has the entries that were committed %v ago, and %s reports %q until %v:\n%s",
+				asked.Sub(seen[0].at), n.Name, status.State, status.Until, p.compare(seen[0]))
 		}
 		seen = seen[1:]
 	}
@@ -157,6 +158,23 @@ func (p *backupPromises) stored(c commits) bool {
 		}
 	}
 	return false
+}
+
+// compare lists the last entry of each group, as committed and in each backup of the same history.
+func (p *backupPromises) compare(c commits) string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	applied := map[uint64]uint64{}
+	for _, g := range c.groups {
+		applied[g.Group] = g.Applied
+	}
+	lines := []string{fmt.Sprint("committed: ", applied)}
+	for _, id := range slices.Sorted(maps.Keys(p.backups)) {
+		if b := p.backups[id]; b.history == c.history {
+			lines = append(lines, fmt.Sprintf("backup %s: %v, intact: %v", id, b.indexes, b.intact()))
+		}
+	}
+	return strings.Join(lines, "\n")
 }
 
 // served notes the effect of a request to the store.

@@ -205,7 +205,7 @@ func pairSubcommands() map[string]subcommand {
 		"backup set": {
 			routes: []string{backupPath + " PUT"}, role: api.RolePrimary,
 			run: func(d *disasterRun, at *Node, _ commandLine) error {
-				return d.send(at, http.MethodPut, backupPath, d.store.plan, nil)
+				return d.send(at, http.MethodPut, backupPath, d.backups().store.plan, nil)
 			},
 		},
 		"backup run": {
