@@ -53,12 +53,13 @@ func (f Fault) Remedy() string {
 	replace := fmt.Sprintf("run \"understudy nodes delete %d\" and join the node under a new id with an empty data directory", f.Node)
 	switch f.Kind {
 	case FaultRefused: // either of the two nodes may be misconfigured
-		return "Check --data and --node-id of both nodes, and stop any node that was removed from the cluster"
+		return "Check --data and --node-id of both nodes, and stop any node that was removed from the cluster. " +
+			"If this node's own data directory is lost, " + replace
 	case FaultDiverged:
 		return "Keep a copy of this node's data directory. To continue with its history, stop all nodes and run " +
 			"\"understudy recover --force-new-cluster\" on it. To give up its entries, " + replace
 	}
-	return "Start the node on its own current data directory. If that is lost, " + replace
+	return "Start the node on its own current data directory. If that data directory is lost, " + replace
 }
 
 func (f Fault) Error() string { return f.Cause() + ". " + f.Remedy() }

@@ -1,12 +1,12 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"encoding/json"
 	"fmt"
 	"net/http"
-	"strings"
 	"sync/atomic"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
@@ -54,8 +54,8 @@ func (n *Node) fetchSeed(ctx context.Context) (err error) {
 	}
 	n.seed, err = standby.FetchSeed(ctx, n.o.host(), n.dir, &n.cfg, n.keys, n.log, func(done, total int64) {
 		if ratio.Swap(new(float64(done)/float64(max(total, 1)))) == nil {
-			reason := "the node is downloading the initial snapshot from the primary. " + rejoin.WayBack(n.dir)
-			n.serveStarting(strings.TrimSuffix(reason, ". "), pages)
+			remedy := cmp.Or(rejoin.WayBack(n.dir), standby.SeedRemedy)
+			n.serveStarting("the node is downloading the initial snapshot from the primary. "+remedy, pages)
 		}
 	})
 	n.downloaded = ratio.Load() != nil

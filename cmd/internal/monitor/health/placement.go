@@ -1,6 +1,7 @@
 package health
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -84,9 +85,11 @@ func groupsWithoutQuorum(f *Facts) []api.Problem {
 	}
 	var groups []uint64
 	var nodes []string
+	var first *Group
 	down, doubt := f.down(), ""
 	for _, g := range f.Groups {
 		if missing := g.waitsFor(down); g.Leader == 0 && g.Error == "" && len(missing) > 0 {
+			first = cmp.Or(first, &g)
 			groups = append(groups, g.ID)
 			nodes = append(nodes, missing...)
 			if g.Doubtful {
@@ -103,8 +106,23 @@ func groupsWithoutQuorum(f *Facts) []api.Problem {
 		ID: api.ProblemGroupQuorum, Severity: api.Critical, Nodes: nodes, What: "No quorum in Raft " + counted("group", groups),
 		Why: fmt.Sprintf("%s %s down. The vhosts of %s are unavailable; other groups are not affected.%s",
 			list(nodes), plural(len(nodes), "is", "are"), plural(len(groups), "this group", "these groups"), doubt),
-		Remedy: "Start those nodes, or repair the network. If they are permanently lost, see \"Permanent loss of quorum\" in docs/troubleshooting.md.",
+		Remedy: "Start those nodes, or repair the network. " + first.lossRemedy(down),
 	}}
+}
+
+// lossRemedy returns the way to continue without the voters of a data group that are down.
+func (g *Group) lossRemedy(down []*Member) string {
+	const preferStandby = "If they are permanently lost, promote a standby that is up to date, or else "
+	for _, id := range g.Voters {
+		if !slices.ContainsFunc(down, func(m *Member) bool { return m.ID == id }) {
+			return fmt.Sprintf(preferStandby+"stop %s and continue with its replica: understudy recover --data DIR --group %d --force",
+				api.NodeName(id), g.ID)
+		}
+	}
+	if len(g.Voters) == 0 {
+		return "If they are permanently lost, see \"Permanent loss of quorum\" in docs/troubleshooting.md."
+	}
+	return fmt.Sprintf(preferStandby+"give up the messages of group %d: understudy nodes delete %d --force", g.ID, g.Voters[0])
 }
 
 func missingReplicas(f *Facts) []api.Problem {

@@ -208,7 +208,8 @@ func blockedConfirms(l *Link, blocked []Policy) api.Problem {
 	}
 	if l.Automatic != nil && slices.ContainsFunc(blocked, func(p Policy) bool { return p.Degrade >= 0 }) {
 		p.Why = "With automatic failover they wait for the standby, until the witness has recorded that it may not take over. " + cause.Why
-		p.Remedy = "Bring back the standby or the witness. Only if the standby is certainly down: understudy failover disable --force"
+		p.Remedy = "Bring back the standby or the witness. " +
+			"Only if " + blocked[0].Standby + " is certainly down: understudy failover disable --force"
 	}
 	return p
 }

@@ -76,6 +76,15 @@ func (s *Site) Disarmed() bool {
 	return !top.Holds() || s.State.Waived >= top.Number
 }
 
+// AwaitedStandby names the standby for which confirms wait. After a standby was replaced, that may
+// still be the former one.
+func (s *Site) AwaitedStandby() string {
+	if top := s.top(); top.Holds() {
+		return "the standby cluster " + top.Standby
+	}
+	return "the standby"
+}
+
 // Restart returns the witness record to write when failover is enabled. found is the witness's
 // current record, or the zero Record. The new record allows no failover yet, so writing it is safe
 // whether or not confirms wait for the standby.

@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -62,6 +63,7 @@ var (
 	advisedCommand = regexp.MustCompile("understudy ((?:[^,;:`\"\\\\ ]+ ?)+)")
 	advisedFlag    = regexp.MustCompile(`(?:add|use|with) (--force|--discard-missing)\b`)
 	clusterID      = regexp.MustCompile(`[0-9a-f]{8}-[0-9a-f-]{27}`)
+	nodeToStop     = regexp.MustCompile(`stop understudy@(\d+)`)
 	graveCommand   = regexp.MustCompile(`--force|standby invite|nodes delete`)
 	condition      = regexp.MustCompile(`(?i)\bif ([^,:]*)`)
 	lossCondition  = regexp.MustCompile(`\b(lost|gone|certainly down|not to return|no longer exists)\b`)
@@ -92,6 +94,9 @@ func (d *disasterRun) stepsIn(text string, speaker *Node, about []string) (steps
 // addressee returns the node at which a sentence says to give a command. If the sentence does not
 // say, that is the speaker, unless the command is meant for the other role.
 func (d *disasterRun) addressee(sentence string, speaker *Node, name string) *Node {
+	if match := nodeToStop.FindStringSubmatch(sentence); match != nil {
+		return cmp.Or(speaker.Site.nodeWithID(numberIn(match[1])), speaker)
+	}
 	role := subcommands()[name].role
 	switch sentence = strings.ToLower(sentence); {
 	case strings.Contains(sentence, "on the standby"):
@@ -117,7 +122,11 @@ func (d *disasterRun) conditionHolds(sentence string, speaker *Node, about []str
 		return false
 	case strings.Contains(subject, "witness"):
 		return d.witnessLost
-	case strings.Contains(sentence, "standby forget"):
+	case strings.Contains(subject, "data directory"): // the operator never starts a node on a wrong one
+		return true
+	case strings.HasPrefix(subject, "every node of the primary"):
+		return len(d.surviving(other.Nodes)) == 0
+	case strings.Contains(sentence, "standby forget") || clusterID.MatchString(subject):
 		return d.gone(other) || d.answers(other) && !d.hasCluster(other, sentence)
 	case strings.Contains(subject, "to be emptied"): // the operator's choice, if the other site cannot serve either
 		return d.gone(other) || !slices.ContainsFunc(slices.Concat(d.withRole(api.RolePrimary), d.withRole(api.RoleStandby)),
@@ -167,28 +176,12 @@ func (d *disasterRun) printedSteps() (steps []remedyStep, texts []string) {
 		for _, p := range problems {
 			if p.ID != api.ProblemStandbyUnhealthy && p.ID != api.ProblemPrimaryUnhealthy && p.ID != "port-without-tls" {
 				clusters := strings.Join(clusterID.FindAllString(p.Why, -1), " ")
-				steps = append(steps, d.stepsIn(clusters+". "+d.withManual(p, n), n, p.Nodes)...)
+				steps = append(steps, d.stepsIn(clusters+". "+p.Remedy, n, p.Nodes)...)
 				texts = append(texts, fmt.Sprintf("%s: %s: %s. %s REMEDY: %s", n.Name, p.ID, p.What, p.Why, p.Remedy))
 			}
 		}
 	}
 	return steps, texts
-}
-
-// withManual returns a problem's remedy, and the commands of docs/troubleshooting.md for the two
-// problems whose remedies leave them to that page.
-func (d *disasterRun) withManual(p api.Problem, speaker *Node) string {
-	switch {
-	case p.ID == api.ProblemGroupQuorum:
-		return p.Remedy + " If the nodes are permanently lost, run: understudy recover --force-new-cluster"
-	case p.ID == api.ProblemNodeExcluded && !strings.Contains(p.Remedy, "understudy "):
-		for _, n := range speaker.Site.Nodes {
-			if p.Node == api.NodeName(n.Config.NodeID) && n != speaker {
-				return fmt.Sprint(p.Remedy, " Replace the node: understudy nodes delete ", n.Config.NodeID)
-			}
-		}
-	}
-	return p.Remedy
 }
 
 // documentedSteps returns the steps that the manual gives where no node can print any: a restore if

@@ -282,9 +282,9 @@ func (d *Driver) Disable(ctx context.Context, force bool) error {
 			}
 		})
 		if err == nil && !d.await(ctx, func(s *failover.Site, _ *failover.Node) bool { return !s.On() }) {
-			return api.Unavailable{Err: errors.New("failover stays on until the standby or the witness answers. " +
-				"If the standby is permanently lost, or certainly down, run: understudy failover disable --force. " +
-				"A standby that is still running may then take over, and both sites confirm messages")}
+			return api.Unavailable{Err: fmt.Errorf("failover stays on until the standby or the witness answers. "+
+				"If %s is permanently lost, or certainly down, run: understudy failover disable --force. "+
+				"A standby that is still running may then take over, and both sites confirm messages", s.AwaitedStandby())}
 		}
 		return err
 	})
