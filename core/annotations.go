@@ -5,6 +5,7 @@ import (
 
 	"github.com/understudy-mq/understudy/core/internal/ready"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // A message's content never changes. Data that the broker adds, such as its dead-letter history or
@@ -27,7 +28,7 @@ type annotationsRow struct {
 type annotationData struct {
 	Key         string   // routing key
 	CC, BCC     []string // additional routing keys
-	Headers     []byte   // encoded headers, if routing may need them; from level 2 on, the result of routedBy
+	Headers     []byte   // encoded headers, if routing may need them; see newAnnotations
 	Priority    uint8
 	Moved       bool   // dead-lettered: it was published to Exchange with Key, and has no expiration
 	Exchange    string // the dead-letter exchange, if Moved is set
@@ -239,16 +240,18 @@ func (m *Machine) needsAnnotations(v *vhost, x *messageMeta) bool {
 	return false
 }
 
-// keepsHeaders reports whether annotations store message headers, up to keptHeadersMax. From level
-// 2 on, headers are instead read from the log after the message has died.
-func (m *Machine) keepsHeaders(v *vhost) bool { return v.byHeaders > 0 && m.header.Level < 2 }
+// keepsHeaders reports whether annotations store message headers, up to keptHeadersMax. With
+// feature.LetterHeadersFromLog, headers are instead read from the log after the message has died.
+func (m *Machine) keepsHeaders(v *vhost) bool {
+	return v.byHeaders > 0 && !m.has(feature.LetterHeadersFromLog)
+}
 
 // newAnnotations returns the data needed to route the current publish again. whole includes its
 // headers and properties, as a delayed exchange requires.
 func (m *Machine) newAnnotations(v *vhost, x *messageMeta, whole bool) *annotationData {
 	p := annotationDataOf(&m.record, x.rank)
 	switch {
-	case m.header.Level >= 2 && whole:
+	case m.has(feature.DelaysAnywhereOnRoute) && whole:
 		p.Headers = message.AppendTable(nil, routedBy(&m.record))
 	case m.keepsHeaders(v):
 		if p.Headers = message.AppendTable(nil, m.recordHeaders()); len(p.Headers) > keptHeadersMax {

@@ -3,6 +3,7 @@ package core
 import (
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // Remarks are annotations that a consumer adds to a message when it settles a delivery. They are
@@ -137,7 +138,7 @@ func (m *Machine) remark(h *channel, tag uint64, b []byte) {
 	v, r := h.session.vhost, *h.flight.Get(tag)
 	all := message.AppendTable(nil, joined(tableOf(v.remarks.of[r.Number].in(r.Queue)), tableOf(b)))
 	m.steps += stepsObject + stepsByte*(len(all)+len(b))
-	if len(all) > remarksMax || m.header.guarded() && v.remarks.of[r.Number].size()+len(all) > m.budget.sideRow {
+	if len(all) > remarksMax || m.has(feature.WorkBudget) && v.remarks.of[r.Number].size()+len(all) > m.budget.sideRow {
 		v.noteQueueLimit(&m.work.Limits.Annotations, "queue", r.Queue)
 		return
 	}

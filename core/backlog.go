@@ -6,6 +6,7 @@ import (
 
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // Commands that are each within budget must not add up to a stall. Once a vhost has used its share
@@ -337,7 +338,7 @@ func (m *Machine) settleInSlices(h *channel, x *settlement, until int64, remarks
 	if len(remarks) > 0 {
 		highest = remarkedTags
 	}
-	if x.First == x.Last || h.flight.Len() <= highest || !m.header.guarded() {
+	if x.First == x.Last || h.flight.Len() <= highest || !m.has(feature.WorkBudget) {
 		m.settleRemarked(h, x, until, remarks, 0)
 		return
 	}

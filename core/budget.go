@@ -4,12 +4,12 @@ import (
 	"fmt"
 	"math"
 
-	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // The machine counts its work in steps of about 10 ns (BenchmarkStep). The count depends on the
 // entries and the replicated state alone, so every replica makes the same decisions with it. From
-// entry.LevelGuards on, work over budget is refused before it begins, or continues in later Ticks.
+// feature.WorkBudget on, work over budget is refused before it begins, or continues in later Ticks.
 // The costs and limits are therefore part of that level: changing one needs a new level.
 
 // The cost of each kind of work, in steps. Routing, selectors and patterns count their own.
@@ -87,22 +87,19 @@ func (m *Machine) noteOverrun(o *Overrun, text string) {
 	o.Text = text
 }
 
-// guarded reports whether budgets are enforced.
-func (h *header) guarded() bool { return h.Level >= entry.LevelGuards }
-
 // sliceSpent reports whether work that can wait is to be left to a later entry.
-func (m *Machine) sliceSpent() bool { return m.steps >= m.budget.slice && m.header.guarded() }
+func (m *Machine) sliceSpent() bool { return m.steps >= m.budget.slice && m.has(feature.WorkBudget) }
 
 // commandSpent reports whether the command has done so much work that even deliveries must wait for
 // a later entry.
 func (m *Machine) commandSpent() bool {
-	return (m.steps >= m.budget.command || m.deliveries >= deliveriesMax) && m.header.guarded()
+	return (m.steps >= m.budget.command || m.deliveries >= deliveriesMax) && m.has(feature.WorkBudget)
 }
 
 // messageSteps returns the work limit for routing one message, or matching one name against the
 // policies.
 func (m *Machine) messageSteps() int {
-	if m.header.guarded() {
+	if m.has(feature.WorkBudget) {
 		return m.budget.message
 	}
 	return math.MaxInt
@@ -123,7 +120,7 @@ func (m *Machine) endCommand() {
 // charge advances Busy, the time until which a vhost has used its share of work. The debt is
 // capped, so that its commands are soon applied without delay again.
 func (m *Machine) charge(v *vhost, steps int) {
-	if !m.header.guarded() || v.gone {
+	if !m.has(feature.WorkBudget) || v.gone {
 		return
 	}
 	now := m.micros()

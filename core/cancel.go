@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // removeConsumers ends the consumers of a list, in the given order. Their deliveries stay with
@@ -18,7 +19,7 @@ func (m *Machine) removeConsumers(list []*consumer, order iter.Seq2[int, *consum
 	seen := map[object]bool{}
 	for _, c := range order {
 		m.removeConsumer(c)
-		if len(list) == 1 || c.queue.set.singleActive && !m.header.guarded() {
+		if len(list) == 1 || c.queue.set.singleActive && !m.has(feature.WorkBudget) {
 			m.unlistConsumer(c)
 			continue
 		}
@@ -83,7 +84,7 @@ func (m *Machine) replaceActive(q *queue) {
 	}
 	if active := q.vhost.consumer[q.Active]; active == nil {
 		m.promote(q)
-	} else if m.header.guarded() { // the active consumer may have been yielding to one that has ended
+	} else if m.has(feature.ActiveConsumerResumes) { // the active consumer may have been yielding to one that has ended
 		m.regain(active)
 	}
 }

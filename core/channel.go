@@ -7,6 +7,7 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/internal/ledger"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 type channelRow struct {
@@ -170,11 +171,11 @@ const (
 	relocated               // its vhost moves to another group
 )
 
-// outcome returns how an ending channel's deliveries are requeued. From feature level 2 on, even a
-// clean close counts as a failed delivery, because a client may close its channel when it cannot
-// handle a message.
+// outcome returns how an ending channel's deliveries are requeued. From
+// feature.CloseCountsAsFailure on, even a clean close counts as a failed delivery, because a client
+// may close its channel when it cannot handle a message.
 func (m *Machine) outcome(how ending) entry.Outcome {
-	if how == detached || how == late || how == relocated || how == closed && m.header.Level < 2 {
+	if how == detached || how == late || how == relocated || how == closed && !m.has(feature.CloseCountsAsFailure) {
 		return entry.Released
 	}
 	return entry.Modified
@@ -183,7 +184,7 @@ func (m *Machine) outcome(how ending) entry.Outcome {
 // outlasts reports whether an auto-delete queue survives losing its last consumer, because the
 // broker and not the client ended it. A transient queue does not, since it may never be used again.
 func (m *Machine) outlasts(q *queue, how ending) bool {
-	return how >= crashed && q.Durable && m.header.Level >= 2
+	return how >= crashed && q.Durable && m.has(feature.AutoDeleteSurvivesCrash)
 }
 
 // closing returns the kind of ending for a channel that its client closes.
@@ -425,7 +426,7 @@ func (m *Machine) settledOne(h *channel, c *consumer, r *ledger.Record) {
 		return
 	}
 	full := h.Limit > 0 && h.InFlight-h.Owed >= h.Limit
-	if h.InFlight--; full && h.InFlight-h.Owed >= h.Limit && m.header.guarded() {
+	if h.InFlight--; full && h.InFlight-h.Owed >= h.Limit && m.has(feature.WorkBudget) {
 		full = false // the channel is still at its prefetch limit, so no other consumer gains credit
 	}
 	if c != nil {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 type consumerRow struct {
@@ -160,7 +161,7 @@ func (m *Machine) validateConsume(h *channel, x *entry.Consume) (q *queue, claim
 // alone reports whether a new consumer is exclusive. Quorum queues and streams ignore the exclusive
 // flag.
 func (m *Machine) alone(q *queue, x *entry.Consume) bool {
-	return x.Exclusive && !(q.set.quorum && m.header.Level >= 2) && q.stream == nil
+	return x.Exclusive && !(q.set.quorum && m.has(feature.QuorumIgnoresExclusive)) && q.stream == nil
 }
 
 // newConsumer creates a consumer. If claim, a consumer of a lost connection, is not nil, it

@@ -5,13 +5,13 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // checkStreamArguments refuses x-stream-* arguments of a consumer that would have no effect: on a
 // queue that is not a stream, with an unknown name, or with a value of the wrong type.
 func (q *queue) checkStreamArguments(arguments []byte) (Code, string) {
-	if q.vhost.header.Level < entry.LevelGuards {
+	if !q.vhost.has(feature.StreamConsumerArguments) {
 		return CodeOK, ""
 	}
 	for _, f := range tableOf(arguments) {

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/understudy-mq/understudy/core/internal/ledger"
+	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // A consumer without a prefetch has a window instead: these limits on the deliveries not yet
@@ -37,7 +38,7 @@ func (c *consumer) credit() bool {
 // has settled all its deliveries.
 func (m *Machine) yields(c *consumer) bool {
 	q := c.queue
-	if !q.set.singleActive || !q.set.quorum || m.header.Level < 2 || q.Active != c.Number {
+	if !q.set.singleActive || !q.set.quorum || !m.has(feature.ActiveConsumerYields) || q.Active != c.Number {
 		return false
 	}
 	if m.steps += len(q.consumers); !q.outranks(c) {

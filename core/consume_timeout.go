@@ -6,6 +6,7 @@ import (
 	"sort"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // As in RabbitMQ, a channel is closed if a delivery is not settled in time. To save memory,
@@ -32,7 +33,7 @@ func (m *Machine) HasConsumerTimeout(x entry.ConsumerTimeout) bool {
 }
 
 func (m *Machine) applyConsumerTimeout(x *entry.ConsumerTimeout) {
-	if m.header.Level < entry.LevelReports {
+	if !m.has(feature.ConsumerTimeoutSetting) {
 		return
 	}
 	before := m.header.timeout()

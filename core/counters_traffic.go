@@ -1,6 +1,9 @@
 package core
 
-import "github.com/understudy-mq/understudy/core/entry"
+import (
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/feature"
+)
 
 // QueueKind is a queue's type, as an index into statistics.
 type QueueKind uint8
@@ -59,7 +62,7 @@ func (t *Traffic) allCounts() []*uint64 {
 
 func (m *Machine) applySetProtocol(x *entry.SetProtocol) {
 	s := m.sessionOf(&x.Ref)
-	if s == nil || m.header.Level < entry.LevelReports || x.Protocol >= entry.Protocols {
+	if s == nil || !m.has(feature.ProtocolCounters) || x.Protocol >= entry.Protocols {
 		return
 	}
 	s.Protocol = x.Protocol

@@ -7,6 +7,7 @@ import (
 	"github.com/understudy-mq/understudy/core/internal/ready"
 	"github.com/understudy-mq/understudy/core/internal/route"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // A dead letter is a new message with the old content. It gets a new number, so it goes to the end
@@ -90,7 +91,7 @@ const (
 // post is publishLetter for a message that has died in the current command.
 func (m *Machine) post(q *queue, x *delayedRow) missingPart {
 	r := x.ref()
-	if m.isFresh(q.vhost, &r) && !m.header.guarded() { // limitSpread does this from level 3 on
+	if m.isFresh(q.vhost, &r) && !m.has(feature.SpreadLimit) { // limitSpread replaces this limit
 		if m.cascade++; m.cascade > m.bounds.cascades {
 			q.vhost.noteLimit(&m.work.Limits.Cascades, "queue", q.Name)
 			return m.ifUnroutable(q, x)
@@ -115,7 +116,7 @@ func (m *Machine) post(q *queue, x *delayedRow) missingPart {
 // ifUnroutable decides whether an unroutable dead letter waits or is dropped. It waits only if its
 // queue dead-letters at least once, and it did not die of overflow. q may be nil.
 func (m *Machine) ifUnroutable(q *queue, x *delayedRow) missingPart {
-	if m.header.Level >= 2 && q != nil && q.set.deadNoLoss && reason(x.Reason) != reasonMaxLength {
+	if m.has(feature.AtLeastOnceDeadLetters) && q != nil && q.set.deadNoLoss && reason(x.Reason) != reasonMaxLength {
 		return needsRoute
 	}
 	return nothing
@@ -142,7 +143,7 @@ func (m *Machine) publishLetter(v *vhost, x *delayedRow, said *annotationData) m
 	if a := v.annotations.of[x.Number]; a != nil {
 		old = a.annotationData
 	}
-	if old == nil && m.header.Level >= 2 && (q == nil || !q.set.deadAlways) {
+	if old == nil && m.has(feature.LetterHeadersFromLog) && (q == nil || !q.set.deadAlways) {
 		return needsRead
 	}
 	p := afterDeath(x, old)
@@ -160,7 +161,7 @@ func (m *Machine) publishLetter(v *vhost, x *delayedRow, said *annotationData) m
 	if m.unread || said == nil && v.deduplicating(routes) > 0 {
 		return needsRead
 	}
-	if size > m.budget.sideRow && m.header.guarded() {
+	if size > m.budget.sideRow && m.has(feature.WorkBudget) {
 		m.holdBack(fmt.Sprintf("its history of deaths in %s exceeds the limit of %d bytes: purge the queue",
 			v.named("queue", x.From), m.budget.sideRow))
 		return needsBudget
@@ -180,7 +181,7 @@ func (m *Machine) publishLetter(v *vhost, x *delayedRow, said *annotationData) m
 		full = full || refuses
 		return refuses && !noLoss
 	})
-	if ring && p.Spread == 0 && m.header.guarded() { // the message entered the loop with one copy per queue
+	if ring && p.Spread == 0 && m.has(feature.SpreadLimit) { // the message entered the loop with one copy per queue
 		p.Spread = spreadOf(countQueues(v, routes, (*queue).diesAlone))
 	}
 	routes, p.Spread = m.limitSpread(v, x.Exchange, routes, p.Spread, (*queue).diesAlone)
@@ -285,7 +286,7 @@ func (m *Machine) routeLetter(v *vhost, x *delayedRow, p, old, said *annotationD
 		more = [][]string{old.CC, old.BCC}
 	}
 	m.unread = false
-	if m.header.Level < 2 {
+	if !m.has(feature.LetterHeadersFromLog) {
 		return m.routeKeys(v, p.Exchange, p.Key, p.tableOfHeaders, m.deadLetterRoutes[:0], more...)
 	}
 	reports, _ := v.reportsOfLetter(x)
@@ -381,7 +382,7 @@ func cyclesOf(deaths []Death) func(queue string) bool {
 // must wait. Expiry and overflow stop earlier, and one slice of a long settlement usually stays
 // below this limit.
 func (m *Machine) lettersSpent() bool {
-	return m.steps >= m.budget.command-m.budget.message && m.header.guarded()
+	return m.steps >= m.budget.command-m.budget.message && m.has(feature.WorkBudget)
 }
 
 // diesAlone reports whether the queue dead-letters messages by its TTL or length limit, without any
@@ -411,7 +412,7 @@ func spreadOf(copies int) uint32 {
 // queues that would forward it are removed from routes. It returns the remaining routes and the new
 // number of copies.
 func (m *Machine) limitSpread(v *vhost, exchange string, routes []uint32, spread uint32, passesOn func(*queue) bool) ([]uint32, uint32) {
-	if len(routes) <= 1 || !m.header.guarded() {
+	if len(routes) <= 1 || !m.has(feature.SpreadLimit) {
 		return routes, spread
 	}
 	m.steps += len(routes) * stepsVisit

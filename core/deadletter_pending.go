@@ -6,6 +6,7 @@ import (
 
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // A dead letter may have to wait in the queue that it died in, for one of two reasons.
@@ -179,7 +180,7 @@ func (m *Machine) applyLetterRead(x *entry.LetterRead) {
 	if m.reading.vhost != v {
 		m.reading = reading{vhost: v}
 	}
-	if m.reading.steps >= m.budget.slice && m.header.guarded() { // the leader will propose it again
+	if m.reading.steps >= m.budget.slice && m.has(feature.WorkBudget) { // the leader will propose it again
 		m.fx.Unread = true
 		return
 	}

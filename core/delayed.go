@@ -5,6 +5,7 @@ import (
 	"github.com/understudy-mq/understudy/core/internal/ready"
 	"github.com/understudy-mq/understudy/core/internal/route"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // Three kinds of message wait before they are enqueued: one with an x-delay header at an
@@ -211,7 +212,7 @@ func (m *Machine) arrive(x *delayed, key *messageKey) {
 	if x.Trace != "" {
 		with.tracing = &x.tracing
 	}
-	if m.header.Level >= 2 {
+	if m.has(feature.DelaysAnywhereOnRoute) {
 		with.annotations = x.Annotations.waited()
 		with.annotations.Spread = spread
 	}
@@ -245,7 +246,7 @@ func (m *Machine) heldBack(v *vhost) (exchanges []string, wait int64) {
 	if v.delaying == 0 {
 		return nil, 0
 	}
-	if m.header.Level >= 2 {
+	if m.has(feature.DelaysAnywhereOnRoute) {
 		if exchanges = v.router.Held(); len(exchanges) > 0 {
 			wait = min(route.Wait(m.recordHeaders()), expiryMax)
 		}

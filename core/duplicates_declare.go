@@ -107,7 +107,7 @@ func (v *vhost) configureCache(x *exchange, t message.Table) {
 }
 
 // beginDeduplication gives effect to the arguments and policies that were stored, but ignored,
-// below entry.LevelReports.
+// without feature.Deduplication.
 func (v *vhost) beginDeduplication() {
 	for _, q := range v.queues {
 		if bytes.Contains(q.Arguments, []byte(argumentDeduplication)) ||

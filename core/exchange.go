@@ -8,6 +8,7 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/internal/route"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 type exchangeRow struct {
@@ -108,14 +109,14 @@ func (v *vhost) exchangeType(x *entry.ExchangeDeclare) (kind route.Kind, delayed
 	if delayed = name == typeDelayed; delayed {
 		name = text(tableOf(x.Arguments), "x-delayed-type")
 	}
-	if name == typeUpstream && v.header.Level >= 2 {
+	if name == typeUpstream && v.has(feature.UpstreamExchange) {
 		return route.Fanout, false, true
 	}
 	if name == typeDeduplicating {
-		return route.Fanout, delayed, v.header.Level >= entry.LevelReports
+		return route.Fanout, delayed, v.has(feature.Deduplication)
 	}
 	kind, ok = route.ParseKind(name)
-	return kind, delayed, ok && (kind != route.LocalRandom || v.header.Level >= 2)
+	return kind, delayed, ok && (kind != route.LocalRandom || v.has(feature.LocalRandomExchange))
 }
 
 func (x *exchange) typeName() string {
@@ -162,9 +163,9 @@ func (v *vhost) checkHashed(x *entry.ExchangeDeclare, t message.Table) (Code, st
 	}
 	_, byHeader := t.Get(argumentHashHeader)
 	switch {
-	case v.header.Level < 2 && x.Type == typeDelayed:
+	case !v.has(feature.HashByProperty) && x.Type == typeDelayed:
 		return CodeOK, ""
-	case v.header.Level < 2:
+	case !v.has(feature.HashByProperty):
 		return CodePreconditionFailed, fmt.Sprintf("arg '%s' for %s is not supported: hash by the routing key or a header",
 			argumentHashProperty, v.named("exchange", x.Name))
 	case byHeader:
@@ -230,7 +231,8 @@ func (v *vhost) checkExchangeDeclare(x *entry.ExchangeDeclare, old *exchange) (C
 	kind, delayed, ok := v.exchangeType(x)
 	switch {
 	case !ok && declaresDeduplication(x):
-		return CodePreconditionFailed, "exchange type '" + typeDeduplicating + "' needs feature level 4: finish the upgrade of the cluster"
+		return CodePreconditionFailed, fmt.Sprintf("exchange type '%s' needs feature level %d: finish the upgrade of the cluster",
+			typeDeduplicating, feature.Deduplication)
 	case !ok && delayed:
 		return CodePreconditionFailed, "Invalid argument, 'x-delayed-type' must be an existing exchange type"
 	case !ok:

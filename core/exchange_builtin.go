@@ -3,8 +3,8 @@ package core
 import (
 	"slices"
 
-	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/internal/route"
+	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // ReportSet is a set of the kinds of report that the broker publishes. Its bits are stored.
@@ -96,11 +96,7 @@ func (set ReportSet) exchange() string {
 	return ""
 }
 
-// protectsReports reports whether the feature level restricts who may publish and read the broker's
-// events, log and firehose.
-func (h *header) protectsReports() bool { return h.Level >= entry.LevelReports }
-
 // sealed reports whether an exchange takes only the broker's own publishes.
 func (v *vhost) sealed(exchange string) bool {
-	return v.header.protectsReports() && Builtin(exchange).Writer == WrittenByBroker
+	return v.has(feature.ProtectedReports) && Builtin(exchange).Writer == WrittenByBroker
 }

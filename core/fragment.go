@@ -6,6 +6,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // A fragmented vhost is a vhost of the same name and id in each of several groups. The fragments
@@ -74,18 +75,18 @@ func (q *queue) shareInfo() *QueueShare {
 
 // FragmentRefusal returns why a fragmented vhost refuses a command with CodeNotImplemented, or "".
 func FragmentRefusal(vhost string, cmd entry.Command) string {
-	feature, reason := unfragmentable(cmd)
-	return refusalInFragments(vhost, feature, reason)
+	unsupported, reason := unfragmentable(cmd)
+	return refusalInFragments(vhost, unsupported, reason)
 }
 
 // FragmentRefusalOfNew is FragmentRefusal for a command that creates its object. A queue with
 // x-message-deduplication that an earlier version has stored may still be declared again.
 func FragmentRefusalOfNew(vhost string, cmd entry.Command) string {
-	feature, reason := unfragmentableIfNew(cmd)
-	return refusalInFragments(vhost, feature, reason)
+	unsupported, reason := unfragmentableIfNew(cmd)
+	return refusalInFragments(vhost, unsupported, reason)
 }
 
-func unfragmentableIfNew(cmd entry.Command) (feature, reason string) {
+func unfragmentableIfNew(cmd entry.Command) (unsupported, reason string) {
 	if x, ok := cmd.(*entry.QueueDeclare); ok && !x.Passive && asksForDeduplication(tableOf(x.Arguments)) {
 		return argumentDeduplication, keysApart
 	}
@@ -95,21 +96,21 @@ func unfragmentableIfNew(cmd entry.Command) (feature, reason string) {
 // fragmentRefusal is FragmentRefusal by the rules of the group's feature level.
 func (v *vhost) fragmentRefusal(cmd entry.Command) string {
 	check := unfragmentable
-	if x, ok := cmd.(*entry.QueueDeclare); ok && v.queueByName[cleanName(x.Name)] == nil && v.header.Level >= entry.LevelReports {
+	if x, ok := cmd.(*entry.QueueDeclare); ok && v.queueByName[cleanName(x.Name)] == nil && v.has(feature.Deduplication) {
 		check = unfragmentableIfNew
 	}
-	feature, reason := check(cmd)
-	if feature == argumentDeduplication && v.header.Level < entry.LevelReports {
+	unsupported, reason := check(cmd)
+	if unsupported == argumentDeduplication && !v.has(feature.Deduplication) {
 		return ""
 	}
-	return refusalInFragments(v.Name, feature, reason)
+	return refusalInFragments(v.Name, unsupported, reason)
 }
 
-func refusalInFragments(vhost, feature, reason string) string {
-	if feature == "" {
+func refusalInFragments(vhost, unsupported, reason string) string {
+	if unsupported == "" {
 		return ""
 	}
-	return fmt.Sprintf("vhost '%s' is fragmented and does not support %s: %s", vhost, feature, reason)
+	return fmt.Sprintf("vhost '%s' is fragmented and does not support %s: %s", vhost, unsupported, reason)
 }
 
 const (
@@ -121,7 +122,7 @@ const (
 	reportsApart = "the event and log exchanges"
 )
 
-func unfragmentable(cmd entry.Command) (feature, reason string) {
+func unfragmentable(cmd entry.Command) (unsupported, reason string) {
 	switch x := cmd.(type) {
 	case *entry.QueueDeclare:
 		return unfragmentableQueue(x)
@@ -155,14 +156,14 @@ func unfragmentable(cmd entry.Command) (feature, reason string) {
 	return "", ""
 }
 
-func unfragmentableExchange(name string) (feature, reason string) {
+func unfragmentableExchange(name string) (unsupported, reason string) {
 	if Builtin(name).OnDemand {
 		return reportsApart, useOrdinary
 	}
 	return "", ""
 }
 
-func unfragmentableQueue(x *entry.QueueDeclare) (feature, reason string) {
+func unfragmentableQueue(x *entry.QueueDeclare) (unsupported, reason string) {
 	arguments := tableOf(x.Arguments)
 	_, expires := arguments.Get("x-expires")
 	single, _ := arguments.Get("x-single-active-consumer")

@@ -10,7 +10,7 @@ type headerRow struct {
 	Generation uint64 // of the cluster: how often it was promoted
 	Chunks     uint64 // number of the last chunk of deduplication ids
 	Level      uint64 // the feature level that may be needed to read the log
-	Predates   bool   // the group has risen to entry.LevelReports from an earlier level
+	Predates   bool   // the group had a level without feature.ProtectedReports, and has it now
 	Relaxes    bool   // the group has the durability class "confirmed"
 	Timeout    int64  // replaces consumerTimeout unless it is 0
 }

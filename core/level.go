@@ -5,7 +5,14 @@ import (
 	"strconv"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/feature"
 )
+
+// has reports whether a change of behaviour applies at the group's feature level.
+func (m *Machine) has(g feature.Gate) bool { return g.In(m.header.Level) }
+
+// has reports whether a change of behaviour applies at the feature level of the vhost's group.
+func (v *vhost) has(g feature.Gate) bool { return g.In(v.header.Level) }
 
 // ReadLevel overrides the highest feature level that the state machine accepts. It is for tests.
 func (m *Machine) ReadLevel(level uint64) { m.reads = level }
@@ -28,19 +35,19 @@ func (m *Machine) applyLevelRaise(x *entry.LevelRaise) {
 		return
 	}
 	from := m.header.Level
-	m.header.Predates = m.PredatesReportRules() && x.Level >= entry.LevelReports
+	m.header.Predates = m.PredatesReportRules() && feature.ProtectedReports.In(uint64(x.Level))
 	m.header.Level = uint64(x.Level)
 	m.touch(&m.header)
 	for _, v := range m.vhosts {
-		if from < 2 && !v.Deleted {
-			m.reinterpret(v)
+		if !v.Deleted {
+			m.reinterpret(v, from)
 		}
 		v.router.Limit(m.messageSteps())
 		m.recordAllChosen(v)
-		if from < entry.LevelReports && x.Level >= entry.LevelReports {
+		if !feature.Deduplication.In(from) && m.has(feature.Deduplication) {
 			v.beginDeduplication()
 		}
-		if from < entry.LevelReports && !v.Deleted {
+		if !feature.ProtectedReports.In(from) && !v.Deleted {
 			m.protectReports(v)
 		}
 	}
@@ -54,15 +61,22 @@ func (m *Machine) applyLevelRaise(x *entry.LevelRaise) {
 	})
 }
 
-// reinterpret switches a vhost's policies, bindings and queues to the rules of feature level 2.
-func (m *Machine) reinterpret(v *vhost) {
-	m.matchAnew(v)
-	for _, b := range v.bindings {
-		v.configureBinding(b)
+// reinterpret applies the new feature level's rules to the policies, bindings and queues that a
+// vhost stored at the level from.
+func (m *Machine) reinterpret(v *vhost, from uint64) {
+	if !feature.PoliciesByQueueType.In(from) {
+		m.matchAnew(v)
 	}
-	for _, q := range v.queues {
-		if q.set.expires == none {
-			m.use(q) // the queue may have had an expiry that no longer applies
+	if !feature.BindingSelectors.In(from) {
+		for _, b := range v.bindings {
+			v.configureBinding(b)
+		}
+	}
+	if !feature.AbandonedQueuesExpire.In(from) {
+		for _, q := range v.queues {
+			if q.set.expires == none {
+				m.use(q) // the queue may have had an expiry that no longer applies
+			}
 		}
 	}
 }

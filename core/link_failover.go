@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // The limits of the named values that a group stores for automatic failover (entry.LinkRegister). A
@@ -64,7 +65,7 @@ func (f *failoverRow) registerIndex(name string) int {
 func (m *Machine) applyLinkRegister(x *entry.LinkRegister) {
 	l := &m.link
 	_, revision := m.Register(x.Name)
-	if m.header.Level < entry.LevelGuards || !m.ours(x.Cluster) || x.Revision != revision+1 || len(x.Name)+len(x.Value) > registerBytesMax {
+	if !m.has(feature.AutomaticFailover) || !m.ours(x.Cluster) || x.Revision != revision+1 || len(x.Name)+len(x.Value) > registerBytesMax {
 		return
 	}
 	next := register{x.Name, x.Revision, string(x.Value)}
@@ -81,7 +82,7 @@ func (m *Machine) applyLinkRegister(x *entry.LinkRegister) {
 func (m *Machine) applyLinkGuard(x *entry.LinkGuard) {
 	l := &m.link
 	switch {
-	case m.header.Level < entry.LevelGuards || !m.mayFence(x.Cluster):
+	case !m.has(feature.AutomaticFailover) || !m.mayFence(x.Cluster):
 	case m.replaying && x.Guard.Over(l.SourceGuard):
 		l.SourceGuard = x.Guard
 		m.touch(l)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // Revived reports whether the group's last promotion was an entry.LinkRevive. Source is then the
@@ -15,7 +16,7 @@ func (m *Machine) applyLinkRevive(x *entry.LinkRevive) {
 	if !m.mayFence(x.Cluster) || !x.Generation.Over(m.ownGeneration()) {
 		return
 	}
-	m.applyLevelRaise(&entry.LevelRaise{Level: entry.LevelFleets})
+	m.applyLevelRaise(&entry.LevelRaise{Level: uint8(feature.Revive)})
 	l := &m.link
 	l.Generation = x.Generation
 	if m.replaying {

@@ -6,6 +6,7 @@ import (
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/coretest"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 var revival = &entry.LinkRevive{
@@ -46,7 +47,7 @@ func TestARevivalRaisesTheFeatureLevelThatAFenceHasFrozen(t *testing.T) {
 	d := coretest.NewReleased(t)
 	d.Control(&entry.LinkFence{Cluster: coretest.SourceCluster, Switch: "a"})
 	d.Control(revival)
-	if level, fence := d.Machine.Level(), d.Machine.Link().Fence; level != entry.LevelFleets || fence.Holds() {
+	if level, fence := d.Machine.Level(), d.Machine.Link().Fence; level != feature.Revive.Level() || fence.Holds() {
 		t.Errorf("level %d, %+v", level, d.Machine.Link())
 	}
 }

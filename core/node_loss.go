@@ -5,6 +5,7 @@ import (
 
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/internal/ready"
+	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // A group of the durability class "confirmed" applies relaxed entries before they are synced, so a
@@ -30,7 +31,7 @@ func (m *Machine) Relaxes() (class, now bool) {
 }
 
 func (m *Machine) applyRelax(x *entry.Relax) {
-	if m.header.Level >= entry.LevelReports {
+	if m.has(feature.ConfirmedDurability) {
 		m.header.Relaxes = x.On
 		m.touch(&m.header)
 	}

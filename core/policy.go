@@ -10,6 +10,7 @@ import (
 	"github.com/understudy-mq/understudy/core/internal/ready"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/core/pattern"
+	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // A policy supplies arguments to the queues and exchanges whose names match its pattern. Each gets
@@ -63,13 +64,13 @@ func (p *policyRow) code(c *rowCoder) {
 }
 
 // policyKey describes a policy key of RabbitMQ or its plugins: the queue types that do not support
-// it, the corresponding argument if it has an effect here, and the feature level that introduced
+// it, the corresponding argument if it has an effect here, and the gate that introduced
 // that effect.
 type policyKey struct {
 	key, argument string
 	unsupported   queueTypes
 	check         argumentCheck
-	since         uint64
+	since         feature.Gate
 }
 
 var policyKeys = []policyKey{
@@ -80,18 +81,24 @@ var policyKeys = []policyKey{
 	{key: "overflow", argument: "x-overflow", unsupported: stream, check: oneOf("invalid_overflow", overflowNames...)},
 	{key: "dead-letter-exchange", argument: "x-dead-letter-exchange", unsupported: stream, check: checkText},
 	{key: "dead-letter-routing-key", argument: "x-dead-letter-routing-key", unsupported: stream, check: checkText},
-	{key: "dead-letter-strategy", argument: argumentStrategy, unsupported: classic | stream, check: checkStrategy, since: 2},
+	{
+		key:         "dead-letter-strategy",
+		argument:    argumentStrategy,
+		unsupported: classic | stream,
+		check:       checkStrategy,
+		since:       feature.AtLeastOnceDeadLetters,
+	},
 	{key: "delivery-limit", argument: argumentDeliveryLimit, unsupported: classic | stream, check: checkInteger},
 	{key: "consumer-timeout", argument: "x-consumer-timeout", check: checkExpires},
-	{key: "delayed-retry-type", argument: "x-delayed-retry-type", check: checkRetry, since: 2},
-	{key: "delayed-retry-min", argument: "x-delayed-retry-min", check: checkTime, since: 2},
-	{key: "delayed-retry-max", argument: "x-delayed-retry-max", check: checkTime, since: 2},
+	{key: "delayed-retry-type", argument: "x-delayed-retry-type", check: checkRetry, since: feature.RetryPolicies},
+	{key: "delayed-retry-min", argument: "x-delayed-retry-min", check: checkTime, since: feature.RetryPolicies},
+	{key: "delayed-retry-max", argument: "x-delayed-retry-max", check: checkTime, since: feature.RetryPolicies},
 	{key: "alternate-exchange", argument: argumentAlternate, check: checkText},
-	{key: policyTrace, check: checkTrace, since: 2},
-	{key: argumentDeduplication, argument: argumentDeduplication, check: checkBool, since: entry.LevelReports},
-	{key: argumentCacheSize, argument: argumentCacheSize, check: checkPositive, since: entry.LevelReports},
-	{key: argumentCacheTTL, argument: argumentCacheTTL, check: checkPositive, since: entry.LevelReports},
-	{key: argumentCachePersistence, check: checkPersistence, since: entry.LevelReports},
+	{key: policyTrace, check: checkTrace, since: feature.Tracing},
+	{key: argumentDeduplication, argument: argumentDeduplication, check: checkBool, since: feature.Deduplication},
+	{key: argumentCacheSize, argument: argumentCacheSize, check: checkPositive, since: feature.Deduplication},
+	{key: argumentCacheTTL, argument: argumentCacheTTL, check: checkPositive, since: feature.Deduplication},
+	{key: argumentCachePersistence, check: checkPersistence, since: feature.Deduplication},
 
 	{key: "consumer-disconnected-timeout"},
 	{key: "federation-upstream"},
@@ -104,7 +111,7 @@ var policyKeys = []policyKey{
 	{key: "ha-sync-batch-size", unsupported: quorum | stream},
 	{key: "ha-sync-mode", unsupported: quorum | stream},
 	{key: "initial-cluster-size", unsupported: classic | quorum},
-	{key: "max-age", argument: argumentMaxAge, unsupported: classic | quorum, check: checkAge, since: entry.LevelStreams},
+	{key: "max-age", argument: argumentMaxAge, unsupported: classic | quorum, check: checkAge, since: feature.Streams},
 	{key: "max-in-memory-bytes", unsupported: classic | stream},
 	{key: "max-in-memory-length", unsupported: classic | stream},
 	{key: "queue-leader-locator"},
@@ -119,7 +126,7 @@ var policyKeys = []policyKey{
 		argument:    argumentSegment,
 		unsupported: classic | quorum,
 		check:       checkNotNegative,
-		since:       entry.LevelStreams,
+		since:       feature.Streams,
 	},
 	{key: "target-group-size", unsupported: classic | stream},
 }
@@ -166,7 +173,7 @@ func PolicyLevel(x *entry.PolicySet) uint64 {
 		return 0
 	}
 	if slices.ContainsFunc(p.definition, func(f message.Field) bool { return isDeduplicationKey(f.Key) }) {
-		return entry.LevelReports
+		return feature.Deduplication.Level()
 	}
 	return p.level()
 }
@@ -211,7 +218,7 @@ func newPolicy(vhost uint32, x *entry.PolicySet, level uint64) (*policy, error) 
 	case len(x.Definition) > policyDefinitionMax:
 		return nil, fmt.Errorf("definition of policy '%s' has %d bytes, at most %d are allowed",
 			x.Name, len(x.Definition), policyDefinitionMax)
-	case level >= entry.LevelGuards && len(text(tableOf(x.Definition), keyUser)) > policyPatternMax:
+	case feature.PolicySizeLimits.In(level) && len(text(tableOf(x.Definition), keyUser)) > policyPatternMax:
 		return nil, fmt.Errorf("definition of policy '%s': '%s' is longer than the limit of %d bytes", x.Name, keyUser, policyPatternMax)
 	case !slices.Contains(policyTargets, x.ApplyTo):
 		return nil, fmt.Errorf("policy '%s' cannot apply to '%s': use one of %v", x.Name, x.ApplyTo, policyTargets)
@@ -221,10 +228,10 @@ func newPolicy(vhost uint32, x *entry.PolicySet, level uint64) (*policy, error) 
 	if err := p.read(); err != nil {
 		return nil, err
 	}
-	if err := p.checkSize(); err != nil && level >= entry.LevelGuards {
+	if err := p.checkSize(); err != nil && feature.PolicySizeLimits.In(level) {
 		return nil, err
 	}
-	if level >= entry.LevelReports && x.ApplyTo == stream.target() && asksForDeduplication(p.definition) {
+	if feature.Deduplication.In(level) && x.ApplyTo == stream.target() && asksForDeduplication(p.definition) {
 		return nil, fmt.Errorf("definition of policy '%s': %s", p.Name, textStreamDuplicates)
 	}
 	if err := checkConfirm(p.definition); err != nil {
@@ -239,7 +246,7 @@ func newPolicy(vhost uint32, x *entry.PolicySet, level uint64) (*policy, error) 
 		return nil
 	}
 	for i := range policyKeys {
-		if k := &policyKeys[i]; k.check != nil && k.since <= level {
+		if k := &policyKeys[i]; k.check != nil && k.since.In(level) {
 			if err := check(k.key, k.check); err != nil {
 				return nil, err
 			}
@@ -305,7 +312,7 @@ func (v *vhost) definitionFor(own, operator *policy, of queueTypes) message.Tabl
 // counts reports whether a key's value takes effect. A policy stored before the key was supported
 // may have an invalid value, which is ignored.
 func (k *policyKey) counts(value any, all message.Table, of queueTypes, level uint64) bool {
-	return k.since == 0 || k.since <= level && !of.rejects(k.argument) && (k.check == nil || k.check(value, all) == "")
+	return k.since == 0 || k.since.In(level) && !of.rejects(k.argument) && (k.check == nil || k.check(value, all) == "")
 }
 
 // MergeDefinitions merges the definitions of a policy and an operator policy. If both set a key,
@@ -345,7 +352,7 @@ func (p *policy) argumentTable() message.Table {
 func tighter(key string, a, b any, level uint64) bool {
 	x, xIsInt := message.Integer(a)
 	y, yIsInt := message.Integer(b)
-	if level >= 2 && (x < 0 || y < 0) && (key == "delivery-limit" || key == argumentDeliveryLimit) {
+	if feature.UnlimitedDeliveryLimit.In(level) && (x < 0 || y < 0) && (key == "delivery-limit" || key == argumentDeliveryLimit) {
 		x, y = y, x
 	}
 	return xIsInt && yIsInt && x < y
@@ -360,7 +367,7 @@ func (v *vhost) withPolicy(own, definition message.Table) message.Table {
 	t := slices.Clone(own)
 	for _, f := range definition {
 		if value, ok := own.Get(f.Key); !ok || tighter(f.Key, f.Value, value, v.header.Level) ||
-			v.header.Level >= 2 && overrules(f.Key, own) {
+			v.has(feature.PolicyOverrulesArgument) && overrules(f.Key, own) {
 			t = set(t, f.Key, f.Value)
 		}
 	}
@@ -384,11 +391,11 @@ func (v *vhost) configure(q *queue) bool {
 	_, s.deadAlways = args.Get(argumentDeadExchange)
 	_, ownKey := args.Get("x-dead-letter-routing-key")
 	s.deadOwn = s.deadAlways && ownKey == s.hasDeadKey
-	if s.retryMax == none && v.header.Level >= 2 {
+	if s.retryMax == none && v.has(feature.RetryPolicies) {
 		s.retryMax = s.retryMin
 	}
-	s.ranked = s.quorum && s.maxPriority == 0 && v.header.Level >= 2
-	s.deduplicates = s.deduplicates && v.header.Level >= entry.LevelReports && !v.fragmented()
+	s.ranked = s.quorum && s.maxPriority == 0 && v.has(feature.QuorumPriorities)
+	s.deduplicates = s.deduplicates && v.has(feature.Deduplication) && !v.fragmented()
 	if q.configured && s == *q.set {
 		return false
 	}
@@ -433,7 +440,7 @@ func (v *vhost) configureExchange(x *exchange) {
 	if x.Cache != 0 {
 		v.configureCache(x, t)
 	}
-	if x.Delayed && v.header.Level >= 2 { // below level 2, only the exchange named in the publish delays
+	if x.Delayed && v.has(feature.DelaysAnywhereOnRoute) {
 		v.router.Delay(x.Name)
 	}
 }

@@ -7,11 +7,12 @@ import (
 	"slices"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // A name is matched against all policies once, when its queue or exchange is declared. A changed
 // policy is later compared with each object's current one, in slices if there are many objects.
-// From entry.LevelGuards on, rows name their policies, so a restart matches no patterns.
+// From feature.StoredPolicyChoice on, rows name their policies, so a restart matches no patterns.
 
 // chosen is the policy and the operator policy that apply to a queue or exchange; either may be
 // nil.
@@ -24,7 +25,8 @@ func (c *chosen) of(operator bool) **policy {
 	return &c.policy
 }
 
-// chosenRow stores the names of an object's policy and operator policy, from entry.LevelGuards on.
+// chosenRow stores the names of an object's policy and operator policy, from
+// feature.StoredPolicyChoice on.
 type chosenRow struct{ Policy, OperatorPolicy string }
 
 func (c *chosenRow) code(coder *rowCoder) {
@@ -35,7 +37,7 @@ func (c *chosenRow) code(coder *rowCoder) {
 // recordChosen stores the policies' names in a row, and reports whether that changed it.
 func (v *vhost) recordChosen(row *chosenRow, c chosen) bool {
 	names := chosenRow{c.policy.nameOf(), c.operator.nameOf()}
-	if !v.header.guarded() || *row == names {
+	if !v.has(feature.StoredPolicyChoice) || *row == names {
 		return false
 	}
 	*row = names
@@ -80,7 +82,10 @@ func (q *queue) subject() subject {
 // applies reports whether a policy can apply to a queue, exchange or vhost, ignoring its pattern.
 // It cannot if it has a key that the queue's type does not support.
 func (p *policy) applies(s subject, level uint64) bool {
-	if level >= 2 && (p.unsupported&s.of != 0 || isReplies(s.name)) {
+	if feature.PoliciesByQueueType.In(level) && p.unsupported&s.of != 0 {
+		return false
+	}
+	if feature.DirectReplyQueues.In(level) && isReplies(s.name) {
 		return false
 	}
 	return p.ApplyTo == s.target || p.ApplyTo == "all" && s.target != "vhost" || p.ApplyTo == "queues" && s.of != 0
@@ -454,7 +459,7 @@ func (v *vhost) linkPolicies() error {
 // chosenBefore returns the policies that a loaded queue or exchange had before the restart. changed
 // says that a policy change in progress has already reached the object.
 func (v *vhost) chosenBefore(s subject, row chosenRow, changed bool) (c chosen) {
-	if !v.header.guarded() {
+	if !v.has(feature.StoredPolicyChoice) {
 		c, _ = v.choose(s, math.MaxInt)
 		return c
 	}

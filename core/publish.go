@@ -4,6 +4,7 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/internal/ready"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // partBytesMax limits the fragments of a large message that a channel holds until its publish.
@@ -40,7 +41,7 @@ func (m *Machine) applyPublish(x *entry.Publish, loc message.Loc) (accepted bool
 		m.gather(h, x, loc, &meta, held, wait, parts)
 		return true
 	}
-	if len(held) > 0 && m.header.Level < 2 {
+	if len(held) > 0 && !m.has(feature.DelaysAnywhereOnRoute) {
 		m.routes = m.routes[:0]
 	}
 	if meta.key != nil {
@@ -202,10 +203,10 @@ func (m *Machine) admit(h *channel, x *entry.Publish) bool {
 // publisher is the broker, which may use internal exchanges.
 func (m *Machine) route(v *vhost, own bool) (Code, string) {
 	code, text := v.checkPublish(m.record.Exchange)
-	if code != CodeOK && (code != CodeAccessRefused || !own || !m.header.guarded()) {
+	if code != CodeOK && (code != CodeAccessRefused || !own || !m.has(feature.BrokerReports)) {
 		return code, text
 	}
-	if own && m.header.protectsReports() {
+	if own && m.has(feature.ProtectedReports) {
 		v.router.Restrict(uint8(Builtin(m.record.Exchange).Reports))
 		defer v.router.Restrict(0)
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // halts fails the channel of an ordered publish that would be nacked or returned, so that no later
@@ -11,7 +12,7 @@ import (
 // message is not dead-lettered, because its publisher sends it again. taken is set for a
 // message that needs no queue now, because it is delayed or a duplicate.
 func (m *Machine) halts(h *channel, x *entry.Publish, full *queue, body uint64, taken bool) bool {
-	if !x.Ordered() || m.header.Level < entry.LevelGuards {
+	if !x.Ordered() || !m.has(feature.OrderedPublishes) {
 		return false
 	}
 	switch v := h.session.vhost; {

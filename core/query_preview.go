@@ -1,6 +1,9 @@
 package core
 
-import "github.com/understudy-mq/understudy/core/entry"
+import (
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/feature"
+)
 
 // PreviewRequest asks whether some commands of an anonymous session would change nothing.
 type PreviewRequest struct {
@@ -29,7 +32,7 @@ type Preview struct {
 // the log.
 func (m *Machine) Preview(q PreviewRequest) (p Preview) {
 	v := m.vhost[q.Vhost]
-	p.Supported = v != nil && v.ID == q.VhostID && m.header.Level >= entry.LevelReports && !v.fragmented() && !m.waitsForStandby()
+	p.Supported = v != nil && v.ID == q.VhostID && m.has(feature.Preview) && !v.fragmented() && !m.waitsForStandby()
 	if !p.Supported || v.suspended() || len(v.backlog) > 0 || m.link.Role == RoleStandby || m.link.Fence.Holds() {
 		return p
 	}

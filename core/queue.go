@@ -8,6 +8,7 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/internal/ready"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 type queueRow struct {
@@ -101,7 +102,7 @@ func (q *queueRow) code(c *rowCoder) {
 	marked := q.listening != listening{}
 	voided := q.KeysAfter != 0
 	if !c.tail(q.Paused || q.Behind || named || fragmented || marked || voided) {
-		return // keeps the row format of feature level 1
+		return // keeps the row format of version 0.1.0
 	}
 	if c.booleans(&q.Paused, &q.Behind, &named, &fragmented, &marked, &voided); named {
 		q.chosenRow.code(c)
@@ -220,7 +221,7 @@ func (m *Machine) applyQueueDeclare(x *entry.QueueDeclare) {
 		return
 	}
 	x.Name = cleanName(x.Name)
-	if m.header.Level >= 2 && isReplies(x.Name) && !x.Generated {
+	if m.has(feature.DirectReplyQueues) && isReplies(x.Name) && !x.Generated {
 		m.declareReplies(h, x)
 		return
 	}
@@ -465,7 +466,7 @@ func (m *Machine) applyQueuePurge(x *entry.QueuePurge) {
 	}
 	n := q.ready.len()
 	m.clearQueue(q)
-	if m.header.Level >= 2 {
+	if m.has(feature.PurgeDelayed) {
 		n += m.purgeDelayed(q)
 	}
 	m.replyNamed(h, entry.KindQueuePurge, x.NoWait, x.Name, n, 0)

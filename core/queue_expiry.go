@@ -3,6 +3,7 @@ package core
 import (
 	"github.com/understudy-mq/understudy/core/internal/ready"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // messageMeta is the priority, TTL and body size that a queue needs to know of a message.
@@ -23,7 +24,7 @@ type rank struct {
 // messageMetaOf returns the priority, TTL and body size of the current publish.
 func (m *Machine) messageMetaOf() messageMeta {
 	x := messageMeta{ttl: none, body: m.record.BodySize, key: m.key}
-	x.read(m.record.Properties, m.header.Level >= 2)
+	x.read(m.record.Properties, m.has(feature.QuorumPriorities))
 	return x
 }
 
@@ -224,7 +225,7 @@ func (m *Machine) use(q *queue) {
 	switch {
 	case q.set.expires != none:
 		q.Used = m.header.Stamp
-	case q.Used != 0 && m.header.Level >= 2:
+	case q.Used != 0 && m.has(feature.AbandonedQueuesExpire):
 		q.Used = 0
 	default:
 		return
@@ -234,7 +235,7 @@ func (m *Machine) use(q *queue) {
 
 // spare restarts the countdown to an unused queue's deletion.
 func (m *Machine) spare(q *queue) {
-	if q.set.expires != none || q.Used != 0 && m.header.Level >= 2 {
+	if q.set.expires != none || q.Used != 0 && m.has(feature.AbandonedQueuesExpire) {
 		q.Used = m.header.Stamp
 		m.touch(q)
 	}
@@ -243,7 +244,7 @@ func (m *Machine) spare(q *queue) {
 // doubt starts the expiry of a transient queue without consumers after a node's restart. Its client
 // may never return, since RabbitMQ deletes such a queue at a restart.
 func (m *Machine) doubt(q *queue) {
-	if m.header.Level >= 2 && !q.Durable && q.Owner == 0 && q.set.expires == none &&
+	if m.has(feature.AbandonedQueuesExpire) && !q.Durable && q.Owner == 0 && q.set.expires == none &&
 		len(q.consumers) == 0 && q.Used == 0 && !q.vhost.fragmented() {
 		q.Used = m.header.Stamp
 		m.touch(q)
@@ -255,7 +256,7 @@ func (q *queue) unusedFor() int64 {
 	switch {
 	case len(q.consumers) > 0:
 		return none
-	case q.set.expires == none && q.Used != 0 && q.vhost.header.Level >= 2:
+	case q.set.expires == none && q.Used != 0 && q.vhost.has(feature.AbandonedQueuesExpire):
 		return abandonedExpiry
 	}
 	return q.set.expires

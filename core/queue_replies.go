@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // The queues that implement direct reply-to are hidden from clients. They are not listed, count
@@ -17,7 +18,7 @@ func isReplies(name string) bool { return strings.HasPrefix(name, repliesPrefix)
 
 // toReplies reports whether the current publish is a direct reply.
 func (m *Machine) toReplies() bool {
-	return m.header.Level >= 2 && len(m.record.Exchange) == 0 && isReplies(string(m.record.RoutingKey))
+	return m.has(feature.DirectReplyQueues) && len(m.record.Exchange) == 0 && isReplies(string(m.record.RoutingKey))
 }
 
 // declareReplies handles a declare of a direct reply-to queue, by which a responder checks that the

@@ -7,6 +7,7 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/internal/ready"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // A vhost moves to another group as a copy with the same name and id. The new copy first receives
@@ -78,7 +79,7 @@ func movingText(vhost string) string {
 func (m *Machine) applyVhostPlace(x *entry.VhostPlace) {
 	s := &m.vhostRegistry
 	r := s.byID[x.ID]
-	if r == nil || r.Buried != 0 || r.Record != x.Was || m.header.Level < entry.LevelReports {
+	if r == nil || r.Buried != 0 || r.Record != x.Was || !m.has(feature.VhostMoves) {
 		return
 	}
 	s.count(&r.registeredRow, -1)
@@ -94,7 +95,7 @@ func (m *Machine) applyVhostPlace(x *entry.VhostPlace) {
 func (m *Machine) applyCopyStep(x *entry.CopyStep) {
 	v := m.copyBy(x.CopyKey)
 	switch {
-	case m.header.Level < entry.LevelReports:
+	case !m.has(feature.VhostMoves):
 	case v == nil:
 		if x.Phase == entry.CopyArriving {
 			m.createCopy(x)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // A vhost from a backup is rebuilt as a hidden copy, from a sequence of items (restore_salvage.go).
@@ -156,8 +157,9 @@ func (m *Machine) RestoreProgress(id string) (p RestoreProgress) {
 func (m *Machine) applyRestorePut(x *entry.RestorePut) {
 	named, known := m.vhostRegistry.byName[x.Name], m.vhostRegistry.byID[x.ID]
 	switch {
-	case m.header.Level < entry.LevelFleets:
-		m.answerAccess(x.Kind(), x.Request, CodePreconditionFailed, "restoring a vhost needs feature level 5")
+	case !m.has(feature.VhostRestore):
+		text := fmt.Sprintf("restoring a vhost needs feature level %d", feature.VhostRestore)
+		m.answerAccess(x.Kind(), x.Request, CodePreconditionFailed, text)
 	case named == nil && known == nil && !x.First:
 		m.applyVhostPut(&x.VhostPut, "")
 		m.applyParameter(&entry.Parameter{Vhost: x.ID, Name: ParameterRestored, Value: "true"})
@@ -209,7 +211,7 @@ func (m *Machine) applyRestorePart(x *entry.RestorePart, loc message.Loc) {
 
 // restoredBy returns the vhost that a part continues, or nil. It creates the vhost for the first part.
 func (m *Machine) restoredBy(x *entry.RestorePart) *vhost {
-	if m.header.Level < entry.LevelFleets {
+	if !m.has(feature.VhostRestore) {
 		return nil
 	}
 	if x.First == 0 && !slices.ContainsFunc(m.vhosts, func(v *vhost) bool { return v.ID == x.ID }) {

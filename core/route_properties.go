@@ -6,6 +6,7 @@ import (
 	"github.com/understudy-mq/understudy/core/internal/route"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/core/message/amqp10"
+	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // The router sees a message's headers and, if any exchange or binding needs them, its properties as
@@ -25,17 +26,17 @@ func hashedProperty(arguments message.Table) string {
 // hashed returns the field that a hashing exchange with these arguments hashes, or "" for the
 // routing key.
 func (v *vhost) hashed(arguments message.Table) string {
-	if name := hashedProperty(arguments); name != "" && v.header.Level >= 2 {
+	if name := hashedProperty(arguments); name != "" && v.has(feature.HashByProperty) {
 		return route.PropertyPrefix + name
 	}
 	return text(arguments, argumentHashHeader)
 }
 
 // fieldsFor returns the function with which the router reads the headers of the current publish.
-// They include its properties only if the vhost routes by them. Below feature level 2, a name with
-// route.PropertyPrefix is an ordinary header.
+// They include its properties only if the vhost routes by them. Without feature.HashByProperty, a
+// name with route.PropertyPrefix is an ordinary header.
 func (m *Machine) fieldsFor(v *vhost) func() message.Table {
-	if m.header.Level >= 2 && v.router.ReadsProperties() {
+	if m.has(feature.HashByProperty) && v.router.ReadsProperties() {
 		return m.fields
 	}
 	return m.headers

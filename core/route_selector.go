@@ -6,12 +6,13 @@ import (
 
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/core/selector"
+	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // selectorOf returns the selector in the arguments of a binding from exchange x, or nil.
 func (v *vhost) selectorOf(x *exchange, args message.Table) (*selector.Selector, error) {
 	value, ok := args.Get(selector.Argument)
-	if !ok || v.header.Level < 2 {
+	if !ok || !v.has(feature.BindingSelectors) {
 		return nil, nil
 	}
 	text, isText := value.(string)
@@ -24,8 +25,8 @@ func (v *vhost) selectorOf(x *exchange, args message.Table) (*selector.Selector,
 	return selector.Parse(text)
 }
 
-// configureBinding passes a binding's selector to the router. An invalid selector predates level 2.
-// It is ignored and filters nothing.
+// configureBinding passes a binding's selector to the router. An invalid selector predates
+// feature.BindingSelectors. It is ignored and filters nothing.
 func (v *vhost) configureBinding(b *binding) {
 	if !bytes.Contains(b.Arguments, []byte(selector.Argument)) {
 		return

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // applyAttach opens a session for a connection. Without a key the session is anonymous and ends
@@ -67,7 +68,7 @@ func (m *Machine) validateAttach(v *vhost, s *session, x *entry.AttachOwned) (Co
 		return CodeResourceLocked, contendedText
 	case s != nil && x.Process != "" && slices.Contains(s.Former, processDigest(x.Process)):
 		return CodeConnectionForced, "session taken over by a newer incarnation of the client"
-	case s != nil, x.Connection == ReportsConnection && x.User == "" && m.header.guarded():
+	case s != nil, x.Connection == ReportsConnection && x.User == "" && m.has(feature.BrokerReports):
 		return CodeOK, ""
 	case v.subscribers[x.Key] != nil:
 		return CodeResourceLocked, "a session of another user has this client id: use another id, or have that session closed"
@@ -191,7 +192,7 @@ func (m *Machine) detach(s *session, how ending) {
 	s.Incarnation = 0
 	s.Left = m.header.Stamp
 	s.Adopt = 0
-	s.Crashed = how >= crashed && m.header.Level >= 2
+	s.Crashed = how >= crashed && m.has(feature.AutoDeleteSurvivesCrash)
 	s.vhost.detached++
 	m.touch(s)
 }

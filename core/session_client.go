@@ -3,7 +3,7 @@ package core
 import (
 	"slices"
 
-	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // ArgumentNoLocal is the queue argument of a subscription that skips its own client's messages. Its
@@ -20,7 +20,7 @@ type client struct {
 }
 
 // codeClient codes the optional end of a session's row. It writes nothing if those fields are all
-// zero, which keeps the format of feature level 2.
+// zero, which keeps the format of version 0.2.0.
 func (s *sessionRow) codeClient(c *rowCoder) {
 	later := s.FirstID != 0 || s.Protocol != 0
 	if c.encoding && s.client == (client{}) && s.Owner == "" && s.Barred == 0 && !later || !c.encoding && len(c.buf) == 0 {
@@ -113,7 +113,7 @@ func (m *Machine) SoleClient(vhost, clientID string) (session, node uint64) {
 // skipLocal removes from the destinations of the current publish the no-local queues, which take no
 // messages from the client of s.
 func (m *Machine) skipLocal(s *session) {
-	if m.header.Level < entry.LevelGuards {
+	if !m.has(feature.ClientIdentity) {
 		return
 	}
 	m.steps += len(m.routes) * stepsVisit

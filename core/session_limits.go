@@ -3,12 +3,14 @@ package core
 import (
 	"fmt"
 	"math"
+
+	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // A detach or resume changes every delivery, consumer and open transaction of a session in one
-// command, because the client must find the result at once. From entry.LevelGuards on, these limits
-// keep that command within its budget. Anonymous sessions never resume, so only their transactions
-// are limited.
+// command, because the client must find the result at once. From feature.SessionLimits on, these
+// limits keep that command within its budget. Anonymous sessions never resume, so only their
+// transactions are limited.
 
 // holdings counts the deliveries and transactions of all channels of a session.
 type holdings struct {
@@ -40,7 +42,7 @@ const (
 
 func (s *session) pressure() pressure {
 	switch {
-	case s.flying < s.flyingMax || !s.vhost.header.guarded():
+	case s.flying < s.flyingMax || !s.vhost.has(feature.SessionLimits):
 		return belowLimit
 	case s.flying < s.flyingMax+s.flyingMax/10:
 		return atLimit
@@ -67,7 +69,7 @@ func (m *Machine) countFlight(s *session, noAck bool) {
 	if noAck {
 		s.noAck++
 	}
-	if s.flying++; s.flying < s.flyingMax || !m.header.guarded() {
+	if s.flying++; s.flying < s.flyingMax || !m.has(feature.SessionLimits) {
 		return
 	}
 	if o := &m.work.Limits.InFlight; o.Stamp != m.header.Stamp {
@@ -108,7 +110,7 @@ func (m *Machine) checkGet(h *channel) (Code, string) {
 // checkSessionConsumers refuses a new consumer if a named session has reached its limit of
 // consumers.
 func (m *Machine) checkSessionConsumers(s *session) (Code, string) {
-	if !s.named() || !m.header.guarded() {
+	if !s.named() || !m.has(feature.SessionLimits) {
 		return CodeOK, ""
 	}
 	n := 0
@@ -128,7 +130,7 @@ func (p *pending) weight() int { return 1 + (8*len(p.Routes)+p.Annotations.annot
 
 // transactionsFull reports whether a session's open transactions exceed their common limit.
 func (m *Machine) transactionsFull(s *session) bool {
-	return s.reserved+s.pending > m.bounds.transacted && m.header.guarded()
+	return s.reserved+s.pending > m.bounds.transacted && m.has(feature.SessionLimits)
 }
 
 func (m *Machine) transactionsFullText() string {

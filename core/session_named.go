@@ -74,7 +74,7 @@ func (t *terms) code(c *rowCoder) {
 	}
 	c.i64(&t.Contended)
 	c.u64(&t.Tags)
-	if c.encoding && t.Crashed || !c.encoding && len(c.buf) > 0 { // the field does not exist at feature level 1
+	if c.encoding && t.Crashed || !c.encoding && len(c.buf) > 0 { // the field does not exist in version 0.1.0
 		c.boolean(&t.Crashed)
 	}
 }

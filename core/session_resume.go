@@ -5,6 +5,7 @@ import (
 
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/internal/ledger"
+	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // A named session's channel is parked when its connection is lost. It drops its transaction,
@@ -316,7 +317,7 @@ func (m *Machine) giveUpChannel(h *channel) (done bool) {
 			claims = append(claims, c)
 		}
 	}
-	if done = len(claims) <= m.batchItems() || !m.header.guarded(); !done {
+	if done = len(claims) <= m.batchItems() || !m.has(feature.WorkBudget); !done {
 		claims = claims[:m.batchItems()]
 	}
 	m.removeConsumers(claims, slices.All(claims))

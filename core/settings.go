@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // none is a limit or a time that is not set.
@@ -209,7 +209,7 @@ func (v *vhost) checkQueueArguments(name string, arguments []byte) (Code, string
 	for i := range queueChecks {
 		x := &queueChecks[i]
 		value, ok := t.Get(x.key)
-		if !ok || x.check == nil || x.of&of == 0 && v.header.Level >= 2 {
+		if !ok || x.check == nil || x.of&of == 0 && v.has(feature.ArgumentsByQueueType) {
 			continue
 		}
 		if wrong := x.check(value, t); wrong != "" {
@@ -217,10 +217,10 @@ func (v *vhost) checkQueueArguments(name string, arguments []byte) (Code, string
 		}
 	}
 	for _, f := range t {
-		if wrong := checkDeduplication(f, of); wrong != "" && v.header.Level >= entry.LevelReports {
+		if wrong := checkDeduplication(f, of); wrong != "" && v.has(feature.Deduplication) {
 			return CodePreconditionFailed, fmt.Sprintf("invalid arg '%s' for %s: %s", f.Key, what, wrong)
 		}
-		if v.header.Level >= 2 && of.rejects(f.Key) {
+		if v.has(feature.ArgumentsByQueueType) && of.rejects(f.Key) {
 			return CodePreconditionFailed, fmt.Sprintf("invalid arg '%s' for %s of queue type rabbit_%s_queue", f.Key, what, of)
 		}
 	}
@@ -231,7 +231,7 @@ func (v *vhost) checkQueueArguments(name string, arguments []byte) (Code, string
 // feature level allows it.
 func (v *vhost) checkQueueType(name string, t message.Table) (Code, string) {
 	value, ok := t.Get(argumentQueueType)
-	if !ok || value == "classic" || value == queueTypeQuorum || value == queueTypeStream && v.header.Level >= entry.LevelStreams {
+	if !ok || value == "classic" || value == queueTypeQuorum || value == queueTypeStream && v.has(feature.Streams) {
 		return CodeOK, ""
 	}
 	wrong := unacceptable(value)

@@ -5,6 +5,7 @@ import (
 
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/internal/ready"
+	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // applySettle acknowledges, requeues or rejects deliveries.
@@ -158,7 +159,7 @@ func (m *Machine) discard(h *channel, tag uint64, outcome entry.Outcome) {
 		m.dispose(h.session.vhost, nil, &r.Ref)
 		return
 	}
-	if outcome == entry.Rejected && q.counts && m.header.guarded() {
+	if outcome == entry.Rejected && q.counts && m.has(feature.AcquiredCounts) {
 		countFailure(&r.Ref)
 	}
 	m.deadLetter(q, &r.Ref, reasonRejected)

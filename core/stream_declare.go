@@ -5,6 +5,7 @@ import (
 
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // Arguments that streams alone have.
@@ -107,7 +108,7 @@ func (v *vhost) checkNewStream(x *entry.QueueDeclare) (Code, string) {
 	if n, ok := argumentInteger(x.Arguments, argumentSegment); ok && n > segmentBytesMax {
 		return CodePreconditionFailed, "Exceeded max value for " + argumentSegment
 	}
-	if n, ok := argumentInteger(x.Arguments, argumentInitial); ok && n > initialOffsetMax && v.header.guarded() {
+	if n, ok := argumentInteger(x.Arguments, argumentInitial); ok && n > initialOffsetMax && v.has(feature.InitialOffsetLimit) {
 		return CodePreconditionFailed,
 			fmt.Sprintf("invalid arg '%s' for %s: %d is above the limit of %d, which leaves room for later offsets",
 				argumentInitial, what, n, int64(initialOffsetMax))

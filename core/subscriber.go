@@ -6,6 +6,7 @@ import (
 
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // A subscriber session is a named session for publish/subscribe protocols. Its subscriptions are
@@ -96,7 +97,7 @@ func (s *session) awaitsConsumers() bool {
 
 // subscriberOf is sessionOf for the commands of subscriber sessions.
 func (m *Machine) subscriberOf(r *entry.Ref) *session {
-	if s := m.sessionOf(r); s != nil && s.subscriber != nil && m.header.Level >= entry.LevelReports {
+	if s := m.sessionOf(r); s != nil && s.subscriber != nil && m.has(feature.Subscribers) {
 		return s
 	}
 	return nil

@@ -1,6 +1,10 @@
 package core
 
-import "math"
+import (
+	"math"
+
+	"github.com/understudy-mq/understudy/internal/feature"
+)
 
 // Work that is too large for one command, and must not be seen half done, becomes a task. The
 // command is answered as usual, and leaves the task in the teardown line of its vhost's backlog.
@@ -86,7 +90,7 @@ func (m *Machine) inTask() bool { return m.resumed != nil && m.resumed.Session =
 // It is negative if the vhost has unfinished teardowns, because new work must not overtake them.
 func (m *Machine) teardownRoom(v *vhost) int {
 	switch {
-	case !m.header.guarded():
+	case !m.has(feature.WorkBudget):
 		return math.MaxInt
 	case v.tearingDown() && !m.inTask():
 		return -1

@@ -3,6 +3,8 @@ package core
 import (
 	"cmp"
 	"slices"
+
+	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // A pass visits all sessions or queues of a vhost in the order of their ids, for example when a
@@ -18,7 +20,7 @@ func (k taskKind) visitsQueues() bool { return k >= passSpare && k <= passWake }
 
 // passOverGroup applies an operation to all sessions or queues of every vhost.
 func (m *Machine) passOverGroup(kind taskKind, subject uint64) {
-	if !kind.visitsQueues() && !m.header.guarded() { // older levels go by session id across vhosts
+	if !kind.visitsQueues() && !m.has(feature.WorkBudget) { // older levels go by session id across vhosts
 		var all []*session
 		m.sessions.each(func(s *session) { all = append(all, s) })
 		for _, s := range all {
@@ -72,7 +74,7 @@ func (m *Machine) visitSessions(v *vhost, t *task) (done bool) {
 // needsOwnSlice reports whether a session is too large for the remaining work budget. Detaching a
 // named session cannot be split over entries.
 func (m *Machine) needsOwnSlice(s *session) bool {
-	return s.named() && s.flying > m.batchItems() && m.steps >= m.budget.slice/4 && m.header.guarded()
+	return s.named() && s.flying > m.batchItems() && m.steps >= m.budget.slice/4 && m.has(feature.WorkBudget)
 }
 
 func (m *Machine) visitSession(s *session, t *task) {

@@ -5,6 +5,7 @@ import (
 
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/internal/ready"
+	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // For a traced message, the state machine stores its trace context and its delivery attempts per
@@ -93,10 +94,10 @@ const heldBack = 1 << 63
 // nextDelay returns the number that will identify the next delayed message in traces.
 func (v *vhost) nextDelay() uint64 { return heldBack | v.Delayed + 1 }
 
-// tracingOf returns a publish's trace context, or nil if it is too long or the feature level is
-// below 2.
+// tracingOf returns a publish's trace context, or nil if it is too long or the group lacks
+// feature.Tracing.
 func (m *Machine) tracingOf(v *vhost, x *entry.Publish, held bool) *tracing {
-	if m.header.Level < 2 || len(x.Trace) > entry.TraceBytesMax {
+	if !m.has(feature.Tracing) || len(x.Trace) > entry.TraceBytesMax {
 		return nil
 	}
 	t := &tracing{Trace: string(x.Trace)}

@@ -7,6 +7,7 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/internal/ready"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // A transactional channel collects publishes and settlements until the commit. As in RabbitMQ, a
@@ -159,7 +160,7 @@ func (m *Machine) gather(
 		p.Token = token{Digest: clone(m.token.Digest), Publisher: clone(m.token.Publisher), Sequence: m.token.Sequence}
 	}
 	if p.Wait = wait; wait > 0 {
-		if p.Exchange = strings.Join(held, "\n"); m.header.Level >= 2 {
+		if p.Exchange = strings.Join(held, "\n"); m.has(feature.DelaysAnywhereOnRoute) {
 			p.Exchange += "\n"
 		}
 	}

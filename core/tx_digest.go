@@ -5,13 +5,15 @@ import (
 	"strings"
 
 	"github.com/cespare/xxhash/v2"
+
+	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // gathered is an incremental digest of a channel's open transaction, so that an entry hashes only
 // the items that it adds.
 type gathered struct {
 	publishes, settlements digestOf
-	summed                 bool // from entry.LevelGuards on: the row's hash is made of sums
+	summed                 bool // from feature.SummedTransactionHash on: the row's hash is made of sums
 	copies                 int  // message copies that the commit will enqueue
 	steps                  int  // the commit's work in addition to the copies
 }
@@ -21,7 +23,7 @@ type gathered struct {
 type digestOf struct {
 	count   uint64
 	bytes   int
-	sum     uint64 // a chain of the items' hashes, from entry.LevelGuards on
+	sum     uint64 // a chain of the items' hashes, from feature.SummedTransactionHash on
 	encoded []byte // the items themselves, at older feature levels
 }
 
@@ -49,7 +51,7 @@ func (g *gathered) code(c *rowCoder) {
 // digest adds the new items of a channel's open transaction to its running hash.
 func (m *Machine) digest(h *channel) *gathered {
 	g := &h.gathered
-	g.summed = m.header.guarded()
+	g.summed = m.has(feature.SummedTransactionHash)
 	for int(g.publishes.count) < len(h.Pending) {
 		p := &h.Pending[g.publishes.count]
 		g.publishes.add(p, g.summed)
@@ -75,7 +77,7 @@ func (p *pending) commitSteps() int {
 
 // checkGathered returns why a transaction is too large with its newest publish, "" if it is not.
 func (m *Machine) checkGathered(h *channel) string {
-	if !m.header.guarded() {
+	if !m.has(feature.WorkBudget) {
 		return ""
 	}
 	switch g := m.digest(h); {

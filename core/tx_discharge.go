@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 func (m *Machine) applyDischarge(x *entry.Discharge) {
@@ -56,7 +57,7 @@ func (m *Machine) settles(of *session, b []byte) (list []settledOn, text string)
 			return nil, "a link with a delivery of the transaction has been detached: retry the transaction"
 		}
 		for tag := x.First; tag <= x.Last; tag++ {
-			if deliveries++; deliveries > m.bounds.transacted && m.header.guarded() {
+			if deliveries++; deliveries > m.bounds.transacted && m.has(feature.SessionLimits) {
 				return nil, m.transactionsFullText()
 			}
 			if m.steps += stepsVisit; !on.unsettled(tag) {

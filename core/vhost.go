@@ -6,6 +6,7 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/internal/route"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 type vhostRow struct {
@@ -242,7 +243,7 @@ func (m *Machine) deleteVhost(v *vhost) {
 // giveType adds the vhost's default queue type to a declare without one. It skips transient,
 // exclusive and auto-delete queues, which cannot be quorum queues or streams.
 func (v *vhost) giveType(x *entry.QueueDeclare) {
-	if v.QueueType != queueTypeQuorum && (v.QueueType != queueTypeStream || v.header.Level < entry.LevelStreams) ||
+	if v.QueueType != queueTypeQuorum && (v.QueueType != queueTypeStream || !v.has(feature.Streams)) ||
 		!x.Durable || x.Exclusive || x.AutoDelete {
 		return
 	}
@@ -265,7 +266,7 @@ func (m *Machine) applyVhostLimit(x *entry.VhostLimit) {
 // checkQueueLimit refuses one more queue than the vhost may have.
 func (v *vhost) checkQueueLimit(name string) (Code, string) {
 	n := len(v.queues)
-	if v.header.Level >= 2 {
+	if v.has(feature.DirectReplyQueues) {
 		if n -= v.replies; isReplies(name) {
 			return CodeOK, ""
 		}

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // A vhost's parameters define its shovels and federation upstreams, which its group's leader runs.
@@ -66,7 +67,8 @@ func (m *Machine) AllVhostParameters() (list []VhostParameterInfo) {
 }
 
 // VhostParameterRevision returns a number that is higher for a parameter whose value changed later
-// than another's in the same vhost. It is 0 for a value that was set before entry.LevelGuards.
+// than another's in the same vhost. It is 0 for a value that was set before
+// feature.ParameterRevisions.
 func (m *Machine) VhostParameterRevision(vhost, component, name string) uint64 {
 	v := m.vhost[vhost]
 	if v == nil {
@@ -96,7 +98,7 @@ func (v *vhost) parametersOf(list []VhostParameterInfo) []VhostParameterInfo {
 
 func (m *Machine) applyVhostParameter(x *entry.VhostParameter) {
 	v := m.vhost[x.Vhost]
-	if v == nil || v.suspended() || m.header.Level < 2 {
+	if v == nil || v.suspended() || !m.has(feature.Parameters) {
 		return
 	}
 	p := &vhostParameter{
@@ -105,7 +107,7 @@ func (m *Machine) applyVhostParameter(x *entry.VhostParameter) {
 	at, there := slices.BinarySearchFunc(v.parameters, p, (*vhostParameter).compare)
 	if there && v.parameters[at].Value == x.Value {
 		p.Revision = v.parameters[at].Revision
-	} else if m.header.Level >= entry.LevelGuards {
+	} else if m.has(feature.ParameterRevisions) {
 		for _, q := range v.parameters {
 			p.Revision = max(p.Revision, q.Revision)
 		}

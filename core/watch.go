@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // The state machine reports events and the firehose's messages to its node, which publishes them on
@@ -53,7 +54,7 @@ func (s *session) reports() bool { return s.Connection == ReportsConnection && s
 // refuses such a command in a vhost to which it does not publish.
 func (m *Machine) provideExchange(v *vhost, name string) {
 	builtin := Builtin(name)
-	if !builtin.OnDemand || v.exchange[name] != nil || !m.header.guarded() || v.fragmented() {
+	if !builtin.OnDemand || v.exchange[name] != nil || !m.has(feature.BrokerReports) || v.fragmented() {
 		return
 	}
 	policies, code, _ := m.chooseForNew(v, exchangeSubject(name), v.passedExchange(name))

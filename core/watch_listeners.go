@@ -6,6 +6,7 @@ import (
 
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // A listener is a queue that holds reports. A session is barred from the reports that its user may
@@ -40,9 +41,10 @@ func (m *Machine) Listeners(node uint64) (list []Listener) {
 	return list
 }
 
-// PredatesReportRules reports whether the group has had a feature level below entry.LevelReports.
+// PredatesReportRules reports whether the group has had a feature level without
+// feature.ProtectedReports.
 func (m *Machine) PredatesReportRules() bool {
-	return m.header.Predates || m.header.Level > 0 && !m.header.protectsReports()
+	return m.header.Predates || m.header.Level > 0 && !m.has(feature.ProtectedReports)
 }
 
 // ReportsRefusal returns why a user who is barred from some reports may not read a queue, or "".
@@ -159,7 +161,7 @@ func (m *Machine) checkListener(s *session, b *binding) (Code, string) {
 		return CodeOK, ""
 	}
 	added := Builtin(b.Source).Reports &^ b.queue.Holds
-	if added != 0 && s.vhost.header.protectsReports() && !s.vhost.fragmented() && m.barredConsumers(b.queue)&added != 0 {
+	if added != 0 && s.vhost.has(feature.ProtectedReports) && !s.vhost.fragmented() && m.barredConsumers(b.queue)&added != 0 {
 		return CodeAccessRefused, fmt.Sprintf("%s has a consumer that may not read the reports of '%s': bind another queue",
 			s.vhost.named("queue", b.queue.Name), b.Source)
 	}
@@ -172,7 +174,7 @@ func (m *Machine) checkListener(s *session, b *binding) (Code, string) {
 // barredBy returns the reports that the author of a change of topology may not read. An entry.Bar
 // may follow the change's command; earlier levels ignore those bytes.
 func (m *Machine) barredBy(rest []byte) ReportSet {
-	if len(rest) == 0 || !m.header.protectsReports() {
+	if len(rest) == 0 || !m.has(feature.ProtectedReports) {
 		return 0
 	}
 	cmd, _, err := entry.Next(rest)
@@ -185,7 +187,7 @@ func (m *Machine) barredBy(rest []byte) ReportSet {
 // beginListening marks a queue as holding broker reports when it is bound to the event, log or
 // firehose exchange, whoever has used the queue before.
 func (m *Machine) beginListening(b *binding) {
-	if q, reports := b.queue, Builtin(b.Source).Reports; q != nil && reports != 0 && m.header.protectsReports() {
+	if q, reports := b.queue, Builtin(b.Source).Reports; q != nil && reports != 0 && m.has(feature.ProtectedReports) {
 		m.setListening(q, listening{q.Holds, q.Shuns &^ reports})
 		m.admitReports(q, reports)
 	}
@@ -219,7 +221,7 @@ func (b *binding) countListens(n int32) {
 }
 
 // protectReports restricts access to a vhost's existing event, log and firehose exchanges and their
-// queues, when the feature level reaches entry.LevelReports.
+// queues, when the group gains feature.ProtectedReports.
 func (m *Machine) protectReports(v *vhost) {
 	for i := range builtinExchanges {
 		x := v.exchange[builtinExchanges[i].Name]
@@ -235,7 +237,7 @@ func (m *Machine) protectReports(v *vhost) {
 
 func (m *Machine) applyBar(x *entry.Bar) {
 	s := m.sessionOf(&x.Ref)
-	if s == nil || !m.header.protectsReports() {
+	if s == nil || !m.has(feature.ProtectedReports) {
 		return
 	}
 	if barred := ReportSet(x.Reports); s.Barred != barred {

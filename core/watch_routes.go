@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // This file filters a message's destination queues, so that the broker's reports (events, log,
@@ -12,10 +13,10 @@ import (
 // guardsBindings reports whether a publish is refused if a binding routes it to a queue with broker
 // reports that its user may not read. An upgraded cluster is exempt, because its applications may
 // rely on such a route.
-func (v *vhost) guardsBindings() bool { return v.header.protectsReports() && !v.lenient() }
+func (v *vhost) guardsBindings() bool { return v.has(feature.ProtectedReports) && !v.lenient() }
 
-// lenient reports whether the vhost was created in a group that predates entry.LevelReports, and so
-// has laxer rules for queues with broker reports.
+// lenient reports whether the vhost was created in a group that predates feature.ProtectedReports,
+// and so has laxer rules for queues with broker reports.
 func (v *vhost) lenient() bool { return v.Lenient || v.Copy == 0 && v.header.Predates }
 
 // carried returns the kinds of broker report whose queues a delayed message must skip when it is
@@ -31,7 +32,7 @@ func (v *vhost) carried(barred ReportSet) ReportSet {
 // never share a queue with users who may not read them.
 func (m *Machine) confinePublish(s *session) (Code, string) {
 	v := s.vhost
-	if s.reports() && m.header.protectsReports() {
+	if s.reports() && m.has(feature.ProtectedReports) {
 		reports := Builtin(m.record.Exchange).Reports
 		m.steps += len(m.routes) * stepsVisit
 		m.routes = slices.DeleteFunc(m.routes, func(id uint32) bool { return !m.admitRouted(v.queueByID(id), reports) })
@@ -119,7 +120,7 @@ func (m *Machine) confineLetter(v *vhost, x *delayedRow, routes []uint32) []uint
 // admitPulled reports whether a queue may take a message from another fragment, which decides by
 // itself which of its queues are listeners.
 func (m *Machine) admitPulled(q *queue, record []byte) bool {
-	if !m.header.protectsReports() || message.ParseRecord(record, &m.record) != nil {
+	if !m.has(feature.ProtectedReports) || message.ParseRecord(record, &m.record) != nil {
 		return true
 	}
 	return m.admitReports(q, Builtin(m.record.Exchange).Reports)

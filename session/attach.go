@@ -61,7 +61,7 @@ type Grant struct {
 	Address      string // unique and stable across attachments; names are derived from it
 	InFlight     int    // unsettled deliveries
 	Released     int    // deliveries taken away because they failed too often
-	Identified   bool   // Attach.Client is registered (needs feature level 3); anonymous sessions set it too
+	Identified   bool   // Attach.Client is registered (needs feature.ClientIdentity); anonymous sessions set it too
 }
 
 // Connect is Attach for a client's connection, subject to Options.Admit. With a Previewer it may

@@ -5,6 +5,7 @@ import (
 	"encoding/base64"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // Client registers a session's Attach.ClientID in the state machine, if the feature level allows it
@@ -33,7 +34,7 @@ func (s *Session) identify(a Attach, cmd entry.Attach) *entry.AttachClient {
 	x := &entry.AttachClient{Attach: cmd}
 	if s.grant.Identified = a.Client != nil; s.grant.Identified && s.level != nil {
 		level, _ := s.level(s.home.Group)
-		s.grant.Identified = level >= entry.LevelGuards
+		s.grant.Identified = feature.ClientIdentity.In(level)
 	}
 	if s.grant.Identified {
 		x.ClientID = ClientDigest(a.ClientID)
@@ -56,12 +57,12 @@ func encodeAttach(x *entry.AttachOwned) []byte {
 }
 
 // setProtocol tells the state machine the protocol of an MQTT or STOMP client, with the session's
-// next flush. Below feature level 4, the client's traffic is counted as AMQP.
+// next flush. Without feature.ProtocolCounters, the client's traffic is counted as AMQP.
 func (s *Session) setProtocol(p entry.Protocol) {
 	if p == 0 || s.level == nil {
 		return
 	}
-	if level, _ := s.level(s.home.Group); level >= entry.LevelReports {
+	if level, _ := s.level(s.home.Group); feature.ProtocolCounters.In(level) {
 		s.appendCommand(&entry.SetProtocol{Protocol: p})
 	}
 }

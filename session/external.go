@@ -9,6 +9,7 @@ import (
 
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
@@ -100,7 +101,7 @@ func sourceOf(cmd entry.Addressed) string {
 
 // useLease makes s the session of an external user.
 func (b *Broker) useLease(ctx context.Context, s *Session, lease *auth.Lease) error {
-	if err := b.awaitLevel(ctx, s.home.Group, entry.LevelGuards); err != nil {
+	if err := b.awaitLevel(ctx, s.home.Group, feature.ExternalUsers.Level()); err != nil {
 		return &Error{Code: core.CodeConnectionForced, Text: "external users cannot connect until the cluster's upgrade is finalized"}
 	}
 	if err := lease.Check(); err != nil {
@@ -144,7 +145,7 @@ func (b *Broker) unreadable(s *Session, key string) (string, error) {
 		return "", nil
 	}
 	if b.o.Level != nil {
-		if level, _ := b.o.Level(s.home.Group); level < entry.LevelGuards {
+		if level, _ := b.o.Level(s.home.Group); !feature.ExternalUsers.In(level) {
 			return "", nil
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
@@ -130,7 +131,7 @@ func (s *Session) authorizeBinding(to string, b *entry.Binding) string {
 // the publish fields that are reserved for administrators.
 func (s *Session) administers() bool {
 	if s.level != nil {
-		if level, _ := s.level(s.home.Group); level < 2 {
+		if level, _ := s.level(s.home.Group); !feature.PublishToQueue.In(level) {
 			return false
 		}
 	}

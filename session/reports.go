@@ -68,7 +68,7 @@ func (s *Session) checkReportExchange(cmd entry.Addressed) *Error {
 
 // ReportsGuard is an optional interface of Reports. Without it, no session is barred from reports.
 type ReportsGuard interface {
-	// Guards reports whether a group has entry.LevelReports. It is called for many commands.
+	// Guards reports whether a group has feature.ProtectedReports. It is called for many commands.
 	Guards(group uint64) bool
 	// NeedsTag reports whether the readers of an exchange of reports need the monitoring tag.
 	NeedsTag(vhost string, x core.BuiltinExchange) bool

@@ -7,6 +7,7 @@ import (
 	"github.com/understudy-mq/understudy/amqp/endpoint"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/message/amqp10"
+	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/session"
 )
 
@@ -52,11 +53,12 @@ func vhostRefused(err error) bool {
 	return errors.As(err, &e) && e.Code == core.CodeNotAllowed && !e.Named
 }
 
-// needsLevel3 refuses a feature of feature level 3, which the cluster had not reached when the
-// connection was opened.
-func (r *receiver) needsLevel3(feature string) *fault {
+// needsIdentity refuses a request that depends on feature.ClientIdentity, if the cluster lacked
+// that when the connection was opened.
+func (r *receiver) needsIdentity(request string) *fault {
 	if r.session.Grant().Identified {
 		return nil
 	}
-	return refuse(notImplemented, "%s needs feature level 3: finish the cluster's upgrade, then connect again", feature)
+	return refuse(notImplemented, "%s needs feature level %d: finish the cluster's upgrade, then connect again",
+		request, feature.ClientIdentity)
 }

@@ -154,7 +154,7 @@ func (r *receiver) distribute(l *inLink, source *wire.Source, stream bool) *faul
 		if len(l.asks) > 0 {
 			return refuse(notImplemented, "a browser takes no message, so it has neither a priority nor a consumer timeout: leave out these link properties")
 		}
-		return r.needsLevel3("browsing a queue (distribution-mode copy)")
+		return r.needsIdentity("browsing a queue (distribution-mode copy)")
 	}
 	return nil
 }

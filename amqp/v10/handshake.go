@@ -12,12 +12,9 @@ import (
 	"github.com/understudy-mq/understudy/amqp/v10/wire"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/core/message/amqp10"
+	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/session"
 )
-
-// feature is the feature level that this endpoint needs, for its commands (entry.Credit) and for
-// messages in AMQP 1.0 format.
-const feature = 2
 
 // The codes of sasl-outcome.
 const (
@@ -123,7 +120,7 @@ func (r *receiver) open(code wire.Code, list []byte) *fault {
 		Properties: properties,
 		ClientID:   x.ContainerID,
 		Client:     client,
-		Level:      feature,
+		Level:      feature.AMQP10.Level(),
 	}, about)
 	if f != nil {
 		return f

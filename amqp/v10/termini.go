@@ -10,6 +10,7 @@ import (
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message/amqp10"
+	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/session"
 )
 
@@ -165,7 +166,7 @@ func (r *receiver) keep(l *inLink, x, answer *wire.Attach) *fault {
 		User:     r.user,
 		ClientID: r.container,
 		Client:   client,
-		Level:    feature,
+		Level:    feature.AMQP10.Level(),
 		Part:     &session.Part{Key: key, Expiry: l.keeps},
 	}, t)
 	if err != nil {

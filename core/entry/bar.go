@@ -1,6 +1,6 @@
 package entry
 
-// KindBar is of feature level 4.
+// KindBar needs feature.ProtectedReports.
 const KindBar = KindAttachOwned + 1
 
 // Bar says which of the broker's reports the user of a session may not read. It replaces the

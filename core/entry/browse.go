@@ -2,7 +2,7 @@ package entry
 
 import "encoding/binary"
 
-// KindBrowse is of feature level 3.
+// KindBrowse needs feature.ClientIdentity.
 const KindBrowse Kind = 150
 
 // Browse asks for a page of a queue's ready messages in delivery order, and changes nothing. The

@@ -1,6 +1,6 @@
 package entry
 
-// KindAttachClient is of feature level 3.
+// KindAttachClient needs feature.ClientIdentity.
 const KindAttachClient = KindBrowse + 1
 
 // AttachClient is an Attach by a client that has an id: the container-id of AMQP 1.0. It is refused
@@ -25,7 +25,7 @@ func (x *AttachClient) code(c *coder) {
 	c.u64(&x.Parent)
 }
 
-// KindAttachOwned is of feature level 3.
+// KindAttachOwned needs feature.ExternalUsers.
 const KindAttachOwned = KindAttachClient + 1
 
 // AttachOwned is an AttachClient that says more about its user.

@@ -294,13 +294,13 @@ const (
 	Rejected
 	Released
 	Modified
-	// Declined is Rejected without a failed delivery. It needs LevelGuards.
+	// Declined is Rejected without a failed delivery. It needs feature.ClientIdentity.
 	Declined
 	// ByNack is a flag on Rejected: the client sent basic.nack, not basic.reject. It matters only for
 	// reporting a refusal.
 	ByNack Outcome = 1 << 7
 	// Settled is a flag on any outcome of a Multiple settlement: the last tag may already be settled.
-	// It needs LevelStreams.
+	// Version 0.1.0 does not know it.
 	Settled Outcome = 1 << 6
 )
 

@@ -1,6 +1,6 @@
 package entry
 
-// KindDischarge is of feature level 2.
+// KindDischarge needs feature.Discharge.
 const KindDischarge = KindCredit + 1
 
 // Discharge commits an AMQP 1.0 transaction: the pending work of a transactional channel, and

@@ -1,6 +1,6 @@
 package entry
 
-// These kinds are of feature level 4. They serve the steps that a node answers early, which means
+// These kinds need feature.Preview. They serve the steps that a node answers early, which means
 // before the log has them.
 const (
 	KindAttachEarly Kind = iota + 210

@@ -2,7 +2,7 @@ package entry
 
 import "encoding/binary"
 
-// The commands of fragmented vhosts. All are of feature level 3.
+// The commands of fragmented vhosts. All need feature.Fragments.
 const (
 	KindFragmentedPut Kind = iota + 160
 	KindFragmentedFound

@@ -14,10 +14,10 @@ const (
 	publishFragmented
 	publishDedupID
 	publishSequence
-	publishFirst // this flag and the following need feature level 2
+	publishFirst // version 0.1.0 knows neither this flag nor the following
 	publishTrace
 	publishQueue
-	publishTopic // needs feature level 4
+	publishTopic // needs feature.Subscribers
 )
 
 // TraceBytesMax bounds a Publish's Trace.
@@ -63,8 +63,8 @@ func (x *Publish) head(c *coder) {
 }
 
 // PublisherOrdered, as the Publisher of a publish with a DedupID, makes the channel fail instead of
-// nacking or returning the message, so that no later one overtakes it. Versions before LevelGuards
-// ignore the Publisher of such a publish.
+// nacking or returning the message, so that no later one overtakes it. Without
+// feature.OrderedPublishes, the Publisher of such a publish is ignored.
 const PublisherOrdered = "\x00"
 
 // Ordered reports whether the channel is to be refused instead of nacking or returning the publish.

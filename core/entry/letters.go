@@ -1,6 +1,6 @@
 package entry
 
-// KindLetterRead is of feature level 2.
+// KindLetterRead needs feature.LetterHeadersFromLog.
 const KindLetterRead = KindModify + 1
 
 // LetterRead supplies the record, without its body, of a dead letter that core.Machine.Unread has

@@ -6,19 +6,13 @@ import "fmt"
 // commands its log may contain. It starts at 0, and LevelRaise raises it.
 const Level = 5
 
-// LevelStreams is the feature level that introduced streams.
-const LevelStreams = 2
-
-// LevelGuards is the level from which commands have a work budget.
-const LevelGuards = 3
-
-// LevelReports is the feature level from which only the broker can put messages into the event, log
-// and firehose exchanges. It also introduced subscriber sessions and the moving of vhosts.
-const LevelReports = 4
-
-// LevelFleets is the feature level that follows release 0.4.0. Every command, row field and change
-// of behaviour in apply that is newer than LevelReports depends on this level.
-const LevelFleets = 5
+// These released names of feature levels remain for compatibility. The table in internal/feature
+// lists the changes of each level, and code asks for a row of that table.
+const (
+	LevelStreams = 2
+	LevelGuards  = 3
+	LevelReports = 4
+)
 
 // LevelRaise raises a group's feature level, which later entries may then require. This control
 // command is proposed once all members of the cluster and of its standbys support the level. It

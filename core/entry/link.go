@@ -21,9 +21,9 @@ const (
 	KindLinkFenceCancel
 	KindLinkFenced
 	KindLinkGate
-	KindLinkGuard    // needs LevelGuards
-	KindLinkRegister // needs LevelGuards
-	KindLinkRevive   // needs LevelFleets
+	KindLinkGuard    // needs feature.AutomaticFailover
+	KindLinkRegister // needs feature.AutomaticFailover
+	KindLinkRevive   // needs feature.Revive
 	kindLinkEnd
 )
 

@@ -1,6 +1,6 @@
 package entry
 
-// KindModify is of feature level 2.
+// KindModify needs feature.AMQP10.
 const KindModify = KindDischarge + 1
 
 // Modify is a Settle that can also annotate or delay the messages, for the modified outcome of AMQP

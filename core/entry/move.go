@@ -5,7 +5,7 @@ import (
 	"fmt"
 )
 
-// Kinds of feature level 2.
+// These kinds need feature.QueueMoveAndPause.
 const (
 	KindMove Kind = iota + KindCredit + 8
 	KindQueuePause

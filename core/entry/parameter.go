@@ -1,6 +1,6 @@
 package entry
 
-// KindParameter is of feature level 2.
+// KindParameter needs feature.Parameters.
 const KindParameter = kindVhostsEnd
 
 // Parameter sets a parameter of the cluster, or of the vhost whose ID is Vhost. An empty Value

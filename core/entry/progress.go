@@ -1,6 +1,6 @@
 package entry
 
-// KindProgress is of feature level 2.
+// KindProgress needs feature.Streams.
 const KindProgress = KindLetterRead + 1
 
 // Progress records that the stream consumer Tag has settled all messages before Offset. Its node

@@ -14,7 +14,7 @@ const (
 	Protocols
 )
 
-// KindSetProtocol is of feature level 4.
+// KindSetProtocol needs feature.ProtocolCounters.
 const KindSetProtocol = KindBar + 1
 
 // SetProtocol names the protocol of a session's current connection, if that is not AMQP. It has no

@@ -1,6 +1,6 @@
 package entry
 
-// KindRelax is of feature level 4.
+// KindRelax needs feature.ConfirmedDurability.
 const KindRelax Kind = 200
 
 // Relax is the control command that sets whether a group has the durability class "confirmed". Its

@@ -1,6 +1,6 @@
 package entry
 
-// The commands that move a vhost to other groups. They are of feature level 4, belong to no
+// The commands that move a vhost to other groups. They need feature.VhostMoves, belong to no
 // session, and may be repeated, delayed or lost. cmd/internal/cluster/relocate proposes them.
 const (
 	KindVhostPlace Kind = iota + 180

@@ -1,7 +1,7 @@
 package entry
 
-// The commands that restore one vhost from a backup into a running cluster. They need LevelFleets,
-// belong to no session, and may be repeated, delayed or lost.
+// The commands that restore one vhost from a backup into a running cluster. They need
+// feature.VhostRestore, belong to no session, and may be repeated, delayed or lost.
 const (
 	KindRestorePut Kind = iota + 190
 	KindRestorePart

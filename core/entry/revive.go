@@ -5,8 +5,8 @@ package entry
 // it again, and the earlier log is no longer available to standbys and backups. It does nothing on a
 // standby, or unless Generation supersedes the group's.
 //
-// A fenced group ignores LevelRaise, so this command raises the group to LevelFleets itself. It is
-// proposed only if all members support that level.
+// A fenced group ignores LevelRaise, so this command raises the group to the level of
+// feature.Revive itself. It is proposed only if all members support that level.
 type LinkRevive struct {
 	Cluster    string
 	Generation Generation

@@ -1,6 +1,6 @@
 package entry
 
-// The kinds of command of subscriber sessions. They are of feature level 4.
+// The kinds of command of subscriber sessions. They need feature.Subscribers.
 const (
 	KindSubscriberOpen Kind = iota + 227
 	KindSubscriberUpdate

@@ -1,6 +1,6 @@
 package entry
 
-// KindConsumerTimeout is of feature level 4.
+// KindConsumerTimeout needs feature.ConsumerTimeoutSetting.
 const KindConsumerTimeout Kind = 213
 
 // ConsumerTimeout is the control command that sets a group's acknowledgement timeout, for the

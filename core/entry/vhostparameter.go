@@ -1,6 +1,6 @@
 package entry
 
-// KindVhostParameter is of feature level 2.
+// KindVhostParameter needs feature.Parameters.
 const KindVhostParameter Kind = 140
 
 // VhostParameter sets a parameter of a virtual host, such as a shovel; an empty Value removes it.

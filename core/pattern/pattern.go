@@ -6,6 +6,8 @@ import (
 	"regexp"
 	"regexp/syntax"
 	"strings"
+
+	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // instructionsMax bounds a program: a short pattern with repetitions may stand for a long one.
@@ -61,7 +63,7 @@ func (p *Pattern) Level() uint64 {
 	if p.plain != nil {
 		return 0
 	}
-	return 2
+	return feature.PCREPatterns.Level()
 }
 
 // Size returns the number of instructions that the pattern was compiled to.

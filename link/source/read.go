@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/link/wire"
@@ -153,7 +154,7 @@ func (s *Server) begin(log Log, q wire.ReadRequest) (wire.Head, []replication.Li
 // the cluster's groups. It would never notice an added group, so it must be made to start a new
 // backup.
 func (s *Server) outgrown(q wire.ReadRequest) bool {
-	if q.Level >= entry.LevelGuards || !wire.IsBackup(q.Reader) {
+	if feature.BackupsFollowNewGroups.In(q.Level) || !wire.IsBackup(q.Reader) {
 		return false
 	}
 	s.mu.Lock()

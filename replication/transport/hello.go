@@ -28,7 +28,7 @@ const (
 	roleBulk role = iota
 	roleUrgent
 	roleStream
-	roleDetour // from feature level 4 on: see Options.Detours
+	roleDetour // from feature.RelayedPeers on: see Options.Detours
 )
 
 // Hello is how a node introduces itself on a connection.

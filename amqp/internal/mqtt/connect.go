@@ -17,6 +17,7 @@ import (
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/session"
 )
 
@@ -142,7 +143,14 @@ func (r *receiver) attach(c *wire.ConnectPacket, vhost, user string) *wire.Error
 	v := versions[r.version]
 	keepAlive := time.Duration(c.KeepAlive) * time.Second
 	s, err := r.Attach(
-		session.Attach{Vhost: vhost, User: user, ClientID: r.clientID, Level: entry.LevelReports, Protocol: v.protocol, Subscriber: x},
+		session.Attach{
+			Vhost:      vhost,
+			User:       user,
+			ClientID:   r.clientID,
+			Level:      feature.Subscribers.Level(),
+			Protocol:   v.protocol,
+			Subscriber: x,
+		},
 		endpoint.Info{
 			Protocol: v.name, ClientID: r.clientID, Heartbeat: keepAlive,
 			Properties: message.AppendTable(nil, message.Table{{Key: "client_id", Value: r.clientID}}),

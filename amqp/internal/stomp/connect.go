@@ -13,6 +13,7 @@ import (
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/session"
 )
 
@@ -141,7 +142,13 @@ func (r *receiver) open(f *frame, version string) *fault {
 		}
 	}
 	r.sessionID = "session-" + endpoint.RandomName()
-	asked := session.Attach{Vhost: r.vhost, User: user, Properties: properties, Level: transactionLevel, Protocol: entry.ProtocolSTOMP}
+	asked := session.Attach{
+		Vhost:      r.vhost,
+		User:       user,
+		Properties: properties,
+		Level:      feature.Discharge.Level(),
+		Protocol:   entry.ProtocolSTOMP,
+	}
 	s, err := r.conn.Attach(asked, endpoint.Info{
 		ClientID:   r.sessionID,
 		Title:      session.ConnectionName(properties),

@@ -10,8 +10,6 @@ import (
 )
 
 const (
-	// transactionLevel is the feature level that entry.Discharge needs.
-	transactionLevel = 2
 	// transactionsMax limits the open transactions of a connection.
 	transactionsMax = 64
 	// transactedMax limits the acknowledgements and receipts that wait in a connection's transactions,

@@ -10,7 +10,7 @@ type Definitions struct {
 	ProductName     string `json:"product_name,omitempty"`
 	ProductVersion  string `json:"product_version,omitempty"`
 	Format          string `json:"rabbitmq_definition_format,omitempty"` // cluster or single_virtual_host
-	// FeatureLevel is the level that the exporting program supports; absent before level 3.
+	// FeatureLevel is the level that the exporting program supports; absent before version 0.3.0.
 	FeatureLevel     uint64            `json:"understudy_feature_level,omitempty"`
 	Users            []DefinedUser     `json:"users,omitzero"`
 	Vhosts           []DefinedVhost    `json:"vhosts,omitzero"`

@@ -15,7 +15,7 @@ type Federated struct {
 	Queue bool
 	Keys  map[string]string // the policy's federation keys; see Upstreams
 	// Author is the record of the user who set the policy (ComponentPolicyAuthor). It is zero for a
-	// policy that was set before feature level 3.
+	// policy that was set before feature.PolicyAuthors.
 	Author Bridge
 }
 

@@ -22,7 +22,7 @@ type Bridge struct {
 	Value           string // the parameter's JSON value
 	User            string // the owner, whose rights the bridge has
 	// Revision orders the changes of a vhost's parameters. It is 0 for a value that was stored
-	// before feature level 3.
+	// before feature.ParameterRevisions.
 	Revision uint64
 }
 

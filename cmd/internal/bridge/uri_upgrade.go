@@ -10,7 +10,7 @@ import (
 )
 
 // CurrentValue returns the parameter's value as it must be written today to keep its meaning.
-// Before feature level 3, a shovel's URI without a vhost meant the shovel's own vhost, an AMQP 1.0
+// Before version 0.3.0, a shovel's URI without a vhost meant the shovel's own vhost, an AMQP 1.0
 // URI without a user logged in as guest, and most options were ignored.
 func (b *Bridge) CurrentValue() string {
 	if b.Revision != 0 || b.Component != ComponentShovel && b.Component != ComponentUpstream {
@@ -51,7 +51,7 @@ func (b *Bridge) CurrentValue() string {
 	return strings.TrimSpace(text.String())
 }
 
-// upgradeURI returns the URI that means today what old meant before feature level 3.
+// upgradeURI returns the URI that means today what old meant before version 0.3.0.
 func (b *Bridge) upgradeURI(old, protocol string) string {
 	u, err := url.Parse(old)
 	if err != nil {

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 	"math"
 	"sync"
@@ -11,6 +12,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/internal/task"
 )
 
@@ -18,7 +20,8 @@ import (
 // All replicas of a group therefore use one value, even if their nodes' settings differ.
 func consumerTimeoutTask(set *groups.Set, live *config.Live, log *slog.Logger) task.Task {
 	warn := sync.OnceFunc(func() {
-		log.Warn("consumer-timeout-seconds needs feature level 4: the timeout is 30 minutes until the cluster's upgrade is finished")
+		log.Warn(fmt.Sprintf("consumer-timeout-seconds needs feature level %d: "+
+			"the timeout is 30 minutes until the cluster's upgrade is finished", feature.ConsumerTimeoutSetting))
 	})
 	step := func(context.Context) error {
 		cmd := entry.ConsumerTimeout{Millis: int64(math.Ceil(live.Now().ConsumerTimeoutSeconds * 1000))}
@@ -31,7 +34,7 @@ func consumerTimeoutTask(set *groups.Set, live *config.Live, log *slog.Logger) t
 			if current || set.ReadOnly() != nil {
 				continue
 			}
-			if level := set.Level(id); level >= entry.LevelReports {
+			if level := set.Level(id); feature.ConsumerTimeoutSetting.In(level) {
 				again = true
 				if err := set.Propose(id, entry.Append(nil, &cmd)); err != nil {
 					log.Debug("proposal refused", "group", id, "error", err)

@@ -11,6 +11,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/host/certs"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/replication"
 )
 
@@ -52,7 +53,7 @@ func (n *Node) startRaft(listen string) error {
 		PeerTLS:   peerTLS,
 		Placed:    n.mover.Placed,
 		Avoided:   n.avoided,
-		Detours:   func() bool { return n.mover.Level() >= entry.LevelReports },
+		Detours:   func() bool { return feature.RelayedPeers.In(n.mover.Level()) },
 		Memory:    func(group uint64) bool { return n.mover.Class(group) == placement.Memory },
 
 		Image: n.store.Image, ImageDir: n.dir.Path(datadir.ImagesDir), Fenced: n.site.Superseded,

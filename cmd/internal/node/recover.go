@@ -16,6 +16,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/site/failover"
 	"github.com/understudy-mq/understudy/cmd/internal/site/standby"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/replication"
 )
 
@@ -184,7 +185,7 @@ func (n *Node) reviveIfFenced(ctx context.Context, before *standby.Copy) error {
 		before.Role = api.RoleFenced
 		before.CompleteUntil = 0
 	}
-	if err := n.dir.RaiseLevel(entry.LevelFleets); err != nil {
+	if err := n.dir.RaiseLevel(feature.Revive.Level()); err != nil {
 		return err
 	}
 	return standby.Revive(ctx, n.groups, before.CompleteUntil)

@@ -13,8 +13,8 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/events"
 	"github.com/understudy-mq/understudy/core"
-	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/session"
 )
@@ -32,7 +32,7 @@ const (
 type reports struct {
 	*events.Hub
 	n       *Node
-	guarded *sync.Map // caches the groups that have reached entry.LevelReports, because reading a level may block
+	guarded *sync.Map // caches the groups that have reached feature.ProtectedReports, because reading a level may block
 }
 
 var _ session.ReportsGuard = reports{}
@@ -89,7 +89,7 @@ func (r reports) Missing(vhost, exchange string) string {
 		return "it is only in the vhost that --event-exchange-vhost names"
 	case exchange == core.ExchangeLog && (!cfg.LogExchange || vhost != events.LogVhost):
 		return "it is only in vhost '/', and needs --log-exchange"
-	case r.n.groups.Level(home.Group) < entry.LevelGuards:
+	case !feature.BrokerReports.In(r.n.groups.Level(home.Group)):
 		return "finalize the upgrade first (see understudy upgrade status)"
 	}
 	return ""
@@ -125,7 +125,7 @@ func (r reports) Guards(group uint64) bool {
 	if _, ok := r.guarded.Load(group); ok {
 		return true
 	}
-	if r.n.groups.Level(group) < entry.LevelReports {
+	if !feature.ProtectedReports.In(r.n.groups.Level(group)) {
 		return false
 	}
 	r.guarded.Store(group, true)

@@ -11,12 +11,10 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/tracing"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/session"
 )
-
-// traceLevel is the lowest feature level at which a publish can be marked as traced.
-const traceLevel = 2
 
 // openTracing creates the tracer, if tracing is configured.
 func (n *Node) openTracing() (err error) {
@@ -44,7 +42,7 @@ func (n *Node) trace() (begin func(string, uint64, *message.Record) []byte, publ
 	if n.tracer == nil {
 		return nil, nil
 	}
-	var raised sync.Map // caches the groups that have reached traceLevel, because reading a level may block
+	var raised sync.Map // caches the groups that have feature.Tracing, because reading a level may block
 	return func(vhost string, group uint64, r *message.Record) []byte {
 		s := n.tracer.Sampling()
 		if replica := n.groups.Replica(group); !replica.Current() {
@@ -54,7 +52,7 @@ func (n *Node) trace() (begin func(string, uint64, *message.Record) []byte, publ
 		}
 		return n.tracer.Begin(s, r, func() bool {
 			_, ok := raised.Load(group)
-			if !ok && n.groups.Level(group) >= traceLevel {
+			if !ok && feature.Tracing.In(n.groups.Level(group)) {
 				raised.Store(group, true)
 				return true
 			}

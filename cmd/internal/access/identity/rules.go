@@ -16,7 +16,7 @@ import (
 	"sync/atomic"
 
 	"github.com/understudy-mq/understudy/cmd/internal/text/jsontext"
-	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // Rules are the value of the global parameter oauth2. The keys are those of RabbitMQ's
@@ -139,12 +139,15 @@ func (r *Rules) checkStaticKeys() error {
 // keyLevels has the feature level of each field that was added to the OAuth 2 rules after their
 // first release. Older versions reject rules with such a field, even if its value is null, and then
 // admit nobody.
-var keyLevels = map[string]uint64{"owner_claims": entry.LevelReports, "accept_id_tokens": entry.LevelReports}
+var keyLevels = map[string]uint64{
+	"owner_claims":     feature.OAuthOwnersAndIDTokens.Level(),
+	"accept_id_tokens": feature.OAuthOwnersAndIDTokens.Level(),
+}
 
 // Level returns the feature level from which all members can read a value of the parameter oauth2.
 // Keys are compared without case, as encoding/json does.
 func (o *OAuth) Level(rules []byte) uint64 {
-	level := uint64(entry.LevelGuards)
+	level := feature.ExternalUsers.Level()
 	d := json.NewDecoder(bytes.NewReader(rules))
 	d.UseNumber()
 	for token, err := d.Token(); err == nil; token, err = d.Token() {

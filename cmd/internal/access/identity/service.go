@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 
 	"github.com/understudy-mq/understudy/cmd/internal/access/httpauth"
-	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/internal/limits"
 	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/internal/task"
@@ -115,12 +115,12 @@ func (s *Service) Check(name string, value []byte) (isRules bool, err error) {
 }
 
 // Level returns the feature level that a valid global parameter of a backend needs. A backend whose
-// rules have gained keys since entry.LevelGuards has a method Level.
+// rules have gained keys since feature.ExternalUsers has a method Level.
 func (s *Service) Level(name string, value []byte) uint64 {
 	if b, ok := s.backend(name).(interface{ Level(rules []byte) uint64 }); ok {
 		return b.Level(value)
 	}
-	return entry.LevelGuards
+	return feature.ExternalUsers.Level()
 }
 
 // Update passes the current global parameters to the login backends, and reports whether any has

@@ -14,6 +14,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/text/jsontext"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/session"
 	"github.com/understudy-mq/understudy/session/auth"
 )
@@ -170,13 +171,13 @@ func (c *check) user(u api.DefinedUser) {
 }
 
 func (c *check) vhost(v api.DefinedVhost) {
-	if v.New().Tracing && c.have.Level < entry.LevelGuards {
+	if v.New().Tracing && !feature.BrokerReports.In(c.have.Level) {
 		c.fault("vhosts: '%s': older versions have no firehose: finalize the upgrade first (see understudy upgrade status)", v.Name)
 		v.Tracing = nil
 	}
 	err := c.have.CheckVhost(v.Name, v.New())
 	fragmented := v.New().Fragments != nil && *v.New().Fragments > 1
-	if err == nil && fragmented && c.have.Level < entry.LevelGuards {
+	if err == nil && fragmented && !feature.Fragments.In(c.have.Level) {
 		err = errors.New("fragments: " + tooNew)
 	}
 	if err != nil {
@@ -279,7 +280,7 @@ func (c *check) bridge(p api.Parameter) {
 	w := c.within("parameters", p.Name, p.Vhost)
 	err := errors.Join(bridge.Check(p.Component, p.Name, p.Value), c.have.CheckGlobal(api.GlobalParameter{Name: p.Name, Value: p.Value}))
 	switch {
-	case err == nil && c.have.Level < 2:
+	case err == nil && !feature.Parameters.In(c.have.Level):
 		err = errors.New(tooNew)
 	case err == nil && w != nil:
 		w.Parameters = append(w.Parameters, p)
@@ -312,9 +313,9 @@ func (c *check) global(p api.GlobalParameter) {
 	case p.Name == "internal_cluster_id", err == nil && len(p.Value) == 0: // setting no value would delete it
 	case err != nil:
 		c.fault("global_parameters: '%s': %s", p.Name, oneLine(err))
-	case c.have.Level < 2 && p.Name != "cluster_name" && p.Name != "cluster_tags":
+	case !feature.Parameters.In(c.have.Level) && p.Name != "cluster_name" && p.Name != "cluster_tags":
 		c.fault("global_parameters: '%s': %s", p.Name, tooNew)
-	case c.have.Level >= 2:
+	case feature.Parameters.In(c.have.Level):
 		c.plan.Globals = append(c.plan.Globals, p)
 	}
 }

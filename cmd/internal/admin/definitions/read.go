@@ -13,7 +13,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/bridge"
 	"github.com/understudy-mq/understudy/cmd/internal/text/jsontext"
-	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
@@ -96,7 +96,7 @@ type File struct {
 	faults  Faults                       // the errors found while reading
 	partly  map[string]bool              // the sections with unreadable entries
 	ours    bool                         // Understudy has exported one of the files
-	earlier bool                         // that export predates entry.LevelReports
+	earlier bool                         // that export predates feature.ProtectedReports
 	scanned int                          // bytes that countLines has read; this must grow linearly with the file
 }
 
@@ -187,7 +187,7 @@ func (f *File) read(vhost string, s Source) error {
 	}
 	f.nameOldHashes(firstUser)
 	f.ours = f.ours || ours
-	f.earlier = f.earlier || ours && level < entry.LevelReports
+	f.earlier = f.earlier || ours && !feature.ProtectedReports.In(uint64(max(level, 0)))
 	if ours && !hasLevel {
 		f.upgradeBridges(vhost, firstParameter)
 	}
@@ -206,8 +206,8 @@ func (f *File) nameOldHashes(first int) {
 	}
 }
 
-// upgradeBridges rewrites the parameters from the index first on, which a version before feature
-// level 3 has exported, so that their URIs keep their meaning.
+// upgradeBridges rewrites the parameters from the index first on, which a version before
+// 0.3.0 has exported, so that their URIs keep their meaning.
 func (f *File) upgradeBridges(vhost string, first int) {
 	for i := first; i < len(f.Parameters); i++ {
 		p := &f.Parameters[i]

@@ -72,7 +72,7 @@ func (a *Accounts) Registry() *auth.Registry { return a.registry }
 // Vhost returns the system group's record of a vhost, and whether the vhost exists.
 func (a *Accounts) Vhost(name string) (core.RegisteredVhost, bool) { return a.homes.of(name) }
 
-// PredatesReportRules reports whether a version before feature level 4 has run the cluster.
+// PredatesReportRules reports whether a version without feature.ProtectedReports has run the cluster.
 func (a *Accounts) PredatesReportRules() bool { return a.predates.Load() }
 
 // Task returns the task that keeps this node's copy of the users and vhosts up to date. changes

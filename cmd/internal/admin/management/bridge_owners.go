@@ -10,6 +10,7 @@ import (
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // A bridge has the rights of the user who last changed what it does. Parameters record that user.
@@ -69,7 +70,7 @@ func federationDigest(p core.PolicyInfo) string {
 }
 
 // PolicyAuthor returns the record of the user who set a federating policy, or the zero Bridge for a
-// policy that was set before feature level 3.
+// policy that was set before feature.PolicyAuthors.
 func PolicyAuthor(m *core.Machine, p core.PolicyInfo) bridge.Bridge {
 	record, there := findParameter(m, p.Vhost, bridge.ComponentPolicyAuthor, p.Name)
 	if there && record.Value != federationDigest(p) {
@@ -81,7 +82,7 @@ func PolicyAuthor(m *core.Machine, p core.PolicyInfo) bridge.Bridge {
 // policyAuthor returns the commands that update the hidden parameter which records who set a
 // federating policy, to match the policy change cmd.
 func (c *Cluster) policyAuthor(by string, cmd *entry.PolicySet) []entry.Command {
-	if cmd.Operator || ask(c, cmd.Vhost, levelOf, struct{}{}) < entry.LevelGuards {
+	if cmd.Operator || !feature.PolicyAuthors.In(ask(c, cmd.Vhost, levelOf, struct{}{})) {
 		return nil
 	}
 	p := core.PolicyInfo{Pattern: cmd.Pattern, ApplyTo: cmd.ApplyTo, Priority: cmd.Priority, Definition: cmd.Definition}

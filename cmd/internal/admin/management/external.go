@@ -12,6 +12,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/bridge"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
@@ -35,10 +36,10 @@ func (a *Accounts) Connect(rules LoginRules, changed func()) {
 }
 
 // ruleValues returns the global parameters that configure OAuth 2 and LDAP. They mean nothing
-// before feature level 3.
+// before feature.ExternalUsers.
 func (a *Accounts) ruleValues(m *core.Machine) map[string]string {
 	values := map[string]string{}
-	if a.rules != nil && m.Level() >= entry.LevelGuards {
+	if a.rules != nil && feature.ExternalUsers.In(m.Level()) {
 		for _, name := range a.rules.Parameters() {
 			values[name] = m.Parameter("", name)
 		}

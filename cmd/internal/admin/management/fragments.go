@@ -11,6 +11,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/fragments"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/session"
@@ -230,7 +231,7 @@ func fragmentCount(now core.RegisteredVhost, v api.NewVhost) (int, error) {
 // placeFragments chooses the groups of a new vhost's fragments: those of its placement rule that
 // have the fewest vhosts. With grow it adds the groups that the rule lacks.
 func (c *Cluster) placeFragments(ctx context.Context, vhost string, n int, grow bool) (entry.Fragments, error) {
-	if err := cmp.Or(c.groups.ReadOnly(), levelAllows(entry.LevelGuards, c.groups.Level(0))); err != nil {
+	if err := cmp.Or(c.groups.ReadOnly(), levelAllows(feature.Fragments.Level(), c.groups.Level(0))); err != nil {
 		return "", fmt.Errorf("fragments: %w", err)
 	}
 	rule, total := c.o.Mover.RuleOf(vhost)
@@ -259,8 +260,8 @@ func (c *Cluster) placeFragments(ctx context.Context, vhost string, n int, grow 
 	ctx, cancel := context.WithTimeout(ctx, accessTimeout)
 	defer cancel()
 	for _, id := range ids[:n] { // a group that was just added may not have the level yet
-		if c.groups.Await(ctx, id, func() bool { return c.groups.Level(id) >= entry.LevelGuards }) != nil {
-			return "", fmt.Errorf("fragments: %w", levelAllows(entry.LevelGuards, 0))
+		if c.groups.Await(ctx, id, func() bool { return feature.Fragments.In(c.groups.Level(id)) }) != nil {
+			return "", fmt.Errorf("fragments: %w", levelAllows(feature.Fragments.Level(), 0))
 		}
 	}
 	return entry.FragmentsIn(ids[:n]...), nil

@@ -46,13 +46,13 @@ type Logins struct {
 type login struct {
 	Hash   string `json:"hash"`            // the hash of the secret, which only the browser has
 	User   string `json:"user,omitempty"`  // "" requests the receiver's record of this login
-	Owner  string `json:"owner,omitempty"` // the principal of a token or LDAP user; feature level 3 omits it
+	Owner  string `json:"owner,omitempty"` // the principal of a token or LDAP user; version 0.3.0 omits it
 	Proof  string `json:"proof,omitempty"`
 	AgeMS  int64  `json:"age_ms,omitempty"`
 	IdleMS int64  `json:"idle_ms,omitempty"`
 	Ended  bool   `json:"ended,omitempty"`
 	// Password is the password that an LDAP server has accepted. It is encrypted with the cookie's
-	// secret, which no node stores. Members at feature level 3 omit it.
+	// secret, which no node stores. Members that run version 0.3.0 omit it.
 	Password []byte `json:"password,omitempty"`
 	// External has the identity of a token or LDAP user. It can be large, so it is sent only when it
 	// is new, or requested.

@@ -12,11 +12,11 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
 const (
-	moveLevel     = 2               // the feature level of entry.Move and entry.QueuePause
 	moveAtOnce    = 1000            // the maximum number of messages that one log entry moves
 	moveTime      = 5 * time.Second // after this time a request returns its partial result
 	headsBytesMax = 8 << 20         // limits the message records that are read for one log entry
@@ -108,7 +108,7 @@ func (v *moves) inGroup(ctx context.Context, user string, fragment int, dry bool
 
 // begin checks that the source and destination queues allow the move.
 func (v *moves) begin() error {
-	if err := v.readableIn(moveLevel, v.vhost); err != nil {
+	if err := v.readableIn(feature.QueueMoveAndPause.Level(), v.vhost); err != nil {
 		return err
 	}
 	if q, there := v.Cluster.queue(v.vhost, v.queue); !there {
@@ -309,7 +309,7 @@ func (v *moves) refusal(to string) string {
 // PauseQueue pauses or resumes a queue's deliveries.
 func (c *Cluster) PauseQueue(ctx context.Context, user, vhost, name string, paused bool) error {
 	err := c.run(ctx, user, vhost, func() (entry.Addressed, error) {
-		return &entry.QueuePause{Ref: adminRef(), Name: name, Paused: paused}, c.readableIn(moveLevel, vhost)
+		return &entry.QueuePause{Ref: adminRef(), Name: name, Paused: paused}, c.readableIn(feature.QueueMoveAndPause.Level(), vhost)
 	})
 	if err == nil {
 		what := map[bool]string{true: "queue_paused", false: "queue_resumed"}[paused]

@@ -17,13 +17,11 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/text/jsontext"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // parameterBytesMax bounds a global parameter's value.
 const parameterBytesMax = 64 << 10
-
-// parameterLevel is the feature level that parameters need.
-const parameterLevel = 2
 
 // GlobalParameters lists the parameters that users have set, with their secrets.
 func (c *Cluster) GlobalParameters() []api.GlobalParameter {
@@ -92,7 +90,7 @@ func (c *Cluster) ProtectVhost(ctx context.Context, by, name string, protected b
 }
 
 func (a *Accounts) setParameter(ctx context.Context, what audit.Event, cmd entry.Parameter) (err error) {
-	a.o.View(func(m *core.Machine) { err = readable(parameterLevel, m) })
+	a.o.View(func(m *core.Machine) { err = readable(feature.Parameters.Level(), m) })
 	if err != nil {
 		return err
 	}
@@ -125,7 +123,7 @@ func (c *Cluster) checkTracing(on bool) error {
 	if !on {
 		return nil
 	}
-	if err := levelAllows(entry.LevelGuards, c.lowestLevel()); err != nil {
+	if err := levelAllows(feature.BrokerReports.Level(), c.lowestLevel()); err != nil {
 		return fmt.Errorf("tracing: %w", err)
 	}
 	return nil

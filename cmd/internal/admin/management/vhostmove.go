@@ -10,7 +10,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/core"
-	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // MoveVhost begins to move a vhost to another group, or into fragments.
@@ -24,7 +24,7 @@ func (c *Cluster) MoveVhost(ctx context.Context, by, name string, m api.NewVhost
 		return err
 	}
 	for _, group := range append([]uint64{groups.System, v.Group}, to...) {
-		if err := levelAllows(entry.LevelReports, c.groups.Level(group)); err != nil {
+		if err := levelAllows(feature.VhostMoves.Level(), c.groups.Level(group)); err != nil {
 			return err
 		}
 	}

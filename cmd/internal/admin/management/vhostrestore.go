@@ -14,6 +14,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // restorePartMax limits the items of one request of a restore, in bytes.
@@ -35,7 +36,7 @@ func (c *Cluster) BeginVhostRestore(ctx context.Context, by, name string, x api.
 	if err := cmp.Or(checkName("vhost name", name), describe(&cmd, core.RegisteredVhost{}, about), c.groups.ReadOnly()); err != nil {
 		return err
 	}
-	if c.lowestLevel() < entry.LevelFleets {
+	if !feature.VhostRestore.In(c.lowestLevel()) {
 		return api.Conflict{Err: errors.New("older versions cannot restore a vhost: finalize the upgrade first (see understudy upgrade status)")}
 	}
 	if v, exists := c.accounts.Vhost(name); exists && v.ID != x.ID {
@@ -125,7 +126,7 @@ func (c *Cluster) restoredVhost(ctx context.Context, name, id string) (core.Regi
 func (c *Cluster) addRestorePart(
 	ctx context.Context, by string, v core.RegisteredVhost, x api.VhostRestorePart,
 ) (now core.RestoreProgress, err error) {
-	if err := cmp.Or(c.publishersBlocked(v.Name), c.readableIn(entry.LevelFleets, v.Name)); err != nil {
+	if err := cmp.Or(c.publishersBlocked(v.Name), c.readableIn(feature.VhostRestore.Level(), v.Name)); err != nil {
 		return now, err
 	}
 	vhost := entry.VhostCreate{ID: v.ID, Name: v.Name, QueueType: v.QueueType}

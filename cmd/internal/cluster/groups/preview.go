@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/core"
-	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // previewTimeout is how long a client's step waits for a quorum before it goes through the log.
@@ -16,7 +16,7 @@ var previewQuery = NewQuery("preview", (*core.Machine).Preview)
 // Preview implements session.Previewer. A node with a replica looks there first, so that a step
 // which needs the log anyway does not wait for a quorum twice.
 func (r *Replica) Preview(q core.PreviewRequest) core.Preview {
-	if !r.registered.Load() || !r.Local() && r.set.Level(r.ID) < entry.LevelReports {
+	if !r.registered.Load() || !r.Local() && !feature.Preview.In(r.set.Level(r.ID)) {
 		return core.Preview{}
 	}
 	q.Now = r.set.Now(r.ID).UnixMilli()

@@ -11,9 +11,9 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/peer"
 	"github.com/understudy-mq/understudy/core"
-	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/core/store"
+	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/replication"
 )
@@ -240,7 +240,7 @@ func (s *Set) Awaited(id uint64) bool {
 		return false
 	}
 	status, since := s.Status(id), s.joinedAt.Load()
-	placed := len(status.Voters)+len(status.Learners) < len(s.Members()) && s.Level(System) >= entry.LevelGuards
+	placed := len(status.Voters)+len(status.Learners) < len(s.Members()) && feature.Placement.In(s.Level(System))
 	return status.Leader != 0 || !placed || since == nil || time.Since(*since) < leaderTimeout
 }
 

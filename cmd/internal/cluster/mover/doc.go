@@ -2,9 +2,9 @@
 // moves replicas and leaders, drains nodes and adds groups.
 //
 // Guarantees: a move is recorded in the system group before its first step, and continues after any
-// crash or is cancelled. No step costs a group its quorum. Nothing moves below feature level 3, and
-// without balancing only the moves that an operator has asked for. A standby places groups on its
-// own nodes. Every request can be repeated.
+// crash or is cancelled. No step costs a group its quorum. Nothing moves without feature.Placement,
+// and without balancing only the moves that an operator has asked for. A standby places groups on
+// its own nodes. Every request can be repeated.
 //
 // Not guaranteed: that a move by hand lasts while balancing is on.
 //

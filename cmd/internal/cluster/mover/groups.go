@@ -9,6 +9,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/placement"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/internal/task"
 )
 
@@ -39,10 +40,10 @@ func (s *Service) CheckRules(value []byte) (err error) {
 		if rules, err = placement.Parse(value); err != nil {
 			return err
 		}
-		if v.level < entry.LevelGuards {
+		if !feature.Placement.In(v.level) {
 			return errLevel
 		}
-		if v.level < entry.LevelReports && slices.ContainsFunc(rules, relaxes) {
+		if !feature.ConfirmedDurability.In(v.level) && slices.ContainsFunc(rules, relaxes) {
 			return errConfirmedLevel
 		}
 	}
@@ -58,7 +59,7 @@ func (s *Service) CheckRules(value []byte) (err error) {
 // GroupsFor returns the groups in which a new vhost may be placed, and first adds groups if the
 // vhost's rule has none. nil means any group.
 func (s *Service) GroupsFor(ctx context.Context, vhost string) ([]uint64, error) {
-	if s.read().level < entry.LevelGuards {
+	if !feature.Placement.In(s.read().level) {
 		return nil, nil
 	}
 	v, err := s.current(ctx)

@@ -10,11 +10,11 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/amqp"
+	"github.com/understudy-mq/understudy/internal/feature"
 
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/placement"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
-	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/internal/task"
 )
 
@@ -126,10 +126,10 @@ func (s *Service) Tasks() []task.Task {
 
 type step func(context.Context, *view) error
 
-// task returns a task that takes a step after changes of the groups, from feature level 3 on.
+// task returns a task that takes a step after changes of the groups, from feature.Placement on.
 func (s *Service) task(name string, take step) task.Task {
 	return task.Task{Name: name, Interval: stepInterval, On: s.set.Changes(), Step: func(ctx context.Context) error {
-		if v := s.read(); v.level >= entry.LevelGuards && v.cluster != "" {
+		if v := s.read(); feature.Placement.In(v.level) && v.cluster != "" {
 			return take(ctx, v)
 		}
 		return nil

@@ -12,6 +12,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/placement"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 const (
@@ -37,8 +38,8 @@ type member struct {
 	Weight   int    `json:"weight,omitempty"`
 	Proxy    bool   `json:"proxy,omitempty"`
 	Draining bool   `json:"draining,omitempty"`
-	// ReplacedBy is the node that was added to replace this draining one, or 0. It is set from feature
-	// level 4 on.
+	// ReplacedBy is the node that was added to replace this draining one, or 0. It is set from
+	// feature.DrainToSuccessor on.
 	ReplacedBy uint64 `json:"replaced_by,omitempty"`
 	// Active is false for a learner that waits for "nodes promote" in a cluster of fewer than
 	// three.
@@ -125,7 +126,7 @@ func (s *Service) read() *view {
 		if stored != v.stored {
 			v.stored, v.state = stored, decode(stored)
 		}
-		if text := m.Parameter("", placement.Parameter); text != v.rulesText && v.level >= entry.LevelGuards {
+		if text := m.Parameter("", placement.Parameter); text != v.rulesText && feature.Placement.In(v.level) {
 			if v.rulesText, v.rules, v.rulesErr = text, nil, nil; text != "" {
 				v.rules, v.rulesErr = placement.Parse([]byte(text))
 			}
@@ -168,7 +169,8 @@ func (s *Service) catchUp(ctx context.Context, group uint64) error {
 	return nil
 }
 
-var errLevel = errors.New("placement and proxies need feature level 3: upgrade every node, and then run \"understudy upgrade finish\" on the primary")
+var errLevel = fmt.Errorf(`placement and proxies need feature level %d: upgrade every node, `+
+	`and then run "understudy upgrade finish" on the primary`, feature.Placement)
 
 // change edits the state by compare-and-swap. It calls edit again if another change came first or
 // might have, so edit must be idempotent.
@@ -178,7 +180,7 @@ func (s *Service) change(ctx context.Context, edit func(*view) error) error {
 		if err != nil {
 			return err
 		}
-		if old.level < entry.LevelGuards {
+		if !feature.Placement.In(old.level) {
 			return errLevel
 		}
 		v := *old

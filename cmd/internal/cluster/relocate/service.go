@@ -8,7 +8,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/core"
-	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/internal/task"
 )
 
@@ -71,7 +71,7 @@ func (s *Service) Tasks() []task.Task {
 }
 
 func (s *Service) drives() bool {
-	return s.set.Leads(groups.System) && s.set.ReadOnly() == nil && s.set.Level(groups.System) >= entry.LevelReports
+	return s.set.Leads(groups.System) && s.set.ReadOnly() == nil && feature.VhostMoves.In(s.set.Level(groups.System))
 }
 
 // movedVhosts caches the vhosts that have the record of a move.

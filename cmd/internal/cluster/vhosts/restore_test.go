@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // A promoted standby may have either end of a restore's beginning without the other.
@@ -13,7 +14,7 @@ func TestAnIncompleteRestoreIsRegisteredButNeverCreatedEmpty(t *testing.T) {
 		{1, &entry.RestorePart{VhostCreate: entry.VhostCreate{ID: "id", Name: "again"}}},
 	} {
 		w := newWorld(t)
-		w.apply(Step{only.Group, &entry.LevelRaise{Level: entry.LevelFleets}})
+		w.apply(Step{only.Group, &entry.LevelRaise{Level: uint8(feature.VhostRestore)}})
 		w.apply(only)
 		w.settle()
 		if v, _ := w.machines[0].RegisteredVhost("again"); !v.Restored || w.machines[1].RestoreProgress("id").Done {

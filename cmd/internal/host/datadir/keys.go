@@ -11,8 +11,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/understudy-mq/understudy/cmd/internal/host/keyring"
-	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/internal/atrest"
+	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/replication/durable"
 )
 
@@ -152,7 +152,7 @@ func (d *Dir) UseKeys(m keyring.Masters) error {
 		d.masters = m
 		return nil
 	}
-	if level := d.identity.Level; d.ring.IsZero() && !d.fresh && level < entry.LevelGuards && (level > 0 || d.identity.Made == "") {
+	if level := d.identity.Level; d.ring.IsZero() && !d.fresh && !feature.Encryption.In(level) && (level > 0 || d.identity.Made == "") {
 		return keyring.Errorf("data directory %s cannot be encrypted before the upgrade is finished, because older versions could not read it: "+
 			"run all nodes without a key, run understudy upgrade finish, and then set %s", d.path, d.program.Keys)
 	}

@@ -16,7 +16,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/peer"
 	"github.com/understudy-mq/understudy/cmd/internal/site/backup"
-	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/internal/platform"
 	"github.com/understudy-mq/understudy/internal/task"
 )
@@ -117,7 +117,7 @@ func (s *Service) Set(ctx context.Context, by string, p api.BackupPlan) (accepte
 	if err := cmp.Or(s.o.Groups.ReadOnly(), validate(p)); err != nil {
 		return accepted, err
 	}
-	if s.o.Groups.Level(groups.System) < entry.LevelReports {
+	if !feature.AutomaticBackups.In(s.o.Groups.Level(groups.System)) {
 		return accepted, api.Conflict{
 			Err: errors.New("older versions cannot take automatic backups: finalize the upgrade first (see understudy upgrade status)"),
 		}
@@ -155,7 +155,7 @@ func (s *Service) Delete(ctx context.Context, by string) error {
 	if err := s.o.Groups.ReadOnly(); err != nil {
 		return err
 	}
-	if s.o.Groups.Level(groups.System) < entry.LevelReports { // no plan can exist
+	if !feature.AutomaticBackups.In(s.o.Groups.Level(groups.System)) { // no plan can exist
 		return nil
 	}
 	if err := store(ctx, s.o.Groups, PlanParameter, ""); err != nil {

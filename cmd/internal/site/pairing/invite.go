@@ -16,7 +16,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/placement"
-	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/link/wire"
 )
@@ -114,8 +114,8 @@ func (s *Service) mayInvite() error {
 		return errors.New("this cluster is a standby: send the command to the primary")
 	case s.set.Link(groups.System).Fence.Fenced:
 		return errors.New("this cluster is fenced: send the command to the cluster that took over")
-	case s.set.Level(groups.System) < entry.LevelGuards:
-		return errors.New("pairing needs feature level 3: upgrade every node, then run `understudy upgrade finish`")
+	case !feature.Pairing.In(s.set.Level(groups.System)):
+		return fmt.Errorf("pairing needs feature level %d: upgrade every node, then run `understudy upgrade finish`", feature.Pairing)
 	}
 	return nil
 }

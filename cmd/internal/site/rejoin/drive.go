@@ -19,6 +19,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/site/standby"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/internal/task"
 )
@@ -103,7 +104,7 @@ func (s *Service) Request(ctx context.Context, by string) error {
 		return api.Conflict{Err: errors.New("this revived cluster does not know which cluster had replaced it. " + pairAnew)}
 	case len(s.otherSite()) == 0:
 		return api.Conflict{Err: errors.New("the former primary's addresses are not known: set --link-source on this cluster's nodes. " + pairAnew)}
-	case s.groups.Level(groups.System) < entry.LevelGuards:
+	case !feature.RejoinWhileRunning.In(s.groups.Level(groups.System)):
 		return api.Conflict{Err: errors.New("the cluster's upgrade is not finished: run understudy upgrade finish, or rejoin a stopped node with --data")}
 	}
 	if p, revision, _ := s.load(); p.State == api.RejoinNone {

@@ -11,6 +11,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/health"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/internal/task"
 )
 
@@ -36,7 +37,7 @@ func NeedsRevival(set *groups.Set) bool {
 
 // revive makes this fenced cluster serve again, and returns once it does.
 func (s *Site) revive(ctx context.Context) (api.Promotion, error) {
-	if max(s.groups.Level(groups.System), s.o.Levels.MembersLevel()) < entry.LevelFleets {
+	if !feature.Revive.In(max(s.groups.Level(groups.System), s.o.Levels.MembersLevel())) {
 		return api.Promotion{}, api.Conflict{Err: errors.New("a fenced cluster can be revived only if all its nodes run this version: upgrade them. " +
 			"If the nodes are permanently lost, stop this one and run: understudy recover --data DIR --force-new-cluster")}
 	}

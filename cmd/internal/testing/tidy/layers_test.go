@@ -159,6 +159,9 @@ func layerOf(dir string) (layer, bool) {
 }
 
 func mayImport(l layer, path string) bool {
+	if path == "internal/feature" && l.folder == "core" { // the table has only constants, and imports nothing
+		return true
+	}
 	if within(path, l.folder) || within(path, "internal") && slices.Contains(useInternal, l.folder) {
 		return true
 	}

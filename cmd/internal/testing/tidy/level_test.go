@@ -30,12 +30,12 @@ func TestNoFeatureDependsOnTheNewestLevel(t *testing.T) {
 		}
 		for n := range ast.Preorder(f.ast) {
 			if e, ok := n.(*ast.BinaryExpr); ok && e.Op.Precedence() == comparison && (isNewestLevel(e.X) || isNewestLevel(e.Y)) {
-				t.Errorf("%s: compare with the level that introduced the feature, such as entry.LevelGuards", where(n))
+				t.Errorf("%s: ask for a row of internal/feature", where(n))
 			}
 			if e, ok := n.(ast.Expr); ok && isNewestLevel(e) {
 				used[f.path] = true
 				if usesNewestLevel[f.path] == "" {
-					t.Errorf("%s: name the level that introduced the feature, or add the file to usesNewestLevel", where(n))
+					t.Errorf("%s: ask for a row of internal/feature, or add the file to usesNewestLevel", where(n))
 				}
 			}
 		}

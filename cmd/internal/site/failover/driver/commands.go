@@ -13,7 +13,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/site/failover"
 	"github.com/understudy-mq/understudy/cmd/internal/site/witness"
-	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/internal/task"
 )
 
@@ -174,9 +174,9 @@ func (d *Driver) mayEnable(ctx context.Context) error {
 		return api.Conflict{Err: errNoWitness}
 	}
 	for _, id := range d.o.Groups.All() {
-		if d.o.Groups.Level(id) < entry.LevelGuards {
+		if !feature.AutomaticFailover.In(d.o.Groups.Level(id)) {
 			return conflict("automatic failover needs feature level %d: upgrade every node of both sites, then run `understudy upgrade finish` (%s)",
-				entry.LevelGuards, cmp.Or(d.o.LevelHeld(), "the level is about to rise"))
+				feature.AutomaticFailover, cmp.Or(d.o.LevelHeld(), "the level is about to rise"))
 		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, commandTimeout/5)

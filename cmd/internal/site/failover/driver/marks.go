@@ -5,7 +5,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/site/failover"
-	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // This file has the changes of the failover state that other commands make, also on a stopped node
@@ -46,7 +46,7 @@ func (d *Driver) MarkClaim(ctx context.Context) error {
 func (d *Driver) mark(ctx context.Context, edit func(*failover.Site, *failover.State)) error {
 	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
-	if s := d.refresh(); s.Standby || d.o.Groups.Level(groups.System) < entry.LevelGuards {
+	if s := d.refresh(); s.Standby || !feature.AutomaticFailover.In(d.o.Groups.Level(groups.System)) {
 		return nil
 	}
 	return d.update(ctx, edit)

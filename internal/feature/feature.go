@@ -1,0 +1,11 @@
+package feature
+
+// Gate is a change of behaviour. Its value is the feature level from which the change applies. The
+// zero Gate is open at every level.
+type Gate uint64
+
+// In reports whether the change applies in a group that has the given feature level.
+func (g Gate) In(level uint64) bool { return level >= uint64(g) }
+
+// Level returns the lowest feature level at which the change applies.
+func (g Gate) Level() uint64 { return uint64(g) }

@@ -1,0 +1,280 @@
+package feature
+
+// The changes of feature level 2.
+const (
+	// Before: a transient queue without consumers stays after its node's restart.
+	// After: it expires unless a client uses it again.
+	AbandonedQueuesExpire Gate = 2
+
+	// Before: a quorum queue's single active consumer stays active until it ends.
+	// After: it yields to a consumer of higher priority.
+	ActiveConsumerYields Gate = 2
+
+	// Before: the commands for credit and modified deliveries are unknown, so AMQP 1.0 clients
+	// cannot connect.
+	// After: they can.
+	AMQP10 Gate = 2
+
+	// Before: a declare is checked without regard to the queue's type.
+	// After: an argument that the type rejects is refused, and one that it ignores is not checked.
+	ArgumentsByQueueType Gate = 2
+
+	// Before: an unroutable dead letter is dropped, and the policy key dead-letter-strategy is
+	// ignored.
+	// After: the letter waits for a route if its queue's strategy is at-least-once.
+	AtLeastOnceDeadLetters Gate = 2
+
+	// Before: a durable auto-delete queue is deleted however its last consumer ends.
+	// After: it stays if the broker ended the consumer.
+	AutoDeleteSurvivesCrash Gate = 2
+
+	// Before: a selector in a binding's arguments is ignored.
+	// After: it filters the binding's messages.
+	BindingSelectors Gate = 2
+
+	// Before: closing a channel requeues its deliveries without counting a failure.
+	// After: each counts as a failed delivery.
+	CloseCountsAsFailure Gate = 2
+
+	// Before: only the exchange that a publish names can delay it.
+	// After: every delayed exchange on the message's route does.
+	DelaysAnywhereOnRoute Gate = 2
+
+	// Before: the names of direct reply-to are ordinary queue names.
+	// After: a declare of one only checks that the requester is there, and such queues are exempt
+	// from policies and from the limit on queues.
+	DirectReplyQueues Gate = 2
+
+	// Before: entry.Discharge is unknown, so STOMP clients cannot connect.
+	// After: one command commits a transaction across a session's channels.
+	Discharge Gate = 2
+
+	// Before: the argument hash-property is refused.
+	// After: an exchange can hash a property of the message.
+	HashByProperty Gate = 2
+
+	// Before: the state keeps a message's headers in case it is dead-lettered.
+	// After: the leader reads them from the log after the message has died.
+	LetterHeadersFromLog Gate = 2
+
+	// Before: the exchange type x-local-random is refused.
+	// After: it can be declared.
+	LocalRandomExchange Gate = 2
+
+	// Before: no global or vhost parameter can be set, and so no shovel or upstream.
+	// After: parameters are stored.
+	Parameters Gate = 2
+
+	// Before: policies and permissions accept only the syntax of Go's regexp.
+	// After: they also accept a subset of PCRE, such as lookahead.
+	PCREPatterns Gate = 2
+
+	// Before: a policy applies to every queue that its pattern matches.
+	// After: it skips a queue whose type does not support one of its keys.
+	PoliciesByQueueType Gate = 2
+
+	// Before: a queue's argument wins unless the policy's number is lower.
+	// After: the policy also wins for streams, and for a quorum queue's overflow and retry type.
+	PolicyOverrulesArgument Gate = 2
+
+	// Before: no publish can name its queue in a header.
+	// After: an administrator's publish can.
+	PublishToQueue Gate = 2
+
+	// Before: a purge leaves the messages that wait for a retry.
+	// After: it drops them too.
+	PurgeDelayed Gate = 2
+
+	// Before: entry.Move and entry.QueuePause are unknown.
+	// After: an operator can move messages between queues, and pause a queue.
+	QueueMoveAndPause Gate = 2
+
+	// Before: an exclusive consumer keeps others from a quorum queue.
+	// After: a quorum queue ignores the flag.
+	QuorumIgnoresExclusive Gate = 2
+
+	// Before: a quorum queue without x-max-priority ignores priorities.
+	// After: it delivers by priority.
+	QuorumPriorities Gate = 2
+
+	// Before: the policy keys delayed-retry-* are ignored, and a retry without a maximum delay
+	// waits longer each time.
+	// After: the keys take effect, and the maximum defaults to the minimum.
+	RetryPolicies Gate = 2
+
+	// Before: the queue type stream is refused, and the policy keys of streams are ignored.
+	// After: streams can be declared.
+	Streams Gate = 2
+
+	// Before: no publish carries a trace context, and the policy key for tracing is ignored.
+	// After: messages can be traced.
+	Tracing Gate = 2
+
+	// Before: a negative delivery limit wins over a positive one, as the lower number.
+	// After: it means no limit, and so loses.
+	UnlimitedDeliveryLimit Gate = 2
+
+	// Before: the exchange type of federation's upstreams is refused.
+	// After: it can be declared, and routes like a fanout.
+	UpstreamExchange Gate = 2
+)
+
+// The changes of feature level 3.
+const (
+	// Before: a queue counts only the failed deliveries that it requeues.
+	// After: it also counts releases and rejections, and the counts follow a dead letter.
+	AcquiredCounts Gate = 3
+
+	// Before: a single active consumer that was yielding to another stays idle when that one ends.
+	// After: it receives messages again.
+	ActiveConsumerResumes Gate = 3
+
+	// Before: entry.LinkGuard and entry.LinkRegister are ignored.
+	// After: automatic failover can be enabled, and stores its state with them.
+	AutomaticFailover Gate = 3
+
+	// Before: a backup never notices an added group, so the primary makes it start again.
+	// After: it notices the group (this gate is asked with the level of the backup's program).
+	BackupsFollowNewGroups Gate = 3
+
+	// Before: the broker publishes no events, log lines or firehose copies.
+	// After: it creates their exchanges on demand, and publishes through a session that no limit
+	// refuses.
+	BrokerReports Gate = 3
+
+	// Before: a session does not record its client's id.
+	// After: it does, and AMQP 1.0 clients can use no-local and browse a queue.
+	ClientIdentity Gate = 3
+
+	// Before: an existing data directory cannot be encrypted.
+	// After: it can.
+	Encryption Gate = 3
+
+	// Before: only users that the cluster stores can log in.
+	// After: the rules for OAuth 2, LDAP and HTTP logins take effect.
+	ExternalUsers Gate = 3
+
+	// Before: a vhost lives in one group.
+	// After: it can be spread over several.
+	Fragments Gate = 3
+
+	// Before: a stream may start at any offset.
+	// After: an offset that leaves no room for later ones is refused.
+	InitialOffsetLimit Gate = 3
+
+	// Before: a publish's request for order is ignored.
+	// After: a refused ordered publish halts its channel, so that no later one overtakes it.
+	OrderedPublishes Gate = 3
+
+	// Before: a standby is configured by its settings alone.
+	// After: a primary can invite one.
+	Pairing Gate = 3
+
+	// Before: every vhost parameter has the revision 0.
+	// After: a changed parameter gets the vhost's highest revision.
+	ParameterRevisions Gate = 3
+
+	// Before: every group has a replica on every node.
+	// After: rules place the replicas, replicas move, and a node can be a proxy.
+	Placement Gate = 3
+
+	// Before: nothing records who set a federating policy.
+	// After: a hidden parameter does, and the links have that user's permissions.
+	PolicyAuthors Gate = 3
+
+	// Before: a policy's patterns may compile to any size.
+	// After: a policy with too large a pattern is refused.
+	PolicySizeLimits Gate = 3
+
+	// Before: only a stopped node can rejoin as a standby.
+	// After: a running cluster can.
+	RejoinWhileRunning Gate = 3
+
+	// Before: a session may hold any number of deliveries, consumers and transacted operations.
+	// After: limits keep a detach, a resume or a commit within the work budget.
+	SessionLimits Gate = 3
+
+	// Before: the dead letters of one command are limited in number.
+	// After: the copies that a message makes of itself by dead-lettering and delays are limited.
+	SpreadLimit Gate = 3
+
+	// Before: a restart matches every queue and exchange against the policies again.
+	// After: their rows name their policies.
+	StoredPolicyChoice Gate = 3
+
+	// Before: a consumer's x-stream-* argument that has no effect is ignored.
+	// After: it is refused.
+	StreamConsumerArguments Gate = 3
+
+	// Before: the fingerprint hashes all bytes of an open transaction at each change.
+	// After: it keeps a running sum.
+	SummedTransactionHash Gate = 3
+
+	// Before: a command does all its work at once.
+	// After: work over the budget is refused before it begins, or continues in later Ticks.
+	WorkBudget Gate = 3
+)
+
+// The changes of feature level 4.
+const (
+	// Before: no backup plan can be set.
+	// After: the cluster takes backups by a plan.
+	AutomaticBackups Gate = 4
+
+	// Before: entry.Relax is ignored.
+	// After: a group can have the durability class "confirmed".
+	ConfirmedDurability Gate = 4
+
+	// Before: the acknowledgement timeout is 30 minutes unless a queue or consumer has its own.
+	// After: entry.ConsumerTimeout sets that default.
+	ConsumerTimeoutSetting Gate = 4
+
+	// Before: the deduplicating exchange type is refused, and the arguments and policy keys for
+	// deduplication are ignored.
+	// After: exchanges and queues deduplicate by a header.
+	Deduplication Gate = 4
+
+	// Before: the drain of a replaced node is a plain drain.
+	// After: it records the successor, so that groups return to their former size.
+	DrainToSuccessor Gate = 4
+
+	// Before: OAuth 2 rules with owner_claims or accept_id_tokens are refused.
+	// After: they are accepted.
+	OAuthOwnersAndIDTokens Gate = 4
+
+	// Before: every step of a connection's setup waits for the log.
+	// After: a node can answer early from a preview of the state.
+	Preview Gate = 4
+
+	// Before: any client may publish to the event, log and firehose exchanges, and read their
+	// queues.
+	// After: only the broker publishes there, and barred users cannot read the reports.
+	ProtectedReports Gate = 4
+
+	// Before: all traffic is counted as AMQP.
+	// After: entry.SetProtocol names a session's protocol.
+	ProtocolCounters Gate = 4
+
+	// Before: two nodes talk only over a direct connection.
+	// After: a third node can relay between them.
+	RelayedPeers Gate = 4
+
+	// Before: the commands of subscriber sessions are ignored, so MQTT clients cannot connect.
+	// After: they are applied.
+	Subscribers Gate = 4
+
+	// Before: entry.VhostPlace and entry.CopyStep are ignored.
+	// After: a vhost can move to other groups.
+	VhostMoves Gate = 4
+)
+
+// The changes of feature level 5.
+const (
+	// Before: a fenced cluster stays fenced.
+	// After: entry.LinkRevive makes it serve again, and raises the level itself.
+	Revive Gate = 5
+
+	// Before: entry.RestorePut is refused, and entry.RestorePart is ignored.
+	// After: one vhost can be restored from a backup into a running cluster.
+	VhostRestore Gate = 5
+)
