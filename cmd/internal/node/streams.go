@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -65,26 +66,34 @@ func (f *streamFetcher) answer(q streamQuestion) []byte {
 	return answer
 }
 
-// kindComplete asks a replica whether it has all messages of its streams. The response is empty, or
-// responseGaps if the replica lacks only messages that no node had when it asked.
-const (
-	kindComplete = "streams complete"
-	responseGaps = "gaps"
-)
+// kindComplete asks a replica whether it has all messages of its streams. The response is empty, or a
+// list of streamGap if the replica lacks only messages that no node had when it asked.
+const kindComplete = "streams complete"
+
+// streamGap is a range of a stream's offsets that a replica lacks: From <= offset < To.
+type streamGap struct {
+	Stream uint64 `json:"stream"`
+	From   uint64 `json:"from"`
+	To     uint64 `json:"to"`
+}
 
 func (f *streamFetcher) serveComplete(r *groups.Replica, _ []byte) ([]byte, error) {
 	var missing uint64
 	for _, l := range r.State.Files().Lacking() {
 		missing += l.To - l.From
 	}
-	switch {
-	case missing > 0:
+	if missing > 0 {
 		f.woken.Wake()
 		return nil, fmt.Errorf("%d messages of streams are still to be copied", missing)
-	case len(r.State.Files().Nowhere()) > 0:
-		return []byte(responseGaps), nil
 	}
-	return nil, nil
+	var gaps []streamGap
+	for _, l := range r.State.Files().Missing() {
+		gaps = append(gaps, streamGap{l.Stream, l.From, l.To})
+	}
+	if len(gaps) == 0 {
+		return nil, nil
+	}
+	return json.Marshal(gaps)
 }
 
 // MayRetire returns nil if a group's streams do not depend on the replica at node from: a majority
@@ -94,12 +103,24 @@ func (f *streamFetcher) MayRetire(ctx context.Context, group, from uint64) error
 	if r == nil {
 		return groups.ErrNoReplica
 	}
-	others := slices.DeleteFunc(slices.Clone(f.groups.Status(group).Voters), func(id uint64) bool { return id == from })
-	complete, gaps := 0, false
+	return streamsMayRetire(f.groups.Status(group).Voters, from, func(node uint64) (gaps []streamGap, err error) {
+		response, err := r.FetchFrom(ctx, node, groups.Request{Kind: kindComplete})
+		if err == nil && len(response) > 0 {
+			err = json.Unmarshal(response, &gaps)
+		}
+		return gaps, err
+	})
+}
+
+// streamsMayRetire implements MayRetire. gapsAt returns a node's response to kindComplete.
+func streamsMayRetire(voters []uint64, from uint64, gapsAt func(node uint64) ([]streamGap, error)) error {
+	others := slices.DeleteFunc(slices.Clone(voters), func(id uint64) bool { return id == from })
+	complete := 0
+	var gaps []streamGap
 	for _, id := range others {
-		if response, err := r.FetchFrom(ctx, id, groups.Request{Kind: kindComplete}); err == nil {
+		if list, err := gapsAt(id); err == nil {
 			complete++
-			gaps = gaps || len(response) > 0
+			gaps = append(gaps, list...)
 		} else if !errors.Is(err, groups.ErrLater) {
 			return err
 		}
@@ -107,20 +128,28 @@ func (f *streamFetcher) MayRetire(ctx context.Context, group, from uint64) error
 	if complete <= len(others)/2 {
 		return fmt.Errorf("only %d of %d replicas have confirmed that they have all messages of streams", complete, len(others))
 	}
-	if gaps {
-		return confirmGaps(ctx, r, from)
+	if len(gaps) == 0 {
+		return nil
+	}
+	// The voters may have given up on messages that the node has, because they asked while it was
+	// replaying its log.
+	own, err := gapsAt(from)
+	if err != nil || slices.ContainsFunc(gaps, func(gap streamGap) bool { return !gap.within(own) }) {
+		return fmt.Errorf("node %d may have messages of streams that the other replicas lack", from)
 	}
 	return nil
 }
 
-// confirmGaps returns nil if the replica at a node lacks stream messages too. The voters may have
-// given up on messages that it has, because they asked while it was replaying its log.
-func confirmGaps(ctx context.Context, r *groups.Replica, node uint64) error {
-	response, err := r.FetchFrom(ctx, node, groups.Request{Kind: kindComplete})
-	if errors.Is(err, groups.ErrLater) || err == nil && len(response) == 0 {
-		return fmt.Errorf("node %d may have messages of streams that the other replicas lack", node)
+// within reports whether each offset of the gap is in one of the gaps of a list.
+func (g streamGap) within(list []streamGap) bool {
+	for g.From < g.To {
+		at := slices.IndexFunc(list, func(x streamGap) bool { return x.Stream == g.Stream && x.From <= g.From && g.From < x.To })
+		if at < 0 {
+			return false
+		}
+		g.From = list[at].To
 	}
-	return nil
+	return true
 }
 
 // step copies missing stream messages from other nodes. They are missing after a snapshot, which

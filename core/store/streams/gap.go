@@ -332,8 +332,8 @@ func (s *Set) markSideChanged(x *Stream) {
 }
 
 // Copy returns about limit bytes of blocks with the messages from <= offset < to, for another node.
-// With newest, it skips ahead to the file that has the last of them. It returns nothing if they are
-// missing here too.
+// With newest, it skips ahead to the last file that has any of them, and returns nothing only if all
+// are missing here too. Otherwise it returns nothing if the first is missing.
 func (s *Set) Copy(id, from, to uint64, newest bool, limit int) ([]byte, error) {
 	x := s.find(id)
 	if x == nil || from >= to {
@@ -342,7 +342,7 @@ func (s *Set) Copy(id, from, to uint64, newest bool, limit int) ([]byte, error) 
 	if newest {
 		x.mu.Lock()
 		for _, f := range x.files {
-			if f.first < to && to <= f.next {
+			if f.first < to && f.first < f.next {
 				from = max(from, f.first)
 			}
 		}

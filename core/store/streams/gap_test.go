@@ -2,6 +2,7 @@ package streams
 
 import (
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 
@@ -90,6 +91,26 @@ func TestAReaderGetsWhatItsNodeLacksFromAnother(t *testing.T) {
 	r.save()
 	if len(r.rows) != 0 {
 		t.Errorf("%d rows are left", len(r.rows))
+	}
+}
+
+func TestEveryMessageOfANodeWithGapsIsFetched(t *testing.T) {
+	const files, fileMessages = 5, 500
+	for lost := range 1 << files { // one bit for each file of the source
+		from := source(t, files*fileMessages)
+		for i := range uint64(files) {
+			if lost>>i&1 == 1 {
+				from.lose(i * fileMessages)
+			}
+		}
+		from.reopen(files * fileMessages)
+		r := newRig(t)
+		r.must(r.set.Expect(1, [][2]uint64{{0, files * fileMessages}}))
+		for r.fetch(from, 20_000) {
+		}
+		if got, want := r.set.Missing(), from.set.Missing(); !slices.Equal(got, want) {
+			t.Errorf("the copy lacks %v, and its source only %v", got, want)
+		}
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/peer"
+	"github.com/understudy-mq/understudy/replication"
 )
 
 // streamGap is a range of a stream's offsets that is missing on a node.
@@ -60,14 +61,17 @@ func (p *Placement) mayHaveOnlyCopy(ctx context.Context, id uint64) bool {
 		return false
 	}
 	answers := askAll(ctx, p.contacts, streamGapsMethod, peer.None{})
-	return slices.ContainsFunc(ids, func(group uint64) bool {
-		var all [][]streamGap
-		status := p.groups.Status(group)
-		for node, list := range answers {
-			if node != id && slices.Contains(status.Voters, node) { // a learner without its snapshot reports no gaps
-				all = append(all, list)
-			}
+	return slices.ContainsFunc(ids, func(group uint64) bool { return dependsOn(p.groups.Status(group), id, answers) })
+}
+
+// dependsOn reports whether a group may need a node for some messages of a stream, given the gaps of
+// the nodes that have responded. Only voters count: a learner without its snapshot reports no gaps.
+func dependsOn(group replication.Status, id uint64, gaps map[uint64][]streamGap) bool {
+	var all [][]streamGap
+	for node, list := range gaps {
+		if node != id && slices.Contains(group.Voters, node) {
+			all = append(all, list)
 		}
-		return len(all) == 0 || slices.ContainsFunc(common(all), func(x streamGap) bool { return x.Group == group })
-	})
+	}
+	return len(all) == 0 || slices.ContainsFunc(common(all), func(x streamGap) bool { return x.Group == group.Group })
 }

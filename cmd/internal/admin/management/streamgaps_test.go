@@ -3,6 +3,8 @@ package management
 import (
 	"slices"
 	"testing"
+
+	"github.com/understudy-mq/understudy/replication"
 )
 
 func TestWhatAllOthersLackOneNodeAloneMayHave(t *testing.T) {
@@ -17,6 +19,24 @@ func TestWhatAllOthersLackOneNodeAloneMayHave(t *testing.T) {
 	} {
 		if got := common(x.all); !slices.Equal(got, slices.Concat(x.want...)) {
 			t.Errorf("%s: %v, want %v", name, got, x.want)
+		}
+	}
+}
+
+func TestOnlyVotersVouchForTheStreamsOfADeletedNode(t *testing.T) {
+	const deleted, voter, learner = 1, 2, 3
+	group := replication.Status{Group: 1, Voters: []uint64{deleted, voter}, Learners: []uint64{learner}}
+	for name, c := range map[string]struct {
+		gaps    map[uint64][]streamGap
+		depends bool
+	}{
+		"the voter is complete":               {map[uint64][]streamGap{voter: {}}, false},
+		"the voter has gaps in another group": {map[uint64][]streamGap{voter: {{2, 7, 0, 10}}}, false},
+		"only the learner reports no gaps":    {map[uint64][]streamGap{voter: {{1, 7, 0, 10}}, learner: {}}, true},
+		"no other voter responds":             {map[uint64][]streamGap{deleted: {}, learner: {}}, true},
+	} {
+		if got := dependsOn(group, deleted, c.gaps); got != c.depends {
+			t.Errorf("%s: the group depends on the node: %v", name, got)
 		}
 	}
 }
