@@ -16,9 +16,11 @@ import (
 )
 
 const (
-	// removalTimeout is how long a removal waits for the standby to disconnect, and for the groups.
+	// removalTimeout is how long a removal waits for the standby to disconnect, and then for the groups.
 	removalTimeout = 15 * time.Second
 	removalPoll    = 200 * time.Millisecond
+	// stopNoticeTime is how long a standby that has just been stopped may still count as connected.
+	stopNoticeTime = 6 * time.Second
 )
 
 // EveryStandby is the name by which Forget selects all standbys and former primaries. Each node
@@ -29,6 +31,9 @@ const EveryStandby = "the other site"
 // revokes the other site's keys, and stops confirms from waiting for it. It returns the name that the
 // caller then forgets on all nodes, to end their log retention. It can be repeated.
 func (s *Site) RemoveStandby(ctx context.Context, force bool) (reader string, err error) {
+	if !force {
+		s.awaitDisconnection(ctx, stopNoticeTime) // mayRemove reports a standby that stays connected
+	}
 	if err := s.groups.ReadOnly(); err != nil {
 		return "", api.Conflict{Err: err}
 	}
@@ -44,14 +49,12 @@ func (s *Site) RemoveStandby(ctx context.Context, force bool) (reader string, er
 	if err := s.o.Pairing.Revoke(ctx); err != nil {
 		return "", err
 	}
+	if !s.awaitDisconnection(ctx, removalTimeout) {
+		return "", api.Conflict{Err: errors.New("the standby still replicates, with a token or a certificate. " +
+			"Stop the standby, or withdraw its credentials, and run again: understudy standby unpair")}
+	}
 	ctx, cancel := context.WithTimeout(ctx, removalTimeout)
 	defer cancel()
-	for s.standbyConnected() {
-		if !task.Sleep(ctx, removalPoll) {
-			return "", api.Conflict{Err: errors.New("the standby still replicates, with a token or a certificate. " +
-				"Stop the standby, or withdraw its credentials, and run again: understudy standby unpair")}
-		}
-	}
 	if err := s.releaseConfirms(ctx); err != nil {
 		return "", api.Unavailable{Err: err}
 	}
@@ -71,6 +74,18 @@ func (s *Site) mayRemove() error {
 			"If the other site is permanently lost, run: understudy standby unpair --force. " + risk)
 	}
 	return nil
+}
+
+// awaitDisconnection reports whether all standbys are disconnected within a time.
+func (s *Site) awaitDisconnection(ctx context.Context, timeout time.Duration) bool {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	for s.standbyConnected() {
+		if !task.Sleep(ctx, removalPoll) {
+			return false
+		}
+	}
+	return true
 }
 
 func (s *Site) standbyConnected() bool {

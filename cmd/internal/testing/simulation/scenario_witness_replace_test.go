@@ -60,7 +60,7 @@ func TestARemovedStandbyLeavesNothingBehind(t *testing.T) {
 		n.mustSubmit(http.MethodPut, linkPolicyPath, linkPolicy(`{"link-confirm":"sync","link-on-loss":"block"}`))
 		n.mustRefuse(http.MethodPost, removalPath, "{}", "the standby is connected")
 		p.standby.killNodes()
-		n.awaitSubmit(http.MethodPost, removalPath, "{}")
+		n.mustSubmit(http.MethodPost, removalPath, "{}") // at once, while the standby still counts as connected
 		n.storeWork(1)
 
 		p.standby.Start()
