@@ -100,6 +100,9 @@ func (x *vhostRestore) chooseBackup(ctx context.Context) (err error) {
 	if err != nil {
 		return fmt.Errorf("%s: %w", place, err)
 	}
+	if when.IsZero() && x.id == "" {
+		warn(x.cmd.ErrOrStderr(), skippedBackups(list, b))
+	}
 	x.o.Past = past
 	x.o.At = cmp.Or(when, b.Until)
 	x.o.Scratch = nodeOptions(config.Default(), stderrLogger("warn"))

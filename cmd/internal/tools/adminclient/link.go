@@ -80,5 +80,3 @@ func (c *Client) drillStatus(method string, body any, d *api.Drill) error {
 	}
 	return err
 }
-
-// rejoinPoll is the interval between queries of a rejoin's progress.
