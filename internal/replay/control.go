@@ -3,8 +3,8 @@ package replay
 // installed is set by the runtime, and only if it was built with the overlay.
 var installed any
 
-// control is implemented in the overlay's file runtime/replay_control.go. The runtime cannot import
-// this package, so the methods have only built-in types.
+// control is implemented in the overlay's file runtime/replay_control.go.txt. The runtime cannot
+// import this package, so the methods have only built-in types.
 type control interface {
 	// Begin starts a run, which consists of the caller and the next bubble that it starts. Only
 	// locks in files below the directory project can end a turn.

@@ -38,34 +38,33 @@ type Run struct {
 // Do is like synctest.Test.
 func (r Run) Do(t *testing.T, test func(*testing.T)) {
 	t.Helper()
-	if !Exact() {
-		finished := false
+	finished := false
+	moreFlags := ""
+	defer func() {
+		if t.Failed() || !finished {
+			t.Log(r.advice(moreFlags))
+		}
+	}()
+	if Exact() {
+		oneRun.Lock()
+		defer oneRun.Unlock()
+		r.begin()
 		defer func() {
-			if t.Failed() || !finished {
-				t.Log(r.Advice())
-			}
+			scheduler().End()
+			r.reportTurns()
+			moreFlags = " -fingerprint=" + fingerprint()
 		}()
-		synctest.Test(t, test)
-		finished = true
-		return
 	}
+	synctest.Test(t, test)
+	finished = true
+}
 
-	oneRun.Lock()
-	defer oneRun.Unlock()
+// begin starts an exact run. It empties the pools, so that the run does not depend on earlier ones.
+func (r Run) begin() {
 	EmptyPools()
 	s := scheduleOf(r.Seed)
 	fmt.Printf("replay: %s begins, with %v: %s\n", r.Test, s, r.command("")) // a panic prints no report
-	finished := false
 	scheduler().Begin(projectDirectory(), r.Seed, s.ranked, s.demoteOneIn, s.yieldOneIn, *turnsFlag)
-	defer func() {
-		scheduler().End()
-		r.reportTurns()
-		if t.Failed() || !finished {
-			t.Log(r.advice(" -fingerprint=" + fingerprint()))
-		}
-	}()
-	synctest.Test(t, test)
-	finished = true
 }
 
 // EmptyPools drops the content of every sync.Pool. Call it before and after a run that uses Pebble.

@@ -9,9 +9,10 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
+
+	"github.com/understudy-mq/understudy/cmd/internal/testing/toolchain"
 )
 
 // additions are the files that the overlay adds below GOROOT/src, each with the suffix ".txt".
@@ -66,11 +67,11 @@ func write(dir string) (string, error) {
 
 // goSource returns the directory of the installed standard library.
 func goSource() (string, error) {
-	out, err := exec.Command(cmp.Or(os.Getenv("GO"), "go"), "env", "GOROOT", "GOMODCACHE").Output()
+	out, err := toolchain.Output(toolchain.Go(), "env", "GOROOT", "GOMODCACHE")
 	if err != nil {
-		return "", fmt.Errorf("go env: %w", err)
+		return "", err
 	}
-	root, modules, _ := strings.Cut(strings.TrimSpace(string(out)), "\n")
+	root, modules, _ := strings.Cut(strings.TrimSpace(out), "\n")
 	if modules != "" && strings.HasPrefix(root, modules+string(filepath.Separator)) {
 		return "", fmt.Errorf("the go command allows no overlay of the toolchain that it has downloaded to %s; "+
 			"install that version of Go outside the module cache", root)

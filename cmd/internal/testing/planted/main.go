@@ -2,7 +2,6 @@ package main
 
 import (
 	"bytes"
-	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -11,6 +10,8 @@ import (
 	"strings"
 	"text/tabwriter"
 	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/testing/toolchain"
 )
 
 const (
@@ -76,7 +77,7 @@ func build(all, selected []bug) error {
 		}
 		built[dir] = true
 		fmt.Fprintln(os.Stderr, "compiling the tests of", dir)
-		cmd := exec.Command(goTool(), "test", "-c", "-vet=off", "-overlay", overlay, "-o", binaryOf(dir), "./"+dir)
+		cmd := exec.Command(toolchain.Go(), "test", "-c", "-vet=off", "-overlay", overlay, "-o", binaryOf(dir), "./"+dir)
 		cmd.Stderr = os.Stderr
 		if err := cmd.Run(); err != nil {
 			return fmt.Errorf("compile the tests of %s: %w", dir, err)
@@ -84,8 +85,6 @@ func build(all, selected []bug) error {
 	}
 	return nil
 }
-
-func goTool() string { return cmp.Or(os.Getenv("GO"), "go") }
 
 func binaryOf(dir string) string { return filepath.Join(binaryDir, flatten(dir)+".test") }
 

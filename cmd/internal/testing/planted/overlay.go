@@ -6,9 +6,10 @@ import (
 	"go/parser"
 	"go/token"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
+
+	"github.com/understudy-mq/understudy/cmd/internal/testing/toolchain"
 )
 
 // switchVariable is the environment variable that names the bug that is switched on.
@@ -64,13 +65,11 @@ func (e edit) apply(root, name string, files map[string]string) error {
 
 // replayOverlay returns the replacements that exact replay needs.
 func replayOverlay() (map[string]string, error) {
-	cmd := exec.Command(goTool(), "run", "./cmd/internal/testing/overlay")
-	cmd.Stderr = os.Stderr
-	path, err := cmd.Output()
+	path, err := toolchain.Overlay()
 	if err != nil {
 		return nil, err
 	}
-	text, err := os.ReadFile(strings.TrimSpace(string(path)))
+	text, err := os.ReadFile(path)
 	if err != nil {
 		return nil, err
 	}

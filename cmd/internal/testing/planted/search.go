@@ -2,18 +2,16 @@ package main
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/understudy-mq/understudy/cmd/internal/testing/toolchain"
 )
 
 const (
 	searchSeeds = 100
 	replays     = 10
 )
-
-// fingerprintLine matches the line with which internal/replay ends each run.
-var fingerprintLine = regexp.MustCompile(`(?m)^replay: .* turns, fingerprint .*$`)
 
 // search returns the verdict on a bug that only some seeds of its test find. The first such seed
 // must pass without the bug, and must repeat its failure exactly.
@@ -43,13 +41,13 @@ func search(b bug) (string, error) {
 
 // countRepeats returns how many replays of a failure fail too, and with the same turns.
 func countRepeats(seeded bug, failure []byte) (repeated int, err error) {
-	want := fingerprintLine.FindAllString(string(failure), -1)
+	want := toolchain.FingerprintLine.FindAllString(string(failure), -1)
 	for range replays {
 		result, output, err := runTest(seeded, seeded.Name, seeded.Name+".replay.log")
 		if err != nil {
 			return repeated, err
 		}
-		if result == failed && slices.Equal(fingerprintLine.FindAllString(string(output), -1), want) {
+		if result == failed && slices.Equal(toolchain.FingerprintLine.FindAllString(string(output), -1), want) {
 			repeated++
 		}
 	}

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/understudy-mq/understudy/cmd/internal/testing/toolchain"
 )
 
 // fakeGo stands in for `go test`. The package's name selects its behaviour.
@@ -44,7 +46,7 @@ func writeFile(t *testing.T, path, text string) {
 
 func enterFakeRepository(t *testing.T) {
 	t.Chdir(t.TempDir())
-	_, err := outputOf("git", "init")
+	_, err := toolchain.Output("git", "init")
 	must(t, err)
 	writeFile(t, ".gitignore", "/bin/")
 	writeFile(t, "source", "original")

@@ -1,10 +1,7 @@
 package main
 
 import (
-	"cmp"
 	"context"
-	"errors"
-	"fmt"
 	"io"
 	"os"
 	"os/exec"
@@ -18,8 +15,6 @@ import (
 
 // stopTimeout is the time between interrupting a child and killing it.
 const stopTimeout = 5 * time.Second
-
-func goTool() string { return cmp.Or(os.Getenv("GO"), "go") }
 
 // process is a command with its directory and additional environment.
 type process struct {
@@ -65,13 +60,4 @@ func killSession(leader int) {
 			_ = syscall.Kill(pid, syscall.SIGKILL) // the process may have exited meanwhile
 		}
 	}
-}
-
-// outputOf returns the standard output of a short command.
-func outputOf(name string, args ...string) (string, error) {
-	out, err := exec.Command(name, args...).Output()
-	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
-		err = fmt.Errorf("%s %s: %w: %s", name, args[0], err, exit.Stderr)
-	}
-	return string(out), err
 }

@@ -8,6 +8,8 @@ import (
 	"os"
 	"slices"
 	"strings"
+
+	"github.com/understudy-mq/understudy/cmd/internal/testing/toolchain"
 )
 
 // passRecord is the file that says with which source and commands a suite has passed.
@@ -40,16 +42,17 @@ func (p passRecord) write() error {
 // fingerprint hashes every file that git does not ignore, Go's settings, the tests' environment
 // variables, and the binaries that those name.
 func fingerprint() (string, error) {
-	files, err := outputOf("git", "ls-files", "-z", "--cached", "--others", "--exclude-standard")
+	files, err := toolchain.Output("git", "ls-files", "-z", "--cached", "--others", "--exclude-standard")
 	if err != nil {
 		return "", err
 	}
-	toolchain, err := outputOf(goTool(), "env", "GOVERSION", "GOOS", "GOARCH", "GOFLAGS", "GOEXPERIMENT", "GODEBUG", "CGO_ENABLED")
+	goSettings, err := toolchain.Output(toolchain.Go(), "env",
+		"GOVERSION", "GOOS", "GOARCH", "GOFLAGS", "GOEXPERIMENT", "GODEBUG", "CGO_ENABLED")
 	if err != nil {
 		return "", err
 	}
 	sum := sha256.New()
-	fmt.Fprintln(sum, toolchain, os.TempDir())
+	fmt.Fprintln(sum, goSettings, os.TempDir())
 	paths := strings.Split(files, "\x00")
 	for _, variable := range slices.Sorted(slices.Values(os.Environ())) {
 		if !strings.HasPrefix(variable, "UNDERSTUDY_") && !strings.HasPrefix(variable, "INTEROP_") {

@@ -9,15 +9,11 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/understudy-mq/understudy/cmd/internal/testing/toolchain"
 )
 
-const (
-	simulationDir = "cmd/internal/testing/simulation"
-	overlayTool   = "./cmd/internal/testing/overlay"
-)
-
-// fingerprintLine matches the line with which internal/replay ends each run.
-var fingerprintLine = regexp.MustCompile(`(?m)^replay: ([^/ ]+)\S* took \d+ turns, fingerprint .*$`)
+const simulationDir = "cmd/internal/testing/simulation"
 
 // subject is the tests of one package that a search runs with each seed.
 type subject struct {
@@ -32,13 +28,13 @@ func (s *subject) isSimulation() bool { return path.Clean(s.dir) == simulationDi
 // build compiles the test binary with the overlay for exact replay.
 func (s *subject) build(ctx context.Context, common *settings, scratch string, race, cover bool) error {
 	common.sayf("building %s for exact replay; the first time takes a few minutes", s.dir)
-	overlay, err := outputOf(goTool(), "run", overlayTool)
+	overlay, err := toolchain.Overlay()
 	if err != nil {
 		return err
 	}
 	s.binary = filepath.Join(scratch, "search.test")
 	p := process{args: []string{
-		goTool(), "test", "./" + path.Clean(s.dir), "-c", "-vet=off", "-o", s.binary, "-overlay=" + strings.TrimSpace(overlay),
+		toolchain.Go(), "test", "./" + path.Clean(s.dir), "-c", "-vet=off", "-o", s.binary, "-overlay=" + overlay,
 	}}
 	if race {
 		p.args = append(p.args, "-race")
@@ -66,7 +62,7 @@ func (s *subject) chooseTests(ctx context.Context, common *settings) error {
 	// The verdicts do not matter here, because the chosen tests run again.
 	_, _ = process{args: []string{s.binary, "-test.timeout=1h"}, dir: s.dir}.run(ctx, &output)
 	var names []string
-	for _, match := range fingerprintLine.FindAllStringSubmatch(output.String(), -1) {
+	for _, match := range toolchain.FingerprintLine.FindAllStringSubmatch(output.String(), -1) {
 		names = append(names, match[1])
 	}
 	if len(names) == 0 || !regexp.MustCompile(`(?m)^(PASS|FAIL)$`).Match(output.Bytes()) {
@@ -91,7 +87,7 @@ func (s *subject) process(seed uint64, more ...string) process {
 
 // fingerprints returns the sorted fingerprints of the runs that a process has finished.
 func fingerprints(output string) []string {
-	return slices.Sorted(slices.Values(fingerprintLine.FindAllString(output, -1)))
+	return slices.Sorted(slices.Values(toolchain.FingerprintLine.FindAllString(output, -1)))
 }
 
 // replayCommand returns the command that repeats the first failed run in a process's output. A run

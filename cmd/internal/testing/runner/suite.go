@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/understudy-mq/understudy/cmd/internal/testing/toolchain"
 )
 
 // A suite is a named set of `go test` commands that are selected, logged and resumed together.
@@ -27,7 +29,7 @@ type goTest struct {
 }
 
 func (g goTest) process() process {
-	args := []string{goTool(), "test", "./" + g.dir, "-json", "-vet=off", "-count=1", "-timeout=" + cmp.Or(g.timeout, "2h")}
+	args := []string{toolchain.Go(), "test", "./" + g.dir, "-json", "-vet=off", "-count=1", "-timeout=" + cmp.Or(g.timeout, "2h")}
 	args = append(args, strings.Fields(g.flags)...)
 	for _, arg := range g.args {
 		if !strings.HasSuffix(arg, "=") {

@@ -6,6 +6,8 @@ import (
 	"path"
 	"slices"
 	"strings"
+
+	"github.com/understudy-mq/understudy/cmd/internal/testing/toolchain"
 )
 
 // options are settings, such as the number of runs, that are passed to the test suites that accept
@@ -176,7 +178,7 @@ func longSuites() []suite {
 // raceSuites returns a suite for each package outside interop that has tests.
 func raceSuites() ([]suite, error) {
 	const format = "{{if or .TestGoFiles .XTestGoFiles}}{{slice .ImportPath (len .Module.Path)}}{{end}}"
-	dirs, err := outputOf(goTool(), "list", "-f", format, "./...")
+	dirs, err := toolchain.Output(toolchain.Go(), "list", "-f", format, "./...")
 	var suites []suite
 	for dir := range strings.FieldsSeq(dirs) {
 		dir = strings.TrimPrefix(dir, "/")

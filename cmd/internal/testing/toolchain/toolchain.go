@@ -1,0 +1,33 @@
+package toolchain
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"regexp"
+	"strings"
+)
+
+// FingerprintLine matches the line with which internal/replay ends each run. Its group is the name
+// of the top-level test.
+var FingerprintLine = regexp.MustCompile(`(?m)^replay: ([^/ ]+)\S* took \d+ turns, fingerprint .*$`)
+
+// Go returns the name of the go command.
+func Go() string { return cmp.Or(os.Getenv("GO"), "go") }
+
+// Output returns the standard output of a short command.
+func Output(name string, args ...string) (string, error) {
+	out, err := exec.Command(name, args...).Output()
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
+		err = fmt.Errorf("%s %s: %w: %s", name, args[0], err, exit.Stderr)
+	}
+	return string(out), err
+}
+
+// Overlay writes the overlay for exact replay, and returns the path to pass to go test -overlay.
+func Overlay() (string, error) {
+	path, err := Output(Go(), "run", "./cmd/internal/testing/overlay")
+	return strings.TrimSpace(path), err
+}
