@@ -14,12 +14,8 @@ import (
 	"github.com/understudy-mq/understudy/replication"
 )
 
-const (
-	// smallCluster is the number of voters below which a cluster grows only by "nodes promote".
-	smallCluster = 3
-	// settleTime is how long this node may take to hear of a change in a remote group.
-	settleTime = 2 * time.Second
-)
+// settleTime is how long this node may take to hear of a change in a remote group.
+const settleTime = 2 * time.Second
 
 func isMember(s replication.Status, node uint64) bool {
 	return slices.Contains(s.Voters, node) || slices.Contains(s.Learners, node)
@@ -63,7 +59,8 @@ func (s *Service) automatic(v *view, nodes []placement.Node) bool {
 		}
 		weight = n.Weight
 	}
-	return len(voters) > smallCluster || len(v.rules) > 0 || !s.uniform(v) || len(voters) == smallCluster && s.anyLearner(voters)
+	large := len(voters) > placement.TolerantVoters || (len(voters) == placement.TolerantVoters && s.anyLearner(voters))
+	return large || len(v.rules) > 0 || !s.uniform(v)
 }
 
 // anyLearner reports whether one of the nodes is only a learner of a data group.

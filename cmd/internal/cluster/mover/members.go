@@ -18,7 +18,7 @@ func notMember(id uint64) error { return fmt.Errorf("node %d is not a member of 
 // Planned reports whether the planner gives a new member its replicas and its vote. Otherwise the
 // member waits for PromoteMember.
 func (s *Service) Planned() bool {
-	return s.read().balancing() && len(s.set.Status(groups.System).Voters) >= smallCluster
+	return s.read().balancing() && len(s.set.Status(groups.System).Voters) >= placement.TolerantVoters
 }
 
 // IsProxy reports whether a member is recorded as a proxy.
@@ -61,7 +61,7 @@ func (s *Service) AddMember(ctx context.Context, id uint64, address string, prox
 func (s *Service) enoughWithout(v *view, id uint64) bool {
 	g := s.set.Status(s.set.Data()[0])
 	balancing := v.balancing() || v.Balance == nil && s.o.Dir.Identity().Balance // see announce
-	return balancing && !isMember(g, id) && len(g.Voters)+len(g.Learners) >= smallCluster
+	return balancing && !isMember(g, id) && len(g.Voters)+len(g.Learners) >= placement.TolerantVoters
 }
 
 // PromoteMember makes a node a voter of the system group, of each group in which it is a learner,

@@ -125,13 +125,16 @@ func review(c placement.Cluster, m intent, age time.Duration) (next intent, keep
 	to := node(m.To)
 	timeout := min(cancelAfter, c.ReplaceAfter)
 	votes := slices.Contains(g.Voters, m.To)
+	down := to.Down >= timeout
+	unusable := down || to.Draining
+	if votes { // only the destination ends such a move, and its drain waits for that
+		unusable = down && to.Draining
+	}
 	switch {
 	case m.Cancelled: // the system group's leader completes the cancellation
 	case m.Kind == placement.Leader:
 		return m, to.Down == 0 && age < cancelAfter
-	case m.To != 0 && (lost(m.To) || !votes && (to.Down >= timeout || to.Draining)):
-		m.Cancelled = true
-	case to.Draining && to.Down >= timeout: // only the destination ends a move, and its drain waits for that
+	case m.To != 0 && (unusable || lost(m.To)):
 		m.Cancelled = true
 	case (votes || m.To == 0) && !slices.Contains(g.Voters, m.From) && !c.Manual && age > timeout:
 		// Only the removal of the old replica is left, which can wait long for a standby. The move is

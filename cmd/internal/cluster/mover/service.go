@@ -171,7 +171,7 @@ func (s *Service) record(v *view) member {
 	m.Zone = s.o.Zone
 	m.Weight = s.o.Weight
 	m.Proxy = s.o.Proxy
-	m.Active = m.Active || slices.Contains(voters, s.set.Self()) || len(voters) >= smallCluster || !s.uniform(v)
+	m.Active = m.Active || slices.Contains(voters, s.set.Self()) || len(voters) >= placement.TolerantVoters || !s.uniform(v)
 	return m
 }
 

@@ -157,6 +157,7 @@ func (s *Service) current(ctx context.Context) (*view, error) {
 }
 
 // catchUp waits until this node has applied everything that a group has committed before the call.
+// Unlike groups.Set.CatchUp, it also waits for the status of a group that has no replica here.
 func (s *Service) catchUp(ctx context.Context, group uint64) error {
 	g, err := s.set.Raft(group)
 	if err != nil {

@@ -13,6 +13,9 @@ const (
 )
 
 const (
+	// TolerantVoters is the fewest voters that tolerate the failure of a node. A cluster with fewer
+	// grows only by "nodes promote".
+	TolerantVoters = 3
 	// NodeMovesMax bounds the moves that a node takes part in at once.
 	NodeMovesMax = 2
 	// DiskPercentMax is the usage at which replicas leave a node.

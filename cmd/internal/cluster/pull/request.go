@@ -39,11 +39,11 @@ func (s *Service) Before(cmd entry.Command, v core.Fragment, group uint64) {
 	s.groups.Synchronize(ctx, append([]uint64{group}, origins...))
 	for pause, repeated := firstPoll, false; ; {
 		d, err := demandQuery.Ask(ctx, s.groups, group, request)
-		if err != nil || d.Credit+d.Room == 0 && (!request.Consume || d.Spare == 0) {
-			return
-		}
 		if !request.Consume { // a get has no use for further messages
 			d.Spare = min(d.Spare, max(d.Credit, d.Room))
+		}
+		if err != nil || d.Credit+d.Room+d.Spare == 0 {
+			return
 		}
 		sources := s.suppliesOf(ctx, v, origins, d.Name)
 		if repeated { // or two consumers that begin together would take messages from each other
@@ -52,7 +52,7 @@ func (s *Service) Before(cmd entry.Command, v core.Fragment, group uint64) {
 		wants := plan([]core.Demand{d}, byQueue(sources), nil)
 		moved, failed := s.transferEach(ctx, v, group, sources, wants)
 		origins = slices.DeleteFunc(origins, func(id uint64) bool { return slices.Contains(failed, id) })
-		if request.Consume && moved > 0 { // an origin may have further priorities
+		if request.Consume && moved > 0 && ctx.Err() == nil { // an origin may have further priorities
 			repeated = true
 			continue
 		}

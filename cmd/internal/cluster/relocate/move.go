@@ -41,12 +41,12 @@ var (
 type move struct {
 	*Service
 	vhost
-	advanced atomic.Int64 // when the move last made progress, in Unix nanoseconds
+	advanced atomic.Pointer[time.Time] // when the move last made progress
 }
 
-func (m *move) noteProgress() { m.advanced.Store(time.Now().UnixNano()) }
+func (m *move) noteProgress() { m.advanced.Store(new(time.Now())) }
 
-func (m *move) stalled() bool { return time.Since(time.Unix(0, m.advanced.Load())) > stallTime }
+func (m *move) stalled() bool { return time.Since(*m.advanced.Load()) > stallTime }
 
 // drive takes the steps of a move until it has ended, or this node no longer leads.
 func (s *Service) drive(ctx context.Context, id string) {

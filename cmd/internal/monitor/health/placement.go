@@ -143,8 +143,7 @@ func missingReplicas(f *Facts) []api.Problem {
 
 // unpromotedNodes reports the learners that no planner promotes, because the cluster is too small.
 func unpromotedNodes(f *Facts) (found []api.Problem) {
-	const tolerantVoters = 3
-	if f.voterCount() >= tolerantVoters || f.excluded() || f.quorumLost() {
+	if f.voterCount() >= placement.TolerantVoters || f.excluded() || f.quorumLost() {
 		return nil
 	}
 	for _, m := range f.in(api.NodeRunning) {

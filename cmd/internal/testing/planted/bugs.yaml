@@ -401,8 +401,8 @@
 - name: drain-waits-for-lost-destination
   breaks: A lost node can be drained although it was the destination of a move.
   file: cmd/internal/cluster/mover/planner.go
-  old: 'case to.Draining && to.Down >= timeout:'
-  new: 'case !planted() && to.Draining && to.Down >= timeout:'
+  old: 'unusable = down && to.Draining'
+  new: 'unusable = !planted() && down && to.Draining'
   test: cmd/internal/cluster/mover TestAMoveThatCannotEndIsCancelledOrDropped
 
 - name: started-node-runs-no-bridge
