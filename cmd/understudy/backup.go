@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -78,67 +77,89 @@ The files hold messages and password hashes. They are unencrypted unless --encry
 --source, a cluster that encrypts its own files requires --encrypt-to or --unencrypted.`,
 		Args: arguments(cobra.NoArgs),
 	}
-	o := backup.RunOptions{Version: version()}
-	files := certs.Files{}
-	c := &client{}
-	c.flags(cmd)
-	var encryption encryptionFlags
-	encryption.declare(cmd)
+	x := &backupRun{options: backup.RunOptions{Version: version()}}
+	x.client.flags(cmd)
+	x.encryption.declare(cmd)
 	f := cmd.Flags()
-	sources := f.String("source", "", "link addresses of the cluster's nodes")
-	f.StringVar(&o.TokenFile, "link-token-file", "", "file with the token to present to the cluster")
-	to := f.String("to", "", "destination directory, or s3://BUCKET/PATH")
-	f.BoolVar(&o.Follow, "follow", false, "back up continuously, until stopped")
-	f.IntVar(&o.Keep, "keep", 0, "number of the cluster's intact backups to keep; 0 keeps all")
-	linkTLSFlags(cmd, &files)
-	open := placeFlags(cmd)
-	cmd.RunE = func(cmd *cobra.Command, _ []string) (err error) {
-		c.attach(cmd)
-		byLink := f.Changed("source") || o.TokenFile+files.CA+files.Cert+files.Key != ""
-		if o.Sources, err = config.ParseAddresses(*sources); err == nil && byLink && len(o.Sources) == 0 {
-			err = errors.New("it must name the cluster's link addresses, such as 10.0.0.1:7500")
-		}
-		switch {
-		case err != nil:
-			return console.Usagef("--source: %w", err)
-		case *to == "":
-			return console.Usagef("--to must name the destination directory, or s3://BUCKET/PATH")
-		case o.Keep < 0:
-			return console.Usagef("--keep: expected a number of backups, or 0 to keep all")
-		case o.Follow && !byLink:
-			return console.Usagef("--follow needs --source: for a continuous backup without a token, use understudy backup set")
-		}
-		if o.EncryptTo, err = encryption.read(cmd); err != nil {
-			return err
-		}
-		ctx, stop := console.Interruptible(cmd.Context())
-		defer stop()
-		if o.To, err = open(ctx, *to); err != nil {
-			return console.Usagef("--to: %w", err)
-		}
-		level := "warn"
-		if o.Follow {
-			level = "info"
-		}
-		o.Logger = stderrLogger(level)
-		if o.TLS, err = standby.ClientTLS(files, o.Logger); err != nil {
-			return console.Usage(err)
-		}
-		o.Progress = console.Progress(os.Stderr, "snapshots")
-		var b *backup.Backup
-		if byLink {
-			b, err = backup.Run(ctx, o)
-		} else {
-			b, err = downloadBackup(ctx, c, o, encryption.unencrypted)
-		}
-		if err != nil || b == nil {
-			return err
-		}
-		return c.result(b,
-			"Backup %s of cluster %s is in %s: %s, recovery point %s.",
-			b.ID, b.Cluster, o.To, console.Bytes(b.Bytes), instant(b.Until))
-	}
+	f.StringVar(&x.sources, "source", "", "link addresses of the cluster's nodes")
+	f.StringVar(&x.options.TokenFile, "link-token-file", "", "file with the token to present to the cluster")
+	f.StringVar(&x.to, "to", "", "destination directory, or s3://BUCKET/PATH")
+	f.BoolVar(&x.options.Follow, "follow", false, "back up continuously, until stopped")
+	f.IntVar(&x.options.Keep, "keep", 0, "number of the cluster's intact backups to keep; 0 keeps all")
+	linkTLSFlags(cmd, &x.tls)
+	x.open = placeFlags(cmd)
+	cmd.RunE = x.run
 	return cmd
+}
+
+// backupRun holds the flags of "backup run".
+type backupRun struct {
+	client     client
+	options    backup.RunOptions
+	encryption encryptionFlags
+	tls        certs.Files
+	sources    string
+	to         string
+	open       func(ctx context.Context, where string) (backup.Place, error)
+}
+
+// byLink reports whether the flags select the link port instead of the admin API.
+func (x *backupRun) byLink(cmd *cobra.Command) bool {
+	return cmd.Flags().Changed("source") || x.options.TokenFile+x.tls.CA+x.tls.Cert+x.tls.Key != ""
+}
+
+// parse checks the flags, and adds the link addresses and the encryption keys to the options.
+func (x *backupRun) parse(cmd *cobra.Command) (err error) {
+	o := &x.options
+	o.Sources, err = config.ParseAddresses(x.sources)
+	switch {
+	case err != nil:
+		return console.Usagef("--source: %w", err)
+	case x.byLink(cmd) && len(o.Sources) == 0:
+		return console.Usagef("--source: it must name the cluster's link addresses, such as 10.0.0.1:7500")
+	case x.to == "":
+		return console.Usagef("--to must name the destination directory, or s3://BUCKET/PATH")
+	case o.Keep < 0:
+		return console.Usagef("--keep: expected a number of backups, or 0 to keep all")
+	case o.Follow && !x.byLink(cmd):
+		return console.Usagef("--follow needs --source: for a continuous backup without a token, use understudy backup set")
+	}
+	o.EncryptTo, err = x.encryption.read(cmd)
+	return err
+}
+
+func (x *backupRun) run(cmd *cobra.Command, _ []string) (err error) {
+	x.client.attach(cmd)
+	if err := x.parse(cmd); err != nil {
+		return err
+	}
+	ctx, stop := console.Interruptible(cmd.Context())
+	defer stop()
+	o := x.options
+	if o.To, err = x.open(ctx, x.to); err != nil {
+		return console.Usagef("--to: %w", err)
+	}
+	level := "warn"
+	if o.Follow {
+		level = "info"
+	}
+	o.Logger = stderrLogger(level)
+	if o.TLS, err = standby.ClientTLS(x.tls, o.Logger); err != nil {
+		return console.Usage(err)
+	}
+	o.Progress = console.Progress(os.Stderr, "snapshots")
+	var b *backup.Backup
+	if x.byLink(cmd) {
+		b, err = backup.Run(ctx, o)
+	} else {
+		b, err = downloadBackup(ctx, &x.client, o, x.encryption.unencrypted)
+	}
+	if err != nil || b == nil {
+		return err
+	}
+	return x.client.result(b,
+		"Backup %s of cluster %s is in %s: %s, recovery point %s.",
+		b.ID, b.Cluster, o.To, console.Bytes(b.Bytes), instant(b.Until))
 }
 
 // downloadBackup takes a single backup through the admin API.
