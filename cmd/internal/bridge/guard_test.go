@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 	"net/netip"
+	"strconv"
 	"strings"
 	"testing"
 )
@@ -69,10 +70,15 @@ func TestBridgesConnectWhereTheyMay(t *testing.T) {
 	}
 }
 
-func TestHostsThatMeanNothingAreRefused(t *testing.T) {
-	for _, host := range []string{"a b", "amqp://a", "*", "a.*", "10.0.0.0/99", "a:5672"} {
-		if _, err := NewGuard([]string{host}); err == nil {
-			t.Errorf("%q is taken", host)
+func TestAMalformedHostIsRefusedByNameWithTheAllowedForms(t *testing.T) {
+	const valid = "a.example"
+	if _, err := NewGuard([]string{valid}); err != nil {
+		t.Fatal(err)
+	}
+	for _, host := range []string{"", "a b", "amqp://a", "*", "a.*", "10.0.0.0/99", "a:5672"} {
+		want := strconv.Quote(host) + " must be a host name, *.DOMAIN, an address, or a network"
+		if g, err := NewGuard([]string{valid, host}); g != nil || err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%q: got the error %v, want %s", host, err, want)
 		}
 	}
 }

@@ -46,11 +46,11 @@ func TestTheLengthOfACiphertextIsKnownInAdvance(t *testing.T) {
 	}
 }
 
-func TestAnEncryptedBackupGoesToAnS3StoreAndBack(t *testing.T) {
+func TestAnEncryptedBackupIsRestoredFromAnS3Store(t *testing.T) {
 	nodetest.Simulate(t, func(t *testing.T) {
 		store(t, nil)
 		c, o := source(t)
-		start(t, c)
+		nodetest.Send(t, nodetest.Dial(t, start(t, c)), "work", "kept")
 		to, ids := keyPair(t)
 		o.To, o.EncryptTo = open(t, "s3://kept"), to
 		take(t, o)
@@ -60,6 +60,21 @@ func TestAnEncryptedBackupGoesToAnS3StoreAndBack(t *testing.T) {
 			if faults, err := Verify(t.Context(), b, func(int64, int64) {}); err != nil || len(faults) > 0 || locked != (keys.keys == nil) {
 				t.Errorf("locked %v: %v, %v", locked, faults, err)
 			}
+		}
+
+		past, b, err := Choose(list(t, o.To), "", time.Time{}, func(int64, int64) {})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := b.Unlock(ids); err != nil {
+			t.Fatal(err)
+		}
+		into := nodetest.Settings(t, 1)
+		if _, err := RestoreNode(t, into, past); err != nil {
+			t.Fatal(err)
+		}
+		if got := nodetest.Take(t, nodetest.Dial(t, start(t, into)), "work"); got != "kept" {
+			t.Errorf("the restored queue has %q", got)
 		}
 	})
 }
