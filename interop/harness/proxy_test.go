@@ -57,14 +57,6 @@ func hear(t *testing.T, conn net.Conn, text string) {
 	}
 }
 
-func silent(t *testing.T, conn net.Conn) {
-	t.Helper()
-	_ = conn.SetReadDeadline(time.Now().Add(50 * time.Millisecond))
-	if n, err := conn.Read(make([]byte, 1)); n != 0 || err == nil {
-		t.Fatalf("a byte crossed a cut (%v)", err)
-	}
-}
-
 func TestCutHoldsEitherDirectionAndHealingLetsItGoOn(t *testing.T) {
 	for name, pick := range map[string]func(out, in *gate) *gate{
 		"out": func(out, _ *gate) *gate { return out },
@@ -77,21 +69,29 @@ func TestCutHoldsEitherDirectionAndHealingLetsItGoOn(t *testing.T) {
 			g := pick(out, in)
 			g.set(func(g *gate) { g.cut = true })
 			say(t, conn, "two")
-			silent(t, conn)
+			ended := make(chan struct{})
+			close(ended)
+			if g.pass(time.Now(), ended) {
+				t.Error("a chunk passes a broken link")
+			}
 			g.set(func(g *gate) { g.cut = false })
 			hear(t, conn, "two")
 		})
 	}
 }
 
-func TestDelayHoldsEachChunkThatLongAtLeast(t *testing.T) {
-	conn, out, _ := echoed(t)
-	out.set(func(g *gate) { g.delay = 100 * time.Millisecond })
-	begin := time.Now()
-	say(t, conn, "late")
-	hear(t, conn, "late")
-	if took := time.Since(begin); took < 100*time.Millisecond {
-		t.Fatalf("came after %v", took)
+func TestADelayAppliesToEitherDirection(t *testing.T) {
+	const delay = 100 * time.Millisecond
+	conn, out, in := echoed(t)
+	for name, g := range map[string]*gate{"out": out, "in": in} {
+		g.set(func(g *gate) { g.delay = delay })
+		begin := time.Now()
+		say(t, conn, "late")
+		hear(t, conn, "late")
+		if took := time.Since(begin); took < delay {
+			t.Errorf("%s: the echo came after %v", name, took)
+		}
+		g.set(func(g *gate) { g.delay = 0 })
 	}
 }
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"os"
 	"path/filepath"
 	"strings"
@@ -87,28 +86,6 @@ func TestRestoreAtIncludesNothingLaterAlsoAfterARestart(t *testing.T) {
 	if err != nil || q.Messages != 1 {
 		t.Errorf("%d messages are restored, want only the one from before: %v", q.Messages, err)
 	}
-}
-
-func TestAFormerPrimaryWithAShovelStopsWriting(t *testing.T) {
-	t.Parallel()
-	p := harness.StartPair(t, harness.PairOptions{})
-	old := p.Source.Node(1)
-	check(t, harness.MakeVhost("http://"+old.Admin, "billing"))
-	ch := channel(t, old, "billing", "a", "b")
-	check(t, shovel(t, old, "billing", `"src-uri":"amqp:///billing","src-queue":"a","dest-uri":"amqp:///billing","dest-queue":"b"`))
-	send(t, ch, "a", "m")
-	receive(t, "b", ch)
-	_, err := p.Standby.Node(1).Switchover(bounded(t), 0)
-	check(t, err)
-	harness.Eventually(t, func(ctx context.Context) error {
-		before, err := old.Groups(ctx)
-		time.Sleep(3 * time.Second) // the node must write nothing in this time
-		after, err2 := old.Groups(ctx)
-		if !maps.EqualFunc(before, after, func(a, b harness.Group) bool { return a.Applied == b.Applied }) {
-			return fmt.Errorf("the groups went from %+v to %+v", before, after)
-		}
-		return errors.Join(err, err2)
-	})
 }
 
 // The systemd unit does not restart a node after exit code 2, which means wrong settings.

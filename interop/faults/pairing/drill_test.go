@@ -117,6 +117,8 @@ func TestADrillPromotesACopyWhileReplicationContinues(t *testing.T) {
 	wantNoCopy(t, n)
 }
 
+// A drill's copy is a restored node. TestARestoredNodeNeverRunsTheAutomaticBackupsOfItsOriginal
+// watches such a node for a minute of simulated time.
 func TestADrillLeavesTheAutomaticBackupsAlone(t *testing.T) {
 	parallel(t)
 	first := start(t, site(t, 1, 0))
@@ -136,7 +138,6 @@ func TestADrillLeavesTheAutomaticBackupsAlone(t *testing.T) {
 		t.Fatalf("%v\n%s", err, text)
 	}
 	wantOrders(t, &harness.Node{AMQP: r.KeptAt}, 1)
-	time.Sleep(3 * time.Second) // a copy that followed the plan would begin a backup within a second
 	if after := backups(); len(before) != 1 || !slices.Equal(before, after) {
 		t.Errorf("the destination had %q before the drill, and has %q", before, after)
 	}

@@ -4,8 +4,10 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -31,6 +33,37 @@ func program(t *testing.T, args ...string) (cmd *exec.Cmd, printed, complained *
 	return cmd, printed, complained
 }
 
+// restoreInto replaces a node's data with a backup, and returns the state of each restored group.
+func restoreInto(t *testing.T, n *harness.Node, place string) map[uint64]harness.Group {
+	t.Helper()
+	if err := os.RemoveAll(n.Data); err != nil {
+		t.Fatal(err)
+	}
+	restore, printed, complained := program(t, "restore", "--json", "--from", place, "--data", n.Data, "--peer", n.Peer)
+	if err := restore.Run(); err != nil {
+		t.Fatalf("%v\n%s", err, complained)
+	}
+	private(t, n.Data)
+	var made struct {
+		Groups []struct {
+			Group, Index uint64
+			Fingerprint  json.RawMessage
+		}
+	}
+	if err := json.Unmarshal(printed.Bytes(), &made); err != nil {
+		t.Fatalf("%v: %s", err, printed)
+	}
+	groups := map[uint64]harness.Group{}
+	for _, g := range made.Groups {
+		groups[g.Group] = harness.Group{Applied: g.Index, Fingerprint: g.Fingerprint}
+	}
+	return groups
+}
+
+func sameState(a, b harness.Group) bool {
+	return a.Applied == b.Applied && bytes.Equal(a.Fingerprint, b.Fingerprint)
+}
+
 func TestABackupTakenWhileNodesAreKilledInTurnIsRestoredToOneNodeAndToFive(t *testing.T) {
 	dir := t.TempDir()
 	token, place := filepath.Join(dir, "token"), filepath.Join(dir, "backups")
@@ -53,11 +86,20 @@ func TestABackupTakenWhileNodesAreKilledInTurnIsRestoredToOneNodeAndToFive(t *te
 		t.Fatal(err)
 	}
 	defer clients.Stop()
-	follow, _, complained := program(t, "backup", "run", "--follow", "--source", strings.Join(links, ","),
-		"--link-token-file", token, "--to", place)
-	if err := follow.Start(); err != nil {
-		t.Fatal(err)
+	follow := func() (stop func() error) {
+		cmd, _, complained := program(t, "backup", "run", "--follow", "--source", strings.Join(links, ","),
+			"--link-token-file", token, "--to", place)
+		if err := cmd.Start(); err != nil {
+			t.Fatal(err)
+		}
+		return func() error {
+			if err := errors.Join(cmd.Process.Signal(syscall.SIGTERM), cmd.Wait()); err != nil {
+				return fmt.Errorf("%w\n%s", err, complained)
+			}
+			return nil
+		}
 	}
+	stopBackup := follow()
 	until(t, "the backup has its snapshot, which needs one node to stay", func(context.Context) error {
 		verify, _, _ := program(t, "backup", "verify", "--from", place)
 		return verify.Run()
@@ -76,23 +118,9 @@ func TestABackupTakenWhileNodesAreKilledInTurnIsRestoredToOneNodeAndToFive(t *te
 		}
 	}
 	clients.Stop()
-	var want map[uint64]harness.Group
-	until(t, "the source is at rest", func(ctx context.Context) error {
-		before, err := source.Node(1).Groups(ctx)
-		if err == nil {
-			time.Sleep(time.Second)
-			want, err = source.Node(1).Groups(ctx)
-		}
-		if err == nil && fmt.Sprint(before) != fmt.Sprint(want) {
-			err = fmt.Errorf("%v, then %v", before, want)
-		}
-		return err
-	})
-	if err := follow.Process.Signal(syscall.SIGTERM); err != nil {
+	before, err := source.Node(1).Groups(t.Context())
+	if err := errors.Join(err, stopBackup()); err != nil {
 		t.Fatal(err)
-	}
-	if err := follow.Wait(); err != nil {
-		t.Fatalf("%v\n%s", err, complained)
 	}
 	private(t, place)
 
@@ -103,25 +131,26 @@ func TestABackupTakenWhileNodesAreKilledInTurnIsRestoredToOneNodeAndToFive(t *te
 
 	target := harness.New(t, harness.Options{Nodes: 1, Spare: 4, Args: []string{"--groups", "2"}})
 	first := target.Node(1)
-	restore, printed, complained := program(t, "restore", "--json", "--from", place, "--data", first.Data, "--peer", first.Peer)
-	if err := restore.Run(); err != nil {
-		t.Fatalf("%v\n%s", err, complained)
-	}
-	private(t, first.Data)
-	var made struct {
-		Groups []struct {
-			Group, Index uint64
-			Fingerprint  string
+	made := restoreInto(t, first, place)
+	for id, g := range before {
+		if made[id].Applied < g.Applied {
+			t.Errorf("group %d is restored at entry %d, but had reached %d before the backup was stopped", id, made[id].Applied, g.Applied)
 		}
 	}
-	if err := json.Unmarshal(printed.Bytes(), &made); err != nil || len(made.Groups) != len(want) {
-		t.Fatalf("%v: %s", err, printed)
-	}
-	for _, g := range made.Groups {
-		if w := want[g.Group]; g.Index != w.Applied || `"`+g.Fingerprint+`"` != string(w.Fingerprint) {
-			t.Errorf("group %d is restored at entry %d with fingerprint %s; the source has %+v", g.Group, g.Index, g.Fingerprint, w)
+	// Fingerprints are comparable only at the same entry. A late entry, as after a change of leader,
+	// makes the backup resume.
+	until(t, "the restored groups equal those of the source", func(ctx context.Context) error {
+		want, err := source.Node(1).Groups(ctx)
+		if err != nil || maps.EqualFunc(made, want, sameState) {
+			return err
 		}
-	}
+		err = fmt.Errorf("restored %+v, but the source has %+v", made, want)
+		stop := follow()
+		time.Sleep(time.Second) // if this is too short for the backup to catch up, the next attempt continues
+		err = errors.Join(err, stop())
+		made = restoreInto(t, first, place)
+		return err
+	})
 	kept, err := source.Node(1).Queue(t.Context(), "kept")
 	if err != nil || kept.Messages == 0 {
 		t.Fatalf("%+v, %v", kept, err)

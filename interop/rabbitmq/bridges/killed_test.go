@@ -82,9 +82,15 @@ func TestLeadersThatAreKilledLoseDoubleAndReorderNothing(t *testing.T) {
 			t.Fatalf("message %d has not come: %s", i, source.call(t, "GET", "/api/shovels", ""))
 		}
 	}
+	// The shovel keeps the order, so a duplicate would arrive before this message.
+	source.call(t, "POST", "/api/exchanges/%2F/amq.default/publish",
+		`{"routing_key":"q","properties":{"message_id":"last"},"payload":"","payload_encoding":"string"}`)
 	select {
 	case d := <-in:
-		t.Errorf("%s has come once more", d.MessageId)
-	case <-time.After(time.Second):
+		if d.MessageId != "last" {
+			t.Errorf("%s has come once more", d.MessageId)
+		}
+	case <-time.After(time.Minute):
+		t.Error("the last message has not come")
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -136,19 +137,21 @@ func TestAKeptLineOutlastsAPowerCutAndThoseBeforeItToo(t *testing.T) {
 	}
 }
 
-func TestANotedLineComesToTheDiskByItself(t *testing.T) {
-	mem := vfs.NewCrashableMem()
-	l := open(t, mem, Options{})
-	for _, user := range []string{"a", "b"} { // the second line arrives during the pause between syncs
-		l.Note(Event{Event: "login", User: user})
-	}
-	deadline := time.Now().Add(time.Minute)
-	for len(users(t, cut(mem))) < 2 {
-		if time.Now().After(deadline) {
-			t.Fatal("a line is not on disk after a minute")
+func TestANotedLineIsSyncedWithinASecond(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
+		mem := vfs.NewCrashableMem()
+		l := open(t, mem, Options{})
+		want := []string{"a", "b"}
+		for _, user := range want { // the second line arrives during the pause between syncs
+			l.Note(Event{Event: "login", User: user})
+			synctest.Wait()
 		}
-		time.Sleep(time.Millisecond)
-	}
+		time.Sleep(time.Second)
+		synctest.Wait()
+		if got := users(t, cut(mem)); !slices.Equal(got, want) {
+			t.Errorf("after a power cut there are lines of %v, want %v", got, want)
+		}
+	})
 }
 
 func TestWhatAPowerCutToreIsGoneAtTheNextStart(t *testing.T) {

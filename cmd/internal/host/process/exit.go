@@ -86,17 +86,17 @@ func StopSignals() chan os.Signal {
 	all := make(chan os.Signal, 2)
 	meant := make(chan os.Signal, 2)
 	signal.Notify(all, syscall.SIGTERM, syscall.SIGINT)
-	go func() {
-		for s := range all {
-			meant <- s
-			for over := time.After(duplicateWindow); over != nil; {
-				select {
-				case <-all:
-				case <-over:
-					over = nil
-				}
-			}
-		}
-	}()
+	go dropDuplicates(all, meant)
 	return meant
+}
+
+// dropDuplicates forwards each signal, unless it follows a forwarded one within duplicateWindow.
+func dropDuplicates(all <-chan os.Signal, meant chan<- os.Signal) {
+	var forwarded time.Time
+	for s := range all {
+		if time.Since(forwarded) >= duplicateWindow {
+			meant <- s
+			forwarded = time.Now()
+		}
+	}
 }

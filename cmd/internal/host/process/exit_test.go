@@ -2,7 +2,13 @@ package process
 
 import (
 	"net"
+	"os"
+	"syscall"
 	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/understudy-mq/understudy/internal/replay"
 )
 
 func TestShutDownSocketsEndsConnectionsAndListeners(t *testing.T) {
@@ -29,4 +35,24 @@ func TestShutDownSocketsEndsConnectionsAndListeners(t *testing.T) {
 		again.Close()
 		t.Error("the port takes another client")
 	}
+}
+
+func TestASignalThatFollowsAnotherAtOnceIsADuplicate(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
+		all := make(chan os.Signal)
+		defer close(all)
+		meant := make(chan os.Signal, 4)
+		go dropDuplicates(all, meant)
+		for i, c := range []struct {
+			pause time.Duration
+			total int
+		}{{0, 1}, {0, 1}, {duplicateWindow - time.Millisecond, 1}, {time.Millisecond, 2}} {
+			time.Sleep(c.pause)
+			all <- syscall.SIGTERM
+			synctest.Wait()
+			if len(meant) != c.total {
+				t.Fatalf("of %d signals %d count, want %d", i+1, len(meant), c.total)
+			}
+		}
+	})
 }

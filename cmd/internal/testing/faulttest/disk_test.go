@@ -18,8 +18,9 @@ import (
 // keeps are the percentages of unsynced bytes that survive a power cut.
 var keeps = []int{0, 50, 100}
 
-// syncHold delays the sync at which the power is cut. A confirm that wrongly does not wait for the
-// disk then has time to reach its client.
+// syncHold delays the sync at which the power is cut, so that a confirm that wrongly does not wait
+// for the disk is more likely to reach its client. A correct node passes with any value. The
+// simulation proves in simulated time that confirms wait for their syncs.
 const syncHold = 2 * time.Millisecond
 
 var errDisk = errors.New("input/output error")

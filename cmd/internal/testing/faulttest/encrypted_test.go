@@ -38,7 +38,8 @@ func (r *rotation) wrap(disk vfs.FS) vfs.FS {
 	return fs
 }
 
-// run keeps changing the encryption key until ctx ends, and returns the unexpected errors.
+// run keeps changing the encryption key until ctx ends, and returns the unexpected errors. Its
+// pause only leaves CPU time for the node.
 func (r *rotation) run(ctx context.Context) (errs error) {
 	for fs := <-r.first; ctx.Err() == nil; time.Sleep(20 * time.Millisecond) {
 		r.mu.Lock()

@@ -13,6 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
+	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/replication"
 	"github.com/understudy-mq/understudy/replication/log"
@@ -75,7 +76,7 @@ func TestFullDiskOfALeaderMakesItReadOnlyAndAnotherGoesOn(t *testing.T) {
 	c, ctx := running(t, 3)
 	k := &cutter{}
 	var leader *node
-	eventually(t, "group 1 has a leader", func() bool {
+	nodetest.Eventually(t, "group 1 has a leader", func() bool {
 		leader = c.nodes[c.leader(1)]
 		return leader != nil
 	})
@@ -91,9 +92,9 @@ func TestFullDiskOfALeaderMakesItReadOnlyAndAnotherGoesOn(t *testing.T) {
 	}
 	var over atomic.Bool
 	wait := secondCrew(ctx, c, k, 2, 100, over.Load) // the full node's own clients are stuck until there is room
-	eventually(t, "the node is read-only", full)
+	nodetest.Eventually(t, "the node is read-only", full)
 	for _, group := range groups {
-		eventually(t, fmt.Sprintf("another node leads group %d", group), func() bool {
+		nodetest.Eventually(t, fmt.Sprintf("another node leads group %d", group), func() bool {
 			id := c.leader(group)
 			return id != 0 && id != leader.id
 		})
@@ -117,7 +118,7 @@ func TestFullDiskOfALeaderMakesItReadOnlyAndAnotherGoesOn(t *testing.T) {
 	}
 	over.Store(true)
 	c.disks[leader.id].breakWith(nil)
-	eventually(t, "the node has room again", func() bool { return !full() })
+	nodetest.Eventually(t, "the node has room again", func() bool { return !full() })
 	if err := errors.Join(wait(), leader.awaitRegistered(groups...), leader.goesOn(ctx, "one")); err != nil {
 		t.Fatalf("the node that was full: %v", err)
 	}
@@ -197,7 +198,7 @@ func TestEntryOfAnUnknownVersionStopsItsGroupAndNoOther(t *testing.T) {
 		t.Errorf("the client of the stopped group was told: %v", err)
 	}
 	for range 2 { // a restart must not skip the unreadable entry
-		eventually(t, "group 1 says why it has stopped", func() bool {
+		nodetest.Eventually(t, "group 1 says why it has stopped", func() bool {
 			return strings.Contains(n.raft.Group(1).Status().Error, "entry of an unknown version")
 		})
 		if err := n.awaitRegistered(systemGroup, 2); err != nil {

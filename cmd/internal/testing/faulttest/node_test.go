@@ -8,7 +8,6 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
-	"testing"
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
@@ -171,12 +170,4 @@ func waitFor(what string, ok func() bool) error {
 		}
 	}
 	return nil
-}
-
-// eventually is like waitFor, but fails the test on a timeout.
-func eventually(t testing.TB, what string, ok func() bool) {
-	t.Helper()
-	if err := waitFor(what, ok); err != nil {
-		t.Fatal(err)
-	}
 }
