@@ -41,7 +41,7 @@ func retryable(err error) (after time.Duration, again bool) {
 func rejected(err error) (spans int64, partial bool) { return errorField(err, "RejectedItems") }
 
 // errorField finds an integer field in a tree of errors. OpenTelemetry's clients keep Retry-After
-// and partial successes in error types that they do not export; a test notices if the names change.
+// and partial successes in error types that they do not export; DESIGN.md has the alternatives.
 func errorField(err error, name string) (int64, bool) {
 	if v := reflect.ValueOf(err); v.Kind() == reflect.Struct {
 		if f := v.FieldByName(name); f.CanInt() {
