@@ -27,7 +27,7 @@ func lostTailCommand() *cobra.Command {
 	cmd.Long = `Print, as JSON lines, the commands in a former primary's log that were not replicated before the
 failover. --data is the data directory of a stopped node of the former primary; --admin-url is a node of
 the new primary. A publish has its exchange, routing key, message ID, session and body (base64; for a
-large message, the last fragment). The end of the log may hold messages that were never confirmed. Check
+large message, the last piece). The end of the log may hold messages that were never confirmed. Check
 every node's directory: the logs are identical but end at different entries. If the node has no
 replica of some groups, the command names them and fails after printing the others.
 

@@ -17,9 +17,9 @@ var ErrBusy = errors.New("the file is in use")
 
 const (
 	temporaryPrefix = ".rewrite-"
-	// stepBytes is how many bytes are re-encrypted between two syncs, so that the Raft log never waits
-	// behind a large sync.
-	stepBytes = 4 << 20
+	// rewriteChunkBytes is how many bytes are re-encrypted between two syncs, so that the Raft log
+	// never waits behind a large sync.
+	rewriteChunkBytes = 4 << 20
 )
 
 // IsTemporary reports whether a file is the temporary copy that is made while re-encrypting a file.
@@ -55,7 +55,7 @@ func (fs *FS) Rewrite(name string, step func(bytes int64) error) error {
 	}
 	defer c.close()
 	for c.done < info.Size() {
-		part := min(stepBytes, info.Size()-c.done)
+		part := min(rewriteChunkBytes, info.Size()-c.done)
 		if err := c.extend(c.done + part); err != nil {
 			return err
 		}
@@ -112,7 +112,7 @@ func (n *inode) beginCopy() (c *fileCopy, err error) {
 
 // extend continues the re-encrypted copy of a file up to an offset, and syncs the copy.
 func (c *fileCopy) extend(end int64) error {
-	chunk := chunks.Get().(*[chunkBytes]byte)
+	chunk := chunks.Get().(*[rewriteChunkBytes]byte)
 	defer chunks.Put(chunk)
 	n, err := io.CopyBuffer(c.to, io.NewSectionReader(c.from, c.done, end-c.done), chunk[:])
 	if c.done += n; err == nil && c.done < end {

@@ -27,7 +27,7 @@ func Scopes() []Scope { return []Scope{Connection, Request, Peer, Link, Bridge, 
 // Error is a recovered panic.
 type Error struct {
 	Scope Scope
-	Value string // the argument of panic, cut to valueRunesMax
+	Value string // the argument of panic, truncated to valueRunesMax
 }
 
 const (

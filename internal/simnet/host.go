@@ -261,19 +261,19 @@ func (h *Host) connect(l *listener, local, remote net.Addr) *conn {
 	far := &conn{host: l.host, local: remote, remote: local}
 	join(near, far)
 	join(far, near)
-	l.backlog = append(l.backlog, far)
+	l.acceptQueue = append(l.acceptQueue, far)
 	l.changed.notify()
 	return near
 }
 
 // listener is a listening socket. After a crash, Accept waits until it is closed.
 type listener struct {
-	host    *Host
-	key     string // in host.listeners
-	addr    net.Addr
-	backlog []*conn
-	closed  bool
-	changed signal
+	host        *Host
+	key         string // in host.listeners
+	addr        net.Addr
+	acceptQueue []*conn
+	closed      bool
+	changed     signal
 }
 
 func (l *listener) covers(ip net.IP) bool {
@@ -285,14 +285,14 @@ func (l *listener) Accept() (net.Conn, error) {
 	n := l.host.network
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	for len(l.backlog) == 0 && !l.closed {
+	for len(l.acceptQueue) == 0 && !l.closed {
 		n.wait(&l.changed, time.Time{}, nil)
 	}
 	if l.closed {
 		return nil, &net.OpError{Op: "accept", Net: l.addr.Network(), Addr: l.addr, Err: net.ErrClosed}
 	}
-	c := l.backlog[0]
-	l.backlog = l.backlog[1:]
+	c := l.acceptQueue[0]
+	l.acceptQueue = l.acceptQueue[1:]
 	return c, nil
 }
 
@@ -304,11 +304,11 @@ func (l *listener) Close() error {
 	}
 	l.closed = true
 	delete(l.host.listeners, l.key)
-	for _, c := range l.backlog {
+	for _, c := range l.acceptQueue {
 		c.out.finish(errReset)
 		c.fail(net.ErrClosed)
 	}
-	l.backlog = nil
+	l.acceptQueue = nil
 	l.changed.notify()
 	return nil
 }

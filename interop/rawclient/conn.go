@@ -87,7 +87,7 @@ func (c *Conn) shakeHands(u *url.URL) error {
 	return c.call(chanOpenOk, chanOpen, short(""))
 }
 
-// Close cuts the connection.
+// Close aborts the connection.
 func (c *Conn) Close() error { return c.nc.Close() }
 
 // Flush sends what is buffered.

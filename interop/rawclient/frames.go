@@ -102,7 +102,7 @@ func (f *Frames) Login(amqpURL string, properties Table) (tune *Event, err error
 	return f.Call("connection.tune", 0, "connection.start-ok", properties, "PLAIN", "\x00"+u.User.Username()+"\x00"+password, "en_US")
 }
 
-// Close cuts the connection.
+// Close aborts the connection.
 func (f *Frames) Close() error { return f.nc.Close() }
 
 // Write sends octets as they are.

@@ -94,7 +94,7 @@ func (c *Conn) protocol(header string) error {
 	return nil
 }
 
-// Close cuts the connection.
+// Close aborts the connection.
 func (c *Conn) Close() error { return c.nc.Close() }
 
 // Leave sends what is buffered and a close, and waits for the broker's close. It returns the error

@@ -44,7 +44,7 @@ func composite(dst []byte, descriptor byte, fields ...[]byte) []byte {
 
 var errShort = errors.New("a value that is cut off")
 
-// split cuts the first value off: its code, its octets without size fields, and what follows.
+// split returns the first value's code, its octets without size fields, and the remaining bytes.
 func split(b []byte) (code byte, value, rest []byte, err error) {
 	if len(b) == 0 {
 		return 0, nil, nil, errShort

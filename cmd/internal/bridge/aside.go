@@ -60,7 +60,7 @@ func asideForms(m *parcel, reason, owner string, places []place) (forms []asideF
 			if copies := m.header("CC"); copies != nil {
 				m.setHeader("x-original-cc", copies)
 			}
-			m.cutHeaders(func(key, _ []byte) bool { return string(key) == "CC" || string(key) == "BCC" })
+			m.removeHeaders(func(key, _ []byte) bool { return string(key) == "CC" || string(key) == "BCC" })
 			m.edit(func(p *message.Properties) {
 				p.Set = p.Set&^message.PropExpiration | message.PropDeliveryMode
 				p.DeliveryMode = 2

@@ -118,7 +118,7 @@ func (w *world) open(ctx context.Context, p place, by caller) (*client, error) {
 	}
 	c := &client{conn: conn, socket: socket, gone: make(chan struct{})}
 	if c.Channel, err = conn.Channel(); err != nil {
-		c.cut()
+		c.abort()
 		return nil, err
 	}
 	whole := conn.NotifyClose(make(chan *amqp.Error, 1))
@@ -138,9 +138,9 @@ func (w *world) open(ctx context.Context, p place, by caller) (*client, error) {
 	return c, nil
 }
 
-// cut ends the connection as if it were lost, so a named session keeps its state for the next
+// abort ends the connection as if it were lost, so a named session keeps its state for the next
 // connection.
-func (c *client) cut() {
+func (c *client) abort() {
 	_ = c.socket.Close()
 	_ = c.conn.Close()
 }
@@ -148,5 +148,5 @@ func (c *client) cut() {
 // leave closes the connection gracefully, which also ends its named session.
 func (c *client) leave() {
 	_ = c.conn.CloseDeadline(time.Now().Add(partingTimeout))
-	c.cut()
+	c.abort()
 }

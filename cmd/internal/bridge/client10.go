@@ -283,5 +283,5 @@ func (c *client10) leave() {
 	if c.detach(ctx) == nil {
 		c.closeWith(wire.AppendFrame(nil, wire.TypeAMQP, 0, &wire.Close{}))
 	}
-	c.cut()
+	c.abort()
 }

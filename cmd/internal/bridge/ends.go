@@ -23,7 +23,7 @@ type end interface {
 	ended() <-chan struct{}
 	// why returns the reason why the connection has ended, or nil.
 	why() error
-	cut()   // drops the connection; a named session stays for the next run
+	abort() // drops the connection; a named session stays for the next run
 	leave() // closes the connection and ends its session
 }
 

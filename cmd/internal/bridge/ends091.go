@@ -49,7 +49,7 @@ func (w *world) source091(ctx context.Context, at place, from *terminus, by call
 		err = s.count(ctx, from)
 	}
 	if err != nil {
-		s.cut()
+		s.abort()
 		return nil, err
 	}
 	return s, nil
@@ -305,7 +305,7 @@ func (w *world) consumer091(ctx context.Context, at place, from *terminus, by ca
 		return nil, err
 	}
 	if err := s.consume(ctx, from.consumerTag, from.consumerArgs, offset); err != nil {
-		s.cut()
+		s.abort()
 		return nil, err
 	}
 	return s, nil

@@ -48,7 +48,7 @@ func (w *world) source10(ctx context.Context, at place, from *terminus, by calle
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
 	if err := s.subscribe(ctx, from, offset); err != nil {
-		s.cut()
+		s.abort()
 		return nil, err
 	}
 	return s, nil
@@ -330,7 +330,7 @@ func (d *destination10) send(m *parcel, _ bool) error {
 	return nil
 }
 
-// queue cuts a message into frames. The caller holds mu.
+// queue splits a message into frames. The caller holds mu.
 func (d *destination10) queue(head, body []byte) {
 	x := &wire.Transfer{
 		DeliveryID:    wire.Some(d.nextID),

@@ -285,7 +285,7 @@ func (l *federation) drawQueue(ctx context.Context, w *worker, at place, far str
 	return r.move(ctx)
 }
 
-// name255 shortens a name to fit AMQP's limit of 255 bytes. It cuts from the left, because the end
+// name255 shortens a name to fit AMQP's limit of 255 bytes. It drops the start, because the end
 // is the distinctive part.
 func name255(name string) string {
 	if over := len(name) - 250; over > 0 {

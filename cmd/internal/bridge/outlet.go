@@ -58,7 +58,7 @@ func (o *outlet) establish(ctx context.Context) error {
 	defer cancel()
 	err := o.open(ctx)
 	if o.isOpen = err == nil; err != nil && ctx.Err() != nil {
-		o.cut()
+		o.abort()
 	}
 	return err
 }
@@ -165,6 +165,6 @@ func part(ctx context.Context, e end) {
 	if errors.Is(context.Cause(ctx), errRemoved) {
 		e.leave()
 	} else {
-		e.cut()
+		e.abort()
 	}
 }

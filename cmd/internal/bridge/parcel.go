@@ -63,7 +63,7 @@ func (m *parcel) received(ours bool) {
 	if m.is10 {
 		m.received10(note)
 	} else if m.malformed = message.CheckProperties(m.properties); m.malformed == nil {
-		m.cutHeaders(func(key, value []byte) bool {
+		m.removeHeaders(func(key, value []byte) bool {
 			return bytes.HasPrefix(key, []byte("x-")) && note(string(key), message.Value(value))
 		})
 		m.sum = digest(m.body)
@@ -105,14 +105,14 @@ func (m *parcel) received10(note func(string, any) bool) {
 	copy(m.body, head)
 }
 
-// cutHeaders removes the headers for which take returns true, and the header table if it becomes
+// removeHeaders removes the headers for which take returns true, and the header table if it becomes
 // empty.
-func (m *parcel) cutHeaders(take func(key, value []byte) bool) {
-	cut := message.CutHeaders(m.properties, nil, take)
-	if len(cut) == len(m.properties) {
+func (m *parcel) removeHeaders(take func(key, value []byte) bool) {
+	rest := message.CutHeaders(m.properties, nil, take)
+	if len(rest) == len(m.properties) {
 		return
 	}
-	m.properties = cut
+	m.properties = rest
 	m.edit(func(p *message.Properties) {
 		if len(p.Headers) == 0 {
 			p.Set &^= message.PropHeaders
@@ -140,7 +140,7 @@ func (m *parcel) header(name string) any {
 
 // setHeader sets an AMQP 0-9-1 header.
 func (m *parcel) setHeader(name string, value any) {
-	m.cutHeaders(func(key, _ []byte) bool { return string(key) == name })
+	m.removeHeaders(func(key, _ []byte) bool { return string(key) == name })
 	m.properties = message.AddHeader(m.properties, name, value)
 }
 
@@ -176,7 +176,7 @@ func (m *parcel) as091() (*parcel, error) {
 		out.is10 = false
 		out.properties = r.Properties
 		out.body = r.Body
-		out.cutHeaders(func(key, _ []byte) bool { return string(key) == headerQueue || string(key) == headerDedup })
+		out.removeHeaders(func(key, _ []byte) bool { return string(key) == headerQueue || string(key) == headerDedup })
 	}
 	if m.change091 != nil {
 		m.change091(&out)

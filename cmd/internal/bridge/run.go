@@ -340,7 +340,7 @@ func (r *run) watch(now time.Time) {
 	case obstacle != "" && waited > blockedAfter:
 		r.to.waits(errors.New(obstacle))
 	case waited > silence:
-		r.to.cut()
+		r.to.abort()
 		r.interrupt(fmt.Errorf("the destination has confirmed nothing for %v", silence))
 	case waited > silentAfter:
 		r.to.waits(errors.New("the destination confirms nothing"))

@@ -75,7 +75,7 @@ func (s *shovel) run(ctx context.Context, w *worker, attempt int) error {
 // it had bound to its source exchange.
 func (s *shovel) close(ctx context.Context, src source, done bool) {
 	if !done && !errors.Is(context.Cause(ctx), errRemoved) {
-		src.cut()
+		src.abort()
 		return
 	}
 	if buffer, is := src.(*source091); is && s.source.exchange != nil {
@@ -91,7 +91,7 @@ func (s *shovel) keepBuffer(ctx context.Context, w *worker, at place) {
 		return
 	}
 	if from, err := w.s.world.source091(ctx, at, &s.source, w.as(session{w.id("from"), keepDay, "any"}), 1); err == nil {
-		from.cut()
+		from.abort()
 	}
 }
 

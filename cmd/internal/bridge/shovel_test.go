@@ -118,7 +118,7 @@ func TestASourceIsReadNoFurtherThanWhatIsHeldAllows(t *testing.T) {
 	replay.Test(t, func(t *testing.T) {
 		near, _ := net.Pipe()
 		s, in := newSocket(t.Context(), near), make(chan *parcel, 3)
-		defer s.cut()
+		defer s.abort()
 		go func() {
 			for range cap(in) {
 				s.hand(&parcel{size: heldBytesMax/2 + 1}, in)

@@ -158,8 +158,8 @@ func (s *socket) why() error {
 	}
 }
 
-// cut ends the connection as if it were lost: a named session keeps its state for a successor.
-func (s *socket) cut() { s.fail(errClosed) }
+// abort ends the connection as if it were lost: a named session keeps its state for a successor.
+func (s *socket) abort() { s.fail(errClosed) }
 
 // closeWith sends a protocol's last frames and waits briefly for the broker to answer.
 func (s *socket) closeWith(frames []byte) {
@@ -169,7 +169,7 @@ func (s *socket) closeWith(frames []byte) {
 	case <-s.gone:
 	case <-time.After(partingTimeout):
 	}
-	s.cut()
+	s.abort()
 }
 
 // stopHolding makes the reading goroutine discard deliveries instead of waiting for memory, so that

@@ -92,7 +92,7 @@ func (s *stream) open(ctx context.Context, stored string, start any, prefetch in
 	first, err := begin(ctx)
 	if err != nil {
 		if s.source != nil {
-			s.source.cut()
+			s.source.abort()
 		}
 		return err
 	}
@@ -106,7 +106,7 @@ func (s *stream) open(ctx context.Context, stored string, start any, prefetch in
 
 func (s *stream) subscribeAt(ctx context.Context, offset any) error {
 	if s.source != nil {
-		s.source.cut()
+		s.source.abort()
 	}
 	from, err := s.subscribe(ctx, "from", offset)
 	if err == nil {
@@ -246,7 +246,7 @@ func (s *stream) keep(ctx context.Context) {
 			s.mu.Lock()
 			s.failure = err
 			s.mu.Unlock()
-			s.source.cut()
+			s.source.abort()
 			return
 		}
 	}
@@ -283,9 +283,9 @@ func (s *stream) why() error {
 	return cmp.Or(s.failure, s.source.why())
 }
 
-// cut tries to store the last position, and drops the connection. If storing fails, the next run
+// abort tries to store the last position, and drops the connection. If storing fails, the next run
 // repeats some messages.
-func (s *stream) cut() {
+func (s *stream) abort() {
 	s.stop()
 	s.stopped.Wait()
 	ctx, cancel := context.WithTimeout(context.Background(), partingTimeout)
@@ -293,7 +293,7 @@ func (s *stream) cut() {
 	if _ = s.flush(ctx); errors.Is(s.source.why(), errDeleted) && s.source.countsReturns() {
 		_ = s.forget(ctx) // the same offset and body in a new stream would pass for the anchor
 	}
-	s.source.cut()
+	s.source.abort()
 }
 
 func (s *stream) leave() {

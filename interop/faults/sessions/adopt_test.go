@@ -88,7 +88,7 @@ func TestNobodyElseGetsWhatASessionHolds(t *testing.T) {
 func TestABodyInPiecesIsPublishedOnceWhereverItIsCut(t *testing.T) {
 	c := shared()
 	id, q := unique("s"), unique("q")
-	body := bytes.Repeat([]byte("understudy"), 150_000) // three fragments
+	body := bytes.Repeat([]byte("understudy"), 150_000) // three pieces
 	p := dedup(table{"x-dedup-id": "big"})
 	frames := func(a *client) []byte {
 		return rawclient.AppendContent(rawclient.AppendCall(nil, 1, "basic.publish", "", q), 1, a.FrameMax, &p, body)

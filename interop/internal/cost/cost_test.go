@@ -19,10 +19,10 @@ var beforeFlag = flag.String("before", "", "compare with this binary instead of 
 const (
 	warmUpSteps = 20
 	// The test fails if a cost, such as the number of system calls, exceeds the last release's by more
-	// than its relative tolerance, and also by more than slackPerStep per batch of messages.
+	// than its relative tolerance, and also by more than slackPerBatch per batch of messages.
 	countTolerance       = 0.03
 	instructionTolerance = 0.05
-	slackPerStep         = 0.5
+	slackPerBatch        = 0.5
 )
 
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
@@ -71,7 +71,7 @@ func compare(t *testing.T, l load, before, now counts) {
 		switch {
 		case before[name] <= 0 || now[name] <= 0:
 			t.Errorf("%s: not measured", name)
-		case growth > max(tolerance*before[name], slackPerStep):
+		case growth > max(tolerance*before[name], slackPerBatch):
 			t.Errorf("a message needs more %s", name)
 		}
 	}

@@ -152,9 +152,9 @@ func read(path string, marker []byte) (f File, err error) {
 		return f, err
 	}
 	defer in.Close()
-	const step = 256 << 10
-	buf := make([]byte, step+len(marker)) // successive reads overlap, so that no marker is split
-	for at, sum := int64(0), uint32(0); ; at += step {
+	const chunkBytes = 256 << 10
+	buf := make([]byte, chunkBytes+len(marker)) // successive reads overlap, so that no marker is split
+	for at, sum := int64(0), uint32(0); ; at += chunkBytes {
 		n, err := in.ReadAt(buf, at)
 		if at == 0 && n >= headerBytes && bytes.HasPrefix(buf, []byte(magic)) {
 			f.Header = string(buf[:headerBytes])

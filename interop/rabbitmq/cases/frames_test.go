@@ -207,13 +207,13 @@ func TestSilentClientIsCutAndASlowOneIsNot(t *testing.T) {
 	q := c.queue(nil)
 	silent := connectAs(t, rawclient.Handshake{Heartbeat: 2})
 	slow := connectAs(t, rawclient.Handshake{Heartbeat: 2})
-	cut := make(chan int, 1)
+	aborted := make(chan int, 1)
 	go func() {
 		heartbeats := 0
 		for e, err := silent.Next(); err == nil && e.Name == "heartbeat"; e, err = silent.Next() {
 			heartbeats++
 		}
-		cut <- heartbeats
+		aborted <- heartbeats
 	}()
 	message := slow.message("", q, false, props{}, pattern(100))
 	for waiting := true; waiting; {
@@ -224,7 +224,7 @@ func TestSilentClientIsCutAndASlowOneIsNot(t *testing.T) {
 			slow.write(rawclient.AppendFrame(nil, 8, 0, nil))
 		}
 		select {
-		case heartbeats := <-cut:
+		case heartbeats := <-aborted:
 			if heartbeats == 0 {
 				t.Error("no heartbeat came")
 			}

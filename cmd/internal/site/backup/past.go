@@ -138,7 +138,7 @@ func (b *Backup) snapshot(ctx context.Context, i int, to io.Writer) error {
 		return err
 	}
 	defer in.Close()
-	from := io.Reader(reading{ctx, in})
+	from := io.Reader(contextReader{ctx, in})
 	want := stored{f.Bytes, f.SHA256}
 	if e := b.manifest.Encryption; b.Locked() {
 		want = e.Snapshots[i]
@@ -156,13 +156,13 @@ func (b *Backup) snapshot(ctx context.Context, i int, to io.Writer) error {
 	return nil
 }
 
-// reading is a reader that fails once its context has ended.
-type reading struct {
+// contextReader is a reader that fails once its context has ended.
+type contextReader struct {
 	ctx context.Context
 	r   io.Reader
 }
 
-func (x reading) Read(b []byte) (int, error) {
+func (x contextReader) Read(b []byte) (int, error) {
 	if err := x.ctx.Err(); err != nil {
 		return 0, err
 	}

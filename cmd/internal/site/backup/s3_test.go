@@ -60,7 +60,7 @@ func open(t *testing.T, where string) Place {
 	return p
 }
 
-// The S3 server refuses every tenth request with 503, and cuts off the first download of each
+// The S3 server refuses every tenth request with 503, and aborts the first download of each
 // snapshot.
 func TestABackupGoesToAnS3StoreAndBackThroughItsTroubles(t *testing.T) {
 	nodetest.Simulate(t, func(t *testing.T) {

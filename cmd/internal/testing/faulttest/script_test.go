@@ -113,26 +113,26 @@ func (s *script) burst(q string) error {
 		s.sent++
 		id := s.number<<32 | s.sent
 		size := bodyMin + s.rng.IntN(2000)
-		fragments := 0
+		pieces := 0
 		if s.rng.IntN(40) == 0 {
-			fragments, size = 1+s.rng.IntN(3), 20_000+s.rng.IntN(30_000)
+			pieces, size = 1+s.rng.IntN(3), 20_000+s.rng.IntN(30_000)
 		}
 		s.change(change{what: publish, queues: queues, ids: []uint64{id}})
-		s.publish(exchange, key, makeBody(id, size), fragments)
+		s.publish(exchange, key, makeBody(id, size), pieces)
 	}
 	return s.flush()
 }
 
-func (s *script) publish(exchange, key string, body []byte, fragments int) {
+func (s *script) publish(exchange, key string, body []byte, pieces int) {
 	r := message.Record{Form: message.FormAMQP091, Exchange: []byte(exchange), RoutingKey: []byte(key),
 		Properties: []byte{0, 0}, BodySize: uint64(len(body))}
-	piece := len(body) / (fragments + 1)
-	for range fragments {
+	piece := len(body) / (pieces + 1)
+	for range pieces {
 		s.session.Fragment(channel, body[:piece])
 		body = body[piece:]
 	}
 	r.Body = body
-	s.session.Publish(channel, false, fragments > 0, &r)
+	s.session.Publish(channel, false, pieces > 0, &r)
 }
 
 // consume consumes from a queue, settles some messages in random ways, and requeues the rest.
