@@ -2,7 +2,7 @@ package golden
 
 import "testing"
 
-func TestALineThatWasThereStays(t *testing.T) {
+func TestARemovedOrReorderedLineIsFound(t *testing.T) {
 	for _, c := range []struct {
 		before, now, gone string
 	}{

@@ -77,7 +77,7 @@ func failing(d *Disk, kind errorfs.OpKind, err error) {
 	})
 }
 
-func TestWhatAFailedSyncHasLostIsReadAndNotOnTheDisk(t *testing.T) {
+func TestDataOfAFailedSyncStaysReadableButIsNotOnTheDisk(t *testing.T) {
 	d, f := made(t)
 	write(t, f, 1, 'c', 'd')
 	failing(d, errorfs.OpFileSyncData, syscall.EIO)
@@ -102,7 +102,7 @@ func TestWhatAFailedSyncHasLostIsReadAndNotOnTheDisk(t *testing.T) {
 	reads(t, d.Cut(), "/f", "acde")
 }
 
-func TestACutKeepsWhatItIsToldTo(t *testing.T) {
+func TestAPowerCutKeepsTheConfiguredShareOfUnsyncedData(t *testing.T) {
 	for keep, want := range map[int][2]string{0: {"ab", "-"}, 100: {"cd", "cd"}} {
 		d, f := made(t)
 		d.Keep = keep
@@ -113,7 +113,7 @@ func TestACutKeepsWhatItIsToldTo(t *testing.T) {
 	}
 }
 
-func TestARenameIsWholeAndANameOutlastsACutOnceItsFolderIsSynced(t *testing.T) {
+func TestARenameIsAtomicAndDurableOnceItsDirectoryIsSynced(t *testing.T) {
 	d, _ := made(t)
 	must(t, d.Rename("/f", "/g"))
 	reads(t, d.Cut(), "/f", "ab")
@@ -126,7 +126,7 @@ func TestARenameIsWholeAndANameOutlastsACutOnceItsFolderIsSynced(t *testing.T) {
 	reads(t, d.Cut(), "/g", "ab")
 }
 
-func TestAfterAFailedSyncOfAFolderNothingChangesUntilACut(t *testing.T) {
+func TestAfterAFailedSyncOfADirectoryNothingChangesUntilAPowerCut(t *testing.T) {
 	d, _ := made(t)
 	must(t, d.Rename("/f", "/g"))
 	dir, err := d.OpenDir("/")

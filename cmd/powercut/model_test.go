@@ -319,7 +319,7 @@ func piece(v []byte, at, length int) []byte {
 	return p
 }
 
-func TestACutTakesWhatIsNotSyncedAndNothingElse(t *testing.T) {
+func TestAPowerCutDiscardsOnlyUnsyncedChanges(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		root, err := os.MkdirTemp("", "powercut-")
 		if err != nil {

@@ -79,7 +79,7 @@ func (r *rig) has(name, want string) {
 	}
 }
 
-func TestAFolderThatWasNotSyncedTakesWithItWhatWasSyncedInIt(t *testing.T) {
+func TestAnUnsyncedDirectoryIsLostWithItsSyncedFiles(t *testing.T) {
 	r := newRig(t)
 	r.must(r.MkdirAll(r.path("a/b"), 0o755))
 	r.put("a/b/file", "text", true)
@@ -99,7 +99,7 @@ func TestAFolderThatWasNotSyncedTakesWithItWhatWasSyncedInIt(t *testing.T) {
 	r.has("a/b/file", "text")
 }
 
-func TestAFolderThatWasRemovedWithAllInItComesBackWithAllInIt(t *testing.T) {
+func TestAnUnsyncedRemovalOfADirectoryIsUndoneWithItsFiles(t *testing.T) {
 	r := newRig(t)
 	r.must(r.MkdirAll(r.path("a/b"), 0o755))
 	r.put("a/b/file", "text", true)
@@ -123,7 +123,7 @@ func TestAFolderThatWasRemovedWithAllInItComesBackWithAllInIt(t *testing.T) {
 	}
 }
 
-func TestWhatAnEndedProcessDidNotSyncIsStillNotSynced(t *testing.T) {
+func TestUnsyncedWritesStayUnsyncedAfterTheProcessEnds(t *testing.T) {
 	r := newRig(t)
 	r.put("file", "synced", true)
 	r.put("gone", "synced", true)
@@ -144,7 +144,7 @@ func TestWhatAnEndedProcessDidNotSyncIsStillNotSynced(t *testing.T) {
 	}
 }
 
-func TestACutOfWhatWasNotWrittenThroughItIsAnError(t *testing.T) {
+func TestAPowerCutOfUnrecordedWritesIsAnError(t *testing.T) {
 	r := &rig{t: t, root: t.TempDir()}
 	r.must(os.WriteFile(r.path("file"), []byte("text"), 0o644))
 	if _, err := Cut(r.root, 1, 0); err == nil {
@@ -196,7 +196,7 @@ func TestAChangeThatDidNotHappenIsNotUndone(t *testing.T) {
 	}
 }
 
-func TestAWriteOfWhichOnlyHalfANoteIsThereDidNotHappen(t *testing.T) {
+func TestAWriteWithATornRecordCountsAsNotDone(t *testing.T) {
 	r := newRig(t)
 	r.put("file", "synced", true)
 	r.sync("")

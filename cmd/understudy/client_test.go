@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-func TestAnInterruptedVerbSaysThatItMayHaveWorked(t *testing.T) {
+func TestAnInterruptedCommandSaysThatItMayHaveWorked(t *testing.T) {
 	asked, over := make(chan struct{}, 1), make(chan struct{})
 	s := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
 		asked <- struct{}{}

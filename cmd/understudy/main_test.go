@@ -147,7 +147,7 @@ func TestFailuresAreOneLineAndANonZeroExit(t *testing.T) {
 	}
 }
 
-func TestVerbsForAStoppedNodeMakeNothingWhereAPathIsMisspelled(t *testing.T) {
+func TestCommandsForAStoppedNodeCreateNothingAtAMisspelledPath(t *testing.T) {
 	misspelled := filepath.Join(t.TempDir(), "misspelled")
 	for _, args := range [][]string{
 		{"dump-log"},
@@ -178,14 +178,14 @@ func TestWrongSettingsAreListedAllAtOnceWithExit2(t *testing.T) {
 	}
 }
 
-func TestPrintConfigPrintsWhatWouldBeServed(t *testing.T) {
+func TestPrintConfigPrintsTheEffectiveSettings(t *testing.T) {
 	out, _, code := run(t, "serve", "--print-config", "--groups", "9")
 	if code != 0 || !strings.Contains(out, "groups: 9\n") || !strings.Contains(out, "amqp: :5672\n") {
 		t.Errorf("exit %d:\n%s", code, out)
 	}
 }
 
-func TestADemoThatIsInterruptedRemovesWhatItMade(t *testing.T) {
+func TestAnInterruptedDemoCleansUp(t *testing.T) {
 	dir := t.TempDir()
 	cmd := program(t, "demo")
 	cmd.Env = append(cmd.Env, "TMPDIR="+dir)
@@ -308,7 +308,7 @@ func (s *server) exit() int {
 	return s.cmd.ProcessState.ExitCode()
 }
 
-func TestOnlyItsOwnUserReadsWhatANodeWrites(t *testing.T) {
+func TestANodesFilesAreReadableOnlyByTheirOwner(t *testing.T) {
 	s, files := serveNode(t), 0
 	err := filepath.WalkDir(s.data, func(path string, d fs.DirEntry, err error) error {
 		if errors.Is(err, fs.ErrNotExist) { // the store's files come and go
@@ -329,7 +329,7 @@ func TestOnlyItsOwnUserReadsWhatANodeWrites(t *testing.T) {
 	}
 }
 
-func TestVerbsWorkOnARunningNode(t *testing.T) {
+func TestCommandsWorkOnARunningNode(t *testing.T) {
 	s := serveNode(t)
 	declare(t, s.amqp, "q")
 	admin := []string{"--admin-url", s.admin}

@@ -47,7 +47,7 @@ func (m manager) hears(word string) string {
 	}
 }
 
-func TestTheServiceManagerHearsWhenANodeServesAndStops(t *testing.T) {
+func TestTheServiceManagerIsNotifiedWhenANodeServesAndStops(t *testing.T) {
 	m := manage(t)
 	t.Setenv("NOTIFY_SOCKET", m.address)
 	s := serveNode(t, "--drain-seconds", "600")

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-func TestVerbsPrintNoControlCharactersAndNoPasswords(t *testing.T) {
+func TestCommandsPrintNoControlCharactersAndNoPasswords(t *testing.T) {
 	const name = "a\x1b[2J\x7f\u009b\u202e"
 	quoted, _ := json.Marshal(name)
 	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

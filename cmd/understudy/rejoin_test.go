@@ -85,7 +85,7 @@ func TestARejoinThatLacksAFlagChangesNothing(t *testing.T) {
 	}
 }
 
-func TestARejoinThatNobodyAnswersChangesNothing(t *testing.T) {
+func TestARejoinWithoutAReachablePrimaryChangesNothing(t *testing.T) {
 	data := formerNode(t)
 	token := filepath.Join(t.TempDir(), "token")
 	if err := os.WriteFile(token, []byte("t"), 0o600); err != nil {

@@ -7,7 +7,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/host/certs/certstest"
 )
 
-func TestVerbsAskAnAdminPortThatSpeaksHTTPS(t *testing.T) {
+func TestCommandsReachAnAdminPortOverHTTPS(t *testing.T) {
 	files, _ := certstest.New(t).Issue("admin")
 	s := serveNode(t, "--admin-tls-cert", files.Cert, "--admin-tls-key", files.Key)
 	secure := strings.NewReplacer("http://", "https://", "127.0.0.1", "localhost").Replace(s.admin)

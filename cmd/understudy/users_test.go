@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestUsersAndPermissionsByTheVerbs(t *testing.T) {
+func TestCommandsManageUsersAndPermissions(t *testing.T) {
 	s := serveNode(t)
 	admin := []string{"--admin-url", s.admin}
 	for _, c := range []struct {

@@ -174,7 +174,7 @@ func TestTheLedgerFindsAReusedKeystream(t *testing.T) {
 	}
 }
 
-func TestARewriteYieldsToWhatHappensToTheFileMeanwhile(t *testing.T) {
+func TestARewriteYieldsToConcurrentChangesOfTheFile(t *testing.T) {
 	for name, c := range map[string]struct {
 		meanwhile func(fs *atrest.FS, f vfs.File) error
 		busy      bool

@@ -20,7 +20,7 @@ func TestABodyOfAnotherSizeOrOutOfItsOrderIsRefused(t *testing.T) {
 	}
 }
 
-func TestAWindowHoldsItsSizeAndLetsGoWhenItEnds(t *testing.T) {
+func TestAWindowBlocksAtItsSizeAndReleasesWaitersWhenItEnds(t *testing.T) {
 	w := NewWindow(2)
 	for range 2 {
 		if !w.Enter(nil) {

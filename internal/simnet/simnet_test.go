@@ -208,7 +208,7 @@ func TestACrashResetsPeersAndIsolatesTheOldProcess(t *testing.T) {
 	})
 }
 
-func TestAMachineWithoutPowerIsSilentUntilItReturns(t *testing.T) {
+func TestAHostWithoutPowerDoesNotRespondUntilItReturns(t *testing.T) {
 	withPair(t, func(t *testing.T, p pair) {
 		p.write(p.b, "never sent")
 		p.Host("b").PowerOff()

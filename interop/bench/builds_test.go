@@ -25,12 +25,12 @@ var (
 // go test ./interop/bench -run Change -count=1 -timeout 40m -v -args -measure -before=BINARY
 // -only=NAME,... [-rounds=10]
 //
-// TestWhatAChangeCosts loads this version and another binary alternately, in turns short enough to
+// TestTheCostOfAChange loads this version and another binary alternately, in turns short enough to
 // reveal a difference of a few percent. Without -measure it is a smoke test.
 //
 // One binary against itself differs by up to 6 % between starts of the clusters. To see less,
 // average ten runs.
-func TestWhatAChangeCosts(t *testing.T) {
+func TestTheCostOfAChange(t *testing.T) {
 	chosen := []load{named("raw")}
 	times := 1
 	warmup := spell

@@ -20,9 +20,9 @@ import (
 // go test ./interop/bench -run Footprint -count=1 -v -args -measure
 // [-only=idle,idle-tls,empty-queue]
 //
-// TestTheFootprintOfWhatIsIdle measures by how much a node's memory grows for a connection with a
+// TestTheIdleFootprint measures by how much a node's memory grows for a connection with a
 // channel, and for an empty queue. Without -measure it shows that this can be measured.
-func TestTheFootprintOfWhatIsIdle(t *testing.T) {
+func TestTheIdleFootprint(t *testing.T) {
 	for _, x := range []struct {
 		name                string
 		connections, queues int

@@ -227,7 +227,7 @@ func TestEachFaultInAGoodMixedHistoryIsFound(t *testing.T) {
 	}
 }
 
-func TestAMessageIsNotDroppedForOnesWhoseOutcomeIsKnownToBeRefused(t *testing.T) {
+func TestRefusedMessagesDoNotExcuseADrop(t *testing.T) {
 	s := goodMixed()
 	s.publish(15, "small", Refused, nil)
 	s.publish(16, "small", Refused, nil)

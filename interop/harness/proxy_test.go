@@ -57,7 +57,7 @@ func hear(t *testing.T, conn net.Conn, text string) {
 	}
 }
 
-func TestCutHoldsEitherDirectionAndHealingLetsItGoOn(t *testing.T) {
+func TestABrokenLinkHoldsEitherDirectionUntilItIsHealed(t *testing.T) {
 	for name, pick := range map[string]func(out, in *gate) *gate{
 		"out": func(out, _ *gate) *gate { return out },
 		"in":  func(_, in *gate) *gate { return in },

@@ -13,7 +13,7 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 
-func TestALoadGoesOnOverAKilledNodeAndItsHistoryIsGood(t *testing.T) {
+func TestALoadSurvivesAKilledNodeAndItsHistoryPasses(t *testing.T) {
 	node := harness.Start(t, harness.Options{}).Node(1)
 	ctx, cancel := context.WithTimeout(t.Context(), 5*harness.Patience)
 	defer cancel()
@@ -68,7 +68,7 @@ func confirmed(t *testing.T, l *Load, n int64) {
 	}
 }
 
-func TestAMixedLoadGoesOnOverAKilledNodeAndItsHistoryIsGood(t *testing.T) {
+func TestAMixedLoadSurvivesAKilledNodeAndItsHistoryPasses(t *testing.T) {
 	node := harness.Start(t, harness.Options{}).Node(1)
 	ctx, cancel := context.WithTimeout(t.Context(), 5*harness.Patience)
 	defer cancel()

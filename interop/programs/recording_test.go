@@ -15,7 +15,7 @@ import (
 	"github.com/understudy-mq/understudy/interop/rawclient"
 )
 
-func TestFramesOfBothDirectionsAreWrittenDownWhereAFolderIsNamed(t *testing.T) {
+func TestFramesOfBothDirectionsAreLoggedIfADirectoryIsNamed(t *testing.T) {
 	dir := t.TempDir()
 	t.Setenv(framesFolder, dir)
 	node := answering(t, rawclient.AppendCall(nil, 1, "queue.declare-ok", "q", 0, 0))

@@ -74,7 +74,7 @@ func TestPublishesAreConfirmedAndComeBackInOrder(t *testing.T) {
 	must(t, in.Barrier())
 }
 
-func TestWhatTheBrokerClosesIsAnErrorWithItsText(t *testing.T) {
+func TestACloseByTheBrokerIsAnErrorWithItsText(t *testing.T) {
 	c := dial(t, brokerURL(t))
 	must(t, c.Consume("no such queue", 1))
 	if _, err := c.Next(); err == nil || !strings.Contains(err.Error(), "404 NOT_FOUND - no queue 'no such queue' in vhost '/'") {

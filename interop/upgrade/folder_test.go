@@ -9,13 +9,13 @@ import (
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
-// go test ./interop/upgrade -run FolderOfEachRelease -args -leave=0.1.0
+// go test ./interop/upgrade -run TheDataOfEachRelease -args -leave=0.1.0
 var leave = flag.String("leave", "", "have this release leave its data folders in testdata first")
 
 // This version must read a release's data directory as the release did: the log replays to the same
 // fingerprints, sessions resume with their unsettled deliveries, and every message is present. The
 // same holds for a promoted standby, also if only one of the two clusters runs this version.
-func TestAFolderOfEachReleaseIsTheSameToThisVersion(t *testing.T) {
+func TestTheDataOfEachReleaseReadsTheSameInThisVersion(t *testing.T) {
 	for _, r := range Releases(t) {
 		if *leave == r.Version {
 			if err := r.leave(t); err != nil {

@@ -33,7 +33,7 @@ func TestEveryReleaseIsBuiltAndSaysItsVersion(t *testing.T) {
 	}
 }
 
-func TestATableOfReleasesThatMakesNoSenseIsRefused(t *testing.T) {
+func TestAMalformedTableOfReleasesIsRefused(t *testing.T) {
 	commit := strings.Repeat("0", 40)
 	for text, fine := range map[string]bool{
 		"# all\n\n0.1.0 " + commit + "\n": true, "0.1.0 f262981\n": false, "0.1.0\n": false, "# none\n": false, "": false,

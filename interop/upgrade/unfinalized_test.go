@@ -16,7 +16,7 @@ import (
 // A cluster of the newest release keeps its feature level until the upgrade is finalized. Meanwhile
 // this version offers all of the release's features, and stores them so that the release reads
 // them.
-func TestTheNewestReleaseReadsWhatThisVersionStoresBeforeTheUpgradeIsFinalized(t *testing.T) {
+func TestTheNewestReleaseReadsThisVersionsDataBeforeTheUpgradeIsFinalized(t *testing.T) {
 	all := Releases(t)
 	r := all[len(all)-1]
 	p := r.newPair(t, versions{r.Binary(t), r.Binary(t)})

@@ -65,7 +65,7 @@ func TestMessagePropertiesAreAnObjectOrAnEmptyList(t *testing.T) {
 	}
 }
 
-func TestAVhostIsWhatItSaysAndElseWhatItsMetadataSays(t *testing.T) {
+func TestAVhostsOwnFieldsOverrideItsMetadata(t *testing.T) {
 	for text, want := range map[string]string{
 		`{"name":"v"}`: `{}`,
 		`{"name":"v","metadata":{"description":"m","tags":["m"],"default_queue_type":"quorum"}}`:                                                             `{"description":"m","tags":["m"],"default_queue_type":"quorum"}`,

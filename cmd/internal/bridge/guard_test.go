@@ -32,7 +32,7 @@ func guarded(t *testing.T, hosts []string, names map[string][]string) (g *Guard,
 	return g, connected
 }
 
-func TestBridgesConnectWhereTheyMay(t *testing.T) {
+func TestBridgesConnectOnlyToAllowedAddresses(t *testing.T) {
 	names := map[string][]string{
 		"a.example": {"10.1.2.3"}, "metadata.example": {"169.254.169.254"}, "both.example": {"fe80::1", "10.1.2.4"}, "none.example": {},
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/understudy-mq/understudy/internal/replay"
 )
 
-func TestAShovelsFaultsAreToldAtOnceAndInRabbitMQsWords(t *testing.T) {
+func TestAShovelsFaultsAreReportedAtOnceInRabbitMQsWords(t *testing.T) {
 	const ends = `"src-uri":"amqp://","src-queue":"q","dest-uri":"amqp://h","dest-queue":"r"`
 	for _, c := range []struct{ value, want string }{ // want is the error, "" for none
 		{`{` + ends + `}`, ""},
@@ -102,7 +102,7 @@ func TestAShovelIntoItsOwnSourceIsFound(t *testing.T) {
 	}
 }
 
-func TestAURIReadsNoDevicesAndNothingBig(t *testing.T) {
+func TestAURICannotNameADeviceOrALargeFile(t *testing.T) {
 	for _, option := range []string{"cacertfile", "certfile"} {
 		p, err := parseURI("amqps://h?"+option+"=/dev/zero", amqp091)
 		if err != nil {
@@ -114,7 +114,7 @@ func TestAURIReadsNoDevicesAndNothingBig(t *testing.T) {
 	}
 }
 
-func TestASourceIsReadNoFurtherThanWhatIsHeldAllows(t *testing.T) {
+func TestReadingASourceStopsAtTheLimitOfHeldBytes(t *testing.T) {
 	replay.Test(t, func(t *testing.T) {
 		near, _ := net.Pipe()
 		s, in := newSocket(t.Context(), near), make(chan *parcel, 3)

@@ -39,7 +39,7 @@ func loadSettings(t *testing.T, args []string, file string, environ ...string) (
 	return Load(flags, path, environ)
 }
 
-func TestWithoutSettingsTheDefaultsHold(t *testing.T) {
+func TestWithoutSettingsTheDefaultsApply(t *testing.T) {
 	got, err := load(t, nil, "")
 	if err != nil {
 		t.Fatal(err)
@@ -190,7 +190,7 @@ func settingsOf(types ...string) (keys []string) {
 	return keys
 }
 
-func TestTextIsTakenAsItIsWrittenWhateverYAMLMakesOfIt(t *testing.T) {
+func TestTextKeepsItsSpellingRegardlessOfItsYAMLType(t *testing.T) {
 	keys := settingsOf("string")
 	if len(keys) < 25 {
 		t.Fatalf("only %d settings are text", len(keys))
@@ -227,7 +227,7 @@ func TestThePasswordsOfAnonymousUsersAreNotPrinted(t *testing.T) {
 	}
 }
 
-func TestAnEmptyValueOfWhatIsMeasuredIsNotSet(t *testing.T) {
+func TestAnEmptyNumberOrSwitchKeepsItsDefault(t *testing.T) {
 	others := map[string]string{"uint64": "7", "int": "7", "int64": "7", "float64": "0.5", "bool": "true"}
 	check := func(key, other string) {
 		if allSettings()[key].DefValue == "true" {
@@ -297,7 +297,7 @@ func TestUnknownKeysOfTheFileAreFaults(t *testing.T) {
 	}
 }
 
-func TestSettingsGoByTheirFormerNamesToo(t *testing.T) {
+func TestFormerNamesOfSettingsStillWork(t *testing.T) {
 	for name, c := range map[string]struct {
 		args, environ []string
 		file          string
@@ -411,7 +411,7 @@ func TestAClusterMustNameTheNode(t *testing.T) {
 	}
 }
 
-func TestALinkWithoutTLSServesThisMachineOnly(t *testing.T) {
+func TestALinkWithoutTLSServesOnlyThisHost(t *testing.T) {
 	for address, good := range map[string]bool{
 		"127.0.0.1:7500": true,
 		"[::1]:7500":     true,
@@ -433,7 +433,7 @@ func TestALinkWithoutTLSServesThisMachineOnly(t *testing.T) {
 	}
 }
 
-func TestATextWithoutAValueIsNoDefaultInSilence(t *testing.T) {
+func TestATextSettingWithoutAValueIsRefused(t *testing.T) {
 	for _, file := range []string{"default-pass: #secret\n", "default-pass:\n", "default-pass: ~\n", "data:\n"} {
 		if _, err := load(t, nil, file); err == nil || !strings.Contains(err.Error(), "belongs in quotes") {
 			t.Errorf("%q: %v", file, err)
@@ -458,7 +458,7 @@ func TestLoopbackUsers(t *testing.T) {
 	}
 }
 
-func TestWhatNobodySeesInAFileIsNamedWithItsLine(t *testing.T) {
+func TestAnInconspicuousMistakeInAFileIsNamedWithItsLine(t *testing.T) {
 	for file, want := range map[string]string{
 		"groups: 2\ndefault-user: J\xfcrgen\n": "line 2 is not UTF-8",
 		"groups: 2\ndata\u00a0: x: y\n":        "line 2 has a no-break space",

@@ -23,7 +23,7 @@ func TestMisplacedEncryptionKeysAreRefusedAndNotShown(t *testing.T) {
 	}
 }
 
-func TestAKeyCommandIsNeitherDoubtedNorPrinted(t *testing.T) {
+func TestAKeyCommandCausesNoWarningAndIsNotPrinted(t *testing.T) {
 	s, err := Load(pflag.NewFlagSet("", pflag.ContinueOnError),
 		"", []string{"UNDERSTUDY_ENCRYPTION_KEY_COMMAND=echo " + sampleKey + " ${OLD_KEY}"})
 	if err != nil {

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-func TestThePasswordIsGuestsOrOneThatWasGiven(t *testing.T) {
+func TestOnlyGuestHasADefaultPassword(t *testing.T) {
 	for _, c := range []struct{ user, given, want string }{
 		{"guest", "", "guest"},
 		{"guest", "secret", "secret"},

@@ -575,7 +575,7 @@ func product(t *testing.T, b broker) {
 	}
 }
 
-func TestWhatWasConfirmedIsThereInOrderAfterAKillAndARestart(t *testing.T) {
+func TestConfirmedMessagesSurviveAKillInOrder(t *testing.T) {
 	node := harness.Start(t, harness.Options{}).Node(1)
 	b := broker{node.URL()}
 	ch := b.channel(t)

@@ -29,10 +29,10 @@ func TestNodeKilledUnderAmqplib(t *testing.T) { client(t).Failover(t) }
 
 func TestNodeKilledUnderAmqpConnectionManager(t *testing.T) { variant(t, "managed").Failover(t) }
 
-// TestWhatAmqpConnectionManagerDoesAgainstOneNode: publishes wait for a connection, or give up; the
+// TestFeaturesOfAmqpConnectionManagerOnOneNode: publishes wait for a connection, or give up; the
 // next address is tried; setup functions and consumers come back after a reconnect and after a
 // dropped connection.
-func TestWhatAmqpConnectionManagerDoesAgainstOneNode(t *testing.T) {
+func TestFeaturesOfAmqpConnectionManagerOnOneNode(t *testing.T) {
 	variant(t, "managed").Prints(t, programs.Broker(t), "basics",
 		"before: 4 wait, connected: false",
 		"impatient: timeout",

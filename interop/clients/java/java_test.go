@@ -32,11 +32,11 @@ func spring(t *testing.T) programs.Client {
 
 func TestNodeKilledUnderSpringsListenerContainer(t *testing.T) { spring(t).Failover(t) }
 
-// TestWhatSpringDoesAgainstOneNode: an application with @RabbitListener over both kinds of
+// TestFeaturesOfSpringOnOneNode: an application with @RabbitListener over both kinds of
 // container, declarations by RabbitAdmin, correlated confirms with returns and refusals, retries
 // and dead letters, acks by hand from a quorum queue, replies, batches, transactions, a container
 // that is stopped and started, and one whose queue is deleted.
-func TestWhatSpringDoesAgainstOneNode(t *testing.T) {
+func TestFeaturesOfSpringOnOneNode(t *testing.T) {
 	spring(t).Prints(t, programs.Broker(t), "basics",
 		"declared: spring.q spring.dead",
 		"confirmed: 20, received by 2",

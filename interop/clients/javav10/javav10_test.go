@@ -43,7 +43,7 @@ func TestQpidJMSBrowsesAndHasNoLocalTemporaryTopicsAndUniqueClientIDs(t *testing
 
 func TestNodeKilledUnderQpidJMSsSession(t *testing.T) { client(t, "jms").SessionFailover10(t) }
 
-func TestQpidJMSGoesOverToTheStandby(t *testing.T) { client(t, "jms").TakeOver10(t) }
+func TestQpidJMSReconnectsToThePromotedStandby(t *testing.T) { client(t, "jms").TakeOver10(t) }
 
 func TestEveryPartOfTheProtocolWithProtonJ2(t *testing.T) { client(t, "proton").Basics10(t) }
 

@@ -19,7 +19,7 @@ func TestNodeKilledUnderCelery(t *testing.T) { celery(client(t)).Failover(t) }
 // The test covers results over the rpc backend, failures, retries, chains, groups, intermediate
 // states, countdowns, rejected and requeued tasks, and priorities. With quorum queues Celery sets
 // no global prefetch, and delays tasks through a chain of 28 queues with TTLs.
-func TestWhatCeleryDoesWithoutRemoteControl(t *testing.T) {
+func TestFeaturesOfCeleryWithoutRemoteControl(t *testing.T) {
 	for _, kind := range []string{"classic", "quorum"} {
 		t.Run(kind, func(t *testing.T) { runsTasks(t, celery(client(t)), kind) })
 	}
@@ -46,7 +46,7 @@ func runsTasks(t *testing.T, c programs.Client, kind string) {
 
 // Two Celery workers discover each other (mingle, gossip) and send events. The library and the
 // celery command inspect, control and stop them through their mailboxes.
-func TestWhatCeleryDoesWithRemoteControl(t *testing.T) {
+func TestFeaturesOfCeleryWithRemoteControl(t *testing.T) {
 	env := []string{"AMQP_URL=" + programs.Broker(t), "CELERY_CONTROL=yes"}
 	var workers []*programs.Program
 	for _, host := range []string{"one@test", "two@test"} {
@@ -75,7 +75,7 @@ func TestWhatCeleryDoesWithRemoteControl(t *testing.T) {
 }
 
 // Celery 5.7 stalls behind delayed tasks with RabbitMQ too, so this test uses 5.5.
-func TestCeleryRunsATaskBehindTenWithACountdown(t *testing.T) {
+func TestTasksWithACountdownDoNotBlockALaterCeleryTask(t *testing.T) {
 	older := programs.Python(t, "celery-5.5.3-5.5.4", "celery==5.5.3", "kombu==5.5.4")
 	older.Start(t, []string{"AMQP_URL=" + programs.Broker(t)}, "celery-countdown").Says("ran at once")
 }

@@ -52,7 +52,7 @@ func plan(t *testing.T, first uint64) []fault {
 	return rounds
 }
 
-func TestNothingConfirmedIsLostDoubledOrDisorderedWhateverHappensToANode(t *testing.T) {
+func TestNothingConfirmedIsLostDuplicatedOrReorderedWhateverHappensToANode(t *testing.T) {
 	first := *seed
 	if first == 0 {
 		first = uint64(time.Now().Unix() % 1_000_000)

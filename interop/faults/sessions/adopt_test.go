@@ -25,7 +25,7 @@ func holding(t *testing.T, flags ...any) (id, q string) {
 	return id, q
 }
 
-func TestAConsumerUnderAnotherTagTakesOverWhatIsHeld(t *testing.T) {
+func TestAConsumerUnderAnotherTagTakesOverTheHeldDeliveries(t *testing.T) {
 	id, q := holding(t)
 	b := connect(t, shared().Node(2).URL(), session(id))
 	b.consume(q, "another")
@@ -39,7 +39,7 @@ func TestAConsumerUnderAnotherTagTakesOverWhatIsHeld(t *testing.T) {
 	want(t, "messages", b.count(q), 0)
 }
 
-func TestAConsumerOnAnotherChannelTakesOverWhatIsHeldUnderNewTags(t *testing.T) {
+func TestAConsumerOnAnotherChannelTakesOverTheHeldDeliveriesUnderNewTags(t *testing.T) {
 	id, q := holding(t)
 	b := connect(t, shared().Node(2).URL(), session(id))
 	b.call("channel.open-ok", 2, "channel.open")
@@ -69,7 +69,7 @@ func TestAnExclusiveConsumerIsItsSessionsOwn(t *testing.T) {
 	}
 }
 
-func TestNobodyElseGetsWhatASessionHolds(t *testing.T) {
+func TestNoOtherClientGetsASessionsDeliveries(t *testing.T) {
 	id, q := holding(t)
 	other := connect(t, shared().Node(3).URL(), nil)
 	other.consume(q, "other")

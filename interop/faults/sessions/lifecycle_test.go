@@ -83,7 +83,7 @@ func TestPermissionsAreCheckedAgainOnResume(t *testing.T) {
 	}
 }
 
-func TestAClientThatFallsSilentIsDetached(t *testing.T) {
+func TestAnUnresponsiveClientIsDetached(t *testing.T) {
 	c := shared()
 	id := unique("s")
 	cut, err := startCutter(c.Node(1).AMQP, true, -1, endClosed)
@@ -116,7 +116,7 @@ func awaitDetached(t *testing.T, n *harness.Node, id string) {
 	}
 }
 
-func TestAUserHasABoundNumberOfSessions(t *testing.T) {
+func TestAUsersSessionsAreLimited(t *testing.T) {
 	c := harness.Start(t, harness.Options{Args: []string{"--sessions-per-user-max=3", "--session-expiry-max=100"}})
 	for range 3 { // sessions count towards the limit whether attached or not
 		connect(t, c.Node(1).URL(), session(unique("s"))).cut()

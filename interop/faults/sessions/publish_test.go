@@ -69,7 +69,7 @@ func TestTheDedupIDIsTakenOut(t *testing.T) {
 	want(t, "headers", got.Properties.Headers, table{"a": "1", "z": "2"})
 }
 
-func TestSequencesGoForwards(t *testing.T) {
+func TestPublishSequenceNumbersMustIncrease(t *testing.T) {
 	c := shared()
 	q := unique("q")
 	a := confirming(t, c, 1, q, session(unique("s")))

@@ -188,7 +188,7 @@ func (c *client) readToTheEnd() {
 	}
 }
 
-func TestAckOfSeveralAfterTheLeaderDiedSettlesThoseAlone(t *testing.T) {
+func TestAMultipleAckAfterALeaderChangeSettlesOnlyItsRange(t *testing.T) {
 	for name, properties := range map[string]table{"plain client": nil, "session": session(unique("s"))} {
 		t.Run(name, func(t *testing.T) {
 			c := harmed()
@@ -239,7 +239,7 @@ func TestDuplicateThatMustBeRoutedIsConfirmedAndNotReturned(t *testing.T) {
 	a.next("basic.ack")
 }
 
-func TestWhatWasConfirmedSurvivesItsLeaderWhenAFollowerWasJustLost(t *testing.T) {
+func TestConfirmedMessagesSurviveTheirLeaderWhenAFollowerWasJustLost(t *testing.T) {
 	c := harmed()
 	again(t, c)
 	q, x := unique("q"), unique("x")

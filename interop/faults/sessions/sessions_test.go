@@ -58,7 +58,7 @@ func TestADeliveryMadeOnALostConnectionComesAgainUnderItsTagAndIsSettled(t *test
 	hasText(t, "an ack of a tag that was never sent", b.next("channel.close").Text(1), "PRECONDITION_FAILED", "unknown delivery tag 9")
 }
 
-func TestAResumeHearsOfTheClustersNodes(t *testing.T) {
+func TestAResumedSessionLearnsTheClustersNodes(t *testing.T) {
 	c := shared()
 	id := unique("s")
 	err := harness.Await(harness.Patience, func(context.Context) error {
@@ -115,7 +115,7 @@ func TestExclusiveQueuesAreTheSessionsAtOnceWhenTheOldConnectionIsHalfOpen(t *te
 	t.Logf("the session had its queue again after %v", time.Since(began))
 }
 
-func TestTwoProcessesThatFightForASessionAreToldToStop(t *testing.T) {
+func TestTwoProcessesThatContendForASessionAreRefused(t *testing.T) {
 	c := shared()
 	id := unique("s")
 	holder := connect(t, c.Node(1).URL(), session(id))
@@ -147,7 +147,7 @@ func TestTwoProcessesThatFightForASessionAreToldToStop(t *testing.T) {
 	}
 }
 
-func TestAResumeOfNothingIsRefusedAndDoesNotTellWhoseItIs(t *testing.T) {
+func TestARefusedResumeDoesNotRevealTheSessionsOwner(t *testing.T) {
 	c := shared()
 	mine := unique("s")
 	connect(t, c.Node(1).URL(), session(mine)).status()
@@ -207,7 +207,7 @@ func TestBadSessionsAreRefusedWithAClearText(t *testing.T) {
 	want(t, "an id of 128 bytes or less", longest.status()["x-session-state"], "new")
 }
 
-func TestAnExpiredSessionIsGoneAndWhatItHeldIsBackOnce(t *testing.T) {
+func TestAnExpiredSessionEndsAndItsDeliveriesAreRequeuedOnce(t *testing.T) {
 	c := shared()
 	id := unique("s")
 	own := unique("own")

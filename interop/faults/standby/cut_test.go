@@ -76,7 +76,7 @@ func TestReportsOfDifferentCutsAreFound(t *testing.T) {
 	}
 }
 
-func TestWhatDumpLogPrintsIsRead(t *testing.T) {
+func TestTheOutputOfDumpLogIsParsed(t *testing.T) {
 	l, err := readLog(strings.NewReader(`{"kind":"state","group":1,"index":0,"term":2}
 {"kind":"entry","group":1,"index":4,"term":2,"sum":"aa","batches":[{"node":1}]}
 {"kind":"entry","group":1,"index":5,"term":2,"replays":{"source":"s","index":40,"term":7},"sum":"bb"}`))

@@ -41,7 +41,7 @@ func sendOnce(t *testing.T, ch *amqp.Channel, ids ...string) {
 	}
 }
 
-func TestTheLostTailSaysWhatBecameOfEachMessageAndReplaysOnlyTheMissing(t *testing.T) {
+func TestTheLostTailShowsEachMessagesOutcomeAndReplaysOnlyTheMissing(t *testing.T) {
 	for name, stop := range map[string]func(*testing.T, *harness.Node){
 		"killed": func(_ *testing.T, n *harness.Node) { n.Kill9() },
 		"stopped, with a checkpoint": func(t *testing.T, n *harness.Node) {

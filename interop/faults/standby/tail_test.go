@@ -57,7 +57,7 @@ func publishUntilLost(ch *amqp.Channel, h *checker.History) {
 
 // Together, the former primary's nodes must report exactly the messages that the promoted cluster
 // lacks: every confirmed and lost message, none that was replicated, and none that was never sent.
-func TestTheLostTailIsWhatWasConfirmedAndIsNotAtThePromotedCluster(t *testing.T) {
+func TestTheLostTailHasTheConfirmedMessagesThatThePromotedClusterMisses(t *testing.T) {
 	p := harness.StartPair(t, harness.PairOptions{Nodes: 3, Args: []string{"--groups", "2"}})
 	h := checker.NewHistory()
 	if _, err := channelTo(t, p.Source.Node(1), "/").QueueDeclare("tail", true, false, false, false, nil); err != nil {

@@ -62,7 +62,7 @@ func alone(t *testing.T, messages int) (*harness.Node, *client) {
 	return n, filled(t, n.URL(), messages)
 }
 
-func TestLinksBeginWhereTheyLikeAndFollowWhatEitherProtocolPublishes(t *testing.T) {
+func TestLinksBeginAtAnyOffsetAndGetNewMessagesOfBothProtocols(t *testing.T) {
 	n, c := alone(t, 3000)
 	s := begin(t, n.URL(), nil)
 	links := map[link]int{
@@ -129,7 +129,7 @@ func TestALinkFiltersByValuesAndByAnExpression(t *testing.T) {
 	}).want(201, 202)
 }
 
-func TestALinkHearsThatItsStreamIsDeleted(t *testing.T) {
+func TestALinkIsNotifiedWhenItsStreamIsDeleted(t *testing.T) {
 	n, c := alone(t, 1)
 	l := attach(t, begin(t, n.URL(), nil), "first", amqp10.ReceiverOptions{Credit: 10})
 	l.want(0, 1)
@@ -140,7 +140,7 @@ func TestALinkHearsThatItsStreamIsDeleted(t *testing.T) {
 	}
 }
 
-func TestALinkThatOutlivesItsConnectionGoesOnWhereItWas(t *testing.T) {
+func TestALinkThatOutlivesItsConnectionResumesAtItsOffset(t *testing.T) {
 	for how, x := range map[string]struct {
 		properties map[string]any
 		seconds    uint32

@@ -21,7 +21,7 @@ func TestMain(m *testing.M) {
 	os.Exit(harness.Main(m))
 }
 
-func TestATransactionIsDoneWholeOrNotAtAllWhoeverDies(t *testing.T) {
+func TestATransactionIsAtomicWhicheverNodeDies(t *testing.T) {
 	first, n := *seed, 4
 	if first == 0 {
 		first = uint64(time.Now().Unix() % 1_000_000)
@@ -54,7 +54,7 @@ func TestATransactionIsDoneWholeOrNotAtAllWhoeverDies(t *testing.T) {
 	}
 }
 
-func TestATornTransactionIsFoundOut(t *testing.T) {
+func TestATornTransactionIsDetected(t *testing.T) {
 	before := map[string][]string{"from": {"1", "2"}}
 	after := map[string][]string{"from": {"2"}, "to": {"x"}}
 	for name, x := range map[string]struct {

@@ -71,7 +71,7 @@ func needed(more map[string]any) map[string]any {
 	return all
 }
 
-func TestAChartWithoutAnImageOrAPasswordSaysWhatIsMissing(t *testing.T) {
+func TestAChartWithoutAnImageOrAPasswordNamesTheMissingValue(t *testing.T) {
 	for _, name := range []string{"image", "passwordSecret"} {
 		if _, err := render(t, needed(map[string]any{name: ""})); err == nil || !strings.Contains(err.Error(), name+": ") {
 			t.Errorf("without %s: %v", name, err)
@@ -165,7 +165,7 @@ func TestZonesAndProxiesThatCannotWorkAreRefused(t *testing.T) {
 	}
 }
 
-func TestKubernetesTakesWhatTheChartMakes(t *testing.T) {
+func TestKubernetesAcceptsTheChartsManifests(t *testing.T) {
 	validator := programs.Python(t, "kubernetes-validate-1.37.0", "kubernetes-validate==1.37.0")
 	for besides, more := range map[string]map[string]any{"": nil, "Service\nDeployment\nStatefulSet\n": everything} {
 		_, err := helm(t, needed(more), "lint", "--strict", oldestKubernetes)

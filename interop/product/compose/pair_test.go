@@ -104,7 +104,7 @@ func TestTwoReleasesOfTheChartFailOverAndRejoin(t *testing.T) {
 	failsOverAndRejoins(t, primary, standby)
 }
 
-func TestAChartForAPairSaysWhatIsMissingAndGivesTheBackupACertificate(t *testing.T) {
+func TestAChartForAPairNamesMissingValuesAndGivesTheBackupACertificate(t *testing.T) {
 	for name, replication := range map[string]map[string]any{
 		"replication.otherSite":   {"standby": true},
 		"replication.tokenSecret": {"otherSite": []string{"other:7500"}},

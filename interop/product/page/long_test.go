@@ -122,7 +122,7 @@ func TestRowsHoldStillUnderThePointer(t *testing.T) {
 }
 
 // The web UI of both sites shows what a failover would lose.
-func TestAStandbySaysWhatATakeOverWouldLose(t *testing.T) {
+func TestAStandbyShowsThePossibleLossOfAFailover(t *testing.T) {
 	pair := harness.StartPair(t, harness.PairOptions{})
 	play(t, pair.Source.Node(1))
 	if err := pair.WaitCaughtUp(harness.Patience); err != nil {
@@ -213,7 +213,7 @@ func TestDeadLettersGoBackWhereTheyDiedThoughTheNodeIsKilled(t *testing.T) {
 }
 
 // The web UI shows the steps of the switchover, and its report.
-func TestAPlannedTakeOverByThePageLosesNothing(t *testing.T) {
+func TestASwitchoverFromTheUILosesNothing(t *testing.T) {
 	pair := harness.StartPair(t, harness.PairOptions{})
 	play(t, pair.Source.Node(1))
 	if err := pair.WaitCaughtUp(harness.Patience); err != nil {

@@ -89,7 +89,7 @@ func TestLibrariesAreAsTheirPackagesShipThem(t *testing.T) {
 
 // A new user logs in, sends a first message with the commands that the web UI shows, and reaches a
 // stuck consumer in three clicks.
-func TestANewcomerFindsWhatAStuckConsumerHolds(t *testing.T) {
+func TestANewcomerFindsTheMessagesOfAStuckConsumer(t *testing.T) {
 	node := harness.Start(t, harness.Options{}).Node(1)
 	b := open(t, "http://"+node.Admin)
 	b.logIn("guest", "wrong")

@@ -84,7 +84,7 @@ func TestTheMacOSArchivesHaveABinaryForTheirArchitecture(t *testing.T) {
 	}
 }
 
-func TestGoInstallsTheModuleFromAFolder(t *testing.T) {
+func TestGoInstallsTheModuleFromADirectory(t *testing.T) {
 	converse(t, install(t, "v"+version, "GOPROXY=file://"+made.proxy+","+known(t)), version)
 }
 

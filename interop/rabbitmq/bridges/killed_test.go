@@ -39,7 +39,7 @@ func leader(t *testing.T, c *harness.Cluster) *harness.Node {
 	return at
 }
 
-func TestLeadersThatAreKilledLoseDoubleAndReorderNothing(t *testing.T) {
+func TestAShovelLosesDuplicatesAndReordersNothingWhenLeadersAreKilled(t *testing.T) {
 	from := harness.Start(t, harness.Options{Nodes: 3})
 	to := harness.Start(t, harness.Options{Nodes: 3})
 	source := broker{"http://" + from.Node(1).Admin, from.Node(1).URL()}

@@ -325,7 +325,7 @@ func TestDeadLetterKeepsItsOtherHeaders(t *testing.T) {
 	}
 }
 
-func TestFieldsOfEveryTypeOutliveWhatTheBrokerWritesBesideThem(t *testing.T) {
+func TestFieldsOfEveryTypeSurviveWhenTheBrokerAddsHeaders(t *testing.T) {
 	c := connect(t)
 	dead := c.queue(nil)
 	q := c.queue(toQueue(dead, nil))
@@ -411,7 +411,7 @@ func TestUnusedQueueGoesAfterItsTime(t *testing.T) {
 	c.awaitExpiry(q, left, 2*time.Second)
 }
 
-func TestGetRenewsTheLease(t *testing.T) {
+func TestGetPostponesAQueuesExpiry(t *testing.T) {
 	c := connect(t)
 	q := c.queue(table{"x-expires": 2000})
 	c.pass(250)

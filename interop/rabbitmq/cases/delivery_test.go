@@ -325,7 +325,7 @@ func TestExclusiveQueueIsLockedUntilItsConnectionIsGone(t *testing.T) {
 	})
 }
 
-func TestExclusiveQueueOfAClientThatFellSilentIsFreedByItsHeartbeats(t *testing.T) {
+func TestExclusiveQueueIsFreedWhenItsClientMissesHeartbeats(t *testing.T) {
 	c, owner := connect(t), connectAs(t, rawclient.Handshake{Heartbeat: 1}) // the owner keeps its socket open, but sends no heartbeats
 	q := name(t, "q")
 	owner.call(1, "queue.declare-ok", "queue.declare", q, false, false, true)

@@ -22,13 +22,13 @@ func calling(method string, arguments ...any) []byte {
 	return rawclient.AppendCall(nil, 1, method, arguments...)
 }
 
-func TestRefusalComesBehindTheAnswersToWhatWasSentBefore(t *testing.T) {
+func TestRefusalFollowsTheRepliesToEarlierMethods(t *testing.T) {
 	c := connect(t)
 	c.pipelined(calling("basic.qos", 0, 1), calling("exchange.declare", "amq.direct", "", true), calling("basic.get", ""))
 	c.want("basic.qos-ok", "exchange.declare-ok", "channel.close 404 NOT_FOUND - no previously declared queue")
 }
 
-func TestRefusalBehindAChannelThatIsOpenedAgainIsTold(t *testing.T) {
+func TestRefusalOnAReopenedChannelIsReported(t *testing.T) {
 	c := connect(t)
 	c.publish(name(t, "none"), "k", "refused")
 	c.want("channel.close 404")
@@ -101,7 +101,7 @@ func TestExpirationMayBeTenYears(t *testing.T) {
 	c.want("channel.close 406 PRECONDITION_FAILED - invalid expiration '315360000001': {value_too_large,315360000001}")
 }
 
-func TestTextThatIsTooLongSaysThatItIsCut(t *testing.T) {
+func TestOverlongReplyTextIsMarkedAsTruncated(t *testing.T) {
 	c := connect(t)
 	c.send(1, "basic.get", strings.Repeat("q", 255))
 	if text := c.want("channel.close 404 NOT_FOUND - no queue 'qqq").Text(1); len(text) != 255 || !strings.HasSuffix(text, "qqq...") {
@@ -140,7 +140,7 @@ func TestPrefetchOfConsumersEndsTheCommonOneOfTheChannel(t *testing.T) {
 	}
 }
 
-func TestQueueThatIsNeitherEmptyNorUnusedIsSaidNotToBeEmpty(t *testing.T) {
+func TestQueueWithMessagesAndConsumersIsRefusedAsNotEmpty(t *testing.T) {
 	c := connect(t)
 	q := c.queue(nil)
 	c.call(1, "basic.qos-ok", "basic.qos", 0, 1)

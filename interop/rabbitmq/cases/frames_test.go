@@ -202,7 +202,7 @@ func TestTimestampsOfAnySize(t *testing.T) {
 	}
 }
 
-func TestSilentClientIsCutAndASlowOneIsNot(t *testing.T) {
+func TestUnresponsiveClientIsDisconnectedAndASlowOneIsNot(t *testing.T) {
 	c := connect(t)
 	q := c.queue(nil)
 	silent := connectAs(t, rawclient.Handshake{Heartbeat: 2})
@@ -239,7 +239,7 @@ func TestSilentClientIsCutAndASlowOneIsNot(t *testing.T) {
 	}
 }
 
-func TestWhatIsInFlightToARefusedChannelIsDiscarded(t *testing.T) {
+func TestFramesInFlightToARefusedChannelAreDiscarded(t *testing.T) {
 	c := connect(t)
 	q := c.filled("m")
 	c.get(q, false)
@@ -282,7 +282,7 @@ func TestChannelsUpToTheAgreedNumber(t *testing.T) {
 	c.want(differs(t, "more channels than proposed"))
 }
 
-func TestNoLimitOfTheClientIsTheServers(t *testing.T) {
+func TestAClientWithoutLimitsGetsTheServersLimits(t *testing.T) {
 	c := bare(t)
 	_, err := c.Login(node.url, nil)
 	must(t, err)

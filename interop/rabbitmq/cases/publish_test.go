@@ -166,7 +166,7 @@ func TestMessagesForADeletedQueueAreConfirmed(t *testing.T) {
 	c.confirmed(1, n)
 }
 
-func TestWhatIsNotImplementedIsRefused(t *testing.T) {
+func TestUnimplementedFeaturesAreRefused(t *testing.T) {
 	c := connect(t)
 	b := rawclient.AppendCall(nil, 1, "basic.publish", "", "k", false, true)
 	c.write(rawclient.AppendContent(b, 1, c.FrameMax, &props{}, []byte("m")))

@@ -12,7 +12,7 @@ import (
 
 // Each case prepares some state and returns a check. The node is killed and restarted once, between
 // all preparations and all checks. Another broker is not restarted.
-func TestWhatMustSurviveKill9(t *testing.T) {
+func TestDurableStateSurvivesKill9(t *testing.T) {
 	rows := map[string]func(c *client) (after func(c *client)){
 		"bindings between exchanges":              boundExchanges,
 		"an exchange":                             declaredExchange,

@@ -16,7 +16,7 @@ func (c *client) reject(queue string) {
 	c.send(1, "basic.reject", tag(c.get(queue, false)), false)
 }
 
-func TestDeadLetterGoesByTheHeadersAndKeysOfItsMessageWhateverWasThereWhenItCame(t *testing.T) {
+func TestDeadLetterIsRoutedByItsHeadersAndKeysAlsoOverLaterBindings(t *testing.T) {
 	c := connect(t)
 	h, err := c.exchange("headers", nil), c.queue(nil)
 	q := c.queue(table{"x-dead-letter-exchange": h})
@@ -142,7 +142,7 @@ func TestADirectReplyAddressIsNoQueue(t *testing.T) {
 	server.ready("q")
 }
 
-func TestDeathsAreShortenedToWhatFitsIntoTheClientsFrame(t *testing.T) {
+func TestDeathsAreShortenedToFitTheClientsFrame(t *testing.T) {
 	c, small := connect(t), connectAs(t, rawclient.Handshake{FrameMax: 4096})
 	last := c.queue(nil)
 	q := last

@@ -307,7 +307,7 @@ func TestDirectReplyToIsNoQueue(t *testing.T) {
 	c.refused("406 PRECONDITION_FAILED - reply consumer already set", "basic.consume", replies, "u", false, true)
 }
 
-func TestDeletingWhatIsMissingIsFine(t *testing.T) {
+func TestDeletingAMissingObjectSucceeds(t *testing.T) {
 	c := connect(t)
 	c.call(1, "queue.delete-ok 0", "queue.delete", "none.such")
 	c.call(1, "exchange.delete-ok", "exchange.delete", "none.such")

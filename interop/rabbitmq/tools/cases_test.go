@@ -19,13 +19,13 @@ var notThere = map[string]string{
 	"TestDelayMayBeTextAndAppliesOnlyOnce":                "likewise",
 	"TestMistypedKeysAreRefused":                          "the policies' keys of plugins that it runs without",
 	"TestADirectReplyAddressIsNoQueue":                    "its channel crashes on the passive declare",
-	"TestDeathsAreShortenedToWhatFitsIntoTheClientsFrame": "it sends frames that are too long, too",
+	"TestDeathsAreShortenedToFitTheClientsFrame": "it sends frames that are too long, too",
 	"TestAtLeastOnceDeadLetterWaitsForARoute":             "it tries again after minutes only",
 }
 
 // The tests of package cases run against RabbitMQ. This proves that they expect RabbitMQ's
 // behaviour, apart from the differences listed there.
-func TestTheCasesHoldOfRabbitMQToo(t *testing.T) {
+func TestTheCasesPassOnRabbitMQToo(t *testing.T) {
 	admin, amqp := harness.StartRabbitMQ(t)
 	cmd := exec.CommandContext(t.Context(), "go", "test", "-count=1", "-timeout=10m", "-v",
 		"-skip", "^("+strings.Join(slices.Collect(maps.Keys(notThere)), "|")+")$", "./interop/rabbitmq/cases")

@@ -15,7 +15,7 @@ import (
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
-func TestACheckOfARabbitMQNamesAStreamAndALookAhead(t *testing.T) {
+func TestAMigrationCheckNamesAStreamAndALookAheadPattern(t *testing.T) {
 	old := harness.StartRabbitMQ3(t)
 	admin, url := old.Admin, old.URL
 	conn, err := amqp.Dial(url)

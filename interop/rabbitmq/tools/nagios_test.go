@@ -34,7 +34,7 @@ var checks = []struct {
 	{"connections", "connections OK (1) connections_notrunning OK (0)", 0},
 }
 
-func TestNagiosPluginsSayHowItIs(t *testing.T) {
+func TestNagiosPluginsReportEachState(t *testing.T) {
 	rabbit, amqp := harness.StartRabbitMQ(t)
 	node := harness.Start(t, harness.Options{}).Node(1)
 	for _, b := range []struct{ name, admin, amqp string }{{"understudy", "http://" + node.Admin, node.URL()}, {"RabbitMQ", rabbit, amqp}} {

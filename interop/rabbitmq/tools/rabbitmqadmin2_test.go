@@ -112,7 +112,7 @@ var modern = []struct{ arguments, prints string }{
 	{"connections close_of_user --username guest", ""},
 }
 
-func TestRabbitMQAdmin2DoesAllThatItCan(t *testing.T) {
+func TestTheCommandsOfRabbitMQAdmin2Work(t *testing.T) {
 	installed := programs.Install(t, "rabbitmqadmin-"+rabbitmqadmin2, func(dir string) error {
 		return programs.Run(dir, "cargo", "install", "--quiet", "--locked", "--debug",
 			"--config", "profile.dev.debug=0", "--no-default-features",

@@ -90,7 +90,7 @@ func untilItPrints(want string, again bool, run func() string) string {
 	return out
 }
 
-func TestRabbitMQAdminDoesAllThatItCan(t *testing.T) {
+func TestTheCommandsOfRabbitMQAdminWork(t *testing.T) {
 	program, err := exec.LookPath("rabbitmqadmin")
 	if err != nil {
 		t.Fatal(err)

@@ -158,7 +158,7 @@ func at(v any, path string) (any, error) {
 	return v, nil
 }
 
-func TestZabbixTemplatesFindWhatTheyAskFor(t *testing.T) {
+func TestZabbixTemplatesFindTheirItems(t *testing.T) {
 	items := itemsOf(t)
 	rabbit, amqp := harness.StartRabbitMQ(t)
 	node := harness.Start(t, harness.Options{}).Node(1)

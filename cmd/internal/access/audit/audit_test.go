@@ -110,7 +110,7 @@ func TestTheFilesAreBounded(t *testing.T) {
 	}
 }
 
-func TestALineLongerThanAFileHasOneOfItsOwn(t *testing.T) {
+func TestAnOversizedLineGetsAFileOfItsOwn(t *testing.T) {
 	mem := vfs.NewMem()
 	l := open(t, mem, Options{FileBytesMax: 100, Files: 9})
 	for _, user := range []string{"a", strings.Repeat("b", 200), "c"} {
@@ -122,7 +122,7 @@ func TestALineLongerThanAFileHasOneOfItsOwn(t *testing.T) {
 }
 
 // Keep also makes earlier lines from Note durable, even across a rotation.
-func TestAKeptLineOutlastsAPowerCutAndThoseBeforeItToo(t *testing.T) {
+func TestAKeptLineAndAllEarlierLinesSurviveAPowerCut(t *testing.T) {
 	mem := vfs.NewCrashableMem()
 	l := open(t, mem, Options{FileBytesMax: 300, Files: 50})
 	var want []string
@@ -154,7 +154,7 @@ func TestANotedLineIsSyncedWithinASecond(t *testing.T) {
 	})
 }
 
-func TestWhatAPowerCutToreIsGoneAtTheNextStart(t *testing.T) {
+func TestTornLinesAreRemovedAtTheNextStart(t *testing.T) {
 	mem := vfs.NewCrashableMem()
 	whole := `{"event":"login","user":"a"}` + "\n"
 	f, err := mem.Create(Name, vfs.WriteCategoryUnspecified)
@@ -227,7 +227,7 @@ func TestABatchThatGoesOverSeveralFilesOutlastsAPowerCut(t *testing.T) {
 	}
 }
 
-func TestADiskThatStandsStillHoldsNobodyUpAndTakesBoundedMemory(t *testing.T) {
+func TestAStalledDiskBlocksNoCallerAndTakesBoundedMemory(t *testing.T) {
 	mem, syncs := vfs.NewMem(), make(chan struct{})
 	var told strings.Builder
 	l := open(t, stuckFS{mem, syncs}, Options{Logger: slog.New(slog.NewTextHandler(&told, nil))})

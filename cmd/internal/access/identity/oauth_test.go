@@ -153,7 +153,7 @@ func TestUnknownKeyIDsCauseOneFetchInTenSeconds(t *testing.T) {
 	})
 }
 
-func TestASilentProviderDelaysNoKnownKeyAndOthersBriefly(t *testing.T) {
+func TestAnUnresponsiveProviderDelaysOnlyUnknownKeysAndOnlyBriefly(t *testing.T) {
 	replay.Test(t, func(t *testing.T) {
 		a := newJWK("a")
 		s := newSite(nil, a)

@@ -17,7 +17,7 @@ func reads(s *Scopes, vhost, queue string) bool {
 	return r != nil && r.Allows(auth.Read, queue)
 }
 
-func TestScopesGrantWhatTheyName(t *testing.T) {
+func TestScopesGrantTheirPermissions(t *testing.T) {
 	variables := map[string]string{"sub": "al*ce/.+", "range": "a-z"}
 	for _, c := range []struct {
 		scope        string

@@ -18,7 +18,7 @@ import (
 
 // A user who is created during a login must be accepted, although the node's copy of the users is
 // not refreshed yet.
-func TestALoginIsJudgedByTheNewestState(t *testing.T) {
+func TestALoginIsCheckedAgainstTheNewestState(t *testing.T) {
 	system := coretest.New(t)
 	a := management.NewAccounts(management.AccountsOptions{
 		View: func(look func(*core.Machine)) { look(system.Machine) },

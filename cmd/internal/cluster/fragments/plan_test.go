@@ -220,7 +220,7 @@ func TestFragmentsEndWithTheTopologyAndMessagesOfAnOrdinaryVhost(t *testing.T) {
 	}
 }
 
-func TestTheFirstFragmentGetsBackWhatItHasLost(t *testing.T) {
+func TestTheFirstFragmentRegainsItsLostTopology(t *testing.T) {
 	first := newMachine(t, 0, 2)
 	second := newMachine(t, 1, 2)
 	restored := newMachine(t, 0, 2)

@@ -8,7 +8,7 @@ import (
 
 const gib = 1 << 30
 
-func TestAlarmsGoOnAtTheLimitAndOffWellClearOfIt(t *testing.T) {
+func TestAlarmsBeginAtTheLimitAndEndWithAMargin(t *testing.T) {
 	l := Limits{MemoryHigh: 0.6, DiskFree: []Floor{{Bytes: gib}, {Percent: 5}}}
 	for _, c := range []struct {
 		name   string
@@ -74,7 +74,7 @@ func TestFloorsAreSizesAndPercentages(t *testing.T) {
 	}
 }
 
-func TestTheSystemsGaugesShowSomething(t *testing.T) {
+func TestTheSystemsGaugesReturnValues(t *testing.T) {
 	r := System(t.TempDir())()
 	if r.MemoryUsed == 0 || r.DiskFree == 0 || r.DiskTotal < r.DiskFree {
 		t.Errorf("%+v", r)

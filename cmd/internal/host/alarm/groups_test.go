@@ -17,7 +17,7 @@ const (
 	service         = "0::/system.slice/understudy.service\n"
 )
 
-func TestMemoryIsWhatTheMachineHasAndEveryControlGroupAboveAllows(t *testing.T) {
+func TestMemoryIsTheMinimumOfTheHostAndAllControlGroups(t *testing.T) {
 	const machine = 64 * gib
 	for _, c := range []struct {
 		name, mounts, groups string

@@ -112,7 +112,7 @@ func touch(t *testing.T, f certs.Files, hours int) {
 	}
 }
 
-func TestAClientsCertificateOfAnotherAuthorityIsRefused(t *testing.T) {
+func TestAClientsCertificateFromAnotherCAIsRefused(t *testing.T) {
 	a, other := certstest.New(t), certstest.New(t)
 	files, _ := a.Issue("server")
 	server, err := certs.Server(files, quiet())
@@ -131,7 +131,7 @@ func TestAClientsCertificateOfAnotherAuthorityIsRefused(t *testing.T) {
 	}
 }
 
-func TestNodesProveThemselvesToTheirAuthority(t *testing.T) {
+func TestNodesNeedACertificateFromTheirCA(t *testing.T) {
 	a, other := certstest.New(t), certstest.New(t)
 	one, _ := a.Issue("one")
 	two, _ := a.Issue("two")

@@ -63,7 +63,7 @@ func TestASecondProcessIsRefused(t *testing.T) {
 	wantError(t, err, path, "in use by another process")
 }
 
-func TestTheFolderRemembersWhoseItIs(t *testing.T) {
+func TestTheDirectoryRecordsItsNode(t *testing.T) {
 	d := openDir(t, claimed(t, "c1"))
 	if got, want := d.Identity(),
 		(Identity{Format: 1, NodeID: 2, Groups: 3, ClusterID: "c1", Version: tested.Version, Made: tested.Version}); got != want {
@@ -74,7 +74,7 @@ func TestTheFolderRemembersWhoseItIs(t *testing.T) {
 	}
 }
 
-func TestAnotherNodesFolderIsRefused(t *testing.T) {
+func TestAnotherNodesDirectoryIsRefused(t *testing.T) {
 	err := openDir(t, claimed(t, "")).Claim(Identity{NodeID: 1, Groups: 3})
 	wantError(t, err, "belongs to node 2", "--node-id 2")
 }
@@ -119,7 +119,7 @@ func TestALogWithoutAnIdentityIsRefused(t *testing.T) {
 	wantError(t, err, "has a log but no "+IdentityFile)
 }
 
-func TestWhatTheFolderHasWrittenOutlastsAPowerCut(t *testing.T) {
+func TestTheDirectorysFilesSurviveAPowerCut(t *testing.T) {
 	mem := vfs.NewCrashableMem()
 	d := &Dir{fs: mem, path: "/a/b/data"}
 	if err := durable.MakeDir(mem, d.path, 0o755); err != nil {
@@ -143,7 +143,7 @@ func TestWhatTheFolderHasWrittenOutlastsAPowerCut(t *testing.T) {
 	}
 }
 
-func TestAFolderThatCannotBeWrittenIsNamedWithWhatHelps(t *testing.T) {
+func TestAnUnwritableDirectoryIsNamedWithItsRemedy(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "file")
 	if err := os.WriteFile(file, nil, 0o600); err != nil {
 		t.Fatal(err)
@@ -155,7 +155,7 @@ func TestAFolderThatCannotBeWrittenIsNamedWithWhatHelps(t *testing.T) {
 }
 
 // The directory records the version that last started in it, even after a downgrade.
-func TestAFolderTellsWhichVersionBeganOnItLast(t *testing.T) {
+func TestTheDirectoryRecordsTheVersionThatLastOpenedIt(t *testing.T) {
 	path := claimed(t, "")
 	for _, version := range []string{"0.4.0", "0.3.0"} {
 		d, err := Open(nil, path, Program{Version: version, Level: entry.Level})

@@ -2,7 +2,7 @@ package descriptors
 
 import "testing"
 
-func TestSharesLeaveTheLogAndTheStoreTheirs(t *testing.T) {
+func TestAllSharesTogetherFitTheLimit(t *testing.T) {
 	for _, limit := range []int{256, 257, 1023, 1024, 4096, 20_000, 65_536, 1 << 20, 1 << 30} {
 		s := Of(limit)
 		for _, logFiles := range []int{3, limit / 16} {
@@ -15,7 +15,7 @@ func TestSharesLeaveTheLogAndTheStoreTheirs(t *testing.T) {
 	}
 }
 
-func TestMostOfALimitIsTheClients(t *testing.T) {
+func TestClientsGetTheLargestShareOfTheLimit(t *testing.T) {
 	for limit, want := range map[int]int{1024: 600, 4096: 2600, 65_536: 58_000} {
 		if got := Of(limit).Clients(3); got < want {
 			t.Errorf("limit %d: %d clients, want %d", limit, got, want)
@@ -23,7 +23,7 @@ func TestMostOfALimitIsTheClients(t *testing.T) {
 	}
 }
 
-func TestThereIsAlwaysRoomForSomebody(t *testing.T) {
+func TestEveryShareIsAtLeastOneDescriptor(t *testing.T) {
 	for _, limit := range []int{0, 1, 64, 128} {
 		s := Of(limit)
 		if s.Clients(1000) < 1 || s.Admin < 1 || s.Peers < 1 || s.Link < 1 {

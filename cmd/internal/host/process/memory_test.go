@@ -16,7 +16,7 @@ func TestLongQueuesDoNotTakeThreeTimesTheirMemory(t *testing.T) {
 	}
 }
 
-func TestAHeapOfPointersIsWalkedSeldom(t *testing.T) {
+func TestAHeapOfPointersIsScannedRarely(t *testing.T) {
 	if got := garbagePercent(1<<30, 1<<30); got != 50 {
 		t.Errorf("%d %%, want 50", got)
 	}

@@ -319,7 +319,7 @@ var states = append(placementStates, []state{
 	{"confirms-degraded", "The primary reports", changes{asStandby, behind, alert(api.ProblemConfirmsDegraded)}},
 }...)
 
-func TestEachProblemIsSeen(t *testing.T) {
+func TestEachProblemIsDetected(t *testing.T) {
 	seen := map[string]bool{api.ProblemVersions: true} // this problem appears only after a week, and is tested separately
 	for _, c := range states {
 		f := changed(healthy(), c.changes)
@@ -400,7 +400,7 @@ func TestNoCombinationOfStatesIsOK(t *testing.T) {
 	}
 }
 
-func TestAProblemIsOneSinceTheFirstNodeHasSeenItAndOnceItHasLasted(t *testing.T) {
+func TestAProblemIsReportedAfterItsDelayAndDatedFromItsFirstSighting(t *testing.T) {
 	f := changed(healthy(), changes{leaderless, func(f *Facts) { f.Memory.Alarm, f.Version = true, "new" }})
 	for d, want := range map[time.Duration]string{
 		time.Second:        "memory!",
@@ -418,7 +418,7 @@ func TestAProblemIsOneSinceTheFirstNodeHasSeenItAndOnceItHasLasted(t *testing.T)
 	}
 }
 
-func TestWhatHasJustBegunIsToldBeforeWhatCanWait(t *testing.T) {
+func TestANewFailureIsListedBeforeAnOldWarning(t *testing.T) {
 	f := changed(healthy(), changes{openPort})
 	f.Earlier, f.Now = Assess(f).Findings, start.Add(time.Hour)
 	if got := ids(after(time.Minute, changed(f, changes{dead(3)})).Problems); got != "node-silent port-without-tls" {
@@ -426,13 +426,13 @@ func TestWhatHasJustBegunIsToldBeforeWhatCanWait(t *testing.T) {
 	}
 }
 
-func TestAnOldReportSaysNothing(t *testing.T) {
+func TestTheOldReportOfAnUnreachableNodeIsIgnored(t *testing.T) {
 	if got := ids(after(time.Minute, changed(healthy(), changes{on(2, stalled), dead(2)})).Problems); got != "node-silent" {
 		t.Error(got)
 	}
 }
 
-func TestOnAStandbyThoseNodesRunThatAnswer(t *testing.T) {
+func TestAStandbysNodeCountsAsRunningOnlyIfItResponds(t *testing.T) {
 	f := changed(healthy(), changes{asStandby, dead(2), func(f *Facts) { f.Members[2].Report = nil }})
 	var got []string
 	for _, n := range f.Service().Nodes {
@@ -472,7 +472,7 @@ func TestAnAlertIsNeverEchoed(t *testing.T) {
 	}
 }
 
-func TestAPlanSaysWhatATakeOverLacksAndLoses(t *testing.T) {
+func TestAPlanListsTheBlockersAndLossesOfAFailover(t *testing.T) {
 	for want, c := range map[string]changes{
 		"":                     nil,
 		"not a standby":        {func(f *Facts) { f.Standby = false }},
@@ -571,7 +571,7 @@ func TestARecordedAddressThatMayNotLeadToTheNodeIsAProblem(t *testing.T) {
 	}
 }
 
-func TestEveryLimitOfTheMachineIsOneProblemForAnHour(t *testing.T) {
+func TestEveryLimitOfTheStateMachineIsOneProblemForAnHour(t *testing.T) {
 	names, fields := map[string]bool{}, reflect.TypeFor[core.Limits]().NumField()
 	for i := range fields {
 		with := func(o core.Overrun) (w core.Work) {

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestTheLinksMetricsSayWhatTheNodeSays(t *testing.T) {
+func TestTheLinksMetricsMatchTheNodesStatus(t *testing.T) {
 	m := NewMetrics(slog.New(slog.DiscardHandler))
 	err := m.WatchLink(func() Link {
 		return Link{

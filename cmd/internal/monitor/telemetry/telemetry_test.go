@@ -28,7 +28,7 @@ func scrape(t *testing.T, m *Metrics, s Sources) string {
 	return w.Body.String()
 }
 
-func TestMetricsSayWhatTheNodeSays(t *testing.T) {
+func TestMetricsMatchTheNodesStatus(t *testing.T) {
 	m := NewMetrics(slog.New(slog.DiscardHandler))
 	m.Synced(0.001)
 	m.Checkpoint(1, 10, 0.5)
@@ -217,7 +217,7 @@ func TestOpenMetricsHasTheSameNamesAndTraces(t *testing.T) {
 	}
 }
 
-func TestErrorsInTheLogSayWhatIsWrongAlone(t *testing.T) {
+func TestALoggedErrorShowsOnlyItsMessage(t *testing.T) {
 	for _, format := range []string{"text", "json"} {
 		var out bytes.Buffer
 		log, err := NewLogger(&out, "info", format)

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestAnIDIsLowerCaseDigitsInEveryPlace(t *testing.T) {
+func TestAnIDConsistsOfLowerCaseHexDigits(t *testing.T) {
 	for _, rest := range []string{"0", "9", "a", "f"} {
 		for at := range 16 {
 			for c := range 256 {

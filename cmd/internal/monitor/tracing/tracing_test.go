@@ -147,7 +147,7 @@ func TestNoMoreMessagesAreTracedInASecondThanSet(t *testing.T) {
 	}
 }
 
-func TestWhatTheMachineCannotReadIsNotTraced(t *testing.T) {
+func TestNothingIsTracedWhileTheStateMachineCannotReadTraces(t *testing.T) {
 	x := tracer(t, receiver(t), nil)
 	defer x.Stop(t.Context())
 	if x.Begin(x.Sampling(), record("traceparent", sampledParent), func() bool { return false }) != nil {
@@ -155,7 +155,7 @@ func TestWhatTheMachineCannotReadIsNotTraced(t *testing.T) {
 	}
 }
 
-func TestSettingsOfOpenTelemetryCount(t *testing.T) {
+func TestOpenTelemetrysVariablesTakeEffect(t *testing.T) {
 	for name, c := range map[string]struct {
 		env      map[string]string
 		endpoint string
@@ -279,7 +279,7 @@ func steps(x *Tracer) []*core.Step {
 	}
 }
 
-func TestEverySpanNamesItsParentWhereverThatWasMade(t *testing.T) {
+func TestEverySpanNamesItsParentAlsoFromAnotherNode(t *testing.T) {
 	r := receiver(t)
 	var noted []string // appended to by the first tracer's worker
 	one := tracer(t, r, func(o *Options) {
@@ -361,7 +361,7 @@ func (l lines) next(ctx context.Context, t *testing.T, want string) {
 
 // A failing collector blocks no caller. Dropped spans are counted, and exports resume soon after it
 // recovers.
-func TestNobodyWaitsForACollector(t *testing.T) {
+func TestNoCallerWaitsForACollector(t *testing.T) {
 	hang := func(w http.ResponseWriter, q *http.Request) { <-q.Context().Done() }
 	refuse := func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusServiceUnavailable) }
 	for name, fault := range map[string]http.HandlerFunc{"hangs": hang, "refuses": refuse} {
@@ -419,7 +419,7 @@ func TestAStopDoesNotWaitForACollectorThatHangs(t *testing.T) {
 	}
 }
 
-func TestWhoNamesAPortOfGRPCHearsWhichVariableHelps(t *testing.T) {
+func TestSendingHTTPToAGRPCPortLogsTheRemedy(t *testing.T) {
 	port, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -453,7 +453,7 @@ func TestSpansGoOverGRPCToo(t *testing.T) {
 	}
 }
 
-func TestVariablesThatAskForTooMuchGetWhatThereIs(t *testing.T) {
+func TestOversizedBatchVariablesAreCapped(t *testing.T) {
 	r := receiver(t)
 	for _, name := range []string{"SCHEDULE_DELAY", "MAX_QUEUE_SIZE", "MAX_EXPORT_BATCH_SIZE", "EXPORT_TIMEOUT"} {
 		t.Setenv("OTEL_BSP_"+name, "9000000000000000000")
@@ -469,7 +469,7 @@ func TestVariablesThatAskForTooMuchGetWhatThereIs(t *testing.T) {
 }
 
 // A collector refuses a request with text that is not UTF-8, and all its spans.
-func TestANameThatIsNoTextSpoilsNoOtherSpan(t *testing.T) {
+func TestANameWithInvalidUTF8SpoilsNoOtherSpan(t *testing.T) {
 	r := receiver(t)
 	x := tracer(t, r, nil)
 	way := steps(x)[3:]
@@ -484,7 +484,7 @@ func TestANameThatIsNoTextSpoilsNoOtherSpan(t *testing.T) {
 	}
 }
 
-func TestTheRemedyForGRPCIsToldHoweverEarlyItsPortSpeaksOrHangsUp(t *testing.T) {
+func TestEveryErrorFromAGRPCPortGetsTheRemedy(t *testing.T) {
 	for cause, want := range map[error]bool{
 		errors.New("readLoopPeekFailLocked: %!w(<nil>)"): true,
 		io.EOF: true,

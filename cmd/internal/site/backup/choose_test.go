@@ -20,7 +20,7 @@ func made(id, cluster, former string, from, until int) *Backup {
 	}
 }
 
-func TestTheNewestBackupThatHasTheMomentIsRestored(t *testing.T) {
+func TestTheNewestBackupThatCoversTheTimeIsRestored(t *testing.T) {
 	list := []*Backup{
 		made("a1", "a", "", 1, 6), made("a2", "a", "", 5, 8),
 		made("b1", "b", "a", 10, 12), // cluster b was promoted to replace cluster a

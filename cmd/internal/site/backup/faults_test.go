@@ -55,7 +55,7 @@ func TestAFullVolumeEndsABackupAndLeavesNothingOfIt(t *testing.T) {
 	})
 }
 
-func TestABackupThatIsFollowedWaitsForRoomAndLacksNothing(t *testing.T) {
+func TestAContinuousBackupWaitsForDiskSpaceAndMissesNothing(t *testing.T) {
 	nodetest.Simulate(t, func(t *testing.T) {
 		c, o := source(t)
 		o.Pace.Mark = 50 * time.Millisecond
@@ -104,7 +104,7 @@ func forward(link string, w http.ResponseWriter, r *http.Request) {
 
 // A new backup starts when the cluster reports that its log is purged, or differs from the
 // backup's.
-func TestWhereABackupCannotGoOnAnotherBegins(t *testing.T) {
+func TestABackupThatCannotResumeIsFollowedByANewOne(t *testing.T) {
 	nodetest.Simulate(t, func(t *testing.T) {
 		c, o := source(t)
 		o.Pace.Mark = 50 * time.Millisecond
@@ -180,7 +180,7 @@ func (s *stuck) Put(ctx context.Context, _ string, _ io.Reader, _ int64) error {
 	return ctx.Err()
 }
 
-func TestAnInterruptedBackupIsNone(t *testing.T) {
+func TestAnInterruptedBackupDoesNotCountAsComplete(t *testing.T) {
 	nodetest.Simulate(t, func(t *testing.T) {
 		c, o := source(t)
 		start(t, c)
@@ -200,7 +200,7 @@ func TestAnInterruptedBackupIsNone(t *testing.T) {
 	})
 }
 
-func TestTwoRunsIntoOneFolderMakeOneGoodBackupEach(t *testing.T) {
+func TestTwoRunsIntoOneDirectoryEachMakeAnIntactBackup(t *testing.T) {
 	nodetest.Simulate(t, func(t *testing.T) {
 		c, o := source(t)
 		n := start(t, c)
@@ -242,7 +242,7 @@ func TestTwoRunsIntoOneFolderMakeOneGoodBackupEach(t *testing.T) {
 	})
 }
 
-func TestARestoreIntoAFolderThatIsInUseIsRefused(t *testing.T) {
+func TestARestoreIntoADirectoryInUseIsRefused(t *testing.T) {
 	nodetest.Simulate(t, func(t *testing.T) {
 		c, o := source(t)
 		start(t, c)
@@ -285,7 +285,7 @@ func TestARestoreIntoAFolderThatIsInUseIsRefused(t *testing.T) {
 	})
 }
 
-func TestABackupOfANewerFormIsLeftAloneAndSaysWhoReadsIt(t *testing.T) {
+func TestABackupOfANewerFormatIsKeptAndNamesTheVersionThatReadsIt(t *testing.T) {
 	nodetest.Simulate(t, func(t *testing.T) {
 		c, o := source(t)
 		start(t, c)
@@ -320,7 +320,7 @@ func TestABackupOfANewerFormIsLeftAloneAndSaysWhoReadsIt(t *testing.T) {
 	})
 }
 
-func TestAFolderThatIsNotThereIsNotMade(t *testing.T) {
+func TestAMissingDestinationIsNotCreated(t *testing.T) {
 	t.Chdir(t.TempDir())
 	if _, err := Open(t.Context(), "backups"); err == nil || !strings.Contains(err.Error(), "the directory /") {
 		t.Errorf("%v", err)
@@ -349,7 +349,7 @@ func TestNothingIsWrittenOnceTheVolumeIsUnmounted(t *testing.T) {
 }
 
 // After a power cut, each file is either complete or absent.
-func TestWhatAPlaceHasTakenOutlastsAPowerCut(t *testing.T) {
+func TestAStoredFileSurvivesAPowerCut(t *testing.T) {
 	mem := vfs.NewCrashableMem()
 	if err := mem.MkdirAll("/b", 0o700); err != nil {
 		t.Fatal(err)
@@ -374,7 +374,7 @@ func TestWhatAPlaceHasTakenOutlastsAPowerCut(t *testing.T) {
 	}
 }
 
-func TestAFolderTakesAFileAgainOnlyWithTheSameContent(t *testing.T) {
+func TestADirectoryAcceptsAFileAgainOnlyWithTheSameContent(t *testing.T) {
 	p := open(t, t.TempDir())
 	for _, content := range []string{"one", "one", "two"} {
 		if err := p.Put(t.Context(), "piece", strings.NewReader(content), 3); (err == nil) != (content == "one") {

@@ -106,7 +106,7 @@ func TestAQueueThatWasDeletedIsBackWithItsMessagesAtTheMomentBefore(t *testing.T
 	})
 }
 
-func TestABackupGoesOnWhereItWasStopped(t *testing.T) {
+func TestABackupResumesWhereItWasStopped(t *testing.T) {
 	nodetest.Simulate(t, func(t *testing.T) {
 		c, o := source(t)
 		n := start(t, c)
@@ -167,7 +167,7 @@ func TestEveryMomentIsInABackupWhileTheNextOneBegins(t *testing.T) {
 	})
 }
 
-func TestEveryChangedByteIsNamedAndNothingIsRestoredOfIt(t *testing.T) {
+func TestEveryDamagedFileIsNamedAndPreventsTheRestore(t *testing.T) {
 	nodetest.Simulate(t, func(t *testing.T) {
 		c, o := source(t)
 		n := start(t, c)

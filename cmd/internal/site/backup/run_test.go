@@ -8,7 +8,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
 )
 
-func TestABackupIsRestoredToANewClusterWithTheSourcesState(t *testing.T) {
+func TestABackupIsRestoredToANewClusterWithTheOriginalsState(t *testing.T) {
 	nodetest.Simulate(t, func(t *testing.T) {
 		c, o := source(t)
 		n := start(t, c)

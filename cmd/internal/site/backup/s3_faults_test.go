@@ -116,7 +116,7 @@ func TestOnlyAbandonedUploadsAreRemoved(t *testing.T) {
 	})
 }
 
-func TestFollowingGoesOnWhileOldBackupsAreDeletedInBulk(t *testing.T) {
+func TestABackupContinuesWhileOldOnesAreDeletedInBulk(t *testing.T) {
 	nodetest.Simulate(t, func(t *testing.T) {
 		var deletes atomic.Int64
 		resume := make(chan struct{})

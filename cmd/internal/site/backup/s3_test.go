@@ -62,7 +62,7 @@ func open(t *testing.T, where string) Place {
 
 // The S3 server refuses every tenth request with 503, and aborts the first download of each
 // snapshot.
-func TestABackupGoesToAnS3StoreAndBackThroughItsTroubles(t *testing.T) {
+func TestABackupIsWrittenToAndRestoredFromAnUnreliableS3Store(t *testing.T) {
 	nodetest.Simulate(t, func(t *testing.T) {
 		var asked atomic.Int64
 		var broken sync.Map
@@ -103,7 +103,7 @@ func TestABackupGoesToAnS3StoreAndBackThroughItsTroubles(t *testing.T) {
 	})
 }
 
-func TestAnS3StoreThatCannotBeUsedIsToldAboutWithoutItsSecret(t *testing.T) {
+func TestAnUnusableS3StoreIsReportedWithoutItsSecret(t *testing.T) {
 	nodetest.Simulate(t, func(t *testing.T) {
 		store(t, nil)
 		refused := func(where string, says string) {
@@ -125,7 +125,7 @@ func TestAnS3StoreThatCannotBeUsedIsToldAboutWithoutItsSecret(t *testing.T) {
 	})
 }
 
-func TestAStoreThatTakesNothingEndsTheBackupAndSaysWhich(t *testing.T) {
+func TestAStoreThatRefusesUploadsEndsTheBackupAndIsNamed(t *testing.T) {
 	nodetest.Simulate(t, func(t *testing.T) {
 		store(t, func(w http.ResponseWriter, r *http.Request) bool {
 			if r.Method == http.MethodPut {

@@ -29,7 +29,7 @@ func TestNoConfirmWaitsForABackup(t *testing.T) {
 
 // The backup is given the addresses of a primary and its standby, and reads from whichever is the
 // primary at the time.
-func TestABackupFollowsATakeOverWithAnotherBackup(t *testing.T) {
+func TestAFailoverStartsANewBackup(t *testing.T) {
 	nodetest.Simulate(t, func(t *testing.T) {
 		c, o := source(t)
 		o.Pace.Mark = 50 * time.Millisecond
@@ -62,7 +62,7 @@ func TestABackupFollowsATakeOverWithAnotherBackup(t *testing.T) {
 	})
 }
 
-func TestASourceKeepsNothingForABackupThatIsWhole(t *testing.T) {
+func TestAClusterRetainsNoLogForACompleteBackup(t *testing.T) {
 	nodetest.Simulate(t, func(t *testing.T) {
 		c, o := source(t)
 		n := start(t, c)
@@ -80,7 +80,7 @@ func TestASourceKeepsNothingForABackupThatIsWhole(t *testing.T) {
 	})
 }
 
-func TestASourceThatDoesNotKnowBackupsIsToldNothingAndRefused(t *testing.T) {
+func TestAClusterThatDoesNotSupportBackupsIsRefusedAndGetsNoPosition(t *testing.T) {
 	nodetest.Simulate(t, func(t *testing.T) {
 		old := serveHTTP(t, nodetest.Host(), "127.0.0.1:0", func(w http.ResponseWriter, r *http.Request) {
 			var b wire.Beat

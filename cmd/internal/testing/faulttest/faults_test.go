@@ -72,7 +72,7 @@ func TestFailedSyncEndsTheProcessAndNothingIsConfirmedAfterIt(t *testing.T) {
 	}
 }
 
-func TestFullDiskOfALeaderMakesItReadOnlyAndAnotherGoesOn(t *testing.T) {
+func TestALeaderWithAFullDiskBecomesReadOnlyAndAnotherTakesOver(t *testing.T) {
 	c, ctx := running(t, 3)
 	k := &cutter{}
 	var leader *node
@@ -272,7 +272,7 @@ func TestDamageBeforeTheLogsTailStopsTheNodeNamingFileAndOffset(t *testing.T) {
 	}
 }
 
-func TestTornTailOfTheLogIsCut(t *testing.T) {
+func TestTornTailOfTheLogIsTruncated(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
 	for seed, torn := uint64(5), 0; torn < 3; seed++ { // the syncs depend on scheduling, so try several seeds

@@ -37,10 +37,10 @@ const (
 	segmentsLeft = 2 + 2*followerLagBytes/segmentBytes
 )
 
-// TestClusterLivesThroughEverythingAtOnce runs clients and a standby while nodes lose power,
+// TestClusterLivesThroughAllFaultsAtOnce runs clients and a standby while nodes lose power,
 // leaders and members change, disks fill up, and followers fall far enough behind to need
 // snapshots.
-func TestClusterLivesThroughEverythingAtOnce(t *testing.T) {
+func TestClusterLivesThroughAllFaultsAtOnce(t *testing.T) {
 	met := make(map[string]*atomic.Int64)
 	for _, name := range append(slices.Collect(maps.Keys(faults)), "snapshots", "contents moved") {
 		met[name] = new(atomic.Int64)

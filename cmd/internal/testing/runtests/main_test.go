@@ -23,7 +23,7 @@ func TestReport(t *testing.T) {
 	}
 }
 
-func TestReportShowsTheOutputOfWhatFailed(t *testing.T) {
+func TestReportShowsTheOutputOfFailedTests(t *testing.T) {
 	events := `{"Action":"output","Package":"good","Output":"quiet\n"}
 {"Action":"pass","Package":"good"}
 {"Action":"output","Package":"bad","Test":"U","Output":"quiet too\n"}

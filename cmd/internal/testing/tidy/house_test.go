@@ -21,7 +21,7 @@ var (
 	}
 )
 
-func TestTheRootHoldsItsFoldersAndNoOthers(t *testing.T) {
+func TestTheRootHasOnlyTheListedDirectoriesAndFiles(t *testing.T) {
 	entries, err := os.ReadDir(rootDir)
 	if err != nil {
 		t.Fatal(err)

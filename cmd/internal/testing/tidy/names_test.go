@@ -41,7 +41,7 @@ func retiredIn(dir, name string) (word, instead string) {
 }
 
 // Exported names outside internal/ are released, and keep their spelling.
-func TestNamesUseTheFieldsWords(t *testing.T) {
+func TestNamesUseStandardTerms(t *testing.T) {
 	for _, f := range allSources(t) {
 		internal := slices.Contains(strings.Split(f.dir, "/"), "internal") && !f.test
 		check := func(id *ast.Ident) {

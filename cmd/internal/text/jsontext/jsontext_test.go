@@ -26,7 +26,7 @@ func turned(text string) string {
 	return string(b)
 }
 
-func TestWhatPeopleWriteIsRead(t *testing.T) {
+func TestCommentsTrailingCommasAndOtherEncodingsAreRead(t *testing.T) {
 	const want = `{"a":[1,{"ä":"b // # ,]"}],"c":null}`
 	for name, text := range map[string]string{
 		"plain":           want,
@@ -54,7 +54,7 @@ func TestWhatPeopleWriteIsRead(t *testing.T) {
 	}
 }
 
-func TestFaultsSayWhatIsSeenAndWhere(t *testing.T) {
+func TestAnErrorNamesTheUnexpectedTextAndItsPosition(t *testing.T) {
 	for text, want := range map[string]string{
 		"":                       "line 1, column 1: found the end of the file, expected a value",
 		"{\n \"ä\": 1,,\n}":      "line 2, column 9: extra comma",

@@ -9,7 +9,7 @@ import (
 	"github.com/understudy-mq/understudy/internal/replay"
 )
 
-func TestARejoinRepeatsWhatItWaitsForAndEndsIfItNeedsTheOperator(t *testing.T) {
+func TestARejoinRepeatsWhyItWaitsAndEndsIfItNeedsTheOperator(t *testing.T) {
 	const lasts = 5 * time.Minute
 	for state, want := range map[string]struct {
 		fails bool

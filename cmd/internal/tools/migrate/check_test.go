@@ -49,14 +49,14 @@ func check(t *testing.T, a answers) *Report {
 	return r
 }
 
-func TestNothingIsInTheWayOfWhatWorksHere(t *testing.T) {
+func TestSupportedFeaturesAreNoBlockers(t *testing.T) {
 	r := check(t, with(answers{"/api/connections": `[{"name":"c","protocol":"AMQP 0-9-1"},{"name":"d","protocol":"AMQP 1.0"},{"name":"e","protocol":"Direct 0-9-1"}]`}))
 	if len(r.InTheWay)+len(r.Differs) > 0 || r.Version != "3.10.8" {
 		t.Errorf("%+v", r)
 	}
 }
 
-func TestWhatIsInTheWayIsNamed(t *testing.T) {
+func TestEveryBlockerIsNamed(t *testing.T) {
 	for want, a := range map[string]answers{
 		"queue 's' in vhost '/' is a stream with 7 messages": {"/api/queues": `[{"name":"s","vhost":"/","type":"stream","messages":7}]`},
 		"'ahead'": {
@@ -117,7 +117,7 @@ func TestBridgesTheFirehoseAndUnknownPluginsAreNamed(t *testing.T) {
 	}
 }
 
-func TestClientsAreCountedBesideThoseThatAreTested(t *testing.T) {
+func TestClientsAreCountedAndComparedWithTheTestedLibraries(t *testing.T) {
 	const pika = `{"name":"p","protocol":"AMQP 0-9-1","client_properties":{"product":"Pika Python Client Library","version":"1.2.0"}}`
 	r := check(t, with(answers{"/api/connections": `[{"name":"x","protocol":"AMQP 0-9-1","client_properties":{"product":7}},` + pika + `,` + pika + `,
 		{"name":"n","protocol":"AMQP 0-9-1","client_properties":{"product":"RabbitMQ","platform":".NET","version":"6"}}]`}))
@@ -127,7 +127,7 @@ func TestClientsAreCountedBesideThoseThatAreTested(t *testing.T) {
 	}
 }
 
-func TestTheClientsAreThoseOfTheTests(t *testing.T) {
+func TestTheListOfTestedLibrariesMatchesTheTests(t *testing.T) {
 	list, err := os.ReadFile("../../../../interop/README.md")
 	if err != nil {
 		t.Fatal(err)

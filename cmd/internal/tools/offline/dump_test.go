@@ -10,7 +10,7 @@ import (
 	"github.com/understudy-mq/understudy/replication/log"
 )
 
-func TestADumpShowsWhatAStandbysEntryReplays(t *testing.T) {
+func TestADumpShowsTheReplayedCommandsOfAStandbysEntry(t *testing.T) {
 	inner := entry.AppendBatch(entry.AppendHeader(nil, 1000), 0, 0, 0, entry.Append(nil, &entry.VhostCreate{ID: "v", Name: "orders"}))
 	for _, c := range []struct {
 		inner []byte

@@ -189,7 +189,7 @@ func TestASearchIsRepeatedWithoutPagesIfTheServerForbidsThem(t *testing.T) {
 	})
 }
 
-func TestARefusalSaysWhatToDo(t *testing.T) {
+func TestARefusalNamesItsRemedy(t *testing.T) {
 	inForest(t, byAccount, func(t *testing.T, w *world) {
 		w.expect("alice", "guessed-secret", "refused", "data 52e: the name or the password is wrong")
 		w.with(func() { w.entries[person("alice")]["userAccountControl"] = "514" })

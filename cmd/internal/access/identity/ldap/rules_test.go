@@ -39,7 +39,7 @@ func TestWrongRulesAreRefusedWithTheKey(t *testing.T) {
 
 // Escaping must keep any login name a single value in a DN and in a search filter. The name must
 // also be recoverable from the DN that the directory returns.
-func FuzzANameIsOnlyEverAValue(f *testing.F) {
+func FuzzAUserNameIsAlwaysEscaped(f *testing.F) {
 	for _, name := range []string{"alice", "*", "a)(uid=*", `a,ou=admins`, `a+cn=b`, " a ", "#00", `a\`, `\2a`, "${username}", "ü=;<>\""} {
 		f.Add(name)
 	}
