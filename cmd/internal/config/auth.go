@@ -13,7 +13,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/host/certs"
 )
 
-func (c *Config) authFlags(f *pflag.FlagSet) {
+func (c *Config) bindAuth(f *pflag.FlagSet) {
 	f.StringVar(&c.AuthBackends, "auth-backends", c.AuthBackends,
 		"login backends that may admit users, in the order in which to try them: local (or internal), oauth2, ldap, http (default: oauth2,local,ldap,http, as far as they are configured)")
 	f.StringVar(&c.AuthHTTPUserPath, "auth-http-user-path", c.AuthHTTPUserPath,

@@ -311,11 +311,27 @@ func Default() Config {
 // former maps the old names of settings, which still work, to their current names.
 var former = map[string]string{"prometheus": "metrics"}
 
-// bind declares the flags; each sets its field of c.
+// bind declares the flags, in the order of the manual's reference. Each sets its field of c.
 func (c *Config) bind(f *pflag.FlagSet) {
 	f.SetNormalizeFunc(func(_ *pflag.FlagSet, name string) pflag.NormalizedName {
 		return pflag.NormalizedName(cmp.Or(former[name], name))
 	})
+	c.bindNode(f)
+	c.bindCluster(f)
+	c.bindTLS(f)
+	c.bindReplication(f)
+	c.bindWitness(f)
+	c.bindEncryption(f)
+	c.bindDefinitions(f)
+	c.bindLDAP(f)
+	c.bindAuth(f)
+	c.bindLimits(f)
+	c.bindTracing(f)
+	c.bindLogging(f)
+	c.bindRabbitMQ(f)
+}
+
+func (c *Config) bindNode(f *pflag.FlagSet) {
 	f.StringVar(&c.Data, "data", c.Data, "data directory of this node")
 	f.Uint64Var(&c.NodeID, "node-id", c.NodeID, "ID of this node, unique in the cluster")
 	f.StringVar(&c.AMQP, "amqp", c.AMQP, "listen address for AMQP 0-9-1 and 1.0 clients without TLS, or off")
@@ -333,6 +349,9 @@ func (c *Config) bind(f *pflag.FlagSet) {
 	f.StringVar(&c.Peer, "peer", c.Peer, "address for Raft traffic between the nodes")
 	f.StringVar(&c.ExtraListeners, "extra-listeners", c.ExtraListeners,
 		"further listen addresses: amqp://HOST:PORT, likewise amqps, mqtt, web-stomp and so on, or http for the admin port without TLS")
+}
+
+func (c *Config) bindCluster(f *pflag.FlagSet) {
 	f.StringVar(&c.Cluster, "cluster", c.Cluster,
 		"initial members, 1=HOST:PEERPORT,2=...; ignored once the node has data (default: this node alone)")
 	f.StringVar(&c.Join, "join", c.Join, "admin URLs of a cluster to join as a learner, URL,...; authenticates as --default-user and retries for two minutes. With --cluster, only a node that is not an initial member, or was removed, joins; it becomes a voter automatically")
@@ -342,6 +361,9 @@ func (c *Config) bind(f *pflag.FlagSet) {
 	f.IntVar(&c.Weight, "weight", c.Weight, "this node's share of replicas and leaders relative to the other nodes, 1 to 1000")
 	f.Float64Var(&c.ReplaceAfterSeconds, "replace-after-seconds", c.ReplaceAfterSeconds,
 		"time after which the replicas of an unreachable node are replaced, in seconds or as a duration such as 10m; the same on every node")
+}
+
+func (c *Config) bindTLS(f *pflag.FlagSet) {
 	f.StringVar(&c.TLSCert, "tls-cert", c.TLSCert, "server certificate for --amqps, --mqtts and --stomps (PEM; reloaded when it changes)")
 	f.StringVar(&c.TLSKey, "tls-key", c.TLSKey, "private key of --tls-cert (PEM)")
 	f.StringVar(&c.TLSCA, "tls-ca", c.TLSCA, "CA that verifies client certificates, if clients present one (PEM)")
@@ -354,6 +376,9 @@ func (c *Config) bind(f *pflag.FlagSet) {
 	f.StringVar(&c.PeerTLSCert, "peer-tls-cert", c.PeerTLSCert, "certificate for mTLS between the nodes (PEM; reloaded when it changes)")
 	f.StringVar(&c.PeerTLSKey, "peer-tls-key", c.PeerTLSKey, "private key of --peer-tls-cert (PEM)")
 	f.StringVar(&c.PeerTLSCA, "peer-tls-ca", c.PeerTLSCA, "CA that verifies the other nodes (PEM)")
+}
+
+func (c *Config) bindReplication(f *pflag.FlagSet) {
 	f.StringVar(&c.Link, "link", c.Link, "listen address for replication to standbys and backups (default: once paired, the host of --peer and its port plus 100; with a link token or CA, :7500, on loopback unless it has TLS)")
 	f.StringVar(&c.PairFile, "pair-file", c.PairFile, "file with the output of 'standby invite': start an empty cluster as the inviting cluster's standby; ignored once the node is paired")
 	f.StringVar(&c.LinkAdvertise, "link-advertise", c.LinkAdvertise,
@@ -385,16 +410,25 @@ func (c *Config) bind(f *pflag.FlagSet) {
 	f.StringVar(&c.LinkTLSKey, "link-tls-key", c.LinkTLSKey, "private key of --link-tls-cert (PEM)")
 	f.StringVar(&c.LinkTLSCA, "link-tls-ca", c.LinkTLSCA,
 		"CA that verifies the other cluster; on a primary it makes client certificates mandatory (PEM)")
+}
+
+func (c *Config) bindWitness(f *pflag.FlagSet) {
 	f.StringVar(&c.Witness, "witness", c.Witness, "store at a third location for automatic failover: consul://HOST:PORT/PATH, etcd://HOST:PORT/PATH or s3://HOST/BUCKET/PATH; etcd+http:// and the like turn TLS off")
 	f.StringVar(&c.WitnessTokenFile, "witness-token-file", c.WitnessTokenFile,
 		"file with Consul's ACL token, USER:PASSWORD for etcd, or ACCESS_KEY:SECRET_KEY for S3")
 	f.StringVar(&c.WitnessTLSCert, "witness-tls-cert", c.WitnessTLSCert, "client certificate for the witness (PEM)")
 	f.StringVar(&c.WitnessTLSKey, "witness-tls-key", c.WitnessTLSKey, "private key of --witness-tls-cert (PEM)")
 	f.StringVar(&c.WitnessTLSCA, "witness-tls-ca", c.WitnessTLSCA, "CA that verifies the witness (PEM; default: the system's CAs)")
+}
+
+func (c *Config) bindEncryption(f *pflag.FlagSet) {
 	f.StringVar(&c.EncryptionKeyFile, "encryption-key-file", c.EncryptionKeyFile,
 		"file with the keys that encrypt the data directory, one per line, the current one first (reloaded when it changes)")
 	f.StringVar(&c.EncryptionKeyCommand, keyCommandKey, c.EncryptionKeyCommand,
 		"shell command that prints the data directory's encryption keys, as from Vault or a KMS (run at the start, and every minute)")
+}
+
+func (c *Config) bindDefinitions(f *pflag.FlagSet) {
 	f.StringVar(&c.DefaultUser, "default-user", c.DefaultUser,
 		"administrator created with a new cluster; any name but guest requires a password")
 	f.StringVar(&c.DefaultPass, passKey, c.DefaultPass, "password of --default-user; as a flag it is visible to other users of this host (default: guest for guest)")
@@ -409,6 +443,9 @@ func (c *Config) bind(f *pflag.FlagSet) {
 	f.BoolVar(&c.SkipRefused, "skip-refused", c.SkipRefused, "skip and log the invalid entries of --load-definitions, and import the rest")
 	f.StringVar(&c.BridgeHosts, "bridge-hosts", c.BridgeHosts,
 		"hosts that shovels and federation may connect to, HOST,...: names, *.DOMAIN, addresses and networks such as 10.0.0.0/8 (default: any; link-local addresses are never allowed)")
+}
+
+func (c *Config) bindLDAP(f *pflag.FlagSet) {
 	f.StringVar(&c.LDAPServers, "ldap-servers", c.LDAPServers,
 		"LDAP servers in the order in which to try them, ldaps://HOST[:PORT],...; ldap:// uses StartTLS, except on loopback without --ldap-tls-ca or --ldap-tls-cert; the global parameter ldap has the rules")
 	f.StringVar(&c.LDAPBindDN, "ldap-bind-dn", c.LDAPBindDN,
@@ -418,7 +455,9 @@ func (c *Config) bind(f *pflag.FlagSet) {
 	f.StringVar(&c.LDAPTLSCA, "ldap-tls-ca", c.LDAPTLSCA, "CA that verifies the LDAP servers (PEM; default: the system's CAs)")
 	f.StringVar(&c.LDAPTLSCert, "ldap-tls-cert", c.LDAPTLSCert, "client certificate for the LDAP servers (PEM; reloaded when it changes)")
 	f.StringVar(&c.LDAPTLSKey, "ldap-tls-key", c.LDAPTLSKey, "private key of --ldap-tls-cert (PEM)")
-	c.authFlags(f)
+}
+
+func (c *Config) bindLimits(f *pflag.FlagSet) {
 	f.Float64Var(&c.HistoryHours, "history-hours", c.HistoryHours,
 		"how long the message history is kept, including the bodies of consumed messages; 0 turns it off")
 	f.Int64Var(&c.HistoryBytes, "history-bytes", c.HistoryBytes, "disk space that the message history may add; 0 turns it off")
@@ -442,6 +481,9 @@ func (c *Config) bind(f *pflag.FlagSet) {
 		"maximum time that a session outlives its connection, in seconds or as a duration such as 12h")
 	f.Int64Var(&c.SessionsPerUserMax, "sessions-per-user-max", c.SessionsPerUserMax,
 		"maximum number of named sessions per user and vhost, connected or not")
+}
+
+func (c *Config) bindTracing(f *pflag.FlagSet) {
 	f.StringVar(&c.OTLPEndpoint, "otlp-endpoint", c.OTLPEndpoint,
 		"URL of an OpenTelemetry collector for the spans of traced messages: http://HOST:4318, or http://HOST:4317 for gRPC (default: $OTEL_EXPORTER_OTLP_ENDPOINT, else off)")
 	f.StringVar(&c.Trace, "trace", c.Trace, "messages to trace: off; follow, for those that their publishers sampled; or a share such as 1%, for those and that share of the messages without a traceparent (default: $OTEL_TRACES_SAMPLER, else follow)")
@@ -449,6 +491,9 @@ func (c *Config) bind(f *pflag.FlagSet) {
 		"maximum number of traces that this node starts per second")
 	f.BoolVar(&c.TraceInject, "trace-inject", c.TraceInject,
 		"add a traceparent to traced messages that have none, so that consumers continue the trace")
+}
+
+func (c *Config) bindLogging(f *pflag.FlagSet) {
 	f.StringVar(&c.LogLevel, "log-level", c.LogLevel, "log level: debug, info, warn or error")
 	f.StringVar(&c.LogFormat, "log-format", c.LogFormat, "format of the log on standard error: text or json")
 	f.BoolVar(&c.LogExchange, "log-exchange", c.LogExchange,
@@ -459,6 +504,9 @@ func (c *Config) bind(f *pflag.FlagSet) {
 	f.StringVar(&c.LogExchangeLevel, "log-exchange-level", c.LogExchangeLevel, "log level of --log-exchange: debug, info, warn or error")
 	f.StringVar(&c.EventExchangeVhost, "event-exchange-vhost", c.EventExchangeVhost,
 		"vhost of amq.rabbitmq.event, whose readers see the events of all vhosts (in / they need the monitoring tag); empty for no event exchange; the same on every node")
+}
+
+func (c *Config) bindRabbitMQ(f *pflag.FlagSet) {
 	f.BoolVar(&c.RabbitMQConfig, "rabbitmq-config", c.RabbitMQConfig,
 		"read RabbitMQ's configuration from its usual files and variables, and use its default ports; Understudy's own settings override it")
 	f.StringVar(&c.RabbitMQIgnore, "rabbitmq-ignore", c.RabbitMQIgnore,
