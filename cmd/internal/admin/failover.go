@@ -17,9 +17,9 @@ type Failover interface {
 	Disable(ctx context.Context, force bool) error
 	Pause(ctx context.Context, length time.Duration) error
 	Resume(ctx context.Context) error
-	// Claim makes this cluster the active site in the witness's record, and Clear empties the record.
+	// Claim makes this cluster the active site in the witness's record, and Reset empties the record.
 	Claim(ctx context.Context, force bool) error
-	Clear(ctx context.Context, force bool) error
+	Reset(ctx context.Context, force bool) error
 	// Status returns nil while failover is off.
 	Status() *api.Failover
 	// AwaitStandby returns once a failover would keep everything that this node has applied.
@@ -51,7 +51,7 @@ func (h *Handler) failoverRoutes() router {
 		change("pause", func(ctx context.Context, c api.FailoverChange) error { return h.o.Failover.Pause(ctx, c.For()) }),
 		change("resume", func(ctx context.Context, _ api.FailoverChange) error { return h.o.Failover.Resume(ctx) }),
 		change("claim", func(ctx context.Context, c api.FailoverChange) error { return h.o.Failover.Claim(ctx, c.Force) }),
-		change("reset", func(ctx context.Context, c api.FailoverChange) error { return h.o.Failover.Clear(ctx, c.Force) }),
+		change("reset", func(ctx context.Context, c api.FailoverChange) error { return h.o.Failover.Reset(ctx, c.Force) }),
 		{"POST", "/api/link/standby/unpair", h.administrators(h.removeStandby)},
 	}
 }

@@ -206,9 +206,9 @@ func (d *Driver) claimReason(ctx context.Context, s *failover.Site) string {
 	return ""
 }
 
-// Clear empties the witness's key, so that another pair can use it. Failover must be off. Without
+// Reset empties the witness's key, so that another pair can use it. Failover must be off. Without
 // force the record must name this cluster, or the one that it has replaced.
-func (d *Driver) Clear(ctx context.Context, force bool) error {
+func (d *Driver) Reset(ctx context.Context, force bool) error {
 	return d.command(ctx, func(ctx context.Context, s *failover.Site) error {
 		switch {
 		case d.witness == nil:
