@@ -19,7 +19,7 @@ import (
 var chapters = map[string]string{
 	"data": "Node", "cluster": "Cluster", "tls-cert": "TLS", "link": "Replication", "default-user": "Users and definitions",
 	"ldap-servers": "LDAP", "max-message-bytes": "Limits", "log-level": "Logging and settings file", "otlp-endpoint": "Tracing",
-	"auth-backends": "Login backends and HTTP authentication",
+	"auth-backends": "Login backends and HTTP authentication", "history-hours": "Message history", "encryption-key-file": "Encryption",
 }
 
 func TestTheManualHasEverySetting(t *testing.T) {
@@ -93,6 +93,10 @@ func TestTheManualInventsNoFlag(t *testing.T) {
 // common lists the flags that the manual describes once, instead of for each command.
 var common = []string{"admin-url", "admin-ca", "user", "json", "amqp-url", "amqp-ca", "context", "help"}
 
+// explainedOnce matches the name and the help text of the flags that the manual lists for each
+// command, but explains only above the table.
+var explainedOnce = regexp.MustCompile(`^(s3-|encryption-key-|other-site |verbose |vhost (name of the |list only this )?vhost$)`)
+
 func TestTheManualHasEveryCommand(t *testing.T) {
 	var rows [][]string
 	var walk func(cmd *cobra.Command)
@@ -119,7 +123,11 @@ func flagsOf(cmd *cobra.Command) string {
 	}
 	var all []string
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
-		if !f.Hidden && !slices.Contains(common, f.Name) {
+		switch {
+		case f.Hidden || slices.Contains(common, f.Name):
+		case explainedOnce.MatchString(f.Name + " " + f.Usage):
+			all = append(all, "`--"+f.Name+"`")
+		default:
 			all = append(all, "`--"+f.Name+"` "+f.Usage)
 		}
 	})

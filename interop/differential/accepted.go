@@ -13,7 +13,7 @@ import (
 // message, no-ack consumers with a global prefetch, and a length limit of 0.
 var accepted = []struct {
 	ours, theirs *regexp.Regexp
-	subject      string // names the difference's row in docs/rabbitmq.md
+	subject      string // names the difference's row in docs/differences.md
 }{
 	{regexp.MustCompile("invalid message: header '(CC|BCC)' is a"),
 		regexp.MustCompile("invalid message: {unacceptable_type_in_header"), "Error texts"},
@@ -40,7 +40,7 @@ func isAccepted(b both) bool {
 }
 
 // isRequeuedIntoFullQueue reports whether Understudy has redelivered more messages than RabbitMQ
-// from a queue with a length limit (the row "Requeue into a full queue" of docs/rabbitmq.md).
+// from a queue with a length limit (the row "Requeue into a full queue" of docs/differences.md).
 func isRequeuedIntoFullQueue(b both, moves []move) bool {
 	redelivered := func(lines []string) int { return strings.Count(strings.Join(lines, "\n"), " redelivered=true ") }
 	for key, ours := range b[0].said {

@@ -6,7 +6,7 @@ import "regexp"
 var namingLabels = []string{"channel", "rabbitmq_node", "rabbitmq_cluster_permanent_id", "rabbitmq_version"}
 
 // omittedLabels matches "METRIC LABEL" for the labels that only one broker has. Series are summed
-// over them. The rows "Labels" and "Raft metrics" of docs/rabbitmq.md give the reasons.
+// over them. The rows "Labels" and "Raft metrics" of docs/differences.md give the reasons.
 var omittedLabels = regexp.MustCompile(`^(detailed_)?(channel_\w+_total channel|queue_(exchange_)?messages_published_total (channel|exchange\w*)|` +
 	`build_info (erlang|prometheus|product)_\w+|raft_\w+ \w+)$`)
 
@@ -33,7 +33,7 @@ var required = regexp.MustCompile(`^(detailed_)?(` + hostMetrics + `|` + raftMet
 
 // metricDeclarations are the documented differences in metrics.
 var metricDeclarations = []struct {
-	subject   string // names the row in docs/rabbitmq.md that gives the reason
+	subject   string // names the row in docs/differences.md that gives the reason
 	tolerance tolerance
 	pattern   string // matches the start of "SERIES ROUTE", without the prefix "detailed_"
 }{

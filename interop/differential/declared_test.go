@@ -11,7 +11,7 @@ import (
 
 // declaration recognises a difference from RabbitMQ that the manual documents.
 type declaration struct {
-	subject                string // names the row in docs/rabbitmq.md that gives the reason
+	subject                string // names the row in docs/differences.md that gives the reason
 	question, ours, theirs string // regular expressions
 	diverges               bool   // the rest of the dialogue cannot be compared
 }
@@ -104,7 +104,7 @@ func declaredFor(ours, theirs line) *declaration {
 }
 
 func TestTheManualDeclaresEveryAcceptedDifference(t *testing.T) {
-	page, err := os.ReadFile("../../docs/rabbitmq.md")
+	page, err := os.ReadFile("../../docs/differences.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -120,7 +120,7 @@ func TestTheManualDeclaresEveryAcceptedDifference(t *testing.T) {
 	}
 	for _, subject := range subjects {
 		if !strings.Contains(string(page), "\n| "+subject+" | ") {
-			t.Errorf("the table of differences in docs/rabbitmq.md has no row %q", subject)
+			t.Errorf("the table of differences in docs/differences.md has no row %q", subject)
 		}
 	}
 }

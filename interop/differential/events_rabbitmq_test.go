@@ -20,7 +20,7 @@ import (
 )
 
 // missingReports are the keys, headers and types of RabbitMQ's events that Understudy lacks, as the
-// row "Events" of docs/rabbitmq.md declares.
+// row "Events" of docs/differences.md declares.
 var missingReports = regexp.MustCompile(`^(vhost\.down\b|queue\.created (leader|members)\b|user\.authentication\.failure error\b|` +
 	`parameter\.set value (bool|\[\]interface \{\})$)`)
 

@@ -10,13 +10,17 @@ import (
 	"github.com/understudy-mq/understudy/interop/internal/keycloak"
 )
 
-func TestTheKeycloakPageDoesWhatItSays(t *testing.T) {
+func TestTheKeycloakSectionDoesWhatItSays(t *testing.T) {
 	all, err := pages()
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { save(t, all[keycloakPage]) })
-	follow(t, all[keycloakPage], startKeycloak)
+	t.Cleanup(func() { save(t, all["oauth"]) })
+	section, _ := partition(all["oauth"], needsKeycloak)
+	if len(section.blocks) == 0 {
+		t.Fatalf("oauth.md has no commands in the section %s", keycloakSection)
+	}
+	follow(t, section, startKeycloak)
 }
 
 func startKeycloak(t *testing.T) func(*shell) {

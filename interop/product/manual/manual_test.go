@@ -87,14 +87,14 @@ func TestEveryPageDoesWhatItSays(t *testing.T) {
 	for name, p := range all {
 		blocks = append(blocks, p.blocks...)
 		t.Cleanup(func() { save(t, p) })
-		if name == keycloakPage {
-			for _, b := range p.blocks {
-				tryFlags(t, b.text)
-			}
-		} else if !slices.Contains(deploymentPages, name) {
+		keycloak, others := partition(p, needsKeycloak)
+		for _, b := range keycloak.blocks {
+			tryFlags(t, b.text)
+		}
+		if name != tutorialPage && !slices.Contains(deploymentPages, name) {
 			t.Run(name, func(t *testing.T) {
 				t.Parallel()
-				follow(t, p, prerequisites[name])
+				follow(t, others, prerequisites[name])
 			})
 		}
 	}

@@ -14,8 +14,23 @@ type prerequisite func(*testing.T) func(*shell)
 // prerequisites maps a page of the manual to the function that starts the servers that it needs.
 var prerequisites = map[string]prerequisite{"ldap": startDirectory}
 
-// keycloakPage runs only with the build tag interop. Without it, its flags are checked.
-const keycloakPage = "keycloak"
+// keycloakSection runs only with the build tag interop. Without it, its flags are checked.
+const keycloakSection = "keycloak"
+
+// partition returns a page with the blocks that satisfy a condition, and a page with the others.
+func partition(p *page, satisfies func(*block) bool) (selected, others *page) {
+	selected, others = &page{}, &page{}
+	for _, b := range p.blocks {
+		if satisfies(b) {
+			selected.blocks = append(selected.blocks, b)
+		} else {
+			others.blocks = append(others.blocks, b)
+		}
+	}
+	return selected, others
+}
+
+func needsKeycloak(b *block) bool { return b.section == keycloakSection }
 
 // startDirectory starts OpenLDAP with alice in the group shop, by way of another group.
 func startDirectory(t *testing.T) func(*shell) {

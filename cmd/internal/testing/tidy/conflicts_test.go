@@ -17,7 +17,7 @@ var (
 )
 
 func TestEveryNameOfTheFirstReleaseExistsOrIsAListedConflict(t *testing.T) {
-	page, err := os.ReadFile(filepath.Join(rootDir, "docs", "go.md"))
+	page, err := os.ReadFile(filepath.Join(rootDir, "CHANGELOG.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -38,11 +38,11 @@ func TestEveryNameOfTheFirstReleaseExistsOrIsAListedConflict(t *testing.T) {
 		if !slices.ContainsFunc(now, func(l string) bool { return strings.HasPrefix(l, name+" ") }) {
 			t.Errorf("%s of 0.1.0 is gone: restore it in compat.go", name)
 		} else if !slices.Contains(listed, name) {
-			t.Errorf("0.1.0 had %q, and docs/go.md lists no conflict", line)
+			t.Errorf("0.1.0 had %q, and CHANGELOG.md lists no conflict", line)
 		}
 	}
 	if stale := surface.Subtract(listed, changed); len(stale) > 0 {
-		t.Errorf("docs/go.md lists %v, which have not changed", stale)
+		t.Errorf("CHANGELOG.md lists %v, which have not changed", stale)
 	}
 }
 

@@ -66,10 +66,11 @@ func TestEveryLimitIsInTheManualWithItsValue(t *testing.T) {
 	}
 }
 
-// documentedLimits returns the value of each row of docs/limits.md, by the row's first cell.
+// documentedLimits returns the value of each row of docs/limits.md and internal/limits/DESIGN.md, by
+// the row's first cell.
 func documentedLimits(t *testing.T) map[string]string {
 	values := map[string]string{}
-	for _, line := range linesOf(t, "docs/limits.md") {
+	for _, line := range slices.Concat(linesOf(t, "docs/limits.md"), linesOf(t, "internal/limits/DESIGN.md")) {
 		if cells := strings.Split(line, "|"); len(cells) > 2 {
 			values[strings.TrimSpace(cells[1])] = strings.TrimSpace(cells[2])
 		}

@@ -8,7 +8,7 @@ import (
 )
 
 // difference is a feature that this broker supports with other behaviour than RabbitMQ.
-// docs/rabbitmq.md lists all differences, with their reasons.
+// docs/differences.md lists all differences, with their reasons.
 type difference struct {
 	what, here string
 	find       func(*api.Definitions) (n int, such string)
