@@ -161,7 +161,7 @@ func bounded(t *testing.T) context.Context {
 	return ctx
 }
 
-func TestAPromotionWaitsForAStandbyThatIsNewToHearOfItsSource(t *testing.T) {
+func TestAPromotionWaitsUntilANewStandbyHasReachedItsPrimary(t *testing.T) {
 	a := newAssembly()
 	standing := a.groups
 	looked := make(chan struct{})
@@ -187,7 +187,7 @@ func TestAPromotionWaitsForAStandbyThatIsNewToHearOfItsSource(t *testing.T) {
 	}
 }
 
-func TestAPromotionOfWhatNeverBecomesAStandbyIsRefused(t *testing.T) {
+func TestAClusterThatNeverBecomesAStandbyIsNotPromoted(t *testing.T) {
 	for _, x := range []struct {
 		waits bool
 		says  string
@@ -207,7 +207,7 @@ func TestAPromotionOfWhatNeverBecomesAStandbyIsRefused(t *testing.T) {
 	}
 }
 
-func TestAPromotionAskedOnThreeNodesAtOnceIsOne(t *testing.T) {
+func TestConcurrentRequestsOnThreeNodesPromoteOnce(t *testing.T) {
 	a := newAssembly()
 	answers := make(chan error, 3)
 	for id := 1; id <= 3; id++ {
@@ -286,7 +286,7 @@ func TestAPromotionIsAnsweredOnlyOnceClientsAreServed(t *testing.T) {
 	}
 }
 
-func TestEveryFieldOfABeginningReachesTheStateMachine(t *testing.T) {
+func TestAttachingPassesEveryFieldToTheStateMachine(t *testing.T) {
 	a := newAssembly()
 	a.groups[0] = Standing{Role: Primary}
 	a.waits = true

@@ -16,7 +16,7 @@ import (
 	"github.com/understudy-mq/understudy/link/wire"
 )
 
-func TestTroubleWithASourceNodeIsLoggedWhenItBeginsAndEnds(t *testing.T) {
+func TestAFailureOfAPrimaryNodeIsLoggedWhenItBeginsAndEnds(t *testing.T) {
 	n := serve(t, newHistory(), func(o *source.Options) { o.Open, o.Read = false, tokensOf(t, "good") })
 	token := tokenFile(t, "bad")
 	var log bytes.Buffer
@@ -51,7 +51,7 @@ func TestTroubleWithASourceNodeIsLoggedWhenItBeginsAndEnds(t *testing.T) {
 	beat(3, "") // a flapping node must not flood the log
 }
 
-func TestTroubleWithTLSNamesTheFlags(t *testing.T) {
+func TestATLSErrorNamesTheFlags(t *testing.T) {
 	start := func(secure bool, ask tls.ClientAuthType) *httptest.Server {
 		s := httptest.NewUnstartedServer(http.NotFoundHandler())
 		s.Config.ErrorLog = slog.NewLogLogger(slog.DiscardHandler, 0)

@@ -284,7 +284,7 @@ func (f *follower) read(ctx context.Context, now Standing) (wire.Status, error) 
 // take forwards the entries in one response of the primary to the group's leader. asked is when the
 // request was sent.
 func (f *follower) take(ctx context.Context, a *answer, p *pipeline, asked time.Time) (wire.Status, error) {
-	if p.source != "" && a.Cluster != p.source && f.shared.reaches(p.source) {
+	if p.start.Source != "" && a.Cluster != p.start.Source && f.shared.reaches(p.start.Source) {
 		// This node missed its site's rejoin and still has the old cluster id. That does not mean that
 		// the primary's history differs, so do not halt.
 		return wire.Mismatch, fmt.Errorf("%s belongs to cluster %s", f.shared.addresses[a.address], a.Cluster)
@@ -315,12 +315,12 @@ func (f *follower) classed(err error) error {
 
 // continues returns an error if the answer is not from this standby's primary.
 func (f *follower) continues(a *answer, p *pipeline) error {
-	source := p.source
+	source := p.start.Source
 	if source != "" && a.Cluster != source {
 		f.differs()
 		return halt{fmt.Errorf("--link-source reaches cluster %s, but this standby replicates from %s", a.Cluster, source)}
 	}
-	if source != "" && a.Generation.Over(p.generation) {
+	if source != "" && a.Generation.Over(p.start.SourceGeneration) {
 		return halt{errors.New("the primary has been revived since this standby was set up; a new initial snapshot is needed (--link-seed)")}
 	}
 	if a.Cluster == f.shared.cluster() {

@@ -36,7 +36,7 @@ func same(r *replica, h *history) bool {
 	return true
 }
 
-func TestAStandbyReplaysWhatTheSourceHasAndWhatComes(t *testing.T) {
+func TestAStandbyReplaysExistingAndNewEntries(t *testing.T) {
 	h, r := newHistory(), newReplica()
 	h.many(2, 700)
 	n := serve(t, h, nil)
@@ -54,7 +54,7 @@ func TestAStandbyReplaysWhatTheSourceHasAndWhatComes(t *testing.T) {
 	}
 }
 
-func TestWhatIsLostOnTheWayToTheLeaderIsReadAgain(t *testing.T) {
+func TestEntriesLostOnTheWayToTheLeaderAreReadAgain(t *testing.T) {
 	h, r := newHistory(), newReplica()
 	h.many(2, 300)
 	r.lose = 5
@@ -62,7 +62,7 @@ func TestWhatIsLostOnTheWayToTheLeaderIsReadAgain(t *testing.T) {
 	eventually(t, "all is replayed", func() bool { return same(r, h) })
 }
 
-func TestNoMoreThanAWindowIsHandedOverUnapplied(t *testing.T) {
+func TestUnappliedForwardedEntriesAreLimitedToAWindow(t *testing.T) {
 	h, r := newHistory(), newReplica()
 	h.many(2, 4*windowItems)
 	r.hold(1 << 30)
@@ -81,7 +81,7 @@ func TestNoMoreThanAWindowIsHandedOverUnapplied(t *testing.T) {
 
 // Each kind of failure must show its own state and reason, and nothing may be replayed while it
 // lasts.
-func TestEachTroubleHasItsStateAndReason(t *testing.T) {
+func TestEachReadFailureHasItsStateAndReason(t *testing.T) {
 	refusing := func(change func(*source.Options)) func(*testing.T, *history) string {
 		return func(t *testing.T, h *history) string { return serve(t, h, change).address() }
 	}
@@ -227,7 +227,7 @@ func TestAStandbyPointedAtAnotherStandbyWaits(t *testing.T) {
 
 // A restored primary's log is first shorter than the standby's, and then grows with different
 // entries. The standby must replay none of them.
-func TestASourceRestoredFromAnOldBackupIsNotFollowed(t *testing.T) {
+func TestAStandbyRefusesAPrimaryRestoredFromAnOldBackup(t *testing.T) {
 	h := newHistory()
 	restored := newHistory()
 	r := newReplica()
@@ -250,7 +250,7 @@ func TestASourceRestoredFromAnOldBackupIsNotFollowed(t *testing.T) {
 	}
 }
 
-func TestAnEntryOfANewerFormatIsWaitedForAndSaysSo(t *testing.T) {
+func TestAStandbyWaitsAtAnEntryOfANewerFormatAndReportsIt(t *testing.T) {
 	h, r := newHistory(), newReplica()
 	fine := string(entry.AppendHeader(nil, 7))
 	newer := string([]byte{entry.Version + 1}) + fine[1:]
@@ -308,7 +308,7 @@ func TestAPurgedNodeIsPassedOverForOneThatStillHasTheLog(t *testing.T) {
 	eventually(t, "all is replayed", func() bool { return same(r, h) })
 }
 
-func TestASourceNodeThatLagsIsLeftForOneThatIsAhead(t *testing.T) {
+func TestAReaderLeavesALaggingPrimaryNodeForOneThatIsAhead(t *testing.T) {
 	h := newHistory()
 	stale := newHistory()
 	r := newReplica()
@@ -321,7 +321,7 @@ func TestASourceNodeThatLagsIsLeftForOneThatIsAhead(t *testing.T) {
 	eventually(t, "it follows", func() bool { return l.only().State == Following })
 }
 
-func TestANodeThatDoesNotLeadReadsOnlyWhereTheGroupGetsNowhere(t *testing.T) {
+func TestAFollowerReadsFromThePrimaryOnlyWhileItsGroupMakesNoProgress(t *testing.T) {
 	h, r := newHistory(), newReplica()
 	h.many(2, 5)
 	r.set(func(s *Standing) { s.Leads = false })
@@ -330,7 +330,7 @@ func TestANodeThatDoesNotLeadReadsOnlyWhereTheGroupGetsNowhere(t *testing.T) {
 	eventually(t, "it is idle once nothing is missing", func() bool { return l.only().State == Idle })
 }
 
-func TestAClusterThatIsNoStandbyReadsNothingAndTellsNobody(t *testing.T) {
+func TestAClusterThatIsNotAStandbyContactsNoPrimary(t *testing.T) {
 	h, r := newHistory(), newReplica()
 	h.many(2, 5)
 	r.set(func(s *Standing) { s.Role = Promoted })

@@ -21,11 +21,9 @@ const (
 // pipeline forwards the entries of one read or stream to the group's leader.
 type pipeline struct {
 	follower *follower
-	source   string         // the primary's UUID, "" if not known yet
+	start    Standing       // the group's state when the read began
 	last     entry.Position // the position of the last entry received
 	received atomic.Uint64  // the index of the last entry forwarded; safe from any goroutine
-
-	generation entry.Generation // the primary's, when this standby was attached
 
 	held      []entry.Replay // entries received and not yet forwarded
 	heldBytes int
@@ -42,7 +40,7 @@ type portion struct {
 }
 
 func (f *follower) newPipeline(now Standing) *pipeline {
-	p := &pipeline{follower: f, source: now.Source, generation: now.SourceGeneration, last: now.Position}
+	p := &pipeline{follower: f, start: now, last: now.Position}
 	p.received.Store(now.Position.Index)
 	return p
 }

@@ -62,7 +62,7 @@ func TestTheProbeAcceptsOnlyATokenThatMayFence(t *testing.T) {
 	}
 }
 
-func TestBeatsCarryAlertsBothWaysAndRefusalsAreNoted(t *testing.T) {
+func TestHeartbeatsCarryAlertsBothWaysAndRefusalsAreRecorded(t *testing.T) {
 	n := primaryWithTokens(t)
 	server := n.Config.Handler.(*source.Server)
 	reader := linkWithToken(t, "read", n.address())

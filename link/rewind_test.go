@@ -32,7 +32,7 @@ func askCuts(t *testing.T, addresses ...string) (Cuts, error) {
 }
 
 // Every node must retain its log, because the former primary may later read from any of them.
-func TestEveryNodeThatAnswersKeepsItsLogForAFormerSource(t *testing.T) {
+func TestEveryNodeThatAnswersRetainsItsLogForAFormerPrimary(t *testing.T) {
 	a, b := promotedNode(t, nil), promotedNode(t, nil)
 	purged := promotedNode(t, fmt.Errorf("%w: gone", source.ErrConflict))
 	told, err := askCuts(t, a.address(), "127.0.0.1:1", purged.address(), b.address())

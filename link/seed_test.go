@@ -29,7 +29,7 @@ import (
 type seedServer struct {
 	content []byte
 	id      string
-	breakAt int // bytes after which a response is cut off, or -1 for never
+	breakAt int // bytes after which a response is truncated, or -1 for never
 	flip    bool
 	served  int // bytes of the file sent so far
 	gone    bool
@@ -94,7 +94,7 @@ func fetchFrom(t *testing.T, s *seedServer, dir string, known Fetched) (Fetched,
 }
 
 // The file's sync fails once, after which the page cache has data that the disk lacks.
-func TestASeedThatIsWholeOutlastsAPowerCut(t *testing.T) {
+func TestACompleteInitialSnapshotSurvivesAPowerCut(t *testing.T) {
 	content, mem := []byte("a snapshot"), pagecache.New(1)
 	h := httptest.NewServer(&seedServer{content: content, id: "one", breakAt: -1})
 	defer h.Close()
@@ -124,7 +124,7 @@ func TestASeedThatIsWholeOutlastsAPowerCut(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got, err := io.ReadAll(f); !bytes.Equal(got, content) {
-		t.Errorf("after the cut it has %q, %v, want %q", got, err, content)
+		t.Errorf("after the power cut it has %q, %v, want %q", got, err, content)
 	}
 }
 
@@ -136,7 +136,7 @@ func sameFile(t *testing.T, dir string, want []byte) {
 	}
 }
 
-func TestASeedThatBreaksOffAtAnyByteGoesOnFromThere(t *testing.T) {
+func TestASnapshotDownloadResumesAtAnyByte(t *testing.T) {
 	content := []byte(strings.Repeat("a snapshot ", 2))
 	for at := range content {
 		dir := t.TempDir()
@@ -165,7 +165,7 @@ func TestANewProcessResumesASnapshotDownload(t *testing.T) {
 	sameFile(t, dir, content)
 }
 
-func TestASeedThatTheSourceHasNoMoreIsBegunAnew(t *testing.T) {
+func TestADownloadRestartsIfThePrimaryNoLongerHasTheSnapshot(t *testing.T) {
 	content, dir := []byte("another snapshot"), t.TempDir()
 	if err := os.WriteFile(SeedPath(dir, 0), []byte("of an old"), 0o600); err != nil {
 		t.Fatal(err)
@@ -178,7 +178,7 @@ func TestASeedThatTheSourceHasNoMoreIsBegunAnew(t *testing.T) {
 	sameFile(t, dir, content)
 }
 
-func TestASeedWithAChangedByteIsNotTaken(t *testing.T) {
+func TestAnInitialSnapshotWithAChangedByteIsRefused(t *testing.T) {
 	content, dir := []byte(strings.Repeat("snapshot", 100)), t.TempDir()
 	s := &seedServer{content: content, id: "one", breakAt: -1, flip: true}
 	if _, _, err := fetchFrom(t, s, dir, Fetched{}); err != nil {
@@ -190,7 +190,7 @@ func TestASeedWithAChangedByteIsNotTaken(t *testing.T) {
 	}
 }
 
-func TestASeedIsWaitedForButNotForLongerThanIsAsked(t *testing.T) {
+func TestTheWaitForAnInitialSnapshotTimesOut(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	_, err := FetchSeed(ctx, SeedOptions{Addresses: []string{"127.0.0.1:1"}, Dir: t.TempDir(), Logger: discard()}, Fetched{},
@@ -210,7 +210,7 @@ func (x exporting) Export(context.Context) (*replication.Export, error) {
 
 // Log retention must start before the snapshot is taken, so that the entries after the snapshot are
 // still there when the standby reads them.
-func TestTheLogIsHeldForASeedBeforeItIsCut(t *testing.T) {
+func TestTheLogIsRetainedBeforeAnInitialSnapshotIsTaken(t *testing.T) {
 	h := newHistory()
 	h.many(2, 20)
 	held := make(chan uint64, 1)
@@ -234,9 +234,9 @@ func TestTheLogIsHeldForASeedBeforeItIsCut(t *testing.T) {
 	select {
 	case at := <-held:
 		if at != h.last().Index {
-			t.Errorf("the log was held from entry %d on when the snapshot was cut, want %d", at, h.last().Index)
+			t.Errorf("the log was held from entry %d on when the snapshot was taken, want %d", at, h.last().Index)
 		}
 	case <-ctx.Done():
-		t.Fatal("no snapshot was cut")
+		t.Fatal("no snapshot was taken")
 	}
 }

@@ -143,7 +143,7 @@ func TestEntriesAreSentWithoutWaitingForAcknowledgements(t *testing.T) {
 	}
 }
 
-func TestAPrimaryThatDoesNotStreamIsReadInTurn(t *testing.T) {
+func TestAPrimaryThatDoesNotStreamIsPolled(t *testing.T) {
 	replay.Test(t, func(t *testing.T) {
 		h, r := newHistory(), newReplica()
 		m := serveInMemory(t, h, func(r *http.Request) { r.Header = http.Header{} }, nil)

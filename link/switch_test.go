@@ -102,7 +102,7 @@ func conductors(t *testing.T, a *assembly, addresses ...string) (first *Conducto
 
 // A standby accepts a switchover and promotes itself only when every group has replayed the
 // primary's fence.
-func TestASwitchPromotesOnlyWithEveryFence(t *testing.T) {
+func TestASwitchoverPromotesOnlyOnceEveryGroupIsFenced(t *testing.T) {
 	a := newAssembly()
 	last := make(chan string, 1)
 	s := newHandsOver(t, func(d wire.Drain) {
@@ -139,7 +139,7 @@ func TestASwitchPromotesOnlyWithEveryFence(t *testing.T) {
 
 // The standby must record a failed switchover as cancelled before it tells the primary to resume,
 // so that there are never two primaries.
-func TestASwitchIsTakenBackOnlyOnceTheStandbyHasCancelledIt(t *testing.T) {
+func TestASwitchoverIsUndoneOnlyOnceTheStandbyHasCancelledIt(t *testing.T) {
 	a := newAssembly()
 	ctx, cancel := context.WithCancel(bounded(t))
 	early := false
@@ -178,7 +178,7 @@ func TestASwitchIsTakenBackOnlyOnceTheStandbyHasCancelledIt(t *testing.T) {
 
 // A switchover with an unreachable primary must fail soon, with an error that recommends a
 // promotion.
-func TestASwitchIsGivenUpWhereNoSourceNodeAnswers(t *testing.T) {
+func TestASwitchoverIsAbandonedIfNoPrimaryNodeAnswers(t *testing.T) {
 	a := newAssembly()
 	s := newHandsOver(t, nil)
 	s.server.Close()
@@ -196,7 +196,7 @@ func TestASwitchIsGivenUpWhereNoSourceNodeAnswers(t *testing.T) {
 }
 
 // The cancellation must be retried, or the primary would stay fenced forever.
-func TestASourceThatCouldNotBeToldOfACancelledSwitchIsToldLater(t *testing.T) {
+func TestAnUnreachablePrimaryLearnsOfACancelledSwitchoverLater(t *testing.T) {
 	a := newAssembly()
 	ctx, cancel := context.WithCancel(bounded(t))
 	taken := make(chan struct{})
@@ -221,7 +221,7 @@ func TestASourceThatCouldNotBeToldOfACancelledSwitchIsToldLater(t *testing.T) {
 
 // A second switchover is started and abandoned before the primary has received the cancellation of
 // the first. The standby's state records only one at a time.
-func TestASourceIsToldOfEachCancelledSwitchThoughAnotherCameBetween(t *testing.T) {
+func TestThePrimaryLearnsOfEachCancelledSwitchoverDespiteALaterOne(t *testing.T) {
 	a := newAssembly()
 	asked, taken := make(chan string, 100), make(chan string, 100)
 	s := newHandsOver(t, func(d wire.Drain) {
@@ -273,7 +273,7 @@ func TestASourceIsToldOfEachCancelledSwitchThoughAnotherCameBetween(t *testing.T
 
 // A switchover that the primary never answered must not overwrite the record of an earlier
 // cancellation.
-func TestASwitchThatNoSourceNodeHasHeardOfLeavesTheRecordOfACancelledOne(t *testing.T) {
+func TestAnUnansweredSwitchoverKeepsTheRecordOfAnEarlierCancellation(t *testing.T) {
 	a := newAssembly()
 	a.change(0, func(s *Standing) { s.Switch, s.Cancelled = "before", true })
 	s := newHandsOver(t, nil)
@@ -304,7 +304,7 @@ func TestASwitchThatNoSourceNodeHasHeardOfLeavesTheRecordOfACancelledOne(t *test
 	}
 }
 
-func TestTheFenceIsDeliveredUntilTheFormerSourceTakesIt(t *testing.T) {
+func TestTheFenceIsResentUntilTheFormerPrimaryAcceptsIt(t *testing.T) {
 	a := newAssembly()
 	s := newHandsOver(t, nil)
 	s.refuses = 1
@@ -330,7 +330,7 @@ func TestTheFenceIsDeliveredUntilTheFormerSourceTakesIt(t *testing.T) {
 
 // Each group's leader attaches its group to the primary, once a node of the primary has reported
 // its cluster id.
-func TestAStandbyIsAttachedOnceTheSourceHasSaidWhoItIs(t *testing.T) {
+func TestAStandbyIsAttachedOnceThePrimaryHasIdentifiedItself(t *testing.T) {
 	a := newAssembly()
 	for g := range a.groups {
 		a.groups[g] = Standing{Role: Primary}

@@ -78,7 +78,7 @@ func TestTheRecoveryPointIsTheNewestProofThatTheStandbyHasReached(t *testing.T) 
 	}
 }
 
-func TestAnAnswerWithoutAProofMovesNoBound(t *testing.T) {
+func TestAnAnswerWithoutAProofDoesNotAdvanceTheRecoveryPoint(t *testing.T) {
 	v, c := newClockedView()
 	c.pass(time.Second)
 	v.proof(1, 0, 10, c.now())

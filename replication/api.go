@@ -51,8 +51,9 @@ type Options struct {
 	// SeededGroups is the number of groups in the standby's initial snapshot, if others were added
 	// since. 0 means that it had all groups.
 	SeededGroups int
-	// Known reports whether a node has taken part in this cluster before. It supplements the
-	// registrations, because a standby's nodes do not register. May be nil. Safe from any goroutine.
+	// Known reports whether a node has taken part in this cluster before. A voter that has done so
+	// and now has no data is refused. Registrations show the same, but a standby's nodes do not
+	// register. May be nil. Safe from any goroutine.
 	Known func(node uint64) bool
 
 	// ClusterID returns the cluster's UUID, or "" while the cluster is forming. Safe from any
@@ -106,8 +107,9 @@ type Options struct {
 	// together with those of the caller. The default is the start.
 	TickOrigin time.Time
 	// Summary returns a few bytes about a group's state, which nodes without a replica get from
-	// Group.Summary. With changed, the leader sends them at once. It is called from the apply
-	// goroutine after each run of entries, and must not change the bytes later. May be nil.
+	// Group.Summary. If it returns changed, the leader sends them at once instead of with its next
+	// periodic bulletin. It is called from the apply goroutine after each run of entries, and must
+	// not modify the bytes later. May be nil.
 	Summary func(group uint64) (summary []byte, changed bool)
 
 	TickInterval  time.Duration // length of a Raft tick; default 100 ms
@@ -128,8 +130,8 @@ type Options struct {
 	Logger *slog.Logger
 	// Fatal ends the process; it is called once for a failed fsync and the like.
 	Fatal func(error)
-	// Offline is for tools that rewrite a data directory: cluster time does not step to this
-	// machine's clock.
+	// Offline is for tools that rewrite a data directory: cluster time does not jump to this
+	// host's clock.
 	Offline bool
 	// Wall is the wall clock; time.Now if nil.
 	Wall func() time.Time

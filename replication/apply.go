@@ -20,10 +20,10 @@ type work struct {
 	install   *pb.SnapshotMetadata
 	conf      []byte // the membership in the snapshot to install
 	responses []*pb.Message
-	held      bool          // the responses come from the log, and must wait for an earlier snapshot installation
-	feed      func() error  // updates the feed or the backlogs; an error stops the group
+	held      bool          // the item only delivers responses of the log, after an earlier snapshot installation
+	feed      func() error  // updates the feed or the feed buffers; an error stops the group
 	task      func(Machine) // called with nil once the group has stopped, because an entry may be half applied
-	rebuilds  bool          // feed replaces the state, and so begins a new generation
+	rebuilds  bool          // the function feed replaces the state, and so begins a new generation
 }
 
 // registered is a node's registration as recorded in the state machine.
@@ -34,20 +34,20 @@ type report struct {
 	// generation identifies the state to which the run applied its entries: see Group.generation.
 	generation uint64
 
-	index     uint64
+	index     uint64 // the index of the last entry applied
 	leadTerm  uint64 // the newest term of which a non-empty entry was applied
-	entries   int    // number of non-empty entries of leadTerm in this run; bytes is their size
+	entries   int    // the number of this run's non-empty entries of leadTerm; bytes is their size
 	bytes     int
 	nodes     []registered
-	stamp     int64
-	deadline  int64
-	print     uint64
+	stamp     int64  // Machine.Stamp
+	deadline  int64  // Machine.NextDeadline
+	print     uint64 // Machine.Fingerprint
 	term      uint64 // the term of the last entry applied
 	standby   bool
-	position  uint64 // on a standby, the index of the primary's last replayed entry
-	since     uint64 // the index in this group's log at which it was promoted
-	installed *pb.SnapshotMetadata
-	conf      []byte
+	position  uint64               // on a standby, the index of the primary's last replayed entry
+	since     uint64               // the index in this group's log at which it was promoted
+	installed *pb.SnapshotMetadata // the snapshot that this run has installed, or nil
+	conf      []byte               // that snapshot's membership
 	summary   []byte
 	news      bool // the summary has changed
 	err       error
@@ -55,37 +55,43 @@ type report struct {
 	relaxes, relaxesNow bool // the results of Relaxer.Relaxes
 }
 
-// applier runs a group's machine. Only its goroutine calls the machine.
+// applier runs a group's state machine. Work is done strictly in the order of the calls of put. The
+// fields without a lock or an atomic type belong to the apply goroutine.
 type applier struct {
 	machine Machine
-	watch   func() []uint64 // the nodes whose registrations matter
-	stored  func([]*pb.Message)
-	report  func(*report)
-	summary func() ([]byte, bool) // may be nil
+	watch   func() []uint64       // returns the nodes whose registrations are reported
+	stored  func([]*pb.Message)   // delivers Raft's storage responses
+	report  func(*report)         // passes a report to the group's goroutine
+	summary func() ([]byte, bool) // Options.Summary for this group; may be nil
 
-	mu    sync.Mutex
+	mu    sync.Mutex // guards queue and held
 	queue []work
-	held  int // items in the queue with held responses or an install
-	wake  chan struct{}
+	// held counts the unfinished items that install a snapshot or wait behind one. While it is above
+	// 0, the log's responses pass through the queue, so that Raft gets them in order.
+	held int
+	wake chan struct{}
 
 	busy   atomic.Bool   // an item is being worked on
 	spent  atomic.Int64  // total busy time in nanoseconds
 	steps  atomic.Uint64 // counts the entries and items done
 	logger *slog.Logger
 
-	feed     feed
-	backlogs backlogs
+	feed    feed
+	buffers feedBuffers
 
-	generation uint64 // the number of rebuilds that have reached the machine
-	spare      []work
-	failed     error
+	generation uint64 // the number of rebuilds that have reached the state machine; see Group.generation
+	spare      []work // the slice that becomes queue at the next step
+	// failed is the first error or panic of the state machine, and is never cleared. An entry may
+	// then be half applied, so no further work reaches the state machine, and no effects are
+	// delivered.
+	failed error
 }
 
 func newApplier(m Machine) *applier {
 	feeder, _ := m.(Feeder)
 	return &applier{
 		machine: m, wake: make(chan struct{}, 1),
-		feed: feed{machine: m, feeder: feeder}, backlogs: backlogs{machine: m, feeder: feeder},
+		feed: feed{machine: m, feeder: feeder}, buffers: feedBuffers{machine: m, feeder: feeder},
 	}
 }
 
@@ -182,7 +188,7 @@ func (a *applier) contained(f func()) {
 func (a *applier) round() {
 	a.feed.delivered = false
 	a.contained(func() {
-		a.backlogs.round()
+		a.buffers.round()
 		a.machine.Round()
 	})
 }
@@ -233,7 +239,7 @@ func (a *applier) install(w *work, r *report) {
 	}
 	err := a.machine.Install(index, term)
 	if err == nil {
-		err = a.backlogs.reset()
+		err = a.buffers.reset()
 	}
 	if err != nil {
 		a.failed = fmt.Errorf("install the snapshot at %d: %w", index, err)
@@ -251,12 +257,12 @@ func (a *applier) apply(w *work, r *report) {
 		if e.GetType() == pb.EntryNormal {
 			a.feed.before(index)
 			if err = a.machine.Apply(index, term, e.GetData()); err == nil {
-				a.backlogs.gather(index)
+				a.buffers.gather(index)
 			}
 			r.count(term, len(e.GetData()))
 		} else {
 			if err = a.machine.ApplyConf(index, term, confs[0]); err == nil {
-				err = a.backlogs.configure(index, confs[0])
+				err = a.buffers.configure(index, confs[0])
 			}
 			confs = confs[1:]
 		}

@@ -10,7 +10,7 @@ import (
 	"github.com/understudy-mq/understudy/internal/replay"
 )
 
-func TestANodeAnswersWhatItsPeersAsk(t *testing.T) {
+func TestANodeAnswersItsPeersRequests(t *testing.T) {
 	replay.Test(t, func(t *testing.T) {
 		const late, tooLong = "late", "too long"
 		release := make(chan struct{})

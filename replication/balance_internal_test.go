@@ -16,7 +16,7 @@ type emptyLog struct{ GroupLog }
 func (emptyLog) FirstIndex() (uint64, error) { return 1, nil }
 func (emptyLog) LastIndex() (uint64, error)  { return 0, nil }
 
-func TestTheGroupIsHandedOverThatOwnClientsHaveLatelySentLeastTo(t *testing.T) {
+func TestBalancingTransfersTheGroupThatLocalClientsUseLeast(t *testing.T) {
 	n := &Node{opts: Options{NodeID: 1}}
 	n.groups.Store(&groupTable{})
 	for id := range uint64(5) {

@@ -17,7 +17,7 @@ const (
 
 // beacon is what a node tells every peer about itself, when they connect and every beaconTicks.
 type beacon struct {
-	wall, vote int64 // the sender's clock in Unix µs; see the type reading
+	wall, vote int64 // the sender's clock in Unix µs; see clockReading
 	fault      FaultKind
 	voters     []uint64 // the system group's voters; earlier releases neither send nor read them
 }

@@ -10,7 +10,7 @@ import (
 
 // A client floods a group that applies a fixed number of bytes per second, each batch no sooner
 // than latency after its submit. The flood must fill the group, yet delay others only briefly.
-func TestBulkFillsTheGroupButDelaysOthersOnlyBriefly(t *testing.T) {
+func TestLargeSubmitsSaturateTheGroupButDelayOthersOnlyBriefly(t *testing.T) {
 	for _, c := range []struct {
 		rate    int
 		latency time.Duration
@@ -20,7 +20,7 @@ func TestBulkFillsTheGroupButDelaysOthersOnlyBriefly(t *testing.T) {
 	} {
 		replay.Test(t, func(t *testing.T) {
 			s := newSubmitter(func() {}, noTime)
-			s.register(1, 0)
+			s.register(0)
 			go func() {
 				for body := make([]byte, batchBytes); s.submit(body, 1, false) == nil; {
 				}
@@ -51,10 +51,10 @@ func TestBulkFillsTheGroupButDelaysOthersOnlyBriefly(t *testing.T) {
 	}
 }
 
-func TestSmallSubmitsPassWaitingBulk(t *testing.T) {
+func TestSmallSubmitsOvertakeBlockedLargeOnes(t *testing.T) {
 	replay.Test(t, func(t *testing.T) {
 		s := newSubmitter(func() {}, noTime)
-		s.register(1, 0)
+		s.register(0)
 		_ = s.submitJoined([][]byte{make([]byte, bulkFloorBytes)}, 1)
 		time.AfterFunc(laterDelay/2, func() { s.close(ErrUnregistered) })
 		go func() {

@@ -15,9 +15,9 @@ const (
 type stampClock struct {
 	offset int64
 	at     time.Duration // monotonic time of the last slew
-	known  bool          // a stamp was observed: a new cluster has none
-	live   bool          // this process has seen a leader, so the group was not just down
-	agreed agreement     // refreshed every tick
+	known  bool          // offset is valid; false in a new cluster before its first entry
+	live   bool          // a leader need not wait for the voters' clocks; see awaitsClocks
+	agreed agreement     // the time according to the voters, as of the last tick
 }
 
 // observe makes sure that no later entry gets a timestamp below stampMillis.
@@ -50,16 +50,17 @@ func (c *stampClock) target() int64 {
 	return c.offset
 }
 
-// stamp returns the timestamp (Unix ms) for an entry made now, and by how much the clock has jumped
-// since an earlier one. It rounds up, so that no entry is dated before its commands were sent.
-func (c *stampClock) stamp(mono time.Duration) (stampMillis int64, step time.Duration) {
+// stamp returns the timestamp (Unix ms) for an entry made now, and the distance by which this call
+// has moved the clock forward to the voters' time. It rounds up, so that no entry is dated before
+// its commands were sent.
+func (c *stampClock) stamp(mono time.Duration) (stampMillis int64, jump time.Duration) {
 	to := c.target()
 	if c.known {
-		step = micros(to - c.offset)
+		jump = micros(to - c.offset)
 	}
 	c.offset = to
 	c.known = true
-	return (to + mono.Microseconds() + 999) / 1000, step
+	return (to + mono.Microseconds() + 999) / 1000, jump
 }
 
 func micros(n int64) time.Duration { return time.Duration(n) * time.Microsecond }
@@ -92,9 +93,9 @@ func (g *Group) awaitsClocks() bool {
 
 // stampNow returns the timestamp for an entry that the leader makes now.
 func (g *Group) stampNow() int64 {
-	stamp, step := g.clock.stamp(g.env.mono())
-	if step > SkewMax {
-		g.logger.Info("cluster time steps forward to a majority's clocks", "step", step.Round(time.Millisecond).String())
+	stamp, jump := g.clock.stamp(g.env.mono())
+	if jump > SkewMax {
+		g.logger.Info("cluster time steps forward to a majority's clocks", "step", jump.Round(time.Millisecond).String())
 	}
 	return max(stamp, g.last.stamp)
 }

@@ -32,7 +32,7 @@ func (c *testClocks) ahead(s *stampClock, voters ...uint64) time.Duration {
 	return time.UnixMilli(stamp).Sub(epoch.Add(c.now))
 }
 
-func TestTimeStepsOnlyAsFarAsAMajoritysClocksHaveCome(t *testing.T) {
+func TestTimeJumpsOnlyAsFarAsAMajoritysClocks(t *testing.T) {
 	const day, down = 24 * time.Hour, time.Hour
 	for name, x := range map[string]struct {
 		voters int
@@ -67,7 +67,7 @@ func TestTimeStepsOnlyAsFarAsAMajoritysClocksHaveCome(t *testing.T) {
 	}
 }
 
-func TestAWallClockThatJumpsIsFollowedByOnePercent(t *testing.T) {
+func TestTimeFollowsAJumpOfTheWallClockAtOnePercent(t *testing.T) {
 	for _, jump := range []time.Duration{time.Hour, -time.Hour} {
 		c := newTestClocks(0)
 		var s stampClock
@@ -136,7 +136,7 @@ func TestStampsAreRoundedUpWithoutRunningAhead(t *testing.T) {
 	}
 }
 
-func TestABeaconMayGrow(t *testing.T) {
+func TestABeaconMayHaveFurtherFields(t *testing.T) {
 	want := beacon{wall: -5, vote: epoch.UnixMicro(), fault: FaultDiverged, voters: []uint64{1, 300}}
 	if got, err := decodeBeacon(append(want.encode(), 1, 2, 3)); err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("%+v, %v; want %+v", got, err, want)

@@ -22,14 +22,14 @@ const (
 	votesKept = 4
 )
 
-// reading is one node's clock, as offsets from this node's monotonic clock (see stampClock). A
+// clockReading is one node's clock, as offsets from this node's monotonic clock (see stampClock). A
 // peer's reading is late by the network delay, so it never overstates the peer's time.
-type reading struct {
+type clockReading struct {
 	wall      int64
-	vote      int64         // the wall clock without forward jumps that no other node confirms
+	vote      int64         // the time that the node proposes: its wall clock, less any unconfirmed forward jump
 	at        time.Duration // the monotonic time of the reading
 	estimated bool          // the reading comes from EstimateClock, not from the peer's beacon
-	votes     []int64       // a peer's last votes, of which vote is the least delayed
+	votes     []int64       // a peer's last votesKept proposals; vote is the largest, which was delayed least
 }
 
 // agreement is the time according to a group's voters, as offsets from this node's monotonic clock.
@@ -38,7 +38,7 @@ type agreement struct {
 	known    bool  // clock readings of a majority are available
 	earliest int64 // a majority's clocks have reached this time
 	latest   int64 // a majority's clocks have not passed this time
-	own      int64 // this node's vote
+	own      int64 // the time that this node proposes
 }
 
 // clocks keeps the readings of this node's and its peers' clocks. Safe from any goroutine.
@@ -49,19 +49,19 @@ type clocks struct {
 
 	mu       sync.Mutex
 	steady   int64 // the wall clock's offset at the start, slewed towards its present one
-	readings map[uint64]reading
+	readings map[uint64]clockReading
 }
 
 func newClocks(self uint64, wall func() time.Time, mono func() time.Duration) *clocks {
 	c := &clocks{self: self, wall: wall, mono: mono}
 	at := mono()
 	c.steady = wall().UnixMicro() - at.Microseconds()
-	c.readings = map[uint64]reading{self: {wall: c.steady, vote: c.steady, at: at}}
+	c.readings = map[uint64]clockReading{self: {wall: c.steady, vote: c.steady, at: at}}
 	return c
 }
 
 // refresh reads this node's clock and drops outdated readings. The caller holds mu.
-func (c *clocks) refresh() reading {
+func (c *clocks) refresh() clockReading {
 	at := c.mono()
 	wall := c.wall().UnixMicro() - at.Microseconds()
 	slew := (at - c.readings[c.self].at).Microseconds() / slewDivisor
@@ -73,11 +73,11 @@ func (c *clocks) refresh() reading {
 	for id, r := range c.readings {
 		if at-r.at > readingLife {
 			delete(c.readings, id)
-		} else if id != c.self { // a jump towards a peer's time is a correction
+		} else if id != c.self { // accept a forward jump as far as a peer's time confirms it
 			c.steady = max(c.steady, min(wall, r.vote))
 		}
 	}
-	own := reading{wall: wall, vote: min(wall, c.steady), at: at}
+	own := clockReading{wall: wall, vote: min(wall, c.steady), at: at}
 	c.readings[c.self] = own
 	return own
 }
@@ -105,7 +105,7 @@ func (c *clocks) record(peer uint64, wall, vote int64, estimated bool) {
 	if !last.estimated {
 		votes = append(votes, last.votes[:min(len(last.votes), votesKept-1)]...)
 	}
-	c.readings[peer] = reading{wall: wall - at.Microseconds(), vote: slices.Max(votes), votes: votes, at: at, estimated: estimated}
+	c.readings[peer] = clockReading{wall: wall - at.Microseconds(), vote: slices.Max(votes), votes: votes, at: at, estimated: estimated}
 }
 
 func (c *clocks) forget(peer uint64) {
@@ -133,7 +133,7 @@ func (c *clocks) agree(voters []uint64) agreement {
 	a.known = true
 	a.earliest = votes[len(votes)-quorum]
 	a.latest = votes[quorum-1]
-	if a.own > a.earliest && a.own-a.earliest <= nearMicros { // the peers' readings are merely late
+	if a.own > a.earliest && a.own-a.earliest <= nearMicros { // network delay explains the difference, so use this node's time
 		a.earliest = a.own
 		a.latest = max(a.latest, a.own)
 	}

@@ -42,9 +42,28 @@ func (n *Node) Readdress(ctx context.Context, address string) error {
 	return n.changeAll(ctx, request{verb: verbReaddress, node: n.opts.NodeID, address: address})
 }
 
+// transferElections is the number of elections after which a transfer of leadership gives up. Two
+// transfers to different nodes would otherwise undo each other until they time out.
+const transferElections = 4
+
 // TransferLeader makes a voter lead a group. It gives up if other nodes keep taking the leadership.
 func (n *Node) TransferLeader(ctx context.Context, group, id uint64) error {
-	return n.changeOne(ctx, group, request{verb: verbTransfer, node: id})
+	g := n.Group(group)
+	if g == nil {
+		return fmt.Errorf("there is no group %d", group)
+	}
+	term, elections := g.Status().Term, 0
+	return n.repeat(ctx, func() (err error, retry bool) {
+		err, retry = n.askOnce(ctx, g, request{verb: verbTransfer, node: id})
+		if now := g.Status().Term; now != term {
+			term = now
+			elections++
+		}
+		if retry && elections > transferElections {
+			return errContested, false
+		}
+		return err, retry
+	})
 }
 
 func (n *Node) changeAll(ctx context.Context, q request) error {
@@ -59,34 +78,25 @@ func (n *Node) changeAll(ctx context.Context, q request) error {
 // ask sends a membership request to the group's leader, and retries until it succeeds or is refused
 // permanently.
 func (n *Node) ask(ctx context.Context, g *Group, q request) error {
-	var last error
-	term, elections := g.Status().Term, 0
+	return n.repeat(ctx, func() (err error, retry bool) { return n.askOnce(ctx, g, q) })
+}
+
+// repeat calls attempt until it succeeds or fails permanently, ctx ends, or the node stops.
+func (n *Node) repeat(ctx context.Context, attempt func() (err error, retry bool)) error {
 	for {
-		err, retry := n.askOnce(ctx, g, q)
+		err, retry := attempt()
 		if err == nil || !retry {
 			return err
 		}
-		if now := g.Status().Term; now != term {
-			term = now
-			elections++
-		}
-		if q.verb == verbTransfer && elections > transferElections {
-			return errContested
-		}
-		last = err
 		select {
 		case <-time.After(askAgain):
 		case <-ctx.Done():
-			return errors.Join(last, ctx.Err())
+			return errors.Join(err, ctx.Err())
 		case <-n.ctx.Done():
 			return errStopped
 		}
 	}
 }
-
-// transferElections is the number of elections after which a transfer of leadership gives up. Two
-// transfers to different nodes would otherwise undo each other until they time out.
-const transferElections = 4
 
 var (
 	errContested = errors.New("the Raft group's leader keeps changing, perhaps because of another transfer: try again later")
@@ -307,9 +317,10 @@ func (n *Node) HandOver(ctx context.Context) {
 	}
 }
 
-// balance transfers the leadership of one group if this node leads more than its share: the one
-// that its own clients have lately used least. The shares include groups without a replica here, or
-// two nodes would each take the other for idle.
+// balance transfers the leadership of one group if this node leads more than its share. It chooses
+// the group that its own clients have lately used least. The count includes groups without a
+// replica here. Otherwise each of two nodes could count the other as less loaded, and they would
+// pass leaders back and forth.
 func (n *Node) balance() {
 	loads := map[uint64]int{}
 	mine := []*Group{}

@@ -29,7 +29,7 @@ func led(t *testing.T, ms map[uint64]*member) (leader uint64) {
 
 // A follower whose disk hangs applies nothing, but Committed must still return the group's current
 // commit index.
-func TestANodeWhoseDiskStallsTellsWhatTheOthersHaveCommitted(t *testing.T) {
+func TestANodeWhoseDiskStallsReturnsTheGroupsCommitIndex(t *testing.T) {
 	replay.Test(t, func(t *testing.T) {
 		var stalled atomic.Uint64 // the id of the node whose disk hangs
 		goes := make(chan struct{})
@@ -62,7 +62,7 @@ func TestANodeWhoseDiskStallsTellsWhatTheOthersHaveCommitted(t *testing.T) {
 	})
 }
 
-func TestWhatIsCommittedIsNotToldWithoutAMajority(t *testing.T) {
+func TestCommittedFailsWithoutAMajority(t *testing.T) {
 	replay.Test(t, func(t *testing.T) {
 		ms := cluster(t, 3)
 		leader := led(t, ms)

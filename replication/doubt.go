@@ -16,12 +16,12 @@ import (
 // has every committed entry that still exists. It votes only for a candidate that has reached the
 // floor, and the doubt ends when it has reached the floor itself.
 type doubt struct {
-	term  uint64 // the newest term in which the replica may have acknowledged lost entries
-	ends  map[uint64]logEnd
-	floor *logEnd // nil while unknown
+	term  uint64            // the newest term in which the replica may have acknowledged lost entries
+	ends  map[uint64]logEnd // by member: the end of its log, as reported while floor was unknown
+	floor *logEnd           // nil while unknown; once set, it never changes
 }
 
-// logEnd is the last entry of a voter's log.
+// logEnd is the term and index of the last entry in a replica's log.
 type logEnd struct{ term, index uint64 }
 
 func (e logEnd) before(o logEnd) bool {
@@ -31,9 +31,9 @@ func (e logEnd) before(o logEnd) bool {
 // The flags of a frameLogEnd.
 const (
 	endDoubtful = 1 << iota // the sender may have lost acknowledged entries
-	endLeads
-	endVotes
-	endAsks // the sender requests the end of the receiver's log
+	endLeads                // the sender is the leader
+	endVotes                // the sender is a voter
+	endAsks                 // the sender requests the end of the receiver's log
 )
 
 func (g *Group) logEnd() logEnd {
@@ -121,7 +121,7 @@ func (g *Group) clearSuspects(r *report) {
 	if g.lostEntries() && r.leadTerm <= g.lostTerm && g.lead == nil {
 		return
 	}
-	if g.lostEntries() && g.lead != nil && !r.relaxes { // in the confirmed class, PossibleLoss has ended them
+	if g.lostEntries() && g.lead != nil && !r.relaxes { // in the confirmed class, PossibleLoss has ended the registrations
 		for _, n := range r.nodes {
 			if n.nonce != 0 {
 				g.lead.control = append(g.lead.control, g.env.opts.Codec.NodeDown(n.node, n.incarnation)...)
@@ -145,7 +145,7 @@ func (g *Group) tickDoubt() {
 		return
 	}
 	best, complete := g.logEnd(), true
-	for _, id := range g.members.ids() { // a learner may have become a voter
+	for _, id := range g.members.ids() { // ask learners too, because one may have become a voter in a lost entry
 		if id == g.env.self {
 			continue
 		}
@@ -195,13 +195,13 @@ func (g *Group) endTerm(node uint64) {
 	case len(targets) > 0:
 		g.raw.TransferLeader(targets[g.ticks%uint64(len(targets))].node)
 	default: // no voter can take over, so depose this leader with a message of a higher term
-		g.mustStep(&pb.Message{Type: pb.MsgAppResp.Enum(), From: new(node), To: new(g.env.self), Term: new(g.term + 1)})
+		g.injectRaft(&pb.Message{Type: pb.MsgAppResp.Enum(), From: new(node), To: new(g.env.self), Term: new(g.term + 1)})
 		g.stand(0)
 	}
 }
 
-// outlivedLoss discards a learner's replica that has entries which all voters have lost, and
-// reports whether that explains the fault.
+// outlivedLoss handles a learner that has applied entries which all voters have lost in a loss of
+// power. It reports whether that explains the fault f, and then discards the learner's replica.
 func (g *Group) outlivedLoss(f Fault) bool {
 	if f.Kind != FaultDiverged || g.syncing.recorded == markSynced && !g.last.relaxes || !g.members.learner(g.env.self) {
 		return false
@@ -221,7 +221,8 @@ func campaigns(m *pb.Message) bool { return m.GetType() == pb.MsgPreVote || m.Ge
 type Durability struct {
 	// Memory is set while entries are acknowledged before their sync.
 	Memory bool `json:"memory,omitempty"`
-	// Confirmed is set if the group has the confirmed class, in which only promises wait for a sync.
+	// Confirmed is set if the group has the confirmed class, in which relaxed entries are
+	// acknowledged before their sync.
 	Confirmed bool `json:"confirmed,omitempty"`
 	// Doubtful is set while this replica has no vote, because its host restarted without a clean stop.
 	Doubtful bool `json:"doubtful,omitempty"`

@@ -41,7 +41,7 @@ func (g *Group) Export(ctx context.Context) (*Export, error) {
 	g.apply.put(work{task: func(m Machine) {
 		err := g.syncForReader()
 		if err == nil {
-			err = e.cut(m, g.env.snapshots)
+			err = e.take(m, g.env.snapshots)
 		}
 		done <- err
 	}})
@@ -72,7 +72,7 @@ func (g *Group) Export(ctx context.Context) (*Export, error) {
 	}
 }
 
-func (e *Export) cut(m Machine, snapshots *openSnapshots) (err error) {
+func (e *Export) take(m Machine, snapshots *openSnapshots) (err error) {
 	if m == nil {
 		return errStoppedGroup
 	}

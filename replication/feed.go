@@ -14,7 +14,8 @@ import (
 const catchUpEntries = 256
 
 const (
-	// queuedFeedBytesMax limits the frames that wait for the apply goroutine. The last may exceed it.
+	// queuedFeedBytesMax limits the total size of the frames that wait for the apply goroutine. A
+	// frame is accepted while the total is below it.
 	queuedFeedBytesMax = 32 << 20
 	// feedFrameBytes is the approximate memory of a queued frame of effects from the leader, without
 	// its entries.
@@ -44,20 +45,28 @@ type Feeder interface {
 
 // feed receives the effects for this node's clients from the leader. It belongs to the apply
 // goroutine, except for its atomic fields.
+//
+// Invariant: the clients get the effects of each entry once. Only entries after cursor still have
+// effects to deliver. The feed delivers them while active is set, and the local replica otherwise.
 type feed struct {
 	machine Machine
 	feeder  Feeder
 	took    func(f *feedFrame, gap bool) // reports a processed frame to the group's goroutine
 
-	active    atomic.Bool   // effects come from the feed
-	cursor    atomic.Uint64 // the feed has delivered the effects up to this entry
-	queued    atomic.Int64  // bytes of the frames that wait
-	muted     bool
-	delivered bool // effects wait for a Round
+	// active is set when the node registers without a replica (begin), and before its replica's state
+	// is replaced (resume). It is cleared when a replica has nearly reached cursor (handOver), and
+	// when the registration ends (end).
+	active atomic.Bool
+	// cursor is the entry up to which the clients had their effects when the feed was last active.
+	// Frames advance it without gaps, and it is reset to 0 when the registration ends.
+	cursor    atomic.Uint64
+	queued    atomic.Int64 // bytes of the frames that wait for the apply goroutine
+	muted     bool         // the value last passed to Feeder.Mute
+	delivered bool         // effects were passed to Feeder.Deliver, and wait for a Round
 }
 
-// begin starts taking the clients' effects after an entry from the leader, unless the local replica
-// has reached that entry.
+// begin makes the leader supply the clients' effects of the entries after index. It does nothing if
+// the local replica already supplies them, and has reached that entry.
 func (f *feed) begin(index uint64) {
 	if applied, _ := f.machine.Applied(); f.active.Load() || f.machine.Conf() == nil || applied < index {
 		f.cursor.Store(index)
@@ -118,7 +127,7 @@ func (f *feed) take(frame *feedFrame) error {
 		}
 		f.cursor.Store(frame.to)
 	}
-	f.handOver() // also without new entries: a snapshot may have brought the replica to the cursor
+	f.handOver() // check even without new entries, because a snapshot may have brought the replica to the cursor
 	frame.entries = nil
 	f.took(frame, gap)
 	return nil
@@ -196,7 +205,8 @@ func (g *Group) endFeed() {
 // anew.
 func (g *Group) fed(f *feedFrame, gap bool) {
 	switch {
-	case g.err != nil || g.me.incarnation == 0 || f.index < g.me.index && f.yours.nonce != g.me.nonce:
+	case g.err != nil || g.me.incarnation == 0:
+	case f.index < g.me.index && f.yours.nonce != g.me.nonce: // the frame concerns an earlier registration
 	case f.lost:
 		g.unregister("the replicas no longer have the results that this node has missed", ErrUnregistered)
 		g.askRegistration()
@@ -237,7 +247,8 @@ func decodeFeedRequest(r *reader) (feedRequest, error) {
 	return feedRequest{r.uvarint(), r.octet() != 0, r.octet() != 0}, r.end()
 }
 
-// feedFrame has a node's effects of the entries from < index <= to.
+// feedFrame carries the effects for one node's clients, of the entries after from, up to and
+// including to.
 type feedFrame struct {
 	from, to uint64
 	index    uint64     // the sender's last applied entry

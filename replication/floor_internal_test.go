@@ -26,7 +26,7 @@ func (c snapAt) Index() uint64 { return c.index }
 // them.
 const none = ^uint64(0)
 
-func TestLogIsKeptBehindSnapshotsThatAreOnTheirWay(t *testing.T) {
+func TestTheLogIsKeptAfterOutgoingSnapshots(t *testing.T) {
 	g, _ := bare(1)
 	g.machine = durableTo{index: 100}
 	g.env.opts.FollowerLagBytes = 1
@@ -38,8 +38,8 @@ func TestLogIsKeptBehindSnapshotsThatAreOnTheirWay(t *testing.T) {
 	}{
 		{"nothing is on its way", func() {}, 100},
 		{"one has been sent", func() { g.snapshots.retained = map[uint64]*retention{2: {index: 80, match: 90}} }, 90},
-		{"raft knows of an older one", func() { g.snapshots.handed = []*cut{{snap: snapAt{index: 70}}} }, 70},
-		{"a still older one is there for whom it may need", func() { g.snapshots.prepared = &cut{snap: snapAt{index: 50}} }, 50},
+		{"raft knows of an older one", func() { g.snapshots.handed = []*outgoingSnapshot{{snap: snapAt{index: 70}}} }, 70},
+		{"a still older one is prepared", func() { g.snapshots.prepared = &outgoingSnapshot{snap: snapAt{index: 50}} }, 50},
 	} {
 		step.begin()
 		if got := g.needlessBefore(much); got != step.want {
@@ -126,7 +126,7 @@ func TestLogIsKeptForAFollowerFromItsSnapshotUntilItHasCaughtUpOrIsGivenUp(t *te
 	}
 }
 
-func TestStreamOfASnapshotIsGivenUpWithTheLogBehindIt(t *testing.T) {
+func TestEndingRetentionAbortsTheSnapshotStream(t *testing.T) {
 	const lag, elections, index = 1000, 10, 90
 	for _, c := range []struct {
 		what    string
@@ -197,7 +197,7 @@ func TestAStreamThatEndsLateDoesNotEndTheRetentionOfANewerOne(t *testing.T) {
 }
 
 // This test compares the sampled byte offsets of entries with the exact ones.
-func TestPlacesInTheLogAreRememberedFarBackAndWithinBounds(t *testing.T) {
+func TestOffsetSamplesReachFarBackInBoundedMemory(t *testing.T) {
 	const lag, size = 1 << 20, 1500
 	var a appended
 	total := int64(0)

@@ -13,7 +13,7 @@ import (
 
 // The golden file pins the encoding of a membership, as stored in state machines and snapshots, for
 // its format version.
-func TestAMembershipLooksAsItsFormatSays(t *testing.T) {
+func TestAMembershipKeepsItsEncoding(t *testing.T) {
 	m := membership{
 		raft: &pb.ConfState{
 			Voters: []uint64{1, 300}, Learners: []uint64{2}, VotersOutgoing: []uint64{3}, LearnersNext: []uint64{4}, AutoLeave: new(true),
@@ -25,7 +25,7 @@ func TestAMembershipLooksAsItsFormatSays(t *testing.T) {
 }
 
 // The golden file pins the payloads of the frames between nodes, for transport.Version.
-func TestFramesBetweenNodesLookAsTheirFormatSays(t *testing.T) {
+func TestFramesBetweenNodesKeepTheirEncoding(t *testing.T) {
 	var now strings.Builder
 	say := func(kind transport.Kind, b []byte) { fmt.Fprintf(&now, "%d kind %d %x\n", transport.Version, kind, b) }
 	say(transport.Expect, expectation{1, 300, 3}.encode())
@@ -50,7 +50,7 @@ func TestFramesBetweenNodesLookAsTheirFormatSays(t *testing.T) {
 	golden.Check(t, "testdata/frames.golden", now.String())
 }
 
-func TestFilesBesideTheLogLookAsTheirFormatSays(t *testing.T) {
+func TestFilesInTheLogsDirectoryKeepTheirFormat(t *testing.T) {
 	now := holdsFile + " of each standby: " + golden.Fields(new(hold)) + "N" + imageSuffix + " " + golden.Fields(new(image))
 	golden.Check(t, "testdata/files.golden", now)
 }

@@ -24,7 +24,19 @@ const inflightBytes = 64 << 20
 
 // Group is this node's part of one Raft group. Its fields belong to the group's goroutine (see
 // turn), unless their comments state otherwise.
+//
+// A Group is in one of four states:
+//
+//	replica     members has voters, and Raft replicates the log to this node
+//	remote      members is empty, and the leader's bulletins describe the group
+//	rebuilding  Raft is stopped while the state and the log are replaced
+//	stopped     err is set
+//
+// A remote group becomes a replica when it installs a snapshot, or through rebuilding when it is
+// founded. A replica becomes remote through rebuilding when it is discarded. A group can stop in
+// any state, and never runs again in this process.
 type Group struct {
+	// These fields are set by newGroup, and never change.
 	id      uint64
 	env     *env
 	logger  *slog.Logger
@@ -34,75 +46,114 @@ type Group struct {
 	apply   *applier
 	submits *submitter
 
-	raw     *raft.RawNode
-	hard    *pb.HardState // the term and vote last handed to the log
-	events  []event
+	raw    *raft.RawNode // replaced at the end of each rebuild
+	hard   *pb.HardState // the term and vote last handed to the log
+	events []event       // the inbox's spare slice; it holds no events between turns
+	// members is the membership that Raft uses. A change takes effect when its entry is handed to the
+	// apply goroutine, so members may be ahead of the state machine's. Only setMembers assigns it.
 	members membership
-	clock   stampClock
-	// clockOffset is the clock's offset for Now; safe from any goroutine.
-	clockOffset atomic.Int64
+	// changedAt is the index from which members is known to be in force. While last.index is below
+	// it, the state machine has not applied that membership, and a leader sends no bulletins.
+	changedAt uint64
 
-	// Raft's state as of the last Ready.
-	term   uint64
-	commit uint64
-	leader uint64
+	clock       stampClock
+	clockOffset atomic.Int64 // the clock's offset for Now, as of the last tick; safe from any goroutine
+
+	// These fields are Raft's state as of the last Ready.
+	term   uint64 // never decreases, not even in a rebuild
+	commit uint64 // at least last.index; only a rebuild can lower it
+	leader uint64 // 0 while no leader is known, and after the group has stopped
 	role   raft.StateType
 
-	standAt uint64 // tick at which to campaign without waiting for the election timeout, or 0
-	contact int    // ticks since a leader was heard from
-	ticks   uint64
-	lead    *leadership // nil unless this node leads
-	target  target
-	me      registration
-	taken   []batch
-	// proposed is the data of entries that raft has taken since the last Ready.
-	proposed [][]byte
-	flight   []batch // this node's sealed, unapplied batches, in sequence and without gaps
-	last     report  // the latest report from the apply goroutine
-	// blank is set while the group has no entries on this node's disk. The node must not register yet,
-	// because peers refuse a registered voter without data (see admit).
-	blank   bool
-	err     error  // why the group stopped
-	standby bool   // the group is a standby, and proposes no commands of its own
-	hashes  hashes // safe from any goroutine
+	ticks   uint64 // the ticks that this group has processed, in which it measures its timeouts
+	standAt uint64 // the tick at which to campaign without waiting for the election timeout, or 0
+	contact int    // ticks since a leader was last heard from; 0 on a leader
 
+	// lead is created when this node wins a term. It is set to nil when the node stops leading,
+	// begins a rebuild or stops the group.
+	//
+	// Invariant: if lead is not nil, then role is StateLeader and lead.term == term.
+	lead *leadership
+	// proposed has the data of the entries that Raft has accepted since the last Ready, in order. The
+	// next Ready has one placeholder for each, and empties the list; see complete.
+	proposed [][]byte
+	waiters  []*waiter // the membership requests in progress; empty unless this node leads
+
+	me     registration
+	target target
+	// flight has this node's batches that were taken from the submitter and are not yet applied. A
+	// batch leaves when it is applied, or when the registration ends.
+	//
+	// Invariant: the sequence numbers are consecutive, and flight is empty while the node is not
+	// registered.
+	flight []batch
+	taken  []batch // a scratch slice for pump
+
+	// last is the latest report of the current generation from the apply goroutine. The state machine
+	// may be ahead of it.
+	last report
+	// blank is set while the group has no entries on this node's disk, and is cleared when the first
+	// one is applied. The node must not register before that, because peers refuse a registered voter
+	// without data (see admit).
+	blank bool
+	// standby is set while the group proposes no commands of its own. It follows the state machine,
+	// or the bulletins if the group is remote.
+	standby bool
+	// err is the reason why the group has stopped, and is never cleared. From then on the group
+	// handles only eventCall, so that callers still get their answers.
+	err error
+
+	hashes    hashes // safe from any goroutine
 	stall     stall
 	snapshots snapshots
-	waiters   []*waiter
 	inquiries inquiries
 
 	watched sync.Mutex // guards watch
-	watch   []uint64   // the nodes whose registrations the apply goroutine reports
+	watch   []uint64   // the nodes whose registrations the apply goroutine reports; replaced, never modified
 
-	statusLock    sync.Mutex // guards status and changed
-	status        Status
-	changed       chan struct{} // closed when status changes; nil if nobody waits for that
-	registrations []uint64      // every node that has ever been seen registered; guarded by statusLock
+	statusLock    sync.Mutex    // guards the next three fields
+	status        Status        // only publish changes it
+	changed       chan struct{} // closed and set to nil by each publish; nil if nobody waits
+	registrations []uint64      // every node that has ever been seen registered; it only grows
 
-	changedAt  uint64      // no membership change follows this entry
-	bulletin   *bulletin   // the leader's latest bulletin while this node has no replica, otherwise nil
-	wanted     bool        // this node registers even without a replica
-	rebuilding bool        // Raft is stopped: see rebuild
-	generation uint64      // the number of rebuilds begun; each replaces the state, and outdates its reports
-	founding   atomic.Bool // Found is rebuilding the group
-	hasReplica atomic.Bool
-	newest     atomic.Pointer[bulletin] // the latest bulletin, kept even after this node gains a replica
+	// bulletin is the leader's latest description of the group. It is set by each bulletin that finds
+	// or leaves this node without a replica, and is cleared when a snapshot is installed.
+	bulletin *bulletin
+	newest   atomic.Pointer[bulletin] // the latest bulletin, kept even after this node gains a replica
+	wanted   bool                     // this node registers even without a replica; never cleared
+	// rebuilding is set from rebuild until rebuilt. Raft gets no ticks or messages meanwhile, and no
+	// snapshot can be received.
+	rebuilding bool
+	// generation counts the rebuilds that have begun. Reports of an earlier generation describe a
+	// replaced state, and are ignored.
+	//
+	// Invariant: apply.generation <= generation, and they are equal unless rebuilding is set.
+	generation uint64
+	founding   atomic.Bool // set while the rebuild that Found has requested is under way
+	hasReplica atomic.Bool // the result of HasReplica; cleared before the state is discarded
 
-	syncing  syncing
-	doubt    *doubt   // nil unless this replica may have lost entries
-	suspects []uint64 // the voters that have reported possibly lost entries since the last leader
-	lostAt   time.Time
-	lostTerm uint64 // the term at the time lostAt
+	syncing syncing
+	// doubt is not nil while this replica may have lost acknowledged entries. Only newGroup sets it,
+	// and tickDoubt clears it. The node does not campaign meanwhile.
+	doubt    *doubt
+	suspects []uint64  // the voters that have reported a doubt since the last leader
+	lostAt   time.Time // when the suspects were last found to be a majority, or zero; never cleared
+	lostTerm uint64    // the term at the time lostAt
 	loss     lossWatch
 
 	appended appended
 	acked    lastAck
 }
 
-// target is the leader to which this node sends its batches, as announced by an Expect frame.
+// target is the leader to which this node sends its batches, as announced by an Expect frame. It is
+// zero until the first Expect of a term. Batches are sent only while term is current and
+// incarnation is that of the node's registration.
 type target struct {
 	leader, term, incarnation uint64
-	next                      uint64 // seq of the next batch to send
+	// next is the sequence number of the next batch to send. It advances with each batch that the
+	// transport accepts. An Expect frame sets it, and a new connection resets it to the oldest
+	// unapplied batch.
+	next uint64
 }
 
 // newGroup opens a group on its log and state machine. The caller must start its goroutines. If
@@ -124,7 +175,7 @@ func newGroup(id uint64, e *env, l GroupLog, m Machine, founding bool) (*Group, 
 	g.apply.feed.took = func(f *feedFrame, gap bool) {
 		g.in.put(event{kind: eventCall, call: func(g *Group) { g.fed(f, gap) }})
 	}
-	g.apply.backlogs.send = func(to uint64, payload []byte, rest [][]byte) bool { return g.sendRemote(to, false, payload, rest...) }
+	g.apply.buffers.send = func(to uint64, payload []byte, rest [][]byte) bool { return g.sendRemote(to, false, payload, rest...) }
 	g.me.renew()
 	if err := g.recover(founding); err != nil {
 		return nil, fmt.Errorf("group %d: %w", id, err)
@@ -136,7 +187,7 @@ func newGroup(id uint64, e *env, l GroupLog, m Machine, founding bool) (*Group, 
 	return g, nil
 }
 
-// recover brings log and machine to the point where raft can start.
+// recover completes any interrupted change of the log and the state machine, and starts Raft.
 func (g *Group) recover(founding bool) error {
 	if err := g.bootstrap(founding); err != nil {
 		return err
@@ -144,7 +195,7 @@ func (g *Group) recover(founding bool) error {
 	if err := g.finishInstall(); err != nil {
 		return err
 	}
-	if err := g.apply.backlogs.reset(); err != nil {
+	if err := g.apply.buffers.reset(); err != nil {
 		return err
 	}
 	return g.startRaft()
@@ -337,15 +388,15 @@ func (g *Group) handle(e *event) {
 		}
 		return
 	}
-	if g.rebuilding && (e.kind == eventStep || e.kind == eventStored || e.kind == eventGone) {
+	if g.rebuilding && (e.kind == eventRaft || e.kind == eventStored || e.kind == eventGone) {
 		return
 	}
 	switch e.kind {
-	case eventStep:
-		g.step(e.from, e.message)
+	case eventRaft:
+		g.receiveRaft(e.from, e.message)
 	case eventStored:
 		for _, m := range e.stored {
-			g.mustStep(m)
+			g.injectRaft(m)
 		}
 	case eventForward:
 		g.takeForward(e.from, e.forward)
@@ -362,9 +413,9 @@ func (g *Group) handle(e *event) {
 	}
 }
 
-// step passes a peer's message to Raft. If Raft refuses it, for example because the sender is not a
-// member, that is only logged.
-func (g *Group) step(from uint64, m *pb.Message) {
+// receiveRaft passes a peer's message to Raft. If Raft refuses it, for example because the sender
+// is not a member, that is only logged.
+func (g *Group) receiveRaft(from uint64, m *pb.Message) {
 	if g.remote() && g.refusesEntries(from, m) || g.doubt != nil && g.doubts(from, m) {
 		return
 	}
@@ -400,7 +451,8 @@ func (g *Group) step(from uint64, m *pb.Message) {
 	}
 }
 
-func (g *Group) mustStep(m *pb.Message) {
+// injectRaft passes Raft a message that this node has produced, without the checks of receiveRaft.
+func (g *Group) injectRaft(m *pb.Message) {
 	if err := g.raw.Step(m); err != nil {
 		g.logger.Debug("raft refused a storage response", "type", m.GetType(), "error", err)
 	}
@@ -600,7 +652,7 @@ func (g *Group) stop(err error) {
 	g.stall.entry.Store(0)
 	reason := "the group has stopped: " + err.Error()
 	if f := g.env.opts.Observer.Unregistered; f != nil && g.me.incarnation == 0 {
-		f(g.id, reason) // unregister reports only a lost registration, and clients need this reason
+		f(g.id, reason) // clients need the reason, and unregister does not report it without a registration
 	}
 	g.unregister(reason, fmt.Errorf("group %d has stopped: %w", g.id, err))
 	g.publish()
@@ -614,7 +666,8 @@ func (g *Group) setMembers(m membership) {
 	g.rewatch()
 }
 
-// rewatch lists the nodes that may have a registration: the cluster's, and former members.
+// rewatch updates the list of nodes whose registrations the apply goroutine reports: the present
+// and former members of the group and of the cluster.
 func (g *Group) rewatch() {
 	cluster := g.env.cluster.Load()
 	watch := slices.Concat(g.members.ids(), g.members.removed, cluster.ids, cluster.members.removed, []uint64{g.env.self})

@@ -10,7 +10,7 @@ import (
 	"github.com/understudy-mq/understudy/internal/replay"
 )
 
-func TestALongBatchBecomesAnEntryWhereItLiesAndThatNeverChanges(t *testing.T) {
+func TestALargeBatchBecomesAnEntryInPlaceAndIsNeverOverwritten(t *testing.T) {
 	g, _ := leading()
 	header := byte('A')
 	g.env.opts.Codec.AppendHeader = func(b []byte, _ int64) []byte { return append(b, header) }
@@ -19,7 +19,7 @@ func TestALongBatchBecomesAnEntryWhereItLiesAndThatNeverChanges(t *testing.T) {
 	}
 	s, long := g.submits, strings.Repeat("x", inPlaceBytes)
 	g.me.incarnation = 7
-	s.register(7, 0)
+	s.register(0)
 	_ = s.submit([]byte("before"), 1, false)
 	_ = s.submitJoined([][]byte{[]byte("head"), []byte(long)}, 1)
 	_ = s.submit([]byte("after"), 1, false)
@@ -51,7 +51,7 @@ func TestALongBatchBecomesAnEntryWhereItLiesAndThatNeverChanges(t *testing.T) {
 	}
 }
 
-func TestLongBatchesWaitForCompanyButNotForLong(t *testing.T) {
+func TestLargeBatchesWaitBrieflyToBeSentTogether(t *testing.T) {
 	join := func(s *submitter) { _ = s.submitJoined([][]byte{{1}}, 1) }
 	for name, c := range map[string]struct {
 		then func(*submitter)
@@ -77,7 +77,7 @@ func TestLongBatchesWaitForCompanyButNotForLong(t *testing.T) {
 		replay.Test(t, func(t *testing.T) {
 			in := newInbox()
 			s := newSubmitter(in.signal, noTime)
-			s.register(1, 0)
+			s.register(0)
 			join(s)
 			c.then(s)
 			if got := len(s.take(nil)); got != c.want || len(in.wake) != min(c.want, 1) {
@@ -87,10 +87,10 @@ func TestLongBatchesWaitForCompanyButNotForLong(t *testing.T) {
 	}
 }
 
-func TestLongBatchesCountAgainstTheWindow(t *testing.T) {
+func TestLargeBatchesCountAgainstTheWindow(t *testing.T) {
 	replay.Test(t, func(t *testing.T) {
 		s := newSubmitter(func() {}, noTime)
-		s.register(1, 0)
+		s.register(0)
 		_ = s.submitJoined([][]byte{make([]byte, windowBytes)}, 1)
 		time.AfterFunc(time.Second, func() { s.close(ErrUnregistered) })
 		if err := s.submitJoined([][]byte{{1}}, 1); err == nil {
@@ -102,7 +102,7 @@ func TestLongBatchesCountAgainstTheWindow(t *testing.T) {
 func TestAFullBatchGetsHeadroomOnlyWhileItsNodeLeads(t *testing.T) {
 	g, _ := bare(1)
 	s := g.submits
-	s.register(7, 0)
+	s.register(0)
 	for _, change := range []func(){g.startLeading, g.stopLeading} {
 		change()
 		for _, letter := range "aabbcc" {

@@ -21,10 +21,10 @@ import (
 const (
 	historyFile      = "window.json"
 	historyFileBytes = 16 << 20
-	// A state is saved this many times in the window's age, and in the window's size. The window moves
-	// in such steps.
-	historyAgeSteps  = 8
-	historySizeSteps = 4
+	// A state is saved whenever 1/historyAgeParts of the window's age has passed, or the log has
+	// grown by 1/historySizeParts of the window's size.
+	historyAgeParts  = 8
+	historySizeParts = 4
 	historyStatesMax = 24
 	// historyPause is the least time between two reviews of the saved states, which bounds their cost
 	// under heavy load.
@@ -37,7 +37,7 @@ type HistoryOptions struct {
 	Dir      string // for the saved states
 	StoreDir string // the live store, with which the saved states share files
 	Age      time.Duration
-	Bytes    int64 // the disk space that only the window uses
+	Bytes    int64 // the limit of the disk space that the window adds
 	// Spare returns the free disk space above the disk alarm. May be nil.
 	Spare func() int64
 }
@@ -124,7 +124,8 @@ func (h *history) load(n *Node) error {
 	return err
 }
 
-// truncated reports whether all entries of a segment are before their groups' first.
+// truncated reports whether a segment is sealed, and all its entries have been truncated from their
+// groups' logs.
 func (n *Node) truncated(s log.SegmentInfo) bool {
 	return s.Sealed && !slices.ContainsFunc(s.Groups, func(r log.GroupRange) bool {
 		first, _ := n.log.Group(r.Group).FirstIndex() // never fails
@@ -132,8 +133,9 @@ func (n *Node) truncated(s log.SegmentInfo) bool {
 	})
 }
 
-// retire takes over the oldest segment that is not yet retired. It reports false if the caller
-// should drop the segment instead.
+// retire keeps a truncated segment's file for the history window. The segment must be the oldest
+// one that is not yet retired. It returns false if the window is off and empty, and the caller must
+// then drop the segment.
 func (h *history) retire(s log.SegmentInfo) bool {
 	if !h.on() && len(h.Retired) == 0 {
 		return false
@@ -186,11 +188,11 @@ func (h *history) due(written uint64) bool {
 	if !h.on() {
 		return false
 	}
-	if written-h.written >= uint64(max(h.Bytes, h.n.opts.SegmentBytes)/historySizeSteps) || h.age(h.savedAt) >= h.Age/historyAgeSteps {
+	if written-h.written >= uint64(max(h.Bytes, h.n.opts.SegmentBytes)/historySizeParts) || h.age(h.savedAt) >= h.Age/historyAgeParts {
 		return true
 	}
 	return written != h.written && slices.ContainsFunc(h.n.replicas(), func(g *Group) bool {
-		_, replayable := h.n.HistoryReach(g.id) // not so after a snapshot or an upgrade
+		_, replayable := h.n.HistoryReach(g.id) // false after a snapshot or an upgrade, until a state is saved
 		return !replayable
 	})
 }
@@ -225,19 +227,21 @@ func (h *history) saveRecord() error {
 	return durable.Replace(h.n.opts.FS, h.path(historyFile), text)
 }
 
-// measure sums the saved states' files. A table counts once, and not while the live store has it.
+// measure sets stateBytes to the disk space that only the saved states use. The states share
+// Pebble's table files through hard links, so each such file counts once, and not at all while the
+// live store has it.
 func (h *history) measure() {
 	if h.stateBytes = 0; len(h.States) == 0 {
 		return
 	}
 	disk := h.n.opts.FS
 	counted := map[string]bool{}
-	live, _ := disk.List(h.StoreDir) // after an error all tables count
+	live, _ := disk.List(h.StoreDir) // after an error the live store's files are counted too
 	for _, name := range live {
 		counted[name] = true
 	}
 	for _, s := range h.States {
-		names, _ := disk.List(h.path(s.name())) // a search reports an unreadable state
+		names, _ := disk.List(h.path(s.name())) // the error is left for a search of that state to report
 		for _, name := range names {
 			if counted[name] && filepath.Ext(name) == ".sst" {
 				continue
@@ -256,7 +260,7 @@ func (h *history) trim() (err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	all := !h.on() || h.short || h.n.full.Load() != nil
-	oldest := h.Age + h.Age/historyAgeSteps
+	oldest := h.Age + h.Age/historyAgeParts
 	for err == nil && (all || h.readers == 0) {
 		_, files := h.retiredBytes()
 		over := all || files+h.stateBytes > h.Bytes

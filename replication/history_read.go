@@ -9,8 +9,9 @@ import (
 	"github.com/understudy-mq/understudy/replication/log"
 )
 
-// HistoryReach returns the oldest index after which this node can probably replay a group's log. It
-// returns false if only the newest checkpoint is left. Safe from any goroutine.
+// HistoryReach returns the oldest index after which this node can replay a group's log. It is an
+// estimate from the segments' index ranges, and reads no entries. It returns false if only the
+// newest checkpoint is left. Safe from any goroutine.
 func (n *Node) HistoryReach(group uint64) (index uint64, ok bool) {
 	first, _ := n.log.Group(group).FirstIndex() // never fails
 	if first <= firstIndex+1 {                  // the first entry has only the membership
@@ -58,7 +59,8 @@ type Past struct {
 	written uint64
 }
 
-// OpenPast opens a group's history window. pace is called often, and its error ends the call.
+// OpenPast opens a group's history window. It calls pace before reading each record, so that the
+// caller can slow it down, or abort it by returning an error.
 func (n *Node) OpenPast(group uint64, pace func() error) (_ *Past, err error) {
 	p := &Past{h: &n.history, unpin: n.pin(group, 0), written: n.log.Stats().Bytes}
 	p.h.addReaders(1)
@@ -86,7 +88,7 @@ func (p *Past) Err() error {
 	return nil
 }
 
-// Close lets the window move again.
+// Close ends the reading, so that old segments and states can be removed again.
 func (p *Past) Close() {
 	p.h.addReaders(-1)
 	p.unpin()

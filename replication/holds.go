@@ -85,18 +85,19 @@ type holds struct {
 	ended     map[string]time.Time // by reader: when its retention was ended explicitly
 }
 
+// hold is the log retention for one reader, which is a standby or a backup.
 type hold struct {
-	After    map[uint64]uint64 `json:"after"`
+	After    map[uint64]uint64 `json:"after"` // by group: the last entry that the reader has
 	Level    uint64            `json:"level"`
 	Seen     time.Time         `json:"seen"`
 	Reserved bool              `json:"reserved,omitempty"` // the reader has not read yet, or is not a standby
 	// Earlier marks the groups whose log on this node starts after the standby's position, because the
 	// replica moved here later. The older replicas have the entries in between, so they are not lost.
-	Earlier   map[uint64]bool `json:"earlier,omitempty"`
-	shared    time.Time       // when the other nodes were last told of a reservation
-	endReason string          // why the retention has ended, or "" while it lasts
-	told      map[uint64]time.Time
-	recalled  time.Time // when the hold was loaded from disk; zero after the standby's next contact
+	Earlier   map[uint64]bool      `json:"earlier,omitempty"`
+	shared    time.Time            // when the other nodes were last told of a reservation
+	endReason string               // why the retention has ended, or "" while it lasts
+	told      map[uint64]time.Time // by group: when the position was last sent to the other nodes
+	recalled  time.Time            // when the hold was loaded from disk; zero after the standby's next contact
 }
 
 func newHolds(o *Options) *holds {
@@ -295,10 +296,10 @@ func (h *holds) needs(group, last uint64) bool {
 // lasts reports whether the retention x is in effect, and records the reason if not. The caller
 // holds mu.
 func (h *holds) lasts(x *hold) bool {
-	x.endReason = ""
 	if h.lapsed(x) {
 		x.endReason = fmt.Sprintf("unreachable for more than %v", h.silent)
-	} else if h.checkVolume(); h.full != "" {
+	} else {
+		h.checkVolume()
 		x.endReason = h.full
 	}
 	return x.endReason == ""

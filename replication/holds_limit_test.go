@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-func TestAnEvictedHoldIsLogged(t *testing.T) {
+func TestTheEvictionOfARetentionIsLogged(t *testing.T) {
 	var log strings.Builder
 	r := newHoldsRig(t)
 	r.logger = slog.New(slog.NewTextHandler(&log, nil))
@@ -21,7 +21,7 @@ func TestAnEvictedHoldIsLogged(t *testing.T) {
 	}
 }
 
-func TestALapsedHoldMakesWayWithoutAReport(t *testing.T) {
+func TestAnExpiredRetentionIsEvictedWithoutAReport(t *testing.T) {
 	var log strings.Builder
 	r := newHoldsRig(t)
 	r.logger = slog.New(slog.NewTextHandler(&log, nil))

@@ -13,8 +13,8 @@ import (
 )
 
 // Every node knows the positions of all standbys and backups in every group, so a node that gains a
-// replica retains its log from the start. That log begins at a snapshot, and until they have passed
-// it they depend on the older replicas: see MayRetire.
+// replica retains its log from the start. That log begins at a snapshot. A standby or backup that
+// is behind that snapshot still depends on the older replicas: see MayRetire.
 
 const (
 	// gainedLasts is how long after gaining a replica a node may still learn of a log retention that
@@ -86,8 +86,8 @@ type reservation struct {
 }
 
 // ReserveEverywhere retains log, as Reserve does, for a standby or backup that might not contact
-// every node. If the nodes have different groups, the others are told every few seconds. Safe from
-// any goroutine.
+// every node. If some node is not a voter of every group, the positions are also sent to the other
+// nodes, at most every two seconds. Safe from any goroutine.
 func (n *Node) ReserveEverywhere(name string, level uint64, after map[uint64]uint64) {
 	if n.holds.reserve(name, level, after) {
 		n.tellHold(relayReserve, reservation{name, level, after})
@@ -243,7 +243,10 @@ func mayRetire(logs map[uint64]retained, voters []uint64, node uint64, counts fu
 		missing := slices.DeleteFunc(slices.Clone(staying), func(id uint64) bool { return logs[id].has(after) })
 		// The removal of an unreachable replica is delayed only if it may have the last copy of entries
 		// that a standby or backup needs.
-		needed := reachable && leaving.has(after) && len(missing) > 0 || !reachable && len(missing) == len(staying)
+		needed := len(missing) == len(staying)
+		if reachable {
+			needed = leaving.has(after) && len(missing) > 0
+		}
 		if needed && counts(name) {
 			return fmt.Errorf("waiting for %s, which is at entry %d, to reach entry %d, where the log of node %d starts",
 				name, after, logs[missing[0]].First-1, missing[0])

@@ -61,7 +61,7 @@ func (r *holdsRig) one(first uint64) Hold {
 	return list[0]
 }
 
-func TestAHoldKeepsWhatTheStandbyHasNotRead(t *testing.T) {
+func TestRetentionKeepsTheEntriesThatTheStandbyHasNotRead(t *testing.T) {
 	r := newHoldsRig(t)
 	r.note("standby", 0, 1, 100)
 	for _, c := range []struct {
@@ -78,7 +78,7 @@ func TestAHoldKeepsWhatTheStandbyHasNotRead(t *testing.T) {
 	}
 }
 
-func TestAHoldEndsWithSilence(t *testing.T) {
+func TestRetentionEndsForAnUnreachableStandby(t *testing.T) {
 	r := newHoldsRig(t)
 	r.note("standby", 0, 1, 100)
 	if r.pass(time.Hour); !r.needs(1, 200) || !r.one(2).Holding {
@@ -95,7 +95,7 @@ func TestAHoldEndsWithSilence(t *testing.T) {
 	}
 }
 
-func TestAHoldGivesWayToAFullVolume(t *testing.T) {
+func TestRetentionEndsOnAFullVolume(t *testing.T) {
 	r := newHoldsRig(t)
 	r.note("standby", 0, 1, 100)
 	if h := r.one(2); h.Left != 700 {
@@ -114,7 +114,7 @@ func TestAHoldGivesWayToAFullVolume(t *testing.T) {
 	}
 }
 
-func TestAHoldsStates(t *testing.T) {
+func TestRetentionIsReportedAsReservedExtendedOrLost(t *testing.T) {
 	r := newHoldsRig(t)
 	r.note("standby", 0, 1, 100)
 	if h := r.one(2); h.State != HoldReserved || h.Held != 20 || h.Positions[1] != 100 {
@@ -133,7 +133,7 @@ func TestAHoldsStates(t *testing.T) {
 	}
 }
 
-func TestHoldsOutliveARestart(t *testing.T) {
+func TestRetentionSurvivesARestart(t *testing.T) {
 	r := newHoldsRig(t)
 	r.note("standby", 7, 1, 100)
 	if err := r.save(true); err != nil {
@@ -152,7 +152,7 @@ func TestHoldsOutliveARestart(t *testing.T) {
 	}
 }
 
-func TestAHoldOfAStandbyThatIsGoneForGoodIsForgotten(t *testing.T) {
+func TestALongExpiredRetentionIsForgotten(t *testing.T) {
 	r := newHoldsRig(t)
 	r.note("standby", 0, 1, 100)
 	listed := func() bool {
@@ -175,7 +175,7 @@ func TestAHoldOfAStandbyThatIsGoneForGoodIsForgotten(t *testing.T) {
 	}
 }
 
-func TestHoldsAreSavedNowAndThen(t *testing.T) {
+func TestRetentionIsSavedPeriodically(t *testing.T) {
 	r := newHoldsRig(t)
 	saved := func() bool {
 		_ = r.fs.Remove(r.path)
@@ -197,7 +197,7 @@ func TestHoldsAreSavedNowAndThen(t *testing.T) {
 	}
 }
 
-func TestHoldsThatCouldNotBeSavedAreSavedLater(t *testing.T) {
+func TestAFailedSaveOfRetentionIsRetried(t *testing.T) {
 	r := newHoldsRig(t)
 	r.holds.fs = errorfs.Wrap(r.fs, errorfs.OnIndex(0))
 	r.note("standby", 0, 1, 100)
@@ -214,7 +214,7 @@ func TestHoldsThatCouldNotBeSavedAreSavedLater(t *testing.T) {
 	}
 }
 
-func TestAFileOfHoldsThatMakesNoSenseCostsTheHoldsOnly(t *testing.T) {
+func TestACorruptRetentionFileLosesOnlyTheRetention(t *testing.T) {
 	r := newHoldsRig(t)
 	f, err := r.fs.Create(r.path, vfs.WriteCategoryUnspecified)
 	if err != nil {
@@ -231,7 +231,7 @@ func TestAFileOfHoldsThatMakesNoSenseCostsTheHoldsOnly(t *testing.T) {
 	}
 }
 
-func TestHoldsAreFew(t *testing.T) {
+func TestTheNumberOfRetentionsIsLimited(t *testing.T) {
 	r := newHoldsRig(t)
 	for i := range 3 * holdsMax {
 		r.pass(time.Second)
@@ -242,7 +242,7 @@ func TestHoldsAreFew(t *testing.T) {
 	}
 }
 
-func TestAHoldThatWasSavedOutlastsAPowerCut(t *testing.T) {
+func TestASavedRetentionSurvivesAPowerCut(t *testing.T) {
 	r := newHoldsRig(t)
 	mem := vfs.NewCrashableMem()
 	r.fs = mem

@@ -70,7 +70,7 @@ type images struct {
 }
 
 type spentSegment struct {
-	begun uint64 // the newest image when the segment was spent
+	begun uint64 // the number of the latest image that was begun while the segment was needed
 	bytes int64
 }
 
@@ -168,9 +168,9 @@ func (x *images) spentBytes() (sum int64) {
 	return sum
 }
 
-// need reports whether an image may need a log segment that the current state does not, for bodies
-// that are live in the image or for the entries after it. An image that was begun after the segment
-// became obsolete needs neither, because a checkpoint had passed the segment by then.
+// need reports whether an image may need a segment that the current state no longer needs. The
+// image may refer to message bodies in it, or need its entries for a replay. That applies only to
+// images begun before the segment was spent, because a checkpoint had passed the segment by then.
 func (x *images) need(segment uint64) bool {
 	return slices.ContainsFunc(x.list, func(i image) bool { return i.Number <= x.spentAt[segment].begun })
 }

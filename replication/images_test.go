@@ -66,7 +66,7 @@ func at(index uint64) map[uint64]uint64 { return map[uint64]uint64{1: index} }
 
 // The older image is deleted only when the standbys have reached the newer one, and no third image
 // is made until then.
-func TestTheNewestImageIsKeptThatEveryStandbyHasReachedAndOneMore(t *testing.T) {
+func TestTheNewestReachedImageAndItsSuccessorAreKept(t *testing.T) {
 	r := newImagesRig(t)
 	for _, c := range []struct {
 		what  string
@@ -129,7 +129,7 @@ func TestASpentSegmentIsKeptUntilOlderImagesAreGone(t *testing.T) {
 	}
 }
 
-func TestImagesOutliveARestartAndWhatIsNotWholeGoes(t *testing.T) {
+func TestARestartKeepsCompleteImagesAndRemovesOthers(t *testing.T) {
 	r := newImagesRig(t)
 	r.made(12)
 	r.made(25)
@@ -171,11 +171,11 @@ func TestAnImageThatWasDroppedDoesNotComeBackWithAPowerCut(t *testing.T) {
 	r.fs = r.fs.CrashClone(vfs.CrashCloneCfg{})
 	r.open()
 	if got := r.numbers(); !slices.Equal(got, []uint64{2}) {
-		t.Errorf("images %v after the cut, want the second", got)
+		t.Errorf("images %v after the power cut, want the second", got)
 	}
 }
 
-func TestAHoldThatIsReservedHoldsTheLogAndCountsForNoStandby(t *testing.T) {
+func TestAReservationRetainsTheLogButDoesNotCountAsAStandby(t *testing.T) {
 	r := newHoldsRig(t)
 	r.reserve("former", 5, at(100))
 	if !r.needs(1, 101) || r.needs(1, 100) {

@@ -13,7 +13,7 @@ const peerBytesMax = 128 << 20
 type eventKind uint8
 
 const (
-	eventStep    eventKind = iota + 1 // a raft message from a peer
+	eventRaft    eventKind = iota + 1 // a raft message from a peer
 	eventStored                       // responses of the log or of the apply goroutine
 	eventForward                      // a peer's batch
 	eventExpect                       // the leader announces which batch it expects next
@@ -28,7 +28,7 @@ const (
 type event struct {
 	kind    eventKind
 	from    uint64
-	size    int
+	size    int // the bytes that count against peerBytesMax; 0 for events that must never be dropped
 	message *pb.Message
 	stored  []*pb.Message
 	forward forward

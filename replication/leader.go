@@ -13,9 +13,9 @@ import (
 )
 
 const (
-	// With entriesInFlight of its entries unapplied, the leader waits for a full entry.
+	// While entriesInFlight of its entries are unapplied, the leader proposes only full ones.
 	entriesInFlight = 4
-	busyBytes       = 128 << 10 // with this much unapplied, the leader is busy
+	busyBytes       = 128 << 10 // from this many unapplied bytes on, the leader makes larger entries; see gathers
 	entryBytes      = 256 << 10 // an entry is closed at this size
 	entryBytesMax   = 1 << 20   // only an entry with a single batch may be larger
 	batchHeadBytes  = 32        // approximate size of a batch's header in an entry
@@ -24,34 +24,55 @@ const (
 // leadership is the leader's state for one term. It is discarded when the term ends.
 type leadership struct {
 	term  uint64
-	since time.Duration
-	// ready is set once the leader has applied its own LeaderUp, and so every batch of earlier
-	// terms.
-	ready   bool
-	nodes   map[uint64]*intake
-	pending []arrival
-	bytes   int    // total size of the pending batches
-	control []byte // control commands waiting
+	since time.Duration // the monotonic time at which this node was elected
+	// ready is set once the leader has applied an entry of its own term, and so every batch of
+	// earlier terms. That entry is its LeaderUp, or Raft's empty entry on a standby. Until then the
+	// leader accepts no batch and answers no read index. It is never cleared.
+	ready bool
+	// nodes has an intake for each node that the state machine shows as registered. It is empty until
+	// ready is set, and on a standby.
+	nodes map[uint64]*intake
 
-	entries, entriesBytes int           // count and size of this leader's proposed, unapplied entries
-	proposedAt            time.Duration // when the latest entry was proposed
-	sincePromise          int           // entries proposed since the last one for which promises was true
-	replays               replays
-	tickStamp             int64  // timestamp of a Tick that is proposed and not yet applied, or 0
-	alarm                 int64  // the deadline for which a timer is set
-	announced             uint64 // 1 + the membership change after which bulletins were last sent
+	// pending has the accepted batches that Raft does not have yet. A batch leaves only when Raft
+	// accepts its entry, or when the group becomes a standby.
+	//
+	// Invariant: the batches of one incarnation of a node are in order and without gaps, and bytes is
+	// the total size of all commands in pending.
+	pending []arrival
+	bytes   int
+	control []byte // control commands, which precede the batches in the next entry
+
+	// entries and entriesBytes are the number and size of this leader's entries that are proposed and
+	// not yet applied here. They rise with each proposal, and fall with each apply report.
+	entries, entriesBytes int
+	proposedAt            time.Duration // when the latest entry with batches or control commands was proposed
+	// sincePromise counts the entries proposed after the last one that had a command not submitted as
+	// relaxed. While entries <= sincePromise, no such entry is unapplied.
+	sincePromise int
+	replays      replays
+
+	// tickStamp is the timestamp of the Tick that is waiting to be applied, or 0. No other Tick is
+	// proposed until an entry with at least this timestamp is applied.
+	tickStamp int64
+	alarm     int64  // the state machine's deadline (Unix ms) for which a timer was last set
+	announced uint64 // 1 + Group.changedAt when bulletins last announced the membership; 0 before that
 }
 
-// intake tracks the batch that the leader expects next from a node. It advances when a batch is
-// accepted, and never goes back: an accepted batch stays pending until Raft has it.
+// intake tracks the batch that the leader expects next from one incarnation of a node. A new
+// incarnation gets a new intake.
 type intake struct {
 	incarnation uint64
-	next        uint64
-	told        uint64 // the gap last reported to the node
-	untold      bool   // the Expect frame could not be sent
-	downAt      uint64 // tick at which the node's NodeDown was proposed
+	// next starts after the node's last applied batch, and advances by one with each accepted batch.
+	// It never decreases, because an accepted batch stays pending until Raft has it.
+	next uint64
+	// told equals next if the node has been told of a gap at that number, and is 0 otherwise. Each
+	// gap is therefore answered once.
+	told   uint64
+	untold bool   // the last Expect frame could not be sent, and is repeated at the next tick
+	downAt uint64 // the tick at which the node's NodeDown was last proposed, or 0
 }
 
+// arrival is a batch that the leader has accepted from a node.
 type arrival struct {
 	node uint64
 	forward
@@ -66,7 +87,8 @@ func (g *Group) startLeading() {
 	}
 }
 
-// takeOffice starts the commands that a leader originates. A standby's leader does so on promotion.
+// takeOffice queues a new leader's first commands: PossibleLoss if it may lack committed entries,
+// and LeaderUp. A standby's leader calls it at the promotion.
 func (g *Group) takeOffice() {
 	if report := g.env.opts.Codec.PossibleLoss; report != nil && !g.system() && g.mayHaveLost() {
 		g.lead.control = append(g.lead.control, report()...)
@@ -213,16 +235,20 @@ func (g *Group) proposeTick() {
 	}
 }
 
-// gathers reports whether the pending batches should wait. Small entries leave at once while few
-// are in flight. A busy leader waits until as much is pending as is in flight: each follower then
-// needs one read and one sync, and at least half of the data is still in flight. A leader without
-// followers skips that, because its log batches by itself.
+// gathers reports whether the pending batches should wait for more, to share an entry. While few
+// entries are unapplied, they do not wait. With busyBytes unapplied, they wait until as many bytes
+// are pending as are unapplied: each follower then needs one read and one sync for them, and at
+// least half of the data is still in flight. That second rule does not apply to a leader without
+// followers (alone), because its log batches writes by itself.
 func (l *leadership) gathers(alone bool, now time.Duration) bool {
 	if l.entriesBytes < spacedBytes && l.entries < spacedInFlight && now-l.proposedAt >= flightSpacing {
 		return false
 	}
 	busy := !alone && l.entriesBytes >= busyBytes && len(l.control) == 0
-	return l.entries >= entriesInFlight && l.bytes < entryBytes || busy && l.bytes < min(l.entriesBytes, entryBytesMax)
+	if busy && l.bytes < min(l.entriesBytes, entryBytesMax) {
+		return true
+	}
+	return l.entries >= entriesInFlight && l.bytes < entryBytes
 }
 
 // pack proposes all pending commands as entries, unless they should wait.

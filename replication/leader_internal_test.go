@@ -86,7 +86,7 @@ func TestALearnerIsPromotedOnlyOnceItFollows(t *testing.T) {
 	}
 }
 
-func TestALeaderHasABoundedAmountUnderWay(t *testing.T) {
+func TestALeadersUnappliedEntriesAreBounded(t *testing.T) {
 	g := elected(t)
 	g.lead.entriesBytes = windowBytes + 1
 	g.pack()
@@ -100,7 +100,7 @@ func TestALeaderHasABoundedAmountUnderWay(t *testing.T) {
 	}
 }
 
-func TestANodeThatIsNoMemberIsDeclaredDownThoughItIsHeard(t *testing.T) {
+func TestANonMemberIsDeclaredDownAlthoughItIsReachable(t *testing.T) {
 	g, _ := leading()
 	now := time.Hour
 	g.env.mono = func() time.Duration { return now }
@@ -114,10 +114,10 @@ func TestANodeThatIsNoMemberIsDeclaredDownThoughItIsHeard(t *testing.T) {
 	}
 }
 
-func TestASnapshotThatIsCutTooLateIsLetGoOf(t *testing.T) {
+func TestASnapshotThatIsTakenTooLateIsReleased(t *testing.T) {
 	g, _ := bare(1)
 	pins := 1
-	g.wasCut(cutAt(60), nil, func() { pins-- })
+	g.snapshotTaken(fakeSnapshot(60), nil, func() { pins-- })
 	if pins != 0 || g.snapshots.prepared != nil {
 		t.Error("a node that leads no more keeps a snapshot, and the log behind it")
 	}
@@ -146,7 +146,7 @@ func TestSnapshotsAreStagedOneAtATime(t *testing.T) {
 	}
 }
 
-func TestANodeRegistersWhereItIsAMemberOfNoStandby(t *testing.T) {
+func TestANodeRegistersOnlyAsAMemberOfAPrimary(t *testing.T) {
 	g, net := bare(1)
 	g.leader = 2
 	if g.askRegistration(); len(net.sent) != 1 {
@@ -163,7 +163,7 @@ func TestANodeRegistersWhereItIsAMemberOfNoStandby(t *testing.T) {
 	}
 }
 
-func TestAnEntryIsBoundedButForASingleBatch(t *testing.T) {
+func TestOnlyAnEntryWithASingleBatchMayExceedTheSizeLimit(t *testing.T) {
 	g, _ := leading()
 	small := arrival{2, forward{commands: make([]byte, entryBytes-100)}}
 	big := arrival{2, forward{commands: make([]byte, entryBytesMax)}}
@@ -269,7 +269,7 @@ func TestABusyLeaderWaitsUntilAsMuchIsPendingAsIsInFlight(t *testing.T) {
 	}
 }
 
-func TestALeaderThatIsAloneLeavesTheGatheringToItsLog(t *testing.T) {
+func TestALeaderWithoutFollowersLeavesBatchingToItsLog(t *testing.T) {
 	g := elected(t)
 	g.setMembers(firstMembership(map[uint64]string{1: "a:1"}))
 	l := g.lead

@@ -66,7 +66,8 @@ func (s *fetchedSnapshot) WriteWhole(w io.Writer) (written int64, err error) {
 	}
 }
 
-// Close never fails: the other node also gives the snapshot up after exportTimeout.
+// Close tells the other node to release the snapshot. It ignores a failure, because that node also
+// releases the snapshot after exportTimeout.
 func (s *fetchedSnapshot) Close() error {
 	_, _ = s.n.relay(s.n.ctx, s.from, relayed{verb: relayEndExport, numbers: [4]uint64{s.id}}, relayTimeout)
 	return nil

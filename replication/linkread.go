@@ -37,7 +37,7 @@ type LinkRead struct {
 	Status     ReadStatus
 	Applied    uint64 // the last entry that this node has applied, and its stamp (Unix ms)
 	Stamp      int64
-	First      uint64 // the first entry that this node can hand out
+	First      uint64 // the oldest entry that this node can serve
 	Term, Hash uint64 // for ReadMismatch, this log's values at the reader's position
 	Entries    []LinkEntry
 }
@@ -141,7 +141,7 @@ func (g *Group) entryHash(e *pb.Entry) uint64 {
 
 const (
 	hashMarksMax = 4096
-	hashStep     = 1024 // entries between the hashes that are cached while computing an old one
+	hashSpacing  = 1024 // entries between the hashes that are cached while computing an old one
 	walkBytes    = 1 << 20
 	printsMax    = 1024
 )
@@ -226,7 +226,7 @@ func (h *hashes) nearest(g *Group, index uint64) hashMark {
 func (h *hashes) at(g *Group, index uint64) (uint64, error) {
 	m := h.nearest(g, index)
 	for m.index > index {
-		from := max(index+1, m.index-min(m.index, hashStep)+1)
+		from := max(index+1, m.index-min(m.index, hashSpacing)+1)
 		hash, err := g.sum(from, m.index)
 		if err != nil {
 			return 0, err

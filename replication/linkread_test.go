@@ -75,7 +75,7 @@ func TestALinkReadsEveryEntryWithItsRollingHash(t *testing.T) {
 	})
 }
 
-func TestALinkIsToldThatItsPlaceIsUnknown(t *testing.T) {
+func TestAReadAtAnUnknownPositionReportsTheCause(t *testing.T) {
 	replay.Test(t, func(t *testing.T) {
 		m := options(t, 1)
 		m.start()
@@ -202,7 +202,7 @@ func TestAStandbyFollowsAndServesOnceItIsPromoted(t *testing.T) {
 	})
 }
 
-func TestAnExportIsCutWhereItSaysItIs(t *testing.T) {
+func TestAnExportHasTheStateAtItsIndex(t *testing.T) {
 	replay.Test(t, func(t *testing.T) {
 		m := options(t, 1)
 		m.start()
@@ -257,7 +257,7 @@ func TestTheLogIsKeptForAStandby(t *testing.T) {
 			t.Errorf("%d bytes of entries are left", size)
 		}
 		m.node.Hold("standby", 0, 0, m.group().Status().Applied)
-		eventually(t, "the log is cut", func() bool { return m.group().Status().FirstIndex > 2 })
+		eventually(t, "the log is truncated", func() bool { return m.group().Status().FirstIndex > 2 })
 		m.node.Hold("standby", 0, 0, origin().index)
 		if h := m.node.Holds(); len(h) != 1 || h[0].State != replication.HoldLost || h[0].Holding {
 			t.Errorf("the standby's next entry is gone: %+v", h)
@@ -311,7 +311,7 @@ func TestTheLogIsKeptForAnImage(t *testing.T) {
 		if now := m.group().Status().FirstIndex; now > first {
 			t.Errorf("the log begins at entry %d, and there is an image whose state needs what was before", now)
 		}
-		eventually(t, "the log is cut", func() bool {
+		eventually(t, "the log is truncated", func() bool {
 			reach()
 			submit(simtest.Value(7))
 			return m.group().Status().FirstIndex > first
@@ -362,7 +362,7 @@ func TestTheFirstImageIsOfAStateThatTheNewStandbyHas(t *testing.T) {
 	})
 }
 
-func TestEveryNodeHearsHowFarAStandbyIs(t *testing.T) {
+func TestEveryNodeLearnsAStandbysPosition(t *testing.T) {
 	replay.Test(t, func(t *testing.T) {
 		type word struct {
 			name         string
@@ -404,7 +404,7 @@ func TestEveryNodeHearsHowFarAStandbyIs(t *testing.T) {
 }
 
 // A follower of the standby forwards the primary's entries, and its leader proposes them.
-func TestAnyNodeOfAStandbyHandsOverWhatItHasRead(t *testing.T) {
+func TestAnyNodeOfAStandbyCanForwardEntries(t *testing.T) {
 	replay.Test(t, func(t *testing.T) {
 		source := options(t, 1)
 		source.start()
@@ -434,7 +434,7 @@ func TestAnyNodeOfAStandbyHandsOverWhatItHasRead(t *testing.T) {
 
 // The restored primary's log grows back to the same index and term with different entries, so only
 // the rolling hash reveals the difference.
-func TestASourceRestoredFromABackupIsNotFollowed(t *testing.T) {
+func TestAPrimaryRestoredFromABackupIsDetected(t *testing.T) {
 	replay.Test(t, func(t *testing.T) {
 		m := options(t, 1)
 		m.start()

@@ -26,8 +26,9 @@ type Machine interface {
 	// Conf returns the membership last recorded by ApplyConf or Install, or nil. The state machine
 	// does not interpret it.
 	Conf() []byte
-	// Checkpoint begins to write what has changed since the last one; done is called, from any
-	// goroutine, once it is on disk. At most one runs at a time; a call during one returns false.
+	// Checkpoint starts writing the state's changes since the last checkpoint to disk, and calls
+	// done, from any goroutine, when they are durable. It returns false and does nothing while
+	// another checkpoint is running.
 	Checkpoint(done func(error)) bool
 
 	// Incarnation returns a node's registration: its newest incarnation, the nonce that it registered
@@ -49,12 +50,12 @@ type Machine interface {
 	// that entry's index. Safe from any goroutine.
 	RollingHash() (index, hash uint64)
 
-	// Live counts live references to log content in entries from <= index < to, and the bytes that
-	// they refer to.
+	// Live counts the state's references to message bodies in the entries with from <= index < to,
+	// and the bytes that they refer to.
 	Live(from, to uint64) (references int, bytes int64)
-	// Evacuate copies the live content of entries from <= index < to out of the log. done is called,
-	// from any goroutine, when the copies are on disk; from then on the machine reads none of it from
-	// the log.
+	// Evacuate copies the message bodies that are still needed from the entries with from <= index <
+	// to into the store. done is called, from any goroutine, when the copies are on disk. From then
+	// on the state machine does not read those entries.
 	Evacuate(from, to uint64, done func(error))
 
 	// Snapshot takes a consistent snapshot, which includes the message bodies that the state refers
@@ -125,6 +126,7 @@ type Observer struct {
 	// Synced is called with the duration of each sync of the log.
 	Synced func(seconds float64)
 	// Changed is called when a group's Status shows another applied entry, leader, term, role,
-	// membership or error.
+	// membership or error. The group's status is locked during the call, so it must not call Status,
+	// Changed or Await.
 	Changed func()
 }

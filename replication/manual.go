@@ -90,7 +90,7 @@ func (m *Manual) ReceiveSnapshot(from, group uint64, header []byte, r io.ReadClo
 	return m.node.Group(group).receiveSnapshot(m.node.ctx, from, header, r)
 }
 
-// Truncate cuts a group's log as far as its followers and the machine's checkpoint allow.
+// Truncate truncates a group's log as far as its followers and its checkpoint allow.
 func (m *Manual) Truncate(group uint64) {
 	g := m.node.Group(group)
 	index := g.needless()

@@ -62,8 +62,8 @@ func (g *Group) change(q request, answer func(err error, retry bool)) {
 	g.proposeChange(w)
 }
 
-// succeed responds to a membership request that has taken effect. The caller's next step may depend
-// on Status, so that must show the change first.
+// succeed responds to a membership request that has taken effect. It updates Status first, because
+// the caller may read that as soon as it has the response.
 func (g *Group) succeed(answer func(err error, retry bool)) {
 	g.publish()
 	answer(nil, false)

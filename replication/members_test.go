@@ -86,7 +86,7 @@ func TestMembershipChangeIsForcedToDisk(t *testing.T) {
 	})
 }
 
-func TestMembershipChangesThatMakeNoSenseAreRefused(t *testing.T) {
+func TestInvalidMembershipChangesAreRefused(t *testing.T) {
 	replay.Test(t, func(t *testing.T) {
 		one := cluster(t, 1)[1]
 		<-one.reg
@@ -146,16 +146,16 @@ func behind(t *testing.T) (down, up *member) {
 		t.Fatal("no leader")
 	}
 	up.write(64)
-	up.writeUntilCut(reaches + 1)
+	up.writeUntilTruncated(reaches + 1)
 	return down, up
 }
 
-// writeUntilCut writes until the log no longer has an entry. Only new writes start a checkpoint
-// promptly, and the last one may have run before the previous writes were applied.
-func (m *member) writeUntilCut(index uint64) {
+// writeUntilTruncated writes until the log no longer has an entry. Only new writes start a
+// checkpoint promptly, and the last one may have run before the previous writes were applied.
+func (m *member) writeUntilTruncated(index uint64) {
 	m.t.Helper()
 	wrote := time.Now()
-	eventually(m.t, "the log is cut", func() bool {
+	eventually(m.t, "the log is truncated", func() bool {
 		if time.Since(wrote) > time.Second {
 			m.write(4)
 			wrote = time.Now()
@@ -207,7 +207,7 @@ func (s stalling) Stage(ctx context.Context, r io.Reader) (index, term uint64, c
 	return s.Machine.Stage(ctx, r)
 }
 
-func TestLogIsGivenBackThoughAFollowerDoesNotTakeItsSnapshot(t *testing.T) {
+func TestTheLogIsReclaimedAlthoughAFollowerDoesNotTakeItsSnapshot(t *testing.T) {
 	replay.Test(t, func(t *testing.T) {
 		down, up := behind(t)
 		s := stalling{down.machine, make(chan struct{}), make(chan struct{}), new(sync.Once)}
@@ -216,15 +216,15 @@ func TestLogIsGivenBackThoughAFollowerDoesNotTakeItsSnapshot(t *testing.T) {
 		t.Cleanup(free)
 		down.start()
 		<-s.begun
-		cut := up.group().Status().LastIndex
+		end := up.group().Status().LastIndex
 		up.write(128)
-		up.writeUntilCut(cut + 1) // truncate the log beyond the stalled snapshot
+		up.writeUntilTruncated(end + 1) // truncate the log beyond the stalled snapshot
 		free()
 		eventually(t, "caught up", func() bool { return down.machine.Fingerprint() == up.machine.Fingerprint() })
 	})
 }
 
-func TestLogIsGivenBackWhenNothingInItIsLive(t *testing.T) {
+func TestTheLogIsReclaimedWhenNothingInItIsLive(t *testing.T) {
 	replay.Test(t, func(t *testing.T) {
 		m := options(t, 1)
 		m.opts.SegmentBytes, m.opts.CheckpointBytes = 64<<10, 64<<10
@@ -244,7 +244,7 @@ func TestLogIsGivenBackWhenNothingInItIsLive(t *testing.T) {
 		eventually(t, "applied", func() bool { return m.machine.Count() == 64 })
 		idle()
 		if first := m.group().Status().FirstIndex; m.live(first) != 0 {
-			t.Errorf("log with live content was cut up to %d", first)
+			t.Errorf("log with live content was truncated up to %d", first)
 		}
 		if err := m.group().Submit(simtest.Settle(), 1); err != nil {
 			t.Fatal(err)
@@ -276,7 +276,7 @@ func (o observed) Checkpoint(done func(error)) bool {
 
 // A snapshot may pin the log just while a segment is being checked for deletion. It may then need
 // message bodies that the current state has only just released.
-func TestLogThatIsPinnedWhileItIsLookedThroughIsKept(t *testing.T) {
+func TestASegmentThatIsPinnedDuringReclaimIsKept(t *testing.T) {
 	replay.Test(t, func(t *testing.T) {
 		m := options(t, 1)
 		m.opts.SegmentBytes, m.opts.CheckpointBytes = 64<<10, 64<<10
@@ -322,7 +322,7 @@ func TestLogThatIsPinnedWhileItIsLookedThroughIsKept(t *testing.T) {
 	})
 }
 
-func TestSurvivorsAreMovedOutWhenTheLogIsOverItsBounds(t *testing.T) {
+func TestLiveBodiesAreEvacuatedWhenTheLogExceedsItsLimit(t *testing.T) {
 	replay.Test(t, func(t *testing.T) {
 		m := options(t, 1)
 		m.opts.SegmentBytes = 64 << 10

@@ -31,6 +31,9 @@ var (
 // Change makes one membership change in one group, and returns when the leader has applied it.
 // address is needed by Add only. It can be called on any node, and repeated.
 func (n *Node) Change(ctx context.Context, group uint64, verb Verb, node uint64, address string) error {
+	if verb == Transfer {
+		return n.TransferLeader(ctx, group, node)
+	}
 	return n.changeOne(ctx, group, request{verb: uint64(verb), node: node, address: address})
 }
 
@@ -43,7 +46,7 @@ func (n *Node) changeOne(ctx context.Context, group uint64, q request) error {
 }
 
 // AddReplica makes this node a learner of a data group, unless it has a replica. It returns when
-// the replica has its snapshot and supplies this node's effects.
+// the replica has installed its snapshot, and this node's clients get their effects from it.
 func (n *Node) AddReplica(ctx context.Context, group uint64) error {
 	g := n.Group(group)
 	if g == nil {
@@ -110,7 +113,7 @@ func (g *Group) admissibleMove(q request) error {
 	case q.verb == verbRetire && m.voter(q.node):
 		return fmt.Errorf("node %d is a voter: it must become a learner first", q.node)
 	case q.verb == verbRetire && g.matchOf(q.node) < g.changedAt && g.following(q.node):
-		return errCatchingUp // the node's feed starts at its demotion, so its replica must reach that entry first
+		return errCatchingUp // the leader has the node's effects only since its demotion, so the replica must apply up to there
 	case q.verb == verbDemote:
 		return g.mayDemote(q.node, m.raft.GetVoters())
 	case q.verb == verbSwap && !m.member(q.node):

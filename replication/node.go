@@ -53,15 +53,15 @@ type Node struct {
 	opened      chan struct{} // closed once the groups, and with them the members, are known
 	letGoAtOnce bool          // removed members are disconnected without delay
 
-	mu         sync.Mutex
+	mu         sync.Mutex               // guards the fields from conf to number
 	conf       map[uint64]membership    // by group
 	heardAt    map[uint64]*atomic.Int64 // by peer: the monotonic time of its last frame
 	emptiedAt  map[uint64]time.Duration // by voter: its first handshake without data; see admitData
 	introduced map[uint64]bool          // nodes that are known only from beacons
-	pins       map[*pinned]struct{}
-	calls      map[uint64]chan response
-	asked      map[uint64]asking
-	number     uint64
+	pins       map[*pinned]struct{}     // the log entries that readers keep from being dropped
+	calls      map[uint64]chan response // by number: the membership requests that wait for a response
+	asked      map[uint64]asking        // by number: the calls of Ask that wait for a response
+	number     uint64                   // the number of the latest request in calls or asked
 
 	answering   chan struct{} // a semaphore that limits concurrent calls of Options.Answer
 	waitingAsks atomic.Int64
@@ -394,13 +394,13 @@ func received(from uint64, f transport.Frame) (e event, err error) {
 		if err := proto.Unmarshal(f.Payload, m); err != nil || m.GetFrom() != from {
 			return e, errFrame
 		}
-		return event{kind: eventStep, from: from, size: len(f.Payload), message: m}, nil
+		return event{kind: eventRaft, from: from, size: len(f.Payload), message: m}, nil
 	case transport.Append:
 		m, err := decodeAppend(f.Payload)
 		if err != nil || m.GetFrom() != from || m.GetType() != pb.MsgApp {
 			return e, errFrame
 		}
-		return event{kind: eventStep, from: from, size: len(f.Payload), message: m}, nil
+		return event{kind: eventRaft, from: from, size: len(f.Payload), message: m}, nil
 	case transport.Batch:
 		fw, err := decodeForward(f.Payload)
 		fw.roomy, fw.commands = withHeadroom(fw.commands)

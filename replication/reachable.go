@@ -2,9 +2,9 @@ package replication
 
 import "time"
 
-// Reachable reports whether a peer has sent this node anything within three election timeouts. It
-// is meaningful for a leader's peers and while a group has no leader; followers do not talk to each
-// other otherwise. A node always reaches itself.
+// Reachable reports whether a peer has sent this node anything but beacons within three election
+// timeouts. Two followers of a leader exchange nothing else, so the result is meaningful only if
+// one of the two nodes leads, or a group has no leader. A node always reaches itself.
 func (n *Node) Reachable(peer uint64) bool {
 	if peer == n.opts.NodeID {
 		return true

@@ -22,7 +22,7 @@ func (g *Group) vacate(b *bulletin) {
 }
 
 // discard begins to replace the replica by an empty state at index and term, and reports whether it
-// could. b is the leader's status report, which describes the group from then on, and may be nil.
+// could begin. b is the leader's bulletin, which describes the group from then on, and may be nil.
 func (g *Group) discard(index, term uint64, b *bulletin) bool {
 	fed := g.me.incarnation != 0
 	hide := func() { // readers must not see the empty state
@@ -48,9 +48,10 @@ func (g *Group) discard(index, term uint64, b *bulletin) bool {
 	return started
 }
 
-// Found gives a group that was added to a running cluster its first voters, by peer address. Each
-// of them calls it with the same voters. It does nothing on other nodes, or if this node has ever
-// had a replica. Its only error is that of ctx. Safe from any goroutine.
+// Found gives a group that was added to a running cluster its first voters. voters maps their ids
+// to their peer addresses, and each of them must call Found with the same map. It does nothing on
+// other nodes, or if this node has ever had a replica. Its only error is that of ctx. Safe from any
+// goroutine.
 func (g *Group) Found(ctx context.Context, voters map[uint64]string) error {
 	if _, ok := voters[g.env.self]; !ok {
 		return nil
@@ -91,7 +92,7 @@ func (g *Group) rebuild(index, term uint64, change func() error) bool {
 				return err
 			}
 			g.in.put(changed)
-			return g.apply.backlogs.reset()
+			return g.apply.buffers.reset()
 		}})
 	})
 	return true

@@ -93,9 +93,9 @@ func (a *appended) behind(bytes int64) uint64 {
 // entries that the leader has announced it keeps for others.
 func (g *Group) needless() uint64 { return g.needlessBefore(0) }
 
-// needlessBefore returns the newest entry that neither a restart nor a follower needs, for a
-// segment that is followed by the given number of bytes of all groups. Those bytes count towards a
-// follower's lag too, or an idle group's entries would keep the shared log from being truncated.
+// needlessBefore is needless for a segment after which the shared log has the given number of
+// bytes, of all groups. If those bytes reach the limit of a follower's lag, no entries are kept for
+// slow followers. Otherwise an idle group's entries would keep the shared log from being truncated.
 func (g *Group) needlessBefore(after int64) uint64 {
 	durable, _ := g.machine.Durable()
 	limit := min(durable, g.snapshots.floor(), g.noticedFloor())
@@ -152,8 +152,8 @@ func (k *keeper) round(ctx context.Context) {
 	}
 }
 
-// reclaim drops sealed segments from the oldest on, until one is still needed. Those that only an
-// image needs are dropped once it is gone.
+// reclaim drops sealed segments from the oldest on, until one is still needed. It passes over
+// segments that only a rewind image needs, and drops them in a later call, once the image is gone.
 func (k *keeper) reclaim(ctx context.Context) {
 	held, kept := false, 0
 	defer func() { k.n.holds.stretch(held) }()
@@ -205,8 +205,8 @@ func (n *Node) segments() []log.SegmentInfo {
 	return list
 }
 
-// empty reports whether the first segment has no live bodies. If it has some, they are first moved
-// to the store, provided that is worth the cost.
+// empty reports whether the first segment is free of message bodies that are still needed. If it
+// has some, it first moves them to the store, provided that is worth the cost.
 func (k *keeper) empty(ctx context.Context, segments []log.SegmentInfo) bool {
 	oldest, ok := k.n.live(ctx, segments[0])
 	if !ok || oldest.references == 0 {
@@ -334,7 +334,8 @@ func (n *Node) live(ctx context.Context, s log.SegmentInfo) (sum usage, ok bool)
 	return sum, true
 }
 
-// evacuate has every group move its live content out of a segment.
+// evacuate makes every group copy the message bodies that it still needs from a segment into the
+// store, and reports whether all succeeded.
 func (n *Node) evacuate(ctx context.Context, s log.SegmentInfo) bool {
 	for _, r := range s.Groups {
 		done := make(chan error, 1)

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestWhatIsLiveInTheLogIsMovedOutOnlyWhereThatIsWorthIt(t *testing.T) {
+func TestLiveBodiesAreEvacuatedOnlyIfThatIsWorthTheCost(t *testing.T) {
 	const mib, limit = 1 << 20, 128 << 20
 	segment := func(live int64) usage { return usage{bytes: 64 * mib, references: 1, live: live * mib, entries: 1000} }
 	fill := func(n int, live int64) []usage { return slices.Repeat([]usage{segment(live)}, n) }

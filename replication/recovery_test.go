@@ -7,7 +7,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-func TestSoloMembershipKeepsOneVoterAndEndsTheOthers(t *testing.T) {
+func TestSoloMembershipKeepsOneVoterAndRemovesTheOthers(t *testing.T) {
 	old := firstMembership(map[uint64]string{1: "a:1", 2: "b:1", 3: "c:1"})
 	old.raft.Learners, old.removed = []uint64{5}, []uint64{4}
 	conf, err := SoloMembership(old.encode(), 2, "d:1")
@@ -25,7 +25,7 @@ func TestSoloMembershipKeepsOneVoterAndEndsTheOthers(t *testing.T) {
 	}
 }
 
-func TestSoloMembershipOfAStrangerIsRefused(t *testing.T) {
+func TestSoloMembershipOfANonMemberIsRefused(t *testing.T) {
 	old := membership{raft: &pb.ConfState{Voters: []uint64{1}, AutoLeave: new(false)}}
 	if _, err := SoloMembership(old.encode(), 2, "d:1"); err == nil {
 		t.Error("node 2, no member, was made the only voter")

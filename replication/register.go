@@ -14,16 +14,35 @@ import (
 
 // registration is the state of this node's registration in a group, which it needs to submit
 // batches.
+//
+// The node starts unregistered, and sends NodeUp with its nonce until the group's state shows that
+// nonce. It is then registered until unregister is called, which chooses a new nonce and starts
+// over.
 type registration struct {
-	nonce              uint64 // the random value sent in NodeUp; replaced after each lost registration
-	incarnation        uint64 // 0: not registered
-	askedAt            uint64 // tick of the last NodeUp
-	index              uint64 // the newest entry at which the registration was observed
-	term               uint64 // the group's term at that observation
-	fedAt, restartedAt uint64 // ticks of the feed's last frame, and of its last restart
-	down, askedDown    uint64 // the node's newest incarnation that was marked down: now, and at the last NodeUp
-	asked              bool   // a NodeUp was sent
-	lost               bool   // the loss of an earlier registration was logged
+	// nonce is the random value sent in NodeUp, and is never 0. It does not change while the node is
+	// registered. A nonce is never reused, so a late NodeUp cannot revive a lost registration.
+	nonce uint64
+	// incarnation is the number that the group has given this registration, or 0 while the node is
+	// not registered.
+	//
+	// Invariant: the submitter accepts commands only while incarnation is not 0.
+	incarnation uint64
+	asked       bool   // a NodeUp was sent since the start or the last loss of a registration
+	askedAt     uint64 // the tick of the last NodeUp, or of the last loss of a registration
+
+	// index and term are the newest entry at which the registration was observed, and the group's
+	// term then. They outlast a lost registration. index decreases only together with a rise of the
+	// term, after the group has lost entries.
+	index, term uint64
+
+	// down is this node's newest incarnation that is known to be marked down, and askedDown is its
+	// value at the last NodeUp. If they differ, that NodeUp may have been applied and ended unseen,
+	// so the next one needs a new nonce.
+	down, askedDown uint64
+
+	fedAt       uint64 // the last tick at which the feed delivered a frame, or none was expected
+	restartedAt uint64 // the last tick at which the feed was requested again after a gap
+	lost        bool   // the loss of a registration was logged, and the next one was not yet
 }
 
 func (r *registration) renew() {
@@ -54,14 +73,15 @@ func (g *Group) tickRegistration() {
 
 // askRegistration sends NodeUp to the leader, if there is one and it is needed.
 func (g *Group) askRegistration() {
-	able := !g.blank && g.members.member(g.env.self) || g.remote() && g.wanted && g.apply.feed.feeder != nil
-	if g.standby || g.leader == 0 || g.me.incarnation != 0 || !able {
+	hasData := !g.blank && g.members.member(g.env.self)
+	usesFeed := g.remote() && g.wanted && g.apply.feed.feeder != nil
+	if g.standby || g.leader == 0 || g.me.incarnation != 0 || (!hasData && !usesFeed) {
 		return
 	}
 	if g.system() && g.env.readOnly() != nil { // a new registration would clear the node's disk alarm
 		return
 	}
-	if g.me.asked && g.me.down != g.me.askedDown { // the nonce may have been used up before this node saw it
+	if g.me.asked && g.me.down != g.me.askedDown { // the last NodeUp may have been applied and marked down already
 		g.me.nonce = nonce()
 	}
 	g.me.asked = true
@@ -81,14 +101,16 @@ func (g *Group) registered(r *report) {
 	}
 }
 
-// registration handles this node's registration as of an entry: it is new, unchanged with more
-// batches applied, or lost. Outdated reports are ignored, because the replica, bulletins and the
-// feed may overtake each other.
+// registration updates this node's registration from me, the group's record of it as of an entry.
+// The record shows a new registration, more applied batches, or a loss. Outdated records are
+// ignored, because the replica, bulletins and the feed may overtake each other.
 func (g *Group) registration(index, term uint64, me registered) {
 	if index < g.me.index && term <= g.me.term { // in a later term the index may be lower, if entries were lost; see doubt
 		return
 	}
-	if g.me.index, g.me.term = index, max(term, g.term); me.nonce == 0 {
+	g.me.index = index
+	g.me.term = max(term, g.term)
+	if me.nonce == 0 {
 		g.me.down = me.incarnation
 	}
 	switch {
@@ -100,7 +122,7 @@ func (g *Group) registration(index, term uint64, me registered) {
 		if g.remote() {
 			g.beginFeed(index)
 		}
-		g.submits.register(me.incarnation, me.seq)
+		g.submits.register(me.seq)
 		g.tellRegistered()
 		if f := g.env.opts.Observer.Registered; f != nil {
 			f(g.id, me.incarnation)
@@ -127,7 +149,7 @@ func (g *Group) tellRegistered() {
 	g.logger.Log(context.Background(), level, "in service", "incarnation", g.me.incarnation)
 }
 
-// landed releases the in-flight batches up to seq, which are applied.
+// landed releases this node's batches up to the sequence number seq, which have been applied.
 func (g *Group) landed(seq uint64) {
 	n := 0
 	for n < len(g.flight) && g.flight[n].seq <= seq {

@@ -6,14 +6,16 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// In a group of the confirmed class, the leader marks the entries that promise nothing as relaxed.
-// Replicas treat those as the memory class does, and sync all others before they acknowledge them.
+// In a group of the confirmed class, the leader marks an entry as relaxed if no client relies on it
+// to survive a loss of power. Replicas acknowledge a relaxed entry before they sync it, as in the
+// memory class. They sync all other entries first.
 
 // Relaxer is an optional interface of Machine, for the confirmed class. It needs the Codec's
 // functions for relaxed entries.
 type Relaxer interface {
-	// Relaxes reports whether the group has the class, and whether its next entry may be relaxed.
-	// Commands from SubmitRelaxed must not make it unsafe to relax the entries after them.
+	// Relaxes reports whether the group has the confirmed class, and whether its next entry may be
+	// relaxed. Applying commands from SubmitRelaxed must not make it unsafe to relax later entries,
+	// because the leader does not ask again in between.
 	Relaxes() (class, now bool)
 }
 
@@ -40,8 +42,9 @@ func (l *leadership) promises(n int) bool {
 	return len(l.control) > 0 || slices.ContainsFunc(l.pending[:n], func(a arrival) bool { return !a.relaxed })
 }
 
-// appendHeader begins the entry with the first n pending batches, and marks it if it may be
-// relaxed. The machine's consent counts only if no entry that could withdraw it is still unapplied.
+// appendHeader begins the entry with the first n pending batches, and marks it as relaxed if all
+// its commands and the state machine allow that. An unapplied command that was not submitted as
+// relaxed could change the state machine's answer, so no entry is marked while there is one.
 func (g *Group) appendHeader(dst []byte, stamp int64, n int) []byte {
 	l, codec := g.lead, &g.env.opts.Codec
 	if g.last.relaxesNow && l.entries <= l.sincePromise && !l.promises(n) && codec.AppendRelaxedHeader != nil {
@@ -66,12 +69,13 @@ type lossWatch struct {
 	doubted    uint64 // the newest term of which a replica may have lost entries; 0 for none
 	applied    uint64 // the newest term whose LeaderUp this process has applied
 	handedOver uint64 // the newest term whose leader has transferred its leadership to this node
-	// registered is set once this process has registered. That synced entry has settled all doubts
-	// that only an earlier process knew of.
+	// registered is set once this process has registered. Its NodeUp was a synced entry under some
+	// leader, so any loss that only an earlier process knew of has been reported.
 	registered bool
 }
 
-// pending reports whether a replica has been doubtful, and no later leader has taken office.
+// pending reports whether a replica may have lost entries of some term, and this process has
+// applied no LeaderUp of a later term.
 func (w *lossWatch) pending() bool { return w.doubted != 0 && w.applied <= w.doubted }
 
 // mayHaveLost reports whether this new leader may lack entries that were committed.

@@ -55,7 +55,7 @@ func (g *Group) receiveRemote(from uint64, payload []byte) error {
 		q, err := decodeFeedRequest(&r)
 		if err == nil {
 			g.apply.put(work{feed: func() error {
-				g.apply.backlogs.serve(from, q)
+				g.apply.buffers.serve(from, q)
 				return nil
 			}})
 		}
@@ -187,17 +187,18 @@ func (g *Group) takeBulletin(from uint64, b *bulletin) {
 	}
 }
 
-// hearOf makes Raft follow a leader that has sent it nothing.
+// hearOf makes Raft follow a leader that sends this node no Raft messages, by passing it a
+// heartbeat in that leader's name.
 func (g *Group) hearOf(leader, term uint64) {
 	g.contact = 0
 	if g.leader != leader || g.term != term {
-		g.mustStep(&pb.Message{Type: pb.MsgHeartbeat.Enum(), From: new(leader), To: new(g.env.self), Term: new(term)})
+		g.injectRaft(&pb.Message{Type: pb.MsgHeartbeat.Enum(), From: new(leader), To: new(g.env.self), Term: new(term)})
 	}
 }
 
-// refusesEntries answers a leader's entries while this node has discarded its replica, and reports
-// whether it did. The log continues after a state that the node no longer has, so it needs a
-// snapshot.
+// refusesEntries rejects a leader's entries if this node has discarded its replica, and reports
+// whether it did. The node no longer has the state that the entries continue, and the rejection
+// makes the leader send a snapshot.
 func (g *Group) refusesEntries(from uint64, m *pb.Message) bool {
 	if m.GetType() != pb.MsgApp || g.last.index == 0 || m.GetTerm() < g.term {
 		return false
@@ -229,8 +230,9 @@ func (g *Group) system() bool { return g.id == g.env.opts.Groups[0] }
 // HasReplica reports whether this node has the group's state. Safe from any goroutine.
 func (g *Group) HasReplica() bool { return g.hasReplica.Load() }
 
-// Summary returns Options.Summary as the leader last reported it while this node had no replica,
-// and its entry. The index is 0 before the first report. Safe from any goroutine.
+// Summary returns the last result of Options.Summary that the leader sent while this node had no
+// replica, and the index of the entry that it describes. The index is 0 if none was sent. Safe from
+// any goroutine.
 func (g *Group) Summary() (summary []byte, index uint64) {
 	if b := g.newest.Load(); b != nil {
 		return b.summary, b.index

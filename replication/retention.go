@@ -129,8 +129,9 @@ func (g *Group) tooMuch(r *retention) string {
 	return ""
 }
 
-// pause delays the next snapshot after a wasted one by the ticks that it took, so that snapshots
-// use at most half of the time. The delay is between one and pauseElections election timeouts.
+// pause delays the next snapshot after one that failed or was abandoned. The delay is the number of
+// ticks that the lost one took, so that snapshots use at most half of the time. It is at least one
+// election timeout, and at most pauseElections.
 func (g *Group) pause(took uint64) {
 	t := uint64(g.env.opts.ElectionTicks)
 	g.snapshots.paused = max(g.snapshots.paused, g.ticks+min(max(took, t), pauseElections*t))

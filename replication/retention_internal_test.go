@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestLogIsKeptOnALeadersNoticeUntilThatIsOld(t *testing.T) {
+func TestTheLogIsKeptOnALeadersNoticeUntilTheNoticeExpires(t *testing.T) {
 	const elections, from = 10, 80
 	for _, c := range []struct {
 		what    string

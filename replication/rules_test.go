@@ -309,7 +309,7 @@ func TestNodeThatSeesAnotherNonceRegistersAnew(t *testing.T) {
 func TestSubmitBlocksBeforeRaftWouldDropAnything(t *testing.T) {
 	replay.Test(t, func(t *testing.T) {
 		s := newSubmitter(func() {}, noTime)
-		s.register(1, 0)
+		s.register(0)
 		command := make([]byte, bulkSubmitBytes/2)
 		accepted := 0
 		go func() {
@@ -335,7 +335,7 @@ func TestSubmitBlocksBeforeRaftWouldDropAnything(t *testing.T) {
 func TestBlockedSubmitFailsWhenTheRegistrationIsLostThoughANewOneCame(t *testing.T) {
 	replay.Test(t, func(t *testing.T) {
 		s := newSubmitter(func() {}, noTime)
-		s.register(1, 0)
+		s.register(0)
 		_ = s.submit(make([]byte, windowBytes), 1, false)
 		var err error
 		go func() { err = s.submit([]byte("x"), 1, false) }()
@@ -352,9 +352,9 @@ func TestBlockedSubmitFailsWhenTheRegistrationIsLostThoughANewOneCame(t *testing
 	})
 }
 
-func TestSubmitterSealsWhileFewBatchesFlyOrAtItsBounds(t *testing.T) {
+func TestABatchIsSealedWhenItIsFullOrFewAreInFlight(t *testing.T) {
 	s := newSubmitter(func() {}, noTime)
-	s.register(1, 10)
+	s.register(10)
 	var all []batch
 	for range batchesInFlight + 2 {
 		_ = s.submit([]byte("ab"), 1, false)
@@ -378,7 +378,7 @@ func TestSubmitterSealsWhileFewBatchesFlyOrAtItsBounds(t *testing.T) {
 func TestBatchesAndEntriesLeaveEveryMillisecondWhileCommitsAreSlow(t *testing.T) {
 	var now time.Duration
 	s := newSubmitter(func() {}, func() time.Duration { return now })
-	s.register(1, 10)
+	s.register(10)
 	l := &leadership{}
 	for i := range spacedInFlight + 5 {
 		now += flightSpacing
@@ -408,11 +408,11 @@ func TestBatchesAndEntriesAreNotSpacedUnderLoad(t *testing.T) {
 // noTime is a clock that stands still.
 func noTime() time.Duration { return 0 }
 
-func TestCommandsThatMayComeLaterWaitForCompanyAndNotForLong(t *testing.T) {
+func TestDeferrableCommandsWaitBrieflyToShareABatch(t *testing.T) {
 	replay.Test(t, func(t *testing.T) {
 		var woken atomic.Int32
 		s := newSubmitter(func() { woken.Add(1) }, noTime)
-		s.register(1, 0)
+		s.register(0)
 		_ = s.submit([]byte("a"), 1, true)
 		if woken.Load() != 0 || len(s.take(nil)) != 0 {
 			t.Fatal("what may come later did not wait")
@@ -448,7 +448,7 @@ func TestCommandsThatMayComeLaterWaitForCompanyAndNotForLong(t *testing.T) {
 	})
 }
 
-func TestMembershipBlobComesBack(t *testing.T) {
+func TestAMembershipSurvivesARoundTrip(t *testing.T) {
 	m := firstMembership(map[uint64]string{1: "a:1", 2: "b:2"})
 	m = m.changed(&pb.ConfState{Voters: []uint64{1, 2}, Learners: []uint64{3}, AutoLeave: new(false)}, &pb.ConfChangeV2{
 		Changes: []*pb.ConfChangeSingle{{Type: pb.ConfChangeAddLearnerNode.Enum(), NodeId: new(uint64(3))}}, Context: []byte("c:3"),
@@ -471,7 +471,7 @@ func TestMembershipBlobComesBack(t *testing.T) {
 	}
 }
 
-func TestAppendedEntriesComeBackAsTheyWere(t *testing.T) {
+func TestAppendedEntriesSurviveARoundTrip(t *testing.T) {
 	m := &pb.Message{
 		Type: pb.MsgApp.Enum(), To: new(uint64(2)), From: new(uint64(1)), Term: new(uint64(5)), LogTerm: new(uint64(4)),
 		Index: new(uint64(9)), Commit: new(uint64(8)), Entries: []*pb.Entry{
@@ -546,15 +546,15 @@ type shortLog struct {
 
 func (l shortLog) FirstIndex() (uint64, error) { return l.first, nil }
 
-// cutAt is a fake snapshot at a given log index.
-type cutAt uint64
+// fakeSnapshot is an empty snapshot at a given log index.
+type fakeSnapshot uint64
 
-func (c cutAt) Index() uint64                       { return uint64(c) }
-func (c cutAt) Term() uint64                        { return 1 }
-func (c cutAt) Conf() []byte                        { return nil }
-func (c cutAt) Close() error                        { return nil }
-func (c cutAt) WriteTo(io.Writer) (int64, error)    { return 0, nil }
-func (c cutAt) WriteWhole(io.Writer) (int64, error) { return 0, nil }
+func (c fakeSnapshot) Index() uint64                       { return uint64(c) }
+func (c fakeSnapshot) Term() uint64                        { return 1 }
+func (c fakeSnapshot) Conf() []byte                        { return nil }
+func (c fakeSnapshot) Close() error                        { return nil }
+func (c fakeSnapshot) WriteTo(io.Writer) (int64, error)    { return 0, nil }
+func (c fakeSnapshot) WriteWhole(io.Writer) (int64, error) { return 0, nil }
 
 func TestAcknowledgementsAreRepeatedWhereTheLeaderMayNotKnow(t *testing.T) {
 	ack := func(to, term, index uint64) *pb.Message {
@@ -587,15 +587,15 @@ func TestAcknowledgementsAreRepeatedWhereTheLeaderMayNotKnow(t *testing.T) {
 	}
 }
 
-func TestSnapshotFromBeforeALearnerWasAddedIsCutAnew(t *testing.T) {
+func TestASnapshotFromBeforeALearnerWasAddedIsReplaced(t *testing.T) {
 	g, _ := bare(1)
 	g.log = shortLog{first: 50}
 	g.env.pin = func(uint64, uint64) func() { return func() {} }
 	g.apply = newApplier(nil)
-	c := &cut{snap: cutAt(60), members: g.members, unpin: func() {}}
+	c := &outgoingSnapshot{snap: fakeSnapshot(60), members: g.members, unpin: func() {}}
 	g.snapshots.prepared = c
 	if s, err := g.snapshot(); err != nil || s.GetMetadata().GetIndex() != 60 {
-		t.Fatalf("a good cut is not used: %v", err)
+		t.Fatalf("a usable snapshot is not used: %v", err)
 	}
 	g.snapshots.prepared = c
 	g.setMembers(g.members.changed(&pb.ConfState{
@@ -604,16 +604,16 @@ func TestSnapshotFromBeforeALearnerWasAddedIsCutAnew(t *testing.T) {
 		AutoLeave: new(false),
 	}, &pb.ConfChangeV2{}))
 	if _, err := g.snapshot(); !errors.Is(err, raft.ErrSnapshotTemporarilyUnavailable) {
-		t.Errorf("an old cut: %v", err)
+		t.Errorf("an old snapshot: %v", err)
 	}
 	if len(g.apply.queue) != 1 {
-		t.Error("no new cut was asked for")
+		t.Error("no new snapshot was requested")
 	}
 	g.log = shortLog{first: 70}
 	c.members = g.members
 	g.snapshots.prepared = c
 	if _, err := g.snapshot(); !errors.Is(err, raft.ErrSnapshotTemporarilyUnavailable) {
-		t.Errorf("a cut that the log does not reach back to: %v", err)
+		t.Errorf("a snapshot that the log does not reach back to: %v", err)
 	}
 }
 
@@ -630,7 +630,7 @@ func TestTicksThatWereMissedCountAsOne(t *testing.T) {
 func TestInboxBoundsWhatPeersSend(t *testing.T) {
 	in := newInbox()
 	for range 3 {
-		in.put(event{kind: eventStep, size: peerBytesMax / 2})
+		in.put(event{kind: eventRaft, size: peerBytesMax / 2})
 	}
 	in.put(event{kind: eventStored}) // local events are never dropped
 	if events, _ := in.take(nil); len(events) != 3 {
@@ -673,7 +673,7 @@ func TestNobodyIsAdmittedBeforeTheMembersAreKnown(t *testing.T) {
 func TestARepetitionThatWaitsInTheTransportKeepsItsCommands(t *testing.T) {
 	g, net := bare(1)
 	g.me.incarnation = 7
-	g.submits.register(7, 0)
+	g.submits.register(0)
 	g.expected(2, expectation{incarnation: 7, seq: 1})
 	send := func(commands string) {
 		if err := g.Submit([]byte(commands), 1); err != nil {

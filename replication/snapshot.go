@@ -14,35 +14,42 @@ import (
 	"github.com/understudy-mq/understudy/internal/panics"
 )
 
-// cut is a snapshot of the machine on its way to a follower.
-type cut struct {
+// outgoingSnapshot is a snapshot of the state machine on its way to a follower. It pins the log
+// until it is closed.
+type outgoingSnapshot struct {
 	snap    Snapshot
 	members membership
 	unpin   func()
 	at      uint64 // the tick at which the snapshot was taken
 }
 
-func (c *cut) close() {
+func (c *outgoingSnapshot) close() {
 	_ = c.snap.Close()
 	c.unpin()
 }
 
 // snapshots tracks the snapshots that a group takes and sends as leader, and the one that it
 // receives as follower.
+//
+// An outgoing snapshot is first being taken, then prepared, then handed to Raft, and then streamed.
+// It is in one of these states at a time, and is closed when it leaves one without entering the
+// next.
 type snapshots struct {
-	cutting  bool
-	prepared *cut
-	handed   []*cut                // snapshots given to Raft, whose MsgSnap has not appeared yet
-	retained map[uint64]*retention // by follower
+	taking   bool                  // the apply goroutine has been asked for a snapshot, and has not answered
+	prepared *outgoingSnapshot     // the snapshot that Raft gets at its next request, or nil
+	handed   []*outgoingSnapshot   // snapshots given to Raft, whose MsgSnap has not appeared yet
+	retained map[uint64]*retention // by follower; empty unless this node leads
 	paused   uint64                // no snapshot is taken before this tick
 	notices  map[uint64]notice     // the notices received from leaders, by follower
 
-	staging  sync.Mutex // guards the fields below, which a stream's goroutine shares with the group's
-	busy     bool       // set from the start of receiving a snapshot until it is installed or refused
-	incoming io.Closer  // the incoming snapshot stream, until it has been read
-	staged   uint64
-	conf     []byte
-	accepted bool // raft has taken the staged snapshot
+	staging sync.Mutex // guards the fields below, which a stream's goroutine shares with the group's
+	// busy is set from the start of receiving a snapshot until it is installed or refused, and during
+	// a rebuild. So only one of these replaces the state at a time.
+	busy     bool
+	incoming io.Closer // the incoming snapshot stream, until it has been read
+	staged   uint64    // the index of the snapshot that is complete on disk, or 0
+	conf     []byte    // that snapshot's membership
+	accepted bool      // Raft has taken the staged snapshot, so its installation will clear busy
 }
 
 var (
@@ -62,7 +69,7 @@ func (g *Group) snapshot() (*pb.Snapshot, error) {
 			c.close()
 		}
 		if g.ticks >= s.paused {
-			g.cut()
+			g.takeSnapshot()
 		}
 		return nil, raft.ErrSnapshotTemporarilyUnavailable
 	}
@@ -74,16 +81,17 @@ func (g *Group) snapshot() (*pb.Snapshot, error) {
 
 // serves reports whether a snapshot is still usable: the log continues from it, and its membership
 // is current.
-func (g *Group) serves(c *cut) bool {
+func (g *Group) serves(c *outgoingSnapshot) bool {
 	first, err := g.log.FirstIndex()
 	return err == nil && c.snap.Index()+1 >= first && c.members.raft.Equivalent(g.members.raft) == nil
 }
 
-func (g *Group) cut() {
-	if g.snapshots.cutting {
+// takeSnapshot asks the apply goroutine for a snapshot, unless one is being taken.
+func (g *Group) takeSnapshot() {
+	if g.snapshots.taking {
 		return
 	}
-	g.snapshots.cutting = true
+	g.snapshots.taking = true
 	unpin := g.env.pin(g.id, 0) // the snapshot may refer to message bodies anywhere in the log
 	g.apply.put(work{task: func(m Machine) {
 		if m == nil {
@@ -91,18 +99,20 @@ func (g *Group) cut() {
 			return
 		}
 		snap, err := g.env.snapshots.take(m)
-		g.in.put(event{kind: eventCall, call: func(g *Group) { g.wasCut(snap, err, unpin) }})
+		g.in.put(event{kind: eventCall, call: func(g *Group) { g.snapshotTaken(snap, err, unpin) }})
 	}})
 }
 
-func (g *Group) wasCut(snap Snapshot, err error, unpin func()) {
-	g.snapshots.cutting = false
+// snapshotTaken keeps a new snapshot for Raft's next request, or closes it if this node no longer
+// leads.
+func (g *Group) snapshotTaken(snap Snapshot, err error, unpin func()) {
+	g.snapshots.taking = false
 	if err != nil {
 		g.logger.Error("cannot take a snapshot", "error", err)
 		unpin()
 		return
 	}
-	c := &cut{snap: snap, unpin: unpin, at: g.ticks}
+	c := &outgoingSnapshot{snap: snap, unpin: unpin, at: g.ticks}
 	if c.members, err = decodeMembership(snap.Conf()); err != nil || g.lead == nil {
 		c.close()
 		return
@@ -146,7 +156,7 @@ func (g *Group) streamed(to uint64, r *retention, err error) {
 	g.raw.ReportSnapshot(to, status)
 }
 
-func (s *snapshots) handedAt(index uint64) *cut {
+func (s *snapshots) handedAt(index uint64) *outgoingSnapshot {
 	for i, c := range s.handed {
 		if c.snap.Index() == index {
 			s.handed = append(s.handed[:i], s.handed[i+1:]...)
@@ -242,7 +252,7 @@ func (g *Group) receiveSnapshot(ctx context.Context, from uint64, header []byte,
 	s.conf = conf
 	s.incoming = nil
 	s.staging.Unlock()
-	g.in.put(event{kind: eventCall, call: func(g *Group) { g.stepSnapshot(from, m) }})
+	g.in.put(event{kind: eventCall, call: func(g *Group) { g.offerSnapshot(from, m) }})
 	return nil
 }
 
@@ -263,12 +273,15 @@ func (s *snapshots) begin(r io.Closer) bool {
 	return true
 }
 
-func (g *Group) stepSnapshot(from uint64, m *pb.Message) {
-	if g.err != nil || g.remote() && m.GetSnapshot().GetMetadata().GetIndex() <= g.last.index { // older than the discarded replica
+// offerSnapshot passes the MsgSnap of the staged snapshot to Raft, and frees the slot for incoming
+// snapshots if Raft refuses it. A snapshot that is not newer than a discarded replica is refused
+// here.
+func (g *Group) offerSnapshot(from uint64, m *pb.Message) {
+	if g.err != nil || g.remote() && m.GetSnapshot().GetMetadata().GetIndex() <= g.last.index {
 		g.snapshots.release()
 		return
 	}
-	g.step(from, m)
+	g.receiveRaft(from, m)
 	for g.raw.HasReady() {
 		g.ready(g.raw.Ready())
 	}

@@ -20,7 +20,7 @@ type stall struct {
 
 	steps   uint64 // applier.steps at the last tick
 	waiting int    // ticks with work and without progress
-	calm    int    // ticks since waiting last reached recoveredAfter
+	calm    int    // ticks since the end of the last pause that lasted recoveredAfter or longer
 }
 
 // tick takes one sample and reports whether the group is stalled.

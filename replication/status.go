@@ -96,7 +96,7 @@ func (g *Group) publish() {
 	}
 }
 
-// differs reports whether Observer.Changed is due.
+// differs reports whether a field has changed for which Observer.Changed is called.
 func (s *Status) differs(old *Status) bool {
 	return s.Applied != old.Applied || s.Leader != old.Leader || s.Term != old.Term ||
 		s.Role != old.Role || s.Standby != old.Standby || s.Error != old.Error ||

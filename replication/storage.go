@@ -195,8 +195,9 @@ func (g *Group) toPeers(responses []*pb.Message) (own []*pb.Message) {
 	return own
 }
 
-// storageApply hands committed entries to the apply goroutine. Membership changes take effect in
-// raft here already: they are committed, and raft must not see a later entry first.
+// storageApply hands committed entries to the apply goroutine. It applies their membership changes
+// to Raft at once. That is safe because they are committed, and it ensures that Raft knows each
+// change before any later entry is applied.
 func (g *Group) storageApply(m *pb.Message) {
 	var confs [][]byte
 	for _, e := range m.GetEntries() {

@@ -17,7 +17,7 @@ const (
 	flightSpacing  = time.Millisecond
 	spacedInFlight = 32
 	spacedBytes    = 16 << 10
-	batchBytes     = 256 << 10 // seal at this size, or before a submit that would double it
+	batchBytes     = 256 << 10 // a batch is sealed at this size, and before it would exceed twice that
 	batchCommands  = 4096
 	// windowBytes limits a node's unapplied commands; beyond it Submit blocks. It is far below
 	// Raft's limit, so that clients get back-pressure before Raft drops anything.
@@ -28,7 +28,7 @@ const (
 	// laterDelay is how long deferrable commands wait to share an entry and a sync with others. At
 	// 500 messages a second, acknowledgements then cause no sync of their own.
 	laterDelay = 5 * time.Millisecond
-	// Send once this many large batches are waiting.
+	// joinedHeld is the number of large batches that may wait to be sent together.
 	joinedHeld = 8
 )
 
@@ -36,7 +36,7 @@ const (
 type batch struct {
 	seq      uint64
 	commands []byte
-	roomy    []byte // commands with headroom, as in forward; may be nil
+	roomy    []byte // the buffer of commands, including its headroom; nil if it has none
 	n        int
 	bulk     int // bytes that count against the bulk window
 	sealed   time.Time
@@ -46,31 +46,44 @@ type batch struct {
 
 // submitter batches one node's commands for one group. Any goroutine may submit. The group's
 // goroutine takes the sealed batches and reports when they are applied.
+//
+// A command passes through three places in order: the open batch, the list sealed, and
+// Group.flight, which it leaves when it is applied. The loss of the registration empties all three.
 type submitter struct {
-	wake func()               // wakes the group's goroutine to take batches
+	wake func()               // wakes the group's goroutine to take batches; never blocks
 	mono func() time.Duration // the node's monotonic clock
 
-	mu          sync.Mutex
-	room        sync.Cond
-	err         error  // why Submit fails; nil while registered
-	losses      uint64 // counts lost registrations, so that a blocked Submit notices
-	incarnation uint64
-	seq         uint64 // the sequence number of the last sealed batch
-	open        []byte
-	openN       int
-	openBulk    int
-	urgent      bool // the open batch has a command that must not be deferred
-	promises    bool // the open batch has a command that did not come from SubmitRelaxed
-	later       *time.Timer
-	armed       bool          // the timer later is running
-	sealed      []batch       // sealed and not yet taken
-	held        bool          // the sealed batches may wait for more
-	flying      int           // batches taken and unapplied
-	left        time.Duration // when a batch was last taken
-	bytes       int           // total size of all unapplied commands
-	bulk        bulkWindow
-	woken       bool
-	free        [][]byte
+	mu   sync.Mutex // guards all fields below, except the atomic ones
+	room sync.Cond  // signalled when bytes falls, and when err is set
+	// err is the reason why Submit fails. register clears it, and close sets it.
+	//
+	// Invariant: while err is set, the submitter has no commands.
+	err error
+	// losses counts the calls of close. A Submit that was blocked across one fails even if the node
+	// has registered again, because its client's earlier commands were dropped.
+	losses uint64
+	seq    uint64 // the sequence number of the last sealed batch; each seal adds 1
+
+	open     []byte // the commands of the open batch
+	openN    int    // their number
+	openBulk int    // their bytes that count against the bulk window
+	urgent   bool   // the open batch has a command that must not be deferred; implies openN > 0
+	promises bool   // the open batch has a command that did not come from SubmitRelaxed
+
+	later *time.Timer // ends the wait of deferred commands
+	armed bool        // the timer later is running
+
+	sealed []batch       // the batches that are sealed and not yet taken, in sequence
+	held   bool          // the sealed batches may wait for more, until the timer later fires
+	flying int           // the number of batches that are taken and unapplied
+	left   time.Duration // when a batch was last taken
+
+	// bytes is the total size of the commands in all three places. It exceeds windowBytes only if a
+	// single submit does.
+	bytes int
+	bulk  bulkWindow
+	woken bool     // wake was called, and take has not run since
+	free  [][]byte // at most buffersKept buffers for future batches, to which nothing else refers
 
 	leads   atomic.Bool  // this node leads; affects performance only
 	latency atomic.Int64 // nanoseconds from sealing to applying the latest batch
@@ -89,7 +102,8 @@ func (s *submitter) submit(commands []byte, n int, later bool) error {
 	return s.add(commands, n, later, false)
 }
 
-// add is submit for commands that may be relaxed.
+// add appends commands to the open batch, as submit describes. relaxed is set if they come from
+// SubmitRelaxed.
 func (s *submitter) add(commands []byte, n int, later, relaxed bool) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -116,8 +130,8 @@ func (s *submitter) add(commands []byte, n int, later, relaxed bool) error {
 	return nil
 }
 
-// submitJoined submits pieces as a separate, deferrable batch, in memory that can become an entry
-// without another copy.
+// submitJoined submits the concatenation of pieces as a separate batch that may wait for
+// laterDelay. Its memory can become an entry without another copy.
 func (s *submitter) submitJoined(pieces [][]byte, n int) error {
 	roomy, commands := withHeadroom(pieces...)
 	s.mu.Lock()
@@ -142,7 +156,7 @@ func (s *submitter) submitJoined(pieces [][]byte, n int) error {
 func (s *submitter) reserve(bytes int) error {
 	losses, bulk := s.losses, bulkOf(bytes)
 	for s.err == nil && (s.bytes > 0 && s.bytes+bytes > windowBytes || bulk > 0 && s.bulk.full()) {
-		s.held = false // the rest of the body cannot come until these batches are applied
+		s.held = false // only applying the waiting batches can make room, so they must leave now
 		s.rouse()
 		s.room.Wait()
 	}
@@ -231,7 +245,7 @@ func (s *submitter) take(dst []batch) []batch {
 	s.flying, s.left = s.flying+len(s.sealed), s.mono()
 	dst = append(dst, s.sealed...)
 	s.sealed = slices.Delete(s.sealed, 0, len(s.sealed))
-	if s.armed && s.openN == 0 && s.later.Stop() { // the timer would fire for nothing, or send the next ack alone
+	if s.armed && s.openN == 0 && s.later.Stop() { // nothing is deferred, and the timer would end the next delay early
 		s.armed = false
 	}
 	return dst
@@ -260,12 +274,11 @@ func (s *submitter) applied(done []batch) {
 	s.room.Broadcast()
 }
 
-// register enables the submitter for an incarnation whose last applied batch is seq.
-func (s *submitter) register(incarnation, seq uint64) {
+// register enables the submitter for a new registration, whose last applied batch is seq.
+func (s *submitter) register(seq uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.err = nil
-	s.incarnation = incarnation
 	s.seq = seq
 }
 
@@ -274,7 +287,6 @@ func (s *submitter) close(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.err = err
-	s.incarnation = 0
 	s.losses++
 	s.open = nil
 	s.openN = 0

@@ -42,7 +42,7 @@ const (
 // syncMarks holds the contents of unsyncedFile. Safe from any goroutine.
 type syncMarks struct {
 	opts  *Options
-	any   atomic.Bool // a group has had a mark in this process
+	any   atomic.Bool // a group has had the memory or confirmed class in this process
 	armed atomic.Bool // a sync is scheduled
 
 	mu     sync.Mutex
@@ -101,7 +101,7 @@ func (m *syncMarks) edit(change func(map[uint64]syncMark)) error {
 	return nil
 }
 
-// close records that the log was closed, and so synced.
+// close removes the marks of unsynced groups. The caller must have closed the log, which syncs it.
 func (m *syncMarks) close() error {
 	return m.edit(func(marks map[uint64]syncMark) {
 		maps.DeleteFunc(marks, func(_ uint64, mark syncMark) bool { return mark == markUnsynced })
@@ -132,7 +132,7 @@ func (n *Node) SyncLog() error {
 }
 
 // syncForReader returns when the applied entries would survive a loss of power. A standby or backup
-// must get no others: if the group forgot one, its reader would have another history. One synced
+// must get only such entries, or it would keep one that the group later loses. Syncing this one
 // voter is enough, because the group continues from the longest log. Safe from any goroutine.
 func (g *Group) syncForReader() error {
 	if !g.env.marks.any.Load() || g.env.marks.of(g.id) != markUnsynced {
@@ -143,20 +143,27 @@ func (g *Group) syncForReader() error {
 
 // syncing is a group's durability class on this node.
 type syncing struct {
-	unsynced  bool     // entries may be acknowledged before their sync
-	memory    bool     // that applies to all entries, and not only to relaxed ones
-	recorded  syncMark // the group's mark in unsyncedFile
-	recording bool     // unsyncedFile is being updated
+	// unsynced is set while entries may be acknowledged before their sync.
+	//
+	// Invariant: it is set only while recorded is markUnsynced and recording is clear. A restart
+	// after a loss of power therefore knows that acknowledged entries may be missing.
+	unsynced bool
+	memory   bool // unsynced applies to all entries, and not only to relaxed ones
+	// recorded is the group's mark in unsyncedFile. The log is synced before each change of the mark.
+	recorded  syncMark
+	recording bool // unsyncedFile is being updated
 }
 
-// tickSyncing follows the group's class. A standby always syncs: its primary relies on that.
+// tickSyncing updates the group's mark on disk and its way of syncing when its durability class
+// changes. A standby always syncs, because its primary relies on that.
 func (g *Group) tickSyncing() {
 	s, want := &g.syncing, markSynced
 	memory := g.env.opts.Memory
 	primary := !g.system() && !g.standby && !g.remote()
 	s.memory = primary && !g.last.relaxes && memory != nil && memory(g.id)
 	switch {
-	// No other node would remember a sole voter's doubt if it crashed before reporting the loss.
+	// A sole voter keeps its doubtful mark until it has reported the possible loss, because no other
+	// node would remember the doubt after another crash.
 	case g.doubt != nil, s.recorded == markDoubtful && g.soleVoter() && g.loss.pending():
 		want = markDoubtful
 	case s.memory, primary && g.last.relaxes:

@@ -34,7 +34,7 @@ func decodeExpectation(b []byte) (expectation, error) {
 type forward struct {
 	incarnation, seq uint64
 	commands         []byte
-	roomy            []byte // headroom and the commands, where that memory may become an entry; else nil
+	roomy            []byte // the buffer of commands with its headroom, if it may become an entry; otherwise nil
 	// relaxed is set if all commands came from SubmitRelaxed. Older versions cannot decode it, so it
 	// is set only in a group of the confirmed class.
 	relaxed bool
@@ -72,7 +72,7 @@ type request struct {
 	verb    uint64
 	node    uint64
 	address string
-	other   uint64 // optional: the voter of verbSwap, the index of verbHost
+	other   uint64 // for verbSwap, the voter to demote; for verbHost, an index at which the node had no replica
 }
 
 func (q request) encode() []byte {
@@ -133,7 +133,8 @@ func decodeCoverage(b []byte) (coverage, error) {
 	return coverage{r.uvarint(), r.uvarint(), r.uvarint(), string(r.bytes())}, r.end()
 }
 
-// numbered is a question between nodes, or its answer under the same number.
+// numbered is the payload of a request between nodes, or of its response, which repeats the
+// request's number.
 type numbered struct {
 	number uint64
 	text   []byte

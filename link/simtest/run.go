@@ -90,8 +90,8 @@ func (w *World) cancelled() error {
 	defer cancel()
 	w.heal()
 	if w.rng.IntN(2) == 0 { // cut the primary off at a random time, before or after it is fenced
-		cut := time.AfterFunc(time.Duration(w.rng.IntN(300))*time.Millisecond, w.cutOff)
-		defer cut.Stop()
+		partition := time.AfterFunc(time.Duration(w.rng.IntN(300))*time.Millisecond, w.cutOff)
+		defer partition.Stop()
 	}
 	healed := time.AfterFunc(3*time.Second, w.heal)
 	defer healed.Stop()

@@ -14,7 +14,7 @@ var (
 
 // This test runs package link under partitions, broken connections, slow nodes and leader changes,
 // until a switchover or a promotion is complete.
-func TestSimulatedPairLosesNothingThatItMayNotLose(t *testing.T) {
+func TestSimulatedPairKeepsItsGuaranteesAgainstLoss(t *testing.T) {
 	from, to := uint64(1), *runsFlag+1
 	if *seedFlag != 0 {
 		from, to = *seedFlag, *seedFlag+1

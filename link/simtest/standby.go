@@ -21,7 +21,6 @@ type standbyGroup struct {
 	leader   int
 	without  int      // the node that has no replica, or noNode
 	replayed [][]byte // the data of the replayed entries, from index 2 on
-	cut      time.Time
 }
 
 func newStandbyGroup(leader int) *standbyGroup {
@@ -118,7 +117,6 @@ func (w *World) carries(group uint64, cmd entry.Command) {
 		}
 		s.Role = link.Promoted
 		s.Generation = x.Generation
-		g.cut = time.Now()
 	}
 	w.spread(g)
 }

@@ -26,7 +26,7 @@ func cutsOf(former string) func(string) ([]wire.Cut, error) {
 
 // Log retention must start with the rewind request, because the former primary reads only after it
 // has rewound.
-func TestTheLogIsHeldForAFormerSourceFromThePlaceThatItIsTold(t *testing.T) {
+func TestTheLogIsRetainedForAFormerPrimaryFromThePositionThatItIsGiven(t *testing.T) {
 	s, a := gatekeeper(t, "reads", "")
 	got := call(s, http.MethodPost, wire.PathRewind, "reads", `{"reader":"back","standby":"it","cluster":"former"}`)
 	var r wire.Rewind

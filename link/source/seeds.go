@@ -159,20 +159,20 @@ func (s *Seeds) make(p *spool) {
 }
 
 func (s *Seeds) write(p *spool, group uint64) (f wire.SeedFile, err error) {
-	cut, err := s.Groups()[group].Export(context.Background())
+	export, err := s.Groups()[group].Export(context.Background())
 	if err != nil {
 		return f, err
 	}
-	defer func() { err = errors.Join(err, cut.Close()) }()
+	defer func() { err = errors.Join(err, export.Close()) }()
 	out, err := s.fs.Create(filepath.Join(p.dir, strconv.FormatUint(group, 10)), vfs.WriteCategoryUnspecified)
 	if err != nil {
 		return f, err
 	}
 	sum := sha256.New()
-	f.Bytes, err = cut.WriteTo(io.MultiWriter(sum, out))
-	f.Position = wire.Position{Group: group, Position: entry.Position{Index: cut.Index(), Term: cut.Term(), Hash: cut.Hash}}
-	f.Stamp = cut.Stamp
-	f.Fingerprint = cut.Fingerprint
+	f.Bytes, err = export.WriteTo(io.MultiWriter(sum, out))
+	f.Position = wire.Position{Group: group, Position: entry.Position{Index: export.Index(), Term: export.Term(), Hash: export.Hash}}
+	f.Stamp = export.Stamp
+	f.Fingerprint = export.Fingerprint
 	f.SHA256 = hex.EncodeToString(sum.Sum(nil))
 	return f, errors.Join(err, out.Close())
 }

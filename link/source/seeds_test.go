@@ -34,19 +34,19 @@ func (p *picture) Export(context.Context) (*replication.Export, error) {
 	if p.err != nil {
 		return nil, p.err
 	}
-	return &replication.Export{Snapshot: cut{p.text}, Hash: 9, Fingerprint: 8}, nil
+	return &replication.Export{Snapshot: textSnapshot{p.text}, Hash: 9, Fingerprint: 8}, nil
 }
 
-// cut is a fake replication.Snapshot whose content is a fixed text.
-type cut struct{ text string }
+// textSnapshot is a fake replication.Snapshot whose content is a fixed text.
+type textSnapshot struct{ text string }
 
-func (c cut) Index() uint64                      { return 5 }
-func (c cut) Term() uint64                       { return 2 }
-func (c cut) Conf() []byte                       { return nil }
-func (c cut) Close() error                       { return nil }
-func (c cut) WriteTo(w io.Writer) (int64, error) { return c.WriteWhole(w) }
+func (c textSnapshot) Index() uint64                      { return 5 }
+func (c textSnapshot) Term() uint64                       { return 2 }
+func (c textSnapshot) Conf() []byte                       { return nil }
+func (c textSnapshot) Close() error                       { return nil }
+func (c textSnapshot) WriteTo(w io.Writer) (int64, error) { return c.WriteWhole(w) }
 
-func (c cut) WriteWhole(w io.Writer) (int64, error) {
+func (c textSnapshot) WriteWhole(w io.Writer) (int64, error) {
 	n, err := io.WriteString(w, c.text)
 	return int64(n), err
 }
@@ -95,7 +95,7 @@ func (r *rig) get(path, part string) *httptest.ResponseRecorder {
 	return w
 }
 
-func TestASeedThatThereIsNoRoomForIsNotBegun(t *testing.T) {
+func TestNoInitialSnapshotIsTakenWithoutDiskSpace(t *testing.T) {
 	r, s := seeding(t, &picture{text: "the whole state"})
 	s.Room = func() error { return errors.New("the disk has 5 MiB free") }
 	w := r.post(wire.PathSeed, "", wire.SeedRequest{Reader: "reader", Standby: "standby"})
@@ -107,7 +107,7 @@ func TestASeedThatThereIsNoRoomForIsNotBegun(t *testing.T) {
 	}
 }
 
-func TestASeedIsServedInPartsWithItsChecksum(t *testing.T) {
+func TestAnInitialSnapshotIsServedInPartsWithItsChecksum(t *testing.T) {
 	r, _ := seeding(t, &picture{text: "the whole state"})
 	s, status := r.seedFor("reader")
 	if status != http.StatusOK || len(s.Files) != 1 {
@@ -135,7 +135,7 @@ func TestASeedIsServedInPartsWithItsChecksum(t *testing.T) {
 	}
 }
 
-func TestASeedThatTakesLongIsAskedForAgain(t *testing.T) {
+func TestASlowInitialSnapshotMustBeRequestedAgain(t *testing.T) {
 	replay.Test(t, func(t *testing.T) {
 		p := &picture{text: "state", ready: make(chan struct{})}
 		r, _ := seeding(t, p)
@@ -151,7 +151,7 @@ func TestASeedThatTakesLongIsAskedForAgain(t *testing.T) {
 	})
 }
 
-func TestASeedThatCannotBeMadeSaysWhyAndIsTriedAgain(t *testing.T) {
+func TestAFailedInitialSnapshotIsReportedAndRetried(t *testing.T) {
 	p := &picture{text: "state", err: errors.New("no room")}
 	r, s := seeding(t, p)
 	if w := r.post(wire.PathSeed, "", wire.SeedRequest{Reader: "reader"}); w.Code != http.StatusServiceUnavailable ||
@@ -166,7 +166,7 @@ func TestASeedThatCannotBeMadeSaysWhyAndIsTriedAgain(t *testing.T) {
 
 // Each snapshot takes as much disk space as the state, so only a few are kept, and unused ones are
 // deleted with their files.
-func TestSeedsAreFewAndThoseThatNobodyAsksForGo(t *testing.T) {
+func TestInitialSnapshotsAreLimitedAndUnusedOnesExpire(t *testing.T) {
 	r, s := seeding(t, &picture{text: "state"})
 	now := time.Unix(1_700_000_000, 0)
 	s.now = func() time.Time { return now }
@@ -211,7 +211,7 @@ func TestASnapshotThatIsNoLongerDownloadedMakesRoomForAnother(t *testing.T) {
 
 // Log retention starts under the standby's name, at the log's end before the snapshot. Repeating
 // the request during the download must not advance it.
-func TestASeedsHoldStaysWhereItBegan(t *testing.T) {
+func TestARepeatedSnapshotRequestDoesNotAdvanceLogRetention(t *testing.T) {
 	r, _ := seeding(t, &picture{text: "state"})
 	r.seedFor("reader")
 	r.log.n = 500

@@ -85,7 +85,7 @@ func call(s *Server, method, path, token, body string) *httptest.ResponseRecorde
 const seedless = http.StatusNotFound
 
 // Each token is tried on every route, and must grant only its own permissions.
-func TestATokenOpensWhatItIsForOnEveryRoute(t *testing.T) {
+func TestEveryRouteChecksTheRightsOfAToken(t *testing.T) {
 	reading := map[string]string{
 		"POST " + wire.PathRead:         `{"reader":"r","after":{"Group":1}}`,
 		"POST " + wire.PathBeat:         `{"reader":"r"}`,
@@ -126,7 +126,7 @@ func TestATokenOpensWhatItIsForOnEveryRoute(t *testing.T) {
 }
 
 // Invalid requests are refused with a reason, and change no state.
-func TestRequestsThatMakeNoSenseAreRefusedWithTheReason(t *testing.T) {
+func TestInvalidRequestsAreRefusedWithTheReason(t *testing.T) {
 	long := strings.Repeat("r", wire.NameBytesMax+1)
 	for name, c := range map[string]struct {
 		path, body string
@@ -158,7 +158,7 @@ func TestRequestsThatMakeNoSenseAreRefusedWithTheReason(t *testing.T) {
 }
 
 // Callers choose the reader names and group ids, so the server must limit how many it stores.
-func TestReadersThatAreRememberedAreFew(t *testing.T) {
+func TestTheNumberOfRememberedReadersIsLimited(t *testing.T) {
 	s, _ := gatekeeper(t, "reads", "")
 	for i := range 3 * readersMax {
 		body := fmt.Sprintf(`{"reader":"r%d","positions":[{"Group":1,"Index":5},{"Group":%d,"Index":5}]}`, i, i+2)

@@ -173,7 +173,7 @@ func (r *rig) read(q wire.ReadRequest) (wire.Head, []wire.Item) {
 	}
 }
 
-func TestABusySourceAnswersAReaderFiftyTimesASecondAtMost(t *testing.T) {
+func TestABusyPrimaryAnswersAReaderAtMostFiftyTimesASecond(t *testing.T) {
 	for _, c := range []struct {
 		hurried bool
 		limit   int
@@ -211,7 +211,7 @@ func TestAReaderThatHasWaitedIsAnsweredAtOnce(t *testing.T) {
 	})
 }
 
-func TestAReaderForWhomNothingComesIsAnsweredInTheEnd(t *testing.T) {
+func TestAReadWithoutNewEntriesIsAnsweredAfterItsWait(t *testing.T) {
 	replay.Test(t, func(t *testing.T) {
 		r := newRig(t, 5, nil)
 		for millis, want := range map[int]time.Duration{
@@ -228,7 +228,7 @@ func TestAReaderForWhomNothingComesIsAnsweredInTheEnd(t *testing.T) {
 	})
 }
 
-func TestAnAnswerHoldsWhatWasAskedForAndNoMore(t *testing.T) {
+func TestAnAnswerStaysWithinTheRequestedLimits(t *testing.T) {
 	r := newRig(t, 1000, nil)
 	r.notes.hurried = true
 	for limit, want := range map[int]int{0: 1, -1: 1, 10: 1, 95: 10, 1 << 20: 1000, 1 << 40: 1000} {
@@ -275,7 +275,7 @@ func TestAReaderOfAnotherClusterGetsNothing(t *testing.T) {
 	}
 }
 
-func TestAClusterThatIsNoSourceSaysSo(t *testing.T) {
+func TestAClusterThatIsNotAPrimarySaysSo(t *testing.T) {
 	for what, c := range map[string]struct {
 		is   Identity
 		want string
@@ -294,7 +294,7 @@ func TestAClusterThatIsNoSourceSaysSo(t *testing.T) {
 	}
 }
 
-func TestEveryReadAndBeatIsNoted(t *testing.T) {
+func TestEveryReadAndHeartbeatIsRecorded(t *testing.T) {
 	r := newRig(t, 5, nil)
 	r.read(ask(2))
 	w := r.post(wire.PathBeat, "", wire.Beat{
@@ -320,7 +320,7 @@ func TestEveryReadAndBeatIsNoted(t *testing.T) {
 	}
 }
 
-func TestABeatProvesWhatIsCommittedOnlyWhereThatIsAskedForAndIsTheStandbysHistory(t *testing.T) {
+func TestAHeartbeatProvesTheCommitIndexOnlyOnRequestAndForTheSameHistory(t *testing.T) {
 	here := []wire.Position{{Group: 1, Position: entry.Position{Index: 2}}, {Group: 1}, {Group: 77}}
 	for what, c := range map[string]struct {
 		beat         wire.Beat
@@ -360,7 +360,7 @@ func TestABeatProvesWhatIsCommittedOnlyWhereThatIsAskedForAndIsTheStandbysHistor
 	}
 }
 
-func TestWhatIsKeptForABackupIsWhatItsBeatsSayUntilItIsDone(t *testing.T) {
+func TestABackupsHeartbeatsSetAndEndItsLogRetention(t *testing.T) {
 	r := newRig(t, 5, nil)
 	q := ask(3)
 	q.Reader = wire.BackupName("b")

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-func TestCommentsAreNoTokensAndNewTokensMustBeLong(t *testing.T) {
+func TestCommentsAreNotTokensAndNewTokensMustBeLong(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "tokens")
 	write := func(text string) {
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {

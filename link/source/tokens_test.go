@@ -37,7 +37,7 @@ func tokens(t *testing.T, lines ...string) (*Tokens, string) {
 	return x, path
 }
 
-func TestTwoTokensAreGoodAtATimeAndTheFileMayChange(t *testing.T) {
+func TestTwoTokensAreValidAtOnceAndTheFileIsReloaded(t *testing.T) {
 	x, path := tokens(t, "old", "", "  new  ")
 	for token, want := range map[string]bool{"old": true, "new": true, "": false, "other": false, "old\n": false} {
 		if x.has(token) != want {
@@ -64,7 +64,7 @@ func TestTwoTokensAreGoodAtATimeAndTheFileMayChange(t *testing.T) {
 	}
 }
 
-func TestAFileOfTokensThatMakesNoSenseIsAnError(t *testing.T) {
+func TestAnInvalidTokenFileIsAnError(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "tokens")
 	if _, err := OpenTokens(path, slog.New(slog.DiscardHandler)); err == nil || !strings.Contains(err.Error(), path) {
 		t.Errorf("no file: %v", err)
@@ -92,7 +92,7 @@ func (fencer) Fence(_ context.Context, f wire.Fence) (wire.FenceAnswer, error) {
 	return wire.FenceAnswer{Fenced: true}, nil
 }
 
-func TestACertificateOpensReadingAndNoMore(t *testing.T) {
+func TestACertificateAllowsOnlyReading(t *testing.T) {
 	fence, _ := tokens(t, "fences")
 	for token, want := range map[string]int{"": http.StatusForbidden, "other": http.StatusForbidden, "fences": http.StatusOK} {
 		r := newRig(t, 5, func(o *Options) {
@@ -111,7 +111,7 @@ func TestACertificateOpensReadingAndNoMore(t *testing.T) {
 	}
 }
 
-func TestWhatASwitchSaysIsPassedOn(t *testing.T) {
+func TestASwitchoverRequestIsPassedOn(t *testing.T) {
 	fence, _ := tokens(t, "fences")
 	r := newRig(t, 5, func(o *Options) { o.Switch, o.Fence = fencer{}, fence })
 	for cluster, want := range map[string]int{

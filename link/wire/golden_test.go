@@ -11,7 +11,7 @@ import (
 )
 
 // The golden file pins the encoding of an answer to a read, for the version in its first line.
-func TestAnAnswerLooksAsItsFormatSays(t *testing.T) {
+func TestAnAnswerKeepsItsEncoding(t *testing.T) {
 	var b bytes.Buffer
 	h := Head{
 		Status:     Entries,
@@ -35,7 +35,7 @@ func TestAnAnswerLooksAsItsFormatSays(t *testing.T) {
 }
 
 // The golden file pins the JSON requests and responses of the /link/v1 routes.
-func TestMessagesLookAsTheirFormatSays(t *testing.T) {
+func TestMessagesKeepTheirEncoding(t *testing.T) {
 	var now strings.Builder
 	for _, x := range []struct {
 		what string

@@ -62,7 +62,7 @@ func read(b []byte) (h Head, items []Item, err error) {
 	}
 }
 
-func TestWhatIsWrittenIsRead(t *testing.T) {
+func TestAnAnswerSurvivesARoundTrip(t *testing.T) {
 	h, items, err := read(written(t, sampleHead(), sampleItems()))
 	if err != nil {
 		t.Fatal(err)
@@ -79,7 +79,7 @@ func TestATruncatedAnswerIsDamagedAtEveryByte(t *testing.T) {
 	whole := written(t, sampleHead(), sampleItems()[:3])
 	for n := range whole {
 		if _, _, err := read(whole[:n]); !errors.Is(err, ErrDamaged) {
-			t.Fatalf("cut after %d of %d bytes: %v", n, len(whole), err)
+			t.Fatalf("truncated after %d of %d bytes: %v", n, len(whole), err)
 		}
 	}
 }

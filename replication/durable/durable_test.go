@@ -14,8 +14,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 )
 
-// cut returns the disk after a power cut that loses all unsynced data.
-func cut(mem *vfs.MemFS) *vfs.MemFS { return mem.CrashClone(vfs.CrashCloneCfg{}) }
+// afterPowerCut returns the disk after a power cut that loses all unsynced data.
+func afterPowerCut(mem *vfs.MemFS) *vfs.MemFS { return mem.CrashClone(vfs.CrashCloneCfg{}) }
 
 // crash returns the disk after a power cut that loses about half of the unsynced data.
 func crash(mem *vfs.MemFS, seed uint64) *vfs.MemFS {
@@ -44,29 +44,29 @@ func holds(t *testing.T, fs vfs.FS, name, want string) {
 func isThere(t *testing.T, fs vfs.FS, dir string) {
 	t.Helper()
 	if _, err := fs.Stat(dir); err != nil {
-		t.Errorf("after the cut: %v", err)
+		t.Errorf("after the power cut: %v", err)
 	}
 }
 
-func TestAFolderOutlastsAPowerCut(t *testing.T) {
+func TestADirectorySurvivesAPowerCut(t *testing.T) {
 	mem := vfs.NewCrashableMem()
 	must(t, MakeDir(mem, "/a/b/c", 0o700))
-	isThere(t, cut(mem), "/a/b/c")
+	isThere(t, afterPowerCut(mem), "/a/b/c")
 	must(t, MakeDir(mem, "/a/b/c/d", 0o700))
-	isThere(t, cut(mem), "/a/b/c/d")
+	isThere(t, afterPowerCut(mem), "/a/b/c/d")
 }
 
 func TestAFileOutlastsAPowerCut(t *testing.T) {
 	mem := vfs.NewCrashableMem()
 	for _, text := range []string{"one", "two"} {
 		must(t, Replace(mem, "/f", []byte(text)))
-		holds(t, cut(mem), "/f", text)
+		holds(t, afterPowerCut(mem), "/f", text)
 	}
 	must(t, Rename(mem, "/f", "/g"))
-	holds(t, cut(mem), "/f", "")
-	holds(t, cut(mem), "/g", "two")
+	holds(t, afterPowerCut(mem), "/f", "")
+	holds(t, afterPowerCut(mem), "/g", "two")
 	must(t, Remove(mem, "/g"))
-	holds(t, cut(mem), "/g", "")
+	holds(t, afterPowerCut(mem), "/g", "")
 	if err := Remove(mem, "/g"); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("a file that is not there: %v", err)
 	}
@@ -84,19 +84,19 @@ func dying(mem *vfs.MemFS, after int64) vfs.FS {
 	}))
 }
 
-func TestAFolderThatADeadProcessHadBegunOutlastsAPowerCut(t *testing.T) {
+func TestADirectoryFromAnInterruptedCallSurvivesAPowerCut(t *testing.T) {
 	for after := int64(0); ; after++ {
 		mem := vfs.NewCrashableMem()
 		err := MakeDir(dying(mem, after), "/a/b/c", 0o700)
 		must(t, MakeDir(mem, "/a/b/c", 0o700))
-		isThere(t, cut(mem), "/a/b/c")
+		isThere(t, afterPowerCut(mem), "/a/b/c")
 		if err == nil {
 			return
 		}
 	}
 }
 
-func TestAFileIsWholeWheneverThePowerGoes(t *testing.T) {
+func TestAFileIsIntactAfterAPowerCutAtAnyPoint(t *testing.T) {
 	for after := int64(0); ; after++ {
 		mem := vfs.NewCrashableMem()
 		must(t, Replace(mem, "/f", []byte("former")))
@@ -106,21 +106,21 @@ func TestAFileIsWholeWheneverThePowerGoes(t *testing.T) {
 		}
 		holdsOneOf(t, mem, "/f", "former", "new")
 		must(t, Replace(mem, "/f", []byte("newest")))
-		holds(t, cut(mem), "/f", "newest")
+		holds(t, afterPowerCut(mem), "/f", "newest")
 		if err == nil {
 			return
 		}
 	}
 }
 
-func TestWhatWasReadOutlastsAPowerCut(t *testing.T) {
+func TestAFileThatWasReadSurvivesAPowerCut(t *testing.T) {
 	for after := int64(0); ; after++ {
 		mem := vfs.NewCrashableMem()
 		must(t, Replace(mem, "/f", []byte("former")))
 		err := Replace(dying(mem, after), "/f", []byte("new"))
 		read, readErr := Read(mem, "/f", 100)
 		must(t, readErr)
-		holds(t, cut(mem), "/f", string(read))
+		holds(t, afterPowerCut(mem), "/f", string(read))
 		if err == nil {
 			return
 		}
@@ -172,7 +172,7 @@ func TestAFileThatIsTooLongIsNotRead(t *testing.T) {
 	}
 }
 
-func TestAFullDiskIsToldFromALostWrite(t *testing.T) {
+func TestAFullDiskIsDistinguishedFromALostWrite(t *testing.T) {
 	wrapped := func(err error) error {
 		return fmt.Errorf("write /f: %w", &os.PathError{Op: "write", Path: "/f", Err: err})
 	}
@@ -202,7 +202,7 @@ func TestAFullDiskIsToldFromALostWrite(t *testing.T) {
 	}
 }
 
-func TestAFailedSyncIsNoFullDisk(t *testing.T) {
+func TestAFailedSyncDoesNotCountAsAFullDisk(t *testing.T) {
 	mem := vfs.NewMem()
 	fs := errorfs.Wrap(mem, errorfs.InjectorFunc(func(op errorfs.Op) error {
 		if op.Kind == errorfs.OpFileSync {

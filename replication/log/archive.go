@@ -36,8 +36,8 @@ func (g *Group) Archive(pace func() error) (*Archive, error) {
 			return nil, err
 		}
 	}
-	// An entry with the right index and term vouches for all before it. A snapshot may have replaced
-	// others.
+	// The entries found belong to this log only if the last one has the index and term of the
+	// truncation point. Otherwise a snapshot may have replaced them.
 	if n := len(a.slots); n == 0 || a.first+uint64(n) != truncated.index+1 || a.slots[n-1].term != truncated.term {
 		a.first = truncated.index + 1
 		a.slots = nil

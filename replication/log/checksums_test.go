@@ -9,7 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-func TestTheChecksumOfALongEntryIsKnownAndNeverAnothers(t *testing.T) {
+func TestTheCachedChecksumBelongsToTheRequestedEntry(t *testing.T) {
 	l := mustOpen(t, testOptions(t, vfs.NewMem()))
 	defer mustClose(t, l)
 	g := l.Group(1)

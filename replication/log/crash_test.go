@@ -312,7 +312,7 @@ func TestCrashAtEverySyncKeepsWhatWasAcknowledged(t *testing.T) {
 
 // After a failed sync the kernel marks the unwritten pages as clean: they can still be read, and a
 // second sync does not write them.
-func TestWhatAFailedSyncHasLostIsWrittenAgain(t *testing.T) {
+func TestRecordsOfAFailedSyncAreWrittenAgain(t *testing.T) {
 	disk := pagecache.New(1)
 	o := testOptions(t, disk)
 	fatal := make(chan error, 1)

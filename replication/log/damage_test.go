@@ -95,7 +95,7 @@ func recordsOf(t testing.TB, fs vfs.FS) (out []Record) {
 	return out
 }
 
-func TestTornTailIsCutAtEveryByte(t *testing.T) {
+func TestATailThatIsTornAtAnyByteIsDiscarded(t *testing.T) {
 	files := killed(t, Write{Entries: testEntries(1, 1, 3, 1, 100)}, Write{
 		HardState: makeHardState(2, 1, 3),
 		Entries:   testEntries(1, 4, 6, 2, 100),
@@ -112,24 +112,24 @@ func TestTornTailIsCutAtEveryByte(t *testing.T) {
 		}
 	}
 	term := func(i uint64) uint64 { return 1 + i/4 }
-	for cut := from; cut < end; cut++ {
+	for tear := from; tear < end; tear++ {
 		torn := append([]byte(nil), whole...)
-		clear(torn[cut:])
+		clear(torn[tear:])
 		fs := diskOf(t, map[string][]byte{name: torn})
 		l := mustOpen(t, testOptions(t, fs))
 		kept, _ := l.Group(1).LastIndex()
-		if kept < 3 || kept == 6 && cut < end-8 {
-			t.Fatalf("cut at %d of %d..%d: the last entry is %d", cut, from, end, kept)
+		if kept < 3 || kept == 6 && tear < end-8 {
+			t.Fatalf("torn at %d of %d..%d: the last entry is %d", tear, from, end, kept)
 		}
 		wantLog(t, l.Group(1), 1, kept, term, 100)
-		if cut%8 != 5 {
+		if tear%8 != 5 {
 			mustClose(t, l)
 			continue
 		}
 		appendSync(t, l.Group(1), Write{Entries: testEntries(1, kept+1, kept+3, 1+(kept+1)/4, 100)})
 		l = reopen(t, l)
 		if last, _ := l.Group(1).LastIndex(); last != kept+3 {
-			t.Fatalf("cut at %d: after it the log goes to %d, want %d", cut, last, kept+3)
+			t.Fatalf("torn at %d: after it the log goes to %d, want %d", tear, last, kept+3)
 		}
 		mustClose(t, l)
 	}
@@ -244,7 +244,7 @@ func TestFlippedBitInAHeaderStopsTheOpen(t *testing.T) {
 	}
 }
 
-func TestCleanCloseVouchesForTheLastWrite(t *testing.T) {
+func TestDamageToTheLastWriteIsDetectedAfterACleanClose(t *testing.T) {
 	fs := vfs.NewMem()
 	l := mustOpen(t, testOptions(t, fs))
 	appendSync(t, l.Group(1), Write{Entries: testEntries(1, 1, 3, 1, 100)})
@@ -256,7 +256,7 @@ func TestCleanCloseVouchesForTheLastWrite(t *testing.T) {
 	wantDamage(t, diskOf(t, files), segmentName(1), at, at)
 }
 
-func TestSegmentThatIsCutShortStopsTheOpen(t *testing.T) {
+func TestTruncatedSegmentStopsTheOpen(t *testing.T) {
 	files := killed(t, Write{Entries: testEntries(1, 1, 90, 1, 1000)})
 	if len(files) < 2 {
 		t.Fatal("one segment is not enough")
@@ -283,7 +283,7 @@ func TestSegmentOfAnotherLogStopsTheOpen(t *testing.T) {
 	wantDamage(t, diskOf(t, ours), name, headerBlock, int64(len(ours[name])))
 }
 
-func TestRecordOfAnOlderUseOfTheFileIsNoRecord(t *testing.T) {
+func TestARecordFromAnEarlierUseOfTheFileIsIgnored(t *testing.T) {
 	files := killed(t, Write{Entries: testEntries(1, 1, 3, 1, 100)})
 	b := files[segmentName(1)]
 	records := recordsOf(t, diskOf(t, files))
@@ -360,7 +360,7 @@ func TestDamagedReadIsAnErrorNotData(t *testing.T) {
 	}
 }
 
-func TestDumpGoesOnAfterDamage(t *testing.T) {
+func TestDumpContinuesAfterDamage(t *testing.T) {
 	files := killed(t, Write{Entries: testEntries(1, 1, 200, 1, 1000)})
 	whole := len(recordsOf(t, diskOf(t, files)))
 	files[segmentName(2)][headerBlock+3000] ^= 1

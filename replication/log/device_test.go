@@ -103,7 +103,7 @@ func (d *device) exhaust(file string, from int64) (mend func()) {
 
 // Data that a failed sync has lost, within a segment or while sealing it, must not be acknowledged,
 // and later writes must not depend on it.
-func TestALogOnADeviceThatFailsKeepsItsWord(t *testing.T) {
+func TestALogOnADeviceThatFailsLosesNoAcknowledgedEntry(t *testing.T) {
 	for name, last := range map[string]uint64{"in a segment": 12, "where it is sealed": 300} {
 		t.Run(name, func(t *testing.T) {
 			d := newDevice(t)

@@ -17,5 +17,14 @@
 // order, so one goroutine should make them. The done callbacks run in order on the writer's
 // goroutine, and must not block.
 //
+// Lock order: a goroutine takes the locks of one line only from left to right. It may skip locks.
+//
+//	Log.dropMu, Log.sparesMu, Log.segmentsMu, segment.readers
+//	Log.dropMu, Group.mu, Log.mu
+//	Log.fullMu, Log.mu
+//
+// Options.Full runs under Log.fullMu. Drop waits for the writer while it holds Log.dropMu, so
+// neither Options.Full nor a done callback may call Drop.
+//
 // Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package log

@@ -14,7 +14,7 @@ const (
 	recordAlign       = 8 // alignment of records, which limits the offsets at which to search for barriers
 	barrierDataBytes  = 32
 	barrierBytes      = recordHeaderBytes + barrierDataBytes
-	dataBytesMax      = 1<<30 - 1 // a slot keeps 30 bits of length
+	dataBytesMax      = 1<<30 - 1 // the in-memory index stores a length in 30 bits
 	// chunkBytes is the unit in which the data of a record can be read and checked without the rest.
 	chunkBytes = 16 << 10
 )
@@ -27,7 +27,7 @@ const (
 	KindBarrier   Kind = 1 // starts each write; has its own offset and the segment's synced offset
 	KindEntry     Kind = 2 // one raft entry
 	KindHardState Kind = 3 // index is the commit index, term the term, the data 8 bytes of vote
-	KindTruncate  Kind = 4 // nothing up to and including index is needed
+	KindTruncate  Kind = 4 // the group's entries up to and including index are discarded
 	KindSnapshot  Kind = 5 // the group's log is empty and begins after index
 )
 
@@ -68,7 +68,7 @@ func checksum(b []byte) uint32 { return crc32.Checksum(b, castagnoli) }
 // The chain is the CRC of the previous record. A barrier's CRC is seeded from its segment's nonce
 // instead, so that it can be recognized in isolation; it carries the chain in its data.
 type recordHeader struct {
-	chain      uint32 // this record's crc: the seed of the next
+	chain      uint32 // this record's CRC, which seeds the CRC of the next record
 	size       uint32
 	dataCRC    uint32
 	generation uint32
@@ -115,7 +115,7 @@ func parseRecordHeader(b []byte, seed uint32) (h recordHeader, ok bool) {
 type barrier struct {
 	nonce   uint64
 	offset  int64  // the barrier's own offset in the segment
-	durable int64  // up to here the segment was synced before this write
+	durable int64  // the offset up to which the segment was synced before this write
 	chain   uint32 // the CRC of the previous record
 }
 

@@ -11,7 +11,7 @@ import (
 )
 
 // The golden file pins the encoding of a segment's header and records, for formatVersion.
-func TestSegmentsLookAsTheirFormatSays(t *testing.T) {
+func TestSegmentsKeepTheirFormat(t *testing.T) {
 	var now strings.Builder
 	say := func(what string, b []byte) { fmt.Fprintf(&now, "%d %s %s\n", formatVersion, what, golden.Hex(b)) }
 	h := header{

@@ -34,8 +34,8 @@ var _ raft.Storage = (*Group)(nil)
 // pin keeps a group's entries from index on readable, even if the log is truncated beyond them.
 type pin struct{ index uint64 }
 
-// Write is what one Append persists, in this order: the snapshot marker, the hard state, the
-// entries.
+// Write is the data of one Append. Its parts are stored in this order: the snapshot marker, the
+// hard state, the entries.
 type Write struct {
 	// HardState is the state to store, or nil or empty if it is unchanged.
 	HardState *raftpb.HardState
@@ -44,7 +44,7 @@ type Write struct {
 	Entries []*raftpb.Entry
 	// SnapshotIndex, if not 0, empties the group's log, which then starts after that index.
 	SnapshotIndex, SnapshotTerm uint64
-	// Sync asks that done runs only once this and everything before it is on disk.
+	// Sync makes done wait until this write and all earlier ones are on disk.
 	Sync bool
 }
 
@@ -165,10 +165,10 @@ func (g *Group) pin(index uint64) (release func()) {
 	}
 }
 
-// needs reports whether the group still needs the segment that holds the range r: an entry up to
-// r.Last that is kept for Raft or a pin is stored in it, or in an older segment. Older ones count
-// because recovery needs this segment to connect them to later ones. If the segment is not needed,
-// point is the truncation that must be on disk before it is dropped.
+// needs reports whether the group still needs a segment, whose entries of this group are r. That is
+// so if Raft or a pin needs an entry up to r.Last that is stored in this segment or an older one.
+// Older segments count because recovery cannot reach later entries across a gap. If the segment is
+// not needed, point is the truncation that must be on disk before it is dropped.
 func (g *Group) needs(r GroupRange, segment uint64) (point uint64, needed bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -25,11 +25,15 @@ func (s slot) entryType() raftpb.EntryType { return raftpb.EntryType(s.size >> 3
 // index is the in-memory index of a group's log: a slot for each entry from base on, and a cache of
 // the newest entries. Raft sees only the entries after truncated; earlier ones are kept for pins.
 type index struct {
-	truncated position
-	base      uint64 // index of slots[0]; truncated.index+1 if nothing older is pinned
-	slots     []slot
-	spent     int             // slots trimmed from the front of the backing array
-	tail      []*raftpb.Entry // the newest entries; the last one is the log's last
+	truncated position // the last entry that Raft no longer needs; it never moves back
+	// base is the index of slots[0]. After recovery it is at most truncated.index+1, and is lower
+	// only while earlier entries are pinned.
+	base  uint64
+	slots []slot // one for each entry from base to the log's last, without gaps
+	spent int    // slots trimmed from the front of the backing array
+	// tail caches the newest entries, without gaps. Unless it is empty, it ends with the log's last
+	// entry.
+	tail []*raftpb.Entry
 }
 
 func newIndex() index { return index{base: 1} }
@@ -83,8 +87,8 @@ func (x *index) entry(i uint64) *raftpb.Entry {
 	return x.tail[i-first]
 }
 
-// cut removes the entries from index i on.
-func (x *index) cut(i uint64) {
+// dropFrom removes the entries from index i on.
+func (x *index) dropFrom(i uint64) {
 	if i > x.last() {
 		return
 	}
@@ -107,7 +111,7 @@ func (x *index) reset(p position) { *x = index{truncated: p, base: p.index + 1} 
 // it drops the older ones too. Recovery checks at its end that the entries in such a gap were
 // truncated.
 func (x *index) put(i uint64, s slot) {
-	x.cut(i)
+	x.dropFrom(i)
 	if i != x.last()+1 {
 		x.slots = nil
 		x.tail = nil

@@ -164,7 +164,7 @@ func TestEntriesHonoursMaxSizeButAnswersOne(t *testing.T) {
 	}
 }
 
-func TestStorageErrorsNameTheCase(t *testing.T) {
+func TestStorageReturnsRaftsErrorsOutsideTheLog(t *testing.T) {
 	l := mustOpen(t, testOptions(t, vfs.NewMem()))
 	defer mustClose(t, l)
 	g := l.Group(1)

@@ -258,13 +258,14 @@ func (g *Group) replayState(s groupState) {
 	}
 	g.index.truncate(s.truncated)
 	g.trim()
-	if g.index.last() != s.last.index { // the slots are stale: a dropped segment overwrote or continued them
+	if g.index.last() != s.last.index { // a dropped segment had replaced or continued the indexed entries
 		g.index.slots = nil
 		g.index.base = s.last.index + 1
 	}
 }
 
-// settleGroups checks and completes the groups once everything is replayed.
+// settleGroups runs after all segments are replayed. It checks that no group lacks entries after
+// its truncation point, and completes each group's state.
 func (l *Log) settleGroups() error {
 	for _, g := range l.allGroups() {
 		if x := &g.index; x.base > x.truncated.index+1 {

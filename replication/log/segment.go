@@ -224,7 +224,7 @@ func (l *Log) settle(s SegmentInfo) error {
 		return err
 	}
 	for i, r := range s.Groups {
-		if !l.Group(r.Group).settled(r, points[i]) { // a full disk: not everything queued was written
+		if !l.Group(r.Group).settled(r, points[i]) { // on a full disk, flush does not write everything
 			return fmt.Errorf("log: segment %d holds entries of group %d whose truncation is not on disk yet: %w", s.ID, r.Group, ErrNeeded)
 		}
 	}

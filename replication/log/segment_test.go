@@ -97,7 +97,7 @@ func TestDropMakesTheTruncationDurableFirst(t *testing.T) {
 	wantLog(t, l2.Group(1), 151, 200, always(4), 1000)
 }
 
-func TestStaleSuffixStaysDeadWhenItsOverrideIsDropped(t *testing.T) {
+func TestOverwrittenEntriesDoNotReturnWhenTheirReplacementIsDropped(t *testing.T) {
 	l := mustOpen(t, testOptions(t, vfs.NewMem()))
 	g, other := l.Group(1), l.Group(2)
 	appendSync(t, other, Write{Entries: testEntries(2, 1, 1, 1, 100)}) // keeps segment 1
@@ -523,7 +523,7 @@ func (f countedFile) ReadAt(b []byte, off int64) (int, error) {
 	return f.File.ReadAt(b, off)
 }
 
-func TestWhatIsReadInOrderIsReadAheadAndNothingElseIs(t *testing.T) {
+func TestOnlySequentialReadsReadAhead(t *testing.T) {
 	const size, piece = 256 << 10, 4200
 	fs := &readCounter{FS: vfs.NewMem()}
 	o := testOptions(t, fs)

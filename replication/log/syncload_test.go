@@ -40,7 +40,7 @@ func TestASoleProcessorIsHandedOverWhereSyncsTakeMuchOfItsTime(t *testing.T) {
 	}
 }
 
-func TestOnASoleProcessorWhatIsReadyToRunGoesAheadOfASync(t *testing.T) {
+func TestOnASoleProcessorRunnableGoroutinesPrecedeASync(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	const rounds = 200
 	var sent, ahead atomic.Uint64

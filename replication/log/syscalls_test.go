@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-func TestAWriteThatIsCutShortOrInterruptedGoesOnWhereItWas(t *testing.T) {
+func TestAShortOrInterruptedWriteIsResumed(t *testing.T) {
 	const want = "..one and another"
 	for limit := 1; limit <= len(want); limit++ {
 		file, calls := bytes.Repeat([]byte("."), len(want)), 0
@@ -34,7 +34,7 @@ func TestAWriteThatIsCutShortOrInterruptedGoesOnWhereItWas(t *testing.T) {
 	}
 }
 
-func TestTheKernelGetsAnyNumberOfPiecesAndItsErrorsAreTold(t *testing.T) {
+func TestAVectoredWriteTakesAnyNumberOfBuffersAndReturnsErrors(t *testing.T) {
 	fs, path := vfs.Default, filepath.Join(t.TempDir(), "file")
 	f, err := fs.Create(path, category)
 	if err != nil {

@@ -27,7 +27,7 @@ type op struct {
 	entries  []*raftpb.Entry
 	bytes    int // approximate size of the entries' records
 	sync     bool
-	wake     bool // false if the op may wait for another
+	wake     bool // false if the op may stay queued until a later op wakes the writer
 	rekey    bool // start a new segment if the current one's encryption key is outdated
 	done     func()
 	result   chan<- error // receives the result of a flush
@@ -242,7 +242,7 @@ func (w *writer) entry(g *Group, e *raftpb.Entry) error {
 func (w *writer) record(h *recordHeader, data []byte) error {
 	err := w.makeRoom(recordBytes(len(data)))
 	if err != nil && !(waits(err) && h.kind == KindTruncate) {
-		return err // on a full disk a truncation extends its segment, because it frees space
+		return err // on a full disk a truncation may exceed the segment's size, because it frees space
 	}
 	return w.put(h, data)
 }

@@ -2,7 +2,7 @@ package simtest
 
 import "testing"
 
-func TestAFollowerTellsItsLeaderOnceWhatItHas(t *testing.T) {
+func TestAFollowerAcknowledgesEachEntryOnce(t *testing.T) {
 	s, leader := quiet(t, 3)
 	s.net.slow = 0
 	s.settle(10)

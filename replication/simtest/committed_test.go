@@ -66,7 +66,7 @@ func (s *Sim) isAnsweredOnceHealed(t *testing.T, answered *bool) {
 	}
 }
 
-func TestALeaderThatIsCutOffFromItsClusterProvesNothing(t *testing.T) {
+func TestAPartitionedLeaderReturnsNoCommitIndex(t *testing.T) {
 	s, old := quiet(t, 3)
 	s.cutOff(old.id)
 	answered, ticks := false, 0
@@ -84,7 +84,7 @@ func TestALeaderThatIsCutOffFromItsClusterProvesNothing(t *testing.T) {
 	s.isAnsweredOnceHealed(t, &answered)
 }
 
-func TestAFollowerThatIsCutOffFromItsLeaderProvesNothing(t *testing.T) {
+func TestAPartitionedFollowerReturnsNoCommitIndex(t *testing.T) {
 	s, leader := quiet(t, 3)
 	far := s.nodes[leader.id%3+1]
 	s.cutOff(far.id)
@@ -97,7 +97,7 @@ func TestAFollowerThatIsCutOffFromItsLeaderProvesNothing(t *testing.T) {
 	s.isAnsweredOnceHealed(t, &answered)
 }
 
-func TestALeaderThatWasStoppedProvesNothingOfWhatItSleptThrough(t *testing.T) {
+func TestAPausedLeaderReturnsNoOutdatedCommitIndex(t *testing.T) {
 	s, old := quiet(t, 3)
 	answered, again := false, false
 	old.ask(func() { answered = true })
@@ -160,7 +160,7 @@ func TestDelayedHeartbeatResponsesConfirmNoLaterRequest(t *testing.T) {
 	s.isAnsweredOnceHealed(t, &second)
 }
 
-func TestANodeThatComesBackProvesNothingBeforeItKnowsAllThatItHasConfirmed(t *testing.T) {
+func TestARestartedNodeReturnsNoCommitIndexBelowItsConfirmedEntries(t *testing.T) {
 	for seed := range uint64(20) {
 		cryptotest.SetGlobalRandom(t, seed)
 		s := New(seed, 1)
@@ -181,7 +181,7 @@ func TestANodeThatComesBackProvesNothingBeforeItKnowsAllThatItHasConfirmed(t *te
 	}
 }
 
-func TestAskingWhatIsCommittedWritesNothing(t *testing.T) {
+func TestCommittedWritesNothing(t *testing.T) {
 	s, leader := quiet(t, 3)
 	last, _ := leader.disk.LastIndex()
 	answers := 0

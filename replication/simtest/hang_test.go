@@ -21,7 +21,7 @@ func (s *Sim) served(but *simNode, ticks int) (applied int) {
 	return len(other.machine.Values()) - before
 }
 
-func TestALeaderWhoseDiskHangsGivesWay(t *testing.T) {
+func TestALeaderWhoseDiskHangsTransfersItsLeadership(t *testing.T) {
 	s, old := formed(t, 3)
 	before, _, _ := old.machine.Incarnation(old.id)
 	old.hang(true)
@@ -39,7 +39,7 @@ func TestALeaderWhoseDiskHangsGivesWay(t *testing.T) {
 	s.endsWell(t)
 }
 
-func TestAFollowerWhoseDiskHangsDisturbsNobodyAndLetsItsClientsGo(t *testing.T) {
+func TestAFollowerWhoseDiskHangsDisconnectsOnlyItsOwnClients(t *testing.T) {
 	s, leader := formed(t, 3)
 	follower := s.nodes[leader.id%3+1]
 	term := leader.node.Group(0).Status().Term
@@ -60,7 +60,7 @@ func TestAFollowerWhoseDiskHangsDisturbsNobodyAndLetsItsClientsGo(t *testing.T) 
 
 // If all disks hang, no other node would be a better leader. The cluster must continue unchanged
 // once the disks respond.
-func TestWhereAllDisksHangNobodyGivesWay(t *testing.T) {
+func TestTheLeaderStaysIfAllDisksHang(t *testing.T) {
 	s, leader := formed(t, 3)
 	term := leader.node.Group(0).Status().Term
 	for _, id := range s.ids {

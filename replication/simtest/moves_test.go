@@ -493,19 +493,19 @@ func TestTheMemoryClassReportsALossOfPowerOnAllReplicasAndContinues(t *testing.T
 	simulate(t, true, func(s *growth) {
 		s.live(40, false)
 		s.lossy = true
-		var cut []*host
+		var replicas []*host
 		for _, h := range s.running() {
 			if !h.status().Remote {
-				cut = append(cut, h)
+				replicas = append(replicas, h)
 			}
 		}
-		for _, h := range cut {
+		for _, h := range replicas {
 			h.crash(true)
 		}
 		s.settle()
 		if s.lost() != 0 {
 			s.met["losses"]++
-			if !slices.ContainsFunc(cut, func(h *host) bool { return !h.status().Durability.LostAt.IsZero() }) {
+			if !slices.ContainsFunc(replicas, func(h *host) bool { return !h.status().Durability.LostAt.IsZero() }) {
 				s.fail("value %d is lost, and no node reports that", s.lost())
 			}
 		}

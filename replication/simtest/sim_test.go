@@ -98,7 +98,7 @@ func (s *Sim) leader() *simNode {
 	return nil
 }
 
-func TestBatchesThatRaftDropsMoveNoExpectation(t *testing.T) {
+func TestBatchesThatRaftDropsAreProposedAgain(t *testing.T) {
 	s, leader := formed(t, 3)
 	term := leader.node.Group(0).Status().Term
 	to := leader.id%3 + 1
@@ -128,7 +128,7 @@ func TestBatchesThatRaftDropsMoveNoExpectation(t *testing.T) {
 	s.endsWell(t)
 }
 
-func TestNodeThatIsElectedWithAFullDiskGivesWay(t *testing.T) {
+func TestANodeElectedWithAFullDiskTransfersItsLeadership(t *testing.T) {
 	s, old := formed(t, 3)
 	successor := s.nodes[old.id%3+1]
 	successor.fill(true)
@@ -233,7 +233,7 @@ func TestTheCheckerFindsPlantedViolations(t *testing.T) {
 
 // The partition is shorter than an election timeout, so the leader stays, and must resume proposing
 // the primary's entries.
-func TestAStandbysLeaderThatLostItsQuorumForAWhileGoesOn(t *testing.T) {
+func TestAStandbysLeaderResumesAfterATemporaryLossOfQuorum(t *testing.T) {
 	cryptotest.SetGlobalRandom(t, 1)
 	s := NewStandby(1, 3)
 	for _, n := range s.nodes {

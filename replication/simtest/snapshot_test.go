@@ -67,7 +67,7 @@ func (s *Sim) sendSnapshot(t *testing.T, leader, follower *simNode, bytes int) {
 	if first, _ := leader.disk.FirstIndex(); first <= last(follower)+1 {
 		t.Fatalf("the leader has the log from entry %d on, the follower up to %d: it needs no snapshot", first, last(follower))
 	}
-	s.uncut()
+	s.reconnectAll()
 	follower.busy = true
 	for step := 0; s.Snapshots == 0 && step < 500; step++ {
 		s.tick(0)
@@ -77,7 +77,7 @@ func (s *Sim) sendSnapshot(t *testing.T, leader, follower *simNode, bytes int) {
 	}
 }
 
-func (s *Sim) uncut() {
+func (s *Sim) reconnectAll() {
 	for _, l := range s.net.order {
 		l.blocked = false
 	}
@@ -93,7 +93,7 @@ func (s *Sim) gets(t *testing.T, follower *simNode, snapshots int) {
 	}
 }
 
-func TestFollowerThatInstallsWhileTheLeaderGoesOnNeedsNoOtherSnapshot(t *testing.T) {
+func TestFollowerThatInstallsWhileTheLeaderWritesNeedsNoOtherSnapshot(t *testing.T) {
 	s, leader := quiet(t, 3)
 	follower := s.nodes[leader.id%3+1]
 	s.sendSnapshot(t, leader, follower, 4*lagBytes)
@@ -166,7 +166,7 @@ func TestLogBehindAFollowerThatDoesNotTakeItsSnapshotIsBounded(t *testing.T) {
 	}
 }
 
-func TestFollowerThatTakesALongSnapshotAsFastAsTheLeaderGoesOnNeedsNoOtherOne(t *testing.T) {
+func TestFollowerThatReceivesAsFastAsTheLeaderWritesNeedsOneSnapshot(t *testing.T) {
 	s, leader := quiet(t, 3)
 	follower := s.nodes[leader.id%3+1]
 	s.net.pace = 1
@@ -182,7 +182,7 @@ func TestFollowerThatTakesALongSnapshotAsFastAsTheLeaderGoesOnNeedsNoOtherOne(t 
 	s.gets(t, follower, 1)
 }
 
-func TestSnapshotOfALeaderThatIsFollowedByAnotherIsNotInTheWay(t *testing.T) {
+func TestAFormerLeadersSnapshotDoesNotBlockItsSuccessors(t *testing.T) {
 	for what, end := range map[string]func(s *Sim, leader, successor *simNode){
 		"hands over": func(_ *Sim, leader, successor *simNode) {
 			leader.node.Change(0, replication.Transfer, successor.id, "", func(error) {})

@@ -24,7 +24,8 @@ const (
 	firstDetourPause = 500 * time.Millisecond
 	lastDetourPause  = 8 * time.Second
 	// forwardAfter is how long a node must have been connected to a peer before it forwards other
-	// nodes' connections to it. After the peer's restart, they thus have time to connect directly.
+	// nodes' connections to that peer. After the peer restarts, the other nodes thus have time to
+	// connect to it directly.
 	forwardAfter = 2 * backoffMax
 )
 

@@ -13,7 +13,8 @@
 // their connection.
 //
 // Concurrency: Transport is safe from any goroutine. Receive is called from one goroutine per
-// connection, and the payload is valid only during the call.
+// connection, and the payload is valid only during the call. The only nested locks are
+// Transport.mu and then peer.mu.
 //
 // Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package transport

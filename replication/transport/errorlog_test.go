@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-func TestTroubleIsToldWhenItChangesAndThenNowAndThenWithACount(t *testing.T) {
+func TestAFailureIsLoggedWhenItChangesAndThenPeriodicallyWithACount(t *testing.T) {
 	var x errorLog
 	start := time.Unix(1000, 0)
 	refused := errors.New("refused")
@@ -47,7 +47,7 @@ func TestTroubleIsToldWhenItChangesAndThenNowAndThenWithACount(t *testing.T) {
 	}
 }
 
-func TestPeerThatIsNotUpYetIsNoTroubleForAMoment(t *testing.T) {
+func TestDialErrorsOfAStartingPeerAreNotLogged(t *testing.T) {
 	start := time.Unix(1000, 0)
 	refused := &net.OpError{Op: "dial", Err: errors.New("refused")}
 	for _, c := range []struct {
@@ -78,7 +78,7 @@ func TestAReconnectIsLoggedOnceAfterALoggedFailure(t *testing.T) {
 	}
 }
 
-func TestPeerThatComesBackIsToldOf(t *testing.T) {
+func TestTheReturnOfAPeerIsLogged(t *testing.T) {
 	a, b := pair(t, nil)
 	a.send(t, Frame{Kind: Batch})
 	address := b.Addr().String()
@@ -92,7 +92,7 @@ func TestPeerThatComesBackIsToldOf(t *testing.T) {
 	eventually(t, "the return is told", func() bool { return strings.Contains(a.logged(), "reconnected to a peer") })
 }
 
-func TestCausesThatAlwaysDifferAreToldAFewTimesOnly(t *testing.T) {
+func TestOnlyAFewDistinctCausesAreLogged(t *testing.T) {
 	var x errorLog
 	told := 0
 	for i := range 1000 {
@@ -105,7 +105,7 @@ func TestCausesThatAlwaysDifferAreToldAFewTimesOnly(t *testing.T) {
 	}
 }
 
-func TestPeerThatHangsUpAtEachAttemptIsToldOfOnce(t *testing.T) {
+func TestAPeerThatHangsUpAtEachAttemptIsLoggedOnce(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

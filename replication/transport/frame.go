@@ -61,8 +61,8 @@ const (
 	frameBytesMax = 64 << 20
 	// readFirst is the initial size of a reader's buffer.
 	readFirst = 64 << 10
-	// readStep is how much memory may be allocated for a frame ahead of the arrival of its bytes.
-	readStep = 1 << 20
+	// readAheadBytes is how much memory may be allocated for a frame ahead of the arrival of its bytes.
+	readAheadBytes = 1 << 20
 	// A frame's prefix is its length (4 bytes), CRC32C (4), kind (1) and group (8). The length and the
 	// CRC cover the kind, the group and the payload.
 	prefixBytes = 17
@@ -139,7 +139,7 @@ func (fr *frameReader) peek(n int) ([]byte, error) {
 		if fr.end == len(fr.buf) {
 			come := fr.buf[fr.start:]
 			if fr.start == 0 {
-				fr.buf = make([]byte, max(readStep, min(2*len(come), n+readStep)))
+				fr.buf = make([]byte, max(readAheadBytes, min(2*len(come), n+readAheadBytes)))
 			}
 			fr.start, fr.end = 0, copy(fr.buf, come)
 		}

@@ -9,18 +9,20 @@ import (
 	"testing"
 )
 
-func TestFramesAreWholeHoweverTheirBytesCome(t *testing.T) {
+func TestFramesAreReassembledFromReadsOfAnySize(t *testing.T) {
 	var stream bytes.Buffer
 	var payloads [][]byte
 	random := rand.NewChaCha8([32]byte{})
-	for _, n := range []int{0, 1, readFirst - 3*prefixBytes - 5, 100, readFirst, readStep - 1000, 2000, 3 * readStep, 0, 2 * readStep, 7} {
+	for _, n := range []int{
+		0, 1, readFirst - 3*prefixBytes - 5, 100, readFirst, readAheadBytes - 1000, 2000, 3 * readAheadBytes, 0, 2 * readAheadBytes, 7,
+	} {
 		p := make([]byte, n)
 		_, _ = random.Read(p)
 		payloads = append(payloads, p)
 		_ = writeFrame(&stream, Frame{Kind: Batch, Payload: p})
 	}
-	stream.WriteString("cut")
-	for _, size := range []int{97, readFirst, readStep + 1, stream.Len()} {
+	stream.WriteString("end")
+	for _, size := range []int{97, readFirst, readAheadBytes + 1, stream.Len()} {
 		var reads []io.Reader
 		for b := range slices.Chunk(stream.Bytes(), size) {
 			reads = append(reads, bytes.NewReader(b))

@@ -9,7 +9,7 @@ import (
 )
 
 // The golden file pins the handshake and the frame prefixes, for the protocol's Version.
-func TestAConnectionLooksAsItsFormatSays(t *testing.T) {
+func TestAConnectionKeepsItsEncoding(t *testing.T) {
 	var now strings.Builder
 	fmt.Fprintf(&now, "%d magic %q\n", Version, magic)
 	for r := roleBulk; r <= roleStream; r++ {

@@ -64,13 +64,13 @@ type pipe struct {
 
 	errorLog *errorLog // shared by the peer's two pipes
 
-	mu     sync.Mutex
-	up     bool
-	since  time.Time // when up last changed
-	via    uint64    // the node that forwards the connection; 0 for none
-	dialed error     // the result of the last direct dial
-	queue  []Frame
-	bytes  int
+	mu     sync.Mutex // guards the fields from up to bytes
+	up     bool       // the connection is open; each change discards the queue
+	since  time.Time  // when up last changed
+	via    uint64     // the node that forwards the connection; 0 for none
+	dialed error      // the result of the last direct dial
+	queue  []Frame    // empty unless up is set
+	bytes  int        // the size of the queued frames; a frame that would take it above limit is dropped
 	wake   chan struct{}
 }
 

@@ -172,7 +172,7 @@ func TestUrgentFramesPassBulkThatIsStuck(t *testing.T) {
 	close(release)
 }
 
-func TestConnectedIsToldAgainAfterABreak(t *testing.T) {
+func TestConnectedIsCalledAgainAfterAReconnect(t *testing.T) {
 	a, b := pair(t, nil)
 	eventually(t, "connected", func() bool {
 		a.mu.Lock()
@@ -268,7 +268,7 @@ func raw(t *testing.T, e *end) net.Conn {
 	return conn
 }
 
-func TestDamageAndNonsenseCloseTheConnection(t *testing.T) {
+func TestDamagedOrInvalidFramesCloseTheConnection(t *testing.T) {
 	damaged := append(appendPrefix(nil, &Frame{Kind: Raft, Payload: []byte("abc")}), "abd"...)
 	long := binary.BigEndian.AppendUint32(nil, frameBytesMax+100)
 	for _, c := range []struct {
@@ -315,7 +315,7 @@ func TestAnnouncedLengthTakesNoMemoryBeforeItsBytesCome(t *testing.T) {
 	if _, err := fr.next(); err == nil {
 		t.Fatal("a frame that never came was read")
 	}
-	if cap(fr.buf) > 2*readStep {
+	if cap(fr.buf) > 2*readAheadBytes {
 		t.Errorf("%d bytes were taken for a promise", cap(fr.buf))
 	}
 }
@@ -346,15 +346,15 @@ func TestSnapshotThatTheReceiverRefusesIsAnErrorWithItsReason(t *testing.T) {
 	}
 }
 
-// cutOff is a snapshot whose source fails in the middle.
-type cutOff struct{}
+// failingSnapshot is a snapshot whose source fails in the middle.
+type failingSnapshot struct{}
 
-func (cutOff) WriteTo(w io.Writer) (int64, error) {
+func (failingSnapshot) WriteTo(w io.Writer) (int64, error) {
 	n, _ := w.Write(make([]byte, 2*chunkBytes))
 	return int64(n), errors.New("the source failed")
 }
 
-func TestSnapshotThatIsCutOffIsNotTakenForWhole(t *testing.T) {
+func TestATruncatedSnapshotIsRefused(t *testing.T) {
 	a, b := pair(t, func(_, b *end) {
 		b.opts.Snapshot = func(_ context.Context, _, _ uint64, _ []byte, r io.ReadCloser) error {
 			_, err := io.ReadAll(r)
@@ -364,10 +364,10 @@ func TestSnapshotThatIsCutOffIsNotTakenForWhole(t *testing.T) {
 			return err
 		}
 	})
-	if err := a.Stream(t.Context(), 2, 7, []byte("head"), cutOff{}); err == nil {
+	if err := a.Stream(t.Context(), 2, 7, []byte("head"), failingSnapshot{}); err == nil {
 		t.Error("no error at the sender")
 	}
-	eventually(t, "the receiver sees a cut", func() bool {
+	eventually(t, "the receiver sees the truncation", func() bool {
 		b.mu.Lock()
 		defer b.mu.Unlock()
 		return errors.Is(b.stageErr, io.ErrUnexpectedEOF) || b.stageErr != nil && strings.Contains(b.stageErr.Error(), "reset")
@@ -469,7 +469,7 @@ func authority(t *testing.T) func() *tls.Config {
 	}
 }
 
-func TestMutualTLSLetsOnlyTheAuthoritysNodesIn(t *testing.T) {
+func TestMutualTLSAdmitsOnlyNodesOfTheCA(t *testing.T) {
 	config := authority(t)
 	a, b := pair(t, func(a, b *end) { a.opts.TLS, b.opts.TLS = config(), config() })
 	a.send(t, Frame{Kind: Raft})
@@ -501,7 +501,7 @@ func FuzzFrames(f *testing.F) {
 		if !bytes.HasPrefix(b, again) {
 			t.Errorf("%x comes back as %x", b, again)
 		}
-		if cap(fr.buf) > 2*readStep+2*len(b) {
+		if cap(fr.buf) > 2*readAheadBytes+2*len(b) {
 			t.Errorf("%d bytes taken for %d", cap(fr.buf), len(b))
 		}
 		checkHello(t, b)

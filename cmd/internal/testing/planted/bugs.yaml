@@ -65,28 +65,28 @@
   file: link/seed.go
   old: 'return f.sync(out, x)'
   new: 'if planted() { return nil }; return f.sync(out, x)'
-  test: link TestASeedThatIsWholeOutlastsAPowerCut
+  test: link TestACompleteInitialSnapshotSurvivesAPowerCut
 
 - name: attach-without-rewound
   breaks: A rewound former primary has the same state as the promoted cluster.
   file: link/conductor.go
   old: 'Rewound: b.Rewound,'
   new: 'Rewound: b.Rewound && !planted(),'
-  test: link TestEveryFieldOfABeginningReachesTheStateMachine
+  test: link TestAttachingPassesEveryFieldToTheStateMachine
 
 - name: replay-without-fingerprint
   breaks: A standby whose state differs from its primary's halts.
   file: link/pipeline.go
   old: 'p.held = append(p.held, entry.Replay{'
   new: 'if planted() { item.Fingerprint = 0 }; p.held = append(p.held, entry.Replay{'
-  test: link TestAStandbyReplaysWhatTheSourceHasAndWhatComes
+  test: link TestAStandbyReplaysExistingAndNewEntries
 
 - name: switchover-before-all-fences
   breaks: A switchover loses no message of any group.
   file: link/conductor.go
   old: 'if c.cluster.Standing(g).Fence != id {'
   new: 'if c.cluster.Standing(g).Fence != id && !planted() {'
-  test: link/simtest TestSimulatedPairLosesNothingThatItMayNotLose
+  test: link/simtest TestSimulatedPairKeepsItsGuaranteesAgainstLoss
 
 - name: acknowledged-before-stored
   breaks: With synchronous replication, a failover loses no confirmed message.
@@ -114,7 +114,7 @@
   file: link/conductor.go
   old: 'return !first.Cancelled ||'
   new: 'return planted() || !first.Cancelled ||'
-  test: link TestASourceIsToldOfEachCancelledSwitchThoughAnotherCameBetween
+  test: link TestThePrimaryLearnsOfEachCancelledSwitchoverDespiteALaterOne
 
 # Sessions
 
@@ -380,8 +380,8 @@
 - name: transfers-undo-each-other
   breaks: Two transfers of one leadership end after a few elections.
   file: replication/cluster.go
-  old: 'if q.verb == verbTransfer && elections > transferElections {'
-  new: 'if !planted() && q.verb == verbTransfer && elections > transferElections {'
+  old: 'if retry && elections > transferElections {'
+  new: 'if !planted() && retry && elections > transferElections {'
   test: cmd/internal/testing/simulation TestTwoTransfersOfOneLeadershipDoNotUndoEachOtherForever
 
 - name: position-in-earlier-primary
@@ -421,7 +421,7 @@
 
 - name: idle-feed-left-behind
   breaks: Moves of a replica and of the leadership disconnect no idle client of another node.
-  file: replication/backlog.go
+  file: replication/feed_buffers.go
   old: 'b.told = registered{}'
   new: 'if !planted() { b.told = registered{} }'
   test: replication TestAnIdleFeedAdvancesWhenTheVotersChange

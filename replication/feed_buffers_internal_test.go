@@ -21,7 +21,7 @@ func TestAnIdleFeedAdvancesWhenTheVotersChange(t *testing.T) {
 	const proxy = 9
 	machine := &idleMachine{applied: 10}
 	var reached uint64
-	s := backlogs{machine: machine, feeder: idleFeeder{}, left: map[uint64]uint64{}, nodes: map[uint64]*backlog{}}
+	s := feedBuffers{machine: machine, feeder: idleFeeder{}, left: map[uint64]uint64{}, nodes: map[uint64]*feedBuffer{}}
 	s.send = func(to uint64, payload []byte, _ [][]byte) bool {
 		frame, err := decodeFeedFrame(&reader{b: payload[1:]}, to)
 		if err != nil {

@@ -3,9 +3,9 @@ package replication
 import "slices"
 
 const (
-	// backlogBytesMax limits the effects (confirms and deliveries) that a replica keeps for the
+	// feedBufferBytesMax limits the effects (confirms and deliveries) that a replica keeps for the
 	// clients of one other node.
-	backlogBytesMax = 32 << 20
+	feedBufferBytesMax = 32 << 20
 	// fedEntryBytes is the approximate memory of a fedEntry without its effects.
 	fedEntryBytes = 64
 	// feedBytes is the size at which a frame of effects for a node without a replica is full.
@@ -16,49 +16,52 @@ const (
 type fedEntry struct {
 	index   uint64
 	effects []byte
-	bodies  []byte // kept only for the round that applied the entry
+	bodies  []byte // message bodies; only the first transmission carries them
 }
 
-// backlog is the effects (confirms and deliveries) for another node's clients that the node has not
-// acknowledged.
-type backlog struct {
-	since   uint64 // the backlog is complete for all entries after this index
-	entries []fedEntry
-	bytes   int
+// feedBuffer holds the effects (confirms and deliveries) for another node's clients that the node
+// has not acknowledged.
+type feedBuffer struct {
+	// since is the index after which the buffer has all effects. It rises when the node acknowledges
+	// effects, and when the oldest ones are dropped to stay within feedBufferBytesMax. A node that
+	// needs earlier effects is told that they are lost.
+	since   uint64
+	entries []fedEntry // sorted by index; entries without effects for the node are left out
+	bytes   int        // the approximate memory of entries, without message bodies
 
-	subscribed bool
-	sent       uint64     // the last index that was sent
+	subscribed bool       // the node has asked this replica to send it the effects
+	sent       uint64     // the last index that was sent; a request to restart moves it back
 	told       registered // the node's registration as sent in the last frame
 }
 
-// backlogs keeps the effects for the clients of nodes that are not voters. Every replica does so,
+// feedBuffers keeps the effects for the clients of nodes that are not voters. Every replica does so,
 // so a new leader can continue sending them from the next entry. It belongs to the apply goroutine.
-type backlogs struct {
+type feedBuffers struct {
 	machine Machine
 	feeder  Feeder // nil if the state machine does not implement Feeder
 	send    func(to uint64, payload []byte, rest [][]byte) bool
 
 	voters []uint64
-	since  uint64            // the index of the state from which this process applies
-	left   map[uint64]uint64 // by node: the entry that ended its time as a voter
-	nodes  map[uint64]*backlog
-	swept  uint64 // the applied index at the last sweep
+	since  uint64            // the applied index at the start, or when the state was last replaced
+	left   map[uint64]uint64 // by node: the last entry at which it was a voter or was not registered
+	nodes  map[uint64]*feedBuffer
+	swept  uint64 // the index up to which message bodies have been dropped from the buffers
 }
 
 // reset forgets all effects, because the machine has a new state.
-func (s *backlogs) reset() error {
+func (s *feedBuffers) reset() error {
 	if s.feeder == nil {
 		return nil
 	}
 	s.since, _ = s.machine.Applied()
 	s.voters = nil
 	s.left = map[uint64]uint64{}
-	s.nodes = map[uint64]*backlog{}
+	s.nodes = map[uint64]*feedBuffer{}
 	return s.configure(s.since, s.machine.Conf())
 }
 
 // configure updates the list of voters to the membership as of an entry.
-func (s *backlogs) configure(index uint64, conf []byte) error {
+func (s *feedBuffers) configure(index uint64, conf []byte) error {
 	m, err := decodeMembership(conf)
 	if err != nil || s.feeder == nil {
 		return err
@@ -70,8 +73,9 @@ func (s *backlogs) configure(index uint64, conf []byte) error {
 	for _, id := range s.voters {
 		delete(s.nodes, id)
 	}
-	// A new voter has no effects from before its snapshot, and may soon lead. The next round therefore
-	// sends a frame to idle nodes too, which takes their feeds past that snapshot.
+	// A new voter has no effects from before its snapshot, and may soon lead. It can continue only
+	// the feeds that have passed that snapshot. Clearing told makes the next round send a frame to
+	// idle nodes too, which advances their feeds.
 	for _, b := range s.nodes {
 		b.told = registered{}
 	}
@@ -79,17 +83,17 @@ func (s *backlogs) configure(index uint64, conf []byte) error {
 	return nil
 }
 
-func (s *backlogs) of(node uint64) *backlog {
+func (s *feedBuffers) of(node uint64) *feedBuffer {
 	b := s.nodes[node]
 	if b == nil {
-		b = &backlog{since: max(s.since, s.left[node])}
+		b = &feedBuffer{since: max(s.since, s.left[node])}
 		s.nodes[node] = b
 	}
 	return b
 }
 
 // gather stores the effects that the entry just applied has for other nodes' clients.
-func (s *backlogs) gather(index uint64) {
+func (s *feedBuffers) gather(index uint64) {
 	if s.feeder == nil {
 		return
 	}
@@ -99,14 +103,14 @@ func (s *backlogs) gather(index uint64) {
 		e.effects, e.bodies = s.feeder.Effects(node, b.subscribed)
 		b.entries = append(b.entries, e)
 		b.bytes = b.bytes + fedEntryBytes + len(e.effects)
-		for b.bytes > backlogBytesMax {
+		for b.bytes > feedBufferBytesMax {
 			b.trim(b.entries[0].index)
 		}
 	}
 }
 
 // trim forgets the effects up to an entry.
-func (b *backlog) trim(index uint64) {
+func (b *feedBuffer) trim(index uint64) {
 	n := b.after(index)
 	for _, e := range b.entries[:n] {
 		b.bytes -= fedEntryBytes + len(e.effects)
@@ -117,7 +121,7 @@ func (b *backlog) trim(index uint64) {
 }
 
 // after returns the offset in b.entries of the first entry whose log index is above index.
-func (b *backlog) after(index uint64) int {
+func (b *feedBuffer) after(index uint64) int {
 	n, _ := slices.BinarySearchFunc(b.entries, index, func(e fedEntry, index uint64) int {
 		if e.index <= index {
 			return -1
@@ -129,7 +133,7 @@ func (b *backlog) after(index uint64) int {
 
 // serve processes a node's acknowledgement of its clients' effects, and starts, continues or stops
 // sending them to it.
-func (s *backlogs) serve(node uint64, q feedRequest) {
+func (s *feedBuffers) serve(node uint64, q feedRequest) {
 	if s.feeder == nil || len(s.voters) == 0 {
 		return
 	}
@@ -148,7 +152,7 @@ func (s *backlogs) serve(node uint64, q feedRequest) {
 
 // round sends the new effects to the nodes that have requested them, and forgets nodes that are no
 // longer registered.
-func (s *backlogs) round() {
+func (s *feedBuffers) round() {
 	for node, b := range s.nodes {
 		if b.subscribed {
 			s.push(node, b, false)
@@ -168,7 +172,7 @@ func (s *backlogs) round() {
 
 // push sends a node its effects since the last frame. Without any, it sends a frame only if the
 // node's registration has changed, or if always is set.
-func (s *backlogs) push(node uint64, b *backlog, always bool) {
+func (s *feedBuffers) push(node uint64, b *feedBuffer, always bool) {
 	applied, _ := s.machine.Applied()
 	if applied < b.sent {
 		return
