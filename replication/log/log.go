@@ -19,13 +19,13 @@ import (
 // retryInterval is how often the log checks whether a full disk has room again.
 const retryInterval = time.Second
 
-// Log is a node's segment log. See the package's documentation.
+// Log is a node's segment log. The package's documentation has its guarantees and its lock order.
 type Log struct {
 	o    Options
 	lock io.Closer
 	dir  vfs.File
 
-	mu      sync.Mutex // guards the fields below; no other lock is taken while it is held
+	mu      sync.Mutex // guards the fields from awake to retry
 	awake   sync.Cond
 	queue   []op
 	groups  map[uint64]*Group
@@ -39,11 +39,11 @@ type Log struct {
 	fullMu   sync.Mutex // orders the calls of Options.Full
 	fullTold bool
 
-	segmentsMu sync.RWMutex
-	segments   []*segment // ascending by id
+	segmentsMu sync.RWMutex // guards segments
+	segments   []*segment   // ascending by id; after recovery, all but the last are sealed
 
-	dropMu    sync.Mutex
-	sparesMu  sync.Mutex
+	dropMu    sync.Mutex // lets one Drop run at a time
+	sparesMu  sync.Mutex // guards the next three fields
 	spares    []spare
 	surplus   int    // how many spare files beyond sparesMax may be kept
 	spareNext uint64 // the number of the newest spare file
@@ -105,6 +105,8 @@ func load(o Options) (*Log, *writer, error) {
 // release closes the files and unlocks the directory.
 func (l *Log) release() error {
 	var errs []error
+	l.sparesMu.Lock()
+	defer l.sparesMu.Unlock()
 	l.segmentsMu.Lock()
 	defer l.segmentsMu.Unlock()
 	for _, s := range l.segments {
@@ -115,8 +117,6 @@ func (l *Log) release() error {
 		}
 		s.readers.Unlock()
 	}
-	l.sparesMu.Lock()
-	defer l.sparesMu.Unlock()
 	for _, s := range l.spares {
 		errs = append(errs, s.file.Close())
 	}
@@ -181,8 +181,8 @@ func (l *Log) Stats() Stats {
 	return s
 }
 
-// seals returns the end offset and last CRC of each segment. All of them are closed for writing, or
-// about to be.
+// seals returns the end offset and last CRC of each segment, for the header of the next one. The
+// caller has finished writing to all of them.
 func (l *Log) seals() []seal {
 	l.segmentsMu.RLock()
 	defer l.segmentsMu.RUnlock()
@@ -233,7 +233,8 @@ func (l *Log) requeue(ops []op) {
 // Sync returns when everything that has been written is on disk.
 func (l *Log) Sync() error { return l.flush() }
 
-// flush waits until everything queued, or on a full disk every truncation, is on disk.
+// flush waits until all queued requests are on disk. On a full disk it waits only for the queued
+// truncations.
 func (l *Log) flush() error {
 	done := make(chan error, 1)
 	l.enqueue(op{sync: true, wake: true, result: done})
