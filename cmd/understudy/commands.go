@@ -97,6 +97,9 @@ func addCommands(root *cobra.Command) {
 	standard := (&cobra.Command{}).UsageFunc()
 	root.SetUsageFunc(func(cmd *cobra.Command) error {
 		if cmd.HasParent() {
+			aliases := cmd.Aliases
+			cmd.Aliases = nil // the help shows one name for each command
+			defer func() { cmd.Aliases = aliases }()
 			return standard(cmd)
 		}
 		_, err := fmt.Fprint(cmd.OutOrStderr(), overview(sections))
@@ -131,7 +134,7 @@ func formerName(name string, cmd *cobra.Command) *cobra.Command {
 	return cmd
 }
 
-// alias lets a command also be called by another name.
+// alias lets a command also be called by another name, which the help does not show.
 func alias(name string, cmd *cobra.Command) *cobra.Command {
 	cmd.Aliases = append(cmd.Aliases, name)
 	return cmd

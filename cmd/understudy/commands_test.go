@@ -81,7 +81,7 @@ func TestEveryKindOfObjectHasShowAndDelete(t *testing.T) {
 }
 
 func TestTheManualAndTheHelpUseNoFormerName(t *testing.T) {
-	former := regexp.MustCompile(`understudy (link|members|\w+ (clear|remove))\b`)
+	former := regexp.MustCompile(`understudy (link|members|failover (promote|plan|status)|\w+ (clear|remove))\b`)
 	texts := manual.Pages(t)
 	for _, cmd := range allCommands(root()) {
 		texts[cmd.CommandPath()] = cmd.Long + cmd.Example
@@ -89,6 +89,24 @@ func TestTheManualAndTheHelpUseNoFormerName(t *testing.T) {
 	for name, text := range texts {
 		if found := former.FindString(text); found != "" {
 			t.Errorf("%s has the former name %q", name, found)
+		}
+	}
+}
+
+func TestTheHelpShowsOneSpellingOfEachCommand(t *testing.T) {
+	paths := map[string]string{} // by description
+	for _, cmd := range allCommands(root())[1:] {
+		hidden := cmd.Hidden
+		cmd.VisitParents(func(parent *cobra.Command) { hidden = hidden || parent.Hidden })
+		if hidden {
+			continue
+		}
+		if other, found := paths[cmd.Short]; found {
+			t.Errorf("the help shows both %s and %s", other, cmd.CommandPath())
+		}
+		paths[cmd.Short] = cmd.CommandPath()
+		if strings.Contains(cmd.UsageString(), "Aliases:") {
+			t.Errorf("the help of %s shows its aliases %v", cmd.CommandPath(), cmd.Aliases)
 		}
 	}
 }
@@ -121,6 +139,7 @@ func TestFormerNamesSendTheSameRequests(t *testing.T) {
 	defer node.Close()
 	for request, lines := range map[string][]string{
 		"POST /api/link/promote":              {"link promote", "standby promote", "failover promote"},
+		"GET /api/link":                       {"link status", "standby status", "failover status", "failover show"},
 		"/api/link/failover":                  {"link failover pause", "failover pause"},
 		"DELETE /api/link/readers/x":          {"link forget x", "standby forget x", "standby delete x"},
 		"POST /api/cluster/members/2/promote": {"members promote 2", "nodes promote 2"},

@@ -14,13 +14,17 @@ import (
 )
 
 func failoverCommand() *cobra.Command {
-	cmd := group("failover", "Fail over to the standby, or manage automatic failover",
-		append(automaticFailoverCommands(), replicationStatusCommand(), linkPlan(), promoteCommand())...)
-	cmd.Long = `Fail over to the standby, or manage automatic failover. Without a subcommand, nothing is changed.
+	// Earlier releases also documented these subcommands of standby here.
+	former := []*cobra.Command{replicationStatusCommand(), linkPlan(), promoteCommand()}
+	cmd := group("failover", "Manage automatic failover to the standby", append(automaticFailoverCommands(), former...)...)
+	for _, sub := range former {
+		sub.Hidden = true // only now, because group gives the alias show to a visible status
+	}
+	cmd.Long = `Manage automatic failover to the standby. Without a subcommand, nothing is changed. "understudy standby status" shows
+its state.
 
-If the primary is lost, run "understudy failover plan" against the standby to see the possible loss, and then
-"understudy failover promote". If the primary is running, use "understudy standby switchover", which loses nothing.
-The subcommands status, plan and promote are the same as those of "understudy standby".`
+To fail over by hand after the primary is lost, run "understudy standby plan" against the standby to see the possible loss,
+and then "understudy standby promote". If the primary is running, use "understudy standby switchover", which loses nothing.`
 	return cmd
 }
 

@@ -11,7 +11,7 @@ type Alarms struct {
 // alarmRows returns the alarm metrics, under RabbitMQ's names where those exist.
 func alarmRows() []row {
 	gauge := func(name, help string, labels prometheus.Labels, value func(*Alarms) float64) row {
-		return row{prometheus.NewDesc(name, help, nil, labels), prometheus.GaugeValue, func(r *reading) float64 { return value(&r.alarms) }}
+		return row{prometheus.NewDesc(name, help, nil, labels), prometheus.GaugeValue, func(r *scraped) float64 { return value(&r.alarms) }}
 	}
 	memory := func(a *Alarms) float64 { return truth(a.Memory) }
 	disk := func(a *Alarms) float64 { return truth(a.Disk) }

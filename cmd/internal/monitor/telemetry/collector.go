@@ -14,11 +14,11 @@ import (
 type row struct {
 	desc  *prometheus.Desc
 	kind  prometheus.ValueType
-	value func(*reading) float64
+	value func(*scraped) float64
 }
 
-// reading holds the values that are read once per scrape.
-type reading struct {
+// scraped holds the values that are read once per scrape.
+type scraped struct {
 	messages Messages
 	totals   Totals
 	sessions Sessions
@@ -107,7 +107,7 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 		c.id.Node, c.sources.ClusterName(), c.sources.ClusterID(), "aggregated")
 	ch <- prometheus.MustNewConstMetric(c.build, prometheus.GaugeValue, 1, c.id.RabbitMQ, "Understudy", c.id.Version)
 	ch <- prometheus.MustNewConstMetric(c.ready, prometheus.GaugeValue, truth(c.sources.Ready()))
-	now := reading{c.sources.Messages(), c.sources.Totals(), c.sources.Sessions(), c.sources.Log(), c.sources.Alarms()}
+	now := scraped{c.sources.Messages(), c.sources.Totals(), c.sources.Sessions(), c.sources.Log(), c.sources.Alarms()}
 	rows := slices.Clone(c.rows)
 	for p := range entry.Protocols {
 		if now.messages.shows(p) {
@@ -145,7 +145,7 @@ func truth(b bool) float64 {
 func totalRows() []row {
 	gauge := func(name, help string, value func(*Totals) uint64) row {
 		return row{prometheus.NewDesc(name, help, nil, nil), prometheus.GaugeValue,
-			func(r *reading) float64 { return float64(value(&r.totals)) }}
+			func(r *scraped) float64 { return float64(value(&r.totals)) }}
 	}
 	return []row{
 		gauge("rabbitmq_queues", "Queues of the groups that this node leads.", func(t *Totals) uint64 { return t.Queues }),
@@ -173,9 +173,9 @@ func clientRows(p entry.Protocol) []row {
 	return []row{
 		{prometheus.NewDesc("rabbitmq_global_publishers",
 			"Open channels and links of this node's clients that have published.", nil, labels),
-			prometheus.GaugeValue, func(r *reading) float64 { return float64(r.totals.Clients.PublishersOf[p]) }},
+			prometheus.GaugeValue, func(r *scraped) float64 { return float64(r.totals.Clients.PublishersOf[p]) }},
 		{prometheus.NewDesc("rabbitmq_global_consumers", "Consumers of this node's clients.", nil, labels),
-			prometheus.GaugeValue, func(r *reading) float64 { return float64(r.totals.Clients.ConsumersOf[p]) }},
+			prometheus.GaugeValue, func(r *scraped) float64 { return float64(r.totals.Clients.ConsumersOf[p]) }},
 	}
 }
 
@@ -186,7 +186,7 @@ func sessionRows() []row {
 		return row{prometheus.NewDesc("understudy_sessions_"+name+"_total",
 			help+" Each replica counts its whole Raft group, so do not sum over nodes.", nil, nil),
 			prometheus.CounterValue,
-			func(r *reading) float64 { return float64(value(&r.sessions)) }}
+			func(r *scraped) float64 { return float64(value(&r.sessions)) }}
 	}
 	return []row{
 		counter("resumed", "Sessions that were resumed on another connection.", func(s *Sessions) uint64 { return s.Resumed }),
@@ -200,7 +200,7 @@ func sessionRows() []row {
 func logRows() []row {
 	read := func(name, help string, kind prometheus.ValueType, value func(*Log) float64) row {
 		return row{prometheus.NewDesc("understudy_log_"+name, help, nil, nil), kind,
-			func(r *reading) float64 { return value(&r.log) }}
+			func(r *scraped) float64 { return value(&r.log) }}
 	}
 	count := prometheus.CounterValue
 	gauge := prometheus.GaugeValue

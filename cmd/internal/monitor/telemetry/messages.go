@@ -82,7 +82,7 @@ func messageRows() []row {
 func counterRows[T any](prefix string, metrics []metric[T], labels prometheus.Labels, part func(*Messages) *T) (rows []row) {
 	for _, m := range metrics {
 		rows = append(rows, row{prometheus.NewDesc(prefix+m.name+"_total", m.help, nil, labels), prometheus.CounterValue,
-			func(r *reading) float64 { return float64(m.value(part(&r.messages))) }})
+			func(r *scraped) float64 { return float64(m.value(part(&r.messages))) }})
 	}
 	return rows
 }
