@@ -121,7 +121,8 @@ func TestAReceiverThatIsBackGoesOnWithItsUnsettledDeliveries(t *testing.T) {
 			var last *wire.Transfer
 			for i := 1; i < 6; i++ {
 				x, body := c.delivery()
-				if body != fmt.Sprint(i) && i < 5 || x.Resume != (i == 1 || i == 3) || i < 5 && string(x.DeliveryTag) != string(tags[i]) {
+				changed := i < 5 && (body != fmt.Sprint(i) || string(x.DeliveryTag) != string(tags[i]))
+				if changed || x.Resume != (i == 1 || i == 3) {
 					t.Errorf("delivery %d is %q, %+v", i, body, x)
 				}
 				if last = x; i == 3 {

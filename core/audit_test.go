@@ -61,7 +61,8 @@ func (a *audit) lists() {
 	for _, v := range m.vhosts {
 		inOrder(a, &v.sessions, func(s *session) uint64 { return s.ID }, "sessions of a vhost")
 		v.eachBacklogged(func(x *backlogged) { holds += count(x.Kind.holdsTimers()) })
-		same(a, slices.Contains(m.draining, v), v.Deleted || len(v.pendingPurges) > 0 && !v.staging(), "vhost %d is to be drained", v.Vhost)
+		purges := len(v.pendingPurges) > 0 && !v.staging()
+		same(a, slices.Contains(m.draining, v), v.Deleted || purges, "vhost %d is to be drained", v.Vhost)
 	}
 }
 

@@ -45,7 +45,8 @@ func readHistory(b []byte) (h history, ok bool) {
 	c := rowCoder{buf: b}
 	h.code(&c)
 	a := h.Annotations
-	return h, c.err == nil && len(c.buf) == 0 && (a == nil || !a.Moved || len(a.Deaths) > 0 && int(a.FirstReason) < len(reasonNames))
+	validDeaths := a == nil || !a.Moved || (len(a.Deaths) > 0 && int(a.FirstReason) < len(reasonNames))
+	return h, c.err == nil && len(c.buf) == 0 && validDeaths
 }
 
 // appendHistory encodes the history of a message of the queue.

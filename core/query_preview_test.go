@@ -54,7 +54,8 @@ func (x *storm) checkPreview(s core.SessionInfo, cmd entry.Command) bool {
 	}
 	for _, e := range effects {
 		declared := e.Command == entry.KindQueueDeclare
-		if e.Kind != core.EffectReply && e.Kind != core.EffectGetEmpty || declared && p.Counts[0] != [2]uint32{e.Messages, e.Consumers} {
+		isAnswer := e.Kind == core.EffectReply || e.Kind == core.EffectGetEmpty
+		if !isAnswer || (declared && p.Counts[0] != [2]uint32{e.Messages, e.Consumers}) {
 			x.Fatalf("seed %d: %#v has the preview %v and the effect %s", x.seed, cmd, p, coretest.Format(&e))
 		}
 	}

@@ -286,8 +286,10 @@ func (m *Machine) loadDelayed(c *rowCoder) {
 	if v == nil {
 		return
 	}
-	if q := v.queue[row.Queue]; row.Queue != 0 && (q == nil && row.Died == 0 && row.To == 0 ||
-		q != nil && !q.ready.has(priorityOf(&ready.Ref{Flags: row.Flags}))) {
+	q := v.queue[row.Queue]
+	missing := q == nil && row.Died == 0 && row.To == 0
+	wrongPriority := q != nil && !q.ready.has(priorityOf(&ready.Ref{Flags: row.Flags}))
+	if row.Queue != 0 && (missing || wrongPriority) {
 		c.fail("a delayed message's queue is missing, or does not support its priority")
 		return
 	}

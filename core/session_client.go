@@ -23,7 +23,8 @@ type client struct {
 // zero, which keeps the format of version 0.2.0.
 func (s *sessionRow) codeClient(c *rowCoder) {
 	later := s.FirstID != 0 || s.Protocol != 0
-	if c.encoding && s.client == (client{}) && s.Owner == "" && s.Barred == 0 && !later || !c.encoding && len(c.buf) == 0 {
+	allZero := s.client == (client{}) && s.Owner == "" && s.Barred == 0 && !later
+	if (c.encoding && allZero) || (!c.encoding && len(c.buf) == 0) {
 		return
 	}
 	if c.encoding && s.Key != "" && !s.Crashed {

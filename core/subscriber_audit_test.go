@@ -12,7 +12,8 @@ func (a *audit) topics(v *vhost) {
 	a.must(v.retained.len() <= a.m.bounds.retained, "%d messages are retained", v.retained.len())
 	v.wills.each(func(x *storedMessage) {
 		s := v.subscribers[x.Name]
-		a.must(x.Due != 0 || s != nil && s.Left == 0 || v.tearingDown() || v.suspended(), "the will of %q would never be published", x.Name)
+		connected := s != nil && s.Left == 0
+		a.must(x.Due != 0 || connected || v.tearingDown() || v.suspended(), "the will of %q would never be published", x.Name)
 	})
 	noLocal, scans := 0, map[uint32][]*subscription{}
 	v.sessions.each(func(s *session) {

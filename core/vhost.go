@@ -243,8 +243,8 @@ func (m *Machine) deleteVhost(v *vhost) {
 // giveType adds the vhost's default queue type to a declare without one. It skips transient,
 // exclusive and auto-delete queues, which cannot be quorum queues or streams.
 func (v *vhost) giveType(x *entry.QueueDeclare) {
-	if v.QueueType != queueTypeQuorum && (v.QueueType != queueTypeStream || !v.has(feature.Streams)) ||
-		!x.Durable || x.Exclusive || x.AutoDelete {
+	hasDefault := v.QueueType == queueTypeQuorum || (v.QueueType == queueTypeStream && v.has(feature.Streams))
+	if !hasDefault || !x.Durable || x.Exclusive || x.AutoDelete {
 		return
 	}
 	table, err := message.ParseTable(x.Arguments)

@@ -95,8 +95,9 @@ func mayHaveHistory(headers []byte) bool {
 func ofBroker(headers message.Table) (told message.Table) {
 	for _, f := range headers {
 		delay, _ := message.Integer(f.Value)
-		if f.Key == headerDelay && delay < 0 || f.Key == headerCount || f.Key == headerAcquired ||
-			f.Key == message.HeaderOffset || strings.HasPrefix(f.Key, "x-first-death-") || strings.HasPrefix(f.Key, "x-last-death-") {
+		delayPassed := f.Key == headerDelay && delay < 0
+		death := strings.HasPrefix(f.Key, "x-first-death-") || strings.HasPrefix(f.Key, "x-last-death-")
+		if delayPassed || death || f.Key == headerCount || f.Key == headerAcquired || f.Key == message.HeaderOffset {
 			told = append(told, f)
 		}
 	}

@@ -71,8 +71,8 @@ func (d *Driver) feed(feeds *core.Feeds, node uint64) (fx *core.Effects, summary
 func (d *Driver) sameFed(node uint64, want, got []core.Effect, stepsOver bool) {
 	d.t.Helper()
 	want = slices.DeleteFunc(want, func(e core.Effect) bool {
-		return e.Kind != core.EffectLink && (e.Kind == core.EffectNode || e.Node != node ||
-			e.Session == 0 && e.Command != entry.KindAttach && e.Kind != core.EffectTopology)
+		forNoClient := e.Session == 0 && e.Command != entry.KindAttach && e.Kind != core.EffectTopology
+		return e.Kind != core.EffectLink && (e.Kind == core.EffectNode || e.Node != node || forNoClient)
 	})
 	if stepsOver { // which steps are dropped depends on the nodes that a replica collects for
 		return

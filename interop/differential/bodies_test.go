@@ -100,8 +100,9 @@ func mutationsOf(forms []form) (all []mutation) {
 // test conversations share. Nothing can delete the former, and some listings fail from then on.
 func (m mutation) corruptsRabbitMQ() bool {
 	global := slices.Contains([]string{"users", "vhosts", "global_parameters"}, m.route)
-	return slices.Equal(m.path, []string{"name"}) && (global || !strings.HasPrefix(m.replacement, `"`)) ||
-		m.route == "global_parameters" && len(m.path) == 0 && m.replacement == "{}"
+	badName := slices.Equal(m.path, []string{"name"}) && (global || !strings.HasPrefix(m.replacement, `"`))
+	emptyParameter := m.route == "global_parameters" && len(m.path) == 0 && m.replacement == "{}"
+	return badName || emptyParameter
 }
 
 // pathsIn returns the path of a value and those of the keys in it, two levels deep.

@@ -54,7 +54,10 @@ func (h *Handler) namedSession(w http.ResponseWriter, r *http.Request) (api.Sess
 	user, id := query.Get("user"), r.PathValue("id")
 	found := slices.DeleteFunc(h.seenSessions(r, vhost), func(s api.Session) bool {
 		typed := strings.Replace(s.ID, "\u00a0", " ", 1) // the broker's own ids have a no-break space
-		return s.ID != id && typed != id || user != "" && s.User != user || query.Has("owner") && s.Owner != query.Get("owner")
+		otherID := s.ID != id && typed != id
+		otherUser := user != "" && s.User != user
+		otherOwner := query.Has("owner") && s.Owner != query.Get("owner")
+		return otherID || otherUser || otherOwner
 	})
 	switch len(found) {
 	case 0:

@@ -200,8 +200,9 @@ func TestTextKeepsItsSpellingRegardlessOfItsYAMLType(t *testing.T) {
 			"0123456", "1e5", "1_000", "0x1F", "+7", "true", "No", "2026-01-31", "12:30", ".inf", "1.10", `"~"`, `""`,
 		} {
 			keywords := slices.Contains([]string{"choice", "sampling", "optional"}, kindName(allSettings()[key]))
-			if (key == "disk-free-min" || isPassword(key)) && text == `""` ||
-				keywords && (text == "No" || text == "true" || text == "0x1F") {
+			needsValue := key == "disk-free-min" || isPassword(key)
+			isWord := text == "No" || text == "true" || text == "0x1F"
+			if (needsValue && text == `""`) || (keywords && isWord) {
 				continue
 			}
 			c, err := load(t, nil, key+": "+text+"\n")

@@ -77,8 +77,8 @@ func (s Switch) Refusal() error {
 // isRabbitMQFile reports whether the file of --config has one of RabbitMQ's formats.
 func isRabbitMQFile(path, text string) bool {
 	keys := slices.Collect(maps.Keys(rabbitfile.Skim(text)))
-	return !yamlSetting.MatchString(text) && (hasUsualName(path) || erlangTerms.MatchString(text) ||
-		slices.ContainsFunc(keys, rabbitkeys.Known) || len(keys) > 0 && filepath.Ext(path) == ".conf")
+	hasKeys := slices.ContainsFunc(keys, rabbitkeys.Known) || (len(keys) > 0 && filepath.Ext(path) == ".conf")
+	return !yamlSetting.MatchString(text) && (hasUsualName(path) || erlangTerms.MatchString(text) || hasKeys)
 }
 
 var erlangTerms = regexp.MustCompile(`^(\s|%.*\n)*\[(\s|%.*\n)*\{\s*\w+\s*,`)

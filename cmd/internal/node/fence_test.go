@@ -66,8 +66,9 @@ func TestAFenceThatDoesNotFitThisClustersHistoryFencesNothing(t *testing.T) {
 				t.Errorf("%s: %+v, %v", name, a, err)
 			}
 			now := n.site.Link()
-			if now.Fenced || c.doubt && !(now.SplitBrain && strings.Contains(now.SplitBrainReason, c.reason)) ||
-				!c.doubt && now.SplitBrainReason != before.SplitBrainReason {
+			suspected := now.SplitBrain && strings.Contains(now.SplitBrainReason, c.reason)
+			changed := now.SplitBrainReason != before.SplitBrainReason
+			if now.Fenced || (c.doubt && !suspected) || (!c.doubt && changed) {
 				t.Errorf("%s: fenced %v, two clusters suspected %v", name, n.site.Link().Fenced, n.site.Link().SplitBrain)
 			}
 		}

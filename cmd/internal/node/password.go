@@ -17,8 +17,9 @@ func (n *Node) takePassword() error {
 		n.password = rand.Text()
 		n.noPassword = nil
 	}
+	formsStandby := n.cfg.Standby || n.cfg.LinkSeed != 0 || (n.cfg.PairFile != "" && n.cfg.Join == "")
 	switch {
-	case !n.dir.Fresh(), n.cfg.DefaultPassFile == "" && (n.cfg.Standby || n.cfg.LinkSeed != 0 || n.cfg.PairFile != "" && n.cfg.Join == ""):
+	case !n.dir.Fresh(), n.cfg.DefaultPassFile == "" && formsStandby:
 		return nil
 	case n.noPassword != nil:
 		return n.noPassword

@@ -34,7 +34,8 @@ func (r *Reader) Connect() (c ConnectPacket) {
 	c.HasUser = flags&connectUser != 0
 	c.HasPassword = flags&connectPassword != 0
 	c.Will = Message{QoS: flags >> willQoSShift & 3, Retain: flags&connectWillRetain != 0}
-	if flags&connectReserved != 0 || c.Will.QoS > 2 || r.Version > V31 && !c.HasWill && (c.Will.QoS > 0 || c.Will.Retain) {
+	strayWillFlags := !c.HasWill && (c.Will.QoS > 0 || c.Will.Retain)
+	if flags&connectReserved != 0 || c.Will.QoS > 2 || (r.Version > V31 && strayWillFlags) {
 		r.Fail(Malformed, "the CONNECT has the invalid flags 0x%02x", flags)
 	}
 	c.KeepAlive = uint16(r.Uint(2))

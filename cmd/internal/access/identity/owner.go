@@ -102,7 +102,9 @@ func (p *provider) freeIssuer(c claims, t *Trace) (string, error) {
 	name := p.id + ":" + issuer
 	for _, other := range p.all {
 		theirs := other.issuers()
-		if len(theirs) > 0 && theirs[0] == name || len(theirs) == 0 && len(other.id) > len(p.id) && strings.HasPrefix(name, other.id+":") {
+		sameIssuer := len(theirs) > 0 && theirs[0] == name
+		underTheirID := len(theirs) == 0 && len(other.id) > len(p.id) && strings.HasPrefix(name, other.id+":")
+		if sameIssuer || underTheirID {
 			return "", t.Fail("issuer", "with iss %.200q, users of the provider %q would be those of the provider %q: set issuer for both",
 				issuer, p.id, other.id)
 		}

@@ -168,8 +168,10 @@ func (v *moves) run(ctx context.Context) error {
 // wants reports whether a message matches the request's filters.
 func (v *moves) wants(x *core.MessageInfo) bool {
 	died := x.Extra != nil && x.Extra.Moved
-	return x.Number <= v.until && (len(v.only) == 0 || v.only[x.Number]) &&
-		(v.Reason == "" || died && x.Extra.FirstReason == v.Reason) && (v.From == "" || died && x.Extra.FirstQueue == v.From)
+	numberMatches := x.Number <= v.until && (len(v.only) == 0 || v.only[x.Number])
+	reasonMatches := v.Reason == "" || (died && x.Extra.FirstReason == v.Reason)
+	originMatches := v.From == "" || (died && x.Extra.FirstQueue == v.From)
+	return numberMatches && reasonMatches && originMatches
 }
 
 // batch collects messages with the same destination queue and dead-letter reason.

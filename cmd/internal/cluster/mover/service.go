@@ -195,8 +195,9 @@ func (s *Service) Placed() bool { return s.placed.Load() }
 func (s *Service) Arriving(group uint64) bool {
 	v := s.view.Load()
 	m := v.moveOf(group)
-	return v.founds(group) || v.Founded > 0 && group > v.Founded ||
-		m != nil && m.To == s.set.Self() && m.Kind != placement.Leader && group != groups.System
+	notYetFounded := v.Founded > 0 && group > v.Founded
+	movesHere := m != nil && m.To == s.set.Self() && m.Kind != placement.Leader && group != groups.System
+	return v.founds(group) || notYetFounded || movesHere
 }
 
 // ErrDrained is why a drained node takes no clients.

@@ -126,7 +126,10 @@ func (v *vhost) survivor(copies []placedCopy) (best placedCopy, found bool) {
 // isFragment reports whether a copy has only a part of the vhost.
 func (v *vhost) isFragment(x placedCopy, copies []placedCopy) bool {
 	sibling := func(other placedCopy) bool { return other.Copy == x.Copy && other.group != x.group }
-	return len(v.To) > 1 && x.Copy == v.Number || v.Fragments != "" && v.canServe(x) || x.Copy != 0 && slices.ContainsFunc(copies, sibling)
+	newFragment := len(v.To) > 1 && x.Copy == v.Number
+	currentFragment := v.Fragments != "" && v.canServe(x)
+	hasSibling := x.Copy != 0 && slices.ContainsFunc(copies, sibling)
+	return newFragment || currentFragment || hasSibling
 }
 
 // rescue gives a vhost whose copy is missing the best other one, or records that it has none.

@@ -17,7 +17,8 @@ func (c *Cluster) cutOffFrom(m *Member) (ids []uint64) {
 		case m.ID == c.Self:
 			cut = other.Detour || other.Silence > unreachableAfter && other.Fault == nil && c.heardByOthers(other.ID)
 		case c.answers(m):
-			cut = slices.Contains(m.Report.Detours, other.ID) || c.answers(other) && duration(m.Report.Silence[other.ID]) > unreachableAfter
+			unheard := c.answers(other) && duration(m.Report.Silence[other.ID]) > unreachableAfter
+			cut = unheard || slices.Contains(m.Report.Detours, other.ID)
 		}
 		if cut {
 			ids = append(ids, other.ID)

@@ -60,7 +60,9 @@ func (p *pass) selects(x *core.Incident) bool {
 	if x.Kind == core.IncidentPublished {
 		p.noteCommand(x)
 	}
-	if !p.hasKind(x.Kind) || p.Queue != "" && x.Queue != p.Queue || p.Restricted && (x.Queue == "" || x.Private) {
+	otherQueue := p.Queue != "" && x.Queue != p.Queue
+	forbidden := p.Restricted && (x.Queue == "" || x.Private)
+	if !p.hasKind(x.Kind) || otherQueue || forbidden {
 		return false
 	}
 	if !p.ending && (p.pastEnd() || x.Kind < core.IncidentWaiting && p.m.Stamp() < p.Since) {

@@ -244,8 +244,8 @@ func (w *watch) await(ctx context.Context, timeout time.Duration) (wire.BeatAnsw
 
 // furthest returns a cluster's available nodes in the order in which to try them for the entries
 // after at. Replicas with new entries precede the other nodes, such as those that only relay.
-// Within each class, the previously used node last comes first if it has new entries, and the rest
-// are ordered by descending applied index.
+// Within each class, the node with the index last, which served the previous read, comes first if it
+// has new entries. The rest are ordered by descending applied index.
 func (w *watch) furthest(cluster string, at wire.Position, last int) []int {
 	list, _ := w.serving(cluster)
 	w.mu.Lock()

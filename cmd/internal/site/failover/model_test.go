@@ -293,8 +293,9 @@ func (m *model) next(w world, visit func(next world, i int, step any)) {
 			continue
 		}
 		for _, a := range m.possible(&w, i) {
-			if a.Guard.Number > m.guard || a.Kind == Write && a.Record.Seq > m.seq || a.Kind == Save && c.fenced ||
-				a.Guard.Number > 0 && max(c.guards[0].len(), c.guards[1].len()) > logLength {
+			beyondBounds := a.Guard.Number > m.guard || (a.Kind == Write && a.Record.Seq > m.seq)
+			logFull := a.Guard.Number > 0 && max(c.guards[0].len(), c.guards[1].len()) > logLength
+			if beyondBounds || logFull || (a.Kind == Save && c.fenced) {
 				continue
 			}
 			visit(m.apply(w, i, a, 1), i, a)

@@ -23,7 +23,7 @@ var (
 	nextURL   = regexp.MustCompile(`,([a-z][\w+]*://)`)
 	urlRest   = regexp.MustCompile(`://\S*[^\s,.:;"')]`)
 	urlHost   = regexp.MustCompile(`^(\[[\w:.%]+\]|[\w.-]*)(:\d{1,5})?$`)
-	openQuote = regexp.MustCompile(`\S*?("|\B')`) // with the word that it is in
+	openQuote = regexp.MustCompile(`\S*?("|\B')`) // matches an opening quote, and the part of its word before it
 	// opaque matches USER:PASSWORD@, JSON Web Tokens, PEM blocks, long runs of Base64 or hex, and
 	// printed byte slices.
 	opaque = regexp.MustCompile(`[^\s:]+:\S+@|eyJ[\w.=-]{8,}|(?s:-----BEGIN.*)|[A-Za-z0-9+]{40,}=*|[A-Za-z0-9+/]{42,}=+|\[\d+( \d+){9,}\]`)

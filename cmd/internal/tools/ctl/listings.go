@@ -161,7 +161,8 @@ func listQueues(c *call) error {
 	all := !c.on("online") && !c.on("offline") && !c.on("local")
 	return c.list("?columns=name,vhost,node,state,"+strings.Join(c.selected(), ","), func(r object) bool {
 		online := r["state"] != "down" && r["node"] != ""
-		return all || c.on("online") && online || c.on("offline") && !online || c.on("local") && r["node"] == c.node
+		stateMatches := (c.on("online") && online) || (c.on("offline") && !online)
+		return all || stateMatches || (c.on("local") && r["node"] == c.node)
 	})
 }
 

@@ -66,7 +66,9 @@ func FindMessages(
 // others of that time.
 func backupsFor(list []*backup.Backup, id string, since, until int64) (chosen []*backup.Backup, gaps []string, err error) {
 	within := slices.DeleteFunc(slices.Clone(list), func(b *backup.Backup) bool {
-		return id != "" && b.ID != id || !b.Until.IsZero() && b.Until.UnixMilli() < since || until != 0 && b.From.UnixMilli() > until
+		endsBefore := !b.Until.IsZero() && b.Until.UnixMilli() < since
+		beginsAfter := until != 0 && b.From.UnixMilli() > until
+		return endsBefore || beginsAfter || (id != "" && b.ID != id)
 	})
 	if len(within) == 0 && len(list) > 0 && id == "" {
 		return nil, nil, errors.New("no backup covers the searched time: see understudy backup list")
