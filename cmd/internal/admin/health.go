@@ -106,7 +106,7 @@ func (h *Handler) mayStop(w http.ResponseWriter, r *http.Request) {
 	for _, n := range h.o.Cluster.Nodes(r.Context()) {
 		serves[n.Name] = n.Running && n.NotReady == "" && !n.BeingDrained && n.Name != h.o.Cluster.Name()
 	}
-	cuts := health.CutsOf(h.o.Health.Service().Nodes)
+	broken := health.BrokenPathsOf(h.o.Health.Service().Nodes)
 	for _, g := range groups {
 		var serving []uint64
 		var missing []string
@@ -124,7 +124,7 @@ func (h *Handler) mayStop(w http.ResponseWriter, r *http.Request) {
 			})
 			return
 		}
-		if cuts.Connected(serving) <= len(g.Voters)/2 {
+		if broken.Connected(serving) <= len(g.Voters)/2 {
 			failed(w, api.Health{Reason: fmt.Sprintf("the other voters of Raft group %d do not all reach each other", g.Group)})
 			return
 		}

@@ -47,8 +47,8 @@ const (
 	pause = 100 * time.Millisecond
 )
 
-// cutMark is appended to a text that was truncated to textBytesMax.
-const cutMark = " [cut at 1024 bytes]"
+// truncationMark is appended to a text that was truncated to textBytesMax.
+const truncationMark = " [cut at 1024 bytes]"
 
 // Options configure a Log.
 type Options struct {
@@ -166,7 +166,7 @@ func (l *Log) add(e Event) (over <-chan struct{}) {
 	e.Principal = e.principal() // not redacted: an issuer's URL and an address look like credentials
 	for _, text := range []*string{&e.User, &e.By, &e.Vhost, &e.Text} {
 		if *text = safetext.Redact(*text); len(*text) > textBytesMax {
-			*text = (*text)[:textBytesMax-len(cutMark)] + cutMark
+			*text = (*text)[:textBytesMax-len(truncationMark)] + truncationMark
 		}
 	}
 	line, err := json.Marshal(e)

@@ -71,7 +71,7 @@ func users(t *testing.T, disk vfs.FS) (all []string) {
 }
 
 // cut simulates a power cut: it returns a copy of the file system without the unsynced writes.
-func cut(mem *vfs.MemFS) *vfs.MemFS { return mem.CrashClone(vfs.CrashCloneCfg{}) }
+func afterPowerCut(mem *vfs.MemFS) *vfs.MemFS { return mem.CrashClone(vfs.CrashCloneCfg{}) }
 
 func TestLinesAreAppendedOverRestarts(t *testing.T) {
 	mem := vfs.NewMem()
@@ -131,7 +131,7 @@ func TestAKeptLineAndAllEarlierLinesSurviveAPowerCut(t *testing.T) {
 		l.Note(Event{Event: "login", User: noted})
 		l.Keep(Event{Event: "user_put", User: kept})
 		want = append(want, noted, kept)
-		if got := users(t, cut(mem)); !slices.Equal(got, want) {
+		if got := users(t, afterPowerCut(mem)); !slices.Equal(got, want) {
 			t.Fatalf("after a power cut there are lines of %v, want %v", got, want)
 		}
 	}
@@ -148,7 +148,7 @@ func TestANotedLineIsSyncedWithinASecond(t *testing.T) {
 		}
 		time.Sleep(time.Second)
 		synctest.Wait()
-		if got := users(t, cut(mem)); !slices.Equal(got, want) {
+		if got := users(t, afterPowerCut(mem)); !slices.Equal(got, want) {
 			t.Errorf("after a power cut there are lines of %v, want %v", got, want)
 		}
 	})
@@ -167,7 +167,7 @@ func TestTornLinesAreRemovedAtTheNextStart(t *testing.T) {
 	var told strings.Builder
 	l := open(t, mem, Options{Logger: slog.New(slog.NewTextHandler(&told, nil))})
 	l.Keep(Event{Event: "login", User: "b"})
-	if got := users(t, cut(mem)); !slices.Equal(got, []string{"a", "a", "b"}) {
+	if got := users(t, afterPowerCut(mem)); !slices.Equal(got, []string{"a", "a", "b"}) {
 		t.Errorf("lines of %v", got)
 	}
 	if !strings.Contains(told.String(), "lines=3") {
@@ -222,7 +222,7 @@ func TestABatchThatGoesOverSeveralFilesOutlastsAPowerCut(t *testing.T) {
 	}
 	close(syncs)
 	l.Keep(Event{Event: "user_put", User: "last"})
-	if got := users(t, cut(mem)); len(got) != 21 || got[20] != "last" {
+	if got := users(t, afterPowerCut(mem)); len(got) != 21 || got[20] != "last" {
 		t.Errorf("after a power cut there are lines of %v", got)
 	}
 }

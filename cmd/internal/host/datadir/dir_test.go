@@ -131,7 +131,7 @@ func TestTheDirectorysFilesSurviveAPowerCut(t *testing.T) {
 		}
 		after := &Dir{fs: mem.CrashClone(vfs.CrashCloneCfg{}), path: d.path}
 		if got, err := after.ReadFile("file"); string(got) != text {
-			t.Errorf("after the cut the file has %q, %v, want %q", got, err, text)
+			t.Errorf("after the power cut the file has %q, %v, want %q", got, err, text)
 		}
 	}
 	if err := d.Remove("file"); err != nil {

@@ -11,35 +11,35 @@ import (
 func (c *Cluster) cutOffFrom(m *Member) (ids []uint64) {
 	for i := range c.Members {
 		other := &c.Members[i]
-		cut := false
+		broken := false
 		switch {
 		case other.ID == m.ID:
 		case m.ID == c.Self:
-			cut = other.Detour || other.Silence > unreachableAfter && other.Fault == nil && c.heardByOthers(other.ID)
+			broken = other.Detour || other.Silence > unreachableAfter && other.Fault == nil && c.heardByOthers(other.ID)
 		case c.answers(m):
 			unheard := c.answers(other) && duration(m.Report.Silence[other.ID]) > unreachableAfter
-			cut = unheard || slices.Contains(m.Report.Detours, other.ID)
+			broken = unheard || slices.Contains(m.Report.Detours, other.ID)
 		}
-		if cut {
+		if broken {
 			ids = append(ids, other.ID)
 		}
 	}
 	return ids
 }
 
-// Cuts are the pairs of running nodes without a direct connection, each with the lower id first.
-type Cuts map[[2]uint64]bool
+// BrokenPaths are the pairs of running nodes without a direct connection, each with the lower id first.
+type BrokenPaths map[[2]uint64]bool
 
-// CutsOf returns the pairs of running nodes that have no direct connection, according to a cluster
+// BrokenPathsOf returns the pairs of running nodes that have no direct connection, according to a cluster
 // status.
-func CutsOf(nodes []api.NodeStatus) Cuts {
-	cuts := Cuts{}
+func BrokenPathsOf(nodes []api.NodeStatus) BrokenPaths {
+	broken := BrokenPaths{}
 	for _, n := range nodes {
 		for _, other := range n.CutOffFrom {
-			cuts[pair(n.ID, other)] = true
+			broken[pair(n.ID, other)] = true
 		}
 	}
-	return cuts
+	return broken
 }
 
 func pair(a, b uint64) [2]uint64 { return [2]uint64{min(a, b), max(a, b)} }
@@ -47,7 +47,7 @@ func pair(a, b uint64) [2]uint64 { return [2]uint64{min(a, b), max(a, b)} }
 // Connected returns how many of the nodes all reach each other directly. Connections through a
 // third node do not count, because that node may be the next to fail. If several pairs are
 // disconnected, the number may be too low.
-func (c Cuts) Connected(ids []uint64) int {
+func (c BrokenPaths) Connected(ids []uint64) int {
 	worst, worstCount := 0, 0
 	for i, id := range ids {
 		count := 0

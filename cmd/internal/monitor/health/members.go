@@ -38,9 +38,9 @@ func (c *Cluster) Service() api.Status {
 			s.Quorum.Reachable++
 		}
 	}
-	cuts := CutsOf(s.Nodes)
-	s.Quorum.Tolerates = cuts.Connected(running) - majority(s.Quorum.Voters)
-	c.weaken(&s, cuts)
+	broken := BrokenPathsOf(s.Nodes)
+	s.Quorum.Tolerates = broken.Connected(running) - majority(s.Quorum.Voters)
+	c.weaken(&s, broken)
 	switch {
 	case !s.Ready && !c.excluded() && c.quorumLost():
 		s.Reason = fmt.Sprintf("no quorum: %d of %d nodes reachable", s.Quorum.Reachable, s.Quorum.Voters)
@@ -188,9 +188,9 @@ func unreachableNodes(f *Facts) (found []api.Problem) {
 // partitions reports pairs of running nodes that cannot reach each other.
 func partitions(f *Facts) []api.Problem {
 	var pairs, nodes []string
-	for cut := range CutsOf(f.Service().Nodes) {
-		a := api.NodeName(cut[0])
-		b := api.NodeName(cut[1])
+	for path := range BrokenPathsOf(f.Service().Nodes) {
+		a := api.NodeName(path[0])
+		b := api.NodeName(path[1])
 		pairs = append(pairs, a+" and "+b+" cannot reach each other.")
 		nodes = append(nodes, a, b)
 	}

@@ -18,14 +18,14 @@ const (
 )
 
 // weaken lowers the tolerated failures to those of the weakest data group.
-func (c *Cluster) weaken(s *api.Status, cuts Cuts) {
+func (c *Cluster) weaken(s *api.Status, broken BrokenPaths) {
 	running := map[uint64]bool{}
 	for _, n := range s.Nodes {
 		running[n.ID] = n.State == api.NodeRunning
 	}
 	for _, g := range c.Groups {
 		absent := func(id uint64) bool { return !running[id] || id == c.Self && g.Doubtful }
-		tolerates := cuts.Connected(slices.DeleteFunc(slices.Clone(g.Voters), absent)) - majority(len(g.Voters))
+		tolerates := broken.Connected(slices.DeleteFunc(slices.Clone(g.Voters), absent)) - majority(len(g.Voters))
 		if len(g.Voters) > 0 && tolerates < s.Quorum.Tolerates && !(g.Single && tolerates == 0) {
 			s.Quorum.Tolerates = tolerates
 			s.Quorum.Weakest = g.ID

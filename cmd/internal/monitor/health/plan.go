@@ -7,7 +7,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
 
-// shortID is the length to which the id of a cluster without a name is cut.
+// shortID is the length to which the id of a cluster without a name is truncated.
 const shortID = 8
 
 // Plan returns whether a standby can take over by a switchover now, and what a failover would lose.
@@ -55,7 +55,7 @@ func blocker(f *Facts, probe error) string {
 	case t != nil && (aboutQuorum(t.ID) || t.ID == api.ProblemFenced):
 		return sentence("The primary reports: " + t.What)
 	case s.State == api.ReplicationLagging:
-		return fmt.Sprintf("The replication lag is %v. %s", rounded(*s.LagSeconds), l.backlog(s.LagEntries))
+		return fmt.Sprintf("The replication lag is %v. %s", rounded(*s.LagSeconds), l.describeLag(s.LagEntries))
 	case s.State == api.ReplicationUnknown:
 		return "The standby has not caught up with the primary yet."
 	}

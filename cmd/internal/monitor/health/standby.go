@@ -126,7 +126,7 @@ func standbySide(f *Facts) (found []api.Problem) {
 			"Start the primary, or repair the network. If the primary is permanently lost, make sure that it is stopped, and fail over: understudy standby promote")
 	case s.State == api.ReplicationLagging && !l.otherHasNoQuorum():
 		add(api.ProblemStandbyLagging, api.Warning, fmt.Sprintf("The replication lag is %v on ", rounded(*s.LagSeconds)),
-			l.backlog(s.LagEntries), lagRemedy)
+			l.describeLag(s.LagEntries), lagRemedy)
 	}
 	return found
 }
@@ -176,8 +176,8 @@ func (l *Link) consequences() (text string) {
 	return text
 }
 
-// backlog describes the lag of a connected standby.
-func (l *Link) backlog(entries uint64) string {
+// describeLag describes the lag of a connected standby.
+func (l *Link) describeLag(entries uint64) string {
 	text := fmt.Sprintf("The standby is connected, but lacks %d log entries.", entries)
 	if entries == 0 {
 		text = "The primary answers, but has not confirmed that the standby is current. It may have lost its quorum."

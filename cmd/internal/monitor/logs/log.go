@@ -14,7 +14,7 @@ import (
 const (
 	// keptBytesMax bounds the recent debug lines, and separately the other recent lines.
 	keptBytesMax = 1 << 20
-	// valueBytesMax bounds a kept value. A longer one is dropped whole, because a secret that is cut
+	// valueBytesMax bounds a kept value. A longer one is dropped whole, because a truncated secret
 	// may no longer be recognized.
 	valueBytesMax = 16 << 10
 	// fieldBytes is the approximate memory of a field without its text.

@@ -146,26 +146,26 @@ func (d *run) snapshot(ctx context.Context) (string, error) {
 }
 
 func (d *run) export(ctx context.Context, r *groups.Replica) (err error) {
-	cut, err := d.s.o.Groups.Node().LinkLog(r.Raft()).Export(ctx)
+	snapshot, err := d.s.o.Groups.Node().LinkLog(r.Raft()).Export(ctx)
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, cut.Close()) }()
+	defer func() { err = errors.Join(err, snapshot.Close()) }()
 	out, err := d.plan.FS().Create(link.SeedPath(d.plan.Dir, r.ID), vfs.WriteCategoryUnspecified)
 	if err != nil {
 		return err
 	}
 	sum := sha256.New()
-	size, err := cut.WriteTo(io.MultiWriter(&meter{ctx: ctx, s: d.s}, sum, out))
+	size, err := snapshot.WriteTo(io.MultiWriter(&meter{ctx: ctx, s: d.s}, sum, out))
 	if err = errors.Join(err, out.Close()); err != nil {
 		return err
 	}
 	d.plan.Seed.Files = append(d.plan.Seed.Files, wire.SeedFile{
-		Position:    wire.Position{Group: r.ID, Position: entry.Position{Index: cut.Index(), Term: cut.Term(), Hash: cut.Hash}},
-		Fingerprint: cut.Fingerprint, Stamp: cut.Stamp, Bytes: size, SHA256: hex.EncodeToString(sum.Sum(nil)),
+		Position:    wire.Position{Group: r.ID, Position: entry.Position{Index: snapshot.Index(), Term: snapshot.Term(), Hash: snapshot.Hash}},
+		Fingerprint: snapshot.Fingerprint, Stamp: snapshot.Stamp, Bytes: size, SHA256: hex.EncodeToString(sum.Sum(nil)),
 	})
 	d.report.Groups = append(d.report.Groups, api.DrillGroup{
-		Group: r.ID, Index: cut.Replayed, Stamp: cut.Stamp, Fingerprint: fmt.Sprintf("%016x", cut.Fingerprint), Bytes: size,
+		Group: r.ID, Index: snapshot.Replayed, Stamp: snapshot.Stamp, Fingerprint: fmt.Sprintf("%016x", snapshot.Fingerprint), Bytes: size,
 	})
 	return nil
 }

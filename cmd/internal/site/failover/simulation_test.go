@@ -13,7 +13,7 @@ import (
 
 var seedFlag = flag.Int("seed", -1, "run only the simulation with this seed")
 
-const simStep = 200 * time.Millisecond
+const simInterval = 200 * time.Millisecond
 
 // simEntry is a simulated log entry: a change of whether confirms wait for the standby (a guard),
 // or a publish or delivery that a client may have been told of.
@@ -226,15 +226,15 @@ func (x *simulation) runNode(place, i int) (violation string) {
 	} else if current && !c.site.Stopped && !c.site.Standby && x.quiet > 15*time.Second {
 		return "the primary refuses clients although all is well"
 	}
-	if c.site.Standby && x.now/simStep%2 == 0 {
+	if c.site.Standby && x.now/simInterval%2 == 0 {
 		x.beat(place, n, 0)
 		x.beat(place, n, 1)
 	}
-	if n.Leads != 0 && x.now/simStep%3 == 0 {
+	if n.Leads != 0 && x.now/simInterval%3 == 0 {
 		x.callWitness(place, n, Record{})
 	}
 	if a := x.decide(&n.site, &n.Node, now); a.Kind != Wait && x.now >= n.busy {
-		n.busy = x.now + simStep
+		n.busy = x.now + simInterval
 		x.act(place, n, a)
 	}
 	return x.violation
@@ -346,9 +346,9 @@ func (x *simulation) audit() string {
 }
 
 func (x *simulation) step() (violation string) {
-	x.now += simStep
+	x.now += simInterval
 	x.disturb()
-	if x.quiet += simStep; !x.calm || !x.linked() {
+	if x.quiet += simInterval; !x.calm || !x.linked() {
 		x.quiet = 0
 	}
 	events := x.events

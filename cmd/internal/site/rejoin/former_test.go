@@ -67,9 +67,9 @@ func TestAnOlderCopyIsNotTakenForTheDataThatARejoinMovesAside(t *testing.T) {
 	}
 }
 
-// cutAtWrite returns a file system that counts writes, and a function that returns the disk as a power
+// powerCutAtWrite returns a file system that counts writes, and a function that returns the disk as a power
 // cut before the given write leaves it. Without that many writes it returns mem itself.
-func cutAtWrite(mem *vfs.MemFS, write int) (vfs.FS, func() *vfs.MemFS) {
+func powerCutAtWrite(mem *vfs.MemFS, write int) (vfs.FS, func() *vfs.MemFS) {
 	writes, after := 0, mem
 	return errorfs.Wrap(mem, errorfs.InjectorFunc(func(op errorfs.Op) error {
 		if op.Kind.ReadOrWrite() != errorfs.OpIsWrite {
@@ -90,49 +90,49 @@ func undo(t *testing.T, fs vfs.FS, path, former string) {
 }
 
 // wantUndone starts a node, which must have its former data and no export of it.
-func wantUndone(t *testing.T, fs vfs.FS, path string, r *record, cutAt int) *datadir.Dir {
+func wantUndone(t *testing.T, fs vfs.FS, path string, r *record, failAt int) *datadir.Dir {
 	dir, _, err := prepare(t, fs, path, r, exportStream)
 	check(t, err)
 	stream, _ := dir.ReadFile("streams/1/a")
 	image, _ := dir.ReadFile("images/c")
 	if dir.Identity().ClusterID != r.Former || string(stream) != "streams/1/a" || string(image) != "images/c" ||
 		slices.Contains(SetAside(dir), r.Former) {
-		t.Fatalf("after a cut at write %d the node is %+v with %q and %q, and has set aside %v",
-			cutAt, dir.Identity(), stream, image, SetAside(dir))
+		t.Fatalf("after a power cut at write %d the node is %+v with %q and %q, and has set aside %v",
+			failAt, dir.Identity(), stream, image, SetAside(dir))
 	}
 	return dir
 }
 
 func TestARejoinCanBeUndoneAfterAnyOfItsSteps(t *testing.T) {
 	path := t.TempDir()
-	for cutAt, finished := 0, false; !finished; cutAt++ {
+	for failAt, finished := 0, false; !finished; failAt++ {
 		mem, r := accepted(t, path)
-		fs, after := cutAtWrite(mem, cutAt)
+		fs, after := powerCutAtWrite(mem, failAt)
 		_, _, _ = prepare(t, fs, path, r, exportStream)
 		finished = after() == mem
 		undo(t, after(), path, r.Former)
-		wantUndone(t, after(), path, r, cutAt)
+		wantUndone(t, after(), path, r, failAt)
 	}
 }
 
 func TestAPowerCutAtAnyStepOfAnUndoLosesNeitherCluster(t *testing.T) {
 	path := t.TempDir()
-	for cutAt, finished := 0, false; !finished; cutAt++ {
+	for failAt, finished := 0, false; !finished; failAt++ {
 		mem, r := accepted(t, path)
 		dir, _, err := prepare(t, mem, path, r, exportStream)
 		check(t, errors.Join(err, durable.MakeDir(mem, dir.Path("streams"), 0o700), dir.Replace("streams/newer", []byte("newer"))))
 		check(t, os.MkdirAll(filepath.Join(path, formerDir, r.Plan.Standby), 0o700))
-		fs, after := cutAtWrite(mem, cutAt)
+		fs, after := powerCutAtWrite(mem, failAt)
 		undo(t, fs, path, r.Former)
 		finished = after() == mem
 		dir, _, err = prepare(t, after(), path, r, exportStream)
 		check(t, err)
-		if dir.Identity().ClusterID == r.Plan.Standby { // the cut came before the undo was recorded
+		if dir.Identity().ClusterID == r.Plan.Standby { // the power cut came before the undo was recorded
 			undo(t, after(), path, r.Former)
 		}
-		dir = wantUndone(t, after(), path, r, cutAt)
+		dir = wantUndone(t, after(), path, r, failAt)
 		if _, err := dir.ReadFile(filepath.Join(formerDir, r.Plan.Standby, "streams/newer")); err != nil {
-			t.Fatalf("after a cut at write %d: %v", cutAt, err)
+			t.Fatalf("after a power cut at write %d: %v", failAt, err)
 		}
 	}
 }

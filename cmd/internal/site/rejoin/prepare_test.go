@@ -67,17 +67,17 @@ func exportStream(former *datadir.Dir, _ map[uint64]uint64, to io.Writer, _ func
 
 func TestAPowerCutAtAnyStepOfAPreparationLosesNothing(t *testing.T) {
 	path := t.TempDir()
-	for cutAt, finished := 0, false; !finished; cutAt++ {
+	for failAt, finished := 0, false; !finished; failAt++ {
 		mem, r := accepted(t, path)
-		fs, cut := cutAtWrite(mem, cutAt)
+		fs, powerCut := powerCutAtWrite(mem, failAt)
 		_, _, _ = prepare(t, fs, path, r, exportStream)
-		after := cut()
-		if finished = after == mem; finished && cutAt < 20 {
-			t.Fatalf("only %d writes were seen", cutAt)
+		after := powerCut()
+		if finished = after == mem; finished && failAt < 20 {
+			t.Fatalf("only %d writes were seen", failAt)
 		}
 		dir, cfg, err := prepare(t, after, path, r, exportStream)
 		if err != nil {
-			t.Fatalf("after a cut at write %d: %v", cutAt, err)
+			t.Fatalf("after a power cut at write %d: %v", failAt, err)
 		}
 		former := filepath.Join(formerDir, r.Former) + "/"
 		for name, want := range map[string]string{
@@ -85,12 +85,12 @@ func TestAPowerCutAtAnyStepOfAPreparationLosesNothing(t *testing.T) {
 			"token": "mine", "streams/1/a": "",
 		} {
 			if got, _ := dir.ReadFile(name); string(got) != want {
-				t.Errorf("after a cut at write %d, %s has %q, want %q", cutAt, name, got, want)
+				t.Errorf("after a power cut at write %d, %s has %q, want %q", failAt, name, got, want)
 			}
 		}
 		if id := dir.Identity(); id.ClusterID != r.Plan.Standby || !id.Joined || cfg.LinkSource != "primary:7500" ||
 			cfg.LinkTokenFile != "fence" || cfg.Join != "" {
-			t.Fatalf("after a cut at write %d: %+v, %+v", cutAt, id, cfg)
+			t.Fatalf("after a power cut at write %d: %+v, %+v", failAt, id, cfg)
 		}
 	}
 }

@@ -21,9 +21,9 @@ const PromotionFile = "promotion.json"
 // cached because counting visits each session.
 const sessionsInterval = 2 * time.Second
 
-// cutTimeout is how long the promotion report waits for the last group to be promoted. Clients are
+// lastGroupTimeout is how long the promotion report waits for the last group to be promoted. Clients are
 // served only after that report.
-const cutTimeout = 5 * time.Second
+const lastGroupTimeout = 5 * time.Second
 
 // reports holds what the node knew about the primary at the promotion.
 type reports struct {
@@ -81,7 +81,7 @@ func (s *Site) watchPromotion(ctx context.Context) {
 		}
 	}
 	fresh := s.reports.get().At == 0 && !s.groups.Link(groups.System).Revived()
-	whole := s.promotedWhole(ctx, cutTimeout)
+	whole := s.promotedWhole(ctx, lastGroupTimeout)
 	if fresh {
 		s.keepForFormer()
 		s.report(live)

@@ -149,7 +149,7 @@ func (c *Client) Next() string {
 	}
 	size, _ := binary.ReadUvarint(c.in)
 	body := make([]byte, size)
-	if _, cut := io.ReadFull(c.in, body); err != nil || cut != nil {
+	if _, bodyErr := io.ReadFull(c.in, body); err != nil || bodyErr != nil {
 		return "closed"
 	}
 	return strings.TrimSpace(c.describe(first, bytes.NewBuffer(body)))

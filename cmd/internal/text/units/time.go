@@ -30,7 +30,7 @@ func Time(text string, now time.Time) (time.Time, error) {
 	if t, ok := relative(clean, now); ok {
 		return t, nil
 	}
-	clean, zone, err := cutZone(isoT.ReplaceAllString(strings.ToUpper(clean), "$1 $2"), now.Location())
+	clean, zone, err := splitZone(isoT.ReplaceAllString(strings.ToUpper(clean), "$1 $2"), now.Location())
 	if err == nil {
 		var t time.Time
 		if t, err = absolute(withDate(clean, now.In(zone)), zone); err == nil {
@@ -65,9 +65,9 @@ func relative(text string, now time.Time) (time.Time, bool) {
 	return now.Add(-d), found && ok && !bare
 }
 
-// cutZone removes the zone from a text and returns it, or local if there is none. Abbreviations
+// splitZone removes the zone from a text and returns it, or local if there is none. Abbreviations
 // other than UTC are not unique, so they are rejected.
-func cutZone(text string, local *time.Location) (string, *time.Location, error) {
+func splitZone(text string, local *time.Location) (string, *time.Location, error) {
 	m := zoneWord.FindStringSubmatch(text)
 	if m == nil {
 		return text, local, nil

@@ -2,7 +2,7 @@
 // request. Client adds credentials, time limits, errors that name the flag to correct, and the
 // operations that take several requests, such as replacing a member.
 //
-// Guarantees: memory is bounded, and a response is never cut short silently. No error of Send
+// Guarantees: memory is bounded, and a response is never truncated silently. No error of Send
 // contains the URL, which may have a password in it.
 //
 // Not guaranteed: a time limit in Send, which the request's context must have. The errors of Client

@@ -14,14 +14,14 @@ func TestAResponseIsCompleteOrAnError(t *testing.T) {
 		switch r.URL.Path {
 		case "/secret":
 			panic(http.ErrAbortHandler)
-		case "/cut":
+		case "/short":
 			w.Header().Set("Content-Length", "5")
 		}
 		w.WriteHeader(http.StatusNotFound)
 		_, _ = io.WriteString(w, r.URL.Path)
 	}))
 	defer server.Close()
-	for path, want := range map[string]error{"/fits": nil, "/large": ErrTooLarge, "/cut": io.ErrUnexpectedEOF, "/secret": io.EOF} {
+	for path, want := range map[string]error{"/fits": nil, "/large": ErrTooLarge, "/short": io.ErrUnexpectedEOF, "/secret": io.EOF} {
 		r, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, server.URL+path, nil)
 		r.Close = true // each request has a connection of its own
 		_, body, err := send(server.Client(), r, len("/fits"))

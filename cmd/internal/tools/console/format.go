@@ -11,10 +11,10 @@ import (
 
 // Bytes formats a size with a binary unit.
 func Bytes(n int64) string {
-	const step = 1024
+	const factor = 1024
 	size, unit := float64(n), 0
-	for size >= step && unit < 4 {
-		size, unit = size/step, unit+1
+	for size >= factor && unit < 4 {
+		size, unit = size/factor, unit+1
 	}
 	if unit == 0 {
 		return fmt.Sprintf("%d B", n)
