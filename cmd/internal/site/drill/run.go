@@ -146,26 +146,26 @@ func (d *run) snapshot(ctx context.Context) (string, error) {
 }
 
 func (d *run) export(ctx context.Context, r *groups.Replica) (err error) {
-	snapshot, err := d.s.o.Groups.Node().LinkLog(r.Raft()).Export(ctx)
+	export, err := d.s.o.Groups.Node().LinkLog(r.Raft()).Export(ctx)
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, snapshot.Close()) }()
+	defer func() { err = errors.Join(err, export.Close()) }()
 	out, err := d.plan.FS().Create(link.SeedPath(d.plan.Dir, r.ID), vfs.WriteCategoryUnspecified)
 	if err != nil {
 		return err
 	}
 	sum := sha256.New()
-	size, err := snapshot.WriteTo(io.MultiWriter(&meter{ctx: ctx, s: d.s}, sum, out))
+	size, err := export.WriteTo(io.MultiWriter(&meter{ctx: ctx, s: d.s}, sum, out))
 	if err = errors.Join(err, out.Close()); err != nil {
 		return err
 	}
 	d.plan.Seed.Files = append(d.plan.Seed.Files, wire.SeedFile{
-		Position:    wire.Position{Group: r.ID, Position: entry.Position{Index: snapshot.Index(), Term: snapshot.Term(), Hash: snapshot.Hash}},
-		Fingerprint: snapshot.Fingerprint, Stamp: snapshot.Stamp, Bytes: size, SHA256: hex.EncodeToString(sum.Sum(nil)),
+		Position:    wire.Position{Group: r.ID, Position: entry.Position{Index: export.Index(), Term: export.Term(), Hash: export.Hash}},
+		Fingerprint: export.Fingerprint, Stamp: export.Stamp, Bytes: size, SHA256: hex.EncodeToString(sum.Sum(nil)),
 	})
 	d.report.Groups = append(d.report.Groups, api.DrillGroup{
-		Group: r.ID, Index: snapshot.Replayed, Stamp: snapshot.Stamp, Fingerprint: fmt.Sprintf("%016x", snapshot.Fingerprint), Bytes: size,
+		Group: r.ID, Index: export.Replayed, Stamp: export.Stamp, Fingerprint: fmt.Sprintf("%016x", export.Fingerprint), Bytes: size,
 	})
 	return nil
 }
