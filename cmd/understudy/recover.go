@@ -36,7 +36,9 @@ aside. The node's present data is set aside in turn. With --force the node is th
 cluster again, which understudy standby promote --force revives. With --force-new-cluster it is alone.
 
 If only one data group has lost its majority, --group makes this node that group's only voter. The
-node stays in its cluster. Start it, and remove the group's other nodes from the cluster at once.`,
+node stays in its cluster. Start it, and remove the group's other nodes from the cluster at once. If the
+group has no replica left, add --discard-missing on one node only: the group then begins empty, and its
+vhosts lose their queues, exchanges and messages.`,
 		Args: arguments(cobra.NoArgs),
 	}
 	data, keys := dataFlag(cmd), keyring.Source{}
@@ -76,8 +78,8 @@ type recovery struct {
 func (r *recovery) check() error {
 	const warning = "recover can lose confirmed messages: read understudy help recover, then add "
 	switch one := r.cmd.Flags().Changed("group"); {
-	case one && (r.newCluster || r.discard || r.dryRun || r.former != ""):
-		return console.Usagef("--group keeps the cluster: it cannot be combined with --force-new-cluster, --discard-missing, --former or --dry-run")
+	case one && (r.newCluster || r.dryRun || r.former != ""):
+		return console.Usagef("--group keeps the cluster: it cannot be combined with --force-new-cluster, --former or --dry-run")
 	case r.newCluster || r.dryRun:
 		return nil
 	case !one && r.former == "":
@@ -90,7 +92,7 @@ func (r *recovery) check() error {
 
 func (r *recovery) run(o node.Options) error {
 	if r.cmd.Flags().Changed("group") {
-		return recoverGroup(r.cmd, o, r.group, r.json)
+		return r.recoverGroup(o)
 	}
 	plan, err := planRecovery(r.cmd, o, r.former)
 	switch {
@@ -127,15 +129,16 @@ func (r *recovery) forceNewCluster(o node.Options) error {
 	return printRecovered(r.cmd.OutOrStdout(), recovered)
 }
 
-func recoverGroup(cmd *cobra.Command, o node.Options, group uint64, asJSON bool) error {
-	others, err := node.RecoverGroup(cmd.Context(), o, group)
+func (r *recovery) recoverGroup(o node.Options) error {
+	others, err := node.RecoverGroup(r.cmd.Context(), o, r.group, r.discard)
 	if err != nil {
 		return err
 	}
-	return printResult(cmd.OutOrStdout(), asJSON, map[string]any{"group": group, "others": append([]uint64{}, others...)},
+	return printResult(r.cmd.OutOrStdout(), r.json, map[string]any{"group": r.group, "others": append([]uint64{}, others...)},
 		"This node is now the only voter of group %d. Messages that only the other nodes had are lost.\n"+
-			"Start it, and run \"understudy nodes delete\" for these nodes: %s. Never start them with their old data again.",
-		group, cmp.Or(console.Joined(others), "none"))
+			"Start it, and run \"understudy nodes delete\" for these nodes: %s. Never start them with their old data again.\n"+
+			"A standby that had more of the group cannot continue. Set it up again: understudy standby invite",
+		r.group, cmp.Or(console.Joined(others), "those that are lost"))
 }
 
 // recoveredJSON returns the output of --json.

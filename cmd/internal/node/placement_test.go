@@ -163,9 +163,9 @@ func TestRecoverTakesOneGroupOrDiscardsThoseWithoutAReplica(t *testing.T) {
 		isRefused(t, first.management.Placement.RemoveMember(ctx, "", 2, false), "no quorum")
 		stop(t, first)
 
-		_, err := RecoverGroup(ctx, options(t, second.cfg), 3-kept)
+		_, err := RecoverGroup(ctx, options(t, second.cfg), 3-kept, false)
 		isRefused(t, err, "no replica")
-		others, err := RecoverGroup(ctx, options(t, first.cfg), kept)
+		others, err := RecoverGroup(ctx, options(t, first.cfg), kept, false)
 		if err != nil || !slices.Equal(others, []uint64{2}) {
 			t.Fatalf("the other members are %v: %v", others, err)
 		}

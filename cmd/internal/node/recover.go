@@ -57,15 +57,20 @@ func ForceNewCluster(ctx context.Context, o Options, discard bool) (r Recovered,
 
 // RecoverGroup makes a stopped node the only voter of one data group that has lost its majority
 // permanently. The node stays in its cluster. It returns the group's other members, which must
-// never run with their data again.
-func RecoverGroup(ctx context.Context, o Options, group uint64) (others []uint64, err error) {
+// never run with their data again. If the node has no replica, discard lets the group begin empty.
+func RecoverGroup(ctx context.Context, o Options, group uint64, discard bool) (others []uint64, err error) {
 	err = offline(ctx, o, func(n *Node) error {
 		r := n.groups.Replica(group)
 		switch {
 		case group == groups.System:
 			return errors.New("the system group cannot be recovered alone: use --force-new-cluster")
-		case r == nil || len(r.State.Conf()) == 0:
-			return fmt.Errorf("this node has no replica of group %d: run this on a node that \"understudy groups list\" names for it", group)
+		case r == nil:
+			return fmt.Errorf("this node knows no group %d", group)
+		case len(r.State.Conf()) == 0 && discard:
+			return n.beginEmpty(r.State)
+		case len(r.State.Conf()) == 0:
+			return fmt.Errorf("this node has no replica of group %d: run this on a node that \"understudy groups list\" names for it. "+
+				"If no node has one, --discard-missing gives up the group's queues and messages", group)
 		}
 		addresses, err := replication.MemberAddresses(r.State.Conf())
 		if err != nil {
@@ -77,6 +82,16 @@ func RecoverGroup(ctx context.Context, o Options, group uint64) (others []uint64
 		return n.stayAlone(r.State)
 	})
 	return others, err
+}
+
+// beginEmpty makes this node the only member of a group of which it has no replica.
+func (n *Node) beginEmpty(g replication.Machine) error {
+	addresses, err := replication.MemberAddresses(n.groups.System().State.Conf())
+	n.cfg.Peer = addresses[n.cfg.NodeID]
+	if err != nil || n.cfg.Peer == "" {
+		return errors.Join(errors.New("this node has not finished joining its cluster: run this on another node"), err)
+	}
+	return n.stayAlone(g)
 }
 
 // offline opens the store of a stopped node for work.

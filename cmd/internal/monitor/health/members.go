@@ -214,10 +214,14 @@ func partitions(f *Facts) []api.Problem {
 
 func leaderlessGroups(f *Facts) []api.Problem {
 	var groups []uint64
-	down := f.down()
+	var unlocated *Group // this node knows none of its replicas
+	absent := f.absent()
 	for _, g := range f.Groups {
-		if g.Leader == 0 && g.Error == "" && (f.quorumLost() || len(g.waitsFor(down)) == 0) {
+		if g.Leader == 0 && g.Error == "" && (f.quorumLost() || len(g.waitsFor(absent)) == 0) {
 			groups = append(groups, g.ID)
+			if unlocated == nil && g.Remote && len(g.Voters) == 0 {
+				unlocated = &g
+			}
 		}
 	}
 	explained := f.ReadOnly != "" || slices.ContainsFunc(f.in(api.NodeUnreachable), func(m *Member) bool { return f.heardByOthers(m.ID) })
@@ -229,6 +233,9 @@ func leaderlessGroups(f *Facts) []api.Problem {
 		What:   "No leader in Raft " + counted("group", groups) + " on " + f.name(),
 		Why:    "A quorum is reachable, but no election has succeeded. The vhosts of these groups are unavailable on this node.",
 		Remedy: "Check the nodes' logs, disks and load, and the network between their peer ports.",
+	}
+	if unlocated != nil {
+		p.Remedy += " " + f.discardRemedy(unlocated)
 	}
 	if f.quorumLost() {
 		p.Nodes = voters(f.in(api.NodeUnreachable, api.NodeExcluded))

@@ -1,7 +1,6 @@
 package health
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -57,72 +56,6 @@ func (c *Cluster) down() (members []*Member) {
 	return slices.DeleteFunc(c.in(api.NodeUnreachable, api.NodeExcluded), func(m *Member) bool {
 		return m.Fault == nil && c.heardByOthers(m.ID)
 	})
-}
-
-// waitsFor returns the names of those among down that keep a data group from electing a leader. A
-// node without a replica may not know the voters, and must then suspect every node that is down.
-func (g *Group) waitsFor(down []*Member) (names []string) {
-	if g.ID == placement.SystemGroup {
-		return nil
-	}
-	unknown := g.Remote && len(g.Voters) == 0
-	for _, m := range down {
-		if slices.Contains(g.Voters, m.ID) || unknown && !m.Proxy {
-			names = append(names, api.NodeName(m.ID))
-		}
-	}
-	if !unknown && !g.Doubtful && len(g.Voters)-len(names) >= majority(len(g.Voters)) {
-		return nil
-	}
-	return names
-}
-
-// groupsWithoutQuorum reports data groups that have lost their quorum while the system group has
-// its own. Otherwise the whole cluster is down, which leaderlessGroups reports.
-func groupsWithoutQuorum(f *Facts) []api.Problem {
-	if f.excluded() || f.quorumLost() {
-		return nil
-	}
-	var groups []uint64
-	var nodes []string
-	var first *Group
-	down, doubt := f.down(), ""
-	for _, g := range f.Groups {
-		if missing := g.waitsFor(down); g.Leader == 0 && g.Error == "" && len(missing) > 0 {
-			first = cmp.Or(first, &g)
-			groups = append(groups, g.ID)
-			nodes = append(nodes, missing...)
-			if g.Doubtful {
-				doubt = " After a host has failed, a group of the memory or confirmed class without a leader needs all its replicas."
-			}
-		}
-	}
-	if len(groups) == 0 {
-		return nil
-	}
-	slices.SortFunc(nodes, byNumber)
-	nodes = slices.Compact(nodes)
-	return []api.Problem{{
-		ID: api.ProblemGroupQuorum, Severity: api.Critical, Nodes: nodes, What: "No quorum in Raft " + counted("group", groups),
-		Why: fmt.Sprintf("%s %s down. The vhosts of %s are unavailable; other groups are not affected.%s",
-			list(nodes), plural(len(nodes), "is", "are"), plural(len(groups), "this group", "these groups"), doubt),
-		Remedy: "Start those nodes, or repair the network. " + first.lossRemedy(down),
-	}}
-}
-
-// lossRemedy returns the way to continue without the voters of a data group that are down.
-func (g *Group) lossRemedy(down []*Member) string {
-	const preferStandby = "If they are permanently lost, promote a standby that is up to date, or else "
-	for _, id := range g.Voters {
-		if !slices.ContainsFunc(down, func(m *Member) bool { return m.ID == id }) {
-			return fmt.Sprintf(preferStandby+"stop %s and continue with its replica: understudy recover --data DIR --group %d --force",
-				api.NodeName(id), g.ID)
-		}
-	}
-	if len(g.Voters) == 0 {
-		return "If they are permanently lost, see \"Permanent loss of quorum\" in docs/troubleshooting.md."
-	}
-	return fmt.Sprintf(preferStandby+"give up the messages of group %d: understudy nodes delete %d --force", g.ID, g.Voters[0])
 }
 
 func missingReplicas(f *Facts) []api.Problem {

@@ -155,7 +155,10 @@ func (d *disasterRun) say(at *Node, text string) error {
 
 // refused reports whether a request is known to have had no effect.
 func refused(err error) bool {
-	return err != nil && (strings.Contains(err.Error(), ": 40") || strings.Contains(err.Error(), "connection refused"))
+	if err == nil || strings.Contains(err.Error(), "this cluster was promoted, but") {
+		return false
+	}
+	return strings.Contains(err.Error(), ": 40") || strings.Contains(err.Error(), "connection refused")
 }
 
 func pairSubcommands() map[string]subcommand {

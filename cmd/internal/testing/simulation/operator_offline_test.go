@@ -123,7 +123,7 @@ func (d *disasterRun) recover(at *Node, line commandLine) error {
 		return errors.New("the node is lost")
 	}
 	if line.has("--group") {
-		return d.recoverGroup(at, numberIn(line.value("--group")))
+		return d.recoverGroup(at, numberIn(line.value("--group")), line.has("--discard-missing"))
 	}
 	s := at.Site
 	stopAll(s.Nodes...)
@@ -144,22 +144,30 @@ func (d *disasterRun) recover(at *Node, line commandLine) error {
 	h := d.histories.of(recovered.ClusterID)
 	*h = clusterHistory{parent: recovered.Former, complete: complete, lossy: true, reported: true, unguarded: true}
 	h.completeUpTo(statedTime(&recovered.CompleteUntil))
-	if len(recovered.Discarded) > 0 {
-		d.histories.giveUp(streamVhost, time.Time{})
-	}
-	if slices.Contains(recovered.Discarded, 1) || slices.Contains(recovered.Discarded, 2) {
-		d.histories.giveUp(queueVhost, time.Time{})
-	}
+	d.giveUpGroups(recovered.Discarded...)
 	d.withdrawPromise()
 	d.joinOthers(at)
 	return nil
 }
 
+// giveUpGroups allows the loss of the vhosts that may be in groups which begin empty.
+func (d *disasterRun) giveUpGroups(discarded ...uint64) {
+	if len(discarded) > 0 {
+		d.histories.giveUp(streamVhost, time.Time{})
+	}
+	if slices.Contains(discarded, 1) || slices.Contains(discarded, 2) {
+		d.histories.giveUp(queueVhost, time.Time{})
+	}
+}
+
 // recoverGroup makes a node the only voter of a group, and gives up the group's other nodes.
-func (d *disasterRun) recoverGroup(at *Node, group uint64) error {
+func (d *disasterRun) recoverGroup(at *Node, group uint64, discard bool) error {
 	stopAll(at)
 	defer at.Start()
-	others, err := node.RecoverGroup(context.Background(), d.offlineOptions(at), group)
+	others, err := node.RecoverGroup(context.Background(), d.offlineOptions(at), group, discard)
+	if err == nil && discard {
+		d.giveUpGroups(group)
+	}
 	for _, id := range others {
 		if n := at.Site.nodeWithID(id); n != nil {
 			d.loseDisk(n)

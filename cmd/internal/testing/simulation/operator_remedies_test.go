@@ -47,7 +47,8 @@ func (s remedyStep) forcesService() bool {
 // competes reports whether a step would make a site serve although a node of the other does. That
 // node may be nil. A standby that is recovered stays one.
 func (d *disasterRun) competes(s remedyStep, active *Node) bool {
-	staysStandby := strings.HasPrefix(s.command, "recover --force-new-cluster") && d.links[s.at].Role == api.RoleStandby
+	name, line := parseCommand(s.command)
+	staysStandby := name == "recover" && !line.has("--former") && d.links[s.at].Role == api.RoleStandby
 	return active != nil && active.Site != s.at.Site && s.forcesService() && !staysStandby
 }
 
@@ -124,6 +125,8 @@ func (d *disasterRun) conditionHolds(sentence string, speaker *Node, about []str
 		return d.witnessLost
 	case strings.Contains(subject, "data directory"): // the operator never starts a node on a wrong one
 		return true
+	case strings.HasPrefix(subject, "every replica of group"):
+		return !d.hasReplica(speaker.Site, numberIn(commandLine(strings.Fields(subject)).value("group")))
 	case strings.HasPrefix(subject, "every node of the primary"):
 		return len(d.surviving(other.Nodes)) == 0
 	case strings.Contains(sentence, "standby forget") || clusterID.MatchString(subject):
@@ -139,6 +142,15 @@ func (d *disasterRun) conditionHolds(sentence string, speaker *Node, about []str
 		return !slices.ContainsFunc(left, named) && (len(about) > 0 || len(left) < len(speaker.Site.Nodes))
 	}
 	return d.gone(other)
+}
+
+// hasReplica reports whether a surviving node of a site may have a replica of a group.
+func (d *disasterRun) hasReplica(s *Site, group uint64) bool {
+	return slices.ContainsFunc(d.surviving(s.Nodes), func(n *Node) bool {
+		var groups []api.Group
+		err := d.Operator.Get(n, "/api/groups", &groups)
+		return err != nil || (group < uint64(len(groups)) && groups[group].Role != "remote")
+	})
 }
 
 // namesFormerSite reports whether a sentence is about the loss of "the other site", and its text
@@ -209,10 +221,17 @@ func (d *disasterRun) documentedSteps(primary *Node) []remedyStep {
 	return nil
 }
 
-// activeNode returns a node that serves clients, of the newest generation, or nil.
+// activeNode returns a node that serves clients, or nil. If both sites do, the operator keeps the
+// site that has removed the other from the pair, or else that of the newer generation.
 func (d *disasterRun) activeNode() (active *Node) {
+	preferred := func(n *Node) bool {
+		if d.removed[n.Site] != d.removed[active.Site] {
+			return d.removed[active.Site]
+		}
+		return d.links[n].Generation > d.links[active].Generation
+	}
 	for _, n := range d.withRole(api.RolePrimary) {
-		if (active == nil || d.links[n].Generation > d.links[active].Generation) && n.shows("/health/active", true) == nil {
+		if (active == nil || preferred(n)) && n.shows("/health/active", true) == nil {
 			active = n
 		}
 	}
