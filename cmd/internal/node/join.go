@@ -11,7 +11,6 @@ import (
 	"net"
 	"net/http"
 	"net/url"
-	"slices"
 	"strings"
 	"time"
 
@@ -56,6 +55,7 @@ func (n *Node) join(ctx context.Context) (api.Cluster, error) {
 	if err != nil {
 		return cluster, err
 	}
+	n.takeID(j.cfg.NodeID)
 	return cluster, adoptPair(ctx, n, j)
 }
 
@@ -140,6 +140,9 @@ func (j *joining) at(ctx context.Context, base string) (api.Cluster, error) {
 	if cluster.Groups < 1 || cluster.Groups > placement.GroupsMax {
 		return cluster, fmt.Errorf("that cluster reports %d data groups, which is not a valid number", cluster.Groups)
 	}
+	if j.unattended { // the cluster may have been down when findPlace asked
+		j.cfg.NodeID = successorID(j.cfg.NodeID, cluster.Removed)
+	}
 	self := api.NewMember{ID: j.cfg.NodeID, Address: j.cfg.Peer}
 	if j.cfg.Proxy() {
 		if len(cluster.Members) > 0 && cluster.Members[0].Replicas == nil { // release 0.2.0 does not list replicas
@@ -158,9 +161,6 @@ func (j *joining) at(ctx context.Context, base string) (api.Cluster, error) {
 			return cluster, fmt.Errorf("that cluster has a node %d already, at %s: choose another --node-id, or remove that member first",
 				m.ID, m.Address)
 		}
-	}
-	if j.unattended && slices.Contains(cluster.Removed, j.cfg.NodeID) {
-		return cluster, fmt.Errorf("that cluster has removed its node %d: restart this node, and it takes a new id", j.cfg.NodeID)
 	}
 	return cluster, j.call(ctx, http.MethodPost, base+membersPath, self, nil)
 }

@@ -31,13 +31,11 @@ func (n *Node) findPlace(ctx context.Context) {
 		return
 	}
 	if known := n.dir.Identity(); n.dir.Fresh() {
-		for removed := n.removedMembers(ctx); slices.Contains(removed, c.NodeID); {
-			c.NodeID += successorStep
-		}
+		n.takeID(successorID(c.NodeID, n.removedMembers(ctx)))
 		first, _ := c.Members() // the settings were validated
 		n.unattended = first[c.NodeID] == ""
 	} else if n.unattended = known.Joined; known.Joined && known.NodeID%successorStep == c.NodeID%successorStep {
-		c.NodeID = known.NodeID
+		n.takeID(known.NodeID)
 	}
 	if n.unattended {
 		// A joining node takes its members and its role from the cluster.
@@ -46,10 +44,24 @@ func (n *Node) findPlace(ctx context.Context) {
 	} else {
 		c.Join = ""
 	}
-	if c.NodeID != n.o.Config.NodeID {
-		n.log.Info("this node replaces a removed node", "removed", n.o.Config.NodeID, "node", c.NodeID)
-	}
 	n.o.Config = *c
+}
+
+// successorID returns id, or the id of its replacement if a node with that id has been removed.
+func successorID(id uint64, removed []uint64) uint64 {
+	for slices.Contains(removed, id) {
+		id += successorStep
+	}
+	return id
+}
+
+// takeID sets the node's id. It must be called before the node has claimed its data directory.
+func (n *Node) takeID(id uint64) {
+	if id != n.cfg.NodeID {
+		n.log.Info("this node replaces a removed node", "removed", n.cfg.NodeID, "node", id)
+	}
+	n.cfg.NodeID = id
+	n.o.Config.NodeID = id
 }
 
 // removedMembers returns the ids that the cluster at --join has removed. If no node responds, it

@@ -1,9 +1,11 @@
 package node
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
@@ -40,6 +42,41 @@ func TestNodesWithTheSameSettingsFoundJoinAndSucceedEachOther(t *testing.T) {
 		stop(t, successor)
 		if got := take(t, dial(t, serving(t, all[1])), "q"); got != "kept" {
 			t.Errorf("the successor, started again, has %q", got)
+		}
+	})
+}
+
+func TestTheSuccessorOfARemovedNodeMayStartBeforeItsCluster(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		first, second := settings(t, 1), settings(t, 2)
+		first.Admin = nodetest.Addresses(t, 1)[0]
+		second.Cluster = "1=" + first.Peer
+		second.Join = "http://" + first.Admin
+		founder := serving(t, first)
+		removed := serving(t, second)
+		eventually(t, "node 2 is removed", func() bool {
+			return founder.management.Placement.RemoveMember(t.Context(), "", 2, true) == nil
+		})
+		stop(t, removed)
+		stop(t, founder)
+
+		second.Data = t.TempDir()
+		joined := make(chan *Node, 1)
+		go func() {
+			n, err := Start(context.Background(), options(t, second))
+			if err != nil {
+				t.Error(err)
+			}
+			joined <- n
+		}()
+		time.Sleep(2 * placeTimeout)
+		serving(t, first)
+		if n := <-joined; n != nil {
+			defer stop(t, n)
+			ready(t, n)
+			if id := n.dir.Identity().NodeID; id != 102 {
+				t.Errorf("the successor has the id %d", id)
+			}
 		}
 	})
 }

@@ -148,6 +148,7 @@ func (n *Node) claim(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+		want.NodeID = n.cfg.NodeID // the successor of a removed node has a new id now
 		want.Groups = cluster.Groups
 		want.ClusterID = cluster.ID
 		want.Joined = true
