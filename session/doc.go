@@ -9,6 +9,9 @@
 // machine stores it; this package parses the request and extracts deduplication ids from publishes.
 // DESIGN.md describes the division of work.
 //
+// An Intake applies the size limit, the user-id rule and the alarms to the publishes of every
+// protocol, before they become commands.
+//
 // In a fragmented vhost a session works with one fragment, and Do blocks until all fragments have a
 // change of topology.
 //

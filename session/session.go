@@ -300,7 +300,7 @@ func (s *Session) refuse(channel uint16, kind entry.Kind, code core.Code, text s
 	s.encoded()
 }
 
-// Fragment encodes a piece (at most 512 KiB) of a large body, before its Publish.
+// Fragment encodes a piece (at most PieceBytes) of a large body, before its Publish.
 func (s *Session) Fragment(channel uint16, piece []byte) { s.FragmentOf(channel, [][]byte{piece}) }
 
 // FragmentOf is Fragment for a piece that consists of several slices. A Joiner gets those slices

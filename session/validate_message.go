@@ -5,7 +5,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/message"
 )
 
@@ -38,22 +37,11 @@ func ValidateMessage(rec *message.Record) *Error {
 }
 
 // ValidateProperties checks the user-id and the expiration of a property list that user publishes.
-// Endpoints call it before they accept the body. impersonates reports whether the user may publish
-// under another name.
+// It is Intake.CheckProperties for a caller without an Intake. impersonates reports whether the user
+// may publish under another name.
 func ValidateProperties(properties []byte, user string, impersonates func() bool) *Error {
-	p, err := message.ParseProperties(properties)
-	if err != nil {
-		return &Error{Code: core.CodeSyntaxError, Text: "content header: " + err.Error()}
-	}
-	if p.Has(message.PropUserID) && p.UserID != user && !impersonates() {
-		return invalid("user_id property set to '%s' but authenticated user was '%s'", p.UserID, user)
-	}
-	if p.Has(message.PropExpiration) {
-		if wrong := checkExpiration(p.Expiration); wrong != "" {
-			return invalid("invalid expiration '%s': %s", p.Expiration, wrong)
-		}
-	}
-	return nil
+	in := Intake{user: user, impersonates: impersonates}
+	return in.parseAndCheck(properties)
 }
 
 // checkExpiration returns "" for milliseconds from 0 to expirationMax, and otherwise the fault in

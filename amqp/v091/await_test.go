@@ -66,8 +66,8 @@ func TestWhatFollowsAWaitingDeclarationWaitsInItsOrderAndOtherChannelsDoNot(t *t
 	want(t, "once it has waited", g.commands(), declaredMine,
 		`Publish 1 mandatory=false fragmented=false "" "q" "\x00\x00" "a" of 1`, "Settle 1 outcome=0 multiple=false 1..1",
 		`QueueDeclare Channel=1 Name="second" Exclusive=true`, "Settle 1 outcome=0 multiple=false 2..2")
-	if g.recv.blocked.bytes != 0 || len(g.recv.blocked.channels) != 0 {
-		t.Errorf("%d bytes of %d channels are still kept back", g.recv.blocked.bytes, len(g.recv.blocked.channels))
+	if g.recv.intake.Withheld() != 0 || len(g.recv.blocked.channels) != 0 {
+		t.Errorf("%d bytes of %d channels are still kept back", g.recv.intake.Withheld(), len(g.recv.blocked.channels))
 	}
 }
 
@@ -150,8 +150,8 @@ func TestAWaitThatItsChannelDidNotSurviveResumesNothing(t *testing.T) {
 	g.in(declare(1, "mine"), published(1, "a"))
 	g.tell(session.Event{Kind: core.EffectRefused, Channel: 1, Code: core.CodeNotFound, Text: "of an earlier command"})
 	g.in(frame(1, &wire.ChannelCloseOk{}))
-	if !slices.Equal(g.stopped, []int{1}) || g.recv.blocked.bytes != 0 {
-		t.Errorf("stopped %v, %d bytes kept back", g.stopped, g.recv.blocked.bytes)
+	if !slices.Equal(g.stopped, []int{1}) || g.recv.intake.Withheld() != 0 {
+		t.Errorf("stopped %v, %d bytes kept back", g.stopped, g.recv.intake.Withheld())
 	}
 	g.in(frame(1, &wire.ChannelOpen{}), declare(1, "mine"))
 	g.commands()
@@ -165,15 +165,15 @@ func TestWhatWaitsBehindADeclarationIsBounded(t *testing.T) {
 	g := occupied(t, 1)
 	g.in(declare(1, "mine"))
 	big := strings.Repeat("x", 100_000)
-	for range blockedBytesMax/len(big) + 1 {
+	for range session.WithheldBytesMax/len(big) + 1 {
 		g.in(published(1, big))
 	}
-	if !g.recv.blocked.full() || len(g.stopped) == 0 {
-		t.Errorf("with %d bytes it is full: %v, the wait ended: %v", g.recv.blocked.bytes, g.recv.blocked.full(), g.stopped)
+	if !g.recv.Full() || len(g.stopped) == 0 {
+		t.Errorf("with %d bytes it is full: %v, the wait ended: %v", g.recv.intake.Withheld(), g.recv.Full(), g.stopped)
 	}
 	g.resume(g.waits[0])
-	if g.recv.blocked.full() || !g.opts.Flow.KeepBack(64<<20-1) {
-		t.Errorf("after the wait %d bytes are kept back", g.recv.blocked.bytes)
+	if g.recv.Full() || !g.opts.Flow.KeepBack(64<<20-1) {
+		t.Errorf("after the wait %d bytes are kept back", g.recv.intake.Withheld())
 	}
 }
 
@@ -229,7 +229,7 @@ func TestOtherChannelsAreServedWhileADeclarationWaits(t *testing.T) {
 // The connection must still be read while a declare waits for another connection's exclusive queue,
 // even if much data follows on that channel.
 func TestAConnectionIsReadWhileADeclarationWaits(t *testing.T) {
-	much := bytes.Repeat(published(1, strings.Repeat("x", 100_000)), blockedBytesMax/100_000+1)
+	much := bytes.Repeat(published(1, strings.Repeat("x", 100_000)), session.WithheldBytesMax/100_000+1)
 	for name, c := range map[string]struct {
 		named  bool
 		frames [][]byte // the frames to send on channel 1
@@ -292,7 +292,7 @@ func TestAClientThatPublishesOnAndOnBehindAWaitingDeclarationEndsTheWait(t *test
 		const publishes = 40
 		for range publishes {
 			p.send(published(1, strings.Repeat("x", 100_000)))
-			if kept := p.recv.blocked.bytes; kept > 2*blockedBytesMax {
+			if kept := p.recv.intake.Withheld(); kept > 2*session.WithheldBytesMax {
 				t.Fatalf("%d bytes kept back", kept)
 			}
 		}

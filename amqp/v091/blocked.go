@@ -6,11 +6,6 @@ import (
 	"github.com/understudy-mq/understudy/amqp/v091/wire"
 )
 
-// blockedBytesMax limits the bytes of received frames that one connection buffers unprocessed while
-// its channels are blocked. It leaves room for the publishes that a client sends before it sees
-// connection.blocked. Beyond it the connection is no longer read.
-const blockedBytesMax = 1 << 20
-
 // blocked tracks the frames that a connection withholds, in order, for channels that must wait.
 //
 // While publishers are blocked, a channel waits from its first publish on. Acknowledgements outside
@@ -19,15 +14,10 @@ const blockedBytesMax = 1 << 20
 // queue, or uses a queue name that the state machine has not returned yet. Other channels are not
 // affected.
 type blocked struct {
-	channels []*channel // channels with withheld frames
-	bytes    int
-	allFull  bool                  // the node's limit on withheld bytes is reached
+	channels []*channel            // channels with withheld frames
 	notified bool                  // connection.blocked was sent
 	closing  *wire.ConnectionClose // the client's close, if it waits for withheld frames
 }
-
-// full reports whether blocked channels have buffered so many bytes that reading must pause.
-func (b *blocked) full() bool { return b.bytes > 0 && (b.allFull || b.bytes > blockedBytesMax) }
 
 // waiting is a deferred method, which also holds up the later frames of its channel.
 type waiting struct {
@@ -77,7 +67,7 @@ func (r *receiver) keepBack(ch *channel, f *wire.Frame) bool {
 	case ch.content.state != idle || frameMethod(f) != wire.IDBasicPublish:
 		return false
 	default:
-		reason, blocked := r.opts.Flow.Blocked(r.vhost)
+		reason, blocked := r.intake.Blocked()
 		if !blocked {
 			return false
 		}
@@ -146,7 +136,7 @@ func (r *receiver) wait(w *waiting, m wire.Method) {
 }
 
 // Full reports whether blocked channels have buffered so many bytes that reading must pause.
-func (r *receiver) Full() bool { return r.blocked.full() }
+func (r *receiver) Full() bool { return r.intake.Full() }
 
 // keep stores frames, a blocked channel's buffer to which one frame was just appended, and updates
 // the counts of buffered bytes.
@@ -154,11 +144,9 @@ func (r *receiver) keep(ch *channel, frames []byte) {
 	if len(ch.blocked) == 0 {
 		r.blocked.channels = append(r.blocked.channels, ch)
 	}
-	more := len(frames) - len(ch.blocked)
+	r.intake.Withhold(len(frames) - len(ch.blocked))
 	ch.blocked = frames
-	r.blocked.bytes += more
-	r.blocked.allFull = !r.opts.Flow.KeepBack(more)
-	if r.blocked.full() { // a waiting declare must not stop the connection from being read
+	if r.intake.Full() { // a waiting declare must not stop the connection from being read
 		for _, ch := range r.blocked.channels {
 			ch.waits.end()
 		}
@@ -175,7 +163,7 @@ func (r *receiver) tellBlocked(reason string) {
 
 // FlowChanged processes the withheld frames if publishers are no longer blocked.
 func (r *receiver) FlowChanged() {
-	if _, blocked := r.opts.Flow.Blocked(r.vhost); blocked {
+	if _, blocked := r.intake.Blocked(); blocked {
 		return
 	}
 	if r.blocked.notified {
@@ -217,7 +205,7 @@ func (r *receiver) release(ch *channel) {
 // closeLate processes the client's postponed connection.close once no blocked channel has
 // unprocessed frames.
 func (r *receiver) closeLate() {
-	if m := r.blocked.closing; m != nil && r.blocked.bytes == 0 && r.phase == running {
+	if m := r.blocked.closing; m != nil && r.intake.Withheld() == 0 && r.phase == running {
 		r.closedByClient(m)
 	}
 }
@@ -229,8 +217,7 @@ func (r *receiver) letGo(ch *channel) {
 	}
 	ch.waits.end()
 	r.blocked.channels = slices.DeleteFunc(r.blocked.channels, func(x *channel) bool { return x == ch })
-	r.blocked.bytes -= len(ch.blocked)
-	r.blocked.allFull = !r.opts.Flow.KeepBack(-len(ch.blocked))
+	r.intake.Release(len(ch.blocked))
 	ch.blocked = nil
 	ch.waits = nil
 }

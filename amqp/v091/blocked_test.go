@@ -171,8 +171,8 @@ func TestAChannelThatFailedForgetsWhatItHeldBack(t *testing.T) {
 	g.recv.shared.failed.add(1)
 	g.in(frame(1, &wire.ChannelCloseOk{}))
 	g.commands()
-	if g.recv.blocked.bytes != 0 {
-		t.Errorf("%d bytes are kept back", g.recv.blocked.bytes)
+	if g.recv.intake.Withheld() != 0 {
+		t.Errorf("%d bytes are kept back", g.recv.intake.Withheld())
 	}
 	g.clear()
 	if got := g.commands(); len(got) > 0 {
@@ -183,25 +183,25 @@ func TestAChannelThatFailedForgetsWhatItHeldBack(t *testing.T) {
 func TestWhatIsHeldBackIsBounded(t *testing.T) {
 	g := alarmed(t, 1)
 	g.in(published(1, strings.Repeat("x", 1000)))
-	if g.recv.blocked.full() {
+	if g.recv.Full() {
 		t.Error("full after a kilobyte")
 	}
 	big := strings.Repeat("x", 100_000)
-	for range blockedBytesMax/len(big) + 1 {
+	for range session.WithheldBytesMax/len(big) + 1 {
 		g.in(published(1, big))
 	}
-	if !g.recv.blocked.full() {
-		t.Errorf("not full with %d bytes", g.recv.blocked.bytes)
+	if !g.recv.Full() {
+		t.Errorf("not full with %d bytes", g.recv.intake.Withheld())
 	}
 	other := alarmed(t, 1)
 	other.opts.Flow.KeepBack(64 << 20) // other connections have used up the node's limit
 	other.in(published(1, "x"))
-	if !other.recv.blocked.full() {
+	if !other.recv.Full() {
 		t.Error("not full while all together keep back too much")
 	}
 	g.clear()
-	if g.recv.blocked.full() || !g.opts.Flow.KeepBack(64<<20-1) {
-		t.Errorf("after the alarm %d bytes are kept back", g.recv.blocked.bytes)
+	if g.recv.Full() || !g.opts.Flow.KeepBack(64<<20-1) {
+		t.Errorf("after the alarm %d bytes are kept back", g.recv.intake.Withheld())
 	}
 }
 
@@ -237,7 +237,7 @@ func TestAClientThatPublishesOnAndOnIsNotReadUntilTheAlarmIsOver(t *testing.T) {
 			t.Fatalf("all was read: %v", err)
 		default:
 		}
-		if kept := p.recv.blocked.bytes; p.closed() || kept > 2*blockedBytesMax {
+		if kept := p.recv.intake.Withheld(); p.closed() || kept > 2*session.WithheldBytesMax {
 			t.Fatalf("closed %t, %d bytes kept back", p.closed(), kept)
 		}
 		if p.conn.Info().State != "blocked" {

@@ -1,6 +1,9 @@
 package v091
 
-import "github.com/understudy-mq/understudy/amqp/v091/wire"
+import (
+	"github.com/understudy-mq/understudy/amqp/v091/wire"
+	"github.com/understudy-mq/understudy/session"
+)
 
 // bulk submits the large body frames at the start of b as one command, without copying them, and
 // returns the bytes consumed. It leaves a body's last frame, and any frame that may be invalid, to
@@ -14,10 +17,10 @@ func (r *receiver) bulk(number uint16, b []byte) (n int) {
 		return 0
 	}
 	a := &ch.content
-	if a.state != awaitBody || a.size <= fragmentBytes {
+	if a.state != awaitBody || a.size <= session.PieceBytes {
 		return 0
 	}
-	room := min(uint64(fragmentBytes-len(a.body)), a.size-a.received-1, assemblies*r.opts.MaxMessageBytes-r.content.bytes)
+	room := min(uint64(session.PieceBytes-len(a.body)), a.size-a.received-1, assemblies*r.opts.MaxMessageBytes-r.content.bytes)
 	pieces := [][]byte{a.body}
 	for {
 		var f wire.Frame

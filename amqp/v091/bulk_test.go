@@ -10,6 +10,7 @@ import (
 	"github.com/understudy-mq/understudy/amqp/endpoint"
 	"github.com/understudy-mq/understudy/amqp/v091/wire"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/session"
 )
 
 // joining is a fake session that reassembles large bodies from their parts, as the state machine
@@ -44,7 +45,7 @@ func TestBigBodiesAreWholeWhateverTheirFramesAndReads(t *testing.T) {
 		g.recv.session.Session = j
 		var bodies [3][]byte
 		for c := uint16(1); c <= 2; c++ {
-			bodies[c] = make([]byte, fragmentBytes+1+random.IntN(3*fragmentBytes))
+			bodies[c] = make([]byte, session.PieceBytes+1+random.IntN(3*session.PieceBytes))
 			_, _ = octets.Read(bodies[c])
 			g.in(frame(c, &wire.BasicPublish{}), header(c, uint64(len(bodies[c]))))
 		}
@@ -62,7 +63,7 @@ func TestBigBodiesAreWholeWhateverTheirFramesAndReads(t *testing.T) {
 			}
 		}
 		g.in(read)
-		if !slices.EqualFunc(j.bodies[:], bodies[:], bytes.Equal) || j.largest > fragmentBytes || j.bulk == 0 || g.recv.content.bytes != 0 {
+		if !slices.EqualFunc(j.bodies[:], bodies[:], bytes.Equal) || j.largest > session.PieceBytes || j.bulk == 0 || g.recv.content.bytes != 0 {
 			t.Errorf("seed %d: other bodies, or a fragment of %d octets, %d in bulk, %d octets still counted",
 				seed, j.largest, j.bulk, g.recv.content.bytes)
 		}

@@ -9,14 +9,12 @@ import (
 
 const (
 	classBasic = 60
-	// fragmentBytes is the largest body, or piece of one, in a single command.
-	fragmentBytes = 512 << 10
 	// assemblies limits the total size of a connection's partly received messages, in multiples of the
 	// maximum message size. Most of their bytes are already in the log.
 	assemblies = 50
 	// assembliesBuffered is the size of a connection's partly received messages, in multiples of the
-	// maximum message size, above which channels pass body data on without first collecting
-	// fragmentBytes of it.
+	// maximum message size, above which channels pass body data on without first collecting a
+	// full piece.
 	assembliesBuffered = 4
 	// emptyFramesMax limits the empty body frames of one message, which make no progress.
 	emptyFramesMax = 16
@@ -125,12 +123,11 @@ func (r *receiver) headerFrame(ch *channel, payload []byte) *fault {
 	if err := message.CheckProperties(h.Properties); err != nil {
 		return refuse(core.CodeSyntaxError, id, "content header: %v", err)
 	}
-	if h.BodySize > r.opts.MaxMessageBytes {
-		return refuse(core.CodePreconditionFailed, id, "message size %d is larger than configured max size %d",
-			h.BodySize, r.opts.MaxMessageBytes)
+	if err := r.intake.CheckSize(h.BodySize); err != nil {
+		return refuse(err.Code, id, "%s", err.Text)
 	}
-	if fault := r.checkProperties(h.Properties); fault != nil {
-		return fault
+	if err := r.intake.CheckProperties(h.Properties); err != nil {
+		return refuse(err.Code, id, "%s", err.Text)
 	}
 	if direct(h.Properties) {
 		var fault *fault
@@ -143,18 +140,6 @@ func (r *receiver) headerFrame(ch *channel, payload []byte) *fault {
 	a.names = append(a.names, h.Properties...)
 	if a.size == 0 {
 		r.finishPublish(ch, nil)
-	}
-	return nil
-}
-
-// checkProperties validates the properties that the broker acts on: user id and expiration.
-func (r *receiver) checkProperties(b []byte) *fault {
-	flags := message.Property(uint16(b[0])<<8 | uint16(b[1]))
-	if flags&(message.PropUserID|message.PropExpiration) == 0 {
-		return nil
-	}
-	if err := session.ValidateProperties(b, r.user, r.session.Impersonates); err != nil {
-		return refuse(err.Code, wire.IDBasicPublish, "%s", err.Text)
 	}
 	return nil
 }
@@ -176,7 +161,7 @@ func (r *receiver) bodyFrame(ch *channel, piece []byte) *fault {
 		}
 		return nil
 	}
-	if a.received == 0 && n == a.size && n <= fragmentBytes {
+	if a.received == 0 && n == a.size && n <= session.PieceBytes {
 		r.finishPublish(ch, piece)
 		return nil
 	}
@@ -197,12 +182,12 @@ func (r *receiver) gather(ch *channel, piece []byte) *fault {
 		r.content.spare = nil
 	}
 	for len(piece) > 0 {
-		if len(a.body) == fragmentBytes {
+		if len(a.body) == session.PieceBytes {
 			r.session.Fragment(ch.number, a.body)
 			a.fragmented = true
 			a.body = a.body[:0]
 		}
-		k := min(len(piece), fragmentBytes-len(a.body))
+		k := min(len(piece), session.PieceBytes-len(a.body))
 		a.body = append(a.body, piece[:k]...)
 		piece = piece[k:]
 	}

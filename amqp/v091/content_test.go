@@ -7,6 +7,7 @@ import (
 
 	"github.com/understudy-mq/understudy/amqp/v091/wire"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/session"
 )
 
 func TestMessageIsPublishedAsItCame(t *testing.T) {
@@ -51,7 +52,7 @@ func TestMessagesOfSeveralChannelsInterleave(t *testing.T) {
 
 func TestBigBodyOfSmallFramesTravelsInFullFragments(t *testing.T) {
 	g := opened(t, 1)
-	size := 2*fragmentBytes + 10
+	size := 2*session.PieceBytes + 10
 	g.in(frame(1, &wire.BasicPublish{RoutingKey: []byte("q")}), header(1, uint64(size)))
 	body := bytes.Repeat([]byte{7}, size)
 	for len(body) > 0 {

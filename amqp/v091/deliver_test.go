@@ -8,10 +8,11 @@ import (
 
 	"github.com/understudy-mq/understudy/amqp/endpoint"
 	"github.com/understudy-mq/understudy/amqp/v091/wire"
+	"github.com/understudy-mq/understudy/session"
 )
 
 func TestABodyThatIsNotCopiedGoesInTheSameFramesAndKeepsItsPlace(t *testing.T) {
-	body := make([]byte, fragmentBytes)
+	body := make([]byte, session.PieceBytes)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(body)
 	for _, limit := range []int{uncopiedFrameBytes - 1, uncopiedFrameBytes, 131064, 1 << 20} {
 		for _, size := range []int{uncopiedFrameBytes - 1, uncopiedFrameBytes, endpoint.WriteBytes - 1, endpoint.WriteBytes, len(body)} {

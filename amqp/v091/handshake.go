@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/amqp/endpoint"
+	"github.com/understudy-mq/understudy/amqp/internal/frontend"
 	"github.com/understudy-mq/understudy/amqp/sasl"
 	"github.com/understudy-mq/understudy/amqp/v091/wire"
 	"github.com/understudy-mq/understudy/core"
@@ -89,18 +90,16 @@ func (r *receiver) startOk(m *wire.ConnectionStartOk) *fault {
 	if fault := r.describe(m.ClientProperties); fault != nil {
 		return fault
 	}
-	credentials, err := sasl.Parse(m.Mechanism, m.Response, r.world.Certified())
-	if errors.Is(err, sasl.ErrMechanism) {
+	login := frontend.ParseSASL(r.world, m.Mechanism, m.Response)
+	if errors.Is(login.Malformed, sasl.ErrMechanism) {
 		return refuse(core.CodeCommandInvalid, m.ID(), "unknown authentication mechanism '%.64s'", m.Mechanism)
 	}
-	if err == nil {
-		r.user, err = r.world.Login(credentials)
-	} else {
-		_, _ = r.world.Login(sasl.Credentials{}) // for the same delay and log line as any failure
+	user, err := login.Check(r.world, r.log)
+	if errors.Is(err, frontend.ErrLoginRefused) {
+		return r.loginRefused(m)
 	}
-	if !errors.As(err, &r.authErr) && err != nil {
-		return r.loginRefused(m, err)
-	}
+	r.user = user
+	r.authErr, _ = errors.AsType[*session.Error](err)
 	r.phase = awaitTuneOk
 	r.out.Notify(&wire.ConnectionTune{
 		ChannelMax: r.opts.Tuning.ChannelMax, FrameMax: r.opts.Tuning.FrameMax, Heartbeat: uint16(r.opts.Tuning.Heartbeat.Seconds()),
@@ -110,8 +109,7 @@ func (r *receiver) startOk(m *wire.ConnectionStartOk) *fault {
 
 // loginRefused sends the refusal if the client supports authentication_failure_close. Other clients
 // see the socket closed, as the specification requires.
-func (r *receiver) loginRefused(m *wire.ConnectionStartOk, err error) *fault {
-	r.log.Warn("login refused", "mechanism", m.Mechanism, "reason", err)
+func (r *receiver) loginRefused(m *wire.ConnectionStartOk) *fault {
 	if !r.client.authenticationFailureClose {
 		r.phase = finished
 		return nil
@@ -213,6 +211,7 @@ func (r *receiver) open(m *wire.ConnectionOpen) *fault {
 	r.session = r.shared.Commands(s)
 	r.grant = s.Grant()
 	r.vhost = m.VirtualHost
+	r.intake.Open(r.vhost, r.user, s.Impersonates)
 	if r.client.omitted { // reported only after the attach, so that a refused client cannot cause a warning
 		limits.ClientProperties.Report(r.log, "a connection to vhost '"+m.VirtualHost+"'")
 	}

@@ -129,6 +129,7 @@ type receiver struct {
 	channelMax uint16
 
 	channels  []*channel // indexed by number; nil if never opened
+	intake    session.Intake
 	content   budget
 	blocked   blocked
 	*incoming               // nil until the client publishes
@@ -145,6 +146,7 @@ func newReceiver(opts *endpoint.Options, log *slog.Logger, w world, out *endpoin
 	return &receiver{
 		opts: opts, log: log, world: w, out: out, shared: sh,
 		frameMax: earlyFrameMax, channelMax: channelMax, random: endpoint.RandomName,
+		intake: session.NewIntake(opts.Flow, opts.MaxMessageBytes),
 	}
 }
 
@@ -321,7 +323,7 @@ func (r *receiver) connectionFrame(f *wire.Frame) *fault {
 	}
 	switch m := m.(type) {
 	case *wire.ConnectionClose:
-		if r.blocked.bytes == 0 {
+		if r.intake.Withheld() == 0 {
 			r.closedByClient(m)
 			return nil
 		}

@@ -6,6 +6,7 @@ import (
 	"net"
 
 	"github.com/understudy-mq/understudy/amqp/endpoint"
+	"github.com/understudy-mq/understudy/amqp/internal/frontend"
 	"github.com/understudy-mq/understudy/amqp/v091/wire"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
@@ -91,20 +92,17 @@ func (s *sender) Send(events []session.Event, notices []endpoint.Notice) error {
 	if s.grant == nil {
 		s.grant = s.shared.grant.Load()
 	}
-	for i := range events {
-		for len(notices) > 0 && notices[0].At <= i {
-			s.notice(notices[0].Frame)
-			notices = notices[1:]
-		}
-		s.event(&events[i])
-	}
-	for i := range notices {
-		s.notice(notices[i].Frame)
-	}
+	frontend.Merge(events, notices, s.events, s.notice)
 	s.confirmAll()
 	s.shared.delivered.Store(s.toSettle) // before the client can settle them
 	s.write()
 	return s.err
+}
+
+func (s *sender) events(events []session.Event) {
+	for i := 0; i < len(events) && !s.closed; i++ {
+		s.event(&events[i])
+	}
 }
 
 // tellTags passes each channel's highest encoded delivery tag to the reading goroutine, before the
@@ -195,9 +193,6 @@ func (s *sender) closeChannel(number uint16, m wire.Method) {
 
 // event encodes an event of the state machine.
 func (s *sender) event(e *session.Event) {
-	if s.closed {
-		return
-	}
 	c := s.channel(e.Channel)
 	if e.Kind == core.EffectReading {
 		s.readers.Change(e, s.session(), c.sent, nil)

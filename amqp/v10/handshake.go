@@ -8,6 +8,7 @@ import (
 
 	"github.com/understudy-mq/understudy/amqp/convert"
 	"github.com/understudy-mq/understudy/amqp/endpoint"
+	"github.com/understudy-mq/understudy/amqp/internal/frontend"
 	"github.com/understudy-mq/understudy/amqp/sasl"
 	"github.com/understudy-mq/understudy/amqp/v10/wire"
 	"github.com/understudy-mq/understudy/core/message"
@@ -46,20 +47,19 @@ func (r *receiver) login(code wire.Code, list []byte) *fault {
 	if err := wire.DecodeList(list, &x); err != nil {
 		return malformed(err)
 	}
-	credentials, err := sasl.Parse(string(x.Mechanism), x.Response, r.world.Certified())
-	if err == nil {
-		r.user, err = r.world.Login(credentials)
-	} else {
-		_, _ = r.world.Login(sasl.Credentials{}) // for the same delay and log line as any failed login
-	}
+	login := frontend.ParseSASL(r.world, string(x.Mechanism), x.Response)
+	user, err := login.Check(r.world, r.log)
 	outcome := &wire.Outcome{Result: loginGood}
-	r.phase = awaitHeader
-	if err != nil {
-		r.log.Warn("login refused", "mechanism", x.Mechanism, "reason", err)
+	switch {
+	case err == nil:
+		r.user = user
+		r.phase = awaitHeader
+	case errors.Is(err, frontend.ErrLoginRefused):
 		outcome.Result = loginRefused
-		if errors.As(err, new(*session.Error)) {
-			outcome.Result = loginUncertain
-		}
+		r.phase = finished
+	default:
+		login.LogRefusal(r.log, err) // an outcome has no text in which the client could get the reason
+		outcome.Result = loginUncertain
 		r.phase = finished
 	}
 	r.out.Notify(frameNotice{kind: wire.TypeSASL, body: outcome})
@@ -127,6 +127,7 @@ func (r *receiver) open(code wire.Code, list []byte) *fault {
 	}
 	r.sole = client.Sole && s.Grant().Identified
 	r.session = newCommands(r.shared.Commands(s))
+	r.intake.Open(r.vhost, r.user, s.Impersonates)
 	r.world.Heartbeats(r.idleTimeOut(), idle)
 	r.phase = running
 	r.FlowChanged()

@@ -44,6 +44,7 @@ type receiver struct {
 	vhost        string
 	container    string // the client's container-id
 	session      *commands
+	intake       session.Intake
 	call         func(func(*receiver)) // schedules a function on the reading goroutine
 	sessions     map[uint16]*inSession // by channel
 	recent       *inSession            // session of the last frame; nil once it has ended
@@ -76,6 +77,7 @@ func newReceiver(opts *endpoint.Options, log *slog.Logger, w world, out *endpoin
 		out:          out,
 		shared:       sh,
 		phase:        begins,
+		intake:       session.NewIntake(opts.Flow, opts.MaxMessageBytes),
 		sessions:     map[uint16]*inSession{},
 		transactions: map[string]*transaction{},
 		channels:     channels{freed: sh.freed},
@@ -155,7 +157,7 @@ func (r *receiver) Flush() error {
 // FlowChanged blocks or releases publishers. Blocked publishers get no more credit, and their
 // sessions' windows close. Credit is never revoked, because some libraries miscount it then.
 func (r *receiver) FlowChanged() {
-	_, blocked := r.opts.Flow.Blocked(r.vhost)
+	_, blocked := r.intake.Blocked()
 	if r.session == nil || blocked == r.blocked {
 		return
 	}

@@ -40,11 +40,11 @@ func (k *inSectionCache) body(b []byte) (at int, ok bool) {
 // publishCached is the fast path for an ordinary single-frame message that matches the section
 // cache. It publishes the message, or returns false without any effect.
 func (r *receiver) publishCached(l *inLink, x *wire.Transfer, b []byte) bool {
-	if l.message.under || l.kept != nil || !l.usual(x) || uint64(len(b)) > r.opts.MaxMessageBytes || l.received.Load() >= l.granted.Load() {
+	if l.message.under || l.kept != nil || !l.usual(x) || !r.intake.Fits(uint64(len(b))) || l.received.Load() >= l.granted.Load() {
 		return false
 	}
 	at, ok := l.last.body(b)
-	if !ok || len(b) > fragmentBytes {
+	if !ok || len(b) > session.PieceBytes {
 		return false
 	}
 	topic, f := r.address(l, l.last.properties, l.last.toTopic)

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 
 	"github.com/understudy-mq/understudy/amqp/endpoint"
+	"github.com/understudy-mq/understudy/amqp/internal/frontend"
 	"github.com/understudy-mq/understudy/amqp/v10/wire"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
@@ -92,21 +93,16 @@ func newSender(log *slog.Logger, sh *shared, s func() endpoint.Session, call fun
 
 // Send implements endpoint.Sender.
 func (s *sender) Send(events []session.Event, notices []endpoint.Notice) error {
-	for i := range events {
-		for len(notices) > 0 && notices[0].At <= i {
-			s.notice(notices[0].Frame)
-			notices = notices[1:]
-		}
-		if !s.closed {
-			s.event(&events[i])
-		}
-	}
-	for i := range notices {
-		s.notice(notices[i].Frame)
-	}
+	frontend.Merge(events, notices, s.events, s.notice)
 	s.tellOutcomes()
 	s.write()
 	return s.err
+}
+
+func (s *sender) events(events []session.Event) {
+	for i := 0; i < len(events) && !s.closed; i++ {
+		s.event(&events[i])
+	}
 }
 
 func (s *sender) notice(x any) {

@@ -11,14 +11,11 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/core/message/amqp10"
+	"github.com/understudy-mq/understudy/session"
 )
 
-const (
-	// fragmentBytes is the largest body, or piece of one, that goes in one command.
-	fragmentBytes = 512 << 10
-	// gatheredMax bounds what the unfinished messages of one connection hold, in octets.
-	gatheredMax = 64 << 20
-)
+// gatheredMax bounds what the unfinished messages of one connection hold, in octets.
+const gatheredMax = 64 << 20
 
 // assembly is a message that comes in several frames.
 type assembly struct {
@@ -52,12 +49,17 @@ func (l *inLink) on() uint16 {
 	return l.channel
 }
 
-// largest returns the largest message that a link takes.
-func (r *receiver) largest(l *inLink) uint64 {
-	if l.at.management || l.at.coordinator {
-		return requestMax
+// checkSize refuses a link's current message if the bytes received so far exceed the link's limit.
+func (r *receiver) checkSize(l *inLink) *fault {
+	const tooLarge = "a message exceeds the maximum size of %d bytes"
+	isRequest := l.at.management || l.at.coordinator
+	switch {
+	case isRequest && l.message.octets > requestMax:
+		return refuse(messageSize, tooLarge, requestMax)
+	case !isRequest && !r.intake.Fits(l.message.octets):
+		return refuse(messageSize, tooLarge, r.opts.MaxMessageBytes)
 	}
-	return r.opts.MaxMessageBytes
+	return nil
 }
 
 // account updates the connection's count of memory for an incomplete message.
@@ -134,21 +136,22 @@ func (r *receiver) content(s *inSession, l *inLink, x *wire.Transfer, payload []
 	case !x.More && !l.allows(a.settled):
 		return refuse(invalidField, "settled is %v on a link of snd-settle-mode %d", a.settled, l.mode)
 	}
-	if a.octets += uint64(len(payload)); a.octets > r.largest(l) {
-		return refuse(messageSize, "a message exceeds the maximum size of %d bytes", r.largest(l))
+	a.octets += uint64(len(payload))
+	if f := r.checkSize(l); f != nil {
+		return f
 	}
 	if a.sum != nil {
 		_, _ = a.sum.Write(payload) // never fails
 	}
 	rest := payload
-	if x.More || len(a.rest) > 0 || len(payload) > fragmentBytes {
+	if x.More || len(a.rest) > 0 || len(payload) > session.PieceBytes {
 		a.rest = append(a.rest, payload...)
 		if r.account(a); r.gathered > gatheredMax {
 			return refuse(limitExceeded, "incomplete messages of this connection exceed %d bytes", gatheredMax)
 		}
 		rest = a.rest
 	}
-	if x.More && len(a.rest) < fragmentBytes {
+	if x.More && len(a.rest) < session.PieceBytes {
 		return nil
 	}
 	if l.at.management {
@@ -190,14 +193,14 @@ func (r *receiver) submit(s *inSession, l *inLink, b []byte, whole bool) *fault 
 			return f
 		}
 	}
-	for !whole && len(b) >= fragmentBytes || len(b) > fragmentBytes {
-		if err := a.check.Take(b[:fragmentBytes]); err != nil {
+	for (!whole && len(b) >= session.PieceBytes) || len(b) > session.PieceBytes {
+		if err := a.check.Take(b[:session.PieceBytes]); err != nil {
 			return malformed(err)
 		}
-		r.session.Fragment(l.on(), b[:fragmentBytes])
-		a.size += fragmentBytes
+		r.session.Fragment(l.on(), b[:session.PieceBytes])
+		a.size += session.PieceBytes
 		a.pieces = true
-		b = b[fragmentBytes:]
+		b = b[session.PieceBytes:]
 	}
 	if whole {
 		return r.finish(s, l, b)
@@ -211,9 +214,10 @@ func (r *receiver) submit(s *inSession, l *inLink, b []byte, whole bool) *fault 
 // copies the sections, because b is reused before the message is complete.
 func (a *assembly) begin(b []byte, keep bool) (body []byte, f *fault) {
 	var h amqp10.Head
-	bounded := b[:min(len(b), fragmentBytes+frameMax)] // large frames must not raise the limit
-	if err := amqp10.ParseHead(bounded, &h); errors.Is(err, amqp10.ErrIncomplete) && len(b) >= fragmentBytes {
-		return nil, refuse(messageSize, "properties and annotations of the message exceed the limit of %d bytes: move large values to the body", fragmentBytes)
+	bounded := b[:min(len(b), session.PieceBytes+frameMax)] // large frames must not raise the limit
+	if err := amqp10.ParseHead(bounded, &h); errors.Is(err, amqp10.ErrIncomplete) && len(b) >= session.PieceBytes {
+		return nil, refuse(messageSize, "properties and annotations of the message exceed the limit of %d bytes: move large values to the body",
+			session.PieceBytes)
 	} else if err != nil {
 		return nil, malformed(err)
 	}
@@ -338,7 +342,7 @@ func (r *receiver) address(l *inLink, properties []byte, toTopic bool) (topic bo
 	}
 	if user != nil {
 		name, _ := amqp10.Parse(user)
-		if b, _ := name.(amqp10.Binary); string(b) != r.user && !r.session.Impersonates() {
+		if b, _ := name.(amqp10.Binary); !r.intake.AllowsUserID(b) {
 			return false, refuse(unauthorized, "the message's user-id is '%s', but the authenticated user is '%s'", b, r.user)
 		}
 	}

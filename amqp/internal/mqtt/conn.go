@@ -56,7 +56,7 @@ func New(c *endpoint.Conn, opts *endpoint.Options) endpoint.Protocol {
 	shared := &connection{Conn: c, opts: opts, opened: make(chan *core.SubscriberState, 1)}
 	return endpoint.Protocol{
 		Name:     "MQTT",
-		Receiver: &receiver{connection: shared},
+		Receiver: &receiver{connection: shared, intake: session.NewIntake(opts.Flow, opts.MaxMessageBytes)},
 		Sender:   &sender{connection: shared, traced: c.Traced()},
 		Close:    func(e *session.Error) any { return e },
 	}

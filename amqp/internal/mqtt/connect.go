@@ -12,6 +12,7 @@ import (
 	"unicode"
 
 	"github.com/understudy-mq/understudy/amqp/endpoint"
+	"github.com/understudy-mq/understudy/amqp/internal/frontend"
 	"github.com/understudy-mq/understudy/amqp/internal/mqtt/wire"
 	"github.com/understudy-mq/understudy/amqp/sasl"
 	"github.com/understudy-mq/understudy/core"
@@ -98,9 +99,9 @@ func (r *receiver) login(c *wire.ConnectPacket) (vhost, user string, refusal *wi
 			return "", "", wire.Errorf(wire.BadLogin, "anonymous clients are not allowed: send a user name and a password")
 		}
 	}
-	user, err := r.Login(with)
-	if err != nil && !errors.As(err, new(*session.Error)) {
-		r.Log().Warn("login refused", "mechanism", with.Mechanism, "client_id", r.clientID, "reason", err)
+	login := frontend.Login{Credentials: with, Mechanism: with.Mechanism, ClientID: r.clientID}
+	user, err := login.Check(r.Conn, r.Log())
+	if errors.Is(err, frontend.ErrLoginRefused) {
 		return "", "", wire.Errorf(wire.BadLogin, "the login was refused: check the user name and the password")
 	}
 	if err == nil && vhost == "" {
@@ -163,6 +164,7 @@ func (r *receiver) attach(c *wire.ConnectPacket, vhost, user string) *wire.Error
 		return wire.Errorf(wire.ImplementationError, "this server's sessions do not support MQTT")
 	}
 	r.commands = r.Status().Commands(s)
+	r.intake.Open(vhost, user, s.Impersonates)
 	r.session.OpenSubscriber(x)
 	r.Heartbeats(keepAlive*3/4, 0) // two such intervals are the standard's one and a half
 	return nil

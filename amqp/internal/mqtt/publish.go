@@ -12,12 +12,8 @@ import (
 	"github.com/understudy-mq/understudy/session"
 )
 
-const (
-	// unreleasedMax is the broker's Receive Maximum. It is enforced only for QoS 2 in MQTT 5.0.
-	unreleasedMax = 1024
-	// fragmentBytes is the size of the pieces in which a large payload enters the log.
-	fragmentBytes = 512 << 10
-)
+// unreleasedMax is the broker's Receive Maximum. It is enforced only for QoS 2 in MQTT 5.0.
+const unreleasedMax = 1024
 
 // publishAck is the acknowledgement that a publish will get.
 type publishAck struct {
@@ -80,7 +76,7 @@ func (r *receiver) checkMessage(m *wire.Message) *wire.Error {
 		return wire.Errorf(wire.InvalidTopic, "invalid topic %.100q: it needs 1 to %d bytes without + and #",
 			string(m.Topic), topicBytesMax)
 	}
-	if uint64(len(m.Payload)) > r.opts.MaxMessageBytes {
+	if !r.intake.Fits(uint64(len(m.Payload))) {
 		return wire.Errorf(wire.TooLarge, "the payload has %d bytes, at most %d are allowed", len(m.Payload), r.opts.MaxMessageBytes)
 	}
 	return nil
@@ -113,12 +109,9 @@ func (r *receiver) submit(m *wire.Message, rec *message.Record) {
 	case 2:
 		receipt = entry.NewReceipt(m.ID, uint16(crc32.Update(crc32.ChecksumIEEE(rec.RoutingKey), crc32.IEEETable, rec.Body)))
 	}
-	for len(rec.Body) > fragmentBytes {
-		r.commands.Fragment(channel, rec.Body[:fragmentBytes])
-		rec.Body = rec.Body[fragmentBytes:]
-	}
+	inPieces := session.SplitBody(r.commands, channel, rec)
 	r.commands.BeforePublish()
-	r.session.PublishTopic(channel, len(rec.Body) < len(m.Payload), rec, m.Retain, receipt)
+	r.session.PublishTopic(channel, inPieces, rec, m.Retain, receipt)
 }
 
 // answerPublishes acknowledges the next n submitted publishes, and the refused ones around them.

@@ -6,25 +6,21 @@ import (
 	"github.com/understudy-mq/understudy/session"
 )
 
-// blockedBytesMax limits the publishes that a connection buffers while publishers are blocked. Up
-// to it, the client's acknowledgements and pings are still read.
-const blockedBytesMax = 1 << 20
-
 // receiver turns the client's packets into commands.
 type receiver struct {
 	*connection
 	terms
 	session  *session.Session // nil before the attach
 	commands *endpoint.Commands
+	intake   session.Intake
 	clientID string
 	bridge   bool
 	topics   map[uint16][]byte // by the client's alias
 	encoder  encoder
 
 	blocked []byte // PUBLISH and PUBREL packets that wait for the end of an alarm
-	full    bool
-	acks    int  // acknowledgements since the last urgent submit
-	wakes   bool // the sender gets a wake at the end of the burst
+	acks    int    // acknowledgements since the last urgent submit
+	wakes   bool   // the sender gets a wake at the end of the burst
 }
 
 // Start implements endpoint.Receiver. The client speaks first.
@@ -113,13 +109,14 @@ func (r *receiver) fail(err *wire.Error) {
 	r.finished = true
 }
 
-// withholds buffers a packet if publishers are blocked, and reports whether it did.
+// withholds buffers a packet if publishers are blocked, and reports whether it did. The client's
+// acknowledgements and pings are still read until the Intake is full.
 func (r *receiver) withholds(packet []byte) bool {
-	if _, blocked := r.opts.Flow.Blocked(r.session.Vhost()); !blocked && r.blocked == nil {
+	if _, blocked := r.intake.Blocked(); !blocked && r.blocked == nil {
 		return false
 	}
 	r.blocked = append(r.blocked, packet...)
-	r.full = !r.opts.Flow.KeepBack(len(packet)) || len(r.blocked) >= blockedBytesMax
+	r.intake.Withhold(len(packet))
 	r.Status().Blocked.Store(true)
 	return true
 }
@@ -129,7 +126,7 @@ func (r *receiver) FlowChanged() {
 	if r.blocked == nil {
 		return
 	}
-	if _, blocked := r.opts.Flow.Blocked(r.session.Vhost()); !blocked {
+	if _, blocked := r.intake.Blocked(); !blocked {
 		r.Input(r.takeBlocked())
 	}
 }
@@ -137,14 +134,13 @@ func (r *receiver) FlowChanged() {
 func (r *receiver) takeBlocked() []byte {
 	packets := r.blocked
 	r.blocked = nil
-	r.full = false
-	r.opts.Flow.KeepBack(-len(packets))
+	r.intake.Release(len(packets))
 	r.Status().Blocked.Store(false)
 	return packets
 }
 
 // Full implements endpoint.Receiver.
-func (r *receiver) Full() bool { return r.full }
+func (r *receiver) Full() bool { return r.intake.Full() }
 
 // Finished implements endpoint.Receiver.
 func (r *receiver) Finished() bool { return r.finished }

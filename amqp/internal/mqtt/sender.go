@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/understudy-mq/understudy/amqp/endpoint"
+	"github.com/understudy-mq/understudy/amqp/internal/frontend"
 	"github.com/understudy-mq/understudy/amqp/internal/mqtt/wire"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
@@ -36,17 +37,7 @@ type sender struct {
 
 // Send implements endpoint.Sender.
 func (s *sender) Send(events []session.Event, notices []endpoint.Notice) error {
-	for at := 0; !s.closed && s.failed == nil; {
-		if len(notices) > 0 && notices[0].At <= at {
-			s.notice(notices[0].Frame)
-			notices = notices[1:]
-		} else if at < len(events) {
-			s.event(&events[at])
-			at++
-		} else {
-			break
-		}
-	}
+	frontend.Merge(events, notices, s.events, s.notice)
 	if s.flush(); s.failed == nil {
 		s.traced.Written()
 		s.settleUnawaited()
@@ -56,7 +47,16 @@ func (s *sender) Send(events []session.Event, notices []endpoint.Notice) error {
 
 func (s *sender) flush() { s.buf, s.failed = endpoint.WriteOut(s.Conn, s.buf, s.failed) }
 
+func (s *sender) events(events []session.Event) {
+	for i := 0; i < len(events) && !s.closed && s.failed == nil; i++ {
+		s.event(&events[i])
+	}
+}
+
 func (s *sender) notice(notice any) {
+	if s.closed || s.failed != nil {
+		return
+	}
 	switch x := notice.(type) {
 	case terms:
 		s.terms = x

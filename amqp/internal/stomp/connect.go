@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/amqp/endpoint"
+	"github.com/understudy-mq/understudy/amqp/internal/frontend"
 	"github.com/understudy-mq/understudy/amqp/sasl"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
@@ -17,17 +18,29 @@ import (
 	"github.com/understudy-mq/understudy/session"
 )
 
-// admit returns the limit of a frame's body. It first logs a client in that may omit CONNECT.
-func (r *receiver) admit(f *frame) (bodyMax int, err *fault) {
+// admit logs a client in at its first frame, if the client may omit CONNECT.
+func (r *receiver) admit(f *frame) (err *fault) {
 	if r.session == nil && !f.connects() && r.opts.STOMP.ImplicitConnect {
 		err = r.open(&frame{}, version10)
 		trimValues(f)
 	}
+	return err
+}
+
+// checkBody refuses a frame whose body has at least size bytes, if that exceeds a limit.
+func (r *receiver) checkBody(f *frame, size int) *fault {
 	room := r.opts.STOMP.FrameBytesMax - f.size
-	if r.session == nil || f.command != "SEND" {
-		return min(room, ignoredBodyMax), err
+	switch {
+	case r.session == nil || f.command != "SEND":
+		room = min(room, ignoredBodyMax)
+	case !r.intake.Fits(uint64(size)):
+		room = min(room, int(r.opts.MaxMessageBytes))
 	}
-	return min(room, int(r.opts.MaxMessageBytes)), nil
+	if size <= room {
+		return nil
+	}
+	const settings = "the settings stomp-frame-bytes-max and max-message-bytes limit a SEND"
+	return fatal(titleTooLarge, "this %.32q has room for a body of %d bytes: %s", f.command, max(room, 0), settings)
 }
 
 // trimValues removes the padding that STOMP 1.0 allows, from a frame that was parsed before the
@@ -111,12 +124,12 @@ func (r *receiver) login(f *frame) (user string, _ *fault) {
 		return "", fatal(titleConnect, "CONNECT needs the headers 'login' and 'passcode'")
 	}
 	credentials.Password = f.text("passcode", credentials.Password)
-	user, err := r.conn.Login(credentials)
+	login := frontend.Login{Credentials: credentials, Mechanism: credentials.Mechanism}
+	user, err := login.Check(r.conn, r.conn.Log())
 	if unavailable, ok := errors.AsType[*session.Error](err); ok {
 		return "", refusal(unavailable.Code, "%s", unavailable.Text)
 	}
 	if err != nil {
-		r.conn.Log().Warn("login refused", "mechanism", credentials.Mechanism, "reason", err)
 		return "", fatal(titleConnect, "Access refused for user '%.255s'", credentials.User)
 	}
 	return user, nil
@@ -176,6 +189,7 @@ func attachFault(f *frame, err error) *fault {
 // start prepares the connection for the frames after CONNECT.
 func (r *receiver) start(s endpoint.Session, version string) {
 	r.session = r.conn.Status().Commands(s)
+	r.intake.Open(r.vhost, r.user, s.Impersonates)
 	r.parser.version = version
 	if s.Grant().Named {
 		r.sessionID = "session-" + r.sessionName("session")

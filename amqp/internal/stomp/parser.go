@@ -19,13 +19,14 @@ const (
 // however the input is divided. A frame's head stays in the caller's buffer until it is complete.
 type parser struct {
 	version string // "" until it is negotiated
-	// admit is called with each frame before its body is read, and returns the limit of that body.
-	admit func(*frame) (bodyMax int, err *fault)
+	// admit is called with each frame before its body is read.
+	admit func(*frame) *fault
+	// checkBody is called with the announced size of a frame's body, and again as the body arrives.
+	checkBody func(f *frame, size int) *fault
 
 	scanned int    // bytes of the incomplete head that are known not to end it
 	current *frame // the frame whose body is incomplete
 	length  int    // its content-length, or -1
-	bodyMax int
 }
 
 // next consumes bytes from the start of b, and returns a frame if they complete one. The frame's
@@ -62,7 +63,7 @@ func (p *parser) headSize(b []byte) int {
 }
 
 // begin parses a frame's head, and prepares for its body.
-func (p *parser) begin(head string) (err *fault) {
+func (p *parser) begin(head string) *fault {
 	if strings.HasSuffix(head, "\x00") {
 		return fatal(titleMalformed, "a NUL byte precedes the empty line that ends the headers: is this a STOMP client?")
 	}
@@ -85,11 +86,11 @@ func (p *parser) begin(head string) (err *fault) {
 	if f.invalid != nil {
 		return fatal(titleMalformed, "%s", f.invalid.text)
 	}
-	if p.bodyMax, err = p.admit(f); err != nil {
+	if err := p.admit(f); err != nil {
 		return err
 	}
 	p.current = f
-	return p.checkBody(max(p.length, 0))
+	return p.checkBody(f, max(p.length, 0))
 }
 
 // header adds a header line to f, unless it repeats a name. Libraries disagree on whether CONNECT
@@ -115,14 +116,6 @@ func (p *parser) header(f *frame, line string) *fault {
 	return nil
 }
 
-func (p *parser) checkBody(size int) *fault {
-	if size <= p.bodyMax {
-		return nil
-	}
-	const settings = "the settings stomp-frame-bytes-max and max-message-bytes limit a SEND"
-	return fatal(titleTooLarge, "this %.32q has room for a body of %d bytes: %s", p.current.command, max(p.bodyMax, 0), settings)
-}
-
 // body consumes bytes of the current frame's body, and returns the frame if it is complete.
 func (p *parser) body(b []byte) (f *frame, taken int, err *fault) {
 	f = p.current
@@ -134,7 +127,7 @@ func (p *parser) body(b []byte) (f *frame, taken int, err *fault) {
 	if !complete {
 		end = len(b)
 	}
-	if err := p.checkBody(len(f.body) + end); err != nil {
+	if err := p.checkBody(f, len(f.body)+end); err != nil {
 		return nil, 0, err
 	}
 	if complete && len(f.body) == 0 {

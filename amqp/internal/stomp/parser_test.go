@@ -7,10 +7,24 @@ import (
 	"testing"
 )
 
+// newParser returns a parser that admits every frame with a body of at most bodyMax bytes.
+func newParser(version string, bodyMax int) parser {
+	return parser{
+		version: version,
+		admit:   func(*frame) *fault { return nil },
+		checkBody: func(_ *frame, size int) *fault {
+			if size > bodyMax {
+				return fatal(titleTooLarge, "the body is too large")
+			}
+			return nil
+		},
+	}
+}
+
 // parseInPieces returns a description of each frame in input, and of the error that ends it.
 func parseInPieces(t *testing.T, input []byte, piece int) (seen []string) {
 	const bodyMax = 100
-	p := parser{version: version12, admit: func(*frame) (int, *fault) { return bodyMax, nil }}
+	p := newParser(version12, bodyMax)
 	var buffer []byte
 	for more := range slices.Chunk(input, piece) {
 		buffer = append(buffer, more...)
@@ -59,7 +73,7 @@ func FuzzHeader(f *testing.F) {
 	f.Fuzz(func(t *testing.T, name, value string) {
 		sent := frame{command: "MESSAGE", headers: []header{{"x" + name, value}}}
 		for _, version := range []string{version10, version11, version12} {
-			p := parser{version: version, admit: func(*frame) (int, *fault) { return 0, nil }}
+			p := newParser(version, 0)
 			b := append(appendHead(nil, &sent, version), 0)
 			got, taken, err := p.next(b)
 			switch {

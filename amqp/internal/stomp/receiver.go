@@ -16,9 +16,6 @@ const (
 	mainChannel = 1
 	// idBytesMax limits the ids of receipts and transactions, and the short properties of a message.
 	idBytesMax = 255
-	// withheldBytesMax limits the frames that wait while publishers are blocked. Beyond it the client
-	// is not read.
-	withheldBytesMax = 1 << 20
 )
 
 var onMain = entry.Ref{Channel: mainChannel}
@@ -57,9 +54,8 @@ type receiver struct {
 	subscriptions map[string]*subscription // by consumer tag
 	transactions  map[string]*transaction
 
-	withheld      []*frame
-	withheldBytes int
-	nodeFull      bool // the node's limit on withheld bytes is reached
+	intake   session.Intake
+	withheld []*frame // frames that wait for a commit, or while publishers are blocked
 }
 
 var _ endpoint.SecretReceiver = (*receiver)(nil)
@@ -68,11 +64,13 @@ var _ endpoint.SecretReceiver = (*receiver)(nil)
 func New(c *endpoint.Conn, opts *endpoint.Options) endpoint.Protocol {
 	r := &receiver{
 		shared:        &shared{conn: c, opts: opts},
+		intake:        session.NewIntake(opts.Flow, opts.MaxMessageBytes),
 		declared:      map[string]bool{},
 		subscriptions: map[string]*subscription{},
 		transactions:  map[string]*transaction{},
 	}
 	r.parser.admit = r.admit
+	r.parser.checkBody = r.checkBody
 	return endpoint.Protocol{
 		Name:     "STOMP",
 		Receiver: r,
@@ -126,7 +124,7 @@ func (r *receiver) Input(b []byte) (taken int) {
 		case r.mustWait(f) || len(r.withheld) > 0 && !overtakes(f):
 			f.body = bytes.Clone(f.body)
 			r.withheld = append(r.withheld, f)
-			r.countWithheld(f.footprint())
+			r.intake.Withhold(f.footprint())
 		default:
 			r.process(f)
 		}
@@ -148,23 +146,18 @@ func (r *receiver) mustWait(f *frame) bool {
 	if r.phase == committing || f.command != "SEND" || r.session == nil {
 		return r.phase == committing
 	}
-	_, blocked := r.opts.Flow.Blocked(r.vhost)
+	_, blocked := r.intake.Blocked()
 	r.conn.Status().Blocked.Store(blocked)
 	return blocked
-}
-
-func (r *receiver) countWithheld(bytes int) {
-	r.withheldBytes += bytes
-	r.nodeFull = !r.opts.Flow.KeepBack(bytes)
 }
 
 // Full implements endpoint.Receiver. While frames wait for a commit, reading pauses at once, so
 // that they are processed even if the client has already closed its socket.
 func (r *receiver) Full() bool {
-	if r.replies.full() || len(r.withheld) > 0 && (r.phase == committing || r.nodeFull) {
+	if r.replies.full() || (len(r.withheld) > 0 && r.phase == committing) {
 		return true
 	}
-	return r.withheldBytes+r.parser.buffered() > withheldBytesMax && (len(r.withheld) > 0 || r.mustWait(r.parser.current))
+	return r.intake.FullWith(r.parser.buffered()) && (len(r.withheld) > 0 || r.mustWait(r.parser.current))
 }
 
 // FlowChanged processes the withheld frames that need not wait any longer.
@@ -173,7 +166,7 @@ func (r *receiver) FlowChanged() {
 		f := r.withheld[0]
 		r.withheld[0] = nil
 		r.withheld = r.withheld[1:]
-		r.countWithheld(-f.footprint())
+		r.intake.Release(f.footprint())
 		r.process(f)
 	}
 }
@@ -183,7 +176,7 @@ func (r *receiver) Leave() {
 	if r.phase == disconnecting { // the client has not waited for the broker
 		r.closeSession()
 	}
-	r.countWithheld(-r.withheldBytes)
+	r.intake.Release(r.intake.Withheld())
 	r.withheld = nil
 	r.left = true
 }

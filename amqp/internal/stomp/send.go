@@ -6,9 +6,6 @@ import (
 	"github.com/understudy-mq/understudy/session"
 )
 
-// fragmentBytes is the largest body, or piece of one, in a single command.
-const fragmentBytes = 512 << 10
-
 func (r *receiver) send(f *frame) *fault {
 	d, err := r.destinationOf(f)
 	if err != nil {
@@ -32,10 +29,8 @@ func (r *receiver) send(f *frame) *fault {
 		}
 	}
 	properties := message.AppendProperties(nil, &p)
-	if p.Set&(message.PropUserID|message.PropExpiration) != 0 {
-		if why := session.ValidateProperties(properties, r.user, r.session.Impersonates); why != nil {
-			return refusal(why.Code, "%s", why.Text)
-		}
+	if why := r.intake.CheckProperties(properties); why != nil {
+		return refusal(why.Code, "%s", why.Text)
 	}
 	switch done := receiptOf(f); {
 	case t == nil:
@@ -54,18 +49,16 @@ func (r *receiver) send(f *frame) *fault {
 }
 
 func (r *receiver) publish(channel uint16, d destination, properties, body []byte) {
-	size := len(body)
-	for ; len(body) > fragmentBytes; body = body[fragmentBytes:] {
-		r.session.Fragment(channel, body[:fragmentBytes])
-	}
-	r.session.Publish(channel, false, size > fragmentBytes, &message.Record{
+	rec := &message.Record{
 		Form:       message.FormAMQP091,
 		Exchange:   []byte(d.exchange),
 		RoutingKey: []byte(d.key),
 		Properties: properties,
-		BodySize:   uint64(size),
+		BodySize:   uint64(len(body)),
 		Body:       body,
-	})
+	}
+	inPieces := session.SplitBody(r.session, channel, rec)
+	r.session.Publish(channel, false, inPieces, rec)
 }
 
 // replyQueue returns the name of the queue for a /temp-queue destination. The first use declares it

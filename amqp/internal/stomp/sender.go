@@ -5,6 +5,7 @@ import (
 	"strconv"
 
 	"github.com/understudy-mq/understudy/amqp/endpoint"
+	"github.com/understudy-mq/understudy/amqp/internal/frontend"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/session"
@@ -39,18 +40,21 @@ func (f onReceiver) send(s *sender) { s.call(f) }
 
 // Send implements endpoint.Sender.
 func (s *sender) Send(events []session.Event, notices []endpoint.Notice) error {
-	for i := 0; i <= len(events); i++ {
-		for ; len(notices) > 0 && notices[0].At <= i; notices = notices[1:] {
-			if o, ok := notices[0].Frame.(output); ok {
-				o.send(s)
-			}
-		}
-		if i < len(events) && !s.closed {
-			s.event(&events[i])
-		}
-	}
+	frontend.Merge(events, notices, s.events, s.notice)
 	s.write()
 	return s.err
+}
+
+func (s *sender) events(events []session.Event) {
+	for i := 0; i < len(events) && !s.closed; i++ {
+		s.event(&events[i])
+	}
+}
+
+func (s *sender) notice(frame any) {
+	if o, ok := frame.(output); ok {
+		o.send(s)
+	}
 }
 
 // Heartbeat implements endpoint.Sender.

@@ -14,6 +14,7 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/core/message/amqp10"
+	"github.com/understudy-mq/understudy/session"
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
@@ -113,7 +114,7 @@ func (c *Cluster) RepublishMessages(ctx context.Context, user, vhost string, x a
 		return done, fmt.Errorf("refs must name 1 to %d messages from the result of a search", timeline.MessagesMax)
 	}
 	r := timeline.Request{MessageSearch: api.MessageSearch{Since: x.Since, Bodies: true}, Vhost: vhost, Refs: x.Refs}
-	if err := cmp.Or(c.restrict(ctx, user, &r), c.publishersBlocked(vhost)); err != nil {
+	if err := cmp.Or(c.restrict(ctx, user, &r), errorIfBlocked(c.intake(ctx, user, vhost).Blocked())); err != nil {
 		return done, err
 	}
 	brief, cancel := context.WithTimeout(ctx, controlTimeout)
@@ -187,7 +188,7 @@ func wellFormed(record []byte) bool {
 		return false
 	}
 	if r.Form == message.FormData || r.Form == message.FormSections {
-		return len(r.Sections) <= fragmentBytes && amqp10.ParseSections(r.Sections, new(amqp10.Head)) == nil
+		return len(r.Sections) <= session.PieceBytes && amqp10.ParseSections(r.Sections, new(amqp10.Head)) == nil
 	}
 	return r.Form == message.FormAMQP091
 }
@@ -198,7 +199,11 @@ func (c *Cluster) republish(ctx context.Context, t *adminSession, record []byte,
 	if err := message.ParseRecord(record, &rec); err != nil {
 		return err
 	}
-	if err := cmp.Or(c.publishersBlocked(t.Vhost()), c.checkSize(len(rec.Body))); err != nil {
+	intake := c.intake(ctx, t.User(), t.Vhost())
+	if err := errorIfBlocked(intake.Blocked()); err != nil {
+		return err
+	}
+	if err := intake.CheckSize(uint64(len(rec.Body))); err != nil {
 		return err
 	}
 	if queue != "" {
@@ -208,7 +213,7 @@ func (c *Cluster) republish(ctx context.Context, t *adminSession, record []byte,
 			return string(key) == "CC" || string(key) == "BCC"
 		})
 	}
-	if err := c.validateRecord(ctx, t.User(), &rec); err != nil {
+	if err := intake.CheckRecord(&rec); err != nil {
 		return err
 	}
 	if text := t.Forbids(&rec); text != "" {
@@ -226,7 +231,7 @@ func (c *Cluster) republish(ctx context.Context, t *adminSession, record []byte,
 	}
 	ctx, cancel := context.WithTimeout(ctx, controlTimeout)
 	defer cancel()
-	routed, err := t.publish(ctx, rec, rec.Body)
+	routed, err := t.publish(ctx, rec)
 	if err == nil && !routed {
 		return unroutable
 	}

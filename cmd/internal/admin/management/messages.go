@@ -21,9 +21,8 @@ import (
 )
 
 const (
-	getBytesMax   = 32 << 20        // a request gets no further messages after this many bytes
-	getTime       = 5 * time.Second // a request gets no further messages after this time
-	fragmentBytes = 512 << 10       // the largest part of a body in one command
+	getBytesMax = 32 << 20        // a request gets no further messages after this many bytes
+	getTime     = 5 * time.Second // a request gets no further messages after this time
 )
 
 // settlements maps the ackmode of a get request to the outcome of its messages.
@@ -183,11 +182,12 @@ func propertiesOf(b []byte) map[string]any {
 // PublishMessage publishes a message, waits for its confirm, and reports whether it was routed to a
 // queue.
 func (c *Cluster) PublishMessage(ctx context.Context, user, vhost, exchange string, p api.PublishMessage) (routed bool, err error) {
-	rec, body, err := c.recordOf(ctx, user, exchange, p)
+	intake := c.intake(ctx, user, vhost)
+	rec, err := recordOf(intake, exchange, p)
 	if err != nil {
 		return false, err
 	}
-	if err := c.publishersBlocked(vhost); err != nil {
+	if err := errorIfBlocked(intake.Blocked()); err != nil {
 		return false, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, controlTimeout)
@@ -200,18 +200,13 @@ func (c *Cluster) PublishMessage(ctx context.Context, user, vhost, exchange stri
 	if _, err := t.do(ctx, &entry.ConfirmSelect{Ref: adminRef()}); err != nil {
 		return false, err
 	}
-	return t.publish(ctx, rec, body)
+	return t.publish(ctx, rec)
 }
 
 // publish sends a mandatory message on a channel in confirm mode, and waits for the confirm.
-func (t *adminSession) publish(ctx context.Context, rec message.Record, body []byte) (routed bool, err error) {
-	fragmented := len(body) > fragmentBytes
-	for len(body) > fragmentBytes {
-		t.Fragment(adminChannel, body[:fragmentBytes])
-		body = body[fragmentBytes:]
-	}
-	rec.Body = body
-	t.Publish(adminChannel, true, fragmented, &rec)
+func (t *adminSession) publish(ctx context.Context, rec message.Record) (routed bool, err error) {
+	inPieces := session.SplitBody(t, adminChannel, &rec)
+	t.Publish(adminChannel, true, inPieces, &rec)
 	for routed = true; ; {
 		e, err := t.answer(ctx)
 		switch {
@@ -227,9 +222,22 @@ func (t *adminSession) publish(ctx context.Context, rec message.Record, body []b
 	}
 }
 
-// publishersBlocked returns an error while an alarm blocks the vhost's publishers.
+// intake returns the checks of a user's publishes to a vhost, under the present settings.
+func (c *Cluster) intake(ctx context.Context, user, vhost string) *session.Intake {
+	intake := session.NewIntake(c.broker.Flow(), uint64(c.o.Settings.Now().MaxMessageBytes))
+	intake.Open(vhost, user, func() bool { return c.accounts.tagged(ctx, user, "impersonator") })
+	return &intake
+}
+
+// publishersBlocked returns an error while an alarm blocks the vhost's publishers. It is for moves
+// and restores, which publish no message and so have no Intake.
 func (c *Cluster) publishersBlocked(vhost string) error {
-	if reason, wait := c.broker.Flow().Blocked(vhost); wait {
+	return errorIfBlocked(c.broker.Flow().Blocked(vhost))
+}
+
+// errorIfBlocked refuses a request while publishers are blocked, because a request cannot wait.
+func errorIfBlocked(reason string, blocked bool) error {
+	if blocked {
 		return api.Unavailable{Err: fmt.Errorf("publishers are blocked: %s", reason)}
 	}
 	return nil
@@ -238,7 +246,7 @@ func (c *Cluster) publishersBlocked(vhost string) error {
 // RouteMessage returns the route that a message would take, without publishing it. The user needs
 // permission to publish it.
 func (c *Cluster) RouteMessage(ctx context.Context, user, vhost, exchange string, p api.PublishMessage) (api.Route, error) {
-	rec, _, err := c.recordOf(ctx, user, exchange, p)
+	rec, err := recordOf(c.intake(ctx, user, vhost), exchange, p)
 	if err != nil {
 		return api.Route{}, err
 	}
@@ -273,24 +281,24 @@ func (c *Cluster) RouteMessage(ctx context.Context, user, vhost, exchange string
 	return out, nil
 }
 
-// recordOf validates a publish request, and returns its message record and, separately, its body.
-func (c *Cluster) recordOf(ctx context.Context, user, exchange string, p api.PublishMessage) (rec message.Record, body []byte, err error) {
-	body = []byte(p.Payload)
+// recordOf validates a publish request, and returns its message.
+func recordOf(intake *session.Intake, exchange string, p api.PublishMessage) (rec message.Record, err error) {
+	body := []byte(p.Payload)
 	switch p.PayloadEncoding {
 	case "", api.EncodingString:
 	case api.EncodingBase64:
 		if body, err = base64.StdEncoding.DecodeString(p.Payload); err != nil {
-			return rec, nil, fmt.Errorf("the payload is not valid base64: %w", err)
+			return rec, fmt.Errorf("the payload is not valid base64: %w", err)
 		}
 	default:
-		return rec, nil, fmt.Errorf("unknown payload_encoding '%s': use string or base64", p.PayloadEncoding)
+		return rec, fmt.Errorf("unknown payload_encoding '%s': use string or base64", p.PayloadEncoding)
 	}
-	if err := c.checkSize(len(body)); err != nil {
-		return rec, nil, err
+	if err := intake.CheckSize(uint64(len(body))); err != nil {
+		return rec, err
 	}
 	properties, err := encodeProperties(p.Properties)
 	if err != nil {
-		return rec, nil, err
+		return rec, err
 	}
 	rec = message.Record{
 		Form:       message.FormAMQP091,
@@ -298,27 +306,12 @@ func (c *Cluster) recordOf(ctx context.Context, user, exchange string, p api.Pub
 		RoutingKey: []byte(p.RoutingKey),
 		Properties: properties,
 		BodySize:   uint64(len(body)),
+		Body:       body,
 	}
-	return rec, body, c.validateRecord(ctx, user, &rec)
-}
-
-func (c *Cluster) checkSize(body int) error {
-	if limit := c.o.Settings.Now().MaxMessageBytes; int64(body) > limit {
-		return fmt.Errorf("message size %d is larger than configured max size %d", body, limit)
+	if err := intake.CheckRecord(&rec); err != nil {
+		return rec, err
 	}
-	return nil
-}
-
-// validateRecord checks a message that a user publishes.
-func (c *Cluster) validateRecord(ctx context.Context, user string, rec *message.Record) error {
-	if err := session.ValidateMessage(rec); err != nil {
-		return err
-	}
-	impersonates := func() bool { return c.accounts.tagged(ctx, user, "impersonator") }
-	if err := session.ValidateProperties(rec.Properties, user, impersonates); err != nil {
-		return err
-	}
-	return nil
+	return rec, nil
 }
 
 // encodeProperties encodes message properties as an AMQP 0-9-1 property list.

@@ -14,8 +14,7 @@ import (
 )
 
 const (
-	channel       = 1
-	fragmentBytes = 512 << 10
+	channel = 1
 	// attachTimeout is how long reports wait for their vhost to become available.
 	attachTimeout = 30 * time.Second
 	attachPause   = 100 * time.Millisecond
@@ -113,11 +112,8 @@ func (p *publisher) encode(r report) error {
 	if session.ValidateMessage(&m) != nil || message.CheckProperties(m.Properties) != nil {
 		return errTooLarge
 	}
-	fragmented := len(m.Body) > fragmentBytes
-	for ; len(m.Body) > fragmentBytes; m.Body = m.Body[fragmentBytes:] {
-		p.session.Fragment(channel, m.Body[:fragmentBytes])
-	}
-	p.session.Publish(channel, false, fragmented, &m)
+	inPieces := session.SplitBody(p.session, channel, &m)
+	p.session.Publish(channel, false, inPieces, &m)
 	return nil
 }
 

@@ -1,0 +1,135 @@
+package session
+
+import (
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/message"
+)
+
+const (
+	// PieceBytes is the largest body, or piece of a body, in one command.
+	PieceBytes = 512 << 10
+	// WithheldBytesMax limits the input that one connection buffers unprocessed. It leaves room for
+	// the publishes that a client sends before it learns that publishers are blocked.
+	WithheldBytesMax = 1 << 20
+)
+
+// Intake decides whether and when the broker takes a client's messages. Each connection, and each
+// HTTP request that publishes, has one. The protocol words the refusal. An Intake belongs to the
+// goroutine that reads the client's input.
+type Intake struct {
+	flow            *Flow
+	messageBytesMax uint64
+
+	vhost        string
+	user         string
+	impersonates func() bool
+
+	withheldBytes int  // this connection's share of Flow.blocked
+	nodeFull      bool // the node's limit was reached when withheldBytes last changed
+}
+
+// NewIntake returns the Intake of a client that has not logged in yet.
+func NewIntake(flow *Flow, messageBytesMax uint64) Intake {
+	return Intake{flow: flow, messageBytesMax: messageBytesMax}
+}
+
+// Open names the client once it has entered a vhost, and must precede any check of a user-id.
+// impersonates reports whether the user may currently publish under another name.
+func (in *Intake) Open(vhost, user string, impersonates func() bool) {
+	in.vhost = vhost
+	in.user = user
+	in.impersonates = impersonates
+}
+
+// Fits reports whether a message of size bytes is within the size limit. A protocol asks as soon as
+// it knows a lower bound of the size, so that it buffers no more than the limit.
+func (in *Intake) Fits(size uint64) bool { return size <= in.messageBytesMax }
+
+// CheckSize is Fits with the refusal in RabbitMQ's words.
+func (in *Intake) CheckSize(size uint64) *Error {
+	if in.Fits(size) {
+		return nil
+	}
+	return in.tooLarge(size)
+}
+
+// tooLarge is a function of its own, so that the compiler inlines CheckSize.
+func (in *Intake) tooLarge(size uint64) *Error {
+	return invalid("message size %d is larger than configured max size %d", size, in.messageBytesMax)
+}
+
+// AllowsUserID reports whether the client may publish a message with this user-id.
+func (in *Intake) AllowsUserID(id []byte) bool { return string(id) == in.user || in.impersonates() }
+
+// CheckProperties checks the user-id and the expiration in a well-formed property list.
+func (in *Intake) CheckProperties(properties []byte) *Error {
+	if !message.HasAny(properties, message.PropUserID|message.PropExpiration) {
+		return nil
+	}
+	return in.parseAndCheck(properties)
+}
+
+// CheckRecord checks the names and properties of a message, whose property list may be malformed.
+func (in *Intake) CheckRecord(rec *message.Record) *Error {
+	if err := ValidateMessage(rec); err != nil {
+		return err
+	}
+	return in.parseAndCheck(rec.Properties)
+}
+
+func (in *Intake) parseAndCheck(properties []byte) *Error {
+	p, err := message.ParseProperties(properties)
+	if err != nil {
+		return &Error{Code: core.CodeSyntaxError, Text: "content header: " + err.Error()}
+	}
+	if p.Has(message.PropUserID) && !in.AllowsUserID([]byte(p.UserID)) {
+		return invalid("user_id property set to '%s' but authenticated user was '%s'", p.UserID, in.user)
+	}
+	if p.Has(message.PropExpiration) {
+		if wrong := checkExpiration(p.Expiration); wrong != "" {
+			return invalid("invalid expiration '%s': %s", p.Expiration, wrong)
+		}
+	}
+	return nil
+}
+
+// Blocked reports whether the client's publishes have to wait, and why.
+func (in *Intake) Blocked() (reason string, yes bool) { return in.flow.Blocked(in.vhost) }
+
+// Withhold counts input that the connection buffers unprocessed, against the limits of the
+// connection and of the node. The connection must Release all of it before it ends.
+func (in *Intake) Withhold(bytes int) {
+	in.withheldBytes += bytes
+	in.nodeFull = !in.flow.KeepBack(bytes)
+}
+
+// Release reverses Withhold, for input that is processed or discarded.
+func (in *Intake) Release(bytes int) { in.Withhold(-bytes) }
+
+// Withheld returns the bytes that the connection withholds.
+func (in *Intake) Withheld() int { return in.withheldBytes }
+
+// Full reports whether the connection withholds so much input that reading must pause. A connection
+// that withholds nothing is read even at the node's limit, so that consumers can free space.
+func (in *Intake) Full() bool { return in.FullWith(0) }
+
+// FullWith is Full for a connection that also buffers part of a frame which it will withhold.
+func (in *Intake) FullWith(partBytes int) bool {
+	return in.withheldBytes+partBytes > WithheldBytesMax || (in.withheldBytes > 0 && in.nodeFull)
+}
+
+// PieceEncoder encodes a piece of a large body, before its publish. *Session implements it.
+type PieceEncoder interface {
+	Fragment(channel uint16, piece []byte)
+}
+
+// SplitBody encodes the leading pieces of a body that exceeds PieceBytes, and leaves the last piece
+// in rec.Body. It reports whether it encoded any; the publish of rec must follow and say so.
+func SplitBody(to PieceEncoder, channel uint16, rec *message.Record) (inPieces bool) {
+	for len(rec.Body) > PieceBytes {
+		to.Fragment(channel, rec.Body[:PieceBytes])
+		rec.Body = rec.Body[PieceBytes:]
+		inPieces = true
+	}
+	return inPieces
+}
