@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/understudy-mq/understudy/amqp/convert"
 	"github.com/understudy-mq/understudy/amqp/endpoint"
+	"github.com/understudy-mq/understudy/amqp/internal/frontend"
 	"github.com/understudy-mq/understudy/amqp/v091/wire"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/message"
@@ -93,14 +93,7 @@ func (s *sender) content(e *session.Event) (parts [][]byte, ok bool) {
 		err = message.ParseRecord(record, &s.record)
 	}
 	if err == nil {
-		core.RenderWithin(&s.record, e.Extra, s.propertiesMax())
-		if s.record.Form == message.FormSections {
-			convert.Body(&s.record, parts)
-			parts = nil
-		}
-		if own := s.traced.Context(e, &s.record); own != "" && len(s.record.Properties)+contextBytes <= s.propertiesMax() {
-			s.record.Properties = message.AddHeader(s.record.Properties, endpoint.HeaderTrace, own)
-		}
+		parts = frontend.Render091(e, &s.record, parts, &s.traced, s.propertiesMax())
 		if s.grant != nil && s.grant.KeepNumbers && e.Kind != core.EffectReturned {
 			s.record.Properties = message.AddHeader(s.record.Properties, headerNumber, int64(e.Number))
 		}
@@ -115,9 +108,6 @@ func (s *sender) content(e *session.Event) (parts [][]byte, ok bool) {
 	s.notice(connectionClose(f))
 	return nil, false
 }
-
-// contextBytes is an upper bound on the encoded size of a traceparent header.
-const contextBytes = 100
 
 // propertiesMax returns the longest property list that fits into one frame, together with the
 // class, weight, body size and a possible message-number header.

@@ -1,5 +1,5 @@
 // Package frontend has the code that the protocols' receivers and senders share, and that needs no
-// socket: checking a login, merging events with notices, and reading a delivery. The checks of a
+// socket: checking a login, merging events with notices, and rendering a delivery. The checks of a
 // publish are in session.Intake, because the HTTP API needs them too.
 //
 // Guarantees: a login that cannot be parsed is delayed, reported and logged like a wrong password,

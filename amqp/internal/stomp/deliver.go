@@ -4,8 +4,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/understudy-mq/understudy/amqp/convert"
-	"github.com/understudy-mq/understudy/amqp/endpoint"
+	"github.com/understudy-mq/understudy/amqp/internal/frontend"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/session"
@@ -49,15 +48,7 @@ func (s *sender) content(e *session.Event, rec *message.Record) (parts [][]byte,
 	if err != nil {
 		return nil, err
 	}
-	core.Render(rec, e.Extra)
-	if rec.Form == message.FormSections {
-		convert.Body(rec, parts)
-		parts = nil
-	}
-	if own := s.traced.Context(e, rec); own != "" {
-		rec.Properties = message.AddHeader(rec.Properties, endpoint.HeaderTrace, own)
-	}
-	return parts, nil
+	return frontend.Render091(e, rec, parts, &s.traced, 0), nil
 }
 
 // envelope returns a MESSAGE with the headers that describe the delivery.
