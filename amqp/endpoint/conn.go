@@ -16,7 +16,7 @@ import (
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
-// Protocol is the part of a connection that depends on the AMQP version. Its Receiver and Sender
+// Protocol is the part of a connection that depends on its wire protocol. Its Receiver and Sender
 // have no socket, clock or goroutine.
 type Protocol struct {
 	Name     string // shown in connection listings
@@ -28,6 +28,9 @@ type Protocol struct {
 	// AnswersByClosing is set if the protocol has no reply to a close frame. A client that then closes
 	// its socket counts as alive (Session.Answered).
 	AnswersByClosing bool
+	// LogTimeout logs the end of a connection whose client has sent nothing for too long. If it is nil,
+	// the log says that the client missed two heartbeats.
+	LogTimeout func(log *slog.Logger, c Info)
 }
 
 // Receiver turns the client's frames into commands. It belongs to the reading goroutine.

@@ -1,9 +1,12 @@
-// Package endpoint has the connection handling that all AMQP versions share: reading, writing,
-// heartbeats, buffering for slow sockets, and submitting commands and delivery reports.
+// Package endpoint has the connection handling that AMQP 0-9-1, AMQP 1.0, MQTT and STOMP share,
+// with or without TLS and WebSocket: reading, writing, logins, heartbeats, buffering for slow
+// sockets, reading streams, and submitting commands and delivery reports.
 //
-// Each version supplies a Protocol: a Receiver, which turns frames into commands, and a Sender,
-// which turns the state machine's events into frames. Neither has a socket, a clock or a goroutine;
-// Conn provides those. Package amqp/internal/pacing decides when Conn reads and submits.
+// Each of them supplies a Protocol: a Receiver, which turns frames into commands, and a Sender,
+// which turns the state machine's events into frames. Neither has a socket or a goroutine; Conn
+// provides those. Package amqp/internal/pacing decides when Conn reads and submits, and
+// session.Intake whether a Receiver takes a publish. Package amqp/internal/frontend has the code
+// that Receivers and Senders share.
 //
 //	client ─ socket ─ Conn.read ─ Receiver ─ Commands ─ session
 //	client ─ socket ─ Conn.write ─ Sender ─ Outbox ─ session's events, and the Receiver's notices
@@ -20,8 +23,9 @@
 // alone.
 //
 // Not guaranteed: that a client is read while the broker has too many commands in flight
-// (Receiver.Flush) or withholds too many (Receiver.Full). A Receiver must not block for anything
-// else, because heartbeats and closes would go unread; it uses Conn.Await and Conn.Call instead.
+// (Receiver.Flush), or while the connection withholds too much input (Receiver.Full). Once the
+// client is connected, a Receiver should wait through Conn.Await and Conn.Call: heartbeats and
+// closes go unread while it blocks.
 //
 // Concurrency: the Receiver and Commands belong to the reading goroutine, the Sender and Reports to
 // the writing one. Outbox, Status, and Conn's Info, Close and session.Endpoint methods are safe

@@ -97,8 +97,8 @@ func (c *Conn) noteLoss(err error) {
 	case broken != nil:
 		log.Info("client disconnected without closing its connection", "error", broken)
 	case c.Ending():
-	case errors.Is(err, os.ErrDeadlineExceeded) && c.protocol.Name == "MQTT":
-		log.Info("closing an MQTT connection", "client_id", c.info.ClientID, "reason", "its keep-alive time has passed without a packet")
+	case errors.Is(err, os.ErrDeadlineExceeded) && c.protocol.LogTimeout != nil:
+		c.protocol.LogTimeout(log, c.Info())
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		interval := time.Duration(c.silence.Load())
 		log.Info("closing a connection: the client missed two heartbeats", "heartbeat", interval.String())

@@ -1,6 +1,7 @@
 package mqtt
 
 import (
+	"log/slog"
 	"sync"
 
 	"github.com/understudy-mq/understudy/amqp/endpoint"
@@ -55,11 +56,16 @@ type (
 func New(c *endpoint.Conn, opts *endpoint.Options) endpoint.Protocol {
 	shared := &connection{Conn: c, opts: opts, opened: make(chan *core.SubscriberState, 1)}
 	return endpoint.Protocol{
-		Name:     "MQTT",
-		Receiver: &receiver{connection: shared, intake: session.NewIntake(opts.Flow, opts.MaxMessageBytes)},
-		Sender:   &sender{connection: shared, traced: c.Traced()},
-		Close:    func(e *session.Error) any { return e },
+		Name:       "MQTT",
+		Receiver:   &receiver{connection: shared, intake: session.NewIntake(opts.Flow, opts.MaxMessageBytes)},
+		Sender:     &sender{connection: shared, traced: c.Traced()},
+		Close:      func(e *session.Error) any { return e },
+		LogTimeout: logTimeout,
 	}
+}
+
+func logTimeout(log *slog.Logger, c endpoint.Info) {
+	log.Info("closing an MQTT connection", "client_id", c.ClientID, "reason", "its keep-alive time has passed without a packet")
 }
 
 // errorOf converts a refusal of the session layer or the state machine.
