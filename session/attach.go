@@ -79,60 +79,16 @@ func (b *Broker) Attach(ctx context.Context, a Attach, e Endpoint) (*Session, er
 	return b.attach(ctx, a, e, false)
 }
 
+// attach does the work of Attach, or of Connect if client is set.
 func (b *Broker) attach(ctx context.Context, a Attach, e Endpoint, client bool) (*Session, error) {
-	if b.o.AwaitVhost != nil {
-		b.o.AwaitVhost(ctx, a.Vhost)
-	}
-	home, ok := b.o.VhostHome(a.Vhost)
-	if ok && home.Fragments != "" {
-		var err error
-		if home.Group, err = b.fragmentFor(ctx, a, home); err != nil {
-			return nil, err
-		}
-		if a.InFragment != nil {
-			a.InFragment(home.Group)
-		}
-	}
-	g := b.group(home.Group)
-	if !ok || g == nil {
-		return nil, &Error{Code: core.CodeNotAllowed, Text: fmt.Sprintf("vhost %s not found", a.Vhost)}
-	}
-	if b.o.CheckVhost != nil {
-		if err := b.o.CheckVhost(ctx, a.Vhost, home.Group); err != nil {
-			return nil, unavailable(err)
-		}
-	}
-	if b.o.Enter != nil {
-		if err := b.o.Enter(ctx, home.Group); err != nil {
-			return nil, unavailable(err)
-		}
-	}
-	if err := b.awaitLevel(ctx, home.Group, a.Level); err != nil {
+	home, g, err := b.locate(ctx, a)
+	if err != nil {
 		return nil, err
 	}
-	s := &Session{
-		group:      g,
-		endpoint:   e,
-		user:       a.User,
-		vhost:      a.Vhost,
-		connection: a.Connection,
-		home:       home,
-		homeOf:     b.o.VhostHome,
-		denied:     b.o.DeniedTo,
-		trace:      b.o.Trace,
-		level:      b.o.Level,
-		reports:    b.o.Reports,
+	if err := b.awaitGroup(ctx, a, home.Group); err != nil {
+		return nil, err
 	}
-	if a.User != "" { // the broker's own reports keep their times
-		s.timestamps = b.o.Timestamps
-	}
-	if home.Fragments != "" {
-		s.fragments = b.o.Fragments
-		s.pinned = a.Group != 0
-		s.topologyWait = a.TopologyWait
-		s.pull = b.o.Pull
-	}
-	s.links = a.Client != nil && a.Client.Links
+	s := b.newSession(a, e, home, g)
 	if a.Lease != nil {
 		if err := b.useLease(ctx, s, a.Lease); err != nil {
 			return nil, err
@@ -151,27 +107,8 @@ func (b *Broker) attach(ctx context.Context, a Attach, e Endpoint, client bool) 
 		}
 	}()
 	cmd, err := b.attachCommand(a, s)
-	var unreadable string
 	if err == nil {
-		unreadable, err = b.unreadable(s, cmd.Key)
-	}
-	if err == nil {
-		full := &entry.AttachOwned{AttachClient: *s.identify(a, cmd), Owner: s.owner(), Unreadable: unreadable}
-		if client {
-			s.allowRelaxed(&a)
-		}
-		if !client || a.Protocol != 0 || !g.attachEarly(full, s) {
-			err = g.attach(ctx, full, s)
-		}
-	}
-	if err == nil && s.fragments != nil && !a.Own {
-		err = s.admitToFragment(ctx, a)
-	}
-	if err == nil {
-		if why := s.excluded(); why != nil { // revoked meanwhile; Reauthorize may have missed it
-			s.Detach()
-			err = why
-		}
+		err = b.submitAttach(ctx, a, s, cmd, client)
 	}
 	if err != nil {
 		return nil, markNamed(err, cmd.Key != "")
@@ -180,6 +117,101 @@ func (b *Broker) attach(ctx context.Context, a Attach, e Endpoint, client bool) 
 	s.setProtocol(a.Protocol)
 	b.Stats.Attached.Add(1)
 	return s, nil
+}
+
+// locate returns a vhost's home, and the group that the new session belongs in. In a fragmented
+// vhost, home.Group is that of the chosen fragment.
+func (b *Broker) locate(ctx context.Context, a Attach) (home Home, g *group, err error) {
+	if b.o.AwaitVhost != nil {
+		b.o.AwaitVhost(ctx, a.Vhost)
+	}
+	home, ok := b.o.VhostHome(a.Vhost)
+	if ok && home.Fragments != "" {
+		if home.Group, err = b.fragmentFor(ctx, a, home); err != nil {
+			return home, nil, err
+		}
+		if a.InFragment != nil {
+			a.InFragment(home.Group)
+		}
+	}
+	g = b.group(home.Group)
+	if !ok || g == nil {
+		return home, nil, &Error{Code: core.CodeNotAllowed, Text: fmt.Sprintf("vhost %s not found", a.Vhost)}
+	}
+	return home, g, nil
+}
+
+// awaitGroup returns nil once the group may serve the vhost, the node is registered in it, and its
+// feature level is high enough for the endpoint.
+func (b *Broker) awaitGroup(ctx context.Context, a Attach, group uint64) error {
+	if b.o.CheckVhost != nil {
+		if err := b.o.CheckVhost(ctx, a.Vhost, group); err != nil {
+			return unavailable(err)
+		}
+	}
+	if b.o.Enter != nil {
+		if err := b.o.Enter(ctx, group); err != nil {
+			return unavailable(err)
+		}
+	}
+	return b.awaitLevel(ctx, group, a.Level)
+}
+
+// newSession returns a session that has neither permissions nor an id yet.
+func (b *Broker) newSession(a Attach, e Endpoint, home Home, g *group) *Session {
+	s := &Session{
+		group:      g,
+		endpoint:   e,
+		user:       a.User,
+		vhost:      a.Vhost,
+		connection: a.Connection,
+		home:       home,
+		homeOf:     b.o.VhostHome,
+		denied:     b.o.DeniedTo,
+		trace:      b.o.Trace,
+		level:      b.o.Level,
+		reports:    b.o.Reports,
+		links:      a.Client != nil && a.Client.Links,
+	}
+	if a.User != "" { // the broker's own reports keep their times
+		s.timestamps = b.o.Timestamps
+	}
+	if home.Fragments != "" {
+		s.fragments = b.o.Fragments
+		s.pinned = a.Group != 0
+		s.topologyWait = a.TopologyWait
+		s.pull = b.o.Pull
+	}
+	return s
+}
+
+// submitAttach attaches s in the state machine, early if possible. It then makes the checks that
+// need an attached session.
+func (b *Broker) submitAttach(ctx context.Context, a Attach, s *Session, cmd entry.Attach, client bool) error {
+	unreadable, err := b.unreadable(s, cmd.Key)
+	if err != nil {
+		return err
+	}
+	full := &entry.AttachOwned{AttachClient: *s.identify(a, cmd), Owner: s.owner(), Unreadable: unreadable}
+	if client {
+		s.allowRelaxed(&a)
+	}
+	early := client && a.Protocol == 0 && s.group.attachEarly(full, s)
+	if !early {
+		if err := s.group.attach(ctx, full, s); err != nil {
+			return err
+		}
+	}
+	if s.fragments != nil && !a.Own {
+		if err := s.admitToFragment(ctx, a); err != nil {
+			return err
+		}
+	}
+	if why := s.excluded(); why != nil { // revoked meanwhile; Reauthorize may have missed it
+		s.Detach()
+		return why
+	}
+	return nil
 }
 
 // unavailable returns the refusal of a client that may succeed later, or at another node.

@@ -160,8 +160,11 @@ func (r *Registry) addTopic(old map[string]*pattern.Pattern, s *snapshot, t core
 	if in.topics == nil {
 		in.topics = map[string]*grant{}
 	}
-	in.topics[t.Exchange] = r.grant(old, "", expand(t.Write), expand(t.Read))
-	in.topics[t.Exchange].templates = [operations]string{Write: expand(t.Write), Read: expand(t.Read)}
+	write := expand(t.Write)
+	read := expand(t.Read)
+	g := r.grant(old, "", write, read)
+	g.templates = [operations]string{Write: write, Read: read}
+	in.topics[t.Exchange] = g
 }
 
 func (r *Registry) grant(old map[string]*pattern.Pattern, configure, write, read string) *grant {
