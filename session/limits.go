@@ -33,13 +33,18 @@ func newUsage(o *Options) *usage {
 	return &usage{elsewhere: elsewhere, byPrincipal: map[string]*used{}}
 }
 
-// add raises the connection and channel counts of the session's user, or returns false if that
-// would exceed a limit. A negative limit means unlimited.
-func (u *usage) add(s *Session, limits, more used) bool {
-	var others used
+// others returns the counts of the session's user on other nodes, or zero if limits has no limit. It
+// may wait for those nodes, so the caller holds no lock.
+func (u *usage) others(s *Session, limits used) (others used) {
 	if limits.connections >= 0 || limits.channels >= 0 {
 		others.connections, others.channels = u.elsewhere(s.user, s.owner())
 	}
+	return others
+}
+
+// add raises the connection and channel counts of the session's user, or returns false if that
+// would exceed a limit. A negative limit means unlimited. others are the counts on other nodes.
+func (u *usage) add(s *Session, limits, others, more used) bool {
 	principal := s.principal()
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -71,8 +76,8 @@ func (u *usage) remove(principal string, less used) {
 
 // share is one session's contribution to its user's connection and channel counts.
 type share struct {
-	usage    *usage // nil: nothing is counted
-	mu       sync.Mutex
+	usage    *usage     // nil: nothing is counted
+	mu       sync.Mutex // the apply goroutine takes it, so no other node is queried under it
 	over     bool
 	channels map[uint16]struct{}
 }
@@ -81,7 +86,8 @@ type share struct {
 // connection limit.
 func (s *Session) takeConnection(u *usage) *Error {
 	limit := s.access.Limits().Connections
-	if !u.add(s, used{limit, -1}, used{connections: 1}) {
+	limits := used{limit, -1}
+	if !u.add(s, limits, u.others(s, limits), used{connections: 1}) {
 		return &Error{
 			Code: core.CodeNotAllowed,
 			Text: fmt.Sprintf("connection refused for user '%s': user connection limit (%d) is reached", s.user, limit),
@@ -112,32 +118,44 @@ func (s *Session) release() {
 // authorizeChannel counts a channel that is opened or closed. It returns a refusal at the user's
 // channel limit, and "" otherwise.
 func (s *Session) authorizeChannel(cmd entry.Addressed) string {
-	x := &s.share
-	if x.usage == nil {
+	if s.share.usage == nil {
 		return ""
 	}
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	number := channelOf(cmd)
-	_, open := x.channels[number]
-	switch cmd.(type) {
+	switch x := cmd.(type) {
 	case *entry.ChannelOpen:
-		if x.over || open {
-			return ""
-		}
-		limit := s.access.Limits().Channels
-		if !x.usage.add(s, used{-1, limit}, used{channels: 1}) {
-			return fmt.Sprintf("number of channels opened for user '%s' has reached the maximum allowed user limit of (%d)", s.user, limit)
-		}
-		if x.channels == nil {
-			x.channels = map[uint16]struct{}{}
-		}
-		x.channels[number] = struct{}{}
+		return s.takeChannel(x.Channel)
 	case *entry.ChannelClose:
-		if open && !x.over {
-			delete(x.channels, number)
-			x.usage.remove(s.principal(), used{channels: 1})
-		}
+		s.releaseChannel(x.Channel)
 	}
 	return ""
+}
+
+func (s *Session) takeChannel(number uint16) (refusal string) {
+	x := &s.share
+	limits := used{-1, s.access.Limits().Channels}
+	others := x.usage.others(s, limits)
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if _, open := x.channels[number]; open || x.over {
+		return ""
+	}
+	if !x.usage.add(s, limits, others, used{channels: 1}) {
+		return fmt.Sprintf("number of channels opened for user '%s' has reached the maximum allowed user limit of (%d)",
+			s.user, limits.channels)
+	}
+	if x.channels == nil {
+		x.channels = map[uint16]struct{}{}
+	}
+	x.channels[number] = struct{}{}
+	return ""
+}
+
+func (s *Session) releaseChannel(number uint16) {
+	x := &s.share
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if _, open := x.channels[number]; open && !x.over {
+		delete(x.channels, number)
+		x.usage.remove(s.principal(), used{channels: 1})
+	}
 }

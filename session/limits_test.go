@@ -1,6 +1,7 @@
 package session
 
 import (
+	"sync"
 	"testing"
 
 	"github.com/understudy-mq/understudy/core"
@@ -68,6 +69,27 @@ func TestAUsersChannelsAreLimited(t *testing.T) {
 	}
 }
 
+func TestOtherNodesAreQueriedWithoutALockThatTheApplyGoroutineTakes(t *testing.T) {
+	s, _, b, _ := guarded(t, core.PermissionInfo{})
+	limit(b, 2, -1, 2)
+	queries := 0
+	b.usage.elsewhere = func(string, string) (connections, channels int) {
+		queries++
+		for name, mu := range map[string]*sync.Mutex{"group": &s.group.mu, "share": &s.share.mu, "usage": &b.usage.mu} {
+			if mu.TryLock() {
+				mu.Unlock()
+			} else {
+				t.Errorf("%s.mu is held during the query", name)
+			}
+		}
+		return 0, 0
+	}
+	s.Do(&entry.ChannelOpen{Ref: entry.Ref{Channel: 1}})
+	if queries != 1 {
+		t.Errorf("other nodes were queried %d times, want once", queries)
+	}
+}
+
 func TestAPanicWhileAttachingCountsNoConnection(t *testing.T) {
 	s, _, b, _ := guarded(t, core.PermissionInfo{})
 	s.Detach()
@@ -90,7 +112,8 @@ func TestUsersOfOneNameAreCountedApart(t *testing.T) {
 		if owner != "" {
 			s.external = &external{lease: auth.NewLease(&auth.Identity{User: user, Owner: owner, Grants: grants{}})}
 		}
-		return u.add(s, used{1, -1}, used{connections: 1})
+		limits := used{1, -1}
+		return u.add(s, limits, u.others(s, limits), used{connections: 1})
 	}
 	for _, x := range []struct {
 		user, owner string
