@@ -58,7 +58,7 @@ func (b *Broker) Dispatch(id uint64, fx *core.Effects) {
 			continue
 		}
 		if e.Kind == core.EffectConsumerCancelled {
-			s.reading.remove(e.Channel, e.Name)
+			s.consumers.remove(e.Channel, e.Name)
 		}
 		i += g.gather(s, fx.List[i:]) - 1
 	}

@@ -26,7 +26,7 @@
 //
 // Concurrency: a Session's command methods belong to the connection's reading goroutine; Written
 // and Content are safe from others. Events is called from the group's apply goroutine and must not
-// block.
+// block. DESIGN.md gives the order of the locks.
 //
 // Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package session

@@ -17,7 +17,7 @@ type group struct {
 	fetcher   Fetcher       // nil unless contents implements Fetcher
 	readAhead *atomic.Int64 // points to Broker.readAhead
 
-	mu         sync.Mutex
+	mu         sync.Mutex // the apply goroutine takes it; see the lock order in DESIGN.md
 	registered bool
 	// registration counts registrations, so that a command for one is not sent under the next.
 	registration uint64

@@ -81,15 +81,15 @@ func (s *Session) authorizeConsumer(cmd entry.Addressed) string {
 		if strings.HasPrefix(x.Queue, replyTo) {
 			return ""
 		}
-		return s.reading.admit(x.Channel, x.Tag, x.Queue, func() string { return s.access.May(auth.Read, auth.Queue, x.Queue) })
+		return s.consumers.admit(x.Channel, x.Tag, x.Queue, func() string { return s.access.May(auth.Read, auth.Queue, x.Queue) })
 	case *entry.Subscribe:
-		return s.reading.admit(x.DeliveryChannel(), x.Queue, x.Queue, func() string {
+		return s.consumers.admit(x.DeliveryChannel(), x.Queue, x.Queue, func() string {
 			return s.authorizeSubscription(&x.Subscription, x.Arguments)
 		})
 	case *entry.Cancel:
-		s.reading.remove(x.Channel, x.Tag)
+		s.consumers.remove(x.Channel, x.Tag)
 	case *entry.ChannelClose:
-		s.reading.removeAll(x.Channel)
+		s.consumers.removeAll(x.Channel)
 	}
 	return ""
 }

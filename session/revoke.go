@@ -128,10 +128,10 @@ func (s *Session) reauthorize(byChannel bool) {
 		return
 	}
 	refused := map[uint16]bool{} // by channel number
-	for slice := range slices.Chunk(s.reading.revoked(s.access), lockSlice) {
+	for slice := range slices.Chunk(s.consumers.revoked(s.access), lockSlice) {
 		// The group's lock keeps a channel's number from being reused before its refusal is queued.
 		g.whileAttached(s, func() {
-			refusals := s.reading.refusals(slice, refused)
+			refusals := s.consumers.refusals(slice, refused)
 			switch {
 			case refusals == nil:
 			case byChannel:

@@ -41,7 +41,7 @@ func newBackend(t *testing.T) *backend {
 func (x *backend) checkLocks(call string) {
 	locks := []*sync.Mutex{&x.broker.group(1).mu}
 	for _, s := range x.sessions {
-		locks = append(locks, &s.reading.mu)
+		locks = append(locks, &s.consumers.mu)
 	}
 	for _, mu := range locks {
 		if !mu.TryLock() {

@@ -64,7 +64,7 @@ type Session struct {
 	endpoint   Endpoint
 	access     *auth.Access // nil allows everything
 	external   *external    // nil for a local user
-	reading    reading
+	consumers  consumers
 	links      bool // Client.Links
 	timestamps Timestamps
 	share      share

@@ -123,7 +123,9 @@ func (s *Session) authorizeSubscription(x *entry.Subscription, arguments []byte)
 }
 
 // StopReading stops checking the permission for a shared subscription that has ended.
-func (s *Session) StopReading(x *entry.Subscription) { s.reading.remove(x.DeliveryChannel(), x.Queue) }
+func (s *Session) StopReading(x *entry.Subscription) {
+	s.consumers.remove(x.DeliveryChannel(), x.Queue)
+}
 
 // Accept settles the deliveries first to last, which the client will not acknowledge. It may run
 // concurrently with the command methods. If it fails, the session has ended (Endpoint.Closed).

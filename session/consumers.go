@@ -7,11 +7,11 @@ import (
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
-// reading lists a session's consumers, so that those that lose their read permission can be found.
+// consumers lists a session's consumers, so that those that lose their read permission can be found.
 // The apply goroutine takes mu, so no permission is evaluated while mu is held.
-type reading struct {
+type consumers struct {
 	mu        sync.Mutex
-	consumers map[uint16]map[string]*consumer // by channel and tag
+	byChannel map[uint16]map[string]*consumer // by channel and tag
 	searches  uint64                          // number of searches for revoked consumers that have begun
 	cleared   auth.Revision                   // the last revision of the permissions that revoked no consumer
 }
@@ -32,53 +32,53 @@ type revocation struct {
 // admit calls the permission check may, records the consumer if it passes, and returns the refusal
 // or "". A consumer is either found by the search that follows a change of permissions, or checked
 // against the new permissions.
-func (r *reading) admit(channel uint16, tag, queue string, may func() string) string {
+func (l *consumers) admit(channel uint16, tag, queue string, may func() string) string {
 	for {
-		r.mu.Lock()
-		searches := r.searches
-		r.mu.Unlock()
+		l.mu.Lock()
+		searches := l.searches
+		l.mu.Unlock()
 		if refusal := may(); refusal != "" {
 			return refusal
 		}
-		if r.add(&consumer{channel, tag, queue}, searches) {
+		if l.add(&consumer{channel, tag, queue}, searches) {
 			return ""
 		}
 	}
 }
 
 // add records a consumer. It returns false instead if a search for consumers that lost their read
-// permission has begun since the caller read the counter r.searches.
-func (r *reading) add(c *consumer, searches uint64) bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.searches != searches {
+// permission has begun since the caller read the counter l.searches.
+func (l *consumers) add(c *consumer, searches uint64) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.searches != searches {
 		return false
 	}
-	if r.consumers == nil {
-		r.consumers = map[uint16]map[string]*consumer{}
+	if l.byChannel == nil {
+		l.byChannel = map[uint16]map[string]*consumer{}
 	}
-	if r.consumers[c.channel] == nil {
-		r.consumers[c.channel] = map[string]*consumer{}
+	if l.byChannel[c.channel] == nil {
+		l.byChannel[c.channel] = map[string]*consumer{}
 	}
-	r.consumers[c.channel][c.tag] = c
+	l.byChannel[c.channel][c.tag] = c
 	return true
 }
 
-func (r *reading) remove(channel uint16, tag string) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	delete(r.consumers[channel], tag)
+func (l *consumers) remove(channel uint16, tag string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	delete(l.byChannel[channel], tag)
 }
 
-func (r *reading) removeAll(channel uint16) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	delete(r.consumers, channel)
+func (l *consumers) removeAll(channel uint16) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	delete(l.byChannel, channel)
 }
 
-// all yields the consumers. The caller holds r.mu.
-func (r *reading) all(yield func(*consumer) bool) {
-	for _, byTag := range r.consumers {
+// all yields the consumers. The caller holds l.mu.
+func (l *consumers) all(yield func(*consumer) bool) {
+	for _, byTag := range l.byChannel {
 		for _, c := range byTag {
 			if !yield(c) {
 				return
@@ -89,13 +89,13 @@ func (r *reading) all(yield func(*consumer) bool) {
 
 // revoked returns the consumers that may no longer read their queues. It evaluates the permission
 // once for each queue, and not at all if the permissions are unchanged since it last found none.
-func (r *reading) revoked(a *auth.Access) (list []revocation) {
+func (l *consumers) revoked(a *auth.Access) (list []revocation) {
 	revision := a.Revision()
-	if !r.beginSearch(revision) {
+	if !l.beginSearch(revision) {
 		return nil
 	}
 	verdicts := map[string]string{} // by queue
-	visitUnlocked(&r.mu, r.all, func(c *consumer) {
+	visitUnlocked(&l.mu, l.all, func(c *consumer) {
 		text, known := verdicts[c.queue]
 		if !known {
 			text = a.StillReads(c.queue)
@@ -106,32 +106,32 @@ func (r *reading) revoked(a *auth.Access) (list []revocation) {
 		}
 	})
 	if list == nil {
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		r.cleared = revision
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.cleared = revision
 	}
 	return list
 }
 
 // beginSearch reports whether the consumers must be checked against a revision of the permissions.
-func (r *reading) beginSearch(revision auth.Revision) bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.cleared == revision {
+func (l *consumers) beginSearch(revision auth.Revision) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.cleared == revision {
 		return false
 	}
-	r.searches++
+	l.searches++
 	return true
 }
 
 // refusals returns a refusal for each channel that still has one of the revoked consumers, and adds
 // the channel to refused. It leaves out the channels that are already in refused.
-func (r *reading) refusals(revoked []revocation, refused map[uint16]bool) (list []Event) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
+func (l *consumers) refusals(revoked []revocation, refused map[uint16]bool) (list []Event) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
 	for _, x := range revoked {
 		c := x.consumer
-		if !refused[c.channel] && r.consumers[c.channel][c.tag] == c {
+		if !refused[c.channel] && l.byChannel[c.channel][c.tag] == c {
 			refused[c.channel] = true
 			list = append(list, Event{Kind: core.EffectRefused, Channel: c.channel, Code: core.CodeAccessRefused, Text: x.text})
 		}
