@@ -59,7 +59,7 @@ func TestAServerWithTheDeprecatedOptionsPassesAMessage(t *testing.T) {
 			check(err)
 			_, err = ch.QueueDeclare("q", true, false, false, false, nil)
 			check(err)
-			body := bytes.Repeat([]byte("in fragments "), 250_000)
+			body := bytes.Repeat([]byte("in its pieces"), 250_000)
 			check(ch.Publish("", "q", false, false, client.Publishing{Body: body}))
 			if d, _, err := ch.Get("q", true); err != nil || !bytes.Equal(d.Body, body) {
 				t.Errorf("got %d of %d bytes: %v", len(d.Body), len(body), err)

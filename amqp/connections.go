@@ -167,9 +167,9 @@ func (s *Server) CloseSome(n int, reason string) {
 	}
 }
 
-// cutTimeout is how long Close waits for the connections' goroutines after it has closed their
+// abortTimeout is how long Close waits for the connections' goroutines after it has closed their
 // sockets.
-const cutTimeout = time.Second
+const abortTimeout = time.Second
 
 // Close stops listening, closes every connection with reply code 320 and reason, and waits until
 // all have ended. If ctx ends first, it closes the remaining sockets and returns an error with
@@ -186,10 +186,10 @@ func (s *Server) Close(ctx context.Context, reason string) error {
 		return nil
 	case <-ctx.Done():
 	}
-	n := s.cut()
+	n := s.abort()
 	select {
 	case <-gone:
-	case <-time.After(cutTimeout):
+	case <-time.After(abortTimeout):
 	}
 	if n == 0 {
 		return nil
@@ -217,8 +217,8 @@ func (s *Server) shut(text string) {
 	}
 }
 
-// cut closes all sockets and returns how many there were.
-func (s *Server) cut() int {
+// abort closes all sockets and returns how many there were.
+func (s *Server) abort() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for nc := range s.sockets {

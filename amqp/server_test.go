@@ -286,7 +286,7 @@ func TestClientsThatDoNotAnswerAreCutOffWhenCloseMustEnd(t *testing.T) {
 		defer cancel()
 		start := time.Now()
 		if err := s.Close(ctx, "shutdown"); err == nil {
-			t.Error("Close did not say that it cut a client off")
+			t.Error("Close did not say that it aborted a connection")
 		}
 		if d := time.Since(start); d != time.Second {
 			t.Errorf("closed after %v", d)

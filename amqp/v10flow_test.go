@@ -173,7 +173,7 @@ func TestAbortedMessagesTakeNoCreditAndLeaveNothing(t *testing.T) {
 		x.DeliveryID, x.DeliveryTag = wire.Some(id), []byte{1}
 		c.transfer(&x, payload)
 	}
-	big := data10(strings.Repeat("x", 700<<10)) // more than the endpoint buffers, so fragments are submitted
+	big := data10(strings.Repeat("x", 700<<10)) // more than the endpoint buffers, so pieces are submitted
 	send := func() {
 		for b := big; len(b) > 0; b = b[min(len(b), 60000):] {
 			part(wire.Transfer{More: len(b) > 60000}, b[:min(len(b), 60000)])

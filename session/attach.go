@@ -394,7 +394,7 @@ func (g *group) attached(e core.Attached) {
 	}
 	s.id = e.Session
 	s.epoch = e.Epoch
-	if s.cut { // the session was expelled under its provisional id, which the state machine ignores
+	if s.disconnected { // the session was expelled under its provisional id, which the state machine ignores
 		go g.insist(g.registration, entry.Append(nil, &entry.Detach{Ref: s.ref(0)}))
 	}
 	try.answer <- nil

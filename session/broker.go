@@ -61,7 +61,7 @@ func (b *Broker) Attached(id, session uint64) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	s := g.sessions[session]
-	return s != nil && !s.cut && !s.endpoint.Ending()
+	return s != nil && !s.disconnected && !s.endpoint.Ending()
 }
 
 // Connected reports whether a session of a group has a connection to this node that takes events.
@@ -73,7 +73,7 @@ func (b *Broker) Connected(id, session uint64) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	s := g.sessions[session]
-	return s != nil && !s.cut
+	return s != nil && !s.disconnected
 }
 
 // VhostOf returns the vhost of the session that an event is for, or "" if the session is not
@@ -110,8 +110,8 @@ func (b *Broker) Disconnect(id, session uint64, reason string) {
 // disconnect closes the endpoint once, without waiting for the state machine. The group's lock is
 // held.
 func (s *Session) disconnect(code core.Code, text string) {
-	if !s.cut {
-		s.cut = true
+	if !s.disconnected {
+		s.disconnected = true
 		s.endpoint.Closed(&Error{Code: code, Text: text})
 	}
 }

@@ -68,11 +68,11 @@ func (d *recogniser) recognise(rec *message.Record) (wrong string) {
 		return ""
 	}
 	if d.mentioned(rec.Properties) {
-		if cut := message.CutHeaders(rec.Properties, d.scratch, d.take); len(cut) != len(rec.Properties) {
-			rec.Properties = cut
-			d.scratch = cut
+		if rest := message.CutHeaders(rec.Properties, d.scratch, d.take); len(rest) != len(rec.Properties) {
+			rec.Properties = rest
+			d.scratch = rest
 			if d.bridge {
-				rec.Properties = withoutEmptyHeaders(cut)
+				rec.Properties = withoutEmptyHeaders(rest)
 			}
 		}
 	}

@@ -46,7 +46,7 @@ func (b *Broker) Dispatch(id uint64, fx *core.Effects) {
 			}
 			continue
 		}
-		if s.cut && e.Kind != core.EffectDetached {
+		if s.disconnected && e.Kind != core.EffectDetached {
 			continue
 		}
 		if e.Kind == core.EffectDetached {

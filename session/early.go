@@ -256,7 +256,7 @@ func (s *Session) hasLimits() bool {
 // mayBeEarly reports whether the session is in order, and a barrier follows its last command.
 // group.mu is held.
 func (s *Session) mayBeEarly() bool {
-	return !s.early.off && !s.cut && s.group.sessions[s.id] == s && s.early.needed <= s.early.sent
+	return !s.early.off && !s.disconnected && s.group.sessions[s.id] == s && s.early.needed <= s.early.sent
 }
 
 // usesAfter returns the uses of the steps' channels after early answers, or nil if the session or a

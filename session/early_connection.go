@@ -104,7 +104,7 @@ func (s *Session) awaitSession() {
 	e.attached = nil
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.attaching[e.request] != nil || s.cut {
+	if g.attaching[e.request] != nil || s.disconnected {
 		s.failProvisional()
 	}
 }

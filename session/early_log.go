@@ -96,7 +96,7 @@ func (s *Session) encodeEarlier() {
 	if e.attach != nil {
 		e.attaching = true
 		g.mu.Lock()
-		if g.attaching[e.request] == nil || s.cut {
+		if g.attaching[e.request] == nil || s.disconnected {
 			s.failProvisional()
 		}
 		g.mu.Unlock()

@@ -136,16 +136,16 @@ func appendBar(ctx context.Context, change []byte) []byte {
 	return change
 }
 
-// EvictListeners closes those of a group's channels whose users may no longer read the reports that
-// they consume. It may wait for the group.
-func (b *Broker) EvictListeners(group uint64, listeners []core.Listener) {
+// EvictListeners closes the channels of those report consumers whose users may no longer read the
+// reports. It may wait for the group.
+func (b *Broker) EvictListeners(group uint64, consumers []core.Listener) {
 	g := b.group(group)
 	if g == nil {
 		return
 	}
 	checked := map[uint64]core.ReportSet{}
 	evicted := map[core.Listener]bool{}
-	for _, l := range listeners {
+	for _, l := range consumers {
 		g.mu.Lock()
 		s := g.sessions[l.Session]
 		g.mu.Unlock()

@@ -100,7 +100,7 @@ func ParseRequest(properties message.Table, clientID string, policy core.Session
 	if err != nil {
 		return Request{}, err
 	}
-	name, suffix, suffixed := cutName(properties)
+	name, suffix, suffixed := extractName(properties)
 	name = cmp.Or(name, clientID)
 	if _, explicit := w[keyID]; suffixed && !explicit {
 		w[keyID] = suffix
@@ -137,7 +137,7 @@ func IsBridge(properties message.Table) bool {
 // ConnectionName returns the client's connection name, without the session id that it may carry,
 // which must not be displayed.
 func ConnectionName(properties message.Table) string {
-	name, _, _ := cutName(properties)
+	name, _, _ := extractName(properties)
 	return name
 }
 
@@ -156,7 +156,7 @@ func Presentable(properties message.Table) message.Table {
 	return shown
 }
 
-func cutName(properties message.Table) (name, id string, ok bool) {
+func extractName(properties message.Table) (name, id string, ok bool) {
 	v, _ := properties.Get("connection_name")
 	name, _ = v.(string)
 	if at := strings.LastIndex(name, nameSuffix); at >= 0 {

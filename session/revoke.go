@@ -153,14 +153,14 @@ func (s *Session) reauthorize(byChannel bool) {
 func (g *group) whileAttached(s *Session, f func()) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.sessions[s.id] == s && !s.cut {
+	if g.sessions[s.id] == s && !s.disconnected {
 		f()
 	}
 }
 
 // expel closes a session's endpoint and detaches the session. The caller holds g.mu.
 func (g *group) expel(s *Session, why *Error) {
-	s.cut = true
+	s.disconnected = true
 	s.endpoint.Closed(why)
 	commands := entry.Append(nil, &entry.Detach{Ref: s.ref(0)})
 	n := 1
@@ -176,7 +176,7 @@ func (g *group) expel(s *Session, why *Error) {
 func (s *Session) closed(why *Error) {
 	s.pause.set(false)
 	s.release()
-	if !s.cut {
+	if !s.disconnected {
 		s.endpoint.Closed(why)
 	}
 }

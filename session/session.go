@@ -73,9 +73,9 @@ type Session struct {
 	lastDenial string                                       // last denial reported; suppresses repeats
 	trace      func(string, uint64, *message.Record) []byte // nil if tracing is off
 	level      func(group uint64) (uint64, string)          // nil means the newest feature level
-	// cut is set if the endpoint is closed but the state machine does not know yet. It is guarded by
-	// group.mu.
-	cut bool
+	// disconnected is set if the endpoint is closed but the state machine does not know yet. It is
+	// guarded by group.mu.
+	disconnected bool
 
 	fragments    Fragments // nil in an ordinary vhost; else home.Group has the session's fragment
 	pinned       bool      // Attach.Group was set
@@ -211,9 +211,9 @@ func (s *Session) appendCommand(cmd entry.Addressed) {
 	s.n++
 }
 
-// Publish encodes a publish; rec is copied. If fragmented is set, the body is the channel's
-// fragments followed by rec.Body.
-func (s *Session) Publish(channel uint16, mandatory, fragmented bool, rec *message.Record) {
+// Publish encodes a publish; rec is copied. If inPieces is set, the body is the channel's
+// pieces (Fragment) followed by rec.Body.
+func (s *Session) Publish(channel uint16, mandatory, inPieces bool, rec *message.Record) {
 	s.catchUp()
 	s.promises.addPublish(channel)
 	if !s.allows(channel, rec) {
@@ -222,7 +222,7 @@ func (s *Session) Publish(channel uint16, mandatory, fragmented bool, rec *messa
 	var x entry.Publish // set field by field: a literal would be built and then copied
 	x.Ref = s.ref(channel)
 	x.Mandatory = mandatory
-	x.Fragmented = fragmented
+	x.Fragmented = inPieces
 	if s.dedup != nil {
 		if wrong := s.dedup.recognise(rec); wrong != "" {
 			s.refuse(channel, entry.KindPublish, core.CodePreconditionFailed, wrong)
@@ -241,11 +241,11 @@ func (s *Session) Publish(channel uint16, mandatory, fragmented bool, rec *messa
 
 // PublishKnown encodes a mandatory publish of a named session, with a deduplication id that the
 // endpoint chose. A repeat has no effect. first marks a new message, even if its id is known.
-func (s *Session) PublishKnown(channel uint16, fragmented bool, rec *message.Record, id []byte, first bool) {
+func (s *Session) PublishKnown(channel uint16, inPieces bool, rec *message.Record, id []byte, first bool) {
 	s.catchUp()
 	s.promises.made = true
 	if s.allows(channel, rec) {
-		s.publish(&entry.Publish{Ref: s.ref(channel), Mandatory: true, Fragmented: fragmented, DedupID: id, First: first}, rec)
+		s.publish(&entry.Publish{Ref: s.ref(channel), Mandatory: true, Fragmented: inPieces, DedupID: id, First: first}, rec)
 	}
 }
 
@@ -385,7 +385,7 @@ func (s *Session) submitWith(submit func([]byte, int) error) error {
 	s.submitted()
 	s.promises.made = false
 	if s.buf = s.buf[:0]; cap(s.buf) > 6*flushBytes {
-		s.buf = nil // one large fragment must not leave a large buffer behind
+		s.buf = nil // one large piece must not leave a large buffer behind
 	}
 	if s.err != nil {
 		s.group.submitFailed(s, s.err)

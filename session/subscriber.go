@@ -79,9 +79,9 @@ func (s *Session) CheckPublish(rec *message.Record) *Error {
 }
 
 // PublishTopic is Publish for a subscriber session; see entry.Publish for retain and receipt.
-func (s *Session) PublishTopic(channel uint16, fragmented bool, rec *message.Record, retain bool, receipt entry.Receipt) {
+func (s *Session) PublishTopic(channel uint16, inPieces bool, rec *message.Record, retain bool, receipt entry.Receipt) {
 	if s.allows(channel, rec) {
-		s.publish(&entry.Publish{Ref: s.ref(channel), Fragmented: fragmented, Retain: retain, Receipt: receipt}, rec)
+		s.publish(&entry.Publish{Ref: s.ref(channel), Fragmented: inPieces, Retain: retain, Receipt: receipt}, rec)
 	}
 }
 

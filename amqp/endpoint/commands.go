@@ -50,14 +50,14 @@ func (c *Commands) DoLater(cmd entry.Addressed) {
 }
 
 // Publish encodes a publish; rec is copied.
-func (c *Commands) Publish(channel uint16, mandatory, fragmented bool, rec *message.Record) {
+func (c *Commands) Publish(channel uint16, mandatory, inPieces bool, rec *message.Record) {
 	if c.lingers {
 		c.settled.flush(c.Session)
 		c.paced.Published()
 	} else {
 		c.urgent()
 	}
-	c.Session.Publish(channel, mandatory, fragmented, rec)
+	c.Session.Publish(channel, mandatory, inPieces, rec)
 }
 
 // BeforePublish must precede a publish that the caller encodes directly on the session.
@@ -74,9 +74,9 @@ func (c *Commands) Presettled() {
 }
 
 // PublishKnown encodes a publish with a deduplication id; rec is copied.
-func (c *Commands) PublishKnown(channel uint16, fragmented bool, rec *message.Record, id []byte, first bool) {
+func (c *Commands) PublishKnown(channel uint16, inPieces bool, rec *message.Record, id []byte, first bool) {
 	c.urgent()
-	c.Session.PublishKnown(channel, fragmented, rec, id, first)
+	c.Session.PublishKnown(channel, inPieces, rec, id, first)
 }
 
 // Fragment encodes a piece of a large body, before its Publish.

@@ -20,7 +20,7 @@ func (s *noting) note(what string) { s.log = append(s.log, what) }
 
 func (s *noting) Do(cmd entry.Addressed)                      { s.note(fmt.Sprintf("%T", cmd)) }
 func (s *noting) Publish(uint16, bool, bool, *message.Record) { s.note("publish") }
-func (s *noting) Fragment(uint16, []byte)                     { s.note("fragment") }
+func (s *noting) Fragment(uint16, []byte)                     { s.note("piece") }
 func (s *noting) Flush() error {
 	s.note("flush")
 	return nil
@@ -60,7 +60,7 @@ func TestSettlementsOfConsecutiveDeliveriesAreOneInTheirPlace(t *testing.T) {
 	c.Settle(2, entry.Released, true, 0, 12)
 	s.want(t, "another outcome, and all up to one", "2 0 false 10-10", "2 2 false 11-11", "2 2 true 0-12")
 	for what, do := range map[string]func(){
-		"publish": func() { c.Publish(1, false, false, nil) }, "fragment": func() { c.Fragment(1, nil) },
+		"publish": func() { c.Publish(1, false, false, nil) }, "piece": func() { c.Fragment(1, nil) },
 		"*entry.Get": func() { c.Do(&entry.Get{}) }, "end": c.End,
 	} {
 		one(1, entry.Accepted, 1)

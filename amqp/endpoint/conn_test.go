@@ -263,7 +263,7 @@ func TestHeartbeatsAreSentAndExpectedAtSeparateIntervals(t *testing.T) {
 		heard := time.Now()
 		<-x.served
 		if d := time.Since(heard); d != time.Minute || x.session.detach != 1 {
-			t.Errorf("cut %v after its last sign of life; detached %d times", d, x.session.detach)
+			t.Errorf("disconnected %v after its last sign of life; detached %d times", d, x.session.detach)
 		}
 	})
 }
@@ -371,19 +371,19 @@ func TestNothingIsDueOnceAConnectionIsClosed(t *testing.T) {
 		x.conn.Close("node is being stopped")
 		<-x.served
 		if d := time.Since(began); d != x.opts.CloseTimeout || x.taken() != "SeQ" {
-			t.Errorf("cut after %v", d)
+			t.Errorf("disconnected after %v", d)
 		}
 	})
 }
 
 func TestOnlyAnUncleanDisconnectIsLogged(t *testing.T) {
 	const gone = `client disconnected without closing its connection" connection="pipe -> pipe" user=guest error=EOF`
-	const cut = `the client missed two heartbeats" connection="pipe -> pipe" user=guest heartbeat=5s`
+	const missed = `the client missed two heartbeats" connection="pipe -> pipe" user=guest heartbeat=5s`
 	for name, c := range map[string]struct {
 		goes func(x *toy)
 		want string // text expected in the only log line; "" for no line
 	}{
-		"silent": {func(x *toy) { x.send("a") }, cut},
+		"silent": {func(x *toy) { x.send("a") }, missed},
 		"broken": {func(x *toy) {
 			x.send("a")
 			_ = x.nc.Close()

@@ -20,9 +20,10 @@ import (
 // Session is the part of *session.Session that an endpoint uses.
 type Session interface {
 	Do(entry.Addressed)
-	Publish(channel uint16, mandatory, fragmented bool, rec *message.Record)
+	Publish(channel uint16, mandatory, inPieces bool, rec *message.Record)
+	// Fragment encodes a piece of a large message body, before its Publish.
 	Fragment(channel uint16, piece []byte)
-	// FragmentOf encodes one part of a large message body, given as several slices.
+	// FragmentOf is Fragment for a piece that consists of several slices.
 	FragmentOf(channel uint16, pieces [][]byte)
 	Settle(channel uint16, outcome entry.Outcome, multiple bool, first, last uint64)
 	Flush() error
@@ -38,7 +39,7 @@ type Session interface {
 	// Forbids returns why the user may not publish a message, or "" if the user may.
 	Forbids(rec *message.Record) string
 	// PublishKnown is Publish with a deduplication id. first marks a message that is not a resend.
-	PublishKnown(channel uint16, fragmented bool, rec *message.Record, id []byte, first bool)
+	PublishKnown(channel uint16, inPieces bool, rec *message.Record, id []byte, first bool)
 	// Attachment returns the reference by which the state machine identifies the session and its
 	// current connection.
 	Attachment() entry.Ref

@@ -20,9 +20,9 @@ func TestPublishingAllocatesNothing(t *testing.T) {
 	g := opened(t, 1)
 	g.session.quiet = true
 	b := burst(100, 256)
-	cut := len(b) - 300 // the last message is split over two read bursts
+	split := len(b) - 300 // the last message is split over two read bursts
 	if n := testing.AllocsPerRun(20, func() {
-		used := g.recv.Input(b[:cut])
+		used := g.recv.Input(b[:split])
 		g.recv.Input(b[used:])
 	}); n > 0 {
 		t.Errorf("%v allocations for 100 messages", n)

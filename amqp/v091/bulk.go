@@ -35,7 +35,7 @@ func (r *receiver) bulk(number uint16, b []byte) (n int) {
 	}
 	if n > 0 {
 		r.session.FragmentOf(number, pieces)
-		a.fragmented = true
+		a.inPieces = true
 		a.body = a.body[:0]
 	}
 	return n

@@ -31,8 +31,8 @@ func (j *joining) FragmentOf(channel uint16, pieces [][]byte) {
 	j.Fragment(channel, slices.Concat(pieces...))
 }
 
-func (j *joining) Publish(channel uint16, _, fragmented bool, rec *message.Record) {
-	if fragmented {
+func (j *joining) Publish(channel uint16, _, inPieces bool, rec *message.Record) {
+	if inPieces {
 		j.bodies[channel] = slices.Concat(j.parts[channel], rec.Body)
 	}
 }
@@ -64,7 +64,7 @@ func TestBigBodiesAreWholeWhateverTheirFramesAndReads(t *testing.T) {
 		}
 		g.in(read)
 		if !slices.EqualFunc(j.bodies[:], bodies[:], bytes.Equal) || j.largest > session.PieceBytes || j.bulk == 0 || g.recv.content.bytes != 0 {
-			t.Errorf("seed %d: other bodies, or a fragment of %d octets, %d in bulk, %d octets still counted",
+			t.Errorf("seed %d: other bodies, or a piece of %d octets, %d in bulk, %d octets still counted",
 				seed, j.largest, j.bulk, g.recv.content.bytes)
 		}
 	}

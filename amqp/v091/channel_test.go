@@ -213,7 +213,7 @@ func TestWhatCameBeforeAFaultCounts(t *testing.T) {
 		if err := g.recv.Flush(); err != nil {
 			t.Fatal(err)
 		}
-		want(t, name, g.commands(), `Publish 1 mandatory=false fragmented=false "" "q" "\x00\x00" "x" of 1`,
+		want(t, name, g.commands(), `Publish 1 mandatory=false inPieces=false "" "q" "\x00\x00" "x" of 1`,
 			"Settle 1 outcome=0 multiple=false 1..1")
 	}
 }

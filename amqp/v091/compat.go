@@ -31,7 +31,7 @@ type Info = endpoint.Info
 // Deprecated: Use [endpoint.Session].
 type Session interface {
 	Do(entry.Addressed)
-	Publish(channel uint16, mandatory, fragmented bool, rec *message.Record)
+	Publish(channel uint16, mandatory, inPieces bool, rec *message.Record)
 	Fragment(channel uint16, piece []byte)
 	Settle(channel uint16, outcome entry.Outcome, multiple bool, first, last uint64)
 	Flush() error
@@ -153,8 +153,8 @@ func (basicSession) Progress(uint16, string, uint64)    {}
 
 func (basicSession) Forbids(*message.Record) string { return "" }
 func (basicSession) Attachment() entry.Ref          { return entry.Ref{} }
-func (s basicSession) PublishKnown(channel uint16, fragmented bool, rec *message.Record, _ []byte, _ bool) {
-	s.Publish(channel, false, fragmented, rec)
+func (s basicSession) PublishKnown(channel uint16, inPieces bool, rec *message.Record, _ []byte, _ bool) {
+	s.Publish(channel, false, inPieces, rec)
 }
 
 type noStream struct{}

@@ -214,7 +214,7 @@ func TestSilentClientIsCutAfterTwoIntervals(t *testing.T) {
 		p.open(1)
 		start := time.Now()
 		<-p.served
-		within(t, "cut", time.Since(start), 2*time.Second, 3*time.Second)
+		within(t, "disconnected", time.Since(start), 2*time.Second, 3*time.Second)
 		if p.session.ended != "detach" {
 			t.Errorf("the session: %q", p.session.ended)
 		}
@@ -259,7 +259,7 @@ func TestHeartbeatIsUnsigned(t *testing.T) {
 		want(t, "after half the interval", p.taken(), "0 heartbeat")
 		time.Sleep(2*65535*time.Second - 40000*time.Second)
 		if p.closed() {
-			t.Error("cut before two intervals")
+			t.Error("disconnected before two intervals")
 		}
 		p.finish()
 	})
@@ -300,7 +300,7 @@ func TestClientThatDoesNotAnswerConnectionCloseIsCut(t *testing.T) {
 			t.Errorf("%q", got)
 		}
 		<-p.served
-		within(t, "cut", time.Since(start), 3*time.Second, 3*time.Second)
+		within(t, "disconnected", time.Since(start), 3*time.Second, 3*time.Second)
 	})
 }
 
@@ -313,7 +313,7 @@ func TestClientThatDoesNotAnswerTheMachinesRefusalIsCut(t *testing.T) {
 		e.Code = core.CodeNotAllowed
 		p.conn.Events([]session.Event{e})
 		<-p.served
-		within(t, "cut", time.Since(start), 3*time.Second, 3*time.Second)
+		within(t, "disconnected", time.Since(start), 3*time.Second, 3*time.Second)
 	})
 }
 

@@ -33,16 +33,16 @@ const (
 
 // assembly is the incomplete message of one channel.
 type assembly struct {
-	state      assemblyState
-	mandatory  bool
-	fragmented bool
-	empties    uint8
-	exchange   uint8  // length of the exchange in names
-	key        uint8  // length of the routing key in names
-	names      []byte // exchange, routing key and properties, copied from the read buffer
-	size       uint64 // announced size of the body
-	received   uint64 // bytes of the body so far
-	body       []byte // received and not yet encoded as a fragment
+	state     assemblyState
+	mandatory bool
+	inPieces  bool
+	empties   uint8
+	exchange  uint8  // length of the exchange in names
+	key       uint8  // length of the routing key in names
+	names     []byte // exchange, routing key and properties, copied from the read buffer
+	size      uint64 // announced size of the body
+	received  uint64 // bytes of the body so far
+	body      []byte // received and not yet encoded as a piece
 }
 
 // expects returns a protocol error unless due is the kind of frame that the channel's incomplete
@@ -184,7 +184,7 @@ func (r *receiver) gather(ch *channel, piece []byte) *fault {
 	for len(piece) > 0 {
 		if len(a.body) == session.PieceBytes {
 			r.session.Fragment(ch.number, a.body)
-			a.fragmented = true
+			a.inPieces = true
 			a.body = a.body[:0]
 		}
 		k := min(len(piece), session.PieceBytes-len(a.body))
@@ -195,7 +195,7 @@ func (r *receiver) gather(ch *channel, piece []byte) *fault {
 		r.finishPublish(ch, a.body)
 	} else if len(a.body) >= uncopiedFrameBytes && r.content.bytes > assembliesBuffered*r.opts.MaxMessageBytes {
 		r.session.Fragment(ch.number, a.body)
-		a.fragmented = true
+		a.inPieces = true
 		a.body = nil
 	}
 	return nil
@@ -218,7 +218,7 @@ func (r *receiver) finishPublish(ch *channel, body []byte) {
 	rec.Exchange = a.names[:a.exchange]
 	rec.RoutingKey = a.names[a.exchange:key]
 	rec.Properties = a.names[key:]
-	r.session.Publish(ch.number, a.mandatory, a.fragmented, rec)
+	r.session.Publish(ch.number, a.mandatory, a.inPieces, rec)
 	*rec = message.Record{}
 	r.content.drop(a)
 }

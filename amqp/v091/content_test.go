@@ -15,20 +15,20 @@ func TestMessageIsPublishedAsItCame(t *testing.T) {
 	properties := []byte{0x80, 0x00, 4, 't', 'e', 'x', 't'}
 	g.in(frame(1, &wire.BasicPublish{Exchange: []byte("amq.topic"), RoutingKey: []byte("a.b"), Mandatory: true}),
 		wire.AppendHeader(nil, 1, 60, 5, properties), bodyOf(1, "hello"))
-	want(t, "commands", g.commands(), `Publish 1 mandatory=true fragmented=false "amq.topic" "a.b" "\x80\x00\x04text" "hello" of 5`)
+	want(t, "commands", g.commands(), `Publish 1 mandatory=true inPieces=false "amq.topic" "a.b" "\x80\x00\x04text" "hello" of 5`)
 }
 
 func TestMessageInPiecesIsPutTogether(t *testing.T) {
 	all := publish(1, "ex", "key", "")
 	all = append(all[:len(all)-len(header(1, 0))], header(1, 10)...)
 	all = append(append(all, bodyOf(1, "01234")...), bodyOf(1, "56789")...)
-	const published = `Publish 1 mandatory=false fragmented=false "ex" "key" "\x00\x00" "0123456789" of 10`
-	for cut := 1; cut < len(all); cut += 7 { // splits the input into two reads at many offsets
+	const published = `Publish 1 mandatory=false inPieces=false "ex" "key" "\x00\x00" "0123456789" of 10`
+	for split := 1; split < len(all); split += 7 { // splits the input into two reads at many offsets
 		g := opened(t, 1)
-		n := g.recv.Input(bytes.Clone(all[:cut]))
+		n := g.recv.Input(bytes.Clone(all[:split]))
 		rest := bytes.Clone(all[n:])
 		if m := g.recv.Input(rest); m != len(rest) {
-			t.Fatalf("cut at %d: %d of %d octets taken", cut, m, len(rest))
+			t.Fatalf("split at %d: %d of %d octets taken", split, m, len(rest))
 		}
 		want(t, "commands", g.commands(), published)
 	}
@@ -37,8 +37,8 @@ func TestMessageInPiecesIsPutTogether(t *testing.T) {
 func TestEmptyBodyIsCompleteWithItsHeader(t *testing.T) {
 	g := opened(t, 1)
 	g.in(publish(1, "", "q", ""), publish(1, "", "q", "next"))
-	want(t, "commands", g.commands(), `Publish 1 mandatory=false fragmented=false "" "q" "\x00\x00" "" of 0`,
-		`Publish 1 mandatory=false fragmented=false "" "q" "\x00\x00" "next" of 4`)
+	want(t, "commands", g.commands(), `Publish 1 mandatory=false inPieces=false "" "q" "\x00\x00" "" of 0`,
+		`Publish 1 mandatory=false inPieces=false "" "q" "\x00\x00" "next" of 4`)
 }
 
 func TestMessagesOfSeveralChannelsInterleave(t *testing.T) {
@@ -46,8 +46,8 @@ func TestMessagesOfSeveralChannelsInterleave(t *testing.T) {
 	a, b := publish(1, "", "a", "AAAA"), publish(2, "", "b", "BB")
 	method := len(frame(1, &wire.BasicPublish{RoutingKey: []byte("a")}))
 	g.in(a[:method], b[:method], a[method:], b[method:])
-	want(t, "commands", g.commands(), `Publish 1 mandatory=false fragmented=false "" "a" "\x00\x00" "AAAA" of 4`,
-		`Publish 2 mandatory=false fragmented=false "" "b" "\x00\x00" "BB" of 2`)
+	want(t, "commands", g.commands(), `Publish 1 mandatory=false inPieces=false "" "a" "\x00\x00" "AAAA" of 4`,
+		`Publish 2 mandatory=false inPieces=false "" "b" "\x00\x00" "BB" of 2`)
 }
 
 func TestBigBodyOfSmallFramesTravelsInFullFragments(t *testing.T) {
@@ -62,7 +62,7 @@ func TestBigBodyOfSmallFramesTravelsInFullFragments(t *testing.T) {
 	}
 	want(t, "commands", g.commands(),
 		`Fragment 1 "\a\a\a\a\a\a\a\a" and 524280 more`, `Fragment 1 "\a\a\a\a\a\a\a\a" and 524280 more`,
-		`Publish 1 mandatory=false fragmented=true "" "q" "\x00\x00" "\a\a\a\a\a\a\a\a\a\a" of 1048586`)
+		`Publish 1 mandatory=false inPieces=true "" "q" "\x00\x00" "\a\a\a\a\a\a\a\a\a\a" of 1048586`)
 	if g.recv.content.bytes != 0 {
 		t.Errorf("%d bytes are still counted", g.recv.content.bytes)
 	}
@@ -83,7 +83,7 @@ func TestContentFaultsCloseTheConnection(t *testing.T) {
 			`UNEXPECTED_FRAME - expected content body, got non content body frame instead`},
 		{"13 header of another class", [][]byte{method, wire.AppendHeader(nil, 1, 50, 1, []byte{0, 0})}, "ReplyCode=505"},
 		{"13 weight", [][]byte{method, raw(2, 1, []byte{0, 60, 0, 1, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0})}, "ReplyCode=501"},
-		{"cut header", [][]byte{method, raw(2, 1, []byte{0, 60, 0, 0})}, "ReplyCode=502"},
+		{"truncated header", [][]byte{method, raw(2, 1, []byte{0, 60, 0, 0})}, "ReplyCode=502"},
 		{"15 body beyond the announced size", [][]byte{method, header(1, 3), bodyOf(1, "xxxx")},
 			`ReplyCode=501 ReplyText="FRAME_ERROR - body has 4 bytes, but the content header announced 3"`},
 		{"15 second body frame beyond the announced size",
@@ -118,7 +118,7 @@ func slicesRepeat(b []byte, n int) (all [][]byte) {
 func TestFewEmptyBodyFramesAreTaken(t *testing.T) {
 	g := opened(t, 1)
 	g.in(append([][]byte{frame(1, &wire.BasicPublish{}), header(1, 1)}, append(slicesRepeat(bodyOf(1, ""), 16), bodyOf(1, "x"))...)...)
-	want(t, "commands", g.commands(), `Publish 1 mandatory=false fragmented=false "" "" "\x00\x00" "x" of 1`)
+	want(t, "commands", g.commands(), `Publish 1 mandatory=false inPieces=false "" "" "\x00\x00" "x" of 1`)
 }
 
 func TestContentFaultsThatCloseTheChannel(t *testing.T) {
@@ -152,7 +152,7 @@ func TestContentFaultsThatCloseTheChannel(t *testing.T) {
 				t.Errorf("got %q, want %s", got, c.want)
 			}
 			want(t, "commands", g.commands(), "ChannelClose Channel=1 Reply=true",
-				`Publish 2 mandatory=false fragmented=false "" "q" "\x00\x00" "other channel" of 13`)
+				`Publish 2 mandatory=false inPieces=false "" "q" "\x00\x00" "other channel" of 13`)
 		})
 	}
 }
@@ -226,6 +226,6 @@ func TestAcknowledgementsKeepTheirPlaceAmongCommands(t *testing.T) {
 		frame(1, &wire.BasicAck{DeliveryTag: 2}), frame(1, &wire.BasicGet{Queue: "q"}),
 		frame(1, &wire.BasicAck{DeliveryTag: 3}))
 	want(t, "commands", g.commands(), "Settle 1 outcome=0 multiple=false 1..1",
-		`Publish 1 mandatory=false fragmented=false "" "q" "\x00\x00" "x" of 1`,
+		`Publish 1 mandatory=false inPieces=false "" "q" "\x00\x00" "x" of 1`,
 		"Settle 1 outcome=0 multiple=false 2..2", `Get Channel=1 Queue="q"`, "Settle 1 outcome=0 multiple=false 3..3")
 }

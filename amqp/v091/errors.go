@@ -37,8 +37,8 @@ func replyCode(c core.Code) uint16 {
 	return wire.ReplyInternalError
 }
 
-// replyText is "NAME - explanation", the form that applications match on, cut to a short string as
-// RabbitMQ cuts it.
+// replyText is "NAME - explanation", the form that applications match on, truncated to a short
+// string as RabbitMQ does.
 func replyText(code core.Code, explanation string) string {
 	text := wire.ReplyName(replyCode(code)) + " - " + explanation
 	if len(text) > 255 {

@@ -32,11 +32,11 @@ func FuzzConnection(f *testing.F) {
 	for _, s := range seeds() {
 		f.Add(s, uint16(len(s)/2), uint8(1))
 	}
-	f.Fuzz(func(t *testing.T, b []byte, cut uint16, channel uint8) {
+	f.Fuzz(func(t *testing.T, b []byte, split uint16, channel uint8) {
 		g := newRig(t)
 		g.session.quiet = true
 		g.recv.Start()
-		at := min(int(cut), len(b))
+		at := min(int(split), len(b))
 		n := g.recv.Input(b[:at])
 		g.recv.Input(b[n:])
 		if g.recv.session != nil {

@@ -135,7 +135,7 @@ func TestHandshakeFaultsCloseTheConnection(t *testing.T) {
 			"COMMAND_INVALID - unexpected method in connection state opening"},
 		{"57 content before login", bodyOf(1, "x"), "ReplyCode=505"},
 		{"method frame of nothing", raw(1, 0, nil), "ReplyCode=501"},
-		{"cut arguments", raw(1, 0, []byte{0, 10, 0, 11, 0, 0, 0, 9}), "SYNTAX_ERROR - connection.start-ok: arguments are truncated"},
+		{"truncated arguments", raw(1, 0, []byte{0, 10, 0, 11, 0, 0, 0, 9}), "SYNTAX_ERROR - connection.start-ok: arguments are truncated"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			g := newRig(t)

@@ -64,12 +64,12 @@ func (f *fakeSession) Do(cmd entry.Addressed) {
 		f.closed = append(f.closed, x.Channel)
 	}
 }
-func (f *fakeSession) Publish(channel uint16, mandatory, fragmented bool, rec *message.Record) {
+func (f *fakeSession) Publish(channel uint16, mandatory, inPieces bool, rec *message.Record) {
 	if f.quiet {
 		return
 	}
-	f.say("Publish %d mandatory=%t fragmented=%t %q %q %q %s of %d",
-		channel, mandatory, fragmented, rec.Exchange, rec.RoutingKey, rec.Properties, wiretest.Octets(rec.Body), rec.BodySize)
+	f.say("Publish %d mandatory=%t inPieces=%t %q %q %q %s of %d",
+		channel, mandatory, inPieces, rec.Exchange, rec.RoutingKey, rec.Properties, wiretest.Octets(rec.Body), rec.BodySize)
 }
 func (f *fakeSession) Fragment(channel uint16, piece []byte) {
 	f.say("Fragment %d %s", channel, wiretest.Octets(piece))

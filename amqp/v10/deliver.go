@@ -73,8 +73,8 @@ func (s *sender) pump(x *outSession) {
 // sent records that a message's last frame has been encoded.
 func (s *sender) sent(l *outLink, e *session.Event) {
 	switch {
-	case l.reading != nil:
-		l.reading.sent()
+	case l.stream != nil:
+		l.stream.sent()
 	case l.browsing != nil:
 		l.browsing.given++
 		l.browsing.advance()

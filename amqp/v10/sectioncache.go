@@ -112,7 +112,7 @@ func (k *outSectionCache) body(e *session.Event, record []byte) (body []byte, ok
 // frame. Nothing may be waiting before it. If it returns false, it has sent nothing, but may have
 // loaded e.Record.
 func (s *sender) sendCached(l *outLink, e *session.Event) bool {
-	if e.Kind != core.EffectDelivered || len(e.Parts) > 0 || l.reading != nil || l.acknowledges {
+	if e.Kind != core.EffectDelivered || len(e.Parts) > 0 || l.stream != nil || l.acknowledges {
 		return false
 	}
 	if e.Record == nil {

@@ -43,7 +43,7 @@ type outLink struct {
 	count     uint32           // a consumer's delivery-count
 	questions []creditQuestion // pending requests to the state machine about a consumer's credit
 	last      outSectionCache  // the sections of a consumer's last delivery
-	reading   *reading         // nil unless the link consumes a stream
+	stream    *streamCredit    // nil unless the link consumes a stream
 	browsing  *browsing        // nil unless the link browses a queue
 	waiting   load             // the link's share of outSession.waiting
 	undrained bool             // the link is in sender.undrained
@@ -260,8 +260,8 @@ func (s *sender) attached(l *outLink, e *session.Event) {
 // state machine could not finish a drain because earlier deliveries are still unwritten, the drain
 // is requested again once more has been written.
 func (s *sender) credited(l *outLink, q *creditQuestion, e *session.Event) {
-	if l.reading != nil {
-		l.reading.asked(q.drain)
+	if l.stream != nil {
+		l.stream.asked(q.drain)
 		return
 	}
 	if q.drain && e.Count > 0 {

@@ -32,10 +32,10 @@ type assembly struct {
 	begun    bool
 	lone     uint64 // size of the body's first data section
 	data     bool   // the body begins with a data section
-	size     uint64 // body bytes already submitted as fragments
+	size     uint64 // body bytes already submitted as pieces
 	rest     []byte // bytes received and not yet submitted
 	held     int    // bytes counted in receiver.gathered
-	pieces   bool   // a fragment has been submitted
+	pieces   bool   // a piece has been submitted
 	check    amqp10.Body
 	in       *transaction   // the message's transaction, or nil
 	sum      *xxhash.Digest // hash of the message, only for a retained terminus
@@ -75,7 +75,7 @@ func (r *receiver) forget(a *assembly) {
 }
 
 // abandon drops the current message, and sends the client state unless that is nil. Submitted
-// fragments are discarded by reopening the link's channel. In a transaction, fragments or a refusal
+// pieces are discarded by reopening the link's channel. In a transaction, pieces or a refusal
 // force a rollback.
 func (r *receiver) abandon(l *inLink, state []byte) {
 	a := &l.message
@@ -184,7 +184,7 @@ func (r *receiver) first(l *inLink, x *wire.Transfer) *fault {
 	return f
 }
 
-// submit passes a complete message, or the full fragments of a large one, to the session.
+// submit passes a complete message, or the full pieces of a large one, to the session.
 func (r *receiver) submit(s *inSession, l *inLink, b []byte, whole bool) *fault {
 	a := &l.message
 	if !a.begun {

@@ -57,7 +57,7 @@ func (s *sender) enqueue(l *outLink, question *creditQuestion, e *session.Event)
 	x := l.session
 	x.waiting = append(x.waiting, held{*e, l, question})
 	h := &x.waiting[len(x.waiting)-1]
-	if question == nil && e.Kind == core.EffectDelivered && l.reading == nil && s.held+len(e.Record) > heldBytes {
+	if question == nil && e.Kind == core.EffectDelivered && l.stream == nil && s.held+len(e.Record) > heldBytes {
 		h.Record = nil
 	}
 	s.count(l, h.load(), 1)
@@ -100,7 +100,7 @@ func (s *sender) letGo(h *held) {
 
 // silence marks a link as ended, so that nothing more is sent on it.
 func (s *sender) silence(l *outLink) {
-	if l.ended = true; l.reading != nil {
+	if l.ended = true; l.stream != nil {
 		s.shared.readers.End(l.channel, consumerTag)
 		s.shared.readers.Forget(l.channel)
 	}

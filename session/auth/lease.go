@@ -88,7 +88,7 @@ func (l *Lease) arm() {
 	}
 }
 
-// clockInterval bounds the time for which a step of the wall clock goes unnoticed.
+// clockInterval bounds the time for which a jump of the wall clock goes unnoticed.
 const clockInterval = time.Minute
 
 func (l *Lease) due() {

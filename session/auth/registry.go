@@ -229,7 +229,7 @@ func (g *grant) check(op Operation, name string) verdict {
 func (v verdict) refusal(op Operation, object, vhost, user string) string {
 	text := fmt.Sprintf("%s access to %s in vhost '%s' refused for user '%s'", op, object, vhost, user)
 	if v == undecided {
-		// The cause comes first, because AMQP 0-9-1 cuts a reply text at 255 bytes.
+		// The cause comes first, because AMQP 0-9-1 truncates a reply text at 255 bytes.
 		return "the permission's pattern reached the backtracking limit of " + limits.PatternSteps.Value +
 			" instructions (simplify the pattern): " + text
 	}

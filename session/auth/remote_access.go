@@ -148,7 +148,7 @@ func (a *Access) mayPublishRemotely(exchange, key []byte) (refusal string, topic
 	return a.MayTopic(Write, a.name, a.key), true
 }
 
-// withCause puts an Authorizer's error before a refusal, whose end AMQP 0-9-1 may cut off.
+// withCause puts an Authorizer's error before a refusal, whose end AMQP 0-9-1 may truncate.
 func withCause(err error, refusal string) string {
 	if err == nil {
 		return refusal

@@ -25,8 +25,8 @@
 //
 // Guarantees: a channel's effects keep their order, and reach only the connection that they were
 // made for. All held effects of a vhost are released when it stops waiting. A held delivery keeps
-// no body in memory; Contents makes the store keep it. A disconnected client's backlog is dropped,
-// and a client whose backlog exceeds a limit is disconnected. While no vhost of a group has a
+// no body in memory; Contents makes the store keep it. A disconnected client's held effects are
+// dropped, and a client with too many is disconnected. While no vhost of a group has a
 // policy, Dispatch, Kept and each read of a stream cost one atomic load.
 //
 // Not guaranteed: a limit on held publish results, other than Slow and the merging of confirms.

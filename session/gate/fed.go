@@ -61,7 +61,7 @@ func (g *group) sessionVhost(e *core.Effect) (name string) {
 const fedDeliveries = 1 << 20
 
 // inFlight returns how many deliveries of a session are not settled. g.mu is held.
-func (g *group) inFlight(session uint64, b *backlog) (n int) {
+func (g *group) inFlight(session uint64, b *heldEffects) (n int) {
 	if !g.fed {
 		g.g.View(func(m *core.Machine) { n = m.SessionInFlight(session) })
 		return n

@@ -79,7 +79,7 @@ type group struct {
 	modes    map[string]core.ConfirmMode // vhosts that wait at present
 	vhosts   map[uint64]string           // cache of the sessions' vhosts
 	owners   map[uint64]string           // cache of the streams' vhosts
-	held     map[uint64]*backlog         // by session
+	held     map[uint64]*heldEffects     // by session
 	released chan struct{}               // closed by the next release; nil while Await has no caller
 	samples  []sample                    // when each entry that the standby lacks was applied
 	fx       core.Effects                // scratch
@@ -133,7 +133,7 @@ func New(o Options) *Gate {
 func (x *Gate) newGroup(id uint64, state Group) *group {
 	g := &group{
 		gate: x, id: id, g: state,
-		vhosts: map[uint64]string{}, owners: map[uint64]string{}, held: map[uint64]*backlog{},
+		vhosts: map[uint64]string{}, owners: map[uint64]string{}, held: map[uint64]*heldEffects{},
 	}
 	g.source, _ = state.(FedGroup)
 	g.refresh()

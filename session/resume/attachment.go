@@ -79,7 +79,7 @@ func (s *Session) attach(ctx context.Context, url string) (*attachment, error) {
 		s.o.Events(Event{Kind: Failed, Address: address(url), Err: err})
 		return nil, err
 	}
-	stop := context.AfterFunc(ctx, a.cut)
+	stop := context.AfterFunc(ctx, a.abort)
 	defer stop()
 	how, err := s.restore(a)
 	if err != nil {
@@ -87,7 +87,7 @@ func (s *Session) attach(ctx context.Context, url string) (*attachment, error) {
 			err = why
 		}
 		s.detach(a)
-		a.cut()
+		a.abort()
 		s.o.Events(Event{Kind: Failed, Address: a.address, Err: err})
 		return nil, err
 	}
@@ -291,8 +291,8 @@ func (a *attachment) gone(ctx context.Context, s *Session) error {
 	}
 }
 
-// cut closes the socket without an AMQP close handshake.
-func (a *attachment) cut() {
+// abort closes the socket without an AMQP close handshake.
+func (a *attachment) abort() {
 	a.leaving.Do(func() {
 		close(a.ended)
 		_ = a.tap.Close()

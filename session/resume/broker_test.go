@@ -35,7 +35,7 @@ func startBroker(t *testing.T, secure *tls.Config) *broker {
 	b.serving.Go(b.accept)
 	t.Cleanup(func() {
 		_ = l.Close()
-		b.cut()
+		b.abort()
 		b.serving.Wait()
 	})
 	return b
@@ -54,8 +54,8 @@ func (b *broker) accept() {
 	}
 }
 
-// cut drops all connections without a close handshake, and forgets the consumers.
-func (b *broker) cut() {
+// abort drops all connections without a close handshake, and forgets the consumers.
+func (b *broker) abort() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for c := range b.open {

@@ -76,7 +76,7 @@ func TestASessionComesBackAfterMoreChannelsThanAConnectionHasNumbers(t *testing.
 	if !slices.Contains(before, 2047) || before[4] > before[0]+3 {
 		t.Fatalf("the numbers did not begin again: %v", before)
 	}
-	b.cut()
+	b.abort()
 	select {
 	case <-resumed:
 	case <-ctx.Done():

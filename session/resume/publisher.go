@@ -147,7 +147,7 @@ func (p *Publisher) attach(ch *amqp.Channel, how EventKind) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	// The buffer holds every possible confirm, because amqp091-go blocks the connection while a
-	// listener is full.
+	// notification channel is full.
 	confirms := ch.NotifyPublish(make(chan amqp.Confirmation, cap(p.slots)+len(p.recent)))
 	returns := ch.NotifyReturn(make(chan amqp.Return))
 	failures := ch.NotifyClose(make(chan *amqp.Error, 1))

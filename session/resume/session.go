@@ -132,7 +132,7 @@ func (s *Session) detach(a *attachment) {
 	for _, r := range s.roles {
 		r.detach()
 	}
-	a.cut()
+	a.abort()
 }
 
 // finish ends the session.

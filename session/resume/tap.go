@@ -14,8 +14,8 @@ const (
 	methodOpenOk        = 10<<16 | 41
 	methodClose         = 10<<16 | 50
 	methodChannelOpenOk = 20<<16 | 11
-	// listenBytes is the most bytes of each incoming frame's payload that are kept for inspection.
-	listenBytes = 4 + 2 + 1 + 255
+	// inspectedBytes is the most bytes of each incoming frame's payload that are kept for inspection.
+	inspectedBytes = 4 + 2 + 1 + 255
 )
 
 // tap wraps a client's socket to record details that amqp091-go hides: the hosts in
@@ -23,7 +23,7 @@ const (
 // numbers.
 type tap struct {
 	net.Conn
-	head    []byte // the current frame's header and up to listenBytes of its payload
+	head    []byte // the current frame's header and up to inspectedBytes of its payload
 	left    int    // bytes of the frame that are still to come
 	mu      sync.Mutex
 	hosts   []string
@@ -34,13 +34,13 @@ type tap struct {
 // Read implements net.Conn.
 func (t *tap) Read(b []byte) (int, error) {
 	n, err := t.Conn.Read(b)
-	t.listen(b[:n])
+	t.inspect(b[:n])
 	return n, err
 }
 
 const frameHeader = 7
 
-func (t *tap) listen(b []byte) {
+func (t *tap) inspect(b []byte) {
 	for len(b) > 0 {
 		if t.left == 0 {
 			k := min(frameHeader-len(t.head), len(b))
@@ -52,8 +52,8 @@ func (t *tap) listen(b []byte) {
 			t.left = int(binary.BigEndian.Uint32(t.head[3:])) + 1 // includes the frame-end octet
 		}
 		k := min(t.left, len(b))
-		if kept := len(t.head); kept < frameHeader+listenBytes {
-			t.head = append(t.head, b[:min(k, frameHeader+listenBytes-kept)]...)
+		if kept := len(t.head); kept < frameHeader+inspectedBytes {
+			t.head = append(t.head, b[:min(k, frameHeader+inspectedBytes-kept)]...)
 		}
 		t.left -= k
 		b = b[k:]

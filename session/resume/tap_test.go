@@ -30,7 +30,7 @@ func TestTapHearsHostsAndRefusalHoweverTheOctetsCome(t *testing.T) {
 		var x tap
 		for rest := stream; len(rest) > 0; {
 			n := min(step, len(rest))
-			x.listen(rest[:n])
+			x.inspect(rest[:n])
 			rest = rest[n:]
 		}
 		heard, refusal := x.heard()
@@ -50,13 +50,13 @@ func FuzzTap(f *testing.F) {
 	f.Add(methodFrame(0, 10, 41, 255, 'x'))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		var x tap
-		x.listen(b)
-		if len(x.head) > frameHeader+listenBytes {
+		x.inspect(b)
+		if len(x.head) > frameHeader+inspectedBytes {
 			t.Fatalf("%d octets are kept", len(x.head))
 		}
 		var split tap // the tap has no encoder; the same bytes in other reads give the same result
 		for i := range b {
-			split.listen(b[i : i+1])
+			split.inspect(b[i : i+1])
 		}
 		if !reflect.DeepEqual(x.hosts, split.hosts) || !reflect.DeepEqual(x.refusal, split.refusal) || x.channel != split.channel {
 			t.Fatalf("in one read: %+v; byte by byte: %+v", &x, &split)

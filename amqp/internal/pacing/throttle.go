@@ -32,7 +32,7 @@ func (t *throttle) pause(bytes int, now time.Time) time.Duration {
 	}
 	// Count bytes, not the time between reads: the client keeps writing during a pause, and the
 	// next read is that much larger.
-	allowed := t.speed / min(1+float64(n-throttleBacklogMin)/throttleBacklogStep, throttleFactorMax)
+	allowed := t.speed / min(1+float64(n-throttleBacklogMin)/throttleBacklogIncrement, throttleFactorMax)
 	ahead := t.due.Sub(now) + time.Duration(float64(bytes)/allowed*float64(time.Second))
 	ahead = min(max(ahead, -throttlePauseMin), throttlePauseMax)
 	t.due = now.Add(ahead)

@@ -20,8 +20,8 @@ func TestOnlyWhoPublishesFasterThanOthersConsumeIsSlowed(t *testing.T) {
 	}{
 		{"nobody consumes, or all is read at once", []session.Event{confirmed(0)}, 64 << 10, 0},
 		{"a few wait", []session.Event{confirmed(throttleBacklogMin)}, 64 << 10, 0},
-		{"more do", []session.Event{confirmed(throttleBacklogMin + throttleBacklogStep/4)}, 64 << 10, time.Millisecond},
-		{"many do", []session.Event{confirmed(throttleBacklogMin + throttleBacklogStep)}, 64 << 10, 4 * time.Millisecond},
+		{"more do", []session.Event{confirmed(throttleBacklogMin + throttleBacklogIncrement/4)}, 64 << 10, time.Millisecond},
+		{"many do", []session.Event{confirmed(throttleBacklogMin + throttleBacklogIncrement)}, 64 << 10, 4 * time.Millisecond},
 		{"the queue is meant to be long", []session.Event{confirmed(throttleBacklogMax + 1)}, 64 << 10, 0},
 		{"the client is slow itself", []session.Event{confirmed(throttleBacklogMax)}, 4 << 10, 0},
 		{"it consumes too", []session.Event{{Kind: core.EffectDelivered}, confirmed(throttleBacklogMax)}, 64 << 10, 0},

@@ -34,11 +34,11 @@ const (
 	lowWaterBytesMax = 64 << 10  // highest mark for small messages
 	lowWaterBulk     = 256 << 10 // highest mark within a large body
 
-	throttleBacklogMin  = 100     // ready messages that are normal while consumers keep up
-	throttleBacklogStep = 1000    // this many further ready messages halve the speed; twice as many leave a third
-	throttleBacklogMax  = 20_000  // a longer queue is meant as a buffer, and throttles nobody
-	throttleFactorMax   = 4       // largest slowdown; libraries write large messages 3 times as fast as they read them
-	throttleSpeedMin    = 8 << 20 // bytes a second; slower clients are never throttled
+	throttleBacklogMin       = 100     // ready messages that are normal while consumers keep up
+	throttleBacklogIncrement = 1000    // this many further ready messages halve the speed; twice as many leave a third
+	throttleBacklogMax       = 20_000  // a longer queue is meant as a buffer, and throttles nobody
+	throttleFactorMax        = 4       // largest slowdown; libraries write large messages 3 times as fast as they read them
+	throttleSpeedMin         = 8 << 20 // bytes a second; slower clients are never throttled
 
 	// The minimum number of publishes between two pauses of a throttled client, so that they can still
 	// share a disk sync.

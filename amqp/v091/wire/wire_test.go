@@ -109,7 +109,7 @@ func TestCutAndOverlongArgumentsAreRefused(t *testing.T) {
 		_, args, _ := SplitMethod(m.Append(nil))
 		for n := range args {
 			if err := New(m.ID()).Decode(args[:n]); !errors.Is(err, ErrTruncated) {
-				t.Fatalf("%s cut to %d of %d octets: %v", m.ID(), n, len(args), err)
+				t.Fatalf("%s truncated to %d of %d octets: %v", m.ID(), n, len(args), err)
 			}
 		}
 		if err := New(m.ID()).Decode(append(args, 0)); !errors.Is(err, ErrTrailing) {

@@ -43,7 +43,7 @@ type feed struct {
 	exchange  string
 	published atomic.Uint64
 	dropped   atomic.Uint64
-	listeners atomic.Int32    // the size of boundIn
+	bound     atomic.Int32    // the size of boundIn
 	boundIn   map[uint64]bool // groups in which the exchange has bindings; guarded by Hub.mu
 	bytes     int             // the size of the pending and unconfirmed reports; guarded by Hub.mu
 	cause     string          // the reason for the last drop, until it is logged; guarded by Hub.mu
@@ -73,7 +73,7 @@ func New(o Options) *Hub {
 func (h *Hub) feeds() []*feed { return []*feed{&h.events, &h.log, &h.traces} }
 
 // WantsEvents reports whether anything is bound to the event exchange. h may be nil.
-func (h *Hub) WantsEvents() bool { return h != nil && h.events.listeners.Load() > 0 }
+func (h *Hub) WantsEvents() bool { return h != nil && h.events.bound.Load() > 0 }
 
 // ReadBindings notes whether a group's event exchange and log exchange have bindings.
 func (h *Hub) ReadBindings(m *core.Machine) {
@@ -89,7 +89,7 @@ func (h *Hub) SetBindings(group uint64, events, log bool) {
 		if delete(f.boundIn, group); bound {
 			f.boundIn[group] = true
 		}
-		f.listeners.Store(int32(len(f.boundIn)))
+		f.bound.Store(int32(len(f.boundIn)))
 	}
 }
 

@@ -47,7 +47,7 @@ type logLine struct {
 }
 
 func (x logHandler) Enabled(ctx context.Context, level slog.Level) bool {
-	return x.hub.log.listeners.Load() > 0 && x.formatter.Enabled(ctx, level)
+	return x.hub.log.bound.Load() > 0 && x.formatter.Enabled(ctx, level)
 }
 
 func (x logHandler) Handle(_ context.Context, r slog.Record) error {
@@ -110,8 +110,8 @@ func (x logHandler) format(r slog.Record) (message.Record, error) {
 	err := x.formatter.Handle(context.Background(), r)
 	line := x.line.text.Bytes()
 	x.line.text = bytes.Buffer{}
-	const step = slog.LevelInfo - slog.LevelDebug
-	key := logKeys[(min(max(r.Level, slog.LevelDebug), slog.LevelError)-slog.LevelDebug)/step]
+	const increment = slog.LevelInfo - slog.LevelDebug
+	key := logKeys[(min(max(r.Level, slog.LevelDebug), slog.LevelError)-slog.LevelDebug)/increment]
 	properties := message.AppendProperties(nil, &message.Properties{
 		Set: message.PropContentType | message.PropHeaders | message.PropTimestamp, ContentType: x.contentType,
 		Headers: message.AppendTable(nil, table("node", x.hub.o.Node)), Timestamp: message.Timestamp(r.Time.Unix()),

@@ -127,7 +127,7 @@
 
 - name: merged-confirm-without-position
   breaks: With synchronous replication, a failover loses no confirmed message, however many confirms wait.
-  file: session/gate/backlog.go
+  file: session/gate/held.go
   old: 'x.at = at'
   new: 'if !planted() { x.at = at }'
   test: session/gate TestEveryEffectPassesOnceInOrderAndOnlyAfterTheStandbyHasItsEntry
@@ -155,7 +155,7 @@
 
 - name: effects-of-earlier-connection
   breaks: A resumed session gets no confirm that was meant for its earlier connection.
-  file: session/gate/backlog.go
+  file: session/gate/held.go
   old: 'delete(g.held, e.Session)'
   new: 'if !planted() { delete(g.held, e.Session) }'
   test: session/gate TestTheNextConnectionOfASessionGetsNothingThatWasHeldForTheLast

@@ -18,9 +18,9 @@ const (
 	surplusMax = 1 << 16
 )
 
-// backlog lists, in order, the effects for one session's current connection that wait for the
+// heldEffects lists, in order, the effects for one session's current connection that wait for the
 // standby.
-type backlog struct {
+type heldEffects struct {
 	vhost    string
 	items    []item
 	channels map[uint16]int // number of items, by channel
@@ -67,7 +67,7 @@ func (g *group) dispatch(fx *core.Effects) {
 		switch {
 		case e.Kind == core.EffectAttached || e.Kind == core.EffectDetached:
 			delete(g.held, e.Session) // the session's next connection must not get the effects of its last
-		case e.Kind == core.EffectReply && e.Command == entry.KindEnd: // an ended session has no backlog
+		case e.Kind == core.EffectReply && e.Command == entry.KindEnd: // an ended session has no held effects
 		case mode != core.ConfirmAsync && (waits(e, mode) || g.held[e.Session].has(e.Channel)):
 			g.fx.List = append(g.fx.List, fx.List[from:i]...)
 			from = i + 1
@@ -124,7 +124,7 @@ func isDelivery(e *core.Effect) bool {
 
 // count updates a session's counters when an effect starts (n is 1) or stops (n is -1) waiting for
 // the standby.
-func (b *backlog) count(e *core.Effect, n int) {
+func (b *heldEffects) count(e *core.Effect, n int) {
 	b.channels[e.Channel] += n
 	switch e.Kind {
 	case core.EffectConfirmed, core.EffectNacked, core.EffectReturned, core.EffectPublished:
@@ -133,14 +133,14 @@ func (b *backlog) count(e *core.Effect, n int) {
 }
 
 // has reports whether any effect of the channel is waiting for the standby. b may be nil.
-func (b *backlog) has(channel uint16) bool { return b != nil && b.channels[channel] > 0 }
+func (b *heldEffects) has(channel uint16) bool { return b != nil && b.channels[channel] > 0 }
 
-// hold appends an effect to its session's backlog. A delivery drops its record, which would keep a
+// hold appends an effect to its session's list. A delivery drops its record, which would keep a
 // whole log entry in memory; the record is read from the store when the delivery is sent.
 func (g *group) hold(e *core.Effect, vhost string, at position) {
 	b := g.held[e.Session]
 	if b == nil {
-		b = &backlog{vhost: vhost, channels: map[uint16]int{}}
+		b = &heldEffects{vhost: vhost, channels: map[uint16]int{}}
 		g.held[e.Session] = b
 	}
 	if b.merge(e, at) {
@@ -157,7 +157,7 @@ func (g *group) hold(e *core.Effect, vhost string, at position) {
 // merge combines a confirm with the channel's last waiting effect, if that is a confirm too and
 // many effects wait for the standby. It extends only recent confirms, because extending an old one
 // would keep delaying all effects behind it.
-func (b *backlog) merge(e *core.Effect, at position) bool {
+func (b *heldEffects) merge(e *core.Effect, at position) bool {
 	if e.Kind != core.EffectConfirmed || len(b.items) <= mergeAbove {
 		return false
 	}
@@ -204,8 +204,8 @@ func (g *group) releaseEffects(covered position) {
 // passAbove is how many released effects are gathered before they are passed on.
 const passAbove = 4096
 
-// prune drops the backlogs of clients that are gone, and disconnects a client whose backlog exceeds
-// its limit: one that keeps sending commands without waiting for any answer. g.mu is held.
+// prune drops the held effects of clients that are gone, and disconnects a client that has too many
+// of them: one that keeps sending commands without waiting for any answer. g.mu is held.
 func (g *group) prune() {
 	for id, b := range g.held {
 		if g.overfull(id, b) {
@@ -218,7 +218,7 @@ func (g *group) prune() {
 	}
 }
 
-func (g *group) overfull(id uint64, b *backlog) bool {
+func (g *group) overfull(id uint64, b *heldEffects) bool {
 	surplus := len(b.items) - b.results
 	if surplus > surplusMax {
 		surplus -= g.inFlight(id, b)
@@ -228,7 +228,7 @@ func (g *group) overfull(id uint64, b *backlog) bool {
 
 // withHeld calls f, under the group's lock, with each session's effects that wait for the standby.
 // It does nothing if the group's gate is off.
-func (x *Gate) withHeld(id uint64, f func(held map[uint64]*backlog)) {
+func (x *Gate) withHeld(id uint64, f func(held map[uint64]*heldEffects)) {
 	if g := x.group(id); g != nil && g.on.Load() {
 		g.mu.Lock()
 		defer g.mu.Unlock()
@@ -238,7 +238,7 @@ func (x *Gate) withHeld(id uint64, f func(held map[uint64]*backlog)) {
 
 // Held returns the number of a group's effects that are waiting for the standby.
 func (x *Gate) Held(id uint64) (effects int) {
-	x.withHeld(id, func(held map[uint64]*backlog) {
+	x.withHeld(id, func(held map[uint64]*heldEffects) {
 		for _, b := range held {
 			effects += len(b.items)
 		}
@@ -249,7 +249,7 @@ func (x *Gate) Held(id uint64) (effects int) {
 // Contents visits the messages to which a group's effects refer while they wait for the standby.
 // The store must keep those messages.
 func (x *Gate) Contents(id uint64, visit func(loc message.Loc, size uint32)) {
-	x.withHeld(id, func(held map[uint64]*backlog) {
+	x.withHeld(id, func(held map[uint64]*heldEffects) {
 		for _, b := range held {
 			for i := range b.items {
 				e := &b.items[i].effect
@@ -267,7 +267,7 @@ func (x *Gate) Contents(id uint64, visit func(loc message.Loc, size uint32)) {
 // Withheld returns a session's deliveries that wait for the standby, except those that need no
 // acknowledgement. It implements session.Options.Withheld.
 func (x *Gate) Withheld(id, of uint64, on func(channel uint16) bool) (list []session.Delivery) {
-	x.withHeld(id, func(held map[uint64]*backlog) {
+	x.withHeld(id, func(held map[uint64]*heldEffects) {
 		b := held[of]
 		for i := 0; b != nil && i < len(b.items); i++ {
 			it := &b.items[i]

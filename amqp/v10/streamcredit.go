@@ -9,9 +9,9 @@ import (
 	"github.com/understudy-mq/understudy/session"
 )
 
-// reading is the sender's state of a link that consumes a stream. The state machine only decides
+// streamCredit is the sender's state of a link that consumes a stream. The state machine only decides
 // the start offset, so the link's credit is counted here.
-type reading struct{ linkCredit }
+type streamCredit struct{ linkCredit }
 
 // linkCredit is the credit of a link whose deliveries the state machine does not count.
 type linkCredit struct {
@@ -21,19 +21,19 @@ type linkCredit struct {
 	draining bool   // the client waits for the end of a drain
 }
 
-var _ endpoint.Taker = (*reading)(nil)
+var _ endpoint.Taker = (*streamCredit)(nil)
 
 // read handles a core.EffectReading, which starts or ends a link's stream consumer.
 func (s *sender) read(l *outLink, e *session.Event) {
-	if l.reading == nil {
-		l.reading = &reading{linkCredit{s: s, l: l}}
+	if l.stream == nil {
+		l.stream = &streamCredit{linkCredit{s: s, l: l}}
 		l.reads.Store(true)
 	}
 	from := s.get()
 	if l.expressions != nil {
 		from = filteringSession{from, expression.All(l.expressions), s.log}
 	}
-	s.shared.readers.Change(e, from, 0, l.reading)
+	s.shared.readers.Change(e, from, 0, l.stream)
 }
 
 // left returns the credit that is not used.
@@ -43,7 +43,7 @@ func (r *linkCredit) left() uint64 {
 }
 
 // Room implements endpoint.Taker.
-func (r *reading) Room() int {
+func (r *streamCredit) Room() int {
 	if x := r.l.session; x.free() {
 		return int(min(r.left(), uint64(x.window)))
 	}
@@ -51,7 +51,7 @@ func (r *reading) Room() int {
 }
 
 // Dry implements endpoint.Taker.
-func (r *reading) Dry() {
+func (r *streamCredit) Dry() {
 	if r.draining {
 		r.drained()
 		r.s.write()
@@ -59,7 +59,7 @@ func (r *reading) Dry() {
 }
 
 // Progress implements endpoint.Taker.
-func (r *reading) Progress(offset uint64) {
+func (r *streamCredit) Progress(offset uint64) {
 	if r.l.kept != nil {
 		r.l.kept.Progress(terminusChannel, consumerTag, offset)
 		return
@@ -68,7 +68,7 @@ func (r *reading) Progress(offset uint64) {
 }
 
 // sent counts a delivery against the link's credit, once its last frame has been sent.
-func (r *reading) sent() {
+func (r *streamCredit) sent() {
 	if r.given++; r.draining && r.left() == 0 {
 		r.drained()
 	}
@@ -76,7 +76,7 @@ func (r *reading) sent() {
 
 // asked replies to a flow frame with echo or drain. A drain completes when the credit is used up or
 // the stream has no more messages.
-func (r *reading) asked(drain bool) {
+func (r *streamCredit) asked(drain bool) {
 	switch {
 	case !drain:
 		r.tell(false)

@@ -10,13 +10,13 @@ import (
 )
 
 func TestASessionWithABacklogSubmitsNothingUntilItIsGone(t *testing.T) {
-	backlog := func(b *Broker, waits bool) {
+	deferred := func(b *Broker, waits bool) {
 		fx := &core.Effects{List: []core.Effect{{Kind: core.EffectBacklog, Session: 5, Active: waits}}}
 		b.Pause(1, fx)
 		b.Dispatch(1, fx)
 	}
 	for name, end := range map[string]func(*Broker){
-		"worked off":   func(b *Broker) { backlog(b, false) },
+		"worked off":   func(b *Broker) { deferred(b, false) },
 		"unregistered": func(b *Broker) { b.Unregistered(1, "no leader") },
 	} {
 		replay.Test(t, func(t *testing.T) {
@@ -24,7 +24,7 @@ func TestASessionWithABacklogSubmitsNothingUntilItIsGone(t *testing.T) {
 			b := newBroker(f)
 			s := &Session{id: 5, group: b.group(1), endpoint: e}
 			s.group.sessions[s.id] = s
-			backlog(b, true)
+			deferred(b, true)
 			s.Do(&entry.TxSelect{})
 			go func() { _ = s.Flush() }()
 			if synctest.Wait(); len(f.commands) > 0 || len(e.events) > 0 {

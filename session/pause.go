@@ -11,9 +11,9 @@ import (
 // endingEvery is how often a paused session checks whether its client has gone.
 const endingEvery = 50 * time.Millisecond
 
-// pause blocks a session's further commands while the state machine has a backlog of them. The
-// submitter's limit on commands in flight cannot do that, because it counts a command in the
-// backlog as applied.
+// pause blocks a session's further commands while the state machine has deferred earlier ones. The
+// submitter's limit on commands in flight cannot do that, because it counts a deferred command as
+// applied.
 type pause struct {
 	over atomic.Pointer[chan struct{}] // closed when the pause ends; nil if there is none
 }

@@ -33,7 +33,7 @@ func TestAFragmentIsTheSameAndInItsPlaceWhoeverJoinsIt(t *testing.T) {
 		}
 		f.err = errors.New("full")
 		if s.Fragment(1, []byte("d")); !errors.Is(s.Flush(), f.err) {
-			t.Errorf("joins %v: a fragment is lost without a word", joins)
+			t.Errorf("joins %v: a piece is lost without a word", joins)
 		}
 	}
 }
