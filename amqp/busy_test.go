@@ -9,7 +9,7 @@ import (
 
 // A busy client's socket has a low-water mark. Its last bytes must be read even though they stay
 // below the mark.
-func TestWhatABusyClientSendsLastIsServedToo(t *testing.T) {
+func TestTheLastCommandsOfABusyClientAreSubmitted(t *testing.T) {
 	_, _, address := serve(t, nil)
 	c, err := client.Dial("amqp://guest:guest@" + address + "/")
 	if err != nil {

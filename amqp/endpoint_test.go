@@ -155,7 +155,7 @@ func TestUnlimitedConsumerTakesMoreThanAWindow(t *testing.T) {
 	}
 }
 
-func TestBodiesOfAllSizesComeBack(t *testing.T) {
+func TestBodiesOfAllSizesAreDeliveredUnchanged(t *testing.T) {
 	_, _, address := serve(t, nil)
 	c, err := client.DialConfig("amqp://guest:guest@"+address+"/", client.Config{FrameSize: 4096})
 	if err != nil {
@@ -247,7 +247,7 @@ func TestChannelErrorsHaveTheTextsThatApplicationsMatch(t *testing.T) {
 	}
 }
 
-func TestRefusedLoginIsTold(t *testing.T) {
+func TestARefusedLoginIsReportedToTheClient(t *testing.T) {
 	_, _, address := serve(t, nil)
 	for name, login := range map[string]string{
 		"wrong password":    "guest:wrong",
@@ -287,7 +287,7 @@ func TestConnectionsAreListedAndClosed(t *testing.T) {
 	}
 }
 
-func TestCloseTellsEveryClient(t *testing.T) {
+func TestCloseNotifiesEveryClient(t *testing.T) {
 	s, m, address := serve(t, nil)
 	c := dial(t, address)
 	channel(t, c)

@@ -140,7 +140,7 @@ func attachRules() map[string]fieldRule {
 		"MaxMessageSize":       {effect: TestAMessageAboveTheReceiversMaxSizeStaysInItsQueue},
 		"OfferedCapabilities":  hint,
 		"DesiredCapabilities":  hint,
-		"Properties": {TestTheLinkPropertyPriorityDecidesWhoIsServed, []fieldCase{
+		"Properties": {TestTheLinkPropertyPriorityOrdersConsumers, []fieldCase{
 			{value: pairs10(amqp10.Symbol("paired"), true), answer: amqp10.Map(nil)},
 			{value: pairs10(amqp10.Symbol("rabbitmq:priority"), "high"), refused: invalid10},
 			{value: pairs10(amqp10.Symbol("rabbitmq:consumer-timeout"), uint32(60_000)), answer: amqp10.Map(nil)},
@@ -203,7 +203,7 @@ func (x fieldCase) check(c *raw10, typ reflect.Type, field string) {
 	}
 }
 
-func TestTheLinkPropertyPriorityDecidesWhoIsServed(t *testing.T) {
+func TestTheLinkPropertyPriorityOrdersConsumers(t *testing.T) {
 	_, _, address := serve(t, nil)
 	c := connectAs(t, address, "c")
 	for handle, priority := range []int32{1, 5} {

@@ -259,7 +259,7 @@ func (silentSession) Answered()         {}
 
 func (silentSession) Grant() session.Grant { return session.Grant{} }
 
-func TestClientsThatDoNotAnswerAreCutOffWhenCloseMustEnd(t *testing.T) {
+func TestCloseAbortsUnresponsiveConnectionsAtItsDeadline(t *testing.T) {
 	attaches := func(o *amqp.Options) {
 		o.Endpoint.Attach = func(context.Context, session.Attach, session.Endpoint) (endpoint.Session, error) {
 			return silentSession{}, nil

@@ -67,7 +67,7 @@ func TestAClientOfAMQP10SendsAndReceives(t *testing.T) {
 	}
 }
 
-func TestAPublisherHearsThatItsQueueIsGone(t *testing.T) {
+func TestAPublisherIsNotifiedThatItsQueueIsGone(t *testing.T) {
 	_, _, address := serve(t, nil)
 	ctx, session := dial10(t, address)
 	sender := sender10(t, ctx, session, "q")
@@ -181,7 +181,7 @@ func TestOutcomesOfAReceiver(t *testing.T) {
 	}
 }
 
-func TestAPublisherHearsWhatBecameOfItsMessage(t *testing.T) {
+func TestAPublisherGetsTheOutcomeOfItsMessage(t *testing.T) {
 	_, _, address := serve(t, nil)
 	ctx, session := dial10(t, address)
 	nowhere := sender10(t, ctx, session, "/exchanges/amq.direct/nobody")

@@ -11,7 +11,7 @@ import (
 
 // As in RabbitMQ 4.3, the flow property rabbitmq:active tells a receiver whether it is the active
 // consumer.
-func TestReceiversHearWhetherTheirQueueServesThem(t *testing.T) {
+func TestReceiversAreNotifiedWhetherTheyAreActive(t *testing.T) {
 	_, _, address := serve(t, nil)
 	if _, err := channel(t, dial(t, address)).QueueDeclare("single", true, false, false, false, amqp091.Table{
 		"x-queue-type":             "quorum",

@@ -10,7 +10,7 @@ import (
 
 // Messages whose encodings begin with the same bytes share a cached parse of their sections, but
 // each must be delivered as it was sent.
-func TestMessagesThatBeginAlikeComeAsTheyWereSent(t *testing.T) {
+func TestMessagesWithTheSameLeadingSectionsAreDeliveredUnchanged(t *testing.T) {
 	head := func(durable bool, id any) []byte {
 		b := amqp10.AppendSection(nil, amqp10.SectionHeader, amqp10.List{durable})
 		if id != nil {

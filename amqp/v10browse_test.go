@@ -77,7 +77,7 @@ func TestABrowserFollowsNewMessagesUntilItsQueueIsDeleted(t *testing.T) {
 	}
 }
 
-func TestABrowserWithASelectorGetsOnlyWhatMatches(t *testing.T) {
+func TestABrowserWithASelectorGetsOnlyMatchingMessages(t *testing.T) {
 	c := dialRaw10(t, opened())
 	c.publishes(1, "q", 0)
 	for i := range 90 {

@@ -74,7 +74,7 @@ func fill(t *testing.T, address, queue string, n int) {
 }
 
 // Covers a problem reported in rabbitmq/rabbitmq-server#6292, #15020
-func TestOutcomesSayWhatBecomesOfADelivery(t *testing.T) {
+func TestAnOutcomeRemovesOrRequeuesItsDelivery(t *testing.T) {
 	modified := func(failed, here bool) []byte {
 		return terminus(&wire.Modified{DeliveryFailed: failed, UndeliverableHere: here})
 	}

@@ -45,7 +45,7 @@ func TestEmptyFramesKeepAConnection(t *testing.T) {
 }
 
 // Covers a problem reported in rabbitmq/rabbitmq-server#14389, apache/activemq-artemis ART-5687
-func TestAClientHearsWhoClosesItsConnection(t *testing.T) {
+func TestAForcedCloseGivesTheClientItsReason(t *testing.T) {
 	s, _, address := serve(t, nil)
 	c := connectRaw10(t, address, opened()).begin()
 	if !s.CloseConnection(s.Connections()[0].Name, "enough") {

@@ -157,7 +157,7 @@ func TestTransfersBeyondTheWindowEndTheSession(t *testing.T) {
 	}
 }
 
-func TestAClientThatGotWhatWasNotSentLosesItsSession(t *testing.T) {
+func TestAcknowledgingUnsentTransfersEndsTheSession(t *testing.T) {
 	c := dialRaw10(t, opened())
 	c.send(0, &wire.Flow{NextIncomingID: wire.Some(1), IncomingWindow: 10})
 	if e := errorIn(t, expect[wire.End](c).Error); e.Condition != "amqp:session:window-violation" {
@@ -229,7 +229,7 @@ func TestALinkThatIsAttachedAgainGetsNothingOfTheOneBefore(t *testing.T) {
 	}
 }
 
-func TestQuestionsBehindAClosedWindowAreBounded(t *testing.T) {
+func TestFlowQueriesBehindAClosedWindowAreBounded(t *testing.T) {
 	_, _, address := serve(t, nil)
 	fill(t, address, "q", 1)
 	c := connectRaw10(t, address, opened()).begin()

@@ -64,7 +64,7 @@ func (m *manager) ask(method, path string, body any) (status string, answer any)
 	return *response.Properties.Subject, response.Value
 }
 
-func TestClientsManageWhatTheyUse(t *testing.T) {
+func TestClientsManageQueuesExchangesAndBindings(t *testing.T) {
 	_, _, address := serve(t, nil)
 	ctx, session := dial10(t, address)
 	m := manage(t, ctx, session)

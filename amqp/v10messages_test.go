@@ -32,7 +32,7 @@ func pairs10(pairs ...any) (m amqp10.Map) {
 
 // Covers a problem reported in rabbitmq/rabbitmq-server#9277, #12571; rabbitmq/rabbitmq-amqp1.0#21;
 // smallrye/smallrye-reactive-messaging#806; minghuaw/fe2o3-amqp#382
-func TestMessagesComeBackWithTheOctetsOfTheirSender(t *testing.T) {
+func TestMessagesAreDeliveredWithTheBytesOfTheirSender(t *testing.T) {
 	sizes := pairs10()
 	for _, n := range []int{0, 1, 250, 251, 252, 253, 254, 255, 256, 257} {
 		text := strings.Repeat("x", n)

@@ -28,7 +28,7 @@ func (c *raw10) annotated() (*wire.Transfer, amqp10.Map) {
 	return x, value.(amqp10.Map)
 }
 
-func TestWhatAConsumerSaysOfAMessageStaysWithIt(t *testing.T) {
+func TestAConsumersAnnotationsStayWithTheMessage(t *testing.T) {
 	_, _, address := serve(t, nil)
 	ch := channel(t, dial(t, address))
 	declare(t, ch, "dead")

@@ -286,7 +286,7 @@ func TestATransferWithoutCreditEndsItsLinkAlone(t *testing.T) {
 	c.publishes(0, "q", 0)
 }
 
-func TestAReceiverGetsWhatItHasGranted(t *testing.T) {
+func TestAReceiverGetsAsManyMessagesAsItsCreditAllows(t *testing.T) {
 	c := dialRaw10(t, opened())
 	c.publishes(0, "q", 0)
 	for id := range uint32(8) {
@@ -371,7 +371,7 @@ func TestASecondAttachStealsTheLink(t *testing.T) {
 	}
 }
 
-func TestAClientThatSettlesSecondHearsOfIt(t *testing.T) {
+func TestTheBrokerSettlesFirstForAReceiverThatSettlesSecond(t *testing.T) {
 	_, m, address := serve(t, nil)
 	c := connectRaw10(t, address, opened()).begin()
 	c.publishes(0, "q", 0)
@@ -586,7 +586,7 @@ func TestAnErrorEndsTheSmallestScope(t *testing.T) {
 	}
 }
 
-func TestAConnectionIsRefusedInWords(t *testing.T) {
+func TestARefusedConnectionGetsTheReason(t *testing.T) {
 	for name, x := range map[string]struct {
 		open      *wire.Open
 		condition amqp10.Symbol

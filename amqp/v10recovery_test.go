@@ -62,7 +62,7 @@ func (c *raw10) sends(handle uint32, queue string, unsettled []byte) *wire.Attac
 
 // Covers a problem reported in minghuaw/fe2o3-amqp#396, apache/qpid-jms,
 // skupperproject/skupper-router#1681
-func TestAReceiverThatIsBackGoesOnWithItsUnsettledDeliveries(t *testing.T) {
+func TestAReattachedReceiverResumesItsUnsettledDeliveries(t *testing.T) {
 	for name, lose := range map[string]func(t *testing.T, c *raw10, address string) *raw10{
 		"connection lost": func(t *testing.T, c *raw10, address string) *raw10 {
 			_ = c.nc.Close()
@@ -270,7 +270,7 @@ func TestDeliveriesOfAKeptLinkTakePartInTransactions(t *testing.T) {
 
 // Unsettled deliveries are limited so that the broker's unsettled map fits into one of the client's
 // frames.
-func TestNoMoreIsInFlightThanAMapHasRoomFor(t *testing.T) {
+func TestUnsettledDeliveriesFitIntoTheUnsettledMap(t *testing.T) {
 	_, _, address := serve(t, nil)
 	fill(t, address, "q", 200)
 	small := &wire.Open{ContainerID: "raw", MaxFrameSize: 4096}
@@ -295,7 +295,7 @@ func TestNoMoreIsInFlightThanAMapHasRoomFor(t *testing.T) {
 
 // If one unsettled disposition spans several links, the broker confirms the settlement on each of
 // them.
-func TestAClientThatSettlesSeveralLinksSecondHearsOfEach(t *testing.T) {
+func TestTheBrokerSettlesFirstOnEachLinkThatSettlesSecond(t *testing.T) {
 	_, m, address := serve(t, nil)
 	for _, queue := range []string{"p", "q"} {
 		fill(t, address, queue, 3)

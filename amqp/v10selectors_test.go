@@ -45,7 +45,7 @@ func (c *raw10) tells(handle, id uint32, subject string, n int64) {
 		amqp10.AppendSection(b, amqp10.SectionData, amqp10.Binary(subject)))
 }
 
-func TestASubscriptionGetsWhatItsSelectorAsksFor(t *testing.T) {
+func TestASubscriptionGetsTheMessagesThatMatchItsSelector(t *testing.T) {
 	c := dialRaw10(t, opened())
 	if effective := c.subscribes(0, "JMSType LIKE 'sport.%' AND n > 1 AND JMSPriority = 7", 0); len(effective) != 1 {
 		t.Errorf("of the selector %v is in effect", effective)
@@ -92,7 +92,7 @@ func TestAnotherSelectorBeginsASubscriptionAnew(t *testing.T) {
 	has(1)
 }
 
-func TestWhatNobodyHasSubscribedToIsAcceptedForATopicOfJMSAlone(t *testing.T) {
+func TestOnlyAJMSTopicAcceptsAMessageWithoutASubscriber(t *testing.T) {
 	c := dialRaw10(t, opened())
 	for handle, capability := range []amqp10.Symbol{"topic", "queue"} {
 		c.send(0, &wire.Attach{Name: string(capability), Handle: uint32(handle), Source: terminus(&wire.Source{}),

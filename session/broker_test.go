@@ -196,7 +196,7 @@ func TestEventsComeInOrderToTheirSession(t *testing.T) {
 	}
 }
 
-func TestASessionIsAttachedWhileItsConnectionGoesOn(t *testing.T) {
+func TestASessionIsAttachedUntilItsConnectionCloses(t *testing.T) {
 	for name, end := range map[string]func(f *fakeGroup, b *Broker, s *Session, e *fakeEndpoint){
 		"its client is told to go":         func(_ *fakeGroup, _ *Broker, _ *Session, e *fakeEndpoint) { e.ending = true },
 		"it is lost":                       func(_ *fakeGroup, _ *Broker, s *Session, _ *fakeEndpoint) { s.Detach() },
@@ -242,7 +242,7 @@ func TestUnregisteredClosesSessionsAndAttempts(t *testing.T) {
 	}
 }
 
-func TestDetachedEventClosesAfterWhatCameBefore(t *testing.T) {
+func TestADetachedEventClosesTheEndpointAfterEarlierEvents(t *testing.T) {
 	f := &fakeGroup{}
 	b := newBroker(f)
 	e := &fakeEndpoint{}
@@ -295,7 +295,7 @@ func TestCommandsCarryTheirAttachment(t *testing.T) {
 	}
 }
 
-func TestAClientIsToldThatTheGroupTakesNothing(t *testing.T) {
+func TestAClientIsClosedWithTheReasonIfItsGroupRefusesCommands(t *testing.T) {
 	f, e := &fakeGroup{}, &fakeEndpoint{}
 	b := newBroker(f)
 	s := attach(t, b, f, e, 9)
@@ -314,7 +314,7 @@ func TestAClientIsToldThatTheGroupTakesNothing(t *testing.T) {
 	}
 }
 
-func TestEndOfASessionIsToldOnceTheGroupTakesItAgain(t *testing.T) {
+func TestTheEndOfASessionIsRetriedUntilTheGroupAcceptsIt(t *testing.T) {
 	replay.Test(t, func(t *testing.T) {
 		f := &fakeGroup{}
 		b := newBroker(f)
@@ -335,7 +335,7 @@ func TestEndOfASessionIsToldOnceTheGroupTakesItAgain(t *testing.T) {
 	})
 }
 
-func TestEndOfASessionIsNotToldUnderAnotherRegistration(t *testing.T) {
+func TestTheEndOfASessionIsNotSubmittedUnderAnotherRegistration(t *testing.T) {
 	replay.Test(t, func(t *testing.T) {
 		f := &fakeGroup{}
 		b := newBroker(f)

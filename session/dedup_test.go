@@ -21,7 +21,7 @@ func recorded(headers message.Table, messageID string) *message.Record {
 	return &message.Record{Properties: message.AppendProperties(nil, &p)}
 }
 
-func TestRecogniserTakesOutWhatIsForTheBroker(t *testing.T) {
+func TestRecogniserRemovesTheDeduplicationHeaders(t *testing.T) {
 	for name, c := range map[string]struct {
 		request   Request
 		headers   message.Table
@@ -100,7 +100,7 @@ func TestRecogniserTakesOutWhatIsForTheBroker(t *testing.T) {
 	}
 }
 
-func TestRecogniserRefusesWhatIsNoID(t *testing.T) {
+func TestRecogniserRefusesInvalidIDs(t *testing.T) {
 	for name, c := range map[string]struct {
 		headers message.Table
 		text    string

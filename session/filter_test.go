@@ -27,7 +27,7 @@ func (s *someMessages) Next(limit int) (list []message.Numbered, err error) {
 	return list, nil
 }
 
-func TestAReaderWithAFilterGetsWhatMatches(t *testing.T) {
+func TestAReaderWithAFilterGetsOnlyMatchingMessages(t *testing.T) {
 	values := []string{"a", "b", "-", "a", "c", ""}
 	for _, x := range []struct {
 		arguments message.Table

@@ -151,7 +151,7 @@ func TestAUserWithoutPermissionsDoesNotEnterTheVhost(t *testing.T) {
 	}
 }
 
-func TestARevokedSessionIsClosedAndHearsNothingMore(t *testing.T) {
+func TestARevokedSessionIsClosedAndGetsNoFurtherEvent(t *testing.T) {
 	for name, c := range map[string]struct {
 		left core.PermissionInfo
 		text string
@@ -220,7 +220,7 @@ func TestADeletedUsersSessionIsClosedWith320(t *testing.T) {
 	}
 }
 
-func TestConsumersThatEndedAreNotJudged(t *testing.T) {
+func TestConsumersThatEndedAreNotChecked(t *testing.T) {
 	s, _, b, e := guarded(t, core.PermissionInfo{Read: ".*"})
 	for i, end := range []func(tag string){
 		func(tag string) { s.Do(&entry.Cancel{Tag: tag}) },
@@ -240,7 +240,7 @@ func TestConsumersThatEndedAreNotJudged(t *testing.T) {
 	}
 }
 
-func TestAConsumerThatWasRefusedIsNotJudgedAgain(t *testing.T) {
+func TestAConsumerThatWasRefusedIsNotCheckedAgain(t *testing.T) {
 	s, f, b, e := guarded(t, core.PermissionInfo{Read: "^other$"})
 	s.Do(&entry.Consume{Queue: "q", Tag: "t"})
 	if _ = s.Flush(); f.last().Kind() != entry.KindRefuse {

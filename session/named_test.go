@@ -43,7 +43,7 @@ var attachedEvent = Event{
 	Count:    2,
 }
 
-func TestANamedAttachAsksForWhatTheClientSays(t *testing.T) {
+func TestANamedAttachCarriesTheClientsSettings(t *testing.T) {
 	f := &fakeGroup{}
 	b := newBroker(f)
 	b.SetLimits(100, 9)
@@ -85,7 +85,7 @@ func TestANamedAttachAsksForWhatTheClientSays(t *testing.T) {
 	}
 }
 
-func TestAPlainAttachAsksForNothing(t *testing.T) {
+func TestAPlainAttachCarriesNoSessionSettings(t *testing.T) {
 	f := &fakeGroup{}
 	s, cmd, err := asked(t, newBroker(f), f, &fakeEndpoint{}, properties("product", "x"), Event{Kind: core.EffectAttached, Session: 11})
 	if err != nil || *cmd != (entry.Attach{Request: cmd.Request, Vhost: "/", User: "u", Connection: "c"}) ||
@@ -168,7 +168,7 @@ func TestAnAnswerToACloseCountsOnceAndAfterATakeoverOnly(t *testing.T) {
 	}
 }
 
-func TestPublishesOfANamedSessionSayWhatTheyAreKnownBy(t *testing.T) {
+func TestPublishesOfANamedSessionCarryTheirDeduplicationIDs(t *testing.T) {
 	f := &fakeGroup{}
 	s, _, _ := asked(t, newBroker(f), f, &fakeEndpoint{}, properties("x-session-id", "k"), attachedEvent)
 	s.Publish(1, false, false, recorded(properties("x-dedup-id", "i", "x-pub-name", "p", "x-pub-seq", int64(7), "a", "b"), ""))
@@ -193,7 +193,7 @@ func TestPublishesOfANamedSessionSayWhatTheyAreKnownBy(t *testing.T) {
 	}
 }
 
-func TestTheBrokersOwnSessionsAreNotJudged(t *testing.T) {
+func TestTheBrokersOwnSessionsNeedNoPermissions(t *testing.T) {
 	f := &fakeGroup{arrived: make(chan struct{}, 1)}
 	b := newBroker(f)
 	b.o.Access = auth.NewRegistry() // a registry without users
@@ -260,7 +260,7 @@ func TestAPartOfAConnectionHasASessionOfItsOwn(t *testing.T) {
 	}
 }
 
-func TestAnEndpointMayAskWhatIsForbidden(t *testing.T) {
+func TestForbidsReturnsTheRefusalOfAPublish(t *testing.T) {
 	s, f, _, _ := guarded(t, core.PermissionInfo{Configure: ".*", Write: "^mine$", Read: ".*"})
 	before := len(f.commands)
 	for exchange, good := range map[string]bool{"mine": true, "other": false, "amq.session": false} {

@@ -9,7 +9,7 @@ import (
 	"github.com/understudy-mq/understudy/internal/replay"
 )
 
-func TestASessionWithABacklogSubmitsNothingUntilItIsGone(t *testing.T) {
+func TestASessionSubmitsNothingWhileItHasDeferredCommands(t *testing.T) {
 	deferred := func(b *Broker, waits bool) {
 		fx := &core.Effects{List: []core.Effect{{Kind: core.EffectBacklog, Session: 5, Active: waits}}}
 		b.Pause(1, fx)

@@ -15,7 +15,7 @@ func (f fakeJoiner) SubmitJoined(pieces [][]byte, n int) error {
 	return f.Submit(slices.Concat(pieces...), n)
 }
 
-func TestAFragmentIsTheSameAndInItsPlaceWhoeverJoinsIt(t *testing.T) {
+func TestAPieceIsEncodedTheSameWithAndWithoutAJoiner(t *testing.T) {
 	for _, joins := range []bool{false, true} {
 		f := &fakeGroup{}
 		s := attach(t, newBroker(f), f, &fakeEndpoint{}, 11)

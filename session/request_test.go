@@ -18,7 +18,7 @@ func properties(pairs ...any) message.Table {
 	return t
 }
 
-func TestRequestReadsWhatClientsSay(t *testing.T) {
+func TestRequestIsParsedFromClientProperties(t *testing.T) {
 	for name, c := range map[string]struct {
 		properties message.Table
 		policy     core.SessionPolicy
@@ -216,7 +216,7 @@ func FuzzParseRequest(f *testing.F) {
 	})
 }
 
-func TestWhatNamesASessionIsNotShown(t *testing.T) {
+func TestPropertiesThatNameASessionAreNotShown(t *testing.T) {
 	got := Presentable(properties("product", "x", "x-session-id", "secret", "x-session-incarnation", "i", "qpid.session.start", "secret",
 		"connection_name", "billing;session=secret", "capabilities", message.Table{{Key: "basic.nack", Value: true}}))
 	want := properties("product", "x", "connection_name", "billing", "capabilities", message.Table{{Key: "basic.nack", Value: true}})

@@ -89,7 +89,7 @@ func TestSectionsBecomeProperties(t *testing.T) {
 	}
 }
 
-func TestDurableIsToldByTheHeaderAlone(t *testing.T) {
+func TestOnlyTheHeaderSectionMakesAMessageDurable(t *testing.T) {
 	for name, c := range map[string]struct {
 		message []byte
 		want    uint8
@@ -115,7 +115,7 @@ func TestLongIdsBecomeHeaders(t *testing.T) {
 	}
 }
 
-func TestABareMessageComesBackAsItWasSent(t *testing.T) {
+func TestABareMessageSurvivesARoundTrip(t *testing.T) {
 	bare := sections(amqp10.SectionProperties, amqp10.List{"id", nil, "to"}, amqp10.SectionApplicationProperties,
 		texted("a", uint16(1)), amqp10.SectionValue, "v")
 	var h amqp10.Head
@@ -153,7 +153,7 @@ func TestABareMessageComesBackAsItWasSent(t *testing.T) {
 	}
 }
 
-func TestWhatTheBrokerTellsOfAMessageAreAnnotations(t *testing.T) {
+func TestTheBrokersHeadersBecomeAnnotations(t *testing.T) {
 	r := message.Record{Form: message.FormSections, Exchange: []byte("x"), RoutingKey: []byte("k"),
 		Sections: sections(amqp10.SectionMessageAnnotations, symbols("x-delay", uint64(5)),
 			amqp10.SectionApplicationProperties, texted("x-other", "its own"))}

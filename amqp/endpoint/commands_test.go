@@ -69,7 +69,7 @@ func TestSettlementsOfConsecutiveDeliveriesAreOneInTheirPlace(t *testing.T) {
 	}
 }
 
-func TestWhatNobodyWaitsForIsHandedOnLater(t *testing.T) {
+func TestCommandsThatNobodyAwaitsAreSubmittedAsDeferrable(t *testing.T) {
 	s := &noting{}
 	c := NewCommands(s)
 	flush := func(what string, want ...string) {
@@ -91,7 +91,7 @@ func TestWhatNobodyWaitsForIsHandedOnLater(t *testing.T) {
 	flush("nothing", "later")
 }
 
-func TestTheMachineHearsOfManyWrittenDeliveriesAtOnce(t *testing.T) {
+func TestWrittenDeliveriesAreReportedInBatches(t *testing.T) {
 	s := &noting{}
 	var r Reports
 	add := func(channel uint16, tag uint64, size uint32) {

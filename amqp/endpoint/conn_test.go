@@ -216,7 +216,7 @@ func (x *toy) finish() {
 	<-x.served
 }
 
-func TestAClientThatDoesNotAttachInTimeIsCut(t *testing.T) {
+func TestAClientThatDoesNotAttachInTimeIsDisconnected(t *testing.T) {
 	replay.Test(t, func(t *testing.T) {
 		began := time.Now()
 		x := connect(t, nil)
@@ -301,7 +301,7 @@ func TestTheReaderIsCalledAlsoWhileItReadsNothing(t *testing.T) {
 	}
 }
 
-func TestWhatIsAwaitedEndsInTimeOrWhenItIsStopped(t *testing.T) {
+func TestAwaitEndsAtItsLimitOrWhenStopped(t *testing.T) {
 	for name, stops := range map[string]bool{"in time": false, "stopped": true} {
 		t.Run(name, func(t *testing.T) {
 			replay.Test(t, func(t *testing.T) {
@@ -329,7 +329,7 @@ func TestWhatIsAwaitedEndsInTimeOrWhenItIsStopped(t *testing.T) {
 	}
 }
 
-func TestWhatFollowsAWaitIsCalledAlsoWhereTheClientIsGone(t *testing.T) {
+func TestTheCallbackOfAwaitRunsEvenAfterTheClientIsGone(t *testing.T) {
 	replay.Test(t, func(t *testing.T) {
 		x := connect(t, nil)
 		x.send("a")

@@ -2,7 +2,7 @@ package endpoint
 
 import "testing"
 
-func TestReadBufferGrowsOnlyWithWhatComes(t *testing.T) {
+func TestReadBufferGrowsOnlyWithReceivedBytes(t *testing.T) {
 	const frameMax = 131072 + 8
 	var in inbuf
 	in.arrange(0, frameMax)

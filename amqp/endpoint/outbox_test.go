@@ -50,7 +50,7 @@ func TestAClientIsNotReadWhileItTakesNoAnswers(t *testing.T) {
 	})
 }
 
-func TestRecordsBeyondTheBoundAreLetGoOf(t *testing.T) {
+func TestRecordsBeyondTheBoundAreDropped(t *testing.T) {
 	o := NewOutbox()
 	for range 6 {
 		o.Push([]session.Event{event(core.EffectDelivered, 1<<20)})

@@ -48,7 +48,7 @@ func TestAConnectionThatIsNotPlainTCPHasNoLowWaterMark(t *testing.T) {
 	}
 }
 
-func TestAnyOtherCommandTakesLingeringPublishesAlong(t *testing.T) {
+func TestAnyOtherCommandFlushesLingeringPublishes(t *testing.T) {
 	replay.Test(t, func(t *testing.T) {
 		var status Status
 		s := &noting{}

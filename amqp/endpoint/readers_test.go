@@ -73,7 +73,7 @@ func sends(t *testing.T, r *Readers, want int) (last uint64) {
 	return last
 }
 
-func TestAReaderGetsWhatItsCreditAllows(t *testing.T) {
+func TestAReaderGetsAsManyMessagesAsItsCreditAllows(t *testing.T) {
 	woken := 0
 	r, s := &Readers{wake: func() { woken++ }}, &toyStream{end: 100}
 	if r.Any() {
@@ -172,7 +172,7 @@ func (p *progress) Progress(channel uint16, consumer string, offset uint64) {
 	p.told = append(p.told, fmt.Sprintf("%s on %d at %d", consumer, channel, offset))
 }
 
-func TestTheMachineHearsOfTheFirstMessageThatIsNotSettled(t *testing.T) {
+func TestProgressIsReportedUpToTheFirstUnsettledMessage(t *testing.T) {
 	r, p := &Readers{wake: func() {}}, &progress{}
 	reading(r, "a", 5, &toyStream{end: 100})
 	last := sends(t, r, 5)

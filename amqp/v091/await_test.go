@@ -52,7 +52,7 @@ func TestTheDeclarationOfAnOccupiedQueueWaitsAndNothingElse(t *testing.T) {
 	want(t, "the next one waits again", g.commands())
 }
 
-func TestWhatFollowsAWaitingDeclarationWaitsInItsOrderAndOtherChannelsDoNot(t *testing.T) {
+func TestAWaitingDeclarationHoldsUpOnlyItsOwnChannel(t *testing.T) {
 	g := occupied(t, 1, 2)
 	g.in(declare(1, "mine"), published(1, "a"), ack(1, 1), declare(1, "second"), published(2, "b"), ack(2, 1))
 	if got := g.commands(); len(got) != 2 || !strings.Contains(got[0], `Publish 2`) || !strings.Contains(got[1], "Settle 2") {
@@ -161,7 +161,7 @@ func TestAWaitThatItsChannelDidNotSurviveResumesNothing(t *testing.T) {
 	want(t, "once it has waited itself", g.commands(), declaredMine)
 }
 
-func TestWhatWaitsBehindADeclarationIsBounded(t *testing.T) {
+func TestFramesBehindAWaitingDeclarationAreBounded(t *testing.T) {
 	g := occupied(t, 1)
 	g.in(declare(1, "mine"))
 	big := strings.Repeat("x", 100_000)
@@ -283,7 +283,7 @@ func TestADeclarationWaitsForABoundedTime(t *testing.T) {
 	})
 }
 
-func TestAClientThatPublishesOnAndOnBehindAWaitingDeclarationEndsTheWait(t *testing.T) {
+func TestTooManyPublishesBehindAWaitingDeclarationEndTheWait(t *testing.T) {
 	replay.Test(t, func(t *testing.T) {
 		p := connect(t, vacating(make(chan struct{})))
 		p.open(0)
@@ -379,7 +379,7 @@ func TestAConnectionIsClosedOnceAllItsWaitsAreOver(t *testing.T) {
 	want(t, "in all", g.commands(), declaredMine, strings.Replace(declaredMine, "Channel=1", "Channel=2", 1))
 }
 
-func TestADeclarationThatWaitedInVainSparesTheNextOpeningsNoWait(t *testing.T) {
+func TestAReopenedChannelWaitsAgainAfterAFailedWait(t *testing.T) {
 	g := occupied(t, 1)
 	g.in(declare(1, "mine"))
 	g.tell(session.Event{Kind: core.EffectRefused, Channel: 1, Code: core.CodeNotFound, Text: "of an earlier command"})
@@ -390,7 +390,7 @@ func TestADeclarationThatWaitedInVainSparesTheNextOpeningsNoWait(t *testing.T) {
 	want(t, "the new opening's declaration", g.commands())
 }
 
-func TestServeComesBackOnceNoWaitIsLeft(t *testing.T) {
+func TestServeReturnsOnceNoWaitIsLeft(t *testing.T) {
 	replay.Test(t, func(t *testing.T) {
 		over := false
 		p := connect(t, func(o *endpoint.Options) {

@@ -46,7 +46,7 @@ func contains(commands []string, word string) (n int) {
 	return n
 }
 
-func TestAPublisherIsToldOfAnAlarmAtItsFirstPublishAndOnce(t *testing.T) {
+func TestConnectionBlockedIsSentOnceAtTheFirstPublish(t *testing.T) {
 	g := alarmed(t, 1)
 	want(t, "before it publishes", g.frames())
 	want(t, "at its first publish", g.in(published(1, "a")), blockedFrame)
@@ -82,7 +82,7 @@ func TestAVhostsPublishersWaitUntilNoReasonIsLeft(t *testing.T) {
 	}
 }
 
-func TestAClientThatAnnouncedNothingIsHeldBackAndNotTold(t *testing.T) {
+func TestAClientWithoutTheCapabilityIsBlockedWithoutNotice(t *testing.T) {
 	g := alarmed(t, 1)
 	g.recv.client.connectionBlocked = false
 	want(t, "at a publish", g.in(published(1, "a")))
@@ -105,7 +105,7 @@ func TestAcknowledgementsGoAheadOfPublishesThatAreHeldBack(t *testing.T) {
 	}
 }
 
-func TestWhatFollowsAPublishThatIsHeldBackKeepsItsPlace(t *testing.T) {
+func TestFramesAfterAWithheldPublishKeepTheirOrder(t *testing.T) {
 	g := alarmed(t, 1)
 	g.in(published(1, "a"), frame(1, &wire.QueuePurge{Queue: "q"}), frame(1, &wire.ChannelClose{}))
 	if got := g.commands(); len(got) > 0 {
@@ -153,7 +153,7 @@ func TestAMessageThatHadBegunBeforeTheAlarmIsTaken(t *testing.T) {
 	}
 }
 
-func TestACloseWaitsForWhatWasPublishedBeforeIt(t *testing.T) {
+func TestACloseWaitsForEarlierPublishes(t *testing.T) {
 	g := alarmed(t, 1)
 	want(t, "a publish and a close", g.in(published(1, "a"), frame(0, &wire.ConnectionClose{ReplyCode: 200})), blockedFrame)
 	if g.session.ended != "" {
@@ -165,7 +165,7 @@ func TestACloseWaitsForWhatWasPublishedBeforeIt(t *testing.T) {
 	}
 }
 
-func TestAChannelThatFailedForgetsWhatItHeldBack(t *testing.T) {
+func TestAFailedChannelDiscardsItsWithheldFrames(t *testing.T) {
 	g := alarmed(t, 1)
 	g.in(published(1, "a"))
 	g.recv.shared.failed.add(1)
@@ -180,7 +180,7 @@ func TestAChannelThatFailedForgetsWhatItHeldBack(t *testing.T) {
 	}
 }
 
-func TestWhatIsHeldBackIsBounded(t *testing.T) {
+func TestWithheldFramesAreBounded(t *testing.T) {
 	g := alarmed(t, 1)
 	g.in(published(1, strings.Repeat("x", 1000)))
 	if g.recv.Full() {
@@ -210,7 +210,7 @@ func blocking(flow *session.Flow) func(*endpoint.Options) {
 	return func(o *endpoint.Options) { o.Flow = flow }
 }
 
-func TestAClientThatPublishesOnAndOnIsNotReadUntilTheAlarmIsOver(t *testing.T) {
+func TestAClientThatKeepsPublishingIsNotReadUntilTheAlarmIsOver(t *testing.T) {
 	replay.Test(t, func(t *testing.T) {
 		var flow session.Flow
 		p := connect(t, blocking(&flow))
@@ -258,7 +258,7 @@ func TestAClientThatPublishesOnAndOnIsNotReadUntilTheAlarmIsOver(t *testing.T) {
 	})
 }
 
-func TestAnIdleClientHearsOfTheEndOfAnAlarmAtOnce(t *testing.T) {
+func TestAnIdleClientGetsConnectionUnblockedAtOnce(t *testing.T) {
 	replay.Test(t, func(t *testing.T) {
 		var flow session.Flow
 		p := connect(t, blocking(&flow))

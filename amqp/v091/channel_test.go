@@ -27,7 +27,7 @@ func refused404(channel uint16) session.Event {
 	}
 }
 
-func TestAClientThatHasUsedUpItsChannelsIsTold(t *testing.T) {
+func TestAClientThatHasUsedUpItsChannelsGetsTheReason(t *testing.T) {
 	g := newRig(t)
 	g.recv.Start()
 	g.in(startOk("guest", "guest"), tuneOk(2, 131072, 0), connectionOpen("/"))
@@ -206,7 +206,7 @@ func TestFaultsOfMethodsCloseTheConnection(t *testing.T) {
 	}
 }
 
-func TestWhatCameBeforeAFaultCounts(t *testing.T) {
+func TestMethodsBeforeAFaultTakeEffect(t *testing.T) {
 	for name, bad := range map[string][]byte{"broken stream": raw(7, 1, nil), "method": frame(9, &wire.BasicGet{})} {
 		g := opened(t, 1)
 		g.recv.Input(slices.Concat(publish(1, "", "q", "x"), frame(1, &wire.BasicAck{DeliveryTag: 1}), bad))
@@ -228,7 +228,7 @@ func TestMethodsThatAreAnsweredOnTheSpot(t *testing.T) {
 	want(t, "commands", g.commands())
 }
 
-func TestWhatTheEndpointAnswersKeepsItsPlaceAmongTheMachinesAnswers(t *testing.T) {
+func TestTheEndpointsRepliesKeepTheirPlaceAmongTheStateMachines(t *testing.T) {
 	g := opened(t, 1)
 	g.in(frame(1, &wire.ChannelFlow{Active: true}), frame(1, &wire.BasicQos{}), frame(1, &wire.AccessRequest{Realm: "/data"}))
 	want(t, "answers", g.tell(status(1), reply(1, entry.KindQos), status(1)),
@@ -361,7 +361,7 @@ func TestCloseThatCrossesARefusalOfTheEndpointIsAnswered(t *testing.T) {
 	want(t, "nothing more for the machine", g.commands())
 }
 
-func TestARefusalOfTheEndpointComesBehindTheAnswersToWhatWasSentBefore(t *testing.T) {
+func TestARefusalOfTheEndpointFollowsTheRepliesToEarlierMethods(t *testing.T) {
 	g := opened(t, 1)
 	g.feed(frame(1, &wire.ConfirmSelect{}), publish(1, "", "q", "x"), frame(1, &wire.BasicGet{}))
 	want(t, "too early", g.frames())
@@ -373,7 +373,7 @@ func TestARefusalOfTheEndpointComesBehindTheAnswersToWhatWasSentBefore(t *testin
 
 // The client confirms a channel close, reopens the channel and causes another error, all before the
 // state machine has applied the open.
-func TestARefusalOnAChannelThatIsBeingOpenedAgainIsTold(t *testing.T) {
+func TestARefusalOnAChannelThatIsBeingReopenedIsSent(t *testing.T) {
 	g := opened(t, 1)
 	g.tell(refused404(1))
 	g.feed(frame(1, &wire.ChannelCloseOk{}), frame(1, &wire.ChannelOpen{}), frame(1, &wire.BasicGet{}))
@@ -416,7 +416,7 @@ func TestConnectionCloseEndsTheSessionBeforeItIsAnswered(t *testing.T) {
 	}
 }
 
-func TestReplyTextIsCutTo255OctetsAndSaysSo(t *testing.T) {
+func TestReplyTextIsTruncatedTo255OctetsAndSaysSo(t *testing.T) {
 	g := opened(t, 1)
 	e := refused404(1)
 	e.Text = strings.Repeat("x", 300)

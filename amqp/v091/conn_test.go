@@ -208,7 +208,7 @@ func TestHeartbeatsAreNotSentWhileThereIsTraffic(t *testing.T) {
 	})
 }
 
-func TestSilentClientIsCutAfterTwoIntervals(t *testing.T) {
+func TestSilentClientIsDisconnectedAfterTwoIntervals(t *testing.T) {
 	replay.Test(t, func(t *testing.T) {
 		p := connect(t, nil)
 		p.open(1)
@@ -290,7 +290,7 @@ func TestRefusedLoginIsAnsweredAfterADelay(t *testing.T) {
 	}
 }
 
-func TestClientThatDoesNotAnswerConnectionCloseIsCut(t *testing.T) {
+func TestClientThatDoesNotAnswerConnectionCloseIsDisconnected(t *testing.T) {
 	replay.Test(t, func(t *testing.T) {
 		p := connect(t, nil)
 		p.open(0)
@@ -304,7 +304,7 @@ func TestClientThatDoesNotAnswerConnectionCloseIsCut(t *testing.T) {
 	})
 }
 
-func TestClientThatDoesNotAnswerTheMachinesRefusalIsCut(t *testing.T) {
+func TestClientThatDoesNotAnswerTheStateMachinesRefusalIsDisconnected(t *testing.T) {
 	replay.Test(t, func(t *testing.T) {
 		p := connect(t, nil)
 		p.open(0)
@@ -403,7 +403,7 @@ func TestBrokerClosesWithItsReason(t *testing.T) {
 	})
 }
 
-func TestClientThatHasNotOpenedIsCutWithoutAWord(t *testing.T) {
+func TestClientThatHasNotOpenedIsDisconnectedWithoutACloseFrame(t *testing.T) {
 	for name, frames := range map[string][][]byte{
 		"before the login": nil,
 		"after the login":  {startOk("guest", "guest"), tuneOk(0, 0, 0)},
@@ -436,7 +436,7 @@ func (s *three) Next(int) (list []message.Numbered, err error) {
 func (s *three) Await(func()) bool { return true }
 func (s *three) Close() error      { return nil }
 
-func TestAClientThatClosesAtOnceHasReadWhatItSettled(t *testing.T) {
+func TestAnImmediateCloseReportsTheProgressOfStreamConsumers(t *testing.T) {
 	replay.Test(t, func(t *testing.T) {
 		p := connect(t, nil)
 		p.open(0)

@@ -18,7 +18,7 @@ func TestMessageIsPublishedAsItCame(t *testing.T) {
 	want(t, "commands", g.commands(), `Publish 1 mandatory=true inPieces=false "amq.topic" "a.b" "\x80\x00\x04text" "hello" of 5`)
 }
 
-func TestMessageInPiecesIsPutTogether(t *testing.T) {
+func TestAMessageSplitOverReadsIsReassembled(t *testing.T) {
 	all := publish(1, "ex", "key", "")
 	all = append(all[:len(all)-len(header(1, 0))], header(1, 10)...)
 	all = append(append(all, bodyOf(1, "01234")...), bodyOf(1, "56789")...)
@@ -50,7 +50,7 @@ func TestMessagesOfSeveralChannelsInterleave(t *testing.T) {
 		`Publish 2 mandatory=false inPieces=false "" "b" "\x00\x00" "BB" of 2`)
 }
 
-func TestBigBodyOfSmallFramesTravelsInFullFragments(t *testing.T) {
+func TestBigBodyOfSmallFramesTravelsInFullPieces(t *testing.T) {
 	g := opened(t, 1)
 	size := 2*session.PieceBytes + 10
 	g.in(frame(1, &wire.BasicPublish{RoutingKey: []byte("q")}), header(1, uint64(size)))
@@ -167,7 +167,7 @@ func TestAnImpersonatorMayNameAnotherUser(t *testing.T) {
 	}
 }
 
-func TestPropertiesThatKeepTheirPromiseAreTaken(t *testing.T) {
+func TestAValidUserIDAndExpirationAreAccepted(t *testing.T) {
 	for _, expiration := range []string{"0", "1000", "7776000000", "315360000000"} { // up to ten years
 		g := opened(t, 1)
 		p := message.Properties{Set: message.PropUserID | message.PropExpiration, UserID: "guest", Expiration: expiration}

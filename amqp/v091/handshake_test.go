@@ -36,7 +36,7 @@ func TestHandshakeOfAClientOpensTheConnection(t *testing.T) {
 	}
 }
 
-func TestWhatAClientSaysOfItselfIsListedInBounds(t *testing.T) {
+func TestListedClientPropertiesAreBounded(t *testing.T) {
 	replay.Test(t, func(t *testing.T) {
 		said := message.Table{
 			{Key: "x-session-id", Value: "secret"}, {Key: "platform", Value: "Atari"}, {Key: "story", Value: strings.Repeat("s", shownMax)},
@@ -177,7 +177,7 @@ func TestMissingVhostIsNotAllowed(t *testing.T) {
 		`0 ConnectionClose ReplyCode=530 ReplyText="NOT_ALLOWED - vhost nowhere not found" ClassID=10 MethodID=40`)
 }
 
-func TestALoginThatCannotBeJudgedIsRefusedAtOpenAndAsksNoSession(t *testing.T) {
+func TestALoginThatCannotBeCheckedIsRefusedAtOpenWithoutAnAttach(t *testing.T) {
 	g := newRig(t)
 	g.loginErr = &session.Error{Code: core.CodeConnectionForced, Text: "users are not known yet"}
 	want(t, "start-ok", g.in(startOk("guest", "wrong")), "0 ConnectionTune ChannelMax=2047 FrameMax=131072 Heartbeat=60")
@@ -193,7 +193,7 @@ func TestClientMayCloseBeforeItOpens(t *testing.T) {
 	want(t, "close", g.in(startOk("guest", "guest"), frame(0, &wire.ConnectionClose{ReplyCode: 200}))[1:], "0 ConnectionCloseOk")
 }
 
-func TestExternalLogsInWhoTheCertificateNames(t *testing.T) {
+func TestExternalLogsInTheUserOfTheCertificate(t *testing.T) {
 	g := newRig(t)
 	g.cert = "O=org,CN=bob"
 	g.recv.Start()

@@ -97,7 +97,7 @@ func TestBodiesAreSplitAtFrameMax(t *testing.T) {
 	}
 }
 
-func TestFragmentedBodyIsSentWhole(t *testing.T) {
+func TestABodyInPiecesIsSentWhole(t *testing.T) {
 	g := opened(t, 1)
 	r := message.Record{Form: message.FormAMQP091, Properties: []byte{0, 0}, BodySize: 9}
 	g.session.parts = [][]byte{[]byte("abc"), []byte("def")}
@@ -141,7 +141,7 @@ func TestConfirmsPrecedeTheChannelCloseOfALaterRefusal(t *testing.T) {
 	}
 }
 
-func TestConsumerCancelIsToldOnlyToClientsThatAskedForIt(t *testing.T) {
+func TestConsumerCancelIsSentOnlyToClientsWithTheCapability(t *testing.T) {
 	e := session.Event{Kind: core.EffectConsumerCancelled, Channel: 1, Name: "t"}
 	g := opened(t, 1)
 	want(t, "capable client", g.tell(e), `1 BasicCancel ConsumerTag="t" NoWait=true`)
@@ -161,7 +161,7 @@ func TestNothingFollowsConnectionClose(t *testing.T) {
 	}
 }
 
-func TestDeliveriesThatTheMachineWantsToHearOfAreReported(t *testing.T) {
+func TestNoAckAndWindowedDeliveriesAreReportedAsWritten(t *testing.T) {
 	g := opened(t, 1, 2, 3, 4)
 	var events []session.Event
 	for i := range uint16(4) {

@@ -31,7 +31,7 @@ func named(t *testing.T, grant session.Grant, channels ...uint16) *rig {
 	return g
 }
 
-func TestTheClientsPropertiesAreAskedWithAtConnectionOpen(t *testing.T) {
+func TestConnectionOpenAttachesWithTheClientsProperties(t *testing.T) {
 	g := newRig(t)
 	g.recv.Start()
 	g.in(startOk("guest", "guest"), tuneOk(2047, 131072, 0), connectionOpen("/"))
@@ -55,7 +55,7 @@ func TestKnownHostsFitAShortString(t *testing.T) {
 	}
 }
 
-func TestARefusedSessionIsToldBehindOpenOk(t *testing.T) {
+func TestTheRefusalOfASessionFollowsOpenOk(t *testing.T) {
 	for _, c := range []struct {
 		code core.Code
 		want string
@@ -127,7 +127,7 @@ func TestTheSessionsStatusCannotBeGotWithAcknowledgement(t *testing.T) {
 		`1 ChannelClose ReplyCode=406 ReplyText="PRECONDITION_FAILED - queue 'amq.session' can only be read with no-ack" ClassID=60 MethodID=70`)
 }
 
-func TestAcknowledgingAllMeansWhatCameOnThisConnection(t *testing.T) {
+func TestAcknowledgingAllCoversOnlyThisConnectionsDeliveries(t *testing.T) {
 	g := named(t, session.Grant{}, 1)
 	all := frame(1, &wire.BasicAck{Multiple: true})
 	g.in(all)
@@ -239,7 +239,7 @@ func TestDeliveriesCarryTheirNumberWhereASessionAsksForIt(t *testing.T) {
 	}
 }
 
-func TestABoundQueueIsToldOnceTheBindingIsThere(t *testing.T) {
+func TestAQueueGetsItsAnnouncementOnceItsBindingIsApplied(t *testing.T) {
 	for _, c := range []struct{ exchange, key, parts string }{
 		{"amq.session", "hosts", `x-session-hosts a:1,b:2 ["a:1","b:2"]`},
 		{"amq.failover", "any", "amq.failover amqp:tcp:a:1 amqp:tcp:b:2"},
@@ -265,7 +265,7 @@ func TestABoundQueueIsToldOnceTheBindingIsThere(t *testing.T) {
 	}
 }
 
-func TestAQueueIsToldOfTheSessionThatBoundIt(t *testing.T) {
+func TestAQueueGetsTheStatusOfTheSessionThatBoundIt(t *testing.T) {
 	g := named(t, session.Grant{}, 1)
 	g.in(frame(1, &wire.QueueBind{Queue: "q", Exchange: "amq.session", RoutingKey: "session", NoWait: true}))
 	want(t, "commands", g.commands(), `QueueBind Channel=1 Destination="q" Source="amq.session" Key="session"`, "SessionStatus Channel=1")
@@ -275,7 +275,7 @@ func TestAQueueIsToldOfTheSessionThatBoundIt(t *testing.T) {
 	}
 }
 
-func TestABindingThatIsRefusedTellsNobody(t *testing.T) {
+func TestARefusedBindingGetsNoAnnouncement(t *testing.T) {
 	g := named(t, session.Grant{}, 1)
 	g.in(frame(1, &wire.QueueBind{Queue: "q", Exchange: "amq.session", RoutingKey: "hosts"}))
 	g.tell(refused404(1))

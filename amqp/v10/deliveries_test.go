@@ -85,7 +85,7 @@ func TestADeliveryThatIsHeldLongCanBeSettled(t *testing.T) {
 	}
 }
 
-func TestABrowserOverTheLimitIsToldHowManyDeliveriesAreUnsettled(t *testing.T) {
+func TestTheRefusalOfABrowserCountsItsUnsettledDeliveries(t *testing.T) {
 	d := &deliveries{}
 	for range browsedMax / pageSize {
 		if f := d.checkRoom(); f != nil {

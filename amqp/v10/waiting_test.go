@@ -2,7 +2,7 @@ package v10
 
 import "testing"
 
-func TestWhatHasBeenSentTakesNoMemoryWhileOthersWait(t *testing.T) {
+func TestSentDeliveriesTakeNoMemoryWhileOthersWait(t *testing.T) {
 	g := newRig(t)
 	x := g.sender.sessions[0]
 	x.window = 0

@@ -34,7 +34,7 @@ func enter(t *testing.T, r *Registry) *Access {
 	return a
 }
 
-func TestPermissionsAreJudgedInRabbitMQsWords(t *testing.T) {
+func TestPermissionsAreRefusedInRabbitMQsWords(t *testing.T) {
 	a := enter(t, registry(1))
 	for _, c := range []struct {
 		op         Operation
@@ -56,7 +56,7 @@ func TestPermissionsAreJudgedInRabbitMQsWords(t *testing.T) {
 	}
 }
 
-func TestPublishesAreJudgedByExchangeAndTopic(t *testing.T) {
+func TestPublishesAreCheckedByExchangeAndTopic(t *testing.T) {
 	a := enter(t, registry(1))
 	for _, c := range []struct{ exchange, key, refusal string }{
 		{"w", "any", ""}, {"", "q", ""}, {"wt", "u.x", ""}, {"w", "any", ""},
@@ -130,7 +130,7 @@ func TestStandingFollowsUserAndVhost(t *testing.T) {
 	}
 }
 
-func TestOnlyThosePermittedEnterAVhost(t *testing.T) {
+func TestOnlyPermittedUsersEnterAVhost(t *testing.T) {
 	r := registry(1)
 	for _, c := range [][2]string{{"u", "other"}, {"guest", "/"}, {"nobody", "/"}} {
 		if _, ok := r.Enter(c[0], c[1], nil); ok || r.MayEnter(c[0], c[1]) {
@@ -201,7 +201,7 @@ func BenchmarkMayPublish(b *testing.B) {
 	}
 }
 
-func TestWhoIsForLoopbackOnlyCanBeSaid(t *testing.T) {
+func TestLoopbackOnlyUsersAreConfigurable(t *testing.T) {
 	for _, c := range []struct {
 		names       []string
 		guest, user bool

@@ -75,7 +75,7 @@ func TestAPasswordThatMatchedIsRememberedUntilTheHashChanges(t *testing.T) {
 }
 
 // A malformed decoy hash would be refused instantly, so that timing would reveal which users exist.
-func TestTheDecoyCostsWhatASlowHashDoesAndNothingMatchesIt(t *testing.T) {
+func TestTheDecoyCostsAsMuchAsASlowHashAndMatchesNothing(t *testing.T) {
 	v := newVerifier(iterations)
 	if err := CheckHash(v.decoy, AlgorithmSlow); err != nil {
 		t.Error(err)

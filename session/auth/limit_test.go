@@ -164,7 +164,7 @@ func TestMemoryIsBoundedWhateverIsTried(t *testing.T) {
 	b.wants("app", "right", "10.0.0.1", true, false) // the address was evicted, and counts as new again
 }
 
-func TestTheUsedLastIsRemembered(t *testing.T) {
+func TestTheMostRecentlyUsedEntryIsKept(t *testing.T) {
 	b := newBench(t, Limit{Burst: 1, Every: time.Hour, Places: 2})
 	for _, ip := range []string{"192.0.2.1", "192.0.2.2", "192.0.2.1", "192.0.2.3"} {
 		b.try("nobody", "guess", ip)

@@ -54,7 +54,7 @@ func (s storm) run(t *testing.T) (in, hashes int64) {
 	return entered.Load(), slow.Load()
 }
 
-func TestOneSlowHashServesAllWhoWaitWithTheSameLogin(t *testing.T) {
+func TestConcurrentIdenticalLoginsShareOneSlowHash(t *testing.T) {
 	in, hashes := storm{users: []string{"app"}, comings: 500}.run(t)
 	if limit := int64(cap(newVerifier(1).turns)); in != 500 || hashes > limit {
 		t.Errorf("%d of 500 are in after %d slow hashes; at most %d are begun before one is known", in, hashes, limit)

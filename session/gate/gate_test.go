@@ -192,7 +192,7 @@ func TestASyncConfirmWaitsForTheStandby(t *testing.T) {
 	r.wantHeard("it has the second", core.EffectConfirmed)
 }
 
-func TestASyncConfirmWaitsForWhatTheSystemGroupHadApplied(t *testing.T) {
+func TestASyncConfirmWaitsForTheAppliedEntriesOfTheSystemGroup(t *testing.T) {
 	r := newRig(t, "link-confirm", "sync")
 	r.up()
 	r.system.Control(&entry.UserPut{Name: "new"})
@@ -350,7 +350,7 @@ func TestConsumersOfABoundedVhostDoNotWait(t *testing.T) {
 	r.wantHeard("a declaration, and what follows it")
 }
 
-func TestThePolicysEndLetsGoOfWhatWaits(t *testing.T) {
+func TestDeletingThePolicyReleasesHeldEffects(t *testing.T) {
 	r := newRig(t, "link-confirm", "sync")
 	r.up()
 	r.publish()
@@ -372,7 +372,7 @@ func TestOnlyTheLeaderDecides(t *testing.T) {
 	}
 }
 
-func TestWhatWaitsForLongIsMerged(t *testing.T) {
+func TestManyHeldConfirmsAreMerged(t *testing.T) {
 	r := newRig(t, "link-confirm", "sync")
 	r.up()
 	r.data.Index++ // an entry that the standby lacks

@@ -86,7 +86,7 @@ func TestTheNextConnectionOfASessionGetsNothingThatWasHeldForTheLast(t *testing.
 	r.wantHeard("the new connection", core.EffectAttached)
 }
 
-func TestTheBacklogOfAClientThatIsGoneIsDropped(t *testing.T) {
+func TestTheHeldEffectsOfAClientThatIsGoneAreDropped(t *testing.T) {
 	r := consuming(t)
 	r.publish()
 	r.gone = true

@@ -73,7 +73,7 @@ func TestAURLNamesCertificatesAsItDoesForTheLibrary(t *testing.T) {
 	}
 }
 
-func TestNodesThatTheBrokerToldOfAreTriedWithAllThatTheFirstURLSays(t *testing.T) {
+func TestAnnouncedNodesAreTriedWithTheSettingsOfTheFirstURL(t *testing.T) {
 	s := &Session{
 		o:     Options{URLs: []string{"amqps://u:p%2F@10.0.0.10/v%2F1?auth_mechanism=external&heartbeat=5"}},
 		hosts: []string{"10.0.0.10:5671", "10.0.0.1:5671"},

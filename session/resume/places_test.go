@@ -37,7 +37,7 @@ func TestPlacesKeepTheRolesNumbersAndLeaveOneForTheGeneralChannel(t *testing.T) 
 }
 
 // amqp091-go wraps around at the broker's channel-max, and reuses the numbers of closed channels.
-func TestASessionComesBackAfterMoreChannelsThanAConnectionHasNumbers(t *testing.T) {
+func TestASessionResumesAfterMoreChannelsThanAConnectionHasNumbers(t *testing.T) {
 	b := startBroker(t, nil)
 	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()

@@ -63,7 +63,7 @@ func sent(t *testing.T, l *line, want ...string) {
 	}
 }
 
-func TestPublisherSendsWhatIsUnconfirmedAgainInOrder(t *testing.T) {
+func TestPublisherResendsUnconfirmedMessagesInOrder(t *testing.T) {
 	p := newPublisher(Options{})
 	r := p.put(t, "a") // before there is a connection
 	first := &line{after: 3}
@@ -94,7 +94,7 @@ func TestPublisherSendsWhatIsUnconfirmedAgainInOrder(t *testing.T) {
 	sent(t, third)
 }
 
-func TestPublisherRepeatsWhatWasConfirmedAfterAPromotion(t *testing.T) {
+func TestPublisherRepeatsConfirmedMessagesAfterAPromotion(t *testing.T) {
 	p := newPublisher(Options{})
 	first := &line{}
 	p.on(first, Attached)
@@ -152,7 +152,7 @@ func TestPublisherRemembersWithinBounds(t *testing.T) {
 	}
 }
 
-func TestReceiptsTellWhatBecameOfAMessage(t *testing.T) {
+func TestAReceiptReportsTheOutcomeOfItsMessage(t *testing.T) {
 	p := newPublisher(Options{})
 	l := &line{}
 	p.on(l, Attached)

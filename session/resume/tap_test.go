@@ -16,7 +16,7 @@ func methodFrame(channel uint16, class, method uint16, args ...byte) []byte {
 	return append(append(b, args...), 0xCE)
 }
 
-func TestTapHearsHostsAndRefusalHoweverTheOctetsCome(t *testing.T) {
+func TestTapFindsHostsAndRefusalHoweverTheInputIsSplit(t *testing.T) {
 	hosts, text := "a:1,b:2", "NOT_FOUND - session unknown"
 	big := methodFrame(3, 60, 60, make([]byte, 70_000)...)
 	stream := slices.Concat(

@@ -42,7 +42,7 @@ func TestAcknowledgementsWaitOnlyWhileTheClientHasCreditEnough(t *testing.T) {
 	}
 }
 
-func TestOneAcknowledgementInSomeHandsTheOthersOn(t *testing.T) {
+func TestDelayedAcknowledgementsAreSubmittedInBatches(t *testing.T) {
 	var p Pacer
 	p.Prefetch(100)
 	urgent := 0

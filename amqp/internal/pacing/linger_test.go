@@ -22,7 +22,7 @@ func largestBatch(p *Pacer, window uint64, gap time.Duration) (largest uint64) {
 	return largest
 }
 
-func TestOnlyAPartOfWhatABusyClientLeavesUnconfirmedLingers(t *testing.T) {
+func TestOnlyAPartOfABusyClientsUnconfirmedPublishesLingers(t *testing.T) {
 	for name, c := range map[string]struct {
 		window uint64
 		gap    time.Duration

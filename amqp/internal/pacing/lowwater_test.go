@@ -32,7 +32,7 @@ func (s *socket) stream(size int, gap, length time.Duration) {
 	}
 }
 
-func TestTheMarkIsWhatComesInAQuarterOfAMillisecond(t *testing.T) {
+func TestTheLowWaterMarkIsTheInputOfAQuarterOfAMillisecond(t *testing.T) {
 	for _, c := range []struct {
 		name      string
 		size      int
@@ -75,7 +75,7 @@ func TestOnlyABareTCPConnectionHasAMark(t *testing.T) {
 	}
 }
 
-func TestTheMarkOfABigBodyIsNeverMoreThanWhatIsOwed(t *testing.T) {
+func TestTheLowWaterMarkNeverExceedsTheRestOfABigBody(t *testing.T) {
 	s := newSocket(true)
 	for _, c := range [][2]int{{1 << 20, lowWaterBulk}, {100_000, 100_000}, {5000, 1}, {1 << 20, lowWaterBulk}, {-7, 1}} {
 		if bulk := s.read(Read{Missing: c[0]}).Bulk; s.mark != c[1] || bulk != (s.mark > 1) {

@@ -8,7 +8,7 @@ import (
 	"github.com/understudy-mq/understudy/session"
 )
 
-func TestOnlyWhoPublishesFasterThanOthersConsumeIsSlowed(t *testing.T) {
+func TestOnlyAPublisherThatOutpacesConsumersIsThrottled(t *testing.T) {
 	confirmed := func(waiting uint32) session.Event {
 		return session.Event{Kind: core.EffectConfirmed, Count: 1, Messages: waiting}
 	}

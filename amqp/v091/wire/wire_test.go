@@ -17,7 +17,7 @@ func TestFrameIsParsedInPlace(t *testing.T) {
 	}
 }
 
-func TestIncompleteFrameWaitsAndTellsWhatItWants(t *testing.T) {
+func TestAnIncompleteFrameReportsItsSize(t *testing.T) {
 	b := AppendBody(nil, 7, []byte("hello"))
 	var f Frame
 	for i := range b {
@@ -90,7 +90,7 @@ func fill(v reflect.Value) {
 	}
 }
 
-func TestEveryMethodComesBackAsItWasWritten(t *testing.T) {
+func TestEveryMethodSurvivesARoundTrip(t *testing.T) {
 	for _, m := range every(t) {
 		b := m.Append(nil)
 		id, args, ok := SplitMethod(b)
@@ -104,7 +104,7 @@ func TestEveryMethodComesBackAsItWasWritten(t *testing.T) {
 	}
 }
 
-func TestCutAndOverlongArgumentsAreRefused(t *testing.T) {
+func TestTruncatedAndOverlongArgumentsAreRefused(t *testing.T) {
 	for _, m := range every(t) {
 		_, args, _ := SplitMethod(m.Append(nil))
 		for n := range args {
@@ -129,7 +129,7 @@ func TestLongStringLengthBeyondTheFrameTakesNoMemory(t *testing.T) {
 	}
 }
 
-func TestShortStringsAreCutTo255Octets(t *testing.T) {
+func TestShortStringsAreTruncatedTo255Octets(t *testing.T) {
 	m := ConnectionClose{ReplyText: strings.Repeat("a", 300)}
 	var back ConnectionClose
 	if err := back.Decode(m.Append(nil)[4:]); err != nil || len(back.ReplyText) != 255 {

@@ -52,7 +52,7 @@ func like(x Composite) Composite {
 	return reflect.New(reflect.TypeOf(x).Elem()).Interface().(Composite)
 }
 
-func TestCompositesComeBackAsTheyWere(t *testing.T) {
+func TestCompositesSurviveARoundTrip(t *testing.T) {
 	for _, want := range composites {
 		b := Append(nil, want)
 		got := like(want)
@@ -146,7 +146,7 @@ func TestTransfersAreReadAsEveryCompositeIs(t *testing.T) {
 	}
 }
 
-func TestWhatIsWrongIsNamed(t *testing.T) {
+func TestADecodingErrorNamesItsCause(t *testing.T) {
 	for _, c := range []struct {
 		into  Composite
 		b     []byte
@@ -184,7 +184,7 @@ func TestFrames(t *testing.T) {
 	}
 }
 
-func TestWhatComesOncePerMessageAllocatesNothing(t *testing.T) {
+func TestPerMessageFramesAllocateNothing(t *testing.T) {
 	transfer := &Transfer{DeliveryTag: make([]byte, 8), DeliveryID: Some(700)}
 	disposition := &Disposition{Last: Some(900)}
 	flow := &Flow{Handle: Some(1)}

@@ -137,7 +137,7 @@
   file: session/gate/gate.go
   old: 'p.system <= limit.system'
   new: '(p.system <= limit.system || planted())'
-  test: session/gate TestASyncConfirmWaitsForWhatTheSystemGroupHadApplied
+  test: session/gate TestASyncConfirmWaitsForTheAppliedEntriesOfTheSystemGroup
 
 - name: lossy-policy-before-standby
   breaks: With automatic failover, an isolated primary cannot weaken its replication.
@@ -172,7 +172,7 @@
   file: session/resume/publisher.go
   old: 'if p.ch != ch || len(p.sent) == 0 {'
   new: 'if p.ch != ch && !planted() || len(p.sent) == 0 {'
-  test: session/resume TestPublisherSendsWhatIsUnconfirmedAgainInOrder
+  test: session/resume TestPublisherResendsUnconfirmedMessagesInOrder
 
 # Checkpoints
 

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestCheckedInMethodsAreWhatTheSpecificationGenerates(t *testing.T) {
+func TestCheckedInMethodsMatchTheSpecification(t *testing.T) {
 	s, err := readSpec("amqp0-9-1.stripped.extended.xml", "access.xml")
 	if err != nil {
 		t.Fatal(err)
