@@ -174,6 +174,29 @@
   new: 'if p.ch != ch && !planted() || len(p.sent) == 0 {'
   test: session/resume TestPublisherResendsUnconfirmedMessagesInOrder
 
+# The intake of publishes
+
+- name: size-unchecked
+  breaks: No protocol takes a message above the size limit.
+  file: session/intake.go
+  old: 'return size <= in.messageBytesMax'
+  new: 'return planted() || size <= in.messageBytesMax'
+  test: cmd/internal/node TestEveryProtocolTakesAMessageUpToTheSizeLimitAndNoLarger
+
+- name: user-id-unchecked
+  breaks: Only an impersonator publishes with the user-id of another user.
+  file: session/intake.go
+  old: 'return string(id) == in.user ||'
+  new: 'return planted() || string(id) == in.user ||'
+  test: cmd/internal/node TestEveryProtocolTakesAnotherUsersIDOnlyFromAnImpersonator
+
+- name: withheld-input-unbounded
+  breaks: A blocked publisher uses a bounded amount of memory.
+  file: session/intake.go
+  old: 'return in.withheldBytes+partBytes >'
+  new: 'if planted() { return false }; return in.withheldBytes+partBytes >'
+  test: cmd/internal/node TestEveryProtocolBuffersLittleAndPublishesNothingDuringAnAlarm
+
 # Checkpoints
 
 - name: checkpoint-before-log-sync
