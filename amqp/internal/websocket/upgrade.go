@@ -11,6 +11,8 @@ import (
 	"strings"
 
 	"github.com/gobwas/ws"
+
+	"github.com/understudy-mq/understudy/internal/platform"
 )
 
 const (
@@ -116,7 +118,7 @@ func refusal(status int, format string, args ...any) error {
 
 func (r *request) allows(origin string) bool {
 	if page, err := url.Parse(origin); err == nil && page.Hostname() != "" {
-		if page.Hostname() == r.host || isLoopback(page.Hostname()) && isLoopback(r.host) {
+		if page.Hostname() == r.host || (platform.IsLoopback(page.Hostname()) && platform.IsLoopback(r.host)) {
 			return true
 		}
 	}
@@ -125,5 +127,3 @@ func (r *request) allows(origin string) bool {
 		return origin == allowed || wild && strings.HasPrefix(origin, before) && strings.HasSuffix(origin, after)
 	})
 }
-
-func isLoopback(host string) bool { return host == "localhost" || net.ParseIP(host).IsLoopback() }
