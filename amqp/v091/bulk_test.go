@@ -63,7 +63,8 @@ func TestBigBodiesAreWholeWhateverTheirFramesAndReads(t *testing.T) {
 			}
 		}
 		g.in(read)
-		if !slices.EqualFunc(j.bodies[:], bodies[:], bytes.Equal) || j.largest > session.PieceBytes || j.bulk == 0 || g.recv.content.bytes != 0 {
+		same := slices.EqualFunc(j.bodies[:], bodies[:], bytes.Equal)
+		if !same || j.largest > session.PieceBytes || j.bulk == 0 || g.recv.content.bytes != 0 {
 			t.Errorf("seed %d: other bodies, or a piece of %d octets, %d in bulk, %d octets still counted",
 				seed, j.largest, j.bulk, g.recv.content.bytes)
 		}
