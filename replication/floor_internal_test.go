@@ -22,8 +22,7 @@ type snapAt struct {
 
 func (c snapAt) Index() uint64 { return c.index }
 
-// none is the value of the oldest log index kept for followers when a leader keeps nothing for
-// them.
+// none is the result of floor when a leader keeps no log for its followers.
 const none = ^uint64(0)
 
 func TestTheLogIsKeptAfterOutgoingSnapshots(t *testing.T) {

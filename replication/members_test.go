@@ -191,8 +191,8 @@ func TestFollowerTooFarBehindIsBroughtUpByASnapshot(t *testing.T) {
 	})
 }
 
-// stalling is a state machine that blocks while receiving its first snapshot, until the channel may
-// is closed.
+// stalling is a state machine that blocks while it receives its first snapshot. Closing the channel
+// stalling.may lets it continue.
 type stalling struct {
 	*simtest.Machine
 	begun, may chan struct{}

@@ -295,7 +295,7 @@ func (l *logBuffer) has(text string) bool {
 }
 
 // halfOpen is a proxy in front of a node. It passes the urgent connection (heartbeats and votes)
-// once small is set, and the bulk connection (entries) once big is set too.
+// once its field small is set, and the bulk connection (entries) once its field big is set too.
 type halfOpen struct {
 	host       *simnet.Host
 	small, big atomic.Bool

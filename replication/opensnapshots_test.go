@@ -21,7 +21,7 @@ type countingMachine struct {
 	endless bool   // snapshots write until their writer fails
 
 	stopping chan struct{}   // closed just before Stop is called
-	watchdog context.Context // ends, in real time, an endless snapshot that Stop fails to interrupt
+	watchdog context.Context // ends an endless snapshot after a real-time timeout, in case Stop fails to interrupt it
 
 	taken, open, writing atomic.Int32
 }

@@ -98,8 +98,8 @@ func (m *modelGroup) readable(g *Group) string {
 	return ""
 }
 
-// crashImage is the disk as power loss at some moment would leave it, and how many steps were
-// acknowledged before.
+// crashImage is a copy of the disk as a power loss would leave it, with the number of steps that
+// had been acknowledged by then.
 type crashImage struct {
 	fs    *vfs.MemFS
 	acked int64

@@ -177,7 +177,7 @@ func TestFlippedBitInSyncedBytesStopsTheOpen(t *testing.T) {
 	files := killed(t, writes...)
 	fs := diskOf(t, files)
 	records := recordsOf(t, fs)
-	last := Record{} // the barrier of the last write, whose sync no later barrier proves
+	last := Record{} // the start of the last write; no later record proves that it was synced
 	for _, r := range records {
 		if r.Kind == KindBarrier {
 			last = r

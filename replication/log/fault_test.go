@@ -170,7 +170,8 @@ func (r *walkRig) live() {
 	}
 }
 
-// follow simulates killing the process, and starts another on the disk that left returns.
+// follow simulates killing the process, and starts another. The function left returns the disk that
+// the new process finds.
 func (r *walkRig) follow(left func() *pagecache.Disk) error {
 	r.disk = left()
 	if r.log != nil {

@@ -31,7 +31,7 @@ type growth struct {
 	leaders map[uint64]uint64   // the data group's leader, by term
 	applied map[uint64]uint64   // fingerprints by index
 	memory  bool
-	durable bool   // a group of the memory class has the durable class for the time being
+	durable bool   // the group is temporarily switched from the memory class to the durable class
 	lossy   bool   // a majority has lost power, so entries may be lost
 	reason  string // why the last registration was lost
 	met     map[string]int

@@ -83,8 +83,8 @@ func (s *Sim) reconnectAll() {
 	}
 }
 
-// gets checks that the follower catches up after the given number of snapshots were sent, and
-// installs exactly one.
+// gets checks that the follower catches up, that the given number of snapshots were sent, and that
+// it has installed exactly one.
 func (s *Sim) gets(t *testing.T, follower *simNode, snapshots int) {
 	t.Helper()
 	s.settle(1500)
@@ -199,7 +199,7 @@ func TestAFormerLeadersSnapshotDoesNotBlockItsSuccessors(t *testing.T) {
 			for range 5 {
 				s.tick(0)
 			}
-			successor.reclaim() // before it leads, or it may send the follower its log instead of a snapshot
+			successor.reclaim() // truncate before this node leads, or it may send entries instead of a snapshot
 			end(s, leader, successor)
 			s.until(200, "the successor does not lead", successor.leads)
 			s.net.pace = 4
