@@ -10,18 +10,24 @@ import (
 	"testing"
 )
 
-// listedPrefix matches a line of the file index in core/doc.go.
+// listedPrefix matches a line of the file index in a package's doc.go.
 var listedPrefix = regexp.MustCompile(`(?m)^//\t([a-z]+)  `)
 
-func TestTheIndexOfCoreListsEveryFilePrefix(t *testing.T) {
+func TestTheIndexesOfLargePackagesListEveryFilePrefix(t *testing.T) {
+	checkFileIndex(t, "core")
+	checkFileIndex(t, "replication")
+}
+
+func checkFileIndex(t *testing.T, dir string) {
+	t.Helper()
 	var listed, found []string
 	for _, f := range allSources(t) {
 		switch {
-		case f.path == "core/doc.go":
+		case f.path == dir+"/doc.go":
 			for _, m := range listedPrefix.FindAllStringSubmatch(f.text, -1) {
 				listed = append(listed, m[1])
 			}
-		case f.dir == "core" && !f.test:
+		case f.dir == dir && !f.test:
 			prefix, _, _ := strings.Cut(strings.TrimSuffix(path.Base(f.path), ".go"), "_")
 			found = append(found, prefix)
 		}
@@ -29,12 +35,12 @@ func TestTheIndexOfCoreListsEveryFilePrefix(t *testing.T) {
 	slices.Sort(found)
 	for _, prefix := range slices.Compact(slices.Clone(found)) {
 		if !slices.Contains(listed, prefix) {
-			t.Errorf("core/doc.go does not list the file prefix %q: use a listed one, or add it", prefix)
+			t.Errorf("%s/doc.go does not list the file prefix %q: use a listed one, or add it", dir, prefix)
 		}
 	}
 	for _, prefix := range listed {
 		if !slices.Contains(found, prefix) {
-			t.Errorf("core/doc.go lists the prefix %q, which no file has", prefix)
+			t.Errorf("%s/doc.go lists the prefix %q, which no file has", dir, prefix)
 		}
 	}
 }

@@ -84,6 +84,7 @@ var wordingExceptions = []struct{ path, text, word, reason string }{
 	{"cmd/internal/testing/planted", "", "seed", "the seed of a random generator"},
 	{"internal/replay", "", "seed", "the seed of a random generator"},
 	{"core/doc.go", "the dispatch of commands", "machine", "a file name, in the index of files"},
+	{"replication/doc.go", "the interfaces to the state machine", "machine", "a file name, in the index of files"},
 	{"link/source/doc.go", "Package source", "source", "a released package name"},
 	{"link/source", "the source is the standby itself", "source", "released standbys compare this text"},
 	{"cmd/internal/tools/losttail", "publishes that only the former source ", "source", "stored in a description that identifies a vhost"},
