@@ -15,12 +15,12 @@ import (
 
 // notThere lists the tests that RabbitMQ 4.2.5 cannot pass, each with the reason.
 var notThere = map[string]string{
-	"TestDelayedExchangeDelaysOnEveryRoute":               "the plugin for delays is not a part of it",
-	"TestDelayMayBeTextAndAppliesOnlyOnce":                "likewise",
-	"TestMistypedKeysAreRefused":                          "the policies' keys of plugins that it runs without",
-	"TestADirectReplyAddressIsNoQueue":                    "its channel crashes on the passive declare",
+	"TestDelayedExchangeDelaysOnEveryRoute":      "the plugin for delays is not a part of it",
+	"TestDelayMayBeTextAndAppliesOnlyOnce":       "likewise",
+	"TestMistypedKeysAreRefused":                 "the policies' keys of plugins that it runs without",
+	"TestADirectReplyAddressIsNoQueue":           "its channel crashes on the passive declare",
 	"TestDeathsAreShortenedToFitTheClientsFrame": "it sends frames that are too long, too",
-	"TestAtLeastOnceDeadLetterWaitsForARoute":             "it tries again after minutes only",
+	"TestAtLeastOnceDeadLetterWaitsForARoute":    "it tries again after minutes only",
 }
 
 // The tests of package cases run against RabbitMQ. This proves that they expect RabbitMQ's
