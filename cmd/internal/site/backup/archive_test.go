@@ -37,9 +37,6 @@ func TestOnlyAnIntactArchiveLeavesFiles(t *testing.T) {
 		if _, err := Receive(t.Context(), o, &sent); err != nil {
 			t.Fatal(err)
 		}
-		to, _ := restoreTo(t, o.To, time.Time{})
-		if body := nodetest.Take(t, nodetest.Dial(t, start(t, to)), "work"); body != "1" {
-			t.Errorf("the restored message is %q", body)
-		}
+		wantRestored(t, o.To, time.Time{}, "1")
 	})
 }

@@ -77,10 +77,7 @@ func TestAContinuousBackupWaitsForDiskSpaceAndMissesNothing(t *testing.T) {
 			t.Errorf("another backup has begun: %+v", b)
 		}
 		end()
-		to, _ := restoreTo(t, o.To, time.Time{})
-		if body := nodetest.Take(t, nodetest.Dial(t, start(t, to)), "work"); body != "1" {
-			t.Errorf("got %q", body)
-		}
+		wantRestored(t, o.To, time.Time{}, "1")
 	})
 }
 

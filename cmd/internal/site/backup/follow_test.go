@@ -254,10 +254,7 @@ func TestABackupWhoseLastLogFileIsCorruptIsReplaced(t *testing.T) {
 			t.Error("the damaged backup was resumed")
 		}
 		end()
-		to, _ := restoreTo(t, o.To, time.Time{})
-		if body := nodetest.Take(t, nodetest.Dial(t, start(t, to)), "work"); body != "1" {
-			t.Errorf("the restored message is %q", body)
-		}
+		wantRestored(t, o.To, time.Time{}, "1")
 	})
 }
 
@@ -315,9 +312,6 @@ func TestABackupThatIsRemovedWhileItIsWrittenIsReplaced(t *testing.T) {
 		nodetest.Send(t, client, "work", "1")
 		time.Sleep(15 * time.Second)
 		end()
-		to, _ := restoreTo(t, o.To, time.Time{})
-		if body := nodetest.Take(t, nodetest.Dial(t, start(t, to)), "work"); body != "1" {
-			t.Errorf("the restored message is %q", body)
-		}
+		wantRestored(t, o.To, time.Time{}, "1")
 	})
 }

@@ -290,10 +290,7 @@ func TestADamagedLogFileShortensABackupUntilItIsRepaired(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), "--at "+moment(b.Until)) {
 			t.Errorf("a restore of everything returns %v", err)
 		}
-		to, _ := restoreTo(t, v, b.Until)
-		if body := nodetest.Take(t, nodetest.Dial(t, start(t, to)), "work"); body != "1" {
-			t.Errorf("the restored message is %q", body)
-		}
+		wantRestored(t, v, b.Until, "1")
 		if err := os.WriteFile(filepath.Join(v.String(), last), v.files[last], 0o600); err != nil {
 			t.Fatal(err)
 		}

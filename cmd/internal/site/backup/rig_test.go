@@ -100,6 +100,15 @@ func restoreTo(t *testing.T, p Place, at time.Time) (config.Config, standby.Rest
 	return c, r
 }
 
+// wantRestored restores a backup, and checks the first message of the queue "work".
+func wantRestored(t *testing.T, p Place, at time.Time, want string) {
+	t.Helper()
+	c, _ := restoreTo(t, p, at)
+	if got := nodetest.Take(t, nodetest.Dial(t, start(t, c)), "work"); got != want {
+		t.Errorf("the restored message is %q, want %q", got, want)
+	}
+}
+
 func restored(t *testing.T, p Place, at time.Time, c config.Config) (standby.Restored, error) {
 	t.Helper()
 	past, _, err := Choose(list(t, p), "", at, func(int64, int64) {})

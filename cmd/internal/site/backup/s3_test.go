@@ -96,10 +96,7 @@ func TestABackupIsWrittenToAndRestoredFromAnUnreliableS3Store(t *testing.T) {
 		if faults, err := Verify(t.Context(), l[0], func(int64, int64) {}); err != nil || len(faults) > 0 {
 			t.Errorf("%v, %v", faults, err)
 		}
-		to, _ := restoreTo(t, o.To, time.Time{})
-		if body := nodetest.Take(t, nodetest.Dial(t, start(t, to)), "work"); body != "1" {
-			t.Errorf("got %q", body)
-		}
+		wantRestored(t, o.To, time.Time{}, "1")
 	})
 }
 

@@ -55,10 +55,7 @@ func TestAFailoverStartsANewBackup(t *testing.T) {
 			return last.State == Whole && last.Cluster == m.ClusterID() && last.manifest.Former == before.Cluster
 		})
 		end()
-		to, _ := restoreTo(t, o.To, time.Time{})
-		if body := nodetest.Take(t, nodetest.Dial(t, start(t, to)), "work"); body != "1" {
-			t.Errorf("got %q", body)
-		}
+		wantRestored(t, o.To, time.Time{}, "1")
 	})
 }
 
