@@ -20,8 +20,8 @@ func (n *Node) recordAddress(ctx context.Context) {
 	case <-ctx.Done():
 		return
 	}
-	own := core.NodeAddress{Node: n.cfg.NodeID, Address: n.ClientAddress(), Level: n.levels.reads}
-	known := func() bool { return slices.Contains(reported(n.groups), own) }
+	own := core.NodeAddress{Node: n.cfg.NodeID, Address: n.ClientAddress(), Level: n.levels.Reads()}
+	known := func() bool { return slices.Contains(n.groups.Addresses(), own) }
 	if known() {
 		return
 	}
@@ -80,7 +80,7 @@ func (n *Node) ClientAddress() string {
 
 func (n *Node) addresses() map[uint64]string {
 	known := map[uint64]string{}
-	for _, a := range reported(n.groups) {
+	for _, a := range n.groups.Addresses() {
 		known[a.Node] = a.Address
 	}
 	return known
@@ -103,10 +103,4 @@ func (n *Node) Hosts() []string {
 		}
 	}
 	return hosts
-}
-
-// reported returns the addresses and feature levels that the nodes have recorded.
-func reported(set *groups.Set) (list []core.NodeAddress) {
-	set.View(groups.System, func(m *core.Machine) { list = m.Addresses() })
-	return list
 }

@@ -132,7 +132,7 @@ func (n *Node) openManagement() error {
 		Disk:       n.disk,
 		Node:       n,
 		Link:       n.site,
-		Standby:    &n.holding,
+		Standby:    n.remoteGate,
 		Backup:     n.backedUp,
 		AutoBackup: n.backups,
 		Limits:     n.limits,

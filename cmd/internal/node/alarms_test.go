@@ -14,7 +14,6 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/host/alarm"
 	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
-	"github.com/understudy-mq/understudy/core"
 )
 
 // gauge holds memory and disk readings that a test controls.
@@ -184,35 +183,4 @@ func TestAnAlarmStopsTheNodesOwnPublishersAndAllOfThemWhereTheRestIsNoMajority(t
 		eventually(t, "node 1's publishers continue", func() bool { return blocked(nodes[0]) == "" && blocked(nodes[1]) == "" })
 		knows(nodes[0], 2, "")
 	})
-}
-
-func TestWhoWaitsForWhoseAlarms(t *testing.T) {
-	up := func(id uint64, a alarm.Alarms) core.NodeInfo {
-		return core.NodeInfo{Node: id, Up: true, Alarms: uint8(a)}
-	}
-	down := core.NodeInfo{Node: 3}
-	three := []uint64{1, 2, 3}
-	for _, c := range []struct {
-		name   string
-		own    alarm.Alarms
-		voters []uint64
-		nodes  []core.NodeInfo
-		want   string
-	}{
-		{"all well", 0, three, []core.NodeInfo{up(1, 0), up(2, 0), up(3, 0)}, ""},
-		{"its own", alarm.Memory, three, []core.NodeInfo{up(1, 0), up(2, 0), up(3, 0)}, "low on memory"},
-		{"its own, over by now", 0, three, []core.NodeInfo{up(1, alarm.Disk), up(2, 0), up(3, 0)}, ""},
-		{"one other's", 0, three, []core.NodeInfo{up(1, 0), up(2, alarm.Disk), up(3, 0)}, ""},
-		{"one other's, and the third is down", 0, three, []core.NodeInfo{up(1, 0), up(2, alarm.Disk), down}, "low on disk"},
-		{"two others'", 0, three, []core.NodeInfo{up(1, 0), up(2, alarm.Disk), up(3, alarm.Memory)}, "low on memory & low on disk"},
-		{"two others' of five", 0, []uint64{1, 2, 3, 4, 5}, []core.NodeInfo{up(1, 0), up(2, 1), up(3, 1), up(4, 0), up(5, 0)}, ""},
-		{"a learner's", 0, []uint64{1}, []core.NodeInfo{up(1, 0), up(2, alarm.Disk)}, ""},
-		{"one other's of two", 0, []uint64{1, 2}, []core.NodeInfo{up(1, 0), up(2, alarm.Disk)}, "low on disk"},
-		{"the others are down, and short of nothing", 0, three, []core.NodeInfo{up(1, 0)}, ""},
-		{"no voters are known yet", 0, nil, nil, ""},
-	} {
-		if got := blockReason(1, c.own, c.voters, c.nodes); got != c.want {
-			t.Errorf("%s: %q, want %q", c.name, got, c.want)
-		}
-	}
 }

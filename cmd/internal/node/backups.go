@@ -14,7 +14,7 @@ func newBackups(n *Node) *autobackup.Service {
 		InstanceRole: n.cfg.S3InstanceRole,
 		Audit:        n.audit.Keep,
 		Encrypts:     n.encryption.Encrypts,
-		BackedUp:     n.backedUp.note,
+		BackedUp:     n.backedUp.Note,
 	})
 }
 

@@ -7,6 +7,8 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/lookups"
+	"github.com/understudy-mq/understudy/cmd/internal/node/bridging"
 	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
 )
 
@@ -87,7 +89,7 @@ func TestSettingAShovelAgainUnchangedKeepsItsOwner(t *testing.T) {
 	n := tenants(t, "q")
 	const path, value = "/api/parameters/shovel/a/s", `{"value":{"src-uri":"amqp:///b","src-queue":"q","dest-uri":"amqp:///a","dest-queue":"out","reconnect-delay":1}}`
 	owner := func() string {
-		for b := range n.newBridgeFinder().knownBridges() {
+		for b := range n.newBridgeFinder().Known() {
 			return b.User
 		}
 		return ""
@@ -177,7 +179,8 @@ func TestQueuesThatFederateEachOtherComeToRest(t *testing.T) {
 		for vhost, ch := range channels {
 			succeed(t, ch.Publish("", "q", false, false, amqp.Publishing{}))
 			<-deliveries[vhost]
-			if d := bridgesLook(vhostReader{n.groups, n.VhostHome}, n.fragments).Queue(vhost, "q"); d.Consumers != 1 || d.Waiting != 0 {
+			look := bridging.Look(lookups.Vhosts{Groups: n.groups, Home: n.VhostHome}, n.fragments)
+			if d := look.Queue(vhost, "q"); d.Consumers != 1 || d.Waiting != 0 {
 				t.Errorf("with its only application busy, %s has the demand %+v", vhost, d)
 			}
 		}

@@ -6,9 +6,10 @@ import (
 	"github.com/understudy-mq/understudy/amqp"
 	"github.com/understudy-mq/understudy/amqp/endpoint"
 	"github.com/understudy-mq/understudy/amqp/listener"
-	"github.com/understudy-mq/understudy/cmd/internal/admin/management"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/announce"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/fragments"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/occupancy"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/tracing"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/internal/panics"
@@ -22,16 +23,15 @@ func (n *Node) openClients() error {
 	if err != nil {
 		return err
 	}
-	n.announcer = &announcer{
-		groups:  n.groups,
-		broker:  n.broker,
-		log:     n.log,
-		ready:   n.Ready,
-		hosts:   n.Hosts,
-		secure:  n.cfg.AMQP == "",
-		pending: make(chan announcement, announcementsMax),
-		woken:   task.NewSignal(),
-	}
+	secure := n.cfg.AMQP == ""
+	n.announcer = announce.New(announce.Options{
+		Groups: n.groups,
+		Broker: n.broker,
+		Logger: n.log,
+		Ready:  n.Ready,
+		Hosts:  n.Hosts,
+		Secure: secure,
+	})
 	var delivered func(endpoint.Delivery)
 	var injected func(*core.Step) string
 	if n.tracer != nil {
@@ -40,14 +40,16 @@ func (n *Node) openClients() error {
 			injected = n.tracer.Context
 		}
 	}
-	holders := &occupancy{groups: n.groups, broker: n.broker, vhostHome: n.VhostHome, drained: n.mover.Drained}
-	holders.roll = newRoll(func(ctx context.Context, node uint64, sessions []management.SessionRef) (attached []bool, err error) {
-		defer panics.Recover(n.log, panics.Peer, nil)
-		return management.Attached(ctx, n.groups.Peers(), node, sessions)
+	holders := occupancy.New(occupancy.Options{
+		Groups:    n.groups,
+		Broker:    n.broker,
+		Logger:    n.log,
+		VhostHome: n.VhostHome,
+		Drained:   n.mover.Drained,
 	})
 	n.clients = amqp.New(amqp.Options{
 		Endpoint: endpoint.Options{
-			Attach:          holders.attachClient,
+			Attach:          holders.Attach,
 			Identify:        n.logins.Password,
 			Refresh:         n.logins.Refresh,
 			Certified:       n.certificateLogin(),
@@ -60,11 +62,11 @@ func (n *Node) openClients() error {
 			ClusterName:     n.ClusterID,
 			Hosts:           func() []string { return append(n.Hosts(), n.site.Failover().StandbyHosts()...) },
 			Referrals:       func() []string { return n.site.Referrals() },
-			HostsUseTLS:     n.announcer.secure,
-			Announce:        n.announcer.announceToQueue,
-			Occupied:        holders.occupied,
-			OccupiedWait:    holderWaitMax,
-			LookFor:         n.look,
+			HostsUseTLS:     secure,
+			Announce:        n.announcer.ToQueue,
+			Occupied:        holders.Occupied,
+			OccupiedWait:    occupancy.WaitMax,
+			LookFor:         func(failed func(error)) endpoint.Look { return n.lookups.ForConnection(n.fragments, failed) },
 			API:             relayAPI(&n.adminHandler, n.accounts),
 			Watcher:         n.reports,
 			Delivered:       delivered,
@@ -78,7 +80,7 @@ func (n *Node) openClients() error {
 	return nil
 }
 
-// serveClients starts to accept client connections. Earlier ones have waited in the listen backlog.
+// serveClients starts to accept client connections. Earlier ones have waited in the accept queue.
 func (n *Node) serveClients() {
 	for _, l := range n.listeners {
 		kind, ok := api.ClientPortOf(l.protocol)

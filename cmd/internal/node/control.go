@@ -31,7 +31,7 @@ func (c *Control) SetAlarmLimits(ctx context.Context, change api.AlarmLimits, by
 	if change == (api.AlarmLimits{}) {
 		return errors.New("the request has no limit: give memory_high or disk_free_min")
 	}
-	r := n.alarms.gauges()
+	r := n.alarms.Measure()
 	memory, err := bytesOf(change.MemoryHigh, r.MemoryTotal, 1)
 	if err != nil {
 		return fmt.Errorf("memory_high: %w", err)
@@ -40,7 +40,7 @@ func (c *Control) SetAlarmLimits(ctx context.Context, change api.AlarmLimits, by
 	if err != nil {
 		return fmt.Errorf("disk_free_min: %w", err)
 	}
-	limits := n.alarms.edit(func(l *alarm.Limits) {
+	limits := n.alarms.Edit(func(l *alarm.Limits) {
 		if change.MemoryHigh != nil {
 			l.MemoryFixed = max(memory, 1) // as in RabbitMQ, 0 raises the alarm
 		}
@@ -48,7 +48,7 @@ func (c *Control) SetAlarmLimits(ctx context.Context, change api.AlarmLimits, by
 			l.DiskFree = []alarm.Floor{{Bytes: disk}}
 		}
 	})
-	n.alarms.evaluate()
+	n.alarms.Evaluate()
 	if change.MemoryHigh != nil && n.o.MemoryLimitChanged != nil {
 		n.o.MemoryLimitChanged(memory)
 	}

@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"math"
 
 	"github.com/understudy-mq/understudy/cmd/internal/admin/management"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
@@ -22,17 +21,8 @@ func (n *Node) Accounts() *management.Accounts { return n.accounts }
 func newDrills(n *Node) *drill.Service {
 	return drill.New(drill.Options{
 		Dir: n.dir, Groups: n.groups, Logger: n.log, Version: n.o.Version, Child: n.o.DrillChild, Link: n.site.Link,
-		Witness: witnessCheck(n.o.host(), &n.cfg), Spare: n.alarms.spareBytes, Audit: n.audit.Keep,
+		Witness: witnessCheck(n.o.host(), &n.cfg), Spare: n.alarms.SpareBytes, Audit: n.audit.Keep,
 	})
-}
-
-// spareBytes returns the free disk space above the alarm's limit. An unknown size is unlimited.
-func (a *alarms) spareBytes() int64 {
-	r := a.gauges()
-	if r.DiskTotal == 0 {
-		return math.MaxInt64
-	}
-	return int64(r.DiskFree) - int64(a.limits().DiskBytes(r))
 }
 
 // witnessCheck returns a drill's test of the witness, or nil without a witness.

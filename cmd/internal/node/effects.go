@@ -20,7 +20,7 @@ func (n effects) Applied(group uint64, fx *core.Effects) {
 		n.site.Applied(fx)
 	}
 	if fx.Unread {
-		n.letters.woken.Wake()
+		n.letters.Wake()
 	}
 	if len(fx.Steps) > 0 {
 		n.reportSteps(group, fx)
@@ -33,11 +33,11 @@ func (n effects) Applied(group uint64, fx *core.Effects) {
 		return
 	}
 	if len(fx.Grown) > 0 {
-		n.readers.grown(group, fx.Grown)
+		n.readers.Grown(group, fx.Grown)
 	}
 	n.broker.Pause(group, fx)
 	if n.gate.Dispatch(group, fx); fx.Linked {
-		n.readers.changed(group)
+		n.readers.Changed(group)
 		n.groups.Changes().Notify() // the status of a remote group may show the entry later
 	}
 }

@@ -24,6 +24,10 @@ const (
 	proposalPause = 2 * time.Second       // the wait before an unapplied proposal is repeated
 )
 
+// levelTimeout is how long a new cluster waits for all members to report their feature level before
+// it serves clients.
+const levelTimeout = 3 * time.Second
+
 // form waits until the cluster has its id, first vhost and first user, and proposes them where this
 // node leads. It then admits clients.
 func (n *Node) form(ctx context.Context) {
@@ -31,7 +35,7 @@ func (n *Node) form(ctx context.Context) {
 	defer tick.Stop()
 	var proposed proposal
 	var since, waiting time.Time
-	n.bootstrapping.Store(!n.groups.IsStandby() && n.groups.Level(groups.System) == 0 && n.levels.unraised())
+	n.bootstrapping.Store(!n.groups.IsStandby() && n.groups.Level(groups.System) == 0 && n.levels.Unraised())
 	for {
 		var changed <-chan struct{} // obtained before the state is read, so that no change is missed
 		if g, err := n.groups.Raft(proposed.group); err == nil && !proposed.at.IsZero() {
@@ -46,7 +50,7 @@ func (n *Node) form(ctx context.Context) {
 				since = time.Now()
 				close(n.met)
 			})
-			if n.bootstrapping.Store(n.levels.unraised() && time.Since(since) < levelTimeout); !n.bootstrapping.Load() {
+			if n.bootstrapping.Store(n.levels.Unraised() && time.Since(since) < levelTimeout); !n.bootstrapping.Load() {
 				n.loadDefinitions(ctx)
 			}
 		}
@@ -229,7 +233,7 @@ func servesFirstVhost(set *groups.Set, name string) bool {
 	late := !local || !set.Registered(v.Group)
 	moved := v.Relocation.Record != "" // a moved vhost is never created anew: see package relocate
 	// The first user is made after the vhost.
-	return ever && (!there || moved || late && hasUsers(set) || holdsVhost(set, v))
+	return ever && (!there || moved || late && hasUsers(set) || vhosts.IsHeld(set, v))
 }
 
 // registeredFirst returns the first vhost as the system group has it, and whether any vhost was
@@ -268,7 +272,7 @@ func missingVhost(set *groups.Set, name, queueType string) (kind entry.Kind, gro
 // heldFirst searches the data groups for the first vhost, and returns it with its group, or group 0
 // if none has it.
 func heldFirst(set *groups.Set) (core.HeldVhost, uint64) {
-	for group, list := range heldVhosts(set) {
+	for group, list := range vhosts.HeldByGroup(set) {
 		if i := slices.IndexFunc(list, func(h core.HeldVhost) bool { return h.Name == firstVhost }); i >= 0 {
 			return list[i], group
 		}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/fragments"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups/groupstest"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
 	"github.com/understudy-mq/understudy/core"
@@ -233,7 +234,7 @@ func TestConnectionsAreSpreadAndLimitedOverAllFragments(t *testing.T) {
 			Client:   &session.Client{Sole: sole},
 			Group:    v.Fragments.Groups()[fragment],
 		}
-		_, err := n.broker.Attach(t.Context(), a, mute{})
+		_, err := n.broker.Attach(t.Context(), a, groupstest.Mute{})
 		return err
 	}
 	succeed(t, attach(0, true))
@@ -246,7 +247,7 @@ func TestACommandBehindARefusalChangesNoFragment(t *testing.T) {
 	ready(t, n)
 	v := addJobs(t, n)
 	adminCall(t, n, "PUT", "/api/queues/jobs/q", `{}`, 201)
-	s, err := n.broker.Attach(t.Context(), session.Attach{Vhost: "jobs", Own: true, Group: v.Fragments.Groups()[1]}, mute{})
+	s, err := n.broker.Attach(t.Context(), session.Attach{Vhost: "jobs", Own: true, Group: v.Fragments.Groups()[1]}, groupstest.Mute{})
 	succeed(t, err)
 	ref := entry.Ref{Channel: 1}
 	s.Do(&entry.ChannelOpen{Ref: ref})

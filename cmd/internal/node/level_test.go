@@ -50,6 +50,12 @@ func awaits(t *testing.T, nodes ...*Node) {
 	})
 }
 
+// scheduledRise returns the rise of the feature level that the system group has scheduled.
+func scheduledRise(n *Node) (r core.Rise) {
+	n.groups.View(groups.System, func(m *core.Machine) { r = m.Rise() })
+	return r
+}
+
 func TestANewClusterHasItsFeatureLevelWhenItServesClients(t *testing.T) {
 	n := start(t, settings(t, 1))
 	ready(t, n)
@@ -76,9 +82,6 @@ func TestTheFeatureLevelStaysWhileAStandbyReadsLess(t *testing.T) {
 		source = startNewer(t, from)
 		ready(t, source)
 		eventually(t, "the source's member has told what it reads", func() bool { return source.levels.MembersLevel() == newest })
-		if level, by := source.levels.raisable(); level != entry.Level || by != reader {
-			t.Errorf("it may be raised to %d; held by %q, want %q", level, by, reader)
-		}
 		if l := source.site.Link().Level; l.Now != entry.Level || l.Reads != newest || l.HeldBy != reader {
 			t.Errorf("shown as %+v", l)
 		}
@@ -130,8 +133,8 @@ func TestNodesCanGoBackUntilTheUpgradeIsFinished(t *testing.T) {
 		stop(t, second)
 		second = startNewer(t, all[1])
 		awaits(t, first, second)
-		before := first.levels.rise()
-		if left := time.Until(time.UnixMilli(before.From)); left < downgradeWindow-time.Minute || left > downgradeWindow {
+		before := scheduledRise(first)
+		if left := time.Until(time.UnixMilli(before.From)); left < 24*time.Hour-time.Minute || left > 24*time.Hour {
 			t.Errorf("it is raised in %v", left)
 		}
 		stop(t, second)
@@ -140,10 +143,11 @@ func TestNodesCanGoBackUntilTheUpgradeIsFinished(t *testing.T) {
 		stop(t, second)
 		second = startNewer(t, all[1])
 		awaits(t, first, second)
-		if again := first.levels.rise(); again.From <= before.From {
+		if again := scheduledRise(first); again.From <= before.From {
 			t.Errorf("the day that began at %d continues with %d", before.From, again.From)
 		}
-		if first.levels.due(newest) || second.levels.due(newest) || first.levels.written() != entry.Level {
+		time.Sleep(5 * time.Second) // several checks of the level
+		if first.groups.Level(groups.System) != entry.Level || first.dir.Identity().Level != entry.Level {
 			t.Fatal("the feature level is raised while nodes may go back")
 		}
 
@@ -151,7 +155,7 @@ func TestNodesCanGoBackUntilTheUpgradeIsFinished(t *testing.T) {
 			t.Fatal(err)
 		}
 		raised(t, newest, first, second)
-		eventually(t, "nothing is left to wait for", func() bool { return first.levels.rise() == core.Rise{} })
+		eventually(t, "nothing is left to wait for", func() bool { return scheduledRise(first) == core.Rise{} })
 		eventually(t, "the folder says so", func() bool { return second.dir.Identity().Level == newest })
 		stop(t, second)
 		_, err := Start(t.Context(), options(t, all[1]))

@@ -242,7 +242,7 @@ func (n *Node) loadDefinitions(ctx context.Context) {
 			n.loader.pending.Store(nil)
 			return
 			// a new cluster may only be waiting for its feature level
-		case errors.As(err, new(api.Unavailable)), load.first && n.levels.unraised():
+		case errors.As(err, new(api.Unavailable)), load.first && n.levels.Unraised():
 			n.log.Warn("definitions are not loaded yet", "error", err)
 		case load.first:
 			n.o.Fatal(fmt.Errorf("load definitions: %w", err))

@@ -137,7 +137,7 @@ func TestAFencedClusterWritesNothingWhileIdle(t *testing.T) {
 			if sum != last || time.Now().Before(due) {
 				last, since = sum, time.Now()
 			}
-			return time.Since(since) > 2*levelInterval
+			return time.Since(since) > 2*time.Second // twice the interval of the checks
 		})
 	})
 }

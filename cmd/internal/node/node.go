@@ -10,14 +10,13 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/understudy-mq/understudy/cmd/internal/access/identity/ldap"
-
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/understudy-mq/understudy/amqp"
 	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
 	"github.com/understudy-mq/understudy/cmd/internal/access/httpauth"
 	"github.com/understudy-mq/understudy/cmd/internal/access/identity"
+	"github.com/understudy-mq/understudy/cmd/internal/access/identity/ldap"
 	"github.com/understudy-mq/understudy/cmd/internal/access/identity/signin"
 	"github.com/understudy-mq/understudy/cmd/internal/access/login"
 	"github.com/understudy-mq/understudy/cmd/internal/admin/management"
@@ -26,6 +25,9 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/bridge"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/lookups"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/remotegate"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/streams"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/host/alarm"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
@@ -123,16 +125,15 @@ type Node struct {
 	metrics *telemetry.Metrics
 	tracer  *tracing.Tracer
 	reports reports
-	traces  atomic.Pointer[tracePolicies] // nil if no policy configures tracing
 
 	dir    *datadir.Dir
 	groups *groups.Set
 	store  *store.DB
 	broker *session.Broker
 
-	lookups lookups
-	holding holding
-	readers streamReaders
+	lookups    *lookups.Service
+	remoteGate *remotegate.Service
+	readers    *streams.Readers
 
 	listeners  []port
 	shares     descriptors.Shares

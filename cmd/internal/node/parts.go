@@ -4,15 +4,21 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/fragments"
-	"github.com/understudy-mq/understudy/cmd/internal/cluster/pull"
-	"github.com/understudy-mq/understudy/cmd/internal/host/encryption"
-
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/levels"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/lookups"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/pull"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/remotegate"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/streams"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/upkeep"
 	"github.com/understudy-mq/understudy/cmd/internal/host/alarm"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
+	"github.com/understudy-mq/understudy/cmd/internal/host/encryption"
+	"github.com/understudy-mq/understudy/cmd/internal/monitor/alarms"
+	"github.com/understudy-mq/understudy/cmd/internal/monitor/tracing"
+	"github.com/understudy-mq/understudy/cmd/internal/site/lastbackup"
 	"github.com/understudy-mq/understudy/cmd/internal/site/standby"
 	"github.com/understudy-mq/understudy/core/store"
-	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/session"
 )
 
@@ -22,21 +28,20 @@ func (n *Node) openGroups() error {
 	set := groups.New(n.cfg.NodeID, n.dir.Identity().Groups, n.log)
 	n.groups = set
 	n.clusterID.Store(new(n.dir.Identity().ClusterID))
-	n.backedUp = &lastBackup{groups: set, log: n.log, dir: n.dir, changed: task.NewSignal()}
-	n.backedUp.load()
-	n.letters = &letterReader{groups: set, log: n.log, woken: task.NewSignal()}
-	n.reconciler = &reconciler{groups: set, log: n.log, formed: n.formed.Load}
-	n.streams = &streamFetcher{groups: set, log: n.log, woken: task.NewSignal()}
-	n.readers.log = n.log
-	n.levels = &leveler{
-		groups: set, log: n.log, dir: n.dir, reads: n.o.program().Level, clusterID: n.ClusterID,
-		met: n.met, formed: &n.formed, bootstrapping: &n.bootstrapping,
-	}
-	serveQueries(set)
-	set.Serve(kindRead, n.readers.serve)
-	set.Serve(kindComplete, n.streams.serveComplete)
-	lastBackupMethod.Serve(set.Peers(), n.backedUp.exchange)
-	streamMethod.Serve(set.Peers(), n.streams.answer)
+	n.backedUp = lastbackup.Open(set, n.dir, n.log)
+	n.letters = upkeep.NewLetterReader(set, n.log, tracing.ID)
+	n.streams = streams.NewFetcher(set, n.log)
+	n.lookups = lookups.New(set, n.readableHome)
+	n.levels = levels.New(levels.Options{
+		Groups:        set,
+		Dir:           n.dir,
+		Logger:        n.log,
+		Reads:         n.o.program().Level,
+		ClusterID:     n.ClusterID,
+		Met:           n.met,
+		Formed:        n.formed.Load,
+		Bootstrapping: n.bootstrapping.Load,
+	})
 	return n.openStore()
 }
 
@@ -49,10 +54,10 @@ func (n *Node) openStore() error {
 		Logger:   n.log,
 		Fatal:    n.o.Fatal,
 		FilesMax: n.shares.Store,
-		Level:    n.levels.reads,
+		Level:    n.levels.Reads(),
 		Skip:     skip,
 		SyncLog:  n.groups.SyncLog,
-		Wanted:   n.streams.woken.Wake,
+		Wanted:   n.streams.Wake,
 		Streams:  n.dir.Path(datadir.StreamsDir),
 		Metrics:  store.Metrics{Checkpoint: n.metrics.Checkpoint, Evacuated: n.metrics.Evacuated},
 	}
@@ -72,7 +77,6 @@ func (n *Node) openStore() error {
 // more than those.
 func (n *Node) openBroker() error {
 	n.accounts = n.newAccounts()
-	n.lookups = lookups{groups: n.groups, home: n.readableHome}
 	n.broker = n.newBroker()
 	add := func(r *groups.Replica) { n.broker.AddGroup(r.ID, r, r) }
 	for _, r := range n.groups.Replicas()[1:] {
@@ -80,22 +84,23 @@ func (n *Node) openBroker() error {
 	}
 	n.groups.OnAdded(add)
 	n.reports.readBindings()
-	n.alarms = &alarms{
-		groups:     n.groups,
-		flow:       n.broker.Flow(),
-		log:        n.log,
-		gauges:     n.o.Gauges,
-		configured: n.cfg.Alarms(),
-		events:     n.reports.Hub,
+	gauges := n.o.Gauges
+	if gauges == nil {
+		gauges = alarm.System(n.cfg.Data)
 	}
-	if n.alarms.gauges == nil {
-		n.alarms.gauges = alarm.System(n.cfg.Data)
-	}
+	n.alarms = alarms.New(alarms.Options{
+		Groups: n.groups,
+		Flow:   n.broker.Flow(),
+		Events: n.reports.Hub,
+		Logger: n.log,
+		Gauges: gauges,
+		Limits: n.cfg.Alarms(),
+	})
 	n.encryption = encryption.New(encryption.Options{
 		Node:   n.Name(),
 		Dir:    n.dir,
 		Keys:   n.cfg.EncryptionKeys(),
-		Spare:  n.alarms.spareBytes,
+		Spare:  n.alarms.SpareBytes,
 		Logger: n.log,
 	})
 	n.disk = n.newDiskMonitor()
@@ -110,23 +115,23 @@ func (n *Node) newBroker() *session.Broker {
 		Logger:         n.log,
 		Access:         n.accounts.Registry(),
 		DeniedTo:       n.denied,
-		OwnedElsewhere: usageElsewhere(n.groups),
+		OwnedElsewhere: n.lookups.UsageElsewhere,
 		VhostHome:      n.VhostHome,
 		AwaitVhost:     n.awaitMove,
 		CheckVhost:     n.checkVhostData,
-		FindPolicy:     n.lookups.sessionPolicy,
-		IsTopic:        n.lookups.isTopic,
-		ExchangeType:   n.lookups.exchangeType,
-		HeldFrom:       n.lookups.heldFrom,
+		FindPolicy:     n.lookups.SessionPolicy,
+		IsTopic:        n.lookups.IsTopic,
+		ExchangeType:   n.lookups.ExchangeType,
+		HeldFrom:       n.lookups.HeldFrom,
 		ExpiryMax:      uint32(n.cfg.SessionExpiryMax),
 		SessionsMax:    uint32(n.cfg.SessionsPerUserMax),
 		Reports:        n.reports,
 		Timestamps:     n.cfg.Timestamps(),
 		Trace:          trace,
 		Published:      published,
-		Level:          func(group uint64) (uint64, string) { return n.levels.levelOf(group) },
+		Level:          n.levels.Of,
 		Read: func(group, stream, offset uint64, since int64) session.Reader {
-			return n.readers.read(n.groups.Replica(group), stream, offset, since)
+			return n.readers.Read(group, stream, offset, since) // openSite creates the readers
 		},
 	})
 }
@@ -143,20 +148,20 @@ func (n *Node) openSite() error {
 		Groups:      n.groups,
 		Broker:      n.broker,
 		Pairing:     n.pairing,
-		Level:       n.levels.reads,
+		Level:       n.levels.Reads(),
 		Downloaded:  n.downloaded,
 		Founding:    n.founding,
 		Node:        n,
 		Levels:      n.levels,
 		Audit:       n.audit,
-		RoomForSeed: n.alarms.roomForSeed,
+		RoomForSeed: n.alarms.RoomForSeed,
 		Encrypts:    n.encryption.Encrypts,
-		BackedUp:    n.backedUp.note,
+		BackedUp:    n.backedUp.Note,
 	})
 	n.onClose(n.site.Close)
 	n.gate = n.site.Gate()
-	n.holding = holding{n.groups, n.gate}
-	n.groups.Serve(kindAwait, n.holding.serveAwait)
+	n.remoteGate = remotegate.New(n.groups, n.gate)
+	n.readers = streams.NewReaders(n.groups, n.gate, n.log)
 	n.pulls = pull.New(pull.Options{
 		Groups:       n.groups,
 		Logger:       n.log,
@@ -167,7 +172,7 @@ func (n *Node) openSite() error {
 	n.fragments = fragments.New(fragments.Options{
 		Groups:       n.groups,
 		Logger:       n.log,
-		AwaitStandby: n.holding.AwaitStandby,
+		AwaitStandby: n.remoteGate.AwaitStandby,
 		Vhosts:       n.accounts.FragmentedVhosts,
 		Request:      n.broker.RequestTopology,
 	})

@@ -18,7 +18,7 @@ func (n *Node) newMover() *mover.Service {
 // diskUsage measures the disk for the placement of replicas. It returns zeros if the operator has
 // turned the limit of the disk off.
 func (n *Node) diskUsage() (used, size uint64) {
-	r := n.alarms.gauges()
+	r := n.alarms.Measure()
 	if n.o.Live.Now().Alarms().DiskBytes(r) == 0 {
 		return 0, 0
 	}

@@ -139,18 +139,3 @@ func checkPrincipals(t *testing.T, lines []api.AuditLine, self api.Account) {
 		}
 	}
 }
-
-func TestANodeOfAnEarlierReleaseGetsTheUsageOfAllUsersOfAName(t *testing.T) {
-	t.Parallel()
-	n := start(t, settings(t, 1))
-	ready(t, n)
-	for _, password := range []string{"guest", administratorToken(t, n, "guest")} {
-		c, err := nodetest.DialAs(n, "guest", password)
-		succeed(t, err)
-		t.Cleanup(func() { _ = c.Close() })
-	}
-	got, err := usageOf.Ask(t.Context(), n.groups, nodetest.VhostOf(t, n, "/").Group, usageRequest{User: "guest"})
-	if err != nil || got.Connections != 2 {
-		t.Errorf("got %+v and %v, want two connections", got, err)
-	}
-}

@@ -10,6 +10,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups/groupstest"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
 	"github.com/understudy-mq/understudy/core"
@@ -90,7 +91,7 @@ func TestConfirmsAndStreamsAtAProxyWaitForASynchronousStandby(t *testing.T) {
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 		defer cancel()
-		if proxy.holding.AwaitStandby(ctx, home(proxy), firstVhost) == nil || confirms[0].Acked() || confirms[1].Acked() {
+		if proxy.remoteGate.AwaitStandby(ctx, home(proxy), firstVhost) == nil || confirms[0].Acked() || confirms[1].Acked() {
 			t.Fatal("a message that the standby lacks is visible")
 		}
 		select {
@@ -113,7 +114,7 @@ func TestConfirmsAndStreamsAtAProxyWaitForASynchronousStandby(t *testing.T) {
 			mustConfirm(t, c)
 			nextDelivery(t, reader)
 		}
-		succeeds(t, proxy.holding.AwaitStandby(t.Context(), home(proxy), firstVhost))
+		succeeds(t, proxy.remoteGate.AwaitStandby(t.Context(), home(proxy), firstVhost))
 	})
 }
 
@@ -147,7 +148,7 @@ func TestAnIdleProxyKnowsTheLagAndIsFenced(t *testing.T) {
 func TestAProxyServesObjectsThatOnlyAnEarlierVersionCouldDeclare(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		replica, proxy := withProxy(t, settings(t, 1))
-		s, err := replica.broker.Attach(t.Context(), session.Attach{Vhost: firstVhost, Own: true}, mute{})
+		s, err := replica.broker.Attach(t.Context(), session.Attach{Vhost: firstVhost, Own: true}, groupstest.Mute{})
 		succeeds(t, err)
 		s.Do(&entry.ChannelOpen{Ref: entry.Ref{Channel: 1}})
 		s.DoValidated(&entry.QueueDeclare{Ref: entry.Ref{Channel: 1}, Name: "old\x01", Durable: true})
@@ -232,7 +233,7 @@ func TestAStreamsReaderContinuesWhileItsNodeGainsAndLosesTheReplica(t *testing.T
 		group := home(first)
 		ch := confirming(t, second)
 		declareDurable(t, ch, "s", streamArguments)
-		size := func(i int) int { return map[bool]int{false: 10, true: readBytes + 1000}[i == 2] }
+		size := func(i int) int { return map[bool]int{false: 10, true: 8<<20 + 1000}[i == 2] } // more than one response carries
 		readers := []<-chan amqp.Delivery{consumeStream(t, first, "s"), consumeStream(t, second, "s")}
 		published, read := 0, 0
 		for round := range 3 {
@@ -294,7 +295,7 @@ func TestAProxyAppliesSessionPoliciesAndTopicPermissions(t *testing.T) {
 		nodetest.NewUser(t, replica, "u", ".*", ".*", ".*")
 		adminCall(t, replica, "PUT", "/api/topic-permissions/%2F/u", `{"exchange":"x","write":"^allowed$","read":".*"}`, 201)
 		succeeds(t, admin.ExchangeDeclare("x", "direct", true, false, false, false, nil))
-		if p, err := proxy.lookups.sessionPolicy(firstVhost, "u", "app"); err != nil || p.Policy != "" {
+		if p, err := proxy.lookups.SessionPolicy(firstVhost, "u", "app"); err != nil || p.Policy != "" {
 			t.Errorf("the session policy is %+v: %v", p, err)
 		}
 		nodetest.NewUser(t, replica, "later", ".*", ".*", ".*")
@@ -313,7 +314,7 @@ func TestAProxyAppliesSessionPoliciesAndTopicPermissions(t *testing.T) {
 		if forbidden() { // it also waits for the feed
 			t.Fatal("a topic permission applies to a direct exchange")
 		}
-		if p, err := proxy.lookups.sessionPolicy(firstVhost, "u", "app"); err != nil || p.Policy != "p" {
+		if p, err := proxy.lookups.SessionPolicy(firstVhost, "u", "app"); err != nil || p.Policy != "p" {
 			t.Errorf("the session policy is %+v: %v", p, err)
 		}
 		succeeds(t, admin.ExchangeDelete("x", false, false),

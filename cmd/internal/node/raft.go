@@ -10,7 +10,6 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/placement"
 	"github.com/understudy-mq/understudy/cmd/internal/host/certs"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
-	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/replication"
 )
@@ -47,7 +46,7 @@ func (n *Node) startRaft(listen string) error {
 		Known:     func(node uint64) bool { return n.addresses()[node] != "" },
 		Groups:    n.groups.All(),
 		Machines:  machines,
-		Codec:     codec(),
+		Codec:     groups.Codec(),
 		Observer:  n.observer(),
 		ClusterID: n.ClusterID,
 		PeerTLS:   peerTLS,
@@ -115,26 +114,6 @@ func (n *Node) observer() replication.Observer {
 		Leader:  func(_, _, _ uint64) { n.metrics.LeaderChanged() },
 		Synced:  n.synced,
 		Changed: n.groups.Changes().Notify,
-	}
-}
-
-// codec returns the functions with which replication builds entries without knowing their format.
-func codec() replication.Codec {
-	return replication.Codec{
-		AppendHeader:    entry.AppendHeader,
-		AppendBatch:     entry.AppendBatch,
-		AppendBatchHead: entry.AppendBatchHead,
-		NodeUp:          func(node, nonce uint64) []byte { return entry.Append(nil, &entry.NodeUp{Node: node, Nonce: nonce}) },
-		NodeDown: func(node, incarnation uint64) []byte {
-			return entry.Append(nil, &entry.NodeDown{Node: node, Incarnation: incarnation})
-		},
-		LeaderUp: func(node, term uint64) []byte { return entry.Append(nil, &entry.LeaderUp{Node: node, Term: term}) },
-		Hash:     entry.Hash,
-		Tick:     func() []byte { return entry.Append(nil, &entry.Tick{}) },
-
-		AppendRelaxedHeader: entry.AppendRelaxedHeader,
-		IsRelaxed:           entry.IsRelaxed,
-		PossibleLoss:        func() []byte { return entry.Append(nil, entry.PossibleLoss()) },
 	}
 }
 

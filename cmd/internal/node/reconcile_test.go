@@ -8,6 +8,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/vhosts"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
@@ -62,7 +63,7 @@ func TestVhostsLeftHalfDoneAreFinishedAfterARestart(t *testing.T) {
 			ready(t, n)
 			eventually(t, "the groups agree", func() bool {
 				held := false
-				for _, list := range heldVhosts(n.groups) {
+				for _, list := range vhosts.HeldByGroup(n.groups) {
 					for _, h := range list {
 						held = held || h.ID == id
 					}

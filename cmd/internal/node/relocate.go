@@ -4,9 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/relocate"
-	"github.com/understudy-mq/understudy/core"
 )
 
 // A new client of a vhost that is paused for its move waits up to moveWait, which is below the
@@ -23,11 +21,7 @@ func newRelocator(n *Node) *relocate.Service {
 		MayLoseEntries:  func(group uint64) bool { return n.mover.MayLoseEntries(group) },
 		StandbyPosition: n.gate.Position,
 		Readers:         n.site.Readers,
-		Blocked: func(group uint64) string {
-			var nodes []core.NodeInfo
-			n.groups.View(groups.System, func(m *core.Machine) { nodes = m.Nodes() })
-			return blockReason(n.groups.Self(), n.alarms.Own(), n.groups.Status(group).Voters, nodes)
-		},
+		Blocked:         n.alarms.BlockedIn,
 	})
 }
 

@@ -132,25 +132,23 @@ func (r reports) Guards(group uint64) bool {
 	return true
 }
 
-var listenersQuery = groups.NewQuery("report-listeners", (*core.Machine).Listeners)
-
-// evictListeners closes this node's consumers of the broker's reports (events, log and firehose)
+// evictConsumers closes this node's consumers of the broker's reports (events, log and firehose)
 // whose users have lost the right to them. Its work grows with those consumers, not with all
 // clients. A group without a replica here is asked only while one of its exchanges of reports has a
 // binding. It reports whether there are such consumers at all.
-func (r reports) evictListeners(ctx context.Context) (found bool) {
+func (r reports) evictConsumers(ctx context.Context) (found bool) {
 	bound := func(t core.VhostTraits) bool { return t.Events || t.Log || t.Firehose }
 	for _, replica := range r.n.groups.Replicas()[1:] {
-		var listeners []core.Listener
+		var consumers []core.Listener
 		if replica.Current() {
-			r.n.groups.TryView(replica.ID, func(m *core.Machine) { listeners = m.Listeners(r.n.cfg.NodeID) })
+			r.n.groups.TryView(replica.ID, func(m *core.Machine) { consumers = m.Listeners(r.n.cfg.NodeID) })
 		} else if s := replica.Summary(); s != nil && slices.ContainsFunc(s.Vhosts, bound) && r.Guards(replica.ID) {
 			ctx, cancel := context.WithTimeout(ctx, 10*bindingsInterval)
-			listeners, _ = listenersQuery.Ask(ctx, r.n.groups, replica.ID, r.n.cfg.NodeID) // the next round asks again
+			consumers, _ = r.n.lookups.ReportConsumers(ctx, replica.ID) // the next round asks again
 			cancel()
 		}
-		if len(listeners) > 0 && !r.n.groups.IsStandby() {
-			r.n.broker.EvictListeners(replica.ID, listeners)
+		if len(consumers) > 0 && !r.n.groups.IsStandby() {
+			r.n.broker.EvictListeners(replica.ID, consumers)
 			found = true
 		}
 	}
@@ -235,10 +233,10 @@ func (r reports) fetchBindings(ctx context.Context) {
 			continue
 		}
 		r.setBindings(replica.ID, func(vhost string) (core.VhostTraits, bool) {
-			if r.n.lookups.replicaOf(vhost) != replica {
+			if r.n.lookups.ReplicaOf(vhost) != replica {
 				return core.VhostTraits{}, true
 			}
-			t, err := traitsQuery.Ask(ctx, r.n.groups, replica.ID, vhost)
+			t, err := r.n.lookups.Traits(ctx, replica.ID, vhost)
 			return t, err == nil && replica.Summary() == nil // a summary may be newer
 		})
 	}
@@ -250,7 +248,7 @@ func (r reports) fetchBindings(ctx context.Context) {
 func (r reports) checkBindings(ctx context.Context) error {
 	r.readBindings()
 	r.fetchBindings(ctx)
-	found := r.evictListeners(ctx)
+	found := r.evictConsumers(ctx)
 	return task.AgainIf(found || slices.ContainsFunc(r.n.groups.Replicas(), (*groups.Replica).Remote))
 }
 

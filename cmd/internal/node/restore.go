@@ -58,7 +58,7 @@ func (n *Node) withPast(ctx context.Context, past standby.Past, work func() erro
 
 func (n *Node) restore(ctx context.Context, past standby.Past) (r standby.Restored, err error) {
 	err = n.withPast(ctx, past, func() (err error) {
-		r, err = standby.Relive(ctx, n.groups, n.levels.reads, n.cfg.Peer, n.seed, past)
+		r, err = standby.Relive(ctx, n.groups, n.levels.Reads(), n.cfg.Peer, n.seed, past)
 		if err != nil {
 			return err
 		}

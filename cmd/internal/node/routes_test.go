@@ -226,7 +226,7 @@ func compareRoutes(t *testing.T, with, without *Node, vhost string) {
 		for _, path := range requestsOf(route, vhost) {
 			want, got := normalized(t, with, path), normalized(t, without, path)
 			for deadline := time.Now().Add(nodetest.Timeout); got != want && !t.Failed() && time.Now().Before(deadline); {
-				time.Sleep(50 * time.Millisecond) // sessions and bridges are still settling
+				time.Sleep(50 * time.Millisecond) // polls, in simulated time, until sessions and bridges have settled
 				want, got = normalized(t, with, path), normalized(t, without, path)
 			}
 			if got != want {
@@ -264,12 +264,12 @@ func TestEveryRouteAnswersAlikeWithAndWithoutAReplica(t *testing.T) {
 		finder := first.newBridgeFinder()
 		var before, after map[bridge.Bridge]bool
 		eventually(t, "both shovels are known", func() bool {
-			before = finder.knownBridges()
+			before = finder.Known()
 			return len(before) == 2
 		})
 		moveByRequest(t, far, first, second)
 		eventually(t, "the node knows its bridges", func() bool {
-			after = finder.knownBridges()
+			after = finder.Known()
 			return after != nil
 		})
 		if len(after) != 2 {

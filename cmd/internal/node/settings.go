@@ -1,9 +1,6 @@
 package node
 
 import (
-	"slices"
-	"strconv"
-
 	"github.com/understudy-mq/understudy/cmd/internal/admin/reconfigure"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/host/alarm"
@@ -18,7 +15,7 @@ func (n *Node) openSettings() error {
 		Logger:    n.log,
 		Audit:     n.audit.Keep,
 		Apply:     n.applySettings,
-		Overrides: func() map[string]string { return n.alarms.overrides(n.o.Live.Now().Alarms()) },
+		Overrides: func() map[string]string { return n.alarms.Overrides(n.o.Live.Now().Alarms()) },
 		Traces:    n.tracer != nil,
 	})
 	return nil
@@ -38,7 +35,7 @@ func (n *Node) applySettings(before, after *config.Config) {
 	// An alarm's limit from rabbitmqctl stays in force unless its own setting has changed.
 	memoryChanged := before.MemoryHigh != after.MemoryHigh || before.MemoryHighBytes != after.MemoryHighBytes
 	wanted := after.Alarms()
-	limits := n.alarms.edit(func(l *alarm.Limits) {
+	limits := n.alarms.Edit(func(l *alarm.Limits) {
 		if memoryChanged {
 			l.MemoryHigh = wanted.MemoryHigh
 			l.MemoryFixed = wanted.MemoryFixed
@@ -48,20 +45,6 @@ func (n *Node) applySettings(before, after *config.Config) {
 		}
 	})
 	if memoryChanged && n.o.MemoryLimitReloaded != nil {
-		n.o.MemoryLimitReloaded(limits.MemoryBytes(n.alarms.gauges()))
+		n.o.MemoryLimitReloaded(limits.MemoryBytes(n.alarms.Measure()))
 	}
-}
-
-// overrides returns the limits that an administrator has set in place of the configured ones, by
-// the names of their settings.
-func (a *alarms) overrides(configured alarm.Limits) map[string]string {
-	values := map[string]string{}
-	now := a.limits()
-	if now.MemoryFixed != configured.MemoryFixed {
-		values["memory-high-bytes"] = strconv.FormatUint(now.MemoryFixed, 10)
-	}
-	if len(now.DiskFree) == 1 && !slices.Equal(now.DiskFree, configured.DiskFree) {
-		values["disk-free-min"] = strconv.FormatUint(now.DiskFree[0].Bytes, 10)
-	}
-	return values
 }

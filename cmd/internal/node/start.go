@@ -185,6 +185,5 @@ func (n *Node) connect() error {
 	n.mover.Connect(n.clients, n.management.Contacts, n.streams, n.site)
 	n.site.Connect(n.clients, n.management.Health)
 	n.bridges.Connect(n.management)
-	n.readers.gate = n.gate
 	return nil
 }

@@ -18,7 +18,7 @@ func (n *Node) Stop(ctx context.Context) error {
 	n.reports.flush(ctx)
 	done := make(chan error, 1)
 	go func() {
-		n.levels.record()
+		n.levels.Record()
 		done <- n.close(ctx)
 	}()
 	select {

@@ -313,11 +313,11 @@ func TestASnapshotWithStreamsIsRefusedWhereTheDiskHasNoRoom(t *testing.T) {
 	n := startWith(t, o)
 	ready(t, n)
 	fillStream(t, dial(t, n), "s", 0, 100)
-	if err := n.alarms.roomForSeed(); err != nil {
+	if err := n.alarms.RoomForSeed(); err != nil {
 		t.Error(err)
 	}
 	g.now.Store(&alarm.Reading{DiskFree: 100, DiskTotal: 1 << 40})
-	if err := n.alarms.roomForSeed(); err == nil || !strings.Contains(err.Error(), "free some space") {
+	if err := n.alarms.RoomForSeed(); err == nil || !strings.Contains(err.Error(), "free some space") {
 		t.Errorf("with 100 bytes free: %v", err)
 	}
 }

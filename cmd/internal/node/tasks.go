@@ -1,36 +1,41 @@
 package node
 
 import (
-	"context"
 	"slices"
 
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/announce"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/fragments"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/levels"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/mover"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/pull"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/relocate"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/streams"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/upkeep"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/vhosts"
 	"github.com/understudy-mq/understudy/cmd/internal/host/encryption"
+	"github.com/understudy-mq/understudy/cmd/internal/monitor/alarms"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/diskspeed"
 	"github.com/understudy-mq/understudy/cmd/internal/site/autobackup"
+	"github.com/understudy-mq/understudy/cmd/internal/site/lastbackup"
 	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/internal/task"
 )
 
 // tasks are the parts of a node that own some state and work in the background.
 type tasks struct {
-	alarms     *alarms
-	announcer  *announcer
-	backedUp   *lastBackup
+	alarms     *alarms.Service
+	announcer  *announce.Service
+	backedUp   *lastbackup.Time
 	backups    *autobackup.Service
 	disk       *diskspeed.Monitor
 	encryption *encryption.Service
 	fragments  *fragments.Service
-	letters    *letterReader
-	levels     *leveler
+	letters    *upkeep.LetterReader
+	levels     *levels.Service
 	mover      *mover.Service
 	pulls      *pull.Service
-	reconciler *reconciler
 	relocator  *relocate.Service
-	streams    *streamFetcher
+	streams    *streams.Fetcher
 }
 
 // startTasks starts all background work.
@@ -45,13 +50,12 @@ func (n *Node) startTasks() error {
 		n.letters.Task(),
 		n.pulls.Task(),
 		n.yieldTask(),
-		consumerTimeoutTask(n.groups, n.o.Live, n.log),
-		{Name: "feature level", Interval: levelInterval, On: changes, Step: n.levels.step},
-		{Name: "interrupted changes of vhosts", Interval: reconcileInterval, On: changes, Step: n.reconciler.step},
+		upkeep.ConsumerTimeoutTask(n.groups, func() float64 { return n.o.Live.Now().ConsumerTimeoutSeconds }, n.log),
+		n.levels.Task(),
+		vhosts.Task(n.groups, n.log, n.formed.Load),
 		{Name: "bindings of reports", Interval: bindingsInterval, On: changes, Step: n.reports.checkBindings},
-		{Name: "trace policies", Interval: tracesEvery, On: changes, Step: n.readTracePolicies},
-		{Name: "missing messages of streams", Interval: streamInterval, Wake: n.streams.woken, Step: n.streams.step},
-		task.Every("alarms", alarmInterval, func(context.Context) { n.alarms.evaluate() }),
+		n.streams.Task(),
+		n.alarms.Task(),
 		task.Once("cluster formation", panics.Task, n.form),
 		task.Once("promotion to a voter", panics.Task, n.becomeVoter),
 		task.Once("client address", panics.Task, n.recordAddress),
@@ -59,10 +63,13 @@ func (n *Node) startTasks() error {
 		task.Once("login backends", panics.Task, n.identities.Run),
 		task.Once("drills", panics.Task, n.drills.Run),
 		task.Once("reports", panics.Task, n.reports.run),
-		task.Once("pins", panics.Task, n.holding.pinHeld),
+		task.Once("pins", panics.Task, n.remoteGate.PinHeld),
 		task.Once("encryption keys", panics.Task, n.encryption.WatchKeys),
 		task.Once("encryption of files", panics.Task, n.encryption.Run),
 	})...)
+	if n.tracer != nil {
+		n.runner.Start(n.lookups.TraceTask())
+	}
 	if !n.o.NoBridges {
 		n.runner.Start(task.Once("shovels and federation", panics.Bridge, n.bridges.Run))
 	}

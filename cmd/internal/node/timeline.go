@@ -1,7 +1,6 @@
 package node
 
 import (
-	"errors"
 	"slices"
 
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
@@ -14,7 +13,7 @@ import (
 func newTimeline(n *Node) (*timeline.Service, error) {
 	o := timeline.Options{
 		Groups: n.groups, Store: n.store, FS: n.dir.FS(), Logger: n.log,
-		Window: n.cfg.HistoryWindow(), Level: n.levels.reads, MemoryShort: n.alarms.roomForSearch, Replaying: n.o.Replaying,
+		Window: n.cfg.HistoryWindow(), Level: n.levels.Reads(), MemoryShort: n.alarms.RoomForSearch, Replaying: n.o.Replaying,
 	}
 	skipped, err := readSkips(n.dir)
 	if err != nil {
@@ -31,15 +30,6 @@ func newTimeline(n *Node) (*timeline.Service, error) {
 func historyOptions(n *Node) replication.HistoryOptions {
 	return replication.HistoryOptions{
 		Dir: n.dir.Path(datadir.HistoryDir), StoreDir: n.dir.Path(datadir.StoreDir),
-		Age: n.cfg.HistoryWindow(), Bytes: n.cfg.HistoryBytes, Spare: n.alarms.spareBytes,
+		Age: n.cfg.HistoryWindow(), Bytes: n.cfg.HistoryBytes, Spare: n.alarms.SpareBytes,
 	}
-}
-
-// roomForSearch returns an error if a search of the message history might raise the memory alarm.
-func (a *alarms) roomForSearch() error {
-	r := a.gauges()
-	if limit := a.limits().MemoryBytes(r); limit > 0 && r.MemoryUsed > limit/10*9 {
-		return errors.New("the node is close to its memory alarm: search a standby or a backup")
-	}
-	return nil
 }

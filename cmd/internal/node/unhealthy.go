@@ -75,13 +75,6 @@ func (n *Node) unhealthy(ids []uint64) error {
 	return nil
 }
 
-// outOfService reports whether this node's clients cannot use a group.
-func (n *Node) outOfService(group uint64) bool {
-	ids := []uint64{group}
-	_, missing := n.unserved(ids)
-	return missing || n.unhealthy(ids) != nil
-}
-
 // lateGroupWait is how long a starting node keeps all clients waiting for its slowest data group.
 const lateGroupWait = 5 * time.Second
 

@@ -2,83 +2,21 @@ package node
 
 import (
 	"context"
-	"errors"
-	"fmt"
-	"slices"
-	"strings"
-	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/admin"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
-	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
-	"github.com/understudy-mq/understudy/core"
-	"github.com/understudy-mq/understudy/core/entry"
 )
-
-// finishTimeout limits the wait for all groups to reach the new feature level.
-const finishTimeout = 10 * time.Second
 
 var _ admin.Upgrades = (*Node)(nil)
 
 // Upgrade returns the progress of an upgrade: the nodes' versions and feature levels.
 func (n *Node) Upgrade(ctx context.Context) api.Upgrade {
-	members, standbys := n.levels.readers()
-	running := n.management.Nodes(ctx) // in the members' order
-	for i := range min(len(members), len(running)) {
-		members[i].Version = running[i].Version()
+	var versions []string
+	for _, member := range n.management.Nodes(ctx) { // in the members' order
+		versions = append(versions, member.Version())
 	}
-	u := api.Upgrade{
-		Level:   n.groups.Level(groups.System),
-		Next:    n.levels.reads,
-		Readers: slices.Concat(members, standbys),
-		HeldBy:  []string{},
-	}
-	for _, r := range members {
-		u.Next = max(u.Next, r.Level)
-	}
-	for _, r := range u.Readers {
-		if r.Level < u.Next {
-			u.HeldBy = append(u.HeldBy, r.Name)
-		}
-	}
-	if rise := n.levels.rise(); len(u.HeldBy) == 0 && u.Level < u.Next && rise.Level == u.Next {
-		u.At = &rise.From
-	}
-	return u
+	return n.levels.Upgrade(versions)
 }
 
-// FinishUpgrade raises the cluster's feature level to the one that all nodes and standbys support.
-// It returns once this node sees that level in every group.
-func (n *Node) FinishUpgrade(ctx context.Context) error {
-	if err := n.groups.ReadOnly(); err != nil {
-		return err
-	}
-	u := n.Upgrade(ctx)
-	if len(u.HeldBy) > 0 {
-		return api.Conflict{
-			Err: fmt.Errorf("feature level %d is not supported by %s: upgrade there first", u.Next, strings.Join(u.HeldBy, ", ")),
-		}
-	}
-	raised := func() bool {
-		return !slices.ContainsFunc(n.groups.All(), func(g uint64) bool { return n.groups.Level(g) < u.Next })
-	}
-	if raised() {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, finishTimeout)
-	defer cancel()
-	// A rise of the feature level that is scheduled without a time is due at once, whatever the
-	// leader's clock shows.
-	g := n.groups.System().Raft()
-	now := core.Rise{Level: u.Next}
-	err := g.Insist(ctx, g.Control, entry.Append(nil, now.Command(n.ClusterID())), raised)
-	if err == nil {
-		err = n.dir.RaiseLevel(u.Next)
-	} else if ctx.Err() != nil {
-		err = errors.New("the feature level is not raised in every Raft group yet, but may still be: check understudy upgrade status")
-	}
-	if err != nil {
-		return api.Unavailable{Err: err}
-	}
-	return nil
-}
+// FinishUpgrade implements admin.Upgrades.
+func (n *Node) FinishUpgrade(ctx context.Context) error { return n.levels.FinishUpgrade(ctx) }

@@ -8,23 +8,24 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/golden"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/occupancy"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/health"
 )
 
 // releasedRequest is the type into which earlier releases decode all of this package's requests.
 // It stays in the golden file, because released golden files may only grow.
 type releasedRequest struct {
-	Want      string        `json:"want"`
-	Name      string        `json:"name"`
-	Vhost     string        `json:"vhost"`
-	Component string        `json:"component"`
-	Reason    string        `json:"reason"`
-	Principal string        `json:"principal"`
-	Sessions  []SessionRef  `json:"sessions"`
-	Logins    []login       `json:"logins"`
-	From      int64         `json:"from"`
-	Step      time.Duration `json:"step"`
-	Audit     *api.AuditAsk `json:"audit"`
+	Want      string                 `json:"want"`
+	Name      string                 `json:"name"`
+	Vhost     string                 `json:"vhost"`
+	Component string                 `json:"component"`
+	Reason    string                 `json:"reason"`
+	Principal string                 `json:"principal"`
+	Sessions  []occupancy.SessionRef `json:"sessions"`
+	Logins    []login                `json:"logins"`
+	From      int64                  `json:"from"`
+	Step      time.Duration          `json:"step"`
+	Audit     *api.AuditAsk          `json:"audit"`
 }
 
 // Nodes of different releases call each other. A test in package node pins the requests.

@@ -24,7 +24,6 @@ var (
 	streamGapsMethod  = peer.Method[peer.None, []streamGap]{Name: "lacking"}
 	encryptionMethod  = peer.Method[peer.None, api.NodeEncryption]{Name: "encryption", Timeout: countTimeout}
 	rewriteMethod     = peer.Method[peer.None, api.NodeEncryption]{Name: "encryption-rewrite", Timeout: countTimeout}
-	attachedMethod    = peer.Method[attachedRequest, []bool]{Name: "attached"}
 	historyMethod     = peer.Method[historyRequest, [][]float64]{Name: "history"}
 	auditMethod       = peer.Method[auditRequest, []api.AuditLine]{Name: "audit"}
 	forgetMethod      = peer.Method[forgetRequest, bool]{Name: "forget"}
@@ -48,7 +47,6 @@ func (c *Cluster) servePeers(r *peer.Router) {
 	streamGapsMethod.Serve(r, withoutRequest(c.ownStreamGaps))
 	encryptionMethod.Serve(r, withoutRequest(c.o.Encryption.Status))
 	rewriteMethod.Serve(r, withoutRequest(c.o.Encryption.BeginRewrite))
-	attachedMethod.Serve(r, func(q attachedRequest) []bool { return c.attachedHere(q.Sessions) })
 	historyMethod.Serve(r, c.ownHistory)
 	auditMethod.Serve(r, func(q auditRequest) []api.AuditLine { return c.ownAudit(q.Audit) })
 	forgetMethod.Serve(r, func(q forgetRequest) bool { return c.o.Link.Forget(q.Name) })
@@ -61,10 +59,6 @@ func (c *Cluster) servePeers(r *peer.Router) {
 
 func withoutRequest[T any](answer func() T) func(peer.None) T {
 	return func(peer.None) T { return answer() }
-}
-
-type attachedRequest struct {
-	Sessions []SessionRef `json:"sessions,omitempty"`
 }
 
 type historyRequest struct {

@@ -7,7 +7,6 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
-	"github.com/understudy-mq/understudy/cmd/internal/cluster/peer"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/internal/limits"
@@ -64,24 +63,4 @@ func (c *Cluster) CloseSession(ctx context.Context, by string, s api.Session) er
 		x, there := c.session(s)
 		return !there || x.ID != found.ID
 	})
-}
-
-// SessionRef names a session of a group.
-type SessionRef struct {
-	Group   uint64 `json:"group"`
-	Session uint64 `json:"session"`
-}
-
-// Attached asks a node which of the sessions are attached to it.
-func Attached(ctx context.Context, peers *peer.Router, node uint64, sessions []SessionRef) ([]bool, error) {
-	return attachedMethod.Call(ctx, peers, node, attachedRequest{Sessions: sessions})
-}
-
-// attachedHere reports for each session whether it is attached to this node.
-func (c *Cluster) attachedHere(sessions []SessionRef) []bool {
-	here := make([]bool, len(sessions))
-	for i, s := range sessions {
-		here[i] = c.broker.Attached(s.Group, s.Session)
-	}
-	return here
 }

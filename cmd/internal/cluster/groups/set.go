@@ -257,6 +257,18 @@ func (s *Set) Members() []uint64 {
 	return slices.Concat(status.Voters, status.Learners)
 }
 
+// Addresses returns the client addresses and feature levels that the nodes have recorded.
+func (s *Set) Addresses() (list []core.NodeAddress) {
+	s.View(System, func(m *core.Machine) { list = m.Addresses() })
+	return list
+}
+
+// LeaderlessElsewhere reports whether a group has neither a replica on this node nor a leader.
+func (s *Set) LeaderlessElsewhere(id uint64) bool {
+	_, local := s.Local(id)
+	return !local && s.Status(id).Leader == 0
+}
+
 // IsStandby reports whether the cluster is a standby, or is waiting to become one.
 func (s *Set) IsStandby() bool { return s.Status(System).Standby }
 

@@ -24,7 +24,16 @@ var packages = map[string][]string{
 	"storage":  {"core/store", "replication/log", "cmd/internal/host/datadir", "cmd/internal/host/encryption"},
 	"tracing":  {"cmd/internal/monitor/tracing"},
 
-	otherComponent: {"cmd/internal/admin/reconfigure"},
+	otherComponent: {
+		"cmd/internal/admin/reconfigure",
+		"cmd/internal/cluster/announce",
+		"cmd/internal/cluster/levels",
+		"cmd/internal/cluster/occupancy",
+		"cmd/internal/cluster/streams",
+		"cmd/internal/cluster/upkeep",
+		"cmd/internal/cluster/vhosts",
+		"cmd/internal/site/lastbackup",
+	},
 }
 
 // Components returns the names of the components, sorted.

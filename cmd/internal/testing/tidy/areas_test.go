@@ -16,7 +16,7 @@ var areas = []struct{ name, imports string }{
 	{"access", "text api host"},
 	{"bridge", ""},
 	{"cluster", "text api host"},
-	{"monitor", "text api access bridge cluster"},
+	{"monitor", "text api host access bridge cluster"},
 	{"config", "text api host access bridge cluster monitor"},
 	{"site", "text api host access cluster monitor config"},
 	{"admin", "text api host access bridge cluster monitor config"},

@@ -1,0 +1,98 @@
+package groupstest
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/replay"
+	"github.com/understudy-mq/understudy/internal/simnet"
+)
+
+const (
+	// ClusterID is the id of every test cluster.
+	ClusterID = "cluster"
+	// Data is the only data group, and Vhost is its only vhost.
+	Data  = 1
+	Vhost = "/"
+
+	vhostID = "vhost"
+	timeout = time.Minute
+)
+
+// Cluster is the nodes of a test.
+type Cluster struct {
+	Nodes []*Node // in the order of their ids, which begin at 1
+
+	t       *testing.T
+	network *simnet.Network
+	peers   map[uint64]string
+}
+
+// Run calls test with a cluster that is not started yet, so that the test can register handlers.
+func Run(t *testing.T, size int, test func(*testing.T, *Cluster)) {
+	t.Helper()
+	replay.EmptyPools()
+	defer replay.EmptyPools()
+	replay.Test(t, func(t *testing.T) {
+		t.Cleanup(func() { time.Sleep(timeout) }) // lets goroutines that wait for a timer finish
+		c := &Cluster{t: t, network: simnet.New(0), peers: map[uint64]string{}}
+		for id := uint64(1); id <= uint64(size); id++ {
+			c.peers[id] = hostName(id) + ":7000"
+			c.Nodes = append(c.Nodes, openNode(t, id))
+		}
+		test(t, c)
+	})
+}
+
+func hostName(id uint64) string { return fmt.Sprint("node", id) }
+
+// Start starts the groups, and creates Vhost. It raises them to a feature level, unless that is 0.
+func (c *Cluster) Start(level uint8) {
+	c.t.Helper()
+	for _, n := range c.Nodes {
+		n.start(c.network.Host(hostName(n.Self())), c.peers)
+	}
+	c.Await("all nodes are registered", func(n *Node) bool { return n.Registered(groups.System) && n.Registered(Data) })
+	c.Apply(groups.System, &entry.ClusterInit{ID: ClusterID})
+	if level > 0 {
+		c.Apply(groups.System, &entry.LevelRaise{Level: level})
+		c.Apply(Data, &entry.LevelRaise{Level: level})
+	}
+	c.Apply(groups.System, &entry.VhostPut{ID: vhostID, Name: Vhost, Groups: 1})
+	c.Apply(Data, &entry.VhostCreate{ID: vhostID, Name: Vhost})
+}
+
+// Apply proposes a command to a group, and lets the cluster settle.
+func (c *Cluster) Apply(group uint64, cmd entry.Command) {
+	c.t.Helper()
+	Must(c.t, c.Nodes[0].Propose(group, entry.Append(nil, cmd)))
+	Settle()
+}
+
+// Await waits until a condition holds on every node.
+func (c *Cluster) Await(condition string, holds func(*Node) bool) {
+	c.t.Helper()
+	end := time.Now().Add(timeout)
+	for _, n := range c.Nodes {
+		for !holds(n) {
+			if time.Now().After(end) {
+				c.t.Fatalf("not within %v on node %d: %s", timeout, n.Self(), condition)
+			}
+			Settle()
+		}
+	}
+}
+
+// Settle lets enough simulated time pass for every replica to apply the commands that were proposed.
+func Settle() { time.Sleep(250 * time.Millisecond) }
+
+// Must fails the test if err is not nil.
+func Must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}

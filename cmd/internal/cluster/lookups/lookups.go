@@ -1,0 +1,90 @@
+package lookups
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/session"
+)
+
+// names are the arguments of a query: a vhost, then names within it.
+type names [4]string
+
+var sessionPolicyQuery = groups.NewQuery("session-policy", func(m *core.Machine, x names) core.SessionPolicy {
+	return m.SessionPolicy(x[0], x[1], x[2])
+})
+
+// Service reads group state for the broker, and caches the results that are needed for every
+// message.
+type Service struct {
+	groups *groups.Set
+	home   func(vhost string) (session.Home, bool)
+
+	exchangeTypes queryCache[groups.Object, groups.Found[string]]
+	tracePolicies queryCache[names, tracePolicy]
+	traces        atomic.Pointer[tracePolicies] // for the local replicas; nil if no policy configures tracing
+}
+
+// New returns a Service, and makes this node's replicas answer its queries. home returns a vhost's
+// id, and the group from which its topology is to be read.
+func New(set *groups.Set, home func(vhost string) (session.Home, bool)) *Service {
+	heldFromQuery.Serve(set, readHeldFrom)
+	bindingsBetween.Serve(set, readBindingsBetween)
+	usageOf.Serve(set, readUsage)
+	return &Service{groups: set, home: home}
+}
+
+// ReplicaOf returns the group of a vhost, or nil.
+func (s *Service) ReplicaOf(vhost string) *groups.Replica {
+	if home, ok := s.home(vhost); ok {
+		return s.groups.Replica(home.Group)
+	}
+	return nil
+}
+
+// IsTopic reports whether an exchange is a topic exchange or is not known yet: a publish that
+// directly follows the exchange's declaration is checked before that is applied.
+func (s *Service) IsTopic(vhost, exchange string) bool {
+	kind, known := s.ExchangeType(vhost, exchange)
+	return !known || kind == "topic"
+}
+
+// ExchangeType returns the type of an exchange, and whether the exchange is known.
+func (s *Service) ExchangeType(vhost, exchange string) (kind string, known bool) {
+	r := s.ReplicaOf(vhost)
+	if r == nil {
+		return "", false
+	}
+	x := s.exchangeTypes.ask(s.groups, r, groups.ExchangeType, groups.Object{Vhost: vhost, Name: exchange},
+		func(x groups.Found[string]) time.Duration {
+			if x.OK {
+				return withSummary
+			}
+			return notCached
+		})
+	return x.Value, x.OK
+}
+
+// HeldFrom returns the queues from which a named session has unsettled deliveries.
+func (s *Service) HeldFrom(vhost, user, owner, key string) ([]string, error) {
+	r := s.ReplicaOf(vhost)
+	if r == nil {
+		return nil, nil
+	}
+	return heldFromQuery.Ask(context.Background(), s.groups, r.ID, names{vhost, user, owner, key})
+}
+
+// SessionPolicy returns the session settings that a vhost's policies give to a connection.
+func (s *Service) SessionPolicy(vhost, user, connectionName string) (core.SessionPolicy, error) {
+	r := s.ReplicaOf(vhost)
+	if r == nil {
+		return session.NoPolicy, nil
+	}
+	if summary := r.Summary(); summary != nil && !summary.Traits(vhost).SessionPolicies {
+		return session.NoPolicy, nil
+	}
+	return sessionPolicyQuery.Ask(context.Background(), s.groups, r.ID, names{vhost, user, connectionName})
+}

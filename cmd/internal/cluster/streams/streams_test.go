@@ -1,0 +1,80 @@
+package streams
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups/groupstest"
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/message"
+)
+
+// fill starts the cluster, and publishes to a new stream. It returns the stream's id.
+func fill(c *groupstest.Cluster, bodies ...string) (stream uint64) {
+	c.Start(entry.Level)
+	client := c.Nodes[0].Client("user")
+	client.Apply(&entry.QueueDeclare{Ref: groupstest.Channel, Name: "s", Durable: true, Arguments: groupstest.Table("x-queue-type", "stream")})
+	client.Send("s", bodies...)
+	c.Nodes[0].View(groupstest.Data, func(m *core.Machine) {
+		m.Streams(func(id uint64, _ [][2]uint64) { stream = id })
+	})
+	return stream
+}
+
+func wantBodies(t *testing.T, list []message.Numbered, err error, want ...string) {
+	t.Helper()
+	groupstest.Must(t, err)
+	var got []string
+	for _, m := range list {
+		var r message.Record
+		groupstest.Must(t, message.ParseRecord(m.Record, &r))
+		got = append(got, string(r.Body))
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("read %q, want %q", got, want)
+	}
+}
+
+func TestAReaderContinuesAtAnotherReplicaWhereItsOwnStopped(t *testing.T) {
+	groupstest.Run(t, 3, func(t *testing.T, c *groupstest.Cluster) {
+		var readers *Readers
+		for _, n := range c.Nodes {
+			readers = NewReaders(n.Set, n.Gate, n.Log)
+		}
+		r := readers.Read(groupstest.Data, fill(c, "a", "b", "c"), 0, 0).(*streamReader)
+		list, err := r.Next(1)
+		wantBodies(t, list, err, "a")
+		list, err = r.request()
+		wantBodies(t, list, err, "b", "c")
+		groupstest.Must(t, r.Close())
+	})
+}
+
+func TestMissingMessagesAreCopiedBeforeAnotherReplicaMayRetire(t *testing.T) {
+	groupstest.Run(t, 3, func(t *testing.T, c *groupstest.Cluster) {
+		var all []*Fetcher
+		for _, n := range c.Nodes {
+			all = append(all, NewFetcher(n.Set, n.Log))
+		}
+		stream := fill(c, "a", "b", "c")
+		groupstest.Must(t, all[0].MayRetire(t.Context(), groupstest.Data, 1))
+
+		last := c.Nodes[2]
+		files := last.Replica(groupstest.Data).State.Files()
+		groupstest.Must(t, files.Clear()) // as before a snapshot is installed
+		groupstest.Must(t, files.Expect(stream, [][2]uint64{{0, 3}}))
+		if all[0].MayRetire(t.Context(), groupstest.Data, 1) == nil {
+			t.Error("node 1 may retire while node 3 is missing messages")
+		}
+
+		last.Tasks.Start(all[2].Task())
+		time.Sleep(2 * streamInterval)
+		groupstest.Must(t, all[0].MayRetire(t.Context(), groupstest.Data, 1))
+		r := last.Replica(groupstest.Data).State.Read(stream, 0, 0)
+		list, err := r.Next(3)
+		wantBodies(t, list, err, "a", "b", "c")
+		groupstest.Must(t, r.Close())
+	})
+}

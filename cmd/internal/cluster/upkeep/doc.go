@@ -1,0 +1,12 @@
+// Package upkeep has the tasks with which a group's leader gives the state machine the inputs that
+// it cannot read itself: the messages of dead letters, which are in the log, and the consumer
+// timeout, which is a node's setting.
+//
+// Guarantees: the inputs arrive as commands, so all replicas see the same. A proposal is repeated
+// until it has taken effect. A standby proposes nothing.
+//
+// Not guaranteed: progress without a leader. If the nodes' consumer timeouts differ, that of the
+// current leader applies.
+//
+// Concurrency: one goroutine runs each task. LetterReader.Wake may be called from any goroutine.
+package upkeep

@@ -1,0 +1,51 @@
+package upkeep
+
+import (
+	"testing"
+
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups/groupstest"
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/message"
+)
+
+func TestAllReplicasGetTheLeadersConsumerTimeout(t *testing.T) {
+	groupstest.Run(t, 3, func(t *testing.T, c *groupstest.Cluster) {
+		c.Start(entry.Level)
+		for _, n := range c.Nodes {
+			n.Tasks.Start(ConsumerTimeoutTask(n.Set, func() float64 { return float64(100 * n.Self()) }, n.Log))
+		}
+		c.Await("the replica has the leader's timeout", func(n *groupstest.Node) (has bool) {
+			want := entry.ConsumerTimeout{Millis: 100_000 * int64(n.Status(groupstest.Data).Leader)}
+			n.View(groupstest.Data, func(m *core.Machine) { has = m.HasConsumerTimeout(want) })
+			return has
+		})
+	})
+}
+
+func TestADeadLetterIsRoutedOnceItsMessageIsRead(t *testing.T) {
+	groupstest.Run(t, 3, func(t *testing.T, c *groupstest.Cluster) {
+		c.Start(entry.Level)
+		arguments := message.AppendTable(nil, message.Table{
+			{Key: "x-dead-letter-exchange", Value: "amq.fanout"},
+			{Key: "x-max-length", Value: int32(1)},
+		})
+		client := c.Nodes[0].Client("user")
+		client.Apply(
+			&entry.QueueDeclare{Ref: groupstest.Channel, Name: "q", Durable: true, Arguments: arguments},
+			&entry.QueueDeclare{Ref: groupstest.Channel, Name: "dead", Durable: true},
+			&entry.QueueBind{Binding: entry.Binding{Ref: groupstest.Channel, Source: "amq.fanout", Destination: "dead"}},
+		)
+		client.Send("q", "first")
+		client.Send("q", "second") // a later entry, so that the first message must be read from the log
+		unread := func(n *groupstest.Node) (list []core.Unread) {
+			n.View(groupstest.Data, func(m *core.Machine) { list = m.Unread(lettersMax) })
+			return list
+		}
+		c.Await("the dead letter waits for its message", func(n *groupstest.Node) bool { return len(unread(n)) == 1 })
+		for _, n := range c.Nodes {
+			n.Tasks.Start(NewLetterReader(n.Set, n.Log, nil).Task())
+		}
+		c.Await("the dead letter has arrived", func(n *groupstest.Node) bool { return len(unread(n)) == 0 && n.Queue("dead").Ready == 1 })
+	})
+}
