@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 
 	"github.com/understudy-mq/understudy/amqp/endpoint"
+	"github.com/understudy-mq/understudy/cmd/internal/access/accounts"
 	"github.com/understudy-mq/understudy/cmd/internal/admin"
 	"github.com/understudy-mq/understudy/cmd/internal/admin/management"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
@@ -55,7 +56,7 @@ func (n *Node) serveAdmin() error {
 		Failover:    n.site.Failover(),
 		Upgrades:    n,
 		Login:       n.logins.Admin,
-		Logins:      m.Logins,
+		Logins:      n.webLogins,
 		Nobody:      n.logins.Anonymous,
 		Health:      m.Health,
 		Bearer:      n.logins.Bearer,
@@ -86,11 +87,11 @@ func (n *Node) serveAdmin() error {
 
 // relayAPI returns the function that serves admin API requests which arrive over AMQP. It reads the
 // user's tags for each request.
-func relayAPI(handler http.Handler, accounts *management.Accounts) func(context.Context, endpoint.APIRequest) endpoint.APIResponse {
+func relayAPI(handler http.Handler, users *accounts.Service) func(context.Context, endpoint.APIRequest) endpoint.APIResponse {
 	return func(ctx context.Context, x endpoint.APIRequest) (r endpoint.APIResponse) {
 		caller := api.Whoami{Name: x.User} // a caller without tags is refused
 		if x.Lease == nil {
-			u, _ := accounts.Registry().User(x.User)
+			u, _ := users.Registry().User(x.User)
 			caller.Tags = u.Tags
 		} else if x.Lease.Check() == nil {
 			caller.External = x.Lease.Identity()
@@ -121,6 +122,7 @@ func (n *Node) openManagement() error {
 		Version:    n.o.Version,
 		Logger:     n.log,
 		Audit:      n.audit,
+		Events:     n.reports.Hub,
 		Tasks:      n.runner,
 		Accounts:   n.accounts,
 		Groups:     n.groups,
@@ -141,7 +143,6 @@ func (n *Node) openManagement() error {
 		Relocator:  n.relocator,
 		Fragments:  n.fragments,
 		Identities: n.identities,
-		Renewer:    n.signIn,
 		Reports:    n.reports,
 		Rejoin:     n.rejoin,
 	})

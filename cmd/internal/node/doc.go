@@ -1,5 +1,6 @@
 // Package node is one running Understudy. It connects the data directory, the store, the Raft
 // groups, the session broker, replication to a standby, the AMQP listeners and the admin port.
+// It declares no request between nodes: each belongs to the package of its subject.
 //
 // Guarantees: Ready returns nil only if the node is registered in every group, the cluster has its
 // id and its first vhost and user, the disk has room, and the node is not stopping. Stop transfers

@@ -3,7 +3,7 @@ package node
 import (
 	"context"
 
-	"github.com/understudy-mq/understudy/cmd/internal/admin/management"
+	"github.com/understudy-mq/understudy/cmd/internal/access/accounts"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/site/drill"
 	"github.com/understudy-mq/understudy/cmd/internal/site/standby"
@@ -16,7 +16,7 @@ import (
 func (n *Node) Broker() *session.Broker { return n.broker }
 
 // Accounts returns the cluster's users and permissions.
-func (n *Node) Accounts() *management.Accounts { return n.accounts }
+func (n *Node) Accounts() *accounts.Service { return n.accounts }
 
 func newDrills(n *Node) *drill.Service {
 	return drill.New(drill.Options{

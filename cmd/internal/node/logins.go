@@ -4,14 +4,14 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/understudy-mq/understudy/cmd/internal/access/identity/ldap"
-
+	"github.com/understudy-mq/understudy/cmd/internal/access/accounts"
 	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
 	"github.com/understudy-mq/understudy/cmd/internal/access/httpauth"
 	"github.com/understudy-mq/understudy/cmd/internal/access/identity"
+	"github.com/understudy-mq/understudy/cmd/internal/access/identity/ldap"
 	"github.com/understudy-mq/understudy/cmd/internal/access/identity/signin"
 	"github.com/understudy-mq/understudy/cmd/internal/access/login"
-	"github.com/understudy-mq/understudy/cmd/internal/admin/management"
+	"github.com/understudy-mq/understudy/cmd/internal/admin/weblogin"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/site/standby"
 	"github.com/understudy-mq/understudy/internal/panics"
@@ -67,8 +67,8 @@ func awaitBriefly(log *slog.Logger, check func()) {
 	}
 }
 
-func (n *Node) newAccounts() *management.Accounts {
-	return management.NewAccounts(management.AccountsOptions{
+func (n *Node) newAccounts() *accounts.Service {
+	return accounts.New(accounts.Options{
 		Loopback: n.cfg.LoopbackUsers(),
 		View:     n.groups.System().State.View,
 		Submit:   n.groups.System().Submit,
@@ -91,6 +91,13 @@ func (n *Node) openLogins() error {
 		HTTP: n.authHTTP, Order: n.cfg.AuthOrder(), Loopback: n.cfg.LoopbackUsers(),
 	})
 	n.signIn = signin.New(n.identities.OAuth())
+	n.webLogins = weblogin.New(weblogin.Options{
+		Groups:     n.groups,
+		Accounts:   n.accounts,
+		Identities: n.identities,
+		Renewer:    n.signIn,
+		Logger:     n.log,
+	})
 	n.logins = login.New(login.Options{
 		Users: users, Identities: n.identities, Logger: n.log,
 		Accounts: n.accounts, CertificateName: n.cfg.TLSLoginFrom, DefaultUser: n.cfg.DefaultUser, Standby: n.groups.IsStandby,
@@ -107,7 +114,7 @@ func (n *Node) openLogins() error {
 
 // keyStore replicates the keys of OAuth 2 providers through the system group.
 type keyStore struct {
-	*management.Accounts
+	*accounts.Service
 	groups *groups.Set
 }
 

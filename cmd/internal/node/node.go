@@ -13,6 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/understudy-mq/understudy/amqp"
+	"github.com/understudy-mq/understudy/cmd/internal/access/accounts"
 	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
 	"github.com/understudy-mq/understudy/cmd/internal/access/httpauth"
 	"github.com/understudy-mq/understudy/cmd/internal/access/identity"
@@ -22,6 +23,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/admin/management"
 	"github.com/understudy-mq/understudy/cmd/internal/admin/reconfigure"
 	"github.com/understudy-mq/understudy/cmd/internal/admin/support"
+	"github.com/understudy-mq/understudy/cmd/internal/admin/weblogin"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/bridge"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
@@ -141,7 +143,7 @@ type Node struct {
 	bridges    *bridge.Supervisor
 	clientTLS  *tls.Config
 	webTLS     *tls.Config // nil unless WebSocket has a certificate of its own
-	accounts   *management.Accounts
+	accounts   *accounts.Service
 	site       *standby.Site
 	downloaded bool          // this process has downloaded an initial snapshot
 	founding   bool          // this process began with an empty directory, to form a new primary
@@ -162,6 +164,7 @@ type Node struct {
 	metricsHandler swappableHandler
 	audit          *audit.Log
 	logins         *login.Service
+	webLogins      *weblogin.Service
 	identities     *identity.Service
 	ldap           ldap.Settings     // zero in an offline node, whose host may lack the files
 	authHTTP       *httpauth.Backend // nil unless it is configured, and in an offline node

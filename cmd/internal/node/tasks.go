@@ -42,6 +42,7 @@ type tasks struct {
 func (n *Node) startTasks() error {
 	changes := n.groups.Changes()
 	n.runner.Start(slices.Concat(n.management.Tasks(), n.mover.Tasks(), n.relocator.Tasks(), n.rejoin.Tasks(), n.disk.Tasks(), []task.Task{
+		n.webLogins.Task(),
 		n.accounts.Task(changes),
 		n.announcer.Task(),
 		n.backedUp.Task(),

@@ -36,8 +36,8 @@ func TestEveryLineHasAPrincipalThatNoNameDecides(t *testing.T) {
 }
 
 // This test scans the source code for audit events without a principal, and so covers those that a
-// test of one node cannot cause, such as drills and rejoins. Package management is left out: it
-// adds the request's principal to each line.
+// test of one node cannot cause, such as drills and rejoins. Packages management and accounts are
+// left out: they add the request's principal to each line.
 func TestEveryWriterThatNamesAUserGivesAPrincipal(t *testing.T) {
 	files, found := token.NewFileSet(), 0
 	inspect := func(n ast.Node) bool {
@@ -53,7 +53,7 @@ func TestEveryWriterThatNamesAUserGivesAPrincipal(t *testing.T) {
 		switch {
 		case err != nil:
 			return err
-		case d.Name() == "management", d.Name() == "testdata":
+		case d.Name() == "management", d.Name() == "accounts", d.Name() == "testdata":
 			return fs.SkipDir
 		case !strings.HasSuffix(path, ".go"), strings.HasSuffix(path, "_test.go"):
 			return nil

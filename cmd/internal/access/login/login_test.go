@@ -7,9 +7,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/understudy-mq/understudy/cmd/internal/access/accounts"
 	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
 	"github.com/understudy-mq/understudy/cmd/internal/access/identity"
-	"github.com/understudy-mq/understudy/cmd/internal/admin/management"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/coretest"
 	"github.com/understudy-mq/understudy/core/entry"
@@ -20,7 +20,7 @@ import (
 // not refreshed yet.
 func TestALoginIsCheckedAgainstTheNewestState(t *testing.T) {
 	system := coretest.New(t)
-	a := management.NewAccounts(management.AccountsOptions{
+	a := accounts.New(accounts.Options{
 		View: func(look func(*core.Machine)) { look(system.Machine) },
 	})
 	a.Refresh()
@@ -50,7 +50,7 @@ func TestALoginIsCheckedAgainstTheNewestState(t *testing.T) {
 func TestLoginRulesApplyOnlyAfterTheUpgradeIsFinalized(t *testing.T) {
 	system := coretest.NewReleased(t)
 	system.Control(&entry.LevelRaise{Level: entry.LevelStreams}, &entry.Parameter{Name: identity.OAuthName, Value: `"a note"`})
-	a := management.NewAccounts(management.AccountsOptions{
+	a := accounts.New(accounts.Options{
 		View: func(look func(*core.Machine)) { look(system.Machine) },
 	})
 	identities := identity.New(identity.Options{Host: identity.Host{Logger: slog.New(slog.DiscardHandler)}})
@@ -83,7 +83,7 @@ func (carelessDirectory) Login(_ context.Context, user, password string, _ *iden
 func TestAnExternalUserNeedsAPrincipalOfItsOwn(t *testing.T) {
 	system := coretest.New(t)
 	view := func(look func(*core.Machine)) { look(system.Machine) }
-	a := management.NewAccounts(management.AccountsOptions{View: view})
+	a := accounts.New(accounts.Options{View: view})
 	host := identity.Host{Local: a.Registry().User, Logger: slog.New(slog.DiscardHandler)}
 	s := New(Options{Accounts: a, Identities: identity.New(identity.Options{Host: host, Directory: carelessDirectory{}})})
 	for owner, refused := range map[string]bool{"": true, "local:guest": true, audit.Socket: true, "ldap:cn=guest": false} {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 )
 
 // auditor writes the lines of one request under that request's principal, which Cluster.For sets.
@@ -26,12 +27,6 @@ func (a auditor) Note(e audit.Event) {
 	a.log.Note(e)
 }
 
-// record writes the line of a change under the principal of its request.
-func (a *Accounts) record(ctx context.Context, e audit.Event) {
-	e.Principal = audit.PrincipalOf(ctx)
-	a.o.Audit(e)
-}
-
 // Record implements admin.Cluster.
 func (c *Cluster) Record(ctx context.Context, by, event string) {
 	c.scoped(ctx).audit.Keep(audit.Event{Event: event, By: by})
@@ -43,7 +38,7 @@ var readOnlyEvents = []string{"login", "login_refused", "login_explained", "deni
 // Audit returns lines from the audit logs of all nodes that respond, newest first.
 func (c *Cluster) Audit(ctx context.Context, ask api.AuditAsk) []api.AuditLine {
 	rows := []api.AuditLine{}
-	for id, lines := range askAll(ctx, c.Contacts, auditMethod, auditRequest{Audit: &ask}) {
+	for id, lines := range groups.CallRunning(ctx, c.groups, auditMethod, auditRequest{Audit: &ask}) {
 		for i := range lines {
 			lines[i].Node = api.NodeName(id)
 		}

@@ -1,37 +1,21 @@
 package management
 
 import (
-	"crypto/sha256"
+	"context"
 	"fmt"
-	"slices"
 
+	"github.com/understudy-mq/understudy/cmd/internal/access/accounts"
 	"github.com/understudy-mq/understudy/cmd/internal/access/identity"
+	"github.com/understudy-mq/understudy/cmd/internal/admin/definitions"
+	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/bridge"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
-	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // A bridge has the rights of the user who last changed what it does. Parameters record that user.
 // Policies do not, so a federating policy has a hidden parameter that is written in the same step.
-
-// BridgeOf returns a stored parameter as a bridge, without the vhost's id.
-func BridgeOf(m *core.Machine, p core.VhostParameterInfo) bridge.Bridge {
-	return bridge.Bridge{
-		Vhost: p.Vhost, Component: p.Component, Name: p.Name, Value: p.Value, User: p.User,
-		Revision: m.VhostParameterRevision(p.Vhost, p.Component, p.Name),
-	}
-}
-
-func findParameter(m *core.Machine, vhost, component, name string) (bridge.Bridge, bool) {
-	list := m.VhostParameters(vhost)
-	at := slices.IndexFunc(list, func(p core.VhostParameterInfo) bool { return p.Component == component && p.Name == name })
-	if at < 0 {
-		return bridge.Bridge{}, false
-	}
-	return BridgeOf(m, list[at]), true
-}
 
 func (c *Cluster) parameter(vhost, component, name string) (bridge.Bridge, bool) {
 	x := ask(c, vhost, parameterOf, parameterName{vhost, component, name})
@@ -50,35 +34,6 @@ func (c *Cluster) ownerExists(owner string) bool {
 	return known || owner == identity.NodeOwner
 }
 
-// FederationKeys returns the keys by which a policy federates, with their values.
-func FederationKeys(p core.PolicyInfo) map[string]string {
-	keys := map[string]string{}
-	definition, _ := message.ParseTable(p.Definition) // it parsed when the policy was set
-	for _, key := range bridge.Upstreams {
-		value, _ := definition.Get(key)
-		if text, _ := value.(string); text != "" && !p.Operator {
-			keys[key] = text
-		}
-	}
-	return keys
-}
-
-// federationDigest hashes the parts of a policy that decide what it federates. The hash is stored
-// with the name of the user who set the policy.
-func federationDigest(p core.PolicyInfo) string {
-	return fmt.Sprintf(`"%x"`, sha256.Sum256(fmt.Appendf(nil, "%q %q %d %q", p.Pattern, p.ApplyTo, p.Priority, FederationKeys(p))))
-}
-
-// PolicyAuthor returns the record of the user who set a federating policy, or the zero Bridge for a
-// policy that was set before feature.PolicyAuthors.
-func PolicyAuthor(m *core.Machine, p core.PolicyInfo) bridge.Bridge {
-	record, there := findParameter(m, p.Vhost, bridge.ComponentPolicyAuthor, p.Name)
-	if there && record.Value != federationDigest(p) {
-		record.User = unknownAuthor // the record is of a refused change, so it must grant no rights
-	}
-	return record
-}
-
 // policyAuthor returns the commands that update the hidden parameter which records who set a
 // federating policy, to match the policy change cmd.
 func (c *Cluster) policyAuthor(by string, cmd *entry.PolicySet) []entry.Command {
@@ -87,8 +42,8 @@ func (c *Cluster) policyAuthor(by string, cmd *entry.PolicySet) []entry.Command 
 	}
 	p := core.PolicyInfo{Pattern: cmd.Pattern, ApplyTo: cmd.ApplyTo, Priority: cmd.Priority, Definition: cmd.Definition}
 	record := &entry.VhostParameter{Vhost: cmd.Vhost, Component: bridge.ComponentPolicyAuthor, Name: cmd.Name, User: by}
-	if len(FederationKeys(p)) > 0 {
-		record.Value = federationDigest(p)
+	if len(bridge.FederationKeys(p)) > 0 {
+		record.Value = bridge.FederationDigest(p)
 	}
 	stored, there := c.parameter(record.Vhost, record.Component, record.Name)
 	if !there && record.Value == "" {
@@ -110,4 +65,42 @@ func (c *Cluster) authorRecorded(commands []entry.Command) bool {
 		}
 	}
 	return true
+}
+
+// checkBridgeOwner refuses a bridge that would have to run with the rights of a token or LDAP user.
+func checkBridgeOwner(owner, component, name string, value []byte) error {
+	if identity.IsExternalOwner(owner) && bridge.NeedsOwner(component, name, value) {
+		return api.Forbidden{Err: identity.ErrExternalOwner}
+	}
+	return nil
+}
+
+// checkPolicyAuthor refuses commands that would record a token or LDAP user as the one who set a
+// federating policy.
+func checkPolicyAuthor(commands []entry.Command) error {
+	for _, cmd := range commands {
+		if record := cmd.(*entry.VhostParameter); record.Value != "" && identity.IsExternalOwner(record.User) {
+			return api.Forbidden{Err: identity.ErrExternalOwner}
+		}
+	}
+	return nil
+}
+
+// checkBridgeOwners refuses an import, before it changes anything, if one of its bridges or
+// federating policies would need the rights of an external user.
+func checkBridgeOwners(ctx context.Context, by string, plan *definitions.Plan) error {
+	for _, w := range plan.Within {
+		for _, p := range w.Parameters {
+			if err := checkBridgeOwner(definitions.OwnerOf(p, accounts.ActingUser(ctx, by)), p.Component, p.Name, p.Value); err != nil {
+				return fmt.Errorf("%s '%s': %w", p.Component, p.Name, err)
+			}
+		}
+		for _, p := range w.Policies {
+			if identity.IsExternalOwner(accounts.ActingUser(ctx, by)) &&
+				len(bridge.FederationKeys(core.PolicyInfo{Definition: p.Definition, Operator: p.Operator})) > 0 {
+				return fmt.Errorf("policy '%s': %w", p.Name, api.Forbidden{Err: identity.ErrExternalOwner})
+			}
+		}
+	}
+	return nil
 }

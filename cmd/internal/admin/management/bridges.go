@@ -9,9 +9,11 @@ import (
 	"slices"
 	"time"
 
+	"github.com/understudy-mq/understudy/cmd/internal/access/accounts"
 	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/bridge"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/peer"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
@@ -34,7 +36,7 @@ func (c *Cluster) vhostParameters(p *pace, vhost string) (list []core.VhostParam
 
 // SetParameter implements admin.Bridges.
 func (c *Cluster) SetParameter(ctx context.Context, by, component, vhost, name string, value json.RawMessage) error {
-	return c.setOwnedParameter(ctx, by, actingUser(ctx, by), component, vhost, name, value)
+	return c.setOwnedParameter(ctx, by, accounts.ActingUser(ctx, by), component, vhost, name, value)
 }
 
 // setOwnedParameter sets a bridge's parameter with an explicit owner, the user whose rights the
@@ -46,7 +48,7 @@ func (c *Cluster) setOwnedParameter(ctx context.Context, by, owner, component, v
 	what := audit.Event{Event: "parameter_cleared", By: by, Vhost: vhost, Text: component + " " + name}
 	cmd := &entry.VhostParameter{Vhost: vhost, Component: component, Name: name, User: owner}
 	if value != nil {
-		if err := checkName("parameter name", name); err != nil {
+		if err := accounts.CheckName("parameter name", name); err != nil {
 			return err
 		}
 		var text bytes.Buffer
@@ -114,7 +116,7 @@ func (c *Cluster) Shovels(ctx context.Context, vhost string) []api.Shovel {
 // Two nodes report a shovel while it moves.
 func (c *Cluster) reportedShovels(ctx context.Context) map[[2]string]api.Shovel {
 	newest := map[[2]string]api.Shovel{}
-	for _, list := range askAll(ctx, c.Contacts, shovelsMethod, peer.None{}) {
+	for _, list := range groups.CallRunning(ctx, c.groups, shovelsMethod, peer.None{}) {
 		for _, x := range list {
 			if key := [2]string{x.Vhost, x.Name}; x.Timestamp > newest[key].Timestamp {
 				newest[key] = x
@@ -172,7 +174,7 @@ func (c *Cluster) FederationLinks(ctx context.Context, vhost string) []api.Feder
 	}) {
 		return rows
 	}
-	for _, list := range askAll(ctx, c.Contacts, linksMethod, peer.None{}) {
+	for _, list := range groups.CallRunning(ctx, c.groups, linksMethod, peer.None{}) {
 		for _, x := range list {
 			if vhost == "" || x.Vhost == vhost {
 				rows = append(rows, x)
@@ -220,7 +222,7 @@ func (c *Cluster) ownFederationLinks() []api.FederationLink {
 
 // RestartBridge implements admin.Bridges.
 func (c *Cluster) RestartBridge(ctx context.Context, component, vhost, name string) error {
-	for _, here := range askAll(ctx, c.Contacts, restartMethod, restartRequest{Vhost: vhost, Component: component, Name: name}) {
+	for _, here := range groups.CallRunning(ctx, c.groups, restartMethod, restartRequest{Vhost: vhost, Component: component, Name: name}) {
 		if here {
 			return nil
 		}

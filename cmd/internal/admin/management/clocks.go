@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/understudy-mq/understudy/cmd/internal/monitor/rates"
 	"github.com/understudy-mq/understudy/internal/task"
 )
 
@@ -48,7 +49,7 @@ func (c *Cluster) estimateClock(ctx context.Context, id uint64) bool {
 // estimate guesses another node's current time from the time of its newest sample. It returns own,
 // this node's time, if the sample is recent by that clock, and otherwise the sample's time.
 func estimate(sampled, own time.Time) time.Time {
-	if age := own.Sub(sampled); age >= 0 && age <= historyStep+time.Second {
+	if age := own.Sub(sampled); age >= 0 && age <= rates.HistoryInterval+time.Second {
 		return own
 	}
 	return sampled

@@ -9,6 +9,7 @@ import (
 	"strconv"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/peer"
 	"github.com/understudy-mq/understudy/cmd/internal/text/jsontable"
 	"github.com/understudy-mq/understudy/session/auth"
@@ -57,7 +58,7 @@ func (c *Cluster) ownConnections() []api.Connection {
 // Connections lists the clients of all nodes that answer, by name.
 func (c *Cluster) Connections(ctx context.Context) []api.Connection {
 	rows := []api.Connection{}
-	for _, own := range askAll(ctx, c.Contacts, connectionsMethod, peer.None{}) {
+	for _, own := range groups.CallRunning(ctx, c.groups, connectionsMethod, peer.None{}) {
 		rows = append(rows, own...)
 	}
 	slices.SortFunc(rows, func(a, b api.Connection) int { return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Node, b.Node)) })
@@ -67,7 +68,7 @@ func (c *Cluster) Connections(ctx context.Context) []api.Connection {
 // CloseConnection closes the named connection with reply code 320, on whichever node has it. It
 // reports whether the connection was found.
 func (c *Cluster) CloseConnection(ctx context.Context, name, reason string) (bool, error) {
-	answers := askAll(ctx, c.Contacts, closeMethod, closeRequest{Name: name, Reason: reason})
+	answers := groups.CallRunning(ctx, c.groups, closeMethod, closeRequest{Name: name, Reason: reason})
 	for _, closed := range answers {
 		if closed {
 			return true, nil
@@ -86,7 +87,7 @@ func (c *Cluster) CloseConnectionsOf(ctx context.Context, user, principal, reaso
 			return c.closeEach(ctx, slices.DeleteFunc(named, other), reason)
 		}
 	}
-	return c.checkAllAnswered(len(askAll(ctx, c.Contacts, closeUserMethod, closeRequest{Name: user, Principal: principal, Reason: reason})))
+	return c.checkAllAnswered(len(groups.CallRunning(ctx, c.groups, closeUserMethod, closeRequest{Name: user, Principal: principal, Reason: reason})))
 }
 
 func (c *Cluster) closeEach(ctx context.Context, list []api.Connection, reason string) error {
@@ -110,7 +111,7 @@ func (c *Cluster) closeOwnConnectionsOf(q closeRequest) bool {
 
 // checkAllAnswered returns an error if there are fewer answers than running nodes.
 func (c *Cluster) checkAllAnswered(answers int) error {
-	if all := len(c.Contacts.running()); answers < all {
+	if all := len(c.groups.Running()); answers < all {
 		return api.Unavailable{Err: fmt.Errorf("%d of %d nodes are unreachable, and the object may be on one of them", all-answers, all)}
 	}
 	return nil
@@ -119,7 +120,7 @@ func (c *Cluster) checkAllAnswered(answers int) error {
 // ConnectionsByUser counts the clients of all nodes that answer.
 func (c *Cluster) ConnectionsByUser(ctx context.Context) map[string]int {
 	users := map[string]int{}
-	for _, own := range askAll(ctx, c.Contacts, usersMethod, peer.None{}) {
+	for _, own := range groups.CallRunning(ctx, c.groups, usersMethod, peer.None{}) {
 		for user, connections := range own {
 			users[user] += connections
 		}

@@ -12,7 +12,6 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/peer"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/health"
-	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/internal/panics"
 )
 
@@ -136,21 +135,4 @@ func (c *Contacts) Down(id uint64) time.Duration {
 		}
 	}
 	return down
-}
-
-// running returns this node and the nodes that the system group considers up. On a standby that
-// group describes the primary's nodes, so running returns all members.
-func (c *Contacts) running() []uint64 {
-	if s := c.groups.Status(groups.System); s.Standby {
-		return slices.Concat(s.Voters, s.Learners)
-	}
-	ids := []uint64{c.groups.Self()}
-	c.groups.View(groups.System, func(m *core.Machine) {
-		for _, x := range m.Nodes() {
-			if x.Up && x.Node != c.groups.Self() {
-				ids = append(ids, x.Node)
-			}
-		}
-	})
-	return ids
 }

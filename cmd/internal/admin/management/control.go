@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
-	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
@@ -67,14 +66,10 @@ func (c *Cluster) notApplied(group uint64) error {
 		group, controlTimeout)}
 }
 
-// readable returns an error if a group is below the feature level that a change needs, because
-// nodes of an older release could not read the change.
-func readable(needs uint64, m *core.Machine) error { return levelAllows(needs, m.Level()) }
-
 // readableIn returns an error if a vhost's group is below the needed feature level.
 func (c *Cluster) readableIn(needs uint64, vhost string) error {
 	level := ask(c, vhost, levelOf, struct{}{})
-	return cmp.Or(c.Err(), levelAllows(needs, level))
+	return cmp.Or(c.Err(), api.CheckLevel(needs, level))
 }
 
 // lowestLevel returns the lowest feature level among the groups that this node has heard of.
@@ -86,13 +81,6 @@ func (c *Cluster) lowestLevel() uint64 {
 		}
 	}
 	return level
-}
-
-func levelAllows(needs, level uint64) error {
-	if needs <= level {
-		return nil
-	}
-	return api.Conflict{Err: errors.New("older versions cannot read this: finalize the upgrade first (see understudy upgrade status)")}
 }
 
 func noVhost(vhost string) error {

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/understudy-mq/understudy/cmd/internal/access/accounts"
 	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
 	"github.com/understudy-mq/understudy/cmd/internal/access/identity"
 	"github.com/understudy-mq/understudy/cmd/internal/access/identity/ldap"
@@ -166,7 +167,7 @@ func (c *Cluster) definitionState() definitions.State {
 	state.Vhost = c.definedVhost
 	state.CheckVhost = func(name string, v api.NewVhost) error {
 		now, _ := c.accounts.Vhost(name)
-		return errors.Join(checkName("vhost name", name), describe(&entry.VhostPut{}, now, v))
+		return errors.Join(accounts.CheckName("vhost name", name), describe(&entry.VhostPut{}, now, v))
 	}
 	checkGlobal := state.CheckGlobal
 	state.CheckGlobal = func(p api.GlobalParameter) error {
@@ -180,13 +181,12 @@ func (c *Cluster) definitionState() definitions.State {
 }
 
 func checkDefinedUser(name string, u api.NewUser) error {
-	_, err := userPut(name, u)
-	return err
+	return accounts.CheckUser(name, u)
 }
 
 func checkDefinedVhost(name string, v api.NewVhost) error {
 	var cmd entry.VhostPut
-	return errors.Join(checkName("vhost name", name), describe(&cmd, core.RegisteredVhost{}, v))
+	return errors.Join(accounts.CheckName("vhost name", name), describe(&cmd, core.RegisteredVhost{}, v))
 }
 
 func (c *Cluster) definedVhost(name string) (v definitions.Vhost, ok bool) {
@@ -221,7 +221,7 @@ func (c *Cluster) applyPlan(ctx context.Context, by string, p *definitions.Plan)
 
 func (c *Cluster) applyToCluster(ctx context.Context, by string, p *definitions.Plan) error {
 	for _, u := range p.Users {
-		if u.Password == nil && u.PasswordHash == nil && !c.accounts.has(u.Name) {
+		if u.Password == nil && u.PasswordHash == nil && !c.accounts.HasUser(u.Name) {
 			u.PasswordHash = new(string) // a user who logs in with a certificate has no password
 		}
 		if err := c.accounts.PutUser(ctx, by, u.Name, u.NewUser); err != nil {
@@ -233,7 +233,7 @@ func (c *Cluster) applyToCluster(ctx context.Context, by string, p *definitions.
 			}
 		}
 	}
-	owner := localCaller(ctx, by) // gets every permission in new vhosts, as in RabbitMQ
+	owner := accounts.LocalCaller(ctx, by) // gets every permission in new vhosts, as in RabbitMQ
 	if p.Restores {
 		owner = ""
 	}
@@ -281,7 +281,7 @@ func (c *Cluster) applyToVhost(ctx context.Context, by string, w *definitions.Wi
 		return err
 	}
 	for _, p := range w.Parameters {
-		importer := actingUser(ctx, by)
+		importer := accounts.ActingUser(ctx, by)
 		owner := definitions.OwnerOf(p, importer)
 		if err := c.setOwnedParameter(ctx, definitions.OwnerOf(p, by), owner, p.Component, w.Vhost, p.Name, p.Value); err != nil {
 			return err
@@ -329,7 +329,7 @@ func (c *Cluster) declareAll(ctx context.Context, by, vhost string, commands []e
 // DefinitionRules returns the checks of an import that do not depend on a cluster's state.
 func DefinitionRules() definitions.State {
 	return definitions.State{
-		CheckExchange: checkTopicExchange,
+		CheckExchange: accounts.CheckTopicExchange,
 		CheckUser:     checkDefinedUser,
 		CheckVhost:    checkDefinedVhost,
 		CheckGlobal: func(p api.GlobalParameter) error {

@@ -1,14 +1,14 @@
 // Package management implements the admin API on one node: listings, rates, definitions, browsing
-// and publishing messages, users, vhosts, policies and members. Package admin adds HTTP; package
+// and publishing messages, vhosts, policies and members. Package admin adds HTTP; package
 // node owns the components that this package reads.
 //
-// Accounts has the users and permissions, Logins the browser logins, Contacts the reachability of
-// the members, Health the verdict, and Placement the changes of members and replicas. None of them
-// calls Cluster, which has the rest. Listings, objects, policies, messages, bridges and definitions
-// stay in that one type, because one request may use all of them, as an import does, and they share
-// its deadline, its failed reads and its audit principal (see For). Metrics and history use the
-// same reads and counters. Encryption, connections and the audit log need no state here: they
-// only merge the responses of the nodes.
+// Contacts has the reachability of the members, Health the verdict, and Placement the changes of
+// members and replicas. None of them calls Cluster, which has the rest. Listings, objects, policies,
+// messages, bridges and definitions stay in that one type, because one request may use all of them, as
+// an import does, and they share its deadline, its failed reads and its audit principal (see For).
+// Metrics and history use the same reads and counters; package rates keeps the samples. Encryption,
+// connections and the audit log need no state here: they only merge the responses of the nodes. Users
+// and permissions are in package accounts, and browser logins in package weblogin.
 //
 // Guarantees: a successful change has been applied, shows in this node's listings, and is in the
 // audit log. Changes follow the same rules as those of an AMQP client, on every node. Data that

@@ -38,7 +38,7 @@ func (c *Cluster) BeginRewrite(ctx context.Context, by string) api.Encryption {
 // an operator does not discard a key that they still need.
 func (c *Cluster) askEncryption(ctx context.Context, m peer.Method[peer.None, api.NodeEncryption]) (all api.Encryption) {
 	ids := slices.Compact(slices.Sorted(slices.Values(append(c.groups.Members(), c.cfg.NodeID))))
-	running := c.Contacts.running()
+	running := c.groups.Running()
 	asked := slices.DeleteFunc(slices.Clone(ids), func(id uint64) bool { return id != c.cfg.NodeID && !slices.Contains(running, id) })
 	responses, failed := m.CallAll(ctx, c.groups.Peers(), asked, peer.None{})
 	for _, id := range ids {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/fragments"
+	"github.com/understudy-mq/understudy/cmd/internal/monitor/rates"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/internal/feature"
@@ -117,7 +118,7 @@ func (q *detailedQueue) add(x *detailedQueue) {
 	}
 	q.Fragments = append(q.Fragments, x.asFragment()...)
 	q.QueueInfo.Add(&x.QueueInfo)
-	q.Depths, q.Passed, q.HeadBytes = addTrends(q.Depths, x.Depths), addTrends(q.Passed, x.Passed), q.HeadBytes+x.HeadBytes
+	q.Depths, q.Passed, q.HeadBytes = rates.AddTrends(q.Depths, x.Depths), rates.AddTrends(q.Passed, x.Passed), q.HeadBytes+x.HeadBytes
 	if x.Head.OK && (!q.Head.OK || x.Head.Value < q.Head.Value) {
 		q.Head = x.Head
 	}
@@ -231,7 +232,7 @@ func fragmentCount(now core.RegisteredVhost, v api.NewVhost) (int, error) {
 // placeFragments chooses the groups of a new vhost's fragments: those of its placement rule that
 // have the fewest vhosts. With grow it adds the groups that the rule lacks.
 func (c *Cluster) placeFragments(ctx context.Context, vhost string, n int, grow bool) (entry.Fragments, error) {
-	if err := cmp.Or(c.groups.ReadOnly(), levelAllows(feature.Fragments.Level(), c.groups.Level(0))); err != nil {
+	if err := cmp.Or(c.groups.ReadOnly(), api.CheckLevel(feature.Fragments.Level(), c.groups.Level(0))); err != nil {
 		return "", fmt.Errorf("fragments: %w", err)
 	}
 	rule, total := c.o.Mover.RuleOf(vhost)
@@ -257,11 +258,11 @@ func (c *Cluster) placeFragments(ctx context.Context, vhost string, n int, grow 
 				n, n, len(ids), rule),
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, accessTimeout)
+	ctx, cancel := context.WithTimeout(ctx, controlTimeout)
 	defer cancel()
 	for _, id := range ids[:n] { // a group that was just added may not have the level yet
 		if c.groups.Await(ctx, id, func() bool { return feature.Fragments.In(c.groups.Level(id)) }) != nil {
-			return "", fmt.Errorf("fragments: %w", levelAllows(feature.Fragments.Level(), 0))
+			return "", fmt.Errorf("fragments: %w", api.CheckLevel(feature.Fragments.Level(), 0))
 		}
 	}
 	return entry.FragmentsIn(ids[:n]...), nil

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/golden"
+	"github.com/understudy-mq/understudy/cmd/internal/admin/weblogin"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/occupancy"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/health"
@@ -22,7 +23,7 @@ type releasedRequest struct {
 	Reason    string                 `json:"reason"`
 	Principal string                 `json:"principal"`
 	Sessions  []occupancy.SessionRef `json:"sessions"`
-	Logins    []login                `json:"logins"`
+	Logins    []weblogin.Login       `json:"logins"`
 	From      int64                  `json:"from"`
 	Step      time.Duration          `json:"step"`
 	Audit     *api.AuditAsk          `json:"audit"`
@@ -40,11 +41,11 @@ func TestResponsesBetweenNodesKeepTheirFields(t *testing.T) {
 		"federation-links":   new([]api.FederationLink),
 		"history":            new([][]float64),
 		"lacking":            new([]streamGap),
-		"logins":             new([]login),
+		"logins":             new([]weblogin.Login),
 		"encryption":         new(api.NodeEncryption),
 		"encryption-rewrite": new(api.NodeEncryption),
 		"forget":             new(bool),
-		"renew-login":        new(lease),
+		"renew-login":        new(weblogin.Lease),
 		"health":             new(health.Report),
 		"node":               new(api.Node),
 		"problems":           new([]api.Problem),

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/diskspeed"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/health"
 	"github.com/understudy-mq/understudy/link/wire"
@@ -137,7 +138,7 @@ func (h *Health) Forget(ctx context.Context, name string) error {
 			return api.Conflict{Err: fmt.Errorf("%s is connected: stop it first", name)}
 		}
 	}
-	answers := askAll(ctx, h.contacts, forgetMethod, forgetRequest{Name: name})
+	answers := groups.CallRunning(ctx, h.o.Groups, forgetMethod, forgetRequest{Name: name})
 	for _, id := range h.o.Groups.Members() {
 		if _, answered := answers[id]; !answered {
 			return api.Unavailable{Err: fmt.Errorf("%s is unreachable or runs an older release, and may still retain the log for %s: "+

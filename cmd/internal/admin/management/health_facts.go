@@ -189,7 +189,7 @@ func (h *Health) hasGuest() bool {
 func (h *Health) placementFacts() health.Placement {
 	p := health.Placement{Cluster: h.o.Mover.Cluster(), Running: h.o.Mover.Moves()}
 	if !h.o.Groups.IsStandby() {
-		p.Vhosts = h.o.Accounts.movedVhosts()
+		p.Vhosts = movedVhosts(h.o.Accounts)
 	}
 	if err := h.o.Mover.RulesError(); err != nil {
 		p.RulesError = err.Error()

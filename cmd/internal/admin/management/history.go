@@ -1,111 +1,22 @@
 package management
 
 import (
-	"cmp"
 	"context"
-	"math"
-	"slices"
-	"sync"
+	"strconv"
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/monitor/rates"
+	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/internal/task"
 )
 
-const (
-	historyStep   = 5 * time.Second
-	historyFine   = 720  // samples kept at historyStep: one hour
-	historyCoarse = 1440 // samples kept at one per minute: one day
-)
-
-// moment is a sample with its time in Unix ms. All nodes take their samples at the same times.
-type moment struct {
-	at     int64
-	values []float64 // gauges, then rates per second
-}
-
-// history keeps an hour of samples, and a day of their means per minute.
-type history struct {
-	mu           sync.Mutex
-	fine, coarse moments
-	counted      []float64 // the counters' values at the time in last
-	last         time.Time
-}
-
-// moments is a list of samples, oldest first.
-type moments []moment
-
-// add inserts a sample unless its time has one, and drops the oldest beyond limit.
-func (t *moments) add(x moment, limit int) {
-	i, found := slices.BinarySearchFunc(*t, x.at, func(m moment, at int64) int { return cmp.Compare(m.at, at) })
-	if !found {
-		*t = slices.Insert(*t, i, x)
-		*t = slices.Delete(*t, 0, max(0, len(*t)-limit))
-	}
-}
-
-// after returns the samples after a time, as rows of api.History.
-func (t moments) after(from int64) [][]float64 {
-	rows := [][]float64{}
-	for _, x := range t {
-		if x.at > from {
-			rows = append(rows, append([]float64{float64(x.at)}, x.values...))
-		}
-	}
-	return rows
-}
-
-// take adds a sample of gauges and of the rates of counters. The rates of the first sample are 0.
-func (h *history) take(now time.Time, gauges, counters []float64) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	x := moment{at: now.Truncate(historyStep).UnixMilli(), values: slices.Concat(gauges, make([]float64, len(counters)))}
-	for i, before := range h.counted {
-		x.values[len(gauges)+i] = rounded(max(0, counters[i]-before) / now.Sub(h.last).Seconds())
-	}
-	h.counted = counters
-	h.last = now
-	h.fine.add(x, historyFine)
-	if x.at%time.Minute.Milliseconds() == 0 {
-		h.coarse.add(h.minute(x), historyCoarse)
-	}
-}
-
-// minute returns the mean of the minute that ends with a sample.
-func (h *history) minute(last moment) moment {
-	sum := moment{at: last.at, values: slices.Clone(last.values)}
-	n := 1.0
-	for _, x := range h.fine {
-		if x.at > last.at-time.Minute.Milliseconds() && x.at < last.at {
-			n++
-			for k, value := range x.values {
-				sum.values[k] += value
-			}
-		}
-	}
-	for k := range sum.values {
-		sum.values[k] = rounded(sum.values[k] / n)
-	}
-	return sum
-}
-
-func rounded(x float64) float64 { return math.Round(x*10) / 10 }
-
-// since returns the samples after from, in Unix ms, at the resolution step.
-func (h *history) since(from int64, step time.Duration) [][]float64 {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if step > historyStep {
-		return h.coarse.after(from)
-	}
-	return h.fine.after(from)
-}
-
 // keepHistory samples the totals of the node and of the cluster until ctx is done.
 func (c *Cluster) keepHistory(ctx context.Context) {
-	for task.Sleep(ctx, time.Until(time.Now().Truncate(historyStep).Add(historyStep))) {
+	for task.Sleep(ctx, time.Until(time.Now().Truncate(rates.HistoryInterval).Add(rates.HistoryInterval))) {
 		now := time.Now()
-		c.history.take(now, c.gauges(), c.counters())
+		c.history.Take(now, c.gauges(), c.counters())
 		c.sampleCluster(ctx, now)
 	}
 }
@@ -121,7 +32,7 @@ func (c *Cluster) gauges() []float64 {
 	return []float64{
 		float64(t.Ready), float64(t.Unacked), float64(t.Queues), float64(t.Consumers), float64(t.Connections), float64(t.Channels),
 		float64(t.SessionsAttached), float64(t.SessionsDetached), float64(p.ResidentBytes), float64(p.DiskFreeBytes), float64(p.OpenFiles),
-		rounded(slowest.Seconds() * 1000),
+		rates.Rounded(slowest.Seconds() * 1000),
 	}
 }
 
@@ -137,14 +48,62 @@ func (c *Cluster) counters() []float64 {
 // History returns the samples after a time in Unix ms: one per minute if that is more than an hour
 // ago. 0 means an hour ago.
 func (c *Cluster) History(ctx context.Context, from int64) api.History {
-	step := historyStep
-	if from != 0 && time.Since(time.UnixMilli(from)) > historyFine*historyStep {
-		step = time.Minute
-	}
-	h := api.History{StepSeconds: int(step.Seconds()), Fields: api.HistoryFields, Nodes: map[string][][]float64{}}
-	h.TotalFields, h.Totals = api.HistoryTotalFields, c.clusterHistory.since(from, step)
-	for id, samples := range askAll(ctx, c.Contacts, historyMethod, historyRequest{From: from, Step: step}) {
+	interval := rates.IntervalSince(from)
+	h := api.History{StepSeconds: int(interval.Seconds()), Fields: api.HistoryFields, Nodes: map[string][][]float64{}}
+	h.TotalFields, h.Totals = api.HistoryTotalFields, c.clusterHistory.Since(from, interval)
+	for id, samples := range groups.CallRunning(ctx, c.groups, historyMethod, historyRequest{From: from, Step: interval}) {
 		h.Nodes[api.NodeName(id)] = samples
 	}
 	return h
+}
+
+// wholeCluster is the name with which a node requests another's samples of the cluster's totals,
+// instead of that node's own statistics.
+const wholeCluster = "cluster"
+
+// sampleCluster takes a sample, unless the node's replicas may be behind or a group cannot be read.
+func (c *Cluster) sampleCluster(ctx context.Context, now time.Time) {
+	if c.o.Node.Ready() != nil {
+		return
+	}
+	bounded, cancel := context.WithTimeout(ctx, rates.HistoryInterval/2)
+	defer cancel()
+	readings, failed := groupHistory.AskEach(bounded, c.groups, c.groups.Data(), struct{}{})
+	if len(failed) > 0 || !c.clusterHistory.Sample(now, readings) {
+		return
+	}
+	for _, interval := range []time.Duration{rates.HistoryInterval, time.Minute} {
+		for _, rows := range groups.CallRunning(ctx, c.groups, historyMethod, historyRequest{Name: wholeCluster, Step: interval}) {
+			c.clusterHistory.Merge(rows, interval)
+		}
+	}
+}
+
+var groupHistory = groups.NewServedQuery[struct{}, rates.GroupReading]("group-history")
+
+func (c *Cluster) readGroupHistory(r *groups.Replica, _ struct{}) (rates.GroupReading, error) {
+	source := rates.CounterSource{Node: c.cfg.NodeID, Started: c.started.UnixNano()}
+	x := rates.GroupReading{Source: source, ByVhost: map[string]rates.ClusterCounters{}}
+	if !c.groups.TryView(r.ID, func(m *core.Machine) {
+		for _, v := range m.Vhosts() {
+			x.Ready += v.Ready
+			x.Unacknowledged += v.Unacknowledged
+			if v.Fragment > 0 {
+				v.ID += "/" + strconv.Itoa(v.Fragment)
+			}
+			x.ByVhost[v.ID] = rates.SumCounters(countersOf(m, v.Name))
+		}
+	}) {
+		return x, errStalled
+	}
+	return x, nil
+}
+
+// ownHistory returns the samples that this node has stored of its own statistics or, if requested,
+// of the cluster's totals.
+func (c *Cluster) ownHistory(q historyRequest) [][]float64 {
+	if q.Name == wholeCluster {
+		return c.clusterHistory.Since(q.From, q.Step)
+	}
+	return c.history.Since(q.From, q.Step)
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/monitor/rates"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/telemetry"
 	"github.com/understudy-mq/understudy/cmd/internal/text/jsontable"
 	"github.com/understudy-mq/understudy/core"
@@ -100,8 +101,8 @@ func streamOf(s *core.StreamInfo) *api.Stream {
 func (c *Cluster) queueRow(now time.Time, spans api.Ranges, group uint64, q *detailedQueue) api.Queue {
 	arguments := jsontable.Listed(q.Arguments)
 	kind, _ := arguments["x-queue-type"].(string)
-	depths := statsOf(now, spans.Lengths, totalCounts(0, 0), q.Depths)
-	passed := queueCounts(&q.Counters)
+	depths := rates.Stats(now, spans.Lengths, rates.TotalCounts(0, 0), q.Depths)
+	passed := rates.QueueCounts(&q.Counters)
 	row := api.Queue{
 		QueueBasics: api.QueueBasics{
 			Name:           q.Name,
@@ -121,14 +122,14 @@ func (c *Cluster) queueRow(now time.Time, spans api.Ranges, group uint64, q *det
 			MessagesReady:          uint64(q.Ready),
 			MessagesUnacknowledged: uint64(q.Unacknowledged),
 		},
-		MessagesDetails: rateOf(depths, "messages"), MessagesReadyDetails: rateOf(depths, "messages_ready"),
-		MessagesUnacknowledgedDetails: rateOf(depths, "messages_unacknowledged"),
+		MessagesDetails: rates.RateIn(depths, "messages"), MessagesReadyDetails: rates.RateIn(depths, "messages_ready"),
+		MessagesUnacknowledgedDetails: rates.RateIn(depths, "messages_unacknowledged"),
 		Consumers:                     q.Consumers, Paused: q.Paused, DeadLetters: q.LetterNext, MemoryBytes: q.MemoryBytes,
 		QueueBytes: api.QueueBytes{
 			MessageBytes: q.ReadyBytes + q.UnacknowledgedBytes, MessageBytesReady: q.ReadyBytes,
 			MessageBytesUnacknowledged: q.UnacknowledgedBytes, MessageBytesPersistent: q.ReadyBytes + q.UnacknowledgedBytes,
 		},
-		SingleActiveConsumerTag: orNull(q.Active), MessageStats: statsOf(now, spans.Rates, passed[:], q.Passed),
+		SingleActiveConsumerTag: orNull(q.Active), MessageStats: rates.Stats(now, spans.Rates, passed[:], q.Passed),
 	}
 	row.MessagesPersistent = row.Messages
 	row.ConsumerCapacity = float64(telemetry.ConsumerCapacity(&q.QueueInfo))
@@ -187,14 +188,14 @@ func (c *Cluster) Exchanges(vhost string) []api.Exchange {
 		return summed(c, vhost, func(f *Cluster) []ratedExchange { return all(f, p, vhost, listExchangeRates) },
 			func(x *ratedExchange) string { return x.Name }, func(sum, x *ratedExchange) {
 				addExchange(&sum.ExchangeInfo, &x.ExchangeInfo)
-				sum.Passed = addTrends(sum.Passed, x.Passed)
+				sum.Passed = rates.AddTrends(sum.Passed, x.Passed)
 			})
 	}
 	return gather(c, vhost, rated, func(x ratedExchange) api.Exchange {
 		row := api.Exchange{
 			Name: x.Name, Vhost: x.Vhost, Type: x.Type, Durable: x.Durable, AutoDelete: x.AutoDelete, Internal: x.Internal,
 			Arguments: jsontable.Listed(x.Arguments), Policy: orNull(x.Policy), OperatorPolicy: orNull(x.OperatorPolicy),
-			MessageStats: statsOf(now, api.Range{}, exchangeCounts(&x.Counters), x.Passed),
+			MessageStats: rates.Stats(now, api.Range{}, rates.ExchangeCounts(&x.Counters), x.Passed),
 		}
 		if x.Type == "x-delayed-message" {
 			row.MessagesDelayed = new(x.Delayed)
@@ -207,7 +208,7 @@ var listExchangeRates = groups.NewServedListing[string, ratedExchange]("exchange
 
 type ratedExchange struct {
 	core.ExchangeInfo
-	Passed []trend // one trend for each of exchangeCounts
+	Passed []rates.Trend // one trend for each of rates.ExchangeCounts
 }
 
 func (c *Cluster) readExchangeRates(r *groups.Replica, vhost string, at *core.Place, limit int) ([]ratedExchange, error) {
@@ -217,7 +218,7 @@ func (c *Cluster) readExchangeRates(r *groups.Replica, vhost string, at *core.Pl
 	now := time.Now()
 	for i, x := range part {
 		rows[i] = ratedExchange{
-			x, c.rates.trends(now, api.Range{}, []subject{{"exchange", vhost, x.Name, r.ID}}, 0, exchangeCounts(&x.Counters)),
+			x, c.meter.Trends(now, api.Range{}, []rates.Subject{rates.Exchange(r.ID, vhost, x.Name)}, 0, rates.ExchangeCounts(&x.Counters)),
 		}
 	}
 	return rows, err

@@ -6,7 +6,6 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/node"
 	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
 )
@@ -112,10 +111,5 @@ func TestLoginsOfUsersWithOneNameAreIndependent(t *testing.T) {
 	adminCall(t, n, "PUT", "/api/users/ursula", `{"password_hash":"","tags":"administrator"}`, 204)
 	if local.in(t, n) || !external.in(t, n) {
 		t.Error("a change of the local user must end that user's login, and no other")
-	}
-	// A member at feature level 3 keeps no password with a login.
-	secret := n.Management().Logins.BeginLogin(t.Context(), api.Whoami{Name: "ursula"}, nil)
-	if _, in := n.Management().Logins.LoggedIn(t.Context(), secret, nil); in {
-		t.Error("a login goes on whose password no directory can check")
 	}
 }

@@ -1,7 +1,6 @@
 package management_test
 
 import (
-	"context"
 	"io"
 	"net/http"
 	"slices"
@@ -111,10 +110,6 @@ func TestALoginEndsWithThePasswordAndTheTagsThatItBeganWith(t *testing.T) {
 		if name != "user" {
 			adminCall(t, n, "DELETE", "/api/users/u", "", 204)
 		}
-	}
-	if _, in := n.Management().Logins.LoggedIn(context.Background(),
-		n.Management().Logins.BeginLogin(t.Context(), api.Whoami{Name: "guest"}, nil), nil); in {
-		t.Error("the login of a user of this machine is taken from elsewhere")
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/amqp"
+	"github.com/understudy-mq/understudy/cmd/internal/access/accounts"
 	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
 	"github.com/understudy-mq/understudy/cmd/internal/access/identity"
 	"github.com/understudy-mq/understudy/cmd/internal/admin/reconfigure"
@@ -18,6 +19,8 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/host/alarm"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/diskspeed"
+	"github.com/understudy-mq/understudy/cmd/internal/monitor/events"
+	"github.com/understudy-mq/understudy/cmd/internal/monitor/rates"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/telemetry"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/timeline"
 	"github.com/understudy-mq/understudy/internal/limits"
@@ -68,8 +71,9 @@ type Options struct {
 	Limits     *limits.Tally // the reached limits that Logger has recorded; may be nil
 	Process    func() telemetry.Process
 	Audit      *audit.Log
+	Events     *events.Hub
 	Tasks      *task.Runner
-	Accounts   *Accounts
+	Accounts   *accounts.Service
 	Groups     *groups.Set
 	Mover      *mover.Service
 	Relocator  *relocate.Service
@@ -89,7 +93,6 @@ type Options struct {
 	Backup     interface{ Age() *float64 } // seconds since the last good backup; nil if there is none
 	AutoBackup interface{ Facts() api.BackupStatus }
 	Logins     interface{ Attempts() []api.LoginAttempts }
-	Renewer    Renewer
 	Link       Link
 	Encryption Encryption
 }
@@ -105,14 +108,13 @@ const (
 type Cluster struct {
 	Contacts  *Contacts
 	Health    *Health
-	Logins    *Logins
 	Placement *Placement
 
 	o        Options
 	cfg      config.Config
 	log      *slog.Logger
 	audit    auditor
-	accounts *Accounts
+	accounts *accounts.Service
 	groups   *groups.Set
 	broker   *session.Broker
 	clients  *amqp.Server
@@ -126,12 +128,12 @@ type Cluster struct {
 
 // shared is the state that a Cluster and its per-request and per-fragment copies have in common.
 type shared struct {
-	rates     meter
+	meter     *rates.Meter
 	tally     tally
-	history   history
+	history   rates.History
 	importing longlock.Mutex // held while definitions are imported
 
-	clusterHistory clusterHistory
+	clusterHistory rates.ClusterHistory
 }
 
 // New returns a Cluster, and registers its handlers for the other nodes.
@@ -139,19 +141,11 @@ func New(o Options) *Cluster {
 	c := &Cluster{
 		o: o, cfg: o.Config, log: o.Logger, audit: auditor{log: o.Audit}, accounts: o.Accounts, broker: o.Broker, clients: o.Clients,
 		groups: o.Groups, started: time.Now(),
-		shared: &shared{rates: meter{series: map[subject]*series{}}},
+		shared: &shared{meter: rates.NewMeter()},
 	}
 	c.Contacts = &Contacts{groups: o.Groups, link: o.Link, log: o.Logger, of: map[uint64]*contact{}}
 	c.Health = &Health{o: o, contacts: c.Contacts, started: c.started}
 	c.Placement = &Placement{groups: o.Groups, mover: o.Mover, contacts: c.Contacts, audit: o.Audit}
-	c.Logins = &Logins{
-		table:      logins{log: o.Logger, asking: make(chan struct{}, 1)},
-		contacts:   c.Contacts,
-		accounts:   o.Accounts,
-		identities: o.Identities,
-		renewer:    o.Renewer,
-		log:        o.Logger,
-	}
 	c.serveQueries()
 	c.servePeers(o.Groups.Peers())
 	return c
@@ -163,7 +157,6 @@ func (c *Cluster) Tasks() []task.Task {
 		task.Once("samples of queues", panics.Task, c.sampleQueues),
 		task.Once("history", panics.Task, c.keepHistory),
 		task.Once("clocks of older nodes", panics.Task, c.estimateClocks),
-		task.Every("browser logins", loginSyncInterval, c.Logins.shareLogins),
 		task.Every("health", assessEvery, func(ctx context.Context) { c.Health.Status(ctx) }),
 	}
 }

@@ -44,7 +44,7 @@ func (c *Cluster) FindMessages(
 
 // restrict limits a search to the queues that a user may read.
 func (c *Cluster) restrict(ctx context.Context, user string, r *timeline.Request) error {
-	if api.IsLocal(ctx) || c.accounts.tagged(ctx, user, api.TagAdministrator) {
+	if api.IsLocal(ctx) || c.accounts.Tagged(ctx, user, api.TagAdministrator) {
 		return nil
 	}
 	access, err := c.enter(ctx, user, r.Vhost)

@@ -225,7 +225,7 @@ func (t *adminSession) publish(ctx context.Context, rec message.Record) (routed 
 // intake returns the checks of a user's publishes to a vhost, under the present settings.
 func (c *Cluster) intake(ctx context.Context, user, vhost string) *session.Intake {
 	intake := session.NewIntake(c.broker.Flow(), uint64(c.o.Settings.Now().MaxMessageBytes))
-	intake.Open(vhost, user, func() bool { return c.accounts.tagged(ctx, user, "impersonator") })
+	intake.Open(vhost, user, func() bool { return c.accounts.Tagged(ctx, user, "impersonator") })
 	return &intake
 }
 

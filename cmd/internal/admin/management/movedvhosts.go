@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/understudy-mq/understudy/cmd/internal/access/accounts"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/relocate"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/health"
@@ -15,22 +16,16 @@ import (
 // heldTimeout limits the question whether the groups of a moved vhost have it.
 const heldTimeout = time.Second
 
-// movedVhosts returns the vhosts that are moving, or whose data is missing. Do not change the slice.
-func (a *Accounts) movedVhosts() []health.MovedVhost {
-	if now := a.homes.current.Load(); now != nil {
-		return now.moved
+// movedVhosts returns the vhosts that are moving, or whose data is missing.
+func movedVhosts(a *accounts.Service) (list []health.MovedVhost) {
+	for _, v := range a.RelocatedVhosts() {
+		missing := relocate.MissingGroups(v)
+		if v.Relocation.Moving || missing != nil {
+			partly := len(missing) < len(v.Groups())
+			list = append(list, health.MovedVhost{Name: v.Name, Move: relocate.Describe(v), Missing: missing, Partly: partly})
+		}
 	}
-	return nil
-}
-
-// appendMoved appends a vhost to the list if it is moving, or its data is missing.
-func appendMoved(list []health.MovedVhost, v core.RegisteredVhost) []health.MovedVhost {
-	missing := relocate.MissingGroups(v)
-	if !v.Relocation.Moving && missing == nil {
-		return list
-	}
-	partly := len(missing) < len(v.Groups())
-	return append(list, health.MovedVhost{Name: v.Name, Move: relocate.Describe(v), Missing: missing, Partly: partly})
+	return list
 }
 
 // vhostMovesHere counts the vhosts that are moving to or from a group with a replica on this node.
@@ -39,7 +34,7 @@ func (c *Cluster) vhostMovesHere() (moves int) {
 		_, ok := c.groups.Local(group)
 		return ok
 	}
-	for _, v := range c.accounts.movedVhosts() {
+	for _, v := range movedVhosts(c.accounts) {
 		if v.Move.Running() && (local(v.Move.From) || slices.ContainsFunc(v.Move.To, local)) {
 			moves++
 		}

@@ -21,7 +21,7 @@ import (
 
 // Nodes lists the members of the cluster, with the statistics of those that respond.
 func (c *Cluster) Nodes(ctx context.Context) []api.Node {
-	answers := askAll(ctx, c.Contacts, nodeMethod, peer.None{})
+	answers := groups.CallRunning(ctx, c.groups, nodeMethod, peer.None{})
 	rows := []api.Node{}
 	members := c.Cluster().Members
 	reads := c.reads(members)

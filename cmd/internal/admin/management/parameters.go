@@ -4,13 +4,12 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
 
+	"github.com/understudy-mq/understudy/cmd/internal/access/accounts"
 	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
-	"github.com/understudy-mq/understudy/cmd/internal/access/identity"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/placement"
@@ -49,12 +48,12 @@ func (c *Cluster) SetGlobalParameter(ctx context.Context, by, name string, value
 	if text == "" {
 		event = "parameter_cleared"
 	}
-	return c.accounts.setParameter(ctx, audit.Event{Event: event, By: by, Text: name}, entry.Parameter{Name: name, Value: text})
+	return c.accounts.SetParameter(ctx, audit.Event{Event: event, By: by, Text: name}, entry.Parameter{Name: name, Value: text})
 }
 
 // parameterText validates a parameter, and returns its value as the compact JSON that is stored.
 func parameterText(name string, value json.RawMessage) (string, error) {
-	if err := checkName("parameter name", name); err != nil {
+	if err := accounts.CheckName("parameter name", name); err != nil {
 		return "", err
 	}
 	var text bytes.Buffer
@@ -86,28 +85,7 @@ func (c *Cluster) ProtectVhost(ctx context.Context, by, name string, protected b
 	if protected {
 		cmd.Value = "true"
 	}
-	return c.accounts.setParameter(ctx, audit.Event{Event: "vhost_protected", By: by, Vhost: name, Text: fmt.Sprint(protected)}, cmd)
-}
-
-func (a *Accounts) setParameter(ctx context.Context, what audit.Event, cmd entry.Parameter) (err error) {
-	a.o.View(func(m *core.Machine) { err = readable(feature.Parameters.Level(), m) })
-	if err != nil {
-		return err
-	}
-	e, err := a.propose(ctx, func(request uint64) entry.Command {
-		cmd.Request = request
-		return &cmd
-	})
-	if err == nil && e.Kind == core.EffectRefused {
-		return api.NotFound{Err: errors.New(e.Text)}
-	}
-	if err == nil {
-		a.record(ctx, what)
-		shown := cmd
-		shown.Value = string(identity.Masked(cmd.Name, json.RawMessage(cmd.Value)))
-		a.o.Events.Changed(what.By, &shown)
-	}
-	return err
+	return c.accounts.SetParameter(ctx, audit.Event{Event: "vhost_protected", By: by, Vhost: name, Text: fmt.Sprint(protected)}, cmd)
 }
 
 // checkGlobal validates a global parameter that the cluster interprets. A nil value removes it.
@@ -115,7 +93,7 @@ func (c *Cluster) checkGlobal(name string, value json.RawMessage) error {
 	if name == placement.Parameter {
 		return c.o.Mover.CheckRules(value)
 	}
-	return c.accounts.checkRules(name, value)
+	return c.accounts.CheckRules(name, value)
 }
 
 // checkTracing refuses to turn a firehose on while a group's feature level is too low for it.
@@ -123,7 +101,7 @@ func (c *Cluster) checkTracing(on bool) error {
 	if !on {
 		return nil
 	}
-	if err := levelAllows(feature.BrokerReports.Level(), c.lowestLevel()); err != nil {
+	if err := api.CheckLevel(feature.BrokerReports.Level(), c.lowestLevel()); err != nil {
 		return fmt.Errorf("tracing: %w", err)
 	}
 	return nil
@@ -138,5 +116,5 @@ func (c *Cluster) setTracing(ctx context.Context, by string, v core.RegisteredVh
 	if request.Tracing {
 		cmd.Value = "true"
 	}
-	return c.accounts.setParameter(ctx, audit.Event{Event: "vhost_tracing", By: by, Vhost: v.Name, Text: fmt.Sprint(request.Tracing)}, cmd)
+	return c.accounts.SetParameter(ctx, audit.Event{Event: "vhost_tracing", By: by, Vhost: v.Name, Text: fmt.Sprint(request.Tracing)}, cmd)
 }

@@ -25,7 +25,7 @@ func (c *Cluster) enter(ctx context.Context, user, vhost string) (*auth.Access, 
 	if !ok {
 		return nil, noVhost(vhost)
 	}
-	access, enters := c.accounts.enter(ctx, user, vhost, func(exchange string) bool {
+	access, enters := c.accounts.Enter(ctx, user, vhost, func(exchange string) bool {
 		kind, known := c.exchangeType(vhost, exchange)
 		return !known || kind == "topic"
 	})

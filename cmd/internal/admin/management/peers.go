@@ -1,9 +1,6 @@
 package management
 
 import (
-	"context"
-	"errors"
-	"log/slog"
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
@@ -27,8 +24,6 @@ var (
 	historyMethod     = peer.Method[historyRequest, [][]float64]{Name: "history"}
 	auditMethod       = peer.Method[auditRequest, []api.AuditLine]{Name: "audit"}
 	forgetMethod      = peer.Method[forgetRequest, bool]{Name: "forget"}
-	loginsMethod      = peer.Method[loginsRequest, []login]{Name: "logins"}
-	renewMethod       = peer.Method[loginsRequest, lease]{Name: "renew-login"}
 	restartMethod     = peer.Method[restartRequest, bool]{Name: "restart-bridge"}
 	closeMethod       = peer.Method[closeRequest, bool]{Name: "close"}
 	closeUserMethod   = peer.Method[closeRequest, bool]{Name: "close-user"}
@@ -50,8 +45,6 @@ func (c *Cluster) servePeers(r *peer.Router) {
 	historyMethod.Serve(r, c.ownHistory)
 	auditMethod.Serve(r, func(q auditRequest) []api.AuditLine { return c.ownAudit(q.Audit) })
 	forgetMethod.Serve(r, func(q forgetRequest) bool { return c.o.Link.Forget(q.Name) })
-	loginsMethod.Serve(r, func(q loginsRequest) []login { return c.Logins.table.exchange(time.Now(), q.Logins) })
-	renewMethod.Serve(r, func(q loginsRequest) lease { return c.Logins.table.lease(time.Now(), q.Logins) })
 	restartMethod.Serve(r, func(q restartRequest) bool { return c.o.Bridges.Restart(q.Vhost, q.Component, q.Name) })
 	closeMethod.Serve(r, func(q closeRequest) bool { return c.clients.CloseConnection(q.Name, q.Reason) })
 	closeUserMethod.Serve(r, c.closeOwnConnectionsOf)
@@ -75,10 +68,6 @@ type forgetRequest struct {
 	Name string `json:"name,omitempty"`
 }
 
-type loginsRequest struct {
-	Logins []login `json:"logins,omitempty"`
-}
-
 type restartRequest struct {
 	Name      string `json:"name,omitempty"`
 	Vhost     string `json:"vhost,omitempty"`
@@ -89,18 +78,4 @@ type closeRequest struct {
 	Name      string `json:"name,omitempty"` // the name of a connection or user
 	Reason    string `json:"reason,omitempty"`
 	Principal string `json:"principal,omitempty"` // selects one of several users with the same name
-}
-
-// askAll calls every running node, including this one, and returns the responses by node. It logs
-// the nodes that do not respond.
-func askAll[Q, R any](ctx context.Context, c *Contacts, m peer.Method[Q, R], q Q) map[uint64]R {
-	responses, failed := m.CallAll(ctx, c.groups.Peers(), c.running(), q)
-	for id, err := range failed {
-		level := slog.LevelWarn
-		if errors.Is(err, peer.ErrUnknownMethod) { // every call fails until that node is upgraded
-			level = slog.LevelDebug
-		}
-		c.log.Log(ctx, level, "a node is missing from a listing", "node", id, "want", m.Name, "error", err)
-	}
-	return responses
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/monitor/rates"
 	"github.com/understudy-mq/understudy/core"
 )
 
@@ -17,7 +18,7 @@ var longUnacked = time.Minute // changed only by tests
 // numbered is a queue with the samples from which its rates are computed.
 type numbered struct {
 	core.QueueInfo
-	rates *meter
+	meter *rates.Meter
 	group uint64
 	now   int64
 	base  int64 // the time of the sample that rates are measured from, in Unix ms
@@ -25,15 +26,15 @@ type numbered struct {
 
 // rate returns the rate per second of the counter c. at is the counter's index within each of the
 // queue's samples.
-func (q *numbered) rate(at int, c count) float64 {
-	return q.rates.rateOf(q.now, q.base, []subject{{"queue", q.Vhost, q.Name, q.group}}, at, c)
+func (q *numbered) rate(at int, c rates.Count) float64 {
+	return q.meter.Rate(q.now, q.base, []rates.Subject{rates.Queue(q.group, q.Vhost, q.Name)}, at, c)
 }
 
-// passed returns a function that computes the rate of the named counter of queueCounts.
+// passed returns a function that computes the rate of the named counter of rates.QueueCounts.
 func passed(name string) func(*numbered) float64 {
-	counts := queueCounts(&core.QueueCounters{})
-	at := slices.IndexFunc(counts[:], func(c count) bool { return c.name == name })
-	return func(q *numbered) float64 { return q.rate(afterTotals+at, queueCounts(&q.Counters)[at]) }
+	counts := rates.QueueCounts(&core.QueueCounters{})
+	at := slices.IndexFunc(counts[:], func(c rates.Count) bool { return c.Name == name })
+	return func(q *numbered) float64 { return q.rate(rates.AfterTotals+at, rates.QueueCounts(&q.Counters)[at]) }
 }
 
 // queueOrders has the function that computes a queue's sort key for each of api.QueueOrders.
@@ -45,7 +46,7 @@ var queueOrders = map[string]func(*numbered) float64{
 	"memory":                  func(q *numbered) float64 { return float64(q.MemoryBytes) },
 	"message_bytes":           func(q *numbered) float64 { return float64(q.ReadyBytes + q.UnacknowledgedBytes) },
 	"messages_details.rate": func(q *numbered) float64 {
-		return q.rate(0, totalCounts(uint64(q.Ready), uint64(q.Unacknowledged))[0])
+		return q.rate(0, rates.TotalCounts(uint64(q.Ready), uint64(q.Unacknowledged))[0])
 	},
 	"message_stats.publish_details.rate":     passed("publish"),
 	"message_stats.deliver_get_details.rate": passed("deliver_get"),
@@ -59,7 +60,7 @@ var queueFilters = map[string]func(*numbered) bool{
 	api.OnlyDeadLetters: func(q *numbered) bool { return q.LetterNext },
 	api.OnlyUnackedLong: func(*numbered) bool { return true }, // see Cluster.numbers
 	api.OnlyGrowing: func(q *numbered) bool {
-		return q.Stream == nil && q.rates.grows(q.now, subject{"queue", q.Vhost, q.Name, q.group}, uint64(q.Ready+q.Unacknowledged))
+		return q.Stream == nil && q.meter.Grows(q.now, rates.Queue(q.group, q.Vhost, q.Name), uint64(q.Ready+q.Unacknowledged))
 	},
 }
 
@@ -141,7 +142,7 @@ func (c *Cluster) readQueueNumbers(r *groups.Replica, x numbersRequest, at *core
 	err := c.view(r, func(m *core.Machine) { part = m.Queues(x.Vhost, at, limit) })
 	rows := make([]numberedQueue, len(part))
 	now := time.Now().UnixMilli()
-	q := numbered{rates: &c.rates, group: r.ID, now: now, base: c.rates.baseAt(now)}
+	q := numbered{meter: c.meter, group: r.ID, now: now, base: c.meter.BaseAt(now)}
 	dropped := func(only string) bool { return queueFilters[only] != nil && !queueFilters[only](&q) }
 	for i := range part {
 		q.QueueInfo = part[i]

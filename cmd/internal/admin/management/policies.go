@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/understudy-mq/understudy/cmd/internal/access/accounts"
 	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
 	"github.com/understudy-mq/understudy/cmd/internal/admin/definitions"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
@@ -73,7 +74,7 @@ func (c *Cluster) setPolicy(ctx context.Context, by string, cmd *entry.PolicySet
 	if _, ok := c.o.Node.VhostHome(cmd.Vhost); !ok {
 		return noVhost(cmd.Vhost)
 	}
-	author := c.policyAuthor(actingUser(ctx, by), cmd)
+	author := c.policyAuthor(accounts.ActingUser(ctx, by), cmd)
 	if err := cmp.Or(c.readableIn(core.PolicyLevel(cmd), cmd.Vhost), checkPolicyAuthor(author)); err != nil {
 		return err
 	}
@@ -110,7 +111,7 @@ func (c *Cluster) recorded(
 		return err
 	}
 	c.audit.Keep(what)
-	c.accounts.o.Events.Changed(what.By, cmd)
+	c.o.Events.Changed(what.By, cmd)
 	return nil
 }
 

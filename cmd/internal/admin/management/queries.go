@@ -41,12 +41,12 @@ var (
 		return groups.Find(m.OwnedSession(x.Vhost, x.User, x.Owner, x.ID))
 	})
 	parameterOf = groups.NewQuery("parameter", func(m *core.Machine, x parameterName) groups.Found[bridge.Bridge] {
-		return groups.Find(findParameter(m, x.Vhost, x.Component, x.Name))
+		return groups.Find(bridge.FindStored(m, x.Vhost, x.Component, x.Name))
 	})
 	parametersOf = groups.NewQuery("parameters", func(m *core.Machine, vhost string) (list []bridge.Bridge) {
 		for _, p := range m.VhostParameters(vhost) {
 			if bridge.Known(p.Component) {
-				list = append(list, BridgeOf(m, p))
+				list = append(list, bridge.Stored(m, p))
 			}
 		}
 		return list

@@ -1,31 +1,14 @@
 package management
 
 import (
-	"slices"
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/monitor/rates"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/message"
 )
-
-// idleSince returns the time of the sample since which a queue has had the given counts. It returns
-// "" if they have just changed, or if the queue has counted nothing since the node's start.
-func (m *meter) idleSince(now time.Time, whose subject, counts []count) string {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	s := m.series[whose]
-	if s == nil {
-		return ""
-	}
-	last := s.at[len(s.at)-1]
-	same := slices.EqualFunc(s.by(last), counts, func(was uint64, c count) bool { return was == c.value })
-	if !same || now.UnixMilli()-last < sampleEvery.Milliseconds() {
-		return ""
-	}
-	return time.UnixMilli(last).UTC().Format("2006-01-02T15:04:05.000-07:00")
-}
 
 // One listing reads at most headBytesMax of the log for its queues' first messages. A read counts
 // as headBytesMin at least.
@@ -51,7 +34,7 @@ type detailsRequest struct {
 type detailedQueue struct {
 	Fragments []api.QueueFragment // set by add
 	core.QueueInfo
-	Depths, Passed []trend // the trends of totalCounts and of queueCounts
+	Depths, Passed []rates.Trend // the trends of rates.TotalCounts and of rates.QueueCounts
 	IdleSince      string
 	Head           groups.Found[int64]
 	HeadBytes      int // the bytes that were read to find Head
@@ -69,12 +52,12 @@ func (c *Cluster) readQueueDetails(r *groups.Replica, x detailsRequest) ([]detai
 	now := time.Now()
 	for i := range rows {
 		q := &rows[i]
-		whose := []subject{{"queue", x.Vhost, q.Name, r.ID}}
-		depths := totalCounts(uint64(q.Ready), uint64(q.Unacknowledged))
-		passed := queueCounts(&q.Counters)
-		q.Depths, q.Passed = c.rates.trends(now, x.Spans.Lengths, whose, 0, depths),
-			c.rates.trends(now, x.Spans.Rates, whose, afterTotals, passed[:])
-		q.IdleSince = c.rates.idleSince(now, whose[0], append(depths, passed[:]...))
+		whose := []rates.Subject{rates.Queue(r.ID, x.Vhost, q.Name)}
+		depths := rates.TotalCounts(uint64(q.Ready), uint64(q.Unacknowledged))
+		passed := rates.QueueCounts(&q.Counters)
+		q.Depths, q.Passed = c.meter.Trends(now, x.Spans.Lengths, whose, 0, depths),
+			c.meter.Trends(now, x.Spans.Rates, whose, rates.AfterTotals, passed[:])
+		q.IdleSince = c.meter.IdleSince(now, whose[0], append(depths, passed[:]...))
 		if q.Ready > 0 && q.Stream == nil && x.HeadBytes > 0 {
 			c.readHead(r.ID, q)
 			x.HeadBytes -= q.HeadBytes

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/peer"
 	"github.com/understudy-mq/understudy/replication"
 )
@@ -60,7 +61,7 @@ func (p *Placement) mayHaveOnlyCopy(ctx context.Context, id uint64) bool {
 	if ids = slices.DeleteFunc(ids, func(g uint64) bool { return !with[g] && failed[g] == nil }); len(ids) == 0 {
 		return false
 	}
-	answers := askAll(ctx, p.contacts, streamGapsMethod, peer.None{})
+	answers := groups.CallRunning(ctx, p.groups, streamGapsMethod, peer.None{})
 	return slices.ContainsFunc(ids, func(group uint64) bool { return dependsOn(p.groups.Status(group), id, answers) })
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/monitor/rates"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/internal/limits"
 )
@@ -26,8 +27,8 @@ type totalsRequest struct {
 type totals struct {
 	ID                           string // the vhost's id; meaningless in a sum
 	Queues, Exchanges, Consumers int
-	Depths, Passed, Churn        []trend // the trends of totalCounts, vhostCounts and churnCounts
-	Waiting                      string  // see api.Vhost.Waiting
+	Depths, Passed, Churn        []rates.Trend // the trends of rates.TotalCounts, rates.VhostCounts and rates.ChurnCounts
+	Waiting                      string        // see api.Vhost.Waiting
 }
 
 var errStalled = errors.New("the replica is stalled")
@@ -53,7 +54,7 @@ func (c *Cluster) readVhostTotals(r *groups.Replica, x totalsRequest) (rows []to
 	}
 	for part := range slices.Chunk(list, size) {
 		row := totals{ID: part[0].ID, Waiting: vhostWaiting(&part[0].VhostInfo)}
-		var whose []subject
+		var whose []rates.Subject
 		var ready, unacknowledged uint64
 		var sum core.Counters
 		for _, v := range part {
@@ -64,14 +65,14 @@ func (c *Cluster) readVhostTotals(r *groups.Replica, x totalsRequest) (rows []to
 			row.Queues += v.Queues
 			row.Exchanges += v.Exchanges
 			row.Consumers += v.Consumers
-			whose = append(whose, subject{"vhost", v.Name, "", r.ID})
+			whose = append(whose, rates.Vhost(r.ID, v.Name))
 			ready += v.Ready
 			unacknowledged += v.Unacknowledged
 			sum.Add(&v.counters)
 		}
-		row.Depths = c.rates.trends(now, x.Spans.Lengths, whose, 0, totalCounts(ready, unacknowledged))
-		row.Passed = c.rates.trends(now, x.Spans.Rates, whose, afterTotals, vhostCounts(&sum))
-		row.Churn = c.rates.trends(now, x.Spans.Rates, whose, afterVhost, churnCounts(&sum))
+		row.Depths = c.meter.Trends(now, x.Spans.Lengths, whose, 0, rates.TotalCounts(ready, unacknowledged))
+		row.Passed = c.meter.Trends(now, x.Spans.Rates, whose, rates.AfterTotals, rates.VhostCounts(&sum))
+		row.Churn = c.meter.Trends(now, x.Spans.Rates, whose, rates.AfterVhost, rates.ChurnCounts(&sum))
 		rows = append(rows, row)
 	}
 	return rows, nil
@@ -135,7 +136,7 @@ func (t *totals) add(x *totals) {
 	t.Queues += x.Queues
 	t.Exchanges += x.Exchanges
 	t.Consumers += x.Consumers
-	t.Depths, t.Passed, t.Churn = addTrends(t.Depths, x.Depths), addTrends(t.Passed, x.Passed), addTrends(t.Churn, x.Churn)
+	t.Depths, t.Passed, t.Churn = rates.AddTrends(t.Depths, x.Depths), rates.AddTrends(t.Passed, x.Passed), rates.AddTrends(t.Churn, x.Churn)
 }
 
 // ObjectTotals counts the objects of some vhosts, without connections and channels.
@@ -147,10 +148,10 @@ func (c *Cluster) ObjectTotals(vhosts []string) api.ObjectTotals {
 // Totals returns the numbers of messages in some vhosts.
 func (c *Cluster) Totals(vhosts []string, spans api.Ranges) map[string]any {
 	sum := c.sumOf(vhosts, api.Ranges{Lengths: spans.Lengths})
-	counts := totalCounts(sum.messages())
-	out := statsOf(time.Now(), spans.Lengths, counts, sum.Depths)
+	counts := rates.TotalCounts(sum.messages())
+	out := rates.Stats(time.Now(), spans.Lengths, counts, sum.Depths)
 	for _, c := range counts {
-		out[c.name] = c.value
+		out[c.Name] = c.Value
 	}
 	return out
 }
@@ -162,7 +163,7 @@ func (c *Cluster) Traffic(vhosts []string, spans api.Ranges) api.Traffic {
 }
 
 func (t *totals) messages() (ready, unacknowledged uint64) {
-	if len(t.Depths) < afterTotals {
+	if len(t.Depths) < rates.AfterTotals {
 		return 0, 0
 	}
 	return t.Depths[1].Value, t.Depths[2].Value
@@ -172,7 +173,7 @@ func (t *totals) traffic(span api.Range) api.Traffic {
 	var none core.Counters
 	now := time.Now()
 	return api.Traffic{
-		MessageStats: statsOf(now, span, vhostCounts(&none), t.Passed),
-		ChurnRates:   statsOf(now, span, churnCounts(&none), t.Churn),
+		MessageStats: rates.Stats(now, span, rates.VhostCounts(&none), t.Passed),
+		ChurnRates:   rates.Stats(now, span, rates.ChurnCounts(&none), t.Churn),
 	}
 }

@@ -24,7 +24,7 @@ func (c *Cluster) MoveVhost(ctx context.Context, by, name string, m api.NewVhost
 		return err
 	}
 	for _, group := range append([]uint64{groups.System, v.Group}, to...) {
-		if err := levelAllows(feature.VhostMoves.Level(), c.groups.Level(group)); err != nil {
+		if err := api.CheckLevel(feature.VhostMoves.Level(), c.groups.Level(group)); err != nil {
 			return err
 		}
 	}

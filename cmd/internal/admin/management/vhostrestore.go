@@ -9,6 +9,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/understudy-mq/understudy/cmd/internal/access/accounts"
 	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
@@ -28,12 +29,12 @@ var restoreProgress = groups.NewQuery("restore-progress", (*core.Machine).Restor
 // BeginVhostRestore registers a vhost that refuses clients until its restore from a backup is
 // complete. It gives the caller all permissions in it.
 func (c *Cluster) BeginVhostRestore(ctx context.Context, by, name string, x api.NewVhostRestore) error {
-	cmd := entry.VhostPut{ID: x.ID, Name: name, Groups: uint64(len(c.groups.Data())), Owner: localCaller(ctx, by)}
+	cmd := entry.VhostPut{ID: x.ID, Name: name, Groups: uint64(len(c.groups.Data())), Owner: accounts.LocalCaller(ctx, by)}
 	about := api.NewVhost{Description: &x.Description, Tags: &x.Tags, DefaultQueueType: &x.DefaultQueueType}
 	if id, err := uuid.Parse(x.ID); err != nil || id.String() != x.ID {
 		return errors.New("id must be a UUID")
 	}
-	if err := cmp.Or(checkName("vhost name", name), describe(&cmd, core.RegisteredVhost{}, about), c.groups.ReadOnly()); err != nil {
+	if err := cmp.Or(accounts.CheckName("vhost name", name), describe(&cmd, core.RegisteredVhost{}, about), c.groups.ReadOnly()); err != nil {
 		return err
 	}
 	if !feature.VhostRestore.In(c.lowestLevel()) {
@@ -48,7 +49,7 @@ func (c *Cluster) BeginVhostRestore(ctx context.Context, by, name string, x api.
 	if _, err := c.placeVhost(ctx, &cmd, about, false); err != nil {
 		return err
 	}
-	e, err := c.accounts.propose(ctx, func(request uint64) entry.Command {
+	e, err := c.accounts.Propose(ctx, func(request uint64) entry.Command {
 		cmd.Request = request
 		return &entry.RestorePut{VhostPut: cmd}
 	})

@@ -8,77 +8,22 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"github.com/google/uuid"
 
+	"github.com/understudy-mq/understudy/cmd/internal/access/accounts"
 	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/relocate"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/vhosts"
-	"github.com/understudy-mq/understudy/cmd/internal/monitor/health"
+	"github.com/understudy-mq/understudy/cmd/internal/monitor/rates"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// homes is this node's copy of the registered vhosts and their groups. The map is immutable, and is
-// replaced as a whole.
-type homes struct{ current atomic.Pointer[homesAt] }
-
-type homesAt struct {
-	version    uint64
-	byName     map[string]core.RegisteredVhost
-	fragmented []core.RegisteredVhost
-	moved      []health.MovedVhost
-}
-
-// refresh copies the vhosts from the system group, and reports whether they have changed. Calls
-// must not overlap.
-func (h *homes) refresh(m *core.Machine) bool {
-	version := m.VhostsVersion()
-	if now := h.current.Load(); now != nil && now.version == version {
-		return false
-	}
-	next := &homesAt{version: version, byName: map[string]core.RegisteredVhost{}}
-	for _, v := range m.RegisteredVhosts() {
-		if !v.Buried {
-			next.byName[v.Name] = v
-			next.moved = appendMoved(next.moved, v)
-		}
-		if !v.Buried && v.Fragments != "" {
-			next.fragmented = append(next.fragmented, v)
-		}
-	}
-	h.current.Store(next)
-	return true
-}
-
-func (h *homes) of(name string) (core.RegisteredVhost, bool) {
-	now := h.current.Load()
-	if now == nil {
-		return core.RegisteredVhost{}, false
-	}
-	v, ok := now.byName[name]
-	return v, ok
-}
-
-// FragmentedVhosts returns the vhosts that have fragments. Do not change the slice.
-func (a *Accounts) FragmentedVhosts() []core.RegisteredVhost {
-	if now := a.homes.current.Load(); now != nil {
-		return now.fragmented
-	}
-	return nil
-}
-
 // VhostNames returns the sorted names of all vhosts.
-func (c *Cluster) VhostNames() []string {
-	now := c.accounts.homes.current.Load()
-	if now == nil {
-		return nil
-	}
-	return slices.Sorted(maps.Keys(now.byName))
-}
+func (c *Cluster) VhostNames() []string { return slices.Sorted(maps.Keys(c.accounts.Vhosts())) }
 
 // HasVhost reports whether a vhost exists.
 func (c *Cluster) HasVhost(name string) bool {
@@ -125,7 +70,7 @@ func (c *Cluster) vhostRow(v core.RegisteredVhost, held totals, serves bool) api
 		state = "stopped"
 	}
 	ready, unacknowledged := held.messages()
-	depths := statsOf(time.Now(), api.Range{}, totalCounts(0, 0), held.Depths)
+	depths := rates.Stats(time.Now(), api.Range{}, rates.TotalCounts(0, 0), held.Depths)
 	return api.Vhost{
 		Name:                          v.Name,
 		ID:                            v.ID,
@@ -143,9 +88,9 @@ func (c *Cluster) vhostRow(v core.RegisteredVhost, held totals, serves bool) api
 		Messages:                      ready + unacknowledged,
 		MessagesReady:                 ready,
 		MessagesUnacknowledged:        unacknowledged,
-		MessagesDetails:               rateOf(depths, "messages"),
-		MessagesReadyDetails:          rateOf(depths, "messages_ready"),
-		MessagesUnacknowledgedDetails: rateOf(depths, "messages_unacknowledged"),
+		MessagesDetails:               rates.RateIn(depths, "messages"),
+		MessagesReadyDetails:          rates.RateIn(depths, "messages_ready"),
+		MessagesUnacknowledgedDetails: rates.RateIn(depths, "messages_unacknowledged"),
 		MessageStats:                  held.traffic(api.Range{}).MessageStats,
 	}
 }
@@ -156,7 +101,7 @@ const descriptionBytesMax = 1024
 // PutVhost creates a vhost or updates its metadata, and reports whether it is new. It returns once
 // the system group and the vhost's data groups have applied the change.
 func (c *Cluster) PutVhost(ctx context.Context, by, name string, v api.NewVhost) (created bool, err error) {
-	return c.putVhost(ctx, by, localCaller(ctx, by), name, v, false)
+	return c.putVhost(ctx, by, accounts.LocalCaller(ctx, by), name, v, false)
 }
 
 // putVhost implements PutVhost. owner, unless it is "", gets all permissions in a new vhost. If
@@ -164,7 +109,7 @@ func (c *Cluster) PutVhost(ctx context.Context, by, name string, v api.NewVhost)
 func (c *Cluster) putVhost(ctx context.Context, by, owner, name string, v api.NewVhost, grow bool) (created bool, err error) {
 	cmd := entry.VhostPut{ID: uuid.NewString(), Name: name, Groups: uint64(len(c.groups.Data())), Owner: owner}
 	now, exists := c.accounts.Vhost(name)
-	if err := errors.Join(checkName("vhost name", name), describe(&cmd, now, v)); err != nil {
+	if err := errors.Join(accounts.CheckName("vhost name", name), describe(&cmd, now, v)); err != nil {
 		return false, err
 	}
 	if err := c.checkRestored(now); err != nil {
@@ -182,7 +127,7 @@ func (c *Cluster) putVhost(ctx context.Context, by, owner, name string, v api.Ne
 			return false, err
 		}
 	}
-	e, err := c.accounts.propose(ctx, func(request uint64) entry.Command {
+	e, err := c.accounts.Propose(ctx, func(request uint64) entry.Command {
 		if x, ok := put.(*entry.FragmentedPut); ok {
 			x.Request = request
 		}
@@ -237,7 +182,7 @@ func (c *Cluster) placeVhost(ctx context.Context, cmd *entry.VhostPut, v api.New
 // reportVhost publishes the events for a created or changed vhost, and for the permissions of a new
 // vhost's owner.
 func (c *Cluster) reportVhost(by, owner, name string, created bool) {
-	events := c.accounts.o.Events
+	events := c.o.Events
 	if v, ok := c.accounts.Vhost(name); ok {
 		events.Vhost(by, v, created)
 	}
@@ -282,7 +227,7 @@ func describe(cmd *entry.VhostPut, now core.RegisteredVhost, v api.NewVhost) err
 	if v.Tags == nil {
 		return nil
 	}
-	text, err := tagsText(*v.Tags)
+	text, err := accounts.TagsText(*v.Tags)
 	cmd.Tags = text
 	return err
 }
@@ -294,7 +239,7 @@ func (c *Cluster) DeleteVhost(ctx context.Context, by, name string) error {
 	if !ok {
 		return noVhost(name)
 	}
-	e, err := c.accounts.propose(ctx, func(request uint64) entry.Command { return &entry.VhostBury{Request: request, ID: v.ID} })
+	e, err := c.accounts.Propose(ctx, func(request uint64) entry.Command { return &entry.VhostBury{Request: request, ID: v.ID} })
 	switch {
 	case err != nil:
 		return err
@@ -304,7 +249,7 @@ func (c *Cluster) DeleteVhost(ctx context.Context, by, name string) error {
 		return noVhost(name)
 	}
 	c.scoped(ctx).audit.Keep(audit.Event{Event: "vhost_deleted", By: by, Vhost: name, Text: "id: " + v.ID})
-	c.accounts.o.Events.VhostDeleted(by, name)
+	c.o.Events.VhostDeleted(by, name)
 	return c.controlFragments(ctx, v, &entry.VhostDelete{ID: v.ID}, func(c *Cluster) bool { return !askGroup(c, v, vhostByID, v.ID).OK })
 }
 
@@ -314,7 +259,7 @@ func (c *Cluster) groupsFor(ctx context.Context, vhost string) ([]uint64, error)
 	if err := c.groups.ReadOnly(); err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, accessTimeout)
+	ctx, cancel := context.WithTimeout(ctx, controlTimeout)
 	defer cancel()
 	ids, err := c.o.Mover.GroupsFor(ctx, vhost)
 	if err != nil {
@@ -330,7 +275,7 @@ func (c *Cluster) groupsFor(ctx context.Context, vhost string) ([]uint64, error)
 func (c *Cluster) byVhosts(ids []uint64) []uint64 {
 	c.accounts.Refresh()
 	held := map[uint64]int{}
-	for _, v := range c.accounts.homes.current.Load().byName {
+	for _, v := range c.accounts.Vhosts() {
 		for _, group := range v.Groups() {
 			held[group]++
 		}

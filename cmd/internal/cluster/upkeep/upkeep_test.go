@@ -6,7 +6,6 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups/groupstest"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
-	"github.com/understudy-mq/understudy/core/message"
 )
 
 func TestAllReplicasGetTheLeadersConsumerTimeout(t *testing.T) {
@@ -23,16 +22,20 @@ func TestAllReplicasGetTheLeadersConsumerTimeout(t *testing.T) {
 	})
 }
 
+// The state machine keeps no routing data for a queue that has its dead-letter exchange from a policy.
 func TestADeadLetterIsRoutedOnceItsMessageIsRead(t *testing.T) {
 	groupstest.Run(t, 3, func(t *testing.T, c *groupstest.Cluster) {
 		c.Start(entry.Level)
-		arguments := message.AppendTable(nil, message.Table{
-			{Key: "x-dead-letter-exchange", Value: "amq.fanout"},
-			{Key: "x-max-length", Value: int32(1)},
+		c.Apply(groupstest.Data, &entry.PolicySet{
+			Vhost:      groupstest.Vhost,
+			Name:       "p",
+			Pattern:    "^q$",
+			ApplyTo:    "queues",
+			Definition: groupstest.Table("dead-letter-exchange", "amq.fanout"),
 		})
 		client := c.Nodes[0].Client("user")
 		client.Apply(
-			&entry.QueueDeclare{Ref: groupstest.Channel, Name: "q", Durable: true, Arguments: arguments},
+			&entry.QueueDeclare{Ref: groupstest.Channel, Name: "q", Durable: true, Arguments: groupstest.Table("x-max-length", int32(1))},
 			&entry.QueueDeclare{Ref: groupstest.Channel, Name: "dead", Durable: true},
 			&entry.QueueBind{Binding: entry.Binding{Ref: groupstest.Channel, Source: "amq.fanout", Destination: "dead"}},
 		)

@@ -3,7 +3,6 @@ package bridging
 import (
 	"time"
 
-	"github.com/understudy-mq/understudy/cmd/internal/admin/management"
 	"github.com/understudy-mq/understudy/cmd/internal/bridge"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/core"
@@ -53,7 +52,7 @@ func (f *Finder) Known() map[bridge.Bridge]bool {
 		var list []bridge.Bridge
 		read[group] = f.groups.View(group, func(m *core.Machine) {
 			for _, p := range m.AllVhostParameters() {
-				list = append(list, management.BridgeOf(m, p))
+				list = append(list, bridge.Stored(m, p))
 			}
 		})
 		if len(list) == 0 {
@@ -112,8 +111,8 @@ func (f *Finder) federated(group uint64, vhost string) ([]bridge.Federated, bool
 	policies := map[string]bridge.Federated{}
 	ok := f.groups.View(group, func(m *core.Machine) {
 		for _, p := range m.Policies(vhost) {
-			if keys := management.FederationKeys(p); len(keys) > 0 {
-				policies[p.Name] = bridge.Federated{Keys: keys, Author: management.PolicyAuthor(m, p)}
+			if keys := bridge.FederationKeys(p); len(keys) > 0 {
+				policies[p.Name] = bridge.Federated{Keys: keys, Author: bridge.PolicyAuthor(m, p)}
 			}
 		}
 	})

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/understudy-mq/understudy/cmd/internal/admin/management"
 	"github.com/understudy-mq/understudy/cmd/internal/bridge"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/core"
@@ -52,7 +51,7 @@ func bridgesOf(m *core.Machine, vhost string) (list []bridge.Bridge) {
 	for _, p := range m.VhostParameters(vhost) {
 		switch p.Component {
 		case bridge.ComponentShovel, bridge.ComponentUpstream, bridge.ComponentUpstreamSet:
-			list = append(list, management.BridgeOf(m, p))
+			list = append(list, bridge.Stored(m, p))
 		}
 	}
 	return list

@@ -1,4 +1,4 @@
-package management
+package accounts
 
 import (
 	"context"
@@ -21,19 +21,16 @@ const (
 	// escapePrefix escapes a user name that is stored as a bridge's owner. It has a control character,
 	// which no user name has. Earlier releases find no such user, and so do not run the bridge.
 	escapePrefix = "--local\t"
-	// unknownAuthor stands for the owner of a federating policy whose author is not known. It is never
-	// stored, and contains a control character, so it matches no user and has no rights.
-	unknownAuthor = "(unknown\tauthor)"
 )
 
 func isReservedOwner(owner string) bool {
 	return owner == identity.NodeOwner || identity.IsExternalOwner(owner)
 }
 
-// actingUser returns the name to store as the owner of a bridge that the request's caller sets. A
+// ActingUser returns the name to store as the owner of a bridge that the request's caller sets. A
 // caller on the data directory's socket is not a user: its bridges run as an administrator, like
 // those of definitions loaded at startup.
-func actingUser(ctx context.Context, by string) string {
+func ActingUser(ctx context.Context, by string) string {
 	switch who := auth.FromContext(ctx); {
 	case who != nil && who.User == by:
 		return identity.ExternalOwnerPrefix + who.Principal()
@@ -45,25 +42,16 @@ func actingUser(ctx context.Context, by string) string {
 	return by
 }
 
-// localCaller returns by if the request's caller is the local user of that name, and otherwise "".
-func localCaller(ctx context.Context, by string) string {
-	loads := by == identity.NodeOwner && audit.PrincipalOf(ctx) == audit.Node
-	if loads || api.IsLocal(ctx) || auth.FromContext(ctx) != nil {
-		return ""
-	}
-	return by
-}
-
 // LocalOwner returns the local user that the stored owner of a bridge stands for.
-func (a *Accounts) LocalOwner(owner string) (auth.User, bool) {
+func (s *Service) LocalOwner(owner string) (auth.User, bool) {
 	if isReservedOwner(owner) {
 		return auth.User{}, false
 	}
-	return a.registry.User(strings.TrimPrefix(owner, escapePrefix))
+	return s.registry.User(strings.TrimPrefix(owner, escapePrefix))
 }
 
 // OwnerAdministers reports whether the stored owner of a bridge has the rights of an administrator.
-func (a *Accounts) OwnerAdministers(owner string) bool {
-	u, _ := a.LocalOwner(owner)
+func (s *Service) OwnerAdministers(owner string) bool {
+	u, _ := s.LocalOwner(owner)
 	return owner == identity.NodeOwner || slices.Contains(u.Tags, api.TagAdministrator)
 }

@@ -1,4 +1,4 @@
-package management
+package accounts
 
 import (
 	"cmp"
@@ -25,8 +25,8 @@ const (
 	tagsMax          = 32
 )
 
-// checkName refuses a name that is empty, too long, not UTF-8, or has control characters.
-func checkName(what, name string) error {
+// CheckName refuses a name that is empty, too long, not UTF-8, or has control characters.
+func CheckName(what, name string) error {
 	switch {
 	case name == "":
 		return fmt.Errorf("%s is empty", what)
@@ -38,36 +38,22 @@ func checkName(what, name string) error {
 	return nil
 }
 
-// checkTopicExchange checks the exchange of a topic permission. RabbitMQ's web UI offers the
+// CheckTopicExchange checks the exchange of a topic permission. RabbitMQ's web UI offers the
 // default exchange there, so exports have it, although such a permission has no effect.
-func checkTopicExchange(name string) error {
+func CheckTopicExchange(name string) error {
 	if name == "" {
 		return nil
 	}
-	return checkName("exchange name", name)
-}
-
-// MayUse returns the names of the permissions that a user has for a queue, for the web UI's
-// buttons. It returns all names for a user of an HTTP authentication service, which decides only on
-// use.
-func (a *Accounts) MayUse(ctx context.Context, user, vhost, queue string) []string {
-	may := []string{}
-	access, enters := a.enter(ctx, user, vhost, nil)
-	for _, x := range []auth.Operation{auth.Configure, auth.Write, auth.Read} {
-		if enters && (access.Remote() != nil || access.May(x, auth.Queue, queue) == "") {
-			may = append(may, x.String())
-		}
-	}
-	return may
+	return CheckName("exchange name", name)
 }
 
 // MayEnter reports whether a user has permissions in a vhost.
-func (a *Accounts) MayEnter(user, vhost string) bool { return a.registry.MayEnter(user, vhost) }
+func (s *Service) MayEnter(user, vhost string) bool { return s.registry.MayEnter(user, vhost) }
 
 // Users lists the users with their password hashes, which only administrators may see.
-func (a *Accounts) Users() []api.User {
+func (s *Service) Users() []api.User {
 	rows := []api.User{}
-	a.o.View(func(m *core.Machine) {
+	s.o.View(func(m *core.Machine) {
 		for _, u := range m.Users() {
 			row := api.User{Name: u.Name, PasswordHash: u.Hash, HashingAlgorithm: u.Algorithm, Tags: u.Tags, Limits: map[string]int{}}
 			for name, value := range map[string]int{api.LimitConnections: u.MaxConnections, api.LimitChannels: u.MaxChannels} {
@@ -82,9 +68,9 @@ func (a *Accounts) Users() []api.User {
 }
 
 // Permissions lists the permissions of all users.
-func (a *Accounts) Permissions() []api.Permission {
+func (s *Service) Permissions() []api.Permission {
 	rows := []api.Permission{}
-	a.o.View(func(m *core.Machine) {
+	s.o.View(func(m *core.Machine) {
 		for _, p := range m.Permissions() {
 			rows = append(rows, api.Permission(p))
 		}
@@ -93,9 +79,9 @@ func (a *Accounts) Permissions() []api.Permission {
 }
 
 // TopicPermissions lists topic permissions.
-func (a *Accounts) TopicPermissions() []api.TopicPermission {
+func (s *Service) TopicPermissions() []api.TopicPermission {
 	rows := []api.TopicPermission{}
-	a.o.View(func(m *core.Machine) {
+	s.o.View(func(m *core.Machine) {
 		for _, p := range m.TopicPermissions() {
 			rows = append(rows, api.TopicPermission(p))
 		}
@@ -104,34 +90,41 @@ func (a *Accounts) TopicPermissions() []api.TopicPermission {
 }
 
 // PutUser makes a user or changes one.
-func (a *Accounts) PutUser(ctx context.Context, by, name string, u api.NewUser) error {
+func (s *Service) PutUser(ctx context.Context, by, name string, u api.NewUser) error {
 	cmd, err := userPut(name, u)
 	if err != nil {
 		return err
 	}
-	if cmd.KeepHash && !a.has(name) {
+	if cmd.KeepHash && !s.HasUser(name) {
 		return errors.New("a new user needs a password or a password_hash")
 	}
-	created := a.o.Events.WantsEvents() && !a.has(name)
-	err = a.change(ctx, audit.Event{Event: "user_put", User: name, By: by, Text: "tags: " + cmd.Tags},
+	created := s.o.Events.WantsEvents() && !s.HasUser(name)
+	err = s.change(ctx, audit.Event{Event: "user_put", User: name, By: by, Text: "tags: " + cmd.Tags},
 		func(request uint64) entry.Command {
 			cmd.Request = request
 			return &cmd
 		})
 	if err == nil {
-		a.o.Events.UserPut(by, &cmd, created)
+		s.o.Events.UserPut(by, &cmd, created)
 	}
 	return err
 }
 
-func (a *Accounts) has(user string) bool {
-	return slices.ContainsFunc(a.Users(), func(u api.User) bool { return u.Name == user })
+// HasUser reports whether a local user exists.
+func (s *Service) HasUser(user string) bool {
+	return slices.ContainsFunc(s.Users(), func(u api.User) bool { return u.Name == user })
+}
+
+// CheckUser returns an error that lists every invalid field of a user.
+func CheckUser(name string, u api.NewUser) error {
+	_, err := userPut(name, u)
+	return err
 }
 
 // userPut returns the command that creates or updates a user. The error lists every invalid field.
 func userPut(name string, u api.NewUser) (entry.UserPut, error) {
 	cmd := entry.UserPut{Name: name}
-	err := errors.Join(checkName("user name", name), setPassword(&cmd, u), setTags(&cmd, u.Tags))
+	err := errors.Join(CheckName("user name", name), setPassword(&cmd, u), setTags(&cmd, u.Tags))
 	return cmd, err
 }
 
@@ -161,17 +154,17 @@ func setTags(cmd *entry.UserPut, tags *api.Tags) error {
 		return nil
 	}
 	var err error
-	cmd.Tags, err = tagsText(*tags)
+	cmd.Tags, err = TagsText(*tags)
 	return err
 }
 
-// tagsText joins the tags of a user or vhost.
-func tagsText(tags api.Tags) (string, error) {
+// TagsText joins the tags of a user or vhost.
+func TagsText(tags api.Tags) (string, error) {
 	if len(tags) > tagsMax {
 		return "", fmt.Errorf("at most %d tags are allowed", tagsMax)
 	}
 	for _, tag := range tags {
-		if err := checkName("tag", tag); err != nil {
+		if err := CheckName("tag", tag); err != nil {
 			return "", err
 		}
 		if strings.Contains(tag, ",") {
@@ -182,19 +175,19 @@ func tagsText(tags api.Tags) (string, error) {
 }
 
 // DeleteUser deletes a user; its connections are closed.
-func (a *Accounts) DeleteUser(ctx context.Context, by, name string) error {
-	return a.change(ctx, audit.Event{Event: "user_deleted", User: name, By: by},
+func (s *Service) DeleteUser(ctx context.Context, by, name string) error {
+	return s.change(ctx, audit.Event{Event: "user_deleted", User: name, By: by},
 		func(request uint64) entry.Command { return &entry.UserDelete{Request: request, Name: name} })
 }
 
 // SetUserLimit sets one of a user's limits and keeps the other.
-func (a *Accounts) SetUserLimit(ctx context.Context, by, user, limit string, value int) error {
+func (s *Service) SetUserLimit(ctx context.Context, by, user, limit string, value int) error {
 	if value >= math.MaxUint32 {
 		return fmt.Errorf("limit %d is too high", value)
 	}
-	a.limiting.Lock() // one command sets both limits, so concurrent changes would overwrite each other
-	defer a.limiting.Unlock()
-	limits := a.registry.Limits(user)
+	s.limiting.Lock() // one command sets both limits, so concurrent changes would overwrite each other
+	defer s.limiting.Unlock()
+	limits := s.registry.Limits(user)
 	switch limit {
 	case api.LimitConnections:
 		limits.Connections = value
@@ -203,7 +196,7 @@ func (a *Accounts) SetUserLimit(ctx context.Context, by, user, limit string, val
 	default:
 		return fmt.Errorf("user limit %q is not known; use %s or %s", limit, api.LimitConnections, api.LimitChannels)
 	}
-	return a.change(ctx, audit.Event{Event: "user_limit", User: user, By: by, Text: fmt.Sprintf("%s: %d", limit, value)},
+	return s.change(ctx, audit.Event{Event: "user_limit", User: user, By: by, Text: fmt.Sprintf("%s: %d", limit, value)},
 		func(request uint64) entry.Command {
 			return &entry.UserLimits{Request: request, Name: user, MaxConnections: uint32(max(limits.Connections, -1) + 1),
 				MaxChannels: uint32(max(limits.Channels, -1) + 1)}
@@ -211,11 +204,11 @@ func (a *Accounts) SetUserLimit(ctx context.Context, by, user, limit string, val
 }
 
 // SetPermission sets a user's permissions in a vhost.
-func (a *Accounts) SetPermission(ctx context.Context, by string, p api.Permission) error {
-	if err := a.checkPatterns(p.Configure, p.Write, p.Read); err != nil {
+func (s *Service) SetPermission(ctx context.Context, by string, p api.Permission) error {
+	if err := s.checkPatterns(p.Configure, p.Write, p.Read); err != nil {
 		return err
 	}
-	return a.change(ctx, audit.Event{Event: "permission_set", User: p.User, Vhost: p.Vhost, By: by,
+	return s.change(ctx, audit.Event{Event: "permission_set", User: p.User, Vhost: p.Vhost, By: by,
 		Text: fmt.Sprintf("configure %q, write %q, read %q", p.Configure, p.Write, p.Read)},
 		func(request uint64) entry.Command {
 			return &entry.PermissionSet{
@@ -231,33 +224,33 @@ func (a *Accounts) SetPermission(ctx context.Context, by string, p api.Permissio
 
 // checkPatterns validates permission patterns, and checks that the feature level supports their
 // syntax.
-func (a *Accounts) checkPatterns(patterns ...string) (err error) {
+func (s *Service) checkPatterns(patterns ...string) (err error) {
 	level := uint64(0)
 	for _, p := range patterns {
 		err = errors.Join(err, auth.CheckPattern(p))
 		level = max(level, auth.PatternLevel(p))
 	}
 	if err == nil {
-		a.o.View(func(m *core.Machine) { err = readable(level, m) })
+		s.o.View(func(m *core.Machine) { err = api.CheckLevel(level, m.Level()) })
 	}
 	return err
 }
 
 // ClearPermission revokes a user's permissions in a vhost, which closes the user's connections to
 // it.
-func (a *Accounts) ClearPermission(ctx context.Context, by, user, vhost string) error {
-	return a.change(ctx, audit.Event{Event: "permission_cleared", User: user, Vhost: vhost, By: by},
+func (s *Service) ClearPermission(ctx context.Context, by, user, vhost string) error {
+	return s.change(ctx, audit.Event{Event: "permission_cleared", User: user, Vhost: vhost, By: by},
 		func(request uint64) entry.Command {
 			return &entry.PermissionClear{Request: request, User: user, Vhost: vhost}
 		})
 }
 
 // SetTopicPermission narrows what routing keys a user may use with an exchange.
-func (a *Accounts) SetTopicPermission(ctx context.Context, by string, p api.TopicPermission) error {
-	if err := errors.Join(checkTopicExchange(p.Exchange), a.checkPatterns(p.Write, p.Read)); err != nil {
+func (s *Service) SetTopicPermission(ctx context.Context, by string, p api.TopicPermission) error {
+	if err := errors.Join(CheckTopicExchange(p.Exchange), s.checkPatterns(p.Write, p.Read)); err != nil {
 		return err
 	}
-	return a.change(ctx, audit.Event{Event: "topic_permission_set", User: p.User, Vhost: p.Vhost, By: by,
+	return s.change(ctx, audit.Event{Event: "topic_permission_set", User: p.User, Vhost: p.Vhost, By: by,
 		Text: fmt.Sprintf("exchange %q, write %q, read %q", p.Exchange, p.Write, p.Read)},
 		func(request uint64) entry.Command {
 			return &entry.TopicPermissionSet{
@@ -272,8 +265,8 @@ func (a *Accounts) SetTopicPermission(ctx context.Context, by string, p api.Topi
 }
 
 // ClearTopicPermission undoes SetTopicPermission.
-func (a *Accounts) ClearTopicPermission(ctx context.Context, by, user, vhost, exchange string) error {
-	return a.change(ctx, audit.Event{Event: "topic_permission_cleared", User: user, Vhost: vhost, By: by, Text: exchange},
+func (s *Service) ClearTopicPermission(ctx context.Context, by, user, vhost, exchange string) error {
+	return s.change(ctx, audit.Event{Event: "topic_permission_cleared", User: user, Vhost: vhost, By: by, Text: exchange},
 		func(request uint64) entry.Command {
 			return &entry.TopicPermissionClear{Request: request, User: user, Vhost: vhost, Exchange: exchange}
 		})

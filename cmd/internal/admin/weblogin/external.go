@@ -1,4 +1,4 @@
-package management
+package weblogin
 
 import (
 	"context"
@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/session/auth"
 )
@@ -79,7 +80,7 @@ func (e *external) grant(secret string) []byte {
 	return grant
 }
 
-func (s *Logins) externalOf(who *auth.Identity, secret string, grant []byte, version int) *external {
+func (s *Service) externalOf(who *auth.Identity, secret string, grant []byte, version int) *external {
 	e := &external{Version: version, Backend: who.Origin.Backend(), Owner: who.Owner, Record: who.Origin.Record()}
 	if grant == nil {
 		return e
@@ -93,7 +94,7 @@ func (s *Logins) externalOf(who *auth.Identity, secret string, grant []byte, ver
 
 var errOtherUser = errors.New("the login rules now identify another user")
 
-func (s *Logins) restore(e *external) (*auth.Identity, error) {
+func (s *Service) restore(e *external) (*auth.Identity, error) {
 	who, err := s.identities.Restore(e.Backend, e.Record)
 	if err != nil {
 		return nil, err
@@ -105,7 +106,7 @@ func (s *Logins) restore(e *external) (*auth.Identity, error) {
 }
 
 // externalUser returns the present identity of a login, and renews its token if that is due.
-func (s *Logins) externalUser(ctx context.Context, secret string, x knownLogin) (*auth.Identity, error) {
+func (s *Service) externalUser(ctx context.Context, secret string, x knownLogin) (*auth.Identity, error) {
 	who, err := s.restore(x.external)
 	if at := x.external.RenewAt; at == 0 || err == nil && (time.Now().UnixMilli() < at || time.Now().Before(x.leaseEnd)) {
 		return who, err
@@ -126,32 +127,32 @@ func (s *Logins) externalUser(ctx context.Context, secret string, x knownLogin) 
 // leaseRenewal reports whether this request may renew a login. Behind a load balancer several nodes
 // try at once, and providers revoke a refresh token that is used twice. The running node with the
 // lowest ID decides. A node that has a later version sends it instead.
-func (s *Logins) leaseRenewal(ctx context.Context, hash string, x knownLogin) bool {
-	answers := askAll(ctx, s.contacts, renewMethod, loginsRequest{Logins: []login{x.told(time.Now(), hash).with(x.external)}})
+func (s *Service) leaseRenewal(ctx context.Context, hash string, x knownLogin) bool {
+	answers := groups.CallRunning(ctx, s.groups, renewMethod, loginsRequest{Logins: []Login{x.told(time.Now(), hash).with(x.external)}})
 	current := len(answers) > 0
 	for _, a := range answers {
-		s.table.exchange(time.Now(), []login{a.Login})
+		s.table.exchange(time.Now(), []Login{a.Login})
 		current = current && !a.Login.Ended && a.Login.External == nil
 	}
 	return current && answers[slices.Min(slices.Collect(maps.Keys(answers)))].Granted
 }
 
-// lease is a node's answer to a request for the sole right to renew a login's OAuth 2 token.
-type lease struct {
+// Lease is a node's answer to a request for the sole right to renew a login's OAuth 2 token.
+type Lease struct {
 	Granted bool  `json:"granted"`
-	Login   login `json:"login"` // with External only if that is later than the requester's
+	Login   Login `json:"login"` // with External only if that is later than the requester's
 }
 
-func (l *logins) lease(now time.Time, told []login) lease {
+func (l *table) lease(now time.Time, told []Login) Lease {
 	if len(told) != 1 || told[0].External == nil {
-		return lease{}
+		return Lease{}
 	}
 	l.exchange(now, told)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	hash := told[0].Hash
 	x := l.known[hash]
-	answer := lease{Login: x.told(now, hash)}
+	answer := Lease{Login: x.told(now, hash)}
 	switch {
 	case x.external == nil: // the login has ended
 	case x.external.Version > told[0].External.Version:
@@ -166,7 +167,7 @@ func (l *logins) lease(now time.Time, told []login) lease {
 
 // renew gets a new token for a login, and sends the outcome to all nodes. valid is whether the old
 // token is still valid.
-func (s *Logins) renew(ctx context.Context, secret string, x knownLogin, valid bool) {
+func (s *Service) renew(ctx context.Context, secret string, x knownLogin, valid bool) {
 	who, grant, err := s.renewer.Renew(ctx, x.external.grant(secret))
 	if err == nil && who.Owner != x.external.Owner {
 		err = errors.New("the new token is of another user")
@@ -178,12 +179,12 @@ func (s *Logins) renew(ctx context.Context, secret string, x knownLogin, valid b
 		told.Ended = !valid || !errors.As(err, new(api.Unavailable))
 		s.log.Warn("the token of a browser login was not refreshed", "user", x.user, "ended", told.Ended, "error", err)
 	}
-	s.syncLogins(ctx, []login{told})
+	s.syncLogins(ctx, []Login{told})
 }
 
 // awaitRenewal returns a web UI login. With wait, it first waits until another request has renewed
 // the login's token, or the login has ended.
-func (s *Logins) awaitRenewal(ctx context.Context, hash string, version int, wait bool) knownLogin {
+func (s *Service) awaitRenewal(ctx context.Context, hash string, version int, wait bool) knownLogin {
 	ctx, cancel := context.WithTimeout(ctx, renewalWait)
 	defer cancel()
 	for {

@@ -1,4 +1,4 @@
-package management
+package accounts
 
 import (
 	"errors"
@@ -15,10 +15,10 @@ import (
 func TestNewKeysOfLoginRulesWaitForTheirFeatureLevel(t *testing.T) {
 	system := coretest.NewReleased(t)
 	system.Control(&entry.LevelRaise{Level: entry.LevelGuards})
-	a := NewAccounts(AccountsOptions{View: func(askPaced func(*core.Machine)) { askPaced(system.Machine) }})
+	a := New(Options{View: func(read func(*core.Machine)) { read(system.Machine) }})
 	a.Connect(identity.New(identity.Options{}), func() {})
 	check := func(more string) error {
-		return a.checkRules(identity.OAuthName, []byte(`{"resource_server_id":"r","issuer":"https://id.example.com"`+more+`}`))
+		return a.CheckRules(identity.OAuthName, []byte(`{"resource_server_id":"r","issuer":"https://id.example.com"`+more+`}`))
 	}
 	const newKey = `,"owner_claims":["sub","email"]`
 	if err := check(""); err != nil {

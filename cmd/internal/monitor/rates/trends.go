@@ -1,4 +1,4 @@
-package management
+package rates
 
 import (
 	"slices"
@@ -7,30 +7,30 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
 
-// trend is a counter's value with its rate per second and its samples, the newest first.
-type trend struct {
+// Trend is a counter's value with its rate per second and its samples, the newest first.
+type Trend struct {
 	Value   uint64
 	Rate    float64
 	Samples []api.Sample
 }
 
-// trends returns the value, rate and samples of each counter, summed over the given vhosts, queues
+// Trends returns the value, rate and samples of each counter, summed over the given vhosts, queues
 // or exchanges. from is the index of the first counter within a sample.
-func (m *meter) trends(now time.Time, span api.Range, whose []subject, from int, counts []count) []trend {
+func (m *Meter) Trends(now time.Time, span api.Range, whose []Subject, from int, counts []Count) []Trend {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	list := make([]trend, len(counts))
+	list := make([]Trend, len(counts))
 	stamp := now.UnixMilli()
 	base := m.base(stamp)
 	for i, c := range counts {
-		list[i] = trend{c.value, m.rate(stamp, base, whose, from+i, c), m.samples(stamp, span, whose, from+i)}
+		list[i] = Trend{c.Value, m.rate(stamp, base, whose, from+i, c), m.samples(stamp, span, whose, from+i)}
 	}
 	return list
 }
 
-// addTrends adds the counters, rates and samples of another group to sum, which is nil at first.
+// AddTrends adds the counters, rates and samples of another group to sum, which is nil at first.
 // Only the times of which both have a sample are kept.
-func addTrends(sum, other []trend) []trend {
+func AddTrends(sum, other []Trend) []Trend {
 	if sum == nil {
 		return other
 	}
@@ -51,27 +51,27 @@ func addTrends(sum, other []trend) []trend {
 	return sum
 }
 
-// statsOf returns counters as RabbitMQ lists them: each under its name, with its rate and samples
+// Stats returns counters as RabbitMQ lists them: each under its name, with its rate and samples
 // as details. Missing counters are zero.
-func statsOf(now time.Time, span api.Range, counts []count, trends []trend) map[string]any {
+func Stats(now time.Time, span api.Range, counts []Count, trends []Trend) map[string]any {
 	out := make(map[string]any, 2*len(counts))
 	for i, c := range counts {
-		var t trend
+		var t Trend
 		if i < len(trends) {
 			t = trends[i]
 		}
-		if span.Step > 0 && len(t.Samples) == 0 { // no step has ended yet, and tools read the first sample
+		if span.Step > 0 && len(t.Samples) == 0 { // no interval has ended yet, and tools read the first sample
 			t.Samples = []api.Sample{{Sample: t.Value, Timestamp: now.UnixMilli()}}
 		}
-		if !c.gauge {
-			out[c.name] = t.Value
+		if !c.Gauge {
+			out[c.Name] = t.Value
 		}
-		out[c.name+"_details"] = t.details()
+		out[c.Name+"_details"] = t.details()
 	}
 	return out
 }
 
-func (t trend) details() api.Rate {
+func (t Trend) details() api.Rate {
 	rate := api.Rate{Rate: t.Rate, Samples: t.Samples}
 	n := len(t.Samples)
 	if n == 0 {
@@ -89,8 +89,8 @@ func (t trend) details() api.Rate {
 	return rate
 }
 
-// rateOf returns the rate of the named counter from statistics in RabbitMQ's form.
-func rateOf(stats map[string]any, name string) api.Rate {
+// RateIn returns the rate of the named counter from statistics in RabbitMQ's form.
+func RateIn(stats map[string]any, name string) api.Rate {
 	rate, _ := stats[name+"_details"].(api.Rate)
 	return rate
 }

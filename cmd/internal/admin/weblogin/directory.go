@@ -1,4 +1,4 @@
-package management
+package weblogin
 
 import (
 	"context"
@@ -20,7 +20,7 @@ const recheckPause = 15 * time.Second
 // login. The directory's cache answers most calls. A refusal ends the login on all nodes, so that
 // the old password does not lock the account out. During an outage the login stays valid, as a
 // connection does.
-func (s *Logins) recheckPassword(ctx context.Context, secret string, x knownLogin) error {
+func (s *Service) recheckPassword(ctx context.Context, secret string, x knownLogin) error {
 	password, err := loginCipher(secret, forPassword).Open(nil, nil, x.password, nil)
 	if err != nil {
 		return errors.New("the login began on an older version, and its password cannot be checked again")
@@ -38,7 +38,7 @@ func (s *Logins) recheckPassword(ctx context.Context, secret string, x knownLogi
 		s.log.Info("the directory has ended a browser login", "user", x.user, "reason", refusal.Reason)
 		x.ended = true
 		x.password = nil
-		s.syncLogins(context.WithoutCancel(ctx), []login{x.told(time.Now(), hashOf(secret))})
+		s.syncLogins(context.WithoutCancel(ctx), []Login{x.told(time.Now(), hashOf(secret))})
 	case err == nil && who.Principal() != x.principal():
 		return errOtherUser
 	}
@@ -47,7 +47,7 @@ func (s *Logins) recheckPassword(ctx context.Context, secret string, x knownLogi
 
 // checkAgain passes a login's password to the backend that has accepted it. A change of the tags
 // that an HTTP service gives is a refusal, as a change of a local user's tags is.
-func (s *Logins) checkAgain(x knownLogin, password string) (*auth.Identity, error) {
+func (s *Service) checkAgain(x knownLogin, password string) (*auth.Identity, error) {
 	if x.external == nil || x.external.Backend != httpauth.Name {
 		return s.identities.Restore(ldap.Parameter, ldap.PasswordRecord(x.user, password))
 	}
@@ -62,7 +62,7 @@ func (s *Logins) checkAgain(x knownLogin, password string) (*auth.Identity, erro
 	return who, err
 }
 
-func (l *logins) pauseRechecks(now time.Time, hash string) {
+func (l *table) pauseRechecks(now time.Time, hash string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if x, known := l.known[hash]; known {

@@ -1,7 +1,8 @@
-package management
+package accounts
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -11,10 +12,11 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
+	"github.com/understudy-mq/understudy/cmd/internal/access/identity"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
-	"github.com/understudy-mq/understudy/cmd/internal/monitor/events"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/internal/longlock"
 	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/session/auth"
@@ -26,21 +28,28 @@ const (
 	accessTimeout  = 10 * time.Second // limits the wait for a change to be applied
 )
 
-// AccountsOptions configure NewAccounts.
-type AccountsOptions struct {
+// Events publishes changes on the event exchange. *events.Hub is one.
+type Events interface {
+	WantsEvents() bool
+	Changed(by string, cmd entry.Command)
+	UserPut(by string, x *entry.UserPut, created bool)
+}
+
+// Options configure New. A Service that changes nothing needs only View.
+type Options struct {
 	View     func(func(*core.Machine)) // reads the system group
 	Submit   func(commands []byte, n int) error
 	ReadOnly func() error // returns an error if the cluster accepts no changes
 	Audit    func(audit.Event)
-	Events   *events.Hub // may be nil
+	Events   Events
 	// Loopback are the users that log in from the node's own machine only.
 	Loopback []string
 }
 
-// Accounts keeps this node's copy of the users, permissions and vhosts up to date with the system
+// Service keeps this node's copy of the users, permissions and vhosts up to date with the system
 // group, and proposes changes to that group.
-type Accounts struct {
-	o        AccountsOptions
+type Service struct {
+	o        Options
 	registry *auth.Registry
 	rules    LoginRules // may be nil
 	changed  func()
@@ -56,9 +65,9 @@ type Accounts struct {
 	waiting map[uint64]chan core.Effect // receives the result of each pending change, by request number
 }
 
-// NewAccounts returns Accounts that are empty until the first Refresh.
-func NewAccounts(o AccountsOptions) *Accounts {
-	return &Accounts{
+// New returns a Service that is empty until the first Refresh.
+func New(o Options) *Service {
+	return &Service{
 		o: o, registry: auth.NewRegistry(slices.Concat([]string{""}, o.Loopback)...), wake: task.NewSignal(),
 		changed: func() {},
 		request: rand.Uint64(), // random, because an earlier process's changes may still be applied
@@ -67,125 +76,154 @@ func NewAccounts(o AccountsOptions) *Accounts {
 }
 
 // Registry returns the users and their permissions.
-func (a *Accounts) Registry() *auth.Registry { return a.registry }
+func (s *Service) Registry() *auth.Registry { return s.registry }
 
 // Vhost returns the system group's record of a vhost, and whether the vhost exists.
-func (a *Accounts) Vhost(name string) (core.RegisteredVhost, bool) { return a.homes.of(name) }
+func (s *Service) Vhost(name string) (core.RegisteredVhost, bool) { return s.homes.of(name) }
 
 // PredatesReportRules reports whether a version without feature.ProtectedReports has run the cluster.
-func (a *Accounts) PredatesReportRules() bool { return a.predates.Load() }
+func (s *Service) PredatesReportRules() bool { return s.predates.Load() }
 
 // Task returns the task that keeps this node's copy of the users and vhosts up to date. changes
 // reports new entries and snapshots.
-func (a *Accounts) Task(changes *task.Changes) task.Task {
-	t := task.Every("users and vhosts", accessInterval, func(context.Context) { a.Refresh() })
+func (s *Service) Task(changes *task.Changes) task.Task {
+	t := task.Every("users and vhosts", accessInterval, func(context.Context) { s.Refresh() })
 	t.On = changes
-	t.Wake = a.wake
+	t.Wake = s.wake
 	return t
 }
 
 // Refresh copies the users, permissions, vhosts and login rules from the system group.
-func (a *Accounts) Refresh() {
-	a.refreshing.Lock()
-	defer a.refreshing.Unlock()
+func (s *Service) Refresh() {
+	s.refreshing.Lock()
+	defer s.refreshing.Unlock()
 	var version uint64
 	var users []core.UserInfo
 	var permissions []core.PermissionInfo
 	var topics []core.TopicPermissionInfo
-	known := a.registry.Version()
+	known := s.registry.Version()
 	moved := false
 	var rules map[string]string
-	a.o.View(func(m *core.Machine) {
-		a.predates.Store(m.PredatesReportRules())
-		moved, rules = a.homes.refresh(m), a.ruleValues(m)
+	s.o.View(func(m *core.Machine) {
+		s.predates.Store(m.PredatesReportRules())
+		moved, rules = s.homes.refresh(m), s.ruleValues(m)
 		if version = m.AccessVersion(); version != known {
 			users, permissions, topics = m.Users(), m.Permissions(), m.TopicPermissions()
 		}
 	})
 	if version != known {
-		a.registry.Update(version, users, permissions, topics)
+		s.registry.Update(version, users, permissions, topics)
 	}
-	if a.rules != nil && a.rules.Update(rules) || moved || version != known {
-		a.changed()
+	if s.rules != nil && s.rules.Update(rules) || moved || version != known {
+		s.changed()
 	}
 }
 
 // Applied passes the results of applied commands to the changes that wait for them. It runs in the
 // system group's apply goroutine.
-func (a *Accounts) Applied(node uint64, fx *core.Effects) {
+func (s *Service) Applied(node uint64, fx *core.Effects) {
 	for i := range fx.List {
 		e := &fx.List[i]
 		if e.Session != 0 || e.Command < entry.KindUserPut {
 			continue
 		}
-		a.wake.Wake()
+		s.wake.Wake()
 		if e.Node == node {
-			a.answer(e)
+			s.answer(e)
 		}
 	}
 }
 
-func (a *Accounts) answer(e *core.Effect) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if to := a.waiting[e.Request]; to != nil {
+func (s *Service) answer(e *core.Effect) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if to := s.waiting[e.Request]; to != nil {
 		to <- *e // never blocks: the channel has room for its only result
-		delete(a.waiting, e.Request)
+		delete(s.waiting, e.Request)
 	}
 }
 
 // expect returns a new request number, and the channel that will receive the request's result.
-func (a *Accounts) expect() (uint64, chan core.Effect) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.request++
+func (s *Service) expect() (uint64, chan core.Effect) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.request++
 	to := make(chan core.Effect, 1)
-	a.waiting[a.request] = to
-	return a.request, to
+	s.waiting[s.request] = to
+	return s.request, to
 }
 
-func (a *Accounts) forget(request uint64) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	delete(a.waiting, request)
+func (s *Service) forget(request uint64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.waiting, request)
 }
 
 // change applies a command to the system group, and then audits it and publishes its event. It
-// returns api.ErrNoUser if the command is refused, or an error of propose.
-func (a *Accounts) change(ctx context.Context, what audit.Event, command func(request uint64) entry.Command) error {
-	e, err := a.propose(ctx, command)
+// returns api.ErrNoUser if the command is refused, or an error of Propose.
+func (s *Service) change(ctx context.Context, what audit.Event, command func(request uint64) entry.Command) error {
+	e, err := s.Propose(ctx, command)
 	switch {
 	case err != nil:
 		return err
 	case e.Kind == core.EffectRefused:
 		return api.ErrNoUser
 	}
-	a.record(ctx, what)
-	a.o.Events.Changed(what.By, command(0))
+	s.record(ctx, what)
+	s.o.Events.Changed(what.By, command(0))
 	return nil
 }
 
-// propose submits a command to the system group, and returns the reply or refusal once this node's
+// Propose submits a command to the system group, and returns the reply or refusal once this node's
 // registry reflects it. command builds the command for a request number. After an api.Unavailable
 // error the command may still be applied.
-func (a *Accounts) propose(ctx context.Context, command func(request uint64) entry.Command) (core.Effect, error) {
-	if err := a.o.ReadOnly(); err != nil {
+func (s *Service) Propose(ctx context.Context, command func(request uint64) entry.Command) (core.Effect, error) {
+	if err := s.o.ReadOnly(); err != nil {
 		return core.Effect{}, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, accessTimeout)
 	defer cancel()
-	request, answer := a.expect()
-	defer a.forget(request)
-	if err := a.o.Submit(entry.Append(nil, command(request)), 1); err != nil {
+	request, answer := s.expect()
+	defer s.forget(request)
+	if err := s.o.Submit(entry.Append(nil, command(request)), 1); err != nil {
 		return core.Effect{}, api.Unavailable{Err: fmt.Errorf("the system group cannot accept changes now: %w", err)}
 	}
 	select {
 	case e := <-answer:
-		a.Refresh()
+		s.Refresh()
 		return e, nil
 	case <-ctx.Done():
 		return core.Effect{}, api.Unavailable{
 			Err: errors.New("timeout in the system group: the change may still be applied, so check before retrying"),
 		}
 	}
+}
+
+// record writes the line of a change under the principal of its request.
+func (s *Service) record(ctx context.Context, e audit.Event) {
+	e.Principal = audit.PrincipalOf(ctx)
+	s.o.Audit(e)
+}
+
+// SetParameter sets or removes a parameter of the system group, and then audits the change and
+// publishes its event.
+func (s *Service) SetParameter(ctx context.Context, what audit.Event, cmd entry.Parameter) (err error) {
+	s.o.View(func(m *core.Machine) { err = api.CheckLevel(feature.Parameters.Level(), m.Level()) })
+	if err != nil {
+		return err
+	}
+	e, err := s.Propose(ctx, func(request uint64) entry.Command {
+		cmd.Request = request
+		return &cmd
+	})
+	if err == nil && e.Kind == core.EffectRefused {
+		return api.NotFound{Err: errors.New(e.Text)}
+	}
+	if err == nil {
+		s.record(ctx, what)
+		shown := cmd
+		shown.Value = string(identity.Masked(cmd.Name, json.RawMessage(cmd.Value)))
+		s.o.Events.Changed(what.By, &shown)
+	}
+	return err
 }

@@ -1,4 +1,4 @@
-package management
+package weblogin
 
 import (
 	"bytes"
@@ -10,12 +10,12 @@ import (
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
-func externalLogin(version int) []login {
-	return []login{{Hash: "h", User: "alice", Proof: externalProof, External: &external{Version: version}}}
+func externalLogin(version int) []Login {
+	return []Login{{Hash: "h", User: "alice", Proof: externalProof, External: &external{Version: version}}}
 }
 
 func TestOneRequestAtATimeMayRenewAVersionOfALogin(t *testing.T) {
-	var l logins
+	var l table
 	now := time.Now()
 	if !l.lease(now, externalLogin(0)).Granted || l.lease(now, externalLogin(0)).Granted {
 		t.Error("of two requests, exactly the first must be granted")
@@ -33,21 +33,21 @@ func TestOneRequestAtATimeMayRenewAVersionOfALogin(t *testing.T) {
 	if !l.lease(now, externalLogin(1)).Granted {
 		t.Error("the next version waits for the last one's lease")
 	}
-	l.exchange(now, []login{{Hash: "h", User: "alice", Proof: externalProof, Ended: true}})
+	l.exchange(now, []Login{{Hash: "h", User: "alice", Proof: externalProof, Ended: true}})
 	if a := l.lease(now, externalLogin(2)); a.Granted || !a.Login.Ended || l.known["h"].external != nil {
 		t.Errorf("after a logout: %+v", a)
 	}
 }
 
 func TestANodeThatKnowsOnlyTheReportOfALoginRequestsTheRest(t *testing.T) {
-	var first, second logins
+	var first, second table
 	now := time.Now()
 	first.exchange(now, externalLogin(0))
 	second.exchange(now, first.all(now))
 	if _, known := second.use(now, "h"); known {
 		t.Fatal("it would be taken for the login of a local user")
 	}
-	second.exchange(now, first.exchange(now, []login{{Hash: "h"}}))
+	second.exchange(now, first.exchange(now, []Login{{Hash: "h"}}))
 	if x, known := second.use(now, "h"); !known || x.external == nil {
 		t.Errorf("%+v", x)
 	}
@@ -63,7 +63,7 @@ func (renewable) Renew(context.Context, []byte) (*auth.Identity, []byte, error) 
 }
 
 func TestOnlyTheCookieOpensARefreshToken(t *testing.T) {
-	c := &Logins{renewer: renewable{}}
+	c := &Service{renewer: renewable{}}
 	grant := []byte("a refresh token")
 	e := c.externalOf(&auth.Identity{Origin: renewable{}, Expires: time.Now().Add(time.Hour)}, "cookie", grant, 0)
 	var sent external

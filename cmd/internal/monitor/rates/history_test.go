@@ -1,4 +1,4 @@
-package management
+package rates
 
 import (
 	"reflect"
@@ -12,18 +12,18 @@ import (
 
 // kept fills a history for the given duration. Its gauge counts seconds, and its counter rises by
 // ten per second.
-func kept(h *history, from time.Time, lasts time.Duration) {
-	for at := time.Duration(0); at < lasts; at += historyStep {
-		h.take(from.Add(at+time.Millisecond), []float64{at.Seconds()}, []float64{10 * at.Seconds()})
+func kept(h *History, from time.Time, lasts time.Duration) {
+	for at := time.Duration(0); at < lasts; at += HistoryInterval {
+		h.Take(from.Add(at+time.Millisecond), []float64{at.Seconds()}, []float64{10 * at.Seconds()})
 	}
 }
 
-func TestTheHistoryHasAnHourInStepsAndADayInMinutes(t *testing.T) {
-	var h history
+func TestTheHistoryHasAnHourInDetailAndADayInMinutes(t *testing.T) {
+	var h History
 	begin := time.Unix(1e9, 0).Truncate(time.Minute)
 	kept(&h, begin, 25*time.Hour)
-	end := begin.Add(25*time.Hour - historyStep)
-	fine, coarse := h.since(0, historyStep), h.since(0, time.Minute)
+	end := begin.Add(25*time.Hour - HistoryInterval)
+	fine, coarse := h.Since(0, HistoryInterval), h.Since(0, time.Minute)
 	if len(fine) != 720 || len(coarse) != 1440 {
 		t.Fatalf("%d samples and %d of minutes", len(fine), len(coarse))
 	}
@@ -35,7 +35,7 @@ func TestTheHistoryHasAnHourInStepsAndADayInMinutes(t *testing.T) {
 		last[1] != end.Truncate(time.Minute).Sub(begin).Seconds()-27.5 || last[2] != 10 {
 		t.Errorf("the last minute is %v", last)
 	}
-	if news := h.since(int64(fine[700][0]), historyStep); len(news) != 19 || news[0][0] != fine[701][0] {
+	if news := h.Since(int64(fine[700][0]), HistoryInterval); len(news) != 19 || news[0][0] != fine[701][0] {
 		t.Errorf("%d samples are newer than the 701st", len(news))
 	}
 	perSample := int(unsafe.Sizeof(moment{})) + 8*len(api.HistoryFields)
@@ -45,11 +45,11 @@ func TestTheHistoryHasAnHourInStepsAndADayInMinutes(t *testing.T) {
 }
 
 func TestACounterThatBeginsAnewHasNoRate(t *testing.T) {
-	var h history
+	var h History
 	begin := time.Unix(1e9, 0)
-	h.take(begin, []float64{0}, []float64{1000})
-	h.take(begin.Add(historyStep), []float64{0}, []float64{5})
-	for _, x := range h.since(0, historyStep) {
+	h.Take(begin, []float64{0}, []float64{1000})
+	h.Take(begin.Add(HistoryInterval), []float64{0}, []float64{5})
+	for _, x := range h.Since(0, HistoryInterval) {
 		if x[2] != 0 {
 			t.Errorf("a rate of %v", x[2])
 		}
@@ -60,21 +60,21 @@ func TestImportedSamplesFillOnlyTheGaps(t *testing.T) {
 	row := func(at, value float64) []float64 {
 		return append([]float64{at}, slices.Repeat([]float64{value}, len(api.HistoryTotalFields))...)
 	}
-	var h clusterHistory
-	h.merge([][]float64{row(10_000, 1)}, historyStep)
-	h.merge([][]float64{row(5_000, 2), row(10_000, 2), row(15_000, 2), {20_000, 2}, {}}, historyStep)
-	if got, want := h.since(0, historyStep), [][]float64{row(5_000, 2), row(10_000, 1), row(15_000, 2)}; !reflect.DeepEqual(got, want) {
+	var h ClusterHistory
+	h.Merge([][]float64{row(10_000, 1)}, HistoryInterval)
+	h.Merge([][]float64{row(5_000, 2), row(10_000, 2), row(15_000, 2), {20_000, 2}, {}}, HistoryInterval)
+	if got, want := h.Since(0, HistoryInterval), [][]float64{row(5_000, 2), row(10_000, 1), row(15_000, 2)}; !reflect.DeepEqual(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 }
 
 func TestAnotherReplicasCountersAreNoTraffic(t *testing.T) {
-	var h clusterHistory
+	var h ClusterHistory
 	for _, c := range []struct {
 		node            uint64
 		published, want float64
 	}{{1, 100, 0}, {1, 110, 10}, {2, 5000, 10}, {2, 5005, 15}, {1, 120, 15}} {
-		h.add(map[uint64]groupReading{1: {Source: counterSource{Node: c.node}, ByVhost: map[string]clusterCounters{"id": {c.published}}}})
+		h.add(map[uint64]GroupReading{1: {Source: CounterSource{Node: c.node}, ByVhost: map[string]ClusterCounters{"id": {c.published}}}})
 		if h.sum[0] != c.want {
 			t.Errorf("after %v at node %d the sum is %v, want %v", c.published, c.node, h.sum[0], c.want)
 		}

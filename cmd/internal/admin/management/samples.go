@@ -1,0 +1,68 @@
+package management
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/monitor/rates"
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/internal/task"
+)
+
+const (
+	readyPoll   = 100 * time.Millisecond
+	sampleShare = 20 // after a sampling pass, wait at least this many times its duration
+)
+
+// sampleQueues takes samples until ctx is done. It starts once the node is ready: before that the
+// queues are still being replayed, which would look like empty queues and a burst of traffic.
+func (c *Cluster) sampleQueues(ctx context.Context) {
+	for started := false; ; {
+		began, wait := time.Now(), readyPoll
+		if started = started || c.o.Node.Ready() == nil; started {
+			c.sample(began)
+			wait = max(time.Until(began.Truncate(rates.SampleInterval).Add(rates.SampleInterval)), sampleShare*time.Since(began))
+		}
+		if !task.Sleep(ctx, wait) {
+			return
+		}
+	}
+}
+
+// sample samples the vhosts of this node's replicas.
+func (c *Cluster) sample(now time.Time) {
+	stamp, p := now.UnixMilli(), newPace()
+	c.meter.Begin(stamp)
+	for _, vhost := range c.VhostNames() {
+		for _, f := range c.fragments(vhost) {
+			f.sampleVhost(stamp, p, vhost)
+		}
+	}
+	c.meter.End(stamp)
+}
+
+func (c *Cluster) sampleVhost(stamp int64, p *pace, vhost string) {
+	var v core.VhostInfo
+	var all core.Counters
+	home, ok := c.o.Node.VhostHome(vhost)
+	group := c.groupOf(home.Group)
+	if p.pauseIfDue(); !ok || !c.groups.View(group, func(m *core.Machine) {
+		v, _ = m.Vhost(vhost)
+		all = countersOf(m, vhost)
+	}) {
+		return
+	}
+	c.meter.Note(stamp, rates.Vhost(group, vhost),
+		slices.Concat(rates.TotalCounts(v.Ready, v.Unacknowledged), rates.VhostCounts(&all), rates.ChurnCounts(&all)))
+	each(c, p, vhost, listQueues, vhost, rowsAtOnce, func(part []core.QueueInfo) {
+		for _, q := range part {
+			counts := rates.QueueCounts(&q.Counters)
+			c.meter.Note(stamp, rates.Queue(group, vhost, q.Name),
+				append(rates.TotalCounts(uint64(q.Ready), uint64(q.Unacknowledged)), counts[:]...))
+		}
+	})
+	for _, x := range c.exchanges(p, vhost) {
+		c.meter.Note(stamp, rates.Exchange(group, vhost, x.Name), rates.ExchangeCounts(&x.Counters))
+	}
+}
