@@ -139,7 +139,7 @@ const (
 // New makes a Handler.
 func New(o Options) *Handler {
 	h := &Handler{o: o, asks: make(chan struct{}, 1)}
-	secured := h.authenticated(h.replicated(h.reading(slices.Concat(h.apiRoutes(), h.accountRoutes(),
+	secured := h.authenticated(h.replicated(h.withReader(slices.Concat(h.apiRoutes(), h.accountRoutes(),
 		h.linkRoutes(), h.failoverRoutes(), h.rejoinRoutes(), h.upgradeRoutes(), h.encryptionRoutes()))))
 	open := h.openRoutes()
 	debug := loopbackOnly(profiles())

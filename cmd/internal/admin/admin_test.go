@@ -621,7 +621,7 @@ func TestOnlyGroupsWithAVoteOnTheNodeKeepItFromStopping(t *testing.T) {
 
 func TestANodeThatAloneHoldsAGroupOfAClusterMayNotStop(t *testing.T) {
 	f := voters(true, true, true)
-	f.groups = append([]api.Group{{Group: 0, Leader: 1, Voters: []uint64{1}}}, f.groups...) // a promotion that was cut short
+	f.groups = append([]api.Group{{Group: 0, Leader: 1, Voters: []uint64{1}}}, f.groups...) // a promotion that was interrupted
 	if w := f.call("GET", "/health/may-stop", ""); w.Code != 503 || !strings.Contains(w.Body.String(), "group 0") {
 		t.Errorf("%d %s", w.Code, w.Body)
 	}

@@ -70,7 +70,7 @@ func listPicked[K, T any](w http.ResponseWriter, q url.Values, pick picker[K], r
 		fail(w, http.StatusBadRequest, "invalid_regex", err.Error())
 		return
 	}
-	reach, from, err := cut(math.MaxInt32, q) // the total is not known yet, so assume unlimited rows
+	reach, from, err := pageFor(math.MaxInt32, q) // the total is not known yet, so assume unlimited rows
 	if err != nil {
 		fail(w, http.StatusBadRequest, "page_out_of_range", err.Error())
 		return
@@ -81,7 +81,7 @@ func listPicked[K, T any](w http.ResponseWriter, q url.Values, pick picker[K], r
 			"use a pattern without lookaround, atomic groups and back references")
 		return
 	}
-	page, from, err := cut(matching, q)
+	page, from, err := pageFor(matching, q)
 	if err != nil {
 		fail(w, http.StatusBadRequest, "page_out_of_range", err.Error())
 		return
@@ -286,8 +286,8 @@ func order(v any) int {
 	return 1
 }
 
-// cut returns the page that q requests out of a number of rows, and the index of its first row.
-func cut(rows int, q url.Values) (p api.Page, from int, err error) {
+// pageFor returns the page that q requests out of a number of rows, and the index of its first row.
+func pageFor(rows int, q url.Values) (p api.Page, from int, err error) {
 	page, err := strconv.Atoi(q.Get("page"))
 	if err != nil || page < 1 {
 		return p, 0, fmt.Errorf("page %q must be an integer of 1 or more", q.Get("page"))

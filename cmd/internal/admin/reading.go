@@ -21,25 +21,25 @@ type Reader interface {
 	Unread() []string
 }
 
-type readingKey struct{}
+type requestReadsKey struct{}
 
-// reading is the state of one request's reads of the vhosts: its Reader, and a copy of the
+// requestReads is the state of one request's reads of the vhosts: its Reader, and a copy of the
 // handler's options that reads through it.
-type reading struct {
+type requestReads struct {
 	Options
 	reader  Reader
 	partial bool  // the response may omit unreadable vhosts, and names them
 	broken  error // why the body is incomplete
 }
 
-// reading is middleware that gives each request its own Reader, which records that request's failed
+// withReader is middleware that gives each request its own Reader, which records that request's failed
 // reads.
-func (h *Handler) reading(next http.Handler) http.Handler {
+func (h *Handler) withReader(next http.Handler) http.Handler {
 	if h.o.Reader == nil {
 		return next
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		x := &reading{Options: h.o, reader: h.o.Reader(r.Context())}
+		x := &requestReads{Options: h.o, reader: h.o.Reader(r.Context())}
 		x.State = x.reader
 		x.Policies = x.reader
 		x.Vhosts = x.reader
@@ -54,7 +54,7 @@ func (h *Handler) reading(next http.Handler) http.Handler {
 			}
 			return x.reader.Err()
 		}}
-		next.ServeHTTP(completeAnswer{w, x}, r.WithContext(context.WithValue(r.Context(), readingKey{}, x)))
+		next.ServeHTTP(completeAnswer{w, x}, r.WithContext(context.WithValue(r.Context(), requestReadsKey{}, x)))
 		if x.broken != nil {
 			breakOff(w, x.broken)
 		}
@@ -64,16 +64,16 @@ func (h *Handler) reading(next http.Handler) http.Handler {
 // completeAnswer breaks off a long answer whose later rows could not be read.
 type completeAnswer struct {
 	http.ResponseWriter
-	reading *reading
+	reads *requestReads
 }
 
 func (a completeAnswer) Unwrap() http.ResponseWriter { return a.ResponseWriter }
 
 func (a completeAnswer) Write(b []byte) (int, error) {
 	held := a.ResponseWriter.(*heldAnswer)
-	if held.status == http.StatusOK && !a.reading.partial {
-		if err := a.reading.reader.Err(); err != nil {
-			a.reading.broken = err
+	if held.status == http.StatusOK && !a.reads.partial {
+		if err := a.reads.reader.Err(); err != nil {
+			a.reads.broken = err
 			return 0, err
 		}
 	}
@@ -95,7 +95,7 @@ func breakOff(w http.ResponseWriter, err error) {
 
 // on returns the handler's options, bound to the request's own Reader of the vhosts if it has one.
 func (h *Handler) on(r *http.Request) *Options {
-	if x, ok := r.Context().Value(readingKey{}).(*reading); ok {
+	if x, ok := r.Context().Value(requestReadsKey{}).(*requestReads); ok {
 		return &x.Options
 	}
 	return &h.o
@@ -104,7 +104,7 @@ func (h *Handler) on(r *http.Request) *Options {
 // unread allows a request to succeed although some vhosts could not be read, and returns those
 // vhosts.
 func unread(r *http.Request) []string {
-	x, ok := r.Context().Value(readingKey{}).(*reading)
+	x, ok := r.Context().Value(requestReadsKey{}).(*requestReads)
 	if !ok {
 		return nil
 	}

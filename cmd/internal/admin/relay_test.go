@@ -36,7 +36,7 @@ func (r *failingReader) Err() error { return r.err }
 
 func TestAListingWhoseGroupFailsHalfWayIsAnErrorAtEveryEntrance(t *testing.T) {
 	h := &Handler{o: Options{Reader: func(context.Context) Reader { return &failingReader{} }}}
-	handler := h.reading(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	handler := h.withReader(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		_, _ = w.Write(make([]byte, answerBytes))
 		h.on(r).State.(*failingReader).err = errors.New("no quorum")
 		_, _ = w.Write([]byte("]"))

@@ -20,15 +20,15 @@ func spansOf(w http.ResponseWriter, r *http.Request) (spans api.Ranges, ok bool)
 		to   *api.Range
 	}{{"lengths", &spans.Lengths}, {"msg_rates", &spans.Rates}} {
 		age, noAge := strconv.Atoi(q.Get(x.name + "_age"))
-		step, noStep := strconv.Atoi(q.Get(x.name + "_incr"))
-		if noAge != nil || noStep != nil {
+		interval, noInterval := strconv.Atoi(q.Get(x.name + "_incr"))
+		if noAge != nil || noInterval != nil {
 			continue
 		}
-		if age <= 0 || step <= 0 || age/step > samplesMax || age > int(10*365*24*time.Hour/time.Second) {
-			fail(w, http.StatusBadRequest, "bad_request", fmt.Sprintf("Invalid range parameters: age %d, incr %d", age, step))
+		if age <= 0 || interval <= 0 || age/interval > samplesMax || age > int(10*365*24*time.Hour/time.Second) {
+			fail(w, http.StatusBadRequest, "bad_request", fmt.Sprintf("Invalid range parameters: age %d, incr %d", age, interval))
 			return spans, false
 		}
-		*x.to = api.Range{Age: time.Duration(age) * time.Second, Step: time.Duration(step) * time.Second}
+		*x.to = api.Range{Age: time.Duration(age) * time.Second, Step: time.Duration(interval) * time.Second}
 	}
 	return spans, true
 }

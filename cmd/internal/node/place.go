@@ -15,9 +15,9 @@ import (
 // --node-id. This file decides whether such a node founds the cluster, joins it, or replaces a
 // removed node.
 
-// successorStep is added to a removed node's id to get the id of its replacement, because ids are
+// successorIncrement is added to a removed node's id to get the id of its replacement, because ids are
 // never reused.
-const successorStep = 100
+const successorIncrement = 100
 
 // placeTimeout is how long a node with an empty data directory waits for an existing cluster to
 // respond.
@@ -34,7 +34,7 @@ func (n *Node) findPlace(ctx context.Context) {
 		n.takeID(successorID(c.NodeID, n.removedMembers(ctx)))
 		first, _ := c.Members() // the settings were validated
 		n.unattended = first[c.NodeID] == ""
-	} else if n.unattended = known.Joined; known.Joined && known.NodeID%successorStep == c.NodeID%successorStep {
+	} else if n.unattended = known.Joined; known.Joined && known.NodeID%successorIncrement == c.NodeID%successorIncrement {
 		n.takeID(known.NodeID)
 	}
 	if n.unattended {
@@ -50,7 +50,7 @@ func (n *Node) findPlace(ctx context.Context) {
 // successorID returns id, or the id of its replacement if a node with that id has been removed.
 func successorID(id uint64, removed []uint64) uint64 {
 	for slices.Contains(removed, id) {
-		id += successorStep
+		id += successorIncrement
 	}
 	return id
 }

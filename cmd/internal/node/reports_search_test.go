@@ -66,11 +66,11 @@ type flowSearch struct {
 	monitor *amqp.Channel
 	live    map[string]<-chan amqp.Delivery // the monitor's consumers, by exchange
 
-	fragmented bool
-	secret     []string // exchanges whose reports the users may not read
-	own        []string // the exchanges of the broker
-	listeners  []string // the monitor's queues for the secret ones
-	counts     map[string]int
+	fragmented   bool
+	secret       []string // exchanges whose reports the users may not read
+	own          []string // the exchanges of the broker
+	reportQueues []string // the monitor's queues for the secret ones
+	counts       map[string]int
 }
 
 var (
@@ -192,11 +192,11 @@ func (s *flowSearch) listen() {
 		}
 		succeeds(s.T, ch.QueueBind(kept, "#", exchange, false, nil), ch.QueueBind(stream, "#", exchange, false, nil),
 			ch.ExchangeBind("relay", "#", exchange, false, nil), ch.ExchangeBind("amq.fanout", "#", exchange, false, nil))
-		s.listeners = append(s.listeners, live, kept, kept, stream)
+		s.reportQueues = append(s.reportQueues, live, kept, kept, stream)
 	}
 	declareDurable(s.T, ch, "heard.behind", amqp.Table{"x-max-length": 20})
 	succeeds(s.T, ch.QueueBind("heard.behind", "#", "relay", false, nil))
-	if !s.fragmented { // in a fragmented vhost, only a direct binding makes a listener
+	if !s.fragmented { // in a fragmented vhost, only a direct binding makes a report queue
 		s.tap()
 	}
 	eventually(s.T, "the node knows the bindings", func() bool { return s.fragmented || s.n.reports.WantsEvents() })
@@ -255,7 +255,7 @@ func pickOne[T any](r *rand.Rand, lists ...[]T) T {
 	return list[r.IntN(len(list))]
 }
 
-func (s *flowSearch) queue() string { return pickOne(s.r, flowQueues, s.listeners) }
+func (s *flowSearch) queue() string { return pickOne(s.r, flowQueues, s.reportQueues) }
 func (s *flowSearch) exchange() string {
 	return pickOne(s.r, flowExchanges, flowExchanges, s.own, []string{""})
 }
@@ -294,7 +294,7 @@ func (s *flowSearch) heard(exchange string, d amqp.Delivery) {
 	if d.Type != lastCopy && !slices.ContainsFunc(sources, func(source string) bool {
 		return strings.Contains(text, reportMarks[source])
 	}) {
-		s.Fatalf("a listener of %s got a message that is no report of it: %.300s", exchange, text)
+		s.Fatalf("a report queue of %s got a message that is no report of it: %.300s", exchange, text)
 	}
 	s.counts["reports of "+exchange]++
 }
@@ -306,18 +306,18 @@ func textOf(d amqp.Delivery) string { return fmt.Sprint(d.Exchange, d.Headers, s
 func (s *flowSearch) sweep() {
 	u, own := pickOne(s.r, s.users), pickOne(s.r, flowQueues)
 	u.bind(own, pickOne(s.r, s.own, []string{core.ExchangeTrace}))
-	u.bind(pickOne(s.r, s.listeners), pickOne(s.r, flowExchanges))
+	u.bind(pickOne(s.r, s.reportQueues), pickOne(s.r, flowExchanges))
 	for _, name := range flowQueues {
 		u.publish("", name, nil)
 	}
-	u.move(pickOne(s.r, flowQueues), pickOne(s.r, s.listeners))
-	u.move(pickOne(s.r, s.listeners), pickOne(s.r, flowQueues))
+	u.move(pickOne(s.r, flowQueues), pickOne(s.r, s.reportQueues))
+	u.move(pickOne(s.r, s.reportQueues), pickOne(s.r, flowQueues))
 	for _, name := range flowExchanges {
 		u.publish(name, "any", amqp.Table{"x-delay": s.r.IntN(2)})
 	}
 	s.inspect()
 	s.provoke()
-	for _, queue := range append(slices.Clone(flowQueues), pickOne(s.r, s.listeners, []string{"heard.behind"})) {
+	for _, queue := range append(slices.Clone(flowQueues), pickOne(s.r, s.reportQueues, []string{"heard.behind"})) {
 		u.get(queue, 10)
 	}
 }
@@ -362,7 +362,7 @@ func (s *flowSearch) finish() {
 	local := s.users[0]
 	s.shovelOnce(local)
 	s.sweep()
-	for _, name := range []string{"p0", "p1"} { // these policies may keep reports out of the listeners
+	for _, name := range []string{"p0", "p1"} { // these policies may keep reports out of the report queues
 		request(s.T, s.n, "guest:guest", "DELETE", "/api/policies/%2F/"+name, "")
 		request(s.T, s.n, "guest:guest", "DELETE", "/api/operator-policies/%2F/"+name, "")
 	}

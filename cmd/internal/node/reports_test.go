@@ -44,7 +44,7 @@ func listenTo(t *testing.T, c *amqp.Connection, exchange string, keys ...string)
 	l := &subscriber{Channel: channelOf(t, c), t: t}
 	declareDurable(t, l.Channel, "reports", nil)
 	var err error
-	l.messages, err = l.Consume("reports", "listener", false, false, false, false, nil)
+	l.messages, err = l.Consume("reports", "consumer", false, false, false, false, nil)
 	for _, key := range keys {
 		succeeds(t, err, l.QueueBind("reports", key, exchange, false, nil))
 	}
@@ -56,7 +56,7 @@ func (l *subscriber) next() amqp.Delivery {
 	select {
 	case d, ok := <-l.messages:
 		if !ok {
-			l.t.Fatal("the listener was closed")
+			l.t.Fatal("the consumer was closed")
 		}
 		succeeds(l.t, d.Ack(false))
 		return d

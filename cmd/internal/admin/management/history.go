@@ -51,7 +51,7 @@ func (c *Cluster) History(ctx context.Context, from int64) api.History {
 	interval := rates.IntervalSince(from)
 	h := api.History{StepSeconds: int(interval.Seconds()), Fields: api.HistoryFields, Nodes: map[string][][]float64{}}
 	h.TotalFields, h.Totals = api.HistoryTotalFields, c.clusterHistory.Since(from, interval)
-	for id, samples := range groups.CallRunning(ctx, c.groups, historyMethod, historyRequest{From: from, Step: interval}) {
+	for id, samples := range groups.CallRunning(ctx, c.groups, historyMethod, historyRequest{From: from, Interval: interval}) {
 		h.Nodes[api.NodeName(id)] = samples
 	}
 	return h
@@ -73,7 +73,7 @@ func (c *Cluster) sampleCluster(ctx context.Context, now time.Time) {
 		return
 	}
 	for _, interval := range []time.Duration{rates.HistoryInterval, time.Minute} {
-		for _, rows := range groups.CallRunning(ctx, c.groups, historyMethod, historyRequest{Name: wholeCluster, Step: interval}) {
+		for _, rows := range groups.CallRunning(ctx, c.groups, historyMethod, historyRequest{Name: wholeCluster, Interval: interval}) {
 			c.clusterHistory.Merge(rows, interval)
 		}
 	}
@@ -103,7 +103,7 @@ func (c *Cluster) readGroupHistory(r *groups.Replica, _ struct{}) (rates.GroupRe
 // of the cluster's totals.
 func (c *Cluster) ownHistory(q historyRequest) [][]float64 {
 	if q.Name == wholeCluster {
-		return c.clusterHistory.Since(q.From, q.Step)
+		return c.clusterHistory.Since(q.From, q.Interval)
 	}
-	return c.history.Since(q.From, q.Step)
+	return c.history.Since(q.From, q.Interval)
 }

@@ -120,9 +120,9 @@ type Cluster struct {
 	clients  *amqp.Server
 	started  time.Time
 
-	reading     *reading // nil except in the copies that For makes
-	fragment    uint64   // the group of the selected fragment, or 0; see Cluster.in
-	portionHook func()   // set by tests
+	request     *requestReads // nil except in the copies that For makes
+	fragment    uint64        // the group of the selected fragment, or 0; see Cluster.in
+	portionHook func()        // set by tests
 	*shared
 }
 

@@ -128,7 +128,7 @@ func (t *adminSession) render(e *session.Event, q api.GetMessages) (api.Message,
 }
 
 // messageRow converts a stored message for the API. The body is parts followed by the record's own
-// body. If truncate is not nil, the body is cut to that many bytes.
+// body. If truncate is not nil, the body is truncated to that many bytes.
 func messageRow(record []byte, parts [][]byte, extra *core.Extra, encoding string, truncate *int) (api.Message, error) {
 	var r message.Record
 	if err := message.ParseRecord(record, &r); err != nil {

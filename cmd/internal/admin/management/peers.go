@@ -55,9 +55,9 @@ func withoutRequest[T any](answer func() T) func(peer.None) T {
 }
 
 type historyRequest struct {
-	Name string        `json:"name,omitempty"` // wholeCluster, or "" for the node's own history
-	From int64         `json:"from,omitempty"` // the time of the first sample, in Unix ms
-	Step time.Duration `json:"step,omitempty"` // the time between samples
+	Name     string        `json:"name,omitempty"` // wholeCluster, or "" for the node's own history
+	From     int64         `json:"from,omitempty"` // the time of the first sample, in Unix ms
+	Interval time.Duration `json:"step,omitempty"` // the time between samples
 }
 
 type auditRequest struct {

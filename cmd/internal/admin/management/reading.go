@@ -12,9 +12,9 @@ import (
 	"github.com/understudy-mq/understudy/core"
 )
 
-// reading collects the failures of one request's reads. A read that fails returns the zero value,
+// requestReads collects the failures of one request's reads. A read that fails returns the zero value,
 // as for a missing object, so a request checks Err before it changes anything or answers.
-type reading struct {
+type requestReads struct {
 	ctx context.Context
 
 	mu     sync.Mutex
@@ -28,14 +28,14 @@ type reading struct {
 func (c *Cluster) For(ctx context.Context) *Cluster {
 	scoped := *c
 	scoped.audit.principal = audit.PrincipalOf(ctx)
-	scoped.reading = &reading{ctx: ctx, down: map[uint64]error{}, vhosts: map[string]bool{}}
+	scoped.request = &requestReads{ctx: ctx, down: map[uint64]error{}, vhosts: map[string]bool{}}
 	return &scoped
 }
 
 // scoped returns c if it already belongs to a request, and otherwise a copy of c for the request of
 // ctx.
 func (c *Cluster) scoped(ctx context.Context) *Cluster {
-	if c.reading != nil {
+	if c.request != nil {
 		return c
 	}
 	return c.For(ctx)
@@ -44,18 +44,18 @@ func (c *Cluster) scoped(ctx context.Context) *Cluster {
 // Err returns an api.Unavailable if a group could not be read during this API request. All of the
 // request's results then are incomplete.
 func (c *Cluster) Err() error {
-	if c.reading == nil {
+	if c.request == nil {
 		return nil
 	}
-	c.reading.mu.Lock()
-	defer c.reading.mu.Unlock()
-	return c.reading.err
+	c.request.mu.Lock()
+	defer c.request.mu.Unlock()
+	return c.request.err
 }
 
 // Unread returns the vhosts that are missing from this API request's results because they could not
 // be read, in order. Totals leave them out without setting Err.
 func (c *Cluster) Unread() []string {
-	r := c.scoped(context.Background()).reading
+	r := c.scoped(context.Background()).request
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return slices.Sorted(maps.Keys(r.vhosts))
@@ -63,7 +63,7 @@ func (c *Cluster) Unread() []string {
 
 // miss records a vhost that is missing from the results.
 func (c *Cluster) miss(vhost string, group uint64, err error) {
-	if r := c.reading; r != nil {
+	if r := c.request; r != nil {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		r.vhosts[vhost] = true
@@ -75,7 +75,7 @@ func (c *Cluster) miss(vhost string, group uint64, err error) {
 
 // read runs one read of a vhost's group, and reports whether it has succeeded.
 func (c *Cluster) read(vhost string, group uint64, do func(context.Context) error) bool {
-	r := c.reading
+	r := c.request
 	if r == nil {
 		return do(context.Background()) == nil
 	}

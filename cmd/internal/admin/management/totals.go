@@ -101,11 +101,11 @@ func (c *Cluster) totalsOf(vhosts []string, x totalsRequest) []totals {
 			}
 		}
 	}
-	c.reading.mu.Lock()
-	failed := maps.Clone(c.reading.down)
-	c.reading.mu.Unlock()
+	c.request.mu.Lock()
+	failed := maps.Clone(c.request.down)
+	c.request.mu.Unlock()
 	ids := slices.DeleteFunc(slices.Sorted(maps.Keys(byGroup)), func(id uint64) bool { return failed[id] != nil })
-	answers, unanswered := vhostTotals.AskEach(c.reading.ctx, c.groups, ids, x)
+	answers, unanswered := vhostTotals.AskEach(c.request.ctx, c.groups, ids, x)
 	maps.Copy(failed, unanswered)
 	for id, err := range failed {
 		for _, name := range byGroup[id] {
