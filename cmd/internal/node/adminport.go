@@ -230,9 +230,11 @@ func (n *Node) afterRecords(next http.Handler) http.Handler {
 	})
 }
 
+// readProcess returns the statistics that the node reports about its process.
 func (n *Node) readProcess() telemetry.Process {
-	if n.o.Process != nil {
-		return n.o.Process()
+	if n.o.Gauges == nil {
+		return telemetry.ReadProcess(n.cfg.Data)
 	}
-	return telemetry.ReadProcess(n.cfg.Data)
+	r := n.o.Gauges()
+	return telemetry.Process{ResidentBytes: int64(r.MemoryUsed), DiskFreeBytes: int64(r.DiskFree)}
 }

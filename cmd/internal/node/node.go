@@ -71,10 +71,8 @@ type Options struct {
 	Boot string
 	// Opened is called once the data directory is locked and its keys are accepted. May be nil.
 	Opened func()
-	// Gauges measure memory and disk; nil measures the host.
+	// Gauges replace all measurements of the host and the process. May be nil.
 	Gauges alarm.Gauges
-	// Process returns the statistics that the node reports about its process; nil reads the real ones.
-	Process func() telemetry.Process
 	// MemoryLimitChanged is called when an administrator sets the memory alarm's limit. May be nil.
 	MemoryLimitChanged func(bytes uint64)
 	// MemoryLimitReloaded is called when a reload changes the memory alarm's limit. May be nil.

@@ -20,20 +20,11 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
 )
 
-// options is launch.Options, which these tests cannot import.
-func options(t *testing.T, c config.Config) Options {
-	p := nodetest.NewProcess(t, c)
-	return Options{
-		Config:    c,
-		Version:   "test",
-		Logger:    p.Logger,
-		Network:   p.Network,
-		FS:        p.FS,
-		Fatal:     p.Fatal,
-		Gauges:    p.Gauges,
-		QuickHash: true,
-	}
-}
+// options is launch.Options, which TestMain supplies, because package launch imports this one.
+var options func(*testing.T, config.Config) Options
+
+// UseOptions sets the function that returns the options of a test's node.
+func UseOptions(f func(*testing.T, config.Config) Options) { options = f }
 
 func start(t *testing.T, c config.Config) *Node {
 	t.Helper()

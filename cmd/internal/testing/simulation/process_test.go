@@ -13,7 +13,6 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/host/alarm"
-	"github.com/understudy-mq/understudy/cmd/internal/monitor/telemetry"
 	"github.com/understudy-mq/understudy/cmd/internal/node"
 	"github.com/understudy-mq/understudy/cmd/pagecache"
 	"github.com/understudy-mq/understudy/internal/replay"
@@ -60,7 +59,6 @@ func startProcess(n *Node) *process {
 		Network: tappedNetwork{p.host, p},
 		FS:      n.disk,
 		Gauges:  n.gauges,
-		Process: n.processStatistics,
 		Wall:    func() time.Time { return time.Now().Add(time.Duration(n.clockOffset.Load())) },
 		Boot:    fmt.Sprint("boot ", n.boots),
 		Export:  n.Export,
@@ -194,13 +192,6 @@ func (n *Node) gauges() alarm.Reading {
 		r.DiskFree = 0
 	}
 	return r
-}
-
-// processStatistics replaces the real ones. Nodes send them to each other, so their number of digits
-// would change the times on a throttled link.
-func (n *Node) processStatistics() telemetry.Process {
-	r := n.gauges()
-	return telemetry.Process{ResidentBytes: int64(r.MemoryUsed), DiskFreeBytes: int64(r.DiskFree), OpenFiles: 100, MaxFiles: 1 << 20}
 }
 
 func withoutTime(groups []string, a slog.Attr) slog.Attr {
