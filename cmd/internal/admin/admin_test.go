@@ -275,7 +275,7 @@ func (f *fake) call(method, path, body string, edit ...func(*http.Request)) *htt
 	return w
 }
 
-func TestALoginThatCannotBeJudgedIsNotRefused(t *testing.T) {
+func TestALoginThatCannotBeCheckedIsNotRefused(t *testing.T) {
 	w := (&fake{}).call("GET", "/api/queues", "", func(r *http.Request) { r.SetBasicAuth("early", "p") })
 	if w.Code != 503 || w.Header().Get("Retry-After") == "" || w.Header().Get("WWW-Authenticate") != "" ||
 		!strings.Contains(w.Body.String(), "users are not known yet") {
@@ -323,7 +323,7 @@ func TestHealthAndMetricsNeedNone(t *testing.T) {
 	}
 }
 
-func TestABrowserGetsThePageAndAnybodyElseIsToldWhereToLook(t *testing.T) {
+func TestABrowserGetsTheWebUIAndOtherClientsGetAHint(t *testing.T) {
 	anybody := func(r *http.Request) {
 		r.Header.Del("Authorization")
 		r.Host = "10.0.0.1:15672"
@@ -362,7 +362,7 @@ func TestProfilesAreForLoopbackOnly(t *testing.T) {
 	}
 }
 
-func TestWhatABrowserSendsFromAnotherPageChangesNothing(t *testing.T) {
+func TestACrossSiteRequestChangesNothing(t *testing.T) {
 	for name, edit := range map[string]func(*http.Request){
 		"cross-site":     func(r *http.Request) { r.Header.Set("Sec-Fetch-Site", "cross-site") },
 		"another origin": func(r *http.Request) { r.Header.Set("Origin", "http://elsewhere.example") },
@@ -379,7 +379,7 @@ func TestWhatABrowserSendsFromAnotherPageChangesNothing(t *testing.T) {
 	}
 }
 
-func TestABodyIsTakenWhateverItsTypeIsCalled(t *testing.T) {
+func TestABodyIsAcceptedWithAnyContentType(t *testing.T) {
 	// A JSON body is accepted with any content type, because curl sends that of a form by default.
 	for _, kind := range []string{"", "application/json", "application/x-www-form-urlencoded", "text/plain"} {
 		f := &fake{}
@@ -439,7 +439,7 @@ func TestBadBodiesAreRefused(t *testing.T) {
 	}
 }
 
-func TestWhatIsNotThereIs404AsRabbitMQSaysIt(t *testing.T) {
+func TestAMissingObjectGetsRabbitMQs404(t *testing.T) {
 	f := &fake{queues: []api.Queue{queueRow("a", 0)}}
 	for _, path := range []string{
 		"/api/nothing", "/nothing", "/api/queues/other", "/api/queues/%2F/b", "/api/queues/other/a", "/api/exchanges/%2F/b",

@@ -112,7 +112,7 @@ func TestOnlyItsOwnerAndAdministratorsCloseAConnection(t *testing.T) {
 	}
 }
 
-func TestHealthChecksSayWhatIsWrong(t *testing.T) {
+func TestFailedHealthChecksGiveTheirReason(t *testing.T) {
 	day := 24 * time.Hour
 	well := []api.Group{{Group: 1, Leader: 1}}
 	for _, c := range []struct {

@@ -95,7 +95,7 @@ func TestAFormsFilesAreImported(t *testing.T) {
 	}
 }
 
-func TestTheRestOfAFileIsImportedAndWhatIsLeftOutAnswered(t *testing.T) {
+func TestAnImportThatSkipsRefusedEntriesListsThem(t *testing.T) {
 	if w := (&fake{}).call("POST", "/api/definitions?skip-refused=true", "{}"); w.Code != 200 ||
 		strings.TrimSpace(w.Body.String()) != `{"left_out":["line 1: that"]}` {
 		t.Errorf("%d %s", w.Code, w.Body)

@@ -82,7 +82,7 @@ func TestANewBindingSaysWhereItIs(t *testing.T) {
 	}
 }
 
-func TestWhatTheCallerMayNotDoIs403(t *testing.T) {
+func TestAForbiddenRequestGets403(t *testing.T) {
 	f := &fake{verb: api.Forbidden{Err: errors.New("not yours")}}
 	if w := f.call("DELETE", "/api/queues/%2F/q", ""); w.Code != 403 {
 		t.Errorf("%d %s, want 403", w.Code, w.Body)

@@ -92,7 +92,7 @@ func TestOnlyTheRowsOfAPageAreMade(t *testing.T) {
 	}
 }
 
-func TestRowsAreSortedByWhatAPathNamesInThem(t *testing.T) {
+func TestRowsAreSortedByANestedField(t *testing.T) {
 	name := "p"
 	rows := []api.Queue{
 		{
@@ -194,7 +194,7 @@ func TestQueuesWithoutStatistics(t *testing.T) {
 	}
 }
 
-func TestQueuesAreKeptForWhatIsAskedFor(t *testing.T) {
+func TestQueuesAreFilteredByTheParameterOnly(t *testing.T) {
 	f := &fake{queues: queues(250)}
 	f.queues[7].State = api.OnlyGrowing
 	for query, want := range map[string]string{

@@ -84,7 +84,7 @@ func TestPoliciesOfOtherVhostsAreNotSeen(t *testing.T) {
 	}
 }
 
-func TestWhatAPolicyVerbFailsWithDecidesTheStatus(t *testing.T) {
+func TestTheErrorOfAPolicyChangeDecidesTheStatus(t *testing.T) {
 	for status, err := range map[int]error{
 		400: errors.New("no sense"), 404: api.NotFound{Err: errors.New("no vhost")}, 503: api.Unavailable{Err: errors.New("no leader")},
 	} {

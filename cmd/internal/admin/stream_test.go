@@ -14,7 +14,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
 
-func TestABareListIsByteForByteWhatItWouldBeEncodedAsAWhole(t *testing.T) {
+func TestAStreamedListHasTheBytesOfOneEncodedAtOnce(t *testing.T) {
 	some := []api.Queue{queueRow("b<&>\u2028", 3), queueRow("a\"", 1), queueRow("c", 2)}
 	byMessages := slices.SortedStableFunc(slices.Values(some), func(a, b api.Queue) int { return cmp.Compare(a.Messages, b.Messages) })
 	byName := []api.Queue{some[1], some[0], some[2]}

@@ -69,7 +69,7 @@ func TestAChangeOfAUserThatIsNotThereIs404(t *testing.T) {
 	}
 }
 
-func TestTagsSayWhatACallerMayDo(t *testing.T) {
+func TestTagsDecideACallersRights(t *testing.T) {
 	for _, c := range []struct {
 		method, path string
 		allowed      []string

@@ -54,7 +54,7 @@ func wantBlocking(t *testing.T, from <-chan amqp.Blocking, active bool, reason s
 	}
 }
 
-func TestAPublisherWaitsForAnAlarmWhileItsAcksAndOthersGoOn(t *testing.T) {
+func TestAnAlarmBlocksPublishesButNoAcksOrOtherChannels(t *testing.T) {
 	t.Parallel()
 	n, g := startGauged(t, settings(t, 1))
 	ready(t, n)

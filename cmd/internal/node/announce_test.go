@@ -10,7 +10,7 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-func TestClientsAreToldWhenTheNodesHaveChanged(t *testing.T) {
+func TestChangedNodeAddressesAreAnnouncedToClients(t *testing.T) {
 	t.Parallel()
 	n := start(t, settings(t, 1))
 	ready(t, n)
@@ -56,7 +56,7 @@ func TestClientsAreToldWhenTheNodesHaveChanged(t *testing.T) {
 	}
 }
 
-func TestAClientFindsANodeWhereItsPeersDoUnlessItIsSaid(t *testing.T) {
+func TestTheClientAddressDefaultsToTheHostOfThePeerAddress(t *testing.T) {
 	for _, c := range []struct{ advertise, amqp, host string }{
 		{"broker.example:5999", "127.0.0.1:0", "broker.example"},
 		{"", "127.0.0.1:0", "127.0.0.1"},

@@ -10,7 +10,7 @@ import (
 
 // A standby that is promoted before its system group has replicated anything has no vhost and no
 // user. It must still start to serve.
-func TestAPromotionBeforeTheFirstUserHasComeServesWhatThereIs(t *testing.T) {
+func TestAStandbyPromotedBeforeItHasAUserServesItsData(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		from, to := pair(t)
 		original := start(t, from)

@@ -92,7 +92,7 @@ func TestShovelsMoveMessagesWithinTheCluster(t *testing.T) {
 
 // The destination is another cluster, which the shovel reaches over the network. Meanwhile the
 // leadership moves among the source's nodes.
-func TestAShovelBetweenClustersMovesEachMessageOnceAndInOrderWhoeverLeads(t *testing.T) {
+func TestAShovelBetweenClustersMovesEachMessageOnceAndInOrderAcrossLeaderChanges(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		nodes, there := trio(t), start(t, settings(t, 1))
 		ready(t, there)

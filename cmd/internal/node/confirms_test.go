@@ -104,7 +104,7 @@ func TestASyncConfirmIsAPromiseOfTheStandbyToo(t *testing.T) {
 	})
 }
 
-func TestAnAbsentStandbyDegradesWhatThePolicySays(t *testing.T) {
+func TestAnAbsentStandbyDegradesConfirmsByPolicy(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		from, to := pair(t)
 		source, standby := start(t, from), start(t, to)

@@ -21,7 +21,7 @@ import (
 
 // A node refuses data in a newer format with an error that identifies it, and changes nothing on
 // disk.
-func TestWhatANewerVersionWroteIsRefusedAndLeftAsItIs(t *testing.T) {
+func TestDataOfANewerVersionIsRefusedAndLeftUnchanged(t *testing.T) {
 	t.Parallel()
 	c := settings(t, 1)
 	o := options(t, c)

@@ -262,7 +262,7 @@ func TestACommandBehindARefusalChangesNoFragment(t *testing.T) {
 	wantError(t, err, "404")
 }
 
-func TestEveryEntranceRefusesWhatFragmentsCannotHonor(t *testing.T) {
+func TestEveryEntranceRefusesFeaturesThatFragmentsDoNotSupport(t *testing.T) {
 	t.Parallel()
 	c := settings(t, 1)
 	c.EventExchangeVhost = "jobs"

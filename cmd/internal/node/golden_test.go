@@ -14,7 +14,7 @@ import (
 
 // This pins the formats of a data directory's files, apart from the log and the store. The identity
 // file has the format number of the whole directory.
-func TestTheFilesOfADataFolderLookAsTheirFormatsSay(t *testing.T) {
+func TestTheFilesOfADataDirectoryKeepTheirFormats(t *testing.T) {
 	var now strings.Builder
 	fmt.Fprintf(&now, "format %d, log in %s, store in %s, images in %s\n",
 		datadir.Format, datadir.LogDir, datadir.StoreDir, datadir.ImagesDir)

@@ -68,7 +68,7 @@ func joiningFake(t *testing.T, respond func(call int64) (status int, body string
 	return &joining{cfg: c, web: http.DefaultClient, timeout: time.Hour, pause: time.Millisecond, log: slog.New(slog.DiscardHandler)}
 }
 
-func TestWhatMayPassIsWaitedForAndARefusalEndsTheJoinAtOnce(t *testing.T) {
+func TestAJoinRetriesTemporaryErrorsAndEndsAtARefusal(t *testing.T) {
 	const good = `{"id":"x","groups":4}`
 	j := joiningFake(t, func(call int64) (int, string) {
 		return [...]int{503, 200, 200, 503, 200, 204}[call-1], [...]string{
@@ -97,7 +97,7 @@ func TestWhatMayPassIsWaitedForAndARefusalEndsTheJoinAtOnce(t *testing.T) {
 	}
 }
 
-func TestAJoinEndsWithItsPatienceOrASignalAndTellsWhatItWaitedFor(t *testing.T) {
+func TestAJoinEndsAtItsTimeoutOrASignalWithTheLastFailure(t *testing.T) {
 	const why = "cannot reach the system group's leader"
 	j := joiningFake(t, func(int64) (int, string) { return 503, `{"reason":"` + why + `"}` })
 	j.timeout = 50 * time.Millisecond

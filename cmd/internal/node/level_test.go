@@ -100,7 +100,7 @@ func TestTheFeatureLevelStaysWhileAStandbyReadsLess(t *testing.T) {
 
 // Nodes can be downgraded until a day after the last one was upgraded, or until the operator
 // finalizes the upgrade. A downgrade restarts that day.
-func TestNodesCanGoBackUntilTheUpgradeIsFinished(t *testing.T) {
+func TestNodesCanBeDowngradedUntilTheUpgradeIsFinished(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		all := []config.Config{settings(t, 1), settings(t, 2)}
 		for i := range all {
@@ -165,7 +165,7 @@ func TestNodesCanGoBackUntilTheUpgradeIsFinished(t *testing.T) {
 
 // Release 0.1.0 raises its feature level within a second of its first start. A cluster that was
 // upgraded before then must not be mistaken for a new one.
-func TestAClusterThatNeverRaisedItsLevelCanGoBackToo(t *testing.T) {
+func TestAClusterThatNeverRaisedItsLevelCanBeDowngradedToo(t *testing.T) {
 	t.Parallel()
 	c := settings(t, 1)
 	f, err := datadir.Open(nil, c.Data, datadir.Program{Level: 1})
@@ -183,7 +183,7 @@ func TestAClusterThatNeverRaisedItsLevelCanGoBackToo(t *testing.T) {
 	}
 }
 
-func TestAStandbyReadsWhatAllItsMembersRead(t *testing.T) {
+func TestAStandbyWaitsUntilAllItsMembersReadThePrimarysLevel(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		from, to := pair(t)
 		source := startNewer(t, from)

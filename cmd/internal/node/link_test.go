@@ -73,7 +73,7 @@ func TestAStandbyThatHasNotTakenNoteOfItsClustersIDIsNotReady(t *testing.T) {
 	})
 }
 
-func TestAStandbyTakesOverWhatItsSourceHad(t *testing.T) {
+func TestAPromotedStandbyServesThePrimarysData(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		from, to := pair(t)
 		source, standby := start(t, from), start(t, to)
@@ -116,7 +116,7 @@ func TestAStandbyTakesOverWhatItsSourceHad(t *testing.T) {
 	})
 }
 
-func TestClientsOfAStandbyAreToldAtOpenAndMayComeBackAfterThePromotion(t *testing.T) {
+func TestAStandbyRefusesClientsAtOpenAndAdmitsThemAfterItsPromotion(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		from, to := pair(t)
 		source, standby := start(t, from), start(t, to)
@@ -224,7 +224,7 @@ func TestAPromotedClusterStaysPromotedOverARestart(t *testing.T) {
 	})
 }
 
-func TestAStandbyGoesOnAfterARestartOfEitherSide(t *testing.T) {
+func TestReplicationResumesAfterARestartOfEitherSide(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		from, to := pair(t)
 		source, standby := start(t, from), start(t, to)
@@ -381,7 +381,7 @@ func TestAPlannedSwitchLosesNothingAndFencesTheSource(t *testing.T) {
 
 // If a switchover cannot complete, the primary resumes service once the standby has recorded that
 // it will not promote itself.
-func TestASwitchThatIsNotCompletedIsCancelledAndTheSourceGoesOn(t *testing.T) {
+func TestAnIncompleteSwitchoverIsCancelledAndThePrimaryResumes(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		from, to := pair(t)
 		source, standby := start(t, from), start(t, to)

@@ -85,7 +85,7 @@ func TestDefinitionsAddedToAnExistingNodeAreLoadedAtItsNextStart(t *testing.T) {
 	talk(t, n, []exchange{{"GET", "/api/queues/%2F/added", "", 200, ""}})
 }
 
-func TestEachFileOfAFolderOfDefinitionsIsLoaded(t *testing.T) {
+func TestEachFileInADirectoryOfDefinitionsIsLoaded(t *testing.T) {
 	c := settings(t, 1)
 	c.LoadDefinitions = t.TempDir()
 	for name, text := range map[string]string{
@@ -100,7 +100,7 @@ func TestEachFileOfAFolderOfDefinitionsIsLoaded(t *testing.T) {
 	talk(t, n, []exchange{{"GET", "/api/queues/v/q", "", 200, ""}})
 }
 
-func TestAFirstStartLeavesOutWhatIsRefusedIfItIsToldTo(t *testing.T) {
+func TestAFirstStartSkipsRefusedDefinitionsOnRequest(t *testing.T) {
 	c := settings(t, 1)
 	c.SkipRefused, c.LoadDefinitions = true,
 		definitionsFile(t, `{"parameters":[{"component":"teleport","name":"s","vhost":"/","value":{}}],"queues":[{"name":"q","vhost":"/"}]}`)

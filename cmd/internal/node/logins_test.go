@@ -9,7 +9,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
 )
 
-func TestANodeThatHearsNoChangesOfUsersServesNobody(t *testing.T) {
+func TestANodeThatIsUnregisteredInTheSystemGroupServesNoClient(t *testing.T) {
 	t.Parallel()
 	n := start(t, settings(t, 1))
 	ready(t, n)

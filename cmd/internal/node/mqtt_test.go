@@ -237,7 +237,7 @@ func TestMQTTSendsNoTopicThatAClientMayRejectAsMalformed(t *testing.T) {
 	})
 }
 
-func TestMQTTRefusesWhatItCannotHonour(t *testing.T) {
+func TestMQTTRefusesUnsupportedRequests(t *testing.T) {
 	withMQTT(t, func(c *config.Config) { c.MQTTPacketBytesMax = 70_000 }, func(t *testing.T, n *Node) {
 		nodetest.Call(t, n, "PUT", "/api/vhosts/wide", `{"fragments":2}`, 201)
 		for want, o := range map[string]mqtttest.Options{

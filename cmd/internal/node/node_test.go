@@ -37,7 +37,7 @@ func startWith(t *testing.T, o Options) *Node {
 	return nodetest.Start(t, Start, o)
 }
 
-func TestANodeAloneServesAndKeepsWhatItConfirmedOverARestart(t *testing.T) {
+func TestASingleNodeKeepsConfirmedMessagesAcrossARestart(t *testing.T) {
 	t.Parallel()
 	c := settings(t, 1)
 	n := start(t, c)
@@ -57,7 +57,7 @@ func TestANodeAloneServesAndKeepsWhatItConfirmedOverARestart(t *testing.T) {
 	}
 }
 
-func TestTheAdminPortShowsWhatClientsMade(t *testing.T) {
+func TestTheAdminPortShowsTheClientsObjects(t *testing.T) {
 	n := start(t, settings(t, 1))
 	ready(t, n)
 	client := dial(t, n)
@@ -97,7 +97,7 @@ func TestTheAdminPortShowsWhatClientsMade(t *testing.T) {
 	}
 }
 
-func TestAClosedConnectionIsToldWhy(t *testing.T) {
+func TestAClosedConnectionGetsTheReason(t *testing.T) {
 	n := start(t, settings(t, 1))
 	ready(t, n)
 	client := dial(t, n)
@@ -124,7 +124,7 @@ func TestADrainClosesClientsWith320AndIsNotReady(t *testing.T) {
 	}
 }
 
-func TestAPortInUseStopsTheStartAndGivesTheFolderBack(t *testing.T) {
+func TestAPortInUseStopsTheStartAndReleasesTheDataDirectory(t *testing.T) {
 	c := settings(t, 1)
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -244,7 +244,7 @@ func TestASurvivorBecomesAClusterOfItsOwn(t *testing.T) {
 	})
 }
 
-func TestRecoveryOfAnEmptyFolderIsRefused(t *testing.T) {
+func TestRecoveryOfAnEmptyDirectoryIsRefused(t *testing.T) {
 	_, err := ForceNewCluster(context.Background(), options(t, settings(t, 1)), false)
 	wantError(t, err, "not the data directory of a node")
 }

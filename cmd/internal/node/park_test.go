@@ -79,7 +79,7 @@ func TestAParkedClientIsServedOnceTheStandbyIsPromoted(t *testing.T) {
 	})
 }
 
-func TestParkedClientsAreBoundedAndThoseBeyondAreToldAtOnce(t *testing.T) {
+func TestParkedClientsAreBoundedAndFurtherOnesAreRefusedAtOnce(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		standby := parking(t)
 		for range parkedMax - 1 {
@@ -106,7 +106,7 @@ func TestParkedClientsAreBoundedAndThoseBeyondAreToldAtOnce(t *testing.T) {
 
 // A client that has waited at a standby until its handshake times out gets the standby's usual
 // refusal.
-func TestAParkedClientWhoseTimeIsUpIsToldWhereItIs(t *testing.T) {
+func TestAParkedClientThatTimesOutGetsTheStandbysRefusal(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		standby := parking(t)
 		ctx, cancel := context.WithCancel(t.Context())

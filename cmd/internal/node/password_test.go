@@ -137,7 +137,7 @@ func TestGivenServeWithoutFlagsGuestComesFromThisMachineAlone(t *testing.T) {
 	}
 }
 
-func TestWhoSetsAUserForAClusterThatHasItsOwnIsTold(t *testing.T) {
+func TestAnIgnoredDefaultUserIsLogged(t *testing.T) {
 	t.Parallel()
 	c, log := settings(t, 1), &lines{}
 	n := start(t, c)

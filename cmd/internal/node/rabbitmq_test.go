@@ -53,7 +53,7 @@ func restartedWithABlocker(t *testing.T) *Node {
 	return serving(t, c)
 }
 
-func TestRabbitMQsDefinitionsDecideWhoLogsIn(t *testing.T) {
+func TestRabbitMQsDefinitionsDecideWhichUsersExist(t *testing.T) {
 	t.Parallel()
 	const shop = `{"vhosts":[{"name":"shop"}],"users":[{"name":"NAME","password":"p","tags":""}],
 		"permissions":[{"user":"NAME","vhost":"shop","configure":".*","write":".*","read":".*"}]}`

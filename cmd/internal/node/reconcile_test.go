@@ -102,7 +102,7 @@ func carryOut(t *testing.T, n *Node, group uint64, cmd entry.Command, done func(
 }
 
 // A data directory from before vhosts were registered in the system group keeps its vhost.
-func TestAVhostOfAnOlderFolderIsKept(t *testing.T) {
+func TestAVhostOfAnOlderDataDirectoryIsKept(t *testing.T) {
 	t.Parallel()
 	c := settings(t, 1)
 	dir, err := datadir.Open(nil, c.Data, tested)

@@ -105,7 +105,7 @@ func crashed(t *testing.T) (a, b config.Config, former string, promoted *Node) {
 	return a, b, former, standby
 }
 
-func TestASourceThatWasLostIsWoundBackToTheCutAndFollows(t *testing.T) {
+func TestALostPrimaryIsRewoundToTheCutAndReplicates(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		a, b, former, promoted := crashed(t)
 		eventually(t, "the log is kept for the former source", func() bool {
@@ -159,7 +159,7 @@ func TestASourceThatWasLostIsWoundBackToTheCutAndFollows(t *testing.T) {
 	})
 }
 
-func TestASourceThatHandedOverIsWoundBackToItsFence(t *testing.T) {
+func TestAPrimaryIsRewoundToItsFenceAfterASwitchover(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		a, b := both(t)
 		source, standby := start(t, a), start(t, b)
@@ -188,7 +188,7 @@ func TestASourceThatHandedOverIsWoundBackToItsFence(t *testing.T) {
 }
 
 // A refused rewind leaves the old data directory unchanged, and creates no new one.
-func TestWhatDoesNotFitIsNotWoundBack(t *testing.T) {
+func TestARewindToCutsThatDoNotFitIsRefused(t *testing.T) {
 	t.Parallel()
 	a, b, former, promoted := crashed(t)
 	cuts, err := promoted.site.Cuts(former)
@@ -252,7 +252,7 @@ func damage(t *testing.T, images string) {
 }
 
 // Wherever a rewind is interrupted, either the old data directory or a complete new one exists.
-func TestARewindThatBreaksOffLeavesWhatWasAndIsTakenUpAnew(t *testing.T) {
+func TestAnInterruptedRewindKeepsTheOldStateAndCanBeRepeated(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		a, b, _, promoted := crashed(t)
 		dir, err := datadir.Open(nil, a.Data, tested)
@@ -295,7 +295,7 @@ func TestARewindThatBreaksOffLeavesWhatWasAndIsTakenUpAnew(t *testing.T) {
 	})
 }
 
-func TestOnlyTheFormerSourceIsToldWhereItWasCut(t *testing.T) {
+func TestOnlyTheFormerPrimaryReceivesTheCuts(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		a, b := both(t)
 		source, standby := start(t, a), start(t, b)
@@ -341,7 +341,7 @@ func TestOnlyTheFormerSourceIsToldWhereItWasCut(t *testing.T) {
 
 var switchoverNow = api.Switchover{DrainSeconds: 0.1}
 
-func TestASourceWithADamagedImageIsWoundBackFromAnother(t *testing.T) {
+func TestAPrimaryWithADamagedImageIsRewoundFromAnother(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		a, b, _, promoted := crashed(t)
 		images, err := filepath.Glob(filepath.Join(a.Data, datadir.ImagesDir, "*"))

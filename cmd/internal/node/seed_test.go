@@ -71,7 +71,7 @@ func TestANodeThatGetsNoSeedDoesNotStart(t *testing.T) {
 	})
 }
 
-func TestASeedDoesNothingToAFolderWithData(t *testing.T) {
+func TestAnInitialSnapshotLeavesADirectoryWithDataAlone(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		from, to := pair(t)
 		to.Standby = false

@@ -233,7 +233,7 @@ func unsettled(t *testing.T, n *Node) (settle func()) {
 	return func() { ack(t, d) }
 }
 
-func TestWhatIsPublishedDuringADrainWaitsAndIsPublishedAgainAtTheStandby(t *testing.T) {
+func TestAPublishDuringADrainWaitsAndIsRepeatedAtTheStandby(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		from, to := pair(t)
 		source, standby := start(t, from), start(t, to)
@@ -271,7 +271,7 @@ func TestWhatIsPublishedDuringADrainWaitsAndIsPublishedAgainAtTheStandby(t *test
 	})
 }
 
-func TestWhatIsPublishedDuringADrainThatIsCancelledIsTakenThen(t *testing.T) {
+func TestAPublishDuringADrainIsAcceptedWhenTheDrainIsCancelled(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		from, to := pair(t)
 		source, standby := start(t, from), start(t, to)

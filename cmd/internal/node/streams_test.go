@@ -163,7 +163,7 @@ func TestTheLastOfAStreamAndAQueueSettlesBoth(t *testing.T) {
 	}
 }
 
-func TestStreamCase10ANewMembersReadersGetWhatItsSnapshotDidNotBring(t *testing.T) {
+func TestANewMembersReadersGetTheMessagesThatItsSnapshotOmits(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		first := start(t, settings(t, 1))
 		ready(t, first)
@@ -223,7 +223,7 @@ func TestStreamCase10ANewMembersReadersGetWhatItsSnapshotDidNotBring(t *testing.
 	})
 }
 
-func TestStreamCase2ReadingBeginsWhereItIsAskedTo(t *testing.T) {
+func TestAStreamIsReadFromTheRequestedPosition(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		n := start(t, settings(t, 1))
 		ready(t, n)
@@ -277,7 +277,7 @@ func TestStreamCase2ReadingBeginsWhereItIsAskedTo(t *testing.T) {
 	})
 }
 
-func TestStreamCase4AStreamLosesWhatIsTooOldWithoutAPublish(t *testing.T) {
+func TestAStreamDropsOldMessagesWithoutAPublish(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		n := start(t, settings(t, 1))
 		ready(t, n)

@@ -132,7 +132,7 @@ func namesOf(all []spans.Span) string {
 	return strings.Join(names, ", ")
 }
 
-func TestTracingCase01_AMessagesWayIsInItsPublishersTrace(t *testing.T) {
+func TestAMessagesSpansAreInItsPublishersTrace(t *testing.T) {
 	x := startTraced(t, nil)
 	x.queue("orders", nil)
 	x.publish("", "orders", amqp.Publishing{MessageId: "m1", Body: []byte("body")})
@@ -174,7 +174,7 @@ func TestTracingCase01_AMessagesWayIsInItsPublishersTrace(t *testing.T) {
 	}
 }
 
-func TestTracingCase02_WhatIsDeliveredIsWhatWasPublished(t *testing.T) {
+func TestTracingLeavesADeliveredMessageUnchanged(t *testing.T) {
 	x := startTraced(t, func(c *config.Config) { c.Trace = "1" })
 	x.queue("q", amqp.Table{"x-queue-type": "quorum"}) // a quorum queue counts failed deliveries
 	for _, p := range []amqp.Publishing{
@@ -200,7 +200,7 @@ func TestTracingCase02_WhatIsDeliveredIsWhatWasPublished(t *testing.T) {
 	x.await("deliver q", "deliver q", "deliver q") // every delivery has its own span
 }
 
-func TestTracingCase03_AContextThatIsNoneHarmsNobody(t *testing.T) {
+func TestAnInvalidTraceContextIsHarmless(t *testing.T) {
 	x := startTraced(t, nil)
 	x.queue("q", nil)
 	for i, text := range []string{"", "00", strings.ToUpper(publishersParent),
@@ -222,7 +222,7 @@ func TestTracingCase03_AContextThatIsNoneHarmsNobody(t *testing.T) {
 	}
 }
 
-func TestTracingCase04_WhatAPublisherHasNotSampledHasNoSpan(t *testing.T) {
+func TestAnUnsampledMessageHasNoSpan(t *testing.T) {
 	x := startTraced(t, func(c *config.Config) { c.Trace = "1" })
 	x.queue("q", nil)
 	x.publish("", "q", amqp.Publishing{Headers: amqp.Table{"traceparent": strings.TrimSuffix(publishersParent, "1") + "0"}})
@@ -235,7 +235,7 @@ func TestTracingCase04_WhatAPublisherHasNotSampledHasNoSpan(t *testing.T) {
 	}
 }
 
-func TestTracingCase05_AFanOutIsOnePublish(t *testing.T) {
+func TestAFanOutHasOnePublishSpan(t *testing.T) {
 	x := startTraced(t, nil)
 	for _, q := range []string{"a", "b", "c"} {
 		x.queue(q, nil)
@@ -261,7 +261,7 @@ func TestTracingCase05_AFanOutIsOnePublish(t *testing.T) {
 	}
 }
 
-func TestTracingCase06_AMandatoryMessageToNowhereIsAnError(t *testing.T) {
+func TestTheSpanOfAReturnedMessageHasAnError(t *testing.T) {
 	x := startTraced(t, nil)
 	returned := x.ch.NotifyReturn(make(chan amqp.Return, 1))
 	x.publish("", "nowhere", amqp.Publishing{Body: []byte("back")})
@@ -274,7 +274,7 @@ func TestTracingCase06_AMandatoryMessageToNowhereIsAnError(t *testing.T) {
 	}
 }
 
-func TestTracingCase07_ADeadLetterGoesOnInItsTrace(t *testing.T) {
+func TestADeadLetterStaysInItsTrace(t *testing.T) {
 	x := startTraced(t, nil)
 	x.queue("dead", nil)
 	x.queue("q", amqp.Table{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "dead"})
@@ -304,7 +304,7 @@ func TestTracingCase07_ADeadLetterGoesOnInItsTrace(t *testing.T) {
 	}
 }
 
-func TestTracingCase09_AMultipleAckIsOneSpanForEachTracedMessage(t *testing.T) {
+func TestAMultipleAckHasOneSpanForEachTracedMessage(t *testing.T) {
 	x := startTraced(t, nil)
 	x.queue("q", nil)
 	var last amqp.Delivery
@@ -332,7 +332,7 @@ func TestTracingCase09_AMultipleAckIsOneSpanForEachTracedMessage(t *testing.T) {
 	}
 }
 
-func TestTracingCase10_TheNextAttemptLinksToTheOneBefore(t *testing.T) {
+func TestTheSpanOfARedeliveryLinksToThePreviousAttempt(t *testing.T) {
 	x := startTraced(t, nil)
 	x.queue("q", nil)
 	x.publish("", "q", amqp.Publishing{})
@@ -347,7 +347,7 @@ func TestTracingCase10_TheNextAttemptLinksToTheOneBefore(t *testing.T) {
 	}
 }
 
-func TestTracingCase16_ConfirmsDoNotWaitForACollector(t *testing.T) {
+func TestConfirmsDoNotWaitForATraceCollector(t *testing.T) {
 	for name, fault := range map[string]http.HandlerFunc{
 		"hangs":   func(_ http.ResponseWriter, q *http.Request) { <-q.Context().Done() },
 		"refuses": func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusServiceUnavailable) },
@@ -365,7 +365,7 @@ func TestTracingCase16_ConfirmsDoNotWaitForACollector(t *testing.T) {
 	}
 }
 
-func TestTracingCase17_TheLastSpansArriveWhenTheNodeIsStopped(t *testing.T) {
+func TestTheLastSpansArriveWhenTheNodeIsStopped(t *testing.T) {
 	x := startTraced(t, func(*config.Config) { t.Setenv("OTEL_BSP_SCHEDULE_DELAY", "3600000") })
 	x.queue("q", nil)
 	x.publish("", "q", amqp.Publishing{MessageId: "last"})
@@ -375,7 +375,7 @@ func TestTracingCase17_TheLastSpansArriveWhenTheNodeIsStopped(t *testing.T) {
 	}
 }
 
-func TestTracingCase20_SpansHaveNothingThatIsNobodysBusiness(t *testing.T) {
+func TestSpansContainNoPrivateData(t *testing.T) {
 	x := startTraced(t, nil)
 	newUser(t, x.n, "mark-user", ".*", ".*", ".*")
 	c, err := amqp.DialConfig("amqp://mark-user:secret@"+address(x.n, "amqp")+"/", amqp.Config{
@@ -423,7 +423,7 @@ func TestAMessageWithoutAContextGetsThatOfItsDeliveryOnRequest(t *testing.T) {
 	}
 }
 
-func TestAPolicySaysWhatIsTraced(t *testing.T) {
+func TestAPolicySelectsTheTracedMessages(t *testing.T) {
 	x := startTraced(t, func(c *config.Config) { c.Trace = "1" })
 	x.queue("loud", nil)
 	x.queue("quiet", nil)
@@ -461,7 +461,7 @@ func TestAMessageThatAnExchangeHoldsBackStaysInItsTrace(t *testing.T) {
 
 // An AMQP 1.0 message carries the publisher's trace context in its application properties, and the
 // broker's in its annotations.
-func TestMessagesOfAMQP10TakePart(t *testing.T) {
+func TestAMQP10MessagesCarryTraceContexts(t *testing.T) {
 	x := startTraced(t, func(c *config.Config) { c.Trace, c.TraceInject = "1", true })
 	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()

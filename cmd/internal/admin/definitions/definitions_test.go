@@ -49,7 +49,7 @@ func planOf(t *testing.T, text, vhost string, skip bool) (Plan, Faults) {
 	return p, faults
 }
 
-func TestWhatIsThereStaysAndTheRestIsPlannedInAnOrderThatWorks(t *testing.T) {
+func TestExistingObjectsStayAndNewOnesArePlannedInDependencyOrder(t *testing.T) {
 	p, faults := plan(t, `{"vhosts":[{"name":"new"}],
 		"bindings":[{"vhost":"/","source":"x","destination":"r","destination_type":"queue","routing_key":"k"},
 			{"vhost":"/","source":"","destination":"q","destination_type":"queue","routing_key":"q"}],
@@ -166,7 +166,7 @@ func TestTheLastDuplicateWinsExceptForQueuesAndExchanges(t *testing.T) {
 	}
 }
 
-func TestTheRestOfAFileIsPlannedAndWhatIsLeftOutIsNamedWithItsPlace(t *testing.T) {
+func TestSkippedEntriesAreNamedWithTheirPlaceAndTheRestIsPlanned(t *testing.T) {
 	p, err := planOf(t, `{"users":[{"name":"u"},7],
 		"permissions":[{"user":"u","vhost":"/"},
 			{"user":"x","vhost":"/"}],

@@ -8,7 +8,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
 )
 
-func TestDefinitionsAreImportedWholeAndComeBackTheSame(t *testing.T) {
+func TestImportedDefinitionsAreExportedUnchanged(t *testing.T) {
 	first, second := start(t, settings(t, 1)), start(t, settings(t, 1))
 	ready(t, first, second)
 	talk(t, first, []exchange{

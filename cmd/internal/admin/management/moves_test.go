@@ -52,7 +52,7 @@ func TestDeadLettersAreCountedAndSentBackWhereTheyDied(t *testing.T) {
 	}...))
 }
 
-func TestWhoMovesMessagesNeedsTheRightsOfBothQueues(t *testing.T) {
+func TestMovingMessagesNeedsPermissionsForBothQueues(t *testing.T) {
 	n := start(t, settings(t, 1))
 	ready(t, n)
 	nodetest.NewUser(t, n, "reader", "^$", "^to$", "^from$")

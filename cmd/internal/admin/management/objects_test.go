@@ -141,7 +141,7 @@ func TestABindingMadeOverTheAPIRoutes(t *testing.T) {
 	talk(t, n, []exchange{{"GET", "/api/queues/%2F/q", "", 200, `"messages":0`}})
 }
 
-func TestTheAPIChangesOnlyWhatItsCallerMay(t *testing.T) {
+func TestChangesThroughTheAPINeedTheCallersPermissions(t *testing.T) {
 	n := start(t, settings(t, 1))
 	ready(t, n)
 	newUser(t, n, "dev", "^dev-", "^dev-", "^dev-")

@@ -41,7 +41,7 @@ func TestMessagesAreSeenWithoutBeingTouched(t *testing.T) {
 	talkAs(t, n, "reader:secret", []exchange{{"GET", messages, "", 403, "read access to queue 'q' in vhost '/' refused for user 'reader'"}})
 }
 
-func TestWhoHoldsAMessageIsSeen(t *testing.T) {
+func TestTheHolderOfAMessageIsShown(t *testing.T) {
 	n := start(t, settings(t, 1))
 	ready(t, n)
 	client := dial(t, n)

@@ -85,7 +85,7 @@ func TestQueuesAreSortedByTheirNumbersAsByTheirRows(t *testing.T) {
 	}
 }
 
-func TestQueuesInTroubleAreFound(t *testing.T) {
+func TestFiltersFindTheQueuesThatNeedAttention(t *testing.T) {
 	management.LongUnacked(100 * time.Millisecond)
 	defer management.LongUnacked(time.Minute)
 	n := start(t, settings(t, 1))

@@ -40,7 +40,7 @@ func TestPoliciesAreSetShownAndDeleted(t *testing.T) {
 	})
 }
 
-func TestTheRecordSaysWhoChangedPoliciesAndLimits(t *testing.T) {
+func TestTheAuditLogNamesTheAuthorsOfPoliciesAndLimits(t *testing.T) {
 	c := settings(t, 1)
 	n := start(t, c)
 	ready(t, n)
@@ -85,7 +85,7 @@ func TestLimitsOfAVhostAreAParameterToo(t *testing.T) {
 	})
 }
 
-func TestPoliciesThatMakeNoSenseAreRefusedWithTheReason(t *testing.T) {
+func TestInvalidPoliciesAreRefusedWithTheReason(t *testing.T) {
 	n := start(t, settings(t, 1))
 	ready(t, n)
 	const p = "/api/policies/%2F/p"

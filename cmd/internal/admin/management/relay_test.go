@@ -13,7 +13,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
 
-func TestGrowthCase12ManagementAnswersAsHTTPDoes(t *testing.T) {
+func TestTheAPIGivesTheSameAnswersOverAMQPAndHTTP(t *testing.T) {
 	t.Parallel()
 	n := start(t, settings(t, 1))
 	ready(t, n)

@@ -7,7 +7,7 @@ import (
 	"github.com/understudy-mq/understudy/replication"
 )
 
-func TestWhatAllOthersLackOneNodeAloneMayHave(t *testing.T) {
+func TestCommonGapsAreTheOffsetsMissingOnEveryNode(t *testing.T) {
 	a := []streamGap{{1, 7, 0, 100}, {1, 8, 0, 10}, {2, 7, 0, 10}}
 	b := []streamGap{{1, 7, 50, 60}, {1, 7, 90, 200}, {2, 7, 10, 20}}
 	for name, x := range map[string]struct{ all, want [][]streamGap }{

@@ -17,7 +17,7 @@ type tallied struct {
 	dead         uint64
 }
 
-func TestNoTotalFallsWhateverBecomesOfWhatIsCounted(t *testing.T) {
+func TestNoTotalFallsWhenACounterRestartsOrVanishes(t *testing.T) {
 	var c tally
 	for _, l := range []tallied{
 		{"at first", true, true, 10, 4, 10, 4},

@@ -37,7 +37,7 @@ func TestAUsersConnectionsAreCountedAndClosedAtOnce(t *testing.T) {
 	}
 }
 
-func TestADeniedUserHearsWhyAndTheRecordHasIt(t *testing.T) {
+func TestADenialGivesItsReasonAndIsAudited(t *testing.T) {
 	c := settings(t, 1)
 	n := start(t, c)
 	ready(t, n)
@@ -129,7 +129,7 @@ var revocations = map[string]func(*testing.T, *node.Node){
 
 // A consumer's permission is revoked while a publisher keeps its queue busy. Within 5 s of the
 // API's response, deliveries must stop and the connection must close.
-func TestARevokedConsumerHearsNothingMore(t *testing.T) {
+func TestARevokedConsumerGetsNoMoreDeliveries(t *testing.T) {
 	for name, revoke := range revocations {
 		t.Run(name, func(t *testing.T) {
 			n := start(t, settings(t, 1))

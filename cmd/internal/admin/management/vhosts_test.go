@@ -96,7 +96,7 @@ func TestADeletedVhostTakesItsPermissionsAlong(t *testing.T) {
 	adminCall(t, n, "PUT", "/api/permissions/none/app", `{"configure":"","write":"","read":""}`, 404)
 }
 
-func TestTheFirstVhostMayBeDeletedForGood(t *testing.T) {
+func TestTheFirstVhostMayBeDeletedPermanently(t *testing.T) {
 	c := settings(t, 1)
 	n := start(t, c)
 	ready(t, n)

@@ -75,7 +75,7 @@ func TestEveryNodeSaysWhichOneIsSilentAndWhenThereIsNoMajority(t *testing.T) {
 	eventually(t, "no group has a leader", func() bool { return slices.Contains(problemsAt(t, nodes[0]), "no-leader") })
 }
 
-func TestTheHistoryHasWhatWasPublished(t *testing.T) {
+func TestTheHistoryHasPublishedMessagesAndTheirRate(t *testing.T) {
 	t.Parallel()
 	n := start(t, settings(t, 1))
 	ready(t, n)

@@ -26,7 +26,7 @@ func get(path, accept string) *httptest.ResponseRecorder {
 	return w
 }
 
-func TestThePageRunsWhatItHasItselfAndIsFramedByNobody(t *testing.T) {
+func TestTheWebUIRunsOnlyItsOwnScriptsAndCannotBeFramed(t *testing.T) {
 	for name, kind := range map[string]string{
 		"/":                 "text/html",
 		"/static/app.js":    "javascript",
@@ -56,7 +56,7 @@ func TestThePageRunsWhatItHasItselfAndIsFramedByNobody(t *testing.T) {
 	}
 }
 
-func TestWhoTakesGzipGetsTheSameInFewerBytes(t *testing.T) {
+func TestGzipServesTheSameContentInFewerBytes(t *testing.T) {
 	r := httptest.NewRequest("GET", "/static/app.js", nil)
 	r.Header.Set("Accept-Encoding", "gzip, br")
 	w := httptest.NewRecorder()
@@ -115,7 +115,7 @@ func TestNothingMakesCodeOfTextOrLoadsFromElsewhere(t *testing.T) {
 // vendored is a line of LICENSES.txt: file, package@version, licence, checksum.
 var vendored = regexp.MustCompile(`(?m)^(\S+) +(\S+)@(\S+) +(\S+) +([0-9a-f]{64})$`)
 
-func TestWhatOthersWroteIsNamedWithItsLicenceAndUnchanged(t *testing.T) {
+func TestVendoredFilesAreListedWithTheirLicenceAndUnchanged(t *testing.T) {
 	list, err := files.ReadFile("static/vendor/LICENSES.txt")
 	if err != nil {
 		t.Fatal(err)
