@@ -220,19 +220,19 @@ func (annotationTable) load(m *Machine, t table, c *rowCoder) bool {
 	return true
 }
 
-// needsAnnotations reports whether the current publish enters a dead-lettering queue, and has
+// needsAnnotations reports whether a publish enters a dead-lettering queue, and has
 // routing data that must be kept for that. The key of a publish to the default exchange need not be
 // kept, because it is the queue's name.
-func (m *Machine) needsAnnotations(v *vhost, x *messageMeta) bool {
+func (m *Machine) needsAnnotations(v *vhost, p *publication) bool {
 	if v.deadLettering == 0 {
 		return false
 	}
-	special := x.rank != rank{} || len(m.record.Exchange) > 0 || mayHaveCopies(m.record.Properties) ||
-		m.keepsHeaders(v) && message.HasAny(m.record.Properties, message.PropHeaders)
-	if !special {
+	hasRouting := len(p.record.Exchange) > 0 || mayHaveCopies(p.record.Properties)
+	hasHeaders := m.keepsHeaders(v) && message.HasAny(p.record.Properties, message.PropHeaders)
+	if p.rank == (rank{}) && !hasRouting && !hasHeaders {
 		return false
 	}
-	for _, id := range m.routes {
+	for _, id := range p.routes {
 		if q := v.queueByID(id); q.set.deadLetters {
 			return true
 		}
@@ -246,19 +246,19 @@ func (m *Machine) keepsHeaders(v *vhost) bool {
 	return v.byHeaders > 0 && !m.has(feature.LetterHeadersFromLog)
 }
 
-// newAnnotations returns the data needed to route the current publish again. whole includes its
+// newAnnotations returns the data needed to route a publish again. whole includes its
 // headers and properties, as a delayed exchange requires.
-func (m *Machine) newAnnotations(v *vhost, x *messageMeta, whole bool) *annotationData {
-	p := annotationDataOf(&m.record, x.rank)
+func (m *Machine) newAnnotations(v *vhost, p *publication, whole bool) *annotationData {
+	a := annotationDataOf(&p.record, p.rank)
 	switch {
 	case m.has(feature.DelaysAnywhereOnRoute) && whole:
-		p.Headers = message.AppendTable(nil, routedBy(&m.record))
+		a.Headers = message.AppendTable(nil, routedBy(&p.record))
 	case m.keepsHeaders(v):
-		if p.Headers = message.AppendTable(nil, m.recordHeaders()); len(p.Headers) > keptHeadersMax {
-			p.Headers = nil
+		if a.Headers = message.AppendTable(nil, p.parseHeaders()); len(a.Headers) > keptHeadersMax {
+			a.Headers = nil
 		}
 	}
-	return p
+	return a
 }
 
 // annotationDataOf returns a record's routing keys and priority, without its headers.

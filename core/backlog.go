@@ -174,8 +174,8 @@ func (m *Machine) admitNext(b []byte) (rest []byte, err error) {
 	var cmd entry.Command
 	switch entry.Kind(b[0]) {
 	case entry.KindPublish:
-		cmd = &m.publish
-		rest, err = entry.DecodePublish(b, &m.publish)
+		cmd = &m.publish.cmd
+		rest, err = entry.DecodePublish(b, &m.publish.cmd)
 	case entry.KindSettle:
 		cmd = &m.settle
 		rest, err = entry.DecodeSettle(b, &m.settle)

@@ -137,26 +137,26 @@ func (c *QueueCounters) again(q *QueueCounters, again bool) {
 	}
 }
 
-// exchangeCounters returns the counters of the exchange through which the current publish was
+// exchangeCounters returns the counters of the exchange through which a publish was
 // routed.
-func (m *Machine) exchangeCounters(v *vhost) *ExchangeCounters {
-	if x := v.exchange[string(m.record.Exchange)]; x != nil {
+func (v *vhost) exchangeCounters(p *publication) *ExchangeCounters {
+	if x := v.exchange[string(p.record.Exchange)]; x != nil {
 		return &x.counters
 	}
 	return &v.defaultExchange
 }
 
-// countRefusal takes back the confirm that countPublish has counted for the current publish's
+// countRefusal takes back the confirm that countPublish has counted for a publish's
 // exchange.
-func (m *Machine) countRefusal(h *channel, x *entry.Publish) {
-	if h.Confirm && len(x.Queue) == 0 {
-		m.exchangeCounters(h.session.vhost).Confirmed--
+func countRefusal(h *channel, p *publication) {
+	if h.Confirm && len(p.cmd.Queue) == 0 {
+		h.session.vhost.exchangeCounters(p).Confirmed--
 	}
 }
 
-// countUnroutable counts the current publish at its exchange as returned or dropped.
-func (m *Machine) countUnroutable(v *vhost, returned bool) {
-	if c := m.exchangeCounters(v); returned {
+// countUnroutable counts a publish at its exchange as returned or dropped.
+func (v *vhost) countUnroutable(p *publication, returned bool) {
+	if c := v.exchangeCounters(p); returned {
 		c.Returned++
 	} else {
 		c.Dropped++

@@ -168,32 +168,33 @@ func (x *delayed) due(m *Machine) {
 	key := m.keyOfAnnotated(v, p)
 	v.screen(key, true)
 	v.router.Waited(true)
-	m.routes = m.routeKeys(v, x.Exchange, p.Key, p.tableOfHeaders, m.routes[:0], p.CC, p.BCC)
+	routes := m.routeKeys(v, x.Exchange, p.Key, p.tableOfHeaders, m.laterRoutes[:0], p.CC, p.BCC)
+	m.laterRoutes = routes
 	v.router.Waited(false)
 	v.router.Screen(nil)
-	if !m.routed(v, len(m.routes), 0) || !m.keysFit(v, key, m.routes) {
+	if !m.routed(v, len(routes), 0) || !m.keysFit(v, key, routes) {
 		m.holdBack(m.tooMuchRouting(v, x.Exchange))
 		x.Until = m.nextTry(v)
 		m.touch(x)
 		return
 	}
 	m.endDelay(x)
-	m.arrive(x, key)
+	m.arrive(x, key, routes)
 	m.live.remove(uint64(x.Loc), x.Size)
 }
 
 // arrive enters a message whose delay is over into the queues that it is routed to.
-func (m *Machine) arrive(x *delayed, key *messageKey) {
+func (m *Machine) arrive(x *delayed, key *messageKey, routes []uint32) {
 	if m.observer != nil {
 		m.observer.focus(x.content(x.vhost))
 	}
-	m.routes = m.skipDuplicates(x.vhost, key, m.skipListeners(x.vhost, m.routes, x.Skips))
+	routes = m.skipDuplicates(x.vhost, key, m.skipListeners(x.vhost, routes, x.Skips))
 	spread := x.Annotations.Spread
 	if x.Annotations.Moved { // it is in a loop if its queues send it back here
 		back := func(q *queue) bool { return q.diesAlone() && q.set.deadExchange == x.Exchange }
-		m.routes, spread = m.limitSpread(x.vhost, x.Exchange, m.routes, spread, back)
+		routes, spread = m.limitSpread(x.vhost, x.Exchange, routes, spread, back)
 	}
-	if len(m.routes) == 0 {
+	if len(routes) == 0 {
 		m.concludeKey(x.vhost, key, 0)
 		if m.observer != nil && !key.absorbed() {
 			m.observer.unroutable(x.vhost, x.Exchange, false)
@@ -216,12 +217,12 @@ func (m *Machine) arrive(x *delayed, key *messageKey) {
 		with.annotations = x.Annotations.waited()
 		with.annotations.Spread = spread
 	}
-	if m.refuses(v, meta.body) != nil {
-		m.turnAway(v, r, &meta, with)
+	if v.firstRefusing(routes, meta.body) != nil {
+		m.turnAway(v, routes, r, &meta, with)
 		return
 	}
-	m.concludeKey(v, key, len(m.routes))
-	m.enqueueAll(v, r, &meta, &with)
+	m.concludeKey(v, key, len(routes))
+	m.enqueueAll(v, routes, r, &meta, &with)
 }
 
 func (x *delayedRow) ref() ready.Ref {
@@ -240,43 +241,44 @@ func (t *annotationData) waited() *annotationData {
 	return &p
 }
 
-// heldBack returns the exchanges that delay the current publish, usually none, and the delay in
+// heldBack returns the exchanges that delay a publish, usually none, and the delay in
 // milliseconds.
-func (m *Machine) heldBack(v *vhost) (exchanges []string, wait int64) {
-	if v.delaying == 0 {
-		return nil, 0
-	}
+func (m *Machine) heldBack(v *vhost, p *publication) (exchanges []string, wait int64) {
 	if m.has(feature.DelaysAnywhereOnRoute) {
 		if exchanges = v.router.Held(); len(exchanges) > 0 {
-			wait = min(route.Wait(m.recordHeaders()), expiryMax)
+			wait = min(route.Wait(p.parseHeaders()), expiryMax)
 		}
 		return exchanges, wait
 	}
-	if x := v.exchange[string(m.record.Exchange)]; x == nil || !x.Delayed {
+	if x := v.exchange[string(p.record.Exchange)]; x == nil || !x.Delayed {
 		return nil, 0
 	}
-	value, _ := m.recordHeaders().Get(route.HeaderDelay)
+	value, _ := p.parseHeaders().Get(route.HeaderDelay)
 	if n, _ := message.Integer(value); n > 0 {
-		return []string{string(m.record.Exchange)}, min(n, expiryMax)
+		return []string{string(p.record.Exchange)}, min(n, expiryMax)
 	}
 	return nil, 0
 }
 
-// delay stores the current publish at a delayed exchange for wait milliseconds.
-func (m *Machine) delay(
-	s *session, exchange string, x *entry.Publish, loc message.Loc, meta *messageMeta, wait int64, parts []message.Part, t *tracing,
-) {
+// delay stores a publish at a delayed exchange for p.wait milliseconds.
+func (m *Machine) delay(s *session, exchange string, p *publication) {
 	v := s.vhost
 	row := delayedRow{
-		Until: m.header.Stamp + wait, Loc: loc, Size: uint32(len(x.Record)),
-		Exchange: exchange, TTL: meta.ttl, Body: meta.body, Parts: parts, Skips: v.carried(s.Barred),
-		Annotations: annotationsRow{sideRow{Vhost: v.Vhost}, m.newAnnotations(v, meta, true)},
+		Until:       m.header.Stamp + p.wait,
+		Loc:         p.loc,
+		Size:        uint32(len(p.cmd.Record)),
+		Exchange:    exchange,
+		TTL:         p.ttl,
+		Body:        p.body,
+		Parts:       p.parts,
+		Skips:       v.carried(s.Barred),
+		Annotations: annotationsRow{sideRow{Vhost: v.Vhost}, m.newAnnotations(v, p, true)},
 	}
-	if t != nil {
-		row.tracing = *t
+	if p.traced != nil {
+		row.tracing = *p.traced
 	}
 	m.live.add(uint64(row.Loc), row.Size)
-	m.live.addParts(parts)
+	m.live.addParts(p.parts)
 	m.addDelay(v, row)
 }
 

@@ -47,15 +47,15 @@ func (m *Machine) newKey(value, ttl any) *messageKey {
 	return &messageKey{keyRow: keyRow{Digest: string(sum[:digestBytes]), TTL: min(positive(ttl), expiryMax)}}
 }
 
-// keyOfRecord returns the key of the current record.
-func (m *Machine) keyOfRecord() *messageKey {
+// keyOfRecord returns the key of a published message, or nil.
+func (m *Machine) keyOfRecord(r *message.Record) *messageKey {
 	header := func(name string) any {
-		if b := message.Header(m.record.Properties, name); len(b) > 0 {
+		if b := message.Header(r.Properties, name); len(b) > 0 {
 			return message.Value(b)
 		}
 		return nil
 	}
-	m.steps += len(m.record.Properties) / 8
+	m.steps += len(r.Properties) / 8
 	value := header(headerDeduplication)
 	if value == nil {
 		return nil
@@ -93,15 +93,15 @@ func (v *vhost) screen(k *messageKey, enforce bool) {
 }
 
 // routeKeyed is route for a publish with a key. A transaction finds its duplicates at the commit.
-func (m *Machine) routeKeyed(h *channel, x *entry.Publish) (Code, string) {
+func (m *Machine) routeKeyed(h *channel, p *publication) (Code, string) {
 	v := h.session.vhost
-	m.key.Quiet = m.marked && x.Ordered() || m.record.Form != message.FormAMQP091
-	v.screen(m.key, !h.Tx)
+	p.key.Quiet = (p.marked && p.cmd.Ordered()) || p.record.Form != message.FormAMQP091
+	v.screen(p.key, !h.Tx)
 	defer v.router.Screen(nil)
-	code, text := m.route(v, h.session.reports())
-	if code == CodeOK && !m.keysFit(v, m.key, m.routes) {
+	code, text := m.route(v, p, h.session.reports())
+	if code == CodeOK && !m.keysFit(v, p.key, p.routes) {
 		m.work.Refused++
-		return CodePreconditionFailed, m.tooMuchRouting(v, string(m.record.Exchange))
+		return CodePreconditionFailed, m.tooMuchRouting(v, string(p.record.Exchange))
 	}
 	return code, text
 }
@@ -167,7 +167,7 @@ func (k *messageKey) absorbed() bool {
 
 // concludeKey counts a message's duplicates. If the message has a destination, the exchanges that
 // it has passed remember its key.
-func (m *Machine) concludeKey(v *vhost, k *messageKey, destinations int) {
+func (m *Machine) concludeKey(v *vhost, k *messageKey, reached int) {
 	if k == nil {
 		return
 	}
@@ -175,7 +175,7 @@ func (m *Machine) concludeKey(v *vhost, k *messageKey, destinations int) {
 		m.observer.screened(v)
 	}
 	v.countersOf(0, entry.ProtocolAMQP091).Deduplicated += uint64(k.atExchanges + k.atQueues)
-	if destinations+k.atQueues == 0 {
+	if reached+k.atQueues == 0 {
 		return
 	}
 	slices.Sort(k.Passed) // the router's order differs between replicas

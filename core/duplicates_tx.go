@@ -33,17 +33,17 @@ func (k *pendingKey) code(c *rowCoder) {
 // unless the new routes cost much more.
 const rerouteShare = 2
 
-// pendingKeyOf returns the key of the current publish for its transaction, or nil.
-func (m *Machine) pendingKeyOf(v *vhost, meta *messageMeta) *pendingKey {
-	if meta.key == nil {
+// pendingKeyOf returns the key of a publish for its transaction, or nil.
+func (m *Machine) pendingKeyOf(v *vhost, p *publication) *pendingKey {
+	if p.key == nil {
 		return nil
 	}
-	k := &pendingKey{keyRow: meta.key.keyRow}
-	steps := (len(k.Passed) + len(m.routes)) * stepsKeyStored // a policy may make any queue deduplicate before the commit
+	k := &pendingKey{keyRow: p.key.keyRow}
+	steps := (len(k.Passed) + len(p.routes)) * stepsKeyStored // a policy may make any queue deduplicate before the commit
 	if len(k.Passed) > 0 {
 		slices.Sort(k.Passed)
-		k.Exchange = string(m.record.Exchange)
-		k.Routing = *m.newAnnotations(v, meta, true)
+		k.Exchange = string(p.record.Exchange)
+		k.Routing = *m.newAnnotations(v, p, true)
 		routing, _ := v.router.Steps()
 		steps += rerouteShare * (routing + k.Routing.steps())
 	}
@@ -51,12 +51,12 @@ func (m *Machine) pendingKeyOf(v *vhost, meta *messageMeta) *pendingKey {
 	return k
 }
 
-// commitKey removes from m.routes the queues for which a committed publish is a duplicate. It
-// returns the message's key and the exchanges that delay it. room is the work that the commit may
-// still spend on routing; without it, a duplicate passes the exchanges, which loses no message.
-func (m *Machine) commitKey(s *session, p *pending, held []string, room *int) (*messageKey, []string) {
+// commitKey removes from a committed publish's destinations those at which it is a duplicate, and
+// returns the message's key. room is the work that the commit may still spend on routing; without
+// it, a duplicate passes the exchanges, which loses no message.
+func (m *Machine) commitKey(s *session, p *pending, to *destinations, room *int) *messageKey {
 	if p.Key == nil {
-		return nil, held
+		return nil
 	}
 	v := s.vhost
 	k := &messageKey{keyRow: p.Key.keyRow}
@@ -64,12 +64,12 @@ func (m *Machine) commitKey(s *session, p *pending, held []string, room *int) (*
 	if repeats && *room > 0 {
 		if again, routes := m.reroute(v, p.Key, room); *room >= 0 {
 			k = again
-			held = v.router.Held()
-			m.takeNewRoutes(s, p, routes, len(held) > 0)
+			to.held = v.router.Held()
+			to.routes = m.takeNewRoutes(s, p, routes, len(to.held) > 0)
 		}
 	}
-	m.routes = m.skipDuplicates(v, k, m.routes)
-	return k, held
+	to.routes = m.skipDuplicates(v, k, to.routes)
+	return k
 }
 
 // reroute routes a duplicate again, and subtracts the work from room. The result is valid only if
@@ -93,12 +93,13 @@ func (m *Machine) reroute(v *vhost, p *pendingKey, room *int) (*messageKey, []ui
 	return k, routes
 }
 
-// takeNewRoutes replaces a committed publish's routes, and gives it the annotations that they need.
-func (m *Machine) takeNewRoutes(s *session, p *pending, routes []uint32, delayed bool) {
+// takeNewRoutes gives a committed publish the annotations that its new routes need, and returns
+// those of the routes that its session may reach.
+func (m *Machine) takeNewRoutes(s *session, p *pending, routes []uint32, delayed bool) []uint32 {
 	v := s.vhost
-	m.routes = m.skipListeners(v, routes, v.carried(s.Barred))
+	routes = m.skipListeners(v, routes, v.carried(s.Barred))
 	if v.noLocal > 0 {
-		m.skipLocal(s)
+		routes = m.skipLocal(s, routes, []byte(p.Key.Routing.Key))
 	}
 	annotations := p.Key.Routing
 	p.Annotations = annotationsRow{sideRow{Vhost: v.Vhost}, &annotations}
@@ -108,4 +109,5 @@ func (m *Machine) takeNewRoutes(s *session, p *pending, routes []uint32, delayed
 		p.Wait = 0
 		annotations.Headers = nil
 	}
+	return routes
 }

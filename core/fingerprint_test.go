@@ -208,7 +208,6 @@ var derived = map[string]string{
 	"vhost.keys":                   "the objects themselves are rows",
 	"storedKey.cache":              "by id",
 	"storedKey.timer":              "from the row and the cache",
-	"scratch.key":                  "of the command at hand",
 	"vhost.sharing":                "memory",
 	"vhost.settings":               "memory",
 	"vhost.ready":                  "sum over the queues",
@@ -339,8 +338,6 @@ var derived = map[string]string{
 	"window.session":               "by id",
 	"window.timer":                 "from the row and the session",
 	"Machine.dedup":                "from the windows",
-	"scratch.marked":               "of the command at hand",
-	"scratch.token":                "scratch",
 	"scratch.hashing":              "scratch",
 	"session.timer":                "from all else: the session says when it is due",
 	"session.generated":            "from the queues' makers",
@@ -409,10 +406,7 @@ var derived = map[string]string{
 	"scratch.publish":              "scratch",
 	"scratch.settle":               "scratch",
 	"scratch.written":              "scratch",
-	"scratch.record":               "scratch",
-	"scratch.routes":               "scratch",
-	"scratch.headers":              "scratch",
-	"scratch.fields":               "scratch",
+	"scratch.laterRoutes":          "scratch",
 }
 
 // change sets a field to a different value.

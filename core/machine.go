@@ -104,20 +104,17 @@ type scratch struct {
 	tagPool   ledger.Pool
 	coder     rowCoder
 
-	publish          entry.Publish
-	marked           bool        // publish has a deduplication token
-	token            token       // the current publish's deduplication token
-	key              *messageKey // the current publish's x-deduplication-header, if its vhost deduplicates
-	hashing          []byte
-	settle           entry.Settle
-	written          entry.Written
-	record           message.Record
-	routes           []uint32 // queue ids
-	deadLetterRoutes []uint32
-	unread           bool // the router asked for a dead letter's headers, which are not read yet
+	// Each of these is filled by the function that decodes its command, which then passes it on as a
+	// parameter. No other function reads the field.
+	publish *publication
+	settle  entry.Settle
+	written entry.Written
 
-	// Method values for the router, bound once.
-	headers, fields, noHeaders func() message.Table
+	hashing          []byte
+	laterRoutes      []uint32             // buffer for the queue ids of a delayed or committed message
+	deadLetterRoutes []uint32             // buffer for the queue ids of a dead letter
+	unread           bool                 // the router asked for a dead letter's headers, which are not read yet
+	noHeaders        func() message.Table // missingHeaders, bound once
 }
 
 // New returns the empty state of a group.
@@ -130,8 +127,7 @@ func New(group uint64) *Machine {
 	m.local.local, m.link.local = true, true
 	m.muted = mutedFence()
 	m.fence = &m.link.Fence
-	m.headers = m.recordHeaders
-	m.fields = m.recordFields
+	m.publish = newPublication()
 	m.noHeaders = m.missingHeaders
 	m.fingerprint = m.Recompute()
 	m.each(func(o object) { o.state().hash = m.rowHash(o) })
@@ -278,13 +274,15 @@ func (m *Machine) applyNext(b []byte) (rest []byte, err error) {
 	m.begin()
 	switch entry.Kind(b[0]) {
 	case entry.KindPublish:
-		if rest, err = entry.DecodePublish(b, &m.publish); err != nil {
+		p := m.publish
+		if rest, err = entry.DecodePublish(b, &p.cmd); err != nil {
 			return rest, err
 		}
-		if loc := m.locOf(rest, len(m.publish.Record)); m.publish.Retain || m.publish.Receipt != 0 {
-			m.applyTopicPublish(&m.publish, loc)
+		p.loc = m.locOf(rest, len(p.cmd.Record))
+		if p.cmd.Retain || p.cmd.Receipt != 0 {
+			m.applyTopicPublish(p)
 		} else {
-			m.applyPublish(&m.publish, loc)
+			m.applyPublish(p)
 		}
 		return rest, nil
 	case entry.KindSettle:

@@ -7,240 +7,209 @@ import (
 	"github.com/understudy-mq/understudy/internal/feature"
 )
 
-// partBytesMax limits the fragments of a large message that a channel holds until its publish.
-const partBytesMax = 128 << 20
+// publication is a publish on its way through the stages of applyPublish. The value is reused, so a
+// field is valid only after the stage that sets it, and no row may keep its slices, except parts.
+type publication struct {
+	// The caller of applyPublish sets these.
+	cmd entry.Publish
+	loc message.Loc // the location of cmd.Record in the log
 
-// applyPublish routes a message and enqueues it in all its queues, atomically. loc is the location
-// of its record in the log.
-func (m *Machine) applyPublish(x *entry.Publish, loc message.Loc) (accepted bool) {
-	h := m.channelOf(&x.Ref)
+	// The stage deduplicate sets these.
+	marked bool  // the publish has a deduplication token
+	token  token // valid only if marked is set
+
+	// The stage routePublish sets these.
+	record       message.Record // cmd.Record, parsed
+	messageMeta                 // key is nil unless the vhost deduplicates by a header
+	destinations                // later stages only remove some
+	wait         int64          // the delay in milliseconds; valid only if held is not empty
+	parts        []message.Part // the earlier pieces of a large body; the publish owns their log references
+
+	// The stage admitPublish sets this.
+	traced *tracing // nil unless the message is traced
+
+	// The router calls these only if it needs the headers. They are bound once, which saves an
+	// allocation for each message.
+	headers, fields func() message.Table
+}
+
+// destinations is the result of routing a message.
+type destinations struct {
+	routes []uint32 // the ids of its queues
+	held   []string // the exchanges that delay it, usually none
+}
+
+func newPublication() *publication {
+	p := &publication{}
+	p.headers = p.parseHeaders
+	p.fields = p.parseFields
+	return p
+}
+
+// applyPublish enqueues a message in all its queues, atomically. A stage that returns false has
+// answered the publisher, and the later stages do not run.
+func (m *Machine) applyPublish(p *publication) (accepted bool) {
+	h := m.channelOf(&p.cmd.Ref)
 	if m.observer != nil {
-		m.observePublish(h, x, loc)
+		m.observePublish(h, &p.cmd, p.loc)
 	}
-	if h == nil || !m.admit(h, x) {
+	if h == nil || !m.deduplicate(h, p) || !m.routePublish(h, p) {
 		return false
-	}
-	var parts []message.Part
-	if x.Fragmented {
-		parts = m.takeParts(h)
-	}
-	v := h.session.vhost
-	if v.taps > 0 {
-		m.tapPublish(h, x, Content{Loc: loc, Parts: parts})
-	}
-	meta := m.messageMetaOf()
-	var held []string
-	var wait int64
-	if len(x.Queue) == 0 { // a publish straight to a queue is neither routed nor delayed
-		held, wait = m.heldBack(v)
 	}
 	if h.Tx {
-		if len(m.routes) == 0 && len(held) == 0 && !meta.key.absorbed() {
-			m.countUnroutable(v, x.Mandatory)
-		}
-		m.gather(h, x, loc, &meta, held, wait, parts)
+		m.gather(h, p) // the commit does the remaining stages
 		return true
 	}
-	if len(held) > 0 && !m.has(feature.DelaysAnywhereOnRoute) {
-		m.routes = m.routes[:0]
-	}
-	if meta.key != nil {
-		m.routes = m.skipDuplicates(v, meta.key, m.routes)
-	}
-	full := m.refuses(v, meta.body)
-	if m.marked && m.halts(h, x, full, meta.body, len(held) > 0 || meta.key.absorbed()) {
-		m.countRefusal(h, x)
-		m.live.removeParts(parts)
+	if !m.admitPublish(h, p) {
 		return false
 	}
-	if meta.key != nil && full == nil {
-		m.concludeKey(v, meta.key, len(m.routes)+len(held))
+	number, cause := m.enqueuePublish(h, p)
+	m.confirmPublish(h, p, number, cause)
+	return true
+}
+
+// deduplicate is the first stage. It stops a publish that its named session has made before.
+func (m *Machine) deduplicate(h *channel, p *publication) (isNew bool) {
+	p.marked = p.cmd.Marked() && h.session.named()
+	return !p.marked || !m.identify(h, p)
+}
+
+// admitPublish is the third stage. It removes the queues that already hold a duplicate, and rejects
+// the message if one of the others is full.
+func (m *Machine) admitPublish(h *channel, p *publication) (admitted bool) {
+	v := h.session.vhost
+	if len(p.held) > 0 && !m.has(feature.DelaysAnywhereOnRoute) {
+		p.routes = p.routes[:0]
 	}
-	var traced *tracing
-	if len(x.Trace) > 0 {
-		traced = m.tracingOf(v, x, len(held) > 0)
+	if p.key != nil {
+		p.routes = m.skipDuplicates(v, p.key, p.routes)
 	}
-	if len(held) > 0 && full == nil {
-		for _, exchange := range held {
-			m.delay(h.session, exchange, x, loc, &meta, wait, parts, traced)
-		}
-		if len(m.routes) == 0 {
-			m.live.removeParts(parts)
-			m.rememberPublish(h.session)
-			m.confirm(h, EffectConfirmed, "")
-			if traced != nil {
-				m.published(h, x, 0, traced, "")
-			}
-			return true
-		}
+	var full *queue
+	if v.rejecting > 0 {
+		full = v.firstRefusing(p.routes, p.body)
 	}
-	var with sideData
-	with.parts = parts
-	with.tracing = traced
-	if m.needsAnnotations(v, &meta) {
-		with.annotations = m.newAnnotations(v, &meta, false)
+	if p.marked && m.halts(h, p, full) {
+		countRefusal(h, p)
+		m.live.removeParts(p.parts)
+		return false
 	}
+	if p.key != nil && full == nil {
+		m.concludeKey(v, p.key, len(p.routes)+len(p.held))
+	}
+	p.traced = nil
+	if len(p.cmd.Trace) > 0 {
+		p.traced = m.tracingOf(v, &p.cmd, len(p.held) > 0)
+	}
+	if full != nil {
+		m.rejectPublish(h, p, full)
+	}
+	return full == nil
+}
+
+// rejectPublish nacks a message because the queue full has no room for it.
+func (m *Machine) rejectPublish(h *channel, p *publication, full *queue) {
+	v := h.session.vhost
+	with := m.sideDataOf(v, p)
+	r := m.numberPublish(v, p)
+	countRefusal(h, p)
+	m.turnAway(v, p.routes, r, &p.messageMeta, with)
+	m.confirm(h, EffectNacked, full.Name)
+	p.routes = p.routes[:0]
+	if p.traced != nil {
+		m.published(h, p, r.Number, TroubleQueueFull)
+	}
+}
+
+// enqueuePublish is the fourth stage. It stores the message at its delayed exchanges and in its
+// queues, or else drops or returns it. number is 0 if the message is only delayed, and cause is set
+// if it was returned.
+func (m *Machine) enqueuePublish(h *channel, p *publication) (number uint64, cause Trouble) {
+	s, v := h.session, h.session.vhost
+	for _, exchange := range p.held {
+		m.delay(s, exchange, p)
+	}
+	if len(p.held) > 0 && len(p.routes) == 0 {
+		m.live.removeParts(p.parts)
+		m.rememberPublish(s, p)
+		return 0, ""
+	}
+	with := m.sideDataOf(v, p)
+	r := m.numberPublish(v, p)
+	switch {
+	case len(p.routes) > 0:
+		m.enqueueAll(v, p.routes, r, &p.messageMeta, &with)
+	case p.key.absorbed():
+		m.live.removeParts(p.parts)
+	default:
+		return r.Number, m.unroutable(h, p, &r)
+	}
+	m.rememberPublish(s, p)
+	return r.Number, ""
+}
+
+// sideDataOf returns the input for the optional rows of a published message.
+func (m *Machine) sideDataOf(v *vhost, p *publication) sideData {
+	with := sideData{parts: p.parts, tracing: p.traced}
+	if v.deadLettering > 0 && m.needsAnnotations(v, p) {
+		with.annotations = m.newAnnotations(v, p, false)
+	}
+	return with
+}
+
+// numberPublish gives a published message the next number of its vhost.
+func (m *Machine) numberPublish(v *vhost, p *publication) ready.Ref {
 	m.freshen(v)
 	v.Messages++
 	m.touchInline(v, &v.meta)
-	r := ready.Ref{Number: v.Messages, Loc: uint64(loc), Size: uint32(len(x.Record))}
-	cause := Trouble("")
-	switch {
-	case full != nil:
-		m.countRefusal(h, x)
-		m.turnAway(v, r, &meta, with)
-		m.confirm(h, EffectNacked, full.Name)
-		m.routes = m.routes[:0]
-		if traced != nil {
-			m.published(h, x, r.Number, traced, TroubleQueueFull)
-		}
-		return false
-	case len(m.routes) == 0 && meta.key.absorbed():
-		m.live.removeParts(parts)
-		m.rememberPublish(h.session)
-	case len(m.routes) == 0:
-		cause = m.unroutable(h, x, &r, parts)
-	default:
-		m.enqueueAll(v, r, &meta, &with)
-		m.rememberPublish(h.session)
-	}
+	return ready.Ref{Number: v.Messages, Loc: uint64(p.loc), Size: uint32(len(p.cmd.Record))}
+}
+
+// confirmPublish is the last stage. It confirms the publish, and reports it if it is traced.
+func (m *Machine) confirmPublish(h *channel, p *publication, number uint64, cause Trouble) {
 	if e := m.confirm(h, EffectConfirmed, ""); e != nil {
-		e.Messages = m.backlog(v)
+		e.Messages = h.session.vhost.backlogAhead(p)
 	}
-	if traced != nil {
-		m.published(h, x, r.Number, traced, cause)
+	if p.traced != nil {
+		m.published(h, p, number, cause)
 	}
-	return true
 }
 
 // backlogUnit is the number of body bytes that count as one message in the queue length that is
 // reported with a confirm.
 const backlogUnit = 4 << 10
 
-// backlog returns the number of messages ahead of the current one in its first queue, or 0 if that
-// queue has no consumers or is paused. The current message is left out, or every large message
-// would count as a backlog.
-func (m *Machine) backlog(v *vhost) uint32 {
-	if len(m.routes) == 0 {
+// backlogAhead returns the number of messages ahead of a published one in its first queue, or 0 if
+// that queue has no consumers or is paused. The published message is left out, or every large
+// message would count as a backlog.
+func (v *vhost) backlogAhead(p *publication) uint32 {
+	if len(p.routes) == 0 {
 		return 0
 	}
-	q := v.queueByID(m.routes[0])
+	q := v.queueByID(p.routes[0])
 	if n := uint64(q.ready.len()); n > 1 && len(q.consumers) > 0 && !q.Paused {
-		return uint32(max(n-1, (q.bytes-min(m.record.BodySize, q.bytes))/backlogUnit))
+		return uint32(max(n-1, (q.bytes-min(p.record.BodySize, q.bytes))/backlogUnit))
 	}
 	return 0
 }
 
-// countPublish updates the statistics for the current publish, after routing.
-func (m *Machine) countPublish(h *channel) {
-	h.publishes = true
-	c := h.session.counters()
-	c.published(m.record.BodySize)
-	x := &h.session.vhost.defaultExchange
-	if len(m.record.Exchange) > 0 {
-		x = &h.session.vhost.lastExchange.counters
-	}
-	x.In++
-	x.Out += uint64(len(m.routes))
-	if h.Confirm {
-		c.PublishedConfirm++
-		x.Confirmed++
-	}
-	if len(m.routes) > 0 {
-		c.Routed++
-	}
-	if !h.Tx {
-		c.Copies += uint64(len(m.routes))
-	} else if !h.Confirm {
-		c.Transactional++
-	}
-}
-
-// admit deduplicates, parses and routes a publish. It returns false if the publish was a duplicate
-// or was refused, and has been answered.
-func (m *Machine) admit(h *channel, x *entry.Publish) bool {
-	if m.marked = x.Marked() && h.session.named(); m.marked && m.identify(h, x) {
-		return false
-	}
-	if err := message.ParseRecord(x.Record, &m.record); err != nil {
-		m.refuse(h, entry.KindPublish, CodeInternalError, err.Error())
-		return false
-	}
-	m.key = nil
-	if h.session.vhost.keys.users > 0 {
-		m.key = m.keyOfRecord()
-	}
-	if len(x.Queue) > 0 {
-		m.routes = m.routes[:0]
-		if q := h.session.vhost.queueByName[string(x.Queue)]; q != nil {
-			m.routes = append(m.routes, q.ID)
-		}
-		h.publishes = true
-		return true
-	}
-	var code Code
-	var text string
-	if m.key == nil {
-		code, text = m.route(h.session.vhost, h.session.reports())
-	} else {
-		code, text = m.routeKeyed(h, x)
-	}
-	if code == CodeOK {
-		code, text = m.confinePublish(h.session)
-	}
-	if code != CodeOK {
-		m.refuse(h, entry.KindPublish, code, text)
-		return false
-	}
-	if h.session.vhost.noLocal > 0 {
-		m.skipLocal(h.session)
-	}
-	m.countPublish(h)
-	return true
-}
-
-// route sets m.routes to the queues of the current record, or returns a refusal. If own is set, the
-// publisher is the broker, which may use internal exchanges.
-func (m *Machine) route(v *vhost, own bool) (Code, string) {
-	code, text := v.checkPublish(m.record.Exchange)
-	if code != CodeOK && (code != CodeAccessRefused || !own || !m.has(feature.BrokerReports)) {
-		return code, text
-	}
-	if own && m.has(feature.ProtectedReports) {
-		v.router.Restrict(uint8(Builtin(m.record.Exchange).Reports))
-		defer v.router.Restrict(0)
-	}
-	v.router.Seed(v.Messages)
-	if !mayHaveCopies(m.record.Properties) {
-		m.routes = v.router.Route(m.record.Exchange, m.record.RoutingKey, m.fieldsFor(v), m.routes[:0])
-	} else if code, text := m.routeCopies(v); code != CodeOK {
-		return code, text
-	}
-	if !m.routed(v, len(m.routes), len(m.record.Properties)) {
-		m.work.Refused++
-		return CodePreconditionFailed, m.tooMuchRouting(v, string(m.record.Exchange))
-	}
-	return CodeOK, ""
-}
-
-// enqueueAll adds a new message to every queue in m.routes.
-func (m *Machine) enqueueAll(v *vhost, r ready.Ref, x *messageMeta, with *sideData) {
+// enqueueAll adds a new message to every queue in routes.
+func (m *Machine) enqueueAll(v *vhost, routes []uint32, r ready.Ref, x *messageMeta, with *sideData) {
 	if !with.nothing() {
-		m.putSideData(v, &r, len(m.routes), *with)
+		m.putSideData(v, &r, len(routes), *with)
 	}
-	for _, id := range m.routes {
+	for _, id := range routes {
 		m.live.add(r.Loc, r.Size)
 		m.enter(v.queueByID(id), r, x)
 	}
 }
 
-// refuses returns the first queue in m.routes that is full and rejects the message, or nil. If one
-// queue rejects a message, no queue gets it.
-func (m *Machine) refuses(v *vhost, body uint64) *queue {
+// firstRefusing returns the first queue in routes that is full and rejects a message with a body of
+// that size, or nil. If one queue rejects a message, no queue gets it.
+func (v *vhost) firstRefusing(routes []uint32, body uint64) *queue {
 	if v.rejecting == 0 {
 		return nil
 	}
-	for _, id := range m.routes {
+	for _, id := range routes {
 		if q := v.queueByID(id); q.refuses(body) {
 			return q
 		}
@@ -249,71 +218,54 @@ func (m *Machine) refuses(v *vhost, body uint64) *queue {
 }
 
 // turnAway drops a rejected message. Full queues with overflow reject-publish-dlx dead-letter it.
-func (m *Machine) turnAway(v *vhost, r ready.Ref, x *messageMeta, with sideData) {
+// turnAway overwrites routes.
+func (m *Machine) turnAway(v *vhost, routes []uint32, r ready.Ref, x *messageMeta, with sideData) {
 	if m.observer != nil {
-		m.observer.turnedAway(m.refuses(v, x.body))
+		m.observer.turnedAway(v.firstRefusing(routes, x.body))
 	}
-	routes := m.routes
-	m.routes = m.routes[:0]
+	deadLettering := routes[:0]
 	for _, id := range routes {
 		if q := v.queueByID(id); q.set.overflow == rejectPublishDLX && q.set.deadLetters && q.refuses(x.body) {
-			m.routes = append(m.routes, id)
+			deadLettering = append(deadLettering, id)
 		}
 	}
-	if len(m.routes) == 0 {
+	if len(deadLettering) == 0 {
 		m.live.removeParts(with.parts)
 		return
 	}
-	m.putSideData(v, &r, len(m.routes), with)
-	for _, id := range m.routes {
+	m.putSideData(v, &r, len(deadLettering), with)
+	for _, id := range deadLettering {
 		m.live.add(r.Loc, r.Size)
 		m.deadLetter(v.queueByID(id), &r, reasonMaxLength)
 	}
 }
 
-// checkPublish refuses a publish to a missing or internal exchange.
-func (v *vhost) checkPublish(name []byte) (Code, string) {
-	if len(name) == 0 {
-		return CodeOK, ""
-	}
-	x := v.lastExchange
-	if x == nil || x.Name != string(name) {
-		if x = v.exchange[string(name)]; x == nil {
-			return CodeNotFound, "no " + v.named("exchange", string(name))
-		}
-		v.lastExchange = x
-	}
-	if x.Internal {
-		return CodeAccessRefused, "cannot publish to internal " + v.named("exchange", x.Name)
-	}
-	return CodeOK, ""
-}
-
-// recordHeaders returns the headers of the current publish, for the router.
-func (m *Machine) recordHeaders() message.Table {
-	t, err := message.PropertiesHeaders(m.record.Properties)
-	if err != nil {
-		return nil // cannot happen: the endpoint has validated them
-	}
-	return t
-}
-
 // unroutable drops a message without a queue, or returns it to its publisher if it is mandatory.
-func (m *Machine) unroutable(h *channel, x *entry.Publish, r *ready.Ref, parts []message.Part) (cause Trouble) {
-	returned := x.Mandatory && !m.toReplies()
+func (m *Machine) unroutable(h *channel, p *publication, r *ready.Ref) (cause Trouble) {
+	returned := m.returnable(p)
 	if m.observer != nil {
-		m.observer.unroutable(h.session.vhost, string(m.record.Exchange), returned)
+		m.observer.unroutable(h.session.vhost, string(p.record.Exchange), returned)
 	}
-	m.countUnroutable(h.session.vhost, returned)
+	h.session.vhost.countUnroutable(p, returned)
 	if !returned {
 		h.session.counters().Dropped++
 	} else {
 		cause = TroubleNoRoute
-		m.giveReturn(h, Content{Number: r.Number, Loc: message.Loc(r.Loc), Size: r.Size, Record: x.Record}, parts)
+		m.giveReturn(h, Content{Number: r.Number, Loc: message.Loc(r.Loc), Size: r.Size, Record: p.cmd.Record}, p.parts)
 	}
-	m.live.removeParts(parts)
+	m.live.removeParts(p.parts)
 	return cause
 }
+
+// hasNoDestination reports whether a routed message is unroutable: it enters no queue, no exchange
+// delays it, and it does not count as a duplicate.
+func (p *publication) hasNoDestination() bool {
+	return len(p.routes) == 0 && len(p.held) == 0 && !p.key.absorbed()
+}
+
+// returnable reports whether a message goes back to its publisher if it reaches no queue. A direct
+// reply never does.
+func (m *Machine) returnable(p *publication) bool { return p.cmd.Mandatory && !m.toReplies(&p.record) }
 
 // giveReturn returns a mandatory message to its publisher.
 func (m *Machine) giveReturn(h *channel, c Content, parts []message.Part) {
@@ -341,38 +293,4 @@ func (m *Machine) enqueue(q *queue, r ready.Ref) {
 	}
 	m.touchInline(q, &q.meta)
 	m.wait(q)
-}
-
-// applyFragment keeps a fragment of a large message until its Publish arrives. loc is the location
-// of the fragment in the log.
-func (m *Machine) applyFragment(x *entry.Fragment, loc message.Loc) {
-	h := m.channelOf(&x.Ref)
-	if h == nil {
-		return
-	}
-	if h.PartBytes += uint64(len(x.Piece)); h.PartBytes > partBytesMax {
-		m.refuse(h, entry.KindFragment, CodePreconditionFailed, "the message exceeds the limit of 128 MiB: publish a smaller one")
-		return
-	}
-	p := message.Part{Loc: loc, Size: uint32(len(x.Piece))}
-	h.Parts = append(h.Parts, p)
-	m.live.add(uint64(p.Loc), p.Size)
-	m.touch(h)
-}
-
-// takeParts removes the parts of a large message that a channel has collected. The caller takes
-// over their references to the log.
-func (m *Machine) takeParts(h *channel) []message.Part {
-	parts := h.Parts
-	h.Parts = nil
-	h.PartBytes = 0
-	m.touch(h)
-	return parts
-}
-
-// dropParts releases the fragments of a message that will not be completed.
-func (m *Machine) dropParts(h *channel) {
-	if len(h.Parts) > 0 {
-		m.live.removeParts(m.takeParts(h))
-	}
 }

@@ -295,8 +295,9 @@ func (m *Machine) applyPullAccept(x *entry.PullAccept, loc message.Loc) {
 	m.restore(q, &r, &h, parts)
 	if h.Expires != 0 || q.set.maxBytes != none {
 		note := ready.Note{Number: r.Number, Expires: h.Expires, Body: uint64(r.Size)}
-		if message.ParseRecord(x.Record, &m.record) == nil {
-			note.Body = m.record.BodySize
+		var record message.Record
+		if message.ParseRecord(x.Record, &record) == nil {
+			note.Body = record.BodySize
 		}
 		m.addNote(q, &r, note)
 	}

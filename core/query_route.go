@@ -16,14 +16,15 @@ func (m *Machine) Destinations(vhost string, record []byte) ([]string, error) {
 	if v == nil {
 		return nil, fmt.Errorf("no vhost %q in group %d", vhost, m.group)
 	}
-	if err := message.ParseRecord(record, &m.record); err != nil {
+	p := newPublication()
+	if err := message.ParseRecord(record, &p.record); err != nil {
 		return nil, err
 	}
-	if code, text := m.route(v, false); code != CodeOK {
+	if code, text := m.route(v, p, false); code != CodeOK {
 		return nil, errors.New(text)
 	}
-	names := make([]string, len(m.routes))
-	for i, id := range m.routes {
+	names := make([]string, len(p.routes))
+	for i, id := range p.routes {
 		names[i] = v.queueByID(id).Name
 	}
 	return names, nil
@@ -47,27 +48,28 @@ func (m *Machine) Explain(vhost string, record []byte) (x WayInfo, err error) {
 	if v == nil {
 		return x, fmt.Errorf("no vhost %q in group %d", vhost, m.group)
 	}
-	if err := message.ParseRecord(record, &m.record); err != nil {
+	p := newPublication()
+	if err := message.ParseRecord(record, &p.record); err != nil {
 		return x, err
 	}
-	code, text := v.checkPublish(m.record.Exchange)
+	code, text := v.checkPublish(p.record.Exchange)
 	var keys [][]byte
 	if code == CodeOK {
-		keys, code, text = m.allKeys()
+		keys, code, text = m.allKeys(p)
 	}
 	if code != CodeOK {
 		return x, errors.New(text)
 	}
 	v.router.Seed(v.Messages)
-	queues, way := v.router.Explain(m.record.Exchange, keys, m.fieldsFor(v))
+	queues, way := v.router.Explain(p.record.Exchange, keys, p.fieldsFor(v))
 	if _, ok := v.router.Steps(); !ok || !v.explainable(way.Exchanges, m.budget.message) {
-		return x, errors.New(m.tooMuchRouting(v, string(m.record.Exchange)))
+		return x, errors.New(m.tooMuchRouting(v, string(p.record.Exchange)))
 	}
 	x = WayInfo{Exchanges: way.Exchanges, Delayed: way.Held, ByChance: way.ByChance, Alternates: map[string]string{}}
 	for _, id := range queues {
 		name := v.queueByID(id).Name
 		x.Queues = append(x.Queues, name)
-		if len(m.record.Exchange) == 0 {
+		if len(p.record.Exchange) == 0 {
 			x.Bindings = append(x.Bindings, BindingInfo{Vhost: v.Name, Destination: name, ToQueue: true, Key: name})
 		}
 	}

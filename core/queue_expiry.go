@@ -21,13 +21,6 @@ type rank struct {
 	lowest   bool
 }
 
-// messageMetaOf returns the priority, TTL and body size of the current publish.
-func (m *Machine) messageMetaOf() messageMeta {
-	x := messageMeta{ttl: none, body: m.record.BodySize, key: m.key}
-	x.read(m.record.Properties, m.has(feature.QuorumPriorities))
-	return x
-}
-
 func (x *messageMeta) read(props []byte, ranked bool) {
 	if !message.HasAny(props, message.PropPriority|message.PropExpiration) {
 		return

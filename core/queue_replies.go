@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/internal/feature"
 )
 
@@ -16,9 +17,9 @@ const repliesPrefix = "amq.rabbitmq.reply-to."
 
 func isReplies(name string) bool { return strings.HasPrefix(name, repliesPrefix) }
 
-// toReplies reports whether the current publish is a direct reply.
-func (m *Machine) toReplies() bool {
-	return m.has(feature.DirectReplyQueues) && len(m.record.Exchange) == 0 && isReplies(string(m.record.RoutingKey))
+// toReplies reports whether a message is a direct reply.
+func (m *Machine) toReplies(r *message.Record) bool {
+	return m.has(feature.DirectReplyQueues) && len(r.Exchange) == 0 && isReplies(string(r.RoutingKey))
 }
 
 // declareReplies handles a declare of a direct reply-to queue, by which a responder checks that the

@@ -16,20 +16,20 @@ func mayHaveCopies(properties []byte) bool {
 		(bytes.Contains(properties, []byte("\x02CC")) || bytes.Contains(properties, []byte("\x03BCC")))
 }
 
-// routeCopies routes the current publish by its routing key and the keys in its CC and BCC headers.
-func (m *Machine) routeCopies(v *vhost) (Code, string) {
-	m.steps += len(m.record.Properties) / 8 // the cost of parsing the properties
-	keys, code, text := m.allKeys()
+// routeCopies routes a publish by its routing key and the keys in its CC and BCC headers.
+func (m *Machine) routeCopies(v *vhost, p *publication) (Code, string) {
+	m.steps += len(p.record.Properties) / 8 // the cost of parsing the properties
+	keys, code, text := m.allKeys(p)
 	if code == CodeOK {
-		m.routes = v.router.RouteAll(m.record.Exchange, keys, m.fieldsFor(v), m.routes[:0])
+		p.routes = v.router.RouteAll(p.record.Exchange, keys, p.fieldsFor(v), p.routes[:0])
 	}
 	return code, text
 }
 
-// allKeys are the routing keys of the current publish.
-func (m *Machine) allKeys() (keys [][]byte, code Code, text string) {
-	table, n := m.recordHeaders(), 0
-	keys = [][]byte{m.record.RoutingKey}
+// allKeys returns the routing key of a publish and the keys in its CC and BCC headers, or a refusal.
+func (m *Machine) allKeys(p *publication) (keys [][]byte, code Code, text string) {
+	table, n := p.parseHeaders(), 0
+	keys = [][]byte{p.record.RoutingKey}
 	for _, name := range copyHeaders {
 		value, ok := table.Get(name)
 		if !ok {

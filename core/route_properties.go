@@ -32,17 +32,17 @@ func (v *vhost) hashed(arguments message.Table) string {
 	return text(arguments, argumentHashHeader)
 }
 
-// fieldsFor returns the function with which the router reads the headers of the current publish.
+// fieldsFor returns the function with which the router reads the headers of a publish.
 // They include its properties only if the vhost routes by them. Without feature.HashByProperty, a
 // name with route.PropertyPrefix is an ordinary header.
-func (m *Machine) fieldsFor(v *vhost) func() message.Table {
-	if m.has(feature.HashByProperty) && v.router.ReadsProperties() {
-		return m.fields
+func (p *publication) fieldsFor(v *vhost) func() message.Table {
+	if v.has(feature.HashByProperty) && v.router.ReadsProperties() {
+		return p.fields
 	}
-	return m.headers
+	return p.headers
 }
 
-func (m *Machine) recordFields() message.Table { return routedBy(&m.record) }
+func (p *publication) parseFields() message.Table { return routedBy(&p.record) }
 
 // routedBy returns the table that the router sees: a message's properties, followed by its headers.
 func routedBy(r *message.Record) message.Table {

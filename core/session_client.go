@@ -111,17 +111,17 @@ func (m *Machine) SoleClient(vhost, clientID string) (session, node uint64) {
 	return s.ID, s.Node
 }
 
-// skipLocal removes from the destinations of the current publish the no-local queues, which take no
-// messages from the client of s.
-func (m *Machine) skipLocal(s *session) {
+// skipLocal returns routes without the no-local queues, which take no messages from the client of
+// s. key is the routing key of the message.
+func (m *Machine) skipLocal(s *session, routes []uint32, key []byte) []uint32 {
 	if !m.has(feature.ClientIdentity) {
-		return
+		return routes
 	}
-	m.steps += len(m.routes) * stepsVisit
-	m.routes = slices.DeleteFunc(m.routes, func(id uint32) bool {
+	m.steps += len(routes) * stepsVisit
+	return slices.DeleteFunc(routes, func(id uint32) bool {
 		q := s.vhost.queueByID(id)
 		if s.subscriber != nil && q.Owner == s.ID {
-			return m.skipsOwn(s.subscriber, q)
+			return m.skipsOwn(s.subscriber, q, key)
 		}
 		if q.set.noLocal == "" {
 			return false

@@ -210,18 +210,18 @@ func (m *Machine) forgetPublishes(s *session) {
 	s.publishers = nil
 }
 
-// identify checks the current publish for duplication, and reports whether it has already confirmed
+// identify checks a publish for duplication, and reports whether it has already confirmed
 // or refused it. In a transaction, the check is left to the commit.
-func (m *Machine) identify(h *channel, x *entry.Publish) (done bool) {
-	m.token = m.tokenOf(h.session, x)
-	if code, text := m.checkPublisher(h.session, &m.token); code != CodeOK {
+func (m *Machine) identify(h *channel, p *publication) (done bool) {
+	p.token = m.tokenOf(h.session, &p.cmd)
+	if code, text := m.checkPublisher(h.session, &p.token); code != CodeOK {
 		m.refuse(h, entry.KindPublish, code, text)
 		return true
 	}
-	if h.Tx || x.First {
+	if h.Tx || p.cmd.First {
 		return false
 	}
-	known := m.recognise(h.session, &m.token)
+	known := m.recognise(h.session, &p.token)
 	if known == isNew {
 		return false
 	}
@@ -243,10 +243,10 @@ func (m *Machine) identify(h *channel, x *entry.Publish) (done bool) {
 
 const tooOldText = "the sequence number is too far behind the publisher's highest to detect a duplicate: publish with a new number"
 
-// rememberPublish records the deduplication token of the current publish, once it is enqueued.
-func (m *Machine) rememberPublish(s *session) {
-	if m.marked {
-		m.remember(s, &m.token)
+// rememberPublish records the deduplication token of a publish, once it is enqueued.
+func (m *Machine) rememberPublish(s *session, p *publication) {
+	if p.marked {
+		m.remember(s, &p.token)
 	}
 }
 

@@ -7,7 +7,6 @@ import (
 	"sort"
 
 	"github.com/understudy-mq/understudy/core/entry"
-	"github.com/understudy-mq/understudy/core/message"
 )
 
 // IncompleteMax limits a session's deliveries that are received and not completed. An endpoint
@@ -57,22 +56,23 @@ func (m *Machine) changeHandshakes(s *session) *handshakes {
 }
 
 // applyTopicPublish applies a publish that is retained or has a receipt.
-func (m *Machine) applyTopicPublish(x *entry.Publish, loc message.Loc) {
+func (m *Machine) applyTopicPublish(p *publication) {
+	x := &p.cmd
 	h := m.subscriberChannel(&x.Ref)
 	if h == nil {
 		if m.observer != nil {
-			m.observePublish(nil, x, loc)
+			m.observePublish(nil, x, p.loc)
 		}
 		return
 	}
 	if x.Receipt == 0 {
-		m.publishAndRetain(h, x, loc)
+		m.publishAndRetain(h, p)
 		return
 	}
 	k := m.changeHandshakes(h.session)
 	known, at := k.search(x.Receipt.ID())
 	if known == x.Receipt {
-		m.observeStopped(h, x, loc, IncidentDuplicate, "dropped as a duplicate: its session had already published it with this packet id")
+		m.observeStopped(h, x, p.loc, IncidentDuplicate, "dropped as a duplicate: its session had already published it with this packet id")
 		m.dropParts(h)
 		m.counts.Duplicates++
 		m.confirm(h, EffectConfirmed, "")
@@ -80,7 +80,7 @@ func (m *Machine) applyTopicPublish(x *entry.Publish, loc message.Loc) {
 	}
 	// A known id with another checksum is a new message: an asynchronous failover has lost the
 	// release.
-	if !m.publishAndRetain(h, x, loc) {
+	if !m.publishAndRetain(h, p) {
 		return
 	}
 	if known == 0 {

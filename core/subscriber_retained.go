@@ -5,7 +5,6 @@ import (
 
 	"github.com/RaduBerinde/btreemap"
 
-	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/internal/ready"
 	"github.com/understudy-mq/understudy/core/message"
 )
@@ -32,17 +31,20 @@ type retainedScan struct {
 // retainedName returns the name under which a message is retained.
 func retainedName(exchange, key string) string { return exchange + "\n" + key }
 
-// publishAndRetain applies a publish, and reports whether it was accepted. With x.Retain the
+// publishAndRetain applies a publish, and reports whether it was accepted. With the retain flag, the
 // message then replaces the retained one, or deletes that if its body is empty.
-func (m *Machine) publishAndRetain(h *channel, x *entry.Publish, loc message.Loc) bool {
-	if !x.Retain || message.ParseRecord(x.Record, &m.record) != nil {
-		return m.applyPublish(x, loc)
+func (m *Machine) publishAndRetain(h *channel, p *publication) bool {
+	x := &p.cmd
+	if !x.Retain || message.ParseRecord(x.Record, &p.record) != nil {
+		return m.applyPublish(p)
 	}
 	v := h.session.vhost
-	name := retainedName(string(m.record.Exchange), string(m.record.RoutingKey))
-	row := storedMessageRow{Name: name, Loc: loc, Size: uint32(len(x.Record)), Body: m.record.BodySize}
-	if ttl := m.messageMetaOf().ttl; ttl != none {
-		row.Due = max(m.header.Stamp+ttl, 1)
+	name := retainedName(string(p.record.Exchange), string(p.record.RoutingKey))
+	row := storedMessageRow{Name: name, Loc: p.loc, Size: uint32(len(x.Record)), Body: p.record.BodySize}
+	meta := messageMeta{ttl: none}
+	meta.read(p.record.Properties, false)
+	if meta.ttl != none {
+		row.Due = max(m.header.Stamp+meta.ttl, 1)
 	}
 	if x.Fragmented {
 		row.Parts = h.Parts
@@ -51,14 +53,14 @@ func (m *Machine) publishAndRetain(h *channel, x *entry.Publish, loc message.Loc
 	if old == nil && row.Body > 0 && v.retained.len() >= m.bounds.retained {
 		v.noteLimit(&m.work.Limits.Retained, "a publish of user", h.session.User)
 		if !h.Confirm { // the publisher cannot be told, so at least the present subscribers get the message
-			return m.applyPublish(x, loc)
+			return m.applyPublish(p)
 		}
-		m.observeStopped(h, x, loc, IncidentRefused, "refused: the vhost had reached its limit of retained messages")
+		m.observeStopped(h, x, p.loc, IncidentRefused, "refused: the vhost had reached its limit of retained messages")
 		m.dropParts(h)
 		m.confirm(h, EffectNacked, NackRetained)
 		return false
 	}
-	if !m.applyPublish(x, loc) {
+	if !m.applyPublish(p) {
 		return false
 	}
 	m.observeUnretained(old, IncidentDeleted, "no longer retained, because a later message to its topic replaced or deleted it")

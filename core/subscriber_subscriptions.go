@@ -271,14 +271,14 @@ func (m *Machine) leaveShared(h *channel, queue string) {
 	}
 }
 
-// skipsOwn reports whether only no-local subscriptions lead the session's current publish to its
-// own queue.
-func (m *Machine) skipsOwn(u *subscriber, q *queue) (skips bool) {
+// skipsOwn reports whether only no-local subscriptions lead a routing key that the session
+// publishes to its own queue.
+func (m *Machine) skipsOwn(u *subscriber, q *queue, routingKey []byte) (skips bool) {
 	if u.noLocal == 0 {
 		return false
 	}
-	m.steps += len(u.subscriptions)*(stepsVisit+len(m.record.RoutingKey)/8) + u.bytes/4
-	key := string(m.record.RoutingKey)
+	m.steps += len(u.subscriptions)*(stepsVisit+len(routingKey)/8) + u.bytes/4
+	key := string(routingKey)
 	for _, x := range u.subscriptions {
 		if x.Queue != q.Name || !subscriptionMatches(x.Key, key) {
 			continue

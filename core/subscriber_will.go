@@ -93,6 +93,9 @@ func (m *Machine) publishWill(x *storedMessage) {
 		ID: WillSession, Node: m.header.Leader, Key: x.Name, User: w.User, Connection: w.Connection, Barred: w.Barred, Protocol: w.Protocol,
 	}}
 	m.standIn = standIn{channel: &channel{session: s}}
-	m.publishAndRetain(m.standIn.channel, &entry.Publish{Record: w.Record, Trace: w.Trace, Retain: w.Retain}, x.Loc)
+	p := m.publish
+	p.cmd = entry.Publish{Record: w.Record, Trace: w.Trace, Retain: w.Retain}
+	p.loc = x.Loc
+	m.publishAndRetain(m.standIn.channel, p)
 	m.standIn = standIn{}
 }

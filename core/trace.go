@@ -283,20 +283,21 @@ func (t *traced) step(kind StepKind, queue uint32) Step {
 	return x
 }
 
-// published reports the outcome of a traced publish to the queues in m.routes.
-func (m *Machine) published(h *channel, x *entry.Publish, number uint64, t *tracing, cause Trouble) {
+// published reports the outcome of a traced publish.
+func (m *Machine) published(h *channel, p *publication, number uint64, cause Trouble) {
+	t := p.traced
 	if m.replaying {
 		m.replicated(h.session.vhost, number, t)
 		return
 	}
 	s := h.session
 	step := m.tell(s.Node, Step{Kind: StepPublished, Trace: t.Trace, Vhost: s.vhost.Name, Number: number, Origin: cmp.Or(t.Origin, number),
-		Queues: uint32(len(m.routes)), Trouble: cause})
+		Queues: uint32(len(p.routes)), Trouble: cause})
 	if step == nil {
 		return
 	}
 	m.fx.List = append(m.fx.List, Effect{Kind: EffectPublished, Channel: h.Number, Session: s.ID, Epoch: s.Epoch, Node: s.Node,
-		Content: Content{Number: number, Size: uint32(len(x.Record)), Record: x.Record, Extra: &Extra{Step: step}}})
+		Content: Content{Number: number, Size: uint32(len(p.cmd.Record)), Record: p.cmd.Record, Extra: &Extra{Step: step}}})
 }
 
 // tries counts one more delivery of a message by a queue.

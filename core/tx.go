@@ -141,42 +141,62 @@ func (m *Machine) transaction(r *entry.Ref, kind entry.Kind) *channel {
 	return h
 }
 
-// gather keeps the current publish, which is already routed, until the commit.
-func (m *Machine) gather(
-	h *channel, x *entry.Publish, loc message.Loc, meta *messageMeta, held []string, wait int64, parts []message.Part,
-) {
+// gather keeps a routed publish until the commit.
+func (m *Machine) gather(h *channel, p *publication) {
+	if p.hasNoDestination() {
+		h.session.vhost.countUnroutable(p, p.cmd.Mandatory)
+	}
 	if len(h.Pending) == txMax {
-		m.live.removeParts(parts)
+		m.live.removeParts(p.parts)
 		m.refuse(h, entry.KindPublish, CodePreconditionFailed, tooLarge(txMax, "publishes"))
 		return
 	}
-	p := pending{Loc: loc, Size: uint32(len(x.Record)), Mandatory: x.Mandatory && !m.toReplies(), Parts: parts,
-		Priority: meta.priority, Lowest: meta.lowest, TTL: meta.ttl, Body: meta.body, Key: m.pendingKeyOf(h.session.vhost, meta)}
-	p.Routes = slices.Grow(p.Routes, len(m.routes))
-	for _, id := range m.routes {
-		p.Routes = append(p.Routes, uint64(id))
-	}
-	if m.marked {
-		p.Token = token{Digest: clone(m.token.Digest), Publisher: clone(m.token.Publisher), Sequence: m.token.Sequence}
-	}
-	if p.Wait = wait; wait > 0 {
-		if p.Exchange = strings.Join(held, "\n"); m.has(feature.DelaysAnywhereOnRoute) {
-			p.Exchange += "\n"
-		}
-	}
-	if v := h.session.vhost; wait > 0 || m.needsAnnotations(v, meta) {
-		p.Annotated = true
-		p.Annotations = annotationsRow{sideRow{Vhost: v.Vhost}, m.newAnnotations(v, meta, wait > 0)}
-	}
-	m.live.add(uint64(p.Loc), p.Size)
-	h.Pending = append(h.Pending, p)
-	h.session.pending += p.weight()
+	x := m.pendingOf(h.session.vhost, p)
+	m.live.add(uint64(x.Loc), x.Size)
+	h.Pending = append(h.Pending, x)
+	h.session.pending += x.weight()
 	m.touch(h)
-	m.steps += stepsDecode + len(p.Routes) + p.Annotations.annotationData.steps()
+	m.steps += stepsDecode + len(x.Routes) + x.Annotations.annotationData.steps()
 	if text := m.checkGathered(h); text != "" {
 		m.work.Refused++
 		m.refuse(h, entry.KindPublish, CodePreconditionFailed, text)
 	}
+}
+
+// pendingOf copies from a routed publish all that its commit needs.
+func (m *Machine) pendingOf(v *vhost, p *publication) pending {
+	x := pending{
+		Loc:       p.loc,
+		Size:      uint32(len(p.cmd.Record)),
+		Mandatory: m.returnable(p),
+		Parts:     p.parts,
+		Priority:  p.priority,
+		Lowest:    p.lowest,
+		TTL:       p.ttl,
+		Body:      p.body,
+		Key:       m.pendingKeyOf(v, p),
+	}
+	x.Routes = slices.Grow(x.Routes, len(p.routes))
+	for _, id := range p.routes {
+		x.Routes = append(x.Routes, uint64(id))
+	}
+	if p.marked {
+		x.Token = token{Digest: clone(p.token.Digest), Publisher: clone(p.token.Publisher), Sequence: p.token.Sequence}
+	}
+	if len(p.held) > 0 {
+		x.Wait = p.wait
+	}
+	if x.Wait > 0 {
+		x.Exchange = strings.Join(p.held, "\n")
+		if m.has(feature.DelaysAnywhereOnRoute) {
+			x.Exchange += "\n"
+		}
+	}
+	if x.Wait > 0 || m.needsAnnotations(v, p) {
+		x.Annotated = true
+		x.Annotations = annotationsRow{sideRow{Vhost: v.Vhost}, m.newAnnotations(v, p, x.Wait > 0)}
+	}
+	return x
 }
 
 // settleLater reserves deliveries for a settlement at the commit. Its ranges leave out the
@@ -287,26 +307,16 @@ func (m *Machine) commitPublish(h *channel, p *pending, room *int) {
 		m.live.removeParts(p.Parts)
 		return
 	}
-	names, more := strings.CutSuffix(p.Exchange, "\n")
-	m.routes = m.routes[:0]
-	for _, id := range p.Routes {
-		if v.queueByID(uint32(id)) != nil && (p.Wait == 0 || more) {
-			m.routes = append(m.routes, uint32(id))
-		}
-	}
-	h.session.counters().Copies += uint64(len(m.routes))
-	var held []string
-	if p.Wait > 0 {
-		held = strings.Split(names, "\n")
-	}
-	key, held := m.commitKey(h.session, p, held, room)
-	refused := m.refuses(v, p.Body) != nil
+	to := m.destinationsAtCommit(v, p)
+	h.session.counters().Copies += uint64(len(to.routes))
+	key := m.commitKey(h.session, p, &to, room)
+	refused := v.firstRefusing(to.routes, p.Body) != nil
 	if !refused {
-		m.concludeKey(v, key, len(m.routes)+len(held))
+		m.concludeKey(v, key, len(to.routes)+len(to.held))
 	}
 	if p.Wait > 0 && !refused {
-		m.commitDelays(h.session, p, held)
-		if len(m.routes) == 0 {
+		m.commitDelays(h.session, p, to.held)
+		if len(to.routes) == 0 {
 			m.remember(h.session, &p.Token)
 			m.live.remove(uint64(p.Loc), p.Size)
 			m.live.removeParts(p.Parts)
@@ -320,9 +330,9 @@ func (m *Machine) commitPublish(h *channel, p *pending, room *int) {
 	with := sideData{parts: p.Parts, annotations: p.Annotations.inQueues(p.Wait)}
 	switch {
 	case refused:
-		m.turnAway(v, r, &x, with)
-	case len(m.routes) > 0:
-		m.enqueueAll(v, r, &x, &with)
+		m.turnAway(v, to.routes, r, &x, with)
+	case len(to.routes) > 0:
+		m.enqueueAll(v, to.routes, r, &x, &with)
 		m.remember(h.session, &p.Token)
 	case key.absorbed():
 		m.live.removeParts(p.Parts)
@@ -340,6 +350,23 @@ func (m *Machine) commitPublish(h *channel, p *pending, room *int) {
 		m.live.removeParts(p.Parts)
 	}
 	m.live.remove(r.Loc, r.Size)
+}
+
+// destinationsAtCommit returns those queues of a transaction's message that still exist, and the
+// exchanges that delay it.
+func (m *Machine) destinationsAtCommit(v *vhost, p *pending) (to destinations) {
+	names, alsoQueues := strings.CutSuffix(p.Exchange, "\n")
+	to.routes = m.laterRoutes[:0]
+	for _, id := range p.Routes {
+		if v.queueByID(uint32(id)) != nil && (p.Wait == 0 || alsoQueues) {
+			to.routes = append(to.routes, uint32(id))
+		}
+	}
+	m.laterRoutes = to.routes
+	if p.Wait > 0 {
+		to.held = strings.Split(names, "\n")
+	}
+	return to
 }
 
 // commitDelays stores a committed message at each of its delayed exchanges.

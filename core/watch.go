@@ -3,7 +3,6 @@ package core
 import (
 	"slices"
 
-	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/internal/feature"
 )
 
@@ -92,18 +91,15 @@ func (m *Machine) newTap(h *channel) *Tap {
 	return &fx.Taps[len(fx.Taps)-1]
 }
 
-// tapPublish reports the current publish to the firehose, after routing. As in RabbitMQ, that
+// tapPublish reports a publish to the firehose, after routing. As in RabbitMQ, that
 // includes one which a queue rejects or a transaction rolls back.
-func (m *Machine) tapPublish(h *channel, x *entry.Publish, c Content) {
+func (m *Machine) tapPublish(h *channel, p *publication) {
 	t := m.newTap(h)
 	if t == nil {
 		return
 	}
-	c.Size = uint32(len(x.Record))
-	c.Record = x.Record
-	c.Parts = slices.Clone(c.Parts)
-	t.Content = c
-	for _, id := range m.routes {
+	t.Content = Content{Loc: p.loc, Size: uint32(len(p.cmd.Record)), Record: p.cmd.Record, Parts: slices.Clone(p.parts)}
+	for _, id := range p.routes {
 		t.Routed = append(t.Routed, h.session.vhost.queue[id].Name)
 	}
 }

@@ -28,34 +28,34 @@ func (v *vhost) carried(barred ReportSet) ReportSet {
 	return barred
 }
 
-// confinePublish removes destinations of the current publish, or refuses it, so that broker reports
+// confinePublish removes destinations of a publish, or refuses it, so that broker reports
 // never share a queue with users who may not read them.
-func (m *Machine) confinePublish(s *session) (Code, string) {
+func (m *Machine) confinePublish(s *session, p *publication) (Code, string) {
 	v := s.vhost
 	if s.reports() && m.has(feature.ProtectedReports) {
-		reports := Builtin(m.record.Exchange).Reports
-		m.steps += len(m.routes) * stepsVisit
-		m.routes = slices.DeleteFunc(m.routes, func(id uint32) bool { return !m.admitRouted(v.queueByID(id), reports) })
+		reports := Builtin(p.record.Exchange).Reports
+		m.steps += len(p.routes) * stepsVisit
+		p.routes = slices.DeleteFunc(p.routes, func(id uint32) bool { return !m.admitRouted(v.queueByID(id), reports) })
 	}
 	if s.Barred == 0 {
 		return CodeOK, ""
 	}
 	if len(v.listeners) > 0 {
-		for _, id := range m.routes {
-			if q := v.queueByID(id); m.refusesBarred(q, s.Barred) {
+		for _, id := range p.routes {
+			if q := v.queueByID(id); m.refusesBarred(q, p, s.Barred) {
 				return CodeAccessRefused, q.reportsRefusal(s.Barred)
 			}
 		}
 	}
-	m.routes = m.skipListeners(v, m.routes, v.carried(s.Barred))
+	p.routes = m.skipListeners(v, p.routes, v.carried(s.Barred))
 	return CodeOK, ""
 }
 
-// refusesBarred reports whether a queue refuses the current publish because it holds broker reports
+// refusesBarred reports whether a queue refuses a publish because it holds broker reports
 // that the publisher may not read. An exclusive queue reached by a binding is skipped instead, so
 // that a monitoring client stops no application.
-func (m *Machine) refusesBarred(q *queue, barred ReportSet) bool {
-	if len(m.record.Exchange) == 0 {
+func (m *Machine) refusesBarred(q *queue, p *publication, barred ReportSet) bool {
+	if len(p.record.Exchange) == 0 {
 		return m.excludes(q, barred)
 	}
 	return q.Holds&barred != 0 && q.Owner == 0 && q.vhost.guardsBindings()
@@ -120,8 +120,9 @@ func (m *Machine) confineLetter(v *vhost, x *delayedRow, routes []uint32) []uint
 // admitPulled reports whether a queue may take a message from another fragment, which decides by
 // itself which of its queues are listeners.
 func (m *Machine) admitPulled(q *queue, record []byte) bool {
-	if !m.has(feature.ProtectedReports) || message.ParseRecord(record, &m.record) != nil {
+	var r message.Record
+	if !m.has(feature.ProtectedReports) || message.ParseRecord(record, &r) != nil {
 		return true
 	}
-	return m.admitReports(q, Builtin(m.record.Exchange).Reports)
+	return m.admitReports(q, Builtin(r.Exchange).Reports)
 }

@@ -1,0 +1,43 @@
+package core
+
+import (
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/message"
+)
+
+// partBytesMax limits the fragments of a large message that a channel holds until its publish.
+const partBytesMax = 128 << 20
+
+// applyFragment keeps a fragment of a large message until its Publish arrives. loc is the location
+// of the fragment in the log.
+func (m *Machine) applyFragment(x *entry.Fragment, loc message.Loc) {
+	h := m.channelOf(&x.Ref)
+	if h == nil {
+		return
+	}
+	if h.PartBytes += uint64(len(x.Piece)); h.PartBytes > partBytesMax {
+		m.refuse(h, entry.KindFragment, CodePreconditionFailed, "the message exceeds the limit of 128 MiB: publish a smaller one")
+		return
+	}
+	p := message.Part{Loc: loc, Size: uint32(len(x.Piece))}
+	h.Parts = append(h.Parts, p)
+	m.live.add(uint64(p.Loc), p.Size)
+	m.touch(h)
+}
+
+// takeParts removes the parts of a large message that a channel has collected. The caller takes
+// over their references to the log.
+func (m *Machine) takeParts(h *channel) []message.Part {
+	parts := h.Parts
+	h.Parts = nil
+	h.PartBytes = 0
+	m.touch(h)
+	return parts
+}
+
+// dropParts releases the fragments of a message that will not be completed.
+func (m *Machine) dropParts(h *channel) {
+	if len(h.Parts) > 0 {
+		m.live.removeParts(m.takeParts(h))
+	}
+}
