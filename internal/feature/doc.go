@@ -12,5 +12,6 @@
 //
 // A change needs a row if an older version could not read its commands or rows, or would apply the
 // same log differently. Give the row the level entry.Level, unless that level has been released: then
-// raise entry.Level first. Add the row to testdata/levels.txt.
+// raise entry.Level first. Add the row to testdata/levels.txt. If the state machine asks for the
+// row, add a case to core/testdata/levels/gates.txt, which shows both behaviours.
 package feature

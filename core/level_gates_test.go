@@ -1,0 +1,205 @@
+package core_test
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/cockroachdb/datadriven"
+
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/coretest"
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/message"
+)
+
+const gatesScript = "testdata/levels/gates.txt"
+
+// Each case of the script runs at the level of its gate and at the level before, and prints the lines
+// whose output differs. The script states the levels itself, so a gate that moves fails its case.
+func TestEveryGateChangesBehaviourAtItsLevel(t *testing.T) {
+	datadriven.RunTest(t, gatesScript, func(t *testing.T, x *datadriven.TestData) string {
+		var level int
+		x.ScanArgs(t, "level", &level)
+		lines := strings.Split(x.Input, "\n")
+		before, after := runAtLevel(t, level-1, lines), runAtLevel(t, level, lines)
+		if slices.Equal(before, after) {
+			t.Errorf("%s: level %d changes nothing for %s", x.Pos, level, x.Cmd)
+		}
+		var out strings.Builder
+		for i, line := range lines {
+			if before[i] != after[i] {
+				fmt.Fprintf(&out, "%s\n  before: %s\n  after:  %s\n", line, before[i], after[i])
+			}
+		}
+		return out.String()
+	})
+}
+
+func TestEveryGateOfTheStateMachineHasACase(t *testing.T) {
+	script, err := os.ReadFile(gatesScript)
+	if err != nil {
+		t.Fatal(err)
+	}
+	paths, err := filepath.Glob("*.go")
+	if err != nil {
+		t.Fatal(err)
+	}
+	asked := regexp.MustCompile(`(?m)^[^/\n]*\bfeature\.([A-Z]\w+)`) // outside comments
+	for _, path := range paths {
+		text, err := os.ReadFile(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, match := range asked.FindAllStringSubmatch(string(text), -1) {
+			if gate := match[1]; gate != "Gate" && !strings.Contains(string(script), "\n"+gate+" level=") {
+				t.Errorf("%s asks for %s, which has no case in %s", path, gate, gatesScript)
+			}
+		}
+	}
+}
+
+// runAtLevel returns the output of each line in a group of that level with two sessions. A line is a
+// command of the scripts, one of their directives without input, or "probe" and a key of gateProbes.
+func runAtLevel(t *testing.T, level int, lines []string) (outputs []string) {
+	d := coretest.NewReleased(t)
+	d.Control(&entry.LevelRaise{Level: uint8(level)})
+	d.Script(&datadriven.TestData{Cmd: "setup", CmdArgs: []datadriven.CmdArg{{Key: "2"}}})
+	for _, line := range lines {
+		var out string
+		switch verb, argument, _ := strings.Cut(line, " "); verb {
+		case "probe":
+			out = fmt.Sprint(gateProbes[argument](t, d))
+		case "wait", "state":
+			out = d.Script(&datadriven.TestData{Cmd: verb, CmdArgs: []datadriven.CmdArg{{Key: argument}}})
+		default:
+			out = d.Script(&datadriven.TestData{Cmd: "run", Input: line})
+		}
+		if out == "" {
+			out = "(nothing)"
+		}
+		outputs = append(outputs, strings.ReplaceAll(strings.TrimSpace(out), "\n", "\n          "))
+	}
+	return outputs
+}
+
+// gateProbes send the commands, and read the state, that the language of the scripts cannot.
+var gateProbes = map[string]func(*testing.T, *coretest.Driver) any{
+	"fingerprint":        func(_ *testing.T, d *coretest.Driver) any { return d.Machine.Fingerprint() },
+	"number of policies": func(_ *testing.T, d *coretest.Driver) any { return len(d.Machine.Policies("/")) },
+	"number of dead letters to read": func(_ *testing.T, d *coretest.Driver) any {
+		d.Batch(1, &entry.Settle{Ref: ref, Outcome: entry.Rejected, First: 1, Last: 1})
+		return len(d.Letters(1))
+	},
+	"number of parameters after one is set": func(_ *testing.T, d *coretest.Driver) any {
+		d.Control(&entry.VhostParameter{Vhost: "/", Component: "c", Name: "n", Value: "1"})
+		return len(d.Machine.AllVhostParameters())
+	},
+	"revision of the parameter": func(_ *testing.T, d *coretest.Driver) any { return d.Machine.VhostParameterRevision("/", "c", "n") },
+	"revision of a register after it is set": func(_ *testing.T, d *coretest.Driver) any {
+		d.Control(&entry.LinkRegister{Cluster: coretest.SourceCluster, Name: "r", Revision: 1, Value: []byte("1")})
+		_, revision := d.Machine.Register("r")
+		return revision
+	},
+	"ordered publish without a route": func(_ *testing.T, d *coretest.Driver) any {
+		return formatted(d.Batch(1, &entry.Publish{
+			Ref:       entry.Ref{Session: 3, Epoch: 1, Channel: 1},
+			Mandatory: true,
+			DedupID:   []byte("id"),
+			Publisher: []byte(entry.PublisherOrdered),
+			Record:    coretest.Record("", "nowhere", nil, ""),
+		}))
+	},
+	"protocol of a publish after SetProtocol": func(_ *testing.T, d *coretest.Driver) any {
+		d.Batch(1, &entry.SetProtocol{Ref: ref, Protocol: entry.ProtocolSTOMP}, &entry.Publish{Ref: ref, Record: coretest.Record("", "q", nil, "")})
+		all, _ := d.Machine.Traffic("/")
+		return all[slices.IndexFunc(all, func(x core.Traffic) bool { return x.Published > 0 })].Protocol
+	},
+	"previews are supported": func(_ *testing.T, d *coretest.Driver) any {
+		return d.Machine.Preview(core.PreviewRequest{Vhost: "/", VhostID: "v1"}).Supported
+	},
+	"number of replies to SubscriberOpen": func(_ *testing.T, d *coretest.Driver) any {
+		d.Batch(1, &entry.Attach{Vhost: "/", Key: entry.SubscriberPrefix + "c", Expiry: 60})
+		return len(d.Batch(1, &entry.SubscriberOpen{Ref: entry.Ref{Session: 3, Epoch: 1}}))
+	},
+	"number of copies after a move has begun": func(_ *testing.T, d *coretest.Driver) any {
+		d.Control(&entry.CopyStep{CopyKey: entry.CopyKey{ID: "v2", Copy: 1}, Phase: entry.CopyArriving, Name: "other"})
+		return len(d.Machine.Copies("v2"))
+	},
+	"number of registered vhosts after RestorePut": func(_ *testing.T, d *coretest.Driver) any {
+		d.Control(&entry.RestorePut{VhostPut: entry.VhostPut{ID: "v2", Name: "other", Group: 1}})
+		return len(d.Machine.RegisteredVhosts())
+	},
+	"number of levels that a revival adds": func(_ *testing.T, d *coretest.Driver) any {
+		before := d.Machine.Level()
+		d.Control(&entry.LinkFence{Cluster: coretest.SourceCluster, Switch: "a"})
+		d.Control(revival)
+		return d.Machine.Level() - before
+	},
+	"a busy vhost's commands are deferred": func(t *testing.T, d *coretest.Driver) any {
+		var declares []entry.Command
+		for i := range 100 {
+			declares = append(declares, &entry.QueueDeclare{Ref: ref, Name: fmt.Sprint("q", i)})
+		}
+		m := core.NewThrifty(1)
+		applyPublishes(t, m, d.Machine.Level(), 1, declares...)
+		return m.Work().Deferred > 0
+	},
+	"transaction above a session's limit": func(t *testing.T, d *coretest.Driver) any {
+		effects := applyPublishes(t, core.NewNarrow(1), d.Machine.Level(), 9, &entry.TxSelect{Ref: ref})
+		return formatted(effects[len(effects)-1:])
+	},
+	"a loop of queues reaches the limit on copies": func(t *testing.T, d *coretest.Driver) any {
+		var loop []entry.Command
+		for i := range 4 {
+			name := fmt.Sprint("q", i)
+			loop = append(loop,
+				&entry.QueueDeclare{Ref: ref, Name: name, Arguments: overflowsIntoFanout},
+				&entry.QueueBind{Binding: entry.Binding{Ref: ref, Source: "amq.fanout", Destination: name}})
+		}
+		m := core.NewNarrow(1)
+		applyPublishes(t, m, d.Machine.Level(), 1, loop...)
+		return m.Work().Dropped.Count > 0
+	},
+}
+
+var overflowsIntoFanout = message.AppendTable(nil, message.Table{
+	{Key: "x-max-length", Value: int32(0)},
+	{Key: "x-dead-letter-exchange", Value: "amq.fanout"},
+})
+
+// applyPublishes gives a state machine with small limits a level and a session. It then applies the
+// commands and n publishes to amq.fanout, and returns all effects.
+func applyPublishes(t *testing.T, m *core.Machine, level uint64, n int, cmds ...entry.Command) []core.Effect {
+	var control, client []byte
+	for _, cmd := range []entry.Command{
+		&entry.LevelRaise{Level: uint8(level)},
+		&entry.NodeUp{Node: 1, Nonce: 7},
+		&entry.VhostCreate{ID: "v1", Name: "/"},
+	} {
+		control = entry.Append(control, cmd)
+	}
+	opening := []entry.Command{&entry.Attach{Vhost: "/"}, &entry.ChannelOpen{Ref: ref}}
+	publish := []entry.Command{&entry.Publish{Ref: ref, Record: coretest.Record("amq.fanout", "", nil, "")}}
+	for _, cmd := range slices.Concat(opening, cmds, slices.Repeat(publish, n)) {
+		client = entry.Append(client, cmd)
+	}
+	var fx core.Effects
+	data := coretest.Entry(1000, entry.Batch{Commands: control}, entry.Batch{Node: 1, Incarnation: 1, Seq: 1, Commands: client})
+	if err := m.Apply(1, data, &fx); err != nil {
+		t.Fatal(err)
+	}
+	return fx.List
+}
+
+func formatted(effects []core.Effect) string {
+	var lines []string
+	for i := range effects {
+		lines = append(lines, coretest.Format(&effects[i]))
+	}
+	return strings.Join(lines, "\n")
+}
