@@ -257,7 +257,7 @@ func TestADelayThatIsOverIsShownBelowZero(t *testing.T) {
 	}
 }
 
-func TestDeathsAreShortenedToWhatAClientTakes(t *testing.T) {
+func TestDeathsAreShortenedToAClientsLimit(t *testing.T) {
 	own := table("own", string(make([]byte, 3500)))
 	record := coretest.Record("amq.fanout", "k", own, "body")
 	extra := &core.Extra{Moved: true, FirstQueue: "q9", FirstReason: "rejected"}

@@ -60,7 +60,7 @@ func (a *audit) lists() {
 	defer func() { same(a, m.timerHolds, holds, "tasks that hold the timers") }()
 	for _, v := range m.vhosts {
 		inOrder(a, &v.sessions, func(s *session) uint64 { return s.ID }, "sessions of a vhost")
-		v.eachBacklogged(func(x *backlogged) { holds += count(x.Kind.holdsTimers()) })
+		v.eachDeferred(func(x *deferredCommand) { holds += count(x.Kind.holdsTimers()) })
 		purges := len(v.pendingPurges) > 0 && !v.staging()
 		same(a, slices.Contains(m.draining, v), v.Deleted || purges, "vhost %d is to be drained", v.Vhost)
 	}
@@ -162,7 +162,7 @@ type holders struct {
 func (a *audit) vhost(v *vhost) {
 	a.indexes(v)
 	h := &holders{
-		sideData: map[uint32]map[uint64]uint32{flagFragmented: {}, flagSideData: {}},
+		sideData: map[uint32]map[uint64]uint32{flagInPieces: {}, flagSideData: {}},
 		noted:    map[uint32]map[uint64]bool{}, unacked: map[uint32]uint32{}, flying: map[uint32]uint64{},
 	}
 	for _, q := range v.queues {
@@ -221,7 +221,7 @@ func (h *holders) hold(r *ready.Ref, queue uint32) {
 // references checks the reference counts of all optional per-message rows, and that every message
 // that is flagged as having such a row has one.
 func (a *audit) references(v *vhost, h *holders) {
-	has := map[uint32]map[uint64]bool{flagFragmented: {}, flagSideData: {}}
+	has := map[uint32]map[uint64]bool{flagInPieces: {}, flagSideData: {}}
 	for _, s := range a.m.sides {
 		i := 0
 		s.each(v, func(o object) {
@@ -284,24 +284,24 @@ func (a *audit) indexes(v *vhost) {
 	same(a, v.byHeaders, byHeaders, "bindings by headers")
 	same(a, v.delaying, delaying, "exchanges that delay")
 	a.must(slices.IsSortedFunc(v.queues, func(x, y *queue) int { return cmp.Compare(x.ID, y.ID) }), "queues are not in order")
-	a.listenersOf(v)
+	a.reportQueuesOf(v)
 	a.sessionsOf(v)
 }
 
-func (a *audit) listenersOf(v *vhost) {
-	var listeners []*queue
+func (a *audit) reportQueuesOf(v *vhost) {
+	var reportQueues []*queue
 	for _, q := range v.queues {
 		if q.Holds != 0 {
-			listeners = append(listeners, q)
+			reportQueues = append(reportQueues, q)
 		}
-		listens := 0
+		reportBindings := 0
 		for _, b := range q.bindings {
-			listens += count(Builtin(b.Source).Reports != 0)
+			reportBindings += count(Builtin(b.Source).Reports != 0)
 		}
-		same(a, int(q.listens), listens, "bindings of %s from exchanges of reports", q.Name)
+		same(a, int(q.reportBindings), reportBindings, "bindings of %s from exchanges of reports", q.Name)
 		a.must(q.Holds&q.Shuns == 0, "%s holds reports that it shuns", q.Name)
 	}
-	a.must(slices.Equal(v.listeners, listeners), "the listeners are not the queues that hold reports")
+	a.must(slices.Equal(v.reportQueues, reportQueues), "the report queues are not the queues that hold reports")
 }
 
 func count(yes bool) int {

@@ -100,7 +100,7 @@ func (m *Machine) applyBind(x *entry.Binding, kind entry.Kind) {
 	m.provideExchange(h.session.vhost, x.Source)
 	b, args, code, text := m.prepareBinding(h, x, kind == entry.KindQueueBind)
 	if code == CodeOK {
-		code, text = m.checkListener(h.session, b)
+		code, text = m.checkReportBinding(h.session, b)
 	}
 	if code == CodeOK {
 		code, text = m.bind(h.session.vhost, b, args)
@@ -109,7 +109,7 @@ func (m *Machine) applyBind(x *entry.Binding, kind entry.Kind) {
 		m.refuse(h, kind, code, text)
 		return
 	}
-	m.beginListening(b)
+	m.markReportQueue(b)
 	m.confineBinding(h.session, b, args)
 	m.reply(h, kind, x.NoWait)
 }
@@ -145,7 +145,7 @@ func (v *vhost) addBinding(b *binding) {
 	if b.Source == ExchangeTrace {
 		v.taps++
 	}
-	b.countListens(1)
+	b.countReportBinding(1)
 	b.at = len(v.bindings)
 	b.atFrom = len(b.source.from)
 	v.bindings = append(v.bindings, b)
@@ -198,7 +198,7 @@ func (m *Machine) removeBinding(v *vhost, b *binding) {
 	if b.Source == ExchangeTrace {
 		v.taps--
 	}
-	b.countListens(-1)
+	b.countReportBinding(-1)
 	delete(v.binding, b.identity)
 	if x := take(&v.bindings, b.at); x != nil {
 		x.at = b.at

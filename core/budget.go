@@ -43,7 +43,7 @@ type budget struct {
 	command  int // after this many steps, a command also defers deliveries
 	teardown int // a command that would take more leaves the end of a channel, session, queue or exchange to Ticks
 	free     int // steps of each command that are not charged to its vhost
-	burst    int // steps by which a vhost may exceed its share before its commands wait in the backlog
+	burst    int // steps by which a vhost may exceed its share before its commands are deferred
 	spread   int // copies that repeated expiry or overflow may make of one message
 	txBytes  int // size limit of an open transaction's row
 	sideRow  int // size limit of a message's dead-letter history, and of its consumer annotations, in bytes
@@ -64,7 +64,7 @@ type Work struct {
 	Steps    uint64 // of all commands; a step is about 10 ns
 	Peak     uint64 // steps of the most expensive command
 	Refused  uint64 // commands that were over budget
-	Deferred uint64 // commands that have waited in a backlog
+	Deferred uint64 // commands that were deferred
 	Held     Overrun
 	Dropped  Overrun
 	Limits   Limits

@@ -120,7 +120,7 @@ func (x *tenant) sessions(n int, named bool, also func(entry.Ref) []entry.Comman
 			attach.Key = nth(i)
 		}
 		cmds = append(append(cmds, attach, &entry.ChannelOpen{Ref: r}), also(r)...)
-		if len(cmds) > 500 || i == n-1 { // small batches avoid the backlog, which would reorder the attaches
+		if len(cmds) > 500 || i == n-1 { // small batches avoid deferral, which would reorder the attaches
 			x.do(cmds...)
 			x.wait(100)
 			cmds = nil

@@ -88,7 +88,7 @@ func TestRingsOfDeadLettersEndAndAreReported(t *testing.T) {
 	}
 }
 
-func TestWhatRealUsersNeedIsWithinBudget(t *testing.T) {
+func TestRealisticWorkloadsAreWithinBudget(t *testing.T) {
 	x := newTenant(t, entry.Level)
 	x.fanOut(10_000, table("x-dead-letter-exchange", ""))
 	consumers(x, 9000, func(i int) string { return nth(i + 1000) }, noArguments)
@@ -184,7 +184,7 @@ func TestPipelinedWorkOfOneVhostDoesNotHoldUpAnother(t *testing.T) {
 	}
 }
 
-// With a tiny work budget per entry, nearly all work waits in the backlog or continues in Ticks.
+// With a tiny work budget per entry, nearly all work is deferred or continues in Ticks.
 // Restarts in between change nothing, each session's messages arrive once and in order, and every
 // queue and exchange ends with the right policy.
 func TestWorkInSlicesHasTheSameResult(t *testing.T) {

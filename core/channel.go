@@ -22,7 +22,7 @@ type channelRow struct {
 	Written   uint64 // deliveries up to this tag have reached the socket
 	Served    uint32 // consumer that got the newest delivery
 	PartBytes uint64
-	Parts     []message.Part // the fragments received so far of a large message
+	Parts     []message.Part // the pieces received so far of a large message
 	Tx        bool
 	Pending   []pending // publishes that wait for a commit
 	Settled   []settled // settlements that wait for a commit

@@ -70,7 +70,7 @@ func (s *consumerRow) code(c *rowCoder) {
 // number of failed deliveries.
 const (
 	flagRedelivered = 1 << iota
-	flagFragmented  // the body is stored in several parts: see vhost.contents
+	flagInPieces    // the body is stored in several parts: see vhost.contents
 	flagNoAck       // of a delivery: it is settled when written
 	flagNoted       // the queue records the message's expiry or size in queue.notes
 	flagSideData    // the message has a row in a side table: see sidetable.go

@@ -32,7 +32,7 @@ func withProperties(queue string, p message.Properties) *entry.Publish {
 	return &entry.Publish{Ref: ref, Record: message.AppendRecord(nil, r)}
 }
 
-func TestPagesOfABrowserAreWhatGetsWouldTake(t *testing.T) {
+func TestABrowserSeesMessagesInTheOrderOfGets(t *testing.T) {
 	kinds := []message.Table{nil, {{Key: "x-max-priority", Value: int32(9)}}, {{Key: "x-queue-type", Value: "quorum"}}}
 	rapid.Check(t, func(rt *rapid.T) {
 		d := started(t)

@@ -149,7 +149,7 @@ func (m *Machine) deliver(q *queue, c *consumer) {
 func (m *Machine) describe(e *Effect, q *queue, r *ready.Ref) {
 	e.Redelivered = q.vhost.redelivered(r)
 	m.locate(&e.Content, q.vhost, r)
-	if r.Flags&^(flagRedelivered|flagFragmented) != 0 {
+	if r.Flags&^(flagRedelivered|flagInPieces) != 0 {
 		e.Extra = m.extraOf(q, r)
 	}
 	if m.follows() {

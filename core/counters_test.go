@@ -20,7 +20,7 @@ func countersOf(m *core.Machine, node uint64) (mine core.Counters, deadLettered 
 	return mine, deadLettered
 }
 
-func TestCountersCountWhatPasses(t *testing.T) {
+func TestCountersCountPublishesAndDeliveries(t *testing.T) {
 	d := started(t)
 	limited := message.AppendTable(nil, message.Table{
 		{Key: "x-max-length", Value: int64(1)}, {Key: "x-dead-letter-exchange", Value: ""}, {Key: "x-dead-letter-routing-key", Value: "q"},

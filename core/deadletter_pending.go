@@ -159,8 +159,8 @@ func (v *vhost) tidyUnread() bool {
 	return len(v.unread) > 0
 }
 
-// reading counts the current entry's work on consecutive dead letters of one vhost.
-type reading struct {
+// letterWork counts the current entry's work on consecutive dead letters of one vhost.
+type letterWork struct {
 	vhost *vhost
 	steps int
 }
@@ -177,10 +177,10 @@ func (m *Machine) applyLetterRead(x *entry.LetterRead) {
 	if !ok || !v.delayed.list[i].isUnread() {
 		return
 	}
-	if m.reading.vhost != v {
-		m.reading = reading{vhost: v}
+	if m.letters.vhost != v {
+		m.letters = letterWork{vhost: v}
 	}
-	if m.reading.steps >= m.budget.slice && m.has(feature.WorkBudget) { // the leader will propose it again
+	if m.letters.steps >= m.budget.slice && m.has(feature.WorkBudget) { // the leader will propose it again
 		m.fx.Unread = true
 		return
 	}
@@ -191,7 +191,7 @@ func (m *Machine) applyLetterRead(x *entry.LetterRead) {
 		m.postpone(letter, needsRoute)
 	}
 	m.serve()
-	m.reading.steps += m.steps
+	m.letters.steps += m.steps
 	m.fx.Unread = v.tidyUnread() || m.fx.Unread
 }
 

@@ -113,7 +113,7 @@ func TestALetterThatWaitsForAReaderNamesTheTraceOfItsMessage(t *testing.T) {
 	}
 }
 
-func TestWhatIsReadOfALetterIsAllButItsContent(t *testing.T) {
+func TestADeadLetterIsReadWithoutItsBody(t *testing.T) {
 	record := coretest.Record("x", "k", table("a", "b"), "a long body")
 	cmd := core.Unread{Vhost: 1, Letter: 2}.Read(record)
 	var r message.Record

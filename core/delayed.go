@@ -32,7 +32,7 @@ type delayedRow struct {
 	tracing           // for a message at a delayed exchange
 	transit           // for a message in transit to another fragment
 	Reports ReportSet // for a dead letter, the kinds of broker report that its queue held
-	Skips   ReportSet // the reports whose listeners it must not reach
+	Skips   ReportSet // the message must not enter a queue that holds these reports
 }
 
 type delayed struct {
@@ -188,7 +188,7 @@ func (m *Machine) arrive(x *delayed, key *messageKey, routes []uint32) {
 	if m.observer != nil {
 		m.observer.focus(x.content(x.vhost))
 	}
-	routes = m.skipDuplicates(x.vhost, key, m.skipListeners(x.vhost, routes, x.Skips))
+	routes = m.skipDuplicates(x.vhost, key, m.skipReportQueues(x.vhost, routes, x.Skips))
 	spread := x.Annotations.Spread
 	if x.Annotations.Moved { // it is in a loop if its queues send it back here
 		back := func(q *queue) bool { return q.diesAlone() && q.set.deadExchange == x.Exchange }

@@ -18,7 +18,6 @@
 //
 //	annotations  data that the broker or a consumer adds to a message, and its rendering
 //	arguments    comparison of the arguments of a repeated declare
-//	backlog      commands that wait for their vhost's turn
 //	binding      bindings
 //	budget       the step counter, which bounds the work of a command
 //	cancel       removal of consumers
@@ -27,6 +26,7 @@
 //	consume      consumers, their credit, deliveries and acknowledgement timeouts
 //	counters     statistics, which are not replicated
 //	deadletter   dead-lettering
+//	deferred     commands that wait for their vhost's turn
 //	delayed      messages that wait for a delay or a retry
 //	duplicates   exchanges and queues that deduplicate by a header
 //	effect       the output of Apply

@@ -97,7 +97,7 @@ func (m *Machine) reroute(v *vhost, p *pendingKey, room *int) (*messageKey, []ui
 // those of the routes that its session may reach.
 func (m *Machine) takeNewRoutes(s *session, p *pending, routes []uint32, delayed bool) []uint32 {
 	v := s.vhost
-	routes = m.skipListeners(v, routes, v.carried(s.Barred))
+	routes = m.skipReportQueues(v, routes, v.carried(s.Barred))
 	if v.noLocal > 0 {
 		routes = m.skipLocal(s, routes, []byte(p.Key.Routing.Key))
 	}

@@ -9,7 +9,7 @@ import (
 )
 
 // A node that gains a replica applies entries whose effects it has already taken from its feed.
-func TestAMutedReplicaAddsNoConfirmToThoseOfTheFeed(t *testing.T) {
+func TestAMutedReplicaDoesNotRepeatAFedConfirm(t *testing.T) {
 	d := newFragment(t)
 	d.Batch(1, &entry.ConfirmSelect{Ref: ref})
 	d.Checkpoint()

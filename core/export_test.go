@@ -67,7 +67,7 @@ const TaskKinds = int(taskKinds) - 1
 // Tasks returns the kinds of deferred teardown work that are unfinished.
 func Tasks(m *Machine) (kinds []int) {
 	for _, v := range m.behind {
-		v.eachBacklogged(func(x *backlogged) {
+		v.eachDeferred(func(x *deferredCommand) {
 			if x.Kind != taskNone {
 				kinds = append(kinds, int(x.Kind))
 			}

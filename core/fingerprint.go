@@ -204,7 +204,7 @@ func (m *Machine) each(visit func(object)) {
 		for _, list := range v.keys.lists() {
 			list.each(func(k *storedKey) { visit(k) })
 		}
-		v.eachBacklogged(func(x *backlogged) { visit(x) })
+		v.eachDeferred(func(x *deferredCommand) { visit(x) })
 	}
 	m.sessions.each(func(s *session) {
 		visit(s)

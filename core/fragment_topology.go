@@ -73,9 +73,9 @@ func ChangesTopology(cmd entry.Command) bool {
 	return false
 }
 
-// applyFragments applies a command about fragments, and returns false for any other. It also
+// applyToFragment applies a command about fragments, and returns false for any other. It also
 // refuses a session's own change of a fragment, which would make the fragments differ.
-func (m *Machine) applyFragments(cmd entry.Command) bool {
+func (m *Machine) applyToFragment(cmd entry.Command) bool {
 	switch x := cmd.(type) {
 	case *entry.FragmentCreate:
 		m.applyVhostCreate(&x.VhostCreate, x.Fragments)

@@ -39,7 +39,7 @@ const sessionOwner = ".Session.Owner"
 // queueCreated names a queue's optional field Created, as opposed to a user's mandatory one.
 const queueCreated = ".Queue.Created"
 
-// taskFields are the fields of a backlog row that TestTasksLookAsTheirFormatSays covers.
+// taskFields are the fields of a deferredRow that TestTasksLookAsTheirFormatSays covers.
 var taskFields = []string{".Kind", ".Subject", ".Channel", ".Cursor", ".Begun"}
 
 func TestTasksLookAsTheirFormatSays(t *testing.T) {
@@ -85,7 +85,7 @@ func TestRowsLookAsTheirFormatSays(t *testing.T) {
 				x.value.SetZero() // TestDeliveryCountsLookAsTheirFormatSays covers them
 				return true
 			}
-			return strings.HasPrefix(x.name, ".Pending.Key.") || table == byte(tableBacklog) && slices.Contains(taskFields, x.name)
+			return strings.HasPrefix(x.name, ".Pending.Key.") || table == byte(tableDeferred) && slices.Contains(taskFields, x.name)
 		})
 		if h, ok := o.(*channel); ok {
 			h.Pending[0].Key = nil // TestPendingKeysLookAsTheirFormatSays covers it

@@ -9,7 +9,7 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-func TestAFeatureLevelOnlyRisesAndStopsWhoeverCannotReadIt(t *testing.T) {
+func TestAFeatureLevelOnlyRisesAndStopsAnOlderVersion(t *testing.T) {
 	entryOf := func(level uint8) []byte {
 		return entry.AppendBatch(entry.AppendHeader(nil, 5), 1, 0, 0, entry.Append(nil, &entry.LevelRaise{Level: level}))
 	}

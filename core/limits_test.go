@@ -8,7 +8,7 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-func TestWhatOneClientMayMakeIsBounded(t *testing.T) {
+func TestTheObjectsOfOneClientAreLimited(t *testing.T) {
 	ref := entry.Ref{Session: 1, Epoch: 1, Channel: 1}
 	bind := func(key string) entry.Command {
 		return &entry.QueueBind{Binding: entry.Binding{Ref: ref, Source: "amq.direct", Destination: "0", Key: key}}

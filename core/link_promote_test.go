@@ -125,7 +125,7 @@ func TestACancelledSwitchDoesNotPromoteButAForcedPromotionDoes(t *testing.T) {
 	}
 }
 
-func TestAPromotedClusterDeliversWhatItsSourceHadDrained(t *testing.T) {
+func TestAPromotedClusterDeliversAlthoughItsPrimaryWasDraining(t *testing.T) {
 	d := started(t)
 	d.Control(&entry.LinkDrain{Cluster: coretest.SourceCluster, Switch: "s", Millis: 60_000},
 		&entry.LinkFence{Cluster: coretest.SourceCluster, Switch: "s"})
@@ -142,7 +142,7 @@ func TestAPromotedClusterDeliversWhatItsSourceHadDrained(t *testing.T) {
 	}
 }
 
-func TestAPromotedClusterHasItsSourcesUsersSettingsAndWhatIsScheduled(t *testing.T) {
+func TestAPromotedClusterHasItsPrimarysUsersSettingsAndTimers(t *testing.T) {
 	d := started(t)
 	d.Control(&entry.VhostPut{ID: "v1", Name: "/", Groups: 1}, &entry.UserPut{Name: "u", Hash: "h", Tags: "administrator"},
 		&entry.PermissionSet{User: "u", Vhost: "/", Read: ".*"},

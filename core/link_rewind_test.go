@@ -30,7 +30,7 @@ func changePlaces(d *coretest.Driver) (s, back *coretest.Standby) {
 	return s, back
 }
 
-func TestASourceThatIsWoundBackReplaysThePromotion(t *testing.T) {
+func TestARewoundPrimaryReplaysThePromotion(t *testing.T) {
 	d := started(t)
 	d.Batch(1, publish("in flight"), publish("ready"), &entry.Get{Ref: ref, Queue: "q"},
 		&entry.QueueDeclare{Ref: ref, Name: "x", Exclusive: true})
@@ -48,7 +48,7 @@ func TestASourceThatIsWoundBackReplaysThePromotion(t *testing.T) {
 	}
 }
 
-func TestASourceThatHadDrainedAndWasFencedIsWoundBackToTheFence(t *testing.T) {
+func TestADrainedAndFencedPrimaryIsRewoundToTheFence(t *testing.T) {
 	d := started(t)
 	d.Batch(1, publish("waits"))
 	d.Control(&entry.LinkDrain{Cluster: coretest.SourceCluster, Switch: "s", Millis: 60_000},

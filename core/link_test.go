@@ -59,9 +59,9 @@ func TestAReplayCountsOnceAndOnlyAfterItsPredecessor(t *testing.T) {
 func TestADamagedReplayStopsTheGroup(t *testing.T) {
 	s := coretest.NewStandby(t)
 	whole := entry.AppendReplay(nil, s.Envelope(nil, 0))
-	for cut := 1; cut < len(whole); cut++ {
-		if err := s.Machine.Apply(9, whole[:cut], &core.Effects{}); err == nil {
-			t.Errorf("a replay cut to %d of %d octets was taken", cut, len(whole))
+	for kept := 1; kept < len(whole); kept++ {
+		if err := s.Machine.Apply(9, whole[:kept], &core.Effects{}); err == nil {
+			t.Errorf("a replay truncated to %d of %d octets was taken", kept, len(whole))
 		}
 	}
 }
@@ -260,7 +260,7 @@ func TestNothingCountsBehindAFence(t *testing.T) {
 	}
 }
 
-func TestACancelledFenceLetsTheSourceGoOn(t *testing.T) {
+func TestThePrimaryResumesAfterItsFenceIsCancelled(t *testing.T) {
 	d := fenced(t)
 	d.Batch(1, publish("lost with its client"))
 	d.Control(&entry.LinkFenceCancel{Cluster: coretest.SourceCluster, Switch: "another"})

@@ -145,7 +145,7 @@ func (m *Machine) contents(visit func(loc message.Loc, size uint32)) {
 		}
 		v.delayed.each(func(x *delayed) { x.visit(visit) })
 		v.eachStored(func(x *storedMessage) { x.visit(visit) })
-		v.eachBacklogged(func(x *backlogged) { x.visit(visit) })
+		v.eachDeferred(func(x *deferredCommand) { x.visit(visit) })
 		if v.pulls != nil {
 			v.pulls.visit(visit)
 		}

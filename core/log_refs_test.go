@@ -149,7 +149,7 @@ func TestExactRowsTellNoContentThatIsGone(t *testing.T) {
 	}
 }
 
-func TestCheckpointWritesOnlyWhatChanged(t *testing.T) {
+func TestACheckpointWritesOnlyChangedRows(t *testing.T) {
 	d := started(t)
 	fill(d, 5000, "x")
 	first, _ := d.Checkpoint()

@@ -56,7 +56,7 @@ type agenda struct {
 	returns    timers   // timers of sessions and channels, which requeue deliveries
 	timers     timers   // timers of all other objects
 	draining   []*vhost // vhosts that are deleted or have pending purges, by number
-	behind     []*vhost // vhosts with a backlog, by number
+	behind     []*vhost // vhosts with deferred commands, by number
 	busy       int64    // an upper bound of every vhost's Busy
 	timerHolds int      // tasks that the timers wait for
 }
@@ -66,35 +66,35 @@ type current struct {
 	index     uint64
 	data      []byte
 	fx        *Effects
-	fence     *Fence   // of the cluster that wrote the entry
-	replaying bool     // the entry was replicated from a primary
-	muted     Fence    // blocks a standby's own entries
-	nowhere   Effects  // discards the effects of replayed entries
-	replayed  *Effects // receives the trace steps of a replayed entry
-	touched   []object // changed by this entry
-	kept      []Kept   // this entry's changes to streams
-	dueLeft   int      // timers and expiries that this entry may still process
-	clearLeft int      // purged messages and objects that this entry may still free
-	wary      bool     // some vhost may be over its share, or has a backlog
-	reading   reading  // work on the dead letters whose records came with this entry
+	fence     *Fence     // of the cluster that wrote the entry
+	replaying bool       // the entry was replicated from a primary
+	muted     Fence      // blocks a standby's own entries
+	nowhere   Effects    // discards the effects of replayed entries
+	replayed  *Effects   // receives the trace steps of a replayed entry
+	touched   []object   // changed by this entry
+	kept      []Kept     // this entry's changes to streams
+	dueLeft   int        // timers and expiries that this entry may still process
+	clearLeft int        // purged messages and objects that this entry may still free
+	wary      bool       // some vhost may be over its share, or has deferred commands
+	letters   letterWork // work on the dead letters whose records came with this entry
 
 	batch      entry.Batch
 	opened     opened
-	commandAt  int         // the command's offset in batch
-	commands   uint64      // commands since the process started; identifies this command
-	waiting    []*queue    // to be served when the command ends
-	owing      []*consumer // have credit and owed deliveries; served when the command ends
-	doomed     []*exchange // auto-delete exchanges that have lost their last binding
-	cascade    int         // dead letters made from messages that this command enqueued
-	steps      int         // work of this command so far
-	deliveries int         // made by this command so far
-	payer      *vhost      // is charged for the steps; may be nil
-	resumed    *backlogged // the command's row, if it has waited in a backlog
-	unfinished bool        // resumed needs another slice
-	cause      Trouble     // why deliveries are requeued without a settlement, for traces
-	actor      string      // the user of the command, for events; "" for the broker
-	multiple   bool        // the settlement covers all tags up to its last one
-	notBefore  int64       // stamp before which requeued messages stay delayed; 0 for none
+	commandAt  int              // the command's offset in batch
+	commands   uint64           // commands since the process started; identifies this command
+	waiting    []*queue         // to be served when the command ends
+	owing      []*consumer      // have credit and owed deliveries; served when the command ends
+	doomed     []*exchange      // auto-delete exchanges that have lost their last binding
+	cascade    int              // dead letters made from messages that this command enqueued
+	steps      int              // work of this command so far
+	deliveries int              // made by this command so far
+	payer      *vhost           // is charged for the steps; may be nil
+	resumed    *deferredCommand // the command's row, if it was deferred
+	unfinished bool             // resumed needs another slice
+	cause      Trouble          // why deliveries are requeued without a settlement, for traces
+	actor      string           // the user of the command, for events; "" for the broker
+	multiple   bool             // the settlement covers all tags up to its last one
+	notBefore  int64            // stamp before which requeued messages stay delayed; 0 for none
 	standIn    standIn
 }
 
@@ -202,7 +202,7 @@ func (m *Machine) run(index uint64, data []byte, r entry.Reader, fx *Effects) (e
 		m.touch(&m.header)
 	}
 	m.wary = len(m.behind) > 0 || m.overShare(m.busy)
-	m.reading = reading{}
+	m.letters = letterWork{}
 	for b, ok := r.Next(); ok; b, ok = r.Next() {
 		if err = m.applyBatch(b); err != nil {
 			break
@@ -302,7 +302,7 @@ func (m *Machine) applyNext(b []byte) (rest []byte, err error) {
 	}
 	switch x := cmd.(type) {
 	case *entry.Fragment:
-		m.applyFragment(x, m.locOf(rest, len(x.Piece)))
+		m.applyPiece(x, m.locOf(rest, len(x.Piece)))
 	case *entry.SubscriberOpen:
 		m.applySubscriberOpen(x, m.locOf(rest, len(x.Will)))
 	case *entry.CopyContent:
@@ -405,7 +405,7 @@ func (m *Machine) apply(cmd entry.Command) {
 	case *entry.SessionClose:
 		m.applySessionClose(x)
 	default:
-		if !m.applyAccess(cmd) && !m.applyLink(cmd) && !m.applyVhosts(cmd) && !m.applyFragments(cmd) {
+		if !m.applyAccess(cmd) && !m.applyLink(cmd) && !m.applyVhosts(cmd) && !m.applyToFragment(cmd) {
 			m.applyOnChannel(cmd)
 		}
 	}

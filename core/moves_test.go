@@ -14,7 +14,7 @@ import (
 // Messages are moved at random between queues with dead-lettering, priorities, length limits or
 // pauses, while a client gets, acknowledges and rejects them. Each must be in exactly one queue
 // until it is acknowledged, or rejected in a queue without dead-lettering.
-func TestWhateverIsMovedIsThereOnce(t *testing.T) {
+func TestAMovedMessageExistsExactlyOnce(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		d := coretest.New(t)
 		d.Audit = core.Audit

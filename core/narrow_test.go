@@ -30,7 +30,7 @@ func mortalPublish(millis int) *entry.Publish {
 
 // An entry drops a limited number of expired messages, here 3. The live message after them must be
 // delivered as soon as they are gone, whichever command removes them.
-func TestAConsumerIsServedWhatStandsBehindManyExpiredMessages(t *testing.T) {
+func TestAConsumerGetsTheMessageBehindManyExpiredOnes(t *testing.T) {
 	for name, c := range map[string]struct {
 		expired int
 		control bool
@@ -73,7 +73,7 @@ func TestAConsumerIsServedWhatStandsBehindManyExpiredMessages(t *testing.T) {
 
 // A command that passes a fence must reset the per-command state like any other, or it would behave
 // differently on a replica that has restarted.
-func TestWhatPassesAFenceDoesTheSameOnAMachineThatWasLoaded(t *testing.T) {
+func TestCommandsThatPassAFenceActTheSameAfterARestart(t *testing.T) {
 	d := narrow(t)
 	for range 9 {
 		d.Batch(1, publish("x"))

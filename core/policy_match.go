@@ -259,7 +259,7 @@ func (m *Machine) applyPolicyChange(vhost string, cmd entry.Command) {
 	if v.Changing = !m.rollOut(v); !v.Changing {
 		m.finishChange(v, cmd.Kind())
 	} else if m.unfinished = true; m.resumed == nil {
-		m.enterBacklog(v, backlogRow{Session: policyLine, Command: entry.Append(nil, cmd)})
+		m.deferCommand(v, deferredRow{Session: policyLine, Command: entry.Append(nil, cmd)})
 	}
 	m.touch(v)
 }
@@ -441,7 +441,7 @@ func (v *vhost) linkPolicies() error {
 	slices.SortFunc(v.ranking, byRank)
 	slices.SortFunc(v.operatorRanking, byRank)
 	if at, ok := v.searchLine(policyLine); ok && v.Changing {
-		cmd, _, _ := entry.Next(v.backlog[at][0].Command) // cannot fail: loading has decoded the command
+		cmd, _, _ := entry.Next(v.deferred[at][0].Command) // cannot fail: loading has decoded the command
 		v.change = v.changeOf(cmd)
 	}
 	if v.Changing != (v.change != nil) || !v.Changing && v.rollout != (rollout{}) {

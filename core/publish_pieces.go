@@ -5,12 +5,12 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// partBytesMax limits the fragments of a large message that a channel holds until its publish.
+// partBytesMax limits the pieces of a large message that a channel holds until its publish.
 const partBytesMax = 128 << 20
 
-// applyFragment keeps a fragment of a large message until its Publish arrives. loc is the location
-// of the fragment in the log.
-func (m *Machine) applyFragment(x *entry.Fragment, loc message.Loc) {
+// applyPiece keeps a piece of a large message until its Publish arrives. loc is the location of the
+// piece in the log.
+func (m *Machine) applyPiece(x *entry.Fragment, loc message.Loc) {
 	h := m.channelOf(&x.Ref)
 	if h == nil {
 		return
@@ -35,7 +35,7 @@ func (m *Machine) takeParts(h *channel) []message.Part {
 	return parts
 }
 
-// dropParts releases the fragments of a message that will not be completed.
+// dropParts releases the pieces of a message that will not be completed.
 func (m *Machine) dropParts(h *channel) {
 	if len(h.Parts) > 0 {
 		m.live.removeParts(m.takeParts(h))

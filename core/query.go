@@ -26,8 +26,8 @@ type VhostInfo struct {
 	// The counts then cover only this fragment.
 	Fragments entry.Fragments
 	Fragment  int
-	// Backlogged is set while the vhost's commands wait because of a work limit, and TearingDown if
-	// they wait for the removal of a channel, session, queue or exchange.
+	// Backlogged is set while the vhost's commands are deferred because of a work limit, and
+	// TearingDown if they wait for the removal of a channel, session, queue or exchange.
 	Backlogged, TearingDown bool
 }
 
@@ -277,7 +277,7 @@ func (v *vhost) info() VhostInfo {
 		MaxConnections: v.MaxConnections,
 		Fragments:      v.Fragments,
 		Fragment:       v.fragment,
-		Backlogged:     len(v.backlog) > 0,
+		Backlogged:     len(v.deferred) > 0,
 		TearingDown:    v.tearingDown(),
 	}
 }

@@ -91,7 +91,7 @@ func (c *comings) listings() map[string]listing {
 
 // An object that exists throughout a listing appears once, whatever changes between pages, and no
 // page exceeds its limit.
-func TestWhatStaysIsListedOnceHoweverManyAreReadAtATime(t *testing.T) {
+func TestALastingObjectIsListedOnceAtAnyPageSize(t *testing.T) {
 	for seed := range uint64(20) {
 		c := newComings(t, seed)
 		for range 300 {

@@ -33,7 +33,7 @@ type Preview struct {
 func (m *Machine) Preview(q PreviewRequest) (p Preview) {
 	v := m.vhost[q.Vhost]
 	p.Supported = v != nil && v.ID == q.VhostID && m.has(feature.Preview) && !v.fragmented() && !m.waitsForStandby()
-	if !p.Supported || v.suspended() || len(v.backlog) > 0 || m.link.Role == RoleStandby || m.link.Fence.Holds() {
+	if !p.Supported || v.suspended() || len(v.deferred) > 0 || m.link.Role == RoleStandby || m.link.Fence.Holds() {
 		return p
 	}
 	if due := m.NextDeadline(); due != 0 && due <= q.Now { // the next Tick may expire or release messages

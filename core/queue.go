@@ -31,7 +31,7 @@ type queueRow struct {
 	Behind bool // a command ran out of budget, so a Tick must continue the deliveries
 	chosenRow
 	milestones
-	listening
+	reportAccess
 	KeysAfter uint64 // a purge has voided the deduplication keys of the messages up to this number
 }
 
@@ -41,33 +41,33 @@ type queue struct {
 	delayed    []*delayed // the queue's delayed messages, unordered
 	configured bool
 	chosen
-	vhost     *vhost
-	stream    *streamState // nil unless the queue is a stream
-	set       *settings    // immutable, and shared by queues with equal settings
-	plain     bool         // the settings need no per-message note of expiry or size
-	kind      QueueKind
-	trims     bool // it drops messages when it is too full
-	counts    bool // clients see how many deliveries failed
-	timer     timer
-	ready     lanes
-	notes     ready.Notes
-	bytes     uint64      // stored size of the ready messages
-	flying    uint64      // stored size of the unacknowledged messages
-	bodies    uint64      // body bytes of the ready messages; only with x-max-length-bytes
-	unread    int         // dead letters that wait for their record to be read
-	pulled    int32       // ready messages that came from another fragment; bodies leaves them out
-	inTransit int32       // messages in transit to another fragment
-	listens   int32       // bindings from the event, log and trace exchanges
-	stockedAt int32       // in pulls.stocked, from 1; 0 for none
-	consumers []*consumer // by number
-	first     *consumer   // head of the service ring; it gets the next message
-	last      *consumer
-	exclusive *consumer // the exclusive consumer, or nil
-	bindings  []*binding
-	scans     []*subscription // subscriptions that still get retained messages, by name
-	waiting   bool            // on Machine.waiting
-	heldBack  int32           // dead letters whose last try exceeded the work limit
-	counters  QueueCounters
+	vhost          *vhost
+	stream         *streamState // nil unless the queue is a stream
+	set            *settings    // immutable, and shared by queues with equal settings
+	plain          bool         // the settings need no per-message note of expiry or size
+	kind           QueueKind
+	trims          bool // it drops messages when it is too full
+	counts         bool // clients see how many deliveries failed
+	timer          timer
+	ready          lanes
+	notes          ready.Notes
+	bytes          uint64      // stored size of the ready messages
+	flying         uint64      // stored size of the unacknowledged messages
+	bodies         uint64      // body bytes of the ready messages; only with x-max-length-bytes
+	unread         int         // dead letters that wait for their record to be read
+	pulled         int32       // ready messages that came from another fragment; bodies leaves them out
+	inTransit      int32       // messages in transit to another fragment
+	reportBindings int32       // bindings from the event, log and trace exchanges
+	stockedAt      int32       // in pulls.stocked, from 1; 0 for none
+	consumers      []*consumer // by number
+	first          *consumer   // head of the service ring; it gets the next message
+	last           *consumer
+	exclusive      *consumer // the exclusive consumer, or nil
+	bindings       []*binding
+	scans          []*subscription // subscriptions that still get retained messages, by name
+	waiting        bool            // on Machine.waiting
+	heldBack       int32           // dead letters whose last try exceeded the work limit
+	counters       QueueCounters
 }
 
 func (q *queue) timing() *timer { return &q.timer }
@@ -99,7 +99,7 @@ func (q *queueRow) code(c *rowCoder) {
 	q.naming.code(c)
 	named := q.chosenRow != chosenRow{}
 	fragmented := q.milestones != milestones{}
-	marked := q.listening != listening{}
+	marked := q.reportAccess != reportAccess{}
 	voided := q.KeysAfter != 0
 	if !c.tail(q.Paused || q.Behind || named || fragmented || marked || voided) {
 		return // keeps the row format of version 0.1.0
@@ -159,7 +159,7 @@ func (v *vhost) addQueue(row queueRow, policies chosen) *queue {
 	v.queue[q.ID] = q
 	v.queueByName[q.Name] = q
 	v.router.Name(q.Name, q.ID)
-	v.countListener(q, q.Holds != 0)
+	v.indexReportQueue(q, q.Holds != 0)
 	if isReplies(q.Name) {
 		v.replies++
 	}
@@ -280,7 +280,7 @@ func (m *Machine) newQueue(s *session, x *entry.QueueDeclare, policies chosen) *
 	v.Queues++
 	m.touch(v)
 	row := queueRow{Vhost: v.Vhost, ID: v.Queues, Name: x.Name, Durable: x.Durable, AutoDelete: x.AutoDelete,
-		Generated: x.Generated, Arguments: clone(x.Arguments), listening: listening{Shuns: s.Barred}}
+		Generated: x.Generated, Arguments: clone(x.Arguments), reportAccess: reportAccess{Shuns: s.Barred}}
 	if x.Exclusive {
 		row.Owner = s.ID
 	}
@@ -428,8 +428,8 @@ func (m *Machine) dissolveQueue(q *queue) {
 	delete(v.queueByName, q.Name)
 	v.router.Unname(q.Name)
 	if q.Holds != 0 {
-		m.steps += len(v.listeners) / pointersMoved
-		v.countListener(q, false)
+		m.steps += len(v.reportQueues) / pointersMoved
+		v.indexReportQueue(q, false)
 	}
 	if isReplies(q.Name) {
 		v.replies--

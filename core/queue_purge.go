@@ -124,7 +124,7 @@ func (m *Machine) drainPurges(v *vhost) bool {
 // takeApart frees the objects of a deleted vhost, and then the vhost. It reports whether it has
 // finished.
 func (m *Machine) takeApart(v *vhost) bool {
-	if len(v.backlog) > 0 {
+	if len(v.deferred) > 0 {
 		return false
 	}
 	for ; len(v.queues) > 0; m.clearLeft-- {

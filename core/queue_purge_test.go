@@ -60,7 +60,7 @@ func ready(d *coretest.Driver, name string) int {
 	return -1
 }
 
-func TestAPurgedQueueIsEmptyAtOnceAndLetsGoInPieces(t *testing.T) {
+func TestAPurgedQueueIsEmptyAtOnceAndIsFreedGradually(t *testing.T) {
 	d := withLetters(t)
 	d.Restart() // the chunks are stored
 	fx := d.Batch(1, &entry.QueuePurge{Ref: ref, Name: "dead"})
@@ -83,7 +83,7 @@ func TestAPurgedQueueIsEmptyAtOnceAndLetsGoInPieces(t *testing.T) {
 	}
 }
 
-func TestADeletedQueueIsGoneAtOnceAndLetsGoInPieces(t *testing.T) {
+func TestADeletedQueueIsGoneAtOnceAndIsFreedGradually(t *testing.T) {
 	d := withLetters(t)
 	d.Checkpoint()
 	before := d.Rows()

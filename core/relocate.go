@@ -259,7 +259,7 @@ func (m *Machine) Copies(id string) (list []CopyInfo) {
 }
 
 func (v *vhost) still() bool {
-	return v.Phase == entry.CopyPaused && len(v.backlog)+len(v.pendingPurges)+v.toRead == 0
+	return v.Phase == entry.CopyPaused && len(v.deferred)+len(v.pendingPurges)+v.toRead == 0
 }
 
 // Unstaged returns those of the given message contents that the new copy of a moving vhost has not

@@ -114,7 +114,7 @@ func (d *description) object(o object) {
 		if x.cache.size > 0 && (x.Number != 0 || x.Expires == 0) { // Ticks free the others in a paused vhost too
 			d.add(encoded(x))
 		}
-	case *backlogged:
+	case *deferredCommand:
 		if !x.Kind.holdsTimers() { // an election starts these passes in each copy
 			d.add(encoded(x))
 		}

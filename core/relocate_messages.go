@@ -177,7 +177,7 @@ func (x *movedRef) code(c *rowCoder) {
 	c.u64(&x.Loc)
 	c.u32(&x.Size)
 	c.u32(&x.Flags)
-	if x.Flags&flagFragmented != 0 {
+	if x.Flags&flagInPieces != 0 {
 		c.parts(&x.parts)
 	}
 	if x.Flags&flagSideData != 0 {

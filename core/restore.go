@@ -53,14 +53,14 @@ type restoreItem struct {
 	Kind       itemKind
 	Name       string // the stream, or the delayed exchange
 	Placements []placement
-	More       bool      // the next item has the same pieces
-	Reports    listening // of a queue; Shuns also applies to a binding and to a delayed message
-	Offset     uint64    // of a stream's message, or of a segment's first message
-	Bytes      uint64    // the size that a segment counts towards its stream's limit
-	Stamp      int64     // a stream message's arrival, a delay's end or a retained message's expiry
-	TTL        int64     // of a delayed message
-	History    []byte    // of a delayed message
-	Content    []byte    // a command, piece or record; it ends the item, and is a view when decoded
+	More       bool         // the next item has the same pieces
+	Reports    reportAccess // of a queue; Shuns also applies to a binding and to a delayed message
+	Offset     uint64       // of a stream's message, or of a segment's first message
+	Bytes      uint64       // the size that a segment counts towards its stream's limit
+	Stamp      int64        // a stream message's arrival, a delay's end or a retained message's expiry
+	TTL        int64        // of a delayed message
+	History    []byte       // of a delayed message
+	Content    []byte       // a command, piece or record; it ends the item, and is a view when decoded
 }
 
 func (x *restoreItem) code(c *rowCoder) {
@@ -323,14 +323,14 @@ func (r *restorer) policy(x *entry.PolicySet) error {
 	return nil
 }
 
-func (r *restorer) queue(x *entry.QueueDeclare, reports listening) error {
+func (r *restorer) queue(x *entry.QueueDeclare, reports reportAccess) error {
 	if !validName(x.Name) || isReplies(x.Name) || x.Exclusive || reports.Holds&reports.Shuns != 0 {
 		return errItem
 	}
 	if err := r.change(x, 0); err != nil {
 		return err
 	}
-	r.m.setListening(r.v.queueByName[x.Name], reports)
+	r.m.setReportAccess(r.v.queueByName[x.Name], reports)
 	return nil
 }
 

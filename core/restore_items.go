@@ -46,7 +46,7 @@ func (s *Salvage) Items(store SalvageStore, emit func(item []byte, messages int)
 	for i := range s.streams {
 		w.writeStream(&s.streams[i])
 	}
-	w.write(commandItem(&s.limits, listening{}), 0) // after the queues, which may exceed their limit
+	w.write(commandItem(&s.limits, reportAccess{}), 0) // after the queues, which may exceed their limit
 	w.write(restoreItem{Kind: itemEnd}, 0)
 	return w.err
 }
@@ -77,7 +77,7 @@ func (w *itemWriter) writeTopology() {
 		}
 		w.write(q.declare, 0)
 		if q.paused {
-			w.write(commandItem(&entry.QueuePause{Name: q.name, Paused: true}, listening{}), 0)
+			w.write(commandItem(&entry.QueuePause{Name: q.name, Paused: true}, reportAccess{}), 0)
 		}
 	}
 	for _, x := range w.bindings {

@@ -126,7 +126,7 @@ func (m *Machine) Salvage(k entry.CopyKey, s *Salvage) bool {
 	return true
 }
 
-func commandItem(cmd entry.Command, reports listening) restoreItem {
+func commandItem(cmd entry.Command, reports reportAccess) restoreItem {
 	return restoreItem{Kind: itemCommand, Reports: reports, Content: entry.Append(nil, cmd)}
 }
 
@@ -137,7 +137,7 @@ func (s *Salvage) addTopology(v *vhost) {
 	for _, p := range v.policies {
 		s.topology = append(s.topology, commandItem(&entry.PolicySet{
 			Name: p.Name, Pattern: p.Pattern, ApplyTo: p.ApplyTo, Priority: p.Priority, Operator: p.Operator, Definition: p.Definition,
-		}, listening{}))
+		}, reportAccess{}))
 	}
 	for _, x := range v.exchanges {
 		builtin := Builtin(x.Name)
@@ -148,15 +148,15 @@ func (s *Salvage) addTopology(v *vhost) {
 		s.topology = append(s.topology, commandItem(&entry.ExchangeDeclare{
 			Name: x.Name, Type: x.typeName(), Passive: builtin.OnDemand,
 			Durable: x.Durable, AutoDelete: x.AutoDelete, Internal: x.Internal, Arguments: x.Arguments,
-		}, listening{}))
+		}, reportAccess{}))
 	}
 	for _, b := range v.bindings {
 		to := entry.Binding{Source: b.Source, Destination: b.Destination, Key: b.Key, Arguments: b.Arguments}
 		switch {
 		case b.queue == nil:
-			s.bindings = append(s.bindings, commandItem(&entry.ExchangeBind{Binding: to}, listening{Shuns: b.Shuns}))
+			s.bindings = append(s.bindings, commandItem(&entry.ExchangeBind{Binding: to}, reportAccess{Shuns: b.Shuns}))
 		case b.queue.Owner == 0 && !isReplies(b.Destination):
-			s.bindings = append(s.bindings, commandItem(&entry.QueueBind{Binding: to}, listening{}))
+			s.bindings = append(s.bindings, commandItem(&entry.QueueBind{Binding: to}, reportAccess{}))
 		}
 	}
 }
@@ -199,7 +199,7 @@ func salvageQueue(q *queue) *salvagedQueue {
 		Generated: q.Generated || reserved(q.Name), Arguments: q.Arguments,
 	}
 	return &salvagedQueue{
-		name: q.Name, declare: commandItem(declare, q.listening), paused: q.Paused, exclusive: exclusive,
+		name: q.Name, declare: commandItem(declare, q.reportAccess), paused: q.Paused, exclusive: exclusive,
 		temporary: declare.AutoDelete || q.set.expires != none, trims: q.trims,
 	}
 }
@@ -291,7 +291,7 @@ func (x *salvager) addDelayed(d *delayed) {
 		x.addMessage(q, d.ref())
 	default:
 		item := restoreItem{
-			Kind: itemDelayed, Name: d.Exchange, Stamp: d.Until, TTL: none, Reports: listening{Shuns: d.Skips},
+			Kind: itemDelayed, Name: d.Exchange, Stamp: d.Until, TTL: none, Reports: reportAccess{Shuns: d.Skips},
 			History: (&history{Annotations: d.Annotations.annotationData}).append(nil),
 		}
 		if x.Expire {

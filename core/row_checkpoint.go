@@ -273,8 +273,8 @@ func RowContents(key, value []byte, visit func(message.Loc, uint32)) error {
 		var row pullsRow
 		row.code(&c)
 		row.visit(visit)
-	case tableBacklog:
-		var row backlogRow
+	case tableDeferred:
+		var row deferredRow
 		row.code(&c)
 		row.visit(visit)
 	default:

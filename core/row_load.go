@@ -96,8 +96,8 @@ func (m *Machine) loadOfVhost(t table, c *rowCoder) {
 		m.loadStored(c)
 	case tableKey:
 		m.loadKey(c)
-	case tableBacklog:
-		m.loadBacklogged(c)
+	case tableDeferred:
+		m.loadDeferred(c)
 	case tablePulls:
 		m.loadPulls(c)
 	case tablePolicy:

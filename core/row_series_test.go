@@ -12,7 +12,7 @@ type numbered struct {
 	number int
 }
 
-func TestASeriesKeepsItsOrderWhateverGoes(t *testing.T) {
+func TestASeriesKeepsItsOrderAfterDeletions(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 1))
 	var s series[*numbered]
 	var model []*numbered

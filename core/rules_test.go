@@ -50,10 +50,10 @@ func TestEntryOfAnUnknownVersionStops(t *testing.T) {
 
 func TestDamagedEntryStops(t *testing.T) {
 	whole := coretest.Entry(1, entry.Batch{Commands: entry.Append(nil, &entry.VhostCreate{ID: "v", Name: "/"})})
-	for cut := 1; cut < len(whole); cut++ {
-		err := core.New(1).Apply(1, whole[:cut], &core.Effects{})
-		if cut != 9 && !errors.Is(err, entry.ErrMalformed) { // nine octets are an entry without batches
-			t.Errorf("an entry cut to %d octets: %v, want ErrMalformed", cut, err)
+	for kept := 1; kept < len(whole); kept++ {
+		err := core.New(1).Apply(1, whole[:kept], &core.Effects{})
+		if kept != 9 && !errors.Is(err, entry.ErrMalformed) { // nine octets are an entry without batches
+			t.Errorf("an entry truncated to %d octets: %v, want ErrMalformed", kept, err)
 		}
 	}
 }

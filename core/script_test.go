@@ -44,7 +44,7 @@ func beginScript(t *testing.T, x *datadriven.TestData) *coretest.Driver {
 // entry. That interrupts TTLs, delayed retries, delivery counts, priorities, single active
 // consumers and transactions. It also covers snapshots, which carry the same rows that a restart
 // loads.
-func TestScriptsSayTheSameWhateverHappensBetweenTheirEntries(t *testing.T) {
+func TestScriptsPrintTheSameAcrossRestartsAndLeaderChanges(t *testing.T) {
 	restart := func(d *coretest.Driver) { d.Restart() }
 	leader := func(d *coretest.Driver) { d.Control(&entry.LeaderUp{Node: 1, Term: d.Index + 1}) }
 	for name, interrupt := range map[string]func(*coretest.Driver){
@@ -56,7 +56,7 @@ func TestScriptsSayTheSameWhateverHappensBetweenTheirEntries(t *testing.T) {
 		scripts := []string{
 			"acquired", "arguments", "basics", "bindings", "confirms", "consumers", "deadletters",
 			"delays", "duplicates", "exchangetypes", "fragments", "limits", "moves",
-			"listeners", "priorities", "pulls", "queues", "relaxed", "routing", "settle", "streams", "timeouts", "ttl", "tx",
+			"priorities", "pulls", "queues", "relaxed", "report_queues", "routing", "settle", "streams", "timeouts", "ttl", "tx",
 		}
 		if name == "restart" { // a leader change would restart the expiry of these scripts' queues and sessions
 			scripts = append(scripts, "expiry", "policies", "adoption", "claims", "crossings", "dedup", "patience", "recover", "redelivery",

@@ -23,7 +23,7 @@ func (m *Machine) applyAttachEarly(x *entry.AttachEarly) {
 func (m *Machine) addressed(id uint64) *session {
 	switch {
 	case !entry.IsProvisional(id):
-	case m.resumed != nil: // the command has waited in its session's line of the backlog
+	case m.resumed != nil: // the command was deferred in its session's line
 		id = m.resumed.Session
 	case id == m.opened.provisional:
 		id = m.opened.id

@@ -8,11 +8,11 @@ import (
 	"github.com/understudy-mq/understudy/internal/feature"
 )
 
-// A named session's channel is parked when its connection is lost. It drops its transaction,
-// message fragments and no-ack deliveries, and keeps its other deliveries, consumers and prefetch.
-// After the next attach the deliveries are owed: they are resent under their old tags, before any
-// new ones, to the consumer that adopts them (session_adopt.go). With KeepInFlight the client still
-// has them, and they are not resent.
+// A named session's channel is parked when its connection is lost. It drops its transaction, the
+// pieces of an unfinished message and its no-ack deliveries, and keeps its other deliveries,
+// consumers and prefetch. After the next attach the deliveries are owed: they are resent under
+// their old tags, before any new ones, to the consumer that adopts them (session_adopt.go). With
+// KeepInFlight the client still has them, and they are not resent.
 
 // again is the resume and redelivery state of a named session's channel.
 type again struct {

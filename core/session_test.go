@@ -29,7 +29,7 @@ func attached(d *coretest.Driver) entry.Ref {
 	return r
 }
 
-func TestWhatIsSentAgainHasTheWindowOfAConsumerWithoutPrefetch(t *testing.T) {
+func TestRedeliveriesRespectTheWindowOfAConsumerWithoutPrefetch(t *testing.T) {
 	d := named(t)
 	fill(d, 2*windowMessages, "x")
 	d.Batch(1, &entry.Consume{Ref: ref, Queue: "q", Tag: "ct"})
@@ -177,7 +177,7 @@ func TestAWindowHoldsTheLast20000Ids(t *testing.T) {
 	}
 }
 
-func TestACheckpointWritesOfAWindowWhatIsNew(t *testing.T) {
+func TestACheckpointWritesOnlyTheNewDeduplicationIDs(t *testing.T) {
 	d := named(t)
 	identified(d, ref, 0, 9_999)
 	d.Checkpoint()
@@ -338,7 +338,7 @@ func TestADetachedSessionIsNoConnectionOfItsUser(t *testing.T) {
 	}
 }
 
-func TestAskingAgainGivesBackTheWindowOfWhatWasNotWritten(t *testing.T) {
+func TestARecoverReturnsTheWindowOfUnwrittenDeliveries(t *testing.T) {
 	d := coretest.New(t)
 	d.Control(&entry.NodeUp{Node: 1, Nonce: 7}, &entry.VhostCreate{ID: "v1", Name: "/"})
 	d.Batch(1, &entry.Attach{Vhost: "/", Key: "k", Expiry: 60, KeepInFlight: true})

@@ -7,7 +7,7 @@ import (
 
 // Data that only some messages have, such as the parts of a large body or annotations, is a row of
 // a side table. The row is keyed by the message's number, and lives while queues or deliveries
-// refer to the message. A reference's flags show that such rows exist: flagFragmented for parts,
+// refer to the message. A reference's flags show that such rows exist: flagInPieces for parts,
 // flagSideData for the rest. A plain message therefore costs one test of its flags.
 //
 // Only this file creates and deletes side rows. A new table needs a type that implements sideTable,
@@ -49,7 +49,7 @@ type flagged struct {
 	sideTable
 }
 
-var sideTables = []flagged{{flagFragmented, contentTable{}}, {flagSideData, annotationTable{}}, {flagSideData, remarkTable{}}}
+var sideTables = []flagged{{flagInPieces, contentTable{}}, {flagSideData, annotationTable{}}, {flagSideData, remarkTable{}}}
 
 // putSideData creates the optional rows, such as annotations, of a new message r that is about to
 // enter refs queues.

@@ -89,7 +89,7 @@ func (m *Machine) locate(c *Content, v *vhost, r *ready.Ref) {
 
 // partsOf returns the parts of a large message's body, or nil for any other message.
 func (v *vhost) partsOf(r *ready.Ref) []message.Part {
-	if r.Flags&flagFragmented == 0 || v.contents.of[r.Number] == nil {
+	if r.Flags&flagInPieces == 0 || v.contents.of[r.Number] == nil {
 		return nil
 	}
 	return v.contents.of[r.Number].Parts
@@ -97,7 +97,7 @@ func (v *vhost) partsOf(r *ready.Ref) []message.Part {
 
 // sizeOf returns a message's stored size in bytes: its record plus any parts.
 func (v *vhost) sizeOf(r *ready.Ref) uint64 {
-	if r.Flags&flagFragmented == 0 {
+	if r.Flags&flagInPieces == 0 {
 		return uint64(r.Size)
 	}
 	return uint64(r.Size) + v.partBytes(r.Number)
@@ -116,7 +116,7 @@ func (v *vhost) partBytes(number uint64) (n uint64) {
 func (m *Machine) dropContent(v *vhost, r *ready.Ref) {
 	m.steps += stepsVisit
 	m.live.remove(r.Loc, r.Size)
-	if r.Flags&(flagFragmented|flagSideData) != 0 {
+	if r.Flags&(flagInPieces|flagSideData) != 0 {
 		m.dropSideData(v, r)
 	}
 	if m.follows() {

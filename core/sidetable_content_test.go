@@ -68,7 +68,7 @@ func TestLocFindsTheRecordAndItsPieces(t *testing.T) {
 	}
 }
 
-func TestAQueuesBytesAreThoseOfItsMessagesAndTheirPieces(t *testing.T) {
+func TestAQueuesBytesIncludeThePiecesOfLargeMessages(t *testing.T) {
 	d := started(t)
 	small := publish("tail")
 	size := uint64(len(small.Record))

@@ -91,7 +91,7 @@ func AuditWitnesses(m *Machine) (messages int, err error) {
 		look := func(r *ready.Ref) {
 			x := w.rows(v).of[r.Number]
 			if x == nil {
-				if r.Flags&(flagFragmented|flagSideData) != 0 {
+				if r.Flags&(flagInPieces|flagSideData) != 0 {
 					wrong = append(wrong, fmt.Errorf("#%d has lost its witness", r.Number))
 				}
 				return
@@ -133,7 +133,7 @@ func TestADerivedMessageInheritsSideRows(t *testing.T) {
 	m := populated(t)
 	v := m.vhosts[0]
 	big, annotated := v.contents.list[0], v.annotations.list[0]
-	for of, flag := range map[uint64]uint32{big.Number: flagFragmented, annotated.Number: flagSideData} {
+	for of, flag := range map[uint64]uint32{big.Number: flagInPieces, annotated.Number: flagSideData} {
 		r := ready.Ref{Number: 1000 + of}
 		if m.putSideData(v, &r, 2, sideData{of: of}); r.Flags != flag {
 			t.Errorf("flags are %b, want %b", r.Flags, flag)

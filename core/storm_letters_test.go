@@ -255,8 +255,8 @@ type corpse struct {
 const corpsesMax = 400
 
 // inPassing searches for a dead letter's original among the messages that were both created and
-// dead-lettered in this entry. It returns the routing keys used; all is false if the search was cut
-// short.
+// dead-lettered in this entry. It returns the routing keys used; all is false if the search was
+// abandoned.
 func (q *inquest) inPassing(at core.MessageOf, letter *core.Annotations, loc message.Loc) (keys []string, found, all bool) {
 	var list []corpse
 	for _, v := range q.victims[loc] {

@@ -7,12 +7,12 @@ import (
 )
 
 // Work that is too large for one command, and must not be seen half done, becomes a task. The
-// command is answered as usual, and leaves the task in the teardown line of its vhost's backlog.
+// command is answered as usual, and leaves the task in its vhost's teardown line (deferred.go).
 // Ticks run the tasks in order, one slice at a time. Until the line is empty, the vhost's other
 // commands wait and its queues deliver nothing. A task belongs to no connection: it always
 // finishes.
 
-// teardownLine is the id under which unfinished teardowns wait in a vhost's backlog. It sorts last,
+// teardownLine is the id of the line in which a vhost's unfinished teardowns wait. It sorts last,
 // and no session has it.
 const teardownLine = math.MaxUint64
 
@@ -58,7 +58,7 @@ const (
 	taskKinds
 )
 
-// task is the part of a backlog row that describes unfinished work.
+// task is the part of a deferredRow that describes unfinished work.
 type task struct {
 	Ending  ending // how the channel or session ends
 	Kind    taskKind
@@ -80,7 +80,7 @@ func (t *task) code(c *rowCoder) {
 }
 
 func (v *vhost) tearingDown() bool {
-	return len(v.backlog) > 0 && v.backlog[len(v.backlog)-1][0].Session == teardownLine
+	return len(v.deferred) > 0 && v.deferred[len(v.deferred)-1][0].Session == teardownLine
 }
 
 // inTask reports whether the state machine is running deferred teardown work.
@@ -98,16 +98,16 @@ func (m *Machine) teardownRoom(v *vhost) int {
 	return m.budget.teardown - m.steps
 }
 
-// addTask queues teardown work for later Ticks. data is its input, which is stored as the backlog
-// row's Command.
+// addTask queues teardown work for later Ticks. data is its input, which is stored as
+// deferredRow.Command.
 func (m *Machine) addTask(v *vhost, t task, data []byte) {
-	m.enterBacklog(v, backlogRow{Session: teardownLine, task: t, Command: data})
+	m.deferCommand(v, deferredRow{Session: teardownLine, task: t, Command: data})
 }
 
 // resumeTask runs the next part of a deferred teardown, and reports whether it is finished. The
 // object concerned may be gone already, but nothing can have replaced it, because declares and
 // attaches wait.
-func (m *Machine) resumeTask(x *backlogged) (done bool) {
+func (m *Machine) resumeTask(x *deferredCommand) (done bool) {
 	m.begin()
 	v, t := x.vhost, &x.task
 	m.payer = v

@@ -122,7 +122,7 @@ func (x *settledOn) steps() int {
 
 // settleSlice applies as many deferred settlements as the work budget allows, and reports whether
 // none is left.
-func (m *Machine) settleSlice(t *backlogged) (done bool) {
+func (m *Machine) settleSlice(t *deferredCommand) (done bool) {
 	m.cause = causes[t.Ending]
 	for len(t.Command) > 0 && !m.sliceSpent() {
 		var x entry.Modify

@@ -27,7 +27,7 @@ var traits = []struct {
 	{"expires itself", func(v *queueView) bool { return v.set.expires != none }},
 	{"exclusive", func(v *queueView) bool { return v.Owner != 0 }},
 	{"auto-delete", func(v *queueView) bool { return v.AutoDelete }},
-	{"in pieces", func(v *queueView) bool { return v.flags&flagFragmented != 0 }},
+	{"in pieces", func(v *queueView) bool { return v.flags&flagInPieces != 0 }},
 	{"no-ack, unwritten", func(v *queueView) bool { return v.flags&flagNoAck != 0 }},
 	{"settlement in a transaction", func(v *queueView) bool { return v.flags&flagGathered != 0 }},
 	{"owed to a resumed session", func(v *queueView) bool { return v.flags&flagOwed != 0 }},

@@ -41,7 +41,7 @@ type vhost struct {
 	policies                 []*policy       // policies, then operator policies, each by name
 	ranking, operatorRanking ranking
 	change                   *policyChange     // the policy change in progress, or nil
-	backlog                  []line            // by session
+	deferred                 []line            // by session
 	unbinding                *unbinding        // of the teardown that is under way
 	parameters               []*vhostParameter // by component and name
 	router                   *route.Router
@@ -85,7 +85,7 @@ type vhost struct {
 	namedOf                  map[string]uint32       // named sessions per user
 	clients                  map[string]clientUse    // by client id
 	taps                     int                     // bindings of the firehose's exchange
-	listeners                []*queue                // queues that hold reports, by id
+	reportQueues             []*queue                // queues that hold reports, by id
 	reporting                int                     // sessions on which nodes publish their reports
 	noLocal                  int                     // queues and subscriptions that skip their own client's messages
 	fragment                 int                     // its place among Fragments

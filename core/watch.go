@@ -66,7 +66,8 @@ func (m *Machine) provideExchange(v *vhost, name string) {
 	m.touch(v.addExchange(row, policies))
 }
 
-// noteRebound tells every node that the listeners of events or of the log have changed.
+// noteRebound tells every node that the bindings of the event exchange or the log exchange have
+// changed.
 func (m *Machine) noteRebound(source string) {
 	rebound := source == ExchangeEvent || source == ExchangeLog
 	m.fx.Rebound = m.fx.Rebound || rebound

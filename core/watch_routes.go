@@ -40,14 +40,14 @@ func (m *Machine) confinePublish(s *session, p *publication) (Code, string) {
 	if s.Barred == 0 {
 		return CodeOK, ""
 	}
-	if len(v.listeners) > 0 {
+	if len(v.reportQueues) > 0 {
 		for _, id := range p.routes {
 			if q := v.queueByID(id); m.refusesBarred(q, p, s.Barred) {
 				return CodeAccessRefused, q.reportsRefusal(s.Barred)
 			}
 		}
 	}
-	p.routes = m.skipListeners(v, p.routes, v.carried(s.Barred))
+	p.routes = m.skipReportQueues(v, p.routes, v.carried(s.Barred))
 	return CodeOK, ""
 }
 
@@ -61,17 +61,17 @@ func (m *Machine) refusesBarred(q *queue, p *publication, barred ReportSet) bool
 	return q.Holds&barred != 0 && q.Owner == 0 && q.vhost.guardsBindings()
 }
 
-// skipListeners removes from a message's destinations the queues with broker reports that its
+// skipReportQueues removes from a message's destinations the queues with broker reports that its
 // publisher may not read. The other destinations take no such reports from now on, so that they
 // stay open to this publisher.
-func (m *Machine) skipListeners(v *vhost, routes []uint32, barred ReportSet) []uint32 {
+func (m *Machine) skipReportQueues(v *vhost, routes []uint32, barred ReportSet) []uint32 {
 	if barred == 0 {
 		return routes
 	}
 	kept := routes[:0]
 	for _, id := range routes {
 		if q := v.queueByID(id); q.Holds&barred == 0 {
-			m.setListening(q, listening{q.Holds, q.Shuns | barred})
+			m.setReportAccess(q, reportAccess{q.Holds, q.Shuns | barred})
 			kept = append(kept, id)
 		}
 	}
@@ -82,7 +82,7 @@ func (m *Machine) skipListeners(v *vhost, routes []uint32, barred ReportSet) []u
 // exchange messages, so they must agree on which queues hold reports, and only a direct binding
 // marks a queue in all of them.
 func (m *Machine) admitRouted(q *queue, reports ReportSet) bool {
-	if q.vhost.fragmented() && q.vhost.guardsBindings() && q.listens == 0 {
+	if q.vhost.fragmented() && q.vhost.guardsBindings() && q.reportBindings == 0 {
 		return reports&^q.Holds == 0
 	}
 	return m.admitReports(q, reports)
@@ -103,22 +103,22 @@ func (v *vhost) reportsOfLetter(x *delayedRow) (reports ReportSet, declared bool
 // letters only from a queue that holds those reports too, and that sets the route in its own
 // arguments.
 func (m *Machine) confineLetter(v *vhost, x *delayedRow, routes []uint32) []uint32 {
-	routes = m.skipListeners(v, routes, x.Skips)
+	routes = m.skipReportQueues(v, routes, x.Skips)
 	reports, declared := v.reportsOfLetter(x)
-	if reports == 0 && (x.Exchange != "" || len(v.listeners) == 0) {
+	if reports == 0 && (x.Exchange != "" || len(v.reportQueues) == 0) {
 		return routes
 	}
 	m.steps += len(routes) * stepsVisit
 	return slices.DeleteFunc(routes, func(id uint32) bool {
 		to := v.queueByID(id)
-		enters := x.Exchange == "" && to.listens > 0 && (!declared || to.Holds&^reports != 0)
+		enters := x.Exchange == "" && to.reportBindings > 0 && (!declared || to.Holds&^reports != 0)
 		leaks := !declared && reports&^to.Holds != 0
 		return enters || leaks || !m.admitRouted(to, reports)
 	})
 }
 
 // admitPulled reports whether a queue may take a message from another fragment, which decides by
-// itself which of its queues are listeners.
+// itself which of its queues are report queues.
 func (m *Machine) admitPulled(q *queue, record []byte) bool {
 	var r message.Record
 	if !m.has(feature.ProtectedReports) || message.ParseRecord(record, &r) != nil {

@@ -192,8 +192,9 @@ type (
 		Queue string
 		NoAck bool
 	}
-	// Publish routes one message. Record is the content (package message), kept as it is. With
-	// Fragmented the body begins with what the channel's Fragment commands carried.
+	// Publish routes one message. Record is the content (package message), kept as it is. If
+	// Fragmented is set, the body begins with the pieces that the channel's Fragment commands have
+	// carried.
 	//
 	// A named session's publish can be deduplicated by DedupID, or by Publisher (at most
 	// PublisherBytesMax) and Sequence (from 1); anonymous sessions ignore these. A duplicate is

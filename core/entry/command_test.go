@@ -125,7 +125,7 @@ func wantRoundTrip(t *testing.T, cmd Command) {
 	}
 }
 
-func TestEveryFieldOfEveryCommandComesBack(t *testing.T) {
+func TestEveryFieldOfEveryCommandRoundTrips(t *testing.T) {
 	for _, cmd := range commands(t) {
 		wantRoundTrip(t, full(t, cmd))
 	}
@@ -139,12 +139,12 @@ func TestEveryFieldOfEveryCommandComesBack(t *testing.T) {
 	}
 }
 
-func TestACommandCutAnywhereIsMalformed(t *testing.T) {
+func TestACommandTruncatedAnywhereIsMalformed(t *testing.T) {
 	for _, cmd := range commands(t) {
 		data := Append(nil, full(t, cmd))
 		for n := range data {
 			if _, _, err := Next(data[:n]); !errors.Is(err, ErrMalformed) {
-				t.Errorf("%s cut at %d of %d: %v", name(cmd), n, len(data), err)
+				t.Errorf("%s truncated at %d of %d: %v", name(cmd), n, len(data), err)
 			}
 		}
 	}
@@ -218,7 +218,7 @@ func TestHotCodersAgreeAndAllocateNothing(t *testing.T) {
 		}
 		for n := 1; n < len(data); n++ {
 			if _, err := h.decode(data[:n], got); !errors.Is(err, ErrMalformed) {
-				t.Errorf("%s cut at %d of %d: %v", name(want), n, len(data), err)
+				t.Errorf("%s truncated at %d of %d: %v", name(want), n, len(data), err)
 			}
 		}
 	}

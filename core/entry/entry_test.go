@@ -15,7 +15,7 @@ func sample() []byte {
 	return AppendBatch(data, math.MaxUint64, 7, 300, Append(Append(nil, &Tick{}), &End{Ref{1, 2, 3}}))
 }
 
-func TestBatchesOfAnEntryComeBack(t *testing.T) {
+func TestTheBatchesOfAnEntryRoundTrip(t *testing.T) {
 	data := sample()
 	r, err := Read(data)
 	if err != nil || r.Stamp != -5 {
@@ -57,7 +57,7 @@ func TestUnknownVersionIsUnknown(t *testing.T) {
 	}
 }
 
-func TestAnEntryCutInsideABatchIsMalformed(t *testing.T) {
+func TestAnEntryTruncatedInsideABatchIsMalformed(t *testing.T) {
 	data := sample()
 	whole := map[int]bool{headerBytes: true}
 	for r, _ := Read(data); ; {
@@ -75,12 +75,12 @@ func TestAnEntryCutInsideABatchIsMalformed(t *testing.T) {
 			err = r.Err()
 		}
 		if whole[n] != (err == nil) || err != nil && !errors.Is(err, ErrMalformed) {
-			t.Errorf("cut at %d of %d: %v", n, len(data), err)
+			t.Errorf("truncated at %d of %d: %v", n, len(data), err)
 		}
 	}
 }
 
-func TestDamageStopsTheReaderForGood(t *testing.T) {
+func TestDamageStopsTheReaderPermanently(t *testing.T) {
 	for _, batch := range []string{
 		"\xff",
 		"\x01\x00\x00\x09" + "\x01\x00\x00\x00", // announces 9 bytes of commands, but only 4 follow

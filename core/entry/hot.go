@@ -11,7 +11,7 @@ const PublisherBytesMax = 128
 // The flags of an encoded Publish. Most publishes have none.
 const (
 	publishMandatory = 1 << iota
-	publishFragmented
+	publishInPieces
 	publishDedupID
 	publishSequence
 	publishFirst // version 0.1.0 knows neither this flag nor the following
@@ -33,7 +33,7 @@ func (x *Publish) head(c *coder) {
 	c.u8(&flags)
 	if !c.encoding {
 		x.Mandatory = flags&publishMandatory != 0
-		x.Fragmented = flags&publishFragmented != 0
+		x.Fragmented = flags&publishInPieces != 0
 		x.First = flags&publishFirst != 0
 		x.DedupID = nil
 		x.Publisher = nil
@@ -80,7 +80,7 @@ func (x *Publish) flags() (flags uint8) {
 		flags |= publishMandatory
 	}
 	if x.Fragmented {
-		flags |= publishFragmented
+		flags |= publishInPieces
 	}
 	if x.First {
 		flags |= publishFirst
@@ -187,7 +187,7 @@ func AppendPublishHead(dst []byte, x *Publish, recordBytes int) []byte {
 	return c.buf
 }
 
-// AppendFragmentHead encodes a Fragment, a part of a large body, without its data. The caller
+// AppendFragmentHead encodes a Fragment, a piece of a large body, without its data. The caller
 // appends those pieceBytes bytes.
 func AppendFragmentHead(dst []byte, ref Ref, pieceBytes int) []byte {
 	c := coder{buf: append(dst, byte(KindFragment)), encoding: true}

@@ -49,12 +49,12 @@ func TestAReplayCarriesItsEntryUnchanged(t *testing.T) {
 	}
 }
 
-func TestAReplayCutInItsHeadIsMalformed(t *testing.T) {
+func TestAReplayTruncatedInItsHeadIsMalformed(t *testing.T) {
 	x := sampleReplay()
 	data := AppendReplay(nil, x)
 	for n := range len(data) - len(x.Inner) {
 		if _, err := ReadReplay(data[:n]); !errors.Is(err, ErrMalformed) {
-			t.Errorf("cut at %d: %v", n, err)
+			t.Errorf("truncated at %d: %v", n, err)
 		}
 	}
 	if _, err := ReadReplay(x.Inner); !errors.Is(err, ErrMalformed) || IsReplay(x.Inner) {

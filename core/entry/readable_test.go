@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestOnlyWhatThisVersionKnowsIsReadable(t *testing.T) {
+func TestOnlyKnownCommandsAndLevelsAreReadable(t *testing.T) {
 	one := func(version byte, commands []byte) []byte {
 		data := AppendBatch(AppendHeader(nil, 5), 1, 2, 3, commands)
 		data[0] = version
@@ -16,15 +16,15 @@ func TestOnlyWhatThisVersionKnowsIsReadable(t *testing.T) {
 		data []byte
 		want error
 	}{
-		"raft's own":      {nil, nil},
-		"of this version": {one(Version, fine), nil},
-		"newer entry":     {one(Version+1, fine), ErrUnknown},
-		"newer command":   {one(Version, append(fine[:len(fine):len(fine)], 127, 0)), ErrUnknown},
-		"newer level":     {one(Version, Append(nil, &LevelRaise{Level: Level + 1})), ErrUnknown},
-		"level of others": {one(Version, Append(nil, &LevelRaise{Level: 1})), ErrUnknown},
-		"cut command":     {one(Version, fine[:len(fine)-1]), ErrMalformed},
-		"cut entry":       {one(Version, fine)[:12], ErrMalformed},
-		"a replay":        {AppendReplay(nil, &Replay{Source: "s", Inner: []byte{99}}), nil},
+		"raft's own":        {nil, nil},
+		"of this version":   {one(Version, fine), nil},
+		"newer entry":       {one(Version+1, fine), ErrUnknown},
+		"newer command":     {one(Version, append(fine[:len(fine):len(fine)], 127, 0)), ErrUnknown},
+		"newer level":       {one(Version, Append(nil, &LevelRaise{Level: Level + 1})), ErrUnknown},
+		"level of others":   {one(Version, Append(nil, &LevelRaise{Level: 1})), ErrUnknown},
+		"truncated command": {one(Version, fine[:len(fine)-1]), ErrMalformed},
+		"truncated entry":   {one(Version, fine)[:12], ErrMalformed},
+		"a replay":          {AppendReplay(nil, &Replay{Source: "s", Inner: []byte{99}}), nil},
 	} {
 		if err := Readable(c.data, 0); !errors.Is(err, c.want) {
 			t.Errorf("%s: %v, want %v", name, err, c.want)

@@ -12,7 +12,7 @@ func CutHeaders(props, scratch []byte, take func(key, value []byte) bool) []byte
 	}
 	out := append(scratch[:0], props[:start]...)
 	s := scanner{b: table, left: TableElementsMax}
-	cut := false
+	removed := false
 	for s.at < len(table) {
 		from := s.at
 		s.at += 1 + int(table[from])
@@ -21,12 +21,12 @@ func CutHeaders(props, scratch []byte, take func(key, value []byte) bool) []byte
 			return props
 		}
 		if take(key, table[valueAt:s.at]) {
-			cut = true
+			removed = true
 			continue
 		}
 		out = append(out, table[from:s.at]...)
 	}
-	if !cut {
+	if !removed {
 		return props
 	}
 	binary.BigEndian.PutUint32(out[start-4:], uint32(len(out)-start))

@@ -14,12 +14,12 @@ func propertiesOf(headers Table) []byte {
 func TestCutHeadersLeavesTheRestByteForByte(t *testing.T) {
 	field := func(key string, value any) Field { return Field{Key: key, Value: value} }
 	all := Table{
-		field("a", int32(1)), field("cut", "x"), field("b", Table{field("cut", true)}), field("cut", []any{"y", nil}), field("c", nil),
+		field("a", int32(1)), field("gone", "x"), field("b", Table{field("gone", true)}), field("gone", []any{"y", nil}), field("c", nil),
 	}
 	var taken []any
 	scratch := make([]byte, 0, 512)
 	got := CutHeaders(propertiesOf(all), scratch, func(key, value []byte) bool {
-		if string(key) != "cut" {
+		if string(key) != "gone" {
 			return false
 		}
 		taken = append(taken, Value(value))
@@ -71,22 +71,22 @@ func FuzzCutHeaders(f *testing.F) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		n, cut := byte(0), 0
+		n, removed := byte(0), 0
 		got := CutHeaders(props, nil, func(_, value []byte) bool {
 			Value(value)
 			n++
 			if n&pick == 0 {
 				return false
 			}
-			cut++
+			removed++
 			return true
 		})
 		if err := CheckProperties(got); err != nil {
 			t.Fatal(err)
 		}
 		after, err := PropertiesHeaders(got)
-		if err != nil || len(after) != len(before)-cut {
-			t.Fatalf("%d headers, %d cut, %d left: %v", len(before), cut, len(after), err)
+		if err != nil || len(after) != len(before)-removed {
+			t.Fatalf("%d headers, %d removed, %d left: %v", len(before), removed, len(after), err)
 		}
 	})
 }

@@ -33,7 +33,7 @@ func TestPropertiesAreInTheOrderOfTheSpecification(t *testing.T) {
 	}
 }
 
-func TestEverySetOfPropertiesComesBack(t *testing.T) {
+func TestEverySetOfPropertiesRoundTrips(t *testing.T) {
 	for set := 0; set <= 0xffff; set += 4 {
 		x := full()
 		x.Set = message.Property(set)
@@ -55,7 +55,7 @@ func TestEverySetOfPropertiesComesBack(t *testing.T) {
 	}
 }
 
-func TestPropertyValuesComeBack(t *testing.T) {
+func TestPropertyValuesRoundTrip(t *testing.T) {
 	want := full()
 	got, err := message.ParseProperties(message.AppendProperties(nil, want))
 	if err != nil || !reflect.DeepEqual(&got, want) {
@@ -95,10 +95,10 @@ func TestBadPropertiesAreRefused(t *testing.T) {
 	whole := message.AppendProperties(nil, full())
 	for n := range whole {
 		if err := message.CheckProperties(whole[:n]); err == nil {
-			t.Errorf("cut at %d of %d: accepted", n, len(whole))
+			t.Errorf("truncated at %d of %d: accepted", n, len(whole))
 		}
 		if _, err := message.ParseProperties(whole[:n]); !errors.Is(err, message.ErrProperties) {
-			t.Errorf("cut at %d of %d: %v", n, len(whole), err)
+			t.Errorf("truncated at %d of %d: %v", n, len(whole), err)
 		}
 	}
 }
@@ -123,7 +123,7 @@ func TestAppendPropertiesPanicsOnALongString(t *testing.T) {
 	message.AppendProperties(nil, &message.Properties{Set: message.PropType, Type: strings.Repeat("t", 256)})
 }
 
-func TestHeadersComeBackThroughProperties(t *testing.T) {
+func TestHeadersRoundTripThroughProperties(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		want := anyTable(2).Draw(t, "headers")
 		wire := message.AppendProperties(nil, &message.Properties{Set: message.PropHeaders, Headers: message.AppendTable(nil, want)})

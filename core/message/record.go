@@ -46,12 +46,12 @@ type Record struct {
 	RoutingKey []byte // at most 255 bytes
 	Properties []byte
 	Sections   []byte // the AMQP 1.0 sections before the body; empty in FormAMQP091
-	BodySize   uint64 // of the whole body, fragments included
-	Body       []byte // the whole body, or the last part of a fragmented one
+	BodySize   uint64 // of the whole body, earlier pieces included
+	Body       []byte // the whole body, or the last piece of a large one
 }
 
-// AppendRecord encodes a record without its body. The caller appends the body, or the last part of
-// a fragmented one.
+// AppendRecord encodes a record without its body. The caller appends the body, or the last piece of
+// a large one.
 func AppendRecord(dst []byte, r *Record) []byte {
 	dst = append(dst, byte(r.Form), byte(len(r.Exchange)))
 	dst = append(dst, r.Exchange...)

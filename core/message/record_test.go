@@ -10,7 +10,7 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-func TestRecordComesBack(t *testing.T) {
+func TestARecordRoundTrips(t *testing.T) {
 	long := []byte(strings.Repeat("n", 255))
 	for _, want := range []message.Record{
 		{
@@ -38,7 +38,7 @@ func TestRecordComesBack(t *testing.T) {
 		}
 		for n := range head {
 			if err := message.ParseRecord(head[:n], &got); !errors.Is(err, message.ErrRecord) {
-				t.Errorf("cut at %d of %d: %v", n, len(head), err)
+				t.Errorf("truncated at %d of %d: %v", n, len(head), err)
 			}
 		}
 	}

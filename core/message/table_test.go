@@ -45,7 +45,7 @@ var everyType = []struct {
 	{"A\x00\x00\x00\x03VVV", []any{nil, nil, nil}},
 }
 
-func TestEveryTypeDecodesAndComesBackByteForByte(t *testing.T) {
+func TestEveryTypeRoundTripsByteForByte(t *testing.T) {
 	var all []byte
 	for _, c := range everyType {
 		wire := append([]byte("\x03key"), c.wire...)
@@ -100,7 +100,7 @@ func TestGetAnswersTheFirstField(t *testing.T) {
 	}
 }
 
-func TestATableCutAnywhereIsRefused(t *testing.T) {
+func TestATableTruncatedAnywhereIsRefused(t *testing.T) {
 	for _, c := range everyType {
 		wire := "\x03key" + c.wire
 		for n := 1; n < len(wire); n++ {
@@ -114,7 +114,7 @@ func TestATableCutAnywhereIsRefused(t *testing.T) {
 	}
 }
 
-func TestTheErrorSaysWhatAndWhere(t *testing.T) {
+func TestAnErrorNamesTheFaultAndItsPosition(t *testing.T) {
 	for wire, want := range map[string]string{
 		"\x01a?":                          "unknown type at byte 2",
 		"\x01aV\x09b":                     "truncated key at byte 3",
@@ -246,7 +246,7 @@ func TestCheckAllocatesNothing(t *testing.T) {
 	}
 }
 
-func TestAppendTablePanicsOnWhatNoTableHolds(t *testing.T) {
+func TestAppendTablePanicsOnAnUnsupportedType(t *testing.T) {
 	for name, table := range map[string]message.Table{
 		"foreign type": {{Key: "k", Value: struct{}{}}},
 		"long key":     {{Key: strings.Repeat("k", 256), Value: nil}},
@@ -290,7 +290,7 @@ func anyTable(depth int) *rapid.Generator[message.Table] {
 	})
 }
 
-func TestAnyTableComesBackFromItsBytes(t *testing.T) {
+func TestAnyTableRoundTrips(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		want := anyTable(3).Draw(t, "table")
 		wire := message.AppendTable(nil, want)

@@ -46,7 +46,7 @@ func TestPatternsMatchAsInPCRE(t *testing.T) {
 	}
 }
 
-func TestWhatRegexpKnowsItMatches(t *testing.T) {
+func TestPatternsInGosSyntaxMatchAsInRegexp(t *testing.T) {
 	p, err := Compile(`^a.*\.(b|c)$`)
 	if err != nil || p.Level() > 0 || !p.MatchString("a.c") || p.MatchString("a.d") {
 		t.Errorf("%+v, %v", p, err)
@@ -76,7 +76,7 @@ func TestErrorsQuoteTheUsersOwnPattern(t *testing.T) {
 }
 
 // Without a step limit, each of these patterns would backtrack almost forever.
-func TestAMatchEndsWhateverThePattern(t *testing.T) {
+func TestAMatchEndsForEveryPattern(t *testing.T) {
 	name := strings.Repeat("a", 255)
 	for _, text := range []string{
 		`^(?=(a*)*b)`, `^(a|a)*(?!a)b`, `^(a*)(a*)(a*)(a*)(a*)\1\2\3\4\5b`, `^(?!(?!(?!(a|aa)*b)(a|aa)*b)(a|aa)*b)(a|aa)*b`,

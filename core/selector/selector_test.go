@@ -30,7 +30,7 @@ func TestSelectorsMatchAsJMSHasIt(t *testing.T) {
 	}
 }
 
-func TestWhatIsUnknownOrOfOtherTypesDoesNotMatch(t *testing.T) {
+func TestUnknownValuesAndMismatchedTypesDoNotMatch(t *testing.T) {
 	for _, text := range []string{
 		"missing = 1", "NOT missing = 1", "missing <> 1", "missing AND t", "missing NOT IN ('a')",
 		"missing NOT LIKE 'a'", "missing + 1 = 1", "missing NOT BETWEEN 1 AND 2",
@@ -46,7 +46,7 @@ func TestWhatIsUnknownOrOfOtherTypesDoesNotMatch(t *testing.T) {
 	}
 }
 
-func TestWhatIsNoSelectorIsRefusedWithItsPlace(t *testing.T) {
+func TestAnInvalidSelectorIsRefusedWithItsPosition(t *testing.T) {
 	for text, want := range map[string]string{
 		"":                                   `character 1: expected a value or a field's name, found the end`,
 		"n = ":                               `character 5: expected a value or a field's name, found the end`,
@@ -71,7 +71,7 @@ func TestWhatIsNoSelectorIsRefusedWithItsPlace(t *testing.T) {
 	}
 }
 
-func TestAMatchEndsWhateverThePattern(t *testing.T) {
+func TestAMatchEndsForEveryPattern(t *testing.T) {
 	s, err := Parse("s LIKE '" + strings.Repeat("%a", 2000) + "b'")
 	if err != nil {
 		t.Fatal(err)
@@ -115,7 +115,7 @@ func TestTheLikesOfASelectorShareTheirSteps(t *testing.T) {
 	}
 }
 
-func TestNamesAreReadAlikeWhateverTheVersionOfUnicode(t *testing.T) {
+func TestIdentifiersDoNotDependOnTheUnicodeVersion(t *testing.T) {
 	for _, name := range []string{"größe", "\U000E0FFF", "a\u0660"} { // the second is unassigned in Unicode
 		s, err := Parse(name + " = 1")
 		if err != nil {

@@ -89,7 +89,7 @@ func TestContentSettledDuringItsEvacuationIsNotKept(t *testing.T) {
 	r.readable()
 }
 
-func TestLiveIsZeroForWhatWasEvacuated(t *testing.T) {
+func TestLiveIsZeroForEvacuatedEntries(t *testing.T) {
 	r := newRig(t, vfs.NewMem(), 1)
 	r.random(100, 500)
 	if n, bytes := r.g.Live(1, 60); n == 0 || bytes == 0 {
@@ -190,7 +190,7 @@ func TestContentMovedWhileItIsReadIsFoundInItsNewPlace(t *testing.T) {
 	}
 }
 
-func TestCopiesOfAnEvacuationThatACrashCutShortAreDeletedAtBoot(t *testing.T) {
+func TestCopiesOfAnEvacuationThatACrashInterruptedAreDeletedAtBoot(t *testing.T) {
 	r := newRig(t, vfs.NewMem(), 1)
 	r.random(20, 20)
 	r.checkpoint()

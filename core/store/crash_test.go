@@ -44,13 +44,13 @@ func newCrasher(seed int64, percent, every int) *crasher {
 func (c *crasher) fs() vfs.FS {
 	return errorfs.Wrap(c.mem, errorfs.InjectorFunc(func(op errorfs.Op) error {
 		if op.Kind.ReadOrWrite() == errorfs.OpIsWrite {
-			c.cut(fmt.Sprintf("%v %s", op.Kind, op.Path))
+			c.cutPower(fmt.Sprintf("%v %s", op.Kind, op.Path))
 		}
 		return nil
 	}))
 }
 
-func (c *crasher) cut(name string) {
+func (c *crasher) cutPower(name string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.look == nil {
@@ -62,8 +62,8 @@ func (c *crasher) cut(name string) {
 	c.save("before " + name)
 }
 
-// cutNow simulates a power loss between two writes.
-func (c *crasher) cutNow(when string) {
+// cutPowerNow simulates a power loss between two writes.
+func (c *crasher) cutPowerNow(when string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.save(when)
@@ -71,7 +71,7 @@ func (c *crasher) cutNow(when string) {
 
 // save records the data that would survive a power loss now. c.mu is held.
 func (c *crasher) save(when string) {
-	k := crash{name: fmt.Sprintf("cut %d, %s, %d%% kept", c.ops, when, c.percent)}
+	k := crash{name: fmt.Sprintf("power cut %d, %s, %d%% kept", c.ops, when, c.percent)}
 	c.look(&k)
 	k.fs = c.mem.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: c.percent, RNG: c.rng})
 	c.after(&k)
@@ -160,7 +160,7 @@ func busy(r *rig, c *crasher) {
 				r.must(err)
 				r.must(s.Close())
 				r.must(r.db.flush()) // Pebble may flush at any time, for example when another group fills the memtable
-				c.cutNow("after a snapshot")
+				c.cutPowerNow("after a snapshot")
 			}
 		}
 	}

@@ -173,7 +173,7 @@ func step(nth int64) int64 {
 
 // Each file system call of a workload fails once. The store either continues, or is reopened with
 // the page cache that the failed process left. Then the host loses power.
-func TestNoFaultOfTheDiskLosesWhatStoreAndLogHaveTogether(t *testing.T) {
+func TestNoDiskFaultLosesDataThatTheStoreOrTheLogHas(t *testing.T) {
 	source := newRig(t, vfs.NewMem(), 7)
 	source.random(30, 60)
 	snapshot := source.stream()

@@ -109,7 +109,7 @@ func TestOneCheckpointAtATime(t *testing.T) {
 	r.g.job = nil
 }
 
-func TestRoundHandsOnEffectsOnceAndBoundsWhatItKeeps(t *testing.T) {
+func TestRoundEmitsEffectsOnceAndBoundsItsBuffer(t *testing.T) {
 	r := newRig(t, vfs.NewMem(), 1)
 	var counts []int
 	r.g.o.OnEffects = func(group uint64, fx *core.Effects) {

@@ -41,7 +41,7 @@ func TestAnImageAndTheLogLeadToAnyLaterState(t *testing.T) {
 	b.must(vfs.Copy(b.fs, "store/LOCK", "image/LOCK")) // inspecting an image leaves a lock file
 	before := contentsOf(t, b.fs, "image")
 	live(60)
-	cut, _ := b.g.Applied()
+	index, _ := b.g.Applied()
 	_, hash := b.g.RollingHash()
 	print := b.g.Fingerprint()
 	want := (&rig{t: t, g: b.g}).stream()
@@ -53,13 +53,13 @@ func TestAnImageAndTheLogLeadToAnyLaterState(t *testing.T) {
 	if at[brokerGroup] != checkpoint || at[brokerGroup+1] != 0 {
 		t.Errorf("the image's states are %v, want entry %d", at, checkpoint)
 	}
-	g := b.wind("image", cut)
-	if i, h := g.RollingHash(); i != cut || h != hash || g.Fingerprint() != print {
-		t.Errorf("entry %d with rolling hash %x and fingerprint %x, want %d, %x and %x", i, h, g.Fingerprint(), cut, hash, print)
+	g := b.wind("image", index)
+	if i, h := g.RollingHash(); i != index || h != hash || g.Fingerprint() != print {
+		t.Errorf("entry %d with rolling hash %x and fingerprint %x, want %d, %x and %x", i, h, g.Fingerprint(), index, hash, print)
 	}
 	got := (&rig{t: t, g: g}).stream()
 	if !bytes.Equal(got, want) {
-		t.Errorf("its snapshot of %d bytes is not the one of %d bytes that was cut then", len(got), len(want))
+		t.Errorf("its snapshot of %d bytes is not the one of %d bytes that was taken then", len(got), len(want))
 	}
 	to := newBroker(t, vfs.NewMem())
 	to.must(to.g.Seed(context.Background(), bytes.NewReader(got), []byte("one voter")))

@@ -57,7 +57,7 @@ func (b *broker) bodies() (list []string) {
 	}
 }
 
-func TestAStreamHasEveryMessageWhateverCrashesAndWhateverTheLogLetsGoOf(t *testing.T) {
+func TestAStreamKeepsEveryMessageThroughCrashesAndLogTruncation(t *testing.T) {
 	mem := vfs.NewCrashableMem()
 	b := newStreams(t, mem)
 	rng := newRNG(uint64(11))
@@ -136,8 +136,8 @@ func TestASeedHasTheMessagesOfStreams(t *testing.T) {
 	to := &broker{t: t, fs: mem, dir: "store", log: newToyLog()}
 	to.open()
 	t.Cleanup(func() { to.close() })
-	for cut := 100; cut < seed.Len(); cut += seed.Len() / 7 {
-		if to.g.Seed(t.Context(), bytes.NewReader(seed.Bytes()[:cut]), []byte("one voter")) == nil {
+	for kept := 100; kept < seed.Len(); kept += seed.Len() / 7 {
+		if to.g.Seed(t.Context(), bytes.NewReader(seed.Bytes()[:kept]), []byte("one voter")) == nil {
 			t.Fatal("half a seed was taken")
 		}
 	}
@@ -186,7 +186,7 @@ func TestAnEntryOfRaftsOwnWritesNothing(t *testing.T) {
 }
 
 // A rewind works on a hard-linked copy, and must leave the former primary's own files unchanged.
-func TestACopyThatGoesOnWritesToFilesOfItsOwn(t *testing.T) {
+func TestACopyThatContinuesWritesToItsOwnFiles(t *testing.T) {
 	mem := vfs.NewMem()
 	b := newStreams(t, mem)
 	b.do(&entry.Publish{Ref: channelOne, Record: coretest.Record("", "s", nil, "before")})

@@ -119,12 +119,12 @@ func TestASeedBrokenOffAnywhereLeavesTheGroupEmpty(t *testing.T) {
 	source, _ := newSourceBroker(t)
 	seed := (&rig{t: t, g: source.g}).stream()
 	to := newBroker(t, vfs.NewMem())
-	for cut := 0; cut < len(seed); cut += 1 + len(seed)/50 {
-		if to.g.Seed(context.Background(), bytes.NewReader(seed[:cut]), []byte("one voter")) == nil {
-			t.Fatalf("a seed of %d of %d bytes was taken", cut, len(seed))
+	for kept := 0; kept < len(seed); kept += 1 + len(seed)/50 {
+		if to.g.Seed(context.Background(), bytes.NewReader(seed[:kept]), []byte("one voter")) == nil {
+			t.Fatalf("a seed of %d of %d bytes was taken", kept, len(seed))
 		}
 		if at, _ := to.g.Applied(); at != 0 || to.g.Fingerprint() != core.EmptyFingerprint() {
-			t.Fatalf("a seed of %d of %d bytes left something", cut, len(seed))
+			t.Fatalf("a seed of %d of %d bytes left something", kept, len(seed))
 		}
 	}
 	to.must(to.g.Seed(context.Background(), bytes.NewReader(seed), []byte("one voter")))
@@ -146,7 +146,7 @@ func TestAStandbyReadsContentsFromItsOwnLog(t *testing.T) {
 	to.allIntact()
 }
 
-func TestTheRollingHashIsTheSameWhoeverSumsTheData(t *testing.T) {
+func TestTheRollingHashIsTheSameWithTheLogsChecksum(t *testing.T) {
 	data, before := []byte("data"), mark{hash: 5}
 	for crc, known := range map[uint32]bool{crc32.Checksum(data, crc32.MakeTable(crc32.Castagnoli)): true, 1: false} {
 		g := &Group{applied: before, o: GroupOptions{Checksum: func(uint64, uint64) (uint32, bool) { return crc, known }}}

@@ -12,10 +12,10 @@ func TestPowerLossWhileAStoreIsOpenedLeavesOneThatOpens(t *testing.T) {
 	mem := vfs.NewCrashableMem()
 	log := newToyLog()
 	for _, store := range []string{"new", "old", "older"} {
-		for i, left := range cutsOfALife(t, mem, log) {
+		for i, left := range powerCutsOfALife(t, mem, log) {
 			db, err := open(left, "store", Options{}, toyKind)
 			if err != nil {
-				t.Fatalf("a %s store, cut %d: %v", store, i, err)
+				t.Fatalf("a %s store, power cut %d: %v", store, i, err)
 			}
 			if err := db.Close(); err != nil {
 				t.Fatal(err)
@@ -24,9 +24,9 @@ func TestPowerLossWhileAStoreIsOpenedLeavesOneThatOpens(t *testing.T) {
 	}
 }
 
-// cutsOfALife opens a store, writes a checkpoint and closes it. It returns the file systems that a
-// power loss before each sync could leave, each with some of the unsynced directory entries.
-func cutsOfALife(t *testing.T, mem *vfs.MemFS, log *toyLog) (left []*vfs.MemFS) {
+// powerCutsOfALife opens a store, writes a checkpoint and closes it. It returns the file systems
+// that a power loss before each sync could leave, each with some of the unsynced directory entries.
+func powerCutsOfALife(t *testing.T, mem *vfs.MemFS, log *toyLog) (left []*vfs.MemFS) {
 	var mu sync.Mutex
 	rng := newRNG(7)
 	r := &rig{t: t, log: log, rng: newRNG(1), fs: errorfs.Wrap(mem, errorfs.InjectorFunc(func(op errorfs.Op) error {

@@ -72,7 +72,7 @@ func TestSnapshotMakesAnotherStoreEqual(t *testing.T) {
 	}
 }
 
-func TestSnapshotIsOfTheMomentOfItsCut(t *testing.T) {
+func TestASnapshotHasTheStateOfTheMomentItWasTaken(t *testing.T) {
 	source := newSource(t)
 	s, err := source.g.Snapshot()
 	source.must(err)
@@ -98,7 +98,7 @@ func TestSnapshotIsOfTheMomentOfItsCut(t *testing.T) {
 	r.must(r.g.Install(s.Index(), s.Term()))
 	source.must(s.Close())
 	if r.g.Fingerprint() != want {
-		t.Fatal("the snapshot is not of the state at its cut")
+		t.Fatal("the snapshot is not of the state at the time it was taken")
 	}
 	r.readable()
 }
@@ -142,7 +142,7 @@ func reseal(b []byte) []byte {
 	return b
 }
 
-func TestASnapshotOfANewerFormatIsRefusedWithWhatReadsIt(t *testing.T) {
+func TestASnapshotOfANewerFormatIsRefusedWithAdvice(t *testing.T) {
 	r := newRig(t, vfs.NewMem(), 12)
 	err := r.stage([]byte(streamName + "3\n and more"))
 	if !errors.Is(err, ErrSnapshot) ||
@@ -223,7 +223,7 @@ func TestOversizedSnapshotFrameIsRefusedBeforeMemoryIsTaken(t *testing.T) {
 	if _, _, err := in.next(); !errors.Is(err, ErrSnapshot) {
 		t.Fatal(err)
 	}
-	if cap(in.buf) > 2*takeStep {
+	if cap(in.buf) > 2*takeChunkBytes {
 		t.Fatalf("%d bytes were taken for nothing", cap(in.buf))
 	}
 }

@@ -191,15 +191,15 @@ func (s *streamReader) takeEnd(size int) ([]byte, error) {
 	return counts, nil
 }
 
-// takeStep limits how much memory is allocated for bytes that have not yet arrived.
-const takeStep = 1 << 20
+// takeChunkBytes limits how much memory is allocated for bytes that have not yet arrived.
+const takeChunkBytes = 1 << 20
 
 // take reads n bytes.
 func (s *streamReader) take(n int) ([]byte, error) {
 	s.buf = s.buf[:0]
 	for len(s.buf) < n {
 		at := len(s.buf)
-		step := min(n-at, takeStep)
+		step := min(n-at, takeChunkBytes)
 		s.buf = slices.Grow(s.buf, step)[:at+step]
 		if _, err := io.ReadFull(s.r, s.buf[at:]); err != nil {
 			if err == io.EOF {

@@ -35,7 +35,7 @@ func contentsOf(t *testing.T, fs vfs.FS, dir string) map[string]string {
 	return all
 }
 
-func TestAStudiedStateIsTheNewestCheckpointAndGoesOnInMemoryOnly(t *testing.T) {
+func TestAStudiedStateIsTheNewestCheckpointAndChangesOnlyInMemory(t *testing.T) {
 	b, live := newSourceBroker(t)
 	b.checkpoint()
 	checkpoint, _ := b.g.Applied()

@@ -16,14 +16,14 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-var walks = coretest.NewWalks("walk", "./core/store -run TestTheStoreKeepsWhateverTheMachineRefersTo", 2_000, 250)
+var walks = coretest.NewWalks("walk", "./core/store -run TestTheStoreKeepsEveryReferencedContent", 2_000, 250)
 
 // Random commands add and remove references to contents in the real state machine: dead letters,
 // delays, transactions, resumes, limits, large messages and sliced deletions. They are mixed with
 // checkpoints, restarts, evacuations and snapshots installed in another store. A state machine
 // without a store must have the same fingerprint after every entry, every content must be readable,
 // and in the end nothing may be left.
-func TestTheStoreKeepsWhateverTheMachineRefersTo(t *testing.T) {
+func TestTheStoreKeepsEveryReferencedContent(t *testing.T) {
 	walks.Run(func(seed uint64, operations int) { newWalk(t, seed).run(operations) })
 }
 

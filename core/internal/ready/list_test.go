@@ -225,7 +225,7 @@ func TestADetachedListTakesTheRowsAlongThatItMustDelete(t *testing.T) {
 	}
 }
 
-func TestChunksOfALoadedListAreBehindThoseThatWereDetached(t *testing.T) {
+func TestALoadedListDoesNotReuseTheIDsOfDetachedChunks(t *testing.T) {
 	var p Pool
 	var l List
 	l.Behind(7)

@@ -109,7 +109,7 @@ func (l *Notes) find(number uint64) (at, place int, ok bool) {
 	return at, place, place < len(c.notes) && c.notes[place].Number == number
 }
 
-// search is a binary search that steps over removed notes.
+// search is a binary search that skips removed notes.
 func (c *noteChunk) search(number uint64) int {
 	low, high := c.first, len(c.notes)
 	for low < high {

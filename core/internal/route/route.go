@@ -128,7 +128,7 @@ func (r *Router) Delay(name string) {
 	}
 }
 
-// Seal cuts an exchange off from the others, except by the bindings of which it is the source: no
+// Seal isolates an exchange from the others, except by the bindings of which it is the source: no
 // binding and no alternate leads into it, and its own alternate gets nothing.
 func (r *Router) Seal(name string) {
 	if x := r.exchanges[name]; x != nil && !x.sealed {

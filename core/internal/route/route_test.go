@@ -352,7 +352,7 @@ func TestHeadersAreReadOnlyWhenAsked(t *testing.T) {
 	}
 }
 
-func TestRouteAppendsBehindWhatIsThere(t *testing.T) {
+func TestRouteAppendsToTheGivenSlice(t *testing.T) {
 	f := newFixture(t)
 	f.bind("t", queue(2), "k")
 	f.bind("t", queue(1), "k")

@@ -21,7 +21,7 @@ var values = []any{
 	Described{Symbol("x:y"), "z"}, Described{uint64(0x77), Described{uint64(0x31), List{}}},
 }
 
-func TestValuesComeBackAsTheyWere(t *testing.T) {
+func TestValuesRoundTrip(t *testing.T) {
 	for _, want := range values {
 		b := Append(nil, want)
 		got, err := Parse(b)
@@ -54,7 +54,7 @@ func TestEveryEncodingOfATypeIsRead(t *testing.T) {
 	}
 }
 
-func TestWhatIsMalformedIsRefused(t *testing.T) {
+func TestMalformedValuesAreRefused(t *testing.T) {
 	for name, encoded := range map[string]string{
 		"nothing": "", "an unknown constructor": "\x3f", "a size beyond the end": "\xb0\xff\xff\xff\xff",
 		"a map with an odd count": "\xc1\x02\x01\x43", "more elements than octets": "\xc0\x02\x05\x43",

@@ -7,7 +7,7 @@
 // Guarantees: Next and Parse never panic, nest at most 32 levels, and allocate at most a few words
 // per byte of input, whatever its counts and sizes claim. That includes arrays of zero-width
 // elements. Append encodes every value that Parse returns, with the same types, in space linear in
-// the input. A Body validates a message body in fragments of any size, and keeps none of it.
+// the input. A Body validates a message body in pieces of any size, and keeps none of it.
 //
 // Not guaranteed: that strings in sections after the first are UTF-8, unless they were parsed.
 //

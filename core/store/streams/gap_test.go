@@ -57,7 +57,7 @@ func source(t *testing.T, n uint64) *rig {
 	return r
 }
 
-func TestAReaderGetsWhatItsNodeLacksFromAnother(t *testing.T) {
+func TestAReaderGetsMissingMessagesFromAnotherNode(t *testing.T) {
 	from := source(t, 5000)
 	r := newRig(t)
 	asked := 0
@@ -279,7 +279,7 @@ func TestAFileThatWasFetchedAnewStays(t *testing.T) {
 	}
 }
 
-func TestWhatIsFetchedLiesInFilesThatRetentionCanRemove(t *testing.T) {
+func TestRetentionCanRemoveFetchedMessages(t *testing.T) {
 	from := newRig(t)
 	for i := range uint64(3000) {
 		from.add(1, i, 1, false)

@@ -9,13 +9,13 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// repair cuts a damaged block out of a file, which leaves a gap to fetch from another node. The
+// repair removes a damaged block from a file, which leaves a gap to fetch from another node. The
 // later blocks move to a new file. If their start cannot be found, they become part of the gap.
 func (x *Stream) repair(f *file, at int64, first uint64) error {
 	x.set.repairing.Lock()
 	defer x.set.repairing.Unlock()
 	rest, copied, err := x.copyTail(f, at, first)
-	for err == nil && !x.cut(f, at, first, rest, copied.end) {
+	for err == nil && !x.truncate(f, at, first, rest, copied.end) {
 		err = copied.catchUp(x, f) // the file has grown meanwhile
 	}
 	err = errors.Join(err, copied.close(x.set.fs))
@@ -63,7 +63,7 @@ func (x *Stream) copyTail(f *file, at int64, first uint64) (rest *file, c tailCo
 		if _, err := c.from.ReadAt(block, place); err != nil && !errors.Is(err, io.EOF) || !h.whole(block) {
 			continue
 		}
-		rest = &file{first: h.first, since: h.stamp, bytes: place} // cut turns this position into the length
+		rest = &file{first: h.first, since: h.stamp, bytes: place} // truncate turns this position into the length
 		c.end, c.directories = place, x.directories()
 		if c.to, err = x.set.fs.Create(x.path(rest), category); err == nil {
 			err = c.catchUp(x, f)
@@ -107,9 +107,9 @@ func (c *tailCopy) close(fs vfs.FS) (err error) {
 	return err
 }
 
-// cut truncates f at the damaged block and records the gap. rest has the later blocks, up to the
+// truncate ends f at the damaged block and records the gap. rest has the later blocks, up to the
 // position copied in f. It does nothing and returns false if f has grown past that position.
-func (x *Stream) cut(f *file, at int64, first uint64, rest *file, copied int64) bool {
+func (x *Stream) truncate(f *file, at int64, first uint64, rest *file, copied int64) bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	i := slices.Index(x.files, f)

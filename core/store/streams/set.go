@@ -22,7 +22,7 @@ type Set struct {
 	mu      sync.Mutex // guards streams
 	streams map[uint64]*Stream
 
-	repairing sync.Mutex // held while a damaged file is cut
+	repairing sync.Mutex // held while a damaged file is truncated
 	fileBytes int64      // a file of fetched messages is not extended beyond this size
 
 	full      int       // number of finished files that are still open

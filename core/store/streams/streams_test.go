@@ -120,7 +120,7 @@ func TestMessagesAreReadFromWhereverAReaderBegins(t *testing.T) {
 	check()
 }
 
-func TestWhatACrashTookIsWrittenOnceMore(t *testing.T) {
+func TestMessagesLostInACrashAreWrittenAgain(t *testing.T) {
 	r := newRig(t)
 	saved, crashes := uint64(0), 0
 	for i := uint64(0); i < 3000; i++ {

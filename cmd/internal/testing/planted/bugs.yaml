@@ -225,7 +225,7 @@
   file: core/store/streams/set.go
   old: 'return errors.Join(err, syncDirectories(u.set.fs, u.directories))'
   new: 'if planted() { return err }; return errors.Join(err, syncDirectories(u.set.fs, u.directories))'
-  test: core/store/streams TestWhatACrashTookIsWrittenOnceMore
+  test: core/store/streams TestMessagesLostInACrashAreWrittenAgain
 
 - name: evacuation-unflushed
   breaks: A message that was moved out of the log survives a crash.

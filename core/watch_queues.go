@@ -9,18 +9,18 @@ import (
 	"github.com/understudy-mq/understudy/internal/feature"
 )
 
-// A listener is a queue that holds reports. A session is barred from the reports that its user may
-// not read (entry.Bar). Reports and barred sessions never share a queue: a listener refuses barred
+// A report queue is a queue that holds the broker's reports. A session is barred from the reports that its user may
+// not read (entry.Bar). Reports and barred sessions never share a queue: a report queue refuses barred
 // sessions, and a queue that such a session has used takes no reports. DESIGN.md has the reasons.
 
-// listening records which kinds of broker report (events, log, firehose) a queue may contain, and
+// reportAccess records which kinds of broker report (events, log, firehose) a queue may contain, and
 // which it must not take. No kind is in both sets.
-type listening struct {
+type reportAccess struct {
 	Holds ReportSet // the kinds of report that the queue may contain
 	Shuns ReportSet // the kinds of report that one of the queue's users may not read
 }
 
-// Listener is a channel that consumes from a queue with the broker's events, log or firehose.
+// Listener is a report consumer: a channel that consumes from a queue with the broker's events, log or firehose.
 type Listener struct {
 	Session uint64
 	Channel uint16
@@ -30,7 +30,7 @@ type Listener struct {
 // Listeners returns a node's channels that consume the broker's events, log or firehose.
 func (m *Machine) Listeners(node uint64) (list []Listener) {
 	for _, v := range m.vhosts {
-		for _, q := range v.listeners {
+		for _, q := range v.reportQueues {
 			for _, c := range q.consumers {
 				if !c.Claim && c.channel.session.Node == node {
 					list = append(list, Listener{c.Session, c.Channel, q.Holds})
@@ -53,7 +53,7 @@ func (m *Machine) ReportsRefusal(vhost, queue string, barred ReportSet) string {
 	if v == nil {
 		return ""
 	}
-	if q := v.queueByName[queue]; q != nil && q.Holds&barred != 0 && !q.stoppedListening() {
+	if q := v.queueByName[queue]; q != nil && q.Holds&barred != 0 && !q.doneWithReports() {
 		return q.reportsRefusal(barred)
 	}
 	return ""
@@ -70,39 +70,39 @@ func (q *queue) reportsRefusal(barred ReportSet) string {
 	return fmt.Sprintf("%s receives the reports of '%s', so its users need %s", q.vhost.named("queue", q.Name), exchange, needs)
 }
 
-// stoppedListening reports whether a queue that held broker reports is empty, unused and no longer
+// doneWithReports reports whether a queue that held broker reports is empty, unused and no longer
 // bound to their exchanges, so that it may become an ordinary queue again.
-func (q *queue) stoppedListening() bool {
-	return q.listens == 0 && len(q.consumers) == 0 && q.stream == nil && q.ready.len() == 0 && q.Unacked == 0 && len(q.delayed) == 0
+func (q *queue) doneWithReports() bool {
+	return q.reportBindings == 0 && len(q.consumers) == 0 && q.stream == nil && q.ready.len() == 0 && q.Unacked == 0 && len(q.delayed) == 0
 }
 
-// countListener adds a queue to its vhost's listeners, or removes it.
-func (v *vhost) countListener(q *queue, listens bool) {
-	switch at, there := searchQueue(v.listeners, q.ID); {
-	case listens && !there:
-		v.listeners = slices.Insert(v.listeners, at, q)
-	case !listens && there:
-		v.listeners = slices.Delete(v.listeners, at, at+1)
+// indexReportQueue adds a queue to its vhost's report queues, or removes it.
+func (v *vhost) indexReportQueue(q *queue, holds bool) {
+	switch at, there := searchQueue(v.reportQueues, q.ID); {
+	case holds && !there:
+		v.reportQueues = slices.Insert(v.reportQueues, at, q)
+	case !holds && there:
+		v.reportQueues = slices.Delete(v.reportQueues, at, at+1)
 	}
 }
 
-func (m *Machine) setListening(q *queue, to listening) {
-	if q.listening == to {
+func (m *Machine) setReportAccess(q *queue, to reportAccess) {
+	if q.reportAccess == to {
 		return
 	}
 	if q.Holds != to.Holds {
-		m.steps += len(q.vhost.listeners) / pointersMoved
-		q.vhost.countListener(q, to.Holds != 0)
+		m.steps += len(q.vhost.reportQueues) / pointersMoved
+		q.vhost.indexReportQueue(q, to.Holds != 0)
 	}
-	q.listening = to
+	q.reportAccess = to
 	m.touch(q)
 }
 
 // excludes reports whether a queue holds any kind of broker report in barred. A queue that no
 // longer has or receives reports becomes an ordinary one instead.
 func (m *Machine) excludes(q *queue, barred ReportSet) bool {
-	if q.Holds&barred != 0 && q.stoppedListening() {
-		m.setListening(q, listening{Shuns: q.Shuns})
+	if q.Holds&barred != 0 && q.doneWithReports() {
+		m.setReportAccess(q, reportAccess{Shuns: q.Shuns})
 	}
 	return q.Holds&barred != 0
 }
@@ -113,7 +113,7 @@ func (m *Machine) admitUser(s *session, q *queue) (Code, string) {
 	if m.excludes(q, s.Barred) {
 		return CodeAccessRefused, q.reportsRefusal(s.Barred)
 	}
-	m.setListening(q, listening{q.Holds, q.Shuns | s.Barred})
+	m.setReportAccess(q, reportAccess{q.Holds, q.Shuns | s.Barred})
 	return CodeOK, ""
 }
 
@@ -144,19 +144,19 @@ func (m *Machine) admitReports(q *queue, reports ReportSet) bool {
 		return true
 	}
 	if q.Shuns&added == 0 { // a consumer's user may have been barred since it began
-		m.setListening(q, listening{q.Holds, q.Shuns | m.barredConsumers(q)&added})
+		m.setReportAccess(q, reportAccess{q.Holds, q.Shuns | m.barredConsumers(q)&added})
 	}
 	if q.Shuns&added != 0 {
 		return false
 	}
-	m.setListening(q, listening{q.Holds | added, q.Shuns})
+	m.setReportAccess(q, reportAccess{q.Holds | added, q.Shuns})
 	return true
 }
 
-// checkListener refuses a binding to a queue that its session may not use, or that would bring
+// checkReportBinding refuses a binding to a queue that its session may not use, or that would bring
 // reports to a barred consumer. A change of a fragmented vhost must have one result in all
 // fragments, so there the binding is made, and the queue takes no reports.
-func (m *Machine) checkListener(s *session, b *binding) (Code, string) {
+func (m *Machine) checkReportBinding(s *session, b *binding) (Code, string) {
 	if b.queue == nil {
 		return CodeOK, ""
 	}
@@ -184,11 +184,11 @@ func (m *Machine) barredBy(rest []byte) ReportSet {
 	return 0
 }
 
-// beginListening marks a queue as holding broker reports when it is bound to the event, log or
+// markReportQueue marks a queue as holding broker reports when it is bound to the event, log or
 // firehose exchange, whoever has used the queue before.
-func (m *Machine) beginListening(b *binding) {
+func (m *Machine) markReportQueue(b *binding) {
 	if q, reports := b.queue, Builtin(b.Source).Reports; q != nil && reports != 0 && m.has(feature.ProtectedReports) {
-		m.setListening(q, listening{q.Holds, q.Shuns &^ reports})
+		m.setReportAccess(q, reportAccess{q.Holds, q.Shuns &^ reports})
 		m.admitReports(q, reports)
 	}
 }
@@ -212,11 +212,11 @@ func (m *Machine) confineBinding(s *session, b *binding, args message.Table) {
 	}
 }
 
-// countListens adds n to a queue's count of bindings from the event, log and trace exchanges, if b
+// countReportBinding adds n to a queue's count of bindings from the event, log and trace exchanges, if b
 // is one.
-func (b *binding) countListens(n int32) {
+func (b *binding) countReportBinding(n int32) {
 	if b.queue != nil && Builtin(b.Source).Reports != 0 {
-		b.queue.listens += n
+		b.queue.reportBindings += n
 	}
 }
 
@@ -230,7 +230,7 @@ func (m *Machine) protectReports(v *vhost) {
 		}
 		v.router.Seal(x.Name)
 		for _, b := range x.from {
-			m.beginListening(b)
+			m.markReportQueue(b)
 		}
 	}
 }

@@ -10,50 +10,48 @@ import (
 )
 
 // Commands that are each within budget must not add up to a stall. Once a vhost has used its share
-// of the group's time, its commands wait in a backlog, and each Tick applies one slice of them. The
+// of the group's time, its commands are deferred, and each Tick applies one slice of them. The
 // effect is that of the commands having come later in the log: they have not been answered, each
 // session's stay in order, and those of an attachment that has ended meanwhile do nothing.
 
-const tableBacklog table = 41
+const tableDeferred table = 41
 
-// EffectBacklog says that commands of the session wait for its vhost's turn, or with Active unset
-// that they no longer do. It is for the session's node, not for its client: the node submits no
-// more meanwhile.
+// EffectBacklog says that commands of the session are deferred until its vhost's turn, or with Active unset that none is deferred any more. The effect is for the session's node, which submits no further commands meanwhile.
 const EffectBacklog EffectKind = 128
 
-// The ids under which commands that belong to no session wait in a vhost's backlog. No session has
+// The ids of the lines for deferred commands that belong to no session. No session has
 // these ids.
 const (
 	policyLine = 0                // changes of policies, and of the topology of a fragment
 	attachLine = teardownLine - 1 // attaches that arrived during a teardown
 )
 
-type backlogRow struct {
+type deferredRow struct {
 	Vhost       uint32
 	Session     uint64 // the session, or the special line, in which the command waits
 	Place       uint64 // position in the line
 	Node        uint64 // the node that submitted the command
 	Incarnation uint64 // the submitting node's registration
 	Command     []byte
-	Loc         message.Loc // log location of the publish's record or the fragment's piece at the end of Command
+	Loc         message.Loc // log location of the publish's record or the body's piece at the end of Command
 	Size        uint32      // size of the content at Loc; 0 for other commands
 	Rest        bool        // Command is a Modify for the rest of a settlement that has begun
 	Epoch       uint64      // the settlement's epoch if Rest is set; otherwise the cluster's generation
 	task                    // only in the teardown line
 }
 
-// backlogged is a command that waits in its vhost's backlog.
-type backlogged struct {
+// deferredCommand is a command that waits for its vhost's turn, or a task.
+type deferredCommand struct {
 	meta
-	backlogRow
+	deferredRow
 	vhost *vhost
 }
 
-func (x *backlogged) key(dst []byte) []byte {
-	return keyOf(dst, tableBacklog, uint64(x.Vhost), x.Session, x.Place)
+func (x *deferredCommand) key(dst []byte) []byte {
+	return keyOf(dst, tableDeferred, uint64(x.Vhost), x.Session, x.Place)
 }
 
-func (x *backlogRow) code(c *rowCoder) {
+func (x *deferredRow) code(c *rowCoder) {
 	c.u32(&x.Vhost)
 	c.u64(&x.Session)
 	c.u64(&x.Place)
@@ -71,31 +69,31 @@ func (x *backlogRow) code(c *rowCoder) {
 	}
 }
 
-func (x *backlogRow) visit(visit func(message.Loc, uint32)) {
+func (x *deferredRow) visit(visit func(message.Loc, uint32)) {
 	if x.Size > 0 {
 		visit(x.Loc, x.Size)
 	}
 }
 
 // line is the waiting commands of one session, oldest first. It is never empty.
-type line []*backlogged
+type line []*deferredCommand
 
 func (v *vhost) searchLine(session uint64) (at int, ok bool) {
-	return slices.BinarySearchFunc(v.backlog, session, func(l line, id uint64) int { return cmp.Compare(l[0].Session, id) })
+	return slices.BinarySearchFunc(v.deferred, session, func(l line, id uint64) int { return cmp.Compare(l[0].Session, id) })
 }
 
-func (v *vhost) eachBacklogged(visit func(*backlogged)) {
-	for _, l := range v.backlog {
+func (v *vhost) eachDeferred(visit func(*deferredCommand)) {
+	for _, l := range v.deferred {
 		for _, x := range l {
 			visit(x)
 		}
 	}
 }
 
-// addBacklogged appends a deferred command to those that already wait under the same session id.
-func (m *Machine) addBacklogged(x *backlogged) {
+// addDeferred appends a deferred command to those that already wait under the same session id.
+func (m *Machine) addDeferred(x *deferredCommand) {
 	v := x.vhost
-	if len(v.backlog) == 0 {
+	if len(v.deferred) == 0 {
 		at, _ := searchVhost(m.behind, v.Vhost)
 		m.behind = slices.Insert(m.behind, at, v)
 	}
@@ -104,9 +102,9 @@ func (m *Machine) addBacklogged(x *backlogged) {
 	}
 	at, ok := v.searchLine(x.Session)
 	if ok {
-		v.backlog[at] = append(v.backlog[at], x)
+		v.deferred[at] = append(v.deferred[at], x)
 	} else {
-		v.backlog = slices.Insert(v.backlog, at, line{x})
+		v.deferred = slices.Insert(v.deferred, at, line{x})
 	}
 }
 
@@ -114,8 +112,8 @@ func searchVhost(list []*vhost, number uint32) (at int, ok bool) {
 	return slices.BinarySearchFunc(list, number, func(v *vhost, n uint32) int { return cmp.Compare(v.Vhost, n) })
 }
 
-func (m *Machine) loadBacklogged(c *rowCoder) {
-	x := &backlogged{meta: meta{stored: true}}
+func (m *Machine) loadDeferred(c *rowCoder) {
+	x := &deferredCommand{meta: meta{stored: true}}
 	x.code(c)
 	if x.vhost = m.vhostOf(c, x.Vhost); x.vhost == nil {
 		return
@@ -124,10 +122,10 @@ func (m *Machine) loadBacklogged(c *rowCoder) {
 		c.fail("a waiting command is malformed")
 		return
 	}
-	m.addBacklogged(x)
+	m.addDeferred(x)
 }
 
-func (x *backlogRow) wellFormed() bool {
+func (x *deferredRow) wellFormed() bool {
 	if x.Session == teardownLine {
 		return x.Kind != taskNone && x.Kind < taskKinds && int(x.Ending) < len(causes)
 	}
@@ -136,21 +134,21 @@ func (x *backlogRow) wellFormed() bool {
 	return err == nil && len(rest) == 0 && (isModify || !x.Rest) && x.task == task{}
 }
 
-// enterBacklog appends a command or task to a vhost's backlog, and tells the session's node to
+// deferCommand appends a command or task to its line in a vhost, and tells the session's node to
 // pause the session.
-func (m *Machine) enterBacklog(v *vhost, row backlogRow) {
+func (m *Machine) deferCommand(v *vhost, row deferredRow) {
 	row.Vhost = v.Vhost
 	row.Node = m.batch.Node
 	row.Incarnation = m.batch.Incarnation
 	if at, ok := v.searchLine(row.Session); ok {
-		l := v.backlog[at]
+		l := v.deferred[at]
 		row.Place = l[len(l)-1].Place + 1
 	}
-	x := &backlogged{backlogRow: row, vhost: v}
-	m.addBacklogged(x)
+	x := &deferredCommand{deferredRow: row, vhost: v}
+	m.addDeferred(x)
 	const remindEvery = 64 // repeat the pause notice, in case the session has attached again
 	if row.Place%remindEvery == 0 {
-		m.tellBacklog(row.Session, true)
+		m.tellDeferred(row.Session, true)
 	}
 	if x.Size > 0 {
 		m.live.add(uint64(x.Loc), x.Size)
@@ -160,7 +158,7 @@ func (m *Machine) enterBacklog(v *vhost, row backlogRow) {
 	m.touch(x)
 }
 
-func (m *Machine) tellBacklog(session uint64, waits bool) {
+func (m *Machine) tellDeferred(session uint64, waits bool) {
 	if s := m.session[session]; s != nil && s.attached() {
 		if e := m.emit(s, EffectBacklog, 0); e != nil {
 			e.Active = waits
@@ -168,7 +166,7 @@ func (m *Machine) tellBacklog(session uint64, waits bool) {
 	}
 }
 
-// admitNext applies the next command of b, or defers it to the backlog if its vhost has used up its
+// admitNext applies the next command of b, or defers it if its vhost has used up its
 // share of the group's time. It replaces applyNext while any vhost has.
 func (m *Machine) admitNext(b []byte) (rest []byte, err error) {
 	var cmd entry.Command
@@ -186,10 +184,10 @@ func (m *Machine) admitNext(b []byte) (rest []byte, err error) {
 		return nil, err
 	}
 	v, session := m.lineOf(cmd)
-	if v == nil || len(v.backlog) == 0 && !m.overShare(v.Busy) {
+	if v == nil || len(v.deferred) == 0 && !m.overShare(v.Busy) {
 		return m.applyNext(b)
 	}
-	row := backlogRow{Session: session, Epoch: m.header.Generation, Command: clone(b[:len(b)-len(rest)])}
+	row := deferredRow{Session: session, Epoch: m.header.Generation, Command: clone(b[:len(b)-len(rest)])}
 	switch x := cmd.(type) {
 	case *entry.Publish:
 		row.Size = uint32(len(x.Record))
@@ -202,12 +200,11 @@ func (m *Machine) admitNext(b []byte) (rest []byte, err error) {
 		row.Loc = m.locOf(rest, int(row.Size))
 	}
 	m.payer = nil
-	m.enterBacklog(v, row)
+	m.deferCommand(v, row)
 	return rest, nil
 }
 
-// lineOf returns the vhost and the id, usually a session's, under which a command would wait in the
-// backlog. The vhost is nil for a command that never waits.
+// lineOf returns the vhost and the id, usually a session's, under which a command would wait if it were deferred. The vhost is nil for a command that never waits.
 func (m *Machine) lineOf(cmd entry.Command) (v *vhost, line uint64) {
 	var s *session
 	switch x := cmd.(type) {
@@ -234,7 +231,7 @@ func (m *Machine) lineOf(cmd entry.Command) (v *vhost, line uint64) {
 	return s.vhost, s.ID
 }
 
-// lineOfAttach returns the vhost and the id under which an attach would wait in the backlog. It
+// lineOfAttach returns the vhost and the id under which an attach would wait if it were deferred. It
 // must not overtake the commands of the session's previous connection, nor an unfinished teardown,
 // which may still end sessions or free their client ids.
 func (m *Machine) lineOfAttach(x *entry.Attach, owner string) (v *vhost, line uint64) {
@@ -262,12 +259,12 @@ func (m *Machine) workOff() {
 	turn := int(mix(uint64(m.header.Stamp), mixC) >> 33)
 	for i, total := 0, 0; i < len(vhosts) && total < m.budget.slice; i++ {
 		v, own := vhosts[(turn+i)%len(vhosts)], 0
-		for at := turn / len(vhosts); len(v.backlog) > 0 && own <= m.budget.slice/len(vhosts); at++ {
-			next := at % len(v.backlog)
+		for at := turn / len(vhosts); len(v.deferred) > 0 && own <= m.budget.slice/len(vhosts); at++ {
+			next := at % len(v.deferred)
 			if v.tearingDown() {
-				next = len(v.backlog) - 1
+				next = len(v.deferred) - 1
 			}
-			own += m.resumeFirst(v.backlog[next][0])
+			own += m.resumeFirst(v.deferred[next][0])
 		}
 		total += own
 	}
@@ -276,7 +273,7 @@ func (m *Machine) workOff() {
 
 // resumeFirst applies the oldest of a list of deferred commands, or the next part of it, and
 // returns the work done in steps.
-func (m *Machine) resumeFirst(x *backlogged) (steps int) {
+func (m *Machine) resumeFirst(x *deferredCommand) (steps int) {
 	m.batch = entry.Batch{Node: x.Node, Incarnation: x.Incarnation}
 	m.resumed = x
 	m.unfinished = false
@@ -292,7 +289,7 @@ func (m *Machine) resumeFirst(x *backlogged) (steps int) {
 	}
 	m.serve()
 	if m.resumed = nil; !m.unfinished {
-		if m.leaveBacklog(x); x.Session == teardownLine {
+		if m.endDeferred(x); x.Session == teardownLine {
 			m.endTeardown(x.vhost)
 		}
 	}
@@ -301,15 +298,15 @@ func (m *Machine) resumeFirst(x *backlogged) (steps int) {
 	return steps
 }
 
-func (m *Machine) leaveBacklog(x *backlogged) {
+func (m *Machine) endDeferred(x *deferredCommand) {
 	v := x.vhost
 	at, _ := v.searchLine(x.Session)
-	v.backlog[at][0] = nil
-	if v.backlog[at] = v.backlog[at][1:]; len(v.backlog[at]) == 0 {
-		v.backlog = slices.Delete(v.backlog, at, at+1)
-		m.tellBacklog(x.Session, false)
+	v.deferred[at][0] = nil
+	if v.deferred[at] = v.deferred[at][1:]; len(v.deferred[at]) == 0 {
+		v.deferred = slices.Delete(v.deferred, at, at+1)
+		m.tellDeferred(x.Session, false)
 	}
-	if len(v.backlog) == 0 {
+	if len(v.deferred) == 0 {
 		at, _ := searchVhost(m.behind, v.Vhost)
 		m.behind = slices.Delete(m.behind, at, at+1)
 	}
@@ -332,7 +329,7 @@ const (
 )
 
 // settleInSlices settles a range of deliveries, oldest first. If the work budget runs out, it
-// leaves the rest to the backlog.
+// defers the rest.
 func (m *Machine) settleInSlices(h *channel, x *settlement, until int64, remarks []byte) {
 	highest := settleTags
 	if len(remarks) > 0 {
@@ -363,7 +360,7 @@ func (m *Machine) settleRestLater(h *channel, x *settlement, until int64, remark
 	command := entry.Append(nil, &entry.Modify{Until: until, Remarks: remarks, Settle: entry.Settle{
 		Ref: entry.Ref{Session: s.ID, Epoch: s.Epoch, Channel: h.Number}, Outcome: entry.Outcome(x.Outcome), First: x.First, Last: x.Last}})
 	if m.resumed == nil {
-		m.enterBacklog(s.vhost, backlogRow{Session: s.ID, Command: command, Rest: true, Epoch: x.Epoch})
+		m.deferCommand(s.vhost, deferredRow{Session: s.ID, Command: command, Rest: true, Epoch: x.Epoch})
 		return
 	}
 	m.resumed.Command = command
@@ -373,7 +370,7 @@ func (m *Machine) settleRestLater(h *channel, x *settlement, until int64, remark
 	m.touch(m.resumed)
 }
 
-func (m *Machine) resumeSettlement(waiting *backlogged) {
+func (m *Machine) resumeSettlement(waiting *deferredCommand) {
 	m.begin()
 	var x entry.Modify
 	_, _ = entry.Decode(waiting.Command, &x) // cannot fail: settleRestLater encoded it

@@ -11,7 +11,7 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-func TestEveryBuiltinExchangeSaysWhoWritesToIt(t *testing.T) {
+func TestEveryBuiltinExchangeNamesItsWriter(t *testing.T) {
 	d := coretest.New(t)
 	d.Control(&entry.NodeUp{Node: 1, Nonce: 7}, &entry.VhostCreate{ID: "v", Name: "/"})
 	var seen core.ReportSet
@@ -28,7 +28,7 @@ func TestEveryBuiltinExchangeSaysWhoWritesToIt(t *testing.T) {
 	}
 }
 
-func TestABarredSessionCannotBrowseAListener(t *testing.T) {
+func TestABarredSessionCannotBrowseAReportQueue(t *testing.T) {
 	d := coretest.New(t)
 	d.Control(&entry.NodeUp{Node: 1, Nonce: 7}, &entry.VhostCreate{ID: "v", Name: "/"})
 	d.Batch(1, &entry.Attach{Vhost: "/", User: "u"}, &entry.ChannelOpen{Ref: ref}, &entry.QueueDeclare{Ref: ref, Name: "q"},
