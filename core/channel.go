@@ -41,7 +41,7 @@ type channel struct {
 	session     *session
 	flight      ledger.Ledger
 	consumers   []*consumer          // by number
-	byTag       map[string]*consumer // the consumers by tag, without claims
+	byTag       map[string]*consumer // the consumers by tag, except those of lost connections
 	resentTimes map[uint64]int       // counts Resent by tag; made when needed
 	gathered    gathered
 }
@@ -175,7 +175,8 @@ const (
 // feature.CloseCountsAsFailure on, even a clean close counts as a failed delivery, because a client
 // may close its channel when it cannot handle a message.
 func (m *Machine) outcome(how ending) entry.Outcome {
-	if how == detached || how == late || how == relocated || how == closed && !m.has(feature.CloseCountsAsFailure) {
+	blameless := how == detached || how == late || how == relocated
+	if blameless || (how == closed && !m.has(feature.CloseCountsAsFailure)) {
 		return entry.Released
 	}
 	return entry.Modified
@@ -313,7 +314,7 @@ func (m *Machine) refuseAs(h *channel, kind entry.Kind, code Code, text string, 
 		e.Code = code
 		e.Text = text
 	}
-	if code.Hard() || s.subscriber != nil { // a requeued delivery would lose its packet id
+	if code.Hard() || s.subscriber != nil { // failing only the channel would requeue deliveries, which lose their MQTT packet ids
 		m.fail(s)
 		return
 	}
@@ -412,7 +413,7 @@ func (m *Machine) takeFlight(h *channel, tag uint64) (ledger.Record, *queue) {
 	if c != nil && c.Limit == 0 && unwritten {
 		m.renew(c, &r)
 	}
-	if r.Flags&flagGathered != 0 { // its channel ends before a task has settled it
+	if r.Flags&flagGathered != 0 { // the delivery was reserved for a settlement, but its channel ends first
 		h.session.reserved--
 		r.Flags &^= flagGathered
 	}
@@ -420,7 +421,8 @@ func (m *Machine) takeFlight(h *channel, tag uint64) (ledger.Record, *queue) {
 	return r, q
 }
 
-// settledOne counts a delivery as no longer unsettled.
+// settledOne subtracts a settled delivery from the prefetch counts of its channel and consumer, and
+// lets the consumers that regain credit continue.
 func (m *Machine) settledOne(h *channel, c *consumer, r *ledger.Record) {
 	if r.Consumer == 0 {
 		return

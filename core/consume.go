@@ -76,7 +76,7 @@ const (
 	flagSideData    // the message has a row in a side table: see sidetable.go
 	flagGathered    // of a delivery: its settlement waits in a transaction
 	flagOwed        // of a delivery: it is to be sent again
-	flagAgain       // of a delivery: channel.Written does not cover it, for it was sent again or on an earlier attachment
+	flagAgain       // of a delivery: it was resent, or sent on an earlier connection, so channel.Written does not apply
 	priorityShift   = 8
 	countShift      = 16
 	countOne        = 1 << countShift
@@ -113,7 +113,7 @@ func (m *Machine) applyConsume(x *entry.Consume) {
 		q.leave(active)
 		m.touch(active)
 	}
-	if q.Active == served { // if the active consumer changed, c was already notified
+	if q.Active == served { // otherwise the change of the active consumer has already notified c
 		m.tellActive(c)
 	}
 	m.regain(c)
@@ -149,7 +149,9 @@ func (m *Machine) validateConsume(h *channel, x *entry.Consume) (q *queue, claim
 			return nil, nil, code, text
 		}
 	}
-	if q.exclusive != nil && q.exclusive != claim || m.alone(q, x) && (others > 0 || q.set.singleActive) {
+	taken := q.exclusive != nil && q.exclusive != claim
+	shared := others > 0 || q.set.singleActive
+	if taken || (m.alone(q, x) && shared) {
 		return nil, nil, CodeAccessRefused, q.vhost.named("queue", q.Name) + " in exclusive use"
 	}
 	if code, text = m.checkConsumers(h); code == CodeOK && claim == nil {

@@ -71,8 +71,8 @@ func (m *Machine) tellActive(c *consumer) {
 	}
 }
 
-// waiting returns the number of messages that are ready for the channel's consumers. none reports
-// that no consumer is waiting for its socket; they may still wait for credit or settlements.
+// waiting returns the number of messages that are ready for the channel's consumers. The result
+// none is false if a consumer is held up only by deliveries that are not yet written to its socket.
 func (h *channel) waiting() (ready uint32, none bool) {
 	none = true
 	for _, c := range h.consumers {

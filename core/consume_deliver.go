@@ -36,7 +36,7 @@ func (m *Machine) serve() {
 		m.feed(q)
 		if q.trims {
 			m.trim(q)
-			m.feed(q) // trim may have removed an expired message at which feed had run out of budget
+			m.feed(q) // trim may have removed the expired message that stopped the first feed
 		}
 		m.expire(q)
 	}
@@ -145,7 +145,7 @@ func (m *Machine) deliver(q *queue, c *consumer) {
 	}
 }
 
-// describe fills in which message an effect is about.
+// describe sets an effect's message: its location, flags and annotations.
 func (m *Machine) describe(e *Effect, q *queue, r *ready.Ref) {
 	e.Redelivered = q.vhost.redelivered(r)
 	m.locate(&e.Content, q.vhost, r)

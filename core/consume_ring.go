@@ -63,7 +63,7 @@ func (m *Machine) promote(q *queue) {
 	m.steps += len(q.consumers)
 	var next *consumer
 	for _, c := range q.consumers {
-		if next == nil || next.Claim && !c.Claim || next.Claim == c.Claim && c.Priority > next.Priority {
+		if next == nil || c.preferredTo(next) {
 			next = c
 		}
 	}
@@ -77,6 +77,15 @@ func (m *Machine) promote(q *queue) {
 		m.tellActive(next)
 	}
 	m.regain(next)
+}
+
+// preferredTo reports whether c is a better single active consumer than other: it is connected and
+// other is not, or else its priority is higher.
+func (c *consumer) preferredTo(other *consumer) bool {
+	if c.Claim != other.Claim {
+		return other.Claim
+	}
+	return c.Priority > other.Priority
 }
 
 // regain puts a consumer that has credit again back into its queue's round-robin order.

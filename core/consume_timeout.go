@@ -19,7 +19,8 @@ const consumerTimeout = 30 * 60 * 1000
 // timeout returns the group's acknowledgement timeout in milliseconds.
 func (h *header) timeout() int64 { return cmp.Or(h.Timeout, consumerTimeout) }
 
-// timeoutSetBy returns a command's acknowledgement timeout. The longest timeout stands for none.
+// timeoutSetBy returns a command's acknowledgement timeout. A command that turns the timeout off
+// yields the longest possible one.
 func timeoutSetBy(x *entry.ConsumerTimeout) int64 {
 	if x.Millis <= 0 {
 		return expiryMax
@@ -47,12 +48,12 @@ func (m *Machine) applyConsumerTimeout(x *entry.ConsumerTimeout) {
 // runMillis is the period within which deliveries share one timestamp.
 const runMillis = 1000
 
-// run says that the deliveries from Tag on were made at Stamp or less than runMillis later, up to
-// the next run.
+// run is the shared timestamp of the deliveries from Tag up to the next run's Tag. Each was made at
+// Stamp, or less than runMillis later.
 type run struct {
 	Tag   uint64
 	Stamp int64
-	Epoch uint64 // the attachment on which the deliveries were last sent; stored only for a resumed channel
+	Epoch uint64 // the session's epoch when these deliveries were last sent; stored only for a resumed channel
 }
 
 // runs encodes or decodes delivery times, with their epochs if epochs is set.
@@ -81,7 +82,8 @@ func (m *Machine) flown(h *channel, q *queue, c *consumer, tag uint64) {
 	m.allow(h, m.header.timeoutOf(q, c))
 }
 
-// allow makes the channel's timer cover a delivery that times out in limit milliseconds.
+// allow makes the channel's next check for late deliveries earlier, if a timeout of limit
+// milliseconds requires that.
 func (m *Machine) allow(h *channel, limit int64) {
 	if limit != consumerTimeout && (h.Shortest == 0 || limit < h.Shortest) {
 		h.Shortest = limit
@@ -92,7 +94,7 @@ func (m *Machine) allow(h *channel, limit int64) {
 }
 
 // recheckTimeouts makes a vhost's channels check their deliveries again after a policy has changed.
-// No timeout has become shorter than limit.
+// limit is the shortest timeout that the change can have produced.
 func (m *Machine) recheckTimeouts(v *vhost, limit int64) {
 	if limit < consumerTimeout {
 		m.passOver(v, passShortenTimeout, uint64(limit))

@@ -55,7 +55,7 @@ type ExchangeCounters struct {
 	Returned, Dropped uint64 // unroutable messages
 }
 
-// Buried counts the dead letters since this replica was loaded, by reason.
+// Buried counts the dead-lettered messages since this replica was loaded, by reason.
 type Buried struct {
 	Rejected, Expired, MaxLength, DeliveryLimit uint64
 	Arrived                                     uint64 // dead letters that reached at least one queue

@@ -41,7 +41,7 @@ type Traffic struct {
 	Protocol entry.Protocol
 }
 
-// AddIncrease adds the increase of each count between two readings; see Risen.
+// AddIncrease adds to each count its increase between two samples; see Risen.
 func (t *Traffic) AddIncrease(now, earlier *Traffic) {
 	sum := t.allCounts()
 	after := now.allCounts()

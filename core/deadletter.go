@@ -88,10 +88,11 @@ const (
 	needsBudget             // routing it is over budget
 )
 
-// post is publishLetter for a message that has died in the current command.
+// post publishes the dead letter of a message that has died in the current command, or returns why
+// the letter must wait.
 func (m *Machine) post(q *queue, x *delayedRow) missingPart {
 	r := x.ref()
-	if m.isFresh(q.vhost, &r) && !m.has(feature.SpreadLimit) { // limitSpread replaces this limit
+	if m.isFresh(q.vhost, &r) && !m.has(feature.SpreadLimit) { // with the gate, limitSpread bounds the work instead
 		if m.cascade++; m.cascade > m.bounds.cascades {
 			q.vhost.noteLimit(&m.work.Limits.Cascades, "queue", q.Name)
 			return m.ifUnroutable(q, x)
@@ -181,7 +182,7 @@ func (m *Machine) publishLetter(v *vhost, x *delayedRow, said *annotationData) m
 		full = full || refuses
 		return refuses && !noLoss
 	})
-	if ring && p.Spread == 0 && m.has(feature.SpreadLimit) { // the message entered the loop with one copy per queue
+	if ring && p.Spread == 0 && m.has(feature.SpreadLimit) { // on first entering a loop, count one copy per looping queue
 		p.Spread = spreadOf(countQueues(v, routes, (*queue).diesAlone))
 	}
 	routes, p.Spread = m.limitSpread(v, x.Exchange, routes, p.Spread, (*queue).diesAlone)

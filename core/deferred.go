@@ -16,7 +16,9 @@ import (
 
 const tableDeferred table = 41
 
-// EffectBacklog says that commands of the session are deferred until its vhost's turn, or with Active unset that none is deferred any more. The effect is for the session's node, which submits no further commands meanwhile.
+// EffectBacklog says that commands of the session are deferred until its vhost's turn, or with
+// Active unset that none is deferred any more. The effect is for the session's node, which submits
+// no further commands meanwhile.
 const EffectBacklog EffectKind = 128
 
 // The ids of the lines for deferred commands that belong to no session. No session has
@@ -204,7 +206,8 @@ func (m *Machine) admitNext(b []byte) (rest []byte, err error) {
 	return rest, nil
 }
 
-// lineOf returns the vhost and the id, usually a session's, under which a command would wait if it were deferred. The vhost is nil for a command that never waits.
+// lineOf returns the vhost and the id, usually a session's, under which a command would wait if it
+// were deferred. The vhost is nil for a command that never waits.
 func (m *Machine) lineOf(cmd entry.Command) (v *vhost, line uint64) {
 	var s *session
 	switch x := cmd.(type) {

@@ -190,7 +190,7 @@ func (m *Machine) arrive(x *delayed, key *messageKey, routes []uint32) {
 	}
 	routes = m.skipDuplicates(x.vhost, key, m.skipReportQueues(x.vhost, routes, x.Skips))
 	spread := x.Annotations.Spread
-	if x.Annotations.Moved { // it is in a loop if its queues send it back here
+	if x.Annotations.Moved { // a dead letter loops if its queues dead-letter to this exchange again
 		back := func(q *queue) bool { return q.diesAlone() && q.set.deadExchange == x.Exchange }
 		routes, spread = m.limitSpread(x.vhost, x.Exchange, routes, spread, back)
 	}
@@ -286,7 +286,8 @@ func (m *Machine) delay(s *session, exchange string, p *publication) {
 func (q *queue) retryAfter(flags uint32, outcome entry.Outcome) int64 {
 	s := q.set
 	failed := outcome == entry.Modified
-	if s.retry == retryNone || s.retry == retryFailed && !failed || s.retry == retryReturned && failed {
+	exempt := (s.retry == retryFailed && !failed) || (s.retry == retryReturned && failed)
+	if s.retry == retryNone || exempt {
 		return 0
 	}
 	wait := s.retryMin * int64(max(flags>>countShift, 1))
@@ -317,7 +318,7 @@ func (m *Machine) dropDelayed(q *queue) (n int) {
 			left++
 			continue
 		}
-		m.dropOneDelayed(q, x) // another one takes its place in the list
+		m.dropOneDelayed(q, x) // this moves another message to the same index
 		n++
 	}
 	return n

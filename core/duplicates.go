@@ -11,8 +11,8 @@ import (
 
 // Exchanges and queues can drop messages that repeat an x-deduplication-header, like RabbitMQ's
 // plugin rabbitmq-message-deduplication. A message with that header goes through three steps:
-// screen before it is routed, skipDuplicates afterwards, and concludeKey when its fate is certain.
-// Only the last step changes the state, so a message that is refused can be sent again.
+// screen before it is routed, skipDuplicates afterwards, and concludeKey once it is accepted.
+// Only concludeKey changes the state, so a message that is refused can be sent again.
 
 const headerDeduplication = "x-deduplication-header"
 
@@ -20,14 +20,14 @@ const headerDeduplication = "x-deduplication-header"
 // the header has a nil key.
 type messageKey struct {
 	keyRow
-	atExchanges, atQueues int // the places at which the message is a duplicate
+	atExchanges, atQueues int // how many exchanges and queues found the message a duplicate
 }
 
 // keyRow is the part of a messageKey that waits in a transaction.
 type keyRow struct {
 	Digest string
 	TTL    int64    // the header x-cache-ttl; 0 for none
-	Passed []uint64 // the caches of the exchanges that the message has passed
+	Passed []uint64 // the key cache ids of the deduplicating exchanges that let the message through
 	Quiet  bool     // a duplicate is not returned, because its publisher would send it again
 }
 
@@ -92,7 +92,8 @@ func (v *vhost) screen(k *messageKey, enforce bool) {
 	})
 }
 
-// routeKeyed is route for a publish with a key. A transaction finds its duplicates at the commit.
+// routeKeyed routes a publish that has a deduplication key, and stops it at the exchanges that
+// remember the key. A transaction finds its duplicates at the commit.
 func (m *Machine) routeKeyed(h *channel, p *publication) (Code, string) {
 	v := h.session.vhost
 	p.key.Quiet = (p.marked && p.cmd.Ordered()) || p.record.Form != message.FormAMQP091
@@ -106,8 +107,8 @@ func (m *Machine) routeKeyed(h *channel, p *publication) (Code, string) {
 	return code, text
 }
 
-// screenLetter is screen for a dead letter, and returns its key. If its headers are not read yet, a
-// deduplicating exchange asks for them.
+// screenLetter makes the router stop a duplicate dead letter, and returns the letter's key. If the
+// letter's headers are not read yet, reaching a deduplicating exchange sets m.unread.
 func (m *Machine) screenLetter(v *vhost, said *annotationData) *messageKey {
 	if said == nil && v.keys.users > 0 {
 		v.router.Screen(func(uint32) bool {
@@ -160,7 +161,8 @@ func (m *Machine) skipDuplicates(v *vhost, k *messageKey, routes []uint32) []uin
 	return rest
 }
 
-// absorbed reports whether a message counts as routed even if it enters no queue.
+// absorbed reports whether a message was dropped as a duplicate in a way that counts as routed, so
+// that a mandatory one is not returned.
 func (k *messageKey) absorbed() bool {
 	return k != nil && (k.atQueues > 0 || k.Quiet && k.atExchanges > 0)
 }

@@ -28,9 +28,9 @@ func (k *pendingKey) code(c *rowCoder) {
 	k.Routing.code(c)
 }
 
-// rerouteShare divides a commit's work limit to give the work that it may spend on routing
-// duplicates again. Each publish reserves this multiple of its routing, so the share suffices
-// unless the new routes cost much more.
+// A commit may spend 1/rerouteShare of its work limit on routing duplicates again. Each publish
+// counts rerouteShare times its routing work towards that limit, so the share suffices unless the
+// new routes cost much more.
 const rerouteShare = 2
 
 // pendingKeyOf returns the key of a publish for its transaction, or nil.

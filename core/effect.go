@@ -81,9 +81,9 @@ type Effect struct {
 	Code        Code
 	Redelivered bool
 	Resent      bool // this delivery was made before, and comes again under its tag
-	NoAck       bool // the delivery needs no settlement by the client; it needs a Written
-	Active      bool // EffectActive: the consumer is served, others wait
-	Windowed    bool // the consumer has no prefetch: its window renews with Written
+	NoAck       bool // the client does not settle the delivery; entry.Written does
+	Active      bool // for EffectActive: this is now the single active consumer
+	Windowed    bool // the consumer has no prefetch limit, so entry.Written gives it new credit
 	Channel     uint16
 	Count       uint32
 	Messages    uint32
@@ -145,7 +145,8 @@ type Effects struct {
 	outdated bool // the last entry may have changed the Summary
 }
 
-// Code classes a refusal. Each protocol has one table from Code to its own reply code or condition.
+// Code classifies a refusal. Each protocol has one table from Code to its own reply code or
+// condition.
 type Code uint8
 
 // The codes, named after AMQP 0-9-1's where it has one.

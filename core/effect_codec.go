@@ -13,12 +13,12 @@ import (
 // rest.
 const fedBodyBytesMax = 8 << 20
 
-// The kinds of item that are sent to a node without a replica. The record* kinds are effects, and
-// say where the effect's message is found.
+// The kinds of item that are sent to a node without a replica. Each kind whose name starts with
+// "record" is an effect, and says where the effect's message is found.
 const (
 	recordNone   uint8 = iota
 	recordInline       // the record is included, because no replica could read it later
-	recordNext         // the next of the bodies
+	recordNext         // the record is the next one in the separately sent bodies
 	recordSame         // the same body as the last effect that has one
 	itemSummary
 	itemStep

@@ -7,7 +7,8 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// A node without a replica is fed: a replica collects that node's effects too, and sends them.
+// A node without a replica of the group cannot compute its clients' effects. A replica collects
+// them too, and sends them to that node, which is called feeding it.
 
 // collects reports whether the effects for a node are wanted.
 func (fx *Effects) collects(node uint64) bool {
@@ -28,7 +29,8 @@ func (fx *Effects) extendable(node uint64, place int) bool {
 	return place < len(fx.List) && (node == fx.Node || fx.Node == 0 || place >= fx.begun)
 }
 
-// feeds reports whether a node may have no replica.
+// feeds reports whether this replica collects effects for a node because the node is no voter, and
+// so may have no replica.
 func (fx *Effects) feeds(node uint64) bool {
 	return fx.Voters != nil && node != 0 && !slices.Contains(fx.Voters, node)
 }
@@ -46,10 +48,10 @@ type Feeds struct {
 	// it receives them from another replica.
 	Self uint64
 
-	from    struct{ list, steps, events, taps int } // where the last entry begins in the Effects
-	summary []byte                                  // encoded; nil if it is outdated
-	bounded bool                                    // by the summary, a vhost's confirms depend on the lag
-	briefed map[uint64]uint64                       // by node: the incarnation that has had the summary
+	from    struct{ steps, events, taps int } // where the last entry begins in these lists of the Effects
+	summary []byte                            // encoded; nil if it is outdated
+	bounded bool                              // the summary has a vhost whose confirms depend on the standby's lag
+	briefed map[uint64]uint64                 // by node: the incarnation that has had the summary
 
 	// The remaining fields describe the entry that was applied last.
 	index  uint64
@@ -66,7 +68,6 @@ type grownFor struct {
 
 // Begin notes where the next entry's effects begin.
 func (f *Feeds) Begin(fx *Effects) {
-	f.from.list = len(fx.List)
 	f.from.steps = len(fx.Steps)
 	f.from.events = len(fx.Events)
 	f.from.taps = len(fx.Taps)
@@ -87,7 +88,7 @@ func (f *Feeds) Separate(m *Machine, index uint64, fx *Effects) {
 		return
 	}
 	f.index = index
-	if foreign || outdated { // a muted replica also drops its EffectLink
+	if foreign || outdated { // a replica that discards its own effects must also drop an EffectLink
 		f.move(m, fx)
 	}
 	if m.link.Role == RoleStandby { // the registrations are those of the primary's nodes
@@ -130,7 +131,7 @@ func (f *Feeds) move(m *Machine, fx *Effects) {
 		}
 		return false, node != f.Self
 	}
-	divide(&fx.List, f.from.list, &f.others.List, func(e *Effect) (stays, goes bool) {
+	divide(&fx.List, fx.begun, &f.others.List, func(e *Effect) (stays, goes bool) {
 		switch {
 		case e.Session == 0 && e.Command != entry.KindAttach && e.Kind != EffectTopology: // for every node
 			return fx.Node == f.Self, e.Kind == EffectLink
@@ -257,7 +258,7 @@ func (f *Feeds) Encode(node uint64, withBodies bool) (effects, bodies []byte) {
 		}
 	}
 	for _, x := range o.Steps {
-		if x.Node == node && x.Kind != StepPublished && x.Kind != StepDelivered { // these two travel in their effects
+		if x.Node == node && x.Kind != StepPublished && x.Kind != StepDelivered { // these two kinds are encoded within their effects
 			c.item(itemStep).step(x)
 		}
 	}

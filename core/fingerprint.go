@@ -11,8 +11,8 @@ import (
 )
 
 // The fingerprint is the wrapping sum of one hash per row, per ready message and per delivery in
-// flight. A sum forgets order, so it is kept up by taking out the old hash of what changed and
-// putting in the new one.
+// flight. A sum does not depend on order, so a change only subtracts the object's old hash and adds
+// its new one.
 
 // Odd constants with no structure (the first bits of the golden ratio and of xxhash's primes).
 const (
@@ -138,8 +138,8 @@ func (m *Machine) settleRows() {
 	m.touched = m.touched[:0]
 }
 
-// Fingerprint is a hash of the replicated state: equal wherever the state is equal, whatever way
-// led to it. It is kept up incrementally and costs nothing to read.
+// Fingerprint is a hash of the replicated state: equal states have equal fingerprints, however they
+// were reached. It is maintained incrementally and costs nothing to read.
 func (m *Machine) Fingerprint() uint64 { return m.fingerprint }
 
 // Recompute is Fingerprint from scratch, in time proportional to the state.

@@ -93,7 +93,7 @@ func unfragmentableIfNew(cmd entry.Command) (unsupported, reason string) {
 	return unfragmentable(cmd)
 }
 
-// fragmentRefusal is FragmentRefusal by the rules of the group's feature level.
+// fragmentRefusal is like FragmentRefusal, but follows the rules of the group's feature level.
 func (v *vhost) fragmentRefusal(cmd entry.Command) string {
 	check := unfragmentable
 	if x, ok := cmd.(*entry.QueueDeclare); ok && v.queueByName[cleanName(x.Name)] == nil && v.has(feature.Deduplication) {

@@ -190,7 +190,8 @@ func (m *Machine) advance(v *vhost, x *entry.TopologyCopy) {
 	m.touch(v)
 }
 
-// decides reports whether a vhost accepts new changes of its topology.
+// decides reports whether a vhost accepts new changes of its topology itself, instead of copying
+// them from fragment 0.
 func (v *vhost) decides() bool { return v.fragment == 0 && v.Topology.Step == 0 }
 
 // acceptsSetting reports whether a policy or limit may be applied to a vhost.
@@ -290,7 +291,7 @@ func (m *Machine) applyTopologyCopy(x *entry.TopologyCopy) {
 	defer m.leaveStandIn()
 	m.enterStandIn(v, true)
 	if len(x.Command) > 0 && !m.copyChange(v, x) {
-		x.To.Step = max(x.To.Step, 1) // the fragment differs, and needs a repair
+		x.To.Step = max(x.To.Step, 1) // a Step above 0 marks this fragment as different, so that it is repaired
 	}
 	m.advance(v, x)
 }

@@ -7,12 +7,12 @@ type headerRow struct {
 	Vhosts   uint32 // number of the last vhost
 	Sessions uint64 // id of the last session
 
-	Generation uint64 // of the cluster: how often it was promoted
+	Generation uint64 // how often the cluster was promoted
 	Chunks     uint64 // number of the last chunk of deduplication ids
 	Level      uint64 // the feature level that may be needed to read the log
 	Predates   bool   // the group had a level without feature.ProtectedReports, and has it now
 	Relaxes    bool   // the group has the durability class "confirmed"
-	Timeout    int64  // replaces consumerTimeout unless it is 0
+	Timeout    int64  // the default acknowledgement timeout in ms; 0 for consumerTimeout
 }
 
 type header struct {

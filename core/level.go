@@ -93,15 +93,15 @@ func (m *Machine) loadHeader(c *rowCoder) {
 	m.header.stored = true
 }
 
-// Rise is the cluster's next feature level, and the earliest time (Unix ms) to raise it. Until
-// then, nodes can still be downgraded.
+// Rise is a scheduled upgrade: the cluster's next feature level, and the earliest time (Unix ms) at
+// which to raise it. Until then, nodes can still be downgraded.
 type Rise struct {
 	Level uint64
 	From  int64
 }
 
-// riser is the unused node id under which the scheduled rise of the feature level is stored among
-// the nodes' addresses. Version 0.1.0, which may lead during an upgrade, preserves that entry.
+// riser is a fake node id. A scheduled upgrade is stored as a NodeAddress with this id, because
+// version 0.1.0, which may lead during an upgrade, preserves such entries.
 const riser = 0
 
 func isRise(a NodeAddress) bool { return a.Node == riser }

@@ -115,7 +115,8 @@ var gateProbes = map[string]func(*testing.T, *coretest.Driver) any{
 		}))
 	},
 	"protocol of a publish after SetProtocol": func(_ *testing.T, d *coretest.Driver) any {
-		d.Batch(1, &entry.SetProtocol{Ref: ref, Protocol: entry.ProtocolSTOMP}, &entry.Publish{Ref: ref, Record: coretest.Record("", "q", nil, "")})
+		d.Batch(1, &entry.SetProtocol{Ref: ref, Protocol: entry.ProtocolSTOMP})
+		d.Batch(1, &entry.Publish{Ref: ref, Record: coretest.Record("", "q", nil, "")})
 		all, _ := d.Machine.Traffic("/")
 		return all[slices.IndexFunc(all, func(x core.Traffic) bool { return x.Published > 0 })].Protocol
 	},

@@ -14,11 +14,11 @@ type bounds struct {
 	sessionConsumers int // per named session
 	transacted       int // uncommitted publishes and settled deliveries, per session
 	copies           int // keys in the CC and BCC headers of a message
-	windowIDs        int // deduplication ids that a session keeps at least, if the group has room
+	windowIDs        int // minimum of deduplication ids that a session keeps, if the group has room
 	groupIDs         int // deduplication ids per group; about 60 bytes each
 	exchangeKeys     int // keys of deduplicating exchanges, per vhost; about 250 bytes each
 	retained         int // retained messages per vhost; about 300 bytes each
-	numbering        int // numbering publishers per group; about 700 bytes each
+	numbering        int // publishers with sequence numbers, per group; about 700 bytes each
 	tombstones       int // of deleted vhosts, in the system group
 	clears           int // purged messages, and queues of deleted vhosts, that one entry frees
 	// dues limits the timers and expiries that one entry processes. The rest stay due.

@@ -5,15 +5,15 @@ import "fmt"
 // Limits counts how often the machine has reached each limit at which it cannot refuse a client.
 // The Text of each names the object concerned. Like all of Work, it is not replicated state.
 type Limits struct {
-	PatternSteps Overrun // a policy's pattern gave up on a name
-	LikeSteps    Overrun // a binding's selector gave up on a message
+	PatternSteps Overrun // matching a policy's pattern against a name reached the work limit
+	LikeSteps    Overrun // evaluating a binding's selector reached the work limit
 	Annotations  Overrun // a delivery was settled without its annotations
 	Cascades     Overrun // a dead letter of a dead letter was treated as unroutable
 	SessionIDs   Overrun // a session forgot deduplication ids as soon as it had recorded them
 	GroupIDs     Overrun // the group forgot deduplication ids to make room
 	ExchangeKeys Overrun // a vhost forgot a key of a deduplicating exchange to make room
 	InFlight     Overrun // deliveries to a named session were paused
-	Incarnations Overrun // a session forgot its oldest former incarnation
+	Incarnations Overrun // a session forgot the oldest client process that it had to refuse
 	Retained     Overrun // a message was not retained
 	Traces       Overrun // a message is no longer traced
 }

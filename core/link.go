@@ -270,8 +270,9 @@ func (m *Machine) applyReplay(index uint64, data []byte, fx *Effects) error {
 // next index, and its rolling hash follows from the position and its bytes.
 func (m *Machine) continues(x *entry.Replay) bool {
 	l := &m.link
-	return l.Role == RoleStandby && l.Diverged == 0 && x.Source == l.Source && x.Generation == l.SourceGeneration &&
-		x.Group == m.group && l.Position.Next(x.Position.Term, x.Inner) == x.Position
+	replays := l.Role == RoleStandby && l.Diverged == 0
+	sameLog := x.Source == l.Source && x.Generation == l.SourceGeneration && x.Group == m.group
+	return replays && sameLog && l.Position.Next(x.Position.Term, x.Inner) == x.Position
 }
 
 // applyLink applies a replication command, and returns false for any other. Replayed commands
@@ -339,7 +340,8 @@ func (m *Machine) applyLinkAttach(x *entry.LinkAttach) {
 // applyLinkSwitch records a standby's progress in a switchover. A cancellation is final.
 func (m *Machine) applyLinkSwitch(cluster, id string, state SwitchState, kind entry.Kind) {
 	l := &m.link
-	if !m.ours(cluster) || l.Role != RoleStandby || id == "" || l.Switch == id && l.SwitchState >= state {
+	outdated := l.Switch == id && l.SwitchState >= state
+	if !m.ours(cluster) || l.Role != RoleStandby || id == "" || outdated {
 		return
 	}
 	l.Switch = id
@@ -411,7 +413,7 @@ func (m *Machine) applyLinkFenceCancel(x *entry.LinkFenceCancel) {
 		m.touch(&m.link)
 		return
 	}
-	if f.Fenced { // the connections were closed, but the fence blocked their detaches
+	if f.Fenced { // the fence closed the connections, but ignored their Detach commands
 		m.passOverGroup(passFenceCancelled, 0)
 	}
 	m.liftFence(f)

@@ -176,8 +176,8 @@ func checkConfirm(t message.Table) error {
 	return nil
 }
 
-// regate resets the confirm gate when a policy with link-confirm changes. The new mode takes effect
-// when a standby next catches up.
+// regate lets confirms stop waiting for the standby when a policy with link-confirm changes. The
+// new mode takes effect when a standby next catches up.
 func (m *Machine) regate(p *policy, cmd entry.Kind) {
 	if p != nil && p.ApplyTo == "vhost" && m.regateGuarded(cmd) {
 		return

@@ -19,7 +19,8 @@ func (m *Machine) applyLinkPromote(x *entry.LinkPromote) {
 		m.replayPromotion(x)
 		return
 	}
-	if !m.ours(x.Cluster) || l.Role != RoleStandby || x.Switch != "" && l.Switch == x.Switch && l.SwitchState == SwitchCancelled {
+	cancelled := x.Switch != "" && l.Switch == x.Switch && l.SwitchState == SwitchCancelled
+	if !m.ours(x.Cluster) || l.Role != RoleStandby || cancelled {
 		return
 	}
 	l.Role = RolePromoted
@@ -87,7 +88,8 @@ func (m *Machine) jump() {
 		v.Queues += gapNarrow
 		v.Consumers += gapNarrow
 		m.touch(v)
-		if p := v.pulls; p != nil && p.Pulled+2*gapWide < v.pulledBelow { // pulled numbers stay below the fragment's own
+		// The numbers of pulled messages must stay below those of the fragment's own.
+		if p := v.pulls; p != nil && p.Pulled+2*gapWide < v.pulledBelow {
 			p.Pulled += gapWide
 			m.touch(p)
 		}

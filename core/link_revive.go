@@ -28,10 +28,11 @@ func (m *Machine) applyLinkRevive(x *entry.LinkRevive) {
 	m.promoteSessions(x.Generation.Number)
 	m.passOverGroup(passSpare, 0)
 	m.passOverGroup(passRestartExpiry, 0)
-	// The lost cluster's counters jumped once at its promotion, and these have to pass them.
+	// The lost cluster's counters jumped once at its promotion, so this cluster's counters must
+	// jump further.
 	m.jump()
 	m.jump()
-	m.fence.Cancelled = cmp.Or(m.fence.Switch, m.fence.Cancelled) // a standby may still repeat its requests
+	m.fence.Cancelled = cmp.Or(m.fence.Switch, m.fence.Cancelled) // so that late commands of that switchover are ignored
 	m.liftFence(m.fence)
 	m.linked(x.Kind(), "")
 }

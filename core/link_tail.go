@@ -45,7 +45,7 @@ func (m *Machine) PullDestination(x *entry.PullAccept) (vhost, queue string) {
 }
 
 // EachQueued visits every message that is ready in a queue or in flight from one, in no order. Its
-// work is not bounded, so it is for a machine that serves no clients.
+// work is not bounded, so use it only on a state machine that serves no clients.
 func (m *Machine) EachQueued(visit func(queue string, record message.Loc)) {
 	for _, v := range m.vhosts {
 		for _, q := range v.queues {

@@ -57,7 +57,7 @@ type agenda struct {
 	timers     timers   // timers of all other objects
 	draining   []*vhost // vhosts that are deleted or have pending purges, by number
 	behind     []*vhost // vhosts with deferred commands, by number
-	busy       int64    // an upper bound of every vhost's Busy
+	busy       int64    // no vhost's Busy is later than this
 	timerHolds int      // tasks that the timers wait for
 }
 
@@ -68,7 +68,7 @@ type current struct {
 	fx        *Effects
 	fence     *Fence     // of the cluster that wrote the entry
 	replaying bool       // the entry was replicated from a primary
-	muted     Fence      // blocks a standby's own entries
+	muted     Fence      // the fence for a standby's own entries, which must not change replicated state
 	nowhere   Effects    // discards the effects of replayed entries
 	replayed  *Effects   // receives the trace steps of a replayed entry
 	touched   []object   // changed by this entry
@@ -90,7 +90,7 @@ type current struct {
 	deliveries int              // made by this command so far
 	payer      *vhost           // is charged for the steps; may be nil
 	resumed    *deferredCommand // the command's row, if it was deferred
-	unfinished bool             // resumed needs another slice
+	unfinished bool             // the deferred command must continue in a later entry
 	cause      Trouble          // why deliveries are requeued without a settlement, for traces
 	actor      string           // the user of the command, for events; "" for the broker
 	multiple   bool             // the settlement covers all tags up to its last one
@@ -229,7 +229,8 @@ func (m *Machine) applyBatch(b entry.Batch) error {
 	m.commandAt = 0
 	if b.Incarnation != 0 {
 		n := m.node(b.Node)
-		if m.fence == &m.muted || n == nil || !n.Up || n.Incarnation != b.Incarnation || b.Seq != n.Seq+1 {
+		registered := n != nil && n.Up && n.Incarnation == b.Incarnation
+		if m.fence == &m.muted || !registered || b.Seq != n.Seq+1 {
 			return nil
 		}
 		n.Seq = b.Seq

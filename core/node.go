@@ -88,13 +88,14 @@ func (m *Machine) applyLeaderUp(x *entry.LeaderUp) {
 	m.header.Leader = x.Node
 	m.header.Term = x.Term
 	m.touch(&m.header)
-	// No client could use a queue or resume a session while there was no leader.
+	// Restart the expiry of queues and sessions, so that time without a leader does not count
+	// against them.
 	m.passOverGroup(passSpare, 0)
 	m.passOverGroup(passRestartExpiry, 0)
 }
 
 func (m *Machine) applyClusterInit(x *entry.ClusterInit) {
-	if !m.replaying && m.local.ClusterID == x.Former { // both are empty at the first initialization
+	if !m.replaying && m.local.ClusterID == x.Former { // at the first initialization, both ids are empty
 		m.local.ClusterID = x.ID
 		m.touch(&m.local)
 	}

@@ -21,7 +21,7 @@ func (r *lossRow) code(c *rowCoder) {
 }
 
 // Relaxes reports whether the group has the durability class "confirmed", and whether its next
-// entry may be relaxed. It may not while a named session could get effects from it.
+// entry may be relaxed. An entry may not be relaxed while a named session could get effects from it.
 func (m *Machine) Relaxes() (class, now bool) {
 	if !m.header.Relaxes {
 		return false, false
@@ -44,7 +44,7 @@ func (m *Machine) applyPossibleLoss() {
 		return
 	}
 	for _, v := range m.vhosts {
-		if v.suspended() { // it has delivered nothing since the synced entry that suspended it
+		if v.suspended() { // a suspended vhost delivers nothing, and the entry that suspended it was synced
 			continue
 		}
 		v.OwnAtLoss = v.Messages

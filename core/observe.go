@@ -101,7 +101,7 @@ func (o *observation) covers(v *vhost) bool {
 	return v.Name == o.name && (o.id == "" || v.ID == o.id) && !v.hidden()
 }
 
-// wants offers an incident to the Observer. q may be nil.
+// wants reports whether the Observer wants an incident; explain must then follow. q may be nil.
 func (o *observation) wants(v *vhost, q *queue, x Incident) bool {
 	if !o.covers(v) {
 		return false

@@ -184,7 +184,7 @@ func (p *policy) level() uint64 {
 
 // compileSteps is the cost of compiling the patterns of a policy, which may be nil.
 func (p *policy) compileSteps() int {
-	const perInstruction, perByte = 60, 400 // a few bytes may stand for a large class of characters
+	const perInstruction, perByte = 60, 400 // bytes cost much, because a short character class may compile to a large one
 	if p == nil {
 		return 0
 	}
@@ -312,7 +312,13 @@ func (v *vhost) definitionFor(own, operator *policy, of queueTypes) message.Tabl
 // counts reports whether a key's value takes effect. A policy stored before the key was supported
 // may have an invalid value, which is ignored.
 func (k *policyKey) counts(value any, all message.Table, of queueTypes, level uint64) bool {
-	return k.since == 0 || k.since.In(level) && !of.rejects(k.argument) && (k.check == nil || k.check(value, all) == "")
+	if k.since == 0 {
+		return true
+	}
+	if !k.since.In(level) || of.rejects(k.argument) {
+		return false
+	}
+	return k.check == nil || k.check(value, all) == ""
 }
 
 // MergeDefinitions merges the definitions of a policy and an operator policy. If both set a key,
@@ -352,7 +358,8 @@ func (p *policy) argumentTable() message.Table {
 func tighter(key string, a, b any, level uint64) bool {
 	x, xIsInt := message.Integer(a)
 	y, yIsInt := message.Integer(b)
-	if feature.UnlimitedDeliveryLimit.In(level) && (x < 0 || y < 0) && (key == "delivery-limit" || key == argumentDeliveryLimit) {
+	isDeliveryLimit := key == "delivery-limit" || key == argumentDeliveryLimit
+	if feature.UnlimitedDeliveryLimit.In(level) && isDeliveryLimit && min(x, y) < 0 {
 		x, y = y, x
 	}
 	return xIsInt && yIsInt && x < y
@@ -378,7 +385,8 @@ func (v *vhost) withPolicy(own, definition message.Table) message.Table {
 // of a stream, for those of deduplication, and for a quorum queue's overflow and retry type.
 func overrules(key string, own message.Table) bool {
 	of := typeOf(own)
-	return of == stream || isDeduplicationKey(key) || (key == "x-overflow" || key == "x-delayed-retry-type") && of == quorum
+	isMode := key == "x-overflow" || key == "x-delayed-retry-type"
+	return of == stream || isDeduplicationKey(key) || (isMode && of == quorum)
 }
 
 // configure computes a queue's settings from its arguments and policies, and reports whether they

@@ -88,7 +88,15 @@ func (p *policy) applies(s subject, level uint64) bool {
 	if feature.DirectReplyQueues.In(level) && isReplies(s.name) {
 		return false
 	}
-	return p.ApplyTo == s.target || p.ApplyTo == "all" && s.target != "vhost" || p.ApplyTo == "queues" && s.of != 0
+	switch p.ApplyTo {
+	case s.target:
+		return true
+	case "all":
+		return s.target != "vhost"
+	case "queues":
+		return s.of != 0
+	}
+	return false
 }
 
 // matches reports whether a policy matches a queue, exchange or vhost, and counts the work in
@@ -174,8 +182,8 @@ func (m *Machine) chooseForNew(v *vhost, s subject, changed bool) (c chosen, cod
 type rollout struct {
 	Changing     bool
 	NextQueue    uint32 // queues with a lower id have the change
-	NextExchange string // once all queues have it, so have exchanges with a lower name
-	NextRank     uint32 // the policies ranked before this index do not match the next queue or exchange
+	NextExchange string // after all queues, the exchanges with a lower name have the change
+	NextRank     uint32 // where matching the next object resumes; policies of an earlier rank do not match it
 }
 
 const allQueues = math.MaxUint32
@@ -250,7 +258,7 @@ func (m *Machine) applyPolicyChange(vhost string, cmd entry.Command) {
 			m.recordSetting(v, cmd)
 		}
 	}
-	if v.change.old.sameAs(v.change.next) { // a proposal that was repeated
+	if v.change.old.sameAs(v.change.next) { // the same policy was proposed again, so nothing changes
 		m.regate(v.change.old, cmd.Kind())
 		m.regate(v.change.next, cmd.Kind())
 		v.change = nil

@@ -14,12 +14,13 @@ import (
 // proposes the commands, and its DESIGN.md has the reasons.
 //
 // A fragment numbers its own messages from ready.High on, and pulled ones below. Pulled messages
-// are therefore ahead of its own in every lane, in their order of arrival.
+// are therefore delivered before the fragment's own of the same priority, in their order of
+// arrival.
 
 const tablePulls table = 50
 
-// The limits of the messages in transit from one fragment to another. The last message may exceed
-// the bytes.
+// The limits of the messages in transit from one fragment to another. The last message may take the
+// total beyond the byte limit.
 const (
 	PullMessagesMax = 1024
 	pullBytesMax    = 1 << 20
@@ -197,7 +198,7 @@ func (m *Machine) releasePulled(v *vhost, peer int, received uint64) {
 		m.dispose(v, v.queue[x.Queue], &r)
 		(*list)[0], *list = nil, (*list)[1:]
 	}
-	if v.Delayed < received { // this group has lost entries; a reused sequence would count as received
+	if v.Delayed < received { // this group has lost entries, and the peer would ignore a reused sequence number
 		v.Delayed = received
 		m.touch(v)
 	}

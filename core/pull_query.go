@@ -11,7 +11,7 @@ import (
 // This file has the queries with which nodes plan and carry out the transfer of messages between
 // fragments.
 
-// VhostKey names a vhost. The id tells it from an earlier or later one of the same name.
+// VhostKey names a vhost. The id distinguishes it from an earlier or later one of the same name.
 type VhostKey struct{ Name, ID string }
 
 // Fragment describes a vhost of which a group has a fragment.
@@ -145,8 +145,9 @@ type Demand struct {
 	Queue   uint32
 	// Credit is how many further messages would be delivered at once.
 	Credit int
-	// Room is how many messages from other fragments may be put ahead of this fragment's own, of which
-	// Head is the first. It is the consumers' capacity, minus such messages that already wait.
+	// Room is how many messages from other fragments may be put ahead of this fragment's own: the
+	// consumers' capacity, minus the pulled messages that already wait. Head describes the first of
+	// the fragment's own messages.
 	Room int
 	Head
 	Backlog bool // the fragment has ready messages of its own
@@ -231,8 +232,8 @@ func (q *queue) freeCredit() (sum int) {
 	visited := 0
 	for c := q.first; c != nil && sum < demandMax; c = c.next {
 		if visited == consumersVisited {
-			// A consumer beyond those examined may have credit. A single delivery is enough to skip all that
-			// have none.
+			// An unexamined consumer may have credit, so ask for one message. Delivering it removes
+			// the consumers without credit from the round-robin order.
 			return max(sum, 1)
 		}
 		visited++

@@ -164,8 +164,7 @@ func (s *session) info() SessionInfo {
 	return x
 }
 
-// SessionCounts counts what became of named sessions since the process started. It is no part of
-// the state.
+// SessionCounts has statistics of sessions since the process started. It is not replicated state.
 type SessionCounts struct {
 	Attached    uint64 // attachments of any session
 	Resumed     uint64 // attaches to a detached session

@@ -8,8 +8,8 @@ import (
 	"github.com/understudy-mq/understudy/core/internal/ready"
 )
 
-// unknownHistory is a prefix in the unique name of a message that predates all promotions that the
-// group remembers.
+// unknownHistory starts the result of Lineage.Origin for a message that is older than every
+// promotion that the group remembers.
 const unknownHistory = "?"
 
 // Lineage names the messages of a vhost or a stream across restores and promotions. Numbers alone

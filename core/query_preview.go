@@ -19,7 +19,8 @@ const PreviewBytes = 8 << 10
 
 // Preview is the answer to a PreviewRequest.
 type Preview struct {
-	// Supported is set if sessions of the vhost may answer early at all.
+	// Supported is set if a node may ever answer the vhost's clients before their commands are in
+	// the log.
 	Supported bool
 	// OK is set if every command would succeed and change nothing durable.
 	OK bool
@@ -28,12 +29,13 @@ type Preview struct {
 }
 
 // Preview evaluates commands without applying them. It does not examine their channels, which the
-// session's node knows. It declines every case that is not plain, and the commands then go through
-// the log.
+// session's node knows. It answers only simple cases. In any other, OK is unset and the commands go
+// through the log.
 func (m *Machine) Preview(q PreviewRequest) (p Preview) {
 	v := m.vhost[q.Vhost]
 	p.Supported = v != nil && v.ID == q.VhostID && m.has(feature.Preview) && !v.fragmented() && !m.waitsForStandby()
-	if !p.Supported || v.suspended() || len(v.deferred) > 0 || m.link.Role == RoleStandby || m.link.Fence.Holds() {
+	serves := m.link.Role != RoleStandby && !m.link.Fence.Holds()
+	if !p.Supported || !serves || v.suspended() || len(v.deferred) > 0 {
 		return p
 	}
 	if due := m.NextDeadline(); due != 0 && due <= q.Now { // the next Tick may expire or release messages

@@ -143,7 +143,10 @@ func (m *Machine) isFresh(v *vhost, r *ready.Ref) bool {
 // the current command enqueued may still be delivered.
 func (m *Machine) isExpired(q *queue, r *ready.Ref, spare bool) bool {
 	at := q.expiresAt(r)
-	return at != 0 && (at < m.header.Stamp || at == m.header.Stamp && !(spare && m.isFresh(q.vhost, r)))
+	if at == 0 || at > m.header.Stamp {
+		return false
+	}
+	return at < m.header.Stamp || !spare || !m.isFresh(q.vhost, r)
 }
 
 // expireLane removes expired messages from the head of a lane, and returns false if the work budget
@@ -237,8 +240,12 @@ func (m *Machine) spare(q *queue) {
 // doubt starts the expiry of a transient queue without consumers after a node's restart. Its client
 // may never return, since RabbitMQ deletes such a queue at a restart.
 func (m *Machine) doubt(q *queue) {
-	if m.has(feature.AbandonedQueuesExpire) && !q.Durable && q.Owner == 0 && q.set.expires == none &&
-		len(q.consumers) == 0 && q.Used == 0 && !q.vhost.fragmented() {
+	if !m.has(feature.AbandonedQueuesExpire) || q.vhost.fragmented() {
+		return
+	}
+	transient := !q.Durable && q.Owner == 0
+	expiring := q.set.expires != none || q.Used != 0
+	if transient && !expiring && len(q.consumers) == 0 {
 		q.Used = m.header.Stamp
 		m.touch(q)
 	}
@@ -255,7 +262,7 @@ func (q *queue) unusedFor() int64 {
 	return q.set.expires
 }
 
-// deadline is when the queue has something to do: messages to drop, or to be deleted itself.
+// deadline returns when the queue must next drop messages, continue its deliveries or be deleted.
 func (q *queue) deadline() int64 {
 	if q.vhost.suspended() {
 		return 0
@@ -288,7 +295,7 @@ func (q *queue) due(m *Machine) {
 		m.catchUp(q)
 	case wait != none && q.Used+wait <= m.header.Stamp:
 		if m.deleteQueueLater(q) {
-			m.spare(q) // so that it is not due again meanwhile
+			m.spare(q) // restart the expiry, so that the timer does not fire again during the deletion
 		} else {
 			m.deleteQueue(q)
 		}

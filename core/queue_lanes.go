@@ -32,7 +32,7 @@ func (q *queue) laneOf(x rank) uint32 {
 type lanes struct {
 	zero   ready.List
 	more   []ready.List // lanes 1 and up
-	used   [4]uint64    // a bit for each lane that has messages; of a queue with one lane it is not kept
+	used   [4]uint64    // a bit for each lane that has messages; unused if the queue has only one lane
 	n      int
 	ranked bool // the lanes are a quorum queue's priorities, rotated so that the default is lane 0
 }
@@ -56,7 +56,7 @@ func (l *lanes) lane(priority int) *ready.List {
 // has reports whether there is a lane for a priority.
 func (l *lanes) has(priority int) bool { return priority <= len(l.more) }
 
-// top is the lane that the next message to hand out is in. There must be one.
+// top returns the lane of the next message to deliver. The queue must have a ready message.
 func (l *lanes) top() *ready.List {
 	if l.more == nil {
 		return &l.zero

@@ -127,7 +127,7 @@ func (m *Machine) startCopy(v *vhost) {
 	if holder := m.vhost[v.Name]; holder != v && !holder.hidden() {
 		return
 	}
-	if v.Phase == entry.CopyClosing { // its clients have missed replies
+	if v.Phase == entry.CopyClosing { // the copy has ignored its clients' commands, so they must reconnect
 		m.passOver(v, passVhostMoves, 0)
 	}
 	move := v.MoveOf
@@ -156,7 +156,7 @@ func (m *Machine) setPhase(v *vhost, phase entry.CopyPhase) {
 	m.touch(v)
 	m.assignName(v.Name)
 	m.fx.Rebound = true
-	if !m.replaying { // the gate must know the vhost's confirm mode
+	if !m.replaying { // tell the nodes the vhost's confirm mode, before it confirms a publish
 		m.linked(entry.KindCopyStep, "")
 	}
 	if v.suspended() == wasSuspended {
@@ -241,7 +241,8 @@ type CopyInfo struct {
 // vhosts that are moving or have moved.
 func (m *Machine) Copies(id string) (list []CopyInfo) {
 	for _, v := range m.vhosts {
-		if v.Deleted || v.restoring() || v.ID != id && (id != "" || v.copyRow == copyRow{}) {
+		wanted := v.ID == id || (id == "" && v.copyRow != copyRow{})
+		if !wanted || v.Deleted || v.restoring() {
 			continue
 		}
 		x := CopyInfo{

@@ -184,7 +184,7 @@ func (m *Machine) applyRestorePart(x *entry.RestorePart, loc message.Loc) {
 	if v == nil {
 		return
 	}
-	v.QueueType = "" // the declares name their types
+	v.QueueType = "" // each restored declare has an explicit type, so no default may apply
 	m.touch(v)
 	for c := (rowCoder{buf: x.Items}); len(c.buf) > 0; {
 		var item restoreItem

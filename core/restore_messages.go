@@ -45,8 +45,10 @@ func (r *restorer) releasePieces() {
 // message validates an item's record with the staged pieces, and adds the message.
 func (r *restorer) message(x *restoreItem) (err error) {
 	var record message.Record
-	if message.ParseRecord(x.Content, &record) != nil || record.Form < message.FormAMQP091 || record.Form > message.FormSections ||
-		message.CheckProperties(record.Properties) != nil || record.BodySize > r.v.Staged+uint64(len(record.Body)) {
+	parsed := message.ParseRecord(x.Content, &record) == nil
+	knownForm := record.Form >= message.FormAMQP091 && record.Form <= message.FormSections
+	complete := record.BodySize <= r.v.Staged+uint64(len(record.Body))
+	if !parsed || !knownForm || !complete || message.CheckProperties(record.Properties) != nil {
 		return errors.New("a message is malformed")
 	}
 	r.m.steps += len(record.Properties)
@@ -142,8 +144,8 @@ func errOffset(s *streamState, offset uint64) error {
 	return fmt.Errorf("offset %d does not continue stream '%s', as after a failover", offset, s.queue.Name)
 }
 
-// segment begins the next segment of a stream. The stream gets the segments of its original, so that
-// its size limit removes nothing that the original had.
+// segment begins the next segment of a stream. The restored stream has the same segment boundaries
+// as the original, so that its size limit removes no message that the original had.
 func (r *restorer) segment(x *restoreItem) error {
 	s, err := r.stream(x.Name)
 	if err != nil {

@@ -46,9 +46,9 @@ type SalvageCounts struct {
 	Retained       uint64
 	Delayed        uint64 // at delayed exchanges
 	Expiring       uint64 // queued and retained messages that had a TTL
-	Expired        uint64 // those of them whose TTL has passed
+	Expired        uint64 // the part of Expiring whose TTL has passed
 	Letters        uint64 // dead letters on their way, which return to their queues
-	LostLetters    uint64 // those whose queue was deleted, which are left out
+	LostLetters    uint64 // dead letters whose queue was deleted, which are left out
 
 	Exclusive []string // exclusive queues with messages, which become ordinary queues
 	Temporary []string // queues with messages that are auto-delete, or expire when they are unused
@@ -339,7 +339,9 @@ func (s *Salvage) Counts() SalvageCounts {
 	c.Exclusive = names(func(q *salvagedQueue) bool { return q.exclusive })
 	c.Temporary = names(func(q *salvagedQueue) bool { return q.temporary && q.length > 0 })
 	c.Overfull = names(func(q *salvagedQueue) bool {
-		return q.trims && (q.maxLength >= 0 && q.length > q.maxLength || q.maxBytes >= 0 && q.bodies > q.maxBytes)
+		tooLong := q.maxLength >= 0 && q.length > q.maxLength
+		tooLarge := q.maxBytes >= 0 && q.bodies > q.maxBytes
+		return q.trims && (tooLong || tooLarge)
 	})
 	for _, x := range s.streams {
 		if x.ages {

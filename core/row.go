@@ -56,8 +56,8 @@ type object interface {
 
 // meta is the state machine's bookkeeping for an object. It is not replicated.
 type meta struct {
-	hash    uint64 // the row's current term of the fingerprint
-	weight  uint16 // steps that hashing it takes, beyond stepsRow
+	hash    uint64 // the row's current contribution to the fingerprint
+	weight  uint16 // the work of hashing the row, in steps beyond stepsRow
 	touched bool   // on Machine.touched: changed in this entry
 	dirty   bool   // on Machine.dirty: changed since the last checkpoint
 	stored  bool   // the row is in the last checkpoint

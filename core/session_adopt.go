@@ -75,7 +75,7 @@ func (m *Machine) move(c *consumer, from, to *channel) {
 	to.consumers = slices.Insert(to.consumers, searchConsumer(to.consumers, c.Number), c)
 	c.channel = to
 	for tag := from.flight.Next(1); tag != 0; tag = from.flight.Next(tag + 1) {
-		if from.flight.Get(tag).Consumer == c.Number { // none is in a transaction (claimFor)
+		if from.flight.Get(tag).Consumer == c.Number { // claimFor has checked that no transaction has reserved the delivery
 			m.moveOne(c, from, to, tag)
 		}
 	}

@@ -6,7 +6,8 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// This file applies the records of steps that a node has answered early. See session/DESIGN.md.
+// This file applies the records of requests that a node has answered before the log had them. See
+// session/DESIGN.md.
 
 // opened maps the provisional id of the batch's latest AttachEarly to its session's id.
 type opened struct{ provisional, id uint64 }
@@ -57,15 +58,16 @@ func (m *Machine) applyAnsweredEarly(x *entry.AnsweredEarly) {
 }
 
 // Holdings is the Count of the reply to an entry.Barrier, whose Request is the barrier's number. It
-// says which steps of the session may be answered early. Each value includes the restrictions of
-// the lower ones.
+// says which requests of the session the node may answer before they are in the log. Each value
+// includes the restrictions of the lower ones.
 type Holdings uint32
 
 // The values of Holdings.
 const (
 	// HoldsNothing means that the end of the session would concern no other client.
 	HoldsNothing Holdings = iota
-	// HoldsPlace means that the end must be applied first, for example to free an exclusive queue.
+	// HoldsPlace means that the session's end must be applied before it is answered, for example to
+	// free an exclusive queue.
 	HoldsPlace
 	// HoldsMessages means that a channel may have consumers, deliveries or a transaction.
 	HoldsMessages
@@ -97,7 +99,7 @@ func (m *Machine) holdings(s *session) Holdings {
 		return HoldsMessages
 	case len(s.exclusive) > 0 || s.Sole || s.vhost.MaxConnections != none:
 		return HoldsPlace
-	case m.header.Relaxes: // the end syncs the session's earlier commands
+	case m.header.Relaxes: // logging the session's end makes its earlier commands durable
 		return HoldsPlace
 	}
 	return HoldsNothing

@@ -48,7 +48,7 @@ type terms struct {
 type takeover struct {
 	Epoch    uint64
 	Stamp    int64
-	Answered bool // its connection was alive
+	Answered bool // the old connection turned out to be alive
 }
 
 func (t *terms) code(c *rowCoder) {
@@ -97,7 +97,7 @@ func (s *session) attached() bool { return s.Node != 0 }
 
 func processDigest(process string) uint64 { return xxhash.Sum64String(process) }
 
-// agree copies the session options from an attach.
+// agree sets the session's expiry and other options to those that an attach requests.
 func (m *Machine) agree(s *session, x *entry.Attach) {
 	renewed := s.Expiry != x.Expiry
 	s.Connection = x.Connection

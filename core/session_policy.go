@@ -100,7 +100,7 @@ func (m *Machine) SessionPolicy(vhost, user, connection string) SessionPolicy {
 		if !counts {
 			continue
 		}
-		if best == nil || p.Operator && !best.Operator || p.Operator == best.Operator && p.Priority > best.Priority {
+		if best == nil || p.precedes(best) {
 			best = p
 		}
 	}
@@ -127,4 +127,13 @@ func patternOf(t message.Table, key string) *pattern.Pattern {
 		return new(pattern.Pattern)
 	}
 	return p
+}
+
+// precedes reports whether p wins over another session policy: an operator policy wins over an
+// ordinary one, and otherwise the higher priority wins.
+func (p *policy) precedes(other *policy) bool {
+	if p.Operator != other.Operator {
+		return p.Operator
+	}
+	return p.Priority > other.Priority
 }

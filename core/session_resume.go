@@ -313,7 +313,7 @@ func (m *Machine) giveUpChannel(h *channel) (done bool) {
 	var claims []*consumer
 	m.steps += len(h.consumers)
 	for _, c := range h.consumers {
-		if c.Claim && c.queue.stream == nil { // a claim on a stream withholds no messages from other consumers
+		if c.Claim && c.queue.stream == nil { // a lost consumer of a stream may stay, because it withholds no messages
 			claims = append(claims, c)
 		}
 	}

@@ -18,7 +18,7 @@ const expiryMax = 10 * 365 * 24 * 3600 * 1000
 // priorityMax is the highest message priority, and the limit of x-max-priority.
 const priorityMax = 255
 
-// overflow is what a queue does with a message that it has no room for.
+// overflow is how a full queue treats a new message (x-overflow).
 type overflow uint8
 
 const (
@@ -231,7 +231,8 @@ func (v *vhost) checkQueueArguments(name string, arguments []byte) (Code, string
 // feature level allows it.
 func (v *vhost) checkQueueType(name string, t message.Table) (Code, string) {
 	value, ok := t.Get(argumentQueueType)
-	if !ok || value == "classic" || value == queueTypeQuorum || value == queueTypeStream && v.has(feature.Streams) {
+	allowedStream := value == queueTypeStream && v.has(feature.Streams)
+	if !ok || value == "classic" || value == queueTypeQuorum || allowedStream {
 		return CodeOK, ""
 	}
 	wrong := unacceptable(value)

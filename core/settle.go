@@ -25,8 +25,8 @@ func (m *Machine) applySettle(x *entry.Settle) {
 	m.settleInSlices(h, &what, 0, nil)
 }
 
-// meant returns a command's channel and range of tags. One unknown tag refuses the whole command:
-// the channel is then nil, and nothing is settled.
+// meant returns the channel and the range of delivery tags that a settlement refers to. One unknown
+// tag refuses the whole command: the channel is then nil, and nothing is settled.
 func (m *Machine) meant(x *entry.Settle) (*channel, settlement) {
 	h := m.channelOf(&x.Ref)
 	what := settlement{settled: settled{Outcome: uint8(x.Outcome.Fate()), First: x.First, Last: x.Last}}

@@ -67,7 +67,7 @@ func (x *segmentRow) code(c *rowCoder) {
 type streamRow struct {
 	Vhost, Queue uint32
 	Next         uint64 // offset of the message that comes next
-	Block        uint64 // offset of the first message that the most recent appending entry added
+	Block        uint64 // offset of the first message of the last entry that appended any
 	segment             // the open segment
 }
 

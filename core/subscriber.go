@@ -157,7 +157,7 @@ func (m *Machine) applySubscriberUpdate(x *entry.SubscriberUpdate) {
 // SubscriberState is the state of a subscriber session that a new connection continues from.
 type SubscriberState struct {
 	Subscriptions []entry.Subscription
-	// Broken has the other subscriptions, whose queue or binding was deleted. A Subscribe restores
+	// Broken has the subscriptions whose queue or binding was deleted. A Subscribe restores
 	// them.
 	Broken []entry.Subscription
 	// Consumers describes the consumers to resume. Only Queue, Shared and BestEffort are set.

@@ -78,8 +78,8 @@ func (m *Machine) applyTopicPublish(p *publication) {
 		m.confirm(h, EffectConfirmed, "")
 		return
 	}
-	// A known id with another checksum is a new message: an asynchronous failover has lost the
-	// release.
+	// A known packet id with another checksum is a new message. That happens if an asynchronous
+	// failover has lost the client's release of the id.
 	if !m.publishAndRetain(h, p) {
 		return
 	}

@@ -25,7 +25,7 @@ const NackRetained = "\n"
 type retainedScan struct {
 	Into   uint32 // the queue's id
 	Next   string // the name at which the scan continues
-	Newest uint64 // messages with a higher version were routed to the subscription when published
+	Newest uint64 // the scan skips higher versions, which reached the subscription when they were published
 }
 
 // retainedName returns the name under which a message is retained.

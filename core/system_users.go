@@ -160,7 +160,7 @@ type UserInfo struct {
 	Name, Hash, Algorithm       string
 	Tags                        []string
 	MaxConnections, MaxChannels int    // -1 for no limit
-	Created                     uint64 // tells this user from an earlier one of the same name
+	Created                     uint64 // distinguishes this user from an earlier one of the same name
 }
 
 // PermissionInfo says what a user may do in a vhost: patterns over names.

@@ -102,7 +102,7 @@ func (s *vhostRegistry) add(row registeredRow) *registered {
 	return r
 }
 
-// idlest is the one of groups 1 to n that has the fewest vhosts.
+// idlest returns the group, among 1 to n, that has the fewest vhosts.
 func (s *vhostRegistry) idlest(n uint64) uint64 {
 	best := uint64(1)
 	for g := uint64(2); g <= n; g++ {

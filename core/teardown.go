@@ -24,7 +24,7 @@ const stepsItem = stepsObject + stepsRow
 // renumber it.
 type taskKind uint8
 
-// The kinds of deferred work. The comment on each says what its task.Subject identifies.
+// The kinds of deferred work. The comment on each kind gives the meaning of task.Subject for it.
 const (
 	taskNone           taskKind = iota
 	taskCloseChannel            // a session id
@@ -33,27 +33,27 @@ const (
 	taskEndSession              // a session id
 	taskGiveUp                  // a session id
 	taskFindLate                // a session id
-	taskSettle                  // unused; the row's Command has the settlements
+	taskSettle                  // no Subject; the row's Command has the settlements
 	taskDeleteQueue             // a queue id
 	taskPurgeQueue              // a queue id
-	taskDeleteExchange          // unused; the row's Command is the name
+	taskDeleteExchange          // no Subject; the row's Command is the name
 
 	// These kinds of deferred work visit all sessions of a vhost.
 	passNodeRestarted  // a node id
 	passNodeDown       // a node id
-	passFenceCancelled // unused
-	passDisown         // unused
-	passVhostDeleted   // unused
+	passFenceCancelled // no Subject
+	passDisown         // no Subject
+	passVhostDeleted   // no Subject
 	passShortenTimeout // the new timeout in milliseconds
 	passPromote        // the new generation
-	passRestartExpiry  // unused
+	passRestartExpiry  // no Subject
 
 	// These kinds of deferred work visit all queues of a vhost, and do not use task.Subject.
-	passSpare
-	passDoubt
-	passWake
+	passSpare // restarts the expiry of unused queues
+	passDoubt // starts the expiry of transient queues after a node's restart
+	passWake  // restarts deliveries
 
-	passVhostMoves // over the sessions, without a subject
+	passVhostMoves // visits all sessions, and has no Subject
 
 	taskKinds
 )
@@ -145,7 +145,7 @@ func (m *Machine) endTeardown(v *vhost) {
 			stalled = append(stalled, q)
 		}
 	}
-	if len(stalled)*stepsRow > m.budget.slice/2 { // each may have to be left to a later Tick
+	if len(stalled)*stepsRow > m.budget.slice/2 { // too many queues to serve in this entry
 		m.addTask(v, task{Kind: passWake}, nil)
 		return
 	}

@@ -20,7 +20,7 @@ func (k taskKind) visitsQueues() bool { return k >= passSpare && k <= passWake }
 
 // passOverGroup applies an operation to all sessions or queues of every vhost.
 func (m *Machine) passOverGroup(kind taskKind, subject uint64) {
-	if !kind.visitsQueues() && !m.has(feature.WorkBudget) { // older levels go by session id across vhosts
+	if !kind.visitsQueues() && !m.has(feature.WorkBudget) { // older levels visit the sessions of all vhosts in one order, by id
 		var all []*session
 		m.sessions.each(func(s *session) { all = append(all, s) })
 		for _, s := range all {

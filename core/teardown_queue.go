@@ -77,7 +77,7 @@ func (m *Machine) cancelSlice(q *queue) (few bool) {
 		c := q.consumers[len(q.consumers)-1]
 		m.tellCancelled(c)
 		m.removeConsumer(c)
-		if q.Active == c.Number { // the oldest is removed last, so no further successor is needed
+		if q.Active == c.Number { // make the oldest consumer active: it is removed last, so this happens only once
 			q.Active = q.consumers[0].Number
 		}
 		q.consumers = without(q.consumers, c)

@@ -141,7 +141,9 @@ func (m *Machine) NextDeadline() int64 {
 // nextDue returns the next due object of a heap. It returns nil if there is none, if the entry's
 // work budget is spent, or if timers must wait for deferred work.
 func (m *Machine) nextDue(h *timers) timed {
-	if m.timerHolds > 0 || m.dueLeft <= 0 || m.sliceSpent() || m.commandSpent() || len(h.heap) == 0 || h.heap[0].at > m.header.Stamp {
+	due := len(h.heap) > 0 && h.heap[0].at <= m.header.Stamp
+	spent := m.dueLeft <= 0 || m.sliceSpent() || m.commandSpent()
+	if !due || spent || m.timerHolds > 0 {
 		return nil
 	}
 	m.dueLeft--

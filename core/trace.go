@@ -33,7 +33,7 @@ type Step struct {
 	// Multiple says that the delivery was settled by a command that covered all deliveries up to a
 	// tag.
 	Multiple bool
-	// Generation is the cluster's: how often it was promoted.
+	// Generation is how often the cluster was promoted.
 	Generation uint64
 	Stamp      int64 // the entry's timestamp, Unix ms
 	Applied    int64 // Unix ns; the receiver of the effects sets it before sharing the step
@@ -87,8 +87,8 @@ func (x *tracing) code(c *rowCoder) {
 	c.u64(&x.Origin)
 }
 
-// heldBack is a bit in Origin, the number that identifies a traced message. It marks messages at a
-// delayed exchange, which have no message number yet.
+// heldBack is set in Step.Origin for a message that waits at a delayed exchange. Such a message has
+// no message number yet, so the other bits are the id of its delay.
 const heldBack = 1 << 63
 
 // nextDelay returns the number that will identify the next delayed message in traces.
@@ -255,7 +255,8 @@ func (m *Machine) tell(node uint64, x Step) *Step {
 // addStep appends a trace step to fx, or returns nil if there are too many.
 func (m *Machine) addStep(fx *Effects, x Step) *Step {
 	if len(fx.Steps) >= stepsMax {
-		if own := fx.Node == 0 || x.Node == 0 || x.Node == fx.Node; own || fx.Node == m.header.Leader { // the leader counts for fed nodes
+		// For nodes without a replica, the leader counts the dropped steps.
+		if own := fx.Node == 0 || x.Node == 0 || x.Node == fx.Node; own || fx.Node == m.header.Leader {
 			fx.StepsOver++
 		}
 		return nil

@@ -28,7 +28,7 @@ type pending struct {
 	TTL         int64
 	Body        uint64
 	Wait        int64  // the delay at the exchanges in Exchange, in milliseconds
-	Exchange    string // the delaying exchanges, one per line; without a final newline, Routes is ignored
+	Exchange    string // the exchanges that delay it, one per line; a final newline says that it also enters Routes
 	Token       token
 	Annotated   bool
 	Annotations annotationsRow
@@ -76,7 +76,7 @@ type settled struct {
 // deliveries.
 type settlement struct {
 	settled
-	Epoch uint64 // covers only deliveries last sent on this attachment; 0 for any
+	Epoch uint64 // covers only deliveries last sent in this epoch of the session; 0 for any
 }
 
 // noAttachment is the Epoch of a settlement that covers no delivery.

@@ -136,8 +136,10 @@ func (v *vhostRow) code(c *rowCoder) {
 
 func (m *Machine) applyVhostCreate(x *entry.VhostCreate, fragments entry.Fragments) {
 	v, named := m.vhostByID(x.ID), m.vhost[x.Name]
+	nameTaken := named != nil && named != v
+	deleted := v != nil && v.Deleted
 	switch {
-	case named != nil && named != v || v != nil && v.Deleted || m.restoringByID(x.ID) != nil:
+	case nameTaken || deleted || m.restoringByID(x.ID) != nil:
 		return
 	case v != nil:
 		m.changeVhost(v, x)

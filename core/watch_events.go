@@ -17,7 +17,7 @@ type Event struct {
 	Node    uint64 // the reporting node
 	Stamp   int64  // Unix ms
 	Key     string
-	Headers message.Table // without those of the two fields below; see AllHeaders
+	Headers message.Table // omits the nested tables of the fields below; AllHeaders has all
 
 	// Apply neither parses nor copies a table that a client has written. These bytes never change.
 	nested  nestedTable
@@ -85,11 +85,12 @@ func (m *Machine) watched() bool {
 	return fx.Watcher != nil && (fx.Rebound || fx.Watcher.WantsEvents()) && fx.collects(m.reporter())
 }
 
-// watchedIn is watched for the topology of a vhost, which only its first fragment reports.
+// watchedIn reports whether events about a vhost's topology are collected. In a fragmented vhost,
+// only the first fragment reports them.
 func (m *Machine) watchedIn(v *vhost) bool { return v.fragment == 0 && !v.hidden() && m.watched() }
 
 // reporter returns the node that reports the events of the current command: the node that proposed
-// the command, or the leader if that node is down. Every replica comes to the same answer, so each
+// the command, or the leader if that node is down. Every replica chooses the same node, so each
 // event is reported once.
 func (m *Machine) reporter() uint64 {
 	if n := m.node(m.batch.Node); n == nil || !n.Up {
@@ -204,7 +205,8 @@ func (m *Machine) reportChannelOpened(h *channel) {
 	}
 }
 
-// reportChannelClosed is called before a channel fails, is parked or ends. Only the first counts.
+// reportChannelClosed emits the event for a closed channel. It is called before a channel fails, is
+// parked or ends, and reports only the first of these.
 func (m *Machine) reportChannelClosed(h *channel) {
 	if s := h.session; !h.Dead && m.watched() && s.hasChannelEvents() {
 		m.report("channel.closed", s.User, "pid", ProcessID(s.Connection, h.Number), "consumer_count", int64(len(h.consumers)))

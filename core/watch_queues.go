@@ -9,9 +9,10 @@ import (
 	"github.com/understudy-mq/understudy/internal/feature"
 )
 
-// A report queue is a queue that holds the broker's reports. A session is barred from the reports that its user may
-// not read (entry.Bar). Reports and barred sessions never share a queue: a report queue refuses barred
-// sessions, and a queue that such a session has used takes no reports. DESIGN.md has the reasons.
+// A report queue is a queue that holds the broker's reports. A session is barred from the reports
+// that its user may not read (entry.Bar). Reports and barred sessions never share a queue: a report
+// queue refuses barred sessions, and a queue that such a session has used takes no reports.
+// DESIGN.md has the reasons.
 
 // reportAccess records which kinds of broker report (events, log, firehose) a queue may contain, and
 // which it must not take. No kind is in both sets.
@@ -20,7 +21,8 @@ type reportAccess struct {
 	Shuns ReportSet // the kinds of report that one of the queue's users may not read
 }
 
-// Listener is a report consumer: a channel that consumes from a queue with the broker's events, log or firehose.
+// Listener is a report consumer: a channel that consumes from a queue with the broker's events, log
+// or firehose.
 type Listener struct {
 	Session uint64
 	Channel uint16
@@ -73,7 +75,8 @@ func (q *queue) reportsRefusal(barred ReportSet) string {
 // doneWithReports reports whether a queue that held broker reports is empty, unused and no longer
 // bound to their exchanges, so that it may become an ordinary queue again.
 func (q *queue) doneWithReports() bool {
-	return q.reportBindings == 0 && len(q.consumers) == 0 && q.stream == nil && q.ready.len() == 0 && q.Unacked == 0 && len(q.delayed) == 0
+	empty := q.stream == nil && q.ready.len() == 0 && q.Unacked == 0 && len(q.delayed) == 0
+	return empty && q.reportBindings == 0 && len(q.consumers) == 0
 }
 
 // indexReportQueue adds a queue to its vhost's report queues, or removes it.
@@ -143,7 +146,7 @@ func (m *Machine) admitReports(q *queue, reports ReportSet) bool {
 	if added == 0 {
 		return true
 	}
-	if q.Shuns&added == 0 { // a consumer's user may have been barred since it began
+	if q.Shuns&added == 0 { // a consumer's user may have lost the permission since the consumer started
 		m.setReportAccess(q, reportAccess{q.Holds, q.Shuns | m.barredConsumers(q)&added})
 	}
 	if q.Shuns&added != 0 {
@@ -212,8 +215,8 @@ func (m *Machine) confineBinding(s *session, b *binding, args message.Table) {
 	}
 }
 
-// countReportBinding adds n to a queue's count of bindings from the event, log and trace exchanges, if b
-// is one.
+// countReportBinding adds n to a queue's count of bindings from the event, log and trace exchanges,
+// if b is one.
 func (b *binding) countReportBinding(n int32) {
 	if b.queue != nil && Builtin(b.Source).Reports != 0 {
 		b.queue.reportBindings += n

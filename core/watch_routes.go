@@ -19,8 +19,8 @@ func (v *vhost) guardsBindings() bool { return v.has(feature.ProtectedReports) &
 // and so has laxer rules for queues with broker reports.
 func (v *vhost) lenient() bool { return v.Lenient || v.Copy == 0 && v.header.Predates }
 
-// carried returns the kinds of broker report whose queues a delayed message must skip when it is
-// routed: those that its publisher may not read, or none if the vhost does not enforce that.
+// carried returns the kinds of broker report whose queues a publisher's message must not enter:
+// barred, which the publisher may not read, or none if the vhost does not enforce that.
 func (v *vhost) carried(barred ReportSet) ReportSet {
 	if !v.guardsBindings() {
 		return 0
@@ -99,9 +99,9 @@ func (v *vhost) reportsOfLetter(x *delayedRow) (reports ReportSet, declared bool
 
 // confineLetter filters a dead letter's destinations, so that broker reports are neither leaked nor
 // forged. A policy has no user, so it can dead-letter reports only to queues that already hold
-// them. Through the default exchange, a queue that is bound to an exchange of reports takes dead
-// letters only from a queue that holds those reports too, and that sets the route in its own
-// arguments.
+// them. A queue that is bound to an exchange of reports takes a dead letter from the default
+// exchange only on two conditions: the letter's queue holds those reports too, and its own
+// arguments set the route.
 func (m *Machine) confineLetter(v *vhost, x *delayedRow, routes []uint32) []uint32 {
 	routes = m.skipReportQueues(v, routes, x.Skips)
 	reports, declared := v.reportsOfLetter(x)

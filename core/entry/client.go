@@ -10,8 +10,8 @@ type AttachClient struct {
 	Attach
 	ClientID string // a digest, so that its length is fixed; "" for none
 	Sole     bool   // no other connection may have the id
-	// Parent is the session of the connection that this session is a part of, or 0. A part is not
-	// counted as a connection with the id.
+	// Parent is the session of the connection that this session is a part of, or 0. A session with
+	// a parent does not count as another connection with the client id.
 	Parent uint64
 }
 
@@ -28,7 +28,8 @@ func (x *AttachClient) code(c *coder) {
 // KindAttachOwned needs feature.ExternalUsers.
 const KindAttachOwned = KindAttachClient + 1
 
-// AttachOwned is an AttachClient that says more about its user.
+// AttachOwned is an AttachClient that also identifies an external user, and lists the queues that
+// the user may no longer read.
 type AttachOwned struct {
 	AttachClient
 	// Owner identifies an external user, whose named sessions no user of the same name can resume.

@@ -2,7 +2,7 @@ package entry
 
 import "fmt"
 
-// Kind tells a command's type; it is the command's first octet. Kinds are never renumbered or
+// Kind identifies a command's type; it is the command's first octet. Kinds are never renumbered or
 // reused.
 type Kind uint8
 
@@ -45,7 +45,7 @@ const (
 	KindTxSelect
 	KindTxCommit
 	KindTxRollback
-	// Control again.
+	// Further control commands.
 	KindVhostDelete
 	KindVhostLimit
 	KindPolicySet

@@ -1,7 +1,7 @@
 package entry
 
-// These kinds need feature.Preview. They serve the steps that a node answers early, which means
-// before the log has them.
+// These kinds need feature.Preview. They record the requests that a node has answered early, which
+// means before the log had them.
 const (
 	KindAttachEarly Kind = iota + 210
 	KindAnsweredEarly

@@ -9,8 +9,8 @@ import (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// The kinds of command for replication between clusters. Each names one cluster, and leaves the own
-// state of any other that replays it unchanged.
+// The kinds of command for replication between clusters. Each names the cluster that it is for.
+// Another cluster that replays the command does not change its own replication state.
 const (
 	KindLinkAttach Kind = iota + 96
 	KindLinkAccept
@@ -27,7 +27,7 @@ const (
 	kindLinkEnd
 )
 
-// Position is a place in a group's log: the entry Index of Term, and the rolling hash of the log up
+// Position is a place in a group's log: an entry's index and term, and the rolling hash of the log up
 // to it.
 type Position struct{ Index, Term, Hash uint64 }
 

@@ -4,7 +4,7 @@ package entry
 const KindRelax Kind = 200
 
 // Relax is the control command that sets whether a group has the durability class "confirmed". Its
-// leader may then mark entries as relaxed: they count before they are synced.
+// leader may then mark entries as relaxed: they are committed before they are synced to disk.
 type Relax struct{ On bool }
 
 // Kind implements Command.

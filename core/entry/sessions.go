@@ -27,17 +27,17 @@ type (
 	// attached since this one did) or CodeNotAllowed (a limit, no such vhost, a key that is too long).
 	// The text is for the client.
 	Attach struct {
-		Request    uint64 // the node's own number for the attempt; it comes back in the effect
+		Request    uint64 // the node's number for the attempt, which the effect repeats
 		Vhost      string
 		User       string // authenticated
 		Key        string // names the session within its user and vhost; "" for an anonymous session
 		Connection string // the connection's display name
-		// Process is a random value per start of the client's process (x-session-incarnation), "" if the
-		// client gives none. Once another process has attached, an earlier one is refused for ever; the
-		// empty one never is.
+		// Process is a random value per start of the client's process (x-session-incarnation), ""
+		// if the client gives none. Once another process has attached, an earlier process is
+		// refused permanently. An empty Process is never refused for that reason.
 		Process string
-		// Expiry is how long the session outlives its connection, in seconds, as granted: the node has
-		// capped it. 0 ends it with the connection.
+		// Expiry is how long the session outlives its connection, in seconds, after the node has
+		// capped the client's request. 0 ends it with the connection.
 		Expiry uint32
 		Expect Expect
 		// KeepInFlight says that the client still has the deliveries of its lost connection and will

@@ -81,7 +81,8 @@ type (
 		WillTrace  []byte // as Publish.Trace
 		Will       []byte // a record, or empty
 	}
-	// SubscriberUpdate changes the consequences of the connection's end. It has no reply.
+	// SubscriberUpdate cancels an MQTT session's will, or changes the session's expiry. It has no
+	// reply.
 	SubscriberUpdate struct {
 		Ref
 		CancelWill, SetExpiry bool

@@ -185,8 +185,8 @@ func (g *Group) copyContents(e *evacuation, generation uint64) error {
 	if err != nil {
 		return err
 	}
-	// The index up to which contents were evacuated is written with the last copies, so finding it on
-	// disk implies that all copies are there.
+	// The index up to which contents were evacuated is written with the last copies. If that index
+	// is on disk, all copies are too.
 	if err := w.set(metaKey(g.id, metaFloor), encodeIndex(e.to)); err != nil {
 		return err
 	}

@@ -134,7 +134,8 @@ func (g *Group) Vacate(index, term uint64) error {
 		return fmt.Errorf("group %d: %w", g.id, errStaging)
 	}
 	defer g.staging.Unlock()
-	state := stateMeta{generation: g.where.Load().generation + 2, index: index, term: term} // skips a staged generation
+	// The next generation is skipped, because a staged snapshot may be using it.
+	state := stateMeta{generation: g.where.Load().generation + 2, index: index, term: term}
 	m, err := g.load(state.generation)
 	if err != nil {
 		return err

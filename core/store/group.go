@@ -176,7 +176,7 @@ func (g *Group) Apply(index, term uint64, data []byte) error {
 		}
 	}
 	if g.setApplied(next); g.fx.Linked && slices.ContainsFunc(g.fx.List, setsGuard) {
-		g.emit() // the gate must know of the guard before OnKept reports a later entry
+		g.emit() // the node must learn that confirms wait for the standby before OnKept reports a later entry
 	}
 	return nil
 }

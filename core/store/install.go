@@ -336,7 +336,7 @@ func (g *Group) adopt(state stateMeta) error {
 	return nil
 }
 
-// become swaps the machine for the one of the installed snapshot.
+// become replaces the group's state machine by that of the installed snapshot.
 func (g *Group) become(m machine, state stateMeta) {
 	floor := state.index + 1
 	g.machineMu.Lock()

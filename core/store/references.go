@@ -24,7 +24,7 @@ type references struct {
 	more    map[message.Loc]uint32 // references beyond the first
 	dropped []message.Loc          // unreferenced contents, which the next checkpoint deletes
 	reclaim int                    // number of contents deleted since the last compaction
-	unswept bool                   // the next checkpoint records floor as swept
+	unswept bool                   // the next checkpoint records that no unreferenced content is left below floor
 }
 
 // countReferences counts all references to evacuated contents, which are those of the entries

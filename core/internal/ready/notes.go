@@ -23,7 +23,7 @@ type noteChunk struct {
 	stored bool
 	dirty  bool
 	notes  []Note // by number, removed ones with number 0 among them
-	base   uint64 // number of the first note ever added: for the search
+	base   uint64 // the number of the first note ever added, by which chunks are searched
 }
 
 // Notes is the notes of one queue, by message number. The zero Notes is empty, and small: most

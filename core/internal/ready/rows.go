@@ -25,8 +25,8 @@ func (l *List) Changes(put func(id uint32, refs []Ref), del func(id uint32)) {
 	}
 }
 
-// Exact makes the next Changes report the first chunk again if its row may list consumed messages.
-// It reports whether that chunk will be written.
+// Exact makes the next checkpoint rewrite the first chunk without its consumed messages. It reports
+// whether the chunk will be written, which is unnecessary if its stored row has none.
 func (l *List) Exact() bool {
 	if l.n == 0 {
 		return false
@@ -46,7 +46,7 @@ func (l *List) Load(p *Pool, id uint32, refs []Ref) {
 	l.lastID = max(l.lastID, id)
 }
 
-// Loaded ends loading: messages before number first are consumed.
+// Loaded finishes loading, and drops the messages before the number first, which were consumed.
 func (l *List) Loaded(first uint64) {
 	slices.SortFunc(l.chunks, func(a, b *chunk) int { return cmp.Compare(a.refs[0].Number, b.refs[0].Number) })
 	for i, c := range l.chunks {

@@ -12,7 +12,7 @@ type ident struct {
 // binding connects an exchange to a queue or another exchange.
 type binding struct {
 	queue    uint32
-	excluded uint8              // the kinds of restricted message that do not take it
+	excluded uint8              // the kinds of broker report that the binding does not forward
 	to       *exchange          // the destination where it is an exchange, else nil
 	match    *match             // the headers to match, in a headers exchange
 	selector *selector.Selector // an additional filter, or nil
@@ -26,7 +26,7 @@ type binding struct {
 type bucket struct {
 	list   []*binding
 	weight int    // the sum of the bindings' weights
-	round  uint64 // the last walk that followed it
+	round  uint64 // identifies the last routing that followed the bucket's bindings
 }
 
 func (u *bucket) add(b *binding) {
@@ -55,7 +55,7 @@ type exchange struct {
 	keyCache          uint32 // identifies its deduplication keys; 0 if it does not deduplicate
 	alternate, hashed string
 	gone              bool   // deleted; bindings of others may still lead here
-	round             uint64 // the last walk that visited it
+	round             uint64 // identifies the last routing that visited the exchange
 	index             map[ident]*binding
 	keys              map[string]*bucket // direct
 	all               bucket             // fanout, headers
@@ -64,7 +64,7 @@ type exchange struct {
 	cached map[string]span // by routing key
 	whole  span            // the cached result for all routing keys, if hasAll
 	hasAll bool
-	warm   bool // has anything cached
+	warm   bool // the exchange has cached results
 }
 
 func newExchange(name string, kind Kind) *exchange {

@@ -10,7 +10,7 @@ import (
 
 // match is the condition of a headers binding.
 type match struct {
-	any    bool // one field is enough
+	any    bool // one matching field is enough (x-match any)
 	fields []message.Field
 }
 

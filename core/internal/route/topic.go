@@ -16,7 +16,7 @@ type node struct {
 	isHash bool // a '#' node, which stays active after any word
 	parent *node
 	word   string // the label of the edge from parent
-	step   uint64 // the last step of a walk that visited the node
+	step   uint64 // identifies the last word of a key at which routing visited the node
 }
 
 // insert returns the trie node for a pattern, and creates it if necessary.

@@ -16,7 +16,7 @@ type walk struct {
 	gaveUpAt  uint32 // the queue of the binding whose selector gave up
 	found     bool   // the current exchange has a matching binding
 	waited    bool   // the message was already delayed, so no exchange delays it
-	kinds     uint8  // of a restricted message, or 0
+	kinds     uint8  // the kinds of broker report that the message is; 0 for an ordinary one
 	held      []string
 	seed      uint64
 	steps     int // the work of the last run

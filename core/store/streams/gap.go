@@ -196,7 +196,8 @@ func (s *Set) Fill(id uint64, blocks []byte) error {
 		at = len(x.files)
 	}
 	var f *file
-	if at > 0 && x.files[at-1].next == b.first && x.files[at-1].bytes < x.set.fileBytes && (at < len(x.files) || x.files[at-1].filled) {
+	extends := at > 0 && x.files[at-1].next == b.first && x.files[at-1].bytes < x.set.fileBytes
+	if extends && (at < len(x.files) || x.files[at-1].filled) {
 		f = x.files[at-1]
 	} else {
 		f = b.file()
@@ -308,8 +309,9 @@ func span(blocks []byte) (b brought, err error) {
 		if len(rest) >= headBytes {
 			h, ok = readHead(rest)
 		}
-		if !ok || h.count == 0 || int(h.length) > len(rest)-headBytes ||
-			!h.whole(rest[:headBytes+int(h.length)]) || b.next != 0 && h.first != b.next {
+		fits := ok && h.count > 0 && int(h.length) <= len(rest)-headBytes
+		follows := b.next == 0 || h.first == b.next
+		if !fits || !follows || !h.whole(rest[:headBytes+int(h.length)]) {
 			return b, fmt.Errorf("%w: the block received from another node is invalid", ErrDamaged)
 		}
 		if b.next == 0 {

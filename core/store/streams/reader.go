@@ -17,7 +17,7 @@ import (
 // readBytes is how much a reader reads at once, unless a block is longer.
 const readBytes = 256 << 10
 
-// Reader reads a stream, one goroutine at a time.
+// Reader reads a stream. Only one goroutine at a time may use it.
 type Reader struct {
 	stream *Stream
 	next   uint64 // offset of the next message to consider
