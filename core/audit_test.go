@@ -18,6 +18,7 @@ import (
 func Audit(m *Machine) error {
 	a := &audit{m: m}
 	a.lists()
+	a.machineFields()
 	a.timers()
 	a.liveness()
 	a.dedup()
@@ -25,8 +26,12 @@ func Audit(m *Machine) error {
 	for _, v := range m.vhosts {
 		a.vhost(v)
 		a.topics(v)
+		a.vhostFields(v)
 	}
-	m.sessions.each(func(s *session) { a.session(s) })
+	m.sessions.each(func(s *session) {
+		a.session(s)
+		a.sessionFields(s)
+	})
 	return errors.Join(a.wrong...)
 }
 

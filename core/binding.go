@@ -17,15 +17,25 @@ type bindingRow struct {
 	Shuns               ReportSet // between exchanges: the reports that its author may not read
 }
 
+// binding routes messages from an exchange to a queue or another exchange.
 type binding struct {
 	meta
 	bindingRow
-	identity     string // the row's key
-	source       *exchange
-	queue        *queue    // the destination, if it is a queue
-	exchange     *exchange // the destination, if it is an exchange
-	at           int       // in vhost.bindings
-	atFrom, atTo int       // in source.from and the destination's list
+	identity string // the row's key
+	source   *exchange
+
+	// queue or exchange is the destination.
+	//
+	// Invariant: exactly one of the two is set.
+	queue    *queue
+	exchange *exchange
+
+	// These fields make the removal of a binding cheap.
+	//
+	// Invariant: they are its indexes in vhost.bindings, in source.from, and in the destination's
+	// list.
+	at           int
+	atFrom, atTo int
 }
 
 func (b *binding) key(dst []byte) []byte { return append(dst, b.identity...) }

@@ -10,40 +10,89 @@ import (
 	"github.com/understudy-mq/understudy/internal/feature"
 )
 
+// channelRow is the replicated part of a channel, apart from its deliveries.
 type channelRow struct {
-	Session   uint64
-	Number    uint16
-	Dead      bool // the channel has failed or is parked, so its commands are ignored
-	Confirm   bool
-	Prefetch  uint32 // prefetch count for new consumers
-	Limit     uint32 // prefetch count of the whole channel, 0 for none
-	InFlight  uint32 // unsettled deliveries to consumers, which count towards Limit
-	LastTag   uint64
-	Written   uint64 // deliveries up to this tag have reached the socket
-	Served    uint32 // consumer that got the newest delivery
+	Session uint64
+	Number  uint16
+
+	// Dead is set if the channel has failed or is parked. Its commands are then ignored.
+	//
+	// Invariant: set if Parked is.
+	Dead bool
+
+	Confirm  bool
+	Prefetch uint32 // prefetch count for new consumers
+	Limit    uint32 // prefetch count of the whole channel, 0 for none
+
+	// InFlight counts towards Limit.
+	//
+	// Invariant: the number of unsettled deliveries to consumers, without no-ack deliveries and
+	// gets.
+	InFlight uint32
+
+	// LastTag is the highest delivery tag so far. The deliveries up to Written have reached the
+	// socket, except those with flagAgain.
+	//
+	// Invariant: Written <= LastTag, and LastTag equals flight.Last().
+	LastTag uint64
+	Written uint64
+
+	Served uint32 // consumer that got the newest delivery
+
+	// Parts has the pieces received so far of a large message.
+	//
+	// Invariant: PartBytes is their total size.
 	PartBytes uint64
-	Parts     []message.Part // the pieces received so far of a large message
-	Tx        bool
-	Pending   []pending // publishes that wait for a commit
-	Settled   []settled // settlements that wait for a commit
-	Runs      []run     // when deliveries were made
-	Shortest  int64     // the shortest acknowledgement timeout of any delivery so far, 0 for the default
-	Checked   int64     // stamp until which no delivery is late
-	again               // redelivery state, in a named session
+	Parts     []message.Part
+
+	// Tx is set on a transactional channel. Pending and Settled are the publishes and settlements
+	// that wait for its commit.
+	//
+	// Invariant: both are empty unless Tx is set. Outside a teardown, every delivery with
+	// flagGathered is in a range of Settled.
+	Tx      bool
+	Pending []pending
+	Settled []settled
+
+	// Runs records when deliveries were made.
+	//
+	// Invariant: sorted by tag.
+	Runs []run
+
+	Shortest int64 // the shortest acknowledgement timeout of any delivery so far, 0 for the default
+	Checked  int64 // stamp until which no delivery is late
+	again          // redelivery state, in a named session
 	grant
 }
 
+// channel is an AMQP 0-9-1 channel, or its equivalent in another protocol.
 type channel struct {
 	meta
 	channelRow
-	timer       timer
-	publishes   bool // the channel has published at least once
-	session     *session
-	flight      ledger.Ledger
-	consumers   []*consumer          // by number
-	byTag       map[string]*consumer // the consumers by tag, except those of lost connections
-	resentTimes map[uint64]int       // counts Resent by tag; made when needed
-	gathered    gathered
+	timer     timer
+	publishes bool // the channel has published at least once
+
+	// Invariant: session has the id Session, and this channel in its list.
+	session *session
+
+	flight ledger.Ledger
+
+	// consumers includes those whose connection was lost.
+	//
+	// Invariant: sorted by number.
+	consumers []*consumer
+
+	// byTag finds a consumer by its tag.
+	//
+	// Invariant: it has exactly the consumers that are not claims.
+	byTag map[string]*consumer
+
+	// resentTimes is a cache, made when it is needed.
+	//
+	// Invariant: nil, or the number of times that each tag is in Resent.
+	resentTimes map[uint64]int
+
+	gathered gathered
 }
 
 func newChannel(s *session, row channelRow) *channel {

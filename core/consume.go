@@ -7,36 +7,71 @@ import (
 	"github.com/understudy-mq/understudy/internal/feature"
 )
 
+// consumerRow is the replicated part of a consumer.
 type consumerRow struct {
-	Vhost          uint32
-	Number         uint32
-	Queue          uint32
-	Session        uint64
-	Channel        uint16
-	Tag            string
-	NoAck          bool
-	Exclusive      bool
-	Priority       int64  // consumers with a higher priority are served first
-	Timeout        int64  // acknowledgement timeout in ms, or none to use the queue's
-	Limit          uint32 // prefetch count; if 0, only the window of unwritten deliveries applies
-	InFlight       uint32 // unsettled deliveries
-	Unwritten      uint32 // of a windowed consumer: deliveries not yet written to the socket
+	Vhost     uint32
+	Number    uint32
+	Queue     uint32
+	Session   uint64
+	Channel   uint16
+	Tag       string
+	NoAck     bool
+	Exclusive bool
+	Priority  int64  // consumers with a higher priority are served first
+	Timeout   int64  // acknowledgement timeout in ms, or none to use the queue's
+	Limit     uint32 // prefetch count; if 0, only the window of unwritten deliveries applies
+
+	// InFlight counts towards Limit.
+	//
+	// Invariant: the number of the channel's unsettled deliveries to this consumer, without no-ack
+	// ones.
+	InFlight uint32
+
+	// Unwritten and UnwrittenBytes limit a consumer that has no prefetch count.
+	//
+	// Invariant: unless Claim is set, they count its deliveries that have not reached the socket.
+	// Both are 0 if Limit is not.
+	Unwritten      uint32
 	UnwrittenBytes uint64
-	Turn           uint64 // its place in the queue's service ring, 0 if it has none
-	Arguments      []byte
-	Claim          bool   // its connection was lost; it gets no deliveries until its client resumes
-	Owed           uint32 // deliveries to resend before it gets new ones
-	Cursor         uint64 // tag of the last resent delivery
-	progress              // the position of a stream consumer
+
+	// Turn is the consumer's position in its queue's round-robin order, and 0 if it is not in that
+	// order. It gets a new position when it regains credit.
+	//
+	// Invariant: 0 if Claim is set, if Owed is above 0, or if another consumer is the single active
+	// one.
+	Turn uint64
+
+	Arguments []byte
+
+	// Claim is set from the loss of the consumer's connection until its client resumes it. The
+	// consumer keeps its deliveries meanwhile, and gets no new ones.
+	Claim bool
+
+	// Owed counts the deliveries to resend before the consumer gets new ones.
+	//
+	// Invariant: the number of its deliveries with flagOwed.
+	Owed uint32
+
+	Cursor   uint64 // tag of the last resent delivery
+	progress        // the position of a stream consumer
 }
 
+// consumer is a subscription of one channel to one queue.
 type consumer struct {
 	meta
 	consumerRow
-	queue          *queue
-	channel        *channel
-	next, previous *consumer // in the service ring
-	owing          bool      // on Machine.owing
+
+	// Invariant: queue and channel are the objects that the row names, and both list this consumer.
+	queue   *queue
+	channel *channel
+
+	// next and previous link the queue's round-robin order. They are valid only if Turn is not 0.
+	next, previous *consumer
+
+	// owing is set while the consumer is in Machine.owing.
+	//
+	// Invariant: unset between entries.
+	owing bool
 }
 
 func (s *consumer) key(dst []byte) []byte {

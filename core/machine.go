@@ -11,29 +11,69 @@ import (
 
 // Machine is the state of one Raft group's vhosts. Its objects have their replicated fields in a
 // row struct, such as queueRow. All other fields are derived from rows, and Loaded rebuilds them.
+//
+// Invariants in the comments on fields hold between any two entries, though not within one. Those
+// that count messages or consumers do not hold in the incomplete copy of a moving vhost. The
+// scripts and the random tests check them after every entry; see Audit in audit_test.go.
 type Machine struct {
 	config
 
-	header        header
-	local         local
-	link          link
-	nodes         []*node  // by id
-	vhosts        []*vhost // by number
-	vhost         map[string]*vhost
-	sessions      series[*session]
-	session       map[uint64]*session
-	lastUsed      *session // caches the last lookup in session
+	header header
+	local  local
+	link   link
+
+	// nodes has every node that has ever registered.
+	//
+	// Invariant: sorted by id.
+	nodes []*node
+
+	// vhosts has all vhosts, including deleted ones whose objects Ticks are still freeing.
+	//
+	// Invariant: sorted by number, and no number is above header.Vhosts.
+	vhosts []*vhost
+
+	// vhost finds a vhost by name. Of several copies of a moving vhost, it has the one that
+	// assignName has chosen.
+	//
+	// Invariant: each value has its key as its name, is in vhosts, and is not deleted.
+	vhost map[string]*vhost
+
+	// sessions and session have the sessions of all vhosts, in order and by id.
+	//
+	// Invariant: both have the same sessions, and no id is above header.Sessions.
+	sessions series[*session]
+	session  map[uint64]*session
+
+	// lastUsed caches the last lookup in session.
+	//
+	// Invariant: nil, or in session.
+	lastUsed *session
+
 	access        access
 	vhostRegistry vhostRegistry
 	parameters    []*parameter // by vhost and name
 	dedup         dedup
-	traced        series[*traced] // the traced messages of all vhosts
 
+	// traced has the traced messages of all vhosts, oldest first.
+	//
+	// Invariant: there are at most bounds.traced, and each is in its vhost's map traced.
+	traced series[*traced]
+
+	// fingerprint is updated with every change.
+	//
+	// Invariant: equal to Recompute().
 	fingerprint uint64
-	dirty       []object // changed since the last checkpoint
-	live        liveness
-	work        Work
-	counts      SessionCounts
+
+	dirty []object // changed since the last checkpoint
+
+	// live counts the references to message contents in the log, so that the store knows which
+	// contents it must keep.
+	//
+	// Invariant: equal to a count over all rows, ready messages and deliveries.
+	live liveness
+
+	work   Work
+	counts SessionCounts
 
 	agenda
 	current
@@ -53,15 +93,39 @@ type config struct {
 
 // agenda indexes the work of future Ticks. It is derived from the rows.
 type agenda struct {
-	returns    timers   // timers of sessions and channels, which requeue deliveries
-	timers     timers   // timers of all other objects
-	draining   []*vhost // vhosts that are deleted or have pending purges, by number
-	behind     []*vhost // vhosts with deferred commands, by number
-	busy       int64    // no vhost's Busy is later than this
-	timerHolds int      // tasks that the timers wait for
+	// returns has the timers of sessions and channels, which requeue deliveries, and timers has
+	// those of all other objects.
+	//
+	// Invariant: an object is in its heap exactly if it has a deadline, and at that deadline.
+	returns timers
+	timers  timers
+
+	// draining has the vhosts for which Ticks must free memory, by number.
+	//
+	// Invariant: exactly those that are deleted, or that have pending purges and are not receiving
+	// a move's contents.
+	draining []*vhost
+
+	// behind has the vhosts whose turn comes with the next Tick, by number.
+	//
+	// Invariant: exactly those that have deferred commands.
+	behind []*vhost
+
+	// busy tells whether any vhost may be over its share of work, without visiting them.
+	//
+	// Invariant: no vhost's Busy is later.
+	busy int64
+
+	// timerHolds stops all timers while it is above 0.
+	//
+	// Invariant: the number of deferred tasks for which taskKind.holdsTimers is true.
+	timerHolds int
 }
 
 // current describes the entry and the command that are being applied.
+//
+// Invariant: between entries, touched, waiting, owing and doomed are empty, and data, fx, resumed
+// and standIn.channel are nil.
 type current struct {
 	index     uint64
 	data      []byte

@@ -11,6 +11,7 @@ import (
 	"github.com/understudy-mq/understudy/internal/feature"
 )
 
+// queueRow is the replicated part of a queue, apart from its messages.
 type queueRow struct {
 	Vhost      uint32
 	ID         uint32
@@ -18,56 +19,150 @@ type queueRow struct {
 	Durable    bool
 	AutoDelete bool
 	Generated  bool
-	Owner      uint64   // session of an exclusive queue, 0 for others
-	Unacked    uint32   // deliveries in flight that await a settlement
-	Active     uint32   // number of the single active consumer, 0 for none
-	Turns      uint64   // the last position assigned in the consumers' round-robin order
-	First      uint64   // number of the first ready message; earlier ones in the first chunk are consumed
-	Firsts     []uint64 // like First, for the priority lanes 1 and up
-	Used       int64    // start of the countdown for x-expires or abandonedExpiry; 0 for none
-	Arguments  []byte
+
+	// Owner is the session of an exclusive queue, and 0 for any other queue.
+	//
+	// Invariant: the queue is in that session's list exclusive.
+	Owner uint64
+
+	// Unacked counts the queue's deliveries that await a settlement.
+	//
+	// Invariant: equal to a count over all channels, without no-ack deliveries.
+	Unacked uint32
+
+	// Active is the number of the single active consumer.
+	//
+	// Invariant: it is one of the queue's consumers if the queue has x-single-active-consumer and
+	// any consumer, and otherwise 0.
+	Active uint32
+
+	// Turns is the last position assigned in the consumers' round-robin order.
+	//
+	// Invariant: no consumer's Turn is higher.
+	Turns uint64
+
+	First     uint64   // number of the first ready message; earlier ones in the first chunk are consumed
+	Firsts    []uint64 // like First, for the priority lanes 1 and up
+	Used      int64    // start of the countdown for x-expires or abandonedExpiry; 0 for none
+	Arguments []byte
 	naming
 	Paused bool // deliveries are suspended
-	Behind bool // a command ran out of budget, so a Tick must continue the deliveries
+
+	// Behind is set when a command has run out of budget, so that a Tick must continue the
+	// deliveries.
+	//
+	// Invariant: unless it is set, no consumer with credit waits while the queue has a message for
+	// it. A pause, a fence, a teardown and a move of the vhost are the exceptions.
+	Behind bool
+
 	chosenRow
 	milestones
+
+	// Invariant: no kind of report is in both Holds and Shuns.
 	reportAccess
+
 	KeysAfter uint64 // a purge has voided the deduplication keys of the messages up to this number
 }
 
+// queue is a classic queue, a quorum queue or a stream.
 type queue struct {
 	meta
 	queueRow
-	delayed    []*delayed // the queue's delayed messages, unordered
+
+	// delayed has the queue's messages that wait for a retry, a dead-letter route or a transfer, in
+	// no order.
+	//
+	// Invariant: a message's field atQueue is its index here.
+	delayed []*delayed
+
 	configured bool
 	chosen
-	vhost          *vhost
-	stream         *streamState // nil unless the queue is a stream
-	set            *settings    // immutable, and shared by queues with equal settings
-	plain          bool         // the settings need no per-message note of expiry or size
-	kind           QueueKind
-	trims          bool // it drops messages when it is too full
-	counts         bool // clients see how many deliveries failed
-	timer          timer
-	ready          lanes
-	notes          ready.Notes
-	bytes          uint64      // stored size of the ready messages
-	flying         uint64      // stored size of the unacknowledged messages
-	bodies         uint64      // body bytes of the ready messages; only with x-max-length-bytes
-	unread         int         // dead letters that wait for their record to be read
-	pulled         int32       // ready messages that came from another fragment; bodies leaves them out
-	inTransit      int32       // messages in transit to another fragment
-	reportBindings int32       // bindings from the event, log and trace exchanges
-	stockedAt      int32       // in pulls.stocked, from 1; 0 for none
-	consumers      []*consumer // by number
-	first          *consumer   // head of the service ring; it gets the next message
-	last           *consumer
-	exclusive      *consumer // the exclusive consumer, or nil
-	bindings       []*binding
-	scans          []*subscription // subscriptions that still get retained messages, by name
-	waiting        bool            // on Machine.waiting
-	heldBack       int32           // dead letters whose last try exceeded the work limit
-	counters       QueueCounters
+	vhost *vhost
+
+	// stream is the state that only a stream has.
+	//
+	// Invariant: not nil exactly if set.stream is true. The field ready is then empty.
+	stream *streamState
+
+	set    *settings // immutable, and shared by queues with equal settings
+	plain  bool      // the settings need no per-message note of expiry or size
+	kind   QueueKind
+	trims  bool // it drops messages when it is too full
+	counts bool // clients see how many deliveries failed
+	timer  timer
+
+	// ready has the messages that can be delivered, in one lane for each priority.
+	//
+	// Invariant: each lane is sorted by message number.
+	ready lanes
+
+	// notes has the expiry and body size of the messages that need them.
+	//
+	// Invariant: outside a teardown, there is one note for each ready, unsettled, delayed or purged
+	// message of the queue that has flagNoted, and no other.
+	notes ready.Notes
+
+	// These fields are sums, for length limits and listings.
+	//
+	// Invariant: bytes is the stored size of the ready messages, and flying that of the
+	// unacknowledged ones. bodies is the body size of the ready messages that were not pulled, or 0
+	// if the queue has no x-max-length-bytes.
+	bytes  uint64
+	flying uint64
+	bodies uint64
+
+	// These fields are counts.
+	//
+	// Invariant: unread counts the dead letters in delayed that wait for their record to be read,
+	// and inTransit the messages there that are on their way to another fragment. pulled counts the
+	// ready messages that came from another fragment. reportBindings counts the bindings from the
+	// event, log and firehose exchanges.
+	unread         int
+	pulled         int32
+	inTransit      int32
+	reportBindings int32
+
+	// stockedAt is the queue's position in pulls.stocked, from 1.
+	//
+	// Invariant: in a fragment, it is 0 exactly if the queue has no ready message.
+	stockedAt int32
+
+	// consumers includes those whose connection was lost.
+	//
+	// Invariant: sorted by number.
+	consumers []*consumer
+
+	// first and last are the ends of the round-robin order, a linked list of consumers. first gets
+	// the next message.
+	//
+	// Invariant: the list has exactly the consumers whose Turn is not 0, by falling priority and
+	// then by rising Turn.
+	first *consumer
+	last  *consumer
+
+	// exclusive is the exclusive consumer, or nil.
+	//
+	// Invariant: no other consumer has Exclusive set.
+	exclusive *consumer
+
+	// bindings has the bindings to the queue, in an order that differs between replicas.
+	//
+	// Invariant: a binding's field atTo is its index here.
+	bindings []*binding
+
+	scans []*subscription // subscriptions that still get retained messages, by name
+
+	// waiting is set while the queue is in Machine.waiting.
+	//
+	// Invariant: unset between entries.
+	waiting bool
+
+	// heldBack is for listings, and starts from 0 after a restart.
+	//
+	// Invariant: the number of dead letters in delayed that have overBudget set.
+	heldBack int32
+
+	counters QueueCounters
 }
 
 func (q *queue) timing() *timer { return &q.timer }

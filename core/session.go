@@ -2,38 +2,77 @@ package core
 
 import "github.com/understudy-mq/understudy/core/entry"
 
+// sessionRow is the replicated part of a session.
 type sessionRow struct {
-	ID          uint64
-	Epoch       uint64
-	Vhost       uint32
+	ID uint64
+
+	// Epoch identifies the session's current connection. It rises with every attach, and a command
+	// with another epoch is ignored.
+	Epoch uint64
+
+	Vhost uint32
+
+	// Node and Incarnation are the registration of the node that has the connection. Both are 0
+	// while the session is detached.
+	//
+	// Invariant: outside a teardown, only a named session is detached.
 	Node        uint64
 	Incarnation uint64
-	User        string
-	Owner       string // identifies an external user; "" for a local one
-	Key         string
-	Connection  string
-	Failed      bool           // a command was refused with a hard code
-	Barred      ReportSet      // the broker reports that its user may not read
-	FirstID     uint64         // its id before its vhost first moved; 0 if that has not moved
-	Protocol    entry.Protocol // of its last connection; 0 for both versions of AMQP
-	terms                      // only for a named session
+
+	User  string
+	Owner string // identifies an external user; "" for a local one
+
+	// Key names the session among those of its user. It is "" for an anonymous session, which ends
+	// with its connection.
+	Key string
+
+	Connection string
+	Failed     bool           // a command was refused with a hard code
+	Barred     ReportSet      // the broker reports that its user may not read
+	FirstID    uint64         // its id before its vhost first moved; 0 if that has not moved
+	Protocol   entry.Protocol // of its last connection; 0 for both versions of AMQP
+	terms                     // only for a named session
 	client
 }
 
+// session is the state of one client connection. A named session outlives the connection.
 type session struct {
 	meta
 	sessionRow
-	vhost      *vhost
-	timer      timer
-	channels   []*channel // by number
-	exclusive  []*queue   // by id
-	generated  []*queue   // its server-named queues, by id
-	windows    []*window  // by number
+	vhost *vhost
+	timer timer
+
+	// Invariant: channels is sorted by number.
+	channels []*channel
+
+	// exclusive and generated have the session's exclusive and server-named queues.
+	//
+	// Invariant: exactly the vhost's queues whose Owner, and whose Maker, is this session, sorted
+	// by id.
+	exclusive []*queue
+	generated []*queue
+
+	// windows has the chunks of the session's deduplication ids, oldest first.
+	//
+	// Invariant: each of those ids is in Machine.dedup.
+	windows []*window
+
+	// publishers has the state of the publishers that number their messages.
+	//
+	// Invariant: sorted by name.
 	publishers []*publisher
+
 	subscriber *subscriber // nil unless it is a subscriber session
-	lastUsed   *channel
+
+	// lastUsed caches the last lookup in channels.
+	//
+	// Invariant: nil, or in channels.
+	lastUsed *channel
+
 	lastEffect int // place of its newest effect in Effects.List
 	counted    *Traffic
+
+	// Invariant: holdings equals a count over all channels.
 	holdings
 }
 

@@ -16,11 +16,20 @@ import (
 
 // again is the resume and redelivery state of a named session's channel.
 type again struct {
-	Resumed  bool   // the channel has been parked at least once, so the fields below are valid
-	Parked   bool   // no client has it open
-	Owed     uint32 // deliveries to consumers that are to be sent again; InFlight counts them
+	Resumed bool // the channel has been parked at least once, so the fields below are valid
+
+	// Parked is set while no client has the channel open.
+	//
+	// Invariant: only if Resumed is set.
+	Parked bool
+
+	// Owed and OwedGets count the deliveries that must be sent again, to consumers and to gets.
+	//
+	// Invariant: equal to a count of the deliveries with flagOwed. InFlight includes Owed.
+	Owed     uint32
 	OwedGets uint32
-	Resent   []resent // redeliveries to consumers without a prefetch that may not have reached the socket
+
+	Resent []resent // redeliveries to consumers without a prefetch that may not have reached the socket
 }
 
 // resent is a delivery that was sent again.

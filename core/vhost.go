@@ -9,13 +9,21 @@ import (
 	"github.com/understudy-mq/understudy/internal/feature"
 )
 
+// vhostRow is the replicated part of a vhost.
 type vhostRow struct {
-	Vhost                     uint32
-	ID, Name                  string
-	Messages                  uint64 // number of the last message
-	Queues                    uint32 // id of the last queue or deduplicating exchange
-	Consumers                 uint32 // number of the last consumer
-	Delayed                   uint64 // id of the last delayed or retained message, or will
+	Vhost    uint32
+	ID, Name string
+
+	// These counters hold the last number that was given to a message, to a queue or deduplicating
+	// exchange, to a consumer, and to a delayed message, retained message or will. They only rise,
+	// and jump at a promotion, so no number is used twice.
+	//
+	// Invariant: no queue, consumer or delayed message has a number above its counter.
+	Messages  uint64
+	Queues    uint32
+	Consumers uint32
+	Delayed   uint64
+
 	Deleted                   bool   // the vhost is deleted, and Ticks are freeing its objects
 	QueueType                 string // the default queue type, "" for classic
 	MaxQueues, MaxConnections int64  // none for no limit
@@ -27,70 +35,163 @@ type vhostRow struct {
 	lossRow
 }
 
+// vhost is a virtual host, one fragment of one, or one copy of a moving one.
 type vhost struct {
 	meta
 	vhostRow
-	header                   *header // the group's header, for the feature level and the time
-	reached                  *Limits // the group's counts of reached limits
-	delayed                  series[*delayed]
-	pendingPurges            []*pendingPurge // messages of purged and deleted queues that Ticks free, oldest first
-	drained                  []*pendingPurge // finished purges, whose rows the next checkpoint deletes
-	unread                   []*delayed      // dead letters that wait for their record to be read; may have stale elements
-	toRead                   int             // number of dead letters that still wait to be read
-	delaying                 int             // number of exchanges that delay
-	policies                 []*policy       // policies, then operator policies, each by name
+	header  *header // the group's header, for the feature level and the time
+	reached *Limits // the group's counts of reached limits
+
+	// delayed has the messages that wait for a delay, a retry, a route or a transfer.
+	//
+	// Invariant: sorted by id.
+	delayed series[*delayed]
+
+	pendingPurges []*pendingPurge // messages of purged and deleted queues that Ticks free, oldest first
+	drained       []*pendingPurge // finished purges, whose rows the next checkpoint deletes
+
+	// unread has the dead letters that wait for the leader to read their record, and may also have
+	// some that no longer wait. toRead counts those that still do.
+	//
+	// Invariant: every dead letter for which isUnread is true is in unread, and toRead is their
+	// number.
+	unread []*delayed
+	toRead int
+
+	// delaying lets a publish skip the check for delays.
+	//
+	// Invariant: the number of delayed exchanges.
+	delaying int
+
+	policies                 []*policy // policies, then operator policies, each by name
 	ranking, operatorRanking ranking
-	change                   *policyChange     // the policy change in progress, or nil
-	deferred                 []line            // by session
-	unbinding                *unbinding        // of the teardown that is under way
-	parameters               []*vhostParameter // by component and name
-	router                   *route.Router
-	exchanges                []*exchange // by name
-	exchange                 map[string]*exchange
-	queues                   []*queue // by id
-	queue                    map[uint32]*queue
-	queueByName              map[string]*queue
-	consumer                 map[uint32]*consumer
-	bindings                 []*binding // in no order
-	binding                  map[string]*binding
-	contents                 sideRows[*content]
-	annotations              sideRows[*annotations]
-	remarks                  sideRows[*remarks]
-	traced                   map[uint64]*traced // by message
-	sieve                    *sieve
-	sharing                  sharing   // cache of recent annotation data
-	settings                 *settings // the last configured queue's settings, for the next to share
-	rejecting                int       // queues that refuse messages when they are full
-	deadLettering            int       // queues that dead-letter
-	argumentBytes            int       // of the queues that have large arguments
-	replies                  int       // queues of direct reply-to
-	byHeaders                int       // bindings of headers exchanges
-	lastQueue                *queue
-	lastConsumer             *consumer
-	lastExchange             *exchange
-	counted                  []*Traffic // by node and protocol, in no order
-	deadLettered             DeadLetters
-	defaultExchange          ExchangeCounters
-	delayedAt                map[string]int // the number of messages that wait at each delayed exchange
-	delayedTotal             int            // the sum of delayedAt
-	fresh                    uint64         // the last message number before the command freshIn
-	freshIn                  uint64         // Machine.commands when fresh was set
-	pulls                    *pulls         // nil unless it is a fragment
-	pulledBelow              uint64         // messages with lower numbers came from another fragment
-	ready                    uint64         // messages in the queues
-	unacked                  uint64         // deliveries in flight that await a settlement
-	sessions                 series[*session]
-	detached                 int                     // named sessions without a connection
-	byKey                    map[sessionKey]*session // the named sessions
-	namedOf                  map[string]uint32       // named sessions per user
-	clients                  map[string]clientUse    // by client id
-	taps                     int                     // bindings of the firehose's exchange
-	reportQueues             []*queue                // queues that hold reports, by id
-	reporting                int                     // sessions on which nodes publish their reports
-	noLocal                  int                     // queues and subscriptions that skip their own client's messages
-	fragment                 int                     // its place among Fragments
-	journal                  journal
-	keys                     vhostKeys
+	change                   *policyChange // the policy change in progress, or nil
+
+	// deferred has the commands that wait for the vhost's turn, in one line for each session.
+	//
+	// Invariant: sorted by session id. No line is empty, and each is in the order of Place.
+	deferred []line
+
+	unbinding  *unbinding        // of the teardown that is under way
+	parameters []*vhostParameter // by component and name
+	router     *route.Router
+
+	// exchanges and exchange have all exchanges except the default one.
+	//
+	// Invariant: both have the same ones, and the list is sorted by name.
+	exchanges []*exchange
+	exchange  map[string]*exchange
+
+	// queues, queue and queueByName have the vhost's queues.
+	//
+	// Invariant: all three have the same ones, and the list is sorted by id.
+	queues      []*queue
+	queue       map[uint32]*queue
+	queueByName map[string]*queue
+
+	// consumer finds a consumer by number.
+	//
+	// Invariant: it has exactly the consumers of the vhost's queues.
+	consumer map[uint32]*consumer
+
+	// bindings and binding have the vhost's bindings. The list's order differs between replicas, so
+	// no result may depend on it.
+	//
+	// Invariant: both have the same ones, and a binding's field at is its index in the list.
+	bindings []*binding
+	binding  map[string]*binding
+
+	// These tables have the optional rows of messages; see sidetable.go.
+	//
+	// Invariant: a row's Refs is the number of flagged references to its message, and every flagged
+	// reference has a row.
+	contents    sideRows[*content]
+	annotations sideRows[*annotations]
+	remarks     sideRows[*remarks]
+
+	traced   map[uint64]*traced // by message
+	sieve    *sieve
+	sharing  sharing   // cache of recent annotation data
+	settings *settings // the last configured queue's settings, for the next to share
+
+	// These counts let a publish or a declare skip the features that the vhost does not use.
+	//
+	// Invariant: rejecting is the number of queues that refuse messages when they are full,
+	// deadLettering of those that dead-letter, and replies of those for direct reply-to.
+	// argumentBytes is the total size of the queue arguments above largeArguments. byHeaders is the
+	// number of bindings from headers exchanges.
+	rejecting     int
+	deadLettering int
+	argumentBytes int
+	replies       int
+	byHeaders     int
+
+	// These fields cache the last lookup of each kind.
+	//
+	// Invariant: each is nil, or an object that has not been deleted.
+	lastQueue    *queue
+	lastConsumer *consumer
+	lastExchange *exchange
+
+	counted         []*Traffic // by node and protocol, in no order
+	deadLettered    DeadLetters
+	defaultExchange ExchangeCounters
+
+	// delayedAt counts the messages that wait at each delayed exchange, for listings.
+	//
+	// Invariant: equal to a count over delayed, without zeros. delayedTotal is the sum.
+	delayedAt    map[string]int
+	delayedTotal int
+
+	fresh       uint64 // the last message number before the command freshIn
+	freshIn     uint64 // Machine.commands when fresh was set
+	pulls       *pulls // nil unless it is a fragment
+	pulledBelow uint64 // messages with lower numbers came from another fragment
+
+	// ready and unacked count messages for listings.
+	//
+	// Invariant: the sums of the queues' ready messages, and of their Unacked.
+	ready   uint64
+	unacked uint64
+
+	// sessions has the vhost's sessions, and the next three fields describe the named ones.
+	//
+	// Invariant: sessions is sorted by id. detached is the number of named sessions without a
+	// connection, and namedOf that of each user's named sessions. Outside a teardown, byKey has
+	// every named session.
+	sessions series[*session]
+	detached int
+	byKey    map[sessionKey]*session
+	namedOf  map[string]uint32
+
+	// clients describes the connections with each client id.
+	//
+	// Invariant: it counts exactly the sessions for which isConnection is true.
+	clients map[string]clientUse
+
+	// taps lets publishes and deliveries skip the firehose.
+	//
+	// Invariant: the number of bindings from the firehose's exchange.
+	taps int
+
+	// reportQueues has the queues that may contain the broker's reports.
+	//
+	// Invariant: exactly the queues whose Holds is not empty, sorted by id.
+	reportQueues []*queue
+
+	// reporting is subtracted from the counts of connections.
+	//
+	// Invariant: the number of sessions on which nodes publish their reports.
+	reporting int
+
+	// noLocal lets a publish skip the check for no-local.
+	//
+	// Invariant: the number of queues and subscriptions that skip their own client's messages.
+	noLocal int
+
+	fragment int // its place among Fragments
+	journal  journal
+	keys     vhostKeys
 	topics
 }
 
