@@ -174,13 +174,17 @@ func (c *client) confirmForce(in io.Reader, named string) error {
 }
 
 // confirmClaim makes the operator confirm a forced claim by giving the ID of the cluster that the
-// witness names.
+// witness names. If the witness names none, the function only states the risk.
 func (c *client) confirmClaim(in io.Reader, named string) error {
 	var l api.Link
 	if err := c.Fetch("/api/link", &l); err != nil || l.Contest == nil {
 		return err
 	}
 	other := l.Contest.Active
+	if other == "" {
+		fmt.Fprintf(c.Progress, "--force makes this cluster serve, although another site may be active. %s.\n", api.ClaimRisk)
+		return nil
+	}
 	warning := fmt.Sprintf("--force takes the active role from cluster %s. %s.", other, api.ClaimRisk)
 	return c.confirmOtherSite(in, named, other, warning)
 }

@@ -34,6 +34,17 @@ func TestARevivalStatesItsLossAndNeedsTheLostClustersID(t *testing.T) {
 	}
 }
 
+func TestAForcedClaimStatesItsRiskEvenIfTheWitnessNamesNoCluster(t *testing.T) {
+	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		fmt.Fprint(w, `{"role":"primary","contest":{"cause":"restored","blocks":true}}`)
+	}))
+	defer s.Close()
+	_, errors, code := run(t, "failover", "claim", "--force", "--admin-url", s.URL)
+	if code != 0 || !strings.Contains(errors, "both sites confirm messages") {
+		t.Errorf("exit code %d, errors %q", code, errors)
+	}
+}
+
 func TestRecoverPutsNothingBackWithoutForce(t *testing.T) {
 	_, errors, code := run(t, "recover", "--data", t.TempDir(), "--former", "x")
 	if code != 2 || !strings.Contains(errors, "add --force") {
