@@ -157,8 +157,9 @@ func (d *disasterRun) hasReplica(s *Site, group uint64) bool {
 // names that site by a cluster that the site no longer has.
 func (d *disasterRun) namesFormerSite(sentence, text string, speaker *Node) bool {
 	other := speaker.Site.Other()
+	emptied := !slices.ContainsFunc(other.Nodes, func(n *Node) bool { return d.stocked[n] })
 	return strings.Contains(sentence, "If the other site is permanently lost") &&
-		clusterID.MatchString(text) && d.answers(other) && !d.hasCluster(other, text)
+		clusterID.MatchString(text) && (d.answers(other) || emptied) && !d.hasCluster(other, text)
 }
 
 // answers reports whether a node of a site has named its cluster.
