@@ -30,18 +30,25 @@ func (n *Node) findPlace(ctx context.Context) {
 	if c.Cluster == "" || c.Join == "" {
 		return
 	}
-	if known := n.dir.Identity(); n.dir.Fresh() {
+	known := n.dir.Identity()
+	if n.dir.Fresh() {
 		n.takeID(successorID(c.NodeID, n.removedMembers(ctx)))
 		first, _ := c.Members() // the settings were validated
 		n.unattended = first[c.NodeID] == ""
-	} else if n.unattended = known.Joined; known.Joined && known.NodeID%successorIncrement == c.NodeID%successorIncrement {
-		n.takeID(known.NodeID)
+	} else {
+		n.unattended = known.Joined
+		if (known.Joined || known.JoinedBefore) && known.NodeID%successorIncrement == c.NodeID%successorIncrement {
+			n.takeID(known.NodeID)
+		}
 	}
-	if n.unattended {
-		// A joining node takes its members and its role from the cluster.
+	switch {
+	case n.unattended: // a joining node takes its members and its role from the cluster
 		c.Cluster = ""
 		c.Standby = false
-	} else {
+	case known.JoinedBefore: // a recovered node has its members on disk, and --cluster may not list its id
+		c.Cluster = ""
+		c.Join = ""
+	default:
 		c.Join = ""
 	}
 	n.o.Config = *c

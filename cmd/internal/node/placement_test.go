@@ -3,6 +3,7 @@ package node
 import (
 	"encoding/json"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -183,8 +184,10 @@ func TestRecoverTakesOneGroupOrDiscardsThoseWithoutAReplica(t *testing.T) {
 		if err != nil || !slices.Equal(r.Discarded, []uint64{3 - kept}) {
 			t.Fatalf("the groups %v were discarded: %v", r.Discarded, err)
 		}
-		c := second.cfg
-		c.Join = ""
+		c := second.cfg // with the settings of an orchestrator's node, whose id and groups came from the cluster
+		c.NodeID += successorIncrement
+		c.Cluster = fmt.Sprint(c.NodeID, "=", c.Peer)
+		c.Groups++
 		alone := start(t, c)
 		ready(t, alone)
 		_, err = alone.management.PutVhost(ctx, "", "new", api.NewVhost{})

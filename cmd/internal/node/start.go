@@ -161,7 +161,7 @@ func (n *Node) claim(ctx context.Context) error {
 				return err
 			}
 		}
-	case known.Joined: // the cluster's number of groups overrides the setting
+	case known.Joined, known.JoinedBefore: // the cluster's number of groups overrides the setting
 		want.Groups = known.Groups
 	}
 	n.founding = n.dir.Fresh() && !want.Joined && seed == nil && !n.cfg.Standby

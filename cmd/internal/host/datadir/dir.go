@@ -57,6 +57,9 @@ type Identity struct {
 	// Balance is set on the founding nodes of a cluster that is created with automatic balancing
 	// enabled.
 	Balance bool `json:"balance,omitempty"`
+	// JoinedBefore is set if the node had joined a cluster before a recovery made it the only member.
+	// Its settings may not have the id and the number of groups that it got from that cluster.
+	JoinedBefore bool `json:"joined_before,omitempty"`
 }
 
 // Program is the process that opens a directory: its version, the feature level that it reads, and
@@ -297,6 +300,7 @@ func (d *Dir) SetGroups(total int) error {
 func (d *Dir) ReplaceClusterID(id string) error {
 	next := d.identity
 	next.ClusterID = id
+	next.JoinedBefore = next.JoinedBefore || next.Joined
 	next.Joined = false
 	return d.write(next)
 }
