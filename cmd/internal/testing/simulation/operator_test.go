@@ -19,6 +19,7 @@ type Operator struct{ web *http.Client }
 
 func newOperator(w *World) *Operator {
 	transport := &http.Transport{DialContext: w.Network.Host("operator").DialContext, DisableKeepAlives: true}
+	w.Cleanup(transport.CloseIdleConnections) // this also ends the dials of requests that have timed out
 	return &Operator{&http.Client{Transport: transport, Timeout: requestTimeout}}
 }
 
