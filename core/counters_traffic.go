@@ -82,11 +82,18 @@ func (s *session) protocol() entry.Protocol {
 // counters returns the counters for the session's vhost, node and protocol.
 func (s *session) counters() *Traffic {
 	if s.counted == nil || s.counted.Node != s.Node {
-		if s.counted = s.vhost.countersOf(s.Node, s.protocol()); s.reports() {
-			s.counted = &Traffic{Counters: Counters{Node: s.Node}}
-		}
+		s.findCounters()
 	}
 	return s.counted
+}
+
+// findCounters is the slow path of counters, which the compiler can therefore inline. A session that
+// publishes the broker's reports gets counters that no listing includes.
+func (s *session) findCounters() {
+	s.counted = s.vhost.countersOf(s.Node, s.protocol())
+	if s.reports() {
+		s.counted = &Traffic{Counters: Counters{Node: s.Node}}
+	}
 }
 
 func (v *vhost) countersOf(node uint64, p entry.Protocol) *Traffic {

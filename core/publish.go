@@ -14,9 +14,9 @@ type publication struct {
 	cmd entry.Publish
 	loc message.Loc // the location of cmd.Record in the log
 
-	// The stage deduplicate sets these.
-	marked bool  // the publish has a deduplication token
-	token  token // valid only if marked is set
+	// applyPublish sets marked. If it is true, the stage deduplicate runs, and sets token.
+	marked bool // the publish is from a named session, and asks for deduplication
+	token  token
 
 	// The stage routePublish sets these.
 	record       message.Record // cmd.Record, parsed
@@ -53,7 +53,14 @@ func (m *Machine) applyPublish(p *publication) (accepted bool) {
 	if m.observer != nil {
 		m.observePublish(h, &p.cmd, p.loc)
 	}
-	if h == nil || !m.deduplicate(h, p) || !m.routePublish(h, p) {
+	if h == nil {
+		return false
+	}
+	p.marked = p.cmd.Marked() && h.session.named()
+	if p.marked && !m.deduplicate(h, p) {
+		return false
+	}
+	if !m.routePublish(h, p) {
 		return false
 	}
 	if h.Tx {
@@ -66,12 +73,6 @@ func (m *Machine) applyPublish(p *publication) (accepted bool) {
 	number, cause := m.enqueuePublish(h, p)
 	m.confirmPublish(h, p, number, cause)
 	return true
-}
-
-// deduplicate is the first stage. It stops a publish that its named session has made before.
-func (m *Machine) deduplicate(h *channel, p *publication) (isNew bool) {
-	p.marked = p.cmd.Marked() && h.session.named()
-	return !p.marked || !m.identify(h, p)
 }
 
 // admitPublish is the third stage. It removes the queues that already hold a duplicate, and rejects
@@ -133,11 +134,14 @@ func (m *Machine) enqueuePublish(h *channel, p *publication) (number uint64, cau
 		m.rememberPublish(s, p)
 		return 0, ""
 	}
-	with := m.sideDataOf(v, p)
+	var with *sideData
+	if len(p.parts) > 0 || p.traced != nil || v.deadLettering > 0 { // most messages skip this call
+		with = new(m.sideDataOf(v, p))
+	}
 	r := m.numberPublish(v, p)
 	switch {
 	case len(p.routes) > 0:
-		m.enqueueAll(v, p.routes, r, &p.messageMeta, &with)
+		m.enqueueAll(v, p.routes, r, &p.messageMeta, with)
 	case p.key.absorbed():
 		m.live.removeParts(p.parts)
 	default:
@@ -150,7 +154,7 @@ func (m *Machine) enqueuePublish(h *channel, p *publication) (number uint64, cau
 // sideDataOf returns the input for the optional rows of a published message.
 func (m *Machine) sideDataOf(v *vhost, p *publication) sideData {
 	with := sideData{parts: p.parts, tracing: p.traced}
-	if v.deadLettering > 0 && m.needsAnnotations(v, p) {
+	if m.needsAnnotations(v, p) {
 		with.annotations = m.newAnnotations(v, p, false)
 	}
 	return with
@@ -192,9 +196,9 @@ func (v *vhost) backlogAhead(p *publication) uint32 {
 	return 0
 }
 
-// enqueueAll adds a new message to every queue in routes.
+// enqueueAll adds a new message to every queue in routes. with may be nil.
 func (m *Machine) enqueueAll(v *vhost, routes []uint32, r ready.Ref, x *messageMeta, with *sideData) {
-	if !with.nothing() {
+	if with != nil && !with.nothing() {
 		m.putSideData(v, &r, len(routes), *with)
 	}
 	for _, id := range routes {

@@ -210,20 +210,20 @@ func (m *Machine) forgetPublishes(s *session) {
 	s.publishers = nil
 }
 
-// identify checks a publish for duplication, and reports whether it has already confirmed
-// or refused it. In a transaction, the check is left to the commit.
-func (m *Machine) identify(h *channel, p *publication) (done bool) {
+// deduplicate is the first stage of applyPublish. It confirms a publish that its named session has
+// made before, and refuses one that it cannot check. A transaction leaves the check to its commit.
+func (m *Machine) deduplicate(h *channel, p *publication) (proceed bool) {
 	p.token = m.tokenOf(h.session, &p.cmd)
 	if code, text := m.checkPublisher(h.session, &p.token); code != CodeOK {
 		m.refuse(h, entry.KindPublish, code, text)
-		return true
+		return false
 	}
 	if h.Tx || p.cmd.First {
-		return false
+		return true
 	}
 	known := m.recognise(h.session, &p.token)
 	if known == isNew {
-		return false
+		return true
 	}
 	if m.observer != nil && (known == isRepeated || h.Confirm) {
 		m.observer.recognised(h.session.vhost, known)
@@ -238,7 +238,7 @@ func (m *Machine) identify(h *channel, p *publication) (done bool) {
 	default:
 		m.refuse(h, entry.KindPublish, CodePreconditionFailed, tooOldText)
 	}
-	return true
+	return false
 }
 
 const tooOldText = "the sequence number is too far behind the publisher's highest to detect a duplicate: publish with a new number"
