@@ -117,7 +117,7 @@ func (m *Machine) post(q *queue, x *delayedRow) missingPart {
 // ifUnroutable decides whether an unroutable dead letter waits or is dropped. It waits only if its
 // queue dead-letters at least once, and it did not die of overflow. q may be nil.
 func (m *Machine) ifUnroutable(q *queue, x *delayedRow) missingPart {
-	if m.has(feature.AtLeastOnceDeadLetters) && q != nil && q.set.deadNoLoss && reason(x.Reason) != reasonMaxLength {
+	if m.has(feature.DeadLettersAwaitRoute) && q != nil && q.set.deadNoLoss && reason(x.Reason) != reasonMaxLength {
 		return needsRoute
 	}
 	return nothing

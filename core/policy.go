@@ -86,7 +86,7 @@ var policyKeys = []policyKey{
 		argument:    argumentStrategy,
 		unsupported: classic | stream,
 		check:       checkStrategy,
-		since:       feature.AtLeastOnceDeadLetters,
+		since:       feature.DeadLettersAwaitRoute,
 	},
 	{key: "delivery-limit", argument: argumentDeliveryLimit, unsupported: classic | stream, check: checkInteger},
 	{key: "consumer-timeout", argument: "x-consumer-timeout", check: checkExpires},

@@ -19,11 +19,6 @@ const (
 	// After: an argument that the type rejects is refused, and one that it ignores is not checked.
 	ArgumentsByQueueType Gate = 2
 
-	// Before: an unroutable dead letter is dropped, and the policy key dead-letter-strategy is
-	// ignored.
-	// After: the letter waits for a route if its queue's strategy is at-least-once.
-	AtLeastOnceDeadLetters Gate = 2
-
 	// Before: a durable auto-delete queue is deleted however its last consumer ends.
 	// After: it stays if the broker ended the consumer.
 	AutoDeleteSurvivesCrash Gate = 2
@@ -35,6 +30,11 @@ const (
 	// Before: closing a channel requeues its deliveries without counting a failure.
 	// After: each counts as a failed delivery.
 	CloseCountsAsFailure Gate = 2
+
+	// Before: an unroutable dead letter is dropped, and the policy key dead-letter-strategy is
+	// ignored.
+	// After: the letter waits for a route if its queue's strategy is at-least-once.
+	DeadLettersAwaitRoute Gate = 2
 
 	// Before: only the exchange that a publish names can delay it.
 	// After: every delayed exchange on the message's route does.

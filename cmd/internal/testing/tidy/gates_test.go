@@ -17,8 +17,9 @@ const (
 )
 
 var (
-	// levelInText matches a level's number or released name in a comment or a string.
-	levelInText = regexp.MustCompile(`(?i:\blevel)\s+[1-9]\b|\bLevel(Streams|Guards|Reports)\b`)
+	// levelInText matches a level's number or released name in a comment or a string. The word
+	// before "level" keeps the levels of a lock order from matching.
+	levelInText = regexp.MustCompile(`(?i:\b(feature|from|below|before|at|needs?)\s+level)\s+[1-9]\b|\bLevel(Streams|Guards|Reports)\b`)
 	// levelValued matches the names of variables, fields and functions that hold or return a level.
 	levelValued = regexp.MustCompile(`^level$|Level$`)
 )
