@@ -254,8 +254,7 @@ func (d *disasterRun) promote(at *Node, line commandLine) error {
 		h.unguarded = true
 	}
 	if !refused(err) && !wasStandby && line.has("--force") && (before.Fenced || report.Kind == api.PromotionRevived) {
-		d.histories.override(cluster, began)
-		d.histories.of(cluster).revivedUpTo = statedTime(report.CompleteUntil)
+		d.histories.revive(cluster, began, statedTime(report.CompleteUntil))
 	}
 	return err
 }

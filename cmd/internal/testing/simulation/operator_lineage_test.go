@@ -23,8 +23,9 @@ type clusterHistory struct {
 	// overridden has the clusters against which a forced command has let it serve, each with the time
 	// of that command.
 	overridden map[string]time.Time
-	// revivedUpTo is the time before which, as its revival has stated, it has the messages of both sites.
-	revivedUpTo time.Time
+	// revivedUpTo has, for each cluster that a revival has given up, the time before which that revival
+	// has stated to have the messages of both sites.
+	revivedUpTo map[string]time.Time
 }
 
 func (h *clusterHistory) completeUpTo(point time.Time) {
@@ -109,6 +110,20 @@ func (l lineage) override(cluster string, at time.Time) {
 	}
 }
 
+// revive records the revival of a cluster, whose statement does not cover clusters given up earlier.
+func (l lineage) revive(cluster string, at, complete time.Time) {
+	l.override(cluster, at)
+	h := l.of(cluster)
+	if h.revivedUpTo == nil {
+		h.revivedUpTo = map[string]time.Time{}
+	}
+	for other, since := range h.overridden {
+		if since.Equal(at) {
+			h.revivedUpTo[other] = complete
+		}
+	}
+}
+
 // overrides returns the time from which a cluster, or one of its ancestors, was forced to serve
 // against another cluster, or against an ancestor that only the other has.
 func (l lineage) overrides(cluster, other string) (from time.Time, forced bool) {
@@ -154,7 +169,9 @@ func (l lineage) mayBeMissing(cluster string, m confirmedMessage) bool {
 	if from, forced := l.overrides(m.cluster, cluster); forced && m.confirmed.After(from) {
 		return true
 	}
-	kept := func(c string) bool { return m.confirmed.Before(l.of(c).revivedUpTo) && l.of(m.cluster).parent == c }
+	kept := func(c string) bool {
+		return m.confirmed.Before(l.of(c).revivedUpTo[m.cluster]) && l.of(m.cluster).parent == c
+	}
 	if abandoned := l.since(cluster, m.cluster); len(abandoned) > 0 && !slices.ContainsFunc(l.ancestry(cluster), kept) {
 		lossy := func(h *clusterHistory) bool { return h.lossy }
 		return l.mayBothConfirm(cluster, m.cluster) || slices.ContainsFunc(append(abandoned, l.since(m.cluster, cluster)...), lossy)
