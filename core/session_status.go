@@ -23,8 +23,8 @@ func EpochParts(epoch uint64) (generation, counter uint64) {
 	return epoch >> epochCounterBits, epoch & (1<<epochCounterBits - 1)
 }
 
-// SessionStatus describes a session to its client. Apply produces it, so that it is current even
-// after a failover.
+// SessionStatus describes a session to its client. It is the reply to a command in the log, so it
+// reflects all earlier commands, even if the node's replica was behind when the client asked.
 type SessionStatus struct {
 	State        SessionState
 	Expiry       uint32 // seconds

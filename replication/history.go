@@ -86,8 +86,8 @@ func (h *history) path(name string) string { return h.n.opts.FS.PathJoin(h.Dir, 
 
 func (s savedState) name() string { return strconv.FormatUint(s.Number, 10) }
 
-// load reads the record that an earlier process has left, and removes the files that it does not
-// list.
+// load restores the lists of saved states and retired segments from historyFile when the node
+// starts. It deletes the other files in Dir that belong to no listed state.
 func (h *history) load(n *Node) error {
 	h.n = n
 	h.HistoryOptions = n.opts.History
