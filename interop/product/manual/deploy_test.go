@@ -227,11 +227,14 @@ func (d *deployment) send() {
 	d.sent = append(d.sent, message)
 }
 
+// listMessages lists the queue with a count that exceeds the number of procedures, unlike the default.
+const listMessages = "understudy queues messages orders --count 100"
+
 // checkMessages checks that the primary has each message that was sent, once.
 func (d *deployment) checkMessages() {
 	d.t.Helper()
 	d.pointAt(d.primary + "1")
-	d.await("understudy queues messages orders", d.listsAllMessages)
+	d.await(listMessages, d.listsAllMessages)
 }
 
 func (d *deployment) listsAllMessages(output string) bool {

@@ -133,7 +133,7 @@ func (d *deployment) loseExposedPrimary() {
 // keepOneNode destroys every node but the first that the pages show. That node's site loses its
 // quorum first, so it cannot react to the loss of the other.
 func (d *deployment) keepOneNode() {
-	d.await("understudy queues messages orders --admin-url https://"+d.primary+"1:15672", d.listsAllMessages)
+	d.await(listMessages+" --admin-url https://"+d.primary+"1:15672", d.listsAllMessages)
 	d.destroy(append(nodesOf(d.primary)[1:], nodesOf(d.standby)...)...)
 }
 
