@@ -87,7 +87,8 @@ func (c *Cluster) CloseConnectionsOf(ctx context.Context, user, principal, reaso
 			return c.closeEach(ctx, slices.DeleteFunc(named, other), reason)
 		}
 	}
-	return c.checkAllAnswered(len(groups.CallRunning(ctx, c.groups, closeUserMethod, closeRequest{Name: user, Principal: principal, Reason: reason})))
+	request := closeRequest{Name: user, Principal: principal, Reason: reason}
+	return c.checkAllAnswered(len(groups.CallRunning(ctx, c.groups, closeUserMethod, request)))
 }
 
 func (c *Cluster) closeEach(ctx context.Context, list []api.Connection, reason string) error {

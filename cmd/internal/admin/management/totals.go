@@ -136,7 +136,9 @@ func (t *totals) add(x *totals) {
 	t.Queues += x.Queues
 	t.Exchanges += x.Exchanges
 	t.Consumers += x.Consumers
-	t.Depths, t.Passed, t.Churn = rates.AddTrends(t.Depths, x.Depths), rates.AddTrends(t.Passed, x.Passed), rates.AddTrends(t.Churn, x.Churn)
+	t.Depths = rates.AddTrends(t.Depths, x.Depths)
+	t.Passed = rates.AddTrends(t.Passed, x.Passed)
+	t.Churn = rates.AddTrends(t.Churn, x.Churn)
 }
 
 // ObjectTotals counts the objects of some vhosts, without connections and channels.

@@ -34,7 +34,8 @@ func (c *Cluster) BeginVhostRestore(ctx context.Context, by, name string, x api.
 	if id, err := uuid.Parse(x.ID); err != nil || id.String() != x.ID {
 		return errors.New("id must be a UUID")
 	}
-	if err := cmp.Or(accounts.CheckName("vhost name", name), describe(&cmd, core.RegisteredVhost{}, about), c.groups.ReadOnly()); err != nil {
+	invalid := cmp.Or(accounts.CheckName("vhost name", name), describe(&cmd, core.RegisteredVhost{}, about))
+	if err := cmp.Or(invalid, c.groups.ReadOnly()); err != nil {
 		return err
 	}
 	if !feature.VhostRestore.In(c.lowestLevel()) {

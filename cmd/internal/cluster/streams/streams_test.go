@@ -15,7 +15,8 @@ import (
 func fill(c *groupstest.Cluster, bodies ...string) (stream uint64) {
 	c.Start(entry.Level)
 	client := c.Nodes[0].Client("user")
-	client.Apply(&entry.QueueDeclare{Ref: groupstest.Channel, Name: "s", Durable: true, Arguments: groupstest.Table("x-queue-type", "stream")})
+	arguments := groupstest.Table("x-queue-type", "stream")
+	client.Apply(&entry.QueueDeclare{Ref: groupstest.Channel, Name: "s", Durable: true, Arguments: arguments})
 	client.Send("s", bodies...)
 	c.Nodes[0].View(groupstest.Data, func(m *core.Machine) {
 		m.Streams(func(id uint64, _ [][2]uint64) { stream = id })

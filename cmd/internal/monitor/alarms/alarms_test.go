@@ -60,8 +60,10 @@ func TestAlarmsReachTheOtherNodesAndBlockThemWithoutAHealthyMajority(t *testing.
 			s.Edit(func(l *alarm.Limits) { l.MemoryFixed = bytes })
 			time.Sleep(2 * alarmAgain)
 			for i, n := range c.Nodes {
-				if reason := n.Broker.Flow().All(); (reason != "") != want[i] || all[i].BlockedIn(groupstest.Data) != reason {
-					t.Errorf("node %d is blocked for %q, and in the group for %q; want %v", i+1, reason, all[i].BlockedIn(groupstest.Data), want[i])
+				reason := n.Broker.Flow().All()
+				inGroup := all[i].BlockedIn(groupstest.Data)
+				if (reason != "") != want[i] || inGroup != reason {
+					t.Errorf("node %d is blocked for %q, and in the group for %q; want %v", i+1, reason, inGroup, want[i])
 				}
 			}
 		}

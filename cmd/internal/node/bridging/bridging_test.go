@@ -15,7 +15,13 @@ import (
 func TestOnlyTheLeaderRunsAShovelAndAGroupOutOfServiceDoesNotDeleteIt(t *testing.T) {
 	groupstest.Run(t, 2, func(t *testing.T, c *groupstest.Cluster) {
 		c.Start(entry.Level)
-		c.Apply(groupstest.Data, &entry.VhostParameter{Vhost: groupstest.Vhost, Component: bridge.ComponentShovel, Name: "s", Value: "{}", User: "owner"})
+		c.Apply(groupstest.Data, &entry.VhostParameter{
+			Vhost:     groupstest.Vhost,
+			Component: bridge.ComponentShovel,
+			Name:      "s",
+			Value:     "{}",
+			User:      "owner",
+		})
 		for _, n := range c.Nodes {
 			failures := map[uint64]error{}
 			f := NewFinder(Options{Groups: n.Set, VhostHome: groupstest.Home, ReadyIn: func(group uint64) error { return failures[group] }})

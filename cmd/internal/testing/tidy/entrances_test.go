@@ -15,9 +15,10 @@ import (
 // notEntrances lists code that looks like a way into the broker, but needs no row in the permission
 // table. Each entry has its reason.
 var notEntrances = map[string]string{
-	"attach in cmd/internal/node/rehearsal": "a drill resumes stored sessions in a copy that no client reaches",
-	"login.Service.Authenticate":            "the other methods call it",
-	"login.Service.Anonymous":               "it admits loopback callers to a standby that has neither users nor vhosts",
+	"attach in cmd/internal/node/rehearsal":            "a drill resumes stored sessions in a copy that no client reaches",
+	"attach in cmd/internal/cluster/groups/groupstest": "only tests use it",
+	"login.Service.Authenticate":                       "the other methods call it",
+	"login.Service.Anonymous":                          "it admits loopback callers to a standby that has neither users nor vhosts",
 }
 
 func TestEveryEntranceAndLoginMethodIsListed(t *testing.T) {
