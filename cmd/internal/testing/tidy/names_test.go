@@ -78,6 +78,19 @@ func TestRetiredWordsAreFoundInsideNames(t *testing.T) {
 	}
 }
 
+// obscureTestName matches a test's name that has a case number, or a pronoun as its subject.
+var obscureTestName = regexp.MustCompile(`^Test(What|Whatever|Who|Whoever|Those)[A-Z]|^Test\w*Case\d`)
+
+func TestEveryTestNamesItsSubject(t *testing.T) {
+	for _, f := range allSources(t) {
+		for _, d := range f.ast.Decls {
+			if test, ok := d.(*ast.FuncDecl); ok && f.test && obscureTestName.MatchString(test.Name.Name) {
+				t.Errorf("%s: name the subject and the behaviour of %s", where(test), test.Name.Name)
+			}
+		}
+	}
+}
+
 // A tab counts as four columns. A line with a long string is exempt, so that a search finds the
 // text.
 func TestNoHandWrittenLineExceeds140Columns(t *testing.T) {
