@@ -45,8 +45,10 @@ func standbyPoint(followers []link.Follower, now time.Time) int64 {
 
 // successor is the cluster for which a primary was fenced.
 type successor struct {
-	cluster   string            // "" if it is not known
-	positions map[uint64]uint64 // the last entries that it reported as a standby, by group
+	cluster string // "" if it is not known
+	// positions has the last entries, by group, that the successor and each other standby reported.
+	// Another standby may have been promoted before the successor. It is nil if the successor reported none.
+	positions []map[uint64]uint64
 }
 
 // findSuccessor finds the cluster that has replaced a fenced one. A switchover's fence names none, and
@@ -60,20 +62,32 @@ func findSuccessor(fence core.Fence, holds []replication.Hold) successor {
 			last = &holds[i]
 		}
 	}
-	if last != nil {
-		found = successor{strings.TrimPrefix(last.Name, ReaderName("")), last.Positions}
+	if last == nil {
+		return found
+	}
+	found.cluster = strings.TrimPrefix(last.Name, ReaderName(""))
+	for _, h := range holds {
+		if h.Name == last.Name || kindOf(h.Name) == health.KindStandby {
+			found.positions = append(found.positions, h.Positions)
+		}
 	}
 	return found
 }
 
-// promotedAfter returns the recovery point of a fenced cluster: its successor was still a standby
+// promotedAfter returns the recovery point of a fenced cluster: each standby was still a standby
 // when it replayed the entries at its positions, and so had confirmed nothing. stampAt returns 0 for
 // an entry that is no longer in the log.
-func (c successor) promotedAfter(stampAt func(group, index uint64) int64) (point int64) {
-	for _, group := range slices.Sorted(maps.Keys(c.positions)) {
-		point = max(point, stampAt(group, c.positions[group]))
+func (c successor) promotedAfter(stampAt func(group, index uint64) int64) int64 {
+	if len(c.positions) == 0 {
+		return 0
 	}
-	return point
+	points := make([]int64, len(c.positions))
+	for i, positions := range c.positions {
+		for _, group := range slices.Sorted(maps.Keys(positions)) {
+			points[i] = max(points[i], stampAt(group, positions[group]))
+		}
+	}
+	return slices.Min(points)
 }
 
 func (s *Site) successor() successor {
