@@ -298,9 +298,12 @@ func (d *Driver) measureLag(s *failover.Site) time.Duration {
 	return d.now() - d.sample.at
 }
 
-func (d *Driver) has(reader string, applied []uint64) bool {
-	for id, index := range applied {
-		if d.o.Position(reader, uint64(id)) < index {
+// has reports whether a standby has the entries that were applied earlier. A group that was recovered
+// since then may have lost some of them, and these do not count.
+func (d *Driver) has(reader string, earlier []uint64) bool {
+	present := d.applied()
+	for id, index := range earlier {
+		if d.o.Position(reader, uint64(id)) < min(index, present[id]) {
 			return false
 		}
 	}
