@@ -100,6 +100,8 @@ func (d *disasterRun) addressee(sentence string, speaker *Node, name string) *No
 	}
 	role := subcommands()[name].role
 	switch sentence = strings.ToLower(sentence); {
+	case strings.Contains(sentence, "make this cluster serve again"):
+		return speaker
 	case strings.Contains(sentence, "on the standby"):
 		role = api.RoleStandby
 	case strings.Contains(sentence, "on the primary"):
