@@ -76,13 +76,13 @@ func moveAll(c *client, path string, x api.Move, dry bool) error {
 func pauseQueue(paused bool) *cobra.Command {
 	use := "pause NAME"
 	short := "Pause deliveries from a queue; publishing continues"
-	step := "/pause"
+	action := "/pause"
 	if !paused {
 		use = "resume NAME"
 		short = "Resume deliveries from a paused queue"
-		step = "/resume"
+		action = "/resume"
 	}
 	return vhostVerb(use, short, cobra.ExactArgs(1), func(c *client, vhost string, args []string) error {
-		return c.Put(queuePath(vhost, args[0])+step, nil)
+		return c.Put(queuePath(vhost, args[0])+action, nil)
 	})
 }

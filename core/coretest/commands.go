@@ -239,11 +239,11 @@ func (l *line) delivery(ref entry.Ref) entry.Command {
 	case "get":
 		return &entry.Get{Ref: ref, Queue: l.values["queue"], NoAck: l.flag("no-ack")}
 	case "publish":
-		return &entry.Publish{Ref: ref, Mandatory: l.flag("mandatory"), Fragmented: l.flag("fragmented"), First: l.flag("first"),
+		return &entry.Publish{Ref: ref, Mandatory: l.flag("mandatory"), Fragmented: l.flag("in-pieces"), First: l.flag("first"),
 			DedupID: []byte(l.values["id"]), Publisher: []byte(l.values["publisher"]), Sequence: l.number("sequence"), Record: l.record(),
 			Trace: []byte(l.values["trace"])}
-	case "fragment":
-		return &entry.Fragment{Ref: ref, Piece: []byte(l.values["piece"])}
+	case "piece":
+		return &entry.Fragment{Ref: ref, Piece: []byte(l.values["body"])}
 	case "recover":
 		return &entry.Recover{Ref: ref, Requeue: !l.flag("no-requeue"), NoWait: l.flag("no-wait")}
 	case "written":

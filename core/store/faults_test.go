@@ -162,9 +162,9 @@ func suffers(t *testing.T, snapshot []byte, kind errorfs.OpKind, nth int64, way 
 	return seen.Load() >= nth
 }
 
-// step returns how many file system calls to skip before the next one that is made to fail. The
+// stride returns how many file system calls to skip before the next one that is made to fail. The
 // number grows, because later calls are much alike.
-func step(nth int64) int64 {
+func stride(nth int64) int64 {
 	if *allFaults {
 		return 1
 	}
@@ -179,7 +179,7 @@ func TestNoDiskFaultLosesDataThatTheStoreOrTheLogHas(t *testing.T) {
 	snapshot := source.stream()
 	cases := 0
 	for kind, errnos := range ways {
-		for nth := int64(1); ; nth += step(nth) {
+		for nth := int64(1); ; nth += stride(nth) {
 			some := errnos
 			if !*allFaults {
 				some = errnos[nth%int64(len(errnos)):][:1]

@@ -132,7 +132,7 @@ func (s *stager) first(kind byte, b []byte) error {
 // next processes a frame after the header.
 func (s *stager) next(kind byte, b []byte) error {
 	if len(s.rowPieces) > 0 && kind != frameRow && kind != frameRowPiece {
-		return fmt.Errorf("%w: a fragmented row is incomplete", ErrSnapshot)
+		return fmt.Errorf("%w: a row that came in pieces is incomplete", ErrSnapshot)
 	}
 	switch kind {
 	case frameRowPiece:

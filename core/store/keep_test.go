@@ -67,7 +67,7 @@ func TestAStreamKeepsEveryMessageThroughCrashesAndLogTruncation(t *testing.T) {
 		b.stamp += 50 // segments that small last a second
 		record := coretest.Record("", "s", nil, body)
 		switch rng.IntN(12) {
-		case 0: // a fragmented message, one entry per fragment
+		case 0: // a message in pieces, with one entry for each
 			b.do(&entry.Fragment{Ref: channelOne, Piece: []byte("piece ")})
 			if rng.IntN(2) == 0 {
 				b.checkpoint()

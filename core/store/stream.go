@@ -199,8 +199,8 @@ func (s *streamReader) take(n int) ([]byte, error) {
 	s.buf = s.buf[:0]
 	for len(s.buf) < n {
 		at := len(s.buf)
-		step := min(n-at, takeChunkBytes)
-		s.buf = slices.Grow(s.buf, step)[:at+step]
+		chunk := min(n-at, takeChunkBytes)
+		s.buf = slices.Grow(s.buf, chunk)[:at+chunk]
 		if _, err := io.ReadFull(s.r, s.buf[at:]); err != nil {
 			if err == io.EOF {
 				err = io.ErrUnexpectedEOF

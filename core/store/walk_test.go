@@ -219,7 +219,7 @@ func (w *walk) command() {
 	}
 }
 
-// publish returns a burst of publishes: direct, fanned out or delayed, and some fragmented.
+// publish returns a burst of publishes: direct, fanned out or delayed, and some in pieces.
 func (w *walk) publish(ref entry.Ref, queue string) (cmds []entry.Command) {
 	for range one(w, 1, 1, 2, 8) {
 		w.bodies++

@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	stepBytes = 1 << 20 // size of one read from the log
+	logReadBytes = 1 << 20 // size of one read from the log
 	// pace is the minimum time between two responses with a group's entries to one standby or backup.
 	// It batches entries, because a response costs both sides more than its entries do. It does not
 	// apply while a confirm waits for the standby, or to a stream that is catching up.
@@ -126,7 +126,7 @@ func answerBytes(q wire.ReadRequest) int { return min(max(q.BytesMax, 1), wire.R
 // begin returns the header and the first entries of an answer.
 func (s *Server) begin(log Log, q wire.ReadRequest) (wire.Head, []replication.LinkEntry, error) {
 	id, at := s.o.Identity(), q.After
-	first, err := log.ReadLink(at.Index, at.Term, at.Hash, min(stepBytes, answerBytes(q)))
+	first, err := log.ReadLink(at.Index, at.Term, at.Hash, min(logReadBytes, answerBytes(q)))
 	if err != nil {
 		level := slog.LevelError
 		if log.Status().Remote { // the group's own nodes report why it is unavailable
@@ -189,7 +189,7 @@ func writeEntries(
 		if left <= 0 {
 			break
 		}
-		r, err := log.ReadLink(last.Index, last.Term, last.Hash, min(stepBytes, left))
+		r, err := log.ReadLink(last.Index, last.Term, last.Hash, min(logReadBytes, left))
 		if err != nil {
 			break // the entries sent so far are complete
 		}

@@ -235,8 +235,8 @@ func (x *Reader) payload(n int) ([]byte, error) {
 	b := make([]byte, 0, min(n, growBytes))
 	for len(b) < n {
 		from := len(b)
-		step := min(n-from, max(growBytes, from))
-		b = slices.Grow(b, step)[:from+step]
+		chunk := min(n-from, max(growBytes, from))
+		b = slices.Grow(b, chunk)[:from+chunk]
 		if err := x.fill(b[from:]); err != nil {
 			return nil, err
 		}

@@ -90,12 +90,12 @@ func BenchmarkRead(b *testing.B) {
 	const entries, size, piece = 100, 256 << 10, 300
 	appendSync(b, g, Write{Entries: testEntries(1, 1, entries, 1, size)})
 	mustFlush(b, l)
-	for name, step := range map[string]int{"inOrder": 1, "scattered": 7919 * 1000} {
+	for name, stride := range map[string]int{"inOrder": 1, "scattered": 7919 * 1000} {
 		b.Run(name, func(b *testing.B) {
 			b.SetBytes(piece)
 			b.ReportAllocs()
 			for n := range b.N {
-				at := n * step % (entries * size / piece)
+				at := n * stride % (entries * size / piece)
 				i, offset := at/(size/piece), at%(size/piece)
 				if _, err := g.Bytes(uint64(i%entries+1), offset*piece, piece); err != nil {
 					b.Fatal(err)

@@ -26,19 +26,19 @@ func TestTapFindsHostsAndRefusalHoweverTheInputIsSplit(t *testing.T) {
 		methodFrame(5, 10, 50, 0, 1, 0), // ignored, because it is not on channel 0
 		methodFrame(0, 10, 50, append([]byte{1, 0x94, byte(len(text))}, text+"\x00\x0a\x00\x28"...)...),
 	)
-	for _, step := range []int{1, 2, 3, 7, 8, 100, 4096, len(stream)} {
+	for _, size := range []int{1, 2, 3, 7, 8, 100, 4096, len(stream)} {
 		var x tap
 		for rest := stream; len(rest) > 0; {
-			n := min(step, len(rest))
+			n := min(size, len(rest))
 			x.inspect(rest[:n])
 			rest = rest[n:]
 		}
 		heard, refusal := x.heard()
 		if !slices.Equal(heard, []string{"a:1", "b:2"}) || refusal == nil || refusal.Code != 404 || refusal.Reason != text {
-			t.Errorf("in steps of %d: %q, %v", step, heard, refusal)
+			t.Errorf("in chunks of %d: %q, %v", size, heard, refusal)
 		}
 		if cap(x.head) > 1024 {
-			t.Errorf("in steps of %d: %d octets are kept", step, cap(x.head))
+			t.Errorf("in chunks of %d: %d octets are kept", size, cap(x.head))
 		}
 	}
 }

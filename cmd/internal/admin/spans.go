@@ -28,7 +28,7 @@ func spansOf(w http.ResponseWriter, r *http.Request) (spans api.Ranges, ok bool)
 			fail(w, http.StatusBadRequest, "bad_request", fmt.Sprintf("Invalid range parameters: age %d, incr %d", age, interval))
 			return spans, false
 		}
-		*x.to = api.Range{Age: time.Duration(age) * time.Second, Step: time.Duration(interval) * time.Second}
+		*x.to = api.Range{Age: time.Duration(age) * time.Second, Interval: time.Duration(interval) * time.Second}
 	}
 	return spans, true
 }

@@ -84,8 +84,8 @@ type Sample struct {
 	Timestamp int64  `json:"timestamp"` // Unix ms
 }
 
-// Range requests samples of the last Age, one per Step. The zero Range requests none.
-type Range struct{ Age, Step time.Duration }
+// Range requests samples of the last Age, one per Interval. The zero Range requests none.
+type Range struct{ Age, Interval time.Duration }
 
 // Ranges has one Range for queue lengths and one for message rates.
 type Ranges struct{ Lengths, Rates Range }

@@ -65,7 +65,7 @@ func (v visitor) ask(t *testing.T, path string) (*http.Response, int64) {
 	return answer, v.ConnectionState().PeerCertificates[0].SerialNumber.Int64()
 }
 
-func TestGivenACertificateThatIsRenewedTheNextHandshakeHasItAndNobodyWasCut(t *testing.T) {
+func TestARenewedCertificateIsUsedWithoutClosingConnections(t *testing.T) {
 	n, authority, files := secured(t)
 	before := visit(t, n, authority)
 	answer, first := before.ask(t, "/health/ready")

@@ -109,7 +109,7 @@ func TestAFirstStartSkipsRefusedDefinitionsOnRequest(t *testing.T) {
 	talk(t, n, []exchange{{"GET", "/api/queues/%2F/q", "", 200, ""}})
 }
 
-func TestAStartThatWasCutShortLoadsTheRestOfItsDefinitions(t *testing.T) {
+func TestAnInterruptedStartLoadsTheRestOfItsDefinitions(t *testing.T) {
 	t.Parallel()
 	c := settings(t, 1)
 	n := start(t, c)

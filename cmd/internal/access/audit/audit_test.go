@@ -70,7 +70,7 @@ func users(t *testing.T, disk vfs.FS) (all []string) {
 	return all
 }
 
-// cut simulates a power cut: it returns a copy of the file system without the unsynced writes.
+// afterPowerCut simulates a power cut: it returns a copy of the file system without the unsynced writes.
 func afterPowerCut(mem *vfs.MemFS) *vfs.MemFS { return mem.CrashClone(vfs.CrashCloneCfg{}) }
 
 func TestLinesAreAppendedOverRestarts(t *testing.T) {

@@ -214,10 +214,10 @@ func (m *Meter) oldest(whose []Subject) int64 {
 
 // samples returns a counter's known samples within the requested time range, newest first.
 func (m *Meter) samples(now int64, span api.Range, whose []Subject, value int) (list []api.Sample) {
-	if span.Step == 0 || len(m.passes) == 0 {
+	if span.Interval == 0 || len(m.passes) == 0 {
 		return nil
 	}
-	interval := span.Step.Milliseconds()
+	interval := span.Interval.Milliseconds()
 	last := min(now, m.done) / interval * interval
 	first := max(last-span.Age.Milliseconds(), m.oldest(whose))
 	for at := last; at >= first; at -= interval {

@@ -46,7 +46,7 @@ func TestTrendsOfSeveralGroupsAddUpAtTheTimesThatAllHave(t *testing.T) {
 func TestTheFirstRequestHasRatesAndSamples(t *testing.T) {
 	m, q := NewMeter(), Subject{"queue", "/", "q", 0}
 	published(m, q)
-	span := api.Range{Age: time.Minute, Step: 5 * time.Second}
+	span := api.Range{Age: time.Minute, Interval: 5 * time.Second}
 	got, _ := m.stats(time.Unix(1062, 0), span, []Subject{q}, 0, []Count{{Name: "n", Value: 620}})["n_details"].(api.Rate)
 	if got.Rate != 10 || len(got.Samples) != 13 || got.Samples[0] != (api.Sample{Sample: 600, Timestamp: 1_060_000}) ||
 		*got.AverageRate != 10 || *got.Average != 300 {
@@ -124,7 +124,7 @@ func TestASteadyRateHasSteadySamplesHoweverThePassesFall(t *testing.T) {
 			m.End(now)
 		}
 		m.Begin(now + 6_000) // a pass that has not reached the queue yet
-		span := api.Range{Age: 10 * time.Minute, Step: 5 * time.Second}
+		span := api.Range{Age: 10 * time.Minute, Interval: 5 * time.Second}
 		samples := RateIn(m.stats(time.UnixMilli(now+7_000), span, []Subject{q}, 0, []Count{{Name: "n"}}), "n").Samples
 		if len(samples) < 15 || slices.ContainsFunc(samples, func(s api.Sample) bool { return s.Sample != uint64(s.Timestamp) }) {
 			t.Fatalf("seed %d: a counter of milliseconds has the samples %v", seed, samples)

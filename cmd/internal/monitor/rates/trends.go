@@ -60,7 +60,7 @@ func Stats(now time.Time, span api.Range, counts []Count, trends []Trend) map[st
 		if i < len(trends) {
 			t = trends[i]
 		}
-		if span.Step > 0 && len(t.Samples) == 0 { // no interval has ended yet, and tools read the first sample
+		if span.Interval > 0 && len(t.Samples) == 0 { // no interval has ended yet, and tools read the first sample
 			t.Samples = []api.Sample{{Sample: t.Value, Timestamp: now.UnixMilli()}}
 		}
 		if !c.Gauge {

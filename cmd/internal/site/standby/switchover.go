@@ -22,8 +22,8 @@ const (
 	// primary is fenced before they would resume.
 	drainSlack = 15 * time.Second
 	drainMax   = time.Hour
-	// switchoverStep is the timeout for one switchover request from the standby, which then retries.
-	switchoverStep = 5 * time.Second
+	// switchoverRequestTimeout limits one switchover request from the standby, which then retries.
+	switchoverRequestTimeout = 5 * time.Second
 )
 
 // switchover carries out, on a primary, the requests of a standby that takes over. Every step is a
@@ -43,7 +43,7 @@ func (h *switchover) Drain(ctx context.Context, d wire.Drain) (wire.DrainAnswer,
 	if err := h.fits(d); err != nil {
 		return wire.DrainAnswer{}, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, switchoverStep)
+	ctx, cancel := context.WithTimeout(ctx, switchoverRequestTimeout)
 	defer cancel()
 	if d.Cancelled {
 		err := h.everywhere(ctx, func(uint64) entry.Command {
@@ -196,7 +196,7 @@ func (h *switchover) Fence(ctx context.Context, f wire.Fence) (wire.FenceAnswer,
 			"cluster", f.Generation.Cluster, "reason", err)
 		return wire.FenceAnswer{}, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, switchoverStep)
+	ctx, cancel := context.WithTimeout(ctx, switchoverRequestTimeout)
 	defer cancel()
 	err := h.everywhere(ctx, func(g uint64) entry.Command {
 		return &entry.LinkFenced{Cluster: f.Cluster, Generation: f.Generation, Cut: cuts[g], Hosts: strings.Join(f.Hosts, ",")}
@@ -217,7 +217,7 @@ func (h *switchover) verify(ctx context.Context, f wire.Fence, cuts map[uint64]e
 	if !f.Generation.Over(own) {
 		return fmt.Errorf("%w: its generation %d is not below %d", source.ErrConflict, own.Number, f.Generation.Number)
 	}
-	ctx, cancel := context.WithTimeout(ctx, switchoverStep/2)
+	ctx, cancel := context.WithTimeout(ctx, switchoverRequestTimeout/2)
 	defer cancel()
 	found := 0
 	for _, g := range h.s.groups.All() {

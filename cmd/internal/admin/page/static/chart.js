@@ -100,8 +100,8 @@ function Chart({ title, times, lines, format }) {
 /** @param {{ title: string, times: number[], lines: Line[], label: (n: number | null) => string }} p */
 function DataTable({ title, times, lines, label }) {
   const [open, setOpen] = useState(false);
-  const step = Math.ceil(times.length / tableRowsMax);
-  const rows = times.map((_, i) => i).filter((i) => (times.length - 1 - i) % step === 0).reverse();
+  const stride = Math.ceil(times.length / tableRowsMax);
+  const rows = times.map((_, i) => i).filter((i) => (times.length - 1 - i) % stride === 0).reverse();
   return html`
     <details onToggle=${(/** @type {{ currentTarget: HTMLDetailsElement }} */ e) => setOpen(e.currentTarget.open)}>
       <summary>Show as table<span class="unseen">: ${title}</span></summary>
