@@ -20,17 +20,17 @@
 // # Lock order
 //
 // Most state belongs to one goroutine and has no lock. A goroutine takes locks only in the order of
-// these levels, and holds at most one lock of each level:
+// these tiers, and holds at most one lock of each tier:
 //
 //  1. Node.adding. AddGroup holds it while it opens a group, and Stop while it closes the submitters.
 //  2. history.mu, openSnapshot.mu and hashes.mu. The first is held while segments are dropped, the
 //     second while a snapshot is written to its receiver, and the third across Machine.RollingHash.
 //  3. Every other lock of this package. No lock of this package or of the log is taken under them.
 //
-// The locks of the state machine, the log and the transport come after level 2. The log calls back
-// into level 3 only: from its done callbacks, and from Options.Full.
+// The locks of the state machine, the log and the transport come after tier 2. The log calls back
+// into tier 3 only: from its done callbacks, and from Options.Full.
 //
-// Two locks of level 3 are held across foreign code. Observer.Changed runs under Group.statusLock,
+// Two locks of tier 3 are held across foreign code. Observer.Changed runs under Group.statusLock,
 // and an incoming snapshot stream is closed under snapshots.staging. Neither may call into the Group.
 //
 // # Files
