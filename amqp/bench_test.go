@@ -45,7 +45,8 @@ func consume(c *rawClient, n int) {
 		if f.Type != wire.FrameBody {
 			continue
 		}
-		if i++; i%100 == 0 {
+		i++
+		if i%100 == 0 {
 			ack = wire.AppendMethod(ack[:0], 1, &wire.BasicAck{DeliveryTag: uint64(i), Multiple: true})
 			c.write(ack)
 		}

@@ -22,7 +22,8 @@ func TestDeprecatedSessionMethodsForward(t *testing.T) {
 		t.Error("Hold and KeepBack do not count the same bytes")
 	}
 	users := auth.NewRegistry()
-	if users.Update(7, nil, nil, nil); users.Generation() != 7 {
+	users.Update(7, nil, nil, nil)
+	if users.Generation() != 7 {
 		t.Errorf("generation %d, want 7", users.Generation())
 	}
 }

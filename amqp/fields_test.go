@@ -180,7 +180,8 @@ func (x fieldCase) check(c *raw10, typ reflect.Type, field string) {
 	for name, value := range x.with {
 		changed.FieldByName(name).Set(reflect.ValueOf(value))
 	}
-	if changed.FieldByName(field).Set(reflect.ValueOf(x.value)); typ.Name() != "Attach" {
+	changed.FieldByName(field).Set(reflect.ValueOf(x.value))
+	if typ.Name() != "Attach" {
 		attach.Source, attach.Target = terminus(source), terminus(target)
 	}
 	if x.refused != "" {
@@ -254,7 +255,8 @@ var consumeRules = map[string]func(*testing.T, *amqp091.Channel){
 	},
 	"ConsumerTag": func(t *testing.T, ch *amqp091.Channel) {
 		in, err := ch.Consume("q", "tag", false, false, false, false, nil)
-		if wantReplyCode(t, err, 0); (<-in).ConsumerTag != "tag" {
+		wantReplyCode(t, err, 0)
+		if (<-in).ConsumerTag != "tag" {
 			t.Error("the delivery has another tag")
 		}
 	},
@@ -295,7 +297,7 @@ var consumeRules = map[string]func(*testing.T, *amqp091.Channel){
 func wantReplyCode(t *testing.T, err error, code int) {
 	t.Helper()
 	var e *amqp091.Error
-	if code == 0 && err != nil || code != 0 && (!errors.As(err, &e) || e.Code != code) {
+	if (code == 0 && err != nil) || (code != 0 && (!errors.As(err, &e) || e.Code != code)) {
 		t.Fatalf("got %v, want reply code %d", err, code)
 	}
 }
@@ -323,7 +325,8 @@ func TestConsumeArgumentsWithoutEffectAreRefused(t *testing.T) {
 		"x-stream-offset": "first", "x-stream-filter": "a", "x-stream-match-unfiltered": true, "x-priority": "high",
 	}) {
 		_, err := channel(t, dial(t, address)).Consume("q", "", false, false, false, false, amqp091.Table{key: value})
-		if wantReplyCode(t, err, 406); !strings.Contains(err.Error(), key) {
+		wantReplyCode(t, err, 406)
+		if !strings.Contains(err.Error(), key) {
 			t.Errorf("%v does not name %s", err, key)
 		}
 	}

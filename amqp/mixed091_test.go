@@ -243,7 +243,7 @@ func (c *mixed091) settle(x *mixed, channel uint16, y *taker) {
 		m = &wire091.BasicReject{DeliveryTag: tag, Requeue: requeue}
 	}
 	c.send(channel, m)
-	y.settles(func(h holding) bool { return h.id == tag || multiple && h.id < tag }, func(h holding) {
+	y.settles(func(h holding) bool { return h.id == tag || (multiple && h.id < tag) }, func(h holding) {
 		if y.credit >= 0 && y.queue != nil {
 			y.credit++
 		}

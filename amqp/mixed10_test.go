@@ -134,7 +134,8 @@ func (c *mixed10) receive(list, payload []byte) {
 		c.t.Fatal(err)
 	}
 	y := c.takers[first.Handle]
-	if c.counts[first.Handle]++; first.Settled != y.noAck {
+	c.counts[first.Handle]++
+	if first.Settled != y.noAck {
 		c.t.Errorf("%s gets a delivery that is settled: %v", y.name, first.Settled)
 	}
 	y.came = append(y.came, arrival{l, uint64(first.DeliveryID.Value)})

@@ -306,7 +306,7 @@ func (m *mixedModel) matchOne() bool {
 		}
 		m.expire(x.queue)
 		for _, s := range x.queue.heads() {
-			if x.came[0].unlike(s.seen(x.v10, x.queue)) == "" || s.diedOtherwise() && x.came[0].unlike(s.seen(x.v10, x.queue)) == "" {
+			if x.came[0].unlike(s.seen(x.v10, x.queue)) == "" || (s.diedOtherwise() && x.came[0].unlike(s.seen(x.v10, x.queue)) == "") {
 				m.take(x, x.queue, s)
 				return true
 			}
@@ -402,7 +402,8 @@ func (d *death) show(l look, v10 bool) {
 			t = append(t, message.Field{Key: "original-expiration", Value: fmt.Sprint(d.expiration)})
 		}
 		l["headers.x-death"] = shown([]any{t})
-		if delete(l, "expiration"); d.keyed {
+		delete(l, "expiration")
+		if d.keyed {
 			delete(l, "headers.CC")
 		}
 		return
@@ -490,13 +491,13 @@ func leads(exchange, key, queue string, headers map[string]any) bool {
 				return true
 			}
 		case "amq.topic":
-			if b.key == "#" || b.key == "a.*" && strings.HasPrefix(key, "a.") || b.key == "#.c" && strings.HasSuffix(key, ".c") {
+			if b.key == "#" || (b.key == "a.*" && strings.HasPrefix(key, "a.")) || (b.key == "#.c" && strings.HasSuffix(key, ".c")) {
 				return true
 			}
 		case "amq.headers":
 			colour := headers["colour"] == b.headers[1].Value
 			size := headers["size"] == b.headers[2].Value
-			if colour && size || (colour || size) && b.headers[0].Value == "any" {
+			if (colour && size) || ((colour || size) && b.headers[0].Value == "any") {
 				return true
 			}
 		default:

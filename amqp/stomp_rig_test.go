@@ -82,7 +82,8 @@ func (r *stompRig) holds(want ...string) {
 			got = append(got, fmt.Sprint(q.Name, " ", q.Ready, " ", q.Unacknowledged))
 		}
 	})
-	if slices.Sort(got); !slices.Equal(got, want) {
+	slices.Sort(got)
+	if !slices.Equal(got, want) {
 		r.Fatalf("the queues are %q, want %q", got, want)
 	}
 }

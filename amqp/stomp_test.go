@@ -140,7 +140,8 @@ func TestSTOMPPublishersWaitDuringAnAlarmButAcknowledgementsPass(t *testing.T) {
 			var read atomic.Bool
 			go func() { read.Store(c.Post(slices.Repeat([]stomptest.Frame{stompSend("q", body)}, count)...) == nil) }()
 			time.Sleep(time.Minute)
-			if r.holds("q 0 0"); read.Load() {
+			r.holds("q 0 0")
+			if read.Load() {
 				r.Error("the broker has buffered all frames")
 			}
 			r.opts.Flow.SetAll("")

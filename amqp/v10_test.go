@@ -209,7 +209,7 @@ func TestALinkToNothingIsRefusedAlone(t *testing.T) {
 	for _, target := range []string{"/queues/missing", "/exchanges/missing/k", "/exchanges/", "/other/x"} {
 		var refused *amqp10.Error
 		if _, err := session.NewSender(ctx, target, nil); !errors.As(err, &refused) ||
-			refused.Condition != "amqp:not-found" && refused.Condition != "amqp:invalid-field" {
+			(refused.Condition != "amqp:not-found" && refused.Condition != "amqp:invalid-field") {
 			t.Errorf("a sender to %s: %v", target, err)
 		}
 	}

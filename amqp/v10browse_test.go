@@ -122,14 +122,16 @@ func TestABrowserSkipsAnUnreadableMessageOnlyIfItIsGone(t *testing.T) {
 		c := connectAs(t, address, "browser")
 		c.receivesFrom(0, "b", browser10("q"))
 		c.credit(0, 0, 10, nil)
-		if <-failed; gone {
+		<-failed
+		if gone {
 			if _, err := channel(t, dial(t, address)).QueuePurge("q", false); err != nil {
 				t.Error(err)
 			}
 		}
 		close(proceed)
 		c.delivery()
-		if sendsTo(t, address, "q", "3"); gone {
+		sendsTo(t, address, "q", "3")
+		if gone {
 			if _, body := c.delivery(); body != "3" {
 				t.Errorf("behind a consumed message comes %q", body)
 			}

@@ -349,7 +349,7 @@ func TestTerminiAreTakenAsClientsWriteThem(t *testing.T) {
 	} {
 		c := dialRaw10(t, opened())
 		c.send(0, &wire.Attach{Name: "l", Receiver: x.receiver, Source: x.source, Target: x.target})
-		if a := expect[wire.Attach](c); x.receiver && a.Source == nil || !x.receiver && a.Target == nil {
+		if a := expect[wire.Attach](c); (x.receiver && a.Source == nil) || (!x.receiver && a.Target == nil) {
 			t.Errorf("%s: %+v", name, a)
 		}
 	}

@@ -60,7 +60,8 @@ func TestTheWindowOfAPublisherOpensAgainForEver(t *testing.T) {
 			b = wire.Append(b, &wire.Transfer{DeliveryID: wire.Some(sent), DeliveryTag: []byte{1}, Settled: true})
 			burst = append(append(burst, wire.FinishFrame(b, at, len(data10("x")))...), data10("x")...)
 		}
-		if c.write(burst); sent == n {
+		c.write(burst)
+		if sent == n {
 			break
 		}
 		f := expect[wire.Flow](c)

@@ -185,7 +185,8 @@ func TestANamedSessionSubscribesAgainAfterItsConnectionWasLost(t *testing.T) {
 	for range 2 {
 		c := connectRaw10(t, address, open).begin()
 		c.receivesFrom(0, "l", &wire.Source{Address: address10("/topic/news")})
-		if sendsTo(t, address, "/topic/news", "x"); c.drains(0) != "x" {
+		sendsTo(t, address, "/topic/news", "x")
+		if c.drains(0) != "x" {
 			t.Error("the subscriber does not get the message")
 		}
 	}

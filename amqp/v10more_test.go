@@ -130,7 +130,7 @@ func TestBigMessagesOfALinkDoNotInterleave(t *testing.T) {
 		if code != wire.CodeTransfer || wire.DecodeList(list, &x) != nil {
 			t.Fatalf("%v came", code)
 		}
-		if _, begun := under[x.Handle]; x.DeliveryID.Set == begun || x.DeliveryID.Set && x.DeliveryID.Value != next {
+		if _, begun := under[x.Handle]; x.DeliveryID.Set == begun || (x.DeliveryID.Set && x.DeliveryID.Value != next) {
 			t.Fatalf("in the midst of %v comes %+v, want delivery %d", under, x, next)
 		}
 		if x.DeliveryID.Set {

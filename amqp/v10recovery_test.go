@@ -224,7 +224,7 @@ func TestALinkIsStolenByAnotherConnection(t *testing.T) {
 	first.accepted(0, 0)
 	second.credit(0, 0, 2, nil)
 	for i := range 2 {
-		if y, body := second.delivery(); body != fmt.Sprint(i) || i == 0 && string(y.DeliveryTag) != string(x.DeliveryTag) || y.Resume {
+		if y, body := second.delivery(); body != fmt.Sprint(i) || (i == 0 && string(y.DeliveryTag) != string(x.DeliveryTag)) || y.Resume {
 			t.Errorf("delivery %d is %q, %+v", i, body, y)
 		}
 	}
@@ -396,8 +396,8 @@ func TestAMessageThatItsSenderMayNotSendIsRefusedAlone(t *testing.T) {
 		}, append(sections10(amqp10.SectionProperties, amqp10.List{nil, nil, to}), data10("x")...))
 		d := expect[wire.Disposition](c)
 		var r wire.Rejected
-		if id == 0 && (wire.Decode(d.State, &r) != nil || errorIn(t, r.Error).Condition != "amqp:unauthorized-access") ||
-			id == 1 && !wire.Is(d.State, wire.CodeAccepted) {
+		if (id == 0 && (wire.Decode(d.State, &r) != nil || errorIn(t, r.Error).Condition != "amqp:unauthorized-access")) ||
+			(id == 1 && !wire.Is(d.State, wire.CodeAccepted)) {
 			t.Errorf("a message to %s is answered by %+v", to, d)
 		}
 	}

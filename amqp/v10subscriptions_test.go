@@ -155,7 +155,8 @@ func TestASubscriptionOfAnEarlierReleaseKeepsItsLongQueue(t *testing.T) {
 	if names := m.queueNames(); len(names) != 1 || len(names[0]) > 255 {
 		t.Errorf("after a change of topic the queues are %q", names)
 	}
-	if c.detaches(0, true); len(m.queueNames()) != 0 {
+	c.detaches(0, true)
+	if len(m.queueNames()) != 0 {
 		t.Error("unsubscribing leaves the queue")
 	}
 }

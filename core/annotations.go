@@ -91,7 +91,8 @@ func (t *annotationData) code(c *rowCoder) {
 	c.u8(&t.Priority)
 	spread := t.Spread != 0
 	failed := t.EarlierFailures != 0
-	if c.booleans(&t.Moved, &t.Waited, &t.Lowest, &spread, &failed); spread {
+	c.booleans(&t.Moved, &t.Waited, &t.Lowest, &spread, &failed)
+	if spread {
 		c.u32(&t.Spread)
 	}
 	if failed {
@@ -102,7 +103,8 @@ func (t *annotationData) code(c *rowCoder) {
 	c.str(&t.FirstQueue)
 	c.u8(&t.FirstReason)
 	n := uint64(len(t.Deaths))
-	if c.count(&n); !c.encoding && n > 0 {
+	c.count(&n)
+	if !c.encoding && n > 0 {
 		t.Deaths = make([]Death, n)
 	}
 	for i := range t.Deaths {

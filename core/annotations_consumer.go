@@ -37,7 +37,8 @@ func (t *remarks) key(dst []byte) []byte { return keyOf(dst, tableRemarks, uint6
 func (t *remarksRow) code(c *rowCoder) {
 	t.codeSide(c)
 	n := uint64(len(t.Said))
-	if c.count(&n); !c.encoding {
+	c.count(&n)
+	if !c.encoding {
 		t.Said = make([]said, n)
 	}
 	for i := range t.Said {
@@ -53,7 +54,7 @@ func (t *remarks) in(queue uint32) (b []byte) {
 		return nil
 	}
 	for _, x := range t.Said {
-		if x.Queue == queue || x.Queue == 0 && b == nil {
+		if x.Queue == queue || (x.Queue == 0 && b == nil) {
 			b = x.Remarks
 		}
 	}
@@ -138,7 +139,7 @@ func (m *Machine) remark(h *channel, tag uint64, b []byte) {
 	v, r := h.session.vhost, *h.flight.Get(tag)
 	all := message.AppendTable(nil, joined(tableOf(v.remarks.of[r.Number].in(r.Queue)), tableOf(b)))
 	m.steps += stepsObject + stepsByte*(len(all)+len(b))
-	if len(all) > remarksMax || m.has(feature.WorkBudget) && v.remarks.of[r.Number].size()+len(all) > m.budget.sideRow {
+	if len(all) > remarksMax || (m.has(feature.WorkBudget) && v.remarks.of[r.Number].size()+len(all) > m.budget.sideRow) {
 		v.noteQueueLimit(&m.work.Limits.Annotations, "queue", r.Queue)
 		return
 	}

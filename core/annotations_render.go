@@ -88,7 +88,7 @@ func shortened(t message.Table, over int) message.Table {
 		"x-death", "x-last-death-exchange", "x-last-death-reason", "x-last-death-queue",
 		"x-first-death-exchange", "x-first-death-reason", "x-first-death-queue",
 	} {
-		if value, ok := t.Get(key); ok && (over > 0 || key == "x-death" && len(deaths) == 0) {
+		if value, ok := t.Get(key); ok && (over > 0 || (key == "x-death" && len(deaths) == 0)) {
 			over -= size(message.Field{Key: key, Value: value})
 			t = withoutField(t, key)
 		}

@@ -278,7 +278,7 @@ func TestDeathsAreShortenedToAClientsLimit(t *testing.T) {
 		core.RenderWithin(&r, extra, x.limit)
 		p, _ := message.ParseProperties(r.Properties)
 		headers, err := message.ParseTable(p.Headers)
-		if err != nil || x.limit > 100 && len(r.Properties) > x.limit {
+		if err != nil || (x.limit > 100 && len(r.Properties) > x.limit) {
 			t.Errorf("%d octets: %d (%v)", x.limit, len(r.Properties), err)
 		}
 		value, there := headers.Get("x-death")

@@ -132,7 +132,7 @@ func sameValue(a, b any) bool {
 func sameClass(a, b any) bool {
 	_, x := message.Integer(a)
 	_, y := message.Integer(b)
-	return x && y || typeName(a) == typeName(b)
+	return (x && y) || typeName(a) == typeName(b)
 }
 
 // typeName is RabbitMQ's name for a field's type.

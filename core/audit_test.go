@@ -80,7 +80,7 @@ func inOrder[T object](a *audit, s *series[T], number func(T) uint64, what strin
 	}
 	same(a, s.gone, gone, "%s that are gone", what)
 	a.must(slices.IsSortedFunc(s.list, func(x, y T) int { return cmp.Compare(number(x), number(y)) }), "%s are not in order", what)
-	a.must(len(s.list) == 0 || !s.oldest().state().gone && !s.newest().state().gone, "%s begin or end with one that is gone", what)
+	a.must(len(s.list) == 0 || (!s.oldest().state().gone && !s.newest().state().gone), "%s begin or end with one that is gone", what)
 }
 
 // timers checks that each object's timer is set to its deadline.
@@ -324,7 +324,8 @@ func (a *audit) sessionsOf(v *vhost) {
 		if s.vhost != v {
 			return
 		}
-		if n++; s.named() {
+		n++
+		if s.named() {
 			detached += count(!s.attached())
 			named[s.principal()]++
 			a.must(v.byKey[sessionKey{s.principal(), s.Key}] == s || v.tearingDown(), "session %d is not found by its key", s.ID)
@@ -458,7 +459,7 @@ func (a *audit) ring(q *queue) {
 	for _, c := range q.consumers {
 		turns += count(c.Turn != 0)
 		active = active || c.Number == q.Active
-		exclusive = exclusive || c == q.exclusive && c.Exclusive
+		exclusive = exclusive || (c == q.exclusive && c.Exclusive)
 		a.must(!c.Exclusive || q.exclusive == c, "queue %s: exclusive %s", q.Name, c.Tag)
 		if c.Turn != 0 {
 			a.must(!c.Claim && c.Owed == 0 && (!q.set.singleActive || q.Active == c.Number), "queue %s: %s is in the ring", q.Name, c.Tag)
@@ -477,7 +478,7 @@ func (a *audit) ring(q *queue) {
 // service checks that no consumer with credit waits while there is a message for it.
 func (a *audit) service(q *queue) {
 	for _, c := range q.consumers {
-		if c.Claim || c.channel.Dead || q.Behind || !c.credit() || q.set.singleActive && q.Active != c.Number && c.Owed == 0 {
+		if c.Claim || c.channel.Dead || q.Behind || !c.credit() || (q.set.singleActive && q.Active != c.Number && c.Owed == 0) {
 			continue
 		}
 		if c.Owed > 0 {
@@ -548,7 +549,8 @@ func (a *audit) channel(h *channel) {
 		if r.Flags&flagNoAck == 0 {
 			x.inFlight++
 		}
-		if x.owed += owed; r.Consumer != 0 {
+		x.owed += owed
+		if r.Consumer != 0 {
 			all.inFlight += uint32(count(r.Flags&flagNoAck == 0))
 			all.owed += owed
 		} else {

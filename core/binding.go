@@ -78,7 +78,7 @@ func (m *Machine) prepareBinding(h *channel, x *entry.Binding, toQueue bool) (b 
 	x.Source, x.Destination = cleanName(x.Source), cleanName(x.Destination)
 	b = &binding{bindingRow: bindingRow{Vhost: v.Vhost, Source: x.Source, Destination: x.Destination, ToQueue: toQueue,
 		Key: x.Key, Arguments: clone(x.Arguments)}}
-	if x.Source == "" || !toQueue && x.Destination == "" {
+	if x.Source == "" || (!toQueue && x.Destination == "") {
 		return b, nil, CodeAccessRefused, textDefaultExchange
 	}
 	args, err := message.ParseTable(x.Arguments)

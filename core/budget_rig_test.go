@@ -64,7 +64,8 @@ func (x *tenant) apply(b entry.Batch, cmds []entry.Command) {
 	x.entryMax = max(x.entryMax, x.m.Work().Steps-before)
 	for i := range fx.List {
 		e := &fx.List[i]
-		if x.effects[e.Kind]++; e.Kind == core.EffectRefused {
+		x.effects[e.Kind]++
+		if e.Kind == core.EffectRefused {
 			x.refusals = append(x.refusals, e.Text)
 		}
 	}
@@ -132,7 +133,8 @@ func (x *tenant) sessions(n int, named bool, also func(entry.Ref) []entry.Comman
 func (x *tenant) promote() {
 	x.apply(entry.Batch{}, []entry.Command{&entry.LinkAttach{Source: "primary", Fingerprint: x.m.Fingerprint()}})
 	x.apply(entry.Batch{}, []entry.Command{&entry.LinkPromote{Generation: entry.Generation{Number: 1, Cluster: "standby"}}})
-	if x.control(&entry.LeaderUp{Node: 1, Term: 2}); x.m.Link().Role != core.RolePromoted {
+	x.control(&entry.LeaderUp{Node: 1, Term: 2})
+	if x.m.Link().Role != core.RolePromoted {
 		x.t.Fatal("the group was not promoted")
 	}
 }

@@ -65,7 +65,8 @@ func TestMessagesThatCannotBeRoutedWithinBudgetWait(t *testing.T) {
 			Binding: bindTo("amq.topic", nth(0), "#", table("x-selector", longSum, "n", int32(i))).(*entry.QueueBind).Binding,
 		}
 	})
-	if x.wait(20_000); x.ready(nth(0)) != 2 {
+	x.wait(20_000)
+	if x.ready(nth(0)) != 2 {
 		t.Errorf("%d arrived after the bindings were removed, want 2", x.ready(nth(0)))
 	}
 }
@@ -179,7 +180,8 @@ func TestPipelinedWorkOfOneVhostDoesNotHoldUpAnother(t *testing.T) {
 	if x.effects[core.EffectConfirmed] != 1 || x.ready(nth(0)) == 500 {
 		t.Errorf("%d confirms for the other vhost, %d messages of the busy one", x.effects[core.EffectConfirmed], x.ready(nth(0)))
 	}
-	if x.wait(0); x.ready(nth(0)) != 500 || x.entryMax > core.StepsMax {
+	x.wait(0)
+	if x.ready(nth(0)) != 500 || x.entryMax > core.StepsMax {
 		t.Errorf("%d messages in the end, an entry took %d steps", x.ready(nth(0)), x.entryMax)
 	}
 }
@@ -247,7 +249,7 @@ func bestPolicy(policies map[string]*entry.PolicySet, name string) string {
 	best := &entry.PolicySet{Priority: -1}
 	for _, p := range policies {
 		if regexp.MustCompile(p.Pattern).MatchString(name) &&
-			(p.Priority > best.Priority || p.Priority == best.Priority && p.Name < best.Name) {
+			(p.Priority > best.Priority || (p.Priority == best.Priority && p.Name < best.Name)) {
 			best = p
 		}
 	}

@@ -19,7 +19,7 @@ func (m *Machine) removeConsumers(list []*consumer, order iter.Seq2[int, *consum
 	seen := map[object]bool{}
 	for _, c := range order {
 		m.removeConsumer(c)
-		if len(list) == 1 || c.queue.set.singleActive && !m.has(feature.WorkBudget) {
+		if len(list) == 1 || (c.queue.set.singleActive && !m.has(feature.WorkBudget)) {
 			m.unlistConsumer(c)
 			continue
 		}

@@ -477,7 +477,8 @@ func (m *Machine) settledOne(h *channel, c *consumer, r *ledger.Record) {
 		return
 	}
 	full := h.Limit > 0 && h.InFlight-h.Owed >= h.Limit
-	if h.InFlight--; full && h.InFlight-h.Owed >= h.Limit && m.has(feature.WorkBudget) {
+	h.InFlight--
+	if full && h.InFlight-h.Owed >= h.Limit && m.has(feature.WorkBudget) {
 		full = false // the channel is still at its prefetch limit, so no other consumer gains credit
 	}
 	if c != nil {

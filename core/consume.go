@@ -167,7 +167,7 @@ func (m *Machine) validateConsume(h *channel, x *entry.Consume) (q *queue, claim
 		return nil, nil, code, text
 	}
 	others := len(q.consumers)
-	if h.session.Adopt != 0 || h.session.named() && q.stream != nil {
+	if h.session.Adopt != 0 || (h.session.named() && q.stream != nil) {
 		m.steps += others * stepsVisit
 	}
 	if claim = h.claimFor(q, x); claim != nil {

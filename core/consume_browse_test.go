@@ -20,7 +20,8 @@ func browsePage(d *coretest.Driver, queue string, cursor *entry.Cursor, count ui
 			continue
 		}
 		cursor.Advance(int(e.Count), e.Number)
-		if seen++; e.Active {
+		seen++
+		if e.Active {
 			numbers = append(numbers, e.Number)
 		}
 	}

@@ -22,7 +22,7 @@ func (g *grant) give() {
 // code encodes or decodes a channel's AMQP 1.0 credit. It writes nothing for a channel that uses
 // none, so that its row keeps the format of version 0.1.0.
 func (g *grant) code(c *rowCoder) {
-	if c.encoding && *g == (grant{}) || !c.encoding && len(c.buf) == 0 {
+	if (c.encoding && *g == (grant{})) || (!c.encoding && len(c.buf) == 0) {
 		return
 	}
 	c.u64(&g.Granted)

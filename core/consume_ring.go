@@ -41,7 +41,8 @@ func (m *Machine) yields(c *consumer) bool {
 	if !q.set.singleActive || !q.set.quorum || !m.has(feature.ActiveConsumerYields) || q.Active != c.Number {
 		return false
 	}
-	if m.steps += len(q.consumers); !q.outranks(c) {
+	m.steps += len(q.consumers)
+	if !q.outranks(c) {
 		return false
 	}
 	if c.InFlight == 0 {
@@ -97,7 +98,7 @@ func (m *Machine) regain(c *consumer) {
 		m.awaitResend(c)
 		return
 	}
-	if c.queue.set.singleActive && c.queue.Active != c.Number || m.yields(c) {
+	if (c.queue.set.singleActive && c.queue.Active != c.Number) || m.yields(c) {
 		return
 	}
 	m.steps += c.queue.join(c)
@@ -142,7 +143,8 @@ func (q *queue) join(c *consumer) (steps int) {
 func (q *queue) link(c *consumer) (steps int) {
 	before := q.last
 	for ahead := q.first; before != nil && before.Priority < c.Priority; before, ahead = before.previous, ahead.next {
-		if steps += stepsVisit; ahead.Priority < c.Priority {
+		steps += stepsVisit
+		if ahead.Priority < c.Priority {
 			before = ahead.previous
 			break
 		}

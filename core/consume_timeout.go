@@ -59,7 +59,8 @@ type run struct {
 // runs encodes or decodes delivery times, with their epochs if epochs is set.
 func (c *rowCoder) runs(v *[]run, epochs bool) {
 	n := uint64(len(*v))
-	if c.count(&n); !c.encoding {
+	c.count(&n)
+	if !c.encoding {
 		*v = make([]run, n)
 	}
 	for i := range *v {
@@ -188,7 +189,8 @@ func (m *Machine) findLate(h *channel, t *task) (done bool) {
 			}
 			h.Checked = min(h.Checked, at)
 		}
-		if m.steps += 2 * stepsVisit; m.sliceSpent() {
+		m.steps += 2 * stepsVisit
+		if m.sliceSpent() {
 			t.Cursor = tag + 1
 			return false
 		}

@@ -229,7 +229,8 @@ func (v *vhost) countDelayed(x *delayed, n int) {
 		v.delayedAt = map[string]int{}
 	}
 	v.delayedTotal += n
-	if v.delayedAt[x.Exchange] += n; v.delayedAt[x.Exchange] == 0 {
+	v.delayedAt[x.Exchange] += n
+	if v.delayedAt[x.Exchange] == 0 {
 		delete(v.delayedAt, x.Exchange)
 	}
 }

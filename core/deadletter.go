@@ -93,7 +93,8 @@ const (
 func (m *Machine) post(q *queue, x *delayedRow) missingPart {
 	r := x.ref()
 	if m.isFresh(q.vhost, &r) && !m.has(feature.SpreadLimit) { // with the gate, limitSpread bounds the work instead
-		if m.cascade++; m.cascade > m.bounds.cascades {
+		m.cascade++
+		if m.cascade > m.bounds.cascades {
 			q.vhost.noteLimit(&m.work.Limits.Cascades, "queue", q.Name)
 			return m.ifUnroutable(q, x)
 		}
@@ -133,7 +134,7 @@ func (m *Machine) publishLetter(v *vhost, x *delayedRow, said *annotationData) m
 	}
 	q := v.queue[x.Queue]
 	ifUnroutable := m.ifUnroutable(q, x)
-	if x.Exchange != "" && v.exchange[x.Exchange] == nil || v.sealed(x.Exchange) {
+	if (x.Exchange != "" && v.exchange[x.Exchange] == nil) || v.sealed(x.Exchange) {
 		if m.observer != nil && ifUnroutable == nothing {
 			m.observer.deadLettered(v, x)
 			m.observer.unroutable(v, x.Exchange, false)
@@ -159,7 +160,7 @@ func (m *Machine) publishLetter(v *vhost, x *delayedRow, said *annotationData) m
 		m.holdBack(m.tooMuchRouting(v, x.Exchange))
 		return needsBudget
 	}
-	if m.unread || said == nil && v.deduplicating(routes) > 0 {
+	if m.unread || (said == nil && v.deduplicating(routes) > 0) {
 		return needsRead
 	}
 	if size > m.budget.sideRow && m.has(feature.WorkBudget) {
@@ -174,7 +175,8 @@ func (m *Machine) publishLetter(v *vhost, x *delayedRow, said *annotationData) m
 	cycles := cyclesOf(p.Deaths)
 	routes = slices.DeleteFunc(routes, func(id uint32) bool {
 		to := v.queueByID(id)
-		if m.steps += stepsVisit; cycles(to.Name) {
+		m.steps += stepsVisit
+		if cycles(to.Name) {
 			ring = true
 			return true
 		}
@@ -187,7 +189,7 @@ func (m *Machine) publishLetter(v *vhost, x *delayedRow, said *annotationData) m
 	}
 	routes, p.Spread = m.limitSpread(v, x.Exchange, routes, p.Spread, (*queue).diesAlone)
 	held := v.router.Held()
-	if ifUnroutable != nothing && (full || len(routes)+len(held) == 0 && !key.absorbed()) {
+	if ifUnroutable != nothing && (full || (len(routes)+len(held) == 0 && !key.absorbed())) {
 		return ifUnroutable
 	}
 	if m.observer != nil {
@@ -366,7 +368,8 @@ func cyclesOf(deaths []Death) func(queue string) bool {
 	const scansMax = 8 // beyond this, a map is faster than linear searches
 	scans := 0
 	return func(queue string) bool {
-		if scans++; scans <= scansMax || len(deaths) <= scansMax {
+		scans++
+		if scans <= scansMax || len(deaths) <= scansMax {
 			return slices.ContainsFunc(deaths, func(d Death) bool { return d.Queue == queue })
 		}
 		if index == nil {

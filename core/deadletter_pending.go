@@ -144,7 +144,8 @@ func (v *vhost) countUnread(x *delayed, n int) {
 	if q := v.queue[x.Queue]; q != nil {
 		q.unread += n
 	}
-	if v.toRead += n; n > 0 {
+	v.toRead += n
+	if n > 0 {
 		v.unread = append(v.unread, x)
 	}
 }

@@ -186,7 +186,7 @@ func (m *Machine) admitNext(b []byte) (rest []byte, err error) {
 		return nil, err
 	}
 	v, session := m.lineOf(cmd)
-	if v == nil || len(v.deferred) == 0 && !m.overShare(v.Busy) {
+	if v == nil || (len(v.deferred) == 0 && !m.overShare(v.Busy)) {
 		return m.applyNext(b)
 	}
 	row := deferredRow{Session: session, Epoch: m.header.Generation, Command: clone(b[:len(b)-len(rest)])}
@@ -292,7 +292,8 @@ func (m *Machine) resumeFirst(x *deferredCommand) (steps int) {
 	}
 	m.serve()
 	if m.resumed = nil; !m.unfinished {
-		if m.endDeferred(x); x.Session == teardownLine {
+		m.endDeferred(x)
+		if x.Session == teardownLine {
 			m.endTeardown(x.vhost)
 		}
 	}
@@ -348,7 +349,8 @@ func (m *Machine) settleInSlices(h *channel, x *settlement, until int64, remarks
 			part.Last = beyond - 1
 			rest.First = beyond
 		}
-		if m.settleRemarked(h, &part, until, remarks, 0); part.Last == rest.Last {
+		m.settleRemarked(h, &part, until, remarks, 0)
+		if part.Last == rest.Last {
 			return
 		}
 		if m.sliceSpent() {

@@ -324,7 +324,7 @@ func (m *Machine) dropDelayed(q *queue) (n int) {
 	return n
 }
 
-func (x *delayed) droppable() bool { return !x.isUnread() && x.To == 0 || x.vhost.Deleted }
+func (x *delayed) droppable() bool { return (!x.isUnread() && x.To == 0) || x.vhost.Deleted }
 
 func (m *Machine) dropOneDelayed(q *queue, x *delayed) {
 	m.endDelay(x)

@@ -164,7 +164,7 @@ func (m *Machine) skipDuplicates(v *vhost, k *messageKey, routes []uint32) []uin
 // absorbed reports whether a message was dropped as a duplicate in a way that counts as routed, so
 // that a mandatory one is not returned.
 func (k *messageKey) absorbed() bool {
-	return k != nil && (k.atQueues > 0 || k.Quiet && k.atExchanges > 0)
+	return k != nil && (k.atQueues > 0 || (k.Quiet && k.atExchanges > 0))
 }
 
 // concludeKey counts a message's duplicates. If the message has a destination, the exchanges that

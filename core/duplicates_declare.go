@@ -79,7 +79,7 @@ func checkDeduplication(f message.Field, of queueTypes) string {
 
 // declaresDeduplication reports whether an exchange is to deduplicate, at once or after a delay.
 func declaresDeduplication(x *entry.ExchangeDeclare) bool {
-	return x.Type == typeDeduplicating || x.Type == typeDelayed && text(tableOf(x.Arguments), "x-delayed-type") == typeDeduplicating
+	return x.Type == typeDeduplicating || (x.Type == typeDelayed && text(tableOf(x.Arguments), "x-delayed-type") == typeDeduplicating)
 }
 
 // checkCache validates the arguments of a new deduplicating exchange.

@@ -28,7 +28,7 @@ type duplicateModel struct {
 }
 
 func (m *duplicateModel) enter(queue, key string) {
-	holds := slices.Contains(m.queues[queue], key) || queue == "once" && slices.Contains(m.unacked, key)
+	holds := slices.Contains(m.queues[queue], key) || (queue == "once" && slices.Contains(m.unacked, key))
 	if key == "" || !holds || queue == "all" || queue == "spare" {
 		m.queues[queue] = append(m.queues[queue], key)
 	}

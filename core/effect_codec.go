@@ -63,10 +63,12 @@ func DecodeEffects(fx *Effects, effects, bodies []byte) (index uint64, summary *
 	var last []byte
 	for c.u64(&index); len(c.buf) > 0; {
 		var kind uint8
-		switch c.u8(&kind); kind {
+		c.u8(&kind)
+		switch kind {
 		case recordNone, recordInline, recordNext, recordSame:
 			e := appended(&fx.List)
-			if c.effect(e, kind == recordInline); kind == recordNext {
+			c.effect(e, kind == recordInline)
+			if kind == recordNext {
 				if last = nil; int(e.Size) <= len(bodies) {
 					last = bodies[:e.Size:e.Size]
 					bodies = bodies[e.Size:]
@@ -153,7 +155,8 @@ func (c *rowCoder) event(e *Event) {
 	if c.encoding {
 		headers = e.encodeHeaders()
 	}
-	if c.bytes(&headers); !c.encoding && len(headers) > 0 {
+	c.bytes(&headers)
+	if !c.encoding && len(headers) > 0 {
 		e.encoded = headers
 	}
 }
@@ -186,7 +189,8 @@ func allocated[T any](p **T) *T {
 // codeEach encodes or decodes a list.
 func codeEach[T any](c *rowCoder, list *[]T, code func(*T)) {
 	n := uint64(len(*list))
-	if c.count(&n); !c.encoding && n > 0 {
+	c.count(&n)
+	if !c.encoding && n > 0 {
 		*list = make([]T, n)
 	}
 	for i := range *list {

@@ -61,7 +61,8 @@ func roundTrips[T any](t *testing.T, code func(*rowCoder, *T), leftOut func(path
 		out := rowCoder{encoding: true}
 		code(&out, &sent)
 		in := rowCoder{buf: out.buf}
-		if code(&in, &received); in.err != nil || len(in.buf) > 0 || reflect.DeepEqual(sent, received) == leftOut(path) {
+		code(&in, &received)
+		if in.err != nil || len(in.buf) > 0 || reflect.DeepEqual(sent, received) == leftOut(path) {
 			t.Errorf("%s (left out: %v): sent %+v, received %+v, %v", path, leftOut(path), sent, received, in.err)
 		}
 	})
@@ -146,7 +147,8 @@ func FuzzDecodeEffects(f *testing.F) {
 			if len(e.Record) == 0 {
 				e.Record = nil
 			}
-			if in.effect(&again, true); in.err != nil || !reflect.DeepEqual(e, again) {
+			in.effect(&again, true)
+			if in.err != nil || !reflect.DeepEqual(e, again) {
 				t.Fatalf("%+v has become %+v: %v", e, again, in.err)
 			}
 		}

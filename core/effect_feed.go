@@ -186,7 +186,8 @@ func (f *Feeds) inform(m *Machine, fx *Effects, outdated bool) {
 			continue
 		}
 		fed = true
-		if f.summarize(m); outdated {
+		f.summarize(m)
+		if outdated {
 			include(&f.briefs, n.Node)
 		}
 		if outdated || f.bounded {
@@ -248,7 +249,8 @@ func (f *Feeds) summarize(m *Machine) {
 func (f *Feeds) Encode(node uint64, withBodies bool) (effects, bodies []byte) {
 	c := feedEncoder{rowCoder: rowCoder{encoding: true}, withBodies: withBodies}
 	o := &f.others
-	if c.u64(&f.index); slices.Contains(f.briefs, node) {
+	c.u64(&f.index)
+	if slices.Contains(f.briefs, node) {
 		c.item(itemSummary)
 		c.buf = append(c.buf, f.summary...)
 	}

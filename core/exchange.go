@@ -245,7 +245,7 @@ func (v *vhost) checkExchangeDeclare(x *entry.ExchangeDeclare, old *exchange) (C
 		return v.checkExchangeArguments(x)
 	}
 	what := v.named("exchange", x.Name)
-	if delayed != old.Delayed || !delayed && (kind != old.Type || declaresDeduplication(x) != (old.Cache != 0)) {
+	if delayed != old.Delayed || (!delayed && (kind != old.Type || declaresDeduplication(x) != (old.Cache != 0))) {
 		return inequivalent("type", what, x.Type, old.typeName())
 	}
 	for _, f := range []struct {

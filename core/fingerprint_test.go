@@ -485,7 +485,7 @@ func unused(o object, name string) bool {
 	h, ok := o.(*channel)
 	field, _, _ := strings.Cut(strings.TrimPrefix(name, "channelRow."), ".")
 	_, after := reflect.TypeFor[again]().FieldByName(field)
-	return ok && !h.Resumed && (after && field != "Resumed" || name == "channelRow.Runs.Epoch")
+	return ok && !h.Resumed && ((after && field != "Resumed") || name == "channelRow.Runs.Epoch")
 }
 
 func TestFingerprintChangesWithAnyReplicatedField(t *testing.T) {

@@ -45,7 +45,7 @@ func (j *journal) add(x *entry.TopologyCopy) {
 	command := entry.Append(nil, x)
 	j.changes = append(j.changes, journaled{x.From.Version, command})
 	j.bytes += len(command)
-	for len(j.changes) > journalChanges || j.bytes > journalBytes && len(j.changes) > 1 {
+	for len(j.changes) > journalChanges || (j.bytes > journalBytes && len(j.changes) > 1) {
 		j.bytes -= len(j.changes[0].command)
 		j.changes[0], j.changes = journaled{}, j.changes[1:]
 	}
@@ -199,7 +199,7 @@ func (m *Machine) acceptsSetting(v *vhost, cmd entry.Command) bool {
 	if v.suspended() {
 		return false
 	}
-	return !v.fragmented() || m.standIn.copying || v.decides() && v.fragmentRefusal(cmd) == ""
+	return !v.fragmented() || m.standIn.copying || (v.decides() && v.fragmentRefusal(cmd) == "")
 }
 
 // recordSetting gives a version to a change of a policy or limit that fragment 0 has accepted.
@@ -309,7 +309,8 @@ func (m *Machine) copyChange(v *vhost, x *entry.TopologyCopy) bool {
 		y.Vhost = v.Name
 		m.applyVhostLimit(y)
 	case *entry.PolicySet, *entry.PolicyDelete:
-		if m.applyPolicyChange(v.Name, cmd); m.resumed != nil && v.Changing {
+		m.applyPolicyChange(v.Name, cmd)
+		if m.resumed != nil && v.Changing {
 			m.resumed.Command = clone(x.Command) // later slices run as an ordinary policy change
 			m.touch(m.resumed)
 		}

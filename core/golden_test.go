@@ -85,7 +85,7 @@ func TestRowsLookAsTheirFormatSays(t *testing.T) {
 				x.value.SetZero() // TestDeliveryCountsLookAsTheirFormatSays covers them
 				return true
 			}
-			return strings.HasPrefix(x.name, ".Pending.Key.") || table == byte(tableDeferred) && slices.Contains(taskFields, x.name)
+			return strings.HasPrefix(x.name, ".Pending.Key.") || (table == byte(tableDeferred) && slices.Contains(taskFields, x.name))
 		})
 		if h, ok := o.(*channel); ok {
 			h.Pending[0].Key = nil // TestPendingKeysLookAsTheirFormatSays covers it

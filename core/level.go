@@ -86,7 +86,8 @@ func (m *Machine) Level() uint64 { return m.header.Level }
 
 // loadHeader loads the header row, and fails if the state needs a newer feature level.
 func (m *Machine) loadHeader(c *rowCoder) {
-	if m.header.code(c); c.err == nil && m.header.Level > m.reads {
+	m.header.code(c)
+	if c.err == nil && m.header.Level > m.reads {
 		c.fail(fmt.Sprintf("the data needs feature level %d, but this version supports only %d: start a newer one",
 			m.header.Level, m.reads))
 	}

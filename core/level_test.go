@@ -65,7 +65,7 @@ func TestAStateOfANewerFeatureLevelIsNotLoaded(t *testing.T) {
 		c := rowCoder{encoding: true}
 		h.code(&c)
 		err := New(0).Load((*header)(nil).key(nil), c.buf)
-		if (err == nil) != want || !want && !strings.Contains(err.Error(), "start a newer one") {
+		if (err == nil) != want || (!want && !strings.Contains(err.Error(), "start a newer one")) {
 			t.Errorf("a state of level %d: %v", level, err)
 		}
 	}

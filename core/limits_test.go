@@ -52,7 +52,8 @@ func TestTheObjectsOfOneClientAreLimited(t *testing.T) {
 				b = entry.Append(b, cmd)
 			}
 			node, incarnation := uint64(1), uint64(1)
-			if index++; index == 1 {
+			index++
+			if index == 1 {
 				node, incarnation = 0, 0
 			} else {
 				seq++
@@ -130,10 +131,12 @@ func TestTheGroupRemembersABoundedNumberOfPublishes(t *testing.T) {
 	}
 	m.bounds.groupIDs = 1 << 20
 	last := chunkIDs + m.bounds.windowIDs - 1
-	if ids(3, 1, last); ids(3, 1, 1) != 1 {
+	ids(3, 1, last)
+	if ids(3, 1, 1) != 1 {
 		t.Error("an id is forgotten before a session's window is full without its chunk")
 	}
-	if ids(3, last+1, last+1); ids(3, 1, 1) != 0 {
+	ids(3, last+1, last+1)
+	if ids(3, 1, 1) != 0 {
 		t.Error("an id is known though its chunk is not needed any more")
 	}
 	for _, i := range []int{0, 1, 0, 2} {

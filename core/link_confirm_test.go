@@ -57,7 +57,8 @@ func TestAPolicyForConfirmsIsForVhostsThatItMatches(t *testing.T) {
 	d.Control(confirmPolicy("other", "^x$", "link-confirm", "sync"))
 	queues := confirmPolicy("queues", ".*", "link-confirm", "sync")
 	queues.ApplyTo = "queues"
-	if d.Control(queues); len(d.Machine.Confirms()) > 0 {
+	d.Control(queues)
+	if len(d.Machine.Confirms()) > 0 {
 		t.Errorf("confirms %+v", d.Machine.Confirms())
 	}
 	d.Control(confirmPolicy("own", ".*", "link-confirm", "bounded", "link-max-lag", "1s"))
@@ -87,7 +88,8 @@ func TestSettingThePolicyAgainNamesTheNextStandby(t *testing.T) {
 		t.Errorf("gate %+v", l)
 	}
 	other := confirmPolicy("unrelated", ".*", "message-ttl", int32(5))
-	if d.Control(other); d.Machine.Link().Confirms != entry.GateUp {
+	d.Control(other)
+	if d.Machine.Link().Confirms != entry.GateUp {
 		t.Error("another policy opened the gate")
 	}
 	if fx := only(d.Control(set), core.EffectLink); len(fx) == 0 || d.Machine.Link().Confirms != entry.GateOff {

@@ -39,7 +39,8 @@ func (f *failoverRow) code(c *rowCoder) {
 		c.boolean(&g.Off)
 	}
 	n := uint64(len(f.Registers))
-	if c.count(&n); !c.encoding && n > 0 {
+	c.count(&n)
+	if !c.encoding && n > 0 {
 		f.Registers = make([]register, n)
 	}
 	for i := range f.Registers {

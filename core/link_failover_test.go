@@ -53,7 +53,8 @@ func TestEveryVhostWaitsUnderFailover(t *testing.T) {
 		{[]any{"link-confirm", "bounded", "link-on-loss", "degrade(1s)"}, core.ConfirmBounded, 1000},
 	} {
 		d := started(t)
-		if d.Control(guard(1, false)); c.fields != nil {
+		d.Control(guard(1, false))
+		if c.fields != nil {
 			d.Control(confirmPolicy("p", ".*", c.fields...))
 		}
 		want := []core.Confirm{{Vhost: "/", Mode: c.mode, MaxLag: 5000, Degrade: c.degrade}}

@@ -117,10 +117,12 @@ func TestACancelledSwitchDoesNotPromoteButAForcedPromotionDoes(t *testing.T) {
 	s.Own(&entry.LinkAccept{Switch: "s"})
 	s.Own(&entry.LinkCancel{Switch: "s"})
 	s.Own(&entry.LinkAccept{Switch: "s"})
-	if s.Own(planned); s.Machine.Link().Role != core.RoleStandby || s.Machine.Link().SwitchState != core.SwitchCancelled {
+	s.Own(planned)
+	if s.Machine.Link().Role != core.RoleStandby || s.Machine.Link().SwitchState != core.SwitchCancelled {
 		t.Fatalf("a cancelled switch went on: %+v", s.Machine.Link())
 	}
-	if s.Own(promotion); s.Machine.Link().Role != core.RolePromoted {
+	s.Own(promotion)
+	if s.Machine.Link().Role != core.RolePromoted {
 		t.Error("a forced promotion was refused")
 	}
 }

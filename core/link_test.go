@@ -44,14 +44,17 @@ func TestAReplayCountsOnceAndOnlyAfterItsPredecessor(t *testing.T) {
 	for what, change := range wrong {
 		x := *next
 		change(&x)
-		if s.Apply(entry.AppendReplay(nil, &x)); s.Machine.Link().Position != at || s.Machine.Fingerprint() != print {
+		s.Apply(entry.AppendReplay(nil, &x))
+		if s.Machine.Link().Position != at || s.Machine.Fingerprint() != print {
 			t.Errorf("%s was replayed", what)
 		}
 	}
-	if s.Apply(one); s.Machine.Link().Position != at || s.Machine.Fingerprint() != print {
+	s.Apply(one)
+	if s.Machine.Link().Position != at || s.Machine.Fingerprint() != print {
 		t.Error("a repeated replay counted")
 	}
-	if s.Apply(entry.AppendReplay(nil, next)); s.Machine.Link().Position != next.Position || s.Machine.Fingerprint() == print {
+	s.Apply(entry.AppendReplay(nil, next))
+	if s.Machine.Link().Position != next.Position || s.Machine.Fingerprint() == print {
 		t.Error("the right one did not count")
 	}
 }
@@ -70,7 +73,8 @@ func TestThePositionAdvancesOverRaftsOwnEntries(t *testing.T) {
 	s := coretest.NewStandby(t)
 	before := s.Machine.Fingerprint()
 	x := s.Envelope(nil, 0)
-	if s.Apply(entry.AppendReplay(nil, x)); s.Machine.Link().Position != x.Position || s.Machine.Fingerprint() != before {
+	s.Apply(entry.AppendReplay(nil, x))
+	if s.Machine.Link().Position != x.Position || s.Machine.Fingerprint() != before {
 		t.Errorf("position %+v, want %+v", s.Machine.Link().Position, x.Position)
 	}
 }
@@ -159,7 +163,8 @@ func TestACommandOfTheLinkCountsForTheClusterThatItNames(t *testing.T) {
 		d := started(t)
 		d.Control(&entry.ClusterInit{ID: coretest.SourceCluster})
 		before := d.Machine.Link()
-		if d.Control(c.command("other")); d.Machine.Link() != before {
+		d.Control(c.command("other"))
+		if d.Machine.Link() != before {
 			t.Errorf("%s of another cluster: %+v", c.name, d.Machine.Link())
 		}
 		d.Control(c.command(coretest.SourceCluster))
@@ -172,10 +177,12 @@ func TestACommandOfTheLinkCountsForTheClusterThatItNames(t *testing.T) {
 	}
 	d := started(t)
 	d.Control(&entry.ClusterInit{ID: coretest.SourceCluster})
-	if d.Control(&entry.LinkGate{Cluster: "other", Standby: "x", State: entry.GateUp}); d.Machine.Link().ConfirmsFor != "" {
+	d.Control(&entry.LinkGate{Cluster: "other", Standby: "x", State: entry.GateUp})
+	if d.Machine.Link().ConfirmsFor != "" {
 		t.Error("another cluster's confirms wait here")
 	}
-	if d.Control(&entry.LinkGate{Cluster: coretest.SourceCluster, Standby: "x", State: entry.GateUp}); d.Machine.Link().ConfirmsFor != "x" {
+	d.Control(&entry.LinkGate{Cluster: coretest.SourceCluster, Standby: "x", State: entry.GateUp})
+	if d.Machine.Link().ConfirmsFor != "x" {
 		t.Error("confirms do not wait for the standby that was named")
 	}
 }
@@ -196,13 +203,15 @@ func TestADifferenceStopsTheLinkAtThatVeryEntry(t *testing.T) {
 func TestAttachTakesEffectOnlyOnTheStateThatItNames(t *testing.T) {
 	attach := &entry.LinkAttach{Source: coretest.SourceCluster, Position: entry.Origin(), Fingerprint: core.EmptyFingerprint()}
 	d := started(t)
-	if d.Control(attach); d.Machine.Link().Role != core.RolePrimary {
+	d.Control(attach)
+	if d.Machine.Link().Role != core.RolePrimary {
 		t.Error("a cluster with entries of its own became a standby")
 	}
 	s := coretest.NewStandby(t)
 	s.Own(&entry.LinkPromote{Generation: entry.Generation{Number: 1, Cluster: "x"}})
 	attach.Fingerprint = s.Machine.Fingerprint()
-	if s.Own(attach); s.Machine.Link().Role != core.RolePromoted {
+	s.Own(attach)
+	if s.Machine.Link().Role != core.RolePromoted {
 		t.Error("a promoted cluster became a standby")
 	}
 }

@@ -213,7 +213,7 @@ func (m *model) limited(queue string) bool {
 func (m *model) configure(q *modelQueue) {
 	q.features = q.own
 	smaller := func(a, b int) int {
-		if a == 0 || b != 0 && b < a {
+		if a == 0 || (b != 0 && b < a) {
 			return b
 		}
 		return a

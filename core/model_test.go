@@ -195,7 +195,7 @@ func (q *modelQueue) put(x modelMessage) {
 	q.ready = append(q.ready, x)
 	sort.Slice(q.ready, func(i, j int) bool {
 		a, b := &q.ready[i], &q.ready[j]
-		return a.priority > b.priority || a.priority == b.priority && a.number < b.number
+		return a.priority > b.priority || (a.priority == b.priority && a.number < b.number)
 	})
 }
 
@@ -291,7 +291,7 @@ func (m *model) settle(h *modelChannel, x *entry.Settle) {
 			tags = append(tags, tag)
 		}
 	}
-	bad := x.Multiple && x.Last != 0 && !there(x.Last) || !x.Multiple && len(tags) != int(x.Last-x.First+1)
+	bad := (x.Multiple && x.Last != 0 && !there(x.Last)) || (!x.Multiple && len(tags) != int(x.Last-x.First+1))
 	if bad {
 		h.refusal = true
 		m.release(h, entry.Modified)
@@ -383,7 +383,7 @@ func (h *modelChannel) credit(c *modelConsumer) bool {
 			unwritten++
 		}
 	}
-	if c.limit > 0 && own >= c.limit || c.limit == 0 && unwritten >= 2000 {
+	if (c.limit > 0 && own >= c.limit) || (c.limit == 0 && unwritten >= 2000) {
 		return false
 	}
 	return c.noAck || h.limit == 0 || all < h.limit

@@ -62,7 +62,7 @@ func TestAMovedMessageExistsExactlyOnce(t *testing.T) {
 				for at, x := range was {
 					name := core.QueueLooks(d.Machine)[[2]uint32{at.Vhost, at.Queue}].Name
 					if x.Place == core.CopyInFlight && x.Tag == tag &&
-						(outcome == entry.Accepted || outcome == entry.Rejected && (name == "plain" || name == "small")) {
+						(outcome == entry.Accepted || (outcome == entry.Rejected && (name == "plain" || name == "small"))) {
 						delete(there, x.Loc)
 					}
 				}

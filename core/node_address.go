@@ -45,7 +45,8 @@ func (m *Machine) Addresses() []NodeAddress {
 
 func (c *rowCoder) addresses(v *[]NodeAddress) {
 	n := uint64(len(*v))
-	if c.count(&n); !c.encoding {
+	c.count(&n)
+	if !c.encoding {
 		*v = make([]NodeAddress, n)
 	}
 	for i := range *v {

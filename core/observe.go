@@ -155,7 +155,8 @@ func (o *observation) survey(v *vhost, wants func(*queue, Incident) bool) {
 	for _, q := range v.queues {
 		place := 0
 		q.ready.inOrder(func(r ready.Ref) {
-			if place++; wants(q, v.incidentOf(IncidentWaiting, &r)) {
+			place++
+			if wants(q, v.incidentOf(IncidentWaiting, &r)) {
 				o.explain(Actor{}, "waiting, position %d of %d%s", place, q.ready.len(), q.obstacle())
 			}
 		})

@@ -142,7 +142,7 @@ func (q *queue) settingText(key string, effective int64) string {
 	says := func(t message.Table, name string) (int64, bool) {
 		value, _ := t.Get(name)
 		n, ok := message.Integer(value)
-		return n, ok && (n == effective || strings.HasPrefix(key, "max-length") && q.vhost.share(n) == effective)
+		return n, ok && (n == effective || (strings.HasPrefix(key, "max-length") && q.vhost.share(n) == effective))
 	}
 	if n, ok := says(tableOf(q.Arguments), "x-"+key); ok {
 		return fmt.Sprintf("x-%s %d, an argument of the queue", key, n)

@@ -164,7 +164,8 @@ func (o *observation) pulled(group uint64, v *vhost, q *queue, x *entry.PullAcce
 	if o.wants(v, q, Incident{Kind: IncidentArrived, Content: c, Handover: Handover{From: x.From, To: group, Number: x.Sequence}}) {
 		o.explain(Actor{}, "arrived from the fragment in group %d", x.From)
 	}
-	if o.focus(c); q == nil {
+	o.focus(c)
+	if q == nil {
 		o.routing(IncidentDeleted, v, nil, "deleted, because its queue no longer existed in this fragment")
 	}
 }

@@ -50,7 +50,8 @@ func TestEveryMessageOfAStormIsAccountedFor(t *testing.T) {
 		x.plain.Observe("/", "", b)
 		x.alike(nil)
 		x.storm(400)
-		if x.plain.Survey(); x.plain.Fingerprint() != x.d.Machine.Fingerprint() {
+		x.plain.Survey()
+		if x.plain.Fingerprint() != x.d.Machine.Fingerprint() {
 			t.Fatalf("seed %d: observing has changed the state", seed)
 		}
 		for loc := range b.published {

@@ -374,7 +374,7 @@ func (v *vhost) withPolicy(own, definition message.Table) message.Table {
 	t := slices.Clone(own)
 	for _, f := range definition {
 		if value, ok := own.Get(f.Key); !ok || tighter(f.Key, f.Value, value, v.header.Level) ||
-			v.has(feature.PolicyOverrulesArgument) && overrules(f.Key, own) {
+			(v.has(feature.PolicyOverrulesArgument) && overrules(f.Key, own)) {
 			t = set(t, f.Key, f.Value)
 		}
 	}

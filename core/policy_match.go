@@ -123,7 +123,8 @@ func (v *vhost) choose(s subject, limit int) (c chosen, steps int) {
 func (c *chosen) chooseFrom(v *vhost, list ranking, s subject, limit int) (steps int) {
 	for i := 0; i < len(list) && steps <= limit; i++ {
 		yes, n := v.matches(list[i], s, limit-steps)
-		if steps += n; yes {
+		steps += n
+		if yes {
 			*c.of(list[i].Operator) = list[i]
 			break
 		}
@@ -168,7 +169,8 @@ func (m *Machine) chooseForNew(v *vhost, s subject, changed bool) (c chosen, cod
 		}
 		steps += c.chooseFrom(v, list, s, limit-steps)
 	}
-	if m.steps += steps; steps > limit {
+	m.steps += steps
+	if steps > limit {
 		m.work.Refused++
 		return c, CodePreconditionFailed,
 			fmt.Sprintf("matching the name '%s' against the policies of vhost '%s' exceeds the work limit of %d steps: "+
@@ -246,7 +248,7 @@ func (m *Machine) applyPolicyChange(vhost string, cmd entry.Command) {
 	if m.resumed != nil {
 		v = m.resumed.vhost
 	}
-	if v == nil || !v.Changing && (v.Deleted || !m.acceptsSetting(v, cmd)) {
+	if v == nil || (!v.Changing && (v.Deleted || !m.acceptsSetting(v, cmd))) {
 		return
 	}
 	if m.payer = v; !v.Changing {
@@ -452,7 +454,7 @@ func (v *vhost) linkPolicies() error {
 		cmd, _, _ := entry.Next(v.deferred[at][0].Command) // cannot fail: loading has decoded the command
 		v.change = v.changeOf(cmd)
 	}
-	if v.Changing != (v.change != nil) || !v.Changing && v.rollout != (rollout{}) {
+	if v.Changing != (v.change != nil) || (!v.Changing && v.rollout != (rollout{})) {
 		return fmt.Errorf("%w: vhost '%s' has an unfinished policy change, but its command is missing", ErrRow, v.Name)
 	}
 	for _, q := range v.queues {
@@ -473,7 +475,7 @@ func (v *vhost) chosenBefore(s subject, row chosenRow, changed bool) (c chosen) 
 	}
 	c = chosen{v.policyNamed(row.Policy, false), v.policyNamed(row.OperatorPolicy, true)}
 	if changed && v.change.next != nil {
-		if p := v.change.next; !p.Operator && p.Name == row.Policy || p.Operator && p.Name == row.OperatorPolicy {
+		if p := v.change.next; (!p.Operator && p.Name == row.Policy) || (p.Operator && p.Name == row.OperatorPolicy) {
 			*c.of(p.Operator) = p
 		}
 	}

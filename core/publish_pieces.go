@@ -15,7 +15,8 @@ func (m *Machine) applyPiece(x *entry.Fragment, loc message.Loc) {
 	if h == nil {
 		return
 	}
-	if h.PartBytes += uint64(len(x.Piece)); h.PartBytes > partBytesMax {
+	h.PartBytes += uint64(len(x.Piece))
+	if h.PartBytes > partBytesMax {
 		m.refuse(h, entry.KindFragment, CodePreconditionFailed, "the message exceeds the limit of 128 MiB: publish a smaller one")
 		return
 	}

@@ -58,7 +58,8 @@ func (p *pullsRow) code(c *rowCoder) {
 	c.u32(&p.Vhost)
 	c.u64(&p.Pulled)
 	n := uint64(len(p.Peers))
-	if c.count(&n); !c.encoding {
+	c.count(&n)
+	if !c.encoding {
 		p.Peers = make([]peerRow, n)
 	}
 	for i := range p.Peers {
@@ -209,7 +210,8 @@ func (m *Machine) releasePulled(v *vhost, peer int, received uint64) {
 func (m *Machine) offer(q *queue, to uint64, w entry.Want, limit int) (bytes int) {
 	m.expire(q)
 	cursor := entry.Cursor(nil)
-	if m.steps += len(q.consumers) * stepsVisit; !w.Again && q.served() {
+	m.steps += len(q.consumers) * stepsVisit
+	if !w.Again && q.served() {
 		cursor = pastPulled
 	}
 	for _, r := range q.ready.after(cursor, int(w.Count)) {
@@ -218,7 +220,8 @@ func (m *Machine) offer(q *queue, to uint64, w entry.Want, limit int) (bytes int
 		m.steps += len(q.ready.more)
 		m.addDelay(q.vhost, delayedRow{Queue: q.ID, Number: r.Number, Loc: message.Loc(r.Loc), Size: r.Size, Flags: r.Flags,
 			transit: transit{To: to, RemoteQueue: w.Destination}})
-		if bytes += int(q.vhost.sizeOf(&r)) + q.vhost.historyBytes(r.Number); bytes >= limit {
+		bytes += int(q.vhost.sizeOf(&r)) + q.vhost.historyBytes(r.Number)
+		if bytes >= limit {
 			break
 		}
 	}
@@ -248,7 +251,8 @@ func (m *Machine) expected(x *entry.Pulled) (*vhost, *peerRow) {
 		return nil, nil
 	}
 	from := &v.pulls.Peers[peer]
-	if m.touch(v.pulls); from.PartsOf != x.Sequence { // drop the parts of a message that the origin has lost
+	m.touch(v.pulls)
+	if from.PartsOf != x.Sequence { // drop the parts of a message that the origin has lost
 		m.live.removeParts(from.Parts)
 		from.PartsOf = x.Sequence
 		from.Parts = nil

@@ -26,7 +26,8 @@ type arrivals []arrival
 
 func (a *arrivals) code(c *rowCoder) {
 	n := uint64(len(*a))
-	if c.count(&n); !c.encoding && n > 0 {
+	c.count(&n)
+	if !c.encoding && n > 0 {
 		*a = make(arrivals, n)
 	}
 	for i := range *a {

@@ -238,7 +238,8 @@ func (q *queue) freeCredit() (sum int) {
 		}
 		visited++
 		n := max(min(c.ownCredit(), c.channelCredit()-shared[c.channel]), 0)
-		if sum += n; len(c.channel.consumers) > 1 {
+		sum += n
+		if len(c.channel.consumers) > 1 {
 			shared[c.channel] += n
 		}
 	}
@@ -251,7 +252,8 @@ func (q *queue) capacity() (sum int) {
 		if c.Claim {
 			continue
 		}
-		if sum += max(min(c.ownCredit(), c.channelCredit()), 0) + int(max(c.InFlight, c.Unwritten)); sum >= PullMessagesMax {
+		sum += max(min(c.ownCredit(), c.channelCredit()), 0) + int(max(c.InFlight, c.Unwritten))
+		if sum >= PullMessagesMax {
 			return PullMessagesMax
 		}
 	}

@@ -93,7 +93,8 @@ func TestAPullIsExactlyOnce(t *testing.T) {
 			w.step()
 		}
 		for round := 0; slices.ContainsFunc(w.fragments[1:], func(d *coretest.Driver) bool { return d.Live() > 0 }); round++ {
-			if w.finish(); round > operations {
+			w.finish()
+			if round > operations {
 				w.Fatalf("messages are left in the fragments")
 			}
 		}
@@ -196,7 +197,8 @@ func (w *pullWalk) apply(group uint64, commands ...entry.Command) {
 		if err := message.ParseRecord(d.Content(e.Loc, e.Size), &r); err != nil {
 			w.Fatalf("%v", err)
 		}
-		switch body += string(r.Body); {
+		body += string(r.Body)
+		switch {
 		case w.seen[body] || e.Redelivered || len(body) != len("1-000000"):
 			w.Fatalf("message %q is repeated or damaged", body)
 		case len(w.consuming) == 1 && body < w.last[body[0]]:
@@ -274,7 +276,8 @@ func TestPullsMeetEverythingElse(t *testing.T) {
 		x.control(createFragment(pulledVhost, 1, 2))
 		x.storm(0)
 		for range operations {
-			if x.step(); x.coin(30) {
+			x.step()
+			if x.coin(30) {
 				x.control(createFragment(core.VhostKey{Name: "w", ID: x.fresh("w")}, 1, 2))
 			}
 			if all := x.d.Machine.Fragments(); x.coin(2) {

@@ -145,7 +145,7 @@ func (s *session) holds(of *Held, at *Place, limit *int, list *[]DeliveryInfo) b
 func (h *channel) delivery(tag uint64, queue string) (DeliveryInfo, bool) {
 	s, r := h.session, h.flight.Get(tag)
 	q := s.vhost.queue[r.Queue]
-	if r.Flags&flagNoAck != 0 || q == nil || queue != "" && q.Name != queue {
+	if r.Flags&flagNoAck != 0 || q == nil || (queue != "" && q.Name != queue) {
 		return DeliveryInfo{}, false
 	}
 	x := DeliveryInfo{

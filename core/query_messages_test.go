@@ -17,7 +17,7 @@ import (
 func numbersOf(t *testing.T, m *core.Machine, queue string, limit int) (list []uint64) {
 	for {
 		part, all, there := m.Messages("/", queue, len(list), limit)
-		if !there || len(part) > limit || len(part) == 0 && all != len(list) {
+		if !there || len(part) > limit || (len(part) == 0 && all != len(list)) {
 			t.Fatalf("%s from %d on: %d of %d, %v", queue, len(list), len(part), all, there)
 		}
 		if len(part) == 0 {

@@ -341,14 +341,16 @@ func within[O, T listed](at *Place, owners []O, has func(O) []T, limit int, visi
 	from, _ := placeIn(owners, at.id)
 	for _, o := range owners[from:] {
 		if o.number() != at.id {
-			if limit--; limit < 0 {
+			limit--
+			if limit < 0 {
 				return
 			}
 			at.id = o.number()
 			at.in = 0
 		}
 		for _, x := range elementsAfter(has(o), at.in) {
-			if limit--; limit < 0 {
+			limit--
+			if limit < 0 {
 				return
 			}
 			visit(o, x)

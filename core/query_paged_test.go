@@ -127,7 +127,7 @@ func TestALastingObjectIsListedOnceAtAnyPageSize(t *testing.T) {
 				}
 			}
 			for key := range stays {
-				if n := seen[key]; n == 0 || n > 1 && name != "bindings" {
+				if n := seen[key]; n == 0 || (n > 1 && name != "bindings") {
 					t.Errorf("seed %d: %s, %d at a time: %q is listed %d times", seed, name, limit, key, n)
 				}
 			}

@@ -83,7 +83,7 @@ func (p *previewing) changesNothing(cmd entry.Command) bool {
 		return p.declared(x)
 	case *entry.ExchangeDeclare:
 		old := v.exchange[x.Name]
-		return old != nil && x.Name != "" && (x.Passive || p.fits(old.Arguments) && accepted(v.checkExchangeDeclare(x, old)))
+		return old != nil && x.Name != "" && (x.Passive || (p.fits(old.Arguments) && accepted(v.checkExchangeDeclare(x, old))))
 	case *entry.QueueBind:
 		b := p.stored(&x.Binding, true)
 		return b != nil && p.admitted(b.queue)
@@ -119,7 +119,7 @@ func (p *previewing) declared(x *entry.QueueDeclare) bool {
 	}
 	p.counts = append(p.counts, [2]uint32{uint32(q.messages()), uint32(len(q.consumers))})
 	q.vhost.giveType(x)
-	return x.Passive || p.fits(q.Arguments) && accepted(q.checkDeclare(x, p.session))
+	return x.Passive || (p.fits(q.Arguments) && accepted(q.checkDeclare(x, p.session)))
 }
 
 // stored returns the existing binding that a command repeats, or nil.

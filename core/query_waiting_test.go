@@ -11,10 +11,12 @@ import (
 func TestASessionIsListedAtItsLimitOnlyWhileDeliveriesPause(t *testing.T) {
 	x := narrowTenant(t, entry.LevelGuards)
 	atLimit := func() bool { return x.m.Sessions("/", new(core.Place), 1)[0].AtLimit }
-	if x.do(&entry.Consume{Ref: ref, Queue: nth(0), Tag: "c"}); !atLimit() {
+	x.do(&entry.Consume{Ref: ref, Queue: nth(0), Tag: "c"})
+	if !atLimit() {
 		t.Error("the session is not listed at its limit")
 	}
-	if x.do(&entry.Cancel{Ref: ref, Tag: "c"}, &entry.Settle{Ref: ref, First: 1, Last: 1}); atLimit() {
+	x.do(&entry.Cancel{Ref: ref, Tag: "c"}, &entry.Settle{Ref: ref, First: 1, Last: 1})
+	if atLimit() {
 		t.Error("the session is listed at its limit after a settlement")
 	}
 }
@@ -25,7 +27,8 @@ func TestAQueueListsTheDeadLettersThatAreOverBudget(t *testing.T) {
 		t.Helper()
 		var sum core.QueueInfo
 		q, _ := x.m.Queue("/", "short")
-		if sum.Add(&q); sum.HeldBack != n {
+		sum.Add(&q)
+		if sum.HeldBack != n {
 			t.Errorf("%s: %d dead letters are held back, want %d", when, sum.HeldBack, n)
 		}
 	}

@@ -199,7 +199,8 @@ func (q *queueRow) code(c *rowCoder) {
 	if !c.tail(q.Paused || q.Behind || named || fragmented || marked || voided) {
 		return // keeps the row format of version 0.1.0
 	}
-	if c.booleans(&q.Paused, &q.Behind, &named, &fragmented, &marked, &voided); named {
+	c.booleans(&q.Paused, &q.Behind, &named, &fragmented, &marked, &voided)
+	if named {
 		q.chosenRow.code(c)
 	}
 	if fragmented {

@@ -185,8 +185,8 @@ func (q *queue) ownReady() int { return q.ready.len() - int(q.pulled) }
 
 // over reports whether the queue exceeds a length limit.
 func (q *queue) over() bool {
-	return q.set.maxLength != none && int64(q.ownReady()) > q.set.maxLength ||
-		q.set.maxBytes != none && q.bodies > uint64(q.set.maxBytes)
+	return (q.set.maxLength != none && int64(q.ownReady()) > q.set.maxLength) ||
+		(q.set.maxBytes != none && q.bodies > uint64(q.set.maxBytes))
 }
 
 // trim drops the oldest messages of the lowest priority until the queue is within its limits. The
@@ -208,8 +208,8 @@ func (q *queue) refuses(body uint64) bool {
 
 // full reports whether a queue has no room for one more message.
 func (q *queue) full(body uint64) bool {
-	return q.set.maxLength != none && int64(q.ownReady()) >= q.set.maxLength ||
-		q.set.maxBytes != none && q.bodies+body > uint64(q.set.maxBytes)
+	return (q.set.maxLength != none && int64(q.ownReady()) >= q.set.maxLength) ||
+		(q.set.maxBytes != none && q.bodies+body > uint64(q.set.maxBytes))
 }
 
 // abandonedExpiry is how many milliseconds a transient queue may stay unused after a node's
@@ -231,7 +231,7 @@ func (m *Machine) use(q *queue) {
 
 // spare restarts the countdown to an unused queue's deletion.
 func (m *Machine) spare(q *queue) {
-	if q.set.expires != none || q.Used != 0 && m.has(feature.AbandonedQueuesExpire) {
+	if q.set.expires != none || (q.Used != 0 && m.has(feature.AbandonedQueuesExpire)) {
 		q.Used = m.header.Stamp
 		m.touch(q)
 	}
@@ -267,7 +267,7 @@ func (q *queue) deadline() int64 {
 	if q.vhost.suspended() {
 		return 0
 	}
-	if q.Behind || q.trims && q.over() || q.wantsRetained() {
+	if q.Behind || (q.trims && q.over()) || q.wantsRetained() {
 		return 1
 	}
 	at := int64(0)

@@ -216,7 +216,8 @@ func (l *lanes) loaded(first uint64, firsts []uint64) bool {
 		x := &l.more[i]
 		x.Loaded(firsts[i])
 		good = good && x.First() == firsts[i]
-		if l.n += x.Len(); x.Len() > 0 {
+		l.n += x.Len()
+		if x.Len() > 0 {
 			l.used[(i+1)>>6] |= 1 << ((i + 1) & 63)
 		}
 	}

@@ -95,7 +95,7 @@ func (m *Machine) drain() {
 	for len(m.draining) > 0 && m.clearLeft > 0 {
 		v := m.draining[0]
 		m.touch(v)
-		if !m.drainPurges(v) || v.Deleted && !m.takeApart(v) {
+		if !m.drainPurges(v) || (v.Deleted && !m.takeApart(v)) {
 			return
 		}
 		m.draining = slices.Delete(m.draining, 0, 1)
@@ -132,7 +132,8 @@ func (m *Machine) takeApart(v *vhost) bool {
 		if m.clearLeft <= 0 || m.sliceSpent() || m.deleteQueueLater(q) {
 			return false
 		}
-		if m.deleteQueue(q); !m.drainPurges(v) || v.tearingDown() {
+		m.deleteQueue(q)
+		if !m.drainPurges(v) || v.tearingDown() {
 			return false
 		}
 	}
@@ -155,7 +156,8 @@ func (m *Machine) takeApart(v *vhost) bool {
 		if m.clearLeft <= 0 || m.sliceSpent() || m.deleteExchangeLater(v, x) {
 			return false
 		}
-		if m.deleteExchange(v, x); v.tearingDown() {
+		m.deleteExchange(v, x)
+		if v.tearingDown() {
 			return false
 		}
 	}
@@ -190,12 +192,13 @@ func (m *Machine) linkPurges(v *vhost) error {
 		if q := v.queue[x.Queue]; q != nil && q.ready.has(int(x.Lane)) {
 			q.ready.lane(int(x.Lane)).Behind(x.Last)
 		}
-		if x.list.Loaded(x.First); x.list.First() != x.First {
+		x.list.Loaded(x.First)
+		if x.list.First() != x.First {
 			return fmt.Errorf("%w: the pending purge of queue %d in vhost '%s' should start with message %d, but its stored messages do not",
 				ErrRow, x.Queue, v.Name, x.First)
 		}
 	}
-	if len(v.pendingPurges) > 0 && !v.staging() || v.Deleted {
+	if (len(v.pendingPurges) > 0 && !v.staging()) || v.Deleted {
 		m.drainLater(v)
 	}
 	return nil

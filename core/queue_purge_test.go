@@ -115,7 +115,8 @@ func TestADeletedVhostGoesInPiecesAndLeavesNothing(t *testing.T) {
 	drained(t, d, letters+40*500)
 	d.Control(&entry.VhostDelete{ID: "v2"})
 	drained(t, d, 0)
-	if d.Checkpoint(); d.Live() != 0 || d.Rows() > 4 { // header, local facts and the node
+	d.Checkpoint()
+	if d.Live() != 0 || d.Rows() > 4 { // header, local facts and the node
 		t.Errorf("%d references and %d rows are left", d.Live(), d.Rows())
 	}
 }

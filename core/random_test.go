@@ -323,7 +323,7 @@ func (w *walk) features(name string) features {
 		f.limit, f.inBytes = 3, w.pick("in bytes", 3) == 0
 		f.overflow = rapid.SampledFrom([]string{"", "drop-head", "reject-publish", "reject-publish-dlx"}).Draw(w.t, "overflow")
 	}
-	if (f.ttl == 0 || f.limit == 0 && !w.m.limited(name)) && w.pick("priorities", 3) == 0 {
+	if (f.ttl == 0 || (f.limit == 0 && !w.m.limited(name))) && w.pick("priorities", 3) == 0 {
 		f.priorities = 3
 	}
 	if w.pick("failures", 3) == 0 {

@@ -24,7 +24,8 @@ func TestReferencesWithNumbersOfEveryLengthAreReadAsTheyWereWritten(t *testing.T
 	r := rowCoder{buf: w.buf}
 	for _, want := range refs {
 		var got ready.Ref
-		if r.ref(&got); got != want {
+		r.ref(&got)
+		if got != want {
 			t.Fatalf("%+v is read as %+v", want, got)
 		}
 	}

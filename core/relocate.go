@@ -109,7 +109,8 @@ func (m *Machine) applyCopyStep(x *entry.CopyStep) {
 		}
 	case v.Phase < x.Phase && x.Phase <= entry.CopyRetired && (v.Phase == entry.CopyServing || v.MoveOf == x.Move):
 		v.MoveOf = x.Move
-		if m.setPhase(v, x.Phase); x.Phase >= entry.CopyPaused {
+		m.setPhase(v, x.Phase)
+		if x.Phase >= entry.CopyPaused {
 			m.passOver(v, passVhostMoves, 0)
 		}
 	}

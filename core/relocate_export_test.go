@@ -140,7 +140,8 @@ func TestExcerptsLookAsTheirFormatSays(t *testing.T) {
 	for number, s := range sections {
 		e := &exporter{rowCoder: rowCoder{encoding: true}, m: m, v: m.vhosts[0], at: &entry.CopyCursor{Section: uint8(number)}}
 		e.Move = 1
-		if s.export(e); number > sectionOfContents+4 { // the sections of subscriber sessions
+		s.export(e)
+		if number > sectionOfContents+4 { // the sections of subscriber sessions
 			e.v = m.vhost["topics"]
 			*e.at = entry.CopyCursor{Section: uint8(number)}
 			s.export(e)

@@ -38,7 +38,8 @@ func (in *importer) queueByID() *queue {
 func (in *importer) note() {
 	var x ready.Note
 	q := in.queueByID()
-	if in.rowCoder.note(&x); in.need(q != nil) {
+	in.rowCoder.note(&x)
+	if in.need(q != nil) {
 		in.m.addNote(q, &ready.Ref{}, x)
 		in.m.touch(q)
 	}
@@ -184,7 +185,8 @@ func (x *movedRef) code(c *rowCoder) {
 		c.strs(&x.sides)
 	}
 	traced := x.traced != nil
-	if c.boolean(&traced); traced {
+	c.boolean(&traced)
+	if traced {
 		if !c.encoding {
 			x.traced = &tracedRow{}
 		}

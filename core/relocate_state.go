@@ -100,7 +100,7 @@ type exporter struct {
 // Excerpt returns as much of a vhost's state as one command may import.
 func (m *Machine) Excerpt(r ExcerptRequest) Excerpt {
 	v := m.copyBy(r.CopyKey)
-	if v == nil || r.Move != 0 && (v.MoveOf != r.Move || !v.still()) {
+	if v == nil || (r.Move != 0 && (v.MoveOf != r.Move || !v.still())) {
 		return Excerpt{}
 	}
 	e := &exporter{rowCoder: rowCoder{encoding: true}, ExcerptRequest: r, Excerpt: Excerpt{Found: true, Next: r.From}, m: m, v: v}
@@ -170,7 +170,7 @@ func byID[T object](e *exporter, list []T, id func(T) uint64, export func(T) (do
 			e.at.Part = 0
 			e.at.Item = 0
 		}
-		if e.full() || !o.state().gone && !export(o) {
+		if e.full() || (!o.state().gone && !export(o)) {
 			return false
 		}
 		e.steps += stepsSession
@@ -201,7 +201,8 @@ func (m *Machine) applyCopyState(x *entry.CopyState) {
 	in := &importer{rowCoder{buf: x.State}, m, v}
 	for len(in.buf) > 0 {
 		var number uint8
-		if in.u8(&number); in.need(int(number) < len(sections)) {
+		in.u8(&number)
+		if in.need(int(number) < len(sections)) {
 			sections[number].add(in)
 		}
 	}

@@ -91,7 +91,8 @@ func TestAMovedVhostEqualsItsOrigin(t *testing.T) {
 		x.storm(0)
 		r := &relocation{from: x.d, to: x.d, origin: entry.CopyKey{ID: "v1"}}
 		for range operations {
-			if x.step(); x.coin(80) {
+			x.step()
+			if x.coin(80) {
 				r.number++
 				for _, line := range x.relocate(r) {
 					compared[strings.Fields(line)[0]]++
@@ -115,19 +116,21 @@ func (x *storm) relocate(r *relocation) []string {
 	x.control(append(r.contents(&early), r.step(r.origin, entry.CopyDraining))...)
 	x.step()
 	x.control(r.step(r.origin, entry.CopyClosing))
-	if x.step(); x.coin(8) {
+	x.step()
+	if x.coin(8) {
 		x.control(r.step(r.origin, entry.CopyServing))
 	}
 	x.control(r.step(r.origin, entry.CopyPaused))
 	var sent []entry.Command
 	for cancel := x.coin(4); r.progress().Phase != entry.CopyArrived; {
 		commands, obstacle := r.next()
-		if obstacle != "" || cancel && x.coin(15) {
+		if obstacle != "" || (cancel && x.coin(15)) {
 			x.control(r.step(r.target(), entry.CopyDiscarded), r.step(r.origin, entry.CopyServing))
 			return nil
 		}
 		sent = append(append(sent, commands...), &entry.Tick{})
-		if x.control(append(commands, pick(x, sent...))...); r.progress().Broken {
+		x.control(append(commands, pick(x, sent...))...)
+		if r.progress().Broken {
 			x.Fatalf("the copy is broken")
 		}
 		if x.coin(5) {

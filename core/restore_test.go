@@ -115,7 +115,8 @@ func stormyStates(t *testing.T, visit func(x *storm)) {
 		x.d = coretest.NewOf(x, pick(x, core.New, core.NewSliced(600, 10)))
 		x.storm(0)
 		for range operations {
-			if x.step(); x.coin(50) {
+			x.step()
+			if x.coin(50) {
 				visit(x)
 			}
 		}

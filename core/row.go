@@ -94,7 +94,7 @@ func (c *rowCoder) fail(what string) {
 
 // tail reports whether to encode or decode the optional fields at the end of a row. They are
 // encoded only if they are set.
-func (c *rowCoder) tail(set bool) bool { return c.encoding && set || !c.encoding && len(c.buf) > 0 }
+func (c *rowCoder) tail(set bool) bool { return (c.encoding && set) || (!c.encoding && len(c.buf) > 0) }
 
 func (c *rowCoder) u64(v *uint64) {
 	if c.encoding {
@@ -113,7 +113,8 @@ func (c *rowCoder) u64(v *uint64) {
 // Encoding must not write to any field, because a delivery may be reading shared annotation data.
 func (c *rowCoder) i64(v *int64) {
 	u := uint64(*v)
-	if c.u64(&u); !c.encoding {
+	c.u64(&u)
+	if !c.encoding {
 		*v = int64(u)
 	}
 }
@@ -139,7 +140,8 @@ func (c *rowCoder) boolean(v *bool) {
 	if *v {
 		u = 1
 	}
-	if c.u64(&u); !c.encoding {
+	c.u64(&u)
+	if !c.encoding {
 		*v = u != 0
 	}
 }
@@ -153,7 +155,8 @@ func (c *rowCoder) booleans(all ...*bool) {
 			u |= 1 << i
 		}
 	}
-	if c.u64(&u); !c.encoding {
+	c.u64(&u)
+	if !c.encoding {
 		for i, v := range all {
 			*v = u>>i&1 != 0
 		}
@@ -194,7 +197,8 @@ func (c *rowCoder) view() []byte {
 
 // count codes how many elements follow; each takes at least one octet.
 func (c *rowCoder) count(n *uint64) {
-	if c.u64(n); !c.encoding && *n > uint64(len(c.buf)) {
+	c.u64(n)
+	if !c.encoding && *n > uint64(len(c.buf)) {
 		c.fail("invalid count")
 		*n = 0
 	}
@@ -202,7 +206,8 @@ func (c *rowCoder) count(n *uint64) {
 
 func (c *rowCoder) strs(v *[]string) {
 	n := uint64(len(*v))
-	if c.count(&n); !c.encoding && n > 0 {
+	c.count(&n)
+	if !c.encoding && n > 0 {
 		*v = make([]string, n)
 	}
 	for i := range *v {
@@ -212,7 +217,8 @@ func (c *rowCoder) strs(v *[]string) {
 
 func (c *rowCoder) u64s(v *[]uint64) {
 	n := uint64(len(*v))
-	if c.count(&n); !c.encoding && n > 0 {
+	c.count(&n)
+	if !c.encoding && n > 0 {
 		*v = make([]uint64, n)
 	}
 	for i := range *v {

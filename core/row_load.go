@@ -237,7 +237,7 @@ func (v *vhost) linkBinding(b *binding) error {
 	} else {
 		b.exchange = v.exchange[b.Destination]
 	}
-	if err != nil || b.source == nil || b.queue == nil && b.exchange == nil {
+	if err != nil || b.source == nil || (b.queue == nil && b.exchange == nil) {
 		return errors.New("the binding's source or destination is missing")
 	}
 	b.identity = bindingIdentity(&b.bindingRow, args)
@@ -266,7 +266,7 @@ func (m *Machine) loadReady(c *rowCoder) {
 	}
 	q, aside := v.queue[uint32(owner[1])], v.pendingPurgeIn(uint32(owner[1]), uint32(lane), uint32(owner[2]))
 	switch {
-	case q == nil && aside == nil || len(refs) == 0:
+	case (q == nil && aside == nil) || len(refs) == 0:
 		c.fail("a chunk of messages is empty, or its queue is missing")
 		return
 	case aside != nil:

@@ -211,7 +211,7 @@ func TestFailedDeliveriesOfAQuorumQueueAreShownAndLimited(t *testing.T) {
 			if got.Extra != nil && got.Extra.Counted {
 				shown = int(got.Extra.Failed)
 			}
-			if want := n; queue == "quorum" && shown != want || queue == "q" && shown != 0 {
+			if want := n; (queue == "quorum" && shown != want) || (queue == "q" && shown != 0) {
 				t.Fatalf("%s: delivery %d shows %d failures", queue, n+1, shown)
 			}
 			d.Batch(1, &entry.Settle{Ref: ref, First: got.Tag, Last: got.Tag, Outcome: entry.Modified})

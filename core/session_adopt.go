@@ -16,7 +16,7 @@ import (
 // session has several on the queue, it prefers the one with the same tag and channel, then the
 // oldest on the same channel, then the oldest.
 func (h *channel) claimFor(q *queue, x *entry.Consume) *consumer {
-	if !h.session.named() || h.session.Adopt == 0 && q.stream == nil {
+	if !h.session.named() || (h.session.Adopt == 0 && q.stream == nil) {
 		return nil
 	}
 	var best *consumer
@@ -149,7 +149,8 @@ func (m *Machine) resendAll() {
 		if c.gone || c.Claim || c.channel.Dead || m.fence.Holds() {
 			continue
 		}
-		if m.resend(c); c.Owed == 0 {
+		m.resend(c)
+		if c.Owed == 0 {
 			m.regain(c)
 		}
 	}
@@ -240,7 +241,7 @@ func (m *Machine) askAgain(h *channel) {
 	}
 	for tag := h.flight.Next(1); tag != 0; tag = h.flight.Next(tag + 1) {
 		r := h.flight.Get(tag)
-		if r.Flags&(flagNoAck|flagGathered|flagOwed) != 0 || r.Consumer != 0 && m.holder(h, r) == nil {
+		if r.Flags&(flagNoAck|flagGathered|flagOwed) != 0 || (r.Consumer != 0 && m.holder(h, r) == nil) {
 			continue
 		}
 		if r.Flags&flagAgain == 0 && tag > h.Written {

@@ -17,7 +17,7 @@ func (m *Machine) applyAttach(full *entry.AttachOwned) {
 		return // only a registered node can hold a session
 	}
 	v := m.vhost[x.Vhost]
-	if v == nil || x.VhostID != "" && v.ID != x.VhostID {
+	if v == nil || (x.VhostID != "" && v.ID != x.VhostID) {
 		m.refuseAttach(x, CodeNotAllowed, m.missingText(x))
 		return
 	}
@@ -174,7 +174,7 @@ func (m *Machine) applyDetach(x *entry.Detach) {
 }
 
 func (m *Machine) endsWithAttachment(s *session) bool {
-	return !s.named() || s.Expiry == 0 && s.Contended <= m.header.Stamp
+	return !s.named() || (s.Expiry == 0 && s.Contended <= m.header.Stamp)
 }
 
 // detach handles the loss of a session's connection. A named session keeps its deliveries and
@@ -257,7 +257,8 @@ func (m *Machine) end(s *session, how ending) {
 		if !s.attached() {
 			v.detached--
 		}
-		if v.namedOf[s.principal()]--; v.namedOf[s.principal()] == 0 {
+		v.namedOf[s.principal()]--
+		if v.namedOf[s.principal()] == 0 {
 			delete(v.namedOf, s.principal())
 		}
 	}

@@ -65,7 +65,8 @@ func (s *session) countClient(n int) {
 	}
 	v := s.vhost
 	use := v.clients[s.ClientID]
-	if use.connections += n; use.connections == 0 {
+	use.connections += n
+	if use.connections == 0 {
 		delete(v.clients, s.ClientID)
 		return
 	}

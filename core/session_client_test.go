@@ -55,7 +55,8 @@ func TestAClientIDIsRefusedWhileAnotherConnectionHasIt(t *testing.T) {
 			d := started(t)
 			d.Control(&entry.NodeUp{Node: 2, Nonce: 2})
 			at := attachClient(d, 2, x.first)
-			if d.Restart(); x.then != nil {
+			d.Restart()
+			if x.then != nil {
 				x.then(d, at)
 			}
 			if refused := attachClient(d, 1, x.second).Session == 0; refused != x.refused || at.Session == 0 {

@@ -54,7 +54,7 @@ func (s *session) pressure() pressure {
 // consumer or channel. held is the number that it already has.
 func (s *session) pauses(held int) bool {
 	p := s.pressure()
-	return p == reserveUsed || p == atLimit && held > 0
+	return p == reserveUsed || (p == atLimit && held > 0)
 }
 
 // paused reports whether a consumer waits because of its session's limit. Owed deliveries are in
@@ -69,7 +69,8 @@ func (m *Machine) countFlight(s *session, noAck bool) {
 	if noAck {
 		s.noAck++
 	}
-	if s.flying++; s.flying < s.flyingMax || !m.has(feature.SessionLimits) {
+	s.flying++
+	if s.flying < s.flyingMax || !m.has(feature.SessionLimits) {
 		return
 	}
 	if o := &m.work.Limits.InFlight; o.Stamp != m.header.Stamp {
@@ -88,7 +89,8 @@ func (m *Machine) uncountFlight(s *session, flags uint32) {
 		return
 	}
 	before := s.pressure()
-	if s.flying--; s.pressure() == before {
+	s.flying--
+	if s.pressure() == before {
 		return
 	}
 	m.steps += len(s.channels) * stepsVisit
@@ -117,7 +119,8 @@ func (m *Machine) checkSessionConsumers(s *session) (Code, string) {
 	for _, h := range s.channels {
 		n += len(h.consumers)
 	}
-	if m.steps += len(s.channels); n < m.bounds.sessionConsumers {
+	m.steps += len(s.channels)
+	if n < m.bounds.sessionConsumers {
 		return CodeOK, ""
 	}
 	return CodeNotAllowed, fmt.Sprintf("the session has reached the limit of %d consumers: "+

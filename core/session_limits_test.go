@@ -78,7 +78,8 @@ func TestTheLimitsOfASessionCoverAllItsChannels(t *testing.T) {
 		},
 	} {
 		x := narrowTenant(t, 2)
-		if exceed(x); len(x.refusals) > 0 {
+		exceed(x)
+		if len(x.refusals) > 0 {
 			t.Errorf("level 2 refuses: %q", x.refusals)
 		}
 		x = narrowTenant(t, entry.LevelGuards)

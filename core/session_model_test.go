@@ -237,7 +237,8 @@ func (w *world) resume(s *wSession, x *entry.Attach) (core.SessionState, int) {
 			f := h.flight[tag]
 			f.owed, f.sentAt = !(x.KeepInFlight && same), w.now
 			if !same && !f.queue.gone {
-				if f.failed++; f.queue.limit >= 0 && f.failed > f.queue.limit {
+				f.failed++
+				if f.queue.limit >= 0 && f.failed > f.queue.limit {
 					released++
 					delete(h.flight, tag)
 					w.deadLetter(f.queue)
@@ -293,7 +294,7 @@ func (h *wChannel) rollback() {
 }
 
 func (w *world) detach(s *wSession) {
-	if s.key == "" || s.expiry == 0 && s.contended <= w.now {
+	if s.key == "" || (s.expiry == 0 && s.contended <= w.now) {
 		w.end(s, entry.Modified)
 		return
 	}
@@ -347,7 +348,7 @@ func (w *world) removeConsumer(c *wConsumer) {
 	if q.active == c {
 		q.active = nil
 		for _, x := range q.consumers {
-			if q.active == nil || q.active.claim && !x.claim {
+			if q.active == nil || (q.active.claim && !x.claim) {
 				q.active = x
 			}
 		}
@@ -448,7 +449,7 @@ func (w *world) giveUp(s *wSession) {
 			}
 		}
 		for _, tag := range h.tags() {
-			if f := h.flight[tag]; !h.open && !h.failed || f.owed && !f.gathered && !f.held(h) {
+			if f := h.flight[tag]; (!h.open && !h.failed) || (f.owed && !f.gathered && !f.held(h)) {
 				w.settle(h, tag, entry.Released)
 			}
 		}

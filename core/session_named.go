@@ -63,7 +63,8 @@ func (t *terms) code(c *rowCoder) {
 	c.i64(&t.Adopt)
 	c.u32(&t.Released)
 	n := uint64(len(t.Takeovers))
-	if c.count(&n); !c.encoding && n > 0 {
+	c.count(&n)
+	if !c.encoding && n > 0 {
 		t.Takeovers = make([]takeover, n)
 	}
 	for i := range t.Takeovers {
@@ -74,7 +75,7 @@ func (t *terms) code(c *rowCoder) {
 	}
 	c.i64(&t.Contended)
 	c.u64(&t.Tags)
-	if c.encoding && t.Crashed || !c.encoding && len(c.buf) > 0 { // the field does not exist in version 0.1.0
+	if (c.encoding && t.Crashed) || (!c.encoding && len(c.buf) > 0) { // the field does not exist in version 0.1.0
 		c.boolean(&t.Crashed)
 	}
 }
@@ -172,7 +173,7 @@ func (m *Machine) promoteSessions(generation uint64) {
 // Delivery tags jump past any that the former primary may have assigned, also on channels that the
 // standby never saw. The expiry starts with the first leader, because the last stamp is old.
 func (m *Machine) promoteSession(s *session, generation uint64) {
-	if !s.named() || s.attached() && m.endsWithAttachment(s) {
+	if !s.named() || (s.attached() && m.endsWithAttachment(s)) {
 		m.endSession(s, crashed)
 		return
 	}

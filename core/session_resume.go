@@ -39,14 +39,16 @@ type resent struct {
 }
 
 func (a *again) code(c *rowCoder) {
-	if c.boolean(&a.Resumed); !a.Resumed {
+	c.boolean(&a.Resumed)
+	if !a.Resumed {
 		return
 	}
 	c.boolean(&a.Parked)
 	c.u32(&a.Owed)
 	c.u32(&a.OwedGets)
 	n := uint64(len(a.Resent))
-	if c.count(&n); !c.encoding && n > 0 {
+	c.count(&n)
+	if !c.encoding && n > 0 {
 		a.Resent = make([]resent, n)
 	}
 	for i := range a.Resent {
@@ -175,8 +177,10 @@ func (m *Machine) reclaimOne(h *channel, tag uint64, keep, failed bool) (reserve
 	r.Flags |= flagAgain
 	q := h.session.vhost.queueByID(r.Queue)
 	if failed && q != nil {
-		if countFailure(&r.Ref); q.failedTooOften(&r.Ref) {
-			if h.session.Released++; !m.maySettle(q.vhost) {
+		countFailure(&r.Ref)
+		if q.failedTooOften(&r.Ref) {
+			h.session.Released++
+			if !m.maySettle(q.vhost) {
 				m.mark(h, tag, r.Flags|flagGathered, ^uint32(0))
 				return true
 			}
@@ -332,7 +336,7 @@ func (m *Machine) giveUpChannel(h *channel) (done bool) {
 	m.removeConsumers(claims, slices.All(claims))
 	if done {
 		m.requeueWhere(h, lost, func(r *ledger.Record) bool {
-			return h.Parked || r.Flags&flagOwed != 0 && m.holder(h, r) == nil
+			return h.Parked || (r.Flags&flagOwed != 0 && m.holder(h, r) == nil)
 		})
 	}
 	m.deleteLeft(claims, lost)

@@ -52,7 +52,7 @@ func (w *world) failAll(h *wChannel) {
 // usable returns a queue that the channel may use. Otherwise it expects a refusal and returns nil.
 func (w *world) usable(h *wChannel, name string) *wQueue {
 	q := w.queues[name]
-	if q == nil || q.owner != nil && q.owner != h.session {
+	if q == nil || (q.owner != nil && q.owner != h.session) {
 		w.fail(h)
 		return nil
 	}
@@ -284,7 +284,7 @@ func (h *wChannel) meant(x *entry.Settle) (tags []uint64, good bool) {
 	}
 	named := h.session.key != ""
 	for _, tag := range h.tags() {
-		same := !x.Multiple || !named || h.sent[tag] == epoch && epoch != 0
+		same := !x.Multiple || !named || (h.sent[tag] == epoch && epoch != 0)
 		if tag >= first && tag <= last && there(tag) && same {
 			tags = append(tags, tag)
 		}
@@ -472,7 +472,7 @@ func (w *world) deliver(e *core.Effect) {
 		w.again(e, h, func(f *wFlight) bool { return f.consumer == c })
 		return
 	}
-	if h.count(c, true) > 0 || c.queue.single && c.queue.active != c {
+	if h.count(c, true) > 0 || (c.queue.single && c.queue.active != c) {
 		w.t.Fatalf("new delivery %d to %q, which is owed others or not the active one", e.Tag, e.Name)
 	}
 	w.take(e, h, c.queue, c)
@@ -519,7 +519,8 @@ func (w *world) got(e *core.Effect) {
 	}
 	switch {
 	case e.Kind == core.EffectGetEmpty:
-		if w.expire(q); owed != 0 || len(q.ready) > 0 {
+		w.expire(q)
+		if owed != 0 || len(q.ready) > 0 {
 			w.t.Fatalf("get of %s found nothing", q.name)
 		}
 	case owed != 0:

@@ -53,7 +53,7 @@ const statusTagsMax = 10_000
 
 func (m *Machine) applySessionStatus(x *entry.SessionStatus) {
 	s := m.sessionOf(&x.Ref)
-	if s == nil || s.Failed || x.Channel != 0 && m.channelOf(&x.Ref) == nil {
+	if s == nil || s.Failed || (x.Channel != 0 && m.channelOf(&x.Ref) == nil) {
 		return
 	}
 	m.steps += (len(s.channels) + min(s.flying, statusTagsMax+s.noAck)) * stepsVisit

@@ -159,7 +159,8 @@ func (x *ramble) step() {
 	}
 	n := x.one(all)
 	for _, s := range steps {
-		if n -= s.weight; n < 0 {
+		n -= s.weight
+		if n < 0 {
 			s.do()
 			return
 		}

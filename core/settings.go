@@ -209,7 +209,7 @@ func (v *vhost) checkQueueArguments(name string, arguments []byte) (Code, string
 	for i := range queueChecks {
 		x := &queueChecks[i]
 		value, ok := t.Get(x.key)
-		if !ok || x.check == nil || x.of&of == 0 && v.has(feature.ArgumentsByQueueType) {
+		if !ok || x.check == nil || (x.of&of == 0 && v.has(feature.ArgumentsByQueueType)) {
 			continue
 		}
 		if wrong := x.check(value, t); wrong != "" {

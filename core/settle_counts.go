@@ -21,7 +21,8 @@ func (t *remarksRow) codeReleases(c *rowCoder) {
 	if !c.tail(n > 0 && t.Releases[0] != releases{}) {
 		return
 	}
-	if c.count(&n); !c.encoding {
+	c.count(&n)
+	if !c.encoding {
 		t.Releases = make([]releases, n)
 	}
 	for i := range t.Releases {

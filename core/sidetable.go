@@ -62,7 +62,7 @@ func (m *Machine) putSideData(v *vhost, r *ready.Ref, refs int, x sideData) {
 			r.Flags |= s.flag
 		}
 	}
-	if x.tracing != nil || x.of != 0 && m.follows() {
+	if x.tracing != nil || (x.of != 0 && m.follows()) {
 		m.follow(v, r.Number, uint32(refs), &x)
 	}
 }
@@ -152,7 +152,8 @@ func (s *sideRows[T]) drop(m *Machine, number uint64) (o T, last bool) {
 	}
 	m.touch(o)
 	row, at := o.side()
-	if row.Refs--; row.Refs > 0 {
+	row.Refs--
+	if row.Refs > 0 {
 		return o, false
 	}
 	end := len(s.list) - 1

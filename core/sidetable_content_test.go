@@ -55,7 +55,7 @@ func TestLocFindsTheRecordAndItsPieces(t *testing.T) {
 		if !bytes.Equal(j.read(e.Loc, e.Size), record(i+1)) {
 			t.Errorf("message %d is not at its Loc", i+1)
 		}
-		if carried := i >= 4; carried != (e.Record != nil) || carried && !bytes.Equal(e.Record, record(i+1)) {
+		if carried := i >= 4; carried != (e.Record != nil) || (carried && !bytes.Equal(e.Record, record(i+1))) {
 			t.Errorf("message %d carries %q", i+1, e.Record)
 		}
 	}

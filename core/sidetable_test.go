@@ -135,7 +135,8 @@ func TestADerivedMessageInheritsSideRows(t *testing.T) {
 	big, annotated := v.contents.list[0], v.annotations.list[0]
 	for of, flag := range map[uint64]uint32{big.Number: flagInPieces, annotated.Number: flagSideData} {
 		r := ready.Ref{Number: 1000 + of}
-		if m.putSideData(v, &r, 2, sideData{of: of}); r.Flags != flag {
+		m.putSideData(v, &r, 2, sideData{of: of})
+		if r.Flags != flag {
 			t.Errorf("flags are %b, want %b", r.Flags, flag)
 		}
 	}

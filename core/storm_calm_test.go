@@ -91,7 +91,7 @@ func (c *calm) after(effects []core.Effect) {
 // redelivered flag were not reset.
 func (c *calm) same(at core.CopyOf, old, x *core.Copy) {
 	if old.Loc != x.Loc || old.Size != x.Size || old.Priority != x.Priority || old.Expires != x.Expires ||
-		old.Redelivered && !x.Redelivered || x.Failures < old.Failures {
+		(old.Redelivered && !x.Redelivered) || x.Failures < old.Failures {
 		c.t.Fatalf("message %d of queue %d was %+v and is %+v", at.Number, at.Queue, old, x)
 	}
 	if x.Remarks != old.Remarks && !c.remarked {
@@ -107,7 +107,7 @@ func (c *calm) same(at core.CopyOf, old, x *core.Copy) {
 
 // mayEnd reports whether the entry explains a message's removal from a queue that still exists.
 func (c *calm) mayEnd(at core.CopyOf, old *core.Copy, look *core.QueueLook) bool {
-	if old.Expires != 0 && old.Expires <= c.d.Machine.Stamp() || look.Limited || c.queues[[2]uint32{at.Vhost, at.Queue}].Limited {
+	if (old.Expires != 0 && old.Expires <= c.d.Machine.Stamp()) || look.Limited || c.queues[[2]uint32{at.Vhost, at.Queue}].Limited {
 		return true
 	}
 	if old.Died != 0 && !c.only(entry.KindPublish, entry.KindFragment, entry.KindConsume,
@@ -166,7 +166,7 @@ func (c *calm) only(kinds ...entry.Kind) bool {
 
 // holds reports whether a channel has, or within this batch may have got, a message.
 func (c *calm) holds(r *entry.Ref, old *core.Copy) bool {
-	return old.Session == r.Session && old.Channel == r.Channel || len(c.cmds) > 1
+	return (old.Session == r.Session && old.Channel == r.Channel) || len(c.cmds) > 1
 }
 
 // inOrder checks that no newly delivered message has overtaken one that stayed ready.
@@ -182,17 +182,17 @@ func (c *calm) inOrder(has map[core.CopyOf]core.Copy) {
 			continue
 		}
 		q := [2]uint32{at.Vhost, at.Queue}
-		if w, ok := waits[q]; !ok || x.Priority > w.priority || x.Priority == w.priority && at.Number < w.number {
+		if w, ok := waits[q]; !ok || x.Priority > w.priority || (x.Priority == w.priority && at.Number < w.number) {
 			waits[q] = first{at.Number, x.Priority}
 		}
 	}
 	for at, x := range has {
 		old, ok := c.had[at]
 		w, some := waits[[2]uint32{at.Vhost, at.Queue}]
-		if !some || x.Place != core.CopyInFlight && x.Place != core.CopyUnwritten || ok && old.Place != core.CopyReady {
+		if !some || (x.Place != core.CopyInFlight && x.Place != core.CopyUnwritten) || (ok && old.Place != core.CopyReady) {
 			continue
 		}
-		if w.priority > x.Priority || w.priority == x.Priority && w.number < at.Number {
+		if w.priority > x.Priority || (w.priority == x.Priority && w.number < at.Number) {
 			c.t.Fatalf("message %d of queue %d has overtaken %d: %+v", at.Number, at.Queue, w.number, x)
 		}
 		if x.Expires != 0 && x.Expires < c.d.Machine.Stamp() {
@@ -222,7 +222,7 @@ func (c *calm) answered(effects []core.Effect) {
 			n++
 		}
 	}
-	if look, _ := core.LookAt(c.d.Machine, p.Session, p.Channel); n > 1 || look.Confirm && n != 1 && !c.stale(p) {
+	if look, _ := core.LookAt(c.d.Machine, p.Session, p.Channel); n > 1 || (look.Confirm && n != 1 && !c.stale(p)) {
 		c.t.Fatalf("%d answers to a publish", n)
 	}
 }
@@ -246,7 +246,7 @@ func (c *calm) once(has map[core.CopyOf]core.Copy, confirmed bool) {
 	entered := minted.Delayed > c.last[vhost].Delayed
 	for at := range has {
 		_, had := c.had[at]
-		entered = entered || at.Vhost == vhost && !had
+		entered = entered || (at.Vhost == vhost && !had)
 	}
 	if look, _ := core.LookAt(c.d.Machine, p.Session, p.Channel); entered && confirmed && !look.Tx && core.IsNamed(c.d.Machine, p.Session) {
 		c.taken[what] = c.d.Machine.Stamp()

@@ -83,7 +83,7 @@ func (x *storm) leave() {
 // transaction.
 func (x *storm) resume() {
 	for _, s := range x.sessions(true) {
-		if s.Key == "" || s.InFlight == 0 && !x.coin(6) {
+		if s.Key == "" || (s.InFlight == 0 && !x.coin(6)) {
 			continue
 		}
 		ref := entry.Ref{Session: s.ID, Epoch: s.Epoch, Channel: uint16(1 + x.one(2))}

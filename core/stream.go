@@ -232,7 +232,8 @@ func (m *Machine) Kept() []Kept { return m.kept }
 const keptMax = 4096
 
 func (m *Machine) forgetKept() {
-	if clear(m.kept); cap(m.kept) > keptMax {
+	clear(m.kept)
+	if cap(m.kept) > keptMax {
 		m.kept = nil
 	}
 	m.kept = m.kept[:0]
@@ -285,9 +286,9 @@ func (m *Machine) jumpStream(s *streamState) {
 // full reports whether the open segment should be closed.
 func (s *streamState) full(stamp int64) bool {
 	set, age := s.queue.set, stamp-s.Since
-	big := int64(s.Bytes) >= set.segmentBytes || set.streamBytes != none && int64(s.Bytes) >= set.streamBytes/segmentParts
+	big := int64(s.Bytes) >= set.segmentBytes || (set.streamBytes != none && int64(s.Bytes) >= set.streamBytes/segmentParts)
 	old := set.maxAge != none && age >= set.maxAge/segmentParts
-	return s.Since != 0 && (old || big && (s.Bytes >= segmentBytesMin || age >= segmentMillisMin))
+	return s.Since != 0 && (old || (big && (s.Bytes >= segmentBytesMin || age >= segmentMillisMin)))
 }
 
 func (m *Machine) closeSegment(s *streamState) {
@@ -301,7 +302,7 @@ func (m *Machine) closeSegment(s *streamState) {
 // or the stream is too large. The open segment is never deleted for size.
 func (s *streamState) spent(stamp int64) bool {
 	set, x := s.queue.set, s.oldest()
-	return set.maxAge != none && x.Until != 0 && x.Until+set.maxAge <= stamp || s.overfull()
+	return (set.maxAge != none && x.Until != 0 && x.Until+set.maxAge <= stamp) || s.overfull()
 }
 
 func (s *streamState) overfull() bool {

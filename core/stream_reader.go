@@ -132,7 +132,7 @@ type progress struct {
 
 // code encodes or decodes a consumer's position in a stream. It writes nothing for other consumers.
 func (p *progress) code(c *rowCoder) {
-	if c.encoding && *p == (progress{}) || !c.encoding && len(c.buf) == 0 {
+	if (c.encoding && *p == (progress{})) || (!c.encoding && len(c.buf) == 0) {
 		return
 	}
 	p.Reads = true

@@ -91,7 +91,8 @@ func (m *Machine) sendRetained(q *queue) {
 	m.touch(q)
 	for len(q.scans) > 0 {
 		x := q.scans[0]
-		if m.touch(x); !m.scanRetained(q, x) {
+		m.touch(x)
+		if !m.scanRetained(q, x) {
 			return
 		}
 		x.retainedScan = retainedScan{}
@@ -117,10 +118,10 @@ func (m *Machine) scanRetained(q *queue, x *subscription) (done bool) {
 	}
 	advanced := false
 	for name, stored := range q.vhost.retained.byName.Ascend(btreemap.GE(max(first, x.Next)), btreemap.Max[string]()) {
-		if !strings.HasPrefix(name, first) || wildcard < 0 && name != first {
+		if !strings.HasPrefix(name, first) || (wildcard < 0 && name != first) {
 			break
 		}
-		if q.ready.len() >= q.retainedPage() || advanced && m.sliceSpent() {
+		if q.ready.len() >= q.retainedPage() || (advanced && m.sliceSpent()) {
 			x.Next = name
 			return false
 		}

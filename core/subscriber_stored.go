@@ -47,7 +47,8 @@ func (x *storedMessageRow) code(c *rowCoder) {
 	c.u64(&x.Body)
 	c.parts(&x.Parts)
 	isWill := x.Will != nil
-	if c.boolean(&isWill); isWill {
+	c.boolean(&isWill)
+	if isWill {
 		allocated(&x.Will).code(c)
 	}
 }

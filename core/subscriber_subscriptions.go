@@ -121,7 +121,7 @@ func (m *Machine) applySubscribe(x *entry.Subscribe) {
 	sub := &subscription{subscriptionRow: subscriptionRow{Session: s.ID, Subscription: x.Subscription}}
 	switch {
 	case x.Shared:
-	case x.Retained == entry.RetainedAlways || x.Retained == entry.RetainedIfNew && old == nil:
+	case x.Retained == entry.RetainedAlways || (x.Retained == entry.RetainedIfNew && old == nil):
 		sub.retainedScan = retainedScan{Into: q.ID, Newest: s.vhost.Delayed}
 	case old != nil && old.Into != 0:
 		sub.retainedScan = retainedScan{q.ID, old.Next, old.Newest}
@@ -223,7 +223,7 @@ func (m *Machine) dropSubscription(s *session, x *subscription) {
 func (m *Machine) dismantle(s *session, x *subscription) {
 	m.steps += len(s.subscriber.subscriptions) * stepsVisit
 	same := func(o *subscription) bool {
-		return o.Queue == x.Queue && (x.Shared || o.Key == x.Key && o.Exchange == x.Exchange)
+		return o.Queue == x.Queue && (x.Shared || (o.Key == x.Key && o.Exchange == x.Exchange))
 	}
 	if slices.ContainsFunc(s.subscriber.subscriptions, same) {
 		return

@@ -52,7 +52,7 @@ func (m *Machine) applyVhostPut(x *entry.VhostPut, fragments entry.Fragments) {
 	s := &m.vhostRegistry
 	r, made := s.byName[x.Name], false
 	switch {
-	case x.First && s.Version > 0 || r == nil && s.byID[x.ID] != nil:
+	case (x.First && s.Version > 0) || (r == nil && s.byID[x.ID] != nil):
 	case r != nil:
 		m.changedVhosts()
 		r.Description = x.Description
@@ -105,7 +105,8 @@ func (m *Machine) applyVhostTombstone(x *entry.VhostBury) {
 	m.touch(r)
 	delete(s.byName, r.Name)
 	s.count(&r.registeredRow, -1)
-	if s.tombstones++; s.tombstones > m.bounds.tombstones {
+	s.tombstones++
+	if s.tombstones > m.bounds.tombstones {
 		m.forgetTombstone(s.oldestTombstone())
 	}
 	a := &m.access

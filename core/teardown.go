@@ -69,7 +69,8 @@ type task struct {
 }
 
 func (t *task) code(c *rowCoder) {
-	if c.u8((*uint8)(&t.Ending)); !c.tail(*t != task{Ending: t.Ending}) {
+	c.u8((*uint8)(&t.Ending))
+	if !c.tail(*t != task{Ending: t.Ending}) {
 		return
 	}
 	c.u8((*uint8)(&t.Kind))

@@ -51,7 +51,7 @@ func (u *unbinding) Push(x any)    { u.list = append(u.list, x.(hashedBinding)) 
 
 func (u *unbinding) Less(i, j int) bool {
 	a, b := u.list[i], u.list[j]
-	return a.order < b.order || a.order == b.order && cmp.Less(a.identity, b.identity)
+	return a.order < b.order || (a.order == b.order && cmp.Less(a.identity, b.identity))
 }
 
 func (u *unbinding) Pop() any {

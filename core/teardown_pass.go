@@ -64,7 +64,8 @@ func (m *Machine) visitSessions(v *vhost, t *task) (done bool) {
 			return false
 		}
 		m.steps += stepsSession
-		if m.visitSession(s, t); s.gone { // the list may have been compacted
+		m.visitSession(s, t)
+		if s.gone { // the list may have been compacted
 			at = search(s.ID+1) - 1
 		}
 	}
@@ -149,7 +150,8 @@ func (m *Machine) wake(q *queue) {
 		}
 		return
 	}
-	if m.wait(q); q.waiting || owed {
+	m.wait(q)
+	if q.waiting || owed {
 		m.steps += stepsRow // serve may have to leave the queue to a Tick
 	}
 	for _, c := range q.consumers {

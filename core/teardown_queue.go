@@ -107,7 +107,8 @@ func (m *Machine) dropDelayedSlice(q *queue, t *task) (few bool) {
 			t.Cursor = x.ID
 			break
 		}
-		if m.steps += stepsVisit; x.Queue == q.ID && x.droppable() {
+		m.steps += stepsVisit
+		if x.Queue == q.ID && x.droppable() {
 			batch = append(batch, x)
 		}
 	}

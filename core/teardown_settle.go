@@ -42,7 +42,8 @@ func (l *settlementList) skip(m *Machine) {
 
 // submit schedules the collected settlements, if any, for later Ticks.
 func (l *settlementList) submit(m *Machine, v *vhost, how ending) {
-	if l.skip(m); len(l.encoded) > 0 {
+	l.skip(m)
+	if len(l.encoded) > 0 {
 		m.addTask(v, task{Kind: taskSettle, Ending: how}, l.encoded)
 	}
 }
@@ -132,7 +133,8 @@ func (m *Machine) settleSlice(t *deferredCommand) (done bool) {
 		} else {
 			t.Cursor = 0
 		}
-		if m.steps += stepsCommand; t.Cursor == 0 {
+		m.steps += stepsCommand
+		if t.Cursor == 0 {
 			t.Command = rest
 		}
 	}

@@ -54,7 +54,8 @@ func crowded(t *testing.T, machine func(uint64) *core.Machine, attach entry.Atta
 // deliveries to the session that is not torn down, and the state that is left.
 func outcomeOf(d *coretest.Driver, effects []core.Effect) (lines []string, ticks int) {
 	for due := d.Machine.NextDeadline(); due != 0 && due <= d.Stamp; due = d.Machine.NextDeadline() {
-		if ticks++; ticks%2 == 0 {
+		ticks++
+		if ticks%2 == 0 {
 			d.Restart()
 		}
 		effects = append(effects, d.Control(&entry.Tick{})...)
@@ -139,7 +140,8 @@ func TestATeardownIsSlicedOnlyFromItsLevelOn(t *testing.T) {
 		x.queues(1, nil)
 		inFlight(x, 20_000)
 		x.wait(1000)
-		if x.send(&entry.ChannelClose{Ref: ref}); x.ready(nth(0)) != want {
+		x.send(&entry.ChannelClose{Ref: ref})
+		if x.ready(nth(0)) != want {
 			t.Errorf("level %d: %d messages returned at once, want %d", level, x.ready(nth(0)), want)
 		}
 	}

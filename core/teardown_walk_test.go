@@ -29,7 +29,8 @@ func TestTasksMeetEverythingElse(t *testing.T) {
 		}
 		x.storm(operations)
 		for ticks := 0; len(core.Tasks(x.d.Machine)) > 0; ticks++ {
-			if x.ticks(); ticks == 1000 {
+			x.ticks()
+			if ticks == 1000 {
 				x.Fatalf("tasks are left: %v", core.Tasks(x.d.Machine))
 			}
 		}

@@ -140,7 +140,8 @@ func (t *tracedRow) code(c *rowCoder) {
 	c.u64(&t.Origin)
 	c.str(&t.Trace)
 	n := uint64(len(t.Attempts))
-	if c.count(&n); !c.encoding && n > 0 {
+	c.count(&n)
+	if !c.encoding && n > 0 {
 		t.Attempts = make([]attempts, n)
 	}
 	for i := range t.Attempts {
@@ -227,7 +228,8 @@ func (m *Machine) lose(t *traced) {
 	if t == nil {
 		return
 	}
-	if t.Refs--; t.Refs == 0 {
+	t.Refs--
+	if t.Refs == 0 {
 		m.unfollow(t)
 		return
 	}

@@ -15,7 +15,8 @@ func applierOf(t *testing.T, m *Machine) func(node uint64, commands ...entry.Com
 	return func(node uint64, commands ...entry.Command) {
 		t.Helper()
 		incarnation, at := uint64(0), uint64(0)
-		if index++; node != 0 {
+		index++
+		if node != 0 {
 			seq++
 			incarnation, at = 1, seq
 		}

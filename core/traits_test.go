@@ -49,7 +49,7 @@ type queueView struct {
 }
 
 func (v *queueView) full() bool {
-	return v.set.maxLength != none && int64(v.ready.len()) >= v.set.maxLength || v.set.maxBytes != none && v.bodies > 0
+	return (v.set.maxLength != none && int64(v.ready.len()) >= v.set.maxLength) || (v.set.maxBytes != none && v.bodies > 0)
 }
 
 // Together counts, for each pair of features, how often both were in use in one queue after an

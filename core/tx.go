@@ -41,7 +41,8 @@ func (p *pending) code(c *rowCoder) {
 	}
 	c.u32(&p.Size)
 	keyed := p.Key != nil
-	if c.booleans(&p.Mandatory, &p.Lowest, &keyed); keyed {
+	c.booleans(&p.Mandatory, &p.Lowest, &keyed)
+	if keyed {
 		if !c.encoding {
 			p.Key = &pendingKey{}
 		}
@@ -55,7 +56,8 @@ func (p *pending) code(c *rowCoder) {
 	c.i64(&p.Wait)
 	c.str(&p.Exchange)
 	p.Token.code(c)
-	if c.boolean(&p.Annotated); p.Annotated {
+	c.boolean(&p.Annotated)
+	if p.Annotated {
 		p.Annotations.code(c)
 	}
 }
@@ -96,13 +98,15 @@ func (h *channelRow) codeTx(c *rowCoder) {
 	}
 	n := uint64(len(h.Pending))
 	k := uint64(len(h.Settled))
-	if c.count(&n); !c.encoding {
+	c.count(&n)
+	if !c.encoding {
 		h.Pending = make([]pending, n)
 	}
 	for i := range h.Pending {
 		h.Pending[i].code(c)
 	}
-	if c.count(&k); !c.encoding {
+	c.count(&k)
+	if !c.encoding {
 		h.Settled = make([]settled, k)
 	}
 	for i := range h.Settled {
@@ -215,13 +219,15 @@ func (m *Machine) settleLater(h *channel, x *settlement, said entry.Outcome) {
 			open = true
 		}
 		h.Settled[len(h.Settled)-1].Last = tag
-		if m.mark(h, tag, flagGathered, 0); m.transactionsFull(h.session) {
+		m.mark(h, tag, flagGathered, 0)
+		if m.transactionsFull(h.session) {
 			m.work.Refused++
 			m.refuseSettle(h, said, m.transactionsFullText())
 			return
 		}
 	}
-	if m.touch(h); len(h.Settled) > txMax {
+	m.touch(h)
+	if len(h.Settled) > txMax {
 		m.refuseSettle(h, said, tooLarge(txMax, "settlements"))
 	}
 }

@@ -40,7 +40,8 @@ func (d *digestOf) add(item interface{ code(*rowCoder) }, summed bool) {
 
 func (g *gathered) code(c *rowCoder) {
 	for _, d := range [...]*digestOf{&g.publishes, &g.settlements} {
-		if c.count(&d.count); g.summed {
+		c.count(&d.count)
+		if g.summed {
 			c.u64(&d.sum)
 		} else {
 			c.buf = append(c.buf, d.encoded...)

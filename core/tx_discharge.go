@@ -57,10 +57,12 @@ func (m *Machine) settles(of *session, b []byte) (list []settledOn, text string)
 			return nil, "a link with a delivery of the transaction has been detached: retry the transaction"
 		}
 		for tag := x.First; tag <= x.Last; tag++ {
-			if deliveries++; deliveries > m.bounds.transacted && m.has(feature.SessionLimits) {
+			deliveries++
+			if deliveries > m.bounds.transacted && m.has(feature.SessionLimits) {
 				return nil, m.transactionsFullText()
 			}
-			if m.steps += stepsVisit; !on.unsettled(tag) {
+			m.steps += stepsVisit
+			if !on.unsettled(tag) {
 				return nil, fmt.Sprintf("delivery %d of the transaction was already settled or requeued: retry the transaction", tag)
 			}
 		}
@@ -85,7 +87,7 @@ func (m *Machine) obstacle(h *channel) string {
 			}
 			there = true
 			if q.refuses(p.Body) ||
-				q.set.overflow != dropHead && q.set.maxLength != none && int64(uint64(q.ready.len())+added[id]) >= q.set.maxLength {
+				(q.set.overflow != dropHead && q.set.maxLength != none && int64(uint64(q.ready.len())+added[id]) >= q.set.maxLength) {
 				return "a message of the transaction is refused: " + v.named("queue", q.Name) + " is full"
 			}
 			added[id]++

@@ -209,7 +209,8 @@ func (v *vhostRow) code(c *rowCoder) {
 	c.i64(&v.MaxQueues)
 	c.i64(&v.MaxConnections)
 	n := uint64(len(v.Remains))
-	if c.count(&n); !c.encoding {
+	c.count(&n)
+	if !c.encoding {
 		v.Remains = make([]pendingPurgeRow, n)
 	}
 	for i := range v.Remains {
@@ -370,7 +371,8 @@ func (m *Machine) applyVhostLimit(x *entry.VhostLimit) {
 func (v *vhost) checkQueueLimit(name string) (Code, string) {
 	n := len(v.queues)
 	if v.has(feature.DirectReplyQueues) {
-		if n -= v.replies; isReplies(name) {
+		n -= v.replies
+		if isReplies(name) {
 			return CodeOK, ""
 		}
 	}

@@ -36,7 +36,7 @@ func (p *vhostParameterRow) code(c *rowCoder) {
 	c.str(&p.Name)
 	c.str(&p.Value)
 	c.str(&p.User)
-	if c.encoding && p.Revision != 0 || !c.encoding && len(c.buf) > 0 {
+	if (c.encoding && p.Revision != 0) || (!c.encoding && len(c.buf) > 0) {
 		c.u64(&p.Revision)
 	}
 }

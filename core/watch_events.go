@@ -162,7 +162,8 @@ func (m *Machine) reportExchange(v *vhost, x *exchange) {
 }
 
 func (m *Machine) reportBinding(v *vhost, b *binding) {
-	if m.noteRebound(b.Source); !m.watchedIn(v) {
+	m.noteRebound(b.Source)
+	if !m.watchedIn(v) {
 		return
 	}
 	key, kind := "binding.created", "exchange"

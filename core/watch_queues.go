@@ -46,7 +46,7 @@ func (m *Machine) Listeners(node uint64) (list []Listener) {
 // PredatesReportRules reports whether the group has had a feature level without
 // feature.ProtectedReports.
 func (m *Machine) PredatesReportRules() bool {
-	return m.header.Predates || m.header.Level > 0 && !m.has(feature.ProtectedReports)
+	return m.header.Predates || (m.header.Level > 0 && !m.has(feature.ProtectedReports))
 }
 
 // ReportsRefusal returns why a user who is barred from some reports may not read a queue, or "".

@@ -16,7 +16,7 @@ func TestEveryBuiltinExchangeNamesItsWriter(t *testing.T) {
 	d.Control(&entry.NodeUp{Node: 1, Nonce: 7}, &entry.VhostCreate{ID: "v", Name: "/"})
 	var seen core.ReportSet
 	for _, x := range core.BuiltinExchanges() {
-		if x.Writer == 0 || x.Reports != 0 && x.Writer != core.WrittenByBroker || x.Reports&seen != 0 || core.Builtin(x.Name) != x {
+		if x.Writer == 0 || (x.Reports != 0 && x.Writer != core.WrittenByBroker) || x.Reports&seen != 0 || core.Builtin(x.Name) != x {
 			t.Errorf("the row %+v needs a writer, a name with the prefix amq., and for reports a bit of its own", x)
 		}
 		seen |= x.Reports
@@ -86,7 +86,7 @@ func eventsCost(t *testing.T, arguments []byte) (count, bytes int64) {
 				carrying++
 			}
 		}
-		if err != nil || watcher != nil && carrying != 5 {
+		if err != nil || (watcher != nil && carrying != 5) {
 			t.Fatalf("%d events have the arguments, want 5: %v", carrying, err)
 		}
 	}

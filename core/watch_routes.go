@@ -17,7 +17,7 @@ func (v *vhost) guardsBindings() bool { return v.has(feature.ProtectedReports) &
 
 // lenient reports whether the vhost was created in a group that predates feature.ProtectedReports,
 // and so has laxer rules for queues with broker reports.
-func (v *vhost) lenient() bool { return v.Lenient || v.Copy == 0 && v.header.Predates }
+func (v *vhost) lenient() bool { return v.Lenient || (v.Copy == 0 && v.header.Predates) }
 
 // carried returns the kinds of broker report whose queues a publisher's message must not enter:
 // barred, which the publisher may not read, or none if the vhost does not enforce that.

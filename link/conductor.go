@@ -186,7 +186,7 @@ func (c *Conductor) primary(system uint64, first Standing) (SourceNode, bool) {
 // system group.
 func (c *Conductor) follow(groups []uint64, first Standing) {
 	id := first.Fence
-	if id == "" || !first.Leads || first.Cancelled && first.Switch == id {
+	if id == "" || !first.Leads || (first.Cancelled && first.Switch == id) {
 		return
 	}
 	for _, g := range groups {
@@ -419,7 +419,7 @@ func (c *Conductor) replaceable(first Standing) bool {
 // cancelAbandoned retries the oldest cancellation of a switchover that could not be committed.
 func (c *Conductor) cancelAbandoned(first Standing) {
 	c.mu.Lock()
-	if len(c.abandoned) > 0 && (first.Role != Standby || first.Cancelled && first.Switch == c.abandoned[0]) {
+	if len(c.abandoned) > 0 && (first.Role != Standby || (first.Cancelled && first.Switch == c.abandoned[0])) {
 		c.abandoned = c.abandoned[1:]
 	}
 	abandoned := slices.Clone(c.abandoned)

@@ -55,7 +55,8 @@ func (f *fetch) part(
 		}
 		for chunk := range begun[0].chunks {
 			written, err := to.Write(chunk)
-			if n += int64(written); err != nil {
+			n += int64(written)
+			if err != nil {
 				return n, err
 			}
 			progress(have + n)

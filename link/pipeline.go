@@ -63,7 +63,8 @@ func (p *pipeline) forward(ctx context.Context, a *answer) error {
 			Source: a.Cluster, Generation: a.Generation, Group: p.follower.group,
 			Position: p.last, Fingerprint: item.Fingerprint, Inner: item.Data,
 		})
-		if p.heldBytes += len(item.Data); p.heldBytes >= windowBytes/4 || len(p.held) >= windowItems/4 {
+		p.heldBytes += len(item.Data)
+		if p.heldBytes >= windowBytes/4 || len(p.held) >= windowItems/4 {
 			if err := p.flush(ctx, a); err != nil {
 				return err
 			}

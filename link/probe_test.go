@@ -53,7 +53,7 @@ func TestTheProbeAcceptsOnlyATokenThatMayFence(t *testing.T) {
 	dead.Close()
 	for token, want := range map[string]string{"fence": "", "read": "--link-fence-token-file", "wrong": "--link-token-file"} {
 		err := linkWithToken(t, token, dead.address(), n.address()).ProbeFence(t.Context())
-		if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+		if (err == nil) != (want == "") || (err != nil && !strings.Contains(err.Error(), want)) {
 			t.Errorf("token %q: %v, want %q", token, err, want)
 		}
 	}

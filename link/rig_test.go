@@ -105,7 +105,8 @@ func (h *history) ReadLink(index, term, hash uint64, bytesMax int) (replication.
 		return r, nil
 	}
 	for _, e := range h.entries[index-1:] {
-		if bytesMax -= len(e.Data); bytesMax < 0 && len(r.Entries) > 0 {
+		bytesMax -= len(e.Data)
+		if bytesMax < 0 && len(r.Entries) > 0 {
 			break
 		}
 		r.Entries = append(r.Entries, e)

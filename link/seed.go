@@ -189,7 +189,8 @@ func (f *fetch) file(ctx context.Context, address string, x wire.SeedFile, progr
 	progress(have)
 	for have < x.Bytes {
 		n, err := f.part(ctx, address, x, io.MultiWriter(io.NewOffsetWriter(out, have), sum), have, progress)
-		if have += n; err != nil {
+		have += n
+		if err != nil {
 			return errors.Join(err, f.sync(out, x))
 		}
 	}

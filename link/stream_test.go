@@ -136,7 +136,8 @@ func TestEntriesAreSentWithoutWaitingForAcknowledgements(t *testing.T) {
 					t.Fatalf("compress %v: the primary knows of %+v, the standby has applied %+v", compress, got, want)
 				}
 			}
-			if time.Sleep(time.Minute); m.reads.Load() != 1 {
+			time.Sleep(time.Minute)
+			if m.reads.Load() != 1 {
 				t.Errorf("compress %v: %d reads, want one stream that outlasts an idle minute", compress, m.reads.Load())
 			}
 		})
@@ -151,7 +152,8 @@ func TestAPrimaryThatDoesNotStreamIsPolled(t *testing.T) {
 		synctest.Wait() // otherwise the first heartbeat may overwrite a read's position with an older one
 		for range 5 {
 			h.many(2, 3)
-			if synctest.Wait(); !same(r, h) || m.notes.of("reader").Position != h.last() {
+			synctest.Wait()
+			if !same(r, h) || m.notes.of("reader").Position != h.last() {
 				t.Fatalf("the standby is at %+v, the primary at %+v", r.Standing().Position, h.last())
 			}
 		}
@@ -171,7 +173,8 @@ func TestAStreamForwardsNoMoreThanAWindowOfBytes(t *testing.T) {
 			t.Errorf("%d bytes are unapplied, and the window is %d", size, windowBytes)
 		}
 		r.hold(0)
-		if synctest.Wait(); !same(r, h) {
+		synctest.Wait()
+		if !same(r, h) {
 			t.Error("the rest was not replayed")
 		}
 	})
@@ -185,7 +188,8 @@ func TestCompressionShrinksTextAndKeepsRandomBytes(t *testing.T) {
 			m.follow(t, r, compress)
 			for i := range 200 {
 				h.add(2, data(i))
-				if synctest.Wait(); !same(r, h) {
+				synctest.Wait()
+				if !same(r, h) {
 					t.Fatalf("compress %v: entry %d has not arrived", compress, i)
 				}
 			}
@@ -230,7 +234,8 @@ func TestAStreamEndsWhenItsReaderIsNoLongerAdmitted(t *testing.T) {
 			m.follow(t, newReplica(), false)
 			time.Sleep(5 * time.Second)
 			revoked.Store(true)
-			if time.Sleep(2 * time.Second); m.reads.Load() < 2 {
+			time.Sleep(2 * time.Second)
+			if m.reads.Load() < 2 {
 				t.Errorf("%s, and the stream continues", name)
 			}
 		})
@@ -284,7 +289,8 @@ func TestANodeDoesNotReadWhileItsLeaderAdvances(t *testing.T) {
 		if n := m.reads.Load(); n > 0 {
 			t.Errorf("%d reads", n)
 		}
-		if time.Sleep(2 * silentBefore); r.Standing().Position != h.last() {
+		time.Sleep(2 * silentBefore)
+		if r.Standing().Position != h.last() {
 			t.Error("the node did not read after its leader had stopped")
 		}
 	})

@@ -299,7 +299,8 @@ func TestAnUnansweredSwitchoverKeepsTheRecordOfAnEarlierCancellation(t *testing.
 	if first := (member{a, 1}).Standing(0); first.Switch == "before" || !first.Cancelled {
 		t.Errorf("in the end: %+v", first)
 	}
-	if c.cancelAbandoned((member{a, 1}).Standing(0)); len(c.abandoned) != 0 {
+	c.cancelAbandoned((member{a, 1}).Standing(0))
+	if len(c.abandoned) != 0 {
 		t.Errorf("still to be cancelled: %v", c.abandoned)
 	}
 }

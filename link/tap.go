@@ -66,7 +66,8 @@ func (t *Tap) File(ctx context.Context, address string, s wire.Seed, x wire.Seed
 		if n > 0 {
 			pause, tries = backOffMin, 0
 		}
-		if tries++; err != nil && (tries >= seedTries || ctx.Err() != nil || errors.Is(err, errSeedGone)) {
+		tries++
+		if err != nil && (tries >= seedTries || ctx.Err() != nil || errors.Is(err, errSeedGone)) {
 			return err
 		}
 		if err != nil {

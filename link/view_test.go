@@ -165,7 +165,7 @@ func TestAReaderLeavesAStuckNodeWhileTheOthersKeepAdvancing(t *testing.T) {
 	for beat := range uint64(4) {
 		v.contact(1, 0, 10, now)
 		v.contact(1, 1, 11+beat, now)
-		if to, found := v.better(1, 0, 10); found != (time.Duration(beat)*beatInterval >= silentBefore) || found && to != 1 {
+		if to, found := v.better(1, 0, 10); found != (time.Duration(beat)*beatInterval >= silentBefore) || (found && to != 1) {
 			t.Errorf("at beat %d: node %d, %v", beat, to, found)
 		}
 		now = now.Add(beatInterval)

@@ -93,7 +93,8 @@ func (n *Node) takeAsk(from uint64, payload []byte) error {
 		defer panics.Recover(n.logger, panics.Peer, nil)
 		slots <- struct{}{}
 		defer func() { <-slots }()
-		if n.waitingAsks.Add(-1); n.ctx.Err() != nil {
+		n.waitingAsks.Add(-1)
+		if n.ctx.Err() != nil {
 			return
 		}
 		answer := respond(from, q.text)

@@ -96,11 +96,13 @@ func TestLeadershipIsNotHandedOverForBalanceWhileAFollowerIsSentASnapshot(t *tes
 	overloaded := map[uint64]int{1: 3}
 
 	kept := g.retain(2, 1)
-	if g.handTo(overloaded); g.raw.BasicStatus().LeadTransferee != 0 {
+	g.handTo(overloaded)
+	if g.raw.BasicStatus().LeadTransferee != 0 {
 		t.Fatal("leadership is transferred while node 2 is sent a snapshot")
 	}
 	g.endRetention(2, kept)
-	if g.handTo(overloaded); g.raw.BasicStatus().LeadTransferee != 3 {
+	g.handTo(overloaded)
+	if g.raw.BasicStatus().LeadTransferee != 3 {
 		t.Error("leadership is not transferred to node 3 after the snapshot has ended")
 	}
 }

@@ -56,7 +56,8 @@ func (n *Node) sendBeacon(to uint64, urgent bool) {
 // tickBeacons sends this node's periodic status message to its peers when that is due. It is called
 // once a tick.
 func (n *Node) tickBeacons() {
-	if n.ticks++; n.ticks%beaconTicks != 0 {
+	n.ticks++
+	if n.ticks%beaconTicks != 0 {
 		return
 	}
 	for _, id := range n.peers() {

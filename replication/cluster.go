@@ -265,7 +265,7 @@ func (n *Node) admit(h transport.Hello) error {
 	if !member {
 		return fmt.Errorf("node %d is not a member of this cluster", h.From)
 	}
-	return n.admitData(h.From, h.Fresh && voter && (n.wasRegistered(h.From) || n.opts.Known != nil && n.opts.Known(h.From)))
+	return n.admitData(h.From, h.Fresh && voter && (n.wasRegistered(h.From) || (n.opts.Known != nil && n.opts.Known(h.From))))
 }
 
 // admitData refuses a voter whose handshake shows that it has no data. A founding member may have
@@ -337,7 +337,7 @@ func (n *Node) balance() {
 			mine = append(mine, g)
 		}
 	}
-	if len(voters) < 2 || n.opts.Placed != nil && n.opts.Placed() || len(mine) <= (len(groups)+len(voters)-1)/len(voters) {
+	if len(voters) < 2 || (n.opts.Placed != nil && n.opts.Placed()) || len(mine) <= (len(groups)+len(voters)-1)/len(voters) {
 		return
 	}
 	quietest := slices.MinFunc(mine, func(a, b *Group) int { return cmp.Compare(sent[a], sent[b]) })

@@ -27,7 +27,8 @@ func TestTheWatchdogToleratesAFullDisk(t *testing.T) {
 	if fatal != nil {
 		t.Fatalf("a disk that was full, and has had less than %v since: %v", o.DiskSilence, fatal)
 	}
-	if beats(2 * o.TickInterval); fatal == nil {
+	beats(2 * o.TickInterval)
+	if fatal == nil {
 		t.Error("a disk that has not answered for longer")
 	}
 }

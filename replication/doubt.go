@@ -25,7 +25,7 @@ type doubt struct {
 type logEnd struct{ term, index uint64 }
 
 func (e logEnd) before(o logEnd) bool {
-	return e.term < o.term || e.term == o.term && e.index < o.index
+	return e.term < o.term || (e.term == o.term && e.index < o.index)
 }
 
 // The flags of a frameLogEnd.
@@ -160,7 +160,7 @@ func (g *Group) tickDoubt() {
 	if d.floor == nil && complete {
 		d.floor = &best
 	}
-	if g.remote() || d.floor != nil && !g.logEnd().before(*d.floor) {
+	if g.remote() || (d.floor != nil && !g.logEnd().before(*d.floor)) {
 		g.doubt = nil
 		g.logger.Info("this replica has its vote again")
 		if g.leader == 0 {
@@ -203,7 +203,7 @@ func (g *Group) endTerm(node uint64) {
 // outlivedLoss handles a learner that has applied entries which all voters have lost in a loss of
 // power. It reports whether that explains the fault f, and then discards the learner's replica.
 func (g *Group) outlivedLoss(f Fault) bool {
-	if f.Kind != FaultDiverged || g.syncing.recorded == markSynced && !g.last.relaxes || !g.members.learner(g.env.self) {
+	if f.Kind != FaultDiverged || (g.syncing.recorded == markSynced && !g.last.relaxes) || !g.members.learner(g.env.self) {
 		return false
 	}
 	const reason = "the group's voters have lost entries that this replica has applied"

@@ -201,7 +201,7 @@ func (g *Group) contradiction(m *pb.Message) (f Fault, found bool) {
 		}
 		own, err := g.log.Term(index)
 		compacted := err != nil && index <= g.last.index
-		if err == nil && term != 0 && own != term || compacted && term > g.last.term {
+		if (err == nil && term != 0 && own != term) || (compacted && term > g.last.term) {
 			detail := fmt.Sprintf("group %d differs at entry %d, and is committed up to entry %d", g.id, index, g.commit)
 			return Fault{FaultDiverged, g.env.self, detail}, true
 		}

@@ -416,7 +416,7 @@ func (g *Group) handle(e *event) {
 // receiveRaft passes a peer's message to Raft. If Raft refuses it, for example because the sender
 // is not a member, that is only logged.
 func (g *Group) receiveRaft(from uint64, m *pb.Message) {
-	if g.remote() && g.refusesEntries(from, m) || g.doubt != nil && g.doubts(from, m) {
+	if (g.remote() && g.refusesEntries(from, m)) || (g.doubt != nil && g.doubts(from, m)) {
 		return
 	}
 	switch m.GetType() {
@@ -661,7 +661,7 @@ func (g *Group) stop(err error) {
 func (g *Group) setMembers(m membership) {
 	g.members = m
 	g.inquiries.alone.Store(0)
-	g.hasReplica.Store(g.system() || !g.remote() && !g.rebuilding)
+	g.hasReplica.Store(g.system() || (!g.remote() && !g.rebuilding))
 	g.env.peers(g.id, m)
 	g.rewatch()
 }

@@ -156,7 +156,7 @@ func (h *history) retiredBytes() (records, files int64) {
 
 // pressed reports whether the disk is too full for the window. Safe from any goroutine.
 func (h *history) pressed() bool {
-	return h.n.full.Load() != nil || h.n.holds.pressed() || h.Spare != nil && h.Spare() < 2*h.n.opts.SegmentBytes
+	return h.n.full.Load() != nil || h.n.holds.pressed() || (h.Spare != nil && h.Spare() < 2*h.n.opts.SegmentBytes)
 }
 
 // advance moves the window. written is the number of bytes that the log has written.

@@ -82,7 +82,7 @@ func (h *history) addReaders(n int) {
 // full disk.
 func (p *Past) Err() error {
 	n := p.h.n
-	if n.full.Load() != nil || n.log.Stats().Bytes-p.written > uint64(n.opts.SegmentBytes) && p.h.pressed() {
+	if n.full.Load() != nil || (n.log.Stats().Bytes-p.written > uint64(n.opts.SegmentBytes) && p.h.pressed()) {
 		return errors.New("the disk is too full to keep the log for a search")
 	}
 	return nil

@@ -144,7 +144,7 @@ func (h *holds) save(last bool) error {
 			h.dirty = true
 		}
 	}
-	if !h.dirty || !last && h.now().Sub(h.saved) < holdsSaveEvery {
+	if !h.dirty || (!last && h.now().Sub(h.saved) < holdsSaveEvery) {
 		h.mu.Unlock()
 		return nil
 	}

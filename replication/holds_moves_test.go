@@ -36,13 +36,15 @@ func TestANewReplicaReportsRetentionAsLostOnlyOnceItHasEnded(t *testing.T) {
 	r.observe(groups, nil)
 	r.observe(groups, firsts)
 	r.pass(time.Hour)
-	if r.observe(groups, firsts); r.one(500).State == HoldLost {
+	r.observe(groups, firsts)
+	if r.one(500).State == HoldLost {
 		t.Error("the entries are lost although the older replicas retain them")
 	}
 	r.pass(time.Second)
 	r.observe(groups, firsts)
 	r.note("standby", 0, 1, 100)
-	if r.observe(groups, firsts); r.one(500).State != HoldLost {
+	r.observe(groups, firsts)
+	if r.one(500).State != HoldLost {
 		t.Error("the entries are not lost although the older replicas may have gone")
 	}
 }
@@ -51,7 +53,8 @@ func TestANewGroupIsRetainedFromItsStartForEveryReader(t *testing.T) {
 	r := newHoldsRig(t)
 	r.reserve("backup", 0, map[uint64]uint64{1: 100})
 	r.added(2)
-	if r.reserve("backup", 0, map[uint64]uint64{1: 200}); !r.needs(2, firstIndex+1) {
+	r.reserve("backup", 0, map[uint64]uint64{1: 200})
+	if !r.needs(2, firstIndex+1) {
 		t.Error("a reader that does not know the group yet has released its log")
 	}
 }

@@ -81,16 +81,19 @@ func TestRetentionKeepsTheEntriesThatTheStandbyHasNotRead(t *testing.T) {
 func TestRetentionEndsForAnUnreachableStandby(t *testing.T) {
 	r := newHoldsRig(t)
 	r.note("standby", 0, 1, 100)
-	if r.pass(time.Hour); !r.needs(1, 200) || !r.one(2).Holding {
+	r.pass(time.Hour)
+	if !r.needs(1, 200) || !r.one(2).Holding {
 		t.Error("the hold ended early")
 	}
-	if r.pass(time.Second); r.needs(1, 200) {
+	r.pass(time.Second)
+	if r.needs(1, 200) {
 		t.Error("the hold outlasts its silence")
 	}
 	if h := r.one(2); h.Holding || !strings.Contains(h.Reason, "unreachable") || h.Silent != 3601 {
 		t.Errorf("hold %+v", h)
 	}
-	if r.note("standby", 0, 1, 100); !r.needs(1, 200) {
+	r.note("standby", 0, 1, 100)
+	if !r.needs(1, 200) {
 		t.Error("a standby that is back is not held for")
 	}
 }
@@ -102,14 +105,16 @@ func TestRetentionEndsOnAFullVolume(t *testing.T) {
 		t.Errorf("%d bytes are left, want 700", h.Left)
 	}
 	r.disk.UsedBytes, r.disk.AvailBytes = 800, 200
-	if r.pass(2 * time.Second); r.needs(1, 200) {
+	r.pass(2 * time.Second)
+	if r.needs(1, 200) {
 		t.Error("held on a volume that is full")
 	}
 	if h := r.one(2); h.Holding || h.Left != 0 || !strings.Contains(h.Reason, "80 %") {
 		t.Errorf("hold %+v", h)
 	}
 	r.err = errors.New("no answer")
-	if r.pass(2 * time.Second); !r.needs(1, 200) || r.one(2).Left != -1 {
+	r.pass(2 * time.Second)
+	if !r.needs(1, 200) || r.one(2).Left != -1 {
 		t.Error("a volume that cannot be looked at counts as full")
 	}
 }
@@ -147,7 +152,8 @@ func TestRetentionSurvivesARestart(t *testing.T) {
 	if h := r.one(2); h.Level != 7 {
 		t.Errorf("what the standby's members read was forgotten: %+v", h)
 	}
-	if r.pass(holdGrace + time.Second); r.needs(1, 200) {
+	r.pass(holdGrace + time.Second)
+	if r.needs(1, 200) {
 		t.Error("a standby that did not come back is held for")
 	}
 }
@@ -164,13 +170,16 @@ func TestALongExpiredRetentionIsForgotten(t *testing.T) {
 	listed()
 	r.pass(holdForgotten)
 	r.open() // a restart must not reset the time of the standby's last contact
-	if r.pass(time.Hour); !listed() {
+	r.pass(time.Hour)
+	if !listed() {
 		t.Error("it is forgotten early")
 	}
-	if r.pass(time.Second); listed() {
+	r.pass(time.Second)
+	if listed() {
 		t.Error("it is shown for ever")
 	}
-	if r.open(); listed() {
+	r.open()
+	if listed() {
 		t.Error("it is shown again after a restart")
 	}
 }
@@ -189,10 +198,12 @@ func TestRetentionIsSavedPeriodically(t *testing.T) {
 	if !saved() {
 		t.Error("the first word of a standby was not saved")
 	}
-	if r.note("standby", 0, 1, 101); saved() {
+	r.note("standby", 0, 1, 101)
+	if saved() {
 		t.Error("saved twice within the interval")
 	}
-	if r.pass(holdsSaveEvery); !saved() || saved() {
+	r.pass(holdsSaveEvery)
+	if !saved() || saved() {
 		t.Error("not saved after the interval, or without need")
 	}
 }
@@ -209,7 +220,8 @@ func TestAFailedSaveOfRetentionIsRetried(t *testing.T) {
 	if err := r.save(false); err != nil {
 		t.Fatal(err)
 	}
-	if r.open(); !r.needs(1, 200) {
+	r.open()
+	if !r.needs(1, 200) {
 		t.Error("the hold is forgotten")
 	}
 }
@@ -252,7 +264,8 @@ func TestASavedRetentionSurvivesAPowerCut(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.fs = mem.CrashClone(vfs.CrashCloneCfg{})
-	if r.open(); !r.needs(1, 200) {
+	r.open()
+	if !r.needs(1, 200) {
 		t.Error("the hold is forgotten")
 	}
 }

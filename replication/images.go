@@ -189,14 +189,14 @@ type following struct {
 func (x *images) plan(f following) (drop int, more bool) {
 	n := len(x.list)
 	switch {
-	case f.pressed || !f.followed && !f.fenced:
+	case f.pressed || (!f.followed && !f.fenced):
 		return n, false
 	case !f.followed:
 		return 0, false
 	case n > 1 && x.list[1].reached(f.at):
 		drop, n = 1, n-1
 	}
-	newest := n == 0 || x.list[drop].reached(f.at) && f.written != x.written
+	newest := n == 0 || (x.list[drop].reached(f.at) && f.written != x.written)
 	return drop, n < imagesMax && newest
 }
 
@@ -216,7 +216,7 @@ func (k *keeper) image(ctx context.Context, written uint64) {
 	// The log written between two images must be kept, so heavy writing makes the next image due
 	// sooner.
 	early := n.mono()-x.tried < n.opts.ImageInterval && written-x.written < imageEvery*uint64(n.opts.CheckpointBytes)
-	if !more || x.tried != 0 && early {
+	if !more || (x.tried != 0 && early) {
 		return
 	}
 	x.tried = n.mono()

@@ -110,11 +110,13 @@ func TestTheNewestReachedImageAndItsSuccessorAreKept(t *testing.T) {
 func TestASpentSegmentIsKeptUntilOlderImagesAreGone(t *testing.T) {
 	r := newImagesRig(t)
 	s := log.SegmentInfo{ID: 7, Bytes: 100, Groups: []log.GroupRange{{Group: 1, First: 2, Last: 9}}}
-	if r.spend(s); r.need(s.ID) || r.spent(7) || r.spentBytes() != 0 {
+	r.spend(s)
+	if r.need(s.ID) || r.spent(7) || r.spentBytes() != 0 {
 		t.Error("without an image a segment is kept")
 	}
 	r.made(12)
-	if r.spend(s); !r.need(s.ID) || !r.spent(7) || r.spentBytes() != 100 {
+	r.spend(s)
+	if !r.need(s.ID) || !r.spent(7) || r.spentBytes() != 100 {
 		t.Error("a segment is not kept that the state of now has only just ceased to need")
 	}
 	r.made(25) // a later image, which does not need the segment
@@ -124,7 +126,8 @@ func TestASpentSegmentIsKeptUntilOlderImagesAreGone(t *testing.T) {
 	if err := r.drop(); err != nil || r.need(s.ID) {
 		t.Errorf("it is kept for an image begun after it was spent, %v", err)
 	}
-	if r.dropped(7); r.spent(7) {
+	r.dropped(7)
+	if r.spent(7) {
 		t.Error("a segment that is gone is remembered")
 	}
 }
@@ -155,7 +158,8 @@ func TestARestartKeepsCompleteImagesAndRemovesOthers(t *testing.T) {
 		t.Errorf("image %+v", i)
 	}
 	s := log.SegmentInfo{ID: 7, Groups: []log.GroupRange{{Group: 1, First: 2, Last: 9}}}
-	if r.spend(s); !r.need(s.ID) {
+	r.spend(s)
+	if !r.need(s.ID) {
 		t.Error("after a restart a segment is not kept for the images")
 	}
 }
@@ -188,7 +192,8 @@ func TestAReservationRetainsTheLogButDoesNotCountAsAStandby(t *testing.T) {
 	if err := r.save(true); err != nil {
 		t.Fatal(err)
 	}
-	if r.open(); !r.list["former"].Reserved || r.one(2).Positions[1] != 100 {
+	r.open()
+	if !r.list["former"].Reserved || r.one(2).Positions[1] != 100 {
 		t.Errorf("after a restart: %+v", r.list["former"])
 	}
 	r.note("standby", 5, 1, 70)
@@ -198,7 +203,8 @@ func TestAReservationRetainsTheLogButDoesNotCountAsAStandby(t *testing.T) {
 	}
 	r.drop("standby")
 	r.drop("another")
-	if r.pass(2 * r.silent); r.needs(1, 101) || len(r.report(nil, nil)) != 0 {
+	r.pass(2 * r.silent)
+	if r.needs(1, 101) || len(r.report(nil, nil)) != 0 {
 		t.Error("one that never came is remembered")
 	}
 }

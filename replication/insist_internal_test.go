@@ -15,7 +15,8 @@ func TestInsistResendsLostCommandsAndReturnsOnTheirEffect(t *testing.T) {
 		g, _ := bare(1)
 		sent, applied := 0, new(atomic.Bool)
 		lossy := func(commands []byte) error {
-			if sent++; sent < 3 || string(commands) != "x" {
+			sent++
+			if sent < 3 || string(commands) != "x" {
 				return nil // drop the commands, as a group without a leader does
 			}
 			go func() {

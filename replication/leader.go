@@ -158,7 +158,7 @@ func (g *Group) tell(node uint64) {
 // readiness, and the registered nodes.
 func (g *Group) leadApplied(r *report) {
 	l := g.lead
-	l.ready = l.ready || g.standby && r.term == l.term // a standby has no LeaderUp, only Raft's empty entry
+	l.ready = l.ready || (g.standby && r.term == l.term) // a standby has no LeaderUp, only Raft's empty entry
 	if r.leadTerm == l.term {
 		l.ready = true
 		l.entries = max(0, l.entries-r.entries)
@@ -167,7 +167,8 @@ func (g *Group) leadApplied(r *report) {
 	if l.tickStamp != 0 && r.stamp >= l.tickStamp {
 		l.tickStamp = 0
 	}
-	if g.tellNews(); !l.ready || g.standby {
+	g.tellNews()
+	if !l.ready || g.standby {
 		return
 	}
 	for _, at := range r.nodes {
@@ -190,7 +191,8 @@ func (g *Group) tickLead() {
 	if g.env.readOnly() != nil {
 		g.giveWay() // even if not ready: with a full disk it never applies its LeaderUp
 	}
-	if g.tickBulletins(); !l.ready || g.standby {
+	g.tickBulletins()
+	if !l.ready || g.standby {
 		return
 	}
 	t := g.env.electionTime()
@@ -200,7 +202,7 @@ func (g *Group) tickLead() {
 			g.tell(id)
 		}
 		silent := id != g.env.self && g.env.mono()-max(g.env.heard(id), l.since) > 3*t
-		member := g.members.member(id) || slices.Contains(g.env.cluster.Load().ids, id) && !slices.Contains(g.members.removed, id)
+		member := g.members.member(id) || (slices.Contains(g.env.cluster.Load().ids, id) && !slices.Contains(g.members.removed, id))
 		if !silent && member {
 			continue
 		}
@@ -258,7 +260,7 @@ func (g *Group) pack() {
 		return
 	}
 	for g.lead == l {
-		if len(l.control) == 0 && len(l.pending) == 0 || l.entriesBytes > windowBytes {
+		if (len(l.control) == 0 && len(l.pending) == 0) || l.entriesBytes > windowBytes {
 			return
 		}
 		if g.env.readOnly() != nil {

@@ -105,11 +105,13 @@ func TestANonMemberIsDeclaredDownAlthoughItIsReachable(t *testing.T) {
 	now := time.Hour
 	g.env.mono = func() time.Duration { return now }
 	g.env.heard = func(uint64) time.Duration { return now }
-	if g.tickLead(); len(g.lead.control) != 0 {
+	g.tickLead()
+	if len(g.lead.control) != 0 {
 		t.Fatalf("a member that is heard: %q", g.lead.control)
 	}
 	g.setMembers(firstMembership(map[uint64]string{1: "a", 3: "c"}))
-	if g.tickLead(); !strings.Contains(string(g.lead.control), "-\x02") {
+	g.tickLead()
+	if !strings.Contains(string(g.lead.control), "-\x02") {
 		t.Errorf("a node that was removed: %q", g.lead.control)
 	}
 }
@@ -149,16 +151,19 @@ func TestSnapshotsAreStagedOneAtATime(t *testing.T) {
 func TestANodeRegistersOnlyAsAMemberOfAPrimary(t *testing.T) {
 	g, net := bare(1)
 	g.leader = 2
-	if g.askRegistration(); len(net.sent) != 1 {
+	g.askRegistration()
+	if len(net.sent) != 1 {
 		t.Fatal("a member did not ask")
 	}
 	g.standby = true
-	if g.askRegistration(); len(net.sent) != 1 {
+	g.askRegistration()
+	if len(net.sent) != 1 {
 		t.Error("a node of a standby asks")
 	}
 	g.standby = false
 	g.setMembers(firstMembership(map[uint64]string{2: "b", 3: "c"}))
-	if g.askRegistration(); len(net.sent) != 1 {
+	g.askRegistration()
+	if len(net.sent) != 1 {
 		t.Error("a node that was removed asks on")
 	}
 }
@@ -263,7 +268,8 @@ func TestABusyLeaderWaitsUntilAsMuchIsPendingAsIsInFlight(t *testing.T) {
 		for commands := range slices.Chunk(make([]byte, c.pending), batchBytes) {
 			l.pending = append(l.pending, arrival{2, forward{commands: commands}})
 		}
-		if g.pack(); c.goes && l.bytes != 0 || !c.goes && l.bytes != c.pending {
+		g.pack()
+		if (c.goes && l.bytes != 0) || (!c.goes && l.bytes != c.pending) {
 			t.Errorf("%+v: %d bytes wait", c, l.bytes)
 		}
 	}
@@ -278,7 +284,8 @@ func TestALeaderWithoutFollowersLeavesBatchingToItsLog(t *testing.T) {
 	l.bytes = 1
 	l.control = nil
 	l.pending = []arrival{{1, forward{commands: []byte{0}}}}
-	if g.pack(); l.bytes != 0 {
+	g.pack()
+	if l.bytes != 0 {
 		t.Errorf("%d bytes wait", l.bytes)
 	}
 }

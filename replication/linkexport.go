@@ -60,7 +60,8 @@ func (s *fetchedSnapshot) WriteWhole(w io.Writer) (written int64, err error) {
 			return written, err
 		}
 		n, err := w.Write(r.b)
-		if written += int64(n); err != nil {
+		written += int64(n)
+		if err != nil {
 			return written, err
 		}
 	}

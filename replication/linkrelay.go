@@ -278,7 +278,7 @@ func (l LinkLog) Read(ctx context.Context, index, term, hash uint64, bytesMax in
 			purged++
 		}
 	}
-	if best.Status == ReadAhead || best.Status == ReadPurged && purged > len(s.Voters)/2 {
+	if best.Status == ReadAhead || (best.Status == ReadPurged && purged > len(s.Voters)/2) {
 		return best, nil
 	}
 	return LinkRead{}, l.unanswered(err)

@@ -45,7 +45,7 @@ func (g *Group) change(q request, answer func(err error, retry bool)) {
 		answer(g.err, false)
 		return
 	}
-	if g.satisfied(q) && (g.lead != nil || q.verb < verbHost && !g.remote()) {
+	if g.satisfied(q) && (g.lead != nil || (q.verb < verbHost && !g.remote())) {
 		g.succeed(answer)
 		return
 	}

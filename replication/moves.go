@@ -139,7 +139,8 @@ func (g *Group) mayDemote(node uint64, voters []uint64) error {
 		if id == node {
 			continue
 		}
-		if rest++; id == g.env.self || g.answersHeartbeats(id) && g.following(id) {
+		rest++
+		if id == g.env.self || (g.answersHeartbeats(id) && g.following(id)) {
 			reachable++
 		}
 	}

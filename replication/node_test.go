@@ -332,7 +332,7 @@ const roleAt, roleBulk = 8 + 17 + 1, 0
 func (h *halfOpen) carry(near net.Conn, to string) {
 	defer near.Close()
 	head := make([]byte, roleAt+1)
-	if _, err := io.ReadFull(near, head); err != nil || !h.small.Load() || head[roleAt] == roleBulk && !h.big.Load() {
+	if _, err := io.ReadFull(near, head); err != nil || !h.small.Load() || (head[roleAt] == roleBulk && !h.big.Load()) {
 		return
 	}
 	far, err := h.host.DialContext(context.Background(), "tcp", to)

@@ -33,7 +33,8 @@ func (g *Group) discard(index, term uint64, b *bulletin) bool {
 	}
 	started := g.rebuild(index, term, func() error {
 		g.apply.round()
-		if hide(); fed { // hide here too: the apply goroutine may run before discard returns
+		hide()
+		if fed { // hide here too: the apply goroutine may run before discard returns
 			g.apply.feed.resume()
 		}
 		if err := g.apply.feed.feeder.Vacate(index, term); err != nil {

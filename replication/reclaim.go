@@ -136,7 +136,7 @@ func (k *keeper) round(ctx context.Context) {
 	k.n.observeHolds()
 	k.image(ctx, stats.Bytes) // before the checkpoint, which may move the stored state past a new standby's position
 	grown := stats.Bytes - k.sinceBytes
-	if grown >= uint64(k.n.opts.CheckpointBytes) || grown > 0 && k.n.mono()-k.since > checkpointEvery {
+	if grown >= uint64(k.n.opts.CheckpointBytes) || (grown > 0 && k.n.mono()-k.since > checkpointEvery) {
 		k.since = k.n.mono()
 		k.sinceBytes = stats.Bytes
 		k.n.checkpoint(ctx)
@@ -250,7 +250,8 @@ func (n *Node) recent(segments []log.SegmentInfo) bool {
 
 // drop removes a segment, or leaves that to the history window.
 func (k *keeper) drop(s log.SegmentInfo) error {
-	if k.n.truncate(s); k.n.history.retire(s) {
+	k.n.truncate(s)
+	if k.n.history.retire(s) {
 		return nil
 	}
 	return k.n.log.Drop(s.ID)

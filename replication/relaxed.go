@@ -84,7 +84,7 @@ func (g *Group) mayHaveLost() bool {
 	if w.handedOver != 0 && w.handedOver == w.applied && w.handedOver+1 == g.term && !g.lostEntries() {
 		return false // this node has the whole log of the previous leader
 	}
-	return w.pending() || !w.registered && !g.soleVoter()
+	return w.pending() || (!w.registered && !g.soleVoter())
 }
 
 func (g *Group) soleVoter() bool {

@@ -424,7 +424,8 @@ func TestDeferrableCommandsWaitBrieflyToShareABatch(t *testing.T) {
 		time.Sleep(laterDelay / 2)
 		_ = s.submit([]byte("c"), 1, true)
 		time.Sleep(laterDelay - time.Microsecond)
-		if synctest.Wait(); woken.Load() != 1 {
+		synctest.Wait()
+		if woken.Load() != 1 {
 			t.Fatal("the delay of what has left ended the wait of what came after it")
 		}
 		time.Sleep(time.Microsecond)

@@ -277,7 +277,7 @@ func (s *snapshots) begin(r io.Closer) bool {
 // snapshots if Raft refuses it. A snapshot that is not newer than a discarded replica is refused
 // here.
 func (g *Group) offerSnapshot(from uint64, m *pb.Message) {
-	if g.err != nil || g.remote() && m.GetSnapshot().GetMetadata().GetIndex() <= g.last.index {
+	if g.err != nil || (g.remote() && m.GetSnapshot().GetMetadata().GetIndex() <= g.last.index) {
 		g.snapshots.release()
 		return
 	}

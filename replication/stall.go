@@ -25,15 +25,17 @@ type stall struct {
 
 // tick takes one sample and reports whether the group is stalled.
 func (s *stall) tick(steps uint64, hasWork bool, interval time.Duration) bool {
-	if s.waiting++; !hasWork || steps != s.steps {
+	s.waiting++
+	if !hasWork || steps != s.steps {
 		s.waiting = 0
 	}
 	s.steps = steps
 	waited := time.Duration(s.waiting) * interval
-	if s.calm++; waited >= recoveredAfter {
+	s.calm++
+	if waited >= recoveredAfter {
 		s.calm = 0
 	}
-	return waited >= stalledAfter || s.entry.Load() != 0 && time.Duration(s.calm)*interval <= 2*recoveredAfter
+	return waited >= stalledAfter || (s.entry.Load() != 0 && time.Duration(s.calm)*interval <= 2*recoveredAfter)
 }
 
 func (g *Group) tickStall() {

@@ -106,7 +106,7 @@ func (g *Group) standsBy(r *report) bool {
 	}
 	system := o.Machines[o.Groups[0]]
 	standby, _, since := system.Standing()
-	return standby || since == 0 && (o.Seeded || o.Standby && system.Stamp() == 0)
+	return standby || (since == 0 && (o.Seeded || (o.Standby && system.Stamp() == 0)))
 }
 
 // seeded reports whether a group started from the primary's snapshot.

@@ -56,7 +56,7 @@ func (g *Group) bootstrap(founding bool) error {
 	}
 	first, _ := g.log.FirstIndex()
 	interrupted := applied >= first && (g.machine.Conf() == nil || applied == firstIndex) // a crash interrupted rebuild
-	if interrupted || last == 0 && applied > firstIndex && o.Seeded {
+	if interrupted || (last == 0 && applied > firstIndex && o.Seeded) {
 		return g.beginAfter(applied)
 	}
 	if last != 0 || applied > firstIndex || o.Join || !founding {
@@ -146,7 +146,7 @@ func changesMembers(e *pb.Entry) bool { return e.GetType() != pb.EntryNormal }
 // hardState records and returns the message's term and vote if either has changed, and otherwise
 // returns nil.
 func (g *Group) hardState(m *pb.Message) *pb.HardState {
-	if m.Term == nil || m.GetTerm() == g.hard.GetTerm() && m.GetVote() == g.hard.GetVote() {
+	if m.Term == nil || (m.GetTerm() == g.hard.GetTerm() && m.GetVote() == g.hard.GetVote()) {
 		return nil
 	}
 	g.hard = &pb.HardState{Term: m.Term, Vote: m.Vote}

@@ -115,7 +115,7 @@ func (s *submitter) add(commands []byte, n int, later, relaxed bool) error {
 	}
 	s.open = append(s.open, commands...)
 	s.openN += n
-	s.promises = s.promises || n > 0 && !relaxed
+	s.promises = s.promises || (n > 0 && !relaxed)
 	s.openBulk += bulkOf(len(commands))
 	if len(s.open) >= batchBytes || s.openN >= batchCommands {
 		s.seal()
@@ -155,7 +155,7 @@ func (s *submitter) submitJoined(pieces [][]byte, n int) error {
 // reserve waits until the windows have room for bytes, and takes that room. s.mu is held.
 func (s *submitter) reserve(bytes int) error {
 	losses, bulk := s.losses, bulkOf(bytes)
-	for s.err == nil && (s.bytes > 0 && s.bytes+bytes > windowBytes || bulk > 0 && s.bulk.full()) {
+	for s.err == nil && ((s.bytes > 0 && s.bytes+bytes > windowBytes) || (bulk > 0 && s.bulk.full())) {
 		s.held = false // only applying the waiting batches can make room, so they must leave now
 		s.rouse()
 		s.room.Wait()
@@ -193,7 +193,7 @@ func (s *submitter) arm() {
 
 // rouse wakes the group's goroutine if it has something to take.
 func (s *submitter) rouse() {
-	if !s.woken && (s.urgent && s.mayLeave() || s.due()) {
+	if !s.woken && ((s.urgent && s.mayLeave()) || s.due()) {
 		s.woken = true
 		s.wake()
 	}
@@ -201,7 +201,7 @@ func (s *submitter) rouse() {
 
 // mayLeave reports whether the open batch may be sent before it is full.
 func (s *submitter) mayLeave() bool {
-	return s.flying < batchesInFlight || s.bytes < spacedBytes && s.flying < spacedInFlight && s.mono()-s.left >= flightSpacing
+	return s.flying < batchesInFlight || (s.bytes < spacedBytes && s.flying < spacedInFlight && s.mono()-s.left >= flightSpacing)
 }
 
 // due reports whether sealed batches must be sent now.

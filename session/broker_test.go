@@ -213,7 +213,8 @@ func TestASessionIsAttachedUntilItsConnectionCloses(t *testing.T) {
 		if !b.Attached(1, 5) || b.Attached(1, 6) || b.Attached(2, 5) {
 			t.Fatal("not session 5 of group 1 alone")
 		}
-		if end(f, b, s, e); b.Attached(1, 5) {
+		end(f, b, s, e)
+		if b.Attached(1, 5) {
 			t.Errorf("once %s it counts as attached", name)
 		}
 	}

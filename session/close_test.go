@@ -34,11 +34,12 @@ func TestCloseSucceedsOnlyOnceTheEndIsApplied(t *testing.T) {
 				synctest.Wait()
 				apply(Event{Kind: core.EffectReply, Command: entry.KindQos, Session: 1})(b)
 				apply(Event{Kind: core.EffectReply, Command: entry.KindEnd, Session: 2})(b)
-				if synctest.Wait(); len(result) > 0 || f.last().Kind() != entry.KindEnd {
+				synctest.Wait()
+				if len(result) > 0 || f.last().Kind() != entry.KindEnd {
 					t.Fatalf("Close must submit the end and wait; the last command is %T", f.last())
 				}
 				c.then(b)
-				if err := <-result; (err == nil) != (c.cause == "") || err != nil && !strings.Contains(err.Error(), c.cause) {
+				if err := <-result; (err == nil) != (c.cause == "") || (err != nil && !strings.Contains(err.Error(), c.cause)) {
 					t.Errorf("got %v, want the cause %q", err, c.cause)
 				}
 				if n := len(b.group(1).closing); n > 0 {

@@ -94,7 +94,8 @@ func (s *Session) content(c message.Part) ([]byte, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if x, ok := a.fetched[c.Loc]; ok {
-		if x.uses--; x.uses > 0 {
+		x.uses--
+		if x.uses > 0 {
 			a.fetched[c.Loc] = x
 		} else {
 			delete(a.fetched, c.Loc)
@@ -137,7 +138,8 @@ func (a *readAhead) batch(c message.Part, room int) []message.Part {
 	}
 	to := from + 1
 	for ; to < len(a.expected) && to-from < fetchContents; to++ {
-		if room -= int(a.expected[to].Size); room < 0 {
+		room -= int(a.expected[to].Size)
+		if room < 0 {
 			break
 		}
 	}
@@ -161,7 +163,8 @@ func (s *Session) keepAhead(contents []message.Part, data [][]byte) {
 	}
 	for i, c := range contents {
 		x := a.fetched[c.Loc]
-		if x.uses++; x.uses == 1 {
+		x.uses++
+		if x.uses == 1 {
 			x.data = data[i]
 			s.countAhead(len(x.data))
 		}

@@ -103,7 +103,8 @@ func TestReadingAheadIsBoundedInAnyOrder(t *testing.T) {
 		if ahead.Load() < nodeAheadBytes-fetchBytes {
 			t.Errorf("only %d bytes were read ahead", ahead.Load())
 		}
-		if time.Sleep(2 * aheadIdle); ahead.Load() != 0 {
+		time.Sleep(2 * aheadIdle)
+		if ahead.Load() != 0 {
 			t.Errorf("idle sessions keep %d bytes", ahead.Load())
 		}
 	})

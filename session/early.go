@@ -85,7 +85,7 @@ func (u channelUse) allows(cmd entry.Command) bool {
 	case *entry.ChannelClose, *entry.ConfirmSelect:
 		return u&(channelOpen|channelBusy) == channelOpen
 	case *entry.Qos:
-		return u&channelOpen != 0 && (u&channelBusy == 0 || u&channelLimited == 0 && !x.Global)
+		return u&channelOpen != 0 && (u&channelBusy == 0 || (u&channelLimited == 0 && !x.Global))
 	}
 	return u&channelOpen != 0
 }
@@ -278,7 +278,7 @@ func (s *Session) usesAfter(steps []earlyStep) map[uint16]channelUse {
 			u &^= channelBusy
 		}
 		kind := step.cmd.Kind()
-		if !u.allows(step.cmd) || e.failed[channel] && u != 0 || !settled && kind != entry.KindChannelClose {
+		if !u.allows(step.cmd) || (e.failed[channel] && u != 0) || (!settled && kind != entry.KindChannelClose) {
 			return nil
 		}
 		if kind != entry.KindGet {

@@ -80,5 +80,5 @@ func (f *filtered) matches(record []byte) bool {
 		return f.unfiltered
 	}
 	text, isText := message.Value(value).(string)
-	return isText && (f.values[text] || text == "" && f.unfiltered)
+	return isText && (f.values[text] || (text == "" && f.unfiltered))
 }

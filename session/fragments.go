@@ -52,7 +52,7 @@ func FragmentOfSession(fragments entry.Fragments, key string) uint64 {
 // fragmentFor returns the Raft group that will serve a new connection to a fragmented vhost.
 func (b *Broker) fragmentFor(ctx context.Context, a Attach, home Home) (uint64, error) {
 	switch {
-	case b.o.Fragments == nil || a.Group != 0 && home.Fragments.Index(a.Group) < 0:
+	case b.o.Fragments == nil || (a.Group != 0 && home.Fragments.Index(a.Group) < 0):
 		return 0, &Error{Code: core.CodeInternalError, Text: fmt.Sprintf("vhost '%s' has no fragment in group %d", a.Vhost, a.Group)}
 	case a.Group != 0:
 		return a.Group, nil
@@ -87,7 +87,8 @@ func (s *Session) admitToFragment(ctx context.Context, a Attach) error {
 	all := s.fragments.Use(ctx, s.fragmented(), clientID)
 	sessions := 0
 	for group, use := range all {
-		if sessions += use.Sessions; group != s.home.Group && use.Connections > 0 && (use.Sole || a.Client.Sole) {
+		sessions += use.Sessions
+		if group != s.home.Group && use.Connections > 0 && (use.Sole || a.Client.Sole) {
 			refusal = &Error{
 				Code: core.CodePreconditionFailed,
 				Text: "another connection to vhost '" + s.vhost + "' has this client id: close it, or use another id",
@@ -102,7 +103,8 @@ func (s *Session) admitToFragment(ctx context.Context, a Attach) error {
 	if refusal == nil {
 		return nil
 	}
-	if s.Detach(); fresh && s.grant.Named { // End would not remove a session with KeepOnClose
+	s.Detach()
+	if fresh && s.grant.Named { // End would not remove a session with KeepOnClose
 		// If the close cannot be submitted, the session expires by itself.
 		_ = s.group.submitter.Submit(entry.Append(nil, &entry.SessionClose{Session: s.id, Text: refusal.Text}), 1)
 	}
@@ -115,7 +117,7 @@ func (s *Session) acrossFragments(cmd entry.Addressed) bool {
 	var err error
 	if text := core.FragmentRefusal(s.vhost, cmd); text != "" {
 		err = &Error{Code: core.CodeNotImplemented, Text: text}
-	} else if x, ok := cmd.(*entry.QueueDeclare); core.ChangesTopology(cmd) || ok && !x.NoWait {
+	} else if x, ok := cmd.(*entry.QueueDeclare); core.ChangesTopology(cmd) || (ok && !x.NoWait) {
 		err = s.changeFragments(cmd)
 	} else {
 		return false

@@ -31,7 +31,7 @@ func TestAnEndpointWaitsForTheFeatureLevelThatItNeeds(t *testing.T) {
 			}
 			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 			defer cancel()
-			if err := b.awaitLevel(ctx, 1, 2); (err == nil) != (c.text == "") || err != nil && !strings.Contains(err.Error(), c.text) {
+			if err := b.awaitLevel(ctx, 1, 2); (err == nil) != (c.text == "") || (err != nil && !strings.Contains(err.Error(), c.text)) {
 				t.Errorf("%s: %v", name, err)
 			}
 		})

@@ -27,11 +27,13 @@ func TestASessionSubmitsNothingWhileItHasDeferredCommands(t *testing.T) {
 			deferred(b, true)
 			s.Do(&entry.TxSelect{})
 			go func() { _ = s.Flush() }()
-			if synctest.Wait(); len(f.commands) > 0 || len(e.events) > 0 {
+			synctest.Wait()
+			if len(f.commands) > 0 || len(e.events) > 0 {
 				t.Errorf("%s: submitted %v, and the endpoint got %v", name, f.commands, e.events)
 			}
 			end(b)
-			if synctest.Wait(); len(f.commands) != 1 {
+			synctest.Wait()
+			if len(f.commands) != 1 {
 				t.Errorf("%s: submitted %v afterwards", name, f.commands)
 			}
 		})

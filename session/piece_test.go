@@ -32,7 +32,8 @@ func TestAPieceIsEncodedTheSameWithAndWithoutAJoiner(t *testing.T) {
 			t.Errorf("joins %v: %v, %v", joins, f.commands[1:], err)
 		}
 		f.err = errors.New("full")
-		if s.Fragment(1, []byte("d")); !errors.Is(s.Flush(), f.err) {
+		s.Fragment(1, []byte("d"))
+		if !errors.Is(s.Flush(), f.err) {
 			t.Errorf("joins %v: a piece is lost without a word", joins)
 		}
 	}

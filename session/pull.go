@@ -9,7 +9,7 @@ import (
 // consume or a drain, because those commands see only that fragment.
 func (s *Session) pullFor(cmd entry.Command) {
 	credit, isCredit := cmd.(*entry.Credit)
-	if s.pinned || cmd.Kind() != entry.KindGet && cmd.Kind() != entry.KindConsume && !(isCredit && credit.Drain) {
+	if s.pinned || (cmd.Kind() != entry.KindGet && cmd.Kind() != entry.KindConsume && !(isCredit && credit.Drain)) {
 		return
 	}
 	if s.err = s.Flush(); s.err == nil { // earlier commands must not wait for the pull

@@ -87,7 +87,7 @@ func barred(guard ReportsGuard, a *auth.Access, vhost string, reads func(exchang
 	// An authentication service gets no request about reports for the users without the tag.
 	remote := a.Remote() != nil
 	for _, x := range builtinExchanges {
-		if x.Reports != 0 && (!monitors(a) && (remote || guard.NeedsTag(vhost, x)) || !reads(x.Name)) {
+		if x.Reports != 0 && ((!monitors(a) && (remote || guard.NeedsTag(vhost, x))) || !reads(x.Name)) {
 			set |= x.Reports
 		}
 	}

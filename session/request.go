@@ -298,7 +298,7 @@ func (r *Request) readFree(w wishes) error {
 		return nil
 	}
 	n, err := strconv.ParseUint(text, 10, 64)
-	if err != nil && strings.Trim(text, "0123456789") != "" || text == "" {
+	if (err != nil && strings.Trim(text, "0123456789") != "") || text == "" {
 		return fmt.Errorf("%s is %s, but must be a number of seconds", keyExpiry, quoted(text))
 	}
 	r.Expiry = uint32(min(n, math.MaxUint32)) // an overflow is capped too, as the server's maximum will be

@@ -210,7 +210,7 @@ func FuzzParseRequest(f *testing.F) {
 		}
 		b, tableErr := message.ParseTable(message.AppendTable(nil, a))
 		again, errAgain := ParseRequest(b, "", core.SessionPolicy{Session: by, Expiry: -1})
-		if tableErr != nil || (err == nil) != (errAgain == nil) || err == nil && !reflect.DeepEqual(r, again) {
+		if tableErr != nil || (err == nil) != (errAgain == nil) || (err == nil && !reflect.DeepEqual(r, again)) {
 			t.Fatalf("%+v (%v) is %+v (%v, %v) after encoding again", r, err, again, tableErr, errAgain)
 		}
 	})

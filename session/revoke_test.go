@@ -264,7 +264,8 @@ func TestALockIsHeldForOneSliceAtATime(t *testing.T) {
 		}
 	}
 	visitUnlocked(lock, counted, func(value int) {
-		if visited[value]++; value < n {
+		visited[value]++
+		if value < n {
 			values[n+value] = n + value // the map grows meanwhile
 		}
 	})

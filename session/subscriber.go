@@ -137,7 +137,7 @@ func (s *Session) Accept(channel uint16, first, last uint64) {
 // credential revokes no will, because it ends the connection like a network failure. It is safe
 // from any goroutine.
 func (s *Session) revokedWill() string {
-	if s.will == nil || s.external != nil && s.external.lease.Check() != nil {
+	if s.will == nil || (s.external != nil && s.external.lease.Check() != nil) {
 		return ""
 	}
 	return s.access.StillPublishes(s.will.exchange, s.will.key)

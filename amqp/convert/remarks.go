@@ -22,7 +22,8 @@ func Remarks(m amqp10.Map, room int) message.Table {
 		key, _ := amqp10.Text(p.Key)
 		if array, ok := p.Value.(amqp10.Array); ok && len(arrayPrefix+key) <= shortMax {
 			f := message.Field{Key: arrayPrefix + key, Value: amqp10.Append(nil, array)}
-			if room -= len(message.AppendTable(nil, message.Table{f})); room >= 0 {
+			room -= len(message.AppendTable(nil, message.Table{f}))
+			if room >= 0 {
 				t = append(t, f)
 			}
 		}

@@ -110,7 +110,8 @@ func TestARoundOfTheWriterAllocatesNothing(t *testing.T) {
 		}
 		c.rest()
 	})
-	if c.clock.timer.Stop(); n > 0 {
+	c.clock.timer.Stop()
+	if n > 0 {
 		t.Errorf("%v allocations a round", n)
 	}
 }
@@ -348,11 +349,13 @@ func TestDeliveriesAreReportedAsWrittenOnATick(t *testing.T) {
 		x.send("a")
 		x.conn.Events([]session.Event{{Kind: core.EffectDelivered, Channel: 1, Tag: 1}})
 		time.Sleep(reportAfter - 1)
-		if synctest.Wait(); x.session.reported() != 0 {
+		synctest.Wait()
+		if x.session.reported() != 0 {
 			t.Error("reported before a second")
 		}
 		time.Sleep(time.Minute)
-		if synctest.Wait(); x.session.reported() != 1 {
+		synctest.Wait()
+		if x.session.reported() != 1 {
 			t.Errorf("reported %d times", x.session.reported())
 		}
 		x.finish()
@@ -453,11 +456,13 @@ func TestAnIdleConnectionHasNoWriterAndIsServedAllTheSame(t *testing.T) {
 		event := []session.Event{{Kind: core.EffectReply}}
 		for range 3 {
 			x.conn.Events(event)
-			if synctest.Wait(); x.conn.out.resting.Load() {
+			synctest.Wait()
+			if x.conn.out.resting.Load() {
 				t.Error("the writer has gone at once")
 			}
 			time.Sleep(restAfter)
-			if synctest.Wait(); !x.conn.out.resting.Load() {
+			synctest.Wait()
+			if !x.conn.out.resting.Load() {
 				t.Error("the writer of an idle connection waits")
 			}
 			time.Sleep(time.Minute)

@@ -85,7 +85,8 @@ func (b *inbuf) octets() []byte { return b.buf[b.start:b.end] }
 func (b *inbuf) filled(n int) {
 	b.end += n
 	b.brimful = b.end == len(b.buf) && n > len(b.buf)/2
-	if b.small++; n > readBytesMin/2 {
+	b.small++
+	if n > readBytesMin/2 {
 		b.small = 0
 	}
 }
@@ -113,7 +114,7 @@ func (b *inbuf) arrange(frame, frameMax int) {
 	if b.bulk && b.brimful && len(b.buf) == readBytesMax {
 		limit = max(limit, readBytesBulk)
 	}
-	if b.start >= len(b.buf)/2 && !b.brimful || len(b.buf) >= limit {
+	if (b.start >= len(b.buf)/2 && !b.brimful) || len(b.buf) >= limit {
 		b.start, b.end = 0, copy(b.buf, left)
 		return
 	}

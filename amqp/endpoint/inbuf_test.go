@@ -13,7 +13,8 @@ func TestReadBufferGrowsOnlyWithReceivedBytes(t *testing.T) {
 	in.filled(100)
 	copy(in.buf[readBytesMin-4:], "tail")
 	in.taken(readBytesMin - 4)
-	if in.arrange(0, frameMax); len(in.buf) != readBytesMin || string(in.octets()) != "tail" {
+	in.arrange(0, frameMax)
+	if len(in.buf) != readBytesMin || string(in.octets()) != "tail" {
 		t.Errorf("a tail is moved to the front of %d octets: %q", len(in.buf), in.octets())
 	}
 	in.taken(4)
@@ -57,11 +58,13 @@ func TestAnIdleReaderKeepsABufferOnlyForUnprocessedBytes(t *testing.T) {
 	var in inbuf
 	copy(in.room(), "half a frame")
 	in.filled(12)
-	if in.idle(); string(in.octets()) != "half a frame" {
+	in.idle()
+	if string(in.octets()) != "half a frame" {
 		t.Fatalf("%q is in hand", in.octets())
 	}
 	in.taken(12)
-	if in.idle(); in.buf != nil || in.from != nil {
+	in.idle()
+	if in.buf != nil || in.from != nil {
 		t.Error("it keeps its buffer")
 	}
 }
@@ -69,7 +72,8 @@ func TestAnIdleReaderKeepsABufferOnlyForUnprocessedBytes(t *testing.T) {
 func TestReadBufferGrowsWhileSmallFramesFillIt(t *testing.T) {
 	var in inbuf
 	for _, want := range []int{readBytesMin, 4 * readBytesMin, readBytesMax, readBytesMax} {
-		if in.filled(len(in.room())); len(in.buf) != want {
+		in.filled(len(in.room()))
+		if len(in.buf) != want {
 			t.Fatalf("it has %d octets, want %d", len(in.buf), want)
 		}
 		in.taken(len(in.octets()) - 4)

@@ -111,7 +111,8 @@ func (o *Outbox) account(e *session.Event) {
 		o.answers += eventBytes + len(e.Record)
 		return
 	}
-	if o.records += len(e.Record); o.records > recordsKeptBytes {
+	o.records += len(e.Record)
+	if o.records > recordsKeptBytes {
 		o.records -= len(e.Record)
 		e.Record = nil
 	}

@@ -91,7 +91,8 @@ func TestNoEventIsStrandedWhenAWriterExits(t *testing.T) {
 			for rests := false; !rests; rests = o.rest() {
 				<-o.wake
 				got, _, last := o.Take(nil, nil)
-				if taken += len(got); last {
+				taken += len(got)
+				if last {
 					return
 				}
 				if taken%4 == 1 { // the worst moment: after Take, before rest
@@ -104,7 +105,8 @@ func TestNoEventIsStrandedWhenAWriterExits(t *testing.T) {
 		for pushed := 0; pushed < events; pushed += 4 {
 			for _, want := range []int{pushed + 2, pushed + 3, pushed + 4} {
 				o.Push(make([]session.Event, 1))
-				if synctest.Wait(); taken != want || !o.resting.Load() {
+				synctest.Wait()
+				if taken != want || !o.resting.Load() {
 					t.Fatalf("%d of %d events were taken; the writer has exited: %v", taken, want, o.resting.Load())
 				}
 			}
@@ -127,7 +129,8 @@ func TestConcurrentEventsAreTakenByOneWriterAtATime(t *testing.T) {
 				}
 				got, _, last := o.Take(nil, nil)
 				taken.Add(int64(len(got)))
-				if writers.Add(-1); last {
+				writers.Add(-1)
+				if last {
 					return
 				}
 			}
@@ -137,7 +140,8 @@ func TestConcurrentEventsAreTakenByOneWriterAtATime(t *testing.T) {
 		for range events {
 			o.Push(make([]session.Event, 1))
 		}
-		if synctest.Wait(); taken.Load() != events {
+		synctest.Wait()
+		if taken.Load() != events {
 			t.Errorf("%d of %d events were taken", taken.Load(), events)
 		}
 	})

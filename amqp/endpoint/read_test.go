@@ -43,7 +43,8 @@ func TestTheReaderMakesOnePacingCallBeforeAReadAndOneAfter(t *testing.T) {
 
 func TestAConnectionThatIsNotPlainTCPHasNoLowWaterMark(t *testing.T) {
 	var s socket
-	if s.open(struct{ net.Conn }{&net.TCPConn{}}); s.markable() {
+	s.open(struct{ net.Conn }{&net.TCPConn{}})
+	if s.markable() {
 		t.Error("a wrapped connection is markable")
 	}
 }
@@ -67,7 +68,8 @@ func TestAnyOtherCommandFlushesLingeringPublishes(t *testing.T) {
 		s.want(t, "a publish", "publish", "later")
 		c.Do(&entry.TxCommit{})
 		_ = c.Flush()
-		if s.want(t, "a commit", "*entry.TxCommit", "flush"); status.pacer.BeforeRead() != 0 {
+		s.want(t, "a commit", "*entry.TxCommit", "flush")
+		if status.pacer.BeforeRead() != 0 {
 			t.Error("the publish still lingers")
 		}
 	})

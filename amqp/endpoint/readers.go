@@ -128,7 +128,8 @@ func (r *Readers) Any() bool { return r != nil && r.some.Load() }
 // highest tag of a queue delivery on the channel so far. to may be nil.
 func (r *Readers) Change(e *session.Event, s Session, sent uint64, to Taker) {
 	c := e.Reading()
-	if r.End(c.Channel, c.Consumer); c.Ended {
+	r.End(c.Channel, c.Consumer)
+	if c.Ended {
 		return
 	}
 	x := &reader{
@@ -400,7 +401,7 @@ func (r *Readers) Settle(channel uint16, tag uint64, multiple, named bool) (read
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	c := r.channels[channel]
-	if c == nil || !multiple && !OfStream(tag) {
+	if c == nil || (!multiple && !OfStream(tag)) {
 		return named && OfStream(tag), 0
 	}
 	at := c.find(tag)
@@ -442,7 +443,8 @@ func (r *Readers) release(c *streamChannel, at int) *reader {
 	}
 	c.lent[at].to = nil
 	c.settled++
-	if b.unsettled--; b.unsettled == 0 {
+	b.unsettled--
+	if b.unsettled == 0 {
 		b.reader.batches.Remove(b.element)
 	}
 	r.noteMoved(b.reader)
@@ -451,7 +453,8 @@ func (r *Readers) release(c *streamChannel, at int) *reader {
 
 func (r *Readers) settle(c *streamChannel, at int) {
 	if x := r.release(c, at); x != nil {
-		if x.credit++; x.credit == 1 {
+		x.credit++
+		if x.credit == 1 {
 			r.turns.add(x)
 		}
 	}

@@ -63,7 +63,8 @@ func sends(t *testing.T, r *Readers, want int) (last uint64) {
 			}
 			last = events[i].Tag
 		}
-		if n += len(events); !more {
+		n += len(events)
+		if !more {
 			break
 		}
 	}
@@ -236,7 +237,8 @@ func TestIdleReadersCostNothingWhileAnotherReads(t *testing.T) {
 		reading(r, fmt.Sprint("full", i), 1, &toyStream{end: 2})
 	}
 	last := sends(t, r, n)
-	if r.Report(true, p); r.turns.len()+len(r.moved) != 0 {
+	r.Report(true, p)
+	if r.turns.len()+len(r.moved) != 0 {
 		t.Fatalf("%d readers are queued and %d await a report, want none", r.turns.len(), len(r.moved))
 	}
 	r.Settle(1, last, false, false)
@@ -246,7 +248,8 @@ func TestIdleReadersCostNothingWhileAnotherReads(t *testing.T) {
 		t.Errorf("%d readers are queued and %d await a report, want 2 and 1", r.turns.len(), len(r.moved))
 	}
 	sends(t, r, 2)
-	if r.Report(true, p); !slices.Equal(p.told, []string{"full499 on 1 at 1"}) {
+	r.Report(true, p)
+	if !slices.Equal(p.told, []string{"full499 on 1 at 1"}) {
 		t.Errorf("reported %v", p.told)
 	}
 }

@@ -61,7 +61,7 @@ func (r *Reports) Tell(all bool, s Session) (left bool) {
 		if x.count == 0 {
 			continue
 		}
-		if gone || !all && x.count < x.limit && x.bytes < reportBytes {
+		if gone || (!all && x.count < x.limit && x.bytes < reportBytes) {
 			kept = append(kept, number)
 			continue
 		}

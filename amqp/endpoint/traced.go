@@ -65,7 +65,7 @@ const HeaderTrace = "traceparent"
 // already has one.
 func (t *Traced) Context(e *session.Event, r *message.Record) string {
 	if t.context == nil || e.Extra == nil || e.Extra.Step == nil ||
-		message.HasAny(r.Properties, message.PropHeaders) && message.Header(r.Properties, HeaderTrace) != nil {
+		(message.HasAny(r.Properties, message.PropHeaders) && message.Header(r.Properties, HeaderTrace) != nil) {
 		return ""
 	}
 	return t.context(e.Extra.Step)

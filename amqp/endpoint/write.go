@@ -197,7 +197,7 @@ func (p *pace) due(interval time.Duration) time.Time {
 func (p *pace) call(at time.Time, out *Outbox) {
 	set := p.now.Before(p.calls)
 	switch {
-	case at.IsZero() || set && !at.Before(p.calls):
+	case at.IsZero() || (set && !at.Before(p.calls)):
 		return
 	case p.timer == nil:
 		p.timer = time.AfterFunc(at.Sub(p.now), out.signal)

@@ -77,7 +77,7 @@ func parseTextHeader(line string) (proxyHeader, error) {
 // textAddress returns the zero value unless host and port are an address of the family.
 func textAddress(family, host, port string) netip.AddrPort {
 	ip, _ := netip.ParseAddr(host) // an invalid address has no family
-	inFamily := family == "TCP4" && ip.Is4() || family == "TCP6" && ip.Is6()
+	inFamily := (family == "TCP4" && ip.Is4()) || (family == "TCP6" && ip.Is6())
 	number, err := strconv.ParseUint(port, 10, 16)
 	if err != nil || !inFamily || ip.Zone() != "" {
 		return netip.AddrPort{}
@@ -94,7 +94,7 @@ func readBinaryHeader(r io.Reader) (h proxyHeader, err error) {
 	command, family := head[12], head[13]
 	rest := &io.LimitedReader{R: r, N: int64(binary.BigEndian.Uint16(head[14:]))}
 	switch {
-	case string(head[:12]) != signatureV2 || command != commandLocal && command != commandProxy:
+	case string(head[:12]) != signatureV2 || (command != commandLocal && command != commandProxy):
 		err = fmt.Errorf("the header %q is malformed", head[:])
 	case command == commandLocal, family == familyUnknown, family == familyUnix:
 	case family == familyTCP4:

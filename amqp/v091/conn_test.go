@@ -416,7 +416,8 @@ func TestClientThatHasNotOpenedIsDisconnectedWithoutACloseFrame(t *testing.T) {
 				p.conn.Close("no leader")
 				<-p.served
 				synctest.Wait()
-				if want(t, "frames", p.taken()); !p.closed() {
+				want(t, "frames", p.taken())
+				if !p.closed() {
 					t.Error("the socket is open")
 				}
 			})

@@ -156,7 +156,8 @@ func (r *receiver) bodyFrame(ch *channel, piece []byte) *fault {
 		return refuse(core.CodeFrameError, id, "body has %d bytes, but the content header announced %d", a.received+n, a.size)
 	}
 	if n == 0 {
-		if a.empties++; a.empties > emptyFramesMax {
+		a.empties++
+		if a.empties > emptyFramesMax {
 			return refuse(core.CodeFrameError, id, "more than %d empty body frames in one message", emptyFramesMax)
 		}
 		return nil

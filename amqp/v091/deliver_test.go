@@ -55,7 +55,8 @@ func TestBigBodiesShareAWriteUpToItsSize(t *testing.T) {
 			t.Fatalf("%d octets are written after body %d, want %d", got.Len(), i, written)
 		}
 	}
-	if s.write(); !bytes.Equal(got.Bytes(), want) {
+	s.write()
+	if !bytes.Equal(got.Bytes(), want) {
 		t.Error("they come out otherwise")
 	}
 }

@@ -66,7 +66,7 @@ func (r *receiver) handshake(f *wire.Frame) *fault {
 		return noMethod(f)
 	}
 	due := [...]wire.ID{wire.IDConnectionStartOk, wire.IDConnectionTuneOk, wire.IDConnectionOpen}[r.phase]
-	if f.Channel != 0 || id != due && id != wire.IDConnectionClose {
+	if f.Channel != 0 || (id != due && id != wire.IDConnectionClose) {
 		return refuse(core.CodeCommandInvalid, id, "unexpected method in connection state %s", r.phase)
 	}
 	m := wire.New(id)

@@ -28,8 +28,8 @@ var plainReplies = map[entry.Kind]wire.Method{
 // opens reports whether an event must be sent even after the broker's channel.close. That holds for
 // the replies to the client's open and close, and for hard errors.
 func opens(e *session.Event) bool {
-	return e.Kind == core.EffectReply && (e.Command == entry.KindChannelOpen || e.Command == entry.KindChannelClose) ||
-		e.Kind == core.EffectRefused && e.Code.Hard()
+	return (e.Kind == core.EffectReply && (e.Command == entry.KindChannelOpen || e.Command == entry.KindChannelClose)) ||
+		(e.Kind == core.EffectRefused && e.Code.Hard())
 }
 
 func (s *sender) reply(e *session.Event, c *outChannel) {

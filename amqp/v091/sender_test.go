@@ -72,7 +72,8 @@ func TestASenderAtRestDoesNotKeepItsLastMessage(t *testing.T) {
 			t.Fatal(err)
 		}
 		g.send.Rest()
-		if runtime.GC(); record.Value() != nil {
+		runtime.GC()
+		if record.Value() != nil {
 			t.Error("the message is still in memory")
 		}
 	}

@@ -147,7 +147,7 @@ func (t *tags) advance(channels []outChannel, advanced []uint16) {
 // advance records a delivery tag that is sent to a named session. Tag 0 records that the channel
 // was reopened.
 func (s *sender) advance(number uint16, c *outChannel, tag uint64) {
-	if s.grant == nil || tag != 0 && tag <= c.highest {
+	if s.grant == nil || (tag != 0 && tag <= c.highest) {
 		return
 	}
 	c.highest = tag

@@ -173,7 +173,8 @@ func (b *browsing) load(e *session.Event) (wanted bool, err error) {
 // have been consumed and deleted meanwhile. If the state machine lists it a second time, it is
 // damaged.
 func (b *browsing) cannotRead(number uint64, err error) {
-	if b.dropPage(); b.unreadable == number {
+	b.dropPage()
+	if b.unreadable == number {
 		b.s.log.Error("cannot read a message", "channel", b.l.channel, "number", number, "error", err)
 		b.s.refuse(b.l, refuse(internalError, "cannot read message %d: see the node's log", number))
 	}

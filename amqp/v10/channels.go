@@ -41,7 +41,8 @@ func (c *channels) take(name string) uint16 {
 func (c *channels) firstFree(n int) int {
 	for {
 		if free := ^c.taken[n/64] >> (n % 64); free != 0 {
-			if n += bits.TrailingZeros64(free); n < channelsMax {
+			n += bits.TrailingZeros64(free)
+			if n < channelsMax {
 				return n
 			}
 		}

@@ -34,7 +34,8 @@ const headKept = 4 << 10
 // pop removes and returns the first delivery or flow reply in the session's send queue.
 func (x *outSession) pop() (h held) {
 	h, x.waiting[x.first] = x.waiting[x.first], h
-	switch x.first++; {
+	x.first++
+	switch {
 	case x.first == len(x.waiting):
 		x.waiting = x.waiting[:0]
 		x.first = 0
@@ -98,7 +99,8 @@ func (s *sender) next(x *outSession) bool {
 			return false
 		}
 		h := x.pop()
-		if s.letGo(&h); h.link.ended {
+		s.letGo(&h)
+		if h.link.ended {
 			continue
 		}
 		if h.question != nil {
@@ -138,7 +140,8 @@ func (s *sender) start(x *outSession, l *outLink, e *session.Event) bool {
 // number counts a delivery and gives it its id, before the client can settle it.
 func (l *outLink) number(e *session.Event) uint32 {
 	channel, tag := e.Channel, e.Tag
-	if l.count++; e.NoAck || l.acknowledges {
+	l.count++
+	if e.NoAck || l.acknowledges {
 		channel = 0
 	} else if l.browses {
 		tag = browsedTag

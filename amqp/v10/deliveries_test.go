@@ -79,7 +79,8 @@ func TestADeliveryThatIsHeldLongCanBeSettled(t *testing.T) {
 		}
 	}
 	var got []delivery
-	if d.settle(0, d.add(0, 0), func(_ uint32, x delivery) { got = append(got, x) }); len(got) != 1 ||
+	d.settle(0, d.add(0, 0), func(_ uint32, x delivery) { got = append(got, x) })
+	if len(got) != 1 ||
 		got[0].tag != 7 || len(d.pages) != 0 {
 		t.Errorf("%v are taken, and %d pages kept", got, len(d.pages))
 	}

@@ -47,7 +47,7 @@ func (l *inLink) readAttach(x *wire.Attach) *fault {
 			continue
 		}
 		n, ok := message.Integer(p.Value)
-		if unsigned, is := p.Value.(uint64); !ok || is && unsigned > math.MaxInt64 {
+		if unsigned, is := p.Value.(uint64); !ok || (is && unsigned > math.MaxInt64) {
 			return refuse(invalidField, "the link property %s must be an integer", key)
 		}
 		l.asks = append(l.asks, message.Field{Key: consumerProperties[key], Value: n})
@@ -103,7 +103,7 @@ func (n node) checkProperties() *fault {
 	}
 	value, err := amqp10.Parse(n.properties)
 	properties, isMap := value.(amqp10.Map)
-	if err != nil || !isMap || len(properties) > 0 && !n.dynamic {
+	if err != nil || !isMap || (len(properties) > 0 && !n.dynamic) {
 		return refuse(invalidField, "dynamic-node-properties must be a map, and are only for a dynamic terminus")
 	}
 	for _, p := range properties {

@@ -22,7 +22,7 @@ var streamFilters = map[amqp10.Symbol]string{
 // yet.
 func (r *receiver) mayBeStream(at *place) bool {
 	q, there := r.look.Queue(r.vhost, at.queue)
-	return q.Stream != nil || !there && at.queue != "" && !at.declare && !at.own && !at.subscription
+	return q.Stream != nil || (!there && at.queue != "" && !at.declare && !at.own && !at.subscription)
 }
 
 // arguments returns the encoded arguments of the link's consumer.
@@ -64,7 +64,7 @@ func (r *receiver) applyFilter(l *inLink, x amqp10.Described) (kind string, f *f
 	case describedAs(x, "apache.org:selector-filter:string", 0x468C00000004):
 		return "selector", l.readSelector(x.Value)
 	case describedAs(x, "apache.org:no-local-filter:list", 0x468C00000003):
-		if l.at.noLocal = true; l.at.exchange == "" || l.at.subscription && r.container == "" {
+		if l.at.noLocal = true; l.at.exchange == "" || (l.at.subscription && r.container == "") {
 			return "", refuse(notImplemented, "no-local is only for subscribers of a topic, and durable ones need a container-id")
 		}
 		return "no-local filter", r.needsIdentity("no-local")

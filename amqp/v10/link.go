@@ -104,7 +104,8 @@ func (t *transfers) take(n uint32) run {
 	if first.count > 0 {
 		return out
 	}
-	if t.at++; t.at == len(t.runs) || t.at > creditMax { // at most creditMax runs remain to be copied
+	t.at++
+	if t.at == len(t.runs) || t.at > creditMax { // at most creditMax runs remain to be copied
 		t.runs = append(t.runs[:0], t.runs[t.at:]...)
 		t.at = 0
 	}

@@ -69,7 +69,8 @@ func (s *sender) settle(l *outLink, n uint32, state []byte) {
 		if r.count == 0 {
 			return
 		}
-		if n -= r.count; !r.settled {
+		n -= r.count
+		if !r.settled {
 			s.outcome(l, r.first, r.first+r.count-1, state)
 		}
 	}

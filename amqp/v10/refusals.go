@@ -36,7 +36,8 @@ func (s *sender) detach(l *outLink, end *wire.Detach) {
 		return
 	}
 	n := refusalNotice{l.session, l.answer, end}
-	if s.refusalRun++; s.refusalRun <= refusalsAtOnce {
+	s.refusalRun++
+	if s.refusalRun <= refusalsAtOnce {
 		n.send(s)
 		return
 	}

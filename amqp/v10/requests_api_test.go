@@ -20,7 +20,8 @@ func TestRequestsToTheAPIAreBoundedAndEndWithTheConnection(t *testing.T) {
 		t.Errorf("%d requests run, and %d are kept", running, len(r.api.waiting))
 	}
 	r.api.cancel()
-	if r.nextAPI(); running != 0 {
+	r.nextAPI()
+	if running != 0 {
 		t.Errorf("%d requests run after the connection's end", running)
 	}
 }

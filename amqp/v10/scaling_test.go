@@ -208,7 +208,8 @@ func (w *workload) render(n int, prefix string, extra *core.Extra) {
 		w.t.Fatal(err)
 	}
 	var d convert.Delivery
-	if core.Render(&r, extra); extra != nil {
+	core.Render(&r, extra)
+	if extra != nil {
 		d.Remarks = extra.Remarks
 	}
 	w.wantCount("annotations", strings.Count(string(convert.Sections(nil, &r, nil, d)), prefix), n)

@@ -76,7 +76,7 @@ func (l *inLink) usual(x *wire.Transfer) bool {
 
 // allows reports whether the link's snd-settle-mode permits this value of the settled flag.
 func (l *inLink) allows(settled bool) bool {
-	return settled && l.mode != modeUnsettled || !settled && l.mode != modeSettled
+	return (settled && l.mode != modeUnsettled) || (!settled && l.mode != modeSettled)
 }
 
 // learn caches the converted sections of a message whose body is one data section.
@@ -119,7 +119,7 @@ func (s *sender) sendCached(l *outLink, e *session.Event) bool {
 		e.Record, _, _ = s.get().Content(e) // the slow path retries a failed read, and reports the error
 	}
 	body, ok := l.last.body(e, e.Record)
-	if !ok || len(l.last.head)+len(body) > s.frameRoom() || l.sizeMax > 0 && len(l.last.head)+len(body) > l.sizeMax {
+	if !ok || len(l.last.head)+len(body) > s.frameRoom() || (l.sizeMax > 0 && len(l.last.head)+len(body) > l.sizeMax) {
 		return false
 	}
 	x := l.session

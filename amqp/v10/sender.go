@@ -243,7 +243,7 @@ func cancelled(l *outLink, e *session.Event) *fault {
 
 // attached sends the broker's attach frame if e is the reply to the link's last setup command.
 func (s *sender) attached(l *outLink, e *session.Event) {
-	if l.answer == nil || e.Command != entry.KindConfirmSelect && e.Command != entry.KindConsume && e.Command != entry.KindBrowse {
+	if l.answer == nil || (e.Command != entry.KindConfirmSelect && e.Command != entry.KindConsume && e.Command != entry.KindBrowse) {
 		return
 	}
 	s.frame(wire.TypeAMQP, l.session.channel, l.answer)

@@ -273,7 +273,7 @@ func (r *receiver) disposition(s *inSession, x *wire.Disposition) *fault {
 		return f
 	}
 	told, terminal, f := outcomeOf(state)
-	if untold := state == nil && x.Settled; f != nil || !terminal && !untold {
+	if untold := state == nil && x.Settled; f != nil || (!terminal && !untold) {
 		return f
 	}
 	if told.declined && r.session.Grant().Identified { // Identified implies the feature level of entry.Declined

@@ -69,7 +69,8 @@ func (r *streamCredit) Progress(offset uint64) {
 
 // sent counts a delivery against the link's credit, once its last frame has been sent.
 func (r *streamCredit) sent() {
-	if r.given++; r.draining && r.left() == 0 {
+	r.given++
+	if r.draining && r.left() == 0 {
 		r.drained()
 	}
 }

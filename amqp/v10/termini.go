@@ -138,7 +138,7 @@ func (l *inLink) outlives(timeout uint32, policy amqp10.Symbol) uint32 {
 	at := &l.at
 	switch {
 	case at.management || at.coordinator || at.own || at.subscription || at.lookupOnly ||
-		l.browses || !l.publisher && l.mode == modeSettled:
+		l.browses || (!l.publisher && l.mode == modeSettled):
 		return 0
 	case policy == "never" && l.publisher:
 		return math.MaxUint32
@@ -216,7 +216,8 @@ func (l *inLink) resumes(held amqp10.Map, answer *wire.Attach, room int) *fault 
 			continue // the client already knows the outcome
 		}
 		tag, _ := p.Key.(amqp10.Binary)
-		if room -= len(tag) + 2 + len(partial); room < 0 {
+		room -= len(tag) + 2 + len(partial)
+		if room < 0 {
 			answer.IncompleteUnsettled = true
 			break
 		}

@@ -141,7 +141,8 @@ func (r *receiver) inTransaction(state []byte) (t *transaction, outcome []byte, 
 
 // settle records a settlement that takes effect when the transaction commits.
 func (t *transaction) settle(d delivery, how outcome) {
-	if t.remarksBytes += len(how.remarks); t.remarksBytes > remarksBytesMax {
+	t.remarksBytes += len(how.remarks)
+	if t.remarksBytes > remarksBytesMax {
 		if how.remarks = ""; t.rollbackCause == "" {
 			t.rollbackCause = fmt.Sprintf("the annotations of its modified outcomes exceed %d bytes", remarksBytesMax)
 		}
@@ -192,7 +193,8 @@ type (
 
 func (n outcomeNotice) send(s *sender) {
 	if l := s.links[n.channel]; l != nil && l.link == n.link && !l.ended {
-		if l.answered++; !n.settled {
+		l.answered++
+		if !n.settled {
 			s.outcome(l, n.delivery, n.delivery, n.state)
 		}
 		s.grant(l, false)

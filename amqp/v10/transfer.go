@@ -146,7 +146,8 @@ func (r *receiver) content(s *inSession, l *inLink, x *wire.Transfer, payload []
 	rest := payload
 	if x.More || len(a.rest) > 0 || len(payload) > session.PieceBytes {
 		a.rest = append(a.rest, payload...)
-		if r.account(a); r.gathered > gatheredMax {
+		r.account(a)
+		if r.gathered > gatheredMax {
 			return refuse(limitExceeded, "incomplete messages of this connection exceed %d bytes", gatheredMax)
 		}
 		rest = a.rest

@@ -124,7 +124,8 @@ func (f *file) Close() error { return errors.Join(f.File.Close(), f.inode.releas
 func (n *inode) release() error {
 	n.fs.mu.Lock()
 	defer n.fs.mu.Unlock()
-	if n.handles--; n.handles > 0 {
+	n.handles--
+	if n.handles > 0 {
 		return nil
 	}
 	delete(n.fs.files, n.ino)

@@ -86,7 +86,7 @@ func (h home) purge(as string, forget func(ino uint64) error) error {
 			return err
 		}
 		info, err := d.Info()
-		if err != nil || !d.IsDir() && links(info) > 1 {
+		if err != nil || (!d.IsDir() && links(info) > 1) {
 			return err
 		}
 		return forget(number(info))

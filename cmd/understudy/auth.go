@@ -57,7 +57,7 @@ func secretOf(raw []byte, isToken bool) string {
 func explainLogin() *cobra.Command {
 	var cmd *cobra.Command
 	noToken := func(cmd *cobra.Command, args []string) error {
-		if len(args) > 1 || len(args) == 1 && auth.Loggable(args[0]) != args[0] {
+		if len(args) > 1 || (len(args) == 1 && auth.Loggable(args[0]) != args[0]) {
 			return errors.New("give the token or password on standard input, where other users cannot see it")
 		}
 		return nil
@@ -116,7 +116,8 @@ func printExplanation(out io.Writer, e *api.Explanation) error {
 		fmt.Fprintln(out)
 		err = table(out, []string{"SCOPE", "RESULT"}, rows)
 	}
-	if fmt.Fprintln(out); len(e.Rights) == 0 {
+	fmt.Fprintln(out)
+	if len(e.Rights) == 0 {
 		fmt.Fprintln(out, "The user has no permission in any vhost, and so cannot open an AMQP connection.")
 		return err
 	}

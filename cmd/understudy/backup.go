@@ -311,7 +311,7 @@ Without --identity-file only the ciphertext of an encrypted backup is checked. -
 			return err
 		}
 		if list = slices.DeleteFunc(list, func(b *backup.Backup) bool {
-			return *id != "" && b.ID != *id || b.State == backup.Unfinished
+			return (*id != "" && b.ID != *id) || b.State == backup.Unfinished
 		}); len(list) == 0 {
 			return fmt.Errorf("%s has no such backup: understudy backup list shows the IDs", p)
 		}

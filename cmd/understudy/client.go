@@ -113,7 +113,7 @@ func isVerbose(cmd *cobra.Command) bool {
 	if f := cmd.Flags().Lookup("verbose"); f != nil && f.Changed {
 		return f.Value.String() == "true"
 	}
-	return cmd.HasParent() && cmd.Parent().Hidden || cmd.CommandPath() == "understudy status" && !isTerminal(cmd.OutOrStdout())
+	return (cmd.HasParent() && cmd.Parent().Hidden) || (cmd.CommandPath() == "understudy status" && !isTerminal(cmd.OutOrStdout()))
 }
 
 // result prints a command's result: as JSON with --json, and otherwise as formatted text.

@@ -113,7 +113,7 @@ func normalizeBroker(saved *contexts.Context) error {
 		return nil
 	}
 	u, err := url.Parse(saved.AMQPURL)
-	if err != nil || u.Scheme != "amqp" && u.Scheme != "amqps" || u.Hostname() == "" || strings.Trim(u.Path, "/") != "" {
+	if err != nil || (u.Scheme != "amqp" && u.Scheme != "amqps") || u.Hostname() == "" || strings.Trim(u.Path, "/") != "" {
 		return console.Usagef("--amqp-url: expected amqp://HOST:PORT or amqps://HOST:PORT; each command selects its vhost with --vhost")
 	}
 	if password, _ := u.User.Password(); u.User != nil && u.User.Username()+":"+password != saved.User {

@@ -69,7 +69,7 @@ func fromContext(cmd *cobra.Command) error {
 		return nil
 	}
 	f, err := contexts.Load()
-	if err != nil || !chosen && f.Current == "" {
+	if err != nil || (!chosen && f.Current == "") {
 		return console.Usage(err)
 	}
 	name := f.Current
@@ -80,7 +80,7 @@ func fromContext(cmd *cobra.Command) error {
 	if err != nil {
 		return console.Usage(err)
 	}
-	ownLogin := flags.Changed("user") || !chosen && os.Getenv(config.Variable("user")) != ""
+	ownLogin := flags.Changed("user") || (!chosen && os.Getenv(config.Variable("user")) != "")
 	if flags.Changed("also") && !ownLogin { // further URLs of support-bundle
 		return console.Usagef("--also needs --user: a context's login is sent only to its own URLs")
 	}

@@ -116,9 +116,9 @@ func TestASavedLoginGoesOnlyToTheSavedURLs(t *testing.T) {
 				}
 				values := ""
 				flags.VisitAll(func(f *pflag.Flag) { values += " " + f.Value.String() })
-				want := connects && c.flag == "" && (c.chosen || c.variable == "" && !strings.HasSuffix(path, "-stop"))
+				want := connects && c.flag == "" && (c.chosen || (c.variable == "" && !strings.HasSuffix(path, "-stop")))
 				elsewhere := strings.Contains(values, "other://") || strings.Contains(values, "127.0.0.1")
-				if strings.Contains(values, "marker") != want || want && elsewhere {
+				if strings.Contains(values, "marker") != want || (want && elsewhere) {
 					t.Errorf("%s: the context should be used: %v; the flags are%s", path, want, values)
 				}
 			}

@@ -70,7 +70,8 @@ func TestStopAppClosesClientsAndKeepsTheDataUntilStartApp(t *testing.T) {
 	ctlOn(t, s, 0, "check_local_alarms") // the configured limit applies again
 
 	ctlOn(t, s, 0, "stop_app")
-	if s.signal(syscall.SIGTERM); s.exit() != 0 {
+	s.signal(syscall.SIGTERM)
+	if s.exit() != 0 {
 		t.Errorf("a stopped node fails at SIGTERM:\n%s", s.log)
 	}
 }
@@ -122,7 +123,8 @@ func TestAlarmLimitsThatAreSetAtRunTimeBlockAndUnblockPublishers(t *testing.T) {
 			t.Fatalf("%s %s: %+v, confirmed: %v", c.command, c.raise, b, confirm.Acked())
 		}
 		ctlOn(t, s, 0, strings.Fields(c.command+" "+c.clear)...)
-		if receive(t, confirm.Done()); receive(t, blocked).Active || !confirm.Acked() {
+		receive(t, confirm.Done())
+		if receive(t, blocked).Active || !confirm.Acked() {
 			t.Fatalf("%s %s does not release the publisher", c.command, c.clear)
 		}
 	}

@@ -72,7 +72,7 @@ func (c *client) drillReport(id string) error {
 		return fmt.Errorf("no report of a drill: %w", err)
 	}
 	var r api.DrillReport
-	if json.Unmarshal(b, &r) != nil || id != "" && r.ID != id {
+	if json.Unmarshal(b, &r) != nil || (id != "" && r.ID != id) {
 		return fmt.Errorf("%s did not answer with the drill's report: use the URL of a single node", c.URL)
 	}
 	if c.json {

@@ -148,7 +148,7 @@ func unfinished(e api.Encryption, detach bool) error {
 	encrypting := false
 	for _, n := range e.Nodes {
 		encrypting = encrypting || n.State == api.EncryptionOn
-		if n.Error != "" || !detach && (n.RewriteError != "" || n.PendingBytes > 0) {
+		if n.Error != "" || (!detach && (n.RewriteError != "" || n.PendingBytes > 0)) {
 			failed = append(failed, n.Node)
 		} else if len(n.Keys) == 0 {
 			keyless = append(keyless, n.Node)

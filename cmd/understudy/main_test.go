@@ -384,7 +384,7 @@ func TestCommandsWorkOnARunningNode(t *testing.T) {
 		{append([]string{"queues", "delete", "q", "--if-empty", "--if-unused"}, admin...), ""},
 	} {
 		out, text, code := run(t, c.args...)
-		if code != 0 || !strings.Contains(out, c.says) || c.says == "" && out != "" {
+		if code != 0 || !strings.Contains(out, c.says) || (c.says == "" && out != "") {
 			t.Errorf("%v: exit %d, want 0 and %q:\n%s%s", c.args, code, c.says, out, text)
 		}
 	}

@@ -52,7 +52,7 @@ func TestTheManualHasEverySetting(t *testing.T) {
 }
 
 func defaultOf(f *pflag.Flag) string {
-	if f.DefValue == "" || f.DefValue == "0" && f.Name == "link-seed" {
+	if f.DefValue == "" || (f.DefValue == "0" && f.Name == "link-seed") {
 		return ""
 	}
 	return "`" + f.DefValue + "`"

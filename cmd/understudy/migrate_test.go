@@ -94,7 +94,7 @@ func (m *migration) check(secret string, code int, want string, args ...string) 
 		if attempt < 10 && (strings.Contains(all, "does not answer in time") || strings.Contains(all, "no answer within")) {
 			continue // retry after a timeout on a busy host
 		}
-		shown := strings.Contains(all, "hunter2") || secret != "" && strings.Contains(all, secret[max(0, len(secret)-30):])
+		shown := strings.Contains(all, "hunter2") || (secret != "" && strings.Contains(all, secret[max(0, len(secret)-30):]))
 		if cmd.ProcessState.ExitCode() != code || !strings.Contains(all, want) || shown {
 			m.t.Errorf("%q: exit %d, want %d and %q without a secret:\n%s", args, cmd.ProcessState.ExitCode(), code, want, all)
 		}

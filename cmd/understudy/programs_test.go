@@ -82,7 +82,7 @@ func TestPluginCommandsEditEnabledPlugins(t *testing.T) {
 func TestAwaitOnlineQuorumPlusOneWaitsUntilTheNodeMayStop(t *testing.T) {
 	var checks atomic.Int32
 	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Path == api.StopPath || strings.HasSuffix(r.URL.Path, "quorum-critical") && checks.Add(1) < 3 {
+		if r.URL.Path == api.StopPath || (strings.HasSuffix(r.URL.Path, "quorum-critical") && checks.Add(1) < 3) {
 			w.WriteHeader(http.StatusServiceUnavailable)
 		}
 		_, _ = io.WriteString(w, "{}")

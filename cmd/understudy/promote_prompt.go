@@ -61,5 +61,5 @@ func primaryRuns(p *api.LinkPlan, l *api.Link) bool {
 	if slices.ContainsFunc(l.Sources, func(s api.LinkSource) bool { return s.Fenced }) {
 		return false
 	}
-	return p.Refused || p.Silent != nil && *p.Silent < liveSeconds
+	return p.Refused || (p.Silent != nil && *p.Silent < liveSeconds)
 }

@@ -86,7 +86,7 @@ func checkRejoin(j *offline.Rejoin, sources string) (err error) {
 	switch t := j.TLS; {
 	case len(j.Sources) == 0:
 		return errors.New("--source must name the new primary's link addresses")
-	case (t.Cert == "") != (t.Key == "") || t.Cert != "" && t.CA == "":
+	case (t.Cert == "") != (t.Key == "") || (t.Cert != "" && t.CA == ""):
 		return errors.New("--link-tls-cert must be set together with --link-tls-key and --link-tls-ca")
 	case !j.Seed && j.Token == "" && t.Cert == "" && !offline.HasLinkKeys(j.Data):
 		return errors.New("a rewind must query the new primary: set --link-token-file or a client certificate, or use --seed")

@@ -42,7 +42,8 @@ func TestProblemsCheckExitsAsAMonitoringPlugin(t *testing.T) {
 		}
 		var exit exitError
 		out, err := run("problems", "--check")
-		if errors.As(err, &exit); exit.code != c.code || (err == nil) != (c.code == 0) || !strings.Contains(out, c.prints) {
+		errors.As(err, &exit)
+		if exit.code != c.code || (err == nil) != (c.code == 0) || !strings.Contains(out, c.prints) {
 			t.Errorf("%+v: exit code %d, %v, %q", c, exit.code, err, out)
 		}
 		if _, err := run("problems"); (err != nil) != (c.problems == "") || errors.As(err, &exit) {

@@ -83,7 +83,7 @@ func moveVhost() *cobra.Command {
 	cmd := verb("move NAME", "Move a virtual host to another Raft group, or split it over several", cobra.ExactArgs(1),
 		func(c *client, args []string) (err error) {
 			switch path := adminclient.VhostPath(args[0]) + "/move"; {
-			case cancel == (m != api.NewVhostMove{}) || m.ToGroup != 0 && m.Fragments != 0:
+			case cancel == (m != api.NewVhostMove{}) || (m.ToGroup != 0 && m.Fragments != 0):
 				return console.Usagef("give one of --to-group (1 or more), --fragments (2 or more) and --cancel")
 			case cancel:
 				err = c.Delete(path)

@@ -241,7 +241,7 @@ func (d *Driver) note(effects []core.Effect) {
 	for i := range effects {
 		if e := effects[i].NodeChange(); effects[i].Kind == core.EffectNode && e.Incarnation != 0 {
 			if incarnation, nonce, seq := d.Machine.Incarnation(e.Node); incarnation < e.Incarnation ||
-				incarnation == e.Incarnation && nonce != 0 && seq != 0 {
+				(incarnation == e.Incarnation && nonce != 0 && seq != 0) {
 				d.t.Fatalf("entry %d: node %d has registered anew, and its next batch is %d of incarnation %d",
 					d.Index, e.Node, seq+1, incarnation)
 			}

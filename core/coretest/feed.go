@@ -41,7 +41,7 @@ func (d *Driver) applyFeeding(data []byte, all *core.Effects) *core.Effects {
 		}
 		d.sameFed(node, want, fed.List, all.StepsOver+own.StepsOver > 0)
 		attached := slices.ContainsFunc(fed.List, func(e core.Effect) bool { return e.Kind == core.EffectAttached })
-		if (got != nil || attached || changed && nonce != 0) && !reflect.DeepEqual(got, summary) {
+		if (got != nil || attached || (changed && nonce != 0)) && !reflect.DeepEqual(got, summary) {
 			d.t.Fatalf("entry %d: node %d gets the summary\n%+v, not\n%+v", d.Index, node, got, summary)
 		}
 		if all.StepsOver+own.StepsOver == 0 && !slices.Equal(stepTexts(toldBy(node, all.Steps)), stepTexts(fed.Steps)) {

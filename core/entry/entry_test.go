@@ -74,7 +74,7 @@ func TestAnEntryTruncatedInsideABatchIsMalformed(t *testing.T) {
 		if err == nil {
 			err = r.Err()
 		}
-		if whole[n] != (err == nil) || err != nil && !errors.Is(err, ErrMalformed) {
+		if whole[n] != (err == nil) || (err != nil && !errors.Is(err, ErrMalformed)) {
 			t.Errorf("truncated at %d of %d: %v", n, len(data), err)
 		}
 	}

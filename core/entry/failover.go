@@ -23,7 +23,7 @@ func (g Guard) On() bool { return g.Number > 0 && !g.Off }
 // Over reports whether the failover setting g supersedes o. A group ignores a setting that does not
 // supersede its own, so late proposals are harmless.
 func (g Guard) Over(o Guard) bool {
-	return g.Number > o.Number || g.Number == o.Number && g.Off && !o.Off
+	return g.Number > o.Number || (g.Number == o.Number && g.Off && !o.Off)
 }
 
 type (

@@ -79,7 +79,7 @@ func (g *Generation) code(c *coder) {
 
 // Over reports whether g supersedes o.
 func (g Generation) Over(o Generation) bool {
-	return g.Number > o.Number || g.Number == o.Number && g.Cluster > o.Cluster
+	return g.Number > o.Number || (g.Number == o.Number && g.Cluster > o.Cluster)
 }
 
 type (

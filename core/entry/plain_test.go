@@ -28,7 +28,8 @@ func TestTheFastPublishDecoderAgreesWithTheGeneralOne(t *testing.T) {
 		c := coder{buf: b[1:]}
 		want.code(&c)
 		if rest, ok := got.decodePlain(b); ok {
-			if plain++; c.err != nil || !reflect.DeepEqual(got, want) || len(rest) != len(c.buf) {
+			plain++
+			if c.err != nil || !reflect.DeepEqual(got, want) || len(rest) != len(c.buf) {
 				t.Fatalf("%x is read as %+v, and by the coder as %+v, %v", b, got, want, c.err)
 			}
 		}

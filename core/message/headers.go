@@ -61,7 +61,8 @@ func headersAt(props []byte) (start int, table []byte) {
 			at += 1 + int(props[at])
 		}
 	}
-	if at += 4; flags&PropHeaders == 0 || at > len(props) {
+	at += 4
+	if flags&PropHeaders == 0 || at > len(props) {
 		return 0, nil
 	}
 	if n := binary.BigEndian.Uint32(props[at-4:]); uint64(n) <= uint64(len(props)-at) {

@@ -104,7 +104,8 @@ func wellFormed(b []byte) bool {
 	flags, at := binary.BigEndian.Uint16(b), 2
 	for flags != 0 && at < len(b) {
 		p := Property(1) << (bits.Len16(flags) - 1)
-		switch flags &^= uint16(p); {
+		flags &^= uint16(p)
+		switch {
 		case p == PropDeliveryMode || p == PropPriority:
 			at++
 		case p == PropTimestamp:

@@ -122,7 +122,8 @@ func (s *scanner) array(end, depth int) bool {
 
 // value validates a type byte and its value, which must not extend past end.
 func (s *scanner) value(end, depth int) bool {
-	if s.left--; s.left < 0 {
+	s.left--
+	if s.left < 0 {
 		return s.fail("too many elements")
 	}
 	if s.at >= end {

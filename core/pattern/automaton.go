@@ -74,7 +74,7 @@ func (a *automaton) match(name string, limit int) (matches bool, steps int) {
 		if r.follow(syntax.EmptyOpContext(before, next)) {
 			return true, r.steps
 		}
-		if size == 0 || a.anchored && len(r.waiting) == 0 {
+		if size == 0 || (a.anchored && len(r.waiting) == 0) {
 			break
 		}
 		r.consume(next)

@@ -83,7 +83,8 @@ func (p *program) match(name string) (matches bool, steps int) {
 // run matches from instruction pc to the end of the pattern or of the enclosing assertion.
 func (m *matcher) run(pc uint32, at, until int, groups []int) end {
 	for {
-		if m.steps += 1 + len(groups); m.steps > stepsMax { // the groups may be copied
+		m.steps += 1 + len(groups)
+		if m.steps > stepsMax { // the groups may be copied
 			return failed
 		}
 		i := &m.Inst[pc]
@@ -174,7 +175,7 @@ func (m *matcher) assert(k kind, pc uint32, at int, groups []int) end {
 	switch {
 	case m.steps > stepsMax:
 		return failed
-	case k == atomic || found.at < 0 && (k == ahead || k == behind):
+	case k == atomic || (found.at < 0 && (k == ahead || k == behind)):
 		return found
 	case k == ahead || k == behind:
 		return end{at, found.groups}

@@ -136,7 +136,7 @@ func and(a, b any) any {
 	x, isX := a.(bool)
 	y, isY := b.(bool)
 	switch {
-	case isX && !x || isY && !y:
+	case (isX && !x) || (isY && !y):
 		return false
 	case isX && isY:
 		return true
@@ -197,7 +197,7 @@ func equals(a, b any) any {
 		return nil
 	}
 	order, ok := compare(a, b)
-	return ok && order == 0 || !ok && isComparable(a, b) && a == b
+	return (ok && order == 0) || (!ok && isComparable(a, b) && a == b)
 }
 
 // differs implements <>. As JMS requires, it is also false for values of incompatible types.
@@ -206,7 +206,7 @@ func differs(a, b any) any {
 		return nil
 	}
 	order, ok := compare(a, b)
-	return ok && order != 0 || !ok && isComparable(a, b) && a != b
+	return (ok && order != 0) || (!ok && isComparable(a, b) && a != b)
 }
 
 // isComparable reports whether both values are strings, or both are booleans.
@@ -307,7 +307,8 @@ func (of *subject) matches(pattern []sign, text string) bool {
 		r, size := utf8.DecodeRuneInString(text)
 		switch {
 		case at < len(pattern) && pattern[at].what == anyMany:
-			if at++; at == len(pattern) {
+			at++
+			if at == len(pattern) {
 				return true
 			}
 			from, back = at, text

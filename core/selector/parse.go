@@ -94,7 +94,8 @@ func (p *parser) list(operand func() node, operators ...string) node {
 }
 
 func (p *parser) condition() node {
-	if p.depth++; p.depth > depthMax {
+	p.depth++
+	if p.depth > depthMax {
 		p.wants("less depth")
 		return literal{}
 	}

@@ -54,7 +54,7 @@ var symbols = [...]string{"<>", "<=", ">=", "=", "<", ">", "+", "-", "*", "/", "
 // because the set of letters depends on the Unicode version, and all nodes must parse a selector
 // identically.
 func isWord(r rune) bool {
-	return r == '_' || r == '$' || r|0x20 >= 'a' && r|0x20 <= 'z' || r >= utf8.RuneSelf
+	return r == '_' || r == '$' || (r|0x20 >= 'a' && r|0x20 <= 'z') || r >= utf8.RuneSelf
 }
 
 func isDigit(r rune) bool { return r >= '0' && r <= '9' }
@@ -76,7 +76,7 @@ func scan(text string, at int) (t token, next int, err error) {
 	switch {
 	case rest[0] == '\'' || rest[0] == '"':
 		return quoted(text, at)
-	case isDigit(first) || first == '.' && len(rest) > 1 && rest[1] >= '0' && rest[1] <= '9':
+	case isDigit(first) || (first == '.' && len(rest) > 1 && rest[1] >= '0' && rest[1] <= '9'):
 		return number(text, at)
 	case isWord(first):
 		n := strings.IndexFunc(rest, func(r rune) bool { return !isWord(r) && !isDigit(r) && r != '.' })
@@ -109,7 +109,8 @@ func quoted(text string, at int) (t token, next int, err error) {
 			return t, at, fault(at, "the quote %s is not closed", quote)
 		}
 		out.WriteString(text[from : from+n])
-		if from += n + 1; !strings.HasPrefix(text[from:], quote) {
+		from += n + 1
+		if !strings.HasPrefix(text[from:], quote) {
 			t = token{kind: value, text: out.String(), value: out.String(), at: at}
 			if quote == `"` {
 				t.kind = name
@@ -126,7 +127,7 @@ func number(text string, at int) (t token, next int, err error) {
 	next = at
 	for next < len(text) {
 		c := text[next] | 0x20
-		isDigit := text[next] == '.' || c >= '0' && c <= '9' && text[next] >= '0' || c >= 'a' && c <= 'z'
+		isDigit := text[next] == '.' || (c >= '0' && c <= '9' && text[next] >= '0') || (c >= 'a' && c <= 'z')
 		isSign := (text[next] == '-' || text[next] == '+') && text[next-1]|0x20 == 'e' &&
 			!strings.HasPrefix(strings.ToLower(text[at:]), "0x")
 		if !isDigit && !isSign {

@@ -56,7 +56,8 @@ func (c *crasher) cutPower(name string) {
 	if c.look == nil {
 		return
 	}
-	if c.ops++; c.rng.IntN(c.every) != 0 {
+	c.ops++
+	if c.rng.IntN(c.every) != 0 {
 		return
 	}
 	c.save("before " + name)

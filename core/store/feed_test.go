@@ -30,7 +30,8 @@ func TestEmittedNeverExceedsApplied(t *testing.T) {
 		if emitted := r.g.Emitted(); emitted > applied {
 			t.Fatalf("after %s, entry %d is emitted and only %d is applied", step.name, emitted, applied)
 		}
-		if r.g.Round(); r.g.Emitted() != applied {
+		r.g.Round()
+		if r.g.Emitted() != applied {
 			t.Fatalf("after %s and a round, entry %d is emitted, want %d", step.name, r.g.Emitted(), applied)
 		}
 	}

@@ -22,7 +22,7 @@ func TestPebblesFormatIsPinned(t *testing.T) {
 	r.must(err)
 	marked := false
 	for _, name := range names {
-		marked = marked || strings.HasPrefix(name, "marker.format-version.") && strings.HasSuffix(name, ".024")
+		marked = marked || (strings.HasPrefix(name, "marker.format-version.") && strings.HasSuffix(name, ".024"))
 	}
 	if !marked {
 		t.Errorf("no marker says format 24: %v", names)

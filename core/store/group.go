@@ -175,7 +175,8 @@ func (g *Group) Apply(index, term uint64, data []byte) error {
 			return err
 		}
 	}
-	if g.setApplied(next); g.fx.Linked && slices.ContainsFunc(g.fx.List, setsGuard) {
+	g.setApplied(next)
+	if g.fx.Linked && slices.ContainsFunc(g.fx.List, setsGuard) {
 		g.emit() // the node must learn that confirms wait for the standby before OnKept reports a later entry
 	}
 	return nil

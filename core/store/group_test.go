@@ -183,7 +183,8 @@ func TestACheckpointBeginsByItselfWhereMuchHasChanged(t *testing.T) {
 	}
 	for r.g.job == nil {
 		before := r.g.m.Changed()
-		if r.g.Round(); before-r.g.m.Changed() != sliceObjects {
+		r.g.Round()
+		if before-r.g.m.Changed() != sliceObjects {
 			t.Fatalf("a round collected %d objects, want a slice of %d", before-r.g.m.Changed(), sliceObjects)
 		}
 	}
@@ -193,7 +194,8 @@ func TestACheckpointBeginsByItselfWhereMuchHasChanged(t *testing.T) {
 		t.Errorf("on disk is entry %d, applied %d", durable, applied)
 	}
 	sum := r.g.Fingerprint()
-	if r.reopen(); r.g.Fingerprint() != sum {
+	r.reopen()
+	if r.g.Fingerprint() != sum {
 		t.Error("the checkpoint lacks the rows of some slices")
 	}
 }

@@ -25,7 +25,7 @@ func Formats(disk vfs.FS, dir string, groups []uint64) (files, rows Format, memb
 	files = Format{Reads: uint64(pebble.FormatNewest)}
 	rows = Format{Reads: formatVersion}
 	value, err := atomicfs.ReadMarker(disk, dir, "format-version")
-	if errors.Is(err, fs.ErrNotExist) || err == nil && value == "" {
+	if errors.Is(err, fs.ErrNotExist) || (err == nil && value == "") {
 		return files, rows, nil, nil
 	}
 	if err == nil {

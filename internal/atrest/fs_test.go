@@ -75,7 +75,7 @@ func TestCallersSeePlainBytesAndTheDiskDoesNot(t *testing.T) {
 		if info.Size() != int64(size) || !bytes.Equal(read(t, fs, name), want) || !bytes.Equal(want, text(size)) {
 			t.Errorf("%d bytes: the size is %d, or the content or the caller's buffer differs", size, info.Size())
 		}
-		if bytes.Contains(raw, []byte(marker[:6])) || size == 0 && len(raw) != 0 {
+		if bytes.Contains(raw, []byte(marker[:6])) || (size == 0 && len(raw) != 0) {
 			t.Errorf("%d bytes: the disk has %.80q", size, raw)
 		}
 	}
@@ -200,11 +200,11 @@ func TestARewriteYieldsToConcurrentChangesOfTheFile(t *testing.T) {
 			f := create(t, fs, "/d/f", []byte("old"))
 			fs.Use(atrest.NewKey())
 			err := fs.Rewrite("/d/f", func(int64) error { return c.meanwhile(fs, f) })
-			if c.busy != errors.Is(err, atrest.ErrBusy) || !c.busy && err != nil {
+			if c.busy != errors.Is(err, atrest.ErrBusy) || (!c.busy && err != nil) {
 				t.Fatalf("got %v", err)
 			}
-			if _, err := fs.Stat("/d/f"); c.want == "" && !errors.Is(err, os.ErrNotExist) ||
-				c.want != "" && string(read(t, fs, "/d/f")) != c.want {
+			if _, err := fs.Stat("/d/f"); (c.want == "" && !errors.Is(err, os.ErrNotExist)) ||
+				(c.want != "" && string(read(t, fs, "/d/f")) != c.want) {
 				t.Errorf("the file is not %q: %v", c.want, err)
 			}
 		})
@@ -295,7 +295,8 @@ func TestARecycledFileGetsANewKeystreamAndIsRewrittenOnceSealed(t *testing.T) {
 		t.Errorf("before Seal: %v", err)
 	}
 	f.Seal()
-	if must(t, fs.Rewrite("/f", noStep)); f.Stale() || !bytes.HasPrefix(read(t, fs, "/f"), []byte("the second")) {
+	must(t, fs.Rewrite("/f", noStep))
+	if f.Stale() || !bytes.HasPrefix(read(t, fs, "/f"), []byte("the second")) {
 		t.Error("the file was not rewritten")
 	}
 }

@@ -115,7 +115,8 @@ func (c *fileCopy) extend(end int64) error {
 	chunk := chunks.Get().(*[rewriteChunkBytes]byte)
 	defer chunks.Put(chunk)
 	n, err := io.CopyBuffer(c.to, io.NewSectionReader(c.from, c.done, end-c.done), chunk[:])
-	if c.done += n; err == nil && c.done < end {
+	c.done += n
+	if err == nil && c.done < end {
 		err = fmt.Errorf("%s: %w", c.path, io.ErrUnexpectedEOF)
 	}
 	if err != nil {

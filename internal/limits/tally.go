@@ -67,7 +67,7 @@ func (h handler) Enabled(ctx context.Context, level slog.Level) bool {
 
 // Handle implements slog.Handler.
 func (h handler) Handle(ctx context.Context, r slog.Record) error {
-	if l, subject := reported(r); l != nil && !h.tally.add(l, subject, r.Time) || !h.next.Enabled(ctx, r.Level) {
+	if l, subject := reported(r); (l != nil && !h.tally.add(l, subject, r.Time)) || !h.next.Enabled(ctx, r.Level) {
 		return nil
 	}
 	return h.next.Handle(ctx, r)

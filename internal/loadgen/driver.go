@@ -161,7 +161,8 @@ func (x Traffic) Consume(ctx context.Context, m *Meter, url string, queues []str
 			return err
 		}
 		in, err := consumeAll(ctx, ch, queues)
-		if subscribed(); err != nil {
+		subscribed()
+		if err != nil {
 			return err
 		}
 		var newest int64
@@ -173,7 +174,8 @@ func (x Traffic) Consume(ctx context.Context, m *Meter, url string, queues []str
 			if newest, err = x.Examine(d.Body, newest); err != nil {
 				return err
 			}
-			if n++; x.sampled(m, n) {
+			n++
+			if x.sampled(m, n) {
 				m.SampleDelivery(Age(newest))
 			}
 			m.Consumed.Add(1)

@@ -35,7 +35,8 @@ func (h *Histogram) Count() int64 { return h.total }
 func (h *Histogram) Quantile(q float64) time.Duration {
 	rank := int64(math.Ceil(q * float64(h.total)))
 	for i, n := range h.counts[:buckets-1] {
-		if rank -= n; rank <= 0 {
+		rank -= n
+		if rank <= 0 {
 			return min(time.Duration(math.Pow(bucketGrowth, float64(i+1))*float64(time.Microsecond)), h.longest)
 		}
 	}

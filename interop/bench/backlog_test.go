@@ -33,7 +33,7 @@ func TestABacklogIsFilledRestartedAndDrained(t *testing.T) {
 		if *measuring {
 			b.length, b.span = int64(*messages), *duration/2
 		}
-		if !wanted(l.name) || !*measuring && l.nodes > 1 {
+		if !wanted(l.name) || (!*measuring && l.nodes > 1) {
 			continue
 		}
 		if *rabbit {

@@ -41,7 +41,8 @@ func alternate(t *testing.T, all ...*condition) {
 				end = c.during()
 			}
 			f, err := measureLossless(c.broker, c.load, warmup, lasts)
-			if end(); err != nil {
+			end()
+			if err != nil {
 				t.Fatalf("%s: %v", c.name, err)
 			}
 			c.rounds = append(c.rounds, f)
@@ -223,7 +224,7 @@ func TestManyClients(t *testing.T) {
 		if !*measuring {
 			l.queues, l.rate = 10, 50
 		}
-		if !wanted(l.name) || !*measuring && l.nodes > 1 {
+		if !wanted(l.name) || (!*measuring && l.nodes > 1) {
 			continue
 		}
 		t.Run(l.name, func(t *testing.T) {

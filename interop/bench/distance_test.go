@@ -57,7 +57,8 @@ func TestDistantSites(t *testing.T) {
 						},
 					})
 				}
-				if add(full, 0); millis == 40 {
+				add(full, 0)
+				if millis == 40 {
 					add(full, 1)
 					add(steady, 0)
 				}
@@ -101,7 +102,8 @@ func TestLargeState(t *testing.T) {
 		if wan != nil {
 			sent = -wan.Bytes.Load()
 		}
-		if do(); wan != nil {
+		do()
+		if wan != nil {
 			sent += wan.Bytes.Load()
 		}
 		t.Logf("%s: %.1f s, %d MB between the sites", step, time.Since(began).Seconds(), sent/1e6)

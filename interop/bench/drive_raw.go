@@ -133,7 +133,8 @@ func rawConsume(ctx context.Context, l load, m *meter, url string, queues []stri
 			m.Fail(err)
 			return
 		}
-		if n++; m.Sampling.Load() && n%31 == 0 {
+		n++
+		if m.Sampling.Load() && n%31 == 0 {
 			m.SampleDelivery(loadgen.Age(newest))
 		}
 		m.Consumed.Add(1)

@@ -102,7 +102,7 @@ func (c grown) elsewhere(g harness.Group, client int) int {
 	var ids []int
 	for i := range c.Members() {
 		id := (int(g.Leader)+i)%len(c.Members()) + 1
-		if !slices.Contains(g.Voters, id) || len(c.Members()) == len(g.Voters) && id != int(g.Leader) {
+		if !slices.Contains(g.Voters, id) || (len(c.Members()) == len(g.Voters) && id != int(g.Leader)) {
 			ids = append(ids, id)
 		}
 	}
@@ -272,7 +272,8 @@ func (f *flow) burst(ctx context.Context) error {
 	for confirmed, consumed := 0, 0; confirmed < burstMessages || consumed < burstMessages; {
 		select {
 		case c := <-f.confirms:
-			if confirmed++; !c.Ack {
+			confirmed++
+			if !c.Ack {
 				return fmt.Errorf("message %d is not confirmed", c.DeliveryTag)
 			}
 		case last = <-f.deliveries:

@@ -158,7 +158,8 @@ func TestTheMinimalBrokerConfirmsAfterItsSyncs(t *testing.T) {
 		sent := time.Now()
 		must(t, errors.Join(publisher.Publish(), conn.Flush()))
 		_, _, err = conn.Confirm()
-		if must(t, err); time.Since(sent) < delay {
+		must(t, err)
+		if time.Since(sent) < delay {
 			t.Errorf("a confirm took %v, and each sync takes %v", time.Since(sent), delay)
 		}
 	}

@@ -24,7 +24,7 @@ func TestProtocols(t *testing.T) {
 	}
 	for _, name := range []string{"raw10", "raw10-3", "lib10"} {
 		l := named(name)
-		if !wanted(name) || l.raw && !*measuring {
+		if !wanted(name) || (l.raw && !*measuring) {
 			continue
 		}
 		t.Run(name, func(t *testing.T) {

@@ -52,7 +52,8 @@ func TestTheLeadersCPUWithClientsAtAProxy(t *testing.T) {
 		t.Logf("%d clients at %s: %.0f messages/s, the leader's CPU %.1f us per message, confirm %v",
 			2*l.queues, place, f.consumeRate, f.cpu, f.confirm)
 	}
-	if t.Logf("ratio %.2f", cpu[1]/cpu[0]); *measuring && cpu[1] > 0.6*cpu[0] {
+	t.Logf("ratio %.2f", cpu[1]/cpu[0])
+	if *measuring && cpu[1] > 0.6*cpu[0] {
 		t.Error("a proxy saves the leader less than 40 % of its CPU time per message")
 	}
 }

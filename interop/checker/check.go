@@ -67,7 +67,8 @@ func (r *Report) JSON() string {
 const examplesMax = 5
 
 func (r *Report) fault(count *int, kind, format string, args ...any) {
-	if *count++; *count <= examplesMax {
+	*count++
+	if *count <= examplesMax {
 		r.Examples = append(r.Examples, kind+": "+fmt.Sprintf(format, args...))
 	}
 }
@@ -234,7 +235,7 @@ func (t *trial) checkOrder(single func(string) bool) {
 		ordered := t.follows(newest, own, a, d)
 		// A delivery after the consumer's last committed ack may be stale, so its time proves nothing
 		// about order.
-		if fenced := t.lastHeard[d.Consumer] < d.At; fenced || single != nil && !single(d.Queue) {
+		if fenced := t.lastHeard[d.Consumer] < d.At; fenced || (single != nil && !single(d.Queue)) {
 			continue
 		}
 		all := stream{a.Producer, a.Conn, lane, 0}

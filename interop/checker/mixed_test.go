@@ -231,7 +231,8 @@ func TestRefusedMessagesDoNotExcuseADrop(t *testing.T) {
 	s := goodMixed()
 	s.publish(15, "small", Refused, nil)
 	s.publish(16, "small", Refused, nil)
-	if without(s.drained, 14); CheckMixed(s.History, mixedRules).Lost != 1 {
+	without(s.drained, 14)
+	if CheckMixed(s.History, mixedRules).Lost != 1 {
 		t.Error("refused publishes made room")
 	}
 	s.publish(17, "small", Unknown, nil)

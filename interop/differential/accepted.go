@@ -62,7 +62,7 @@ func mayHaveLengthLimit(queue string, moves []move) bool {
 			}
 			name := strings.TrimSuffix(s.arguments[0].(string), markPlace)
 			arguments := s.arguments[6].(table)
-			if (queue == "" || name == queue || name == "" && queue == "amq.gen") &&
+			if (queue == "" || name == queue || (name == "" && queue == "amq.gen")) &&
 				(arguments["x-max-length"] != nil || arguments["x-max-length-bytes"] != nil) {
 				return true
 			}

@@ -156,7 +156,7 @@ func (s *side) confirmed(key string, ch *channel, e *rawclient.Event) {
 	last := e.Number(0)
 	multiple := e.Arguments[1] == true
 	for n := uint64(1); n <= last; n++ {
-		if n == last || multiple && !ch.confirmed[n] {
+		if n == last || (multiple && !ch.confirmed[n]) {
 			s.say(key+" confirms", "%s %d", e.Name, n)
 			ch.confirmed[n] = true
 		}

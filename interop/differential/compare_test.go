@@ -30,7 +30,8 @@ func compare(ours, theirs []line, r *reach) string {
 			}
 			return fmt.Sprintf("%sours   %s: %s\ntheirs %s: %s", &text, a.question(), a.answer, b.question(), b.answer)
 		}
-		if r.count("declared: " + x.subject); x.diverges {
+		r.count("declared: " + x.subject)
+		if x.diverges {
 			break
 		}
 	}

@@ -83,6 +83,6 @@ func isDeclared(route, series string, ours, theirs samples) bool {
 	case !inTheirs:
 		return tolerates(onlyOurs, route, series)
 	}
-	return tolerates(otherValue, route, series) || got > want && tolerates(higher, route, series) ||
-		got == want+2 && tolerates(twoMore, route, series)
+	return tolerates(otherValue, route, series) || (got > want && tolerates(higher, route, series)) ||
+		(got == want+2 && tolerates(twoMore, route, series))
 }

@@ -43,14 +43,16 @@ func TestABrokerDoesNotDifferFromItself(t *testing.T) {
 				if err != nil || r.Difference != "" {
 					t.Errorf("seed %d: %v\n%s", uint64(i*each)+seed, err, r)
 				}
-				if steps.Add(int64(r.Steps)); r.Unclear {
+				steps.Add(int64(r.Steps))
+				if r.Unclear {
 					unclear.Add(1)
 				}
 			}
 		})
 	}
 	wg.Wait()
-	if t.Logf("%d steps, %d conversations broken off", steps.Load(), unclear.Load()); steps.Load() < 400 || unclear.Load() > 4 {
+	t.Logf("%d steps, %d conversations broken off", steps.Load(), unclear.Load())
+	if steps.Load() < 400 || unclear.Load() > 4 {
 		t.Error("that compares too little")
 	}
 }

@@ -84,7 +84,8 @@ func (b both) each(do func(s *side) error) error {
 func (b both) same() bool { return maps.EqualFunc(b[0].said, b[1].said, slices.Equal) }
 
 func (p *Pair) play(next func(v view, done int) (move, bool)) (r Result, err error) {
-	if p.played++; p.reset != nil {
+	p.played++
+	if p.reset != nil {
 		if err := p.reset(); err != nil {
 			return r, err
 		}
@@ -115,14 +116,16 @@ func (p *Pair) converse(b both, r *Result, next func(v view, done int) (move, bo
 		if err := b.each(func(s *side) error { return s.do(m) }); err != nil {
 			return err
 		}
-		if p.agree(b, r); r.Difference != "" || r.Unclear {
+		p.agree(b, r)
+		if r.Difference != "" || r.Unclear {
 			return nil
 		}
 	}
 	if err := b.each((*side).hangUp); err != nil {
 		return err
 	}
-	if p.agree(b, r); r.Difference != "" || r.Unclear {
+	p.agree(b, r)
+	if r.Difference != "" || r.Unclear {
 		return nil
 	}
 	if err := b.each((*side).drainAll); err != nil {
@@ -161,7 +164,7 @@ func (p *Pair) agree(b both, r *Result) {
 
 // differ records the replies that only one broker sent, unless the difference is allowed.
 func (r *Result) differ(b both) {
-	if r.Unclear = isAccepted(b) || len(r.moves) > 0 && isRaced(b, r.moves[len(r.moves)-1]) ||
+	if r.Unclear = isAccepted(b) || (len(r.moves) > 0 && isRaced(b, r.moves[len(r.moves)-1])) ||
 		isRequeuedIntoFullQueue(b, r.moves); r.Unclear {
 		return
 	}

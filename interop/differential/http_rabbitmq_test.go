@@ -40,7 +40,8 @@ func checkEveryRouteWasAsked(t *testing.T) {
 				asked = route.MatchString(key.(string))
 				return !asked
 			})
-			if all++; asked {
+			all++
+			if asked {
 				reached++
 			} else {
 				t.Errorf("no dialogue has asked for %s /api%s", method, row[1])

@@ -132,7 +132,8 @@ func jsonText(v any) string {
 // prepare makes a request that must succeed, and returns the response's body.
 func (v *visit) prepare(route string, body any) string {
 	r, err := v.send(route, body)
-	if v.must(err); r.StatusCode/100 != 2 {
+	v.must(err)
+	if r.StatusCode/100 != 2 {
 		v.must(fmt.Errorf("%s: %s %s", route, r.Status, r.body))
 	}
 	return string(r.body)

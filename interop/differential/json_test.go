@@ -53,7 +53,7 @@ func (v *visit) comparable(route string, body any) any {
 		}
 		all = slices.DeleteFunc(all, func(row any) bool {
 			text := jsonText(row)
-			return builtIn.MatchString(text) || noLimits.MatchString(text) || shared && !strings.Contains(text, v.own)
+			return builtIn.MatchString(text) || noLimits.MatchString(text) || (shared && !strings.Contains(text, v.own))
 		})
 		if unorderedLists.MatchString(route) {
 			slices.SortFunc(all, func(a, b any) int { return strings.Compare(identity(a), identity(b)) })

@@ -119,7 +119,8 @@ func (d *dialogue) attachSender(user, address string) {
 		detail = detail + " by to"
 	}
 	s, err := d.session(user).NewSender(d.ctx, target, options)
-	if d.note("attach sender", detail, verdict(err)); err == nil {
+	d.note("attach sender", detail, verdict(err))
+	if err == nil {
 		d.note("max-message-size", "", s.MaxMessageSize())
 		d.note("transfer", detail, d.send(s, m))
 	}
@@ -137,7 +138,8 @@ func (d *dialogue) attachReceiver(user, address string) {
 		Properties:                oneOf(d, nil, map[string]any{"unknown": "x"}, map[string]any{"rabbitmq:priority": int32(3)}),
 	}
 	r, err := d.session(user).NewReceiver(d.ctx, address, options)
-	if d.note("attach receiver", fmt.Sprint(user, " ", address, " ", options.Properties), verdict(err)); err == nil {
+	d.note("attach receiver", fmt.Sprint(user, " ", address, " ", options.Properties), verdict(err))
+	if err == nil {
 		d.note("source address", "", r.Address())
 		d.note("detach", "", verdict(r.Close(d.ctx)))
 	}
@@ -160,7 +162,8 @@ func (d *dialogue) priorities(owner *client) {
 		m, err := high.Receive(d.ctx, nil)
 		d.must(err)
 		// the first delivery proves that the receiver's credit has arrived
-		if d.note("rabbitmq:priority", "", string(m.GetData())); i == 0 {
+		d.note("rabbitmq:priority", "", string(m.GetData()))
+		if i == 0 {
 			attach(1)
 		}
 	}
@@ -206,7 +209,8 @@ func playOutcomes(d *dialogue) {
 			d.must(r.ModifyMessage(d.ctx, m, options))
 			detail = fmt.Sprintf("failed=%v undeliverable=%v %v", options.DeliveryFailed, options.UndeliverableHere, options.Annotations)
 		}
-		if d.note(outcome, detail, "sent"); outcome == "rejected" || outcome == "modified" && options.UndeliverableHere {
+		d.note(outcome, detail, "sent")
+		if outcome == "rejected" || (outcome == "modified" && options.UndeliverableHere) {
 			d.redelivery("dead letter", kind, d.receive(d.receiver(s, dead)))
 			return
 		}

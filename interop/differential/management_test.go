@@ -62,7 +62,8 @@ func (m *manager) ask(method, route, path string, body any) {
 		return
 	}
 	status := *reply.Properties.Subject
-	if d.note(topic, detail, status); status[0] != '2' {
+	d.note(topic, detail, status)
+	if status[0] != '2' {
 		return
 	}
 	if fields, ok := reply.Value.(map[string]any); ok {

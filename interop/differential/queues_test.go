@@ -74,7 +74,8 @@ func (c *client) queue(name string, arguments amqp.Table) string {
 func (c *client) await(queue string) amqp.Delivery {
 	for ; ; time.Sleep(5 * time.Millisecond) {
 		m, ok, err := c.ch.Get(queue, true)
-		if c.d.must(errors.Join(err, c.d.ctx.Err())); ok {
+		c.d.must(errors.Join(err, c.d.ctx.Err()))
+		if ok {
 			return m
 		}
 	}
@@ -141,7 +142,8 @@ func playQueues(d *dialogue) {
 	for i := range 1 + d.IntN(4) {
 		acked, err := c.publish("", queue, amqp.Publishing{Body: fmt.Append(nil, "m", i), DeliveryMode: 2})
 		d.must(err)
-		if d.note("basic.publish", fmt.Sprint(kind, " ", overflow), acked); acked {
+		d.note("basic.publish", fmt.Sprint(kind, " ", overflow), acked)
+		if acked {
 			held++
 		}
 	}
@@ -156,14 +158,16 @@ func playQueues(d *dialogue) {
 func (c *client) settleAll(queue, kind string) (acknowledged int) {
 	for d := c.d; ; {
 		m, ok, err := c.ch.Get(queue, false)
-		if d.must(err); !ok {
+		d.must(err)
+		if !ok {
 			d.note("basic.get", kind, "empty")
 			return acknowledged
 		}
 		d.note("basic.get", kind, fmt.Sprintf("%s redelivered=%v", m.Body, m.Redelivered))
 		d.note("x-delivery-count", kind, typed(m.Headers["x-delivery-count"]))
 		how := oneOf(d, "basic.ack", "basic.reject", "basic.nack", "basic.reject requeue")
-		switch d.note(how, kind, "sent"); how {
+		d.note(how, kind, "sent")
+		switch how {
 		case "basic.ack":
 			acknowledged++
 			d.must(m.Ack(false))
@@ -231,7 +235,8 @@ func playStreams(d *dialogue) {
 	}
 	publish("end")
 	for m := range deliveries {
-		if d.note("basic.deliver", "stream", fmt.Sprintf("%s %q %v", m.Body, m.RoutingKey, m.Headers)); string(m.Body) == "end" {
+		d.note("basic.deliver", "stream", fmt.Sprintf("%s %q %v", m.Body, m.RoutingKey, m.Headers))
+		if string(m.Body) == "end" {
 			return
 		}
 		d.must(m.Ack(false))

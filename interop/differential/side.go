@@ -208,7 +208,7 @@ func (c *channel) settle(tag any, multiple bool) {
 	if i, isInt := tag.(int); isInt {
 		t, ok = uint64(i), true
 	}
-	c.held = slices.DeleteFunc(c.held, func(h held) bool { return ok && (h.tag == t || multiple && (h.tag < t || t == 0)) })
+	c.held = slices.DeleteFunc(c.held, func(h held) bool { return ok && (h.tag == t || (multiple && (h.tag < t || t == 0))) })
 }
 
 // given matches the queue names and consumer tags that a broker generates.

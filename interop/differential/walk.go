@@ -109,7 +109,8 @@ func (s *step) alone() bool {
 func (w *walk) step(held int) step {
 	for n := w.IntN(weights); ; {
 		for _, c := range choices {
-			if n -= c.weight; n < 0 {
+			n -= c.weight
+			if n < 0 {
 				if w.sane && held == 0 && c.settles {
 					n = w.IntN(weights)
 					break

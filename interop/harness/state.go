@@ -18,7 +18,7 @@ func (c *Cluster) Leader(ctx context.Context, group uint64) (leader int, term ui
 			continue
 		}
 		g, known := groups[group]
-		if known && (g.Term > term || g.Term == term && leader == 0) {
+		if known && (g.Term > term || (g.Term == term && leader == 0)) {
 			leader, term = int(g.Leader), g.Term
 		}
 	}

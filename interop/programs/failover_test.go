@@ -47,7 +47,7 @@ func TestTheLedgerFindsLossDuplicatesAndAnIdleRun(t *testing.T) {
 			return strings.FieldsFunc(c.to, func(r rune) bool { return r == ';' })
 		})
 		got := strings.Join(l.faults(), "\n")
-		if c.fault == "" && got != "" || !strings.Contains(got, c.fault) {
+		if (c.fault == "" && got != "") || !strings.Contains(got, c.fault) {
 			t.Errorf("%s: %q, want %q", c.name, got, c.fault)
 		}
 	}

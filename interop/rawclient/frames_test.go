@@ -30,7 +30,8 @@ func TestTruncatedValuesAreErrors(t *testing.T) {
 	whole := AppendTable(nil, Table{"k": []any{"text", Table{"n": int64(1)}}})
 	for n := range whole {
 		c := &cursor{b: whole[:n]}
-		if c.table(); c.err == nil {
+		c.table()
+		if c.err == nil {
 			t.Errorf("%d octets of %d are taken for a table", n, len(whole))
 		}
 	}
@@ -69,7 +70,8 @@ func TestPropertiesComeBackAsTheyWere(t *testing.T) {
 	want := p.Append(nil)
 	var got Properties
 	c := &cursor{b: want}
-	if got.parse(c); c.err != nil || !bytes.Equal(got.Raw, want) {
+	got.parse(c)
+	if c.err != nil || !bytes.Equal(got.Raw, want) {
 		t.Fatalf("%v: %+v", c.err, got)
 	}
 	got.Raw = nil

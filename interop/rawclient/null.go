@@ -106,7 +106,8 @@ func (c *nullConn) publish(arguments *cursor) error {
 		if err != nil {
 			return err
 		}
-		if left -= len(p); kind == frameHeader {
+		left -= len(p)
+		if kind == frameHeader {
 			left = int(binary.BigEndian.Uint64(p[4:]))
 		}
 		if kind != frameHeartbeat {

@@ -107,7 +107,7 @@ func (c *Conn) handOver(queue <-chan []byte, gone <-chan struct{}) {
 		case <-gone:
 			return
 		}
-		if p.Publish() != nil || len(queue) == 0 && c.Flush() != nil {
+		if p.Publish() != nil || (len(queue) == 0 && c.Flush() != nil) {
 			return
 		}
 	}

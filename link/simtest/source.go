@@ -139,7 +139,8 @@ func (l sourceLog) ReadLink(index, term, hash uint64, bytesMax int) (replication
 		return r, nil
 	}
 	for _, e := range g.entries[index-1 : r.Applied-1] {
-		if bytesMax -= len(e.data); bytesMax < 0 && len(r.Entries) > 0 {
+		bytesMax -= len(e.data)
+		if bytesMax < 0 && len(r.Entries) > 0 {
 			break
 		}
 		r.Entries = append(r.Entries, replication.LinkEntry{Index: e.Index, Term: e.Term, Data: e.data, Hash: e.Hash})

@@ -95,21 +95,21 @@ func (w *World) carries(group uint64, cmd entry.Command) {
 		s.Role = link.Standby
 		s.Source = x.Source
 	case *entry.LinkAccept:
-		if s.Role != link.Standby || s.Switch == x.Switch && (s.Accepted || s.Cancelled) {
+		if s.Role != link.Standby || (s.Switch == x.Switch && (s.Accepted || s.Cancelled)) {
 			return
 		}
 		s.Switch = x.Switch
 		s.Accepted = true
 		s.Cancelled = false
 	case *entry.LinkCancel:
-		if s.Role != link.Standby || s.Switch == x.Switch && s.Cancelled {
+		if s.Role != link.Standby || (s.Switch == x.Switch && s.Cancelled) {
 			return
 		}
 		s.Switch = x.Switch
 		s.Accepted = false
 		s.Cancelled = true
 	case *entry.LinkPromote:
-		if s.Role != link.Standby || x.Switch != "" && s.Switch == x.Switch && s.Cancelled {
+		if s.Role != link.Standby || (x.Switch != "" && s.Switch == x.Switch && s.Cancelled) {
 			return
 		}
 		if x.Switch != "" {

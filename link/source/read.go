@@ -181,7 +181,8 @@ func writeEntries(
 			if e.Printed {
 				item.Fingerprint = e.Fingerprint
 			}
-			if sending(e.Index); out.Item(item) != nil {
+			sending(e.Index)
+			if out.Item(item) != nil {
 				return last
 			}
 			left -= len(e.Data)

@@ -115,7 +115,7 @@ func (s *Seeds) expire(idle time.Duration) {
 		default:
 			continue
 		}
-		if p.err != nil || p.downloads == 0 && s.now().Sub(p.used) > idle {
+		if p.err != nil || (p.downloads == 0 && s.now().Sub(p.used) > idle) {
 			delete(s.seeds, reader)
 			_ = s.fs.RemoveAll(p.dir)
 		}

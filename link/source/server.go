@@ -170,7 +170,7 @@ func (s *Server) fencing(next http.HandlerFunc) http.HandlerFunc {
 			next(w, r)
 		case !s.o.Read.any() && !s.o.Fence.any() && !s.o.Open:
 			http.NotFound(w, r)
-		case s.o.Open || token != "" && s.o.Read.has(token):
+		case s.o.Open || (token != "" && s.o.Read.has(token)):
 			s.refuse(w, r, http.StatusForbidden, "this token may read, not fence: add it to --link-fence-token-file on the primary")
 		default:
 			s.refuse(w, r, http.StatusUnauthorized, "the link token is missing or wrong")
@@ -180,14 +180,14 @@ func (s *Server) fencing(next http.HandlerFunc) http.HandlerFunc {
 
 func (s *Server) mayRead(r *http.Request) bool {
 	token := bearer(r)
-	return s.o.Open || token != "" && s.o.Read.has(token) || s.mayFence(r)
+	return s.o.Open || (token != "" && s.o.Read.has(token)) || s.mayFence(r)
 }
 
 func (s *Server) trusts(r *http.Request) bool { return s.o.Trusted != nil && s.o.Trusted(r) }
 
 func (s *Server) mayFence(r *http.Request) bool {
 	token := bearer(r)
-	return token != "" && s.o.Fence.has(token) || s.trusts(r)
+	return (token != "" && s.o.Fence.has(token)) || s.trusts(r)
 }
 
 func bearer(r *http.Request) string {

@@ -119,7 +119,7 @@ func TestEveryRouteChecksTheRightsOfAToken(t *testing.T) {
 		}
 		check(reading, c.reads)
 		check(fencing, c.fences)
-		if c.reads != 200 && a.notes > 0 || c.fences != 200 && a.switches > 0 {
+		if (c.reads != 200 && a.notes > 0) || (c.fences != 200 && a.switches > 0) {
 			t.Errorf("%s: something was done all the same: %+v", name, *a)
 		}
 	}

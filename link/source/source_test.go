@@ -189,7 +189,7 @@ func TestABusyPrimaryAnswersAReaderAtMostFiftyTimesASecond(t *testing.T) {
 					t.Fatalf("%d entries", len(items))
 				}
 			}
-			if answers > c.limit || c.hurried && answers < c.limit {
+			if answers > c.limit || (c.hurried && answers < c.limit) {
 				t.Errorf("hurried %v: %d answers in a second, want %d", c.hurried, answers, c.limit)
 			}
 		})
@@ -373,11 +373,13 @@ func TestABackupsHeartbeatsSetAndEndItsLogRetention(t *testing.T) {
 		t.Errorf("its beat was not noted: %s", w.Body)
 	}
 	b.Done = true
-	if r.post(wire.PathBeat, "", b); len(r.notes.list) != 1 || len(r.Readers()) != 0 || r.notes.done != q.Reader {
+	r.post(wire.PathBeat, "", b)
+	if len(r.notes.list) != 1 || len(r.Readers()) != 0 || r.notes.done != q.Reader {
 		t.Errorf("done, it is still there: %+v", r.Readers())
 	}
 	b.Reader, r.notes.done = "standby", ""
-	if r.post(wire.PathBeat, "", b); r.notes.done != "" || len(r.Readers()) != 1 {
+	r.post(wire.PathBeat, "", b)
+	if r.notes.done != "" || len(r.Readers()) != 1 {
 		t.Errorf("what is kept for a standby goes by a beat that says done: %+v", r.Readers())
 	}
 }

@@ -157,7 +157,8 @@ func (x *stream) send(ctx context.Context) error {
 			!x.server.o.Notes.Hurried(x.read.After.Group) {
 			task.Sleep(ctx, early)
 		}
-		if awaitEntry(ctx, x.log, x.read.After.Index, tick.C); ctx.Err() != nil {
+		awaitEntry(ctx, x.log, x.read.After.Index, tick.C)
+		if ctx.Err() != nil {
 			return ctx.Err()
 		}
 	}

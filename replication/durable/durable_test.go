@@ -193,7 +193,7 @@ func TestAFullDiskIsDistinguishedFromALostWrite(t *testing.T) {
 		if got := IsFull(c.err); got != c.full {
 			t.Errorf("%v: full is %v", c.err, got)
 		}
-		if got := OutOfFiles(c.err); (got != nil) != c.files || got != nil && !errors.Is(got, c.err) {
+		if got := OutOfFiles(c.err); (got != nil) != c.files || (got != nil && !errors.Is(got, c.err)) {
 			t.Errorf("%v: out of files is %v", c.err, got)
 		}
 	}

@@ -18,7 +18,7 @@ func TestTheCachedChecksumBelongsToTheRequestedEntry(t *testing.T) {
 		appendSync(t, g, Write{Entries: testEntries(1, 1, 2, term, size)})
 		for index := uint64(1); index <= 2; index++ {
 			crc, known := g.Checksum(index, term)
-			if want := checksum(testData(1, index, term, size)); known != (size > chunkBytes) || known && crc != want {
+			if want := checksum(testData(1, index, term, size)); known != (size > chunkBytes) || (known && crc != want) {
 				t.Errorf("entry %d of %d bytes: %x, %v; want %x", index, size, crc, known, want)
 			}
 			if _, known := g.Checksum(index+summedMax, term); known {

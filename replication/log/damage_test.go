@@ -118,7 +118,7 @@ func TestATailThatIsTornAtAnyByteIsDiscarded(t *testing.T) {
 		fs := diskOf(t, map[string][]byte{name: torn})
 		l := mustOpen(t, testOptions(t, fs))
 		kept, _ := l.Group(1).LastIndex()
-		if kept < 3 || kept == 6 && tear < end-8 {
+		if kept < 3 || (kept == 6 && tear < end-8) {
 			t.Fatalf("torn at %d of %d..%d: the last entry is %d", tear, from, end, kept)
 		}
 		wantLog(t, l.Group(1), 1, kept, term, 100)
@@ -187,7 +187,7 @@ func TestFlippedBitInSyncedBytesStopsTheOpen(t *testing.T) {
 	flips := 0
 	newest := 0
 	for _, r := range records {
-		if r.Offset == 0 || r.Segment == last.Segment && r.Offset >= last.Offset {
+		if r.Offset == 0 || (r.Segment == last.Segment && r.Offset >= last.Offset) {
 			continue
 		}
 		if r.Segment == last.Segment {
@@ -397,7 +397,7 @@ func TestDumpAfterDoesNotReadEarlierEntries(t *testing.T) {
 			}
 			return nil
 		})
-		if errors.As(err, new(*DamageError)) != damaged || !damaged && next < 200 {
+		if errors.As(err, new(*DamageError)) != damaged || (!damaged && next < 200) {
 			t.Errorf("after entry %d: %v, before entry %d", after, err, next)
 		}
 	}

@@ -258,7 +258,7 @@ func (l *Log) take(dst []op) ([]op, bool) {
 			if dst = l.takeTruncations(dst); len(dst) > 0 {
 				return dst, true
 			}
-		} else if l.woken || l.closing && len(l.queue) > 0 {
+		} else if l.woken || (l.closing && len(l.queue) > 0) {
 			return l.takeBatch(dst), true
 		}
 		if l.closing {
@@ -292,7 +292,7 @@ func (l *Log) takeTruncations(dst []op) []op {
 		if o.snapshot.index != 0 {
 			marked[o.group] = true
 		}
-		ahead := o.group == nil || o.truncate.index != 0 && !marked[o.group]
+		ahead := o.group == nil || (o.truncate.index != 0 && !marked[o.group])
 		if ahead {
 			dst = append(dst, o)
 		}

@@ -142,7 +142,7 @@ func (s *scanner) skips(r *record) bool { return r.kind == KindEntry && r.index 
 
 // checkData reads a record's data piece by piece and checks it.
 func (s *scanner) checkData(r *record) error {
-	if s.skims && r.kind == KindEntry || s.skips(r) {
+	if (s.skims && r.kind == KindEntry) || s.skips(r) {
 		return s.checkShape(r)
 	}
 	size := int(r.size)

@@ -35,5 +35,5 @@ func (d *syncLoad) synced(begun time.Time, took time.Duration) {
 // handsOver reports whether the goroutine should release its Go scheduler processor during a sync
 // of this size. sole is true if the process has only one.
 func (d *syncLoad) handsOver(bytes int64, sole bool) bool {
-	return bytes >= busySyncBytes || d.syncing >= slowSync || sole && syncLoadParts*d.syncing > d.syncing+d.idle
+	return bytes >= busySyncBytes || d.syncing >= slowSync || (sole && syncLoadParts*d.syncing > d.syncing+d.idle)
 }

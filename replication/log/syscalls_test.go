@@ -19,7 +19,8 @@ func TestAShortOrInterruptedWriteIsResumed(t *testing.T) {
 		file, calls := bytes.Repeat([]byte("."), len(want)), 0
 		err := writeAll([][]byte{[]byte("one"), nil, []byte(" and "), []byte("another"), nil},
 			2, func(pieces [][]byte, offset int64) (int, error) {
-				if calls++; calls%2 == 0 {
+				calls++
+				if calls%2 == 0 {
 					return -1, unix.EINTR
 				}
 				b := slices.Concat(pieces...)

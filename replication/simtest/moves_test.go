@@ -125,7 +125,8 @@ func (h *host) Install(index, term uint64) error {
 }
 
 func (h *host) Vacate(index, term uint64) error {
-	if h.sim.met["replicas discarded"]++; h.open != nil {
+	h.sim.met["replicas discarded"]++
+	if h.open != nil {
 		h.sim.met["replicas discarded with clients"]++
 	}
 	h.state = NewMachine().state
@@ -292,7 +293,8 @@ func (h *host) move(load bool) {
 	n.node.Apply(0)
 	n.node.Turn(dataGroup)
 	if s.rng.IntN(2) == 0 {
-		if h.write(); s.rng.IntN(20) == 0 && !h.neverSyncs {
+		h.write()
+		if s.rng.IntN(20) == 0 && !h.neverSyncs {
 			h.disk.Sync()
 		}
 	}
@@ -334,7 +336,7 @@ func (s *growth) injectFault() {
 	h := s.hosts[s.ids[s.rng.IntN(hostCount)]]
 	switch n := h.node; s.rng.IntN(70) {
 	case 0:
-		h.crash(!s.memory || s.rng.IntN(2) == 0 && s.doubtful() == 0)
+		h.crash(!s.memory || (s.rng.IntN(2) == 0 && s.doubtful() == 0))
 	case 1, 2, 3, 4, 5, 6:
 		if n.node == nil {
 			n.start()
@@ -444,7 +446,8 @@ func simulateSeeds(t *testing.T, seeds uint64, memory bool, scenario func(*growt
 				s.tick(false)
 			}
 			scenario(s)
-			if s.settle(); s.err == nil && !s.lossy && s.lost() != 0 {
+			s.settle()
+			if s.err == nil && !s.lossy && s.lost() != 0 {
 				s.fail("value %d was confirmed and is lost", s.lost())
 			}
 			if s.err != nil {
@@ -479,7 +482,8 @@ func TestNoTermHasTwoLeadersWhileReplicasLeaveAndReturn(t *testing.T) {
 
 func TestMovesWithoutFaultsEndNoRegistration(t *testing.T) {
 	simulate(t, false, func(s *growth) {
-		if s.live(120, false); s.reason != "" {
+		s.live(120, false)
+		if s.reason != "" {
 			s.fail("a registration was lost: %s", s.reason)
 		}
 	}, "swaps", "replicas gained with clients", "replicas discarded with clients")

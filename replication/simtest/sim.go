@@ -444,7 +444,7 @@ func (s *Sim) partition(id uint64) {
 	s.Partitions++
 	ways := 1 + s.rng.IntN(3)
 	for _, l := range s.net.order {
-		l.blocked = l.from == id && ways&1 != 0 || l.to == id && ways&2 != 0
+		l.blocked = (l.from == id && ways&1 != 0) || (l.to == id && ways&2 != 0)
 	}
 }
 

@@ -19,7 +19,8 @@ func (s *growth) leader() *host {
 // await advances the simulation under client load until done returns true.
 func (s *growth) await(what string, done func() bool) {
 	for range 500 {
-		if s.tick(true); done() {
+		s.tick(true)
+		if done() {
 			return
 		}
 	}

@@ -122,7 +122,8 @@ func (fr *frameReader) next() (Frame, error) {
 	if b, err = fr.peek(prefixBytes + n); err != nil {
 		return Frame{}, err
 	}
-	if fr.start += len(b); fr.start == fr.end {
+	fr.start += len(b)
+	if fr.start == fr.end {
 		fr.start = 0
 		fr.end = 0
 	}

@@ -370,7 +370,7 @@ func TestATruncatedSnapshotIsRefused(t *testing.T) {
 	eventually(t, "the receiver sees the truncation", func() bool {
 		b.mu.Lock()
 		defer b.mu.Unlock()
-		return errors.Is(b.stageErr, io.ErrUnexpectedEOF) || b.stageErr != nil && strings.Contains(b.stageErr.Error(), "reset")
+		return errors.Is(b.stageErr, io.ErrUnexpectedEOF) || (b.stageErr != nil && strings.Contains(b.stageErr.Error(), "reset"))
 	})
 }
 

@@ -111,7 +111,8 @@ func (a *Access) May(op Operation, kind, name string) string {
 	if kind == Exchange && name == "" {
 		name = "amq.default"
 	}
-	if a.refresh(); a.remote != nil {
+	a.refresh()
+	if a.remote != nil {
 		return a.mayRemotely(op, kind, name)
 	}
 	return a.refusal(a.decide(op, kind, name), op, kind, name)
@@ -169,7 +170,8 @@ func (a *Access) topicRefusal(v verdict, op Operation, exchange, key string) str
 // keys must be checked with MayTopic. Consecutive publishes to one exchange allocate nothing.
 func (a *Access) MayPublish(exchange, key []byte) (refusal string, topics bool) {
 	if a.source.Load() != a.of || a.published == nil || !bytes.Equal(exchange, a.published) {
-		if a.refresh(); a.remote != nil { // a.published stays nil
+		a.refresh()
+		if a.remote != nil { // a.published stays nil
 			return a.mayPublishRemotely(exchange, key)
 		}
 		a.cacheExchange(exchange)

@@ -176,7 +176,8 @@ func (l *Lease) Watch(log *slog.Logger, f func()) (stop func()) {
 	return func() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		if delete(l.watchers, &f); len(l.watchers) == 0 {
+		delete(l.watchers, &f)
+		if len(l.watchers) == 0 {
 			l.arm()
 		}
 	}
@@ -199,7 +200,7 @@ func (r *Registry) EnterWith(l *Lease, vhost string, isTopic func(exchange strin
 		isTopic = func(string) bool { return true }
 	}
 	t := l.current.Load().external
-	if r := t.who.Remote(); t.grantIn(vhost) == nil || r != nil && r.In(vhost) == nil {
+	if r := t.who.Remote(); t.grantIn(vhost) == nil || (r != nil && r.In(vhost) == nil) {
 		return nil, false
 	}
 	return &Access{registry: r, source: &l.current, user: t.who.User, vhost: vhost, isTopic: isTopic}, true

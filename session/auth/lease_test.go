@@ -81,11 +81,13 @@ func TestALeaseEndsAtItsLatestExpiry(t *testing.T) {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Hour - time.Millisecond)
-		if synctest.Wait(); ended.Load() {
+		synctest.Wait()
+		if ended.Load() {
 			t.Fatal("it ended early")
 		}
 		time.Sleep(time.Millisecond)
-		if synctest.Wait(); !ended.Load() || a.May(Read, Queue, "q") == "" || lease.Renew(external("", time.Hour)) == nil {
+		synctest.Wait()
+		if !ended.Load() || a.May(Read, Queue, "q") == "" || lease.Renew(external("", time.Hour)) == nil {
 			t.Error("the lease has not ended permanently")
 		}
 	})

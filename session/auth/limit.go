@@ -90,7 +90,7 @@ func (l *limiter) spent(from netip.Addr, user string, byUser bool) bool {
 	if l.knows(p, from, byUser) {
 		return l.pairs.spent(p, now)
 	}
-	return l.sources.spent(p.source, now) || byUser && l.users.spent(user, now)
+	return l.sources.spent(p.source, now) || (byUser && l.users.spent(user, now))
 }
 
 // succeeded takes a successful login back out of the rate limit's counts, and remembers that the

@@ -39,7 +39,7 @@ func (d *remoteDecisions) decide(q Question, reuseDenial bool) (bool, error) {
 		d.renewed(r)
 	default:
 	}
-	if old, ok := d.known[q]; old.allowed || ok && reuseDenial {
+	if old, ok := d.known[q]; old.allowed || (ok && reuseDenial) {
 		if d.renewal != nil || time.Since(old.at) < decisionLifetime {
 			return old.allowed, nil
 		}
@@ -101,7 +101,8 @@ func (a *Access) Remote() *Remote {
 // ReadsExchange reports whether the user may read an exchange. It is for checks that no client has
 // requested: unlike May, it reuses the denials of an Authorizer.
 func (a *Access) ReadsExchange(name string) bool {
-	if a.refresh(); a.remote == nil {
+	a.refresh()
+	if a.remote == nil {
 		return a.decide(Read, Exchange, name) == allowed
 	}
 	ok, _ := a.remote.decide(Question{Vhost: a.vhost, Kind: Exchange, Name: name, Operation: Read}, true)
@@ -125,7 +126,7 @@ func (a *Access) mayRemotely(op Operation, kind, name string) string {
 
 func (a *Access) mayTopicRemotely(op Operation, exchange, key string) string {
 	q := Question{Vhost: a.vhost, Kind: Topic, Name: exchange, Key: key, Operation: op, ClientID: a.clientID}
-	if exchange == "" || !a.remote.known[q].allowed && !a.isTopic(exchange) {
+	if exchange == "" || (!a.remote.known[q].allowed && !a.isTopic(exchange)) {
 		return ""
 	}
 	ok, err := a.remote.decide(q, false)

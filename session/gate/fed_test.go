@@ -46,7 +46,8 @@ func TestAFedNodeHoldsEverythingUntilItHasTheSummary(t *testing.T) {
 	}
 	want := func(when string, ofStrict, ofFree int) {
 		t.Helper()
-		if x.Decide(); passed[strict] != ofStrict || passed[free] != ofFree {
+		x.Decide()
+		if passed[strict] != ofStrict || passed[free] != ofFree {
 			t.Fatalf("%s, %v confirms have passed; want %d and %d", when, passed, ofStrict, ofFree)
 		}
 	}
@@ -77,11 +78,13 @@ func TestAReplicaServesOtherNodesReadersOnlyWhenTheStandbyHasItsUnmarkedMessages
 	r.cover(standby)
 	r.pass(100 * time.Millisecond)
 	r.publish()
-	if r.start(); r.gate.Marked(dataGroup, stream) {
+	r.start()
+	if r.gate.Marked(dataGroup, stream) {
 		t.Error("after a restart, messages that the standby may lack can be read")
 	}
 	r.cover(standby)
-	if r.publish(); !r.gate.Marked(dataGroup, stream) {
+	r.publish()
+	if !r.gate.Marked(dataGroup, stream) {
 		t.Error("the standby has caught up, and nothing can be read")
 	}
 }

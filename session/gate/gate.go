@@ -333,7 +333,7 @@ func (g *group) set(now time.Time) (changed bool) {
 // unknown vhost is in mode "sync": it may have been deleted by an entry that the standby lacks.
 // g.mu is held.
 func (g *group) mode(vhost string) core.ConfirmMode {
-	if mode, listed := g.modes[vhost]; listed || !g.link.Guard.Holds() && !g.unknown {
+	if mode, listed := g.modes[vhost]; listed || (!g.link.Guard.Holds() && !g.unknown) {
 		return mode
 	}
 	return core.ConfirmSync
@@ -343,7 +343,7 @@ func (g *group) mode(vhost string) core.ConfirmMode {
 // synchronous standby.
 func (g *group) holds(c *core.Confirm) bool {
 	return g.link.Role != core.RoleStandby &&
-		(g.link.Confirms == entry.GateUp || g.link.Confirms == entry.GateDegraded && c.Degrade < 0)
+		(g.link.Confirms == entry.GateUp || (g.link.Confirms == entry.GateDegraded && c.Degrade < 0))
 }
 
 // lagSlack is how much the real replication lag can exceed the measured one, which is only sampled

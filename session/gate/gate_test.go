@@ -241,7 +241,8 @@ func TestAnAbsentStandbyBlocksOrDegradesAsThePolicySays(t *testing.T) {
 	r := newRig(t, "link-confirm", "sync", "link-on-loss", "block")
 	r.up()
 	r.publish()
-	if r.pass(10 * time.Minute); r.state() != entry.GateUp {
+	r.pass(10 * time.Minute)
+	if r.state() != entry.GateUp {
 		t.Errorf("the gate is %d", r.state())
 	}
 	r.wantHeard("a policy that blocks")
@@ -251,7 +252,8 @@ func TestAnAbsentStandbyBlocksOrDegradesAsThePolicySays(t *testing.T) {
 	r.publish()
 	r.pass(10 * time.Second)
 	r.wantHeard("before the time is up")
-	if r.pass(time.Second); r.state() != entry.GateDegraded {
+	r.pass(time.Second)
+	if r.state() != entry.GateDegraded {
 		t.Fatalf("the gate is %d", r.state())
 	}
 	r.wantHeard("degraded", core.EffectConfirmed)
@@ -261,7 +263,8 @@ func TestAnAbsentStandbyBlocksOrDegradesAsThePolicySays(t *testing.T) {
 		t.Errorf("the reason is %q", why)
 	}
 	r.cover(standby)
-	if r.pass(100 * time.Millisecond); r.state() != entry.GateUp {
+	r.pass(100 * time.Millisecond)
+	if r.state() != entry.GateUp {
 		t.Errorf("the standby is back, and the gate is %d", r.state())
 	}
 	r.publish()
@@ -274,7 +277,8 @@ func TestAnAbsentStandbyBlocksOrDegradesAsThePolicySays(t *testing.T) {
 func TestAStandbyThatIsIdleIsNotAbsent(t *testing.T) {
 	r := newRig(t, "link-confirm", "sync", "link-on-loss", "degrade(10s)")
 	r.up()
-	if r.pass(time.Hour); r.state() != entry.GateUp {
+	r.pass(time.Hour)
+	if r.state() != entry.GateUp {
 		t.Errorf("nothing was to be replicated, and the gate is %d", r.state())
 	}
 }
@@ -367,7 +371,8 @@ func TestOnlyTheLeaderDecides(t *testing.T) {
 	r := newRig(t, "link-confirm", "sync")
 	r.leads = false
 	r.cover(standby)
-	if r.pass(time.Second); r.state() != entry.GateOff {
+	r.pass(time.Second)
+	if r.state() != entry.GateOff {
 		t.Errorf("the gate is %d", r.state())
 	}
 }

@@ -141,7 +141,8 @@ func TestWhenFailoverEndsOnlyAPolicyKeepsTheGateUp(t *testing.T) {
 		r := newRig(t, policy...)
 		r.guard(1)
 		r.apply(r.data.Control(&entry.LinkGuard{Guard: entry.Guard{Number: 2, Off: true}}))
-		if r.pass(time.Second); r.state() != want {
+		r.pass(time.Second)
+		if r.state() != want {
 			t.Errorf("with the policy %v, the gate is %d", policy, r.state())
 		}
 	}

@@ -90,7 +90,8 @@ func TestTheHeldEffectsOfAClientThatIsGoneAreDropped(t *testing.T) {
 	r := consuming(t)
 	r.publish()
 	r.gone = true
-	if r.pass(100 * time.Millisecond); r.gate.Held(dataGroup) != 0 {
+	r.pass(100 * time.Millisecond)
+	if r.gate.Held(dataGroup) != 0 {
 		t.Errorf("%d effects are held", r.gate.Held(dataGroup))
 	}
 }
@@ -104,10 +105,12 @@ func TestAClientThatNeverWaitsForRepliesIsDisconnected(t *testing.T) {
 		})
 		r.pass(100 * time.Millisecond)
 	}
-	if flood(core.EffectNacked); r.gone {
+	flood(core.EffectNacked)
+	if r.gone {
 		t.Fatal("a publisher was disconnected")
 	}
-	if flood(core.EffectGetEmpty); !r.gone || r.gate.Held(dataGroup) != 0 {
+	flood(core.EffectGetEmpty)
+	if !r.gone || r.gate.Held(dataGroup) != 0 {
 		t.Errorf("disconnected: %v; %d effects are held", r.gone, r.gate.Held(dataGroup))
 	}
 }

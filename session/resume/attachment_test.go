@@ -30,7 +30,7 @@ func TestASessionGoesWhereItsGenerationIsAndNeverBack(t *testing.T) {
 			s.address = ""
 		}
 		how, err := s.compare(c.now)
-		if how != c.want || err != nil != c.no || err != nil && fatal(err) != nil {
+		if how != c.want || err != nil != c.no || (err != nil && fatal(err) != nil) {
 			t.Errorf("%s: %s, %v", name, how, err)
 		}
 	}

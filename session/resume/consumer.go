@@ -303,7 +303,7 @@ func (c *Consumer) sweep(ch settling, done <-chan struct{}) {
 		c.unsure = 0
 		mine := c.ch == ch
 		c.mu.Unlock()
-		if !mine || !idle && sync() != nil {
+		if !mine || (!idle && sync() != nil) {
 			return
 		}
 		c.mu.Lock()

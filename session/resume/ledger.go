@@ -119,7 +119,7 @@ func (l *ledger) again(r *record, tag uint64) bool {
 	case held, acked:
 		return true
 	default:
-		return r.tag == tag || !r.tagValid && r.at.Before(l.promoted)
+		return r.tag == tag || (!r.tagValid && r.at.Before(l.promoted))
 	}
 }
 

@@ -92,7 +92,7 @@ func compare(a, b any) (order int, ok bool) {
 
 func equal(a, b any) bool {
 	order, ok := compare(a, b)
-	return ok && order == 0 || a == b
+	return (ok && order == 0) || a == b
 }
 
 func ordered(low, high int) operator {

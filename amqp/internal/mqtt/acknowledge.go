@@ -61,7 +61,8 @@ func (r *receiver) acknowledge(t wire.Type, in *wire.Reader) *wire.Error {
 		r.commands.Do(&entry.Handshake{Ref: ref, Step: entry.DeliveryReceived, ID: id, Tag: d.tag})
 	default:
 		r.commands.Settle(ref.Channel, entry.Accepted, false, d.tag, d.tag)
-		if r.acks++; d.shared {
+		r.acks++
+		if d.shared {
 			r.acks = urgentAcks
 		}
 	}

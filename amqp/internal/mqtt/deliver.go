@@ -25,7 +25,7 @@ type outgoing struct {
 const heldRecordBytes = 16 << 10
 
 func (s *sender) deliverOrHold(e *session.Event) {
-	if e.NoAck || len(s.held) == 0 && s.hasRoom(e.Tag) {
+	if e.NoAck || (len(s.held) == 0 && s.hasRoom(e.Tag)) {
 		s.deliver(e, e.Resent)
 		return
 	}
@@ -119,7 +119,7 @@ func retainedFor(e *session.Event) string {
 func (s *sender) applySubscriptions(e *session.Event, o *outgoing) (wanted bool) {
 	retained := retainedFor(e)
 	o.matched = slices.DeleteFunc(s.subscriptions.match(o.matched[:0], 0, string(o.record.RoutingKey)), func(x *entry.Subscription) bool {
-		return x.Queue != e.Name || retained != "" && x.Name != retained
+		return x.Queue != e.Name || (retained != "" && x.Name != retained)
 	})
 	granted, asPublished := byte(0), false
 	for _, x := range o.matched {
@@ -140,7 +140,7 @@ func (s *sender) applySubscriptions(e *session.Event, o *outgoing) (wanted bool)
 		granted = 1
 	}
 	o.QoS = min(o.QoS, granted)
-	o.Retain = retained != "" || o.Retain && asPublished
+	o.Retain = retained != "" || (o.Retain && asPublished)
 	return len(o.matched) > 0 || o.Topic[0] != '$'
 }
 

@@ -24,7 +24,8 @@ type publishAck struct {
 
 func (r *receiver) publish(first byte, in *wire.Reader) *wire.Error {
 	var m wire.Message
-	if in.Publish(first, &m); in.Err != nil {
+	in.Publish(first, &m)
+	if in.Err != nil {
 		return in.Err
 	}
 	if err := cmp.Or(r.resolveAlias(&m), r.checkMessage(&m)); err != nil {
@@ -129,7 +130,7 @@ func (s *sender) appendAcks(n uint32, nack *wire.Error) *wire.Error {
 	for len(s.publishes) > 0 && (n > 0 || s.publishes[0].refusal != nil) {
 		ack := shift(&s.publishes)
 		err := cmp.Or(ack.refusal, nack)
-		if s.closes(ack.refusal) || ack.refusal == nil && nack != nil && s.version < wire.V5 {
+		if s.closes(ack.refusal) || (ack.refusal == nil && nack != nil && s.version < wire.V5) {
 			return err
 		}
 		if ack.refusal == nil {

@@ -93,7 +93,8 @@ func checkRoundTrip(t *testing.T, m *wire.Message) {
 	if err := cmp.Or(message.CheckProperties(o.record.Properties), amqp10.ParseHead(sections, new(amqp10.Head))); err != nil {
 		t.Fatal(err)
 	}
-	if o.decode("x", wire.V5); o.original != nil {
+	o.decode("x", wire.V5)
+	if o.original != nil {
 		o.Topic = o.original
 	}
 	want := slices.DeleteFunc(slices.Collect(m.Properties.All), func(p wire.Property) bool { return !wire.OfMessage.Has(p.ID) })

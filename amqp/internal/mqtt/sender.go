@@ -38,7 +38,8 @@ type sender struct {
 // Send implements endpoint.Sender.
 func (s *sender) Send(events []session.Event, notices []endpoint.Notice) error {
 	frontend.Merge(events, notices, s.events, s.notice)
-	if s.flush(); s.failed == nil {
+	s.flush()
+	if s.failed == nil {
 		s.traced.Written()
 		s.settleUnawaited()
 	}

@@ -41,7 +41,8 @@ func (r *receiver) checkFilters(in wire.Reader, withOptions bool) *wire.Error {
 	r.mu.Unlock()
 	for more := true; more; more = len(in.Rest) > 0 {
 		filter := in.Text()
-		if awaited++; awaited > awaitedMax {
+		awaited++
+		if awaited > awaitedMax {
 			in.Fail(wire.QuotaExceeded, "more than %d topic filters await their results: send fewer at a time", awaitedMax)
 		}
 		if !withOptions {
@@ -174,7 +175,7 @@ func (s *sender) answerRequests(reply *session.Event) {
 func (s *sender) nextRequest(answered bool) (request, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(s.requests) == 0 || !answered && s.requests[0].refusal == nil {
+	if len(s.requests) == 0 || (!answered && s.requests[0].refusal == nil) {
 		return request{}, false
 	}
 	return shift(&s.requests), true

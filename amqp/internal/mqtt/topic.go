@@ -57,7 +57,7 @@ func appendTopic(dst, key []byte) []byte {
 
 // disallowed reports whether the standard lets a client treat a character as a malformed packet.
 func disallowed(c rune) bool {
-	return unicode.IsControl(c) || c > unicode.MaxLatin1 && unicode.Is(unicode.Noncharacter_Code_Point, c)
+	return unicode.IsControl(c) || (c > unicode.MaxLatin1 && unicode.Is(unicode.Noncharacter_Code_Point, c))
 }
 
 // appendOriginal appends a publisher's topic, with U+FFFD for its disallowed characters.
@@ -116,7 +116,7 @@ func filterMatches(name, topic string) bool {
 		if want == "#" {
 			return true
 		}
-		if len(levels) == 0 || want != "+" && want != levels[0] {
+		if len(levels) == 0 || (want != "+" && want != levels[0]) {
 			return false
 		}
 		levels = levels[1:]
@@ -167,7 +167,7 @@ func (l subscriptions) match(found subscriptions, offset int, key string) subscr
 		found = append(found, l.narrow(offset, "#")...)
 	}
 	for i, want := range [...]string{word, "*"} {
-		if i == 0 && (word == "*" || word == "#") || i == 1 && !wildcards {
+		if (i == 0 && (word == "*" || word == "#")) || (i == 1 && !wildcards) {
 			continue
 		}
 		same := l.narrow(offset, want)

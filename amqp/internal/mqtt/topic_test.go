@@ -23,7 +23,7 @@ func TestTheSortedListMatchesAsEachFilterDoes(t *testing.T) {
 		}
 		topic := levels("a", "ab", "a!", "*a", "*", "#", "$", "").Draw(t, "topic")
 		want := slices.DeleteFunc(slices.Clone(list), func(x *entry.Subscription) bool {
-			return !filterMatches(x.Name, topic) || strings.HasPrefix(topic, "$") && x.Name[0] != '$'
+			return !filterMatches(x.Name, topic) || (strings.HasPrefix(topic, "$") && x.Name[0] != '$')
 		})
 		got := list.match(nil, 0, string(appendKey(nil, topic)))
 		slices.SortFunc(got, func(a, b *entry.Subscription) int { return strings.Compare(a.Key, b.Key) })

@@ -61,7 +61,8 @@ func TestTagsThatWereNeverSentCannotMakeTheClientWaitLonger(t *testing.T) {
 	var p Pacer
 	p.Prefetch(4)
 	p.Settled(entry.Accepted, 1<<63, 1)
-	if p.EndBurst(epoch); p.acks.settled > 1 {
+	p.EndBurst(epoch)
+	if p.acks.settled > 1 {
 		t.Fatalf("%d settled of 1 delivered", p.acks.settled)
 	}
 }

@@ -56,13 +56,16 @@ func TestTheLowWaterMarkIsTheInputOfAQuarterOfAMillisecond(t *testing.T) {
 
 func TestTheMarkFallsAtOnceWithTheStreamAndDoesNotFlutter(t *testing.T) {
 	s := newSocket(true)
-	if s.stream(330, 10*time.Microsecond, time.Second); s.changes > 3 {
+	s.stream(330, 10*time.Microsecond, time.Second)
+	if s.changes > 3 {
 		t.Errorf("the mark changed %d times in an even stream", s.changes)
 	}
-	if s.stream(330, 100*time.Microsecond, 5*time.Millisecond); s.mark > 1000 {
+	s.stream(330, 100*time.Microsecond, 5*time.Millisecond)
+	if s.mark > 1000 {
 		t.Errorf("the mark is %d at a tenth of the rate", s.mark)
 	}
-	if s.stream(330, 100*time.Millisecond, time.Second); s.BeforeRead() > 0 || s.mark != 1 {
+	s.stream(330, 100*time.Millisecond, time.Second)
+	if s.BeforeRead() > 0 || s.mark != 1 {
 		t.Errorf("the mark is %d for a stream that has almost ended", s.mark)
 	}
 }

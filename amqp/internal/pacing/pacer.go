@@ -49,7 +49,7 @@ func (p *Pacer) BeforeRead() time.Duration {
 // AfterRead records a socket read, and returns what the caller must do before the next one.
 func (p *Pacer) AfterRead(r Read, now time.Time) (plan Plan) {
 	mark := p.lowWater.mark
-	p.linger.quiet = r.TimedOut || p.linger.quiet && r.Bytes == 0
+	p.linger.quiet = r.TimedOut || (p.linger.quiet && r.Bytes == 0)
 	switch {
 	case r.TimedOut:
 		p.lowWater.mark = 0
@@ -96,7 +96,7 @@ func (p *Pacer) Settled(o entry.Outcome, n, delivered uint64) {
 // EndBurst is called after a run of socket reads. It reports whether the commands so far must be
 // submitted at once, or may be delayed for batching.
 func (p *Pacer) EndBurst(now time.Time) (urgent bool) {
-	urgent = p.linger.waiting() && p.linger.due(now) || p.urgent
+	urgent = (p.linger.waiting() && p.linger.due(now)) || p.urgent
 	if urgent {
 		p.acks.submitted = p.acks.settled
 		p.linger.submit(now, p.deferred)

@@ -44,7 +44,7 @@ func (t *throttle) pause(bytes int, now time.Time) time.Duration {
 // publishes is skipped, and the next one is that much longer.
 func (t *throttle) takes(pause time.Duration, published uint64) bool {
 	n := published - t.pausedAt
-	if pause == 0 || pause < throttlePauseMin && n < throttleBatchShort || pause < throttlePauseMax && n < throttleBatchLong {
+	if pause == 0 || (pause < throttlePauseMin && n < throttleBatchShort) || (pause < throttlePauseMax && n < throttleBatchLong) {
 		return false
 	}
 	t.pausedAt = published

@@ -118,7 +118,7 @@ func interval(millis string) time.Duration {
 // applies.
 func (r *receiver) login(f *frame) (user string, _ *fault) {
 	credentials, implied := r.opts.STOMP.Implied(r.conn.Certified())
-	if name, ok := f.lookup("login"); ok || !implied && f.has("passcode") {
+	if name, ok := f.lookup("login"); ok || (!implied && f.has("passcode")) {
 		credentials = sasl.Credentials{Mechanism: sasl.Plain, User: strings.Clone(name)}
 	} else if !implied {
 		return "", fatal(titleConnect, "CONNECT needs the headers 'login' and 'passcode'")

@@ -55,7 +55,8 @@ func (r *receiver) destinationOf(f *frame) (d destination, err *fault) {
 	if !ok {
 		return d, missing("Missing destination", f, "destination")
 	}
-	if f.bound("destination", destinationBytesMax); f.invalid != nil {
+	f.bound("destination", destinationBytesMax)
+	if f.invalid != nil {
 		return d, f.invalid
 	}
 	d.prefix = prefixOf(text)
@@ -75,7 +76,7 @@ func (r *receiver) destinationOf(f *frame) (d destination, err *fault) {
 	case toTemp:
 		return d, skipped(titleInvalidDestination, "%.100q is valid only in the header 'reply-to'", text)
 	}
-	if name == "" || d.prefix != toReply && strings.Contains(d.key, "/") {
+	if name == "" || (d.prefix != toReply && strings.Contains(d.key, "/")) {
 		return d, skipped(titleInvalidDestination, "%.100q needs one name after %s: write a slash in a name as %%2F", text, d.prefix)
 	}
 	d.key = strings.ReplaceAll(d.key, "%2F", "/")
@@ -117,7 +118,7 @@ func durable(f *frame, absent bool) bool { return f.flag("durable", f.flag("pers
 func declaration(f *frame, d destination, name string) *entry.QueueDeclare {
 	x := &entry.QueueDeclare{Ref: onMain, Name: name, Durable: durable(f, !d.binds())}
 	x.AutoDelete = f.flag("auto-delete", d.binds() || !x.Durable)
-	x.Exclusive = f.flag("exclusive", d.prefix == toExchange || d.prefix == toQueue && !x.Durable)
+	x.Exclusive = f.flag("exclusive", d.prefix == toExchange || (d.prefix == toQueue && !x.Durable))
 	var arguments message.Table
 	for _, h := range f.headers {
 		switch h.name {

@@ -54,7 +54,7 @@ func (p *parser) next(b []byte) (f *frame, taken int, err *fault) {
 func (p *parser) headSize(b []byte) int {
 	for ; p.scanned < min(len(b), headBytesMax); p.scanned++ {
 		i := p.scanned
-		if b[i] == 0 || b[i] == '\n' && (b[i-1] == '\n' || b[i-1] == '\r' && b[i-2] == '\n') { // b[0] is no line end
+		if b[i] == 0 || (b[i] == '\n' && (b[i-1] == '\n' || (b[i-1] == '\r' && b[i-2] == '\n'))) { // b[0] is no line end
 			p.scanned = 0
 			return i + 1
 		}

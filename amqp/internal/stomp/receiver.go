@@ -121,7 +121,7 @@ func (r *receiver) Input(b []byte) (taken int) {
 			r.report(err)
 		case f == nil:
 			return taken
-		case r.mustWait(f) || len(r.withheld) > 0 && !overtakes(f):
+		case r.mustWait(f) || (len(r.withheld) > 0 && !overtakes(f)):
 			f.body = bytes.Clone(f.body)
 			r.withheld = append(r.withheld, f)
 			r.intake.Withhold(f.footprint())

@@ -124,6 +124,6 @@ func (r *request) allows(origin string) bool {
 	}
 	return slices.ContainsFunc(r.Origins, func(allowed string) bool {
 		before, after, wild := strings.Cut(allowed, "*")
-		return origin == allowed || wild && strings.HasPrefix(origin, before) && strings.HasSuffix(origin, after)
+		return origin == allowed || (wild && strings.HasPrefix(origin, before) && strings.HasSuffix(origin, after))
 	})
 }

@@ -197,7 +197,8 @@ func (x *Target) fields(f *fields) {
 
 // policy encodes or decodes an expiry-policy, whose default is session-end.
 func (f *fields) policy(x *amqp10.Symbol) {
-	if f.symbol("expiry-policy", x, false); !f.encoding && *x == "" {
+	f.symbol("expiry-policy", x, false)
+	if !f.encoding && *x == "" {
 		*x = expirySessionEnd
 	}
 }

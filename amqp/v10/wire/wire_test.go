@@ -72,7 +72,7 @@ func TestEveryTypeHasANameAndAnExample(t *testing.T) {
 		tried[x.Code()] = true
 	}
 	for name, code := range codes {
-		if !tried[code] || "amqp:"+code.String()+":list" != name && !strings.HasPrefix(name, "amqp:sasl-") {
+		if !tried[code] || ("amqp:"+code.String()+":list" != name && !strings.HasPrefix(name, "amqp:sasl-")) {
 			t.Errorf("%s: tried %v, called %v", name, tried[code], code)
 		}
 	}

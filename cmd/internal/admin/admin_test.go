@@ -373,7 +373,7 @@ func TestACrossSiteRequestChangesNothing(t *testing.T) {
 	} {
 		f := &fake{}
 		w := f.call("POST", "/api/cluster/members", `{"id":2,"address":"h:1"}`, edit)
-		if w.Code != 403 && w.Code != 415 || f.calls != nil {
+		if (w.Code != 403 && w.Code != 415) || f.calls != nil {
 			t.Errorf("%s: %d, calls %v, want a refusal and none", name, w.Code, f.calls)
 		}
 	}
@@ -463,7 +463,7 @@ func TestAMissingObjectGetsRabbitMQs404(t *testing.T) {
 func TestANodeAnswersToTheNameThatToolsHaveBuiltIn(t *testing.T) {
 	for path, status := range map[string]int{"/api/nodes/understudy@2": 200, "/api/nodes/rabbit@2": 200, "/api/nodes/rabbit@3": 404} {
 		if w := (&fake{}).call("GET", path, ""); w.Code != status ||
-			status == 200 && !strings.Contains(w.Body.String(), `"name":"understudy@2"`) {
+			(status == 200 && !strings.Contains(w.Body.String(), `"name":"understudy@2"`)) {
 			t.Errorf("%s: %d %s, want %d", path, w.Code, w.Body, status)
 		}
 	}

@@ -143,7 +143,8 @@ func (a *heldAnswer) WriteHeader(status int) {
 }
 
 func (a *heldAnswer) Write(b []byte) (int, error) {
-	if a.WriteHeader(http.StatusOK); a.replaced {
+	a.WriteHeader(http.StatusOK)
+	if a.replaced {
 		return len(b), nil
 	}
 	return a.ResponseWriter.Write(b)

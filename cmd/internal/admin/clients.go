@@ -124,7 +124,7 @@ func (h *Handler) closeConnectionsOf(w http.ResponseWriter, r *http.Request) {
 		principal = auth.Principal(user, query.Get("owner"))
 	}
 	if who := caller(r); !has(who, api.TagAdministrator) {
-		if user != who.Name || principal != "" && principal != who.Principal() {
+		if user != who.Name || (principal != "" && principal != who.Principal()) {
 			h.forbidden(w, r, "Not administrator user")
 			return
 		}

@@ -84,7 +84,7 @@ func TestConnectionsAndChannelsByTheirPaths(t *testing.T) {
 		}
 		got := strings.Join(names, ",")
 		got = strings.NewReplacer("a -> b (1),a -> b", "a -> b (1)", "e -> f (1),e -> f", "e -> f (1)").Replace(got)
-		if w.Code != c.status || c.status == 200 && got != c.has {
+		if w.Code != c.status || (c.status == 200 && got != c.has) {
 			t.Errorf("%s: %d %s (%s), want %d with %s", c.path, w.Code, w.Body, got, c.status, c.has)
 		}
 	}

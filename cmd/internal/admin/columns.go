@@ -26,7 +26,7 @@ func (c columns) add(path string) {
 	for {
 		name, rest, deeper := strings.Cut(path, ".")
 		inner, known := c[name]
-		if !deeper || known && inner == nil {
+		if !deeper || (known && inner == nil) {
 			c[name] = nil
 			return
 		}

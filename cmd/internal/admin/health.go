@@ -94,7 +94,7 @@ func (h *Handler) mayStop(w http.ResponseWriter, r *http.Request) {
 	}
 	groups = slices.DeleteFunc(groups, func(g api.Group) bool {
 		self := func(id uint64) bool { return api.NodeName(id) == h.o.Cluster.Name() }
-		return !slices.ContainsFunc(g.Voters, self) || len(g.Voters) == 1 && g.Class == string(placement.Single)
+		return !slices.ContainsFunc(g.Voters, self) || (len(g.Voters) == 1 && g.Class == string(placement.Single))
 	})
 	select {
 	case h.asks <- struct{}{}:
@@ -197,7 +197,7 @@ func (h *Handler) whileRunning(next http.HandlerFunc) http.HandlerFunc {
 		}
 		if h.o.Health.Service().Ready {
 			for _, v := range h.state(r).Vhosts() {
-				if (vhost == "" && !v.Restoring || v.Name == vhost) && v.ClusterState[h.o.Cluster.Name()] == "stopped" {
+				if ((vhost == "" && !v.Restoring) || v.Name == vhost) && v.ClusterState[h.o.Cluster.Name()] == "stopped" {
 					which := fmt.Sprint("its Raft group ", v.Group)
 					if v.Fragments > 0 {
 						which = fmt.Sprint("one of its Raft groups ", v.Groups)

@@ -54,7 +54,8 @@ func Relay(ctx context.Context, handler http.Handler, x Relayed) (status int, bo
 			unavailable(w, err)
 		}
 	}
-	if w.WriteHeader(http.StatusOK); x.Method == http.MethodHead {
+	w.WriteHeader(http.StatusOK)
+	if x.Method == http.MethodHead {
 		return w.status, nil
 	}
 	return w.status, w.body
@@ -79,7 +80,8 @@ func (w *recorder) WriteHeader(status int) {
 }
 
 func (w *recorder) Write(b []byte) (int, error) {
-	if w.WriteHeader(http.StatusOK); w.err == nil && len(w.body)+len(b) > relayedBytesMax {
+	w.WriteHeader(http.StatusOK)
+	if w.err == nil && len(w.body)+len(b) > relayedBytesMax {
 		w.err = errTooLong
 	}
 	if w.err != nil {

@@ -199,7 +199,7 @@ func (h *Handler) exchangeBindings(w http.ResponseWriter, r *http.Request) {
 	if !ok {
 		return
 	}
-	if end != "source" && end != "destination" ||
+	if (end != "source" && end != "destination") ||
 		!slices.ContainsFunc(h.state(r).Exchanges(vhost), func(x api.Exchange) bool { return x.Name == name }) {
 		notFound(w, r)
 		return

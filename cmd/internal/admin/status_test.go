@@ -25,7 +25,8 @@ func TestServiceChecksFailOnAReadyNodeThatServesNoClients(t *testing.T) {
 		r := httptest.NewRequest(http.MethodGet, "http://localhost"+path, nil)
 		w := httptest.NewRecorder()
 		r.SetBasicAuth("administrator", "p")
-		if h.ServeHTTP(w, r); w.Code != want || want == 503 && !strings.Contains(w.Body.String(), "it is a standby") {
+		h.ServeHTTP(w, r)
+		if w.Code != want || (want == 503 && !strings.Contains(w.Body.String(), "it is a standby")) {
 			t.Errorf("%s: %d %s, want %d", path, w.Code, w.Body, want)
 		}
 	}

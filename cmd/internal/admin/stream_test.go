@@ -60,7 +60,8 @@ func (l *lossy) Write(b []byte) (int, error) {
 	if l.madeYet == 0 {
 		l.madeYet = l.rows.made
 	}
-	if l.takes -= len(b); l.takes < 0 {
+	l.takes -= len(b)
+	if l.takes < 0 {
 		return 0, errors.New("the caller is gone")
 	}
 	return l.ResponseRecorder.Write(b)

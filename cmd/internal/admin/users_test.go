@@ -112,7 +112,7 @@ func TestTagsDecideACallersRights(t *testing.T) {
 		for _, tag := range []string{api.TagMonitoring, api.TagPolicymaker, api.TagManagement} {
 			f := &fake{}
 			w, may := f.call(c.method, c.path, "", as(tag)), slices.Contains(c.allowed, tag)
-			if may && w.Code != 200 || !may && (w.Code != 403 || f.calls != nil) {
+			if (may && w.Code != 200) || (!may && (w.Code != 403 || f.calls != nil)) {
 				t.Errorf("%s of %s by %s: %d, calls %v", c.method, c.path, tag, w.Code, f.calls)
 			}
 		}

@@ -12,7 +12,7 @@ type NewInvitation struct {
 
 // Check returns an error if the validity is out of range.
 func (n NewInvitation) Check() error {
-	if n.ValidSeconds == 0 || n.ValidSeconds >= 1 && n.ValidSeconds <= InvitationSecondsMax {
+	if n.ValidSeconds == 0 || (n.ValidSeconds >= 1 && n.ValidSeconds <= InvitationSecondsMax) {
 		return nil
 	}
 	return fmt.Errorf("a validity of %v seconds is out of range: expected 1 second to 7 days", n.ValidSeconds)

@@ -55,4 +55,4 @@ func (v *NewVhost) SetTracing(on *bool) {
 }
 
 // ChangesTracing reports whether v turns the firehose on or off. on is its current state.
-func (v *NewVhost) ChangesTracing(on bool) bool { return on && v.TracingOff || !on && v.Tracing }
+func (v *NewVhost) ChangesTracing(on bool) bool { return (on && v.TracingOff) || (!on && v.Tracing) }

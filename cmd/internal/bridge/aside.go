@@ -80,7 +80,8 @@ func asideForms(m *parcel, reason, owner string, places []place) (forms []asideF
 		id:         m.id,
 		properties: message.AppendProperties(nil, &message.Properties{Set: message.PropDeliveryMode, DeliveryMode: 2}),
 	}
-	if plain.setHeader(headerReason, reason); !m.is10 {
+	plain.setHeader(headerReason, reason)
+	if !m.is10 {
 		plain.body = append(append([]byte{}, m.properties...), m.body...)
 	}
 	plain.setHeader("x-set-aside-encoding", map[bool]string{true: "amqp-1.0", false: "amqp-0-9-1"}[m.is10])

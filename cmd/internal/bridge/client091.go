@@ -230,7 +230,8 @@ func (c *client091) reply(channel uint16, m wire.Method) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	to := c.replies[channel]
-	if delete(c.replies, channel); to != nil {
+	delete(c.replies, channel)
+	if to != nil {
 		to <- m
 	}
 	return to != nil

@@ -227,7 +227,7 @@ func (c *client10) track(x wire.Composite) (attached bool, lost error) {
 	case *wire.Flow:
 		c.remoteLimit = x.NextIncomingID.Value + x.IncomingWindow
 	case *wire.Attach:
-		c.attached = x.Receiver && x.Target != nil || !x.Receiver && x.Source != nil
+		c.attached = (x.Receiver && x.Target != nil) || (!x.Receiver && x.Source != nil)
 		if c.attached {
 			c.replyWith(x)
 		}

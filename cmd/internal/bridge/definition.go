@@ -43,7 +43,8 @@ func (x *definition) err(name string, known []string) error {
 			unknown = append(unknown, key)
 		}
 	}
-	if slices.Sort(unknown); len(unknown) > 0 {
+	slices.Sort(unknown)
+	if len(unknown) > 0 {
 		x.fault("Unrecognised terms %q in %s", unknown, name)
 	}
 	if len(x.wrong) == 0 {

@@ -92,7 +92,7 @@ func (s *source091) bind(ctx context.Context, from *terminus, by caller) (err er
 	s.queue = declared.Queue
 	s.backlog = int(declared.MessageCount)
 	binding := &wire.QueueBind{Queue: s.queue, Exchange: *from.exchange, RoutingKey: orEmpty(from.key)}
-	if _, err = s.aside(ctx, binding); err == nil || refusedWith(err, amqp.NotFound) && s.backlog > 0 {
+	if _, err = s.aside(ctx, binding); err == nil || (refusedWith(err, amqp.NotFound) && s.backlog > 0) {
 		go contain(ctx, func() { s.keepBound(binding) })
 		return nil
 	}
@@ -254,7 +254,7 @@ func (d *destination091) ready() bool { return true }
 func (d *destination091) blames(err error) bool {
 	refused, is := errors.AsType[*amqp.Error](err)
 	return is && (slices.Contains([]int{amqp.PreconditionFailed, amqp.ContentTooLarge, amqp.SyntaxError}, refused.Code) ||
-		refused.Code == amqp.AccessRefused && d.to.key == nil && strings.Contains(refused.Reason, "access to topic"))
+		(refused.Code == amqp.AccessRefused && d.to.key == nil && strings.Contains(refused.Reason, "access to topic")))
 }
 
 func (d *destination091) send(m *parcel, mustRoute bool) error {

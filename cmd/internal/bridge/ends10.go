@@ -76,7 +76,7 @@ func (s *source10) subscribe(ctx context.Context, from *terminus, offset any) er
 		return err
 	}
 	// RabbitMQ offers filter expressions on links to streams only.
-	switch isStream := s.ours && terminus.DistributionMode == "copy" ||
+	switch isStream := (s.ours && terminus.DistributionMode == "copy") ||
 		slices.Contains(reply.OfferedCapabilities, "AMQP_FILTEX_PROP_V1_0"); {
 	case isStream && offset == nil:
 		return errStream
@@ -130,7 +130,8 @@ func (s *source10) gather(x *wire.Transfer, payload []byte) error {
 		return nil
 	}
 	s.partial = nil
-	if s.register(m, x.Aborted); !x.Aborted {
+	s.register(m, x.Aborted)
+	if !x.Aborted {
 		m.received(s.ours)
 		s.hand(m, s.deliveries)
 	}
@@ -142,7 +143,8 @@ func (s *source10) gather(x *wire.Transfer, payload []byte) error {
 func (s *source10) register(m *parcel, aborted bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.count++; aborted {
+	s.count++
+	if aborted {
 		s.grant(false)
 		return
 	}
@@ -250,7 +252,7 @@ func (d *destination10) flow(x *wire.Flow) {
 }
 
 func (d *destination10) disposed(x *wire.Disposition) {
-	if !x.Receiver || wire.Is(x.State, wire.CodeReceived) || x.State == nil && !x.Settled {
+	if !x.Receiver || wire.Is(x.State, wire.CodeReceived) || (x.State == nil && !x.Settled) {
 		return
 	}
 	if !x.Settled {
@@ -305,7 +307,7 @@ var messageConditions = []values.Symbol{
 func (d *destination10) blames(err error) bool {
 	e, is := errors.AsType[*failure10](err)
 	return is && (slices.Contains(messageConditions, e.condition) ||
-		e.condition == "amqp:unauthorized-access" && strings.HasPrefix(e.text, "user"))
+		(e.condition == "amqp:unauthorized-access" && strings.HasPrefix(e.text, "user")))
 }
 
 func (d *destination10) send(m *parcel, _ bool) error {

@@ -109,7 +109,8 @@ func checkSet(name string, value []byte) error {
 			return err
 		}
 		x.upstream()
-		if x.text("upstream"); !x.has("upstream") {
+		x.text("upstream")
+		if !x.has("upstream") {
 			x.fault("Key %q not found in %s", "upstream", name)
 		}
 		errs = append(errs, x.err(name, append([]string{"upstream"}, sharedKeys...)))

@@ -107,7 +107,8 @@ func (f *Follower) Draw(ctx context.Context, queue string, mood func() Mood, mov
 	defer s.leave()
 	user, _ := f.to.login("")
 	change := func(m *parcel) {
-		if m.keepUser(user); m.redelivered {
+		m.keepUser(user)
+		if m.redelivered {
 			m.setHeader("x-redelivered", true)
 		}
 	}

@@ -58,7 +58,7 @@ func (g *Guard) knows(host string) bool {
 	host = strings.TrimSuffix(strings.ToLower(host), ".")
 	return slices.ContainsFunc(g.names, func(name string) bool {
 		domain, wild := strings.CutPrefix(name, "*")
-		return name == host || wild && strings.HasSuffix(host, domain)
+		return name == host || (wild && strings.HasSuffix(host, domain))
 	})
 }
 

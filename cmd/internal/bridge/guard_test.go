@@ -64,7 +64,7 @@ func TestBridgesConnectOnlyToAllowedAddresses(t *testing.T) {
 		if err != nil {
 			got += err.Error()
 		}
-		if !strings.Contains(got, c.want) || err != nil && len(*connected) > 0 {
+		if !strings.Contains(got, c.want) || (err != nil && len(*connected) > 0) {
 			t.Errorf("%q with --bridge-hosts %q: %s, want %s", c.host, c.hosts, got, c.want)
 		}
 	}

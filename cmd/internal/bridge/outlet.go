@@ -49,7 +49,8 @@ func (o *outlet) connect(ctx context.Context) error {
 func (o *outlet) establish(ctx context.Context) error {
 	if o.destination == nil {
 		d, err := o.dial(ctx, o.attempt)
-		if o.attempt++; err != nil {
+		o.attempt++
+		if err != nil {
 			return err
 		}
 		o.destination = d

@@ -33,7 +33,7 @@ func (r *Rights) checkKeyFiles(p place, owner string) error {
 // user owns the bridge. Administrators may log in so to other brokers on the machine.
 func (r *Rights) checkLogin(p place, owner string, peer net.Addr) error {
 	at, isTCP := peer.(*net.TCPAddr)
-	if r == nil || !isTCP || !at.IP.IsLoopback() && !at.IP.IsUnspecified() {
+	if r == nil || !isTCP || (!at.IP.IsLoopback() && !at.IP.IsUnspecified()) {
 		return nil
 	}
 	user, _ := p.login(owner)
@@ -46,8 +46,8 @@ func (r *Rights) checkLogin(p place, owner string, peer net.Addr) error {
 		}
 	}
 	own := r.IsOwnPort(at.Port)
-	restricted := slices.Contains(r.LoopbackUsers, user) || !own && user == guest
-	if !restricted || user == owner || !own && r.IsAdministrator(owner) {
+	restricted := slices.Contains(r.LoopbackUsers, user) || (!own && user == guest)
+	if !restricted || user == owner || (!own && r.IsAdministrator(owner)) {
 		return nil
 	}
 	return fmt.Errorf("user '%s' may log in only from the broker's own host, and a bridge of user '%s' may not log in as that user: "+

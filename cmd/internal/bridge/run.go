@@ -68,7 +68,7 @@ func (r *run) move(ctx context.Context) error {
 		if over != nil {
 			return over
 		}
-		if len(in) == 0 && len(r.to.answers()) == 0 || r.owed > r.prefetch/4 {
+		if (len(in) == 0 && len(r.to.answers()) == 0) || r.owed > r.prefetch/4 {
 			r.acknowledge()
 		}
 		if err := r.wait(ctx, in, tick.C); err != nil {

@@ -305,7 +305,7 @@ func (s *shovel) circular(vhost string) string {
 	same := false
 	for _, from := range s.source.places {
 		for _, to := range s.destination.places {
-			same = same || from.host == to.host && from.port == to.port && from.vhostOr(vhost) == to.vhostOr(vhost)
+			same = same || (from.host == to.host && from.port == to.port && from.vhostOr(vhost) == to.vhostOr(vhost))
 		}
 	}
 	src, dest := &s.source, &s.destination

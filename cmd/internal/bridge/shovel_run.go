@@ -102,7 +102,7 @@ func (s *shovel) open(ctx context.Context, w *worker, at place) (src source, lef
 		return nil, 0, err
 	}
 	from := s.source
-	from.predeclared = from.predeclared || from.queueArgs["x-queue-type"] != "stream" && s.readsStream(stored)
+	from.predeclared = from.predeclared || (from.queueArgs["x-queue-type"] != "stream" && s.readsStream(stored))
 	backlog := 0
 	subscribe := func(ctx context.Context, role string, offset any) (source, error) {
 		kept := session{w.id(role), keepDeliveries, "any"}

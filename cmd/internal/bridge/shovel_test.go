@@ -124,11 +124,13 @@ func TestReadingASourceStopsAtTheLimitOfHeldBytes(t *testing.T) {
 				s.hand(&parcel{size: heldBytesMax/2 + 1}, in)
 			}
 		}()
-		if synctest.Wait(); len(in) != 2 {
+		synctest.Wait()
+		if len(in) != 2 {
 			t.Fatalf("%d messages are read, want 2", len(in))
 		}
 		s.release(<-in)
-		if synctest.Wait(); len(in) != 2 {
+		synctest.Wait()
+		if len(in) != 2 {
 			t.Error("a released message makes no room")
 		}
 	})

@@ -192,7 +192,7 @@ func (s *socket) hand(m *parcel, to chan<- *parcel) {
 		parting := s.parting
 		full := s.heldBytes > heldBytesMax
 		s.mu.Unlock()
-		if parting || to == nil && !full {
+		if parting || (to == nil && !full) {
 			return
 		}
 		select {

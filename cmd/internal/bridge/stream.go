@@ -50,13 +50,13 @@ func anchorOf(m *parcel, passed bool) *anchor { return &anchor{m.offset, m.sum, 
 // or a promotion may leave a gap.
 func (a *anchor) continues(m *parcel) bool {
 	sameStream, sameHistory := core.CompareOrigins(a.Origin, m.origin)
-	return sameStream && (m.offset > a.Offset || m.offset == a.Offset && m.sum == a.Sum && sameHistory)
+	return sameStream && (m.offset > a.Offset || (m.offset == a.Offset && m.sum == a.Sum && sameHistory))
 }
 
 // covers reports whether the shovel was already past message m when it stored this stream position.
 func (a *anchor) covers(m *parcel) bool {
 	sameStream, sameHistory := core.CompareOrigins(a.Origin, m.origin)
-	return sameStream && sameHistory && (m.offset < a.Offset || m.offset == a.Offset && a.Passed)
+	return sameStream && sameHistory && (m.offset < a.Offset || (m.offset == a.Offset && a.Passed))
 }
 
 // stream is a shovel's source that reads a stream queue. It stores its offset before it
@@ -145,7 +145,7 @@ func (s *stream) begin(ctx context.Context, start any) (*parcel, error) {
 	if first != nil {
 		s.at.Anchor = anchorOf(first, false)
 	}
-	if err != nil || first == nil && s.at.Anchor != nil && start != offsetNext {
+	if err != nil || (first == nil && s.at.Anchor != nil && start != offsetNext) {
 		return nil, err // the broker may still be seeking an earlier place
 	}
 	return first, s.save(ctx)
@@ -163,7 +163,7 @@ func (s *stream) resume(ctx context.Context) (*parcel, error) {
 	}
 	s.known = a
 	first, err := nextOrQuiet(ctx, s.source, pingsForAnchor)
-	if err != nil || first != nil && a.continues(first) {
+	if err != nil || (first != nil && a.continues(first)) {
 		return first, err
 	}
 	if a.Origin == "" { // not an Understudy broker, so old and new offsets cannot be compared
@@ -190,7 +190,8 @@ func nextOrQuiet(ctx context.Context, from source, pings int) (*parcel, error) {
 		}
 		once, cancel := context.WithTimeout(ctx, handshakeTimeout)
 		err := from.ping(once)
-		if cancel(); err != nil && len(from.messages()) == 0 {
+		cancel()
+		if err != nil && len(from.messages()) == 0 {
 			return nil, err
 		}
 	}

@@ -29,8 +29,8 @@ func TestEveryURIOptionIsHonouredOrRefused(t *testing.T) {
 			for _, protocol := range []string{amqp091, amqp10} {
 				plain, _ := parseURI(base, protocol)
 				got, err := parseURI(base+"?"+name+"="+samples[name], protocol)
-				applies := o.scope == scopeTLS && plain.secure || o.scope == scope10 && protocol == amqp10 ||
-					o.scope == scope091 && protocol == amqp091
+				applies := (o.scope == scopeTLS && plain.secure) || (o.scope == scope10 && protocol == amqp10) ||
+					(o.scope == scope091 && protocol == amqp091)
 				switch {
 				case applies != (err == nil):
 					t.Errorf("%s with %s over %s: %v", base, name, protocol, err)

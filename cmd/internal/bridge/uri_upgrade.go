@@ -13,12 +13,13 @@ import (
 // Before version 0.3.0, a shovel's URI without a vhost meant the shovel's own vhost, an AMQP 1.0
 // URI without a user logged in as guest, and most options were ignored.
 func (b *Bridge) CurrentValue() string {
-	if b.Revision != 0 || b.Component != ComponentShovel && b.Component != ComponentUpstream {
+	if b.Revision != 0 || (b.Component != ComponentShovel && b.Component != ComponentUpstream) {
 		return b.Value
 	}
 	var values map[string]any
 	d := json.NewDecoder(strings.NewReader(b.Value))
-	if d.UseNumber(); d.Decode(&values) != nil {
+	d.UseNumber()
+	if d.Decode(&values) != nil {
 		return b.Value
 	}
 	changed := false

@@ -100,7 +100,7 @@ func (c Config) checkAuthBackends(f *Faults) {
 
 func (c Config) checkAuthHTTP(f *Faults) {
 	wanted := slices.Contains(list(c.AuthBackends), httpauth.Name) ||
-		c.AuthBackends == "" && c.AuthHTTPUserPath+c.AuthHTTPVhostPath+c.AuthHTTPResourcePath+c.AuthHTTPTopicPath != ""
+		(c.AuthBackends == "" && c.AuthHTTPUserPath+c.AuthHTTPVhostPath+c.AuthHTTPResourcePath+c.AuthHTTPTopicPath != "")
 	checkPath := func(key, url string, required bool) {
 		if url == "" && required {
 			f.add(key, "is required for an HTTP authentication service")

@@ -278,7 +278,7 @@ func TestNumbersAreTakenAsYAMLWritesThemOrRefused(t *testing.T) {
 		{"standby", "1", true},
 	} {
 		got, err := load(t, nil, c.key+": "+c.text+"\n")
-		if c.want == nil && err == nil || c.want != nil && (err != nil || valueOf(t, got, c.key) != c.want) {
+		if (c.want == nil && err == nil) || (c.want != nil && (err != nil || valueOf(t, got, c.key) != c.want)) {
 			t.Errorf("%s: %s was taken as %v, %v; want %v", c.key, c.text, valueOf(t, got, c.key), err, c.want)
 		}
 	}
@@ -398,7 +398,7 @@ func TestMembers(t *testing.T) {
 		cfg := Default()
 		cfg.Cluster = c.cluster
 		got, err := cfg.Members()
-		if (err == nil) != (c.want != nil) || err == nil && !reflect.DeepEqual(got, c.want) {
+		if (err == nil) != (c.want != nil) || (err == nil && !reflect.DeepEqual(got, c.want)) {
 			t.Errorf("%q: %v, %v, want %v", c.cluster, got, err, c.want)
 		}
 	}

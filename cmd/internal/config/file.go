@@ -29,7 +29,7 @@ func (l *loader) file(path string) error {
 	if err != nil {
 		return fmt.Errorf("cannot read the settings file: %w", err)
 	}
-	if places.Main == "" || isRabbitMQFile(path, text) && !l.isSettingsFile(text) {
+	if places.Main == "" || (isRabbitMQFile(path, text) && !l.isSettingsFile(text)) {
 		l.theirs = &places
 		return nil
 	}
@@ -144,7 +144,7 @@ func itemsOf(n *yaml.Node, s shape) (items []string, ok bool) {
 	isItem := func(n *yaml.Node) bool {
 		return n.Kind == yaml.ScalarNode && !isNull(n) && strings.TrimSpace(n.Value) != "" && !strings.Contains(n.Value, ",")
 	}
-	if s == single || n.Kind == yaml.ScalarNode || n.Kind == yaml.MappingNode && s != severalOrMap {
+	if s == single || n.Kind == yaml.ScalarNode || (n.Kind == yaml.MappingNode && s != severalOrMap) {
 		return nil, false
 	}
 	for i, child := range n.Content {

@@ -204,7 +204,7 @@ func canonicalChoice(text, _ string) string {
 // saysOff reports whether a text is a word such as off or no. The number 0 is not one.
 func saysOff(text string) bool {
 	on, ok := units.Switch(text)
-	return ok && !on && text != "0" || strings.EqualFold(text, "none")
+	return (ok && !on && text != "0") || strings.EqualFold(text, "none")
 }
 
 func canonicalSampling(text, _ string) string {

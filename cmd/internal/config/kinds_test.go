@@ -241,7 +241,7 @@ func TestADoubtfulValueIsKeptAndNamedInAWarning(t *testing.T) {
 		s, err := loadSettings(t, []string{"--" + c.key, c.text}, "")
 		got := strings.Join(s.Warnings(), "\n")
 		named := strings.HasPrefix(got, "--"+c.key+": ") && strings.Contains(got, c.want)
-		if err != nil || c.want == "" && got != "" || c.want != "" && !named || strings.Contains(got, "hush") {
+		if err != nil || (c.want == "" && got != "") || (c.want != "" && !named) || strings.Contains(got, "hush") {
 			t.Errorf("%s = %q: %q, %v; want %q", c.key, c.text, got, err, c.want)
 		}
 		if kept, ok := valueOf(t, s.Config, c.key).(string); ok && kept != c.text {

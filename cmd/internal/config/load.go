@@ -81,7 +81,8 @@ func Load(flags *pflag.FlagSet, path string, environ []string) (Settings, error)
 	if c.RabbitMQ, err = l.rabbitMQ(environ); err != nil {
 		return Settings{}, append(l.faults, err)
 	}
-	if l.known.VisitAll(l.apply); len(l.faults) > 0 {
+	l.known.VisitAll(l.apply)
+	if len(l.faults) > 0 {
 		return Settings{}, l.faults
 	}
 	return Settings{c, l.given, l.warnings, append(l.overridden(inFile), l.overriddenInRabbitMQ(c.RabbitMQ)...)}, nil

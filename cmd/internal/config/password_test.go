@@ -90,7 +90,7 @@ func TestPrintedSettingsHideSecretsUnlessAsked(t *testing.T) {
 		}
 		got, err := load(t, nil, text)
 		if want := "http://a:***@h:1,https://b:***@i:2"; err != nil || got.DefaultUser != c.DefaultUser ||
-			!shown && (got.DefaultPass != "" || got.Join != want) {
+			(!shown && (got.DefaultPass != "" || got.Join != want)) {
 			t.Errorf("it reads back as %+v, %v", got, err)
 		}
 	}

@@ -21,7 +21,7 @@ func (c Config) YAML(secrets bool) ([]byte, error) {
 		switch {
 		case isPassword(key.Value) && value.Value == "":
 			continue
-		case !secrets && (isPassword(key.Value) || key.Value == keyCommandKey && value.Value != ""):
+		case !secrets && (isPassword(key.Value) || (key.Value == keyCommandKey && value.Value != "")):
 			note = "# " + key.Value + " is set but hidden: --show-secrets prints it"
 			continue
 		case !secrets:

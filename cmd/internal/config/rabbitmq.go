@@ -141,7 +141,8 @@ func invalidSettings(result *rabbitkeys.Result) (findings []rabbitkeys.Finding) 
 			l.given[name] = given{setting.Text, setting.Origin}
 		}
 	}
-	if l.known.VisitAll(l.apply); len(l.faults) == 0 {
+	l.known.VisitAll(l.apply)
+	if len(l.faults) == 0 {
 		l.faults = c.faults()
 	}
 	for _, err := range l.faults {

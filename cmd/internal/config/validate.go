@@ -165,7 +165,7 @@ func (c Config) checkMembers(f *Faults) {
 	}
 	for _, u := range c.JoinURLs() {
 		p, err := url.Parse(u)
-		if err != nil || p.Host == "" || p.Scheme != "http" && p.Scheme != "https" {
+		if err != nil || p.Host == "" || (p.Scheme != "http" && p.Scheme != "https") {
 			f.add("join", "%q is not the URL of an admin port, such as http://10.0.0.1:15672", u)
 		}
 	}
@@ -277,7 +277,7 @@ func loopback(address string) bool {
 		return false
 	}
 	ip := net.ParseIP(host)
-	return host == "localhost" || ip != nil && ip.IsLoopback()
+	return host == "localhost" || (ip != nil && ip.IsLoopback())
 }
 
 func (c Config) checkTracing(f *Faults) {

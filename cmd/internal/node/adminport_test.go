@@ -122,7 +122,8 @@ func TestThePortForMetricsIsPlainAndShowsThemAndHealthAlone(t *testing.T) {
 	n.serveStarting("it waits", map[string]http.HandlerFunc{"/api/link": func(http.ResponseWriter, *http.Request) {}})
 	for path, want := range map[string]int{"/health/live": 200, "/health/ready": 503, "/api/link": 404} {
 		w := httptest.NewRecorder()
-		if n.metricsHandler.ServeHTTP(w, httptest.NewRequest("GET", path, nil)); w.Code != want {
+		n.metricsHandler.ServeHTTP(w, httptest.NewRequest("GET", path, nil))
+		if w.Code != want {
 			t.Errorf("before the node has started, %s: %d, want %d", path, w.Code, want)
 		}
 	}

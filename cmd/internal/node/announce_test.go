@@ -66,7 +66,7 @@ func TestTheClientAddressDefaultsToTheHostOfThePeerAddress(t *testing.T) {
 		s.AMQPAdvertise, s.AMQP = c.advertise, c.amqp
 		n := start(t, s)
 		host, port := management.HostPort(n.ClientAddress())
-		if host != c.host || port == 0 || c.advertise != "" && port != 5999 {
+		if host != c.host || port == 0 || (c.advertise != "" && port != 5999) {
 			t.Errorf("%+v: %s:%d", c, host, port)
 		}
 	}

@@ -64,7 +64,8 @@ func TestLogsAuditAndMetricsHaveNoSecretsOrControlCharacters(t *testing.T) {
 	_, all := nodetest.Ask(t, n, "/metrics/per-object")
 	for _, file := range faultyDefinitions {
 		status, text := nodetest.Request(t, n, "guest:guest", "POST", "/api/definitions", file)
-		if all += text + "\n"; status != http.StatusBadRequest {
+		all += text + "\n"
+		if status != http.StatusBadRequest {
 			t.Errorf("%s: status %d", file, status)
 		}
 	}

@@ -36,7 +36,8 @@ func (n effects) Applied(group uint64, fx *core.Effects) {
 		n.readers.Grown(group, fx.Grown)
 	}
 	n.broker.Pause(group, fx)
-	if n.gate.Dispatch(group, fx); fx.Linked {
+	n.gate.Dispatch(group, fx)
+	if fx.Linked {
 		n.readers.Changed(group)
 		n.groups.Changes().Notify() // the status of a remote group may show the entry later
 	}

@@ -50,7 +50,8 @@ func (n *Node) form(ctx context.Context) {
 				since = time.Now()
 				close(n.met)
 			})
-			if n.bootstrapping.Store(n.levels.Unraised() && time.Since(since) < levelTimeout); !n.bootstrapping.Load() {
+			n.bootstrapping.Store(n.levels.Unraised() && time.Since(since) < levelTimeout)
+			if !n.bootstrapping.Load() {
 				n.loadDefinitions(ctx)
 			}
 		}
@@ -157,7 +158,7 @@ func (n *Node) propose(last *proposal) {
 		return
 	}
 	g, err := n.groups.Raft(group)
-	if err != nil || g.Status().Leader != n.cfg.NodeID || kind == last.kind && time.Since(last.at) < proposalPause {
+	if err != nil || g.Status().Leader != n.cfg.NodeID || (kind == last.kind && time.Since(last.at) < proposalPause) {
 		return
 	}
 	if kind == entry.KindUserPut && n.noPassword != nil { // an earlier start had a password, but did not get this far
@@ -233,7 +234,7 @@ func servesFirstVhost(set *groups.Set, name string) bool {
 	late := !local || !set.Registered(v.Group)
 	moved := v.Relocation.Record != "" // a moved vhost is never created anew: see package relocate
 	// The first user is made after the vhost.
-	return ever && (!there || moved || late && hasUsers(set) || vhosts.IsHeld(set, v))
+	return ever && (!there || moved || (late && hasUsers(set)) || vhosts.IsHeld(set, v))
 }
 
 // registeredFirst returns the first vhost as the system group has it, and whether any vhost was

@@ -81,7 +81,8 @@ func confirmIn(t *testing.T, h *amqp.Channel, exchange, key string, count int) {
 	succeed(t, h.Confirm(false))
 	for i := range count {
 		confirm, err := h.PublishWithDeferredConfirm(exchange, key, true, false, amqp.Publishing{Body: fmt.Append(nil, i)})
-		if succeed(t, err); !confirm.Wait() {
+		succeed(t, err)
+		if !confirm.Wait() {
 			t.Fatal("a publish was not confirmed")
 		}
 	}

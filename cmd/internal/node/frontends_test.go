@@ -125,7 +125,7 @@ func (c rawClient) answerTo(text string) string {
 	}
 	_ = c.nc.SetReadDeadline(time.Now().Add(time.Second))
 	got, err := io.ReadAll(c.nc)
-	if !errors.Is(err, os.ErrDeadlineExceeded) || c.WebSocket && strings.Contains(string(got), "\x88\x02\x03\xe8") {
+	if !errors.Is(err, os.ErrDeadlineExceeded) || (c.WebSocket && strings.Contains(string(got), "\x88\x02\x03\xe8")) {
 		_ = c.nc.Close()
 		return string(got) + closedMark
 	}
@@ -325,7 +325,8 @@ func TestSTOMPSettingsApplyOnEveryTransport(t *testing.T) {
 		c.send("SUBSCRIBE\nid:1\ndestination:/topic/t\nack:client\n\n\x00")
 		f.dial().send(publish+"body\x00", "!"+closedMark).hangUp()
 		message := c.answerTo("")
-		if f.expect(message, "body"); f.WebSocket && !strings.HasPrefix(message, "\x81") {
+		f.expect(message, "body")
+		if f.WebSocket && !strings.HasPrefix(message, "\x81") {
 			f.t.Errorf("%s: %q is not a text message", f.Name, message)
 		}
 		_, id, _ := strings.Cut(message, "\nack:")

@@ -114,7 +114,8 @@ func TestNodesCanBeDowngradedUntilTheUpgradeIsFinished(t *testing.T) {
 		eventually(t, "the others know what it reads", func() bool { return second.Upgrade(t.Context()).Next == newest })
 		for _, n := range []*Node{first, second} {
 			err := n.FinishUpgrade(t.Context())
-			if wantError(t, err, "not supported by node 2"); !errors.As(err, new(api.Conflict)) {
+			wantError(t, err, "not supported by node 2")
+			if !errors.As(err, new(api.Conflict)) {
 				t.Errorf("%T is no conflict", err)
 			}
 		}

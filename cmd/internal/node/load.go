@@ -66,7 +66,7 @@ func (l *loader) takeDefinitions() error {
 	}
 	sources := l.translatedParameters()
 	once := l.translatedPermissions()
-	if l.cfg.LoadDefinitions == "" && sources == nil && once == nil || l.cfg.Join != "" {
+	if (l.cfg.LoadDefinitions == "" && sources == nil && once == nil) || l.cfg.Join != "" {
 		return nil
 	}
 	files, err := readSources(l.cfg.LoadDefinitions)
@@ -151,7 +151,8 @@ func readSources(path string) ([]definitions.Source, error) {
 		if err != nil {
 			return nil, err
 		}
-		if left -= info.Size(); left < 0 {
+		left -= info.Size()
+		if left < 0 {
 			return nil, fmt.Errorf("%s: the definitions exceed the limit of %d bytes", name, pendingBytes)
 		}
 		text, err := os.ReadFile(name)
@@ -217,7 +218,7 @@ func (l *loader) bringsAdministrator() bool {
 func (l *loader) administratorIn(d *definitions.File) (itself, another bool) {
 	for _, u := range d.Users {
 		itself = itself || u.Name == l.cfg.DefaultUser
-		another = another || u.Tags != nil && slices.Contains(*u.Tags, api.TagAdministrator)
+		another = another || (u.Tags != nil && slices.Contains(*u.Tags, api.TagAdministrator))
 	}
 	return itself, another
 }

@@ -49,7 +49,8 @@ func adoptPair(ctx context.Context, n *Node, j *joining) error {
 		var p api.Pair
 		once, cancel := context.WithTimeout(ctx, placeTimeout)
 		err := j.call(once, http.MethodGet, strings.TrimRight(u, "/")+"/api/link/pair", nil, &p)
-		if cancel(); err == nil {
+		cancel()
+		if err == nil {
 			defer followPair(n)
 			return n.keys.Adopt(p)
 		}

@@ -12,7 +12,7 @@ import (
 // neither does a standby, which gets its users from the primary.
 func (n *Node) takePassword() error {
 	n.password, n.noPassword = n.cfg.Password()
-	if n.lockedFirstUser() || n.noPassword != nil && n.cfg.DefaultPassFile == "" && n.loader.bringsAdministrator() {
+	if n.lockedFirstUser() || (n.noPassword != nil && n.cfg.DefaultPassFile == "" && n.loader.bringsAdministrator()) {
 		// The definitions provide the users, so nobody needs to know this password.
 		n.password = rand.Text()
 		n.noPassword = nil

@@ -85,7 +85,8 @@ func (n *Node) removedMembers(ctx context.Context) []uint64 {
 		var cluster api.Cluster
 		ctx, cancel := context.WithTimeout(ctx, placeTimeout)
 		err := j.call(ctx, http.MethodGet, strings.TrimRight(u, "/")+clusterPath, nil, &cluster)
-		if cancel(); err == nil {
+		cancel()
+		if err == nil {
 			return cluster.Removed
 		}
 		n.log.Info("no cluster is reachable at --join", "reason", err)

@@ -99,7 +99,8 @@ func TestRulesPlaceNewVhostsAndAddedGroupsSurviveARestart(t *testing.T) {
 	ready(t, n)
 	held := map[uint64]int{}
 	for _, v := range n.management.Vhosts() {
-		if held[v.Group]++; strings.HasPrefix(v.Name, "eu-") != (v.Group > 2) || (v.Class == "single") != (v.Group > 2) {
+		held[v.Group]++
+		if strings.HasPrefix(v.Name, "eu-") != (v.Group > 2) || (v.Class == "single") != (v.Group > 2) {
 			t.Errorf("vhost %s is in group %d, of class %s", v.Name, v.Group, v.Class)
 		}
 	}

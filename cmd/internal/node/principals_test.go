@@ -105,7 +105,7 @@ func TestNoRouteCreditsALocalAdministratorWithANamesakesRequest(t *testing.T) {
 			}
 			var self api.Account
 			succeed(t, json.Unmarshal([]byte(send("GET", "/api/whoami", "")), &self))
-			if self.Name != name || !strings.HasPrefix(self.Principal, "oauth2:") && self.Principal != audit.Socket {
+			if self.Name != name || (!strings.HasPrefix(self.Principal, "oauth2:") && self.Principal != audit.Socket) {
 				t.Fatalf("the caller is %+v", self)
 			}
 			before := len(auditLines())

@@ -136,7 +136,7 @@ func TestEachProblemIsProvokedAndHasItsRemedyInTheManual(t *testing.T) {
 	}
 	for _, found := range all {
 		if id := found[1]; !strings.Contains(read("../../../docs/troubleshooting.md"), "\n### "+id+"\n") ||
-			provocations[id] == nil && !elsewhere[id] {
+			(provocations[id] == nil && !elsewhere[id]) {
 			t.Errorf("%s has no heading in the manual, or no test", id)
 		}
 	}

@@ -218,7 +218,8 @@ func TestAProxyServesABacklogWhileAReplicaDies(t *testing.T) {
 		succeeds(t, err)
 		for i := 2; i < count; i++ {
 			d := nextDelivery(t, deliveries)
-			if want(i, d); i == 60 {
+			want(i, d)
+			if i == 60 {
 				stop(t, nodes[4%len(nodes)]) // the proxy prefers this replica, unless it is the leader
 			}
 			succeeds(t, d.Ack(false))
@@ -244,7 +245,8 @@ func TestAStreamsReaderContinuesWhileItsNodeGainsAndLosesTheReplica(t *testing.T
 			for ; read < published-10+5*round; read++ { // the readers lag, then catch up
 				for _, reader := range readers {
 					d := nextDelivery(t, reader)
-					if succeeds(t, d.Ack(false)); !bytes.Equal(d.Body, numberedBody(read, size(read))) {
+					succeeds(t, d.Ack(false))
+					if !bytes.Equal(d.Body, numberedBody(read, size(read))) {
 						t.Fatalf("round %d: got %.8q with %d bytes, want message %d", round, d.Body, len(d.Body), read)
 					}
 				}

@@ -137,7 +137,8 @@ func drain(t *testing.T, n *Node, v session.Fragmented, fragment int, count uint
 	do(&entry.Consume{Ref: ref, Queue: "q", Tag: "c"})
 	for given := uint64(0); uint64(len(bodies)) < count; { // a drain gives up on a stalled host
 		given += count - uint64(len(bodies))
-		if do(&entry.Credit{Ref: ref, Count: given, Drain: true}); given > 10*count {
+		do(&entry.Credit{Ref: ref, Count: given, Drain: true})
+		if given > 10*count {
 			t.Fatal("drains find no messages")
 		}
 	}
@@ -196,7 +197,8 @@ func TestAPullWaitsForASynchronousStandbyAtBothEnds(t *testing.T) {
 		succeeds(t, err)
 		for _, want := range []string{"first", "second"} { // the acknowledgement was not replicated
 			d := nextDelivery(t, deliveries)
-			if succeeds(t, d.Ack(false)); string(d.Body) != want {
+			succeeds(t, d.Ack(false))
+			if string(d.Body) != want {
 				t.Fatalf("got %q, want %q", d.Body, want)
 			}
 		}

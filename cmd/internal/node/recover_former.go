@@ -27,7 +27,7 @@ func PlanRecovery(ctx context.Context, o Options, former string) (p RecoveryPlan
 	}
 	defer func() { err = errors.Join(err, dir.Close()) }()
 	p.SetAside = rejoin.SetAside(dir)
-	if former == "" || former == dir.Identity().ClusterID && !rejoin.Unfinished(dir) {
+	if former == "" || (former == dir.Identity().ClusterID && !rejoin.Unfinished(dir)) {
 		p.Copy, err = surveyPresent(ctx, o, dir)
 		return p, err
 	}

@@ -117,7 +117,8 @@ func TestARejoinReplacesASilentFirstNodeWhichJoinsLater(t *testing.T) {
 		r.finish(t)
 		send(t, dial(t, primary), "work", "after")
 		for _, n := range former {
-			if follows(t, primary, n); n.ClusterID() != primary.rejoin.Status().Standby {
+			follows(t, primary, n)
+			if n.ClusterID() != primary.rejoin.Status().Standby {
 				t.Errorf("%s is in cluster %s", n.Name(), n.ClusterID())
 			}
 		}
@@ -170,7 +171,8 @@ func TestARejoinWaitsForARequestAndForATokenThatTheNewPrimaryAccepts(t *testing.
 			var reply map[string]any
 			caller := link.NewCallerOn(nodetest.Host(), file, nil)
 			err := caller.Call(t.Context(), a.Link, "/link/v1/rejoin", offer, &reply)
-			if caller.Close(); (err == nil) != allowed || reply["willing"] != nil || reply["blocked"] != nil {
+			caller.Close()
+			if (err == nil) != allowed || reply["willing"] != nil || reply["blocked"] != nil {
 				t.Errorf("with the right token %v: %v, %v", allowed, reply, err)
 			}
 		}

@@ -69,7 +69,7 @@ func (r reports) Content(group uint64, loc message.Loc, size uint32) ([]byte, er
 // Silent implements events.Cluster.
 func (r reports) Silent(vhost string) bool {
 	_, known := r.n.accounts.Vhost(vhost)
-	return r.n.o.NoBridges || !known && r.n.formed.Load() || r.n.groups.IsStandby() || r.n.groups.Fenced()
+	return r.n.o.NoBridges || (!known && r.n.formed.Load()) || r.n.groups.IsStandby() || r.n.groups.Fenced()
 }
 
 // Alarm implements events.Cluster.

@@ -48,7 +48,8 @@ func TestTheSearchKnowsEveryExchangeOfTheBroker(t *testing.T) {
 			names = append(names, x.Name)
 		}
 	}
-	if slices.Sort(names); !slices.Equal(names, slices.Sorted(maps.Keys(reportMarks))) {
+	slices.Sort(names)
+	if !slices.Equal(names, slices.Sorted(maps.Keys(reportMarks))) {
 		t.Errorf("reportMarks must have exactly %q", names)
 	}
 }
@@ -84,7 +85,8 @@ func TestReportsAndUsersNeverMeet(t *testing.T) {
 		passed := t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			s := newFlowSearch(t, seed)
 			for step := range *flowSteps {
-				if s.step(); step%15 == 0 {
+				s.step()
+				if step%15 == 0 {
 					s.sweep()
 				}
 			}

@@ -61,7 +61,8 @@ func (u *flowUser) do(f func(*amqp.Channel) error) {
 
 func (u *flowUser) http(method, path, body string) {
 	status, text := request(u.s.T, u.s.n, u.name+":"+u.password, method, "/api/"+path, body)
-	if u.count(status/100 == 2); status/100 == 2 {
+	u.count(status/100 == 2)
+	if status/100 == 2 {
 		u.s.received(method+" "+path, text)
 	}
 }
@@ -138,7 +139,8 @@ func (u *flowUser) over10(address string, sends bool) {
 		return
 	}
 	receiver, err := session.NewReceiver(ctx, address, nil)
-	if u.count(err == nil); err != nil {
+	u.count(err == nil)
+	if err != nil {
 		return
 	}
 	brief, cancel := context.WithTimeout(ctx, glance)

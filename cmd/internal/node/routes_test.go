@@ -201,7 +201,8 @@ func normalized(t *testing.T, n *Node, path string) string {
 				v["cluster_state"] = state[n.Name()]
 			}
 			for key, x := range v {
-				if scrub(x); slices.Contains([]string{
+				scrub(x)
+				if slices.Contains([]string{
 					"rate", "samples", "avg", "avg_rate", "recv_oct", "send_oct", "until", "from", "now",
 				}, key) {
 					v[key] = "varies"
@@ -211,7 +212,8 @@ func normalized(t *testing.T, n *Node, path string) string {
 	}
 	var value any
 	d := json.NewDecoder(strings.NewReader(body))
-	if d.UseNumber(); d.Decode(&value) != nil {
+	d.UseNumber()
+	if d.Decode(&value) != nil {
 		return fmt.Sprint(status, " ", body)
 	}
 	scrub(value)

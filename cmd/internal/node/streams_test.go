@@ -264,7 +264,7 @@ func TestAStreamIsReadFromTheRequestedPosition(t *testing.T) {
 			}
 			select {
 			case d := <-deliveries:
-				if at := d.Headers["x-stream-offset"].(int64); at < int64(x.from) || x.from != 2*half && at > int64(x.until) {
+				if at := d.Headers["x-stream-offset"].(int64); at < int64(x.from) || (x.from != 2*half && at > int64(x.until)) {
 					t.Errorf("from %v: got %d, want %d to %d", x.offset, at, x.from, x.until)
 				}
 			case <-time.After(time.Minute):

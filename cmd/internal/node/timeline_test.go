@@ -52,7 +52,8 @@ func TestTheHistoryHidesReportsExclusiveQueuesAndFormerVhosts(t *testing.T) {
 		find := func(who, query string) []api.FoundMessage {
 			var h api.MessageHistory
 			_, body := request(t, n, who, "GET", historyPath+query, "")
-			if succeed(t, json.Unmarshal([]byte(body), &h)); !h.Complete {
+			succeed(t, json.Unmarshal([]byte(body), &h))
+			if !h.Complete {
 				t.Fatal(body)
 			}
 			return h.Messages

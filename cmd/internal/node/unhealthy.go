@@ -20,7 +20,7 @@ const skipFile = "skip-commands"
 // as not to be applied, or nil if there are none.
 func (o *Options) skipper(dir *datadir.Dir) (func(core.CommandID, []byte) bool, error) {
 	ids, err := readSkips(dir)
-	if err != nil || len(ids) == 0 && o.BeforeCommand == nil {
+	if err != nil || (len(ids) == 0 && o.BeforeCommand == nil) {
 		return nil, err
 	}
 	return func(id core.CommandID, rest []byte) bool {
@@ -88,7 +88,7 @@ func (n *Node) servesInPart(since *time.Time) bool {
 		*since = time.Now()
 	}
 	prepared := n.loader.pending.Load() == nil && n.groups.Level(groups.System) > 0
-	return n.unhealthy(n.groups.All()) != nil || prepared && time.Since(*since) > lateGroupWait
+	return n.unhealthy(n.groups.All()) != nil || (prepared && time.Since(*since) > lateGroupWait)
 }
 
 // excluded returns the cause and the remedy if this node's data directory keeps it out of its

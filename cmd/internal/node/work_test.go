@@ -71,7 +71,8 @@ var entrances = map[string]func(t *testing.T, n *Node, exchange, s string) error
 		closed := ch.NotifyClose(make(chan *amqp091.Error, 1))
 		succeed(t, ch.Confirm(false))
 		confirm, err := ch.PublishWithDeferredConfirm(exchange, "k", false, false, amqp091.Publishing{Headers: amqp091.Table{"s": s}})
-		if succeed(t, err); confirm.Wait() {
+		succeed(t, err)
+		if confirm.Wait() {
 			return nil
 		}
 		return <-closed
@@ -119,7 +120,7 @@ func TestWorkIsBoundedAtEveryEntrance(t *testing.T) {
 				steps := workOf(n).Steps
 				err := publish(t, n, exchange, header)
 				steps = workOf(n).Steps - steps
-				if over := bindings == 300; over != (err != nil) || over && !strings.Contains(err.Error(), "work limit of") {
+				if over := bindings == 300; over != (err != nil) || (over && !strings.Contains(err.Error(), "work limit of")) {
 					t.Errorf("seed %d, %s, %d bindings: %v", seed, name, bindings, err)
 				}
 				if before[name] != 0 && steps > 15*before[name] {

@@ -74,7 +74,8 @@ func TestAClusterKeepsItsAddressesAndMessagesOverAFullRestart(t *testing.T) {
 	_, err := ch.QueueDeclare("q", true, false, false, false, nil)
 	check(t, errors.Join(err, ch.Confirm(false)))
 	confirm, err := ch.PublishWithDeferredConfirm("", "q", false, false, amqp.Publishing{Body: []byte("kept")})
-	if check(t, err); !confirm.Wait() {
+	check(t, err)
+	if !confirm.Wait() {
 		t.Fatal("the message was not confirmed")
 	}
 	for _, b := range cluster {

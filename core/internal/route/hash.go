@@ -42,7 +42,8 @@ func mix(a, b uint64) uint64 {
 // choose returns the binding that a hash leads to; nil if there is none, or if finding it would
 // exceed the limit.
 func (w *walk) choose(x *exchange, hash uint64) *binding {
-	if w.steps += (len(x.all.list) + x.all.weight) / 3; w.over() {
+	w.steps += (len(x.all.list) + x.all.weight) / 3
+	if w.over() {
 		return nil
 	}
 	return x.all.heaviest(hash)
@@ -56,7 +57,7 @@ func (u *bucket) heaviest(hash uint64) *binding {
 	for _, b := range u.list {
 		for i := range b.weight {
 			score := mix(mix(hash, b.point), uint64(i))
-			if best == nil || score > highest || score == highest && b.point < best.point {
+			if best == nil || score > highest || (score == highest && b.point < best.point) {
 				best, highest = b, score
 			}
 		}

@@ -99,7 +99,7 @@ func slowTopic(pattern, words []string) bool {
 		return len(words) == 0
 	}
 	if pattern[0] == "#" {
-		return slowTopic(pattern[1:], words) || len(words) > 0 && slowTopic(pattern, words[1:])
+		return slowTopic(pattern[1:], words) || (len(words) > 0 && slowTopic(pattern, words[1:]))
 	}
 	return len(words) > 0 && (pattern[0] == "*" || pattern[0] == words[0]) && slowTopic(pattern[1:], words[1:])
 }
@@ -113,7 +113,7 @@ func slowHeaders(args, headers message.Table) bool {
 	}
 	var asked, met int
 	for _, f := range args {
-		if f.Key == "x-match" || strings.HasPrefix(f.Key, "x-") && !strings.HasSuffix(kind, "-with-x") {
+		if f.Key == "x-match" || (strings.HasPrefix(f.Key, "x-") && !strings.HasSuffix(kind, "-with-x")) {
 			continue
 		}
 		asked++
@@ -296,7 +296,7 @@ func tableTopic(pattern, words []string) bool {
 		for w := len(words); w >= 0; w-- {
 			switch more := w < len(words); pattern[p] {
 			case "#":
-				here[w] = next[w] || more && here[w+1]
+				here[w] = next[w] || (more && here[w+1])
 			case "*":
 				here[w] = more && next[w+1]
 			default:

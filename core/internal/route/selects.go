@@ -22,7 +22,8 @@ func (r *Router) Select(source string, d Dest, key string, args message.Table, s
 		return
 	}
 	b.selector = s
-	if r.readers++; b.match != nil {
+	r.readers++
+	if b.match != nil {
 		b.match.fields = slices.DeleteFunc(b.match.fields, func(f message.Field) bool { return f.Key == selector.Argument })
 	}
 	r.cache.drop()
@@ -35,7 +36,8 @@ func (w *walk) selects(b *binding) bool {
 	}
 	w.openHeaders()
 	matches, steps, gaveUp := b.selector.Decide(w.headers.named)
-	if w.steps += steps; gaveUp {
+	w.steps += steps
+	if gaveUp {
 		w.gaveUp = true
 		w.gaveUpAt = b.queue
 	}

@@ -109,7 +109,8 @@ func (t *topicWalk) match(root *node, key []byte, limit int) (nodes []*node, ste
 	for more := len(key) > 0; more && len(t.here) > 0; {
 		var word []byte
 		word, key, more = bytes.Cut(key, dot)
-		if steps += len(t.here) * (stepsNode + len(word)/bytesPerStep); steps > limit {
+		steps += len(t.here) * (stepsNode + len(word)/bytesPerStep)
+		if steps > limit {
 			return nil, steps
 		}
 		t.step++

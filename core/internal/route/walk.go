@@ -96,7 +96,8 @@ func (w *walk) leave(x *exchange, out []uint32) []uint32 {
 		w.openHeaders()
 		for i := 0; i < len(x.all.list) && !w.over(); i++ {
 			b := x.all.list[i]
-			if w.steps += stepsLookup; b.match.holds(w) {
+			w.steps += stepsLookup
+			if b.match.holds(w) {
 				out = w.take(b, out)
 			}
 		}
@@ -129,7 +130,8 @@ func (w *walk) follow(at *bucket, out []uint32) []uint32 {
 }
 
 func (w *walk) take(b *binding, out []uint32) []uint32 {
-	if w.steps += stepsBinding; !w.selects(b) {
+	w.steps += stepsBinding
+	if !w.selects(b) {
 		return out
 	}
 	if b.to == nil {

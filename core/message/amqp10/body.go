@@ -127,7 +127,7 @@ func Data(body []byte) (data []byte, ok bool) {
 			return nil, false
 		}
 		size, err := octets(body[start:])
-		if err != nil || s != SectionData && s != SectionFooter {
+		if err != nil || (s != SectionData && s != SectionFooter) {
 			return nil, false
 		}
 		if s == SectionData {
@@ -153,7 +153,7 @@ func AppendDataHead(dst []byte, size uint64) []byte {
 // sections.
 func LoneData(b []byte) (head int, size uint64, ok bool) {
 	s, start, err := sectionAt(b)
-	if err != nil || s != SectionData || len(b) == start || b[start] != codeBinary8 && b[start] != codeBinary32 {
+	if err != nil || s != SectionData || len(b) == start || (b[start] != codeBinary8 && b[start] != codeBinary32) {
 		return 0, 0, false
 	}
 	size, n, err := announced(b[start:])

@@ -8,7 +8,7 @@ type Fields struct {
 
 // FieldsOf returns an iterator over an encoded list. It is empty for nil or any other type.
 func FieldsOf(list []byte) Fields {
-	if len(list) == 0 || list[0] != codeList8 && list[0] != codeList32 {
+	if len(list) == 0 || (list[0] != codeList8 && list[0] != codeList32) {
 		return Fields{}
 	}
 	inner, _, err := content(list[0], list[1:])
@@ -54,5 +54,5 @@ func Unsigned(value []byte) (n uint64, ok bool) {
 
 // True reports whether an encoded value is the boolean true.
 func True(value []byte) bool {
-	return len(value) > 0 && (value[0] == codeTrue || value[0] == codeBoolean && value[1] != 0)
+	return len(value) > 0 && (value[0] == codeTrue || (value[0] == codeBoolean && value[1] != 0))
 }

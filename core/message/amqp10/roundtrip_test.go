@@ -147,7 +147,7 @@ func (g generator) constructor(depth int) (encoded []byte, c byte) {
 	for depth > 0 && g.IntN(4) == 0 {
 		encoded = append(append(encoded, codeDescribed), g.value(depth-1)...)
 	}
-	for c = 0; !known[c] || depth == 0 && c >= codeList8; {
+	for c = 0; !known[c] || (depth == 0 && c >= codeList8); {
 		if c = byte(g.IntN(256)); g.IntN(40) == 0 {
 			c = codeArray32
 		}

@@ -103,7 +103,7 @@ func checkSection(s Section, value []byte) error {
 	}
 	c := value[0]
 	list := c == codeList0 || c == codeList8 || c == codeList32
-	if wantsList := s == SectionHeader || s == SectionProperties; list != wantsList || !wantsList && c != codeMap8 && c != codeMap32 {
+	if wantsList := s == SectionHeader || s == SectionProperties; list != wantsList || (!wantsList && c != codeMap8 && c != codeMap32) {
 		return malformed("section 0x%x has a value of type 0x%02x", uint64(s), c)
 	}
 	return nil

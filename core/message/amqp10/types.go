@@ -222,7 +222,8 @@ func (s *scanner) inside(c byte, b []byte, depth int) (rest []byte, err error) {
 }
 
 func (s *scanner) array(count int, inner []byte, depth int) error {
-	if s.left -= count; s.left < 0 {
+	s.left -= count
+	if s.left < 0 {
 		return errEmpties
 	}
 	c, inner, err := s.constructor(inner, depth+1)
@@ -260,7 +261,7 @@ func counted(c byte, inner []byte) (count int, rest []byte, err error) {
 		n = uint64(binary.BigEndian.Uint32(inner))
 	}
 	rest = inner[width:]
-	if n > uint64(len(rest))+emptiesMax || c < codeArray8 && n > uint64(len(rest)) {
+	if n > uint64(len(rest))+emptiesMax || (c < codeArray8 && n > uint64(len(rest))) {
 		if c >= codeArray8 {
 			return 0, nil, errEmpties
 		}

@@ -136,7 +136,7 @@ func (x *Stream) gapOf(offset uint64) *gap {
 // want requests a fetch of the missing message that a reader waits for. It returns ErrLost if no
 // node has the message.
 func (x *Stream) want(r *Reader, l *gap) error {
-	if x.set.wanted == nil || l.lost && r.asked {
+	if x.set.wanted == nil || (l.lost && r.asked) {
 		return fmt.Errorf("%w: %d to %d, in %s", ErrLost, l.from, l.to-1, x.dir)
 	}
 	if l.from < r.next {

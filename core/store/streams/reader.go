@@ -53,7 +53,7 @@ func (r *Reader) Await(wake func()) bool {
 	x := r.stream
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	more := len(r.block) > 0 || len(x.files) > 0 && x.files[len(x.files)-1].next > r.next
+	more := len(r.block) > 0 || (len(x.files) > 0 && x.files[len(x.files)-1].next > r.next)
 	if l := x.gapOf(r.next); l != nil {
 		more = l.lost
 	}

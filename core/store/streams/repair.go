@@ -60,7 +60,7 @@ func (x *Stream) copyTail(f *file, at int64, first uint64) (rest *file, c tailCo
 			continue
 		}
 		block := make([]byte, headBytes+int(h.length))
-		if _, err := c.from.ReadAt(block, place); err != nil && !errors.Is(err, io.EOF) || !h.whole(block) {
+		if _, err := c.from.ReadAt(block, place); (err != nil && !errors.Is(err, io.EOF)) || !h.whole(block) {
 			continue
 		}
 		rest = &file{first: h.first, since: h.stamp, bytes: place} // truncate turns this position into the length

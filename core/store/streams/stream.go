@@ -74,12 +74,12 @@ func (x *Stream) path(f *file) string { return x.set.fs.PathJoin(x.dir, fmt.Spri
 // Room returns a buffer to which the caller appends the message with this offset and timestamp, and
 // which it then passes to Added. With begins, the message starts a new file.
 func (x *Stream) Room(offset uint64, stamp int64, begins bool) ([]byte, error) {
-	if begins || x.count > 0 && offset != x.next || len(x.buf) >= bufferBytes {
+	if begins || (x.count > 0 && offset != x.next) || len(x.buf) >= bufferBytes {
 		if err := x.flush(); err != nil {
 			return nil, err
 		}
 	}
-	if f := x.last(); begins || f == nil || len(x.buf) == 0 && f.next != offset {
+	if f := x.last(); begins || f == nil || (len(x.buf) == 0 && f.next != offset) {
 		x.roll(offset, stamp)
 	}
 	if x.count > 0 && (stamp != x.stamp || len(x.buf)-x.open >= blockBytes) {

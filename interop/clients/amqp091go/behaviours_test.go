@@ -155,7 +155,7 @@ func failedPublish(t *testing.T, b broker) {
 			acked = append(acked, a.DeliveryTag)
 		}
 	}
-	if len(acked) > 1 || len(acked) == 1 && acked[0] != 1 {
+	if len(acked) > 1 || (len(acked) == 1 && acked[0] != 1) {
 		t.Errorf("acked %v, want the first alone", acked)
 	}
 	if q := ready(t, open(t, conn), queue); q.Messages != 1 {
@@ -561,7 +561,7 @@ func backlog(t *testing.T, b broker) {
 
 func product(t *testing.T, b broker) {
 	props := b.connect(t).Properties
-	if props["product"] != "RabbitMQ" || props["understudy"] == nil && os.Getenv(otherBroker) == "" {
+	if props["product"] != "RabbitMQ" || (props["understudy"] == nil && os.Getenv(otherBroker) == "") {
 		t.Errorf("server properties %v", props)
 	}
 	able, _ := props["capabilities"].(amqp.Table)

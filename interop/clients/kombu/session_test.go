@@ -36,7 +36,8 @@ func TestSessionKeepsTheTasksOfACeleryWorkerThatLosesItsNode(t *testing.T) {
 			t.Fatalf("after %d tasks the worker says %q", len(ran), line)
 		}
 		number = strings.TrimSuffix(number, " again")
-		if ran[number]++; ran[number] > 1 {
+		ran[number]++
+		if ran[number] > 1 {
 			t.Errorf("task %s was run twice", number)
 		}
 	}

@@ -50,7 +50,8 @@ func receiveOne(t *testing.T, url string) map[string]func() error {
 		_, err := ch.QueueDeclare(protocol, true, false, false, false, nil)
 		must(t, err)
 		confirm, err := ch.PublishWithDeferredConfirm("", protocol, false, false, amqp.Publishing{Body: []byte("m")})
-		if must(t, err); !confirm.Wait() {
+		must(t, err)
+		if !confirm.Wait() {
 			t.Fatal("the message is not confirmed")
 		}
 		finish[protocol] = receive(t, url, protocol)

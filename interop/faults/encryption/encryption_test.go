@@ -145,7 +145,7 @@ func TestPowerCutsDuringRotationLoseNothingAndReuseNoKeystream(t *testing.T) {
 		lost.Add(loss)
 		for _, n := range s.Members() {
 			for name, f := range encrypted.Files(t, n.Data, marker) {
-				if sum, known := sums[f.Header]; f.Marked || f.Header != "" && known && sum != f.Sum {
+				if sum, known := sums[f.Header]; f.Marked || (f.Header != "" && known && sum != f.Sum) {
 					t.Errorf("round %d: %s is plain, or has changed under the key of a dead process", round, name)
 				}
 				sums[f.Header] = f.Sum
@@ -160,7 +160,8 @@ func TestPowerCutsDuringRotationLoseNothingAndReuseNoKeystream(t *testing.T) {
 	defer cancel()
 	must(t, l.Drain(ctx), s.Fingerprints(harness.Patience))
 	report := checker.Check(l.History, l.Single)
-	if t.Logf("%v; %v; %d file keys", report, lost, len(sums)); !report.OK() {
+	t.Logf("%v; %v; %d file keys", report, lost, len(sums))
+	if !report.OK() {
 		t.Error(report.JSON())
 	}
 	s.has(10 * rounds)

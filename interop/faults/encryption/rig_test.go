@@ -131,7 +131,7 @@ func (s *site) shows(id, words string) {
 				text += p.What + " " + p.Why
 			}
 		}
-		if err == nil && (words == "" && text != "" || !strings.Contains(text, words)) {
+		if err == nil && ((words == "" && text != "") || !strings.Contains(text, words)) {
 			err = fmt.Errorf("the problems are %+v, want %s: %q", problems, id, words)
 		}
 		return err

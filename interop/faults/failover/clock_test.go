@@ -26,7 +26,8 @@ func TestAFollowerThatWasBehindDoesNotShortenATTL(t *testing.T) {
 	}
 	for binary, limit := range limits {
 		early := earlyExpiry(t, binary)
-		if t.Logf("%s: the message expired %v early", binary, early); early > limit {
+		t.Logf("%s: the message expired %v early", binary, early)
+		if early > limit {
 			t.Errorf("the limit is %v", limit)
 		}
 	}
@@ -65,7 +66,8 @@ func earlyExpiry(t *testing.T, binary string) time.Duration {
 	must(err)
 	publish := func(queue string) {
 		confirm, err := ch.PublishWithDeferredConfirm("", queue, false, false, amqp.Publishing{})
-		if must(err); !confirm.Wait() {
+		must(err)
+		if !confirm.Wait() {
 			t.Fatalf("a publish to %s was refused", queue)
 		}
 	}

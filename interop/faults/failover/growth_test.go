@@ -28,7 +28,8 @@ func TestGrowthRoundsLoseNothingOnSevenNodesWithProxiesMovesAndAStandby(t *testi
 	sites := startGrown(t)
 	for i, f := range append(rounds, loseSite) {
 		res := runRoundAt(t.Context(), t, sites.Source, sites, i+1, f, first+uint64(i))
-		if t.Logf("%s | %d moves", res.line(), res.moves); res.err != nil {
+		t.Logf("%s | %d moves", res.line(), res.moves)
+		if res.err != nil {
 			t.Fatalf("round %d %s: %v\nreplay: make failover ONLY=growth-faults SEED=%d", res.number, res.fault, res.err, first)
 		}
 	}

@@ -38,7 +38,8 @@ func leaveResidue(urls []string, queue string) (*residue, error) {
 			}
 		})
 	}
-	if all.Wait(); errors.Join(errs...) != nil {
+	all.Wait()
+	if errors.Join(errs...) != nil {
 		return nil, errors.Join(append(errs, r.letGo())...)
 	}
 	return r, nil

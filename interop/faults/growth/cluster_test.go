@@ -62,7 +62,7 @@ func (o operator) settle(timeout time.Duration, check func(groups []harness.Grou
 		if err := o.node.Get(ctx, "/api/cluster/placement", &p); err != nil {
 			return err
 		}
-		if len(p.Moves) > 0 || p.Balance && len(p.Plan) > 0 {
+		if len(p.Moves) > 0 || (p.Balance && len(p.Plan) > 0) {
 			return fmt.Errorf("running: %s; planned: %s", p.Moves, p.Plan)
 		}
 		if err := o.node.Get(ctx, "/api/groups", &groups); err != nil {

@@ -29,7 +29,7 @@ func TestADrainUnderLoadEmptiesTheNodeAndLosesNothing(t *testing.T) {
 	harness.Eventually(t, func(ctx context.Context) error {
 		groups, err := drained.Groups(ctx)
 		for id, g := range groups {
-			if id == 0 && g.Role != "learner" || id > 0 && g.Role != "remote" {
+			if (id == 0 && g.Role != "learner") || (id > 0 && g.Role != "remote") {
 				return fmt.Errorf("node 2 is a %s of group %d", g.Role, id)
 			}
 		}

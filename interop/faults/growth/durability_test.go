@@ -66,7 +66,8 @@ func keptInOrder(t *testing.T, url, queue string) (n int) {
 	must(t, err)
 	for ; ; n++ {
 		m, found, err := ch.Get(queue, true)
-		if must(t, err); !found {
+		must(t, err)
+		if !found {
 			return n
 		}
 		if string(m.Body) != strconv.Itoa(n) {

@@ -59,7 +59,8 @@ func TestFragmentsKeepOneTopologyOverKillsADrillAndARestore(t *testing.T) {
 			h = channelOfJobs(t, n)
 			must(t, h.Confirm(false))
 			confirm, err := h.PublishWithDeferredConfirm("amq.fanout", "", false, false, amqp.Publishing{})
-			if must(t, err); !confirm.Wait() {
+			must(t, err)
+			if !confirm.Wait() {
 				t.Fatal("a publish was not confirmed")
 			}
 		}

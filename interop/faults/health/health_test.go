@@ -33,7 +33,8 @@ func TestEverySurfaceNamesEveryStateAndRecovers(t *testing.T) {
 	count := 0
 	for _, g := range groups {
 		states := slices.DeleteFunc(slices.Clone(g.states), func(s state) bool { return !selected(s) })
-		if count += len(states); len(states) > 0 {
+		count += len(states)
+		if len(states) > 0 {
 			all.Go(func() { t.Run(g.name, func(t *testing.T) { runStates(t, g.shape, states) }) })
 		}
 	}

@@ -145,7 +145,7 @@ func checkRoutes(ctx context.Context, n *harness.Node, s *status) error {
 			errs = append(errs, route(ctx, n, "/health/ready", m.State == "running"))
 			errs = append(errs, route(ctx, n, "/api/health/checks/alarms", m.State == "running"))
 		}
-		if i >= len(members) || m.State == "unreachable" && members[i].Running || m.State == "running" && !members[i].Running {
+		if i >= len(members) || (m.State == "unreachable" && members[i].Running) || (m.State == "running" && !members[i].Running) {
 			errs = append(errs, fmt.Errorf("%s is %s, but the members are %+v", m.Name, m.State, members))
 		}
 	}
@@ -192,7 +192,7 @@ func checkCommands(ctx context.Context, t *testing.T, n *harness.Node, s *status
 		"status": 0, "link status": 0, "link plan": 0, "problems --check": map[string]int{"ok": 0, "warning": 1, "critical": 2}[s.Verdict],
 	} {
 		out, code := understudy(ctx, t, append(strings.Fields(command), "--admin-url", "http://"+n.Admin)...)
-		if code != exit || !containsAll(out, texts) || len(s.Problems) > 0 && strings.Contains(out, well) {
+		if code != exit || !containsAll(out, texts) || (len(s.Problems) > 0 && strings.Contains(out, well)) {
 			return fmt.Errorf("understudy %s: want exit code %d and %q, got %d:\n%s", command, exit, texts, code, out)
 		}
 	}

@@ -152,7 +152,8 @@ func wantOrders(t *testing.T, n *harness.Node, want int) {
 	ch, err := conn.Channel()
 	must(t, err)
 	q, err := ch.QueueDeclarePassive("orders", true, false, false, false, nil)
-	if must(t, err); q.Messages != want {
+	must(t, err)
+	if q.Messages != want {
 		t.Fatalf("the queue has %d messages, want %d", q.Messages, want)
 	}
 }

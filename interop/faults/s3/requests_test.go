@@ -25,7 +25,7 @@ var uploadYear = regexp.MustCompile(`(<Initiated>|<LastModified>)\d{4}`)
 func watched(t *testing.T, address string, pass func(*http.Request) bool) string {
 	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: address})
 	proxy.ModifyResponse = func(r *http.Response) error {
-		if q := r.Request.URL.Query(); r.Request.Method != http.MethodGet || !q.Has("uploads") && !q.Has("uploadId") {
+		if q := r.Request.URL.Query(); r.Request.Method != http.MethodGet || (!q.Has("uploads") && !q.Has("uploadId")) {
 			return nil
 		}
 		text, err := io.ReadAll(r.Body)
@@ -48,7 +48,8 @@ func TestEveryUploadHasAChecksum(t *testing.T) {
 	_, _, run := startFilled(t)
 	understudy(t, watched(t, startMinIO(t), func(r *http.Request) bool {
 		if r.Method == http.MethodPut {
-			if uploads.Add(1); r.Header.Get("Content-Md5") == "" {
+			uploads.Add(1)
+			if r.Header.Get("Content-Md5") == "" {
 				t.Errorf("%s has no Content-MD5", r.URL.Path)
 			}
 		}

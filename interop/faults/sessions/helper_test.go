@@ -67,7 +67,8 @@ func consumeInto(c *resume.Consumer, x *seen) error {
 	var unacked int
 	for d := range c.Deliveries() {
 		x.take(string(d.Body))
-		if unacked++; unacked < 3 {
+		unacked++
+		if unacked < 3 {
 			continue
 		}
 		unacked = 0

@@ -107,7 +107,8 @@ func (c *link10) attach(receiver bool, tags ...string) (theirs []string) {
 	}
 	c.send(x)
 	var answer wire.Attach
-	if c.await(&answer); answer.Unsettled != nil {
+	c.await(&answer)
+	if answer.Unsettled != nil {
 		value, _ := amqp10.Parse(answer.Unsettled)
 		for _, p := range value.(amqp10.Map) {
 			theirs = append(theirs, string(p.Key.(amqp10.Binary)))
@@ -124,7 +125,8 @@ func (c *link10) publish(id uint32, body string, resume bool) {
 	payload := amqp10.AppendSection(nil, amqp10.SectionData, amqp10.Binary(body))
 	c.write(append(wire.FinishFrame(b, at, len(payload)), payload...))
 	var d wire.Disposition
-	if c.await(&d); d.First != id || !wire.Is(d.State, wire.CodeAccepted) {
+	c.await(&d)
+	if d.First != id || !wire.Is(d.State, wire.CodeAccepted) {
 		c.t.Fatalf("message %q is answered by %+v", body, d)
 	}
 }
@@ -177,7 +179,8 @@ func TestLinksResumeAfterANodeFailureAndAPromotion(t *testing.T) {
 			t.Errorf("unsettled are %x, want %x", left, tags)
 		}
 		again, got := c.receive(len(tags))
-		if want(t, "deliveries", fmt.Sprint(got), bodies); !slices.Equal(again, tags) {
+		want(t, "deliveries", fmt.Sprint(got), bodies)
+		if !slices.Equal(again, tags) {
 			t.Errorf("they have the tags %x, want %x", again, tags)
 		}
 	}

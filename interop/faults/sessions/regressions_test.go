@@ -341,7 +341,7 @@ func TestHundredPublishesSentAgainAfterACutAreThereOnceAndAllConfirmed(t *testin
 	}
 	for done := uint64(0); done < n; {
 		e := b.next("basic.ack")
-		if e.Arguments[1] != true && e.Number(0) != done+1 || e.Number(0) <= done {
+		if (e.Arguments[1] != true && e.Number(0) != done+1) || e.Number(0) <= done {
 			t.Fatalf("%s behind %d", e, done)
 		}
 		done = e.Number(0)

@@ -152,7 +152,8 @@ func (t *talk) restore(l *lane) error {
 
 // do carries out a step, again after every lost connection.
 func (t *talk) do(step func() error) error {
-	if t.step++; t.before != nil {
+	t.step++
+	if t.before != nil {
 		t.before(t.step)
 	}
 	end := time.Now().Add(2 * timeout)

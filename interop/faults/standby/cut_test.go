@@ -46,7 +46,7 @@ func TestALogThatIsNoPrefixIsFound(t *testing.T) {
 		short := nodeLog{own: maps.Clone(own)}
 		delete(short.own, logged{1, 7, 3})
 		_, err := isPrefix([]nodeLog{short, {own: own}}, []nodeLog{{replayed: replayed}}, map[uint64]uint64{1: cut}, c.seeded)
-		if c.fault == "" && err != nil || c.fault != "" && (err == nil || !strings.Contains(err.Error(), c.fault)) {
+		if (c.fault == "" && err != nil) || (c.fault != "" && (err == nil || !strings.Contains(err.Error(), c.fault))) {
 			t.Errorf("%s: %v, want %q", c.name, err, c.fault)
 		}
 	}
@@ -70,7 +70,8 @@ func TestReportsOfDifferentCutsAreFound(t *testing.T) {
 		"fingerprint": func(p *harness.Promotion) { p.Groups[0].Fingerprint = "x" },
 	} {
 		p := report()
-		if spoil(&p); sameCut(report(), p) == nil {
+		spoil(&p)
+		if sameCut(report(), p) == nil {
 			t.Errorf("%s: two reports that differ are the same", name)
 		}
 	}

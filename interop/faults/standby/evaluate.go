@@ -51,7 +51,8 @@ type verdict struct {
 
 // fault counts a violation, and keeps the first few of each kind as examples.
 func (v *verdict) fault(name, format string, args ...any) {
-	if v.Faults[name]++; v.Faults[name] <= 3 {
+	v.Faults[name]++
+	if v.Faults[name] <= 3 {
 		v.examples = append(v.examples, name+": "+fmt.Sprintf(format, args...))
 	}
 }

@@ -270,7 +270,7 @@ func TestTheEvaluationFindsEachViolation(t *testing.T) {
 		c.make(s)
 		s.trial.h = &s.history
 		v := evaluate(s.trial)
-		if c.fault == "" && len(v.Faults) > 0 || c.fault != "" && (len(v.Faults) != 1 || v.Faults[c.fault] == 0) {
+		if (c.fault == "" && len(v.Faults) > 0) || (c.fault != "" && (len(v.Faults) != 1 || v.Faults[c.fault] == 0)) {
 			t.Errorf("%s: faults %v, want %q", c.name, v.Faults, c.fault)
 		}
 	}
@@ -320,7 +320,8 @@ func TestFencedPeriodsFollowANodesStatus(t *testing.T) {
 	if err := f.all(); err != nil {
 		t.Error(err)
 	}
-	if f.saw(3, false, at(10)); f.all() == nil {
+	f.saw(3, false, at(10))
+	if f.all() == nil {
 		t.Error("a fence that was taken back counts")
 	}
 }

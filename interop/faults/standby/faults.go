@@ -49,7 +49,7 @@ var faults = []fault{
 
 // faultsFor returns the faults that can be injected into a round with the given set-up.
 func faultsFor(seeded, powered bool) []fault {
-	return slices.DeleteFunc(slices.Clone(faults), func(f fault) bool { return seeded && f.between || !powered && f.power })
+	return slices.DeleteFunc(slices.Clone(faults), func(f fault) bool { return (seeded && f.between) || (!powered && f.power) })
 }
 
 // choose picks the next fault at random. In a round with power cuts, the first fault cuts the power

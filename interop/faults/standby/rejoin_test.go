@@ -100,7 +100,7 @@ func comesBack(t *testing.T, way string, args ...string) {
 		t.Errorf("the lost tail has %v, want %v", lost, tail)
 	}
 	r := rejoin(t, old, next, p.Token, args...)
-	if r.Way != way || way == "rewind" && (r.LinkBytes == 0 || r.LinkBytes > 10_000 || r.Bytes == 0) {
+	if r.Way != way || (way == "rewind" && (r.LinkBytes == 0 || r.LinkBytes > 10_000 || r.Bytes == 0)) {
 		t.Errorf("rejoined: %+v", r)
 	}
 	if lost := lostIDs(t,

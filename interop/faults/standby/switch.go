@@ -255,7 +255,8 @@ func (r *round) heldNothing(ctx context.Context) error {
 		if q.Name != "held" {
 			continue
 		}
-		if found++; q.Messages != 0 {
+		found++
+		if q.Messages != 0 {
 			return fmt.Errorf("all that was held in vhost %s is acknowledged, and %d messages are there, %d of them in flight",
 				q.Vhost, q.Messages, q.Unacked)
 		}
@@ -275,7 +276,8 @@ func (r *round) waitQuiet() error {
 		if n := r.h.deliveries(); n != last {
 			quiet, last = 0, n
 		}
-		if quiet++; quiet < 50 || time.Since(due) < time.Second {
+		quiet++
+		if quiet < 50 || time.Since(due) < time.Second {
 			return errors.New("deliveries still come")
 		}
 		quiet = 0

@@ -72,7 +72,8 @@ func (c *client) fill(from, to int, message func(int) amqp.Publishing) {
 	c.t.Helper()
 	for i := from; i < to; i++ {
 		confirm, err := c.PublishWithDeferredConfirm("", "s", false, false, message(i))
-		if must(c.t, err); i == to-1 && !confirm.Wait() {
+		must(c.t, err)
+		if i == to-1 && !confirm.Wait() {
 			c.t.Fatalf("message %d is not confirmed", i)
 		}
 	}

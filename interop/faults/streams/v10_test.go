@@ -98,7 +98,8 @@ func TestALinkGetsItsCreditAndADrainEndsWithTheStream(t *testing.T) {
 		l.want(from, to)
 		ctx, cancel := context.WithTimeout(t.Context(), timeout)
 		defer cancel()
-		if must(t, l.DrainCredit(ctx, nil)); l.Prefetched() != nil {
+		must(t, l.DrainCredit(ctx, nil))
+		if l.Prefetched() != nil {
 			t.Fatalf("more than up to %d has come", to)
 		}
 	}

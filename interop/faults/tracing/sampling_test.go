@@ -27,7 +27,8 @@ func TestAShareOfAHundredThousandMessagesIsTraced(t *testing.T) {
 		if last = confirm; i%together == together-1 {
 			ctx, cancel := context.WithTimeout(t.Context(), harness.Patience)
 			ok, err := last.WaitContext(ctx)
-			if cancel(); err != nil || !ok {
+			cancel()
+			if err != nil || !ok {
 				t.Fatalf("message %d: confirm %v, %v", i, ok, err)
 			}
 		}

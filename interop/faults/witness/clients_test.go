@@ -198,7 +198,8 @@ func (r *rig) declare(ch *amqp.Channel, queue string) {
 func (r *rig) send(ch *amqp.Channel, queue, body string) {
 	pending, err := ch.PublishWithDeferredConfirm("", queue, false, false,
 		amqp.Publishing{DeliveryMode: amqp.Persistent, ContentType: "text/plain", Body: []byte(body)})
-	if check(r.t, err); !pending.Wait() {
+	check(r.t, err)
+	if !pending.Wait() {
 		r.t.Fatalf("message %s to %s was not confirmed", body, queue)
 	}
 }

@@ -73,7 +73,8 @@ func TestAnUnattendedFailoverWithTheProviderDownAndDifferentKeysResumesEverySess
 	r.awaitActive(second)
 	for id := range sessions {
 		d, err := holdOne(r.node(second), token, id, "resume")
-		if check(t, err); d.MessageId != fmt.Sprint(id) || !d.Redelivered {
+		check(t, err)
+		if d.MessageId != fmt.Sprint(id) || !d.Redelivered {
 			t.Errorf("session %d gets message %q", id, d.MessageId)
 		}
 	}

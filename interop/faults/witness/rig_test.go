@@ -28,7 +28,8 @@ var (
 const failoverAfter = "6s"
 
 func TestMain(m *testing.M) {
-	if flag.Parse(); !*long || os.Getenv(insideVariable) != "" {
+	flag.Parse()
+	if !*long || os.Getenv(insideVariable) != "" {
 		os.Exit(harness.Main(m))
 	}
 	for name := range fromConda { // install before entering the namespace, which has no network

@@ -159,7 +159,7 @@ func read(path string, marker []byte) (f File, err error) {
 		if at == 0 && n >= headerBytes && bytes.HasPrefix(buf, []byte(magic)) {
 			f.Header = string(buf[:headerBytes])
 		}
-		f.Marked = f.Marked || len(marker) > 0 && bytes.Contains(buf[:n], marker)
+		f.Marked = f.Marked || (len(marker) > 0 && bytes.Contains(buf[:n], marker))
 		if sum = crc32.Update(sum, crc32.IEEETable, buf[:n]); n > 0 {
 			f.Sum = fmt.Sprint(at+int64(n), " ", sum)
 		}
@@ -179,7 +179,7 @@ func WantOnlyCiphertext(t testing.TB, dir, marker string) map[string]File {
 	for name, f := range all {
 		exempt := slices.Contains([]string{"node.json", "keyring.json"}, strings.TrimSuffix(filepath.Base(name), ".next"))
 		// A spare segment is allocated before it gets its header.
-		if f.Marked || f.Header == "" && !exempt && filepath.Ext(name) != ".spare" {
+		if f.Marked || (f.Header == "" && !exempt && filepath.Ext(name) != ".spare") {
 			t.Errorf("%s/%s is plain (marker found: %v)", dir, name, f.Marked)
 		}
 	}

@@ -201,7 +201,8 @@ func (d detective) checkPermissions() {
 	answer, err := http.Post("http://clerk:p@"+d.node.Admin+"/api/message-history/%2F/republish", "application/json",
 		strings.NewReader(`{"to_queue":"dead","refs":["`+found.Messages[0].Ref+`"]}`))
 	d.must(err)
-	if d.must(answer.Body.Close()); answer.StatusCode != http.StatusNotFound {
+	d.must(answer.Body.Close())
+	if answer.StatusCode != http.StatusNotFound {
 		d.Errorf("republishing the message of an unreadable queue gives %s", answer.Status)
 	}
 }

@@ -49,7 +49,8 @@ func toJSON(v any) string { return string(must(json.Marshal(v))) }
 // within checks a time bound. Only -long does, because make test shares its host.
 func within(t *testing.T, what string, took, bound time.Duration) {
 	t.Helper()
-	if t.Logf("%s: %v", what, took.Round(time.Millisecond)); *long && took > bound {
+	t.Logf("%s: %v", what, took.Round(time.Millisecond))
+	if *long && took > bound {
 		t.Errorf("%s took longer than %v", what, bound)
 	}
 }

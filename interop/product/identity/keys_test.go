@@ -110,7 +110,8 @@ func TestKeysRotateAndUnknownKeyIDsCauseOneFetchANode(t *testing.T) {
 	}))
 	fetches := provider.Fetches() - before
 	allowed := 2 * (1 + int(time.Since(began)/(10*time.Second)))
-	if t.Logf("two nodes fetched %d times", fetches); fetches < 1 || fetches > allowed {
+	t.Logf("two nodes fetched %d times", fetches)
+	if fetches < 1 || fetches > allowed {
 		t.Errorf("two nodes fetched %d times, want at most %d", fetches, allowed)
 	}
 	old.closes(t, amqp.ConnectionForced, "signing key was withdrawn") // this client's node learns of the withdrawal by replication

@@ -117,7 +117,8 @@ func TestClientsRefreshShortTokensWithoutAReconnect(t *testing.T) {
 	all.Wait()
 	logins := metric(t, n, `understudy_logins_total{backend="oauth2",result="succeeded"}`)
 	refreshes := metric(t, n, `understudy_login_refreshes_total{result="succeeded"}`)
-	if t.Logf("%d logins, %d refreshes", logins, refreshes); logins != len(clients) || refreshes < len(clients)*(rounds/tokenSeconds) {
+	t.Logf("%d logins, %d refreshes", logins, refreshes)
+	if logins != len(clients) || refreshes < len(clients)*(rounds/tokenSeconds) {
 		t.Errorf("%d clients logged in %d times and refreshed %d times", len(clients), logins, refreshes)
 	}
 }

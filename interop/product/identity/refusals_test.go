@@ -115,7 +115,8 @@ func TestBadTokensAreRefusedAndExplained(t *testing.T) {
 		Rights   []object
 		Ignored  []struct{ Scope string } `json:"ignored_scopes"`
 	}
-	if check(t, errors.Join(err, json.Unmarshal([]byte(out), &e))); !e.Accepted ||
+	check(t, errors.Join(err, json.Unmarshal([]byte(out), &e)))
+	if !e.Accepted ||
 		len(e.Rights) != 3 || fmt.Sprint(e.Ignored) != "[{openid}]" {
 		t.Errorf("auth explain --json: %s", out)
 	}
@@ -127,7 +128,8 @@ func TestBadTokensAreRefusedAndExplained(t *testing.T) {
 		t.Errorf("the audit log lacks a reason or an owner:\n%s", out)
 	}
 	_, err = n.Terminate(t.Context())
-	if check(t, err); len(leaks(t, n, "user.authentication.failure")) == 0 {
+	check(t, err)
+	if len(leaks(t, n, "user.authentication.failure")) == 0 {
 		t.Error("no event was stored")
 	}
 	if files := leaks(t, n, secrets...); files != nil {

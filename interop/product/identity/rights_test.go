@@ -384,7 +384,7 @@ func TestTokensGiveTheRightsThatRabbitMQRecorded(t *testing.T) {
 		if !differs {
 			want = theirs[name]
 		}
-		if got != want || strings.Contains(got, "Exception") || differs && got == theirs[name] {
+		if got != want || strings.Contains(got, "Exception") || (differs && got == theirs[name]) {
 			t.Errorf("%s:\n     got %s\n    want %s\nRabbitMQ %s", name, got, want, theirs[name])
 		}
 	}

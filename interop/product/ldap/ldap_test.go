@@ -49,7 +49,8 @@ func TestNestedGroupsCostNoQueriesARemovedMemberLosesAccessAndADeadServerIsSkipp
 	}
 	must(t, ch.Confirm(false))
 	last, err := ch.PublishWithDeferredConfirm("", "orders", false, false, amqp.Publishing{})
-	if must(t, err); !last.Wait() {
+	must(t, err)
+	if !last.Wait() {
 		t.Fatal("the last publish was not confirmed")
 	}
 	deliveries, err := ch.Consume("orders", "", true, false, false, false, nil) // allowed by the nested group
@@ -349,7 +350,8 @@ func TestARabbitMQConfIsCarriedOverWithLocalAuthorization(t *testing.T) {
 		"\nauth_ldap.user_dn_pattern = "+person("${username}")+"\n"), 0o600))
 	n := harness.Start(t, harness.Options{Args: []string{"--ldap-servers", d.URL, "--groups=1"}}).Node(1)
 	out, err := command(t, n, "migrate", "check", rabbit.URL)
-	if expect(t, out, "--rabbitmq-conf"); err == nil {
+	expect(t, out, "--rabbitmq-conf")
+	if err == nil {
 		t.Error("the plugin is no blocker without its settings")
 	}
 	out, err = command(t, n, "migrate", "check", rabbit.URL, "--rabbitmq-conf", conf, "--write-logins", logins)
@@ -385,7 +387,8 @@ func TestAMissingFileStopsTheStartAndWrongRulesAreRefused(t *testing.T) {
 		out, err := command(t, n,
 			append(more, "serve", "--data", t.TempDir(), "--amqp=127.0.0.1:0", "--admin=127.0.0.1:0", "--peer=127.0.0.1:0",
 				"--ldap-servers", unresponsive(t), flag, filepath.Join(t.TempDir(), "missing"))...)
-		if expect(t, out, flag, "missing"); err == nil {
+		expect(t, out, flag, "missing")
+		if err == nil {
 			t.Errorf("%s: the node has started", flag)
 		}
 	}

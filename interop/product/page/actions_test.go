@@ -180,7 +180,7 @@ func (o *operator) rates() {
 	o.visit("")
 	o.await("rates above 0", func() bool {
 		o.scene.publish(ch, "no such queue", 1)
-		if d, ok, err := ch.Get("retried", false); err != nil || ok && d.Reject(true) != nil {
+		if d, ok, err := ch.Get("retried", false); err != nil || (ok && d.Reject(true) != nil) {
 			o.t.Fatalf("cannot requeue: %v", err)
 		}
 		text := o.text()

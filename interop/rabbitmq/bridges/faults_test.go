@@ -102,7 +102,8 @@ func TestAShovelLosesNothingWhenRabbitMQOrItsOwnNodeIsKilled(t *testing.T) {
 			arrived := awaitReady(t, ends[1], q, n/10)
 			kill()
 			copies := ends[1].take(t, q, n)
-			if t.Logf("%s RabbitMQ, %s killed after %d of %d messages: %d copies", way, victim, arrived, n, copies); arrived >= n ||
+			t.Logf("%s RabbitMQ, %s killed after %d of %d messages: %d copies", way, victim, arrived, n, copies)
+			if arrived >= n ||
 				copies > prefetch {
 				t.Error("too late, or too many")
 			}
@@ -208,7 +209,8 @@ func TestApplicationsAtWorkMoveInOneAtATimeThoughFollowIsKilled(t *testing.T) {
 		stopConsumer[i]()
 		stopConsumer[i] = a.consume(ours, 0)
 		if n := await(t, a.queue, waiting/2, a.consumed); i == 0 {
-			if must(t, following.Process.Kill()); n >= waiting {
+			must(t, following.Process.Kill())
+			if n >= waiting {
 				t.Error("follow is killed too late")
 			}
 			follow()

@@ -53,7 +53,8 @@ func TestAShovelLosesDuplicatesAndReordersNothingWhenLeadersAreKilled(t *testing
 		arrived := awaitReady(t, broker{url: to.Node(1).URL()}, "q", (i+1)**many/10)
 		n := leader(t, c)
 		n.Kill9()
-		if t.Logf("a leader is killed after %d messages", arrived); arrived >= *many {
+		t.Logf("a leader is killed after %d messages", arrived)
+		if arrived >= *many {
 			t.Error("that is too late")
 		}
 		must(t, n.Start())

@@ -267,7 +267,8 @@ func (s *scenario) publishAround(before int, inject func()) {
 			}
 		})
 	}
-	if <-reached; inject != nil {
+	<-reached
+	if inject != nil {
 		inject()
 	}
 }
@@ -320,7 +321,8 @@ func (s *scenario) drain() {
 func (s *scenario) take(ch *amqp.Channel, c *cell) {
 	for {
 		d, there, err := ch.Get(c.name(), true)
-		if must(s.t, err); !there {
+		must(s.t, err)
+		if !there {
 			return
 		}
 		n, err := strconv.Atoi(string(d.Body))

@@ -36,7 +36,8 @@ func TestTheCasesPassOnRabbitMQToo(t *testing.T) {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	passed := strings.Count("\n"+string(out), "\n--- PASS: Test")
-	if t.Logf("%d tests passed", passed); passed < 100 {
+	t.Logf("%d tests passed", passed)
+	if passed < 100 {
 		t.Errorf("only %d tests ran:\n%s", passed, out)
 	}
 }

@@ -202,7 +202,8 @@ func TestZabbixTemplatesFindTheirItems(t *testing.T) {
 				t.Errorf("%s: %s: GET %s: %v", b.name, x.name, fill.Replace(x.url), err)
 			}
 		}
-		if t.Logf("%s: %d items have a value, %d take 0", b.name, found, missing); len(items) < 50 {
+		t.Logf("%s: %d items have a value, %d take 0", b.name, found, missing)
+		if len(items) < 50 {
 			t.Errorf("the templates have %d items only", len(items))
 		}
 	}

@@ -27,7 +27,7 @@ func fields(v reflect.Value) (parts []string) {
 		switch {
 		case f.Kind() == reflect.Struct:
 			parts = append(parts, fields(f)...)
-		case f.IsZero() || f.Kind() == reflect.Slice && f.Len() == 0:
+		case f.IsZero() || (f.Kind() == reflect.Slice && f.Len() == 0):
 		case f.Kind() == reflect.String || f.Kind() == reflect.Slice:
 			parts = append(parts, fmt.Sprintf("%s=%q", name, f.Interface()))
 		default:

@@ -114,7 +114,7 @@ func (s *Service) Refresh() {
 	if version != known {
 		s.registry.Update(version, users, permissions, topics)
 	}
-	if s.rules != nil && s.rules.Update(rules) || moved || version != known {
+	if (s.rules != nil && s.rules.Update(rules)) || moved || version != known {
 		s.changed()
 	}
 }

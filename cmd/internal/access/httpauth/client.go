@@ -40,7 +40,7 @@ func (e Error) Error() string { return "the authentication service " + e.cause }
 // CheckURL returns an error unless a text is the URL of a service. The error does not quote it.
 func CheckURL(text string) error {
 	u, err := url.Parse(text)
-	if err != nil || u.Hostname() == "" || u.Scheme != "http" && u.Scheme != "https" || strings.Contains(text, "#") {
+	if err != nil || u.Hostname() == "" || (u.Scheme != "http" && u.Scheme != "https") || strings.Contains(text, "#") {
 		return errors.New("expected an http:// or https:// URL without #, such as https://auth.example.org/auth/user")
 	}
 	return nil

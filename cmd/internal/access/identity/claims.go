@@ -148,7 +148,7 @@ func (s *server) scopesOf(c claims, t *Trace) (*Scopes, error) {
 	}
 	for _, scope := range slices.Compact(slices.Sorted(slices.Values(all))) {
 		meant, isAlias := s.aliases[scope]
-		if !isAlias || strings.HasPrefix(scope, s.prefix) && CheckScope(scope[len(s.prefix):], s.regexp) == nil {
+		if !isAlias || (strings.HasPrefix(scope, s.prefix) && CheckScope(scope[len(s.prefix):], s.regexp) == nil) {
 			take(scope)
 		}
 		for _, scope := range meant {

@@ -43,7 +43,7 @@ func parseURL(text string) (*url.URL, error) {
 func checkURL(u *url.URL, plain bool) error {
 	ip, _ := netip.ParseAddr(u.Hostname())
 	switch {
-	case u.Hostname() == "" || u.Scheme != "https" && u.Scheme != "http":
+	case u.Hostname() == "" || (u.Scheme != "https" && u.Scheme != "http"):
 		return errors.New("it is not an https:// URL")
 	case u.User != nil:
 		return errors.New("the URL must not contain a user or password")

@@ -71,7 +71,7 @@ func (r *documentRequest) current() bool {
 func (p *provider) sharedDocument(ctx context.Context) (Discovery, error) {
 	last := p.lastRequest.Load()
 	next := &documentRequest{done: make(chan struct{})}
-	if last != nil && last.current() || !p.lastRequest.CompareAndSwap(last, next) {
+	if (last != nil && last.current()) || !p.lastRequest.CompareAndSwap(last, next) {
 		shared := p.lastRequest.Load()
 		<-shared.done
 		return shared.document, shared.err

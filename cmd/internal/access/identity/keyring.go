@@ -153,7 +153,7 @@ func (k *keyring) finish(p *provider, f *fetch, set keySet, err error) bool {
 	}
 	known := k.versions[p.source]
 	began := f.began.UnixMilli()
-	if err != nil || known.adopted.After(f.began) && known.fetched > began { // a later fetch was committed meanwhile
+	if err != nil || (known.adopted.After(f.began) && known.fetched > began) { // a later fetch was committed meanwhile
 		return false
 	}
 	return k.put(p.source, set, max(began, known.fetched+1))
@@ -186,7 +186,7 @@ func (k *keyring) join(p *provider, name keyName) (*fetch, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	s := k.state(p)
-	if !k.missing(p, name) || s.running == nil && time.Now().Before(s.notBefore) {
+	if !k.missing(p, name) || (s.running == nil && time.Now().Before(s.notBefore)) {
 		return nil, s.err
 	}
 	return k.start(p, name), nil
@@ -246,7 +246,7 @@ func (k *keyring) load(value string) {
 		k.replicated[source] = set
 		known, has := k.versions[source]
 		overtaken := has && j.Fetched < known.fetched && time.Since(known.adopted) < raceInterval
-		if !has || !before[source].equal(set) && !overtaken {
+		if !has || (!before[source].equal(set) && !overtaken) {
 			k.put(source, set, j.Fetched)
 		}
 	}

@@ -218,7 +218,8 @@ func (j jwks) publicKeys() (keySet, error) {
 		id := cmp.Or(head.Kid, defaultKeyID)
 		count -= len(set[id])
 		set[id] = append(slices.DeleteFunc(set[id], k.equal), k)
-		if count += len(set[id]); count > keysMax {
+		count += len(set[id])
+		if count > keysMax {
 			return nil, fmt.Errorf("the key set has more than %d keys", keysMax)
 		}
 	}

@@ -188,7 +188,7 @@ func TestHeadersOfAccessTokensAreAcceptedAndOthersRefused(t *testing.T) {
 		{"jku", "https://other.example.com/token_keys", "key"}, {"jku", testIssuer + "/uploads/keys", "key"}, {"jku", "", "key"},
 	} {
 		_, err := s.login(signAs(jose.EdDSA, k, map[jose.HeaderKey]any{jose.HeaderKey(c.name): c.value}))
-		if (err == nil) != (c.refusal == "") || err != nil && !strings.Contains(reasonOf(err), c.refusal+": the header "+c.name) {
+		if (err == nil) != (c.refusal == "") || (err != nil && !strings.Contains(reasonOf(err), c.refusal+": the header "+c.name)) {
 			t.Errorf("%s %q: %v", c.name, c.value, err)
 		}
 	}

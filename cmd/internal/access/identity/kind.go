@@ -30,7 +30,7 @@ var otherKinds = map[string]string{
 // as logout+jwt. The type JWT says nothing.
 func checkType(header claims, t *Trace) error {
 	typ := strings.TrimPrefix(strings.ToLower(header.text("typ")), "application/")
-	if otherKinds[typ] != "" || strings.HasSuffix(typ, "+jwt") && typ != "at+jwt" {
+	if otherKinds[typ] != "" || (strings.HasSuffix(typ, "+jwt") && typ != "at+jwt") {
 		return t.Fail("type", "the header typ is %.64q: send an access token", header.text("typ"))
 	}
 	return nil

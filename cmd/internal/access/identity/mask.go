@@ -34,11 +34,11 @@ func mask(value any) (found bool) {
 	object, _ := value.(map[string]any)
 	symmetric := false
 	for key, v := range object {
-		symmetric = symmetric || strings.EqualFold(key, "kty") && (v == "oct" || v == "MAC")
+		symmetric = symmetric || (strings.EqualFold(key, "kty") && (v == "oct" || v == "MAC"))
 	}
 	for key, v := range object {
 		is := func(name string) bool { return strings.EqualFold(key, name) }
-		if is("client_secret") || symmetric && (is("k") || is("value")) {
+		if is("client_secret") || (symmetric && (is("k") || is("value"))) {
 			object[key] = masked
 			found = true
 		} else if mask(v) {

@@ -199,7 +199,8 @@ func TestTheLeaderReplicatesKeysAndAWithdrawalEndsTheirLogins(t *testing.T) {
 		replicate()
 		must(byB.Current())
 		primary.set(OAuthName, "")
-		if replicate(); primary.values[KeysParameter] != "" {
+		replicate()
+		if primary.values[KeysParameter] != "" {
 			t.Error("the keys outlive their rules")
 		}
 	})
@@ -236,7 +237,8 @@ func TestALateCommitDoesNotUndoNewerKeys(t *testing.T) {
 		other.set(KeysParameter, late.values[KeysParameter])
 		must(who.Current())
 		other.oauth.tend(t.Context())
-		if late.set(KeysParameter, other.values[KeysParameter]); late.oauth.keys.find(late.oauth.fetched()[0], "b") == nil {
+		late.set(KeysParameter, other.values[KeysParameter])
+		if late.oauth.keys.find(late.oauth.fetched()[0], "b") == nil {
 			t.Error("the newer keys are not committed again")
 		}
 	})
@@ -398,7 +400,8 @@ func (*directory) Name() string  { return "ldap" }
 func (*directory) Enabled() bool { return true }
 
 func (d *directory) Login(_ context.Context, user, password string, t *Trace) (*auth.Identity, error) {
-	if d.asked++; password != "right" {
+	d.asked++
+	if password != "right" {
 		return nil, t.Fail("bind", "wrong password")
 	}
 	return &auth.Identity{User: user}, nil
@@ -419,7 +422,8 @@ func TestEachLoginGoesToOneBackend(t *testing.T) {
 			t.Errorf("%.60v goes to %s, want %s", c.Secret, got, c.want)
 		}
 	}
-	if s.set(OAuthName, ""); s.BackendFor(Secret{User: "other", Password: token}) != LocalName {
+	s.set(OAuthName, "")
+	if s.BackendFor(Secret{User: "other", Password: token}) != LocalName {
 		t.Error("a token goes to the directory")
 	}
 }
@@ -438,7 +442,8 @@ func TestFailedLoginsAreLimitedForEveryBackend(t *testing.T) {
 		}
 		s.publish(k, newJWK("new"))
 		fetches := s.fetches.Load()
-		if login(1, "", sign(newJWK("unknown"), nil)); d.asked != 100 || s.fetches.Load() != fetches {
+		login(1, "", sign(newJWK("unknown"), nil))
+		if d.asked != 100 || s.fetches.Load() != fetches {
 			t.Errorf("the directory was asked %d times, the provider %d more", d.asked, s.fetches.Load()-fetches)
 		}
 		if err := errors.Join(login(1, "", valid), login(1, "local", "secret")); err != nil {

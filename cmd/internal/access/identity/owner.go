@@ -96,7 +96,7 @@ func (p *provider) checkIssuer(c claims, t *Trace) (string, error) {
 // too, because their users would then share principals.
 func (p *provider) freeIssuer(c claims, t *Trace) (string, error) {
 	issuer, isText := c["iss"].(string)
-	if c["iss"] != nil && !isText || isAmbiguous(issuer) {
+	if (c["iss"] != nil && !isText) || isAmbiguous(issuer) {
 		return "", t.Fail("issuer", "iss is not a valid text")
 	}
 	name := p.id + ":" + issuer

@@ -157,7 +157,8 @@ func (p *parser) checkRegexp(expression string) error {
 	if e := (*syntax.Error)(nil); errors.As(err, &e) {
 		return fmt.Errorf("not a regular expression in RE2 syntax: %s", e.Code)
 	}
-	if p.instructions += sizeOf(re); p.instructions > instructionsMax {
+	p.instructions += sizeOf(re)
+	if p.instructions > instructionsMax {
 		return tooLarge
 	}
 	return nil

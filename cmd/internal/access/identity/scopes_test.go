@@ -107,13 +107,13 @@ func FuzzScopes(f *testing.F) {
 	f.Fuzz(func(t *testing.T, scope, claim, name string, isRegexp bool) {
 		o := ScopeOptions{Variables: map[string]string{"sub": claim}, Regexp: isRegexp}
 		s := ParseScopes([]string{scope}, o)
-		if len(s.Used())+len(s.Ignored()) != 1 || len(s.Tags()) > 0 && !strings.HasPrefix(scope, "tag:") {
+		if len(s.Used())+len(s.Ignored()) != 1 || (len(s.Tags()) > 0 && !strings.HasPrefix(scope, "tag:")) {
 			t.Fatalf("used %q, ignored %q, tags %q", s.Used(), s.Ignored(), s.Tags())
 		}
 		if r := s.In(name); r != nil {
 			for text, op := range operations {
-				if r.AllowsSome(op) != strings.HasPrefix(scope, text+":") || r.AllowsKey(op, name, claim) && !r.Allows(op, name) ||
-					r.AllowsEveryKey(op, name) && !r.AllowsKey(op, name, claim) {
+				if r.AllowsSome(op) != strings.HasPrefix(scope, text+":") || (r.AllowsKey(op, name, claim) && !r.Allows(op, name)) ||
+					(r.AllowsEveryKey(op, name) && !r.AllowsKey(op, name, claim)) {
 					t.Fatalf("the rights for %s are inconsistent", text)
 				}
 			}

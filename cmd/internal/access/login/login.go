@@ -126,7 +126,8 @@ func (s *Service) byNewestRules(check func() (*auth.Identity, error)) (*auth.Ide
 	if err == nil {
 		return who, nil
 	}
-	if a.Refresh(); a.Registry().Version() != users || s.o.Identities.Version() != rules {
+	a.Refresh()
+	if a.Registry().Version() != users || s.o.Identities.Version() != rules {
 		return check()
 	}
 	return nil, err

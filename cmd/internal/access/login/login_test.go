@@ -27,7 +27,8 @@ func TestALoginIsCheckedAgainstTheNewestState(t *testing.T) {
 	s := New(Options{Accounts: a, Identities: identity.New(identity.Options{})})
 	calls := 0
 	_, err := s.byNewestRules(func() (*auth.Identity, error) {
-		if calls++; calls == 2 {
+		calls++
+		if calls == 2 {
 			return &auth.Identity{User: "app"}, nil
 		}
 		system.Control(&entry.UserPut{Name: "app"})
@@ -88,7 +89,7 @@ func TestAnExternalUserNeedsAPrincipalOfItsOwn(t *testing.T) {
 	s := New(Options{Accounts: a, Identities: identity.New(identity.Options{Host: host, Directory: carelessDirectory{}})})
 	for owner, refused := range map[string]bool{"": true, "local:guest": true, audit.Socket: true, "ldap:cn=guest": false} {
 		_, err := s.Authenticate(t.Context(), Credentials{User: "guest", Password: "[" + owner + "]"})
-		if errors.As(err, new(*auth.Refusal)) != refused || !refused && err != nil {
+		if errors.As(err, new(*auth.Refusal)) != refused || (!refused && err != nil) {
 			t.Errorf("the owner %q: %v", owner, err)
 		}
 	}

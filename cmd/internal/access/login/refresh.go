@@ -35,7 +35,8 @@ func (s *Service) Refresh(user string, lease *auth.Lease, secret string, peer ne
 	if errors.As(err, new(identity.Unavailable)) {
 		return nil // the connection keeps the rights that it has, as it would without a refresh
 	}
-	if s.o.Identities.CountRefresh(err); err == nil {
+	s.o.Identities.CountRefresh(err)
+	if err == nil {
 		return nil
 	}
 	principal := auth.Principal(user, "")

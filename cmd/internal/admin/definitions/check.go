@@ -160,7 +160,7 @@ func (c *check) user(u api.DefinedUser) {
 		c.fault("users: '%s': %s", u.Name, oneLine(err))
 	}
 	for limit, value := range u.Limits {
-		if limit != "max-connections" && limit != "max-channels" || value >= math.MaxUint32 {
+		if (limit != "max-connections" && limit != "max-channels") || value >= math.MaxUint32 {
 			c.fault("users: '%s': limit %s: %d: the limits are max-connections and max-channels", u.Name, limit, value)
 		}
 	}

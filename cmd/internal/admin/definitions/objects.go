@@ -126,7 +126,7 @@ func generated(name string) bool { return strings.HasPrefix(name, "amq.") }
 // KeepType returns a queue's arguments with its type added, if they name none and a vhost with the
 // given default type would otherwise create a queue of another type.
 func KeepType(arguments []byte, kind, vhostDefault string) []byte {
-	if kind == "" || kind == "classic" && vhostDefault != "quorum" && vhostDefault != "stream" {
+	if kind == "" || (kind == "classic" && vhostDefault != "quorum" && vhostDefault != "stream") {
 		return arguments
 	}
 	t, _ := message.ParseTable(arguments)
@@ -155,7 +155,7 @@ func (c *check) rehearse(w *Within) {
 	}
 	w.Objects = slices.DeleteFunc(w.Objects, func(cmd entry.Addressed) bool {
 		text := r.do(cmd)
-		if text == "" || !c.skip && (reserved(cmd) || c.follows(w.Vhost, cmd)) {
+		if text == "" || (!c.skip && (reserved(cmd) || c.follows(w.Vhost, cmd))) {
 			return text != ""
 		}
 		c.faulty[w.Vhost+called(cmd)] = true

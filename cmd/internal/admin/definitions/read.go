@@ -168,7 +168,7 @@ func (f *File) read(vhost string, s Source) error {
 			return err
 		}
 		begin := d.InputOffset() - int64(len(value))
-		ours = ours || name == "product_name" && string(value) == `"Understudy"`
+		ours = ours || (name == "product_name" && string(value) == `"Understudy"`)
 		if name == "understudy_feature_level" {
 			hasLevel = true
 			level, _ = strconv.Atoi(string(value)) // a malformed level counts as 0, the oldest
@@ -187,7 +187,7 @@ func (f *File) read(vhost string, s Source) error {
 	}
 	f.nameOldHashes(firstUser)
 	f.ours = f.ours || ours
-	f.earlier = f.earlier || ours && !feature.ProtectedReports.In(uint64(max(level, 0)))
+	f.earlier = f.earlier || (ours && !feature.ProtectedReports.In(uint64(max(level, 0))))
 	if ours && !hasLevel {
 		f.upgradeBridges(vhost, firstParameter)
 	}

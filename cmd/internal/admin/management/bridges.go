@@ -78,7 +78,7 @@ func (c *Cluster) setOwnedParameter(ctx context.Context, by, owner, component, v
 	defer c.o.Bridges.Look()
 	return c.recorded(ctx, what, cmd, func(c *Cluster) bool {
 		now, there := c.parameter(vhost, component, name)
-		return !there && cmd.Value == "" || there && now.Value == cmd.Value && now.User == cmd.User
+		return (!there && cmd.Value == "") || (there && now.Value == cmd.Value && now.User == cmd.User)
 	}, forgetPosition(cmd)...)
 }
 

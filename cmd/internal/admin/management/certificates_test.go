@@ -23,7 +23,8 @@ func TestEveryCertificateOfTheSettingsIsWatched(t *testing.T) {
 		got = append(got, x.File)
 	}
 	slices.Sort(want)
-	if slices.Sort(got); !slices.Equal(got, want) {
+	slices.Sort(got)
+	if !slices.Equal(got, want) {
 		t.Errorf("watched are %v, want %v", got, want)
 	}
 }

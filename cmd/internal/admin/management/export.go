@@ -50,7 +50,7 @@ func (c *Cluster) defineObjects(d *api.Definitions, vhost string) {
 	bindings := c.bindings(newPace(), vhost)
 	d.Bindings = slices.Grow(d.Bindings, len(bindings))
 	for _, b := range bindings {
-		if exchanges[b.Source] && (b.ToQueue && queues[b.Destination] || !b.ToQueue && exchanges[b.Destination]) {
+		if exchanges[b.Source] && ((b.ToQueue && queues[b.Destination]) || (!b.ToQueue && exchanges[b.Destination])) {
 			d.Bindings = append(d.Bindings, definedBinding(b))
 		}
 	}

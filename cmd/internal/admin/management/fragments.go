@@ -122,7 +122,7 @@ func (q *detailedQueue) add(x *detailedQueue) {
 	if x.Head.OK && (!q.Head.OK || x.Head.Value < q.Head.Value) {
 		q.Head = x.Head
 	}
-	if q.IdleSince != "" && (x.IdleSince > q.IdleSince || x.IdleSince == "" && x.Counters != core.QueueCounters{}) {
+	if q.IdleSince != "" && (x.IdleSince > q.IdleSince || (x.IdleSince == "" && x.Counters != core.QueueCounters{})) {
 		q.IdleSince = x.IdleSince
 	}
 }
@@ -175,7 +175,7 @@ func (c *Cluster) controlFragments(ctx context.Context, v core.RegisteredVhost, 
 // once the other fragments have it too.
 func (c *Cluster) inAllFragments(ctx context.Context, vhost string, cmd entry.Command, change func() error) error {
 	v, _ := c.accounts.Vhost(vhost)
-	if k := cmd.Kind(); v.Fragments == "" || k != entry.KindPolicySet && k != entry.KindPolicyDelete && k != entry.KindVhostLimit {
+	if k := cmd.Kind(); v.Fragments == "" || (k != entry.KindPolicySet && k != entry.KindPolicyDelete && k != entry.KindVhostLimit) {
 		return change()
 	}
 	if text := core.FragmentRefusal(vhost, cmd); text != "" {

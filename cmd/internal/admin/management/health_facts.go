@@ -174,7 +174,7 @@ type guestCheck struct {
 // the only user and restricted to the node's host, as in a trial installation.
 func (h *Health) hasGuest() bool {
 	u, there := h.o.Accounts.Registry().User(wellKnownUser)
-	if !there || u.LoopbackOnly && h.o.Accounts.Registry().Count() < 2 {
+	if !there || (u.LoopbackOnly && h.o.Accounts.Registry().Count() < 2) {
 		return false
 	}
 	g := &h.guest

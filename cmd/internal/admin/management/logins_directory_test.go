@@ -37,7 +37,8 @@ func newChangingDirectory(t *testing.T) *changingDirectory {
 	d := &changingDirectory{url: "ldap://" + l.Addr().String()}
 	go func() {
 		for conn, err := l.Accept(); err == nil; conn, err = l.Accept() {
-			if d.connections.Add(1); d.down.Load() {
+			d.connections.Add(1)
+			if d.down.Load() {
 				_ = conn.Close()
 			} else {
 				go answerLDAP(changingConn{conn, d})

@@ -62,7 +62,7 @@ func (c *Cluster) GetMessages(ctx context.Context, user, vhost, queue string, q 
 			bytes += row.PayloadBytes
 			q.Count--
 		}
-		if err != nil || q.Count == 0 || bytes >= getBytesMax || len(rows) > 0 && time.Now().After(until) {
+		if err != nil || q.Count == 0 || bytes >= getBytesMax || (len(rows) > 0 && time.Now().After(until)) {
 			break // an error would hide the messages that were removed
 		}
 	}

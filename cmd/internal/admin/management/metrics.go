@@ -37,7 +37,7 @@ func (c *Cluster) Sources() telemetry.Sources {
 // work of no client (node 0). So sums over all nodes count everything once.
 func (c *Cluster) reportsOn(s *replication.Status) func(node uint64) bool {
 	return func(node uint64) bool {
-		return !s.Remote && (node == c.cfg.NodeID || s.Leader == c.cfg.NodeID && !hasReplica(s, node))
+		return !s.Remote && (node == c.cfg.NodeID || (s.Leader == c.cfg.NodeID && !hasReplica(s, node)))
 	}
 }
 

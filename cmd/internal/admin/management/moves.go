@@ -90,7 +90,7 @@ func (v *moves) inGroup(ctx context.Context, user string, fragment int, dry bool
 	if err := v.begin(); err != nil {
 		return err
 	}
-	if v.until = v.Until; v.until == 0 || home.Fragments != "" && core.FragmentOf(v.until) != fragment {
+	if v.until = v.Until; v.until == 0 || (home.Fragments != "" && core.FragmentOf(v.until) != fragment) {
 		v.until = ask(v.Cluster, v.vhost, lastMessage, v.vhost)
 	}
 	v.out.Until = cmp.Or(v.Until, v.out.Until, v.until)
@@ -209,14 +209,16 @@ func (v *moves) some(ctx context.Context, list []core.MessageInfo) (moved int, e
 		}
 		if b.read >= headsBytesMax {
 			n, err := v.send(ctx, b)
-			if moved += n; err != nil {
+			moved += n
+			if err != nil {
 				return moved, err
 			}
 		}
 	}
 	for _, b := range batches {
 		n, err := v.send(ctx, b)
-		if moved += n; err != nil {
+		moved += n
+		if err != nil {
 			return moved, err
 		}
 	}
@@ -254,7 +256,8 @@ func (v *moves) send(ctx context.Context, b *batch) (moved int, err error) {
 	}
 	row := v.row(b.to, b.reason)
 	row.Messages += int(e.Messages)
-	if row.Left += int(e.Consumers); e.Consumers > 0 {
+	row.Left += int(e.Consumers)
+	if e.Consumers > 0 {
 		row.Why = "the queue is full"
 	}
 	v.out.Messages += int(e.Messages)

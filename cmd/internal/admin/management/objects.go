@@ -76,7 +76,7 @@ func (c *Cluster) exchangeType(vhost, name string) (string, bool) {
 
 func (c *Cluster) hasExchange(vhost, name string) bool {
 	_, ok := c.exchangeType(vhost, name)
-	return ok || name == "" && c.HasVhost(vhost)
+	return ok || (name == "" && c.HasVhost(vhost))
 }
 
 // DeclareExchange declares an exchange, and reports whether it is new.
@@ -156,7 +156,7 @@ func (c *Cluster) binding(at api.BindingRef, propertiesKey string) (core.Binding
 		})
 	list = slices.DeleteFunc(list, func(b core.BindingInfo) bool {
 		return b.Source != at.Source ||
-			propertiesKeyOf(b.Key, b.Arguments) != propertiesKey && uniqueKeyOf(b.Key, b.Arguments) != propertiesKey
+			(propertiesKeyOf(b.Key, b.Arguments) != propertiesKey && uniqueKeyOf(b.Key, b.Arguments) != propertiesKey)
 	})
 	switch len(list) {
 	case 0:

@@ -35,7 +35,7 @@ func TestTheBestOfManyAreKept(t *testing.T) {
 				t.Fatalf("%d are kept for the best %d", len(b.items), limit)
 			}
 		}
-		if got := b.sorted(); len(got) != min(limit, 3000) || len(got) > 0 && (got[0] != 2999 || got[len(got)-1] != 3000-len(got)) {
+		if got := b.sorted(); len(got) != min(limit, 3000) || (len(got) > 0 && (got[0] != 2999 || got[len(got)-1] != 3000-len(got))) {
 			t.Errorf("the best %d are %d", limit, len(got))
 		}
 	}

@@ -32,7 +32,8 @@ func askPaced[A, R any](c *Cluster, p *pace, vhost string, q *groups.Query[A, R]
 }
 
 func (c *Cluster) beforePortion(p *pace) {
-	if p.pauseIfDue(); c.portionHook != nil {
+	p.pauseIfDue()
+	if c.portionHook != nil {
 		c.portionHook()
 	}
 }

@@ -95,7 +95,7 @@ func TestAListingIsReadInPortionsAndHasEachObjectOnce(t *testing.T) {
 				seen[name]++
 			}
 			for _, name := range all {
-				if seen[name] > 1 || seen[name] == 0 && !strings.HasSuffix(name, fmt.Sprint("q", comes)) {
+				if seen[name] > 1 || (seen[name] == 0 && !strings.HasSuffix(name, fmt.Sprint("q", comes))) {
 					t.Errorf("%s %q is listed %d times", what, name, seen[name])
 				}
 			}

@@ -47,7 +47,8 @@ func (c *Cluster) sampleVhost(stamp int64, p *pace, vhost string) {
 	var all core.Counters
 	home, ok := c.o.Node.VhostHome(vhost)
 	group := c.groupOf(home.Group)
-	if p.pauseIfDue(); !ok || !c.groups.View(group, func(m *core.Machine) {
+	p.pauseIfDue()
+	if !ok || !c.groups.View(group, func(m *core.Machine) {
 		v, _ = m.Vhost(vhost)
 		all = countersOf(m, vhost)
 	}) {

@@ -170,7 +170,7 @@ func TestARevokedConsumerGetsNoMoreDeliveries(t *testing.T) {
 					t.Fatal("deliveries go on after the answer")
 				}
 			}
-			if e := <-closed; e == nil || e.Code != 403 && e.Code != 320 {
+			if e := <-closed; e == nil || (e.Code != 403 && e.Code != 320) {
 				t.Errorf("closed with %v", e)
 			}
 		})

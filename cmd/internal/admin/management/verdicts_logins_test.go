@@ -112,7 +112,7 @@ func TestEveryLoginMethodGetsItsUsersPermissionsAndNoOthers(t *testing.T) {
 			{operation{verb: "get", name: "secretq"}, false},
 		} {
 			// A shovel's status does not distinguish a missing permission from other refusals.
-			if got := do(c.operation); (got == accepted) != c.allowed || got == refused && method != "bridge" {
+			if got := do(c.operation); (got == accepted) != c.allowed || (got == refused && method != "bridge") {
 				t.Errorf("%s, %v: %s", method, c.operation, got)
 			}
 		}

@@ -81,8 +81,8 @@ func expressible(entrance string, o operation) bool {
 	case "shovel":
 		return expressibleByShovel(o)
 	case "mqtt": // one exchange, and no user-id or CC
-		return o.verb == "bind" && o.source == "amq.topic" ||
-			o.verb == "publish" && o.name == "amq.topic" && o.userID == "" && o.arguments == nil
+		return (o.verb == "bind" && o.source == "amq.topic") ||
+			(o.verb == "publish" && o.name == "amq.topic" && o.userID == "" && o.arguments == nil)
 	case "inspect", "history":
 		return o.verb == "get" || o.verb == "publish"
 	}
@@ -164,8 +164,8 @@ func TestEveryEntranceGivesTheSameVerdict(t *testing.T) {
 					continue
 				}
 				got := do(o)
-				sameClass := name == "definitions" || name == "shovel" || name == "10" && o.verb == "publish"
-				sameClass = sameClass || name == "history" && o.verb == "publish" // an unreadable message is not found
+				sameClass := name == "definitions" || name == "shovel" || (name == "10" && o.verb == "publish")
+				sameClass = sameClass || (name == "history" && o.verb == "publish") // an unreadable message is not found
 				if got != want && (!sameClass || got == accepted || want == accepted) {
 					t.Errorf("%s, %.200q: %s over %s, %s over HTTP", user, fmt.Sprint(o), got, name, want)
 				}

@@ -51,7 +51,7 @@ type external struct {
 // newer returns the later of two versions of a login's token or LDAP data, either of which may be
 // nil.
 func newer(a, b *external) *external {
-	if a == nil || b != nil && b.Version > a.Version {
+	if a == nil || (b != nil && b.Version > a.Version) {
 		return b
 	}
 	return a
@@ -108,7 +108,7 @@ func (s *Service) restore(e *external) (*auth.Identity, error) {
 // externalUser returns the present identity of a login, and renews its token if that is due.
 func (s *Service) externalUser(ctx context.Context, secret string, x knownLogin) (*auth.Identity, error) {
 	who, err := s.restore(x.external)
-	if at := x.external.RenewAt; at == 0 || err == nil && (time.Now().UnixMilli() < at || time.Now().Before(x.leaseEnd)) {
+	if at := x.external.RenewAt; at == 0 || (err == nil && (time.Now().UnixMilli() < at || time.Now().Before(x.leaseEnd))) {
 		return who, err
 	}
 	// A provider may issue a new refresh token each time, which must be stored even if the browser

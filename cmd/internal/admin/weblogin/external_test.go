@@ -20,7 +20,8 @@ func TestOneRequestAtATimeMayRenewAVersionOfALogin(t *testing.T) {
 	if !l.lease(now, externalLogin(0)).Granted || l.lease(now, externalLogin(0)).Granted {
 		t.Error("of two requests, exactly the first must be granted")
 	}
-	if l.exchange(now, l.all(now)); l.lease(now, externalLogin(0)).Granted {
+	l.exchange(now, l.all(now))
+	if l.lease(now, externalLogin(0)).Granted {
 		t.Error("a periodic report has ended the lease")
 	}
 	if now = now.Add(renewalLease); !l.lease(now, externalLogin(0)).Granted {

@@ -130,7 +130,7 @@ func (l *table) keep(now time.Time, hash string, x knownLogin) {
 	}
 	was, there := l.known[hash]
 	l.known[hash] = x
-	if len(l.known) <= loginsMax || there && was.ended == x.ended {
+	if len(l.known) <= loginsMax || (there && was.ended == x.ended) {
 		return
 	}
 	var alike []string

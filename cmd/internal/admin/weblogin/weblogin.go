@@ -155,7 +155,7 @@ func (s *Service) LoggedIn(ctx context.Context, secret string, peer net.Addr) (a
 		s.accounts.Refresh() // this node's copy of the users may be stale
 		u, same = s.sameUser(x)
 	}
-	if !same || !u.MayComeFrom(peer) || u.PasswordHash != "" && !s.identities.Uses(identity.LocalName) {
+	if !same || !u.MayComeFrom(peer) || (u.PasswordHash != "" && !s.identities.Uses(identity.LocalName)) {
 		return api.Whoami{}, false
 	}
 	if u.PasswordHash == "" { // a directory has checked the password

@@ -246,7 +246,7 @@ func (s *Service) reconcile(ctx context.Context, v session.Fragmented, last stal
 // That happens when a standby is promoted, or a backup ends, during a repair.
 func (s *Service) finishOrphan(ctx context.Context, v session.Fragmented, all states) {
 	newest, source := all.newest(), all.source()
-	if len(all) < v.Fragments.Len() || source != 0 && all[source].Version == newest {
+	if len(all) < v.Fragments.Len() || (source != 0 && all[source].Version == newest) {
 		return
 	}
 	for _, group := range v.Fragments.Groups() {

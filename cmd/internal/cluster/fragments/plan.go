@@ -71,7 +71,7 @@ func pair[T any](have, want []T, compare func(a, b T) int, visit func(have, want
 	}
 	for have, want = sorted(have), sorted(want); len(have)+len(want) > 0; {
 		switch {
-		case len(want) == 0 || len(have) > 0 && compare(have[0], want[0]) < 0:
+		case len(want) == 0 || (len(have) > 0 && compare(have[0], want[0]) < 0):
 			visit(&have[0], nil)
 			have = have[1:]
 		case len(have) == 0 || compare(have[0], want[0]) > 0:

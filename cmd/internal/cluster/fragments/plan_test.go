@@ -185,7 +185,8 @@ func TestFragmentsEndWithTheTopologyAndMessagesOfAnOrdinaryVhost(t *testing.T) {
 			}
 			for i, m := range all {
 				for n := 0; m.state() != all[0].state(); n++ {
-					if m.follow(all[0], batchCommands); n > repairRounds {
+					m.follow(all[0], batchCommands)
+					if n > repairRounds {
 						t.Fatalf("seed %d: fragment %d does not catch up", seed, i)
 					}
 					repairs += int(min(m.state().Step, 1))
@@ -317,13 +318,14 @@ func TestANodePrefersItsOwnFragmentsOnlyWhileTheyAreNotOverloaded(t *testing.T) 
 	for i := range uint64(400) {
 		node := i%4 + 1
 		group := choose(ids, spread, func(group uint64) bool { return group == node })
-		if spread[group]++; group != node {
+		spread[group]++
+		if group != node {
 			t.Fatalf("client %d of node %d got group %d", i, node, group)
 		}
 		crowded[choose(ids, crowded, func(group uint64) bool { return group == 3 })]++
 	}
 	for _, id := range ids {
-		if n := crowded[id]; n < 95 || n > 112 || id == 3 && n <= 100 {
+		if n := crowded[id]; n < 95 || n > 112 || (id == 3 && n <= 100) {
 			t.Errorf("the clients of one node are spread as %v", crowded)
 		}
 	}

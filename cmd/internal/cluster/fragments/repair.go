@@ -64,7 +64,7 @@ func (s *Service) list(ctx context.Context, v session.Fragmented, group uint64) 
 	for _, l := range listings {
 		err := l.Each(ctx, s.set, group, named{v.Name, v.ID}, rowsAtOnce, func(part []portion) {
 			x := &part[0]
-			moved = moved || !x.State.Held || x.State.Busy || !first && x.State.Topology != at
+			moved = moved || !x.State.Held || x.State.Busy || (!first && x.State.Topology != at)
 			first, at = false, x.State.Topology
 			all.add(&x.Topology)
 		})

@@ -175,7 +175,8 @@ func (s *Set) insist(ctx context.Context, id uint64, send func(*replication.Grou
 		}
 		once, cancel := context.WithTimeout(ctx, insistAgain)
 		err := s.Await(once, id, done)
-		if cancel(); err == nil || ctx.Err() != nil {
+		cancel()
+		if err == nil || ctx.Err() != nil {
 			return err
 		}
 	}

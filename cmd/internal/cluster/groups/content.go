@@ -29,7 +29,7 @@ func (r *Replica) Remote() bool { return !r.Current() }
 // Content reads a stored message: from this node's replica if that has it, else from another.
 func (r *Replica) Content(loc message.Loc, size uint32) ([]byte, error) {
 	b, err := r.localContent(loc, size)
-	if err == nil || r.Raft() == nil || r.Local() && r.State.Fed().Index == 0 {
+	if err == nil || r.Raft() == nil || (r.Local() && r.State.Fed().Index == 0) {
 		return b, err
 	}
 	list, err := r.FetchContents([]message.Part{{Loc: loc, Size: size}})
@@ -108,7 +108,7 @@ func (r *Replica) fetchContents(ctx context.Context, contents []message.Part) (l
 
 func serveContents(r *Replica, body []byte) (response []byte, err error) {
 	for i, c := range parseParts(body) {
-		if c.Size > 4*contentsBytes || i > 0 && len(response)+int(c.Size) > contentsBytes {
+		if c.Size > 4*contentsBytes || (i > 0 && len(response)+int(c.Size) > contentsBytes) {
 			break
 		}
 		b, err := r.localContent(c.Loc, c.Size)

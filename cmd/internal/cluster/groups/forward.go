@@ -232,7 +232,8 @@ func (q *Query[A, R]) answer(s *Set, x request, d *gob.Decoder) []byte {
 		if err == nil {
 			continue
 		}
-		if out.Truncate(before); i == 0 {
+		out.Truncate(before)
+		if i == 0 {
 			_ = gob.NewEncoder(&out).Encode(verdict{Error: err.Error()}) // a buffer does not fail
 		}
 		break

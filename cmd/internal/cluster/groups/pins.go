@@ -61,7 +61,7 @@ func (p *pins) renew(c message.Part, add bool) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	_, known := p.until[c]
-	if known || add && len(p.until) < pinsKept {
+	if known || (add && len(p.until) < pinsKept) {
 		if p.until == nil {
 			p.until = map[message.Part]time.Time{}
 		}
@@ -76,7 +76,8 @@ func (r *Replica) Pinned(visit func(loc message.Loc, size uint32)) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	now := time.Now()
-	if maps.DeleteFunc(p.until, func(_ message.Part, until time.Time) bool { return now.After(until) }); len(p.until) == 0 {
+	maps.DeleteFunc(p.until, func(_ message.Part, until time.Time) bool { return now.After(until) })
+	if len(p.until) == 0 {
 		p.until = nil
 	}
 	for c := range p.until {

@@ -16,7 +16,7 @@ var previewQuery = NewQuery("preview", (*core.Machine).Preview)
 // Preview implements session.Previewer. A node with a replica looks there first, so that a step
 // which needs the log anyway does not wait for a quorum twice.
 func (r *Replica) Preview(q core.PreviewRequest) core.Preview {
-	if !r.registered.Load() || !r.Local() && !feature.Preview.In(r.set.Level(r.ID)) {
+	if !r.registered.Load() || (!r.Local() && !feature.Preview.In(r.set.Level(r.ID))) {
 		return core.Preview{}
 	}
 	q.Now = r.set.Now(r.ID).UnixMilli()

@@ -54,7 +54,7 @@ func (s *Service) automatic(v *view, nodes []placement.Node) bool {
 		if n.Weight == 0 {
 			continue
 		}
-		if !slices.Contains(voters, n.ID) || weight != 0 && n.Weight != weight {
+		if !slices.Contains(voters, n.ID) || (weight != 0 && n.Weight != weight) {
 			return true
 		}
 		weight = n.Weight
@@ -162,7 +162,7 @@ func shows(g replication.Status, m intent) bool {
 	if m.Kind == placement.Leader {
 		return g.Leader == m.To
 	}
-	left := !isMember(g, m.From) || m.Group == groups.System && !slices.Contains(g.Voters, m.From)
+	left := !isMember(g, m.From) || (m.Group == groups.System && !slices.Contains(g.Voters, m.From))
 	return left && (m.To == 0 || slices.Contains(g.Voters, m.To))
 }
 

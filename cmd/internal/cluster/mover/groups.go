@@ -75,7 +75,7 @@ func (s *Service) GroupsFor(ctx context.Context, vhost string) ([]uint64, error)
 	}
 	ids := slices.DeleteFunc(v.ofRule(rule.Name), func(id uint64) bool {
 		g := s.set.Status(id)
-		return !s.serves(v, id) || g.Leader == 0 && s.unavailable(g)
+		return !s.serves(v, id) || (g.Leader == 0 && s.unavailable(g))
 	})
 	switch len(ids) {
 	case len(s.set.Data()):
@@ -138,7 +138,8 @@ func (s *Service) reserve(v *view, name string, total int) error {
 	for _, g := range c.Groups[1:] {
 		room -= len(g.Voters)
 	}
-	if room += nodes * placement.NodeReplicasMax; missing*min(rule.Replicas, nodes) > room {
+	room += nodes * placement.NodeReplicasMax
+	if missing*min(rule.Replicas, nodes) > room {
 		return fmt.Errorf("%d more groups do not fit, because a node holds at most %d replicas: add nodes first",
 			missing, placement.NodeReplicasMax)
 	}

@@ -60,7 +60,7 @@ func (s *Service) AddMember(ctx context.Context, id uint64, address string, prox
 // PromoteMember can still give the node its replicas.
 func (s *Service) enoughWithout(v *view, id uint64) bool {
 	g := s.set.Status(s.set.Data()[0])
-	balancing := v.balancing() || v.Balance == nil && s.o.Dir.Identity().Balance // see announce
+	balancing := v.balancing() || (v.Balance == nil && s.o.Dir.Identity().Balance) // see announce
 	return balancing && !isMember(g, id) && len(g.Voters)+len(g.Learners) >= placement.TolerantVoters
 }
 

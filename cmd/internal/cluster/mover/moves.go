@@ -121,10 +121,12 @@ func (s *Service) drive(ctx context.Context, m intent) {
 				return nil
 			})
 		}
-		if cancel(); err == nil {
+		cancel()
+		if err == nil {
 			return
 		}
-		if s.setWaiting(m.Group, err); !task.Sleep(ctx, retryPause) {
+		s.setWaiting(m.Group, err)
+		if !task.Sleep(ctx, retryPause) {
 			return
 		}
 	}
@@ -133,7 +135,8 @@ func (s *Service) drive(ctx context.Context, m intent) {
 func (s *Service) setWaiting(group uint64, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if delete(s.waiting, group); err != nil {
+	delete(s.waiting, group)
+	if err != nil {
 		s.waiting[group], _, _ = strings.Cut(err.Error(), "\n") // the rest says that an attempt has timed out
 	}
 }

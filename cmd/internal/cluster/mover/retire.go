@@ -31,7 +31,7 @@ func (s *Service) retire(ctx context.Context, group, node uint64) error {
 // streams, because it may have the only copy of their messages.
 func (s *Service) mayRetire(ctx context.Context, group, node uint64) error {
 	status := s.set.Status(group)
-	if len(status.Voters) > 0 && !isMember(status, node) || !slices.Contains(s.set.Members(), node) {
+	if (len(status.Voters) > 0 && !isMember(status, node)) || !slices.Contains(s.set.Members(), node) {
 		return nil
 	}
 	if err := s.streams.MayRetire(ctx, group, node); err != nil {

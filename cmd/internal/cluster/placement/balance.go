@@ -72,7 +72,7 @@ func (b *balancer) relieve(from *node) {
 	movable := map[*node][]*group{} // by the first node of a target's class
 	for _, to := range b.targets {
 		takes := taking(to.replicas, to)
-		if takes.compare(gives) >= 0 || limit.weight != 0 && takes.compare(limit) > 0 {
+		if takes.compare(gives) >= 0 || (limit.weight != 0 && takes.compare(limit) > 0) {
 			return
 		}
 		if !b.worthwhile(from, to) {

@@ -84,7 +84,7 @@ func (n *node) hasRoom(g *group) bool { return g.system() || n.percentWith(g.Byt
 // from. A disk that would be no fuller than the origin's also fits, because nodes that are all
 // equally full must still be balanced.
 func (n *node) fits(g *group, from *node) bool {
-	return n.hasRoom(g) || n.percentWith(g.Bytes) <= from.percentWith(0) && n.full() == from.full()
+	return n.hasRoom(g) || (n.percentWith(g.Bytes) <= from.percentWith(0) && n.full() == from.full())
 }
 
 // choice is a change of a group's voters, with the rating of the resulting placement.
@@ -101,11 +101,11 @@ func (s *state) target(g *group, from *node, limit cost) choice {
 	for _, class := range s.classes {
 		voters[len(voters)-1] = class[0]
 		c := g.cost(voters)
-		if order := c.compare(best.cost); order > 0 || order == 0 && best.to == nil || !quorate(voters) {
+		if order := c.compare(best.cost); order > 0 || (order == 0 && best.to == nil) || !quorate(voters) {
 			continue
 		}
 		for _, n := range class {
-			if !n.accepts(g) || from != nil && !from.leaving() && !n.fits(g, from) {
+			if !n.accepts(g) || (from != nil && !from.leaving() && !n.fits(g, from)) {
 				continue
 			}
 			if best.to == nil || c != best.cost || g.compareTargets(n, best.to) < 0 {

@@ -77,7 +77,7 @@ func (s *state) balanceLeaders() {
 	waiting, first := map[*node]load{}, true
 	for _, from := range origins {
 		gives := giving(from.leaders, from)
-		if gives.compare(loadMin) <= 0 || !first && from.leaders*weight <= leaders*from.Weight {
+		if gives.compare(loadMin) <= 0 || (!first && from.leaders*weight <= leaders*from.Weight) {
 			continue
 		}
 		path := from.pathToLessLoaded()

@@ -54,7 +54,8 @@ func Parse(text []byte) (Rules, error) {
 		if err != nil {
 			return err
 		}
-		if groups += r.Groups; groups > GroupsMax {
+		groups += r.Groups
+		if groups > GroupsMax {
 			return fmt.Errorf("%s.%s.groups: the rules have more than %d groups in all", Parameter, name, GroupsMax)
 		}
 		rules = append(rules, r)

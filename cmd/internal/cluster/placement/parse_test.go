@@ -108,7 +108,7 @@ func FuzzParse(f *testing.F) {
 		}
 		c := Cluster{Rules: rules, Nodes: []Node{{ID: 1, Zone: "a", Weight: 1}, {ID: 2, Zone: "b", Weight: 1}, {ID: 3, Weight: 1}}}
 		for i, r := range rules {
-			if !slices.Contains([]int{1, 3, 5}, r.Replicas) || i > 0 && rules[i-1].Name >= r.Name || rules.For(r.Name).Name == "" {
+			if !slices.Contains([]int{1, 3, 5}, r.Replicas) || (i > 0 && rules[i-1].Name >= r.Name) || rules.For(r.Name).Name == "" {
 				t.Fatalf("accepted %+v", rules)
 			}
 			voters := FirstVoters(c, r)

@@ -59,7 +59,7 @@ func (g *group) size() string {
 // evict takes a voter out of its group: by replacing it, unless the group has too many, or
 // has already got the voter's replacement and can get no other.
 func (s *state) evict(g *group, n *node, reason string) {
-	if len(g.voters) > g.rule.Replicas || s.replaced(n) && s.onAllStaying(g) {
+	if len(g.voters) > g.rule.Replicas || (s.replaced(n) && s.onAllStaying(g)) {
 		if quorate(g.without(n)) {
 			s.start(g, Remove, n, nil, reason)
 		}

@@ -115,7 +115,7 @@ func (w *world) checkRules() {
 		for _, id := range g.Voters {
 			n := w.node(id)
 			zones[n.Zone] = true
-			if n.Down > 0 || n.Draining || n.Weight == 0 || len(r.Zones) > 0 && !slices.Contains(r.Zones, n.Zone) {
+			if n.Down > 0 || n.Draining || n.Weight == 0 || (len(r.Zones) > 0 && !slices.Contains(r.Zones, n.Zone)) {
 				w.t.Fatalf("%+v has a voter on %+v", g, *n)
 			}
 		}
@@ -149,7 +149,8 @@ func TestNoMoveCostsAQuorumAndMovesEndBalanced(t *testing.T) {
 			for len(w.Groups) <= min(groups, 2*groups*(i+1)/ticks) {
 				w.addRandomGroup()
 			}
-			if w.disturb(nodes); i%25 == 0 {
+			w.disturb(nodes)
+			if i%25 == 0 {
 				w.checkOrder()
 			}
 			w.step()
@@ -194,7 +195,8 @@ func TestMovesEndInAnyState(t *testing.T) {
 			w.disturb(nodes)
 			w.step()
 		}
-		if w.settle(); w.started > 100 {
+		w.settle()
+		if w.started > 100 {
 			t.Errorf("%d moves for %d groups", w.started, len(w.Groups))
 		}
 	})
@@ -246,7 +248,7 @@ func TestThreeNodesMoveOnlyLeadersAndOneForEachNodeInAPause(t *testing.T) {
 			busy = w.step()
 			for _, m := range w.Moves[len(w.Moves)-(w.started-started):] {
 				at, again := last[m.From]
-				if m.Kind != Leader || again && w.now-at < Pause || seen[m.Group] || 3*before[m.From] <= len(w.Groups)-1 {
+				if m.Kind != Leader || (again && w.now-at < Pause) || seen[m.Group] || 3*before[m.From] <= len(w.Groups)-1 {
 					t.Fatalf("at %v: %v; the node's last transfer was at %v, and the leaders are %v", w.now, m, at, before)
 				}
 				last[m.From], seen[m.Group] = w.now, true

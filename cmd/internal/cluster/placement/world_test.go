@@ -134,7 +134,7 @@ func (w *world) advance(m Move) bool {
 	case learns && m.To != 0 && !slices.Contains(g.Voters, m.To) && !slices.Contains(g.Learners, m.To):
 		g.Learners = append(g.Learners, m.To)
 		return false
-	case slices.Contains(g.Voters, m.From) || m.To != 0 && !slices.Contains(g.Voters, m.To):
+	case slices.Contains(g.Voters, m.From) || (m.To != 0 && !slices.Contains(g.Voters, m.To)):
 		g.Learners = except(g.Learners, m.To)
 		if learns && slices.Contains(g.Voters, m.From) {
 			g.Learners = append(g.Learners, m.From)
@@ -170,7 +170,8 @@ func (w *world) check(m Move) {
 	case m.Reason == "":
 		fail("no reason")
 	}
-	if w.started++; *only != 0 {
+	w.started++
+	if *only != 0 {
 		w.t.Log(w.now, m)
 	}
 	if m.Kind == Leader {

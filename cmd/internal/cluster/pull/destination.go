@@ -122,7 +122,7 @@ func (d *destination) pull(ctx context.Context, routes []*route) (stocked, wante
 // fragment has consumers.
 func (d *destination) demands(queues []string) (list []core.Demand) {
 	consumed := false
-	for first := true; first || consumed && len(queues) > 0; first = false {
+	for first := true; first || (consumed && len(queues) > 0); first = false {
 		page := queues[:min(len(queues), stocksPerPage)]
 		queues = queues[len(page):]
 		d.groups.View(d.group, func(m *core.Machine) { list, consumed = m.AppendDemands(list, d.VhostKey, page) })

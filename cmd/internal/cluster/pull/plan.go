@@ -108,7 +108,7 @@ func (c candidate) spare() int {
 // overtaking returns how many messages may be pulled ahead of the receiving fragment's backlog. The
 // parameter ours is that backlog's first message.
 func (c candidate) overtaking(ours core.Head) int {
-	if c.neglected() && (c.Rank > ours.Rank || c.Rank == ours.Rank && c.Since <= ours.Since-olderMillis) {
+	if c.neglected() && (c.Rank > ours.Rank || (c.Rank == ours.Rank && c.Since <= ours.Since-olderMillis)) {
 		return c.Top
 	}
 	return 0

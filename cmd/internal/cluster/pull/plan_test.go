@@ -47,7 +47,8 @@ func TestPlan(t *testing.T) {
 		got := ""
 		for _, s := range sources {
 			for _, w := range wants[s.group] {
-				if got += fmt.Sprintf(" %d:%d", s.group, w.Count); w.Again {
+				got += fmt.Sprintf(" %d:%d", s.group, w.Count)
+				if w.Again {
 					got += "+"
 				}
 			}

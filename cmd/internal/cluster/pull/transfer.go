@@ -132,7 +132,8 @@ func (t *transfer) submitSome(ctx context.Context, messages []core.InTransit, re
 // number of messages.
 func encode(commands []entry.Carrier, contents [][]byte) (encoded []byte, messages int) {
 	for i, cmd := range commands {
-		if cmd.SetContent(contents[i]); cmd.Kind() == entry.KindPullAccept {
+		cmd.SetContent(contents[i])
+		if cmd.Kind() == entry.KindPullAccept {
 			messages++
 		}
 		encoded = entry.Append(encoded, cmd)
@@ -154,6 +155,6 @@ func (t *transfer) awaitReceipt(ctx context.Context, want core.Receipt) error {
 	defer cancel()
 	return t.groups.Await(ctx, t.to, func() bool {
 		got, err := receiptQuery.Ask(ctx, t.groups, t.to, peerRequest{t.vhost, t.from})
-		return err == nil && (got.Received > want.Received || got.Received == want.Received && got.Parts >= want.Parts)
+		return err == nil && (got.Received > want.Received || (got.Received == want.Received && got.Parts >= want.Parts))
 	})
 }

@@ -84,7 +84,7 @@ func (v *vhost) mayReturnToOrigin(answers map[uint64][]core.CopyInfo) error {
 // missing fragment with an empty one, which has no number, and which clients may have used since.
 func (v *vhost) canServe(x placedCopy) bool {
 	recreated := v.Fragments != "" && x.Phase == entry.CopyServing && x.Copy == 0 && !v.isOrigin(x)
-	return v.isHome(x) && complete(x.CopyInfo) || recreated
+	return (v.isHome(x) && complete(x.CopyInfo)) || recreated
 }
 
 // groupsWithoutCopy returns the vhost's groups that cannot serve it. It returns none while a move
@@ -115,7 +115,7 @@ func (v *vhost) survivor(copies []placedCopy) (best placedCopy, found bool) {
 		return 0
 	}
 	for _, x := range copies {
-		usable := hasServed(x.CopyInfo) || complete(x.CopyInfo) && (x.Copy == v.Number || v.isOrigin(x))
+		usable := hasServed(x.CopyInfo) || (complete(x.CopyInfo) && (x.Copy == v.Number || v.isOrigin(x)))
 		if usable && !v.isFragment(x, copies) && (!found || cmp.Or(rank(x)-rank(best), cmp.Compare(x.Copy, best.Copy)) > 0) {
 			best, found = x, true
 		}
@@ -144,7 +144,7 @@ func (s *Service) rescue(ctx context.Context, id string) error {
 		}
 	}
 	copies, err := s.listCopies(ctx, id, v.groupsOfMove())
-	if err != nil || v.Missing == nil && v.groupsWithoutCopy(copies) == nil {
+	if err != nil || (v.Missing == nil && v.groupsWithoutCopy(copies) == nil) {
 		return err
 	}
 

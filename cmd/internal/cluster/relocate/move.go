@@ -103,7 +103,7 @@ func (m *move) handle(ctx context.Context, err error) {
 			r.Stalls++
 		}
 		switch {
-		case errors.As(err, new(obstacle)) || stalled && r.Stalls >= stallsMax:
+		case errors.As(err, new(obstacle)) || (stalled && r.Stalls >= stallsMax):
 			r.Step, r.Failure = api.VhostMoveCancelling, err.Error()
 		case errors.Is(err, errLost) || stalled:
 			r.renew(m.set.Now(groups.System))
@@ -211,7 +211,7 @@ func (m *move) pauseOrigin(ctx context.Context) error {
 func (m *move) stepOrigin(ctx context.Context, phase entry.CopyPhase) error {
 	step := &entry.CopyStep{CopyKey: m.origin(), Move: m.Number, Phase: phase}
 	return m.change(ctx, m.From, m.origin(), step, func(x core.CopyInfo) bool {
-		return x.Phase == entry.CopyDiscarded || x.Move == m.Number && x.Phase >= phase
+		return x.Phase == entry.CopyDiscarded || (x.Move == m.Number && x.Phase >= phase)
 	})
 }
 

@@ -84,7 +84,7 @@ func (v *vhost) isReplaced(number uint64, copies []placedCopy) bool {
 		return false
 	}
 	return v.homesComplete(copies) || slices.ContainsFunc(copies, func(x placedCopy) bool {
-		return x.Copy >= number && x.Copy < v.serving() && (hasServed(x.CopyInfo) || v.isOrigin(x) && complete(x.CopyInfo))
+		return x.Copy >= number && x.Copy < v.serving() && (hasServed(x.CopyInfo) || (v.isOrigin(x) && complete(x.CopyInfo)))
 	})
 }
 

@@ -42,7 +42,7 @@ func (m *move) awaitStandby(ctx context.Context, gated uint64, k entry.CopyKey, 
 		}
 		return await(ctx, func() bool {
 			l := m.set.Link(gated)
-			waits := l.Guard.Holds() || x.Sync && l.Confirms == entry.GateUp
+			waits := l.Guard.Holds() || (x.Sync && l.Confirms == entry.GateUp)
 			return !waits || m.o.StandbyPosition(l.ConfirmsFor, group) >= index
 		})
 	})

@@ -51,7 +51,7 @@ func checkCorrections(t *testing.T, v *vhost, copies []placedCopy) {
 		}
 		unrecorded := v.Step == "" && x.Phase == entry.CopyServing
 		switch {
-		case after != x.Phase && (v.advancing() || !homeIsComplete || unrecorded && after == entry.CopyDiscarded):
+		case after != x.Phase && (v.advancing() || !homeIsComplete || (unrecorded && after == entry.CopyDiscarded)):
 			t.Errorf("at the step %q, the copy in group %d of %+v goes to phase %d", v.Step, x.group, copies, after)
 		case !v.advancing() && homeIsComplete && (after == entry.CopyServing) != (x.group == v.Group):
 			t.Errorf("at the step %q, the copy in group %d of %+v is left in phase %d", v.Step, x.group, copies, after)

@@ -224,7 +224,7 @@ func (f *Fetcher) fetch(ctx context.Context) bool {
 // nextGap returns the range of missing stream messages to fetch first.
 func (f *Fetcher) nextGap() (group *groups.Replica, l stored.Lack, some bool) {
 	for _, replica := range f.groups.Locals() {
-		if list := replica.State.Files().Lacking(); len(list) > 0 && (!some || list[0].Wanted && !l.Wanted) {
+		if list := replica.State.Files().Lacking(); len(list) > 0 && (!some || (list[0].Wanted && !l.Wanted)) {
 			// Lacking returns a replica's most urgent range of missing stream messages first.
 			group = replica
 			l = list[0]

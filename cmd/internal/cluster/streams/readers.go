@@ -134,7 +134,8 @@ func (s *Readers) watch(r *streamReader, on bool) {
 	defer s.mu.Unlock()
 	key := streamKey{r.replica.ID, r.at.Stream}
 	if r.watching = on; !on {
-		if delete(s.remote[key], r); len(s.remote[key]) == 0 {
+		delete(s.remote[key], r)
+		if len(s.remote[key]) == 0 {
 			delete(s.remote, key)
 		}
 		return
@@ -177,7 +178,8 @@ func (s *Readers) Read(group, stream, offset uint64, since int64) session.Reader
 // Next implements session.Reader.
 func (r *streamReader) Next(limit int) (list []message.Numbered, err error) {
 	if len(r.ahead) == 0 {
-		if r.choose(); r.local != nil {
+		r.choose()
+		if r.local != nil {
 			if list, err = r.local.Next(limit); err != nil && !r.localLasts() {
 				return nil, nil
 			}
@@ -255,7 +257,8 @@ func (r *streamReader) request() (list []message.Numbered, err error) {
 		body, _ := binary.Append(nil, binary.BigEndian, &q) // it has a fixed size
 		ctx, cancel := context.WithTimeout(context.Background(), groups.FetchTimeout)
 		rest, err := r.replica.TryFetch(ctx, groups.Request{Kind: kindRead, Index: r.replica.State.Fed().Index, Body: body})
-		if cancel(); len(rest) == 0 {
+		cancel()
+		if len(rest) == 0 {
 			return nil, err
 		}
 		for len(rest) > 0 {
@@ -337,7 +340,8 @@ func (r *streamReader) Await(wake func()) bool {
 
 // Close implements session.Reader.
 func (r *streamReader) Close() error {
-	if r.all.watch(r, false); r.timer != nil {
+	r.all.watch(r, false)
+	if r.timer != nil {
 		r.timer.Stop()
 	}
 	return r.closeLocal()

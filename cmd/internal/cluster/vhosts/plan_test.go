@@ -108,7 +108,8 @@ func TestAllFragmentsAreCreatedFoundAndDeleted(t *testing.T) {
 			t.Errorf("only %s: %s, %+v", name, w.agreed(name), v)
 		}
 		w.apply(Step{0, &entry.VhostBury{ID: "id"}})
-		if w.settle(); w.agreed(name) != "" {
+		w.settle()
+		if w.agreed(name) != "" {
 			t.Errorf("left after the deletion: %s", w.agreed(name))
 		}
 	}
@@ -257,7 +258,8 @@ func TestOutdatedPlansConverge(t *testing.T) {
 			}
 		}
 		w.settle()
-		if w.agreed(fmt.Sprint("seed ", seed)); t.Failed() {
+		w.agreed(fmt.Sprint("seed ", seed))
+		if t.Failed() {
 			return
 		}
 	}

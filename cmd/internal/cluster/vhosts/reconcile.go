@@ -76,7 +76,7 @@ func (r *reconciler) step(ctx context.Context) error {
 func HeldByGroup(set *groups.Set) map[uint64][]core.HeldVhost {
 	ids := slices.DeleteFunc(slices.Clone(set.Data()), func(id uint64) bool {
 		_, local := set.Local(id)
-		return local && !set.Registered(id) || set.LeaderlessElsewhere(id)
+		return (local && !set.Registered(id)) || set.LeaderlessElsewhere(id)
 	})
 	ctx, cancel := context.WithTimeout(context.Background(), reconcileInterval)
 	defer cancel()

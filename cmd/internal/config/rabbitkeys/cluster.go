@@ -36,7 +36,7 @@ func (t *translator) cluster() {
 	self := slices.IndexFunc(hosts, t.isThisHost)
 	switch {
 	case len(hosts) == 1 && (self == 0 || hosts[0] == "localhost"):
-	case self < 0 && t.Data != "" || len(slices.Compact(slices.Clone(hosts))) < len(hosts) || t.owns("node-id"):
+	case (self < 0 && t.Data != "") || len(slices.Compact(slices.Clone(hosts))) < len(hosts) || t.owns("node-id"):
 		t.report(blocker, origin, "the list must name this node and give each node its own host: correct it, or set cluster, node-id and peer")
 	default:
 		t.members(hosts, self, origin)

@@ -87,7 +87,8 @@ func (t *translator) alarms() {
 	if isSet(relative) {
 		share = t.number(relative)
 	}
-	if t.set("memory-high", decimal(share), relative); isSet(total) || share == 0 {
+	t.set("memory-high", decimal(share), relative)
+	if isSet(total) || share == 0 {
 		t.set("memory-high-bytes", decimal(max(1, math.Floor(share*memory))), cmp.Or(total, relative))
 	}
 }

@@ -137,7 +137,8 @@ func (t *translator) adminListeners() {
 		t.adminClientCertificates(options)
 	}
 	t.set("admin", secure, secureFrom)
-	if t.certificate("admin-tls", options); t.value("admin-tls-cert") == "" && !t.owns("admin-tls-cert") {
+	t.certificate("admin-tls", options)
+	if t.value("admin-tls-cert") == "" && !t.owns("admin-tls-cert") {
 		t.invalid(secureFrom, "usable without a certificate: set management.ssl.certfile and management.ssl.keyfile")
 	}
 	if isSet(plainFrom) && !t.owns("admin") {
@@ -150,7 +151,7 @@ func (t *translator) adminListeners() {
 func (t *translator) adminClientCertificates(section string) {
 	verify := t.get(section + ".verify")
 	required := t.get(section + ".fail_if_no_peer_cert")
-	if t.isOn(required) || verify.Value == "verify_peer" && !isSet(required) {
+	if t.isOn(required) || (verify.Value == "verify_peer" && !isSet(required)) {
 		t.report(blocker, cmp.Or(required, verify), "the admin port cannot require client certificates: put a proxy in front of it")
 	}
 }

@@ -105,7 +105,7 @@ func (l Limits) Evaluate(before Alarms, r Reading) Alarms {
 	if memory > 0 && r.MemoryUsed > memory {
 		now |= Memory
 	}
-	if r.DiskFull || r.DiskTotal > 0 && r.DiskFree < disk {
+	if r.DiskFull || (r.DiskTotal > 0 && r.DiskFree < disk) {
 		now |= Disk
 	}
 	return now
@@ -150,7 +150,8 @@ func parseFloor(text string) (Floor, error) {
 	if !ok {
 		return Floor{}, fmt.Errorf("%q has an unknown unit: use B, KiB, MiB, GiB, TiB, KB, MB, GB, TB or %%", text)
 	}
-	if n *= float64(factor); n > 1<<62 {
+	n *= float64(factor)
+	if n > 1<<62 {
 		return Floor{}, fmt.Errorf("%q is too large", text)
 	}
 	return Floor{Bytes: uint64(n)}, nil

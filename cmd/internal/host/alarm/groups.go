@@ -84,7 +84,7 @@ func memoryMounts(root string) (mounts []mount) {
 		if len(f) < 5 || len(kind) < 3 {
 			continue
 		}
-		if kind[0] == "cgroup2" || kind[0] == "cgroup" && slices.Contains(strings.Split(kind[2], ","), "memory") {
+		if kind[0] == "cgroup2" || (kind[0] == "cgroup" && slices.Contains(strings.Split(kind[2], ","), "memory")) {
 			mounts = append(mounts, mount{kind[0] == "cgroup2", f[3], f[4]})
 		}
 	}

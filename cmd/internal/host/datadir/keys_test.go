@@ -76,7 +76,8 @@ func TestAMissingOrWrongKeyIsNamedAndNothingChanges(t *testing.T) {
 		{Keys: keyring.Source{Command: "false"}},
 	} {
 		_, err := Open(nil, path, p)
-		if wantError(t, err, "is encrypted with key "+key.ID.String(), "--encryption-key-"); !errors.As(err, new(keyring.Error)) ||
+		wantError(t, err, "is encrypted with key "+key.ID.String(), "--encryption-key-")
+		if !errors.As(err, new(keyring.Error)) ||
 			!maps.Equal(before, contents(t, path)) {
 			t.Errorf("%v is no keyring.Error, or the directory has changed", err)
 		}
@@ -113,7 +114,8 @@ func TestEncryptionIsTurnedOnRotatedAndTurnedOff(t *testing.T) {
 		check(t, os.WriteFile(filepath.Join(path, ".rewrite-1"), []byte("of a crash"), 0o600))
 		d := begin(t, path, withKeys(t, step.keys...))
 		files, err := d.Files()
-		if check(t, err); len(files) != 1 {
+		check(t, err)
+		if len(files) != 1 {
 			t.Fatalf("step %d: %d files follow the keys", i, len(files))
 		}
 		if fs := d.Encrypting(); fs != nil {
@@ -137,7 +139,8 @@ func TestEncryptionNeedsAFinishedUpgrade(t *testing.T) {
 	d, err := Open(nil, path, p)
 	check(t, err)
 	err = d.PrepareToWrite()
-	if wantError(t, err, "upgrade finish"); !errors.As(err, new(keyring.Error)) || !maps.Equal(before, contents(t, path)) {
+	wantError(t, err, "upgrade finish")
+	if !errors.As(err, new(keyring.Error)) || !maps.Equal(before, contents(t, path)) {
 		t.Errorf("%v is no keyring.Error, or the directory has changed", err)
 	}
 	check(t, errors.Join(d.RaiseLevel(entry.LevelGuards), d.PrepareToWrite(), d.Close()))

@@ -63,7 +63,8 @@ func (s *Service) rewrite(ctx context.Context) error {
 		}
 		current := s.current()
 		files = slices.DeleteFunc(files, func(f *datadir.File) bool { return f.Key == current })
-		if clean++; len(files) > 0 {
+		clean++
+		if len(files) > 0 {
 			clean = 0
 		}
 		if clean == 2 {

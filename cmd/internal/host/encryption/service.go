@@ -193,12 +193,12 @@ func (s *Service) describe(u usage) api.NodeEncryption {
 	ids, bytes := masters.IDs(), map[string]int64{}
 	for _, k := range ring.Keys() {
 		bytes[k.Origin] += u.bytes[k.ID]
-		if !slices.Contains(ids, k.Origin) && (bytes[k.Origin] > 0 || needed && k.Origin == ring.Master()) {
+		if !slices.Contains(ids, k.Origin) && (bytes[k.Origin] > 0 || (needed && k.Origin == ring.Master())) {
 			ids = append(ids, k.Origin)
 		}
 	}
 	for _, id := range ids {
-		n.Keys = append(n.Keys, api.EncryptionKey{ID: id, Bytes: bytes[id], Needed: id == ring.Master() && needed || n.KeyError != ""})
+		n.Keys = append(n.Keys, api.EncryptionKey{ID: id, Bytes: bytes[id], Needed: (id == ring.Master() && needed) || n.KeyError != ""})
 	}
 	if n.KeyError == "" && n.EncryptedBytes > 0 && !slices.Contains(masters.IDs(), ring.Master()) {
 		n.KeyError = s.o.Keys.String() + " lacks key " + ring.Master() + ", which encrypted files need until they are rewritten"

@@ -84,7 +84,8 @@ func TestARewriteKeepsHardLinksAndRespectsTheDiskAlarm(t *testing.T) {
 		n := r.rewriteAll()
 		table, err1 := os.Stat(r.o.Dir.Path("store", "1.sst"))
 		link, err2 := os.Stat(r.o.Dir.Path("images", "1", "1.sst"))
-		if must(t, err1, err2); !os.SameFile(table, link) || n.PlainBytes != 0 || n.RewrittenBytes != size || n.RewriteError != "" {
+		must(t, err1, err2)
+		if !os.SameFile(table, link) || n.PlainBytes != 0 || n.RewrittenBytes != size || n.RewriteError != "" {
 			t.Errorf("linked %v: %+v", os.SameFile(table, link), n)
 		}
 	})
@@ -98,7 +99,7 @@ func TestTheStatusSaysWhichKeysAreNeeded(t *testing.T) {
 		want := func(n api.NodeEncryption, current, keyError string, pending int64, keys ...api.EncryptionKey) {
 			t.Helper()
 			if n.Key != current || n.PendingBytes != pending || !slices.Equal(n.Keys, keys) ||
-				!strings.Contains(n.KeyError, keyError) || keyError == "" && n.KeyError != "" {
+				!strings.Contains(n.KeyError, keyError) || (keyError == "" && n.KeyError != "") {
 				t.Errorf("got %+v, want %+v", n, keys)
 			}
 		}

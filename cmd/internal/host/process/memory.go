@@ -71,7 +71,8 @@ func releaseWhenQuiet() {
 	var q quiet
 	now := []metrics.Sample{{Name: "/gc/heap/allocs:bytes"}, {Name: "/gc/heap/live:bytes"}}
 	for range time.Tick(quietSpan) {
-		if metrics.Read(now); q.releases(now[0].Value.Uint64(), now[1].Value.Uint64()) {
+		metrics.Read(now)
+		if q.releases(now[0].Value.Uint64(), now[1].Value.Uint64()) {
 			runtime.GC() // emptying a sync.Pool takes two collections
 			debug.FreeOSMemory()
 		}

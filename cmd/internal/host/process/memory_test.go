@@ -53,7 +53,8 @@ func TestTheHeapIsSampledRarelyUnlessGODEBUGSaysHowOften(t *testing.T) {
 	for settings, want := range map[string]int{sysmonSetting: 4 << 20, sysmonSetting + ",memprofilerate=100000": 100000} {
 		t.Setenv("GODEBUG", settings)
 		runtime.MemProfileRate = 100000
-		if SampleHeapRarely(); runtime.MemProfileRate != want {
+		SampleHeapRarely()
+		if runtime.MemProfileRate != want {
 			t.Errorf("with %s: every %d bytes", settings, runtime.MemProfileRate)
 		}
 	}

@@ -47,7 +47,7 @@ func FitProcessors(ctx context.Context, pausesExpected func() bool) {
 		total := processorTime()
 		was := l.light()
 		l.observe(float64(total-used) / float64(now.Sub(at)))
-		if pausesExpected() || was && runtime.GOMAXPROCS(0) > 1 { // see UseAllProcessors
+		if pausesExpected() || (was && runtime.GOMAXPROCS(0) > 1) { // see UseAllProcessors
 			l = lightSamples - pauseSamples
 		}
 		at, used = now, total

@@ -41,11 +41,13 @@ func TestALoadIsLightAfterAWhileAndHeavyAtOnce(t *testing.T) {
 func TestPausesAreExpectedAfterAReadOfTheLogAndWithALargeHeap(t *testing.T) {
 	var reads uint64
 	expected := WatchPauses(func() uint64 { return reads })
-	if reads++; !expected() {
+	reads++
+	if !expected() {
 		t.Error("a read went unnoticed")
 	}
 	large := make([]*int, smallHeapBytes/4)
-	if runtime.GC(); !expected() {
+	runtime.GC()
+	if !expected() {
 		t.Error("a large heap went unnoticed")
 	}
 	runtime.KeepAlive(large)
@@ -61,7 +63,8 @@ func TestANodeHasOneProcessorWhileIdleAndAllUnderLoadAndAsItStops(t *testing.T) 
 		expect := func(when string, after time.Duration, want int) {
 			t.Helper()
 			<-time.After(after)
-			if synctest.Wait(); runtime.GOMAXPROCS(0) != want {
+			synctest.Wait()
+			if runtime.GOMAXPROCS(0) != want {
 				t.Fatalf("%s: %d processors, want %d", when, runtime.GOMAXPROCS(0), want)
 			}
 		}

@@ -189,7 +189,7 @@ func blockReason(self uint64, own alarm.Alarms, voters []uint64, nodes []core.No
 	for _, v := range voters {
 		at := slices.IndexFunc(nodes, func(x core.NodeInfo) bool { return x.Node == v })
 		switch {
-		case v == self || at >= 0 && nodes[at].Up && nodes[at].Alarms == 0:
+		case v == self || (at >= 0 && nodes[at].Up && nodes[at].Alarms == 0):
 			well++
 		case at >= 0:
 			others |= alarm.Alarms(nodes[at].Alarms)

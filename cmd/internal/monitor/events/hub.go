@@ -86,7 +86,8 @@ func (h *Hub) SetBindings(group uint64, events, log bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for f, bound := range map[*feed]bool{&h.events: events, &h.log: log} {
-		if delete(f.boundIn, group); bound {
+		delete(f.boundIn, group)
+		if bound {
 			f.boundIn[group] = true
 		}
 		f.bound.Store(int32(len(f.boundIn)))

@@ -56,7 +56,7 @@ func (p *publisher) publish(ctx context.Context, batch []report) {
 // them any more.
 func (p *publisher) unwanted() bool {
 	f := p.to.feed
-	return f.boundIn != nil && f.bound.Load() == 0 || p.hub.cluster.Silent(p.to.vhost)
+	return (f.boundIn != nil && f.bound.Load() == 0) || p.hub.cluster.Silent(p.to.vhost)
 }
 
 func (p *publisher) drop(n int, cause string) {

@@ -466,7 +466,7 @@ func TestAnAlertIsNeverEchoed(t *testing.T) {
 		"":                         {openPort, alert(api.ProblemDisk)},
 	} {
 		v := after(time.Minute, changed(healthy(), c))
-		if a := v.Alert(); (a == nil) != (want == "") || a != nil && a.ID != want {
+		if a := v.Alert(); (a == nil) != (want == "") || (a != nil && a.ID != want) {
 			t.Errorf("%+v, want %q", a, want)
 		}
 	}
@@ -531,7 +531,7 @@ func TestSkewNamesTheNodesThatNoMajorityConfirms(t *testing.T) {
 			f.Clocks.Nodes[uint64(i+1)] = d
 		}
 		if got := Assess(f).Findings; !slices.EqualFunc(got, c.want, func(p api.Problem, id uint64) bool {
-			return id == 0 && p.ID == api.ProblemClusterTime || p.ID == api.ProblemClockSkew && p.Node == api.NodeName(id)
+			return (id == 0 && p.ID == api.ProblemClusterTime) || (p.ID == api.ProblemClockSkew && p.Node == api.NodeName(id))
 		}) {
 			t.Errorf("%s: %+v, want %v", name, got, c.want)
 		}

@@ -40,7 +40,7 @@ func staleBackups(f *Facts) (found []api.Problem) {
 		}
 		found = append(found, p)
 	}
-	if len(found) > 0 || f.BackupAgeMax == 0 || f.BackupAge != nil && duration(*f.BackupAge) <= f.BackupAgeMax {
+	if len(found) > 0 || f.BackupAgeMax == 0 || (f.BackupAge != nil && duration(*f.BackupAge) <= f.BackupAgeMax) {
 		return found
 	}
 	p := api.Problem{

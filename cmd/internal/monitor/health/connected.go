@@ -15,7 +15,7 @@ func (c *Cluster) cutOffFrom(m *Member) (ids []uint64) {
 		switch {
 		case other.ID == m.ID:
 		case m.ID == c.Self:
-			broken = other.Detour || other.Silence > unreachableAfter && other.Fault == nil && c.heardByOthers(other.ID)
+			broken = other.Detour || (other.Silence > unreachableAfter && other.Fault == nil && c.heardByOthers(other.ID))
 		case c.answers(m):
 			unheard := c.answers(other) && duration(m.Report.Silence[other.ID]) > unreachableAfter
 			broken = unheard || slices.Contains(m.Report.Detours, other.ID)

@@ -54,7 +54,7 @@ func exposedRemedy(f *Facts) string {
 // automaticFailover reports why the standby would not take over by itself.
 func automaticFailover(f *Facts) (found []api.Problem) {
 	a := f.Link.Automatic
-	if c := f.Link.Contest; a == nil || f.role() == api.RoleFenced || c != nil && c.Blocks {
+	if c := f.Link.Contest; a == nil || f.role() == api.RoleFenced || (c != nil && c.Blocks) {
 		return nil
 	}
 	switch {

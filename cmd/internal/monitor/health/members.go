@@ -225,7 +225,7 @@ func leaderlessGroups(f *Facts) []api.Problem {
 		}
 	}
 	explained := f.ReadOnly != "" || slices.ContainsFunc(f.in(api.NodeUnreachable), func(m *Member) bool { return f.heardByOthers(m.ID) })
-	if len(groups) == 0 || f.excluded() || explained && !f.quorumLost() {
+	if len(groups) == 0 || f.excluded() || (explained && !f.quorumLost()) {
 		return nil
 	}
 	p := api.Problem{

@@ -23,7 +23,7 @@ func (c *Cluster) weaken(s *api.Status, broken BrokenPaths) {
 		running[n.ID] = n.State == api.NodeRunning
 	}
 	for _, g := range c.Groups {
-		absent := func(id uint64) bool { return !running[id] || id == c.Self && g.Doubtful }
+		absent := func(id uint64) bool { return !running[id] || (id == c.Self && g.Doubtful) }
 		tolerates := broken.Connected(slices.DeleteFunc(slices.Clone(g.Voters), absent)) - majority(len(g.Voters))
 		if len(g.Voters) > 0 && tolerates < s.Quorum.Tolerates && !(g.Single && tolerates == 0) {
 			s.Quorum.Tolerates = tolerates

@@ -180,7 +180,7 @@ func confirms(l *Link) (found []api.Problem) {
 	var blocked, degraded []Policy
 	for _, p := range l.Policies {
 		switch {
-		case p.Standby == "" || p.Degraded && p.Degrade >= 0:
+		case p.Standby == "" || (p.Degraded && p.Degrade >= 0):
 			degraded = append(degraded, p)
 		case l.blocks(p):
 			blocked = append(blocked, p)

@@ -41,7 +41,7 @@ func (g *Group) waitsFor(down []*Member) (names []string) {
 	}
 	unknown := g.Remote && len(g.Voters) == 0
 	for _, m := range down {
-		if slices.Contains(g.Voters, m.ID) || unknown && !m.Proxy {
+		if slices.Contains(g.Voters, m.ID) || (unknown && !m.Proxy) {
 			names = append(names, api.NodeName(m.ID))
 		}
 	}

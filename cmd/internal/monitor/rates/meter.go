@@ -130,7 +130,7 @@ func (m *Meter) sum(whose []Subject, at int64, value int) (sum uint64) {
 // caller holds the lock.
 func (m *Meter) rate(now, base int64, whose []Subject, value int, c Count) float64 {
 	then := m.sum(whose, base, value)
-	if base == 0 || !c.Gauge && c.Value < then {
+	if base == 0 || (!c.Gauge && c.Value < then) {
 		return 0
 	}
 	return (float64(c.Value) - float64(then)) * 1000 / float64(now-base)

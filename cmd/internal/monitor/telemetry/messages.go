@@ -143,7 +143,7 @@ func deliveries(c *core.QueueCounters) uint64 {
 // letterRows returns the counters of dead letters that apply to a kind of queue and a strategy.
 // They cover the groups that this node leads.
 func letterRows(kind core.QueueKind, strategy int) []metric[core.Buried] {
-	if kind == core.QueueStream || kind == core.QueueReplies && strategy != core.StrategyDisabled {
+	if kind == core.QueueStream || (kind == core.QueueReplies && strategy != core.StrategyDisabled) {
 		return nil
 	}
 	rows := []metric[core.Buried]{

@@ -36,7 +36,8 @@ func ReadProcess(data string) Process {
 
 func runnable() int {
 	sample := []metrics.Sample{{Name: "/sched/goroutines/runnable:goroutines"}}
-	if metrics.Read(sample); sample[0].Value.Kind() != metrics.KindUint64 {
+	metrics.Read(sample)
+	if sample[0].Value.Kind() != metrics.KindUint64 {
 		return 0
 	}
 	return int(sample[0].Value.Uint64())

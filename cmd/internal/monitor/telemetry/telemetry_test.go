@@ -244,7 +244,7 @@ func TestLogLines(t *testing.T) {
 		}
 		log.Info("first")
 		log.Warn("second")
-		if !strings.Contains(out.String(), c.want) || c.want == "" && out.Len() > 0 {
+		if !strings.Contains(out.String(), c.want) || (c.want == "" && out.Len() > 0) {
 			t.Errorf("%s %s: %q, want %q", c.level, c.format, out.String(), c.want)
 		}
 	}

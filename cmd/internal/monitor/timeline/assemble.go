@@ -81,7 +81,7 @@ func (s *search) visible(events []event) []api.MessageEvent {
 	list := []api.MessageEvent{}
 	for _, e := range events {
 		if s.MayRead != nil {
-			if e.Private || e.Queue == "" && e.Kind != kindNames[core.IncidentPublished] || e.Queue != "" && !s.mayRead(e.Queue) {
+			if e.Private || (e.Queue == "" && e.Kind != kindNames[core.IncidentPublished]) || (e.Queue != "" && !s.mayRead(e.Queue)) {
 				continue
 			}
 			e.Session = ""

@@ -34,7 +34,8 @@ type pacer struct {
 
 // tick counts a very small piece of work.
 func (p *pacer) tick() {
-	if p.ticks++; p.ticks%ticksPerStep == 0 {
+	p.ticks++
+	if p.ticks%ticksPerStep == 0 {
 		_ = p.step() // the next step returns the error again
 	}
 }

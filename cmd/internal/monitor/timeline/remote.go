@@ -90,7 +90,8 @@ func (s *Service) runAt(ctx context.Context, node uint64, j *job, progress func(
 	}()
 	for ; ctx.Err() == nil; q = (pollRequest{ID: q.ID, Offset: uint64(received.Len())}) {
 		answer, err := pollMethod.Call(ctx, peers, node, q)
-		switch received.Write(answer.Chunk); {
+		received.Write(answer.Chunk)
+		switch {
 		case err != nil:
 			return nil, err
 		case answer.Error != "":

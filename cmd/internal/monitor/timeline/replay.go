@@ -99,7 +99,8 @@ func run(j *job, from source, pace *pacer) *report {
 		for _, t := range p.Trails {
 			again.Trails = append(again.Trails, &trail{Loc: t.Loc, content: t.content})
 		}
-		if again.play(p.Trails[0].Loc.Index()); again.Stopped {
+		again.play(p.Trails[0].Loc.Index())
+		if again.Stopped {
 			p.Gaps = append(p.Gaps, again.Gaps...)
 		} else {
 			p.Trails = again.Trails

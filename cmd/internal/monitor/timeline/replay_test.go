@@ -79,7 +79,8 @@ func TestASearchSelectsTheMessagesOfItsTimeAndVhost(t *testing.T) {
 		r := searchIn(t.Context(), t, s, "v", q)
 		got := ""
 		for _, m := range r.Messages {
-			if got += m.ID; m.Events[0].Kind != "published" || len(m.Now) != 1 {
+			got += m.ID
+			if m.Events[0].Kind != "published" || len(m.Now) != 1 {
 				t.Errorf("%+v: the timeline of %s is incomplete", q, m.ID)
 			}
 		}
@@ -118,7 +119,8 @@ func TestARestrictedSearchEndsWhileClientsKeepAddingQueues(t *testing.T) {
 	x := search{Request: Request{Vhost: "/", MayRead: func(queue string) bool { return queue == "q" }}, groups: []uint64{1}}
 	replays := 0
 	x.run = func(j *job) (*report, error) {
-		if replays++; replays > 2 {
+		replays++
+		if replays > 2 {
 			t.Fatal("the search begins a third replay")
 		}
 		on := entry.Ref{Session: 1, Epoch: 1, Channel: 1}

@@ -82,7 +82,7 @@ func (s *search) find(now int64) (Result, error) {
 	}
 	s.assemble()
 	r := &s.result
-	if s.Since != 0 && s.Since < r.From || r.Until < r.From {
+	if (s.Since != 0 && s.Since < r.From) || r.Until < r.From {
 		s.gap("the history begins at " + instant(r.From) + ": earlier events need a backup that began earlier")
 		r.Until = max(r.Until, r.From)
 	}
@@ -105,7 +105,7 @@ func (s *search) selectMessages(locs map[uint64][]message.Loc) {
 	after, _ := parseRef(s.After) // an empty text gives the zero value
 	room := cmp.Or(s.BodyBytes, bodyBytesMax)
 	for _, group := range s.groups {
-		if group < after.group || s.Refs != nil && locs[group] == nil {
+		if group < after.group || (s.Refs != nil && locs[group] == nil) {
 			continue
 		}
 		j := s.job(group)
@@ -190,7 +190,8 @@ func (s *search) followHandovers() {
 				concerned[h.To] = true
 			}
 		}
-		if maps.Copy(asked, open); len(open) == 0 {
+		maps.Copy(asked, open)
+		if len(open) == 0 {
 			return
 		}
 		for _, group := range s.groups {

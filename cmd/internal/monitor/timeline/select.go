@@ -36,7 +36,7 @@ func (p *pass) Wants(x *core.Incident) bool {
 	p.pace.tick()
 	at, followed := slices.BinarySearchFunc(p.Trails, x.Loc, func(t *trail, loc message.Loc) int { return cmp.Compare(t.Loc, loc) })
 	if !followed {
-		if p.closed || x.Loc <= p.Above || p.More && at == p.Limit || !p.selects(x) {
+		if p.closed || x.Loc <= p.Above || (p.More && at == p.Limit) || !p.selects(x) {
 			return false
 		}
 		if len(p.Trails) == p.Limit {
@@ -46,7 +46,7 @@ func (p *pass) Wants(x *core.Incident) bool {
 			p.Trails = p.Trails[:p.Limit-1]
 		}
 		p.Trails = slices.Insert(p.Trails, at, &trail{Loc: x.Loc, content: core.Content{Size: x.Size, Parts: slices.Clone(x.Parts)}})
-		p.late = p.late || x.Kind != core.IncidentPublished && p.Locs == nil
+		p.late = p.late || (x.Kind != core.IncidentPublished && p.Locs == nil)
 	}
 	p.current = p.Trails[at]
 	return x.Kind < core.IncidentWaiting || p.ending
@@ -65,7 +65,7 @@ func (p *pass) selects(x *core.Incident) bool {
 	if !p.hasKind(x.Kind) || otherQueue || forbidden {
 		return false
 	}
-	if !p.ending && (p.pastEnd() || x.Kind < core.IncidentWaiting && p.m.Stamp() < p.Since) {
+	if !p.ending && (p.pastEnd() || (x.Kind < core.IncidentWaiting && p.m.Stamp() < p.Since)) {
 		return false
 	}
 	if _, listed := slices.BinarySearch(p.Locs, x.Loc); p.Locs != nil && !listed {

@@ -80,7 +80,8 @@ func (s *Service) Find(ctx context.Context, r Request) (Result, error) {
 	}
 	var vhost core.RegisteredVhost
 	var exists bool
-	if s.o.Groups.View(groups.System, func(m *core.Machine) { vhost, exists = m.RegisteredVhost(r.Vhost) }); !exists {
+	s.o.Groups.View(groups.System, func(m *core.Machine) { vhost, exists = m.RegisteredVhost(r.Vhost) })
+	if !exists {
 		return Result{}, api.NotFound{Err: fmt.Errorf("no vhost '%s': search a backup for a deleted vhost", r.Vhost)}
 	}
 	now := s.o.Groups.Now(groups.System)

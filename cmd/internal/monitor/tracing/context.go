@@ -53,7 +53,7 @@ func (p *parent) parse(b []byte) bool {
 	}
 	version := digits[b[0]]<<4 | digits[b[1]]
 	flags := digits[b[54]]
-	if digits[b[0]]|digits[b[1]]|digits[b[53]]|flags > 15 || version == 0xff || len(b) > length && (version == 0 || b[length] != '-') {
+	if digits[b[0]]|digits[b[1]]|digits[b[53]]|flags > 15 || version == 0xff || (len(b) > length && (version == 0 || b[length] != '-')) {
 		return false
 	}
 	t1 := word(b[3:])

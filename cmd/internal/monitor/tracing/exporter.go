@@ -40,8 +40,8 @@ type destination struct {
 // CheckEndpoint validates the URL of a collector.
 func CheckEndpoint(text string) error {
 	u, err := url.Parse(text)
-	invalid := err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https"
-	if invalid && strings.Contains(text, "@") || err == nil && u.User != nil {
+	invalid := err != nil || u.Host == "" || (u.Scheme != "http" && u.Scheme != "https")
+	if (invalid && strings.Contains(text, "@")) || (err == nil && u.User != nil) {
 		return errors.New("has a password in its URL, which --print-config would show: set OTEL_EXPORTER_OTLP_HEADERS instead")
 	}
 	if invalid {

@@ -104,7 +104,7 @@ func TestAPublishersContextIsFoundWhereItsLibraryWritesIt(t *testing.T) {
 	} {
 		var p parent
 		found, malformed := p.read(c.r.Properties)
-		if found == (c.bad || c.absent) || malformed != c.bad || found && p.sampled != c.sampled {
+		if found == (c.bad || c.absent) || malformed != c.bad || (found && p.sampled != c.sampled) {
 			t.Errorf("%s: %+v, found %v, malformed %v", name, p, found, malformed)
 		}
 	}

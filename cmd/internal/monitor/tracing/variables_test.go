@@ -57,7 +57,7 @@ func TestNoValueOfAStandardVariableStopsANode(t *testing.T) {
 				if err != nil {
 					t.Fatalf("%q: %v", value, err)
 				}
-				if off := value == "true" && name == "SDK_DISABLED" || value == "none" && name == "TRACES_EXPORTER"; (x == nil) != off {
+				if off := (value == "true" && name == "SDK_DISABLED") || (value == "none" && name == "TRACES_EXPORTER"); (x == nil) != off {
 					t.Errorf("%q: tracing is off: %v", value, x == nil)
 				}
 				if err := x.Stop(t.Context()); err != nil {

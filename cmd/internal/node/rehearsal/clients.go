@@ -131,7 +131,7 @@ func (r *rehearsal) exchange(ctx context.Context) (string, error) {
 		if fragmented[v.Name] = v.Fragments != ""; v.Fragment > 0 {
 			return
 		}
-		if v.MaxQueues >= 0 && int64(v.Queues) >= v.MaxQueues || v.MaxConnections >= 0 && int64(v.Sessions) >= v.MaxConnections {
+		if (v.MaxQueues >= 0 && int64(v.Queues) >= v.MaxQueues) || (v.MaxConnections >= 0 && int64(v.Sessions) >= v.MaxConnections) {
 			full = append(full, v.Name)
 		} else {
 			vhosts = append(vhosts, v.Name)

@@ -209,11 +209,11 @@ func (j *job) status() api.BackupStatus {
 	s.VerifyError = errorText(j.verifyErr)
 	s.Damaged = slices.Sorted(maps.Values(r.Damaged))
 	s.Overdue = time.Since(j.started) > startGrace && now.Sub(cmp.Or(j.until, j.plan.Since)) > j.plan.allowedAge()
-	s.Overdue = s.Overdue || r.Backup != "" && j.late()
+	s.Overdue = s.Overdue || (r.Backup != "" && j.late())
 	switch {
 	case j.err != nil, j.verifyErr != nil, r.Damaged[j.current] != "", s.Overdue && j.current != "":
 		s.State = api.BackupFailing
-	case j.current == "" || r.Backup != j.current || j.plan.PointInTime && j.complete.IsZero():
+	case j.current == "" || r.Backup != j.current || (j.plan.PointInTime && j.complete.IsZero()):
 		s.State = api.BackupStarting
 	default:
 		s.State = api.BackupRunning

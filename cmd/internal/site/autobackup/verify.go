@@ -41,7 +41,7 @@ func (j *job) keepVerifying(ctx context.Context, place backup.Place) error {
 			return errReplace
 		}
 		all := j.s.now().Sub(r.Verified) >= seconds(j.plan.VerifyEverySeconds)
-		due := all || r.Backup != current || status.VerifyError != "" || len(r.Damaged) > 0 && time.Since(listed) > damageInterval
+		due := all || r.Backup != current || status.VerifyError != "" || (len(r.Damaged) > 0 && time.Since(listed) > damageInterval)
 		if current == "" || !due {
 			continue
 		}
@@ -77,7 +77,7 @@ func (j *job) verify(ctx context.Context, place backup.Place, last record, curre
 	related := backup.Related(list, j.s.o.Groups.ClusterID())
 	for _, b := range related {
 		fault := last.Damaged[b.ID]
-		if all || b.ID == current && last.Backup != current {
+		if all || (b.ID == current && last.Backup != current) {
 			if fault, err = j.firstFault(ctx, b); err != nil {
 				return err
 			}

@@ -72,7 +72,8 @@ func ParsePublicKeys(texts []string) (r Recipients, err error) {
 			}
 		}
 	}
-	if slices.Sort(r.names); len(r.keys) > recipientsMax {
+	slices.Sort(r.names)
+	if len(r.keys) > recipientsMax {
 		return r, fmt.Errorf("%d public keys were given, and at most %d are allowed", len(r.keys), recipientsMax)
 	}
 	if len(r.keys) > 0 {

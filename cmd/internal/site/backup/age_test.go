@@ -88,7 +88,7 @@ func TestKeysOfTheWrongKindAreRefusedAndNotShown(t *testing.T) {
 	for _, value := range []string{private, path, public[:len(public)-1], "", "missing"} {
 		_, err1 := ParseRecipients([]string{value})
 		_, err2 := ReadIdentities(value)
-		if err := errors.Join(err1, err2); err1 == nil || err2 == nil && value != "" || strings.Contains(err.Error(), private[20:40]) {
+		if err := errors.Join(err1, err2); err1 == nil || (err2 == nil && value != "") || strings.Contains(err.Error(), private[20:40]) {
 			t.Errorf("got %v", err)
 		}
 	}
@@ -115,7 +115,7 @@ func TestAnEncryptedBackupIsResumedAndVerifiedWithoutItsKeyAndRestoredWithIt(t *
 		files, _ := filepath.Glob(filepath.Join(o.To.String(), "*", "*"))
 		for _, name := range files {
 			text, _ := os.ReadFile(name)
-			if bytes.Contains(text, []byte("in the ")) || bytes.Contains(text, []byte("work")) && !strings.Contains(name, manifestName) {
+			if bytes.Contains(text, []byte("in the ")) || (bytes.Contains(text, []byte("work")) && !strings.Contains(name, manifestName)) {
 				t.Errorf("%s has plain text", name)
 			}
 			if !strings.Contains(name, "snapshot-0") && !strings.Contains(name, "00000001-") {

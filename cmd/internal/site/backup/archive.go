@@ -88,7 +88,7 @@ func (r *run) unpack(ctx context.Context, in *tar.Reader) (id string, names []st
 			return id, names, interrupted(err)
 		}
 		match := archivedName.FindStringSubmatch(header.Name)
-		if match == nil || id != "" && match[1] != id {
+		if match == nil || (id != "" && match[1] != id) {
 			return id, names, fmt.Errorf("the download has the unexpected file %q", header.Name)
 		}
 		id = match[1]

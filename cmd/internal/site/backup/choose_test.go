@@ -43,7 +43,7 @@ func TestTheNewestBackupThatCoversTheTimeIsRestored(t *testing.T) {
 		{time.Time{}, "x", "there is no backup x"},
 	} {
 		b, err := choose(list, x.id, x.at)
-		if err == nil && b.ID != x.want || err != nil && !strings.Contains(err.Error(), x.want) {
+		if (err == nil && b.ID != x.want) || (err != nil && !strings.Contains(err.Error(), x.want)) {
 			t.Errorf("%v of %q: %v, %v, want %s", x.at, x.id, b, err, x.want)
 		}
 	}

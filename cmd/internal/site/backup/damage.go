@@ -34,7 +34,7 @@ func (b *Backup) applyNotes() {
 	for _, note := range b.notes {
 		file := strings.Replace(note, "/"+notePrefix, "/", 1)
 		i := slices.IndexFunc(b.pieces, func(x pieceFile) bool { return x.Name == file })
-		if !b.usable() || i < 0 && strings.HasSuffix(file, pieceEnd) { // that log file was removed, or is behind a gap
+		if !b.usable() || (i < 0 && strings.HasSuffix(file, pieceEnd)) { // that log file was removed, or is behind a gap
 			continue
 		}
 		b.Fault = file + " has failed verification"

@@ -196,7 +196,7 @@ func TestEveryDamagedFileIsNamedAndPreventsTheRestore(t *testing.T) {
 			if _, err := restored(t, o.To, time.Time{}, into); err == nil || !strings.Contains(err.Error(), f.Name) {
 				t.Errorf("%s was changed, and restored: %v", f.Name, err)
 			}
-			if left, err := os.ReadDir(into.Data); err != nil && !errors.Is(err, os.ErrNotExist) || len(left) > 1 {
+			if left, err := os.ReadDir(into.Data); (err != nil && !errors.Is(err, os.ErrNotExist)) || len(left) > 1 {
 				t.Errorf("a refused restore has left %v, %v", left, err)
 			}
 			if err := os.WriteFile(at, was, 0o600); err != nil {

@@ -58,7 +58,7 @@ func Choose(list []*Backup, id string, at time.Time, progress func(done, total i
 }
 
 func choose(list []*Backup, id string, at time.Time) (*Backup, error) {
-	usable := slices.DeleteFunc(slices.Clone(list), func(b *Backup) bool { return !b.usable() || id != "" && b.ID != id })
+	usable := slices.DeleteFunc(slices.Clone(list), func(b *Backup) bool { return !b.usable() || (id != "" && b.ID != id) })
 	if len(usable) == 0 {
 		return nil, nothing(list, id)
 	}

@@ -74,7 +74,7 @@ func surplus(list []*Backup, current *Backup, keep int, intact func(*Backup) boo
 	saved := map[string]bool{} // the clusters of which an intact backup is kept
 	for _, b := range slices.Backward(series(list, current)) {
 		furthest := b.Cluster != current.Cluster && b.written().Equal(last[b.Cluster])
-		needed := keep > 0 || (furthest || !saved[b.Cluster]) && current.From.Sub(last[b.Cluster]) < clusterExpiry
+		needed := keep > 0 || ((furthest || !saved[b.Cluster]) && current.From.Sub(last[b.Cluster]) < clusterExpiry)
 		switch {
 		case needed && intact(b):
 			keep--
@@ -98,7 +98,7 @@ func series(list []*Backup, current *Backup) []*Backup {
 	}
 	last := lastBackups(list)
 	return slices.DeleteFunc(Related(list, current.Cluster), func(b *Backup) bool {
-		return !b.readable() || b.Cluster != current.Cluster && last[b.Cluster].After(began)
+		return !b.readable() || (b.Cluster != current.Cluster && last[b.Cluster].After(began))
 	})
 }
 

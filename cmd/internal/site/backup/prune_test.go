@@ -208,7 +208,7 @@ func runAndDamage(t *testing.T, random *rand.Rand) {
 			t.Fatal("the run reports a damaged backup as taken")
 		case damages == "" && (failedReads <= 1 || way == "link") && err != nil:
 			t.Fatalf("the run fails although its backup is intact: %v", err)
-		case damages == "" && failedReads == 0 && (len(left) == 0 || len(left) > o.Keep && way != "continuous" || len(left) > o.Keep+1):
+		case damages == "" && failedReads == 0 && (len(left) == 0 || (len(left) > o.Keep && way != "continuous") || len(left) > o.Keep+1):
 			t.Fatalf("the intact backups are %v", left)
 		}
 		for range random.IntN(2) {

@@ -33,7 +33,7 @@ func (b *Backup) readPieces(ctx context.Context, pieces []pieceFile) iter.Seq2[p
 		var bytes int64
 		for i, x := range pieces {
 			for _, next := range pieces[i+len(ahead):] {
-				if len(ahead) == aheadPieces || len(ahead) > 0 && bytes+next.Bytes > aheadBytes {
+				if len(ahead) == aheadPieces || (len(ahead) > 0 && bytes+next.Bytes > aheadBytes) {
 					break
 				}
 				done := make(chan fetched, 1)

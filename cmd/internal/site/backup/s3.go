@@ -56,7 +56,7 @@ func openBucket(ctx context.Context, where string, o PlaceOptions) (Place, error
 	}
 	endpoint, err := url.Parse(cmp.Or(o.Endpoint, os.Getenv("AWS_ENDPOINT_URL_S3"),
 		os.Getenv("AWS_ENDPOINT_URL"), "https://s3.amazonaws.com"))
-	if err != nil || endpoint.Host == "" || endpoint.Scheme != "https" && endpoint.Scheme != "http" {
+	if err != nil || endpoint.Host == "" || (endpoint.Scheme != "https" && endpoint.Scheme != "http") {
 		return nil, errors.New("--s3-endpoint or AWS_ENDPOINT_URL must have the form https://HOST[:PORT]")
 	}
 	who, err := o.credentials()
@@ -218,7 +218,8 @@ func (d *download) Read(p []byte) (int, error) {
 	if err == nil || d.at >= d.size || d.ctx.Err() != nil {
 		return n, err
 	}
-	if d.tries++; d.tries > s3Tries {
+	d.tries++
+	if d.tries > s3Tries {
 		return n, fmt.Errorf("%s/%s was interrupted after %d of %d bytes: %w", d.b.where, d.name, d.at, d.size, err)
 	}
 	_ = d.body.Close()

@@ -51,7 +51,7 @@ func stallEveryKindOfTransfer(t *testing.T) {
 		if r.Method == http.MethodPut && r.Header.Get("Content-Md5") == "" {
 			t.Errorf("%s has no checksum", r.URL)
 		}
-		if _, again := seen.LoadOrStore(kind, true); again || r.Method != http.MethodPut && r.Method != http.MethodGet {
+		if _, again := seen.LoadOrStore(kind, true); again || (r.Method != http.MethodPut && r.Method != http.MethodGet) {
 			return false
 		}
 		if r.Method == http.MethodGet {

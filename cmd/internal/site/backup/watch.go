@@ -188,7 +188,7 @@ func (w *watch) serving(cluster string) (list []int, answer wire.BeatAnswer) {
 	defer w.mu.Unlock()
 	for i := range w.nodes {
 		n := &w.nodes[i]
-		if n.unfit() != "" || w.now().Sub(n.asked) > fresh || cluster != "" && n.Cluster != cluster {
+		if n.unfit() != "" || w.now().Sub(n.asked) > fresh || (cluster != "" && n.Cluster != cluster) {
 			continue
 		}
 		if len(list) > 0 && n.Cluster != answer.Cluster {
@@ -212,7 +212,7 @@ func (w *watch) why() (err error, passes bool) {
 	var all []string
 	for i := range w.nodes {
 		n := &w.nodes[i]
-		passes = passes || n.asked.IsZero() || n.err != nil && !link.Refused(n.err)
+		passes = passes || n.asked.IsZero() || (n.err != nil && !link.Refused(n.err))
 		if why := n.unfit(); why != "" {
 			all = append(all, w.addresses[i]+": "+why)
 		}

@@ -204,7 +204,8 @@ func (d *run) rehearse(ctx context.Context) bool {
 			if in.Decode(&e) != nil {
 				break
 			}
-			if d.note(e); e.Check != nil && e.Check.Result == api.DrillFailed {
+			d.note(e)
+			if e.Check != nil && e.Check.Result == api.DrillFailed {
 				return false
 			}
 		}

@@ -125,14 +125,16 @@ func checkLease(r leaseRules, length time.Duration) (promoted int, overlap bool)
 	for stack := []leaseWorld{first}; len(stack) > 0; {
 		w, stack = stack[len(stack)-1], stack[:len(stack)-1]
 		if p, _ = w.sites(); w.promoted {
-			if promoted++; w.primary.Keeps(&p, w.now) {
+			promoted++
+			if w.primary.Keeps(&p, w.now) {
 				return promoted, true
 			}
 		}
 		for _, step := range steps {
 			next = w
 			p, s = w.sites()
-			if step(&next, &p, &s); next.now > modelNow+length || next == w {
+			step(&next, &p, &s)
+			if next.now > modelNow+length || next == w {
 				continue
 			}
 			if h := maphash.Comparable(seed, next); !seen[h] {

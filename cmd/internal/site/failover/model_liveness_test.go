@@ -52,7 +52,8 @@ func (m *model) recovers(w world, p, lost int) bool {
 		for i := range sites {
 			s, n := &sites[i], &nodes[i]
 			s.Led, s.Proven = now, now
-			if n.Observe(s, now); lost != lostWitness {
+			n.Observe(s, now)
+			if lost != lostWitness {
 				n.Read(s, m.records.last(w.records), n.Known, now, now)
 			}
 		}
@@ -62,7 +63,7 @@ func (m *model) recovers(w world, p, lost int) bool {
 				w.clusters[p+1].replayed[g] = uint8(h.len() - 1)
 			}
 		}
-		confirms := lost == lostWitness || !sites[0].Guards[0].Holds() && !sites[0].Guards[1].Holds()
+		confirms := lost == lostWitness || (!sites[0].Guards[0].Holds() && !sites[0].Guards[1].Holds())
 		if lost != lostPrimary && !sites[0].Stopped && confirms && nodes[0].Serves(&sites[0], now) {
 			return true
 		}

@@ -184,7 +184,8 @@ func (m *model) notes(w *world, i int) (notes []Note) {
 		}
 		return notes
 	}
-	if add(Note{}); i+1 == len(names) || !w.clusters[i+1].exists {
+	add(Note{})
+	if i+1 == len(names) || !w.clusters[i+1].exists {
 		return notes
 	}
 	peer := &w.clusters[i+1]
@@ -456,7 +457,8 @@ func TestNoReachableStateLosesAMessageOrNeedsAllThreeParties(t *testing.T) {
 	for _, s := range scopes() {
 		t.Run(s.name, func(t *testing.T) {
 			states, violation := check(realRules, s)
-			if t.Logf("%d states", states); violation != "" {
+			t.Logf("%d states", states)
+			if violation != "" {
 				t.Fatal(violation)
 			}
 		})

@@ -36,7 +36,7 @@ func Decide(s *Site, n *Node, now Time) Action {
 	case n.Leads == 0, s.Held():
 		return Action{}
 	case n.Known.Seq > s.State.Seen.Seq && !n.Known.renews(s.State.Seen):
-		return save(s, func(st *State) { st.Seen, st.Won = n.Known, st.Won || s.Standby && s.owns(n.Known) })
+		return save(s, func(st *State) { st.Seen, st.Won = n.Known, st.Won || (s.Standby && s.owns(n.Known)) })
 	case s.Standby:
 		return decideStandby(s, n, now)
 	}
@@ -104,7 +104,7 @@ func release(s *Site, r Record) (even entry.Guard, ok bool) {
 		}
 	}
 	return even, slices.ContainsFunc(s.Guards, func(g entry.Guard) bool {
-		return even.Over(g) && (g.Holds() || even.Off && g.On())
+		return even.Over(g) && (g.Holds() || (even.Off && g.On()))
 	})
 }
 
@@ -134,7 +134,7 @@ func decideHeld(s *Site, n *Node, top entry.Guard, now Time) Action {
 		return Action{}
 	case r.Guard < top.Number && !set.Paused && s.common() == top && paired && n.Peer.Replayed == top.Number:
 		return write(s, n, s.Generation, top)
-	case s.sound(now) && (!within(n.Lease, set.fresh(), now) || paired && n.Peer.Bid == r.Seq): // rule Renew: extend the lease
+	case s.sound(now) && (!within(n.Lease, set.fresh(), now) || (paired && n.Peer.Bid == r.Seq)): // rule Renew: extend the lease
 		return write(s, n, s.Generation, entry.Guard{Number: r.Guard, Standby: r.Standby})
 	}
 	return Action{}
@@ -175,7 +175,7 @@ func decideStandby(s *Site, n *Node, now Time) Action {
 			st.Seen = r
 		})
 	case top.Holds() && top.Standby == s.Cluster && st.Waiver < top.Number &&
-		(set.Paused || !set.Enabled || n.Peer.Stranded && within(n.PeerAt, set.lease(), now)):
+		(set.Paused || !set.Enabled || (n.Peer.Stranded && within(n.PeerAt, set.lease(), now))):
 		return save(s, func(st *State) { st.Waiver = top.Number }) // rule Waive: promise not to take over
 	}
 	return Action{}

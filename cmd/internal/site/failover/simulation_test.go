@@ -312,7 +312,7 @@ func (x *simulation) act(place int, n *simNode, a Action) {
 			case !x.up(place):
 			case a.Kind == Save && a.State.Revision == c.site.State.Revision+1:
 				c.site.State = a.State
-			case (a.Kind == GuardAll || a.Kind == GuardData && g > 0) && x.over(a.Guard, c.site.Guards[g]):
+			case (a.Kind == GuardAll || (a.Kind == GuardData && g > 0)) && x.over(a.Guard, c.site.Guards[g]):
 				c.setGuard(g, a.Guard)
 				if c.logs[g] = append(c.logs[g], simEntry{guard: &a.Guard}); !a.Guard.Holds() && !c.site.Stopped {
 					c.released[g] = len(c.logs[g])
@@ -348,7 +348,8 @@ func (x *simulation) audit() string {
 func (x *simulation) step() (violation string) {
 	x.now += simInterval
 	x.disturb()
-	if x.quiet += simInterval; !x.calm || !x.linked() {
+	x.quiet += simInterval
+	if !x.calm || !x.linked() {
 		x.quiet = 0
 	}
 	events := x.events
@@ -412,7 +413,8 @@ func TestSimulatedFailoversLoseNoConfirmAndEndProtected(t *testing.T) {
 		}
 		promotions += x.record.Generation
 	}
-	if t.Logf("%d promotions in %d runs", promotions, runs); runs > 1 && promotions < uint64(runs)/2 {
+	t.Logf("%d promotions in %d runs", promotions, runs)
+	if runs > 1 && promotions < uint64(runs)/2 {
 		t.Error("the runs are too quiet to show anything")
 	}
 }

@@ -60,7 +60,7 @@ func TestEachWeakenedVariantFails(t *testing.T) {
 			return a
 		})},
 		{"unordered guards", loss, with(func(r *rules) {
-			r.over = func(g, o entry.Guard) bool { return g.Over(o) || g.Number == 2 && o.Number == 3 }
+			r.over = func(g, o entry.Guard) bool { return g.Over(o) || (g.Number == 2 && o.Number == 3) }
 		})},
 		{"guarding group 0 alone", loss, deciding(func(s *Site, n *Node, now Time) Action {
 			site, node := *s, *n

@@ -30,7 +30,7 @@ func Accept(ctx context.Context, port *Port, log *slog.Logger, waiting func(reas
 	k, cfg := port.keys, port.cfg
 	// No invitation is needed after a rejoin, which sets --link-source, or by a joining node, whose
 	// cluster reports its key to the other site.
-	if cfg.PairFile == "" || cfg.LinkSource != "" || cfg.Join != "" && k.dir.Fresh() {
+	if cfg.PairFile == "" || cfg.LinkSource != "" || (cfg.Join != "" && k.dir.Fresh()) {
 		return nil, nil
 	}
 	v, err := readInvitation(port.host, cfg.PairFile)

@@ -86,7 +86,7 @@ func (r *register) issue(n issued, now time.Time) {
 func (r *register) spent(i issued, now time.Time) bool {
 	other := &r.Pair.Other
 	missing := func(id uint64) bool { return find(other.Nodes, id).ID == 0 }
-	return now.UnixMilli() > i.Expires || i.Cluster != "" && (i.ID != other.Invitation || !slices.ContainsFunc(i.Members, missing))
+	return now.UnixMilli() > i.Expires || (i.Cluster != "" && (i.ID != other.Invitation || !slices.ContainsFunc(i.Members, missing)))
 }
 
 // Revoke unpins the keys of the other site, and withdraws every invitation. It then leaves the

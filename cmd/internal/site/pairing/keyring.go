@@ -141,7 +141,7 @@ func (k *Keyring) Sources() []string { return addresses(k.Pair().Other.Nodes) }
 // settings have a token or a CA for a --link-source that is not the paired site.
 func (k *Keyring) Applies(cfg *config.Config) bool {
 	other := func(a string) bool { return slices.Contains(k.Sources(), a) }
-	return k.Paired() && (cfg.LinkSource == "" || cfg.LinkTokenFile == "" && cfg.LinkTLSCA == "" ||
+	return k.Paired() && (cfg.LinkSource == "" || (cfg.LinkTokenFile == "" && cfg.LinkTLSCA == "") ||
 		slices.ContainsFunc(cfg.LinkSources(), other))
 }
 

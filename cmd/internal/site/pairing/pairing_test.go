@@ -112,7 +112,7 @@ func TestAnInvitationAdmitsEachNodeOfOneClusterOnce(t *testing.T) {
 			Members: []uint64{1, 2, 3},
 			Cluster: "c",
 		}, step.key, time.UnixMilli(step.at))
-		if (err == nil) != (step.want == "") || err != nil && !strings.Contains(err.Error(), step.want) ||
+		if (err == nil) != (step.want == "") || (err != nil && !strings.Contains(err.Error(), step.want)) ||
 			errors.As(err, new(refusal)) != step.final {
 			t.Fatalf("%+v: %v", step, err)
 		}

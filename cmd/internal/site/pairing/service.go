@@ -116,7 +116,7 @@ func (s *Service) Trusted(r *http.Request) bool {
 		return false
 	}
 	// The key may have been pinned a moment ago, through another node.
-	return s.keys.trusts(key) || s.adopt() == nil && s.keys.trusts(key)
+	return s.keys.trusts(key) || (s.adopt() == nil && s.keys.trusts(key))
 }
 
 // read returns the cluster's replicated pairing state as this node has applied it.

@@ -111,7 +111,7 @@ func (s *Service) mayLeave(o *offer) bool {
 		return false
 	}
 	if own == o.Former { // a node that returns late has missed the fence, and finds no leader
-		return s.superseded() || s.leaderless() && o.Generation.Over(s.groups.Link(groups.System).Generation)
+		return s.superseded() || (s.leaderless() && o.Generation.Over(s.groups.Link(groups.System).Generation))
 	}
 	// The standby cluster that a rejoin is forming may be replaced by another until it has two voters.
 	return s.joined != nil && s.joined.Former == o.Former && s.groups.Link(groups.System).Role != core.RolePromoted &&

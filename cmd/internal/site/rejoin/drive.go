@@ -168,7 +168,7 @@ func (s *Service) drive(ctx context.Context, d *driver) {
 		return
 	}
 	p, revision, ok := s.load()
-	if !ok || p.State == api.RejoinDone || p.State == api.RejoinNone && (!s.o.Automatic() || p.Revival > 0) {
+	if !ok || p.State == api.RejoinDone || (p.State == api.RejoinNone && (!s.o.Automatic() || p.Revival > 0)) {
 		return
 	}
 	before, _ := json.Marshal(p)
@@ -188,7 +188,8 @@ func (s *Service) drive(ctx context.Context, d *driver) {
 	p.advance(answers, d, time.Now(), s.o.RepickAfter)
 	if p.State == api.RejoinDone && !o.Lossless && s.groups.Link(groups.System).SwitchState != core.SwitchAccepted {
 		if ids := unexamined(answers); len(ids) > 0 {
-			if d.surveys++; d.surveys < lastSurveys {
+			d.surveys++
+			if d.surveys < lastSurveys {
 				return
 			}
 			p.Reason = fmt.Sprintf("the groups %.200s may have unreplicated messages that were not exported: "+

@@ -85,7 +85,7 @@ func (f formerData) replaced(cluster string) (exported time.Time, err error) {
 		return exported, errors.New("its unreplicated messages were exported only in part")
 	}
 	succeeded := slices.ContainsFunc(f.joined.predecessors(), func(p predecessor) bool { return p.Cluster == cluster })
-	if f.joined == nil || !succeeded && mark.Size() > 0 {
+	if f.joined == nil || (!succeeded && mark.Size() > 0) {
 		return exported, errors.New("the present cluster does not continue its history")
 	}
 	if slices.ContainsFunc(f.groups, func(l core.Link) bool { return l.Role == core.RolePrimary || l.Diverged != 0 }) {

@@ -129,7 +129,7 @@ func (r *record) finishUndo(dir *datadir.Dir) error {
 // interrupted while it moved that data aside or before it had made any.
 func Unfinished(dir *datadir.Dir) bool {
 	aside := SetAside(dir)
-	return dir.Fresh() && len(aside) > 0 || slices.Contains(aside, dir.Identity().ClusterID) && !hasLog(dir)
+	return (dir.Fresh() && len(aside) > 0) || (slices.Contains(aside, dir.Identity().ClusterID) && !hasLog(dir))
 }
 
 func hasLog(dir *datadir.Dir) bool {

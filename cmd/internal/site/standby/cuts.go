@@ -41,7 +41,7 @@ func (s *Site) Cuts(former string) ([]wire.Cut, error) {
 	for _, g := range s.groups.All() {
 		l := s.groups.Link(g)
 		switch {
-		case g == groups.System && l.Role == core.RolePrimary || l.Role == core.RolePromoted && l.Source != former:
+		case (g == groups.System && l.Role == core.RolePrimary) || (l.Role == core.RolePromoted && l.Source != former):
 			return nil, fmt.Errorf("%w: this cluster was not promoted in place of cluster %s", source.ErrConflict, former)
 		case l.Revived():
 			return nil, fmt.Errorf("%w: this cluster was revived, and has not replicated from cluster %s", source.ErrConflict, former)

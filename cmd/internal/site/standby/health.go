@@ -170,7 +170,7 @@ func (s *Site) AdoptFences(addresses []string) {
 func (s *Site) Forget(name string) bool {
 	known := false
 	for _, h := range s.groups.Node().Holds() {
-		if h.Name == name || name == EveryStandby && kindOf(h.Name) != health.KindBackup {
+		if h.Name == name || (name == EveryStandby && kindOf(h.Name) != health.KindBackup) {
 			known = true
 			s.groups.Node().Unhold(h.Name)
 		}

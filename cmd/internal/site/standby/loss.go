@@ -57,7 +57,7 @@ func findSuccessor(fence core.Fence, holds []replication.Hold) successor {
 	found := successor{cluster: fence.By.Cluster}
 	var last *replication.Hold
 	for i, h := range holds {
-		fits := h.Name == ReaderName(found.cluster) || found.cluster == "" && kindOf(h.Name) == health.KindStandby
+		fits := h.Name == ReaderName(found.cluster) || (found.cluster == "" && kindOf(h.Name) == health.KindStandby)
 		if fits && (last == nil || h.Silent < last.Silent) {
 			last = &holds[i]
 		}

@@ -21,7 +21,7 @@ const rivalMemory = 15 * time.Second
 // fromRival reports whether a request for a fence comes from this cluster's rival.
 func (h *switchover) fromRival(f wire.Fence) bool {
 	own := h.s.groups.Link(groups.System)
-	return f.Revived && f.Cluster == h.s.o.Node.ClusterID() || own.Revived() && f.Generation.Cluster == own.Source
+	return (f.Revived && f.Cluster == h.s.o.Node.ClusterID()) || (own.Revived() && f.Generation.Cluster == own.Source)
 }
 
 // rivalry returns why this cluster has a rival, or "".

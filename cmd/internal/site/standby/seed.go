@@ -107,7 +107,7 @@ func FetchSeed(
 	progress func(done, total int64),
 ) (*Seed, error) {
 	r, err := readSeed(dir)
-	if err != nil || r != nil && r.Whole {
+	if err != nil || (r != nil && r.Whole) {
 		return r, err
 	}
 	if r == nil {

@@ -55,7 +55,7 @@ func (h *switchover) Drain(ctx context.Context, d wire.Drain) (wire.DrainAnswer,
 	err := h.everywhere(ctx, func(uint64) entry.Command { return drain },
 		// A group that drains for another switchover still needs this command. The state machine keeps
 		// the shorter of the two drain times.
-		func(l core.Link) bool { return l.Fence.Drain != 0 && l.Fence.Switch == d.Switch || l.Fence.Fenced })
+		func(l core.Link) bool { return (l.Fence.Drain != 0 && l.Fence.Switch == d.Switch) || l.Fence.Fenced })
 	if err != nil {
 		return wire.DrainAnswer{State: "draining"}, err
 	}

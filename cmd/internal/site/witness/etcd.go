@@ -35,7 +35,8 @@ type etcdAnswer struct {
 func (e *etcd) post(ctx context.Context, path, session string, request object) (result etcdAnswer, err error) {
 	body, _ := json.Marshal(request) // it holds only strings and bytes
 	r := e.request(ctx, http.MethodPost, path, nil, body)
-	if r.Header.Set("Content-Type", "application/json"); session != "" {
+	r.Header.Set("Content-Type", "application/json")
+	if session != "" {
 		r.Header.Set("Authorization", session)
 	}
 	a, err := e.do(r)

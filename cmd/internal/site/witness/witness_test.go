@@ -56,7 +56,7 @@ func TestAURLThatNamesNoWitnessIsRefusedWithTheRemedy(t *testing.T) {
 		"s3://key:se/cret@h/bucket/mq": "--witness-token-file",
 	} {
 		_, err := config.ParseWitnessURL(text)
-		if (err == nil) != (want == "") || err != nil && (!strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "cret")) {
+		if (err == nil) != (want == "") || (err != nil && (!strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "cret"))) {
 			t.Errorf("%q: %v, want %q", text, err, want)
 		}
 	}

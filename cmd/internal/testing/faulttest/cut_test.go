@@ -90,7 +90,8 @@ func (k *cutter) atSync(file string) {
 	if ofLog(file) {
 		every = k.pace.ofLog
 	}
-	if k.syncs++; len(k.images) >= k.limit || k.rng.IntN(every) != 0 {
+	k.syncs++
+	if len(k.images) >= k.limit || k.rng.IntN(every) != 0 {
 		return
 	}
 	time.Sleep(syncHold)

@@ -267,7 +267,7 @@ func TestDamageBeforeTheLogsTailStopsTheNodeNamingFileAndOffset(t *testing.T) {
 		t.Fatal("a node boots over a damaged log")
 	}
 	var d *log.DamageError
-	if !errors.As(err, &d) || !strings.HasSuffix(damaged, d.File) && d.File != damaged || d.Offset <= 0 || d.Offset > at {
+	if !errors.As(err, &d) || (!strings.HasSuffix(damaged, d.File) && d.File != damaged) || d.Offset <= 0 || d.Offset > at {
 		t.Errorf("damage of %s at %d is told as %v", damaged, at, err)
 	}
 }

@@ -60,7 +60,7 @@ func choose(all []suite, only string) ([]suite, error) {
 	}
 	var chosen []suite
 	for _, s := range all {
-		if len(names) == 0 && !s.onRequest || slices.ContainsFunc(names, s.hasName) {
+		if (len(names) == 0 && !s.onRequest) || slices.ContainsFunc(names, s.hasName) {
 			chosen = append(chosen, s)
 		}
 	}

@@ -78,7 +78,7 @@ func report(events io.Reader, out io.Writer) bool {
 				fmt.Fprintf(&summary, "FAILED %s\n%s", key, strings.Join(first[:min(len(first), summaryLines)], ""))
 			}
 			for k, o := range output {
-				if k == key || e.Test == "" && strings.HasPrefix(k, key) {
+				if k == key || (e.Test == "" && strings.HasPrefix(k, key)) {
 					fmt.Fprint(out, o)
 					delete(output, k)
 				}

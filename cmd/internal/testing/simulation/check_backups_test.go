@@ -120,7 +120,7 @@ func (p *backupPromises) observe(n *Node, seen []commits) ([]commits, error) {
 	_ = p.observer.Get(n, backupPath, &status) // a node that does not answer promises nothing
 	current, exists := p.accept(status.Backup)
 	for len(seen) > 0 && asked.Sub(seen[0].at) > promisedDelay {
-		promised := p.always.Load() || status.State == api.BackupRunning && seen[0].history == current
+		promised := p.always.Load() || (status.State == api.BackupRunning && seen[0].history == current)
 		if promised && !p.stored(seen[0]) {
 			return nil, fmt.Errorf("no intact backup has the entries that were committed %v ago, and %s reports %q until %v:\n%s",
 				asked.Sub(seen[0].at), n.Name, status.State, status.Until, p.compare(seen[0]))
@@ -193,7 +193,7 @@ func (p *backupPromises) served(r *http.Request) {
 func (p *backupPromises) noteFile(key string) {
 	id, name, inBackup := strings.Cut(strings.TrimPrefix(key, storePrefix), "/")
 	isManifest := strings.HasPrefix(name, "manifest-")
-	if !inBackup || !isManifest && !strings.HasPrefix(name, "0") {
+	if !inBackup || (!isManifest && !strings.HasPrefix(name, "0")) {
 		return
 	}
 	file, err := p.store.memory.GetObject(storeBucket, key, nil)

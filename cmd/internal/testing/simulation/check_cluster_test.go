@@ -41,7 +41,7 @@ func Healthy(w *World) error {
 		if err := w.Operator.Get(n, "/api/status", &status); err != nil {
 			return err
 		}
-		if !status.Ready || status.Verdict != "ok" && status.Verdict != "warning" {
+		if !status.Ready || (status.Verdict != "ok" && status.Verdict != "warning") {
 			return fmt.Errorf("%s reports %s: %s; %+v", n.Name, status.Verdict, status.Summary, status.Problems)
 		}
 	}

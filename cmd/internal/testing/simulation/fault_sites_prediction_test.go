@@ -215,7 +215,7 @@ func StopNodeOfPairThatMayStop(w *World, random *rand.Rand) (end func()) {
 	return harmNode(w, random, func(n *Node) func() {
 		var health api.Health
 		err := w.Operator.Get(n, "/health/may-stop", &health)
-		if err != nil || health.Reason == "single node cluster" && slices.Contains(primaryNodes(w), n) {
+		if err != nil || (health.Reason == "single node cluster" && slices.Contains(primaryNodes(w), n)) {
 			w.Eventf("%s is not stopped: %s (error: %v)", n.Name, health.Reason, err)
 			return nothing
 		}

@@ -57,7 +57,7 @@ func vhostMovesEnded(w *World) error {
 	err := w.Operator.Get(primaryNodes(w)[0], "/api/vhosts", &vhosts)
 	for _, v := range vhosts {
 		failed := v.Move != nil && v.Move.Step == api.VhostMoveFailed
-		if v.Move.Running() || failed && !strings.Contains(v.Move.Reason, "quorum") && !strings.Contains(v.Move.Reason, "standby") {
+		if v.Move.Running() || (failed && !strings.Contains(v.Move.Reason, "quorum") && !strings.Contains(v.Move.Reason, "standby")) {
 			return fmt.Errorf("/%s has the move %+v", v.Name, v.Move)
 		}
 	}

@@ -274,7 +274,7 @@ func (d *disasterRun) hasCluster(s *Site, text string) bool {
 func (d *disasterRun) withRole(role string) []*Node {
 	return slices.DeleteFunc(d.up(d.Nodes()), func(n *Node) bool {
 		l, answers := d.links[n]
-		return !answers || l.Fenced || l.Contest != nil && l.Contest.Blocks || (l.Role == api.RoleStandby) != (role == api.RoleStandby)
+		return !answers || l.Fenced || (l.Contest != nil && l.Contest.Blocks) || (l.Role == api.RoleStandby) != (role == api.RoleStandby)
 	})
 }
 

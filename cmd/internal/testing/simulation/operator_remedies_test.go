@@ -132,7 +132,7 @@ func (d *disasterRun) conditionHolds(sentence string, speaker *Node, about []str
 	case strings.HasPrefix(subject, "every node of the primary"):
 		return len(d.surviving(other.Nodes)) == 0
 	case strings.Contains(sentence, "standby forget") || clusterID.MatchString(subject):
-		return d.gone(other) || d.answers(other) && !d.hasCluster(other, sentence)
+		return d.gone(other) || (d.answers(other) && !d.hasCluster(other, sentence))
 	case strings.Contains(subject, "to be emptied"): // the operator's choice, if the other site cannot serve either
 		return d.gone(other) || !slices.ContainsFunc(slices.Concat(d.withRole(api.RolePrimary), d.withRole(api.RoleStandby)),
 			func(n *Node) bool { return n.Site == other })
@@ -179,7 +179,7 @@ func (d *disasterRun) printedSteps() (steps []remedyStep, texts []string) {
 	for _, n := range d.surviving(d.Nodes()) {
 		var problems []api.Problem
 		_, answers := d.links[n]
-		if !n.Running() || !answers && d.answers(n.Site) && n.process.abandoned.Load() { // the others speak for it
+		if !n.Running() || (!answers && d.answers(n.Site) && n.process.abandoned.Load()) { // the others speak for it
 			continue
 		}
 		if err := d.Operator.Get(n, "/api/problems", &problems); err != nil {

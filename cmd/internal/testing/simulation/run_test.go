@@ -131,7 +131,8 @@ func watchClock(run replay.Run, j *journal, seconds *atomic.Int64) (stop func())
 			return
 		}
 		stacks := bubbleStacks()
-		if blocked++; !waitsForMutex.MatchString(stacks) || canRun.MatchString(stacks) {
+		blocked++
+		if !waitsForMutex.MatchString(stacks) || canRun.MatchString(stacks) {
 			blocked = 0
 		}
 		var cause string

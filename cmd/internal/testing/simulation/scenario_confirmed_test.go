@@ -207,7 +207,8 @@ func (l *jobLedger) publish(c scriptedClient, jobs int, pause time.Duration) {
 // receive records and acknowledges a delivery. A repeat must be flagged.
 func (l *jobLedger) receive(d amqp.Delivery) {
 	l.mu.Lock()
-	if l.delivered[string(d.Body)]++; l.delivered[string(d.Body)] > 1 && !d.Redelivered {
+	l.delivered[string(d.Body)]++
+	if l.delivered[string(d.Body)] > 1 && !d.Redelivered {
 		l.world.Errorf("%s is delivered again without the flag", d.Body)
 	}
 	l.mu.Unlock()

@@ -38,7 +38,8 @@ func publishKeys(n *Node, keys ...string) {
 			pending, err := c.PublishWithDeferredConfirm(exchange, "own", false, false,
 				amqp.Publishing{Headers: amqp.Table{header: key}, Body: []byte(key)})
 			w.Must("publish", err)
-			if nextFrom(w, "a confirm", pending.Done()); !pending.Acked() {
+			nextFrom(w, "a confirm", pending.Done())
+			if !pending.Acked() {
 				w.Errorf("%s is not confirmed at %s", key, address)
 			}
 			for _, m := range []*amqp10.Message{

@@ -63,7 +63,7 @@ func TestAStandbyAndABackupFollowWhileEveryGroupMoves(t *testing.T) {
 			w.Must("count the groups", fmt.Errorf("the restore has %d, and the promotion %d", len(restored.Groups), len(report.Groups)))
 		}
 		for i, g := range restored.Groups {
-			if cut := report.Groups[i]; g.Index == cut.Position.Index && g.Fingerprint != cut.Fingerprint || g.Index < moved[i].Applied {
+			if cut := report.Groups[i]; (g.Index == cut.Position.Index && g.Fingerprint != cut.Fingerprint) || g.Index < moved[i].Applied {
 				w.Errorf("group %d is restored to %+v; it had moved at %d, and the standby was cut at %+v", i, g, moved[i].Applied, cut)
 			}
 		}

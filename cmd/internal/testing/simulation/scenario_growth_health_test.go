@@ -16,7 +16,7 @@ func (n *Node) awaitOnlyProblems(want ...string) {
 	n.world.Await(fmt.Sprintf("%s reports the problems %v", n.Name, want), func() error {
 		s := mustGet[api.Status](n, "/api/status")
 		same := slices.EqualFunc(s.Problems, want, func(p api.Problem, id string) bool { return p.ID == id })
-		if !same || len(want) == 0 && s.Verdict != api.VerdictOK {
+		if !same || (len(want) == 0 && s.Verdict != api.VerdictOK) {
 			return fmt.Errorf("it reports %s: %+v", s.Verdict, s.Problems)
 		}
 		return nil

@@ -203,7 +203,8 @@ func TestTheHistoryWindowKeepsTruncatedLogWithinItsLimits(t *testing.T) {
 		}
 		restart(0.01, 4<<30)
 		time.Sleep(2 * time.Minute)
-		if want("after the window's time", 0, false); segments() > 6 {
+		want("after the window's time", 0, false)
+		if segments() > 6 {
 			w.Errorf("%v segments outlast the window's time", segments())
 		}
 		states := func() int {
@@ -214,7 +215,8 @@ func TestTheHistoryWindowKeepsTruncatedLogWithinItsLimits(t *testing.T) {
 		floor := n.Config.DiskFreeMin
 		n.Config.DiskFreeMin = "1000TB"
 		restart(1, 4<<30)
-		if time.Sleep(5 * time.Second); before < 1 || states() > 0 {
+		time.Sleep(5 * time.Second)
+		if before < 1 || states() > 0 {
 			w.Errorf("%d of %d saved states remain on a full disk", states(), before)
 		}
 		n.Config.DiskFreeMin = floor

@@ -21,7 +21,8 @@ func TestARejoinReplacesItsFirstNodeOnlyIfThatMakesNoProgress(t *testing.T) {
 		for _, n := range p.primary.Nodes {
 			n.Export = func(_ *datadir.Dir, _ map[uint64]uint64, _ io.Writer, advanced func()) ([]uint64, error) {
 				for seconds, first := 0, !begun.Swap(true); first && seconds < 80; seconds++ {
-					if time.Sleep(time.Second); advances {
+					time.Sleep(time.Second)
+					if advances {
 						advanced()
 					}
 				}
@@ -64,7 +65,8 @@ func TestOnlyAFailoverThatMayLoseConfirmsReportsLostMessages(t *testing.T) {
 			_, err := io.WriteString(to, "{}\n")
 			return []uint64{1}, err
 		}
-		if p.start(); lossy {
+		p.start()
+		if lossy {
 			former.awaitSubmit("PUT", linkPolicyPath, linkPolicy(`{"link-confirm":"bounded"}`))
 		}
 		p.protect()

@@ -140,7 +140,7 @@ func (n *Node) stoppedOptions() node.Options {
 // wantPoint checks a stated recovery point: it must precede the lost messages, and not be vacuous.
 func (d *disaster) wantPoint(point *int64) {
 	d.t.Helper()
-	if point == nil || *point < d.began.UnixMilli() || !d.diverged.IsZero() && *point > d.diverged.UnixMilli() {
+	if point == nil || *point < d.began.UnixMilli() || (!d.diverged.IsZero() && *point > d.diverged.UnixMilli()) {
 		d.Errorf("the stated recovery point is %v, want one from %d to %d", deref(point), d.began.UnixMilli(), d.diverged.UnixMilli())
 	}
 }
@@ -197,7 +197,7 @@ func (d *disaster) recoverAlone(n *Node, role string) {
 	r, err := node.ForceNewCluster(context.Background(), o, false)
 	d.Must("recover", err)
 	if plan.Role != role || r.CompleteUntil != plan.CompleteUntil || r.CompleteUntil == 0 ||
-		role == api.RoleFenced && r.CompleteUntil > d.diverged.UnixMilli() {
+		(role == api.RoleFenced && r.CompleteUntil > d.diverged.UnixMilli()) {
 		d.Errorf("the plan is %+v, and the result %+v", plan, r)
 	}
 	n.Start()

@@ -119,7 +119,8 @@ func TestAVhostsMoveSurvivesAFaultAtEveryStep(t *testing.T) {
 		n.mustSubmit(http.MethodPost, defaultMovePath, move)
 		n.awaitMoveStep(c[0])
 		time.Sleep(Between(random, 0, time.Second>>random.IntN(10)))
-		if n.Crash(); c[1] == "failover" {
+		n.Crash()
+		if c[1] == "failover" {
 			n = p.standby.contact()
 		}
 		n.Start()
@@ -188,7 +189,8 @@ func TestAMovedVhostsConfirmsStillWaitForTheStandby(t *testing.T) {
 		c := n.openClient("")
 		p.cutLink()
 		pending := c.send("backlog", "held")
-		if time.Sleep(noticeTime); pending.Acked() {
+		time.Sleep(noticeTime)
+		if pending.Acked() {
 			w.Errorf("a message was confirmed without the standby")
 		}
 	})
@@ -205,7 +207,8 @@ func TestAVhostServesInItsOldGroupAfterACancelledOrStalledMove(t *testing.T) {
 		n.awaitMoveStep(api.VhostMovePausing)
 		target.Kill()
 		began := time.Now()
-		if time.Sleep(3 * time.Second); cancel {
+		time.Sleep(3 * time.Second)
+		if cancel {
 			n.mustSubmit(http.MethodDelete, defaultMovePath, "")
 			n.awaitText(defaultMovePath, api.VhostMoveCancelled)
 		}

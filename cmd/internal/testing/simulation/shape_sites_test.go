@@ -16,7 +16,7 @@ var sitesFlag = flag.Int("sites", 0, "give every world of TestEverything 1 or 2 
 
 // AnySites builds either a single cluster or a primary with a standby, with random settings.
 func AnySites(w *World) {
-	if *sitesFlag == 2 || *sitesFlag == 0 && w.Random("sites").IntN(5) < 2 {
+	if *sitesFlag == 2 || (*sitesFlag == 0 && w.Random("sites").IntN(5) < 2) {
 		AnyPair(w)
 	} else {
 		AnyCluster(w)
@@ -69,11 +69,11 @@ func (w *World) FindPrimary() (primary *Node, newest api.Link, err error) {
 		if !n.sound() || w.Operator.Get(n, "/api/link", &l) != nil || l.Role == api.RoleStandby {
 			continue
 		}
-		if primary == nil || l.Generation > newest.Generation || l.Generation == newest.Generation && l.Fenced {
+		if primary == nil || l.Generation > newest.Generation || (l.Generation == newest.Generation && l.Fenced) {
 			primary, newest = n, l
 		}
 	}
-	if primary == nil || newest.Fenced || w.Witness != nil && w.Witness.record().Generation > newest.Generation {
+	if primary == nil || newest.Fenced || (w.Witness != nil && w.Witness.record().Generation > newest.Generation) {
 		return nil, newest, errors.New("no node of the primary answers, or the primary is fenced")
 	}
 	return primary, newest, nil

@@ -42,7 +42,7 @@ type layout func(groups []api.Group) error
 func (n *Node) awaitLayout(layouts ...layout) (groups []api.Group) {
 	n.world.t.Helper()
 	n.world.Await("the placement is at rest", func() error {
-		if p := mustGet[api.Placement](n, "/api/cluster/placement"); len(p.Moves) > 0 || p.Balance && len(p.Plan) > 0 {
+		if p := mustGet[api.Placement](n, "/api/cluster/placement"); len(p.Moves) > 0 || (p.Balance && len(p.Plan) > 0) {
 			return fmt.Errorf("the placement is %+v", p)
 		}
 		groups = mustGet[[]api.Group](n, "/api/groups")[1:]

@@ -168,7 +168,7 @@ func (want shown) inRoutes(n *Node, s *api.Status) error {
 			failures = append(failures, n.shows("/health/ready", running),
 				n.shows("/api/health/checks/alarms", running && id != api.ProblemReadOnly))
 		}
-		if i >= len(members) || m.State == api.NodeUnreachable && members[i].Running || running && !members[i].Running {
+		if i >= len(members) || (m.State == api.NodeUnreachable && members[i].Running) || (running && !members[i].Running) {
 			failures = append(failures, fmt.Errorf("%s is %s, but the members at %s are %+v", m.Name, m.State, n.Name, members))
 		}
 	}

@@ -88,7 +88,8 @@ func (d *devices) run(id string, willDelay uint32, receive func(*paho.Publish), 
 		if err != nil {
 			return
 		}
-		if w.Eventf("MQTT connection %q is at %v", will, conn.RemoteAddr()); known && !ack.SessionPresent {
+		w.Eventf("MQTT connection %q is at %v", will, conn.RemoteAddr())
+		if known && !ack.SessionPresent {
 			w.Errorf("the session of the MQTT client %s is lost", id)
 		}
 		if known = true; willDelay == 0 {
@@ -156,7 +157,8 @@ func mqttTopic(qos byte, number uint64) string {
 // publish hands the next message of a QoS to the client's session, which resends it if necessary.
 func (d *devices) publish(ctx context.Context, c *paho.Client, qos byte) {
 	var number, behind uint64
-	if d.locked(func() { number, behind = d.published[qos], d.published[qos]-d.received[qos] }); behind > 20 {
+	d.locked(func() { number, behind = d.published[qos], d.published[qos]-d.received[qos] })
+	if behind > 20 {
 		return
 	}
 	p := &paho.Publish{Topic: mqttTopic(qos, number), QoS: qos, Retain: qos == 2, Payload: numberedBody(number)}
@@ -169,14 +171,15 @@ func (d *devices) publish(ctx context.Context, c *paho.Client, qos byte) {
 
 func (d *devices) receive(p *paho.Publish) {
 	if will := string(p.Payload); p.Topic == "wills" {
-		if d.wills[will]++; d.wills[will] > 1 || !strings.HasPrefix(will, "mortal") {
+		d.wills[will]++
+		if d.wills[will] > 1 || !strings.HasPrefix(will, "mortal") {
 			d.world.Errorf("the will %q has arrived %d times", will, d.wills[will])
 		}
 		return
 	}
 	number, _ := strconv.ParseUint(p.Properties.ContentType, 10, 64)
 	want := d.received[p.QoS]
-	if number > want || number < want && p.QoS == 2 || !bytes.Equal(p.Payload, numberedBody(number)) {
+	if number > want || (number < want && p.QoS == 2) || !bytes.Equal(p.Payload, numberedBody(number)) {
 		d.world.Errorf("the MQTT subscriber expects message %d at QoS %d, and gets %d with %d bytes", want, p.QoS, number, len(p.Payload))
 	}
 	d.received[p.QoS] = max(want, number+1)

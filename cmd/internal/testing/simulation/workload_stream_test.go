@@ -142,7 +142,7 @@ func (r *streamReader) consume(conn *amqp.Connection) (<-chan amqp.Delivery, err
 
 func (r *streamReader) take(w *World, d amqp.Delivery) error {
 	offset, _ := d.Headers["x-stream-offset"].(int64)
-	if gap := offset - r.next; gap < 0 || gap%promotionGap != 0 || gap > 0 && oneSite(w) {
+	if gap := offset - r.next; gap < 0 || gap%promotionGap != 0 || (gap > 0 && oneSite(w)) {
 		w.Errorf("the stream's reader expects the offset %d, and gets %d", r.next, offset)
 	}
 	r.next = offset + 1

@@ -117,7 +117,7 @@ func (t *Traffic) applyLimitsOfVhost() {
 	}
 	for _, s := range t.world.Sites {
 		for i, at := range s.reboots {
-			if s.founders == 1 || i > 0 && at.Sub(s.reboots[i-1]) <= memoryLoss {
+			if s.founders == 1 || (i > 0 && at.Sub(s.reboots[i-1]) <= memoryLoss) {
 				lose(at.Add(-memoryLoss), at.Add(memoryLoss)) // replies may be under way
 			}
 		}

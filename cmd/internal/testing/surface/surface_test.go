@@ -27,7 +27,7 @@ func TestARecordOnlyGrows(t *testing.T) {
 				t.Fatal(err)
 			}
 			err := check(path, strings.Split(c.lines, ","), c.update)
-			if (err == nil) != (c.fault == "") || err != nil && !strings.Contains(err.Error(), c.fault) {
+			if (err == nil) != (c.fault == "") || (err != nil && !strings.Contains(err.Error(), c.fault)) {
 				t.Errorf("got error %v, want one with %q", err, c.fault)
 			}
 			if after, _ := os.ReadFile(path); string(after) != c.after {

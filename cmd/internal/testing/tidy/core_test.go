@@ -83,7 +83,8 @@ func TestEffectsWithAViewAreReadThroughIt(t *testing.T) {
 					}
 				case *ast.FuncDecl:
 					calls := len(effectSelectors(p.TypesInfo, n, "Attached", "NodeChange", "Reading"))
-					if views += calls; calls > 0 && len(effectSelectors(p.TypesInfo, n, "Kind")) == 0 {
+					views += calls
+					if calls > 0 && len(effectSelectors(p.TypesInfo, n, "Kind")) == 0 {
 						forbid(n, reusedFields...)
 					}
 				}
@@ -99,7 +100,7 @@ func TestEffectsWithAViewAreReadThroughIt(t *testing.T) {
 func namesViewedKind(x ast.Expr) (found bool) {
 	ast.Inspect(x, func(n ast.Node) bool {
 		name, ok := n.(*ast.Ident)
-		found = found || ok && slices.Contains(viewedKinds, name.Name)
+		found = found || (ok && slices.Contains(viewedKinds, name.Name))
 		return true
 	})
 	return found

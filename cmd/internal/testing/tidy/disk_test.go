@@ -100,10 +100,10 @@ func TestEveryRowOfTheTablesOfFilesHasAReasonAndAUse(t *testing.T) {
 		ast.Inspect(f.ast, func(n ast.Node) bool {
 			pkg, name := selected(n)
 			for folder := range pastVFS {
-				used[folder] = used[folder] || pkg == "os" && writes[name] && within(f.dir, folder)
+				used[folder] = used[folder] || (pkg == "os" && writes[name] && within(f.dir, folder))
 			}
 			for folder := range plain {
-				used[folder] = used[folder] || (name == "Rename" || name == "OpenDir") && within(f.dir, folder)
+				used[folder] = used[folder] || ((name == "Rename" || name == "OpenDir") && within(f.dir, folder))
 			}
 			return true
 		})

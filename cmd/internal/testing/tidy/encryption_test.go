@@ -103,7 +103,8 @@ func TestDatadirKnowsEveryNameInADataDirectory(t *testing.T) {
 				return true
 			}
 			if name, _, _ := strings.Cut(sampleOf(values, f.ast.Name.Name, call.Args[0]), "/"); name != "x" {
-				if found++; !datadir.Knows(name) {
+				found++
+				if !datadir.Knows(name) {
 					t.Errorf("%s: add %q to encryptedNames or exemptNames in cmd/internal/host/datadir/files.go", where(n), name)
 				}
 			}

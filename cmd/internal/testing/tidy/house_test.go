@@ -180,7 +180,7 @@ func eachText(t *testing.T, visit func(path, text string)) {
 		if d.IsDir() && path != "." && (strings.HasPrefix(d.Name(), ".") || generated[path] || path == "cmd/internal/testing/tidy") {
 			return fs.SkipDir
 		}
-		if d.IsDir() || !strings.HasSuffix(path, ".go") && !strings.HasSuffix(path, ".md") {
+		if d.IsDir() || (!strings.HasSuffix(path, ".go") && !strings.HasSuffix(path, ".md")) {
 			return nil
 		}
 		text, err := fs.ReadFile(root, path)

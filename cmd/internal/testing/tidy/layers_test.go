@@ -66,8 +66,8 @@ func TestImportsPointDownwards(t *testing.T) {
 				t.Fatal(err)
 			}
 			ours, ok := strings.CutPrefix(path, modulePath+"/")
-			if !ok || mayImport(l, ours) || l.folder == "interop" && ours == "internal/task" ||
-				slices.Contains(forTests, ours) && (f.test || l.folder == "interop") ||
+			if !ok || mayImport(l, ours) || (l.folder == "interop" && ours == "internal/task") ||
+				(slices.Contains(forTests, ours) && (f.test || l.folder == "interop")) ||
 				exceptions[[2]string{f.dir, ours}] != "" {
 				continue
 			}
@@ -162,7 +162,7 @@ func mayImport(l layer, path string) bool {
 	if path == "internal/feature" && l.folder == "core" { // the table has only constants, and imports nothing
 		return true
 	}
-	if within(path, l.folder) || within(path, "internal") && slices.Contains(useInternal, l.folder) {
+	if within(path, l.folder) || (within(path, "internal") && slices.Contains(useInternal, l.folder)) {
 		return true
 	}
 	for _, folder := range l.may {

@@ -102,7 +102,7 @@ func states(text string, n number) bool {
 	case n.duration:
 		return isTime && n.value == count*int64(time.Second)
 	default:
-		return n.value == count || isTime && n.value == count*1000
+		return n.value == count || (isTime && n.value == count*1000)
 	}
 }
 

@@ -62,7 +62,7 @@ func TestTheArchitectureListsEveryPackageOfCmd(t *testing.T) {
 	page := manual.Pages(t)["docs/architecture.md"]
 	for _, f := range allSources(t) {
 		name := areaPrefix.ReplaceAllString(f.dir, "")
-		listable := path.Dir(f.dir) == "cmd" || areaOf(f.dir) != "" && !strings.Contains(name, "/") && name != "bridgetest"
+		listable := path.Dir(f.dir) == "cmd" || (areaOf(f.dir) != "" && !strings.Contains(name, "/") && name != "bridgetest")
 		if listable && path.Base(f.path) == "doc.go" && !strings.Contains(page, "`"+name+"`") {
 			t.Errorf("docs/architecture.md does not list %s", f.dir)
 		}

@@ -16,7 +16,7 @@ var partsOfNode = []string{
 
 func TestANodesFileSystemComesFromItsDataDirectory(t *testing.T) {
 	for _, f := range allSources(t) {
-		if f.test || f.dir == "cmd/internal/host/datadir" || !slices.Contains(partsOfNode, f.dir) && f.dir != "cmd/internal/node" {
+		if f.test || f.dir == "cmd/internal/host/datadir" || (!slices.Contains(partsOfNode, f.dir) && f.dir != "cmd/internal/node") {
 			continue
 		}
 		for n := range ast.Preorder(f.ast) {

@@ -13,7 +13,7 @@ func ownTypes(f *ast.File, n ast.Node) (found []string) {
 		pkg, _ := selected(n)
 		for _, imp := range f.Imports {
 			path, _ := strconv.Unquote(imp.Path.Value)
-			if within(path, modulePath) && (strings.HasSuffix(path, "/"+pkg) || imp.Name != nil && imp.Name.Name == pkg) {
+			if within(path, modulePath) && (strings.HasSuffix(path, "/"+pkg) || (imp.Name != nil && imp.Name.Name == pkg)) {
 				found = append(found, path)
 			}
 		}

@@ -127,7 +127,7 @@ func houseWordsIn(t *testing.T, rules []wordRule, name, text string) (complaints
 		for _, r := range rules {
 			for _, at := range r.match.FindAllStringIndex(prose, -1) {
 				word := strings.TrimSpace(prose[at[0]:at[1]])
-				if r.exempt != nil && r.exempt.MatchString(p.text) || excepted(name, p.text, word) {
+				if (r.exempt != nil && r.exempt.MatchString(p.text)) || excepted(name, p.text, word) {
 					continue
 				}
 				line := p.line + strings.Count(p.text[:skipped+at[0]], "\n")

@@ -34,7 +34,8 @@ func Read(text []byte) ([]byte, error) {
 	s := scanner{text: textfile.Decode(text)}
 	s.space()
 	s.value(0)
-	if s.space(); s.fault == nil && s.at < len(s.text) {
+	s.space()
+	if s.fault == nil && s.at < len(s.text) {
 		s.fail(s.at, "unexpected %s after the end of the JSON value", s.here())
 	}
 	if s.fault != nil {
@@ -171,7 +172,8 @@ func (s *scanner) entries(depth int, end byte, entry func()) {
 			s.fail(s.at, "found %c, but the %c of line %d is not closed", c, s.text[from], Line(s.text, from))
 		}
 		entry()
-		if s.space(); s.fault != nil {
+		s.space()
+		if s.fault != nil {
 			return
 		}
 		if comma = -1; s.next() == ',' {
@@ -191,7 +193,8 @@ func (s *scanner) member(depth int) {
 	from := s.at
 	s.string()
 	s.name = s.text[from:s.at]
-	if s.space(); s.next() != ':' {
+	s.space()
+	if s.next() != ':' {
 		s.fail(s.at, "found %s, expected a colon", s.here())
 		return
 	}
@@ -257,7 +260,7 @@ func (s *scanner) word() {
 		s.fail(from, "%s", s.here())
 	case bytes.HasPrefix(word, []byte("```")):
 		s.fail(from, "``` is not JSON: remove the lines that begin with it")
-	case word[0] >= '0' && word[0] <= '9' || word[0] == '-' || word[0] == '+' || word[0] == '.':
+	case (word[0] >= '0' && word[0] <= '9') || word[0] == '-' || word[0] == '+' || word[0] == '.':
 		s.fail(from, "%.40s is not a number: put a string in double quotes (\")", word)
 	default:
 		s.fail(from, "%.40s is not a JSON value: put a string in double quotes (\"), or write true, false or null", word)

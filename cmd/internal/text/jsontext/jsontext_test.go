@@ -94,7 +94,7 @@ func FuzzRead(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, text []byte) {
 		b, err := Read(text)
-		if (err == nil) != (b != nil) || err == nil && !json.Valid(b) {
+		if (err == nil) != (b != nil) || (err == nil && !json.Valid(b)) {
 			t.Errorf("%q is read as %q, %v", text, b, err)
 		}
 		if again, failure := Read(b); err == nil && (failure != nil || !bytes.Equal(again, b)) {

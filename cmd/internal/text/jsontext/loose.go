@@ -14,7 +14,7 @@ import (
 func Unmarshal(text []byte, v any) error {
 	err := json.Unmarshal(text, v)
 	t := reflect.TypeOf(v).Elem()
-	if !errors.As(err, new(*json.UnmarshalTypeError)) || t.Kind() == reflect.Struct && emptyList.Match(text) {
+	if !errors.As(err, new(*json.UnmarshalTypeError)) || (t.Kind() == reflect.Struct && emptyList.Match(text)) {
 		return err
 	}
 	return json.Unmarshal(conform(text, t), v)

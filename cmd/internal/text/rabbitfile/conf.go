@@ -76,7 +76,7 @@ func (r *reader) include(from, pattern, origin string) {
 		pattern = filepath.Join(filepath.Dir(from), pattern)
 	}
 	paths, err := filepath.Glob(pattern)
-	if err != nil || len(paths) == 0 && !strings.Contains(pattern, "*") {
+	if err != nil || (len(paths) == 0 && !strings.Contains(pattern, "*")) {
 		r.fail(origin, "the included file %s does not exist", pattern)
 	}
 	r.included[from] = true

@@ -54,7 +54,8 @@ func (p *parser) atEnd() bool {
 		if trimmed == "" {
 			return true
 		}
-		if p.advance(len(p.rest) - len(trimmed)); p.rest[0] != '%' {
+		p.advance(len(p.rest) - len(trimmed))
+		if p.rest[0] != '%' {
 			return false
 		}
 		comment, _, _ := strings.Cut(p.rest, "\n")
@@ -150,7 +151,8 @@ func (r *reader) list(path, text string) []term {
 	p.require(p.accept("["), "a list that begins with [, or a comment that begins with %")
 	items := p.items("]", 0)
 	p.accept(".")
-	if p.require(p.atEnd(), "nothing after the list"); p.expected != "" {
+	p.require(p.atEnd(), "nothing after the list")
+	if p.expected != "" {
 		r.fail(lineOf(path, p.line), "expected %s", p.expected)
 		return nil
 	}

@@ -11,7 +11,7 @@ import (
 
 // Unsafe reports whether a terminal may act on r instead of showing it.
 func Unsafe(r rune) bool {
-	return unicode.IsControl(r) || r > unicode.MaxLatin1 && unicode.In(r, unicode.Bidi_Control, unicode.Zl, unicode.Zp)
+	return unicode.IsControl(r) || (r > unicode.MaxLatin1 && unicode.In(r, unicode.Bidi_Control, unicode.Zl, unicode.Zp))
 }
 
 func needsEscape(r rune) bool { return r != '\n' && r != '\t' && Unsafe(r) }

@@ -65,7 +65,7 @@ func Size(text string) (int64, bool) {
 	x, ok := Number(number)
 	unit := sizeUnits[text[len(number):]]
 	x *= unit
-	if !ok || unit == 0 || x < 0 || x >= exact || unit == 1 && x != math.Trunc(x) {
+	if !ok || unit == 0 || x < 0 || x >= exact || (unit == 1 && x != math.Trunc(x)) {
 		return 0, false
 	}
 	return int64(math.Round(x)), true

@@ -100,7 +100,7 @@ func FuzzUnitsAgreeWithTheStandardLibrary(f *testing.F) {
 			t.Errorf("size %q: %d", text, n)
 		}
 		d, ok := Duration(text)
-		if want, err := time.ParseDuration(text); ok && (d < 0 || err == nil && (d-want).Abs() > time.Millisecond) {
+		if want, err := time.ParseDuration(text); ok && (d < 0 || (err == nil && (d-want).Abs() > time.Millisecond)) {
 			t.Errorf("duration %q: %v, want %v", text, d, want)
 		}
 		at, err := Time(text, now)

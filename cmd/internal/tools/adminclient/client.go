@@ -99,7 +99,7 @@ func (c *Client) request(ctx context.Context, method, path string, body any) (*h
 	if HasEmptyName(path) {
 		return nil, console.Usagef("a name is empty")
 	}
-	if u, err := url.Parse(c.URL); err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
+	if u, err := url.Parse(c.URL); err != nil || (u.Scheme != "http" && u.Scheme != "https") || u.Host == "" {
 		return nil, console.Usagef("--admin-url: %q is not http://HOST:PORT", c.URL)
 	}
 	r, err := http.NewRequestWithContext(ctx, method, strings.TrimRight(c.URL, "/")+path, bytes.NewReader(b))

@@ -88,7 +88,8 @@ func (c *Client) Republish(vhost string, x api.Republish) (count int, err error)
 		if err == nil && (done.Error != "" || done.Count < 1 || done.Count > len(x.Refs)) {
 			err = errors.New(cmp.Or(done.Error, "unexpected response from "+c.URL))
 		}
-		if count += done.Count; err != nil {
+		count += done.Count
+		if err != nil {
 			return count, err
 		}
 		x.Refs = x.Refs[done.Count:]
@@ -103,7 +104,8 @@ func (c *Client) Republish(vhost string, x api.Republish) (count int, err error)
 func firstRequest(x api.Republish) api.Republish {
 	room := 8 << 20
 	for i, record := range x.Records {
-		if room -= len(record); room < 0 && i > 0 {
+		room -= len(record)
+		if room < 0 && i > 0 {
 			x.Refs = x.Refs[:i]
 			x.Records = x.Records[:i]
 			break

@@ -29,7 +29,7 @@ func TestARejoinRepeatsWhyItWaitsAndEndsIfItNeedsTheOperator(t *testing.T) {
 				return api.Rejoin{State: state, Reason: "the reason"}, nil
 			})
 			took := time.Since(began).Truncate(time.Second)
-			if (err != nil) != want.fails || err != nil && !strings.Contains(err.Error(), "the reason") || took != want.took {
+			if (err != nil) != want.fails || (err != nil && !strings.Contains(err.Error(), "the reason")) || took != want.took {
 				t.Errorf("%s: the wait ends after %v with %v", state, took, err)
 			}
 			if lines := strings.Count(printed.String(), "the reason"); lines < int(took/rejoinRepeat) {

@@ -25,7 +25,7 @@ func TestAResponseIsCompleteOrAnError(t *testing.T) {
 		r, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, server.URL+path, nil)
 		r.Close = true // each request has a connection of its own
 		_, body, err := send(server.Client(), r, len("/fits"))
-		if !errors.Is(err, want) || err == nil && string(body) != path || err != nil && strings.Contains(err.Error(), "secret") {
+		if !errors.Is(err, want) || (err == nil && string(body) != path) || (err != nil && strings.Contains(err.Error(), "secret")) {
 			t.Errorf("%s: got %q, %v; want the error %v", path, body, err, want)
 		}
 	}

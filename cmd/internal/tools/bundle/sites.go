@@ -32,7 +32,7 @@ type sites []*site
 func (all *sites) find(cluster string, keys []string) *site {
 	for _, s := range *all {
 		sharesKey := slices.ContainsFunc(keys, func(key string) bool { return key != "" && slices.Contains(s.keys, key) })
-		if sharesKey || cluster != "" && s.cluster == cluster {
+		if sharesKey || (cluster != "" && s.cluster == cluster) {
 			return s
 		}
 	}

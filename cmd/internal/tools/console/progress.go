@@ -20,7 +20,7 @@ func Progress(out *os.File, what string) func(done, total int64) {
 	screen := IsScreen(out)
 	return func(done, total int64) {
 		long := time.Since(began) > ProgressPause
-		if !long || time.Since(shown) < ProgressPause && done < total {
+		if !long || (time.Since(shown) < ProgressPause && done < total) {
 			return
 		}
 		shown = time.Now()

@@ -93,7 +93,7 @@ func (c *call) nodeProcess() (process int, err error) {
 func hasEnded(process int) bool {
 	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", process)) // only Linux has the file
 	return syscall.Kill(process, 0) == syscall.ESRCH ||
-		bytes.Contains(status, []byte("\nState:\tZ")) && bytes.Contains(status, []byte("\nThreads:\t1\n"))
+		(bytes.Contains(status, []byte("\nState:\tZ")) && bytes.Contains(status, []byte("\nThreads:\t1\n")))
 }
 
 // drain stops the node as stop_app does, which closes its clients and transfers its leadership.

@@ -109,7 +109,7 @@ func announceClosing(c *call) string {
 
 func closeAll(c *call) error {
 	list, err := c.connections(func(x api.Connection) bool {
-		return c.on("global") && x.Node == c.node || !c.on("global") && x.Vhost == c.vhost()
+		return (c.on("global") && x.Node == c.node) || (!c.on("global") && x.Vhost == c.vhost())
 	})
 	if limit := c.number("limit"); limit > 0 && !c.on("global") {
 		list = list[:min(limit, len(list))]

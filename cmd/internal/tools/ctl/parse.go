@@ -33,7 +33,8 @@ func (m *command) syntax() (s syntax) {
 		if i == 0 {
 			s.first = arg
 		}
-		if s.argsMax++; strings.Contains(arg, "...") {
+		s.argsMax++
+		if strings.Contains(arg, "...") {
 			s.argsMax = math.MaxInt
 		}
 		if arg[0] != '[' {
@@ -45,7 +46,7 @@ func (m *command) syntax() (s syntax) {
 
 // find returns the option for a flag such as -p or --vhost.
 func (s syntax) find(flag string) (option, bool) {
-	i := slices.IndexFunc(s.options, func(o option) bool { return flag == "--"+o.long || o.short != "" && flag == "-"+o.short })
+	i := slices.IndexFunc(s.options, func(o option) bool { return flag == "--"+o.long || (o.short != "" && flag == "-"+o.short) })
 	if i < 0 {
 		return option{}, false
 	}

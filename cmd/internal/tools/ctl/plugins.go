@@ -136,7 +136,9 @@ func (c *call) changePlugins(verb string, before pluginFile, names []string, ref
 
 // missingPlugins returns an error that names the arguments that cannot be enabled, or nil.
 func (c *call) missingPlugins(f pluginFile, code int) error {
-	known := func(name string) bool { return isBuiltIn(name) || f.path != "" && configuredPlugins.MatchString(name) }
+	known := func(name string) bool {
+		return isBuiltIn(name) || (f.path != "" && configuredPlugins.MatchString(name))
+	}
 	if missing := slices.DeleteFunc(slices.Clone(c.args), known); len(missing) > 0 {
 		return fail(code, "Understudy does not have %s, and cannot load plugins. Built in are: %s",
 			strings.Join(missing, ", "), strings.Join(allPlugins, ", "))

@@ -129,7 +129,7 @@ func (c *call) checkNames() (bool, error) {
 			continue
 		}
 		switch exists, err := c.exists(path(x.kind, x.name)); {
-		case err != nil || !exists && x.code == succeed:
+		case err != nil || (!exists && x.code == succeed):
 			return false, err
 		case !exists:
 			return false, fail(x.code, x.text, x.name)

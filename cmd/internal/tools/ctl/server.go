@@ -67,7 +67,7 @@ func setServerVariables(arguments string) error {
 
 // checkServer returns the reason why rabbitmq-server must not start a node, or nil.
 func (c *call) checkServer(args []string) error {
-	if len(args) > 0 && (!strings.HasPrefix(args[0], "-") && !strings.HasPrefix(args[0], "+") ||
+	if len(args) > 0 && ((!strings.HasPrefix(args[0], "-") && !strings.HasPrefix(args[0], "+")) ||
 		slices.ContainsFunc(args, func(arg string) bool { return strings.HasPrefix(arg, "--") })) {
 		return fail(exitUsage, "an argument is unknown\n%s", serverUsage)
 	}

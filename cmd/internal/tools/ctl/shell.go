@@ -42,7 +42,7 @@ func Shell(p Process, args []string) (code int) {
 		return exitSyntax
 	}
 	for i, s := range steps {
-		if s.after == "&&" && code != 0 || s.after == "||" && code == 0 {
+		if (s.after == "&&" && code != 0) || (s.after == "||" && code == 0) {
 			continue
 		}
 		if s.words[0] == "exit" {

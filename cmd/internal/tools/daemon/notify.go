@@ -55,7 +55,8 @@ func announce(ctx context.Context, n *node.Node) {
 			return
 		case <-ticker.C:
 			notify(extendTimeout(extension))
-			if alone += extendInterval; !n.Alone() {
+			alone += extendInterval
+			if !n.Alone() {
 				alone = 0
 			}
 		}

@@ -86,7 +86,8 @@ func has(names ...string) func([]spans.Span) bool {
 			left[s.Name]++
 		}
 		for _, name := range names {
-			if left[name]--; left[name] < 0 {
+			left[name]--
+			if left[name] < 0 {
 				return false
 			}
 		}

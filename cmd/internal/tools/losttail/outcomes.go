@@ -214,7 +214,7 @@ func (s *groupReplay) begin(r *log.Record, x *entry.Publish) *tailOutcome {
 	}
 	// An AMQP 1.0 link reuses its deduplication IDs. If First is set, this ID may also have named
 	// another message.
-	if session.Key == "" || x.First || len(x.DedupID) == 0 && x.Sequence == 0 {
+	if session.Key == "" || x.First || (len(x.DedupID) == 0 && x.Sequence == 0) {
 		return f
 	}
 	f.identity = &api.LostPublish{

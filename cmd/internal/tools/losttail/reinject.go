@@ -162,7 +162,7 @@ func (x *reinjector) publish(p *lostPublish, cmd entry.Command, f *tailOutcome) 
 	p.Body, complete = wholeBody(&p.Record, x.takePieces(p.group, cmd))
 	first := p.place
 	for i, c := range f.copies {
-		if !f.missing(c) && !x.all || !complete && f.repeats {
+		if (!f.missing(c) && !x.all) || (!complete && f.repeats) {
 			x.leftOut++
 			continue
 		}
@@ -192,7 +192,8 @@ type largeKey struct {
 // piece buffers a part of a large message's body until the log reaches the message's publish
 // command.
 func (x *reinjector) piece(of largeKey, piece []byte) error {
-	if x.piecesBytes += len(piece); x.piecesBytes > piecesBytesMax {
+	x.piecesBytes += len(piece)
+	if x.piecesBytes > piecesBytesMax {
 		return fmt.Errorf("the unreplicated log has more than %d bytes of incomplete large messages: run without --into and recover them manually", piecesBytesMax)
 	}
 	x.pieces[of] = append(x.pieces[of], slices.Clone(piece))

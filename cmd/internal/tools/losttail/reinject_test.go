@@ -33,7 +33,7 @@ func TestALargeLostMessageHasItsOwnPiecesOnly(t *testing.T) {
 		}
 		pieces := x.takePieces(1, &entry.Publish{Ref: channel, Fragmented: true})
 		body, complete := wholeBody(&message.Record{BodySize: 5, Body: []byte("e")}, pieces)
-		if complete != c.complete || complete && string(body) != "abcde" {
+		if complete != c.complete || (complete && string(body) != "abcde") {
 			t.Errorf("%s: the body is %q, and complete is %v", name, body, complete)
 		}
 		if want := len(strings.ReplaceAll(c.otherGroup, " ", "")); x.piecesBytes != want {

@@ -73,7 +73,8 @@ func count[T any](list []T, is func(*T) bool, name func(*T) string) (n int, such
 		if !is(&list[i]) {
 			continue
 		}
-		if n++; n == 1 {
+		n++
+		if n == 1 {
 			such = name(&list[i])
 		}
 	}

@@ -158,7 +158,7 @@ func (r *run) exchangesAndQueues() {
 		found := false
 		rows, err := list()
 		for _, b := range rows {
-			found = found || b.Source == x && b.Destination == q && b.RoutingKey == "a.#" && b.PropertiesKey == "a.%23"
+			found = found || (b.Source == x && b.Destination == q && b.RoutingKey == "a.#" && b.PropertiesKey == "a.%23")
 		}
 		r.want(err == nil && found, what, rows, err)
 	}

@@ -33,7 +33,7 @@ func IsLogonAttribute(name string) bool {
 func (l *Lookup) findByLogonName(c *conn, name string) (e entry, found bool, err error) {
 	// If permissions come from local users, accept only DOMAIN\USER as an alternative name. A plain
 	// name or an address could be that of an unrelated local user.
-	if !IsLogonAttribute(l.DNLookupAttribute) || l.Authorization == ByLocal && !strings.Contains(name, `\`) {
+	if !IsLogonAttribute(l.DNLookupAttribute) || (l.Authorization == ByLocal && !strings.Contains(name, `\`)) {
 		return entry{}, false, nil
 	}
 	accounts, err := l.accountsNamed(c, name)

@@ -136,7 +136,7 @@ func (c *conn) describe(err error) error {
 	if failure := c.socket.failure.Load(); failure != nil && !errors.Is(*failure, net.ErrClosed) {
 		err = *failure
 	}
-	if timeout := net.Error(nil); errors.As(err, &timeout) && timeout.Timeout() || strings.Contains(err.Error(), "timed out") {
+	if timeout := net.Error(nil); (errors.As(err, &timeout) && timeout.Timeout()) || strings.Contains(err.Error(), "timed out") {
 		return fmt.Errorf("no answer within %v", c.dialer.timeout)
 	}
 	return err

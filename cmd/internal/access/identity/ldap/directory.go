@@ -140,7 +140,8 @@ func (d *Directory) Configure(text []byte) {
 			d.remove(m, errors.New("the rules for LDAP logins were removed or replaced"))
 			continue
 		}
-		if m.grant(d.rules); !sameLookup {
+		m.grant(d.rules)
+		if !sameLookup {
 			m.readAt = time.Time{}
 			m.retryAt = time.Time{}
 		}

@@ -95,7 +95,8 @@ func newWorld(t *testing.T, rules string, change ...func(*Settings)) *world {
 	var running sync.WaitGroup
 	running.Go(func() { w.Run(t.Context()) })
 	t.Cleanup(func() {
-		if running.Wait(); strings.Contains(w.log.String(), "-secret") {
+		running.Wait()
+		if strings.Contains(w.log.String(), "-secret") {
 			t.Errorf("a password is in the log:\n%s", &w.log)
 		}
 	})

@@ -147,7 +147,8 @@ func (r *Rules) checkGroups(f *faults) {
 	r.byGroup = map[string][]string{}
 	for _, dn := range slices.Sorted(maps.Keys(r.Groups)) {
 		group, ok := normalize(dn)
-		if f.checkDN("groups", dn); ok && base != "" && !strings.HasSuffix(","+group, ","+base) {
+		f.checkDN("groups", dn)
+		if ok && base != "" && !strings.HasSuffix(","+group, ","+base) {
 			f.add("groups: %.200q is not below group_lookup_base, so it would never be found", dn)
 		}
 		f.checkScopes(fmt.Sprintf("groups: %.200q", dn), r.Groups[dn])

@@ -68,7 +68,7 @@ func parseServer(text string) (*server, error) {
 		return nil, errors.New("a URL has a user name: use --ldap-bind-dn and --ldap-bind-password-file instead")
 	}
 	u, err := url.Parse(text)
-	if err != nil || u.Scheme != "ldap" && u.Scheme != "ldaps" || u.Hostname() == "" ||
+	if err != nil || (u.Scheme != "ldap" && u.Scheme != "ldaps") || u.Hostname() == "" ||
 		strings.Trim(u.Path, "/") != "" || u.RawQuery != "" || u.Fragment != "" {
 		return nil, fmt.Errorf("%q is not the URL of an LDAP server: expected ldaps://HOST[:PORT] or ldap://HOST[:PORT]", text)
 	}

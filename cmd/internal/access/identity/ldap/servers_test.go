@@ -31,10 +31,12 @@ func TestAFailedServerCostsOneTimeoutAndIsTriedAgainLater(t *testing.T) {
 			t.Errorf("the second login took %v, or went to the failed server", took)
 		}
 		time.Sleep(demotion)
-		if w.expect("bob", "bob-secret", "bob"); len(w.taken("two ")) > 0 {
+		w.expect("bob", "bob-secret", "bob")
+		if len(w.taken("two ")) > 0 {
 			t.Error("the first server is not preferred again")
 		}
-		if w.expect("bob", "guessed-secret", "refused"); len(w.taken("two ")) > 0 {
+		w.expect("bob", "guessed-secret", "refused")
+		if len(w.taken("two ")) > 0 {
 			t.Error("a wrong password was tried at a second server, and counts twice towards a lockout")
 		}
 	})
@@ -53,7 +55,8 @@ func TestDuringAnOutageFewLoginsWait(t *testing.T) {
 				}
 			})
 		}
-		if logins.Wait(); slow.Load() > 4 || len(w.taken("")) > 6 {
+		logins.Wait()
+		if slow.Load() > 4 || len(w.taken("")) > 6 {
 			t.Errorf("%d of 500 logins waited for more than a second", slow.Load())
 		}
 		w.script(nil, "one", "two")
@@ -149,7 +152,8 @@ func TestAnAnswerAboutOneUserIsNoFailureOfTheServer(t *testing.T) {
 				t.Errorf("%s: it took %v", want, took)
 			}
 			w.script(nil, "one")
-			if w.expect("bob", "bob-secret", "bob"); len(w.taken("two ")) > 0 {
+			w.expect("bob", "bob-secret", "bob")
+			if len(w.taken("two ")) > 0 {
 				t.Errorf("%s: the second server was used", want)
 			}
 		})
@@ -185,8 +189,8 @@ func TestNoPasswordLeavesTheHostWithoutVerifiedTLS(t *testing.T) {
 		w.servers.dialer.connect = w.connectByTCP
 		w.expect("alice", "alice-secret", c.want)
 		requests := w.taken("")
-		if c.want != "alice" && slices.ContainsFunc(requests, func(r string) bool { return !strings.HasSuffix(r, "starttls") }) ||
-			strings.HasPrefix(c.url, "ldap:") && !strings.HasSuffix(requests[0], "starttls") {
+		if (c.want != "alice" && slices.ContainsFunc(requests, func(r string) bool { return !strings.HasSuffix(r, "starttls") })) ||
+			(strings.HasPrefix(c.url, "ldap:") && !strings.HasSuffix(requests[0], "starttls")) {
 			t.Errorf("%+v: %q", c, requests)
 		}
 	}

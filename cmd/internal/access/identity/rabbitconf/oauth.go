@@ -192,7 +192,8 @@ func (t *Translation) signIn(rules, servers object) {
 		t.client(client, rules, root)
 		if prefix := prefixes[id]; prefix != "" {
 			t.texts(client, prefix, "label")
-			if t.client(client, rules, prefix); t.values[prefix+"disabled"] == "true" {
+			t.client(client, rules, prefix)
+			if t.values[prefix+"disabled"] == "true" {
 				delete(client, "client_id")
 			}
 			t.take(prefix+"disabled", "sign_in "+inOAuth+" lists the enabled ones")
@@ -201,7 +202,8 @@ func (t *Translation) signIn(rules, servers object) {
 			clients = append(clients, client)
 		}
 	}
-	if put(rules, "sign_in", clients); len(clients) > 0 {
+	put(rules, "sign_in", clients)
+	if len(clients) > 0 {
 		t.differ(root+"oauth_enabled", "sign_in "+inOAuth+"; register the redirect URI https://HOST:15672/api/signed-in with the provider")
 	}
 }

@@ -82,7 +82,7 @@ func TestNoKeyOfRabbitMQIsDroppedWithoutAnAnswer(t *testing.T) {
 		needsPartner := slices.ContainsFunc([]string{"_bind.password", "use_ssl", "use_starttls", ".disabled"}, func(s string) bool {
 			return strings.HasSuffix(key, s)
 		})
-		if answer == "" || !changed && !needsPartner && !strings.HasPrefix(answer, nothingToSet) {
+		if answer == "" || (!changed && !needsPartner && !strings.HasPrefix(answer, nothingToSet)) {
 			t.Errorf("%s: %q", key, answer)
 		}
 	}

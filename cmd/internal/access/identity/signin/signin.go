@@ -321,7 +321,7 @@ func (f *Flow) LogoutURL(ctx context.Context, text []byte) string {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	c, err := f.client(ctx, g.Server)
-	if err != nil || c.EndSession != nil && !*c.EndSession || !identity.IsEndpoint(c.EndSessionEndpoint) {
+	if err != nil || (c.EndSession != nil && !*c.EndSession) || !identity.IsEndpoint(c.EndSessionEndpoint) {
 		return ""
 	}
 	u, err := url.Parse(c.EndSessionEndpoint)

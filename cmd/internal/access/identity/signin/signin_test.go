@@ -28,7 +28,8 @@ const (
 // start returns a Flow for a provider with an authorization endpoint and a handler for its tokens.
 func start(t *testing.T, authorization, client string, tokens http.HandlerFunc) *Flow {
 	provider := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if w.Header().Set("Content-Type", "application/json"); r.URL.Path == "/token" {
+		w.Header().Set("Content-Type", "application/json")
+		if r.URL.Path == "/token" {
 			tokens(w, r)
 			return
 		}

@@ -218,7 +218,7 @@ func (d *Driver) Reset(ctx context.Context, force bool) error {
 		}
 		r, version, err := get(ctx, d.witness.Record)
 		unknown := errors.Is(err, errNotRecord)
-		own := r.Active == s.Cluster || r.Active == s.Source && r.Generation < s.Generation
+		own := r.Active == s.Cluster || (r.Active == s.Source && r.Generation < s.Generation)
 		switch {
 		case err != nil && !unknown:
 			return d.witnessFailure(err)

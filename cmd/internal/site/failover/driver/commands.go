@@ -202,7 +202,8 @@ func (d *Driver) testWitness(ctx context.Context) error {
 	wins := 0
 	for theirs := (race{}); !theirs.Done; theirs = d.getRace() {
 		n, err := witness.Race(ctx, d.o.Logger, store, name, "primary")
-		if wins += n; ctx.Err() != nil {
+		wins += n
+		if ctx.Err() != nil {
 			return errors.New("the test did not finish at both sites in time: check the standby's path to the witness")
 		} else if err != nil {
 			return err

@@ -215,7 +215,7 @@ func (d *Driver) refresh() failover.Site {
 	s.Cluster = d.o.ClusterID()
 	s.Source = system.Source
 	s.Stopped = system.Fence.Fenced
-	s.Standby = system.Role == core.RoleStandby || system.Role == core.RolePrimary && status.Standby
+	s.Standby = system.Role == core.RoleStandby || (system.Role == core.RolePrimary && status.Standby)
 	s.Generation = system.Generation.Number
 	s.Guards = nil
 	s.Fenced = true

@@ -91,7 +91,7 @@ func (d *Driver) Lossless() bool {
 	defer cancel()
 	return !slices.ContainsFunc(d.o.Groups.Data(), func(id uint64) bool {
 		p, err := policiesQuery.Ask(ctx, d.o.Groups, id, struct{}{})
-		return len(p.Lossy) > 0 || err != nil && len(vhostsOf(d.o.Groups, id)) > 0
+		return len(p.Lossy) > 0 || (err != nil && len(vhostsOf(d.o.Groups, id)) > 0)
 	})
 }
 

@@ -238,7 +238,8 @@ func (d *Driver) borrow(ctx context.Context, s *failover.Site) {
 		g, asked, ok := d.exchange(ctx, id, nil)
 		d.mu.Lock()
 		defer d.mu.Unlock()
-		if delete(d.lent, id); ok && g.LeaseAge >= 0 && g.LeaseAge < timeout/3 {
+		delete(d.lent, id)
+		if ok && g.LeaseAge >= 0 && g.LeaseAge < timeout/3 {
 			d.lent[id] = before(asked, g.LeaseAge)
 		}
 	})
@@ -269,7 +270,8 @@ func (d *Driver) answerDigest(from uint64, g digest) (digest, error) {
 	if d.site.Guards == nil {
 		return digest{}, errNotOpen
 	}
-	if d.merge(&g, d.now()); g.HasWitness {
+	d.merge(&g, d.now())
+	if g.HasWitness {
 		d.members[from] = d.now()
 	}
 	delete(d.offered, from)

@@ -48,14 +48,14 @@ func (d *Driver) probe(ctx context.Context, s *failover.Site) {
 	if inUse {
 		interval = probeInterval
 	}
-	if !wanted || p.works() && now-p.probed < interval {
+	if !wanted || (p.works() && now-p.probed < interval) {
 		return
 	}
 	// Writing the witness's record takes two requests within the failover timeout, so one request gets
 	// half.
 	test := witness.ProbeAdmission
 	timeout := s.State.Settings.Timeout() / 2
-	if !p.works() || inUse && now-p.stored >= storeInterval {
+	if !p.works() || (inUse && now-p.stored >= storeInterval) {
 		test, timeout = witness.ProbeWrite, s.State.Settings.Timeout()
 		p.stored = now
 	}

@@ -59,7 +59,7 @@ func (d *Driver) AwaitSettings(ctx context.Context) error {
 	for began := time.Now(); d.witness != nil && ctx.Err() == nil; task.Sleep(ctx, stepInterval) {
 		s, n := d.snapshot()
 		heard := n.Heard != 0 || s.State.Settings.Enabled || time.Since(began) > queryTimeout
-		if !s.Standby || heard && n.Offered.Revision <= s.State.Settings.Revision {
+		if !s.Standby || (heard && n.Offered.Revision <= s.State.Settings.Revision) {
 			break
 		}
 	}
