@@ -1,5 +1,6 @@
-// Command lint is staticcheck with the analyzers of go vet added. Each of the two spends most of
-// its time on reading the dependencies, which one program does once.
+// Command lint is staticcheck with the analyzers of go vet and of package unpacked added. Both
+// staticcheck and vet spend most of their time on reading the dependencies, which one program does
+// once.
 //
 // Guarantees: it takes the flags and arguments of staticcheck, and exits with 1 after a finding.
 //

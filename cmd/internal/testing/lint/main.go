@@ -10,6 +10,8 @@ import (
 	"honnef.co/go/tools/staticcheck"
 	"honnef.co/go/tools/stylecheck"
 	"honnef.co/go/tools/unused"
+
+	"github.com/understudy-mq/understudy/cmd/internal/testing/lint/unpacked"
 )
 
 func main() {
@@ -18,5 +20,6 @@ func main() {
 	cmd.AddAnalyzers(slices.Concat(simple.Analyzers, staticcheck.Analyzers, stylecheck.Analyzers)...)
 	cmd.AddAnalyzers(unused.Analyzer)
 	cmd.AddBareAnalyzers(vet.Suite...)
+	cmd.AddBareAnalyzers(unpacked.Analyzer)
 	cmd.Run()
 }
