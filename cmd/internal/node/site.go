@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/site/pairing"
 	"github.com/understudy-mq/understudy/cmd/internal/site/rejoin"
 	"github.com/understudy-mq/understudy/cmd/internal/site/standby"
 	"github.com/understudy-mq/understudy/link"
@@ -54,7 +55,7 @@ func (n *Node) fetchSeed(ctx context.Context) (err error) {
 	}
 	n.seed, err = standby.FetchSeed(ctx, n.o.host(), n.dir, &n.cfg, n.keys, n.log, func(done, total int64) {
 		if ratio.Swap(new(float64(done)/float64(max(total, 1)))) == nil {
-			remedy := cmp.Or(rejoin.WayBack(n.dir), standby.SeedRemedy)
+			remedy := cmp.Or(rejoin.WayBack(n.dir), pairing.NoCopyRemedy)
 			n.serveStarting("the node is downloading the initial snapshot from the primary. "+remedy, pages)
 		}
 	})

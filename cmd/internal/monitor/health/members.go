@@ -159,12 +159,21 @@ func (c *Cluster) heardByOthers(id uint64) bool {
 	})
 }
 
+// leftBehindRemedy is for a fenced node that the rejoin of its site does not know, such as one that
+// was added during the failover.
+const leftBehindRemedy = "If the other nodes have rejoined as a standby without this one, " +
+	"stop this node and move its data aside. Then add it to their cluster as a new node."
+
 func excludedNodes(f *Facts) (found []api.Problem) {
 	for _, m := range f.in(api.NodeExcluded) {
+		remedy := sentence(m.Fault.Remedy)
+		if f.Fence.Fenced && m.ID != f.Self {
+			remedy += " " + leftBehindRemedy
+		}
 		found = append(found, api.Problem{
 			ID: api.ProblemNodeExcluded, Severity: api.Critical, Node: api.NodeName(m.ID),
 			What: api.NodeName(m.ID) + " is running, but cannot take part in the cluster",
-			Why:  sentence("The " + m.Fault.Cause), Remedy: sentence(m.Fault.Remedy),
+			Why:  sentence("The " + m.Fault.Cause), Remedy: remedy,
 		})
 	}
 	return found

@@ -17,6 +17,11 @@ import (
 	"github.com/understudy-mq/understudy/internal/task"
 )
 
+// NoCopyRemedy tells the operator of a new standby that waits for its primary how to get a service
+// without that primary.
+const NoCopyRemedy = "If every node of the primary is permanently lost, this node has no copy to promote, " +
+	"so start from a backup: understudy restore"
+
 const (
 	redeemPause = 500 * time.Millisecond
 	waitLogged  = 15 * time.Second // the time between log lines with the same reason
@@ -123,7 +128,7 @@ func redeemAt(ctx context.Context, port *Port, v invitation, log *slog.Logger, w
 		case err.Error() != reason || time.Since(logged) > waitLogged:
 			reason, logged = err.Error(), time.Now()
 			log.Info("waiting for the primary to accept the invitation", "reason", reason)
-			waiting("the node waits for the primary to accept its invitation: " + reason)
+			waiting("the node waits for the primary to accept its invitation: " + reason + ". " + NoCopyRemedy)
 		}
 		task.Sleep(ctx, redeemPause)
 	}

@@ -30,11 +30,6 @@ const (
 	SeedDir  = "link-seed"
 )
 
-// SeedRemedy tells the operator of a node that waits for its initial snapshot how to get a service
-// without the primary.
-const SeedRemedy = "If every node of the primary is permanently lost, this node has no copy to promote, " +
-	"so start from a backup: understudy restore"
-
 // Seed records the initial snapshot that a data directory started from. The record is never
 // removed, so that the snapshot is taken only once.
 type Seed struct {

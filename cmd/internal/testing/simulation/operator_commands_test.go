@@ -146,6 +146,11 @@ func parseCommand(text string) (name string, line commandLine) {
 
 // say gives a command at a node, and adds it to the schedule with its answer.
 func (d *disasterRun) say(at *Node, text string) error {
+	if text == giveUpNode {
+		d.Eventf("%s is given up", at.Name)
+		d.dismiss(at)
+		return nil
+	}
 	name, line := parseCommand(text)
 	d.Eventf("%s$ understudy %s", at.Name, text)
 	err := subcommands()[name].run(d, at, line)

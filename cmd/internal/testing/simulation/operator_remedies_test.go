@@ -26,6 +26,8 @@ const (
 
 	// setWitness is the step that gives every node another witness.
 	setWitness = "set witness to a new store"
+	// giveUpNode is the step that takes away a node which a rejoin has left behind.
+	giveUpNode = "stop this node and move its data aside"
 )
 
 // A remedyStep is a command that the product has advised, with the node at which to give it.
@@ -65,7 +67,7 @@ var (
 	advisedFlag    = regexp.MustCompile(`(?:add|use|with) (--force|--discard-missing)\b`)
 	clusterID      = regexp.MustCompile(`[0-9a-f]{8}-[0-9a-f-]{27}`)
 	nodeToStop     = regexp.MustCompile(`stop understudy@(\d+)`)
-	graveCommand   = regexp.MustCompile(`--force|standby invite|nodes delete`)
+	graveCommand   = regexp.MustCompile(`--force|standby invite|nodes delete|` + giveUpNode)
 	condition      = regexp.MustCompile(`(?i)\bif ([^,:]*)`)
 	lossCondition  = regexp.MustCompile(`\b(lost|gone|certainly down|not to return|no longer exists)\b`)
 )
@@ -81,6 +83,10 @@ func (d *disasterRun) stepsIn(text string, speaker *Node, about []string) (steps
 			if name, _ := parseCommand(command); name != "" {
 				steps = append(steps, remedyStep{at: d.addressee(sentence, speaker, name), command: command, applies: applies})
 			}
+		}
+		rejoined := slices.ContainsFunc(d.withRole(api.RoleStandby), func(n *Node) bool { return n.Site == speaker.Site })
+		if strings.Contains(sentence, giveUpNode) && rejoined {
+			steps = append(steps, remedyStep{at: speaker, command: giveUpNode, applies: true})
 		}
 		if replacesWitness && len(steps) > 0 {
 			steps[len(steps)-1].then = setWitness
