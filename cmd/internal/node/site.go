@@ -1,7 +1,6 @@
 package node
 
 import (
-	"cmp"
 	"context"
 	"crypto/tls"
 	"encoding/json"
@@ -55,7 +54,10 @@ func (n *Node) fetchSeed(ctx context.Context) (err error) {
 	}
 	n.seed, err = standby.FetchSeed(ctx, n.o.host(), n.dir, &n.cfg, n.keys, n.log, func(done, total int64) {
 		if ratio.Swap(new(float64(done)/float64(max(total, 1)))) == nil {
-			remedy := cmp.Or(rejoin.WayBack(n.dir), pairing.NoCopyRemedy)
+			remedy := pairing.NoCopyRemedy
+			if wayBack := rejoin.WayBack(n.dir); wayBack != "" {
+				remedy = rejoin.RebuiltPrimaryRemedy + " " + wayBack
+			}
 			n.serveStarting("the node is downloading the initial snapshot from the primary. "+remedy, pages)
 		}
 	})

@@ -20,6 +20,11 @@ func SetAside(dir *datadir.Dir) []string {
 	return slices.DeleteFunc(names, func(name string) bool { return uuid.Validate(name) != nil })
 }
 
+// RebuiltPrimaryRemedy is for a node whose rejoin waits for a snapshot, which it takes only from the
+// cluster that has made the offer.
+const RebuiltPrimaryRemedy = "If the primary was rebuilt by a restore or a recovery since the rejoin began, " +
+	"set this site up as its standby with empty data directories."
+
 // WayBack returns a sentence with the command that makes the node use the data that its last rejoin
 // has set aside, or "" if there is no such data.
 func WayBack(dir *datadir.Dir) string {

@@ -127,6 +127,8 @@ func (d *disasterRun) conditionHolds(sentence string, speaker *Node, about []str
 	}
 	other := speaker.Site.Other()
 	switch subject := match[1]; {
+	case strings.HasPrefix(subject, "the primary was rebuilt"):
+		return d.replaced[other]
 	case !lossCondition.MatchString(subject):
 		return false
 	case strings.Contains(subject, "witness"):
