@@ -55,7 +55,7 @@ func TestScriptsPrintTheSameAcrossRestartsAndLeaderChanges(t *testing.T) {
 	} {
 		scripts := []string{
 			"acquired", "arguments", "basics", "bindings", "confirms", "consumers", "deadletters",
-			"delays", "duplicates", "exchangetypes", "fragments", "limits", "moves",
+			"delays", "duplicates", "exchangetypes", "limits", "moves", "pieces",
 			"priorities", "pulls", "queues", "relaxed", "report_queues", "routing", "settle", "streams", "timeouts", "ttl", "tx",
 		}
 		if name == "restart" { // a leader change would restart the expiry of these scripts' queues and sessions
