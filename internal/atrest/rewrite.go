@@ -112,7 +112,7 @@ func (n *inode) beginCopy() (c *fileCopy, err error) {
 
 // extend continues the re-encrypted copy of a file up to an offset, and syncs the copy.
 func (c *fileCopy) extend(end int64) error {
-	chunk := chunks.Get().(*[rewriteChunkBytes]byte)
+	chunk := chunks.Get().(*[chunkBytes]byte)
 	defer chunks.Put(chunk)
 	n, err := io.CopyBuffer(c.to, io.NewSectionReader(c.from, c.done, end-c.done), chunk[:])
 	c.done += n
