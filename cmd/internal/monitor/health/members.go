@@ -226,7 +226,8 @@ func leaderlessGroups(f *Facts) []api.Problem {
 	var unlocated *Group // this node knows none of its replicas
 	absent := f.absent()
 	for _, g := range f.Groups {
-		if g.Leader == 0 && g.Error == "" && (f.quorumLost() || len(g.waitsFor(absent)) == 0) {
+		leaderless := g.Leader == 0 || (f.quorumLost() && hasID(absent, g.Leader)) // a learner never forgets its leader
+		if leaderless && g.Error == "" && (f.quorumLost() || len(g.waitsFor(absent)) == 0) {
 			groups = append(groups, g.ID)
 			if unlocated == nil && g.Remote && len(g.Voters) == 0 {
 				unlocated = &g
