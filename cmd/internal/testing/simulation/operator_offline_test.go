@@ -65,15 +65,18 @@ func (d *disasterRun) anyRestore(_ *Node, random *rand.Rand) string {
 // after the recovery point. Only without automatic failover may another site then confirm too.
 func (d *disasterRun) restore(at *Node, line commandLine) error {
 	when, _ := time.Parse(time.RFC3339Nano, line.value("--at")) // the zero time is the latest
+	s := at.Site
+	if len(d.usableBackups()) > 0 { // stop first, because a running site may prune the chosen backup
+		stopAll(s.Nodes...)
+	}
 	past, saved, err := backup.Choose(d.usableBackups(), line.value("--backup"), when, func(_, _ int64) {})
 	if err != nil {
+		d.startSurvivors(s)
 		return err
 	}
 	if when.IsZero() {
 		when = saved.Until
 	}
-	s := at.Site
-	stopAll(s.Nodes...)
 	d.emptySite(s)
 	first := s.Nodes[0]
 	restored, err := node.Restore(context.Background(), node.RestoreOptions{Options: d.offlineOptions(first), Past: past})
