@@ -239,9 +239,12 @@ func (l *line) delivery(ref entry.Ref) entry.Command {
 	case "get":
 		return &entry.Get{Ref: ref, Queue: l.values["queue"], NoAck: l.flag("no-ack")}
 	case "publish":
-		return &entry.Publish{Ref: ref, Mandatory: l.flag("mandatory"), Fragmented: l.flag("in-pieces"), First: l.flag("first"),
+		inPieces := l.flag("in-pieces") || l.flag("fragmented") // the second is the released spelling
+		return &entry.Publish{Ref: ref, Mandatory: l.flag("mandatory"), Fragmented: inPieces, First: l.flag("first"),
 			DedupID: []byte(l.values["id"]), Publisher: []byte(l.values["publisher"]), Sequence: l.number("sequence"), Record: l.record(),
 			Trace: []byte(l.values["trace"])}
+	case "fragment": // the released spelling
+		return &entry.Fragment{Ref: ref, Piece: []byte(l.values["piece"])}
 	case "piece":
 		return &entry.Fragment{Ref: ref, Piece: []byte(l.values["body"])}
 	case "recover":

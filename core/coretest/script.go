@@ -212,7 +212,7 @@ var kindNames = map[entry.Kind]string{
 	entry.KindCredit:          "credit",
 	entry.KindDischarge:       "discharge",
 	entry.KindPublish:         "publish",
-	entry.KindFragment:        "piece",
+	entry.KindFragment:        "fragment",
 	entry.KindMove:            "move",
 	entry.KindQueuePause:      "pause",
 	entry.KindSettle:          "settle",
