@@ -128,7 +128,8 @@ func formerPrimary(l *Link, r *Reader) api.Problem {
 			About:    r.Name,
 			What:     "The former primary has not rejoined as a standby",
 			Why:      "Until it does, this cluster has no standby.",
-			Remedy:   "Start it; without automatic failover, then run here: understudy standby rejoin" + forget,
+			Remedy: "Start it; without automatic failover, then run here: understudy standby rejoin" + forget +
+				". If it has ended the pairing with this site, set it up again with empty data directories",
 		}
 	}
 	return api.Problem{

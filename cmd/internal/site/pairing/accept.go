@@ -19,8 +19,8 @@ import (
 
 // NoCopyRemedy tells the operator of a new standby that waits for its primary how to get a service
 // without that primary.
-const NoCopyRemedy = "If every node of the primary is permanently lost, this node has no copy to promote, " +
-	"so start from a backup: understudy restore"
+const NoCopyRemedy = "If every node of the primary is permanently lost or empty, " +
+	"this node has no copy to promote, so start from a backup: understudy restore"
 
 const (
 	redeemPause = 500 * time.Millisecond

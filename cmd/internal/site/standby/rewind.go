@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/sha256"
+	"crypto/tls"
 	"encoding/hex"
 	"errors"
 	"fmt"
@@ -85,17 +86,52 @@ func Rewind(ctx context.Context, o RewindOptions) (*Rewound, error) {
 	return RewindTo(ctx, o, standby, told)
 }
 
-// AskCuts asks the promoted cluster for the last entries that it replicated from the former
-// primary, and makes it retain its log for the standby with the given id. Errors other than
-// ErrNoRewind are temporary.
-func AskCuts(ctx context.Context, o RewindOptions, standby string) (link.Cuts, error) {
-	secure, err := linkClientTLS(&config.Config{
+func (o *RewindOptions) clientTLS() (*tls.Config, error) {
+	return linkClientTLS(&config.Config{
 		LinkSource:    strings.Join(o.Sources, ","),
 		LinkTokenFile: o.Token,
 		LinkTLSCert:   o.TLS.Cert,
 		LinkTLSKey:    o.TLS.Key,
 		LinkTLSCA:     o.TLS.CA,
 	}, o.Keys, o.Logger)
+}
+
+// standbyRefusal is part of the text with which a standby refuses every reader.
+const standbyRefusal = "this cluster is a standby itself"
+
+// ErrNoPrimary is the refusal of CheckSources.
+var ErrNoPrimary = errors.New("--source is not a primary")
+
+// CheckSources returns ErrNoPrimary if the nodes that respond at o.Sources are only standbys or fenced.
+// The operator has then confused the sites, and the node may have the only current copy.
+func CheckSources(ctx context.Context, o RewindOptions) error {
+	secure, err := o.clientTLS()
+	if err != nil {
+		return err
+	}
+	tap := link.NewTapOn(o.Host, uuid.NewString(), o.Token, secure)
+	defer tap.Close()
+	var refusal error
+	for _, address := range o.Sources {
+		answer, err := tap.Beat(ctx, address, wire.Beat{Done: true})
+		isStandby := err != nil && strings.Contains(err.Error(), standbyRefusal)
+		if err != nil && !isStandby { // a node may be prepared before it can reach its primary
+			continue
+		}
+		if err == nil && !answer.Fenced {
+			return nil
+		}
+		refusal = fmt.Errorf("%w: %s is a standby or is fenced, so this node may have the newest data. "+
+			"Rejoin a node of the former primary instead", ErrNoPrimary, address)
+	}
+	return refusal
+}
+
+// AskCuts asks the promoted cluster for the last entries that it replicated from the former
+// primary, and makes it retain its log for the standby with the given id. Errors other than
+// ErrNoRewind are temporary.
+func AskCuts(ctx context.Context, o RewindOptions, standby string) (link.Cuts, error) {
+	secure, err := o.clientTLS()
 	if err != nil {
 		return link.Cuts{}, err
 	}

@@ -129,6 +129,8 @@ func (d *disasterRun) conditionHolds(sentence string, speaker *Node, about []str
 	switch subject := match[1]; {
 	case strings.HasPrefix(subject, "the primary was rebuilt"):
 		return d.replaced[other]
+	case strings.HasPrefix(subject, "it has ended the pairing"):
+		return d.removed[speaker.Site]
 	case !lossCondition.MatchString(subject):
 		return false
 	case strings.Contains(subject, "witness"):
@@ -138,7 +140,7 @@ func (d *disasterRun) conditionHolds(sentence string, speaker *Node, about []str
 	case strings.HasPrefix(subject, "every replica of group"):
 		return !d.hasReplica(speaker.Site, numberIn(commandLine(strings.Fields(subject)).value("group")))
 	case strings.HasPrefix(subject, "every node of the primary"):
-		return len(d.surviving(other.Nodes)) == 0
+		return d.isEmpty(other)
 	case strings.Contains(sentence, "standby forget") || clusterID.MatchString(subject):
 		return d.gone(other) || (d.answers(other) && !d.hasCluster(other, sentence))
 	case strings.Contains(subject, "to be emptied"): // the operator's choice, if the other site cannot serve either
@@ -167,9 +169,13 @@ func (d *disasterRun) hasReplica(s *Site, group uint64) bool {
 // names that site by a cluster that the site no longer has.
 func (d *disasterRun) namesFormerSite(sentence, text string, speaker *Node) bool {
 	other := speaker.Site.Other()
-	emptied := !slices.ContainsFunc(other.Nodes, func(n *Node) bool { return d.stocked[n] })
 	return strings.Contains(sentence, "If the other site is permanently lost") &&
-		clusterID.MatchString(text) && (d.answers(other) || emptied) && !d.hasCluster(other, text)
+		clusterID.MatchString(text) && (d.answers(other) || d.isEmpty(other)) && !d.hasCluster(other, text)
+}
+
+// isEmpty reports whether no node of a site has a copy of the data.
+func (d *disasterRun) isEmpty(s *Site) bool {
+	return !slices.ContainsFunc(s.Nodes, func(n *Node) bool { return d.stocked[n] })
 }
 
 // answers reports whether a node of a site has named its cluster.

@@ -65,7 +65,11 @@ func (j *Rejoin) Run(ctx context.Context) (*Rejoined, error) {
 	if err == nil && r.Way == "rewind" {
 		err = dir.ShareKeys(next)
 	}
-	if err = errors.Join(err, dir.Close()); err != nil {
+	err = errors.Join(err, dir.Close())
+	if errors.Is(err, standby.ErrNoPrimary) {
+		return nil, fmt.Errorf("%w (nothing was changed)", err)
+	}
+	if err != nil {
 		return nil, fmt.Errorf("%w (nothing was changed; --seed skips the rewind)", err)
 	}
 	if r.Former, err = j.swap(next, r.Way == "rewind"); err != nil {
@@ -81,16 +85,18 @@ func (j *Rejoin) Run(ctx context.Context) (*Rejoined, error) {
 // rewind builds the node's state as of the promotion in the new directory next. It returns
 // standby.ErrNoRewind if the node must start from an initial snapshot instead.
 func (j *Rejoin) rewind(ctx context.Context, dir *datadir.Dir, next string) (*standby.Rewound, error) {
-	if j.Seed {
-		return nil, fmt.Errorf("%w: --seed was given", standby.ErrNoRewind)
-	}
 	keys, err := pairing.Open(dir)
 	if err != nil {
 		return nil, err
 	}
-	return standby.Rewind(ctx, standby.RewindOptions{
-		Host: j.Host, Dir: dir, Sources: j.Sources, Token: j.Token, TLS: j.TLS, Keys: keys, To: next, Logger: j.Logger,
-	})
+	o := standby.RewindOptions{Host: j.Host, Dir: dir, Sources: j.Sources, Token: j.Token, TLS: j.TLS, Keys: keys, To: next, Logger: j.Logger}
+	if err := standby.CheckSources(ctx, o); err != nil {
+		return nil, err
+	}
+	if j.Seed {
+		return nil, fmt.Errorf("%w: --seed was given", standby.ErrNoRewind)
+	}
+	return standby.Rewind(ctx, o)
 }
 
 // swap renames the old data directory, and returns its new path. If the node was rewound, next
