@@ -133,11 +133,12 @@ func (d *disasterRun) copySurvives(without []*Node) bool {
 	return len(d.usableBackups()) > 0
 }
 
-// usableBackups returns the backups that can be restored.
+// usableBackups returns the backups that would pass "backup verify". A listing shows a lost file only
+// after a verification.
 func (d *disasterRun) usableBackups() []*backup.Backup {
 	list, err := backup.List(context.Background(), d.store.Place)
 	d.Must("list the backups", err)
-	return slices.DeleteFunc(list, func(b *backup.Backup) bool { return b.State != backup.Whole })
+	return slices.DeleteFunc(list, func(b *backup.Backup) bool { return b.State != backup.Whole || !d.backups().isIntact(b.ID) })
 }
 
 func (d *disasterRun) destroyWitness() {
