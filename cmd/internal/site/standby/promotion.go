@@ -63,6 +63,20 @@ func (c standbyCluster) FenceTaken(address string) {
 	c.s.keepReport()
 }
 
+// watchReplayedPromotion makes a node serve that has no primary to replicate from any more, and whose
+// last checkpoint is from before its promotion. Such a node starts as a standby.
+func (s *Site) watchReplayedPromotion(ctx context.Context) {
+	role := func() core.Role { return s.groups.Link(groups.System).Role }
+	for s.groups.IsStandby() || role() == core.RoleStandby {
+		if !task.Sleep(ctx, parkInterval) {
+			return
+		}
+	}
+	if role() == core.RolePromoted {
+		s.o.Node.ServeAsPromoted(ctx)
+	}
+}
+
 // watchPromotion waits for the promotion, writes the report, and makes the node serve.
 func (s *Site) watchPromotion(ctx context.Context) {
 	g := s.groups.System().Raft()

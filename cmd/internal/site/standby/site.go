@@ -162,6 +162,7 @@ func (s *Site) Start(tasks *task.Runner, routes map[string]http.HandlerFunc) err
 	tasks.Start(append(s.failover.Tasks(), s.gateTask())...)
 	defer s.startPairing(tasks) // deferred, because it needs s.follow
 	if len(s.cfg.LinkSources()) == 0 {
+		tasks.Start(task.Once("promotion", panics.Link, s.watchReplayedPromotion))
 		return nil
 	}
 	secure, err := linkClientTLS(&s.cfg, s.o.Pairing.Keyring(), s.log)
