@@ -91,6 +91,10 @@ func (c *Conn) Join(a session.Attach, e session.Endpoint) (Session, error) {
 // Attach attaches the connection to its session when the client opens it. about has the Title,
 // Properties and ChannelMax for listings. Only the reading goroutine may call it.
 func (c *Conn) Attach(a session.Attach, about Info) (Session, error) {
+	key := clientKey{a.Vhost, a.User, a.ClientID}
+	if a.Subscriber != nil {
+		c.opts.subscribers.awaitInput(key)
+	}
 	ctx, cancel := context.WithDeadline(context.Background(), c.due)
 	defer cancel()
 	c.readers.protocol = a.Protocol
@@ -98,6 +102,9 @@ func (c *Conn) Attach(a session.Attach, about Info) (Session, error) {
 	s, err := c.attachTo(ctx, a, e)
 	if err != nil {
 		return nil, err
+	}
+	if a.Subscriber != nil {
+		c.subscriber = c.opts.subscribers.add(key, c)
 	}
 	defer c.reportConnection(Watcher.Opened)
 	defer c.opened()

@@ -113,7 +113,8 @@ type Conn struct {
 	readers   *Readers
 	status    Status
 
-	releaseSecret func() // set while a large token is read; belongs to the reading goroutine
+	releaseSecret func()      // set while a large token is read; belongs to the reading goroutine
+	subscriber    *subscriber // nil without a subscriber session; belongs to the reading goroutine
 
 	opened   func()
 	expiring sync.Once
@@ -180,6 +181,7 @@ func (c *Conn) leave(err error) {
 	c.noteLoss(err)
 	c.unwatch()
 	c.contained(in.Leave)
+	c.opts.subscribers.remove(c.subscriber)
 	if in.Finished() {
 		c.contained(func() {
 			if s := c.Session(); c.part() && err == nil && s != nil && c.protocol.AnswersByClosing {

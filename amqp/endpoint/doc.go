@@ -20,7 +20,8 @@
 // does not attach in time, misses two heartbeats, or does not answer a close; time in which the
 // broker did not read does not count. When Serve returns, the socket is closed, the session is
 // detached, and the connection's goroutines have ended. A panic in any of them ends that connection
-// alone.
+// alone. A connection that takes over a subscriber session first lets the previous one, if it is on
+// this node, process the input that has arrived, for up to a second.
 //
 // Not guaranteed: that a client is read while the broker has too many commands in flight
 // (Receiver.Flush), or while the connection withholds too much input (Receiver.Full). Once the

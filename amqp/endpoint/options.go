@@ -159,6 +159,8 @@ type Options struct {
 	Logger      *slog.Logger // nil discards the log
 
 	secrets chan struct{} // has an element for each connection that reads a large token
+	// subscribers is shared by all copies of the Options.
+	subscribers *subscribers
 	// Streams counts the deliveries from streams; it may be nil.
 	Streams *StreamCounts
 
@@ -180,6 +182,9 @@ func (o *Options) EnsureDefaults() {
 	o.STOMP = cmp.Or(o.STOMP, DefaultSTOMP())
 	if o.secrets == nil {
 		o.secrets = make(chan struct{}, secretsAtOnce)
+	}
+	if o.subscribers == nil {
+		o.subscribers = &subscribers{latest: map[clientKey]*subscriber{}}
 	}
 	if o.Occupied == nil {
 		o.Occupied = func(string, string) func(context.Context) { return nil }

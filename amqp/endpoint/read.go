@@ -21,6 +21,9 @@ func (c *Conn) read() error {
 		c.awaitSecret(frame)
 		in.arrange(frame, frameMax)
 		timeout := c.status.pacer.BeforeRead()
+		if c.subscriber.hasSuccessors() {
+			timeout = catchUpQuiet
+		}
 		if called := c.setReadDeadline(timeout); called {
 			c.answerCalls()
 			c.burst()
@@ -43,6 +46,8 @@ func (c *Conn) read() error {
 			return nil
 		case err != nil && !timedOut && !c.interrupted(err):
 			return err
+		case n == 0 && c.subscriber.hasSuccessors() && !c.interrupted(err):
+			c.subscriber.releaseSuccessors()
 		}
 		c.follow(c.status.pacer.AfterRead(pacing.Read{
 			Bytes:    n,

@@ -52,6 +52,10 @@ func (r *receiver) acknowledge(t wire.Type, in *wire.Reader) *wire.Error {
 	switch d, known := r.advance(t, id, failed); {
 	case t == wire.Pubrel:
 		r.commands.Do(&entry.Handshake{Ref: ref, Step: entry.PublishReleased, ID: id})
+	case t == wire.Pubrec && !failed && d.awaits == wire.Pubcomp: // a repeat, whose PUBREL must not pass the first one
+		r.commands.Do(&entry.Handshake{Ref: ref, Step: entry.DeliveryReceived, ID: id})
+	case t == wire.Pubrec && !failed && !known:
+		r.Outbox().Notify(strayPubrec(id))
 	case !known: // a repeat, or for an earlier connection's delivery, which will be sent again
 	case t == wire.Pubcomp:
 		r.commands.DoLater(&entry.Handshake{Ref: ref, Step: entry.DeliveryCompleted, ID: id})
@@ -115,6 +119,26 @@ func (s *sender) answerHandshake(e *session.Event) {
 	default:
 		s.appendAck(wire.Pubcomp, id, nil)
 	}
+}
+
+// answerStrayPubrec sends a PUBREL, unless the packet id may belong to a delivery. The client would
+// forget the id, and take the delivery's repeat for a new message.
+func (s *sender) answerStrayPubrec(id uint16) {
+	s.mu.Lock()
+	_, used := s.inFlight[id]
+	s.mu.Unlock()
+	if !used && s.owed <= 0 {
+		s.appendAck(wire.Pubrel, id, &wire.Error{Reason: wire.UnknownPacketID})
+	}
+}
+
+// release finishes a QoS 2 delivery with a PUBREL, as if the client had sent its PUBREC.
+func (s *sender) release(tag uint64) {
+	id := packetID(tag)
+	s.track(id, delivery{awaits: wire.Pubcomp})
+	s.Call(func() {
+		s.commands.Do(&entry.Handshake{Ref: entry.Ref{Channel: entry.ChannelReliable}, Step: entry.DeliveryReceived, ID: id, Tag: tag})
+	})
 }
 
 // appendAck encodes a PUBACK, PUBREC, PUBREL or PUBCOMP. Only MQTT 5.0 can report err.

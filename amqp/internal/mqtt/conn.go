@@ -16,7 +16,8 @@ type connection struct {
 	opts *endpoint.Options
 	// opened passes the session's state to the receiver, or nil if the connection closes first.
 	opened   chan *core.SubscriberState
-	finished bool // no more input is needed; belongs to the reading goroutine
+	finished bool               // no more input is needed; belongs to the reading goroutine
+	commands *endpoint.Commands // nil before the attach; belongs to the reading goroutine
 
 	mu         sync.Mutex
 	publishes  []publishAck        // publishes of QoS 1 and 2 that await their results, in order
@@ -33,6 +34,7 @@ const awaitedMax = 65535
 // terms are the parts of a CONNECT that the sender obeys. They are its first notice.
 type terms struct {
 	version     wire.Version
+	clientID    string
 	window      int  // maximum deliveries in flight
 	packetBytes int  // the client's Maximum Packet Size
 	aliases     int  // topic aliases that the sender may assign
@@ -50,6 +52,8 @@ type (
 	pong struct{}
 	// wake makes the sender look for refusals to send, and for room in the client's window.
 	wake struct{}
+	// strayPubrec is the packet id of a PUBREC that no delivery of this connection awaited.
+	strayPubrec uint16
 )
 
 // New returns the MQTT Protocol for a connection from which nothing has been read.

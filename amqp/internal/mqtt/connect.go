@@ -25,6 +25,12 @@ import (
 // clientIDBytesMax is the longest client id.
 const clientIDBytesMax = 1000
 
+// The smallest values of a client's Maximum Packet Size.
+const (
+	packetBytesMin     = 6 // for an acknowledgement with a reason code
+	assignmentBytesMin = 8 // for a CONNACK with an Assigned Client Identifier, without the identifier
+)
+
 // versions has the names of each version in listings and in the counters.
 var versions = map[wire.Version]struct {
 	name     string
@@ -50,12 +56,12 @@ func (r *receiver) connect(in *wire.Reader) *wire.Error {
 		aliases:     min(int(c.Properties.Number(wire.AliasMaximum, 0)), int(r.opts.MQTT.TopicAliasMax)),
 		explains:    c.Properties.Number(wire.RequestProblems, 1) == 1,
 	}
+	if r.clientID = string(c.ClientID); r.clientID == "" {
+		r.clientID = endpoint.RandomName()
+	}
 	r.Outbox().Notify(r.terms)
 	if err := cmp.Or(in.End(), r.checkConnect(&c)); err != nil {
 		return err
-	}
-	if r.clientID = string(c.ClientID); r.clientID == "" {
-		r.clientID = endpoint.RandomName()
 	}
 	vhost, user, err := r.login(&c)
 	if err != nil {
@@ -80,6 +86,8 @@ func (r *receiver) checkConnect(c *wire.ConnectPacket) *wire.Error {
 		return wire.Errorf(wire.InvalidClientID, "a persistent session needs a client id")
 	case len(c.ClientID) > clientIDBytesMax || bytes.ContainsFunc(c.ClientID, unicode.IsControl):
 		return wire.Errorf(wire.InvalidClientID, "a client id may have at most %d bytes, and no control characters", clientIDBytesMax)
+	case r.packetBytes < packetBytesMin, len(c.ClientID) == 0 && r.packetBytes < assignmentBytesMin+len(r.clientID):
+		return wire.Errorf(wire.TooLarge, "a Maximum Packet Size of %d bytes is too small for the broker's replies", r.packetBytes)
 	case c.HasWill:
 		return r.checkMessage(&c.Will)
 	}
@@ -137,7 +145,7 @@ func (r *receiver) attach(c *wire.ConnectPacket, vhost, user string) *wire.Error
 		x.Expiry = r.cappedExpiry(math.MaxUint32)
 	}
 	if c.HasWill {
-		x.Will = new(encoder).record(r.opts.MQTT.Exchange, &c.Will, true)
+		x.Will = (&encoder{publisher: r.willPublisher()}).record(r.opts.MQTT.Exchange, &c.Will, true)
 		x.WillDelay = c.Will.Properties.Number(wire.WillDelay, 0)
 		x.WillRetain = c.Will.Retain
 	}
@@ -198,6 +206,9 @@ func (r *receiver) resume(c *wire.ConnectPacket) *wire.Error {
 		r.commands.Do(&entry.Qos{Ref: ref, Prefetch: r.prefetch(&x)})
 		r.commands.Do(&entry.Consume{Ref: ref, Queue: x.Queue, Tag: x.Queue, NoAck: x.BestEffort, NoWait: true})
 	}
+	for _, x := range state.Subscriptions {
+		r.noteNoLocal(&x)
+	}
 	for _, x := range state.Broken {
 		if !revoked[x.Name] {
 			r.add(request{subscription: x}, entry.RetainedNever)
@@ -227,17 +238,17 @@ func (r *receiver) revoked(state *core.SubscriberState) (map[string]bool, *wire.
 	return names, nil
 }
 
+// connackProperties returns the properties of the CONNACK, the most important one first.
 func (r *receiver) connackProperties(c *wire.ConnectPacket) (list wire.Properties) {
-	list = list.WithNumber(wire.ReceiveMaximum, unreleasedMax)
-	list = list.WithNumber(wire.MaximumPacketSize, uint32(min(r.packetLimit(), wire.LargestPacket)))
-	list = list.WithNumber(wire.AliasMaximum, uint32(r.opts.MQTT.TopicAliasMax))
-	if expiry := r.session.Grant().Expiry; expiry != c.Properties.Number(wire.SessionExpiry, 0) {
-		list = list.WithNumber(wire.SessionExpiry, expiry)
-	}
 	if len(c.ClientID) == 0 {
 		list = list.WithText(wire.AssignedClientID, r.clientID)
 	}
-	return list
+	if expiry := r.session.Grant().Expiry; expiry != c.Properties.Number(wire.SessionExpiry, 0) {
+		list = list.WithNumber(wire.SessionExpiry, expiry)
+	}
+	list = list.WithNumber(wire.ReceiveMaximum, unreleasedMax)
+	list = list.WithNumber(wire.MaximumPacketSize, uint32(min(r.packetLimit(), wire.LargestPacket)))
+	return list.WithNumber(wire.AliasMaximum, uint32(r.opts.MQTT.TopicAliasMax))
 }
 
 func (r *receiver) disconnect(in *wire.Reader) *wire.Error {

@@ -14,25 +14,47 @@ import (
 // outgoing is the delivery that is being encoded, with buffers for the next one.
 type outgoing struct {
 	wire.Message
-	record   message.Record
-	parts    [][]byte // the pieces of a large payload that precede record.Body
-	original []byte   // the publisher's topic, if the routing key does not preserve it
-	expired  bool
-	matched  subscriptions
+	record    message.Record
+	parts     [][]byte // the pieces of a large payload that precede record.Body
+	original  []byte   // the publisher's topic, if the routing key does not preserve it
+	expired   bool
+	publisher string // the client id in annotationPublisher, or ""
+	matched   subscriptions
 }
 
 // heldRecordBytes is the size up to which a held delivery keeps its record in memory.
 const heldRecordBytes = 16 << 10
 
 func (s *sender) deliverOrHold(e *session.Event) {
-	if e.NoAck || (len(s.held) == 0 && s.hasRoom(e.Tag)) {
+	switch {
+	case s.owesSuback():
+		s.afterSuback = keep(s.afterSuback, e)
+	case e.NoAck, len(s.held) == 0 && s.hasRoom(e.Tag):
 		s.deliver(e, e.Resent)
-		return
+	default:
+		s.held = keep(s.held, e)
 	}
+}
+
+// keep appends a delivery to a list of those that wait.
+func keep(list []session.Event, e *session.Event) []session.Event {
 	if len(e.Record) > heldRecordBytes {
 		e.Record = nil
 	}
-	s.held = append(s.held, *e)
+	return append(list, *e)
+}
+
+// owesSuback reports whether some filters of a SUBSCRIBE have their results, and others have not.
+// Small clients fail if a retained message precedes the SUBACK.
+func (s *sender) owesSuback() bool { return s.subscribing && len(s.reasons) > 0 }
+
+// deliverAfterSuback continues the deliveries that have waited for a SUBACK, if that was sent.
+func (s *sender) deliverAfterSuback() {
+	if !s.owesSuback() {
+		waiting := s.afterSuback
+		s.afterSuback = nil
+		s.events(waiting)
+	}
 }
 
 func (s *sender) deliverHeld() {
@@ -54,10 +76,14 @@ func (s *sender) deliver(e *session.Event, waited bool) {
 		return
 	}
 	wanted := s.applySubscriptions(e, o)
+	position := s.countResent(e, o.QoS)
 	switch {
 	case e.Resent && o.QoS == 0: // the client may have it already
 		wanted = false
-	case e.Resent && o.QoS == 2: // the client may be waiting to release the packet id
+	case position > 0 && position <= s.window: // the client may be waiting to release the packet id
+	case position > 0 && position <= int(s.opts.MQTT.Prefetch) && o.expired: // an earlier connection's window may have been larger
+		s.release(e.Tag)
+		return
 	case waited && o.expired:
 		wanted = false
 	}
@@ -77,6 +103,24 @@ func (s *sender) deliver(e *session.Event, waited bool) {
 		s.traced.Add(e, &o.record)
 		s.appendPublish(o)
 	}
+}
+
+// countResent counts a delivery of an earlier connection. For QoS 2 it returns the delivery's
+// position among those from its queue, from 1, and otherwise 0. A QoS 2 delivery stays in the window
+// until its settlement is replicated, so one whose position is beyond the window was never sent.
+func (s *sender) countResent(e *session.Event, qos byte) (position int) {
+	if !e.Resent {
+		return 0
+	}
+	s.owed--
+	if qos < 2 {
+		return 0
+	}
+	if s.resent == nil {
+		s.resent = map[string]int{}
+	}
+	s.resent[e.Name]++
+	return s.resent[e.Name]
 }
 
 // read loads and converts a delivery's message.
@@ -121,6 +165,9 @@ func (s *sender) applySubscriptions(e *session.Event, o *outgoing) (wanted bool)
 	o.matched = slices.DeleteFunc(s.subscriptions.match(o.matched[:0], 0, string(o.record.RoutingKey)), func(x *entry.Subscription) bool {
 		return x.Queue != e.Name || (retained != "" && x.Name != retained)
 	})
+	if retained == "" && !s.applyNoLocal(o) {
+		return false
+	}
 	granted, asPublished := byte(0), false
 	for _, x := range o.matched {
 		granted = max(granted, byte(x.Options&optionQoS))

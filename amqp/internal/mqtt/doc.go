@@ -4,7 +4,8 @@
 //
 // Guarantees: PUBACK, PUBREC, PUBREL, PUBCOMP and SUBACK are sent only after their step is
 // replicated. A resumed session gets its unacknowledged deliveries again, in order and with their
-// packet ids, on any node. A packet's size is checked before the packet is buffered.
+// packet ids, on any node. A packet's size is checked before the packet is buffered. A SUBACK
+// precedes the retained messages of its filters.
 //
 // Not guaranteed: the order between a QoS 0 subscription's messages and those of other
 // subscriptions.

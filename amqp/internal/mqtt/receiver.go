@@ -1,7 +1,6 @@
 package mqtt
 
 import (
-	"github.com/understudy-mq/understudy/amqp/endpoint"
 	"github.com/understudy-mq/understudy/amqp/internal/mqtt/wire"
 	"github.com/understudy-mq/understudy/session"
 )
@@ -10,13 +9,11 @@ import (
 type receiver struct {
 	*connection
 	terms
-	session  *session.Session // nil before the attach
-	commands *endpoint.Commands
-	intake   session.Intake
-	clientID string
-	bridge   bool
-	topics   map[uint16][]byte // by the client's alias
-	encoder  encoder
+	session *session.Session // nil before the attach
+	intake  session.Intake
+	bridge  bool
+	topics  map[uint16][]byte // by the client's alias
+	encoder encoder
 
 	blocked []byte // PUBLISH and PUBREL packets that wait for the end of an alarm
 	acks    int    // acknowledgements since the last urgent submit
@@ -99,7 +96,11 @@ func (r *receiver) packet(b []byte, header int) *wire.Error {
 		b[0] &^= duplicate
 		return r.packet(b, header)
 	}
-	return wire.Errorf(wire.ProtocolError, "a client must not send a packet that starts with 0x%02x", b[0])
+	switch wire.Type(b[0]) {
+	case wire.Connack, wire.Suback, wire.Unsuback, wire.Pingresp, wire.Auth:
+		return wire.Errorf(wire.ProtocolError, "a client must not send a packet that starts with 0x%02x", b[0])
+	}
+	return wire.Errorf(wire.Malformed, "a packet starts with 0x%02x, which has a reserved type or invalid flags", b[0])
 }
 
 // fail closes the connection with an error.

@@ -25,6 +25,7 @@ func (o *outgoing) decode(exchange string, version wire.Version) {
 	o.Message = wire.Message{Topic: appendTopic(o.Topic[:0], r.RoutingKey), Properties: o.Properties[:0]}
 	o.original = nil
 	o.expired = false
+	o.publisher = ""
 	x, _ := message.ParseHandling(r.Properties) // validated at publish
 	if x.DeliveryMode == 2 {
 		o.QoS = 1
@@ -57,7 +58,10 @@ func parsed[T any](section []byte) (value T) {
 // fromOriginal restores a message that was published over MQTT, and reports whether it was. The
 // annotation is checked again, because an AMQP 1.0 publisher can set it too.
 func (o *outgoing) fromOriginal(head *amqp10.Head) bool {
-	value, _ := parsed[amqp10.Map](head.DeliveryAnnotations).Get(annotationOriginal)
+	annotations := parsed[amqp10.Map](head.DeliveryAnnotations)
+	publisher, _ := annotations.Get(annotationPublisher)
+	o.publisher, _ = publisher.(string)
+	value, _ := annotations.Get(annotationOriginal)
 	encoded, ok := value.(amqp10.Binary)
 	if !ok {
 		return false

@@ -47,6 +47,8 @@ const uuidPrefix = "urn:uuid:"
 type encoder struct {
 	rec message.Record
 	buf []byte
+
+	publisher string // the value of annotationPublisher, or "" for none
 }
 
 // record returns the record of a message. It is valid until the next call of record or release.
@@ -64,7 +66,7 @@ func (c *encoder) record(exchange string, m *wire.Message, will bool) *message.R
 			list = list.With(p)
 		}
 	}
-	if len(list) == 0 && m.QoS < 2 && !m.Retain && bytes.IndexByte(m.Topic, '.') < 0 {
+	if len(list) == 0 && c.publisher == "" && m.QoS < 2 && !m.Retain && bytes.IndexByte(m.Topic, '.') < 0 {
 		return &c.rec
 	}
 	var arrived int64 // a will has none, because its expiry starts when it is published
@@ -72,6 +74,9 @@ func (c *encoder) record(exchange string, m *wire.Message, will bool) *message.R
 		arrived = time.Now().UnixMilli()
 	}
 	annotations := amqp10.Map{{Key: amqp10.Symbol(annotationOriginal), Value: amqp10.Binary(original(m, list, arrived))}}
+	if c.publisher != "" {
+		annotations = append(annotations, amqp10.Pair{Key: amqp10.Symbol(annotationPublisher), Value: c.publisher})
+	}
 	sections := amqp10.AppendSection(nil, amqp10.SectionDeliveryAnnotations, annotations)
 	if len(list) > 0 {
 		c.rec.Properties = properties091(list, m.QoS, arrived)

@@ -27,6 +27,12 @@ type sender struct {
 	reasons       []byte      // of the SUBACK or UNSUBACK that is being collected
 	refusal       *wire.Error // the most serious error among reasons
 
+	subscribing bool            // the last reply was for a filter of a SUBSCRIBE
+	afterSuback []session.Event // deliveries that wait for the SUBACK that is being collected
+
+	owed   int            // deliveries of earlier connections that have not come again
+	resent map[string]int // QoS 2 deliveries that have come again, by queue
+
 	held      []session.Event   // deliveries that wait for room in the client's window
 	aliasOf   map[string]uint16 // by topic
 	scratch   *outgoing         // nil while the connection is idle
@@ -35,7 +41,8 @@ type sender struct {
 	traced    endpoint.Traced
 }
 
-// Send implements endpoint.Sender.
+// Send implements endpoint.Sender. It reports a failed write only through Closed. An error would
+// close the socket, and discard the last packets of a client that has left without reading.
 func (s *sender) Send(events []session.Event, notices []endpoint.Notice) error {
 	frontend.Merge(events, notices, s.events, s.notice)
 	s.flush()
@@ -43,7 +50,7 @@ func (s *sender) Send(events []session.Event, notices []endpoint.Notice) error {
 		s.traced.Written()
 		s.settleUnawaited()
 	}
-	return s.failed
+	return nil
 }
 
 func (s *sender) flush() { s.buf, s.failed = endpoint.WriteOut(s.Conn, s.buf, s.failed) }
@@ -68,7 +75,10 @@ func (s *sender) notice(notice any) {
 	case wake:
 		s.answerPublishes(0, nil)
 		s.answerRequests(nil)
+		s.deliverAfterSuback()
 		s.deliverHeld()
+	case strayPubrec:
+		s.answerStrayPubrec(uint16(x))
 	case *wire.Error:
 		s.close(x)
 	case *session.Error:
@@ -98,7 +108,9 @@ func (s *sender) reply(e *session.Event) {
 	case entry.KindHandshake:
 		s.answerHandshake(e)
 	case entry.KindSubscribe, entry.KindUnsubscribe:
+		s.subscribing = e.Command == entry.KindSubscribe
 		s.answerRequests(e)
+		s.deliverAfterSuback()
 	case entry.KindSubscriberOpen:
 		if state, err := e.SubscriberState(); err != nil {
 			s.close(wire.Errorf(wire.Unspecified, "cannot read the session's state: %v", err))
@@ -111,6 +123,7 @@ func (s *sender) reply(e *session.Event) {
 // accept sends the CONNACK, and repeats the PUBRELs that the client has not answered.
 func (s *sender) accept(x accepted) {
 	s.session = x.session
+	s.owed = s.session.Grant().InFlight
 	present := byte(0)
 	if s.session.Grant().State != core.StateNew && s.version > wire.V31 {
 		present = 1
@@ -125,11 +138,20 @@ func (s *sender) accept(x accepted) {
 	}
 }
 
-// appendPacket encodes a packet with properties between head and tail. It leaves the properties out
-// if the packet would be too large for the client.
+// appendPacket encodes a packet with properties between head and tail. It leaves out each property
+// that would make the packet too large for the client, so list begins with the most important one.
+// If the packet is too large even without properties, the connection ends.
 func (s *sender) appendPacket(t wire.Type, head []byte, list wire.Properties, tail []byte) {
-	if n := len(head) + list.Size(s.version) + len(tail); 1+wire.VarintSize(n)+n > s.packetBytes {
-		list = nil
+	fits := func(list wire.Properties) bool {
+		n := len(head) + list.Size(s.version) + len(tail)
+		return 1+wire.VarintSize(n)+n <= s.packetBytes
+	}
+	if !fits(list) {
+		list = list.Fitting(fits)
+	}
+	if !fits(list) {
+		s.close(wire.Errorf(wire.TooLarge, "a reply exceeds the client's Maximum Packet Size of %d bytes", s.packetBytes))
+		return
 	}
 	s.buf = wire.AppendHeader(s.buf, t, len(head)+list.Size(s.version)+len(tail))
 	s.buf = append(list.Append(append(s.buf, head...), s.version), tail...)
@@ -149,6 +171,7 @@ func (s *sender) close(err *wire.Error) {
 	if s.closed {
 		return
 	}
+	s.closed = true
 	level := slog.LevelInfo
 	if err.Reason == wire.Unavailable || err.Reason == wire.ShuttingDown { // concerns all clients of a node at once
 		level = slog.LevelDebug
@@ -159,7 +182,6 @@ func (s *sender) close(err *wire.Error) {
 	} else if code, ok := err.Reason.ReturnCode(); ok && s.session == nil {
 		s.appendPacket(wire.Connack, []byte{0, code}, nil, nil)
 	}
-	s.closed = true
 	s.Status().Closing.Store(true)
 	close(s.opened)
 	s.Call(func() { s.finished = true })
@@ -223,4 +245,4 @@ func (s *sender) Rest() {
 }
 
 // Closed implements endpoint.Sender.
-func (s *sender) Closed() bool { return s.closed }
+func (s *sender) Closed() bool { return s.closed || s.failed != nil }

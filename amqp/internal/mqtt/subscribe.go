@@ -130,6 +130,7 @@ func (r *receiver) add(x request, retained entry.SendRetained) {
 	if !r.await(x) {
 		return
 	}
+	r.noteNoLocal(&x.subscription)
 	var arguments message.Table
 	switch {
 	case x.subscription.BestEffort:

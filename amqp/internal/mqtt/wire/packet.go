@@ -38,6 +38,7 @@ const (
 	Pingreq     Type = 0xc0
 	Pingresp    Type = 0xd0
 	Disconnect  Type = 0xe0
+	Auth        Type = 0xf0
 )
 
 // TypeOf returns the type of a packet that starts with a byte.

@@ -203,6 +203,16 @@ func (l Properties) WithUser(name, value string) Properties {
 	return l.With(Property{ID: UserProperty, Name: []byte(name), Value: []byte(value)})
 }
 
+// Fitting returns a copy of the list without those properties whose addition makes fits false.
+func (l Properties) Fitting(fits func(Properties) bool) (kept Properties) {
+	for p := range l.All {
+		if longer := kept.With(p); fits(longer) {
+			kept = longer
+		}
+	}
+	return kept
+}
+
 // Size returns the number of bytes that Append adds.
 func (l Properties) Size(v Version) int {
 	if v < V5 {

@@ -67,15 +67,21 @@ type Client struct {
 	version byte
 }
 
-// Dial connects to a node and sends a CONNECT. It does not read the reply.
-func Dial(t *testing.T, n nodetest.Node, o Options) *Client {
+// DialOnly connects to a node, and sends nothing.
+func DialOnly(t *testing.T, n nodetest.Node, version byte) *Client {
 	t.Helper()
 	conn, err := nodetest.Connect("tcp", nodetest.Address(n, "mqtt"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = conn.Close() })
-	c := &Client{Conn: conn, t: t, in: bufio.NewReader(conn), version: cmp.Or(o.Version, 5)}
+	return &Client{Conn: conn, t: t, in: bufio.NewReader(conn), version: version}
+}
+
+// Dial connects to a node and sends a CONNECT. It does not read the reply.
+func Dial(t *testing.T, n nodetest.Node, o Options) *Client {
+	t.Helper()
+	c := DialOnly(t, n, cmp.Or(o.Version, 5))
 	flags, payload := byte(2), Text(o.ID)
 	if o.Persistent {
 		flags = 0
