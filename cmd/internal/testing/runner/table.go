@@ -138,7 +138,7 @@ func singleFaults(o options) []suite {
 const interopDirs = `clients/amqp091go clients/goamqp clients/pika clients/amqplib clients/rhea clients/java clients/javav10
 	clients/aiopika clients/kombu clients/php clients/bunny clients/librabbitmq clients/lapin clients/watermill
 	clients/rabbithole clients/proton clients/stomp clients/mqtt rabbitmq/tools rabbitmq/ansible rabbitmq/bridges differential
-	faults/tracing faults/streams faults/s3
+	differential/mosquitto faults/tracing faults/streams faults/s3
 	product/page product/ldap product/identity product/release product/compose product/manual product/samba product/haproxy`
 
 // otherDirs are test directories that other make targets cover. `make interop` runs one only if
@@ -155,7 +155,7 @@ func interopSuites(o options) []suite {
 		switch s.name {
 		case "page":
 			s.needs += " java"
-		case "differential":
+		case "differential", "mosquitto":
 			s.tests[0].args = []string{"-runs=" + o.runs, "-seed=" + o.seed}
 		case "amqp091go", "goamqp", "pika":
 			proxied := goTest{dir: "interop/" + dir, flags: "-skip=Killed|TakeOver", env: []string{"INTEROP_PROXY=1"}, timeout: "1h"}
