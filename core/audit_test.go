@@ -61,11 +61,11 @@ func (a *audit) lists() {
 	same(a, m.sessions.len(), len(m.session), "sessions by id")
 	inOrder(a, &m.sessions, func(s *session) uint64 { return s.ID }, "sessions")
 	inOrder(a, &m.dedup.windows, func(w *window) uint64 { return w.Chunk }, "windows")
-	holds := 0
-	defer func() { same(a, m.timerHolds, holds, "tasks that hold the timers") }()
 	for _, v := range m.vhosts {
 		inOrder(a, &v.sessions, func(s *session) uint64 { return s.ID }, "sessions of a vhost")
+		holds := 0
 		v.eachDeferred(func(x *deferredCommand) { holds += count(x.Kind.holdsTimers()) })
+		same(a, v.timerHolds, holds, "tasks that hold the timers of vhost %d", v.Vhost)
 		purges := len(v.pendingPurges) > 0 && !v.staging()
 		same(a, slices.Contains(m.draining, v), v.Deleted || purges, "vhost %d is to be drained", v.Vhost)
 	}
@@ -95,11 +95,29 @@ func (a *audit) timers() {
 		same(a, t.at, x.deadline(), "timer of table %d, %d", t.table, t.id)
 		if t.place != 0 {
 			n++
-			h := a.m.timersOf(x)
+			h, _ := a.m.timersOf(x)
 			a.must(t.place <= len(h.heap) && h.heap[t.place-1] == t, "timer of table %d, %d is not in its place", t.table, t.id)
 		}
 	})
-	same(a, len(a.m.returns.heap)+len(a.m.timers.heap), n, "timers")
+	heaps := 0
+	for _, v := range a.m.vhosts {
+		n -= len(v.returns.heap) + len(v.timers.heap)
+		heaps += a.represented(&v.returns, &a.m.returns) + a.represented(&v.timers, &a.m.timers)
+	}
+	same(a, n, 0, "timers that are in no heap")
+	same(a, len(a.m.returns.heap)+len(a.m.timers.heap), heaps, "earliest timers of the vhosts")
+}
+
+// represented checks that the group's heap has a copy of a vhost's earliest timer. It returns the
+// number of such timers, 0 or 1.
+func (a *audit) represented(own *vhostTimers, group *timers) int {
+	if len(own.heap) == 0 {
+		return 0
+	}
+	want := *own.heap[0]
+	want.place = own.first.place
+	a.must(own.first == want && slices.Index(group.heap, &own.first) == want.place-1, "the group lacks the timer %d", want.id)
+	return 1
 }
 
 func (a *audit) liveness() {

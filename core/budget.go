@@ -88,7 +88,10 @@ func (m *Machine) noteOverrun(o *Overrun, text string) {
 }
 
 // sliceSpent reports whether work that can wait is to be left to a later entry.
-func (m *Machine) sliceSpent() bool { return m.steps >= m.budget.slice && m.has(feature.WorkBudget) }
+func (m *Machine) sliceSpent() bool { return m.sliceLeft() <= 0 && m.has(feature.WorkBudget) }
+
+// sliceLeft returns the steps that the current command may still spend on work that can wait.
+func (m *Machine) sliceLeft() int { return m.budget.slice - m.ceded - m.steps }
 
 // commandSpent reports whether the command has done so much work that even deliveries must wait for
 // a later entry.

@@ -36,6 +36,7 @@ type tenant struct {
 	entryMax    uint64 // steps of the most expensive entry
 	check       func() // is called after every entry; may be nil
 	lettersEach int    // divides the measured steps of a load whose output grows with its input
+	neighbour   *neighbour
 }
 
 // newTenant returns a test state machine in which session 1 has channel 1 open in vhost "/".
@@ -64,6 +65,9 @@ func (x *tenant) apply(b entry.Batch, cmds []entry.Command) {
 	x.entryMax = max(x.entryMax, x.m.Work().Steps-before)
 	for i := range fx.List {
 		e := &fx.List[i]
+		if x.neighbour != nil && x.neighbour.takes(e) {
+			continue
+		}
 		x.effects[e.Kind]++
 		if e.Kind == core.EffectRefused {
 			x.refusals = append(x.refusals, e.Text)
@@ -103,11 +107,20 @@ func (x *tenant) wait(millis int64) {
 		case len(letters) > 0:
 			x.apply(entry.Batch{}, letters)
 		case due != 0 && due <= x.stamp:
-			x.apply(entry.Batch{}, []entry.Command{&entry.Tick{}})
+			x.tick()
 		default:
 			return
 		}
 	}
+}
+
+// tick applies a Tick, and checks the neighbour's confirm and timer if there is a neighbour.
+func (x *tenant) tick() {
+	if x.neighbour != nil {
+		x.neighbour.publish()
+		defer x.neighbour.checkTick()
+	}
+	x.apply(entry.Batch{}, []entry.Command{&entry.Tick{}})
 }
 
 // sessions attaches n more sessions, with ids from 2. Each opens channel 1 and sends the commands

@@ -251,8 +251,7 @@ func (l *load) measure(t testing.TB, n int, seed uint64) (steps uint64, refused 
 	if len(x.refusals) > 0 {
 		t.Fatalf("%s of %d: the state was refused: %s", l.name, n, x.refusals[0])
 	}
-	before := x.m.Work().Steps
-	run()
+	steps = x.beside(fmt.Sprintf("%s of %d (-work-seed %d)", l.name, n, seed), run)
 	for _, text := range x.refusals {
 		if !strings.Contains(text, "limit of") {
 			t.Errorf("%s of %d: the refusal names no limit: %s", l.name, n, text)
@@ -265,11 +264,11 @@ func (l *load) measure(t testing.TB, n int, seed uint64) (steps uint64, refused 
 	if x.m.Fingerprint() != x.m.Recompute() {
 		t.Errorf("%s of %d (-work-seed %d): the fingerprint is kept up wrongly", l.name, n, seed)
 	}
-	return (work.Steps - before) / uint64(max(x.lettersEach, 1)), len(x.refusals) > 0
+	return steps / uint64(max(x.lettersEach, 1)), len(x.refusals) > 0
 }
 
-// TestWorkIsBounded: no command takes more than 50 ms, and ten times the input costs at most 15
-// times the steps.
+// TestWorkIsBounded: no command takes more than 50 ms, ten times the input costs at most 15
+// times the steps, and the confirms and timers of another vhost are on time.
 func TestWorkIsBounded(t *testing.T) {
 	seed, until := *workSeed, time.Now().Add(*workFor)
 	if seed == 0 {

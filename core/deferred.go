@@ -100,7 +100,7 @@ func (m *Machine) addDeferred(x *deferredCommand) {
 		m.behind = slices.Insert(m.behind, at, v)
 	}
 	if m.wary = true; x.Kind.holdsTimers() {
-		m.timerHolds++
+		v.timerHolds++
 	}
 	at, ok := v.searchLine(x.Session)
 	if ok {
@@ -251,16 +251,19 @@ func (m *Machine) lineOfAttach(x *entry.Attach, owner string) (v *vhost, line ui
 }
 
 // workOff applies as many deferred commands as one entry's work budget allows. Vhosts share that
-// budget, and their sessions take turns. The starting point varies with the timestamp, so that none
-// starves.
+// budget, and their sessions take turns.
 func (m *Machine) workOff() {
 	if len(m.behind) == 0 {
 		return
 	}
 	m.endCommand() // account for the Tick's own work first
 	batch, vhosts := m.batch, slices.Clone(m.behind)
-	turn := int(mix(uint64(m.header.Stamp), mixC) >> 33)
-	for i, total := 0, 0; i < len(vhosts) && total < m.budget.slice; i++ {
+	turn, limit := m.firstTurn(), m.budget.slice
+	if m.has(feature.SharedTicks) {
+		limit = m.turnsStepsMax()
+		m.ceded = m.budget.slice - m.turnSteps(m.budget.slice, len(vhosts))
+	}
+	for i, total := 0, 0; i < len(vhosts) && total < limit; i++ {
 		v, own := vhosts[(turn+i)%len(vhosts)], 0
 		for at := turn / len(vhosts); len(v.deferred) > 0 && own <= m.budget.slice/len(vhosts); at++ {
 			next := at % len(v.deferred)
@@ -271,6 +274,7 @@ func (m *Machine) workOff() {
 		}
 		total += own
 	}
+	m.ceded = 0
 	m.batch = batch
 }
 
@@ -318,7 +322,7 @@ func (m *Machine) endDeferred(x *deferredCommand) {
 		m.live.remove(uint64(x.Loc), x.Size)
 	}
 	if x.Kind.holdsTimers() {
-		m.timerHolds--
+		v.timerHolds--
 	}
 	x.gone = true
 	x.Command = nil

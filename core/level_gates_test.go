@@ -150,6 +150,16 @@ var gateProbes = map[string]func(*testing.T, *coretest.Driver) any{
 		applyPublishes(t, m, d.Machine.Level(), 1, declares...)
 		return m.Work().Deferred > 0
 	},
+	"messages that expire in the second vhost in one Tick": func(t *testing.T, d *coretest.Driver) any {
+		x := newTenantOf(t, core.NewNarrow(1), uint8(d.Machine.Level()))
+		x.queues(1, table("x-message-ttl", int32(5)))
+		publishToFirst(x, 10)
+		x.addNeighbour("")
+		x.stamp += 10
+		x.tick()
+		q, _ := x.m.Queue(neighbourVhost, "q")
+		return 1 - q.Ready
+	},
 	"transaction above a session's limit": func(t *testing.T, d *coretest.Driver) any {
 		effects := applyPublishes(t, core.NewNarrow(1), d.Machine.Level(), 9, &entry.TxSelect{Ref: ref})
 		return formatted(effects[len(effects)-1:])

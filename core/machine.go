@@ -93,10 +93,7 @@ type config struct {
 
 // agenda indexes the work of future Ticks. It is derived from the rows.
 type agenda struct {
-	// returns has the timers of sessions and channels, which requeue deliveries, and timers has
-	// those of all other objects.
-	//
-	// Invariant: an object is in its heap exactly if it has a deadline, and at that deadline.
+	// returns and timers have the earliest timer from each vhost's heap of the same name.
 	returns timers
 	timers  timers
 
@@ -115,11 +112,6 @@ type agenda struct {
 	//
 	// Invariant: no vhost's Busy is later.
 	busy int64
-
-	// timerHolds stops all timers while it is above 0.
-	//
-	// Invariant: the number of deferred tasks for which taskKind.holdsTimers is true.
-	timerHolds int
 }
 
 // current describes the entry and the command that are being applied.
@@ -151,6 +143,7 @@ type current struct {
 	doomed     []*exchange      // auto-delete exchanges that have lost their last binding
 	cascade    int              // dead letters made from messages that this command enqueued
 	steps      int              // work of this command so far
+	ceded      int              // steps of the slice that are left to other vhosts; 0 outside a Tick
 	deliveries int              // made by this command so far
 	payer      *vhost           // is charged for the steps; may be nil
 	resumed    *deferredCommand // the command's row, if it was deferred

@@ -90,16 +90,24 @@ func (m *Machine) drainLater(v *vhost) {
 	}
 }
 
-// drain frees pending purges and deleted vhosts until the entry's budget is spent.
+// drain frees pending purges and deleted vhosts, one vhost after another, until the entry's budget
+// is spent.
 func (m *Machine) drain() {
-	for len(m.draining) > 0 && m.clearLeft > 0 {
-		v := m.draining[0]
-		m.touch(v)
-		if !m.drainPurges(v) || (v.Deleted && !m.takeApart(v)) {
-			return
-		}
-		m.draining = slices.Delete(m.draining, 0, 1)
+	for done := true; done && len(m.draining) > 0 && m.clearLeft > 0; {
+		done = m.drainVhost(m.draining[0])
 	}
+}
+
+// drainVhost frees a vhost's pending purges, and its objects if it is deleted. It reports whether
+// it has finished.
+func (m *Machine) drainVhost(v *vhost) (done bool) {
+	m.touch(v)
+	if !m.drainPurges(v) || (v.Deleted && !m.takeApart(v)) {
+		return false
+	}
+	at, _ := searchVhost(m.draining, v.Vhost)
+	m.draining = slices.Delete(m.draining, at, at+1)
+	return true
 }
 
 // drainPurges frees a vhost's pending purges, and returns false if the budget ran out.

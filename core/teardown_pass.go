@@ -11,7 +11,7 @@ import (
 // node is down. It starts within its command, and continues in later Ticks when the work budget is
 // spent.
 
-// holdsTimers reports whether the group's timers must wait for this deferred work. They must if it
+// holdsTimers reports whether the vhost's timers must wait for this deferred work. They must if it
 // postpones deadlines, or marks queues for later Ticks, because a timer that fired first would act
 // on outdated state.
 func (k taskKind) holdsTimers() bool { return k >= passPromote && k <= passWake && k != passDoubt }

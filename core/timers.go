@@ -1,18 +1,29 @@
 package core
 
-// Deadlines are kept in heaps, and recomputed from an object whenever it changes. Only a Tick runs
-// timers, and only a bounded number, so that a mass expiry does not stall the group. The rest stay
-// due for the next Tick.
+// Deadlines are kept in heaps, and recomputed from an object whenever it changes. Each vhost has its
+// own heaps, and the group's heaps have the earliest timer of each vhost. Only a Tick runs timers
+// (timers_tick.go).
 
 // timed is an object with a deadline.
 type timed interface {
 	object
 	timing() *timer
+	// home is the vhost that the object belongs to.
+	home() *vhost
 	// deadline is the stamp at which something is next due, 0 for never.
 	deadline() int64
 	// due does the object's due work, within the limit m.dueLeft.
 	due(m *Machine)
 }
+
+func (q *queue) home() *vhost         { return q.vhost }
+func (s *streamState) home() *vhost   { return s.queue.vhost }
+func (x *delayed) home() *vhost       { return x.vhost }
+func (x *storedMessage) home() *vhost { return x.vhost }
+func (k *storedKey) home() *vhost     { return k.cache.vhost }
+func (s *session) home() *vhost       { return s.vhost }
+func (h *channel) home() *vhost       { return h.session.vhost }
+func (w *window) home() *vhost        { return w.session.vhost }
 
 // timer is an object's place in the heap.
 type timer struct {
@@ -102,22 +113,59 @@ func (h *timers) settle(i int) {
 	h.put(i, t)
 }
 
+// eachDue visits the timers that are due at now, from index i of the heap down.
+func (h *timers) eachDue(i int, now int64, visit func(*timer)) {
+	if i < len(h.heap) && h.heap[i].at <= now {
+		visit(h.heap[i])
+		h.eachDue(2*i+1, now, visit)
+		h.eachDue(2*i+2, now, visit)
+	}
+}
+
+// vhostTimers is a heap of one vhost.
+type vhostTimers struct {
+	timers
+
+	// first represents the vhost in the group's heap.
+	//
+	// Invariant: apart from its place, it is a copy of the earliest timer. It is in the group's heap
+	// exactly if the vhost's heap is not empty.
+	first timer
+}
+
+// represent updates the copy of the earliest timer in the group's heap.
+func (h *vhostTimers) represent(group *timers) {
+	if len(h.heap) == 0 {
+		group.set(&h.first, 0)
+		return
+	}
+	earliest, place := h.heap[0], h.first.place
+	h.first = *earliest
+	h.first.place = place
+	h.first.at = 0 // makes set restore the order, even if only the tie-breaking fields have changed
+	group.set(&h.first, earliest.at)
+}
+
 // schedule recomputes an object's deadline and updates its timer.
 func (m *Machine) schedule(o timed) {
 	at := int64(0)
 	if !o.state().gone {
 		at = o.deadline()
 	}
-	m.timersOf(o).set(o.timing(), at)
+	if t := o.timing(); t.at != at {
+		own, group := m.timersOf(o)
+		own.set(t, at)
+		own.represent(group)
+	}
 }
 
-// timersOf returns the heap for an object's timer. Sessions and channels have their own, because
-// their timers requeue deliveries.
-func (m *Machine) timersOf(o timed) *timers {
+// timersOf returns the vhost's and the group's heap for an object's timer. Sessions and channels
+// have their own, because their timers requeue deliveries.
+func (m *Machine) timersOf(o timed) (own *vhostTimers, group *timers) {
 	if t := o.timing().table; t == tableSession || t == tableChannel {
-		return &m.returns
+		return &o.home().returns, &m.returns
 	}
-	return &m.timers
+	return &o.home().timers, &m.timers
 }
 
 // NextDeadline returns the time (Unix ms) at which a Tick is due, or 0. A fenced group has no
@@ -136,37 +184,4 @@ func (m *Machine) NextDeadline() int64 {
 		}
 	}
 	return at
-}
-
-// nextDue returns the next due object of a heap. It returns nil if there is none, if the entry's
-// work budget is spent, or if timers must wait for deferred work.
-func (m *Machine) nextDue(h *timers) timed {
-	due := len(h.heap) > 0 && h.heap[0].at <= m.header.Stamp
-	spent := m.dueLeft <= 0 || m.sliceSpent() || m.commandSpent()
-	if !due || spent || m.timerHolds > 0 {
-		return nil
-	}
-	m.dueLeft--
-	return h.heap[0].owner
-}
-
-// applyTick runs the due timers. It requeues all due deliveries before it delivers any, so that
-// they are redelivered in queue order.
-func (m *Machine) applyTick() {
-	m.drained()
-	m.begin()
-	for o := m.nextDue(&m.returns); o != nil; o = m.nextDue(&m.returns) {
-		m.cascade = 0
-		o.due(m)
-		m.schedule(o)
-	}
-	m.serve()
-	for o := m.nextDue(&m.timers); o != nil; o = m.nextDue(&m.timers) {
-		m.begin()
-		o.due(m)
-		m.serve()
-		m.schedule(o)
-	}
-	m.drain()
-	m.workOff()
 }

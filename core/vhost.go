@@ -72,6 +72,18 @@ type vhost struct {
 	// Invariant: sorted by session id. No line is empty, and each is in the order of Place.
 	deferred []line
 
+	// returns has the timers of sessions and channels, which requeue deliveries, and timers has
+	// those of all other objects.
+	//
+	// Invariant: an object is in its heap exactly if it has a deadline, and at that deadline.
+	returns vhostTimers
+	timers  vhostTimers
+
+	// timerHolds stops the vhost's timers while it is above 0.
+	//
+	// Invariant: the number of deferred tasks for which taskKind.holdsTimers is true.
+	timerHolds int
+
 	unbinding  *unbinding        // of the teardown that is under way
 	parameters []*vhostParameter // by component and name
 	router     *route.Router

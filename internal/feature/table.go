@@ -274,6 +274,10 @@ const (
 	// After: entry.LinkRevive makes it serve again, and raises the level itself.
 	Revive Gate = 5
 
+	// Before: a Tick runs the timers of all vhosts in one order, and charges no vhost for them.
+	// After: each vhost has a share of every Tick, and is charged for its background work.
+	SharedTicks Gate = 5
+
 	// Before: entry.RestorePut is refused, and entry.RestorePart is ignored.
 	// After: one vhost can be restored from a backup into a running cluster.
 	VhostRestore Gate = 5
