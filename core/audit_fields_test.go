@@ -46,7 +46,7 @@ func (a *audit) vhostFields(v *vhost) {
 	}
 	same(a, v.taps, taps, "bindings of the firehose")
 	argumentBytes := 0
-	for _, q := range v.queues {
+	for q := range v.queues.all() {
 		a.queueFields(q)
 		if len(q.Arguments) > largeArguments {
 			argumentBytes += len(q.Arguments)
@@ -95,7 +95,7 @@ func (a *audit) sessionCounts(v *vhost) {
 			clients[s.ClientID]++
 		}
 	})
-	for _, q := range v.queues {
+	for q := range v.queues.all() {
 		noLocal += count(q.set.noLocal != "")
 	}
 	same(a, v.reporting, reporting, "sessions that publish reports")

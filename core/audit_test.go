@@ -188,7 +188,7 @@ func (a *audit) vhost(v *vhost) {
 		sideData: map[uint32]map[uint64]uint32{flagInPieces: {}, flagSideData: {}},
 		noted:    map[uint32]map[uint64]bool{}, unacked: map[uint32]uint32{}, flying: map[uint32]uint64{},
 	}
-	for _, q := range v.queues {
+	for q := range v.queues.all() {
 		q.ready.each(func(r ready.Ref) { h.hold(&r, q.ID) })
 	}
 	for _, x := range v.pendingPurges {
@@ -222,7 +222,7 @@ func (a *audit) vhost(v *vhost) {
 	same(a, v.toRead, toRead, "dead letters to be read")
 	a.references(v, h)
 	a.keys(v, h)
-	for _, q := range v.queues {
+	for q := range v.queues.all() {
 		a.queue(q, h)
 	}
 }
@@ -273,7 +273,7 @@ func (a *audit) indexes(v *vhost) {
 	consumers := 0
 	replies := 0
 	ready, unacked := uint64(0), uint64(0)
-	for _, q := range v.queues {
+	for q := range v.queues.all() {
 		a.must(v.queue[q.ID] == q && v.queueByName[q.Name] == q, "queue %s is not found", q.Name)
 		rejecting += count(q.rejects())
 		deadLettering += count(q.set.deadLetters)
@@ -294,8 +294,8 @@ func (a *audit) indexes(v *vhost) {
 		a.must(v.exchange[x.Name] == x, "exchange %s is not found", x.Name)
 		delaying += count(x.Delayed)
 	}
-	same(a, len(v.queue), len(v.queues), "queues by id")
-	same(a, len(v.queueByName), len(v.queues), "queues by name")
+	same(a, len(v.queue), v.queues.len(), "queues by id")
+	same(a, len(v.queueByName), v.queues.len(), "queues by name")
 	same(a, len(v.exchange), len(v.exchanges), "exchanges by name")
 	same(a, len(v.binding), len(v.bindings), "bindings by identity")
 	same(a, len(v.consumer), consumers, "consumers by number")
@@ -306,21 +306,23 @@ func (a *audit) indexes(v *vhost) {
 	same(a, v.deadLettering, deadLettering, "queues that dead-letter")
 	same(a, v.byHeaders, byHeaders, "bindings by headers")
 	same(a, v.delaying, delaying, "exchanges that delay")
-	a.must(slices.IsSortedFunc(v.queues, func(x, y *queue) int { return cmp.Compare(x.ID, y.ID) }), "queues are not in order")
+	inOrder(a, &v.queues, func(q *queue) uint64 { return uint64(q.ID) }, "queues")
 	a.reportQueuesOf(v)
 	a.sessionsOf(v)
 }
 
 func (a *audit) reportQueuesOf(v *vhost) {
 	var reportQueues []*queue
-	for _, q := range v.queues {
+	for q := range v.queues.all() {
 		if q.Holds != 0 {
 			reportQueues = append(reportQueues, q)
 		}
-		reportBindings := 0
+		reportBindings, withArguments := 0, 0
 		for _, b := range q.bindings {
 			reportBindings += count(Builtin(b.Source).Reports != 0)
+			withArguments += count(len(b.Arguments) > 0)
 		}
+		same(a, int(q.bindingsWithArguments), withArguments, "bindings of %s with arguments", q.Name)
 		same(a, int(q.reportBindings), reportBindings, "bindings of %s from exchanges of reports", q.Name)
 		a.must(q.Holds&q.Shuns == 0, "%s holds reports that it shuns", q.Name)
 	}
@@ -349,7 +351,7 @@ func (a *audit) sessionsOf(v *vhost) {
 			a.must(v.byKey[sessionKey{s.principal(), s.Key}] == s || v.tearingDown(), "session %d is not found by its key", s.ID)
 		}
 		owned, generated := []*queue(nil), []*queue(nil)
-		for _, q := range v.queues {
+		for q := range v.queues.all() {
 			if q.Owner == s.ID {
 				owned = append(owned, q)
 			}

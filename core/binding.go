@@ -156,6 +156,7 @@ func (v *vhost) addBinding(b *binding) {
 		v.taps++
 	}
 	b.countReportBinding(1)
+	b.countArguments(1)
 	b.at = len(v.bindings)
 	b.atFrom = len(b.source.from)
 	v.bindings = append(v.bindings, b)
@@ -164,6 +165,14 @@ func (v *vhost) addBinding(b *binding) {
 	to := b.toList()
 	b.atTo = len(*to)
 	*to = append(*to, b)
+}
+
+// countArguments adds a binding to (n = 1) or removes it from (n = -1) its queue's count of bindings
+// with arguments.
+func (b *binding) countArguments(n int32) {
+	if b.queue != nil && len(b.Arguments) > 0 {
+		b.queue.bindingsWithArguments += n
+	}
 }
 
 // toList is the destination's list of bindings that lead to it.
@@ -209,6 +218,7 @@ func (m *Machine) removeBinding(v *vhost, b *binding) {
 		v.taps--
 	}
 	b.countReportBinding(-1)
+	b.countArguments(-1)
 	delete(v.binding, b.identity)
 	if x := take(&v.bindings, b.at); x != nil {
 		x.at = b.at

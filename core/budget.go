@@ -148,7 +148,7 @@ func (m *Machine) countDelivery() {
 // rows.
 func (v *vhost) copySteps(copies int) int {
 	const rowMax = argumentsMax / rowBytes
-	return copies*stepsCopy + min(copies, len(v.queues))*stepsRow + min(copies*rowMax, v.argumentBytes/rowBytes)
+	return copies*stepsCopy + min(copies, v.queues.len())*stepsRow + min(copies*rowMax, v.argumentBytes/rowBytes)
 }
 
 // heldSteps returns the cost of delaying a message at a number of exchanges. bytes is the size of

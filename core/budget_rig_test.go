@@ -91,6 +91,13 @@ func (x *tenant) do(cmds ...entry.Command) {
 	}
 }
 
+// stepsOf is like do, and returns the work of the commands.
+func (x *tenant) stepsOf(cmds ...entry.Command) uint64 {
+	before := x.m.Work().Steps
+	x.do(cmds...)
+	return x.m.Work().Steps - before
+}
+
 func (x *tenant) control(cmds ...entry.Command) {
 	x.apply(entry.Batch{}, cmds)
 	x.wait(0)

@@ -9,7 +9,7 @@ func (a *audit) keys(v *vhost, h *holders) {
 		users += count(x.Cache != 0)
 		owners[x.Cache] = true
 	}
-	for _, q := range v.queues {
+	for q := range v.queues.all() {
 		users += count(q.deduplicates())
 		owners[q.ID] = true
 	}

@@ -109,7 +109,7 @@ func (v *vhost) configureCache(x *exchange, t message.Table) {
 // beginDeduplication gives effect to the arguments and policies that were stored, but ignored,
 // without feature.Deduplication.
 func (v *vhost) beginDeduplication() {
-	for _, q := range v.queues {
+	for q := range v.queues.all() {
 		if bytes.Contains(q.Arguments, []byte(argumentDeduplication)) ||
 			asksForDeduplication(q.policy.argumentTable()) || asksForDeduplication(q.operator.argumentTable()) {
 			v.configure(q)

@@ -87,7 +87,7 @@ const StepsMax = 5_000_000
 func Census(m *Machine) map[string]int {
 	n := map[string]int{}
 	for _, v := range m.vhosts {
-		n["queue"] += len(v.queues) - v.replies
+		n["queue"] += v.queues.len() - v.replies
 		n["exchange"] += len(v.exchanges)
 		n["binding"] += len(v.bindings)
 		for _, c := range v.consumer {

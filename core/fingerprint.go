@@ -158,7 +158,7 @@ func (m *Machine) Recompute() uint64 {
 func (m *Machine) refHashes() uint64 {
 	sum := uint64(0)
 	for _, v := range m.vhosts {
-		for _, q := range v.queues {
+		for q := range v.queues.all() {
 			q.ready.each(func(r ready.Ref) { sum += readyHash(q, &r) })
 			q.notes.Each(func(x ready.Note) { sum += noteHash(q, &x) })
 		}
@@ -188,8 +188,8 @@ func (m *Machine) each(visit func(object)) {
 			visit(v.pulls)
 		}
 		visitAll(v.exchanges, visit)
-		visitAll(v.queues, visit)
-		for _, q := range v.queues {
+		v.queues.each(func(q *queue) { visit(q) })
+		for q := range v.queues.all() {
 			visitAll(q.consumers, visit)
 			q.eachOfStream(visit)
 		}

@@ -168,6 +168,7 @@ var derived = map[string]string{
 	"pullsRow.Peers.Parts.Loc":    "a location is local knowledge",
 	"queue.pulled":                "count over the lanes",
 	"queue.inTransit":             "count over the delayed",
+	"queue.bindingsWithArguments": "count over the bindings",
 	"queue.reportBindings":        "count over the bindings",
 	"queue.stockedAt":             "place in a list without order",
 	"vhost.fragment":              "the place of the group in the row",

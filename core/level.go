@@ -73,7 +73,7 @@ func (m *Machine) reinterpret(v *vhost, from uint64) {
 		}
 	}
 	if !feature.AbandonedQueuesExpire.In(from) {
-		for _, q := range v.queues {
+		for q := range v.queues.all() {
 			if q.set.expires == none {
 				m.use(q) // the queue may have had an expiry that no longer applies
 			}

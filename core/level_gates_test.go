@@ -160,6 +160,14 @@ var gateProbes = map[string]func(*testing.T, *coretest.Driver) any{
 		q, _ := x.m.Queue(neighbourVhost, "q")
 		return 1 - q.Ready
 	},
+	"deleting the oldest queue costs more among more queues": func(t *testing.T, d *coretest.Driver) any {
+		steps := func(n int) uint64 {
+			x := newTenant(t, uint8(d.Machine.Level()))
+			x.queues(n, nil)
+			return x.stepsOf(&entry.QueueDelete{Ref: ref, Name: nth(0)})
+		}
+		return steps(120) > steps(12)
+	},
 	"transaction above a session's limit": func(t *testing.T, d *coretest.Driver) any {
 		effects := applyPublishes(t, core.NewNarrow(1), d.Machine.Level(), 9, &entry.TxSelect{Ref: ref})
 		return formatted(effects[len(effects)-1:])

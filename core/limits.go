@@ -57,7 +57,7 @@ var ourBounds = bounds{
 // The error texts match RabbitMQ's for the limits that it also has.
 
 func (m *Machine) checkQueues(v *vhost, name string) (Code, string) {
-	if len(v.queues) < m.bounds.queues {
+	if v.queues.len() < m.bounds.queues {
 		return CodeOK, ""
 	}
 	return CodePreconditionFailed, fmt.Sprintf("cannot declare queue '%s': queue limit in vhost '%s' (%d) is reached",

@@ -93,7 +93,7 @@ func (m *Machine) jump() {
 			p.Pulled += gapWide
 			m.touch(p)
 		}
-		for _, q := range v.queues {
+		for q := range v.queues.all() {
 			if q.stream != nil {
 				m.jumpStream(q.stream)
 			}

@@ -48,7 +48,7 @@ func (m *Machine) PullDestination(x *entry.PullAccept) (vhost, queue string) {
 // work is not bounded, so use it only on a state machine that serves no clients.
 func (m *Machine) EachQueued(visit func(queue string, record message.Loc)) {
 	for _, v := range m.vhosts {
-		for _, q := range v.queues {
+		for q := range v.queues.all() {
 			q.ready.each(func(r ready.Ref) { visit(q.Name, message.Loc(r.Loc)) })
 		}
 	}

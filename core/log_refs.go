@@ -137,7 +137,7 @@ func (m *Machine) contents(visit func(loc message.Loc, size uint32)) {
 		}
 	}
 	for _, v := range m.vhosts {
-		for _, q := range v.queues {
+		for q := range v.queues.all() {
 			q.ready.each(func(r ready.Ref) { visit(message.Loc(r.Loc), r.Size) })
 		}
 		for _, x := range v.pendingPurges {

@@ -55,7 +55,7 @@ func Copies(m *Machine) map[CopyOf]Copy {
 		all[CopyOf{q.Vhost, q.ID, r.Number}] = x
 	}
 	for _, v := range m.vhosts {
-		for _, q := range v.queues {
+		for q := range v.queues.all() {
 			q.ready.each(func(r ready.Ref) { note(q, &r, Copy{Place: CopyReady}) })
 		}
 		v.delayed.each(func(x *delayed) {
@@ -106,7 +106,7 @@ type QueueLook struct {
 func QueueLooks(m *Machine) map[[2]uint32]QueueLook {
 	all := map[[2]uint32]QueueLook{}
 	for _, v := range m.vhosts {
-		for _, q := range v.queues {
+		for q := range v.queues.all() {
 			look := QueueLook{Name: q.Name, Limited: q.trims, DeliveryLimit: q.set.deliveryLimit, DeadLetters: q.set.deadLetters,
 				Exchange: q.set.deadExchange, Key: q.set.deadKey, KeyGiven: q.set.hasDeadKey, ExpiresAtOnce: q.set.ttl == 0,
 				KeepsDeadLetters: !q.trims && !q.rejects() && q.set.ttl != 0, TTL: q.set.ttl, MaxPriority: q.set.maxPriority}
@@ -121,7 +121,7 @@ func QueueLooks(m *Machine) map[[2]uint32]QueueLook {
 
 // DeadLettering returns the queues of a vhost that have messages and dead-letter them.
 func DeadLettering(m *Machine, vhost string) (names []string) {
-	for _, q := range m.vhost[vhost].queues {
+	for q := range m.vhost[vhost].queues.all() {
 		if q.set.deadLetters && q.ready.len() > 0 {
 			names = append(names, q.Name)
 		}
@@ -242,7 +242,7 @@ func Topology(m *Machine) (sum uint64) {
 		for _, p := range v.policies {
 			sum += p.hash
 		}
-		for _, q := range v.queues {
+		for q := range v.queues.all() {
 			sum += mix(uint64(v.Vhost), uint64(q.ID))
 		}
 	}

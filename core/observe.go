@@ -152,7 +152,7 @@ func (m *Machine) Survey() {
 
 // survey passes each message of a vhost to wants, and explains the state of those that are wanted.
 func (o *observation) survey(v *vhost, wants func(*queue, Incident) bool) {
-	for _, q := range v.queues {
+	for q := range v.queues.all() {
 		place := 0
 		q.ready.inOrder(func(r ready.Ref) {
 			place++

@@ -305,8 +305,7 @@ func (m *Machine) rollOut(v *vhost) bool {
 	timeout := int64(consumerTimeout)
 	begun := m.steps
 	defer func() { m.recheckTimeouts(v, timeout) }()
-	for at, _ := searchQueue(v.queues, v.NextQueue); at < len(v.queues); at++ {
-		q := v.queues[at]
+	for q := range v.queuesFrom(v.NextQueue) {
 		if q.ID != v.NextQueue {
 			v.NextQueue = q.ID
 			v.NextRank = 0
@@ -415,7 +414,7 @@ func (m *Machine) reconfigureExchange(v *vhost, x *exchange) {
 func (m *Machine) matchAnew(v *vhost) {
 	v.matchOwn(v.policies...)
 	timeout := int64(consumerTimeout)
-	for _, q := range v.queues {
+	for q := range v.queues.all() {
 		q.chosen, _ = v.choose(q.subject(), math.MaxInt)
 		timeout = min(timeout, m.reconfigure(q))
 	}
@@ -428,7 +427,7 @@ func (m *Machine) matchAnew(v *vhost) {
 
 // recordAllChosen stores the names of their policies in the rows of a vhost's queues and exchanges.
 func (m *Machine) recordAllChosen(v *vhost) {
-	for _, q := range v.queues {
+	for q := range v.queues.all() {
 		if v.recordChosen(&q.chosenRow, q.chosen) {
 			m.touch(q)
 		}
@@ -457,7 +456,7 @@ func (v *vhost) linkPolicies() error {
 	if v.Changing != (v.change != nil) || (!v.Changing && v.rollout != (rollout{})) {
 		return fmt.Errorf("%w: vhost '%s' has an unfinished policy change, but its command is missing", ErrRow, v.Name)
 	}
-	for _, q := range v.queues {
+	for q := range v.queues.all() {
 		q.chosen = v.chosenBefore(q.subject(), q.chosenRow, v.passedQueue(q.ID))
 	}
 	for _, x := range v.exchanges {

@@ -263,7 +263,7 @@ func (v *vhost) info() VhostInfo {
 	return VhostInfo{
 		Name:           v.Name,
 		ID:             v.ID,
-		Queues:         len(v.queues) - v.replies,
+		Queues:         v.queues.len() - v.replies,
 		Exchanges:      len(v.exchanges) + 1,
 		Consumers:      len(v.consumer),
 		Sessions:       v.sessions.len() - v.reporting,

@@ -31,7 +31,7 @@ func (m *Machine) Queues(vhost string, at *Place, limit int) []QueueInfo {
 	part := next(at, m.queuesOf(vhost), limit)
 	list := make([]QueueInfo, 0, len(part))
 	for _, q := range part {
-		if !isReplies(q.Name) {
+		if !q.gone && !isReplies(q.Name) {
 			list = append(list, q.info())
 		}
 	}
@@ -43,16 +43,17 @@ func (m *Machine) QueueNames(vhost string, at *Place, limit int) []string {
 	part := next(at, m.queuesOf(vhost), limit)
 	list := make([]string, 0, len(part))
 	for _, q := range part {
-		if !isReplies(q.Name) {
+		if !q.gone && !isReplies(q.Name) {
 			list = append(list, q.Name)
 		}
 	}
 	return list
 }
 
+// queuesOf returns the list of a vhost's queues, which may include deleted ones.
 func (m *Machine) queuesOf(vhost string) []*queue {
 	if v := m.vhost[vhost]; v != nil {
-		return v.queues
+		return v.queues.list
 	}
 	return nil
 }

@@ -3,6 +3,7 @@ package core
 import (
 	"cmp"
 	"fmt"
+	"iter"
 	"slices"
 
 	"github.com/understudy-mq/understudy/core/entry"
@@ -150,6 +151,11 @@ type queue struct {
 	// Invariant: a binding's field atTo is its index here.
 	bindings []*binding
 
+	// bindingsWithArguments lets an unsubscribe skip the search for an imported binding.
+	//
+	// Invariant: the number of the queue's bindings that have arguments.
+	bindingsWithArguments int32
+
 	scans []*subscription // subscriptions that still get retained messages, by name
 
 	// waiting is set while the queue is in Machine.waiting.
@@ -239,6 +245,13 @@ func searchQueue(list []*queue, id uint32) (at int, ok bool) {
 	return slices.BinarySearchFunc(list, id, func(q *queue, id uint32) int { return cmp.Compare(q.ID, id) })
 }
 
+// queuesFrom returns the queues with an id of at least first, in order.
+func (v *vhost) queuesFrom(first uint32) iter.Seq[*queue] {
+	at, _ := searchQueue(v.queues.list, first)
+	rest := series[*queue]{list: v.queues.list[at:]}
+	return rest.all()
+}
+
 func (v *vhost) addQueue(row queueRow, policies chosen) *queue {
 	q := &queue{queueRow: row, vhost: v, chosen: policies}
 	lanes := settingsOf(tableOf(row.Arguments)).maxPriority
@@ -251,7 +264,7 @@ func (v *vhost) addQueue(row queueRow, policies chosen) *queue {
 	if q.set.stream {
 		q.openStream()
 	}
-	v.queues = append(v.queues, q)
+	v.queues.add(q)
 	v.queue[q.ID] = q
 	v.queueByName[q.Name] = q
 	v.router.Name(q.Name, q.ID)
@@ -473,22 +486,23 @@ func (m *Machine) deleteQueue(q *queue) {
 }
 
 // unlistQueues takes deleted queues out of their vhost's list, in one pass if there are several.
+// With feature.CheapRemoval, dissolveQueue has done that in constant time.
 func (m *Machine) unlistQueues(v *vhost, gone []*queue) {
-	if len(gone) == 0 {
+	if len(gone) == 0 || m.has(feature.CheapRemoval) {
 		return
 	}
-	at, _ := searchQueue(v.queues, slices.MinFunc(gone, func(a, b *queue) int { return cmp.Compare(a.ID, b.ID) }).ID)
+	list := v.queues.list
+	at, _ := searchQueue(list, slices.MinFunc(gone, func(a, b *queue) int { return cmp.Compare(a.ID, b.ID) }).ID)
 	if len(gone) == 1 {
-		m.steps += (len(v.queues) - at) / pointersMoved
-		v.queues = slices.Delete(v.queues, at, at+1)
+		m.steps += (len(list) - at) / pointersMoved
+		v.queues.list = slices.Delete(list, at, at+1)
 		return
 	}
-	m.steps += len(v.queues) - at
-	v.queues = v.queues[:at+len(slices.DeleteFunc(v.queues[at:], func(q *queue) bool { return q.gone }))]
+	m.steps += len(list) - at
+	v.queues.list = list[:at+len(slices.DeleteFunc(list[at:], func(q *queue) bool { return q.gone }))]
 }
 
-// dissolveQueue deletes a queue, but leaves it in its vhost's list for the caller to remove with
-// unlistQueues.
+// dissolveQueue deletes a queue. The caller must pass it to unlistQueues afterwards.
 func (m *Machine) dissolveQueue(q *queue) {
 	if m.observer != nil {
 		m.observer.deleting(q)
@@ -540,6 +554,9 @@ func (m *Machine) dissolveQueue(q *queue) {
 		m.unnamed(q)
 	}
 	q.gone = true
+	if m.has(feature.CheapRemoval) {
+		v.queues.tidy()
+	}
 	m.touch(q)
 	m.reportQueue(q)
 }

@@ -135,8 +135,8 @@ func (m *Machine) takeApart(v *vhost) bool {
 	if len(v.deferred) > 0 {
 		return false
 	}
-	for ; len(v.queues) > 0; m.clearLeft-- {
-		q := v.queues[len(v.queues)-1]
+	for ; v.queues.len() > 0; m.clearLeft-- {
+		q := v.queues.newest()
 		if m.clearLeft <= 0 || m.sliceSpent() || m.deleteQueueLater(q) {
 			return false
 		}

@@ -163,8 +163,8 @@ func (m *Machine) setPhase(v *vhost, phase entry.CopyPhase) {
 	if v.suspended() == wasSuspended {
 		return
 	}
-	m.steps += (len(v.queues) + v.delayed.len() + v.wills.len() + v.sessions.len()) * stepsSession
-	for _, q := range v.queues {
+	m.steps += (v.queues.len() + v.delayed.len() + v.wills.len() + v.sessions.len()) * stepsSession
+	for q := range v.queues.all() {
 		m.schedule(q)
 	}
 	v.delayed.each(func(x *delayed) { m.schedule(x) })

@@ -179,7 +179,7 @@ func byID[T object](e *exporter, list []T, id func(T) uint64, export func(T) (do
 }
 
 func (e *exporter) eachQueue(export func(*queue) (done bool)) bool {
-	return byID(e, e.v.queues, func(q *queue) uint64 { return uint64(q.ID) }, export)
+	return byID(e, e.v.queues.list, func(q *queue) uint64 { return uint64(q.ID) }, export)
 }
 
 func (e *exporter) eachSession(export func(*session) (done bool)) bool {

@@ -114,7 +114,7 @@ func (m *Machine) Salvage(k entry.CopyKey, s *Salvage) bool {
 		s.addTopology(v)
 	}
 	x := salvager{s, v, m.group}
-	for _, q := range v.queues {
+	for q := range v.queues.all() {
 		x.addQueue(q)
 	}
 	v.sessions.each(x.addSession)

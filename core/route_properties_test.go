@@ -32,7 +32,7 @@ func TestAPropertyPrefixNamesAHeaderBelowLevel2(t *testing.T) {
 		})
 		apply(1, &entry.Publish{Ref: ref, Record: record})
 	}
-	if a, b := m.vhosts[0].queues[0].ready.len(), m.vhosts[0].queues[1].ready.len(); a+b != 20 || a*b != 0 {
+	if a, b := m.vhosts[0].queues.list[0].ready.len(), m.vhosts[0].queues.list[1].ready.len(); a+b != 20 || a*b != 0 {
 		t.Errorf("%d and %d messages", a, b)
 	}
 }

@@ -133,7 +133,7 @@ func (m *Machine) CheckpointSome(n int, put func(key, value []byte), del func(ke
 // that the rows refer to.
 func (m *Machine) Exact() {
 	for _, v := range m.vhosts {
-		for _, q := range v.queues {
+		for q := range v.queues.all() {
 			if q.ready.exact() {
 				m.changed(q)
 			}

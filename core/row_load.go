@@ -360,7 +360,7 @@ func (m *Machine) Loaded() error {
 		for _, b := range v.bindings {
 			v.configureBinding(b)
 		}
-		for _, q := range v.queues {
+		for q := range v.queues.all() {
 			v.configure(q)
 			if err := m.linkQueue(q); err != nil {
 				return err

@@ -1,6 +1,9 @@
 package core
 
-import "slices"
+import (
+	"iter"
+	"slices"
+)
 
 // series is a list of objects in creation order, which is the same on every replica. To keep
 // deletion cheap, an object in the middle is only marked as gone, and the list is compacted when
@@ -28,6 +31,17 @@ func (s *series[T]) each(visit func(T)) {
 	for _, o := range s.list {
 		if !o.state().gone {
 			visit(o)
+		}
+	}
+}
+
+// all is like each, for a loop.
+func (s *series[T]) all() iter.Seq[T] {
+	return func(yield func(T) bool) {
+		for _, o := range s.list {
+			if !o.state().gone && !yield(o) {
+				return
+			}
 		}
 	}
 }

@@ -109,7 +109,7 @@ func AuditWitnesses(m *Machine) (messages int, err error) {
 
 // eachReference visits every reference to a message of the vhost.
 func eachReference(m *Machine, v *vhost, visit func(*ready.Ref)) {
-	for _, q := range v.queues {
+	for q := range v.queues.all() {
 		q.ready.each(func(r ready.Ref) { visit(&r) })
 	}
 	for _, x := range v.pendingPurges {

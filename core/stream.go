@@ -180,7 +180,7 @@ type Kept struct {
 // one range, which may be empty.
 func (m *Machine) Streams(visit func(stream uint64, runs [][2]uint64)) {
 	for _, v := range m.vhosts {
-		for _, q := range v.queues {
+		for q := range v.queues.all() {
 			if q.stream != nil {
 				visit(q.stream.number(), q.stream.runs())
 			}

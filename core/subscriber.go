@@ -23,6 +23,7 @@ const (
 // subscriber is the additional state of a subscriber session.
 type subscriber struct {
 	subscriptions []*subscription // by name
+	byBinding     []*subscription // the same, in the order of compareBindings
 	bytes         int             // total size of the subscriptions
 	noLocal       int             // subscriptions that skip the session's own publishes
 	handshakes    *handshakes     // nil before the first exactly-once transfer

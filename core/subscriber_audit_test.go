@@ -27,8 +27,10 @@ func (a *audit) topics(v *vhost) {
 			scans[x.Into] = append(scans[x.Into], x)
 		}
 		same(a, s.subscriber.bytes, bytes, "size of the subscriptions of session %d", s.ID)
+		byBinding := slices.SortedFunc(slices.Values(s.subscriber.subscriptions), compareBindings)
+		a.must(slices.Equal(s.subscriber.byBinding, byBinding), "session %d has the wrong subscriptions by binding", s.ID)
 	})
-	for _, q := range v.queues {
+	for q := range v.queues.all() {
 		noLocal += count(q.set.noLocal != "")
 		a.must(slices.Equal(q.scans, scans[q.ID]), "queue %s has the wrong scans", q.Name)
 	}

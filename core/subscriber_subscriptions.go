@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // Limits of one subscriber session.
@@ -83,6 +84,7 @@ func (s *session) indexSubscription(x *subscription, n int) {
 	}
 	u := s.subscriber
 	u.subscriptions = change(u.subscriptions, x)
+	u.indexByBinding(x, n)
 	u.bytes += n * subscriptionBytes(&x.Subscription)
 	if x.NoLocal {
 		u.noLocal += n
@@ -221,11 +223,10 @@ func (m *Machine) dropSubscription(s *session, x *subscription) {
 // dismantle removes a dropped subscription's binding, or the consumer of a shared one, unless
 // another subscription of the session uses the same.
 func (m *Machine) dismantle(s *session, x *subscription) {
-	m.steps += len(s.subscriber.subscriptions) * stepsVisit
-	same := func(o *subscription) bool {
-		return o.Queue == x.Queue && (x.Shared || (o.Key == x.Key && o.Exchange == x.Exchange))
+	if !m.has(feature.CheapRemoval) {
+		m.steps += len(s.subscriber.subscriptions) * stepsVisit
 	}
-	if slices.ContainsFunc(s.subscriber.subscriptions, same) {
+	if s.subscriber.stillNeeds(x) {
 		return
 	}
 	if x.Shared {
@@ -237,10 +238,37 @@ func (m *Machine) dismantle(s *session, x *subscription) {
 	}
 }
 
+// compareBindings orders subscriptions by queue, exchange, key and name.
+func compareBindings(a, b *subscription) int {
+	return cmp.Or(cmp.Compare(a.Queue, b.Queue), cmp.Compare(a.Exchange, b.Exchange), cmp.Compare(a.Key, b.Key), cmp.Compare(a.Name, b.Name))
+}
+
+// indexByBinding adds a subscription to (n = 1) or removes it from (n = -1) the list byBinding.
+func (u *subscriber) indexByBinding(x *subscription, n int) {
+	at, _ := slices.BinarySearchFunc(u.byBinding, x, compareBindings)
+	if n > 0 {
+		u.byBinding = slices.Insert(u.byBinding, at, x)
+	} else {
+		u.byBinding = slices.Delete(u.byBinding, at, at+1)
+	}
+}
+
+// stillNeeds reports whether a subscription uses the binding of the dropped subscription x, or its
+// queue if x is shared. Such a subscription is next to the place that x had.
+func (u *subscriber) stillNeeds(x *subscription) bool {
+	at, _ := slices.BinarySearchFunc(u.byBinding, x, compareBindings)
+	return slices.ContainsFunc(u.byBinding[max(at-1, 0):min(at+1, len(u.byBinding))], func(o *subscription) bool {
+		return o.Queue == x.Queue && (x.Shared || (o.Key == x.Key && o.Exchange == x.Exchange))
+	})
+}
+
 // removeImportedBinding removes a binding that differs from a subscription's only in its arguments,
 // where RabbitMQ keeps the options of MQTT 5.0. The choice must not depend on the order of the
 // queue's bindings, which differs between replicas.
 func (m *Machine) removeImportedBinding(v *vhost, own *binding) {
+	if own.queue.bindingsWithArguments == 0 && m.has(feature.CheapRemoval) {
+		return
+	}
 	if len(own.queue.bindings) > 2*subscriptionsMax { // bounds the work
 		return
 	}

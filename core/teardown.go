@@ -139,9 +139,9 @@ func (m *Machine) endTeardown(v *vhost) {
 	if v.unbinding = nil; v.tearingDown() {
 		return
 	}
-	m.steps += len(v.queues)
+	m.steps += v.queues.len()
 	var stalled []*queue
-	for _, q := range v.queues {
+	for q := range v.queues.all() {
 		if q.stalled() {
 			stalled = append(stalled, q)
 		}

@@ -40,7 +40,7 @@ func (m *Machine) passOver(v *vhost, kind taskKind, subject uint64) {
 	visit := m.visitSessions
 	n := v.sessions.len()
 	if kind.visitsQueues() {
-		visit, n = m.visitQueues, len(v.queues)
+		visit, n = m.visitQueues, v.queues.len()
 	}
 	if n > 0 && (v.tearingDown() || !visit(v, &t)) {
 		m.addTask(v, t, nil)
@@ -120,8 +120,7 @@ func (m *Machine) tellDetached(s *session, reason string) {
 
 // visitQueues continues an operation on all queues of a vhost, and reports whether it is finished.
 func (m *Machine) visitQueues(v *vhost, t *task) (done bool) {
-	at, _ := searchQueue(v.queues, uint32(t.Cursor))
-	for _, q := range v.queues[at:] {
+	for q := range v.queuesFrom(uint32(t.Cursor)) {
 		if m.sliceSpent() {
 			t.Cursor = uint64(q.ID)
 			return false

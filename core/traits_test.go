@@ -63,7 +63,7 @@ type Together struct {
 func (t *Together) Audit(m *Machine) error {
 	t.entries++
 	for _, v := range m.vhosts {
-		for _, q := range v.queues {
+		for q := range v.queues.all() {
 			t.count(viewOf(m, q))
 		}
 	}

@@ -97,7 +97,7 @@ type vhost struct {
 	// queues, queue and queueByName have the vhost's queues.
 	//
 	// Invariant: all three have the same ones, and the list is sorted by id.
-	queues      []*queue
+	queues      series[*queue]
 	queue       map[uint32]*queue
 	queueByName map[string]*queue
 
@@ -381,7 +381,7 @@ func (m *Machine) applyVhostLimit(x *entry.VhostLimit) {
 
 // checkQueueLimit refuses one more queue than the vhost may have.
 func (v *vhost) checkQueueLimit(name string) (Code, string) {
-	n := len(v.queues)
+	n := v.queues.len()
 	if v.has(feature.DirectReplyQueues) {
 		n -= v.replies
 		if isReplies(name) {

@@ -270,6 +270,11 @@ const (
 
 // The changes of feature level 5.
 const (
+	// Before: deleting a queue costs steps for each newer queue, and ending a subscription for each
+	// other one of its session.
+	// After: both cost a fixed number of steps.
+	CheapRemoval Gate = 5
+
 	// Before: a fenced cluster stays fenced.
 	// After: entry.LinkRevive makes it serve again, and raises the level itself.
 	Revive Gate = 5
