@@ -18,7 +18,8 @@ const tableDeferred table = 41
 
 // EffectBacklog says that commands of the session are deferred until its vhost's turn, or with
 // Active unset that none is deferred any more. The effect is for the session's node, which submits
-// no further commands meanwhile.
+// no further commands meanwhile. If Count is not 0, the effect instead asks the node to wait that
+// many milliseconds before each of the session's next submits (subscriber_stretch.go).
 const EffectBacklog EffectKind = 128
 
 // The ids of the lines for deferred commands that belong to no session. No session has

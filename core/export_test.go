@@ -79,6 +79,9 @@ func Tasks(m *Machine) (kinds []int) {
 // The limits of a session.
 var InFlightMax, SessionConsumersMax, TransactedMax = ourBounds.inFlight, ourBounds.sessionConsumers, ourBounds.transacted
 
+// StretchMessagesMax is the most messages by which a best-effort subscriber's queue may exceed its limit.
+const StretchMessagesMax = stretchMessagesMax
+
 // StepsMax is 50 ms of apply, at the 10 ns per step that BenchmarkStep checks.
 const StepsMax = 5_000_000
 

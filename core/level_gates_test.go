@@ -168,6 +168,12 @@ var gateProbes = map[string]func(*testing.T, *coretest.Driver) any{
 		}
 		return steps(120) > steps(12)
 	},
+	"ready messages after a burst to a best-effort subscriber": func(t *testing.T, d *coretest.Driver) any {
+		x := newTenant(t, uint8(d.Machine.Level()))
+		attachDevices(x, 1, subscribesToBurst)
+		x.do(burst(3000)...)
+		return x.ready(burstQueue)
+	},
 	"transaction above a session's limit": func(t *testing.T, d *coretest.Driver) any {
 		effects := applyPublishes(t, core.NewNarrow(1), d.Machine.Level(), 9, &entry.TxSelect{Ref: ref})
 		return formatted(effects[len(effects)-1:])

@@ -446,6 +446,8 @@ func (m *Machine) apply(cmd entry.Command) {
 		m.applyAnswered(x)
 	case *entry.SubscriberUpdate:
 		m.applySubscriberUpdate(x)
+	case *entry.SubscriberSlow:
+		m.applySubscriberSlow(x)
 	case *entry.Subscribe:
 		m.applySubscribe(x)
 	case *entry.Unsubscribe:

@@ -142,6 +142,9 @@ func (m *Machine) enqueuePublish(h *channel, p *publication) (number uint64, cau
 	switch {
 	case len(p.routes) > 0:
 		m.enqueueAll(v, p.routes, r, &p.messageMeta, with)
+		if r.Number%slowDownEvery == 0 {
+			m.slowDown(s)
+		}
 	case p.key.absorbed():
 		m.live.removeParts(p.parts)
 	default:

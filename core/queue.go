@@ -56,6 +56,9 @@ type queueRow struct {
 	// it. A pause, a fence, a teardown and a move of the vhost are the exceptions.
 	Behind bool
 
+	// Stretched lets the queue exceed its x-max-length; see subscriber_stretch.go.
+	Stretched bool
+
 	chosenRow
 	milestones
 
@@ -202,10 +205,10 @@ func (q *queueRow) code(c *rowCoder) {
 	fragmented := q.milestones != milestones{}
 	marked := q.reportAccess != reportAccess{}
 	voided := q.KeysAfter != 0
-	if !c.tail(q.Paused || q.Behind || named || fragmented || marked || voided) {
+	if !c.tail(q.Paused || q.Behind || named || fragmented || marked || voided || q.Stretched) {
 		return // keeps the row format of version 0.1.0
 	}
-	c.booleans(&q.Paused, &q.Behind, &named, &fragmented, &marked, &voided)
+	c.booleans(&q.Paused, &q.Behind, &named, &fragmented, &marked, &voided, &q.Stretched)
 	if named {
 		q.chosenRow.code(c)
 	}

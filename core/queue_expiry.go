@@ -185,13 +185,24 @@ func (q *queue) ownReady() int { return q.ready.len() - int(q.pulled) }
 
 // over reports whether the queue exceeds a length limit.
 func (q *queue) over() bool {
-	return (q.set.maxLength != none && int64(q.ownReady()) > q.set.maxLength) ||
-		(q.set.maxBytes != none && q.bodies > uint64(q.set.maxBytes))
+	tooLong := q.excess() > 0 && (!q.Stretched || q.excess() > stretchMessagesMax)
+	return tooLong || (q.set.maxBytes != none && q.bodies > uint64(q.set.maxBytes))
+}
+
+// excess returns the number of messages beyond x-max-length. It is not positive if there are none.
+func (q *queue) excess() int64 {
+	if q.set.maxLength == none {
+		return 0
+	}
+	return int64(q.ownReady()) - q.set.maxLength
 }
 
 // trim drops the oldest messages of the lowest priority until the queue is within its limits. The
 // work is bounded, because a new limit may require dropping very many.
 func (m *Machine) trim(q *queue) {
+	if q.Owner != 0 {
+		m.setStretched(q, q.excess() > 0 && q.waitsForBroker())
+	}
 	for old := 0; old < m.bounds.trims && q.over() && q.ownReady() > 0 && !m.sliceSpent(); {
 		r := m.takeOldestOwn(q)
 		if !m.isFresh(q.vhost, &r) {

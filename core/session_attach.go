@@ -12,7 +12,7 @@ import (
 // with the connection. With a key it resumes the named session, or creates it.
 func (m *Machine) applyAttach(full *entry.AttachOwned) {
 	x := &full.Attach
-	c := client{full.ClientID, full.Sole, full.Parent}
+	c := client{ClientID: full.ClientID, Sole: full.Sole, Parent: full.Parent}
 	if m.batch.Incarnation == 0 {
 		return // only a registered node can hold a session
 	}

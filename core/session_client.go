@@ -11,18 +11,19 @@ import (
 // the connection that owns it, any other queue those of every connection with that id.
 const ArgumentNoLocal = "x-no-local"
 
-// client identifies the client of a session that was attached with entry.AttachClient. It is zero
-// for all other sessions.
+// client describes a session's current connection. Only entry.AttachClient sets the fields that
+// identify the client.
 type client struct {
 	ClientID string
 	Sole     bool
 	Parent   uint64
+	Slow     bool // see entry.SubscriberSlow
 }
 
 // codeClient codes the optional end of a session's row. It writes nothing if those fields are all
 // zero, which keeps the format of version 0.2.0.
 func (s *sessionRow) codeClient(c *rowCoder) {
-	later := s.FirstID != 0 || s.Protocol != 0
+	later := s.FirstID != 0 || s.Protocol != 0 || s.Slow
 	allZero := s.client == (client{}) && s.Owner == "" && s.Barred == 0 && !later
 	if (c.encoding && allZero) || (!c.encoding && len(c.buf) == 0) {
 		return
@@ -42,8 +43,11 @@ func (s *sessionRow) codeClient(c *rowCoder) {
 	if c.tail(later) {
 		c.u64(&s.FirstID)
 	}
-	if c.tail(s.Protocol != 0) {
+	if c.tail(s.Protocol != 0 || s.Slow) {
 		c.u8((*uint8)(&s.Protocol))
+	}
+	if c.tail(s.Slow) {
+		c.boolean(&s.Slow)
 	}
 }
 

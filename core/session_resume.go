@@ -90,6 +90,7 @@ func (m *Machine) park(h *channel) {
 	for _, c := range h.consumers {
 		c.queue.leave(c)
 		c.Claim = true
+		m.setStretched(c.queue, false)
 		m.touch(c)
 	}
 	m.steps += h.flight.Len() * stepsVisit

@@ -124,6 +124,7 @@ func (x *storm) subscriberCommands(ref entry.Ref, client string, look *core.Chan
 	case 6:
 		return []entry.Command{
 			&entry.SetProtocol{Ref: ref, Protocol: entry.Protocol(x.one(int(entry.Protocols) + 1))},
+			&entry.SubscriberSlow{Ref: ref, Slow: ref.Epoch%2 == 1},
 			&entry.SubscriberUpdate{Ref: ref, CancelWill: x.coin(4), SetExpiry: x.coin(4), Expiry: pick(x, uint32(0), 600)},
 		}
 	}

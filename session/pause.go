@@ -6,16 +6,37 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // endingEvery is how often a paused session checks whether its client has gone.
 const endingEvery = 50 * time.Millisecond
 
+// slowDownFor is how long a request of the state machine slows a publisher down.
+const slowDownFor = time.Second
+
 // pause blocks a session's further commands while the state machine has deferred earlier ones. The
 // submitter's limit on commands in flight cannot do that, because it counts a deferred command as
-// applied.
+// applied. It also slows a publisher down while deliveries lag behind its messages.
 type pause struct {
-	over atomic.Pointer[chan struct{}] // closed when the pause ends; nil if there is none
+	over   atomic.Pointer[chan struct{}] // closed when the pause ends; nil if there is none
+	slowed atomic.Pointer[slowDown]      // nil at full speed
+}
+
+// slowDown delays each submit of a session for some time.
+type slowDown struct {
+	delay time.Duration
+	until time.Time
+}
+
+// apply carries out a core.EffectBacklog.
+func (p *pause) apply(e *core.Effect) {
+	if e.Count == 0 {
+		p.set(e.Active)
+		return
+	}
+	p.slowed.Store(&slowDown{delay: time.Duration(e.Count) * time.Millisecond, until: time.Now().Add(slowDownFor)})
 }
 
 // set blocks or unblocks the session's further commands.
@@ -30,6 +51,13 @@ func (p *pause) set(on bool) {
 
 // await returns once the session may submit commands again, or its connection is closing.
 func (p *pause) await(e Endpoint) {
+	switch slowed := p.slowed.Load(); {
+	case slowed == nil:
+	case time.Now().Before(slowed.until) && !e.Ending():
+		time.Sleep(slowed.delay)
+	default:
+		p.slowed.CompareAndSwap(slowed, nil)
+	}
 	for over := p.over.Load(); over != nil && !e.Ending(); over = p.over.Load() {
 		select {
 		case <-*over:
@@ -38,8 +66,8 @@ func (p *pause) await(e Endpoint) {
 	}
 }
 
-// Pause pauses or resumes a session for each core.EffectBacklog in fx, and removes those effects.
-// It is called from the group's apply goroutine, before anything that delays effects.
+// Pause pauses, resumes or slows down a session for each core.EffectBacklog in fx, and removes those
+// effects. It is called from the group's apply goroutine, before anything that delays effects.
 func (b *Broker) Pause(id uint64, fx *core.Effects) {
 	first := 0
 	for first < len(fx.List) && fx.List[first].Kind != core.EffectBacklog {
@@ -53,9 +81,21 @@ func (b *Broker) Pause(id uint64, fx *core.Effects) {
 	defer g.mu.Unlock()
 	rest := slices.DeleteFunc(fx.List[first:], func(e core.Effect) bool {
 		if s := g.sessions[e.Session]; s != nil && e.Kind == core.EffectBacklog {
-			s.pause.set(e.Active)
+			s.pause.apply(&e)
 		}
 		return e.Kind == core.EffectBacklog
 	})
 	fx.List = fx.List[:first+len(rest)]
+}
+
+// ReportSlow tells the state machine whether a subscriber session's client reads more slowly than
+// the broker writes, and reports whether it could. It is safe from any goroutine.
+func (s *Session) ReportSlow(slow bool) (reported bool) {
+	if s.level != nil {
+		level, _ := s.level(s.home.Group)
+		if !feature.StretchedQueues.In(level) {
+			return false
+		}
+	}
+	return s.submitRelaxed(entry.Append(nil, &entry.SubscriberSlow{Ref: s.ref(0), Slow: slow}), 1, false) == nil
 }

@@ -3,6 +3,7 @@ package session
 import (
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
@@ -37,5 +38,32 @@ func TestASessionSubmitsNothingWhileItHasDeferredCommands(t *testing.T) {
 				t.Errorf("%s: submitted %v afterwards", name, f.commands)
 			}
 		})
+	}
+}
+
+func TestAPublisherIsSlowedDownForASecondAfterEachRequest(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
+		b := newBroker(&fakeGroup{})
+		s := &Session{id: 5, group: b.group(1), endpoint: &fakeEndpoint{}}
+		s.group.sessions[s.id] = s
+		b.Pause(1, &core.Effects{List: []core.Effect{{Kind: core.EffectBacklog, Session: 5, Count: 300}}})
+		began := time.Now()
+		for range 10 {
+			s.Do(&entry.TxSelect{})
+			_ = s.Flush()
+		}
+		if took := time.Since(began); took != 4*300*time.Millisecond {
+			t.Errorf("ten submits took %v, want a delay of the first four", took)
+		}
+	})
+}
+
+func TestASlowClientIsReportedOnlyFromItsFeatureLevelOn(t *testing.T) {
+	for level, want := range map[uint64]int{4: 0, 5: 1} {
+		f := &fakeGroup{}
+		s := &Session{id: 5, group: newBroker(f).group(1), level: func(uint64) (uint64, string) { return level, "" }}
+		if reported := s.ReportSlow(true); len(f.commands) != want || reported != (want == 1) {
+			t.Errorf("level %d: submitted %v, and returned %v", level, f.commands, reported)
+		}
 	}
 }

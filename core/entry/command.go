@@ -418,6 +418,7 @@ var makers = [256]func() Command{
 	KindSubscribe:            func() Command { return new(Subscribe) },
 	KindUnsubscribe:          func() Command { return new(Unsubscribe) },
 	KindHandshake:            func() Command { return new(Handshake) },
+	KindSubscriberSlow:       func() Command { return new(SubscriberSlow) },
 }
 
 // Append appends an encoded command to dst.

@@ -34,7 +34,7 @@ func known() []Kind {
 		{KindRestorePut, kindRestoreEnd},
 		{KindRelax, KindRelax + 1},
 		{KindConsumerTimeout, KindConsumerTimeout + 1},
-		{KindSubscriberOpen, KindHandshake + 1},
+		{KindSubscriberOpen, KindSubscriberSlow + 1},
 	} {
 		for k := r[0]; k < r[1]; k++ {
 			all = append(all, k)

@@ -7,6 +7,7 @@ const (
 	KindSubscribe
 	KindUnsubscribe
 	KindHandshake
+	KindSubscriberSlow // needs feature.StretchedQueues
 )
 
 // SubscriberPrefix starts the key of a subscriber session: a named session that also has
@@ -88,6 +89,12 @@ type (
 		CancelWill, SetExpiry bool
 		Expiry                uint32 // seconds
 	}
+	// SubscriberSlow says that a session's client has begun or ceased to read more slowly than the
+	// broker writes. It has no reply. A new connection is not slow.
+	SubscriberSlow struct {
+		Ref
+		Slow bool
+	}
 	// Subscribe adds a subscription, or replaces the one with the same name. A failure does not close
 	// the channel: the reply has its Code and Text.
 	Subscribe struct {
@@ -114,6 +121,7 @@ type (
 
 func (*SubscriberOpen) Kind() Kind   { return KindSubscriberOpen }
 func (*SubscriberUpdate) Kind() Kind { return KindSubscriberUpdate }
+func (*SubscriberSlow) Kind() Kind   { return KindSubscriberSlow }
 func (*Subscribe) Kind() Kind        { return KindSubscribe }
 func (*Unsubscribe) Kind() Kind      { return KindUnsubscribe }
 func (*Handshake) Kind() Kind        { return KindHandshake }
@@ -131,6 +139,11 @@ func (x *SubscriberUpdate) code(c *coder) {
 	c.boolean(&x.CancelWill)
 	c.boolean(&x.SetExpiry)
 	c.u32(&x.Expiry)
+}
+
+func (x *SubscriberSlow) code(c *coder) {
+	x.Ref.code(c)
+	c.boolean(&x.Slow)
 }
 
 func (x *Subscribe) code(c *coder) {

@@ -283,6 +283,10 @@ const (
 	// After: each vhost has a share of every Tick, and is charged for its background work.
 	SharedTicks Gate = 5
 
+	// Before: a full queue of QoS 0 subscriptions drops messages, and entry.SubscriberSlow is ignored.
+	// After: it drops them only if its client is slow or away, and otherwise slows its publishers down.
+	StretchedQueues Gate = 5
+
 	// Before: entry.RestorePut is refused, and entry.RestorePart is ignored.
 	// After: one vhost can be restored from a backup into a running cluster.
 	VhostRestore Gate = 5

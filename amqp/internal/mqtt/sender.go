@@ -22,6 +22,7 @@ type sender struct {
 	closed  bool
 	buf     []byte
 	failed  error // the first error of a write
+	socket  socketWatch
 
 	subscriptions subscriptions
 	reasons       []byte      // of the SUBACK or UNSUBACK that is being collected
@@ -53,7 +54,11 @@ func (s *sender) Send(events []session.Event, notices []endpoint.Notice) error {
 	return nil
 }
 
-func (s *sender) flush() { s.buf, s.failed = endpoint.WriteOut(s.Conn, s.buf, s.failed) }
+func (s *sender) flush() {
+	s.socket.setWriting(true)
+	s.buf, s.failed = endpoint.WriteOut(s.Conn, s.buf, s.failed)
+	s.socket.setWriting(false)
+}
 
 func (s *sender) events(events []session.Event) {
 	for i := 0; i < len(events) && !s.closed && s.failed == nil; i++ {
@@ -124,6 +129,7 @@ func (s *sender) reply(e *session.Event) {
 func (s *sender) accept(x accepted) {
 	s.session = x.session
 	s.owed = s.session.Grant().InFlight
+	s.socket.start(s.session.ReportSlow)
 	present := byte(0)
 	if s.session.Grant().State != core.StateNew && s.version > wire.V31 {
 		present = 1
