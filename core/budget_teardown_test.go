@@ -106,7 +106,7 @@ func manyConsumers(x *tenant, of entry.Ref, n int) {
 func nothingMore(entry.Ref) []entry.Command { return nil }
 
 var populations = []population{
-	retainedPopulation, willPopulation, subscriptionPopulation,
+	retainedPopulation, willPopulation, subscriptionPopulation, connectedPopulation, parkedPopulation,
 	{"deliveries of a named session", core.InFlightMax, 30_000, func(x *tenant, n int) {
 		quorumQueue(x, retrying)
 		inFlight(x, n)

@@ -36,11 +36,12 @@ type deferredRow struct {
 	Node        uint64 // the node that submitted the command
 	Incarnation uint64 // the submitting node's registration
 	Command     []byte
-	Loc         message.Loc // log location of the publish's record or the body's piece at the end of Command
-	Size        uint32      // size of the content at Loc; 0 for other commands
-	Rest        bool        // Command is a Modify for the rest of a settlement that has begun
-	Epoch       uint64      // the settlement's epoch if Rest is set; otherwise the cluster's generation
-	task                    // only in the teardown line
+	Loc         message.Loc    // log location of the publish's record or the body's piece at the end of Command
+	Size        uint32         // size of the content at Loc; 0 for other commands
+	Rest        bool           // Command is a Modify for the rest of a settlement that has begun
+	Epoch       uint64         // the settlement's epoch if Rest is set; otherwise the cluster's generation
+	task                       // only in the teardown line
+	Parts       []message.Part // the earlier pieces of a fan-out's large body
 }
 
 // deferredCommand is a command that waits for its vhost's turn, or a task.
@@ -70,12 +71,16 @@ func (x *deferredRow) code(c *rowCoder) {
 	if c.tail(x.task != task{}) {
 		x.task.code(c)
 	}
+	if c.tail(len(x.Parts) > 0) {
+		c.parts(&x.Parts)
+	}
 }
 
 func (x *deferredRow) visit(visit func(message.Loc, uint32)) {
 	if x.Size > 0 {
 		visit(x.Loc, x.Size)
 	}
+	visitParts(x.Parts, visit)
 }
 
 // line is the waiting commands of one session, oldest first. It is never empty.
@@ -129,6 +134,10 @@ func (m *Machine) loadDeferred(c *rowCoder) {
 }
 
 func (x *deferredRow) wellFormed() bool {
+	if x.Kind == taskFanOut {
+		_, ok := decodeFanOut(x, new(publication))
+		return ok && x.Session == teardownLine
+	}
 	if x.Session == teardownLine {
 		return x.Kind != taskNone && x.Kind < taskKinds && int(x.Ending) < len(causes)
 	}
@@ -322,6 +331,7 @@ func (m *Machine) endDeferred(x *deferredCommand) {
 	if x.Size > 0 {
 		m.live.remove(uint64(x.Loc), x.Size)
 	}
+	m.live.removeParts(x.Parts)
 	if x.Kind.holdsTimers() {
 		v.timerHolds--
 	}

@@ -49,6 +49,16 @@ func NewSlicing(group uint64) *Machine {
 	return m
 }
 
+// NewFanningOut makes a Machine in which a publish to 50 queues exceeds the work limit, and a slice
+// enqueues it in about ten.
+func NewFanningOut(group uint64) *Machine {
+	m := New(group)
+	m.budget.message = 2000
+	m.budget.teardown = 2000
+	m.budget.slice = 500
+	return m
+}
+
 // NewSliced returns a constructor of state machines with the given work budget per entry, and the
 // given limit on a named session's unsettled deliveries.
 func NewSliced(steps, inFlight int) func(group uint64) *Machine {

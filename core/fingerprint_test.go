@@ -178,6 +178,7 @@ var derived = map[string]string{
 	"vhost.argumentBytes":         "counted from the queues",
 	"deferredCommand.vhost":       "pointer to what the row names",
 	"deferredCommand.deferredRow": "the row",
+	"deferredRow.Parts.Loc":       "local knowledge",
 	"deferredRow.Loc":             "local knowledge",
 	"policy.ofVhost":              "matched from the rows",
 	"policy.users":                "compiled from the row",

@@ -10,6 +10,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/golden"
 	"github.com/understudy-mq/understudy/core/internal/ledger"
 	"github.com/understudy-mq/understudy/core/internal/ready"
+	"github.com/understudy-mq/understudy/core/message"
 )
 
 // tails are the optional fields at the end of rows. They are written only if set, so other rows
@@ -27,7 +28,7 @@ var tails = []string{".Granted", ".Given", ".Crashed", ".Waited", ".Annotations.
 	".Barred", ".Holds", ".Shuns", ".Reports", ".Predates", ".Skips",
 	".Copy", ".MoveOf", ".Phase", ".Imported.Section", ".Imported.Object", ".Imported.Part", ".Imported.Item", ".Staged", ".Lenient",
 	".FirstID", ".Record", ".Moving", ".Halted", ".Relaxes", ".OwnAtLoss", ".PulledAtLoss",
-	headerTimeout, ".Cache", ".KeysAfter", ".Protocol"}
+	headerTimeout, ".Cache", ".KeysAfter", ".Protocol", ".Stretched", ".Slow"}
 
 // headerTimeout names the header's optional field Timeout, as opposed to a consumer's mandatory
 // one.
@@ -40,18 +41,22 @@ const sessionOwner = ".Session.Owner"
 const queueCreated = ".Queue.Created"
 
 // taskFields are the fields of a deferredRow that TestTasksLookAsTheirFormatSays covers.
-var taskFields = []string{".Kind", ".Subject", ".Channel", ".Cursor", ".Begun"}
+var taskFields = []string{".Kind", ".Subject", ".Channel", ".Cursor", ".Begun", ".Parts.Loc", ".Parts.Size"}
 
 func TestTasksLookAsTheirFormatSays(t *testing.T) {
 	var now strings.Builder
 	for _, kind := range []taskKind{taskCloseChannel, taskFailChannel, taskFailSession, taskEndSession, taskGiveUp,
 		taskFindLate, taskSettle, taskDeleteQueue, taskPurgeQueue, taskDeleteExchange, passNodeRestarted, passNodeDown,
 		passFenceCancelled, passDisown, passVhostDeleted, passShortenTimeout, passPromote, passRestartExpiry, passSpare,
-		passDoubt, passWake, passVhostMoves} {
+		passDoubt, passWake, passVhostMoves, taskFanOut} {
 		c := rowCoder{encoding: true}
 		(&task{Ending: lost, Kind: kind, Subject: 300, Channel: 301, Cursor: 302, Begun: true}).code(&c)
 		fmt.Fprintf(&now, "task %x\n", c.buf)
 	}
+	c := rowCoder{encoding: true}
+	f := fanOut{Record: []byte("record"), tracing: tracing{"trace", 303}, Routes: []byte{0, 0, 1, 48}}
+	(&deferredRow{Command: f.encode(), task: task{Kind: taskFanOut}, Parts: []message.Part{{Loc: 305, Size: 306}}}).code(&c)
+	fmt.Fprintf(&now, "fan-out %x\n", c.buf)
 	golden.Check(t, "testdata/tasks.golden", now.String())
 }
 
@@ -89,6 +94,9 @@ func TestRowsLookAsTheirFormatSays(t *testing.T) {
 		})
 		if h, ok := o.(*channel); ok {
 			h.Pending[0].Key = nil // TestPendingKeysLookAsTheirFormatSays covers it
+		}
+		if x, ok := o.(*deferredCommand); ok {
+			x.Parts = nil // TestTasksLookAsTheirFormatSays covers them
 		}
 		for i, x := range fields {
 			if table == byte(tableHeader) && x.name == ".Timeout" {

@@ -174,6 +174,12 @@ var gateProbes = map[string]func(*testing.T, *coretest.Driver) any{
 		x.do(burst(3000)...)
 		return x.ready(burstQueue)
 	},
+	"refusals of a publish to too many queues for one command": func(t *testing.T, d *coretest.Driver) any {
+		x := newTenantOf(t, core.NewFanningOut(1), uint8(d.Machine.Level()))
+		x.fanOut(fanOutQueues, nil)
+		x.do(publishTo("amq.fanout", "", nil))
+		return len(x.refusals)
+	},
 	"transaction above a session's limit": func(t *testing.T, d *coretest.Driver) any {
 		effects := applyPublishes(t, core.NewNarrow(1), d.Machine.Level(), 9, &entry.TxSelect{Ref: ref})
 		return formatted(effects[len(effects)-1:])

@@ -51,6 +51,9 @@ func (m *Machine) EachQueued(visit func(queue string, record message.Loc)) {
 		for q := range v.queues.all() {
 			q.ready.each(func(r ready.Ref) { visit(q.Name, message.Loc(r.Loc)) })
 		}
+		for q, c := range v.pendingCopies() {
+			visit(q.Name, c.loc)
+		}
 	}
 	m.sessions.each(func(s *session) {
 		for _, h := range s.channels {

@@ -25,6 +25,9 @@ type publication struct {
 	wait         int64          // the delay in milliseconds; valid only if held is not empty
 	parts        []message.Part // the earlier pieces of a large body; the publish owns their log references
 
+	// The stage routePublish sets divisible if the publish goes through an exchange.
+	divisible bool // a task may enqueue the message in slices
+
 	// The stage admitPublish sets this.
 	traced *tracing // nil unless the message is traced
 
@@ -140,6 +143,8 @@ func (m *Machine) enqueuePublish(h *channel, p *publication) (number uint64, cau
 	}
 	r := m.numberPublish(v, p)
 	switch {
+	case len(p.routes) > 1 && m.needsFanOut(v, p):
+		m.fanOutLater(v, p, r.Number)
 	case len(p.routes) > 0:
 		m.enqueueAll(v, p.routes, r, &p.messageMeta, with)
 		if r.Number%slowDownEvery == 0 {

@@ -49,6 +49,7 @@ func routeToQueue(h *channel, p *publication) {
 // session must not reach. It returns a refusal, or CodeOK.
 func (m *Machine) routeThroughExchange(h *channel, p *publication) (code Code, text string) {
 	s := h.session
+	p.divisible = p.key == nil && !h.Tx
 	if p.key == nil {
 		code, text = m.route(s.vhost, p, s.reports())
 	} else {
@@ -87,7 +88,7 @@ func (m *Machine) route(v *vhost, p *publication, own bool) (Code, string) {
 	} else if code, text := m.routeCopies(v, p); code != CodeOK {
 		return code, text
 	}
-	if !m.routed(v, len(p.routes), len(p.record.Properties)) {
+	if !m.routed(v, len(p.routes), len(p.record.Properties)) && !m.mayFanOut(v, p) {
 		m.work.Refused++
 		return CodePreconditionFailed, m.tooMuchRouting(v, string(p.record.Exchange))
 	}

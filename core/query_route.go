@@ -17,6 +17,7 @@ func (m *Machine) Destinations(vhost string, record []byte) ([]string, error) {
 		return nil, fmt.Errorf("no vhost %q in group %d", vhost, m.group)
 	}
 	p := newPublication()
+	p.divisible = true
 	if err := message.ParseRecord(record, &p.record); err != nil {
 		return nil, err
 	}

@@ -63,10 +63,7 @@ func (m *Machine) enter(q *queue, r ready.Ref, x *messageMeta) {
 		m.enqueue(q, r)
 		return
 	}
-	ttl := x.ttl
-	if q.set.ttl != none && (ttl == none || q.set.ttl < ttl) {
-		ttl = q.set.ttl
-	}
+	ttl := q.ttlOf(x.ttl)
 	keyed := x.key != nil && q.deduplicates()
 	if ttl != none || q.set.maxBytes != none || keyed {
 		note := ready.Note{Number: r.Number, Body: x.body}
@@ -82,6 +79,14 @@ func (m *Machine) enter(q *queue, r ready.Ref, x *messageMeta) {
 	if ttl == 0 {
 		m.await(q) // with a TTL of 0, the message is delivered now or never
 	}
+}
+
+// ttlOf returns the TTL that a message has in the queue, or none. own is the message's own, or none.
+func (q *queue) ttlOf(own int64) int64 {
+	if q.set.ttl != none && (own == none || q.set.ttl < own) {
+		return q.set.ttl
+	}
+	return own
 }
 
 // addNote attaches a note to a message that is about to enter a queue.

@@ -117,6 +117,9 @@ func (m *Machine) Salvage(k entry.CopyKey, s *Salvage) bool {
 	for q := range v.queues.all() {
 		x.addQueue(q)
 	}
+	for q, c := range v.pendingCopies() {
+		x.addPendingCopy(q, c)
+	}
 	v.sessions.each(x.addSession)
 	v.delayed.each(x.addDelayed)
 	v.retained.each(x.addRetained)
@@ -211,20 +214,40 @@ func (x *salvager) addMessage(q *queue, r ready.Ref) {
 	}
 }
 
+// addPendingCopy adds a confirmed message that had not yet reached its queue.
+func (x *salvager) addPendingCopy(q *queue, c pendingCopy) {
+	if q.stream != nil || x.byName[q.Name] == nil {
+		return
+	}
+	r := ready.Ref{Number: c.number, Loc: uint64(c.loc), Size: uint32(len(c.cmd.Record)), Flags: q.laneOf(c.rank) << priorityShift}
+	h := q.historyOf(&r)
+	if ttl := q.ttlOf(c.ttl); ttl != none {
+		h.Expires = max(x.v.header.Stamp+ttl, 1)
+	}
+	if q.set.deadLetters {
+		h.Annotations = annotationDataOf(&c.record, c.rank)
+	}
+	x.messages = append(x.messages, x.messageWith(q, &r, c.parts, h))
+}
+
 func (x *salvager) messageOf(q *queue, r *ready.Ref) (found salvagedMessage, ok bool) {
 	if q == nil || x.byName[q.Name] == nil {
 		return found, false
 	}
+	return x.messageWith(q, r, x.v.partsOf(r), q.historyOf(r)), true
+}
+
+// messageWith counts a message of a queue that the restore includes, and returns it.
+func (x *salvager) messageWith(q *queue, r *ready.Ref, parts []message.Part, h history) salvagedMessage {
 	sum := x.byName[q.Name]
 	sum.length++
 	sum.bodies += int64(q.bodyOf(r))
-	if parts := x.v.partsOf(r); parts != nil {
+	if parts != nil {
 		x.parts[r.Number] = parts
 	}
-	h := q.historyOf(r)
 	h.Expires = x.expiry(h.Expires)
 	h.tracing = tracing{}
-	return salvagedMessage{r.Number, message.Loc(r.Loc), r.Size, uint32(x.group), sum, x.share(h.append(nil))}, true
+	return salvagedMessage{r.Number, message.Loc(r.Loc), r.Size, uint32(x.group), sum, x.share(h.append(nil))}
 }
 
 // expiry counts a message that expires at a time, and returns the time that the restore gives it.

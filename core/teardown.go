@@ -55,6 +55,8 @@ const (
 
 	passVhostMoves // visits all sessions, and has no Subject
 
+	taskFanOut // the message's number; the row's Command is a fanOut
+
 	taskKinds
 )
 
@@ -113,6 +115,8 @@ func (m *Machine) resumeTask(x *deferredCommand) (done bool) {
 	v, t := x.vhost, &x.task
 	m.payer = v
 	switch {
+	case t.Kind == taskFanOut:
+		done = m.fanOutSlice(x)
 	case t.Kind.visitsQueues():
 		done = m.visitQueues(v, t)
 	case t.Kind >= passNodeRestarted:

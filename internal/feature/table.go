@@ -283,6 +283,10 @@ const (
 	// After: each vhost has a share of every Tick, and is charged for its background work.
 	SharedTicks Gate = 5
 
+	// Before: a publish to more than about 40,000 queues is refused.
+	// After: it is confirmed, and Ticks enqueue it in slices.
+	SlicedFanOut Gate = 5
+
 	// Before: a full queue of QoS 0 subscriptions drops messages, and entry.SubscriberSlow is ignored.
 	// After: it drops them only if its client is slow or away, and otherwise slows its publishers down.
 	StretchedQueues Gate = 5
