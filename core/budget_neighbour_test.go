@@ -104,8 +104,8 @@ func (n *neighbour) checkTick() {
 	}
 }
 
-// beside runs a workload beside a neighbour, and returns its work in steps.
-func (x *tenant) beside(load string, run func()) (steps uint64) {
+// withNeighbour runs a workload beside a neighbour, and returns its work in steps.
+func (x *tenant) withNeighbour(load string, run func()) (steps uint64) {
 	x.addNeighbour(load)
 	before := x.m.Work().Steps - x.neighbour.steps
 	run()
@@ -128,7 +128,7 @@ func TestBackgroundWorkOfOneVhostDoesNotDelayTheTimersOfAnother(t *testing.T) {
 	} {
 		x := newTenant(t, entry.Level)
 		build(x)
-		x.beside(name, func() { x.wait(2000) })
+		x.withNeighbour(name, func() { x.wait(2000) })
 		if x.ready(nth(0)) != 0 {
 			t.Errorf("%s: %d messages are left", name, x.ready(nth(0)))
 		}

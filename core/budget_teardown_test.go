@@ -266,7 +266,7 @@ func TestEventsThatConcernManyObjectsStayWithinBudget(t *testing.T) {
 		for _, e := range events {
 			x := newTenant(t, entry.Level)
 			c.build(x, n)
-			x.beside(fmt.Sprintf("%d %s, %s", n, c.name, e.name), func() { e.do(x) })
+			x.withNeighbour(fmt.Sprintf("%d %s, %s", n, c.name, e.name), func() { e.do(x) })
 			if peak := x.m.Work().Peak; peak > core.StepsMax || len(core.Tasks(x.m)) > 0 {
 				t.Errorf("%d %s, %s: a command took %d steps; tasks left: %v", n, c.name, e.name, peak, core.Tasks(x.m))
 			}

@@ -251,7 +251,7 @@ func (l *load) measure(t testing.TB, n int, seed uint64) (steps uint64, refused 
 	if len(x.refusals) > 0 {
 		t.Fatalf("%s of %d: the state was refused: %s", l.name, n, x.refusals[0])
 	}
-	steps = x.beside(fmt.Sprintf("%s of %d (-work-seed %d)", l.name, n, seed), run)
+	steps = x.withNeighbour(fmt.Sprintf("%s of %d (-work-seed %d)", l.name, n, seed), run)
 	for _, text := range x.refusals {
 		if !strings.Contains(text, "limit of") {
 			t.Errorf("%s of %d: the refusal names no limit: %s", l.name, n, text)

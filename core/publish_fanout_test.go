@@ -35,7 +35,7 @@ func TestABroadcastReachesALargeFleet(t *testing.T) {
 	x := newTenant(t, entry.Level)
 	parkDevices(x, n)
 	x.entryMax = 0
-	x.beside("broadcast", sending(x, &entry.ConfirmSelect{Ref: ref}, broadcast, broadcast))
+	x.withNeighbour("broadcast", sending(x, &entry.ConfirmSelect{Ref: ref}, broadcast, broadcast))
 	live, _ := x.m.Live(0, 1<<40)
 	if int(live) != 2*n || x.effects[core.EffectConfirmed] != 2 || len(x.refusals) > 0 || x.entryMax > core.StepsMax {
 		t.Errorf("%d copies, %d confirms and the refusals %q; an entry took %d steps",

@@ -240,7 +240,8 @@ func (m *Machine) dismantle(s *session, x *subscription) {
 
 // compareBindings orders subscriptions by queue, exchange, key and name.
 func compareBindings(a, b *subscription) int {
-	return cmp.Or(cmp.Compare(a.Queue, b.Queue), cmp.Compare(a.Exchange, b.Exchange), cmp.Compare(a.Key, b.Key), cmp.Compare(a.Name, b.Name))
+	return cmp.Or(cmp.Compare(a.Queue, b.Queue), cmp.Compare(a.Exchange, b.Exchange),
+		cmp.Compare(a.Key, b.Key), cmp.Compare(a.Name, b.Name))
 }
 
 // indexByBinding adds a subscription to (n = 1) or removes it from (n = -1) the list byBinding.
