@@ -89,7 +89,9 @@ func (j *Rejoin) rewind(ctx context.Context, dir *datadir.Dir, next string) (*st
 	if err != nil {
 		return nil, err
 	}
-	o := standby.RewindOptions{Host: j.Host, Dir: dir, Sources: j.Sources, Token: j.Token, TLS: j.TLS, Keys: keys, To: next, Logger: j.Logger}
+	o := standby.RewindOptions{
+		Host: j.Host, Dir: dir, Sources: j.Sources, Token: j.Token, TLS: j.TLS, Keys: keys, To: next, Logger: j.Logger,
+	}
 	if err := standby.CheckSources(ctx, o); err != nil {
 		return nil, err
 	}
