@@ -173,6 +173,9 @@ func (b *Broker) newSession(a Attach, e Endpoint, home Home, g *group) *Session 
 		reports:    b.o.Reports,
 		links:      a.Client != nil && a.Client.Links,
 	}
+	if !a.Own {
+		s.growth = growth{&b.flow, b.o.Presence}
+	}
 	if a.User != "" { // the broker's own reports keep their times
 		s.timestamps = b.o.Timestamps
 	}
@@ -193,6 +196,9 @@ func (b *Broker) submitAttach(ctx context.Context, a Attach, s *Session, cmd ent
 		return err
 	}
 	full := &entry.AttachOwned{AttachClient: *s.identify(a, cmd), Owner: s.owner(), Unreadable: unreadable}
+	if err := s.checkAttachGrowth(full, a.Subscriber); err != nil {
+		return err
+	}
 	if client {
 		s.allowRelaxed(&a)
 	}

@@ -10,7 +10,8 @@
 // DESIGN.md describes the division of work.
 //
 // An Intake applies the size limit, the user-id rule and the alarms to the publishes of every
-// protocol, before they become commands.
+// protocol, before they become commands. During an alarm, the session limits all other additions to
+// the state.
 //
 // In a fragmented vhost a session works with one fragment, and Do blocks until all fragments have a
 // change of topology.

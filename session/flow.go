@@ -1,6 +1,7 @@
 package session
 
 import (
+	"cmp"
 	"maps"
 	"sync"
 	"sync/atomic"
@@ -18,6 +19,8 @@ type Flow struct {
 	blocked  atomic.Int64          // bytes that endpoints buffer for blocked publishers
 	mu       sync.Mutex            // guards changes
 	watchers map[*func()]struct{}
+
+	allowance allowance // of the current alarm
 }
 
 // waits holds the reasons why publishers are blocked. It is immutable once stored in a Flow.
@@ -41,6 +44,16 @@ func (f *Flow) Blocked(vhost string) (reason string, yes bool) {
 		reason, yes = w.alarms[vhost]
 	}
 	return reason, yes
+}
+
+// alarm returns the reason of the memory or disk alarm that applies to a vhost, or "". Unlike
+// Blocked, it ignores a wait for the standby.
+func (f *Flow) alarm(vhost string) string {
+	w := f.waits.Load()
+	if w == nil {
+		return ""
+	}
+	return cmp.Or(w.all, w.alarms[vhost])
 }
 
 // All returns the reason that blocks the publishers of every vhost, or "" if there is none.
@@ -83,6 +96,9 @@ func (f *Flow) change(set func(*waits)) {
 	set(&next)
 	if next.all == was.all && maps.Equal(next.vhosts, was.vhosts) && maps.Equal(next.alarms, was.alarms) {
 		return
+	}
+	if next.all == "" && len(next.alarms) == 0 {
+		f.allowance.renew()
 	}
 	if next.all == "" && len(next.vhosts)+len(next.alarms) == 0 {
 		f.waits.Store(nil)

@@ -1,7 +1,9 @@
 package session
 
 import (
+	"fmt"
 	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
 )
 
@@ -132,4 +134,118 @@ func SplitBody(to PieceEncoder, channel uint16, rec *message.Record) (inPieces b
 		inPieces = true
 	}
 	return inPieces
+}
+
+// During an alarm a publish waits (Intake.Blocked). All other additions to the state pass the
+// functions below, whatever their protocol. They cannot wait, because a consumer may need them
+// before it drains a queue. So they are counted against an allowance, and refused beyond it.
+
+const (
+	// objectBytes is the assumed memory of an object, without its arguments.
+	objectBytes = 1 << 10
+	// retainedCopyBytes is the assumed memory of a retained message in a subscription's queue.
+	retainedCopyBytes = 64
+	// smallArgumentsBytes is the size up to which the arguments of a consumer, or of a repeated
+	// declaration, are not counted. Larger ones count although the object exists, because a deletion
+	// may precede the command in the log.
+	smallArgumentsBytes = 8 << 10
+	// alarmWillBytesMax limits the stored size of a will that is accepted during an alarm.
+	alarmWillBytesMax = 1 << 10
+)
+
+// growth has the parts of a Broker that limit a session's additions during an alarm.
+type growth struct {
+	flow     *Flow // nil for the broker's own sessions, which have no limit
+	presence func(vhost string, group uint64, cmd entry.Command) core.Presence
+}
+
+// alarm returns the reason of the alarm that limits the session's additions, or "".
+func (s *Session) alarm() string {
+	if s.growth.flow == nil {
+		return ""
+	}
+	return s.growth.flow.alarm(s.vhost)
+}
+
+// creates reports whether a command can create an object that outlives the connection, and returns
+// the arguments that the command stores.
+func creates(cmd entry.Addressed) (yes bool, arguments []byte) {
+	switch x := cmd.(type) {
+	case *entry.QueueDeclare:
+		return !x.Passive, x.Arguments
+	case *entry.ExchangeDeclare:
+		return !x.Passive, x.Arguments
+	case *entry.QueueBind:
+		return true, x.Arguments
+	case *entry.ExchangeBind:
+		return true, x.Arguments
+	case *entry.Subscribe:
+		return true, x.Arguments
+	case *entry.Consume:
+		return false, x.Arguments
+	}
+	return false, nil
+}
+
+// checkGrowth returns the refusal of a permitted command that an alarm leaves no room for, or nil.
+func (s *Session) checkGrowth(cmd entry.Addressed) *Error {
+	reason := s.alarm()
+	if reason == "" {
+		return nil
+	}
+	object, arguments := creates(cmd)
+	code := core.CodePreconditionFailed // as at the limit of a vhost's queues
+	bytes := objectBytes + len(arguments)
+	if len(arguments) > smallArgumentsBytes {
+		return s.takeAllowance(bytes, code, reason)
+	}
+	if !object {
+		return nil
+	}
+	if cmd.Kind() == entry.KindSubscribe {
+		cmd.Address(s.id, s.epoch)
+		code = core.CodeResourceError // as at the limit of a session's subscriptions
+	}
+	p := s.growth.presence(s.vhost, s.home.Group, cmd)
+	if p.Exists {
+		return nil
+	}
+	return s.takeAllowance(bytes+p.Retained*retainedCopyBytes, code, reason)
+}
+
+// checkAttachGrowth returns the refusal of a session or will that an alarm leaves no room for, or
+// nil. subscriber may be nil. An existing session's first will is not counted, so that all devices
+// of a fleet can return to drain their queues.
+func (s *Session) checkAttachGrowth(cmd *entry.AttachOwned, subscriber *Subscriber) *Error {
+	reason := s.alarm()
+	if reason == "" || cmd.Key == "" {
+		return nil
+	}
+	willBytes := 0
+	if subscriber != nil && subscriber.Will != nil {
+		willBytes = message.RecordBytes(subscriber.Will)
+	}
+	if willBytes > alarmWillBytesMax {
+		const format = "the broker is %s, and accepts no will of more than %d bytes: connect with a smaller will, or after the alarm"
+		return &Error{Code: core.CodeConnectionForced, Text: fmt.Sprintf(format, reason, alarmWillBytesMax)}
+	}
+	exists := s.growth.presence(s.vhost, s.home.Group, cmd).Exists
+	bytes := 0
+	if !exists && cmd.Expiry > 0 {
+		bytes += objectBytes
+	}
+	if willBytes > 0 && (!exists || !s.growth.flow.allowance.firstResume(s.vhost, cmd.Key)) {
+		bytes += objectBytes + willBytes
+	}
+	return s.takeAllowance(bytes, core.CodeConnectionForced, reason)
+}
+
+// takeAllowance counts an addition of the session's user, or returns its refusal.
+func (s *Session) takeAllowance(bytes int, code core.Code, reason string) *Error {
+	if bytes == 0 || s.growth.flow.allowance.take(s.principal(), bytes) {
+		return nil
+	}
+	const format = "the broker is %s, and has no room for further queues, exchanges, bindings, subscriptions, sessions or wills: " +
+		"use existing ones, or try again after the alarm"
+	return &Error{Code: code, Text: fmt.Sprintf(format, reason)}
 }

@@ -79,6 +79,9 @@ type Options struct {
 	// HeldFrom returns the queues from which a named session has unsettled deliveries. An error
 	// refuses the client. May be nil. Safe from any goroutine.
 	HeldFrom func(vhost, user, owner, key string) ([]string, error)
+	// Presence looks up the object that a command would create. It is called only during an alarm. nil
+	// means that no object exists. Safe from any goroutine.
+	Presence func(vhost string, group uint64, cmd entry.Command) core.Presence
 	// Denied is called for each operation that is refused for lack of permission, except consecutive
 	// repeats within a session. May be nil. Safe from any goroutine.
 	Denied func(user, vhost, text string)
@@ -138,6 +141,9 @@ type Options struct {
 func (o *Options) ensureDefaults() {
 	if o.IsTopic == nil {
 		o.IsTopic = func(string, string) bool { return true }
+	}
+	if o.Presence == nil {
+		o.Presence = func(string, uint64, entry.Command) core.Presence { return core.Presence{} }
 	}
 	if o.DeniedTo == nil {
 		o.DeniedTo = func(user, _, vhost, text string) {

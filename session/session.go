@@ -68,6 +68,7 @@ type Session struct {
 	links      bool // Client.Links
 	timestamps Timestamps
 	share      share
+	growth     growth
 	reports    Reports // may be nil
 	denied     func(user, principal, vhost, text string)
 	lastDenial string                                       // last denial reported; suppresses repeats
@@ -169,9 +170,13 @@ func (s *Session) DoValidated(cmd entry.Addressed) {
 			s.refuseAccess(channelOf(cmd), cmd.Kind(), auth.Read, sourceOf(cmd), text)
 			return
 		}
-		if s.external != nil {
-			s.external.note(cmd)
-		}
+	}
+	if err := s.checkGrowth(cmd); err != nil {
+		s.refuse(channelOf(cmd), cmd.Kind(), err.Code, err.Text)
+		return
+	}
+	if s.access != nil && s.external != nil {
+		s.external.note(cmd)
 	}
 	if s.fragments != nil && s.acrossFragments(cmd) {
 		return
@@ -293,7 +298,7 @@ func (s *Session) reportDenial(text string) {
 // refuse encodes a refusal in a command's place.
 func (s *Session) refuse(channel uint16, kind entry.Kind, code core.Code, text string) {
 	s.catchUp()
-	if code != core.CodePreconditionFailed && code != core.CodeNotFound {
+	if code != core.CodePreconditionFailed && code != core.CodeNotFound && code != core.CodeResourceError {
 		s.reportDenial(text)
 	}
 	s.buf = entry.Append(s.buf, &entry.Refuse{Ref: s.ref(channel), Command: kind, Code: uint8(code), Text: text})

@@ -123,6 +123,7 @@ func (n *Node) newBroker() *session.Broker {
 		IsTopic:        n.lookups.IsTopic,
 		ExchangeType:   n.lookups.ExchangeType,
 		HeldFrom:       n.lookups.HeldFrom,
+		Presence:       n.lookups.Presence,
 		ExpiryMax:      uint32(n.cfg.SessionExpiryMax),
 		SessionsMax:    uint32(n.cfg.SessionsPerUserMax),
 		Reports:        n.reports,

@@ -7,6 +7,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/session"
 )
 
@@ -16,6 +17,8 @@ type names [4]string
 var sessionPolicyQuery = groups.NewQuery("session-policy", func(m *core.Machine, x names) core.SessionPolicy {
 	return m.SessionPolicy(x[0], x[1], x[2])
 })
+
+var presenceQuery = groups.NewQuery("presence", func(m *core.Machine, x names) core.Presence { return m.Presence(x[0], x[1]) })
 
 // Service reads group state for the broker, and caches the results that are needed for every
 // message.
@@ -75,6 +78,16 @@ func (s *Service) HeldFrom(vhost, user, owner, key string) ([]string, error) {
 		return nil, nil
 	}
 	return heldFromQuery.Ask(context.Background(), s.groups, r.ID, names{vhost, user, owner, key})
+}
+
+// Presence looks up the object that a command would create. If no replica answers, the object is
+// treated as new.
+func (s *Service) Presence(vhost string, group uint64, cmd entry.Command) core.Presence {
+	p, err := presenceQuery.Ask(context.Background(), s.groups, group, names{vhost, string(entry.Append(nil, cmd))})
+	if err != nil {
+		return core.Presence{}
+	}
+	return p
 }
 
 // SessionPolicy returns the session settings that a vhost's policies give to a connection.
