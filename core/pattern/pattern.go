@@ -13,6 +13,8 @@ import (
 // instructionsMax bounds a program: a short pattern with repetitions may stand for a long one.
 const instructionsMax = 10_000
 
+var errRepetitions = fmt.Errorf("its repetitions exceed the limit of %d instructions: use smaller repetition counts", instructionsMax)
+
 // Pattern is a compiled pattern; the zero Pattern matches nothing.
 type Pattern struct {
 	plain *regexp.Regexp // nil if the pattern needs the backtracking matcher
@@ -20,7 +22,44 @@ type Pattern struct {
 	program
 }
 
-// Compile reads a pattern. Errors say what is wrong with it.
+// CompileBounded reads a pattern that comes from a user, and refuses one that is too large. Errors
+// say what is wrong with it.
+func CompileBounded(text string) (*Pattern, error) {
+	re, err := syntax.Parse(text, syntax.Perl)
+	if err == nil && instructionsMin(re) > instructionsMax { // the expansion alone could take seconds
+		return nil, sizeError(instructionsMin(re))
+	}
+	p, err := Compile(text)
+	if err == nil {
+		err = p.CheckSize()
+	}
+	if err != nil {
+		return nil, err
+	}
+	return p, nil
+}
+
+// instructionsMin returns a lower bound of an expression's compiled size, without expanding its
+// repetitions.
+func instructionsMin(re *syntax.Regexp) (n int) {
+	for _, sub := range re.Sub {
+		n += instructionsMin(sub)
+	}
+	switch {
+	case re.Op == syntax.OpRepeat:
+		return n * max(re.Min, re.Max)
+	case re.Op == syntax.OpLiteral:
+		return len(re.Rune)
+	case re.Op == syntax.OpCapture:
+		return n + 2
+	case len(re.Sub) == 0 && re.Op != syntax.OpEmptyMatch && re.Op != syntax.OpNoMatch:
+		return 1
+	}
+	return n
+}
+
+// Compile reads a pattern of any size. It is only for the patterns of the replicated state, where
+// older versions have stored large ones. Errors say what is wrong with it.
 func Compile(text string) (*Pattern, error) {
 	plain, err := regexp.Compile(text)
 	if err == nil {
@@ -38,12 +77,15 @@ func Compile(text string) (*Pattern, error) {
 	if err != nil {
 		return nil, reason(err)
 	}
+	if instructionsMin(re) > instructionsMax {
+		return nil, errRepetitions
+	}
 	prog, err := syntax.Compile(re.Simplify())
 	if err != nil {
 		return nil, err
 	}
 	if len(prog.Inst) > instructionsMax {
-		return nil, fmt.Errorf("its repetitions exceed the limit of %d instructions: use smaller repetition counts", instructionsMax)
+		return nil, errRepetitions
 	}
 	return &Pattern{program: program{Prog: prog, marks: t.marks, refers: t.refers}}, nil
 }
@@ -81,10 +123,14 @@ func (p *Pattern) Size() int {
 // reads such a pattern, because older versions have stored some.
 func (p *Pattern) CheckSize() error {
 	if n := p.Size(); n > instructionsMax {
-		return fmt.Errorf("its repetitions expand to %d instructions, and the limit is %d: use smaller repetition counts",
-			n, instructionsMax)
+		return sizeError(n)
 	}
 	return nil
+}
+
+func sizeError(instructions int) error {
+	return fmt.Errorf("its repetitions expand to %d instructions or more, and the limit is %d: use smaller repetition counts",
+		instructions, instructionsMax)
 }
 
 // MatchString reports whether the pattern matches somewhere in a name.

@@ -47,8 +47,8 @@ func compileForClient(text, id string) *pattern.Pattern {
 	if strings.ContainsAny(id, "*#") {
 		return nil
 	}
-	p, err := pattern.Compile(strings.ReplaceAll(text, clientVariable, regexp.QuoteMeta(id)))
-	if err != nil || p.CheckSize() != nil {
+	p, err := pattern.CompileBounded(strings.ReplaceAll(text, clientVariable, regexp.QuoteMeta(id)))
+	if err != nil {
 		return nil
 	}
 	return p

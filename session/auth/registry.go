@@ -21,10 +21,7 @@ func CheckPattern(text string) error {
 	if len(text) > PatternBytesMax {
 		return fmt.Errorf("pattern of %d bytes, at most %d are allowed", len(text), PatternBytesMax)
 	}
-	p, err := pattern.Compile(text)
-	if err == nil {
-		err = p.CheckSize()
-	}
+	_, err := pattern.CompileBounded(text)
 	if err != nil {
 		return fmt.Errorf("pattern %.100q: %w", text, err)
 	}
@@ -33,7 +30,7 @@ func CheckPattern(text string) error {
 
 // PatternLevel returns the feature level that group 0 needs to store a permission pattern.
 func PatternLevel(text string) uint64 {
-	p, err := pattern.Compile(text)
+	p, err := pattern.CompileBounded(text)
 	if err != nil {
 		return 0
 	}

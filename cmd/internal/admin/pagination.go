@@ -14,7 +14,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync/atomic"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/core/pattern"
@@ -26,8 +25,7 @@ const (
 	pageSizeMax     = 500
 )
 
-// filterBytesMax limits the length of a filter pattern, and so the memory of its matcher. Matching
-// time is linear in the name for any pattern.
+// filterBytesMax limits the length of a filter.
 const filterBytesMax = 1000
 
 // rowsOf lazily builds the row for each key, and yields it with the key's index. It skips keys
@@ -64,8 +62,7 @@ func listPicked[K, T any](w http.ResponseWriter, q url.Values, pick picker[K], r
 		answerRows(w, rows(keys), columnsOf(q))
 		return
 	}
-	var gaveUp atomic.Bool
-	match, err := matcher(q, &gaveUp)
+	filter, err := filterOf(q)
 	if err != nil {
 		fail(w, http.StatusBadRequest, "invalid_regex", err.Error())
 		return
@@ -75,10 +72,9 @@ func listPicked[K, T any](w http.ResponseWriter, q url.Values, pick picker[K], r
 		fail(w, http.StatusBadRequest, "page_out_of_range", err.Error())
 		return
 	}
-	keys, matching, total := pick(match, from+reach.ItemCount)
-	if gaveUp.Load() {
-		fail(w, http.StatusBadRequest, "invalid_regex", "the name filter reaches the limit of backtracking on a name: "+
-			"use a pattern without lookaround, atomic groups and back references")
+	keys, matching, total := pick(filter.Matches, from+reach.ItemCount)
+	if err := filter.Err(); err != nil {
+		fail(w, http.StatusBadRequest, "invalid_regex", err.Error())
 		return
 	}
 	page, from, err := pageFor(matching, q)
@@ -140,32 +136,31 @@ func answerRows[T any](w http.ResponseWriter, rows iter.Seq2[int, T], selected c
 	_ = out.Flush()
 }
 
-// matcher returns the filter that name and use_regex ask for. If the pattern cannot decide on a
-// name, the filter sets gaveUp and matches nothing more.
-func matcher(q url.Values, gaveUp *atomic.Bool) (func(string) bool, error) {
+// nameFilter selects the rows of a listing. After an error of Err its selection is incomplete.
+type nameFilter interface {
+	Matches(name string) bool
+	Err() error
+}
+
+// plainFilter is a nameFilter that cannot fail.
+type plainFilter func(name string) bool
+
+func (f plainFilter) Matches(name string) bool { return f(name) }
+
+func (plainFilter) Err() error { return nil }
+
+// filterOf returns the filter that name and use_regex ask for.
+func filterOf(q url.Values) (nameFilter, error) {
 	name := q.Get("name")
 	switch {
 	case name == "":
-		return func(string) bool { return true }, nil
+		return plainFilter(func(string) bool { return true }), nil
 	case len(name) > filterBytesMax:
 		return nil, fmt.Errorf("name has %d bytes, at most %d are allowed", len(name), filterBytesMax)
 	case q.Get("use_regex") == "true":
-		re, err := pattern.Compile("(?i)" + name) // case-insensitive, as in RabbitMQ
-		if err != nil {
-			return nil, err
-		}
-		return func(name string) bool {
-			if gaveUp.Load() {
-				return false
-			}
-			matches, steps := re.Evaluate(name, math.MaxInt32)
-			if re.GaveUp(steps) {
-				gaveUp.Store(true)
-			}
-			return matches
-		}, nil
+		return pattern.NewFilter("(?i)" + name) // case-insensitive, as in RabbitMQ
 	}
-	return containing(name), nil
+	return plainFilter(containing(name)), nil
 }
 
 // containing returns a case-insensitive test for a substring.

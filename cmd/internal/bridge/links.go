@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
-	"regexp"
+	"maps"
 	"slices"
 	"strings"
+
+	"github.com/understudy-mq/understudy/core/pattern"
 )
 
 // Federated is an exchange or queue whose policy has federation keys.
@@ -106,19 +108,24 @@ func (index *upstreamIndex) selectedBy(keys map[string]string) map[string]member
 	return selected
 }
 
-func (index *upstreamIndex) matching(pattern string) []string {
-	names, known := index.matches[pattern]
+// matching returns the upstreams whose names match a pattern. An invalid or costly pattern matches
+// none.
+func (index *upstreamIndex) matching(text string) []string {
+	names, known := index.matches[text]
 	if known {
 		return names
 	}
-	if compiled, err := regexp.Compile(pattern); err == nil {
-		for name := range index.upstreams {
-			if compiled.MatchString(name) {
+	if filter, err := pattern.NewFilter(text); err == nil {
+		for _, name := range slices.Sorted(maps.Keys(index.upstreams)) { // the work limit must not depend on the order of a map
+			if filter.Matches(name) {
 				names = append(names, name)
 			}
 		}
+		if filter.Err() != nil {
+			names = nil
+		}
 	}
-	index.matches[pattern] = names
+	index.matches[text] = names
 	return names
 }
 

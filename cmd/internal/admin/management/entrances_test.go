@@ -17,7 +17,7 @@ import (
 
 // operation is a client request in a form that can be sent through every protocol and API.
 type operation struct {
-	verb      string // queue, exchange, bind, delete, purge, publish or get
+	verb      string // queue, exchange, bind, delete, purge, publish, get, or filter with the pattern in name
 	name      string // the queue's name, or the exchange's for the verbs exchange and publish
 	source    string // the source exchange of a binding
 	key       string

@@ -158,6 +158,10 @@ func TestTheWorkLimitHoldsAtEveryEntrance(t *testing.T) {
 		if name == "history" { // only an administrator finds a message that the work limit has refused
 			do = overHistory(t, n, "guest:guest", "tenanthistory")
 		}
+		if name == "metrics" { // a scrape publishes nothing
+			checkFilterLimits(t, n, do)
+			continue
+		}
 		if name != "definitions" {
 			checkWorkLimit(t, name, do)
 			continue

@@ -83,6 +83,8 @@ func expressible(entrance string, o operation) bool {
 	case "mqtt": // one exchange, and no user-id or CC
 		return (o.verb == "bind" && o.source == "amq.topic") ||
 			(o.verb == "publish" && o.name == "amq.topic" && o.userID == "" && o.arguments == nil)
+	case "metrics":
+		return o.verb == "filter"
 	case "inspect", "history":
 		return o.verb == "get" || o.verb == "publish"
 	}
@@ -107,6 +109,7 @@ func furnishVhost(t *testing.T, n *node.Node, vhost, user, pattern string) {
 func withAllProtocols(c config.Config) config.Config {
 	c.STOMP = "127.0.0.1:0"
 	c.MQTT = "127.0.0.1:0"
+	c.Metrics = "127.0.0.1:0"
 	return c
 }
 
@@ -122,6 +125,7 @@ func allEntrances(t *testing.T, n *node.Node, user string, furnish func(vhost st
 		"stomp":       overSTOMP(t, n, user, "secret", user+"stomp"),
 		"http":        overHTTP(t, n, user+":secret", user+"http", false),
 		"inspect":     overHTTP(t, n, user+":secret", user+"http", true),
+		"metrics":     overMetrics(t, n),
 		"api10":       overAPI10(t, n, user, "secret", user+"api10"),
 		"mqtt":        overMQTT(t, n, user, "secret", user+"mqtt"),
 		"shovel":      overShovel(t, n, user, user+"shovel"),

@@ -159,10 +159,8 @@ func (r *Rule) setVhosts(value []byte) (err error) {
 	case len(r.Vhosts) > patternBytesMax:
 		return fmt.Errorf("the pattern is longer than %d bytes", patternBytesMax)
 	}
-	if r.vhosts, err = pattern.Compile(r.Vhosts); err != nil {
-		return err
-	}
-	return r.vhosts.CheckSize()
+	r.vhosts, err = pattern.CompileBounded(r.Vhosts)
+	return err
 }
 
 func parseZones(place string, value []byte) ([]string, error) {

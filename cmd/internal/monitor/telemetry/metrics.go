@@ -96,7 +96,7 @@ type Metrics struct {
 	steps                      *prometheus.HistogramVec
 	examples                   []example
 	logger                     *slog.Logger
-	scraped                    chan struct{} // a semaphore that admits one per-object scrape at a time
+	turns                      *turns
 }
 
 // NewMetrics returns Metrics with the counters and histograms that callers update. Watch adds the
@@ -128,7 +128,7 @@ func NewMetrics(logger *slog.Logger) *Metrics {
 			Help: "Message contents copied out of old log segments, so that those can be deleted.",
 		}),
 		steps:  newSteps(),
-		logger: logger, scraped: make(chan struct{}, 1),
+		logger: logger, turns: newTurns(),
 	}
 	m.registry.MustRegister(m.fsync, m.leaders, m.checkpoint, m.checkpointBytes, m.evacuated, m.steps, collectors.NewGoCollector(),
 		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))

@@ -2,6 +2,9 @@ package telemetry
 
 import (
 	"bufio"
+	"cmp"
+	"context"
+	"fmt"
 	"net/http"
 	"slices"
 	"strconv"
@@ -193,14 +196,9 @@ func (m *Metrics) Detailed(o Objects) http.Handler {
 		if q.Has("vhost") {
 			s.vhosts = slices.DeleteFunc(s.vhosts, func(v string) bool { return !slices.Contains(q["vhost"], v) })
 		}
-		if text := q.Get("queue"); text != "" {
-			matcher, err := pattern.Compile(text)
-			if err != nil || len(q["queue"]) > 1 || len(text) > patternBytesMax {
-				http.Error(w, "queue must be one regular expression of at most "+strconv.Itoa(patternBytesMax)+" bytes",
-					http.StatusBadRequest)
-				return
-			}
-			s.queue = matcher.MatchString
+		if err := s.filterQueues(r.Context(), q["queue"]); err != nil {
+			http.Error(w, "queue: "+err.Error(), http.StatusBadRequest)
+			return
 		}
 		asked := func(name string) bool { return slices.Contains(q["family"], name) }
 		m.nodeWide(out, "detailed", func(name string) string {
@@ -254,18 +252,36 @@ func onlyIdentity(name string) string {
 
 const patternBytesMax = 2000 // the same limit as in RabbitMQ
 
-// objects returns a handler that serves one per-object scrape at a time, because a scrape of
-// 100,000 queues needs about 30 MB.
+// filterQueues selects the queues that match the values of the parameter queue. It reads them at
+// once, so that an error precedes all output.
+func (s *selection) filterQueues(ctx context.Context, values []string) error {
+	if len(values) == 0 || values[0] == "" {
+		return nil
+	}
+	if len(values) > 1 || len(values[0]) > patternBytesMax {
+		return fmt.Errorf("give one regular expression of at most %d bytes", patternBytesMax)
+	}
+	filter, err := pattern.NewFilter(values[0])
+	if err != nil {
+		return err
+	}
+	s.queue = func(name string) bool { return ctx.Err() == nil && filter.Matches(name) }
+	s.allQueues()
+	return cmp.Or(ctx.Err(), filter.Err())
+}
+
+// objects returns a handler that serves a per-object scrape when it has its turn.
 func (m *Metrics) objects(write func(w http.ResponseWriter, r *http.Request, out *bufio.Writer)) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		select {
-		case m.scraped <- struct{}{}:
-			defer func() { <-m.scraped }()
-		case <-r.Context().Done():
+		release, ok := m.turns.take(r)
+		if !ok {
 			return
 		}
+		defer release()
+		to := newTimedWriter(w)
+		defer to.finish()
 		w.Header().Set("Content-Type", "text/plain; version=0.0.4; charset=utf-8")
-		out := bufio.NewWriterSize(w, 64<<10)
+		out := bufio.NewWriterSize(to, 64<<10)
 		write(w, r, out)
 		_ = out.Flush()
 	})
