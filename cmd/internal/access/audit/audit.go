@@ -19,7 +19,8 @@ import (
 	"github.com/understudy-mq/understudy/replication/durable"
 )
 
-// Name is the audit log's file name. Rotated files are Name.1, Name.2 and so on.
+// Name is the audit log's file name. Rotated files are Name.1, Name.2 and so on. The last one has
+// only changes.
 const Name = "audit.jsonl"
 
 // Event is one line of the audit log. Fields that do not apply are omitted.
@@ -41,7 +42,7 @@ type Event struct {
 
 const (
 	textBytesMax    = 1024    // limits each text that a client supplies
-	waitingBytesMax = 1 << 20 // limits the lines that wait to be written
+	waitingBytesMax = 1 << 20 // limits the noted changes, and the other noted lines, that wait to be written
 	// pause is the minimum time between two syncs, unless a caller is waiting. It keeps a flood of
 	// denied requests from slowing down the Raft log's disk.
 	pause = 100 * time.Millisecond
@@ -54,7 +55,7 @@ const truncationMark = " [cut at 1024 bytes]"
 type Options struct {
 	FS           vfs.FS // nil for the operating system's
 	FileBytesMax int64  // the size at which the file is rotated; 8 MiB by default
-	Files        int    // how many files are kept, including the current one; 4 by default
+	Files        int    // how many files have all lines, including the current one; 4 by default
 	Now          func() time.Time
 	Logger       *slog.Logger
 }
@@ -67,9 +68,10 @@ type Log struct {
 	hurry task.Signal   // signals that a caller waits for the pending lines
 	done  chan struct{} // closed when run has ended
 
-	mu     sync.Mutex
-	next   *batch
-	closed bool
+	mu      sync.Mutex
+	next    *batch
+	closed  bool
+	denials denials
 
 	// Only the goroutine that writes the file (Log.run) uses these fields.
 	file vfs.File
@@ -78,9 +80,24 @@ type Log struct {
 
 // batch are lines that are written and synced together.
 type batch struct {
-	lines []byte
-	lost  int           // lines for which there was no room
-	over  chan struct{} // closed once the lines are on disk, or lost
+	lines                     []byte
+	notedChanges, notedOthers int           // bytes of the lines that no caller waits for
+	lost                      int           // lines for which there was no room
+	over                      chan struct{} // closed once the lines are on disk, or lost
+}
+
+// admit counts a noted line, or returns false if there is no room for it. Changes have their own
+// room, which other lines cannot take.
+func (b *batch) admit(e *Event, bytes int) bool {
+	waiting := &b.notedOthers
+	if e.IsChange() {
+		waiting = &b.notedChanges
+	}
+	if *waiting+bytes > waitingBytesMax {
+		return false
+	}
+	*waiting += bytes
+	return true
 }
 
 func newBatch() *batch { return &batch{over: make(chan struct{})} }
@@ -150,18 +167,22 @@ func (l *Log) open() error {
 }
 
 // Note appends a line with the current time, without waiting for the disk.
-func (l *Log) Note(e Event) { l.add(e) }
+func (l *Log) Note(e Event) {
+	if e.Event != denied || l.denials.admit(&e) {
+		l.add(e, false)
+	}
+}
 
 // Keep appends a line, and returns once it is on disk, with all before it.
 func (l *Log) Keep(e Event) {
-	over := l.add(e)
+	over := l.add(e, true)
 	l.hurry.Wake()
 	<-over
 }
 
 // add puts a line into the next batch. It returns a channel that is closed once that batch is
-// written or lost.
-func (l *Log) add(e Event) (over <-chan struct{}) {
+// written or lost. An awaited line needs no room, because each has a caller that waits.
+func (l *Log) add(e Event, awaited bool) (over <-chan struct{}) {
 	e.Time = l.o.Now().UTC()
 	e.Principal = e.principal() // not redacted: an issuer's URL and an address look like credentials
 	for _, text := range []*string{&e.User, &e.By, &e.Vhost, &e.Text} {
@@ -174,7 +195,7 @@ func (l *Log) add(e Event) (over <-chan struct{}) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	b := l.next
-	if err != nil || len(b.lines)+len(line) >= waitingBytesMax {
+	if err != nil || (!awaited && !b.admit(&e, len(line)+1)) {
 		b.lost++
 	} else {
 		b.lines = append(append(b.lines, line...), '\n')
@@ -268,12 +289,16 @@ func (l *Log) fitting(lines []byte) int {
 	return n
 }
 
-// rotate renames each file to the next higher number, which drops the oldest.
+// rotate renames each file to the next higher number, which drops the oldest but for its changes.
 func (l *Log) rotate() error {
 	err := errors.Join(l.file.Sync(), l.file.Close())
 	l.file = nil
 	if err != nil {
 		return err
+	}
+	err = l.preserveChanges()
+	if err != nil { // an unreadable old file must not keep new lines out
+		l.o.Logger.Error("audit log lost the changes of its oldest file", "error", err)
 	}
 	for n := l.o.Files - 1; n > 0; n-- {
 		if err := l.o.FS.Rename(l.numbered(n-1), l.numbered(n)); err != nil && !errors.Is(err, fs.ErrNotExist) {

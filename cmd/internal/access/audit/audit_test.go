@@ -234,7 +234,7 @@ func TestAStalledDiskBlocksNoCallerAndTakesBoundedMemory(t *testing.T) {
 	long := strings.Repeat("x", textBytesMax)
 	const notes = 3 * waitingBytesMax / textBytesMax
 	for range notes {
-		l.Note(Event{Event: "denied", Text: long})
+		l.Note(Event{Event: "login_refused", Text: long})
 	}
 	l.mu.Lock()
 	waiting := len(l.next.lines)

@@ -3,11 +3,7 @@ package audit
 import (
 	"bytes"
 	"encoding/json"
-	"errors"
-	"io/fs"
 	"time"
-
-	"github.com/understudy-mq/understudy/replication/durable"
 )
 
 // lastTimeout is how long Last waits for lines that are not written yet.
@@ -17,11 +13,8 @@ const lastTimeout = time.Second
 // noted before the call, unless the disk is stalled.
 func (l *Log) Last(limit int, wanted func(*Event) bool) (events []Event, err error) {
 	l.awaitWritten()
-	for n := range l.o.Files {
-		text, err := durable.Read(l.o.FS, l.numbered(n), 2*l.o.FileBytesMax)
-		if errors.Is(err, fs.ErrNotExist) {
-			continue // a rotation may be renaming the files
-		}
+	for n := range l.o.Files + 1 {
+		text, err := l.read(n) // a file may be missing while a rotation renames it
 		if err != nil {
 			return events, err
 		}

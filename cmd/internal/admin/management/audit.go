@@ -32,9 +32,6 @@ func (c *Cluster) Record(ctx context.Context, by, event string) {
 	c.scoped(ctx).audit.Keep(audit.Event{Event: event, By: by})
 }
 
-// readOnlyEvents are the audit events that record no change.
-var readOnlyEvents = []string{"login", "login_refused", "login_explained", "denied", "messages_searched"}
-
 // Audit returns lines from the audit logs of all nodes that respond, newest first.
 func (c *Cluster) Audit(ctx context.Context, ask api.AuditAsk) []api.AuditLine {
 	rows := []api.AuditLine{}
@@ -54,7 +51,7 @@ func (c *Cluster) ownAudit(ask *api.AuditAsk) []api.AuditLine {
 		return rows
 	}
 	events, err := c.audit.log.Last(ask.Count, func(e *audit.Event) bool {
-		return (ask.Before.IsZero() || e.Time.Before(ask.Before)) && !(ask.Changes && slices.Contains(readOnlyEvents, e.Event))
+		return (ask.Before.IsZero() || e.Time.Before(ask.Before)) && (!ask.Changes || e.IsChange())
 	})
 	if err != nil {
 		c.log.Error("read the audit log", "error", err)
