@@ -3,6 +3,7 @@ package httpauth
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"encoding/json"
 	"fmt"
 	"log/slog"
@@ -20,6 +21,9 @@ import (
 
 // Name is the backend's name in settings, principals and metrics.
 const Name = "http"
+
+// controlUser is the user of control requests, whose decisions grant nothing.
+const controlUser = "understudy-health-check"
 
 // Settings say how a node reaches the service.
 type Settings struct {
@@ -52,13 +56,19 @@ func New(s Settings, network platform.Network, log *slog.Logger) (*Backend, erro
 	}
 	logins := make(chan struct{}, requestsMax)
 	checks := make(chan struct{}, requestsMax)
-	return &Backend{
+	b := &Backend{
 		settings: s, client: c, cache: newCache(s.CacheLifetime),
 		user:     &endpoint{setting: "auth-http-user-path", url: s.UserURL, turns: logins, givesTags: true},
 		vhost:    &endpoint{setting: "auth-http-vhost-path", url: s.VhostURL, turns: logins},
 		resource: &endpoint{setting: "auth-http-resource-path", url: s.ResourceURL, turns: checks},
 		topic:    &endpoint{setting: "auth-http-topic-path", url: s.TopicURL, turns: checks},
-	}, nil
+	}
+	nobody := account{User: controlUser, IP: ipOf(nil)}
+	b.user.control = formOf(loginFields(Credentials{User: controlUser, Password: rand.Text()}))
+	for e, kind := range map[*endpoint]string{b.vhost: auth.Vhost, b.resource: auth.Queue, b.topic: auth.Topic} {
+		e.control = formOf(nobody.fields(auth.Question{Vhost: "/", Kind: kind, Name: controlUser, Key: controlUser, Operation: auth.Read}))
+	}
+	return b, nil
 }
 
 // Run waits until ctx ends, and then cancels all requests and closes the connections.
@@ -76,8 +86,11 @@ func (b *Backend) Failure() string {
 	return cmp.Or(b.user.recentFailure(), b.vhost.recentFailure(), b.resource.recentFailure(), b.topic.recentFailure())
 }
 
-// LoginsFail reports whether the latest check of a password has ended without a decision.
-func (b *Backend) LoginsFail() bool { return b.user.recentFailure() != "" }
+// LoginsHang reports whether the latest check of a password has got no reaction from the service.
+func (b *Backend) LoginsHang() bool {
+	f := b.user.failure.Load()
+	return f != nil && !f.reacted && time.Since(f.at) < failureLifetime
+}
 
 // Credentials are a login for the service.
 type Credentials struct {
@@ -89,7 +102,7 @@ type Credentials struct {
 
 // Login checks a password. Errors: *auth.Refusal, Error.
 func (b *Backend) Login(c Credentials) (*auth.Identity, error) {
-	d, err := b.decide(b.user, c.Uncached, "username", c.User, "password", c.Password)
+	d, err := b.decide(b.user, c.Uncached, loginFields(c))
 	if err != nil {
 		return nil, err
 	}
@@ -97,6 +110,10 @@ func (b *Backend) Login(c Credentials) (*auth.Identity, error) {
 		return nil, &auth.Refusal{Reason: fmt.Sprintf("user '%s' - denied by the HTTP authentication service", c.User)}
 	}
 	return b.identityOf(account{User: c.User, Owner: c.Owner, Tags: d.tags, IP: ipOf(c.Peer)}), nil
+}
+
+func loginFields(c Credentials) []string {
+	return []string{"username", c.User, "password", c.Password}
 }
 
 // ipOf returns a client's IP address, or "unknown" for a client without one, such as a shovel.
@@ -144,30 +161,46 @@ func (b *Backend) identityOf(a account) *auth.Identity {
 }
 
 func (b *Backend) authorize(a account, q auth.Question) (decision, error) {
+	e := b.resource
+	switch q.Kind {
+	case auth.Vhost:
+		e = b.vhost
+	case auth.Topic:
+		e = b.topic
+	}
+	return b.decide(e, false, a.fields(q))
+}
+
+// fields returns the fields of a permission check.
+func (a account) fields(q auth.Question) []string {
 	tags := strings.Join(a.Tags, " ")
 	if q.Kind == auth.Vhost {
-		return b.decide(b.vhost, false, "username", a.User, "vhost", q.Vhost, "ip", a.IP, "tags", tags)
+		return []string{"username", a.User, "vhost", q.Vhost, "ip", a.IP, "tags", tags}
 	}
 	fields := []string{"username", a.User, "vhost", q.Vhost, "resource", q.Kind, "name", q.Name, "permission", q.Operation.String()}
 	fields = append(fields, "tags", tags)
 	if q.Kind != auth.Topic {
-		return b.decide(b.resource, false, fields...)
+		return fields
 	}
 	fields = append(fields, "routing_key", q.Key, "variable_map.username", a.User, "variable_map.vhost", q.Vhost)
 	if q.ClientID != "" {
 		fields = append(fields, "variable_map.client_id", q.ClientID)
 	}
-	return b.decide(b.topic, false, fields...)
+	return fields
 }
 
-// decide returns the decision from the cache or the service. fields alternates between names and
-// values, in RabbitMQ's order.
-func (b *Backend) decide(e *endpoint, uncached bool, fields ...string) (decision, error) {
+// formOf encodes fields, which alternates between names and values, in RabbitMQ's order.
+func formOf(fields []string) string {
 	var pairs []string
 	for pair := range slices.Chunk(fields, 2) {
 		pairs = append(pairs, pair[0]+"="+url.QueryEscape(pair[1]))
 	}
-	form := strings.Join(pairs, "&")
+	return strings.Join(pairs, "&")
+}
+
+// decide returns the decision from the cache or the service.
+func (b *Backend) decide(e *endpoint, uncached bool, fields []string) (decision, error) {
+	form := formOf(fields)
 	key := b.cache.keyOf(e.setting, form)
 	if d, ok := b.cache.find(key); ok && !uncached {
 		return d, nil

@@ -121,7 +121,9 @@ func TestTheCacheKeepsOnlyDecisionsAndIsBounded(t *testing.T) {
 		}{{"allow", false, 2}, {"deny", false, 4}, {"deny", true, 2}, {"nonsense", true, 4}} {
 			requests := 0
 			b := backendOf(t, Settings{CacheLifetime: 2 * time.Second, CacheRefusals: c.refusals}, func(r *http.Request) string {
-				requests++
+				if r.FormValue("username") != controlUser {
+					requests++
+				}
 				return r.FormValue("password")
 			})
 			for range 4 {
@@ -170,4 +172,35 @@ func TestHangingLoginsAreBoundedAndDelayNoPermissionCheck(t *testing.T) {
 			t.Errorf("without a topic path: %v", err)
 		}
 	})
+}
+
+func TestAFailureThatAClientsInputCausesIsNotTheServicesFailure(t *testing.T) {
+	for name, fail := range map[string]func(http.ResponseWriter){
+		"status 414":    func(w http.ResponseWriter) { w.WriteHeader(http.StatusRequestURITooLong) },
+		"status 500":    func(w http.ResponseWriter) { w.WriteHeader(http.StatusInternalServerError) },
+		"an error page": func(w http.ResponseWriter) { _, _ = io.WriteString(w, "<html>") },
+		"no response":   func(http.ResponseWriter) { panic(http.ErrAbortHandler) },
+	} {
+		var broken atomic.Bool
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if broken.Load() || strings.Contains(r.URL.RawQuery, "poison") {
+				fail(w)
+				return
+			}
+			_, _ = io.WriteString(w, "deny")
+		}))
+		b := backendAt(t, server.URL, Settings{})
+		_, loginErr := b.Login(Credentials{User: "stranger", Password: "poison"})
+		_, vhostErr := b.authorize(account{}, auth.Question{Kind: auth.Vhost, Vhost: "poison"})
+		_, queueErr := b.authorize(account{}, auth.Question{Kind: auth.Queue, Name: "poison"})
+		if loginErr == nil || vhostErr == nil || queueErr == nil || b.Failure() != "" || b.LoginsHang() {
+			t.Errorf("%s for one input: the errors are %v, %v and %v, and the failure is %q", name, loginErr, vhostErr, queueErr, b.Failure())
+		}
+		broken.Store(true)
+		_, _ = b.Login(ann)
+		if b.Failure() == "" || b.LoginsHang() {
+			t.Errorf("%s for every input: the failure is %q, and logins hang: %v", name, b.Failure(), b.LoginsHang())
+		}
+		server.Close()
+	}
 }

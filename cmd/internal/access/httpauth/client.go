@@ -27,12 +27,17 @@ const (
 	// failureLifetime is how long a failed request is reported, unless a later one succeeds.
 	failureLifetime = time.Minute
 	idleTimeout     = time.Minute
+	// controlInterval is how long a failed control request stands for the state of the service.
+	controlInterval = time.Second
 )
 
 // Error says why the service has made no decision. Its text is safe to show to any client.
 type Error struct {
 	cause  string
 	detail error // for operators only; may be nil
+	// reacted is set if the service has responded, or closed the connection. The content of the
+	// request may then be the cause.
+	reacted bool
 }
 
 func (e Error) Error() string { return "the authentication service " + e.cause }
@@ -50,13 +55,15 @@ func CheckURL(text string) error {
 type endpoint struct {
 	setting, url string
 	givesTags    bool
+	control      string                  // a form that contains nothing from a client
 	turns        chan struct{}           // a semaphore, with one element for each running request
 	failure      atomic.Pointer[failure] // nil after a success
 }
 
 type failure struct {
-	text string
-	at   time.Time
+	text    string
+	at      time.Time
+	reacted bool // as in Error
 }
 
 func (e *endpoint) recentFailure() string {
@@ -124,7 +131,7 @@ func (c *client) dial(ctx context.Context, address string, secure bool) (net.Con
 	defer cancel()
 	conn, err := c.network.DialContext(ctx, "tcp", address)
 	if err != nil {
-		return nil, Error{"is unreachable", err}
+		return nil, Error{cause: "is unreachable", detail: err}
 	}
 	if !secure {
 		return conn, nil
@@ -133,7 +140,7 @@ func (c *client) dial(ctx context.Context, address string, secure bool) (net.Con
 	encrypted := tls.Client(conn, c.tlsFor(cmp.Or(c.settings.ServerName, host)))
 	if err := encrypted.HandshakeContext(ctx); err != nil {
 		_ = conn.Close()
-		return nil, Error{"failed the TLS handshake", err}
+		return nil, Error{cause: "failed the TLS handshake", detail: err}
 	}
 	return encrypted, nil
 }
@@ -160,19 +167,36 @@ func detailed(err error) string {
 	return err.Error()
 }
 
-// request sends a form, and records the outcome for the node's health. Errors: Error.
+// request sends a form, and records the state of the service for the node's health. If the form's
+// content may have caused a failure, a control request decides that state. Errors: Error.
 func (c *client) request(e *endpoint, form string) (decision, error) {
 	d, err := c.exchange(e, form)
+	switch last := e.failure.Load(); {
+	case !reacted(err):
+		c.record(e, err)
+	case last == nil || time.Since(last.at) >= controlInterval:
+		_, controlErr := c.exchange(e, e.control)
+		c.record(e, controlErr)
+	}
+	return d, err
+}
+
+func reacted(err error) bool {
+	e, _ := errors.AsType[Error](err)
+	return e.reacted
+}
+
+// record stores the outcome of a request as the state of an endpoint. err may be nil.
+func (c *client) record(e *endpoint, err error) {
 	if err == nil {
 		e.failure.Store(nil)
-		return d, nil
+		return
 	}
 	text := detailed(err) + " (--" + e.setting + ")"
 	if e.recentFailure() == "" {
 		c.log.Warn("a request to the HTTP authentication service failed", "error", text)
 	}
-	e.failure.Store(&failure{text, time.Now()})
-	return decision{}, err
+	e.failure.Store(&failure{text, time.Now(), reacted(err)})
 }
 
 func (c *client) exchange(e *endpoint, form string) (decision, error) {
@@ -194,7 +218,7 @@ func (c *client) exchange(e *endpoint, form string) (decision, error) {
 	}
 	defer response.Body.Close()
 	if response.StatusCode != http.StatusOK && response.StatusCode != http.StatusCreated {
-		return decision{}, Error{cause: fmt.Sprintf("responded with status %d", response.StatusCode)}
+		return decision{}, Error{cause: fmt.Sprintf("responded with status %d", response.StatusCode), reacted: true}
 	}
 	body, err := io.ReadAll(io.LimitReader(response.Body, responseBytesMax+1))
 	if err != nil {
@@ -229,21 +253,21 @@ func (c *client) transportError(ctx context.Context, err error) error {
 	case ctx.Err() != nil:
 		return Error{cause: fmt.Sprintf("did not respond within %v", c.settings.Timeout)}
 	case errors.As(err, &network):
-		return Error{"closed the connection", network}
+		return Error{cause: "closed the connection", detail: network, reacted: true}
 	}
-	return Error{cause: "sent no valid HTTP response"}
+	return Error{cause: "sent no valid HTTP response", reacted: true}
 }
 
 func parseDecision(body []byte, givesTags bool) (decision, error) {
 	words := strings.Fields(strings.ToLower(string(body)))
 	switch {
 	case len(body) > responseBytesMax:
-		return decision{}, Error{cause: fmt.Sprintf("responded with more than %d bytes", responseBytesMax)}
+		return decision{}, Error{cause: fmt.Sprintf("responded with more than %d bytes", responseBytesMax), reacted: true}
 	case len(words) == 0:
 	case words[0] == "deny":
 		return decision{}, nil
 	case words[0] == "allow" && (givesTags || len(words) == 1):
 		return decision{allowed: true, tags: words[1:]}, nil
 	}
-	return decision{}, Error{cause: `responded with neither "allow" nor "deny"`}
+	return decision{}, Error{cause: `responded with neither "allow" nor "deny"`, reacted: true}
 }

@@ -5,7 +5,8 @@
 // bounded in number and time, and responses in size. Logins and permission checks have separate
 // limits, so a flood of logins delays no connected client. The cache is bounded, and has no
 // password. No error or log line quotes a request or a response. A redirect never leaves the
-// configured server.
+// configured server. A request that the service rejects for its content changes neither Failure nor
+// LoginsHang.
 //
 // Not guaranteed: that a revocation applies before cached decisions expire, or ends a connection.
 //

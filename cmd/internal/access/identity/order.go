@@ -47,8 +47,8 @@ func (s *Service) candidates(x Secret) (names []string) {
 	if names == nil {
 		return []string{LocalName}
 	}
-	// The users of later backends need not wait for a service that is known to fail.
-	if i := slices.Index(names, httpauth.Name); i >= 0 && s.o.HTTP.LoginsFail() {
+	// The users of later backends need not wait for a service that does not react.
+	if i := slices.Index(names, httpauth.Name); i >= 0 && s.o.HTTP.LoginsHang() {
 		return append(slices.Delete(names, i, i+1), httpauth.Name)
 	}
 	return names
