@@ -36,9 +36,9 @@ func (c *Conn) Login(with sasl.Credentials) (string, error) {
 	begun := time.Now()
 	if with.External {
 		name, err = c.opts.Certified(c.certificate(), c.nc.RemoteAddr())
-	} else if c.opts.Identify != nil && with.Mechanism != "" {
+	} else if (c.opts.Identify != nil || c.opts.IdentifyClient != nil) && with.Mechanism != "" {
 		var who *auth.Identity
-		if who, err = c.opts.Identify(with.User, with.Password, c.nc.RemoteAddr()); err == nil {
+		if who, err = c.identify(with); err == nil {
 			name = who.User
 			c.lease = auth.NewLease(who)
 		}
@@ -56,6 +56,13 @@ func (c *Conn) Login(with sasl.Credentials) (string, error) {
 		}
 	}
 	return name, err
+}
+
+func (c *Conn) identify(with sasl.Credentials) (*auth.Identity, error) {
+	if c.opts.IdentifyClient != nil {
+		return c.opts.IdentifyClient(with, c.nc.RemoteAddr())
+	}
+	return c.opts.Identify(with.User, with.Password, c.nc.RemoteAddr())
 }
 
 // Refresh checks a new secret, such as a renewed token, of a client that is logged in. After an

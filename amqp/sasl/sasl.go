@@ -37,6 +37,9 @@ type Credentials struct {
 	User, Password string
 	External       bool // the TLS certificate identifies the user, instead of User and Password
 	Mechanism      string
+	// Vhost and ClientID are set by the protocols that name them before the login. An authentication
+	// service may base its decision on them.
+	Vhost, ClientID string
 }
 
 // Parse reads the initial response of a mechanism. certified says that the client has a verified

@@ -107,18 +107,22 @@ func (r *receiver) login(c *wire.ConnectPacket) (vhost, user string, refusal *wi
 			return "", "", wire.Errorf(wire.BadLogin, "anonymous clients are not allowed: send a user name and a password")
 		}
 	}
+	var unmapped error // only a client that has logged in learns it
+	if vhost == "" {
+		vhost, unmapped = r.MappedVhost(with)
+	}
+	with.Vhost = cmp.Or(vhost, r.opts.MQTT.Vhost)
+	with.ClientID = r.clientID
 	login := frontend.Login{Credentials: with, Mechanism: with.Mechanism, ClientID: r.clientID}
 	user, err := login.Check(r.Conn, r.Log())
 	if errors.Is(err, frontend.ErrLoginRefused) {
 		return "", "", wire.Errorf(wire.BadLogin, "the login was refused: check the user name and the password")
 	}
-	if err == nil && vhost == "" {
-		vhost, err = r.MappedVhost(with)
-	}
+	err = cmp.Or(err, unmapped)
 	if err != nil {
 		return "", "", connectError(err)
 	}
-	return cmp.Or(vhost, r.opts.MQTT.Vhost), user, nil
+	return with.Vhost, user, nil
 }
 
 // connectError converts an error of a login or an attach.

@@ -124,6 +124,7 @@ func (r *receiver) login(f *frame) (user string, _ *fault) {
 		return "", fatal(titleConnect, "CONNECT needs the headers 'login' and 'passcode'")
 	}
 	credentials.Password = f.text("passcode", credentials.Password)
+	credentials.Vhost = f.text("host", r.opts.STOMP.Vhost)
 	login := frontend.Login{Credentials: credentials, Mechanism: credentials.Mechanism}
 	user, err := login.Check(r.conn, r.conn.Log())
 	if unavailable, ok := errors.AsType[*session.Error](err); ok {

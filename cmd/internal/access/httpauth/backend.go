@@ -98,6 +98,8 @@ type Credentials struct {
 	Owner          string   // the user's principal
 	Peer           net.Addr // may be nil
 	Uncached       bool     // bypass the cache
+	Vhost          string   // of an MQTT or STOMP client
+	ClientID       string   // of an MQTT client
 }
 
 // Login checks a password. Errors: *auth.Refusal, Error.
@@ -109,11 +111,22 @@ func (b *Backend) Login(c Credentials) (*auth.Identity, error) {
 	if !d.allowed {
 		return nil, &auth.Refusal{Reason: fmt.Sprintf("user '%s' - denied by the HTTP authentication service", c.User)}
 	}
-	return b.identityOf(account{User: c.User, Owner: c.Owner, Tags: d.tags, IP: ipOf(c.Peer)}), nil
+	return b.identityOf(account{User: c.User, Owner: c.Owner, Tags: d.tags, IP: ipOf(c.Peer), clientID: c.ClientID}), nil
 }
 
 func loginFields(c Credentials) []string {
-	return []string{"username", c.User, "password", c.Password}
+	if c.ClientID != "" {
+		return []string{"username", c.User, "vhost", c.Vhost, "client_id", c.ClientID, "password", c.Password}
+	}
+	return withField([]string{"username", c.User, "password", c.Password}, "vhost", c.Vhost)
+}
+
+// withField appends a field unless its value is empty.
+func withField(fields []string, name, value string) []string {
+	if value == "" {
+		return fields
+	}
+	return append(fields, name, value)
 }
 
 // ipOf returns a client's IP address, or "unknown" for a client without one, such as a shovel.
@@ -132,6 +145,8 @@ type account struct {
 	Owner string   `json:"owner"`
 	Tags  []string `json:"tags"`
 	IP    string   `json:"ip"`
+
+	clientID string // of an MQTT client, whose identity never moves to another node
 }
 
 func (account) Backend() string { return Name }
@@ -175,18 +190,15 @@ func (b *Backend) authorize(a account, q auth.Question) (decision, error) {
 func (a account) fields(q auth.Question) []string {
 	tags := strings.Join(a.Tags, " ")
 	if q.Kind == auth.Vhost {
-		return []string{"username", a.User, "vhost", q.Vhost, "ip", a.IP, "tags", tags}
+		return withField([]string{"username", a.User, "vhost", q.Vhost, "ip", a.IP, "tags", tags}, "client_id", a.clientID)
 	}
 	fields := []string{"username", a.User, "vhost", q.Vhost, "resource", q.Kind, "name", q.Name, "permission", q.Operation.String()}
 	fields = append(fields, "tags", tags)
 	if q.Kind != auth.Topic {
-		return fields
+		return withField(fields, "client_id", a.clientID)
 	}
 	fields = append(fields, "routing_key", q.Key, "variable_map.username", a.User, "variable_map.vhost", q.Vhost)
-	if q.ClientID != "" {
-		fields = append(fields, "variable_map.client_id", q.ClientID)
-	}
-	return fields
+	return withField(fields, "variable_map.client_id", q.ClientID)
 }
 
 // formOf encodes fields, which alternates between names and values, in RabbitMQ's order.

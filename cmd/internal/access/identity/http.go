@@ -28,6 +28,7 @@ func (s *Service) loginByHTTP(x Secret, t *Trace) (*auth.Identity, error) {
 func (s *Service) CheckByHTTP(x Secret, t *Trace) (*auth.Identity, error) {
 	who, err := s.o.HTTP.Login(httpauth.Credentials{
 		User: x.User, Password: x.Password, Owner: Owner(httpauth.Name, x.User), Peer: x.Peer, Uncached: t != nil,
+		Vhost: x.Vhost, ClientID: x.ClientID,
 	})
 	if errors.As(err, new(httpauth.Error)) {
 		return nil, Unavailable{err}

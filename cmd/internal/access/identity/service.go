@@ -187,6 +187,8 @@ type Secret struct {
 	// Bearer is set if Password was given as a token, whatever its form.
 	Bearer bool
 	Peer   net.Addr // may be nil
+	// Vhost and ClientID are "" unless the protocol names them before the login.
+	Vhost, ClientID string
 }
 
 // loginAt checks a secret with one backend.

@@ -8,21 +8,27 @@ import (
 
 	"github.com/understudy-mq/understudy/amqp"
 	"github.com/understudy-mq/understudy/amqp/endpoint"
+	"github.com/understudy-mq/understudy/amqp/sasl"
 	"github.com/understudy-mq/understudy/cmd/internal/host/certs"
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
 // Configure sets the login functions for the clients of amqp.MQTT or amqp.STOMP. They differ from
-// Password and Certificate only in the protocol under which they count attempts.
+// Password and Certificate in the protocol under which they count attempts, and in passing the
+// vhost and the client id to the backends.
 func (s *Service) Configure(o *endpoint.Options, protocol string) {
 	counts := &s.attempts.mqtt
 	if protocol == amqp.STOMP {
 		counts = &s.attempts.stomp
 	}
-	o.Identify = func(user, password string, peer net.Addr) (*auth.Identity, error) {
-		return s.client(counts, Credentials{User: user, Password: password, Peer: peer}, "")
+	o.IdentifyClient = func(with sasl.Credentials, peer net.Addr) (*auth.Identity, error) {
+		return s.client(counts, credentialsOf(with, peer), "")
 	}
 	o.Certified = func(cert *x509.Certificate, peer net.Addr) (string, error) { return s.certified(counts, cert, peer) }
+}
+
+func credentialsOf(with sasl.Credentials, peer net.Addr) Credentials {
+	return Credentials{User: with.User, Password: with.Password, Peer: peer, Vhost: with.Vhost, ClientID: with.ClientID}
 }
 
 // MappedVhost returns the vhost that RabbitMQ's global parameters assign to an MQTT client's

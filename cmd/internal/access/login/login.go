@@ -68,10 +68,12 @@ type Credentials struct {
 	Certificate *x509.Certificate
 	// Peer is the caller's address: a Bridge for a connection within the process. May be nil.
 	Peer net.Addr
+	// Vhost and ClientID are "" unless the protocol names them before the login.
+	Vhost, ClientID string
 }
 
 func (c Credentials) secret() identity.Secret {
-	return identity.Secret{User: c.User, Password: c.Password, Bearer: c.Bearer, Peer: c.Peer}
+	return identity.Secret{User: c.User, Password: c.Password, Bearer: c.Bearer, Peer: c.Peer, Vhost: c.Vhost, ClientID: c.ClientID}
 }
 
 // Authenticate returns the identity for the credentials.

@@ -4,9 +4,11 @@ import (
 	"encoding/hex"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
+	"regexp"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -17,6 +19,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/access/identity"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/node"
+	"github.com/understudy-mq/understudy/cmd/internal/testing/mqtttest"
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
@@ -133,5 +136,43 @@ func TestAServicesFailureIsReportedAndItsDenialEndsABrowserLogin(t *testing.T) {
 			t.Errorf("after the response %q, the browser's login stays: %v", response, !stays)
 		}
 		overrides.Clear()
+	}
+}
+
+func TestTheServiceGetsTheVhostAndClientIDOfTheProtocolsThatHaveThem(t *testing.T) {
+	t.Parallel()
+	var seen sync.Map // the further fields, by user and path
+	n := start(t, withService(t, withAllProtocols(settings(t, 1)), func(path string, form url.Values) string {
+		fields := url.Values{"client_id": form["client_id"], "variable_map.client_id": form["variable_map.client_id"]}
+		if path == "/user" {
+			fields["vhost"] = form["vhost"]
+		}
+		seen.Store(form.Get("username")+path, fields.Encode())
+		return "allow"
+	}))
+	ready(t, n)
+	adminCall(t, n, "PUT", "/api/vhosts/plant", "{}", 201)
+	_, port, _ := net.SplitHostPort(address(n, "mqtt"))
+	adminCall(t, n, "PUT", "/api/global-parameters/mqtt_port_to_vhost_mapping", `{"value":{"`+port+`":"plant"}}`, 201)
+	mqtttest.Dial(t, n, mqtttest.Options{User: "mapped", ID: "meter"}).Want("CONNACK 00").Subscribe("t", 1).Want("SUBACK 01")
+	mqtttest.Dial(t, n, mqtttest.Options{User: "/:prefixed"}).Want("CONNACK 00")
+	publish := operation{verb: "publish", name: "amq.topic", key: "k"}
+	overSTOMP(t, n, "stomp", "secret", "plant")(publish)
+	over091(t, n, "amqp", "secret", "plant")(publish)
+	for request, want := range map[string]string{
+		"mapped/user":     `^client_id=meter&vhost=plant$`,
+		"mapped/vhost":    `^client_id=meter$`,
+		"mapped/resource": `^client_id=meter$`,
+		"mapped/topic":    `^variable_map.client_id=meter$`,
+		"prefixed/user":   `^client_id=.+&vhost=%2F$`,
+		"stomp/user":      `^vhost=plant$`,
+		"stomp/resource":  `^$`,
+		"amqp/user":       `^$`,
+		"amqp/vhost":      `^$`,
+	} {
+		got, _ := seen.Load(request)
+		if !regexp.MustCompile(want).MatchString(fmt.Sprint(got)) {
+			t.Errorf("%s has the fields %q, want %s", request, got, want)
+		}
 	}
 }
