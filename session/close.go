@@ -62,6 +62,10 @@ func (s *Session) leave(cmd entry.Addressed, applied chan *Error) bool {
 		s.Do(&entry.SubscriberUpdate{CancelWill: true})
 	}
 	s.Do(cmd)
+	if end := s.endOfDeletedUser(); end != nil {
+		s.buf = entry.Append(s.buf, end)
+		s.n++
+	}
 	if s.Flush() != nil { // the other commands are lost, but the end of the attachment must not be
 		go s.group.insist(registration, entry.Append(nil, cmd))
 	}

@@ -168,7 +168,21 @@ func (g *group) expel(s *Session, why *Error) {
 		commands = append(entry.Append(nil, &entry.SubscriberUpdate{Ref: s.ref(0), CancelWill: true}), commands...)
 		n++
 	}
+	if end := s.endOfDeletedUser(); end != nil {
+		commands = entry.Append(commands, end)
+		n++
+	}
 	go g.submitter.Submit(commands, n) //nolint:errcheck // losing the registration ends the session too
+}
+
+// endOfDeletedUser returns the command that ends a named session whose user has been deleted, or
+// nil. The node that deletes a user closes the parked sessions, but misses one that has attached
+// through a node which did not know of the deletion yet.
+func (s *Session) endOfDeletedUser() *entry.SessionClose {
+	if !s.grant.Named || s.access == nil || s.access.Standing() != auth.Gone {
+		return nil
+	}
+	return &entry.SessionClose{Session: s.id, Text: fmt.Sprintf("user '%s' was deleted", s.user)}
 }
 
 // closed releases the resources of a session that is no longer attached, and closes its connection

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -157,7 +158,12 @@ func (h *Handler) putUserExtras(r *http.Request, x userExtras, isNew bool) (err 
 }
 
 func (h *Handler) deleteUser(w http.ResponseWriter, r *http.Request) {
-	changed(w, r, false, h.o.Accounts.DeleteUser(r.Context(), caller(r).Name, r.PathValue("user")))
+	name := r.PathValue("user")
+	err := h.o.Accounts.DeleteUser(r.Context(), caller(r).Name, name)
+	if err == nil || errors.Is(err, api.ErrNoUser) { // a repeated request completes an interrupted one
+		err = cmp.Or(h.o.Sessions.CloseSessionsOf(r.Context(), []string{name}), err)
+	}
+	changed(w, r, false, err)
 }
 
 // deleteUsers deletes the listed users, and ignores those that do not exist.
@@ -172,7 +178,7 @@ func (h *Handler) deleteUsers(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 	}
-	done(w, nil)
+	done(w, h.o.Sessions.CloseSessionsOf(r.Context(), b.Users))
 }
 
 // of reports whether user and vhost match the request's path. A part that the path omits matches
