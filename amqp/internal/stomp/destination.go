@@ -31,6 +31,8 @@ const (
 	destinationBytesMax = 2048
 	// declaredKept is how many declared queues a connection remembers. It declares others at each use.
 	declaredKept = 10_000
+	// declaredBytesKept is the size up to which the arguments of a declared queue are remembered.
+	declaredBytesKept = 1 << 10
 )
 
 // destination is a parsed destination header. For a queue, key is the queue's name.
@@ -133,26 +135,49 @@ func declaration(f *frame, d destination, name string) *entry.QueueDeclare {
 	return x
 }
 
+// declaredQueue is a connection's declaration of the queue of a /queue destination.
+type declaredQueue struct {
+	command entry.QueueDeclare
+	left    bool // a subscription to the queue has ended since, which may have deleted the queue
+}
+
 // ensureQueue declares the queue of a /queue destination at the connection's first use, so that
-// later frames need not repeat its arguments. It fails if any header has been found invalid.
+// later frames need not repeat its arguments. It declares the queue again for each subscription, and
+// after the end of one, because the queue may be gone. It fails if any header has been found invalid.
 func (r *receiver) ensureQueue(f *frame, d destination, channel uint16) *fault {
-	if d.prefix != toQueue || r.declared[d.key] {
+	earlier := r.declared[d.key]
+	if d.prefix != toQueue || (earlier != nil && !earlier.left && f.command == "SEND") {
 		return f.invalid
 	}
 	if session.CleanName(d.key) != d.key { // the declare would drop them, and the message would miss its queue
 		return skipped(titleInvalidDestination, "the queue name %.100q must not contain line breaks", d.key)
 	}
-	x := declaration(f, d, d.key)
+	var x entry.QueueDeclare
+	if earlier == nil || (earlier.left && earlier.command.AutoDelete && describesQueue(f, d)) {
+		x = *declaration(f, d, strings.Clone(d.key))
+	} else {
+		x = earlier.command
+	}
 	if f.invalid != nil {
 		return f.invalid
 	}
+	delete(r.declared, d.key)
+	if len(r.declared) < declaredKept && len(x.Arguments) <= declaredBytesKept {
+		r.declared[x.Name] = &declaredQueue{command: x}
+	}
 	x.Channel = channel
 	x.NoWait = true
-	r.session.Do(x)
-	if len(r.declared) < declaredKept {
-		r.declared[strings.Clone(d.key)] = true
-	}
+	r.session.Do(&x)
 	return nil
+}
+
+// describesQueue reports whether a frame is a SUBSCRIBE that asks for other than the default queue.
+func describesQueue(f *frame, d destination) bool {
+	if f.command != "SUBSCRIBE" {
+		return false
+	}
+	x := declaration(f, d, d.key)
+	return !x.Durable || x.AutoDelete || x.Exclusive || len(x.Arguments) > 0
 }
 
 const subscriptionPrefix = "stomp-subscription-"

@@ -50,8 +50,8 @@ type receiver struct {
 	sessionID   string             // the middle of each message-id; a named session has the same on every connection
 	user, vhost string
 
-	declared      map[string]bool          // the queues of /queue destinations that need no further declare
-	subscriptions map[string]*subscription // by consumer tag
+	declared      map[string]*declaredQueue // the queues of /queue destinations, by name
+	subscriptions map[string]*subscription  // by consumer tag
 	transactions  map[string]*transaction
 
 	intake   session.Intake
@@ -65,7 +65,7 @@ func New(c *endpoint.Conn, opts *endpoint.Options) endpoint.Protocol {
 	r := &receiver{
 		shared:        &shared{conn: c, opts: opts},
 		intake:        session.NewIntake(opts.Flow, opts.MaxMessageBytes),
-		declared:      map[string]bool{},
+		declared:      map[string]*declaredQueue{},
 		subscriptions: map[string]*subscription{},
 		transactions:  map[string]*transaction{},
 	}

@@ -59,8 +59,12 @@ func (r *receiver) forget(sub *subscription) {
 		return
 	}
 	delete(r.subscriptions, sub.tag)
-	if sub.prefix == toQueue && sub.cancelled.Load() {
+	switch q := r.declared[sub.key]; {
+	case q == nil || (sub.prefix != toQueue && sub.prefix != toExisting):
+	case sub.cancelled.Load(): // the broker has deleted the queue, so the next frame describes a new one
 		delete(r.declared, sub.key)
+	default:
+		q.left = true
 	}
 }
 
