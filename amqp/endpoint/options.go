@@ -99,7 +99,8 @@ type Options struct {
 	// Identify checks a login, and replaces Authenticate if it is set. It also admits OAuth 2 and LDAP
 	// users, and an empty user name. Errors are as Authenticate's.
 	Identify func(user, password string, peer net.Addr) (*auth.Identity, error)
-	// IdentifyClient is Identify with all parts of the credentials, and replaces it if it is set.
+	// IdentifyClient is Identify with all parts of the credentials, including their other reading. It
+	// replaces Identify if it is set.
 	IdentifyClient func(with sasl.Credentials, peer net.Addr) (*auth.Identity, error)
 	// Refresh checks the new secret of a connected user, and stores the resulting rights and expiry in
 	// the lease, which is nil for a local user. Its error is for the client. A nil Refresh accepts

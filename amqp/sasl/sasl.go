@@ -40,6 +40,9 @@ type Credentials struct {
 	// Vhost and ClientID are set by the protocols that name them before the login. An authentication
 	// service may base its decision on them.
 	Vhost, ClientID string
+	// Other is another reading of an ambiguous user name or password, to be tried if this one is
+	// refused. It may be nil.
+	Other *Credentials
 }
 
 // Parse reads the initial response of a mechanism. certified says that the client has a verified

@@ -49,6 +49,9 @@ func trimValues(f *frame) {
 	for i := range f.headers {
 		f.headers[i].value = strings.TrimLeft(f.headers[i].value, " ")
 	}
+	for i := range f.literal {
+		f.literal[i].value = strings.TrimLeft(f.literal[i].value, " ")
+	}
 }
 
 func (r *receiver) connect(f *frame) *fault {
@@ -125,6 +128,7 @@ func (r *receiver) login(f *frame) (user string, _ *fault) {
 	}
 	credentials.Password = f.text("passcode", credentials.Password)
 	credentials.Vhost = f.text("host", r.opts.STOMP.Vhost)
+	credentials = withLiteralReading(credentials, f)
 	login := frontend.Login{Credentials: credentials, Mechanism: credentials.Mechanism}
 	user, err := login.Check(r.conn, r.conn.Log())
 	if unavailable, ok := errors.AsType[*session.Error](err); ok {
@@ -134,6 +138,25 @@ func (r *receiver) login(f *frame) (user string, _ *fault) {
 		return "", fatal(titleConnect, "Access refused for user '%.255s'", credentials.User)
 	}
 	return user, nil
+}
+
+// withLiteralReading adds the login and passcode as they were sent, if unescaping has changed them.
+// The standard does not escape CONNECT, but some libraries do. The likelier reading comes first:
+// a name such as CORP\clerk is literal, because few names have a colon or a line break.
+func withLiteralReading(unescaped sasl.Credentials, f *frame) sasl.Credentials {
+	sent := frame{headers: f.literal}
+	literal := unescaped
+	literal.User = strings.Clone(sent.text("login", unescaped.User))
+	literal.Password = sent.text("passcode", unescaped.Password)
+	switch {
+	case literal == unescaped:
+	case literal.User != unescaped.User && strings.ContainsAny(unescaped.User, ":\r\n"):
+		literal.Other = &unescaped
+		return literal
+	default:
+		unescaped.Other = &literal
+	}
+	return unescaped
 }
 
 // open logs the client in, and attaches it to its session.

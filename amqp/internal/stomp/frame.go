@@ -21,6 +21,7 @@ type header struct{ name, value string }
 type frame struct {
 	command string
 	headers []header // no name occurs twice
+	literal []header // the values that unescaping has changed, as they were sent; only before the login
 	body    []byte
 	size    int    // bytes of a parsed frame
 	invalid *fault // the first header that a typed accessor could not read

@@ -104,10 +104,14 @@ func (p *parser) header(f *frame, line string) *fault {
 		value = strings.TrimLeft(value, " ")
 	} else {
 		var nameOK, valueOK bool
+		sent := value
 		name, nameOK = unescape(name)
 		value, valueOK = unescape(value)
 		if p.version != "" && (!nameOK || !valueOK) {
 			return fatal(titleMalformed, "the header %.64q has an undefined escape sequence: write a backslash twice", name)
+		}
+		if p.version == "" && value != sent && !f.has(name) {
+			f.literal = append(f.literal, header{name, sent})
 		}
 	}
 	if !f.has(name) {

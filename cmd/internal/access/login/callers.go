@@ -43,6 +43,10 @@ func (s *Service) client(counts *tally, c Credentials, how string) (*auth.Identi
 		return nil, &session.Error{Code: core.CodeConnectionForced, Text: err.Error()}
 	}
 	who, err := s.Authenticate(context.Background(), c)
+	if c.other != nil && errors.As(err, new(*auth.Refusal)) {
+		c = *c.other
+		who, err = s.Authenticate(context.Background(), c)
+	}
 	if errors.As(err, new(identity.Unavailable)) {
 		return nil, &session.Error{Code: core.CodeConnectionForced, Text: s.silent(c, err).Error()}
 	}

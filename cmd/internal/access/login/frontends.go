@@ -28,7 +28,12 @@ func (s *Service) Configure(o *endpoint.Options, protocol string) {
 }
 
 func credentialsOf(with sasl.Credentials, peer net.Addr) Credentials {
-	return Credentials{User: with.User, Password: with.Password, Peer: peer, Vhost: with.Vhost, ClientID: with.ClientID}
+	c := Credentials{User: with.User, Password: with.Password, Peer: peer, Vhost: with.Vhost, ClientID: with.ClientID}
+	if with.Other != nil {
+		other := credentialsOf(*with.Other, peer)
+		c.other = &other
+	}
+	return c
 }
 
 // MappedVhost returns the vhost that RabbitMQ's global parameters assign to an MQTT client's

@@ -70,6 +70,8 @@ type Credentials struct {
 	Peer net.Addr
 	// Vhost and ClientID are "" unless the protocol names them before the login.
 	Vhost, ClientID string
+
+	other *Credentials // as sasl.Credentials.Other
 }
 
 func (c Credentials) secret() identity.Secret {
