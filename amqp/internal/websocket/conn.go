@@ -33,6 +33,7 @@ type Conn struct {
 	state  ws.State
 	frame  ws.Header // of the current frame
 	offset int64     // bytes of its payload that were read
+	text   textCheck // of the current message
 	ended  error     // the result of all further reads
 
 	writing chan struct{}            // has an element while a frame is written
@@ -55,7 +56,7 @@ func (c *Conn) Read(b []byte) (n int, err error) {
 			err = c.readHeader()
 		default:
 			var more int
-			more, err = c.readPayload(b[n:])
+			more, err = c.readData(b[n:])
 			n += more
 		}
 	}
@@ -65,6 +66,15 @@ func (c *Conn) Read(b []byte) (n int, err error) {
 // hasInput reports whether the next step of Read is known not to block.
 func (c *Conn) hasInput() bool {
 	return !c.frame.OpCode.IsControl() && c.in.Buffered() >= ws.MaxHeaderSize
+}
+
+// readData reads some payload of a message. It returns none of the bytes if they are invalid text.
+func (c *Conn) readData(b []byte) (int, error) {
+	n, err := c.readPayload(b)
+	if !c.text.accepts(b[:n], c.frame.Fin && c.offset == c.frame.Length) {
+		return 0, c.fail(ws.StatusInvalidFramePayloadData, errInvalidText)
+	}
+	return n, err
 }
 
 func (c *Conn) readPayload(b []byte) (int, error) {
@@ -106,6 +116,12 @@ func (c *Conn) beginFrame(h ws.Header) error {
 	default:
 		c.state = c.state.Set(ws.StateFragmented)
 	}
+	switch {
+	case h.OpCode == ws.OpText, h.OpCode == ws.OpBinary:
+		c.text = textCheck{on: h.OpCode == ws.OpText}
+	case h.OpCode == ws.OpContinuation && h.Length == 0 && !c.text.accepts(nil, h.Fin):
+		return c.fail(ws.StatusInvalidFramePayloadData, errInvalidText)
+	}
 	c.frame = h
 	c.offset = 0
 	return nil
@@ -123,6 +139,9 @@ func (c *Conn) readControl() error {
 	case ws.OpPing:
 		c.ended = c.sendControl(ws.NewPongFrame(payload), controlTimeout)
 	case ws.OpClose:
+		if code, err := checkClose(payload); err != nil {
+			return c.fail(code, err)
+		}
 		_ = c.CloseWrite() // the client need not wait for the reply
 		c.ended = io.EOF
 	}

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+	"unicode/utf8"
 
 	"github.com/gobwas/ws"
 	"pgregory.net/rapid"
@@ -174,6 +175,10 @@ func TestInvalidAndCloseFramesGetACloseFrame(t *testing.T) {
 		string(masked(ws.OpText, true, "a")):                      ws.StatusUnsupportedData,
 		string(masked(ws.OpContinuation, true, "a")):              ws.StatusProtocolError,
 		string(masked(ws.OpPing, true, strings.Repeat("a", 126))): ws.StatusProtocolError,
+		string(masked(ws.OpClose, true, "\x0f\xa0é")):             ws.StatusNormalClosure,
+		string(masked(ws.OpClose, true, "\x03")):                  ws.StatusProtocolError,
+		string(masked(ws.OpClose, true, "\x03\xed")):              ws.StatusProtocolError,
+		string(masked(ws.OpClose, true, "\x03\xe8\xff")):          ws.StatusInvalidFramePayloadData,
 		"\x82\x01a": ws.StatusProtocolError,
 	} {
 		c, s := opened(t, Options{Strict: true}, []byte(input), masked(ws.OpBinary, true, "later"))
@@ -183,6 +188,27 @@ func TestInvalidAndCloseFramesGetACloseFrame(t *testing.T) {
 			t.Errorf("%q: code %d, want %d; read %q; a later write returned %v", input, code, want, got, err)
 		}
 	}
+}
+
+func TestATextMessageIsAcceptedIfItIsValidUTF8HoweverItIsDivided(t *testing.T) {
+	pieces := []string{"a", "é", "€", "\U0001f600", "\ufffd", "\xff", "\xe2", "\x82", "\xed\xa0\x80", "\xc0\x80"}
+	rapid.Check(t, func(t *rapid.T) {
+		text := strings.Join(rapid.SliceOfN(rapid.SampledFrom(pieces), 0, 3).Draw(t, "text"), "")
+		first := rapid.IntRange(0, len(text)).Draw(t, "first")
+		second := rapid.IntRange(first, len(text)).Draw(t, "second")
+		c, s := opened(t, Options{},
+			masked(ws.OpText, false, text[:first]), masked(ws.OpContinuation, false, text[first:second]), masked(ws.OpPong, true, "\xff"),
+			masked(ws.OpContinuation, true, text[second:]), masked(ws.OpBinary, true, "\xff"), masked(ws.OpClose, true, ""))
+		got, _ := io.ReadAll(c)
+		code, _ := ws.ParseCloseFrameData(s.out.Bytes()[ws.MinHeaderSize:])
+		want := ws.StatusInvalidFramePayloadData
+		if utf8.ValidString(text) {
+			want = ws.StatusNormalClosure
+		}
+		if code != want || (string(got) == text+"\xff") != utf8.ValidString(text) {
+			t.Fatalf("read %q; the close code is %d, want %d", got, code, want)
+		}
+	})
 }
 
 func TestOnlyValidUTF8IsSentAsText(t *testing.T) {
