@@ -20,10 +20,13 @@ const (
 	commandLocal = 0x20 // the balancer's own connection, such as a health check
 	commandProxy = 0x21
 
-	familyUnknown = 0x00
-	familyTCP4    = 0x11
-	familyTCP6    = 0x21
-	familyUnix    = 0x31
+	familyUnknown      = 0x00
+	familyTCP4         = 0x11
+	familyTCP6         = 0x21
+	familyUDP4         = 0x12
+	familyUDP6         = 0x22
+	familyUnix         = 0x31
+	familyUnixDatagram = 0x32
 )
 
 // proxyHeader has the two ends of a client's connection to a balancer. Both are zero if the
@@ -79,7 +82,8 @@ func textAddress(family, host, port string) netip.AddrPort {
 	ip, _ := netip.ParseAddr(host) // an invalid address has no family
 	inFamily := (family == "TCP4" && ip.Is4()) || (family == "TCP6" && ip.Is6())
 	number, err := strconv.ParseUint(port, 10, 16)
-	if err != nil || !inFamily || ip.Zone() != "" {
+	padded := len(port) > 1 && port[0] == '0'
+	if err != nil || padded || !inFamily || ip.Zone() != "" {
 		return netip.AddrPort{}
 	}
 	return netip.AddrPortFrom(ip, uint16(number))
@@ -96,13 +100,14 @@ func readBinaryHeader(r io.Reader) (h proxyHeader, err error) {
 	switch {
 	case string(head[:12]) != signatureV2 || (command != commandLocal && command != commandProxy):
 		err = fmt.Errorf("the header %q is malformed", head[:])
-	case command == commandLocal, family == familyUnknown, family == familyUnix:
+	case command == commandLocal, family == familyUnknown:
+	case family == familyUDP4, family == familyUDP6, family == familyUnix, family == familyUnixDatagram: // these count as unknown
 	case family == familyTCP4:
 		h, err = readAddresses(rest, 4)
 	case family == familyTCP6:
 		h, err = readAddresses(rest, 16)
 	default:
-		err = fmt.Errorf("the header names the protocol %#x, which is not TCP", family)
+		err = fmt.Errorf("the header names the protocol %#x, which the specification does not define", family)
 	}
 	if err == nil {
 		_, err = io.CopyN(io.Discard, r, rest.N)

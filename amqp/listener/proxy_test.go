@@ -50,6 +50,9 @@ var validHeaders = []struct{ from, header, client string }{
 	{"10.0.0.1", signatureV2 + "\x21\x21\x00\x24" + strings.Repeat(string(net.ParseIP("2001:db8::7")), 2) + addresses4[8:],
 		"[2001:db8::7]:5"},
 	{"10.0.0.1", signatureV2 + "\x20\x11\x00\x0c" + addresses4, "10.0.0.1:9"},
+	{"10.0.0.1", signatureV2 + "\x21\x12\x00\x0c" + addresses4, "10.0.0.1:9"},
+	{"10.0.0.1", signatureV2 + "\x21\x22\x00\x24" + strings.Repeat("a", 36), "10.0.0.1:9"},
+	{"10.0.0.1", signatureV2 + "\x21\x32\x00\xd8" + strings.Repeat("a", 216), "10.0.0.1:9"},
 
 	// Only a local balancer's local client is local.
 	{"127.0.0.1", "PROXY TCP4 127.0.0.1 127.0.0.1 5 5672\r\n", "127.0.0.1:5"},
@@ -86,7 +89,8 @@ func TestAnInvalidHeaderIsRefusedWithItsRemedy(t *testing.T) {
 		"PROXY UNKNOWN" + strings.Repeat(" ", 100) + "\r\n",
 		"PROXY TCP4 ::1 ::1 1 2\r\n", "PROXY TCP6 ::1 ::1 65536 2\r\n", "PROXY TCP6 ::1%x ::1 1 2\r\n", "PROXY TCP6 ::1 ::1 1\r\n",
 		signatureV2 + "\x31\x11\x00\x0c" + addresses4,
-		signatureV2 + "\x21\x12\x00\x0c" + addresses4,
+		signatureV2 + "\x21\x13\x00\x0c" + addresses4,
+		"PROXY TCP6 ::1 ::1 01 2\r\n",
 		signatureV2 + "\x21\x11\x00\x0b" + addresses4,
 	} {
 		var log bytes.Buffer
