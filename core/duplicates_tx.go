@@ -99,7 +99,7 @@ func (m *Machine) takeNewRoutes(s *session, p *pending, routes []uint32, delayed
 	v := s.vhost
 	routes = m.skipReportQueues(v, routes, v.carried(s.Barred))
 	if v.noLocal > 0 {
-		routes = m.skipLocal(s, routes, []byte(p.Key.Routing.Key))
+		routes = m.skipLocal(s, routes, []byte(p.Key.Routing.Key), "")
 	}
 	annotations := p.Key.Routing
 	p.Annotations = annotationsRow{sideRow{Vhost: v.Vhost}, &annotations}

@@ -127,6 +127,15 @@ var gateProbes = map[string]func(*testing.T, *coretest.Driver) any{
 		d.Batch(1, &entry.Attach{Vhost: "/", Key: entry.SubscriberPrefix + "c", Expiry: 60})
 		return len(d.Batch(1, &entry.SubscriberOpen{Ref: entry.Ref{Session: 3, Epoch: 1}}))
 	},
+	"number of retained messages of two topics with one key": func(_ *testing.T, d *coretest.Driver) any {
+		own := entry.Ref{Session: 3, Epoch: 1, Channel: 1}
+		d.Batch(1, attachSubscriber("c"), &entry.SubscriberOpen{Ref: own},
+			&entry.Publish{Ref: own, Retain: true, Record: topicRecord("fw/1.2", "x")},
+			&entry.Publish{Ref: own, Retain: true, Record: topicRecord("fw/1/2", "x")})
+		var s core.Salvage
+		d.Machine.Salvage(entry.CopyKey{ID: "v1"}, &s)
+		return s.Counts().Retained
+	},
 	"number of copies after a move has begun": func(_ *testing.T, d *coretest.Driver) any {
 		d.Control(&entry.CopyStep{CopyKey: entry.CopyKey{ID: "v2", Copy: 1}, Phase: entry.CopyArriving, Name: "other"})
 		return len(d.Machine.Copies("v2"))

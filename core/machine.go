@@ -458,6 +458,8 @@ func (m *Machine) apply(cmd entry.Command) {
 		m.applySessionStatus(x)
 	case *entry.NodeAddress:
 		m.applyNodeAddress(x)
+	case *entry.RetainedRead:
+		m.applyRetainedRead(x)
 	case *entry.LetterRead:
 		m.applyLetterRead(x)
 	case *entry.PullOffer:

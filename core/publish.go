@@ -20,6 +20,7 @@ type publication struct {
 
 	// The stage routePublish sets these.
 	record       message.Record // cmd.Record, parsed
+	topic        string         // of an MQTT message that its routing key alone cannot route; otherwise empty
 	messageMeta                 // key is nil unless the vhost deduplicates by a header
 	destinations                // later stages only remove some
 	wait         int64          // the delay in milliseconds; valid only if held is not empty

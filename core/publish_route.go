@@ -18,6 +18,7 @@ func (m *Machine) routePublish(h *channel, p *publication) (ok bool) {
 	if v.keys.users > 0 {
 		p.key = m.keyOfRecord(&p.record)
 	}
+	p.topic = m.routedTopic(h.session, &p.record)
 	p.held = nil
 	if len(p.cmd.Queue) > 0 {
 		routeToQueue(h, p)
@@ -62,7 +63,7 @@ func (m *Machine) routeThroughExchange(h *channel, p *publication) (code Code, t
 		return code, text
 	}
 	if s.vhost.noLocal > 0 {
-		p.routes = m.skipLocal(s, p.routes, p.record.RoutingKey)
+		p.routes = m.skipLocal(s, p.routes, p.record.RoutingKey, p.topic)
 	}
 	countPublish(h, p)
 	if s.vhost.delaying > 0 {
@@ -83,7 +84,9 @@ func (m *Machine) route(v *vhost, p *publication, own bool) (Code, string) {
 		defer v.router.Restrict(0)
 	}
 	v.router.Seed(v.Messages)
-	if !mayHaveCopies(p.record.Properties) {
+	if p.topic != "" {
+		v.routeTopic(p)
+	} else if !mayHaveCopies(p.record.Properties) {
 		p.routes = v.router.Route(p.record.Exchange, p.record.RoutingKey, p.fieldsFor(v), p.routes[:0])
 	} else if code, text := m.routeCopies(v, p); code != CodeOK {
 		return code, text

@@ -62,7 +62,7 @@ func (r *restorer) message(x *restoreItem) (err error) {
 	case itemDelayed:
 		err = r.delayed(x, &c)
 	case itemRetained:
-		err = r.retained(retainedName(string(record.Exchange), string(record.RoutingKey)), x.Stamp, &c)
+		err = r.retained(r.m.retainedName(&record), x.Stamp, &c)
 	default:
 		for i := 0; i < len(x.Placements) && err == nil; i++ {
 			err = r.place(&x.Placements[i], &c)

@@ -117,8 +117,8 @@ func (m *Machine) SoleClient(vhost, clientID string) (session, node uint64) {
 }
 
 // skipLocal returns routes without the no-local queues, which take no messages from the client of
-// s. key is the routing key of the message.
-func (m *Machine) skipLocal(s *session, routes []uint32, key []byte) []uint32 {
+// s. key and name are the message's routing key and publication.topic.
+func (m *Machine) skipLocal(s *session, routes []uint32, key []byte, name string) []uint32 {
 	if !m.has(feature.ClientIdentity) {
 		return routes
 	}
@@ -126,7 +126,7 @@ func (m *Machine) skipLocal(s *session, routes []uint32, key []byte) []uint32 {
 	return slices.DeleteFunc(routes, func(id uint32) bool {
 		q := s.vhost.queueByID(id)
 		if s.subscriber != nil && q.Owner == s.ID {
-			return m.skipsOwn(s.subscriber, q, key)
+			return m.skipsOwn(s.subscriber, q, key, name)
 		}
 		if q.set.noLocal == "" {
 			return false

@@ -32,8 +32,15 @@ type subscriber struct {
 // topics is a vhost's state for subscriber sessions.
 type topics struct {
 	subscribers map[string]*session // by key, whatever the user
-	retained    storedMessages      // by exchange and routing key
+	retained    storedMessages      // by exchange and topic
 	wills       storedMessages      // by session key
+
+	// filters has the filters of the subscriptions, by their bindings. oddFilters counts the
+	// subscriptions whose filters are not plain.
+	//
+	// Invariant: each list is sorted by compareFilters, and is not empty.
+	filters    map[subscribedBinding][]filterUse
+	oddFilters int
 }
 
 // indexSubscriber makes a new or loaded session a subscriber session, if its key says so.
@@ -80,6 +87,9 @@ func (m *Machine) endSubscriber(s *session) {
 		o.state().gone = true
 		m.touch(o)
 	})
+	for _, x := range slices.Backward(s.subscriber.subscriptions) { // in this order no list must be shifted
+		s.vhost.indexFilter(&x.Subscription, -1)
+	}
 	s.vhost.noLocal -= s.subscriber.noLocal
 	if s.vhost.subscribers[s.Key] == s {
 		delete(s.vhost.subscribers, s.Key)

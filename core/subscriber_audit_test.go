@@ -1,6 +1,9 @@
 package core
 
-import "slices"
+import (
+	"maps"
+	"slices"
+)
 
 // topics checks the indexes of a vhost's subscriber sessions, retained messages and wills.
 func (a *audit) topics(v *vhost) {
@@ -16,6 +19,7 @@ func (a *audit) topics(v *vhost) {
 		a.must(x.Due != 0 || connected || v.tearingDown() || v.suspended(), "the will of %q would never be published", x.Name)
 	})
 	noLocal, scans := 0, map[uint32][]*subscription{}
+	var rebuilt vhost
 	v.sessions.each(func(s *session) {
 		if s.subscriber == nil {
 			return
@@ -24,6 +28,9 @@ func (a *audit) topics(v *vhost) {
 		for _, x := range s.subscriber.subscriptions {
 			bytes += subscriptionBytes(&x.Subscription)
 			noLocal += count(x.NoLocal)
+			if !x.gone {
+				rebuilt.indexFilter(&x.Subscription, 1)
+			}
 			scans[x.Into] = append(scans[x.Into], x)
 		}
 		same(a, s.subscriber.bytes, bytes, "size of the subscriptions of session %d", s.ID)
@@ -35,6 +42,8 @@ func (a *audit) topics(v *vhost) {
 		a.must(slices.Equal(q.scans, scans[q.ID]), "queue %s has the wrong scans", q.Name)
 	}
 	same(a, v.noLocal, noLocal, "no-local queues and subscriptions")
+	a.must(maps.EqualFunc(v.filters, rebuilt.filters, slices.Equal), "the index of filters differs from the subscriptions")
+	same(a, v.oddFilters, rebuilt.oddFilters, "filters that are not plain")
 	for key, s := range v.subscribers {
 		a.must(!s.gone && s.Key == key, "subscriber %q has ended", key)
 	}

@@ -28,8 +28,10 @@ func attachSubscribers(x *tenant, n int) {
 	})
 }
 
+var filterOfKey = strings.NewReplacer(".", "/", "*", "+").Replace
+
 func subscribeTo(key string) entry.Command {
-	sub := entry.Subscription{Name: key, Exchange: "amq.topic", Queue: "own", Key: key, NoLocal: true}
+	sub := entry.Subscription{Name: filterOfKey(key), Exchange: "amq.topic", Queue: "own", Key: key, NoLocal: true}
 	return &entry.Subscribe{Ref: firstSubscriber, Subscription: sub, Prefetch: 1 << 30}
 }
 

@@ -7,14 +7,15 @@ import (
 
 	"github.com/understudy-mq/understudy/core/internal/ready"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/topic"
 )
 
-// A retained message is the last one of its exchange and routing key that was published with
+// A retained message is the last one of its exchange and topic that was published with
 // entry.Publish.Retain. A new subscription scans the retained messages in the order of their names,
 // and adds copies to its queue only as fast as the queue drains.
 
 // RemarkRetained is the annotation (Extra.Remarks) of a retained message's copy. Its value is the
-// name of the subscription that the copy was made for.
+// name of the subscription that the copy was made for, shortened if it is longer than a routing key.
 const RemarkRetained = "x-retained-for"
 
 // NackRetained is the Name of an EffectNacked at the limit of retained messages. No queue has this
@@ -28,9 +29,6 @@ type retainedScan struct {
 	Newest uint64 // the scan skips higher versions, which reached the subscription when they were published
 }
 
-// retainedName returns the name under which a message is retained.
-func retainedName(exchange, key string) string { return exchange + "\n" + key }
-
 // publishAndRetain applies a publish, and reports whether it was accepted. With the retain flag, the
 // message then replaces the retained one, or deletes that if its body is empty.
 func (m *Machine) publishAndRetain(h *channel, p *publication) bool {
@@ -39,7 +37,7 @@ func (m *Machine) publishAndRetain(h *channel, p *publication) bool {
 		return m.applyPublish(p)
 	}
 	v := h.session.vhost
-	name := retainedName(string(p.record.Exchange), string(p.record.RoutingKey))
+	name := m.retainedName(&p.record)
 	row := storedMessageRow{Name: name, Loc: p.loc, Size: uint32(len(x.Record)), Body: p.record.BodySize}
 	meta := messageMeta{ttl: none}
 	meta.read(p.record.Properties, false)
@@ -50,7 +48,11 @@ func (m *Machine) publishAndRetain(h *channel, p *publication) bool {
 		row.Parts = h.Parts
 	}
 	old := v.retained.find(name)
-	if old == nil && row.Body > 0 && v.retained.len() >= m.bounds.retained {
+	var keyed *storedMessage // its topic is not read yet, and may be this one
+	if name >= byTopic {
+		keyed = v.retained.find(nameByKey(string(p.record.Exchange), string(p.record.RoutingKey)))
+	}
+	if old == nil && keyed == nil && row.Body > 0 && v.retained.len() >= m.bounds.retained {
 		v.noteLimit(&m.work.Limits.Retained, "a publish of user", h.session.User)
 		if !h.Confirm { // the publisher cannot be told, so at least the present subscribers get the message
 			return m.applyPublish(p)
@@ -63,13 +65,24 @@ func (m *Machine) publishAndRetain(h *channel, p *publication) bool {
 	if !m.applyPublish(p) {
 		return false
 	}
-	m.observeUnretained(old, IncidentDeleted, "no longer retained, because a later message to its topic replaced or deleted it")
+	if keyed != nil {
+		m.unretain(keyed)
+	}
 	if row.Body > 0 {
+		m.observeUnretained(old, IncidentDeleted, textReplaced)
 		m.store(v, row, old)
 	} else if old != nil {
-		m.dropStored(old)
+		m.unretain(old)
 	}
 	return true
+}
+
+const textReplaced = "no longer retained, because a later message to its topic replaced or deleted it"
+
+// unretain deletes a retained message in favour of a later one.
+func (m *Machine) unretain(x *storedMessage) {
+	m.observeUnretained(x, IncidentDeleted, textReplaced)
+	m.dropStored(x)
 }
 
 // retainedPage is the number of ready messages up to which a scan fills a queue.
@@ -106,15 +119,17 @@ func (m *Machine) sendRetained(q *queue) {
 
 // scanRetained continues one scan, and reports whether it is done.
 func (m *Machine) scanRetained(q *queue, x *subscription) (done bool) {
-	if q.vhost.retained.len() == 0 {
-		return true
-	}
+	return q.vhost.retained.len() == 0 || (m.scanByKey(q, x) && m.scanByTopic(q, x))
+}
+
+// scanByKey continues a scan through the messages that are retained under their routing keys.
+func (m *Machine) scanByKey(q *queue, x *subscription) (done bool) {
 	m.steps += stepsObject
-	first := retainedName(x.Exchange, x.Key)
+	first := nameByKey(x.Exchange, x.Key)
 	keyAt := len(first) - len(x.Key)
 	wildcard := strings.IndexAny(x.Key, "*#")
 	if wildcard >= 0 {
-		first = retainedName(x.Exchange, strings.TrimSuffix(x.Key[:wildcard], "."))
+		first = nameByKey(x.Exchange, strings.TrimSuffix(x.Key[:wildcard], "."))
 	}
 	advanced := false
 	for name, stored := range q.vhost.retained.byName.Ascend(btreemap.GE(max(first, x.Next)), btreemap.Max[string]()) {
@@ -127,11 +142,45 @@ func (m *Machine) scanRetained(q *queue, x *subscription) (done bool) {
 		}
 		advanced = true
 		m.steps += stepsSession + len(name)
-		if subscriptionMatches(x.Key, name[keyAt:]) && stored.Version <= x.Newest && !stored.isDue(m.header.Stamp) {
+		if topic.KeyMatches(x.Key, name[keyAt:]) && stored.Version <= x.Newest && !stored.isDue(m.header.Stamp) {
 			m.copyRetained(q, stored, name[keyAt:], x.Name)
 		}
 	}
 	return true
+}
+
+// stepsSeek is the cost of finding a name among the retained messages.
+const stepsSeek = 40
+
+// scanByTopic continues a scan through the messages that are retained under their topics. It seeks
+// past each level that cannot match, so its cost depends on the number of values that each '+' takes,
+// and not on the number of messages.
+func (m *Machine) scanByTopic(q *queue, x *subscription) (done bool) {
+	prefix := nameByTopic(x.Exchange, "")
+	filter := filterOf(&x.Subscription)
+	from := max(prefix, x.Next)
+	for advanced := false; ; advanced = true {
+		stored := q.vhost.retained.seek(from)
+		if stored == nil || !strings.HasPrefix(stored.Name, prefix) {
+			return true
+		}
+		if q.ready.len() >= q.retainedPage() || (advanced && m.sliceSpent()) {
+			x.Next = stored.Name
+			return false
+		}
+		at := stored.Name[len(prefix):]
+		next, more := filter.Seek(at)
+		m.steps += stepsSeek + len(at) + len(next)/8
+		if !more {
+			return true
+		}
+		if next == at && stored.Version <= x.Newest && !stored.isDue(m.header.Stamp) {
+			if name := topic.OfSortable(at); filter.Matches(name) {
+				m.copyRetained(q, stored, topic.RoutingKey(name), x.Name)
+			}
+		}
+		from = prefix + max(next, at+"\x00")
+	}
 }
 
 // copyRetained enqueues a retained message with a routing key for the named subscription.
@@ -149,6 +198,7 @@ func (m *Machine) copyRetained(q *queue, x *storedMessage, key, subscription str
 	}
 	m.putSideData(v, &r, 1, with)
 	m.layMore(v, &r, sideData{remarked: true})
+	subscription = topic.Shorten(subscription)
 	v.remarks.of[r.Number].say(q.ID, message.AppendTable(nil, message.Table{{Key: RemarkRetained, Value: subscription}}))
 	meta := messageMeta{ttl: none, body: x.Body}
 	if x.Due != 0 {

@@ -72,6 +72,14 @@ func (l *storedMessages) find(name string) (x *storedMessage) {
 	return x
 }
 
+// seek returns the first message whose name is not below from, or nil. The list must not be empty.
+func (l *storedMessages) seek(from string) *storedMessage {
+	for _, x := range l.byName.Ascend(btreemap.GE(from), btreemap.Max[string]()) {
+		return x
+	}
+	return nil
+}
+
 func (x *storedMessage) list() *storedMessages {
 	if x.Will != nil {
 		return &x.vhost.wills

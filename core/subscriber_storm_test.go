@@ -11,6 +11,7 @@ import (
 	"github.com/understudy-mq/understudy/core/coretest"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/topic"
 )
 
 var subscriberStorms = coretest.NewWalks("subscriber", "./core -run TestSubscribersMeetEverythingElse", 3000, 300)
@@ -86,6 +87,9 @@ func (x *storm) publishTopic(ref entry.Ref) *entry.Publish {
 	}
 	body := pick(x, "", x.fresh("body "), x.fresh("body "), x.fresh("body "))
 	record := coretest.RecordWith(&p, "amq.topic", pick(x, "a", "a.b", "a.c", "a.b.c", "b", "$a"), body)
+	if x.coin(4) {
+		record = topicRecord(pick(x, "a.b", "a/b.c"), body)
+	}
 	return &entry.Publish{
 		Ref:     ref,
 		Record:  record,
@@ -95,9 +99,10 @@ func (x *storm) publishTopic(ref entry.Ref) *entry.Publish {
 }
 
 func (x *storm) subscriberCommands(ref entry.Ref, client string, look *core.ChannelLook) []entry.Command {
-	key := pick(x, "#", "a.*", "a.#", "a.b", "*")
+	filter := pick(x, "#", "a/+", "a/#", "a/b", "a.b", "+")
+	key := topic.Key(filter)
 	sub := entry.Subscription{
-		Name:       key,
+		Name:       filter,
 		Exchange:   pick(x, "amq.topic", "amq.topic", x.exchange()),
 		Key:        key,
 		BestEffort: x.coin(3),
@@ -107,7 +112,7 @@ func (x *storm) subscriberCommands(ref entry.Ref, client string, look *core.Chan
 		sub.Queue = x.queue()
 	}
 	if x.coin(4) {
-		sub = entry.Subscription{Name: "shared " + key, Exchange: sub.Exchange, Queue: "q shared " + key, Key: key, Shared: true}
+		sub = entry.Subscription{Name: "$share/g/" + filter, Exchange: sub.Exchange, Queue: "q shared " + key, Key: key, Shared: true}
 	}
 	switch x.one(10) {
 	case 0, 1, 2:

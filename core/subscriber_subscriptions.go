@@ -4,10 +4,10 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/internal/feature"
+	"github.com/understudy-mq/understudy/internal/topic"
 )
 
 // Limits of one subscriber session.
@@ -86,6 +86,7 @@ func (s *session) indexSubscription(x *subscription, n int) {
 	u.subscriptions = change(u.subscriptions, x)
 	u.indexByBinding(x, n)
 	u.bytes += n * subscriptionBytes(&x.Subscription)
+	s.vhost.indexFilter(&x.Subscription, n)
 	if x.NoLocal {
 		u.noLocal += n
 		s.vhost.noLocal += n
@@ -300,16 +301,22 @@ func (m *Machine) leaveShared(h *channel, queue string) {
 	}
 }
 
-// skipsOwn reports whether only no-local subscriptions lead a routing key that the session
-// publishes to its own queue.
-func (m *Machine) skipsOwn(u *subscriber, q *queue, routingKey []byte) (skips bool) {
+// skipsOwn reports whether only no-local subscriptions lead a message that the session publishes to
+// its own queue. name is the message's publication.topic.
+func (m *Machine) skipsOwn(u *subscriber, q *queue, routingKey []byte, name string) (skips bool) {
 	if u.noLocal == 0 {
 		return false
 	}
-	m.steps += len(u.subscriptions)*(stepsVisit+len(routingKey)/8) + u.bytes/4
+	m.steps += len(u.subscriptions)*(stepsVisit+len(routingKey)/8+len(name)/64) + u.bytes/4
 	key := string(routingKey)
+	matches := func(x *subscription) bool {
+		if name == "" {
+			return topic.KeyMatches(x.Key, key)
+		}
+		return filterOf(&x.Subscription).Matches(name)
+	}
 	for _, x := range u.subscriptions {
-		if x.Queue != q.Name || !subscriptionMatches(x.Key, key) {
+		if x.Queue != q.Name || !matches(x) {
 			continue
 		}
 		if !x.NoLocal {
@@ -318,24 +325,4 @@ func (m *Machine) skipsOwn(u *subscriber, q *queue, routingKey []byte) (skips bo
 		skips = true
 	}
 	return skips
-}
-
-// subscriptionMatches reports whether a subscription's key matches a routing key. A leading
-// wildcard does not match a key that starts with '$'.
-func subscriptionMatches(pattern, key string) bool {
-	if strings.HasPrefix(key, "$") && !strings.HasPrefix(pattern, "$") {
-		return false
-	}
-	for pattern != "#" {
-		want, patternRest, patternContinues := strings.Cut(pattern, ".")
-		word, keyRest, keyContinues := strings.Cut(key, ".")
-		if want != "*" && want != word {
-			return false
-		}
-		if !patternContinues || !keyContinues {
-			return patternContinues == keyContinues || patternRest == "#"
-		}
-		pattern, key = patternRest, keyRest
-	}
-	return true
 }

@@ -2,10 +2,14 @@ package session
 
 import (
 	"cmp"
+	"math"
+	"strings"
 
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/feature"
+	"github.com/understudy-mq/understudy/internal/topic"
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
@@ -32,7 +36,7 @@ func (b *Broker) subscriberCommand(a Attach, s *Session, cmd entry.Attach) (entr
 		if err := cmp.Or(checkLength("the will", message.RecordBytes(will), willBytesMax), s.CheckPublish(will)); err != nil {
 			return cmd, err
 		}
-		s.will = &forwarding{exchange: string(will.Exchange), key: string(will.RoutingKey)}
+		s.will = &forwarding{exchange: string(will.Exchange), key: string(wholeKey(will))}
 	}
 	s.grant = Grant{Named: true, Expiry: a.Subscriber.Expiry}
 	cmd.Key = entry.SubscriberPrefix + a.ClientID
@@ -75,7 +79,33 @@ func (s *Session) CheckPublish(rec *message.Record) *Error {
 	if !deliverable(rec) {
 		return ValidateMessage(rec)
 	}
+	if key := wholeKey(rec); len(key) > len(rec.RoutingKey) {
+		whole := *rec
+		whole.RoutingKey = key
+		if err := s.denial(s.Forbids(&whole)); err != nil {
+			return err
+		}
+	}
 	return s.denial(s.Forbids(rec))
+}
+
+// wholeKey returns the key by which an MQTT message is routed. The record of a long topic has only a
+// shortened one.
+func wholeKey(rec *message.Record) []byte {
+	if len(rec.RoutingKey) < topic.KeyBytesMax {
+		return rec.RoutingKey
+	}
+	return topic.AppendKey(nil, core.TopicOf(rec))
+}
+
+// ExactTopics reports whether the session's group has feature.ExactTopics. It is safe from any
+// goroutine.
+func (s *Session) ExactTopics() bool {
+	if s.level == nil {
+		return true
+	}
+	level, _ := s.level(s.home.Group)
+	return feature.ExactTopics.In(level)
 }
 
 // PublishTopic is Publish for a subscriber session; see entry.Publish for retain and receipt.
@@ -86,12 +116,36 @@ func (s *Session) PublishTopic(channel uint16, inPieces bool, rec *message.Recor
 }
 
 // CheckSubscription returns the error with which a subscription would be refused, or nil. The rules
-// are those for declaring, binding and consuming its queue.
+// are those for declaring, binding and consuming its queue. It also sets or clears
+// entry.OptionNarrow.
 func (s *Session) CheckSubscription(x *entry.Subscription) *Error {
 	if err := s.validate(&entry.Subscribe{Subscription: *x}); err != nil || s.access == nil {
 		return err
 	}
-	return s.denial(s.authorizeSubscription(x, nil))
+	if err := s.denial(s.authorizeSubscription(x, nil)); err != nil {
+		return err
+	}
+	return s.narrow(x)
+}
+
+// narrow sets entry.OptionNarrow unless the user may read the keys of all topics that the
+// subscription's filter matches. A '+' can match a level of several words, which the '*' in the
+// permitted key does not.
+func (s *Session) narrow(x *entry.Subscription) *Error {
+	filter := topic.Filter{Text: topic.FilterOf(x.Name)}
+	var refusal string
+	if strings.Contains(filter.Text, "+") {
+		refusal = s.access.MayTopic(auth.Read, x.Exchange, filter.WideKey())
+	}
+	switch {
+	case refusal == "":
+		x.Options &^= entry.OptionNarrow
+	case s.access.Remote().RecentFailure() != nil:
+		return s.denial(refusal)
+	default:
+		x.Options |= entry.OptionNarrow
+	}
+	return nil
 }
 
 // CheckConsumer returns an error if the user may not consume from a queue.
@@ -108,8 +162,9 @@ func bindingOf(x *entry.Subscription) *entry.Binding {
 
 func checkSubscribe(x *entry.Subscribe) *Error {
 	x.Exchange, x.Queue = CleanName(x.Exchange), CleanName(x.Queue)
-	return cmp.Or(checkQueue(&entry.QueueDeclare{Name: x.Queue, Arguments: x.Arguments}), checkBinding(bindingOf(&x.Subscription)),
-		checkLength("the subscription's name", len(x.Name), 2*nameBytesMax))
+	return cmp.Or(checkQueue(&entry.QueueDeclare{Name: x.Queue, Arguments: x.Arguments}),
+		checkLength("the subscription's key", len(x.Key), math.MaxUint16),
+		checkLength("the subscription's name", len(x.Name), math.MaxUint16))
 }
 
 func (s *Session) authorizeSubscription(x *entry.Subscription, arguments []byte) string {

@@ -398,6 +398,7 @@ var makers = [256]func() Command{
 	KindModify:               func() Command { return new(Modify) },
 	KindParameter:            func() Command { return new(Parameter) },
 	KindLetterRead:           func() Command { return new(LetterRead) },
+	KindRetainedRead:         func() Command { return new(RetainedRead) },
 	KindProgress:             func() Command { return new(Progress) },
 	KindVhostParameter:       func() Command { return new(VhostParameter) },
 	KindNodeAddress:          func() Command { return new(NodeAddress) },

@@ -34,14 +34,18 @@ func (r Receipt) ID() uint16 { return uint16(r >> 16) }
 // Subscription binds a queue to a topic exchange, and consumes from the queue under the queue's
 // name.
 type Subscription struct {
-	Name            string // unique within the session
+	Name            string // the topic filter, after $share/GROUP/ if Shared; unique within the session
 	Exchange, Queue string
 	Key             string // the binding key; only its last word may be '#'
 	Shared          bool   // other sessions may consume from the queue
 	BestEffort      bool   // deliveries use ChannelBestEffort
 	NoLocal         bool   // the session's own publishes are skipped
-	Options         uint64 // stored for the endpoint
+	Options         uint64 // stored for the endpoint, except OptionNarrow
 }
+
+// OptionNarrow is the bit of Subscription.Options that restricts a subscription to the topics whose
+// routing keys match Key. It is set if topic permissions grant the user no more than that.
+const OptionNarrow uint64 = 1 << 63
 
 // DeliveryChannel returns the channel of the subscription's deliveries.
 func (x *Subscription) DeliveryChannel() uint16 {

@@ -275,6 +275,11 @@ const (
 	// After: both cost a fixed number of steps.
 	CheapRemoval Gate = 5
 
+	// Before: MQTT messages are matched and retained by their routing keys, and a topic has at most
+	// 255 bytes.
+	// After: they are matched and retained by their topics, which may have any length.
+	ExactTopics Gate = 5
+
 	// Before: a fenced cluster stays fenced.
 	// After: entry.LinkRevive makes it serve again, and raises the level itself.
 	Revive Gate = 5

@@ -163,7 +163,7 @@ func (a *Access) MayTopic(op Operation, exchange, key string) string {
 }
 
 func (a *Access) topicRefusal(v verdict, op Operation, exchange, key string) string {
-	return v.refusal(op, fmt.Sprintf("topic '%s' in exchange '%s'", key, exchange), a.vhost, a.user)
+	return v.refusal(op, fmt.Sprintf("topic '%.255s' in exchange '%s'", key, exchange), a.vhost, a.user)
 }
 
 // MayPublish authorises a publish, as May and MayTopic do. topics reports whether further routing

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/internal/panics"
+	"github.com/understudy-mq/understudy/internal/topic"
 )
 
 const (
@@ -46,7 +47,7 @@ func (d *remoteDecisions) decide(q Question, reuseDenial bool) (bool, error) {
 		return d.renew(q, old.allowed), nil
 	}
 	ok, err := d.remote.ask(q)
-	if err == nil {
+	if err == nil && len(q.Key) <= topic.KeyBytesMax { // the keys of long MQTT topics would take too much memory
 		d.store(q, ok)
 	}
 	return ok, err

@@ -19,6 +19,7 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/internal/feature"
+	"github.com/understudy-mq/understudy/internal/topic"
 	"github.com/understudy-mq/understudy/session"
 )
 
@@ -153,6 +154,10 @@ func (r *receiver) attach(c *wire.ConnectPacket, vhost, user string) *wire.Error
 		x.WillDelay = c.Will.Properties.Number(wire.WillDelay, 0)
 		x.WillRetain = c.Will.Retain
 	}
+	needs := feature.Subscribers
+	if len(c.Will.Topic) > topic.KeyBytesMax {
+		needs = feature.ExactTopics
+	}
 	v := versions[r.version]
 	keepAlive := time.Duration(c.KeepAlive) * time.Second
 	s, err := r.Attach(
@@ -160,7 +165,7 @@ func (r *receiver) attach(c *wire.ConnectPacket, vhost, user string) *wire.Error
 			Vhost:      vhost,
 			User:       user,
 			ClientID:   r.clientID,
-			Level:      feature.Subscribers.Level(),
+			Level:      needs.Level(),
 			Protocol:   v.protocol,
 			Subscriber: x,
 		},
@@ -222,7 +227,8 @@ func (r *receiver) resume(c *wire.ConnectPacket) *wire.Error {
 }
 
 // revoked returns the names of the subscriptions that the user may no longer have. It refuses a
-// session whose queues the user may not read.
+// session whose queues the user may not read. A subscription whose entry.OptionNarrow changes is
+// moved to state.Broken, so that it is stored again.
 func (r *receiver) revoked(state *core.SubscriberState) (map[string]bool, *wire.Error) {
 	for _, x := range state.Consumers {
 		if err := r.session.CheckConsumer(x.Queue); err != nil {
@@ -230,13 +236,20 @@ func (r *receiver) revoked(state *core.SubscriberState) (map[string]bool, *wire.
 		}
 	}
 	names := map[string]bool{}
-	for _, x := range slices.Concat(state.Subscriptions, state.Broken) {
+	all, intact := slices.Concat(state.Subscriptions, state.Broken), len(state.Subscriptions)
+	state.Subscriptions, state.Broken = nil, nil
+	for i, x := range all {
 		switch err := r.session.CheckSubscription(&x); {
 		case err == nil:
 		case err.Code == core.CodeAccessRefused:
 			names[x.Name] = true
 		default:
 			return nil, errorOf(err)
+		}
+		if i < intact && x.Options == all[i].Options {
+			state.Subscriptions = append(state.Subscriptions, x)
+		} else {
+			state.Broken = append(state.Broken, x)
 		}
 	}
 	return names, nil

@@ -8,6 +8,7 @@ import (
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/topic"
 	"github.com/understudy-mq/understudy/session"
 )
 
@@ -19,7 +20,7 @@ type outgoing struct {
 	original  []byte   // the publisher's topic, if the routing key does not preserve it
 	expired   bool
 	publisher string // the client id in annotationPublisher, or ""
-	matched   subscriptions
+	matched   []*entry.Subscription
 }
 
 // heldRecordBytes is the size up to which a held delivery keeps its record in memory.
@@ -162,9 +163,7 @@ func retainedFor(e *session.Event) string {
 // took another route to the queue.
 func (s *sender) applySubscriptions(e *session.Event, o *outgoing) (wanted bool) {
 	retained := retainedFor(e)
-	o.matched = slices.DeleteFunc(s.subscriptions.match(o.matched[:0], 0, string(o.record.RoutingKey)), func(x *entry.Subscription) bool {
-		return x.Queue != e.Name || (retained != "" && x.Name != retained)
-	})
+	permitted := s.match(e.Name, retained, o)
 	if retained == "" && !s.applyNoLocal(o) {
 		return false
 	}
@@ -174,9 +173,6 @@ func (s *sender) applySubscriptions(e *session.Event, o *outgoing) (wanted bool)
 		asPublished = asPublished || x.Options&optionRetainAsPublished != 0
 		if id := uint32(x.Options >> identifierShift); id != 0 {
 			o.Properties = o.Properties.WithNumber(wire.SubscriptionID, id)
-		}
-		if len(o.original) > 0 && filterMatches(x.Name, string(o.original)) {
-			o.Topic = appendOriginal(o.Topic[:0], o.original)
 		}
 	}
 	switch {
@@ -188,7 +184,34 @@ func (s *sender) applySubscriptions(e *session.Event, o *outgoing) (wanted bool)
 	}
 	o.QoS = min(o.QoS, granted)
 	o.Retain = retained != "" || (o.Retain && asPublished)
-	return len(o.matched) > 0 || o.Topic[0] != '$'
+	return permitted && (len(o.matched) > 0 || o.Topic[0] != '$')
+}
+
+// match sets o.matched to the subscriptions that have led a message to a queue, and restores the
+// publisher's topic. retained is the result of retainedFor. match returns false if the user may not
+// read the message, which can have entered the queue before a subscription became narrow.
+func (s *sender) match(queue, retained string, o *outgoing) (permitted bool) {
+	unrelated := func(x *entry.Subscription) bool {
+		return x.Queue != queue || (retained != "" && topic.Shorten(x.Name) != retained)
+	}
+	name := string(o.original)
+	if name == "" {
+		name = topic.OfKey(string(o.record.RoutingKey))
+	}
+	o.matched = slices.DeleteFunc(s.subscriptions.matchTopic(o.matched[:0], name), unrelated)
+	byTopic := len(o.matched) > 0
+	if !byTopic && (o.original == nil || !s.session.ExactTopics()) { // the message may have been routed by its key
+		o.matched = slices.DeleteFunc(s.subscriptions.matchKey(o.matched, string(o.record.RoutingKey)), unrelated)
+		return true
+	}
+	if o.original == nil {
+		return true
+	}
+	o.Topic = appendOriginal(o.Topic[:0], o.original)
+	o.matched = slices.DeleteFunc(o.matched, func(x *entry.Subscription) bool {
+		return x.Options&entry.OptionNarrow != 0 && !x.Shared && !topic.Filter{Text: x.Name, Narrow: true}.Matches(name)
+	})
+	return len(o.matched) > 0 || !byTopic
 }
 
 func (s *sender) appendPublish(o *outgoing) {

@@ -9,6 +9,7 @@ import (
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/topic"
 	"github.com/understudy-mq/understudy/session"
 )
 
@@ -73,9 +74,11 @@ func (r *receiver) resolveAlias(m *wire.Message) *wire.Error {
 }
 
 func (r *receiver) checkMessage(m *wire.Message) *wire.Error {
-	if !wire.IsTopic(m.Topic) || len(m.Topic) > topicBytesMax {
-		return wire.Errorf(wire.InvalidTopic, "invalid topic %.100q: it needs 1 to %d bytes without + and #",
-			string(m.Topic), topicBytesMax)
+	if !wire.IsTopic(m.Topic) {
+		return wire.Errorf(wire.InvalidTopic, "invalid topic %.100q: it must not be empty, or contain + or #", string(m.Topic))
+	}
+	if len(m.Topic) > topic.KeyBytesMax && r.session != nil && !r.session.ExactTopics() { // the attach checks a will's topic
+		return errLong(wire.InvalidTopic, string(m.Topic))
 	}
 	if !r.intake.Fits(uint64(len(m.Payload))) {
 		return wire.Errorf(wire.TooLarge, "the payload has %d bytes, at most %d are allowed", len(m.Payload), r.opts.MaxMessageBytes)

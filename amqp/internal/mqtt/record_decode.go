@@ -1,7 +1,6 @@
 package mqtt
 
 import (
-	"bytes"
 	"fmt"
 	"net/url"
 	"strconv"
@@ -14,6 +13,7 @@ import (
 	"github.com/understudy-mq/understudy/amqp/internal/mqtt/wire"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/core/message/amqp10"
+	"github.com/understudy-mq/understudy/internal/topic"
 )
 
 // contentTypeSections is the content type of a payload that consists of encoded AMQP 1.0 sections.
@@ -61,7 +61,7 @@ func (o *outgoing) fromOriginal(head *amqp10.Head) bool {
 	annotations := parsed[amqp10.Map](head.DeliveryAnnotations)
 	publisher, _ := annotations.Get(annotationPublisher)
 	o.publisher, _ = publisher.(string)
-	value, _ := annotations.Get(annotationOriginal)
+	value, _ := annotations.Get(topic.Annotation)
 	encoded, ok := value.(amqp10.Binary)
 	if !ok {
 		return false
@@ -70,15 +70,15 @@ func (o *outgoing) fromOriginal(head *amqp10.Head) bool {
 	qos := in.Byte()
 	retain := in.Byte() != 0
 	arrived := int64(in.Uint(8))
-	topic := in.Text()
+	name := in.Text()
 	list := in.Properties(wire.OfMessage)
 	if in.End() != nil || qos > 2 {
 		return false
 	}
 	o.QoS = qos
 	o.Retain = retain
-	if wire.IsTopic(topic) && bytes.Equal(appendKey(nil, topic), o.record.RoutingKey) {
-		o.original = topic
+	if wire.IsTopic(name) && topic.RoutingKey(string(name)) == string(o.record.RoutingKey) {
+		o.original = name
 	}
 	for p := range list.All {
 		if p.ID == wire.MessageExpiry && !message.HasAny(o.record.Properties, message.PropExpiration) {
@@ -157,7 +157,7 @@ func (o *outgoing) from10(head *amqp10.Head, exchange string) {
 
 // addResponseTopic adds the response topic for a routing key, unless that gives no valid topic.
 func (o *outgoing) addResponseTopic(key string) {
-	o.Properties = o.Properties.WithText(wire.ResponseTopic, strings.ReplaceAll(key, ".", "/"))
+	o.Properties = o.Properties.WithText(wire.ResponseTopic, topic.OfKey(key))
 }
 
 // addUserProperty adds a value of either AMQP version as text. It leaves out binaries and

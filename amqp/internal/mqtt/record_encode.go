@@ -16,16 +16,12 @@ import (
 	"github.com/understudy-mq/understudy/amqp/internal/mqtt/wire"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/core/message/amqp10"
+	"github.com/understudy-mq/understudy/internal/topic"
 )
 
 // A message that AMQP 0-9-1 can express completely is stored in that form. Any other is stored as
 // an AMQP 1.0 message with its own 0-9-1 properties, and with the MQTT original in a delivery
-// annotation, which no AMQP consumer receives.
-
-// annotationOriginal is the delivery annotation with the original. Its value is the QoS, the retain
-// flag, the time of arrival (8 bytes of Unix ms; 0 if unknown), the topic if it has a dot, and the
-// properties.
-const annotationOriginal = "x-mqtt"
+// annotation (topic.Annotation), which no AMQP consumer receives.
 
 // The AMQP 0-9-1 headers for properties that have no equivalent there.
 const (
@@ -53,7 +49,12 @@ type encoder struct {
 
 // record returns the record of a message. It is valid until the next call of record or release.
 func (c *encoder) record(exchange string, m *wire.Message, will bool) *message.Record {
-	b := appendKey(append(c.buf[:0], exchange...), m.Topic)
+	b := append(c.buf[:0], exchange...)
+	if len(m.Topic) <= topic.KeyBytesMax {
+		b = topic.AppendKey(b, m.Topic)
+	} else {
+		b = append(b, topic.RoutingKey(string(m.Topic))...)
+	}
 	keyEnd := len(b)
 	c.buf = append(binary.BigEndian.AppendUint16(b, uint16(message.PropDeliveryMode)), deliveryMode(m.QoS))
 	c.rec = message.Record{
@@ -66,14 +67,14 @@ func (c *encoder) record(exchange string, m *wire.Message, will bool) *message.R
 			list = list.With(p)
 		}
 	}
-	if len(list) == 0 && c.publisher == "" && m.QoS < 2 && !m.Retain && bytes.IndexByte(m.Topic, '.') < 0 {
+	if len(list) == 0 && c.publisher == "" && m.QoS < 2 && !m.Retain && keyPreserves(m.Topic) {
 		return &c.rec
 	}
 	var arrived int64 // a will has none, because its expiry starts when it is published
 	if !will {
 		arrived = time.Now().UnixMilli()
 	}
-	annotations := amqp10.Map{{Key: amqp10.Symbol(annotationOriginal), Value: amqp10.Binary(original(m, list, arrived))}}
+	annotations := amqp10.Map{{Key: amqp10.Symbol(topic.Annotation), Value: amqp10.Binary(original(m, list, arrived))}}
 	if c.publisher != "" {
 		annotations = append(annotations, amqp10.Pair{Key: amqp10.Symbol(annotationPublisher), Value: c.publisher})
 	}
@@ -90,19 +91,24 @@ func (c *encoder) record(exchange string, m *wire.Message, will bool) *message.R
 // release drops the last record, which refers to the connection's read buffer.
 func (c *encoder) release() { c.rec = message.Record{} }
 
+// keyPreserves reports whether a topic can be restored from its routing key.
+func keyPreserves(name []byte) bool {
+	return len(name) <= topic.KeyBytesMax && bytes.IndexByte(name, '.') < 0
+}
+
 func deliveryMode(qos byte) byte { return 1 + min(qos, 1) }
 
-// original encodes the value of annotationOriginal.
+// original encodes the value of topic.Annotation.
 func original(m *wire.Message, list wire.Properties, arrived int64) []byte {
 	var retain byte
-	var topic []byte
+	var name []byte
 	if m.Retain {
 		retain = 1
 	}
-	if bytes.IndexByte(m.Topic, '.') >= 0 {
-		topic = m.Topic
+	if !keyPreserves(m.Topic) {
+		name = m.Topic
 	}
-	return list.Append(wire.AppendBytes(binary.BigEndian.AppendUint64([]byte{m.QoS, retain}, uint64(arrived)), topic), wire.V5)
+	return list.Append(wire.AppendBytes(binary.BigEndian.AppendUint64([]byte{m.QoS, retain}, uint64(arrived)), name), wire.V5)
 }
 
 func isASCII(b []byte) bool {
@@ -133,7 +139,7 @@ func properties091(list wire.Properties, qos byte, arrived int64) []byte {
 		case p.ID == wire.CorrelationData:
 			headers = slices.Insert(headers, 0, message.Field{Key: headerCorrelation, Value: value})
 		case p.ID == wire.ResponseTopic:
-			headers = slices.Insert(headers, 0, message.Field{Key: headerResponseTopic, Value: string(appendKey(nil, value))})
+			headers = slices.Insert(headers, 0, message.Field{Key: headerResponseTopic, Value: topic.Key(value)})
 		case p.ID == wire.UserProperty && len(name) <= math.MaxUint8 && name != "CC" && name != "BCC":
 			headers = append(headers, message.Field{Key: name, Value: value})
 		}
@@ -158,7 +164,7 @@ func appendSections(dst []byte, list wire.Properties, exchange string) []byte {
 		case p.ID == wire.CorrelationData:
 			fields[fieldCorrelation] = correlationID(value)
 		case p.ID == wire.ResponseTopic:
-			fields[fieldReplyTo] = addressPrefix(exchange) + strings.ReplaceAll(url.QueryEscape(string(appendKey(nil, value))), "+", "%20")
+			fields[fieldReplyTo] = addressPrefix(exchange) + strings.ReplaceAll(url.QueryEscape(topic.Key(value)), "+", "%20")
 		case p.ID != wire.UserProperty || seen[name]:
 		case !strings.HasPrefix(name, "x-"):
 			seen[name] = true

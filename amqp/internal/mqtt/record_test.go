@@ -11,6 +11,7 @@ import (
 
 	"github.com/understudy-mq/understudy/amqp/convert"
 	"github.com/understudy-mq/understudy/amqp/internal/mqtt/wire"
+	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/core/message/amqp10"
 	"github.com/understudy-mq/understudy/internal/replay"
@@ -75,12 +76,12 @@ func FuzzPackets(f *testing.F) {
 				in.ID()
 				in.Properties(wire.OfSubscribe)
 				if r.checkFilters(in, b[0] == byte(wire.Subscribe)) == nil {
-					filterMatches(string(in.Text()), "a/b")
+					_, _, _ = parseFilter(string(in.Text()))
 				}
 			default:
 				in.Outcome(wire.OfDisconnect)
 			}
-			if in.End() == nil && wire.IsTopic(m.Topic) && len(m.Topic) <= topicBytesMax {
+			if in.End() == nil && wire.IsTopic(m.Topic) {
 				checkRoundTrip(t, &m)
 			}
 		}
@@ -89,6 +90,9 @@ func FuzzPackets(f *testing.F) {
 
 func checkRoundTrip(t *testing.T, m *wire.Message) {
 	o := outgoing{record: *new(encoder).record("x", m, true)}
+	if got := core.TopicOf(&o.record); got != string(m.Topic) {
+		t.Fatalf("the state machine reads the topic %q as %q", m.Topic, got)
+	}
 	sections := append(convert.Sections(nil, &o.record, nil, convert.Delivery{}), m.Payload...)
 	if err := cmp.Or(message.CheckProperties(o.record.Properties), amqp10.ParseHead(sections, new(amqp10.Head))); err != nil {
 		t.Fatal(err)

@@ -8,6 +8,7 @@ import (
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/topic"
 	"github.com/understudy-mq/understudy/session"
 )
 
@@ -15,7 +16,7 @@ import (
 const bestEffortLength = 10_000
 
 // entry.Subscription.Options has the options byte of a SUBSCRIBE, and the subscription identifier
-// above it.
+// above it. The highest bit is entry.OptionNarrow.
 const (
 	optionQoS               = 3
 	optionNoLocal           = 1 << 2
@@ -51,7 +52,7 @@ func (r *receiver) checkFilters(in wire.Reader, withOptions bool) *wire.Error {
 		switch options := in.Byte(); {
 		case options&optionQoS > 2, options>>retainHandlingShift > 2, r.version < wire.V5 && options > optionQoS:
 			in.Fail(wire.Malformed, "a subscription has the invalid options 0x%02x", options)
-		case options&optionNoLocal != 0 && bytes.HasPrefix(filter, []byte(sharePrefix)):
+		case options&optionNoLocal != 0 && bytes.HasPrefix(filter, []byte(topic.SharePrefix)):
 			in.Fail(wire.ProtocolError, "a shared subscription cannot have the option No Local")
 		}
 	}
@@ -97,11 +98,14 @@ func (r *receiver) subscription(name string, options uint64) (entry.Subscription
 	if err != nil {
 		return entry.Subscription{}, err
 	}
+	if len(name) > topic.KeyBytesMax && !r.session.ExactTopics() {
+		return entry.Subscription{}, errLong(wire.InvalidFilter, name)
+	}
 	if r.bridge && !shared {
 		options |= optionNoLocal | optionRetainAsPublished
 	}
 	x := entry.Subscription{
-		Name: name, Exchange: r.opts.MQTT.Exchange, Key: string(appendKey(nil, filter)),
+		Name: name, Exchange: r.opts.MQTT.Exchange, Key: topic.Key(filter),
 		Shared: shared, NoLocal: options&optionNoLocal != 0, Options: options,
 	}
 	switch {

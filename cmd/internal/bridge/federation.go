@@ -15,6 +15,7 @@ import (
 
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/internal/task"
+	"github.com/understudy-mq/understudy/internal/topic"
 )
 
 // The component names under which vhost parameters store federation upstreams and upstream sets.
@@ -425,7 +426,8 @@ func (b *binder) passed(x Binding) (Binding, bool) {
 	} else if strings.HasPrefix(x.Destination, internalPrefix) {
 		return x, false
 	}
-	if hops <= 0 || hasCluster(before, b.upstream, b.upstreamVhost) {
+	tooLong := len(x.Key) > topic.KeyBytesMax // the key of a long MQTT filter, which AMQP cannot carry
+	if hops <= 0 || tooLong || hasCluster(before, b.upstream, b.upstreamVhost) {
 		return x, false
 	}
 	arguments := amqp.Table{}

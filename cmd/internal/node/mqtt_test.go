@@ -256,7 +256,7 @@ func TestMQTTRefusesUnsupportedRequests(t *testing.T) {
 		for want, m := range map[string]mqtttest.Message{
 			"81": {Topic: "\xff"},
 			"82": {Properties: "\x23\x00\x01"},
-			"90": {Topic: strings.Repeat("x", 256)},
+			"90": {Topic: "a/+"},
 			"94": {Topic: "t", Properties: "\x23\x00\x11"},
 			"95": {Topic: "t", Payload: strings.Repeat("x", 70_000)},
 		} {

@@ -52,6 +52,7 @@ func (n *Node) startTasks() error {
 		n.pulls.Task(),
 		n.yieldTask(),
 		upkeep.ConsumerTimeoutTask(n.groups, func() float64 { return n.o.Live.Now().ConsumerTimeoutSeconds }, n.log),
+		upkeep.RetainedTopicsTask(n.groups, n.log),
 		n.levels.Task(),
 		vhosts.Task(n.groups, n.log, n.formed.Load),
 		{Name: "bindings of reports", Interval: bindingsInterval, On: changes, Step: n.reports.checkBindings},

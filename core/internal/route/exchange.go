@@ -11,6 +11,7 @@ type ident struct {
 
 // binding connects an exchange to a queue or another exchange.
 type binding struct {
+	key      string
 	queue    uint32
 	excluded uint8              // the kinds of broker report that the binding does not forward
 	to       *exchange          // the destination where it is an exchange, else nil

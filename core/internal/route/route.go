@@ -192,7 +192,7 @@ func (r *Router) Bind(source string, d Dest, key string, args message.Table) err
 	if x == nil {
 		return fmt.Errorf("%w: source exchange '%s'", ErrExchange, source)
 	}
-	b := &binding{queue: d.Queue}
+	b := &binding{key: key, queue: d.Queue}
 	if d.Exchange != "" {
 		if b.to = r.exchanges[d.Exchange]; b.to == nil {
 			return fmt.Errorf("%w: destination exchange '%s'", ErrExchange, d.Exchange)

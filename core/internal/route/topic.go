@@ -95,6 +95,7 @@ func normal(pattern string) []string {
 // match the key so far. Its slices are reused.
 type topicWalk struct {
 	here, next []*node
+	before     []*node // the nodes that matched before the current level of a topic
 	step       uint64
 }
 

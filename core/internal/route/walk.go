@@ -25,6 +25,10 @@ type walk struct {
 	way       *Way // records the route for Explain; nil otherwise
 
 	isDuplicate func(cache uint32) bool // see Router.Screen
+
+	// These are set only during Router.RouteTopic.
+	topic      []byte
+	subscribed Subscribed
 }
 
 // run appends the ids of the queues that w.keys reach from the exchange first, unordered and
@@ -85,6 +89,9 @@ func (w *walk) leave(x *exchange, out []uint32) []uint32 {
 		}
 	case Topic:
 		w.byKey = true
+		if w.subscribed != nil {
+			return w.leaveByTopic(x, out)
+		}
 		for i := 0; i < len(w.keys) && !w.over(); i++ {
 			nodes, steps := w.topics.match(&x.words, w.keys[i], w.limit-w.steps)
 			w.steps += steps

@@ -11,6 +11,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/text/jsontable"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/topic"
 )
 
 // defineObjects adds the queues, exchanges and bindings of one vhost. Exclusive queues end with
@@ -50,6 +51,9 @@ func (c *Cluster) defineObjects(d *api.Definitions, vhost string) {
 	bindings := c.bindings(newPace(), vhost)
 	d.Bindings = slices.Grow(d.Bindings, len(bindings))
 	for _, b := range bindings {
+		if len(b.Key) > topic.KeyBytesMax { // no import accepts the key of a long MQTT filter
+			continue
+		}
 		if exchanges[b.Source] && ((b.ToQueue && queues[b.Destination]) || (!b.ToQueue && exchanges[b.Destination])) {
 			d.Bindings = append(d.Bindings, definedBinding(b))
 		}

@@ -1,6 +1,6 @@
 // Package upkeep has the tasks with which a group's leader gives the state machine the inputs that
-// it cannot read itself: the messages of dead letters, which are in the log, and the consumer
-// timeout, which is a node's setting.
+// it cannot read itself: the messages of dead letters and the topics of old retained messages, which
+// are in the log, and the consumer timeout, which is a node's setting.
 //
 // Guarantees: the inputs arrive as commands, so all replicas see the same. A proposal is repeated
 // until it has taken effect. A standby proposes nothing.

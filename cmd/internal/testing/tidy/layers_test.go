@@ -159,7 +159,7 @@ func layerOf(dir string) (layer, bool) {
 }
 
 func mayImport(l layer, path string) bool {
-	if path == "internal/feature" && l.folder == "core" { // the table has only constants, and imports nothing
+	if (path == "internal/feature" || path == "internal/topic") && l.folder == "core" { // they have only constants and pure functions
 		return true
 	}
 	if within(path, l.folder) || (within(path, "internal") && slices.Contains(useInternal, l.folder)) {

@@ -1,0 +1,95 @@
+package core
+
+import (
+	"strings"
+
+	"github.com/RaduBerinde/btreemap"
+
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/feature"
+	"github.com/understudy-mq/understudy/internal/topic"
+)
+
+// A retained message is named by its topic. Without feature.ExactTopics it was named by its routing
+// key, which several topics can share. Its topic is in the log, so the leader reads that and proposes
+// the new name. Until then, such a message is matched and replaced by its key.
+
+// byTopic starts the names that have a topic. It sorts after every exchange name, which is UTF-8.
+const byTopic = "\xff"
+
+// nameByKey returns the name of a message that is retained under its routing key.
+func nameByKey(exchange, key string) string { return exchange + "\n" + key }
+
+// nameByTopic returns the name of a message that is retained under its topic.
+func nameByTopic(exchange, name string) string {
+	return byTopic + exchange + "\n" + topic.Sortable(name)
+}
+
+// retainedName returns the name under which a message is to be retained.
+func (m *Machine) retainedName(r *message.Record) string {
+	if m.has(feature.ExactTopics) {
+		return nameByTopic(string(r.Exchange), m.topicOf(r))
+	}
+	return nameByKey(string(r.Exchange), string(r.RoutingKey))
+}
+
+// KeyedRetained is a retained message that waits for the leader to read its topic from the log.
+type KeyedRetained struct {
+	Vhost uint32
+	Name  string
+	Loc   message.Loc
+	Size  uint32
+}
+
+// KeyedRetained returns up to limit retained messages that each wait for an entry.RetainedRead.
+// It leaves out the vhosts that are suspended for a move.
+func (m *Machine) KeyedRetained(limit int) (list []KeyedRetained) {
+	if !m.has(feature.ExactTopics) {
+		return nil
+	}
+	for _, v := range m.vhosts {
+		if v.Deleted || v.suspended() || v.retained.len() == 0 {
+			continue
+		}
+		for name, x := range v.retained.byName.Ascend(btreemap.Min[string](), btreemap.LT(byTopic)) {
+			if len(list) >= limit {
+				return list
+			}
+			list = append(list, KeyedRetained{Vhost: v.Vhost, Name: name, Loc: x.Loc, Size: x.Size})
+		}
+	}
+	return list
+}
+
+// Read returns the command that supplies the topic in the retained message's record.
+func (x KeyedRetained) Read(record []byte) (*entry.RetainedRead, error) {
+	var r message.Record
+	if err := message.ParseRecord(record, &r); err != nil {
+		return nil, err
+	}
+	return &entry.RetainedRead{Vhost: x.Vhost, Name: x.Name, Topic: TopicOf(&r)}, nil
+}
+
+// applyRetainedRead renames a retained message. It ignores one that was renamed or replaced meanwhile.
+func (m *Machine) applyRetainedRead(cmd *entry.RetainedRead) {
+	at, ok := searchVhost(m.vhosts, cmd.Vhost)
+	if !ok || !m.has(feature.ExactTopics) || cmd.Name >= byTopic {
+		return
+	}
+	v := m.vhosts[at]
+	x := v.retained.find(cmd.Name)
+	if x == nil || v.suspended() {
+		return
+	}
+	m.steps += stepsObject
+	exchange, _, _ := strings.Cut(cmd.Name, "\n")
+	name := nameByTopic(exchange, cmd.Topic)
+	if older := v.retained.find(name); older != nil { // the vhost had moved to a group whose level was still lower
+		m.unretain(older)
+	}
+	v.retained.byName.Delete(x.Name)
+	x.Name = name
+	v.retained.byName.ReplaceOrInsert(name, x)
+	m.touch(x)
+}

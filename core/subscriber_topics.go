@@ -1,0 +1,126 @@
+package core
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/core/message/amqp10"
+	"github.com/understudy-mq/understudy/internal/feature"
+	"github.com/understudy-mq/understudy/internal/topic"
+)
+
+// Keys lose the difference between a slash and a dot, and between '+' and '*'. So a subscription's
+// binding only finds the candidates for an MQTT message, and its filter decides. Messages of other
+// protocols, and all other bindings, match by their keys.
+
+// TopicOf returns the topic of a message that was published over MQTT.
+func TopicOf(r *message.Record) string {
+	var h amqp10.Head
+	var original amqp10.Binary
+	if r.Form != message.FormAMQP091 && amqp10.ParseSections(r.Sections, &h) == nil {
+		section, _ := amqp10.Parse(h.DeliveryAnnotations) // nil if it is missing
+		annotations, _ := section.(amqp10.Map)
+		value, _ := annotations.Get(topic.Annotation)
+		original, _ = value.(amqp10.Binary)
+	}
+	return topic.Annotated(string(r.RoutingKey), original)
+}
+
+// topicOf is TopicOf, charged to the work budget.
+func (m *Machine) topicOf(r *message.Record) string {
+	m.steps += stepsSession + len(r.Sections)/8
+	return TopicOf(r)
+}
+
+// routedTopic returns the topic by which a session's publish must be routed, or "" if the routing
+// key alone gives the right result.
+func (m *Machine) routedTopic(s *session, r *message.Record) string {
+	if (s.subscriber == nil && s.ID != WillSession) || !m.has(feature.ExactTopics) {
+		return ""
+	}
+	plainFilters := s.vhost.oddFilters == 0
+	if plainFilters && r.Form == message.FormAMQP091 && len(r.RoutingKey) > 0 && r.RoutingKey[0] != '$' {
+		return "" // the common case, without an allocation
+	}
+	name := m.topicOf(r)
+	if plainFilters && topic.IsPlain(name) {
+		return ""
+	}
+	return name
+}
+
+// routeTopic sets p.routes to the queues of a publish that is routed by its topic.
+func (v *vhost) routeTopic(p *publication) {
+	subscribed := func(source string, queue uint32, key string) (belongs, matches bool, steps int) {
+		uses := v.filters[subscribedBinding{source, v.queueByID(queue).Name, key}]
+		steps = stepsVisit + len(key)/64
+		for _, use := range uses {
+			matches = matches || use.Matches(p.topic)
+			steps += use.steps(p.topic)
+		}
+		return len(uses) > 0, matches, steps
+	}
+	key := topic.AppendKey(nil, p.topic)
+	p.routes = v.router.RouteTopic(p.record.Exchange, key, []byte(p.topic), subscribed, p.fieldsFor(v), p.routes[:0])
+}
+
+// subscribedBinding identifies the binding of a subscription, whether or not that binding exists.
+type subscribedBinding struct{ exchange, queue, key string }
+
+// filterUse counts the subscriptions that have one binding and one filter.
+type filterUse struct {
+	topic.Filter
+	count int
+}
+
+// steps returns the cost of matching the filter against a topic.
+func (u *filterUse) steps(name string) int {
+	if u.Narrow {
+		return stepsVisit + (len(u.Text)+len(name))/2
+	}
+	return stepsVisit + len(u.Text)/8 + len(name)/64
+}
+
+func filterOf(x *entry.Subscription) topic.Filter {
+	return topic.Filter{Text: topic.FilterOf(x.Name), Narrow: x.Options&entry.OptionNarrow != 0}
+}
+
+// compareFilters orders filters by their texts, with the narrow one last.
+func compareFilters(use filterUse, f topic.Filter) int {
+	rank := func(f topic.Filter) int {
+		if f.Narrow {
+			return 1
+		}
+		return 0
+	}
+	return cmp.Or(strings.Compare(use.Text, f.Text), rank(use.Filter)-rank(f))
+}
+
+// indexFilter adds a subscription to (n = 1) or removes it from (n = -1) the vhost's filters.
+func (v *vhost) indexFilter(x *entry.Subscription, n int) {
+	filter := filterOf(x)
+	if !filter.IsPlain() {
+		v.oddFilters += n
+	}
+	id := subscribedBinding{x.Exchange, x.Queue, x.Key}
+	uses := v.filters[id]
+	at, known := slices.BinarySearchFunc(uses, filter, compareFilters)
+	if !known {
+		uses = slices.Insert(uses, at, filterUse{Filter: filter})
+	}
+	uses[at].count += n
+	if uses[at].count == 0 {
+		uses = slices.Delete(uses, at, at+1)
+	}
+	switch {
+	case len(uses) == 0:
+		delete(v.filters, id)
+	case v.filters == nil:
+		v.filters = map[subscribedBinding][]filterUse{id: uses}
+	default:
+		v.filters[id] = uses
+	}
+}
