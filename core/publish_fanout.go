@@ -3,6 +3,7 @@ package core
 import (
 	"encoding/binary"
 	"iter"
+	"slices"
 
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/internal/feature"
@@ -65,13 +66,19 @@ func (f *fanOut) queue(v *vhost, i uint64) *queue {
 func (m *Machine) mayFanOut(v *vhost, p *publication) bool {
 	_, routed := v.router.Steps()
 	rejectionFits := v.copySteps(v.rejecting) <= m.budget.message
-	return p.divisible && routed && len(v.router.Held()) == 0 && rejectionFits && m.has(feature.SlicedFanOut)
+	return p.divisible && routed && len(v.router.Held()) == 0 && rejectionFits && m.has(feature.SlicedFanOut) && !v.hasStreamIn(p.routes)
 }
 
 // needsFanOut reports whether an admitted publish is left to a task.
 func (m *Machine) needsFanOut(v *vhost, p *publication) bool {
 	tooLarge := m.steps+v.copySteps(len(p.routes)) > m.budget.teardown
-	return tooLarge && p.divisible && len(p.held) == 0 && m.has(feature.SlicedFanOut)
+	return tooLarge && p.divisible && len(p.held) == 0 && m.has(feature.SlicedFanOut) && !v.hasStreamIn(p.routes)
+}
+
+// hasStreamIn reports whether one of the queues is a stream. Such a publish is never left to a task,
+// because the restore of one vhost could not add the pending copy to the stream.
+func (v *vhost) hasStreamIn(ids []uint32) bool {
+	return slices.ContainsFunc(ids, func(id uint32) bool { return v.queue[id] != nil && v.queue[id].stream != nil })
 }
 
 // fanOutLater adds the task that enqueues a publish. number identifies the message in traces.

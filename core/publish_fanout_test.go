@@ -150,6 +150,16 @@ func TestATransactionIsNotSliced(t *testing.T) {
 	}
 }
 
+func TestAPublishThatReachesAStreamIsNotSliced(t *testing.T) {
+	d := fanOutDriver(t, nil)
+	d.Batch(1, &entry.QueueDeclare{Ref: ref, Name: "stream", Durable: true, Arguments: table("x-queue-type", "stream")},
+		bindTo("amq.fanout", "stream", "", nil))
+	refusals := only(d.Batch(1, publishTo("amq.fanout", "", nil)), core.EffectRefused)
+	if len(refusals) != 1 || !strings.Contains(refusals[0].Text, "work limit") {
+		t.Errorf("the refusals are %+v", refusals)
+	}
+}
+
 func TestARescueFindsASlicedMessageInAllItsQueues(t *testing.T) {
 	d := fanOutDriver(t, nil, table("x-dead-letter-exchange", "amq.direct"))
 	d.Batch(1, largePublish()...)

@@ -216,7 +216,7 @@ func (x *salvager) addMessage(q *queue, r ready.Ref) {
 
 // addPendingCopy adds a confirmed message that had not yet reached its queue.
 func (x *salvager) addPendingCopy(q *queue, c pendingCopy) {
-	if q.stream != nil || x.byName[q.Name] == nil {
+	if x.byName[q.Name] == nil {
 		return
 	}
 	r := ready.Ref{Number: c.number, Loc: uint64(c.loc), Size: uint32(len(c.cmd.Record)), Flags: q.laneOf(c.rank) << priorityShift}
