@@ -194,7 +194,8 @@ func TestAFailureThatAClientsInputCausesIsNotTheServicesFailure(t *testing.T) {
 		_, vhostErr := b.authorize(account{}, auth.Question{Kind: auth.Vhost, Vhost: "poison"})
 		_, queueErr := b.authorize(account{}, auth.Question{Kind: auth.Queue, Name: "poison"})
 		if loginErr == nil || vhostErr == nil || queueErr == nil || b.Failure() != "" || b.LoginsHang() {
-			t.Errorf("%s for one input: the errors are %v, %v and %v, and the failure is %q", name, loginErr, vhostErr, queueErr, b.Failure())
+			t.Errorf("%s for one input: the errors are %v, %v and %v, and the failure is %q",
+				name, loginErr, vhostErr, queueErr, b.Failure())
 		}
 		broken.Store(true)
 		_, _ = b.Login(ann)
