@@ -3,7 +3,7 @@
 // Guarantees: a pattern that Go's regexp accepts has the same meaning here. Lookahead, lookbehind,
 // atomic groups and back references are supported too. A match depends only on the pattern and the
 // name, and its steps are limited: a name that needs more does not match. CompileBounded
-// limits the size of a user's pattern, and a Filter the work of one request on many names.
+// limits the size of a user's pattern.
 //
 // Not guaranteed: the rest of PCRE, such as recursion, conditionals and possessive quantifiers.
 // Compile refuses them.

@@ -16,7 +16,7 @@ import (
 	"strings"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
-	"github.com/understudy-mq/understudy/core/pattern"
+	"github.com/understudy-mq/understudy/cmd/internal/text/namefilter"
 )
 
 // Sizes of a page, as RabbitMQ has them.
@@ -158,7 +158,7 @@ func filterOf(q url.Values) (nameFilter, error) {
 	case len(name) > filterBytesMax:
 		return nil, fmt.Errorf("name has %d bytes, at most %d are allowed", len(name), filterBytesMax)
 	case q.Get("use_regex") == "true":
-		return pattern.NewFilter("(?i)" + name) // case-insensitive, as in RabbitMQ
+		return namefilter.New("(?i)" + name) // case-insensitive, as in RabbitMQ
 	}
 	return plainFilter(containing(name)), nil
 }

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/understudy-mq/understudy/core/pattern"
+	"github.com/understudy-mq/understudy/cmd/internal/text/namefilter"
 )
 
 // Federated is an exchange or queue whose policy has federation keys.
@@ -115,7 +115,7 @@ func (index *upstreamIndex) matching(text string) []string {
 	if known {
 		return names
 	}
-	if filter, err := pattern.NewFilter(text); err == nil {
+	if filter, err := namefilter.New(text); err == nil {
 		for _, name := range slices.Sorted(maps.Keys(index.upstreams)) { // the work limit must not depend on the order of a map
 			if filter.Matches(name) {
 				names = append(names, name)

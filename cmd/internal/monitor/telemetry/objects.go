@@ -12,9 +12,9 @@ import (
 
 	"github.com/prometheus/common/expfmt"
 
+	"github.com/understudy-mq/understudy/cmd/internal/text/namefilter"
 	"github.com/understudy-mq/understudy/cmd/internal/text/safetext"
 	"github.com/understudy-mq/understudy/core"
-	"github.com/understudy-mq/understudy/core/pattern"
 )
 
 // Objects lists the objects that have their own metrics: the queues and exchanges of the groups
@@ -261,7 +261,7 @@ func (s *selection) filterQueues(ctx context.Context, values []string) error {
 	if len(values) > 1 || len(values[0]) > patternBytesMax {
 		return fmt.Errorf("give one regular expression of at most %d bytes", patternBytesMax)
 	}
-	filter, err := pattern.NewFilter(values[0])
+	filter, err := namefilter.New(values[0])
 	if err != nil {
 		return err
 	}

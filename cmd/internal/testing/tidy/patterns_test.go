@@ -26,7 +26,7 @@ func TestAUsersPatternIsCompiledOnlyWithItsSizeCheck(t *testing.T) {
 		call := unboundedCompile.FindString(f.text)
 		switch listed := unboundedCompilers[f.path] != ""; {
 		case call != "" && !listed:
-			t.Errorf("%s calls %s...): use pattern.CompileBounded or pattern.NewFilter", f.path, call)
+			t.Errorf("%s calls %s...): use pattern.CompileBounded or namefilter.New", f.path, call)
 		case call == "" && listed:
 			t.Errorf("%s is listed, but compiles no pattern", f.path)
 		}

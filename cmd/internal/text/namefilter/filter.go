@@ -1,9 +1,11 @@
-package pattern
+package namefilter
 
 import (
 	"errors"
 	"math"
 	"sync"
+
+	"github.com/understudy-mq/understudy/core/pattern"
 )
 
 // A Filter may spend filterStepsMax steps, and nameStepsMax more for each name.
@@ -20,16 +22,16 @@ var (
 
 // Filter selects names for one request, with limited work. It is safe for concurrent use.
 type Filter struct {
-	pattern *Pattern
+	pattern *pattern.Pattern
 
 	mu     sync.Mutex
 	excess int // the steps spent, less nameStepsMax for each name
 	err    error
 }
 
-// NewFilter returns the Filter for a user's pattern. Errors are those of CompileBounded.
-func NewFilter(text string) (*Filter, error) {
-	p, err := CompileBounded(text)
+// New returns the Filter for a user's pattern. Errors are those of pattern.CompileBounded.
+func New(text string) (*Filter, error) {
+	p, err := pattern.CompileBounded(text)
 	if err != nil {
 		return nil, err
 	}

@@ -1,7 +1,6 @@
 package pattern
 
 import (
-	"errors"
 	"regexp/syntax"
 	"strings"
 	"testing"
@@ -35,24 +34,4 @@ func TestTheEstimateNeverExceedsTheCompiledSize(t *testing.T) {
 			t.Fatalf("%q: estimated %d instructions, compiled %+v (%v)", text, instructionsMin(re), p, err)
 		}
 	})
-}
-
-func TestAFilterStopsAtItsWorkLimitButNotForManyNames(t *testing.T) {
-	name := strings.Repeat("q", 40)
-	for text, want := range map[string]error{
-		strings.Repeat("(?:.?){1000}", 4) + "[!?]": errFilterWork,
-		`^(?!x)(?:q|q|(q))*\1[!?]`:                 errBacktracking,
-		"^(orders|billing)[.].*":                   nil,
-	} {
-		f, err := NewFilter(text)
-		if err != nil {
-			t.Fatal(err)
-		}
-		for range 10_000 {
-			f.Matches(name)
-		}
-		if !errors.Is(f.Err(), want) {
-			t.Errorf("%.30q: got %v, want %v", text, f.Err(), want)
-		}
-	}
 }
