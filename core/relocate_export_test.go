@@ -136,6 +136,9 @@ func (d *description) object(o object) {
 // rows.
 func TestExcerptsLookAsTheirFormatSays(t *testing.T) {
 	m := populated(t)
+	// Before exact topics, a retained message was named by its routing key. Those rows still move.
+	retained := m.vhost["topics"].retained.seek("")
+	retained.Name = nameByKey("", "q")
 	var now strings.Builder
 	for number, s := range sections {
 		e := &exporter{rowCoder: rowCoder{encoding: true}, m: m, v: m.vhosts[0], at: &entry.CopyCursor{Section: uint8(number)}}

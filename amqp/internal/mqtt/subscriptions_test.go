@@ -20,7 +20,8 @@ func TestTheSortedListsMatchAsEachFilterDoes(t *testing.T) {
 		key := strings.ReplaceAll(name, "/", ".")
 		var list subscriptions
 		byTopic, byKey := map[string]bool{}, map[string]bool{}
-		for _, filter := range rapid.SliceOfN(levels("a", "ab", "a!", "a.a", "*a", "*", "$", "", "+", "+", "#"), 30, 60).Draw(t, "filters") {
+		filters := rapid.SliceOfN(levels("a", "ab", "a!", "a.a", "*a", "*", "$", "", "+", "+", "#"), 30, 60)
+		for _, filter := range filters.Draw(t, "filters") {
 			if _, _, err := parseFilter(filter); err == nil {
 				list.put(entry.Subscription{Name: filter, Key: topic.Key(filter)})
 				byTopic[filter] = topic.Filter{Text: filter}.Matches(name)

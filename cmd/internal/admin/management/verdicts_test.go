@@ -80,8 +80,8 @@ func expressible(entrance string, o operation) bool {
 		return expressibleBySTOMP(o)
 	case "shovel":
 		return expressibleByShovel(o)
-	case "mqtt": // one exchange, and no user-id or CC
-		return (o.verb == "bind" && o.source == "amq.topic") ||
+	case "mqtt": // one exchange, and no user-id or CC; a filter may be longer than a binding's key
+		return (o.verb == "bind" && o.source == "amq.topic" && len(o.key) <= 255) ||
 			(o.verb == "publish" && o.name == "amq.topic" && o.userID == "" && o.arguments == nil)
 	case "metrics":
 		return o.verb == "filter"
