@@ -23,8 +23,8 @@ type fedEntry struct {
 // has not acknowledged.
 type feedBuffer struct {
 	// since is the index after which the buffer has all effects. It rises when the node acknowledges
-	// effects, and when the oldest ones are dropped to stay within feedBufferBytesMax. A node that
-	// needs earlier effects is told that they are lost.
+	// effects, and when the oldest ones are dropped to stay within feedBufferBytesMax. A request for
+	// earlier effects gets the response that they are lost.
 	since   uint64
 	entries []fedEntry // sorted by index; entries without effects for the node are left out
 	bytes   int        // the approximate memory of entries, without message bodies
