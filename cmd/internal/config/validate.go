@@ -16,6 +16,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/host/certs"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/tracing"
 	"github.com/understudy-mq/understudy/cmd/internal/text/safetext"
+	"github.com/understudy-mq/understudy/internal/platform"
 )
 
 // Faults is everything that is wrong with a configuration.
@@ -273,11 +274,7 @@ func (c Config) checkPairing(f *Faults) {
 // loopback reports whether a listen address is reachable only from this host.
 func loopback(address string) bool {
 	host, _, err := net.SplitHostPort(address)
-	if err != nil {
-		return false
-	}
-	ip := net.ParseIP(host)
-	return host == "localhost" || (ip != nil && ip.IsLoopback())
+	return err == nil && platform.IsLoopback(host)
 }
 
 func (c Config) checkTracing(f *Faults) {
