@@ -27,9 +27,9 @@ func (b *Backup) readable() bool {
 	return b.usable() || b.listed.state == Whole || b.listed.state == Short
 }
 
-// applyNotes sets the backup's State, Fault and Until from its listed condition and its damage
-// notes. Damage to a later log file leaves the times before that file restorable.
-func (b *Backup) applyNotes() {
+// applyDamage sets the backup's State, Fault and Until from its listed condition, its damage notes
+// and its missing snapshots. Damage to a later log file leaves the times before that file restorable.
+func (b *Backup) applyDamage() {
 	b.State, b.Fault, b.Until = b.listed.state, b.listed.fault, b.listed.until
 	for _, note := range b.notes {
 		file := strings.Replace(note, "/"+notePrefix, "/", 1)
@@ -44,6 +44,12 @@ func (b *Backup) applyNotes() {
 		} else {
 			b.State = Damaged
 			b.Until = time.Time{}
+		}
+	}
+	for i := range b.manifest.Seed.Files {
+		name := snapshotName(b.ID, i)
+		if b.usable() && !slices.ContainsFunc(b.seeds, func(f File) bool { return f.Name == name }) {
+			b.State, b.Fault, b.Until = Damaged, name+" is missing", time.Time{}
 		}
 	}
 }
@@ -67,7 +73,7 @@ func (b *Backup) Check(ctx context.Context, progress func(done, total int64)) ([
 	}
 	b.notes = notes
 	b.verified = len(faults) == 0
-	b.applyNotes()
+	b.applyDamage()
 	return faults, nil
 }
 

@@ -317,6 +317,20 @@ func TestABackupOfANewerFormatIsKeptAndNamesTheVersionThatReadsIt(t *testing.T) 
 	})
 }
 
+func TestAListingShowsAMissingSnapshotWithoutAVerification(t *testing.T) {
+	nodetest.Simulate(t, func(t *testing.T) {
+		c, o := source(t)
+		start(t, c)
+		name := snapshotName(take(t, o).ID, 0)
+		if err := os.Remove(filepath.Join(o.To.String(), name)); err != nil {
+			t.Fatal(err)
+		}
+		if b := list(t, o.To)[0]; b.State != Damaged || b.Fault != name+" is missing" {
+			t.Errorf("the backup is %s: %q", b.State, b.Fault)
+		}
+	})
+}
+
 func TestAMissingDestinationIsNotCreated(t *testing.T) {
 	t.Chdir(t.TempDir())
 	if _, err := Open(t.Context(), "backups"); err == nil || !strings.Contains(err.Error(), "the directory /") {

@@ -109,7 +109,7 @@ func List(ctx context.Context, p Place) ([]*Backup, error) {
 	for _, b := range list {
 		b.validate()
 		b.listed = condition{b.State, b.Fault, b.Until}
-		b.applyNotes()
+		b.applyDamage()
 	}
 	slices.SortStableFunc(list, func(a, b *Backup) int { return a.sortTime().Compare(b.sortTime()) })
 	return list, nil

@@ -133,7 +133,7 @@ func (d *disasterRun) copySurvives(without []*Node) bool {
 	return len(d.usableBackups()) > 0
 }
 
-// usableBackups returns the backups that would pass "backup verify". A listing shows a lost file only
+// usableBackups returns the backups that would pass "backup verify". A listing shows some damage only
 // after a verification.
 func (d *disasterRun) usableBackups() []*backup.Backup {
 	list, err := backup.List(context.Background(), d.store.Place)
