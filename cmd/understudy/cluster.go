@@ -138,6 +138,7 @@ func removeMember() *cobra.Command {
 		if force {
 			action = "?force=true"
 		}
+		c.stateRisk(force, "removes the node even if it has the only copy of some messages. Those messages are then lost")
 		return memberVerb(http.MethodDelete, action)(c, args)
 	})
 	cmd.Flags().BoolVar(&force, "force", false, "remove it even if it may hold the only copy of stream messages, or is down and a group has no quorum without it; messages may be lost")

@@ -94,6 +94,8 @@ func resetCommand() *cobra.Command {
 	cmd := verb("reset", "Clear the witness's record, for another pair to use its path", cobra.NoArgs, func(c *client, _ []string) error {
 		c.Timeout = promoteTimeout
 		c.Activity = "waiting for the witness"
+		c.stateRisk(force, "clears the record of any cluster. A pair that still uses the record loses its automatic failover, "+
+			"and if its primary is running, both sites confirm messages")
 		if err := c.Post("/api/link/failover/reset", api.FailoverChange{Force: force}); err != nil {
 			return err
 		}
@@ -112,6 +114,8 @@ func removeStandbyCommand() *cobra.Command {
 	cmd := verb("unpair", "Remove the standby or the former primary permanently", cobra.NoArgs, func(c *client, _ []string) error {
 		c.Timeout = promoteTimeout
 		c.Activity = "waiting until the standby can no longer take over, and is disconnected"
+		c.stateRisk(force, "removes the other site although it may not be fenced. If that site ever serves, "+
+			"both sites confirm messages, and this cluster does not get those of the other")
 		if err := c.Post("/api/link/standby/unpair", api.StandbyRemoval{Force: force}); err != nil {
 			return err
 		}
@@ -130,6 +134,13 @@ is not known to be fenced. With --force, nothing can fence that site, so both si
 func forceFlags(cmd *cobra.Command, force *bool, other *string, usage string) {
 	cmd.Flags().BoolVar(force, "force", false, usage)
 	cmd.Flags().StringVar(other, "other-site", "", "cluster ID of the other site, which --force otherwise asks for")
+}
+
+// stateRisk prints the effect of --force, if that flag is set.
+func (c *client) stateRisk(force bool, effect string) {
+	if force {
+		fmt.Fprintf(c.Progress, "--force %s.\n", effect)
+	}
 }
 
 // changeFailover changes the setting of automatic failover, and prints the resulting state.
@@ -182,7 +193,7 @@ func (c *client) confirmClaim(in io.Reader, named string) error {
 	}
 	other := l.Contest.Active
 	if other == "" {
-		fmt.Fprintf(c.Progress, "--force makes this cluster serve, although another site may be active. %s.\n", api.ClaimRisk)
+		c.stateRisk(true, "makes this cluster serve, although another site may be active. "+api.ClaimRisk)
 		return nil
 	}
 	warning := fmt.Sprintf("--force takes the active role from cluster %s. %s.", other, api.ClaimRisk)

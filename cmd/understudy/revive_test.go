@@ -34,14 +34,24 @@ func TestARevivalStatesItsLossAndNeedsTheLostClustersID(t *testing.T) {
 	}
 }
 
-func TestAForcedClaimStatesItsRiskEvenIfTheWitnessNamesNoCluster(t *testing.T) {
+func TestAForcedCommandThatAsksNothingStatesItsRisk(t *testing.T) {
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		fmt.Fprint(w, `{"role":"primary","contest":{"cause":"restored","blocks":true}}`)
 	}))
 	defer s.Close()
-	_, errors, code := run(t, "failover", "claim", "--force", "--admin-url", s.URL)
-	if code != 0 || !strings.Contains(errors, "both sites confirm messages") {
-		t.Errorf("exit code %d, errors %q", code, errors)
+	for command, risk := range map[string]string{
+		"failover claim": "both sites confirm messages",
+		"failover reset": "both sites confirm messages",
+		"standby unpair": "both sites confirm messages",
+		"nodes delete 2": "messages are then lost",
+	} {
+		words := append(strings.Fields(command), "--admin-url", s.URL)
+		if _, errors, code := run(t, append(words, "--force")...); code != 0 || !strings.Contains(errors, risk) {
+			t.Errorf("%s --force: exit code %d, errors %q", command, code, errors)
+		}
+		if _, errors, _ := run(t, words...); strings.Contains(errors, risk) {
+			t.Errorf("%s warns without --force: %q", command, errors)
+		}
 	}
 }
 
