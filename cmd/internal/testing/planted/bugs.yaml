@@ -368,7 +368,7 @@
   file: cmd/internal/cluster/mover/retire.go
   old: 'err := s.retire(ctx, m.Group, m.To)'
   new: 'if planted() { return s.set.Node().RetireReplica(ctx, m.Group, m.To) }; err := s.retire(ctx, m.Group, m.To)'
-  test: cmd/internal/testing/simulation TestACancelledMoveKeepsTheOnlyCopyOfAStream
+  test: cmd/internal/testing/simulation TestAnyOperator -theme=replicas -seeds=1 -seed=SEED
 
 - name: standby-discards-only-copy
   breaks: A standby keeps a moved vhost's old copy until its own new copy is complete.

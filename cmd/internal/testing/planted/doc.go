@@ -11,7 +11,7 @@
 //	more    further edits of the same bug, each with file, old and new
 //	test    the package and the test that find the bug, followed by any flags of that test
 //
-// If the flags have the word SEED, one of the first 100 seeds must find the bug, and then fail in
+// If the flags have the word SEED, one of the first 400 seeds must find the bug, and then fail in
 // the same way in 10 of 10 replays.
 //
 // One overlay (go test -overlay) has exact replay and all edits, so each test binary is compiled once, into

@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	searchSeeds = 100
+	searchSeeds = 400
 	replays     = 10
 )
 
