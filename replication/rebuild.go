@@ -128,7 +128,8 @@ func (g *Group) rebuilt() {
 		g.fail(err)
 		return
 	}
-	if g.remote() && leader != 0 && term >= g.term {
+	// This node itself was the leader if it had begun the group again, and a lost replica has returned.
+	if g.remote() && leader != 0 && leader != g.env.self && term >= g.term {
 		g.hearOf(leader, term)
 	} else if !g.remote() {
 		g.stand(0)

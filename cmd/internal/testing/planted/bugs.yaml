@@ -377,6 +377,13 @@
   new: 'if err := discards.Check(context.Background(), r.set); !planted() && err != nil {'
   test: cmd/internal/testing/simulation TestAnyOperator -theme=vhosts -seeds=1 -seed=SEED
 
+- name: discarded-leader-follows-itself
+  breaks: A node that has begun a group again keeps running if the group's lost replica returns.
+  file: replication/rebuild.go
+  old: 'leader != g.env.self && term'
+  new: '(planted() || leader != g.env.self) && term'
+  test: cmd/internal/testing/simulation TestRemediesLeadOnIfAReplicaReturnsAfterItsGroupBeganEmpty
+
 - name: late-node-not-fetched
   breaks: A node that has missed a rejoin joins its site later.
   file: cmd/internal/site/rejoin/late.go

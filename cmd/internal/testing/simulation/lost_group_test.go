@@ -17,6 +17,28 @@ func TestRemediesLeadOnAfterAGroupHasLostItsOnlyReplica(t *testing.T) {
 	}
 }
 
+// The returning node and the recovered one may both lead the group, in the same term.
+func TestRemediesLeadOnIfAReplicaReturnsAfterItsGroupBeganEmpty(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		d := newDisaster(w, repertoire{sizes: [][2]int{{3, 1}}, alone: 100})
+		site := d.Sites[0]
+		var groups []api.Group
+		d.Must("list the groups", d.Operator.Get(site.Nodes[0], "/api/groups", &groups))
+		g := groups[d.groupOf(site.Nodes[0], streamVhost)]
+		holder := site.nodeWithID(g.Voters[0])
+		holder.PowerOff()
+		d.wait(8 * time.Second)
+		d.Must("begin the group again", d.say(holder.neighbour(), fmt.Sprint("recover --group ", g.Group, " --force --discard-missing")))
+		d.wait(3 * time.Second)
+		holder.Start()
+		d.wait(3 * time.Second)
+		if primary := d.followRemedies(); primary != nil {
+			d.ledger.stop()
+			d.checkMessages(primary)
+		}
+	})
+}
+
 func loseOnlyReplica(w *World, before string) {
 	d := newDisaster(w, repertoire{sizes: [][2]int{{3, 1}}, alone: 100})
 	site := d.Sites[0]
