@@ -191,6 +191,7 @@ var states = append(placementStates, []state{
 	{"partition", "understudy@2 and understudy@3 cannot", changes{func(f *Facts) { f.Members[1].Report.Silence[3] = 9 }}},
 	{"not-ready", "definitions are being loaded", changes{func(f *Facts) { f.NotReady = "definitions are being loaded" }}},
 	{"not-ready", "understudy@2 is not ready", changes{on(2, leaderless)}},
+	{"not-ready", "nodes delete 2", changes{on(2, leaderless), func(f *Facts) { f.Groups[1].Removed = []uint64{2} }}},
 	{"not-ready", "self-check has not finished for 9s", changes{func(f *Facts) { f.Members[1].Report.Age = 9 }}},
 	{"node-excluded!", "older copy", changes{outdated(3), dead(3)}},
 	{"node-excluded!", "understudy@1", changes{outdated(1), dead(2, 3), leaderless, func(f *Facts) { f.Groups[1].Error = "excluded" }}},

@@ -96,9 +96,10 @@ type Group struct {
 	Error      string // why it has stopped
 	StalledAt  uint64 // the entry at which it is stalled; 0 if it is not
 
-	Voters []uint64 // empty if not known
-	Remote bool     // this node has no replica
-	Single bool     // the group's placement rule specifies one replica
+	Voters  []uint64 // empty if not known
+	Removed []uint64 // the nodes that may never be members again
+	Remote  bool     // this node has no replica
+	Single  bool     // the group's placement rule specifies one replica
 	replication.Durability
 }
 

@@ -256,25 +256,36 @@ func leaderlessGroups(f *Facts) []api.Problem {
 	return []api.Problem{p}
 }
 
+// unreadyRemedy returns the remedy for a node that is not ready.
+func (f *Facts) unreadyRemedy(id uint64) string {
+	for _, g := range f.Groups {
+		if f.hasMember(id) && slices.Contains(g.Removed, id) {
+			return fmt.Sprintf("Raft group %d has given this node up, in a recovery or an unfinished removal. "+
+				"Remove it from the cluster: understudy nodes delete %d", g.ID, id)
+		}
+	}
+	return "Wait if the node is starting or catching up. Otherwise check its log, its disk and its network."
+}
+
 // unreadyNodes keeps the verdict from being ok when no other rule knows why a node is not ready.
 func unreadyNodes(f *Facts) (found []api.Problem) {
-	add := func(name, reason string) {
+	add := func(id uint64, name, reason string) {
 		found = append(found, api.Problem{
 			ID:       api.ProblemNotReady,
 			Severity: api.Warning,
 			Node:     name,
 			What:     name + " is not ready",
 			Why:      sentence("The reason: " + reason),
-			Remedy:   "Wait if the node is starting or catching up. Otherwise check its log, its disk and its network.",
+			Remedy:   f.unreadyRemedy(id),
 		})
 	}
 	drained := slices.ContainsFunc(f.Members, func(m Member) bool { return m.ID == f.Self && f.drained(&m) })
 	if f.NotReady != "" && !drained { // even if this node is not a member
-		add(f.name(), f.NotReady)
+		add(f.Self, f.name(), f.NotReady)
 	}
 	for _, m := range f.in(api.NodeNotReady) {
 		if m.ID != f.Self && !f.drained(m) {
-			add(api.NodeName(m.ID), f.status(m).Reason)
+			add(m.ID, api.NodeName(m.ID), f.status(m).Reason)
 		}
 	}
 	return found
