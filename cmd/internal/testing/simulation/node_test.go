@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"cmp"
 	"net/url"
 	"path/filepath"
 	"sync/atomic"
@@ -37,7 +38,12 @@ type Node struct {
 	diskFails   atomic.Bool // syncs fail, so the process may exit
 	leaving     atomic.Bool // an operator is removing the node, so the process may exit
 	rebooted    bool        // the node has rebooted since all nodes were last ready
+
+	successor atomic.Uint64 // the id that the last process has taken in place of a removed one, or 0
 }
+
+// memberID returns the id by which the cluster knows the node.
+func (n *Node) memberID() uint64 { return cmp.Or(n.successor.Load(), n.Config.NodeID) }
 
 func newNode(s *Site, name string) *Node {
 	n := &Node{Name: name, Site: s, world: s.world, disk: pagecache.New(s.world.Random("disk of " + name).Uint64())}

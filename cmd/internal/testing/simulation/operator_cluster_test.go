@@ -52,7 +52,7 @@ func clusterSubcommands() map[string]subcommand {
 		"nodes transfer-leader": {
 			routes: []string{"/api/cluster/transfer-leader POST"},
 			invent: func(_ *disasterRun, at *Node, random *rand.Rand) string {
-				return fmt.Sprint(random.IntN(3), " ", Pick(random, at.Site.Nodes).Config.NodeID)
+				return fmt.Sprint(random.IntN(3), " ", Pick(random, at.Site.Nodes).memberID())
 			},
 			run: func(d *disasterRun, at *Node, line commandLine) error {
 				transfer := api.Transfer{Group: numberIn(line.word(0)), ID: numberIn(line.word(1))}
@@ -73,7 +73,7 @@ func (c commandLine) beginOrCancel() string {
 // anyMember returns a function that picks a node's id, and one of some flags.
 func anyMember(flags ...string) func(*disasterRun, *Node, *rand.Rand) string {
 	return func(_ *disasterRun, at *Node, random *rand.Rand) string {
-		return fmt.Sprint(Pick(random, at.Site.Nodes).Config.NodeID, " ", Pick(random, flags))
+		return fmt.Sprint(Pick(random, at.Site.Nodes).memberID(), " ", Pick(random, flags))
 	}
 }
 
@@ -107,8 +107,8 @@ func (d *disasterRun) anyReplicaMove(at *Node, random *rand.Rand) string {
 	g := groups[id]
 	targets := slices.Concat(g.Learners, g.Learners, g.Learners)
 	for _, n := range at.Site.Nodes {
-		if !slices.Contains(g.Voters, n.Config.NodeID) {
-			targets = append(targets, n.Config.NodeID)
+		if !slices.Contains(g.Voters, n.memberID()) {
+			targets = append(targets, n.memberID())
 		}
 	}
 	from := Pick(random, g.Voters)

@@ -90,7 +90,7 @@ func (d *disasterRun) movingNodes() (nodes []*Node) {
 
 // nodeWithID returns the site's node with an id, or nil.
 func (s *Site) nodeWithID(id uint64) *Node {
-	if i := slices.IndexFunc(s.Nodes, func(n *Node) bool { return n.Config.NodeID == id }); i >= 0 {
+	if i := slices.IndexFunc(s.Nodes, func(n *Node) bool { return n.memberID() == id }); i >= 0 {
 		return s.Nodes[i]
 	}
 	return nil

@@ -150,7 +150,7 @@ func (d *disasterRun) conditionHolds(sentence string, speaker *Node, about []str
 		return false
 	case strings.Contains(subject, "node") || strings.HasPrefix(subject, "they") || strings.Contains(sentence, "nodes delete"):
 		left := d.up(speaker.Site.Nodes) // all were started, so the others are lost or refuse to start
-		named := func(n *Node) bool { return slices.Contains(about, api.NodeName(n.Config.NodeID)) }
+		named := func(n *Node) bool { return slices.Contains(about, api.NodeName(n.memberID())) }
 		return !slices.ContainsFunc(left, named) && (len(about) > 0 || len(left) < len(speaker.Site.Nodes))
 	}
 	return d.gone(other)
@@ -213,12 +213,19 @@ func (d *disasterRun) printedSteps() (steps []remedyStep, texts []string) {
 	return steps, texts
 }
 
+// hasStarted reports whether a node has got further than waiting to join its cluster.
+func (d *disasterRun) hasStarted(n *Node) bool {
+	_, answers := d.links[n]
+	return answers || d.stocked[n] || n.Config.Join == ""
+}
+
 // documentedSteps returns the steps that the manual gives where no node can print any: a restore if
-// no node is left, and the setup of a witness, a standby and automatic failover at a primary without them.
+// no started node is left, and the setup of a witness, a standby and automatic failover at a primary without them.
 func (d *disasterRun) documentedSteps(primary *Node) []remedyStep {
-	if len(d.surviving(d.Nodes())) == 0 {
-		list := d.usableBackups()
-		return []remedyStep{{at: d.Sites[0].Nodes[0], command: "restore --backup " + list[len(list)-1].ID, applies: true}}
+	if !slices.ContainsFunc(d.surviving(d.Nodes()), d.hasStarted) {
+		if list := d.usableBackups(); len(list) > 0 {
+			return []remedyStep{{at: d.Sites[0].Nodes[0], command: "restore --backup " + list[len(list)-1].ID, applies: true}}
+		}
 	}
 	if primary == nil {
 		return nil

@@ -46,6 +46,7 @@ func startProcess(n *Node) *process {
 	ctx, terminate := context.WithCancel(context.Background())
 	p := &process{world: w, node: n, disk: n.disk, host: w.Network.Host(n.Name), terminate: terminate, ended: make(chan struct{})}
 	p.settings = n.liveSettings()
+	n.successor.Store(0)
 	if w.sendBuffer > 0 {
 		p.host.SetSendBuffer(w.sendBuffer)
 	}
@@ -178,6 +179,10 @@ func (p *process) Write(line []byte) (int, error) {
 	p.world.journal.log(p.world.elapsed(), p.node.Name, text)
 	if strings.Contains(text, "understudy ") {
 		p.advice.Store(&text)
+	}
+	if strings.Contains(text, "this node replaces a removed node") {
+		_, id, _ := strings.Cut(text, " node=")
+		p.node.successor.Store(numberIn(id))
 	}
 	if strings.Contains(text, `error="panic: `) { // the node recovers from panics, so only its log shows them
 		p.failf("has panicked: %s", text)
