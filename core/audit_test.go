@@ -339,7 +339,7 @@ func count(yes bool) int {
 func (a *audit) sessionsOf(v *vhost) {
 	n := 0
 	detached := 0
-	named := map[string]uint32{}
+	named, detachedOf := map[string]uint32{}, map[string]int{}
 	a.m.sessions.each(func(s *session) {
 		if s.vhost != v {
 			return
@@ -347,6 +347,9 @@ func (a *audit) sessionsOf(v *vhost) {
 		n++
 		if s.named() {
 			detached += count(!s.attached())
+			if !s.attached() {
+				detachedOf[s.principal()]++
+			}
 			named[s.principal()]++
 			a.must(v.byKey[sessionKey{s.principal(), s.Key}] == s || v.tearingDown(), "session %d is not found by its key", s.ID)
 		}
@@ -364,6 +367,7 @@ func (a *audit) sessionsOf(v *vhost) {
 	})
 	same(a, v.sessions.len(), n, "sessions of the vhost")
 	same(a, v.detached, detached, "detached sessions of the vhost")
+	a.must(maps.Equal(v.detachedOf, detachedOf), "detached sessions by user are %v, counted %v", v.detachedOf, detachedOf)
 	a.must(maps.Equal(v.namedOf, named), "named sessions by user are %v, counted %v", v.namedOf, named)
 }
 

@@ -233,6 +233,8 @@ func (m *Machine) lineOf(cmd entry.Command) (v *vhost, line uint64) {
 		return m.lineOf(&x.Attach)
 	case *entry.AttachOwned:
 		return m.lineOfAttach(&x.Attach, x.Owner)
+	case *entry.AttachWill:
+		return m.lineOf(&x.AttachOwned)
 	case *entry.Attach:
 		return m.lineOfAttach(x, "")
 	case interface{ Sender() *entry.Ref }:

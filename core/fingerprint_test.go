@@ -337,6 +337,7 @@ var derived = map[string]string{
 	"vhost.reportQueues":           "index of the queues",
 	"vhost.noLocal":                "count over the queues",
 	"vhost.byKey":                  "index of sessions",
+	"vhost.detachedOf":             "count over the sessions",
 	"vhost.namedOf":                "count over the sessions",
 	"session.windows":              "the objects themselves are rows",
 	"session.publishers":           "the objects themselves are rows",

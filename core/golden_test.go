@@ -28,7 +28,8 @@ var tails = []string{".Granted", ".Given", ".Crashed", ".Waited", ".Annotations.
 	".Barred", ".Holds", ".Shuns", ".Reports", ".Predates", ".Skips",
 	".Copy", ".MoveOf", ".Phase", ".Imported.Section", ".Imported.Object", ".Imported.Part", ".Imported.Item", ".Staged", ".Lenient",
 	".FirstID", ".Record", ".Moving", ".Halted", ".Relaxes", ".OwnAtLoss", ".PulledAtLoss",
-	headerTimeout, ".Cache", ".KeysAfter", ".Protocol", ".Stretched", ".Slow"}
+	headerTimeout, ".Cache", ".KeysAfter", ".Protocol", ".Stretched", ".Slow",
+	".Principal", ".Quotas.ParkedSessions", ".Quotas.Wills", ".Quotas.WillBytes", ".Quotas.Retained", ".Quotas.RetainedBytes"}
 
 // headerTimeout names the header's optional field Timeout, as opposed to a consumer's mandatory
 // one.

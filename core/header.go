@@ -1,5 +1,7 @@
 package core
 
+import "github.com/understudy-mq/understudy/core/entry"
+
 type headerRow struct {
 	Stamp    int64  // newest stamp applied, Unix ms
 	Leader   uint64 // node that sent the last LeaderUp
@@ -13,6 +15,8 @@ type headerRow struct {
 	Predates   bool   // the group had a level without feature.ProtectedReports, and has it now
 	Relaxes    bool   // the group has the durability class "confirmed"
 	Timeout    int64  // the default acknowledgement timeout in ms; 0 for consumerTimeout
+
+	Quotas entry.Quotas // a zero field selects its default
 }
 
 type header struct {
@@ -30,11 +34,15 @@ func (h *headerRow) code(c *rowCoder) {
 	c.u64(&h.Generation)
 	c.u64(&h.Chunks)
 	c.u64(&h.Level)
-	if c.tail(h.Predates || h.Relaxes || h.Timeout != 0) {
+	hasQuotas := h.Quotas != entry.Quotas{}
+	if c.tail(h.Predates || h.Relaxes || h.Timeout != 0 || hasQuotas) {
 		c.booleans(&h.Predates, &h.Relaxes)
 	}
-	if c.tail(h.Timeout != 0) {
+	if c.tail(h.Timeout != 0 || hasQuotas) {
 		c.i64(&h.Timeout)
+	}
+	if c.tail(hasQuotas) {
+		c.quotas(&h.Quotas)
 	}
 }
 

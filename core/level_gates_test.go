@@ -136,6 +136,16 @@ var gateProbes = map[string]func(*testing.T, *coretest.Driver) any{
 		d.Machine.Salvage(entry.CopyKey{ID: "v1"}, &s)
 		return s.Counts().Retained
 	},
+	"number of retained messages of a user who may have one": func(t *testing.T, d *coretest.Driver) any {
+		d.Control(&entry.Quotas{Retained: 1})
+		retainAs(d, connectDevice(t, d, "u", "c", 0), "a", "b")
+		return retainedCount(d)
+	},
+	"number of retained messages after a deletion": func(t *testing.T, d *coretest.Driver) any {
+		retainAs(d, connectDevice(t, d, "u", "c", 0), "a")
+		d.Batch(1, deletionOf(searchRetained(t, d, "a", 1)[0]))
+		return retainedCount(d)
+	},
 	"number of copies after a move has begun": func(_ *testing.T, d *coretest.Driver) any {
 		d.Control(&entry.CopyStep{CopyKey: entry.CopyKey{ID: "v2", Copy: 1}, Phase: entry.CopyArriving, Name: "other"})
 		return len(d.Machine.Copies("v2"))

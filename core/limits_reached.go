@@ -16,6 +16,11 @@ type Limits struct {
 	Incarnations Overrun // a session forgot the oldest client process that it had to refuse
 	Retained     Overrun // a message was not retained
 	Traces       Overrun // a message is no longer traced
+
+	// These count the refusals at the users' quotas, which only an operator can raise.
+	ParkedSessions Overrun
+	Wills          Overrun
+	UserRetained   Overrun
 }
 
 // noteLimit counts a limit that an object of the vhost has reached.

@@ -405,6 +405,8 @@ func (m *Machine) apply(cmd entry.Command) {
 		m.applyRelax(x)
 	case *entry.ConsumerTimeout:
 		m.applyConsumerTimeout(x)
+	case *entry.Quotas:
+		m.applyQuotas(x)
 	case *entry.Tick:
 		m.applyTick()
 	case *entry.ClusterInit:
@@ -428,6 +430,8 @@ func (m *Machine) apply(cmd entry.Command) {
 		m.applyAttach(&entry.AttachOwned{AttachClient: *x})
 	case *entry.AttachOwned:
 		m.applyAttach(x)
+	case *entry.AttachWill:
+		m.applyAttachWill(x)
 	case *entry.AttachEarly:
 		m.applyAttachEarly(x)
 	case *entry.AnsweredEarly:
@@ -503,6 +507,8 @@ func (m *Machine) applyOnChannel(cmd entry.Command) {
 		m.applyQueuePurge(x)
 	case *entry.QueuePause:
 		m.applyQueuePause(x)
+	case *entry.RetainedDelete:
+		m.applyRetainedDelete(x)
 	case *entry.Move:
 		m.applyMove(x)
 	case *entry.Consume:

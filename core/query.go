@@ -20,6 +20,9 @@ type VhostInfo struct {
 	// Ready and Unacknowledged count messages.
 	Ready, Unacknowledged uint64
 	Delayed               int // messages that wait at x-delayed-message exchanges
+	// Retained counts MQTT's retained messages, and RetainedBytes their size with topics and properties.
+	Retained      int
+	RetainedBytes int64
 	// MaxQueues and MaxConnections are -1 for no limit.
 	MaxQueues, MaxConnections int64
 	// Fragments is set if the vhost is fragmented, and Fragment is the index of this group's fragment.
@@ -272,6 +275,8 @@ func (v *vhost) info() VhostInfo {
 		Ready:          v.ready,
 		Unacknowledged: v.unacked,
 		Delayed:        v.delayedTotal,
+		Retained:       v.retained.len(),
+		RetainedBytes:  v.retained.bytes,
 		MaxQueues:      v.MaxQueues,
 		MaxConnections: v.MaxConnections,
 		Fragments:      v.Fragments,

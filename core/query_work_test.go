@@ -54,6 +54,8 @@ var readArguments = []any{
 	uint64(0), uint64(1), uint64(2), uint64(math.MaxUint64), uint16(1), 16, true, false,
 	core.VhostKey{Name: "/", ID: "v"}, core.Held{}, core.Held{Queue: "missing"}, core.Held{Session: 1}, core.ReportEvents,
 	core.PreviewRequest{Vhost: "/", VhostID: "v", Session: 1, Commands: entry.Append(nil, &entry.QueueDeclare{Name: "q", Passive: true})},
+	core.RetainedSearch{Vhost: "/", Exchange: "amq.topic"}, core.RetainedSearch{Vhost: "/", Exchange: "amq.topic", Filter: "+/+/missing"},
+	core.RetainedSearch{Vhost: "/", Exchange: "amq.topic", Filter: filterOfKey(longTopic) + "+/missing"},
 	entry.CopyKey{ID: "v"}, entry.ConsumerTimeout{}, []message.Part{{Loc: 1}},
 	entry.Credit{Ref: ref, Count: 100, Drain: true}, []string{nth(0)}, []core.Demand(nil), coretest.Record("x", "k", nil, "x"),
 }

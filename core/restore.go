@@ -32,14 +32,15 @@ const (
 type itemKind uint8
 
 const (
-	itemCommand  itemKind = iota + 1 // a policy, limit, declare, binding or pause
-	itemPiece                        // the next piece of a large body, for the next message
-	itemMessage                      // a message in one or more queues
-	itemSegment                      // the next segment of a stream
-	itemStreamed                     // the next message of a stream
-	itemDelayed                      // a message that waits at a delayed exchange
-	itemRetained                     // a retained message
-	itemEnd                          // the vhost is complete
+	itemCommand      itemKind = iota + 1 // a policy, limit, declare, binding or pause
+	itemPiece                            // the next piece of a large body, for the next message
+	itemMessage                          // a message in one or more queues
+	itemSegment                          // the next segment of a stream
+	itemStreamed                         // the next message of a stream
+	itemDelayed                          // a message that waits at a delayed exchange
+	itemRetained                         // a retained message
+	itemEnd                              // the vhost is complete
+	itemUserRetained                     // a retained message that counts towards a user's quota
 )
 
 // placement puts a message into a queue.
@@ -51,7 +52,7 @@ type placement struct {
 // restoreItem is one step of a restore. Its encoding is part of the log's format.
 type restoreItem struct {
 	Kind       itemKind
-	Name       string // the stream, or the delayed exchange
+	Name       string // the stream, the delayed exchange, or a retained message's principal
 	Placements []placement
 	More       bool         // the next item has the same pieces
 	Reports    reportAccess // of a queue; Shuns also applies to a binding and to a delayed message
@@ -86,6 +87,9 @@ func (x *restoreItem) code(c *rowCoder) {
 		c.u8((*uint8)(&x.Reports.Shuns))
 		c.bytes(&x.History)
 	case itemRetained:
+		c.i64(&x.Stamp)
+	case itemUserRetained:
+		c.str(&x.Name)
 		c.i64(&x.Stamp)
 	}
 	if c.encoding {
@@ -273,7 +277,7 @@ func (r *restorer) add(x *restoreItem) error {
 		return r.piece(x)
 	case itemSegment:
 		return r.segment(x)
-	case itemMessage, itemStreamed, itemDelayed, itemRetained:
+	case itemMessage, itemStreamed, itemDelayed, itemRetained, itemUserRetained:
 		return r.message(x)
 	}
 	return errItem

@@ -61,8 +61,8 @@ func (r *restorer) message(x *restoreItem) (err error) {
 		err = r.streamed(x, &c)
 	case itemDelayed:
 		err = r.delayed(x, &c)
-	case itemRetained:
-		err = r.retained(r.m.retainedName(&record), x.Stamp, &c)
+	case itemRetained, itemUserRetained:
+		err = r.retained(r.m.retainedName(&record), x, &c)
 	default:
 		for i := 0; i < len(x.Placements) && err == nil; i++ {
 			err = r.place(&x.Placements[i], &c)
@@ -124,12 +124,13 @@ func (r *restorer) delayed(x *restoreItem, c *restored) error {
 	return nil
 }
 
-func (r *restorer) retained(name string, due int64, c *restored) error {
+func (r *restorer) retained(name string, x *restoreItem, c *restored) error {
 	v := r.v
-	if due < 0 || v.retained.len() >= r.m.bounds.retained {
+	if x.Stamp < 0 || v.retained.len() >= r.m.bounds.retained {
 		return errItem
 	}
-	r.m.store(v, storedMessageRow{Name: name, Due: due, Loc: c.Loc, Size: c.Size, Body: c.body, Parts: c.Parts}, v.retained.find(name))
+	row := storedMessageRow{Name: name, Due: x.Stamp, Loc: c.Loc, Size: c.Size, Body: c.body, Parts: c.Parts, Principal: x.Name}
+	r.m.store(v, row, v.retained.find(name))
 	return nil
 }
 

@@ -328,6 +328,10 @@ func (x *salvager) addDelayed(d *delayed) {
 func (x *salvager) addRetained(r *storedMessage) {
 	x.counts.Retained++
 	item := restoreItem{Kind: itemRetained, Stamp: x.expiry(r.Due)}
+	if r.Principal != "" {
+		item.Kind = itemUserRetained
+		item.Name = r.Principal
+	}
 	x.others = append(x.others, salvagedItem{item, x.group, Content{Loc: r.Loc, Size: r.Size, Parts: r.Parts}})
 }
 

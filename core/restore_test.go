@@ -300,6 +300,7 @@ func TestItemsOfARestoreLookAsTheirFormatSays(t *testing.T) {
 		&entry.Fragment{Ref: ref, Piece: []byte("big")}, &entry.Publish{Ref: ref, Fragmented: true, Record: large},
 		attachSubscriber("c"), &entry.SubscriberOpen{Ref: firstSubscriber},
 		&entry.Publish{Ref: firstSubscriber, Retain: true, Record: coretest.Record("amq.topic", "t", nil, "retained")})
+	retainAs(d, connectDevice(t, d, "u", "d", 0), "u")
 	items := salvaged(t, d, &core.Salvage{Expire: true})
 	var now strings.Builder
 	for _, item := range items {

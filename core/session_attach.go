@@ -3,6 +3,7 @@ package core
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/internal/feature"
@@ -11,6 +12,12 @@ import (
 // applyAttach opens a session for a connection. Without a key the session is anonymous and ends
 // with the connection. With a key it resumes the named session, or creates it.
 func (m *Machine) applyAttach(full *entry.AttachOwned) {
+	m.applyAttachWill(&entry.AttachWill{AttachOwned: *full})
+}
+
+// applyAttachWill is applyAttach for a connection that may have a will.
+func (m *Machine) applyAttachWill(cmd *entry.AttachWill) {
+	full := &cmd.AttachOwned
 	x := &full.Attach
 	c := client{ClientID: full.ClientID, Sole: full.Sole, Parent: full.Parent}
 	if m.batch.Incarnation == 0 {
@@ -34,12 +41,16 @@ func (m *Machine) applyAttach(full *entry.AttachOwned) {
 		m.refuseAttach(x, code, text)
 		return
 	}
+	if text := m.checkAttachQuotas(v, s, cmd); text != "" {
+		m.refuseAttach(x, m.quotaCode(x), text)
+		return
+	}
 	if v.clientIDTaken(c, s) {
 		m.refuseAttach(x, CodePreconditionFailed,
 			"another connection to vhost '"+v.Name+"' has this client id: close it, or use another id")
 		return
 	}
-	if s != nil && x.Expect != entry.ExpectNew && s.resumable() {
+	if s.resumedBy(x) {
 		m.resume(s, full)
 	} else {
 		s = m.newSession(v, s, full)
@@ -56,6 +67,20 @@ func (m *Machine) applyAttach(full *entry.AttachOwned) {
 		e.Messages = uint32(s.flying - s.reserved)
 		e.Name = s.Address
 	}
+}
+
+// resumedBy reports whether an attach with the session's key continues the session. s may be nil.
+func (s *session) resumedBy(x *entry.Attach) bool {
+	return s != nil && x.Expect != entry.ExpectNew && s.resumable()
+}
+
+// quotaCode returns the code with which an attach is refused at a limit of its user. Only the clients
+// of subscriber sessions have a code of their own for that.
+func (m *Machine) quotaCode(x *entry.Attach) Code {
+	if strings.HasPrefix(x.Key, entry.SubscriberPrefix) && m.has(feature.UserQuotas) {
+		return CodeResourceError
+	}
+	return CodeNotAllowed
 }
 
 // validateAttach returns the refusal of an attach, or CodeOK. s is the session with its key, or
@@ -75,7 +100,7 @@ func (m *Machine) validateAttach(v *vhost, s *session, x *entry.AttachOwned) (Co
 	case x.Key != "" && x.Expect == entry.ExpectResume:
 		return CodeNotFound, "session not found: it has expired or never existed"
 	case x.Key != "" && x.SessionsMax > 0 && v.namedOf[principal(x.User, x.Owner)] >= x.SessionsMax:
-		return CodeNotAllowed, fmt.Sprintf("access to vhost '%s' refused for user '%s': session limit (%d) is reached",
+		return m.quotaCode(&x.Attach), fmt.Sprintf("access to vhost '%s' refused for user '%s': session limit (%d) is reached",
 			v.Name, x.User, x.SessionsMax)
 	}
 	if text := v.checkConnectionLimit(x.User); text != "" {
@@ -139,7 +164,7 @@ func (m *Machine) addSession(s *session) {
 		v.namedOf[s.principal()]++
 		s.indexSubscriber()
 		if !s.attached() {
-			v.detached++
+			s.countDetached(1)
 		}
 		s.timer = timer{table: tableSession, id: s.ID, owner: s}
 	}
@@ -193,7 +218,7 @@ func (m *Machine) detach(s *session, how ending) {
 	s.Left = m.header.Stamp
 	s.Adopt = 0
 	s.Crashed = how >= crashed && m.has(feature.AutoDeleteSurvivesCrash)
-	s.vhost.detached++
+	s.countDetached(1)
 	m.touch(s)
 }
 
@@ -255,7 +280,7 @@ func (m *Machine) end(s *session, how ending) {
 			delete(v.byKey, key)
 		}
 		if !s.attached() {
-			v.detached--
+			s.countDetached(-1)
 		}
 		v.namedOf[s.principal()]--
 		if v.namedOf[s.principal()] == 0 {

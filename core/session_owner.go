@@ -21,6 +21,12 @@ func principal(user, owner string) string {
 	return user + "\x00" + owner // no user name has a control character
 }
 
+// splitPrincipal is the inverse of principal.
+func splitPrincipal(principal string) (user, owner string) {
+	user, owner, _ = strings.Cut(principal, "\x00")
+	return user, owner
+}
+
 func (s *sessionRow) principal() string { return principal(s.User, s.Owner) }
 
 // OwnedSession describes a named session like NamedSession, but identifies an external user by

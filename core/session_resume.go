@@ -121,7 +121,7 @@ func (m *Machine) resume(s *session, x *entry.AttachOwned) {
 		m.counts.TakenOver++
 	} else {
 		m.counts.Resumed++
-		s.vhost.detached--
+		s.countDetached(-1)
 	}
 	if changed {
 		s.follow(s.Process)

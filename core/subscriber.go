@@ -135,7 +135,7 @@ func (m *Machine) applySubscriberOpen(x *entry.SubscriberOpen, loc message.Loc) 
 		m.applyChannelOpen(&entry.ChannelOpen{Ref: ref}, true)
 	}
 	h := m.channelOf(&ref)
-	if h == nil {
+	if h == nil || m.refusesWill(h, x) {
 		return
 	}
 	h.Confirm = true

@@ -11,6 +11,9 @@ func (a *audit) topics(v *vhost) {
 		inOrder(a, &l.series, func(x *storedMessage) uint64 { return x.ID }, "stored messages")
 		l.each(func(x *storedMessage) { a.must(l.find(x.Name) == x, "stored message %q is not found", x.Name) })
 		a.must(l.byName == nil || l.byName.Len() == l.len(), "the index of stored messages has extra elements")
+		var counted storedMessages
+		l.each(func(x *storedMessage) { counted.count(new(x.storedMessageRow), 1) })
+		a.must(l.bytes == counted.bytes && maps.Equal(l.usage, counted.usage), "the shares are %v, counted %v", l.usage, counted.usage)
 	}
 	a.must(v.retained.len() <= a.m.bounds.retained, "%d messages are retained", v.retained.len())
 	v.wills.each(func(x *storedMessage) {

@@ -48,7 +48,22 @@ func retainMany(x *tenant, n int) {
 
 var retainedPopulation = population{"retained messages", 1_000_000, 20_000, retainMany, []event{
 	client("none matches", subscribeTo("*."+longTopic)), client("all match", subscribeTo("#")), after("expired", 2_000_000), vhostDeleted,
+	{"deleted by an operator", deleteRetained},
 }}
+
+// deleteRetained deletes all retained messages, in the portions that the admin API uses.
+func deleteRetained(x *tenant) {
+	search := core.RetainedSearch{Vhost: "/", Exchange: "amq.topic"}
+	for more := true; more; more = search.From != "" {
+		portion, _ := x.m.Retained(search, 256)
+		x.each(len(portion.Messages), func(i int) entry.Command { return deletionOf(portion.Messages[i]) })
+		search.From = portion.Next
+	}
+}
+
+func deletionOf(x core.RetainedInfo) *entry.RetainedDelete {
+	return &entry.RetainedDelete{Ref: ref, Exchange: "amq.topic", Topic: x.Topic, Version: x.Version}
+}
 
 var willPopulation = population{"wills", 200_000, 15_000, attachSubscribers, []event{nodeDown, failover, vhostDeleted}}
 

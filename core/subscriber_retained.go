@@ -1,6 +1,7 @@
 package core
 
 import (
+	"cmp"
 	"strings"
 
 	"github.com/RaduBerinde/btreemap"
@@ -18,9 +19,12 @@ import (
 // name of the subscription that the copy was made for, shortened if it is longer than a routing key.
 const RemarkRetained = "x-retained-for"
 
-// NackRetained is the Name of an EffectNacked at the limit of retained messages. No queue has this
-// name.
-const NackRetained = "\n"
+// The Names of an EffectNacked at the vhost's limit of retained messages, and at the user's quota.
+// No queue has these names.
+const (
+	NackRetained     = "\n"
+	NackUserRetained = "\n\n"
+)
 
 // retainedScan is a subscription's progress through the retained messages. It is zero when done.
 type retainedScan struct {
@@ -39,6 +43,7 @@ func (m *Machine) publishAndRetain(h *channel, p *publication) bool {
 	v := h.session.vhost
 	name := m.retainedName(&p.record)
 	row := storedMessageRow{Name: name, Loc: p.loc, Size: uint32(len(x.Record)), Body: p.record.BodySize}
+	row.Principal = m.account(h.session.User, h.session.Owner)
 	meta := messageMeta{ttl: none}
 	meta.read(p.record.Properties, false)
 	if meta.ttl != none {
@@ -52,14 +57,13 @@ func (m *Machine) publishAndRetain(h *channel, p *publication) bool {
 	if name >= byTopic {
 		keyed = v.retained.find(nameByKey(string(p.record.Exchange), string(p.record.RoutingKey)))
 	}
-	if old == nil && keyed == nil && row.Body > 0 && v.retained.len() >= m.bounds.retained {
-		v.noteLimit(&m.work.Limits.Retained, "a publish of user", h.session.User)
-		if !h.Confirm { // the publisher cannot be told, so at least the present subscribers get the message
-			return m.applyPublish(p)
-		}
-		m.observeStopped(h, x, p.loc, IncidentRefused, "refused: the vhost had reached its limit of retained messages")
+	// A publisher without confirms cannot be told of a limit. Its message still reaches the present
+	// subscribers, and deletes the retained one, which would be out of date.
+	nack, incident := m.checkRetainedLimits(h.session, &row, cmp.Or(old, keyed))
+	if nack != "" && h.Confirm {
+		m.observeStopped(h, x, p.loc, IncidentRefused, incident)
 		m.dropParts(h)
-		m.confirm(h, EffectNacked, NackRetained)
+		m.confirm(h, EffectNacked, nack)
 		return false
 	}
 	if !m.applyPublish(p) {
@@ -68,13 +72,28 @@ func (m *Machine) publishAndRetain(h *channel, p *publication) bool {
 	if keyed != nil {
 		m.unretain(keyed)
 	}
-	if row.Body > 0 {
+	if row.Body > 0 && nack == "" {
 		m.observeUnretained(old, IncidentDeleted, textReplaced)
 		m.store(v, row, old)
 	} else if old != nil {
 		m.unretain(old)
 	}
 	return true
+}
+
+// checkRetainedLimits returns the Name of the nack and the text of the incident if a limit leaves no
+// room to retain a message, and otherwise "". old is the message that it replaces, or nil.
+func (m *Machine) checkRetainedLimits(s *session, x *storedMessageRow, old *storedMessage) (nack, incident string) {
+	switch v := s.vhost; {
+	case x.Body == 0:
+	case old == nil && v.retained.len() >= m.bounds.retained:
+		v.noteLimit(&m.work.Limits.Retained, "a publish of user", s.User)
+		return NackRetained, "refused: the vhost had reached its limit of retained messages"
+	case m.exceedsRetainedQuota(v, x, old):
+		v.noteLimit(&m.work.Limits.UserRetained, "user", s.User)
+		return NackUserRetained, "refused: its user had reached a limit of retained messages"
+	}
+	return "", ""
 }
 
 const textReplaced = "no longer retained, because a later message to its topic replaced or deleted it"

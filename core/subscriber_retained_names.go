@@ -26,6 +26,10 @@ func nameByTopic(exchange, name string) string {
 	return byTopic + exchange + "\n" + topic.Sortable(name)
 }
 
+// fitsInName reports whether an exchange's name can begin the name of a retained message. Any other
+// text could pass for another exchange, or for the start of a topic, and evade their permissions.
+func fitsInName(exchange string) bool { return exchange < byTopic && !strings.Contains(exchange, "\n") }
+
 // retainedName returns the name under which a message is to be retained.
 func (m *Machine) retainedName(r *message.Record) string {
 	if m.has(feature.ExactTopics) {

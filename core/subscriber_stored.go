@@ -22,6 +22,10 @@ type storedMessageRow struct {
 	Body    uint64 // bytes
 	Parts   []message.Part
 	Will    *willRow // nil for a retained message
+
+	// Principal is the user to whose quota the message counts. It is "" for a message that was stored
+	// without feature.UserQuotas.
+	Principal string
 }
 
 // storedMessage is a retained message or a will.
@@ -51,6 +55,18 @@ func (x *storedMessageRow) code(c *rowCoder) {
 	if isWill {
 		allocated(&x.Will).code(c)
 	}
+	if c.tail(x.Principal != "") {
+		c.str(&x.Principal)
+	}
+}
+
+// bytes returns the size of the message in the log, with its topic and properties.
+func (x *storedMessageRow) bytes() int64 {
+	sum := int64(x.Size)
+	for _, p := range x.Parts {
+		sum += int64(p.Size)
+	}
+	return sum
 }
 
 func (x *storedMessageRow) visit(visit func(message.Loc, uint32)) {
@@ -62,6 +78,11 @@ func (x *storedMessageRow) visit(visit func(message.Loc, uint32)) {
 type storedMessages struct {
 	series[*storedMessage]
 	byName *btreemap.BTreeMap[string, *storedMessage] // nil before the first message
+
+	// Invariant: bytes is the size of all messages, and usage has the share of each principal that
+	// has any.
+	bytes int64
+	usage map[string]usage
 }
 
 // find returns the message with a name, or nil.
@@ -101,6 +122,7 @@ func (v *vhost) indexStored(row storedMessageRow) *storedMessage {
 		l.byName = btreemap.New[string, *storedMessage](degree, strings.Compare)
 	}
 	l.add(x)
+	l.count(&x.storedMessageRow, 1)
 	l.byName.ReplaceOrInsert(x.Name, x)
 	return x
 }
@@ -121,6 +143,8 @@ func (m *Machine) store(v *vhost, row storedMessageRow, old *storedMessage) {
 	m.releaseContent(&old.storedMessageRow)
 	row.ID = old.ID
 	row.Name = old.Name // shares its memory with the index
+	old.list().count(&row, 1)
+	old.list().count(&old.storedMessageRow, -1)
 	old.storedMessageRow = row
 	m.touch(old)
 }
@@ -142,6 +166,7 @@ func (m *Machine) dropStored(x *storedMessage) {
 	m.releaseContent(&x.storedMessageRow)
 	x.gone = true
 	x.list().byName.Delete(x.Name)
+	x.list().count(&x.storedMessageRow, -1)
 	x.list().tidy()
 	m.touch(x)
 }

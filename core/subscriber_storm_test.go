@@ -51,15 +51,23 @@ func TestSubscribersMeetEverythingElse(t *testing.T) {
 func (x *storm) subscriberStep() {
 	all := slices.DeleteFunc(x.sessions(true), func(s core.SessionInfo) bool { return !strings.HasPrefix(s.Key, entry.SubscriberPrefix) })
 	if len(all) == 0 || x.coin(10) {
-		x.entry(uint64(1+x.one(2)), &entry.Attach{
+		attach := &entry.AttachWill{WillBytes: pick(x, uint32(0), 0, 30)}
+		attach.Attach = entry.Attach{
 			Vhost:       pick(x, "/", "/", "/", "w"),
 			User:        pick(x, "u", "u", "u", "v"),
 			Key:         entry.SubscriberPrefix + pick(x, "a", "b", "c"),
 			Expiry:      pick(x, uint32(0), 5, 3600, 3600),
 			Expect:      pick(x, entry.ExpectAny, entry.ExpectAny, entry.ExpectNew),
 			KeepOnClose: true,
-		})
+		}
+		x.entry(uint64(1+x.one(2)), attach)
 		return
+	}
+	if x.coin(100) {
+		limit := func(n int) uint64 { return uint64(x.one(n) * x.one(2)) }
+		x.control(&entry.Quotas{
+			ParkedSessions: limit(3), Wills: limit(3), WillBytes: limit(99), Retained: limit(4), RetainedBytes: limit(99),
+		})
 	}
 	s := pick(x, all...)
 	ref := entry.Ref{Session: s.ID, Epoch: s.Epoch, Channel: entry.ChannelReliable}
@@ -113,6 +121,11 @@ func (x *storm) subscriberCommands(ref entry.Ref, client string, look *core.Chan
 	}
 	if x.coin(4) {
 		sub = entry.Subscription{Name: "$share/g/" + filter, Exchange: sub.Exchange, Queue: "q shared " + key, Key: key, Shared: true}
+	}
+	if found, _ := x.d.Machine.Retained(core.RetainedSearch{Vhost: "/", Exchange: "amq.topic"}, 9); len(found.Messages) > 0 && x.coin(20) {
+		deletion := deletionOf(pick(x, found.Messages...))
+		deletion.Ref = ref
+		return []entry.Command{deletion}
 	}
 	switch x.one(10) {
 	case 0, 1, 2:

@@ -17,7 +17,18 @@ import (
 // protocols, and all other bindings, match by their keys.
 
 // TopicOf returns the topic of a message that was published over MQTT.
-func TopicOf(r *message.Record) string {
+func TopicOf(r *message.Record) string { return topic.Annotated(string(r.RoutingKey), originalOf(r)) }
+
+// QoSOf returns the QoS with which a retained message was published.
+func QoSOf(r *message.Record) uint8 {
+	if original := originalOf(r); len(original) > 0 {
+		return original[0]
+	}
+	return 0
+}
+
+// originalOf returns the value of a message's topic.Annotation, or nil.
+func originalOf(r *message.Record) []byte {
 	var h amqp10.Head
 	var original amqp10.Binary
 	if r.Form != message.FormAMQP091 && amqp10.ParseSections(r.Sections, &h) == nil {
@@ -26,7 +37,7 @@ func TopicOf(r *message.Record) string {
 		value, _ := annotations.Get(topic.Annotation)
 		original, _ = value.(amqp10.Binary)
 	}
-	return topic.Annotated(string(r.RoutingKey), original)
+	return original
 }
 
 // topicOf is TopicOf, charged to the work budget.

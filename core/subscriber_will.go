@@ -65,6 +65,21 @@ func (m *Machine) pauseWill(s *session) {
 	}
 }
 
+// refusesWill fails a session whose user has no room for its will, and reports whether it did. The
+// attach has passed the same check, but other connections may have taken the room since then.
+func (m *Machine) refusesWill(h *channel, x *entry.SubscriberOpen) bool {
+	s := h.session
+	text := m.checkWillQuota(s.vhost, &willRequest{s.User, s.Owner, s.Key, int64(len(x.Will)), s.State != StateNew})
+	if text == "" {
+		return false
+	}
+	if s.State == StateNew { // the client never learns of the session, so it ends with the connection
+		s.Expiry = 0
+	}
+	m.refuse(h, x.Kind(), CodeResourceError, text)
+	return true
+}
+
 // replaceWill stores a new connection's will. If the previous will is due, it is published first:
 // its timer could otherwise overwrite a retained message of the new connection.
 func (m *Machine) replaceWill(s *session, x *entry.SubscriberOpen, loc message.Loc) {
@@ -82,7 +97,8 @@ func (m *Machine) replaceWill(s *session, x *entry.SubscriberOpen, loc message.L
 		Delay: x.WillDelay, Retain: x.WillRetain, Trace: clone(x.WillTrace), Record: clone(x.Will),
 		User: s.User, Connection: s.Connection, Barred: s.Barred, Protocol: s.Protocol,
 	}
-	m.store(s.vhost, storedMessageRow{Name: s.Key, Loc: loc, Size: uint32(len(x.Will)), Will: will}, nil)
+	row := storedMessageRow{Name: s.Key, Loc: loc, Size: uint32(len(x.Will)), Will: will, Principal: m.account(s.User, s.Owner)}
+	m.store(s.vhost, row, nil)
 }
 
 // publishWill publishes a will through a stand-in for its session. The leader reports the publish,
@@ -92,6 +108,7 @@ func (m *Machine) publishWill(x *storedMessage) {
 	s := &session{vhost: x.vhost, sessionRow: sessionRow{
 		ID: WillSession, Node: m.header.Leader, Key: x.Name, User: w.User, Connection: w.Connection, Barred: w.Barred, Protocol: w.Protocol,
 	}}
+	_, s.Owner = splitPrincipal(x.Principal)
 	m.standIn = standIn{channel: &channel{session: s}}
 	p := m.publish
 	p.cmd = entry.Publish{Record: w.Record, Trace: w.Trace, Retain: w.Retain}

@@ -166,15 +166,16 @@ type vhost struct {
 	ready   uint64
 	unacked uint64
 
-	// sessions has the vhost's sessions, and the next three fields describe the named ones.
+	// sessions has the vhost's sessions, and the next four fields describe the named ones.
 	//
 	// Invariant: sessions is sorted by id. detached is the number of named sessions without a
-	// connection, and namedOf that of each user's named sessions. Outside a teardown, byKey has
-	// every named session.
-	sessions series[*session]
-	detached int
-	byKey    map[sessionKey]*session
-	namedOf  map[string]uint32
+	// connection, detachedOf that number for each user, and namedOf the number of each user's named
+	// sessions. Outside a teardown, byKey has every named session.
+	sessions   series[*session]
+	detached   int
+	detachedOf map[string]int
+	byKey      map[sessionKey]*session
+	namedOf    map[string]uint32
 
 	// clients describes the connections with each client id.
 	//
@@ -327,6 +328,7 @@ func newVhost(row vhostRow) *vhost {
 		consumer:    make(map[uint32]*consumer),
 		binding:     make(map[string]*binding),
 		byKey:       make(map[sessionKey]*session),
+		detachedOf:  make(map[string]int),
 		namedOf:     make(map[string]uint32),
 	}
 	for _, x := range row.Remains {

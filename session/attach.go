@@ -339,7 +339,7 @@ func (g *group) attach(ctx context.Context, cmd *entry.AttachOwned, s *Session) 
 	defer g.abandon(request)
 	cmd.Request = request
 	g.submitRecords() // limits and client ids must take this node's earlier connections into account
-	if err := g.submitter.Submit(encodeAttach(cmd), 1); err != nil {
+	if err := g.submitter.Submit(encodeAttach(cmd, s.willBytes), 1); err != nil {
 		return &Error{Code: core.CodeConnectionForced, Text: "node cannot reach the vhost's leader: " + err.Error()}
 	}
 	select {

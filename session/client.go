@@ -46,8 +46,10 @@ func (s *Session) identify(a Attach, cmd entry.Attach) *entry.AttachClient {
 
 // encodeAttach encodes x as the oldest kind of attach command that has all of its non-zero fields.
 // Every feature level can read a plain Attach.
-func encodeAttach(x *entry.AttachOwned) []byte {
+func encodeAttach(x *entry.AttachOwned, willBytes uint32) []byte {
 	switch {
+	case willBytes > 0:
+		return entry.Append(nil, &entry.AttachWill{AttachOwned: *x, WillBytes: willBytes})
 	case x.Owner != "" || x.Unreadable != "":
 		return entry.Append(nil, x)
 	case x.ClientID != "" || x.Parent != 0:

@@ -57,6 +57,8 @@ func (s *Session) checkAccess(cmd entry.Addressed) string {
 			return text
 		}
 		return a.May(auth.Write, auth.Queue, x.To)
+	case *entry.RetainedDelete:
+		return MayDeleteRetained(a, x.Exchange, x.Topic)
 	case *entry.Browse:
 		return a.May(auth.Read, auth.Queue, x.Queue)
 	case *entry.Get:

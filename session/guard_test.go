@@ -61,6 +61,7 @@ func TestEveryCommandNeedsItsPermission(t *testing.T) {
 		{&entry.Browse{Ref: ref, Queue: "q"}, "", "", "^q$"},
 		{&entry.QueuePause{Ref: ref, Name: "q"}, "^q$", "", ""},
 		{&entry.Move{Ref: ref, Queue: "q", To: "to"}, "", "^to$", "^q$"},
+		{&entry.RetainedDelete{Ref: ref, Exchange: "x", Topic: "a/b"}, "", "^x$", ""},
 		{&entry.Consume{Ref: ref, Queue: "q", Tag: "t"}, "", "", "^q$"},
 		{&entry.Get{Ref: ref, Queue: "q"}, "", "", "^q$"},
 	} {

@@ -86,6 +86,7 @@ type Session struct {
 	grant       Grant
 	dedup       *recogniser // nil if the session is anonymous or deduplication is off
 	will        *forwarding // the destination of a subscriber session's will, or nil
+	willBytes   uint32      // the size of that will, if the feature level lets the attach announce it
 	willRevoked atomic.Bool
 	takenOver   atomic.Bool // another connection has the session now
 

@@ -37,6 +37,9 @@ func (b *Broker) subscriberCommand(a Attach, s *Session, cmd entry.Attach) (entr
 			return cmd, err
 		}
 		s.will = &forwarding{exchange: string(will.Exchange), key: string(wholeKey(will))}
+		if s.reaches(feature.UserQuotas) {
+			s.willBytes = uint32(message.RecordBytes(will))
+		}
 	}
 	s.grant = Grant{Named: true, Expiry: a.Subscriber.Expiry}
 	cmd.Key = entry.SubscriberPrefix + a.ClientID
@@ -100,12 +103,15 @@ func wholeKey(rec *message.Record) []byte {
 
 // ExactTopics reports whether the session's group has feature.ExactTopics. It is safe from any
 // goroutine.
-func (s *Session) ExactTopics() bool {
+func (s *Session) ExactTopics() bool { return s.reaches(feature.ExactTopics) }
+
+// reaches reports whether the feature level of the session's group has a gate.
+func (s *Session) reaches(gate feature.Gate) bool {
 	if s.level == nil {
 		return true
 	}
 	level, _ := s.level(s.home.Group)
-	return feature.ExactTopics.In(level)
+	return gate.In(level)
 }
 
 // PublishTopic is Publish for a subscriber session; see entry.Publish for retain and receipt.
@@ -132,12 +138,7 @@ func (s *Session) CheckSubscription(x *entry.Subscription) *Error {
 // subscription's filter matches. A '+' can match a level of several words, which the '*' in the
 // permitted key does not.
 func (s *Session) narrow(x *entry.Subscription) *Error {
-	filter := topic.Filter{Text: topic.FilterOf(x.Name)}
-	var refusal string
-	if strings.Contains(filter.Text, "+") {
-		refusal = s.access.MayTopic(auth.Read, x.Exchange, filter.WideKey())
-	}
-	switch {
+	switch refusal := mayReadWidely(s.access, x.Exchange, topic.FilterOf(x.Name)); {
 	case refusal == "":
 		x.Options &^= entry.OptionNarrow
 	case s.access.Remote().RecentFailure() != nil:
@@ -146,6 +147,14 @@ func (s *Session) narrow(x *entry.Subscription) *Error {
 		x.Options |= entry.OptionNarrow
 	}
 	return nil
+}
+
+// mayReadWidely returns why a filter's '+' must not match levels of several words, or "".
+func mayReadWidely(a *auth.Access, exchange, filter string) string {
+	if !strings.Contains(filter, "+") {
+		return ""
+	}
+	return a.MayTopic(auth.Read, exchange, topic.Filter{Text: filter}.WideKey())
 }
 
 // CheckConsumer returns an error if the user may not consume from a queue.

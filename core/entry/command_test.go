@@ -35,7 +35,7 @@ func known() []Kind {
 		{KindRelax, KindRelax + 1},
 		{KindConsumerTimeout, KindConsumerTimeout + 1},
 		{KindSubscriberOpen, KindSubscriberSlow + 1},
-		{KindRetainedRead, KindRetainedRead + 1},
+		{KindRetainedRead, KindAttachWill + 1},
 	} {
 		for k := r[0]; k < r[1]; k++ {
 			all = append(all, k)

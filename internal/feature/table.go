@@ -280,6 +280,10 @@ const (
 	// After: they are matched and retained by their topics, which may have any length.
 	ExactTopics Gate = 5
 
+	// Before: entry.RetainedDelete is unknown.
+	// After: an operator can delete retained messages.
+	RetainedDeletion Gate = 5
+
 	// Before: a fenced cluster stays fenced.
 	// After: entry.LinkRevive makes it serve again, and raises the level itself.
 	Revive Gate = 5
@@ -295,6 +299,10 @@ const (
 	// Before: a full queue of QoS 0 subscriptions drops messages, and entry.SubscriberSlow is ignored.
 	// After: it drops them only if its client is slow or away, and otherwise slows its publishers down.
 	StretchedQueues Gate = 5
+
+	// Before: a user may have any share of a vhost's wills, retained messages and parked sessions.
+	// After: wills and retained messages record their user, and entry.Quotas limits each user.
+	UserQuotas Gate = 5
 
 	// Before: entry.RestorePut is refused, and entry.RestorePart is ignored.
 	// After: one vhost can be restored from a backup into a running cluster.

@@ -63,7 +63,25 @@ var (
 	Retained = &Limit{
 		Name: "retained messages of a vhost", Value: "1,000,000",
 		Effect: "A message for a new topic was not retained. At QoS 0 or as a will it was still delivered; otherwise it was refused.",
-		Remedy: "Delete retained messages by publishing empty ones, or give them a message expiry interval.",
+		Remedy: "Delete some with 'understudy retained delete', or give them a message expiry interval.",
+	}
+	UserRetained = &Limit{
+		Name: "retained messages of a user in a vhost", Value: "800,000 and 4 GiB by default",
+		Effect: "A message was not retained. At QoS 0 or as a will it was still delivered; otherwise it was refused.",
+		Remedy: "Delete some with 'understudy retained delete', " +
+			"or raise --mqtt-retained-per-user-max or --mqtt-retained-bytes-per-user-max.",
+	}
+	Wills = &Limit{
+		Name: "wills of a user in a vhost", Value: "500,000 and 128 MiB by default",
+		Effect: "A connection with a will was refused. Its session is unchanged.",
+		Remedy: "Have the clients use smaller wills or shorter will delays, " +
+			"or raise --mqtt-wills-per-user-max or --mqtt-will-bytes-per-user-max.",
+	}
+	ParkedSessions = &Limit{
+		Name: "parked sessions of a user in a vhost", Value: "500,000 by default",
+		Effect: "A connection with a new persistent session was refused. Existing sessions can be resumed.",
+		Remedy: "Have the clients keep their ids, close unused sessions with 'understudy sessions close', " +
+			"or raise --parked-sessions-per-user-max.",
 	}
 	Traces = &Limit{
 		Name: "traced messages of a group", Value: "100,000",

@@ -22,6 +22,19 @@ func FilterOf(name string) string {
 	return filter
 }
 
+// CheckWildcards returns the rule that a filter's wildcards break, or "".
+func CheckWildcards(filter string) string {
+	for level := range strings.SplitSeq(filter, "/") {
+		if len(level) > 1 && strings.ContainsAny(level, "+#") {
+			return "a wildcard must be a whole level"
+		}
+	}
+	if strings.Contains(filter, "#/") {
+		return "# must be the last level"
+	}
+	return ""
+}
+
 // IsPlain reports whether the words and wildcards of the filter's key are those of the filter.
 func (f Filter) IsPlain() bool { return !strings.ContainsAny(f.Text, ".*") }
 

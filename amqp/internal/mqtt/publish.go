@@ -154,8 +154,13 @@ func (s *sender) appendAcks(n uint32, nack *wire.Error) *wire.Error {
 // nackError explains a core.EffectNacked. It does not name the queue, which has another client's
 // id.
 func nackError(e *session.Event) *wire.Error {
-	if e.Name == core.NackRetained {
-		return wire.Errorf(wire.QuotaExceeded, "the vhost has reached its limit of retained messages: delete some")
+	const remedy = "delete some with 'understudy retained delete', or by publishing empty ones"
+	switch e.Name {
+	case core.NackRetained:
+		return wire.Errorf(wire.QuotaExceeded, "the vhost has reached its limit of retained messages: %s", remedy)
+	case core.NackUserRetained:
+		return wire.Errorf(wire.QuotaExceeded,
+			"the user has reached mqtt-retained-per-user-max or mqtt-retained-bytes-per-user-max: %s", remedy)
 	}
 	return wire.Errorf(wire.QuotaExceeded, "a queue for this topic is full and rejects messages: publish again later")
 }

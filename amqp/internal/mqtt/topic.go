@@ -63,13 +63,8 @@ func parseFilter(name string) (filter string, shared bool, err *wire.Error) {
 			return invalid("use $share/NAME/FILTER, without control characters, and without wildcards in NAME")
 		}
 	}
-	for level := range strings.SplitSeq(filter, "/") {
-		if len(level) > 1 && strings.ContainsAny(level, "+#") {
-			return invalid("a wildcard must be a whole level")
-		}
-	}
-	if strings.Contains(filter, "#/") {
-		return invalid("# must be the last level")
+	if rule := topic.CheckWildcards(filter); rule != "" {
+		return invalid(rule)
 	}
 	return filter, shared, nil
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/understudy-mq/understudy/amqp/endpoint"
 	"github.com/understudy-mq/understudy/cmd/internal/host/alarm"
 	"github.com/understudy-mq/understudy/cmd/internal/host/certs"
+	"github.com/understudy-mq/understudy/core"
 )
 
 // GroupsMax bounds the data groups of a cluster.
@@ -209,6 +210,12 @@ type Config struct {
 	SessionExpiryMax   int64  `yaml:"session-expiry-max" as:"whole-seconds"`
 	SessionsPerUserMax int64  `yaml:"sessions-per-user-max"`
 
+	ParkedSessionsPerUserMax    int64 `yaml:"parked-sessions-per-user-max"`
+	MQTTWillsPerUserMax         int64 `yaml:"mqtt-wills-per-user-max"`
+	MQTTWillBytesPerUserMax     int64 `yaml:"mqtt-will-bytes-per-user-max" as:"size"`
+	MQTTRetainedPerUserMax      int64 `yaml:"mqtt-retained-per-user-max"`
+	MQTTRetainedBytesPerUserMax int64 `yaml:"mqtt-retained-bytes-per-user-max" as:"size"`
+
 	OTLPEndpoint       string `yaml:"otlp-endpoint" as:"url"` // URL; "" is off, or what OTEL_EXPORTER_OTLP_ENDPOINT says
 	Trace              string `yaml:"trace" as:"sampling"`    // core.ParseSampling; "" is follow, or what OTEL_TRACES_SAMPLER says
 	TracesPerSecondMax int64  `yaml:"traces-per-second-max"`
@@ -232,6 +239,7 @@ func Default() Config {
 	tuning := endpoint.DefaultTuning()
 	mqtt := endpoint.DefaultMQTT()
 	stomp := endpoint.DefaultSTOMP()
+	quotas := core.DefaultQuotas()
 	return Config{
 		Data:           "./understudy-data",
 		NodeID:         1,
@@ -293,6 +301,12 @@ func Default() Config {
 		ProductName:        "rabbitmq",
 		SessionExpiryMax:   86400,
 		SessionsPerUserMax: 1_000_000,
+
+		ParkedSessionsPerUserMax:    int64(quotas.ParkedSessions),
+		MQTTWillsPerUserMax:         int64(quotas.Wills),
+		MQTTWillBytesPerUserMax:     int64(quotas.WillBytes),
+		MQTTRetainedPerUserMax:      int64(quotas.Retained),
+		MQTTRetainedBytesPerUserMax: int64(quotas.RetainedBytes),
 
 		ConsumerTimeoutSeconds: 1800,
 
@@ -481,6 +495,8 @@ func (c *Config) bindLimits(f *pflag.FlagSet) {
 		"maximum time that a session outlives its connection, in seconds or as a duration such as 12h")
 	f.Int64Var(&c.SessionsPerUserMax, "sessions-per-user-max", c.SessionsPerUserMax,
 		"maximum number of named sessions per user and vhost, connected or not")
+	f.Int64Var(&c.ParkedSessionsPerUserMax, "parked-sessions-per-user-max", c.ParkedSessionsPerUserMax,
+		"number of sessions without a connection, per user and vhost, at which new persistent sessions are refused")
 }
 
 func (c *Config) bindTracing(f *pflag.FlagSet) {

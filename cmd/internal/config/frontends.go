@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/understudy-mq/understudy/amqp/endpoint"
+	"github.com/understudy-mq/understudy/core/entry"
 )
 
 // pageOrigin matches an item of --web-origins in lower case.
@@ -36,6 +37,13 @@ func (c *Config) bindMQTT(f *pflag.FlagSet) {
 		"maximum size of an MQTT packet before the login (at most 1MiB)")
 	f.Int64Var(&c.MQTTPacketBytesMax, "mqtt-packet-bytes-max", c.MQTTPacketBytesMax,
 		"maximum size of an MQTT packet after the login; --max-message-bytes also applies")
+	f.Int64Var(&c.MQTTWillsPerUserMax, "mqtt-wills-per-user-max", c.MQTTWillsPerUserMax, "maximum number of wills per user and vhost")
+	f.Int64Var(&c.MQTTWillBytesPerUserMax, "mqtt-will-bytes-per-user-max", c.MQTTWillBytesPerUserMax,
+		"maximum total size of the wills per user and vhost, which every replica keeps in memory")
+	f.Int64Var(&c.MQTTRetainedPerUserMax, "mqtt-retained-per-user-max", c.MQTTRetainedPerUserMax,
+		"maximum number of retained messages per user and vhost")
+	f.Int64Var(&c.MQTTRetainedBytesPerUserMax, "mqtt-retained-bytes-per-user-max", c.MQTTRetainedBytesPerUserMax,
+		"maximum total size of the retained messages per user and vhost")
 	f.BoolVar(&c.MQTTKeepUnauthorized, "mqtt-keep-unauthorized", c.MQTTKeepUnauthorized,
 		"keep an MQTT client connected after a publish or subscription that its permissions do not allow")
 	f.BoolVar(&c.MQTTIgnoreColons, "mqtt-ignore-colons", c.MQTTIgnoreColons, "take MQTT user names literally, and not as VHOST:USER")
@@ -88,12 +96,27 @@ func (c *Config) bindWebSocket(f *pflag.FlagSet) {
 	f.StringVar(&c.WebTLSKey, "web-tls-key", c.WebTLSKey, "private key of --web-tls-cert (PEM)")
 }
 
+// Quotas returns the limits of each user in each vhost.
+func (c Config) Quotas() entry.Quotas {
+	return entry.Quotas{
+		ParkedSessions: uint64(c.ParkedSessionsPerUserMax),
+		Wills:          uint64(c.MQTTWillsPerUserMax),
+		WillBytes:      uint64(c.MQTTWillBytesPerUserMax),
+		Retained:       uint64(c.MQTTRetainedPerUserMax),
+		RetainedBytes:  uint64(c.MQTTRetainedBytesPerUserMax),
+	}
+}
+
 func (c Config) checkFrontEnds(f *Faults) {
 	checkRange(f, "mqtt-prefetch", c.MQTTPrefetch, 1, math.MaxUint16)
 	checkRange(f, "mqtt-session-expiry-max", c.MQTTSessionExpiryMax, 0, math.MaxUint32)
 	checkRange(f, "mqtt-topic-alias-max", c.MQTTTopicAliasMax, 0, math.MaxUint16)
 	checkRange(f, "mqtt-connect-bytes-max", c.MQTTConnectBytesMax, 1, FrameBytesMax)
 	checkRange(f, "mqtt-packet-bytes-max", c.MQTTPacketBytesMax, 1, MessageBytesMax)
+	checkRange(f, "mqtt-wills-per-user-max", c.MQTTWillsPerUserMax, 1, math.MaxUint32)
+	checkRange(f, "mqtt-will-bytes-per-user-max", c.MQTTWillBytesPerUserMax, 1, math.MaxInt64)
+	checkRange(f, "mqtt-retained-per-user-max", c.MQTTRetainedPerUserMax, 1, math.MaxUint32)
+	checkRange(f, "mqtt-retained-bytes-per-user-max", c.MQTTRetainedBytesPerUserMax, 1, math.MaxInt64)
 	checkRange(f, "stomp-frame-bytes-max", c.STOMPFrameBytesMax, 1, MessageBytesMax)
 	checkRange(f, "mqtt-login-timeout", c.MQTTLoginTimeout, 0.001, time.Hour.Seconds())
 	checkRange(f, "stomp-login-timeout", c.STOMPLoginTimeout, 0.001, time.Hour.Seconds())

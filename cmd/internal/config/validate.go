@@ -325,6 +325,7 @@ func (c Config) checkLimits(f *Faults) {
 	if c.SessionsPerUserMax < 1 || c.SessionsPerUserMax > math.MaxUint32 {
 		f.add("sessions-per-user-max", "%d is out of range: expected 1 to %d", c.SessionsPerUserMax, uint32(math.MaxUint32))
 	}
+	checkRange(f, "parked-sessions-per-user-max", c.ParkedSessionsPerUserMax, 1, math.MaxUint32)
 	if !(c.DrainSeconds >= 0 && c.DrainSeconds <= 3600) {
 		f.add("drain-seconds", "%v seconds is out of range: expected 0 to 1h", c.DrainSeconds)
 	}

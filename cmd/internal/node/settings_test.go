@@ -64,6 +64,10 @@ func TestEveryReloadableSettingTakesEffect(t *testing.T) {
 		_, body := nodetest.Ask(t, n, path)
 		return strings.Contains(body, text)
 	}
+	quotas := func() (q entry.Quotas) {
+		n.groups.View(1, func(m *core.Machine) { q = m.Quotas() })
+		return q
+	}
 	traced := func() bool {
 		return n.tracer.Begin(core.Sampling{Share: 1}, &message.Record{}, func() bool { return true }) != nil
 	}
@@ -83,6 +87,13 @@ func TestEveryReloadableSettingTakesEffect(t *testing.T) {
 		"sessions-per-user-max": {"1", func() bool { return !attaches("one") || !attaches("two") }},
 		"trace":                 {"off", func() bool { return n.tracer.Sampling().Off }},
 		"traces-per-second-max": {"1", func() bool { return slices.Contains([]bool{traced(), traced()}, false) }},
+
+		"parked-sessions-per-user-max":     {"3", func() bool { return quotas().ParkedSessions == 3 }},
+		"mqtt-wills-per-user-max":          {"4", func() bool { return quotas().Wills == 4 }},
+		"mqtt-will-bytes-per-user-max":     {"5KiB", func() bool { return quotas().WillBytes == 5<<10 }},
+		"mqtt-retained-per-user-max":       {"6", func() bool { return quotas().Retained == 6 }},
+		"mqtt-retained-bytes-per-user-max": {"7KiB", func() bool { return quotas().RetainedBytes == 7<<10 }},
+
 		"consumer-timeout-seconds": {"7", func() (ok bool) {
 			n.groups.View(1, func(m *core.Machine) { ok = m.HasConsumerTimeout(entry.ConsumerTimeout{Millis: 7000}) })
 			return ok

@@ -17,6 +17,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/diskspeed"
 	"github.com/understudy-mq/understudy/cmd/internal/site/autobackup"
 	"github.com/understudy-mq/understudy/cmd/internal/site/lastbackup"
+	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/internal/task"
 )
@@ -52,6 +53,7 @@ func (n *Node) startTasks() error {
 		n.pulls.Task(),
 		n.yieldTask(),
 		upkeep.ConsumerTimeoutTask(n.groups, func() float64 { return n.o.Live.Now().ConsumerTimeoutSeconds }, n.log),
+		upkeep.QuotasTask(n.groups, func() entry.Quotas { return n.o.Live.Now().Quotas() }, n.log),
 		upkeep.RetainedTopicsTask(n.groups, n.log),
 		n.levels.Task(),
 		vhosts.Task(n.groups, n.log, n.formed.Load),

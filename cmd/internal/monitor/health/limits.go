@@ -29,6 +29,7 @@ func allLimits(f *Facts) map[*limits.Limit]limits.Summary {
 			limits.Annotations: w.Limits.Annotations, limits.Cascades: w.Limits.Cascades, limits.Traces: w.Limits.Traces,
 			limits.SessionIDs: w.Limits.SessionIDs, limits.GroupIDs: w.Limits.GroupIDs, limits.ExchangeKeys: w.Limits.ExchangeKeys,
 			limits.InFlight: w.Limits.InFlight, limits.Incarnations: w.Limits.Incarnations, limits.Retained: w.Limits.Retained,
+			limits.UserRetained: w.Limits.UserRetained, limits.Wills: w.Limits.Wills, limits.ParkedSessions: w.Limits.ParkedSessions,
 		} {
 			if o.Count == 0 {
 				continue
