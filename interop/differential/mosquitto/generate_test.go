@@ -112,10 +112,16 @@ func (g *generator) next(d *device) {
 	}
 }
 
-// levels are the levels of topics. Several of them differ only after some normalization.
-var levels = []string{"a", "a", "b", "A", "", " ", "\u00e9", "e\u0301", "\ufeffa", "$x"}
+// families are sets of topic levels that a broker could confuse: by normalizing them, by turning
+// them into routing keys, or by shortening them.
+var families = [][]string{
+	{"a", "a", "b", "A", "", " ", "\u00e9", "e\u0301", "\ufeffa", "$x"},
+	{"a", "a", "a.a", "a.a", "a.", ".", "", "*", "a.*", "$x.a"},
+	{"a", "a.a", "*", strings.Repeat("a", 253), strings.Repeat("a", 300), strings.Repeat("a", 300) + ".a", strings.Repeat("\u00e9.", 90)},
+}
 
 func (g *generator) chooseTopics() {
+	levels := pick(g, families...)
 	few := []string{pick(g, levels...), pick(g, levels...), pick(g, levels...)}
 	for len(g.topics) < 5 {
 		var topic []string
