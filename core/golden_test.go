@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/understudy-mq/understudy/cmd/golden"
+	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/internal/ledger"
 	"github.com/understudy-mq/understudy/core/internal/ready"
 	"github.com/understudy-mq/understudy/core/message"
@@ -74,6 +75,14 @@ func TestPendingKeysLookAsTheirFormatSays(t *testing.T) {
 	golden.Check(t, "testdata/keys.golden", fmt.Sprintf("pending %x\n", c.buf))
 }
 
+func TestAttemptsLookAsTheirFormatSays(t *testing.T) {
+	begun := []entry.Attempt{{Tag: 300, QoS: 2, Retain: true, Identifiers: []uint32{301}}}
+	row, state := rowCoder{encoding: true}, rowCoder{encoding: true}
+	(&handshakesRow{attemptsRow: attemptsRow{Begun: begun, Epoch: 302, Unsent: []uint64{303}, UnsentFrom: 304}}).code(&row)
+	(&SubscriberState{NextTag: 302, Begun: begun, Unsent: []uint64{303}, ReportPending: true}).code(&state)
+	golden.Check(t, "testdata/attempts.golden", fmt.Sprintf("handshakes %x\nsubscriber state %x\n", row.buf, state.buf))
+}
+
 // The golden file has one stored row per table, with a distinct value in each field, under the
 // store's format version.
 func TestRowsLookAsTheirFormatSays(t *testing.T) {
@@ -95,6 +104,10 @@ func TestRowsLookAsTheirFormatSays(t *testing.T) {
 		})
 		if h, ok := o.(*channel); ok {
 			h.Pending[0].Key = nil // TestPendingKeysLookAsTheirFormatSays covers it
+		}
+		if k, ok := o.(*handshakes); ok {
+			k.attemptsRow = attemptsRow{} // TestAttemptsLookAsTheirFormatSays covers it
+			fields = fields[:slices.IndexFunc(fields, func(x rowField) bool { return x.name == ".Begun.Tag" })]
 		}
 		if x, ok := o.(*deferredCommand); ok {
 			x.Parts = nil // TestTasksLookAsTheirFormatSays covers them

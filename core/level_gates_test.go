@@ -127,6 +127,13 @@ var gateProbes = map[string]func(*testing.T, *coretest.Driver) any{
 		d.Batch(1, &entry.Attach{Vhost: "/", Key: entry.SubscriberPrefix + "c", Expiry: 60})
 		return len(d.Batch(1, &entry.SubscriberOpen{Ref: entry.Ref{Session: 3, Epoch: 1}}))
 	},
+	"number of replies to a report after a takeover": func(_ *testing.T, d *coretest.Driver) any {
+		first := entry.Ref{Session: 3, Epoch: 1, Channel: 1}
+		sub := deviceSubscribes(1, "t", false)
+		d.Batch(1, attachSubscriber("c"), &entry.SubscriberOpen{Ref: first}, sub, publishTo("amq.topic", "t", nil))
+		d.Batch(1, attachSubscriber("c"), &entry.SubscriberOpen{Ref: entry.Ref{Session: 3, Epoch: 2}})
+		return len(d.Batch(1, &entry.SubscriberSent{Ref: first, UnsentFrom: 1}))
+	},
 	"number of retained messages of two topics with one key": func(_ *testing.T, d *coretest.Driver) any {
 		own := entry.Ref{Session: 3, Epoch: 1, Channel: 1}
 		d.Batch(1, attachSubscriber("c"), &entry.SubscriberOpen{Ref: own},

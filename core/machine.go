@@ -452,6 +452,8 @@ func (m *Machine) apply(cmd entry.Command) {
 		m.applySubscriberUpdate(x)
 	case *entry.SubscriberSlow:
 		m.applySubscriberSlow(x)
+	case *entry.SubscriberSent:
+		m.applySubscriberSent(x)
 	case *entry.Subscribe:
 		m.applySubscribe(x)
 	case *entry.Unsubscribe:

@@ -142,17 +142,18 @@ func (m *Machine) settleTag(h *channel, tag uint64, outcome entry.Outcome, gathe
 	case entry.Released, entry.Modified:
 		m.giveBack(h, tag, outcome)
 	case entry.Rejected, entry.Declined:
-		m.discard(h, tag, outcome)
+		m.discard(h, tag, outcome, "rejected")
 	default:
 		m.drop(h, tag)
 	}
 }
 
-// discard ends a delivery that was rejected without requeue, and dead-letters its message.
-func (m *Machine) discard(h *channel, tag uint64, outcome entry.Outcome) {
+// discard ends a delivery that was rejected without requeue, and dead-letters its message. text is
+// for the message history.
+func (m *Machine) discard(h *channel, tag uint64, outcome entry.Outcome, text string) {
 	r, q := m.takeFlight(h, tag)
 	if m.observer != nil {
-		m.observer.flight(IncidentRejected, h, r, "rejected")
+		m.observer.flight(IncidentRejected, h, r, text)
 	}
 	m.settled(StepRejected, h, tag, &r.Ref, r.Queue)
 	if q == nil {
@@ -182,8 +183,12 @@ func (m *Machine) drop(h *channel, tag uint64) {
 }
 
 // giveBack requeues a delivery at its original position. It drops a no-ack delivery, and one whose
-// queue was deleted.
+// queue was deleted. It dead-letters one that no other client may get.
 func (m *Machine) giveBack(h *channel, tag uint64, outcome entry.Outcome) {
+	if h.session.subscriber != nil && h.staysWithClient(tag) {
+		m.discard(h, tag, entry.Declined, "not given to another client, because it was sent at QoS 2")
+		return
+	}
 	r, q := m.takeFlight(h, tag)
 	if m.observer != nil {
 		m.observer.returned(h, q, r, m.cause)

@@ -26,7 +26,7 @@ type subscriber struct {
 	byBinding     []*subscription // the same, in the order of compareBindings
 	bytes         int             // total size of the subscriptions
 	noLocal       int             // subscriptions that skip the session's own publishes
-	handshakes    *handshakes     // nil before the first exactly-once transfer
+	handshakes    *handshakes     // nil before the first exactly-once transfer or entry.SubscriberSent
 }
 
 // topics is a vhost's state for subscriber sessions.
@@ -140,12 +140,27 @@ func (m *Machine) applySubscriberOpen(x *entry.SubscriberOpen, loc message.Loc) 
 	}
 	h.Confirm = true
 	m.replaceWill(s, x, loc)
+	m.replyWithState(h, x.Kind())
+}
+
+// replyWithState sends a SubscriberState on the session's reliable channel.
+func (m *Machine) replyWithState(h *channel, kind entry.Kind) {
+	s, recorded := h.session, m.has(feature.RecordedAttempts)
 	m.steps += 2*s.subscriber.teardownSteps() + s.subscriber.bytes/4
-	if e := m.reply(h, x.Kind(), false); e != nil {
-		c := rowCoder{encoding: true}
-		s.subscriberState().code(&c)
-		e.Text = string(c.buf)
+	if recorded {
+		m.steps += (h.flight.Len() + len(h.begun())) * stepsVisit
 	}
+	e := m.reply(h, kind, false)
+	if e == nil {
+		return
+	}
+	state := s.subscriberState()
+	if recorded {
+		h.describeAttempts(state)
+	}
+	c := rowCoder{encoding: true}
+	state.code(&c)
+	e.Text = string(c.buf)
 }
 
 func (m *Machine) applySubscriberUpdate(x *entry.SubscriberUpdate) {
@@ -176,6 +191,16 @@ type SubscriberState struct {
 	// Incomplete has the packet ids of the deliveries that were received and not completed, oldest
 	// first.
 	Incomplete []uint16
+
+	// NextTag is the tag of the next new delivery. Without feature.RecordedAttempts it is 0, and the
+	// following fields are not set.
+	NextTag uint64
+	// Begun has the unsettled deliveries that were certainly sent, and Unsent those that certainly
+	// were not. Both are sorted by tag.
+	Begun  []entry.Attempt
+	Unsent []uint64
+	// ReportPending is set if the connection that was taken over has not made its final report.
+	ReportPending bool
 }
 
 func (x *SubscriberState) code(c *rowCoder) {
@@ -183,9 +208,15 @@ func (x *SubscriberState) code(c *rowCoder) {
 	codeEach(c, &x.Broken, c.subscription)
 	codeEach(c, &x.Consumers, c.subscription)
 	codeEach(c, &x.Incomplete, c.u16)
+	if c.tail(x.NextTag != 0) {
+		c.u64(&x.NextTag)
+		codeEach(c, &x.Begun, c.attempt)
+		c.u64s(&x.Unsent)
+		c.boolean(&x.ReportPending)
+	}
 }
 
-// SubscriberState decodes the reply to an entry.SubscriberOpen. Errors wrap ErrRow.
+// SubscriberState decodes the reply to an entry.SubscriberOpen or entry.SubscriberSent. Errors wrap ErrRow.
 func (e *Effect) SubscriberState() (x SubscriberState, err error) {
 	c := rowCoder{buf: []byte(e.Text)}
 	x.code(&c)

@@ -20,9 +20,10 @@ type handshakesRow struct {
 	Session    uint64
 	Receipts   []byte   // of the publishes that are not released; big-endian and sorted
 	Incomplete []uint16 // see SubscriberState
+	attemptsRow
 }
 
-// handshakes is the state of a session's exactly-once transfers.
+// handshakes is the state of a session's unfinished transfers.
 type handshakes struct {
 	meta
 	handshakesRow
@@ -34,6 +35,7 @@ func (k *handshakesRow) code(c *rowCoder) {
 	c.u64(&k.Session)
 	c.bytes(&k.Receipts)
 	codeEach(c, &k.Incomplete, c.u16)
+	k.attemptsRow.code(c)
 }
 
 // search returns the receipt with a packet id, or 0, and the offset at which it belongs.
@@ -109,6 +111,9 @@ func (m *Machine) applyHandshake(x *entry.Handshake) {
 		if h.unsettled(x.Tag) {
 			m.drop(h, x.Tag)
 		}
+	case entry.OrphansRequested:
+		m.resendOrphans(h)
+		return
 	default:
 		k.Incomplete = slices.DeleteFunc(k.Incomplete, func(id uint16) bool { return id == x.ID })
 		return

@@ -137,7 +137,8 @@ func (x *storm) subscriberCommands(ref entry.Ref, client string, look *core.Chan
 		return []entry.Command{&entry.Unsubscribe{Ref: ref, Name: sub.Name}}
 	case 4, 5:
 		return []entry.Command{
-			&entry.Handshake{Ref: ref, Step: entry.HandshakeStep(x.one(3)), ID: uint16(1 + x.one(3)), Tag: x.anyTag(look)},
+			&entry.SubscriberSent{Ref: ref, Begun: []entry.Attempt{{Tag: x.anyTag(look), QoS: 2}}, UnsentFrom: uint64(x.one(2))},
+			&entry.Handshake{Ref: ref, Step: entry.HandshakeStep(x.one(4)), ID: uint16(1 + x.one(3)), Tag: x.anyTag(look)},
 		}
 	case 6:
 		return []entry.Command{

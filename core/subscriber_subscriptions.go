@@ -296,6 +296,7 @@ func (m *Machine) leaveShared(h *channel, queue string) {
 		c := h.consumers[at]
 		m.removeConsumer(c)
 		m.unlistConsumer(c)
+		m.resendOrphans(h)
 		m.giveBackOwed(c)
 		m.autoDelete(c.queue)
 	}

@@ -197,6 +197,14 @@ func (s *Session) Accept(channel uint16, first, last uint64) {
 	_ = s.submitRelaxed(entry.AppendSettle(nil, &entry.Settle{Ref: s.ref(channel), First: first, Last: last}), 1, false)
 }
 
+// ReportSent submits a report of the connection's deliveries, also after a takeover. The group must
+// have feature.RecordedAttempts. It is safe from any goroutine. If it fails, the next connection takes
+// all deliveries for repeats.
+func (s *Session) ReportSent(x *entry.SubscriberSent) {
+	x.Ref = s.ref(entry.ChannelReliable)
+	_ = s.submitRelaxed(entry.Append(nil, x), 1, !s.takenOver.Load()) // only a takeover waits for the report
+}
+
 // revokedWill returns why the user may no longer publish the session's will, or "". The end of a
 // credential revokes no will, because it ends the connection like a network failure. It is safe
 // from any goroutine.

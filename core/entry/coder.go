@@ -113,3 +113,19 @@ func (c *coder) str(v *string) {
 	c.bytes(&b)
 	*v = string(b)
 }
+
+// codeEach codes a list. Each element takes at least one byte.
+func codeEach[T any](c *coder, list *[]T, code func(*T)) {
+	n := uint64(len(*list))
+	c.u64(&n)
+	switch {
+	case c.encoding || n == 0:
+	case n > uint64(len(c.buf)):
+		c.fail("invalid count")
+	default:
+		*list = make([]T, n)
+	}
+	for i := range *list {
+		code(&(*list)[i])
+	}
+}

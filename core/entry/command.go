@@ -423,6 +423,7 @@ var makers = [256]func() Command{
 	KindUnsubscribe:          func() Command { return new(Unsubscribe) },
 	KindHandshake:            func() Command { return new(Handshake) },
 	KindSubscriberSlow:       func() Command { return new(SubscriberSlow) },
+	KindSubscriberSent:       func() Command { return new(SubscriberSent) },
 }
 
 // Append appends an encoded command to dst.

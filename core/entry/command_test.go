@@ -34,7 +34,7 @@ func known() []Kind {
 		{KindRestorePut, kindRestoreEnd},
 		{KindRelax, KindRelax + 1},
 		{KindConsumerTimeout, KindConsumerTimeout + 1},
-		{KindSubscriberOpen, KindSubscriberSlow + 1},
+		{KindSubscriberOpen, KindSubscriberSent + 1},
 		{KindRetainedRead, KindAttachWill + 1},
 	} {
 		for k := r[0]; k < r[1]; k++ {
@@ -99,7 +99,16 @@ func fill(t testing.TB, l leaf, n int) {
 	case reflect.String:
 		v.SetString(fmt.Sprintf("text\x00%d", n))
 	case reflect.Slice:
-		v.SetBytes(fmt.Appendf(nil, "bytes\xff%d", n))
+		if v.Type().Elem().Kind() == reflect.Uint8 {
+			v.SetBytes(fmt.Appendf(nil, "bytes\xff%d", n))
+			return
+		}
+		v.Set(reflect.MakeSlice(v.Type(), 1, 1))
+		fill(t, leaf{name: l.name, value: v.Index(0)}, n)
+	case reflect.Struct:
+		for i := range v.NumField() {
+			fill(t, leaf{name: l.name, value: v.Field(i)}, n+i)
+		}
 	default:
 		t.Fatalf("field %s: fill does not know %s", l.name, v.Type())
 	}

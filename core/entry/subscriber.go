@@ -8,6 +8,7 @@ const (
 	KindUnsubscribe
 	KindHandshake
 	KindSubscriberSlow // needs feature.StretchedQueues
+	KindSubscriberSent // needs feature.RecordedAttempts
 )
 
 // SubscriberPrefix starts the key of a subscriber session: a named session that also has
@@ -73,7 +74,16 @@ const (
 	PublishReleased   HandshakeStep = iota // the client will not repeat its publish; forgets the Receipt
 	DeliveryReceived                       // settles the delivery, and stores its packet id
 	DeliveryCompleted                      // forgets the delivery's packet id; has no reply
+	OrphansRequested                       // repeats the begun deliveries whose consumers have ended; has no reply
 )
+
+// Attempt describes the packet in which a delivery was first sent. A repeat must equal it.
+type Attempt struct {
+	Tag         uint64
+	QoS         uint8
+	Retain      bool
+	Identifiers []uint32 // of the subscriptions
+}
 
 type (
 	// SubscriberOpen is the first command after a subscriber session is attached. It opens both
@@ -98,6 +108,16 @@ type (
 	SubscriberSlow struct {
 		Ref
 		Slow bool
+	}
+	// SubscriberSent reports which unsettled deliveries a connection has sent. It may follow the takeover
+	// of that connection. The new connection then gets a reply with a new core.SubscriberState.
+	SubscriberSent struct {
+		Ref
+		Begun []Attempt // adds to the earlier reports
+		// A connection's final report sets UnsentFrom. No connection has sent the deliveries from that
+		// tag on, or those in Unsent.
+		Unsent     []uint64
+		UnsentFrom uint64
 	}
 	// Subscribe adds a subscription, or replaces the one with the same name. A failure does not close
 	// the channel: the reply has its Code and Text.
@@ -126,6 +146,7 @@ type (
 func (*SubscriberOpen) Kind() Kind   { return KindSubscriberOpen }
 func (*SubscriberUpdate) Kind() Kind { return KindSubscriberUpdate }
 func (*SubscriberSlow) Kind() Kind   { return KindSubscriberSlow }
+func (*SubscriberSent) Kind() Kind   { return KindSubscriberSent }
 func (*Subscribe) Kind() Kind        { return KindSubscribe }
 func (*Unsubscribe) Kind() Kind      { return KindUnsubscribe }
 func (*Handshake) Kind() Kind        { return KindHandshake }
@@ -148,6 +169,18 @@ func (x *SubscriberUpdate) code(c *coder) {
 func (x *SubscriberSlow) code(c *coder) {
 	x.Ref.code(c)
 	c.boolean(&x.Slow)
+}
+
+func (x *SubscriberSent) code(c *coder) {
+	x.Ref.code(c)
+	codeEach(c, &x.Begun, func(a *Attempt) {
+		c.u64(&a.Tag)
+		c.u8(&a.QoS)
+		c.boolean(&a.Retain)
+		codeEach(c, &a.Identifiers, c.u32)
+	})
+	codeEach(c, &x.Unsent, c.u64)
+	c.u64(&x.UnsentFrom)
 }
 
 func (x *Subscribe) code(c *coder) {

@@ -280,6 +280,10 @@ const (
 	// After: they are matched and retained by their topics, which may have any length.
 	ExactTopics Gate = 5
 
+	// Before: entry.SubscriberSent is ignored, so every unsettled MQTT delivery may have been sent.
+	// After: a subscriber session records which deliveries were sent, and with which options.
+	RecordedAttempts Gate = 5
+
 	// Before: entry.RetainedDelete is unknown.
 	// After: an operator can delete retained messages.
 	RetainedDeletion Gate = 5

@@ -19,9 +19,10 @@ const (
 
 // delivery is a message of QoS 1 or 2 that the client has not finished acknowledging.
 type delivery struct {
-	tag    uint64
-	awaits wire.Type // Puback, Pubrec or Pubcomp
-	shared bool
+	entry.Attempt           // zero if this connection has sent only a PUBREL
+	awaits        wire.Type // Puback, Pubrec or Pubcomp
+	shared        bool
+	unrecorded    bool // the next report must have the Attempt
 }
 
 // packetID derives a delivery's packet id from its tag, which is replicated. Tags jump by 1<<32 at
@@ -60,11 +61,11 @@ func (r *receiver) acknowledge(t wire.Type, in *wire.Reader) *wire.Error {
 	case t == wire.Pubcomp:
 		r.commands.DoLater(&entry.Handshake{Ref: ref, Step: entry.DeliveryCompleted, ID: id})
 	case failed:
-		r.commands.Settle(ref.Channel, entry.Rejected, false, d.tag, d.tag)
+		r.commands.Settle(ref.Channel, entry.Rejected, false, d.Tag, d.Tag)
 	case t == wire.Pubrec:
-		r.commands.Do(&entry.Handshake{Ref: ref, Step: entry.DeliveryReceived, ID: id, Tag: d.tag})
+		r.commands.Do(&entry.Handshake{Ref: ref, Step: entry.DeliveryReceived, ID: id, Tag: d.Tag})
 	default:
-		r.commands.Settle(ref.Channel, entry.Accepted, false, d.tag, d.tag)
+		r.commands.Settle(ref.Channel, entry.Accepted, false, d.Tag, d.Tag)
 		r.acks++
 		if d.shared {
 			r.acks = urgentAcks
@@ -82,7 +83,9 @@ func (r *receiver) advance(t wire.Type, id uint16, failed bool) (d delivery, kno
 		delete(r.unreleased, id)
 	case d.awaits != t:
 	case t == wire.Pubrec && !failed:
-		r.inFlight[id] = delivery{awaits: wire.Pubcomp}
+		received := d
+		received.awaits = wire.Pubcomp
+		r.inFlight[id] = received
 	default:
 		delete(r.inFlight, id)
 		r.wakes = r.wakes || r.stalled
@@ -90,12 +93,16 @@ func (r *receiver) advance(t wire.Type, id uint16, failed bool) (d delivery, kno
 	return d, d.awaits == t
 }
 
-// hasRoom reports whether the client's window has room for a delivery, and its packet id is free.
-func (s *sender) hasRoom(tag uint64) bool {
+// admit reports whether the client's window has room for a delivery, and its packet id is free. If
+// so, the delivery no longer counts as unsent.
+func (s *sender) admit(e *session.Event) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	_, used := s.inFlight[packetID(tag)]
-	s.stalled = used || len(s.inFlight) >= s.window
+	_, used := s.inFlight[packetID(e.Tag)]
+	s.stalled = used || len(s.inFlight) >= s.window || s.unsent.final
+	if !s.stalled {
+		s.unsent.take(e)
+	}
 	return !s.stalled
 }
 
@@ -127,7 +134,7 @@ func (s *sender) answerStrayPubrec(id uint16) {
 	s.mu.Lock()
 	_, used := s.inFlight[id]
 	s.mu.Unlock()
-	if !used && s.owed <= 0 {
+	if !used && s.history.owed <= 0 {
 		s.appendAck(wire.Pubrel, id, &wire.Error{Reason: wire.UnknownPacketID})
 	}
 }

@@ -14,7 +14,8 @@ import (
 type connection struct {
 	*endpoint.Conn
 	opts *endpoint.Options
-	// opened passes the session's state to the receiver, or nil if the connection closes first.
+	// opened passes the session's state to the receiver, or nil if the connection closes first. A second
+	// state can follow a takeover.
 	opened   chan *core.SubscriberState
 	finished bool               // no more input is needed; belongs to the reading goroutine
 	commands *endpoint.Commands // nil before the attach; belongs to the reading goroutine
@@ -25,6 +26,7 @@ type connection struct {
 	unreleased map[uint16]struct{} // packet ids of this connection's QoS 2 publishes, until their PUBREL
 	inFlight   map[uint16]delivery // by packet id
 	stalled    bool                // the sender waits for an acknowledgement
+	unsent     unsent
 }
 
 // awaitedMax limits the publishes, and the topic filters, that await their results. A client has no
@@ -58,14 +60,24 @@ type (
 
 // New returns the MQTT Protocol for a connection from which nothing has been read.
 func New(c *endpoint.Conn, opts *endpoint.Options) endpoint.Protocol {
-	shared := &connection{Conn: c, opts: opts, opened: make(chan *core.SubscriberState, 1)}
+	shared := &connection{Conn: c, opts: opts, opened: make(chan *core.SubscriberState, 2)}
+	r := &receiver{connection: shared, intake: session.NewIntake(opts.Flow, opts.MaxMessageBytes)}
 	return endpoint.Protocol{
 		Name:       "MQTT",
-		Receiver:   &receiver{connection: shared, intake: session.NewIntake(opts.Flow, opts.MaxMessageBytes)},
+		Receiver:   r,
 		Sender:     &sender{connection: shared, traced: c.Traced()},
-		Close:      func(e *session.Error) any { return e },
+		Close:      r.closeNotice,
 		LogTimeout: logTimeout,
 	}
+}
+
+// closeNotice implements endpoint.Protocol.Close. A successor waits for the final report, which must
+// therefore not depend on a sender whose socket may be stuck.
+func (r *receiver) closeNotice(e *session.Error) any {
+	if e.Taken {
+		r.Call(r.endDeliveries)
+	}
+	return e
 }
 
 func logTimeout(log *slog.Logger, c endpoint.Info) {

@@ -192,19 +192,21 @@ func (r *receiver) attach(c *wire.ConnectPacket, vhost, user string) *wire.Error
 func (r *receiver) resume(c *wire.ConnectPacket) *wire.Error {
 	var state *core.SubscriberState
 	if r.session.Flush() == nil {
-		select {
-		case state = <-r.opened:
-		case <-time.After(r.opts.HandshakeTimeout):
-		}
+		state = r.awaitState(r.opts.HandshakeTimeout)
 	}
 	if state == nil {
 		return wire.Errorf(wire.Unavailable, "the vhost's Raft leader or synchronous standby does not respond: connect again")
 	}
+	state = r.inherit(state)
+	deleted := len(state.Broken) > 0 // an operator who deletes a queue also discards its unacknowledged messages
 	revoked, err := r.revoked(state)
 	if err != nil {
 		return err
 	}
 	r.Outbox().Notify(accepted{r.session, state, r.connackProperties(c)})
+	if len(state.Begun) > 0 && !deleted {
+		r.commands.Do(&entry.Handshake{Ref: entry.Ref{Channel: entry.ChannelReliable}, Step: entry.OrphansRequested})
+	}
 	for _, name := range slices.Sorted(maps.Keys(revoked)) {
 		r.remove(request{}, name)
 		queue := queueName(name, "")
@@ -224,6 +226,16 @@ func (r *receiver) resume(c *wire.ConnectPacket) *wire.Error {
 		}
 	}
 	return nil
+}
+
+// awaitState returns the session's next state, or nil after limit or the end of the connection.
+func (r *receiver) awaitState(limit time.Duration) *core.SubscriberState {
+	select {
+	case state := <-r.opened:
+		return state
+	case <-time.After(limit):
+		return nil
+	}
 }
 
 // revoked returns the names of the subscriptions that the user may no longer have. It refuses a
@@ -280,6 +292,7 @@ func (r *receiver) disconnect(in *wire.Reader) *wire.Error {
 	}
 	r.commands.Do(&entry.SubscriberUpdate{CancelWill: reason == wire.Success, SetExpiry: changes, Expiry: expiry})
 	r.Status().Closing.Store(true)
+	r.endDeliveries()
 	r.commands.End()
 	r.finished = true
 	return nil

@@ -21,6 +21,8 @@ type outgoing struct {
 	expired   bool
 	publisher string // the client id in annotationPublisher, or ""
 	matched   []*entry.Subscription
+
+	identifiers []uint32 // of the subscriptions
 }
 
 // heldRecordBytes is the size up to which a held delivery keeps its record in memory.
@@ -30,7 +32,7 @@ func (s *sender) deliverOrHold(e *session.Event) {
 	switch {
 	case s.owesSuback():
 		s.afterSuback = keep(s.afterSuback, e)
-	case e.NoAck, len(s.held) == 0 && s.hasRoom(e.Tag):
+	case e.NoAck, len(s.held) == 0 && s.admit(e):
 		s.deliver(e, e.Resent)
 	default:
 		s.held = keep(s.held, e)
@@ -59,7 +61,7 @@ func (s *sender) deliverAfterSuback() {
 }
 
 func (s *sender) deliverHeld() {
-	for len(s.held) > 0 && !s.closed && s.hasRoom(s.held[0].Tag) {
+	for len(s.held) > 0 && !s.closed && s.admit(&s.held[0]) {
 		s.deliver(&s.held[0], true)
 		shift(&s.held)
 	}
@@ -76,52 +78,51 @@ func (s *sender) deliver(e *session.Event, waited bool) {
 		s.close(wire.Errorf(wire.Unspecified, "cannot read message %d: see the node's log", e.Number))
 		return
 	}
-	wanted := s.applySubscriptions(e, o)
-	position := s.countResent(e, o.QoS)
-	switch {
-	case e.Resent && o.QoS == 0: // the client may have it already
-		wanted = false
-	case position > 0 && position <= s.window: // the client may be waiting to release the packet id
-	case position > 0 && position <= int(s.opts.MQTT.Prefetch) && o.expired: // an earlier connection's window may have been larger
-		s.release(e.Tag)
-		return
-	case waited && o.expired:
-		wanted = false
+	first, repeats := s.history.lookUp(e)
+	o.Duplicate = repeats
+	wanted := s.applyOptions(e, o, first)
+	// begun is set if the client probably has the packet id, and mayHaveID if that is possible.
+	begun, mayHaveID := first != nil, first != nil
+	if repeats && o.QoS > 0 {
+		position := s.history.position(e.Name, o.QoS)
+		begun = begun || position <= s.window
+		mayHaveID = begun || position <= int(s.opts.MQTT.Prefetch) // an earlier connection's window may have been larger
 	}
-	wanted = wanted && o.Size(s.version, int(o.record.BodySize)) <= s.packetBytes
+	stale := waited && o.expired && !begun
+	mayDouble := repeats && o.QoS == 0
+	wanted = wanted && !stale && !mayDouble && o.Size(s.version, int(o.record.BodySize)) <= s.packetBytes
 	switch {
 	case e.NoAck:
 		s.reports.Add(e)
+	case !wanted && o.QoS == 2 && mayHaveID:
+		s.release(e.Tag)
 	case !wanted || o.QoS == 0:
 		s.unawaited = append(s.unawaited, e.Tag)
 	default:
-		o.ID = packetID(e.Tag)
-		awaits := [...]wire.Type{1: wire.Puback, 2: wire.Pubrec}[o.QoS]
-		s.track(o.ID, delivery{tag: e.Tag, awaits: awaits, shared: len(o.matched) > 0 && o.matched[0].Shared})
+		s.awaitAcknowledgement(e.Tag, o)
 	}
 	if wanted {
-		o.Duplicate = e.Resent
 		s.traced.Add(e, &o.record)
 		s.appendPublish(o)
 	}
 }
 
-// countResent counts a delivery of an earlier connection. For QoS 2 it returns the delivery's
-// position among those from its queue, from 1, and otherwise 0. A QoS 2 delivery stays in the window
-// until its settlement is replicated, so one whose position is beyond the window was never sent.
-func (s *sender) countResent(e *session.Event, qos byte) (position int) {
-	if !e.Resent {
-		return 0
+// awaitAcknowledgement gives a delivery of QoS 1 or 2 its packet id, and tracks it.
+func (s *sender) awaitAcknowledgement(tag uint64, o *outgoing) {
+	d := delivery{
+		Attempt:    entry.Attempt{Tag: tag, QoS: o.QoS, Retain: o.Retain},
+		awaits:     [...]wire.Type{1: wire.Puback, 2: wire.Pubrec}[o.QoS],
+		shared:     len(o.matched) > 0 && o.matched[0].Shared,
+		unrecorded: len(o.identifiers) <= recordedIdentifiersMax,
 	}
-	s.owed--
-	if qos < 2 {
-		return 0
+	if d.unrecorded {
+		d.Identifiers = append(d.Identifiers, o.identifiers...)
 	}
-	if s.resent == nil {
-		s.resent = map[string]int{}
+	if d.shared && o.QoS == 2 {
+		s.mustRecord = true
 	}
-	s.resent[e.Name]++
-	return s.resent[e.Name]
+	o.ID = packetID(tag)
+	s.track(o.ID, d)
 }
 
 // read loads and converts a delivery's message.
@@ -158,13 +159,30 @@ func retainedFor(e *session.Event) string {
 	return name
 }
 
+// applyOptions adapts a message to its first attempt, or if that is nil to the present subscriptions.
+// It reports whether the client gets the message.
+func (s *sender) applyOptions(e *session.Event, o *outgoing, first *entry.Attempt) (wanted bool) {
+	retained := retainedFor(e)
+	wanted = s.match(e.Name, retained, o)
+	o.identifiers = o.identifiers[:0]
+	if first == nil {
+		wanted = s.applySubscriptions(e, o, retained != "") && wanted
+	} else {
+		o.QoS = first.QoS
+		o.Retain = first.Retain
+		o.identifiers = append(o.identifiers, first.Identifiers...)
+	}
+	for _, id := range o.identifiers {
+		o.Properties = o.Properties.WithNumber(wire.SubscriptionID, id)
+	}
+	return wanted
+}
+
 // applySubscriptions adapts a message to the options of the subscriptions that match it, and
 // reports whether the client gets it. None matches if the subscription has ended, or if the message
 // took another route to the queue.
-func (s *sender) applySubscriptions(e *session.Event, o *outgoing) (wanted bool) {
-	retained := retainedFor(e)
-	permitted := s.match(e.Name, retained, o)
-	if retained == "" && !s.applyNoLocal(o) {
+func (s *sender) applySubscriptions(e *session.Event, o *outgoing, retained bool) (wanted bool) {
+	if !retained && !s.applyNoLocal(o) {
 		return false
 	}
 	granted, asPublished := byte(0), false
@@ -172,19 +190,19 @@ func (s *sender) applySubscriptions(e *session.Event, o *outgoing) (wanted bool)
 		granted = max(granted, byte(x.Options&optionQoS))
 		asPublished = asPublished || x.Options&optionRetainAsPublished != 0
 		if id := uint32(x.Options >> identifierShift); id != 0 {
-			o.Properties = o.Properties.WithNumber(wire.SubscriptionID, id)
+			o.identifiers = append(o.identifiers, id)
 		}
 	}
 	switch {
 	case len(o.matched) > 0 || e.NoAck:
-	case e.Resent: // the first attempt may have had QoS 2
+	case o.Duplicate: // the first attempt may have had QoS 2
 		granted = 2
 	default:
 		granted = 1
 	}
 	o.QoS = min(o.QoS, granted)
-	o.Retain = retained != "" || (o.Retain && asPublished)
-	return permitted && (len(o.matched) > 0 || o.Topic[0] != '$')
+	o.Retain = retained || (o.Retain && asPublished)
+	return len(o.matched) > 0 || o.Topic[0] != '$'
 }
 
 // match sets o.matched to the subscriptions that have led a message to a queue, and restores the
@@ -204,10 +222,13 @@ func (s *sender) match(queue, retained string, o *outgoing) (permitted bool) {
 		o.matched = slices.DeleteFunc(s.subscriptions.matchKey(o.matched, string(o.record.RoutingKey)), unrelated)
 		return true
 	}
+	if o.original != nil {
+		o.Topic = appendOriginal(o.Topic[:0], o.original)
+	}
+	o.restoreDisallowed(name)
 	if o.original == nil {
 		return true
 	}
-	o.Topic = appendOriginal(o.Topic[:0], o.original)
 	o.matched = slices.DeleteFunc(o.matched, func(x *entry.Subscription) bool {
 		return x.Options&entry.OptionNarrow != 0 && !x.Shared && !topic.Filter{Text: x.Name, Narrow: true}.Matches(name)
 	})

@@ -167,6 +167,7 @@ func (r *receiver) Flush() error {
 func (r *receiver) Leave() {
 	r.takeBlocked()
 	if r.session != nil {
+		r.endDeliveries()
 		r.session.Detach()
 	}
 }

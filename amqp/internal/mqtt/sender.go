@@ -31,8 +31,10 @@ type sender struct {
 	subscribing bool            // the last reply was for a filter of a SUBSCRIBE
 	afterSuback []session.Event // deliveries that wait for the SUBACK that is being collected
 
-	owed   int            // deliveries of earlier connections that have not come again
-	resent map[string]int // QoS 2 deliveries that have come again, by queue
+	history history
+	// mustRecord is set if a crash must not lose the attempts in flight: after a change of the
+	// subscriptions, and for a shared subscription's QoS 2 delivery.
+	mustRecord bool
 
 	held      []session.Event   // deliveries that wait for room in the client's window
 	aliasOf   map[string]uint16 // by topic
@@ -55,6 +57,9 @@ func (s *sender) Send(events []session.Event, notices []endpoint.Notice) error {
 }
 
 func (s *sender) flush() {
+	if s.mustRecord {
+		s.recordAttempts()
+	}
 	s.socket.setWriting(true)
 	s.buf, s.failed = endpoint.WriteOut(s.Conn, s.buf, s.failed)
 	s.socket.setWriting(false)
@@ -114,9 +119,10 @@ func (s *sender) reply(e *session.Event) {
 		s.answerHandshake(e)
 	case entry.KindSubscribe, entry.KindUnsubscribe:
 		s.subscribing = e.Command == entry.KindSubscribe
+		s.mustRecord = true
 		s.answerRequests(e)
 		s.deliverAfterSuback()
-	case entry.KindSubscriberOpen:
+	case entry.KindSubscriberOpen, entry.KindSubscriberSent:
 		if state, err := e.SubscriberState(); err != nil {
 			s.close(wire.Errorf(wire.Unspecified, "cannot read the session's state: %v", err))
 		} else {
@@ -128,7 +134,7 @@ func (s *sender) reply(e *session.Event) {
 // accept sends the CONNACK, and repeats the PUBRELs that the client has not answered.
 func (s *sender) accept(x accepted) {
 	s.session = x.session
-	s.owed = s.session.Grant().InFlight
+	s.history = history{begun: x.state.Begun, unsent: x.state.Unsent, owed: s.session.Grant().InFlight}
 	s.socket.start(s.session.ReportSlow)
 	present := byte(0)
 	if s.session.Grant().State != core.StateNew && s.version > wire.V31 {

@@ -46,6 +46,11 @@ func (r *receiver) checkFilters(in wire.Reader, withOptions bool) *wire.Error {
 		if awaited > awaitedMax {
 			in.Fail(wire.QuotaExceeded, "more than %d topic filters await their results: send fewer at a time", awaitedMax)
 		}
+		if r.version == wire.V311 { // the other versions only refuse the filter
+			if rule := brokenRule(string(filter)); rule != "" {
+				in.Fail(wire.ProtocolError, "%v", errFilter(string(filter), rule))
+			}
+		}
 		if !withOptions {
 			continue
 		}

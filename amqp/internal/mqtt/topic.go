@@ -1,12 +1,15 @@
 package mqtt
 
 import (
+	"bytes"
 	"math"
+	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
 
 	"github.com/understudy-mq/understudy/amqp/internal/mqtt/wire"
+	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/internal/topic"
 	"github.com/understudy-mq/understudy/session"
@@ -48,23 +51,41 @@ func appendOriginal(dst, original []byte) []byte {
 	return dst
 }
 
+// restoreDisallowed gives a delivery its exact topic if a matching filter has disallowed characters
+// itself. That client accepts them, and U+FFFD would not match its filter.
+func (o *outgoing) restoreDisallowed(exact string) {
+	spells := func(x *entry.Subscription) bool { return strings.ContainsFunc(x.Name, disallowed) }
+	if !bytes.Contains(o.Topic, []byte("\ufffd")) || !slices.ContainsFunc(o.matched, spells) {
+		return
+	}
+	if name := []byte(exact); wire.IsText(name) && wire.IsTopic(name) {
+		o.Topic = name
+	}
+}
+
+// brokenRule returns the rule of the standard that a topic filter breaks, or "".
+func brokenRule(filter string) string {
+	if filter == "" {
+		return "it is empty"
+	}
+	return topic.CheckWildcards(filter)
+}
+
+func errFilter(name, rule string) *wire.Error {
+	return wire.Errorf(wire.InvalidFilter, "invalid topic filter %.100q: %s", name, rule)
+}
+
 // parseFilter validates a subscription's name, and returns its filter without $share/NAME/.
 func parseFilter(name string) (filter string, shared bool, err *wire.Error) {
-	invalid := func(rule string) (string, bool, *wire.Error) {
-		return "", false, wire.Errorf(wire.InvalidFilter, "invalid topic filter %.100q: %s", name, rule)
-	}
-	if name == "" {
-		return invalid("it is empty")
+	if rule := brokenRule(name); rule != "" {
+		return "", false, errFilter(name, rule)
 	}
 	if filter, shared = strings.CutPrefix(name, topic.SharePrefix); shared {
 		var group string
 		group, filter, _ = strings.Cut(filter, "/")
 		if !wire.IsTopic([]byte(group)) || filter == "" || strings.ContainsFunc(name, unicode.IsControl) {
-			return invalid("use $share/NAME/FILTER, without control characters, and without wildcards in NAME")
+			return "", false, errFilter(name, "use $share/NAME/FILTER, without control characters, and without wildcards in NAME")
 		}
-	}
-	if rule := topic.CheckWildcards(filter); rule != "" {
-		return invalid(rule)
 	}
 	return filter, shared, nil
 }

@@ -76,35 +76,6 @@ func TestAnMQTTTakeoverWaitsOnlyBrieflyForThePreviousConnection(t *testing.T) {
 	})
 }
 
-func TestMQTTSendsNoExpiredQoS2MessageForTheFirstTime(t *testing.T) {
-	withMQTT(t, func(c *config.Config) { c.MQTTPrefetch = 3 }, func(t *testing.T, n *Node) {
-		pub := openMQTT(t, n, mqtttest.Options{})
-		leaveThreeUnderWay := func(o mqtttest.Options) {
-			sub := openMQTT(t, n, o).Subscribe(o.ID, 2).Want("SUBACK 02")
-			for i := 1; i <= 20; i++ {
-				pub.Publish(mqtttest.Message{Topic: o.ID, QoS: 2, ID: i, Properties: mqtttest.Number(messageExpiry, 5)})
-				pub.Ack(mqtttest.Pubrel, i)
-			}
-			pub.Publish(mqtttest.Message{Topic: o.ID, QoS: 2, ID: 21, Payload: "lasting"}).Ack(mqtttest.Pubrel, 21)
-			sub.Want(o.ID+" q2 #1", o.ID+" q2 #2", o.ID+" q2 #3", "nothing")
-		}
-		same := mqtttest.Options{ID: "a", Persistent: true}
-		leaveThreeUnderWay(same)
-		sub := mqtttest.Dial(t, n, same).Want("CONNACK present 00", "a q2 #1 dup", "a q2 #2 dup", "a q2 #3 dup")
-		sub.Ack(mqtttest.Pubrec, 1).Want("PUBREL #1").Ack(mqtttest.Pubcomp, 1).Want("a q2 #21 dup lasting", "nothing")
-
-		// With a smaller window, the client must still be able to release the packet ids that it has.
-		smaller := mqtttest.Options{ID: "b", Persistent: true}
-		leaveThreeUnderWay(smaller)
-		smaller.Properties = receiveMaximum(1)
-		sub = mqtttest.Dial(t, n, smaller).Want("CONNACK present 00", "b q2 #1 dup").Ack(mqtttest.Pubrec, 1)
-		for id := 1; id <= 3; id++ {
-			sub.Want(fmt.Sprint("PUBREL #", id)).Ack(mqtttest.Pubcomp, id)
-		}
-		sub.Want("b q2 #21 dup lasting", "nothing")
-	})
-}
-
 func TestAnMQTTSubackPrecedesItsRetainedMessages(t *testing.T) {
 	withMQTT(t, nil, func(t *testing.T, n *Node) {
 		pub := openMQTT(t, n, mqtttest.Options{})
@@ -212,6 +183,31 @@ func TestAMalformedMQTTPacketEndsItsConnection(t *testing.T) {
 				c.Want("closed")
 			}
 		}
+	})
+}
+
+func TestAnInvalidFilterEndsAConnectionOfMQTT311(t *testing.T) {
+	withMQTT(t, nil, func(t *testing.T, n *Node) {
+		o := mqtttest.Options{Version: 4}
+		for _, filter := range []string{"", "a#", "#/a", "a/+b"} {
+			openMQTT(t, n, o).Subscribe(filter, 0).Want("closed")
+			openMQTT(t, n, o).Unsubscribe(filter).Want("closed")
+			openMQTT(t, n, mqtttest.Options{Version: 3}).Subscribe(filter, 0).Want("SUBACK 80").Subscribe("t", 0).Want("SUBACK 00")
+		}
+		openMQTT(t, n, o).Subscribe("$share/g", 0).Want("SUBACK 80").Subscribe("t", 0).Want("SUBACK 00") // valid in this version
+	})
+}
+
+func TestARefusedQoS2PublishFreesItsPacketId(t *testing.T) {
+	withMQTT(t, nil, func(t *testing.T, n *Node) {
+		const policy = `{"pattern":"","definition":{"max-length":0,"overflow":"reject-publish"}}`
+		sub := openMQTT(t, n, mqtttest.Options{}).Subscribe("t", 2).Want("SUBACK 02")
+		nodetest.Call(t, n, "PUT", "/api/policies/%2F/p", policy, 201)
+		m := mqtttest.Message{Topic: "t", QoS: 2}
+		pub := openMQTT(t, n, mqtttest.Options{}).Publish(m).Want("PUBREC #1 97")
+		nodetest.Call(t, n, "DELETE", "/api/policies/%2F/p", "", 204)
+		pub.Publish(m).Want("PUBREC #1")
+		sub.Want("t q2 #1", "nothing")
 	})
 }
 

@@ -2,6 +2,7 @@ package node
 
 import (
 	"fmt"
+	"io"
 	"regexp"
 	"strings"
 	"testing"
@@ -203,6 +204,23 @@ func TestMQTTBoundsTheQoS0MessagesOfAnAbsentClient(t *testing.T) {
 	})
 }
 
+// The burst is three times the queue's limit, and is in the log before the subscriber's first report.
+func TestAFastMQTTSubscriberGetsAWholeBurstOfQoS0(t *testing.T) {
+	withMQTT(t, nil, func(t *testing.T, n *Node) {
+		const messages = 30_000
+		sub := openMQTT(t, n, mqtttest.Options{}).Subscribe("t", 0).Want("SUBACK 00")
+		var burst strings.Builder
+		for i := range messages {
+			burst.WriteString(mqttPacket(mqttPublish, mqtttest.Text("t")+fmt.Sprint(i)))
+		}
+		_, err := io.WriteString(openMQTT(t, n, mqtttest.Options{Version: 4}), burst.String())
+		wantSuccess(t, err)
+		for i := range messages {
+			sub.Want(fmt.Sprint("t q0 ", i))
+		}
+	})
+}
+
 func TestMQTTClientsStillPingWhilePublishersAreBlocked(t *testing.T) {
 	withMQTT(t, nil, func(t *testing.T, n *Node) {
 		c := openMQTT(t, n, mqtttest.Options{})
@@ -232,6 +250,18 @@ func TestMQTTSendsNoTopicThatAClientMayRejectAsMalformed(t *testing.T) {
 		for _, start := range []string{"a/", "v1.0/"} {
 			for _, disallowed := range "\x01\u009f\ufdd0\uffff\U0001fffe" {
 				c.Publish(mqtttest.Message{Topic: start + string(disallowed)}).Want(start + "\ufffd q0")
+			}
+		}
+	})
+}
+
+func TestAnMQTTFilterWithADisallowedCharacterGetsTheExactTopic(t *testing.T) {
+	withMQTT(t, nil, func(t *testing.T, n *Node) {
+		for _, start := range []string{"a/", "v1.0/"} {
+			for _, disallowed := range "\x01\u009f\ufdd0\uffff\U0001fffe" {
+				level := start + string(disallowed)
+				c := openMQTT(t, n, mqtttest.Options{}).Subscribe(level+"/+", 0).Want("SUBACK 00")
+				c.Publish(mqtttest.Message{Topic: start + "\ufffd/b"}).Publish(mqtttest.Message{Topic: level + "/b"}).Want(level + "/b q0")
 			}
 		}
 	})

@@ -164,7 +164,8 @@ func (c *Client) Next() string {
 func (c *Client) describe(first byte, b *bytes.Buffer) string {
 	number := func() int { return int(binary.BigEndian.Uint16(b.Next(2))) }
 	text := strings.Fields("- - CONNACK PUBLISH PUBACK PUBREC PUBREL PUBCOMP - SUBACK - UNSUBACK - PINGRESP DISCONNECT -")[first>>4]
-	rest := " %x"
+	name, rest := text, " %x"
+	reason := func() []byte { return c.checkReasons(name, b.Next(1)) }
 	switch text {
 	case "PUBLISH":
 		text = fmt.Sprintf("%s q%d", b.Next(number()), first>>1&3)
@@ -174,17 +175,23 @@ func (c *Client) describe(first byte, b *bytes.Buffer) string {
 		text += strings.Repeat(" dup", int(first>>3&1)) + strings.Repeat(" retained", int(first&1))
 		rest = " %s"
 	case "CONNACK":
-		text += fmt.Sprintf("%s %x", strings.Repeat(" present", int(b.Next(1)[0])), b.Next(1))
+		text += fmt.Sprintf("%s %x", strings.Repeat(" present", int(b.Next(1)[0])), reason())
 	case "SUBACK", "UNSUBACK":
 		number()
 	case "DISCONNECT", "PINGRESP":
-		text += fmt.Sprintf(" %x", b.Next(1))
+		text += fmt.Sprintf(" %x", reason())
 	default:
-		text += fmt.Sprintf(" #%d %x", number(), b.Next(1))
+		text += fmt.Sprintf(" #%d %x", number(), reason())
 	}
 	if c.version == 5 {
 		size, _ := binary.ReadUvarint(b)
 		c.Properties = string(b.Next(int(size)))
+	}
+	switch name {
+	case "SUBACK", "UNSUBACK":
+		c.checkReasons(name, b.Bytes())
+	case "DISCONNECT":
+		c.checkDisconnect(c.Properties)
 	}
 	return text + fmt.Sprintf(rest, b.Bytes())
 }

@@ -57,10 +57,10 @@ func TestEveryStatementOfMQTTIsListedWithTestsThatExist(t *testing.T) {
 }
 
 func checkStatementsHeading(t *testing.T, heading string, declared map[string]bool) {
-	if slices.Contains([]string{"client:", "unused:", "untested:"}, heading) {
+	if slices.Contains([]string{"client:", "unused:"}, heading) {
 		return
 	}
-	for name := range strings.SplitSeq(strings.TrimPrefix(heading, "departs: "), " ") {
+	for name := range strings.SplitSeq(heading, " ") {
 		if !strings.HasPrefix(name, "Test") || !declared[name] {
 			t.Errorf("%s names the test %q, which does not exist", statementsFile, name)
 		}
