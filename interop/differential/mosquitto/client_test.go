@@ -16,7 +16,7 @@ import (
 
 // The first words of payloads that clients treat specially.
 const (
-	// kept messages stay unacknowledged until their receiver reconnects or changes its subscriptions.
+	// kept messages stay unacknowledged until their receiver reconnects or catches up.
 	kept = "kept"
 	// unfinished messages likewise get no PUBCOMP.
 	unfinished = "unfinished"
@@ -118,11 +118,11 @@ func (c *client) receiveAck(p packet, id int) {
 	switch p.first {
 	case suback, unsuback:
 		c.subscribes = false
-		p.properties(c.version)
-		c.run.note(c.name, fmt.Sprintf("reply %x to #%d: %x", p.first, id, p.Bytes()))
+		properties := p.properties(c.version)
+		c.run.note(c.name, fmt.Sprintf("reply %x to #%d: %x %v", p.first, id, p.Bytes(), properties))
 	case pubrel:
 		payload := c.run.payloads[deliveryKey{c.name, id}]
-		c.run.released(c.observer(), payload)
+		c.run.released(c.observer(), payload, p.number(1))
 		c.unanswered[id] = true
 		c.answer(pubcomp, id, strings.HasPrefix(payload, unfinished))
 	default:
@@ -130,17 +130,21 @@ func (c *client) receiveAck(p packet, id int) {
 			c.lastReleased = id
 			c.send(pubrel, short(id))
 		}
-		c.run.note(c.name, fmt.Sprintf("reply %x to #%d: %x", p.first, id, publishReason(p.number(1))))
+		c.run.note(c.name, fmt.Sprintf("reply %x to #%d: %x %v", p.first, id, publishReason(p.number(1)), p.properties(c.version)))
 	}
 }
 
 // answer acknowledges a delivery, at once or when the program asks for it.
 func (c *client) answer(first byte, id int, postpone bool) {
+	body := short(id)
+	if c.wordy {
+		body += octets(0) + listed(v5, octets(reasonString)+text("thanks")+user("k", "v"))
+	}
 	if postpone && c.postpones {
-		c.postponed = appendPacket(c.postponed, first, short(id))
+		c.postponed = appendPacket(c.postponed, first, body)
 		return
 	}
-	c.send(first, short(id))
+	c.send(first, body)
 	c.run.answered = append(c.run.answered, func() { c.unanswered[id] = first == pubrec })
 }
 
@@ -195,7 +199,7 @@ func (c *client) checkWindow(id int) {
 	for _, unanswered := range c.unanswered {
 		open += int(flagIf(unanswered, 1))
 	}
-	if c.window > 0 && open > c.window {
+	if c.window > 0 && open > c.window && !c.run.oracle { // Mosquitto exceeds it after an acknowledgement
 		c.run.note(c.name, "a delivery beyond the Receive Maximum")
 	}
 }

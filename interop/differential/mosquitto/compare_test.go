@@ -20,8 +20,8 @@ type result struct {
 
 func (r *result) note(client, line string) { r.notes = append(r.notes, client+": "+line) }
 
-func (r *result) released(observer, payload string) {
-	r.releases = append(r.releases, fmt.Sprintf("%s: PUBREL of %.20q", observer, payload))
+func (r *result) released(observer, payload string, reason int) {
+	r.releases = append(r.releases, fmt.Sprintf("%s: PUBREL of %.20q: %x", observer, payload, reason))
 }
 
 // delivery is a received PUBLISH.
@@ -49,20 +49,25 @@ func (d delivery) shared() bool {
 	return len(d.identifiers) > 0 && d.identifiers[0] >= sharedIdentifiers
 }
 
+// copyCount counts the copies of a message: all of them, and those at QoS 1 or 2.
+type copyCount struct{ all, acknowledged int }
+
 // mergeOverlaps turns Mosquitto's copies of a message, one for each subscription, into Understudy's:
 // one for the subscriptions at QoS 0, and one for all others. The QoS of a delivery does not always
 // show that of its subscription, so both brokers' copies become one. copies counts them.
-func mergeOverlaps(deliveries []delivery) (merged []delivery, copies []int) {
+func mergeOverlaps(deliveries []delivery) (merged []delivery, copies []copyCount) {
 	for _, d := range deliveries {
 		at := slices.IndexFunc(merged, func(m delivery) bool {
-			return m.observer == d.observer && m.topic == d.topic && m.payload == d.payload && !m.shared() && !d.shared()
+			sameMessage := m.topic == d.topic && m.payload == d.payload && slices.Equal(m.properties, d.properties)
+			return m.observer == d.observer && sameMessage && !m.shared() && !d.shared()
 		})
 		if at < 0 {
 			merged = append(merged, d)
-			copies = append(copies, 1)
+			copies = append(copies, copyCount{1, int(min(d.qos, 1))})
 			continue
 		}
-		copies[at]++
+		copies[at].all++
+		copies[at].acknowledged += int(min(d.qos, 1))
 		m := &merged[at]
 		m.qos = max(m.qos, d.qos)
 		m.retain = m.retain || d.retain
@@ -75,12 +80,12 @@ func mergeOverlaps(deliveries []delivery) (merged []delivery, copies []int) {
 
 // lines describes a step's result. The order counts only among the messages of one topic and QoS.
 // copies has the number of deliveries behind each line of a merged delivery.
-func (r *result) lines(s step) (lines []string, copies map[string]int) {
-	deliveries, counts := r.deliveries, []int(nil)
+func (r *result) lines(s step) (lines []string, copies map[string]copyCount) {
+	deliveries, counts := r.deliveries, []copyCount(nil)
 	if !s.subscribes { // each subscription gets its own copy of a retained message
 		deliveries, counts = mergeOverlaps(deliveries)
 	}
-	copies = map[string]int{}
+	copies = map[string]copyCount{}
 	for i, d := range deliveries {
 		stream := fmt.Sprintf("%s: %q QoS %d identifiers %v", d.observer, d.topic, d.qos, slices.Sorted(slices.Values(d.identifiers)))
 		line := fmt.Sprintf("%s\t%.20q (%d bytes) retain %t duplicate %t same id %t before the SUBACK %t %v",
@@ -114,9 +119,12 @@ func difference(s step, ours, theirs result) string {
 		return fmt.Sprintf("Understudy:\n  %s\nMosquitto:\n  %s", strings.Join(got, "\n  "), strings.Join(want, "\n  "))
 	}
 	for line, n := range gotCopies {
-		if n > min(wantCopies[line], 2) {
-			return fmt.Sprintf("Understudy sent %d copies, and Mosquitto %d, of\n  %s", n, wantCopies[line], line)
+		if n.all > min(wantCopies[line].all, 2) || n.acknowledged > 1 {
+			return fmt.Sprintf("Understudy sent the copies %+v, and Mosquitto %+v, of\n  %s", n, wantCopies[line], line)
 		}
+	}
+	if len(ours.releases) > len(theirs.releases) {
+		return fmt.Sprintf("Understudy sent more PUBRELs than Mosquitto:\n  %q\n  %q", ours.releases, theirs.releases)
 	}
 	return ""
 }

@@ -37,6 +37,7 @@ func (g *generator) newLogin(d *device) login {
 	if !g.postpones {
 		l.window = pick(g, 0, 1, 2, 5)
 	}
+	l.wordy = g.oneIn(4)
 	l.aliasesMax = pick(g, 0, 1, 3)
 	l.packetBytes = pick(g, 0, 0, 2000)
 	l.properties = pick(g, "", user("k", "v"), octets(requestProblems, 0), octets(requestResponse, 0), octets(requestResponse, 1))

@@ -78,9 +78,9 @@ func generate(seed uint64) []step {
 	if g.oneIn(3) {
 		g.startWorkers(versions)
 	}
-	for len(g.steps) < 50 {
-		g.next(pick(g, g.devices...))
-	}
+	g.extendTo(g.IntN(50))
+	g.addEpisode()
+	g.extendTo(55)
 	for _, d := range g.devices { // shows the sessions' messages, and the retained ones
 		if !d.connected {
 			g.connect(d)
@@ -88,6 +88,12 @@ func generate(seed uint64) []step {
 	}
 	g.subscribeTo(&device{login: login{name: watcher}}, "", text("#")+octets(2))
 	return g.steps
+}
+
+func (g *generator) extendTo(steps int) {
+	for len(g.steps) < steps {
+		g.next(pick(g, g.devices...))
+	}
 }
 
 func (g *generator) next(d *device) {
@@ -107,6 +113,9 @@ func (g *generator) next(d *device) {
 		g.leave(d)
 	case g.waits > 0 && d.version == v5:
 		g.publishFleeting(d)
+	case d.postpones:
+		d.postpones = false
+		g.act(d, (*client).catchUp, "sends its postponed acknowledgements")
 	default:
 		g.act(d, func(c *client) { c.send(pingreq, "") }, "pings")
 	}
@@ -145,7 +154,11 @@ func (g *generator) filter() string {
 		}
 	}
 	if g.oneIn(3) {
-		parts = append(parts[:g.IntN(len(parts)+1)], "#")
+		parts = parts[:g.IntN(len(parts)+1)]
+		if len(parts) == 1 && strings.HasPrefix(parts[0], "$") { // for $x/#, Mosquitto misses the retained message of $x
+			parts = append(parts, "+")
+		}
+		parts = append(parts, "#")
 	}
 	return strings.Join(parts, "/")
 }
@@ -220,27 +233,22 @@ func (g *generator) useAlias(d *device, m *message) {
 	}
 }
 
-func (g *generator) publishFleeting(d *device) {
-	g.waits--
+func (g *generator) fleetingMessage() message {
 	m := g.message(fleeting)
 	m.properties = octets(messageExpiry) + long(1)
+	return m
+}
+
+func (g *generator) publishFleeting(d *device) {
+	g.waits--
+	m := g.fleetingMessage()
 	g.act(d, func(c *client) {
 		c.publish(m, false)
 		c.run.outlastFleeting()
 	}, "publishes %v, which expires", m)
 }
 
-// catchUp lets a client acknowledge all its deliveries before it changes its subscriptions.
-// Understudy would otherwise repeat them with the options of the new subscriptions.
-func (g *generator) catchUp(d *device) {
-	if d.postpones {
-		d.postpones = false
-		g.act(d, (*client).catchUp, "sends its postponed acknowledgements")
-	}
-}
-
 func (g *generator) subscribe(d *device) {
-	g.catchUp(d)
 	g.serial++
 	if d.version == v5 && g.oneIn(8) && !slices.ContainsFunc(d.filters, isShared) {
 		const noRetained = 2 << 4 // Mosquitto would send them to a shared subscription
@@ -292,10 +300,10 @@ func (g *generator) subscribeTo(d *device, properties, list string) {
 }
 
 func (g *generator) unsubscribe(d *device) {
-	g.catchUp(d)
 	var list string
 	for range 1 + g.IntN(2) {
-		list += text(pick(g, append([]string{g.filter()}, d.filters...)...))
+		other := strings.TrimPrefix(g.filter(), "$") // Mosquitto reports a success for an unknown first level with $
+		list += text(pick(g, append([]string{other}, d.filters...)...))
 	}
 	properties := pick(g, "", user("k", "v"))
 	g.act(d, func(c *client) { c.send(unsubscribe, c.nextID()+listed(c.version, properties)+list) }, "unsubscribes from %.200q", list)

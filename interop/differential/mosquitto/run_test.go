@@ -99,6 +99,8 @@ type message struct {
 	retain                     bool
 }
 
+func (m message) flags() byte { return m.qos<<1 | flagIf(m.retain, flagRetain) }
+
 func (m message) String() string {
 	return fmt.Sprintf("%.40q %.20q QoS %d retain %t %q", m.topic, m.payload, m.qos, m.retain, m.properties)
 }
@@ -114,6 +116,8 @@ type login struct {
 	willDelay      int // seconds
 	properties     string
 	postpones      bool // the client postpones the acknowledgements of kept and unfinished messages
+	wordy          bool // its acknowledgements have a reason code and properties
+	bothWindows    bool // Mosquitto gets the window too
 
 	window, aliasesMax, packetBytes int // 0 leaves the property out
 }
@@ -152,8 +156,8 @@ func (r *run) connect(l login) {
 		r.fail("%s cannot connect: %w", l.name, err)
 		return
 	}
-	if r.oracle {
-		l.window = 0 // Mosquitto stalls a resumed session that has a small window
+	if r.oracle && !l.bothWindows {
+		l.window = 0 // Mosquitto can stall a resumed session whose window changes
 	}
 	c := &client{login: l, run: r, conn: conn, in: bufio.NewReader(conn), aliases: map[int]string{}, unanswered: map[int]bool{}}
 	c.send(connect, l.encode(r.user))
@@ -163,14 +167,16 @@ func (r *run) connect(l login) {
 	c.receive()
 }
 
-// awaitEnd waits until the broker closes the connection. It ignores deliveries, because Mosquitto
-// can send a connection its own will.
+// awaitEnd waits until the broker closes the connection. It ignores Mosquitto's deliveries, which can
+// include the connection's own will.
 func (c *client) awaitEnd() {
 	before := c.run.deliveries
 	for c.run.clients[c.name] == c {
 		c.receive()
 	}
-	c.run.deliveries = before
+	if c.run.oracle {
+		c.run.deliveries = before
+	}
 }
 
 // leave ends a connection with the body of a DISCONNECT.
@@ -190,16 +196,20 @@ func (c *client) vanish() {
 
 // publish sends a message. With repeat, a QoS 2 message is sent again before its PUBREL.
 func (c *client) publish(m message, repeat bool) {
-	first := publish | m.qos<<1 | flagIf(m.retain, flagRetain)
-	body := text(m.topic)
-	if m.qos > 0 {
-		body += c.nextID()
-	}
-	body += listed(c.version, m.properties) + m.payload
+	first, body := publish|m.flags(), c.encodePublish(m)
 	c.send(first, body)
 	if repeat && m.qos == 2 {
 		c.send(first|flagDuplicate, body)
 	}
+}
+
+// encodePublish returns the body of a PUBLISH, with the connection's next packet id.
+func (c *client) encodePublish(m message) string {
+	body := text(m.topic)
+	if m.qos > 0 {
+		body += c.nextID()
+	}
+	return body + listed(c.version, m.properties) + m.payload
 }
 
 // catchUp sends the postponed acknowledgements.
