@@ -35,7 +35,7 @@
 //	fragment     vhosts that span several groups, and the copying of their topology
 //	header       the group's header row and this cluster's local row
 //	level        feature levels
-//	limits       fixed limits, and counts of how often they were reached
+//	limits       fixed limits, the users' quotas, and counts of how often they were reached
 //	link         replication to a standby: replay, fences, promotion
 //	log          reference counts of message contents in the log
 //	machine      the state machine itself, Apply and the dispatch of commands

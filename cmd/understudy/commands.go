@@ -28,6 +28,7 @@ func helpSections() []helpSection {
 			publishCommand(),
 			getCommand(),
 			consumeCommand(),
+			retainedCommand(),
 			benchCommand(),
 		}},
 		{"Queues and routing", []*cobra.Command{

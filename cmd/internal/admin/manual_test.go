@@ -92,6 +92,8 @@ var purposes = map[string]string{
 	"/api/queues/{vhost}/{name}/messages":              "up to 100 (or 1 MiB) of a queue's ready messages, without consuming them. `?from=` is the first position, `?count=` the number of messages, and `?truncate=` the bytes of each body. Needs read permission",
 	"/api/queues/{vhost}/{name}/unacked":               "unacknowledged deliveries and their consumers, oldest first; `?count=` limits their number",
 	"/api/message-history/{vhost}":                     "searches the [message history](message-history.md#http-api)",
+	"/api/retained-messages/{vhost}":                   "lists or deletes MQTT's [retained messages](mqtt.md#http-api)",
+	"/api/retained-messages/{vhost}/content":           "the properties and payload of the retained message of `?topic=`",
 	"/api/message-history/{vhost}/republish":           "publishes messages that a search has found again",
 	"/api/sessions/{vhost}/{id}/deliveries":            "a session's unacknowledged deliveries, oldest first; `?count=` limits their number",
 	"/api/version":                                     "the RabbitMQ version that is reported to tools",

@@ -14,6 +14,7 @@ import (
 // Messages gets and publishes messages on behalf of a user, with the same permission checks as for
 // AMQP clients. It returns the same errors as Objects.
 type Messages interface {
+	Retained
 	// GetMessages gets up to q.Count messages from the head of a queue and settles them as q.AckMode
 	// says; fewer if they are very big.
 	GetMessages(ctx context.Context, user, vhost, queue string, q api.GetMessages) ([]api.Message, error)
@@ -49,6 +50,9 @@ func (h *Handler) messageRoutes() router {
 		{"GET", "/api/sessions/{vhost}/{id}/deliveries", h.sessionDeliveries},
 		{"GET", "/api/message-history/{vhost}", h.findMessages},
 		{"POST", "/api/message-history/{vhost}/republish", h.republishMessages},
+		{"GET", "/api/retained-messages/{vhost}", h.listRetained},
+		{"DELETE", "/api/retained-messages/{vhost}", h.deleteRetained},
+		{"GET", "/api/retained-messages/{vhost}/content", h.retainedContent},
 	}
 }
 

@@ -106,6 +106,8 @@ type ObjectTotals struct {
 	Consumers   int `json:"consumers"`
 	Exchanges   int `json:"exchanges"`
 	Queues      int `json:"queues"`
+
+	RetainedMessages int `json:"retained_messages"` // of MQTT
 }
 
 // QueueTotals counts messages.

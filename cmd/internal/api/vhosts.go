@@ -20,6 +20,10 @@ type Vhost struct {
 	MessagesReadyDetails          Rate              `json:"messages_ready_details"`
 	MessagesUnacknowledgedDetails Rate              `json:"messages_unacknowledged_details"`
 	MessageStats                  map[string]any    `json:"message_stats"`
+	// RetainedMessages counts MQTT's retained messages, and RetainedBytes their size with topics and
+	// properties.
+	RetainedMessages int   `json:"retained_messages"`
+	RetainedBytes    int64 `json:"retained_bytes"`
 	// Waiting describes the limit that delays the vhost's commands. It is absent if none does.
 	Waiting string `json:"waiting,omitempty"`
 	// Restoring is set while its restore from a backup is incomplete. It refuses clients until then.

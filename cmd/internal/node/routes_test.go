@@ -108,6 +108,7 @@ var changes = [][3]string{
 	{"PUT", "/api/parameters/shovel/VHOST/it", `{"value":{"src-uri":"amqp:///VHOST","src-queue":"idle","dest-uri":"amqp:///VHOST","dest-queue":"it"}}`},
 	{"DELETE", "/api/shovels/vhost/VHOST/missing/restart"},
 	{"DELETE", "/api/sessions/VHOST/gone"},
+	{"DELETE", "/api/retained-messages/VHOST?topic=missing"},
 	{"DELETE", "/api/topic-permissions/VHOST/guest"},
 }
 
@@ -168,6 +169,8 @@ func requestsOf(route, vhost string) []string {
 		}
 	case "/api/message-history/{vhost}":
 		return []string{path + "?outcome=moved&bodies=true&since=1999-12-31T23:00:00Z"}
+	case "/api/retained-messages/{vhost}/content":
+		return []string{path + "?topic=missing"}
 	case "/api/overview":
 		return []string{
 			path + "?columns=object_totals,queue_totals,message_stats,churn_rates", path + spans + "&columns=queue_totals,message_stats",
@@ -243,7 +246,8 @@ func compareRoutes(t *testing.T, with, without *Node, vhost string) {
 
 // needsGroup reports whether a route reads the state of a vhost's group.
 var needsGroup = regexp.MustCompile(`^/api/(queues|exchanges|bindings|consumers|sessions|policies|operator-policies|parameters|vhost-limits|shovels|` +
-	`federation-links|definitions|all-configuration|aliveness-test|channels$|vhosts/\{vhost\}/channels|health/checks/(virtual-hosts|quorum-queues))`).MatchString
+	`retained-messages|federation-links|definitions|all-configuration|aliveness-test|` +
+	`channels$|vhosts/\{vhost\}/channels|health/checks/(virtual-hosts|quorum-queues))`).MatchString
 
 func TestEveryRouteAnswersAlikeWithAndWithoutAReplica(t *testing.T) {
 	simulate(t, func(t *testing.T) {

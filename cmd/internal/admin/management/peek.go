@@ -107,13 +107,22 @@ func (c *Cluster) peekMessages(vhost, queue string, p api.Peek, barred core.Repo
 	case len(out.Messages) == 0:
 		return out, nil
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), controlTimeout)
-	defer cancel()
-	if c.o.Standby.AwaitStandby(ctx, c.groupOf(home.Group), vhost) != nil {
-		return api.Peeked{}, api.Unavailable{Err: fmt.Errorf(
-			"vhost '%s' has link-confirm: sync, and the standby did not catch up within %v: see understudy standby status", vhost, controlTimeout)}
+	if err := c.awaitStandby(home.Group, vhost); err != nil {
+		return api.Peeked{}, err
 	}
 	return out, nil
+}
+
+// awaitStandby returns once a synchronous standby has the messages that were just read, so that no
+// caller sees a message that a failover can lose.
+func (c *Cluster) awaitStandby(group uint64, vhost string) error {
+	ctx, cancel := context.WithTimeout(context.Background(), controlTimeout)
+	defer cancel()
+	if c.o.Standby.AwaitStandby(ctx, c.groupOf(group), vhost) != nil {
+		return api.Unavailable{Err: fmt.Errorf(
+			"vhost '%s' has link-confirm: sync, and the standby did not catch up within %v: see understudy standby status", vhost, controlTimeout)}
+	}
+	return nil
 }
 
 var peekAt = groups.NewServedQuery[peekRequest, peeked]("peek")

@@ -102,6 +102,7 @@ func (c *Cluster) serveQueries() {
 	vhostTotals.Serve(c.groups, c.readVhostTotals)
 	groupHistory.Serve(c.groups, c.readGroupHistory)
 	peekAt.Serve(c.groups, c.peekQueue)
+	retainedAt.Serve(c.groups, c.readRetained)
 }
 
 // asJSON carries a value with fields of any type between nodes. They arrive as JSON's types.

@@ -27,6 +27,8 @@ type totalsRequest struct {
 type totals struct {
 	ID                           string // the vhost's id; meaningless in a sum
 	Queues, Exchanges, Consumers int
+	Retained                     int
+	RetainedBytes                int64
 	Depths, Passed, Churn        []rates.Trend // the trends of rates.TotalCounts, rates.VhostCounts and rates.ChurnCounts
 	Waiting                      string        // see api.Vhost.Waiting
 }
@@ -65,6 +67,8 @@ func (c *Cluster) readVhostTotals(r *groups.Replica, x totalsRequest) (rows []to
 			row.Queues += v.Queues
 			row.Exchanges += v.Exchanges
 			row.Consumers += v.Consumers
+			row.Retained += v.Retained
+			row.RetainedBytes += v.RetainedBytes
 			whose = append(whose, rates.Vhost(r.ID, v.Name))
 			ready += v.Ready
 			unacknowledged += v.Unacknowledged
@@ -136,6 +140,8 @@ func (t *totals) add(x *totals) {
 	t.Queues += x.Queues
 	t.Exchanges += x.Exchanges
 	t.Consumers += x.Consumers
+	t.Retained += x.Retained
+	t.RetainedBytes += x.RetainedBytes
 	t.Depths = rates.AddTrends(t.Depths, x.Depths)
 	t.Passed = rates.AddTrends(t.Passed, x.Passed)
 	t.Churn = rates.AddTrends(t.Churn, x.Churn)
@@ -144,7 +150,7 @@ func (t *totals) add(x *totals) {
 // ObjectTotals counts the objects of some vhosts, without connections and channels.
 func (c *Cluster) ObjectTotals(vhosts []string) api.ObjectTotals {
 	sum := c.sumOf(vhosts, api.Ranges{})
-	return api.ObjectTotals{Queues: sum.Queues, Exchanges: sum.Exchanges, Consumers: sum.Consumers}
+	return api.ObjectTotals{Queues: sum.Queues, Exchanges: sum.Exchanges, Consumers: sum.Consumers, RetainedMessages: sum.Retained}
 }
 
 // Totals returns the numbers of messages in some vhosts.

@@ -67,13 +67,14 @@ func TestEveryEntranceGivesExternalUsersTheVerdictsOfLocalOnes(t *testing.T) {
 				}
 				password := admit(user, append(u.scopes, "tag:policymaker"))
 				compareEntrances(t, user, overHTTP(t, n, u.twin+":secret", u.twin, false), map[string]entrance{
-					"091":     over091(t, n, user, password, user+"091"),
-					"10":      over10(t, n, user, password, user+"10"),
-					"stomp":   overSTOMP(t, n, user, password, user+"stomp"),
-					"mqtt":    overMQTT(t, n, user, password, user+"mqtt"),
-					"http":    overHTTP(t, n, user+":"+password, user+"http", false),
-					"inspect": overHTTP(t, n, user+":"+password, user+"http", true),
-					"api10":   overAPI10(t, n, user, password, user+"api10"),
+					"091":      over091(t, n, user, password, user+"091"),
+					"10":       over10(t, n, user, password, user+"10"),
+					"stomp":    overSTOMP(t, n, user, password, user+"stomp"),
+					"mqtt":     overMQTT(t, n, user, password, user+"mqtt"),
+					"http":     overHTTP(t, n, user+":"+password, user+"http", false),
+					"inspect":  overHTTP(t, n, user+":"+password, user+"http", true),
+					"retained": overRetained(t, n, user+":"+password, user+"http"),
+					"api10":    overAPI10(t, n, user, password, user+"api10"),
 				})
 				lendsNoAuthority(t, n, user+":"+password, user+"http")
 			}

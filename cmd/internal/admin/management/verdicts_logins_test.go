@@ -162,6 +162,9 @@ func TestTheWorkLimitHoldsAtEveryEntrance(t *testing.T) {
 			checkFilterLimits(t, n, do)
 			continue
 		}
+		if name == "retained" { // it routes nothing; core's TestWorkIsBounded has its reads and commands
+			continue
+		}
 		if name != "definitions" {
 			checkWorkLimit(t, name, do)
 			continue

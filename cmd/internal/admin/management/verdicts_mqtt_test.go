@@ -1,6 +1,8 @@
 package management_test
 
 import (
+	"cmp"
+	"net/url"
 	"strings"
 	"testing"
 
@@ -33,5 +35,21 @@ func overMQTT(t *testing.T, n *node.Node, user, password, vhost string) entrance
 			return forbidden
 		}
 		return refused
+	}
+}
+
+// overRetained lists retained messages in place of a bind, and deletes one in place of a publish.
+func overRetained(t *testing.T, n *node.Node, who, vhost string) entrance {
+	return func(o operation) string {
+		topic := strings.ReplaceAll(o.key, ".", "/")
+		method, query := "GET", url.Values{"exchange": {o.source}, "filter": {topic}}
+		if o.verb == "publish" {
+			method, query = "DELETE", url.Values{"exchange": {o.name}, "topic": {cmp.Or(topic, "any")}}
+		}
+		status, text := request(t, n, who, method, "/api/retained-messages/"+vhost+"?"+query.Encode(), "")
+		if strings.Contains(text, "has no retained message") {
+			return accepted
+		}
+		return verdictOfStatus(status)
 	}
 }

@@ -82,6 +82,8 @@ func (c *Cluster) vhostRow(v core.RegisteredVhost, held totals, serves bool) api
 		ClusterState:                  map[string]string{c.Name(): state},
 		Fragments:                     v.Fragments.Len(),
 		Groups:                        v.Fragments.Groups(),
+		RetainedMessages:              held.Retained,
+		RetainedBytes:                 held.RetainedBytes,
 		Waiting:                       held.Waiting,
 		Restoring:                     restoring,
 		Move:                          relocate.Describe(v),

@@ -73,6 +73,7 @@ declare namespace api {
     consumers: number;
     exchanges: number;
     queues: number;
+    retained_messages: number;
   }
   interface QueueTotals {
     messages: number;
@@ -1162,6 +1163,35 @@ declare namespace api {
     former?: string;
     standby?: string;
   }
+  interface RetainedSelection {
+    topic?: string;
+    filter?: string;
+    exchange?: string;
+    after?: string;
+  }
+  interface RetainedMessage {
+    topic: string;
+    payload_bytes: number;
+    qos: number;
+    expires_at: number | null;
+    user?: string;
+  }
+  interface RetainedPage {
+    messages: RetainedMessage[];
+    next?: string;
+  }
+  interface RetainedContent extends RetainedMessage {
+    properties: Record<string, any>;
+    payload: string;
+    payload_encoding: string;
+  }
+  interface RetainedDeletion {
+    messages: number;
+    payload_bytes: number;
+    forbidden: number;
+    why?: string;
+    next?: string;
+  }
   interface Route {
     queues: string[];
     exchanges: string[];
@@ -1411,6 +1441,8 @@ declare namespace api {
     messages_ready_details: Rate;
     messages_unacknowledged_details: Rate;
     message_stats: Record<string, any>;
+    retained_messages: number;
+    retained_bytes: number;
     waiting?: string;
     restoring?: boolean;
     move?: VhostMove;

@@ -47,8 +47,10 @@ function figures(o) {
     { title, value: o && html`<${Rate} of=${names.reduce((sum, name) => sum + rateOf(o.message_stats, name), 0)} />` });
   const length = (/** @type {string} */ title, /** @type {string} */ sort) => (
     { title, value: o && count(o.queue_totals[sort] ?? 0), href: href(["queues"], { sort, reverse: "yes" }) });
+  const retained = o?.object_totals.retained_messages;
   return [
-    length("Ready", "messages_ready"), length("Unacked", "messages_unacknowledged"),
+    { ...length("Ready", "messages_ready"), note: retained ? html`<a href=${href(["retained"])}>${count(retained)} retained</a>` : "" },
+    length("Unacked", "messages_unacknowledged"),
     rate("Published", "publish"), rate("Delivered", "deliver_get"), rate("Redelivered", "redeliver"), rate("Unroutable", "return_unroutable", "drop_unroutable"),
     { title: "Connections", value: o && count(o.object_totals.connections), note: o && counted(o.object_totals.consumers, "consumer"), href: href(["connections"]) },
     { title: "Queues", value: o && count(o.object_totals.queues), href: href(["queues"]) },

@@ -6,6 +6,7 @@ import { Queue } from "./queue.js";
 import { Exchange, Exchanges } from "./exchanges.js";
 import { Find } from "./find.js";
 import { Routing } from "./routing.js";
+import { Retained } from "./retained.js";
 import { Connection, Connections, Session, Sessions } from "./clients.js";
 import { Shovels } from "./shovels.js";
 import { Federation } from "./federation.js";
@@ -37,7 +38,9 @@ export const groups = [
   { title: "Overview", pages: [page("", "Overview", Overview)] },
   { title: "Queues", pages: [page("queues", "Queues", Queues, Queues, Queue)] },
   { title: "Exchanges", pages: [page("exchanges", "Exchanges", Exchanges, Exchanges, Exchange)] },
-  { title: "Messages", pages: [page("messages", "Find a message", Find, Find), page("routing", "Routing tester", Routing, Routing)] },
+  { title: "Messages", pages: [
+    page("messages", "Find a message", Find, Find), page("routing", "Routing tester", Routing, Routing), page("retained", "Retained messages", Retained, Retained),
+  ] },
   { title: "Clients", pages: [page("connections", "Connections", Connections, Connection), page("sessions", "Named sessions", Sessions, null, Session)] },
   { title: "Bridges", pages: [page("shovels", "Shovels", Shovels), page("federation", "Federation", Federation)] },
   { title: "Policies", pages: [page("policies", "Policies", Policies), page("operator-policies", "Operator policies", Policies), page("limits", "Limits", Limits)] },

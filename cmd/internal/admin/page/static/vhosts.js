@@ -33,7 +33,7 @@ const columns = [
   { title: "Messages", number: true, cell: (v) => count(v.messages) },
   { title: "", cell: (v) => (v.protected_from_deletion ? html`<span class="quiet">protected</span>` : html`
     <${Action} title="Delete vhost" label="Delete" danger run=${deleteVhost(v.name)} notice="Vhost deleted.">
-      <p>This permanently deletes <${Name} of=${v.name} /> with all its queues, exchanges and policies and ${counted(v.messages, "message")}, and closes its connections.</p>
+      <p>This permanently deletes <${Name} of=${v.name} /> with all its queues, exchanges and policies and ${counted(v.messages + v.retained_messages, "message")}, and closes its connections.</p>
       <${Field} title="Type the vhost's name to confirm" name="confirm" />
     </${Action}>`) },
 ];
