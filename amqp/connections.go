@@ -58,7 +58,7 @@ func (s *Server) leave(nc net.Conn) {
 func (s *Server) add(nc net.Conn, c *endpoint.Conn) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.closed {
+	if _, counted := s.sockets[nc]; s.closed || !counted {
 		return false
 	}
 	s.conns[c] = struct{}{}
@@ -200,10 +200,7 @@ func (s *Server) Close(ctx context.Context, reason string) error {
 func (s *Server) shut(text string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !s.closed {
-		s.closed = true
-		close(s.done)
-	}
+	s.closed = true
 	for l := range s.listeners {
 		_ = l.Close()
 	}

@@ -3,7 +3,8 @@
 //
 // Guarantees: on an AMQP port, a peer that does not speak AMQP receives a supported protocol header
 // and is disconnected. The number of connections is limited, and so are the time and memory of a
-// connection that has not logged in. Close sends every client the reason and waits for its reply.
+// connection that has not logged in. No address can keep others from their handshakes (see package
+// fair). Close sends every client the reason and waits for its reply.
 //
 // Not guaranteed: an early refusal. Limits per user or vhost are checked when the connection is
 // opened.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"strings"
 	"testing"
@@ -13,6 +14,7 @@ import (
 	client "github.com/rabbitmq/amqp091-go"
 
 	"github.com/understudy-mq/understudy/amqp"
+	"github.com/understudy-mq/understudy/amqp/v091"
 	"github.com/understudy-mq/understudy/core/coretest"
 )
 
@@ -309,17 +311,24 @@ func TestCloseNotifiesEveryClient(t *testing.T) {
 }
 
 func TestOneClientTooManyIsClosedAtOnceWhetherOthersHaveLoggedInOrNot(t *testing.T) {
-	_, _, address := serve(t, func(o *amqp.Options) { o.ConnectionsMax = func() int { return 2 } })
+	_, _, address := serve(t, func(o *amqp.Options) {
+		o.ConnectionsMax = func() int { return 2 }
+		o.Endpoint.HandshakeTimeout = timeout
+	})
 	dial(t, address)
-	silent, err := net.Dial("tcp", address)
+	unfinished, err := net.Dial("tcp", address)
 	if err != nil {
+		t.Fatal(err)
+	}
+	_, _ = io.WriteString(unfinished, v091.Header) // the read fails too
+	if _, err := unfinished.Read(make([]byte, 1)); err != nil {
 		t.Fatal(err)
 	}
 	if c, err := client.Dial("amqp://guest:guest@" + address + "/"); err == nil {
 		_ = c.Close()
 		t.Fatal("a third connection was taken")
 	}
-	_ = silent.Close()
+	_ = unfinished.Close()
 	for end := time.Now().Add(timeout); ; {
 		c, err := client.Dial("amqp://guest:guest@" + address + "/")
 		if err == nil {

@@ -27,6 +27,7 @@ func TestConnectionLimitsAreReportedWhenReached(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer c.Close()
+			_, _ = c.Write([]byte("A")) // the server may have closed the connection
 		}
 		for end := time.Now().Add(time.Minute); len(tally.Reached()) == 0 && time.Now().Before(end); {
 			time.Sleep(time.Millisecond)

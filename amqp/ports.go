@@ -80,8 +80,7 @@ func (p *servedPort) options(base *endpoint.Options) *endpoint.Options {
 }
 
 // openAMQP reads a client's protocol header, and returns its endpoint, or nil on failure.
-func (s *Server) openAMQP(nc net.Conn, o *endpoint.Options) *endpoint.Conn {
-	since := time.Now()
+func (s *Server) openAMQP(nc net.Conn, o *endpoint.Options, since time.Time) *endpoint.Conn {
 	speak, err := sniff(nc, s.protocols, since.Add(o.HandshakeTimeout))
 	if err != nil {
 		if input, ok := errors.AsType[headerError](err); ok {
@@ -94,13 +93,11 @@ func (s *Server) openAMQP(nc net.Conn, o *endpoint.Options) *endpoint.Conn {
 }
 
 // open returns the endpoint of a client whose TLS handshake, if any, is complete, or nil on
-// failure.
-func (s *Server) open(nc net.Conn, p *servedPort) *endpoint.Conn {
-	o := p.options(s.endpoint.Load())
+// failure. The handshake's timeout runs from since.
+func (s *Server) open(nc net.Conn, p *servedPort, o *endpoint.Options, since time.Time) *endpoint.Conn {
 	if p.Protocol == AMQP {
-		return s.openAMQP(nc, o)
+		return s.openAMQP(nc, o, since)
 	}
-	since := time.Now()
 	front := frontEnds[p.Protocol]
 	if p.WebSocket == nil {
 		return endpoint.NewConn(nc, since, o, front.speak)

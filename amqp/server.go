@@ -15,7 +15,7 @@ import (
 	"github.com/understudy-mq/understudy/amqp/endpoint"
 	"github.com/understudy-mq/understudy/amqp/listener"
 	v091 "github.com/understudy-mq/understudy/amqp/v091"
-	"github.com/understudy-mq/understudy/internal/limits"
+	"github.com/understudy-mq/understudy/internal/fair"
 	"github.com/understudy-mq/understudy/internal/panics"
 )
 
@@ -47,11 +47,11 @@ type Server struct {
 	endpoint   atomic.Pointer[endpoint.Options] // for new connections; SetLimits replaces it
 	protocols  []protocol
 	newConn    connMaker
-	handshakes chan struct{} // a slot for each connection that is not open yet
+	arrivals   fair.Room   // the connections that are not open yet
+	handshakes *fair.Turns // for those that have begun their handshake
 
 	mu        sync.Mutex
 	closed    bool
-	done      chan struct{}
 	listeners map[net.Listener]struct{}
 	sockets   map[net.Conn]bool // true once the socket has an endpoint, which then closes it
 	conns     map[*endpoint.Conn]struct{}
@@ -70,8 +70,8 @@ func New(o Options) *Server {
 	spoken, newConn := o.dialect()
 	s := &Server{
 		opts: o, protocols: spoken, newConn: newConn,
-		handshakes: make(chan struct{}, o.HandshakesMax), done: make(chan struct{}),
-		listeners: map[net.Listener]struct{}{}, sockets: map[net.Conn]bool{}, conns: map[*endpoint.Conn]struct{}{},
+		handshakes: fair.NewTurns(o.HandshakesMax),
+		listeners:  map[net.Listener]struct{}{}, sockets: map[net.Conn]bool{}, conns: map[*endpoint.Conn]struct{}{},
 	}
 	s.endpoint.Store(&s.opts.Endpoint)
 	return s
@@ -101,7 +101,7 @@ func (s *Server) ServePort(ctx context.Context, port net.Listener, p Port) error
 		return errors.Join(fmt.Errorf("the protocol %q is unknown", p.Protocol), port.Close())
 	}
 	served := &servedPort{Port: p}
-	l := listener.New(port, listener.Options{Open: s.Sockets, Max: s.opts.ConnectionsMax, Logger: s.opts.Logger})
+	l := listener.New(port, listener.Options{Open: s.Sockets, Max: s.opts.ConnectionsMax, Displace: s.displace, Logger: s.opts.Logger})
 	if !s.listen(l) {
 		return l.Close()
 	}
@@ -109,84 +109,73 @@ func (s *Server) ServePort(ctx context.Context, port net.Listener, p Port) error
 	stop := context.AfterFunc(ctx, func() { _ = l.Close() })
 	defer stop()
 	for {
-		if len(s.handshakes) == cap(s.handshakes) {
-			limits.Handshakes.Report(s.opts.Logger, "the port "+l.Addr().String())
-		}
-		select {
-		case s.handshakes <- struct{}{}:
-		case <-ctx.Done():
-			return nil
-		case <-s.done:
-			return nil
-		}
 		nc, err := l.Accept()
 		if err != nil {
-			<-s.handshakes
 			if ctx.Err() != nil || s.isClosed() {
 				return nil
 			}
 			return fmt.Errorf("accept clients on %s: %w", l.Addr(), err)
 		}
-		if !s.enter(nc) {
-			<-s.handshakes
-			_ = nc.Close()
-			continue
-		}
-		go s.serve(nc, served)
+		s.admit(nc, served)
 	}
 }
 
 // Take serves an in-process connection, which did not come from a listener.
-func (s *Server) Take(nc net.Conn) {
-	if !s.enter(nc) {
+func (s *Server) Take(nc net.Conn) { s.admit(nc, &servedPort{Port: Port{Protocol: AMQP}}) }
+
+// admit serves a new connection in a goroutine of its own, or closes it.
+func (s *Server) admit(nc net.Conn, p *servedPort) {
+	if !s.hasRoomFor(nc) || !s.enter(nc) {
 		_ = nc.Close()
 		return
 	}
-	go func() {
-		s.handshakes <- struct{}{}
-		s.serve(nc, &servedPort{Port: Port{Protocol: AMQP}})
-	}()
+	go s.serve(nc, p, &arrival{place: s.arrivals.Enter(nc)})
 }
 
 // serve handles one connection until it ends.
-func (s *Server) serve(nc net.Conn, p *servedPort) {
-	release := sync.OnceFunc(func() { <-s.handshakes })
+func (s *Server) serve(nc net.Conn, p *servedPort, a *arrival) {
 	defer s.leave(nc)
-	defer release()
+	defer a.end()
 	defer panics.Recover(s.opts.Logger, panics.Connection, func() { _ = nc.Close() })
-	if c := s.greet(nc, p); c != nil {
+	if c := s.greet(nc, p, a); c != nil {
 		defer s.remove(c)
-		c.Serve(release)
+		c.Serve(a.end)
 	}
 }
 
 // greet detects a client's protocol and returns its endpoint, or nil on failure. It is a separate
 // function so that its stack frame is freed, which lets an idle connection's stack fit into 4 KiB.
-func (s *Server) greet(nc net.Conn, p *servedPort) *endpoint.Conn {
+func (s *Server) greet(nc net.Conn, p *servedPort, a *arrival) *endpoint.Conn {
 	client, err := s.opts.Balancers.Resolve(nc, s.opts.Endpoint.HandshakeTimeout)
 	if err != nil {
 		_ = nc.Close()
 		return nil
 	}
-	secured, err := s.secure(client, p.TLS)
+	o := p.options(s.endpoint.Load())
+	timeout := o.HandshakeTimeout
+	if p.TLS != nil {
+		timeout = s.opts.TLSHandshakeTimeout
+	}
+	spent := s.awaitTurn(a, nc, client.RemoteAddr(), timeout)
+	if p.TLS != nil {
+		client, err = secure(client, p.TLS, timeout-spent)
+		spent = 0 // the protocol's handshake has a timeout of its own
+	}
 	if err != nil {
 		s.logFailedTLS(client, err)
 		_ = nc.Close()
 		return nil
 	}
-	c := s.open(secured, p)
+	c := s.open(client, p, o, time.Now().Add(-spent))
 	if c == nil || !s.add(nc, c) {
-		_ = secured.Close()
+		_ = client.Close()
 		return nil
 	}
 	return c
 }
 
-func (s *Server) secure(nc net.Conn, t *tls.Config) (net.Conn, error) {
-	if t == nil {
-		return nc, nil
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), s.opts.TLSHandshakeTimeout)
+func secure(nc net.Conn, t *tls.Config, timeout time.Duration) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	c := tls.Server(nc, t)
 	return c, c.HandshakeContext(ctx)

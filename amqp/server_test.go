@@ -212,19 +212,37 @@ func TestSilentTLSHandshakeIsClosedAfterFiveSeconds(t *testing.T) {
 
 func TestHandshakesAreCapped(t *testing.T) {
 	serveInMemory(t, func(o *amqp.Options) { o.HandshakesMax = 2 }, nil, func(s *amqp.Server, l *memoryListener) {
-		a, b := l.dial(), l.dial()
-		third := make(chan net.Conn)
-		go func() { third <- l.dial() }()
-		synctest.Wait()
-		select {
-		case <-third:
-			t.Error("a third handshake was taken on")
-		default:
+		var conns []net.Conn
+		for range 3 {
+			c := l.dial()
+			defer c.Close()
+			conns = append(conns, c)
+			go io.WriteString(c, v091.Header) //nolint:errcheck // the listing shows the result
+			synctest.Wait()
 		}
-		_ = a.Close()
-		_ = (<-third).Close()
-		_ = b.Close()
+		if n := len(s.Connections()); n != 2 {
+			t.Errorf("%d handshakes have begun, want 2", n)
+		}
+		_ = conns[0].Close()
+		if _, err := conns[2].Read(make([]byte, 1)); err != nil {
+			t.Errorf("the third handshake has not begun after the end of the first: %v", err)
+		}
 	})
+}
+
+func TestASilentSocketTakesNoHandshakeSlot(t *testing.T) {
+	_, _, address := serve(t, func(o *amqp.Options) {
+		o.HandshakesMax = 1
+		o.Endpoint.HandshakeTimeout = time.Hour
+	})
+	for range 3 {
+		silent, err := net.Dial("tcp", address)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer silent.Close()
+		dial(t, address)
+	}
 }
 
 func TestOpenConnectionGivesItsHandshakeSlotBack(t *testing.T) {

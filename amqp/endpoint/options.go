@@ -14,6 +14,7 @@ import (
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/fair"
 	"github.com/understudy-mq/understudy/session"
 	"github.com/understudy-mq/understudy/session/auth"
 )
@@ -162,7 +163,7 @@ type Options struct {
 	HostsUseTLS bool         // the addresses of Hosts require TLS
 	Logger      *slog.Logger // nil discards the log
 
-	secrets chan struct{} // has an element for each connection that reads a large token
+	secrets *fair.Turns // for the connections that read a large token
 	// subscribers is shared by all copies of the Options.
 	subscribers *subscribers
 	// Streams counts the deliveries from streams; it may be nil.
@@ -185,7 +186,7 @@ func (o *Options) EnsureDefaults() {
 	o.MQTT = cmp.Or(o.MQTT, DefaultMQTT())
 	o.STOMP = cmp.Or(o.STOMP, DefaultSTOMP())
 	if o.secrets == nil {
-		o.secrets = make(chan struct{}, secretsAtOnce)
+		o.secrets = fair.NewTurns(secretsAtOnce)
 	}
 	if o.subscribers == nil {
 		o.subscribers = &subscribers{latest: map[clientKey]*subscriber{}}

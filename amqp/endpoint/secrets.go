@@ -1,8 +1,9 @@
 package endpoint
 
 import (
-	"sync"
 	"time"
+
+	"github.com/understudy-mq/understudy/internal/fair"
 )
 
 // A login or a refresh may carry a token of 64 KiB, which takes about 200 kB until it is checked.
@@ -34,18 +35,17 @@ func (c *Conn) awaitSecret(frame int) {
 	if r, ok := c.protocol.Receiver.(SecretReceiver); !ok || !r.MayHoldSecret(c.in.octets()) {
 		return
 	}
-	began, places := time.Now(), c.opts.secrets
-	select {
-	case places <- struct{}{}:
-	case <-c.over:
+	began := time.Now()
+	turn := c.opts.secrets.Ask(fair.SourceOf(c.nc.RemoteAddr()))
+	if !turn.Wait(c.over) {
+		turn.Release()
 		return
 	}
 	c.due = c.due.Add(time.Since(began)) // the wait is not the client's fault
-	release := sync.OnceFunc(func() { <-places })
-	timer := time.AfterFunc(secretHold, release)
+	timer := time.AfterFunc(secretHold, turn.Release)
 	c.releaseSecret = func() {
 		timer.Stop()
-		release()
+		turn.Release()
 	}
 }
 

@@ -43,14 +43,22 @@ func (r *tokenReceiver) Input(b []byte) int {
 	return toyTokenBytes
 }
 
+// elsewhere is a connection with another address than a pipe has.
+type elsewhere struct{ net.Conn }
+
+func (elsewhere) RemoteAddr() net.Addr { return &net.TCPAddr{IP: net.IPv4(192, 0, 2, 1)} }
+
 // tokenClients returns n client connections to one node, and a counter of the frames that the node
-// has processed from them.
+// has processed from them. The first client has an address of its own.
 func tokenClients(t *testing.T, n int) (clients []net.Conn, checked *atomic.Int32) {
 	opts, checking := &Options{}, new(atomic.Int32)
 	opts.EnsureDefaults()
 	checked = new(atomic.Int32)
-	for range n {
+	for i := range n {
 		client, server := net.Pipe()
+		if i == 0 {
+			server = elsewhere{server}
+		}
 		conn := NewConn(server, time.Now(), opts, func(c *Conn, _ *Options) Protocol {
 			receiver := &tokenReceiver{toyReceiver: toyReceiver{c: c}, checking: checking, checked: checked, t: t}
 			return Protocol{Receiver: receiver, Sender: &silentSender{}, Close: func(*session.Error) any { return "Q" }}
@@ -90,7 +98,7 @@ func TestFewLargeTokensAreReadAtOnce(t *testing.T) {
 
 func TestClientsThatStopWithinATokenDelayOnlyOtherTokensAndOnlyBriefly(t *testing.T) {
 	replay.Test(t, func(t *testing.T) {
-		clients, checked := tokenClients(t, secretsAtOnce+2)
+		clients, checked := tokenClients(t, 10*secretsAtOnce)
 		for _, c := range clients[2:] {
 			sendLater(c, 't', 100)
 		}

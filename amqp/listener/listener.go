@@ -7,10 +7,10 @@ import (
 	"net"
 	"net/http"
 	"sync"
-	"sync/atomic"
 	"syscall"
 	"time"
 
+	"github.com/understudy-mq/understudy/internal/fair"
 	"github.com/understudy-mq/understudy/internal/limits"
 )
 
@@ -24,7 +24,10 @@ type Options struct {
 	// Open returns the current number of connections, and Max the number that the process's open-file
 	// limit allows.
 	Open, Max func() int
-	Logger    *slog.Logger
+	// Displace may close another connection at the limit, and then returns true. Otherwise, or if it is
+	// nil, the new connection is closed.
+	Displace func(newcomer net.Addr) bool
+	Logger   *slog.Logger
 }
 
 // Listener is a net.Listener whose Accept retries after errors, and closes connections above the
@@ -58,7 +61,7 @@ func (l *Listener) Accept() (net.Conn, error) {
 			if !l.wait(err) {
 				return nil, net.ErrClosed
 			}
-		case l.full():
+		case l.full() && (l.o.Displace == nil || !l.o.Displace(nc.RemoteAddr())):
 			_ = nc.Close()
 		default:
 			return nc, nil
@@ -132,18 +135,43 @@ func FilesMax() int {
 	return int(min(l.Cur, 1<<30)) // caps RLIM_INFINITY to a value that fits an int
 }
 
-// Count counts an http.Server's connections.
-type Count struct{ open atomic.Int64 }
+// Count counts an http.Server's connections, and shares its limit among the clients' addresses.
+type Count struct {
+	once sync.Once
+
+	// These are pointers, so that Count stays comparable.
+	room   *fair.Room
+	places *sync.Map // from net.Conn to *fair.Place
+}
+
+func (c *Count) connections() *fair.Room {
+	c.once.Do(func() {
+		c.room = new(fair.Room)
+		c.places = new(sync.Map)
+	})
+	return c.room
+}
 
 // Note updates the count. Use it as http.Server.ConnState.
-func (c *Count) Note(_ net.Conn, s http.ConnState) {
-	switch s {
-	case http.StateNew:
-		c.open.Add(1)
-	case http.StateClosed, http.StateHijacked:
-		c.open.Add(-1)
+func (c *Count) Note(nc net.Conn, s http.ConnState) {
+	room := c.connections()
+	stored, _ := c.places.Load(nc)
+	switch place, known := stored.(*fair.Place); {
+	case s == http.StateNew:
+		c.places.Store(nc, room.Enter(nc))
+	case !known:
+	case s == http.StateActive:
+		place.SetBusy()
+	case s == http.StateIdle:
+		place.SetIdle()
+	default:
+		place.Leave()
+		c.places.Delete(nc)
 	}
 }
 
 // Open returns the number of open connections.
-func (c *Count) Open() int { return int(c.open.Load()) }
+func (c *Count) Open() int { return c.connections().Len() }
+
+// Displace implements Options.Displace.
+func (c *Count) Displace(newcomer net.Addr) bool { return c.connections().Displace(newcomer) != nil }

@@ -124,10 +124,11 @@ func TestTheRuntimeHasRaisedTheSoftLimitOfOpenFiles(t *testing.T) {
 
 func TestAServersConnectionsAreCounted(t *testing.T) {
 	var c Count
-	for _, s := range []http.ConnState{
-		http.StateNew, http.StateNew, http.StateNew, http.StateActive, http.StateIdle, http.StateClosed, http.StateHijacked,
-	} {
-		c.Note(nil, s)
+	for _, last := range []http.ConnState{http.StateIdle, http.StateClosed, http.StateHijacked} {
+		nc, _ := net.Pipe()
+		for _, s := range []http.ConnState{http.StateNew, http.StateActive, last} {
+			c.Note(nc, s)
+		}
 	}
 	if c.Open() != 1 {
 		t.Errorf("%d are open, want 1", c.Open())

@@ -105,7 +105,7 @@ var (
 	}
 	Handshakes = &Limit{
 		Name: "connections in their handshake", Value: "1,024",
-		Effect: "New connections waited before they were accepted.",
+		Effect: "New connections waited. Some from the address with the most handshakes may have been closed.",
 		Remedy: "Find the clients that connect without logging in, or spread reconnects over time.",
 	}
 	Bridges = &Limit{

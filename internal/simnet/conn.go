@@ -38,7 +38,15 @@ func (c *conn) opError(op string, cause error) error {
 	return &net.OpError{Op: op, Net: c.local.Network(), Source: c.local, Addr: c.remote, Err: cause}
 }
 
-func (c *conn) Read(b []byte) (int, error) {
+func (c *conn) Read(b []byte) (int, error) { return c.read(b, len(b) > 0) }
+
+// AwaitInput waits like Read, but leaves the input unread.
+func (c *conn) AwaitInput() error {
+	_, err := c.read(nil, true)
+	return err
+}
+
+func (c *conn) read(b []byte, waits bool) (int, error) {
 	n := c.host.network
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -50,7 +58,7 @@ func (c *conn) Read(b []byte) (int, error) {
 			return 0, c.opError("read", c.failure)
 		case passed(c.readDeadline, now):
 			return 0, c.opError("read", os.ErrDeadlineExceeded)
-		case c.in.arrived.Len() > 0 || len(b) == 0:
+		case c.in.arrived.Len() > 0 || !waits:
 			count := copy(b, c.in.arrived.Next(len(b)))
 			c.in.read += count
 			c.in.room() // acknowledges the bytes, unless there is a cut

@@ -180,20 +180,27 @@ func (h *Host) Listen(network, address string) (net.Listener, error) {
 // DialContext implements platform.Network. It takes a round trip, and waits while the network
 // between the two machines is cut.
 func (h *Host) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
+	return h.DialFrom(ctx, loopback, network, address)
+}
+
+// DialFrom is DialContext with the local address that a connection over loopback gets.
+func (h *Host) DialFrom(ctx context.Context, from netip.Addr, network, address string) (net.Conn, error) {
 	h.network.mu.Lock()
 	defer h.network.mu.Unlock()
-	dial := h.dialTCP
+	var c *conn
+	var err error
 	if network == "unix" {
-		dial = h.dialUnix
+		c, err = h.dialUnix(address)
+	} else {
+		c, err = h.dialTCP(ctx, from, address)
 	}
-	c, err := dial(ctx, address)
 	if err != nil {
 		return nil, &net.OpError{Op: "dial", Net: network, Err: err}
 	}
 	return c, nil
 }
 
-func (h *Host) dialUnix(_ context.Context, path string) (*conn, error) {
+func (h *Host) dialUnix(path string) (*conn, error) {
 	l := h.listeners[path]
 	if l == nil || h.ended() {
 		return nil, os.NewSyscallError("connect", syscall.ECONNREFUSED)
@@ -201,7 +208,7 @@ func (h *Host) dialUnix(_ context.Context, path string) (*conn, error) {
 	return h.connect(l, &net.UnixAddr{Net: "unix"}, l.addr), nil
 }
 
-func (h *Host) dialTCP(ctx context.Context, address string) (*conn, error) {
+func (h *Host) dialTCP(ctx context.Context, from netip.Addr, address string) (*conn, error) {
 	remote, err := h.resolve(address)
 	if err != nil {
 		return nil, err
@@ -215,8 +222,8 @@ func (h *Host) dialTCP(ctx context.Context, address string) (*conn, error) {
 	}
 	local := &net.TCPAddr{IP: h.machine.ip.AsSlice(), Port: h.machine.ephemeralPort()}
 	if remote.IP.IsLoopback() || remote.IP.IsUnspecified() {
-		local.IP = loopback.AsSlice()
-		remote.IP = local.IP
+		local.IP = from.AsSlice()
+		remote.IP = loopback.AsSlice()
 	}
 	if to.host != nil {
 		if l := to.host.listeners[strconv.Itoa(remote.Port)]; l != nil && l.covers(remote.IP) {

@@ -8,6 +8,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/understudy-mq/understudy/internal/fair"
 	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/internal/task"
 )
@@ -28,9 +29,7 @@ func (t *Transport) accept() {
 			task.Sleep(t.ctx, backoffMin)
 			continue
 		}
-		select {
-		case t.slots <- struct{}{}:
-		default:
+		if t.accepted.Len() >= t.opts.ConnectionsMax && t.accepted.Displace(conn.RemoteAddr()) == nil {
 			if suppressed, say := t.incomingErrors(0).tell(errCrowded, time.Now()); say {
 				t.opts.Logger.Warn("peer connection refused", "error", errCrowded,
 					"remote", conn.RemoteAddr(), "failures_before", suppressed)
@@ -38,20 +37,22 @@ func (t *Transport) accept() {
 			_ = conn.Close()
 			continue
 		}
+		place := t.accepted.Enter(conn)
 		t.wait.Go(func() {
 			defer panics.Recover(t.opts.Logger, panics.Peer, nil)
-			defer func() { <-t.slots }()
-			t.incoming(conn)
+			defer place.Leave()
+			t.incoming(conn, place)
 		})
 	}
 }
 
-func (t *Transport) incoming(conn net.Conn) {
+func (t *Transport) incoming(conn net.Conn, place *fair.Place) {
 	defer conn.Close()
 	stop := context.AfterFunc(t.ctx, func() { _ = conn.Close() })
 	defer stop()
 	h, fr, err := t.receive(conn)
 	if err == nil {
+		place.SetBusy()
 		switch h.role {
 		case roleStream:
 			err = t.takeStream(conn, h.From, fr)

@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/understudy-mq/understudy/internal/fair"
 	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/internal/platform"
 	"github.com/understudy-mq/understudy/internal/task"
@@ -44,8 +45,8 @@ type Options struct {
 	// Detours reports whether all peers can forward connections. A peer that cannot be dialled is then
 	// reached through another. Nil means never.
 	Detours func() bool
-	// ConnectionsMax limits the concurrent incoming connections; further ones are closed. The default
-	// is 1024.
+	// ConnectionsMax limits the concurrent incoming connections; a further one displaces another, or is
+	// closed. The default is 1024.
 	ConnectionsMax int
 
 	Logger *slog.Logger
@@ -72,7 +73,7 @@ type Transport struct {
 	ctx      context.Context
 	cancel   context.CancelFunc
 	wait     sync.WaitGroup
-	slots    chan struct{}
+	accepted fair.Room
 
 	mu        sync.Mutex
 	peers     map[uint64]*peer
@@ -84,7 +85,7 @@ type Transport struct {
 func Start(o Options) (*Transport, error) {
 	o.Advertise = cmp.Or(o.Advertise, o.Listen)
 	o.ConnectionsMax = cmp.Or(o.ConnectionsMax, 1024)
-	t := &Transport{opts: o, peers: map[uint64]*peer{}, errorLogs: map[uint64]*errorLog{}, slots: make(chan struct{}, o.ConnectionsMax)}
+	t := &Transport{opts: o, peers: map[uint64]*peer{}, errorLogs: map[uint64]*errorLog{}}
 	t.host.Network = o.Network
 	t.ctx, t.cancel = context.WithCancel(task.WithOrigin(context.Background(), o.TickOrigin))
 	if o.Listen == "" {

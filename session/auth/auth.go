@@ -6,6 +6,8 @@ import (
 	"net"
 	"net/netip"
 	"time"
+
+	"github.com/understudy-mq/understudy/internal/fair"
 )
 
 // nameBytesMax bounds user names, as AMQP's short strings do.
@@ -35,7 +37,7 @@ type User struct {
 }
 
 // MayComeFrom reports whether the user may log in from an address.
-func (u User) MayComeFrom(peer net.Addr) bool { return !u.LoopbackOnly || addressOf(peer).IsLoopback() }
+func (u User) MayComeFrom(peer net.Addr) bool { return !u.LoopbackOnly || fair.IPOf(peer).IsLoopback() }
 
 // Users looks up local users.
 type Users interface {
@@ -113,14 +115,14 @@ func (a *Authenticator) Authenticate(user, password string, peer net.Addr) (*Ide
 		return nil, refuse("user name of %d bytes, at most %d are allowed", len(user), nameBytesMax)
 	}
 	u, known := a.users.User(user)
-	from := addressOf(peer)
+	from := fair.IPOf(peer)
 	byUser := known && u.MayComeFrom(peer)
 	if a.limiter.spent(from, user, byUser) {
 		return nil, tooMany(user, from)
 	}
 	var begun attempt
 	// an unknown user's empty hash never matches
-	matches, ok := a.verifier.matches(u.PasswordHash, u.Algorithm, password, func() (ok bool) {
+	matches, ok := a.verifier.matches(fair.SourceOfIP(from), u.PasswordHash, u.Algorithm, password, func() (ok bool) {
 		begun, ok = a.limiter.begin(from, user, byUser)
 		return ok
 	})
@@ -149,7 +151,7 @@ func (a *Authenticator) Certified(user string, peer net.Addr) (*Identity, error)
 		return nil, refuse("user name of %d bytes in a certificate, at most %d are allowed", len(user), nameBytesMax)
 	}
 	u, known := a.users.User(user)
-	from := addressOf(peer)
+	from := fair.IPOf(peer)
 	switch {
 	case user == "":
 		return nil, refuse("certificate from %s names no user", from)
@@ -159,20 +161,4 @@ func (a *Authenticator) Certified(user string, peer net.Addr) (*Identity, error)
 		return nil, refuse("user '%s' can only connect via localhost", user)
 	}
 	return &Identity{User: u.Name, Tags: u.Tags}, nil
-}
-
-// addressOf returns the peer's IP address. For a peer without one it returns the zero Addr, which
-// is not a loopback address.
-func addressOf(peer net.Addr) netip.Addr {
-	if peer == nil {
-		return netip.Addr{}
-	}
-	if tcp, ok := peer.(*net.TCPAddr); ok {
-		return tcp.AddrPort().Addr().Unmap()
-	}
-	at, err := netip.ParseAddrPort(peer.String())
-	if err != nil {
-		return netip.Addr{}
-	}
-	return at.Addr().Unmap()
 }

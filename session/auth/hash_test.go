@@ -5,6 +5,8 @@ import (
 	"encoding/base64"
 	"net"
 	"testing"
+
+	"github.com/understudy-mq/understudy/internal/fair"
 )
 
 func TestEveryAlgorithmVerifiesItsOwnPasswordOnly(t *testing.T) {
@@ -104,7 +106,7 @@ func BenchmarkRememberedLogin(b *testing.B) {
 	v := newVerifier(1)
 	hash := HashSlowly("x")
 	for b.Loop() {
-		v.matches(hash, AlgorithmSlow, "x", func() bool { return true })
+		v.matches(fair.Source{}, hash, AlgorithmSlow, "x", func() bool { return true })
 	}
 }
 

@@ -6,6 +6,8 @@ import (
 	"net/netip"
 	"sync"
 	"time"
+
+	"github.com/understudy-mq/understudy/internal/fair"
 )
 
 // Limit is the rate limit for failed logins. Zero fields have defaults.
@@ -60,7 +62,7 @@ func (l *limiter) begin(from netip.Addr, user string, byUser bool) (attempt, boo
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now := l.now()
-	a := attempt{limiter: l, pair: pair{sourceOf(from), user}, byUser: byUser}
+	a := attempt{limiter: l, pair: pair{fair.SourceOfIP(from), user}, byUser: byUser}
 	if a.known = l.knows(a.pair, from, byUser); a.known {
 		return a, l.pairs.pay(a.pair, now)
 	}
@@ -86,7 +88,7 @@ func (l *limiter) spent(from netip.Addr, user string, byUser bool) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now := l.now()
-	p := pair{sourceOf(from), user}
+	p := pair{fair.SourceOfIP(from), user}
 	if l.knows(p, from, byUser) {
 		return l.pairs.spent(p, now)
 	}
@@ -108,17 +110,6 @@ func (a attempt) succeeded() {
 		l.users.payBack(a.pair.user)
 	}
 	l.pairs.open(a.pair)
-}
-
-// sourceOf returns the prefix that counts as one source: a full IPv4 address, or the first 64 bits
-// of an IPv6 address.
-func sourceOf(from netip.Addr) netip.Prefix {
-	bits := from.BitLen()
-	if from.Is6() {
-		bits = 64
-	}
-	p, _ := from.Prefix(bits) // the zero Prefix for the zero Addr: all peers without an address are one source
-	return p
 }
 
 // accounts holds the rate-limit state of up to Limit.Places keys, and evicts the least recently

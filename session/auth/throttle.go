@@ -3,6 +3,8 @@ package auth
 import (
 	"net"
 	"time"
+
+	"github.com/understudy-mq/understudy/internal/fair"
 )
 
 // Throttle limits the failed logins of an external backend by the rules that an Authenticator
@@ -15,7 +17,7 @@ func NewThrottle(l Limit) *Throttle { return &Throttle{newLimiter(l.withDefaults
 
 // Check returns a *Refusal if too many logins have failed. user is "" if it is not known.
 func (t *Throttle) Check(user string, peer net.Addr) error {
-	if from := addressOf(peer); t.limiter.spent(from, user, user != "") {
+	if from := fair.IPOf(peer); t.limiter.spent(from, user, user != "") {
 		return tooMany(user, from)
 	}
 	return nil
@@ -23,7 +25,7 @@ func (t *Throttle) Check(user string, peer net.Addr) error {
 
 // Failed counts a failed login.
 func (t *Throttle) Failed(user string, peer net.Addr) {
-	t.limiter.begin(addressOf(peer), user, user != "")
+	t.limiter.begin(fair.IPOf(peer), user, user != "")
 }
 
 // Succeeded remembers the address of a successful login, so that other clients' failed logins do
@@ -31,5 +33,5 @@ func (t *Throttle) Failed(user string, peer net.Addr) {
 func (t *Throttle) Succeeded(user string, peer net.Addr) {
 	t.limiter.mu.Lock()
 	defer t.limiter.mu.Unlock()
-	t.limiter.pairs.open(pair{sourceOf(addressOf(peer)), user})
+	t.limiter.pairs.open(pair{fair.SourceOf(peer), user})
 }

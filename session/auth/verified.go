@@ -4,6 +4,8 @@ import (
 	"crypto/sha256"
 	"runtime"
 	"sync"
+
+	"github.com/understudy-mq/understudy/internal/fair"
 )
 
 const (
@@ -17,7 +19,7 @@ const (
 type verifier struct {
 	secret []byte
 	decoy  string // the hash to verify if the user has no slow hash
-	turns  chan struct{}
+	turns  *fair.Turns
 	verify func(hash, algorithm, password string) bool // Verify, except in tests
 
 	mu      sync.Mutex
@@ -27,7 +29,7 @@ type verifier struct {
 func newVerifier(rounds int) *verifier {
 	return &verifier{
 		secret: random(sha256.Size), decoy: decoyHash(rounds), verify: Verify,
-		turns: make(chan struct{}, min(max(1, runtime.GOMAXPROCS(0)/2), turnsMax)), matched: map[[sha256.Size]byte]struct{}{},
+		turns: fair.NewTurns(min(max(1, runtime.GOMAXPROCS(0)/2), turnsMax)), matched: map[[sha256.Size]byte]struct{}{},
 	}
 }
 
@@ -36,11 +38,10 @@ func newVerifier(rounds int) *verifier {
 // reveals nothing. An attempt that queues for a slow hash calls pay only when its turn comes, so
 // that a reconnect storm does not exhaust the rate limit. It then checks the cache again, which an
 // earlier attempt may have filled.
-func (v *verifier) matches(hash, algorithm, password string, pay func() bool) (ok, paid bool) {
+func (v *verifier) matches(from fair.Source, hash, algorithm, password string, pay func() bool) (ok, paid bool) {
 	key := cacheKey(v.secret, algorithm+hash, password)
 	if algorithm == AlgorithmSlow && !v.knows(key) {
-		v.turns <- struct{}{}
-		defer func() { <-v.turns }()
+		defer v.awaitTurn(from).Release()
 	}
 	switch {
 	case !pay():
@@ -50,7 +51,7 @@ func (v *verifier) matches(hash, algorithm, password string, pay func() bool) (o
 	case algorithm == AlgorithmSlow:
 		ok = v.slow(hash, password)
 	default:
-		ok = v.verify(hash, algorithm, password) || v.refused(password)
+		ok = v.verify(hash, algorithm, password) || v.refused(from, password)
 	}
 	if ok {
 		v.remember(key)
@@ -69,11 +70,17 @@ func (v *verifier) slow(hash, password string) bool {
 
 // refused computes a dummy PBKDF2 hash after a cheap hash did not match, so that all refusals take
 // equally long. It always returns false.
-func (v *verifier) refused(password string) bool {
-	v.turns <- struct{}{}
-	defer func() { <-v.turns }()
+func (v *verifier) refused(from fair.Source, password string) bool {
+	defer v.awaitTurn(from).Release()
 	v.verify(v.decoy, AlgorithmSlow, password)
 	return false
+}
+
+// awaitTurn waits until a client may compute a slow hash.
+func (v *verifier) awaitTurn(from fair.Source) *fair.Turn {
+	turn := v.turns.Ask(from)
+	turn.Wait(nil)
+	return turn
 }
 
 func (v *verifier) knows(key [sha256.Size]byte) bool {

@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/understudy-mq/understudy/internal/fair"
 	"github.com/understudy-mq/understudy/internal/replay"
 )
 
@@ -32,8 +33,9 @@ func (s storm) run(t *testing.T) (in, hashes int64) {
 			slow.Add(1)
 			return Verify(hash, algorithm, password)
 		}
-		for range cap(a.verifier.turns) {
-			a.verifier.turns <- struct{}{}
+		var taken []*fair.Turn
+		for range a.verifier.turns.Capacity() {
+			taken = append(taken, a.verifier.awaitTurn(fair.Source{}))
 		}
 		var wait sync.WaitGroup
 		for _, name := range s.users {
@@ -46,8 +48,8 @@ func (s storm) run(t *testing.T) (in, hashes int64) {
 			}
 		}
 		synctest.Wait()
-		for range cap(a.verifier.turns) {
-			<-a.verifier.turns
+		for _, turn := range taken {
+			turn.Release()
 		}
 		wait.Wait()
 	})
@@ -56,7 +58,7 @@ func (s storm) run(t *testing.T) (in, hashes int64) {
 
 func TestConcurrentIdenticalLoginsShareOneSlowHash(t *testing.T) {
 	in, hashes := storm{users: []string{"app"}, comings: 500}.run(t)
-	if limit := int64(cap(newVerifier(1).turns)); in != 500 || hashes > limit {
+	if limit := int64(newVerifier(1).turns.Capacity()); in != 500 || hashes > limit {
 		t.Errorf("%d of 500 are in after %d slow hashes; at most %d are begun before one is known", in, hashes, limit)
 	}
 }
@@ -70,4 +72,31 @@ func TestRightLoginsThatWaitAreNotCountedAsFailures(t *testing.T) {
 	if in != 200 || hashes != 200 {
 		t.Errorf("%d of 200 users of one source are in after %d slow hashes; all are right", in, hashes)
 	}
+}
+
+func TestTheSlowHashesOfOneAddressDoNotDelayAnother(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
+		users := Static{"slow": {Name: "slow", PasswordHash: hashSlowly("right", 1), Algorithm: AlgorithmSlow}}
+		a := New(Options{Users: users, Iterations: 1})
+		a.verifier.turns = fair.NewTurns(1)
+		a.verifier.verify = func(hash, algorithm, password string) bool {
+			if algorithm == AlgorithmSlow {
+				time.Sleep(time.Second)
+			}
+			return Verify(hash, algorithm, password)
+		}
+		var crowd sync.WaitGroup
+		defer crowd.Wait()
+		for range 20 {
+			for _, user := range []string{"slow", "unknown"} {
+				crowd.Go(func() { _, _ = a.Authenticate(user, "guess", &net.TCPAddr{IP: net.IPv4(192, 0, 2, 1)}) })
+			}
+		}
+		synctest.Wait()
+		began := time.Now()
+		_, err := a.Authenticate("slow", "right", &net.TCPAddr{IP: net.IPv4(192, 0, 2, 2)})
+		if took := time.Since(began); err != nil || took > 2*time.Second {
+			t.Errorf("the login took %v, want the time of two hashes: %v", took, err)
+		}
+	})
 }

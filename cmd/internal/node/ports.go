@@ -148,7 +148,7 @@ func (n *Node) serveOn(ports []port, protocol string, h http.Handler, secure *tl
 		if p.protocol != protocol {
 			continue
 		}
-		var l net.Listener = listener.New(p.Listener, listener.Options{Open: open.Open, Max: limit, Logger: n.log})
+		var l net.Listener = listener.New(p.Listener, listener.Options{Open: open.Open, Max: limit, Displace: open.Displace, Logger: n.log})
 		if secure != nil {
 			l = tls.NewListener(l, secure)
 		}

@@ -62,7 +62,7 @@ func (p *waitingPort) listen() (l net.Listener, err error) {
 		ErrorLog: log.New(httpErrorLog{p.o.Logger}, "", 0),
 	}
 	share := descriptors.Of(listener.FilesMax()).Admin
-	l = listener.New(l, listener.Options{Open: open.Open, Max: func() int { return share }, Logger: p.o.Logger})
+	l = listener.New(l, listener.Options{Open: open.Open, Max: func() int { return share }, Displace: open.Displace, Logger: p.o.Logger})
 	if secure != nil {
 		l = tls.NewListener(l, secure)
 	}

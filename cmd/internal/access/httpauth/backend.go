@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/host/certs"
+	"github.com/understudy-mq/understudy/internal/fair"
 	"github.com/understudy-mq/understudy/internal/platform"
 	"github.com/understudy-mq/understudy/session/auth"
 )
@@ -54,8 +55,8 @@ func New(s Settings, network platform.Network, log *slog.Logger) (*Backend, erro
 	if err != nil {
 		return nil, err
 	}
-	logins := make(chan struct{}, requestsMax)
-	checks := make(chan struct{}, requestsMax)
+	logins := fair.NewTurns(requestsMax)
+	checks := fair.NewTurns(requestsMax)
 	b := &Backend{
 		settings: s, client: c, cache: newCache(s.CacheLifetime),
 		user:     &endpoint{setting: "auth-http-user-path", url: s.UserURL, turns: logins, givesTags: true},
@@ -104,7 +105,7 @@ type Credentials struct {
 
 // Login checks a password. Errors: *auth.Refusal, Error.
 func (b *Backend) Login(c Credentials) (*auth.Identity, error) {
-	d, err := b.decide(b.user, c.Uncached, loginFields(c))
+	d, err := b.decide(b.user, fair.SourceOf(c.Peer), c.Uncached, loginFields(c))
 	if err != nil {
 		return nil, err
 	}
@@ -183,7 +184,8 @@ func (b *Backend) authorize(a account, q auth.Question) (decision, error) {
 	case auth.Topic:
 		e = b.topic
 	}
-	return b.decide(e, false, a.fields(q))
+	ip, _ := netip.ParseAddr(a.IP) // zero for a client without an address
+	return b.decide(e, fair.SourceOfIP(ip), false, a.fields(q))
 }
 
 // fields returns the fields of a permission check.
@@ -211,13 +213,13 @@ func formOf(fields []string) string {
 }
 
 // decide returns the decision from the cache or the service.
-func (b *Backend) decide(e *endpoint, uncached bool, fields []string) (decision, error) {
+func (b *Backend) decide(e *endpoint, from fair.Source, uncached bool, fields []string) (decision, error) {
 	form := formOf(fields)
 	key := b.cache.keyOf(e.setting, form)
 	if d, ok := b.cache.find(key); ok && !uncached {
 		return d, nil
 	}
-	d, err := b.client.request(e, form)
+	d, err := b.client.request(e, from, form)
 	if err == nil && (d.allowed || b.settings.CacheRefusals) {
 		b.cache.add(key, d)
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -17,6 +18,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/host/certs"
 	"github.com/understudy-mq/understudy/cmd/internal/host/certs/certstest"
+	"github.com/understudy-mq/understudy/internal/fair"
 	"github.com/understudy-mq/understudy/internal/platform"
 	"github.com/understudy-mq/understudy/internal/replay"
 	"github.com/understudy-mq/understudy/session/auth"
@@ -204,4 +206,29 @@ func TestAFailureThatAClientsInputCausesIsNotTheServicesFailure(t *testing.T) {
 		}
 		server.Close()
 	}
+}
+
+func TestTheRequestsOfOneAddressDoNotDelayAnother(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
+		b := backendOf(t, Settings{}, func(*http.Request) string {
+			time.Sleep(time.Second)
+			return "allow"
+		})
+		other := ann
+		other.Peer = &net.TCPAddr{IP: net.IPv4(192, 0, 2, 1)}
+		for _, e := range []*endpoint{b.user, b.resource} {
+			var crowd sync.WaitGroup
+			for range 5 * requestsMax {
+				crowd.Go(func() { _, _ = b.client.request(e, fair.Source{}, "") })
+			}
+			synctest.Wait()
+			began := time.Now()
+			_, loginErr := b.Login(other)
+			_, checkErr := b.authorize(account{IP: ipOf(other.Peer)}, auth.Question{Kind: auth.Queue})
+			if took := time.Since(began); loginErr != nil || checkErr != nil || took > 3*time.Second {
+				t.Errorf("beside a crowd at %s, a login and a check took %v: %v, %v", e.setting, took, loginErr, checkErr)
+			}
+			crowd.Wait()
+		}
+	})
 }

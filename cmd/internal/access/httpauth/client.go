@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/host/certs"
+	"github.com/understudy-mq/understudy/internal/fair"
 	"github.com/understudy-mq/understudy/internal/platform"
 )
 
@@ -56,7 +57,7 @@ type endpoint struct {
 	setting, url string
 	givesTags    bool
 	control      string                  // a form that contains nothing from a client
-	turns        chan struct{}           // a semaphore, with one element for each running request
+	turns        *fair.Turns             // for the running requests
 	failure      atomic.Pointer[failure] // nil after a success
 }
 
@@ -169,13 +170,13 @@ func detailed(err error) string {
 
 // request sends a form, and records the state of the service for the node's health. If the form's
 // content may have caused a failure, a control request decides that state. Errors: Error.
-func (c *client) request(e *endpoint, form string) (decision, error) {
-	d, err := c.exchange(e, form)
+func (c *client) request(e *endpoint, from fair.Source, form string) (decision, error) {
+	d, err := c.exchange(e, from, form)
 	switch last := e.failure.Load(); {
 	case !reacted(err):
 		c.record(e, err)
 	case last == nil || time.Since(last.at) >= controlInterval:
-		_, controlErr := c.exchange(e, e.control)
+		_, controlErr := c.exchange(e, fair.Source{}, e.control)
 		c.record(e, controlErr)
 	}
 	return d, err
@@ -199,17 +200,16 @@ func (c *client) record(e *endpoint, err error) {
 	e.failure.Store(&failure{text, time.Now(), reacted(err)})
 }
 
-func (c *client) exchange(e *endpoint, form string) (decision, error) {
+func (c *client) exchange(e *endpoint, from fair.Source, form string) (decision, error) {
 	ctx, cancel := context.WithTimeout(c.open, c.settings.Timeout)
 	defer cancel()
 	r, err := c.newRequest(ctx, e.url, form)
 	if err != nil || e.url == "" {
 		return decision{}, Error{cause: "needs the setting " + e.setting}
 	}
-	select {
-	case e.turns <- struct{}{}:
-		defer func() { <-e.turns }()
-	case <-ctx.Done():
+	turn := e.turns.Ask(from)
+	defer turn.Release()
+	if !turn.Wait(ctx.Done()) {
 		return decision{}, Error{cause: fmt.Sprintf("is busy with %d other requests", requestsMax)}
 	}
 	response, err := c.web.Do(r)

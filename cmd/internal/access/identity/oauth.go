@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/understudy-mq/understudy/internal/fair"
 	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/session/auth"
 )
@@ -80,7 +81,7 @@ func (o *OAuth) Configure(value []byte) {
 
 // Login implements Backend. The user name is ignored, as in RabbitMQ.
 func (o *OAuth) Login(ctx context.Context, _, token string, t *Trace) (*auth.Identity, error) {
-	return o.verify(ctx, token, true, t)
+	return o.verify(ctx, token, fair.Source{}, true, t)
 }
 
 // Restore implements Backend.

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 
 	"github.com/understudy-mq/understudy/cmd/internal/access/httpauth"
+	"github.com/understudy-mq/understudy/internal/fair"
 	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/internal/limits"
 	"github.com/understudy-mq/understudy/internal/panics"
@@ -52,7 +53,7 @@ type Service struct {
 	probes    probes
 
 	tokenFailures, directoryFailures, httpFailures *auth.Throttle
-	directoryTurns                                 chan struct{}
+	directoryTurns                                 *fair.Turns
 
 	version     atomic.Uint64
 	configuring sync.Mutex
@@ -64,7 +65,7 @@ func New(o Options) *Service {
 	s := &Service{
 		o: o, oauth: newOAuth(o.Host, o.Keys),
 		tokenFailures: auth.NewThrottle(auth.Limit{}), directoryFailures: auth.NewThrottle(auth.Limit{}),
-		directoryTurns: make(chan struct{}, directoryLoginsMax), logins: map[string]*tally{LocalName: {}},
+		directoryTurns: fair.NewTurns(directoryLoginsMax), logins: map[string]*tally{LocalName: {}},
 		probes: probes{wake: task.NewSignal()},
 	}
 	if o.Order == nil {
@@ -222,7 +223,7 @@ func (s *Service) loginAt(ctx context.Context, backend string, x Secret, t *Trac
 // signature cannot be guessed. Such an address causes no request to a provider.
 func (s *Service) loginByToken(ctx context.Context, x Secret, t *Trace) (*auth.Identity, error) {
 	limited := s.tokenFailures.Check("", x.Peer) != nil
-	who, err := s.oauth.verify(ctx, x.Password, !limited || t != nil, t)
+	who, err := s.oauth.verify(ctx, x.Password, fair.SourceOf(x.Peer), !limited || t != nil, t)
 	if r := (*auth.Refusal)(nil); errors.As(err, &r) && t == nil {
 		s.tokenFailures.Failed("", x.Peer)
 		if r.Reason = "token refused: " + r.Reason; limited {
@@ -241,35 +242,32 @@ func (s *Service) accountOf(name string) string {
 	return strings.ToLower(strings.Join(strings.Fields(name), " ")) // as directories compare names
 }
 
-// awaitDirectoryTurn waits until fewer than directoryLoginsMax LDAP logins are running, and counts
-// this one in. If it has to wait, it logs that the limit was reached.
-func (s *Service) awaitDirectoryTurn(ctx context.Context, peer net.Addr) error {
-	select {
-	case s.directoryTurns <- struct{}{}:
+// awaitDirectoryTurn waits for an LDAP login's turn. If it has to wait, it logs that the limit was
+// reached.
+func (s *Service) awaitDirectoryTurn(ctx context.Context, turn *fair.Turn, peer net.Addr) error {
+	if turn.Granted() {
 		return nil
-	default:
 	}
 	subject := "a login"
 	if peer != nil {
 		subject += " from " + peer.String()
 	}
 	limits.DirectoryLogins.Report(s.o.Host.Logger, subject)
-	select {
-	case s.directoryTurns <- struct{}{}:
-		return nil
-	case <-ctx.Done():
+	if !turn.Wait(ctx.Done()) {
 		return Unavailable{errors.New(limits.DirectoryLogins.Reason())}
 	}
+	return nil
 }
 
 func (s *Service) loginByDirectory(ctx context.Context, x Secret, t *Trace) (*auth.Identity, error) {
 	if u, _ := s.o.Host.Local(x.User); !u.MayComeFrom(x.Peer) {
 		return nil, t.Fail("address", "user '%s' can only connect via localhost", x.User)
 	}
-	if err := s.awaitDirectoryTurn(ctx, x.Peer); err != nil {
+	turn := s.directoryTurns.Ask(fair.SourceOf(x.Peer))
+	defer turn.Release()
+	if err := s.awaitDirectoryTurn(ctx, turn, x.Peer); err != nil {
 		return nil, err
 	}
-	defer func() { <-s.directoryTurns }()
 	if err := s.directoryFailures.Check(s.accountOf(x.User), x.Peer); err != nil {
 		return nil, err
 	}

@@ -5,11 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/understudy-mq/understudy/internal/fair"
 	"github.com/understudy-mq/understudy/internal/replay"
 	"github.com/understudy-mq/understudy/session/auth"
 )
@@ -117,8 +119,8 @@ func TestLargeTokensWaitForTheirTurnAndDelayNoOrdinaryOne(t *testing.T) {
 	replay.Test(t, func(t *testing.T) {
 		key := newJWK("a")
 		s, large := newSite(nil, key), sign(key, claims{"scope": manyScopes()})
-		for range cap(s.oauth.turns.large) {
-			_ = s.oauth.turns.of(large).take(t.Context())
+		for range s.oauth.turns.large.Capacity() {
+			_ = s.oauth.turns.of(large, fair.Source{}).take(t.Context())
 		}
 		must(s.login(sign(key, nil)))
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
@@ -137,8 +139,15 @@ func TestATokenThatWaitsForItsKeyHoldsNoTurn(t *testing.T) {
 		s.hold = make(chan struct{})
 		go s.login(sign(unknown, nil)) //nolint:errcheck // it is refused
 		synctest.Wait()
-		if taken := len(s.oauth.turns.ordinary); taken != 0 || s.fetches.Load() != 2 {
-			t.Errorf("%d turns are taken after %d fetches", taken, s.fetches.Load())
+		var turns []*fair.Turn
+		for range s.oauth.turns.ordinary.Capacity() {
+			turns = append(turns, s.oauth.turns.ordinary.Ask(fair.Source{}))
+		}
+		for _, turn := range slices.Backward(turns) {
+			if !turn.Granted() || s.fetches.Load() != 2 {
+				t.Errorf("after %d fetches, a turn is free: %v", s.fetches.Load(), turn.Granted())
+			}
+			turn.Release()
 		}
 		close(s.hold)
 	})

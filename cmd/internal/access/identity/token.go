@@ -13,6 +13,7 @@ import (
 
 	"github.com/go-jose/go-jose/v4"
 
+	"github.com/understudy-mq/understudy/internal/fair"
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
@@ -135,8 +136,8 @@ func (o *OAuth) checkKey(p *provider, v verified) error {
 
 // verify checks a token, or finds it among those in use. With fetch an unknown key id may cause a
 // request to the provider. Errors: *auth.Refusal, Unavailable.
-func (o *OAuth) verify(ctx context.Context, token string, fetch bool, t *Trace) (*auth.Identity, error) {
-	turn := o.turns.of(token)
+func (o *OAuth) verify(ctx context.Context, token string, from fair.Source, fetch bool, t *Trace) (*auth.Identity, error) {
+	turn := o.turns.of(token, from)
 	if err := turn.take(ctx); err != nil {
 		return nil, err
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"math"
 	"net"
+	"net/netip"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -51,4 +52,15 @@ func Host() platform.Host {
 // Connect is like net.Dial, but uses the simulated network if the test has one.
 func Connect(network, address string) (net.Conn, error) {
 	return Host().DialContext(context.Background(), network, address)
+}
+
+// ConnectFrom connects from one of the loopback addresses, such as 127.0.0.2. It needs Simulate.
+func ConnectFrom(t *testing.T, ip, address string) net.Conn {
+	t.Helper()
+	conn, err := simulated.Load().DialFrom(t.Context(), netip.MustParseAddr(ip), "tcp", address)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = conn.Close() })
+	return conn
 }

@@ -28,7 +28,7 @@ func isGuarded(dir string) bool {
 // its reason.
 var unguarded = map[string]string{
 	"amqp/endpoint.signal":                "it starts Conn.write, which is guarded",
-	"amqp/endpoint.awaitSecret":           "the timer only receives from a channel",
+	"amqp/endpoint.awaitSecret":           "the timer only releases a turn",
 	"amqp/endpoint.call":                  "the timer calls Outbox.signal",
 	"cmd/internal/access/audit.Open":      "the loop only calls flush, which guards the writing",
 	"cmd/internal/bridge.connect":         "the timer only closes the socket",
