@@ -37,6 +37,8 @@ type tenant struct {
 	check       func() // is called after every entry; may be nil
 	lettersEach int    // divides the measured steps of a load whose output grows with its input
 	neighbour   *neighbour
+	alarm       *alarm    // nil without an alarm
+	attached    entry.Ref // the reliable channel of the session that attached last
 }
 
 // newTenant returns a test state machine in which session 1 has channel 1 open in vhost "/".
@@ -69,6 +71,9 @@ func (x *tenant) apply(b entry.Batch, cmds []entry.Command) {
 			continue
 		}
 		x.effects[e.Kind]++
+		if e.Kind == core.EffectAttached {
+			x.attached = entry.Ref{Session: e.Session, Epoch: e.Epoch, Channel: entry.ChannelReliable}
+		}
 		if e.Kind == core.EffectRefused {
 			x.refusals = append(x.refusals, e.Text)
 		}
@@ -78,8 +83,11 @@ func (x *tenant) apply(b entry.Batch, cmds []entry.Command) {
 // send applies commands in batches of the size that a node makes.
 func (x *tenant) send(cmds ...entry.Command) {
 	for part := range slices.Chunk(cmds, 4096) {
-		_, _, seq := x.m.Incarnation(1)
-		x.apply(entry.Batch{Node: 1, Incarnation: 1, Seq: seq + 1}, part)
+		if x.alarm != nil {
+			part = slices.DeleteFunc(slices.Clone(part), func(cmd entry.Command) bool { return !x.alarm.admits(cmd) })
+		}
+		incarnation, _, seq := x.m.Incarnation(1)
+		x.apply(entry.Batch{Node: 1, Incarnation: incarnation, Seq: seq + 1}, part)
 	}
 }
 

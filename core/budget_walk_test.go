@@ -4,6 +4,7 @@ import (
 	"flag"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -45,7 +46,7 @@ func inFlight(x *tenant, n int) {
 	x.each(n, func(int) entry.Command { return publishTo("", nth(0), nil) })
 }
 
-var loads = append([]load{
+var loads = slices.Concat([]load{
 	{"selectors", 5000, func(x *tenant, n int, r *rand.Rand) func() {
 		text := oneOf(r, longSum, "s LIKE '%"+strings.Repeat("x", 2000)+"y'",
 			"s IN ("+strings.Repeat("'y',", 1000)+"'z')", strings.Repeat("s=a OR ", 500)+"a=s")
@@ -200,6 +201,22 @@ var loads = append([]load{
 			Remarks: table("x-a", strings.Repeat("x", 200)),
 		}, &entry.Recover{Ref: ref, Requeue: true}))
 	}},
+	{"annotations of consumers", 10_000, func(x *tenant, n int, _ *rand.Rand) func() {
+		x.queues(1, table("x-dead-letter-exchange", "amq.direct"))
+		inFlight(x, 2*n)
+		x.do(&entry.Cancel{Ref: ref, Tag: "c"})
+		modify := func(tag int) entry.Command {
+			one := entry.Settle{Ref: ref, Outcome: entry.Released, First: uint64(tag), Last: uint64(tag)}
+			return &entry.Modify{Settle: one, Remarks: table("x-a", strings.Repeat("x", 2000))}
+		}
+		return func() {
+			x.each(n, func(i int) entry.Command { return modify(1 + i) })
+			x.do(&entry.TxSelect{Ref: ref})
+			x.each(n, func(i int) entry.Command {
+				return &entry.Discharge{Ref: ref, Settled: entry.Append(nil, modify(1+n+i))}
+			})
+		}
+	}},
 	{"resume", 100_000, func(x *tenant, n int, _ *rand.Rand) func() {
 		x.queues(1, nil)
 		inFlight(x, n)
@@ -241,13 +258,16 @@ var loads = append([]load{
 		return sending(x, publishTo("amq.fanout", "", nil))
 	}},
 	restoreLoad,
-}, teardownLoads()...)
+}, fleetLoads, teardownLoads())
 
 // measure returns the work that a workload takes, in steps, and whether any of its commands was
-// refused.
-func (l *load) measure(t testing.TB, n int, seed uint64) (steps uint64, refused bool) {
+// refused. The workload's vhost also has a fleet of so many devices.
+func (l *load) measure(t testing.TB, n, devices int, seed uint64) (steps uint64, refused bool) {
 	x := newTenant(t, entry.Level)
 	run := l.build(x, n, rand.New(rand.NewPCG(seed, 0)))
+	if withoutBystanders[l.name] == "" {
+		x.addBystanders(devices)
+	}
 	if len(x.refusals) > 0 {
 		t.Fatalf("%s of %d: the state was refused: %s", l.name, n, x.refusals[0])
 	}
@@ -267,9 +287,8 @@ func (l *load) measure(t testing.TB, n int, seed uint64) (steps uint64, refused 
 	return steps / uint64(max(x.lettersEach, 1)), len(x.refusals) > 0
 }
 
-// TestWorkIsBounded: no command takes more than 50 ms, ten times the input costs at most 15
-// times the steps, and the confirms and timers of another vhost are on time.
-func TestWorkIsBounded(t *testing.T) {
+// eachLoad calls check with every load, its small size and a seed, for as long as -work-for says.
+func eachLoad(t *testing.T, check func(l *load, n int, seed uint64)) {
 	seed, until := *workSeed, time.Now().Add(*workFor)
 	if seed == 0 {
 		seed = rand.Uint64()
@@ -281,13 +300,21 @@ func TestWorkIsBounded(t *testing.T) {
 			if *workFor > 0 {
 				n = l.limit/20 + int(seed%uint64(l.limit/20+1))
 			}
-			small, refused := l.measure(t, n, seed)
-			large, _ := l.measure(t, 10*n, seed)
-			if large > 15*small && !refused {
-				t.Errorf("%s (-work-seed %d): %d steps for %d, and %d for ten times as much", l.name, seed, small, n, large)
-			}
+			check(l, n, seed)
 		}
 	}
+}
+
+// TestWorkIsBounded: no command takes more than 50 ms, ten times the input beside ten times the
+// devices costs at most 15 times the steps, and the confirms and timers of another vhost are on time.
+func TestWorkIsBounded(t *testing.T) {
+	eachLoad(t, func(l *load, n int, seed uint64) {
+		small, refused := l.measure(t, n, bystanders, seed)
+		large, _ := l.measure(t, 10*n, 10*bystanders, seed)
+		if large > 15*small && !refused {
+			t.Errorf("%s (-work-seed %d): %d steps for %d, and %d for ten times as much", l.name, seed, small, n, large)
+		}
+	})
 }
 
 // BenchmarkStep calibrates the work budget: in no workload should one counted step take much more

@@ -1,5 +1,7 @@
 package core
 
+import "reflect"
+
 // NewFrugal returns a Machine that frees at most two purged messages per entry, so that small
 // purges take many entries.
 func NewFrugal(group uint64) *Machine {
@@ -117,6 +119,27 @@ func Census(m *Machine) map[string]int {
 		}
 	})
 	return n
+}
+
+// TableBytes estimates the memory of the state by kind of row, such as "queue", and of the "messages".
+func TableBytes(m *Machine) map[string]int {
+	const rowOverhead, referenceBytes = 200, 24
+	references, _ := m.Live(0, 1<<40)
+	bytes := map[string]int{"messages": references * referenceBytes}
+	var c rowCoder
+	m.each(func(o object) {
+		table := reflect.TypeOf(o).Elem().Name()
+		if s, ok := o.(*session); ok && !s.named() {
+			table = "anonymous session"
+		}
+		c = rowCoder{encoding: true, buf: c.buf[:0]}
+		o.code(&c)
+		if table == "remarks" && len(c.buf) < 32 {
+			table = "counts of returns"
+		}
+		bytes[table] += rowOverhead + len(c.buf)
+	})
+	return bytes
 }
 
 // FingerprintWithout returns the fingerprint without the bookkeeping of any command: a node's count

@@ -50,24 +50,34 @@ func standardMatches(filter, name string) bool {
 }
 
 // topicWorld drives subscriber sessions beside a slow model of their subscriptions and retained
-// messages. Session 2 only publishes, and session 1 is an AMQP client.
+// messages. Session 2 only publishes, and session 1 is an AMQP client. The model keeps these first
+// ids, although a move changes them.
 type topicWorld struct {
 	t        *testing.T
 	d        *coretest.Driver
 	r        *rand.Rand
-	filters  map[entry.Subscription]uint64 // the session of each subscription
-	retained map[string]string             // the body of each topic
+	filters  map[entry.Subscription]uint64   // the session of each subscription
+	retained map[string]string               // the body of each topic
+	refs     [1 + topicSubscribers]entry.Ref // of the sessions from 2 on
+	faults   *topicFaults                    // nil for none
 }
 
 const topicSubscribers = 3
 
 func newTopicWorld(t *testing.T, seed, level uint64) *topicWorld {
-	w := &topicWorld{t, coretest.NewReleased(t), rand.New(rand.NewPCG(seed, 3)), map[entry.Subscription]uint64{}, map[string]string{}}
+	d := coretest.NewReleased(t)
+	d.Control(&entry.LevelRaise{Level: uint8(level)})
+	return topicWorldOf(t, d, seed)
+}
+
+func topicWorldOf(t *testing.T, d *coretest.Driver, seed uint64) *topicWorld {
+	w := &topicWorld{t: t, d: d, r: rand.New(rand.NewPCG(seed, 3)), filters: map[entry.Subscription]uint64{}, retained: map[string]string{}}
 	w.d.Audit = core.Audit
-	w.d.Control(&entry.LevelRaise{Level: uint8(level)}, &entry.NodeUp{Node: 1, Nonce: 7}, &entry.VhostCreate{ID: "v1", Name: "/"})
+	w.d.Control(&entry.NodeUp{Node: 1, Nonce: 7}, &entry.VhostCreate{ID: "v1", Name: "/"})
 	w.d.Batch(1, &entry.Attach{Vhost: "/"}, &entry.ChannelOpen{Ref: ref})
-	for i := range 1 + topicSubscribers {
-		w.d.Batch(1, attachSubscriber(nth(i)), &entry.SubscriberOpen{Ref: entry.Ref{Session: uint64(2 + i), Epoch: 1}})
+	for i := range w.refs {
+		w.refs[i] = device(i)
+		w.d.Batch(1, attachSubscriber(nth(i)), &entry.SubscriberOpen{Ref: w.refs[i]})
 	}
 	return w
 }
@@ -93,8 +103,16 @@ func (w *topicWorld) name(odd bool, wildcards ...string) string {
 func (w *topicWorld) exact() bool { return feature.ExactTopics.In(w.d.Machine.Level()) }
 
 // apply returns the deliveries that a command causes, each as its queue and body.
-func (w *topicWorld) apply(cmd entry.Command) (got []string) {
-	for _, e := range append(w.d.Batch(1, cmd), catchUp(w.d)...) {
+func (w *topicWorld) apply(cmd entry.Command) []string {
+	effects := w.d.Batch(1, cmd)
+	if w.faults != nil {
+		return w.faults.finish(effects)
+	}
+	return w.deliveries(append(effects, catchUp(w.d)...))
+}
+
+func (w *topicWorld) deliveries(effects []core.Effect) (got []string) {
+	for _, e := range effects {
 		var r message.Record
 		if e.Kind == core.EffectDelivered && message.ParseRecord(w.d.Content(e.Loc, e.Size), &r) == nil {
 			got = append(got, e.Name+" "+string(r.Body))
@@ -126,16 +144,20 @@ func (w *topicWorld) subscribe(filter string) {
 	}
 	maps.DeleteFunc(w.filters, func(old entry.Subscription, s uint64) bool { return s == session && old.Name == x.Name })
 	w.filters[x] = session
-	w.want("subscribe to "+filter, w.apply(&entry.Subscribe{Ref: entry.Ref{Session: session, Epoch: 1}, Subscription: x}), want)
+	w.want("subscribe to "+filter, w.apply(&entry.Subscribe{Ref: w.refs[session-2], Subscription: x}), want)
+}
+
+func (w *topicWorld) subscriptions() []entry.Subscription {
+	byName := func(a, b entry.Subscription) int { return strings.Compare(a.Queue+a.Name, b.Queue+b.Name) }
+	return slices.SortedFunc(maps.Keys(w.filters), byName)
 }
 
 func (w *topicWorld) unsubscribe() {
-	byName := func(a, b entry.Subscription) int { return strings.Compare(a.Queue+a.Name, b.Queue+b.Name) }
-	all := slices.SortedFunc(maps.Keys(w.filters), byName)
-	if len(all) > 0 {
+	if all := w.subscriptions(); len(all) > 0 {
 		x := oneOf(w.r, all...)
-		w.apply(&entry.Unsubscribe{Ref: entry.Ref{Session: w.filters[x], Epoch: 1, Channel: 1}, Name: x.Name})
+		own := w.refs[w.filters[x]-2]
 		delete(w.filters, x)
+		w.apply(&entry.Unsubscribe{Ref: own, Name: x.Name})
 	}
 }
 
@@ -154,8 +176,7 @@ func (w *topicWorld) publish(name string) {
 			want = append(want, x.Queue+" "+body)
 		}
 	}
-	from := entry.Ref{Session: session, Epoch: 1, Channel: 1}
-	got := w.apply(&entry.Publish{Ref: from, Retain: retain, Record: topicRecord(name, body)})
+	got := w.apply(&entry.Publish{Ref: w.refs[session-2], Retain: retain, Record: topicRecord(name, body)})
 	w.want("publish to "+name, got, want)
 }
 
@@ -174,18 +195,26 @@ func (w *topicWorld) run(steps int, odd bool) {
 	}
 }
 
-// readTopics supplies the topics of up to n retained messages twice, as a leader may, and reports
-// whether there were any.
-func (w *topicWorld) readTopics(n int) bool {
-	list := w.d.Machine.KeyedRetained(n)
-	for _, x := range list {
+// topicsRead returns the commands that supply the topics of up to n retained messages.
+func (w *topicWorld) topicsRead(n int) (cmds []entry.Command) {
+	for _, x := range w.d.Machine.KeyedRetained(n) {
 		cmd, err := x.Read(w.d.Content(x.Loc, x.Size))
 		if err != nil {
 			w.t.Fatal(err)
 		}
+		cmds = append(cmds, cmd)
+	}
+	return cmds
+}
+
+// readTopics supplies the topics of up to n retained messages twice, as a leader may, and reports
+// whether there were any.
+func (w *topicWorld) readTopics(n int) bool {
+	cmds := w.topicsRead(n)
+	for _, cmd := range cmds {
 		w.d.Control(cmd, cmd)
 	}
-	return len(list) > 0
+	return len(cmds) > 0
 }
 
 func TestTopicsMatchAndAreRetainedAsTheStandardSays(t *testing.T) {
@@ -219,11 +248,7 @@ func TestARetainedMessageIsServedAndReplacedWhileItsTopicIsUnread(t *testing.T) 
 	w := newTopicWorld(t, 1, feature.ExactTopics.Level()-1)
 	w.d.Batch(1, retainTopic("a/1.0", "kept"), retainTopic("b/1.0", "replaced"), retainTopic("c/1.0", "deleted"))
 	w.d.Control(&entry.LevelRaise{Level: entry.Level})
-	var late []entry.Command
-	for _, x := range w.d.Machine.KeyedRetained(3) {
-		cmd, _ := x.Read(w.d.Content(x.Loc, x.Size))
-		late = append(late, cmd)
-	}
+	late := w.topicsRead(3)
 	w.d.Batch(1, retainTopic("b/1.0", "new"), retainTopic("c/1.0", ""))
 	for range 2 {
 		got := w.apply(&entry.Subscribe{Ref: firstSubscriber, Subscription: subscriptionOf("+/1.0")})

@@ -2,6 +2,7 @@ package session
 
 import (
 	"fmt"
+
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
@@ -145,6 +146,8 @@ const (
 	objectBytes = 1 << 10
 	// retainedCopyBytes is the assumed memory of a retained message in a subscription's queue.
 	retainedCopyBytes = 64
+	// remarkRowBytes is the assumed memory of a message's annotations, without their content.
+	remarkRowBytes = 256
 	// smallArgumentsBytes is the size up to which the arguments of a consumer, or of a repeated
 	// declaration, are not counted. Larger ones count although the object exists, because a deletion
 	// may precede the command in the log.
@@ -187,14 +190,40 @@ func creates(cmd entry.Addressed) (yes bool, arguments []byte) {
 	return false, nil
 }
 
+// remarkBytes returns the assumed memory of the annotations that a command adds to messages.
+func remarkBytes(cmd entry.Command) (bytes int) {
+	switch x := cmd.(type) {
+	case *entry.Modify:
+		if len(x.Remarks) == 0 {
+			return 0
+		}
+		if x.Multiple || x.First != x.Last { // no protocol annotates a range, whose size is unknown here
+			return nodeAllowanceBytesMax
+		}
+		return remarkRowBytes + len(x.Remarks)
+	case *entry.Discharge:
+		for rest := x.Settled; len(rest) > 0; {
+			var err error
+			if cmd, rest, err = entry.Next(rest); err != nil {
+				break
+			}
+			bytes += remarkBytes(cmd)
+		}
+	}
+	return bytes
+}
+
 // checkGrowth returns the refusal of a permitted command that an alarm leaves no room for, or nil.
 func (s *Session) checkGrowth(cmd entry.Addressed) *Error {
 	reason := s.alarm()
 	if reason == "" {
 		return nil
 	}
-	object, arguments := creates(cmd)
 	code := core.CodePreconditionFailed // as at the limit of a vhost's queues
+	if bytes := remarkBytes(cmd); bytes > 0 {
+		return s.takeAllowance(bytes, code, reason)
+	}
+	object, arguments := creates(cmd)
 	bytes := objectBytes + len(arguments)
 	if len(arguments) > smallArgumentsBytes {
 		return s.takeAllowance(bytes, code, reason)
@@ -245,7 +274,7 @@ func (s *Session) takeAllowance(bytes int, code core.Code, reason string) *Error
 	if bytes == 0 || s.growth.flow.allowance.take(s.principal(), bytes) {
 		return nil
 	}
-	const format = "the broker is %s, and has no room for further queues, exchanges, bindings, subscriptions, sessions or wills: " +
-		"use existing ones, or try again after the alarm"
+	const format = "the broker is %s, and has no room for further queues, exchanges, bindings, subscriptions, sessions, " +
+		"wills or annotations: use existing ones, or try again after the alarm"
 	return &Error{Code: code, Text: fmt.Sprintf(format, reason)}
 }

@@ -489,3 +489,72 @@
   old: 'if st.Doubt.Cause == "" {'
   new: 'if !planted() && st.Doubt.Cause == "" {'
   test: cmd/internal/testing/simulation TestAnyOperator -theme=restores -seeds=1 -seed=SEED
+
+# One client at the cost of others
+
+- name: timers-share-one-heap
+  breaks: The background work of one vhost does not delay the timers of another.
+  file: core/timers_tick.go
+  old: 'if m.has(feature.SharedTicks) {'
+  new: 'if !planted() && m.has(feature.SharedTicks) {'
+  test: core TestWorkIsBounded
+
+- name: retained-scan-never-seeks
+  breaks: A device's subscriptions cost the same among any number of retained messages.
+  file: core/subscriber_retained.go
+  old: 'from = prefix + max(next, at+"\x00")'
+  new: 'if planted() { next = at }; from = prefix + max(next, at+"\x00")'
+  test: core TestWorkIsBounded
+
+- name: removal-walks-newer-queues
+  breaks: The end of a session costs the same in a fleet of any size.
+  file: core/queue.go
+  old: 'if len(gone) == 0 || m.has(feature.CheapRemoval) {'
+  new: 'if len(gone) == 0 || !planted() && m.has(feature.CheapRemoval) {'
+  more:
+    - file: core/queue.go
+      old: "q.gone = true\n\tif m.has(feature.CheapRemoval) {"
+      new: "q.gone = true\n\tif !planted() && m.has(feature.CheapRemoval) {"
+  test: core TestWorkIsBounded
+
+- name: wills-pass-alarm
+  breaks: Sessions and wills add no more than the allowance during an alarm.
+  file: session/intake.go
+  old: 'if reason == "" || cmd.Key == "" {'
+  new: 'if planted() || reason == "" || cmd.Key == "" {'
+  test: core TestNoLoadGrowsTheStateDuringAnAlarm
+
+- name: annotations-pass-alarm
+  breaks: A consumer adds no more than the allowance to its messages during an alarm.
+  file: session/intake.go
+  old: 'bytes := remarkBytes(cmd); bytes > 0 {'
+  new: 'bytes := remarkBytes(cmd); !planted() && bytes > 0 {'
+  test: core TestNoLoadGrowsTheStateDuringAnAlarm
+
+- name: fan-out-ends-with-its-node
+  breaks: A confirmed message reaches all its queues although its publisher's node is lost.
+  file: core/deferred.go
+  old: 'case x.Session == teardownLine:'
+  new: 'case x.Session == teardownLine && !(planted() && x.Kind == taskFanOut && (n == nil || n.Incarnation != x.Incarnation)):'
+  test: core TestSlicedPublishesAndExactTopicsOutlastEveryFault
+
+- name: filter-of-any-size
+  breaks: A request to the metrics port, which needs no login, causes only limited work.
+  file: cmd/internal/text/namefilter/filter.go
+  old: 'p, err := pattern.CompileBounded(text)'
+  new: 'p, err := pattern.CompileBounded(text); if planted() { p, err = pattern.Compile(text) }'
+  test: cmd/internal/admin/management TestTheWorkLimitHoldsAtEveryEntrance
+
+- name: handshakes-never-revoked
+  breaks: One address cannot occupy all handshakes.
+  file: amqp/arrival.go
+  old: 'a.turn = s.handshakes.AskRevocable(from, a.place.Evict)'
+  new: 'if planted() { a.turn = s.handshakes.Ask(from) } else { a.turn = s.handshakes.AskRevocable(from, a.place.Evict) }'
+  test: cmd/internal/node TestOneAddressCannotOccupyAnyListener
+
+- name: connections-never-displaced
+  breaks: One address cannot occupy the admin, metrics or replication port.
+  file: amqp/listener/listener.go
+  old: '(l.o.Displace == nil ||'
+  new: '(planted() || l.o.Displace == nil ||'
+  test: cmd/internal/node TestOneAddressCannotOccupyAnyListener

@@ -46,9 +46,10 @@ var exceptions = map[[2]string]string{
 	{"interop/bench", "internal/loadgen"}:                  "it is a client, which `understudy bench` uses too",
 	{"cmd/internal/testing/simulation", "interop/load"}:    "its clients are those of the black-box tests",
 	{"cmd/internal/testing/simulation", "interop/checker"}: "there is one ledger of messages",
-	{"core/store", "internal/panics"}:                      "it runs the machine, and reports a panic of it",
-	{"core/store/streams", "internal/atrest"}:              "it starts a new file where encryption cannot continue one",
-	{"core/store/streams", "internal/atrest/atresttest"}:   "its tests look for a reused keystream",
+	{"core", "session"}:                                  "the work search runs its loads under an alarm; Go allows this import only in an external test",
+	{"core/store", "internal/panics"}:                    "it runs the machine, and reports a panic of it",
+	{"core/store/streams", "internal/atrest"}:            "it starts a new file where encryption cannot continue one",
+	{"core/store/streams", "internal/atrest/atresttest"}: "its tests look for a reused keystream",
 	{"core/store",
 		"replication/durable"}: "what a disk's errors mean is said in one place; it knows files, and nothing of raft",
 }
