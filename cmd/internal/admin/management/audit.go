@@ -10,6 +10,7 @@ import (
 )
 
 // auditor writes the lines of one request under that request's principal, which Cluster.For sets.
+// It offers no way to write a line without waiting for the disk.
 type auditor struct {
 	log       *audit.Log
 	principal string
@@ -19,12 +20,6 @@ type auditor struct {
 func (a auditor) Keep(e audit.Event) {
 	e.Principal = a.principal
 	a.log.Keep(e)
-}
-
-// Note passes an event to audit.Log.Note under the request's principal.
-func (a auditor) Note(e audit.Event) {
-	e.Principal = a.principal
-	a.log.Note(e)
 }
 
 // Record implements admin.Cluster.

@@ -70,7 +70,7 @@ func (c *Cluster) MoveMessages(ctx context.Context, user, vhost, queue string, x
 		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Reason, b.Reason))
 	})
 	if v.out.Messages > 0 && !dry {
-		c.audit.Note(audit.Event{
+		c.audit.Keep(audit.Event{
 			Event: "messages_moved",
 			By:    user,
 			Vhost: vhost,
@@ -318,7 +318,7 @@ func (c *Cluster) PauseQueue(ctx context.Context, user, vhost, name string, paus
 	})
 	if err == nil {
 		what := map[bool]string{true: "queue_paused", false: "queue_resumed"}[paused]
-		c.audit.Note(audit.Event{Event: what, By: user, Vhost: vhost, Text: name})
+		c.audit.Keep(audit.Event{Event: what, By: user, Vhost: vhost, Text: name})
 	}
 	return err
 }
