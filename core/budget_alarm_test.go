@@ -20,13 +20,13 @@ import (
 const allowanceBytes = 4 << 20
 
 // alarm passes a tenant's commands through a session.Broker whose node has an alarm, and drops those
-// that the broker withholds or refuses. The broker only judges: its own log takes nothing.
+// that the broker withholds or refuses. The broker only checks: its own log takes nothing.
 type alarm struct {
 	x       *tenant
 	broker  *session.Broker
 	session *session.Session
 
-	judged  entry.Command // with the tenant's session ids
+	checked entry.Command // with the tenant's session ids
 	passed  bool          // the broker has submitted something other than a refusal
 	refused int
 }
@@ -58,7 +58,7 @@ func (silentEndpoint) Ending() bool           { return false }
 
 func (a *alarm) presence(vhost string, _ uint64, cmd entry.Command) core.Presence {
 	if _, subscribes := cmd.(*entry.Subscribe); subscribes {
-		cmd = a.judged
+		cmd = a.checked
 	}
 	return a.x.m.Presence(vhost, string(entry.Append(nil, cmd)))
 }
@@ -72,8 +72,8 @@ func (a *alarm) Submit(commands []byte, _ int) error {
 		attached := core.Effect{Kind: core.EffectAttached, Node: 1, Session: 1, Epoch: 1}
 		attached.Request = cmd.(*entry.Attach).Request
 		a.broker.Dispatch(1, &core.Effects{Node: 1, List: []core.Effect{attached}})
-	} else if a.judged == nil {
-		return errors.New("the attach was only to be judged")
+	} else if a.checked == nil {
+		return errors.New("the attach was only to be checked")
 	}
 	return nil
 }
@@ -93,7 +93,7 @@ func (a *alarm) admits(cmd entry.Command) bool {
 	case *entry.SubscriberOpen:
 		a.attachWithWill(x)
 	case entry.Addressed:
-		a.judged = cmd
+		a.checked = cmd
 		copied, _, _ := entry.Next(entry.Append(nil, cmd)) // the session overwrites the ids
 		a.do(copied.(entry.Addressed))
 	default:
@@ -113,12 +113,12 @@ func (a *alarm) do(cmd entry.Addressed) {
 }
 
 func (a *alarm) attach(request session.Attach) {
-	a.judged = nil
+	a.checked = nil
 	request.Vhost = "/"
 	_, _ = a.broker.Attach(context.Background(), request, silentEndpoint{}) // Submit records the verdict
 }
 
-// attachWithWill judges a will, which the broker checks together with its session's attach.
+// attachWithWill checks a will, which the broker gets together with its session's attach.
 func (a *alarm) attachWithWill(x *entry.SubscriberOpen) {
 	var will message.Record
 	if message.ParseRecord(x.Will, &will) != nil {
@@ -133,7 +133,7 @@ var filling = make([]byte, allowanceBytes/16)
 
 // exhaust uses up the allowance, without a change to the tenant's state.
 func (a *alarm) exhaust() {
-	a.judged = &entry.Tick{}
+	a.checked = &entry.Tick{}
 	for size, left := len(filling), allowanceBytes; size > 0 && left >= 0; {
 		a.do(&entry.QueueDeclare{Ref: ref, Name: "filling", Arguments: filling[:size-1]})
 		if a.passed {

@@ -53,7 +53,9 @@ func (f fleet) start(n int) {
 		cmds := []entry.Command{&entry.SubscriberOpen{Ref: f.x.attached}}
 		for k, filter := range []string{"site/+/%s/k0", "+/+/%s/+", "commands/%s/#"} {
 			filter = fmt.Sprintf(filter, deviceName(i))
-			sub := entry.Subscription{Name: filter, Exchange: f.name, Queue: fmt.Sprint(id, k < 2), Key: topic.Key(filter), BestEffort: k < 2}
+			sub := entry.Subscription{Name: filter, Exchange: f.name, Key: topic.Key(filter)}
+			sub.BestEffort = k < 2 // so the retained messages need no acknowledgement
+			sub.Queue = fmt.Sprint(id, sub.BestEffort)
 			cmds = append(cmds, &entry.Subscribe{Ref: f.x.attached, Subscription: sub, Prefetch: 10})
 		}
 		f.x.do(cmds...)

@@ -108,8 +108,8 @@ func (d door) visit(t *testing.T, from string) error {
 	return err
 }
 
-// checkBeside visits a door while a crowd has sent the same bytes on each of its connections.
-func (d door) checkBeside(t *testing.T, sent string, visitors ...string) {
+// checkCrowded visits a door while a crowd has sent the same bytes on each of its connections.
+func (d door) checkCrowded(t *testing.T, sent string, visitors ...string) {
 	var conns []net.Conn
 	for range crowdSize {
 		conns = append(conns, d.dial(t, crowdIP, sent))
@@ -161,8 +161,8 @@ func withAllDoors(t *testing.T, change func(*config.Config), test func(t *testin
 func TestOneAddressCannotOccupyAnyListener(t *testing.T) {
 	withAllDoors(t, func(*config.Config) {}, func(t *testing.T, _ *Node, doors []door) {
 		for _, d := range doors {
-			d.checkBeside(t, "", visitorIP, crowdIP)
-			d.checkBeside(t, d.unfinished(), visitorIP)
+			d.checkCrowded(t, "", visitorIP, crowdIP)
+			d.checkCrowded(t, d.unfinished(), visitorIP)
 		}
 	})
 }
@@ -171,7 +171,7 @@ func TestClientsOfALoadBalancerCountUnderTheirOwnAddresses(t *testing.T) {
 	withAllDoors(t, func(*config.Config) {}, func(t *testing.T, _ *Node, doors []door) {
 		for _, d := range doors[:2] { // without and with TLS
 			d.proxied = true
-			d.checkBeside(t, d.unfinished(), visitorIP)
+			d.checkCrowded(t, d.unfinished(), visitorIP)
 		}
 	})
 }
@@ -179,8 +179,8 @@ func TestClientsOfALoadBalancerCountUnderTheirOwnAddresses(t *testing.T) {
 func TestUnfinishedHandshakesGiveWayAtTheLimitOfConnections(t *testing.T) {
 	withAllDoors(t, func(c *config.Config) { c.ConnectionsMax = 100 }, func(t *testing.T, n *Node, doors []door) {
 		open := nodetest.Dial(t, n)
-		doors[0].checkBeside(t, "", visitorIP, crowdIP)
-		doors[0].checkBeside(t, doors[0].unfinished(), visitorIP)
+		doors[0].checkCrowded(t, "", visitorIP, crowdIP)
+		doors[0].checkCrowded(t, doors[0].unfinished(), visitorIP)
 		nodetest.Send(t, open, "q", "an open connection is never displaced")
 	})
 }

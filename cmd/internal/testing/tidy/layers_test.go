@@ -46,7 +46,7 @@ var exceptions = map[[2]string]string{
 	{"interop/bench", "internal/loadgen"}:                  "it is a client, which `understudy bench` uses too",
 	{"cmd/internal/testing/simulation", "interop/load"}:    "its clients are those of the black-box tests",
 	{"cmd/internal/testing/simulation", "interop/checker"}: "there is one ledger of messages",
-	{"core", "session"}:                                  "the work search runs its loads under an alarm; Go allows this import only in an external test",
+	{"core", "session"}:                                  "only an external test can import it: the work search needs its alarms",
 	{"core/store", "internal/panics"}:                    "it runs the machine, and reports a panic of it",
 	{"core/store/streams", "internal/atrest"}:            "it starts a new file where encryption cannot continue one",
 	{"core/store/streams", "internal/atrest/atresttest"}: "its tests look for a reused keystream",
