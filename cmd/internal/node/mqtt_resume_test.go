@@ -143,14 +143,14 @@ func TestAfterTheLossOfItsNodeAnMQTTSessionRepeatsAllThatCanHaveBeenSent(t *test
 			sub.Want("nothing")
 			return o
 		}
-		atLeastOnce, same, smaller := leaveThreeUnderWay("a", 1), leaveThreeUnderWay("b", 2), leaveThreeUnderWay("c", 2)
+		qos1, same, smaller := leaveThreeUnderWay("a", 1), leaveThreeUnderWay("b", 2), leaveThreeUnderWay("c", 2)
 		changed := mqtttest.Options{ID: "d", Persistent: true}
 		sub := openMQTT(t, lost, changed).Subscribe("d", 2).Want("SUBACK 02")
 		publishAll(t, n, mqtttest.Message{Topic: "d", QoS: 2})
 		sub.Want("d q2 #1").Subscribe("d", 1).Want("SUBACK 01", "nothing")
 		defer network.stall(t)()
 
-		sub = mqtttest.Dial(t, n, atLeastOnce).Want("CONNACK present 00", "a q1 #1 dup", "a q1 #2 dup", "a q1 #3 dup")
+		sub = mqtttest.Dial(t, n, qos1).Want("CONNACK present 00", "a q1 #1 dup", "a q1 #2 dup", "a q1 #3 dup")
 		sub.Ack(mqtttest.Puback, 1).Want("a q1 #21 dup lasting")
 		sub = mqtttest.Dial(t, n, same).Want("CONNACK present 00", "b q2 #1 dup", "b q2 #2 dup", "b q2 #3 dup")
 		finishQoS2(sub, 1).Want("b q2 #21 dup lasting")
