@@ -114,7 +114,7 @@ func (a *audit) queueFields(q *queue) {
 		heldBack += count(x.overBudget)
 	}
 	same(a, int(q.heldBack), heldBack, "dead letters of %s that are over budget", q.Name)
-	for _, c := range q.consumers {
+	for c := range q.consumers.all() {
 		a.must(c.queue == q && c.Queue == q.ID && v.consumer[c.Number] == c, "consumer %s is not linked to %s", c.Tag, q.Name)
 		a.must(listsConsumer(c.channel.consumers, c), "consumer %s is not listed by its channel", c.Tag)
 		a.must(c.Number <= v.Consumers, "consumer %s is above the counter", c.Tag)
@@ -140,7 +140,7 @@ func (a *audit) channelFields(s *session, h *channel) {
 	byTag := map[string]*consumer{}
 	for _, c := range h.consumers {
 		a.must(c.channel == h && c.Session == s.ID && c.Channel == h.Number, "consumer %s is not linked to its channel", c.Tag)
-		a.must(listsConsumer(c.queue.consumers, c), "consumer %s is not listed by its queue", c.Tag)
+		a.must(listsConsumer(c.queue.consumers.list, c), "consumer %s is not listed by its queue", c.Tag)
 		if !c.Claim {
 			byTag[c.Tag] = c
 		}

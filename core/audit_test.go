@@ -268,6 +268,7 @@ func (a *audit) references(v *vhost, h *holders) {
 func (a *audit) indexes(v *vhost) {
 	rejecting := 0
 	deadLettering := 0
+	streams := 0
 	byHeaders := 0
 	delaying := 0
 	consumers := 0
@@ -277,7 +278,8 @@ func (a *audit) indexes(v *vhost) {
 		a.must(v.queue[q.ID] == q && v.queueByName[q.Name] == q, "queue %s is not found", q.Name)
 		rejecting += count(q.rejects())
 		deadLettering += count(q.set.deadLetters)
-		consumers += len(q.consumers)
+		streams += count(q.stream != nil)
+		consumers += q.consumers.len()
 		replies += count(isReplies(q.Name))
 		ready += uint64(q.ready.len())
 		unacked += uint64(q.Unacked)
@@ -303,6 +305,7 @@ func (a *audit) indexes(v *vhost) {
 	same(a, v.rejecting, rejecting, "queues that reject")
 	same(a, v.ready, ready, "ready messages")
 	same(a, v.unacked, unacked, "unacknowledged messages")
+	same(a, v.streams, streams, "streams")
 	same(a, v.deadLettering, deadLettering, "queues that dead-letter")
 	same(a, v.byHeaders, byHeaders, "bindings by headers")
 	same(a, v.delaying, delaying, "exchanges that delay")
@@ -377,7 +380,7 @@ func (a *audit) readers(q *queue) {
 		return
 	}
 	counted := map[uint64]int{}
-	for _, c := range q.consumers {
+	for c := range q.consumers.all() {
 		counted[c.channel.session.Node]++
 	}
 	a.must(maps.Equal(q.stream.info().Readers, counted), "stream %s: readers by node are %v, counted %v", q.Name, q.stream.readers, counted)
@@ -480,7 +483,7 @@ func (a *audit) ring(q *queue) {
 	turns := 0
 	active := q.Active == 0
 	exclusive := q.exclusive == nil
-	for _, c := range q.consumers {
+	for c := range q.consumers.all() {
 		turns += count(c.Turn != 0)
 		active = active || c.Number == q.Active
 		exclusive = exclusive || (c == q.exclusive && c.Exclusive)
@@ -492,16 +495,14 @@ func (a *audit) ring(q *queue) {
 	same(a, n, turns, "ring of %s", q.Name)
 	a.must(active && exclusive, "queue %s: active %d, exclusive %v", q.Name, q.Active, q.exclusive)
 	if !q.vhost.partial() {
-		same(a, q.Active != 0, q.set.singleActive && len(q.consumers) > 0, "queue %s has an active consumer", q.Name)
+		same(a, q.Active != 0, q.set.singleActive && q.consumers.len() > 0, "queue %s has an active consumer", q.Name)
 	}
-	a.must(slices.IsSortedFunc(q.consumers, func(x, y *consumer) int {
-		return cmp.Compare(x.Number, y.Number)
-	}), "consumers of %s are not in order", q.Name)
+	inOrder(a, &q.consumers, func(c *consumer) uint64 { return uint64(c.Number) }, "consumers of "+q.Name)
 }
 
 // service checks that no consumer with credit waits while there is a message for it.
 func (a *audit) service(q *queue) {
-	for _, c := range q.consumers {
+	for c := range q.consumers.all() {
 		if c.Claim || c.channel.Dead || q.Behind || !c.credit() || (q.set.singleActive && q.Active != c.Number && c.Owed == 0) {
 			continue
 		}

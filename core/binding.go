@@ -165,6 +165,10 @@ func (v *vhost) addBinding(b *binding) {
 	to := b.toList()
 	b.atTo = len(*to)
 	*to = append(*to, b)
+	id := subscribedBinding{b.Source, b.Destination, b.Key}
+	if uses := v.filters[id]; uses != nil {
+		v.tellFilter(id, uses)
+	}
 }
 
 // countArguments adds a binding to (n = 1) or removes it from (n = -1) its queue's count of bindings

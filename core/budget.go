@@ -199,8 +199,8 @@ func (m *Machine) leaveBehind(q *queue) {
 func (m *Machine) catchUp(q *queue) {
 	q.Behind = false
 	m.touch(q)
-	m.steps += len(q.consumers) * stepsVisit
-	for _, c := range q.consumers {
+	m.steps += q.consumers.len() * stepsVisit
+	for c := range q.consumers.all() {
 		if c.Owed > 0 {
 			m.awaitResend(c)
 		}

@@ -10,9 +10,9 @@ import (
 )
 
 // removeConsumers ends the consumers of a list, in the given order. Their deliveries stay with
-// their channels. Lists are compacted, and a single active consumer is replaced, once at the end,
-// to avoid quadratic work. Older feature levels still replace it after each removal, because the
-// difference shows in the replicated state.
+// their channels. Those channels' lists are compacted, and a single active consumer is replaced, once
+// at the end, to avoid quadratic work. Older feature levels still replace it after each removal,
+// because the difference shows in the replicated state.
 func (m *Machine) removeConsumers(list []*consumer, order iter.Seq2[int, *consumer]) {
 	var queues []*queue
 	var channels []*channel
@@ -23,6 +23,7 @@ func (m *Machine) removeConsumers(list []*consumer, order iter.Seq2[int, *consum
 			m.unlistConsumer(c)
 			continue
 		}
+		m.chargeUnlisting(1)
 		if !seen[c.channel] {
 			seen[c.channel] = true
 			channels = append(channels, c.channel)
@@ -38,13 +39,20 @@ func (m *Machine) removeConsumers(list []*consumer, order iter.Seq2[int, *consum
 		h.consumers = slices.DeleteFunc(h.consumers, gone)
 	}
 	for _, q := range queues {
-		m.steps += len(q.consumers)
-		q.consumers = slices.DeleteFunc(q.consumers, gone)
+		m.chargeUnlisting(q.consumers.len())
 		m.replaceActive(q)
 	}
 }
 
-// removeConsumer ends a consumer. The caller removes it from the lists of its queue and channel.
+// chargeUnlisting charges the steps with which older feature levels took consumers out of their
+// queue's list.
+func (m *Machine) chargeUnlisting(steps int) {
+	if !m.has(feature.CheapRemoval) {
+		m.steps += steps
+	}
+}
+
+// removeConsumer ends a consumer. The caller removes it from the list of its channel.
 func (m *Machine) removeConsumer(c *consumer) {
 	q := c.queue
 	m.steps += stepsObject
@@ -63,16 +71,20 @@ func (m *Machine) removeConsumer(c *consumer) {
 	}
 	c.countReader(-1)
 	c.gone = true
+	q.consumers.tidy()
 	m.reportConsumer(c)
 	m.touch(c)
 	m.touch(q)
 }
 
-// unlistConsumer takes a consumer that has ended out of its queue's and its channel's lists.
+// unlistConsumer takes a consumer that has ended out of its channel's list, and lets its queue continue.
 func (m *Machine) unlistConsumer(c *consumer) {
 	q, h := c.queue, c.channel
-	m.steps += (len(q.consumers) + len(h.consumers)) / pointersMoved
-	q.consumers = without(q.consumers, c)
+	moved := len(h.consumers)
+	if !m.has(feature.CheapRemoval) {
+		moved += q.consumers.len() + 1
+	}
+	m.steps += moved / pointersMoved
 	h.consumers = without(h.consumers, c)
 	m.replaceActive(q)
 }

@@ -166,11 +166,11 @@ func (m *Machine) validateConsume(h *channel, x *entry.Consume) (q *queue, claim
 	if q, code, text = m.findToUse(h, x.Queue); code != CodeOK {
 		return nil, nil, code, text
 	}
-	others := len(q.consumers)
+	others := q.consumers.len()
 	if h.session.Adopt != 0 || (h.session.named() && q.stream != nil) {
-		m.steps += others * stepsVisit
+		claim = h.claimFor(q, x, m.claimCandidates(h.session, q))
 	}
-	if claim = h.claimFor(q, x); claim != nil {
+	if claim != nil {
 		others--
 	}
 	if code, text = checkConsumer(q, x.Arguments); code != CodeOK {
@@ -234,7 +234,7 @@ func (m *Machine) linkConsumer(c *consumer, q *queue, h *channel) {
 	c.queue = q
 	c.channel = h
 	q.vhost.consumer[c.Number] = c
-	q.consumers = append(q.consumers, c)
+	q.consumers.add(c)
 	h.consumers = append(h.consumers, c)
 	h.tag(c)
 	c.countReader(1)

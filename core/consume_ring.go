@@ -41,7 +41,7 @@ func (m *Machine) yields(c *consumer) bool {
 	if !q.set.singleActive || !q.set.quorum || !m.has(feature.ActiveConsumerYields) || q.Active != c.Number {
 		return false
 	}
-	m.steps += len(q.consumers)
+	m.steps += q.consumers.len()
 	if !q.outranks(c) {
 		return false
 	}
@@ -53,7 +53,7 @@ func (m *Machine) yields(c *consumer) bool {
 
 // outranks reports whether the queue has a consumer of a higher priority than c.
 func (q *queue) outranks(c *consumer) bool {
-	return slices.ContainsFunc(q.consumers, func(x *consumer) bool { return !x.Claim && x.Priority > c.Priority })
+	return q.consumers.has(func(x *consumer) bool { return !x.Claim && x.Priority > c.Priority })
 }
 
 // promote chooses a queue's single active consumer: the oldest of the highest priority. One whose
@@ -61,9 +61,9 @@ func (q *queue) outranks(c *consumer) bool {
 func (m *Machine) promote(q *queue) {
 	former := q.vhost.consumer[q.Active]
 	q.Active = 0
-	m.steps += len(q.consumers)
+	m.steps += q.consumers.len()
 	var next *consumer
-	for _, c := range q.consumers {
+	for c := range q.consumers.all() {
 		if next == nil || c.preferredTo(next) {
 			next = c
 		}

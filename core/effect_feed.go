@@ -229,7 +229,7 @@ func (m *Machine) readersOf(stream uint64) []*consumer {
 	if !found || m.vhosts[at].queue[uint32(stream)] == nil {
 		return nil
 	}
-	return m.vhosts[at].queue[uint32(stream)].consumers
+	return m.vhosts[at].queue[uint32(stream)].consumers.live()
 }
 
 func (f *Feeds) summarize(m *Machine) {

@@ -190,7 +190,7 @@ func (m *Machine) each(visit func(object)) {
 		visitAll(v.exchanges, visit)
 		v.queues.each(func(q *queue) { visit(q) })
 		for q := range v.queues.all() {
-			visitAll(q.consumers, visit)
+			visitAll(q.consumers.live(), visit)
 			q.eachOfStream(visit)
 		}
 		visitAll(v.bindings, visit)

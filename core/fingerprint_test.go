@@ -301,6 +301,7 @@ var derived = map[string]string{
 	"policy.unsupported":           "from the row",
 	"queue.configured":             "true once it was added",
 	"exchange.configured":          "says only that the router knows",
+	"vhost.streams":                "count over the queues",
 	"vhost.deadLettering":          "count over the queues",
 	"vhost.byHeaders":              "count over the bindings",
 	"vhost.annotations":            "the objects themselves are rows",

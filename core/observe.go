@@ -211,7 +211,7 @@ func (q *queue) obstacle() string {
 		return "; the queue is paused"
 	case q.vhost.fragmented():
 		return " in its fragment"
-	case len(q.consumers) == 0:
+	case q.consumers.len() == 0:
 		return "; the queue has no consumer"
 	}
 	return ""

@@ -145,7 +145,7 @@ func (m *Machine) enqueuePublish(h *channel, p *publication) (number uint64, cau
 	r := m.numberPublish(v, p)
 	switch {
 	case len(p.routes) > 1 && m.needsFanOut(v, p):
-		m.fanOutLater(v, p, r.Number)
+		m.fanOutLater(v, p, r, with)
 	case len(p.routes) > 0:
 		m.enqueueAll(v, p.routes, r, &p.messageMeta, with)
 		if r.Number%slowDownEvery == 0 {
@@ -199,7 +199,7 @@ func (v *vhost) backlogAhead(p *publication) uint32 {
 		return 0
 	}
 	q := v.queueByID(p.routes[0])
-	if n := uint64(q.ready.len()); n > 1 && len(q.consumers) > 0 && !q.Paused {
+	if n := uint64(q.ready.len()); n > 1 && q.consumers.len() > 0 && !q.Paused {
 		return uint32(max(n-1, (q.bytes-min(p.record.BodySize, q.bytes))/backlogUnit))
 	}
 	return 0

@@ -3,8 +3,8 @@ package core
 import (
 	"encoding/binary"
 	"iter"
-	"slices"
 
+	"github.com/understudy-mq/understudy/core/internal/ready"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/internal/feature"
 )
@@ -62,37 +62,42 @@ func (f *fanOut) queue(v *vhost, i uint64) *queue {
 }
 
 // mayFanOut reports whether a task may enqueue a publish that has just been routed, and that exceeds
-// the work limit. Routing is not sliced, nor is a rejection by the queues that are full.
+// the work limit. Routing is not sliced, nor are the copies for streams, or a rejection by the queues
+// that are full.
 func (m *Machine) mayFanOut(v *vhost, p *publication) bool {
 	_, routed := v.router.Steps()
-	rejectionFits := v.copySteps(v.rejecting) <= m.budget.message
-	return p.divisible && routed && len(v.router.Held()) == 0 && rejectionFits && m.has(feature.SlicedFanOut) && !v.hasStreamIn(p.routes)
+	unslicedFits := v.copySteps(v.rejecting+v.streams) <= m.budget.message
+	return p.divisible && routed && len(v.router.Held()) == 0 && unslicedFits && m.has(feature.SlicedFanOut)
 }
 
 // needsFanOut reports whether an admitted publish is left to a task.
 func (m *Machine) needsFanOut(v *vhost, p *publication) bool {
 	tooLarge := m.steps+v.copySteps(len(p.routes)) > m.budget.teardown
-	return tooLarge && p.divisible && len(p.held) == 0 && m.has(feature.SlicedFanOut) && !v.hasStreamIn(p.routes)
+	return tooLarge && p.divisible && len(p.held) == 0 && m.has(feature.SlicedFanOut)
 }
 
-// hasStreamIn reports whether one of the queues is a stream. Such a publish is never left to a task,
-// because the restore of one vhost could not add the pending copy to the stream.
-func (v *vhost) hasStreamIn(ids []uint32) bool {
-	return slices.ContainsFunc(ids, func(id uint32) bool { return v.queue[id] != nil && v.queue[id].stream != nil })
-}
-
-// fanOutLater adds the task that enqueues a publish. number identifies the message in traces.
-func (m *Machine) fanOutLater(v *vhost, p *publication, number uint64) {
+// fanOutLater adds the task that enqueues a publish. Streams get the message r at once, because the
+// restore of one vhost could not add a pending copy to a stream. with may be nil.
+func (m *Machine) fanOutLater(v *vhost, p *publication, r ready.Ref, with *sideData) {
 	f := fanOut{Record: p.cmd.Record, Routes: make([]byte, 0, len(p.routes)*routeBytes)}
 	if p.traced != nil {
-		f.tracing = tracing{Trace: p.traced.Trace, Origin: number}
+		f.tracing = tracing{Trace: p.traced.Trace, Origin: r.Number}
 	}
 	m.steps += len(p.routes) * stepsVisit
+	var streams []uint32
 	for _, id := range p.routes {
-		f.Routes = binary.BigEndian.AppendUint32(f.Routes, id)
+		if v.streams > 0 && v.queueByID(id).stream != nil {
+			streams = append(streams, id)
+		} else {
+			f.Routes = binary.BigEndian.AppendUint32(f.Routes, id)
+		}
+	}
+	if len(streams) > 0 {
+		m.live.addParts(p.parts)
+		m.enqueueAll(v, streams, r, &p.messageMeta, with)
 	}
 	m.deferCommand(v, deferredRow{
-		Session: teardownLine, task: task{Kind: taskFanOut, Subject: number}, Command: f.encode(),
+		Session: teardownLine, task: task{Kind: taskFanOut, Subject: r.Number}, Command: f.encode(),
 		Loc: p.loc, Size: uint32(len(p.cmd.Record)), Parts: p.parts,
 	})
 }

@@ -150,13 +150,21 @@ func TestATransactionIsNotSliced(t *testing.T) {
 	}
 }
 
-func TestAPublishThatReachesAStreamIsNotSliced(t *testing.T) {
+func TestAStreamGetsASlicedMessageAtOnce(t *testing.T) {
 	d := fanOutDriver(t, nil)
 	d.Batch(1, &entry.QueueDeclare{Ref: ref, Name: "stream", Durable: true, Arguments: table("x-queue-type", "stream")},
 		bindTo("amq.fanout", "stream", "", nil))
-	refusals := only(d.Batch(1, publishTo("amq.fanout", "", nil)), core.EffectRefused)
-	if len(refusals) != 1 || !strings.Contains(refusals[0].Text, "work limit") {
-		t.Errorf("the refusals are %+v", refusals)
+	confirms := only(d.Batch(1, largePublish()...), core.EffectConfirmed)
+	if len(confirms) != 1 || len(core.Tasks(d.Machine)) != 1 {
+		t.Fatalf("%d confirms and the tasks %v, want one of each", len(confirms), core.Tasks(d.Machine))
+	}
+	for _, moment := range []string{"before", "after"} {
+		var s core.Salvage
+		d.Machine.Salvage(entry.CopyKey{ID: "v"}, &s)
+		if counts := s.Counts(); counts.Streamed != 1 || counts.Messages != fanOutQueues {
+			t.Errorf("a restore from %s the slices has %+v", moment, counts)
+		}
+		tickAndRestart(d)
 	}
 }
 

@@ -83,6 +83,10 @@ func (m *Machine) route(v *vhost, p *publication, own bool) (Code, string) {
 		v.router.Restrict(uint8(Builtin(p.record.Exchange).Reports))
 		defer v.router.Restrict(0)
 	}
+	if len(v.filters) > 0 && p.divisible && m.has(feature.SlicedFanOut) {
+		v.router.Limit(m.budget.message + v.fleetSteps())
+		defer v.router.Limit(m.budget.message)
+	}
 	v.router.Seed(v.Messages)
 	if p.topic != "" {
 		v.routeTopic(p)

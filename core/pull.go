@@ -1,8 +1,6 @@
 package core
 
 import (
-	"slices"
-
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/internal/ready"
 	"github.com/understudy-mq/understudy/core/message"
@@ -210,7 +208,7 @@ func (m *Machine) releasePulled(v *vhost, peer int, received uint64) {
 func (m *Machine) offer(q *queue, to uint64, w entry.Want, limit int) (bytes int) {
 	m.expire(q)
 	cursor := entry.Cursor(nil)
-	m.steps += len(q.consumers) * stepsVisit
+	m.steps += q.consumers.len() * stepsVisit
 	if !w.Again && q.served() {
 		cursor = pastPulled
 	}
@@ -240,7 +238,7 @@ var pastPulled = func() (c entry.Cursor) {
 
 // served reports whether a queue has a consumer whose client is connected.
 func (q *queue) served() bool {
-	return slices.ContainsFunc(q.consumers, func(c *consumer) bool { return !c.Claim })
+	return q.consumers.has(func(c *consumer) bool { return !c.Claim })
 }
 
 // expected returns the vhost and its record of transfers from the fragment that sent x. It returns

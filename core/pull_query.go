@@ -171,7 +171,7 @@ func (m *Machine) AppendDemands(list []Demand, k VhostKey, queues []string) (_ [
 		return nil, false
 	}
 	for _, name := range queues {
-		if q := v.queueByName[name]; q != nil && len(q.consumers) > 0 && !q.Paused {
+		if q := v.queueByName[name]; q != nil && q.consumers.len() > 0 && !q.Paused {
 			list = append(list, q.demand(q.freeCredit(), q.capacity()))
 		}
 	}
@@ -248,7 +248,12 @@ func (q *queue) freeCredit() (sum int) {
 
 // capacity returns how many deliveries the queue's consumers take at a time.
 func (q *queue) capacity() (sum int) {
-	for _, c := range q.consumers[:min(len(q.consumers), consumersVisited)] {
+	visited := 0
+	for c := range q.consumers.all() {
+		visited++
+		if visited > consumersVisited {
+			break
+		}
 		if c.Claim {
 			continue
 		}

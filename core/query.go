@@ -329,7 +329,7 @@ const (
 
 func (q *queue) memory() uint64 {
 	return memoryOfQueue + memoryOfReady*uint64(q.ready.len()+q.notes.Len()) + memoryOfFlight*uint64(q.Unacked) +
-		memoryOfDelayed*uint64(len(q.delayed)) + memoryOfConsumer*uint64(len(q.consumers))
+		memoryOfDelayed*uint64(len(q.delayed)) + memoryOfConsumer*uint64(q.consumers.len())
 }
 
 func (q *queue) info() QueueInfo {
@@ -355,7 +355,7 @@ func (q *queue) info() QueueInfo {
 		ReadyBytes:          q.bytes,
 		Waiting:             len(q.delayed),
 		UnacknowledgedBytes: q.flying,
-		Consumers:           len(q.consumers),
+		Consumers:           q.consumers.len(),
 		MemoryBytes:         q.memory(),
 		HeldBack:            int(q.heldBack),
 		Arguments:           q.Arguments,

@@ -212,7 +212,10 @@ func channelsOf(are func(*session) bool) func(*session) []*channel {
 // up to limit queues and consumers.
 func (m *Machine) Consumers(vhost string, at *Place, limit int) []ConsumerInfo {
 	var list []ConsumerInfo
-	within(at, m.queuesOf(vhost), func(q *queue) []*consumer { return q.consumers }, limit, func(q *queue, c *consumer) {
+	within(at, m.queuesOf(vhost), func(q *queue) []*consumer { return q.consumers.list }, limit, func(q *queue, c *consumer) {
+		if c.gone {
+			return
+		}
 		s := c.channel.session
 		list = append(list, ConsumerInfo{
 			Vhost:         q.vhost.Name,
@@ -246,8 +249,8 @@ func (m *Machine) CountDemand(vhost, queue string, at *Place, limit int) (consum
 		at.ended = true
 		return 0, 0
 	}
-	for _, c := range next(at, v.queueByName[queue].consumers, limit) {
-		if c.Priority < 0 {
+	for _, c := range next(at, v.queueByName[queue].consumers.list, limit) {
+		if c.gone || c.Priority < 0 {
 			continue
 		}
 		consumers++

@@ -117,7 +117,7 @@ func (p *previewing) declared(x *entry.QueueDeclare) bool {
 	if q == nil || x.Generated {
 		return false
 	}
-	p.counts = append(p.counts, [2]uint32{uint32(q.messages()), uint32(len(q.consumers))})
+	p.counts = append(p.counts, [2]uint32{uint32(q.messages()), uint32(q.consumers.len())})
 	q.vhost.giveType(x)
 	return x.Passive || (p.fits(q.Arguments) && accepted(q.checkDeclare(x, p.session)))
 }

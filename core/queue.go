@@ -134,7 +134,7 @@ type queue struct {
 	// consumers includes those whose connection was lost.
 	//
 	// Invariant: sorted by number.
-	consumers []*consumer
+	consumers series[*consumer]
 
 	// first and last are the ends of the round-robin order, a linked list of consumers. first gets
 	// the next message.
@@ -289,6 +289,9 @@ func (v *vhost) countQueue(q *queue, n int) {
 	if q.rejects() {
 		v.rejecting += n
 	}
+	if q.set.stream {
+		v.streams += n
+	}
 	if q.set.deadLetters {
 		v.deadLettering += n
 	}
@@ -382,7 +385,7 @@ func (m *Machine) applyQueueDeclare(x *entry.QueueDeclare) {
 	}
 	m.expire(q)
 	m.wait(q) // the messages after the expired ones may now be deliverable
-	if e := m.replyNamed(h, entry.KindQueueDeclare, x.NoWait, q.Name, q.messages(), len(q.consumers)); e != nil && made {
+	if e := m.replyNamed(h, entry.KindQueueDeclare, x.NoWait, q.Name, q.messages(), q.consumers.len()); e != nil && made {
 		e.Count = 1
 	}
 }
@@ -459,7 +462,7 @@ func (m *Machine) applyQueueDelete(x *entry.QueueDelete) {
 	case code != CodeOK:
 	case x.IfEmpty && q.messages() > 0:
 		code, text = CodePreconditionFailed, q.vhost.named("queue", q.Name)+" not empty"
-	case x.IfUnused && len(q.consumers) > 0:
+	case x.IfUnused && q.consumers.len() > 0:
 		code, text = CodePreconditionFailed, q.vhost.named("queue", q.Name)+" in use"
 	}
 	if code != CodeOK {
@@ -516,7 +519,7 @@ func (m *Machine) dissolveQueue(q *queue) {
 		v.countersOf(0, entry.ProtocolAMQP091).QueuesDeleted++
 	}
 	m.steps += stepsObject
-	consumers := slices.Clone(q.consumers)
+	consumers := slices.Collect(q.consumers.all())
 	m.removeConsumers(consumers, func(yield func(int, *consumer) bool) {
 		for i, c := range consumers {
 			m.tellCancelled(c)
@@ -593,7 +596,7 @@ func (m *Machine) applyQueuePurge(x *entry.QueuePurge) {
 func (m *Machine) autoDelete(queues ...*queue) {
 	var gone []*queue
 	for _, q := range queues {
-		if q.AutoDelete && len(q.consumers) == 0 && !q.gone && !m.deleteQueueLater(q) {
+		if q.AutoDelete && q.consumers.len() == 0 && !q.gone && !m.deleteQueueLater(q) {
 			m.dissolveQueue(q)
 			gone = append(gone, q)
 		}

@@ -261,7 +261,7 @@ func (m *Machine) doubt(q *queue) {
 	}
 	transient := !q.Durable && q.Owner == 0
 	expiring := q.set.expires != none || q.Used != 0
-	if transient && !expiring && len(q.consumers) == 0 {
+	if transient && !expiring && q.consumers.len() == 0 {
 		q.Used = m.header.Stamp
 		m.touch(q)
 	}
@@ -270,7 +270,7 @@ func (m *Machine) doubt(q *queue) {
 // unusedFor returns how long the queue may stay unused before it is deleted, or none for no limit.
 func (q *queue) unusedFor() int64 {
 	switch {
-	case len(q.consumers) > 0:
+	case q.consumers.len() > 0:
 		return none
 	case q.set.expires == none && q.Used != 0 && q.vhost.has(feature.AbandonedQueuesExpire):
 		return abandonedExpiry

@@ -171,7 +171,7 @@ func (m *Machine) applyQueuePause(x *entry.QueuePause) {
 		m.touch(q)
 		m.wait(q)
 	}
-	m.replyNamed(h, entry.KindQueuePause, false, q.Name, q.messages(), len(q.consumers))
+	m.replyNamed(h, entry.KindQueuePause, false, q.Name, q.messages(), q.consumers.len())
 }
 
 // GoesAsPublished reports whether a move to a queue gives the message its original exchange and

@@ -94,7 +94,7 @@ func (in *importer) channel() {
 
 func (e *exporter) consumers() bool {
 	return e.eachQueue(func(q *queue) bool {
-		return byIndex(e, q.consumers, &e.at.Item, func(c *consumer) {
+		return byIndex(e, q.consumers.live(), &e.at.Item, func(c *consumer) {
 			e.owned(c.channel.session, &c.consumerRow)
 			e.boolean(new(q.Active == c.Number))
 			e.steps += len(c.channel.consumers) / pointersMoved

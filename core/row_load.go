@@ -428,7 +428,7 @@ func (m *Machine) linkQueue(q *queue) error {
 	if p := q.vhost.pulls; p != nil {
 		p.restock(q)
 	}
-	ring := slices.Clone(q.consumers)
+	ring := slices.Collect(q.consumers.all())
 	slices.SortFunc(ring, func(a, b *consumer) int { return cmp.Compare(a.Turn, b.Turn) })
 	for _, c := range ring {
 		if c.Turn != 0 {

@@ -46,6 +46,20 @@ func (s *series[T]) all() iter.Seq[T] {
 	}
 }
 
+// has reports whether an object that is not deleted satisfies a condition.
+func (s *series[T]) has(condition func(T) bool) bool {
+	return slices.ContainsFunc(s.list, func(o T) bool { return !o.state().gone && condition(o) })
+}
+
+// live returns the objects that are not deleted. The caller must not change the slice, nor delete an
+// object while it uses the slice.
+func (s *series[T]) live() []T {
+	if s.gone == 0 {
+		return s.list
+	}
+	return slices.Collect(s.all())
+}
+
 // tidy must be called after an object was marked as gone. It trims or compacts the list.
 func (s *series[T]) tidy() {
 	s.gone++

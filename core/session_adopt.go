@@ -6,23 +6,37 @@ import (
 
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/internal/ledger"
+	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // A claim is a consumer whose connection was lost. When the client consumes from the queue again,
 // it adopts the claim: it becomes that consumer, with its deliveries and its position among the
 // queue's consumers.
 
+// claimCandidates returns a list that includes a session's consumers of a queue, and charges for a
+// search in it. It is the shorter of the queue's and the session's consumers.
+func (m *Machine) claimCandidates(s *session, q *queue) []*consumer {
+	members := q.consumers.len()
+	if members > len(s.channels) && m.has(feature.CheapRemoval) && members > s.consumerCount() {
+		var own []*consumer
+		for _, h := range s.channels {
+			own = append(own, h.consumers...)
+		}
+		m.steps += (len(s.channels) + len(own)) * stepsVisit
+		return own
+	}
+	m.steps += members * stepsVisit
+	return q.consumers.live()
+}
+
 // claimFor returns the consumer of a lost connection that a new consumer resumes, or nil. If the
 // session has several on the queue, it prefers the one with the same tag and channel, then the
 // oldest on the same channel, then the oldest.
-func (h *channel) claimFor(q *queue, x *entry.Consume) *consumer {
-	if !h.session.named() || (h.session.Adopt == 0 && q.stream == nil) {
-		return nil
-	}
+func (h *channel) claimFor(q *queue, x *entry.Consume, candidates []*consumer) *consumer {
 	var best *consumer
 	rank := 0
-	for _, c := range q.consumers {
-		if !c.Claim || c.Session != h.Session {
+	for _, c := range candidates {
+		if !c.Claim || c.Session != h.Session || c.queue != q {
 			continue
 		}
 		is := 1
@@ -34,7 +48,7 @@ func (h *channel) claimFor(q *queue, x *entry.Consume) *consumer {
 		case c.channel == h:
 			is = 2
 		}
-		if is > rank {
+		if is > rank || (is == rank && c.Number < best.Number) {
 			best, rank = c, is
 		}
 	}

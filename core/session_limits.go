@@ -115,16 +115,19 @@ func (m *Machine) checkSessionConsumers(s *session) (Code, string) {
 	if !s.named() || !m.has(feature.SessionLimits) {
 		return CodeOK, ""
 	}
-	n := 0
-	for _, h := range s.channels {
-		n += len(h.consumers)
-	}
 	m.steps += len(s.channels)
-	if n < m.bounds.sessionConsumers {
+	if s.consumerCount() < m.bounds.sessionConsumers {
 		return CodeOK, ""
 	}
 	return CodeNotAllowed, fmt.Sprintf("the session has reached the limit of %d consumers: "+
 		"spread them over more connections", m.bounds.sessionConsumers)
+}
+
+func (s *session) consumerCount() (n int) {
+	for _, h := range s.channels {
+		n += len(h.consumers)
+	}
+	return n
 }
 
 // weight returns how much an uncommitted publish counts towards its session's limit on

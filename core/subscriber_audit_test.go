@@ -3,7 +3,13 @@ package core
 import (
 	"maps"
 	"slices"
+
+	"github.com/understudy-mq/understudy/core/internal/route"
 )
+
+func sameUses(a, b []filterUse) bool {
+	return slices.EqualFunc(a, b, func(x, y filterUse) bool { return x.Filter.Filter == y.Filter.Filter && x.count == y.count })
+}
 
 // topics checks the indexes of a vhost's subscriber sessions, retained messages and wills.
 func (a *audit) topics(v *vhost) {
@@ -22,7 +28,7 @@ func (a *audit) topics(v *vhost) {
 		a.must(x.Due != 0 || connected || v.tearingDown() || v.suspended(), "the will of %q would never be published", x.Name)
 	})
 	noLocal, scans := 0, map[uint32][]*subscription{}
-	var rebuilt vhost
+	rebuilt := vhost{router: route.New()}
 	v.sessions.each(func(s *session) {
 		if s.subscriber == nil {
 			return
@@ -45,7 +51,7 @@ func (a *audit) topics(v *vhost) {
 		a.must(slices.Equal(q.scans, scans[q.ID]), "queue %s has the wrong scans", q.Name)
 	}
 	same(a, v.noLocal, noLocal, "no-local queues and subscriptions")
-	a.must(maps.EqualFunc(v.filters, rebuilt.filters, slices.Equal), "the index of filters differs from the subscriptions")
+	a.must(maps.EqualFunc(v.filters, rebuilt.filters, sameUses), "the index of filters differs from the subscriptions")
 	same(a, v.oddFilters, rebuilt.oddFilters, "filters that are not plain")
 	for key, s := range v.subscribers {
 		a.must(!s.gone && s.Key == key, "subscriber %q has ended", key)

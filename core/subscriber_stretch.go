@@ -26,10 +26,10 @@ const (
 // waitsForBroker reports whether the queue's messages are for a best-effort subscriber that would
 // read them at once.
 func (q *queue) waitsForBroker() bool {
-	if len(q.consumers) != 1 || q.Paused || !q.vhost.has(feature.StretchedQueues) {
+	if q.consumers.len() != 1 || q.Paused || !q.vhost.has(feature.StretchedQueues) {
 		return false
 	}
-	c := q.consumers[0]
+	c := q.consumers.oldest()
 	s := c.channel.session
 	return c.NoAck && !c.Claim && s.subscriber != nil && !s.Slow
 }

@@ -188,7 +188,7 @@ func (m *Machine) ownQueue(s *session, name string) bool {
 	if q == nil {
 		return false
 	}
-	if q.Owner == 0 && len(q.consumers) == 0 && q.stream == nil && q.Holds == 0 && !q.AutoDelete {
+	if q.Owner == 0 && q.consumers.len() == 0 && q.stream == nil && q.Holds == 0 && !q.AutoDelete {
 		q.Owner = s.ID
 		at, _ := searchQueue(s.exclusive, q.ID)
 		s.exclusive = slices.Insert(s.exclusive, at, q)

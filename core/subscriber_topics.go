@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/route"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/core/message/amqp10"
 	"github.com/understudy-mq/understudy/internal/feature"
@@ -67,15 +68,13 @@ func (m *Machine) routedTopic(s *session, r *message.Record) string {
 func (v *vhost) routeTopic(p *publication) {
 	subscribed := func(source string, queue uint32, key string) (belongs, matches bool, steps int) {
 		uses := v.filters[subscribedBinding{source, v.queueByID(queue).Name, key}]
-		steps = stepsVisit + len(key)/64
 		for _, use := range uses {
-			matches = matches || use.Matches(p.topic)
-			steps += use.steps(p.topic)
+			matches = v.router.Passes(use.Filter) || matches
 		}
-		return len(uses) > 0, matches, steps
+		return len(uses) > 0, matches, (1+len(uses))*stepsVisit + len(key)/64
 	}
 	key := topic.AppendKey(nil, p.topic)
-	p.routes = v.router.RouteTopic(p.record.Exchange, key, []byte(p.topic), subscribed, p.fieldsFor(v), p.routes[:0])
+	p.routes = v.router.RouteTopic(p.record.Exchange, key, p.topic, subscribed, p.fieldsFor(v), p.routes[:0])
 }
 
 // subscribedBinding identifies the binding of a subscription, whether or not that binding exists.
@@ -83,16 +82,8 @@ type subscribedBinding struct{ exchange, queue, key string }
 
 // filterUse counts the subscriptions that have one binding and one filter.
 type filterUse struct {
-	topic.Filter
+	*route.Filter
 	count int
-}
-
-// steps returns the cost of matching the filter against a topic.
-func (u *filterUse) steps(name string) int {
-	if u.Narrow {
-		return stepsVisit + (len(u.Text)+len(name))/2
-	}
-	return stepsVisit + len(u.Text)/8 + len(name)/64
 }
 
 func filterOf(x *entry.Subscription) topic.Filter {
@@ -107,7 +98,7 @@ func compareFilters(use filterUse, f topic.Filter) int {
 		}
 		return 0
 	}
-	return cmp.Or(strings.Compare(use.Text, f.Text), rank(use.Filter)-rank(f))
+	return cmp.Or(strings.Compare(use.Text, f.Text), rank(use.Filter.Filter)-rank(f))
 }
 
 // indexFilter adds a subscription to (n = 1) or removes it from (n = -1) the vhost's filters.
@@ -120,10 +111,11 @@ func (v *vhost) indexFilter(x *entry.Subscription, n int) {
 	uses := v.filters[id]
 	at, known := slices.BinarySearchFunc(uses, filter, compareFilters)
 	if !known {
-		uses = slices.Insert(uses, at, filterUse{Filter: filter})
+		uses = slices.Insert(uses, at, filterUse{Filter: v.router.Hold(filter)})
 	}
 	uses[at].count += n
 	if uses[at].count == 0 {
+		v.router.Release(uses[at].Filter)
 		uses = slices.Delete(uses, at, at+1)
 	}
 	switch {
@@ -134,4 +126,22 @@ func (v *vhost) indexFilter(x *entry.Subscription, n int) {
 	default:
 		v.filters[id] = uses
 	}
+	v.tellFilter(id, uses)
 }
+
+// tellFilter gives the router a binding's filter, if its subscriptions have exactly one. It must be
+// called when the binding is added, and when its filters change.
+func (v *vhost) tellFilter(id subscribedBinding, uses []filterUse) {
+	var only *route.Filter
+	if len(uses) == 1 {
+		only = uses[0].Filter
+	}
+	if q := v.queueByName[id.queue]; q != nil {
+		v.router.SetFilter(id.exchange, q.ID, id.key, only)
+	}
+}
+
+// fleetSteps returns the work of routing a message to all subscriptions of the vhost. A publish may
+// take that in addition to the work limit, so that no fleet is too large for a broadcast. The limit on
+// bindings bounds it.
+func (v *vhost) fleetSteps() int { return route.BindingSteps(min(len(v.filters), len(v.bindings))) }

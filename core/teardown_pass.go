@@ -141,8 +141,8 @@ func (m *Machine) visitQueues(v *vhost, t *task) (done bool) {
 // wake restarts a queue's deliveries. During a deferred teardown, which cannot deliver, it leaves
 // them to a Tick.
 func (m *Machine) wake(q *queue) {
-	m.steps += len(q.consumers)
-	owed := slices.ContainsFunc(q.consumers, func(c *consumer) bool { return c.Owed > 0 })
+	m.steps += q.consumers.len()
+	owed := q.consumers.has(func(c *consumer) bool { return c.Owed > 0 })
 	if m.inTask() {
 		if owed || q.stalled() {
 			m.leaveBehind(q)
@@ -153,7 +153,7 @@ func (m *Machine) wake(q *queue) {
 	if q.waiting || owed {
 		m.steps += stepsRow // serve may have to leave the queue to a Tick
 	}
-	for _, c := range q.consumers {
+	for c := range q.consumers.all() {
 		if c.Owed > 0 {
 			m.awaitResend(c)
 		}

@@ -8,7 +8,7 @@ import (
 // roomAfter subtracts the cost of deleting the queue from room, the remaining work budget. Only the
 // sign of a negative result is the same on every replica.
 func (q *queue) roomAfter(room int) int {
-	room -= (1+len(q.consumers)+q.droppable())*stepsItem + q.notes.Len()*stepsVisit
+	room -= (1+q.consumers.len()+q.droppable())*stepsItem + q.notes.Len()*stepsVisit
 	return roomAfter(room, q.bindings)
 }
 
@@ -70,17 +70,16 @@ func (m *Machine) shrinkQueue(q *queue, t *task) (small bool) {
 // cancelSlice cancels the newest consumers of a queue that is being deleted, and reports whether
 // the rest can be cancelled at once.
 func (m *Machine) cancelSlice(q *queue) (few bool) {
-	for len(q.consumers) > m.batchItems() {
+	for q.consumers.len() > m.batchItems() {
 		if m.sliceSpent() {
 			return false
 		}
-		c := q.consumers[len(q.consumers)-1]
+		c := q.consumers.newest()
 		m.tellCancelled(c)
 		m.removeConsumer(c)
 		if q.Active == c.Number { // make the oldest consumer active: it is removed last, so this happens only once
-			q.Active = q.consumers[0].Number
+			q.Active = q.consumers.oldest().Number
 		}
-		q.consumers = without(q.consumers, c)
 		h := c.channel
 		m.steps += (len(h.consumers) - searchConsumer(h.consumers, c.Number)) / pointersMoved
 		h.consumers = without(h.consumers, c)

@@ -16,7 +16,7 @@ var traits = []struct {
 }{
 	{"expiring message", func(v *queueView) bool { return v.flags&flagNoted != 0 && v.expiring }},
 	{"several priorities", func(v *queueView) bool { return v.lanes > 1 }},
-	{"single active of several", func(v *queueView) bool { return v.set.singleActive && len(v.consumers) > 1 }},
+	{"single active of several", func(v *queueView) bool { return v.set.singleActive && v.consumers.len() > 1 }},
 	{"full, drops", func(v *queueView) bool { return v.trims && v.full() }},
 	{"full, rejects", func(v *queueView) bool { return v.rejects() && v.full() }},
 	{"limit of bytes", func(v *queueView) bool { return v.set.maxBytes != none }},
@@ -107,9 +107,9 @@ func viewOf(m *Machine, q *queue) *queueView {
 			})
 		}
 	})
-	for _, c := range q.consumers {
+	for c := range q.consumers.all() {
 		v.claims = v.claims || c.Claim
-		v.ranks = v.ranks || c.Priority != q.consumers[0].Priority
+		v.ranks = v.ranks || c.Priority != q.consumers.oldest().Priority
 		v.global = v.global || c.channel.Limit > 0
 	}
 	for _, x := range q.vhost.pendingPurges {

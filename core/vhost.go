@@ -129,11 +129,13 @@ type vhost struct {
 	// These counts let a publish or a declare skip the features that the vhost does not use.
 	//
 	// Invariant: rejecting is the number of queues that refuse messages when they are full,
-	// deadLettering of those that dead-letter, and replies of those for direct reply-to.
+	// deadLettering of those that dead-letter, and replies of those for direct reply-to. streams is
+	// the number of streams.
 	// argumentBytes is the total size of the queue arguments above largeArguments. byHeaders is the
 	// number of bindings from headers exchanges.
 	rejecting     int
 	deadLettering int
+	streams       int
 	argumentBytes int
 	replies       int
 	byHeaders     int

@@ -33,7 +33,7 @@ type Listener struct {
 func (m *Machine) Listeners(node uint64) (list []Listener) {
 	for _, v := range m.vhosts {
 		for _, q := range v.reportQueues {
-			for _, c := range q.consumers {
+			for c := range q.consumers.all() {
 				if !c.Claim && c.channel.session.Node == node {
 					list = append(list, Listener{c.Session, c.Channel, q.Holds})
 				}
@@ -76,7 +76,7 @@ func (q *queue) reportsRefusal(barred ReportSet) string {
 // bound to their exchanges, so that it may become an ordinary queue again.
 func (q *queue) doneWithReports() bool {
 	empty := q.stream == nil && q.ready.len() == 0 && q.Unacked == 0 && len(q.delayed) == 0
-	return empty && q.reportBindings == 0 && len(q.consumers) == 0
+	return empty && q.reportBindings == 0 && q.consumers.len() == 0
 }
 
 // indexReportQueue adds a queue to its vhost's report queues, or removes it.
@@ -132,8 +132,8 @@ func (m *Machine) findToUse(h *channel, name string) (*queue, Code, string) {
 
 // barredConsumers returns the reports from which any consumer of a queue is barred.
 func (m *Machine) barredConsumers(q *queue) (barred ReportSet) {
-	m.steps += len(q.consumers) * stepsVisit
-	for _, c := range q.consumers {
+	m.steps += q.consumers.len() * stepsVisit
+	for c := range q.consumers.all() {
 		barred |= c.channel.session.Barred
 	}
 	return barred

@@ -270,9 +270,9 @@ const (
 
 // The changes of feature level 5.
 const (
-	// Before: deleting a queue costs steps for each newer queue, and ending a subscription for each
-	// other one of its session.
-	// After: both cost a fixed number of steps.
+	// Before: deleting a queue costs steps for each newer queue, ending a subscription for each other
+	// one of its session, and ending or resuming a consumer for each other one of its queue.
+	// After: all cost a fixed number of steps.
 	CheapRemoval Gate = 5
 
 	// Before: MQTT messages are matched and retained by their routing keys, and a topic has at most
@@ -297,7 +297,8 @@ const (
 	SharedTicks Gate = 5
 
 	// Before: a publish to more than about 40,000 queues is refused.
-	// After: it is confirmed, and Ticks enqueue it in slices.
+	// After: it is confirmed, and Ticks enqueue it in slices. Its routing may take further steps for the
+	// vhost's subscriptions.
 	SlicedFanOut Gate = 5
 
 	// Before: a full queue of QoS 0 subscriptions drops messages, and entry.SubscriberSlow is ignored.

@@ -17,6 +17,7 @@ type binding struct {
 	to       *exchange          // the destination where it is an exchange, else nil
 	match    *match             // the headers to match, in a headers exchange
 	selector *selector.Selector // an additional filter, or nil
+	filter   *Filter            // decides about MQTT messages; see Router.SetFilter
 	at       *bucket            // the bucket that holds the binding
 	slot     int                // its index in the bucket
 	point    uint64             // the destination's hash, in a hashing exchange

@@ -2,6 +2,7 @@ package route
 
 import (
 	"bytes"
+	"strings"
 
 	"github.com/understudy-mq/understudy/core/message"
 )
@@ -14,13 +15,15 @@ import (
 type Subscribed func(source string, queue uint32, key string) (belongs, matches bool, steps int)
 
 // RouteTopic is Route for an MQTT message, without the cache. key has a dot for each slash of topic,
-// and both may have any length. The bindings of subscriptions match as subscribed decides, and all
-// others by the key.
-func (r *Router) RouteTopic(exchange, key, topic []byte, subscribed Subscribed, headers func() message.Table, out []uint32) []uint32 {
+// and both may have any length. The bindings of subscriptions match as their filters or
+// subscribed decide, and all others by the key.
+func (r *Router) RouteTopic(
+	exchange, key []byte, topic string, subscribed Subscribed, headers func() message.Table, out []uint32,
+) []uint32 {
 	r.walk.topic = topic
 	r.walk.subscribed = subscribed
 	out = r.RouteAll(exchange, [][]byte{key}, headers, out)
-	r.walk.topic = nil
+	r.walk.topic = ""
 	r.walk.subscribed = nil
 	return out
 }
@@ -32,10 +35,10 @@ func (w *walk) leaveByTopic(x *exchange, out []uint32) []uint32 {
 	for _, n := range nodes {
 		out = w.followByTopic(x, &n.bucket, true, out)
 	}
-	if w.over() || !bytes.Contains(w.topic, dot) {
+	if w.over() || !strings.Contains(w.topic, ".") {
 		return out
 	}
-	nodes, steps = w.topics.matchLevels(&x.words, w.topic, w.limit-w.steps)
+	nodes, steps = w.topics.matchLevels(&x.words, []byte(w.topic), w.limit-w.steps)
 	w.steps += steps
 	for _, n := range nodes {
 		out = w.followByTopic(x, &n.bucket, false, out)
@@ -50,17 +53,26 @@ func (w *walk) followByTopic(x *exchange, at *bucket, byKey bool, out []uint32) 
 	}
 	at.round = w.round
 	for i := 0; i < len(at.list) && !w.over(); i++ {
-		b := at.list[i]
-		belongs, matches, steps := false, false, 1
-		if b.to == nil {
-			belongs, matches, steps = w.subscribed(x.name, b.queue, b.key)
-		}
-		w.steps += steps
-		if matches || (byKey && !belongs) {
+		if b := at.list[i]; w.accepts(x, b, byKey) {
 			out = w.take(b, out)
+		} else {
+			w.steps += stepsLookup
 		}
 	}
 	return out
+}
+
+// accepts reports whether an MQTT message follows a binding of x.
+func (w *walk) accepts(x *exchange, b *binding, byKey bool) bool {
+	switch {
+	case b.filter != nil:
+		return w.passes(b.filter)
+	case b.to != nil:
+		return byKey
+	}
+	belongs, matches, steps := w.subscribed(x.name, b.queue, b.key)
+	w.steps += steps
+	return matches || (byKey && !belongs)
 }
 
 // matchLevels is match for a topic. A '*' matches one word, or all the words of one level. The result

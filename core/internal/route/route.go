@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/topic"
 )
 
 // ErrMatch means that a headers binding's x-match is not all, any, all-with-x or any-with-x. The
@@ -64,6 +65,7 @@ type Router struct {
 	names     map[string]*name // the default exchange
 	last      *name            // caches the last lookup in names; may be nil
 	readers   int              // number of exchanges and bindings that may route by a message property
+	filters   map[topic.Filter]*Filter
 	cache     cache
 	walk      walk
 	place     func(queue uint32) uint64 // nil: hashing exchanges place a queue by its id
@@ -80,7 +82,10 @@ type name struct {
 
 // New makes an empty table; only the default exchange "" is there.
 func New() *Router {
-	return &Router{exchanges: make(map[string]*exchange), names: make(map[string]*name), walk: walk{limit: math.MaxInt}}
+	return &Router{
+		exchanges: make(map[string]*exchange), names: make(map[string]*name), filters: make(map[topic.Filter]*Filter),
+		walk: walk{limit: math.MaxInt},
+	}
 }
 
 // Declare adds an exchange. One that exists is left as it is.

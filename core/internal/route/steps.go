@@ -13,6 +13,9 @@ const (
 	bytesPerStep  = 64
 )
 
+// BindingSteps returns the cost of following a number of bindings.
+func BindingSteps(n int) int { return n * stepsBinding }
+
 // Limit sets how many steps each following Route or RouteAll may take.
 func (r *Router) Limit(steps int) { r.walk.limit = steps }
 

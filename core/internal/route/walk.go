@@ -27,7 +27,7 @@ type walk struct {
 	isDuplicate func(cache uint32) bool // see Router.Screen
 
 	// These are set only during Router.RouteTopic.
-	topic      []byte
+	topic      string
 	subscribed Subscribed
 }
 
