@@ -49,37 +49,36 @@ func (g *Group) mayCheckpoint() bool {
 	return !g.partial
 }
 
-const (
-	// sliceObjects is the number of changed objects that are collected for a checkpoint at a time,
-	// which takes about a millisecond.
-	sliceObjects = 2 << 10
-	// preparedSlices limits the rounds in which one checkpoint collects changed objects, in case they
-	// change faster than they are collected.
-	preparedSlices = 2 * changedMax / sliceObjects
-)
+// sliceObjects is the number by which each slice of a checkpoint reduces the changed objects. To
+// collect them takes about a millisecond.
+const sliceObjects = 2 << 10
 
 // prepared holds the rows that were already collected for the next checkpoint.
 type prepared struct {
-	batch  *pebble.Batch // nil if there is none
-	slices int
-	due    bool // many objects have changed, so Round itself works towards a checkpoint
+	batch *pebble.Batch // nil if there is none
+	left  int           // changed objects after the last slice
+	due   bool          // many objects have changed, so Round itself works towards a checkpoint
 }
 
 // PrepareCheckpoint collects a slice of the changed objects for the next checkpoint, so that
 // entries can be applied between the slices. It returns false, having done nothing, once Checkpoint
-// should collect the rest. It belongs to the apply goroutine.
+// should collect the rest. A slice grows by the objects that have changed since the previous one, so
+// the rest never grows. It belongs to the apply goroutine.
 func (g *Group) PrepareCheckpoint() bool {
 	p := &g.prepared
-	if g.m.Changed() <= sliceObjects || p.slices >= preparedSlices || !g.mayCheckpoint() {
+	if p.batch == nil {
+		p.left = g.m.Changed()
+	}
+	if p.left <= sliceObjects || !g.mayCheckpoint() {
 		return false
 	}
 	if p.batch == nil {
 		p.batch = g.db.p.NewBatch()
 	}
-	p.slices++
+	p.left -= sliceObjects
 	g.machineMu.Lock()
 	defer g.machineMu.Unlock()
-	g.collectRows(p.batch, sliceObjects)
+	g.collectRows(p.batch, max(g.m.Changed()-p.left, 0))
 	return true
 }
 

@@ -139,7 +139,7 @@ func (d *DB) pebbleOptions(fs vfs.FS) *pebble.Options {
 		MemTableSize:                d.o.MemTableBytes,
 		MemTableStopWritesThreshold: 4,
 		MaxOpenFiles:                d.o.FilesMax,
-		L0CompactionThreshold:       4,
+		L0CompactionThreshold:       24,   // twice the checkpoints that one compaction merges; see DESIGN.md
 		L0StopWritesThreshold:       1000, // a checkpoint is never stalled by compactions
 		BytesPerSync:                512 << 10,
 		CompactionConcurrencyRange:  func() (int, int) { return 1, 2 },

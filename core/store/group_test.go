@@ -208,7 +208,11 @@ func TestACheckpointBeginsThoughObjectsChangeFasterThanTheyAreCollected(t *testi
 			r.apply(put(nil, keys...))
 		}
 		if k%(2*sliceObjects) == 0 {
+			before := r.g.m.Changed()
 			r.g.Round()
+			if collected := before - r.g.m.Changed(); collected > 3*sliceObjects {
+				t.Fatalf("a round collected %d objects, after %d had changed", collected, 2*sliceObjects)
+			}
 		}
 		if k > 8*changedMax {
 			t.Fatal("no checkpoint has begun")

@@ -60,7 +60,7 @@ func TuneGC() {
 // scan walked bytes. Long queues contain no pointers, so frequent collections are cheap when they
 // are most of the heap.
 func garbagePercent(live, walked uint64) int {
-	bytes := max(garbageBytes-min(live/5, garbageBytes), walked/2)
+	bytes := max(garbageBytes-min(live/5, garbageBytes), walked)
 	return int(min(max(bytes*100/max(live, 1), garbageMin), garbageMax))
 }
 

@@ -17,8 +17,8 @@ func TestLongQueuesDoNotTakeThreeTimesTheirMemory(t *testing.T) {
 }
 
 func TestAHeapOfPointersIsScannedRarely(t *testing.T) {
-	if got := garbagePercent(1<<30, 1<<30); got != 50 {
-		t.Errorf("%d %%, want 50", got)
+	if got := garbagePercent(1<<30, 1<<30); got != 100 {
+		t.Errorf("%d %%, want 100", got)
 	}
 }
 
