@@ -28,6 +28,9 @@ func TestMain(m *testing.M) {
 	if os.Getenv(baselineVariable) != "" {
 		serveBaseline()
 	}
+	if os.Getenv(neighbourVariable) != "" {
+		runNeighbour()
+	}
 	flag.Parse()
 	os.Exit(harness.Main(m))
 }

@@ -5,8 +5,8 @@
 // Guarantees: every message of a load is persistent, confirmed, consumed and acknowledged. A wrong
 // order or body size fails the measurement. The everyday workloads (shapes) use no confirms.
 //
-// Not guaranteed: that figures from different hosts or times are comparable. No test asserts a
-// figure.
+// Not guaranteed: that figures from different hosts or times are comparable. Only a run with
+// -measure asserts a figure.
 //
 // Concurrency: measurements run one after the other.
 //

@@ -105,6 +105,7 @@ allow_anonymous true
 persistence true
 persistence_location %s/
 max_inflight_messages %d
+max_queued_messages 0
 set_tcp_nodelay true
 log_type error
 `

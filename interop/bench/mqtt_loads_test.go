@@ -19,12 +19,13 @@ var mqttTurn = flag.Duration("mqtt-turn", 1500*time.Millisecond, "how long one b
 
 const mqttPayloadBytes = 256
 
-// mqttLoad is a number of topics, each with one publisher and its own subscribers, all at QoS 1.
+// mqttLoad is a number of topics, each with one publisher and its own subscribers.
 type mqttLoad struct {
 	name                string
 	topics, subscribers int
 	inFlight            int    // a publisher's messages that lack their PUBACK or a delivery
 	receiveMaximum      uint16 // a subscriber's unacknowledged messages
+	bestEffort          bool   // all clients use QoS 0 instead of 1
 }
 
 var (
@@ -32,6 +33,8 @@ var (
 		{name: "single", topics: 1, subscribers: 1, inFlight: 1, receiveMaximum: 10},
 		{name: "pair", topics: 1, subscribers: 1, inFlight: mqttWindow, receiveMaximum: mqttWindow},
 		{name: "50-pairs", topics: 50, subscribers: 1, inFlight: 20, receiveMaximum: 10},
+		{name: "qos0", topics: 1, subscribers: 1, inFlight: mqttWindow, receiveMaximum: 10, bestEffort: true},
+		{name: "qos0-burst", topics: 1, subscribers: 1, inFlight: 50_000, receiveMaximum: 10, bestEffort: true},
 	}
 	mqttFanOut = mqttLoad{name: "fan-out", topics: 1, subscribers: 1000, inFlight: 10, receiveMaximum: 10}
 )
@@ -45,6 +48,9 @@ func TestMQTTLoads(t *testing.T) {
 	one, _ := startUnderstudyMQTT(t, 1)
 	if !*measuring {
 		few := mqttLoad{name: "few", topics: 2, subscribers: 3, inFlight: 4, receiveMaximum: 2}
+		few.compare(t, 1, 20*time.Millisecond, one)
+		few.name = "few-qos0"
+		few.bestEffort = true
 		few.compare(t, 1, 20*time.Millisecond, one)
 		return
 	}
@@ -122,6 +128,7 @@ type mqttTopic struct {
 	publisher   *mqttClient
 	subscribers []*mqttClient
 	published   int
+	awaited     int                // packets for each message: its deliveries, and at QoS 1 its PUBACK
 	flights     []mqttFlight       // a ring, indexed by the message's number
 	completed   chan time.Duration // the latency of each message that has its PUBACK and all deliveries
 	failed      chan error
@@ -140,19 +147,23 @@ func (l mqttLoad) openTopic(t *testing.T, b mqttBroker, n int) *mqttTopic {
 	x := &mqttTopic{
 		name:        fmt.Sprint(l.name, "/", n),
 		subscribers: make([]*mqttClient, l.subscribers),
+		awaited:     l.subscribers,
 		flights:     make([]mqttFlight, l.inFlight),
 		completed:   make(chan time.Duration, l.inFlight),
 		failed:      make(chan error, 1+l.subscribers),
 	}
 	must(t, forEach(l.subscribers, 16, func(i int) (err error) {
-		s := mqttSession{id: fmt.Sprint(l.name, "-", n, "-", i), receiveMaximum: l.receiveMaximum}
+		s := mqttSession{id: fmt.Sprint(l.name, "-", n, "-", i), receiveMaximum: l.receiveMaximum, bestEffort: l.bestEffort}
 		x.subscribers[i], err = s.open(t, b.address(n+i), x.name)
 		return err
 	}))
 	var err error
-	x.publisher, err = mqttSession{id: fmt.Sprint(l.name, "-", n), receiveMaximum: 1}.open(t, b.address(n+1))
+	x.publisher, err = mqttSession{id: fmt.Sprint(l.name, "-", n), receiveMaximum: 1, bestEffort: l.bestEffort}.open(t, b.address(n+1))
 	must(t, err)
-	readers.Go(func() { x.count(func(int) error { return x.publisher.awaitPuback() }) })
+	if !l.bestEffort {
+		x.awaited++
+		readers.Go(func() { x.count(func(int) error { return x.publisher.awaitPuback() }) })
+	}
 	for _, c := range x.subscribers {
 		readers.Go(func() { x.count(c.receiveNumber) })
 	}
@@ -217,6 +228,6 @@ func (x *mqttTopic) publishNext() error {
 	x.published++
 	f := &x.flights[n%len(x.flights)]
 	f.sent = time.Now()
-	f.awaited.Store(int64(1 + len(x.subscribers)))
+	f.awaited.Store(int64(x.awaited))
 	return x.publisher.publish(n, x.name, numberedPayload(n))
 }
