@@ -56,13 +56,15 @@ func (a *audit) vhostFields(v *vhost) {
 }
 
 func (a *audit) deferredLines(v *vhost) {
-	for i, l := range v.deferred {
+	same(a, len(v.lines), len(v.deferred), "lines of deferred commands")
+	for i, id := range v.deferred {
+		l := v.lines[id]
 		if len(l) == 0 {
 			a.must(false, "a line of deferred commands is empty")
 			return
 		}
 		session := l[0].Session
-		a.must(i == 0 || v.deferred[i-1][0].Session < session, "the line of session %d is out of order", session)
+		a.must(session == id && (i == 0 || v.deferred[i-1] < id), "the line of session %d is out of order", session)
 		inOrder := slices.IsSortedFunc(l, func(x, y *deferredCommand) int { return cmp.Compare(x.Place, y.Place) })
 		a.must(inOrder, "the deferred commands of session %d are out of order", session)
 	}

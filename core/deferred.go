@@ -86,13 +86,9 @@ func (x *deferredRow) visit(visit func(message.Loc, uint32)) {
 // line is the waiting commands of one session, oldest first. It is never empty.
 type line []*deferredCommand
 
-func (v *vhost) searchLine(session uint64) (at int, ok bool) {
-	return slices.BinarySearchFunc(v.deferred, session, func(l line, id uint64) int { return cmp.Compare(l[0].Session, id) })
-}
-
 func (v *vhost) eachDeferred(visit func(*deferredCommand)) {
-	for _, l := range v.deferred {
-		for _, x := range l {
+	for _, id := range v.deferred {
+		for _, x := range v.lines[id] {
 			visit(x)
 		}
 	}
@@ -104,16 +100,15 @@ func (m *Machine) addDeferred(x *deferredCommand) {
 	if len(v.deferred) == 0 {
 		at, _ := searchVhost(m.behind, v.Vhost)
 		m.behind = slices.Insert(m.behind, at, v)
+		v.lines = map[uint64]line{}
 	}
 	if m.wary = true; x.Kind.holdsTimers() {
 		v.timerHolds++
 	}
-	at, ok := v.searchLine(x.Session)
-	if ok {
-		v.deferred[at] = append(v.deferred[at], x)
-	} else {
-		v.deferred = slices.Insert(v.deferred, at, line{x})
+	if at, ok := slices.BinarySearch(v.deferred, x.Session); !ok {
+		v.deferred = slices.Insert(v.deferred, at, x.Session)
 	}
+	v.lines[x.Session] = append(v.lines[x.Session], x)
 }
 
 func searchVhost(list []*vhost, number uint32) (at int, ok bool) {
@@ -152,8 +147,7 @@ func (m *Machine) deferCommand(v *vhost, row deferredRow) {
 	row.Vhost = v.Vhost
 	row.Node = m.batch.Node
 	row.Incarnation = m.batch.Incarnation
-	if at, ok := v.searchLine(row.Session); ok {
-		l := v.deferred[at]
+	if l := v.lines[row.Session]; l != nil {
 		row.Place = l[len(l)-1].Place + 1
 	}
 	x := &deferredCommand{deferredRow: row, vhost: v}
@@ -256,7 +250,7 @@ func (m *Machine) lineOfAttach(x *entry.Attach, owner string) (v *vhost, line ui
 	if s := v.byKey[sessionKey{principal(x.User, owner), x.Key}]; s != nil {
 		return v, s.ID
 	}
-	if _, othersWait := v.searchLine(attachLine); othersWait || v.tearingDown() {
+	if _, othersWait := v.lines[attachLine]; othersWait || v.tearingDown() {
 		return v, attachLine
 	}
 	return nil, 0
@@ -282,7 +276,7 @@ func (m *Machine) workOff() {
 			if v.tearingDown() {
 				next = len(v.deferred) - 1
 			}
-			own += m.resumeFirst(v.deferred[next][0])
+			own += m.resumeFirst(v.lines[v.deferred[next]][0])
 		}
 		total += own
 	}
@@ -320,15 +314,19 @@ func (m *Machine) resumeFirst(x *deferredCommand) (steps int) {
 
 func (m *Machine) endDeferred(x *deferredCommand) {
 	v := x.vhost
-	at, _ := v.searchLine(x.Session)
-	v.deferred[at][0] = nil
-	if v.deferred[at] = v.deferred[at][1:]; len(v.deferred[at]) == 0 {
+	l := v.lines[x.Session]
+	l[0] = nil
+	v.lines[x.Session] = l[1:]
+	if len(l) == 1 {
+		delete(v.lines, x.Session)
+		at, _ := slices.BinarySearch(v.deferred, x.Session)
 		v.deferred = slices.Delete(v.deferred, at, at+1)
 		m.tellDeferred(x.Session, false)
 	}
 	if len(v.deferred) == 0 {
 		at, _ := searchVhost(m.behind, v.Vhost)
 		m.behind = slices.Delete(m.behind, at, at+1)
+		v.lines = nil
 	}
 	if x.Size > 0 {
 		m.live.remove(uint64(x.Loc), x.Size)

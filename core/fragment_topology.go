@@ -334,7 +334,7 @@ func (m *Machine) FragmentState(id string) FragmentState {
 	if v == nil {
 		return FragmentState{}
 	}
-	_, waits := v.searchLine(policyLine)
+	_, waits := v.lines[policyLine]
 	return FragmentState{Topology: v.Topology, Held: true, Changing: v.Changing, Busy: waits || v.tearingDown()}
 }
 

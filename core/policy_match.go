@@ -449,8 +449,8 @@ func (v *vhost) linkPolicies() error {
 	v.matchOwn(v.policies...)
 	slices.SortFunc(v.ranking, byRank)
 	slices.SortFunc(v.operatorRanking, byRank)
-	if at, ok := v.searchLine(policyLine); ok && v.Changing {
-		cmd, _, _ := entry.Next(v.deferred[at][0].Command) // cannot fail: loading has decoded the command
+	if l := v.lines[policyLine]; l != nil && v.Changing {
+		cmd, _, _ := entry.Next(l[0].Command) // cannot fail: loading has decoded the command
 		v.change = v.changeOf(cmd)
 	}
 	if v.Changing != (v.change != nil) || (!v.Changing && v.rollout != (rollout{})) {

@@ -130,8 +130,7 @@ func (m *Machine) fansOutAlone() bool {
 	if m.resumed == nil || m.resumed.Kind != taskFanOut {
 		return false
 	}
-	lines := m.resumed.vhost.deferred
-	return len(lines[len(lines)-1]) == 1
+	return len(m.resumed.vhost.lines[teardownLine]) == 1
 }
 
 // pendingCopy is a message that a fan-out has yet to enqueue in a queue.
@@ -143,10 +142,7 @@ type pendingCopy struct {
 // pendingCopies returns the copies that the vhost's fan-outs have yet to make, with their queues.
 func (v *vhost) pendingCopies() iter.Seq2[*queue, pendingCopy] {
 	return func(yield func(*queue, pendingCopy) bool) {
-		if !v.tearingDown() {
-			return
-		}
-		for _, x := range v.deferred[len(v.deferred)-1] {
+		for _, x := range v.lines[teardownLine] {
 			if x.Kind != taskFanOut {
 				continue
 			}

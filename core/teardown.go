@@ -83,7 +83,7 @@ func (t *task) code(c *rowCoder) {
 }
 
 func (v *vhost) tearingDown() bool {
-	return len(v.deferred) > 0 && v.deferred[len(v.deferred)-1][0].Session == teardownLine
+	return len(v.deferred) > 0 && v.deferred[len(v.deferred)-1] == teardownLine
 }
 
 // inTask reports whether the state machine is running deferred teardown work.

@@ -67,10 +67,12 @@ type vhost struct {
 	ranking, operatorRanking ranking
 	change                   *policyChange // the policy change in progress, or nil
 
-	// deferred has the commands that wait for the vhost's turn, in one line for each session.
+	// lines has the commands that wait for the vhost's turn, by session, and deferred has its keys.
+	// That list has no pointers, because those are slow to shift during a garbage collection.
 	//
-	// Invariant: sorted by session id. No line is empty, and each is in the order of Place.
-	deferred []line
+	// Invariant: deferred is sorted. No line is empty, and each is in the order of Place.
+	lines    map[uint64]line
+	deferred []uint64
 
 	// returns has the timers of sessions and channels, which requeue deliveries, and timers has
 	// those of all other objects.

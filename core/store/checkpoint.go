@@ -12,7 +12,7 @@ import (
 // job is a checkpoint on its way to disk.
 type job struct {
 	g     *Group
-	batch *pebble.Batch
+	rows  rowSlices
 	at    mark
 	bytes int
 	gone  *keyRange // the key range to compact because the batch deletes much of it, or nil
@@ -55,9 +55,42 @@ const sliceObjects = 2 << 10
 
 // prepared holds the rows that were already collected for the next checkpoint.
 type prepared struct {
-	batch *pebble.Batch // nil if there is none
-	left  int           // changed objects after the last slice
-	due   bool          // many objects have changed, so Round itself works towards a checkpoint
+	rows rowSlices
+	left int  // changed objects after the last slice
+	due  bool // many objects have changed, so Round itself works towards a checkpoint
+}
+
+// rowSlices are the parts of one checkpoint's batch, in order. They are joined outside the apply
+// goroutine, because a large allocation makes its goroutine help the garbage collector for long.
+type rowSlices []*pebble.Batch
+
+func (s rowSlices) bytes() (n int) {
+	for _, b := range s {
+		n += b.Len()
+	}
+	return n
+}
+
+// applyRows commits all slices as one batch.
+func (d *DB) applyRows(s rowSlices) error {
+	if len(s) == 1 {
+		return d.apply(s[0])
+	}
+	whole := d.p.NewBatchWithSize(s.bytes())
+	defer whole.Close()
+	for _, b := range s {
+		if err := whole.Apply(b, nil); err != nil {
+			d.fail(err)
+			return d.failure
+		}
+	}
+	return d.apply(whole)
+}
+
+func (s rowSlices) close() {
+	for _, b := range s {
+		b.Close()
+	}
 }
 
 // PrepareCheckpoint collects a slice of the changed objects for the next checkpoint, so that
@@ -66,19 +99,18 @@ type prepared struct {
 // the rest never grows. It belongs to the apply goroutine.
 func (g *Group) PrepareCheckpoint() bool {
 	p := &g.prepared
-	if p.batch == nil {
+	if p.rows == nil {
 		p.left = g.m.Changed()
 	}
 	if p.left <= sliceObjects || !g.mayCheckpoint() {
 		return false
 	}
-	if p.batch == nil {
-		p.batch = g.db.p.NewBatch()
-	}
+	b := g.db.p.NewBatch()
+	p.rows = append(p.rows, b)
 	p.left -= sliceObjects
 	g.machineMu.Lock()
 	defer g.machineMu.Unlock()
-	g.collectRows(p.batch, max(g.m.Changed()-p.left, 0))
+	g.collectRows(b, max(g.m.Changed()-p.left, 0))
 	return true
 }
 
@@ -86,8 +118,8 @@ func (g *Group) PrepareCheckpoint() bool {
 func (g *Group) begin(done func(error)) *job {
 	g.job = &job{g: g, began: time.Now(), done: done, committed: make(chan struct{}), finished: make(chan struct{})}
 	g.job.at = g.applied
-	g.job.batch, g.job.gone, g.job.files = g.collect()
-	g.job.bytes = g.job.batch.Len()
+	g.job.rows, g.job.gone, g.job.files = g.collect()
+	g.job.bytes = g.job.rows.bytes()
 	g.db.enqueue(g.job)
 	return g.job
 }
@@ -107,19 +139,19 @@ func (g *Group) awaitCommit() {
 	}
 }
 
-// collect returns a batch with all changes since the previous batch, and the new applied index.
-// gone is a key range to compact afterwards, or nil. files must be synced before the batch is
-// committed.
-func (g *Group) collect() (b *pebble.Batch, gone *keyRange, files *streams.Unsaved) {
-	if b, g.prepared = g.prepared.batch, (prepared{}); b == nil {
-		b = g.db.p.NewBatch()
-	}
+// collect returns the slices of a batch with all changes since the previous batch, and the new
+// applied index. gone is a key range to compact afterwards, or nil. files must be synced before the
+// batch is committed.
+func (g *Group) collect() (rows rowSlices, gone *keyRange, files *streams.Unsaved) {
+	b := g.db.p.NewBatch()
+	rows = append(g.prepared.rows, b)
+	g.prepared = prepared{}
 	generation := g.where.Load().generation
 	g.collectState(b)
 	gone = g.collectDeletions(b, generation)
 	state := stateMeta{generation: generation, index: g.applied.index, term: g.applied.term, hash: g.applied.hash, conf: g.conf}
 	b.Set(metaKey(g.id, metaState), state.encode(), nil)
-	return b, gone, g.collectFiles(b)
+	return rows, gone, g.collectFiles(b)
 }
 
 // collectState adds all changed rows to the batch, and updates the reference counts of evacuated
@@ -217,10 +249,10 @@ func (d *DB) writeJobs(jobs []*job) {
 	unsynced := d.syncLog()
 	for _, j := range jobs {
 		if j.err = errors.Join(unsynced, d.sync(j.files)); j.err == nil {
-			j.err = d.apply(j.batch)
+			j.err = d.applyRows(j.rows)
 		}
-		j.batch.Close()
-		j.batch = nil
+		j.rows.close()
+		j.rows = nil
 		close(j.committed)
 	}
 	err := d.flush()

@@ -47,12 +47,12 @@ func (g *Group) Snapshot() (Snapshot, error) {
 	g.machineMu.Lock()
 	g.m.Exact() // so that no row refers to a consumed message, whose content may be gone
 	g.machineMu.Unlock()
-	b, gone, files := g.collect()
-	defer b.Close()
+	rows, gone, files := g.collect()
+	defer rows.close()
 	if err := g.db.sync(files); err != nil {
 		return nil, err
 	}
-	if err := g.db.apply(b); err != nil {
+	if err := g.db.applyRows(rows); err != nil {
 		return nil, err
 	}
 	files.RemoveLater()
