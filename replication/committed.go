@@ -113,3 +113,7 @@ func (g *Group) roundEnded(s raft.ReadState) {
 	}
 	q.waiting = slices.Delete(q.waiting, 0, n)
 }
+
+func (g *Group) soleVoter() bool {
+	return len(g.members.raft.GetVoters()) == 1 && !g.members.joint() && g.members.voter(g.env.self)
+}

@@ -434,6 +434,8 @@ func (g *Group) receiveRaft(from uint64, m *pb.Message) {
 		}
 		g.contact = 0
 		g.clock.live = true
+	case pb.MsgVoteResp:
+		g.loss.takeVote(m)
 	case pb.MsgTimeoutNow:
 		g.loss.handedOver = m.GetTerm()
 	case pb.MsgReadIndex:

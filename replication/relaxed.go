@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"encoding/binary"
 	"slices"
 
 	pb "go.etcd.io/raft/v3/raftpb"
@@ -63,12 +64,15 @@ func (g *Group) needsSync(e *pb.Entry) bool {
 }
 
 // lossWatch is the evidence from which a new leader decides whether it reports a possible loss. A
-// leader that lacks a committed entry needs the vote of a replica that has lost it, and that
-// replica has first told every member of its doubt.
+// leader that lacks a committed entry needs the vote of a replica that has lost it. That replica
+// remembers its doubt on disk until it has applied a later LeaderUp, and states it in each vote.
 type lossWatch struct {
 	doubted    uint64 // the newest term of which a replica may have lost entries; 0 for none
 	applied    uint64 // the newest term whose LeaderUp this process has applied
 	handedOver uint64 // the newest term whose leader has transferred its leadership to this node
+	// silentVote is the newest term in which this node got a vote from a version that states no doubts.
+	// Such a version has told every member of its doubt, but perhaps only an earlier process of this node.
+	silentVote uint64
 	// registered is set once this process has registered. Its NodeUp was a synced entry under some
 	// leader, so any loss that only an earlier process knew of has been reported.
 	registered bool
@@ -78,15 +82,29 @@ type lossWatch struct {
 // applied no LeaderUp of a later term.
 func (w *lossWatch) pending() bool { return w.doubted != 0 && w.applied <= w.doubted }
 
+// stateDoubt adds the term of a pending doubt, or 0, to the votes among Raft's responses.
+func (w *lossWatch) stateDoubt(responses []*pb.Message) {
+	for _, m := range responses {
+		if m.GetType() == pb.MsgVoteResp {
+			m.Context = binary.AppendUvarint(nil, bit(w.pending())*w.doubted)
+		}
+	}
+}
+
+// takeVote records the doubt that a peer's vote states.
+func (w *lossWatch) takeVote(m *pb.Message) {
+	doubted, size := binary.Uvarint(m.GetContext())
+	if size <= 0 {
+		w.silentVote = max(w.silentVote, m.GetTerm())
+	}
+	w.doubted = max(w.doubted, doubted)
+}
+
 // mayHaveLost reports whether this new leader may lack entries that were committed.
 func (g *Group) mayHaveLost() bool {
 	w := &g.loss
 	if w.handedOver != 0 && w.handedOver == w.applied && w.handedOver+1 == g.term && !g.lostEntries() {
 		return false // this node has the whole log of the previous leader
 	}
-	return w.pending() || (!w.registered && !g.soleVoter())
-}
-
-func (g *Group) soleVoter() bool {
-	return len(g.members.raft.GetVoters()) == 1 && !g.members.joint() && g.members.voter(g.env.self)
+	return w.pending() || (w.silentVote >= g.term && !w.registered)
 }

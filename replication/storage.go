@@ -113,6 +113,7 @@ func (g *Group) storageAppend(m *pb.Message) {
 	}
 	g.appended.add(m.GetEntries(), g.env.opts.FollowerLagBytes)
 	responses := g.acked.withoutRepeats(m.GetResponses(), g.ticks)
+	g.loss.stateDoubt(responses)
 	snap := m.GetSnapshot()
 	if raft.IsEmptySnap(snap) {
 		if w.Sync || len(w.Entries)+len(responses) > 0 {

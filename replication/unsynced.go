@@ -162,9 +162,9 @@ func (g *Group) tickSyncing() {
 	primary := !g.system() && !g.standby && !g.remote()
 	s.memory = primary && !g.last.relaxes && memory != nil && memory(g.id)
 	switch {
-	// A sole voter keeps its doubtful mark until it has reported the possible loss, because no other
-	// node would remember the doubt after another crash.
-	case g.doubt != nil, s.recorded == markDoubtful && g.soleVoter() && g.loss.pending():
+	// A replica keeps its doubtful mark until a leader has had the chance to report the possible loss,
+	// because no node would remember the doubt after another crash.
+	case g.doubt != nil, s.recorded == markDoubtful && !g.remote() && g.loss.pending():
 		want = markDoubtful
 	case s.memory, primary && g.last.relaxes:
 		want = markUnsynced

@@ -37,6 +37,13 @@
   new: '(planted() || s.recorded == want && !s.recording)'
   test: replication/simtest TestTheMemoryClassLosesNothingWhileOneHostAtATimeLosesPower
 
+- name: doubt-forgotten-before-report
+  breaks: In the confirmed class, a delivery that a loss of power may have undone is flagged, also after a further restart.
+  file: replication/unsynced.go
+  old: '!g.remote() && g.loss.pending():'
+  new: '!planted() && !g.remote() && g.loss.pending():'
+  test: cmd/internal/testing/simulation TestAPossibleLossIsReportedAfterAnyRestartDuringTheRecovery -seeds=1 -seed=SEED
+
 - name: log-dropped-before-checkpoint
   breaks: A restart loses nothing.
   file: replication/reclaim.go

@@ -176,6 +176,48 @@ func TestAFollowersRebootDisturbsNoClientOfTheConfirmedClass(t *testing.T) {
 	})
 }
 
+func TestARestartOfProcessesFlagsNoMessageOfTheConfirmedClass(t *testing.T) {
+	for name, end := range map[string]func(*Node){"stop": (*Node).Stop, "kill": (*Node).Kill} {
+		t.Run(name, func(t *testing.T) {
+			Run(t, 2, func(w *World) {
+				s := startSiteOfGroups(w, 3, 1)
+				s.setSync("confirmed")
+				s.Nodes[0].storeWork(1)
+				for _, n := range s.Nodes {
+					end(n)
+				}
+				s.Start()
+				w.AwaitReady()
+				if d, ok, err := s.Nodes[0].openClient("").Get("work", false); !ok || d.Redelivered {
+					w.Errorf("got a message: %v, redelivered: %v, error: %v", ok, d.Redelivered, err)
+				}
+			})
+		})
+	}
+}
+
+// Only the disks can remember the doubt, because every process that has heard of it ends.
+func TestAPossibleLossIsReportedAfterAnyRestartDuringTheRecovery(t *testing.T) {
+	Run(t, 4, func(w *World) {
+		s := startSiteOfGroups(w, 3, 1)
+		s.setSync("confirmed")
+		s.Nodes[0].storeWork(1)
+		for _, n := range s.Nodes {
+			n.Crash()
+		}
+		s.Start()
+		time.Sleep(Between(w.Random("restart"), 0, 1500*time.Millisecond))
+		for _, n := range s.Nodes {
+			n.Kill()
+		}
+		s.Start()
+		w.AwaitReady()
+		if d, ok, err := s.Nodes[0].openClient("").Get("work", false); !ok || !d.Redelivered {
+			w.Errorf("got a message: %v, redelivered: %v, error: %v", ok, d.Redelivered, err)
+		}
+	})
+}
+
 // jobLedger records the confirms and deliveries of the queue "work".
 type jobLedger struct {
 	world *World
