@@ -66,10 +66,11 @@ func (l *loader) takeDefinitions() error {
 	}
 	sources := l.translatedParameters()
 	once := l.translatedPermissions()
-	if (l.cfg.LoadDefinitions == "" && sources == nil && once == nil) || l.cfg.Join != "" {
+	if (l.cfg.LoadDefinitions == "" && sources == nil && once == nil && !l.replacesSingleRabbitMQ()) || l.cfg.Join != "" {
 		return nil
 	}
 	files, err := readSources(l.cfg.LoadDefinitions)
+	once = append(once, l.firstClass(files)...)
 	sources = append(sources, files...)
 	load := toLoad{sources: append(once, sources...), first: l.dir.Fresh(), hash: hashOf(sources)}
 	switch {

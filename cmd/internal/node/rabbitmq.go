@@ -11,6 +11,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/admin/definitions"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/placement"
 	"github.com/understudy-mq/understudy/cmd/internal/text/jsontext"
 	"github.com/understudy-mq/understudy/session/auth"
 )
@@ -118,6 +119,29 @@ func (l *loader) translatedPermissions() []definitions.Source {
 	p.User = l.cfg.DefaultUser
 	p.Vhost = l.cfg.DefaultVhost
 	return translatedSource("permissions", []api.Permission{p})
+}
+
+// replacesSingleRabbitMQ reports whether this is the first start of a single node with RabbitMQ's
+// configuration.
+func (l *loader) replacesSingleRabbitMQ() bool {
+	members, _ := l.cfg.Members() // the settings were validated
+	return l.cfg.RabbitMQ.Translated != nil && len(members) == 1 && !l.startsAsStandby() && l.dir.Fresh()
+}
+
+// firstClass returns the placement rule that gives the confirmed class to the replacement of a single
+// RabbitMQ node, unless the definitions files have rules of their own.
+func (l *loader) firstClass(files []definitions.Source) []definitions.Source {
+	if !l.replacesSingleRabbitMQ() {
+		return nil
+	}
+	d, err := definitions.Read("", files...) // the validation reports an error
+	if err != nil || slices.ContainsFunc(d.GlobalParameters, func(p api.GlobalParameter) bool { return p.Name == placement.Parameter }) {
+		return nil
+	}
+	l.log.Info("this node replaces a single RabbitMQ node, so it uses the durability class confirmed: "+
+		"confirms wait for the disk, and deliveries do not", "to_sync_everything", "rabbitmqctl clear_global_parameter "+placement.Parameter)
+	rules := jsontext.Marshal(map[string]any{"default": map[string]string{"sync": placement.SyncConfirmed}})
+	return translatedSource("global_parameters", []api.GlobalParameter{{Name: placement.Parameter, Value: rules}})
 }
 
 // onlyDefinedUsers reports whether RabbitMQ's configuration loads definitions, in which case

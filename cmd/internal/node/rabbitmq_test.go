@@ -111,6 +111,36 @@ func TestRabbitMQsDefaultsReachANewCluster(t *testing.T) {
 	succeed(t, c.Close())
 }
 
+func TestOnlyANewSingleNodeWithRabbitMQsConfigurationUsesTheConfirmedClass(t *testing.T) {
+	t.Parallel()
+	wantClass := func(name string, c config.Config, class string) {
+		n := serving(t, c)
+		defer stop(t, n)
+		_, rules := request(t, n, "guest:guest", "GET", "/api/global-parameters", "")
+		if strings.Contains(rules, "confirmed") != (class == "confirmed") {
+			t.Errorf("%s must have the class %s, and has the parameters %s", name, class, rules)
+		}
+		awaitInResponse(t, address(n, protocolHTTP)+"/api/vhosts/%2F", `"class":"`+class+`"`)
+	}
+	first, second := settings(t, 1), settings(t, 1)
+	wantClass("a new node", switched(t, first, "heartbeat = 30", ""), "confirmed")
+	wantClass("that node without the configuration", first, "confirmed")
+	wantClass("a node without the configuration", second, "durable")
+	wantClass("that node with the configuration", switched(t, second, "heartbeat = 30", ""), "durable")
+
+	withRules := switched(t, settings(t, 1), "heartbeat = 30", "")
+	withRules.LoadDefinitions = filepath.Join(t.TempDir(), "rules.json")
+	rules := `{"global_parameters":[{"name":"placement","value":{"default":{"sync":"disk"}}}]}`
+	succeed(t, os.WriteFile(withRules.LoadDefinitions, []byte(rules), 0o600))
+	wantClass("a node with its own rules", withRules, "durable")
+
+	members := switched(t, settings(t, 1), "heartbeat = 30", "")
+	members.Cluster = "1=" + members.Peer + ",2=127.0.0.1:1"
+	if l := (loader{cfg: &members}); l.replacesSingleRabbitMQ() {
+		t.Error("a member of a cluster gets the confirmed class")
+	}
+}
+
 func TestRabbitMQsTLSVersionsLimitAListener(t *testing.T) {
 	t.Parallel()
 	ca := certstest.New(t)
