@@ -135,7 +135,8 @@ func (l *loader) firstClass(files []definitions.Source) []definitions.Source {
 		return nil
 	}
 	d, err := definitions.Read("", files...) // the validation reports an error
-	if err != nil || slices.ContainsFunc(d.GlobalParameters, func(p api.GlobalParameter) bool { return p.Name == placement.Parameter }) {
+	isRules := func(p api.GlobalParameter) bool { return p.Name == placement.Parameter }
+	if err != nil || slices.ContainsFunc(d.GlobalParameters, isRules) {
 		return nil
 	}
 	l.log.Info("this node replaces a single RabbitMQ node, so it uses the durability class confirmed: "+
