@@ -107,7 +107,7 @@ type ObjectTotals struct {
 	Exchanges   int `json:"exchanges"`
 	Queues      int `json:"queues"`
 
-	RetainedMessages int `json:"retained_messages"` // of MQTT
+	RetainedMessages int `json:"retained_messages,omitzero"` // of MQTT; RabbitMQ has no such field
 }
 
 // QueueTotals counts messages.
