@@ -21,7 +21,8 @@ func publishAll(t *testing.T, n *Node, messages ...mqtttest.Message) {
 	t.Helper()
 	pub := openMQTT(t, n, mqtttest.Options{})
 	for _, m := range messages {
-		switch pub.Publish(m); m.QoS {
+		pub.Publish(m)
+		switch m.QoS {
 		case 1:
 			pub.Want("PUBACK #1")
 		case 2:
