@@ -73,7 +73,7 @@ declare namespace api {
     consumers: number;
     exchanges: number;
     queues: number;
-    retained_messages?: number;
+    retained_messages: number;
   }
   interface QueueTotals {
     messages: number;
