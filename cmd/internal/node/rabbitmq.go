@@ -140,7 +140,8 @@ func (l *loader) firstClass(files []definitions.Source) []definitions.Source {
 		return nil
 	}
 	l.log.Info("this node replaces a single RabbitMQ node, so it uses the durability class confirmed: "+
-		"confirms wait for the disk, and deliveries do not", "to_sync_everything", "rabbitmqctl clear_global_parameter "+placement.Parameter)
+		"confirms wait for the disk, and deliveries do not",
+		"to_sync_everything", "rabbitmqctl clear_global_parameter "+placement.Parameter)
 	rules := jsontext.Marshal(map[string]any{"default": map[string]string{"sync": placement.SyncConfirmed}})
 	return translatedSource("global_parameters", []api.GlobalParameter{{Name: placement.Parameter, Value: rules}})
 }
