@@ -2,6 +2,7 @@ package replication
 
 import (
 	"cmp"
+	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -99,6 +100,9 @@ type Options struct {
 	// Answer handles the requests that other nodes send with Ask. If it is nil, they get no response.
 	// It is called concurrently, and may keep question.
 	Answer func(peer uint64, question []byte) []byte
+
+	// Inquired answers the questions of nodes that look for a cluster: see transport.Options. May be nil.
+	Inquired func(ctx context.Context, question []byte) []byte
 
 	// Opened is called once the groups are open, before they run and before any peer is admitted. It
 	// may be nil.

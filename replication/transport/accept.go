@@ -51,7 +51,9 @@ func (t *Transport) incoming(conn net.Conn, place *fair.Place) {
 	stop := context.AfterFunc(t.ctx, func() { _ = conn.Close() })
 	defer stop()
 	h, fr, err := t.receive(conn)
-	if err == nil {
+	if err == nil && h.role == roleInquiry { // the caller may be a stranger, so its connection can be displaced
+		err = t.takeInquiry(conn, h, fr)
+	} else if err == nil {
 		place.SetBusy()
 		switch h.role {
 		case roleStream:

@@ -1,6 +1,7 @@
 // Package transport carries frames between the nodes of a cluster over TCP. Each peer and direction
 // has one connection for bulk data and one for urgent frames (heartbeats, votes). Each snapshot has
 // its own connection. While a peer cannot be dialled, a third node may forward these connections.
+// Nodes that are not members yet exchange single questions and answers (Inquire).
 //
 // Guarantees: frames on a connection arrive whole, verified (CRC32C) and in order, or the
 // connection is closed. Both sides check the cluster and node ids before the first frame, and both

@@ -29,6 +29,7 @@ const (
 	roleUrgent
 	roleStream
 	roleDetour // from feature.RelayedPeers on: see Options.Detours
+	roleInquiry
 )
 
 // Hello is how a node introduces itself on a connection.
@@ -78,7 +79,7 @@ func decodeHello(b []byte) (Hello, error) {
 	}
 	h := Hello{role: role(b[1]), Fresh: b[2] != 0, From: binary.BigEndian.Uint64(b[3:]), To: binary.BigEndian.Uint64(b[11:])}
 	n, w := binary.Uvarint(b[19:])
-	if w <= 0 || n > uint64(len(b)-19-w) || h.role > roleDetour {
+	if w <= 0 || n > uint64(len(b)-19-w) || h.role > roleInquiry {
 		return Hello{}, fmt.Errorf("%w: malformed handshake", ErrRefused)
 	}
 	rest := b[19+w:]
@@ -90,6 +91,9 @@ func decodeHello(b []byte) (Hello, error) {
 // validate returns an error if a hello must be refused. The cluster ids must match, unless one side
 // has none yet. Options.Admit checks the peer's membership and data.
 func (t *Transport) validate(h *Hello) error {
+	if t.opts.Self == 0 {
+		return ErrUndecided
+	}
 	if h.To != t.opts.Self {
 		return fmt.Errorf("%w: this is node %d, but the peer (node %d) expected node %d: check the members' addresses",
 			ErrRefused, t.opts.Self, h.From, h.To)
@@ -175,6 +179,9 @@ func (t *Transport) receive(conn net.Conn) (Hello, *frameReader, error) {
 		return Hello{}, nil, errUnexpected
 	}
 	h, err := decodeHello(f.Payload)
+	if err == nil && h.role == roleInquiry {
+		return h, fr, nil
+	}
 	if err == nil {
 		err = t.validate(&h)
 	}
@@ -184,6 +191,7 @@ func (t *Transport) receive(conn net.Conn) (Hello, *frameReader, error) {
 		}
 		return h, nil, err
 	}
+	t.callers.note(h.Address, conn.RemoteAddr())
 	fr.limit = frameBytesMax
 	return h, fr, writeFrame(conn, Frame{Kind: kindHello, Payload: t.hello(h.From, h.role)})
 }

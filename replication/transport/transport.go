@@ -21,7 +21,7 @@ import (
 // Options configure a Transport. The functions are called from its goroutines, and must not be nil
 // unless their comments allow it.
 type Options struct {
-	Self      uint64
+	Self      uint64 // 0 for a node without a cluster, which takes only inquiries and needs no other function
 	Listen    string // the address to listen on; "" disables listening
 	Advertise string // where others reach this node; Listen if ""
 	TLS       *tls.Config
@@ -40,6 +40,8 @@ type Options struct {
 	HungUp func(peer uint64)
 	// Snapshot receives a snapshot, and returns nil once it is on disk.
 	Snapshot func(ctx context.Context, from, group uint64, header []byte, r io.ReadCloser) error
+	// Inquired answers the question of Transport.Inquire. If it is nil, inquiries are refused.
+	Inquired func(ctx context.Context, question []byte) []byte
 	// PeerAddr overrides a peer's address unless it returns "". May be nil.
 	PeerAddr func(peer uint64) string
 	// Detours reports whether all peers can forward connections. A peer that cannot be dialled is then
@@ -74,6 +76,7 @@ type Transport struct {
 	cancel   context.CancelFunc
 	wait     sync.WaitGroup
 	accepted fair.Room
+	callers  callers
 
 	mu        sync.Mutex
 	peers     map[uint64]*peer
@@ -86,7 +89,8 @@ func Start(o Options) (*Transport, error) {
 	o.Advertise = cmp.Or(o.Advertise, o.Listen)
 	o.ConnectionsMax = cmp.Or(o.ConnectionsMax, 1024)
 	t := &Transport{opts: o, peers: map[uint64]*peer{}, errorLogs: map[uint64]*errorLog{}}
-	t.host.Network = o.Network
+	t.callers.Network = platform.Host{Network: o.Network}
+	t.host.Network = &t.callers
 	t.ctx, t.cancel = context.WithCancel(task.WithOrigin(context.Background(), o.TickOrigin))
 	if o.Listen == "" {
 		return t, nil
@@ -204,6 +208,10 @@ func (t *Transport) connect(ctx context.Context, to uint64) (net.Conn, error) {
 	if a == "" {
 		return nil, fmt.Errorf("node %d has no known address", to)
 	}
+	return t.connectTo(ctx, a)
+}
+
+func (t *Transport) connectTo(ctx context.Context, a string) (net.Conn, error) {
 	if t.opts.TLS != nil {
 		return t.host.DialTLS(ctx, a, t.opts.TLS)
 	}
