@@ -12,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"go.etcd.io/raft/v3"
 
+	"github.com/understudy-mq/understudy/internal/peersecret"
 	"github.com/understudy-mq/understudy/internal/platform"
 )
 
@@ -86,7 +87,8 @@ type Options struct {
 
 	History HistoryOptions
 
-	PeerTLS *tls.Config // mutual TLS between peers; nil disables TLS
+	PeerTLS   *tls.Config       // mutual TLS between peers; may be nil
+	PeerGuard *peersecret.Guard // TLS with a shared secret, alone or inside PeerTLS; may be nil
 	// PeerConnectionsMax limits the incoming connections from peers. The default is 1024.
 	PeerConnectionsMax int
 	// Detours reports whether all members can forward connections between two peers that do not reach

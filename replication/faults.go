@@ -53,7 +53,7 @@ func (f Fault) Remedy() string {
 	replace := fmt.Sprintf("run \"understudy nodes delete %d\" and join the node under a new id with an empty data directory", f.Node)
 	switch f.Kind {
 	case FaultRefused: // either of the two nodes may be misconfigured
-		return "Check --data and --node-id of both nodes, and stop any node that was removed from the cluster. " +
+		return "Check --data, --node-id and the peer secret of both nodes, and stop any node that was removed from the cluster. " +
 			"If this node's own data directory is lost, " + replace
 	case FaultDiverged:
 		return "Keep a copy of this node's data directory. To continue with its history, stop all nodes and run " +

@@ -136,7 +136,7 @@ func (n *Node) open() error {
 		ClusterID: n.opts.ClusterID, Fresh: n.fresh, Admit: n.admit,
 		Receive: n.receive, Connected: n.connected, HungUp: n.hungUp, Snapshot: n.receiveSnapshot,
 		PeerAddr: n.opts.PeerAddr, Detours: n.opts.Detours, ConnectionsMax: n.opts.PeerConnectionsMax, Logger: n.logger,
-		TickOrigin: n.opts.TickOrigin, Inquired: n.opts.Inquired,
+		TickOrigin: n.opts.TickOrigin, Inquired: n.opts.Inquired, Guard: n.opts.PeerGuard,
 	})
 	if err != nil {
 		return err

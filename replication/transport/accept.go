@@ -46,11 +46,16 @@ func (t *Transport) accept() {
 	}
 }
 
-func (t *Transport) incoming(conn net.Conn, place *fair.Place) {
-	defer conn.Close()
-	stop := context.AfterFunc(t.ctx, func() { _ = conn.Close() })
+func (t *Transport) incoming(accepted net.Conn, place *fair.Place) {
+	defer accepted.Close()
+	stop := context.AfterFunc(t.ctx, func() { _ = accepted.Close() })
 	defer stop()
-	h, fr, err := t.receive(conn)
+	var h Hello
+	var fr *frameReader
+	conn, err := t.secure(accepted)
+	if err == nil {
+		h, fr, err = t.receive(conn)
+	}
 	if err == nil && h.role == roleInquiry { // the caller may be a stranger, so its connection can be displaced
 		err = t.takeInquiry(conn, h, fr)
 	} else if err == nil {
@@ -77,7 +82,7 @@ func (t *Transport) incoming(conn net.Conn, place *fair.Place) {
 	failures, now := t.incomingErrors(h.From), time.Now()
 	if suppressed, say := failures.tell(err, now); say {
 		t.opts.Logger.Log(t.ctx, failures.level(err, now), "peer connection closed",
-			"peer", h.From, "remote", conn.RemoteAddr(), "error", err, "failures_before", suppressed)
+			"peer", h.From, "remote", accepted.RemoteAddr(), "error", err, "failures_before", suppressed)
 	}
 }
 

@@ -7,7 +7,8 @@
 // connection is closed. Both sides check the cluster and node ids before the first frame, and both
 // log the reason for a refusal. Connected is called before anything is sent on a new connection, so
 // that the caller can resend what the old one lost. Memory per peer is bounded, and an announced
-// length allocates nothing before its bytes arrive.
+// length allocates nothing before its bytes arrive. With TLS or a Guard that requires its secret,
+// nothing from a stranger is passed on, and nothing is sent to one.
 //
 // Not guaranteed: delivery, or order between bulk and urgent frames. Send drops a frame, and
 // reports that, when the peer is disconnected or its queue is full. Queued frames are lost with

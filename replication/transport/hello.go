@@ -7,6 +7,8 @@ import (
 	"io"
 	"net"
 	"time"
+
+	"github.com/understudy-mq/understudy/internal/peersecret"
 )
 
 // magic begins every connection, so that a client on the wrong port is detected at once.
@@ -157,26 +159,34 @@ func (t *Transport) hello(to uint64, r role) []byte {
 	return h.encode()
 }
 
-// receive performs the handshake on an incoming connection.
-func (t *Transport) receive(conn net.Conn) (Hello, *frameReader, error) {
+// readHello reads the first frame of an incoming connection.
+func readHello(conn net.Conn) (Frame, *frameReader, error) {
 	if err := conn.SetDeadline(time.Now().Add(handshakeTime)); err != nil {
-		return Hello{}, nil, err
+		return Frame{}, nil, err
 	}
 	var m [len(magic)]byte
-	if _, err := io.ReadFull(conn, m[:]); err != nil {
-		return Hello{}, nil, err
-	}
-	if string(m[:]) != magic {
-		return Hello{}, nil, errors.New("not a peer: this port is for nodes of the cluster")
+	switch _, err := io.ReadFull(conn, m[:]); {
+	case err != nil:
+		return Frame{}, nil, err
+	case peersecret.BeginsTLS(m[:]):
+		return Frame{}, nil, errNoTLS
+	case string(m[:]) != magic:
+		return Frame{}, nil, errors.New("not a peer: this port is for nodes of the cluster")
 	}
 	fr := newFrameReader(conn)
 	fr.limit = helloBytes
 	f, err := fr.next()
+	if err == nil && f.Kind != kindHello {
+		err = errUnexpected
+	}
+	return f, fr, err
+}
+
+// receive performs the handshake on an incoming connection.
+func (t *Transport) receive(conn net.Conn) (Hello, *frameReader, error) {
+	f, fr, err := readHello(conn)
 	if err != nil {
 		return Hello{}, nil, err
-	}
-	if f.Kind != kindHello {
-		return Hello{}, nil, errUnexpected
 	}
 	h, err := decodeHello(f.Payload)
 	if err == nil && h.role == roleInquiry {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/understudy-mq/understudy/internal/fair"
 	"github.com/understudy-mq/understudy/internal/panics"
+	"github.com/understudy-mq/understudy/internal/peersecret"
 	"github.com/understudy-mq/understudy/internal/platform"
 	"github.com/understudy-mq/understudy/internal/task"
 )
@@ -25,7 +26,8 @@ type Options struct {
 	Listen    string // the address to listen on; "" disables listening
 	Advertise string // where others reach this node; Listen if ""
 	TLS       *tls.Config
-	Network   platform.Network // nil is the operating system's
+	Guard     *peersecret.Guard // secures connections with a shared secret, inside TLS if that is set too; may be nil
+	Network   platform.Network  // nil is the operating system's
 
 	ClusterID func() string
 	Fresh     func() bool
@@ -209,13 +211,6 @@ func (t *Transport) connect(ctx context.Context, to uint64) (net.Conn, error) {
 		return nil, fmt.Errorf("node %d has no known address", to)
 	}
 	return t.connectTo(ctx, a)
-}
-
-func (t *Transport) connectTo(ctx context.Context, a string) (net.Conn, error) {
-	if t.opts.TLS != nil {
-		return t.host.DialTLS(ctx, a, t.opts.TLS)
-	}
-	return t.host.DialContext(ctx, "tcp", a)
 }
 
 // dial opens a connection for the given purpose (role) to a peer: through the node via, or directly

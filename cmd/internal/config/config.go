@@ -128,6 +128,11 @@ type Config struct {
 	PeerTLSKey   string `yaml:"peer-tls-key" as:"path"`
 	PeerTLSCA    string `yaml:"peer-tls-ca" as:"path"`
 
+	PeerSecret          string `yaml:"peer-secret"`
+	PeerSecretFile      string `yaml:"peer-secret-file" as:"path"`
+	PeerSecretAlternate string `yaml:"peer-secret-alternate"`
+	PeerSecretOptional  bool   `yaml:"peer-secret-optional"`
+
 	Link           string `yaml:"link" as:"listener"`         // the primary's side; "" is :7500 once there is a token or a CA
 	LinkSource     string `yaml:"link-source" as:"addresses"` // HOST:LINKPORT,... of the primary; "" for no standby
 	LinkTokenFile  string `yaml:"link-token-file" as:"tokens"`
@@ -390,6 +395,7 @@ func (c *Config) bindTLS(f *pflag.FlagSet) {
 	f.StringVar(&c.PeerTLSCert, "peer-tls-cert", c.PeerTLSCert, "certificate for mTLS between the nodes (PEM; reloaded when it changes)")
 	f.StringVar(&c.PeerTLSKey, "peer-tls-key", c.PeerTLSKey, "private key of --peer-tls-cert (PEM)")
 	f.StringVar(&c.PeerTLSCA, "peer-tls-ca", c.PeerTLSCA, "CA that verifies the other nodes (PEM)")
+	c.bindPeerSecret(f)
 }
 
 func (c *Config) bindReplication(f *pflag.FlagSet) {
@@ -541,7 +547,7 @@ func (c *Config) ReplaceAfter() time.Duration {
 func (c *Config) Files() []*string {
 	return []*string{
 		&c.EncryptionKeyFile, &c.DefaultPassFile, &c.LoadDefinitions, &c.TLSCert, &c.TLSKey,
-		&c.TLSCA, &c.AdminTLSCert, &c.AdminTLSKey, &c.AdminCA,
+		&c.TLSCA, &c.AdminTLSCert, &c.AdminTLSKey, &c.AdminCA, &c.PeerSecretFile,
 		&c.PeerTLSCert, &c.PeerTLSKey, &c.PeerTLSCA, &c.LinkTokenFile, &c.LinkServeTokenFile, &c.LinkFenceTokenFile,
 		&c.LinkTLSCert, &c.LinkTLSKey, &c.LinkTLSCA, &c.WitnessTokenFile, &c.WitnessTLSCert, &c.WitnessTLSKey, &c.WitnessTLSCA,
 		&c.PairFile, &c.LDAPBindPasswordFile, &c.LDAPTLSCA, &c.LDAPTLSCert, &c.LDAPTLSKey,

@@ -15,7 +15,9 @@ const guest = "guest"
 // passKey is the setting with the default user's password.
 const passKey = "default-pass"
 
-func isPassword(setting string) bool { return strings.HasSuffix(setting, "-pass") }
+func isPassword(setting string) bool {
+	return strings.HasSuffix(setting, "-pass") || setting == peerSecretKey || setting == alternateSecretKey
+}
 
 // passwordBytesMax limits the size of a password file.
 const passwordBytesMax = 1024

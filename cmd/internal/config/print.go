@@ -3,6 +3,7 @@ package config
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"go.yaml.in/yaml/v3"
 
@@ -22,12 +23,12 @@ func (c Config) YAML(secrets bool) ([]byte, error) {
 		case isPassword(key.Value) && value.Value == "":
 			continue
 		case !secrets && (isPassword(key.Value) || (key.Value == keyCommandKey && value.Value != "")):
-			note = "# " + key.Value + " is set but hidden: --show-secrets prints it"
+			note += "# " + key.Value + " is set but hidden: --show-secrets prints it\n"
 			continue
 		case !secrets:
 			value.Value = safetext.Redact(value.Value)
 		}
-		key.HeadComment = note
+		key.HeadComment = strings.TrimSpace(note)
 		note = ""
 		kept = append(kept, key, value)
 	}

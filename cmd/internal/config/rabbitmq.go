@@ -181,6 +181,7 @@ func (l *loader) rabbitMQ(environ []string) (s Switch, err error) {
 	if l.theirs == nil {
 		l.rabbitMQEnvironment(environ)
 	} else {
+		l.theirs.Homes = homes(environ)
 		if s.Translated, err = translate(*l.theirs, environ, rabbitkeys.Node{Own: l.own(), Data: data}); err != nil {
 			return s, err
 		}
@@ -193,6 +194,15 @@ func (l *loader) rabbitMQ(environ []string) (s Switch, err error) {
 	}
 	s.keep(slices.Concat(findings, rabbitkeys.FindData(volumes...)), list(strings.ReplaceAll(l.given["rabbitmq-ignore"].text, "\n", ",")))
 	return s, nil
+}
+
+// homes returns the directories in which Erlang, RabbitMQ's image and Bitnami's keep the cookie.
+func homes(environ []string) (dirs []string) {
+	if home := lookupEnv(environ, "HOME"); home != "" {
+		dirs = append(dirs, home, filepath.Join(cmp.Or(lookupEnv(environ, "XDG_CONFIG_HOME"), home+"/.config"), "erlang"))
+	}
+	prefix := lookupEnv(environ, "SYS_PREFIX")
+	return append(dirs, prefix+rabbitkeys.Home, prefix+"/opt/bitnami/rabbitmq/.rabbitmq")
 }
 
 // keep records the findings that match none of the patterns to ignore. Only a node that reads

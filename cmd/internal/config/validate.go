@@ -213,6 +213,7 @@ func (c Config) checkTLS(f *Faults) {
 	if peer != 0 && peer != 3 {
 		f.add("peer-tls-cert", "must be set together with --peer-tls-key and --peer-tls-ca")
 	}
+	c.checkPeerSecret(f)
 }
 
 func (c Config) checkLink(f *Faults) {

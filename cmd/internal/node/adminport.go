@@ -118,6 +118,7 @@ func (n *Node) openManagement() error {
 		Timeline:   searches,
 		Process:    n.readProcess,
 		Config:     n.cfg,
+		PeerTLS:    n.cfg.PeerTLSCert != "" || n.requiresPeerSecret(),
 		Settings:   n.settings,
 		Version:    n.o.Version,
 		Logger:     n.log,

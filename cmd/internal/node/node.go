@@ -43,6 +43,7 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/store"
 	"github.com/understudy-mq/understudy/internal/limits"
+	"github.com/understudy-mq/understudy/internal/peersecret"
 	"github.com/understudy-mq/understudy/internal/platform"
 	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/replication"
@@ -168,8 +169,9 @@ type Node struct {
 	authHTTP       *httpauth.Backend // nil unless it is configured, and in an offline node
 	signIn         *signin.Flow
 
-	password   string // the password of a new cluster's first user
-	noPassword error  // why password is not set
+	peerGuard  *peersecret.Guard // nil without a peer secret
+	password   string            // the password of a new cluster's first user
+	noPassword error             // why password is not set
 
 	loader        *loader
 	unattended    bool // the node joins and becomes a voter without an operator; see findPlace

@@ -11,6 +11,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/host/certs"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/internal/feature"
+	"github.com/understudy-mq/understudy/internal/peersecret"
 	"github.com/understudy-mq/understudy/replication"
 )
 
@@ -50,6 +51,7 @@ func (n *Node) startRaft(listen string) error {
 		Observer:  n.observer(),
 		ClusterID: n.ClusterID,
 		PeerTLS:   peerTLS,
+		PeerGuard: n.peerGuard,
 		Placed:    n.mover.Placed,
 		Avoided:   n.avoided,
 		Detours:   func() bool { return feature.RelayedPeers.In(n.mover.Level()) },
@@ -87,6 +89,20 @@ func (n *Node) peerTLS() (*tls.Config, error) {
 		return nil, nil
 	}
 	return certs.Mutual(certs.Files{Cert: n.cfg.PeerTLSCert, Key: n.cfg.PeerTLSKey, CA: n.cfg.PeerTLSCA}, n.log)
+}
+
+// takePeerSecret reads the node's peer secret, if it has one.
+func (n *Node) takePeerSecret() error {
+	secrets, err := n.cfg.PeerSecrets()
+	if err != nil || secrets == nil {
+		return err
+	}
+	n.peerGuard, err = peersecret.New(peersecret.Options{Secrets: secrets, Optional: !n.requiresPeerSecret()})
+	return err
+}
+
+func (n *Node) requiresPeerSecret() bool {
+	return n.cfg.RequiresPeerSecret(n.dir.Fresh() || n.dir.Identity().ReadsCookie)
 }
 
 // observer returns the callbacks for events of the Raft groups.

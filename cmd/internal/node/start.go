@@ -78,6 +78,7 @@ func (n *Node) startSteps(ctx context.Context) []step {
 		n.listen,
 		n.loader.takeDefinitions,
 		n.takePassword,
+		n.takePeerSecret,
 		n.checkLDAP,
 		n.prepareAuthHTTP,
 		func() error { return n.acceptInvitation(ctx) },

@@ -70,6 +70,7 @@ var fileSettings = map[string]string{
 	"admin-tls-cert":          "cert",
 	"admin-tls-key":           "key",
 	"admin-ca":                "cert",
+	"peer-secret-file":        "password",
 	"peer-tls-cert":           "cert",
 	"peer-tls-key":            "key",
 	"peer-tls-ca":             "cert",

@@ -128,7 +128,7 @@ func (h *Health) clocks() health.Clocks {
 
 func (h *Health) peerPort() health.PeerPort {
 	members, _ := h.o.Config.Members() // the settings were validated
-	port := health.PeerPort{Listen: h.o.Config.Peer, Advertised: members[h.o.Config.NodeID], TLS: h.o.Config.PeerTLSCert != ""}
+	port := health.PeerPort{Listen: h.o.Config.Peer, Advertised: members[h.o.Config.NodeID], TLS: h.o.PeerTLS}
 	for _, l := range h.o.Node.Listeners() {
 		if l.Protocol == ProtocolClustering {
 			port.IP = l.IPAddress

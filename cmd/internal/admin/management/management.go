@@ -65,6 +65,7 @@ type Rejoin interface {
 // Options are the parts of the node that the admin API reads and changes.
 type Options struct {
 	Config     config.Config // as at the start
+	PeerTLS    bool          // the peer port refuses plain connections
 	Settings   *reconfigure.Service
 	Version    string
 	Logger     *slog.Logger

@@ -58,8 +58,5 @@ func (t *translator) members(hosts []string, self int, origin entry) {
 	t.set("cluster", strings.Join(members, ","), origin)
 	t.set("node-id", strconv.Itoa(self+1), origin)
 	t.set("peer", address(t.get("distribution.listener.interface").Value, peerPort), origin)
-	if t.Own["peer-tls-cert"] == "" {
-		t.report(blocker, entry{Key: "erlang.cookie", Origin: origin.Origin},
-			"no cookie protects the port between the nodes: set peer-tls-cert, peer-tls-key and peer-tls-ca, unless the network is private")
-	}
+	t.protectPeers(origin)
 }

@@ -16,7 +16,7 @@ const dataKey = "mnesia"
 // other variables that name places have been applied by package rabbitfile.
 func (t *translator) places() {
 	for _, e := range t.entries.Below("RABBITMQ_") {
-		if matches("*CONF* *PLUGINS* *_ARGS", e) {
+		if matches("*CONF* *PLUGINS* *_ARGS *_COOKIE_FILE", e) {
 			t.used[e.Key] = true
 		}
 	}

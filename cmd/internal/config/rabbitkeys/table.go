@@ -157,6 +157,8 @@ var table = []row{
 		"distribution.listener.interface RABBITMQ_NODENAME",
 		"`cluster`, `node-id` and `peer` for a list of nodes; other backends are blockers unless `cluster` or `join` is set"},
 	{ignored, "cluster_formation.* aws.* plugin.rabbitmq_{peer_discovery_*,aws}", "details of RabbitMQ's peer discovery"},
+	{applied, "RABBITMQ_{ERLANG,ERL}_COOKIE{,_FILE} erlang.{setcookie,cookie}",
+		"`peer-secret`, also from the file .erlang.cookie; a blocker if a cluster has neither a cookie nor certificates"},
 	{applied, "RABBITMQ_MNESIA_{BASE,DIR}", "searched for RabbitMQ's data; a blocker unless `data` is inside"},
 	{blocker, "{raft,stream}.data_dir RABBITMQ_{QUORUM,STREAM}_DIR",
 		"all data is in one directory: put `data` on the volume, and remove the key"},

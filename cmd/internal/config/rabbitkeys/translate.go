@@ -40,6 +40,7 @@ type Result struct {
 	UserPermissions  *api.Permission       // of the default user, without its name and vhost; nil for all
 	OnlyDefinedUsers bool                  // the users of the definitions replace the default user
 	External         bool                  // clients may log in with their certificates
+	ImpliedSecret    bool                  // peer-secret is the Erlang cookie, and no setting says whether it is optional
 	OnlyTLS13        []string              // the listeners that refuse TLS 1.2, by the setting of their certificate
 	ChainLength      int                   // the most certificates in an AMQP client's chain, with the root; 0 for any number
 	DataPlaces       []string              // the directories that variables name for RabbitMQ's data
@@ -98,6 +99,7 @@ var steps = []func(*translator){
 	(*translator).limits,
 	(*translator).alarms,
 	(*translator).messages,
+	(*translator).cookie,
 	(*translator).cluster,
 	(*translator).places,
 	(*translator).logs,

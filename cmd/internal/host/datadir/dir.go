@@ -60,6 +60,9 @@ type Identity struct {
 	// JoinedBefore is set if the node had joined a cluster before a recovery made it the only member.
 	// Its settings may not have the id and the number of groups that it got from that cluster.
 	JoinedBefore bool `json:"joined_before,omitempty"`
+	// ReadsCookie is set if the directory was created by a version that reads the Erlang cookie, and no
+	// older version has written the identity file since.
+	ReadsCookie bool `json:"reads_cookie,omitempty"`
 }
 
 // Program is the process that opens a directory: its version, the feature level that it reads, and
@@ -235,6 +238,7 @@ func (d *Dir) Fresh() bool { return d.fresh }
 func (d *Dir) Claim(want Identity) error {
 	if d.fresh {
 		want.Format, want.Version, want.Made = Format, d.program.Version, d.program.Version
+		want.ReadsCookie = true
 		if !d.ring.IsZero() {
 			want.Format = FormatEncrypted
 		}

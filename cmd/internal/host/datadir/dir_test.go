@@ -66,7 +66,9 @@ func TestASecondProcessIsRefused(t *testing.T) {
 func TestTheDirectoryRecordsItsNode(t *testing.T) {
 	d := openDir(t, claimed(t, "c1"))
 	if got, want := d.Identity(),
-		(Identity{Format: 1, NodeID: 2, Groups: 3, ClusterID: "c1", Version: tested.Version, Made: tested.Version}); got != want {
+		(Identity{
+			Format: 1, NodeID: 2, Groups: 3, ClusterID: "c1", Version: tested.Version, Made: tested.Version, ReadsCookie: true,
+		}); got != want {
 		t.Errorf("identity %+v, want %+v", got, want)
 	}
 	if err := d.Claim(Identity{NodeID: 2, Groups: 3}); err != nil {

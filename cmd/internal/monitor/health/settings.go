@@ -93,8 +93,9 @@ func plainPort(f *Facts) []api.Problem {
 	}
 	return []api.Problem{{
 		ID: api.ProblemPlainPort, Severity: api.Warning, Node: f.name(), What: "The peer port is open without TLS on " + f.name(),
-		Why:    "Anyone who reaches it can read and change all messages.",
-		Remedy: "Set --peer-tls-cert, --peer-tls-key and --peer-tls-ca on all nodes, or restrict the port with a firewall.",
+		Why: "Anyone who reaches it can read and change all messages.",
+		Remedy: "Give all nodes the same --peer-secret or Erlang cookie, and then set --peer-secret-optional=false. " +
+			"Or set --peer-tls-cert, --peer-tls-key and --peer-tls-ca, or restrict the port with a firewall.",
 	}}
 }
 

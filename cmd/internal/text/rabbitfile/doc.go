@@ -1,6 +1,6 @@
 // Package rabbitfile reads RabbitMQ's configuration: rabbitmq.conf and conf.d, advanced.config and
-// the classic rabbitmq.config, enabled_plugins, rabbitmq-env.conf, the RABBITMQ_ variables, and the
-// Erlang arguments in them. It returns everything as keys of rabbitmq.conf.
+// the classic rabbitmq.config, enabled_plugins, rabbitmq-env.conf, the RABBITMQ_ variables, the
+// Erlang arguments in them, and the Erlang cookie. It returns everything as keys of rabbitmq.conf.
 //
 // Guarantees: files and variables override each other as in RabbitMQ 4.2. Line ends, a byte order
 // mark, quotes and comments do not change the result. An error names the file and line, or the

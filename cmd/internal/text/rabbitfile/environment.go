@@ -92,6 +92,7 @@ func (r *reader) arguments() {
 		if last := len(text) - 1; last > 0 && text[0] == text[last] && strings.ContainsAny(text[:1], `"'`) {
 			text = text[1:last] // a list in a Compose file keeps the quotes
 		}
+		text = r.cookieArgument(text, v.Origin)
 		values := erlangFlag.Split(text, -1)
 		for i, flag := range erlangFlag.FindAllStringSubmatch(text, -1) {
 			if strings.HasPrefix(flag[1], "rabbit") {

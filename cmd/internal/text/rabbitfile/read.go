@@ -15,6 +15,7 @@ type Places struct {
 	Dir     string   // has the files under their usual names; "" for none
 	Main    string   // replaces rabbitmq.conf unless it is ""
 	Environ []string // as from os.Environ
+	Homes   []string // the directories that may have the file .erlang.cookie
 
 	// ReadFile returns the text of a file in UTF-8, with LF line ends.
 	ReadFile func(path string) (string, error)
@@ -39,6 +40,7 @@ func Read(p Places) (Entries, error) {
 	r.substitute()
 	r.file(r.place("RABBITMQ_ADVANCED_CONFIG_FILE", "advanced.config"), r.terms)
 	r.arguments()
+	r.cookieFile()
 	r.plugins()
 	for _, v := range r.variables.Below(variablePrefix) {
 		if v.Value != "" {

@@ -1,0 +1,65 @@
+package config
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/spf13/pflag"
+)
+
+const (
+	peerSecretKey      = "peer-secret"
+	alternateSecretKey = "peer-secret-alternate"
+)
+
+func (c *Config) bindPeerSecret(f *pflag.FlagSet) {
+	f.StringVar(&c.PeerSecret, peerSecretKey, c.PeerSecret,
+		"secret with which the nodes authenticate each other and encrypt their traffic; as a flag it is visible to other users of this host")
+	f.StringVar(&c.PeerSecretFile, "peer-secret-file", c.PeerSecretFile, "file with the secret of --peer-secret")
+	f.StringVar(&c.PeerSecretAlternate, alternateSecretKey, c.PeerSecretAlternate,
+		"second secret that is accepted from other nodes, while the secret is changed")
+	f.BoolVar(&c.PeerSecretOptional, "peer-secret-optional", c.PeerSecretOptional,
+		"also connect to nodes without the secret, and without TLS, while a running cluster introduces one")
+}
+
+func (c Config) hasPeerSecret() bool { return c.PeerSecret != "" || c.PeerSecretFile != "" }
+
+func (c Config) checkPeerSecret(f *Faults) {
+	if c.PeerSecret != "" && c.PeerSecretFile != "" {
+		f.add("peer-secret-file", "cannot be combined with --peer-secret: remove one of them")
+	}
+	if c.PeerSecretAlternate != "" && !c.hasPeerSecret() {
+		f.add(alternateSecretKey, "needs --peer-secret or --peer-secret-file")
+	}
+}
+
+// PeerSecrets returns the secret that the node proves to its peers, and then the alternate one. It
+// returns nil if the node has no secret. Spaces around a secret are removed, so that a file and a
+// variable give the same one.
+func (c Config) PeerSecrets() ([]string, error) {
+	if !c.hasPeerSecret() {
+		return nil, nil
+	}
+	secret := c.PeerSecret
+	if c.PeerSecretFile != "" {
+		var err error
+		if secret, err = passwordIn(c.PeerSecretFile); err != nil {
+			return nil, Faults{fmt.Errorf("--peer-secret-file: %w", err)}
+		}
+	}
+	secrets := []string{strings.TrimSpace(secret)}
+	if c.PeerSecretAlternate != "" {
+		secrets = append(secrets, strings.TrimSpace(c.PeerSecretAlternate))
+	}
+	return secrets, nil
+}
+
+// RequiresPeerSecret reports whether the node refuses peers without the secret. readsCookie
+// says whether the version that created the node's data reads the Erlang cookie. If not, the other
+// nodes may still ignore the cookie, so it is required only if the settings say so.
+func (c Config) RequiresPeerSecret(readsCookie bool) bool {
+	if t := c.RabbitMQ.Translated; t != nil && t.ImpliedSecret && !readsCookie {
+		return false
+	}
+	return c.hasPeerSecret() && !c.PeerSecretOptional
+}
