@@ -120,6 +120,9 @@ func (h *Handler) putUser(w http.ResponseWriter, r *http.Request) {
 	if !decode(w, r, &u) {
 		return
 	}
+	if u.Password == nil && u.PasswordHash == nil && u.HashingAlgorithm != "" {
+		u.PasswordHash = new("") // the topology operator omits the empty hash of a user without a password
+	}
 	_, there := h.findUser(r.PathValue("user"))
 	err := h.o.Accounts.PutUser(r.Context(), caller(r).Name, r.PathValue("user"), u.NewUser)
 	if err == nil {

@@ -109,6 +109,12 @@ func TestAnImportedHashLogsInAndBadOnesAreRefused(t *testing.T) {
 	if _, err := dialAs(n, "old", "test12"); err != nil {
 		t.Error(err)
 	}
+	const withoutPassword = `{"tags":"","hashing_algorithm":"rabbit_password_hashing_sha512"}`
+	adminCall(t, n, "PUT", "/api/users/certified", withoutPassword, 201)
+	adminCall(t, n, "PUT", "/api/users/old", withoutPassword, 204)
+	if _, err := dialAs(n, "old", "test12"); err == nil {
+		t.Error("a removed password still logs in")
+	}
 	for _, body := range []string{
 		`{"password_hash":"abc"}`, `{"password_hash":"","hashing_algorithm":"rot13"}`, `{"password":""}`, `{"tags":"a"}`,
 		`{"password":"a","password_hash":""}`, `{"password":"a","tags":["a,b"]}`,
