@@ -74,6 +74,9 @@ func (r *release) switchingFiles(b build) (files []entry) {
 		{name: "etc/ssl/certs/ca-certificates.crt", text: authorities(), mode: 0o644},
 		// The tools find the node by this file when su or cron has cleared the environment.
 		{name: "etc/understudy/understudy.yaml", text: "data: " + rabbitData + "\n", mode: 0o644},
+		// An init container of Bitnami's chart includes this script, and copies this directory.
+		{name: "opt/bitnami/scripts/liblog.sh", path: "files/switching/liblog.sh", mode: 0o644},
+		{name: "opt/bitnami/rabbitmq/plugins/", mode: 0o755},
 		// Dockerfiles download plugins into this directory. The node does not read them.
 		{name: "opt/rabbitmq/plugins/", mode: 0o755, owner: rabbitUser},
 		{name: "plugins", link: "/opt/rabbitmq/plugins", mode: 0o777},

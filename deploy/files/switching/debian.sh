@@ -20,7 +20,7 @@ apt=(apt-get -qq -o APT::Architecture="$arch" -o APT::Architectures="$arch" -o A
 	-o Dir::State="$work" -o Dir::State::status="$work/status" -o Dir::Cache="$work/cache"
 	-o Dir::Cache::pkgcache=packages.bin -o Acquire::Languages=none -o Acquire::GzipIndexes=false)
 "${apt[@]}" update --error-on=any
-"${apt[@]}" install --download-only --no-install-recommends '?essential' apt mawk passwd procps gosu openssl python3 tzdata
+"${apt[@]}" install --download-only --no-install-recommends '?essential' apt mawk passwd procps gosu curl openssl python3 tzdata
 "${apt[@]}" download rabbitmq-server
 
 # Each package is entered in dpkg's database, for vulnerability scanners and for `apt-get install`.

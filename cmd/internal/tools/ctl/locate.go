@@ -78,7 +78,7 @@ func (c *call) dial(ctx context.Context, _, _ string) (net.Conn, error) {
 
 // dataDirectory returns the directory of the node that the caller means.
 func (c *call) dataDirectory() (string, error) {
-	if dir := cmp.Or(c.flags["data"], c.Getenv("UNDERSTUDY_DATA")); dir != "" {
+	if dir := cmp.Or(c.flags["data"], c.dataInEnvironment()); dir != "" {
 		return dir, nil
 	}
 	file := c.Getenv("UNDERSTUDY_CONFIG")
@@ -100,6 +100,21 @@ func (c *call) dataDirectory() (string, error) {
 	}
 	settings, err := config.Load(pflag.NewFlagSet("", pflag.ContinueOnError), file, nil)
 	return settings.Data, err
+}
+
+// dataInEnvironment returns UNDERSTUDY_DATA, unless that is missing because the switching image has
+// put the data into the directory that RabbitMQ's variables name.
+func (c *call) dataInEnvironment() string {
+	dir := c.Getenv("UNDERSTUDY_DATA")
+	volume := cmp.Or(c.Getenv("RABBITMQ_MNESIA_DIR"), c.Getenv("RABBITMQ_MNESIA_BASE"))
+	if _, err := os.Stat(dir); dir == "" || volume == "" || !errors.Is(err, os.ErrNotExist) {
+		return dir
+	}
+	moved := filepath.Join(volume, "understudy")
+	if _, err := os.Stat(moved); err != nil {
+		return dir
+	}
+	return moved
 }
 
 // readyWait is how long a command waits for a node that is starting or electing a leader.

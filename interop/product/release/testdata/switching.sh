@@ -43,7 +43,7 @@ stop() {
 while read -r package; do
 	inside test -s "/usr/share/doc/$package/copyright"
 done < <(sed -n 's/^Package: //p' root/var/lib/dpkg/status)
-inside sh -ec 'apt-get check; useradd other; su rabbitmq -c "rabbitmqctl version"; which awk pgrep; getent hosts localhost'
+inside sh -ec 'apt-get check; useradd other; su rabbitmq -c "rabbitmqctl version"; which awk pgrep curl; getent hosts localhost'
 for name in rabbitmq-env rabbitmq-defaults vmware-rabbitmq; do
 	inside sh -c "$name; test \$? = 64"
 done
@@ -98,6 +98,22 @@ start /init.sh
 inside rabbitmqctl list_permissions -p shop
 inside rabbitmq-diagnostics check_port_listener 5673
 stop
+
+# Bitnami's deployments mount their configuration and their volume below /bitnami.
+inside bash -ec '. /opt/bitnami/scripts/liblog.sh; info copying; cp -r /opt/bitnami/rabbitmq/plugins/ /tmp/plugins'
+mkdir root/bitnami
+mount -t tmpfs none root/bitnami
+mkdir -p root/bitnami/rabbitmq/conf
+echo 'listeners.tcp.default = 5674' >root/bitnami/rabbitmq/conf/rabbitmq.conf
+start "$command"
+inside rabbitmq-diagnostics check_port_listener 5674
+inside rabbitmqctl add_vhost kept
+stop
+start "$command"
+inside rabbitmqctl list_permissions -p kept
+[ -d root/bitnami/rabbitmq/mnesia/understudy ]
+stop
+umount root/bitnami
 
 # With TLS, the Go module of Testcontainers waits for one more line.
 inside gosu rabbitmq openssl req -x509 -newkey ed25519 -nodes -subj /CN=localhost -keyout /tmp/key.pem -out /tmp/cert.pem
