@@ -54,6 +54,8 @@ func TestPluginCommandsEditEnabledPlugins(t *testing.T) {
 		{"\ufeff% a comment\r\n[ 'rabbitmq_shovel'\r\n].", "--offline enable rabbitmq_prometheus", both, 0},
 		{both, "disable rabbitmq_prometheus", shovel, 0},
 		{"", "enable rabbitmq_auth_backend_ldap", "[rabbitmq_auth_backend_ldap].\n", 0},
+		{"", "enable rabbitmq_stream", "[rabbitmq_stream].\n", 0},
+		{"[rabbitmq_stream].", "is_enabled --offline rabbitmq_stream", "[rabbitmq_stream].", 69},
 		{both, "set rabbitmq_shovel", shovel, 0},
 		{"[other,rabbitmq_shovel].", "disable other", shovel, 0},
 		{shovel, "enable rabbitmq_prometheus other", shovel, 70},

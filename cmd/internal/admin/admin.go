@@ -145,7 +145,7 @@ func New(o Options) *Handler {
 	debug := loopbackOnly(profiles())
 	h.root = http.NewCrossOriginProtection().Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch path := r.URL.EscapedPath(); {
-		case path == loginPath, path == signInPath, path == signedInPath:
+		case path == loginPath, path == signInPath, path == signedInPath, path == startupProbePath:
 			open.ServeHTTP(w, r)
 		case strings.HasPrefix(path, "/api/"), strings.HasPrefix(path, "/metrics/"):
 			secured.ServeHTTP(w, r)
@@ -200,6 +200,7 @@ func (h *Handler) watchRoutes() router {
 // openRoutes need no password.
 func (h *Handler) openRoutes() router {
 	return append(h.watchRoutes(), router{
+		{"GET", startupProbePath, h.ready},
 		{"GET", loginPath, home},
 		{"POST", loginPath, h.login},
 		{"DELETE", loginPath, h.logout},

@@ -674,3 +674,12 @@ func TestHealthChecks(t *testing.T) {
 		}
 	}
 }
+
+func TestTheOperatorsStartupProbeNeedsNoLogin(t *testing.T) {
+	anonymous := func(r *http.Request) { r.Header.Del("Authorization") }
+	for want, f := range map[int]*fake{200: {}, 503: {ready: errors.New("no quorum")}} {
+		if w := f.call("GET", startupProbePath, "", anonymous); w.Code != want {
+			t.Errorf("%d %s, want %d", w.Code, w.Body, want)
+		}
+	}
+}

@@ -15,6 +15,10 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/health"
 )
 
+// startupProbePath is the check with which RabbitMQ's cluster operator waits for a pod, without a
+// login. A node that lacks its peers is not ready.
+const startupProbePath = "/api/health/checks/reached-target-cluster-size"
+
 // live is the liveness check, which passes whenever the process responds.
 func (h *Handler) live(w http.ResponseWriter, _ *http.Request) { healthy(w) }
 

@@ -53,7 +53,10 @@ type Config struct {
 	Admin string `yaml:"admin" as:"listener"`
 	Peer  string `yaml:"peer" as:"listener"`
 
-	Metrics          string `yaml:"metrics" as:"optional"` // "" is off
+	Metrics          string `yaml:"metrics" as:"optional"`     // "" is off
+	MetricsTLS       string `yaml:"metrics-tls" as:"optional"` // "" is off
+	MetricsTLSCert   string `yaml:"metrics-tls-cert" as:"path"`
+	MetricsTLSKey    string `yaml:"metrics-tls-key" as:"path"`
 	MetricsPerObject bool   `yaml:"metrics-per-object"`
 
 	ProxyProtocolFrom    string `yaml:"proxy-protocol-from" as:"networks"`
@@ -363,6 +366,9 @@ func (c *Config) bindNode(f *pflag.FlagSet) {
 		"product name reported to AMQP clients: rabbitmq, or understudy, with which Celery and RabbitMQ's AMQP 1.0 libraries lose features")
 	f.StringVar(&c.Admin, "admin", c.Admin, "listen address for the web UI, the admin API, /metrics and /health")
 	f.StringVar(&c.Metrics, "metrics", c.Metrics, "listen address for /metrics and /health without TLS or authentication, such as :15692 (off by default)")
+	f.StringVar(&c.MetricsTLS, "metrics-tls", c.MetricsTLS, "like --metrics, but with TLS, such as :15691 (off by default)")
+	f.StringVar(&c.MetricsTLSCert, "metrics-tls-cert", c.MetricsTLSCert, "certificate for --metrics-tls (PEM; reloaded when it changes)")
+	f.StringVar(&c.MetricsTLSKey, "metrics-tls-key", c.MetricsTLSKey, "private key of --metrics-tls-cert (PEM)")
 	f.BoolVar(&c.MetricsPerObject, "metrics-per-object", c.MetricsPerObject,
 		"on the metrics port, serve /metrics with a series for each queue, channel and connection instead of sums")
 	f.StringVar(&c.Peer, "peer", c.Peer, "address for Raft traffic between the nodes")
@@ -547,7 +553,7 @@ func (c *Config) ReplaceAfter() time.Duration {
 func (c *Config) Files() []*string {
 	return []*string{
 		&c.EncryptionKeyFile, &c.DefaultPassFile, &c.LoadDefinitions, &c.TLSCert, &c.TLSKey,
-		&c.TLSCA, &c.AdminTLSCert, &c.AdminTLSKey, &c.AdminCA, &c.PeerSecretFile,
+		&c.TLSCA, &c.AdminTLSCert, &c.AdminTLSKey, &c.AdminCA, &c.PeerSecretFile, &c.MetricsTLSCert, &c.MetricsTLSKey,
 		&c.PeerTLSCert, &c.PeerTLSKey, &c.PeerTLSCA, &c.LinkTokenFile, &c.LinkServeTokenFile, &c.LinkFenceTokenFile,
 		&c.LinkTLSCert, &c.LinkTLSKey, &c.LinkTLSCA, &c.WitnessTokenFile, &c.WitnessTLSCert, &c.WitnessTLSKey, &c.WitnessTLSCA,
 		&c.PairFile, &c.LDAPBindPasswordFile, &c.LDAPTLSCA, &c.LDAPTLSCert, &c.LDAPTLSKey,

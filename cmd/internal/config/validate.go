@@ -117,8 +117,8 @@ func (c Config) checkAddresses(f *Faults) {
 	for _, a := range []struct {
 		key, address string
 		host         bool // must name a host: others dial it
-	}{{"admin", c.Admin, false}, {"peer", c.Peer, false}, {"metrics", c.Metrics, false}} {
-		if a.key == "metrics" && a.address == "" {
+	}{{"admin", c.Admin, false}, {"peer", c.Peer, false}, {"metrics", c.Metrics, false}, {"metrics-tls", c.MetricsTLS, false}} {
+		if strings.HasPrefix(a.key, "metrics") && a.address == "" {
 			continue
 		}
 		if err := checkAddress(a.address, a.host); err != nil {
@@ -203,6 +203,9 @@ func (c Config) checkTLS(f *Faults) {
 	}
 	if (c.AdminTLSCert == "") != (c.AdminTLSKey == "") {
 		f.add("admin-tls-cert", "must be set together with --admin-tls-key")
+	}
+	if c.MetricsTLS != "" && (c.MetricsTLSCert == "" || c.MetricsTLSKey == "") {
+		f.add("metrics-tls", "needs a certificate: set --metrics-tls-cert and --metrics-tls-key")
 	}
 	peer := 0
 	for _, s := range []string{c.PeerTLSCert, c.PeerTLSKey, c.PeerTLSCA} {

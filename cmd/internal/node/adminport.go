@@ -201,6 +201,9 @@ func (n *Node) openAdmin(page, plain http.Handler) {
 	}
 	serveSocket(n)
 	n.serveOn(n.listeners, protocolPrometheus, &n.metricsHandler, nil, n.shares.Admin)
+	if n.metricsTLS != nil {
+		n.serveOn(n.listeners, protocolPrometheusTLS, &n.metricsHandler, n.metricsTLS, n.shares.Admin)
+	}
 }
 
 // withHSTS tells browsers to use only HTTPS for this host. Browsers apply that to all of the host's

@@ -15,6 +15,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/host/certs"
 	"github.com/understudy-mq/understudy/cmd/internal/host/certs/certstest"
+	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
 )
 
 // secured starts a node whose admin port speaks HTTPS.
@@ -127,6 +128,30 @@ func TestThePortForMetricsIsPlainAndShowsThemAndHealthAlone(t *testing.T) {
 			t.Errorf("before the node has started, %s: %d, want %d", path, w.Code, want)
 		}
 	}
+}
+
+func TestThePortForMetricsCanHaveACertificateOfItsOwn(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		authority := certstest.New(t)
+		files, _ := authority.Issue("metrics")
+		c := settings(t, 1)
+		c.MetricsTLS = "127.0.0.1:0"
+		c.MetricsTLSCert = files.Cert
+		c.MetricsTLSKey = files.Key
+		n := start(t, c)
+		ready(t, n)
+		plain := nodetest.ConnectFrom(t, "127.0.0.1", address(n, protocolPrometheusTLS))
+		conn := tls.Client(plain, &tls.Config{RootCAs: authority.Pool(), ServerName: "localhost"})
+		v := visitor{conn, bufio.NewReader(conn)}
+		for path, want := range map[string]int{"/metrics": 200, "/health/ready": 200, "/api/overview": 404} {
+			if answer, _ := v.ask(t, path); answer.StatusCode != want {
+				t.Errorf("%s: %s, want %d", path, answer.Status, want)
+			}
+		}
+		if watched := n.management.Certificates(); len(watched) != 1 || watched[0].Listener != protocolPrometheusTLS {
+			t.Errorf("the expiry of these certificates is watched: %v", watched)
+		}
+	})
 }
 
 func TestANodeJoinsByHTTPS(t *testing.T) {

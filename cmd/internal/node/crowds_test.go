@@ -46,7 +46,7 @@ func mqttGreeting(id string) string {
 func doorOf(t *testing.T, l api.Listener, secure *tls.Config) door {
 	d := door{name: l.Protocol, address: net.JoinHostPort(l.IPAddress, fmt.Sprint(l.Port))}
 	kind, _ := api.ClientPortOf(l.Protocol)
-	if kind.TLS {
+	if kind.TLS || l.Protocol == protocolPrometheusTLS {
 		d.tls = secure
 	}
 	switch {
@@ -60,7 +60,7 @@ func doorOf(t *testing.T, l api.Listener, secure *tls.Config) door {
 		d.greeting = "CONNECT\naccept-version:1.2\nlogin:guest\npasscode:guest\n\n\x00"
 	case l.Protocol == management.ProtocolClustering:
 		d.greeting = "USPEER\r\n"
-	case l.Protocol == protocolHTTP, l.Protocol == protocolPrometheus, l.Protocol == protocolLink:
+	case l.Protocol == protocolHTTP, l.Protocol == protocolPrometheus, l.Protocol == protocolPrometheusTLS, l.Protocol == protocolLink:
 		d.greeting = "POST /missing HTTP/1.1\r\nHost: node\r\nContent-Length: 2\r\n\r\n{}"
 	default:
 		t.Fatalf("add the listener %q to this test", l.Protocol)
@@ -134,11 +134,13 @@ func withAllDoors(t *testing.T, change func(*config.Config), test func(t *testin
 		c := nodetest.Settings(t, 1)
 		c.TLSCert = files.Cert
 		c.TLSKey = files.Key
+		c.MetricsTLSCert = files.Cert
+		c.MetricsTLSKey = files.Key
 		c.ProxyProtocolFrom = balancerIP
 		c.LinkServeTokenFile = filepath.Join(t.TempDir(), "token")
 		wantSuccess(t, os.WriteFile(c.LinkServeTokenFile, []byte(strings.Repeat("t", 32)), 0o600))
 		for _, address := range []*string{
-			&c.AMQPS, &c.MQTT, &c.MQTTS, &c.WebMQTT, &c.WebMQTTS, &c.STOMP, &c.STOMPS, &c.WebSTOMP, &c.WebSTOMPS, &c.Metrics,
+			&c.AMQPS, &c.MQTT, &c.MQTTS, &c.WebMQTT, &c.WebMQTTS, &c.STOMP, &c.STOMPS, &c.WebSTOMP, &c.WebSTOMPS, &c.Metrics, &c.MetricsTLS,
 		} {
 			*address = "127.0.0.1:0"
 		}

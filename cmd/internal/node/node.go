@@ -159,6 +159,7 @@ type Node struct {
 	drills *drill.Service
 
 	adminTLS       *tls.Config // nil: the admin port is plain
+	metricsTLS     *tls.Config // nil without --metrics-tls
 	adminHandler   swappableHandler
 	metricsHandler swappableHandler
 	audit          *audit.Log

@@ -37,7 +37,8 @@ const (
 	protocolHTTPS = "https"
 	protocolLink  = "link"
 
-	protocolPrometheus = "http/prometheus"
+	protocolPrometheus    = "http/prometheus"
+	protocolPrometheusTLS = management.ProtocolPrometheusTLS
 )
 
 // listen opens the ports early, so that an address in use fails the start. Later steps serve them.
@@ -61,6 +62,12 @@ func (n *Node) listen() (err error) {
 	if err := n.readAdminTLS(); err != nil {
 		return fmt.Errorf("--admin-tls-cert: %w", err)
 	}
+	if n.cfg.MetricsTLS != "" {
+		if n.metricsTLS, err = certs.Server(certs.Files{Cert: n.cfg.MetricsTLSCert, Key: n.cfg.MetricsTLSKey}, n.log); err != nil {
+			return fmt.Errorf("--metrics-tls-cert: %w", err)
+		}
+	}
+	n.restrictTLS("metrics-tls-cert", n.metricsTLS)
 	n.restrictTLS("tls-cert", n.clientTLS)
 	n.restrictTLS("admin-tls-cert", n.adminTLS)
 	n.restrictTLS("web-tls-cert", n.webTLS)
@@ -94,7 +101,8 @@ func (n *Node) wantedPorts() (all []wantedPort) {
 	all = append(all,
 		wantedPort{web, "admin", n.cfg.Admin},
 		wantedPort{protocolLink, "link", n.cfg.LinkAddress()},
-		wantedPort{protocolPrometheus, "metrics", n.cfg.Metrics})
+		wantedPort{protocolPrometheus, "metrics", n.cfg.Metrics},
+		wantedPort{protocolPrometheusTLS, "metrics-tls", n.cfg.MetricsTLS})
 	for _, l := range n.cfg.Extra() {
 		p, _ := api.ClientPortOf(l.Protocol)
 		all = append(all, wantedPort{cmp.Or(p.Name, l.Protocol), "extra-listeners", l.Address})

@@ -69,6 +69,8 @@ var fileSettings = map[string]string{
 	"web-tls-key":             "key",
 	"admin-tls-cert":          "cert",
 	"admin-tls-key":           "key",
+	"metrics-tls-cert":        "cert",
+	"metrics-tls-key":         "key",
 	"admin-ca":                "cert",
 	"peer-secret-file":        "password",
 	"peer-tls-cert":           "cert",

@@ -130,6 +130,9 @@ func (c *Cluster) LoginAttempts(ctx context.Context, name string) ([]api.LoginAt
 	return nil, api.NotFound{Err: errors.New("no such node")}
 }
 
+// ProtocolPrometheusTLS is RabbitMQ's name for the protocol of the metrics port with TLS.
+const ProtocolPrometheusTLS = "https/prometheus"
+
 // Certificates returns the certificates that the node presents to clients, other nodes, the other
 // site, the witness and login services. One that cannot be read counts as expired.
 func (c *Cluster) Certificates() []api.Expiring { return certificates(&c.cfg) }
@@ -140,6 +143,7 @@ func certificates(cfg *config.Config) []api.Expiring {
 		{firstSecured(cfg, false), cfg.TLSCert}, {firstSecured(cfg, true), cfg.WebTLSCert},
 		{"https", cfg.AdminTLSCert}, {ProtocolClustering, cfg.PeerTLSCert}, {"link", cfg.LinkTLSCert},
 		{"witness", cfg.WitnessTLSCert}, {"ldap", cfg.LDAPTLSCert}, {"auth-http", cfg.AuthHTTPTLSCert},
+		{ProtocolPrometheusTLS, cfg.MetricsTLSCert},
 	} {
 		if x.file == "" {
 			continue

@@ -131,10 +131,10 @@ func (t *translator) adminListeners() {
 		t.set("admin", plain, plainFrom)
 		return
 	}
-	t.adminClientCertificates(options)
+	t.httpClientCertificates("admin", options)
 	if !isSet(t.get(options + ".certfile")) {
 		options = "ssl_options"
-		t.adminClientCertificates(options)
+		t.httpClientCertificates("admin", options)
 	}
 	t.set("admin", secure, secureFrom)
 	t.certificate("admin-tls", options)
@@ -146,13 +146,16 @@ func (t *translator) adminListeners() {
 	}
 }
 
-// adminClientCertificates reports a blocker if a section of TLS options requires client
-// certificates.
-func (t *translator) adminClientCertificates(section string) {
+// httpClientCertificates reports a blocker if a section of TLS options requires client
+// certificates at the admin or metrics port.
+func (t *translator) httpClientCertificates(port, section string) {
 	verify := t.get(section + ".verify")
 	required := t.get(section + ".fail_if_no_peer_cert")
+	if isSet(verify) && verify.Value != "verify_peer" && verify.Value != "verify_none" {
+		t.invalid(verify, "verify_peer or verify_none")
+	}
 	if t.isOn(required) || (verify.Value == "verify_peer" && !isSet(required)) {
-		t.report(blocker, cmp.Or(required, verify), "the admin port cannot require client certificates: put a proxy in front of it")
+		t.report(blocker, cmp.Or(required, verify), "the "+port+" port cannot require client certificates: put a proxy in front of it")
 	}
 }
 
@@ -160,10 +163,26 @@ func (t *translator) metrics() {
 	t.carry("metrics-per-object", "prometheus.return_per_object_metrics")
 	plugin := t.get("plugin.rabbitmq_prometheus", "plugin.rabbitmq_shovel_prometheus", "plugin.rabbitmq_federation_prometheus")
 	disabled := !isSet(plugin) && len(t.entries.Below(rabbitfile.Plugin)) > 0
-	// A port that RabbitMQ would protect stays closed, even if the node starts despite the blocker.
-	protected := slices.ContainsFunc(t.Findings, func(f Finding) bool { return f.Blocker && f.Matches("prometheus") })
-	if !disabled && !protected && t.get("prometheus.tcp.listener").Value != "none" {
-		at, from := t.httpAddress("prometheus.tcp", "15692")
-		t.set("metrics", at, cmp.Or(from, plugin))
+	if disabled {
+		return
 	}
+	t.httpClientCertificates("metrics", "prometheus.ssl")
+	// A port that RabbitMQ would protect stays closed, even if the node starts despite the blocker.
+	if slices.ContainsFunc(t.Findings, func(f Finding) bool { return f.Blocker && f.Matches("prometheus") }) {
+		return
+	}
+	secure, secureFrom := t.httpAddress("prometheus.ssl", "15691")
+	secureFrom = cmp.Or(secureFrom, t.get("prometheus.ssl.certfile"))
+	if isSet(secureFrom) && !t.owns("metrics-tls") {
+		t.set("metrics-tls", secure, secureFrom)
+		t.certificate("metrics-tls", "prometheus.ssl")
+	}
+	if t.get("prometheus.tcp.listener").Value == "none" {
+		return
+	}
+	plain, plainFrom := t.httpAddress("prometheus.tcp", "15692")
+	if !isSet(secureFrom) { // beside a TLS port, RabbitMQ opens the plain one only on request
+		plainFrom = cmp.Or(plainFrom, plugin)
+	}
+	t.set("metrics", plain, plainFrom)
 }

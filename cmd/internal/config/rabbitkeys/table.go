@@ -28,7 +28,7 @@ type row struct {
 }
 
 // tlsSections are the prefixes of the TLS options of RabbitMQ's listeners.
-const tlsSections = "{ssl_options,management.ssl,management.listener.ssl_opts,web_mqtt.ssl,web_stomp.ssl}"
+const tlsSections = "{ssl_options,management.ssl,management.listener.ssl_opts,prometheus.ssl,web_mqtt.ssl,web_stomp.ssl}"
 
 // table has the outcome of every key. The first row that matches counts. The functions in steps
 // translate the keys that are applied.
@@ -53,6 +53,10 @@ var table = []row{
 	{applied, "management.path_prefix", "`admin-path-prefix`"},
 	{applied, "plugin.rabbitmq_*prometheus prometheus.tcp.{port,ip,listener} prometheus.return_per_object_metrics",
 		"`metrics`, `metrics-per-object`"},
+	{applied, "prometheus.ssl.{port,ip,certfile,keyfile,verify,fail_if_no_peer_cert}",
+		"`metrics-tls`, `metrics-tls-cert`, `metrics-tls-key`; a blocker if the port is to require client certificates"},
+	{applied, "erlang.proto_dist erlang.ssl_dist.*.{certfile,keyfile,cacertfile,verify,verify_fun*,password}",
+		"`peer-tls-cert`, `peer-tls-key` and `peer-tls-ca` for `-proto_dist inet_tls`, if the nodes verify each other's certificates"},
 	{applied, "proxy_protocol", "a blocker unless `proxy-protocol-from` names the load balancers"},
 	{blocker, tlsSections + ".{password,cert,key.*,psk_identity}", "give the certificate and its key as PEM files without a password"},
 	{blocker, tlsSections + ".ciphers.*", "cipher suites cannot be chosen: remove the list, or end TLS at a proxy"},
@@ -60,8 +64,8 @@ var table = []row{
 		"revocation lists are not checked: use short-lived certificates, or end TLS at a proxy"},
 	{applied, "management.{ssl,listener.ssl_opts}.{verify,fail_if_no_peer_cert}",
 		"a blocker if the admin port is to require client certificates, which is the default with verify_peer"},
-	{blocker, "prometheus.ssl.* prometheus.authentication.enabled",
-		"the metrics port has neither TLS nor logins: remove the key, set `metrics` to off, and scrape /metrics on the admin port"},
+	{blocker, "prometheus.authentication.enabled",
+		"the metrics port has no logins: remove the key, set `metrics` to off, and scrape /metrics on the admin port"},
 	{blocker, "plugin.rabbitmq_trust_store trust_store.* ssl_cert_login_san_*",
 		"client certificates need a CA in `tls-ca`, and the user's name in their subject"},
 	{blocker, "RABBITMQ_{SSL,MANAGEMENT_SSL}_*FILE RABBITMQ_DEFAULT_USER_FILE",
@@ -184,7 +188,7 @@ var table = []row{
 		"enable_queue_totals,db_cache_multiplier,delegate_count,require_auth_for_api_reference}", "tuning of RabbitMQ's management plugin"},
 
 	// Plugins. Those in api.BuiltInPlugins are always on.
-	{blocker, "plugin.rabbitmq_stream{,_management}", "there is no stream protocol: use streams over AMQP, and disable the plugin"},
+	{problem, "plugin.rabbitmq_stream{,_management}", "there is no stream protocol: use streams over AMQP, and disable the plugin"},
 	{problem, "stream.*", "there is no stream protocol: remove the key"},
 	{problem, "tracing.*", "traces are not written to files: consume the firehose"},
 	{ignored, "plugin.{rabbitmq_auth_backend_*,oauth2_client}", "auth_backends selects the backends"},

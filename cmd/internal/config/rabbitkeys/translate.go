@@ -100,6 +100,7 @@ var steps = []func(*translator){
 	(*translator).alarms,
 	(*translator).messages,
 	(*translator).cookie,
+	(*translator).peerTLS,
 	(*translator).cluster,
 	(*translator).places,
 	(*translator).logs,

@@ -41,6 +41,7 @@ func Read(p Places) (Entries, error) {
 	r.file(r.place("RABBITMQ_ADVANCED_CONFIG_FILE", "advanced.config"), r.terms)
 	r.arguments()
 	r.cookieFile()
+	r.distribution()
 	r.plugins()
 	for _, v := range r.variables.Below(variablePrefix) {
 		if v.Value != "" {

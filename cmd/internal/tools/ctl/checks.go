@@ -74,6 +74,14 @@ var checkCommands = needing(needsProcess, []command{
 		run: check("node-is-quorum-critical", "Node {node} reported no queues/streams with minimum quorum"),
 	},
 	{
+		usage: "check_if_node_is_mirror_sync_critical", banner: "Checking if node {node} is critical for data safety of any queues ...",
+		run: check("node-is-mirror-sync-critical", "Node {node} reported no classic mirrored queues without online synchronised mirrors"),
+	},
+	{
+		usage: "has_reached_target_cluster_size", banner: "Checking if the cluster of node {node} has reached its target size ...",
+		run: check("reached-target-cluster-size", "Cluster of node {node} has reached its target size"),
+	},
+	{
 		usage: "node_health_check", run: func(c *call) error { return c.health("metadata-store initialized") },
 		banner: "This command is DEPRECATED and is a no-op. It will be removed in a future version. \n" +
 			"Use one of the options covered in https://www.rabbitmq.com/monitoring.html#health-checks instead.",

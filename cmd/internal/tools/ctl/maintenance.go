@@ -31,6 +31,10 @@ var maintenanceCommands = []command{
 		usage: "await_online_quorum_plus_one", needs: needsProcess, timeout: 2 * time.Minute, run: awaitSpareQuorum,
 		banner: "Will wait for a quorum + 1 of nodes to be online for all quorum queues and streams for {seconds} seconds...",
 	},
+	{
+		usage: "await_online_synchronized_mirror", needs: needsProcess, timeout: 2 * time.Minute, run: awaitSpareQuorum,
+		banner: "Will wait for a synchronised mirror be online for all classic mirrored queues for {seconds} seconds...",
+	},
 	{usage: "rebalance [TYPE] [--vhost-pattern PATTERN] [--queue-pattern PATTERN]", run: rebalance},
 	{usage: "post_upgrade", run: rebalance},
 }

@@ -20,6 +20,10 @@ const metricsPlugin = "rabbitmq_prometheus"
 // the node applies or refuses their settings when it starts.
 var configuredPlugins = regexp.MustCompile(`^rabbitmq_(auth_backend_(ldap|http|cache)|peer_discovery_\w+|(shovel|federation)_prometheus)$`)
 
+// absentPlugins matches the plugins of RabbitMQ that only add a port or a page, which Understudy
+// lacks. Images and operators often enable them unused, so the node only reports a problem.
+var absentPlugins = regexp.MustCompile(`^rabbitmq_(stream(_management)?|top|tracing|web_(mqtt|stomp)_examples)$`)
+
 // pluginFile is the content of RabbitMQ's file enabled_plugins.
 type pluginFile struct {
 	path  string // "" if the node does not read such a file

@@ -134,16 +134,30 @@ func (c *call) changePlugins(verb string, before pluginFile, names []string, ref
 	return nil
 }
 
-// missingPlugins returns an error that names the arguments that cannot be enabled, or nil.
-func (c *call) missingPlugins(f pluginFile, code int) error {
+// missingPlugins returns an error that names the plugins that the node cannot have, or nil.
+func missingPlugins(f pluginFile, names []string, code int) error {
 	known := func(name string) bool {
 		return isBuiltIn(name) || (f.path != "" && configuredPlugins.MatchString(name))
 	}
-	if missing := slices.DeleteFunc(slices.Clone(c.args), known); len(missing) > 0 {
+	if missing := slices.DeleteFunc(slices.Clone(names), known); len(missing) > 0 {
 		return fail(code, "Understudy does not have %s, and cannot load plugins. Built in are: %s",
 			strings.Join(missing, ", "), strings.Join(allPlugins, ", "))
 	}
 	return nil
+}
+
+// admitPlugins returns an error unless all arguments may be enabled, and warns of those that have no
+// effect.
+func (c *call) admitPlugins(f pluginFile) error {
+	var needed []string
+	for _, name := range c.args {
+		if f.path != "" && absentPlugins.MatchString(name) {
+			fmt.Fprintf(c.Stderr, "Warning: Understudy does not have %s. Check that nothing depends on it.\n", name)
+		} else {
+			needed = append(needed, name)
+		}
+	}
+	return missingPlugins(f, needed, exitSoftware)
 }
 
 func enablePlugins(c *call, f pluginFile) error {
@@ -151,11 +165,11 @@ func enablePlugins(c *call, f pluginFile) error {
 	if c.on("all") {
 		names = append(names, allPlugins...)
 	}
-	return c.changePlugins("Enabling", f, names, c.missingPlugins(f, exitSoftware))
+	return c.changePlugins("Enabling", f, names, c.admitPlugins(f))
 }
 
 func setPlugins(c *call, f pluginFile) error {
-	return c.changePlugins("Enabling", f, c.args, c.missingPlugins(f, exitSoftware))
+	return c.changePlugins("Enabling", f, c.args, c.admitPlugins(f))
 }
 
 func disablePlugins(c *call, f pluginFile) error {
@@ -178,7 +192,7 @@ func isEnabled(c *call, f pluginFile) error {
 		return c.identify()
 	}
 	c.inform("Asking node " + c.node + " if p" + subject[1:] + " enabled...")
-	if err := c.missingPlugins(f, exitUnavailable); err != nil {
+	if err := missingPlugins(f, c.args, exitUnavailable); err != nil {
 		return err
 	}
 	for _, name := range c.args {

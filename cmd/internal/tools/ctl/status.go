@@ -26,13 +26,14 @@ func (l listener) String() string {
 }
 
 var purposes = map[string]string{
-	"amqp":            "AMQP 0-9-1 and AMQP 1.0",
-	"amqp/ssl":        "AMQP 0-9-1 and AMQP 1.0 over TLS",
-	"http":            "HTTP API",
-	"https":           "HTTP API over TLS (HTTPS)",
-	"http/prometheus": "Prometheus exporter API over HTTP",
-	"clustering":      "inter-node communication",
-	"link":            "replication",
+	"amqp":             "AMQP 0-9-1 and AMQP 1.0",
+	"amqp/ssl":         "AMQP 0-9-1 and AMQP 1.0 over TLS",
+	"http":             "HTTP API",
+	"https":            "HTTP API over TLS (HTTPS)",
+	"http/prometheus":  "Prometheus exporter API over HTTP",
+	"https/prometheus": "Prometheus exporter API over TLS (HTTPS)",
+	"clustering":       "inter-node communication",
+	"link":             "replication",
 }
 
 // survey holds the facts about the cluster that the status reports print.

@@ -35,12 +35,19 @@ expect 0 '{ok,{user,<<"app">>,' rabbitmqctl eval "$login"
 expect 0 '{refused,<<"app">>,' rabbitmqctl eval 'rabbit_access_control:check_user_pass_login(<<"app">>, <<"a">>).'
 expect 64 'HTTP API' rabbitmqctl eval "${login%.}, halt()."
 
+# A probe in a read-only container finds the data that the entry point has put on RabbitMQ's volume.
+UNDERSTUDY_DATA=$1/missing RABBITMQ_MNESIA_DIR=$1/mnesia rabbitmq-diagnostics check_running
+
 # The cluster operator probes, configures and drains a node.
 expect 0 true rabbitmqctl eval 'rabbit_nodes:reached_target_cluster_size().'
 rabbitmq-plugins set rabbitmq_management rabbitmq_shovel
 rabbitmq-queues rebalance all
 rabbitmq-upgrade await_online_quorum_plus_one -t 604800
+rabbitmq-upgrade await_online_synchronized_mirror -t 604800
+rabbitmq-queues check_if_node_is_mirror_sync_critical
+rabbitmq-upgrade has_reached_target_cluster_size
 rabbitmq-upgrade drain -t 604800
+expect 69 '' rabbitmq-upgrade has_reached_target_cluster_size
 expect 0 false rabbitmqctl eval 'rabbit:is_serving().'
 expect 0 true rabbitmqctl eval 'rabbit:is_running().'
 expect 0 'booted and running' rabbitmq-diagnostics is_running
