@@ -32,11 +32,12 @@ func Server(ctx context.Context, p Process, args []string, serve func() int) int
 	}
 	detached := slices.Contains(args, "-detached")
 	args = slices.DeleteFunc(slices.Clone(args), func(arg string) bool { return arg == "-detached" })
-	if len(args) > 0 && args[0] == "start" { // a common mistake, which RabbitMQ ignores
-		args = args[1:]
-	}
 	if err := c.checkServer(args); err != nil {
 		return c.finish(err)
+	}
+	for len(args) > 0 && !strings.HasPrefix(args[0], "-") && !strings.HasPrefix(args[0], "+") {
+		fmt.Fprintf(c.Stderr, "The argument %q is ignored, as in RabbitMQ.\n", args[0])
+		args = args[1:]
 	}
 	if detached {
 		return c.finish(c.detach(args))
@@ -67,9 +68,12 @@ func setServerVariables(arguments string) error {
 
 // checkServer returns the reason why rabbitmq-server must not start a node, or nil.
 func (c *call) checkServer(args []string) error {
-	if len(args) > 0 && ((!strings.HasPrefix(args[0], "-") && !strings.HasPrefix(args[0], "+")) ||
-		slices.ContainsFunc(args, func(arg string) bool { return strings.HasPrefix(arg, "--") })) {
-		return fail(exitUsage, "an argument is unknown\n%s", serverUsage)
+	for i, arg := range args {
+		// Whoever writes these does not want them ignored.
+		if strings.HasPrefix(arg, "--") || (i == 0 && (arg == "stop" || arg == "status")) {
+			name, _, _ := strings.Cut(arg, "=") // the value may be a secret
+			return fail(exitUsage, "the argument %s is unknown\n%s", name, serverUsage)
+		}
 	}
 	if _, err := os.Stat(packagedConfig); err == nil && c.Getenv("UNDERSTUDY_DATA") == "" && c.Getenv("UNDERSTUDY_CONFIG") == "" {
 		return fail(exitUsage, "Start the installed node with `systemctl start understudy`, or name a data directory with UNDERSTUDY_DATA")

@@ -21,8 +21,9 @@ expect() {
 }
 
 expect 64 Usage rabbitmq-server stop
+expect 64 'argument --data is unknown' rabbitmq-server --data=elsewhere
 expect 69 UNDERSTUDY_GROUPS env UNDERSTUDY_GROUPS=many rabbitmq-server -detached
-rabbitmq-server -detached
+expect 0 '"/some/path" is ignored' rabbitmq-server /some/path -detached
 rabbitmqctl wait --timeout 120 $pid
 expect 69 'already running' rabbitmq-server
 expect 0 "OS PID: $(cat $pid)" rabbitmqctl status
