@@ -98,6 +98,22 @@ func (c *client) attach(cmd *cobra.Command) {
 	c.Status = reporterFor(cmd)
 	c.Pinned = contextOf(cmd) != ""
 	c.verbose = isVerbose(cmd)
+	c.Fallback = imageSocket(cmd)
+}
+
+// imageSocket returns a client for the socket of the container's node, which needs no login. It
+// returns nil outside the images, and if a command has any address or login but the default.
+func imageSocket(cmd *cobra.Command) *adminclient.Client {
+	data := os.Getenv(config.Variable("data"))
+	if data == "" || (os.Getenv(config.ImageVariable) == "" && os.Getenv(config.Variable("rabbitmq-config")) == "") {
+		return nil
+	}
+	for _, name := range []string{"admin-url", "user"} {
+		if f := cmd.Flags().Lookup(name); f == nil || f.Changed || f.Value.String() != f.DefValue {
+			return nil
+		}
+	}
+	return adminclient.OverSocket(data)
 }
 
 // withVerbose adds --verbose to a subcommand that has short and full tables.

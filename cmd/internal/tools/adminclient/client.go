@@ -33,6 +33,7 @@ type Client struct {
 	Status   console.Reporter // reports that a slow request is still running
 	Activity string           // describes a request that is expected to take long
 	Pinned   bool             // follow no redirect, which could take the login to another URL
+	Fallback *Client          // replaces the address and the login once the login is refused; may be nil
 
 	web *http.Client // created by the first request
 }
@@ -77,6 +78,10 @@ func (c *Client) Ask(ctx context.Context, method, path string, body any) ([]byte
 	case err != nil:
 		return nil, fmt.Errorf("no response from %s: %w (%s)",
 			c.URL, err, cmp.Or(c.Hint, "is the node running? Use --admin-url for another address"))
+	case answer.StatusCode == http.StatusUnauthorized && c.Fallback != nil && !c.Pinned:
+		c.URL, c.User, c.Hint, c.web = c.Fallback.URL, c.Fallback.User, c.Fallback.Hint, c.Fallback.web
+		c.Fallback = nil
+		return c.Ask(ctx, method, path, body)
 	case answer.StatusCode == http.StatusServiceUnavailable:
 		return nil, api.Unavailable{Err: c.refused(path, answer, text)}
 	case answer.StatusCode/100 != 2:
