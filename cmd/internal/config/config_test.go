@@ -128,6 +128,7 @@ func TestAPrintedConfigurationReadsBackAsTheSame(t *testing.T) {
 		PeerTLSCA:           "f",
 		DefaultUser:         "'u\"",
 		DefaultPass:         "p#: {x",
+		PeerSecret:          "\ttwo\nlines",
 		LoadDefinitions:     "d.json",
 		Link:                ":9",
 		LinkSource:          "h:5,i:6",

@@ -19,7 +19,8 @@ func (l *loader) rabbitMQEnvironment(environ []string) {
 		name, text, _ := strings.Cut(v, "=")
 		env[name] = text
 	}
-	for _, name := range append([]string{"RABBITMQ_CONFIG_FILE", "RABBITMQ_NODE_PORT"}, rabbitfile.ArgumentVariables...) {
+	unread := []string{"RABBITMQ_CONFIG_FILE", "RABBITMQ_NODE_PORT", "RABBITMQ_USERNAME", "RABBITMQ_PASSWORD", "RABBITMQ_ERLANG_COOKIE"}
+	for _, name := range append(unread, rabbitfile.ArgumentVariables...) {
 		if env[name] != "" {
 			l.warnings = append(l.warnings, name+" is not read: set "+Variable("rabbitmq-config")+"=true to apply it")
 		}

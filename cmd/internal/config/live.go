@@ -167,7 +167,7 @@ func (c Config) rabbitMQParts() map[string]any {
 	password, _ := c.rabbitMQBindPassword() // an unusable password counts as none
 	return map[string]any{
 		"RabbitMQ's login rules and global parameters": t.Parameters,
-		"RabbitMQ's default user":                      []any{t.UserTags, t.UserPermissions, t.OnlyDefinedUsers},
+		"RabbitMQ's default user":                      []any{t.UserTags, t.UserPermissions, t.UserVhosts, t.OnlyDefinedUsers},
 		"RabbitMQ's auth_mechanisms":                   t.External,
 		"RabbitMQ's TLS versions":                      slices.Sorted(slices.Values(t.OnlyTLS13)),
 		"RabbitMQ's ssl_options.depth":                 t.ChainLength,

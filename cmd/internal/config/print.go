@@ -12,8 +12,8 @@ import (
 
 // YAML returns c as a file for --config. Unless secrets is true, passwords are left out or masked.
 func (c Config) YAML(secrets bool) ([]byte, error) {
-	var settings yaml.Node // its content alternates between keys and values
-	if err := settings.Encode(c); err != nil {
+	settings, err := c.yamlNode()
+	if err != nil {
 		return nil, fmt.Errorf("print settings: %w", err)
 	}
 	kept, note := settings.Content[:0], ""
@@ -33,7 +33,28 @@ func (c Config) YAML(secrets bool) ([]byte, error) {
 		kept = append(kept, key, value)
 	}
 	settings.Content = kept
-	return yaml.Marshal(&settings)
+	return yaml.Marshal(settings)
+}
+
+// yamlNode returns a mapping, whose content alternates between keys and values. A text of several
+// lines gets quotes, because the library cannot read its own block if that begins with a tab.
+func (c Config) yamlNode() (*yaml.Node, error) {
+	blocks := map[string]string{}
+	for _, s := range c.settings() {
+		if text := s.value.String(); strings.Contains(text, "\n") {
+			blocks[s.name] = text
+			s.value.SetString("placeholder")
+		}
+	}
+	var settings yaml.Node
+	err := settings.Encode(c)
+	for pair := range slices.Chunk(settings.Content, 2) {
+		if text, ok := blocks[pair[0].Value]; ok {
+			pair[1].Value = text
+			pair[1].Style = yaml.DoubleQuotedStyle
+		}
+	}
+	return &settings, err
 }
 
 // Unprinted returns a line for each part of RabbitMQ's configuration that YAML leaves out.
@@ -42,7 +63,7 @@ func (c Config) Unprinted() (lines []string) {
 		lines = append(lines, f.String())
 	}
 	if t := c.RabbitMQ.Translated; t != nil &&
-		(t.Parameters != nil || t.UserTags != nil || t.UserPermissions != nil || t.OnlyTLS13 != nil) {
+		(t.Parameters != nil || t.UserTags != nil || t.UserPermissions != nil || t.UserVhosts != nil || t.OnlyTLS13 != nil) {
 		lines = append(lines, "global parameters, TLS versions and the default user's rights have no settings, so they are not printed")
 	}
 	return lines

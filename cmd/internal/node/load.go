@@ -65,7 +65,7 @@ func (l *loader) takeDefinitions() error {
 		return fmt.Errorf("data directory: %w", err)
 	}
 	sources := l.translatedParameters()
-	once := l.translatedPermissions()
+	once := append(l.translatedVhosts(), l.translatedPermissions()...)
 	if (l.cfg.LoadDefinitions == "" && sources == nil && once == nil && !l.replacesSingleRabbitMQ()) || l.cfg.Join != "" {
 		return nil
 	}

@@ -109,6 +109,21 @@ func (l *loader) translatedParameters() []definitions.Source {
 	return translatedSource("global_parameters", t.Parameters)
 }
 
+// translatedVhosts returns the further vhosts of the default user as definitions, at a first start.
+func (l *loader) translatedVhosts() []definitions.Source {
+	t := l.cfg.RabbitMQ.Translated
+	if t == nil || t.UserVhosts == nil || !l.dir.Fresh() || l.startsAsStandby() {
+		return nil
+	}
+	var vhosts []map[string]string
+	var permissions []api.Permission
+	for _, name := range t.UserVhosts {
+		vhosts = append(vhosts, map[string]string{"name": name})
+		permissions = append(permissions, api.Permission{User: l.cfg.DefaultUser, Vhost: name, Configure: ".*", Write: ".*", Read: ".*"})
+	}
+	return append(translatedSource("vhosts", vhosts), translatedSource("permissions", permissions)...)
+}
+
 // translatedPermissions returns default_permissions as definitions, at a first start.
 func (l *loader) translatedPermissions() []definitions.Source {
 	t := l.cfg.RabbitMQ.Translated

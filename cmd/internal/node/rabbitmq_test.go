@@ -111,6 +111,15 @@ func TestRabbitMQsDefaultsReachANewCluster(t *testing.T) {
 	succeed(t, c.Close())
 }
 
+func TestBitnamisFurtherVhostsAreOpenToTheDefaultUser(t *testing.T) {
+	t.Parallel()
+	c := switched(t, settings(t, 1), "", "")
+	c.RabbitMQ.Translated.UserVhosts = []string{"/", "shop"}
+	if status, text := request(t, serving(t, c), "guest:guest", "GET", "/api/permissions/shop/guest", ""); status != 200 {
+		t.Errorf("%d %s", status, text)
+	}
+}
+
 func TestOnlyANewSingleNodeWithRabbitMQsConfigurationUsesTheConfirmedClass(t *testing.T) {
 	t.Parallel()
 	wantClass := func(name string, c config.Config, class string) {

@@ -64,8 +64,7 @@ func (t *translator) webListener(p api.ClientPort, section string, plugin entry)
 	if t.get(options, options+".listener").Value == "none" {
 		return
 	}
-	host := t.get(options + ".ip")
-	port := t.get(options + ".port")
+	host, port := t.hostAndPort(options)
 	if !p.TLS {
 		port = cmp.Or(port, t.get(section+".port"))
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"strconv"
+	"strings"
 
 	"github.com/understudy-mq/understudy/cmd/internal/text/units"
 )
@@ -30,6 +31,14 @@ func (t *translator) size(e entry) float64 {
 	return float64(n)
 }
 
+// binarySize parses the sizes of RabbitMQ's schemas, in which KB, MB and GB are powers of 1024.
+func (t *translator) binarySize(e entry) float64 {
+	if n, ok := units.Size(strings.TrimRight(e.Value, "Bb")); ok {
+		return float64(n)
+	}
+	return t.size(e)
+}
+
 // capped gives a setting a value, or else its highest value and a finding.
 func (t *translator) capped(setting string, value float64, from entry) {
 	if ceiling, ok := t.Ceilings[setting]; ok && value > float64(ceiling) && !t.owns(setting) {
@@ -40,10 +49,12 @@ func (t *translator) capped(setting string, value float64, from entry) {
 }
 
 func (t *translator) limits() {
-	t.carry("connections-max", "connection_max", "ranch_connection_max")
+	t.carry("connections-max", "max_connections", "connection_max", "ranch_connection_max")
 	t.carryNumber("heartbeat-seconds", "heartbeat", t.number)
-	t.carryNumber("channel-max", "channel_max", t.number)
-	t.carryNumber("frame-max", "frame_max", t.size)
+	if e := t.get("max_channels_per_connection", "channel_max"); isSet(e) {
+		t.capped("channel-max", t.number(e), e)
+	}
+	t.carryNumber("frame-max", "frame_max", t.binarySize)
 	t.carryNumber("max-message-bytes", "max_message_size", t.size)
 	t.carryNumber("consumer-timeout-seconds", "consumer_timeout", t.timeoutSeconds)
 }

@@ -105,9 +105,18 @@ func (t *translator) certificate(prefix, section string) {
 
 // httpAddress returns the listen address in a section such as management.tcp, and its origin.
 func (t *translator) httpAddress(section, defaultPort string) (string, entry) {
-	host := t.get(section + ".ip")
-	port := t.get(section + ".port")
+	host, port := t.hostAndPort(section)
 	return address(host.Value, cmp.Or(port.Value, defaultPort)), cmp.Or(port, host)
+}
+
+// hostAndPort returns the keys ip and port of a section, or else the two parts of its key listener.
+func (t *translator) hostAndPort(section string) (host, port entry) {
+	if e := t.get(section + ".listener"); isSet(e) && e.Value != "none" {
+		colon := strings.LastIndexByte(e.Value, ':')
+		host, port = e, e
+		host.Value, port.Value = e.Value[:max(colon, 0)], e.Value[colon+1:]
+	}
+	return cmp.Or(t.get(section+".ip"), host), cmp.Or(t.get(section+".port"), port)
 }
 
 func (t *translator) adminListeners() {

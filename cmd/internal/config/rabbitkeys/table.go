@@ -35,7 +35,8 @@ const tlsSections = "{ssl_options,management.ssl,management.listener.ssl_opts,pr
 var table = []row{
 	// Values that describe what Understudy does anyway.
 	{ignored, "*.crl_check=false management.*disable_basic_auth=false " +
-		"management.restrictions.*=false management.cors.allow_origins=none prometheus.authentication.enabled=false " +
+		"management.restrictions.*=false {management.cors.allow_origins,management.tcp,management.ssl,prometheus.ssl}=none " +
+		"prometheus.authentication.enabled=false " +
 		"prometheus.path=/metrics {proxy_protocol,reverse_dns_lookups,prevent_startup_if_node_was_reset}=false " +
 		"anonymous_login_{user,pass}=guest {queue_types,exchange_types}.*=true deprecated_features.permit.*=true " +
 		"credential_validator.validation_backend=*accept_everything log.{file,syslog,journald}=false RABBITMQ_LOGS=- " +
@@ -58,7 +59,8 @@ var table = []row{
 	{applied, "erlang.proto_dist erlang.ssl_dist.*.{certfile,keyfile,cacertfile,verify,verify_fun*,password}",
 		"`peer-tls-cert`, `peer-tls-key` and `peer-tls-ca` for `-proto_dist inet_tls`, if the nodes verify each other's certificates"},
 	{applied, "proxy_protocol", "a blocker unless `proxy-protocol-from` names the load balancers"},
-	{blocker, tlsSections + ".{password,cert,key.*,psk_identity}", "give the certificate and its key as PEM files without a password"},
+	{blocker, tlsSections + ".{password,cert,cacerts.*,key.*,psk_identity}",
+		"give the certificate and its key as PEM files without a password"},
 	{blocker, tlsSections + ".ciphers.*", "cipher suites cannot be chosen: remove the list, or end TLS at a proxy"},
 	{blocker, "*.crl_check ssl_options.crl_sources.*",
 		"revocation lists are not checked: use short-lived certificates, or end TLS at a proxy"},
@@ -78,12 +80,14 @@ var table = []row{
 
 	// MQTT and STOMP. The keys of a plugin that is off have no effect.
 	{ignored, "*{mqtt,stomp}.{proxy_protocol,sparkplug,use_http_auth,ws_opts.compress,ssl.fail_if_no_peer_cert}=false " +
-		"web_*.ssl.verify=verify_none web_*.{max_connections,ws_opts.max_frame_size}=infinity",
+		"web_*.ssl.verify=verify_none {*max_connections,web_*.ws_opts.max_frame_size}=infinity",
 		"Understudy behaves this way without a setting"},
 	{applied, "plugin.rabbitmq_{mqtt,stomp} {mqtt,stomp}.listeners.{tcp,ssl}{,.*}",
 		"`mqtt`, `mqtts`, `stomp`, `stomps`, `extra-listeners`"},
 	{applied, "plugin.rabbitmq_web_{mqtt,stomp} web_{mqtt,stomp}.{tcp,ssl}{,.listener,.ip,.port} web_stomp.port",
-		"`web-mqtt`, `web-mqtts`, `web-stomp`, `web-stomps`; `web-origins` allows all pages, as RabbitMQ does"},
+		"`web-mqtt`, `web-mqtts`, `web-stomp`, `web-stomps`"},
+	{applied, "web_{mqtt,stomp}.allow_origins{,.*}",
+		"`web-origins`, which also admits pages of the node's own host; without a list it allows all pages, as RabbitMQ does"},
 	{applied, "web_{mqtt,stomp}.{ssl.certfile,ssl.keyfile,ws_path} web_stomp.ws_frame",
 		"`web-tls-cert`, `web-tls-key`, `web-mqtt-path`, `web-stomp-path`, `web-stomp-frames`"},
 	{applied, "{,web_}{mqtt,stomp}.proxy_protocol", "a blocker unless `proxy-protocol-from` names the load balancers"},
@@ -99,7 +103,7 @@ var table = []row{
 	{blocker, "mqtt.sparkplug", "Sparkplug's topics get no special routing keys: adapt the AMQP bindings and topic permissions"},
 	{blocker, "web_stomp.use_http_auth", "HTTP credentials are ignored: send login and passcode in the CONNECT frame"},
 	{problem, "mqtt.retained_message_store=*noop", "retained messages are always stored: let the publishers clear the retain flag"},
-	{problem, "web_{mqtt,stomp}.max_connections", "all listeners share one limit: set `connections-max`"},
+	{problem, "{mqtt,web_mqtt,web_stomp}.max_connections", "all listeners share one limit: set `connections-max`"},
 	{problem, "web_{mqtt,stomp}.ws_opts.max_frame_size", "set `mqtt-packet-bytes-max` or `stomp-frame-bytes-max` instead"},
 	{problem, "web_{mqtt,stomp}.ws_opts.compress", "WebSocket messages are not compressed: remove the key"},
 	{ignored, "web_{mqtt,stomp}.ws_opts{,.idle_timeout}", "MQTT's keep alive and STOMP's heart-beats find idle connections"},
@@ -111,11 +115,17 @@ var table = []row{
 		"`default-user`, `default-pass`, `default-pass-file`, `default-vhost`"},
 	{applied, "default_user_tags default_user_tags.* default_permissions.{configure,write,read}",
 		"the tags and permissions of `default-user`"},
+	{applied, "RABBITMQ_VHOSTS", "further vhosts of a new cluster, with all permissions for `default-user`, as in Bitnami's image"},
+	{ignored, "RABBITMQ_{SECURE_PASSWORD,DAEMON_USER} RABBITMQ_UPDATE_PASSWORD={no,false}", "details of Bitnami's image"},
+	{problem, "RABBITMQ_UPDATE_PASSWORD", "the password is set only in a new cluster: change it with rabbitmqctl change_password"},
+	{applied, userVariables + " " + passwordVariables,
+		"[Bitnami's variables](rabbitmq.md#bitnamis-variables) are applied; any other is a blocker unless it repeats the default user's login"},
 	{applied, "loopback_users loopback_users.*", "`loopback-users`"},
 	{applied, "auth_mechanisms.*", "EXTERNAL is offered only if it is listed; a list without PLAIN or AMQPLAIN is a blocker"},
 	{blocker, "management.disable_basic_auth", "passwords always work for the HTTP API: delete the local users that must not log in"},
 	{applied, "auth_{backends,cache,http,ldap,oauth2}.* management.oauth_*",
 		"the `auth-` and `ldap-` settings, and the global parameters `ldap` and `oauth2`; LDAP queries are blockers"},
+	{blocker, "management.{enable_uaa,uaa_*}", "RabbitMQ 4 refuses this key too: use management.oauth_enabled"},
 	{blocker, "http_dispatch.auth_backends.*", "the HTTP API uses the same backends as AMQP: list them in auth_backends"},
 	{blocker, "credential_validator.*", "new passwords are not checked against rules: check them before they are set, or use LDAP or OAuth 2"},
 	{blocker, "default_users.*", "new vhosts get no users: put the users and their permissions into the definitions"},
@@ -123,7 +133,7 @@ var table = []row{
 		"`mqtt-anonymous-user`, `mqtt-anonymous-pass`; also a problem, or without MQTT a blocker, because AMQP's ANONYMOUS is always guest"},
 	{blocker, "management.restrictions.operator_policy_changes.disabled",
 		"administrators can always change operator policies: give other users the tag policymaker instead"},
-	{ignored, "password_hashing_module=*sha256 credentials_obfuscation.*", "Understudy protects passwords in its own way"},
+	{ignored, "password_hashing_module=*sha256 credentials_obfuscation* management.credential_encryption_secret", "Understudy protects passwords in its own way"},
 	{problem, "password_hashing_module", "an imported hash counts as SHA-256 unless its user has a hashing_algorithm: add that field"},
 
 	// Definitions.
@@ -133,15 +143,18 @@ var table = []row{
 	{blocker, "definitions.https.url", "definitions are not downloaded: fetch the file before the start, and set `load-definitions`"},
 	{problem, "definitions.skip_if_unchanged",
 		"definitions are loaded again only if they have changed: use `understudy definitions import`"},
-	{ignored, "definitions.{tls,hashing}.*", "details of how RabbitMQ loads definitions"},
+	{ignored, "definitions.{tls,hashing}.* management.definitions.require_json_extension", "details of how RabbitMQ loads definitions"},
 	{blocker, "default_policies.*", "new vhosts get no operator policies: put the policies into the definitions"},
+	{blocker, "amqp{,10}_client.ssl_options{,.*}", "shovels and federation links have no default TLS options: put them into each URI"},
+	{blocker, "amqp1_0.{default_user,default_vhost}", "RabbitMQ 4 refuses this key too: let AMQP 1.0 clients log in and name their vhost"},
+	{problem, "amqp1_0.*", "RabbitMQ 4 refuses this key too: remove it"},
 	{blocker, "shovel.shovels", "there are no static shovels: put them into the definitions as dynamic ones"},
 
 	// Limits and messages.
-	{applied, "heartbeat channel_max frame_max", "`heartbeat-seconds`, `channel-max`, `frame-max`"},
+	{applied, "heartbeat channel_max max_channels_per_connection frame_max", "`heartbeat-seconds`, `channel-max`, `frame-max`"},
 	{applied, "consumer_timeout", "`consumer-timeout-seconds`"},
 	{applied, "max_message_size", "`max-message-bytes`"},
-	{applied, "connection_max ranch_connection_max", "`connections-max`"},
+	{applied, "connection_max max_connections ranch_connection_max", "`connections-max`"},
 	{applied, "vm_memory_high_watermark.{relative,absolute} total_memory_available_override_value", "`memory-high`, `memory-high-bytes`"},
 	{applied, "disk_free_limit.{relative,absolute}", "`disk-free-min`"},
 	{applied, "message_interceptors.incoming.set_header_timestamp.overwrite plugin.rabbitmq_message_timestamp", "`incoming-timestamps`"},
@@ -149,7 +162,8 @@ var table = []row{
 	{problem, "default_limits.* channel_max_per_node cluster_{queue,exchange}_limit vhost_max runtime_parameters.limits.*",
 		"there is no such limit: set limits on vhosts or users"},
 	{problem, "consumer_max_per_channel session_max_per_connection link_max_per_session {,ssl_}handshake_timeout " +
-		"management.{http.max_body_size,login_session_timeout}", "this limit is fixed: remove the key"},
+		"management.{http.max_body_size,login_session_timeout} {management,prometheus}.{tcp,ssl}.max_connections " +
+		"stomp.max_frame_size_unauthenticated consumer_disconnected_timeout", "this limit is fixed: remove the key"},
 	{problem, "default_consumer_prefetch", "consumers have no default prefetch: let them call basic.qos"},
 	{problem, "{queue_types,exchange_types}.* deprecated_features.permit.*", "features cannot be turned off: remove the key"},
 	{problem, "quorum_queue.property_equivalence.*=true", "a redeclaration must name the queue's type, or none: change the clients"},
@@ -169,19 +183,20 @@ var table = []row{
 	{blocker, "prevent_startup_if_node_was_reset",
 		"a single node starts even if its data directory was emptied: check the volume before the start"},
 	{ignored, "cluster_{partition_handling*,keepalive_interval} net_ticktime distribution.* mirroring_* queue_{master,leader}_locator " +
-		"{raft,quorum_queue,classic_queue,metadata_store,stream.replication}.* stream.read_ahead " +
-		"{mnesia,message_store,msg_store,queue_index}_* vhost_restart_strategy management.restrictions.quorum_*",
+		"{raft,quorum_queue,classic_queue,metadata_store,stream.replication}.* stream{.,_}read_ahead{,_limit} " +
+		"{mnesia,message_store,msg_store,queue_index,quorum,khepri}_* vhost_restart_strategy management.restrictions.quorum_*",
 		"Understudy replicates and stores all queues in its own way"},
 
 	// Logs and monitoring.
+	{problem, "log.{console,file,default,exchange}.level=[!<=>]*", "a level cannot have an operator: name the lowest level to log"},
 	{applied, "log.{console,file,default}.level log.{console,file}.formatter", "`log-level`, `log-format`"},
 	{applied, "log.exchange log.exchange.level event_exchange.vhost", "`log-exchange`, `log-exchange-level`, `event-exchange-vhost`"},
-	{problem, "log.{file,dir,syslog,journald,*.file} management.http_log_dir RABBITMQ_{LOGS,LOG_BASE}",
+	{problem, "log.{file,dir,syslog,journald,*.file} management.http_log_dir http_dispatch.access_log_dir RABBITMQ_{LOGS,LOG_BASE}",
 		"the log goes only to standard error: collect it there"},
 	{ignored, "log.* log_levels.*", "layout and categories of RabbitMQ's log"},
 	{problem, "event_exchange.protocol", "events have the headers of AMQP 0-9-1: read those"},
 	{problem, "prometheus.path *.filter_aggregated_queue_metrics_pattern", "/metrics covers all queues: change the job in Prometheus"},
-	{problem, "management.{cors,csp,hsts,headers}.*", "HTTP headers are fixed: set them in a proxy"},
+	{problem, "management.{cors,csp,hsts,headers}.* management.http.hide_allow_header web_{mqtt,stomp}.hsts.policy", "HTTP headers are fixed: set them in a proxy"},
 	{problem, "reverse_dns_lookups product.{name,version} motd_file node_tags.* RABBITMQ_{PRODUCT_*,MOTD_FILE}",
 		"this information is not shown: remove the key"},
 	{ignored, "collect_statistics{,_interval} management_agent.* management.{rates_mode,sample_retention_policies.*,disable_stats," +
@@ -192,6 +207,7 @@ var table = []row{
 	{problem, "stream.*", "there is no stream protocol: remove the key"},
 	{problem, "tracing.*", "traces are not written to files: consume the firehose"},
 	{ignored, "plugin.{rabbitmq_auth_backend_*,oauth2_client}", "auth_backends selects the backends"},
+	{problem, "RABBITMQ_COMMUNITY_PLUGINS", "no plugin is downloaded: check that the plugins are built in, and remove the variable"},
 	{applied, "plugin.*", "built-in plugins are always on; any other is a problem"},
 
 	// The runtime.
@@ -199,6 +215,13 @@ var table = []row{
 		"read as in RabbitMQ"},
 	{blocker, "rabbitmq-env.conf", "only assignments are read, and no command is run: write NAME=VALUE"},
 	{blocker, "erlang.{config,args_file}", "this file is not read: move its settings to advanced.config"},
+	{ignored, "backing_queue_module channel_{operation_timeout,tick_interval} dead_letter_worker_* disk_monitor_* fhc_* *gc_*threshold " +
+		"stream_messages_soft_limit halt_on_upgrade_failure tracking_execution_timeout vhost_process_reconciliation_* " +
+		"autoheal_state_transition_timeout track_auth_attempt_source ssl_apps license_line release_series_eol_date config_entry_decoder.* " +
+		"lazy_queue_* management.{process_stats_gc_timeout,stats_event_max_backlog} {sasl_,}error_logger",
+		"tuning that only advanced.config has"},
+	{problem, "server_properties{,.*} trace_vhosts{,.*}", "this term has no equivalent: remove it"},
+	{blocker, "erlang.{ssl.protocol_version,public_key.*}", "Erlang's TLS library is not used: set ssl_options instead"},
 	{ignored, "erlang.* hipe_compile background_gc_* delegate_count default_worker_pool_size sysmon_handler.* credit_flow_* " +
 		"memory_monitor_interval vm_memory_{calculation_strategy,high_watermark_paging_ratio} federation.* shovel.*",
 		"tuning of Erlang's runtime and processes"},
@@ -207,12 +230,9 @@ var table = []row{
 
 // The outcomes of keys that the table does not have.
 var (
-	unknownKey  = row{outcome: blocker, text: "RabbitMQ 4.2 has no such key: correct it, or remove it"}
-	unknownTerm = row{outcome: problem, text: "this term has no known equivalent: write it as in rabbitmq.conf, or remove it"}
+	unknownKey  = row{outcome: blocker, text: "RabbitMQ 4.3 has no such key: correct it, or remove it"}
+	unknownTerm = row{outcome: blocker, text: "this term has no known equivalent, and may restrict access: write it as in rabbitmq.conf, or remove it"}
 	encrypted   = row{outcome: blocker, text: "encrypted values cannot be read: give the plain value, for example as $(VARIABLE)"}
-
-	// sensitiveTerms are the unknown terms that are blockers.
-	sensitiveTerms = "*{auth,ssl,tls,pass,user,permission,listener,definitions}*"
 )
 
 // rowOf returns the row for an entry.
@@ -225,8 +245,6 @@ func rowOf(e entry) row {
 		return table[i]
 	case !e.Term:
 		return unknownKey
-	case matches(sensitiveTerms, e):
-		return row{outcome: blocker, text: unknownTerm.text}
 	}
 	return unknownTerm
 }
@@ -247,6 +265,9 @@ func matches(patterns string, e entry) bool {
 
 func glob(pattern, text string) bool {
 	before, rest, hasChoices := strings.Cut(pattern, "{")
+	if !strings.ContainsAny(before, `*?[\`) && (!strings.HasPrefix(text, before) || !hasChoices) {
+		return text == pattern // saves the work below for most patterns
+	}
 	if !hasChoices {
 		plain := func(s string) string { return strings.ReplaceAll(s, "/", "\x00") } // in a path, * would stop at a slash
 		ok, _ := path.Match(plain(pattern), plain(text))                             // a malformed pattern matches nothing

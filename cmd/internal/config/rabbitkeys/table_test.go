@@ -14,17 +14,22 @@ import (
 
 // schemaKeys returns the keys in the schemas of RabbitMQ and its plugins, with 1 for each $name.
 func schemaKeys(t *testing.T) []string {
-	text, err := os.ReadFile("testdata/keys-4.2.5.txt")
+	text := readTestData(t, "keys-4.2.5.txt") + readTestData(t, "keys-3.13-and-4.3.txt")
+	return strings.Fields(regexp.MustCompile(`\$\w+`).ReplaceAllString(text, "1"))
+}
+
+func readTestData(t *testing.T, name string) string {
+	text, err := os.ReadFile("testdata/" + name)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return strings.Fields(regexp.MustCompile(`\$\w+`).ReplaceAllString(string(text), "1"))
+	return string(text)
 }
 
 func TestEveryKeyOfRabbitMQHasARowAndLeavesATrace(t *testing.T) {
 	node := Node{Data: "data"}
 	empty, _ := Translate(nil, node)
-	implied := "definitions.import_backend prometheus.tcp.listener" // with this value, they change nothing
+	implied := "definitions.import_backend" // it changes nothing by itself
 	for _, key := range schemaKeys(t) {
 		if !Known(key) {
 			t.Errorf("%s has no row", key)

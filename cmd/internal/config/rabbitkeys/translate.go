@@ -38,6 +38,7 @@ type Result struct {
 	Parameters       []api.GlobalParameter // with their secrets
 	UserTags         *string               // of the default user, separated by commas; nil for administrator
 	UserPermissions  *api.Permission       // of the default user, without its name and vhost; nil for all
+	UserVhosts       []string              // further vhosts of a new cluster, in which the default user has all permissions
 	OnlyDefinedUsers bool                  // the users of the definitions replace the default user
 	External         bool                  // clients may log in with their certificates
 	ImpliedSecret    bool                  // peer-secret is the Erlang cookie, and no setting says whether it is optional
@@ -85,6 +86,7 @@ type translator struct {
 var steps = []func(*translator){
 	(*translator).amqpListeners,
 	(*translator).frontEndListeners,
+	(*translator).webOrigins,
 	(*translator).clientTLS,
 	(*translator).anonymousUser,
 	(*translator).mqtt,
@@ -92,6 +94,7 @@ var steps = []func(*translator){
 	(*translator).adminListeners,
 	(*translator).metrics,
 	(*translator).defaultUser,
+	(*translator).otherLogins,
 	(*translator).loopbackUsers,
 	(*translator).mechanisms,
 	(*translator).logins,

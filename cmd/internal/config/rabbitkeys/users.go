@@ -8,12 +8,17 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/access/identity/rabbitconf"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/text/rabbitfile"
+	"github.com/understudy-mq/understudy/cmd/internal/text/units"
 )
 
 const guest = "guest"
 
 func (t *translator) defaultUser() {
 	t.carry("default-vhost", "RABBITMQ_DEFAULT_VHOST", "default_vhost")
+	if e := t.get("RABBITMQ_VHOSTS"); isSet(e) {
+		t.UserVhosts = strings.Fields(e.Value)
+	}
 	if t.owns("default-user") { // the other keys describe another user
 		return
 	}
@@ -43,10 +48,37 @@ func (t *translator) defaultPassword(user entry) {
 		t.set("default-pass-file", e.Value, e)
 	case isSet(e):
 		t.set("default-pass", e.Value, e)
+		if e.Value == rabbitfile.BitnamiPassword {
+			t.Warnings = append(t.Warnings, originOf(e)+": a new cluster's user has the public password of Bitnami's image: set RABBITMQ_PASSWORD")
+		}
 	case isSet(user) && user.Value != guest:
 		t.set("default-pass", guest, user)
 		t.Warnings = append(t.Warnings,
 			originOf(user)+": no password is set, so a new cluster's user has the password guest, as in RabbitMQ")
+	}
+}
+
+// The variables that look like a user's name, and like a password.
+const (
+	userVariables     = "RABBITMQ_{,*_}{USER,USERS,USERNAME,USER_NAME,LOGIN}{,_FILE}"
+	passwordVariables = "RABBITMQ_{,*_}{PASS,PASSWORD,PASSWD,PWD,PASSWORD_HASH,CREDENTIALS}{,_FILE}"
+)
+
+// otherLogins reports the variables that look like a login, unless they repeat that of the default
+// user. The login would otherwise be missing, and guest might be open in its place.
+func (t *translator) otherLogins() {
+	user := cmp.Or(t.value("default-user"), guest)
+	password := t.value("default-pass")
+	if user == guest && t.value("default-pass-file") == "" {
+		password = cmp.Or(password, guest)
+	}
+	for _, e := range t.entries.Below("RABBITMQ_") {
+		switch {
+		case t.used[e.Key], matches("RABBITMQ_DEFAULT_{USER,PASS,PASS_FILE}", e): // Understudy's settings override these
+		case matches(userVariables, e) && e.Value != user, matches(passwordVariables, e) && e.Value != password:
+			t.report(blocker, e, "no user is created from this variable: set RABBITMQ_DEFAULT_USER and RABBITMQ_DEFAULT_PASS to this login, "+
+				"unless a script or the definitions create it")
+		}
 	}
 }
 
@@ -55,7 +87,7 @@ func (t *translator) enabled(key string) (string, entry) {
 	var names []string
 	list, origin := t.items(key)
 	for _, e := range list {
-		if t.isOn(e) {
+		if on, _ := units.Switch(e.Value); on { // RabbitMQ takes any other word for false
 			names = append(names, strings.ReplaceAll(e.Key[len(key)+1:], `\.`, "."))
 		}
 	}

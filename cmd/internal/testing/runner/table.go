@@ -138,7 +138,7 @@ func singleFaults(o options) []suite {
 const interopDirs = `clients/amqp091go clients/goamqp clients/pika clients/amqplib clients/rhea clients/java clients/javav10
 	clients/aiopika clients/kombu clients/php clients/bunny clients/librabbitmq clients/lapin clients/watermill
 	clients/rabbithole clients/proton clients/stomp clients/mqtt rabbitmq/tools rabbitmq/ansible rabbitmq/bridges rabbitmq/operator
-	differential differential/mosquitto faults/tracing faults/streams faults/s3
+	differential differential/mosquitto rabbitmq/cuttlefish faults/tracing faults/streams faults/s3
 	product/page product/ldap product/identity product/release product/compose product/manual product/samba product/haproxy`
 
 // otherDirs are test directories that other make targets cover. `make interop` runs one only if

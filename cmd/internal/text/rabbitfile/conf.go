@@ -1,7 +1,6 @@
 package rabbitfile
 
 import (
-	"maps"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -9,18 +8,19 @@ import (
 	"unicode/utf8"
 )
 
+// inclusionsMax limits how often one file is included, because files can include each other.
+const inclusionsMax = 16
+
 var (
-	settingLine = regexp.MustCompile(`^((?:\\\.|[\w.-])+)[\s\x{a0}]*=[\s\x{a0}]*(.*)$`)
-	includeLine = regexp.MustCompile(`^include\s+([^\s#=]+)\s*(#.*)?$`)
-	quotedValue = regexp.MustCompile(`^(?:'([^']*)'|"([^"]*)")[\s\x{a0}]*(?:#.*)?$`)
-	reference   = regexp.MustCompile(`\$\(([\w.-]+)\)`)
+	settingLine  = regexp.MustCompile(`^((?:\\\.|[\w.-])+)[\s\x{a0}]*=[\s\x{a0}]*(.*)$`)
+	includeLine  = regexp.MustCompile(`^include\s+([^\s#=]+)\s*(#.*)?$`)
+	doubleQuoted = regexp.MustCompile(`^"([^"]*)"[\s\x{a0}]*(?:#.*)?$`)
 )
 
 // Skim returns the well-formed settings of a text in the format of rabbitmq.conf. It reads no
 // included file, and replaces no variable.
 func Skim(text string) Entries {
-	r := &reader{entries: Entries{}, included: map[string]bool{}}
-	r.ReadFile = func(string) (string, error) { return "", nil }
+	r := newReader(Places{ReadFile: func(string) (string, error) { return "", nil }})
 	r.conf("rabbitmq.conf", text)
 	return r.entries
 }
@@ -34,83 +34,99 @@ func (r *reader) conf(path, text string) {
 		switch m := settingLine.FindStringSubmatch(line); {
 		case line == "" || line[0] == '#':
 		case !utf8.ValidString(uncommented(line)):
-			r.fail(origin, "the line is not UTF-8: save the file with that encoding")
+			r.fail(origin, notUTF8)
 		case includeLine.MatchString(line):
 			r.include(path, includeLine.FindStringSubmatch(line)[1], origin)
 		case m == nil:
 			r.fail(origin, "expected KEY = VALUE, or a comment that begins with #")
-		case m[2] == "<<":
-			length := slices.IndexFunc(lines[i+1:], func(line string) bool { return strings.HasSuffix(uncommented(line), ">>") })
-			if length < 0 {
-				r.fail(origin, "the value of %s begins with <<, but no line ends it with >>", m[1])
-				return
-			}
-			block := strings.Join(lines[i+1:i+2+length], "\n")
-			r.entries.put(m[1], strings.TrimSpace(block[:strings.LastIndex(block, ">>")]), origin)
-			i += length + 1
 		default:
-			r.setting(m[1], m[2], origin)
+			e := Entry{Key: m[1], Origin: origin}
+			i += r.value(&e, lines[i][strings.LastIndex(lines[i], m[2]):], lines[i+1:])
+			if file := fileReference.FindStringSubmatch(e.Value); file != nil {
+				e.Value = "$(<" + relativeTo(path, strings.TrimSpace(file[1])) + ")"
+			}
+			r.entries[e.Key] = e
 		}
 	}
 }
+
+const notUTF8 = "the line is not UTF-8: save the file with that encoding"
 
 func uncommented(text string) string {
 	text, _, _ = strings.Cut(text, "#")
 	return strings.TrimSpace(text)
 }
 
-func (r *reader) setting(key, text, origin string) {
-	switch m := quotedValue.FindStringSubmatch(text); {
-	case m != nil:
-		r.entries[key] = Entry{Key: key, Value: m[1] + m[2], Origin: origin, Quoted: text[0] == '"'}
-	case uncommented(text) == "":
-		r.fail(origin, "%s has no value: a value that is empty or has a # belongs in single quotes", key)
-	default:
-		r.entries.put(key, uncommented(text), origin)
+// relativeTo returns the path of a file that the file at from names.
+func relativeTo(from, name string) string {
+	if filepath.IsAbs(name) {
+		return name
 	}
+	return filepath.Join(filepath.Dir(from), name)
 }
 
-// include parses the files that match a pattern. Each is included once, which ends cycles.
+// value sets an entry's value from the text after the equals sign. It returns how many of the
+// following lines belong to the value.
+func (r *reader) value(e *Entry, text string, following []string) int {
+	for _, mark := range []string{"'''", "'"} {
+		if value, more, ok := enclosed(text, following, mark); ok {
+			if e.Value = value; mark != "'" {
+				e.Value = strings.Trim(value, "'\n")
+			}
+			if !utf8.ValidString(value) {
+				r.fail(e.Origin, notUTF8)
+			}
+			return more
+		}
+	}
+	if strings.TrimSpace(text) == "<<" { // RabbitMQ does not have this form, but released versions do
+		if i := slices.IndexFunc(following, func(line string) bool { return strings.HasSuffix(uncommented(line), ">>") }); i >= 0 {
+			block := strings.Join(following[:i+1], "\n")
+			e.Value = strings.TrimSpace(block[:strings.LastIndex(block, ">>")])
+			return i + 1
+		}
+	}
+	if e.Value = uncommented(text); e.Value == "" {
+		r.fail(e.Origin, "%s has no value: a value that is empty or has a # belongs in single quotes", e.Key)
+	} else if m := doubleQuoted.FindStringSubmatch(strings.TrimSpace(text)); m != nil {
+		e.Value = m[1]
+		e.Quoted = true
+	}
+	return 0
+}
+
+// enclosed returns the text between two marks, and the number of following lines that it takes. Only a
+// comment may follow the second mark.
+func enclosed(text string, following []string, mark string) (value string, more int, ok bool) {
+	line, ok := strings.CutPrefix(text, mark)
+	if !ok {
+		return "", 0, false
+	}
+	var lines []string
+	for ; !strings.Contains(line, mark); more++ {
+		if more == len(following) {
+			return "", 0, false
+		}
+		lines = append(lines, line)
+		line = following[more]
+	}
+	last, rest, _ := strings.Cut(line, mark)
+	return strings.Join(append(lines, last), "\n"), more, uncommented(rest) == ""
+}
+
+// include parses the files that match a pattern, which may be none. A file that includes itself is
+// skipped there.
 func (r *reader) include(from, pattern, origin string) {
-	if !filepath.IsAbs(pattern) {
-		pattern = filepath.Join(filepath.Dir(from), pattern)
+	paths, err := filepath.Glob(relativeTo(from, pattern))
+	if err != nil {
+		r.fail(origin, "expected a file or a pattern, such as conf.d/*.conf")
 	}
-	paths, err := filepath.Glob(pattern)
-	if err != nil || (len(paths) == 0 && !strings.Contains(pattern, "*")) {
-		r.fail(origin, "the included file %s does not exist", pattern)
-	}
-	r.included[from] = true
+	r.including[from] = true
+	defer delete(r.including, from)
 	for _, path := range paths {
-		if !r.included[path] {
-			r.included[path] = true
+		if !r.including[path] && r.included[path] < inclusionsMax {
+			r.included[path]++
 			r.file(path, r.conf)
 		}
 	}
-}
-
-// substitute replaces each $(NAME) with the value of that key or environment variable.
-func (r *reader) substitute() {
-	written := maps.Clone(r.entries)
-	for _, e := range written.Below("") {
-		if !e.Term {
-			e.Value = r.expanded(e, written)
-			r.entries[e.Key] = e
-		}
-	}
-}
-
-// expanded returns the value of an entry without references. A key that is referred to may itself
-// refer only to variables.
-func (r *reader) expanded(e Entry, keys Entries) string {
-	return reference.ReplaceAllStringFunc(e.Value, func(text string) string {
-		name := text[2 : len(text)-1]
-		if other, ok := keys[name]; ok {
-			return r.expanded(other, nil)
-		}
-		v, ok := r.variables[name]
-		if !ok {
-			r.fail(e.Origin, "%s refers to the variable %s, which is not set", e.Key, name)
-		}
-		return v.Value
-	})
 }

@@ -17,11 +17,12 @@ var ArgumentVariables = []string{"RABBITMQ_SERVER_ERL_ARGS", "RABBITMQ_SERVER_AD
 const wordPart = `'[^']*'|"(?:\\(?s:.)|[^"\\])*"|(?:\\(?s:.)|[^\s'"\\;&|<>()])+`
 
 var (
-	assignment = regexp.MustCompile(`^[ \t]*(?:export[ \t]+)?(\w+)=((?:` + wordPart + `)*)[ \t;]*(?:#.*)?(?:\n|$)`)
-	inertLine  = regexp.MustCompile(`^\s*(#.*|export[\w \t]*|ulimit [\w -]*)?\s*$`)
-	wordParts  = regexp.MustCompile(wordPart)
-	expansion  = regexp.MustCompile(`\\["\\$\n ]|\$\w+|\$\{\w+(:-[^}$]*)?\}|\$[({]|` + "`")
-	erlangFlag = regexp.MustCompile(`(?:^|\s)[-+]([A-Za-z]\w*)`)
+	assignment   = regexp.MustCompile(`^[ \t]*(?:export[ \t]+)?(\w+)=((?:` + wordPart + `)*)[ \t;]*(?:#.*)?(?:\n|$)`)
+	inertLine    = regexp.MustCompile(`^\s*(#.*|export[\w \t]*|ulimit [\w -]*)?\s*$`)
+	wordParts    = regexp.MustCompile(wordPart)
+	expansion    = regexp.MustCompile(`\\["\\$\n ]|\$\w+|\$\{\w+(:-[^}$]*)?\}|\$[({]|` + "`")
+	hostnameCall = regexp.MustCompile(`\$\(hostname( -s| --short)?\)|` + "`hostname( -s| --short)?`")
+	erlangFlag   = regexp.MustCompile(`(?:^|\s)[-+]([A-Za-z]\w*)`)
 )
 
 // environment collects the variables. Those of the process override those of rabbitmq-env.conf.
@@ -35,6 +36,7 @@ func (r *reader) environment() {
 
 // assignments parses rabbitmq-env.conf, a shell script whose variables may omit their prefix.
 func (r *reader) assignments(path, text string) {
+	text = hostnameCall.ReplaceAllStringFunc(text, r.hostname)
 	process := maps.Clone(r.variables)
 	shell := maps.Clone(r.variables)
 	for line := 1; text != ""; {
@@ -55,6 +57,15 @@ func (r *reader) assignments(path, text string) {
 		line += strings.Count(statement, "\n")
 		text = text[len(statement):]
 	}
+}
+
+// hostname returns the output of a call of the program hostname.
+func (r *reader) hostname(call string) string {
+	name := r.variables["HOSTNAME"].Value
+	if strings.Contains(call, " -") {
+		name, _, _ = strings.Cut(name, ".")
+	}
+	return cmp.Or(name, call)
 }
 
 // shellWord removes a word's quotes and expands its variables. It returns false if that takes a

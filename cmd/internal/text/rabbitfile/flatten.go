@@ -7,51 +7,6 @@ import (
 	"strings"
 )
 
-// sections has the prefix of each Erlang application's keys in rabbitmq.conf, unless that is the
-// application's name without "rabbitmq_".
-var sections = map[string]string{
-	"rabbit":                       "",
-	"rabbitmq_auth_backend_cache":  "auth_cache.",
-	"rabbitmq_auth_backend_http":   "auth_http.",
-	"rabbitmq_auth_backend_ldap":   "auth_ldap.",
-	"rabbitmq_auth_backend_oauth2": "auth_oauth2.",
-	"rabbitmq_web_dispatch":        "http_dispatch.",
-}
-
-// renamed has the keys whose names in rabbitmq.conf differ from those of their terms.
-var renamed = map[string]string{
-	"tcp_listeners":                     "listeners.tcp",
-	"ssl_listeners":                     "listeners.ssl",
-	"num_tcp_acceptors":                 "num_acceptors.tcp",
-	"num_ssl_acceptors":                 "num_acceptors.ssl",
-	"cluster_nodes":                     classicNodes,
-	"permit_deprecated_features":        "deprecated_features.permit",
-	"quorum_cluster_size":               "quorum_queue.initial_cluster_size",
-	"definitions.local_path":            "definitions.local.path",
-	"definitions.url":                   "definitions.https.url",
-	"definitions.hashing_algorithm":     "definitions.hashing.algorithm",
-	"disk_free_limit.mem_relative":      "disk_free_limit.relative",
-	"management.tcp_config":             "management.tcp",
-	"management.ssl_config":             "management.ssl",
-	"management.ssl.ssl_opts":           "management.ssl",
-	"prometheus.tcp_config":             "prometheus.tcp",
-	"prometheus.ssl_config":             "prometheus.ssl",
-	"stomp.default_user.login":          "stomp.default_user",
-	"stomp.default_user.passcode":       "stomp.default_pass",
-	"auth_ldap.pool_size":               "auth_ldap.connection_pool_size",
-	"auth_ldap.vhost_access_query":      "auth_ldap.queries.vhost_access",
-	"auth_ldap.resource_access_query":   "auth_ldap.queries.resource_access",
-	"auth_ldap.topic_access_query":      "auth_ldap.queries.topic_access",
-	"auth_ldap.tag_queries":             "auth_ldap.queries.tags",
-	"auth_oauth2.extra_scopes_source":   "auth_oauth2.additional_scopes_key",
-	"auth_oauth2.key_config.jwks_url":   "auth_oauth2.jwks_url",
-	"auth_oauth2.key_config.algorithms": "auth_oauth2.algorithms",
-	"auth_oauth2.key_config.cacertfile": "auth_oauth2.https.cacertfile",
-}
-
-// renamedForProtocols is like renamed, for the sections of MQTT and STOMP.
-var renamedForProtocols = map[string]string{"tcp_config": "tcp", "ssl_config": "ssl", "cowboy_ws_opts": "ws_opts"}
-
 var (
 	protocolSection = regexp.MustCompile(`^(web_)?(mqtt|stomp)\.$`)
 	listenerKey     = regexp.MustCompile(`^(mqtt\.|stomp\.)?listeners\.`)
@@ -101,14 +56,18 @@ func (f flattener) set(application, name string, value term) {
 	if plugin, ok := strings.CutPrefix(application, "rabbitmq_"); ok && !known {
 		prefix = plugin + "."
 	} else if !known {
-		f.put(Erlang+application+"."+name, "", value)
-		return
+		prefix = Erlang + application + "."
 	}
 	key := cmp.Or(renamed[prefix+name], prefix+name)
 	if protocolSection.MatchString(prefix) {
 		key = prefix + cmp.Or(renamedForProtocols[name], renamed[name], name)
 	}
+	if strings.HasPrefix(key, Erlang) {
+		f.put(key, "", value)
+		return
+	}
 	f.entries.remove(key)
+	delete(f.entries, newerNames[key])
 	f.flatten(key, value)
 }
 
@@ -121,10 +80,14 @@ func (f flattener) flatten(key string, t term) {
 	switch names := positional[strings.TrimRight(key, "0123456789")]; {
 	case t.kind == scalar:
 		f.put(key+plainForm[key], t.text, t)
+	case len(t.items) == 0 && key == "prometheus.tcp":
+		f.put(key+".listener", "none", t)
 	case len(t.items) == 0:
 		f.put(key, "none", t)
 	case t.isPair() && t.items[0].text == "encrypted":
 		f.put(key, Encrypted, t)
+	case t.isPair() && t.items[0].text == "rabbit_logger_json_fmt":
+		f.put(key, "json", t)
 	case len(names) == len(t.items):
 		for i, name := range names {
 			f.flatten(key+"."+name, t.items[i])

@@ -25,14 +25,23 @@ type reader struct {
 	Places
 	entries   Entries
 	variables Entries
-	included  map[string]bool
+	included  map[string]int  // how often each file was included
+	including map[string]bool // the files whose inclusions are being read
 	faults    []error
+}
+
+func newReader(p Places) *reader {
+	return &reader{Places: p, entries: Entries{}, variables: Entries{}, included: map[string]int{}, including: map[string]bool{}}
 }
 
 // Read returns a configuration, or an error with all of its syntax errors and unreadable files.
 func Read(p Places) (Entries, error) {
-	r := &reader{Places: p, entries: Entries{}, variables: Entries{}, included: map[string]bool{}}
+	r := newReader(p)
 	r.environment()
+	bitnami := r.findBitnami()
+	if bitnami.Key != "" {
+		r.bitnamiVariables()
+	}
 	r.file(r.mainFile(), r.settings)
 	for _, path := range r.additionalFiles() {
 		r.file(path, r.conf)
@@ -43,6 +52,9 @@ func Read(p Places) (Entries, error) {
 	r.cookieFile()
 	r.distribution()
 	r.plugins()
+	if bitnami.Key != "" {
+		r.bitnamiSettings(bitnami)
+	}
 	for _, v := range r.variables.Below(variablePrefix) {
 		if v.Value != "" {
 			r.entries[v.Key] = v
