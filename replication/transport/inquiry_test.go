@@ -6,9 +6,9 @@ import (
 	"log/slog"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/understudy-mq/understudy/internal/replay"
 	"github.com/understudy-mq/understudy/internal/simnet"
 )
 
@@ -27,7 +27,7 @@ func inquirer(t *testing.T, network *simnet.Network, machine, advertised string,
 }
 
 func TestAnInquiryIsAnsweredOrRefused(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		network := simnet.New(time.Millisecond)
 		a := inquirer(t, network, "a", "a", true)
 		b := inquirer(t, network, "b", "b", false)
@@ -44,7 +44,7 @@ func TestAnInquiryIsAnsweredOrRefused(t *testing.T) {
 }
 
 func TestAPeerWhoseNameDoesNotResolveIsReachedOnceItHasCalled(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		network := simnet.New(time.Millisecond)
 		a := inquirer(t, network, "a", "a", true)
 		b := inquirer(t, network, "b", "unpublished", true)

@@ -200,7 +200,7 @@ func (h *Handler) watchRoutes() router {
 // openRoutes need no password.
 func (h *Handler) openRoutes() router {
 	return append(h.watchRoutes(), router{
-		{"GET", startupProbePath, h.ready},
+		{"GET", startupProbePath, h.reachedTargetSize},
 		{"GET", loginPath, home},
 		{"POST", loginPath, h.login},
 		{"DELETE", loginPath, h.logout},

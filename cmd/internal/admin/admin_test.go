@@ -104,7 +104,7 @@ func (f *fake) Bindings(string) []api.Binding {
 func (f *fake) Consumers(string) []api.Consumer { return []api.Consumer{} }
 func (f *fake) Name() string                    { return api.NodeName(1) }
 func (f *fake) Cluster() api.Cluster {
-	return api.Cluster{ID: "c", Node: 1, Members: f.member, ReadOnly: f.full}
+	return api.Cluster{ID: "c", Node: 1, Members: f.member, ReadOnly: f.full, Ready: f.ready == nil}
 }
 func (f *fake) Groups() []api.Group { return f.groups }
 func (f *fake) Listeners() []api.Listener {

@@ -26,6 +26,8 @@ func (h *Handler) forBalancers(passes func(api.Status) bool) http.HandlerFunc {
 			fail(w, http.StatusBadRequest, "bad_request", "slow must be 200, 404 or 503")
 		case !passes(s):
 			failed(w, api.Health{Reason: s.Reason})
+		case s.Incomplete != "":
+			failed(w, api.Health{Reason: s.Incomplete})
 		case s.Avoid != "" && status != http.StatusOK:
 			answer(w, status, api.Health{Status: "failed", Reason: s.Avoid})
 		default:

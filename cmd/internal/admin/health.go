@@ -16,8 +16,16 @@ import (
 )
 
 // startupProbePath is the check with which RabbitMQ's cluster operator waits for a pod, without a
-// login. A node that lacks its peers is not ready.
+// login.
 const startupProbePath = "/api/health/checks/reached-target-cluster-size"
+
+func (h *Handler) reachedTargetSize(w http.ResponseWriter, _ *http.Request) {
+	if c := h.o.Cluster.Cluster(); !c.ReachedTargetSize() {
+		failed(w, api.Health{Reason: cmp.Or(c.Reason, c.Incomplete, fmt.Sprintf("%d of %d nodes have joined", len(c.Members), c.TargetSize))})
+		return
+	}
+	healthy(w)
+}
 
 // live is the liveness check, which passes whenever the process responds.
 func (h *Handler) live(w http.ResponseWriter, _ *http.Request) { healthy(w) }

@@ -79,7 +79,8 @@ var purposes = map[string]string{
 	"/api/link/invitations":             "issues an [invitation](standby.md#set-up-a-standby) for a standby",
 	"/api/link/plan":                    "whether a switchover or failover is possible, and what it would lose",
 
-	startupProbePath: "200 while the node is ready; the startup probe of [RabbitMQ's cluster operator](rabbitmq.md#kubernetes)",
+	startupProbePath: "200 while the node is ready, and the cluster has the size in RabbitMQ's configuration; " +
+		"the startup probe of [RabbitMQ's cluster operator](rabbitmq.md#kubernetes)",
 
 	"/api/login":                                       "`POST` starts a [browser login](access-reference.md#browser-logins) and sets its cookie; `DELETE` logs out",
 	"/api/sign-in":                                     "the providers for [single sign-on](#single-sign-on); `POST {\"id\",\"page\"}` returns the URL at which to sign in",

@@ -452,6 +452,15 @@ type Cluster struct {
 	Removed  []uint64 `json:"removed,omitempty"` // ids of former members
 	// BackupAge is the age of the newest moment that a backup contains; absent if no backup is known.
 	BackupAge *float64 `json:"backup_age_seconds,omitempty"`
+	// Incomplete is as in Status. TargetSize is the number of nodes in RabbitMQ's configuration, or 0 if
+	// that has none.
+	Incomplete string `json:"incomplete,omitempty"`
+	TargetSize int    `json:"target_size,omitempty"`
+}
+
+// ReachedTargetSize reports whether the node is ready, in a cluster of at least the configured size.
+func (c *Cluster) ReachedTargetSize() bool {
+	return c.Ready && c.Incomplete == "" && len(c.Members) >= c.TargetSize
 }
 
 // Member is one node of the cluster.
@@ -470,6 +479,9 @@ type Member struct {
 	Weight   int      `json:"weight"` // 0 for a proxy
 	Draining bool     `json:"draining"`
 	Replicas []uint64 `json:"replicas"` // the data groups of which it is a voter or a learner
+
+	// RabbitMQName is the member's name in RabbitMQ's configuration, such as rabbit@host.
+	RabbitMQName string `json:"rabbitmq_name,omitempty"`
 }
 
 // NewMember is the body of POST /api/cluster/members.

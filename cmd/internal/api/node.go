@@ -10,7 +10,21 @@ const (
 	// MaintenancePath marks a stopped node as being in maintenance mode, on POST. GET succeeds only
 	// in that mode.
 	MaintenancePath = "/api/node/maintenance"
+	// ResetPath makes a stopped node start anew, and JoinPath makes it join another node's cluster at
+	// its next start. Both take Joining on POST, and return Departure.
+	ResetPath = "/api/node/reset"
+	JoinPath  = "/api/node/join"
 )
+
+// Joining names the node whose cluster a stopped node is to join, as in rabbit@host.
+type Joining struct {
+	Node string `json:"node,omitempty"`
+}
+
+// Departure is the result of a request that a node leaves its cluster.
+type Departure struct {
+	Stays bool `json:"stays,omitempty"` // the node remains a member, and nothing changes
+}
 
 // AlarmLimits changes when a node blocks publishers. An omitted limit stays as it is.
 type AlarmLimits struct {

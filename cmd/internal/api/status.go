@@ -14,6 +14,9 @@ type Status struct {
 	// Avoid says why load balancers should send new clients to other nodes, although this one may be
 	// ready.
 	Avoid string `json:"avoid,omitempty"`
+	// Incomplete says why the node should get no clients although it works: it should have peers, and
+	// has none.
+	Incomplete string `json:"incomplete,omitempty"`
 	// Reason says why the node serves no clients.
 	Reason string       `json:"reason,omitempty"`
 	Quorum Quorum       `json:"quorum"`

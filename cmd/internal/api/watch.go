@@ -39,6 +39,7 @@ const (
 	ProblemVersions     = "versions-mixed"
 	ProblemGuest        = "guest"
 	ProblemPlainPort    = "port-without-tls"
+	ProblemAlone        = "node-alone"
 	ProblemRabbitMQ     = "rabbitmq-config"
 )
 

@@ -172,6 +172,7 @@ func (c Config) rabbitMQParts() map[string]any {
 		"RabbitMQ's TLS versions":                      slices.Sorted(slices.Values(t.OnlyTLS13)),
 		"RabbitMQ's ssl_options.depth":                 t.ChainLength,
 		"RabbitMQ's LDAP password":                     password,
+		"RabbitMQ's discovery of nodes":                t.Formation,
 		"whether the Erlang cookie is optional":        t.ImpliedSecret,
 	}
 }

@@ -40,11 +40,12 @@ func TestEveryPlaceGivesTheSameSecretAndNoOutputHasIt(t *testing.T) {
 }
 
 func TestOnlyACookieIsOptionalInTheDataOfAnOlderVersion(t *testing.T) {
-	const cookie = "RABBITMQ_ERLANG_COOKIE=a "
+	const cookie = "RABBITMQ_ERLANG_COOKIE=a UNDERSTUDY_PEER=:7400 "
 	for variables, want := range map[string][2]bool{ // in old data, and in new data
 		"":                         {false, false},
 		cookie:                     {false, true},
 		"UNDERSTUDY_PEER_SECRET=a": {true, true},
+		"RABBITMQ_ERLANG_COOKIE=a": {true, true}, // an older version did not open the peer port
 
 		cookie + "UNDERSTUDY_PEER_SECRET_OPTIONAL=false": {true, true},
 		cookie + "UNDERSTUDY_PEER_SECRET_OPTIONAL=true":  {false, false},

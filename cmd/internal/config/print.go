@@ -62,6 +62,12 @@ func (c Config) Unprinted() (lines []string) {
 	for _, f := range c.RabbitMQ.Findings() {
 		lines = append(lines, f.String())
 	}
+	for _, f := range c.RabbitMQ.Overridden() {
+		lines = append(lines, f.Subject()+" is ignored, so "+f.Consequence())
+	}
+	if plan := c.RabbitMQ.Formation(); plan != nil && plan.Size != 1 {
+		lines = append(lines, "the discovery of nodes has no settings, so it is not printed: "+plan.String())
+	}
 	if t := c.RabbitMQ.Translated; t != nil &&
 		(t.Parameters != nil || t.UserTags != nil || t.UserPermissions != nil || t.UserVhosts != nil || t.OnlyTLS13 != nil) {
 		lines = append(lines, "global parameters, TLS versions and the default user's rights have no settings, so they are not printed")

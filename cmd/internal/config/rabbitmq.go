@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/understudy-mq/understudy/cmd/internal/access/identity/rabbitconf"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/discovery"
 	"github.com/understudy-mq/understudy/cmd/internal/config/rabbitkeys"
 	"github.com/understudy-mq/understudy/cmd/internal/host/alarm"
 	"github.com/understudy-mq/understudy/cmd/internal/text/rabbitfile"
@@ -46,7 +47,24 @@ type Switch struct {
 	// Translated is RabbitMQ's configuration, or nil if it is not read.
 	Translated *rabbitkeys.Result
 
-	findings *[]rabbitkeys.Finding // a pointer keeps Config comparable
+	findings   *[]rabbitkeys.Finding // a pointer keeps Config comparable
+	overridden *[]rabbitkeys.Finding
+}
+
+// Formation returns the plan by which the node finds its cluster, or nil if it has none.
+func (s Switch) Formation() *discovery.Plan {
+	if s.Translated == nil {
+		return nil
+	}
+	return s.Translated.Formation
+}
+
+// Overridden returns the blockers that --rabbitmq-ignore lists.
+func (s Switch) Overridden() []rabbitkeys.Finding {
+	if s.overridden == nil {
+		return nil
+	}
+	return *s.overridden
 }
 
 // Findings returns the parts of the deployment that cannot be honoured, except for those that
@@ -64,7 +82,7 @@ func (s Switch) Refusal() error {
 	var keys []string
 	for _, f := range s.Findings() {
 		if f.Blocker {
-			faults = append(faults, errors.New(f.String()))
+			faults = append(faults, fmt.Errorf("%v; if you ignore it, %s", f, f.Consequence()))
 			keys = append(keys, f.Key)
 		}
 	}
@@ -208,11 +226,14 @@ func homes(environ []string) (dirs []string) {
 // keep records the findings that match none of the patterns to ignore. Only a node that reads
 // RabbitMQ's configuration has blockers.
 func (s *Switch) keep(findings []rabbitkeys.Finding, ignore []string) {
-	var kept []rabbitkeys.Finding
+	var kept, overridden []rabbitkeys.Finding
 	for _, f := range findings {
 		if f.Blocker = f.Blocker && s.Translated != nil; !slices.ContainsFunc(ignore, f.Matches) {
 			kept = append(kept, f)
 			s.findings = &kept
+		} else if f.Blocker {
+			overridden = append(overridden, f)
+			s.overridden = &overridden
 		} else if s.Translated != nil {
 			s.Translated.Ignored = append(s.Translated.Ignored, f.Key)
 		}

@@ -62,6 +62,12 @@ func describeDeployment(t *testing.T, s Settings) string {
 			fmt.Fprintln(&b, "no effect:", strings.Join(x.Ignored, " "))
 		}
 	}
+	if plan := s.RabbitMQ.Formation(); plan != nil && plan.Size != 1 {
+		fmt.Fprintln(&b, "discovery:", plan)
+	}
+	for _, f := range s.RabbitMQ.Overridden() {
+		fmt.Fprintf(&b, "ignored blocker: %s (a problem: %v): %s\n", f.Key, f.Lasts(), f.Consequence())
+	}
 	for _, f := range s.RabbitMQ.Findings() {
 		fmt.Fprintln(&b, map[bool]string{true: "blocker:", false: "problem:"}[f.Blocker], f.Subject())
 	}

@@ -65,6 +65,9 @@ func (n *Node) ClientAddress() string {
 		return n.cfg.AMQPAdvertise
 	}
 	host, _ := management.HostPort(n.cfg.Peer)
+	if n.plan != nil {
+		host, _ = management.HostPort(n.plan.Address)
+	}
 	for _, l := range n.listeners {
 		if l.protocol != protocolAMQP && l.protocol != protocolAMQPS {
 			continue

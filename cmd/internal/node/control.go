@@ -79,6 +79,7 @@ func bytesOf(a *api.Amount, memory uint64, largestShare float64) (uint64, error)
 
 // Suspend implements admin.Node.
 func (c *Control) Suspend(ctx context.Context, by string) {
+	c.n.awaitCatchUp(ctx)
 	c.suspendOnce.Do(func() {
 		c.n.audit.Keep(audit.Event{Event: "node_stopped", By: by, Principal: audit.PrincipalOf(ctx)})
 		close(c.suspending)
@@ -101,6 +102,10 @@ func (c *Control) Rest() (wanted <-chan struct{}, release func() error, err erro
 	if err != nil {
 		return nil, nil, errors.Join(err, dir.Close())
 	}
+	rest := resting{n: n, dir: dir}
+	if rest.discovery, err = n.openDiscovery(); err != nil {
+		return nil, nil, errors.Join(err, l.Close(), dir.Close())
+	}
 	start := make(chan struct{})
 	once := sync.OnceFunc(func() { close(start) })
 	routes := http.NewServeMux()
@@ -113,6 +118,8 @@ func (c *Control) Rest() (wanted <-chan struct{}, release func() error, err erro
 		_ = http.NewResponseController(w).Flush() // send the response before the server is closed
 		once()
 	})
+	routes.HandleFunc("POST "+api.ResetPath, serveDeparture(rest.reset))
+	routes.HandleFunc("POST "+api.JoinPath, serveDeparture(rest.join))
 	var maintenance atomic.Bool
 	routes.HandleFunc(api.MaintenancePath, func(w http.ResponseWriter, r *http.Request) {
 		if r.Method == http.MethodPost {
@@ -140,5 +147,5 @@ func (c *Control) Rest() (wanted <-chan struct{}, release func() error, err erro
 			n.o.Fatal(fmt.Errorf("admin socket: %w", err))
 		}
 	}()
-	return start, func() error { return errors.Join(server.Close(), dir.Close()) }, nil
+	return start, func() error { return errors.Join(server.Close(), rest.close()) }, nil
 }

@@ -55,18 +55,21 @@ func (n *Node) form(ctx context.Context) {
 				n.loadDefinitions(ctx)
 			}
 		}
-		if err := n.Ready(); err == nil || errors.Is(err, mover.ErrDrained) || errors.Is(err, driver.ErrContested) {
+		err := n.Ready()
+		if (err == nil || errors.Is(err, mover.ErrDrained) || errors.Is(err, driver.ErrContested)) && !n.holdsClients() {
 			n.loader.pending.Store(nil) // a standby gets its definitions from the primary
 			n.logIgnoredDefaultUser()
 			n.warnOfOpenGuest()
 			n.admitClients()
 			return
 		}
-		if n.servesInPart(&waiting) {
+		if n.servesInPart(&waiting) && !n.holdsClients() {
 			n.bootstrapping.Store(false) // it was set before the log was replayed, and would stop all bridges
 			n.admitClients()
 		}
 		switch {
+		case n.holdsClients() && (err == nil || errors.Is(err, errSettling)): // this can last, and learn wakes every task
+			task.Sleep(ctx, settleInterval)
 		case n.groups.IsStandby():
 			n.formStandby(&proposed)
 		case !n.formed.Load():

@@ -156,6 +156,7 @@ type Node struct {
 	rejoin     *rejoin.Service
 	tasks
 	paired
+	forming
 	drills *drill.Service
 
 	adminTLS       *tls.Config // nil: the admin port is plain
@@ -222,6 +223,9 @@ func (n *Node) readyIn(ids []uint64) error {
 	}
 	if err := n.site.Failover().Refusal(); err != nil {
 		return err
+	}
+	if n.settling.Load() {
+		return errSettling
 	}
 	return n.mover.Drained()
 }

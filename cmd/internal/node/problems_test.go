@@ -35,6 +35,7 @@ var provocations = map[string]func(t *testing.T) *Node{
 		succeed(t, os.RemoveAll(filepath.Join(c.Data, datadir.StreamsDir)))
 		return serving(t, c)
 	},
+	api.ProblemAlone:        aloneOfThree,
 	api.ProblemRabbitMQ:     restartedWithABlocker,
 	api.ProblemWorkLimit:    ringOfDeadLetters,
 	api.ProblemLimitReached: cappedSession,

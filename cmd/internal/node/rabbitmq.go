@@ -28,6 +28,9 @@ func (n *Node) checkRabbitMQ() error {
 	for _, f := range n.cfg.RabbitMQ.Findings() {
 		n.log.Warn("a part of the RabbitMQ deployment is not honoured", "key", f.Subject(), "remedy", f.Remedy)
 	}
+	for _, f := range n.cfg.RabbitMQ.Overridden() {
+		n.log.Warn("a blocker is ignored", "key", f.Subject(), "consequence", f.Consequence())
+	}
 	return nil
 }
 
@@ -140,7 +143,9 @@ func (l *loader) translatedPermissions() []definitions.Source {
 // configuration.
 func (l *loader) replacesSingleRabbitMQ() bool {
 	members, _ := l.cfg.Members() // the settings were validated
-	return l.cfg.RabbitMQ.Translated != nil && len(members) == 1 && !l.startsAsStandby() && l.dir.Fresh()
+	plan := l.cfg.RabbitMQ.Formation()
+	single := len(members) == 1 && (plan == nil || plan.Size == 1)
+	return l.cfg.RabbitMQ.Translated != nil && single && !l.startsAsStandby() && l.dir.Fresh()
 }
 
 // firstClass returns the placement rule that gives the confirmed class to the replacement of a single

@@ -53,6 +53,27 @@ func restartedWithABlocker(t *testing.T) *Node {
 	return serving(t, c)
 }
 
+// aloneOfThree returns a node that should have two peers, and ignores that it cannot find them.
+func aloneOfThree(t *testing.T) *Node {
+	const conf = "cluster_formation.peer_discovery_backend = etcd\ncluster_formation.target_cluster_size_hint = 3"
+	c := switched(t, settings(t, 1), conf, "", "RABBITMQ_ERLANG_COOKIE=c")
+	if _, err := Start(t.Context(), options(t, c)); !strings.Contains(fmt.Sprint(err), "if you ignore it, each node runs as a separate") {
+		t.Fatalf("the refusal does not state the consequence: %v", err)
+	}
+	c = switched(t, c, conf, "", "RABBITMQ_ERLANG_COOKIE=c", "UNDERSTUDY_RABBITMQ_IGNORE=cluster_formation")
+	return startWith(t, options(t, c))
+}
+
+func TestAnIgnoredBlockerStaysAProblemOnlyIfItChangesWhereDataGoes(t *testing.T) {
+	t.Parallel()
+	const conf = "cluster_formation.peer_discovery_backend = etcd\nproxy_protocol = true"
+	n := serving(t, switched(t, settings(t, 1), conf, "", "UNDERSTUDY_RABBITMQ_IGNORE=cluster_formation,proxy_protocol"))
+	problems := fmt.Sprint(n.management.Health.Status(t.Context()).Problems)
+	if !strings.Contains(problems, "It is ignored, so each node runs as a separate broker") || strings.Contains(problems, "proxy_protocol") {
+		t.Errorf("the problems are %s", problems)
+	}
+}
+
 func TestRabbitMQsDefinitionsDecideWhichUsersExist(t *testing.T) {
 	t.Parallel()
 	const shop = `{"vhosts":[{"name":"shop"}],"users":[{"name":"NAME","password":"p","tags":""}],

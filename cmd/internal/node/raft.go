@@ -70,6 +70,7 @@ func (n *Node) startRaft(listen string) error {
 		TickOrigin: n.runner.Origin(),
 		Summary:    n.groups.Summarize,
 		Answer:     n.groups.Peers().Answer,
+		Inquired:   n.inquired(),
 	}
 	if n.o.TuneRaft != nil {
 		n.o.TuneRaft(&o)

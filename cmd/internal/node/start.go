@@ -54,6 +54,7 @@ func newNode(o Options, dir *datadir.Dir) *Node {
 		met:    make(chan struct{}),
 		ready:  make(chan struct{}),
 	}
+	n.givingWay = make(chan struct{})
 	n.onClose(dir.Close)
 	n.log = panics.Recording(n.limits.Recording(n.newReports(o.Logger)))
 	n.o.Logger = n.log
@@ -74,7 +75,9 @@ type step func() error
 // those that change the data directory.
 func (n *Node) startSteps(ctx context.Context) []step {
 	return []step{
+		n.depart,
 		n.checkRabbitMQ,
+		n.adoptPlan,
 		n.listen,
 		n.loader.takeDefinitions,
 		n.takePassword,
@@ -83,7 +86,9 @@ func (n *Node) startSteps(ctx context.Context) []step {
 		n.prepareAuthHTTP,
 		func() error { return n.acceptInvitation(ctx) },
 		func() error { return n.fetchSeed(ctx) },
+		func() error { return n.discover(ctx) },
 		func() error { return n.claim(ctx) },
+		n.finishDiscovery,
 		n.loader.keepDefinitions,
 		n.openAudit,
 		n.openTracing,
@@ -99,7 +104,9 @@ func (n *Node) startSteps(ctx context.Context) []step {
 		n.openSupport,
 		n.connect,
 		func() error { return n.installSeed(ctx) },
+		n.planStocktaking,
 		func() error { return n.startRaft(n.cfg.Peer) },
+		n.attachDiscovery,
 		n.startSite,
 		n.connectBackups,
 		n.serveAdmin,
@@ -144,6 +151,10 @@ func (n *Node) claim(ctx context.Context) error {
 		want.Groups = n.invited.Groups
 		want.ClusterID = n.invited.ID
 		want.Joined = true
+	case n.found.ID != 0:
+		want.Groups = n.found.Groups
+		want.ClusterID = n.found.Cluster
+		want.Joined = true
 	case n.dir.Fresh() && n.cfg.Join != "":
 		cluster, err := n.join(ctx)
 		if err != nil {
@@ -166,6 +177,7 @@ func (n *Node) claim(ctx context.Context) error {
 		want.Groups = known.Groups
 	}
 	n.founding = n.dir.Fresh() && !want.Joined && seed == nil && !n.cfg.Standby
+	want.Provisional = n.founding && n.plan != nil && n.plan.Size > 1
 	want.Balance = balanceNewClusters && !want.Joined
 	return n.dir.Claim(want)
 }

@@ -11,6 +11,7 @@ import (
 // Stop drains the node. It becomes unready, transfers leadership, closes its clients with 320 so
 // that they reconnect elsewhere, and writes a checkpoint. It returns when ctx ends at the latest.
 func (n *Node) Stop(ctx context.Context) error {
+	n.caughtUp = n.isCaughtUp()
 	n.draining.Store(true)
 	n.log.Info("stopping", "clients", n.clients.Open())
 	n.groups.Node().HandOver(ctx)

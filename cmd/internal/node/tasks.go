@@ -71,6 +71,9 @@ func (n *Node) startTasks() error {
 		task.Once("encryption keys", panics.Task, n.encryption.WatchKeys),
 		task.Once("encryption of files", panics.Task, n.encryption.Run),
 	})...)
+	if n.discovery != nil {
+		n.runner.Start(task.Once("discovery", panics.Task, n.discovery.Watch), task.Once("settling in the cluster", panics.Task, n.settle))
+	}
 	if n.tracer != nil {
 		n.runner.Start(n.lookups.TraceTask())
 	}

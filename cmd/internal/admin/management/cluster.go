@@ -53,6 +53,13 @@ func (c *Cluster) Cluster() api.Cluster {
 		about.Members = append(about.Members, m)
 	}
 	c.o.Mover.DescribeMembers(about.Members)
+	about.Incomplete = service.Incomplete
+	if plan := c.cfg.RabbitMQ.Formation(); plan != nil {
+		about.TargetSize = plan.Size
+		for i, m := range about.Members {
+			about.Members[i].RabbitMQName = plan.NameOf(m.Address)
+		}
+	}
 	return about
 }
 

@@ -60,6 +60,11 @@ func (h *Health) facts() *health.Facts {
 	for _, x := range h.o.Config.RabbitMQ.Findings() {
 		f.Unhonoured = append(f.Unhonoured, health.Unhonoured{Key: x.Key, Text: x.String()})
 	}
+	for _, x := range h.o.Config.RabbitMQ.Overridden() {
+		if x.Lasts() {
+			f.Unhonoured = append(f.Unhonoured, health.Unhonoured{Text: x.String() + ". It is ignored, so " + x.Consequence()})
+		}
+	}
 	encryption := h.o.Encryption.Last()
 	f.PlainBytes = encryption.PlainBytes
 	f.KeyError = encryption.KeyError
@@ -76,6 +81,7 @@ func (h *Health) facts() *health.Facts {
 
 func (h *Health) clusterFacts() health.Cluster {
 	f := h.memberFacts()
+	f.Incomplete = h.o.Node.Incomplete()
 	for _, s := range h.o.Groups.Statuses() {
 		g := health.Group{ID: s.Group, Leader: s.Leader, Error: s.Error, Voters: s.Voters, Remote: s.Remote, Durability: s.Durability}
 		g.Removed = s.Removed

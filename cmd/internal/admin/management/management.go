@@ -37,6 +37,8 @@ type Node interface {
 	VhostHome(vhost string) (session.Home, bool)
 	// Ready returns nil if the node serves clients, and otherwise the reason.
 	Ready() error
+	// Incomplete returns the reason why a ready node should get no clients, or "".
+	Incomplete() string
 	Stopping() bool
 	Listeners() []api.Listener
 	ClientsMax() int

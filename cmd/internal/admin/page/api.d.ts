@@ -303,6 +303,8 @@ declare namespace api {
     members: Member[];
     removed?: number[];
     backup_age_seconds?: number;
+    incomplete?: string;
+    target_size?: number;
   }
   interface Member {
     id: number;
@@ -316,6 +318,7 @@ declare namespace api {
     weight: number;
     draining: boolean;
     replicas: number[];
+    rabbitmq_name?: string;
   }
   interface NewMember {
     id: number;
@@ -1039,6 +1042,12 @@ declare namespace api {
     left: number;
     why?: string;
   }
+  interface Joining {
+    node?: string;
+  }
+  interface Departure {
+    stays?: boolean;
+  }
   interface AlarmLimits {
     memory_high?: Amount;
     disk_free_min?: Amount;
@@ -1279,6 +1288,7 @@ declare namespace api {
     ready: boolean;
     active: boolean;
     avoid?: string;
+    incomplete?: string;
     reason?: string;
     quorum: Quorum;
     nodes: NodeStatus[];

@@ -172,9 +172,12 @@ var table = []row{
 
 	// Clusters and storage.
 	{applied, "cluster_formation.{peer_discovery_backend,classic_config.nodes*,target_cluster_size_hint} " +
-		"distribution.listener.interface RABBITMQ_NODENAME",
-		"`cluster`, `node-id` and `peer` for a list of nodes; other backends are blockers unless `cluster` or `join` is set"},
-	{ignored, "cluster_formation.* aws.* plugin.rabbitmq_{peer_discovery_*,aws}", "details of RabbitMQ's peer discovery"},
+		"cluster_formation.k8s.{ordinal_start,seed_node,hostname_suffix,service_name} cluster_formation.dns.hostname " +
+		"cluster_formation.consul.{host,port,scheme,acl_token,cluster_name,svc*,deregister_after} " +
+		"cluster_formation.consul.ssl_options.{cacertfile,certfile} " +
+		"distribution.listener.{interface,port_range.min} RABBITMQ_{NODENAME,USE_LONGNAME,DIST_PORT,CLUSTER_NODE_NAME}",
+		"`peer`, and the discovery of nodes, unless `cluster` or `join` is set; the backends for AWS and etcd are blockers"},
+	{ignored, "cluster_formation.* RABBITMQ_NODE_TYPE aws.* plugin.rabbitmq_{peer_discovery_*,aws}", "details of RabbitMQ's peer discovery"},
 	{applied, "RABBITMQ_{ERLANG,ERL}_COOKIE{,_FILE} erlang.{setcookie,cookie}",
 		"`peer-secret`, also from the file .erlang.cookie; a blocker if a cluster has neither a cookie nor certificates"},
 	{applied, "RABBITMQ_MNESIA_{BASE,DIR}", "searched for RabbitMQ's data; a blocker unless `data` is inside"},

@@ -10,6 +10,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/access/identity/rabbitconf"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/discovery"
 	"github.com/understudy-mq/understudy/cmd/internal/text/rabbitfile"
 	"github.com/understudy-mq/understudy/cmd/internal/text/units"
 )
@@ -44,6 +45,7 @@ type Result struct {
 	ImpliedSecret    bool                  // peer-secret is the Erlang cookie, and no setting says whether it is optional
 	OnlyTLS13        []string              // the listeners that refuse TLS 1.2, by the setting of their certificate
 	ChainLength      int                   // the most certificates in an AMQP client's chain, with the root; 0 for any number
+	Formation        *discovery.Plan       // how the node finds its cluster; nil if it opens no port for that
 	DataPlaces       []string              // the directories that variables name for RabbitMQ's data
 }
 

@@ -36,6 +36,7 @@ const (
 	ImagesDir    = "images"  // earlier states, for a rewind
 	HistoryDir   = "history" // earlier states, for searches of the message history
 	StreamsDir   = "streams" // made with the first stream
+	LeftDir      = "left"    // the data of clusters that the node has left to join another
 )
 
 // Identity records which node and cluster a data directory belongs to.
@@ -63,6 +64,9 @@ type Identity struct {
 	// ReadsCookie is set if the directory was created by a version that reads the Erlang cookie, and no
 	// older version has written the identity file since.
 	ReadsCookie bool `json:"reads_cookie,omitempty"`
+	// Provisional is set on a node that founded a cluster for several nodes by itself. It serves no
+	// clients until another node has joined.
+	Provisional bool `json:"provisional,omitempty"`
 }
 
 // Program is the process that opens a directory: its version, the feature level that it reads, and

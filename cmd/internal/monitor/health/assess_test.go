@@ -300,6 +300,8 @@ var states = append(placementStates, []state{
 	{"rabbitmq-config", "add log.syslog to --rabbitmq-ignore", changes{func(f *Facts) {
 		f.Unhonoured = []Unhonoured{{Key: "log.syslog", Text: "log.syslog is not supported"}}
 	}}},
+	{"rabbitmq-config", "Apply the remedies. Then", changes{func(f *Facts) { f.Unhonoured = []Unhonoured{{Text: "it is ignored"}} }}},
+	{"node-alone!", "because it has no peers", changes{func(f *Facts) { f.Incomplete = "it has no peers" }}},
 	{"lost-tail-file", "/data/lost-tail-x.jsonl", changes{func(f *Facts) { f.LostTails = []string{"/data/lost-tail-x.jsonl"} }}},
 	{"fenced", "Cluster new was promoted", changes{fenced, standbyGone, shovelDown, policy(-1, false)}},
 	{"fenced!", "standby cancel", changes{func(f *Facts) { f.Fence.Fenced = true }}},

@@ -60,10 +60,12 @@ type Cluster struct {
 	Self     uint64
 	Version  string
 	NotReady string // why this node is not ready; empty if it is
-	Standby  bool
-	Fence    core.Fence // the system group's fence
-	Members  []Member   // with this node, unless it has been removed or has not joined yet
-	Groups   []Group
+	// Incomplete says why this node lacks the peers that it should have; empty if it has them.
+	Incomplete string
+	Standby    bool
+	Fence      core.Fence // the system group's fence
+	Members    []Member   // with this node, unless it has been removed or has not joined yet
+	Groups     []Group
 	// Encrypted is true if this node encrypts new files.
 	Encrypted bool
 	DiskSpeed diskspeed.Report

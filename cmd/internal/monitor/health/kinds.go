@@ -66,6 +66,7 @@ var kinds = map[string]kind{
 	api.ProblemClockSkew:   {delay: settle, relayed: true},
 	api.ProblemClusterTime: {delay: settle},
 	api.ProblemPeerAddress: {},
+	api.ProblemAlone:       {},
 	api.ProblemStreamLost:  {},
 	api.ProblemPanic:       {},
 	api.ProblemTaskFailing: {canWait: true},

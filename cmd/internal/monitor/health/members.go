@@ -21,6 +21,7 @@ const (
 func (c *Cluster) Service() api.Status {
 	s := api.Status{Node: c.name(), Role: c.role(), Ready: c.NotReady == "", Reason: c.NotReady, Nodes: []api.NodeStatus{}}
 	s.Avoid = c.whyAvoided()
+	s.Incomplete = c.Incomplete
 	var running []uint64
 	for i := range c.Members {
 		m := &c.Members[i]

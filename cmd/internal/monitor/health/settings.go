@@ -50,7 +50,7 @@ func expiringCertificates(f *Facts) (found []api.Problem) {
 
 // Unhonoured is a part of a RabbitMQ deployment that the node cannot honour.
 type Unhonoured struct {
-	Key  string
+	Key  string // "" if the key is ignored already
 	Text string // names the key, its place and the remedy
 }
 
@@ -60,8 +60,14 @@ func unhonouredKeys(f *Facts) []api.Problem {
 	}
 	var keys, texts []string
 	for _, u := range f.Unhonoured {
-		keys = append(keys, u.Key)
 		texts = append(texts, u.Text+".")
+		if u.Key != "" {
+			keys = append(keys, u.Key)
+		}
+	}
+	remedy := "Apply the remedies"
+	if len(keys) > 0 {
+		remedy += ", or add " + strings.Join(slices.Compact(keys), ",") + " to --rabbitmq-ignore"
 	}
 	return []api.Problem{{
 		ID:       api.ProblemRabbitMQ,
@@ -69,7 +75,22 @@ func unhonouredKeys(f *Facts) []api.Problem {
 		Node:     f.name(),
 		What:     "A part of RabbitMQ's configuration or data is not used on " + f.name(),
 		Why:      strings.Join(texts, " "),
-		Remedy:   "Apply the remedies, or add " + strings.Join(slices.Compact(keys), ",") + " to --rabbitmq-ignore. Then restart the node.",
+		Remedy:   remedy + ". Then restart the node.",
+	}}
+}
+
+func loneNode(f *Facts) []api.Problem {
+	if f.Incomplete == "" {
+		return nil
+	}
+	return []api.Problem{{
+		ID:       api.ProblemAlone,
+		Severity: api.Critical,
+		Node:     f.name(),
+		What:     f.name() + " is not in the cluster that RabbitMQ's configuration describes",
+		Why:      "It is not ready, because " + f.Incomplete + ".",
+		Remedy: "Start the other nodes, and check their names and their cookie. If this node has data of its own, " +
+			"move its messages, and run rabbitmqctl join_cluster. To run a single node, remove the discovery from its configuration.",
 	}}
 }
 

@@ -299,6 +299,22 @@
   new: '!planted() && r.Backup != "" && j.late()'
   test: cmd/internal/testing/simulation TestABackupThatIsLateSaysSo
 
+# Discovery
+
+- name: provisional-founder-serves
+  breaks: Nodes that know the size of their cluster never serve clients in two clusters.
+  file: cmd/internal/node/discovery.go
+  old: '(n.missesPeers() && (known.Provisional'
+  new: '(!planted() && n.missesPeers() && (known.Provisional'
+  test: cmd/internal/testing/simulation TestNodesThatDiscoverEachOtherFormOneCluster
+
+- name: silent-node-taken-for-empty
+  breaks: A node that DNS or Consul lists is heard before a cluster is founded.
+  file: cmd/internal/cluster/discovery/survey.go
+  old: 'return v.isWhole() && v.waited >= settling'
+  new: 'return (planted() || v.isWhole()) && v.waited >= settling'
+  test: cmd/internal/testing/simulation TestNodesThatDiscoverEachOtherFormOneCluster -seeds=1 -seed=SEED
+
 # Slow and full disks
 
 - name: slow-node-keeps-leading

@@ -37,6 +37,7 @@ type Node struct {
 	diskFull    atomic.Bool
 	diskFails   atomic.Bool // syncs fail, so the process may exit
 	leaving     atomic.Bool // an operator is removing the node, so the process may exit
+	published   atomic.Bool // DNS lists the node, because it has been started
 	rebooted    bool        // the node has rebooted since all nodes were last ready
 
 	successor atomic.Uint64 // the id that the last process has taken in place of a removed one, or 0

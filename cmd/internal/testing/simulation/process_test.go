@@ -47,6 +47,7 @@ func startProcess(n *Node) *process {
 	p := &process{world: w, node: n, disk: n.disk, host: w.Network.Host(n.Name), terminate: terminate, ended: make(chan struct{})}
 	p.settings = n.liveSettings()
 	n.successor.Store(0)
+	n.published.Store(true)
 	if w.sendBuffer > 0 {
 		p.host.SetSendBuffer(w.sendBuffer)
 	}
@@ -97,10 +98,7 @@ func (p *process) serve(ctx context.Context, o node.Options) (again bool) {
 		}
 		return false
 	}
-	select {
-	case <-n.Rejoining():
-	case <-ctx.Done():
-	}
+	suspended := p.awaitStop(ctx, n)
 	stopping, cancel := context.WithTimeout(context.Background(), stopTimeout)
 	defer cancel()
 	if err := n.Stop(stopping); ctx.Err() == nil && durable.IsFull(err) {
@@ -108,7 +106,45 @@ func (p *process) serve(ctx context.Context, o node.Options) (again bool) {
 	} else if err != nil && !durable.IsFull(err) { // a full disk fails the last writes of a stop
 		p.failf("cannot stop: %v", err)
 	}
+	if suspended {
+		p.rest(ctx, n)
+	}
 	return ctx.Err() == nil
+}
+
+// awaitStop returns when a node has to stop, and reports whether stop_app is the reason.
+func (p *process) awaitStop(ctx context.Context, n *node.Node) (suspended bool) {
+	for started := n.Started(); ; started = nil {
+		select {
+		case <-started:
+			if !p.abandoned.Load() {
+				p.node.Site.served.Store(n.ClusterID(), true)
+			}
+		case <-n.Control.Suspending():
+			return true
+		case <-n.GivingWay():
+			return false
+		case <-n.Rejoining():
+			return false
+		case <-ctx.Done():
+			return false
+		}
+	}
+}
+
+// rest waits for start_app.
+func (p *process) rest(ctx context.Context, n *node.Node) {
+	wanted, release, err := n.Control.Rest()
+	if err == nil {
+		select {
+		case <-wanted:
+		case <-ctx.Done():
+		}
+		err = release()
+	}
+	if err != nil {
+		p.failf("cannot wait for start_app: %v", err)
+	}
 }
 
 // checkSockets fails the run if a stopped node has left a socket open.

@@ -3,6 +3,7 @@ package simulation
 import (
 	"fmt"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/config"
@@ -35,6 +36,7 @@ type Site struct {
 	founders      int          // the number of nodes that formed the cluster
 	hadWrongClock bool
 	rejoins       chan *Node // a waiting receiver gets the next node that restarts for a rejoin
+	served        sync.Map   // has the ids of the clusters that have admitted clients
 	vhosts        []string   // the vhosts that workloads have created
 	rules         map[string]placementRule
 	busy          map[string]bool // the kinds of operation that are under way

@@ -56,6 +56,7 @@ func groups() []group {
 		{"Users", userCommands}, {"Permissions", permissionCommands}, {"Virtual hosts", vhostCommands},
 		{"Policies and parameters", policyCommands}, {"Limits", limitCommands}, {"Listings", listingCommands},
 		{"Queues and connections", objectCommands}, {"Definitions", definitionCommands}, {"Node and cluster", nodeCommands},
+		{"Joining and leaving", clusterCommands},
 		{"Stopping and alarms", controlCommands}, {"Maintenance", maintenanceCommands}, {"Log", logCommands},
 		{"Health checks", checkCommands}, {"Plugins", pluginCommands},
 		{"Help", []command{{usage: "help [COMMAND]", needs: needsNothing, run: helpCommand}}},
@@ -90,14 +91,11 @@ type Refusal struct{ Commands, Alternative string }
 // Refusals lists the unsupported commands. Each prints its alternative and exits with 64.
 var Refusals = []Refusal{
 	{"eval_file exec remote_shell", noErlang},
-	{"join_cluster", "start the new node with `understudy serve --join`"},
-	{"forget_cluster_node", "use `understudy nodes delete`"},
 	{"force_boot force_standalone_khepri_boot", "end the node's process, and use `understudy recover`"},
-	{"reset force_reset", "end the node's process, run `understudy nodes delete` if it is in a cluster, and delete its data directory"},
 	{"suspend_listeners resume_listeners", "a node serves clients whenever it runs: use `stop_app` and `start_app`"},
 	{"restart_vhost reconcile_vhosts sync_queue cancel_sync_queue",
 		"vhosts and queues recover automatically; `understudy problems` shows any that do not"},
-	{"change_cluster_node_type rename_cluster_node update_cluster_nodes", "all nodes have a disk, and are named by `--node-id`"},
+	{"rename_cluster_node update_cluster_nodes", "replace the node by one with the new name, and use `forget_cluster_node`"},
 	{"rotate_logs log_location log_tail_stream",
 		"the log goes to standard error: use `journalctl -u understudy` or the container's log"},
 	{"environment os_env command_line_arguments", "use `understudy settings show`"},

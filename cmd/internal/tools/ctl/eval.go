@@ -3,7 +3,10 @@ package ctl
 import (
 	"errors"
 	"regexp"
+	"strconv"
 	"strings"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
 
 const noErlang = "there is no Erlang runtime: use the HTTP API, or a setting of `understudy serve`"
@@ -21,7 +24,7 @@ var expressions = []struct {
 	{`node\(\)`, needsProcess, func(c *call, _ []string) (string, error) { return c.node, nil }},
 	{`rabbit:is_(?:running|booted)\(\)`, needsProcess, evalRunning},
 	{`rabbit:is_serving\(\)`, needsProcess, evalReady},
-	{`rabbit_nodes:reached_target_cluster_size\(\)`, needsProcess, evalReady},
+	{`rabbit_nodes:reached_target_cluster_size\(\)`, needsProcess, evalTargetSize},
 }
 
 // eval answers the known expressions, and refuses all others.
@@ -45,6 +48,15 @@ func eval(c *call) error {
 
 func evalReady(c *call, _ []string) (string, error)   { return erlangBoolean(c.identify()) }
 func evalRunning(c *call, _ []string) (string, error) { return erlangBoolean(c.running()) }
+
+func evalTargetSize(c *call, _ []string) (string, error) {
+	if err := c.identify(); err != nil {
+		return erlangBoolean(err)
+	}
+	var cluster api.Cluster
+	err := c.get(path("cluster"), &cluster)
+	return strconv.FormatBool(cluster.ReachedTargetSize()), err
+}
 
 // erlangBoolean converts the result of a readiness check.
 func erlangBoolean(err error) (string, error) {

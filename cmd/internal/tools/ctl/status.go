@@ -186,7 +186,7 @@ func status(c *call) error {
 func clusterStatus(c *call) error {
 	var flags []object
 	s, err := c.survey()
-	if err = cmp.Or(err, c.get(path("feature-flags"), &flags)); err != nil {
+	if err = cmp.Or(err, c.get(path("feature-flags"), &flags), c.useRabbitMQNames(&s)); err != nil {
 		return err
 	}
 	name := func(n api.Node) string { return n.Name }

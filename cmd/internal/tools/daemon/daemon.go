@@ -63,7 +63,7 @@ type stopCause int
 
 const (
 	signalled stopCause = iota
-	rejoining           // the node restarts as a standby
+	rejoining           // the node restarts as a standby, or to join another cluster
 	suspended           // rabbitmqctl stop_app was called
 )
 
@@ -102,6 +102,8 @@ func awaitStop(n *node.Node, o node.Options, signals, reloads <-chan os.Signal) 
 		case <-signals:
 			return signalled
 		case <-n.Rejoining():
+			return rejoining
+		case <-n.GivingWay():
 			return rejoining
 		case <-n.Control.Suspending():
 			return suspended

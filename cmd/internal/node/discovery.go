@@ -1,0 +1,295 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/discovery"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/placement"
+	"github.com/understudy-mq/understudy/internal/task"
+	"github.com/understudy-mq/understudy/replication"
+	"github.com/understudy-mq/understudy/replication/transport"
+)
+
+const (
+	settleInterval = 250 * time.Millisecond
+	// predecessorWait is how long a node that has joined stays unready while its predecessor cannot be
+	// removed.
+	predecessorWait = 30 * time.Second
+)
+
+var errSettling = errors.New("the node has joined the cluster, and is taking up its vote")
+
+// forming is the state of a node whose cluster comes from RabbitMQ's configuration.
+type forming struct {
+	plan      *discovery.Plan    // nil if the node takes no part in discovery
+	discovery *discovery.Service // nil if plan is nil
+	joinAt    string             // the peer address of the cluster that an empty node must join, or ""
+	found     discovery.Place    // set if this process has joined through discovery
+	settling  atomic.Bool        // the node has joined, and does not have its vote yet
+	hadPeer   atomic.Bool
+	leaving
+}
+
+// adoptPlan gives a node with a plan of discovery its id and its address. A new standby is set up
+// from a fixed list of members instead.
+func (n *Node) adoptPlan() error {
+	c := &n.cfg
+	plan := c.RabbitMQ.Formation()
+	if plan == nil || c.Cluster != "" { // a rejoin has its own list
+		return nil
+	}
+	known := n.dir.Identity()
+	cluster, id, fixed := plan.Fixed()
+	switch standby := n.loader.startsAsStandby(); {
+	case standby && n.dir.Fresh() && !fixed:
+		return errors.New("a standby's nodes are not discovered: set cluster, node-id and peer")
+	case standby && plan.Size > 1 && fixed && (n.dir.Fresh() || known.NodeID == id):
+		c.Cluster = cluster
+		c.NodeID = id
+	case n.dir.Fresh():
+		n.takeAddress(c.NodeID, plan)
+	default:
+		n.takeAddress(known.NodeID, plan)
+	}
+	if !n.loader.startsAsStandby() {
+		n.plan = plan
+	}
+	n.o.Config = *c
+	return nil
+}
+
+// takeAddress sets the node's id, and the address that it advertises to its peers.
+func (n *Node) takeAddress(id uint64, plan *discovery.Plan) {
+	n.cfg.NodeID = id
+	n.cfg.Cluster = fmt.Sprintf("%d=%s", id, plan.Address)
+	n.o.Config = n.cfg
+}
+
+// openDiscovery returns nil if the node takes no part in discovery.
+func (n *Node) openDiscovery() (*discovery.Service, error) {
+	if n.plan == nil {
+		return nil, nil
+	}
+	peerTLS, err := n.peerTLS()
+	if err != nil {
+		return nil, err
+	}
+	port := transport.Options{Listen: n.cfg.Peer, TLS: peerTLS, Guard: n.peerGuard, Network: n.o.Network, ConnectionsMax: n.shares.Peers}
+	return discovery.Open(discovery.Options{Plan: *n.plan, Transport: port, Logger: n.log})
+}
+
+// discover finds the cluster of an empty node. Meanwhile the admin port reports why the node waits.
+func (n *Node) discover(ctx context.Context) (err error) {
+	if n.discovery, err = n.openDiscovery(); n.discovery == nil || err != nil {
+		return err
+	}
+	n.onClose(n.discovery.Close)
+	if !n.dir.Fresh() {
+		return nil
+	}
+	waiting := func(reason string) { n.serveStarting("the node is waiting for its cluster: "+reason, nil) }
+	if n.plan.Size != 1 || n.joinAt != "" {
+		waiting("it is asking the other nodes")
+	}
+	n.found, err = n.discovery.Find(ctx, n.joinAt, waiting)
+	if at := (*net.OpError)(nil); errors.As(err, &at) && at.Op == "listen" {
+		return occupied("peer", at)
+	}
+	if n.found.ID != 0 {
+		n.takeAddress(n.found.ID, n.plan)
+		n.settling.Store(true)
+	}
+	return err
+}
+
+// finishDiscovery follows the claim of the data directory. A node that has joined treats its
+// definitions as at a later start, because the cluster has had its first.
+func (n *Node) finishDiscovery() error {
+	if err := n.forgetDeparture(); err != nil || n.found.ID == 0 {
+		return err
+	}
+	n.loader.pending.Store(nil)
+	return n.loader.takeDefinitions()
+}
+
+// inquired returns the function that answers other nodes' discovery, or nil. While the secret is
+// optional, strangers could use it to join.
+func (n *Node) inquired() func(context.Context, []byte) []byte {
+	if n.discovery == nil || (n.peerGuard != nil && !n.requiresPeerSecret()) {
+		return nil
+	}
+	return n.discovery.Answer
+}
+
+// attachDiscovery lets other nodes join, once the groups run.
+func (n *Node) attachDiscovery() error {
+	if n.discovery != nil {
+		n.discovery.Attach(member{n})
+	}
+	return nil
+}
+
+// settle makes a node that has joined a voter, and removes the stopped members that had its address.
+func (n *Node) settle(ctx context.Context) {
+	defer n.settling.Store(false)
+	if !n.dir.Identity().Joined {
+		return
+	}
+	for began := time.Now(); n.takeVote(ctx) != nil; {
+		if !task.Sleep(ctx, min(formInterval+time.Since(began)/4, joinPause)) {
+			return
+		}
+	}
+	for began := time.Now(); ; {
+		err := n.removePredecessors(ctx)
+		if err == nil {
+			return
+		}
+		pause := joinPause
+		if time.Since(began) > predecessorWait {
+			n.settling.Store(false)
+			n.log.Warn("cannot remove the member that had this node's address", "error", err)
+			pause = predecessorWait
+		}
+		if !task.Sleep(ctx, pause) {
+			return
+		}
+	}
+}
+
+// takeVote promotes this node, unless the planner chooses the voters and the node replaces none.
+func (n *Node) takeVote(ctx context.Context) error {
+	if err := n.Ready(); err != nil && !errors.Is(err, errSettling) {
+		return err
+	}
+	voters := n.groups.Status(groups.System).Voters
+	replaces := slices.ContainsFunc(n.predecessors(), func(m api.Member) bool { return slices.Contains(voters, m.ID) })
+	if n.mover.Planned() && !replaces && !n.isLearnerOfSmallGroup() {
+		return nil
+	}
+	return n.management.Placement.PromoteMember(ctx, n.Name(), n.cfg.NodeID)
+}
+
+// isLearnerOfSmallGroup reports whether this node is a learner of a group that cannot lose a voter.
+func (n *Node) isLearnerOfSmallGroup() bool {
+	return slices.ContainsFunc(n.groups.Statuses(), func(s replication.Status) bool {
+		return len(s.Voters) < placement.TolerantVoters && slices.Contains(s.Learners, n.cfg.NodeID)
+	})
+}
+
+// predecessors returns the members that have this node's address, and do not run.
+func (n *Node) predecessors() []api.Member {
+	return slices.DeleteFunc(n.management.Cluster().Members, func(m api.Member) bool {
+		return m.ID == n.cfg.NodeID || m.Address != n.plan.Address || m.Running
+	})
+}
+
+func (n *Node) removePredecessors(ctx context.Context) (err error) {
+	for _, m := range n.predecessors() {
+		if failure := n.management.Placement.RemoveMember(ctx, n.Name(), m.ID, false); failure != nil {
+			err = errors.Join(err, failure)
+		} else {
+			n.log.Info("this node has replaced the member that had its address", "removed", m.ID)
+		}
+	}
+	return err
+}
+
+// hasPeer reports whether a second node votes, or a member was removed. It stays true for the process.
+func (n *Node) hasPeer() bool {
+	if n.hadPeer.Load() {
+		return true
+	}
+	all := n.groups.Statuses()
+	growing := func(s replication.Status) bool { return len(s.Voters) == 1 && len(s.Learners) > 0 }
+	has := (len(all[groups.System].Voters) > 1 && !slices.ContainsFunc(all, growing)) || len(all[groups.System].Removed) > 0
+	if has {
+		n.hadPeer.Store(true)
+	}
+	return has
+}
+
+// missesPeers reports whether the node should have peers, and has never had one.
+func (n *Node) missesPeers() bool { return n.plan != nil && n.plan.Size > 1 && !n.hasPeer() }
+
+// holdsClients reports whether clients must wait, because a confirmed message would have one copy
+// where several are expected. A node that has served alone before continues to do so.
+func (n *Node) holdsClients() bool {
+	known := n.dir.Identity()
+	return n.settling.Load() || (n.missesPeers() && (known.Provisional || known.Joined))
+}
+
+// Incomplete returns the reason why the node should not get clients although it works, or "": it
+// should have peers, and has none.
+func (n *Node) Incomplete() string {
+	switch {
+	case n.discovery == nil || !n.groups.Registered(groups.System):
+	case n.discovery.Rival() != "":
+		return fmt.Sprintf("%s belongs to another cluster, which this node cannot join because it has data of its own", n.discovery.Rival())
+	case n.missesPeers():
+		return fmt.Sprintf("the node should have peers, but has none (%s)", n.discovery.Progress())
+	}
+	return ""
+}
+
+// member implements discovery.Member.
+type member struct{ n *Node }
+
+func (m member) Membership() discovery.Membership {
+	n := m.n
+	s := n.groups.Status(groups.System)
+	x := discovery.Membership{
+		Self: n.cfg.NodeID, Groups: len(n.groups.Data()), Members: s.Addresses, Removed: s.Removed, Voters: len(s.Voters),
+	}
+	if x.Voters > 1 || (n.formed.Load() && n.isCaughtUp()) { // otherwise the claim is not known yet
+		x.Cluster = n.ClusterID()
+	}
+	return x
+}
+
+func (m member) Claim() discovery.Claim {
+	if !m.n.isCaughtUp() {
+		return discovery.Firm
+	}
+	return m.n.claimOnCluster()
+}
+
+func (m member) Missing() (addresses []string) {
+	for _, x := range m.n.management.Cluster().Members {
+		if !x.Running && x.Address != m.n.plan.Address {
+			addresses = append(addresses, x.Address)
+		}
+	}
+	return addresses
+}
+
+func (m member) CatchUp(ctx context.Context) error {
+	n := m.n
+	switch {
+	case n.draining.Load() || n.givingWayTo.Load() != nil:
+		return errors.New("it is stopping")
+	case !n.formed.Load() || n.bootstrapping.Load() || n.loader.pending.Load() != nil:
+		return errForming
+	}
+	_, err := n.groups.CatchUp(ctx, groups.System)
+	return err
+}
+
+func (m member) Add(ctx context.Context, id uint64, address string) error {
+	return m.n.management.Placement.AddMember(ctx, m.n.Name(), api.NewMember{ID: id, Address: address})
+}
+
+func (m member) GiveWay(address string) {
+	if m.n.givingWayTo.CompareAndSwap(nil, &address) {
+		m.n.log.Warn("this new node has found its cluster, and restarts to join it", "at", address)
+		close(m.n.givingWay)
+	}
+}
