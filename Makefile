@@ -256,6 +256,7 @@ endif
 # The default is the families that make test runs.
 FOR ?= amqp091go goamqp pika amqplib rhea page ldap mosquitto-clients
 NEEDS_witness := ip:iproute2 nsenter:util-linux haproxy:haproxy
+NEEDS_operator := ip:iproute2 nsenter:util-linux openssl:openssl
 NEEDS_haproxy := $(NEEDS_witness) openssl:openssl
 NEEDS_cost := valgrind:valgrind
 NEEDS_all := etcd:etcd-server strace:strace promtool:prometheus openssl:openssl
