@@ -30,7 +30,9 @@ var tails = []string{".Granted", ".Given", ".Crashed", ".Waited", ".Annotations.
 	".Copy", ".MoveOf", ".Phase", ".Imported.Section", ".Imported.Object", ".Imported.Part", ".Imported.Item", ".Staged", ".Lenient",
 	".FirstID", ".Record", ".Moving", ".Halted", ".Relaxes", ".OwnAtLoss", ".PulledAtLoss",
 	headerTimeout, ".Cache", ".KeysAfter", ".Protocol", ".Stretched", ".Slow",
-	".Principal", ".Quotas.ParkedSessions", ".Quotas.Wills", ".Quotas.WillBytes", ".Quotas.Retained", ".Quotas.RetainedBytes"}
+	".Principal", ".Quotas.ParkedSessions", ".Quotas.Wills", ".Quotas.WillBytes", ".Quotas.Retained", ".Quotas.RetainedBytes",
+	".Rivals",
+}
 
 // headerTimeout names the header's optional field Timeout, as opposed to a consumer's mandatory
 // one.

@@ -1,7 +1,6 @@
 package core
 
 import (
-	"cmp"
 	"strings"
 
 	"github.com/RaduBerinde/btreemap"
@@ -59,7 +58,11 @@ func (m *Machine) publishAndRetain(h *channel, p *publication) bool {
 	}
 	// A publisher without confirms cannot be told of a limit. Its message still reaches the present
 	// subscribers, and deletes the retained one, which would be out of date.
-	nack, incident := m.checkRetainedLimits(h.session, &row, cmp.Or(old, keyed))
+	replaced := old
+	if old == nil && keyed != nil && len(keyed.Rivals) == 0 {
+		replaced = keyed
+	}
+	nack, incident := m.checkRetainedLimits(h.session, &row, replaced)
 	if nack != "" && h.Confirm {
 		m.observeStopped(h, x, p.loc, IncidentRefused, incident)
 		m.dropParts(h)
@@ -70,7 +73,7 @@ func (m *Machine) publishAndRetain(h *channel, p *publication) bool {
 		return false
 	}
 	if keyed != nil {
-		m.unretain(keyed)
+		m.addRival(keyed, name)
 	}
 	if row.Body > 0 && nack == "" {
 		m.observeUnretained(old, IncidentDeleted, textReplaced)
@@ -161,7 +164,8 @@ func (m *Machine) scanByKey(q *queue, x *subscription) (done bool) {
 		}
 		advanced = true
 		m.steps += stepsSession + len(name)
-		if topic.KeyMatches(x.Key, name[keyAt:]) && stored.Version <= x.Newest && !stored.isDue(m.header.Stamp) {
+		current := len(stored.Rivals) == 0 && !stored.isDue(m.header.Stamp)
+		if current && stored.Version <= x.Newest && topic.KeyMatches(x.Key, name[keyAt:]) {
 			m.copyRetained(q, stored, name[keyAt:], x.Name)
 		}
 	}

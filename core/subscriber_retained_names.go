@@ -1,6 +1,9 @@
 package core
 
 import (
+	"crypto/sha256"
+	"encoding/binary"
+	"slices"
 	"strings"
 
 	"github.com/RaduBerinde/btreemap"
@@ -13,7 +16,8 @@ import (
 
 // A retained message is named by its topic. Without feature.ExactTopics it was named by its routing
 // key, which several topics can share. Its topic is in the log, so the leader reads that and proposes
-// the new name. Until then, such a message is matched and replaced by its key.
+// the new name. Until then, such a message is matched by its key. A later retained publish with that
+// key only hides the message, because the two topics may differ.
 
 // byTopic starts the names that have a topic. It sorts after every exchange name, which is UTF-8.
 const byTopic = "\xff"
@@ -36,6 +40,23 @@ func (m *Machine) retainedName(r *message.Record) string {
 		return nameByTopic(string(r.Exchange), m.topicOf(r))
 	}
 	return nameByKey(string(r.Exchange), string(r.RoutingKey))
+}
+
+// rivalsMax bounds the Rivals of a message.
+const rivalsMax = 64
+
+func digestOfName(name string) uint64 {
+	sum := sha256.Sum256([]byte(name))
+	return binary.BigEndian.Uint64(sum[:])
+}
+
+// addRival records that a retained publish, whose topic has the given name, may have replaced x.
+func (m *Machine) addRival(x *storedMessage, name string) {
+	m.steps += len(name) + len(x.Rivals)
+	if digest := digestOfName(name); len(x.Rivals) < rivalsMax && !slices.Contains(x.Rivals, digest) {
+		x.Rivals = append(x.Rivals, digest)
+		m.touch(x)
+	}
 }
 
 // KeyedRetained is a retained message that waits for the leader to read its topic from the log.
@@ -75,7 +96,8 @@ func (x KeyedRetained) Read(record []byte) (*entry.RetainedRead, error) {
 	return &entry.RetainedRead{Vhost: x.Vhost, Name: x.Name, Topic: TopicOf(&r)}, nil
 }
 
-// applyRetainedRead renames a retained message. It ignores one that was renamed or replaced meanwhile.
+// applyRetainedRead renames a retained message, or deletes it if its topic has had a later one. It
+// ignores a message that is renamed or gone.
 func (m *Machine) applyRetainedRead(cmd *entry.RetainedRead) {
 	at, ok := searchVhost(m.vhosts, cmd.Vhost)
 	if !ok || !m.has(feature.ExactTopics) || cmd.Name >= byTopic {
@@ -89,9 +111,15 @@ func (m *Machine) applyRetainedRead(cmd *entry.RetainedRead) {
 	m.steps += stepsObject
 	exchange, _, _ := strings.Cut(cmd.Name, "\n")
 	name := nameByTopic(exchange, cmd.Topic)
-	if older := v.retained.find(name); older != nil { // the vhost had moved to a group whose level was still lower
-		m.unretain(older)
+	other := v.retained.find(name)
+	if slices.Contains(x.Rivals, digestOfName(name)) || (other != nil && other.Version > x.Version) {
+		m.unretain(x)
+		return
 	}
+	if other != nil { // the vhost had moved to a group whose level was still lower
+		m.unretain(other)
+	}
+	x.Rivals = nil
 	v.retained.byName.Delete(x.Name)
 	x.Name = name
 	v.retained.byName.ReplaceOrInsert(name, x)

@@ -26,6 +26,10 @@ type storedMessageRow struct {
 	// Principal is the user to whose quota the message counts. It is "" for a message that was stored
 	// without feature.UserQuotas.
 	Principal string
+
+	// Rivals has the digests of the topics that share the key of a message that is retained under its
+	// key, and that have had a later retained publish. The message is out of date if its topic is one.
+	Rivals []uint64
 }
 
 // storedMessage is a retained message or a will.
@@ -55,8 +59,11 @@ func (x *storedMessageRow) code(c *rowCoder) {
 	if isWill {
 		allocated(&x.Will).code(c)
 	}
-	if c.tail(x.Principal != "") {
+	if c.tail(x.Principal != "" || len(x.Rivals) > 0) {
 		c.str(&x.Principal)
+	}
+	if c.tail(len(x.Rivals) > 0) {
+		c.u64s(&x.Rivals)
 	}
 }
 

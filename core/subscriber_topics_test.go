@@ -257,6 +257,17 @@ func TestARetainedMessageIsServedAndReplacedWhileItsTopicIsUnread(t *testing.T) 
 	}
 }
 
+func TestATopicWithTheSameKeyDoesNotReplaceAnUnreadRetainedMessage(t *testing.T) {
+	w := newTopicWorld(t, 1, feature.ExactTopics.Level()-1)
+	w.d.Batch(1, retainTopic("a/1.0", "first"), retainTopic("b/1.0", "second"))
+	w.d.Control(&entry.LevelRaise{Level: entry.Level})
+	w.d.Batch(1, retainTopic("a/1/0", "slashed"), retainTopic("b/1/0", ""))
+	w.d.Restart()
+	w.readTopics(2)
+	got := w.apply(&entry.Subscribe{Ref: firstSubscriber, Subscription: subscriptionOf("#")})
+	w.want("subscribe", got, []string{"own first", "own second", "own slashed"})
+}
+
 func subscriptionOf(filter string) entry.Subscription {
 	return entry.Subscription{Name: filter, Exchange: "amq.topic", Queue: "own", Key: topic.Key(filter)}
 }
