@@ -46,7 +46,7 @@ func (m *Machine) serve() {
 
 // feed hands ready messages to consumers with credit, one each in turn.
 func (m *Machine) feed(q *queue) {
-	if m.fence.Holds() || q.Paused || q.vhost.Phase != entry.CopyServing || (q.vhost.tearingDown() && !m.fansOutAlone()) {
+	if m.fence.Holds() || q.Paused || q.vhost.Phase != entry.CopyServing || (q.vhost.tearingDown() && !m.fansOut()) {
 		return
 	}
 	for q.first != nil && q.ready.len() > 0 {

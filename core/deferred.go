@@ -272,11 +272,12 @@ func (m *Machine) workOff() {
 	for i, total := 0, 0; i < len(vhosts) && total < limit; i++ {
 		v, own := vhosts[(turn+i)%len(vhosts)], 0
 		for at := turn / len(vhosts); len(v.deferred) > 0 && own <= m.budget.slice/len(vhosts); at++ {
-			next := at % len(v.deferred)
+			l, place := v.lines[v.deferred[at%len(v.deferred)]], 0
 			if v.tearingDown() {
-				next = len(v.deferred) - 1
+				l = v.lines[teardownLine]
+				place = max(l.firstTeardown(), 0)
 			}
-			own += m.resumeFirst(v.lines[v.deferred[next]][0])
+			own += place*stepsVisit + m.resumeFirst(l[place])
 		}
 		total += own
 	}
@@ -315,6 +316,7 @@ func (m *Machine) resumeFirst(x *deferredCommand) (steps int) {
 func (m *Machine) endDeferred(x *deferredCommand) {
 	v := x.vhost
 	l := v.lines[x.Session]
+	copy(l[1:], l[:slices.Index(l, x)]) // only fan-outs can be ahead of x
 	l[0] = nil
 	v.lines[x.Session] = l[1:]
 	if len(l) == 1 {

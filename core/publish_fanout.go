@@ -3,6 +3,7 @@ package core
 import (
 	"encoding/binary"
 	"iter"
+	"slices"
 
 	"github.com/understudy-mq/understudy/core/internal/ready"
 	"github.com/understudy-mq/understudy/core/message"
@@ -124,14 +125,16 @@ func (m *Machine) fanOutSlice(x *deferredCommand) (done bool) {
 	return x.Cursor == end
 }
 
-// fansOutAlone reports whether the current work is a fan-out, and the only task of its vhost. Queues
-// may then deliver, because no teardown is half done.
-func (m *Machine) fansOutAlone() bool {
-	if m.resumed == nil || m.resumed.Kind != taskFanOut {
-		return false
-	}
-	return len(m.resumed.vhost.lines[teardownLine]) == 1
+// firstTeardown returns the index of the first task that is not a fan-out, or -1. That task runs
+// before the fan-outs ahead of it. Queues cannot deliver until it ends, and a message with a TTL of 0
+// would expire unseen.
+func (l line) firstTeardown() int {
+	return slices.IndexFunc(l, func(x *deferredCommand) bool { return x.Kind != taskFanOut })
 }
+
+// fansOut reports whether the current work is a fan-out. Queues may then deliver, because no teardown
+// is half done.
+func (m *Machine) fansOut() bool { return m.resumed != nil && m.resumed.Kind == taskFanOut }
 
 // pendingCopy is a message that a fan-out has yet to enqueue in a queue.
 type pendingCopy struct {

@@ -120,13 +120,22 @@ func TestASlicedMessageOutlivesItsPublishersNode(t *testing.T) {
 }
 
 func TestASlicedMessageWithoutTimeToLiveReachesWaitingConsumers(t *testing.T) {
-	d := fanOutDriver(t, table("x-message-ttl", int32(0)))
-	for i := range fanOutQueues {
-		d.Batch(1, &entry.Consume{Ref: anonymous, Queue: nth(i), Tag: nth(i)})
-	}
-	d.Batch(1, publishTo("amq.fanout", "", nil))
-	if got := len(only(tickAndRestart(d), core.EffectDelivered)); got != fanOutQueues {
-		t.Errorf("%d of %d consumers got the message", got, fanOutQueues)
+	for _, tasks := range []int{1, 2} {
+		d := fanOutDriver(t, table("x-message-ttl", int32(0)))
+		d.Control(&entry.NodeUp{Node: 2, Nonce: 8})
+		for i := range fanOutQueues {
+			d.Batch(1, &entry.Consume{Ref: anonymous, Queue: nth(i), Tag: nth(i)})
+		}
+		d.Batch(1, publishTo("amq.fanout", "", nil))
+		if tasks > 1 {
+			d.Control(&entry.NodeDown{Node: 2, Incarnation: 1})
+		}
+		if len(core.Tasks(d.Machine)) < tasks {
+			t.Fatalf("the tasks are %v, want %d", core.Tasks(d.Machine), tasks)
+		}
+		if got := len(only(tickAndRestart(d), core.EffectDelivered)); got != fanOutQueues {
+			t.Errorf("with %d tasks, %d of %d consumers got the message", tasks, got, fanOutQueues)
+		}
 	}
 }
 

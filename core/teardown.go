@@ -8,9 +8,9 @@ import (
 
 // Work that is too large for one command, and must not be seen half done, becomes a task. The
 // command is answered as usual, and leaves the task in its vhost's teardown line (deferred.go).
-// Ticks run the tasks in order, one slice at a time. Until the line is empty, the vhost's other
-// commands wait and its queues deliver nothing. A task belongs to no connection: it always
-// finishes.
+// Ticks run the tasks in order, one slice at a time, but fan-outs last. Until the line is empty, the
+// vhost's other commands wait and its queues deliver nothing. A task belongs to no connection: it
+// always finishes.
 
 // teardownLine is the id of the line in which a vhost's unfinished teardowns wait. It sorts last,
 // and no session has it.
