@@ -94,6 +94,7 @@ var policyKeys = []policyKey{
 	{key: "delayed-retry-min", argument: "x-delayed-retry-min", check: checkTime, since: feature.RetryPolicies},
 	{key: "delayed-retry-max", argument: "x-delayed-retry-max", check: checkTime, since: feature.RetryPolicies},
 	{key: "alternate-exchange", argument: argumentAlternate, check: checkText},
+	{key: "mqtt-single-receiver", argument: argumentSingleReceiver, check: checkBool, since: feature.RecordedAttempts},
 	{key: policyTrace, check: checkTrace, since: feature.Tracing},
 	{key: argumentDeduplication, argument: argumentDeduplication, check: checkBool, since: feature.Deduplication},
 	{key: argumentCacheSize, argument: argumentCacheSize, check: checkPositive, since: feature.Deduplication},

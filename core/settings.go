@@ -55,6 +55,7 @@ type settings struct {
 	retryMin       int64
 	retryMax       int64
 	noLocal        string // ArgumentNoLocal
+	singleReceiver bool   // argumentSingleReceiver
 }
 
 // retry selects which requeued messages are delayed: x-delayed-retry-type.
@@ -109,6 +110,8 @@ func settingsOf(t message.Table) settings {
 	s.singleActive = single == true
 	s.deduplicates = asksForDeduplication(t) && kind != queueTypeStream
 	s.noLocal = text(t, ArgumentNoLocal)
+	receiver, _ := t.Get(argumentSingleReceiver)
+	s.singleReceiver = receiver == true
 	if kind == queueTypeStream {
 		s.ofStream(t)
 	}

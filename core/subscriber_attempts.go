@@ -109,8 +109,11 @@ func (h *channel) describeAttempts(x *SubscriberState) {
 	}
 }
 
-// staysWithClient reports whether a shared queue's delivery was sent at QoS 2. Its client may have
-// the message, so no other client must get it.
+// argumentSingleReceiver makes a shared queue prefer the loss of a QoS 2 message to a second receiver.
+const argumentSingleReceiver = "x-mqtt-single-receiver"
+
+// staysWithClient reports whether a delivery was sent at QoS 2 from a shared queue with
+// argumentSingleReceiver. Its client may have the message, so no other client must get it.
 func (h *channel) staysWithClient(tag uint64) bool {
 	begun := h.begun()
 	at, ok := searchAttempt(begun, tag)
@@ -118,7 +121,7 @@ func (h *channel) staysWithClient(tag uint64) bool {
 		return false
 	}
 	q := h.session.vhost.queueByID(h.flight.Get(tag).Queue)
-	return q != nil && q.Owner == 0
+	return q != nil && q.Owner == 0 && q.set.singleReceiver
 }
 
 // resendOrphans repeats the begun deliveries whose consumer has ended, such as that of a shared

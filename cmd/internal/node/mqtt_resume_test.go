@@ -208,7 +208,8 @@ func TestAnMQTTRepeatThatNoLongerFitsFreesItsPacketId(t *testing.T) {
 
 func TestASharedQoS2DeliveryThatWasSentGoesToNoOtherClient(t *testing.T) {
 	withMQTT(t, nil, func(t *testing.T, n *Node) {
-		const policy = `{"pattern":"share","definition":{"dead-letter-exchange":"","dead-letter-routing-key":"dead"}}`
+		const policy = `{"pattern":"share",
+			"definition":{"mqtt-single-receiver":true,"dead-letter-exchange":"","dead-letter-routing-key":"dead"}}`
 		nodetest.Call(t, n, "PUT", "/api/queues/%2F/dead", `{"durable":true}`, 201)
 		nodetest.Call(t, n, "PUT", "/api/policies/%2F/p", policy, 201)
 		const lasting = "\x11\x00\x00\x00\x05"
@@ -233,6 +234,17 @@ func TestASharedQoS2DeliveryThatWasSentGoesToNoOtherClient(t *testing.T) {
 				t.Errorf("%s: the dead letter is %q", x.topic, got)
 			}
 		}
+	})
+}
+
+func TestASharedQoS2DeliveryOutlivesItsWorkerByDefault(t *testing.T) {
+	withMQTT(t, nil, func(t *testing.T, n *Node) {
+		first := openMQTT(t, n, mqtttest.Options{}).Subscribe("$share/g/t", 2).Want("SUBACK 02")
+		publishAll(t, n, mqtttest.Message{Topic: "t", QoS: 2, Payload: "sent"})
+		first.Want("t q2 #1 sent")
+		second := openMQTT(t, n, mqtttest.Options{}).Subscribe("$share/g/t", 2).Want("SUBACK 02")
+		wantSuccess(t, first.Close())
+		second.Want("t q2 #1 sent")
 	})
 }
 
