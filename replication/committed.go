@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"go.etcd.io/raft/v3"
+	pb "go.etcd.io/raft/v3/raftpb"
 )
 
 // inquiryTicks is the time after which an unanswered read-index request is presumed lost, and
@@ -87,6 +88,25 @@ func (g *Group) beginRound() {
 	q.begun = g.ticks
 	q.round++
 	g.raw.ReadIndex(binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(nil, q.life), q.round))
+}
+
+// answerVoter answers a follower's request for the read index without a round, if the two nodes are a
+// majority, and reports whether it has done so. The follower ignores the answer if it knows a later term.
+func (g *Group) answerVoter(from uint64, request *pb.Message) bool {
+	if g.lead == nil {
+		return false
+	}
+	g.noteWaiting(from, waitsAfterRead)
+	status := g.raw.BasicStatus() // g.lead can be outdated until the next Ready
+	majority := len(g.members.raft.GetVoters()) <= 3 && !g.members.joint() && g.members.voter(from) && g.members.voter(g.env.self)
+	if !majority || status.RaftState != raft.StateLeader || status.GetTerm() != g.lead.term {
+		return false
+	}
+	g.sendRaft(&pb.Message{
+		Type: pb.MsgReadIndexResp.Enum(), From: new(g.env.self), To: new(from), Term: new(g.lead.term),
+		Index: new(status.GetCommit()), Entries: request.GetEntries(),
+	})
+	return true
 }
 
 func (g *Group) knowsCommitted() bool { return g.lead == nil || g.lead.ready }

@@ -98,6 +98,7 @@
 //
 //	unsynced       the memory class
 //	relaxed        the confirmed class
+//	thrift         delaying the messages to followers that no client waits for
 //	doubt          replicas that may have lost acknowledged entries
 //	clock          the timestamps of a group's entries
 //	clocks         the nodes' clocks, and the time on which they agree

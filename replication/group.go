@@ -439,11 +439,15 @@ func (g *Group) receiveRaft(from uint64, m *pb.Message) {
 	case pb.MsgTimeoutNow:
 		g.loss.handedOver = m.GetTerm()
 	case pb.MsgReadIndex:
-		if !g.knowsCommitted() {
-			return // the follower repeats its request
+		if !g.knowsCommitted() || g.answerVoter(from, m) {
+			return // without an answer, the follower repeats its request
+		}
+	case pb.MsgAppResp, pb.MsgHeartbeatResp:
+		if g.lead != nil {
+			g.noteAnswer(from)
 		}
 	case pb.MsgReadIndexResp:
-		if g.remote() && len(m.GetEntries()) == 1 { // Raft takes responses from known members only
+		if g.remote() && len(m.GetEntries()) == 1 && m.GetTerm() >= g.term { // Raft takes responses from known members only
 			g.roundEnded(raft.ReadState{Index: m.GetIndex(), RequestCtx: m.GetEntries()[0].GetData()})
 			return
 		}
@@ -531,6 +535,10 @@ func (g *Group) ready(rd raft.Ready) {
 	for _, s := range rd.ReadStates {
 		g.roundEnded(s)
 	}
+	send := g.sendRaft
+	if g.lead != nil {
+		send = g.sendThriftily
+	}
 	var unreachable uint64
 	var voteRequests []*pb.Message
 	for _, m := range rd.Messages {
@@ -545,7 +553,7 @@ func (g *Group) ready(rd raft.Ready) {
 			}
 			if m.GetType() == pb.MsgVote {
 				voteRequests = append(voteRequests, m)
-			} else if !g.sendRaft(m) && m.GetType() == pb.MsgApp {
+			} else if !send(m) && m.GetType() == pb.MsgApp {
 				unreachable = m.GetTo()
 			}
 		}

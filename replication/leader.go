@@ -50,6 +50,7 @@ type leadership struct {
 	// relaxed. While entries <= sincePromise, no such entry is unapplied.
 	sincePromise int
 	replays      replays
+	thrift       thrift
 
 	// tickStamp is the timestamp of the Tick that is waiting to be applied, or 0. No other Tick is
 	// proposed until an entry with at least this timestamp is applied.
@@ -80,6 +81,7 @@ type arrival struct {
 
 func (g *Group) startLeading() {
 	g.lead = &leadership{term: g.term, since: g.env.mono(), nodes: map[uint64]*intake{}}
+	g.lead.thrift.followers = map[uint64]*recipient{}
 	g.submits.leads.Store(true)
 	g.inheritRetained()
 	if !g.standby {
@@ -133,6 +135,7 @@ func (g *Group) takeForward(from uint64, f forward) {
 		}
 		return
 	}
+	g.noteWaiting(from, waitsAfterBatch)
 	n.next++
 	n.told = 0
 	l.pending = append(l.pending, arrival{from, f})
@@ -286,6 +289,7 @@ func (g *Group) propose(data []byte) error {
 	err := g.raw.Propose(dataToCome)
 	if err == nil {
 		g.proposed = append(g.proposed, data)
+		g.lead.thrift.relaxed = g.last.relaxes && g.isRelaxed(data)
 	}
 	return err
 }

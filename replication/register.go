@@ -221,6 +221,7 @@ func (g *Group) pump() {
 		g.beginRound()
 	}
 	if g.lead != nil {
+		g.sendDelayed()
 		g.proposeTick()
 		g.packReplays()
 		g.pack()

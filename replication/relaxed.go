@@ -59,8 +59,12 @@ func (g *Group) needsSync(e *pb.Entry) bool {
 	if !g.syncing.unsynced || changesMembers(e) {
 		return true
 	}
+	return !g.syncing.memory && !g.isRelaxed(e.GetData())
+}
+
+func (g *Group) isRelaxed(data []byte) bool {
 	isRelaxed := g.env.opts.Codec.IsRelaxed
-	return !g.syncing.memory && (isRelaxed == nil || !isRelaxed(e.GetData()))
+	return isRelaxed != nil && isRelaxed(data)
 }
 
 // lossWatch is the evidence from which a new leader decides whether it reports a possible loss. A
