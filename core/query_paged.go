@@ -28,8 +28,13 @@ func (p *Place) Ended() bool { return p.ended }
 // Queues lists up to limit of a vhost's queues, the oldest first; none for a vhost that the group
 // does not have.
 func (m *Machine) Queues(vhost string, at *Place, limit int) []QueueInfo {
+	return m.AppendQueues([]QueueInfo{}, vhost, at, limit)
+}
+
+// AppendQueues is Queues for a caller that reuses its list.
+func (m *Machine) AppendQueues(list []QueueInfo, vhost string, at *Place, limit int) []QueueInfo {
 	part := next(at, m.queuesOf(vhost), limit)
-	list := make([]QueueInfo, 0, len(part))
+	list = slices.Grow(list, len(part))
 	for _, q := range part {
 		if !q.gone && !isReplies(q.Name) {
 			list = append(list, q.info())

@@ -67,6 +67,8 @@ func valuesFor(t *testing.T, parameter reflect.Type, isVhost bool) (values []ref
 		return []reflect.Value{reflect.ValueOf("/"), reflect.ValueOf("v")}
 	case parameter.Kind() == reflect.Func:
 		return []reflect.Value{reflect.MakeFunc(parameter, func([]reflect.Value) []reflect.Value { return nil })}
+	case parameter == reflect.TypeFor[[]core.QueueInfo]():
+		return []reflect.Value{reflect.Zero(parameter)}
 	case parameter.Kind() == reflect.Pointer:
 		return []reflect.Value{reflect.New(parameter.Elem())}
 	}

@@ -56,14 +56,27 @@ func (c *Cluster) sampleVhost(stamp int64, p *pace, vhost string) {
 	}
 	c.meter.Note(stamp, rates.Vhost(group, vhost),
 		slices.Concat(rates.TotalCounts(v.Ready, v.Unacknowledged), rates.VhostCounts(&all), rates.ChurnCounts(&all)))
-	each(c, p, vhost, listQueues, vhost, rowsAtOnce, func(part []core.QueueInfo) {
-		for _, q := range part {
-			counts := rates.QueueCounts(&q.Counters)
-			c.meter.Note(stamp, rates.Queue(group, vhost, q.Name),
-				append(rates.TotalCounts(uint64(q.Ready), uint64(q.Unacknowledged)), counts[:]...))
-		}
-	})
+	c.sampleQueuesOf(stamp, p, group, vhost)
 	for _, x := range c.exchanges(p, vhost) {
 		c.meter.Note(stamp, rates.Exchange(group, vhost, x.Name), rates.ExchangeCounts(&x.Counters))
+	}
+}
+
+// sampleQueuesOf allocates nothing for each queue. A node with many idle ones would otherwise never
+// be quiet enough to return its free memory.
+func (c *Cluster) sampleQueuesOf(stamp int64, p *pace, group uint64, vhost string) {
+	var part []core.QueueInfo
+	var counts []rates.Count
+	for at := (core.Place{}); !at.Ended(); c.beforePortion(p) {
+		if !c.groups.View(group, func(m *core.Machine) { part = m.AppendQueues(part[:0], vhost, &at, rowsAtOnce) }) {
+			return
+		}
+		for i := range part {
+			q := &part[i]
+			traffic := rates.QueueCounts(&q.Counters)
+			counts = append(counts[:0], rates.TotalCounts(uint64(q.Ready), uint64(q.Unacknowledged))...)
+			counts = append(counts, traffic[:]...)
+			c.meter.Note(stamp, rates.Queue(group, vhost, q.Name), counts)
+		}
 	}
 }

@@ -24,10 +24,12 @@ const (
 	// releasePercent is how much must be allocated, in percent of the live heap, before free memory is
 	// returned to the operating system again.
 	releasePercent = 10
-	// A node is quiet if it allocates less than quietBytes in quietSpan. A shorter lull must not
-	// count: the next burst would wait for its pages.
-	quietBytes = 2 << 20
-	quietSpan  = 20 * time.Second
+	// A node is quiet if it allocates less than quietBytes in quietSpan, plus quietPercent of its live
+	// heap for the upkeep of idle clients. A shorter lull must not count: the next burst would wait for
+	// its pages.
+	quietBytes   = 3 << 20
+	quietPercent = 3
+	quietSpan    = 20 * time.Second
 )
 
 // SampleHeapRarely sets the heap profiler to one sample every 4 MiB, unless GODEBUG sets a rate. At
@@ -86,7 +88,8 @@ type quiet struct{ before, released uint64 }
 // releases reports whether to release memory now: the node allocates little, and has allocated
 // enough since the last release to justify a collection.
 func (q *quiet) releases(allocated, live uint64) bool {
-	due := allocated-q.before < quietBytes && allocated-q.released > max(2*quietBytes, live*releasePercent/100)
+	isQuiet := allocated-q.before < quietBytes+live*quietPercent/100
+	due := isQuiet && allocated-q.released > max(2*quietBytes, live*releasePercent/100)
 	if q.before = allocated; due {
 		q.released = allocated
 	}

@@ -38,12 +38,12 @@ func TestCollectionsAreNoticedRepeatedly(t *testing.T) {
 func TestMemoryIsReleasedOnceAfterWorkAndNeverDuringIt(t *testing.T) {
 	var q quiet
 	var at []uint64
-	for _, allocated := range []uint64{100, 200, 202, 203, 203, 204, 210, 211, 213, 214} {
+	for _, allocated := range []uint64{100, 200, 207, 212, 213, 214, 222, 223, 230, 231} {
 		if q.releases(allocated<<20, 100<<20) {
 			at = append(at, allocated)
 		}
 	}
-	if want := []uint64{203, 214}; !slices.Equal(at, want) {
+	if want := []uint64{212, 223}; !slices.Equal(at, want) {
 		t.Errorf("released at %v MiB, want %v", at, want)
 	}
 }
