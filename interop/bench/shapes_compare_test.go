@@ -91,7 +91,7 @@ func rabbitTargets(rabbits []*harness.RabbitMQ, wrap []string) []shapeTarget {
 
 // understudyTarget starts a cluster whose default vhost has the durability class.
 func understudyTarget(t *testing.T, size int, wrap []string, class string) shapeTarget {
-	c := harness.Start(t, harness.Options{Nodes: size, Direct: true, Wrap: always(wrap)})
+	c := harness.Start(t, harness.Options{Nodes: size, Direct: true, Wrap: always(wrap), FrontEnds: true})
 	if class != "durable" {
 		must(t, c.Node(1).Put(t.Context(), "/api/global-parameters/placement", fmt.Sprintf(`{"value":{"default":{"sync":%q}}}`, class)))
 	}
@@ -107,7 +107,23 @@ func understudyTarget(t *testing.T, size int, wrap []string, class string) shape
 	if *atFollower {
 		id = id%size + 1
 	}
+	addIdleSessions(t, c.Node(id))
 	return shapeTarget{name: "Understudy, `" + class + "`", url: c.Node(id).URL()}
+}
+
+// addIdleSessions connects a shovel and a persistent MQTT client, which must not slow the shapes.
+func addIdleSessions(t *testing.T, n *harness.Node) {
+	const shovel = `{"value":{"src-uri":"amqp://","src-queue":"idle.from","dest-uri":"amqp://","dest-queue":"idle.to"}}`
+	must(t, n.Put(t.Context(), "/api/parameters/shovel/%2F/idle", shovel))
+	harness.Eventually(t, func(ctx context.Context) error {
+		list, err := n.Command(ctx, "shovels", "list")
+		if err == nil && !strings.Contains(list, "running") {
+			err = fmt.Errorf("the shovel is not running:\n%s", list)
+		}
+		return err
+	})
+	_, err := mqttSession{id: "idle", receiveMaximum: 10}.open(t, n.MQTT, "idle")
+	must(t, err)
 }
 
 // shapeTable measures the shapes on the targets and on a null broker, and returns a Markdown table.
