@@ -269,6 +269,7 @@ func (a *audit) indexes(v *vhost) {
 	rejecting := 0
 	deadLettering := 0
 	streams := 0
+	namedReaders := 0
 	byHeaders := 0
 	delaying := 0
 	consumers := 0
@@ -279,6 +280,9 @@ func (a *audit) indexes(v *vhost) {
 		rejecting += count(q.rejects())
 		deadLettering += count(q.set.deadLetters)
 		streams += count(q.stream != nil)
+		for c := range q.consumers.all() {
+			namedReaders += count(q.stream != nil && c.channel.session.named() && c.channel.session.attached())
+		}
 		consumers += q.consumers.len()
 		replies += count(isReplies(q.Name))
 		ready += uint64(q.ready.len())
@@ -306,6 +310,7 @@ func (a *audit) indexes(v *vhost) {
 	same(a, v.ready, ready, "ready messages")
 	same(a, v.unacked, unacked, "unacknowledged messages")
 	same(a, v.streams, streams, "streams")
+	same(a, v.namedReaders, namedReaders, "named readers of streams")
 	same(a, v.deadLettering, deadLettering, "queues that dead-letter")
 	same(a, v.byHeaders, byHeaders, "bindings by headers")
 	same(a, v.delaying, delaying, "exchanges that delay")

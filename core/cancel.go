@@ -63,6 +63,9 @@ func (m *Machine) removeConsumer(c *consumer) {
 	delete(q.vhost.consumer, c.Number)
 	q.vhost.lastConsumer = nil
 	m.use(q)
+	if q.consumers.len() <= 1 {
+		m.shrinkReserve(q)
+	}
 	if !c.Claim { // a lost connection's consumer is not in byTag, and a new one may have its tag
 		delete(c.channel.byTag, c.Tag)
 		if q.stream != nil && !c.channel.Dead { // on a dead channel, stopChannel has already told the node

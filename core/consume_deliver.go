@@ -91,6 +91,9 @@ func (m *Machine) taken(q *queue, r *ready.Ref) {
 	} else if q.set.maxBytes != none {
 		q.bodies -= q.bodyOf(r)
 	}
+	if m.header.Relaxes {
+		m.drawReserve(q, r)
+	}
 	m.touchInline(q, &q.meta)
 }
 
@@ -142,6 +145,7 @@ func (m *Machine) deliver(q *queue, c *consumer) {
 	if e := m.emit(h.session, EffectDelivered, h.Number); e != nil {
 		e.Name, e.Tag, e.NoAck, e.Windowed = c.Tag, tag, c.NoAck, c.windowed()
 		m.describe(e, q, &r)
+		e.Unsynced = e.Unsynced && !h.session.leavesNoTrace(e)
 	}
 }
 

@@ -84,6 +84,7 @@ type Effect struct {
 	NoAck       bool // the client does not settle the delivery; entry.Written does
 	Active      bool // for EffectActive: this is now the single active consumer
 	Windowed    bool // the consumer has no prefetch limit, so entry.Written gives it new credit
+	Unsynced    bool // the client must not see the effect before the next EffectSynced
 	Channel     uint16
 	Count       uint32
 	Messages    uint32
@@ -100,6 +101,11 @@ type Effect struct {
 	Text        string
 	Status      *SessionStatus
 	Content
+}
+
+// answersNode reports whether an effect without a session is only for the node e.Node.
+func (e *Effect) answersNode() bool {
+	return e.Command == entry.KindAttach || e.Kind == EffectTopology || e.Kind == EffectSynced
 }
 
 // Content says where a message's content is.

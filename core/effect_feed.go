@@ -133,7 +133,7 @@ func (f *Feeds) move(m *Machine, fx *Effects) {
 	}
 	divide(&fx.List, fx.begun, &f.others.List, func(e *Effect) (stays, goes bool) {
 		switch {
-		case e.Session == 0 && e.Command != entry.KindAttach && e.Kind != EffectTopology: // for every node
+		case e.Session == 0 && !e.answersNode(): // for every node
 			return fx.Node == f.Self, e.Kind == EffectLink
 		case e.Kind == EffectAttached:
 			f.brief(m.node(e.Node), fx)

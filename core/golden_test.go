@@ -31,7 +31,7 @@ var tails = []string{".Granted", ".Given", ".Crashed", ".Waited", ".Annotations.
 	".FirstID", ".Record", ".Moving", ".Halted", ".Relaxes", ".OwnAtLoss", ".PulledAtLoss",
 	headerTimeout, ".Cache", ".KeysAfter", ".Protocol", ".Stretched", ".Slow",
 	".Principal", ".Quotas.ParkedSessions", ".Quotas.Wills", ".Quotas.WillBytes", ".Quotas.Retained", ".Quotas.RetainedBytes",
-	".Rivals",
+	".Rivals", ".Overdrawn", ".ReserveLeft", ".ReserveSize", ".ReserveStamp",
 }
 
 // headerTimeout names the header's optional field Timeout, as opposed to a consumer's mandatory

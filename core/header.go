@@ -17,6 +17,8 @@ type headerRow struct {
 	Timeout    int64  // the default acknowledgement timeout in ms; 0 for consumerTimeout
 
 	Quotas entry.Quotas // a zero field selects its default
+
+	Overdrawn bool // a queue has renewed its reserve since the last synced entry; see node_reserve.go
 }
 
 type header struct {
@@ -35,8 +37,8 @@ func (h *headerRow) code(c *rowCoder) {
 	c.u64(&h.Chunks)
 	c.u64(&h.Level)
 	hasQuotas := h.Quotas != entry.Quotas{}
-	if c.tail(h.Predates || h.Relaxes || h.Timeout != 0 || hasQuotas) {
-		c.booleans(&h.Predates, &h.Relaxes)
+	if c.tail(h.Predates || h.Relaxes || h.Overdrawn || h.Timeout != 0 || hasQuotas) {
+		c.booleans(&h.Predates, &h.Relaxes, &h.Overdrawn)
 	}
 	if c.tail(h.Timeout != 0 || hasQuotas) {
 		c.i64(&h.Timeout)

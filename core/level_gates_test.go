@@ -148,6 +148,10 @@ var gateProbes = map[string]func(*testing.T, *coretest.Driver) any{
 		retainAs(d, connectDevice(t, d, "u", "c", 0), "a", "b")
 		return retainedCount(d)
 	},
+	"a message is flagged": func(_ *testing.T, d *coretest.Driver) any {
+		fresh, total := unflagged(d.Machine)
+		return len(fresh) < total
+	},
 	"number of retained messages after a deletion": func(t *testing.T, d *coretest.Driver) any {
 		retainAs(d, connectDevice(t, d, "u", "c", 0), "a")
 		d.Batch(1, deletionOf(searchRetained(t, d, "a", 1)[0]))

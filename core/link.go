@@ -195,7 +195,7 @@ func (m *Machine) passes(k entry.Kind) bool {
 	case m.fence == &m.muted:
 		return false
 	}
-	return k == entry.KindNodeUp || k == entry.KindNodeDown || k == entry.KindLeaderUp
+	return k == entry.KindNodeUp || k == entry.KindNodeDown || k == entry.KindLeaderUp || k == entry.KindSyncPoint
 }
 
 // applyFenced is applyNext for a fenced group. It refuses attaches, and ignores other commands that

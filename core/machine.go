@@ -124,6 +124,7 @@ type current struct {
 	fx        *Effects
 	fence     *Fence     // of the cluster that wrote the entry
 	replaying bool       // the entry was replicated from a primary
+	relaxed   bool       // the entry may be applied before it is synced, and feature.SyncPoints applies
 	muted     Fence      // the fence for a standby's own entries, which must not change replicated state
 	nowhere   Effects    // discards the effects of replayed entries
 	replayed  *Effects   // receives the trace steps of a replayed entry
@@ -258,6 +259,7 @@ func (m *Machine) run(index uint64, data []byte, r entry.Reader, fx *Effects) (e
 		m.header.Stamp = r.Stamp
 		m.touch(&m.header)
 	}
+	m.beginEntry(r.Relaxed())
 	m.wary = len(m.behind) > 0 || m.overShare(m.busy)
 	m.letters = letterWork{}
 	for b, ok := r.Next(); ok; b, ok = r.Next() {
@@ -403,6 +405,8 @@ func (m *Machine) apply(cmd entry.Command) {
 		m.applyLevelRaise(x)
 	case *entry.Relax:
 		m.applyRelax(x)
+	case *entry.SyncPoint:
+		m.applySyncPoint()
 	case *entry.ConsumerTimeout:
 		m.applyConsumerTimeout(x)
 	case *entry.Quotas:

@@ -11,8 +11,8 @@ import (
 // A group of the durability class "confirmed" applies relaxed entries before they are synced, so a
 // loss of power can undo deliveries that clients have seen. replication/DESIGN.md has the protocol.
 
-// lossRow has a vhost's last message numbers at the time of its group's latest possible loss. A
-// lost entry may have delivered any message up to them.
+// lossRow has a vhost's last message numbers at the time of its group's latest possible loss without
+// feature.SyncPoints. A lost entry may have delivered any message up to them.
 type lossRow struct{ OwnAtLoss, PulledAtLoss uint64 }
 
 func (r *lossRow) code(c *rowCoder) {
@@ -21,13 +21,16 @@ func (r *lossRow) code(c *rowCoder) {
 }
 
 // Relaxes reports whether the group has the durability class "confirmed", and whether its next
-// entry may be relaxed. An entry may not be relaxed while a named session could get effects from it.
+// entry may be relaxed. That is not so while a named session could see the entry before its sync.
 func (m *Machine) Relaxes() (class, now bool) {
 	if !m.header.Relaxes {
 		return false, false
 	}
-	namedAttached := func(v *vhost) bool { return len(v.byKey) != v.detached }
-	return true, len(m.behind) == 0 && !slices.ContainsFunc(m.vhosts, namedAttached)
+	exposed := func(v *vhost) bool { return len(v.byKey) != v.detached }
+	if m.has(feature.SyncPoints) {
+		exposed = func(v *vhost) bool { return v.namedReaders > 0 } // streams are read without effects
+	}
+	return true, len(m.behind) == 0 && !slices.ContainsFunc(m.vhosts, exposed)
 }
 
 func (m *Machine) applyRelax(x *entry.Relax) {
@@ -37,25 +40,35 @@ func (m *Machine) applyRelax(x *entry.Relax) {
 	}
 }
 
-// applyPossibleLoss flags all present messages as redelivered. It also ends every registration: a
-// client could otherwise acknowledge a lost delivery whose tag now belongs to another message.
+// applyPossibleLoss flags the messages that lost entries can have delivered. It also ends every
+// registration: a client could otherwise acknowledge a lost delivery whose tag now belongs to another
+// message.
 func (m *Machine) applyPossibleLoss() {
 	if !m.header.Relaxes {
 		return
 	}
 	for _, v := range m.vhosts {
-		if v.suspended() { // a suspended vhost delivers nothing, and the entry that suspended it was synced
-			continue
+		if !v.suspended() { // a suspended vhost delivers nothing, and the entry that suspended it was synced
+			m.flagAfterLoss(v)
 		}
-		v.OwnAtLoss = v.Messages
-		if v.pulls != nil {
-			v.PulledAtLoss = v.pulls.Pulled
-		}
-		m.touch(v)
 	}
 	for _, n := range m.nodes {
 		m.markDown(n)
 	}
+}
+
+func (m *Machine) flagAfterLoss(v *vhost) {
+	if m.has(feature.SyncPoints) {
+		for q := range v.queues.all() {
+			m.flagReserve(q)
+		}
+		return
+	}
+	v.OwnAtLoss = v.Messages
+	if v.pulls != nil {
+		v.PulledAtLoss = v.pulls.Pulled
+	}
+	m.touch(v)
 }
 
 // redelivered reports whether a message may have been delivered before.

@@ -66,6 +66,8 @@ type queueRow struct {
 	reportAccess
 
 	KeysAfter uint64 // a purge has voided the deduplication keys of the messages up to this number
+
+	reserveRow
 }
 
 // queue is a classic queue, a quorum queue or a stream.
@@ -79,7 +81,6 @@ type queue struct {
 	// Invariant: a message's field atQueue is its index here.
 	delayed []*delayed
 
-	configured bool
 	chosen
 	vhost *vhost
 
@@ -93,7 +94,15 @@ type queue struct {
 	kind   QueueKind
 	trims  bool // it drops messages when it is too full
 	counts bool // clients see how many deliveries failed
-	timer  timer
+
+	configured bool
+
+	// waiting is set while the queue is in Machine.waiting.
+	//
+	// Invariant: unset between entries.
+	waiting bool
+
+	timer timer
 
 	// ready has the messages that can be delivered, in one lane for each priority.
 	//
@@ -159,17 +168,12 @@ type queue struct {
 	// Invariant: the number of the queue's bindings that have arguments.
 	bindingsWithArguments int32
 
-	scans []*subscription // subscriptions that still get retained messages, by name
-
-	// waiting is set while the queue is in Machine.waiting.
-	//
-	// Invariant: unset between entries.
-	waiting bool
-
 	// heldBack is for listings, and starts from 0 after a restart.
 	//
 	// Invariant: the number of dead letters in delayed that have overBudget set.
 	heldBack int32
+
+	scans []*subscription // subscriptions that still get retained messages, by name
 
 	counters QueueCounters
 }
@@ -205,7 +209,8 @@ func (q *queueRow) code(c *rowCoder) {
 	fragmented := q.milestones != milestones{}
 	marked := q.reportAccess != reportAccess{}
 	voided := q.KeysAfter != 0
-	if !c.tail(q.Paused || q.Behind || named || fragmented || marked || voided || q.Stretched) {
+	reserved := q.reserveRow != reserveRow{}
+	if !c.tail(q.Paused || q.Behind || named || fragmented || marked || voided || q.Stretched || reserved) {
 		return // keeps the row format of version 0.1.0
 	}
 	c.booleans(&q.Paused, &q.Behind, &named, &fragmented, &marked, &voided, &q.Stretched)
@@ -222,6 +227,9 @@ func (q *queueRow) code(c *rowCoder) {
 	}
 	if voided {
 		c.u64(&q.KeysAfter)
+	}
+	if c.tail(reserved) {
+		q.reserveRow.code(c)
 	}
 }
 

@@ -88,6 +88,7 @@ func (d *description) object(o object) {
 		row := x.queueRow
 		row.Owner, row.Maker = 0, 0
 		row.Used, row.Behind = 0, false // elections and restarts set these in a paused vhost too
+		row.reserveRow = reserveRow{}
 		d.add(encoded(&row), d.name(x.Owner), d.name(x.Maker), *x.set)
 		x.ready.each(func(r ready.Ref) { d.add(x.Name, d.message(r)) })
 		x.notes.Each(func(n ready.Note) { d.add(x.Name, n) })

@@ -203,8 +203,10 @@ func TestAMoveDropsNoMessageByALimit(t *testing.T) {
 func TestMessagesThatALossHasFlaggedStayFlaggedAfterAMove(t *testing.T) {
 	for _, fragments := range []entry.Fragments{"", entry.FragmentsIn(1, 2)} {
 		from, to := started(t), coretest.New(t)
-		from.Batch(1, &entry.QueueDelete{Ref: ref, Name: "q"}, &entry.QueueDeclare{Ref: ref, Name: "q", Durable: true}, publish("1"))
-		from.Control(&entry.Relax{On: true}, entry.PossibleLoss())
+		from.Batch(1, &entry.QueueDelete{Ref: ref, Name: "q"}, &entry.QueueDeclare{Ref: ref, Name: "q", Durable: true}, publish("0"))
+		from.Control(&entry.Relax{On: true})
+		from.Batch(1, &entry.Get{Ref: ref, Queue: "q"}, &entry.Settle{Ref: ref, Multiple: true}, publish("1"))
+		from.Control(entry.PossibleLoss())
 		relocate(from, to, fragments)
 		if list, _, _ := to.Machine.Messages("/", "q", 0, 1); len(list) != 1 || !list[0].Redelivered {
 			t.Errorf("with %d fragments the queue has %+v", fragments.Len(), list)

@@ -114,7 +114,9 @@ func (e *exporter) queues() bool {
 		if q.stream != nil {
 			e.Obstacle = "queue '" + q.Name + "' is a stream, and streams stay in their group"
 		}
-		e.object(&q.queueRow)
+		row := q.queueRow
+		row.reserveRow = reserveRow{} // a reserve concerns only this group's log
+		e.object(&row)
 		e.sessionKey(e.m.session[q.Owner])
 		e.sessionKey(e.m.session[q.Maker])
 		return true

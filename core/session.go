@@ -107,5 +107,6 @@ func (m *Machine) emit(s *session, kind EffectKind, channel uint16) *Effect {
 	e.Session = s.ID
 	e.Epoch = s.Epoch
 	e.Node = s.Node
+	e.Unsynced = m.relaxed && m.mustBeSynced(s, kind)
 	return e
 }

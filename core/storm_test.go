@@ -190,9 +190,12 @@ func (x *storm) entry(node uint64, cmds ...entry.Command) {
 	}
 	x.calm.before(node, cmds)
 	var effects []core.Effect
-	if node == 0 {
+	switch class, _ := x.d.Machine.Relaxes(); {
+	case node == 0:
 		effects = x.d.Control(cmds...)
-	} else {
+	case class && x.d.Index%4 > 0:
+		effects = x.d.Relaxed(node, cmds...)
+	default:
 		effects = x.d.Batch(node, cmds...)
 	}
 	for i := range effects {

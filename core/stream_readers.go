@@ -17,6 +17,9 @@ func (c *consumer) countReader(n int) {
 		return
 	}
 	node := c.channel.session.Node
+	if node != 0 && c.channel.session.named() {
+		c.queue.vhost.namedReaders += n
+	}
 	at := slices.IndexFunc(s.readers, func(x nodeReaders) bool { return x.node == node })
 	if at < 0 {
 		at = len(s.readers)

@@ -142,6 +142,9 @@ type vhost struct {
 	replies       int
 	byHeaders     int
 
+	// namedReaders counts the consumers of streams that belong to attached named sessions.
+	namedReaders int
+
 	// These fields cache the last lookup of each kind.
 	//
 	// Invariant: each is nil, or an object that has not been deleted.

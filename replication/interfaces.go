@@ -67,8 +67,8 @@ type env struct {
 	clocks       *clocks
 	exclude      func(Fault) // stops all groups of the node
 	marks        *syncMarks
-	syncLog      func() error // see Node.SyncLog
-	syncSoon     func()       // schedules a sync of the log
+	syncLog      func() error           // see Node.SyncLog
+	syncSoon     func(memoryClass bool) // schedules a sync of the log
 	cluster      *atomic.Pointer[clusterMembers]
 	snapshots    *openSnapshots
 }

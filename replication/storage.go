@@ -121,7 +121,7 @@ func (g *Group) storageAppend(m *pb.Message) {
 			g.log.Append(w, func() { g.logged(responses) })
 		}
 		if !w.Sync && len(w.Entries) > 0 {
-			g.env.syncSoon()
+			g.env.syncSoon(g.syncing.memory)
 		}
 		return
 	}

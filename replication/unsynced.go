@@ -22,8 +22,10 @@ import (
 // the group and the host's boot in a file.
 
 const (
-	// syncDelay leaves half of the promised 100 ms for the sync itself.
-	syncDelay = 50 * time.Millisecond
+	// memorySyncDelay leaves half of the memory class's 100 ms for the sync itself.
+	memorySyncDelay = 50 * time.Millisecond
+	// relaxedSyncDelay is longer, because relaxed entries promise nothing, and each sync wears a flash disk.
+	relaxedSyncDelay = 95 * time.Millisecond
 	// unsyncedFile is in the log's directory. Its first line is the boot, and each further line has a
 	// group and its mark.
 	unsyncedFile     = "unsynced"
@@ -41,9 +43,10 @@ const (
 
 // syncMarks holds the contents of unsyncedFile. Safe from any goroutine.
 type syncMarks struct {
-	opts  *Options
-	any   atomic.Bool // a group has had the memory or confirmed class in this process
-	armed atomic.Bool // a sync is scheduled
+	opts *Options
+	any  atomic.Bool // a group has had the memory or confirmed class in this process
+
+	memorySync, relaxedSync atomic.Bool // a sync is scheduled after the delay of that name
 
 	mu     sync.Mutex
 	groups map[uint64]syncMark
@@ -109,11 +112,15 @@ func (m *syncMarks) close() error {
 }
 
 // syncSoon schedules a sync of the log, unless one is scheduled.
-func (n *Node) syncSoon() {
-	if n.log != nil && n.marks.armed.CompareAndSwap(false, true) {
-		time.AfterFunc(syncDelay, func() {
+func (n *Node) syncSoon(memoryClass bool) {
+	scheduled, delay := &n.marks.relaxedSync, relaxedSyncDelay
+	if memoryClass {
+		scheduled, delay = &n.marks.memorySync, memorySyncDelay
+	}
+	if n.log != nil && scheduled.CompareAndSwap(false, true) {
+		time.AfterFunc(delay, func() {
 			defer panics.Recover(n.logger, panics.Task, nil)
-			n.marks.armed.Store(false)
+			scheduled.Store(false)
 			_ = n.log.Sync() // the log reports its own failures
 		})
 	}

@@ -14,15 +14,29 @@ func (b *Broker) Dispatch(id uint64, fx *core.Effects) {
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	g.dispatch(fx.List)
+	g.requestSync()
+	for i, s := range g.touched {
+		g.deliver(s)
+		g.touched[i] = nil
+	}
+	g.touched = g.touched[:0]
+}
+
+// dispatch sorts events by their sessions. g.mu is held.
+func (g *group) dispatch(list []Event) {
 	var s *Session // the previous event's session, which saves most lookups
-	for i := 0; i < len(fx.List); i++ {
-		e := &fx.List[i]
+	for i := 0; i < len(list); i++ {
+		e := &list[i]
 		switch e.Kind {
 		case core.EffectAttached:
 			g.attached(e.Attached())
 			continue
 		case core.EffectTopology:
 			g.answered(e)
+			continue
+		case core.EffectSynced:
+			g.releaseUnsynced()
 			continue
 		case core.EffectNode, core.EffectLink:
 			continue
@@ -54,19 +68,18 @@ func (b *Broker) Dispatch(id uint64, fx *core.Effects) {
 			s = nil
 			continue
 		}
+		if e.Unsynced || len(s.unsynced) > 0 {
+			g.holdUnsynced(s, e)
+			continue
+		}
 		if (e.Kind == core.EffectReply || e.Kind == core.EffectRefused) && s.early != nil && g.observe(s, e) {
 			continue
 		}
 		if e.Kind == core.EffectConsumerCancelled {
 			s.consumers.remove(e.Channel, e.Name)
 		}
-		i += g.gather(s, fx.List[i:]) - 1
+		i += g.gather(s, list[i:]) - 1
 	}
-	for i, s := range g.touched {
-		g.deliver(s)
-		g.touched[i] = nil
-	}
-	g.touched = g.touched[:0]
 }
 
 // runMin consecutive deliveries go to their endpoint in a separate call, which saves copying them.
@@ -75,7 +88,7 @@ const runMin = 32
 // gather collects the first event and the deliveries to the same session that directly follow it.
 // It returns their number.
 func (g *group) gather(s *Session, list []Event) (n int) {
-	for n = 1; n < len(list) && list[n].Kind == core.EffectDelivered && list[n].Session == s.id; {
+	for n = 1; n < len(list) && list[n].Kind == core.EffectDelivered && list[n].Session == s.id && !list[n].Unsynced; {
 		n++
 	}
 	if n >= runMin {

@@ -29,6 +29,9 @@ type group struct {
 	asking       map[uint64]chan Event  // pending requests for a core.EffectTopology, by request number; buffered
 	recorder     recorder
 
+	unsynced  []*Session // sessions with events that wait for a sync point
+	needsSync bool       // one of them has begun to wait in the current Dispatch
+
 	touched []*Session // sessions with pending events in the current Dispatch
 	spare   [][]Event  // slices for the sessions of the next round; an idle session keeps none
 }
@@ -110,6 +113,7 @@ func (b *Broker) Unregistered(id uint64, reason string) {
 	for _, answer := range g.asking {
 		answer <- Event{Code: refusal.Code, Text: reason}
 	}
+	g.unsynced = nil
 	clear(g.asking)
 	clear(g.closing)
 	clear(g.sessions)

@@ -16,14 +16,16 @@ type Relaxer interface {
 // promises tracks whether a session's encoded commands must be synced before they are applied.
 type promises struct {
 	relaxer    Relaxer // nil if all of the session's commands are synced; constant after Connect
+	subscriber bool    // only the steps of QoS 0 promise nothing; constant after Connect
 	made       bool    // a command in the session's buffer must be synced
 	presettled bool    // the client awaits no outcome of the next publish
 	confirming big.Int // bit set of the channels in confirm mode
 }
 
-// allowRelaxed lets an anonymous client's session submit relaxed commands.
+// allowRelaxed lets an anonymous client's session or a subscriber session submit relaxed commands.
 func (s *Session) allowRelaxed(a *Attach) {
-	if !a.Own && !s.grant.Named {
+	s.promises.subscriber = a.Subscriber != nil
+	if !a.Own && (!s.grant.Named || s.promises.subscriber) {
 		s.promises.relaxer, _ = s.group.submitter.(Relaxer)
 	}
 }
@@ -52,7 +54,10 @@ func (p *promises) addPublish(channel uint16) {
 }
 
 // add records a command that is about to be encoded.
-func (p *promises) add(cmd entry.Command) { p.made = p.made || isPromise(cmd) }
+func (p *promises) add(cmd entry.Command) { p.made = p.made || p.subscriber || isPromise(cmd) }
+
+// addSettle records a settlement that is about to be encoded.
+func (p *promises) addSettle() { p.made = p.made || p.subscriber }
 
 // isPromise reports whether a command must survive a loss of power once it is answered. That is the
 // default, so that a new kind of command is safe.

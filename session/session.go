@@ -102,7 +102,8 @@ type Session struct {
 	pause pause
 	ahead readAhead
 
-	pending []Event // events gathered by the current Dispatch
+	pending  []Event // events gathered by the current Dispatch
+	unsynced []Event // events that wait for a sync point
 
 	written struct { // buffer of Written, which the writing goroutine calls
 		sync.Mutex
@@ -338,6 +339,7 @@ func (s *Session) FragmentOf(channel uint16, pieces [][]byte) {
 // deliveries up to last, or all of them if last is 0.
 func (s *Session) Settle(channel uint16, outcome entry.Outcome, multiple bool, first, last uint64) {
 	s.catchUp()
+	s.promises.addSettle()
 	x := entry.Settle{Ref: s.ref(channel), Outcome: outcome, Multiple: multiple, First: first, Last: last}
 	s.buf = entry.AppendSettle(s.buf, &x)
 	s.encoded()

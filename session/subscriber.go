@@ -116,6 +116,9 @@ func (s *Session) reaches(gate feature.Gate) bool {
 
 // PublishTopic is Publish for a subscriber session; see entry.Publish for retain and receipt.
 func (s *Session) PublishTopic(channel uint16, inPieces bool, rec *message.Record, retain bool, receipt entry.Receipt) {
+	if channel != entry.ChannelBestEffort {
+		s.promises.made = true
+	}
 	if s.allows(channel, rec) {
 		s.publish(&entry.Publish{Ref: s.ref(channel), Fragmented: inPieces, Retain: retain, Receipt: receipt}, rec)
 	}
@@ -202,7 +205,11 @@ func (s *Session) Accept(channel uint16, first, last uint64) {
 // all deliveries for repeats.
 func (s *Session) ReportSent(x *entry.SubscriberSent) {
 	x.Ref = s.ref(entry.ChannelReliable)
-	_ = s.submitRelaxed(entry.Append(nil, x), 1, !s.takenOver.Load()) // only a takeover waits for the report
+	submit := s.group.submitter.SubmitLater
+	if s.takenOver.Load() { // only a takeover waits for the report
+		submit = s.group.submitter.Submit
+	}
+	_ = submit(entry.Append(nil, x), 1)
 }
 
 // revokedWill returns why the user may no longer publish the session's will, or "". The end of a

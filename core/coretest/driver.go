@@ -91,7 +91,10 @@ func begin(t TB, make func(group uint64) *core.Machine) *Driver {
 
 // Entry frames batches as one entry.
 func Entry(stamp int64, batches ...entry.Batch) []byte {
-	data := entry.AppendHeader(nil, stamp)
+	return appendBatches(entry.AppendHeader(nil, stamp), batches...)
+}
+
+func appendBatches(data []byte, batches ...entry.Batch) []byte {
 	for _, b := range batches {
 		data = entry.AppendBatch(data, b.Node, b.Incarnation, b.Seq, b.Commands)
 	}
@@ -105,8 +108,17 @@ func (d *Driver) Control(cmds ...entry.Command) []core.Effect {
 
 // Batch applies commands as the next batch of a registered node.
 func (d *Driver) Batch(node uint64, cmds ...entry.Command) []core.Effect {
+	return d.Apply(Entry(d.Stamp, d.nextBatch(node, cmds)))
+}
+
+// Relaxed is Batch for a relaxed entry.
+func (d *Driver) Relaxed(node uint64, cmds ...entry.Command) []core.Effect {
+	return d.Apply(appendBatches(entry.AppendRelaxedHeader(nil, d.Stamp), d.nextBatch(node, cmds)))
+}
+
+func (d *Driver) nextBatch(node uint64, cmds []entry.Command) entry.Batch {
 	incarnation, _, seq := d.Machine.Incarnation(node)
-	return d.Apply(Entry(d.Stamp, entry.Batch{Node: node, Incarnation: incarnation, Seq: seq + 1, Commands: encode(d.requested(cmds))}))
+	return entry.Batch{Node: node, Incarnation: incarnation, Seq: seq + 1, Commands: encode(d.requested(cmds))}
 }
 
 func encode(cmds []entry.Command) []byte {
@@ -197,9 +209,12 @@ func (d *Driver) sameKept(which string, other *core.Machine) {
 // attaches, and those for all nodes.
 func gatheredBy(node uint64, all []core.Effect) []core.Effect {
 	return slices.DeleteFunc(slices.Clone(all), func(e core.Effect) bool {
-		ones := e.Session != 0 || e.Command == entry.KindAttach || e.Kind == core.EffectTopology
-		return node != 0 && ones && e.Node != node
+		return node != 0 && isForOneNode(&e) && e.Node != node
 	})
+}
+
+func isForOneNode(e *core.Effect) bool {
+	return e.Session != 0 || e.Command == entry.KindAttach || e.Kind == core.EffectTopology || e.Kind == core.EffectSynced
 }
 
 // toldBy returns the events of traced messages that a node reports.

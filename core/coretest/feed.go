@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/understudy-mq/understudy/core"
-	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
 )
 
@@ -71,7 +70,7 @@ func (d *Driver) feed(feeds *core.Feeds, node uint64) (fx *core.Effects, summary
 func (d *Driver) sameFed(node uint64, want, got []core.Effect, stepsOver bool) {
 	d.t.Helper()
 	want = slices.DeleteFunc(want, func(e core.Effect) bool {
-		forNoClient := e.Session == 0 && e.Command != entry.KindAttach && e.Kind != core.EffectTopology
+		forNoClient := !isForOneNode(&e)
 		return e.Kind != core.EffectLink && (e.Kind == core.EffectNode || e.Node != node || forNoClient)
 	})
 	if stepsOver { // which steps are dropped depends on the nodes that a replica collects for

@@ -242,6 +242,8 @@ func Format(e *core.Effect) string {
 	case core.EffectNode:
 		n := e.NodeChange()
 		return fmt.Sprintf("node %d incarnation %d nonce %d", n.Node, n.Incarnation, n.Nonce)
+	case core.EffectSynced:
+		return fmt.Sprintf("node %d synced", e.Node)
 	case core.EffectReply:
 		if e.Session == 0 {
 			where = fmt.Sprintf("request %d of node %d", e.Request, e.Node)

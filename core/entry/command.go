@@ -406,6 +406,7 @@ var makers = [256]func() Command{
 	KindVhostParameter:       func() Command { return new(VhostParameter) },
 	KindNodeAddress:          func() Command { return new(NodeAddress) },
 	KindBrowse:               func() Command { return new(Browse) },
+	KindSyncPoint:            func() Command { return new(SyncPoint) },
 	KindRelax:                func() Command { return new(Relax) },
 	KindConsumerTimeout:      func() Command { return new(ConsumerTimeout) },
 	KindBar:                  func() Command { return new(Bar) },

@@ -36,6 +36,7 @@ func known() []Kind {
 		{KindConsumerTimeout, KindConsumerTimeout + 1},
 		{KindSubscriberOpen, KindSubscriberSent + 1},
 		{KindRetainedRead, KindAttachWill + 1},
+		{KindSyncPoint, KindSyncPoint + 1},
 	} {
 		for k := r[0]; k < r[1]; k++ {
 			all = append(all, k)

@@ -43,6 +43,8 @@ type Reader struct {
 	data  []byte
 	at    int
 	err   error
+
+	relaxed bool
 }
 
 // Read opens an entry. It returns ErrUnknown for a newer version, and ErrMalformed for invalid
@@ -58,8 +60,12 @@ func ReadAt(data []byte, from int) (Reader, error) {
 	if data[from] != Version {
 		return Reader{}, ErrUnknown
 	}
-	return Reader{Stamp: int64(binary.BigEndian.Uint64(data[from+1:])), data: data, at: from + headerBytes}, nil
+	stamp := int64(binary.BigEndian.Uint64(data[from+1:]))
+	return Reader{Stamp: stamp, data: data, at: from + headerBytes, relaxed: IsRelaxed(data[from:])}, nil
 }
+
+// Relaxed reports whether the entry begins with the header of AppendRelaxedHeader.
+func (r *Reader) Relaxed() bool { return r.relaxed }
 
 // Next returns the next batch; false at the end or on damage (Err tells which).
 func (r *Reader) Next() (Batch, bool) {

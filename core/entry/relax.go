@@ -12,6 +12,18 @@ func (*Relax) Kind() Kind { return KindRelax }
 
 func (x *Relax) code(c *coder) { c.boolean(&x.On) }
 
+// KindSyncPoint needs feature.SyncPoints.
+const KindSyncPoint Kind = 244
+
+// SyncPoint changes nothing. A node submits it in an entry that is not relaxed, and learns from the
+// answer that all earlier entries are synced.
+type SyncPoint struct{}
+
+// Kind implements Command.
+func (*SyncPoint) Kind() Kind { return KindSyncPoint }
+
+func (*SyncPoint) code(*coder) {}
+
 // PossibleLoss returns the command with which a new leader reports that relaxed entries may have
 // been lost. It is a NodeDown of no node, which all versions can read and older ones ignore.
 func PossibleLoss() *NodeDown { return &NodeDown{} }

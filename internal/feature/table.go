@@ -284,6 +284,10 @@ const (
 	// After: a subscriber session records which deliveries were sent, and with which options.
 	RecordedAttempts Gate = 5
 
+	// Before: no entry is relaxed while a named session is attached, and a possible loss flags all messages.
+	// After: effects that must not be lost wait for an entry.SyncPoint, and a loss flags the queues' reserves.
+	SyncPoints Gate = 5
+
 	// Before: entry.RetainedDelete is unknown.
 	// After: an operator can delete retained messages.
 	RetainedDeletion Gate = 5

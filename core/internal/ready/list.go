@@ -252,6 +252,19 @@ func (l *List) Each(visit func(Ref)) {
 	}
 }
 
+// ChangeFirst lets a function change the flags of up to limit messages at the head.
+func (l *List) ChangeFirst(limit int, change func(*Ref)) {
+	for at, left := l.head, min(limit, l.n); left > 0; at++ {
+		c := l.chunks[at]
+		refs := c.live()[:min(left, len(c.live()))]
+		for i := range refs {
+			change(&refs[i])
+		}
+		c.dirty = true
+		left -= len(refs)
+	}
+}
+
 // Part copies up to limit messages, starting at position from.
 func (l *List) Part(from, limit int) (refs []Ref) {
 	if from >= l.n {

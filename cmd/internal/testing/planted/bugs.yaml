@@ -132,6 +132,20 @@
   new: 'if !p.made && !p.presettled && !planted() {'
   test: session TestRepliesFollowEarlierPublishesAndConfirmsFollowASync
 
+- name: named-session-gets-unsynced-delivery
+  breaks: In the confirmed class, a named session keeps its deliveries and their tags through a loss of power.
+  file: core/effect_unsynced.go
+  old: 'return s.named() || m.header.Overdrawn'
+  new: 'return (s.named() && !planted()) || m.header.Overdrawn'
+  test: cmd/internal/testing/simulation TestTheConfirmedClassKeepsItsPromisesWhenPowerIsLost -seeds=1 -seed=SEED
+
+- name: delivery-beyond-reserve
+  breaks: In the confirmed class, a delivery that a loss of power may have undone is flagged, however many there are.
+  file: core/node_reserve.go
+  old: 'if m.relaxed {'
+  new: 'if m.relaxed && !planted() {'
+  test: core TestALossFlagsEveryMessageThatALostEntryHasDelivered
+
 - name: merged-confirm-without-position
   breaks: With synchronous replication, a failover loses no confirmed message, however many confirms wait.
   file: session/gate/held.go

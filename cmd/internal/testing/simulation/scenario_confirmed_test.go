@@ -4,9 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"math"
 	"math/rand/v2"
 	"net/http"
 	"path"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -124,8 +127,8 @@ func checkSyncWaits091(n *Node) {
 
 	named := n.openClientWith("", amqp.Table{"x-session-id": n.Name, "x-session-on-close": "keep"})
 	w.wantSyncWait(true, "a delivery to a named session", echo(c, "named", named.subscribe("named", false)))
+	w.wantSyncWait(false, "a worker beside an idle named session", work)
 	w.Must("leave the named session", errors.Join(errorOf(named.QueueDelete("named", false, false, false)), named.conn.Close()))
-	w.wantSyncWait(false, "a worker while the named session is detached", work)
 	w.wantSyncWait(true, "a clean close", func() error { return errors.Join(work(), c.conn.Close()) })
 }
 
@@ -158,13 +161,23 @@ func checkSyncWaits10(n *Node) {
 	n.mustSubmit(http.MethodDelete, "/api/queues/%2F/jobs", "")
 }
 
+// storeReservedJob leaves one job in the queue "work" that a possible loss would flag, because a
+// client has taken the one before.
+func (n *Node) storeReservedJob() {
+	n.storeWork(2)
+	c := n.openClient("")
+	n.world.Must("take a job", errors.Join(errorOfGet(c.Get("work", true)), c.conn.Close()))
+}
+
+func errorOfGet(_ amqp.Delivery, _ bool, err error) error { return err }
+
 func TestAFollowersRebootDisturbsNoClientOfTheConfirmedClass(t *testing.T) {
 	Run(t, 1, func(w *World) {
 		s := startSiteOfGroups(w, 3, 1)
 		s.setSync("confirmed")
 		leader, err := w.Operator.Leader(s)
 		w.Must("find the leader", err)
-		leader.storeWork(1)
+		leader.storeReservedJob()
 		c := leader.openClient("")
 		follower := s.Nodes[leader.Config.NodeID%3]
 		follower.Crash()
@@ -182,7 +195,7 @@ func TestARestartOfProcessesFlagsNoMessageOfTheConfirmedClass(t *testing.T) {
 			Run(t, 2, func(w *World) {
 				s := startSiteOfGroups(w, 3, 1)
 				s.setSync("confirmed")
-				s.Nodes[0].storeWork(1)
+				s.Nodes[0].storeReservedJob()
 				for _, n := range s.Nodes {
 					end(n)
 				}
@@ -201,7 +214,7 @@ func TestAPossibleLossIsReportedAfterAnyRestartDuringTheRecovery(t *testing.T) {
 	Run(t, 4, func(w *World) {
 		s := startSiteOfGroups(w, 3, 1)
 		s.setSync("confirmed")
-		s.Nodes[0].storeWork(1)
+		s.Nodes[0].storeReservedJob()
 		for _, n := range s.Nodes {
 			n.Crash()
 		}
@@ -226,15 +239,20 @@ type jobLedger struct {
 	sent      int
 	confirmed []string
 	delivered map[string]int
+	kept      map[uint64]string // the unacknowledged jobs of the namedWorker, by tag
+}
+
+func (l *jobLedger) nextJob() string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.sent++
+	return fmt.Sprint("job ", l.sent)
 }
 
 // publish sends jobs one by one, until it has sent the given number or its connection ends.
 func (l *jobLedger) publish(c scriptedClient, jobs int, pause time.Duration) {
 	for range jobs {
-		l.mu.Lock()
-		l.sent++
-		body := fmt.Sprint("job ", l.sent)
-		l.mu.Unlock()
+		body := l.nextJob()
 		pending, err := c.PublishWithDeferredConfirm("", "work", false, false, amqp.Publishing{Body: []byte(body)})
 		if err != nil || !pending.Wait() {
 			return
@@ -246,24 +264,40 @@ func (l *jobLedger) publish(c scriptedClient, jobs int, pause time.Duration) {
 	}
 }
 
-// receive records and acknowledges a delivery. A repeat must be flagged.
-func (l *jobLedger) receive(d amqp.Delivery) {
+// record records a delivery. A repeat must be flagged, and must not be a job of the namedWorker.
+func (l *jobLedger) record(d amqp.Delivery) {
 	l.mu.Lock()
+	defer l.mu.Unlock()
+	if slices.Contains(slices.Collect(maps.Values(l.kept)), string(d.Body)) {
+		l.world.Errorf("%s is delivered again although the named session has it", d.Body)
+	}
 	l.delivered[string(d.Body)]++
 	if l.delivered[string(d.Body)] > 1 && !d.Redelivered {
 		l.world.Errorf("%s is delivered again without the flag", d.Body)
 	}
-	l.mu.Unlock()
+}
+
+func (l *jobLedger) receive(d amqp.Delivery) {
+	l.record(d)
 	_ = d.Ack(false) // after an error the job comes again
+}
+
+// drain receives up to limit ready jobs.
+func (l *jobLedger) drain(c scriptedClient, limit int) error {
+	for range limit {
+		d, ok, err := c.Get("work", false)
+		if !ok {
+			return err
+		}
+		l.receive(d)
+	}
+	return nil
 }
 
 // finish drains the queue, and requires that every confirmed job was delivered.
 func (l *jobLedger) finish(c scriptedClient) {
 	l.world.Await("every confirmed job is delivered", func() error {
-		d, ok, err := c.Get("work", false)
-		for ; ok; d, ok, err = c.Get("work", false) {
-			l.receive(d)
-		}
+		err := l.drain(c, math.MaxInt)
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		for _, body := range l.confirmed {
@@ -308,16 +342,19 @@ func TestTheConfirmedClassKeepsItsPromisesWhenPowerIsLost(t *testing.T) {
 			s.joinProxy()
 		}
 		s.setSync("confirmed")
-		jobs := &jobLedger{world: w, delivered: map[string]int{}}
+		jobs := &jobLedger{world: w, delivered: map[string]int{}, kept: map[uint64]string{}}
 		for range 1 + random.IntN(2) {
 			s.delayLogSyncs(2 * time.Millisecond)
 			producer, worker := Pick(random, s.Nodes).openClient(""), Pick(random, s.Nodes).openClient("")
 			producer.declare("classic", "work")
-			jobs.publish(producer, 20, 0)
-			w.Must("set the prefetch", worker.Qos(1+random.IntN(3), 0, false))
+			jobs.publish(producer, Pick(random, []int{0, 20, 20, 90}), 0)
+			named := startNamedWorker(jobs, Pick(random, s.Nodes), 1+random.IntN(20))
+			w.Must("set the prefetch", worker.Qos(Pick(random, []int{1, 2, 3, 40}), 0, false))
 			deliveries := worker.subscribe("work", false)
 			pause := Between(random, 0, 40*time.Millisecond)
-			w.running.Go(func() { jobs.publish(producer, 15, pause) })
+			confirmed, pacing := Pick(random, []int{0, 15}), rand.New(rand.NewPCG(random.Uint64(), 0))
+			w.running.Go(func() { jobs.publish(producer, confirmed, pause) })
+			w.running.Go(func() { jobs.publishUnconfirmed(producer.conn, pacing) })
 			w.running.Go(func() {
 				for d := range deliveries {
 					jobs.receive(d)
@@ -328,6 +365,8 @@ func TestTheConfirmedClassKeepsItsPromisesWhenPowerIsLost(t *testing.T) {
 			cutPower(s, random)
 			hangUp(producer.conn)
 			hangUp(worker.conn)
+			w.Must("take jobs", jobs.drain(Pick(random, s.Nodes).openClient(""), 10))
+			named.resume(Pick(random, s.Nodes))
 		}
 		jobs.finish(Pick(random, s.Nodes).openClient(""))
 		w.Check(EqualReplicas)
