@@ -47,6 +47,9 @@ func (n *Node) adoptPlan() error {
 		return nil
 	}
 	known := n.dir.Identity()
+	if !n.dir.Fresh() && !known.ReadsCookie && len(plan.Nodes) > 0 && plan.Founder == "" {
+		plan = n.keepDefaultPort(*plan)
+	}
 	cluster, id, fixed := plan.Fixed()
 	switch standby := n.loader.startsAsStandby(); {
 	case standby && n.dir.Fresh() && !fixed:
@@ -66,6 +69,18 @@ func (n *Node) adoptPlan() error {
 	return nil
 }
 
+// keepDefaultPort adapts a list of nodes to data from a version that always used the default port. The
+// members' addresses have that port.
+func (n *Node) keepDefaultPort(plan discovery.Plan) *discovery.Plan {
+	plan.Port = discovery.DefaultPort
+	plan.Address = net.JoinHostPort(discovery.Host(plan.Name), plan.Port)
+	if _, translated := n.cfg.RabbitMQ.Translated.Settings["peer"]; translated {
+		host, _, _ := net.SplitHostPort(n.cfg.Peer) // the settings were validated
+		n.cfg.Peer = net.JoinHostPort(host, plan.Port)
+	}
+	return &plan
+}
+
 // takeAddress sets the node's id, and the address that it advertises to its peers.
 func (n *Node) takeAddress(id uint64, plan *discovery.Plan) {
 	n.cfg.NodeID = id
@@ -83,7 +98,8 @@ func (n *Node) openDiscovery() (*discovery.Service, error) {
 		return nil, err
 	}
 	port := transport.Options{Listen: n.cfg.Peer, TLS: peerTLS, Guard: n.peerGuard, Network: n.o.Network, ConnectionsMax: n.shares.Peers}
-	return discovery.Open(discovery.Options{Plan: *n.plan, Transport: port, Logger: n.log})
+	exposed := n.peerGuard != nil && !n.requiresPeerSecret()
+	return discovery.Open(discovery.Options{Plan: *n.plan, Transport: port, Exposed: exposed, Logger: n.log})
 }
 
 // discover finds the cluster of an empty node. Meanwhile the admin port reports why the node waits.
@@ -120,10 +136,9 @@ func (n *Node) finishDiscovery() error {
 	return n.loader.takeDefinitions()
 }
 
-// inquired returns the function that answers other nodes' discovery, or nil. While the secret is
-// optional, strangers could use it to join.
+// inquired returns the function that answers other nodes' discovery, or nil.
 func (n *Node) inquired() func(context.Context, []byte) []byte {
-	if n.discovery == nil || (n.peerGuard != nil && !n.requiresPeerSecret()) {
+	if n.discovery == nil {
 		return nil
 	}
 	return n.discovery.Answer

@@ -3,6 +3,7 @@ package node
 import (
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -19,6 +20,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/host/certs/certstest"
+	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
 )
 
@@ -62,6 +64,23 @@ func aloneOfThree(t *testing.T) *Node {
 	}
 	c = switched(t, c, conf, "", "RABBITMQ_ERLANG_COOKIE=c", "UNDERSTUDY_RABBITMQ_IGNORE=cluster_formation")
 	return startWith(t, options(t, c))
+}
+
+func TestAListOfNodesKeepsTheDefaultPortInTheDataOfAnOlderVersion(t *testing.T) {
+	t.Parallel()
+	c := switched(t, settings(t, 1), "cluster_formation.classic_config.nodes.1 = rabbit@b", "",
+		"RABBITMQ_NODENAME=rabbit@a", "RABBITMQ_DIST_PORT=35672", "RABBITMQ_ERLANG_COOKIE=c")
+	c.Peer = ":35672"
+	succeed(t, os.MkdirAll(c.Data, 0o700))
+	succeed(t, os.WriteFile(filepath.Join(c.Data, datadir.IdentityFile), []byte(`{"format":1,"node_id":2,"groups":1}`), 0o600))
+	o := options(t, c)
+	dir, err := datadir.Open(nil, c.Data, o.program())
+	succeed(t, err)
+	n := newNode(o, dir)
+	succeed(t, errors.Join(n.adoptPlan(), n.close(t.Context())))
+	if n.cfg.Peer != ":25672" || n.cfg.Cluster != "2=a:25672" {
+		t.Errorf("the node listens on %s, as the member %s", n.cfg.Peer, n.cfg.Cluster)
+	}
 }
 
 func TestAnIgnoredBlockerStaysAProblemOnlyIfItChangesWhereDataGoes(t *testing.T) {

@@ -22,6 +22,8 @@ func (s *Service) admit(ctx context.Context, member Member, q question, a *answe
 		return fmt.Errorf("%.100q is not HOST:PORT", q.Address)
 	}
 	switch {
+	case s.exposed:
+		return errors.New("its peer secret is optional: set peer-secret-optional to false on the members, and restart them")
 	case member == nil || a.Cluster == "":
 		return errStarting
 	case q.Address == s.plan.Address:

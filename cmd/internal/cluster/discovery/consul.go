@@ -21,7 +21,9 @@ import (
 
 const (
 	// nameKey is the key in a service's metadata under which RabbitMQ registers a node's name.
-	nameKey        = "erlang-node-name"
+	nameKey = "erlang-node-name"
+	// productKey marks the instances that this program has registered.
+	productKey     = "understudy"
 	consulBytesMax = 8 << 20
 	// withdrawTimeout limits the delay that an unreachable Consul adds to a node's stop.
 	withdrawTimeout = time.Second
@@ -74,8 +76,8 @@ type consulEntry struct {
 
 type consulCheck struct{ Status string }
 
-// contacts registers this node if that is due, and returns all registered nodes. One whose check has
-// failed may have been removed long ago.
+// contacts registers this node if that is due, and returns all registered nodes. A failed instance
+// that RabbitMQ has left behind may not exist. A failed one of this program may have the cluster's data.
 func (c *consulClient) contacts(ctx context.Context) (list []contact, err error) {
 	if err := c.keepRegistered(ctx); err != nil {
 		return nil, err
@@ -89,7 +91,7 @@ func (c *consulClient) contacts(ctx context.Context) (list []contact, err error)
 	for _, e := range entries {
 		list = append(list, contact{
 			address:  c.plan.AddressOf(cmp.Or(e.Service.Meta[nameKey], e.Service.Address, e.Node.Node)),
-			possible: slices.Contains(e.Checks, consulCheck{"critical"}),
+			possible: slices.Contains(e.Checks, consulCheck{"critical"}) && e.Service.Meta[productKey] == "",
 		})
 	}
 	return list, err
@@ -138,6 +140,7 @@ func (c *consulClient) registration() map[string]any {
 	meta := map[string]string{}
 	maps.Copy(meta, s.Meta)
 	meta[nameKey] = c.plan.Name
+	meta[productKey] = "true"
 	tags := s.Tags
 	if s.Cluster != "" {
 		tags = slices.Concat([]string{s.Cluster}, tags)

@@ -15,8 +15,6 @@ const (
 	findInterval = 500 * time.Millisecond
 	logInterval  = 10 * time.Second
 	joinTimeout  = 20 * time.Second
-	// defaultPort is the peer port of a node with the usual AMQP port.
-	defaultPort = "25672"
 )
 
 // Place is a node's place in a cluster that it has joined. The zero Place means that the node founds
@@ -122,8 +120,8 @@ type Located struct {
 // Locate asks a node for its cluster. A failure may be temporary.
 func (s *Service) Locate(ctx context.Context, name string) (Located, error) {
 	address := s.plan.AddressOf(name)
-	if address == s.plan.Address && name != s.plan.Name && s.plan.Port != defaultPort { // another node of this host
-		address = net.JoinHostPort(Host(name), defaultPort)
+	if address == s.plan.Address && name != s.plan.Name && s.plan.Port != DefaultPort { // another node of this host
+		address = net.JoinHostPort(Host(name), DefaultPort)
 	}
 	if address == s.plan.Address {
 		return Located{Address: address}, nil

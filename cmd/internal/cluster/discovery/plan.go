@@ -8,6 +8,9 @@ import (
 	"strings"
 )
 
+// DefaultPort is the port between RabbitMQ's nodes, which firewalls and network policies already admit.
+const DefaultPort = "25672"
+
 // Plan says where a node looks for its peers. Nodes are given by RabbitMQ's names, such as
 // rabbit@host. If it names no other nodes and no registry, the node starts alone, and others may join it.
 type Plan struct {

@@ -53,7 +53,10 @@ type Options struct {
 	Plan Plan
 	// Transport has the peer port, its protection and the network.
 	Transport transport.Options
-	Logger    *slog.Logger
+	// Exposed is set if the port has a secret, but admits nodes without it. The Service then acts on no
+	// node's request.
+	Exposed bool
+	Logger  *slog.Logger
 }
 
 // Service is one node's part in discovery.
@@ -64,6 +67,7 @@ type Service struct {
 	host      platform.Host
 	consul    *consulClient // nil unless the plan has Consul
 	log       *slog.Logger
+	exposed   bool
 	token     string // tells this process from others that answer at an address
 	began     time.Time
 	admitting chan struct{} // a semaphore: one node is added at a time
@@ -85,6 +89,7 @@ func Open(o Options) (s *Service, err error) {
 		transport: o.Transport,
 		host:      platform.Host{Network: o.Transport.Network},
 		log:       o.Logger,
+		exposed:   o.Exposed,
 		token:     rand.Text(),
 		began:     time.Now(),
 		admitting: make(chan struct{}, 1),
@@ -159,7 +164,7 @@ func (s *Service) Answer(ctx context.Context, text []byte) []byte {
 	s.mu.Lock()
 	a := answer{Token: s.token, Address: s.plan.Address, Candidate: s.candidate, Member: !s.seeking}
 	member := s.member
-	if q.Missed && len(s.callers) < callersMax {
+	if q.Missed && !s.exposed && len(s.callers) < callersMax {
 		s.callers[q.Address] = true
 		s.clustered[q.Address] = true
 	}

@@ -206,5 +206,8 @@ func (v *survey) describe(p *Plan) string {
 	for _, c := range v.silent {
 		parts = append(parts, fmt.Sprintf("%s: %v", c.address, c.err))
 	}
+	if p.Consul != nil && len(v.silent) > 0 {
+		parts = append(parts, "deregister the nodes that no longer exist from Consul")
+	}
 	return strings.Join(parts, "; ")
 }

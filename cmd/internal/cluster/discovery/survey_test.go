@@ -80,3 +80,15 @@ func TestAStandbyGetsTheIdsOfTheAlphabeticalOrder(t *testing.T) {
 		t.Errorf("a node that is not listed is named %q", name)
 	}
 }
+
+func TestANodeWhoseSecretIsOptionalActsOnNoRequest(t *testing.T) {
+	s, err := Open(Options{Exposed: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer s.Close()
+	text := s.Answer(t.Context(), []byte(`{"address":"stranger:1","join":true,"missed":true}`))
+	if !strings.Contains(string(text), "peer-secret-optional") || len(s.callers) > 0 {
+		t.Errorf("the answer is %s, and the node remembers %v", text, s.callers)
+	}
+}

@@ -15,8 +15,6 @@ import (
 )
 
 const (
-	// peerPort is the port between RabbitMQ's nodes, which firewalls and network policies already admit.
-	peerPort = "25672"
 	// peerPortOffset is the distance from RABBITMQ_NODE_PORT to the port between the nodes.
 	peerPortOffset = 20000
 	// ordinalsProbed is the number of pods that a node looks for if the size of its cluster is unknown.
@@ -75,7 +73,7 @@ func (t *translator) cluster() {
 // awaitsJoiners reports whether a single node opens its peer port, as RabbitMQ does. A node whose AMQP
 // port was moved probably runs beside RabbitMQ, which then has that port too.
 func (t *translator) awaitsJoiners() bool {
-	moved := t.Own["amqp"] != "" && !strings.HasSuffix(t.Own["amqp"], ":5672") && t.distributionPort() == peerPort
+	moved := t.owns("amqp") && !strings.HasSuffix(t.Own["amqp"], ":5672") && t.distributionPort() == discovery.DefaultPort
 	return t.hasSecret() && t.Data != "" && (!moved || t.owns("peer") || isSet(t.get("distribution.listener.interface")))
 }
 
@@ -118,18 +116,18 @@ func (t *translator) distributionPort() string {
 	if port, err := strconv.Atoi(t.entries["RABBITMQ_NODE_PORT"].Value); err == nil && port+peerPortOffset < 1<<16 {
 		return strconv.Itoa(port + peerPortOffset)
 	}
-	return peerPort
+	return discovery.DefaultPort
 }
 
 // sizeHint returns the hint's entry and its value, which is 0 without a hint.
 func (t *translator) sizeHint() (entry, int) {
 	e := t.get(hintKey)
 	size, err := strconv.Atoi(e.Value)
-	if isSet(e) && (err != nil || size < 0 || size > placement.NodesMax) {
-		t.invalid(e, "a number of nodes up to "+strconv.Itoa(placement.NodesMax))
+	if isSet(e) && (err != nil || size < 0) {
+		t.invalid(e, "a number of nodes")
 		return e, 0
 	}
-	return e, size
+	return e, min(size, placement.NodesMax)
 }
 
 // listedNodes reads the list of nodes, or the node that Bitnami's image would join. The list need not

@@ -35,11 +35,11 @@ func TestNodesThatDiscoverEachOtherFormOneCluster(t *testing.T) {
 		lost := Pick(random, []*Node{s.Nodes[0], Pick(random, s.Nodes)})
 		lost.PowerOff()
 		// Without a size, a first node that reaches no other for long must assume that it is the only one.
-		if by.name != byOrdinalsAlone.name && by.name != byConsul.name {
+		if by.name != byOrdinalsAlone.name {
 			lost.replaceDisk()
 			heal := w.Network.Partition([]string{lost.Name}, Names(s.without(lost)))
 			lost.Start()
-			time.Sleep(Between(random, 0, 15*time.Second))
+			time.Sleep(Between(random, 0, 30*time.Second))
 			heal()
 			s.disturb(random, random.IntN(3))
 			s.awaitOneCluster()
@@ -53,6 +53,7 @@ func TestNodesThatDiscoverEachOtherFormOneCluster(t *testing.T) {
 
 // disturb starts, crashes and separates the nodes at random. In the end all run and reach each other.
 func (s *Site) disturb(random *rand.Rand, events int) {
+	pauses := []time.Duration{10 * time.Millisecond, 300 * time.Millisecond, time.Second, 8 * time.Second, 40 * time.Second}
 	heal := func() {}
 	for range events {
 		switch n := Pick(random, s.Nodes); {
@@ -70,7 +71,7 @@ func (s *Site) disturb(random *rand.Rand, events int) {
 				n.Start()
 			}
 		}
-		time.Sleep(Between(random, 0, Pick(random, []time.Duration{10 * time.Millisecond, time.Second, time.Second, 12 * time.Second})))
+		time.Sleep(Between(random, 0, Pick(random, pauses)))
 	}
 	s.world.Eventf("the nodes reach each other")
 	heal()

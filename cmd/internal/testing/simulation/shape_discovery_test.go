@@ -71,7 +71,6 @@ func (w *World) addDiscoveringSite(nodes int, by source) *Site {
 		by.fill(plan, i, names)
 		n.Config.Cluster = ""
 		n.Config.NodeID = 1
-		n.Config.Groups = 1
 		n.Config.RabbitMQ.Translated = &rabbitkeys.Result{Formation: plan}
 	}
 	if s.Nodes[0].Config.RabbitMQ.Formation().Consul != nil {

@@ -75,6 +75,29 @@ var renamed = map[string]string{
 	"auth_http.ssl_hostname_verification":          "auth_http.ssl_options.hostname_verification",
 	"auth_http.ssl_options.server_name_indication": "auth_http.ssl_options.sni",
 	"auth_oauth2.key_config.default_key":           "auth_oauth2.default_key",
+
+	"erlang.kernel.inet_dist_listen_min":        "distribution.listener.port_range.min",
+	"cluster_formation.peer_discovery_consul":   "cluster_formation.consul",
+	"cluster_formation.peer_discovery_dns":      "cluster_formation.dns",
+	"cluster_formation.peer_discovery_k8s":      "cluster_formation.k8s",
+	"cluster_formation.k8s.k8s_service_name":    "cluster_formation.k8s.service_name",
+	"cluster_formation.k8s.k8s_hostname_suffix": "cluster_formation.k8s.hostname_suffix",
+
+	"cluster_formation.consul.consul_host":              "cluster_formation.consul.host",
+	"cluster_formation.consul.consul_port":              "cluster_formation.consul.port",
+	"cluster_formation.consul.consul_scheme":            "cluster_formation.consul.scheme",
+	"cluster_formation.consul.consul_acl_token":         "cluster_formation.consul.acl_token",
+	"cluster_formation.consul.consul_deregister_after":  "cluster_formation.consul.deregister_after",
+	"cluster_formation.consul.consul_svc":               "cluster_formation.consul.svc",
+	"cluster_formation.consul.consul_svc_addr":          "cluster_formation.consul.svc_addr",
+	"cluster_formation.consul.consul_svc_addr_auto":     "cluster_formation.consul.svc_addr_auto",
+	"cluster_formation.consul.consul_svc_addr_nic":      "cluster_formation.consul.svc_addr_nic",
+	"cluster_formation.consul.consul_svc_addr_nodename": "cluster_formation.consul.svc_addr_use_nodename",
+	"cluster_formation.consul.consul_svc_id":            "cluster_formation.consul.svc_id",
+	"cluster_formation.consul.consul_svc_meta":          "cluster_formation.consul.svc_meta",
+	"cluster_formation.consul.consul_svc_port":          "cluster_formation.consul.svc_port",
+	"cluster_formation.consul.consul_svc_tags":          "cluster_formation.consul.svc_tags",
+	"cluster_formation.consul.consul_svc_ttl":           "cluster_formation.consul.svc_ttl",
 }
 
 // renamedForProtocols is like renamed, for the sections of MQTT and STOMP.
