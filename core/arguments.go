@@ -98,7 +98,7 @@ func typed(value any, there bool) string {
 	if !there {
 		return "none"
 	}
-	return fmt.Sprintf("the value '%v' of type '%s'", printed(value), typeName(value))
+	return fmt.Sprintf("the value '%v' of type '%s'", printed(value), message.TypeName(value))
 }
 
 func printed(value any) any {
@@ -132,44 +132,5 @@ func sameValue(a, b any) bool {
 func sameClass(a, b any) bool {
 	_, x := message.Integer(a)
 	_, y := message.Integer(b)
-	return (x && y) || typeName(a) == typeName(b)
-}
-
-// typeName is RabbitMQ's name for a field's type.
-func typeName(value any) string {
-	switch value.(type) {
-	case bool:
-		return "bool"
-	case int8:
-		return "byte"
-	case uint8:
-		return "unsignedbyte"
-	case int16:
-		return "short"
-	case uint16:
-		return "unsignedshort"
-	case int32:
-		return "signedint"
-	case uint32:
-		return "unsignedint"
-	case int64, uint64:
-		return "long"
-	case float32:
-		return "float"
-	case float64:
-		return "double"
-	case message.Decimal:
-		return "decimal"
-	case string:
-		return "longstr"
-	case message.Timestamp:
-		return "timestamp"
-	case []byte:
-		return "binary"
-	case []any:
-		return "array"
-	case message.Table:
-		return "table"
-	}
-	return "void"
+	return (x && y) || message.TypeName(a) == message.TypeName(b)
 }

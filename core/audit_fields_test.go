@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+
+	"github.com/understudy-mq/understudy/core/internal/route"
 )
 
 // This file checks the invariants on the fields of the central types that concern links between
@@ -44,6 +46,9 @@ func (a *audit) vhostFields(v *vhost) {
 		a.must(b.source.from[b.atFrom] == b, "binding %q is not in its place at its source", b.identity)
 		a.must((*b.toList())[b.atTo] == b, "binding %q is not in its place at its destination", b.identity)
 	}
+	for _, x := range v.exchanges {
+		a.positions(x)
+	}
 	same(a, v.taps, taps, "bindings of the firehose")
 	argumentBytes := 0
 	for q := range v.queues.all() {
@@ -53,6 +58,21 @@ func (a *audit) vhostFields(v *vhost) {
 		}
 	}
 	same(a, v.argumentBytes, argumentBytes, "bytes of large arguments")
+}
+
+func (a *audit) positions(x *exchange) {
+	owners := 0
+	for _, b := range x.from {
+		if !x.hasRing() || b.Position == route.Idle {
+			continue
+		}
+		a.must(b.Position > 0 && b.Position <= x.LastPosition, "binding %q has the position %d", b.identity, b.Position)
+		if x.Type == route.ConsistentHash {
+			a.must(x.owners[b.dest()] == b, "binding %q does not own its destination's buckets", b.identity)
+			owners++
+		}
+	}
+	same(a, len(x.owners), owners, "owners of the buckets of %s", x.Name)
 }
 
 func (a *audit) deferredLines(v *vhost) {

@@ -15,6 +15,7 @@ type bindingRow struct {
 	Key                 string
 	Arguments           []byte
 	Shuns               ReportSet // between exchanges: the reports that its author may not read
+	Position            uint64    // in a hashing exchange, or 0: see exchange_hashing.go
 }
 
 // binding routes messages from an exchange to a queue or another exchange.
@@ -46,8 +47,11 @@ func (b *bindingRow) code(c *rowCoder) {
 	c.boolean(&b.ToQueue)
 	c.str(&b.Key)
 	c.bytes(&b.Arguments)
-	if c.tail(b.Shuns != 0) {
+	if c.tail(b.Shuns != 0 || b.Position != 0) {
 		c.u8((*uint8)(&b.Shuns))
+	}
+	if c.tail(b.Position != 0) {
+		c.u64(&b.Position)
 	}
 }
 
@@ -99,6 +103,7 @@ func (m *Machine) prepareBinding(h *channel, x *entry.Binding, toQueue bool) (b 
 		return b, nil, CodeNotFound, "no " + v.named("exchange", x.Destination)
 	}
 	b.identity = bindingIdentity(&b.bindingRow, args)
+	b.Position = b.source.requestedPosition(x)
 	return b, args, CodeOK, ""
 }
 
@@ -125,7 +130,10 @@ func (m *Machine) applyBind(x *entry.Binding, kind entry.Kind) {
 }
 
 func (m *Machine) bind(v *vhost, b *binding, args message.Table) (Code, string) {
-	if v.binding[b.identity] != nil {
+	if old := v.binding[b.identity]; old != nil {
+		if m.standIn.copying && b.Position != 0 {
+			m.repairPosition(v, old, b.Position)
+		}
 		return CodeOK, ""
 	}
 	if code, text := m.checkBindings(v); code != CodeOK {
@@ -141,6 +149,8 @@ func (m *Machine) bind(v *vhost, b *binding, args message.Table) (Code, string) 
 		return CodeInternalError, err.Error()
 	}
 	m.steps += stepsObject + stepsByte*len(b.Key)
+	m.takePosition(b)
+	v.indexPosition(b, args)
 	v.addBinding(b)
 	v.configureBinding(b)
 	m.touch(b)
@@ -202,6 +212,7 @@ func (m *Machine) applyUnbind(x *entry.Binding, kind entry.Kind) {
 	}
 	if old := v.binding[b.identity]; code == CodeOK && old != nil {
 		m.removeBinding(v, old)
+		m.leaveRing(v, old)
 		m.deleteDoomed(v)
 	}
 	m.reply(h, kind, x.NoWait)
@@ -223,6 +234,7 @@ func (m *Machine) removeBinding(v *vhost, b *binding) {
 	}
 	b.countReportBinding(-1)
 	b.countArguments(-1)
+	b.disown()
 	delete(v.binding, b.identity)
 	if x := take(&v.bindings, b.at); x != nil {
 		x.at = b.at

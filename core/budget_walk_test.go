@@ -79,6 +79,13 @@ var loads = slices.Concat([]load{
 		x.each(n, func(i int) entry.Command { return bindTo("x", nth(i), "1000", nil) })
 		return sending(x, publishTo("x", nth(r.IntN(100)), nil))
 	}},
+	{"a ring that changes", 20_000, func(x *tenant, n int, r *rand.Rand) func() {
+		x.queues(n, nil)
+		x.do(&entry.ExchangeDeclare{Ref: ref, Name: "x", Type: oneOf(r, "x-consistent-hash", "x-modulus-hash")})
+		x.each(n, func(i int) entry.Command { return bindTo("x", nth(i), "1", nil) })
+		unbind := &entry.QueueUnbind{Binding: entry.Binding{Ref: ref, Source: "x", Destination: nth(0), Key: "1"}}
+		return sending(x, unbind, publishTo("x", "k", nil), bindTo("x", nth(0), "1", nil), publishTo("x", "k", nil))
+	}},
 	{"chain of exchanges", 10_000, func(x *tenant, n int, r *rand.Rand) func() {
 		kind := oneOf(r, "direct", "topic", "x-delayed-message")
 		cc := copyKeys(r.IntN(1001), "k")
@@ -200,6 +207,13 @@ var loads = slices.Concat([]load{
 			Settle:  all,
 			Remarks: table("x-a", strings.Repeat("x", 200)),
 		}, &entry.Recover{Ref: ref, Requeue: true}))
+	}},
+	{"requeues to the back", 200_000, func(x *tenant, n int, r *rand.Rand) func() {
+		x.control(&entry.QuorumRules{RequeueToBack: true, HasLimit: true, Limit: -1, NackCounts: r.IntN(2) == 0})
+		x.queues(1, table("x-queue-type", "quorum", "x-message-ttl", int32(1<<30), "x-dead-letter-exchange", "amq.direct"))
+		inFlight(x, n)
+		x.do(&entry.Cancel{Ref: ref, Tag: "c"})
+		return sending(x, &entry.Settle{Ref: ref, Multiple: true, Outcome: entry.Released})
 	}},
 	{"annotations of consumers", 10_000, func(x *tenant, n int, _ *rand.Rand) func() {
 		x.queues(1, table("x-dead-letter-exchange", "amq.direct"))

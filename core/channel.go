@@ -274,7 +274,7 @@ func (m *Machine) release(h *channel, how ending) {
 	m.removeConsumers(consumers, slices.Backward(consumers))
 	m.cause = causes[how]
 	for tag := h.flight.Next(1); tag != 0; tag = h.flight.Next(tag + 1) {
-		if h.failsAgain(tag, outcome) || h.staysWithClient(tag) {
+		if h.leavesItsPlace(tag, outcome) || h.staysWithClient(tag) {
 			m.giveBack(h, tag, outcome)
 		}
 	}

@@ -197,6 +197,14 @@ func (m *Machine) dropKeyOf(q *queue, number uint64) {
 	}
 }
 
+// passKeyOn lets a message that has a new number keep its key in a queue, unless a purge has voided it.
+func (m *Machine) passKeyOn(q *queue, from, to uint64) {
+	if c := q.vhost.keys.caches[q.ID]; c != nil && c.byMessage[from] != nil && from > q.KeysAfter {
+		k := c.byMessage[from]
+		m.storeKey(q.vhost, storedKeyRow{Cache: q.ID, Number: to, Expires: k.Expires, Digest: k.Digest})
+	}
+}
+
 // voidKeys makes a purged queue ignore its present keys, because a large purge frees them later.
 func (q *queue) voidKeys() {
 	if c := q.vhost.keys.caches[q.ID]; c != nil && c.len() > 0 {

@@ -22,6 +22,7 @@ type exchangeRow struct {
 	Arguments  []byte
 	chosenRow
 	Cache uint32 // identifies its deduplication keys, and is no queue's id; 0 if it does not deduplicate
+	hashingRow
 }
 
 type exchange struct {
@@ -32,6 +33,11 @@ type exchange struct {
 	counters ExchangeCounters
 	from     []*binding // bindings with this exchange as source, unordered
 	to       []*binding // bindings with this exchange as destination, unordered
+
+	// owners is nil unless this is a consistent hash exchange with a ring.
+	//
+	// Invariant: it has exactly the bindings from the exchange that are not idle, by destination.
+	owners map[route.Dest]*binding
 }
 
 func (x *exchange) key(dst []byte) []byte {
@@ -47,11 +53,15 @@ func (x *exchangeRow) code(c *rowCoder) {
 	c.boolean(&x.Internal)
 	c.boolean(&x.Delayed)
 	c.bytes(&x.Arguments)
-	if c.tail(x.chosenRow != chosenRow{} || x.Cache != 0) {
+	hashes := x.hashingRow != hashingRow{}
+	if c.tail(x.chosenRow != chosenRow{} || x.Cache != 0 || hashes) {
 		x.chosenRow.code(c)
 	}
-	if c.tail(x.Cache != 0) {
+	if c.tail(x.Cache != 0 || hashes) {
 		c.u32(&x.Cache)
+	}
+	if c.tail(hashes) {
+		x.hashingRow.code(c)
 	}
 }
 
@@ -79,6 +89,9 @@ func (v *vhost) addExchange(row exchangeRow, policies chosen) *exchange {
 	v.exchanges = slices.Insert(v.exchanges, at, x)
 	v.exchange[x.Name] = x
 	v.router.Declare(x.Name, x.Type)
+	if x.hasRing() {
+		v.router.UseRing(x.Name)
+	}
 	if v.sealed(x.Name) {
 		v.router.Seal(x.Name)
 	}
@@ -145,7 +158,7 @@ func (v *vhost) checkExchangeArguments(x *entry.ExchangeDeclare) (Code, string) 
 		if value, ok := t.Get(key); ok {
 			if _, isText := value.(string); !isText {
 				return CodePreconditionFailed, fmt.Sprintf("invalid type '%s' for arg '%s' in %s",
-					typeName(value), key, v.named("exchange", x.Name))
+					message.TypeName(value), key, v.named("exchange", x.Name))
 			}
 		}
 	}
@@ -211,6 +224,7 @@ func (m *Machine) applyExchangeDeclare(x *entry.ExchangeDeclare) {
 		kind, delayed, _ := v.exchangeType(x)
 		row := exchangeRow{Vhost: v.Vhost, Name: x.Name, Type: kind, Delayed: delayed, Durable: x.Durable,
 			AutoDelete: x.AutoDelete, Internal: x.Internal, Arguments: clone(x.Arguments)}
+		row.Hashing = m.hashingFor(v, x)
 		if declaresDeduplication(x) {
 			v.Queues++
 			m.touch(v)

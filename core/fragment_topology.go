@@ -235,8 +235,15 @@ func (m *Machine) decide(v *vhost, cmd entry.Command, barred ReportSet) Effect {
 	defer m.leaveStandIn()
 	h := m.enterStandIn(v, false)
 	h.session.Barred = barred
-	if x, ok := cmd.(*entry.QueueDeclare); ok {
+	switch x := cmd.(type) {
+	case *entry.QueueDeclare:
 		v.giveType(x)
+	case *entry.ExchangeDeclare:
+		x.Hashing = cmp.Or(m.hashingFor(v, x), x.Hashing)
+	case *entry.QueueBind:
+		v.givePosition(&x.Binding)
+	case *entry.ExchangeBind:
+		v.givePosition(&x.Binding)
 	}
 	if text := v.fragmentRefusal(cmd); text != "" {
 		return Effect{Code: CodeNotImplemented, Text: text}

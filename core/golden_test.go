@@ -32,6 +32,7 @@ var tails = []string{".Granted", ".Given", ".Crashed", ".Waited", ".Annotations.
 	headerTimeout, ".Cache", ".KeysAfter", ".Protocol", ".Stretched", ".Slow",
 	".Principal", ".Quotas.ParkedSessions", ".Quotas.Wills", ".Quotas.WillBytes", ".Quotas.Retained", ".Quotas.RetainedBytes",
 	".Rivals", ".Overdrawn", ".ReserveLeft", ".ReserveSize", ".ReserveStamp",
+	".Rules.NackCounts", ".Rules.RequeueToBack", ".Rules.HasLimit", ".Rules.Limit", ".Hashing", ".LastPosition", ".Position",
 }
 
 // headerTimeout names the header's optional field Timeout, as opposed to a consumer's mandatory

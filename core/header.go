@@ -19,6 +19,8 @@ type headerRow struct {
 	Quotas entry.Quotas // a zero field selects its default
 
 	Overdrawn bool // a queue has renewed its reserve since the last synced entry; see node_reserve.go
+
+	Rules entry.QuorumRules
 }
 
 type header struct {
@@ -36,7 +38,8 @@ func (h *headerRow) code(c *rowCoder) {
 	c.u64(&h.Generation)
 	c.u64(&h.Chunks)
 	c.u64(&h.Level)
-	hasQuotas := h.Quotas != entry.Quotas{}
+	hasRules := h.Rules != entry.QuorumRules{}
+	hasQuotas := h.Quotas != entry.Quotas{} || hasRules
 	if c.tail(h.Predates || h.Relaxes || h.Overdrawn || h.Timeout != 0 || hasQuotas) {
 		c.booleans(&h.Predates, &h.Relaxes, &h.Overdrawn)
 	}
@@ -45,6 +48,10 @@ func (h *headerRow) code(c *rowCoder) {
 	}
 	if c.tail(hasQuotas) {
 		c.quotas(&h.Quotas)
+	}
+	if c.tail(hasRules) {
+		c.booleans(&h.Rules.NackCounts, &h.Rules.RequeueToBack, &h.Rules.HasLimit)
+		c.i64(&h.Rules.Limit)
 	}
 }
 

@@ -107,7 +107,7 @@ func QueueLooks(m *Machine) map[[2]uint32]QueueLook {
 	all := map[[2]uint32]QueueLook{}
 	for _, v := range m.vhosts {
 		for q := range v.queues.all() {
-			look := QueueLook{Name: q.Name, Limited: q.trims, DeliveryLimit: q.set.deliveryLimit, DeadLetters: q.set.deadLetters,
+			look := QueueLook{Name: q.Name, Limited: q.trims, DeliveryLimit: q.deliveryLimit(), DeadLetters: q.set.deadLetters,
 				Exchange: q.set.deadExchange, Key: q.set.deadKey, KeyGiven: q.set.hasDeadKey, ExpiresAtOnce: q.set.ttl == 0,
 				KeepsDeadLetters: !q.trims && !q.rejects() && q.set.ttl != 0, TTL: q.set.ttl, MaxPriority: q.set.maxPriority}
 			if q.set.ranked {

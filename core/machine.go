@@ -75,6 +75,9 @@ type Machine struct {
 	work   Work
 	counts SessionCounts
 
+	// looping has the searches that have lately found a looping message. No command reads it.
+	looping []*loop
+
 	agenda
 	current
 	scratch
@@ -409,6 +412,8 @@ func (m *Machine) apply(cmd entry.Command) {
 		m.applySyncPoint()
 	case *entry.ConsumerTimeout:
 		m.applyConsumerTimeout(x)
+	case *entry.QuorumRules:
+		m.applyQuorumRules(x)
 	case *entry.Quotas:
 		m.applyQuotas(x)
 	case *entry.Tick:

@@ -85,7 +85,7 @@ func (o *observation) died(q *queue, r ready.Ref, why reason) {
 	case why == reasonMaxLength:
 		o.explain(Actor{}, "dropped by the length limit (%s)", q.lengthLimits())
 	case why == reasonDeliveryLimit:
-		o.explain(Actor{}, "dropped by the delivery limit (%s)", q.settingText("delivery-limit", q.set.deliveryLimit))
+		o.explain(Actor{}, "dropped by the delivery limit (%s)", q.settingText("delivery-limit", q.deliveryLimit()))
 	default:
 		o.explain(Actor{}, "expired (%s)", o.expiryText(q, &r))
 	}

@@ -110,7 +110,8 @@ type ExchangeInfo struct {
 	Arguments                     []byte // a field table, as declared
 	Policy, OperatorPolicy        string // names of the effective policies, "" for none
 	Counters                      ExchangeCounters
-	Delayed                       int // messages that wait at an x-delayed-message exchange
+	Delayed                       int           // messages that wait at an x-delayed-message exchange
+	Hashing                       entry.Hashing // 0 unless it is a hashing exchange
 }
 
 // BindingInfo is a binding, for listings. Those of the default exchange are implied and not listed.
@@ -119,6 +120,18 @@ type BindingInfo struct {
 	ToQueue                    bool // the destination is a queue, not an exchange
 	Key                        string
 	Arguments                  []byte // a field table, as bound
+
+	// Position is 0 unless a copy of the binding needs it to get the same keys of a hashing exchange.
+	// Hashing is then the exchange's method.
+	Hashing  entry.Hashing
+	Position uint64
+}
+
+// Copy returns the body of the command that makes the same binding elsewhere.
+func (b BindingInfo) Copy() entry.Binding {
+	return entry.Binding{
+		Source: b.Source, Destination: b.Destination, Key: b.Key, Arguments: b.Arguments, Hashing: b.Hashing, Position: b.Position,
+	}
 }
 
 // Compare orders bindings by source, destination and key. No two bindings of a vhost compare equal.
@@ -340,7 +353,7 @@ func (q *queue) info() QueueInfo {
 	x := QueueInfo{
 		Share:               q.shareInfo(),
 		Active:              active,
-		DeliveryLimit:       q.set.deliveryLimit,
+		DeliveryLimit:       q.deliveryLimit(),
 		LetterNext:          q.leadsWithLetter(),
 		Paused:              q.Paused,
 		Counters:            q.counters,
@@ -398,12 +411,16 @@ func (v *vhost) defaultExchangeInfo() ExchangeInfo {
 
 func (x *exchange) info(v *vhost) ExchangeInfo {
 	return ExchangeInfo{Vhost: v.Name, Name: x.Name, Type: x.typeName(), Durable: x.Durable,
-		AutoDelete: x.AutoDelete, Internal: x.Internal, Arguments: x.Arguments,
+		AutoDelete: x.AutoDelete, Internal: x.Internal, Arguments: x.Arguments, Hashing: x.hashing(),
 		Policy: x.policy.nameOf(), OperatorPolicy: x.operator.nameOf(), Counters: x.counters, Delayed: v.delayedAt[x.Name]}
 }
 
 func (b *binding) info(v *vhost) BindingInfo {
-	return BindingInfo{Vhost: v.Name, Source: b.Source, Destination: b.Destination, ToQueue: b.ToQueue, Key: b.Key, Arguments: b.Arguments}
+	x := BindingInfo{Vhost: v.Name, Source: b.Source, Destination: b.Destination, ToQueue: b.ToQueue, Key: b.Key, Arguments: b.Arguments}
+	if x.Position = b.portablePosition(v); x.Position != 0 {
+		x.Hashing = b.source.hashing()
+	}
+	return x
 }
 
 // BindingsBy returns the bindings of an exchange, in no order. A node that serves clients uses

@@ -547,6 +547,7 @@ func (m *Machine) dissolveQueue(q *queue) {
 	}
 	m.deleteDoomed(v)
 	delete(v.queue, q.ID)
+	delete(v.loops, q.ID)
 	m.retireCache(v, q.ID)
 	v.unacked -= uint64(q.Unacked)
 	delete(v.queueByName, q.Name)

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // This file has the sections of a moving vhost's topology, and finds the obstacles to a move.
@@ -158,11 +159,20 @@ func (e *exporter) bindings() bool {
 	if e.Move == 0 || e.Bindings == len(list) {
 		return true
 	}
-	if byIndex(e, list, &e.at.Item, func(b *binding) { e.object(&b.bindingRow) }) {
+	if byIndex(e, list, &e.at.Item, e.binding) {
 		e.at.Part++
 		e.at.Item = 0
 	}
 	return false
+}
+
+// binding exports a binding. A fragment hashes the names of queues, so it needs the binding's position.
+func (e *exporter) binding(b *binding) {
+	row := b.bindingRow
+	if e.Fragmented && e.m.has(feature.RabbitMQHashing) {
+		row.Position = b.portablePosition(e.v)
+	}
+	e.object(&row)
 }
 
 func (in *importer) binding() {

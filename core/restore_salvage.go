@@ -150,11 +150,11 @@ func (s *Salvage) addTopology(v *vhost) {
 		s.counts.Exchanges++
 		s.topology = append(s.topology, commandItem(&entry.ExchangeDeclare{
 			Name: x.Name, Type: x.typeName(), Passive: builtin.OnDemand,
-			Durable: x.Durable, AutoDelete: x.AutoDelete, Internal: x.Internal, Arguments: x.Arguments,
+			Durable: x.Durable, AutoDelete: x.AutoDelete, Internal: x.Internal, Arguments: x.Arguments, Hashing: x.hashing().ForCopy(),
 		}, reportAccess{}))
 	}
 	for _, b := range v.bindings {
-		to := entry.Binding{Source: b.Source, Destination: b.Destination, Key: b.Key, Arguments: b.Arguments}
+		to := b.info(v).Copy()
 		switch {
 		case b.queue == nil:
 			s.bindings = append(s.bindings, commandItem(&entry.ExchangeBind{Binding: to}, reportAccess{Shuns: b.Shuns}))

@@ -131,6 +131,11 @@ func TestARestoredVhostHasTheMessagesOfItsOriginal(t *testing.T) {
 		if end := restoreInto(to, salvaged(t, x.d, s), x.r); !end.Done {
 			x.Fatalf("the restore has ended with %+v", end)
 		}
+		for _, e := range coretest.Exchanges(x.d.Machine, "/") {
+			if restored, ok := to.Machine.Exchange("copy", e.Name); ok && restored.Hashing != e.Hashing.ForCopy() {
+				x.Fatalf("the exchange %+v is restored as %+v", e, restored)
+			}
+		}
 		if len(s.Counts().Overfull) > 0 {
 			return
 		}

@@ -3,6 +3,8 @@ package core
 import (
 	"bytes"
 	"fmt"
+
+	"github.com/understudy-mq/understudy/core/message"
 )
 
 // The headers CC and BCC carry additional routing keys (RabbitMQ's sender-selected distribution).
@@ -37,7 +39,8 @@ func (m *Machine) allKeys(p *publication) (keys [][]byte, code Code, text string
 		}
 		more, isArray := value.([]any)
 		if !isArray {
-			return nil, CodePreconditionFailed, fmt.Sprintf("invalid message: header '%s' is a %s, not an array", name, typeName(value))
+			return nil, CodePreconditionFailed,
+				fmt.Sprintf("invalid message: header '%s' is a %s, not an array", name, message.TypeName(value))
 		}
 		n += len(more)
 		if code, text := m.checkCopies(n); code != CodeOK {

@@ -18,7 +18,7 @@ func (v *vhost) selectorOf(x *exchange, args message.Table) (*selector.Selector,
 	text, isText := value.(string)
 	switch {
 	case !isText:
-		return nil, fmt.Errorf("invalid type '%s' for arg '%s'", typeName(value), selector.Argument)
+		return nil, fmt.Errorf("invalid type '%s' for arg '%s'", message.TypeName(value), selector.Argument)
 	case !x.Type.Selects():
 		return nil, fmt.Errorf("arg '%s' is not supported by exchanges of type '%s', which route to only one binding: remove it, or use another type", selector.Argument, x.Type)
 	}

@@ -247,6 +247,7 @@ func (v *vhost) linkBinding(b *binding) error {
 	if b.Shuns != 0 {
 		v.router.Exclude(b.Source, b.dest(), b.Key, args, uint8(b.Shuns))
 	}
+	v.indexPosition(b, args)
 	v.addBinding(b)
 	return nil
 }

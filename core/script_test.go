@@ -56,7 +56,8 @@ func TestScriptsPrintTheSameAcrossRestartsAndLeaderChanges(t *testing.T) {
 		scripts := []string{
 			"acquired", "arguments", "basics", "bindings", "confirms", "consumers", "deadletters",
 			"delays", "duplicates", "exchangetypes", "limits", "moves", "pieces",
-			"priorities", "pulls", "queues", "relaxed", "report_queues", "routing", "settle", "streams", "timeouts", "ttl", "tx",
+			"priorities", "pulls", "queues", "quorumrules", "relaxed", "report_queues", "routing", "settle", "streams",
+			"timeouts", "ttl", "tx",
 		}
 		if name == "restart" { // a leader change would restart the expiry of these scripts' queues and sessions
 			scripts = append(scripts, "expiry", "policies", "adoption", "claims", "crossings", "dedup", "patience", "recover", "redelivery",

@@ -49,7 +49,8 @@ type settings struct {
 	ranked         bool // it has a quorum queue's priorities: see queue_lanes.go
 	singleActive   bool
 	deduplicates   bool
-	deliveryLimit  int64
+	deliveryLimit  int64 // see queue.deliveryLimit
+	defaultLimit   bool  // the delivery limit is the group's default
 	consumerExpiry int64 // acknowledgement timeout
 	retry          retry
 	retryMin       int64
@@ -70,8 +71,9 @@ const (
 
 var retryNames = []string{retryNone: "disabled", retryAll: "all", retryFailed: "failed", retryReturned: "returned"}
 
-// deliveryLimitQuorum is a quorum queue's default delivery limit.
-const deliveryLimitQuorum = 20
+// DefaultDeliveryLimit is a quorum queue's default delivery limit, unless entry.QuorumRules has set
+// another.
+const DefaultDeliveryLimit = 20
 
 // settingsOf reads arguments that checkQueueArguments has passed.
 func settingsOf(t message.Table) settings {
@@ -89,7 +91,8 @@ func settingsOf(t message.Table) settings {
 	kind, _ := t.Get(argumentQueueType)
 	s.quorum = kind == queueTypeQuorum
 	if _, said := t.Get(argumentDeliveryLimit); s.quorum && !said {
-		s.deliveryLimit = deliveryLimitQuorum
+		s.deliveryLimit = DefaultDeliveryLimit
+		s.defaultLimit = true
 	}
 	how, _ := t.Get("x-overflow")
 	if text, ok := how.(string); ok {
@@ -202,7 +205,8 @@ func (v *vhost) checkQueueArguments(name string, arguments []byte) (Code, string
 	what := v.named("queue", name)
 	if value, ok := t.Get(argumentDeadExchange); ok {
 		if _, isText := value.(string); !isText {
-			return CodePreconditionFailed, fmt.Sprintf("invalid type '%s' for arg '%s' in %s", typeName(value), argumentDeadExchange, what)
+			return CodePreconditionFailed, fmt.Sprintf("invalid type '%s' for arg '%s' in %s",
+				message.TypeName(value), argumentDeadExchange, what)
 		}
 	}
 	if code, text := v.checkQueueType(name, t); code != CodeOK {
@@ -270,11 +274,13 @@ func checkMode(value any, _ message.Table) string {
 	return ""
 }
 
-func unacceptable(value any) string { return fmt.Sprintf("{unacceptable_type,%s}", typeName(value)) }
+func unacceptable(value any) string {
+	return fmt.Sprintf("{unacceptable_type,%s}", message.TypeName(value))
+}
 
 func checkInteger(value any, _ message.Table) string {
 	if _, ok := message.Integer(value); !ok {
-		return fmt.Sprintf("\"expected integer, got %s\"", typeName(value))
+		return fmt.Sprintf("\"expected integer, got %s\"", message.TypeName(value))
 	}
 	return ""
 }

@@ -29,7 +29,7 @@ func (m *Machine) applySettle(x *entry.Settle) {
 // tag refuses the whole command: the channel is then nil, and nothing is settled.
 func (m *Machine) meant(x *entry.Settle) (*channel, settlement) {
 	h := m.channelOf(&x.Ref)
-	what := settlement{settled: settled{Outcome: uint8(x.Outcome.Fate()), First: x.First, Last: x.Last}}
+	what := settlement{settled: settled{Outcome: uint8(m.outcomeOf(x.Outcome)), First: x.First, Last: x.Last}}
 	switch {
 	case h == nil:
 	case !h.session.named() && !h.reach(&what, x.Multiple) && x.Outcome&entry.Settled == 0:
@@ -88,9 +88,9 @@ func (h *channel) reachNamed(x *settlement, multiple bool) bool {
 func (m *Machine) settleRange(h *channel, x *settlement, gathered uint32) {
 	outcome := entry.Outcome(x.Outcome)
 	m.multiple = x.First == 0
-	if outcome == entry.Released || outcome == entry.Modified {
+	if requeues(outcome) {
 		for tag := h.flight.Next(x.First); tag != 0 && tag <= x.Last; tag = h.flight.Next(tag + 1) {
-			if x.covers(h, tag, gathered) && h.failsAgain(tag, outcome) {
+			if x.covers(h, tag, gathered) && h.leavesItsPlace(tag, outcome) {
 				m.settleTag(h, tag, outcome, gathered)
 			}
 		}
@@ -138,10 +138,10 @@ func (m *Machine) settleTag(h *channel, tag uint64, outcome entry.Outcome, gathe
 	if gathered != 0 {
 		m.mark(h, tag, 0, gathered)
 	}
-	switch outcome {
-	case entry.Released, entry.Modified:
+	switch {
+	case requeues(outcome):
 		m.giveBack(h, tag, outcome)
-	case entry.Rejected, entry.Declined:
+	case outcome == entry.Rejected || outcome == entry.Declined:
 		m.discard(h, tag, outcome, "rejected")
 	default:
 		m.drop(h, tag)
@@ -182,8 +182,8 @@ func (m *Machine) drop(h *channel, tag uint64) {
 	m.dispose(h.session.vhost, q, &r.Ref)
 }
 
-// giveBack requeues a delivery at its original position. It drops a no-ack delivery, and one whose
-// queue was deleted. It dead-letters one that no other client may get.
+// giveBack requeues a delivery, usually at its original position. It drops a no-ack delivery, and one
+// whose queue was deleted. It dead-letters one that no other client may get.
 func (m *Machine) giveBack(h *channel, tag uint64, outcome entry.Outcome) {
 	if h.session.subscriber != nil && h.staysWithClient(tag) {
 		m.discard(h, tag, entry.Declined, "not given to another client, because it was sent at QoS 2")
@@ -198,24 +198,29 @@ func (m *Machine) giveBack(h *channel, tag uint64, outcome entry.Outcome) {
 		return
 	}
 	r.Flags |= flagRedelivered
-	if outcome == entry.Modified {
+	failed := q.countsAsFailure(outcome)
+	if failed {
 		countFailure(&r.Ref)
 	}
 	if q.failedTooOften(&r.Ref) {
 		m.deadLetter(q, &r.Ref, reasonDeliveryLimit)
 		return
 	}
-	if outcome != entry.Modified {
+	if !failed {
 		m.countRelease(q, &r.Ref)
 	}
+	m.watchForLoop(q, &r.Ref, failed)
 	m.settled(StepReturned, h, tag, &r.Ref, r.Queue)
-	wait := q.retryAfter(r.Flags, outcome)
+	wait := q.retryAfter(r.Flags, outcome&^byConsumer)
 	if m.notBefore > m.header.Stamp {
 		wait = min(m.notBefore-m.header.Stamp, expiryMax)
 	}
 	if wait > 0 {
 		m.retryLater(q, r.Ref, wait)
 		return
+	}
+	if q.requeuesAtBack(&r.Ref, outcome) {
+		r.Ref = m.renumber(q, &r.Ref)
 	}
 	m.enqueue(q, r.Ref)
 }
@@ -227,24 +232,26 @@ func countFailure(r *ready.Ref) {
 	}
 }
 
-// failsAgain reports whether requeueing a delivery would exceed the delivery limit. Callers handle
-// these first, oldest first, so that their dead letters are in order.
-func (h *channel) failsAgain(tag uint64, outcome entry.Outcome) bool {
+// leavesItsPlace reports whether requeueing a delivery would exceed the delivery limit, or move the
+// message to the back of its queue. Callers handle these first, oldest first, so that the messages or
+// their dead letters stay in order.
+func (h *channel) leavesItsPlace(tag uint64, outcome entry.Outcome) bool {
 	r := h.flight.Get(tag)
 	q := h.session.vhost.queueByID(r.Queue)
-	if q == nil || q.set.deliveryLimit == none {
+	if q == nil {
 		return false
 	}
 	x := r.Ref
-	if outcome == entry.Modified {
+	if q.countsAsFailure(outcome) {
 		countFailure(&x)
 	}
-	return q.failedTooOften(&x)
+	return q.failedTooOften(&x) || q.requeuesAtBack(&x, outcome)
 }
 
 // failedTooOften reports whether a message has exceeded the queue's delivery limit.
 func (q *queue) failedTooOften(r *ready.Ref) bool {
-	return q.set.deliveryLimit != none && int64(r.Flags>>countShift) > q.set.deliveryLimit
+	limit := q.deliveryLimit()
+	return limit != none && int64(r.Flags>>countShift) > limit
 }
 
 // applyRecover requeues all unsettled deliveries of a channel, or sends them again.

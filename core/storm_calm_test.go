@@ -1,6 +1,7 @@
 package core_test
 
 import (
+	"reflect"
 	"slices"
 
 	"github.com/understudy-mq/understudy/core"
@@ -62,6 +63,7 @@ func (c *calm) after(effects []core.Effect) {
 	c.refused = len(only(effects, core.EffectRefused)) > 0
 	has := core.Copies(c.d.Machine)
 	still := core.QueueLooks(c.d.Machine)
+	c.followRequeued(has, still)
 	for at, old := range c.had {
 		x, ok := has[at]
 		look, there := still[[2]uint32{at.Vhost, at.Queue}]
@@ -85,6 +87,33 @@ func (c *calm) after(effects []core.Effect) {
 	c.inquire(has, still)
 	c.answered(effects)
 	c.once(has, len(only(effects, core.EffectConfirmed)) > 0)
+}
+
+// followRequeued gives the messages that have moved to the back of their queues their new numbers in
+// c.had, so that they are checked like those that have stayed.
+func (c *calm) followRequeued(has map[core.CopyOf]core.Copy, looks map[[2]uint32]core.QueueLook) {
+	if !c.d.Machine.QuorumRules().RequeueToBack || c.only(entry.KindTick) {
+		return
+	}
+	kept := core.Annotated(c.d.Machine)
+	for at, x := range has {
+		if _, had := c.had[at]; had || !x.Redelivered || looks[[2]uint32{at.Vhost, at.Queue}].DeliveryLimit >= 0 {
+			continue
+		}
+		for before, old := range c.had {
+			_, stays := has[before]
+			if stays || before.Vhost != at.Vhost || before.Queue != at.Queue || old.Loc != x.Loc {
+				continue
+			}
+			// A dead letter that returns to its queue has other annotations.
+			was := c.kept[core.MessageOf{Vhost: at.Vhost, Number: before.Number}]
+			if reflect.DeepEqual(was, kept[core.MessageOf{Vhost: at.Vhost, Number: at.Number}]) {
+				delete(c.had, before)
+				c.had[at] = old
+				break
+			}
+		}
+	}
 }
 
 // same checks that a message's fixed fields are unchanged, and that its failure count and

@@ -131,7 +131,11 @@ func (x *storm) node() {
 }
 
 func (x *storm) leader() {
-	x.control(&entry.LeaderUp{Node: 1, Term: x.r.Uint64()})
+	term := x.r.Uint64()
+	x.control(&entry.LeaderUp{Node: 1, Term: term})
+	x.control(&entry.QuorumRules{
+		NackCounts: term&1 != 0, RequeueToBack: term&6 != 0, HasLimit: term&24 != 0, Limit: int64(term>>5&1)*2 - 1,
+	})
 	x.control(&entry.ConsumerTimeout{Millis: pick(x, int64(0), 20_000, 1_800_000, 3_600_000)})
 }
 

@@ -66,7 +66,8 @@ func (m *Machine) settles(of *session, b []byte) (list []settledOn, text string)
 				return nil, fmt.Sprintf("delivery %d of the transaction was already settled or requeued: retry the transaction", tag)
 			}
 		}
-		list = append(list, settledOn{on, settled{Outcome: uint8(x.Outcome.Fate()), First: x.First, Last: x.Last}, x.Until, x.Remarks})
+		what := settled{Outcome: uint8(m.outcomeOf(x.Outcome)), First: x.First, Last: x.Last}
+		list = append(list, settledOn{on, what, x.Until, x.Remarks})
 	}
 	return list, ""
 }

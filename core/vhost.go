@@ -145,6 +145,8 @@ type vhost struct {
 	// namedReaders counts the consumers of streams that belong to attached named sessions.
 	namedReaders int
 
+	loops map[uint32]*loop // by queue, for those that have requeued a message
+
 	// These fields cache the last lookup of each kind.
 	//
 	// Invariant: each is nil, or an object that has not been deleted.

@@ -30,6 +30,6 @@ func (s *Session) releaseWithheld(on func(channel uint16) bool) {
 		}
 	}
 	for _, d := range slices.Backward(list) {
-		s.Settle(d.Channel, entry.Released, false, d.Tag, d.Tag)
+		s.Settle(d.Channel, entry.Released|entry.ByBroker, false, d.Tag, d.Tag)
 	}
 }

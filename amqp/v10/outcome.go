@@ -19,7 +19,7 @@ type outcome struct {
 	declined bool   // undeliverable-here was set without delivery-failed
 }
 
-// releasedOutcome applies to unsettled deliveries whose source has no default-outcome.
+// releasedOutcome is the default-outcome of a source that names none.
 var releasedOutcome = outcome{Outcome: entry.Released}
 
 // keyDeliveryTime is the annotation with the time at which a message is to be redelivered.

@@ -180,7 +180,7 @@ func (s *inSession) untold(channel uint16) outcome {
 	if how, ok := s.defaults[channel]; ok {
 		return how
 	}
-	return releasedOutcome
+	return outcome{Outcome: entry.Released | entry.ByBroker}
 }
 
 // settleByDefault applies the source's default outcome to a link's unsettled deliveries.

@@ -45,6 +45,7 @@ func checkMigration() *cobra.Command {
 	conf := cmd.Flags().String("rabbitmq-conf", "", "RabbitMQ's rabbitmq.conf or its directory, which is then checked and translated; its API does not show the settings")
 	to := cmd.Flags().String("write-logins", "",
 		"new file for the translated global parameters, with their secrets, for 'definitions import'")
+	rulesFile := cmd.Flags().String("write-settings", "", "new file for the settings that restore the rules of RabbitMQ's version")
 	var try sampleFlags
 	try.add(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -79,7 +80,10 @@ func checkMigration() *cobra.Command {
 		}
 		r, err := migrate.Check(c.Get, management.DefinitionRules(), translated)
 		if err == nil && *to != "" {
-			err = writeLogins(*to, logins)
+			err = writeNewFile("--write-logins", *to, logins.Definitions())
+		}
+		if err == nil && *rulesFile != "" {
+			err = writeNewFile("--write-settings", *rulesFile, r.OlderRulesFile())
 		}
 		if err != nil {
 			return err
@@ -117,16 +121,16 @@ func translateConfiguration(ctx context.Context, conf, to string) (*rabbitkeys.R
 	return translated, nil
 }
 
-// writeLogins writes the translated login rules to a new file. It never replaces a file, because
-// the operator may have edited the rules in it.
-func writeLogins(path string, logins *rabbitconf.Translation) error {
+// writeNewFile writes the file that a flag names. It never replaces a file, because the operator may
+// have edited it.
+func writeNewFile(flag, path string, content []byte) error {
 	file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if errors.Is(err, fs.ErrExist) {
-		return fmt.Errorf("--write-logins: %s exists: remove it, or name another file", path)
+		return fmt.Errorf("%s: %s exists: remove it, or name another file", flag, path)
 	} else if err != nil {
-		return fmt.Errorf("--write-logins: %w", err)
+		return fmt.Errorf("%s: %w", flag, err)
 	}
-	_, err = file.Write(logins.Definitions())
+	_, err = file.Write(content)
 	return errors.Join(err, file.Close())
 }
 
@@ -135,9 +139,11 @@ func printReport(c *client, r *migrate.Report) error {
 		console.Counted(r.Queues, "queue"), console.Counted(int(r.Messages), "message"), console.Bytes(int64(r.Bytes)), r.Duration())
 	finding := func(f migrate.Finding) []any { return []any{f.What, f.Remedy} }
 	setting := func(name string) []any { return []any{name, cmp.Or(r.Settings[name], "off")} }
+	olderRule := func(name string) []any { return []any{name, r.OlderRules[name]} }
 	err := errors.Join(
 		section(c, []string{"BLOCKER", "REMEDY"}, rowsOf(r.InTheWay, finding)),
 		section(c, []string{"DIFFERENT", "HERE"}, rowsOf(r.Differs, finding)),
+		section(c, []string{"SETTING FOR THE OLDER RULES", "VALUE"}, rowsOf(slices.Sorted(maps.Keys(r.OlderRules)), olderRule)),
 		section(c, []string{"SETTING", "VALUE"}, rowsOf(slices.Sorted(maps.Keys(r.Settings)), setting)),
 		section(c, []string{"NO EFFECT HERE"}, rowsOf(r.Ignored, func(key string) []any { return []any{key} })))
 	if r.Logins != nil && len(r.Logins.Parameters) > 0 {

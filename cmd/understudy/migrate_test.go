@@ -42,6 +42,8 @@ func newMigration(t *testing.T) *migration {
 			_ = json.NewEncoder(w).Encode(jose.JSONWebKeySet{Keys: []jose.JSONWebKey{{Key: m.key.Public()}}})
 		case "/api/overview":
 			fmt.Fprint(w, `{"rabbitmq_version":"4.2.5"}`)
+		case "/api/queues":
+			fmt.Fprint(w, `[{"name":"jobs","vhost":"shop","type":"quorum","arguments":{"x-delivery-limit":-1}}]`)
 		case "/api/definitions":
 			fmt.Fprintf(w, `{"vhosts":[{"name":"shop"}],
 				"permissions":[{"user":"alice","vhost":"shop","configure":"","write":"","read":"^mine$"}],
@@ -201,4 +203,17 @@ func TestMigrateCheckTriesASampleLoginAtTheDirectory(t *testing.T) {
 	m.check("wrong hunter2", 1, "the login of 'alice' would be refused", conf, "--try-login=alice")
 	m.check(password, 1, "only users without a local password", conf, "--try-login=bob")
 	m.check(password, 1, "the global parameter ldap is invalid", "--rabbitmq-conf", m.file("groups.conf", settings), "--try-login=alice")
+}
+
+func TestMigrateCheckWritesSettingsThatANodeAccepts(t *testing.T) {
+	m := newMigration(t)
+	path := filepath.Join(m.dir, "older.yaml")
+	m.check("", 0, "SETTING FOR THE OLDER RULES", "--write-settings", path)
+	m.check("", 1, "exists", "--write-settings", path)
+	out, err := program(t, "serve", "--config", path, "--print-config").CombinedOutput()
+	for _, want := range []string{"quorum-nack-counts: true", "quorum-requeue-to-back: true"} {
+		if err != nil || !bytes.Contains(out, []byte(want)) {
+			t.Errorf("%v, want %q in\n%s", err, want, out)
+		}
+	}
 }

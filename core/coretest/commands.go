@@ -76,6 +76,11 @@ func (l *line) control() entry.Command {
 		return &entry.Relax{On: l.flag("on")}
 	case "consumer-timeout":
 		return &entry.ConsumerTimeout{Millis: l.signed("millis")}
+	case "quorum-rules":
+		_, hasLimit := l.values["limit"]
+		return &entry.QuorumRules{
+			NackCounts: l.flag("nack-counts"), RequeueToBack: l.flag("to-back"), HasLimit: hasLimit, Limit: l.signed("limit"),
+		}
 	case "possible-loss":
 		return entry.PossibleLoss()
 	case "tick":
@@ -259,11 +264,12 @@ func (l *line) delivery(ref entry.Ref) entry.Command {
 // annotation (arg:x-said=no) makes it a Modify.
 func (l *line) settlement(ref entry.Ref) entry.Command {
 	outcomes := map[string]entry.Outcome{
-		"ack":     entry.Accepted,
-		"reject":  entry.Rejected,
-		"release": entry.Released,
-		"modify":  entry.Modified,
-		"decline": entry.Declined,
+		"ack":      entry.Accepted,
+		"reject":   entry.Rejected,
+		"release":  entry.Released,
+		"modify":   entry.Modified,
+		"withdraw": entry.Released | entry.ByBroker,
+		"decline":  entry.Declined,
 	}
 	outcome, ok := outcomes[l.verb]
 	if !ok {

@@ -131,6 +131,7 @@ type (
 		Name, Type                                     string
 		Passive, Durable, AutoDelete, Internal, NoWait bool
 		Arguments                                      []byte
+		Hashing                                        Hashing // of a new hashing exchange; 0 for the default
 	}
 	// ExchangeDelete deletes an exchange.
 	ExchangeDelete struct {
@@ -172,6 +173,10 @@ type (
 		Destination, Source, Key string
 		NoWait                   bool
 		Arguments                []byte
+		// Position gives a new binding of a hashing exchange the keys that it had in an exchange with
+		// the method Hashing. It is ignored if it means nothing to the source's method, or is 0.
+		Hashing  Hashing
+		Position uint64
 	}
 	// Consume starts a consumer. Tag is never empty: the node makes one where the client sent none.
 	Consume struct {
@@ -300,12 +305,15 @@ const (
 	// ByNack is a flag on Rejected: the client sent basic.nack, not basic.reject. It matters only for
 	// reporting a refusal.
 	ByNack Outcome = 1 << 7
+	// ByBroker is a flag on Released: no consumer has given the delivery back, so QuorumRules do not
+	// apply. It shares the bit of ByNack, which all versions ignore on Released.
+	ByBroker = ByNack
 	// Settled is a flag on any outcome of a Multiple settlement: the last tag may already be settled.
 	// Version 0.1.0 does not know it.
 	Settled Outcome = 1 << 6
 )
 
-// Fate returns the outcome without the flags ByNack and Settled.
+// Fate returns the outcome without its flags.
 func (o Outcome) Fate() Outcome { return o &^ (ByNack | Settled) }
 
 func (o *Outcome) code(c *coder) { c.u8((*uint8)(o)) }
@@ -400,6 +408,7 @@ var makers = [256]func() Command{
 	KindLetterRead:           func() Command { return new(LetterRead) },
 	KindRetainedRead:         func() Command { return new(RetainedRead) },
 	KindRetainedDelete:       func() Command { return new(RetainedDelete) },
+	KindQuorumRules:          func() Command { return new(QuorumRules) },
 	KindQuotas:               func() Command { return new(Quotas) },
 	KindAttachWill:           func() Command { return new(AttachWill) },
 	KindProgress:             func() Command { return new(Progress) },

@@ -34,6 +34,7 @@ func known() []Kind {
 		{KindRestorePut, kindRestoreEnd},
 		{KindRelax, KindRelax + 1},
 		{KindConsumerTimeout, KindConsumerTimeout + 1},
+		{KindQuorumRules, KindQuorumRules + 1},
 		{KindSubscriberOpen, KindSubscriberSent + 1},
 		{KindRetainedRead, KindAttachWill + 1},
 		{KindSyncPoint, KindSyncPoint + 1},

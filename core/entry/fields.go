@@ -89,8 +89,11 @@ func (x *ExchangeDeclare) code(c *coder) {
 	c.boolean(&x.Durable)
 	c.boolean(&x.AutoDelete)
 	c.boolean(&x.Internal)
-	c.boolean(&x.NoWait)
+	more := c.booleanAndMore(&x.NoWait, x.Hashing != 0)
 	c.bytes(&x.Arguments)
+	if more {
+		c.u8((*uint8)(&x.Hashing))
+	}
 }
 func (x *ExchangeDelete) code(c *coder) {
 	x.Ref.code(c)
@@ -107,8 +110,12 @@ func (x *Binding) code(c *coder) {
 	c.str(&x.Destination)
 	c.str(&x.Source)
 	c.str(&x.Key)
-	c.boolean(&x.NoWait)
+	more := c.booleanAndMore(&x.NoWait, x.Hashing != 0 || x.Position != 0)
 	c.bytes(&x.Arguments)
+	if more {
+		c.u8((*uint8)(&x.Hashing))
+		c.u64(&x.Position)
+	}
 }
 func (x *QueueDeclare) code(c *coder) {
 	x.Ref.code(c)

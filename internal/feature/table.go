@@ -280,6 +280,15 @@ const (
 	// After: they are matched and retained by their topics, which may have any length.
 	ExactTopics Gate = 5
 
+	// Before: entry.QuorumRules is ignored.
+	// After: it restores the rules that quorum queues had before RabbitMQ 4.3.
+	OlderQuorumRules Gate = 5
+
+	// Before: a new hashing exchange uses rendezvous hashing.
+	// After: it maps keys to bindings as RabbitMQ does, and a copy of any hashing exchange keeps its
+	// mapping.
+	RabbitMQHashing Gate = 5
+
 	// Before: entry.SubscriberSent is ignored, so every unsettled MQTT delivery may have been sent.
 	// After: a subscriber session records which deliveries were sent, and with which options.
 	RecordedAttempts Gate = 5

@@ -110,7 +110,7 @@ func TestDialoguesMatchTheRecordedAnswersOfRabbitMQ(t *testing.T) {
 	node := startNode(t)
 	for _, s := range everySurface {
 		t.Run(s.name, func(t *testing.T) {
-			theirs := s.recording(t)
+			node, theirs := s.node(t, node), s.recording(t)
 			eachSeed(1, s.recorded, func(seed uint64) {
 				if text := compare(s.dialogue(t.Context(), node, seed), theirs[seed-1], &reach{}); text != "" {
 					t.Errorf("seed %d:\n%s", seed, text)

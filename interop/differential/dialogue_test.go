@@ -29,6 +29,8 @@ var surfaces = []surface{
 	{"socket", playSocket, 24},
 	{"frames", playFrames, 3},
 	{"queues", playQueues, 20},
+	{"hashing", playHashing, 16},
+	{"requeues", playRequeues, 8},
 	{"streams", playStreams, 10},
 	{"filters", playFilters, 10},
 	{"permissions", playPermissions, 8},
@@ -43,7 +45,11 @@ var surfaces = []surface{
 }
 
 // target holds the addresses of a broker on which the test users have been created.
-type target struct{ address, admin, stompAddress, mqttAddress string }
+type target struct {
+	address, admin, stompAddress, mqttAddress string
+	// requeueTime is the wait for a requeue. RabbitMQ may answer a later command first.
+	requeueTime time.Duration
+}
 
 // The users besides guest. They may configure, write and read the objects whose names contain
 // "+c", "+w" and "+r". Only writer may also write to the default exchange.
@@ -70,9 +76,17 @@ func prepare(t *testing.T, b target) target {
 	return b
 }
 
-func startNode(t *testing.T) target {
+// node returns the node for a surface's conversations: usual, unless the surface needs other settings.
+func (s surface) node(t *testing.T, usual target) target {
+	if s.name == "requeues" {
+		return startNodeLikeRabbitMQ42(t)
+	}
+	return usual
+}
+
+func startNode(t *testing.T, args ...string) target {
 	t.Helper()
-	n := harness.Start(t, harness.Options{FrontEnds: true}).Node(1)
+	n := harness.Start(t, harness.Options{FrontEnds: true, Args: args}).Node(1)
 	return prepare(t, target{address: n.AMQP, admin: "http://" + n.Admin, stompAddress: n.STOMP, mqttAddress: n.MQTT})
 }
 

@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/understudy-mq/understudy/cmd/loopback"
 	"github.com/understudy-mq/understudy/interop/harness"
@@ -37,10 +38,10 @@ func startRabbitMQWithAllProtocols(t *testing.T) target {
 	settings := fmt.Appendf(nil, "stomp.listeners.tcp.1 = %s\nmqtt.listeners.tcp.1 = %s\n", stomp, mqtt)
 	check(t, os.WriteFile(filepath.Join(dir, "protocols.conf"), settings, 0o644))
 	t.Setenv("RABBITMQ_CONFIG_FILES", dir)
-	admin, amqp := startRabbitMQ(t, "rabbitmq_stomp", "rabbitmq_mqtt")
+	admin, amqp := startRabbitMQ(t, "rabbitmq_stomp", "rabbitmq_mqtt", "rabbitmq_consistent_hash_exchange", "rabbitmq_sharding")
 	u, err := url.Parse(amqp)
 	check(t, err)
-	return target{address: u.Host, admin: admin, stompAddress: stomp, mqttAddress: mqtt}
+	return target{address: u.Host, admin: admin, stompAddress: stomp, mqttAddress: mqtt, requeueTime: 50 * time.Millisecond}
 }
 
 // rabbitTries is how often a conversation is tried with RabbitMQ while the brokers' answers differ,
@@ -57,6 +58,7 @@ func TestDialoguesMatchRabbitMQ(t *testing.T) {
 				return
 			}
 			var reached reach
+			node := s.node(t, node)
 			eachSeed(*firstSeed, uint64(*runs), func(seed uint64) {
 				ours := s.dialogue(t.Context(), node, seed)
 				text := compare(ours, s.dialogue(t.Context(), rabbit, seed), &reached)

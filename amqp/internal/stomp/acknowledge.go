@@ -143,6 +143,6 @@ func (r *receiver) settle(o entry.Outcome, tags []uint64) {
 // may still settle them.
 func (r *receiver) requeue(sub *subscription) {
 	if sub.cancelled.Load() && sub.reserved == 0 {
-		r.settle(entry.Released, sub.unsettled.takeAll())
+		r.settle(entry.Released|entry.ByBroker, sub.unsettled.takeAll())
 	}
 }

@@ -165,4 +165,8 @@ type Exact struct {
 	Arguments   []byte `json:"arguments,omitempty"` // a field table
 	Owner       string `json:"owner,omitempty"`     // the user whose permissions a bridge has
 	Digest      string `json:"digest,omitempty"`    // a hash of the value that the owner set
+
+	// These fields preserve which binding of a hashing exchange gets which keys.
+	Hashing  string `json:"hashing,omitempty"`         // the exchange's method: rabbitmq, rendezvous or rendezvous-by-id
+	Position uint64 `json:"position,omitempty,string"` // of a binding
 }

@@ -23,6 +23,7 @@ const (
 	ProblemStreamLost   = "stream-damaged"
 	ProblemWorkLimit    = "work-limit"
 	ProblemLimitReached = "limit-reached"
+	ProblemRedelivery   = "redelivery-loop"
 	ProblemNodeSilent   = "node-silent"
 	ProblemNodeExcluded = "node-excluded"
 	ProblemPeerAddress  = "peer-address"

@@ -212,6 +212,10 @@ type Config struct {
 
 	ConsumerTimeoutSeconds float64 `yaml:"consumer-timeout-seconds" as:"seconds"` // 0 is no timeout
 
+	QuorumDeliveryLimit int64 `yaml:"quorum-delivery-limit"` // -1 is no limit
+	QuorumNackCounts    bool  `yaml:"quorum-nack-counts"`
+	QuorumRequeueToBack bool  `yaml:"quorum-requeue-to-back"`
+
 	ProductName string `yaml:"product-name" as:"choice"`
 
 	AMQPAdvertise      string `yaml:"amqp-advertise" as:"address"` // HOST:PORT; "" is the peer address's host and the AMQP port
@@ -317,6 +321,7 @@ func Default() Config {
 		MQTTRetainedBytesPerUserMax: int64(quotas.RetainedBytes),
 
 		ConsumerTimeoutSeconds: 1800,
+		QuorumDeliveryLimit:    core.DefaultDeliveryLimit,
 
 		DefaultQueueType:   "classic",
 		TracesPerSecondMax: 1000,
@@ -501,6 +506,7 @@ func (c *Config) bindLimits(f *pflag.FlagSet) {
 		"time limit for a graceful shutdown, in seconds or as a duration such as 1m")
 	f.Float64Var(&c.ConsumerTimeoutSeconds, "consumer-timeout-seconds", c.ConsumerTimeoutSeconds,
 		"time to acknowledge a delivery unless its consumer, queue or policy sets one, in seconds or as a duration such as 4h (0: no limit); the same on every node")
+	c.quorumFlags(f)
 	f.StringVar(&c.AMQPAdvertise, "amqp-advertise", c.AMQPAdvertise,
 		"HOST:PORT that is advertised to clients for this node (default: the host of --peer and the port of --amqp, or of --amqps if --amqp is off)")
 	f.Int64Var(&c.SessionExpiryMax, "session-expiry-max", c.SessionExpiryMax,

@@ -323,6 +323,7 @@ func (c Config) checkLimits(f *Faults) {
 	if !(c.ConsumerTimeoutSeconds >= 0 && c.ConsumerTimeoutSeconds <= 3650*24*3600) {
 		f.add("consumer-timeout-seconds", "%v seconds is out of range: expected up to 3650d, or 0 for no limit", c.ConsumerTimeoutSeconds)
 	}
+	checkRange(f, "quorum-delivery-limit", c.QuorumDeliveryLimit, -1, math.MaxUint16-1) // a message counts its failures in 16 bits
 	if c.SessionExpiryMax < 1 || c.SessionExpiryMax > math.MaxUint32 {
 		f.add("session-expiry-max", "%d is out of range: expected 1 to %d seconds", c.SessionExpiryMax, uint32(math.MaxUint32))
 	}

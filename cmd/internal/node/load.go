@@ -160,7 +160,7 @@ func readSources(path string) ([]definitions.Source, error) {
 		if err != nil {
 			return nil, err
 		}
-		s := definitions.Source{Text: text}
+		s := definitions.Source{Text: text, Configured: true}
 		if len(names) > 1 {
 			s.Name = filepath.Base(name)
 		}

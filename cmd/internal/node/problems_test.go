@@ -39,6 +39,19 @@ var provocations = map[string]func(t *testing.T) *Node{
 	api.ProblemRabbitMQ:     restartedWithABlocker,
 	api.ProblemWorkLimit:    ringOfDeadLetters,
 	api.ProblemLimitReached: cappedSession,
+	api.ProblemRedelivery: func(t *testing.T) *Node {
+		n := serving(t, settings(t, 1))
+		administer(t, n, "PUT", "/api/queues/%2F/q", `{"durable":true,"arguments":{"x-queue-type":"quorum"}}`)
+		administer(t, n, "POST", "/api/exchanges/%2F/amq.default/publish",
+			`{"properties":{},"routing_key":"q","payload":"poison","payload_encoding":"string"}`)
+		ch := channelOf(t, dial(t, n))
+		for range 100 {
+			m, _, err := ch.Get("q", false)
+			succeed(t, err)
+			succeed(t, m.Nack(false, true))
+		}
+		return n
+	},
 	api.ProblemLinkHalted: func(t *testing.T) *Node {
 		source, standby := followed(t, 3600)
 		stop(t, source)

@@ -68,6 +68,10 @@ func TestEveryReloadableSettingTakesEffect(t *testing.T) {
 		n.groups.View(1, func(m *core.Machine) { q = m.Quotas() })
 		return q
 	}
+	rules := func() (r entry.QuorumRules) {
+		n.groups.View(1, func(m *core.Machine) { r = m.QuorumRules() })
+		return r
+	}
 	traced := func() bool {
 		return n.tracer.Begin(core.Sampling{Share: 1}, &message.Record{}, func() bool { return true }) != nil
 	}
@@ -93,6 +97,10 @@ func TestEveryReloadableSettingTakesEffect(t *testing.T) {
 		"mqtt-will-bytes-per-user-max":     {"5KiB", func() bool { return quotas().WillBytes == 5<<10 }},
 		"mqtt-retained-per-user-max":       {"6", func() bool { return quotas().Retained == 6 }},
 		"mqtt-retained-bytes-per-user-max": {"7KiB", func() bool { return quotas().RetainedBytes == 7<<10 }},
+
+		"quorum-delivery-limit":  {"-1", func() bool { return rules() == entry.QuorumRules{HasLimit: true, Limit: -1} }},
+		"quorum-nack-counts":     {"true", func() bool { return rules() == entry.QuorumRules{NackCounts: true} }},
+		"quorum-requeue-to-back": {"true", func() bool { return rules() == entry.QuorumRules{RequeueToBack: true} }},
 
 		"consumer-timeout-seconds": {"7", func() (ok bool) {
 			n.groups.View(1, func(m *core.Machine) { ok = m.HasConsumerTimeout(entry.ConsumerTimeout{Millis: 7000}) })

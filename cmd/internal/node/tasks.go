@@ -54,6 +54,7 @@ func (n *Node) startTasks() error {
 		n.yieldTask(),
 		upkeep.ConsumerTimeoutTask(n.groups, func() float64 { return n.o.Live.Now().ConsumerTimeoutSeconds }, n.log),
 		upkeep.QuotasTask(n.groups, func() entry.Quotas { return n.o.Live.Now().Quotas() }, n.log),
+		upkeep.QuorumRulesTask(n.groups, func() entry.QuorumRules { return n.o.Live.Now().QuorumRules() }, n.log),
 		upkeep.RetainedTopicsTask(n.groups, n.log),
 		n.levels.Task(),
 		vhosts.Task(n.groups, n.log, n.formed.Load),

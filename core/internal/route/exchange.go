@@ -14,14 +14,15 @@ type binding struct {
 	key      string
 	queue    uint32
 	excluded uint8              // the kinds of broker report that the binding does not forward
+	weight   uint16             // its relative share of the keys, in a hashing exchange
 	to       *exchange          // the destination where it is an exchange, else nil
 	match    *match             // the headers to match, in a headers exchange
 	selector *selector.Selector // an additional filter, or nil
 	filter   *Filter            // decides about MQTT messages; see Router.SetFilter
 	at       *bucket            // the bucket that holds the binding
 	slot     int                // its index in the bucket
-	point    uint64             // the destination's hash, in a hashing exchange
-	weight   int                // its relative share of the keys, in a hashing exchange
+	point    uint64             // in a hashing exchange: its position if it has one, or else its destination's hash
+	tie      uint64             // the destination's hash, which decides between bindings with equal points
 }
 
 // bucket holds bindings that match together, in no particular order (results are sorted).
@@ -35,7 +36,7 @@ func (u *bucket) add(b *binding) {
 	b.at = u
 	b.slot = len(u.list)
 	u.list = append(u.list, b)
-	u.weight += b.weight
+	u.weight += int(b.weight)
 }
 
 // remove deletes a binding in O(1), because a fanout exchange may have very many.
@@ -45,7 +46,7 @@ func (u *bucket) remove(b *binding) {
 	u.list[b.slot].slot = b.slot
 	u.list[last] = nil
 	u.list = u.list[:last]
-	u.weight -= b.weight
+	u.weight -= int(b.weight)
 }
 
 // exchange holds the bindings of which it is the source.
@@ -53,6 +54,7 @@ type exchange struct {
 	name              string
 	kind              Kind
 	delays            bool   // it delays messages that have x-delay
+	ring              bool   // it hashes as RabbitMQ does: see ring.go
 	sealed            bool   // no binding or alternate leads into it
 	keyCache          uint32 // identifies its deduplication keys; 0 if it does not deduplicate
 	alternate, hashed string
@@ -62,6 +64,7 @@ type exchange struct {
 	keys              map[string]*bucket // direct
 	all               bucket             // fanout, headers
 	words             node               // topic
+	ends              []int              // of a ring: the number of buckets up to each binding of all; empty until it is arranged
 
 	cached map[string]span // by routing key
 	whole  span            // the cached result for all routing keys, if hasAll
@@ -82,6 +85,7 @@ func (x *exchange) bind(id ident, b *binding) bool {
 		x.unbind(id) // the old binding led to a deleted exchange with the same name
 	}
 	x.index[id] = b
+	x.ends = x.ends[:0]
 	switch x.kind {
 	case Direct:
 		at := x.keys[id.key]
@@ -105,6 +109,7 @@ func (x *exchange) unbind(id ident) *binding {
 		return nil
 	}
 	delete(x.index, id)
+	x.ends = x.ends[:0]
 	b.at.remove(b)
 	if len(b.at.list) > 0 {
 		return b

@@ -24,9 +24,9 @@ func parseWeight(key string) (int, error) {
 	return n, nil
 }
 
-// pointOf returns a destination's hash for rendezvous hashing. It does not depend on the order of
+// PointOf returns a destination's hash for rendezvous hashing. It does not depend on the order of
 // bindings.
-func pointOf(d Dest) uint64 {
+func PointOf(d Dest) uint64 {
 	if d.Exchange != "" {
 		return xxhash.Sum64String(d.Exchange)
 	}
@@ -37,6 +37,14 @@ func pointOf(d Dest) uint64 {
 func mix(a, b uint64) uint64 {
 	high, low := bits.Mul64(a^0x9e3779b97f4a7c15, b^0xc2b2ae3d27d4eb4f)
 	return high ^ low
+}
+
+// chooseByHash returns the binding to which a hashing exchange sends the message, or nil.
+func (w *walk) chooseByHash(x *exchange) *binding {
+	if x.ring {
+		return w.chooseInRing(x)
+	}
+	return w.choose(x, w.hash(x))
 }
 
 // choose returns the binding that a hash leads to; nil if there is none, or if finding it would
@@ -57,7 +65,7 @@ func (u *bucket) heaviest(hash uint64) *binding {
 	for _, b := range u.list {
 		for i := range b.weight {
 			score := mix(mix(hash, b.point), uint64(i))
-			if best == nil || score > highest || (score == highest && b.point < best.point) {
+			if best == nil || score > highest || (score == highest && b.tie < best.tie) {
 				best, highest = b, score
 			}
 		}

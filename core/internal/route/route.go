@@ -46,6 +46,9 @@ var kindNames = [...]string{Direct: "direct", Fanout: "fanout", Topic: "topic", 
 // String returns the exchange type's AMQP name.
 func (k Kind) String() string { return kindNames[k] }
 
+// Hashes reports whether exchanges of this type choose a binding by a hash.
+func (k Kind) Hashes() bool { return k == ConsistentHash || k == ModulusHash }
+
 // ParseKind returns the exchange type with the AMQP name s.
 func ParseKind(s string) (Kind, bool) {
 	at := slices.Index(kindNames[Direct:], s)
@@ -218,11 +221,12 @@ func (r *Router) Bind(source string, d Dest, key string, args message.Table) err
 		if err != nil {
 			return err
 		}
-		b.weight = weight
+		b.weight = uint16(weight)
 	}
-	if b.point = pointOf(d); r.place != nil && d.Exchange == "" {
+	if b.point = PointOf(d); r.place != nil && d.Exchange == "" {
 		b.point = r.place(d.Queue)
 	}
+	b.tie = b.point
 	if x.bind(ident{d, key, Identity(args)}, b) {
 		r.cache.drop()
 	}
@@ -295,7 +299,7 @@ func (r *Router) Route(exchange, key []byte, headers func() message.Table, out [
 }
 
 // RouteAll is Route for a message with one or more keys. Each exchange considers all keys, and uses
-// its alternate only if none matches. A hashing exchange hashes the first key.
+// its alternate only if none matches. A consistent hash exchange hashes the first key.
 func (r *Router) RouteAll(exchange []byte, keys [][]byte, headers func() message.Table, out []uint32) []uint32 {
 	r.walk.held = r.walk.held[:0]
 	r.walk.steps = 0

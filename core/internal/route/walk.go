@@ -109,7 +109,7 @@ func (w *walk) leave(x *exchange, out []uint32) []uint32 {
 			}
 		}
 	case ConsistentHash, ModulusHash:
-		if b := w.choose(x, w.hash(x)); b != nil {
+		if b := w.chooseByHash(x); b != nil {
 			out = w.take(b, out)
 		}
 	case Random, LocalRandom:

@@ -194,14 +194,15 @@ line 9: bindings: 'c' to queue 'n': no exchange 'c' in vhost '/'`
 }
 
 func TestSeveralFilesAreOneAndFaultsNameTheirs(t *testing.T) {
-	d, err := Read("", Source{"a.json", []byte(`{"users":[{"name":"u"}]}`)}, Source{"b.json", []byte("{\"users\":[\n7,{\"name\":\"v\"}]}")})
+	d, err := Read("", Source{Name: "a.json", Text: []byte(`{"users":[{"name":"u"}]}`)},
+		Source{Name: "b.json", Text: []byte("{\"users\":[\n7,{\"name\":\"v\"}]}")})
 	if err != nil || len(d.Users) != 2 || len(d.faults) != 1 || !strings.HasPrefix(d.faults[0], "b.json, line 2: users") {
 		t.Errorf("%+v, %v", d, err)
 	}
 	if again, err := Read("", Source{Text: d.Text()}); err != nil || len(again.Users) != 2 || len(again.faults) > 0 {
 		t.Errorf("their text is read as %+v, %v", again, err)
 	}
-	if _, err := Read("", Source{"a.json", []byte(`{}`)}, Source{"b.json", []byte("{\n,}")}); err == nil ||
+	if _, err := Read("", Source{Name: "a.json", Text: []byte(`{}`)}, Source{Name: "b.json", Text: []byte("{\n,}")}); err == nil ||
 		err.Error() != "b.json: line 2, column 1: extra comma" {
 		t.Errorf("%v", err)
 	}

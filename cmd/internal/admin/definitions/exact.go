@@ -27,6 +27,8 @@ func ExactOf(cmd entry.Addressed) *api.Exact {
 	x := api.Exact{Legacy: session.Validate(cmd) != nil}
 	binding := func(b *entry.Binding) {
 		x.Source, x.Destination, x.RoutingKey = notUTF8(b.Source), notUTF8(b.Destination), notUTF8(b.Key)
+		x.Hashing = hashingNames[b.Hashing.ForCopy()]
+		x.Position = b.Position
 		if !jsontable.SurvivesExactly(b.Arguments) { // integer widths tell bindings apart
 			x.Arguments = b.Arguments
 		}
@@ -41,6 +43,7 @@ func ExactOf(cmd entry.Addressed) *api.Exact {
 		declaration(c.Name, c.Arguments)
 	case *entry.ExchangeDeclare:
 		declaration(c.Name, c.Arguments)
+		x.Hashing = hashingNames[c.Hashing.ForCopy()]
 	case *entry.QueueBind:
 		binding(&c.Binding)
 	case *entry.ExchangeBind:

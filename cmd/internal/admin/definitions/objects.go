@@ -28,9 +28,10 @@ func (c *check) exchange(x api.DefinedExchange) {
 		return // every vhost has the default exchange
 	}
 	c.declare("exchanges", x.Vhost, x.Name, x.Arguments, exact, func(arguments []byte) entry.Addressed {
+		hashing, _ := c.hashing("exchanges", x.Name, exact)
 		return &entry.ExchangeDeclare{
 			Ref: at(), Name: x.Name, Type: x.Type, Durable: bool(x.Durable), AutoDelete: bool(x.AutoDelete), Internal: bool(x.Internal),
-			Arguments: arguments,
+			Arguments: arguments, Hashing: hashing,
 		}
 	})
 }
@@ -84,6 +85,7 @@ func (c *check) binding(b api.DefinedBinding) {
 	b.RoutingKey = exactText(b.RoutingKey, exact.RoutingKey)
 	c.object("bindings", b.Vhost, name, b.Arguments, exact, func(arguments []byte) entry.Addressed {
 		body := entry.Binding{Ref: at(), Source: b.Source, Destination: b.Destination, Key: b.RoutingKey, Arguments: arguments}
+		body.Hashing, body.Position = c.hashing("bindings", name, exact)
 		if b.DestinationType == "queue" {
 			return &entry.QueueBind{Binding: body}
 		}

@@ -36,6 +36,9 @@ func (f Faults) or() error {
 type Source struct {
 	Name string
 	Text []byte
+	// Configured marks a file that a node loads when it starts. RabbitMQ makes the bindings of such a
+	// file in their order, so that order is kept.
+	Configured bool
 }
 
 // lists returns a function for each section of a file, which decodes one entry into d. Entries are
@@ -154,6 +157,9 @@ func (f *File) read(vhost string, s Source) error {
 	}
 	firstUser := len(f.Users)
 	firstParameter := len(f.Parameters)
+	firstExchange := len(f.Exchanges)
+	firstBinding := len(f.Bindings)
+	version := ""
 	ours := false
 	hasLevel := false
 	level := 0
@@ -173,6 +179,9 @@ func (f *File) read(vhost string, s Source) error {
 			hasLevel = true
 			level, _ = strconv.Atoi(string(value)) // a malformed level counts as 0, the oldest
 		}
+		if name == "rabbit_version" || name == "rabbitmq_version" {
+			_ = json.Unmarshal(value, &version) // a malformed version counts as none
+		}
 		read := known[name]
 		switch {
 		case read != nil && value[0] == '[':
@@ -190,6 +199,12 @@ func (f *File) read(vhost string, s Source) error {
 	f.earlier = f.earlier || (ours && !feature.ProtectedReports.In(uint64(max(level, 0))))
 	if ours && !hasLevel {
 		f.upgradeBridges(vhost, firstParameter)
+	}
+	if ours && !feature.RabbitMQHashing.In(uint64(max(level, 0))) {
+		f.keepOldHashing(firstExchange)
+	}
+	if !ours && !s.Configured {
+		f.guessBindingOrder(firstBinding, version)
 	}
 	return nil
 }

@@ -45,7 +45,7 @@ func (c *Cluster) defineObjects(d *api.Definitions, vhost string) {
 		d.Exchanges = append(d.Exchanges, api.DefinedExchange{
 			Name: x.Name, Vhost: vhost, Type: x.Type, Durable: api.Bool(x.Durable), AutoDelete: api.Bool(x.AutoDelete),
 			Internal: api.Bool(x.Internal), Arguments: jsontable.DecodeRaw(x.Arguments),
-			Exact: definitions.ExactOf(&entry.ExchangeDeclare{Name: x.Name, Arguments: x.Arguments}),
+			Exact: definitions.ExactOf(&entry.ExchangeDeclare{Name: x.Name, Arguments: x.Arguments, Hashing: x.Hashing}),
 		})
 	}
 	bindings := c.bindings(newPace(), vhost)
@@ -65,7 +65,7 @@ func definedBinding(b core.BindingInfo) api.DefinedBinding {
 		Source: b.Source, Vhost: b.Vhost, Destination: b.Destination, DestinationType: "queue", RoutingKey: b.Key,
 		Arguments: jsontable.DecodeRaw(b.Arguments),
 	}
-	body := entry.Binding{Source: b.Source, Destination: b.Destination, Key: b.Key, Arguments: b.Arguments}
+	body := b.Copy()
 	var cmd entry.Addressed = &entry.QueueBind{Binding: body}
 	if !b.ToQueue {
 		row.DestinationType = "exchange"

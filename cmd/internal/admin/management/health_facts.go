@@ -74,7 +74,10 @@ func (h *Health) facts() *health.Facts {
 	f.BackupAge = h.o.Backup.Age()
 	f.AutoBackup = h.o.AutoBackup.Facts()
 	for _, g := range h.o.Groups.All() {
-		h.o.Groups.TryView(g, func(m *core.Machine) { f.Work[g] = m.Work() })
+		h.o.Groups.TryView(g, func(m *core.Machine) {
+			f.Work[g] = m.Work()
+			f.Loops = append(f.Loops, m.Loops()...)
+		})
 	}
 	return f
 }

@@ -27,7 +27,10 @@ const (
 
 // settlements maps the ackmode of a get request to the outcome of its messages.
 var settlements = map[string]entry.Outcome{
-	api.AckRequeue: entry.Released, api.AckRemove: entry.Accepted, api.RejectRequeue: entry.Modified, api.RejectRemove: entry.Rejected,
+	api.AckRequeue:    entry.Released | entry.ByBroker,
+	api.AckRemove:     entry.Accepted,
+	api.RejectRequeue: entry.Modified,
+	api.RejectRemove:  entry.Rejected,
 }
 
 // GetMessages gets messages from the head of a queue, like basic.get. It first takes the requested

@@ -120,19 +120,23 @@ func (d *difference) exchange(have, want *core.ExchangeInfo) {
 		return
 	case have == nil:
 	case have.Type == want.Type && have.Durable == want.Durable && have.AutoDelete == want.AutoDelete && have.Internal == want.Internal &&
-		bytes.Equal(have.Arguments, want.Arguments):
+		bytes.Equal(have.Arguments, want.Arguments) && have.Hashing == want.Hashing:
 		return
 	default:
 		push(&d.replaced, &entry.ExchangeDelete{Name: have.Name})
 	}
-	push(&d.added, &entry.ExchangeDeclare{
+	declare := &entry.ExchangeDeclare{
 		Name:       want.Name,
 		Type:       want.Type,
 		Durable:    want.Durable,
 		AutoDelete: want.AutoDelete,
 		Internal:   want.Internal,
 		Arguments:  want.Arguments,
-	})
+	}
+	if want.Hashing != entry.HashingByQueueID { // that is a copy's default, and older versions cannot read a method
+		declare.Hashing = want.Hashing
+	}
+	push(&d.added, declare)
 }
 
 func (d *difference) queue(have, want *core.QueueInfo) {
@@ -157,12 +161,13 @@ func (d *difference) queue(have, want *core.QueueInfo) {
 }
 
 func (d *difference) binding(have, want *core.BindingInfo) {
-	b := cmp.Or(have, want)
-	body := entry.Binding{Source: b.Source, Destination: b.Destination, Key: b.Key, Arguments: b.Arguments}
+	b := cmp.Or(want, have)
+	body := b.Copy()
+	binds := have == nil || (b.Position != 0 && b.Position != have.Position) // binding again corrects the position
 	switch {
-	case have == nil && b.ToQueue:
+	case binds && b.ToQueue:
 		push(&d.added, &entry.QueueBind{Binding: body})
-	case have == nil:
+	case binds:
 		push(&d.added, &entry.ExchangeBind{Binding: body})
 	case want == nil && b.ToQueue:
 		push(&d.removed, &entry.QueueUnbind{Binding: body})

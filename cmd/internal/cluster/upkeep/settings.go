@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"math"
+	"slices"
 	"sync"
 	"time"
 
@@ -42,6 +43,20 @@ func QuotasTask(set *groups.Set, quotas func() entry.Quotas, log *slog.Logger) t
 	}.task(set, log)
 }
 
+// QuorumRulesTask writes this node's rules for quorum queues into the log of each group that it leads.
+// rules returns the current settings.
+func QuorumRulesTask(set *groups.Set, rules func() entry.QuorumRules, log *slog.Logger) task.Task {
+	return setting[*entry.QuorumRules]{
+		name: "rules of quorum queues",
+		gate: feature.OlderQuorumRules,
+		tooOld: "quorum-delivery-limit, quorum-nack-counts and quorum-requeue-to-back need feature level %d: " +
+			"they do not apply until the cluster's upgrade is finished",
+		command: func() *entry.QuorumRules { return new(rules()) },
+		applied: func(m *core.Machine, cmd *entry.QuorumRules) bool { return m.QuorumRules() == *cmd },
+		urgent:  func() bool { return rules() != entry.QuorumRules{} }, // the default limit drops messages
+	}.task(set, log)
+}
+
 // setting is a node's setting that the state machines need. Only a group's leader proposes it, so all
 // replicas use one value, even if their nodes' settings differ.
 type setting[C entry.Command] struct {
@@ -50,7 +65,11 @@ type setting[C entry.Command] struct {
 	tooOld  string // the warning for a group below the gate's level, with a verb for that level
 	command func() C
 	applied func(*core.Machine, C) bool
+	urgent  func() bool // reports whether a new group needs the setting at once; may be nil
 }
+
+// newGroupPause is the interval at which an urgent setting looks for the feature level of a new group.
+const newGroupPause = 10 * time.Millisecond
 
 func (s setting[C]) task(set *groups.Set, log *slog.Logger) task.Task {
 	warn := sync.OnceFunc(func() { log.Warn(fmt.Sprintf(s.tooOld, s.gate)) })
@@ -73,6 +92,9 @@ func (s setting[C]) task(set *groups.Set, log *slog.Logger) task.Task {
 			} else if level > 0 { // a new group has no level yet
 				warn()
 			}
+		}
+		if s.urgent != nil && s.urgent() && slices.ContainsFunc(set.Data(), func(id uint64) bool { return set.Level(id) == 0 }) {
+			return task.After(newGroupPause)
 		}
 		return task.AgainIf(again)
 	}

@@ -27,7 +27,7 @@ var rules = []func(*Facts) []api.Problem{
 	stoppedGroups, stalledGroups, shortages, slowDisk, damagedStreams, recentPanics, failingTasks,
 	skewedClocks, driftedTime, misaddressedNode, plainPort, defaultUser, expiringCertificates, mixedVersions,
 	failingBridges, overruns, reachedLimits, staleBackups, failingAutoBackup, unverifiedBackups, silentBackends,
-	unencryptedCopies, unusableKeys, unhonouredKeys, loneNode,
+	unencryptedCopies, unusableKeys, unhonouredKeys, loneNode, redeliveryLoops,
 	splitBrain, fencedCluster, relayedAlert, primarySide, standbySide, automaticFailover, otherSite, blockedRejoin, lostTailFiles,
 }
 

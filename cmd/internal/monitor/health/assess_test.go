@@ -224,6 +224,9 @@ var states = append(placementStates, []state{
 	{"work-limit", "held back", changes{func(f *Facts) {
 		f.Work = map[uint64]core.Work{1: {Held: core.Overrun{Count: 1, Stamp: start.UnixMilli()}}}
 	}}},
+	{"redelivery-loop", "queue 'q' in vhost '/'", changes{loop(core.Loop{})}},
+	{"redelivery-loop", "Set quorum-nack-counts", changes{loop(core.Loop{Quorum: true, Limited: true})}},
+	{"redelivery-loop", "policy with delivery-limit", changes{loop(core.Loop{Quorum: true}), on(2, loop(core.Loop{Quorum: true}))}},
 	{"limit-reached", "for x", changes{func(f *Facts) {
 		f.Limits = map[*limits.Limit]limits.Summary{limits.Holds: {Count: 1, Last: start, Subject: "x"}}
 	}}},
@@ -628,3 +631,13 @@ func TestTheLagOfAStandbyIsNeverUnderestimatedAndItsRecordIsBounded(t *testing.T
 }
 
 func encrypted(f *Facts) { f.Encrypted = true }
+
+// loop adds a loop in the queue q that goes on, and one in another queue that has ended.
+func loop(l core.Loop) func(*Facts) {
+	l.Vhost = "/"
+	l.Queue = "q"
+	return func(f *Facts) {
+		l.Until = start.Add(time.Hour).UnixMilli()
+		f.Loops = []core.Loop{l, {Vhost: "/", Queue: "ended", Until: start.UnixMilli() - 1}}
+	}
+}

@@ -49,6 +49,7 @@ type Facts struct {
 	BackupAgeMax time.Duration     // 0 for no limit
 	AutoBackup   api.BackupStatus  // zero if automatic backups are off
 	Work         map[uint64]core.Work
+	Loops        []core.Loop
 	Limits       map[*limits.Limit]limits.Summary
 	Panics       map[panics.Scope]panics.Summary
 	FailingTasks []task.Failure

@@ -85,6 +85,7 @@ var kinds = map[string]kind{
 	api.ProblemSetAside:     {},
 	api.ProblemWorkLimit:    {},
 	api.ProblemLimitReached: {},
+	api.ProblemRedelivery:   {common: true, acceptable: true},
 	api.ProblemBackupStale:  {delay: 2 * time.Second},
 
 	api.ProblemBackupUnverified: {delay: 2 * time.Second},

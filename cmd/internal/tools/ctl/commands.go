@@ -136,7 +136,7 @@ var Refusals = []Refusal{
 	{"list_deprecated_features check_if_any_deprecated_features_are_used",
 		"use `/api/deprecated-features`"},
 	{"consistent_hash_exchange_ring_state",
-		"`list_bindings` shows the weights"},
+		"`export_definitions` shows the weight and the position of each binding"},
 	{"autocomplete",
 		"use `help`"},
 }

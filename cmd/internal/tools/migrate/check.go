@@ -29,6 +29,8 @@ type Report struct {
 	Seconds  float64   `json:"seconds"`
 	// Settings are the equivalents of RabbitMQ's configuration, without passwords, if it was given.
 	Settings map[string]string `json:"settings,omitempty"`
+	// OlderRules are the settings that restore the rules of RabbitMQ's version.
+	OlderRules map[string]string `json:"older_rules,omitempty"`
 	// Ignored are the keys of that configuration that have no effect here.
 	Ignored []string `json:"ignored,omitempty"`
 	// Logins are the translated login settings, if RabbitMQ's settings file was given.
@@ -70,7 +72,7 @@ func Check(get Get, rules definitions.State, conf *rabbitkeys.Result) (*Report, 
 	var vhosts []vhost
 	text, err := get("/api/definitions")
 	err = errors.Join(err, into(get, "/api/overview", &about), into(get, "/api/nodes", &nodes), into(get, "/api/connections", &connections),
-		into(get, "/api/queues?columns=name,vhost,type,messages,message_bytes", &queues),
+		into(get, "/api/queues?columns=name,vhost,type,messages,message_bytes,arguments,effective_policy_definition", &queues),
 		into(get, "/api/vhosts?columns=name,tracing", &vhosts))
 	if err != nil {
 		return nil, err
@@ -85,6 +87,7 @@ func Check(get Get, rules definitions.State, conf *rabbitkeys.Result) (*Report, 
 	}
 	r := &Report{Version: about.Version, Queues: len(queues), InTheWay: []Finding{}, Differs: []Finding{}, Clients: clientsOf(connections)}
 	r.defined = d.Definitions
+	r.OlderRules = map[string]string{}
 	for _, fault := range plan.LeftOut {
 		r.InTheWay = append(r.InTheWay, Finding{fault, "change it in RabbitMQ, or skip it with definitions import --skip-refused"})
 	}
@@ -107,6 +110,9 @@ func Check(get Get, rules definitions.State, conf *rabbitkeys.Result) (*Report, 
 		slices.Concat(differencesOf(&d.Definitions), bridgeFindings(d.Parameters), firehoses(vhosts), otherPlugins(enabled))...)
 	r.Differs = append(r.Differs, protocolPlugins(enabled)...)
 	r.addConfiguration(enabled, conf)
+	s := &source{version: parseVersion(about.Version), queues: queues, definitions: &d.Definitions, plugins: enabled}
+	r.InTheWay = append(r.InTheWay, shardedExchanges(s)...)
+	r.addRules(s)
 	return r, nil
 }
 
@@ -130,6 +136,18 @@ type queue struct {
 	Name, Vhost, Type string
 	Messages          uint64
 	Bytes             uint64 `json:"message_bytes"`
+	Arguments         object
+	Policy            object `json:"effective_policy_definition"`
+}
+
+// object is a JSON object of RabbitMQ's API. Some versions write an empty one as a list.
+type object map[string]json.RawMessage
+
+func (o *object) UnmarshalJSON(text []byte) error {
+	if text[0] != '{' {
+		return nil
+	}
+	return json.Unmarshal(text, (*map[string]json.RawMessage)(o))
 }
 
 var supportedProtocol = regexp.MustCompile(`^(AMQP|Direct|(Web )?(MQTT|STOMP)) `)

@@ -84,13 +84,17 @@ func TestEachDifferenceIsFoundWhereItMatters(t *testing.T) {
 		{"name":"f","vhost":"/","durable":true,"arguments":{"x-message-deduplication":true}}`
 	const exchanges = `{"name":"h","vhost":"/","type":"x-message-deduplication","arguments":{"x-cache-size":5}},
 		{"name":"i","vhost":"/","type":"x-delayed-message","arguments":{"x-delayed-type":"fanout"}},
-		{"name":"j","vhost":"/","type":"x-local-random"}`
+		{"name":"j","vhost":"/","type":"x-local-random"},
+		{"name":"m","vhost":"/","type":"x-modulus-hash"},
+		{"name":"unbound","vhost":"/","type":"x-consistent-hash"}`
+	const bindings = `{"source":"m","vhost":"/","destination":"a","destination_type":"queue"},
+		{"source":"m","vhost":"/","destination":"b","destination_type":"queue"}`
 	const policies = `{"name":"g","vhost":"/","pattern":"^g","apply-to":"queues","definition":{"x-message-deduplication":true}},
 		{"name":"k","vhost":"/","pattern":"(?<!a)b","apply-to":"all","definition":{"max-length":1}},
 		{"name":"l","vhost":"/","pattern":".","apply-to":"all","definition":{"ha-mode":"all"}}`
 	r := check(t, with(answers{
 		"/api/definitions": `{"vhosts":[{"name":"/"}],"queues":[` + queues +
-			`],"exchanges":[` + exchanges + `],"policies":[` + policies + `]}`,
+			`],"exchanges":[` + exchanges + `],"policies":[` + policies + `],"bindings":[` + bindings + `]}`,
 	}))
 	if len(r.InTheWay) > 0 || len(r.Differs) != len(differences) {
 		t.Fatalf("%+v", r)

@@ -44,6 +44,10 @@ var differences = []difference{
 		policies(func(p *api.DefinedPolicy) bool { return p.Pattern != nil && around.MatchString(*p.Pattern) })},
 	{"mirroring policy", "it has no effect: placement rules decide how a vhost's queues are replicated",
 		policies(func(p *api.DefinedPolicy) bool { return p.Definition["ha-mode"] != nil })},
+	{"exchange of a hashing type with several bindings",
+		"a key keeps its queue only if the bindings are made in the same order, which definitions do not record: " +
+			"the import guesses it, so compare it with RabbitMQ's, or let the consumers empty the queues first",
+		orderedExchanges},
 }
 
 // around matches the start of a lookahead or lookbehind in a regular expression.

@@ -1,0 +1,27 @@
+package config
+
+import (
+	"github.com/spf13/pflag"
+
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/entry"
+)
+
+func (c *Config) quorumFlags(f *pflag.FlagSet) {
+	f.Int64Var(&c.QuorumDeliveryLimit, "quorum-delivery-limit", c.QuorumDeliveryLimit,
+		"delivery limit of a quorum queue unless its arguments or policies set one (-1: none, as in RabbitMQ 3); the same on every node")
+	f.BoolVar(&c.QuorumNackCounts, "quorum-nack-counts", c.QuorumNackCounts,
+		"count a nack with requeue as a failed delivery in quorum queues, as RabbitMQ did up to 4.2; the same on every node")
+	f.BoolVar(&c.QuorumRequeueToBack, "quorum-requeue-to-back", c.QuorumRequeueToBack,
+		"requeue to the back of a quorum queue that has no delivery limit, as RabbitMQ did from 3.10 to 4.2; the same on every node")
+}
+
+// QuorumRules returns the rules for requeued messages in quorum queues. They are zero by default.
+func (c Config) QuorumRules() entry.QuorumRules {
+	rules := entry.QuorumRules{NackCounts: c.QuorumNackCounts, RequeueToBack: c.QuorumRequeueToBack}
+	if c.QuorumDeliveryLimit != core.DefaultDeliveryLimit {
+		rules.HasLimit = true
+		rules.Limit = c.QuorumDeliveryLimit
+	}
+	return rules
+}

@@ -1,0 +1,199 @@
+package migrate
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+)
+
+// version is a version of RabbitMQ: its major, minor and patch numbers.
+type version [3]int
+
+// parseVersion reads a version such as 3.13.7 or 4.1.0+beta.2. An unknown version counts as the last of
+// RabbitMQ 3, which most users run.
+func parseVersion(text string) (v version) {
+	if n, _ := fmt.Sscanf(text, "%d.%d.%d", &v[0], &v[1], &v[2]); n < 2 { // the patch number may be missing
+		return version{3, 13, 7}
+	}
+	return v
+}
+
+func (v version) before(other version) bool { return slices.Compare(v[:], other[:]) < 0 }
+
+// source is a running RabbitMQ, as far as its version's rules concern it.
+type source struct {
+	version     version
+	queues      []queue
+	definitions *api.Definitions
+	plugins     []string
+}
+
+// rule is a behaviour that RabbitMQ has in some versions, and that this broker lacks by default.
+// docs/differences.md lists these rules.
+type rule struct {
+	from, until version // the first version with the rule, and the first without; zero for no bound
+	there       string  // the rule, as it concerns the affected objects
+	here        string
+	// setting and value restore the rule; "" if nothing does.
+	setting, value string
+	// affected describes the objects that the rule concerns, or returns "" if there are none.
+	affected func(*source) string
+}
+
+var (
+	quorumQueues = listed("queue of the type quorum", (*queue).isQuorum)
+	allQueues    = listed("queue", func(*queue) bool { return true })
+)
+
+const oldMessageBytes = "128MiB"
+
+var rules = []rule{
+	{
+		until: version{4, 3}, affected: quorumQueues,
+		there:   "a nack counts toward the delivery limit and x-delivery-count",
+		here:    "it does not, so a failing message can block its queue",
+		setting: "quorum-nack-counts", value: "true",
+	},
+	{
+		until: version{4}, affected: unlimitedQueues,
+		there: "there is no default delivery limit", here: "a message is dropped or dead-lettered after 21 failed deliveries",
+		setting: "quorum-delivery-limit", value: "-1",
+	},
+	{
+		from: version{3, 10}, until: version{4, 3}, affected: unlimitedQueues,
+		there: "a requeued message goes to the back", here: "it returns to its old position",
+		setting: "quorum-requeue-to-back", value: "true",
+	},
+	{
+		until: version{4}, affected: allQueues,
+		there: "a message may have 128 MiB by default", here: "it may have 16 MiB",
+		setting: "max-message-bytes", value: oldMessageBytes,
+	},
+	{
+		until: version{4}, affected: plugin("rabbitmq_mqtt"),
+		there: "a packet may be as large as a message", here: "it may have 16 MiB",
+		setting: "mqtt-packet-bytes-max", value: oldMessageBytes,
+	},
+	{
+		until: version{3, 8, 15}, affected: allQueues,
+		there: "consumers have no timeout by default", here: "a channel is closed if a delivery is not acknowledged in 30 minutes",
+		setting: "consumer-timeout-seconds", value: "0",
+	},
+	{
+		from: version{4, 3}, affected: listed("queue of the type classic", func(q *queue) bool { return q.Type == "classic" }),
+		there: "consumers have no timeout",
+		here:  "a channel is closed if a delivery is not acknowledged in 30 minutes: raise consumer-timeout-seconds for slow consumers",
+	},
+	{
+		until: version{3, 10}, affected: quorumQueues,
+		there: "messages never expire", here: "they expire by their property expiration, and by a policy with message-ttl",
+	},
+	{
+		until: version{4}, affected: quorumQueues,
+		there: "priorities are ignored", here: "a message with a higher priority is always delivered first",
+	},
+	{
+		from: version{4}, until: version{4, 3}, affected: quorumQueues,
+		there: "there are two priorities, delivered two to one", here: "there are 32, and a higher one is always delivered first",
+	},
+	{
+		until: version{4}, affected: listed("queue with a dead-letter exchange", (*queue).deadLetters),
+		there: "x-death keeps counting if a client publishes a dead letter again",
+		here:  "the count starts again: count such retries in a header of your own",
+	},
+	{
+		until: version{3, 13}, affected: defined("exchange with hash-header", exchanges(hashesHeader)),
+		there: "the header's type is hashed with its value",
+		here:  "only the value is hashed, as from RabbitMQ 3.13 on, so keys move to other queues: let the consumers empty the queues first",
+	},
+}
+
+// listed returns a function that describes the matching queues.
+func listed(what string, is func(*queue) bool) func(*source) string {
+	return func(s *source) string {
+		if n, such := count(s.queues, is, func(q *queue) string { return called(q.Name, q.Vhost) }); n > 0 {
+			return some(n, what, such)
+		}
+		return ""
+	}
+}
+
+// defined returns a function that describes the definitions that find selects.
+func defined(what string, find func(*api.Definitions) (int, string)) func(*source) string {
+	return func(s *source) string {
+		if n, such := find(s.definitions); n > 0 {
+			return some(n, what, such)
+		}
+		return ""
+	}
+}
+
+// unlimitedQueues describes the quorum queues without a delivery limit. From RabbitMQ 4 on, only a
+// negative limit turns the default off.
+func unlimitedQueues(s *source) string {
+	return listed("queue of the type quorum without a delivery limit", func(q *queue) bool {
+		limit, set := q.deliveryLimit()
+		return q.isQuorum() && (limit < 0 || (!set && s.version.before(version{4})))
+	})(s)
+}
+
+func plugin(name string) func(*source) string {
+	return func(s *source) string {
+		if api.Enables(s.plugins, name) {
+			return "plugin " + name
+		}
+		return ""
+	}
+}
+
+func (q *queue) isQuorum() bool { return q.Type == "quorum" }
+
+func (q *queue) deadLetters() bool {
+	return q.Arguments["x-dead-letter-exchange"] != nil || q.Policy["dead-letter-exchange"] != nil
+}
+
+// deliveryLimit returns the highest limit that the queue's arguments and policies set, and whether any
+// does.
+func (q *queue) deliveryLimit() (limit int64, set bool) {
+	for _, value := range []json.RawMessage{q.Arguments["x-delivery-limit"], q.Policy["delivery-limit"]} {
+		if n, err := strconv.ParseInt(string(value), 10, 64); err == nil && (!set || n > limit) {
+			limit, set = n, true
+		}
+	}
+	return limit, set
+}
+
+// addRules adds the rules of RabbitMQ's version that concern it to the report, with the settings that
+// restore them. A setting that RabbitMQ's own configuration has determined stays.
+func (r *Report) addRules(s *source) {
+	for _, x := range rules {
+		applies := !s.version.before(x.from) && (x.until == version{} || s.version.before(x.until))
+		if _, configured := r.Settings[x.setting]; !applies || configured {
+			continue
+		}
+		objects := x.affected(s)
+		if objects == "" {
+			continue
+		}
+		f := Finding{fmt.Sprintf("%s: in RabbitMQ %d.%d, %s", objects, s.version[0], s.version[1], x.there), x.here}
+		if x.setting != "" {
+			f.Remedy += fmt.Sprintf(": set %s to %s", x.setting, x.value)
+			r.OlderRules[x.setting] = x.value
+		}
+		r.Differs = append(r.Differs, f)
+	}
+}
+
+// OlderRulesFile returns a settings file with the report's OlderRules.
+func (r *Report) OlderRulesFile() []byte {
+	lines := []string{fmt.Sprintf("# These settings keep the rules of RabbitMQ %q. Give them to every node, also to those of a standby.", r.Version)}
+	for _, name := range slices.Sorted(maps.Keys(r.OlderRules)) {
+		lines = append(lines, name+": "+r.OlderRules[name])
+	}
+	return []byte(strings.Join(lines, "\n") + "\n")
+}
