@@ -52,6 +52,8 @@ type Incident struct {
 	Private        bool     // the queue is exclusive, holds the broker's reports, or no longer exists
 	Handover       Handover // set for IncidentLeft and IncidentArrived
 	DedupID, Trace []byte   // as in entry.Publish; set for IncidentPublished
+	Publisher      Actor    // set for IncidentPublished
+	ClientID       string   // of the publisher, the consumer, or the owner of an exclusive queue
 }
 
 // Handover has the same value in the group that a message leaves and in the group at which it
@@ -77,9 +79,16 @@ type Observer interface {
 	Requested(kind IncidentKind, queue, user string)
 }
 
+// QueueObserver is an optional interface of Observer.
+type QueueObserver interface {
+	// QueueDeleted reports the deletion of a queue, even of an empty one.
+	QueueDeleted(name string)
+}
+
 // observation is the state of a Machine's Observer.
 type observation struct {
 	Observer
+	m        *Machine
 	name, id string // of the vhost; an empty id matches any
 	incident Incident
 	routed   Content // the message that is being routed
@@ -91,7 +100,14 @@ type observation struct {
 // Observe reports the incidents of a vhost to o from now on. Unless id is empty, other vhosts that
 // have had the name are left out.
 func (m *Machine) Observe(vhost, id string, o Observer) {
-	m.observer = &observation{Observer: o, name: vhost, id: id, removals: map[*queue]removal{}, expiries: map[queued]string{}}
+	m.observer = &observation{Observer: o, m: m, name: vhost, id: id, removals: map[*queue]removal{}, expiries: map[queued]string{}}
+}
+
+// ObserveAfter continues the observation of an earlier state of the same group.
+func (m *Machine) ObserveAfter(earlier *Machine) {
+	o := earlier.observer
+	m.Observe(o.name, o.id, o.Observer)
+	m.observer.expiries = o.expiries
 }
 
 // Observing reports whether the group has a vhost with the observed name.
@@ -109,6 +125,9 @@ func (o *observation) wants(v *vhost, q *queue, x Incident) bool {
 	if o.incident = x; q != nil {
 		o.incident.Queue = q.Name
 		o.incident.Private = q.Owner != 0 || q.Holds != 0
+		if q.Owner != 0 {
+			o.incident.ClientID = o.m.session[q.Owner].clientID()
+		}
 	}
 	return o.Wants(&o.incident)
 }
@@ -178,6 +197,7 @@ func (o *observation) survey(v *vhost, wants func(*queue, Incident) bool) {
 			h.flight.Each(func(_ uint64, r *ledger.Record) {
 				x := v.incidentOf(IncidentUnacknowledged, &r.Ref)
 				x.Private = true
+				x.ClientID = s.clientID()
 				if wants(v.queue[r.Queue], x) {
 					o.explain(s.actor(r.Consumer), "held without an acknowledgement")
 				}

@@ -29,6 +29,7 @@ func (o *observation) flight(kind IncidentKind, h *channel, r ledger.Record, tex
 	v := h.session.vhost
 	x := v.incidentOf(kind, &r.Ref)
 	x.Private = true
+	x.ClientID = h.session.clientID()
 	if o.wants(v, v.queueByID(r.Queue), x) {
 		o.explain(h.session.actor(r.Consumer), "%s", text)
 	}
@@ -93,7 +94,7 @@ func (o *observation) died(q *queue, r ready.Ref, why reason) {
 
 // expiryText names the origin of an expired message's TTL.
 func (o *observation) expiryText(q *queue, r *ready.Ref) string {
-	key := queued{q, r.Number}
+	key := queued{q.Vhost, q.ID, r.Number}
 	if text, known := o.expiries[key]; known {
 		delete(o.expiries, key)
 		return text
@@ -106,8 +107,8 @@ func (o *observation) expiryText(q *queue, r *ready.Ref) string {
 
 // queued identifies a message in a queue.
 type queued struct {
-	queue  *queue
-	number uint64
+	vhost, queue uint32
+	number       uint64
 }
 
 // expiriesKept bounds the messages for which an observation remembers the origin of the TTL.
@@ -116,7 +117,7 @@ const expiriesKept = 1 << 16
 // noteExpiry remembers the origin of a new message's TTL, because policies may change before the
 // message expires. own is the message's expiration, or none.
 func (o *observation) noteExpiry(q *queue, number uint64, own int64) {
-	switch key := (queued{q, number}); {
+	switch key := (queued{q.Vhost, q.ID, number}); {
 	case len(o.expiries) >= expiriesKept:
 	case q.set.ttl != none && (own == none || q.set.ttl < own):
 		o.expiries[key] = q.settingText("message-ttl", q.set.ttl)
@@ -178,6 +179,9 @@ func (o *observation) requested(kind IncidentKind, h *channel, q *queue, user st
 
 // deleting records why a queue is being deleted, unless that is already known.
 func (o *observation) deleting(q *queue) {
+	if also, ok := o.Observer.(QueueObserver); ok && o.covers(q.vhost) {
+		also.QueueDeleted(q.Name)
+	}
 	text := "deleted with its queue"
 	switch wait := q.unusedFor(); {
 	case o.removals[q].kind == IncidentDeleted:

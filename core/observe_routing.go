@@ -35,7 +35,10 @@ func (m *Machine) observePublish(h *channel, x *entry.Publish, loc message.Loc) 
 	}
 	o.focus(c)
 	c.Record = x.Record
-	if o.wants(s.vhost, nil, Incident{Kind: IncidentPublished, Content: c, DedupID: x.DedupID, Trace: x.Trace}) {
+	published := Incident{
+		Kind: IncidentPublished, Content: c, DedupID: x.DedupID, Trace: x.Trace, Publisher: s.actor(0), ClientID: s.clientID(),
+	}
+	if o.wants(s.vhost, nil, published) {
 		var r message.Record
 		_ = message.ParseRecord(x.Record, &r) // a malformed record is reported as refused
 		mode := ""
@@ -58,7 +61,7 @@ func (m *Machine) observePublish(h *channel, x *entry.Publish, loc message.Loc) 
 
 // routing reports an incident of the message that is being routed. q may be nil.
 func (o *observation) routing(kind IncidentKind, v *vhost, q *queue, text string) {
-	if o.wants(v, q, Incident{Kind: kind, Content: o.routed}) {
+	if o.routed.Loc != 0 && o.wants(v, q, Incident{Kind: kind, Content: o.routed}) {
 		o.explain(Actor{}, "%s", text)
 	}
 }

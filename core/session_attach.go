@@ -143,6 +143,9 @@ func (m *Machine) newSession(v *vhost, old *session, x *entry.AttachOwned) *sess
 		if old.attached() {
 			m.tellTaken(old)
 		}
+		if m.observer != nil {
+			m.observer.replaced(old, s, &x.Attach)
+		}
 		m.endSession(old, closed)
 	}
 	m.addSession(s)
@@ -206,7 +209,7 @@ func (m *Machine) endsWithAttachment(s *session) bool {
 // consumers until it expires. Any other session ends.
 func (m *Machine) detach(s *session, how ending) {
 	if m.endsWithAttachment(s) {
-		m.endSession(s, how)
+		m.endWithConnection(s, how)
 		return
 	}
 	m.parkAll(s)
@@ -234,7 +237,15 @@ func (m *Machine) applyEnd(x *entry.End) {
 		m.detach(s, lost)
 		return
 	}
-	m.endSession(s, closed)
+	m.endWithConnection(s, closed)
+}
+
+// endWithConnection ends a session because its connection has ended.
+func (m *Machine) endWithConnection(s *session, how ending) {
+	if m.observer != nil {
+		m.observer.disconnected(s, how)
+	}
+	m.endSession(s, how)
 }
 
 func (m *Machine) applySessionClose(x *entry.SessionClose) {
@@ -247,6 +258,9 @@ func (m *Machine) applySessionClose(x *entry.SessionClose) {
 			e.Command = entry.KindSessionClose
 			e.Text = x.Text
 		}
+	}
+	if m.observer != nil {
+		m.observer.closed(s, x.Text)
 	}
 	m.endSession(s, closed)
 }

@@ -140,6 +140,9 @@ func (s *session) due(m *Machine) {
 	case s.gone || !s.named():
 	case !s.attached() && s.Left != 0 && s.expires() <= m.header.Stamp:
 		m.counts.Expired++
+		if m.observer != nil {
+			m.observer.expired(s)
+		}
 		m.endSession(s, s.ending())
 	case s.attached() && s.Adopt != 0 && s.Adopt <= m.header.Stamp:
 		m.giveUp(s)
@@ -174,7 +177,7 @@ func (m *Machine) promoteSessions(generation uint64) {
 // standby never saw. The expiry starts with the first leader, because the last stamp is old.
 func (m *Machine) promoteSession(s *session, generation uint64) {
 	if !s.named() || (s.attached() && m.endsWithAttachment(s)) {
-		m.endSession(s, crashed)
+		m.endWithConnection(s, crashed)
 		return
 	}
 	if s.attached() {

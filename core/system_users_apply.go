@@ -186,6 +186,9 @@ func (m *Machine) applyRefuse(x *entry.Refuse) {
 		code = CodeInternalError
 	}
 	if h := m.channelOf(&x.Ref); h != nil {
+		if m.observer != nil {
+			m.observer.focus(Content{}) // the log does not have the message of a publish that its node has refused
+		}
 		m.refuse(h, x.Command, code, x.Text)
 		return
 	}

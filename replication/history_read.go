@@ -59,8 +59,8 @@ type Past struct {
 	written uint64
 }
 
-// OpenPast opens a group's history window. It calls pace before reading each record, so that the
-// caller can slow it down, or abort it by returning an error.
+// OpenPast opens a group's history window. Reads call pace before each record that they skim, so
+// that the caller can slow them down, or abort them by returning an error.
 func (n *Node) OpenPast(group uint64, pace func() error) (_ *Past, err error) {
 	p := &Past{h: &n.history, unpin: n.pin(group, 0), written: n.log.Stats().Bytes}
 	p.h.addReaders(1)
@@ -92,6 +92,15 @@ func (p *Past) Err() error {
 func (p *Past) Close() {
 	p.h.addReaders(-1)
 	p.unpin()
+}
+
+// LogSegments lists the log's segments, including those of the history window. Safe from any
+// goroutine.
+func (n *Node) LogSegments() []log.SegmentInfo { return n.log.Segments() }
+
+// WalkSegment visits the entries of a segment; see log.Log.Walk. Safe from any goroutine.
+func (n *Node) WalkSegment(s log.SegmentInfo, visit func(data []byte) error) error {
+	return n.log.Walk(s, visit)
 }
 
 // AppliedState returns the index of the last applied entry, and the state's fingerprint there. It

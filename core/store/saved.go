@@ -1,6 +1,7 @@
 package store
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -68,6 +69,23 @@ func (s *Saved) Load(pace func() error) (_ *core.Machine, err error) {
 		return nil, err
 	}
 	return m, m.Loaded()
+}
+
+// Rows is a core.RowReader for the checkpoint.
+func (s *Saved) Rows(prefix []byte, visit func(key, value []byte) bool) {
+	it, err := s.from.NewIter(&pebble.IterOptions{
+		LowerBound: append(rowPrefix(s.group, s.state.generation), prefix...),
+		UpperBound: rowEnd(s.group, s.state.generation),
+	})
+	if err != nil {
+		return
+	}
+	defer it.Close() //nolint:errcheck // a reader treats rows that it has not received as missing
+	for it.First(); it.Valid() && bytes.HasPrefix(it.Key()[rowPrefixBytes:], prefix); it.Next() {
+		if value, err := it.ValueAndErr(); err != nil || !visit(it.Key()[rowPrefixBytes:], value) {
+			return
+		}
+	}
 }
 
 // Content returns a content that had been moved out of the log at the time of the checkpoint.

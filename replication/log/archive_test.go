@@ -36,3 +36,39 @@ func TestAnArchiveHasTruncatedEntriesButNoneThatWereReplaced(t *testing.T) {
 		l = reopen(t, l)
 	}
 }
+
+func TestAnArchiveReadsOnlyTheSegmentsOfTheEntriesThatItNeeds(t *testing.T) {
+	l := mustOpen(t, testOptions(t, vfs.NewMem()))
+	defer func() { mustClose(t, l) }()
+	const entries = 2000
+	appendSync(t, l.Group(0), Write{Entries: testEntries(0, 1, entries, 1, 1000)})
+	l.Group(0).TruncateTo(entries, 1)
+	mustFlush(t, l)
+	skimmed := 0
+	a, err := l.Group(0).Archive(func() error {
+		skimmed++
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if data, err := a.Entry(entries / 2); !bytes.Equal(data, testData(0, entries/2, 1, 1000)) || skimmed > entries/10 {
+		t.Errorf("reading one entry skims %d records: %v", skimmed, err)
+	}
+	next := uint64(1)
+	for _, p := range a.Parts() {
+		err := l.Walk(p.Segment, func(data []byte) error {
+			if next < p.First || next > p.Last || !bytes.Equal(data, testData(0, next, 1, 1000)) {
+				t.Fatalf("entry %d of %+v differs", next, p)
+			}
+			next++
+			return nil
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	if next != entries+1 {
+		t.Errorf("the walk ends before entry %d", next)
+	}
+}

@@ -26,6 +26,7 @@ func (s slot) entryType() raftpb.EntryType { return raftpb.EntryType(s.size >> 3
 // the newest entries. Raft sees only the entries after truncated; earlier ones are kept for pins.
 type index struct {
 	truncated position // the last entry that Raft no longer needs; it never moves back
+	restarted uint64   // the index of the last snapshot that has replaced the log, if this process has seen one
 	// base is the index of slots[0]. After recovery it is at most truncated.index+1, and is lower
 	// only while earlier entries are pinned.
 	base  uint64
@@ -105,7 +106,7 @@ func (x *index) dropFrom(i uint64) {
 }
 
 // reset empties the log; it begins after p.
-func (x *index) reset(p position) { *x = index{truncated: p, base: p.index + 1} }
+func (x *index) reset(p position) { *x = index{truncated: p, restarted: p.index, base: p.index + 1} }
 
 // put stores the disk location of entry i, and drops those of later entries. If that leaves a gap,
 // it drops the older ones too. Recovery checks at its end that the entries in such a gap were

@@ -179,7 +179,11 @@ func (s *scanner) checkData(r *record) error {
 }
 
 // chunkSums returns a function that reads the checksums stored after a record's data, one by one.
+// It returns nil for data that has none.
 func (s *scanner) chunkSums(r *record) func() (uint32, error) {
+	if chunksOf(int(r.size)) == 0 {
+		return nil
+	}
 	at := r.offset + int64(padded(int(r.size)))
 	in := bufio.NewReaderSize(io.NewSectionReader(s.file, at, int64(4*chunksOf(int(r.size)))), 512)
 	return func() (uint32, error) {
