@@ -4,9 +4,8 @@ import (
 	"encoding/json"
 	"errors"
 	"io/fs"
-	"path/filepath"
 	"slices"
-	"strconv"
+	"sync/atomic"
 	"time"
 
 	"github.com/understudy-mq/understudy/internal/longlock"
@@ -20,15 +19,11 @@ import (
 
 const (
 	historyFile      = "window.json"
-	historyFileBytes = 16 << 20
-	// A state is saved whenever 1/historyAgeParts of the window's age has passed, or the log has
-	// grown by 1/historySizeParts of the window's size.
-	historyAgeParts  = 8
-	historySizeParts = 4
-	historyStatesMax = 24
-	// historyPause is the least time between two reviews of the saved states, which bounds their cost
-	// under heavy load.
-	historyPause = 2 * time.Second
+	historyFileBytes = 128 << 20
+	// historyPause is the least time between two saved states, which bounds their cost under heavy
+	// load. It grows by as much for each historyPauseSegments in the record, which is then rewritten.
+	historyPause         = 2 * time.Second
+	historyPauseSegments = 1024
 )
 
 // HistoryOptions configure the history window. It is off if Age or Bytes is 0, and needs
@@ -37,24 +32,20 @@ type HistoryOptions struct {
 	Dir      string // for the saved states
 	StoreDir string // the live store, with which the saved states share files
 	Age      time.Duration
-	Bytes    int64 // the limit of the disk space that the window adds
+	Bytes    int64 // the limit of the disk space that the window adds, or HistorySpareDisk
+	// Limits returns the current values that replace Age and Bytes. May be nil.
+	Limits func() (age time.Duration, bytes int64)
 	// Spare returns the free disk space above the disk alarm. May be nil.
 	Spare func() int64
-}
-
-func (o *HistoryOptions) on() bool { return o.Age > 0 && o.Bytes > 0 }
-
-// savedState describes a copy of the store.
-type savedState struct {
-	Number   uint64            `json:"number"`
-	Made     time.Time         `json:"made"`
-	IndexMin map[uint64]uint64 `json:"index_min"` // by group: a lower bound of the copy's applied index
+	// Borrowed is told the window's size, which Spare should count as free. May be nil.
+	Borrowed func(bytes int64)
 }
 
 type retiredSegment struct {
-	ID    uint64    `json:"id"`
-	Since time.Time `json:"since"`
-	info  log.SegmentInfo
+	ID      uint64      `json:"id"`
+	Since   time.Time   `json:"since"`
+	Segment log.Retired `json:"segment"`
+	bytes   int64       // the file's size
 }
 
 // historyRecord is the content of historyFile. Both lists have the oldest first.
@@ -62,65 +53,99 @@ type historyRecord struct {
 	Cluster string           `json:"cluster"`
 	States  []savedState     `json:"states"`
 	Retired []retiredSegment `json:"retired"`
+	Cut     HistoryCause     `json:"cut,omitempty"` // why the oldest part was last removed
 }
 
-// history is a node's history window. It belongs to the keeper's goroutine.
+// history is a node's history window. The keeper extends it, and watch shortens it.
 type history struct {
 	HistoryOptions
+	n       *Node
+	limit   atomic.Pointer[historyLimit]
+	extents atomic.Pointer[map[uint64]HistoryExtent]
+
+	mu longlock.Mutex // guards the fields from historyRecord to stateBytes, and the removal of files
 	historyRecord
-	n *Node
+	readers      int
+	changed      bool                 // the record differs from the file
+	files        map[string]stateFile // by name for a table, and otherwise by path
+	segmentBytes int64
+	stateBytes   int64
 
-	mu      longlock.Mutex // guards readers, and changes of States and of the files
-	readers int
-
-	changed    bool // the record differs from the file
-	reviewed   time.Duration
-	short      bool // at the last review the disk was too full
-	stateBytes int64
-	measured   uint64 // bytes that the log had written when stateBytes was measured
-	savedAt    time.Time
-	written    uint64 // bytes that the log had written at savedAt
+	// These belong to the keeper.
+	reviewed      time.Duration
+	savedAt       time.Time
+	written       uint64 // bytes that the log had written at savedAt
+	writtenBefore uint64 // savedState.Written at the node's start
 }
 
 func (h *history) path(name string) string { return h.n.opts.FS.PathJoin(h.Dir, name) }
 
-func (s savedState) name() string { return strconv.FormatUint(s.Number, 10) }
+// age returns the distance of a time from now, also if the clock was set back.
+func (h *history) age(t time.Time) time.Duration { return h.n.opts.Wall().Sub(t).Abs() }
 
-// load restores the lists of saved states and retired segments from historyFile when the node
-// starts. It deletes the other files in Dir that belong to no listed state.
-func (h *history) load(n *Node) error {
+// init prepares an empty window.
+func (h *history) init(n *Node) {
 	h.n = n
 	h.HistoryOptions = n.opts.History
-	h.savedAt = n.opts.Wall()
+	h.files = map[string]stateFile{}
+	h.limit.Store(&historyLimit{cause: HistoryOff})
+}
+
+// readRecord reads historyFile, and returns the retired segments for opening the log.
+func (h *history) readRecord() []log.Retired {
 	if h.Dir == "" {
 		return nil
 	}
-	names, err := n.opts.FS.List(h.Dir)
-	if errors.Is(err, fs.ErrNotExist) {
+	text, _ := durable.Read(h.n.opts.FS, h.path(historyFile), historyFileBytes) // without a record the window starts anew
+	if json.Unmarshal(text, &h.historyRecord) != nil || h.Cluster != h.n.opts.ClusterID() {
+		h.historyRecord = historyRecord{}
+	}
+	return h.segments()
+}
+
+func (r *historyRecord) segments() (list []log.Retired) {
+	for _, s := range r.Retired {
+		list = append(list, s.Segment)
+	}
+	return list
+}
+
+// load compares the record with the opened log and with the files in Dir. It deletes the files that
+// belong to no listed state.
+func (h *history) load() error {
+	h.savedAt = h.n.opts.Wall()
+	if h.Dir == "" {
 		return nil
 	}
-	text, _ := durable.Read(n.opts.FS, h.path(historyFile), historyFileBytes) // without a record the window starts anew
-	if json.Unmarshal(text, &h.historyRecord) != nil || h.Cluster != n.opts.ClusterID() {
-		h.historyRecord = historyRecord{}
+	defer h.readLimit()
+	names, err := h.n.opts.FS.List(h.Dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
 	}
 	h.States = slices.DeleteFunc(h.States, func(s savedState) bool { return !slices.Contains(names, s.name()) })
 	for _, name := range names {
 		if name != historyFile && !slices.ContainsFunc(h.States, func(s savedState) bool { return s.name() == name }) {
-			err = errors.Join(err, n.opts.FS.RemoveAll(h.path(name)))
+			err = errors.Join(err, h.n.opts.FS.RemoveAll(h.path(name)))
 		}
 	}
-	if len(h.States) > 0 {
-		h.savedAt = h.States[len(h.States)-1].Made
+	for _, s := range h.States {
+		h.savedAt = s.Made
+		h.writtenBefore = s.Written
+		h.count(s, 1)
 	}
-	listed := h.Retired
+	listed := map[uint64]retiredSegment{}
+	for _, r := range h.Retired {
+		listed[r.ID] = r
+	}
 	h.Retired = nil
-	for _, s := range n.log.Segments() {
-		at := slices.IndexFunc(listed, func(r retiredSegment) bool { return r.ID == s.ID })
-		if at < 0 || !n.truncated(s) {
+	for _, s := range h.n.log.Segments() {
+		r, ok := listed[s.ID]
+		if !ok || !h.n.truncated(s) {
 			break
 		}
-		h.Retired = append(h.Retired, retiredSegment{s.ID, listed[at].Since, s})
+		h.add(s.ID, r.Since)
 	}
+	h.measure()
 	return err
 }
 
@@ -134,29 +159,43 @@ func (n *Node) truncated(s log.SegmentInfo) bool {
 }
 
 // retire keeps a truncated segment's file for the history window. The segment must be the oldest
-// one that is not yet retired. It returns false if the window is off and empty, and the caller must
-// then drop the segment.
+// one that is not yet retired. It returns false if the window is empty, and is off or the log
+// needs the file at once. The caller must then drop the segment.
 func (h *history) retire(s log.SegmentInfo) bool {
-	if !h.on() && len(h.Retired) == 0 {
-		return false
+	h.mu.Lock()
+	limit := h.limit.Load()
+	keeps := (limit.age > 0 && h.n.full.Load() == nil) || len(h.Retired) > 0
+	if !keeps {
+		h.Cut = limit.cause
 	}
-	h.Retired = append(h.Retired, retiredSegment{s.ID, h.n.opts.Wall(), s})
+	h.mu.Unlock()
+	if keeps {
+		h.add(s.ID, h.n.opts.Wall())
+	}
+	return keeps
+}
+
+// add appends a segment to the window.
+func (h *history) add(id uint64, since time.Time) {
+	segment, err := h.n.log.Retire(id)
+	h.n.warn("a log segment of the message history keeps its unused space", err)
+	r := retiredSegment{id, since, segment, h.n.log.FileBytes(id)}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.Retired = append(h.Retired, r)
+	h.segmentBytes += r.bytes
 	h.changed = true
-	return true
+	h.publish()
 }
 
-// retiredBytes returns the size of the retired segments' records, and of their files.
-func (h *history) retiredBytes() (records, files int64) {
-	for _, r := range h.Retired {
-		records += r.info.Bytes
-		files += h.n.log.FileBytes(r.ID)
+// lastRetired returns the id of the newest retired segment, or 0.
+func (h *history) lastRetired() uint64 {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if len(h.Retired) == 0 {
+		return 0
 	}
-	return records, files
-}
-
-// pressed reports whether the disk is too full for the window. Safe from any goroutine.
-func (h *history) pressed() bool {
-	return h.n.full.Load() != nil || h.n.holds.pressed() || (h.Spare != nil && h.Spare() < 2*h.n.opts.SegmentBytes)
+	return h.Retired[len(h.Retired)-1].ID
 }
 
 // advance moves the window. written is the number of bytes that the log has written.
@@ -164,148 +203,34 @@ func (h *history) advance(written uint64) {
 	if h.Dir == "" {
 		return
 	}
-	review := h.n.mono()-h.reviewed >= historyPause
-	due := review && h.due(written)
-	if review {
-		h.reviewed = h.n.mono()
-		h.short = (due || len(h.States)+len(h.Retired) > 0) && h.pressed()
+	h.trim()
+	h.mu.Lock()
+	pause := historyPause * time.Duration(1+len(h.Retired)/historyPauseSegments)
+	h.mu.Unlock()
+	if h.n.mono()-h.reviewed < pause || h.n.full.Load() != nil {
+		return
 	}
-	if due && !h.short {
+	h.reviewed = h.n.mono()
+	if h.due(written) {
 		h.n.warn("cannot save a state for the message history", h.saveState(written))
 	}
-	if review && (written != h.measured || h.changed) {
-		h.measured = written
-		h.measure()
-	}
-	h.n.warn("cannot shorten the message history", h.trim())
-	if review && h.changed && !h.short {
-		h.n.warn("cannot save the extent of the message history", h.saveRecord())
-	}
+	h.n.warn("cannot save the extent of the message history", h.saveRecord())
 }
 
-// due reports whether a state should be saved.
-func (h *history) due(written uint64) bool {
-	if !h.on() {
-		return false
-	}
-	if written-h.written >= uint64(max(h.Bytes, h.n.opts.SegmentBytes)/historySizeParts) || h.age(h.savedAt) >= h.Age/historyAgeParts {
-		return true
-	}
-	return written != h.written && slices.ContainsFunc(h.n.replicas(), func(g *Group) bool {
-		_, replayable := h.n.HistoryReach(g.id) // false after a snapshot or an upgrade, until a state is saved
-		return !replayable
-	})
-}
-
-// age returns the distance of a time from now, also if the clock was set back.
-func (h *history) age(t time.Time) time.Duration { return h.n.opts.Wall().Sub(t).Abs() }
-
-func (h *history) saveState(written uint64) error {
-	h.savedAt = h.n.opts.Wall()
-	h.written = written
-	s := savedState{Number: nonce(), Made: h.savedAt, IndexMin: map[uint64]uint64{}}
-	for _, g := range h.n.replicas() {
-		s.IndexMin[g.id], _ = g.machine.Durable()
-	}
-	if err := h.n.opts.Image(h.path(s.name())); err != nil {
-		return err
-	}
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.States = append(h.States, s)
-	h.changed = true
-	return nil
-}
-
+// saveRecord writes historyFile if it is out of date.
 func (h *history) saveRecord() error {
+	h.mu.Lock()
+	if !h.changed {
+		h.mu.Unlock()
+		return nil
+	}
 	h.changed = false
-	h.Cluster = h.n.opts.ClusterID()
-	text, err := json.Marshal(h.historyRecord)
+	record := historyRecord{States: slices.Clone(h.States), Retired: slices.Clone(h.Retired), Cut: h.Cut}
+	h.mu.Unlock()
+	record.Cluster = h.n.opts.ClusterID()
+	text, err := json.Marshal(record)
 	if err := errors.Join(err, durable.MakeDir(h.n.opts.FS, h.Dir, 0o700)); err != nil {
 		return err
 	}
 	return durable.Replace(h.n.opts.FS, h.path(historyFile), text)
-}
-
-// measure sets stateBytes to the disk space that only the saved states use. The states share
-// Pebble's table files through hard links, so each such file counts once, and not at all while the
-// live store has it.
-func (h *history) measure() {
-	if h.stateBytes = 0; len(h.States) == 0 {
-		return
-	}
-	disk := h.n.opts.FS
-	counted := map[string]bool{}
-	live, _ := disk.List(h.StoreDir) // after an error the live store's files are counted too
-	for _, name := range live {
-		counted[name] = true
-	}
-	for _, s := range h.States {
-		names, _ := disk.List(h.path(s.name())) // the error is left for a search of that state to report
-		for _, name := range names {
-			if counted[name] && filepath.Ext(name) == ".sst" {
-				continue
-			}
-			counted[name] = true
-			if info, err := disk.Stat(disk.PathJoin(h.path(s.name()), name)); err == nil {
-				h.stateBytes += info.Size()
-			}
-		}
-	}
-}
-
-// trim removes the oldest segments and states until the window is within its limits. It waits for
-// running searches, unless the disk is too full.
-func (h *history) trim() (err error) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	all := !h.on() || h.short || h.n.full.Load() != nil
-	oldest := h.Age + h.Age/historyAgeParts
-	for err == nil && (all || h.readers == 0) {
-		_, files := h.retiredBytes()
-		over := all || files+h.stateBytes > h.Bytes
-		switch {
-		case len(h.Retired) > 0 && (over || h.age(h.Retired[0].Since) > oldest):
-			err = h.dropSegment()
-		case len(h.States) > 0 && (over || h.age(h.States[0].Made) > oldest):
-			err = h.dropState(0)
-		case len(h.States) > historyStatesMax:
-			err = h.dropState(len(h.States) / 2)
-		default:
-			return nil
-		}
-	}
-	if errors.Is(err, log.ErrNeeded) || errors.Is(err, log.ErrClosed) {
-		return nil
-	}
-	return err
-}
-
-// dropSegment removes the oldest retired segment, and the states whose replay needs it.
-func (h *history) dropSegment() (err error) {
-	s := h.Retired[0].info
-	if err := h.n.log.Drop(s.ID); err != nil {
-		if errors.Is(err, log.ErrNeeded) && !h.n.truncated(s) {
-			h.Retired = nil // the keeper must truncate the segment again
-		}
-		return err
-	}
-	h.Retired = h.Retired[1:]
-	h.changed = true
-	needed := func(r log.GroupRange) bool {
-		index, has := h.States[0].IndexMin[r.Group]
-		return has && index < r.Last
-	}
-	for err == nil && len(h.States) > 0 && slices.ContainsFunc(s.Groups, needed) {
-		err = h.dropState(0)
-	}
-	return err
-}
-
-func (h *history) dropState(i int) error {
-	dir := h.path(h.States[i].name())
-	h.States = slices.Delete(h.States, i, i+1)
-	h.changed = true
-	h.measure()
-	return h.n.opts.FS.RemoveAll(dir)
 }

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -69,6 +70,8 @@ type holds struct {
 	usage  func() (vfs.DiskUsage, error)
 	silent time.Duration
 	fill   int // the volume usage, in percent, at which retention ends
+	// borrowed is the size of the history window, which counts as free space.
+	borrowed atomic.Int64
 
 	mu    sync.Mutex
 	list  map[string]*hold
@@ -258,6 +261,15 @@ func (h *holds) pressed() bool {
 	return h.full != ""
 }
 
+// bytesLeft returns the bytes until the volume is too full to retain log, or -1 if that is unknown.
+func (h *holds) bytesLeft() int64 {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.checkedAt = time.Time{} // borrowed may have changed
+	h.checkVolume()
+	return h.left
+}
+
 func (h *holds) makeRoom() {
 	for len(h.list) >= holdsMax {
 		oldest := slices.MinFunc(slices.Collect(maps.Keys(h.list)), func(a, b string) int {
@@ -325,6 +337,7 @@ func (h *holds) checkVolume() {
 		return // a volume of unknown usage does not count as full
 	}
 	size := u.UsedBytes + u.AvailBytes // like df, leave out the blocks that are reserved for root
+	u.UsedBytes -= min(u.UsedBytes, uint64(h.borrowed.Load()))
 	limit := size / 100 * uint64(h.fill)
 	h.left = max(0, int64(limit)-int64(u.UsedBytes))
 	if u.UsedBytes >= limit && h.fill < 100 {

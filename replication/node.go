@@ -44,6 +44,7 @@ type Node struct {
 	wait         sync.WaitGroup
 	failed       sync.Once
 	full         atomic.Pointer[string] // why the log cannot be written, or nil
+	noSpace      atomic.Bool            // the reason is a full disk
 	diskWatchdog diskWatchdog
 	clocks       *clocks
 	faults       faults
@@ -81,7 +82,7 @@ func Start(o Options) (*Node, error) {
 	n := newNode(o)
 	l, err := log.Open(log.Options{
 		Dir: o.Dir, FS: o.FS, SegmentBytes: o.SegmentBytes, Logger: o.Logger,
-		Fatal: n.fatal, Full: n.diskFull, Synced: o.Observer.Synced,
+		Fatal: n.fatal, Full: n.diskFull, Synced: o.Observer.Synced, Retired: n.history.readRecord(),
 	})
 	if err != nil {
 		n.cancel()
@@ -91,7 +92,7 @@ func Start(o Options) (*Node, error) {
 	if err := n.holds.load(); err != nil {
 		n.logger.Error("log retention is lost: a standby may need a new initial snapshot", "error", err)
 	}
-	n.warn("cannot load the message history", n.history.load(n))
+	n.warn("cannot load the message history", n.history.load())
 	if err := n.images.load(); err != nil {
 		n.logger.Error("cannot load the rewind images: after a failover this node may need an initial snapshot", "error", err)
 	}
@@ -123,6 +124,7 @@ func newNode(o Options) *Node {
 	n.opts.TickOrigin = cmp.Or(o.TickOrigin, n.start)
 	n.ctx, n.cancel = context.WithCancel(task.WithOrigin(context.Background(), n.opts.TickOrigin))
 	n.snapshots.running = n.ctx
+	n.history.init(n)
 	return n
 }
 
@@ -207,6 +209,7 @@ func (n *Node) run() {
 	}
 	n.wait.Go(n.tick)
 	n.wait.Go(func() { (&keeper{n: n}).run(n.ctx) })
+	n.wait.Go(func() { n.history.watch(n.ctx) })
 }
 
 // guard runs one of a group's goroutines, and ends the process if it panics, because the group's
@@ -285,6 +288,7 @@ func (n *Node) readOnly() error {
 // diskFull is called by the log when it runs out of disk space or file descriptors, and with nil
 // when it recovers.
 func (n *Node) diskFull(err error) {
+	n.noSpace.Store(errors.Is(err, log.ErrFull))
 	if err == nil {
 		n.full.Store(nil)
 		n.logger.Warn("the log is writable again: this node accepts writes")

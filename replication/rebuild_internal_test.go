@@ -38,7 +38,7 @@ func TestUncommittedEntriesOfADiscardedReplicaRetainNoSegment(t *testing.T) {
 		t.Fatal(err)
 	}
 	dropped := 0
-	for s := n.segments()[0]; s.Sealed; s = n.segments()[0] {
+	for s := n.segmentsAfter(0)[0]; s.Sealed; s = n.segmentsAfter(0)[0] {
 		for _, r := range s.Groups {
 			if r.Last > g.needless() {
 				t.Fatalf("segment %d is retained for the entries up to %d", s.ID, r.Last)

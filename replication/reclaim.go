@@ -158,7 +158,7 @@ func (k *keeper) reclaim(ctx context.Context) {
 	held, kept := false, 0
 	defer func() { k.n.holds.stretch(held) }()
 	for ctx.Err() == nil {
-		segments := k.n.segments()[len(k.n.history.Retired)+kept:]
+		segments := k.n.segmentsAfter(k.n.history.lastRetired())[kept:]
 		if len(segments) == 0 || !segments[0].Sealed || k.n.recent(segments) || !k.n.needless(ctx, segments) {
 			return
 		}
@@ -188,10 +188,11 @@ func (k *keeper) reclaim(ctx context.Context) {
 	}
 }
 
-// segments returns the log's segments. Their index ranges leave out the uncommitted entries of a
-// discarded replica, because no checkpoint would ever cover those and let the segment be dropped.
-func (n *Node) segments() []log.SegmentInfo {
-	list := n.log.Segments()
+// segmentsAfter returns the log's segments after the one with the given id. Their index ranges leave
+// out the uncommitted entries of a discarded replica, because no checkpoint would ever cover those
+// and let the segment be dropped.
+func (n *Node) segmentsAfter(id uint64) []log.SegmentInfo {
+	list := n.log.SegmentsAfter(id)
 	for i, s := range list {
 		list[i].Groups = slices.Clone(s.Groups)
 		for j, r := range s.Groups {
@@ -212,8 +213,8 @@ func (k *keeper) empty(ctx context.Context, segments []log.SegmentInfo) bool {
 	if !ok || oldest.references == 0 {
 		return ok
 	}
-	retired, _ := k.n.history.retiredBytes()
-	extent := k.n.log.Stats().SegmentBytes - k.n.images.spentBytes() - retired
+	stats := k.n.log.Stats()
+	extent := stats.SegmentBytes - stats.RetiredBytes - k.n.images.spentBytes()
 	if extent <= k.n.opts.LogBytesMax {
 		return false
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/understudy-mq/understudy/internal/longlock"
 	"github.com/understudy-mq/understudy/replication/durable"
 )
 
@@ -42,7 +43,9 @@ type Log struct {
 	segmentsMu sync.RWMutex // guards segments
 	segments   []*segment   // ascending by id; after recovery, all but the last are sealed
 
-	dropMu    sync.Mutex // lets one Drop run at a time
+	dropMu longlock.Mutex // lets one Drop or Retire run at a time, and guards open
+	open   []*segment     // the retired segments whose files are open
+
 	sparesMu  sync.Mutex // guards the next three fields
 	spares    []spare
 	surplus   int    // how many spare files beyond sparesMax may be kept
@@ -111,6 +114,7 @@ func (l *Log) release() error {
 	defer l.segmentsMu.Unlock()
 	for _, s := range l.segments {
 		s.readers.Lock()
+		s.retired.Store(false)
 		if s.file != nil {
 			errs = append(errs, s.file.Close())
 			s.file = nil
@@ -177,6 +181,10 @@ func (l *Log) Stats() Stats {
 	s.Segments = len(l.segments)
 	for _, seg := range l.segments {
 		s.SegmentBytes += max(seg.end, seg.size)
+		if seg.retired.Load() {
+			s.Retired++
+			s.RetiredBytes += max(seg.end, seg.size)
+		}
 	}
 	return s
 }

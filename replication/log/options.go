@@ -24,6 +24,8 @@ type Options struct {
 	// it verifies only the record headers, and the data is verified when it is read. That keeps Open
 	// fast when much log is retained for a standby.
 	CheckBytes int64
+	// Retired has the results of Retire in an earlier process. Open does not read these segments.
+	Retired []Retired
 
 	// Fatal is called once when a write or an fsync failed: nothing further is acknowledged, and the
 	// process must end. It may run on the writer's goroutine, so it must not call Close. Required.
@@ -96,6 +98,8 @@ type Stats struct {
 	Syncs        uint64 // number of fdatasync calls on segments
 	Segments     int
 	SegmentBytes int64 // size of all segment files, including preallocated space
+	Retired      int   // how many of the segments are retired; only a few of their files are open
+	RetiredBytes int64 // their part of SegmentBytes
 	SpareBytes   int64 // size of the spare files
 	TailBytes    int64 // size of the entries in the tail cache
 }

@@ -194,10 +194,14 @@ func (l *Log) read(id uint32, offset int64, b []byte) error {
 		return raft.ErrCompacted
 	}
 	s.readers.RLock()
-	defer s.readers.RUnlock()
-	if s.file == nil {
-		return raft.ErrCompacted
+	for s.file == nil {
+		s.readers.RUnlock()
+		if err := l.reopen(s); err != nil {
+			return err
+		}
+		s.readers.RLock()
 	}
+	defer s.readers.RUnlock()
 	l.stats.reads.Add(1)
 	n, err := s.file.ReadAt(b, offset)
 	if n == len(b) {

@@ -1,8 +1,10 @@
 package log
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -43,11 +45,18 @@ func (l *Log) recover() (*writer, error) {
 	if err := l.removeSpares(found.spares); err != nil {
 		return nil, err
 	}
-	scanners, err := openScanners(l.o.FS, l.o.Dir, found.segments)
+	unread, err := l.unread(found.segments)
+	if err != nil {
+		return nil, err
+	}
+	l.o.Retired = nil
+	l.segments = slices.Collect(maps.Values(unread))
+	scanners, err := openScanners(l.o.FS, l.o.Dir, slices.DeleteFunc(found.segments, func(id uint64) bool { return unread[id] != nil }))
 	for _, s := range scanners {
 		l.segments = append(l.segments, &segment{id: s.header.id, header: s.header, file: s.file, size: s.limit,
 			sealed: true, ranges: map[uint64]GroupRange{}})
 	}
+	slices.SortFunc(l.segments, func(a, b *segment) int { return cmp.Compare(a.id, b.id) })
 	if err != nil {
 		return nil, err
 	}
@@ -86,7 +95,7 @@ func (w *writer) follow(scanners []*scanner) error {
 	if err := w.renew(newest, tail); err != nil {
 		return err
 	}
-	if err := l.removeSegments(func(s *segment) bool { return s.sealed && len(s.ranges) == 0 }); err != nil {
+	if err := l.removeSegments(func(s *segment) bool { return s.sealed && len(s.ranges)+len(s.groups) == 0 }); err != nil {
 		return err
 	}
 	return l.settleGroups()

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"golang.org/x/sys/unix"
@@ -34,8 +35,11 @@ type segment struct {
 	size   int64                 // the file's size when it was created or recovered
 	own    bool                  // this process created the file with the standard size, so it may be recycled
 
+	retired atomic.Bool
+	groups  []GroupRange // replaces ranges in a retired segment; guarded by Log.segmentsMu
+
 	readers sync.RWMutex // held for reading during reads, for writing to close
-	file    vfs.File     // nil once dropped
+	file    vfs.File     // nil once dropped, and at times while retired
 }
 
 // note widens the range of entries that the segment holds.
@@ -50,7 +54,10 @@ func (s *segment) note(group, index uint64) {
 }
 
 func (s *segment) info() SegmentInfo {
-	out := SegmentInfo{ID: s.id, Bytes: s.end, Sealed: s.sealed}
+	out := SegmentInfo{ID: s.id, Bytes: s.end, Sealed: s.sealed, Groups: s.groups}
+	if len(s.ranges) == 0 {
+		return out
+	}
 	for _, r := range s.ranges {
 		out.Groups = append(out.Groups, r)
 	}
@@ -87,13 +94,17 @@ func (l *Log) segment(id uint64) *segment {
 	return l.segments[i]
 }
 
-// Segments lists the segments, oldest first.
-func (l *Log) Segments() []SegmentInfo {
+// Segments lists the segments, oldest first. The caller must not change their Groups.
+func (l *Log) Segments() []SegmentInfo { return l.SegmentsAfter(0) }
+
+// SegmentsAfter is Segments without those up to the given id.
+func (l *Log) SegmentsAfter(id uint64) (out []SegmentInfo) {
 	l.segmentsMu.RLock()
 	defer l.segmentsMu.RUnlock()
-	out := make([]SegmentInfo, len(l.segments))
-	for i, s := range l.segments {
-		out[i] = s.info()
+	for _, s := range l.segments {
+		if s.id > id {
+			out = append(out, s.info())
+		}
 	}
 	return out
 }
@@ -268,7 +279,9 @@ func (l *Log) takeOut(s *segment) (gone vfs.File, err error) {
 	s.readers.Lock()
 	f := s.file
 	s.file = nil
+	s.retired.Store(false)
 	s.readers.Unlock()
+	l.open = slices.DeleteFunc(l.open, func(o *segment) bool { return o == s })
 	if again {
 		l.spares = append(l.spares, spare{l.spareNext, f, l.o.SegmentBytes})
 	} else {

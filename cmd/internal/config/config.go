@@ -305,7 +305,7 @@ func Default() Config {
 		Loopback:        guest,
 		MaxMessageBytes: 16 << 20,
 		HistoryHours:    24,
-		HistoryBytes:    96 << 20,
+		HistoryBytes:    -1,
 		MemoryHigh:      0.6,
 		DiskFreeMin:     "1GiB,5%",
 		DrainSeconds:    10,
@@ -491,7 +491,8 @@ func (c *Config) bindLDAP(f *pflag.FlagSet) {
 func (c *Config) bindLimits(f *pflag.FlagSet) {
 	f.Float64Var(&c.HistoryHours, "history-hours", c.HistoryHours,
 		"how long the message history is kept, including the bodies of consumed messages; 0 turns it off")
-	f.Int64Var(&c.HistoryBytes, "history-bytes", c.HistoryBytes, "disk space that the message history may add; 0 turns it off")
+	f.Int64Var(&c.HistoryBytes, "history-bytes", c.HistoryBytes,
+		"disk space that the message history may add; -1 is half of the spare space, and 0 turns it off")
 	f.Int64Var(&c.MaxMessageBytes, "max-message-bytes", c.MaxMessageBytes,
 		"maximum size of a message body, in bytes or such as 16MiB (at most 128MiB)")
 	f.Float64Var(&c.MemoryHigh, "memory-high", c.MemoryHigh,

@@ -301,8 +301,8 @@ func (c Config) checkLimits(f *Faults) {
 	if !(c.HistoryHours >= 0 && c.HistoryHours <= 365*24) {
 		f.add("history-hours", "%v hours is out of range: expected 0 (off) to 365d", c.HistoryHours)
 	}
-	if c.HistoryBytes < 0 {
-		f.add("history-bytes", "%d is out of range: expected 0 (off) or more", c.HistoryBytes)
+	if c.HistoryBytes < -1 {
+		f.add("history-bytes", "%d is out of range: expected -1 (half of the spare disk), 0 (off) or a size", c.HistoryBytes)
 	}
 	if c.MaxMessageBytes < 1 || c.MaxMessageBytes > MessageBytesMax {
 		f.add("max-message-bytes", "%d is out of range: expected 1 to %d bytes (%dMiB)",

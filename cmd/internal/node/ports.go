@@ -128,7 +128,8 @@ func occupied(flag string, err error) error {
 // ClientsMax returns how many clients may be connected: the limit of open files, less the shares of
 // the log, the store and the other ports, or --connections-max if that is lower.
 func (n *Node) ClientsMax() int {
-	return min(n.shares.Clients(n.groups.Node().Stats().Segments), cmp.Or(n.o.Live.Now().ConnectionsMax, math.MaxInt))
+	stats := n.groups.Node().Stats()
+	return min(n.shares.Clients(stats.Segments-stats.Retired), cmp.Or(n.o.Live.Now().ConnectionsMax, math.MaxInt))
 }
 
 // These timeouts limit how long a slow or idle HTTP client can hold a connection.

@@ -75,6 +75,7 @@ type step func() error
 // those that change the data directory.
 func (n *Node) startSteps(ctx context.Context) []step {
 	return []step{
+		n.makeRoomToStart,
 		n.depart,
 		n.checkRabbitMQ,
 		n.adoptPlan,

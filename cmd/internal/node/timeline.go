@@ -2,6 +2,7 @@ package node
 
 import (
 	"slices"
+	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/timeline"
@@ -13,7 +14,8 @@ import (
 func newTimeline(n *Node) (*timeline.Service, error) {
 	o := timeline.Options{
 		Groups: n.groups, Store: n.store, FS: n.dir.FS(), Logger: n.log,
-		Window: n.cfg.HistoryWindow(), Level: n.levels.Reads(), MemoryShort: n.alarms.RoomForSearch, Replaying: n.o.Replaying,
+		Window: func() time.Duration { return n.o.Live.Now().HistoryWindow() },
+		Level:  n.levels.Reads(), MemoryShort: n.alarms.RoomForSearch, Replaying: n.o.Replaying,
 	}
 	skipped, err := readSkips(n.dir)
 	if err != nil {
@@ -30,6 +32,25 @@ func newTimeline(n *Node) (*timeline.Service, error) {
 func historyOptions(n *Node) replication.HistoryOptions {
 	return replication.HistoryOptions{
 		Dir: n.dir.Path(datadir.HistoryDir), StoreDir: n.dir.Path(datadir.StoreDir),
-		Age: n.cfg.HistoryWindow(), Bytes: n.cfg.HistoryBytes, Spare: n.alarms.SpareBytes,
+		Spare: n.alarms.SpareBytes, Borrowed: n.alarms.SetBorrowed,
+		Limits: func() (time.Duration, int64) {
+			now := n.o.Live.Now()
+			return now.HistoryWindow(), now.HistoryBytes
+		},
 	}
+}
+
+// startBytes is the free disk space below which a starting node gives up its message history.
+const startBytes = 4 << 20
+
+// makeRoomToStart removes the message history if the disk has filled while the node was stopped,
+// because the store and the log must write before the history can shrink.
+func (n *Node) makeRoomToStart() error {
+	if usage, err := n.dir.FS().GetDiskUsage(n.dir.Path()); err != nil || usage.TotalBytes == 0 || usage.AvailBytes >= startBytes {
+		return nil
+	}
+	if err := replication.RemoveHistory(n.dir.FS(), n.dir.Path(datadir.LogDir), n.dir.Path(datadir.HistoryDir)); err != nil {
+		n.log.Warn("cannot remove the message history from the full disk", "error", err)
+	}
+	return nil
 }

@@ -10,7 +10,7 @@ import (
 )
 
 func TestABacklogOfTwoMillionStaysSmallAndComesBackInOrder(t *testing.T) {
-	node := harness.Start(t, harness.Options{}).Node(1)
+	node := harness.Start(t, harness.Options{Args: []string{"--history-bytes", "96MiB"}}).Node(1)
 	tr := traffic{queue: "backlog", messages: scaled(2_000_000), bytes: 100}
 	begin := time.Now()
 	must(t, tr.publish(node.URL()))

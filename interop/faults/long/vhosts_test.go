@@ -136,7 +136,7 @@ func report(t *testing.T, cluster *harness.Cluster, when string) {
 // A vhost of a million dead letters is cleared, in each of the ways there are, while another vhost
 // of the same group is used.
 func TestDeletingAMillionMessagesStallsNoOtherVhost(t *testing.T) {
-	node := harness.Start(t, harness.Options{Args: []string{"--groups", "1"}}).Node(1)
+	node := harness.Start(t, harness.Options{Args: []string{"--groups", "1", "--history-bytes", "96MiB"}}).Node(1)
 	tr := traffic{queue: "full", messages: scaled(1_000_000), bytes: 512}
 	neighbour := startSteady(t, node.URL())
 	for _, way := range []struct{ name, path string }{

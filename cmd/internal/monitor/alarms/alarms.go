@@ -44,6 +44,8 @@ type Service struct {
 	gauges alarm.Gauges
 	now    atomic.Uint32 // alarm.Alarms
 
+	borrowed atomic.Int64 // disk space that the message history gives back on demand
+
 	configured alarm.Limits
 	changed    atomic.Pointer[alarm.Limits] // replaces configured, unless it is nil
 
@@ -55,8 +57,20 @@ type Service struct {
 
 // New returns a Service, which raises no alarm before its first evaluation.
 func New(o Options) *Service {
-	return &Service{groups: o.Groups, flow: o.Flow, events: o.Events, log: o.Logger, gauges: o.Gauges, configured: o.Limits}
+	s := &Service{groups: o.Groups, flow: o.Flow, events: o.Events, log: o.Logger, configured: o.Limits}
+	s.gauges = func() alarm.Reading {
+		r := o.Gauges()
+		if r.DiskTotal > 0 {
+			r.DiskFree = min(r.DiskFree+uint64(s.borrowed.Load()), r.DiskTotal)
+		}
+		return r
+	}
+	return s
 }
+
+// SetBorrowed sets the size of the message history. All of the Service's methods count that disk
+// space as free, because the history gives it back when the disk fills.
+func (s *Service) SetBorrowed(bytes int64) { s.borrowed.Store(bytes) }
 
 // Task returns the task that evaluates the alarms.
 func (s *Service) Task() task.Task {

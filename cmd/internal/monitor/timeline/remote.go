@@ -40,7 +40,7 @@ type reach struct {
 
 func (s *Service) reach(q reachRequest) reach {
 	r, has := s.o.Groups.Local(q.Group)
-	if !has || s.o.Window == 0 || r.Raft() == nil {
+	if !has || s.o.Window() == 0 || r.Raft() == nil {
 		return reach{}
 	}
 	index, ok := s.o.Groups.Node().HistoryReach(q.Group)

@@ -25,7 +25,7 @@ type Options struct {
 	Store  *store.DB
 	FS     vfs.FS
 	Logger *slog.Logger
-	Window time.Duration // how far back a search may go; 0 turns the history off
+	Window func() time.Duration // how far back a search may go; 0 turns the history off
 	// Level and Skip are those of the node's own state machines.
 	Level uint64
 	Skip  func(core.CommandID, []byte) bool
@@ -65,9 +65,9 @@ func (s *Service) Find(ctx context.Context, r Request) (Result, error) {
 	if err := Validate(r.MessageSearch); err != nil {
 		return Result{}, err
 	}
-	if s.o.Window == 0 {
+	if s.o.Window() == 0 {
 		return Result{}, api.Precondition{
-			Err: errors.New("the message history is off: set history-hours and history-bytes above 0, or search a backup"),
+			Err: errors.New("the message history is off: set history-hours above 0 and remove a history-bytes of 0, or search a backup"),
 		}
 	}
 	select {
@@ -87,7 +87,7 @@ func (s *Service) Find(ctx context.Context, r Request) (Result, error) {
 	now := s.o.Groups.Now(groups.System)
 	deadline := time.Now().Add(searchTimeMax)
 	x := search{Request: r, vhostID: vhost.ID, groups: slices.Sorted(slices.Values(vhost.Groups()))}
-	x.earliest = now.Add(-s.o.Window - windowGrace).UnixMilli()
+	x.earliest = now.Add(-s.o.Window() - windowGrace).UnixMilli()
 	if vhost.Relocation != (entry.Relocation{}) { // only the last move is recorded
 		x.groups = s.o.Groups.Data()
 	}

@@ -24,6 +24,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/site/standby"
 	"github.com/understudy-mq/understudy/internal/platform"
 	"github.com/understudy-mq/understudy/internal/task"
+	"github.com/understudy-mq/understudy/replication"
 	"github.com/understudy-mq/understudy/replication/durable"
 )
 
@@ -114,6 +115,10 @@ func (r *record) keepLink(dir *datadir.Dir, cfg *config.Config) error {
 func (p *preparation) run(ctx context.Context) error {
 	p.waiting("the node is rejoining as a standby: it moves its data aside, and exports its unreplicated messages")
 	if !p.dir.Fresh() {
+		// Data that is set aside cannot give its space back, and the export reads its whole log.
+		if err := replication.RemoveHistory(p.dir.FS(), p.dir.Path(datadir.LogDir), p.dir.Path(datadir.HistoryDir)); err != nil {
+			p.log.Warn("cannot remove the former primary's message history", "error", err)
+		}
 		if err := p.dir.SetAside(filepath.Join(formerDir, p.Left), clusterFiles); err != nil {
 			return err
 		}

@@ -35,6 +35,7 @@ type Node struct {
 	slowSyncs   atomic.Int64 // the time.Duration that a sync may take
 	paused      atomic.Pointer[process]
 	diskFull    atomic.Bool
+	diskBytes   uint64      // the size of the disk for the alarm, or 0 for a huge one
 	diskFails   atomic.Bool // syncs fail, so the process may exit
 	leaving     atomic.Bool // an operator is removing the node, so the process may exit
 	published   atomic.Bool // DNS lists the node, because it has been started

@@ -70,6 +70,9 @@ func startProcess(n *Node) *process {
 		QuickHash:    true,
 		TaskFallback: 1000 * time.Hour, // so that a missed change shows as a lack of progress
 	}
+	if n.diskBytes > 0 {
+		o.FS = smallDisk{n.disk, n}
+	}
 	p.goroutines.Do(func() { w.running.Go(func() { p.run(ctx, o) }) })
 	if limit := w.conditions.stallMax; limit > 0 {
 		w.running.Go(func() { p.stallRepeatedly(limit) })
@@ -229,6 +232,10 @@ func (p *process) Write(line []byte) (int, error) {
 // gauges keeps the real host's memory and disk from raising alarms.
 func (n *Node) gauges() alarm.Reading {
 	r := alarm.Reading{MemoryUsed: 1 << 30, MemoryTotal: 16 << 30, DiskFree: 1 << 40, DiskTotal: 1 << 40}
+	if n.diskBytes > 0 {
+		r.DiskFree = n.diskUsage().AvailBytes
+		r.DiskTotal = n.diskBytes
+	}
 	if n.diskFull.Load() {
 		r.DiskFree = 0
 	}

@@ -196,7 +196,9 @@ func TestTheHistoryWindowKeepsTruncatedLogWithinItsLimits(t *testing.T) {
 			w.Errorf("from a saved state the search finds %+v", h)
 		}
 		all := segments()
-		restart(0.2, 100<<20)
+		restart(0.2, 10<<20)
+		want("in a window that is smaller than a preallocated segment", 8, true)
+		restart(0.2, 24<<10)
 		purgeOne()
 		if h := n.find("%2F", "outcome=purged&since=10m"); h.Complete || len(h.Messages) == 0 || segments() >= all {
 			w.Errorf("with a small window there are %v of %v segments, and the search finds %+v", segments(), all, h)

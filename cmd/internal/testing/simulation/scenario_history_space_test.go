@@ -1,0 +1,157 @@
+package simulation
+
+import (
+	"fmt"
+	"net/http"
+	"path"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/understudy-mq/understudy/replication"
+)
+
+const (
+	smallDiskBytes    = 12 << 20
+	smallSegmentBytes = 256 << 10
+)
+
+// smallDisk reports the space that a node's files use on a disk of Node.diskBytes.
+type smallDisk struct {
+	vfs.FS
+	node *Node
+}
+
+func (d smallDisk) GetDiskUsage(string) (vfs.DiskUsage, error) { return d.node.diskUsage(), nil }
+
+// diskUsage adds up the node's files. The links of one table count once.
+func (n *Node) diskUsage() vfs.DiskUsage {
+	used := uint64(0)
+	tables := map[string]bool{}
+	for todo := []string{n.Config.Data}; len(todo) > 0; todo = todo[1:] {
+		names, _ := n.disk.List(todo[0]) // the node may remove files meanwhile
+		for _, name := range names {
+			switch info, err := n.disk.Stat(path.Join(todo[0], name)); {
+			case err != nil || tables[name]:
+			case info.IsDir():
+				todo = append(todo, path.Join(todo[0], name))
+			default:
+				used += uint64(info.Size())
+				tables[name] = path.Ext(name) == ".sst"
+			}
+		}
+	}
+	return vfs.DiskUsage{TotalBytes: n.diskBytes, UsedBytes: used, AvailBytes: n.diskBytes - min(used, n.diskBytes)}
+}
+
+// startOnSmallDisk starts a single node, and passes more than its disk's size through a queue.
+func startOnSmallDisk(w *World, site string, historyBytes int64) (*Node, scriptedClient) {
+	n := w.addSiteOfGroups(site, 1, 1).Nodes[0]
+	n.diskBytes = smallDiskBytes
+	n.Config.DiskFreeMin = "3MiB"
+	n.Config.HistoryBytes = historyBytes
+	n.TuneRaft = func(o *replication.Options) {
+		o.SegmentBytes = smallSegmentBytes
+		o.CheckpointBytes = smallSegmentBytes
+	}
+	n.Start()
+	w.AwaitReady()
+	c := n.openClient("")
+	c.declare("classic", "q")
+	for range smallDiskBytes / smallSegmentBytes {
+		for range 5 {
+			c.store("q", strings.Repeat("x", 60<<10))
+		}
+		n.mustSubmit(http.MethodDelete, "/api/queues/%2F/q/contents", "")
+		time.Sleep(500 * time.Millisecond)
+	}
+	return n, c
+}
+
+// fill publishes until the node blocks the publisher, and returns the number of confirms.
+func (c scriptedClient) fill(queue string) (confirmed int) {
+	for ; ; confirmed++ {
+		select {
+		case <-c.send(queue, strings.Repeat("x", 60<<10)).Done():
+			time.Sleep(600 * time.Millisecond) // the node evaluates its alarms
+		case <-time.After(5 * time.Second):
+			return confirmed
+		}
+	}
+}
+
+func TestABacklogBlocksPublishersNoEarlierWithTheHistory(t *testing.T) {
+	confirmed := map[int64]int{}
+	for _, bytes := range []int64{0, replication.HistorySpareDisk} {
+		Run(t, 1, func(w *World) {
+			n, c := startOnSmallDisk(w, "a", bytes)
+			if used := n.diskUsage().UsedBytes; (used > smallDiskBytes/2) != (bytes != 0) {
+				w.Errorf("with history-bytes %d the drained node uses %d bytes", bytes, used)
+			}
+			confirmed[bytes] = c.fill("q")
+			if log := n.samples()["understudy_log_bytes"]; log > float64(confirmed[bytes]*64<<10+4*smallSegmentBytes) {
+				w.Errorf("the log has %v bytes for %d messages", log, confirmed[bytes])
+			}
+			n.mustSubmit(http.MethodDelete, "/api/queues/%2F/q/contents", "")
+			c.store("q", "the purge has ended the alarm")
+		})
+	}
+	if without, with := confirmed[0], confirmed[replication.HistorySpareDisk]; with < without || without < 100 {
+		t.Errorf("the disk takes %d messages with the history, and %d without it", with, without)
+	}
+}
+
+func TestTheHistoryGivesItsSpaceToOtherFilesAndFollowsAReload(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		n, c := startOnSmallDisk(w, "a", replication.HistorySpareDisk)
+		awaitUsed := func(when string, most uint64) {
+			w.Await(when+" the history shrinks", func() error {
+				if used := n.diskUsage().UsedBytes; used > most {
+					return fmt.Errorf("the disk has %d bytes", used)
+				}
+				return nil
+			})
+		}
+		f, err := n.disk.Create(path.Join(n.Config.Data, "other"), vfs.WriteCategoryUnspecified)
+		w.Must("create another file", err)
+		_, err = f.WriteAt([]byte{0}, 3<<20)
+		w.Must("extend the file", err)
+		for range 20 {
+			if n.samples()["rabbitmq_alarms_free_disk_space_watermark"] != 0 {
+				w.Errorf("the history has caused an alarm")
+			}
+			time.Sleep(100 * time.Millisecond)
+		}
+		awaitUsed("beside another file", 9<<20)
+		c.store("q", "a message")
+
+		smaller := n.Config
+		smaller.HistoryBytes = 1 << 20
+		reload := n.reloadTo(smaller)
+		w.Must("reload", reload(n))
+		awaitUsed("after a reload", 6<<20)
+	})
+}
+
+func TestANodeGivesUpItsHistoryToStartOnAFullDisk(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		n, c := startOnSmallDisk(w, "a", replication.HistorySpareDisk)
+		c.store("q", "a message")
+		time.Sleep(3 * time.Second) // the node saves the history's extent
+		n.Stop()
+		n.diskBytes = n.diskUsage().UsedBytes
+		n.TuneRaft = func(o *replication.Options) {
+			o.SegmentBytes = smallSegmentBytes
+			if free := n.diskUsage().AvailBytes; free < n.diskBytes/2 {
+				w.Errorf("the log is opened with %d free bytes", free)
+			}
+		}
+		n.Start()
+		w.AwaitReady()
+		if bodies := n.openClient("").take("q", 1, 1); bodies[0] != "a message" {
+			w.Errorf("the queue has %q", bodies)
+		}
+	})
+}
