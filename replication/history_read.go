@@ -9,6 +9,9 @@ import (
 	"github.com/understudy-mq/understudy/replication/log"
 )
 
+// HistoryIndexDir is a directory in HistoryOptions.Dir in which readers may keep an index of the log.
+const HistoryIndexDir = "ids"
+
 // HistoryReach returns the oldest index after which this node can replay a group's log. It is an
 // estimate from the segments' index ranges, and reads no entries. It returns false if only the
 // newest checkpoint is left. Safe from any goroutine.

@@ -200,7 +200,7 @@ func RemoveHistory(disk vfs.FS, logDir, dir string) error {
 	if text, err := durable.Read(disk, path, historyFileBytes); err != nil || json.Unmarshal(text, &record) != nil {
 		return nil // there is no window
 	}
-	err := log.RemoveRetired(disk, logDir, record.segments())
+	err := errors.Join(log.RemoveRetired(disk, logDir, record.segments()), disk.RemoveAll(disk.PathJoin(dir, HistoryIndexDir)))
 	for _, s := range record.States {
 		err = errors.Join(err, disk.RemoveAll(disk.PathJoin(dir, s.name())))
 	}
