@@ -127,6 +127,12 @@ func (t *translator) mqtt() {
 	t.carryNumber("mqtt-connect-bytes-max", "mqtt.max_packet_size_unauthenticated", t.size)
 	t.carryNumber("mqtt-packet-bytes-max", "mqtt.max_packet_size_authenticated", t.size)
 	t.carryNumber("mqtt-prefetch", "mqtt.prefetch", func(e entry) float64 { return cmp.Or(t.number(e), math.MaxUint16) })
+	t.carryNumber("mqtt-session-expiry-max", "mqtt.subscription_ttl", func(e entry) float64 { // until RabbitMQ 3.12
+		if e.Value == "undefined" {
+			return math.MaxUint32
+		}
+		return math.Ceil(t.number(e) / 1000)
+	})
 	t.carryNumber("mqtt-session-expiry-max", "mqtt.max_session_expiry_interval_seconds", func(e entry) float64 {
 		if e.Value == "infinity" {
 			return math.MaxUint32

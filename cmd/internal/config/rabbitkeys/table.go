@@ -94,10 +94,9 @@ var table = []row{
 	{applied, "mqtt.{allow_anonymous,ignore_colons_in_username,disconnect_on_unauthorized} " +
 		"{mqtt,stomp}.{default_user,default_pass,ssl_cert_login,login_timeout}", "the `mqtt-` and `stomp-` settings for logins"},
 	{applied, "mqtt.{vhost,exchange,prefetch,durable_queue_type,topic_alias_maximum} mqtt.max_packet_size_{,un}authenticated " +
-		"mqtt.max_session_expiry_interval_seconds", "the other `mqtt-` settings"},
+		"mqtt.{max_session_expiry_interval_seconds,subscription_ttl}", "the other `mqtt-` settings"},
 	{applied, "stomp.default_{vhost,topic_exchange,nack_requeue} stomp.{implicit_connect,hide_server_info,trailing_lf,max_frame_size}",
 		"the other `stomp-` settings"},
-	{blocker, "mqtt.subscription_ttl", "RabbitMQ 4 refuses this key too: use mqtt.max_session_expiry_interval_seconds"},
 	{blocker, "mqtt.ssl_cert_{client_id_from,login_san_*}",
 		"client ids are not compared with certificates: use {username} in topic permissions"},
 	{blocker, "mqtt.sparkplug", "Sparkplug's topics get no special routing keys: adapt the AMQP bindings and topic permissions"},

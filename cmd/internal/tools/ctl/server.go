@@ -32,6 +32,10 @@ func Server(ctx context.Context, p Process, args []string, serve func() int) int
 	}
 	detached := slices.Contains(args, "-detached")
 	args = slices.DeleteFunc(slices.Clone(args), func(arg string) bool { return arg == "-detached" })
+	if i := slices.Index(args, "--detached"); i >= 0 {
+		fmt.Fprintln(c.Stderr, "The argument --detached is ignored, as in RabbitMQ. To run in the background, write -detached.")
+		args = slices.Delete(args, i, i+1)
+	}
 	if err := c.checkServer(args); err != nil {
 		return c.finish(err)
 	}

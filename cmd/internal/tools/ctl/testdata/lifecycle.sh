@@ -67,7 +67,7 @@ expect 64 "node's host" env UNDERSTUDY_ADMIN_URL="http://$UNDERSTUDY_ADMIN" rabb
 rabbitmqctl stop $pid
 [ ! -e $pid ]
 expect 69 'no node is running' rabbitmqctl stop
-rabbitmq-server >output &
+rabbitmq-server --detached >output &
 rabbitmqctl wait --timeout 120 --pid $!
 rabbitmqctl authenticate_user app 'a"b'
 until grep -q 'Server startup complete' output; do
