@@ -86,7 +86,7 @@ func (g *Group) append(w Write, o op) error {
 	defer g.mu.Unlock()
 	if w.SnapshotIndex > g.index.truncated.index {
 		o.snapshot = position{w.SnapshotIndex, w.SnapshotTerm}
-		g.index.reset(o.snapshot)
+		g.index.restart(o.snapshot)
 		g.verified.clear()
 	}
 	if !raft.IsEmptyHardState(w.HardState) {

@@ -106,7 +106,13 @@ func (x *index) dropFrom(i uint64) {
 }
 
 // reset empties the log; it begins after p.
-func (x *index) reset(p position) { *x = index{truncated: p, restarted: p.index, base: p.index + 1} }
+func (x *index) reset(p position) { *x = index{truncated: p, restarted: x.restarted, base: p.index + 1} }
+
+// restart is reset for a snapshot, which may contradict the earlier entries.
+func (x *index) restart(p position) {
+	x.restarted = p.index
+	x.reset(p)
+}
 
 // put stores the disk location of entry i, and drops those of later entries. If that leaves a gap,
 // it drops the older ones too. Recovery checks at its end that the entries in such a gap were

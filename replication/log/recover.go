@@ -254,7 +254,7 @@ func (l *Log) replay(seg *segment, r record) {
 		g.trim()
 	case KindSnapshot:
 		if p.index > g.index.truncated.index {
-			g.index.reset(p)
+			g.index.restart(p)
 		}
 	}
 }
