@@ -21,7 +21,8 @@ const startupProbePath = "/api/health/checks/reached-target-cluster-size"
 
 func (h *Handler) reachedTargetSize(w http.ResponseWriter, _ *http.Request) {
 	if c := h.o.Cluster.Cluster(); !c.ReachedTargetSize() {
-		failed(w, api.Health{Reason: cmp.Or(c.Reason, c.Incomplete, fmt.Sprintf("%d of %d nodes have joined", len(c.Members), c.TargetSize))})
+		joined := fmt.Sprintf("%d of %d nodes have joined", len(c.Members), c.TargetSize)
+		failed(w, api.Health{Reason: cmp.Or(c.Reason, c.Incomplete, joined)})
 		return
 	}
 	healthy(w)

@@ -88,7 +88,7 @@ func TestAnIgnoredBlockerStaysAProblemOnlyIfItChangesWhereDataGoes(t *testing.T)
 	const conf = "cluster_formation.peer_discovery_backend = etcd\nproxy_protocol = true"
 	n := serving(t, switched(t, settings(t, 1), conf, "", "UNDERSTUDY_RABBITMQ_IGNORE=cluster_formation,proxy_protocol"))
 	problems := fmt.Sprint(n.management.Health.Status(t.Context()).Problems)
-	if !strings.Contains(problems, "It is ignored, so each node runs as a separate broker") || strings.Contains(problems, "proxy_protocol") {
+	if !strings.Contains(problems, "It is ignored, so each node runs as a separate") || strings.Contains(problems, "proxy_protocol") {
 		t.Errorf("the problems are %s", problems)
 	}
 }

@@ -327,7 +327,7 @@
   file: cmd/internal/cluster/discovery/survey.go
   old: 'return v.isWhole() && v.waited >= settling'
   new: 'return (planted() || v.isWhole()) && v.waited >= settling'
-  test: cmd/internal/testing/simulation TestNodesThatDiscoverEachOtherFormOneCluster -seeds=1 -seed=SEED
+  test: cmd/internal/testing/simulation TestNodesThatDiscoverEachOtherFormOneCluster
 
 # Slow and full disks
 
