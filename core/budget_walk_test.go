@@ -271,7 +271,7 @@ var loads = slices.Concat([]load{
 		x.lettersEach = n // routing each dead letter visits all n queues
 		return sending(x, publishTo("amq.fanout", "", nil))
 	}},
-	restoreLoad,
+	restoreLoad, repairLoad,
 }, fleetLoads, teardownLoads())
 
 // measure returns the work that a workload takes, in steps, and whether any of its commands was

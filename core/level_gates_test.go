@@ -157,6 +157,10 @@ var gateProbes = map[string]func(*testing.T, *coretest.Driver) any{
 		d.Batch(1, deletionOf(searchRetained(t, d, "a", 1)[0]))
 		return retainedCount(d)
 	},
+	"number of messages after a removal": func(_ *testing.T, d *coretest.Driver) any {
+		d.Batch(1, &entry.Remove{Ref: ref, Queue: "q", Number: 1})
+		return len(core.Copies(d.Machine))
+	},
 	"number of copies after a move has begun": func(_ *testing.T, d *coretest.Driver) any {
 		d.Control(&entry.CopyStep{CopyKey: entry.CopyKey{ID: "v2", Copy: 1}, Phase: entry.CopyArriving, Name: "other"})
 		return len(d.Machine.Copies("v2"))

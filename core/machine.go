@@ -522,6 +522,10 @@ func (m *Machine) applyOnChannel(cmd entry.Command) {
 		m.applyRetainedDelete(x)
 	case *entry.Move:
 		m.applyMove(x)
+	case *entry.Remove:
+		m.applyRemove(x)
+	case *entry.DelayEnd:
+		m.applyDelayEnd(x)
 	case *entry.Consume:
 		m.applyConsume(x)
 	case *entry.Cancel:

@@ -1,9 +1,5 @@
 package core
 
-import (
-	"github.com/understudy-mq/understudy/core/message"
-)
-
 // These queries let operators inspect ready and unacknowledged messages. They deliver nothing, and
 // change no flags or counters.
 
@@ -23,9 +19,8 @@ func (m *Machine) Messages(vhost, queue string, from, limit int) (list []Message
 	}
 	q := v.queueByName[queue]
 	for i, r := range q.ready.part(from, limit) {
-		list = append(list, MessageInfo{Place: from + i, Redelivered: v.redelivered(&r), Content: Content{
-			Number: r.Number, Loc: message.Loc(r.Loc), Size: r.Size, Parts: v.partsOf(&r), Extra: m.extraOf(q, &r),
-		}})
+		list = append(list, m.holding(q, &r, HoldingReady).MessageInfo)
+		list[i].Place = from + i
 	}
 	return list, q.ready.len(), true
 }

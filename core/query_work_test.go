@@ -56,6 +56,8 @@ var readArguments = []any{
 	core.PreviewRequest{Vhost: "/", VhostID: "v", Session: 1, Commands: entry.Append(nil, &entry.QueueDeclare{Name: "q", Passive: true})},
 	core.RetainedSearch{Vhost: "/", Exchange: "amq.topic"}, core.RetainedSearch{Vhost: "/", Exchange: "amq.topic", Filter: "+/+/missing"},
 	core.RetainedSearch{Vhost: "/", Exchange: "amq.topic", Filter: filterOfKey(longTopic) + "+/missing"},
+	core.HoldingSearch{Vhost: "/", Queue: nth(0)}, core.HoldingSearch{Vhost: "/", Queue: nth(0), Numbers: []uint64{1 << 50}},
+	core.HoldingSearch{Vhost: "/", Delayed: true, Exchange: "missing"},
 	entry.CopyKey{ID: "v"}, entry.ConsumerTimeout{}, []message.Part{{Loc: 1}},
 	entry.Credit{Ref: ref, Count: 100, Drain: true}, []string{nth(0)}, []core.Demand(nil), coretest.Record("x", "k", nil, "x"),
 }

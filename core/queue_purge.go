@@ -61,8 +61,7 @@ func (m *Machine) clearQueue(q *queue) {
 		m.clearLeft -= n
 		q.ready.each(func(r ready.Ref) {
 			m.fingerprint -= readyHash(q, &r)
-			m.ends(StepDropped, q.vhost, &r, q.ID, "")
-			m.dispose(q.vhost, q, &r)
+			m.dropMessage(q, &r)
 		})
 		q.ready.clear(&m.queuePool)
 	}

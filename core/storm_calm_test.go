@@ -157,6 +157,14 @@ func (c *calm) mayEnd(at core.CopyOf, old *core.Copy, look *core.QueueLook) bool
 			if x.Name == look.Name && (old.Place == core.CopyReady || old.Place == core.CopyWaiting) {
 				return true
 			}
+		case *entry.Remove:
+			if x.Queue == look.Name && x.Number == at.Number && old.Place == core.CopyReady {
+				return true
+			}
+		case *entry.DelayEnd:
+			if x.Queue == look.Name && !x.Release && old.Place == core.CopyWaiting {
+				return true
+			}
 		case *entry.Settle:
 			if c.holds(&x.Ref, old) && (len(c.cmds) > 1 || x.Outcome == entry.Accepted || x.Outcome == entry.Rejected) {
 				return true

@@ -117,6 +117,8 @@ func (q *inquest) outcomes(old *core.Copy, look *core.QueueLook) (reasons []stri
 		return []string{old.Reason}, purge
 	}
 	switch x := q.cmds[0].(type) {
+	case *entry.Remove, *entry.DelayEnd: // calm.mayEnd has checked which message it was
+		return nil, true
 	case *entry.QueuePurge:
 		if !q.refused && x.Name == look.Name && (old.Place == core.CopyReady || old.Place == core.CopyWaiting) {
 			return nil, true

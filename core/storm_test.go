@@ -271,6 +271,7 @@ func (x *storm) step() {
 		{1, x.stale},
 		{3, x.resume},
 		{6, x.reject},
+		{4, x.repair},
 		{12, x.topology},
 		{80, x.client},
 	}

@@ -2,6 +2,7 @@ package session
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -57,6 +58,10 @@ func (s *Session) checkAccess(cmd entry.Addressed) string {
 			return text
 		}
 		return a.May(auth.Write, auth.Queue, x.To)
+	case *entry.Remove:
+		return a.May(auth.Read, auth.Queue, x.Queue)
+	case *entry.DelayEnd:
+		return MayEndDelay(a, x)
 	case *entry.RetainedDelete:
 		return MayDeleteRetained(a, x.Exchange, x.Topic)
 	case *entry.Browse:
@@ -73,6 +78,28 @@ func (s *Session) checkAccess(cmd entry.Addressed) string {
 		return s.authorizeBinding(auth.Queue, &x.Binding)
 	}
 	return s.authorizeConsumer(cmd)
+}
+
+// MaySeeDelayed returns why a user may not see a delayed message, or "". The permissions are those for
+// receiving the message: from its queue, or through a binding to its delayed exchange.
+func MaySeeDelayed(a *auth.Access, queue, exchange, key string) string {
+	if queue != "" {
+		return a.May(auth.Read, auth.Queue, queue)
+	}
+	return cmp.Or(a.May(auth.Read, auth.Exchange, exchange), a.MayTopic(auth.Read, exchange, key))
+}
+
+// MayEndDelay returns why a user may not cancel or release a delayed message, or "". A delayed retry
+// needs the permission of a purge. At an exchange, a release equals a publish without a delay, and only
+// the exchange's deletion can keep a message from its queues.
+func MayEndDelay(a *auth.Access, x *entry.DelayEnd) string {
+	if text := MaySeeDelayed(a, x.Queue, x.Exchange, x.Key); text != "" || x.Queue != "" {
+		return text
+	}
+	if x.Release {
+		return cmp.Or(a.May(auth.Write, auth.Exchange, x.Exchange), a.MayTopic(auth.Write, x.Exchange, x.Key))
+	}
+	return a.May(auth.Configure, auth.Exchange, x.Exchange)
 }
 
 // authorizeConsumer checks the read permission of a new consumer, and keeps the session's list of

@@ -207,6 +207,10 @@ func objectsOf(cmd entry.Addressed) [2]object {
 		return [2]object{{auth.Queue, x.Queue}}
 	case *entry.Consume:
 		return [2]object{{auth.Queue, x.Queue}}
+	case *entry.Remove:
+		return [2]object{{auth.Queue, x.Queue}}
+	case *entry.DelayEnd:
+		return [2]object{{auth.Queue, x.Queue}, {auth.Exchange, x.Exchange}}
 	case *entry.Move:
 		return [2]object{{auth.Queue, x.Queue}, {auth.Queue, x.To}}
 	case *entry.QueueBind:

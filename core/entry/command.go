@@ -427,6 +427,8 @@ var makers = [256]func() Command{
 	KindAttachClient:         func() Command { return new(AttachClient) },
 	KindMove:                 func() Command { return new(Move) },
 	KindQueuePause:           func() Command { return new(QueuePause) },
+	KindRemove:               func() Command { return new(Remove) },
+	KindDelayEnd:             func() Command { return new(DelayEnd) },
 	KindSubscriberOpen:       func() Command { return new(SubscriberOpen) },
 	KindSubscriberUpdate:     func() Command { return new(SubscriberUpdate) },
 	KindSubscribe:            func() Command { return new(Subscribe) },

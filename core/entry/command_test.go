@@ -38,6 +38,7 @@ func known() []Kind {
 		{KindSubscriberOpen, KindSubscriberSent + 1},
 		{KindRetainedRead, KindAttachWill + 1},
 		{KindSyncPoint, KindSyncPoint + 1},
+		{KindRemove, KindDelayEnd + 1},
 	} {
 		for k := r[0]; k < r[1]; k++ {
 			all = append(all, k)

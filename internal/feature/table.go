@@ -297,6 +297,10 @@ const (
 	// After: effects that must not be lost wait for an entry.SyncPoint, and a loss flags the queues' reserves.
 	SyncPoints Gate = 5
 
+	// Before: entry.Remove and entry.DelayEnd are unknown.
+	// After: an operator can remove single messages, and cancel or release delayed ones.
+	MessageRepair Gate = 5
+
 	// Before: entry.RetainedDelete is unknown.
 	// After: an operator can delete retained messages.
 	RetainedDeletion Gate = 5
