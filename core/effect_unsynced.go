@@ -14,6 +14,7 @@ const EffectSynced EffectKind = 130
 // beginEntry notes whether the entry that begins is relaxed.
 func (m *Machine) beginEntry(relaxed bool) {
 	m.relaxed = relaxed && m.has(feature.SyncPoints)
+	m.overdrawn = m.header.Overdrawn
 	if m.header.Overdrawn && !relaxed && m.fence != &m.muted {
 		m.header.Overdrawn = false
 		m.touch(&m.header)

@@ -128,6 +128,7 @@ type current struct {
 	fence     *Fence     // of the cluster that wrote the entry
 	replaying bool       // the entry was replicated from a primary
 	relaxed   bool       // the entry may be applied before it is synced, and feature.SyncPoints applies
+	overdrawn bool       // header.Overdrawn before the entry
 	muted     Fence      // the fence for a standby's own entries, which must not change replicated state
 	nowhere   Effects    // discards the effects of replayed entries
 	replayed  *Effects   // receives the trace steps of a replayed entry

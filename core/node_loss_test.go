@@ -172,6 +172,17 @@ func TestAQueueThatEmptiesNeedsNoSyncForItsReserve(t *testing.T) {
 	}
 }
 
+func TestAnOverdrawnStateStaysTheSameWhenItBecomesAStandby(t *testing.T) {
+	d := confirmedDriver(t, nil)
+	storeMessages(d, 2)
+	if got := d.Relaxed(1, &entry.Get{Ref: ref, Queue: "q"}); !got[0].Unsynced {
+		t.Fatal("the group is not overdrawn")
+	}
+	if back := d.Rewound(promotion.Generation); back.Machine.Fingerprint() != d.Machine.Fingerprint() {
+		t.Error("attaching has changed the replicated state")
+	}
+}
+
 func TestOnlyANamedReaderOfAStreamKeepsEntriesFromBeingRelaxed(t *testing.T) {
 	d := confirmedDriver(t, nil)
 	d.Batch(1, &entry.QueueDeclare{Ref: ref, Name: "s", Durable: true, Arguments: table("x-queue-type", "stream")},
