@@ -35,7 +35,7 @@ var elsewhere = map[string]string{
 	"kubectl create":                                "interop/product/compose starts the chart's nodes without Kubernetes",
 	"docker run -d --name jaeger":                   "interop/faults/tracing builds Jaeger",
 	"apiVersion: rabbitmq.com":                      "interop/rabbitmq/operator runs the operator's pod",
-	"rabbitmqctl stop_app":                          "cmd/internal/node joins nodes with these requests",
+	"rabbitmqctl stop_app":                          "cmd/understudy joins nodes with these commands",
 	"rabbitmqadmin export":                          "interop/rabbitmq/tools starts RabbitMQ",
 	"understudy migrate":                            "interop/rabbitmq/bridges migrates from RabbitMQ",
 	"understudy parameters set federation-upstream": "cmd/internal/node federates two brokers",
