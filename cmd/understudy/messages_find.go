@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bufio"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -32,8 +31,9 @@ type finder struct {
 	api.MessageSearch
 	cmd                           *cobra.Command
 	since, until, backup, toQueue string
-	republish, yes                bool
-	records                       map[string][]byte // of the messages found in a backup, by reference
+	republish, yes, again         bool
+	inBackup                      func(context.Context, timeline.Request) (timeline.Result, error)
+	backedUp                      timeline.Result // of the last search of a backup
 }
 
 // recoveredBytes is how much of a backup's messages one command holds in memory to republish them.
@@ -41,13 +41,12 @@ const recoveredBytes = 256 << 20
 
 func findCommand() *cobra.Command {
 	x := &finder{}
-	var searchBackup func(context.Context, timeline.Request) (timeline.Result, error)
 	x.cmd = vhostVerb("find", "Show the timeline of messages, from the publish to the end", cobra.NoArgs,
 		func(c *client, vhost string, _ []string) error {
 			if err := x.check(); err != nil {
 				return console.Usage(err)
 			}
-			found, err := x.search(c, vhost, searchBackup)
+			found, err := x.search(c, vhost)
 			if err != nil {
 				return err
 			}
@@ -58,11 +57,12 @@ must meet all the given conditions. The node replays its log, so nothing has to 
 The settings history-hours and history-bytes say how far back that reaches. --from searches backups instead.`
 	x.cmd.Example = `  understudy messages find --id order-4711 --since 2h
   understudy messages find --outcome unroutable,expired,dropped --since "yesterday 18:00"
-  understudy messages find --queue orders --outcome purged --limit 10000 --republish --to-queue orders`
+  understudy messages find --topic 'plant/+/door' --client-id alarm
+  understudy messages find --queue orders --outcome purged --republish --to-queue orders`
 	x.declare()
 	from := fromFlag(x.cmd)
 	identities := identityFlag(x.cmd)
-	searchBackup = func(ctx context.Context, r timeline.Request) (timeline.Result, error) {
+	x.inBackup = func(ctx context.Context, r timeline.Request) (timeline.Result, error) {
 		keys, err := identities()
 		if err != nil {
 			return timeline.Result{}, err
@@ -84,15 +84,21 @@ func (x *finder) declare() {
 	f.StringVar(&x.TraceID, "trace-id", "", "OpenTelemetry trace id")
 	f.StringVar(&x.Header, "header", "", "one header, as NAME=VALUE")
 	f.StringVar(&x.RoutingKey, "routing-key", "", "routing key with which the message was published")
+	f.StringVar(&x.Exchange, "exchange", "", "exchange to which the message was published; amq.default for the default one")
+	f.StringVar(&x.Topic, "topic", "", "MQTT topic or filter, such as plant/+/door")
+	f.StringVar(&x.Address, "address", "", "STOMP destination or AMQP 1.0 address, such as /queue/orders")
+	f.StringVar(&x.Publisher, "publisher", "", "user, client id, session id or connection that published the message")
+	f.StringVar(&x.ClientID, "client-id", "", "MQTT or JMS client id of the publisher or of a recipient")
 	f.StringVar(&x.Queue, "queue", "", "queue that held the message, or in which it had the outcome")
 	f.StringVar(&x.Outcome, "outcome", "", "one or more of: "+timeline.Outcomes)
 	f.StringVar(&x.since, "since", "", `start of the search, such as 2h or "2027-03-01 11:59" (default: the whole history)`)
 	f.StringVar(&x.until, "until", "", "end of the search (default: now)")
-	f.IntVar(&x.Limit, "limit", timeline.MessagesDefault, "maximum number of messages")
+	f.IntVar(&x.Limit, "limit", timeline.MessagesDefault, "maximum number of messages; --republish takes all unless this is given")
 	f.StringVar(&x.After, "after", "", "continue a search that has reached its limit")
 	f.BoolVar(&x.Bodies, "bodies", false, "show the properties and bodies too")
 	f.BoolVar(&x.republish, "republish", false, "publish the found messages again, after showing them and asking")
 	f.StringVar(&x.toQueue, "to-queue", "", "queue for --republish (default: each message's exchange and routing key)")
+	f.BoolVar(&x.again, "again", false, "with --republish, also publish the messages that were republished before")
 	f.BoolVar(&x.yes, "yes", false, "republish without asking")
 	f.StringVar(&x.backup, "backup", "", "with --from, ID of the only backup to search")
 }
@@ -110,8 +116,13 @@ func (x *finder) check() (err error) {
 		return fmt.Errorf("--limit: %d is out of range: expected 1 to %d", x.Limit, timeline.MessagesMax)
 	case x.toQueue != "" && !x.republish:
 		return errors.New("--to-queue needs --republish")
+	case x.again && !x.republish:
+		return errors.New("--again needs --republish")
 	case x.backup != "" && !f.Changed("from"):
 		return errors.New("--backup needs --from")
+	}
+	if x.republishesAll() {
+		x.Limit = timeline.MessagesMax
 	}
 	if x.Since, err = pastMillis("--since", x.since); err != nil {
 		return err
@@ -131,9 +142,7 @@ func pastMillis(flag, text string) (int64, error) {
 	return t.UnixMilli(), nil
 }
 
-func (x *finder) search(
-	c *client, vhost string, inBackup func(context.Context, timeline.Request) (timeline.Result, error),
-) (found *api.MessageHistory, err error) {
+func (x *finder) search(c *client, vhost string) (found *api.MessageHistory, err error) {
 	ctx, stop := console.Interruptible(context.Background())
 	defer stop()
 	var activity atomic.Pointer[string]
@@ -147,8 +156,8 @@ func (x *finder) search(
 			r.Bodies = true
 			r.BodyBytes = recoveredBytes
 		}
-		result, err = inBackup(ctx, r)
-		x.records = result.Records
+		result, err = x.inBackup(ctx, r)
+		x.backedUp = result
 		if !x.Bodies {
 			result.Records = nil
 		}
@@ -164,62 +173,21 @@ func (x *finder) search(
 
 // finish prints the result, and republishes its messages if that was asked for.
 func (x *finder) finish(c *client, found *api.MessageHistory) (err error) {
-	result := struct {
-		*api.MessageHistory
-		Republished int `json:"republished"`
-	}{MessageHistory: found}
+	r := &republication{finder: x, c: c}
 	if !c.json {
-		printHistory(c.out, found)
+		r.show(found)
 	}
-	if x.republish && len(found.Messages) > 0 {
-		result.Republished, err = x.publishAgain(c, found)
+	if x.republish {
+		err = r.run(found)
 	}
 	if c.json {
-		return errors.Join(err, json.NewEncoder(c.out).Encode(result))
+		return errors.Join(err, json.NewEncoder(c.out).Encode(struct {
+			*api.MessageHistory
+			Republished int `json:"republished"`
+			Missing     int `json:"missing,omitempty"`
+			Repeated    int `json:"repeated,omitempty"`
+		}{found, r.published(), r.Missing, r.Repeated}))
 	}
-	if result.Republished > 0 {
-		fmt.Fprintf(c.out, "Republished %s.\n", console.Counted(result.Republished, "message"))
-	}
+	r.printCounts()
 	return err
-}
-
-func (x *finder) publishAgain(c *client, found *api.MessageHistory) (int, error) {
-	request := api.Republish{Since: x.Since, ToQueue: x.toQueue}
-	for i := range found.Messages {
-		request.Refs = append(request.Refs, found.Messages[i].Ref)
-	}
-	if !x.yes {
-		to := "their exchanges, and so to every queue that is bound now"
-		if x.toQueue != "" {
-			to = "queue " + console.Cell(x.toQueue)
-		}
-		fmt.Fprintf(c.Progress, "Publish %s again to %s? [y/N] ", console.Counted(len(request.Refs), "message"), to)
-		typed, _ := bufio.NewReader(x.cmd.InOrStdin()).ReadString('\n') // the end of input means no
-		if typed = strings.ToLower(strings.TrimSpace(typed)); typed != "y" && typed != "yes" {
-			return 0, errors.New("nothing was republished: answer y, or add --yes")
-		}
-	}
-	available, missing := x.withRecords(request)
-	count, err := c.Republish(found.Vhost, available)
-	err = cmp.Or(err, missing)
-	if err != nil && count > 0 && count < len(request.Refs) {
-		err = fmt.Errorf("%w; continue with --after %s --until %s", err, request.Refs[count-1], console.Time(found.Until))
-	}
-	return count, err
-}
-
-// withRecords adds the records of a backup's messages to a request. If a record is missing, it
-// returns the messages before that one, and an error.
-func (x *finder) withRecords(r api.Republish) (api.Republish, error) {
-	if x.records == nil {
-		return r, nil
-	}
-	for i, ref := range r.Refs {
-		if x.records[ref] == nil {
-			r.Refs = r.Refs[:i]
-			return r, fmt.Errorf("the search has not read the body of message %s: see its note", ref)
-		}
-		r.Records = append(r.Records, x.records[ref])
-	}
-	return r, nil
 }

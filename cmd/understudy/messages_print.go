@@ -16,8 +16,15 @@ func printHistory(out io.Writer, h *api.MessageHistory) {
 	for i := range h.Messages {
 		printTimeline(out, h.Vhost, &h.Messages[i])
 	}
+	printCoverage(out, h)
+}
+
+// printCoverage prints which time a search has covered, and why no more.
+func printCoverage(out io.Writer, h *api.MessageHistory) {
 	searched := "Searched " + console.Time(h.From) + " to " + console.Time(h.Until)
 	switch {
+	case h.Complete && len(h.Messages) == 0 && h.LimitedBy != "":
+		fmt.Fprintf(out, "Not found in vhost %s between %s and %s.\n", console.Cell(h.Vhost), console.Time(h.From), console.Time(h.Until))
 	case h.Complete && len(h.Messages) == 0:
 		fmt.Fprintf(out, "Not found in vhost %s. %s completely.\n", console.Cell(h.Vhost), searched)
 	case h.Complete:
@@ -27,6 +34,12 @@ func printHistory(out io.Writer, h *api.MessageHistory) {
 	}
 	for _, gap := range h.Gaps {
 		fmt.Fprintln(out, "  "+console.Cell(gap))
+	}
+	if h.LimitedBy != "" {
+		fmt.Fprintf(out, "The history reaches no further back than %s. %s\n", console.Time(h.From), console.Cell(h.Remedy))
+	}
+	if h.Hint != "" {
+		fmt.Fprintln(out, console.Cell(h.Hint))
 	}
 	if h.Next != "" {
 		fmt.Fprintf(out, "Stopped after %s, and more match. Raise --limit, or continue with --after %s --until %s\n",

@@ -9,6 +9,11 @@ type MessageSearch struct {
 	TraceID       string `json:"trace_id,omitempty"`
 	Header        string `json:"header,omitempty"` // NAME=VALUE
 	RoutingKey    string `json:"routing_key,omitempty"`
+	Exchange      string `json:"exchange,omitempty"`  // "amq.default" for the default exchange
+	Topic         string `json:"topic,omitempty"`     // an MQTT topic or filter
+	Address       string `json:"address,omitempty"`   // a STOMP destination or an AMQP 1.0 address
+	Publisher     string `json:"publisher,omitempty"` // a user, client id, session id or connection
+	ClientID      string `json:"client_id,omitempty"` // of the publisher or a recipient
 	Queue         string `json:"queue,omitempty"`
 	Outcome       string `json:"outcome,omitempty"` // kinds of event, separated by commas
 	Since         int64  `json:"since,omitempty"`   // Unix ms; 0 for the start of the history
@@ -23,6 +28,7 @@ func (s *MessageSearch) Texts() map[string]*string {
 	return map[string]*string{
 		"id": &s.ID, "correlation_id": &s.CorrelationID, "dedup_id": &s.DedupID, "trace_id": &s.TraceID, "header": &s.Header,
 		"routing_key": &s.RoutingKey, "queue": &s.Queue, "outcome": &s.Outcome, "after": &s.After,
+		"exchange": &s.Exchange, "topic": &s.Topic, "address": &s.Address, "publisher": &s.Publisher, "client_id": &s.ClientID,
 	}
 }
 
@@ -38,6 +44,11 @@ type MessageHistory struct {
 	Next     string   `json:"next,omitempty"` // set if more messages match; pass it as "after"
 	// Restricted means that only the queues that the caller may read were searched.
 	Restricted bool `json:"restricted"`
+	// LimitedBy says why the history reaches no further back than From, and Remedy explains that for
+	// people. They are empty if nothing is older, or if the search was asked to begin there.
+	LimitedBy string `json:"limited_by,omitempty"`
+	Remedy    string `json:"remedy,omitempty"`
+	Hint      string `json:"hint,omitempty"` // advice on the search's terms, if nothing was found
 }
 
 // FoundMessage is one publish with its timeline.
@@ -79,16 +90,22 @@ type SearchProgress struct {
 // Republish is the body of POST /api/message-history/VHOST/republish.
 type Republish struct {
 	Refs    []string `json:"refs"`
-	Since   int64    `json:"since,omitempty"`    // of the search that found the messages; it shortens the replay
+	Since   int64    `json:"since,omitempty"`    // is ignored
 	ToQueue string   `json:"to_queue,omitempty"` // "" for each message's own exchange and routing key
 	// Records, if set, has the stored form of each message of Refs, from a backup. Only an
 	// administrator may set it.
 	Records [][]byte `json:"records,omitempty"`
+	// SkipMissing skips a message whose content has left the history, instead of stopping at it.
+	SkipMissing bool `json:"skip_missing,omitempty"`
+	// SkipRepeated skips a message that was republished before, and a copy that has not been lost.
+	SkipRepeated bool `json:"skip_repeated,omitempty"`
 }
 
-// Republished is the response to a Republish. The first Count messages were routed and confirmed.
-// Without an Error, a further request may send the others.
+// Republished is the response to a Republish. The first Count messages were routed and confirmed,
+// or skipped as requested. Without an Error, a further request may send the others.
 type Republished struct {
-	Count int    `json:"count"`
-	Error string `json:"error,omitempty"` // why the next message has failed
+	Count    int    `json:"count"`
+	Missing  int    `json:"missing,omitempty"`  // skipped because of SkipMissing
+	Repeated int    `json:"repeated,omitempty"` // skipped because of SkipRepeated
+	Error    string `json:"error,omitempty"`    // why the next message has failed
 }

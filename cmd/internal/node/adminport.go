@@ -109,13 +109,12 @@ func relayAPI(handler http.Handler, users *accounts.Service) func(context.Contex
 }
 
 // openManagement creates the logic behind the admin API.
-func (n *Node) openManagement() error {
-	searches, err := newTimeline(n)
-	if err != nil {
+func (n *Node) openManagement() (err error) {
+	if n.timeline, err = newTimeline(n); err != nil {
 		return err
 	}
 	n.management = management.New(management.Options{
-		Timeline:   searches,
+		Timeline:   n.timeline,
 		Process:    n.readProcess,
 		Config:     n.cfg,
 		PeerTLS:    n.cfg.PeerTLSCert != "" || n.requiresPeerSecret(),

@@ -36,6 +36,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/host/descriptors"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/logs"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/telemetry"
+	"github.com/understudy-mq/understudy/cmd/internal/monitor/timeline"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/tracing"
 	"github.com/understudy-mq/understudy/cmd/internal/site/drill"
 	"github.com/understudy-mq/understudy/cmd/internal/site/rejoin"
@@ -150,6 +151,7 @@ type Node struct {
 	seed       *standby.Seed // the initial snapshot that is to be installed, or nil
 	gate       *gate.Gate
 
+	timeline   *timeline.Service
 	management *management.Cluster
 	settings   *reconfigure.Service
 	support    *support.Service

@@ -60,6 +60,7 @@ func (n *Node) startTasks() error {
 		vhosts.Task(n.groups, n.log, n.formed.Load),
 		{Name: "bindings of reports", Interval: bindingsInterval, On: changes, Step: n.reports.checkBindings},
 		n.streams.Task(),
+		n.timeline.Task(),
 		n.alarms.Task(),
 		task.Once("cluster formation", panics.Task, n.form),
 		task.Once("promotion to a voter", panics.Task, n.becomeVoter),

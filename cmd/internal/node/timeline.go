@@ -14,8 +14,9 @@ import (
 func newTimeline(n *Node) (*timeline.Service, error) {
 	o := timeline.Options{
 		Groups: n.groups, Store: n.store, FS: n.dir.FS(), Logger: n.log,
-		Window: func() time.Duration { return n.o.Live.Now().HistoryWindow() },
-		Level:  n.levels.Reads(), MemoryShort: n.alarms.RoomForSearch, Replaying: n.o.Replaying,
+		IndexDir: n.dir.FS().PathJoin(n.dir.Path(datadir.HistoryDir), replication.HistoryIndexDir),
+		Window:   func() time.Duration { return n.o.Live.Now().HistoryWindow() },
+		Level:    n.levels.Reads(), MemoryShort: n.alarms.RoomForSearch, Replaying: n.o.Replaying,
 	}
 	skipped, err := readSkips(n.dir)
 	if err != nil {

@@ -155,7 +155,7 @@ func TestOneCommandExplainsEachOutcomeOfAMessage(t *testing.T) {
 	d.finds("--outcome purged --republish", "nothing was republished")
 	d.finds("--id stray --republish --yes", "reaches no queue")
 	d.finds("--id stray --republish --yes --to-queue dead", "Republished 1 message")
-	for _, source := range []string{"", " --from " + backups} {
+	for _, source := range []string{"", " --again --from " + backups} {
 		d.finds("--queue orders --outcome purged --republish --yes"+source,
 			"orders: purged [user guest", "Republished 4 messages", "!largelarge")
 		for i, body := range purged {
@@ -166,6 +166,11 @@ func TestOneCommandExplainsEachOutcomeOfAMessage(t *testing.T) {
 			}
 		}
 	}
+	for _, source := range []string{"", " --from " + backups} {
+		d.finds("--queue orders --outcome purged --republish --yes"+source, "Republished 0 messages", "Skipped 4 messages from earlier")
+	}
+	d.finds("--queue orders --outcome purged --republish --yes --limit 3", "incomplete: more messages match")
+	d.finds("--id none --republish --yes", "nothing was republished")
 	d.finds("--id m-old --republish --yes --user clerk:p --from "+backups, "only an administrator")
 	audit, err := d.node.Do(t.Context(), "GET", "/api/audit", nil)
 	if !bytes.Contains(audit, []byte("messages_searched")) || !bytes.Contains(audit, []byte("messages_republished")) {

@@ -37,6 +37,21 @@ func TestAMessageIsFoundByItsIDAndFromItsQueue(t *testing.T) {
 	b.shows("1 message", "completely", "delivered again", "order-worker", "waiting, position 1 of 1")
 	b.check("timeline", appearances)
 
+	for _, outcome := range []string{"Republished 1 message", "Skipped 1 message from earlier runs"} {
+		b.press("", "Republish")
+		b.fill("to_queue", "orders")
+		b.check("republish", appearances)
+		b.confirm()
+		b.shows(outcome)
+	}
+	b.check("republished", appearances)
+	b.visit("messages/%2F?address=/queue/orders&publisher=guest&exchange=amq.default")
+	b.shows("1 message", "as a copy from the history")
+	b.visit("messages/%2F?routing_key=plant/3/door")
+	b.shows("Not found", "Search for it as a topic")
+	b.visit("messages/%2F?queue=odrers")
+	b.shows("no queue 'odrers'")
+
 	b.visit("queues/%2F/orders")
 	b.shows("Message history")
 	b.check("queue-history", appearances)

@@ -210,6 +210,11 @@ func (c *Cluster) PublishMessage(ctx context.Context, user, vhost, exchange stri
 func (t *adminSession) publish(ctx context.Context, rec message.Record) (routed bool, err error) {
 	inPieces := session.SplitBody(t, adminChannel, &rec)
 	t.Publish(adminChannel, true, inPieces, &rec)
+	return t.awaitConfirm(ctx)
+}
+
+// awaitConfirm waits for the outcome of a mandatory publish.
+func (t *adminSession) awaitConfirm(ctx context.Context) (routed bool, err error) {
 	for routed = true; ; {
 		e, err := t.answer(ctx)
 		switch {

@@ -614,6 +614,8 @@ declare namespace api {
     arguments?: number[];
     owner?: string;
     digest?: string;
+    hashing?: string;
+    position?: number;
   }
   interface NewDrill {
     keep_seconds: number;
@@ -900,6 +902,11 @@ declare namespace api {
     trace_id?: string;
     header?: string;
     routing_key?: string;
+    exchange?: string;
+    topic?: string;
+    address?: string;
+    publisher?: string;
+    client_id?: string;
     queue?: string;
     outcome?: string;
     since?: number;
@@ -917,6 +924,9 @@ declare namespace api {
     gaps: string[];
     next?: string;
     restricted: boolean;
+    limited_by?: string;
+    remedy?: string;
+    hint?: string;
   }
   interface FoundMessage {
     ref: string;
@@ -951,9 +961,13 @@ declare namespace api {
     since?: number;
     to_queue?: string;
     records?: number[][];
+    skip_missing?: boolean;
+    skip_repeated?: boolean;
   }
   interface Republished {
     count: number;
+    missing?: number;
+    repeated?: number;
     error?: string;
   }
   type Bool = boolean;

@@ -13,9 +13,17 @@ import (
 func (s *search) assemble() {
 	sides := s.byHandover()
 	used := map[*trail]bool{}
+	s.result.Records = map[string][]byte{}
+	s.result.LeftOut = map[string]bool{}
+	s.result.Marks = map[string]string{}
+	s.result.Copies = map[string]bool{}
 	for _, first := range s.trails[:s.selected] {
 		if first.Record != nil {
 			s.result.Records[first.Head.Ref] = first.Record
+		}
+		if first.Record != nil && s.Refs != nil {
+			s.result.Marks[first.Head.Ref] = Mark(cmp.Or(first.Origin, first.Head.Ref), first.Record)
+			s.result.Copies[first.Head.Ref] = first.Copy
 		}
 		s.result.LeftOut[first.Head.Ref] = slices.Contains(first.Head.Notes, noteNoRoom)
 		if used[first] {
@@ -86,7 +94,7 @@ func (s *search) visible(events []event) []api.MessageEvent {
 			}
 			e.Session = ""
 		}
-		if e.User == "" && (e.Kind == kindNames[core.IncidentPurged] || e.Kind == kindNames[core.IncidentDeleted]) {
+		if e.needsRequester() {
 			e.User = s.requester(&e)
 		}
 		list = append(list, e.MessageEvent)
@@ -94,13 +102,19 @@ func (s *search) visible(events []event) []api.MessageEvent {
 	return list
 }
 
+func (e *event) needsRequester() bool {
+	return e.User == "" && (e.Kind == kindNames[core.IncidentPurged] || e.Kind == kindNames[core.IncidentDeleted])
+}
+
+// requestMillis is how far apart a request in the first fragment and its copy in another may be.
+const requestMillis = 2000
+
 // requester returns the user who asked the first fragment for a purge or deletion that another
 // fragment has copied. It returns "" unless exactly one user has asked at about that time.
 func (s *search) requester(e *event) (user string) {
-	const nearMillis = 2000
 	for i := range s.requests {
 		r := &s.requests[i]
-		if max(r.Time-e.Time, e.Time-r.Time) > nearMillis || r.Kind != e.Kind || r.Queue != e.Queue {
+		if max(r.Time-e.Time, e.Time-r.Time) > requestMillis || r.Kind != e.Kind || r.Queue != e.Queue {
 			continue
 		}
 		if user != "" && user != r.User {

@@ -2,7 +2,7 @@
 // state machine, and observes the matching messages. DESIGN.md has the reasons.
 //
 // Guarantees: a search changes no state. Its result names the time that was searched, and every
-// part that was not. A node runs one replay at a time, on at most half a core.
+// part that was not. A node runs one replay at a time, and a long one on at most half a core.
 //
 // Not guaranteed: that a client received a confirm or a delivery, because the log has only the
 // broker's decisions.

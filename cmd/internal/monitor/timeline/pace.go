@@ -10,11 +10,13 @@ import (
 )
 
 const (
-	// workSlice is how long a replay on a node runs before it rests, and so about the longest that a
-	// client waits for its core.
+	// workSlice is how long a replay on a node runs before it rests. A client waits for its core for
+	// up to three times as long.
 	workSlice     = 500 * time.Microsecond
 	checkInterval = 100 * time.Millisecond
 	ticksPerStep  = 128
+	// headStart is the work that a search may do before its first rest, on a node with several cores.
+	headStart = 1500 * time.Millisecond
 	// largeReplay is the number of incidents and rows from which a replay's memory is worth a garbage
 	// collection.
 	largeReplay = 1 << 20
@@ -27,6 +29,7 @@ type pacer struct {
 	check   func() error  // returns why the replay must stop; may be nil
 	percent *atomic.Int64 // the progress
 
+	credit           time.Duration // the rest so far, less the work
 	resumed, checked time.Time
 	ticks            int
 	err              error
@@ -40,12 +43,10 @@ func (p *pacer) tick() {
 	}
 }
 
-// step rests for as long as the work since the last rest has taken. It returns an error if the
-// replay must stop.
+// step rests for as long as the work has taken. It returns an error if the replay must stop.
 func (p *pacer) step() error {
 	if worked := time.Since(p.resumed); p.rests && worked >= workSlice {
-		task.Sleep(p.ctx, min(worked, checkInterval))
-		p.resumed = time.Now()
+		p.rest(worked)
 	}
 	if p.err == nil && p.ctx.Err() != nil {
 		p.err = context.Cause(p.ctx)
@@ -55,6 +56,17 @@ func (p *pacer) step() error {
 		p.err = p.check()
 	}
 	return p.err
+}
+
+// rest counts a sleep with its real length, because timers are coarser than a workSlice.
+func (p *pacer) rest(worked time.Duration) {
+	p.resumed = p.resumed.Add(worked)
+	p.credit = max(p.credit-worked, -checkInterval)
+	if p.credit < 0 {
+		task.Sleep(p.ctx, -p.credit)
+		p.credit = min(p.credit+time.Since(p.resumed), 2*workSlice)
+		p.resumed = time.Now()
+	}
 }
 
 // release frees the state of a large replay, so that the next replay reuses its memory.

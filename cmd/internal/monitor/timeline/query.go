@@ -14,6 +14,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/tracing"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/topic"
 )
 
 // The limits of a search.
@@ -101,6 +102,8 @@ func Validate(s api.MessageSearch) error {
 		return fmt.Errorf("the trace id %q does not consist of 32 hexadecimal digits", s.TraceID)
 	case s.Header != "" && strings.Index(s.Header, "=") < 1:
 		return fmt.Errorf("the header %q is not NAME=VALUE", s.Header)
+	case topic.CheckWildcards(s.Topic) != "":
+		return fmt.Errorf("the topic %q is no valid filter: %s", s.Topic, topic.CheckWildcards(s.Topic))
 	case s.Limit < 0 || s.Limit > MessagesMax:
 		return fmt.Errorf("the limit %d is out of range: expected 1 to %d", s.Limit, MessagesMax)
 	case s.Since < 0 || s.Until < 0:
@@ -112,22 +115,22 @@ func Validate(s api.MessageSearch) error {
 		return err
 	}
 	_, err = parseOutcomes(s.Outcome)
-	return err
+	return cmp.Or(err, validateAddress(&s))
 }
 
 // readsRecords reports whether a search has a condition on the messages' content.
 func readsRecords(s *api.MessageSearch) bool {
-	return cmp.Or(s.ID, s.CorrelationID, s.DedupID, s.TraceID, s.Header, s.RoutingKey) != ""
+	return cmp.Or(s.ID, s.CorrelationID, s.DedupID, s.TraceID, s.Header, s.RoutingKey, s.Exchange, s.Topic) != ""
 }
 
 // commandMatch says which of a search's ids a publish command has. The message's record may lack
 // them.
 type commandMatch struct{ dedupID, traceID bool }
 
-func matchCommand(s *api.MessageSearch, x *core.Incident) commandMatch {
+func matchCommand(s *api.MessageSearch, dedupID, trace []byte) commandMatch {
 	return commandMatch{
-		dedupID: s.DedupID != "" && string(x.DedupID) == s.DedupID,
-		traceID: s.TraceID != "" && len(x.Trace) > 0 && strings.EqualFold(tracing.ID(string(x.Trace)), s.TraceID),
+		dedupID: s.DedupID != "" && string(dedupID) == s.DedupID,
+		traceID: s.TraceID != "" && len(trace) > 0 && strings.EqualFold(tracing.ID(string(trace)), s.TraceID),
 	}
 }
 
@@ -141,9 +144,18 @@ func matches(s *api.MessageSearch, r *message.Record, command commandMatch) bool
 	return (s.CorrelationID == "" || string(message.Text(p, message.PropCorrelationID)) == s.CorrelationID) &&
 		(s.RoutingKey == "" || string(r.RoutingKey) == s.RoutingKey) &&
 		(s.Header == "" || hasHeader(p, name, value)) &&
-		(s.DedupID == "" || command.dedupID || hasHeader(p, "x-deduplication-header", s.DedupID) ||
-			hasHeader(p, "x-dedup-id", s.DedupID)) &&
+		(s.Exchange == "" || string(r.Exchange) == s.Exchange || (len(r.Exchange) == 0 && s.Exchange == "amq.default")) &&
+		(s.Topic == "" || hasTopic(r, s.Topic)) &&
+		(s.DedupID == "" || command.dedupID || hasHeader(p, dedupHeaders[0], s.DedupID) || hasHeader(p, dedupHeaders[1], s.DedupID)) &&
 		(s.TraceID == "" || command.traceID || hasTrace(p, "traceparent", s.TraceID) || hasTrace(p, "MT-Activity-Id", s.TraceID))
+}
+
+// dedupHeaders are the headers that may have a message's deduplication id.
+var dedupHeaders = [...]string{"x-deduplication-header", "x-dedup-id"}
+
+// hasTopic reports whether an MQTT subscription with a filter would get a message.
+func hasTopic(r *message.Record, filter string) bool {
+	return len(r.Exchange) > 0 && topic.Filter{Text: filter}.Matches(core.TopicOf(r))
 }
 
 // headerText returns a header's value as text, or nil if there is no such header.

@@ -34,8 +34,9 @@ type reachRequest struct {
 
 // reach says how far back a node can replay a group.
 type reach struct {
-	Has   bool   `json:"has"`
-	Index uint64 `json:"index"`
+	Has     bool   `json:"has"`
+	Index   uint64 `json:"index"`
+	Version int    `json:"version,omitempty"` // of the newest jobs that the node can run
 }
 
 func (s *Service) reach(q reachRequest) reach {
@@ -47,7 +48,7 @@ func (s *Service) reach(q reachRequest) reach {
 	if !ok {
 		index, _ = r.State.Durable()
 	}
-	return reach{true, index}
+	return reach{true, index, jobVersion}
 }
 
 type pollRequest struct {

@@ -22,6 +22,7 @@ type job struct {
 	Above          message.Loc            // only later messages are selected
 	Locs           []message.Loc          // if set, only these messages are selected; sorted
 	Handovers      map[core.Handover]bool // if set, replaces all other conditions
+	Marks          map[string]bool        // if set, the job only finds out which of these the log has
 	// Restricted selects only by incidents in the queues that are true in Readable.
 	Restricted bool
 	Readable   map[string]bool
@@ -41,6 +42,22 @@ type report struct {
 	Gaps      []string
 	Unchecked []string // queues with matches that job.Readable does not list
 	Requests  []event  // purges and deletions in the first fragment
+
+	Marked      []string // those of job.Marks that the log has
+	Skipped     bool     // some entries were not replayed, so Requests and QueueAbsent say nothing about them
+	QueueAbsent bool     // job.Queue did not exist
+	Earlier     bool     // the group had entries before the searched time
+	Cause       string   // why the source has no entries before From; see api.HistoryRemedy
+}
+
+// jobVersion is that of the newest jobs. A node of version 0 would ignore their conditions.
+const jobVersion = 1
+
+func (j *job) version() int {
+	if j.Marks != nil || cmp.Or(j.Topic, j.Exchange, j.Publisher, j.ClientID) != "" {
+		return jobVersion
+	}
+	return 0
 }
 
 // trail is the life of a message in one group.
@@ -51,6 +68,8 @@ type trail struct {
 	Omitted     int
 	Handovers   map[core.Handover]bool
 	Record      []byte // with the whole body; only if bodies were requested
+	Origin      string // the reference in the cluster at which it was published; only for job.Locs
+	Copy        bool   // it was republished from another, and has not been lost since; only for job.Locs
 
 	content core.Content
 }
@@ -78,6 +97,7 @@ type pass struct {
 	selection
 	source source
 	pace   *pacer
+	plan   *plan // nil if every message is a candidate
 
 	m           *core.Machine
 	effects     core.Effects
@@ -92,12 +112,17 @@ type pass struct {
 // earlier events.
 func run(j *job, from source, pace *pacer) *report {
 	p := &pass{job: j, source: from, pace: pace, selection: newSelection(j)}
+	p.QueueAbsent = j.Queue != ""
+	if j.Locs != nil {
+		p.plan = planOf(j.Locs)
+	}
 	p.play(math.MaxUint64)
 	if p.late && !p.Stopped && len(p.Unchecked) == 0 {
 		pace.release()
-		again := &pass{job: j, source: from, pace: pace, selection: selection{closed: true}}
+		again := &pass{job: j, source: from, pace: pace, selection: selection{closed: true}, plan: &plan{}}
 		for _, t := range p.Trails {
 			again.Trails = append(again.Trails, &trail{Loc: t.Loc, content: t.content})
+			again.plan.spans = append(again.plan.spans, span{from: t.Loc, to: t.Loc})
 		}
 		again.play(p.Trails[0].Loc.Index())
 		if again.Stopped {
@@ -109,16 +134,29 @@ func run(j *job, from source, pace *pacer) *report {
 	if p.unreadable > 0 && !p.Stopped {
 		p.gap("%d older messages could not be compared, because their content has left the history", p.unreadable)
 	}
-	room := j.BodyBytes
+	p.reportPublishers()
+	p.describeAll()
+	return new(p.report) // a copy, which does not keep the state machine alive
+}
+
+func (p *pass) describeAll() {
+	room := p.BodyBytes
 	for _, t := range p.Trails {
-		if err := p.describe(t, j.Bodies && room > 0); err != nil {
+		if err := p.describe(t, p.Bodies && room > 0); err != nil {
 			t.Head.Notes = append(t.Head.Notes, "its content is not in the history")
-		} else if j.Bodies && room <= 0 {
+		} else if p.Bodies && room <= 0 {
 			t.Head.Notes = append(t.Head.Notes, noteNoRoom)
+		}
+		if p.Locs != nil && t.Record != nil {
+			t.Origin = p.origin(t.Loc).String()
+			t.Copy = p.copies[t.Loc]
 		}
 		room -= len(t.Record)
 	}
-	return new(p.report) // a copy, which does not keep the state machine alive
+	if p.pace.err != nil && !p.Stopped {
+		p.Stopped = true
+		p.gap("the search stopped while it read the messages: %v", p.pace.err)
+	}
 }
 
 const noteNoRoom = "its body is left out, because the result has reached its limit of bytes: search for fewer messages"
@@ -129,7 +167,9 @@ func (p *pass) gap(format string, args ...any) {
 
 // play replays the log, if possible from before an entry.
 func (p *pass) play(before uint64) {
-	switch err := p.source.replay(p, p.Since, before); {
+	err := p.source.replay(p, p.Since, before)
+	p.lookForQueue()
+	switch {
 	case err == nil:
 		p.surveyAtStart()
 		p.ending = true
@@ -154,7 +194,9 @@ func (p *pass) play(before uint64) {
 func (p *pass) begin(m *core.Machine, index, last uint64) {
 	if p.m == nil {
 		p.From = m.Stamp() + 1
+		p.Earlier = m.Stamp() != 0
 	}
+	p.lookForQueue()
 	p.m = m
 	p.first = index
 	p.last = last
@@ -162,9 +204,22 @@ func (p *pass) begin(m *core.Machine, index, last uint64) {
 	m.Observe(p.Vhost, p.VhostID, p)
 }
 
+// lookForQueue notes whether the present state has the searched queue.
+func (p *pass) lookForQueue() {
+	if p.QueueAbsent && p.m != nil {
+		_, exists := p.m.Queue(p.Vhost, p.Queue)
+		p.QueueAbsent = !exists
+	}
+}
+
+// awaitsSurvey reports whether surveyAtStart has yet to select messages.
+func (p *pass) awaitsSurvey() bool {
+	return !p.surveyed && !p.closed && p.outcomes == 0 && p.Handovers == nil && p.Marks == nil
+}
+
 // surveyAtStart examines the messages that exist when the searched time begins.
 func (p *pass) surveyAtStart() {
-	if !p.surveyed && !p.closed && p.outcomes == 0 && p.Handovers == nil {
+	if p.awaitsSurvey() {
 		p.m.Survey()
 	}
 	p.surveyed = true
@@ -189,6 +244,7 @@ func (p *pass) apply(index uint64, data []byte) error {
 	if err := p.m.Apply(index, data, &p.effects); err != nil {
 		return err
 	}
+	p.Earlier = p.Earlier || (!p.surveyed && p.m.Stamp() != 0)
 	if p.m.Changed() > changesKept || index%changesKept == 0 {
 		p.m.Checkpoint(func(_, _ []byte) { _ = p.pace.step() }, func([]byte) {}) // the next step returns the error again
 	}

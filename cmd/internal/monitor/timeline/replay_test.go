@@ -74,7 +74,6 @@ func TestASearchSelectsTheMessagesOfItsTimeAndVhost(t *testing.T) {
 		{Outcome: "requeued", Until: 5000}:      "",
 		{Outcome: "requeued", Since: 1_500_000}: "",
 		{Outcome: "waiting", Queue: "q"}:        "abc",
-		{Queue: "other"}:                        "",
 	} {
 		r := searchIn(t.Context(), t, s, "v", q)
 		got := ""

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
+	"runtime"
 	"sync/atomic"
 	"time"
 
@@ -21,12 +23,13 @@ const catchUpTimeout = 3 * time.Second
 // replica is the source for a group of which this node has a replica.
 type replica struct {
 	o                 *Options
+	index             *indexer
 	live              *groups.Replica
 	past              *replication.Past
 	newest            *store.Saved // the live store's checkpoint
 	opened            *store.Saved // the saved state in use, or nil
 	last, fingerprint uint64       // of the live state when the search began
-	stamp             int64        // of the last replayed entry
+	stamp             int64        // of the last entry that the replay has covered
 }
 
 // runLocal carries out a job on this node's replica.
@@ -52,13 +55,17 @@ func (s *Service) runLocal(ctx context.Context, j *job, percent *atomic.Int64) (
 		behind = errors.New("this cluster is fenced, and another may have taken over")
 	}
 	pace := &pacer{ctx: ctx, rests: true, percent: percent, resumed: time.Now()}
-	r := &replica{o: &s.o, live: live}
+	if runtime.GOMAXPROCS(0) > 1 {
+		pace.credit = headStart
+	}
+	r := &replica{o: &s.o, index: &s.index, live: live}
 	defer r.close()
 	pace.check = r.check
 	if err := r.open(ctx, pace); err != nil {
 		return nil, err
 	}
 	result := run(j, r, pace)
+	result.Cause = string(s.o.Groups.Node().HistoryExtent(j.Group).Cause)
 	if behind != nil && r.stamp != 0 && (j.Until == 0 || j.Until > r.stamp) {
 		result.Gaps = append(result.Gaps, fmt.Sprintf("group %d: events after %s may be missing: %v", j.Group, instant(r.stamp), behind))
 	}
@@ -105,17 +112,31 @@ func closeSaved(s **store.Saved) {
 	}
 }
 
+// start returns the position of the newest saved state from before a time and an entry, or -1.
+func (r *replica) start(stamp int64, index uint64) int {
+	states := r.past.States
+	at := -1
+	for at+1 < len(states) && states[at+1].Made.UnixMilli() < stamp && states[at+1].Index < index {
+		at++
+	}
+	for ; at >= 0 && index != math.MaxUint64; at-- { // a state may be later than its Index says
+		saved, err := store.OpenSaved(r.o.FS, states[at].Dir, r.live.ID)
+		early := err == nil && saved.Index() < index
+		closeSaved(&saved)
+		if early {
+			break
+		}
+	}
+	return at
+}
+
 // load returns the state from which to replay, and its index.
 func (r *replica) load(pace *pacer, stamp int64, index uint64) (*core.Machine, uint64, error) {
-	states := r.past.States
-	early := func(s replication.PastState) bool { return s.Made.UnixMilli() < stamp && s.Index < index }
-	for len(states) > 1 && early(states[1]) {
-		states = states[1:]
-	}
-	if origin := entry.Origin().Index; r.past.First() <= origin+1 && (len(states) == 0 || !early(states[0])) {
+	at := r.start(stamp, index)
+	if origin := entry.Origin().Index; at < 0 && r.past.First() <= origin+1 {
 		return core.New(r.live.ID), origin, nil
 	}
-	for _, state := range states {
+	for _, state := range r.past.States[max(at, 0):] {
 		closeSaved(&r.opened)
 		var m *core.Machine
 		var err error
@@ -134,26 +155,56 @@ func (r *replica) load(pace *pacer, stamp int64, index uint64) (*core.Machine, u
 	return m, r.newest.Index(), err
 }
 
+func (r *replica) configure(m *core.Machine) {
+	m.ReadLevel(r.o.Level)
+	m.SkipCommands(r.o.Skip)
+}
+
+// prepare returns the state from which a pass starts, and gives the pass a plan if it can have one.
+func (r *replica) prepare(p *pass, stamp int64, before uint64) (m *core.Machine, index uint64, err error) {
+	if p.Marks != nil {
+		if p.plan, err = r.sift(p, r.past.First()); err != nil {
+			return nil, 0, err
+		}
+	}
+	if p.plan != nil { // nothing matters before the first candidate
+		if len(p.plan.spans) == 0 {
+			return nil, 0, errFinished
+		}
+		stamp, before = math.MaxInt64, p.plan.spans[0].from.Index()
+	}
+	if m, index, err = r.load(p.pace, stamp, before); err == nil && p.plan == nil {
+		p.plan, err = r.planFor(p, m, index)
+	}
+	return m, index, err
+}
+
 func (r *replica) replay(p *pass, stamp int64, before uint64) error {
-	m, index, err := r.load(p.pace, stamp, before)
+	m, index, err := r.prepare(p, stamp, before)
 	if err != nil {
 		return err
 	}
-	m.ReadLevel(r.o.Level)
-	m.SkipCommands(r.o.Skip)
-	for p.begin(m, index, r.last); index < r.last; index++ {
-		data, err := r.past.Entry(index + 1)
-		if err == nil {
+	r.configure(m)
+	p.begin(m, index, r.last)
+	for skip := newSkipper(r, p); index < r.last && err == nil; {
+		var data []byte
+		if data, err = r.past.Entry(index + 1); err == nil {
 			err = p.apply(index+1, data)
 		}
-		if err != nil {
-			return err
+		if err == nil {
+			index, err = skip.after(index + 1)
 		}
 	}
-	if r.stamp = max(m.Stamp(), 1); m.Fingerprint() != r.fingerprint {
+	switch {
+	case err == nil:
+		r.stamp = max(p.m.Stamp(), 1)
+	case errors.Is(err, errFinished) && p.Skipped:
+		r.o.Groups.View(r.live.ID, func(live *core.Machine) { r.stamp = max(live.Stamp(), 1) })
+	}
+	if err == nil && p.m.Fingerprint() != r.fingerprint {
 		p.gap("the replay has not led to the node's present state, so the result may be wrong: search a time after the last upgrade or repair")
 	}
-	return nil
+	return err
 }
 
 func (r *replica) content(loc message.Loc, size uint32) ([]byte, error) {

@@ -2,6 +2,7 @@ package timeline
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -21,6 +22,8 @@ type Request struct {
 	BodyBytes int
 	// MayRead restricts the search to some queues. It is nil for an administrator.
 	MayRead func(queue string) bool
+	// QueueExists says that the vhost has the searched queue at present.
+	QueueExists bool
 	// Progress is called about once a second, in the caller's goroutine. May be nil.
 	Progress func(text string)
 }
@@ -32,6 +35,10 @@ type Result struct {
 	Records map[string][]byte
 	// LeftOut has the references of the messages whose bodies did not fit into the result.
 	LeftOut map[string]bool
+	// Marks has the mark of each message that has a record, and Copies the messages that were
+	// republished from others and have not been lost since. Both are set only for Request.Refs.
+	Marks  map[string]string
+	Copies map[string]bool
 }
 
 // search combines the jobs of all groups that have held a vhost.
@@ -40,6 +47,7 @@ type search struct {
 	vhostID  string
 	groups   []uint64 // sorted
 	earliest int64    // nothing older is searched
+	windowed bool     // earliest follows from history-hours
 	run      func(*job) (*report, error)
 
 	result   Result
@@ -47,6 +55,8 @@ type search struct {
 	trails   []*trail // the selected ones first
 	selected int
 	requests []event
+	skipped  bool // a replay has left out entries
+	hasQueue bool // a replay has met the searched queue, or cannot tell
 }
 
 // find runs the search. now is the end of the history.
@@ -72,7 +82,7 @@ func (s *search) find(now int64) (Result, error) {
 	}
 	s.Limit = cmp.Or(len(s.Refs), s.Limit, MessagesDefault)
 	s.readable = map[string]bool{}
-	s.result = Result{Records: map[string][]byte{}, LeftOut: map[string]bool{}, MessageHistory: api.MessageHistory{
+	s.result = Result{MessageHistory: api.MessageHistory{
 		Vhost: s.Vhost, Messages: []api.FoundMessage{}, Gaps: []string{}, Restricted: s.MayRead != nil,
 		From: max(s.Since, s.earliest), Until: min(cmp.Or(s.Until, now), now),
 	}}
@@ -80,14 +90,84 @@ func (s *search) find(now int64) (Result, error) {
 	if s.selected = len(s.trails); s.Refs == nil {
 		s.followHandovers()
 	}
+	s.findRequests()
 	s.assemble()
 	r := &s.result
+	s.explainStart()
+	if err := s.checkQueue(); err != nil {
+		return Result{}, err
+	}
 	if (s.Since != 0 && s.Since < r.From) || r.Until < r.From {
 		s.gap("the history begins at " + instant(r.From) + ": earlier events need a backup that began earlier")
 		r.Until = max(r.Until, r.From)
 	}
 	r.Complete = len(r.Gaps) == 0 && r.Next == ""
 	return *r, nil
+}
+
+// explainStart says why the search has not looked further back, unless the caller chose that time.
+func (s *search) explainStart() {
+	r := &s.result
+	if s.Since >= r.From {
+		r.LimitedBy = ""
+	}
+	r.Remedy = api.HistoryRemedy(r.LimitedBy)
+	if len(r.Messages) == 0 {
+		r.Hint = hintFor(&s.MessageSearch)
+	}
+}
+
+// checkQueue returns an error if the searched queue has not existed in the searched time.
+func (s *search) checkQueue() error {
+	r := &s.result
+	unknown := func() bool { return !s.hasQueue && len(r.Gaps) == 0 }
+	if s.Queue == "" || s.QueueExists || s.After != "" || len(r.Messages) > 0 {
+		return nil
+	}
+	for i := 0; s.skipped && unknown() && i < len(s.groups); i++ {
+		j := s.watch(s.groups[i], r.From, s.Until)
+		j.Queue = s.Queue
+		s.hasQueue = !s.ask(j).QueueAbsent
+	}
+	if !unknown() {
+		return nil
+	}
+	text := fmt.Sprintf("no queue '%s' in vhost '%s' between %s and %s: check its name",
+		s.Queue, s.Vhost, instant(r.From), instant(r.Until))
+	if r.Remedy != "" {
+		text += ". The history begins there. " + r.Remedy
+	}
+	return api.NotFound{Err: errors.New(text)}
+}
+
+// watch returns a job that replays a time without selecting any message.
+func (s *search) watch(group uint64, since, until int64) *job {
+	j := s.job(group)
+	j.Handovers = map[core.Handover]bool{{}: true} // no message has this one
+	j.Since = since
+	j.Until = until
+	return j
+}
+
+// findRequests looks for the users who have asked for purges and deletions in a fragmented vhost, if
+// the replay of the first fragment may have skipped their requests.
+func (s *search) findRequests() {
+	const timesAsked = 10
+	var times []int64
+	for _, t := range s.trails {
+		for i := range t.Events {
+			if e := &t.Events[i]; s.skipped && len(s.groups) > 1 && e.needsRequester() {
+				times = append(times, e.Time)
+			}
+		}
+	}
+	slices.Sort(times)
+	times = slices.Compact(times)
+	for _, at := range times[:min(len(times), timesAsked)] {
+		for _, group := range s.groups {
+			s.ask(s.watch(group, at-requestMillis, at+requestMillis))
+		}
+	}
 }
 
 func (s *search) gap(text string) {
@@ -119,7 +199,13 @@ func (s *search) selectMessages(locs map[uint64][]message.Loc) {
 			j.Above = after.loc
 		}
 		r := s.ask(j)
-		s.result.From = max(s.result.From, r.From)
+		s.hasQueue = s.hasQueue || !r.QueueAbsent
+		if r.From > s.result.From {
+			s.result.From = r.From
+			s.result.LimitedBy = r.Cause
+		} else if r.Earlier && s.windowed && s.result.From == s.earliest {
+			s.result.LimitedBy = api.HistoryCutByHours
+		}
 		s.trails = append(s.trails, r.Trails...)
 		for _, t := range r.Trails {
 			room -= len(t.Record)
@@ -148,6 +234,7 @@ func (s *search) ask(j *job) *report {
 				s.gap(text)
 			}
 			s.requests = append(s.requests, r.Requests...)
+			s.skipped = s.skipped || r.Skipped
 			return r
 		}
 		j.Final = !r.Stopped && len(r.Unchecked) < rememberedMax
@@ -200,6 +287,8 @@ func (s *search) followHandovers() {
 			}
 			j := s.job(group)
 			j.Handovers = open
+			j.ID = s.ID // the copies have the same ids, by which the replay can skip
+			j.CorrelationID = s.CorrelationID
 			j.Since = s.earliest
 			j.Limit = 2 * MessagesMax
 			for _, t := range s.ask(j).Trails {

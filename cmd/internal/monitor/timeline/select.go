@@ -21,19 +21,52 @@ type selection struct {
 	late       bool // a message was selected after its first incident
 	unreadable int
 	current    *trail // of the last wanted incident
+	publishers publishers
+	marking    map[message.Loc]string // the marks of the copies that are being published
+	copies     map[message.Loc]bool   // see trail.Copy
 }
 
 func newSelection(j *job) selection {
 	outcomes, _ := parseOutcomes(j.Outcome) // the search was validated
-	return selection{outcomes: outcomes, byContent: readsRecords(&j.MessageSearch), commands: map[message.Loc]commandMatch{}}
+	return selection{
+		outcomes: outcomes, byContent: readsRecords(&j.MessageSearch),
+		commands: map[message.Loc]commandMatch{}, marking: map[message.Loc]string{}, copies: map[message.Loc]bool{},
+	}
 }
 
-var _ core.Observer = (*pass)(nil)
+var (
+	_ core.Observer      = (*pass)(nil)
+	_ core.QueueObserver = (*pass)(nil)
+)
 
-// Wants implements core.Observer. Of the matching messages it keeps those that were published
-// first, so that pages neither overlap nor skip a message.
+// Wants implements core.Observer.
 func (p *pass) Wants(x *core.Incident) bool {
 	p.pace.tick()
+	if p.plan != nil {
+		p.plan.quiet++
+		if p.plan.find(x.Loc) == nil {
+			return false
+		}
+		p.plan.stirred = true
+	}
+	switch {
+	case p.Marks != nil:
+		p.noteMark(x)
+		return false
+	case p.Locs == nil:
+		return p.follows(x)
+	}
+	p.noteCopy(x)
+	followed := p.follows(x)
+	if followed && !p.copies[x.Loc] {
+		p.plan.finish(x.Loc)
+	}
+	return followed
+}
+
+// follows reports whether an incident belongs to the result. Of the matching messages it keeps those
+// that were published first, so that pages neither overlap nor skip a message.
+func (p *pass) follows(x *core.Incident) bool {
 	at, followed := slices.BinarySearchFunc(p.Trails, x.Loc, func(t *trail, loc message.Loc) int { return cmp.Compare(t.Loc, loc) })
 	if !followed {
 		if p.closed || x.Loc <= p.Above || (p.More && at == p.Limit) || !p.selects(x) {
@@ -60,6 +93,7 @@ func (p *pass) selects(x *core.Incident) bool {
 	if x.Kind == core.IncidentPublished {
 		p.noteCommand(x)
 	}
+	p.notePublisher(x)
 	otherQueue := p.Queue != "" && x.Queue != p.Queue
 	forbidden := p.Restricted && (x.Queue == "" || x.Private)
 	if !p.hasKind(x.Kind) || otherQueue || forbidden {
@@ -68,7 +102,7 @@ func (p *pass) selects(x *core.Incident) bool {
 	if !p.ending && (p.pastEnd() || (x.Kind < core.IncidentWaiting && p.m.Stamp() < p.Since)) {
 		return false
 	}
-	if _, listed := slices.BinarySearch(p.Locs, x.Loc); p.Locs != nil && !listed {
+	if _, listed := slices.BinarySearch(p.Locs, x.Loc); (p.Locs != nil && !listed) || !p.hasClient(x) {
 		return false
 	}
 	if !p.Restricted {
@@ -93,6 +127,8 @@ func (p *pass) hasKind(kind core.IncidentKind) bool {
 		return !p.ending
 	case p.Locs != nil:
 		return true
+	case p.ClientID != "" && (kind == core.IncidentDelivered || kind == core.IncidentEnqueued):
+		return true
 	case p.Queue != "" || p.Restricted:
 		return kind == core.IncidentEnqueued || kind == core.IncidentRefused || kind == core.IncidentDuplicate
 	}
@@ -101,7 +137,7 @@ func (p *pass) hasKind(kind core.IncidentKind) bool {
 
 // noteCommand remembers a publish whose command has an id that the search asks for.
 func (p *pass) noteCommand(x *core.Incident) {
-	match := matchCommand(&p.MessageSearch, x)
+	match := matchCommand(&p.MessageSearch, x.DedupID, x.Trace)
 	if match == (commandMatch{}) || len(p.commands) > rememberedMax {
 		return
 	}
@@ -135,6 +171,9 @@ func (p *pass) Observe(x *core.Incident, by core.Actor, text string) {
 		}
 		t.Handovers[x.Handover] = true
 	}
+	if isCopy(x) {
+		text += ", as a copy from the history"
+	}
 	list := &t.Events
 	if p.ending {
 		list = &t.Now
@@ -158,3 +197,6 @@ func (p *pass) Requested(kind core.IncidentKind, queue, user string) {
 		MessageEvent: api.MessageEvent{Time: p.m.Stamp(), Kind: kindNames[kind], Queue: queue, User: user},
 	})
 }
+
+// QueueDeleted implements core.QueueObserver.
+func (p *pass) QueueDeleted(name string) { p.QueueAbsent = p.QueueAbsent && name != p.Queue }

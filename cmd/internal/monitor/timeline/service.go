@@ -24,8 +24,10 @@ type Options struct {
 	Groups *groups.Set
 	Store  *store.DB
 	FS     vfs.FS
-	Logger *slog.Logger
-	Window func() time.Duration // how far back a search may go; 0 turns the history off
+	// IndexDir is the directory for the index of ids.
+	IndexDir string
+	Logger   *slog.Logger
+	Window   func() time.Duration // how far back a search may go; 0 turns the history off
 	// Level and Skip are those of the node's own state machines.
 	Level uint64
 	Skip  func(core.CommandID, []byte) bool
@@ -37,9 +39,11 @@ type Options struct {
 
 // Service searches the history of a running cluster from one node.
 type Service struct {
-	o         Options
-	searching chan struct{} // held by the search that this node coordinates
-	replaying chan struct{} // held by the replay that this node runs
+	o            Options
+	index        indexer
+	searching    chan struct{} // held by the search that this node coordinates
+	replaying    chan struct{} // held by the replay that this node runs
+	republishing chan struct{} // held by the request that republishes messages at this node
 
 	mu      sync.Mutex
 	workers map[uint64]*worker // by the coordinating node; nil once closed
@@ -49,6 +53,9 @@ type Service struct {
 // New returns a Service, and registers its handlers for the other nodes.
 func New(o Options) *Service {
 	s := &Service{o: o, searching: make(chan struct{}, 1), replaying: make(chan struct{}, 1), workers: map[uint64]*worker{}}
+	s.republishing = make(chan struct{}, 1)
+	s.index.o = &s.o
+	s.index.failed = map[string]bool{}
 	reachMethod.Serve(o.Groups.Peers(), s.reach)
 	pollMethod.ServeFrom(o.Groups.Peers(), s.poll)
 	return s
@@ -61,12 +68,47 @@ var errTimeUp = fmt.Errorf("a search may take %v: search a shorter time", search
 
 // Find runs a search until it is done or ctx ends. Errors: NotFound, Precondition, Unavailable, or
 // a mistake in the request.
-func (s *Service) Find(ctx context.Context, r Request) (Result, error) {
-	if err := Validate(r.MessageSearch); err != nil {
+func (s *Service) Find(ctx context.Context, r Request) (result Result, err error) {
+	if r.MessageSearch, err = Resolve(r.MessageSearch); err != nil {
 		return Result{}, err
 	}
+	err = s.inTurn(ctx, r, func(x *search, now int64) (err error) {
+		result, err = x.find(now)
+		return err
+	})
+	return result, err
+}
+
+// Marked returns those of the marks with which a vhost's history shows a republished message. It
+// finds none while the history is off.
+func (s *Service) Marked(ctx context.Context, vhost string, marks map[string]bool) (found map[string]bool, err error) {
+	if len(marks) == 0 || s.o.Window() == 0 {
+		return nil, nil
+	}
+	err = s.inTurn(ctx, Request{Vhost: vhost}, func(x *search, _ int64) (err error) {
+		if found, err = x.marked(marks); err != nil {
+			return api.Unavailable{Err: err}
+		}
+		return nil
+	})
+	return found, err
+}
+
+// AwaitRepublishing waits until this node republishes no messages, and keeps others waiting until the
+// caller calls release.
+func (s *Service) AwaitRepublishing(ctx context.Context) (release func(), err error) {
+	select {
+	case s.republishing <- struct{}{}:
+		return func() { <-s.republishing }, nil
+	case <-ctx.Done():
+		return nil, api.Unavailable{Err: ctx.Err()}
+	}
+}
+
+// inTurn prepares a search and runs it, after the one that this node is running.
+func (s *Service) inTurn(ctx context.Context, r Request, run func(x *search, now int64) error) error {
 	if s.o.Window() == 0 {
-		return Result{}, api.Precondition{
+		return api.Precondition{
 			Err: errors.New("the message history is off: set history-hours above 0 and remove a history-bytes of 0, or search a backup"),
 		}
 	}
@@ -74,29 +116,29 @@ func (s *Service) Find(ctx context.Context, r Request) (Result, error) {
 	case s.searching <- struct{}{}:
 		defer func() { <-s.searching }()
 	case <-time.After(turnTimeout):
-		return Result{}, api.Unavailable{Err: errors.New("another search is running on this node: try again later")}
+		return api.Unavailable{Err: errors.New("another search is running on this node: try again later")}
 	case <-ctx.Done():
-		return Result{}, api.Unavailable{Err: ctx.Err()}
+		return api.Unavailable{Err: ctx.Err()}
 	}
 	var vhost core.RegisteredVhost
 	var exists bool
 	s.o.Groups.View(groups.System, func(m *core.Machine) { vhost, exists = m.RegisteredVhost(r.Vhost) })
 	if !exists {
-		return Result{}, api.NotFound{Err: fmt.Errorf("no vhost '%s': search a backup for a deleted vhost", r.Vhost)}
+		return api.NotFound{Err: fmt.Errorf("no vhost '%s': search a backup for a deleted vhost", r.Vhost)}
 	}
 	now := s.o.Groups.Now(groups.System)
 	deadline := time.Now().Add(searchTimeMax)
-	x := search{Request: r, vhostID: vhost.ID, groups: slices.Sorted(slices.Values(vhost.Groups()))}
+	x := search{Request: r, windowed: true, vhostID: vhost.ID, groups: slices.Sorted(slices.Values(vhost.Groups()))}
 	x.earliest = now.Add(-s.o.Window() - windowGrace).UnixMilli()
 	if vhost.Relocation != (entry.Relocation{}) { // only the last move is recorded
 		x.groups = s.o.Groups.Data()
 	}
 	x.run = func(j *job) (*report, error) { return s.runAtBest(ctx, j, deadline, r.Progress) }
-	result, err := x.find(now.UnixMilli())
+	err := run(&x, now.UnixMilli())
 	if ctx.Err() != nil {
-		return Result{}, api.Unavailable{Err: ctx.Err()}
+		return api.Unavailable{Err: ctx.Err()}
 	}
-	return result, err
+	return err
 }
 
 // windowGrace lets a search for exactly the window's length be complete, although the caller has
@@ -118,6 +160,10 @@ func (s *Service) runAtBest(ctx context.Context, j *job, deadline time.Time, pro
 	})
 	failure := errors.New("no node that keeps the group's history responds")
 	for _, node := range nodes {
+		if reaches[node].Version < j.version() {
+			failure = fmt.Errorf("node %d runs a version that cannot do this search: upgrade it", node)
+			continue
+		}
 		if j.Time = time.Until(deadline); j.Time <= 0 || ctx.Err() != nil {
 			return nil, errTimeUp
 		}

@@ -98,8 +98,8 @@ func (s *Spool) AddEntry(group, index uint64, data []byte) error {
 }
 
 // Find searches the backups, which cover the time between from and until.
-func (s *Spool) Find(ctx context.Context, r Request, from, until time.Time) (Result, error) {
-	if err := Validate(r.MessageSearch); err != nil {
+func (s *Spool) Find(ctx context.Context, r Request, from, until time.Time) (result Result, err error) {
+	if r.MessageSearch, err = Resolve(r.MessageSearch); err != nil {
 		return Result{}, err
 	}
 	delete(s.groups, 0) // the system group has no messages
@@ -110,7 +110,7 @@ func (s *Spool) Find(ctx context.Context, r Request, from, until time.Time) (Res
 		}
 		return run(j, s.groups[j.Group], &pacer{ctx: ctx, percent: new(atomic.Int64)}), nil
 	}
-	result, err := x.find(until.UnixMilli())
+	result, err = x.find(until.UnixMilli())
 	if err == nil && ctx.Err() == nil && !s.hasVhost && result.Complete && len(result.Messages) == 0 && r.After == "" {
 		err = fmt.Errorf("the backup has no vhost '%s' in the searched time", r.Vhost)
 	}

@@ -74,12 +74,12 @@ func (c *Client) FindMessages(ctx context.Context, vhost string, s api.MessageSe
 	}
 }
 
-// Republish publishes found messages again, in as many requests as their size needs, and returns
-// how many were confirmed.
-func (c *Client) Republish(vhost string, x api.Republish) (count int, err error) {
+// Republish publishes found messages again, in as many requests as they need, and adds the outcome
+// to sum. activity describes the progress.
+func (c *Client) Republish(vhost string, x api.Republish, sum *api.Republished, activity func() string) error {
 	c.Timeout = searchTimeout
 	for len(x.Refs) > 0 {
-		c.Activity = "republishing " + console.Counted(len(x.Refs), "message")
+		c.Activity = activity()
 		var done api.Republished
 		text, err := c.Do(http.MethodPost, historyPath(vhost)+"/republish", firstRequest(x))
 		if err == nil {
@@ -88,20 +88,27 @@ func (c *Client) Republish(vhost string, x api.Republish) (count int, err error)
 		if err == nil && (done.Error != "" || done.Count < 1 || done.Count > len(x.Refs)) {
 			err = errors.New(cmp.Or(done.Error, "unexpected response from "+c.URL))
 		}
-		count += done.Count
+		sum.Count += done.Count
+		sum.Missing += done.Missing
+		sum.Repeated += done.Repeated
 		if err != nil {
-			return count, err
+			return err
 		}
 		x.Refs = x.Refs[done.Count:]
 		if x.Records != nil {
 			x.Records = x.Records[done.Count:]
 		}
 	}
-	return count, nil
+	return nil
 }
 
-// firstRequest returns the first messages of x whose records fill one request.
+// refsPerRequest keeps a request short enough for the progress to move.
+const refsPerRequest = 2000
+
+// firstRequest returns the first messages of x that fill one request.
 func firstRequest(x api.Republish) api.Republish {
+	x.Refs = x.Refs[:min(len(x.Refs), refsPerRequest)]
+	x.Records = x.Records[:min(len(x.Records), refsPerRequest)]
 	room := 8 << 20
 	for i, record := range x.Records {
 		room -= len(record)

@@ -5,9 +5,11 @@ import { apiPath, RequestError, requestLines } from "./http.js";
 import { href, withQuery } from "./router.js";
 import { Bytes, Dotted, Name, Pairs, QueueLink, Section } from "./components.js";
 import { Checkbox, Field, Select, text, VhostField } from "./actions.js";
+import { Republish } from "./republish.js";
 
 const selectors = [
   ["id", "Message id"], ["correlation_id", "Correlation id"], ["routing_key", "Routing key"],
+  ["topic", "MQTT topic or filter"], ["client_id", "MQTT or JMS client id"], ["address", "STOMP or AMQP 1.0 address"],
   ["header", "Header (NAME=VALUE)"], ["dedup_id", "Deduplication id"], ["trace_id", "Trace id"],
 ];
 const losses = ["unroutable", "refused", "expired", "dropped", "purged", "deleted"];
@@ -52,7 +54,7 @@ export function Find({ route }) {
   function submit(e) {
     e.preventDefault();
     const form = new FormData(e.currentTarget);
-    const rest = Object.fromEntries(["outcome", "queue", "since", "bodies"].map((name) => [name, text(form, name)]));
+    const rest = Object.fromEntries(["outcome", "queue", "exchange", "publisher", "since", "bodies"].map((name) => [name, text(form, name)]));
     const target = href(["messages", text(form, "vhost")], { [text(form, "by")]: text(form, "value"), ...rest });
     if (target === location.hash) setAttempt(attempt + 1);
     location.hash = target;
@@ -65,6 +67,8 @@ export function Find({ route }) {
       <${Select} title="Outcome" name="outcome" options=${outcomes} value=${value("outcome")} />
       <${VhostField} value=${vhost} />
       <${Field} title="Queue" name="queue" value=${value("queue")} optional />
+      <${Field} title="Exchange" name="exchange" value=${value("exchange")} optional />
+      <${Field} title="Publisher" name="publisher" value=${value("publisher")} optional note="A user or client id" />
       <${Field} title="Since" name="since" value=${value("since")} optional note="2h, or 09:30 UTC" />
       <p class="actions">
         <button class="primary">Search</button>
@@ -72,6 +76,8 @@ export function Find({ route }) {
       </p>
     </form>
     <${Summary} search=${search} route=${route} />
+    ${vhost !== undefined && !!search.result?.messages.length && html`
+      <${Republish} key=${vhost + query} vhost=${vhost} query=${route.query} found=${search.result} />`}
     ${search.result?.messages.map((m) => html`<${Timeline} key=${m.ref} vhost=${vhost} message=${m} />`)}`;
 }
 
@@ -88,6 +94,8 @@ function Summary({ search: { progress, error, result: r, cancel }, route }) {
         <p class="title">${r.messages.length ? counted(r.messages.length, "message") : nothing}</p>
         <p>Searched from ${time(r.from)} to ${route.query.has("until") ? time(r.until) : `today, ${time(r.until)}`}${r.complete ? ", completely." : r.gaps.length ? ", with these gaps:" : "."}</p>
         ${r.gaps.map((gap) => html`<p>${visible(gap)}</p>`)}
+        ${r.limited_by && html`<p>The history reaches no further back. ${r.remedy}</p>`}
+        ${r.hint && html`<p>${visible(r.hint)}</p>`}
         ${r.next && html`<p>More messages match. <a href=${withQuery(route, { after: r.next })}>Show the next ones →</a></p>`}
         ${r.restricted && html`<p>Only the queues that you may read were searched.</p>`}`}
     </div>`;
