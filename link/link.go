@@ -46,6 +46,8 @@ type Options struct {
 	Logger *slog.Logger
 	// Alert returns this node's worst problem for the primary, or nil. May be nil.
 	Alert func() *wire.Alert
+	// Site returns the name of this cluster's site. May be nil.
+	Site func() string
 	// Encrypts reports whether this node encrypts its files. May be nil.
 	Encrypts func() bool
 	// Failover returns the message of automatic failover to send with the next heartbeat to an
@@ -95,6 +97,7 @@ type SourceNode struct {
 	Hold       *wire.Hold  // the node's log retention for this standby
 	Refused    bool        // Error is about credentials or identity, not about reaching the node
 	Alert      *wire.Alert // the node's worst health problem
+	Site       string      // the name of the node's site
 }
 
 // New returns a Link, which does nothing until Run is called.
@@ -105,6 +108,9 @@ func New(o Options) *Link {
 	if o.Failover == nil {
 		o.Failover = func(string) []byte { return nil }
 		o.Heard = func(string, []byte) {}
+	}
+	if o.Site == nil {
+		o.Site = func() string { return "" }
 	}
 	if o.Alert == nil {
 		o.Alert = func() *wire.Alert { return nil }
@@ -244,6 +250,7 @@ func (l *Link) beat(outer context.Context, i int) error {
 		Reader: l.o.Name(), Standby: l.o.Cluster(), Cluster: first.Source, Level: l.o.Level(),
 		Positions: positions, Remote: remote, Prove: l.toProve(i, slices.Concat(positions, remote)),
 		Alert: l.o.Alert(), Failover: l.o.Failover(l.o.Addresses[i]), Encrypted: l.o.Encrypts != nil && l.o.Encrypts(),
+		Site: l.o.Site(),
 	}, &a)
 	if err == nil && a.Failover != nil {
 		l.o.Heard(l.o.Addresses[i], a.Failover)
@@ -260,7 +267,7 @@ func (l *Link) beat(outer context.Context, i int) error {
 	}
 	*n = SourceNode{
 		Address: n.Address, Answered: asked, Cluster: a.Cluster, Role: a.Role, Fenced: a.Fenced, Generation: a.Generation, Hold: a.Hold,
-		Alert: a.Alert,
+		Alert: a.Alert, Site: a.Site,
 	}
 	if first.Source != "" && a.Cluster != first.Source {
 		n.Error = "this node belongs to cluster " + a.Cluster

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -55,6 +56,9 @@ func printStatus(c *client, cluster *api.Cluster, s *api.Status) {
 	if !cluster.Ready {
 		ready = "not ready: " + cluster.Reason
 	}
+	if s.Site != "" {
+		fmt.Fprintf(c.out, "site %s, ", console.Cell(s.Site))
+	}
 	fmt.Fprintf(c.out, "cluster %s, node %d, understudy %s, %s\n", cluster.ID, cluster.Node, cluster.Version, ready)
 	if s.Role != "" {
 		serves := map[bool]string{true: "serves clients", false: "serves no clients"}[s.Active]
@@ -62,8 +66,32 @@ func printStatus(c *client, cluster *api.Cluster, s *api.Status) {
 	}
 	printReplication(c, s)
 	fmt.Fprintf(c.out, "last good backup: %s\n", backupAge(cluster.BackupAge))
+	printHistoryReach(c, s)
 	printDifferentSettings(c, s)
 	c.printVerdict(s)
+}
+
+// printHistoryReach prints the longest reach of a node's message history.
+func printHistoryReach(c *client, s *api.Status) {
+	var longest *api.HistoryReach
+	for _, n := range s.Nodes {
+		if n.History != nil && (longest == nil || n.History.Seconds > longest.Seconds) {
+			longest = n.History
+		}
+	}
+	if longest == nil {
+		return
+	}
+	reach := time.Duration(longest.Seconds) * time.Second
+	window := time.Duration(longest.WindowSeconds) * time.Second
+	switch {
+	case longest.WindowSeconds == 0:
+		fmt.Fprintln(c.out, "message history: off")
+	case longest.Cause == "":
+		fmt.Fprintf(c.out, "message history: complete for the last %v\n", window)
+	default:
+		fmt.Fprintf(c.out, "message history: reaches back %v of %v. %s\n", reach, window, console.Cell(longest.Remedy))
+	}
 }
 
 func groupTable(c *client, groups []api.Group) error {

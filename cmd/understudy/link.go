@@ -151,7 +151,7 @@ func linkStatus(c *client, _ []string) error {
 		return err
 	}
 	if i := slices.IndexFunc(s.Replication, func(r api.Replication) bool { return r.Role == api.RolePrimary }); i >= 0 && !c.verbose {
-		l.Source = cmp.Or(s.Replication[i].Name, l.Source) // the name that the plan and the problems use
+		l.Source = cmp.Or(s.Replication[i].Site, s.Replication[i].Name, l.Source) // the name that the plan and the problems use
 	}
 	c.printFailover(l.Failover)
 	fmt.Fprintf(c.out, "%s, generation %d", l.Role, max(l.Generation, l.SourceGeneration))
@@ -192,7 +192,11 @@ func printReplication(c *client, s *api.Status) {
 			lag = seconds(r.LagSeconds) + " s"
 		}
 		direction := map[bool]string{true: "from", false: "to"}[r.Role == api.RolePrimary]
-		fmt.Fprintf(c.out, "replication %s %s: %s, lag %s\n", direction, console.Cell(cmp.Or(r.Name, "the primary")), r.State, lag)
+		name := cmp.Or(r.Name, "the primary")
+		if r.Site != "" {
+			name = fmt.Sprintf("%s (%s)", r.Site, r.Name) // standby forget takes the second name
+		}
+		fmt.Fprintf(c.out, "replication %s %s: %s, lag %s\n", direction, console.Cell(name), r.State, lag)
 	}
 }
 

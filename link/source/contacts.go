@@ -26,6 +26,8 @@ type Contacts struct {
 	// Plain and Encrypting name the standbys and backups that store the log unencrypted and encrypted.
 	// A standby whose nodes differ is in both.
 	Plain, Encrypting []string
+	// Sites has the name that each standby last reported for its site, however long ago.
+	Sites map[string]string
 }
 
 // storage records whether a standby or backup encrypts the log that it stores.
@@ -51,6 +53,7 @@ type contacts struct {
 	refused, unfenced dated[string]
 	alerts            map[string]dated[*wire.Alert] // by node and reader
 	storages          map[storage]time.Time
+	sites             map[string]string // by reader
 }
 
 func (c *contacts) noteRefusal(now time.Time, r *http.Request, status int) {
@@ -80,6 +83,19 @@ func (c *contacts) noteAlert(now time.Time, q *wire.Beat) {
 	}
 }
 
+func (c *contacts) noteSite(q *wire.Beat) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	delete(c.sites, q.Reader)
+	if q.Site == "" {
+		return
+	}
+	if c.sites == nil || len(c.sites) >= readersMax { // the connected standbys repeat their names
+		c.sites = map[string]string{}
+	}
+	c.sites[q.Reader] = q.Site
+}
+
 func (c *contacts) noteStorage(now time.Time, q *wire.Beat) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -95,7 +111,7 @@ func (c *contacts) noteStorage(now time.Time, q *wire.Beat) {
 func (c *contacts) at(now time.Time) Contacts {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	all := Contacts{Refused: c.refused.current(now), Unfenced: c.unfenced.current(now)}
+	all := Contacts{Refused: c.refused.current(now), Unfenced: c.unfenced.current(now), Sites: maps.Clone(c.sites)}
 	for _, key := range slices.Sorted(maps.Keys(c.alerts)) {
 		if a := c.alerts[key].current(now); a != nil {
 			all.Alerts = append(all.Alerts, *a)

@@ -224,6 +224,7 @@ func (s *Server) beat(w http.ResponseWriter, r *http.Request) {
 	} else if q.Cluster == "" || q.Cluster == id.Cluster {
 		s.note(q.Reader, q.Standby, q.Level, q.Positions)
 		s.contacts.noteAlert(time.Now(), &q)
+		s.contacts.noteSite(&q)
 		s.contacts.noteStorage(time.Now(), &q)
 		proven = s.prove(r.Context(), q)
 	}
@@ -240,6 +241,9 @@ func (s *Server) beat(w http.ResponseWriter, r *http.Request) {
 	}
 	if paired {
 		a.Failover = s.o.Failover.Answer()
+	}
+	if s.o.Site != nil {
+		a.Site = s.o.Site()
 	}
 	if s.o.Alert != nil {
 		a.Alert = s.o.Alert()

@@ -98,6 +98,8 @@ type Options struct {
 	Trusted func(*http.Request) bool
 	// Alert returns this node's worst problem for its standbys, or nil. May be nil.
 	Alert func() *wire.Alert
+	// Site returns the name of this cluster's site. May be nil.
+	Site func() string
 }
 
 // Server is the HTTP handler of the link port.

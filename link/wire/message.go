@@ -79,6 +79,8 @@ type Beat struct {
 	Restorable int64 `json:"restorable,omitempty"`
 	// Encrypted is set if the reader encrypts the data that it stores.
 	Encrypted bool `json:"encrypted,omitempty"`
+	// Site is the name of the standby's site, for operators only.
+	Site string `json:"site,omitempty"`
 	// Alert is the worst problem of the standby's node; nil for none.
 	Alert *Alert `json:"alert,omitempty"`
 	// Failover is a message of automatic failover, which this package does not interpret.
@@ -101,6 +103,8 @@ type BeatAnswer struct {
 	Former string `json:"former,omitempty"`
 	// Now is the node's time when the heartbeat arrived, in Unix ms.
 	Now int64 `json:"now,omitempty"`
+	// Site is the name of the primary's site, for operators only.
+	Site string `json:"site,omitempty"`
 	// Alert is the worst problem of the answering node; nil for none.
 	Alert *Alert `json:"alert,omitempty"`
 	// Failover is a message of automatic failover, which this package does not interpret.

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 
@@ -48,12 +49,13 @@ func (h *Handler) linkRoutes() router {
 }
 
 // linkPlan serves the report on whether this standby can be promoted now. The report calls the
-// primary by its replicated cluster name, if it has one.
+// primary by its site's name, or else by its replicated cluster name, if it has one.
 func (h *Handler) linkPlan(w http.ResponseWriter, r *http.Request) {
 	p := h.o.Health.Plan(r.Context())
 	if name := h.clusterName(); p.Source != "" && name != h.o.Cluster.Cluster().ID {
 		p.Source = name
 	}
+	p.Source = cmp.Or(p.SourceSite, p.Source)
 	answer(w, http.StatusOK, p)
 }
 

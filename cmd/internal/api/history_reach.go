@@ -1,5 +1,17 @@
 package api
 
+// HistoryReach says how far back a node can search the messages of all vhosts of which it has a
+// replica.
+type HistoryReach struct {
+	// Seconds is the reach. It equals WindowSeconds if nothing within that time is missing.
+	Seconds       float64 `json:"seconds"`
+	WindowSeconds float64 `json:"window_seconds"`   // the setting history-hours; 0 if the history is off
+	Cause         string  `json:"cause,omitempty"`  // why Seconds is less, or the history is off
+	Remedy        string  `json:"remedy,omitempty"` // HistoryRemedy of Cause
+	Bytes         int64   `json:"bytes"`            // the disk space that the history uses
+	LimitBytes    int64   `json:"limit_bytes"`      // the space that it may use at present
+}
+
 // The causes of the start of a node's message history.
 const (
 	HistoryCutByHours    = "history-hours" // the history has its full age

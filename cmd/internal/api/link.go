@@ -222,6 +222,8 @@ type LinkPlan struct {
 	Running bool        `json:"running"`
 	Error   string      `json:"error,omitempty"`
 	Switch  *LinkSwitch `json:"switch"` // as in /api/link
+	// SourceSite is the primary's setting site-name, if it has one. It then replaces Source.
+	SourceSite string `json:"source_site,omitempty"`
 }
 
 // LinkLoss is the data of one group that a forced promotion would lose.

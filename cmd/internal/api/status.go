@@ -3,7 +3,7 @@ package api
 import "slices"
 
 // Status is /api/status: the verdict of the health model, as one node sees its cluster. A user
-// without the monitoring tag gets only Verdict, Node, Role, Ready and Active.
+// without the monitoring tag gets only Verdict, Node, Role, Ready, Active, Site and HistorySeconds.
 type Status struct {
 	Verdict string `json:"verdict"` // ok, warning, critical or unknown
 	Summary string `json:"summary"` // one line: the worst problem, the first unknown, or "All is well"
@@ -11,6 +11,10 @@ type Status struct {
 	Role    string `json:"role"`    // primary (also after a promotion), standby or fenced
 	Ready   bool   `json:"ready"`   // as /health/ready, whatever the disk's speed
 	Active  bool   `json:"active"`  // this node serves clients now: as /health/active, whatever the disk's speed
+	// Site is the answering node's setting site-name.
+	Site string `json:"site,omitempty"`
+	// HistorySeconds is the longest time for which a node keeps removed messages; 0 if none does.
+	HistorySeconds float64 `json:"history_seconds"`
 	// Avoid says why load balancers should send new clients to other nodes, although this one may be
 	// ready.
 	Avoid string `json:"avoid,omitempty"`
@@ -79,6 +83,8 @@ type NodeStatus struct {
 	Zone     string `json:"zone,omitempty"`
 	Proxy    bool   `json:"proxy,omitempty"`
 	Draining bool   `json:"draining,omitempty"`
+	// History is absent for a node that does not answer, holds no messages or runs an older release.
+	History *HistoryReach `json:"history,omitempty"`
 }
 
 // Answers reports whether the node is known to be a running member, ready or not.
@@ -98,6 +104,8 @@ type Replication struct {
 	Name  string `json:"name"`  // a standby's name as in /api/link, or a primary's cluster id
 	Role  string `json:"role"`  // the other cluster's role: primary or standby
 	State string `json:"state"` // replicating, lagging, disconnected, refused, halted or unknown
+	// Site is the other cluster's setting site-name, if it has one and has reported it.
+	Site string `json:"site,omitempty"`
 	// LagSeconds is the age of the oldest entry that the standby lacks; null if that is not known.
 	LagSeconds *float64 `json:"lag_seconds"`
 	LagEntries uint64   `json:"lag_entries"`

@@ -139,6 +139,7 @@ type Config struct {
 	Link           string `yaml:"link" as:"listener"`         // the primary's side; "" is :7500 once there is a token or a CA
 	LinkSource     string `yaml:"link-source" as:"addresses"` // HOST:LINKPORT,... of the primary; "" for no standby
 	LinkTokenFile  string `yaml:"link-token-file" as:"tokens"`
+	SiteName       string `yaml:"site-name"`
 	LinkCompress   bool   `yaml:"link-compress"`
 	Standby        bool   `yaml:"standby"`
 	LinkSeed       uint64 `yaml:"link-seed"` // node id, 0 for none
@@ -417,6 +418,8 @@ func (c *Config) bindReplication(f *pflag.FlagSet) {
 	f.StringVar(&c.LinkSource, "link-source", c.LinkSource, "replication addresses of the primary's nodes, HOST:LINKPORT,...")
 	f.StringVar(&c.LinkTokenFile, "link-token-file", c.LinkTokenFile,
 		"file with the token to present to the primary (reloaded when it changes)")
+	f.StringVar(&c.SiteName, "site-name", c.SiteName,
+		"name of this cluster's site, such as london, for the status at both sites; the same on every node")
 	f.BoolVar(&c.LinkCompress, "link-compress", c.LinkCompress,
 		"ask the primary to compress entries and snapshots, for a link that is slow or paid by the byte")
 	f.BoolVar(&c.Standby, "standby", c.Standby, "start an empty cluster as the standby of --link-source; ignored if the cluster has data")

@@ -15,7 +15,7 @@ import (
 // A text setting counts as a secret unless its kind or its name is listed here.
 var (
 	publicKinds = strings.Fields("choice sampling address addresses listener optional members networks backends hosts floors names origins")
-	publicNames = strings.Fields(`zone default-user default-vhost event-exchange-vhost admin-path-prefix ldap-bind-dn
+	publicNames = strings.Fields(`zone site-name default-user default-vhost event-exchange-vhost admin-path-prefix ldap-bind-dn
 		auth-http-tls-server-name mqtt-vhost mqtt-exchange mqtt-anonymous-user stomp-vhost stomp-topic-exchange stomp-anonymous-user
 		web-mqtt-path web-stomp-path`)
 	urlKinds  = strings.Fields("url urls ldap-urls listeners")

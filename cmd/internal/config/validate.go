@@ -185,6 +185,9 @@ func (c Config) checkPlacement(f *Faults) {
 	case c.Proxy() && c.Cluster != "" && first[c.NodeID] != "":
 		f.add("role", "a proxy cannot be an initial member: remove node %d from --cluster", c.NodeID)
 	}
+	if err := placement.CheckSite(c.SiteName); c.SiteName != "" && err != nil {
+		f.add("site-name", "%v", err)
+	}
 	if err := placement.CheckZone(c.Zone); c.Zone != "" && err != nil {
 		f.add("zone", "%v", err)
 	}

@@ -155,6 +155,7 @@ func (n *Node) openSite() error {
 		Node:        n,
 		Levels:      n.levels,
 		Audit:       n.audit,
+		Name:        func() string { return n.o.Live.Now().SiteName },
 		RoomForSeed: n.alarms.RoomForSeed,
 		Encrypts:    n.encryption.Encrypts,
 		BackedUp:    n.backedUp.Note,

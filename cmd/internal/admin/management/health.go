@@ -119,6 +119,7 @@ func (h *Health) ownReport() *health.Report {
 	}
 	facts := h.memberFacts()
 	r := facts.Report(time.Now(), v.Findings, time.Since(at))
+	v.Extend(r)
 	r.Settings = h.o.Settings.Summary()
 	r.Fenced = h.o.Link.ConfirmedFences()
 	return r

@@ -14,6 +14,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/health"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/internal/panics"
+	"github.com/understudy-mq/understudy/replication"
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
@@ -54,6 +55,9 @@ func (h *Health) facts() *health.Facts {
 		Work: map[uint64]core.Work{}, Limits: h.o.Limits.Reached(), Panics: panics.Recorded(h.o.Logger),
 		FailingTasks: h.o.Tasks.Failing(),
 	}
+	f.Site = h.o.Settings.Now().SiteName
+	f.HistoryWindow = h.o.Settings.Now().HistoryWindow()
+	f.History = h.historyReach()
 	if full, why := h.o.Groups.Node().ReadOnly(); full {
 		f.ReadOnly = why
 	}
@@ -80,6 +84,17 @@ func (h *Health) facts() *health.Facts {
 		})
 	}
 	return f
+}
+
+func (h *Health) historyReach() *api.HistoryReach {
+	var extents []replication.HistoryExtent
+	all := h.o.Groups.Node().HistoryExtents()
+	for _, g := range h.o.Groups.Data() {
+		if e, local := all[g]; local {
+			extents = append(extents, e)
+		}
+	}
+	return health.Reach(extents)
 }
 
 func (h *Health) clusterFacts() health.Cluster {

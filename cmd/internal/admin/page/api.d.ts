@@ -758,6 +758,14 @@ declare namespace api {
     for_seconds?: number;
     force?: boolean;
   }
+  interface HistoryReach {
+    seconds: number;
+    window_seconds: number;
+    cause?: string;
+    remedy?: string;
+    bytes: number;
+    limit_bytes: number;
+  }
   interface Link {
     failover?: Failover;
     contest?: Contest;
@@ -878,6 +886,7 @@ declare namespace api {
     running: boolean;
     error?: string;
     switch: LinkSwitch | null;
+    source_site?: string;
   }
   interface LinkLoss {
     group: number;
@@ -1301,6 +1310,8 @@ declare namespace api {
     role: string;
     ready: boolean;
     active: boolean;
+    site?: string;
+    history_seconds: number;
     avoid?: string;
     incomplete?: string;
     reason?: string;
@@ -1329,11 +1340,13 @@ declare namespace api {
     zone?: string;
     proxy?: boolean;
     draining?: boolean;
+    history?: HistoryReach;
   }
   interface Replication {
     name: string;
     role: string;
     state: string;
+    site?: string;
     lag_seconds: number | null;
     lag_entries: number;
     contact_age_seconds: number | null;

@@ -26,6 +26,9 @@ var validName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]*$`)
 // CheckZone returns an error if name cannot be the name of a zone.
 func CheckZone(name string) error { return checkName("zone", name) }
 
+// CheckSite returns an error if name cannot be a site's.
+func CheckSite(name string) error { return checkName("site", name) }
+
 func checkName(kind, name string) error {
 	if len(name) > nameBytesMax || !validName.MatchString(name) {
 		return fmt.Errorf("%.70q is not a valid %s name: use up to %d letters, digits, '.', '_' and '-', "+

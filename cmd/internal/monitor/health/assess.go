@@ -12,6 +12,9 @@ import (
 
 // Verdict is the result of running all health checks on a node.
 type Verdict struct {
+	sites   map[string]string // Link.Sites
+	history *api.HistoryReach // Facts.History
+
 	api.Status
 	// Findings are all results of this node's own health checks, including those that are not shown
 	// because another problem explains them or they are too recent. They are sent to the other nodes,
@@ -41,6 +44,9 @@ func Assess(f *Facts) Verdict {
 
 	v.Status = f.Service()
 	v.Replication, v.Unknown = replications(f), unknowns(f, v.Nodes, pending)
+	v.Site = f.Site
+	v.sites = f.Link.Sites
+	v.addHistory(f)
 	v.Problems = []api.Problem{}
 	v.Accepted = []api.Problem{}
 	v.Failover = f.Link.Automatic

@@ -32,6 +32,10 @@ type Facts struct {
 	Rejoin    api.Rejoin
 	LostTails []string
 
+	Site          string            // the setting site-name
+	HistoryWindow time.Duration     // the setting history-hours, or 0 if the history is off
+	History       *api.HistoryReach // nil if this node holds no messages
+
 	Memory, Disk Resource
 	ReadOnly     string // why the node cannot write; empty if it can
 	Clocks       Clocks
@@ -148,6 +152,8 @@ type Link struct {
 	Policies []Policy
 	// Alerts are the worst problems that the other cluster's nodes have just reported.
 	Alerts []wire.Alert
+	// Sites has the names that other clusters have reported, by Reader.Name or by Primary.
+	Sites map[string]string
 
 	// The following fields are set only on a primary.
 	Readers   []Reader
@@ -222,4 +228,7 @@ type Report struct {
 	Settings map[string]string `json:"settings,omitzero"`
 	// DiskSpeed is the state of the sender's disk; zero from an older release.
 	DiskSpeed diskspeed.Report `json:"disk_speed,omitzero"`
+	// History and Sites are the sender's Facts.History and Link.Sites; nil from an older release.
+	History *api.HistoryReach `json:"history,omitempty"`
+	Sites   map[string]string `json:"sites,omitempty"`
 }

@@ -29,7 +29,20 @@ func replications(f *Facts) []api.Replication {
 			rows = append(rows, f.Link.readerState(r))
 		}
 	}
+	for i, r := range rows {
+		rows[i].Site = f.siteOf(r.Name)
+	}
 	return rows
+}
+
+// siteOf returns the name of another cluster's site, or "". The other cluster may have told only
+// some of the members.
+func (f *Facts) siteOf(cluster string) string {
+	name := f.Link.Sites[cluster]
+	for _, m := range f.answering() {
+		name = cmp.Or(name, m.Report.Sites[cluster])
+	}
+	return name
 }
 
 func splitBrain(f *Facts) []api.Problem {

@@ -20,6 +20,7 @@ func Plan(f *Facts, probe error) api.LinkPlan {
 		return p
 	}
 	p.Source, p.Silent, p.Loss = l.Primary[:min(len(l.Primary), shortID)], l.contactAge(), l.loss()
+	p.SourceSite = f.siteOf(l.Primary)
 	p.Refused = l.refusing() != nil
 	for _, g := range l.Followers {
 		p.Groups = append(p.Groups, api.LinkLoss{Group: g.Group, State: g.State, LagEntries: g.LagEntries, Seconds: g.CompleteAge})

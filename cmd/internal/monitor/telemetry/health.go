@@ -25,6 +25,7 @@ type healthCollector struct {
 	status  func() api.Status
 
 	verdict, problem, active, member, voters, reachable, tolerated, replication, lag, unreachable *prometheus.Desc
+	historyReach, historyBytes, historyLimit                                                      *prometheus.Desc
 }
 
 // WatchHealth adds the verdict of the health model. cluster returns the cluster's id.
@@ -46,6 +47,10 @@ func (m *Metrics) WatchHealth(cluster func() string, status func() api.Status) e
 		replication: desc("replication_state", "1 for the state of replication to each standby, or from the primary.", "remote", "state"),
 		lag: desc("replication_lag_seconds",
 			"Age of the oldest entry that the standby is missing. Absent if it is not known.", "remote"),
+		historyReach: desc("history_reach_seconds",
+			"How far back this node can search the message history; equal to history-hours if nothing is missing."),
+		historyBytes: desc("history_bytes", "Disk space that the message history uses, and gives back when the disk fills."),
+		historyLimit: desc("history_limit_bytes", "Disk space that the message history may use at present."),
 		unreachable: prometheus.NewDesc("rabbitmq_unreachable_cluster_peers_count",
 			"Cluster members that this node cannot reach.", nil, nil),
 	}, m.logger})
@@ -55,6 +60,7 @@ func (m *Metrics) WatchHealth(cluster func() string, status func() api.Status) e
 func (c *healthCollector) Describe(ch chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{
 		c.verdict, c.problem, c.active, c.member, c.voters, c.reachable, c.tolerated, c.replication, c.lag, c.unreachable,
+		c.historyReach, c.historyBytes, c.historyLimit,
 	} {
 		ch <- d
 	}
@@ -80,6 +86,11 @@ func (c *healthCollector) Collect(ch chan<- prometheus.Metric) {
 	for _, n := range s.Nodes {
 		oneOf(c.member, nodeStates, n.State, n.Name)
 		unreachable += truth(n.State == api.NodeUnreachable)
+		if h := n.History; h != nil && n.Name == s.Node {
+			gauge(c.historyReach, h.Seconds)
+			gauge(c.historyBytes, float64(h.Bytes))
+			gauge(c.historyLimit, float64(h.LimitBytes))
+		}
 	}
 	ch <- prometheus.MustNewConstMetric(c.unreachable, prometheus.GaugeValue, unreachable)
 	for _, r := range s.Replication {

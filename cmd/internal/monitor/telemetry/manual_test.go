@@ -49,7 +49,7 @@ func allMetrics(t *testing.T) *Metrics {
 	}
 	if err := m.WatchHealth(func() string { return "" }, func() api.Status {
 		return api.Status{
-			Nodes:       []api.NodeStatus{{}},
+			Nodes:       []api.NodeStatus{{History: &api.HistoryReach{}}},
 			Replication: []api.Replication{{LagSeconds: new(0.0)}},
 			Problems:    []api.Problem{{}, {}},
 		}

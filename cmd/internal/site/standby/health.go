@@ -10,6 +10,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/placement"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/health"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
@@ -39,6 +40,8 @@ func (s *Site) Facts() health.Link {
 		contacts := s.source.Contacts()
 		l.Refused = contacts.Refused
 		l.Alerts = contacts.Alerts
+		l.Sites = contacts.Sites
+		maps.DeleteFunc(l.Sites, func(_, name string) bool { return placement.CheckSite(name) != nil })
 		l.PlainReaders = contacts.Plain
 		l.EncryptingReaders = contacts.Encrypting
 	}
@@ -61,6 +64,9 @@ func (s *Site) addPrimary(l *health.Link) {
 		}
 		if !n.Answered.IsZero() {
 			source.ContactAge = new(time.Since(n.Answered).Seconds())
+		}
+		if n.Cluster == l.Primary && placement.CheckSite(n.Site) == nil && (l.Sites == nil || n.Error == "") {
+			l.Sites = map[string]string{l.Primary: n.Site}
 		}
 		if n.Alert != nil && n.Error == "" {
 			l.Alerts = append(l.Alerts, *n.Alert)

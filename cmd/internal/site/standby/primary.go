@@ -23,6 +23,7 @@ func (s *Site) serveLink(routes map[string]http.HandlerFunc) error {
 		Node:     s.cfg.NodeID, CurrentLogs: s.logs, Identity: s.Identity, Notes: linkNotes{s}, Switch: s.switchover, Cuts: s.Cuts,
 		Open: s.cfg.LinkTLSCA != "" && s.cfg.LinkServeTokenFile == "", Logger: s.log, Alert: s.health.Alert,
 	}
+	o.Site = s.o.Name
 	o.Trusted = s.o.Pairing.Trusted
 	if o.Seeds, err = source.OpenSeedsOn(s.dir.FS(), s.dir.Path(SeedsDir), nil, s.log); err != nil {
 		return err

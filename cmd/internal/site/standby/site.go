@@ -46,6 +46,7 @@ type Options struct {
 	Levels Levels
 	Audit  *audit.Log
 
+	Name        func() string     // returns the setting site-name
 	RoomForSeed func() error      // returns an error if the disk has no room for a snapshot
 	Encrypts    func() bool       // reports whether this node encrypts its files
 	BackedUp    func(until int64) // a backup contains everything up to this time, in Unix ms
@@ -190,6 +191,7 @@ func (s *Site) Start(tasks *task.Runner, routes map[string]http.HandlerFunc) err
 		Level:     s.o.Levels.MembersLevel,
 		Logger:    s.log,
 		Alert:     s.health.Alert,
+		Site:      s.o.Name,
 		Compress:  s.cfg.LinkCompress,
 		Encrypts:  s.o.Encrypts,
 	})

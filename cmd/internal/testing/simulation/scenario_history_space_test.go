@@ -10,6 +10,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/replication"
 )
 
@@ -114,6 +115,7 @@ func TestTheHistoryGivesItsSpaceToOtherFilesAndFollowsAReload(t *testing.T) {
 				return nil
 			})
 		}
+		n.awaitText("/api/status", `"cause":"disk"`)
 		f, err := n.disk.Create(path.Join(n.Config.Data, "other"), vfs.WriteCategoryUnspecified)
 		w.Must("create another file", err)
 		_, err = f.WriteAt([]byte{0}, 3<<20)
@@ -132,6 +134,16 @@ func TestTheHistoryGivesItsSpaceToOtherFilesAndFollowsAReload(t *testing.T) {
 		reload := n.reloadTo(smaller)
 		w.Must("reload", reload(n))
 		awaitUsed("after a reload", 6<<20)
+		n.awaitText("/api/status", `"cause":"history-bytes"`)
+		if m := n.samples(); m["understudy_history_limit_bytes"] != 1<<20 || m["understudy_history_reach_seconds"] > 60 {
+			w.Errorf("the history reaches back %v s in %v bytes", m["understudy_history_reach_seconds"], m["understudy_history_limit_bytes"])
+		}
+
+		smaller.HistoryHours = 0
+		w.Must("reload", n.reloadTo(smaller)(n))
+		n.awaitText("/api/status", `"cause":"off"`)
+		n.awaitText("/api/status", `"history_seconds":0`)
+		n.mustRefuse(http.MethodGet, "/api/message-history/%2F", "", "history is off")
 	})
 }
 
@@ -152,6 +164,18 @@ func TestANodeGivesUpItsHistoryToStartOnAFullDisk(t *testing.T) {
 		w.AwaitReady()
 		if bodies := n.openClient("").take("q", 1, 1); bodies[0] != "a message" {
 			w.Errorf("the queue has %q", bodies)
+		}
+	})
+}
+
+func TestTheStatusHasTheReachOfEveryNodesHistory(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		s := startSiteOfGroups(w, 3, 1)
+		time.Sleep(4 * time.Second)
+		for _, n := range mustGet[api.Status](s.Nodes[0], "/api/status").Nodes {
+			if h := n.History; h == nil || h.Seconds != 24*60*60 || h.Cause != "" {
+				w.Errorf("%s has the history %+v", n.Name, h)
+			}
 		}
 	})
 }
