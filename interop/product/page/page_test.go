@@ -150,6 +150,7 @@ var places = []struct{ name, place, text string }{
 	{"definitions", "access/definitions", "no messages"},
 	{"audit", "access/audit?all=yes", "permission set"},
 	{"cluster", "cluster", "(this node)"},
+	{"node", "cluster/1", "It has the last 1 d"},
 	{"problems", "problems", "understudy users delete guest"},
 	{"nowhere", "constructor", "Page not found"},
 }

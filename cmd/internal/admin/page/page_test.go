@@ -14,7 +14,7 @@ import (
 )
 
 // bytesMax limits the total transferred size of the web UI's files.
-const bytesMax = 125_000
+const bytesMax = 150_000
 
 func get(path, accept string) *httptest.ResponseRecorder {
 	r := httptest.NewRequest("GET", path, nil)

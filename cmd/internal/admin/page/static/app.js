@@ -51,7 +51,7 @@ function Frame({ user, onLogout }) {
   const permissions = useLive("whoami/permissions", rarely);
   const viewer = {
     ...rightsOf(user), readOnly: health.status !== undefined && health.status.role !== "primary",
-    vhosts: vhosts.data?.map((v) => v.name) ?? [], permissions: permissions.data ?? [],
+    vhosts: vhosts.data?.map((v) => v.name) ?? [], permissions: permissions.data ?? [], historySeconds: health.status?.history_seconds,
   };
   function togglePause() {
     setAutoRefresh(paused);

@@ -1,7 +1,7 @@
 // The cluster's nodes, versions and Raft groups, and the details of replication.
 
 import { html } from "./vendor.js";
-import { counted, duration, listed, nodeName, time } from "./format.js";
+import { counted, duration, listed, time } from "./format.js";
 import { send } from "./http.js";
 import { useLive } from "./live.js";
 import { useViewer } from "./viewer.js";
@@ -11,6 +11,9 @@ import { Action, Field, text } from "./actions.js";
 import { NodeState, Quorum, Replication, shortName, Verdict } from "./status.js";
 import { Failover, PromotionReport } from "./failover.js";
 import { groupList, Groups, Moves } from "./placement.js";
+import { Backups } from "./backups.js";
+import { Reach } from "./kept.js";
+import { NodeLink } from "./node.js";
 
 /** @typedef {import("./status.js").Health} Health */
 
@@ -34,12 +37,13 @@ export function Cluster({ health }) {
       <${Replication} status=${health.status} />
       ${link.data && html`<${role === "standby" ? StandbyDetails : PrimaryDetails} link=${link.data} status=${health.status} />`}
     </${Section}>
+    <${Backups} />
     <${Groups} groups=${groups} nodes=${health.status?.nodes} />`;
 }
 
 const Rename = () => html`
   <${Action} title="Rename cluster" run=${(/** @type {FormData} */ form) => send("PUT", "cluster-name", { name: text(form, "name") })} notice="Cluster renamed.">
-    <${Field} title="Name" name="name" note="The header shows it. A standby has the name of its primary." />
+    <${Field} title="Name" name="name" note="The header shows it. A standby has the name of its primary; the setting site-name tells the sites apart." />
   </${Action}>`;
 
 /** @param {{ health: Health }} p */
@@ -51,13 +55,14 @@ function Members({ health }) {
   const member = (/** @type {api.NodeStatus} */ n) => cluster?.members.find((m) => m.id === n.id);
   /** @type {import("./table.js").Column<api.NodeStatus>[]} */
   const columns = [
-    { title: "Node", cell: (n) => html`${nodeName(n.name)} ${n.id === cluster?.node && html`<span class="quiet">(this node)</span>`}<small>${member(n)?.address}</small>${n.zone && html`<small>zone ${n.zone}</small>`}` },
+    { title: "Node", cell: (n) => html`<${NodeLink} node=${n} /> ${n.id === cluster?.node && html`<span class="quiet">(this node)</span>`}<small>${member(n)?.address}</small>${n.zone && html`<small>zone ${n.zone}</small>`}` },
     { title: "State", cell: (n) => html`${n.draining && html`<${Badge} tone="warn">draining</${Badge}> `}<${NodeState} node=${n} />` },
     { title: "Role in group 0", minor: true, cell: (n) => member(n)?.role },
     { title: "Version", long: true, cell: (n) => {
       const reader = upgrade?.readers[cluster?.members.findIndex((m) => m.id === n.id) ?? -1]; // the members come first, in order
       return html`${reader?.version || "–"} ${upgrade && reader && reader.level < upgrade.next && html`<${Badge} tone="warn">outdated</${Badge}>`}`;
     } },
+    { title: "History", cell: (n) => html`<${Reach} of=${n.history} />` },
     { title: "Replica of groups", minor: true, long: true, cell: (n) => groupList(member(n)?.replicas) },
     { title: "Leader of groups", minor: true, long: true, cell: (n) => groupList(member(n)?.leads) },
   ];
@@ -111,16 +116,16 @@ const Retention = ({ hold: h }) => html`
   ${h.state === "lost" ? html`<${Badge} tone="bad">exceeded</${Badge}>` : html`<${Bytes} of=${h.held_bytes} />`}
   <small>${h.state === "lost" ? "A new initial snapshot is needed." : h.left_bytes >= 0 && html`<${Bytes} of=${h.left_bytes} /> available`} ${h.reason}</small>`;
 
-/** @type {import("./table.js").Column<api.LinkHold>[]} */
-const retentionColumns = [
-  { title: "Log retention on this node", cell: (h) => html`<${Name} of=${shortName(h.name)} />` },
+/** @param {api.Status} [status] @returns {import("./table.js").Column<api.LinkHold>[]} */
+const retentionColumns = (status) => [
+  { title: "Log retention on this node", cell: (h) => html`<${Name} of=${status?.replication.find((r) => r.name === h.name)?.site ?? shortName(h.name)} />` },
   { title: "Retained", long: true, cell: (h) => html`<${Retention} hold=${h} />` },
   { title: "Last read", number: true, minor: true, cell: (h) => ago(h.silent_seconds, "never") },
 ];
 
 /** @param {{ link: api.Link, status?: api.Status }} p */
 const PrimaryDetails = ({ link, status }) => html`
-  ${link.holds.length > 0 && html`<${Table} caption="Log retention for standbys and backups" rows=${link.holds} id=${["name"]} columns=${retentionColumns} />`}
+  ${link.holds.length > 0 && html`<${Table} caption="Log retention for standbys and backups" rows=${link.holds} id=${["name"]} columns=${retentionColumns(status)} />`}
   ${status?.role === "primary" && html`<p class="quiet">${status.replication.length > 0
     ? html`To switch over, open this page on the standby, or run <code>understudy standby switchover</code> there.`
     : html`A standby at another site protects against the loss of this whole cluster. <code>understudy standby invite</code> sets one up.`}</p>`}`;

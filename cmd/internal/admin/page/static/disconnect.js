@@ -5,6 +5,7 @@ import { apiPath, send } from "./http.js";
 import { useViewer } from "./viewer.js";
 import { Name } from "./components.js";
 import { Action, Field, text } from "./actions.js";
+import { KeptInHistory } from "./kept.js";
 
 /** Encodes text for an HTTP header, which fetch takes as one character per byte.
  * @param {string} value */
@@ -19,6 +20,7 @@ export function CloseConnection({ connection, client, user, label, onDone }) {
     <${Action} title="Close connection" label=${label} danger run=${close} onDone=${onDone} notice="Connection closed.">
       <p>This disconnects <${Name} of=${client} />. Its unacked messages are requeued, and its exclusive queues are deleted with their messages.
         ${" "}If the client has a named session, both are kept until the session ends.</p>
+      <${KeptInHistory} />
       <${Field} title="Reason" name="reason" optional note="Optional. The client receives it with the error 320 (CONNECTION_FORCED)." />
     </${Action}>`;
 }
@@ -31,5 +33,6 @@ export function CloseSession({ vhost, id, user, label, onDone }) {
     <${Action} title="Close session" label=${label} danger run=${close} onDone=${onDone} notice="Session closed.">
       <p>This ends the session <${Name} of=${id} /> and disconnects its client, which cannot resume it. Its unacked messages are requeued,
         ${" "}its exclusive queues are deleted with their messages, and publishes that the client repeats are no longer detected as duplicates.</p>
+      <${KeptInHistory} />
     </${Action}>`;
 }

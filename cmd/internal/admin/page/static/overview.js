@@ -1,7 +1,7 @@
 // The first page: the verdict, the totals, the nodes and replication.
 
 import { html, useMemo, useState } from "./vendor.js";
-import { count, counted, duration, nodeName, rateOf } from "./format.js";
+import { count, counted, duration, rateOf } from "./format.js";
 import { now } from "./http.js";
 import { useLive } from "./live.js";
 import { href } from "./router.js";
@@ -12,6 +12,7 @@ import { MessageCharts } from "./chart.js";
 import { fromHistory, fromSamples, incrementalHistory, lastTenMinutes } from "./samples.js";
 import { QuickStart } from "./quickstart.js";
 import { NodeState, Quorum, Replication, Verdict } from "./status.js";
+import { NodeLink } from "./node.js";
 
 /** @typedef {{ health: import("./status.js").Health }} Props */
 
@@ -92,7 +93,7 @@ function Nodes({ health }) {
   };
   /** @type {import("./table.js").Column<api.NodeStatus>[]} */
   const columns = [
-    { title: "Node", slim: true, cell: (n) => nodeName(n.name) },
+    { title: "Node", slim: true, cell: (n) => html`<${NodeLink} node=${n} />` },
     { title: "State", cell: (n) => html`<${NodeState} node=${n} />` },
     { title: "Uptime", number: true, minor: true, cell: ifRunning((n) => duration(n.uptime / 1000)) },
     { title: "Memory", number: true, cell: ifRunning((n) => html`<${Resource} bytes=${n.mem_used} limit=${n.mem_limit} word="limit" alarm=${n.mem_alarm} />`) },

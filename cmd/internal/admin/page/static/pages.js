@@ -18,6 +18,7 @@ import { Vhosts } from "./vhosts.js";
 import { Definitions } from "./definitions.js";
 import { Audit } from "./audit.js";
 import { Cluster } from "./cluster.js";
+import { Node } from "./node.js";
 import { Problems } from "./problems.js";
 
 /** @typedef {object} Page
@@ -48,7 +49,7 @@ export const groups = [
     page("users", "Users", Users), page("permissions", "Permissions", Permissions), page("topic-permissions", "Topic permissions", Permissions),
     page("vhosts", "Vhosts", Vhosts), page("definitions", "Definitions", Definitions), page("audit", "Audit log", Audit),
   ] },
-  { title: "Cluster", needs: "monitor", pages: [page("cluster", "Cluster", Cluster)] },
+  { title: "Cluster", needs: "monitor", pages: [page("cluster", "Cluster", Cluster, Node)] },
   { title: "Problems", needs: "monitor", pages: [page("problems", "Problems", Problems)] },
 ];
 

@@ -12,6 +12,9 @@ import { requireUser, UserField } from "./users.js";
 /** @param {string} word */
 const capitalized = (word) => word[0].toUpperCase() + word.slice(1);
 
+/** @param {string} text */
+const pattern = (text) => html`<code><${Name} of=${text} none="none" /></code>`;
+
 /** Shows the permissions or the topic permissions, as the route says.
  * @param {{ route: import("./router.js").Route }} p */
 export function Permissions({ route }) {
@@ -31,10 +34,12 @@ export function Permissions({ route }) {
   const subject = (/** @type {Row} */ p) => html`<${Name} of=${p.user} /> in vhost <${Name} of=${p.vhost} />${topic && html`, exchange <${Name} of=${p.exchange} none="(default)" />`}`;
   /** @type {(import("./table.js").Column<Row> | false)[]} */
   const columns = [
-    { title: "User", cell: (p) => html`<${Name} of=${p.user} />` },
+    { title: "User", cell: (p) => html`
+      <${Name} of=${p.user} />
+      <ul class="pairs narrow">${operations.map((op) => html`<li key=${op}><span class="quiet">${op}:</span> ${pattern(p[op])}</li>`)}</ul>` },
     { title: "Vhost", long: true, cell: (p) => html`<${Name} of=${p.vhost} />` },
     topic && { title: "Exchange", long: true, cell: (p) => html`<${Name} of=${p.exchange} none="(default)" />` },
-    ...operations.map((op) => ({ title: capitalized(op), long: true, minor: true, cell: (/** @type {Row} */ p) => html`<code><${Name} of=${p[op]} none="none" /></code>` })),
+    ...operations.map((op) => ({ title: capitalized(op), long: true, minor: true, cell: (/** @type {Row} */ p) => pattern(p[op]) })),
     { title: "", cell: (p) => html`
       <span class="actions">
         <${Action} title=${`Edit ${noun}`} label="Edit" submitLabel="Save" run=${save(p)} notice="Permissions saved."><p>${subject(p)}</p>${patternFields(p)}</${Action}>

@@ -17,6 +17,7 @@ import { ReadyMessages } from "./messages.js";
 import { QueueHistory } from "./find.js";
 import { Bindings } from "./bindings.js";
 import { Publish } from "./publish.js";
+import { KeptInHistory } from "./kept.js";
 
 /** @param {{ route: import("./router.js").Route }} p */
 export function Queue({ route }) {
@@ -66,11 +67,13 @@ function QueueActions({ queue: q, path }) {
         </${Action}>`)}
       ${removable && ready > 0 && html`
         <${Action} title="Purge queue" label="Purge" danger run=${() => send("DELETE", path + "/contents")} notice="Queue purged.">
-          <p>This permanently deletes ${counted(ready, "ready message")} from ${name}. Unacked messages stay.</p>
+          <p>This deletes ${counted(ready, "ready message")} from ${name}. Unacked messages stay.</p>
+          <${KeptInHistory} />
         </${Action}>`}
       ${configure && html`
         <${Action} title="Delete queue" label="Delete" danger run=${() => send("DELETE", path)} onDone=${() => navigate(["queues"])} notice="Queue deleted.">
-          <p>This permanently deletes ${name} with ${counted(q.messages, "message")} and all its bindings${q.consumers > 0 && `, and cancels ${counted(q.consumers, "consumer")}`}.</p>
+          <p>This deletes ${name} with ${counted(q.messages, "message")} and all its bindings${q.consumers > 0 && `, and cancels ${counted(q.consumers, "consumer")}`}.</p>
+          ${stream ? html`<p class="quiet">The message history keeps only those of a stream's messages that were published recently.</p>` : html`<${KeptInHistory} />`}
         </${Action}>`}
     </div>`;
 }

@@ -9,6 +9,7 @@ import { useViewer } from "./viewer.js";
 import { Bytes, LoadError, Name, Pairs, Status } from "./components.js";
 import { Table } from "./table.js";
 import { Action, Field, messageOf, requireTypedName, text, VhostField } from "./actions.js";
+import { KeptInHistory } from "./kept.js";
 
 const pageSize = 50, payloadBytesMax = 20_000, topicShownMax = 300;
 
@@ -99,7 +100,8 @@ const columnsOf = (scope, list) => [
   { title: "Size", number: true, slim: true, cell: (m) => html`<${Bytes} of=${m.payload_bytes} />` },
   { title: "", slim: true, cell: (m) => html`
     <${Action} title="Delete retained message" label="Delete" danger notice="Retained message deleted." run=${() => send("DELETE", pathOf(scope, { topic: m.topic }))}>
-      <p>This permanently deletes the retained message of <${Topic} of=${m.topic} />. Subscribers receive no notification.</p>
+      <p>This deletes the retained message of <${Topic} of=${m.topic} />. Subscribers receive no notification.</p>
+      <${KeptInHistory} />
     </${Action}>` },
 ];
 
@@ -157,9 +159,10 @@ function DryRun({ scope, filter }) {
   if (!plan || plan.next) return html`<p role="status">Counting the messages: ${count(plan?.messages ?? 0)} so far …</p>`;
   return html`
     <p role="status">
-      This permanently deletes ${counted(plan.messages, "retained message")} in vhost <${Name} of=${scope.vhost} />${filter && html` with the filter <${Topic} of=${filter} />`}.
+      This deletes ${counted(plan.messages, "retained message")} in vhost <${Name} of=${scope.vhost} />${filter && html` with the filter <${Topic} of=${filter} />`}.
       ${" "}Subscribers receive no notification. <${Forbidden} of=${plan} />
-    </p>`;
+    </p>
+    <${KeptInHistory} />`;
 }
 
 /** @param {{ of: api.RetainedDeletion }} p */

@@ -11,6 +11,7 @@ import { Action, Field, Select, text, VhostField } from "./actions.js";
 import { SettingsField, settingsOf } from "./settings.js";
 import { shovelOptions } from "./keys.js";
 import { BridgeState, URIs, urisOf, uriText } from "./bridges.js";
+import { KeptInHistory } from "./kept.js";
 
 /** @typedef {"src" | "dest"} End */
 /** @typedef {Record<string, any>} Definition the value of a shovel's parameter */
@@ -65,6 +66,7 @@ function ShovelActions({ shovel: s, definition }) {
       <${Action} title="Delete shovel" label="Delete" danger run=${() => send("DELETE", path)} notice="Shovel deleted.">
         <p>This stops <${Name} of=${s.name} /> and deletes its definition. Messages in a source queue stay there.
           ${" "}Messages that it has collected from a source exchange, and its position in a stream, are lost.</p>
+        <${KeptInHistory} />
       </${Action}>
     </span>`;
 }

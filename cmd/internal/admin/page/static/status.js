@@ -43,6 +43,7 @@ export function useHealth() {
  * @param {{ health: Health }} p */
 export const HeaderStatus = ({ health: { status, verdict } }) => html`
   ${status && html`<span class=${"role " + status.role}>${status.role}</span>`}
+  ${status?.site && html`<span class="site"><span class="unseen">Site </span><${Name} of=${status.site} /></span>`}
   <span class="verdict"><${Badge} tone=${tones[verdict]}>${verdict === "ok" ? "healthy" : verdict}</${Badge}></span>`;
 
 /** Writes node names as elsewhere in the UI, and sets off a trailing command.
@@ -99,7 +100,8 @@ export const shortName = (name) => name.replace(/\b([0-9a-f]{8})-[0-9a-f-]{27}\b
 export function Replication({ status }) {
   /** @type {import("./table.js").Column<api.Replication>[]} */
   const columns = [
-    { title: status?.role === "standby" ? "Primary" : "Standby", cell: (r) => html`<${Name} of=${shortName(r.name)} none="not known yet" />` },
+    { title: status?.role === "standby" ? "Primary" : "Standby", cell: (r) => html`
+      <${Name} of=${r.site ?? shortName(r.name)} none="not known yet" />${r.site && html`<small>${shortName(r.name)}</small>`}` },
     { title: "State", cell: (r) => html`<${Badge} tone=${tones[r.state]}>${r.state}</${Badge}>` },
     { title: "Replication lag", number: true, cell: (r) => (r.lag_seconds === null ? "unknown"
       : html`${duration(r.lag_seconds)}<small>${counted(r.lag_entries, "entry", "entries")}</small>`) },
@@ -113,14 +115,14 @@ export function Replication({ status }) {
 /** Says first whether losing this site would lose anything, then draws both sites and the witness.
  * @param {{ status: api.Status, failover: api.Failover }} p */
 function AutomaticFailover({ status, failover: f }) {
-  const other = status.replication?.[0]?.state ?? "unknown";
+  const other = status.replication?.[0]?.state ?? "unknown", site = status.replication?.[0]?.site;
   const witnessTone = f.witness.state === "ok" ? "good" : "bad";
   return html`
     <${Status} tone=${f.protected ? "good" : "warn"} label="Automatic failover">${f.summary}</${Status}>
     <ul class="sites" aria-label="Sites and witness">
       <li><strong>Witness</strong> <${Badge} tone=${witnessTone}>${f.witness.state}</${Badge}>
         <small><${Name} of=${f.witness.url} none="" /></small></li>
-      <li><strong>This site</strong> ${status.role}</li>
-      <li><strong>Other site</strong> <${Badge} tone=${tones[other]}>${other}</${Badge}></li>
+      <li><strong>${status.site ? `This site: ${status.site}` : "This site"}</strong> ${status.role}</li>
+      <li><strong>${site ? `Other site: ${site}` : "Other site"}</strong> <${Badge} tone=${tones[other]}>${other}</${Badge}></li>
     </ul>`;
 }

@@ -7,6 +7,7 @@ import { useViewer } from "./viewer.js";
 import { Name } from "./components.js";
 import { List } from "./list.js";
 import { Action, Checkbox, Field, text } from "./actions.js";
+import { KeptInHistory } from "./kept.js";
 
 const tagNotes = new Map([
   ["management", "uses the web UI for its own vhosts"], ["policymaker", "also changes their policies, shovels and federation"],
@@ -46,7 +47,9 @@ export function Users({ route }) {
         </${Action}>
         ${u.name !== viewer.name && html`
           <${Action} title="Delete user" label="Delete" danger run=${() => send("DELETE", apiPath("users", u.name))} notice="User deleted.">
-            <p>This deletes the user <${Name} of=${u.name} /> with its permissions, and closes its connections.</p>
+            <p>This deletes the user <${Name} of=${u.name} /> with its permissions, and closes its connections.
+              ${" "}Its named sessions end, and the messages in their exclusive queues and MQTT subscriptions are deleted.</p>
+            <${KeptInHistory} />
           </${Action}>`}
       </span>` },
   ];

@@ -8,6 +8,7 @@ import { Name } from "./components.js";
 import { List } from "./list.js";
 import { Action, Field, requireTypedName, Select, text } from "./actions.js";
 import { Durability } from "./placement.js";
+import { KeptInHistory } from "./kept.js";
 
 /** @type {import("./actions.js").Submit} */
 async function addVhost(form) {
@@ -33,7 +34,8 @@ const columns = [
   { title: "Messages", number: true, cell: (v) => count(v.messages) },
   { title: "", cell: (v) => (v.protected_from_deletion ? html`<span class="quiet">protected</span>` : html`
     <${Action} title="Delete vhost" label="Delete" danger run=${deleteVhost(v.name)} notice="Vhost deleted.">
-      <p>This permanently deletes <${Name} of=${v.name} /> with all its queues, exchanges and policies and ${counted(v.messages + v.retained_messages, "message")}, and closes its connections.</p>
+      <p>This deletes <${Name} of=${v.name} /> with all its queues, exchanges and policies and ${counted(v.messages + v.retained_messages, "message")}, and closes its connections.</p>
+      <${KeptInHistory} searchable=${false} />
       <${Field} title="Type the vhost's name to confirm" name="confirm" />
     </${Action}>`) },
 ];

@@ -8,6 +8,7 @@ import { createContext, useContext } from "./vendor.js";
  * @property {boolean} monitor may see the whole cluster
  * @property {boolean} policymaker may change policies, shovels and federation
  * @property {boolean} readOnly the cluster accepts no changes, for example on a standby
+ * @property {number} [historySeconds] how long the message history keeps removed messages
  * @property {string[]} vhosts that the user can see
  * @property {api.Permission[]} permissions the user's own */
 
