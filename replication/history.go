@@ -124,7 +124,8 @@ func (h *history) load() error {
 	}
 	h.States = slices.DeleteFunc(h.States, func(s savedState) bool { return !slices.Contains(names, s.name()) })
 	for _, name := range names {
-		if name != historyFile && name != HistoryIndexDir && !slices.ContainsFunc(h.States, func(s savedState) bool { return s.name() == name }) {
+		isState := slices.ContainsFunc(h.States, func(s savedState) bool { return s.name() == name })
+		if name != historyFile && name != HistoryIndexDir && !isState {
 			err = errors.Join(err, h.n.opts.FS.RemoveAll(h.path(name)))
 		}
 	}

@@ -127,11 +127,11 @@ func densest(states []savedState) (at int) {
 		return b.Made.Sub(a.Made).Abs().Seconds(), math.Abs(float64(b.Written) - float64(a.Written))
 	}
 	allSeconds, allBytes := gap(states[0], states[len(states)-1])
-	least := math.Inf(1)
+	shareMin := math.Inf(1)
 	for i := 1; i < len(states)-1; i++ {
 		seconds, bytes := gap(states[i-1], states[i+1])
-		if share := seconds/(allSeconds+1) + bytes/(allBytes+1); share < least {
-			least = share
+		if share := seconds/(allSeconds+1) + bytes/(allBytes+1); share < shareMin {
+			shareMin = share
 			at = i
 		}
 	}

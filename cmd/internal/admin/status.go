@@ -28,7 +28,8 @@ func (h *Handler) status(w http.ResponseWriter, r *http.Request) {
 	s := h.o.Health.Status(r.Context())
 	if !seesAll(r) {
 		s = api.Status{
-			Verdict: s.Verdict, Node: s.Node, Role: s.Role, Ready: s.Ready, Active: s.Active, Site: s.Site, HistorySeconds: s.HistorySeconds,
+			Verdict: s.Verdict, Node: s.Node, Role: s.Role, Ready: s.Ready, Active: s.Active,
+			Site: s.Site, HistorySeconds: s.HistorySeconds,
 		}
 	}
 	answer(w, http.StatusOK, s)

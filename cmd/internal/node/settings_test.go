@@ -98,6 +98,10 @@ func TestEveryReloadableSettingTakesEffect(t *testing.T) {
 		"mqtt-retained-per-user-max":       {"6", func() bool { return quotas().Retained == 6 }},
 		"mqtt-retained-bytes-per-user-max": {"7KiB", func() bool { return quotas().RetainedBytes == 7<<10 }},
 
+		"site-name":     {"london", func() bool { return shows("/api/status", `"site":"london"`) }},
+		"history-hours": {"2", func() bool { return shows("/api/status", `"window_seconds":7200`) }},
+		"history-bytes": {"7MiB", func() bool { return shows("/api/status", `"limit_bytes":7340032`) }},
+
 		"quorum-delivery-limit":  {"-1", func() bool { return rules() == entry.QuorumRules{HasLimit: true, Limit: -1} }},
 		"quorum-nack-counts":     {"true", func() bool { return rules() == entry.QuorumRules{NackCounts: true} }},
 		"quorum-requeue-to-back": {"true", func() bool { return rules() == entry.QuorumRules{RequeueToBack: true} }},

@@ -3,7 +3,6 @@
 package page
 
 import (
-	"net/http"
 	"strconv"
 	"testing"
 
@@ -15,7 +14,7 @@ import (
 // put makes a change through the web UI's own login.
 func (b *tab) put(path, body string) {
 	b.t.Helper()
-	call := `import("./static/http.js").then((m) => m.send("` + http.MethodPut + `", ` + strconv.Quote(path) + `, ` + body + `)).then(() => true)`
+	call := `import("./static/http.js").then((m) => m.send("PUT", ` + strconv.Quote(path) + `, ` + body + `)).then(() => true)`
 	ask(b, chromedp.Evaluate[bool](call, chromedp.EvalAwaitPromise))
 }
 

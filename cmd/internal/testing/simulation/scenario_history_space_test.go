@@ -107,9 +107,9 @@ func TestABacklogBlocksPublishersNoEarlierWithTheHistory(t *testing.T) {
 func TestTheHistoryGivesItsSpaceToOtherFilesAndFollowsAReload(t *testing.T) {
 	Run(t, 1, func(w *World) {
 		n, c := startOnSmallDisk(w, "a", replication.HistorySpareDisk)
-		awaitUsed := func(when string, most uint64) {
+		awaitUsed := func(when string, limit uint64) {
 			w.Await(when+" the history shrinks", func() error {
-				if used := n.diskUsage().UsedBytes; used > most {
+				if used := n.diskUsage().UsedBytes; used > limit {
 					return fmt.Errorf("the disk has %d bytes", used)
 				}
 				return nil
@@ -135,8 +135,10 @@ func TestTheHistoryGivesItsSpaceToOtherFilesAndFollowsAReload(t *testing.T) {
 		w.Must("reload", reload(n))
 		awaitUsed("after a reload", 6<<20)
 		n.awaitText("/api/status", `"cause":"history-bytes"`)
-		if m := n.samples(); m["understudy_history_limit_bytes"] != 1<<20 || m["understudy_history_reach_seconds"] > 60 {
-			w.Errorf("the history reaches back %v s in %v bytes", m["understudy_history_reach_seconds"], m["understudy_history_limit_bytes"])
+		samples := n.samples()
+		limit, reach := samples["understudy_history_limit_bytes"], samples["understudy_history_reach_seconds"]
+		if limit != 1<<20 || reach > 60 {
+			w.Errorf("the history reaches back %v s in %v bytes", reach, limit)
 		}
 
 		smaller.HistoryHours = 0
