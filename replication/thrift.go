@@ -118,20 +118,20 @@ func (g *Group) inQuorum(id uint64, now time.Duration) bool {
 	if g.members.joint() {
 		return true
 	}
-	lacking := len(voters) / 2
+	missing := len(voters) / 2
 	for _, waiting := range [...]bool{true, false} {
 		for _, voter := range voters {
 			f := g.lead.thrift.followers[voter]
-			if lacking == 0 || f == nil || !f.isQuick(now) || (now < f.waitsUntil) != waiting {
+			if missing == 0 || f == nil || !f.isQuick(now) || (now < f.waitsUntil) != waiting {
 				continue
 			}
 			if voter == id {
 				return true
 			}
-			lacking--
+			missing--
 		}
 	}
-	return lacking > 0
+	return missing > 0
 }
 
 // continues reports whether an append begins where an earlier one ends.
