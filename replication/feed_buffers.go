@@ -147,7 +147,8 @@ func (s *feedBuffers) serve(node uint64, q feedRequest) {
 	if b.subscribed = q.subscribe; b.subscribed {
 		s.push(node, b, true)
 	}
-	b.trim(q.cursor)
+	applied, _ := s.machine.Applied()
+	b.trim(min(q.cursor, applied)) // the node may have seen entries that the group has lost, and whose indexes it reuses
 }
 
 // round sends the new effects to the nodes that have requested them, and forgets nodes that are no

@@ -45,3 +45,23 @@ func TestAnIdleFeedAdvancesWhenTheVotersChange(t *testing.T) {
 		t.Errorf("the feed has reached entry %d, but the voters changed at entry 20", reached)
 	}
 }
+
+func TestAnAcknowledgementOfLostEntriesDoesNotEndALaterFeed(t *testing.T) {
+	m := &idleMachine{applied: 10}
+	var frames []*feedFrame
+	s := feedBuffers{machine: m, feeder: idleFeeder{}, voters: []uint64{1}, nodes: map[uint64]*feedBuffer{}}
+	s.send = func(to uint64, payload []byte, _ [][]byte) bool {
+		f, err := decodeFeedFrame(&reader{b: payload[1:]}, to)
+		if err != nil {
+			t.Fatal(err)
+		}
+		frames = append(frames, f)
+		return true
+	}
+	s.serve(2, feedRequest{cursor: 50, subscribe: true})
+	m.applied++
+	s.serve(2, feedRequest{cursor: m.applied, subscribe: true, restart: true})
+	if len(frames) != 1 || frames[0].lost {
+		t.Errorf("the node gets %d frames, or is told that its effects are lost", len(frames))
+	}
+}
