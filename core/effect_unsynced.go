@@ -11,18 +11,15 @@ import (
 // EffectSynced answers an entry.SyncPoint of node Node: all earlier entries are synced on a majority.
 const EffectSynced EffectKind = 130
 
-// beginEntry notes whether the entry that begins is relaxed.
-func (m *Machine) beginEntry(relaxed bool) {
-	m.relaxed = relaxed && m.has(feature.SyncPoints)
-	m.overdrawn = m.header.Overdrawn
-	if m.header.Overdrawn && !relaxed && m.fence != &m.muted {
+func (m *Machine) applySyncPoint() {
+	if m.relaxed || !m.has(feature.SyncPoints) {
+		return
+	}
+	if m.header.Overdrawn && !m.fence.Fenced {
 		m.header.Overdrawn = false
 		m.touch(&m.header)
 	}
-}
-
-func (m *Machine) applySyncPoint() {
-	if !m.relaxed && m.has(feature.SyncPoints) && m.fx.collects(m.batch.Node) {
+	if m.fx.collects(m.batch.Node) {
 		m.fx.List = append(m.fx.List, Effect{Kind: EffectSynced, Node: m.batch.Node})
 	}
 }

@@ -375,7 +375,6 @@ var derived = map[string]string{
 	"Machine.link":                 "local facts",
 	"current.fence":                "of the entry at hand",
 	"current.relaxed":              "of the entry at hand",
-	"current.overdrawn":            "of the entry at hand",
 	"current.replaying":            "of the entry at hand",
 	"current.muted":                "the same everywhere",
 	"current.nowhere":              "of the entry at hand",

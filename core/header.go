@@ -18,7 +18,7 @@ type headerRow struct {
 
 	Quotas entry.Quotas // a zero field selects its default
 
-	Overdrawn bool // a queue has renewed its reserve since the last synced entry; see node_reserve.go
+	Overdrawn bool // a relaxed entry has renewed a reserve since the last sync point; see node_reserve.go
 
 	Rules entry.QuorumRules
 }

@@ -333,9 +333,6 @@ func (m *Machine) applyLinkAttach(x *entry.LinkAttach) {
 	l.SourceGeneration = x.Generation
 	l.Position = x.Position
 	l.Rewound = x.Rewound
-	if m.overdrawn { // this entry began as a primary's, but must leave the replicated state as the source has it
-		m.header.Overdrawn = true
-	}
 	m.fence = &m.muted
 	m.linked(x.Kind(), "")
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/understudy-mq/understudy/core/internal/ledger"
 	"github.com/understudy-mq/understudy/core/internal/ready"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // Machine is the state of one Raft group's vhosts. Its objects have their replicated fields in a
@@ -128,7 +129,6 @@ type current struct {
 	fence     *Fence     // of the cluster that wrote the entry
 	replaying bool       // the entry was replicated from a primary
 	relaxed   bool       // the entry may be applied before it is synced, and feature.SyncPoints applies
-	overdrawn bool       // header.Overdrawn before the entry
 	muted     Fence      // the fence for a standby's own entries, which must not change replicated state
 	nowhere   Effects    // discards the effects of replayed entries
 	replayed  *Effects   // receives the trace steps of a replayed entry
@@ -263,7 +263,7 @@ func (m *Machine) run(index uint64, data []byte, r entry.Reader, fx *Effects) (e
 		m.header.Stamp = r.Stamp
 		m.touch(&m.header)
 	}
-	m.beginEntry(r.Relaxed())
+	m.relaxed = r.Relaxed() && m.has(feature.SyncPoints)
 	m.wary = len(m.behind) > 0 || m.overShare(m.busy)
 	m.letters = letterWork{}
 	for b, ok := r.Next(); ok; b, ok = r.Next() {

@@ -8,7 +8,7 @@ import (
 // After a loss of power, the surviving state must tell which messages the lost entries can have
 // delivered. Each queue therefore has a reserve: the number of messages that may still leave it.
 // A queue whose reserve is used up gets a new one. If that happens in a relaxed entry, the group is
-// overdrawn, and its deliveries are Effect.Unsynced until the next synced entry.
+// overdrawn, and its deliveries are Effect.Unsynced until the next entry.SyncPoint.
 
 const (
 	reserveMin = 32

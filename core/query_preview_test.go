@@ -47,7 +47,6 @@ func (x *storm) checkPreview(s core.SessionInfo, cmd entry.Command) bool {
 	if !p.OK {
 		return false
 	}
-	d.Control() // the first synced entry after relaxed ones can change the group's header
 	before := core.FingerprintWithout(d.Machine, s.Node)
 	effects := x.alike(d.Batch(s.Node, cmd))
 	if core.FingerprintWithout(d.Machine, s.Node) != before {

@@ -141,6 +141,7 @@ func (x *storm) leader() {
 
 // relax changes the durability class, or reports a loss and registers the nodes again.
 func (x *storm) relax() {
+	x.entry(1, &entry.SyncPoint{})
 	if !x.coin(4) {
 		x.control(&entry.Relax{On: !x.coin(3)})
 		return

@@ -43,6 +43,7 @@ var unguarded = map[string]string{
 	"session.attached":                    "it only submits a command that is encoded already",
 	"session.leave":                       "it only submits a command that is encoded already",
 	"session.expel":                       "it only submits a command that is encoded already",
+	"session.requestSync":                 "it only submits a command that is encoded already",
 	"amqp/internal/mqtt.arm":              "the timer only compares two durations and submits a fixed command",
 	"replication.env":                     "the timers only wake a group",
 }
