@@ -11,8 +11,7 @@ import (
 // cookie makes the Erlang cookie the secret of the peer port. A node that has peer-tls-cert or
 // ignores erlang.cookie does without, as released versions do.
 func (t *translator) cookie() {
-	ignore := strings.FieldsFunc(t.Own["rabbitmq-ignore"], func(r rune) bool { return strings.ContainsRune(", \t\n", r) })
-	if t.hasSecret() || t.Own["peer-tls-cert"] != "" || slices.ContainsFunc(ignore, Finding{Key: rabbitfile.Cookie}.Matches) {
+	if t.hasSecret() || t.Own["peer-tls-cert"] != "" || t.ignoresCookie() {
 		return
 	}
 	e := t.get("RABBITMQ_ERLANG_COOKIE", "RABBITMQ_ERL_COOKIE", rabbitfile.SetCookie, rabbitfile.Cookie)
@@ -20,6 +19,11 @@ func (t *translator) cookie() {
 		t.set("peer-secret", e.Value, e)
 		t.ImpliedSecret = !t.owns("peer-secret-optional")
 	}
+}
+
+func (t *translator) ignoresCookie() bool {
+	ignore := strings.FieldsFunc(t.Own["rabbitmq-ignore"], func(r rune) bool { return strings.ContainsRune(", \t\n", r) })
+	return slices.ContainsFunc(ignore, Finding{Key: rabbitfile.Cookie}.Matches)
 }
 
 // hasSecret reports whether the node has a secret for its peers.

@@ -16,9 +16,12 @@ const (
 
 // peerTLS translates TLS between the nodes. A node presents its server certificate in both
 // directions. If RabbitMQ verifies no certificate, TLS only encrypts, which the cookie does here.
+//
+// It leaves out the configurations with which released versions form a cluster without TLS, because
+// an upgraded node must still reach its peers.
 func (t *translator) peerTLS() {
 	protocol := t.entries[rabbitfile.DistributionProtocol]
-	if !strings.HasSuffix(protocol.Value, "_tls") || t.owns("peer-tls-cert") {
+	if !strings.HasSuffix(protocol.Value, "_tls") || t.owns("peer-tls-cert", "cluster", "join") || t.ignoresCookie() {
 		return
 	}
 	t.used[protocol.Key] = true
