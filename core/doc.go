@@ -45,6 +45,7 @@
 //	publish      the path of a published message
 //	pull         moving messages between the fragments of a vhost
 //	relocate     moving a vhost to other groups
+//	repair       an operator's commands for single messages
 //	restore      restoring one vhost from a backup
 //	query        read-only queries and listings
 //	queue        queues, priorities, expiry, purges and moves

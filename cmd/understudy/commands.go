@@ -29,6 +29,7 @@ func helpSections() []helpSection {
 			getCommand(),
 			consumeCommand(),
 			retainedCommand(),
+			delayedCommand(),
 			benchCommand(),
 		}},
 		{"Queues and routing", []*cobra.Command{

@@ -23,7 +23,8 @@ import (
 )
 
 func messagesCommand() *cobra.Command {
-	return group("messages", "Find out where a message went, and publish lost ones again", findCommand())
+	return group("messages", "Find out where a message went, publish lost ones again, and remove or move single ones",
+		findCommand(), removeChosenMessages(), moveChosenMessages())
 }
 
 // finder has the flags of "messages find".

@@ -59,6 +59,9 @@ func printTimeline(out io.Writer, vhost string, m *api.FoundMessage) {
 	}
 	for _, e := range m.Now {
 		line("now", eventText(e))
+		if e.Handle != "" {
+			line("", "to act on this copy: --handle "+e.Handle)
+		}
 	}
 	for _, note := range m.Notes {
 		line("note", note)

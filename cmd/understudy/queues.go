@@ -79,9 +79,9 @@ func peekMessages() *cobra.Command {
 			if err != nil || printed {
 				return err
 			}
-			return tableOf(c.out, []string{"PLACE", "NUMBER", "REDELIVERED", "EXCHANGE", "KEY", "BYTES", "PAYLOAD"},
+			return tableOf(c.out, []string{"PLACE", "NUMBER", "REDELIVERED", "EXCHANGE", "KEY", "BYTES", "HANDLE", "PAYLOAD"},
 				p.Messages, func(m api.PeekedMessage) []any {
-					return []any{m.Place, m.Number, m.Redelivered, m.Exchange, m.RoutingKey, m.PayloadBytes, m.Payload}
+					return []any{m.Place, m.Number, m.Redelivered, m.Exchange, m.RoutingKey, m.PayloadBytes, orDash(m.Handle), m.Payload}
 				})
 		})
 	cmd.Flags().IntVar(&from, "from", 0, "position of the first message")

@@ -123,6 +123,12 @@ var purposes = map[string]string{
 	"/api/health/checks/quorum-queues-without-elected-leaders/all-vhosts/pattern/{pattern}":    "200 while this node is ready, and all Raft groups of every vhost have a leader and respond; the pattern is ignored",
 	"/api/health/checks/quorum-queues-without-elected-leaders/vhost/{vhost}":                   "200 while this node is ready, and all Raft groups of the vhost have a leader and respond",
 	"/api/health/checks/quorum-queues-without-elected-leaders/vhost/{vhost}/pattern/{pattern}": "200 while this node is ready, and all Raft groups of the vhost have a leader and respond; the pattern is ignored",
+
+	"/api/queued-messages/{vhost}/remove":   "removes [chosen messages](repair.md#http-api) from a queue",
+	"/api/queued-messages/{vhost}/move":     "moves [chosen messages](repair.md#http-api) to another queue",
+	"/api/delayed-messages/{vhost}":         "lists [delayed messages](repair.md#http-api)",
+	"/api/delayed-messages/{vhost}/cancel":  "deletes chosen delayed messages",
+	"/api/delayed-messages/{vhost}/release": "ends the delay of chosen messages",
 }
 
 // callers maps a route's refusal of an unprivileged user to the tag that the route requires.

@@ -3,10 +3,13 @@ package admin
 import (
 	"context"
 	"fmt"
+	"maps"
 	"math"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
@@ -15,6 +18,7 @@ import (
 // AMQP clients. It returns the same errors as Objects.
 type Messages interface {
 	Retained
+	Repairs
 	// GetMessages gets up to q.Count messages from the head of a queue and settles them as q.AckMode
 	// says; fewer if they are very big.
 	GetMessages(ctx context.Context, user, vhost, queue string, q api.GetMessages) ([]api.Message, error)
@@ -53,6 +57,11 @@ func (h *Handler) messageRoutes() router {
 		{"GET", "/api/retained-messages/{vhost}", h.listRetained},
 		{"DELETE", "/api/retained-messages/{vhost}", h.deleteRetained},
 		{"GET", "/api/retained-messages/{vhost}/content", h.retainedContent},
+		{"POST", "/api/queued-messages/{vhost}/remove", h.repair(api.RepairRemove)},
+		{"POST", "/api/queued-messages/{vhost}/move", h.repair(api.RepairMove)},
+		{"GET", "/api/delayed-messages/{vhost}", h.listDelayed},
+		{"POST", "/api/delayed-messages/{vhost}/cancel", h.repair(api.RepairCancel)},
+		{"POST", "/api/delayed-messages/{vhost}/release", h.repair(api.RepairRelease)},
 	}
 }
 
@@ -108,6 +117,34 @@ func (h *Handler) deliveries(w http.ResponseWriter, r *http.Request, list func(l
 		}
 	}
 	answer(w, http.StatusOK, rows)
+}
+
+// strictQuery returns a request's vhost and parameters, or writes an error. It refuses
+// parameters that are not among the given ones, because a misspelt filter or dry-run must not delete.
+func (h *Handler) strictQuery(w http.ResponseWriter, r *http.Request, known ...string) (string, url.Values, bool) {
+	vhost, ok := h.inVhost(w, r)
+	if !ok {
+		return "", nil, false
+	}
+	query, err := url.ParseQuery(r.URL.RawQuery)
+	for _, name := range slices.Sorted(maps.Keys(query)) {
+		if !slices.Contains(known, name) || len(query[name]) > 1 {
+			err = fmt.Errorf("the parameter %.100q is unknown or repeated: use %s", name, strings.Join(known, ", "))
+		}
+	}
+	if err != nil {
+		fail(w, http.StatusBadRequest, "bad_request", err.Error())
+	}
+	return vhost, query, err == nil
+}
+
+// unclearDryRun writes 400 and returns true if the parameter dry-run is neither true nor false.
+func unclearDryRun(w http.ResponseWriter, r *http.Request, query url.Values) bool {
+	unclear := query.Has("dry-run") && !asked(r, "dry-run") && query.Get("dry-run") != "false"
+	if unclear {
+		fail(w, http.StatusBadRequest, "bad_request", "dry-run must be true or false")
+	}
+	return unclear
 }
 
 // numbers parses integer query parameters and checks their ranges.

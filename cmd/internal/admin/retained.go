@@ -2,12 +2,8 @@ package admin
 
 import (
 	"context"
-	"fmt"
-	"maps"
 	"net/http"
 	"net/url"
-	"slices"
-	"strings"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
@@ -26,25 +22,6 @@ type Retained interface {
 
 const retainedDefault = 100 // messages in a page
 
-// retainedQuery returns a request's vhost and parameters, or writes an error. It refuses
-// parameters that are not among the given ones, because a misspelt filter or dry-run must not delete.
-func (h *Handler) retainedQuery(w http.ResponseWriter, r *http.Request, known ...string) (string, url.Values, bool) {
-	vhost, ok := h.inVhost(w, r)
-	if !ok {
-		return "", nil, false
-	}
-	query, err := url.ParseQuery(r.URL.RawQuery)
-	for _, name := range slices.Sorted(maps.Keys(query)) {
-		if !slices.Contains(known, name) || len(query[name]) > 1 {
-			err = fmt.Errorf("the parameter %.100q is unknown or repeated: use %s", name, strings.Join(known, ", "))
-		}
-	}
-	if err != nil {
-		fail(w, http.StatusBadRequest, "bad_request", err.Error())
-	}
-	return vhost, query, err == nil
-}
-
 func selectionOf(q url.Values) api.RetainedSelection {
 	return api.RetainedSelection{Topic: q.Get("topic"), Filter: q.Get("filter"), Exchange: q.Get("exchange"), After: q.Get("after")}
 }
@@ -57,7 +34,7 @@ func hidePublisher(r *http.Request, m *api.RetainedMessage) {
 }
 
 func (h *Handler) listRetained(w http.ResponseWriter, r *http.Request) {
-	vhost, query, ok := h.retainedQuery(w, r, "filter", "count", "after", "exchange")
+	vhost, query, ok := h.strictQuery(w, r, "filter", "count", "after", "exchange")
 	q := numbers{query: query}
 	count := q.read("count", retainedDefault, 1, pageSizeMax)
 	if !ok || q.refused(w) {
@@ -75,7 +52,7 @@ func (h *Handler) listRetained(w http.ResponseWriter, r *http.Request) {
 }
 
 func (h *Handler) retainedContent(w http.ResponseWriter, r *http.Request) {
-	vhost, query, ok := h.retainedQuery(w, r, "topic", "truncate", "exchange")
+	vhost, query, ok := h.strictQuery(w, r, "topic", "truncate", "exchange")
 	q := numbers{query: query}
 	truncate := q.read("truncate", truncateMax, 0, truncateMax)
 	if query.Get("topic") == "" {
@@ -94,7 +71,7 @@ func (h *Handler) retainedContent(w http.ResponseWriter, r *http.Request) {
 }
 
 func (h *Handler) deleteRetained(w http.ResponseWriter, r *http.Request) {
-	vhost, query, ok := h.retainedQuery(w, r, "topic", "filter", "all", "dry-run", "after", "exchange")
+	vhost, query, ok := h.strictQuery(w, r, "topic", "filter", "all", "dry-run", "after", "exchange")
 	if !ok {
 		return
 	}
@@ -103,8 +80,7 @@ func (h *Handler) deleteRetained(w http.ResponseWriter, r *http.Request) {
 		fail(w, http.StatusBadRequest, "bad_request", "give one of topic=TOPIC, filter=FILTER and all=true")
 		return
 	}
-	if query.Has("dry-run") && !asked(r, "dry-run") && query.Get("dry-run") != "false" {
-		fail(w, http.StatusBadRequest, "bad_request", "dry-run must be true or false")
+	if unclearDryRun(w, r, query) {
 		return
 	}
 	deleted, err := h.on(r).Messages.DeleteRetained(r.Context(), caller(r).Name, vhost, x, asked(r, "dry-run"))

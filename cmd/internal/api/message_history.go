@@ -71,6 +71,8 @@ type MessageEvent struct {
 	Kind  string `json:"kind"`
 	Queue string `json:"queue,omitempty"`
 	Text  string `json:"text"` // the event and its cause, for people
+	// Handle is set in FoundMessage.Now if a MessageSelection can select this copy of the message.
+	Handle string `json:"handle,omitempty"`
 	// The remaining fields name the client. They are empty if the broker acted.
 	User       string `json:"user,omitempty"`
 	Consumer   string `json:"consumer,omitempty"`

@@ -134,7 +134,8 @@ type Peeked struct {
 // number of messages after it.
 type PeekedMessage struct {
 	Place  int    `json:"place"`
-	Number uint64 `json:"number"` // identifies the message while it is in the queue
+	Number uint64 `json:"number"`           // identifies the message while it is in the queue
+	Handle string `json:"handle,omitempty"` // for a MessageSelection; a stream's messages have none
 	Message
 }
 

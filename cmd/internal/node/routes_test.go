@@ -86,6 +86,10 @@ var changes = [][3]string{
 	{"POST", "/api/queues/VHOST/gone/move?dry-run=true", `{"to":"other"}`},
 	{"POST", "/api/queues/VHOST/gone/move", `{"to":"other"}`},
 	{"POST", "/api/queues/VHOST/gone/move", `{"to":"log"}`},
+	{"POST", "/api/queued-messages/VHOST/remove", `{"queue":"gone","id":"missing"}`},
+	{"POST", "/api/queued-messages/VHOST/move", `{"queue":"gone","to":"other","handles":["m9.0011223344556677"]}`},
+	{"POST", "/api/delayed-messages/VHOST/cancel", `{"id":"missing"}`},
+	{"POST", "/api/delayed-messages/VHOST/release", `{"queue":"gone","all":true}`},
 	{"PUT", "/api/queues/VHOST/gone/pause"},
 	{"PUT", "/api/queues/VHOST/gone/resume"},
 	{"DELETE", "/api/queues/VHOST/gone/contents"},
@@ -246,7 +250,7 @@ func compareRoutes(t *testing.T, with, without *Node, vhost string) {
 
 // needsGroup reports whether a route reads the state of a vhost's group.
 var needsGroup = regexp.MustCompile(`^/api/(queues|exchanges|bindings|consumers|sessions|policies|operator-policies|parameters|vhost-limits|shovels|` +
-	`retained-messages|federation-links|definitions|all-configuration|aliveness-test|` +
+	`retained-messages|delayed-messages|federation-links|definitions|all-configuration|aliveness-test|` +
 	`channels$|vhosts/\{vhost\}/channels|health/checks/(virtual-hosts|quorum-queues))`).MatchString
 
 func TestEveryRouteAnswersAlikeWithAndWithoutAReplica(t *testing.T) {

@@ -146,6 +146,7 @@ func (c *Cluster) peekQueue(r *groups.Replica, x peekRequest) (found peeked, err
 	var about core.QueueInfo
 	var stream, offset uint64
 	var total int
+	var handles core.Handles
 	err = c.view(r, func(m *core.Machine) {
 		if found.Refusal = m.ReportsRefusal(x.Vhost, x.Queue, x.Barred); found.Refusal != "" {
 			return
@@ -153,9 +154,10 @@ func (c *Cluster) peekQueue(r *groups.Replica, x peekRequest) (found peeked, err
 		about, _ = m.Queue(x.Vhost, x.Queue)
 		stream, offset = m.StreamPlace(x.Vhost, x.Queue, x.From)
 		list, total, found.OK = m.Messages(x.Vhost, x.Queue, x.From, x.Count)
+		handles = m.Handles(x.Vhost)
 	})
 	if err != nil || about.Stream == nil {
-		found.Messages.value = c.peekReady(r.ID, list, x.Peek, total)
+		found.Messages.value = c.peekReady(r.ID, list, &x, handles, total)
 		return found, err
 	}
 	if found.Messages.value, err = peekStream(r.State.Read(stream, offset, 0), x.Peek, about.Ready); err != nil {
@@ -165,18 +167,23 @@ func (c *Cluster) peekQueue(r *groups.Replica, x peekRequest) (found peeked, err
 }
 
 // peekReady reads the listed messages from the log. total is the queue's number of ready messages.
-func (c *Cluster) peekReady(group uint64, list []core.MessageInfo, p api.Peek, total int) api.Peeked {
+func (c *Cluster) peekReady(group uint64, list []core.MessageInfo, p *peekRequest, handles core.Handles, total int) api.Peeked {
 	out := api.Peeked{Messages: []api.PeekedMessage{}, Total: total}
 	for i, bytes := 0, 0; i < len(list) && bytes < peekBytesMax; i++ {
 		x := &list[i]
-		row, read, err := c.peek(group, x, min(p.Truncate, peekBytesMax-bytes))
+		record, err := c.groups.Content(group, x.Loc, x.Size)
 		if err != nil {
 			continue // the message was consumed meanwhile
+		}
+		row, read, err := c.peek(group, x, record, min(p.Truncate, peekBytesMax-bytes))
+		if err != nil {
+			continue
 		}
 		bytes += read
 		row.Redelivered = x.Redelivered
 		row.MessageCount = uint32(out.Total - x.Place - 1)
-		out.Messages = append(out.Messages, api.PeekedMessage{Place: x.Place, Number: x.Number, Message: row})
+		handle := handles.Of(p.Queue, x.Number, record)
+		out.Messages = append(out.Messages, api.PeekedMessage{Place: x.Place, Number: x.Number, Handle: handle, Message: row})
 	}
 	return out
 }
@@ -201,13 +208,9 @@ func peekStream(r *streams.Reader, p api.Peek, total int) (api.Peeked, error) {
 	return out, nil
 }
 
-// peek reads a message with up to truncate bytes of its body, and also returns the bytes read from
-// the log.
-func (c *Cluster) peek(group uint64, x *core.MessageInfo, truncate int) (row api.Message, read int, err error) {
-	record, err := c.groups.Content(group, x.Loc, x.Size)
-	if err != nil {
-		return row, 0, err
-	}
+// peek returns the message of a record with up to truncate bytes of its body. It also returns the bytes
+// read from the log, including the record.
+func (c *Cluster) peek(group uint64, x *core.MessageInfo, record []byte, truncate int) (row api.Message, read int, err error) {
 	var parts [][]byte
 	for i := 0; i < len(x.Parts) && read < truncate; i++ {
 		part, err := c.groups.Content(group, x.Parts[i].Loc, x.Parts[i].Size)

@@ -103,6 +103,7 @@ func (c *Cluster) serveQueries() {
 	groupHistory.Serve(c.groups, c.readGroupHistory)
 	peekAt.Serve(c.groups, c.peekQueue)
 	retainedAt.Serve(c.groups, c.readRetained)
+	holdingsAt.Serve(c.groups, c.readHoldings)
 }
 
 // asJSON carries a value with fields of any type between nodes. They arrive as JSON's types.

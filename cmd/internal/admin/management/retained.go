@@ -99,7 +99,7 @@ func (c *Cluster) completeRetained(group uint64, row *retainedRow, x *retainedRe
 	row.QoS = core.QoSOf(&record)
 	if x.Content {
 		stored := core.MessageInfo{Content: core.Content{Loc: row.Loc, Size: row.Size, Parts: row.Parts}}
-		content, _, err := c.peek(group, &stored, x.Truncate)
+		content, _, err := c.peek(group, &stored, b, x.Truncate)
 		row.Content.value = &content
 		return len(b), err
 	}

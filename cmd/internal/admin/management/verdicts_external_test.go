@@ -74,6 +74,7 @@ func TestEveryEntranceGivesExternalUsersTheVerdictsOfLocalOnes(t *testing.T) {
 					"http":     overHTTP(t, n, user+":"+password, user+"http", false),
 					"inspect":  overHTTP(t, n, user+":"+password, user+"http", true),
 					"retained": overRetained(t, n, user+":"+password, user+"http"),
+					"repair":   overRepair(t, n, user+":"+password, user+"http"),
 					"api10":    overAPI10(t, n, user, password, user+"api10"),
 				})
 				lendsNoAuthority(t, n, user+":"+password, user+"http")

@@ -82,6 +82,8 @@ func expressible(entrance string, o operation) bool {
 		return expressibleByShovel(o)
 	case "retained": // listing stands for a binding, and deleting for a publish
 		return expressible("mqtt", o) || (o.name == "secretx" && o.verb == "publish") || (o.source == "secretx" && o.key == "#")
+	case "repair":
+		return o.verb == "get" || o.verb == "purge" || (o.source == "secretx" && o.key == "#")
 	case "mqtt": // one exchange, and no user-id or CC; a filter may be longer than a binding's key
 		return (o.verb == "bind" && o.source == "amq.topic" && len(o.key) <= 255) ||
 			(o.verb == "publish" && o.name == "amq.topic" && o.userID == "" && o.arguments == nil)
@@ -129,6 +131,7 @@ func allEntrances(t *testing.T, n *node.Node, user string, furnish func(vhost st
 		"inspect":     overHTTP(t, n, user+":secret", user+"http", true),
 		"metrics":     overMetrics(t, n),
 		"retained":    overRetained(t, n, user+":secret", user+"http"),
+		"repair":      overRepair(t, n, user+":secret", user+"http"),
 		"api10":       overAPI10(t, n, user, "secret", user+"api10"),
 		"mqtt":        overMQTT(t, n, user, "secret", user+"mqtt"),
 		"shovel":      overShovel(t, n, user, user+"shovel"),

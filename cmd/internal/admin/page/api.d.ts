@@ -954,6 +954,7 @@ declare namespace api {
     kind: string;
     queue?: string;
     text: string;
+    handle?: string;
     user?: string;
     consumer?: string;
     connection?: string;
@@ -1030,6 +1031,7 @@ declare namespace api {
   interface PeekedMessage extends Message {
     place: number;
     number: number;
+    handle?: string;
   }
   interface Delivery {
     number: number;
@@ -1194,6 +1196,49 @@ declare namespace api {
     reason?: string;
     former?: string;
     standby?: string;
+  }
+  type RepairAction = string;
+  interface MessageSelection {
+    queue?: string;
+    exchange?: string;
+    handles?: string[];
+    id?: string;
+    correlation_id?: string;
+    header?: string;
+    routing_key?: string;
+    all?: boolean;
+    to?: string;
+    after?: string;
+  }
+  interface HeldMessage {
+    handle: string;
+    state: string;
+    queue?: string;
+    exchange?: string;
+    due?: number;
+    id: string;
+    correlation_id: string;
+    routing_key: string;
+    bytes: number;
+  }
+  interface DelayedMessage extends HeldMessage {
+    message: Message;
+  }
+  interface DelayedPage {
+    messages: DelayedMessage[];
+    next?: string;
+  }
+  interface RepairedMessage extends HeldMessage {
+    outcome: string;
+    why?: string;
+  }
+  interface Repaired {
+    complete: boolean;
+    dry_run: boolean;
+    done: number;
+    messages: RepairedMessage[];
+    next?: string;
+    error?: string;
   }
   interface RetainedSelection {
     topic?: string;

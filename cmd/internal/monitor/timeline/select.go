@@ -184,7 +184,7 @@ func (p *pass) Observe(x *core.Incident, by core.Actor, text string) {
 	}
 	*list = append(*list, event{Private: x.Private, MessageEvent: api.MessageEvent{
 		Time: p.m.Stamp(), Kind: kindNames[x.Kind], Queue: x.Queue, Text: text,
-		User: by.User, Consumer: by.Consumer, Connection: by.Connection, Session: by.Session,
+		User: by.User, Consumer: by.Consumer, Connection: by.Connection, Session: by.Session, Handle: p.handleOf(x),
 	}})
 }
 

@@ -20,6 +20,7 @@ var Entrances = List{
 	"mqtt":        {"attach in amqp/internal/mqtt"},
 	"history":     nil, // searches of the message history, and republishing
 	"retained":    nil, // the HTTP routes that list and delete retained messages
+	"repair":      nil, // the HTTP routes that act on single messages
 	"metrics":     nil, // the port without a login, which only reads
 	"api10":       {"relay in cmd/internal/node"},
 	"shovel":      {"bridge in cmd/internal/node"}, // federation links use the same connections

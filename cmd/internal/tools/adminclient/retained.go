@@ -32,11 +32,11 @@ func RetainedPath(vhost, route string, x api.RetainedSelection, more ...string) 
 
 // repeat calls step until it is done or fails, and reports the count that it returns while that takes
 // long. It ends on SIGINT or SIGTERM.
-func (c *Client) repeat(verb string, step func(context.Context) (count int, done bool, err error)) error {
+func (c *Client) repeat(verb, noun string, step func(context.Context) (count int, done bool, err error)) error {
 	ctx, stop := console.Interruptible(context.Background())
 	defer stop()
 	var progress atomic.Int64
-	defer c.Status.Start(func() string { return verb + " " + console.Counted(int(progress.Load()), "retained message") })()
+	defer c.Status.Start(func() string { return verb + " " + console.Counted(int(progress.Load()), noun) })()
 	for {
 		count, done, err := step(ctx)
 		if err != nil && ctx.Err() != nil {
@@ -61,7 +61,7 @@ func (c *Client) askFor(ctx context.Context, method, path string, v any) error {
 // RetainedMessages lists up to count retained messages, or all if count is 0.
 func (c *Client) RetainedMessages(vhost string, x api.RetainedSelection, count int) (api.RetainedPage, error) {
 	all := api.RetainedPage{Messages: []api.RetainedMessage{}}
-	err := c.repeat("listed", func(ctx context.Context) (int, bool, error) {
+	err := c.repeat("listed", "retained message", func(ctx context.Context) (int, bool, error) {
 		rows := retainedPageRows
 		if count > 0 {
 			rows = min(rows, count-len(all.Messages))
@@ -84,7 +84,7 @@ func (c *Client) DeleteRetained(vhost string, x api.RetainedSelection, dry bool)
 		verb = "counted"
 	}
 	all := strconv.FormatBool(x.Topic+x.Filter == "")
-	err = c.repeat(verb, func(ctx context.Context) (int, bool, error) {
+	err = c.repeat(verb, "retained message", func(ctx context.Context) (int, bool, error) {
 		var part api.RetainedDeletion
 		err := c.askFor(ctx, http.MethodDelete, RetainedPath(vhost, "", x, "all", all, "dry-run", strconv.FormatBool(dry)), &part)
 		total.Messages += part.Messages

@@ -72,7 +72,7 @@ export function Exchange({ route }) {
   const x = live.data, isDefault = name === "amq.default";
   const rate = (/** @type {string} */ title, /** @type {string} */ counter) => (
     { title, value: html`<${Rate} of=${rateOf(x?.message_stats, counter)} />`, note: `${count(x?.message_stats?.[counter] ?? 0)} in total` });
-  const delayed = typeof x?.messages_delayed === "number" ? [{ title: "Delayed", value: count(x.messages_delayed), note: "not yet routed" }] : [];
+  const delayed = typeof x?.messages_delayed === "number" ? [{ title: "Delayed", value: count(x.messages_delayed), note: html`<a href=${href(["delayed", vhost], { exchange: name })}>not yet routed</a>` }] : [];
   return html`
     <p class="breadcrumb"><a href=${href(["exchanges"])}>Exchanges</a> in vhost <a href=${href(["exchanges", vhost])}><${Name} of=${vhost} /></a></p>
     <header class="bar">

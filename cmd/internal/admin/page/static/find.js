@@ -6,6 +6,7 @@ import { href, withQuery } from "./router.js";
 import { Bytes, Dotted, Name, Pairs, QueueLink, Section } from "./components.js";
 import { Checkbox, Field, Select, text, VhostField } from "./actions.js";
 import { Republish } from "./republish.js";
+import { MessageActions } from "./repair.js";
 
 const selectors = [
   ["id", "Message id"], ["correlation_id", "Correlation id"], ["routing_key", "Routing key"],
@@ -135,6 +136,7 @@ const Step = ({ vhost, event: e, when }) => html`
       <small><${Dotted} list=${[
         labelled("consumer", e.consumer), labelled("client", e.client), labelled("user", e.user), labelled("session", e.session), labelled("", e.connection),
       ]} /></small>
+      ${e.handle && html`<${MessageActions} vhost=${vhost} queue=${e.queue} handle=${e.handle} />`}
     </div>
   </li>`;
 

@@ -7,18 +7,22 @@ import { withQuery } from "./router.js";
 import { Bytes, LoadError, Name, Section, Value } from "./components.js";
 import { Table } from "./table.js";
 import { DeadLetters } from "./deadletters.js";
+import { ChooseMessages, MessageActions } from "./repair.js";
 
 const pageSize = 10, payloadBytesMax = 2000;
 
-/** @type {import("./table.js").Column<api.PeekedMessage>[]} */
-const columns = [
+/** @param {string} vhost @param {string} queue @param {boolean} stream
+ * @returns {(import("./table.js").Column<api.PeekedMessage> | false)[]} */
+const columnsOf = (vhost, queue, stream) => [
   { title: "Position", slim: true, cell: (m) => count(m.place + 1) },
   { title: "Message", long: true, cell: (m) => html`<${Message} message=${m} />` },
   { title: "Size", number: true, minor: true, cell: (m) => html`<${Bytes} of=${m.payload_bytes} />` },
+  !stream && { title: "", cell: (m) => m.handle && html`<${MessageActions} vhost=${vhost} queue=${queue} handle=${m.handle} />` },
 ];
 
 /** @param {{ path: string, route: import("./router.js").Route, stream: boolean }} p */
 export function ReadyMessages({ path, route, stream }) {
+  const [, vhost, queue] = route.path;
   const from = Math.max(0, Number(route.query.get("from")) || 0);
   /** @type {import("./live.js").Live<api.Peeked>} */
   const live = useLive(`${path}/messages?from=${from}&count=${pageSize}&truncate=${payloadBytesMax}`);
@@ -30,7 +34,7 @@ export function ReadyMessages({ path, route, stream }) {
   return html`
     ${sawDeadLetters.current && !stream && html`<${DeadLetters} path=${path} />`}
     <${Section} title="Ready messages" id="ready" aside=${html`<span class="quiet">Browsing does not consume or requeue them.</span>`}>
-      <${Table} caption="Ready messages in delivery order" rows=${list} id=${["number"]} query=${live.path} columns=${columns}
+      <${Table} caption="Ready messages in delivery order" rows=${list} id=${["number"]} query=${live.path} columns=${columnsOf(vhost, queue, stream)}
         empty=${total > 0 ? html`There is no message at this position. ${link(0, "Go to the first message")}` : "There are no ready messages."} />
       ${(from > 0 || total > pageSize) && html`
         <nav class="pager" aria-label="Positions in the queue">
@@ -38,12 +42,13 @@ export function ReadyMessages({ path, route, stream }) {
           <span>${count(from + 1)}–${count(from + (list?.length ?? 0))} of ${count(total)}</span>
           ${from + pageSize < total ? link(from + pageSize, "Next →") : html`<span class="quiet">Next →</span>`}
         </nav>`}
-    </${Section}>`;
+    </${Section}>
+    ${!stream && html`<${ChooseMessages} vhost=${vhost} queue=${queue} />`}`;
 }
 
 /** Shows the start of a payload, and expands to the whole message.
- * @param {{ message: api.PeekedMessage }} p */
-const Message = ({ message: m }) => html`
+ * @param {{ message: api.Message }} p */
+export const Message = ({ message: m }) => html`
   <details class="message">
     <summary>${m.payload === "" ? html`<span class="quiet">(empty)</span>` : html`<bdi class="payload">${visible(m.payload.slice(0, 200))}</bdi>`}</summary>
     <dl class="facts">

@@ -6,6 +6,7 @@ import { Queue } from "./queue.js";
 import { Exchange, Exchanges } from "./exchanges.js";
 import { Find } from "./find.js";
 import { Routing } from "./routing.js";
+import { Delayed } from "./delayed.js";
 import { Retained } from "./retained.js";
 import { Connection, Connections, Session, Sessions } from "./clients.js";
 import { Shovels } from "./shovels.js";
@@ -41,6 +42,7 @@ export const groups = [
   { title: "Exchanges", pages: [page("exchanges", "Exchanges", Exchanges, Exchanges, Exchange)] },
   { title: "Messages", pages: [
     page("messages", "Find a message", Find, Find), page("routing", "Routing tester", Routing, Routing), page("retained", "Retained messages", Retained, Retained),
+    page("delayed", "Delayed messages", Delayed, Delayed),
   ] },
   { title: "Clients", pages: [page("connections", "Connections", Connections, Connection), page("sessions", "Named sessions", Sessions, null, Session)] },
   { title: "Bridges", pages: [page("shovels", "Shovels", Shovels), page("federation", "Federation", Federation)] },
