@@ -28,6 +28,7 @@ func TestUncommittedEntriesOfADiscardedReplicaRetainNoSegment(t *testing.T) {
 	g.machine = discardedAt{index: 2}
 	g.status.Remote = true
 	n := &Node{log: l}
+	n.history.init(n)
 	n.groups.Store(&groupTable{})
 	n.addGroups(g)
 	for i := range uint64(12) {
