@@ -10,7 +10,7 @@ import (
 )
 
 func TestAFollowerFarBehindCatchesUpAndServesClients(t *testing.T) {
-	c := harness.Start(t, harness.Options{Nodes: 3})
+	c := harness.Start(t, harness.Options{Nodes: 3, Args: []string{"--history-bytes", "96MiB"}})
 	const bytes = 16 << 10
 	kept := traffic{queue: "kept", messages: 1000, bytes: 1000}
 	must(t, kept.publish(c.Node(1).URL()))

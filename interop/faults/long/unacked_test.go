@@ -9,7 +9,7 @@ import (
 )
 
 func TestOneUnackedMessagePinsNoDiskWhileTwoGigabytesPass(t *testing.T) {
-	node := harness.Start(t, harness.Options{}).Node(1)
+	node := harness.Start(t, harness.Options{Args: []string{"--history-bytes", "96MiB"}}).Node(1)
 	forgotten := traffic{queue: "forgotten", messages: 1, bytes: 100}
 	must(t, forgotten.publish(node.URL()))
 	holder, err := rawclient.Dial(node.URL())

@@ -36,7 +36,7 @@ func TestFilesStayNearTheLimitAndTheLogKeepsNothing(t *testing.T) {
 	if *long {
 		limit, times = 1e9, 50
 	}
-	n := harness.Start(t, harness.Options{}).Node(1)
+	n := harness.Start(t, harness.Options{Args: []string{"--history-bytes", "96MiB"}}).Node(1)
 	c := connect(t, n.URL(), nil)
 	must(t, c.declare(amqp.Table{"x-max-length-bytes": limit}))
 	m := amqp.Publishing{Body: make([]byte, 100_000)}

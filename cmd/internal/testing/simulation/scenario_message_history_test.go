@@ -211,7 +211,7 @@ func TestTheHistoryWindowKeepsTruncatedLogWithinItsLimits(t *testing.T) {
 		}
 		states := func() int {
 			names, _ := n.disk.List(n.Config.Data + "/history")
-			return len(names) - 1 // without the record
+			return len(slices.DeleteFunc(names, func(name string) bool { return name == "window.json" || name == "ids" }))
 		}
 		before := states()
 		floor := n.Config.DiskFreeMin
