@@ -35,8 +35,8 @@ export function Delayed({ route }) {
       <${Select} title="Search by" name="by" options=${conditions} value=${by} />
       <${Field} title="Value" name="value" value=${selection[by]} optional />
       <${VhostField} value=${vhost} />
-      <${Field} title="Delayed exchange" name="exchange" value=${selection.exchange} optional />
-      <${Field} title="Or retries of queue" name="queue" value=${selection.queue} optional />
+      <${Field} title="Exchange" name="exchange" value=${selection.exchange} optional />
+      <${Field} title="Or queue" name="queue" value=${selection.queue} optional note="Its delayed retries" />
       <p class="actions"><button class="primary">Search</button></p>
     </form>
     <${Matches} key=${vhost + route.query} route=${{ ...route, path: ["delayed", vhost] }} vhost=${vhost} selection=${selection} all=${!selection[by]} />`;
