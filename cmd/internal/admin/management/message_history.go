@@ -25,7 +25,7 @@ func (c *Cluster) FindMessages(
 		return api.MessageHistory{}, err
 	}
 	r.QueueExists = r.Queue != "" && c.For(ctx).hasQueue(vhost, r.Queue) // after a failed read the search finds out
-	query, _ := json.Marshal(s) // it always encodes
+	query, _ := json.Marshal(s)                                          // it always encodes
 	c.scoped(ctx).audit.Keep(audit.Event{Event: "messages_searched", By: user, Vhost: vhost, Text: string(query)})
 	result, err := c.o.Timeline.Find(ctx, r)
 	if err == nil && len(result.Records) > 0 {

@@ -16,7 +16,7 @@ const (
 	checkInterval = 100 * time.Millisecond
 	ticksPerStep  = 128
 	// headStart is the work that a search may do before its first rest, on a node with several cores.
-	headStart = 1500 * time.Millisecond
+	headStart = 2 * time.Second
 	// largeReplay is the number of incidents and rows from which a replay's memory is worth a garbage
 	// collection.
 	largeReplay = 1 << 20

@@ -93,6 +93,7 @@ func (s *skipper) attempt(index uint64) (uint64, error) {
 		if err == nil {
 			index = saved.Index()
 			s.continueFrom(m)
+			s.ahead = s.ahead[at+1:] // an attempt from here would only repeat the bisection
 		}
 		return err == nil
 	})
