@@ -104,7 +104,8 @@ func (g *Group) mayDelayAppend(m *pb.Message, f *recipient, now time.Duration) b
 	}
 	bytes := 0
 	for _, e := range m.GetEntries() {
-		if bytes += len(e.GetData()); bytes > thriftBytes || g.needsSync(e) {
+		bytes += len(e.GetData())
+		if bytes > thriftBytes || g.needsSync(e) {
 			return false
 		}
 	}

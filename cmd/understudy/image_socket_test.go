@@ -24,7 +24,8 @@ func TestOnlyACommandInAnImageWithoutAnAddressOrLoginFallsBackToTheSocket(t *tes
 			c, cmd := &client{}, &cobra.Command{}
 			c.flags(cmd)
 			succeeds(t, fromEnvironment(cmd, nil))
-			if c.attach(cmd); (c.Fallback != nil) != want {
+			c.attach(cmd)
+			if (c.Fallback != nil) != want {
 				t.Errorf("the fallback is %v", c.Fallback)
 			}
 		})

@@ -106,7 +106,9 @@ func (x *index) dropFrom(i uint64) {
 }
 
 // reset empties the log; it begins after p.
-func (x *index) reset(p position) { *x = index{truncated: p, restarted: x.restarted, base: p.index + 1} }
+func (x *index) reset(p position) {
+	*x = index{truncated: p, restarted: x.restarted, base: p.index + 1}
+}
 
 // restart is reset for a snapshot, which may contradict the earlier entries.
 func (x *index) restart(p position) {
