@@ -27,6 +27,7 @@ var unboundedReads = map[string]string{
 	"TakeReferences": changesState,
 
 	"Recompute": offline, "EachQueued": offline, "Destinations": offline,
+	"Idle": offline, "ObserveAfter": offline,
 	"Observe": offline, "Observing": offline, "Survey": offline, "Salvage": offline,
 
 	"BindingsBy": superseded, "BindingsFrom": superseded, "HeldFrom": superseded, "QueueDemand": superseded,

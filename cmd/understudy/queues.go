@@ -71,6 +71,7 @@ func listQueues() *cobra.Command {
 
 func peekMessages() *cobra.Command {
 	var from, count, truncate int
+	var handles bool
 	cmd := vhostVerb("messages NAME", "Browse ready messages in order, without consuming them", cobra.ExactArgs(1),
 		func(c *client, vhost string, args []string) error {
 			var p api.Peeked
@@ -79,14 +80,22 @@ func peekMessages() *cobra.Command {
 			if err != nil || printed {
 				return err
 			}
-			return tableOf(c.out, []string{"PLACE", "NUMBER", "REDELIVERED", "EXCHANGE", "KEY", "BYTES", "HANDLE", "PAYLOAD"},
-				p.Messages, func(m api.PeekedMessage) []any {
-					return []any{m.Place, m.Number, m.Redelivered, m.Exchange, m.RoutingKey, m.PayloadBytes, orDash(m.Handle), m.Payload}
-				})
+			columns := []string{"PLACE", "NUMBER", "REDELIVERED", "EXCHANGE", "KEY", "BYTES"}
+			if handles {
+				columns = append(columns, "HANDLE")
+			}
+			return tableOf(c.out, append(columns, "PAYLOAD"), p.Messages, func(m api.PeekedMessage) []any {
+				row := []any{m.Place, m.Number, m.Redelivered, m.Exchange, m.RoutingKey, m.PayloadBytes}
+				if handles {
+					row = append(row, orDash(m.Handle))
+				}
+				return append(row, m.Payload)
+			})
 		})
 	cmd.Flags().IntVar(&from, "from", 0, "position of the first message")
 	cmd.Flags().IntVar(&count, "count", 20, "number of messages, at most 100")
 	cmd.Flags().IntVar(&truncate, "truncate", 60, "bytes to show of each payload")
+	cmd.Flags().BoolVar(&handles, "handles", false, "show each message's handle, by which it can be deleted or moved")
 	return cmd
 }
 

@@ -62,7 +62,7 @@ func TestCommandsActOnExactlyTheMessagesThatTheyHaveShown(t *testing.T) {
 		t.Errorf("with a second match that arrives at the prompt: %s", out)
 	}
 	handle := regexp.MustCompile(`[md]\d+\.[0-9a-f]{16}`).FindString
-	queued := handle(wantSuccess(t, "queues messages q"+at, "HANDLE"))
+	queued := handle(wantSuccess(t, "queues messages q --handles"+at, "HANDLE"))
 	wantSuccess(t, "messages move q --to parked --yes --handle "+queued+at, "ready q b q 4 moved Moved 1 message.")
 	wantFailure(t, "messages delete q --yes --handle "+queued+at, "Removed 0 messages. 1 of 1 selected message not removed")
 

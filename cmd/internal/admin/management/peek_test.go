@@ -23,12 +23,15 @@ func TestMessagesAreSeenWithoutBeingTouched(t *testing.T) {
 		steps = append(steps, exchange{"POST", publishTo, `{"routing_key":"q",` + body + `}`, 200, `{"routed":true}`})
 	}
 	talk(t, n, append(steps, []exchange{
-		{"GET", messages + "?count=3", "", 200, `{"total":4,"messages":[` +
-			`{"place":0,"number":4,"payload_bytes":5,"redelivered":false,"exchange":"","routing_key":"q","message_count":3,"properties":{"priority":3},"payload":"first","payload_encoding":"string"},` +
-			`{"place":1,"number":1,"payload_bytes":3,"redelivered":false,"exchange":"","routing_key":"q","message_count":2,"properties":{"headers":{"k":[1,"v"]}},"payload":"one","payload_encoding":"string"},` +
-			`{"place":2,"number":2,"payload_bytes":1,"redelivered":false,"exchange":"","routing_key":"q","message_count":1,"properties":{},"payload":"/w==","payload_encoding":"base64"}]}`},
+		{"GET", messages + "?count=3", "", 200, `{"total":4,"messages":[{"place":0,"number":4,"handle":"m4.`},
+		{"GET", messages + "?count=3", "", 200,
+			`"payload_bytes":5,"redelivered":false,"exchange":"","routing_key":"q","message_count":3,"properties":{"priority":3},"payload":"first","payload_encoding":"string"},{"place":1,"number":1,`},
+		{"GET", messages + "?count=3", "", 200,
+			`"payload_bytes":3,"redelivered":false,"exchange":"","routing_key":"q","message_count":2,"properties":{"headers":{"k":[1,"v"]}},"payload":"one","payload_encoding":"string"},{"place":2,"number":2,`},
+		{"GET", messages + "?count=3", "", 200,
+			`"payload_bytes":1,"redelivered":false,"exchange":"","routing_key":"q","message_count":1,"properties":{},"payload":"/w==","payload_encoding":"base64"}]}`},
 		{"GET", messages + "?from=3&truncate=12", "", 200,
-			`"place":3,"number":3,"payload_bytes":2000000,"redelivered":false,"exchange":"","routing_key":"q","message_count":0,"properties":{},"payload":"012345678901","payload_encoding":"string"}]}`},
+			`"payload_bytes":2000000,"redelivered":false,"exchange":"","routing_key":"q","message_count":0,"properties":{},"payload":"012345678901","payload_encoding":"string"}]}`},
 		{"GET", messages + "?from=3&truncate=1048576", "", 200, `"payload":"` + big[:1<<20] + `"`},
 		{"GET", messages + "?from=4", "", 200, `{"total":4,"messages":[]}`},
 		{"GET", "/api/queues/%2F/none/messages", "", 404, "no queue 'none'"},
