@@ -90,6 +90,7 @@ func (s *segment) close() {
 	s.readers.Lock()
 	defer s.readers.Unlock()
 	if s.file != nil {
+		evictFile(s.file)
 		s.file.Close() //nolint:errcheck // the file was synced when the segment was sealed
 	}
 	s.file = nil

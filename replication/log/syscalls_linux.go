@@ -6,6 +6,7 @@ import (
 	_ "unsafe" // for go:linkname
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+	"golang.org/x/sys/unix"
 )
 
 // syncHandingOver is f.SyncData, but lets other goroutines run at once.
@@ -15,6 +16,13 @@ func syncHandingOver(f vfs.File) error {
 		return errno
 	}
 	return nil
+}
+
+// evictFile removes a file's synced data from the page cache.
+func evictFile(f vfs.File) {
+	if fd := f.Fd(); fd != vfs.InvalidFd {
+		_ = unix.Fadvise(int(fd), 0, 0, unix.FADV_DONTNEED) // it is only advice
+	}
 }
 
 // fdatasync tells the runtime that it will block, which releases its processor at once. After an
