@@ -117,8 +117,8 @@ func (q *inquest) outcomes(old *core.Copy, look *core.QueueLook) (reasons []stri
 		return []string{old.Reason}, purge
 	}
 	switch x := q.cmds[0].(type) {
-	case *entry.Remove, *entry.DelayEnd: // calm.mayEnd has checked which message it was
-		return nil, true
+	case *entry.Remove, *entry.DelayEnd: // calm.mayEnd checks which message it was; the next one may then expire
+		other = true
 	case *entry.QueuePurge:
 		if !q.refused && x.Name == look.Name && (old.Place == core.CopyReady || old.Place == core.CopyWaiting) {
 			return nil, true
@@ -145,7 +145,7 @@ func (q *inquest) outcomes(old *core.Copy, look *core.QueueLook) (reasons []stri
 	if look.Limited {
 		reasons = append(reasons, "maxlen")
 	}
-	return reasons, false
+	return reasons, other
 }
 
 // die returns the expected annotations and routing keys of a message's dead letter.

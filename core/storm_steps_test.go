@@ -133,8 +133,9 @@ func (x *storm) node() {
 func (x *storm) leader() {
 	term := x.r.Uint64()
 	x.control(&entry.LeaderUp{Node: 1, Term: term})
+	toBack := term&6 != 0 && !x.extended // a renumbered message keeps only the side tables that its history has
 	x.control(&entry.QuorumRules{
-		NackCounts: term&1 != 0, RequeueToBack: term&6 != 0, HasLimit: term&24 != 0, Limit: int64(term>>5&1)*2 - 1,
+		NackCounts: term&1 != 0, RequeueToBack: toBack, HasLimit: term&24 != 0, Limit: int64(term>>5&1)*2 - 1,
 	})
 	x.control(&entry.ConsumerTimeout{Millis: pick(x, int64(0), 20_000, 1_800_000, 3_600_000)})
 }

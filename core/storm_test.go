@@ -63,6 +63,7 @@ type storm struct {
 
 	plain     *core.Machine // a state machine for comparison, without the extra side table or without tracing
 	witnesses int           // number of messages whose witness rows were checked
+	extended  bool          // the state machine has the extra side table
 }
 
 func newStorm(t *testing.T, seed uint64) *storm {
@@ -92,6 +93,7 @@ func newStorm(t *testing.T, seed uint64) *storm {
 // witnessed gives the machines one more side table.
 func (x *storm) witnessed(make func(uint64) *core.Machine) {
 	x.plain, x.d = make(1), coretest.NewOf(x, core.Witnessed(make))
+	x.extended = true
 	x.alike(nil) // the entry that raised the level
 	x.d.Audit = func(m *core.Machine) error {
 		n, err := core.AuditWitnesses(m)
