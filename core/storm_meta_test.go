@@ -107,6 +107,9 @@ func (c *calm) marked(has map[core.CopyOf]core.Copy, looks map[[2]uint32]core.Qu
 		case !kept && p.special && look.DeadLetters && slices.Contains(p.deadly, at.Queue):
 			c.t.Fatalf("message %d of %s, published as %+v, has no annotations", at.Number, look.Name, p.annotations)
 		}
+		if x.Died != 0 { // a full queue has refused the message, which waits as a dead letter
+			continue
+		}
 		if look.TTL >= 0 && (ttl < 0 || look.TTL < ttl) {
 			ttl = look.TTL
 		}
