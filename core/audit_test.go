@@ -316,7 +316,24 @@ func (a *audit) indexes(v *vhost) {
 	same(a, v.delaying, delaying, "exchanges that delay")
 	inOrder(a, &v.queues, func(q *queue) uint64 { return uint64(q.ID) }, "queues")
 	a.reportQueuesOf(v)
+	a.ignoringOf(v)
 	a.sessionsOf(v)
+}
+
+func (a *audit) ignoringOf(v *vhost) {
+	var want ignoring
+	for q := range v.queues.all() {
+		if argument, _ := v.ignoredOf(q.set, tableOf(q.Arguments)); argument != "" {
+			want.queues = append(want.queues, q)
+		}
+	}
+	for _, x := range v.exchanges {
+		if Builtin(text(v.exchangeSettings(x), argumentAlternate)).Writer == WrittenByBroker {
+			want.exchanges = append(want.exchanges, x)
+		}
+	}
+	a.must(slices.Equal(v.ignoring.queues, want.queues), "the list of queues with ignored arguments is wrong")
+	a.must(slices.Equal(v.ignoring.exchanges, want.exchanges), "the list of exchanges with ignored arguments is wrong")
 }
 
 func (a *audit) reportQueuesOf(v *vhost) {

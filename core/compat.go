@@ -1,6 +1,11 @@
 package core
 
-import "math"
+import (
+	"math"
+
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/feature"
+)
 
 // Gate is the former name of Fence.
 //
@@ -37,4 +42,18 @@ func (m *Machine) NamedSessions() (attached, detached int) {
 		detached += v.Detached
 	}
 	return attached, detached
+}
+
+// SplitArguments is SplitArgumentsAt for the feature level that refuses the most arguments.
+//
+// Deprecated: Use [SplitArgumentsAt].
+func SplitArguments(arguments []byte) (known []byte, unsupported []string) {
+	return SplitArgumentsAt(feature.Deduplication.Level(), arguments)
+}
+
+// FragmentRefusalOfNew is FragmentRefusalAt for the feature level that refuses the most commands.
+//
+// Deprecated: Use [FragmentRefusalAt].
+func FragmentRefusalOfNew(vhost string, cmd entry.Command) string {
+	return FragmentRefusalAt(feature.Deduplication.Level(), vhost, cmd)
 }

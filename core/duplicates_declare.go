@@ -8,6 +8,7 @@ import (
 
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // The exchange type, and the arguments, that turn deduplication on. Policies use the same keys.
@@ -63,9 +64,15 @@ func asksForDeduplication(t message.Table) bool {
 
 const textStreamDuplicates = "a stream does not deduplicate: bind it to an exchange of the type " + typeDeduplicating
 
+// checksDeduplication reports whether a new queue is refused at a feature level if its
+// x-message-deduplication cannot take effect.
+func checksDeduplication(level uint64) bool {
+	return feature.Deduplication.In(level) && !feature.IgnoredDeduplication.In(level)
+}
+
 // checkDeduplication returns why a new queue cannot have an argument about deduplication, or "".
-func checkDeduplication(f message.Field, of queueTypes) string {
-	if f.Key != argumentDeduplication {
+func checkDeduplication(f message.Field, of queueTypes, level uint64) string {
+	if f.Key != argumentDeduplication || !checksDeduplication(level) {
 		return ""
 	}
 	switch on, ok := switchOf(f.Value); {

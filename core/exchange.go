@@ -344,6 +344,7 @@ func (m *Machine) removeExchange(v *vhost, x *exchange) {
 	m.steps += stepsObject
 	delete(v.exchange, x.Name)
 	v.router.Delete(x.Name)
+	v.ignoring.setExchange(x, false)
 	if x.Delayed {
 		v.delaying--
 	}

@@ -341,6 +341,7 @@ var derived = map[string]string{
 	"vhost.reporting":              "count over the sessions",
 	"current.actor":                "of the command at hand",
 	"vhost.reportQueues":           "index of the queues",
+	"vhost.ignoring":               "index of the queues and exchanges",
 	"vhost.noLocal":                "count over the queues",
 	"vhost.byKey":                  "index of sessions",
 	"vhost.detachedOf":             "count over the sessions",

@@ -79,9 +79,12 @@ func FragmentRefusal(vhost string, cmd entry.Command) string {
 	return refusalInFragments(vhost, unsupported, reason)
 }
 
-// FragmentRefusalOfNew is FragmentRefusal for a command that creates its object. A queue with
-// x-message-deduplication that an earlier version has stored may still be declared again.
-func FragmentRefusalOfNew(vhost string, cmd entry.Command) string {
+// FragmentRefusalAt is FragmentRefusal for a command that creates its object at a feature level. A
+// queue with x-message-deduplication that already exists may always be declared again.
+func FragmentRefusalAt(level uint64, vhost string, cmd entry.Command) string {
+	if !checksDeduplication(level) {
+		return FragmentRefusal(vhost, cmd)
+	}
 	unsupported, reason := unfragmentableIfNew(cmd)
 	return refusalInFragments(vhost, unsupported, reason)
 }
@@ -95,11 +98,10 @@ func unfragmentableIfNew(cmd entry.Command) (unsupported, reason string) {
 
 // fragmentRefusal is like FragmentRefusal, but follows the rules of the group's feature level.
 func (v *vhost) fragmentRefusal(cmd entry.Command) string {
-	check := unfragmentable
-	if x, ok := cmd.(*entry.QueueDeclare); ok && v.queueByName[cleanName(x.Name)] == nil && v.has(feature.Deduplication) {
-		check = unfragmentableIfNew
+	if x, ok := cmd.(*entry.QueueDeclare); ok && v.queueByName[cleanName(x.Name)] == nil {
+		return FragmentRefusalAt(v.header.Level, v.Name, cmd)
 	}
-	unsupported, reason := check(cmd)
+	unsupported, reason := unfragmentable(cmd)
 	if unsupported == argumentDeduplication && !v.has(feature.Deduplication) {
 		return ""
 	}

@@ -33,6 +33,7 @@ var tails = []string{".Granted", ".Given", ".Crashed", ".Waited", ".Annotations.
 	".Principal", ".Quotas.ParkedSessions", ".Quotas.Wills", ".Quotas.WillBytes", ".Quotas.Retained", ".Quotas.RetainedBytes",
 	".Rivals", ".Overdrawn", ".ReserveLeft", ".ReserveSize", ".ReserveStamp",
 	".Rules.NackCounts", ".Rules.RequeueToBack", ".Rules.HasLimit", ".Rules.Limit", ".Hashing", ".LastPosition", ".Position",
+	".Tagged",
 }
 
 // headerTimeout names the header's optional field Timeout, as opposed to a consumer's mandatory

@@ -21,6 +21,8 @@ type headerRow struct {
 	Overdrawn bool // a relaxed entry has renewed a reserve since the last sync point; see node_reserve.go
 
 	Rules entry.QuorumRules
+
+	Tagged bool // TagsReportReaders was true before the group gained feature.PermittedReaders
 }
 
 type header struct {
@@ -40,8 +42,8 @@ func (h *headerRow) code(c *rowCoder) {
 	c.u64(&h.Level)
 	hasRules := h.Rules != entry.QuorumRules{}
 	hasQuotas := h.Quotas != entry.Quotas{} || hasRules
-	if c.tail(h.Predates || h.Relaxes || h.Overdrawn || h.Timeout != 0 || hasQuotas) {
-		c.booleans(&h.Predates, &h.Relaxes, &h.Overdrawn)
+	if c.tail(h.Predates || h.Relaxes || h.Overdrawn || h.Tagged || h.Timeout != 0 || hasQuotas) {
+		c.booleans(&h.Predates, &h.Relaxes, &h.Overdrawn, &h.Tagged)
 	}
 	if c.tail(h.Timeout != 0 || hasQuotas) {
 		c.i64(&h.Timeout)

@@ -35,6 +35,7 @@ func (m *Machine) applyLevelRaise(x *entry.LevelRaise) {
 		return
 	}
 	from := m.header.Level
+	m.header.Tagged = m.TagsReportReaders() && feature.PermittedReaders.In(uint64(x.Level))
 	m.header.Predates = m.PredatesReportRules() && feature.ProtectedReports.In(uint64(x.Level))
 	m.header.Level = uint64(x.Level)
 	m.touch(&m.header)

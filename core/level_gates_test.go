@@ -89,8 +89,9 @@ func runAtLevel(t *testing.T, level int, lines []string) (outputs []string) {
 
 // gateProbes send the commands, and read the state, that the language of the scripts cannot.
 var gateProbes = map[string]func(*testing.T, *coretest.Driver) any{
-	"fingerprint":        func(_ *testing.T, d *coretest.Driver) any { return d.Machine.Fingerprint() },
-	"number of policies": func(_ *testing.T, d *coretest.Driver) any { return len(d.Machine.Policies("/")) },
+	"readers of reports need a tag": func(_ *testing.T, d *coretest.Driver) any { return d.Machine.TagsReportReaders() },
+	"fingerprint":                   func(_ *testing.T, d *coretest.Driver) any { return d.Machine.Fingerprint() },
+	"number of policies":            func(_ *testing.T, d *coretest.Driver) any { return len(d.Machine.Policies("/")) },
 	"number of dead letters to read": func(_ *testing.T, d *coretest.Driver) any {
 		d.Batch(1, &entry.Settle{Ref: ref, Outcome: entry.Rejected, First: 1, Last: 1})
 		return len(d.Letters(1))

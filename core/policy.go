@@ -419,6 +419,8 @@ func (v *vhost) configure(q *queue) bool {
 	q.set = v.settings
 	q.kind = kindOfQueue(q.Name, q.set)
 	q.configured = true
+	ignored, _ := v.ignoredOf(q.set, args)
+	v.ignoring.setQueue(q, ignored != "")
 	q.ready.ranked = s.ranked
 	limited := s.maxLength != none || s.maxBytes != none
 	q.trims = limited && s.overflow == dropHead
@@ -437,15 +439,21 @@ func (v *vhost) configure(q *queue) bool {
 	return true
 }
 
+// exchangeSettings merges an exchange's arguments with those from its policies.
+func (v *vhost) exchangeSettings(x *exchange) message.Table {
+	return v.withPolicy(tableOf(x.Arguments), v.definitionFor(x.policy, x.operator, 0))
+}
+
 // configureExchange passes the settings from an exchange's arguments and policies to the router.
 func (v *vhost) configureExchange(x *exchange) {
 	if len(x.Arguments) == 0 && x.chosen == (chosen{}) && !x.configured {
 		return
 	}
 	x.configured = true
-	args, _ := message.ParseTable(x.Arguments) // the declare has validated the arguments
-	t := v.withPolicy(args, v.definitionFor(x.policy, x.operator, 0))
-	v.router.Configure(x.Name, text(t, argumentAlternate), v.hashed(t))
+	t := v.exchangeSettings(x)
+	alternate := text(t, argumentAlternate)
+	v.router.Configure(x.Name, alternate, v.hashed(t))
+	v.ignoring.setExchange(x, Builtin(alternate).Writer == WrittenByBroker)
 	if x.Cache != 0 {
 		v.configureCache(x, t)
 	}

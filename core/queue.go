@@ -552,6 +552,7 @@ func (m *Machine) dissolveQueue(q *queue) {
 	v.unacked -= uint64(q.Unacked)
 	delete(v.queueByName, q.Name)
 	v.router.Unname(q.Name)
+	v.ignoring.setQueue(q, false)
 	if q.Holds != 0 {
 		m.steps += len(v.reportQueues) / pointersMoved
 		v.indexReportQueue(q, false)

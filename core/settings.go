@@ -176,13 +176,13 @@ func (of queueTypes) rejects(argument string) bool {
 	return false
 }
 
-// SplitArguments returns a queue's arguments without those that its type does not support, and the
-// names of the removed ones. A declare with them is refused, but definitions from other versions
-// may contain them.
-func SplitArguments(arguments []byte) (known []byte, unsupported []string) {
+// SplitArgumentsAt returns a queue's arguments without those that its type does not support, and the
+// names of the removed ones. A declare with them is refused at the feature level, but definitions
+// from other versions may contain them.
+func SplitArgumentsAt(level uint64, arguments []byte) (known []byte, unsupported []string) {
 	t := tableOf(arguments)
 	of := typeOf(t)
-	rejected := func(f message.Field) bool { return of.rejects(f.Key) || checkDeduplication(f, of) != "" }
+	rejected := func(f message.Field) bool { return of.rejects(f.Key) || checkDeduplication(f, of, level) != "" }
 	rest := slices.DeleteFunc(slices.Clone(t), rejected)
 	if len(rest) == len(t) {
 		return arguments, nil
@@ -224,7 +224,7 @@ func (v *vhost) checkQueueArguments(name string, arguments []byte) (Code, string
 		}
 	}
 	for _, f := range t {
-		if wrong := checkDeduplication(f, of); wrong != "" && v.has(feature.Deduplication) {
+		if wrong := checkDeduplication(f, of, v.header.Level); wrong != "" {
 			return CodePreconditionFailed, fmt.Sprintf("invalid arg '%s' for %s: %s", f.Key, what, wrong)
 		}
 		if v.has(feature.ArgumentsByQueueType) && of.rejects(f.Key) {

@@ -333,7 +333,7 @@ func (x *storm) declareQueue(ref entry.Ref) entry.Command {
 	}
 	d.Arguments = x.fields(1, fields...)
 	if !x.coin(20) {
-		d.Arguments, _ = core.SplitArguments(d.Arguments)
+		d.Arguments, _ = core.SplitArgumentsAt(entry.LevelReports, d.Arguments)
 	}
 	return d
 }

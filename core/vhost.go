@@ -201,6 +201,12 @@ type vhost struct {
 	// Invariant: exactly the queues whose Holds is not empty, sorted by id.
 	reportQueues []*queue
 
+	// ignoring finds the objects for Machine.IgnoredArguments.
+	//
+	// Invariant: exactly the queues for which ignoredOf names an argument, and the exchanges whose
+	// alternate exchange takes only the broker's messages.
+	ignoring ignoring
+
 	// reporting is subtracted from the counts of connections.
 	//
 	// Invariant: the number of sessions on which nodes publish their reports.

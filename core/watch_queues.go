@@ -2,7 +2,6 @@ package core
 
 import (
 	"fmt"
-	"slices"
 
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
@@ -49,6 +48,12 @@ func (m *Machine) PredatesReportRules() bool {
 	return m.header.Predates || (m.header.Level > 0 && !m.has(feature.ProtectedReports))
 }
 
+// TagsReportReaders reports whether the group was created by the one release whose readers of
+// reports needed a tag by default. An upgrade must not open the reports of such a cluster.
+func (m *Machine) TagsReportReaders() bool {
+	return m.header.Tagged || (m.has(feature.ProtectedReports) && !m.header.Predates && !m.has(feature.PermittedReaders))
+}
+
 // ReportsRefusal returns why a user who is barred from some reports may not read a queue, or "".
 func (m *Machine) ReportsRefusal(vhost, queue string, barred ReportSet) string {
 	v := m.vhost[vhost]
@@ -67,7 +72,7 @@ func (q *queue) reportsRefusal(barred ReportSet) string {
 	if Builtin(exchange).Monitored && q.vhost.Name == "/" {
 		needs += " and the monitoring tag"
 	} else {
-		needs += ", and the monitoring tag unless --report-readers waives it"
+		needs += ", and the monitoring tag if --report-readers demands it"
 	}
 	return fmt.Sprintf("%s receives the reports of '%s', so its users need %s", q.vhost.named("queue", q.Name), exchange, needs)
 }
@@ -81,12 +86,8 @@ func (q *queue) doneWithReports() bool {
 
 // indexReportQueue adds a queue to its vhost's report queues, or removes it.
 func (v *vhost) indexReportQueue(q *queue, holds bool) {
-	switch at, there := searchQueue(v.reportQueues, q.ID); {
-	case holds && !there:
-		v.reportQueues = slices.Insert(v.reportQueues, at, q)
-	case !holds && there:
-		v.reportQueues = slices.Delete(v.reportQueues, at, at+1)
-	}
+	at, there := searchQueue(v.reportQueues, q.ID)
+	v.reportQueues = withElement(v.reportQueues, q, at, there, holds)
 }
 
 func (m *Machine) setReportAccess(q *queue, to reportAccess) {

@@ -156,9 +156,10 @@ func checkArguments(arguments []byte, exchangeArgument, keyArgument string) *Err
 	return checkTarget(to.exchange)
 }
 
-// checkTarget refuses to route messages into an exchange to which only the broker publishes.
+// checkTarget refuses to route messages into an exchange of the broker's announcements. Releases
+// have accepted a route into an exchange of reports, so the state machine ignores that one instead.
 func checkTarget(exchange string) *Error {
-	if core.Builtin(exchange).Writer != core.WrittenByBroker {
+	if !Announces(exchange) {
 		return nil
 	}
 	return &Error{Code: core.CodeAccessRefused, Text: ownExchange(exchange)}

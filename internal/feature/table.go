@@ -280,9 +280,17 @@ const (
 	// After: they are matched and retained by their topics, which may have any length.
 	ExactTopics Gate = 5
 
+	// Before: a new queue is refused if its x-message-deduplication cannot take effect.
+	// After: the queue is declared, and the argument is reported as ignored.
+	IgnoredDeduplication Gate = 5
+
 	// Before: entry.QuorumRules is ignored.
 	// After: it restores the rules that quorum queues had before RabbitMQ 4.3.
 	OlderQuorumRules Gate = 5
+
+	// Before: in a new cluster with ProtectedReports, readers of reports need a tag by default.
+	// After: read permission suffices in a new cluster, and an upgraded one keeps its default.
+	PermittedReaders Gate = 5
 
 	// Before: a new hashing exchange uses rendezvous hashing.
 	// After: it maps keys to bindings as RabbitMQ does, and a copy of any hashing exchange keeps its

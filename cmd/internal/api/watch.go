@@ -24,6 +24,7 @@ const (
 	ProblemWorkLimit    = "work-limit"
 	ProblemLimitReached = "limit-reached"
 	ProblemRedelivery   = "redelivery-loop"
+	ProblemIgnored      = "argument-ignored"
 	ProblemNodeSilent   = "node-silent"
 	ProblemNodeExcluded = "node-excluded"
 	ProblemPeerAddress  = "peer-address"

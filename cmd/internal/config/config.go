@@ -538,7 +538,7 @@ func (c *Config) bindLogging(f *pflag.FlagSet) {
 		"also publish the log to amq.rabbitmq.log in vhost /, with the level as routing key; set it on every node")
 	f.StringVar(&c.ReportReaders, "report-readers", c.ReportReaders,
 		"readers of events, the log exchange and the firehose: tagged (monitoring or administrator), "+
-			"permitted (read permission suffices, except for events in /), or auto (permitted if the cluster has run 0.2 or 0.3, otherwise tagged)")
+			"permitted (read permission suffices, except for events in /), or auto (tagged if version 0.4 created the cluster, otherwise permitted)")
 	f.StringVar(&c.LogExchangeLevel, "log-exchange-level", c.LogExchangeLevel, "log level of --log-exchange: debug, info, warn or error")
 	f.StringVar(&c.EventExchangeVhost, "event-exchange-vhost", c.EventExchangeVhost,
 		"vhost of amq.rabbitmq.event, whose readers see the events of all vhosts (in / they need the monitoring tag); empty for no event exchange; the same on every node")

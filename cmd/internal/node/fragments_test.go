@@ -306,10 +306,9 @@ func TestEveryEntranceRefusesFeaturesThatFragmentsDoNotSupport(t *testing.T) {
 		arguments             map[string]any
 	}{
 		"exclusive queues": {exclusive: true}, "auto-delete queues": {autoDelete: true},
-		"x-expires":               {arguments: map[string]any{"x-expires": int32(1000)}},
-		"x-message-deduplication": {arguments: map[string]any{"x-message-deduplication": true}},
-		"single active consumer":  {arguments: map[string]any{"x-single-active-consumer": true}},
-		"streams":                 {arguments: map[string]any{"x-queue-type": "stream"}},
+		"x-expires":              {arguments: map[string]any{"x-expires": int32(1000)}},
+		"single active consumer": {arguments: map[string]any{"x-single-active-consumer": true}},
+		"streams":                {arguments: map[string]any{"x-queue-type": "stream"}},
 	} {
 		reason := "does not support " + feature
 		_, err := channelOfJobs(t, n).QueueDeclare("new", true, q.autoDelete, q.exclusive, false, q.arguments)

@@ -52,6 +52,12 @@ var provocations = map[string]func(t *testing.T) *Node{
 		}
 		return n
 	},
+	api.ProblemIgnored: func(t *testing.T) *Node {
+		n := serving(t, settings(t, 1))
+		administer(t, n, "PUT", "/api/vhosts/jobs", `{"fragments":2}`)
+		administer(t, n, "PUT", "/api/queues/jobs/q", `{"durable":true,"arguments":{"x-message-deduplication":true}}`)
+		return n
+	},
 	api.ProblemLinkHalted: func(t *testing.T) *Node {
 		source, standby := followed(t, 3600)
 		stop(t, source)

@@ -300,14 +300,15 @@ func TestRabbitMQsKeysSelectTheHTTPBackendBehindABalancer(t *testing.T) {
 	}
 }
 
-func TestAnImportedQueueDropsAndCountsDuplicatesOrIsRefused(t *testing.T) {
+func TestAnImportedQueueDropsAndCountsDuplicatesOrIsReported(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		n := serving(t, settings(t, 1))
 		const queue = `{"queues":[{"name":"q","vhost":"/","durable":true,"arguments":{"x-message-deduplication":%s}}]}`
-		talk(t, n, []exchange{
-			{"POST", "/api/definitions", fmt.Sprintf(queue, `"yes"`), 400, "true or false"},
-			{"POST", "/api/definitions", fmt.Sprintf(queue, `true,"x-queue-type":"stream"`), 400, "a stream cannot"},
-		})
+		for value, why := range map[string]string{`"yes"`: "neither true nor false", `true,"x-queue-type":"stream"`: "a stream does not"} {
+			administer(t, n, "POST", "/api/definitions", fmt.Sprintf(queue, value))
+			awaitInResponse(t, address(n, protocolHTTP)+"/api/problems", why)
+			administer(t, n, "DELETE", "/api/queues/%2F/q", "")
+		}
 		administer(t, n, "POST", "/api/definitions", fmt.Sprintf(queue, "true"))
 		for range 3 {
 			administer(t, n, "POST", "/api/exchanges/%2F/amq.default/publish",

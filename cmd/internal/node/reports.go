@@ -115,7 +115,7 @@ func (r reports) NeedsTag(vhost string, x core.BuiltinExchange) bool {
 	case x.Monitored && vhost == "/":
 		return true
 	case r.n.cfg.ReportReaders == config.ReadersAuto:
-		return !r.n.accounts.PredatesReportRules()
+		return r.n.accounts.TagsReportReaders()
 	}
 	return r.n.cfg.ReportReaders != config.ReadersPermitted
 }

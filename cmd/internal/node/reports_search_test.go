@@ -124,6 +124,7 @@ func setTags(t *testing.T, n *Node, user, tags string) {
 func newFlowSearch(t *testing.T, seed uint64) *flowSearch {
 	c := settings(t, 1)
 	c.LogExchange = true
+	c.ReportReaders = config.ReadersTagged
 	if seed%4 == 1 {
 		c.ReportReaders = config.ReadersPermitted
 	}
@@ -435,13 +436,16 @@ func losesTheTag(t *testing.T, n *Node) {
 	}
 }
 
-func TestEveryEntranceRefusesARouteIntoAnExchangeOfTheBroker(t *testing.T) {
+func TestEveryEntranceRefusesARouteIntoAnExchangeOfAnnouncementsOnly(t *testing.T) {
 	t.Parallel()
 	n := start(t, settings(t, 1))
 	ready(t, n)
 	c := dial(t, n)
 	for exchange := range reportMarks {
-		wantError(t, channelOf(t, c).ExchangeBind(exchange, "#", "amq.fanout", false, nil), "403", "only the broker")
+		refused := core.Builtin(exchange).Announces()
+		if refused {
+			wantError(t, channelOf(t, c).ExchangeBind(exchange, "#", "amq.fanout", false, nil), "403", "only the broker")
+		}
 		queue := fmt.Sprintf(`{"queues":[{"vhost":"/","name":"q","durable":true,"arguments":{"x-dead-letter-exchange":%q}}]}`, exchange)
 		for path, body := range map[string]string{
 			"PUT queues/%2F/q":            `{"arguments":{"x-dead-letter-exchange":"NAME"}}`,
@@ -452,9 +456,11 @@ func TestEveryEntranceRefusesARouteIntoAnExchangeOfTheBroker(t *testing.T) {
 		} {
 			method, path, _ := strings.Cut(path, " ")
 			status, text := request(t, n, "guest:guest", method, "/api/"+path, strings.Replace(body, "NAME", exchange, 1))
-			if status/100 != 4 || !strings.Contains(text, "only the broker") {
+			if (status/100 != 2) != refused || strings.Contains(text, "only the broker") != refused {
 				t.Errorf("%s %s for %s: %d %s", method, path, exchange, status, text)
 			}
+			request(t, n, "guest:guest", "DELETE", "/api/queues/%2F/q", "")
+			request(t, n, "guest:guest", "DELETE", "/api/exchanges/%2F/x", "")
 		}
 	}
 }

@@ -315,28 +315,31 @@ func TestOnlyMonitorsBindToTheEventExchangeOfTheDefaultVhost(t *testing.T) {
 	succeeds(t, channel().QueueBind("reports", "#", core.ExchangeEvent, false, nil))
 }
 
-func TestReadersOfReportsNeedATagUnlessTheClusterIsOlderOrTheSettingWaivesIt(t *testing.T) {
+func TestReadersOfReportsNeedATagOnlyIfTheSettingOrTheClusterOriginDemandsIt(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
-		readers            string
-		upgraded, admitted bool
+		readers  string
+		levels   []uint8 // the cluster's history; nil for a new cluster
+		admitted bool
 	}{
-		{config.ReadersAuto, false, false},
-		{config.ReadersAuto, true, true},
-		{config.ReadersPermitted, false, true},
-		{config.ReadersTagged, true, false},
+		{config.ReadersAuto, nil, true},
+		{config.ReadersAuto, []uint8{entry.LevelGuards, entry.LevelReports}, true},
+		{config.ReadersAuto, []uint8{entry.LevelReports}, false},
+		{config.ReadersAuto, []uint8{entry.LevelReports, entry.Level}, false},
+		{config.ReadersPermitted, []uint8{entry.LevelReports}, true},
+		{config.ReadersTagged, nil, false},
 	} {
 		t.Run(fmt.Sprintf("%+v", c), func(t *testing.T) {
 			cfg := settings(t, 1)
 			cfg.LogExchange, cfg.ReportReaders = true, c.readers
-			if c.upgraded { // the cluster then raises no level by itself
+			if c.levels != nil { // the cluster then raises no level by itself
 				dir, err := datadir.Open(nil, cfg.Data, datadir.Program{Level: 2})
 				succeeds(t, err)
 				succeeds(t, dir.Claim(datadir.Identity{NodeID: cfg.NodeID, Groups: cfg.Groups}), dir.Close())
 			}
 			n := start(t, cfg)
 			ready(t, n)
-			for _, level := range []uint8{entry.LevelGuards, entry.LevelReports} {
+			for _, level := range c.levels {
 				for _, group := range n.groups.All() {
 					succeeds(t, n.groups.Propose(group, entry.Append(nil, &entry.LevelRaise{Level: level})))
 					eventually(t, "the level has risen", func() bool { return n.groups.Level(group) >= uint64(level) })

@@ -55,7 +55,7 @@ type Service struct {
 	changed  func()
 	homes    homes
 	limiting longlock.Mutex
-	predates atomic.Bool
+	permits  atomic.Bool // false until the first Refresh, so that reports start closed
 
 	refreshing sync.Mutex
 	wake       task.Signal // signalled when a command may have changed the accounts
@@ -81,8 +81,8 @@ func (s *Service) Registry() *auth.Registry { return s.registry }
 // Vhost returns the system group's record of a vhost, and whether the vhost exists.
 func (s *Service) Vhost(name string) (core.RegisteredVhost, bool) { return s.homes.of(name) }
 
-// PredatesReportRules reports whether a version without feature.ProtectedReports has run the cluster.
-func (s *Service) PredatesReportRules() bool { return s.predates.Load() }
+// TagsReportReaders reports whether the cluster's readers of reports need a tag by default.
+func (s *Service) TagsReportReaders() bool { return !s.permits.Load() }
 
 // Task returns the task that keeps this node's copy of the users and vhosts up to date. changes
 // reports new entries and snapshots.
@@ -105,7 +105,7 @@ func (s *Service) Refresh() {
 	moved := false
 	var rules map[string]string
 	s.o.View(func(m *core.Machine) {
-		s.predates.Store(m.PredatesReportRules())
+		s.permits.Store(!m.TagsReportReaders())
 		moved, rules = s.homes.refresh(m), s.ruleValues(m)
 		if version = m.AccessVersion(); version != known {
 			users, permissions, topics = m.Users(), m.Permissions(), m.TopicPermissions()

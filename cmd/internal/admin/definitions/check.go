@@ -70,11 +70,11 @@ type Within struct {
 }
 
 // refusal returns an error if the vhost is fragmented and does not support a command.
-func (w *Within) refusal(cmd entry.Command) error {
+func (w *Within) refusal(level uint64, cmd entry.Command) error {
 	if !w.fragmented {
 		return nil
 	}
-	if text := core.FragmentRefusalOfNew(w.Vhost, cmd); text != "" {
+	if text := core.FragmentRefusalAt(level, w.Vhost, cmd); text != "" {
 		return errors.New(text)
 	}
 	return nil
@@ -85,18 +85,17 @@ const Channel = 1
 
 // check holds the state of one file's validation.
 type check struct {
-	faults  Faults
-	place   string          // the position of the current entry in the file
-	places  map[any]string  // the position of each command's entry
-	skip    bool            // omit invalid entries, and also report the entries that depend on them
-	partly  map[string]bool // sections with unreadable entries; failed references into them are not reported
-	faulty  map[string]bool // invalid objects, by vhost+called(cmd); their bindings are not reported
-	earlier bool            // File.earlier
-	have    State
-	users   map[string]bool
-	vhosts  map[string]*Within
-	seen    map[string]bool // the queues and exchanges that the file has declared so far
-	plan    Plan
+	faults Faults
+	place  string          // the position of the current entry in the file
+	places map[any]string  // the position of each command's entry
+	skip   bool            // omit invalid entries, and also report the entries that depend on them
+	partly map[string]bool // sections with unreadable entries; failed references into them are not reported
+	faulty map[string]bool // invalid objects, by vhost+called(cmd); their bindings are not reported
+	have   State
+	users  map[string]bool
+	vhosts map[string]*Within
+	seen   map[string]bool // the queues and exchanges that the file has declared so far
+	plan   Plan
 }
 
 // Check validates a file against the cluster's state, and returns the plan for importing it.
@@ -107,7 +106,6 @@ func Check(d *File, have State, skip bool) (Plan, error) {
 	c := &check{
 		faults: slices.Clone(d.faults), places: map[any]string{}, skip: skip, partly: d.partly, faulty: map[string]bool{}, have: have,
 		users: map[string]bool{}, vhosts: map[string]*Within{}, seen: map[string]bool{}, plan: Plan{Restores: d.ours},
-		earlier: d.earlier,
 	}
 	if skip {
 		c.partly = nil
@@ -326,14 +324,11 @@ func (c *check) policy(section, vhost, name string, p api.NewPolicy, operator bo
 		return
 	}
 	cmd, err := policyCommand(vhost, exactText(name, exact.Name), p, operator, exact.Legacy)
-	if c.predates(err) {
-		cmd, err = policyCommand(vhost, exactText(name, exact.Name), p, operator, true)
-	}
 	if err == nil && core.PolicyLevel(cmd) > c.have.Level {
 		err = errors.New(tooNew)
 	}
 	if err == nil {
-		err = w.refusal(cmd)
+		err = w.refusal(c.have.Level, cmd)
 	}
 	if err != nil {
 		c.fault("%s: '%s' in vhost '%s': %s", section, name, vhost, oneLine(err))

@@ -5,14 +5,11 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
-	"errors"
 	"reflect"
-	"slices"
 	"unicode/utf8"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/text/jsontable"
-	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/session"
 )
@@ -62,16 +59,6 @@ func ExactOfPolicy(name string, definition []byte) *api.Exact {
 		return nil
 	}
 	return &api.Exact{Legacy: true, Name: notUTF8(name)}
-}
-
-// predates reports whether err refuses a route into a report exchange (events, log or firehose),
-// and the file was exported before that rule existed. Such a file could not mark the entry as
-// legacy. The imported route carries no messages.
-func (c *check) predates(err error) bool {
-	var refusal *session.Error
-	return c.earlier && errors.As(err, &refusal) && slices.ContainsFunc(core.BuiltinExchanges(), func(x core.BuiltinExchange) bool {
-		return x.Reports != 0 && *refusal == *session.Validate(&entry.ExchangeBind{Binding: entry.Binding{Destination: x.Name}})
-	})
 }
 
 // ExactOfBridge returns the extra export data that names the user whose permissions a bridge has.

@@ -41,7 +41,7 @@ func (c *check) queue(q api.DefinedQueue) {
 	exact := exactIn(q.Exact)
 	q.Name = session.CleanName(exactText(q.Name, exact.Name))
 	c.declare("queues", q.Vhost, q.Name, q.Arguments, exact, func(arguments []byte) entry.Addressed {
-		arguments, unsupported = core.SplitArguments(KeepType(arguments, q.Type, c.vhosts[q.Vhost].queueType))
+		arguments, unsupported = core.SplitArgumentsAt(c.have.Level, KeepType(arguments, q.Type, c.vhosts[q.Vhost].queueType))
 		return &entry.QueueDeclare{
 			Ref:        at(),
 			Name:       q.Name,
@@ -51,8 +51,8 @@ func (c *check) queue(q api.DefinedQueue) {
 			Arguments:  arguments,
 		}
 	})
-	// A queue must not silently keep duplicates. Understudy's own export has such an argument only
-	// where it had no effect.
+	// Without feature.IgnoredDeduplication, the argument was removed, and the queue would silently keep
+	// duplicates. Understudy's own export has such an argument only where it had no effect.
 	if i := slices.Index(unsupported, "x-message-deduplication"); i >= 0 && (c.skip || !c.plan.Restores) {
 		c.fault("queues: '%s': %s must be true or false, and a stream cannot deduplicate: correct or remove the argument", q.Name, unsupported[i])
 		unsupported = slices.Delete(unsupported, i, i+1)
@@ -107,11 +107,11 @@ func (c *check) object(
 		c.fault("%s: '%s' in vhost '%s': arguments: %s", section, name, vhost, oneLine(err))
 	}
 	cmd := make(b)
-	if err := session.Validate(cmd); err != nil && !exact.Legacy && !c.predates(err) {
+	if err := session.Validate(cmd); err != nil && !exact.Legacy {
 		kind := strings.TrimSuffix(section, "s") // the section's name already gives the kind
 		c.fault("%s: %s", section, strings.Replace(oneLine(err), kind+" name", "name", 1))
 	}
-	if err := w.refusal(cmd); err != nil && !reserved(cmd) {
+	if err := w.refusal(c.have.Level, cmd); err != nil && !reserved(cmd) {
 		c.fault("%s: '%s': %s", section, name, err)
 	}
 	if !c.sound(before) {
@@ -149,7 +149,7 @@ func (c *check) rehearse(w *Within) {
 		return
 	}
 	r := newRehearsal(w.Vhost, c.have.Level)
-	for _, cmd := range present(have) {
+	for _, cmd := range present(have, c.have.Level) {
 		r.do(cmd)
 	}
 	if have.Limits.Vhost != "" {
@@ -219,7 +219,7 @@ func (v Vhost) names() map[string]bool {
 }
 
 // present returns the commands that recreate a vhost's existing objects.
-func present(have Vhost) (cmds []entry.Addressed) {
+func present(have Vhost, level uint64) (cmds []entry.Addressed) {
 	for _, x := range have.Exchanges {
 		cmds = append(cmds, &entry.ExchangeDeclare{
 			Ref:        at(),
@@ -232,7 +232,7 @@ func present(have Vhost) (cmds []entry.Addressed) {
 		})
 	}
 	for _, q := range have.Queues {
-		arguments, _ := core.SplitArguments(q.Arguments)
+		arguments, _ := core.SplitArgumentsAt(level, q.Arguments)
 		cmds = append(cmds, &entry.QueueDeclare{
 			Ref: at(), Name: q.Name, Durable: q.Durable, AutoDelete: q.AutoDelete, Generated: generated(q.Name), Arguments: arguments,
 		})

@@ -99,7 +99,6 @@ type File struct {
 	faults  Faults                       // the errors found while reading
 	partly  map[string]bool              // the sections with unreadable entries
 	ours    bool                         // Understudy has exported one of the files
-	earlier bool                         // that export predates feature.ProtectedReports
 	scanned int                          // bytes that countLines has read; this must grow linearly with the file
 }
 
@@ -196,7 +195,6 @@ func (f *File) read(vhost string, s Source) error {
 	}
 	f.nameOldHashes(firstUser)
 	f.ours = f.ours || ours
-	f.earlier = f.earlier || (ours && !feature.ProtectedReports.In(uint64(max(level, 0))))
 	if ours && !hasLevel {
 		f.upgradeBridges(vhost, firstParameter)
 	}

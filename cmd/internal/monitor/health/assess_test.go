@@ -227,6 +227,9 @@ var states = append(placementStates, []state{
 	{"redelivery-loop", "queue 'q' in vhost '/'", changes{loop(core.Loop{})}},
 	{"redelivery-loop", "Set quorum-nack-counts", changes{loop(core.Loop{Quorum: true, Limited: true})}},
 	{"redelivery-loop", "policy with delivery-limit", changes{loop(core.Loop{Quorum: true}), on(2, loop(core.Loop{Quorum: true}))}},
+	{"argument-ignored", "x-y of queue 'q'", changes{func(f *Facts) {
+		f.Ignored = []core.IgnoredArgument{{Object: "queue 'q'", What: "x-y", Why: "it is odd"}}
+	}}},
 	{"limit-reached", "for x", changes{func(f *Facts) {
 		f.Limits = map[*limits.Limit]limits.Summary{limits.Holds: {Count: 1, Last: start, Subject: "x"}}
 	}}},

@@ -86,6 +86,7 @@ var kinds = map[string]kind{
 	api.ProblemWorkLimit:    {},
 	api.ProblemLimitReached: {},
 	api.ProblemRedelivery:   {common: true, acceptable: true},
+	api.ProblemIgnored:      {common: true, acceptable: true, canWait: true},
 	api.ProblemBackupStale:  {delay: 2 * time.Second},
 
 	api.ProblemBackupUnverified: {delay: 2 * time.Second},

@@ -1,0 +1,114 @@
+package core
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/feature"
+)
+
+// A declaration that a release accepted must not fail, even if it asks for something that the
+// broker does not do. This file finds such objects, so that the operator learns about them.
+
+// ignoredListed is the largest number of objects that IgnoredArguments returns.
+const ignoredListed = 16
+
+// IgnoredArgument is a part of a declaration, or of a policy, that has no effect.
+type IgnoredArgument struct {
+	Object string // the queue or exchange, with its vhost
+	What   string // the argument, or the binding
+	Why    string // the reason, and the consequence
+}
+
+// ignoring has the objects of a vhost that ask for something that the broker does not do.
+type ignoring struct {
+	queues    []*queue    // sorted by id
+	exchanges []*exchange // sorted by name
+}
+
+// ignoredOf returns a queue's argument that has no effect and the reason, or two empty strings.
+// own holds the queue's own arguments.
+func (v *vhost) ignoredOf(s *settings, own message.Table) (argument, why string) {
+	const keepsDuplicates = ", so the queue keeps duplicates"
+	value, given := own.Get(argumentDeduplication)
+	switch on, valid := switchOf(value); {
+	case Builtin(s.deadExchange).Writer == WrittenByBroker:
+		return argumentDeadExchange, onlyBroker(s.deadExchange) + ", so no dead letter arrives there"
+	case given && !valid && !s.deduplicates:
+		return argumentDeduplication, "its value is neither true nor false" + keepsDuplicates
+	case on && typeOf(own) == stream:
+		return argumentDeduplication, "a stream does not deduplicate" + keepsDuplicates
+	case on && v.fragmented():
+		return argumentDeduplication, "a fragmented vhost does not deduplicate" + keepsDuplicates
+	}
+	return "", ""
+}
+
+func onlyBroker(exchange string) string { return "only the broker publishes to '" + exchange + "'" }
+
+// setQueue adds a queue to the list, or removes it.
+func (list *ignoring) setQueue(q *queue, ignores bool) {
+	at, there := searchQueue(list.queues, q.ID)
+	list.queues = withElement(list.queues, q, at, there, ignores)
+}
+
+// setExchange adds an exchange to the list, or removes it.
+func (list *ignoring) setExchange(x *exchange, ignores bool) {
+	at, there := slices.BinarySearchFunc(list.exchanges, x, func(a, b *exchange) int { return strings.Compare(a.Name, b.Name) })
+	list.exchanges = withElement(list.exchanges, x, at, there, ignores)
+}
+
+// withElement returns a sorted list with or without an element. at and there are the result of a
+// search for it.
+func withElement[T any](list []T, element T, at int, there, wanted bool) []T {
+	switch {
+	case wanted && !there:
+		return slices.Insert(list, at, element)
+	case !wanted && there:
+		return slices.Delete(list, at, at+1)
+	}
+	return list
+}
+
+// IgnoredArguments returns up to 16 objects that ask for something that the broker does not do.
+// Of a fragmented vhost, only the first fragment lists them.
+func (m *Machine) IgnoredArguments() (list []IgnoredArgument) {
+	if !m.has(feature.ProtectedReports) {
+		return nil
+	}
+	for _, v := range m.vhosts {
+		if !v.hidden() && v.fragment == 0 {
+			list = v.appendIgnored(list)
+		}
+	}
+	return list
+}
+
+func (v *vhost) appendIgnored(list []IgnoredArgument) []IgnoredArgument {
+	const noMessage = ", so no message arrives there"
+	for _, q := range fitting(v.ignoring.queues, list) {
+		argument, why := v.ignoredOf(q.set, tableOf(q.Arguments))
+		list = append(list, IgnoredArgument{v.named("queue", q.Name), argument, why})
+	}
+	for _, x := range fitting(v.ignoring.exchanges, list) {
+		alternate := text(v.exchangeSettings(x), argumentAlternate)
+		list = append(list, IgnoredArgument{v.named("exchange", x.Name), argumentAlternate, onlyBroker(alternate) + noMessage})
+	}
+	for i := range builtinExchanges {
+		x := v.exchange[builtinExchanges[i].Name]
+		if x == nil || !v.sealed(x.Name) {
+			continue
+		}
+		for _, b := range fitting(x.to, list) {
+			binding := "binding to '" + x.Name + "'"
+			list = append(list, IgnoredArgument{v.named("exchange", b.Source), binding, onlyBroker(x.Name) + noMessage})
+		}
+	}
+	return list
+}
+
+// fitting returns the first objects, as many as the list has room for.
+func fitting[T any](objects []T, list []IgnoredArgument) []T {
+	return objects[:min(len(objects), ignoredListed-len(list))]
+}
