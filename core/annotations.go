@@ -254,7 +254,7 @@ func (m *Machine) newAnnotations(v *vhost, p *publication, whole bool) *annotati
 	a := annotationDataOf(&p.record, p.rank)
 	switch {
 	case m.has(feature.DelaysAnywhereOnRoute) && whole:
-		a.Headers = message.AppendTable(nil, routedBy(&p.record))
+		a.Headers = m.fieldsOf(&p.record)
 	case m.keepsHeaders(v):
 		if a.Headers = message.AppendTable(nil, p.parseHeaders()); len(a.Headers) > keptHeadersMax {
 			a.Headers = nil
@@ -311,7 +311,7 @@ func (m *Machine) extraOf(q *queue, r *ready.Ref) *Extra {
 	if !moved && !waited && failed == 0 && acquired == 0 && said == nil {
 		return nil
 	}
-	x := &Extra{Failed: failed, Acquired: acquired, Counted: q.counts, Waited: waited, Remarks: said}
+	x := &Extra{Failed: failed, Acquired: acquired, Counted: q.counts(), Waited: waited, Remarks: said}
 	if moved {
 		x.Moved = true
 		x.Exchange = t.Exchange

@@ -458,8 +458,9 @@ func (a *audit) queue(q *queue, h *holders) {
 		inTransit += count(x.To != 0)
 		a.must(x.atQueue == i && x.Queue == q.ID && !x.gone, "queue %s: delayed %d is not in its place", q.Name, x.ID)
 	}
-	same(a, q.unread, unread, "dead letters to be read in %s", q.Name)
+	same(a, int(q.unread), unread, "dead letters to be read in %s", q.Name)
 	same(a, int(q.inTransit), inTransit, "messages of %s in transit", q.Name)
+	a.groups(q)
 	a.ring(q)
 	a.service(q)
 	a.stream(q)
@@ -540,6 +541,10 @@ func (a *audit) service(q *queue) {
 		}
 		a.must(c.Turn != 0 || q.vhost.tearingDown(), "queue %s: %s has credit and no turn", q.Name, c.Tag)
 		if q.ready.len() == 0 || a.m.fenceHolds() || q.Paused || q.vhost.MoveOf != 0 || q.vhost.tearingDown() {
+			continue
+		}
+		if q.grouped() {
+			a.groupsServe(c)
 			continue
 		}
 		r := q.ready.top().Head()

@@ -148,8 +148,11 @@ func (m *Machine) countDelivery() {
 // rows.
 func (v *vhost) copySteps(copies int) int {
 	const rowMax = argumentsMax / rowBytes
-	return copies*stepsCopy + min(copies, v.queues.len())*stepsRow + min(copies*rowMax, v.argumentBytes/rowBytes)
+	return copies*(stepsCopy+v.groupSteps()) + min(copies, v.queues.len())*stepsRow + min(copies*rowMax, v.argumentBytes/rowBytes)
 }
+
+// groupSteps returns the most that message groups add to the cost of enqueuing a copy.
+func (v *vhost) groupSteps() int { return min(len(v.groupSources), 1) * stepsGroup }
 
 // heldSteps returns the cost of delaying a message at a number of exchanges. bytes is the size of
 // its properties.

@@ -130,6 +130,26 @@ var loads = slices.Concat([]load{
 			x.wait(10)
 		}
 	}},
+	{"message groups", 300_000, func(x *tenant, n int, r *rand.Rand) func() {
+		x.queues(1, table(groupKey, "header:k", groupInFlight, oneOf(r, i32(1, 5, 1<<20)...), "x-message-ttl", int32(5000)))
+		keys := oneOf(r, 1, 1000, 1<<30)
+		x.each(n, func(i int) entry.Command { return publishTo("", nth(0), table("k", nth(i%keys))) })
+		end := oneOf[entry.Command](r, &entry.QueuePurge{Ref: ref, Name: nth(0)}, &entry.QueueDelete{Ref: ref, Name: nth(0)},
+			&entry.Recover{Ref: ref, Requeue: true}, &entry.ChannelClose{Ref: ref})
+		return func() {
+			inFlight(x, 0)
+			x.wait(10)
+			x.do(end)
+			x.wait(6000)
+		}
+	}},
+	{"keys of message groups", 20_000, func(x *tenant, n int, _ *rand.Rand) func() {
+		x.each(n, func(i int) entry.Command {
+			return &entry.QueueDeclare{Ref: ref, Name: nth(i), Arguments: table(groupKey, "header:"+nth(i%64))}
+		})
+		x.each(n, func(i int) entry.Command { return bindTo("amq.fanout", nth(i), "", nil) })
+		return sending(x, publishTo("amq.fanout", "", table(nth(0), strings.Repeat("k", 120_000))))
+	}},
 	{"fan-out", 100_000, func(x *tenant, n int, r *rand.Rand) func() {
 		x.fanOut(n, oneOf(r, nil, table("x-message-ttl", int32(0)),
 			table("x-max-length", int32(0), "x-dead-letter-exchange", "amq.direct")))

@@ -455,6 +455,9 @@ func (m *Machine) takeFlight(h *channel, tag uint64) (ledger.Record, *queue) {
 			q.Unacked--
 			v.unacked--
 			q.flying -= v.sizeOf(&r.Ref)
+			if q.grouped() {
+				m.releaseGroup(q, &r.Ref)
+			}
 			m.touchInline(q, &q.meta)
 		}
 		m.settledOne(h, c, &r)

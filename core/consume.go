@@ -107,7 +107,7 @@ const (
 	flagRedelivered = 1 << iota
 	flagInPieces    // the body is stored in several parts: see vhost.contents
 	flagNoAck       // of a delivery: it is settled when written
-	flagNoted       // the queue records the message's expiry or size in queue.notes
+	flagNoted       // the queue records the message's expiry, size or group in queue.notes
 	flagSideData    // the message has a row in a side table: see sidetable.go
 	flagGathered    // of a delivery: its settlement waits in a transaction
 	flagOwed        // of a delivery: it is to be sent again
@@ -188,6 +188,9 @@ func (m *Machine) validateConsume(h *channel, x *entry.Consume) (q *queue, claim
 	shared := others > 0 || q.set.singleActive
 	if taken || (m.alone(q, x) && shared) {
 		return nil, nil, CodeAccessRefused, q.vhost.named("queue", q.Name) + " in exclusive use"
+	}
+	if code, text = q.checkSharing(x, others); code != CodeOK {
+		return nil, nil, code, text
 	}
 	if code, text = m.checkConsumers(h); code == CodeOK && claim == nil {
 		code, text = m.checkSessionConsumers(h.session)

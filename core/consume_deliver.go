@@ -49,6 +49,10 @@ func (m *Machine) feed(q *queue) {
 	if m.fence.Holds() || q.Paused || q.vhost.Phase != entry.CopyServing || (q.vhost.tearingDown() && !m.fansOut()) {
 		return
 	}
+	if q.grouped() {
+		m.feedGroups(q)
+		return
+	}
 	for q.first != nil && q.ready.len() > 0 {
 		if m.commandSpent() {
 			m.leaveBehind(q)
@@ -63,7 +67,7 @@ func (m *Machine) feed(q *queue) {
 		if !c.credit() {
 			continue
 		}
-		m.deliver(q, c)
+		m.deliver(q, c, m.takeReady(q))
 		if c.credit() {
 			m.steps += q.join(c)
 		}
@@ -91,7 +95,9 @@ func (m *Machine) taken(q *queue, r *ready.Ref) {
 	} else if q.set.maxBytes != none {
 		q.bodies -= q.bodyOf(r)
 	}
-	if m.header.Relaxes {
+	if q.grouped() {
+		m.leaveGroup(q, r)
+	} else if m.header.Relaxes {
 		m.drawReserve(q, r)
 	}
 	m.touchInline(q, &q.meta)
@@ -126,8 +132,7 @@ func (m *Machine) fly(h *channel, q *queue, c *consumer, r ready.Ref, noAck bool
 	return tag
 }
 
-func (m *Machine) deliver(q *queue, c *consumer) {
-	r := m.takeReady(q)
+func (m *Machine) deliver(q *queue, c *consumer, r ready.Ref) {
 	h := c.channel
 	tag := m.fly(h, q, c, r, c.NoAck)
 	h.session.counters().of(q).delivered(&q.counters, c.NoAck, q.vhost.redelivered(&r))
@@ -186,7 +191,7 @@ func (m *Machine) applyGet(x *entry.Get) {
 		m.got(h, q, tag, &h.flight.Get(tag).Ref, false)
 		return
 	}
-	some := !m.fence.Holds() && !q.Paused && m.expireHead(q)
+	some := !m.fence.Holds() && !q.Paused && m.hasMessageFor(h, q)
 	m.wait(q) // the messages after the expired ones may now be deliverable
 	if !some {
 		h.session.counters().of(q).GotEmpty++
@@ -200,7 +205,7 @@ func (m *Machine) applyGet(x *entry.Get) {
 		m.refuse(h, entry.KindGet, code, text)
 		return
 	}
-	r := m.takeReady(q)
+	r := m.takeFor(h, q, x.NoAck)
 	m.got(h, q, m.fly(h, q, nil, r, x.NoAck), &r, x.NoAck)
 }
 

@@ -102,6 +102,9 @@ func (m *Machine) regain(c *consumer) {
 		return
 	}
 	m.steps += c.queue.join(c)
+	if c.queue.grouped() {
+		c.queue.groups.Wake(holderOf(c.channel, c.Number))
+	}
 	m.touch(c)
 	m.touch(c.queue)
 	m.wait(c.queue)

@@ -160,7 +160,7 @@ func (m *Machine) publishLetter(v *vhost, x *delayedRow, said *annotationData) m
 		m.holdBack(m.tooMuchRouting(v, x.Exchange))
 		return needsBudget
 	}
-	if m.unread || (said == nil && v.deduplicating(routes) > 0) {
+	if m.unread || (said == nil && (v.deduplicating(routes) > 0 || v.needsFields(routes))) {
 		return needsRead
 	}
 	if size > m.budget.sideRow && m.has(feature.WorkBudget) {
@@ -203,13 +203,13 @@ func (m *Machine) publishLetter(v *vhost, x *delayedRow, said *annotationData) m
 		m.delayLetter(v, x, name, p, old, said)
 	}
 	if len(routes) > 0 {
-		m.deliverLetter(v, x, p, key, routes)
+		m.deliverLetter(v, x, p, routes, messageMeta{key: key, keys: v.keysOfRouted(p.Key, said)})
 	}
 	return nothing
 }
 
-// deliverLetter enters a dead letter into its queues.
-func (m *Machine) deliverLetter(v *vhost, x *delayedRow, p *annotationData, key *messageKey, routes []uint32) {
+// deliverLetter enters a dead letter into its queues. meta has only its keys.
+func (m *Machine) deliverLetter(v *vhost, x *delayedRow, p *annotationData, routes []uint32, meta messageMeta) {
 	v.deadLettered.of(v.queue[x.Queue], reason(x.Reason)).Arrived++
 	m.freshen(v)
 	v.Messages++
@@ -219,7 +219,9 @@ func (m *Machine) deliverLetter(v *vhost, x *delayedRow, p *annotationData, key 
 		m.dies(t, x.Queue, len(routes), n.Number)
 	}
 	m.putSideData(v, &n, len(routes), sideData{of: x.Number, queue: x.Queue, annotations: p})
-	meta := messageMeta{rank: rank{p.Priority, p.Lowest}, ttl: none, body: x.Body, key: key}
+	meta.rank = rank{p.Priority, p.Lowest}
+	meta.ttl = none
+	meta.body = x.Body
 	for _, id := range routes {
 		m.live.add(n.Loc, n.Size)
 		m.enter(v.queueByID(id), n, &meta)

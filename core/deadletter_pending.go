@@ -142,7 +142,7 @@ func (v *vhost) countUnread(x *delayed, n int) {
 		return
 	}
 	if q := v.queue[x.Queue]; q != nil {
-		q.unread += n
+		q.unread += int32(n)
 	}
 	v.toRead += n
 	if n > 0 {
@@ -186,7 +186,7 @@ func (m *Machine) applyLetterRead(x *entry.LetterRead) {
 		return
 	}
 	letter := v.delayed.list[i]
-	if said := readLetter(x.Record); said != nil {
+	if said := m.readLetter(x.Record); said != nil {
 		m.tryLetter(letter, said)
 	} else {
 		m.postpone(letter, needsRoute)
@@ -203,11 +203,11 @@ func (m *Machine) readFromEntry(x *delayedRow) *annotationData {
 		return nil
 	}
 	at := x.Loc.Offset()
-	return readLetter(m.data[at : at+int(x.Size)])
+	return m.readLetter(m.data[at : at+int(x.Size)])
 }
 
 // readLetter returns a record's routing data, or nil if the record is malformed.
-func readLetter(record []byte) *annotationData {
+func (m *Machine) readLetter(record []byte) *annotationData {
 	var r message.Record
 	if message.ParseRecord(record, &r) != nil {
 		return nil
@@ -215,6 +215,6 @@ func readLetter(record []byte) *annotationData {
 	x := messageMeta{}
 	x.read(r.Properties, true)
 	p := annotationDataOf(&r, x.rank)
-	p.Headers = message.AppendTable(nil, routedBy(&r))
+	p.Headers = m.fieldsOf(&r)
 	return p
 }

@@ -117,6 +117,7 @@ func (m *Machine) addDelay(v *vhost, row delayedRow) *delayed {
 	row.Vhost = v.Vhost
 	row.ID = v.Delayed
 	x := v.addDelayed(row)
+	m.delayGroup(x)
 	m.touch(x)
 	if m.observer != nil {
 		m.observer.delayed(m.group, x)
@@ -130,6 +131,7 @@ func (m *Machine) endDelay(x *delayed) {
 	x.vhost.countUnread(x, -1)
 	x.vhost.countDelayed(x, -1)
 	x.markOverBudget(false)
+	m.resumeGroup(x)
 	if q := x.vhost.queue[x.Queue]; q != nil {
 		if y := take(&q.delayed, x.atQueue); y != nil {
 			y.atQueue = x.atQueue
@@ -209,6 +211,7 @@ func (m *Machine) arrive(x *delayed, key *messageKey, routes []uint32) {
 	m.touch(v)
 	r := ready.Ref{Number: v.Messages, Loc: uint64(x.Loc), Size: x.Size}
 	meta := messageMeta{rank: rank{x.Annotations.Priority, x.Annotations.Lowest}, ttl: x.TTL, body: x.Body, key: key}
+	meta.keys = v.keysOfRouted(x.Annotations.Key, x.Annotations.annotationData)
 	with := sideData{parts: x.Parts, annotations: x.Annotations.annotationData}
 	if x.Trace != "" {
 		with.tracing = &x.tracing

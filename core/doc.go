@@ -33,6 +33,7 @@
 //	exchange     exchanges, and the table of the built-in ones
 //	fingerprint  the hash of the state, and change tracking
 //	fragment     vhosts that span several groups, and the copying of their topology
+//	groups       message groups: order by key among competing consumers
 //	header       the group's header row and this cluster's local row
 //	level        feature levels
 //	limits       fixed limits, the users' quotas, and counts of how often they were reached

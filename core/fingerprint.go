@@ -37,9 +37,13 @@ func refHash(vhost, queue uint32, r *ready.Ref) uint64 {
 	return mix(mix(r.Number, uint64(r.Size)<<32|uint64(r.Flags)), (uint64(vhost)<<32|uint64(queue))^mixC)
 }
 
-// noteHash returns the contribution to the fingerprint of a message's expiry and size in a queue.
+// noteHash returns the contribution to the fingerprint of a message's note in a queue.
 func noteHash(q *queue, x *ready.Note) uint64 {
-	return mix(mix(x.Number, uint64(x.Expires)), mix(x.Body, (uint64(q.Vhost)<<32|uint64(q.ID))^mixD))
+	hash := mix(mix(x.Number, uint64(x.Expires)), mix(x.Body, (uint64(q.Vhost)<<32|uint64(q.ID))^mixD))
+	if x.Membership == (ready.Membership{}) {
+		return hash
+	}
+	return mix(hash, mix(x.Group, x.Turn))
 }
 
 // flightHash returns an unsettled delivery's contribution to the fingerprint.

@@ -273,6 +273,8 @@ var derived = map[string]string{
 	"streamState.entry":            "tells the entry at hand from others",
 	"queue.ready":                  "each reference is hashed by itself: TestEachFieldOfAReferenceCounts",
 	"queue.notes":                  "each note is hashed by itself: TestEachFieldOfANoteCounts",
+	"queue.groups":                 "from the notes, the deliveries and the delayed messages",
+	"vhost.groupSources":           "count over the queues",
 	"queue.plain":                  "from the arguments",
 	"queue.trims":                  "from the arguments",
 	"queue.timer":                  "from all else: the queue says when it is due",
@@ -303,7 +305,6 @@ var derived = map[string]string{
 	"policy.pattern":               "from the row",
 	"policy.definition":            "from the row",
 	"policy.unsupported":           "from the row",
-	"queue.configured":             "true once it was added",
 	"exchange.configured":          "says only that the router knows",
 	"vhost.streams":                "count over the queues",
 	"vhost.deadLettering":          "count over the queues",
@@ -314,7 +315,6 @@ var derived = map[string]string{
 	"remarks.at":                   "place in a list without order",
 	"current.notBefore":            "of the command at hand",
 	"annotations.at":               "place in a list without order",
-	"queue.counts":                 "from the arguments",
 	"current.cascade":              "of the command at hand",
 	"scratch.deadLetterRoutes":     "scratch",
 	"agenda.draining":              "deleted vhosts and those with remains",
@@ -631,6 +631,8 @@ func TestEachFieldOfANoteCounts(t *testing.T) {
 		{Number: 2, Expires: 1, Body: 1},
 		{Number: 1, Expires: 2, Body: 1},
 		{Number: 1, Expires: 1, Body: 2},
+		{Number: 1, Expires: 1, Body: 1, Membership: ready.Membership{Group: 1}},
+		{Number: 1, Expires: 1, Body: 1, Membership: ready.Membership{Turn: 1}},
 	} {
 		if h := noteHash(q, &x); hashes[h] {
 			t.Errorf("%v hashes as another", x)

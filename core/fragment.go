@@ -93,6 +93,9 @@ func unfragmentableIfNew(cmd entry.Command) (unsupported, reason string) {
 	if x, ok := cmd.(*entry.QueueDeclare); ok && !x.Passive && asksForDeduplication(tableOf(x.Arguments)) {
 		return argumentDeduplication, keysApart
 	}
+	if x, ok := cmd.(*entry.QueueDeclare); ok && AsksForMessageGroups(x) {
+		return messageGroupsApart, notInOrder
+	}
 	return unfragmentable(cmd)
 }
 
@@ -104,6 +107,9 @@ func (v *vhost) fragmentRefusal(cmd entry.Command) string {
 	unsupported, reason := unfragmentable(cmd)
 	if unsupported == argumentDeduplication && !v.has(feature.Deduplication) {
 		return ""
+	}
+	if unsupported == messageGroupsApart && !v.has(feature.MessageGroups) {
+		unsupported, reason = unfragmentable(cmd)
 	}
 	return refusalInFragments(v.Name, unsupported, reason)
 }
@@ -122,6 +128,8 @@ const (
 	notInOrder   = "the fragments have no common order; use an ordinary vhost"
 	keysApart    = "a fragment knows only its own messages; use an ordinary vhost"
 	reportsApart = "the event and log exchanges"
+
+	messageGroupsApart = "message groups"
 )
 
 func unfragmentable(cmd entry.Command) (unsupported, reason string) {

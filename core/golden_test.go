@@ -34,6 +34,7 @@ var tails = []string{".Granted", ".Given", ".Crashed", ".Waited", ".Annotations.
 	".Rivals", ".Overdrawn", ".ReserveLeft", ".ReserveSize", ".ReserveStamp",
 	".Rules.NackCounts", ".Rules.RequeueToBack", ".Rules.HasLimit", ".Rules.Limit", ".Hashing", ".LastPosition", ".Position",
 	".Tagged",
+	".GroupTurns", ".GroupsAtLoss", ".Pending.GroupDigests",
 }
 
 // headerTimeout names the header's optional field Timeout, as opposed to a consumer's mandatory
@@ -162,6 +163,11 @@ func TestRowsLookAsTheirFormatSays(t *testing.T) {
 	chunk(tableReady, func(c *rowCoder) { c.ref(&ref) })
 	chunk(tableFlight, func(c *rowCoder) { c.flight(&ledger.Record{Ref: ref, Queue: 307, Consumer: 308}) })
 	chunk(tableNotes, func(c *rowCoder) { c.note(&ready.Note{Number: 303, Expires: 304, Body: 305}) })
+	chunk(tableNotes, func(c *rowCoder) {
+		notes := []ready.Note{{Number: 303, Membership: ready.Membership{Group: 304, Turn: 305}}}
+		c.note(&notes[0])
+		c.memberships(notes)
+	})
 	fmt.Fprintf(&now, "fingerprint of nothing %x\n", EmptyFingerprint())
 	golden.Check(t, "testdata/rows.golden", now.String())
 }

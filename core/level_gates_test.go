@@ -149,6 +149,9 @@ var gateProbes = map[string]func(*testing.T, *coretest.Driver) any{
 		retainAs(d, connectDevice(t, d, "u", "c", 0), "a", "b")
 		return retainedCount(d)
 	},
+	"number of deliveries in flight": func(_ *testing.T, d *coretest.Driver) any {
+		return coretest.Queues(d.Machine, "/")[0].Unacknowledged
+	},
 	"a message is flagged": func(_ *testing.T, d *coretest.Driver) any {
 		fresh, total := unflagged(d.Machine)
 		return len(fresh) < total

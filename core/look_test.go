@@ -40,6 +40,8 @@ type Copy struct {
 	Remarks     string
 	Died        int64 // when a pending dead letter died
 	Reason      string
+	Noted       bool
+	Group       uint64 // the digest of its key in a queue with message groups
 }
 
 // Copies lists the messages of all queues, except purged ones and deliveries from deleted queues.
@@ -52,6 +54,8 @@ func Copies(m *Machine) map[CopyOf]Copy {
 		}
 		x.Redelivered, x.Expires = r.Flags&flagRedelivered != 0, q.expiresAt(r)
 		x.Remarks = string(q.vhost.remarks.of[r.Number].in(q.ID))
+		x.Noted = r.Flags&flagNoted != 0
+		x.Group = q.groupOf(r.Number)
 		all[CopyOf{q.Vhost, q.ID, r.Number}] = x
 	}
 	for _, v := range m.vhosts {
@@ -100,6 +104,7 @@ type QueueLook struct {
 	TTL              int64
 	MaxPriority      uint8
 	NoPriority       uint8 // the default priority
+	GroupSource      string
 }
 
 // QueueLooks returns the queues by vhost and id.
@@ -109,7 +114,8 @@ func QueueLooks(m *Machine) map[[2]uint32]QueueLook {
 		for q := range v.queues.all() {
 			look := QueueLook{Name: q.Name, Limited: q.trims, DeliveryLimit: q.deliveryLimit(), DeadLetters: q.set.deadLetters,
 				Exchange: q.set.deadExchange, Key: q.set.deadKey, KeyGiven: q.set.hasDeadKey, ExpiresAtOnce: q.set.ttl == 0,
-				KeepsDeadLetters: !q.trims && !q.rejects() && q.set.ttl != 0, TTL: q.set.ttl, MaxPriority: q.set.maxPriority}
+				KeepsDeadLetters: !q.trims && !q.rejects() && q.set.ttl != 0, TTL: q.set.ttl, MaxPriority: q.set.maxPriority,
+				GroupSource: q.set.groupKey}
 			if q.set.ranked {
 				look.MaxPriority, look.NoPriority = 31, 4
 			}

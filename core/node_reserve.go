@@ -73,6 +73,11 @@ func (m *Machine) shrinkReserve(q *queue) {
 // taken them from any lane.
 func (m *Machine) flagReserve(q *queue) {
 	m.steps += stepsVisit
+	if q.grouped() { // it needs no reserve
+		q.GroupsAtLoss = q.vhost.Messages
+		m.touch(q)
+		return
+	}
 	if q.ReserveLeft > 0 && q.ready.len() > 0 {
 		flag := func(r *ready.Ref) {
 			m.steps += stepsMark

@@ -176,7 +176,7 @@ func (o *observation) survey(v *vhost, wants func(*queue, Incident) bool) {
 		q.ready.inOrder(func(r ready.Ref) {
 			place++
 			if wants(q, v.incidentOf(IncidentWaiting, &r)) {
-				o.explain(Actor{}, "waiting, position %d of %d%s", place, q.ready.len(), q.obstacle())
+				o.explain(Actor{}, "waiting, position %d of %d%s%s", place, q.ready.len(), q.behindGroup(&r), q.obstacle())
 			}
 		})
 	}

@@ -403,13 +403,16 @@ func (v *vhost) configure(q *queue) bool {
 	if s.retryMax == none && v.has(feature.RetryPolicies) {
 		s.retryMax = s.retryMin
 	}
-	s.ranked = s.quorum && s.maxPriority == 0 && v.has(feature.QuorumPriorities)
+	if q.grouped() {
+		s.groupSettings = groupSettingsOf(args)
+	}
+	s.ranked = s.quorum && s.maxPriority == 0 && !q.grouped() && v.has(feature.QuorumPriorities)
 	s.deduplicates = s.deduplicates && v.has(feature.Deduplication) && !v.fragmented()
-	if q.configured && s == *q.set {
+	if q.set != nil && s == *q.set {
 		return false
 	}
-	counted := q.configured && q.set.maxBytes != none // q.bodies is up to date
-	if q.configured {
+	counted := q.set != nil && q.set.maxBytes != none // q.bodies is up to date
+	if q.set != nil {
 		v.countQueue(q, -1)
 	}
 	if v.settings == nil || s != *v.settings {
@@ -418,14 +421,12 @@ func (v *vhost) configure(q *queue) bool {
 	}
 	q.set = v.settings
 	q.kind = kindOfQueue(q.Name, q.set)
-	q.configured = true
 	ignored, _ := v.ignoredOf(q.set, args)
 	v.ignoring.setQueue(q, ignored != "")
 	q.ready.ranked = s.ranked
 	limited := s.maxLength != none || s.maxBytes != none
 	q.trims = limited && s.overflow == dropHead
-	q.counts = s.quorum || s.deliveryLimit != none
-	q.plain = s.ttl == none && s.expires == none && !limited && s.maxPriority == 0 && !s.deduplicates
+	q.plain = s.ttl == none && s.expires == none && !limited && s.maxPriority == 0 && !s.deduplicates && !q.grouped()
 	if s.maxBytes == none {
 		q.bodies = 0
 	} else if !counted {

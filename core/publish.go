@@ -26,6 +26,8 @@ type publication struct {
 	wait         int64          // the delay in milliseconds; valid only if held is not empty
 	parts        []message.Part // the earlier pieces of a large body; the publish owns their log references
 
+	ownKeys keyedMessage // see findKeys
+
 	// The stage routePublish sets divisible if the publish goes through an exchange.
 	divisible bool // a task may enqueue the message in slices
 
@@ -192,14 +194,14 @@ func (m *Machine) confirmPublish(h *channel, p *publication, number uint64, caus
 const backlogUnit = 4 << 10
 
 // backlogAhead returns the number of messages ahead of a published one in its first queue, or 0 if
-// that queue has no consumers or is paused. The published message is left out, or every large
-// message would count as a backlog.
+// that queue has no consumers, is paused, or has only groups that are held. The published message is
+// left out, or every large message would count as a backlog.
 func (v *vhost) backlogAhead(p *publication) uint32 {
 	if len(p.routes) == 0 {
 		return 0
 	}
 	q := v.queueByID(p.routes[0])
-	if n := uint64(q.ready.len()); n > 1 && q.consumers.len() > 0 && !q.Paused {
+	if n := uint64(q.ready.len()); n > 1 && q.consumers.len() > 0 && !q.Paused && (!q.grouped() || q.groups.HasFree()) {
 		return uint32(max(n-1, (q.bytes-min(p.record.BodySize, q.bytes))/backlogUnit))
 	}
 	return 0
@@ -303,6 +305,9 @@ func (m *Machine) enqueue(q *queue, r ready.Ref) {
 		q.pulled++
 	} else if q.set.maxBytes != none {
 		q.bodies += q.bodyOf(&r)
+	}
+	if q.grouped() {
+		m.enterGroup(q, &r)
 	}
 	m.touchInline(q, &q.meta)
 	m.wait(q)

@@ -48,6 +48,7 @@ func decodeFanOut(x *deferredRow, p *publication) (f fanOut, ok bool) {
 	p.parts = x.Parts
 	p.messageMeta = messageMeta{ttl: none, body: p.record.BodySize}
 	p.read(p.record.Properties, true)
+	p.findKeys()
 	p.traced = nil
 	if f.Trace != "" {
 		p.traced = &f.tracing
@@ -114,7 +115,7 @@ func (m *Machine) fanOutSlice(x *deferredCommand) (done bool) {
 		m.steps += stepsVisit
 		if q := f.queue(v, x.Cursor); q != nil {
 			p.routes = append(p.routes, q.ID)
-			room -= stepsCopy + stepsRow + len(q.Arguments)/rowBytes
+			room -= stepsCopy + stepsRow + len(q.Arguments)/rowBytes + v.groupSteps()
 		}
 	}
 	if len(p.routes) > 0 {

@@ -18,6 +18,9 @@ func (m *Machine) routePublish(h *channel, p *publication) (ok bool) {
 	if v.keys.users > 0 {
 		p.key = m.keyOfRecord(&p.record)
 	}
+	if len(v.groupSources) > 0 {
+		p.findKeys()
+	}
 	p.topic = m.routedTopic(h.session, &p.record)
 	p.held = nil
 	if len(p.cmd.Queue) > 0 {

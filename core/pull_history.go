@@ -58,7 +58,7 @@ func (q *queue) appendHistory(dst []byte, r *ready.Ref) []byte {
 func (q *queue) historyOf(r *ready.Ref) history {
 	v := q.vhost
 	h := history{
-		Redelivered: v.redelivered(r),
+		Redelivered: v.redelivered(r) || q.predatesLoss(r),
 		Failures:    uint16(r.Flags >> countShift),
 		Rank:        uint8(q.rankOf(r)),
 		Expires:     q.expiresAt(r),

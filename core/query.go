@@ -85,6 +85,8 @@ type QueueInfo struct {
 	// Share is this fragment's part of the queue's length limits. It is set only in a fragmented
 	// vhost.
 	Share *QueueShare
+	// Groups is nil unless the queue has message groups.
+	Groups *GroupsInfo
 }
 
 // StreamInfo has the fields of a queue listing that only streams have.
@@ -338,10 +340,16 @@ const (
 	memoryOfFlight   = 32
 	memoryOfDelayed  = 288
 	memoryOfConsumer = 200
+	memoryOfMember   = 24 // the part of a message in its group
+	memoryOfGroup    = 180
 )
 
 func (q *queue) memory() uint64 {
-	return memoryOfQueue + memoryOfReady*uint64(q.ready.len()+q.notes.Len()) + memoryOfFlight*uint64(q.Unacked) +
+	groups := 0
+	if q.grouped() {
+		groups = memoryOfMember*q.notes.Len() + memoryOfGroup*q.groups.Len()
+	}
+	return uint64(groups) + memoryOfQueue + memoryOfReady*uint64(q.ready.len()+q.notes.Len()) + memoryOfFlight*uint64(q.Unacked) +
 		memoryOfDelayed*uint64(len(q.delayed)) + memoryOfConsumer*uint64(q.consumers.len())
 }
 
@@ -352,6 +360,7 @@ func (q *queue) info() QueueInfo {
 	}
 	x := QueueInfo{
 		Share:               q.shareInfo(),
+		Groups:              q.groupsInfo(),
 		Active:              active,
 		DeliveryLimit:       q.deliveryLimit(),
 		LetterNext:          q.leadsWithLetter(),

@@ -133,7 +133,8 @@ func (s *holdingScan) add(x Holding) {
 // holding describes a message of a queue.
 func (m *Machine) holding(q *queue, r *ready.Ref, state HoldingState) Holding {
 	content := Content{Number: r.Number, Loc: message.Loc(r.Loc), Size: r.Size, Parts: q.vhost.partsOf(r), Extra: m.extraOf(q, r)}
-	return Holding{State: state, Queue: q.Name, MessageInfo: MessageInfo{Redelivered: q.vhost.redelivered(r), Content: content}}
+	redelivered := q.vhost.redelivered(r) || q.predatesLoss(r)
+	return Holding{State: state, Queue: q.Name, MessageInfo: MessageInfo{Redelivered: redelivered, Content: content}}
 }
 
 func (s *holdingScan) ready() bool {

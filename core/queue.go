@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/grouping"
 	"github.com/understudy-mq/understudy/core/internal/ready"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/internal/feature"
@@ -20,6 +21,20 @@ type queueRow struct {
 	Durable    bool
 	AutoDelete bool
 	Generated  bool
+	Paused     bool // deliveries are suspended
+
+	// Behind is set when a command has run out of budget, so that a Tick must continue the
+	// deliveries.
+	//
+	// Invariant: unless it is set, no consumer with credit waits while the queue has a message for
+	// it. A pause, a fence, a teardown and a move of the vhost are the exceptions.
+	Behind bool
+
+	// Stretched lets the queue exceed its x-max-length; see subscriber_stretch.go.
+	Stretched bool
+
+	// Invariant: no kind of report is in both Holds and Shuns.
+	reportAccess
 
 	// Owner is the session of an exclusive queue, and 0 for any other queue.
 	//
@@ -47,27 +62,13 @@ type queueRow struct {
 	Used      int64    // start of the countdown for x-expires or abandonedExpiry; 0 for none
 	Arguments []byte
 	naming
-	Paused bool // deliveries are suspended
-
-	// Behind is set when a command has run out of budget, so that a Tick must continue the
-	// deliveries.
-	//
-	// Invariant: unless it is set, no consumer with credit waits while the queue has a message for
-	// it. A pause, a fence, a teardown and a move of the vhost are the exceptions.
-	Behind bool
-
-	// Stretched lets the queue exceed its x-max-length; see subscriber_stretch.go.
-	Stretched bool
-
 	chosenRow
 	milestones
-
-	// Invariant: no kind of report is in both Holds and Shuns.
-	reportAccess
 
 	KeysAfter uint64 // a purge has voided the deduplication keys of the messages up to this number
 
 	reserveRow
+	groupsRow
 }
 
 // queue is a classic queue, a quorum queue or a stream.
@@ -89,18 +90,23 @@ type queue struct {
 	// Invariant: not nil exactly if set.stream is true. The field ready is then empty.
 	stream *streamState
 
-	set    *settings // immutable, and shared by queues with equal settings
-	plain  bool      // the settings need no per-message note of expiry or size
-	kind   QueueKind
-	trims  bool // it drops messages when it is too full
-	counts bool // clients see how many deliveries failed
+	// groups chooses the next delivery of a queue with message groups.
+	//
+	// Invariant: not nil exactly if GroupTurns is not 0.
+	groups *grouping.Index
 
-	configured bool
+	set   *settings // immutable, and shared by queues with equal settings
+	plain bool      // the settings need no per-message note of expiry or size
+	kind  QueueKind
+	trims bool // it drops messages when it is too full
 
 	// waiting is set while the queue is in Machine.waiting.
 	//
 	// Invariant: unset between entries.
 	waiting bool
+
+	// Invariant: the number of dead letters in delayed that wait for their record to be read.
+	unread int32
 
 	timer timer
 
@@ -109,7 +115,7 @@ type queue struct {
 	// Invariant: each lane is sorted by message number.
 	ready lanes
 
-	// notes has the expiry and body size of the messages that need them.
+	// notes has the expiry, body size and group of the messages that need them.
 	//
 	// Invariant: outside a teardown, there is one note for each ready, unsettled, delayed or purged
 	// message of the queue that has flagNoted, and no other.
@@ -126,11 +132,9 @@ type queue struct {
 
 	// These fields are counts.
 	//
-	// Invariant: unread counts the dead letters in delayed that wait for their record to be read,
-	// and inTransit the messages there that are on their way to another fragment. pulled counts the
-	// ready messages that came from another fragment. reportBindings counts the bindings from the
-	// event, log and firehose exchanges.
-	unread         int
+	// Invariant: inTransit counts the messages in delayed that are on their way to another fragment.
+	// pulled counts the ready messages that came from another fragment. reportBindings counts the
+	// bindings from the event, log and firehose exchanges.
 	pulled         int32
 	inTransit      int32
 	reportBindings int32
@@ -210,10 +214,11 @@ func (q *queueRow) code(c *rowCoder) {
 	marked := q.reportAccess != reportAccess{}
 	voided := q.KeysAfter != 0
 	reserved := q.reserveRow != reserveRow{}
-	if !c.tail(q.Paused || q.Behind || named || fragmented || marked || voided || q.Stretched || reserved) {
+	grouped := q.groupsRow != groupsRow{}
+	if !c.tail(q.Paused || q.Behind || named || fragmented || marked || voided || q.Stretched || reserved || grouped) {
 		return // keeps the row format of version 0.1.0
 	}
-	c.booleans(&q.Paused, &q.Behind, &named, &fragmented, &marked, &voided, &q.Stretched)
+	c.booleans(&q.Paused, &q.Behind, &named, &fragmented, &marked, &voided, &q.Stretched, &grouped)
 	if named {
 		q.chosenRow.code(c)
 	}
@@ -227,6 +232,9 @@ func (q *queueRow) code(c *rowCoder) {
 	}
 	if voided {
 		c.u64(&q.KeysAfter)
+	}
+	if grouped {
+		q.groupsRow.code(c)
 	}
 	if c.tail(reserved) {
 		q.reserveRow.code(c)
@@ -271,6 +279,9 @@ func (v *vhost) addQueue(row queueRow, policies chosen) *queue {
 	}
 	q.ready.open(lanes)
 	v.configure(q)
+	if q.grouped() {
+		q.groups = grouping.New(q.set.groupInFlight, &q.GroupTurns)
+	}
 	q.timer = timer{table: tableQueue, vhost: q.Vhost, id: uint64(q.ID), owner: q}
 	if q.set.stream {
 		q.openStream()
@@ -285,6 +296,9 @@ func (v *vhost) addQueue(row queueRow, policies chosen) *queue {
 	}
 	return q
 }
+
+// counts reports whether clients see how many deliveries of a message have failed.
+func (q *queue) counts() bool { return q.set.quorum || q.set.deliveryLimit != none }
 
 // rejects reports whether the queue may refuse messages.
 func (q *queue) rejects() bool {
@@ -311,6 +325,9 @@ func (v *vhost) countQueue(q *queue, n int) {
 	}
 	if q.set.noLocal != "" {
 		v.noLocal += n
+	}
+	if q.set.groupKey != "" {
+		v.countGroupSource(q.set.groupKey, n)
 	}
 }
 
@@ -407,6 +424,9 @@ func (m *Machine) newQueue(s *session, x *entry.QueueDeclare, policies chosen) *
 	if x.Exclusive {
 		row.Owner = s.ID
 	}
+	if m.has(feature.MessageGroups) && !v.fragmented() && AsksForMessageGroups(x) {
+		row.GroupTurns = 1
+	}
 	v.recordChosen(&row.chosenRow, policies)
 	m.steps += stepsObject
 	q := v.addQueue(row, policies)
@@ -431,6 +451,9 @@ func (v *vhost) checkNewQueue(x *entry.QueueDeclare) (Code, string) {
 	if code, text := v.checkQueueArguments(x.Name, x.Arguments); code != CodeOK {
 		return code, text
 	}
+	if code, text := v.checkGroups(x); code != CodeOK {
+		return code, text
+	}
 	return v.checkNewStream(x)
 }
 
@@ -449,6 +472,9 @@ func (q *queue) checkDeclare(x *entry.QueueDeclare, s *session) (Code, string) {
 	}
 	if x.AutoDelete != q.AutoDelete {
 		return inequivalent("auto_delete", what, fmt.Sprint(x.AutoDelete), fmt.Sprint(q.AutoDelete))
+	}
+	if code, text := q.compareGroups(x); code != CodeOK {
+		return code, text
 	}
 	keys := queueArguments
 	if q.stream != nil {

@@ -6,12 +6,13 @@ import (
 	"github.com/understudy-mq/understudy/internal/feature"
 )
 
-// messageMeta is the priority, TTL and body size that a queue needs to know of a message.
+// messageMeta is the priority, TTL, body size and keys that a queue needs to know of a message.
 type messageMeta struct {
 	rank
 	ttl  int64 // milliseconds, or none if the message has no expiration
 	body uint64
-	key  *messageKey // nil unless the message can be deduplicated
+	key  *messageKey   // nil unless the message can be deduplicated
+	keys *keyedMessage // nil unless the vhost has message groups
 }
 
 // rank is a message's priority. lowest marks an explicit 0, which quorum queues distinguish from a
@@ -65,10 +66,13 @@ func (m *Machine) enter(q *queue, r ready.Ref, x *messageMeta) {
 	}
 	ttl := q.ttlOf(x.ttl)
 	keyed := x.key != nil && q.deduplicates()
-	if ttl != none || q.set.maxBytes != none || keyed {
+	if ttl != none || q.set.maxBytes != none || keyed || q.grouped() {
 		note := ready.Note{Number: r.Number, Body: x.body}
 		if ttl != none {
 			note.Expires = max(m.header.Stamp+ttl, 1)
+		}
+		if q.grouped() {
+			note.Group = m.groupFor(q, x.keys)
 		}
 		m.addNote(q, &r, note)
 		if keyed {
@@ -163,14 +167,19 @@ func (m *Machine) expireLane(q *queue, lane *ready.List, spare bool) bool {
 		if !m.isExpired(q, &r, spare) {
 			return true
 		}
-		if m.dueLeft <= 0 || m.sliceSpent() || q.vhost.toRead >= m.bounds.unread {
+		if !m.mayExpire(q) {
 			return false
 		}
 		m.dueLeft--
-		m.takeFrom(q, lane)
+		r = m.takeFrom(q, lane)
 		m.deadLetter(q, &r, reasonExpired)
 	}
 	return true
+}
+
+// mayExpire reports whether the work budget allows one more of a queue's messages to expire.
+func (m *Machine) mayExpire(q *queue) bool {
+	return m.dueLeft > 0 && !m.sliceSpent() && q.vhost.toRead < m.bounds.unread
 }
 
 // expire removes the expired messages from the head of each priority of a queue.

@@ -30,6 +30,9 @@ func (m *Machine) applyMove(x *entry.Move) {
 		code, text = CodeNotImplemented,
 			fmt.Sprintf("messages cannot be moved from %s to '%s': streams do not support moves",
 				from.vhost.named("queue", from.Name), to.Name)
+	case !m.hasKeysFor(to, x.Messages):
+		code, text = CodePreconditionFailed,
+			to.vhost.named("queue", to.Name)+" has message groups, and the move has no keys for them: try again"
 	case !m.admitReports(to, from.Holds):
 		code, text = CodeAccessRefused, fmt.Sprintf("%s has a user who may not read the reports of '%s': move them to another queue",
 			to.vhost.named("queue", to.Name), (from.Holds&to.Shuns).exchange())
@@ -69,6 +72,7 @@ func (m *Machine) applyMove(x *entry.Move) {
 func (m *Machine) enqueueMoved(from, to *queue, r *ready.Ref, head []byte) {
 	v := from.vhost
 	meta := messageMeta{ttl: none, body: from.bodyOf(r)}
+	meta.keys, head = m.splitHead(head)
 	var p *annotationData
 	if t := v.annotations.of[r.Number]; t != nil {
 		p = t.annotationData

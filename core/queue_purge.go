@@ -53,6 +53,9 @@ func (m *Machine) clearQueue(q *queue) {
 		q.ready.each(func(r ready.Ref) { m.observer.removed(q, r) })
 	}
 	q.voidKeys()
+	if q.grouped() {
+		q.groups.Clear()
+	}
 	n := q.ready.len()
 	q.vhost.ready -= uint64(n)
 	if n > m.clearLeft {

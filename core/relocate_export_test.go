@@ -89,9 +89,10 @@ func (d *description) object(o object) {
 		row.Owner, row.Maker = 0, 0
 		row.Used, row.Behind = 0, false // elections and restarts set these in a paused vhost too
 		row.reserveRow = reserveRow{}
+		row.GroupTurns = min(row.GroupTurns, 1) // message groups get new turns
 		d.add(encoded(&row), d.name(x.Owner), d.name(x.Maker), *x.set)
 		x.ready.each(func(r ready.Ref) { d.add(x.Name, d.message(r)) })
-		x.notes.Each(func(n ready.Note) { d.add(x.Name, n) })
+		x.notes.Each(func(n ready.Note) { d.add(x.Name, n.Number, n.Expires, n.Body, n.Group) })
 	case *consumer:
 		row := x.consumerRow
 		row.Session = 0

@@ -22,6 +22,9 @@ func (e *exporter) notes() bool {
 			e.item(stepsImport)
 			e.u32(&q.ID)
 			e.rowCoder.note(&x)
+			if q.grouped() {
+				e.u64(&x.Group) // the groups get new turns, in the order of their messages
+			}
 			e.at.Item = x.Number
 		}
 		return true
@@ -39,6 +42,9 @@ func (in *importer) note() {
 	var x ready.Note
 	q := in.queueByID()
 	in.rowCoder.note(&x)
+	if q != nil && q.grouped() {
+		in.u64(&x.Group)
+	}
 	if in.need(q != nil) {
 		in.m.addNote(q, &ready.Ref{}, x)
 		in.m.touch(q)
@@ -58,7 +64,7 @@ func (e *exporter) ready() bool {
 				if e.full() {
 					return false
 				}
-				e.item(stepsImport)
+				e.item(stepsImport + e.v.groupSteps())
 				e.u32(&q.ID)
 				e.reference(&refs[i])
 				e.at.Item = refs[i].Number
@@ -133,6 +139,9 @@ func (in *importer) delivery() {
 		q.Unacked++
 		v.unacked++
 		q.flying += v.sizeOf(&ref)
+		if q.grouped() {
+			m.holdGroup(q, h, &r)
+		}
 		m.touch(q)
 	}
 }
@@ -161,7 +170,9 @@ func (in *importer) delayed() {
 		row.Annotations.Vhost = row.Vhost
 	}
 	in.m.live.addParts(row.Parts)
-	in.m.touch(in.v.addDelayed(row))
+	x := in.v.addDelayed(row)
+	in.m.delayGroup(x)
+	in.m.touch(x)
 }
 
 // movedRef is a reference to a moving vhost's message, with its optional rows, such as annotations.

@@ -17,6 +17,15 @@ import (
 type restored struct {
 	Content
 	body uint64 // the size of the whole body
+	keys keyedMessage
+}
+
+// keysAfter returns the keys of a message with a history. A dead letter may have a new routing key.
+func (c *restored) keysAfter(h *history) *keyedMessage {
+	if a := h.Annotations; a != nil && a.Moved {
+		return &keyedMessage{record: c.keys.record, routing: a}
+	}
+	return &c.keys
 }
 
 func (r *restorer) locOf(x *restoreItem) message.Loc { return r.end - message.Loc(len(x.Content)) }
@@ -52,7 +61,7 @@ func (r *restorer) message(x *restoreItem) (err error) {
 		return errors.New("a message is malformed")
 	}
 	r.m.steps += len(record.Properties)
-	c := restored{Content{Loc: r.locOf(x), Size: uint32(len(x.Content)), Record: x.Content}, record.BodySize}
+	c := restored{Content{Loc: r.locOf(x), Size: uint32(len(x.Content)), Record: x.Content}, record.BodySize, keyedMessage{record: &record}}
 	r.v.pendingPurges[0].list.Each(func(piece ready.Ref) {
 		c.Parts = append(c.Parts, message.Part{Loc: message.Loc(piece.Loc), Size: piece.Size})
 	})
@@ -104,8 +113,12 @@ func (r *restorer) place(p *placement, c *restored) error {
 	ref := ready.Ref{Number: v.Messages, Loc: uint64(c.Loc), Size: c.Size}
 	r.hold(c)
 	m.restore(q, &ref, &h, c.Parts)
-	if h.Expires != 0 || q.set.maxBytes != none {
-		m.addNote(q, &ref, ready.Note{Number: ref.Number, Expires: h.Expires, Body: c.body})
+	note := ready.Note{Number: ref.Number, Expires: h.Expires, Body: c.body}
+	if q.grouped() {
+		note.Group = m.groupFor(q, c.keysAfter(&h))
+	}
+	if h.Expires != 0 || q.set.maxBytes != none || q.grouped() {
+		m.addNote(q, &ref, note)
 	}
 	m.enqueue(q, ref)
 	return nil

@@ -136,6 +136,7 @@ func TestARestoredVhostHasTheMessagesOfItsOriginal(t *testing.T) {
 				x.Fatalf("the exchange %+v is restored as %+v", e, restored)
 			}
 		}
+		(&calm{t: x, d: to}).keyed(core.Copies(to.Machine), core.QueueLooks(to.Machine))
 		if len(s.Counts().Overfull) > 0 {
 			return
 		}

@@ -50,7 +50,7 @@ func routedBy(r *message.Record) message.Table {
 	if err != nil {
 		return nil // cannot happen: the endpoint has validated the properties
 	}
-	if subject, ok := subjectOf(r); ok {
+	if subject, ok := textProperty(r, subjectPosition); ok {
 		p.Type = subject
 		p.Set |= message.PropType
 	}
@@ -78,18 +78,21 @@ func routedBy(r *message.Record) message.Table {
 	return append(t, headers...)
 }
 
-// subjectOf returns the subject of an AMQP 1.0 message, which has no equivalent among the 0-9-1
-// properties.
-func subjectOf(r *message.Record) (string, bool) {
+// subjectPosition is the index of subject among the properties of AMQP 1.0. The 0-9-1 properties have
+// no equivalent.
+const subjectPosition = 3
+
+// textProperty returns the text at a position among the properties of an AMQP 1.0 message.
+func textProperty(r *message.Record, position int) (string, bool) {
 	var h amqp10.Head
 	if r.Form == message.FormAMQP091 || amqp10.ParseSections(r.Sections, &h) != nil {
 		return "", false
 	}
 	f := amqp10.FieldsOf(h.Properties)
-	f.Next() // message-id
-	f.Next() // user-id
-	f.Next() // to
+	for range position {
+		f.Next()
+	}
 	value, err := amqp10.Parse(f.Next())
-	subject, ok := value.(string)
-	return subject, ok && err == nil
+	text, ok := value.(string)
+	return text, ok && err == nil
 }

@@ -78,6 +78,24 @@ func (c *rowCoder) note(x *ready.Note) {
 	c.u64(&x.Body)
 }
 
+func (c *rowCoder) membership(x *ready.Note) {
+	c.u64(&x.Group)
+	c.u64(&x.Turn)
+}
+
+// memberships encodes or decodes the end of a chunk of notes, which only message groups need.
+func (c *rowCoder) memberships(notes []ready.Note) {
+	isMember := func(x ready.Note) bool { return x.Number != 0 && x.Membership != ready.Membership{} }
+	if !c.tail(slices.ContainsFunc(notes, isMember)) {
+		return
+	}
+	for i := range notes {
+		if notes[i].Number != 0 {
+			c.membership(&notes[i])
+		}
+	}
+}
+
 func (c *rowCoder) flight(r *ledger.Record) {
 	c.ref(&r.Ref)
 	if r.Number == 0 {
@@ -203,6 +221,7 @@ func (c *checkpoint) notes(q *queue) {
 		for i := range notes {
 			row.note(&notes[i])
 		}
+		row.memberships(notes)
 		c.key = owner.key(c.key[:0], tableNotes)
 		c.put(c.key, row.buf)
 	}, func(id uint32) {
@@ -294,7 +313,9 @@ func (c *rowCoder) readyChunk() (chunkOwner, []ready.Ref) {
 }
 
 func (c *rowCoder) noteChunk() (chunkOwner, []ready.Note) {
-	return chunkOf(c, ready.ChunkNotes, "invalid count of expiry times", (*rowCoder).note)
+	owner, notes := chunkOf(c, ready.ChunkNotes, "invalid count of expiry times", (*rowCoder).note)
+	c.memberships(notes)
+	return owner, notes
 }
 
 func (c *rowCoder) flightChunk() (chunkOwner, []ledger.Record) {

@@ -375,6 +375,11 @@ func (m *Machine) Loaded() error {
 			slices.SortFunc(h.consumers, func(a, b *consumer) int { return cmp.Compare(a.Number, b.Number) })
 		}
 	})
+	for _, v := range m.vhosts {
+		if err := v.loadGroups(); err != nil {
+			return err
+		}
+	}
 	slices.SortFunc(m.dedup.windows.list, func(a, b *window) int { return cmp.Compare(a.Chunk, b.Chunk) })
 	m.live.buckets = m.live.buckets[:0]
 	m.contents(func(loc message.Loc, size uint32) { m.live.add(uint64(loc), size) })
@@ -393,7 +398,7 @@ func (m *Machine) Loaded() error {
 func (h *channel) countHoldings() {
 	s, v := h.session, h.session.vhost
 	s.flying += h.flight.Len()
-	h.flight.Each(func(_ uint64, r *ledger.Record) {
+	h.flight.Each(func(tag uint64, r *ledger.Record) {
 		if r.Flags&flagGathered != 0 {
 			s.reserved++
 		}
@@ -401,6 +406,9 @@ func (h *channel) countHoldings() {
 			s.noAck++
 		} else if q := v.queueByID(r.Queue); q != nil {
 			q.flying += v.sizeOf(&r.Ref)
+			if q.grouped() {
+				q.loadHold(h, tag, r)
+			}
 		}
 	})
 	for i := range h.Pending {

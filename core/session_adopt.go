@@ -131,10 +131,17 @@ func (m *Machine) adopt(c *consumer) {
 		m.requeueWhere(h, closed, func(r *ledger.Record) bool { return r.Consumer == c.Number })
 		return
 	}
+	q := c.queue
+	isOrphan := func(r *ledger.Record) bool {
+		return r.Flags&flagOwed != 0 && r.Queue == q.ID && r.Consumer != 0 && m.holder(h, r) == nil
+	}
+	if q.grouped() {
+		isOrphan = m.inWholeGroups(c, isOrphan)
+	}
 	m.steps += h.flight.Len() * stepsVisit
 	for tag := h.flight.Next(1); tag != 0; tag = h.flight.Next(tag + 1) {
 		r := h.flight.Get(tag)
-		if r.Flags&flagOwed == 0 || r.Queue != c.queue.ID || r.Consumer == 0 || m.holder(h, r) != nil {
+		if !isOrphan(r) {
 			continue
 		}
 		m.fingerprint -= flightHash(h, tag, r)
@@ -143,6 +150,10 @@ func (m *Machine) adopt(c *consumer) {
 		m.fingerprint += flightHash(h, tag, r)
 		c.InFlight++
 		c.Owed++
+		if q.grouped() {
+			m.releaseGroup(q, &r.Ref)
+			m.holdGroup(q, h, r)
+		}
 	}
 	m.touch(h)
 	m.touch(c)

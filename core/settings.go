@@ -32,6 +32,7 @@ var overflowNames = []string{dropHead: "drop-head", rejectPublish: "reject-publi
 // settings holds a queue's parsed arguments. Times are in milliseconds.
 type settings struct {
 	streamSettings
+	groupSettings
 	quorum         bool
 	ttl            int64 // x-message-ttl
 	expires        int64 // x-expires: how long the queue may stay unused

@@ -160,7 +160,7 @@ func (m *Machine) discard(h *channel, tag uint64, outcome entry.Outcome, text st
 		m.dispose(h.session.vhost, nil, &r.Ref)
 		return
 	}
-	if outcome == entry.Rejected && q.counts && m.has(feature.AcquiredCounts) {
+	if outcome == entry.Rejected && q.counts() && m.has(feature.AcquiredCounts) {
 		countFailure(&r.Ref)
 	}
 	m.deadLetter(q, &r.Ref, reasonRejected)

@@ -37,7 +37,7 @@ func (t *remarksRow) searchReleases(queue uint32) (at int, ok bool) {
 
 // countRelease counts a requeue that was no failure, if the queue shows such counts to clients.
 func (m *Machine) countRelease(q *queue, r *ready.Ref) {
-	if !q.counts || !m.has(feature.AcquiredCounts) {
+	if !q.counts() || !m.has(feature.AcquiredCounts) {
 		return
 	}
 	m.layMore(q.vhost, r, sideData{remarked: true})
@@ -54,7 +54,7 @@ func (m *Machine) countRelease(q *queue, r *ready.Ref) {
 // acquired returns how often a queue has taken a message back, with or without a failure. It
 // returns 0 if the queue does not count that.
 func (m *Machine) acquired(q *queue, r *ready.Ref) uint32 {
-	if !q.counts || !m.has(feature.AcquiredCounts) {
+	if !q.counts() || !m.has(feature.AcquiredCounts) {
 		return 0
 	}
 	n := r.Flags >> countShift
@@ -72,7 +72,7 @@ func (m *Machine) failuresAtDeath(q *queue, x *delayedRow, old *annotationData) 
 	if old != nil {
 		n = old.EarlierFailures
 	}
-	if q != nil && q.counts && m.has(feature.AcquiredCounts) {
+	if q != nil && q.counts() && m.has(feature.AcquiredCounts) {
 		n = addCounts(n, x.Flags>>countShift)
 	}
 	return n

@@ -62,10 +62,10 @@ func (q *queue) countsAsFailure(outcome entry.Outcome) bool {
 }
 
 // requeuesAtBack reports whether a requeued message goes behind the queue's other messages. An expired
-// message keeps its place, because only the head of a queue expires.
+// message keeps its place, because only the head of a queue expires. So does a message of a group.
 func (q *queue) requeuesAtBack(r *ready.Ref, outcome entry.Outcome) bool {
 	header := q.vhost.header
-	if outcome&byConsumer == 0 || !header.Rules.RequeueToBack || !q.set.quorum || q.deliveryLimit() != none {
+	if outcome&byConsumer == 0 || !header.Rules.RequeueToBack || !q.set.quorum || q.deliveryLimit() != none || q.grouped() {
 		return false
 	}
 	at := q.expiresAt(r)

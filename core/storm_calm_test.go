@@ -82,6 +82,7 @@ func (c *calm) after(effects []core.Effect) {
 	if len(c.cmds) == 1 { // in a longer batch, a message may have been delivered and requeued
 		c.inOrder(has)
 	}
+	c.keyed(has, still)
 	c.note()
 	c.marked(has, still)
 	c.inquire(has, still)
@@ -119,7 +120,7 @@ func (c *calm) followRequeued(has map[core.CopyOf]core.Copy, looks map[[2]uint32
 // same checks that a message's fixed fields are unchanged, and that its failure count and
 // redelivered flag were not reset.
 func (c *calm) same(at core.CopyOf, old, x *core.Copy) {
-	if old.Loc != x.Loc || old.Size != x.Size || old.Priority != x.Priority || old.Expires != x.Expires ||
+	if old.Loc != x.Loc || old.Size != x.Size || old.Priority != x.Priority || old.Expires != x.Expires || old.Group != x.Group ||
 		(old.Redelivered && !x.Redelivered) || x.Failures < old.Failures {
 		c.t.Fatalf("message %d of queue %d was %+v and is %+v", at.Number, at.Queue, old, x)
 	}
@@ -212,20 +213,20 @@ func (c *calm) inOrder(has map[core.CopyOf]core.Copy) {
 		number   uint64
 		priority int
 	}
-	waits := map[[2]uint32]first{}
+	waits := map[[3]uint64]first{} // by queue and message group
 	for at, x := range has {
 		old, ok := c.had[at]
 		if !ok || x.Place != core.CopyReady || old.Place != core.CopyReady || x.Expires != 0 {
 			continue
 		}
-		q := [2]uint32{at.Vhost, at.Queue}
+		q := [3]uint64{uint64(at.Vhost), uint64(at.Queue), x.Group}
 		if w, ok := waits[q]; !ok || x.Priority > w.priority || (x.Priority == w.priority && at.Number < w.number) {
 			waits[q] = first{at.Number, x.Priority}
 		}
 	}
 	for at, x := range has {
 		old, ok := c.had[at]
-		w, some := waits[[2]uint32{at.Vhost, at.Queue}]
+		w, some := waits[[3]uint64{uint64(at.Vhost), uint64(at.Queue), x.Group}]
 		if !some || (x.Place != core.CopyInFlight && x.Place != core.CopyUnwritten) || (ok && old.Place != core.CopyReady) {
 			continue
 		}

@@ -6,6 +6,7 @@ import (
 	"reflect"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
@@ -123,6 +124,28 @@ func (c *calm) marked(has map[core.CopyOf]core.Copy, looks map[[2]uint32]core.Qu
 		}
 		if x.Priority != int(priority) || x.Expires != expires {
 			c.t.Fatalf("message %d of %s, published as %+v with TTL %d, is %+v", at.Number, look.Name, p.annotations, p.ttl, x)
+		}
+	}
+}
+
+// keyed checks that a new message of a queue with message groups has the key that its record has, on
+// whichever way it has come.
+func (c *calm) keyed(has map[core.CopyOf]core.Copy, looks map[[2]uint32]core.QueueLook) {
+	for at, x := range has {
+		look := looks[[2]uint32{at.Vhost, at.Queue}]
+		if _, had := c.had[at]; had || look.GroupSource == "" || !x.Noted {
+			continue
+		}
+		r, properties := read(&entry.Publish{Record: c.d.Content(x.Loc, x.Size)})
+		var key any = string(r.RoutingKey)
+		if name, isHeader := strings.CutPrefix(look.GroupSource, "header:"); isHeader {
+			headers, _ := message.ParseTable(properties.Headers)
+			key, _ = headers.Get(name)
+		} else if a := core.Annotated(c.d.Machine)[core.MessageOf{Vhost: at.Vhost, Number: at.Number}]; a.Moved {
+			key = a.Key
+		}
+		if text, ok := key.(string); x.Group != core.DigestOfKey([]byte(text), ok) {
+			c.t.Fatalf("message %d of %s has the key %v, but is in another group: %+v", at.Number, look.Name, key, x)
 		}
 	}
 }

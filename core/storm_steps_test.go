@@ -331,6 +331,10 @@ func (x *storm) declareQueue(ref entry.Ref) entry.Command {
 	for range 1 + x.one(4) {
 		fields = append(fields, pick(x, kinds...)...)
 	}
+	if x.coin(3) {
+		fields = append(fields, x.field(groupKey, "routing-key", "header:h", "header:"+deduplicationHeader),
+			x.field(groupInFlight, i32(1, 1, 2, 3)...))
+	}
 	d.Arguments = x.fields(1, fields...)
 	if !x.coin(20) {
 		d.Arguments, _ = core.SplitArgumentsAt(entry.LevelReports, d.Arguments)

@@ -17,7 +17,7 @@ func (q *queue) droppable() int {
 	if q.vhost.Deleted {
 		return len(q.delayed)
 	}
-	return len(q.delayed) - q.unread - int(q.inTransit)
+	return len(q.delayed) - int(q.unread+q.inTransit)
 }
 
 // deleteQueueLater defers a queue's deletion to later Ticks if it exceeds the work budget, and
@@ -124,6 +124,7 @@ func (m *Machine) dropNotesSlice(q *queue) (few bool) {
 		return true
 	}
 	m.clearQueue(q) // the queue's byte count and deadline depend on the notes of ready messages
+	m.dissolveGroups(q)
 	for q.notes.Len() > 0 && !m.sliceSpent() {
 		note := q.notes.Pop(&m.queuePool)
 		m.fingerprint -= noteHash(q, &note)

@@ -33,6 +33,8 @@ type pending struct {
 	Annotated   bool
 	Annotations annotationsRow
 	Key         *pendingKey // nil unless the message can be deduplicated
+
+	GroupDigests []uint64 // keyedMessage.digests; empty unless one of its queues has message groups
 }
 
 func (p *pending) code(c *rowCoder) {
@@ -41,7 +43,11 @@ func (p *pending) code(c *rowCoder) {
 	}
 	c.u32(&p.Size)
 	keyed := p.Key != nil
-	c.booleans(&p.Mandatory, &p.Lowest, &keyed)
+	grouped := len(p.GroupDigests) > 0
+	c.booleans(&p.Mandatory, &p.Lowest, &keyed, &grouped)
+	if grouped {
+		c.u64s(&p.GroupDigests)
+	}
 	if keyed {
 		if !c.encoding {
 			p.Key = &pendingKey{}
@@ -180,6 +186,7 @@ func (m *Machine) pendingOf(v *vhost, p *publication) pending {
 		Body:      p.body,
 		Key:       m.pendingKeyOf(v, p),
 	}
+	x.GroupDigests = m.digestsOf(v, p)
 	x.Routes = slices.Grow(x.Routes, len(p.routes))
 	for _, id := range p.routes {
 		x.Routes = append(x.Routes, uint64(id))
@@ -332,7 +339,7 @@ func (m *Machine) commitPublish(h *channel, p *pending, room *int) {
 	v.Messages++
 	m.touch(v)
 	r := ready.Ref{Number: v.Messages, Loc: uint64(p.Loc), Size: p.Size}
-	x := messageMeta{rank: rank{p.Priority, p.Lowest}, ttl: p.TTL, body: p.Body, key: key}
+	x := messageMeta{rank: rank{p.Priority, p.Lowest}, ttl: p.TTL, body: p.Body, key: key, keys: v.keysOfPending(p)}
 	with := sideData{parts: p.Parts, annotations: p.Annotations.inQueues(p.Wait)}
 	switch {
 	case refused:

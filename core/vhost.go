@@ -217,6 +217,11 @@ type vhost struct {
 	// Invariant: the number of queues and subscriptions that skip their own client's messages.
 	noLocal int
 
+	// groupSources lets a publish skip the search for the keys of message groups.
+	//
+	// Invariant: the number of queues with each value of x-message-group-key, without zeros.
+	groupSources map[string]int
+
 	fragment int // its place among Fragments
 	journal  journal
 	keys     vhostKeys

@@ -8,6 +8,7 @@ import (
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
@@ -159,6 +160,9 @@ func (s *Session) Do(cmd entry.Addressed) {
 	s.DoValidated(cmd)
 }
 
+// textGroupsTooEarly refuses a queue whose message groups the state machine would ignore.
+const textGroupsTooEarly = "message groups need a newer feature level: upgrade all nodes, and finalize the upgrade"
+
 // DoValidated is Do for a command that the caller has passed to Validate. An import of definitions
 // uses it to restore objects that an earlier version accepted and Validate refuses.
 func (s *Session) DoValidated(cmd entry.Addressed) {
@@ -172,6 +176,10 @@ func (s *Session) DoValidated(cmd entry.Addressed) {
 			s.refuseAccess(channelOf(cmd), cmd.Kind(), auth.Read, sourceOf(cmd), text)
 			return
 		}
+	}
+	if x, ok := cmd.(*entry.QueueDeclare); ok && core.AsksForMessageGroups(x) && !s.reaches(feature.MessageGroups) {
+		s.refuse(x.Channel, x.Kind(), core.CodePreconditionFailed, textGroupsTooEarly)
+		return
 	}
 	if err := s.checkGrowth(cmd); err != nil {
 		s.refuse(channelOf(cmd), cmd.Kind(), err.Code, err.Text)

@@ -23,16 +23,13 @@ func (d *Driver) Moves(vhost, from, to string, choose func(*core.MessageInfo) bo
 	if all > 0 {
 		list, _, _ = d.Machine.Messages(vhost, from, 0, all)
 	}
+	destination, _ := d.Machine.Queue(vhost, to)
 	for i := range list {
 		x := &list[i]
 		if !choose(x) {
 			continue
 		}
-		var head []byte
-		if x.GoesAsPublished(to) {
-			head = core.HeadOf(d.Content(x.Loc, x.Size))
-		}
-		run = entry.AppendMoved(run, x.Number, head)
+		run = entry.AppendMoved(run, x.Number, x.HeadFor(to, destination.GroupSource(), d.Content(x.Loc, x.Size)))
 	}
 	return run
 }

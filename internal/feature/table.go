@@ -305,6 +305,10 @@ const (
 	// After: effects that must not be lost wait for an entry.SyncPoint, and a loss flags the queues' reserves.
 	SyncPoints Gate = 5
 
+	// Before: the argument x-message-group-key is stored and ignored.
+	// After: a new queue with that argument has message groups.
+	MessageGroups Gate = 5
+
 	// Before: entry.Remove and entry.DelayEnd are unknown.
 	// After: an operator can remove single messages, and cancel or release delayed ones.
 	MessageRepair Gate = 5

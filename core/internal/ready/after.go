@@ -36,8 +36,8 @@ func (l *Notes) After(number uint64) iter.Seq[Note] {
 		}
 		at, _, _ := l.find(number)
 		for _, c := range l.chunks[at:] {
-			for _, x := range c.notes[c.first:] {
-				if x.Number > number && !yield(x) {
+			for place := c.first; place < len(c.notes); place++ {
+				if x := c.at(place); x.Number > number && !yield(x) {
 					return
 				}
 			}

@@ -1,11 +1,12 @@
 // Package ready holds the ready messages of one queue, as a list of small pointer-free references
-// sorted by message number. Notes hold the expiry time and body size of the messages that need
-// them.
+// sorted by message number. Notes hold the expiry time, body size and group of the messages that
+// need them.
 //
 // Guarantees: pushing a new message and popping the first are O(1). Requeueing a message at its
 // original position, or removing one from the middle, moves at most one chunk. A reference takes 24
-// bytes, in chunks of up to ChunkRefs that a Pool recycles. An empty list keeps at most one small
-// chunk. Each chunk is a checkpoint row, and only changed chunks are reported.
+// bytes, in chunks of up to ChunkRefs that a Pool recycles. Sparse neighbours are merged, and an
+// empty list keeps at most one small chunk. Each chunk is a checkpoint row, and only changed
+// chunks are reported.
 //
 // Not guaranteed: that references are valid. The package does not interpret them.
 //

@@ -124,14 +124,43 @@ func (l *List) Take(p *Pool, number uint64) (Ref, bool) {
 		return l.Pop(p), true
 	}
 	r := c.refs[i]
-	c.refs = slices.Delete(c.refs, i, i+1)
+	if at == l.head && i-c.start < len(c.refs)-i {
+		copy(c.refs[c.start+1:], c.refs[c.start:i])
+		c.start++
+	} else {
+		c.refs = slices.Delete(c.refs, i, i+1)
+	}
 	c.dirty = true
 	l.n--
-	if len(c.refs) == 0 { // an empty chunk here is never the first
-		l.chunks = slices.Delete(l.chunks, at, at+1)
-		l.release(p, c)
+	switch {
+	case len(c.refs) == 0: // an empty chunk here is never the first
+		l.remove(p, at)
+	case !l.merge(p, at-1):
+		l.merge(p, at)
 	}
 	return r, true
+}
+
+func (l *List) remove(p *Pool, at int) {
+	l.release(p, l.chunks[at])
+	l.chunks = slices.Delete(l.chunks, at, at+1)
+}
+
+// merge joins the chunks at and at+1 if they fill at most half of a chunk, and reports whether it did.
+// Without that, the messages of one blocked group would each keep a chunk that other groups have left.
+func (l *List) merge(p *Pool, at int) bool {
+	if at < l.head || at+1 >= len(l.chunks) {
+		return false
+	}
+	c, next := l.chunks[at], l.chunks[at+1]
+	if len(c.live())+len(next.refs) > cap(c.refs)/2 {
+		return false
+	}
+	c.refs = append(append(c.refs[:0], c.live()...), next.refs...)
+	c.start = 0
+	c.dirty = true
+	l.remove(p, at+1)
+	return true
 }
 
 // drain releases the first chunk once it is consumed. If it is small and the only one, it is kept

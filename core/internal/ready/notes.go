@@ -8,12 +8,29 @@ import (
 // ChunkNotes is the most notes that a chunk holds.
 const ChunkNotes = 256
 
-// Note is the expiry time and body size of a message that is ready in a queue or in flight from it.
-// Only messages that need these have a note.
+// sparseNotes is the most notes of a chunk that counts as sparse.
+const sparseNotes = ChunkNotes / 4
+
+// Note is the expiry time, body size and group of a message that is ready in a queue or in flight from
+// it. Only messages that need these have a note.
 type Note struct {
 	Number  uint64 // of the message; 0 marks a removed note
 	Expires int64  // stamp in milliseconds, 0 for never
 	Body    uint64 // bytes of the message's body
+	Membership
+}
+
+// Membership is a message's place in a queue with message groups.
+type Membership struct {
+	Group uint64 // the digest of its key
+	Turn  uint64 // its group's turn, which is valid only while the message is the next one of its group
+}
+
+// note is a Note without its Membership, which takes memory only in the chunks that have one.
+type note struct {
+	Number  uint64
+	Expires int64
+	Body    uint64
 }
 
 type noteChunk struct {
@@ -22,8 +39,53 @@ type noteChunk struct {
 	live   int
 	stored bool
 	dirty  bool
-	notes  []Note // by number, removed ones with number 0 among them
+	notes  []note // by number, removed ones with number 0 among them
 	base   uint64 // the number of the first note ever added, by which chunks are searched
+
+	members []Membership // of the notes at the same places; the notes beyond its end have none
+}
+
+func (c *noteChunk) at(place int) Note {
+	n := &c.notes[place]
+	x := Note{Number: n.Number, Expires: n.Expires, Body: n.Body}
+	if place < len(c.members) {
+		x.Membership = c.members[place]
+	}
+	return x
+}
+
+// member returns the membership of the note at a place, and makes room for it if necessary.
+func (c *noteChunk) member(place int) *Membership {
+	for len(c.members) <= place {
+		c.members = append(c.members, Membership{})
+	}
+	return &c.members[place]
+}
+
+func (c *noteChunk) append(x Note) {
+	if x.Membership != (Membership{}) {
+		*c.member(len(c.notes)) = x.Membership
+	}
+	c.notes = append(c.notes, note{x.Number, x.Expires, x.Body})
+}
+
+// pack appends the notes of a chunk that are not removed. The chunk may be c itself, which it then
+// replaces.
+func (c *noteChunk) pack(from *noteChunk) {
+	source := *from
+	if from == c {
+		c.notes = c.notes[:0]
+		c.members = c.members[:0]
+		c.first = 0
+		c.live = 0
+	}
+	for place := source.first; place < len(source.notes); place++ {
+		if source.notes[place].Number != 0 {
+			c.append(source.at(place))
+		}
+	}
+	c.live += source.live
+	c.dirty = true
 }
 
 // Notes is the notes of one queue, by message number. The zero Notes is empty, and small: most
@@ -58,7 +120,7 @@ const High = 1 << 52
 func (l *Notes) Add(p *Pool, x Note) {
 	l.open()
 	c := l.tail(p, x.Number)
-	c.notes = append(c.notes, x)
+	c.append(x)
 	c.live++
 	c.dirty = true
 	l.n++
@@ -69,7 +131,11 @@ func (l *Notes) Add(p *Pool, x Note) {
 func (l *Notes) tail(p *Pool, number uint64) *noteChunk {
 	end := l.end(number)
 	if end > 0 {
-		if c := l.chunks[end-1]; len(c.notes) < ChunkNotes && (c.base < High) == (number < High) {
+		c := l.chunks[end-1]
+		if len(c.notes) == ChunkNotes && c.live <= sparseNotes {
+			c.pack(c)
+		}
+		if len(c.notes) < ChunkNotes && (c.base < High) == (number < High) {
 			return c
 		}
 	}
@@ -81,7 +147,7 @@ func (l *Notes) tail(p *Pool, number uint64) *noteChunk {
 		c = new(noteChunk)
 	}
 	l.lastID++
-	*c = noteChunk{id: l.lastID, base: number, notes: c.notes[:0]}
+	*c = noteChunk{id: l.lastID, base: number, notes: c.notes[:0], members: c.members[:0]}
 	l.chunks = slices.Insert(l.chunks, end, c)
 	return c
 }
@@ -138,7 +204,17 @@ func (l *Notes) Get(number uint64) (Note, bool) {
 	if !ok {
 		return Note{}, false
 	}
-	return l.chunks[at].notes[place], true
+	return l.chunks[at].at(place), true
+}
+
+// SetTurn changes the turn in a message's note, which must exist. It returns the note as it was.
+func (l *Notes) SetTurn(number, turn uint64) (old Note) {
+	at, place, _ := l.find(number)
+	c := l.chunks[at]
+	old = c.at(place)
+	c.member(place).Turn = turn
+	c.dirty = true
+	return old
 }
 
 // Remove takes a note out and returns it; false if there is none.
@@ -148,8 +224,8 @@ func (l *Notes) Remove(p *Pool, number uint64) (Note, bool) {
 		return Note{}, false
 	}
 	c := l.chunks[at]
-	x := c.notes[place]
-	c.notes[place] = Note{}
+	x := c.at(place)
+	c.notes[place] = note{}
 	c.dirty = true
 	c.live--
 	l.n--
@@ -160,7 +236,26 @@ func (l *Notes) Remove(p *Pool, number uint64) (Note, bool) {
 	for c.notes[c.first].Number == 0 {
 		c.first++
 	}
+	if c.live <= sparseNotes && !l.merge(p, at-1) {
+		l.merge(p, at)
+	}
 	return x, true
+}
+
+// merge joins the chunks at and at+1 if both are sparse, and reports whether it did. Without that, the
+// notes of one blocked group would each keep a chunk that other groups have left.
+func (l *Notes) merge(p *Pool, at int) bool {
+	if at < 0 || at+1 >= len(l.chunks) {
+		return false
+	}
+	c, next := l.chunks[at], l.chunks[at+1]
+	if c.live > sparseNotes || next.live > sparseNotes || (c.base < High) != (next.base < High) {
+		return false
+	}
+	c.pack(c)
+	c.pack(next)
+	l.free(p, at+1)
+	return true
 }
 
 // Pop removes and returns the note with the lowest number. There must be one.
@@ -189,8 +284,8 @@ func (l *Notes) Each(visit func(Note)) {
 		return
 	}
 	for _, c := range l.chunks {
-		for _, x := range c.notes[c.first:] {
-			if x.Number != 0 {
+		for place := c.first; place < len(c.notes); place++ {
+			if x := c.at(place); x.Number != 0 {
 				visit(x)
 			}
 		}
@@ -221,12 +316,18 @@ func (l *Notes) Changes(put func(id uint32, notes []Note), del func(id uint32)) 
 		del(id)
 	}
 	l.dropped = nil
+	var notes []Note
 	for _, c := range l.chunks {
-		if c.dirty {
-			put(c.id, c.notes[c.first:])
-			c.dirty = false
-			c.stored = true
+		if !c.dirty {
+			continue
 		}
+		notes = slices.Grow(notes[:0], len(c.notes)-c.first)
+		for place := c.first; place < len(c.notes); place++ {
+			notes = append(notes, c.at(place))
+		}
+		put(c.id, notes)
+		c.dirty = false
+		c.stored = true
 	}
 }
 
@@ -234,8 +335,9 @@ func (l *Notes) Changes(put func(id uint32, notes []Note), del func(id uint32)) 
 // High is also the order of message numbers.
 func (l *Notes) Load(id uint32, notes []Note) {
 	l.open()
-	c := &noteChunk{id: id, stored: true, notes: append([]Note(nil), notes...)}
+	c := &noteChunk{id: id, stored: true, notes: make([]note, 0, len(notes))}
 	for _, x := range notes {
+		c.append(x)
 		if x.Number == 0 {
 			continue
 		}

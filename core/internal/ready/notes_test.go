@@ -28,11 +28,14 @@ func TestNotesBehaveAsAMap(t *testing.T) {
 		for step := rapid.IntRange(1, 40).Draw(t, "steps"); step > 0; step-- {
 			n := rapid.SampledFrom([]int{1, 2, 10, 100, 600}).Draw(t, "n")
 			base := rapid.SampledFrom([]uint64{0, High}).Draw(t, "range")
-			switch rapid.IntRange(0, 5).Draw(t, "op") {
+			switch rapid.IntRange(0, 6).Draw(t, "op") {
 			case 0, 1:
 				for ; n > 0; n-- {
 					next += rapid.Uint64Range(1, 3).Draw(t, "gap")
 					x := Note{Number: base + next, Expires: int64(next) * 2, Body: next * 3}
+					if n%4 == 2 {
+						x.Group = next * 5
+					}
 					l.Add(p, x)
 					want[x.Number] = x
 				}
@@ -43,6 +46,19 @@ func TestNotesBehaveAsAMap(t *testing.T) {
 			case 3:
 				for ; n > 0; n-- {
 					remove(base + rapid.Uint64Range(0, next+1).Draw(t, "number"))
+				}
+			case 6:
+				for i, number := range slices.Sorted(maps.Keys(want)) {
+					if i%(n+1) != 0 { // this leaves sparse chunks
+						remove(number)
+						continue
+					}
+					x := want[number]
+					if old := l.SetTurn(number, next); old != x {
+						t.Fatalf("the note was %v, want %v", old, x)
+					}
+					x.Turn = next
+					want[number] = x
 				}
 			case 4:
 				checkpoint()
@@ -86,5 +102,26 @@ func TestNotesOfASteadyQueueAllocateNothing(t *testing.T) {
 	}
 	if n := testing.AllocsPerRun(50, round); n != 0 {
 		t.Errorf("%.1f allocations per %d notes, want none", n, 3*ChunkNotes)
+	}
+}
+
+// One message in a thousand belongs to a blocked group. The others leave after a backlog, or at once.
+func TestMessagesThatStayBehindShareTheirChunks(t *testing.T) {
+	const messages, staying = 200_000, 200
+	for _, backlog := range []uint64{0, 5000} {
+		p, list, notes := &Pool{}, &List{}, &Notes{}
+		for number := uint64(1); number <= messages+backlog; number++ {
+			if number <= messages {
+				list.Push(p, Ref{Number: number})
+				notes.Add(p, Note{Number: number})
+			}
+			if old := number - backlog; number > backlog && old%(messages/staying) != 1 {
+				list.Take(p, old)
+				notes.Remove(p, old)
+			}
+		}
+		if chunks := len(list.chunks) - list.head + len(notes.chunks); list.Len() != staying || notes.Len() != staying || chunks > 12 {
+			t.Errorf("after a backlog of %d, %d messages and %d notes take %d chunks", backlog, list.Len(), notes.Len(), chunks)
+		}
 	}
 }

@@ -59,12 +59,13 @@ var holdingStates = [...]string{
 // holdingReader is the state of one query.
 type holdingReader struct {
 	holdingRequest
-	cluster    *Cluster
-	replica    *groups.Replica
-	conditions api.MessageSearch
-	maker      core.Handles
-	found      holdingsFound
-	read, kept int // the bytes of all examined records, and of those in the result
+	cluster     *Cluster
+	replica     *groups.Replica
+	conditions  api.MessageSearch
+	maker       core.Handles
+	found       holdingsFound
+	groupSource string // of the queue To
+	read, kept  int    // the bytes of all examined records, and of those in the result
 }
 
 // readHoldings continues a search, until it has enough rows or has done its share of work.
@@ -107,6 +108,8 @@ func (s *holdingReader) portion(from core.HoldingPlace) (list []core.Holding, ne
 	err = s.cluster.view(s.replica, func(m *core.Machine) {
 		s.found.Refusal = m.ReportsRefusal(search.Vhost, search.Queue, search.Barred)
 		s.maker = m.Handles(search.Vhost)
+		to, _ := m.Queue(search.Vhost, s.To)
+		s.groupSource = to.GroupSource()
 		list, next, s.found.OK = m.Holdings(search, rowsAtOnce)
 	})
 	return list, next, err
@@ -145,8 +148,8 @@ func (s *holdingReader) add(x *core.Holding) error {
 	if _, listed := slices.BinarySearch(s.Handles, row.Handle); !listed && len(s.Handles) > 0 {
 		return nil
 	}
-	if s.To != "" && x.GoesAsPublished(s.To) {
-		row.Head = core.HeadOf(record)
+	if s.To != "" {
+		row.Head = x.HeadFor(s.To, s.groupSource, record)
 		s.kept += len(row.Head)
 	}
 	if s.Content {

@@ -34,6 +34,7 @@ type moves struct {
 	only         map[uint64]bool // Move.Numbers as a set
 	pace         *pace
 	refusals     map[string]string // caches the result of refusal, by destination queue
+	groupSources map[string]string // refusal also notes the x-message-group-key of each destination
 	adminSession *adminSession     // nil in a dry run, which only counts
 	out          api.Moved
 }
@@ -43,7 +44,7 @@ type moves struct {
 // message twice, because a moved message gets a new number.
 func (c *Cluster) MoveMessages(ctx context.Context, user, vhost, queue string, x api.Move, dry bool) (api.Moved, error) {
 	v := &moves{Cluster: c, Move: x, vhost: vhost, queue: queue, only: map[uint64]bool{}, pace: newPace(), refusals: map[string]string{},
-		out: api.Moved{Queues: []api.MovedTo{}}}
+		groupSources: map[string]string{}, out: api.Moved{Queues: []api.MovedTo{}}}
 	for _, n := range x.Numbers {
 		v.only[n] = true
 	}
@@ -177,6 +178,7 @@ func (v *moves) wants(x *core.MessageInfo) bool {
 // batch collects messages with the same destination queue and dead-letter reason.
 type batch struct {
 	to, reason string
+	source     string // of the destination's message groups
 	messages   []byte
 	n, read    int
 }
@@ -201,7 +203,7 @@ func (v *moves) some(ctx context.Context, list []core.MessageInfo) (moved int, e
 		at := slices.IndexFunc(batches, func(b *batch) bool { return b.to == to && b.reason == reason })
 		if at < 0 {
 			at = len(batches)
-			batches = append(batches, &batch{to: to, reason: reason})
+			batches = append(batches, &batch{to: to, reason: reason, source: v.groupSources[to]})
 		}
 		b := batches[at]
 		if err := v.add(b, x); err != nil {
@@ -229,12 +231,12 @@ func (v *moves) some(ctx context.Context, list []core.MessageInfo) (moved int, e
 // from the log, if the destination queue needs that.
 func (v *moves) add(b *batch, x *core.MessageInfo) error {
 	var head []byte
-	if x.GoesAsPublished(b.to) {
+	if x.GoesAsPublished(b.to) || b.source != "" {
 		record, err := v.groups.Content(v.group, x.Loc, x.Size)
 		if err != nil {
 			return nil //nolint:nilerr // a consumer has taken it meanwhile
 		}
-		head = core.HeadOf(record)
+		head = x.HeadFor(b.to, b.source, record)
 		b.read += len(record)
 	}
 	b.messages = entry.AppendMoved(b.messages, x.Number, head)
@@ -308,6 +310,7 @@ func (v *moves) refusal(to string) string {
 		text = v.access.May(auth.Write, auth.Queue, to)
 	}
 	v.refusals[to] = text
+	v.groupSources[to] = q.GroupSource()
 	return text
 }
 

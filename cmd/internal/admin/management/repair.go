@@ -118,6 +118,7 @@ func (r *repair) check(f *Cluster) error {
 		return nil
 	}
 	v := moves{Cluster: f, access: r.access, vhost: x.Vhost, queue: x.Queue, refusals: map[string]string{}}
+	v.groupSources = map[string]string{}
 	v.To = r.request.To
 	return v.begin()
 }

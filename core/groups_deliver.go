@@ -1,0 +1,96 @@
+package core
+
+import (
+	"github.com/understudy-mq/understudy/core/internal/grouping"
+	"github.com/understudy-mq/understudy/core/internal/ready"
+)
+
+// feedGroups is feed for a queue with message groups.
+func (m *Machine) feedGroups(q *queue) {
+	for c := q.nextReceiver(); c != nil; c = q.nextReceiver() {
+		to := holderOf(c.channel, c.Number)
+		if m.commandSpent() || (c.credit() && !m.expireNext(q, to)) {
+			m.leaveBehind(q)
+			return
+		}
+		if _, _, some := q.groups.Next(to); !some && c.credit() {
+			continue // its messages have expired, so the consumer keeps its turn
+		}
+		q.leave(c)
+		m.touchInline(c, &c.meta)
+		if !c.credit() {
+			continue
+		}
+		m.deliver(q, c, m.takeNext(q, to, c.NoAck))
+		if c.credit() {
+			m.steps += q.join(c)
+		}
+	}
+}
+
+// nextReceiver returns the consumer that has the next turn, or nil if the queue has a message for none.
+func (q *queue) nextReceiver() *consumer {
+	if q.first == nil || q.groups.HasFree() {
+		return q.first
+	}
+	busy := func(number uint32) bool {
+		c := q.vhost.consumer[number]
+		return c == nil || c.Turn == 0
+	}
+	return q.vhost.consumer[q.groups.Woken(busy)]
+}
+
+// expireNext removes expired messages until a holder's next one, if any, is live. Each ends its group's
+// turn, so that a group with very many delays no other. expireNext returns false if the work budget
+// ran out.
+func (m *Machine) expireNext(q *queue, to grouping.Holder) bool {
+	for {
+		key, number, some := q.groups.Next(to)
+		if !some || !m.isExpired(q, &ready.Ref{Number: number, Flags: flagNoted}, true) {
+			return true
+		}
+		if !m.mayExpire(q) {
+			return false
+		}
+		m.dueLeft--
+		m.storeTurn(q, q.groups.Pass(key))
+		r := m.takeNumbered(q, number)
+		m.deadLetter(q, &r, reasonExpired)
+	}
+}
+
+// takeNext takes a holder's next message, which must exist. A no-ack delivery holds no group, because
+// it counts as settled.
+func (m *Machine) takeNext(q *queue, to grouping.Holder, noAck bool) ready.Ref {
+	key, number, _ := q.groups.Next(to)
+	if noAck {
+		m.storeTurn(q, q.groups.Pass(key))
+	} else {
+		m.storeTurn(q, q.groups.Deliver(key, to, m.header.Stamp))
+	}
+	return m.takeNumbered(q, number)
+}
+
+func (m *Machine) takeNumbered(q *queue, number uint64) ready.Ref {
+	r, _ := q.ready.take(&m.queuePool, number)
+	m.taken(q, &r)
+	return r
+}
+
+// hasMessageFor removes expired messages, and reports whether a get on a channel finds a live one.
+func (m *Machine) hasMessageFor(h *channel, q *queue) bool {
+	if !q.grouped() {
+		return m.expireHead(q)
+	}
+	live := m.expireNext(q, holderOf(h, 0))
+	_, _, some := q.groups.Next(holderOf(h, 0))
+	return live && some
+}
+
+// takeFor takes the message that hasMessageFor has found.
+func (m *Machine) takeFor(h *channel, q *queue, noAck bool) ready.Ref {
+	if !q.grouped() {
+		return m.takeReady(q)
+	}
+	return m.takeNext(q, holderOf(h, 0), noAck)
+}
