@@ -157,6 +157,7 @@ func (m *Machine) deliver(q *queue, c *consumer, r ready.Ref) {
 // describe sets an effect's message: its location, flags and annotations.
 func (m *Machine) describe(e *Effect, q *queue, r *ready.Ref) {
 	e.Redelivered = q.vhost.redelivered(r)
+	e.Grouped = q.grouped()
 	m.locate(&e.Content, q.vhost, r)
 	if r.Flags&^(flagRedelivered|flagInPieces) != 0 {
 		e.Extra = m.extraOf(q, r)

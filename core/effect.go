@@ -85,6 +85,7 @@ type Effect struct {
 	Active      bool // for EffectActive: this is now the single active consumer
 	Windowed    bool // the consumer has no prefetch limit, so entry.Written gives it new credit
 	Unsynced    bool // the client must not see the effect before the next EffectSynced
+	Grouped     bool // the message's queue has message groups, so others may wait for its settlement
 	Channel     uint16
 	Count       uint32
 	Messages    uint32

@@ -115,7 +115,7 @@ func (c *rowCoder) effect(e *Effect, withRecord bool) {
 		c.u8(v)
 	}
 	status := e.Status != nil
-	c.booleans(&e.Redelivered, &e.Resent, &e.NoAck, &e.Active, &e.Windowed, &status, &e.Unsynced)
+	c.booleans(&e.Redelivered, &e.Resent, &e.NoAck, &e.Active, &e.Windowed, &status, &e.Unsynced, &e.Grouped)
 	c.u16(&e.Channel)
 	for _, v := range []*uint32{&e.Count, &e.Messages, &e.Consumers} {
 		c.u32(v)

@@ -207,7 +207,7 @@ func (p *groupProgram) delivered(e *core.Effect) {
 		p.seen["resent"]++
 		return
 	}
-	if p.next(holder)[x.key] != x || e.Redelivered != (x.deliveries > 0) {
+	if p.next(holder)[x.key] != x || e.Redelivered != (x.deliveries > 0) || !e.Grouped {
 		p.Fatalf("the rules do not allow the delivery of %+v", x)
 	}
 	p.takeTurn(x.key)

@@ -3,7 +3,9 @@ package pacing
 import (
 	"testing"
 
+	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/session"
 )
 
 func TestAcknowledgementsWaitOnlyWhileTheClientHasCreditEnough(t *testing.T) {
@@ -64,5 +66,19 @@ func TestTagsThatWereNeverSentCannotMakeTheClientWaitLonger(t *testing.T) {
 	p.EndBurst(epoch)
 	if p.acks.settled > 1 {
 		t.Fatalf("%d settled of 1 delivered", p.acks.settled)
+	}
+}
+
+func TestAnAcknowledgementThatFreesAMessageGroupDoesNotWait(t *testing.T) {
+	for _, kind := range []core.EffectKind{core.EffectDelivered, core.EffectGot} {
+		for _, grouped := range []bool{false, true} {
+			var p Pacer
+			p.Prefetch(100)
+			p.Observe([]session.Event{{Kind: kind, Grouped: grouped}})
+			p.Settled(entry.Accepted, 1, 1)
+			if urgent := p.EndBurst(epoch); urgent != grouped {
+				t.Errorf("effect %d, with message groups %v: urgent %v", kind, grouped, urgent)
+			}
+		}
 	}
 }

@@ -23,8 +23,9 @@
 //     no burst: lingering publishes leave by the submitter's timer.
 //
 // Guarantees: pacing changes timing only, never the order or the content of commands. It never
-// delays a publish whose confirm the client is blocked on, a requeue or a rejection. It never
-// throttles a connection that consumes, and leaves any other a quarter of its speed.
+// delays a publish whose confirm the client is blocked on, a requeue, a rejection, or an
+// acknowledgement that may free a message group. It never throttles a connection that consumes, and
+// leaves any other a quarter of its speed.
 //
 // Not guaranteed: that a client whose behaviour changes abruptly sees no delay. It sees those in
 // the table until the measurements have caught up.

@@ -118,6 +118,9 @@ func (p *Pacer) Observe(events []session.Event) {
 			if !p.throttle.consumes.Load() {
 				p.throttle.consumes.Store(true)
 			}
+			p.acks.observe(e)
+		case core.EffectGot:
+			p.acks.observe(e)
 		case core.EffectConfirmed:
 			p.throttle.backlog.Store(e.Messages)
 			answered += uint64(e.Count)
