@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/understudy-mq/understudy/internal/longlock"
 	"github.com/understudy-mq/understudy/replication/durable"
 	"github.com/understudy-mq/understudy/replication/log"
@@ -37,7 +39,7 @@ type HistoryOptions struct {
 	Limits func() (age time.Duration, bytes int64)
 	// Spare returns the free disk space above the disk alarm. May be nil.
 	Spare func() int64
-	// Borrowed is told the window's size, which Spare should count as free. May be nil.
+	// Borrowed is called with the window's size. Spare should count that space as free. May be nil.
 	Borrowed func(bytes int64)
 }
 
@@ -96,11 +98,26 @@ func (h *history) readRecord() []log.Retired {
 	if h.Dir == "" {
 		return nil
 	}
-	text, _ := durable.Read(h.n.opts.FS, h.path(historyFile), historyFileBytes) // without a record the window starts anew
-	if json.Unmarshal(text, &h.historyRecord) != nil || h.Cluster != h.n.opts.ClusterID() {
-		h.historyRecord = historyRecord{}
+	if record, ok := readHistoryRecord(h.n.opts.FS, h.Dir); ok && record.Cluster == h.n.opts.ClusterID() {
+		h.historyRecord = record // otherwise the window starts anew
 	}
 	return h.segments()
+}
+
+// readHistoryRecord reads historyFile in a directory, and reports whether that file is intact.
+func readHistoryRecord(disk vfs.FS, dir string) (record historyRecord, ok bool) {
+	text, err := durable.Read(disk, disk.PathJoin(dir, historyFile), historyFileBytes)
+	if err != nil || json.Unmarshal(text, &record) != nil {
+		return historyRecord{}, false
+	}
+	return record, true
+}
+
+// HistorySegments returns the retired segments of a stopped node's history window, for
+// log.Options.Retired. dir is HistoryOptions.Dir.
+func HistorySegments(disk vfs.FS, dir string) []log.Retired {
+	record, _ := readHistoryRecord(disk, dir)
+	return record.segments()
 }
 
 func (r *historyRecord) segments() (list []log.Retired) {

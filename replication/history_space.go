@@ -195,9 +195,8 @@ func (h *history) dropSegment(recycle bool) (err error) {
 
 // RemoveHistory frees the disk space of a stopped node's history window. dir is HistoryOptions.Dir.
 func RemoveHistory(disk vfs.FS, logDir, dir string) error {
-	var record historyRecord
-	path := disk.PathJoin(dir, historyFile)
-	if text, err := durable.Read(disk, path, historyFileBytes); err != nil || json.Unmarshal(text, &record) != nil {
+	record, ok := readHistoryRecord(disk, dir)
+	if !ok {
 		return nil // there is no window
 	}
 	err := errors.Join(log.RemoveRetired(disk, logDir, record.segments()), disk.RemoveAll(disk.PathJoin(dir, HistoryIndexDir)))
@@ -213,7 +212,7 @@ func RemoveHistory(disk vfs.FS, logDir, dir string) error {
 	if err != nil {
 		return err
 	}
-	return durable.Replace(disk, path, text)
+	return durable.Replace(disk, disk.PathJoin(dir, historyFile), text)
 }
 
 // HistoryExtent says how far back a node can replay the log, and why no further.

@@ -95,6 +95,20 @@ func TestAPowerCutAtAnyStepOfAPreparationLosesNothing(t *testing.T) {
 	}
 }
 
+func TestARejoinFreesTheSpaceOfTheMessageHistory(t *testing.T) {
+	path := t.TempDir()
+	mem, r := accepted(t, path)
+	history := filepath.Join(path, datadir.HistoryDir)
+	state := filepath.Join(history, "7")
+	check(t, errors.Join(durable.MakeDir(mem, state, 0o700), durable.MakeDir(mem, filepath.Join(path, datadir.LogDir), 0o700)))
+	check(t, durable.Replace(mem, filepath.Join(history, "window.json"), []byte(`{"states":[{"number":7}]}`)))
+	_, _, err := prepare(t, mem, path, r, exportStream)
+	check(t, err)
+	if _, err := mem.Stat(state); !errors.Is(err, os.ErrNotExist) {
+		t.Errorf("the history's saved state was not removed: %v", err)
+	}
+}
+
 func TestAConfiguredLinkSourceCanBeChangedAfterARejoin(t *testing.T) {
 	for configured, want := range map[bool]string{true: "moved:7500", false: "primary:7500"} {
 		path := t.TempDir()

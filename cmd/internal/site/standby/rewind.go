@@ -96,7 +96,8 @@ func (o *RewindOptions) clientTLS() (*tls.Config, error) {
 	}, o.Keys, o.Logger)
 }
 
-// standbyRefusal is part of the text with which a standby refuses every reader.
+// standbyRefusal is the start of source.ReasonStandby in all releases. Their responses have no code
+// that distinguishes this refusal from others.
 const standbyRefusal = "this cluster is a standby itself"
 
 // ErrNoPrimary is the refusal of CheckSources.
@@ -194,12 +195,7 @@ func (r *rewind) finish(s *Seed) error {
 // files writes each group's snapshot as of the last entry that the promoted cluster replicated.
 func (r *rewind) files(ctx context.Context) (files []wire.SeedFile, err error) {
 	failed := make(chan error, 1)
-	r.log, err = log.Open(log.Options{
-		Dir:    r.o.Dir.Path(datadir.LogDir),
-		FS:     r.fs,
-		Logger: r.o.Logger,
-		Fatal:  func(err error) { failed <- err },
-	})
+	r.log, err = openStoppedLog(r.o.Dir, r.o.Logger, func(err error) { failed <- err })
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrNoRewind, err)
 	}

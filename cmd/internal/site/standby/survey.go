@@ -64,12 +64,23 @@ func Survey(ctx context.Context, dir *datadir.Dir, logger *slog.Logger) (c Copy,
 	}
 	s := surveyor{dir: dir}
 	ignore := func(error) {} // only writes are fatal, and nothing is appended
-	s.log, err = log.Open(log.Options{Dir: dir.Path(datadir.LogDir), FS: dir.FS(), Logger: logger, Fatal: ignore})
+	s.log, err = openStoppedLog(dir, logger, ignore)
 	if err != nil {
 		return c, err
 	}
 	err = panics.Try(logger, panics.Link, func() error { return s.describe(ctx, &c, seed != nil) })
 	return c, errors.Join(err, s.log.Close())
+}
+
+// openStoppedLog opens the log of a stopped node, without reading the segments of its message history.
+func openStoppedLog(dir *datadir.Dir, logger *slog.Logger, fatal func(error)) (*log.Log, error) {
+	return log.Open(log.Options{
+		Dir:     dir.Path(datadir.LogDir),
+		FS:      dir.FS(),
+		Retired: replication.HistorySegments(dir.FS(), dir.Path(datadir.HistoryDir)),
+		Logger:  logger,
+		Fatal:   fatal,
+	})
 }
 
 // missingGroups returns the data groups of which a stopped node has no replica, or ErrNoCopy.

@@ -1,9 +1,11 @@
 package simulation
 
 import (
+	"context"
 	"fmt"
 	"net/http"
 	"path"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -11,6 +13,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
+	"github.com/understudy-mq/understudy/cmd/internal/node"
 	"github.com/understudy-mq/understudy/replication"
 )
 
@@ -102,6 +106,37 @@ func TestABacklogBlocksPublishersNoEarlierWithTheHistory(t *testing.T) {
 	if without, with := confirmed[0], confirmed[replication.HistorySpareDisk]; with < without || without < 100 {
 		t.Errorf("the disk takes %d messages with the history, and %d without it", with, without)
 	}
+}
+
+// watchedDisk counts how often each file is opened for reading.
+type watchedDisk struct {
+	vfs.FS
+	opened map[string]int
+}
+
+func (d watchedDisk) Open(name string, options ...vfs.OpenOption) (vfs.File, error) {
+	d.opened[name]++
+	return d.FS.Open(name, options...)
+}
+
+func TestThePlanOfARecoveryDoesNotReadTheHistory(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		n, _ := startOnSmallDisk(w, "a", replication.HistorySpareDisk)
+		time.Sleep(5 * time.Second) // the node records the last retired segments
+		o := n.stoppedOptions()
+		disk := watchedDisk{o.FS, map[string]int{}}
+		o.FS = disk
+		plan, err := node.PlanRecovery(context.Background(), o, "")
+		w.Must("state the loss", err)
+		logDir := path.Join(n.Config.Data, datadir.LogDir)
+		files, err := n.disk.List(logDir)
+		w.Must("list the log", err)
+		// The check of the directory's format opens each segment once.
+		unread := slices.DeleteFunc(files, func(name string) bool { return disk.opened[path.Join(logDir, name)] > 1 })
+		if len(unread) < 10 || plan.CompleteUntil == 0 {
+			w.Errorf("the plan is %+v, and only these files were not read: %v", plan, unread)
+		}
+	})
 }
 
 func TestTheHistoryGivesItsSpaceToOtherFilesAndFollowsAReload(t *testing.T) {
