@@ -109,6 +109,8 @@ type Options struct {
 	// Nobody returns the identity of a caller without credentials, or false if such a caller is not
 	// admitted from peer.
 	Nobody func(peer net.Addr) (api.Whoami, bool)
+	// Denied records a refused request in the audit log, without waiting for the disk. May be nil.
+	Denied func(user, principal, vhost, text string)
 
 	// Reader, if not nil, returns the object through which one request reads the vhosts. It replaces
 	// State and the other fields whose interfaces it embeds.
@@ -139,8 +141,9 @@ const (
 // New makes a Handler.
 func New(o Options) *Handler {
 	h := &Handler{o: o, asks: make(chan struct{}, 1)}
-	secured := h.authenticated(h.replicated(h.withReader(slices.Concat(h.apiRoutes(), h.accountRoutes(),
-		h.linkRoutes(), h.failoverRoutes(), h.rejoinRoutes(), h.upgradeRoutes(), h.encryptionRoutes()))))
+	routes := slices.Concat(h.apiRoutes(), h.accountRoutes(),
+		h.linkRoutes(), h.failoverRoutes(), h.rejoinRoutes(), h.upgradeRoutes(), h.encryptionRoutes())
+	secured := h.authenticated(h.auditDenials(h.replicated(h.withReader(routes))))
 	open := h.openRoutes()
 	debug := loopbackOnly(profiles())
 	h.root = http.NewCrossOriginProtection().Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

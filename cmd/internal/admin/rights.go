@@ -60,13 +60,33 @@ func (h *Handler) monitors(next http.HandlerFunc) http.HandlerFunc {
 }
 
 func (h *Handler) forbidden(w http.ResponseWriter, r *http.Request, reason string) {
-	path := r.URL.Path
-	if before, _, found := strings.Cut(path, "/hash_password/"); found {
-		path = before + "/hash_password/***"
-	}
-	h.o.Logger.Warn("admin request refused", "user", caller(r).Name, "method", r.Method, "path", path, "reason", reason,
+	h.o.Logger.Warn("admin request refused", "user", caller(r).Name, "method", r.Method, "path", loggablePath(r), "reason", reason,
 		"principal", caller(r).Principal())
 	fail(w, http.StatusForbidden, "not_authorized", reason)
+}
+
+// auditDenials is middleware that records each request of a known caller that gets status 403.
+func (h *Handler) auditDenials(next http.Handler) http.Handler {
+	if h.o.Denied == nil {
+		return next
+	}
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		record := func(status int) error {
+			if status == http.StatusForbidden {
+				h.o.Denied(caller(r).Name, caller(r).Principal(), "", r.Method+" "+loggablePath(r))
+			}
+			return nil
+		}
+		next.ServeHTTP(&heldAnswer{ResponseWriter: w, check: record}, r)
+	})
+}
+
+// loggablePath returns a request's path without the password that one route has in it.
+func loggablePath(r *http.Request) string {
+	if before, _, found := strings.Cut(r.URL.Path, "/hash_password/"); found {
+		return before + "/hash_password/***"
+	}
+	return r.URL.Path
 }
 
 // state returns the State, restricted to the vhosts that the caller may see.

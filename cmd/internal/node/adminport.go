@@ -58,6 +58,7 @@ func (n *Node) serveAdmin() error {
 		Login:       n.logins.Admin,
 		Logins:      n.webLogins,
 		Nobody:      n.logins.Anonymous,
+		Denied:      n.denied,
 		Health:      m.Health,
 		Bearer:      n.logins.Bearer,
 		Explain:     n.logins.Explain,

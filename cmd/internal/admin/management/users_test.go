@@ -11,6 +11,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
+	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/node"
 )
 
@@ -78,6 +79,30 @@ func TestADenialGivesItsReasonAndIsAudited(t *testing.T) {
 	}
 	if strings.Contains(string(record), "secret") {
 		t.Error("the record has a password")
+	}
+}
+
+func TestRefusedRequestsOfTheAPIAreAudited(t *testing.T) {
+	n := start(t, settings(t, 1))
+	ready(t, n)
+	talk(t, n, []exchange{
+		{"PUT", "/api/queues/%2F/q", `{}`, 201, ""},
+		{"PUT", "/api/users/reader", `{"password":"secret","tags":"management"}`, 201, ""},
+		{"PUT", "/api/permissions/%2F/reader", `{"configure":"","write":"","read":""}`, 201, ""},
+	})
+	for _, c := range []struct{ path, recorded string }{
+		{"/api/queues/%2F/q/messages", "/api/queues///q/messages"},
+		{"/api/retained-messages/%2F", "/api/retained-messages//"},
+		{"/api/delayed-messages/%2F?queue=q", "/api/delayed-messages//"},
+		{"/api/message-history/%2F?queue=q", "/api/message-history//"},
+		{"/api/users", "/api/users"},
+		{"/api/auth/hash_password/hidden", "/api/auth/hash_password/***"},
+	} {
+		talkAs(t, n, "reader:secret", []exchange{{"GET", c.path, "", 403, ""}})
+		lines := n.Management().Audit(t.Context(), api.AuditAsk{Count: 1})
+		if len(lines) != 1 || lines[0].Event != "denied" || lines[0].User != "reader" || lines[0].Text != "GET "+c.recorded {
+			t.Errorf("after %s the audit log ends with %+v", c.path, lines)
+		}
 	}
 }
 
