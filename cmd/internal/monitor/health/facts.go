@@ -147,6 +147,8 @@ type Link struct {
 	Rival, Revived bool
 	// Automatic is the state of automatic failover, nil while that is off.
 	Automatic *api.Failover
+	// LeaseEnded is set if this primary refuses clients, because its standby may have taken over.
+	LeaseEnded bool
 	// Contest is why another site may be active beside this primary, or nil.
 	Contest *api.Contest
 	// Policies are the vhosts whose confirms should wait for a standby. A standby has them too.

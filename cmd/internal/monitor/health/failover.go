@@ -45,6 +45,9 @@ func exposedRemedy(f *Facts) string {
 		return "Check that no other pair has the same --witness. " + api.ClaimRemedy + " " + api.ClaimRisk + "."
 	case f.Standby:
 		return bringBack + "If the primary is permanently lost, run on the standby: understudy standby promote --force"
+	case f.Link.LeaseEnded:
+		return "Repair the network to the standby or the witness, and keep the other site's data, which may be newer. " +
+			"If the standby is permanently lost, and the witness too, run on the primary: understudy failover disable --force"
 	case len(f.Link.standbys()) == 0:
 		return "Set up a standby with empty data directories; protection then begins by itself: understudy standby invite"
 	}

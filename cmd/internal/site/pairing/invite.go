@@ -118,6 +118,9 @@ func (s *Service) mayInvite() error {
 	case !feature.Pairing.In(s.set.Level(groups.System)):
 		return fmt.Errorf("pairing needs feature level %d: upgrade every node, then run `understudy upgrade finish`", feature.Pairing)
 	}
+	if err := s.o.Refusal(); err != nil { // the operator would empty the site that may have the newest data
+		return fmt.Errorf("this cluster may not be the active site, so it invites no standby (see `understudy problems`): %w", err)
+	}
 	return nil
 }
 

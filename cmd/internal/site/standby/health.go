@@ -2,6 +2,7 @@ package standby
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"strings"
@@ -12,6 +13,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/placement"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/health"
+	"github.com/understudy-mq/understudy/cmd/internal/site/failover/driver"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/link"
@@ -31,6 +33,7 @@ func (s *Site) Facts() health.Link {
 	}
 	l.Lossless = s.tail.lossless.Load()
 	l.Automatic = s.failover.Status()
+	l.LeaseEnded = errors.Is(s.failover.Refusal(), driver.ErrLease)
 	l.Contest = s.failover.Contest()
 	if s.groups.IsStandby() {
 		s.addPrimary(&l)

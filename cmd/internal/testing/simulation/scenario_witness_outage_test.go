@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -68,6 +69,20 @@ func TestConfirmsContinueWithoutTheWitnessAndThenWithoutTheStandby(t *testing.T)
 		p.awaitProtection()
 		clients.finishUnbroken()
 		w.wantWithin("the slowest confirm without the standby", clients.slowestConfirm(), pauseBound)
+	})
+}
+
+func TestAnIsolatedPrimaryNeitherAdvisesNorGrantsAnInvitation(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		p := startWitnessedSites(w, 1)
+		p.isolatePrimary()
+		w.Await("the standby admits clients", p.standby.contact().admitsClient)
+		former := p.primary.contact()
+		former.awaitText("/api/problems", "keep the other site's data")
+		if _, problems, _ := former.getText("/api/problems"); strings.Contains(problems, "standby invite") {
+			w.Errorf("the former primary advises to replace the active site: %s", problems)
+		}
+		former.mustRefuse(http.MethodPost, "/api/link/invitations", "{}", "may not be the active site")
 	})
 }
 

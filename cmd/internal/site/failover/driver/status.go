@@ -18,7 +18,8 @@ import (
 // is expired.
 const closeInterval = time.Second
 
-var errLease = errors.New("this site reaches neither its standby nor the witness, so the standby may take over: connect to the other site")
+// ErrLease is the refusal of a primary whose lease has ended.
+var ErrLease = errors.New("this site reaches neither its standby nor the witness, so the standby may take over: connect to the other site")
 
 // history is the failover status at the last call of report, which logs only changes.
 type history struct {
@@ -126,7 +127,7 @@ func (d *Driver) refusal() error {
 	if r := d.node.Known; r.Generation > s.Generation && r.Hosts != "" {
 		return errors.New("the standby has taken over: connect to " + r.Hosts)
 	}
-	return errLease
+	return ErrLease
 }
 
 // witnessStatus describes the witness. d.mu is held.
