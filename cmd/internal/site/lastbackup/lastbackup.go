@@ -18,7 +18,8 @@ import (
 )
 
 const (
-	lastBackupFile = "last-backup.json"
+	// File is the name of the file in the data directory that has the time.
+	File = "last-backup.json"
 	// lastBackupShare is how often nodes compare their times of the last backup while those do not
 	// change.
 	lastBackupShare = 10 * time.Second
@@ -89,12 +90,12 @@ func (l *Time) record() savedRecord { return savedRecord{lastBackupMethod.Name, 
 // load reads the saved time of the last backup. A damaged file does not stop the node.
 func (l *Time) load() {
 	var saved backupRecord
-	b, err := durable.Read(l.dir.FS(), l.dir.Path(lastBackupFile), 1<<10)
+	b, err := durable.Read(l.dir.FS(), l.dir.Path(File), 1<<10)
 	if err == nil {
 		err = json.Unmarshal(b, &saved)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		l.log.Warn("the time of the last backup cannot be read", "file", lastBackupFile, "error", jsontext.Explain(err))
+		l.log.Warn("the time of the last backup cannot be read", "file", File, "error", jsontext.Explain(err))
 	}
 	l.until.Store(saved.Until)
 	l.saved = saved.Until
@@ -123,7 +124,7 @@ func (l *Time) save() {
 		return
 	}
 	text, _ := json.Marshal(record) // a string and a number cannot fail
-	if err := durable.Replace(l.dir.FS(), l.dir.Path(lastBackupFile), text); err != nil {
+	if err := durable.Replace(l.dir.FS(), l.dir.Path(File), text); err != nil {
 		l.log.Warn("the time of the last backup cannot be saved", "error", err)
 		return
 	}

@@ -50,7 +50,7 @@ func TestTheTimeReachesEveryMemberAndIsSavedThere(t *testing.T) {
 
 func TestADamagedFileAndATimeInTheFutureAreHarmless(t *testing.T) {
 	dir := openDir(t)
-	groupstest.Must(t, dir.Replace(lastBackupFile, []byte("{damaged")))
+	groupstest.Must(t, dir.Replace(File, []byte("{damaged")))
 	l := reopen(dir)
 	if age := l.Age(); age != nil {
 		t.Errorf("a damaged file gives the age %v", *age)

@@ -17,7 +17,9 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
+	"github.com/understudy-mq/understudy/cmd/internal/site/lastbackup"
 	"github.com/understudy-mq/understudy/cmd/internal/tools/adminclient"
+	"github.com/understudy-mq/understudy/replication/durable"
 )
 
 func TestNodesThatDiscoverEachOtherFormOneCluster(t *testing.T) {
@@ -248,6 +250,27 @@ func TestScriptsWithJoinClusterFormOneClusterAtEveryStart(t *testing.T) {
 			s.awaitOneCluster()
 		}
 		first.awaitWork(3)
+	})
+}
+
+func TestAJoiningNodeDoesNotPassOnTheBackupTimeOfItsFormerCluster(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		s := w.addDiscoveringSite(2, byScript)
+		s.Start()
+		w.AwaitReady()
+		joiner := s.Nodes[1]
+		joiner.Stop()
+		record := fmt.Appendf(nil, `{"until":%d}`, time.Now().UnixMilli())
+		w.Must("record a backup", durable.Replace(joiner.disk, dataDir+"/"+lastbackup.File, record))
+		joiner.Start()
+		joiner.awaitText("/api/cluster", "backup_age_seconds")
+		w.Must("the script", joiner.runJoinScript(s.Nodes[0], false))
+		s.awaitOneCluster()
+		for _, n := range s.Nodes {
+			if age := mustGet[api.Cluster](n, "/api/cluster").BackupAge; age != nil {
+				w.Errorf("%s reports a backup from %v seconds ago, but its cluster has none", n.Name, *age)
+			}
+		}
 	})
 }
 
