@@ -13,7 +13,12 @@ import (
 // admitTimeout is shorter than joinTimeout, so that the joiner learns the reason for a failure.
 const admitTimeout = 15 * time.Second
 
-var errStarting = errors.New("it is starting")
+var (
+	errStarting = errors.New("it is starting")
+	// A node that has joined cannot know whether the founder had messages, so it never gives way.
+	errNoFounder = errors.New("it is starting, or waits for the node that it has joined. " +
+		`If that node has lost its data, see "Clusters" in docs/rabbitmq.md`)
+)
 
 // admit handles a request to join. It offers an id, or adds the node with the id that it was offered.
 // member is nil while the node is starting.
@@ -24,8 +29,10 @@ func (s *Service) admit(ctx context.Context, member Member, q question, a *answe
 	switch {
 	case s.exposed:
 		return errors.New("its peer secret is optional: set peer-secret-optional to false on the members, and restart them")
-	case member == nil || a.Cluster == "":
+	case member == nil:
 		return errStarting
+	case a.Cluster == "":
+		return errNoFounder
 	case q.Address == s.plan.Address:
 		return fmt.Errorf("both nodes have the address %s: give each its own host name", q.Address)
 	}

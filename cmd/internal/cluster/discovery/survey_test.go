@@ -92,3 +92,17 @@ func TestANodeWhoseSecretIsOptionalActsOnNoRequest(t *testing.T) {
 		t.Errorf("the answer is %s, and the node remembers %v", text, s.callers)
 	}
 }
+
+// learner is a node that has joined, and has not caught up with its cluster's only voter.
+type learner struct{ Member }
+
+func (learner) Membership() Membership { return Membership{Self: 2, Voters: 1} }
+func (learner) Claim() Claim           { return Firm }
+
+func TestALearnerTellsItsEmptiedFounderWhereToFindTheRemedy(t *testing.T) {
+	s := &Service{member: learner{}, plan: Plan{Address: "b:1"}}
+	response := s.Answer(t.Context(), []byte(`{"address":"a:1","join":true}`))
+	if !strings.Contains(string(response), "If that node has lost its data") {
+		t.Errorf("the response is %s", response)
+	}
+}
