@@ -7,7 +7,7 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-func (c *Config) quorumFlags(f *pflag.FlagSet) {
+func (c *Config) bindQuorum(f *pflag.FlagSet) {
 	f.Int64Var(&c.QuorumDeliveryLimit, "quorum-delivery-limit", c.QuorumDeliveryLimit,
 		"delivery limit of a quorum queue unless its arguments or policies set one (-1: none, as in RabbitMQ 3); the same on every node")
 	f.BoolVar(&c.QuorumNackCounts, "quorum-nack-counts", c.QuorumNackCounts,
