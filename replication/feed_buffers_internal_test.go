@@ -62,6 +62,6 @@ func TestAnAcknowledgementOfLostEntriesDoesNotEndALaterFeed(t *testing.T) {
 	m.applied++
 	s.serve(2, feedRequest{cursor: m.applied, subscribe: true, restart: true})
 	if len(frames) != 1 || frames[0].lost {
-		t.Errorf("the node gets %d frames, or is told that its effects are lost", len(frames))
+		t.Errorf("got %d frames, want one frame that reports no lost effects", len(frames))
 	}
 }

@@ -32,10 +32,7 @@ func ClientDigest(id string) string {
 // supports that.
 func (s *Session) identify(a Attach, cmd entry.Attach) *entry.AttachClient {
 	x := &entry.AttachClient{Attach: cmd}
-	if s.grant.Identified = a.Client != nil; s.grant.Identified && s.level != nil {
-		level, _ := s.level(s.home.Group)
-		s.grant.Identified = feature.ClientIdentity.In(level)
-	}
+	s.grant.Identified = a.Client != nil && s.reaches(feature.ClientIdentity)
 	if s.grant.Identified {
 		x.ClientID = ClientDigest(a.ClientID)
 		x.Sole = a.Client.Sole

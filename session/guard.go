@@ -159,12 +159,7 @@ func (s *Session) authorizeBinding(to string, b *entry.Binding) string {
 // administers reports whether the user is an administrator, and the group's feature level allows
 // the publish fields that are reserved for administrators.
 func (s *Session) administers() bool {
-	if s.level != nil {
-		if level, _ := s.level(s.home.Group); !feature.PublishToQueue.In(level) {
-			return false
-		}
-	}
-	return s.access == nil || s.access.Tagged("administrator")
+	return s.reaches(feature.PublishToQueue) && (s.access == nil || s.access.Tagged("administrator"))
 }
 
 // Impersonates reports whether the user has RabbitMQ's impersonator tag, which allows publishing

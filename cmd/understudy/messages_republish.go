@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bufio"
 	"errors"
 	"fmt"
 	"strings"
@@ -78,9 +77,7 @@ func (r *republication) confirm(first *api.MessageHistory) error {
 	if r.toQueue != "" {
 		to = "queue " + console.Cell(r.toQueue)
 	}
-	fmt.Fprintf(r.c.Progress, "Publish %s again to %s? [y/N] ", r.amount(first), to)
-	typed, _ := bufio.NewReader(r.cmd.InOrStdin()).ReadString('\n') // the end of input means no
-	if typed = strings.ToLower(strings.TrimSpace(typed)); typed != "y" && typed != "yes" {
+	if !r.c.agrees(r.cmd.InOrStdin(), fmt.Sprintf("Publish %s again to %s?", r.amount(first), to)) {
 		return errors.New("nothing was republished: answer y, or add --yes")
 	}
 	return nil

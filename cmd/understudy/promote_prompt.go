@@ -63,3 +63,11 @@ func primaryRuns(p *api.LinkPlan, l *api.Link) bool {
 	}
 	return p.Refused || (p.Silent != nil && *p.Silent < liveSeconds)
 }
+
+// agrees asks a question, and reports whether the operator answers yes.
+func (c *client) agrees(in io.Reader, question string) bool {
+	fmt.Fprintf(c.Progress, "%s [y/N] ", question)
+	typed, _ := bufio.NewReader(in).ReadString('\n') // the end of input means no
+	typed = strings.ToLower(strings.TrimSpace(typed))
+	return typed == "y" || typed == "yes"
+}

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bufio"
 	"cmp"
 	"encoding/json"
 	"errors"
@@ -131,9 +130,8 @@ func (x *repairer) confirm(c *client, plan api.Repaired) (api.MessageSelection, 
 	if err := x.printMessages(c.Progress, plan); err != nil {
 		return chosen, err
 	}
-	fmt.Fprintf(c.Progress, "%s %s? [y/N] ", capitalized(string(x.action)), console.Counted(plan.Done, "message"))
-	typed, _ := bufio.NewReader(x.cmd.InOrStdin()).ReadString('\n') // the end of input means no
-	if typed = strings.ToLower(strings.TrimSpace(typed)); typed != "y" && typed != "yes" {
+	question := fmt.Sprintf("%s %s?", capitalized(string(x.action)), console.Counted(plan.Done, "message"))
+	if !c.agrees(x.cmd.InOrStdin(), question) {
 		return chosen, fmt.Errorf("nothing was %s: answer y, or add --yes", x.action.Past())
 	}
 	for _, m := range plan.Messages {

@@ -145,10 +145,5 @@ func (x *vhostRestore) announce(c *client, p *vhostrestore.Plan) error {
 	if err != nil {
 		return err
 	}
-	f, err := os.OpenFile(x.bridgesFile, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
-	if err != nil {
-		return fmt.Errorf("--bridges-to: %w", err)
-	}
-	_, err = f.Write(append(text, '\n'))
-	return errors.Join(err, f.Close())
+	return writeNewFile("--bridges-to", x.bridgesFile, append(text, '\n'))
 }

@@ -15,7 +15,7 @@ import (
 
 const (
 	retiredOpen = 4 // the number of retired segments whose files stay open
-	// The file of a retired segment is cut to its records if more than 1/wasteShare of it is unused.
+	// The file of a retired segment is truncated to its records if more than 1/wasteShare of it is unused.
 	wasteShare = 16
 )
 

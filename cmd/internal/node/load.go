@@ -70,7 +70,6 @@ func (l *loader) takeDefinitions() error {
 		return nil
 	}
 	files, err := readSources(l.cfg.LoadDefinitions)
-	once = append(once, l.firstClass(files)...)
 	sources = append(sources, files...)
 	load := toLoad{sources: append(once, sources...), first: l.dir.Fresh(), hash: hashOf(sources)}
 	switch {
@@ -97,6 +96,7 @@ func (l *loader) validate(load *toLoad) error {
 	if err != nil {
 		return fmt.Errorf("--load-definitions: %s:\n%w", l.cfg.LoadDefinitions, err)
 	}
+	load.sources = append(l.firstClass(d), load.sources...)
 	l.pending.Store(load)
 	return nil
 }

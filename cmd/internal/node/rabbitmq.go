@@ -149,14 +149,10 @@ func (l *loader) replacesSingleRabbitMQ() bool {
 }
 
 // firstClass returns the placement rule that gives the confirmed class to the replacement of a single
-// RabbitMQ node, unless the definitions files have rules of their own.
-func (l *loader) firstClass(files []definitions.Source) []definitions.Source {
-	if !l.replacesSingleRabbitMQ() {
-		return nil
-	}
-	d, err := definitions.Read("", files...) // the validation reports an error
+// RabbitMQ node, unless the definitions have rules of their own.
+func (l *loader) firstClass(d *definitions.File) []definitions.Source {
 	isRules := func(p api.GlobalParameter) bool { return p.Name == placement.Parameter }
-	if err != nil || slices.ContainsFunc(d.GlobalParameters, isRules) {
+	if !l.replacesSingleRabbitMQ() || slices.ContainsFunc(d.GlobalParameters, isRules) {
 		return nil
 	}
 	l.log.Info("this node replaces a single RabbitMQ node, so it uses the durability class confirmed: "+

@@ -14,9 +14,10 @@ import (
 	"net/netip"
 	"net/url"
 	"slices"
-	"strings"
 	"syscall"
 	"time"
+
+	"github.com/understudy-mq/understudy/internal/platform"
 )
 
 const (
@@ -49,7 +50,7 @@ func checkURL(u *url.URL, plain bool) error {
 		return errors.New("the URL must not contain a user or password")
 	case isLinkLocal(ip):
 		return errLinkLocal
-	case u.Scheme == "http" && !(plain && isLoopbackHost(u.Hostname())):
+	case u.Scheme == "http" && !(plain && platform.IsLoopback(u.Hostname())):
 		return errPlain
 	}
 	return nil
@@ -59,14 +60,9 @@ func isLinkLocal(ip netip.Addr) bool {
 	return ip.Unmap().IsLinkLocalUnicast() || ip.Unmap().IsMulticast()
 }
 
-func isLoopbackHost(host string) bool {
-	ip, _ := netip.ParseAddr(host)
-	return ip.Unmap().IsLoopback() || strings.EqualFold(host, "localhost")
-}
-
 func isLoopbackURL(text string) bool {
 	u, err := url.Parse(text)
-	return err == nil && isLoopbackHost(u.Hostname())
+	return err == nil && platform.IsLoopback(u.Hostname())
 }
 
 // checkAddress refuses IP addresses to which the node must not connect. It is called after DNS

@@ -180,10 +180,6 @@ func (c *Cluster) definitionState() definitions.State {
 	return state
 }
 
-func checkDefinedUser(name string, u api.NewUser) error {
-	return accounts.CheckUser(name, u)
-}
-
 func checkDefinedVhost(name string, v api.NewVhost) error {
 	var cmd entry.VhostPut
 	return errors.Join(accounts.CheckName("vhost name", name), describe(&cmd, core.RegisteredVhost{}, v))
@@ -330,7 +326,7 @@ func (c *Cluster) declareAll(ctx context.Context, by, vhost string, commands []e
 func DefinitionRules() definitions.State {
 	return definitions.State{
 		CheckExchange: accounts.CheckTopicExchange,
-		CheckUser:     checkDefinedUser,
+		CheckUser:     accounts.CheckUser,
 		CheckVhost:    checkDefinedVhost,
 		CheckGlobal: func(p api.GlobalParameter) error {
 			_, err := parameterText(p.Name, p.Value)

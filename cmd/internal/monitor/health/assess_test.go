@@ -635,7 +635,7 @@ func TestTheLagOfAStandbyIsNeverUnderestimatedAndItsRecordIsBounded(t *testing.T
 
 func encrypted(f *Facts) { f.Encrypted = true }
 
-// loop adds a loop in the queue q that goes on, and one in another queue that has ended.
+// loop adds an ongoing redelivery loop in the queue q, and a finished one in another queue.
 func loop(l core.Loop) func(*Facts) {
 	l.Vhost = "/"
 	l.Queue = "q"

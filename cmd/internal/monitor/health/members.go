@@ -246,7 +246,7 @@ func leaderlessGroups(f *Facts) []api.Problem {
 		Remedy: "Check the nodes' logs, disks and load, and the network between their peer ports.",
 	}
 	if unlocated != nil {
-		p.Remedy += " " + f.discardRemedy(unlocated)
+		p.Remedy += " " + f.discardRemedy(unlocated, absent)
 	}
 	if f.quorumLost() {
 		p.Nodes = voters(f.in(api.NodeUnreachable, api.NodeExcluded))

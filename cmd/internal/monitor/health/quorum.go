@@ -60,9 +60,10 @@ func groupsWithoutQuorum(f *Facts) []api.Problem {
 	var groups []uint64
 	var nodes []string
 	var first *Group
-	down, doubt := f.absent(), ""
+	absent := f.absent()
+	doubt := ""
 	for _, g := range f.Groups {
-		if missing := g.waitsFor(down); g.Leader == 0 && g.Error == "" && len(missing) > 0 {
+		if missing := g.waitsFor(absent); g.Leader == 0 && g.Error == "" && len(missing) > 0 {
 			first = cmp.Or(first, &g)
 			groups = append(groups, g.ID)
 			nodes = append(nodes, missing...)
@@ -80,32 +81,30 @@ func groupsWithoutQuorum(f *Facts) []api.Problem {
 		ID: api.ProblemGroupQuorum, Severity: api.Critical, Nodes: nodes, What: "No quorum in Raft " + counted("group", groups),
 		Why: fmt.Sprintf("%s %s down or removed. The vhosts of %s are unavailable; other groups are not affected.%s",
 			list(nodes), plural(len(nodes), "is", "are"), plural(len(groups), "this group", "these groups"), doubt),
-		Remedy: "Start those nodes, or repair the network. " + f.lossRemedy(first),
+		Remedy: "Start those nodes, or repair the network. " + f.lossRemedy(first, absent),
 	}}
 }
 
 // lossRemedy returns the way to continue without the absent voters of a data group.
-func (f *Facts) lossRemedy(g *Group) string {
+func (f *Facts) lossRemedy(g *Group, absent []*Member) string {
 	replicas := g.Voters
 	for _, placed := range f.Placement.Groups {
 		if placed.ID == g.ID {
 			replicas = slices.Concat(replicas, placed.Learners)
 		}
 	}
-	absent := f.absent()
 	for _, id := range replicas {
 		if f.hasMember(id) && !hasID(absent, id) {
 			return fmt.Sprintf("If they are permanently lost, %sstop %s and continue with its replica: "+
 				"understudy recover --data DIR --group %d --force", preferStandby, api.NodeName(id), g.ID)
 		}
 	}
-	return f.discardRemedy(g)
+	return f.discardRemedy(g, absent)
 }
 
 // discardRemedy returns the way to continue after the loss of all replicas of a data group. All nodes
 // name the same node for it, because only one may start the group again.
-func (f *Facts) discardRemedy(g *Group) string {
-	absent := f.absent()
+func (f *Facts) discardRemedy(g *Group, absent []*Member) string {
 	var candidates []uint64
 	for _, m := range f.Members {
 		if m.Voter && !hasID(absent, m.ID) {

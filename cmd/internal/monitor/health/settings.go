@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/internal/platform"
 )
 
 // How long before its expiry a certificate is a warning, and critical.
@@ -108,8 +109,7 @@ func defaultUser(f *Facts) []api.Problem {
 }
 
 func plainPort(f *Facts) []api.Problem {
-	ip, _ := netip.ParseAddr(f.Port.IP) // a host name counts as open
-	if f.Port.IP == "localhost" || ip.IsLoopback() || f.Port.TLS {
+	if platform.IsLoopback(f.Port.IP) || f.Port.TLS { // any other host name counts as open
 		return plainClientPorts(f)
 	}
 	return []api.Problem{{
@@ -157,7 +157,7 @@ func listensAt(listen, address string) bool {
 func localOnly(address string) bool {
 	host, _, _ := net.SplitHostPort(address)
 	ip, _ := netip.ParseAddr(host)
-	return host == "" || host == "localhost" || ip.IsLoopback() || ip.IsUnspecified()
+	return host == "" || platform.IsLoopback(host) || ip.IsUnspecified()
 }
 
 func plainClientPorts(f *Facts) []api.Problem {

@@ -2,10 +2,10 @@ package health
 
 import (
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/text/safetext"
 )
 
 // MovedVhost is a vhost whose move is in progress, or whose data is missing after a move.
@@ -32,7 +32,7 @@ func stuckVhostMoves(f *Facts) (found []api.Problem) {
 			p.Why += " " + sentence("The reason: "+v.Move.Reason)
 		}
 		if v.Move.Step == api.VhostMoveCopying || v.Move.Step == api.VhostMovePausing {
-			p.Remedy += " To give up the move: understudy vhosts move " + shellWord(v.Name) + " --cancel"
+			p.Remedy += " To give up the move: understudy vhosts move " + safetext.ShellWord(v.Name) + " --cancel"
 		}
 		found = append(found, p)
 	}
@@ -49,7 +49,7 @@ func vhostsWithoutData(f *Facts) (found []api.Problem) {
 			What: fmt.Sprintf("The data of vhost '%s' is missing from Raft %s", v.Name, counted("group", v.Missing)),
 			Why:  "The vhost was moved, and no complete copy has survived a promotion, a restore or a recovery. Its clients are refused.",
 			Remedy: "Restore the vhost from a backup under another name: see \"Restore one vhost\" in docs/backup.md. " +
-				"To free its name for a restored or an empty vhost: understudy vhosts delete " + shellWord(v.Name),
+				"To free its name for a restored or an empty vhost: understudy vhosts delete " + safetext.ShellWord(v.Name),
 		}
 		if v.Partly {
 			p.Why += " Only the other fragments still serve: consume their messages before you delete the vhost."
@@ -57,13 +57,4 @@ func vhostsWithoutData(f *Facts) (found []api.Problem) {
 		found = append(found, p)
 	}
 	return found
-}
-
-// shellWord quotes a name for a command line, unless it has only harmless characters.
-func shellWord(name string) string {
-	const harmless = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789/._-"
-	if strings.Trim(name, harmless) == "" {
-		return name
-	}
-	return "'" + strings.ReplaceAll(name, "'", `'\''`) + "'"
 }

@@ -1,4 +1,4 @@
-// Package safetext makes text from clients safe to show: in a terminal, a log or a metric's label.
+// Package safetext makes text from clients safe to show: in a terminal, a log, a command or a metric's label.
 //
 // Guarantees: escaped text is valid UTF-8 and has no control or bidirectional formatting character
 // except newline and tab. Escaping valid JSON gives valid JSON with the same values.

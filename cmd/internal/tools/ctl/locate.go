@@ -22,6 +22,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/host/certs"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
+	"github.com/understudy-mq/understudy/internal/platform"
 )
 
 const (
@@ -188,7 +189,7 @@ func (c *call) isThisNode(name string) bool {
 	own, _ := os.Hostname() // "" matches nothing
 	hosts := []string{strings.TrimPrefix(c.node, api.NodePrefix), "localhost", "127.0.0.1", own}
 	if u, err := url.Parse(c.remote()); err == nil && u.Host != "" {
-		if ip := net.ParseIP(u.Hostname()); !ip.IsLoopback() && u.Hostname() != "localhost" {
+		if !platform.IsLoopback(u.Hostname()) {
 			hosts = hosts[:1]
 		}
 		hosts = append(hosts, u.Hostname())

@@ -3,7 +3,6 @@ package vhostrestore
 import (
 	"context"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/google/uuid"
@@ -12,6 +11,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/node"
 	"github.com/understudy-mq/understudy/cmd/internal/site/standby"
+	"github.com/understudy-mq/understudy/cmd/internal/text/safetext"
 )
 
 // Options configure Run.
@@ -77,16 +77,7 @@ func (u *upload) run(ctx context.Context, found *found, plan *Plan) error {
 	}
 	if err != nil {
 		return fmt.Errorf("%w. Unless vhost '%s' is listed as running, it is incomplete and refuses clients. "+
-			"Delete it before you repeat the restore: understudy vhosts delete %s", err, u.o.As, quoted(u.o.As))
+			"Delete it before you repeat the restore: understudy vhosts delete %s", err, u.o.As, safetext.ShellWord(u.o.As))
 	}
 	return nil
-}
-
-// quoted returns a name as an argument for a shell.
-func quoted(name string) string {
-	const plain = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_./"
-	if strings.Trim(name, plain) == "" {
-		return name
-	}
-	return "'" + strings.ReplaceAll(name, "'", `'\''`) + "'"
 }
