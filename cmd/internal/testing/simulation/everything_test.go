@@ -21,6 +21,7 @@ var everything = Catalog{
 		{STOMPSessions, anyWorld},
 		{NamedSessionsInFragments, anyWorld},
 		{MQTT, anyWorld},
+		{MessageGroups, anyWorld},
 		{ChangingTopology, oneSite},
 		{FollowingBackup, oneSiteWithLink},
 		{AutomaticBackup, oneSite},

@@ -138,7 +138,7 @@ func (n *Node) probe(ctx context.Context) error {
 	}
 	pending, err := ch.PublishWithDeferredConfirm("amq.direct", "", false, false, amqp.Publishing{})
 	if err == nil && !pending.Wait() {
-		err = errors.New("the message was not confirmed")
+		err = errUnconfirmed
 	}
 	return err
 }
@@ -231,10 +231,13 @@ func StopNodeOfPairThatMayStop(w *World, random *rand.Rand) (end func()) {
 type loss struct{ from, until time.Time }
 
 // lossCanBeChecked reports whether the pair replicates asynchronously, and each workload has plain
-// queues in one log. Only then does the manual promise that messages confirmed before the recovery
-// point survive.
+// queues or message groups in one log. Only then does the manual promise that messages confirmed before
+// the recovery point survive.
 func lossCanBeChecked(w *World) bool {
 	return twoSites(w) && !withWitness(w) && !slices.ContainsFunc(w.workloads, func(clients Clients) bool {
+		if _, grouped := clients.(*groupClients); grouped {
+			return false
+		}
 		t, ok := clients.(*Traffic)
 		return !ok || t.Rules != nil || t.vhost.Fragments > 0
 	})

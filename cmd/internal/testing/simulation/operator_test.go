@@ -23,6 +23,9 @@ func newOperator(w *World) *Operator {
 	return &Operator{&http.Client{Transport: transport, Timeout: requestTimeout}}
 }
 
+// statusError is a response whose status is not a success.
+type statusError struct{ error }
+
 // Call sends a request to a node, and decodes the response. Both values are JSON, and may be nil.
 // Any status but a success is an error.
 func (o *Operator) Call(n *Node, method, path string, request, response any) error {
@@ -43,7 +46,7 @@ func (o *Operator) Call(n *Node, method, path string, request, response any) err
 	case err != nil:
 		return err
 	case answer.StatusCode/100 != 2:
-		return fmt.Errorf("%s %s: %s: %s", method, r.URL, answer.Status, bytes.TrimSpace(text))
+		return statusError{fmt.Errorf("%s %s: %s: %s", method, r.URL, answer.Status, bytes.TrimSpace(text))}
 	case response == nil:
 		return nil
 	}

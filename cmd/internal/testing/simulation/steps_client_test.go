@@ -15,6 +15,8 @@ import (
 	"github.com/understudy-mq/understudy/interop/load"
 )
 
+var errUnconfirmed = errors.New("the message was not confirmed")
+
 // dialAMQP connects a client to a vhost of the node. The empty name is the default vhost.
 func (n *Node) dialAMQP(vhost string, properties amqp.Table) (*amqp.Connection, error) {
 	dial := func(network, address string) (net.Conn, error) {
@@ -78,7 +80,7 @@ func (c scriptedClient) store(queue, body string) {
 	pending := c.send(queue, body)
 	nextFrom(c.world, "a confirm", pending.Done())
 	if !pending.Acked() {
-		c.world.Must("publish to "+queue, errors.New("the message was not confirmed"))
+		c.world.Must("publish to "+queue, errUnconfirmed)
 	}
 }
 

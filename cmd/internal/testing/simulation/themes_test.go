@@ -16,7 +16,14 @@ var themeFlag = flag.String("theme", "", "give every world of a search this them
 // achieves.
 var themes = map[string]Catalog{
 	"moves": movesTheme, "feeds": feedsTheme, "pulls": pullsTheme, "quorums": quorumsTheme, "rejoins": rejoinsTheme,
-	"vhosts": vhostsTheme, "witness": witnessTheme,
+	"vhosts": vhostsTheme, "witness": witnessTheme, "message-groups": messageGroupsTheme(),
+}
+
+// messageGroupsTheme lets message groups meet every shape and fault.
+func messageGroupsTheme() Catalog {
+	c := everything
+	c.Workloads = []Part[Workload]{{MessageGroups, anyWorld}}
+	return c
 }
 
 var movesTheme = Catalog{
@@ -75,6 +82,7 @@ var vhostsTheme = Catalog{
 		{DeadLettersAndTransactions, anyWorld},
 		{Shovel, anyWorld},
 		{MQTT, anyWorld},
+		{MessageGroups, anyWorld},
 	},
 	Faults: []Part[Fault]{{SlowlyMoveVhost, severalNodes}},
 	Checks: everything.Checks,
