@@ -1,6 +1,7 @@
 package harness
 
 import (
+	"bytes"
 	"fmt"
 	"io"
 	"net"
@@ -138,12 +139,12 @@ func (p *proxy) pump(dst io.Writer, src io.Reader, g *gate, done <-chan struct{}
 	under := make(chan chunk, 64)
 	p.wg.Go(func() {
 		defer close(under)
+		buf := make([]byte, 64<<10)
 		for {
-			buf := make([]byte, 64<<10)
 			n, err := src.Read(buf)
 			if n > 0 {
 				select {
-				case under <- chunk{time.Now(), buf[:n]}:
+				case under <- chunk{time.Now(), bytes.Clone(buf[:n])}:
 				case <-done:
 					return
 				}
