@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"os/exec"
 	"testing"
 	"time"
 
@@ -29,12 +30,19 @@ func Evaluate(t *testing.T, files map[string]string, promise string) (string, er
 	return chromedp.Run(tab, chromedp.Evaluate[string](promise, chromedp.EvalAwaitPromise))
 }
 
+// Sandbox returns the option that turns Chromium's sandbox off where it cannot start: as root, and
+// on hosts and in containers that give a user no namespaces.
+func Sandbox() chromedp.ExecAllocatorOption {
+	possible := os.Geteuid() != 0 && exec.Command("unshare", "--map-root-user", "--pid", "--net", "true").Run() == nil
+	return chromedp.Flag("no-sandbox", !possible)
+}
+
 func openTab(t *testing.T) context.Context {
 	const timeout = 3 * time.Minute
 	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath("chromium"), chromedp.WSURLReadTimeout(timeout),
 		chromedp.Flag("disable-quic", true), chromedp.Flag("disable-component-update", true),
 		chromedp.Flag("host-resolver-rules", "MAP * ~NOTFOUND, EXCLUDE 127.*"),
-		chromedp.Flag("no-sandbox", os.Geteuid() == 0)) // Chromium's sandbox does not start as root
+		Sandbox())
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	t.Cleanup(cancel)
 	ctx, stop := chromedp.NewExecAllocator(ctx, options...)

@@ -19,6 +19,7 @@ import (
 	"github.com/chromedp/chromedp/kb"
 
 	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/browser"
 )
 
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
@@ -40,17 +41,14 @@ type tab struct {
 // ends.
 func open(t testing.TB, address string) *tab {
 	t.Helper()
-	browser, err := exec.LookPath("chromium")
+	program, err := exec.LookPath("chromium")
 	if err != nil {
 		t.Fatalf("%v: make interop CLIENT=page fetches it", err)
 	}
 	options := append(chromedp.DefaultExecAllocatorOptions[:],
-		chromedp.ExecPath(browser), chromedp.WindowSize(1280, 900), chromedp.WSURLReadTimeout(timeout),
+		chromedp.ExecPath(program), chromedp.WindowSize(1280, 900), chromedp.WSURLReadTimeout(timeout),
 		chromedp.Flag("disable-quic", true), chromedp.Flag("disable-component-update", true),
-		chromedp.Flag("host-resolver-rules", "MAP * ~NOTFOUND, EXCLUDE 127.0.0.1, EXCLUDE 127.0.0.2"))
-	if os.Geteuid() == 0 { // Chromium's sandbox does not start as root
-		options = append(options, chromedp.NoSandbox)
-	}
+		chromedp.Flag("host-resolver-rules", "MAP * ~NOTFOUND, EXCLUDE 127.0.0.1, EXCLUDE 127.0.0.2"), browser.Sandbox())
 	allocator, stop := chromedp.NewExecAllocator(context.Background(), options...)
 	b := &tab{t: t}
 	var closeTab context.CancelFunc
