@@ -18,12 +18,13 @@ PACKAGES := $(GO) list ./...
 RUNTESTS := $(GO) run ./cmd/internal/testing/runtests -vet=off -ldflags='-s -w' -parallel 4
 
 # Compilers, linters and tests spend a quarter of their time on garbage collection at the default GOGC.
-build test check lint lint-go macos planted race simulate replay: export GOGC ?= 400
+build test check lint lint-go macos planted race fuzz simulate replay prerelease: export GOGC ?= 400
 
 # A profile guides the compiler (make profile), which then compiles every package a second time.
-# make build and make test save that time; make run and make test also omit debug information. make interop and make failover
-# test the binary as it is released.
-run test unit check lint lint-go planted race simulate replay cost: export GOFLAGS := $(shell $(GO) env GOFLAGS) -pgo=off -gcflags=all=-dwarf=false -ldflags=-w
+# make build and make test save that time; make run and make test also omit debug information. The long targets with real processes
+# test the binary as it is released (make binaries).
+export QUICK_GOFLAGS := $(shell $(GO) env GOFLAGS) -pgo=off -gcflags=all=-dwarf=false -ldflags=-w
+run test unit check lint lint-go device planted runner simulate replay cost profile: export GOFLAGS := $(QUICK_GOFLAGS)
 
 # make test keeps temporary files in memory if 8 GB are free and programs may run from there. Tests share one disk, so one
 # test's writes would delay another's syncs beyond the 200 ms that client libraries' own tests allow. It also saves a fifth
@@ -49,6 +50,11 @@ build: ## build bin/understudy; with PGO=auto as it is released, which takes twi
 .PHONY: build-powercut
 build-powercut:
 	$(GO) build -tags powercut -o bin/understudy-powercut ./cmd/understudy
+
+.PHONY: binaries
+binaries:
+	$(GO) build -pgo=auto -o bin/released/understudy ./cmd/understudy
+	$(GO) build -pgo=auto -tags powercut -o bin/released/understudy-powercut ./cmd/understudy
 
 .PHONY: run
 run: build ## a node on port 5672 with its data in ./understudy-data
@@ -101,6 +107,19 @@ test: ## the tests and the lint that CI runs, with the time of each phase; a ski
 	@$(MAKE) --no-print-directory -j2 phase-installs phase-unit
 	@$(MAKE) --no-print-directory phase-blackbox-compile
 	@$(MAKE) --no-print-directory -j2 phase-blackbox phase-lint-background
+	@$(MAKE) --no-print-directory left-out
+
+# Without root, make test leaves out the tests that the host does not allow. Linux's Yama module can forbid attaching
+# strace to a running node.
+HAS_DEVICES = $(shell unshare -m true 2>/dev/null && losetup -f >/dev/null 2>&1 && command -v filefrag)
+MAY_ATTACH = $(shell grep -qs "$$([ "$$(id -u)" = 0 ] && echo 3 || echo '[123]')" $(PTRACE_SCOPE) || echo yes)
+PTRACE_SCOPE := /proc/sys/kernel/yama/ptrace_scope
+ATTACHING_TESTS := TestDeclareOnAFullDiskIsRefusedAndDoesNotHappenLater|TestNothingConfirmedIsLostDuplicatedOrReorderedWhateverHappensToANode
+
+.PHONY: left-out
+left-out:
+	@$(if $(HAS_DEVICES),true,echo "left out: make device; it needs root with loop devices and e2fsprogs")
+	@$(if $(MAY_ATTACH),true,echo "left out: $(subst |, and ,$(ATTACHING_TESTS)); $(PTRACE_SCOPE) keeps strace from attaching")
 
 phase-%:
 	@$(MAKE) --no-print-directory $*; echo "time  the phase $* took $$SECONDS s"
@@ -119,9 +138,7 @@ installs: clients
 unit:
 	$(RUNTESTS) -timeout 30m -p 3 ./cmd/internal/testing/simulation ./cmd/internal/node ./core ./cmd/internal/testing/faulttest $$($(PACKAGES) | grep -v -e /interop -e '/replication/log$$')
 	TMPDIR=$(DISK_TMPDIR) $(RUNTESTS) -timeout 10m ./replication/log
-	@if unshare -m true 2>/dev/null && losetup -f >/dev/null 2>&1 && command -v filefrag >/dev/null; then \
-	  $(MAKE) --no-print-directory device; \
-	else echo "left out: make device (it needs root, loop devices and e2fsprogs)"; fi
+	@$(if $(HAS_DEVICES),$(MAKE) --no-print-directory device)
 
 .PHONY: device
 device: ## the log on a file system whose device fails; as root
@@ -132,7 +149,9 @@ device: ## the log on a file system whose device fails; as root
 .PHONY: blackbox
 blackbox: build build-powercut
 	UNDERSTUDY_BINARY=$(CURDIR)/bin/understudy UNDERSTUDY_POWERCUT_BINARY=$(CURDIR)/bin/understudy-powercut \
-	  $(RUNTESTS) -count=1 -timeout 40m -p 4 ./interop/faults/standby ./interop/upgrade ./interop/faults/sessions ./interop/clients/amqp091go ./interop/...
+	  $(RUNTESTS) -count=1 -timeout 40m -p 4 $(if $(MAY_ATTACH),,-skip '$(ATTACHING_TESTS)') \
+	  ./interop/faults/standby ./interop/upgrade ./interop/faults/sessions ./interop/clients/amqp091go \
+	  ./interop/product/page ./interop/product/manual ./interop/...
 
 .PHONY: lint-background
 lint-background:
@@ -175,29 +194,23 @@ verify: ## check the signature and files of the release in dist/ or DIST: make v
 govulncheck: build ## check the binary for known vulnerabilities; VULNDB=file:///DIR for a local database
 	$(GO) run golang.org/x/vuln/cmd/govulncheck@v1.11.0 $(if $(VULNDB),-db "$(VULNDB)") -mode binary bin/understudy
 
-.PHONY: fuzz
-fuzz: ## every fuzz target for T (default 30s) each
-	@grep -rlE '^func Fuzz' --include='*_test.go' . | sort | while read -r file; do \
-	  for target in $$(grep -oE '^func Fuzz[A-Za-z0-9_]*' "$$file" | cut -d' ' -f2); do \
-	    echo "== $$file $$target"; \
-	    $(GO) test -run '^$$' -fuzz "^$$target\$$" -fuzztime $(or $(T),30s) -fuzzminimizetime 2s "$$(dirname "$$file")"; \
-	  done; \
-	done
-	$(GO) test ./core -count=1 -timeout 0 -run '^(TestWorkIsBounded|TestEventsThatConcernManyObjectsStayWithinBudget)$$' -args -work-seed=0 -work-for=$(or $(T),30s)
-	$(GO) test ./cmd/internal/node -count=1 -run '^TestWorkIsBoundedAtEveryEntrance$$' -args -work-seeds=20
-
 # The long targets. cmd/internal/testing/runner/table.go lists their suites, and docs/develop.md their variables.
 RUNNER = GO=$(GO) exec bin/runner $@ $(if $(JOBS),-jobs=$(JOBS)) $(if $(JSON),-json=$(JSON)) $(if $(SEED),-seed=$(SEED))
 SUITES = $(RUNNER) -only='$(ONLY) $(CLIENT)' -runs=$(RUNS) $(if $(LIST),-list=$(LIST)) $(if $(RESUME),-resume=$(RESUME))
+
+# Suites with real processes share the binaries, which each would otherwise build for itself.
+BINARIES = $(if $(LIST)$(and $(UNDERSTUDY_BINARY),$(UNDERSTUDY_POWERCUT_BINARY)),,$(MAKE) --no-print-directory binaries >&2;) \
+  UNDERSTUDY_BINARY=$(or $(UNDERSTUDY_BINARY),$(CURDIR)/bin/released/understudy) \
+  UNDERSTUDY_POWERCUT_BINARY=$(or $(UNDERSTUDY_POWERCUT_BINARY),$(CURDIR)/bin/released/understudy-powercut)
 
 .PHONY: runner
 runner:
 	@$(GO) build -o bin/runner ./cmd/internal/testing/runner
 
 .PHONY: simulate
-simulate: runner ## whole clusters in simulated time, for T (default 10m) or SEEDS=n; SEED=first TWICE=1 RACE=1 COVER=1 SHRINK=0 PACKAGE= TEST= FLAGS=
+simulate: runner ## whole clusters in simulated time, for T (default 10m) or SEEDS=n; SEED=first TWICE=1 RACE=1 COVER=1 SHRINK=0 RESUME=1 PACKAGE= TEST= FLAGS=
 	@$(RUNNER) -for=$(or $(T),0) -seeds=$(or $(SEEDS),0) -race=$(or $(RACE),0) -cover=$(or $(COVER),0) -shrink=$(or $(SHRINK),1) \
-	  -twice=$(or $(TWICE),0) -package=$(PACKAGE) -test='$(TEST)' -flags='$(FLAGS)'
+	  -twice=$(or $(TWICE),0) -resume=$(or $(RESUME),0) -package=$(PACKAGE) -test='$(TEST)' -flags='$(FLAGS)'
 
 PACKAGE = ./cmd/internal/testing/simulation
 
@@ -214,20 +227,29 @@ race: runner ## the unit tests under the race detector; ONLY=packages LIST=1 RES
 
 .PHONY: interop
 interop: runner ## real clients against one node and against three; CLIENT=suites LIST=1 RESUME=1
-	@$(SUITES)
+	@$(BINARIES) $(SUITES)
 
-# The suites share the binaries, which each would otherwise build for itself.
 .PHONY: failover
 failover: runner ## real processes under load and faults, as root; ONLY=suites RUNS=n SEED=n LIST=1 RESUME=1
-	@$(if $(LIST)$(UNDERSTUDY_BINARY),,$(MAKE) --no-print-directory build PGO=auto >&2)
-	@$(if $(LIST)$(UNDERSTUDY_POWERCUT_BINARY),,$(MAKE) --no-print-directory build-powercut >&2)
-	@UNDERSTUDY_BINARY=$(or $(UNDERSTUDY_BINARY),$(CURDIR)/bin/understudy) \
-	  UNDERSTUDY_POWERCUT_BINARY=$(or $(UNDERSTUDY_POWERCUT_BINARY),$(CURDIR)/bin/understudy-powercut) \
-	  $(SUITES) -state='$(STATE)'
+	@$(BINARIES) $(SUITES) -state='$(STATE)'
 
 .PHONY: long
 long: runner ## backlog, reclamation, catching up and member replacement at full size; ONLY=suites LIST=1 RESUME=1
-	@$(SUITES)
+	@$(BINARIES) $(SUITES)
+
+.PHONY: fuzz
+fuzz: runner ## every fuzz target for T (default 30s) each; ONLY=targets or packages LIST=1 RESUME=1
+	@$(SUITES) -for=$(T)
+
+.PHONY: soak
+soak: runner ## a protected pair under load and faults for T (default 1h), which must leak nothing; SEED=n
+	@$(BINARIES) $(SUITES) -for=$(T)
+
+# The targets that this one runs must not inherit its variables.
+.PHONY: prerelease
+prerelease: runner ## commit a new profile, and run every test that has not passed on the last commit; ONLY=targets KEEP=1 LIST=1
+	@unset MAKEFLAGS MAKEOVERRIDES ONLY CLIENT KEEP LIST JSON JOBS RESUME RUNS SEED T RECORD UNDERSTUDY_BINARY UNDERSTUDY_POWERCUT_BINARY; \
+	  $(RUNNER) -only='$(ONLY)' -keep=$(or $(KEEP),0) -list=$(or $(LIST),0) $(if $(RECORD),-logs='$(RECORD)')
 
 .PHONY: planted
 planted: ## check that the tests find the bugs of cmd/internal/testing/planted/bugs.yaml; ONLY=bugs

@@ -9,7 +9,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -37,6 +36,7 @@ func newBatch(s *settings, flags *flag.FlagSet) *batch {
 	flags.StringVar(&b.options.runs, "runs", "", "the number of rounds, for suites that have rounds")
 	flags.StringVar(&b.options.seed, "seed", "", "the first seed, for suites that have seeds")
 	flags.StringVar(&b.options.state, "state", "", "a regular expression for the states of the suite health")
+	flags.StringVar(&b.options.duration, "for", "", "the duration of each fuzz target, or of the soak test")
 	return b
 }
 
@@ -62,6 +62,13 @@ func (b *batch) runSuites(ctx context.Context, suites []suite) error {
 		return err
 	}
 	began := time.Now()
+	results := b.runEach(ctx, suites, func(s suite) result { return b.runOrResume(ctx, s, source) })
+	all := report{Suites: results, Seconds: time.Since(began).Seconds()}
+	return errors.Join(b.print(all), all.err())
+}
+
+// runEach calls run for the suites in order, side by side as far as they allow, until ctx ends.
+func (b *batch) runEach(ctx context.Context, suites []suite, run func(suite) result) []result {
 	results := make([]result, len(suites))
 	slots := semaphore.NewWeighted(int64(b.jobs))
 	var running sync.WaitGroup
@@ -75,49 +82,46 @@ func (b *batch) runSuites(ctx context.Context, suites []suite) error {
 			results[i] = result{Suite: s.name, Status: notRun}
 			continue
 		}
+		if s.background {
+			slots.Release(weight)
+			weight = 0
+		}
 		running.Go(func() {
 			defer slots.Release(weight)
-			results[i] = b.runOrResume(ctx, s, source)
+			results[i] = run(s)
 			b.sayf("%s: %s (%d of %d)", s.name, results[i].Status, finished.Add(1), len(suites))
 		})
 	}
 	running.Wait()
-	all := report{Suites: results, Seconds: time.Since(began).Seconds()}
-	return errors.Join(b.print(all), all.err())
+	return results
 }
 
 func (b *batch) runOrResume(ctx context.Context, s suite, source string) result {
-	base := filepath.Join(b.logs, strings.ReplaceAll(s.name, "/", "-"))
+	base := filepath.Join(b.logs, fileName(s.name))
 	pass := passRecord{path: base + ".passed", source: source, commands: s.commands()}
 	r := result{Suite: s.name, Log: base + ".log"}
 	if b.resume && pass.exists() {
 		r.Status = passedEarlier
 		return r
 	}
-	b.sayf("%s: started; the log is %s", s.name, r.Log)
-	began := time.Now()
 	err := pass.remove()
 	if err == nil {
 		err = b.runSuite(ctx, s, &r)
 	}
-	r.Seconds = time.Since(began).Seconds()
-	switch {
-	case err == nil:
-		r.Status = passed
+	r.conclude(ctx, err)
+	if err == nil {
 		if err := pass.write(); err != nil {
 			b.sayf("%s: RESUME=1 will run it again: %v", s.name, err)
 		}
-	case ctx.Err() != nil:
-		r.Status = interrupted
-	default:
-		r.Status = failed
-		r.Error = err.Error()
 	}
 	return r
 }
 
-// runSuite runs every command of a suite, and adds their tests and CPU time to r.
+// runSuite runs every command of a suite, and adds their tests, time and CPU time to r.
 func (b *batch) runSuite(ctx context.Context, s suite, r *result) error {
+	b.sayf("%s: started; the log is %s", s.name, r.Log)
+	began := time.Now()
+	defer func() { r.Seconds = time.Since(began).Seconds() }()
 	log, err := os.Create(r.Log)
 	if err != nil {
 		return err
@@ -126,6 +130,13 @@ func (b *batch) runSuite(ctx context.Context, s suite, r *result) error {
 		return errors.Join(fmt.Errorf("make clients FOR=%q: %w", s.needs, err), log.Close())
 	}
 	var errs []error
+	if s.make != "" {
+		used, err := s.makeProcess().run(ctx, log)
+		r.CPUSeconds += used.Seconds()
+		if err != nil {
+			errs = append(errs, fmt.Errorf("make %s: %w", s.make, err))
+		}
+	}
 	for _, test := range s.tests {
 		fmt.Fprintln(log, "$", test.process())
 		events := &tally{log: log}

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"io"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -132,6 +133,33 @@ func TestSharedSuitesRunSideBySide(t *testing.T) {
 	suites[0].shared = true
 	suites[1].shared = true
 	expect(t.Context(), t, false, suites, passed, passed)
+}
+
+func TestLaterSuitesDoNotWaitForABackgroundSuite(t *testing.T) {
+	enterFakeRepository(t)
+	suites := fakeSuites("sends", "receives")
+	suites[0].background = true
+	expect(t.Context(), t, false, suites, passed, passed)
+}
+
+func TestTheChildrenOfASuiteEndIfTheRunnerIsKilled(t *testing.T) {
+	if os.Getenv("RUNNER_TO_KILL") != "" {
+		_, _ = process{args: []string{"sh", "-c", "sleep 3600 > bin/pipe & wait"}}.run(t.Context(), io.Discard)
+		return
+	}
+	self, err := os.Executable()
+	must(t, err)
+	enterFakeRepository(t)
+	runner := exec.Command(self, "-test.run="+t.Name())
+	runner.Env = append(os.Environ(), "RUNNER_TO_KILL=1")
+	must(t, runner.Start())
+	pipe, err := os.Open("bin/pipe") // returns once the child runs
+	must(t, err)
+	defer pipe.Close()
+	must(t, runner.Process.Kill())
+	_ = runner.Wait()
+	_, err = io.ReadAll(pipe) // returns once the child has exited
+	must(t, err)
 }
 
 func TestAnInterruptEndsTheChildrenOfASuite(t *testing.T) {

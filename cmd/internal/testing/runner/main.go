@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	usage            = "usage: runner failover|interop|long|race|simulate [flags]"
+	usage            = "usage: runner failover|fuzz|interop|long|prerelease|race|simulate|soak [flags]"
 	progressInterval = 30 * time.Second
 )
 
@@ -52,9 +52,12 @@ func run(ctx context.Context, args []string) error {
 	flags.StringVar(&s.logs, "logs", filepath.Join("bin", "logs", target), "the directory for logs")
 	flags.BoolVar(&s.json, "json", false, "print the result as JSON; progress always goes to standard error")
 	var action func(context.Context) error
-	if target == "simulate" {
+	switch target {
+	case "simulate":
 		action = newSearch(s, flags).run
-	} else {
+	case "prerelease":
+		action = newPrerelease(s, flags).run
+	default:
 		action = newBatch(s, flags).run
 	}
 	_ = flags.Parse(args[1:]) // Parse exits on an error

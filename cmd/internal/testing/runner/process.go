@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"io"
 	"os"
 	"os/exec"
@@ -15,6 +16,10 @@ import (
 
 // stopTimeout is the time between interrupting a child and killing it.
 const stopTimeout = 5 * time.Second
+
+// watchdog runs its arguments, and kills their process group when the pipe at descriptor 3 closes.
+// The tests of a runner that was killed would otherwise continue beside those of the next.
+const watchdog = `( (read -r _ <&3; kill -s KILL 0) >/dev/null 2>&1 & ); exec "$@" 3<&-`
 
 // process is a command with its directory and additional environment.
 type process struct {
@@ -30,7 +35,13 @@ func (p process) String() string {
 // run runs the process in a session of its own, which ends with it. It returns the CPU time of
 // the process and of the descendants that were waited for.
 func (p process) run(ctx context.Context, output io.Writer) (time.Duration, error) {
-	cmd := exec.CommandContext(ctx, p.args[0], p.args[1:]...)
+	watched, alive, err := os.Pipe()
+	if err != nil {
+		return 0, err
+	}
+	defer func() { _ = errors.Join(watched.Close(), alive.Close()) }()
+	cmd := exec.CommandContext(ctx, "sh", append([]string{"-c", watchdog, "sh"}, p.args...)...)
+	cmd.ExtraFiles = []*os.File{watched}
 	cmd.Dir = p.dir
 	cmd.Env = append(cmd.Environ(), p.env...)
 	cmd.Stdout = output
@@ -38,7 +49,7 @@ func (p process) run(ctx context.Context, output io.Writer) (time.Duration, erro
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGINT) }
 	cmd.WaitDelay = stopTimeout
-	err := cmd.Run()
+	err = cmd.Run()
 	if cmd.ProcessState == nil {
 		return 0, err
 	}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"strings"
 	"text/tabwriter"
@@ -27,6 +28,19 @@ type result struct {
 	Error      string  `json:"error,omitempty"`
 }
 
+// conclude sets the status, given the error with which the suite has ended.
+func (r *result) conclude(ctx context.Context, err error) {
+	switch {
+	case err == nil:
+		r.Status = passed
+	case ctx.Err() != nil:
+		r.Status = interrupted
+	default:
+		r.Status = failed
+		r.Error = err.Error()
+	}
+}
+
 type report struct {
 	Suites  []result `json:"suites"`
 	Seconds float64  `json:"seconds"`
@@ -46,16 +60,21 @@ func (r report) String() string {
 	return problems.String() + aligned(rows)
 }
 
-// err returns an error unless every suite has passed.
-func (r report) err() error {
+// notPassed lists the suites that have not passed, with commas between them.
+func (r report) notPassed() string {
 	var left []string
 	for _, s := range r.Suites {
 		if s.Status != passed && s.Status != passedEarlier {
 			left = append(left, s.Suite)
 		}
 	}
-	if len(left) > 0 {
-		return fmt.Errorf("not passed: %s; add RESUME=1 to run only those again", strings.Join(left, ","))
+	return strings.Join(left, ",")
+}
+
+// err returns an error unless every suite has passed.
+func (r report) err() error {
+	if left := r.notPassed(); left != "" {
+		return fmt.Errorf("not passed: %s; add RESUME=1 to run only those again", left)
 	}
 	return nil
 }

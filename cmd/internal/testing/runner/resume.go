@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -37,6 +38,41 @@ func (p passRecord) write() error {
 		return errors.New("a file has changed during the run")
 	}
 	return os.WriteFile(p.path, []byte(p.text()), 0o644)
+}
+
+// passedSeeds is the file that lists the seeds that have passed with one source and one set of options.
+type passedSeeds struct {
+	path    string
+	earlier map[uint64]bool
+}
+
+func readPassedSeeds(dir, options string) (*passedSeeds, error) {
+	source, err := fingerprint()
+	if err != nil {
+		return nil, err
+	}
+	key := sha256.Sum256([]byte(source + options))
+	p := &passedSeeds{path: filepath.Join(dir, fmt.Sprintf("%x.passed", key[:8])), earlier: map[uint64]bool{}}
+	text, err := os.ReadFile(p.path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return p, nil
+	}
+	for line := range strings.Lines(string(text)) {
+		var seed uint64
+		if _, err := fmt.Sscanf(line, "seed %d passed\n", &seed); err == nil { // a crash can leave a partial line
+			p.earlier[seed] = true
+		}
+	}
+	return p, err
+}
+
+func (p *passedSeeds) add(seed uint64) error {
+	file, err := os.OpenFile(p.path, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o644)
+	if err != nil {
+		return err
+	}
+	_, err = fmt.Fprintf(file, "seed %d passed\n", seed)
+	return errors.Join(err, file.Close())
 }
 
 // fingerprint hashes every file that git does not ignore, Go's settings, the tests' environment

@@ -35,7 +35,9 @@ type search struct {
 	race     bool
 	cover    bool
 	shrink   bool
-	scratch  string // holds the test binary and the seeds' coverage profiles
+	resume   bool
+	passed   *passedSeeds // nil without resume
+	scratch  string       // holds the test binary and the seeds' coverage profiles
 
 	mu       sync.Mutex
 	started  uint64
@@ -55,12 +57,21 @@ func newSearch(common *settings, flags *flag.FlagSet) *search {
 	flags.BoolVar(&s.race, "race", false, "use the race detector")
 	flags.BoolVar(&s.cover, "cover", false, "report the statement coverage of growth and failover")
 	flags.BoolVar(&s.shrink, "shrink", true, "reduce the first failure to the fewest faults")
+	flags.BoolVar(&s.resume, "resume", false, "record the seeds that pass, and leave out those that have passed with the same files")
 	return s
 }
 
 func (s *search) run(ctx context.Context) (err error) {
 	if s.duration == 0 && s.seeds == 0 {
 		s.duration = searchDefault
+	}
+	if s.resume && (s.cover || s.twice) {
+		return errors.New("-cover and -twice report on all seeds, so they cannot resume")
+	}
+	if s.resume {
+		if s.passed, err = readPassedSeeds(s.logs, fmt.Sprint(s.subject, s.race)); err != nil {
+			return err
+		}
 	}
 	if s.scratch, err = os.MkdirTemp("", "understudy-simulate-"); err != nil {
 		return err
@@ -128,9 +139,15 @@ func (s *search) sayProgress() {
 func (s *search) nextSeed() (seed uint64, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	seed = s.found.FirstSeed + s.started
-	s.started++
-	return seed, s.seeds == 0 || s.started <= s.seeds
+	for s.seeds == 0 || s.started < s.seeds {
+		seed = s.found.FirstSeed + s.started
+		s.started++
+		if !s.resume || !s.passed.earlier[seed] {
+			return seed, true
+		}
+		s.found.Passed++
+	}
+	return 0, false
 }
 
 // attempt is the result of one process with a seed.
@@ -184,6 +201,9 @@ func (s *search) runSeed(ctx context.Context, seed uint64) error {
 		return fmt.Errorf("seed %d has simulated nothing:\n%s", seed, attempts[0].output)
 	}
 	s.found.Passed++
+	if s.resume {
+		return s.passed.add(seed)
+	}
 	if s.cover {
 		return errors.Join(s.coverage.add(s.profile(seed)), os.Remove(s.profile(seed)))
 	}

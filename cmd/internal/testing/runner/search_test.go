@@ -31,8 +31,13 @@ END
 
 func fakeSearch(t *testing.T, args ...string) (findings, error) {
 	enterFakeRepository(t)
+	writeFile(t, ".gitignore", "/bin/\nseeds")
 	writeFile(t, simulationDir+"/fake", fakeSimulation)
-	writeFile(t, "bin/go", "#!/bin/sh\n[ $1 = run ] || cp \"$2/fake\" \"$6\"")
+	writeFile(t, "bin/go", "#!/bin/sh\n[ $1 != test ] || cp \"$2/fake\" \"$6\"")
+	return searchAgain(t, args...)
+}
+
+func searchAgain(t *testing.T, args ...string) (findings, error) {
 	var out bytes.Buffer
 	flags := flag.NewFlagSet("simulate", flag.ContinueOnError)
 	s := newSearch(jsonSettings(&out), flags)
@@ -61,6 +66,23 @@ func TestASearchRunsEachSeedAndRepeatsAndShrinksTheOneThatDies(t *testing.T) {
 	if want := []packageCoverage{{"cluster/pull", 7, 3}, {"total", 7, 3}}; !slices.Equal(found.Coverage, want) {
 		t.Errorf("the coverage is %v, want %v", found.Coverage, want)
 	}
+}
+
+func TestAResumedSearchRunsOnlyTheSeedsThatHaveNotPassedWithTheSameFiles(t *testing.T) {
+	_, _ = fakeSearch(t, "-seed=10", "-seeds=3", "-resume", "-shrink=false") // seed 12 fails
+	resume := func(want string) {
+		t.Helper()
+		must(t, os.Remove(simulationDir+"/seeds"))
+		found, _ := searchAgain(t, "-seed=10", "-seeds=4", "-resume", "-shrink=false")
+		seeds, err := os.ReadFile(simulationDir + "/seeds")
+		if got := slices.Sorted(strings.FieldsSeq(string(seeds))); strings.Join(got, " ") != want || found.Passed != 3 {
+			t.Errorf("the seeds are %v, want %s: %v%v", got, want, found, err)
+		}
+	}
+	resume("12 12 13")
+	resume("12 12")
+	writeFile(t, "source", "edited")
+	resume("10 11 12 12 13")
 }
 
 func TestASeedThatSimulatesNothingDoesNotPass(t *testing.T) {

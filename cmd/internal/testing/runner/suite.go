@@ -16,7 +16,12 @@ type suite struct {
 	needs     string // the families that `make clients` installs first
 	shared    bool   // the suite may run at the same time as other shared suites
 	onRequest bool   // the suite runs only if selected by name, because another suite includes its tests
-	tests     []goTest
+	binaries  bool   // in prerelease, the tests get the binaries of `make binaries`
+	// A background suite needs little processor time. It starts when the suites before it have ended,
+	// and the later ones do not wait for it.
+	background bool
+	tests      []goTest
+	make       string // arguments of make, for a suite that is a make target instead of tests
 }
 
 // goTest is one call of `go test`.
@@ -39,8 +44,15 @@ func (g goTest) process() process {
 	return process{args: args, env: g.env}
 }
 
+func (s suite) makeProcess() process {
+	return process{args: append([]string{"make", "--no-print-directory"}, strings.Fields(s.make)...)}
+}
+
 func (s suite) commands() []string {
 	var commands []string
+	if s.make != "" {
+		commands = append(commands, s.makeProcess().String())
+	}
 	for _, g := range s.tests {
 		commands = append(commands, g.process().String())
 	}
@@ -49,10 +61,12 @@ func (s suite) commands() []string {
 
 func (s suite) hasName(name string) bool { return name == s.name || name == s.group }
 
-// choose returns the suites with the given names, which commas or spaces separate. Without names
-// it returns the target's default suites.
+// namesIn splits a list at commas and spaces.
+func namesIn(list string) []string { return strings.Fields(strings.ReplaceAll(list, ",", " ")) }
+
+// choose returns the suites with the given names. Without names it returns the target's default suites.
 func choose(all []suite, only string) ([]suite, error) {
-	names := strings.Fields(strings.ReplaceAll(only, ",", " "))
+	names := namesIn(only)
 	for _, name := range names {
 		if !slices.ContainsFunc(all, func(s suite) bool { return s.hasName(name) }) {
 			return nil, fmt.Errorf("no suite is named %q; LIST=1 lists them", name)

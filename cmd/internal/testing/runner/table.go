@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"errors"
+	"os"
 	"path"
 	"slices"
 	"strings"
@@ -12,7 +13,7 @@ import (
 
 // options are settings, such as the number of runs, that are passed to the test suites that accept
 // them. An empty one leaves the suite's default.
-type options struct{ runs, seed, state string }
+type options struct{ runs, seed, state, duration string }
 
 // rounds returns the arguments of a long test that injects faults in repeated rounds. runs is the
 // default number of rounds.
@@ -30,6 +31,10 @@ func suitesOf(target string, o options) ([]suite, error) {
 		return longSuites(), nil
 	case "race":
 		return raceSuites()
+	case "fuzz":
+		return fuzzSuites(o)
+	case "soak":
+		return []suite{soakSuite(o)}, nil
 	}
 	return nil, errors.New(usage)
 }
@@ -137,20 +142,25 @@ func singleFaults(o options) []suite {
 // after the directory.
 const interopDirs = `clients/amqp091go clients/goamqp clients/pika clients/amqplib clients/rhea clients/java clients/javav10
 	clients/aiopika clients/kombu clients/php clients/bunny clients/librabbitmq clients/lapin clients/watermill
-	clients/rabbithole clients/proton clients/stomp clients/mqtt rabbitmq/tools rabbitmq/ansible rabbitmq/bridges rabbitmq/operator
-	differential differential/mosquitto rabbitmq/cuttlefish faults/tracing faults/streams faults/s3
-	product/page product/ldap product/identity product/release product/compose product/manual product/samba product/haproxy`
+	clients/rabbithole clients/proton clients/stomp clients/mqtt rabbitmq/operator product/page product/release product/compose
+	product/samba ` + sharedDirs
 
 // otherDirs are test directories that other make targets cover. `make interop` runs one only if
 // CLIENT names it.
 const otherDirs = `rabbitmq/cases product/cli upgrade faults/durability faults/encryption faults/failover faults/growth
 	faults/guards faults/health faults/long faults/pairing faults/sessions faults/standby faults/transactions`
 
-// interopSuites run one at a time, because the client libraries' own tests have short timeouts.
+// sharedDirs are the suites of interop that mostly wait, and have no short timeouts. The others run
+// one at a time: the client libraries' own tests allow as little as 200 ms, and the rest keep the host
+// busy or start containers.
+const sharedDirs = `differential product/manual rabbitmq/tools rabbitmq/bridges product/identity differential/mosquitto
+	rabbitmq/ansible rabbitmq/cuttlefish faults/tracing faults/streams faults/s3 product/ldap product/haproxy`
+
 func interopSuites(o options) []suite {
 	var suites []suite
 	for dir := range strings.FieldsSeq(interopDirs + " " + otherDirs) {
 		s := suite{name: path.Base(dir), needs: path.Base(dir), onRequest: slices.Contains(strings.Fields(otherDirs), dir)}
+		s.shared = slices.Contains(strings.Fields(sharedDirs), dir)
 		s.tests = []goTest{{dir: "interop/" + dir, flags: "-tags=interop -skip=FaultMatrix", timeout: "1h"}}
 		switch s.name {
 		case "page":
@@ -175,6 +185,35 @@ func longSuites() []suite {
 	}
 }
 
+func soakSuite(o options) suite {
+	args := []string{"-for=" + o.duration, "-seed=" + o.seed}
+	test := goTest{dir: "interop/faults/soak", flags: "-tags=interop", args: args, timeout: "0"}
+	return suite{name: "soak", needs: "all", background: true, tests: []goTest{test}}
+}
+
+// quickBuild returns the environment variable with which Go builds as it does for `make test`:
+// without the compiler's profile and without debug information.
+func quickBuild() string { return "GOFLAGS=" + os.Getenv("QUICK_GOFLAGS") }
+
+// fuzzSuites returns a suite for each fuzz target, and the searches for unbounded work.
+func fuzzSuites(o options) ([]suite, error) {
+	duration := cmp.Or(o.duration, "30s")
+	var suites []suite
+	add := func(name, dir, flags string, args ...string) {
+		test := goTest{dir: dir, flags: flags, args: args, env: []string{quickBuild()}, timeout: "0"}
+		suites = append(suites, suite{name: dir + "/" + name, group: dir, tests: []goTest{test}})
+	}
+	found, err := toolchain.Output("git", "grep", "--untracked", "-oE", `^func Fuzz\w*`, "--", "*_test.go")
+	for line := range strings.Lines(found) {
+		file, name, _ := strings.Cut(strings.TrimSpace(line), ":func ")
+		add(name, path.Dir(file), "-fuzz=^"+name+"$ -fuzztime="+duration+" -fuzzminimizetime=2s -run=^"+name+"$")
+	}
+	add("work", "core", "-run=^TestWorkIsBounded$|^TestEventsThatConcernManyObjectsStayWithinBudget$",
+		"-work-seed=0", "-work-for="+duration)
+	add("work", "cmd/internal/node", "-run=^TestWorkIsBoundedAtEveryEntrance$", "-work-seeds=20")
+	return suites, err
+}
+
 // raceSuites returns a suite for each package outside interop that has tests.
 func raceSuites() ([]suite, error) {
 	const format = "{{if or .TestGoFiles .XTestGoFiles}}{{slice .ImportPath (len .Module.Path)}}{{end}}"
@@ -183,7 +222,7 @@ func raceSuites() ([]suite, error) {
 	for dir := range strings.FieldsSeq(dirs) {
 		dir = strings.TrimPrefix(dir, "/")
 		if top, _, _ := strings.Cut(dir, "/"); top != "interop" {
-			test := goTest{dir: dir, flags: "-race", env: []string{"CGO_ENABLED=1"}, timeout: "1h"}
+			test := goTest{dir: dir, flags: "-race", env: []string{"CGO_ENABLED=1", quickBuild()}, timeout: "1h"}
 			suites = append(suites, suite{name: dir, group: top + "/...", shared: true, tests: []goTest{test}})
 		}
 	}

@@ -9,12 +9,12 @@ import (
 	"testing"
 )
 
-var testName = regexp.MustCompile(`(?m)^func (Test|Example|Fuzz)\w*`)
+var testName = regexp.MustCompile(`(?m)^func ((Test|Example|Fuzz)\w*)`)
 
 // The long targets run rarely, so this test reports a renamed test, flag or fault at once.
 func TestTheTableNamesTestsAndFlagsThatExist(t *testing.T) {
 	t.Chdir("../../../..")
-	for _, target := range []string{"failover", "interop", "long", "race"} {
+	for _, target := range []string{"failover", "interop", "long", "race", "fuzz", "soak"} {
 		suites, err := suitesOf(target, options{})
 		must(t, err)
 		seen := map[string]bool{}
@@ -40,8 +40,12 @@ func checkAgainstSource(t *testing.T, test goTest) {
 		source += string(text)
 	}
 	_, patterns, _ := strings.Cut(test.flags, "-run=")
+	var names []string
+	for _, match := range testName.FindAllStringSubmatch(source, -1) {
+		names = append(names, match[1])
+	}
 	for pattern := range strings.SplitSeq(patterns, "|") {
-		if !slices.ContainsFunc(testName.FindAllString(source, -1), regexp.MustCompile(pattern).MatchString) {
+		if !slices.ContainsFunc(names, regexp.MustCompile(pattern).MatchString) {
 			t.Errorf("%s has no test that matches %q", test.dir, pattern)
 		}
 	}
