@@ -145,6 +145,7 @@ func attachRules() map[string]fieldRule {
 			{value: pairs10(amqp10.Symbol("rabbitmq:priority"), "high"), refused: invalid10},
 			{value: pairs10(amqp10.Symbol("rabbitmq:consumer-timeout"), uint32(60_000)), answer: amqp10.Map(nil)},
 			{value: pairs10(amqp10.Symbol("rabbitmq:consumer-timeout"), int32(-1)), refused: "amqp:precondition-failed"},
+			{value: pairs10(amqp10.Symbol("x-consumer-timeout-action"), "release"), answer: amqp10.Map(nil)},
 		}},
 	}
 }

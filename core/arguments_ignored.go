@@ -32,6 +32,7 @@ type ignoring struct {
 func (v *vhost) ignoredOf(s *settings, own message.Table) (argument, why string) {
 	const keepsDuplicates = ", so the queue keeps duplicates"
 	value, given := own.Get(argumentDeduplication)
+	_, hasAction := own.Get(argumentTimeoutAction)
 	switch on, valid := switchOf(value); {
 	case Builtin(s.deadExchange).Writer == WrittenByBroker:
 		return argumentDeadExchange, onlyBroker(s.deadExchange) + ", so no dead letter arrives there"
@@ -41,6 +42,8 @@ func (v *vhost) ignoredOf(s *settings, own message.Table) (argument, why string)
 		return argumentDeduplication, "a stream does not deduplicate" + keepsDuplicates
 	case on && v.fragmented():
 		return argumentDeduplication, "a fragmented vhost does not deduplicate" + keepsDuplicates
+	case hasAction && timeoutActionOf(own) == actionUnset:
+		return argumentTimeoutAction, "its value is neither close nor release, so a timeout may close the consumer's channel"
 	}
 	return "", ""
 }

@@ -28,6 +28,13 @@ func wantIgnored(t *testing.T, d *coretest.Driver, parts ...string) {
 	}
 }
 
+func TestAnInvalidTimeoutActionIsListed(t *testing.T) {
+	d := ignoringDriver(t, &entry.VhostCreate{ID: "v", Name: "/"})
+	d.Batch(1, &entry.QueueDeclare{Ref: ref, Name: "good", Arguments: table(timeoutAction, "close")},
+		&entry.QueueDeclare{Ref: ref, Name: "odd", Arguments: table(timeoutAction, "drop")})
+	wantIgnored(t, d, "'odd' in vhost '/' x-consumer-timeout-action its value")
+}
+
 func TestIgnoredArgumentsAreListedWhileTheirObjectsHaveThem(t *testing.T) {
 	d := ignoringDriver(t, &entry.VhostCreate{ID: "v", Name: "/"})
 	queue := func(name string, arguments ...any) entry.Command {

@@ -511,6 +511,9 @@ func (a *audit) ring(q *queue) {
 		active = active || c.Number == q.Active
 		exclusive = exclusive || (c == q.exclusive && c.Exclusive)
 		a.must(!c.Exclusive || q.exclusive == c, "queue %s: exclusive %s", q.Name, c.Tag)
+		if c.suspended() && !q.vhost.partial() {
+			a.suspended(c)
+		}
 		if c.Turn != 0 {
 			a.must(!c.Claim && c.Owed == 0 && (!q.set.singleActive || q.Active == c.Number), "queue %s: %s is in the ring", q.Name, c.Tag)
 		}
@@ -521,6 +524,18 @@ func (a *audit) ring(q *queue) {
 		same(a, q.Active != 0, q.set.singleActive && q.consumers.len() > 0, "queue %s has an active consumer", q.Name)
 	}
 	inOrder(a, &q.consumers, func(c *consumer) uint64 { return uint64(c.Number) }, "consumers of "+q.Name)
+}
+
+// suspended checks that a consumer that has timed out withholds nothing from the others.
+func (a *audit) suspended(c *consumer) {
+	q := c.queue
+	a.must(c.Turn == 0 && max(c.OldestTag, c.NewestTag) <= c.channel.Lapsed,
+		"queue %s: suspended %s has a turn or a wrong tag", q.Name, c.Tag)
+	if q.vhost.tearingDown() || c.Claim {
+		return
+	}
+	a.must(c.InFlight == 0, "queue %s: suspended %s has deliveries", q.Name, c.Tag)
+	a.must(q.Active != c.Number || !q.served(), "queue %s: suspended %s is active", q.Name, c.Tag)
 }
 
 // service checks that no consumer with credit waits while there is a message for it.

@@ -154,6 +154,16 @@ var populations = []population{
 		failover, vhostDeleted, nodeDown, connectionError(anonymous),
 		client("status", &entry.SessionStatus{Ref: anonymous}), after("late", 3_600_000),
 	}},
+	{"deliveries that a timeout releases", 500_000, 30_000, func(x *tenant, n int) {
+		quorumQueue(x, retrying)
+		anonymousInFlight(x, n, table(timeoutAction, "release"))
+	}, []event{after("late", 3_600_000)}},
+	{"consumers that a timeout cancels", 300_000, 30_000, func(x *tenant, n int) {
+		x.queues(1, table(timeoutAction, "release"))
+		x.sessions(1, false, nothingMore)
+		manyConsumers(x, anonymous, n)
+		publishToFirst(x, n)
+	}, []event{after("late", 3_600_000)}},
 	{"deliveries that are not late", 2_000_000, 1_300_000, func(x *tenant, n int) {
 		x.queues(1, nil)
 		anonymousInFlight(x, n, table("x-consumer-timeout", int32(7_200_000)))

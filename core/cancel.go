@@ -115,7 +115,7 @@ func searchConsumer(list []*consumer, number uint32) int {
 	return at
 }
 
-// tellCancelled notifies a consumer that its queue was deleted.
+// tellCancelled notifies a consumer that the state machine has ended it.
 func (m *Machine) tellCancelled(c *consumer) {
 	if c.Claim || c.channel.Dead {
 		return

@@ -63,6 +63,7 @@ type channelRow struct {
 	Checked  int64 // stamp until which no delivery is late
 	again          // redelivery state, in a named session
 	grant
+	lapses
 }
 
 // channel is an AMQP 0-9-1 channel, or its equivalent in another protocol.
@@ -123,7 +124,7 @@ func (h *channelRow) code(c *rowCoder) {
 	c.runs(&h.Runs, h.Resumed)
 	c.i64(&h.Shortest)
 	c.i64(&h.Checked)
-	h.grant.code(c)
+	h.codeTail(c)
 }
 
 // channel returns the session's channel with that number, or nil.
@@ -303,6 +304,7 @@ func (m *Machine) release(h *channel, how ending) {
 	h.Resent = nil
 	h.resentTimes = nil
 	h.grant = grant{}
+	h.lapses = lapses{}
 	m.touch(h)
 }
 

@@ -54,6 +54,7 @@ type consumerRow struct {
 
 	Cursor   uint64 // tag of the last resent delivery
 	progress        // the position of a stream consumer
+	lateness
 }
 
 // consumer is a subscription of one channel to one queue.
@@ -98,7 +99,7 @@ func (s *consumerRow) code(c *rowCoder) {
 	c.boolean(&s.Claim)
 	c.u32(&s.Owed)
 	c.u64(&s.Cursor)
-	s.progress.code(c)
+	s.codeTail(c)
 }
 
 // Flags of a ready.Ref. The bits from priorityShift on are its lane, those from countShift on the
@@ -144,10 +145,7 @@ func (m *Machine) applyConsume(x *entry.Consume) {
 	m.replyNamed(h, entry.KindConsume, x.NoWait, x.Tag, 0, 0)
 	m.adopt(c)
 	served := q.Active
-	if active := q.vhost.consumer[q.Active]; active != nil && m.yields(active) {
-		q.leave(active)
-		m.touch(active)
-	}
+	m.reviewActive(q)
 	if q.Active == served { // otherwise the change of the active consumer has already notified c
 		m.tellActive(c)
 	}
@@ -216,6 +214,9 @@ func (m *Machine) newConsumer(h *channel, q *queue, claim *consumer, x *entry.Co
 	row.Priority, _ = argumentInteger(x.Arguments, argumentPriority)
 	if limit, ok := argumentInteger(x.Arguments, argumentTimeout); ok {
 		row.Timeout = limit
+	}
+	if len(x.Arguments) > 0 && m.has(feature.ReleasingTimeouts) {
+		row.Action = timeoutActionOf(tableOf(x.Arguments))
 	}
 	if claim != nil {
 		m.revive(claim, h, row)

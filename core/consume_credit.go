@@ -20,9 +20,9 @@ func (g *grant) give() {
 }
 
 // code encodes or decodes a channel's AMQP 1.0 credit. It writes nothing for a channel that uses
-// none, so that its row keeps the format of version 0.1.0.
-func (g *grant) code(c *rowCoder) {
-	if (c.encoding && *g == (grant{})) || (!c.encoding && len(c.buf) == 0) {
+// none, unless more fields follow, so that its row keeps the format of version 0.1.0.
+func (g *grant) code(c *rowCoder, more bool) {
+	if !c.tail(more || *g != grant{}) {
 		return
 	}
 	c.u64(&g.Granted)
@@ -78,7 +78,7 @@ func (h *channel) waiting() (ready uint32, none bool) {
 	for _, c := range h.consumers {
 		n := c.queue.ready.len() + int(c.Owed)
 		ready += uint32(n)
-		if n > 0 && !h.exhausted() && c.windowed() && !c.credit() && !c.paused() {
+		if n > 0 && !h.exhausted() && c.windowed() && !c.credit() && !c.paused() && !c.suspended() {
 			none = false
 		}
 	}

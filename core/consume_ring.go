@@ -20,7 +20,7 @@ func (c *consumer) windowed() bool { return c.Limit == 0 }
 
 // credit reports whether the consumer may get another delivery.
 func (c *consumer) credit() bool {
-	if c.channel.exhausted() || c.paused() {
+	if c.channel.exhausted() || c.paused() || c.suspended() {
 		return false
 	}
 	if c.windowed() {
@@ -51,9 +51,24 @@ func (m *Machine) yields(c *consumer) bool {
 	return true
 }
 
-// outranks reports whether the queue has a consumer of a higher priority than c.
+// reviewActive lets a queue's single active consumer give way to one that has begun or resumed.
+func (m *Machine) reviewActive(q *queue) {
+	switch active := q.vhost.consumer[q.Active]; {
+	case active == nil:
+	case active.suspended():
+		m.promote(q)
+	case m.yields(active):
+		q.leave(active)
+		m.touch(active)
+	}
+}
+
+// available reports whether a consumer's client is connected, and has not timed out.
+func (c *consumer) available() bool { return !c.Claim && !c.suspended() }
+
+// outranks reports whether the queue has an available consumer of a higher priority than c.
 func (q *queue) outranks(c *consumer) bool {
-	return q.consumers.has(func(x *consumer) bool { return !x.Claim && x.Priority > c.Priority })
+	return q.consumers.has(func(x *consumer) bool { return x.available() && x.Priority > c.Priority })
 }
 
 // promote chooses a queue's single active consumer: the oldest of the highest priority. One whose
@@ -81,10 +96,13 @@ func (m *Machine) promote(q *queue) {
 }
 
 // preferredTo reports whether c is a better single active consumer than other: it is connected and
-// other is not, or else its priority is higher.
+// other is not, or else only other is suspended, or else its priority is higher.
 func (c *consumer) preferredTo(other *consumer) bool {
 	if c.Claim != other.Claim {
 		return other.Claim
+	}
+	if c.suspended() != other.suspended() {
+		return other.suspended()
 	}
 	return c.Priority > other.Priority
 }

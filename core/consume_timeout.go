@@ -9,8 +9,8 @@ import (
 	"github.com/understudy-mq/understudy/internal/feature"
 )
 
-// As in RabbitMQ, a channel is closed if a delivery is not settled in time. To save memory,
-// consecutive deliveries within one second share a timestamp; these are called a run.
+// A channel is closed if a delivery is not settled in time; consume_release.go has the alternative. To
+// save memory, consecutive deliveries within one second share a timestamp; these are called a run.
 
 // consumerTimeout is how long a delivery may await its settlement unless its consumer, queue or
 // group says otherwise, in milliseconds. Deliveries with longer timeouts are checked this often.
@@ -162,7 +162,7 @@ func (h *channel) deadline() int64 {
 	return max(made+shortest, h.Checked)
 }
 
-// due fails the channel if one of its deliveries has exceeded its acknowledgement timeout.
+// due starts the search for deliveries that have exceeded their acknowledgement timeout.
 func (h *channel) due(m *Machine) {
 	if h.gone || h.Dead || len(h.Runs) == 0 {
 		return
@@ -173,29 +173,57 @@ func (h *channel) due(m *Machine) {
 	}
 }
 
-// findLate continues the search for a delivery that has exceeded its acknowledgement timeout, and
-// fails the channel if there is one. It lowers h.Checked to the earliest deadline seen, and reports
+// findLate continues the search for deliveries that have exceeded their acknowledgement timeout, and
+// requeues them or fails the channel. It lowers h.Checked to the earliest deadline seen, and reports
 // whether the search is finished.
 func (m *Machine) findLate(h *channel, t *task) (done bool) {
-	v := h.session.vhost
 	m.touch(h)
 	for tag := h.flight.Next(max(t.Cursor, 1)); tag != 0; tag = h.flight.Next(tag + 1) {
-		if r := h.flight.Get(tag); r.Flags&(flagNoAck|flagOwed) == 0 {
-			limit := m.header.timeoutOf(v.queueByID(r.Queue), v.consumerByNumber(r.Consumer))
-			at := h.madeBy(tag) + limit
-			if at <= m.header.Stamp {
-				m.refuseAs(h, 0, CodePreconditionFailed, fmt.Sprintf(timedOutText, h.Number, limit), late)
-				return true
-			}
-			h.Checked = min(h.Checked, at)
+		t.Cursor = tag
+		switch action, c, limit := m.dueAction(h, tag); {
+		case action == actionClose:
+			m.refuseAs(h, 0, CodePreconditionFailed, fmt.Sprintf(timedOutText, h.Number, limit), late)
+			return true
+		case action == actionRelease && m.mustQueue(h.session.vhost):
+			return false
+		case action == actionRelease:
+			m.releaseLate(h, c, tag, limit)
 		}
+		t.Cursor++
 		m.steps += 2 * stepsVisit
 		if m.sliceSpent() {
-			t.Cursor = tag + 1
 			return false
 		}
 	}
-	return true
+	if h.Rescan {
+		h.Rescan = false
+		t.Cursor = 0
+		return m.findLate(h, t)
+	}
+	return m.cancelSuspended(h)
+}
+
+// dueAction returns the action that a delivery is due for, if any, with its consumer and its timeout.
+// It lowers h.Checked to the deadline of a delivery that is not late.
+func (m *Machine) dueAction(h *channel, tag uint64) (action timeoutAction, c *consumer, limit int64) {
+	v, r := h.session.vhost, h.flight.Get(tag)
+	if r.Flags&flagNoAck != 0 {
+		return actionUnset, nil, 0
+	}
+	q, c := v.queueByID(r.Queue), v.consumerByNumber(r.Consumer)
+	limit = m.header.timeoutOf(q, c)
+	switch at := h.madeBy(tag) + limit; {
+	case c != nil && c.suspended():
+		action = actionRelease
+	case r.Flags&flagOwed != 0:
+	case at > m.header.Stamp:
+		h.Checked = min(h.Checked, at)
+	case m.staysOpen(h, q, c):
+		action = actionRelease
+	default:
+		action = actionClose
+	}
+	return action, c, limit
 }
 
 // timedOutText is RabbitMQ's error text for an acknowledgement timeout.

@@ -48,7 +48,7 @@ const (
 	EffectGot
 	// EffectGetEmpty: a Get has found the queue empty.
 	EffectGetEmpty
-	// EffectConsumerCancelled: the machine ended consumer Name (its queue was deleted).
+	// EffectConsumerCancelled: the machine ended consumer Name (its queue was deleted, or it timed out).
 	EffectConsumerCancelled
 	// EffectNode: node Node has a new incarnation Incarnation for nonce Request, or with Incarnation 0
 	// is down.
@@ -71,6 +71,10 @@ const (
 	// not Active it has expired and has no content. The reply of the Browse follows the last one. The
 	// message is not held for the browser, so its content may be gone by the time it is read.
 	EffectBrowsed
+	// EffectTimedOut: consumer Name has not settled a delivery in time, and all its deliveries so far
+	// are requeued. Its channel stays open. Code and Text are the error for a client that cannot be told
+	// so. For a consumer of AMQP 0-9-1, an EffectConsumerCancelled follows.
+	EffectTimedOut
 )
 
 // Effect is an action that a node must take because of an entry. All kinds share one flat type,

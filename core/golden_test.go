@@ -35,6 +35,7 @@ var tails = []string{".Granted", ".Given", ".Crashed", ".Waited", ".Annotations.
 	".Rules.NackCounts", ".Rules.RequeueToBack", ".Rules.HasLimit", ".Rules.Limit", ".Hashing", ".LastPosition", ".Position",
 	".Tagged",
 	".GroupTurns", ".GroupsAtLoss", ".Pending.GroupDigests",
+	".Rules.TimeoutReleases", ".Action", ".OldestTag", ".NewestTag", ".Lapsed", ".Rescan",
 }
 
 // headerTimeout names the header's optional field Timeout, as opposed to a consumer's mandatory

@@ -52,7 +52,7 @@ func (h *headerRow) code(c *rowCoder) {
 		c.quotas(&h.Quotas)
 	}
 	if c.tail(hasRules) {
-		c.booleans(&h.Rules.NackCounts, &h.Rules.RequeueToBack, &h.Rules.HasLimit)
+		c.booleans(&h.Rules.NackCounts, &h.Rules.RequeueToBack, &h.Rules.HasLimit, &h.Rules.TimeoutReleases)
 		c.i64(&h.Rules.Limit)
 	}
 }

@@ -68,6 +68,9 @@ func (m *Machine) reinterpret(v *vhost, from uint64) {
 	if !feature.PoliciesByQueueType.In(from) {
 		m.matchAnew(v)
 	}
+	if !feature.ReleasingTimeouts.In(from) {
+		v.beginTimeoutActions()
+	}
 	if !feature.BindingSelectors.In(from) {
 		for _, b := range v.bindings {
 			v.configureBinding(b)

@@ -151,6 +151,7 @@ func MintedBy(m *Machine) map[uint32]Minted {
 type ChannelLook struct {
 	There, Dead, Confirm, Tx bool
 	Tags                     []uint64
+	Late                     []uint64 // some tags that a timeout has requeued
 	Last                     uint64
 	Consumers                []string
 }
@@ -169,7 +170,9 @@ func LookAt(m *Machine, id uint64, number uint16) (x ChannelLook, failed bool) {
 		h.flight.Each(func(tag uint64, _ *ledger.Record) { x.Tags = append(x.Tags, tag) })
 		for _, c := range h.consumers {
 			x.Consumers = append(x.Consumers, c.Tag)
+			x.Late = append(x.Late, c.OldestTag, c.NewestTag)
 		}
+		x.Late = slices.DeleteFunc(append(x.Late, h.Lapsed), func(tag uint64) bool { return tag == 0 })
 	}
 	return x, s.Failed
 }

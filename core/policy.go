@@ -90,6 +90,7 @@ var policyKeys = []policyKey{
 	},
 	{key: "delivery-limit", argument: argumentDeliveryLimit, unsupported: classic | stream, check: checkInteger},
 	{key: "consumer-timeout", argument: "x-consumer-timeout", check: checkExpires},
+	{key: policyTimeoutAction, argument: argumentTimeoutAction, check: checkTimeoutAction, since: feature.ReleasingTimeouts},
 	{key: "delayed-retry-type", argument: "x-delayed-retry-type", check: checkRetry, since: feature.RetryPolicies},
 	{key: "delayed-retry-min", argument: "x-delayed-retry-min", check: checkTime, since: feature.RetryPolicies},
 	{key: "delayed-retry-max", argument: "x-delayed-retry-max", check: checkTime, since: feature.RetryPolicies},
@@ -172,6 +173,9 @@ func PolicyLevel(x *entry.PolicySet) uint64 {
 	p, err := newPolicy(0, x, entry.Level)
 	if err != nil {
 		return 0
+	}
+	if _, ok := p.definition.Get(policyTimeoutAction); ok {
+		return feature.ReleasingTimeouts.Level()
 	}
 	if slices.ContainsFunc(p.definition, func(f message.Field) bool { return isDeduplicationKey(f.Key) }) {
 		return feature.Deduplication.Level()
@@ -385,6 +389,9 @@ func (v *vhost) withPolicy(own, definition message.Table) message.Table {
 // overrules reports whether a policy's value overrides the queue's argument. It does for all keys
 // of a stream, for those of deduplication, and for a quorum queue's overflow and retry type.
 func overrules(key string, own message.Table) bool {
+	if key == argumentTimeoutAction {
+		return timeoutActionOf(own) == actionUnset // the queue's own value is invalid
+	}
 	of := typeOf(own)
 	isMode := key == "x-overflow" || key == "x-delayed-retry-type"
 	return of == stream || isDeduplicationKey(key) || (isMode && of == quorum)

@@ -236,10 +236,8 @@ var pastPulled = func() (c entry.Cursor) {
 	return c
 }()
 
-// served reports whether a queue has a consumer whose client is connected.
-func (q *queue) served() bool {
-	return q.consumers.has(func(c *consumer) bool { return !c.Claim })
-}
+// served reports whether a queue has a consumer whose client is connected, and has not timed out.
+func (q *queue) served() bool { return q.consumers.has((*consumer).available) }
 
 // expected returns the vhost and its record of transfers from the fragment that sent x. It returns
 // nil unless x is the next message due from that fragment.

@@ -254,7 +254,7 @@ func (q *queue) capacity() (sum int) {
 		if visited > consumersVisited {
 			break
 		}
-		if c.Claim {
+		if !c.available() {
 			continue
 		}
 		sum += max(min(c.ownCredit(), c.channelCredit()), 0) + int(max(c.InFlight, c.Unwritten))

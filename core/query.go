@@ -217,6 +217,7 @@ type ConsumerInfo struct {
 	Channel           uint16
 	NoAck, Exclusive  bool
 	Active            bool // false for one that waits behind a single active consumer
+	Suspended         bool // it has timed out, and gets no deliveries until it settles the requeued ones
 	SingleActive      bool // its queue has x-single-active-consumer
 	Priority          int64
 	Prefetch          uint32       // 0 is no limit

@@ -234,6 +234,7 @@ func (m *Machine) Consumers(vhost string, at *Place, limit int) []ConsumerInfo {
 			NoAck:         c.NoAck,
 			Exclusive:     c.Exclusive,
 			Active:        !q.set.singleActive || q.Active == c.Number,
+			Suspended:     c.suspended(),
 			SingleActive:  q.set.singleActive,
 			Priority:      c.Priority,
 			Prefetch:      c.Limit,

@@ -57,11 +57,11 @@ func TestScriptsPrintTheSameAcrossRestartsAndLeaderChanges(t *testing.T) {
 			"acquired", "arguments", "basics", "bindings", "confirms", "consumers", "deadletters",
 			"delays", "duplicates", "exchangetypes", "limits", "moves", "pieces",
 			"priorities", "pulls", "queues", "quorumrules", "relaxed", "report_queues", "routing", "settle", "streams",
-			"timeouts", "ttl", "tx",
+			"timeouts", "timeouts_release", "ttl", "tx",
 		}
 		if name == "restart" { // a leader change would restart the expiry of these scripts' queues and sessions
 			scripts = append(scripts, "expiry", "policies", "adoption", "claims", "crossings", "dedup", "patience", "recover", "redelivery",
-				"resumedrules", "servernames", "sessions", "takeover", "txresume")
+				"resumedrules", "servernames", "sessions", "takeover", "timeouts_resume", "txresume")
 		}
 		for _, script := range scripts {
 			t.Run(name+"/"+script, func(t *testing.T) {

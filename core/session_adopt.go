@@ -78,6 +78,9 @@ func (m *Machine) revive(c *consumer, h *channel, row consumerRow) {
 		m.move(c, from, h)
 	}
 	m.allow(h, m.header.timeoutOf(c.queue, c)) // the timeout also covers deliveries that are not resent
+	if m.has(feature.ReleasingTimeouts) {      // older levels may store and hash the new timeout only with the channel's next change
+		m.touch(h)
+	}
 	m.touch(c)
 }
 

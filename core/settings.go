@@ -53,6 +53,7 @@ type settings struct {
 	deliveryLimit  int64 // see queue.deliveryLimit
 	defaultLimit   bool  // the delivery limit is the group's default
 	consumerExpiry int64 // acknowledgement timeout
+	timeoutAction  timeoutAction
 	retry          retry
 	retryMin       int64
 	retryMax       int64
@@ -110,6 +111,7 @@ func settingsOf(t message.Table) settings {
 		s.retry = retry(max(slices.Index(retryNames, text), 0))
 	}
 	s.retryMin, s.retryMax = max(number("x-delayed-retry-min"), 0), number("x-delayed-retry-max")
+	s.timeoutAction = timeoutActionOf(t)
 	single, _ := t.Get("x-single-active-consumer")
 	s.singleActive = single == true
 	s.deduplicates = asksForDeduplication(t) && kind != queueTypeStream

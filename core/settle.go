@@ -38,12 +38,14 @@ func (m *Machine) meant(x *entry.Settle) (*channel, settlement) {
 	case h.session.named() && !h.reachNamed(&what, x.Multiple):
 		m.refuseSettle(h, x.Outcome, fmt.Sprintf("unknown delivery tag %d", max(x.First, x.Last)))
 		return nil, what
+	case h.Lapsed != 0 && what.First <= h.Lapsed:
+		m.settledLate(h, &what)
 	}
 	return h, what
 }
 
 // reach computes the range of delivery tags that a settlement covers. If a tag is unknown, it
-// returns false with that tag in x.Last.
+// returns false with that tag in x.Last. Every tag up to h.Lapsed counts as known.
 func (h *channel) reach(x *settlement, multiple bool) bool {
 	if multiple {
 		x.First = 0
@@ -51,10 +53,17 @@ func (h *channel) reach(x *settlement, multiple bool) bool {
 			x.Last = h.LastTag
 			return true
 		}
-		return h.unsettled(x.Last)
+		return x.Last <= h.Lapsed || h.unsettled(x.Last)
 	}
 	last := x.Last
-	for x.Last = x.First; x.Last < last && h.unsettled(x.Last); {
+	if x.Last = x.First; x.First != 0 && x.First <= h.Lapsed {
+		if last <= h.Lapsed {
+			x.Last = max(x.First, last)
+			return true
+		}
+		x.Last = h.Lapsed + 1
+	}
+	for x.Last < last && h.unsettled(x.Last) {
 		x.Last++
 	}
 	return h.unsettled(x.Last)

@@ -136,6 +136,7 @@ func (x *storm) leader() {
 	toBack := term&6 != 0 && !x.extended // a renumbered message keeps only the side tables that its history has
 	x.control(&entry.QuorumRules{
 		NackCounts: term&1 != 0, RequeueToBack: toBack, HasLimit: term&24 != 0, Limit: int64(term>>5&1)*2 - 1,
+		TimeoutReleases: term&64 != 0,
 	})
 	x.control(&entry.ConsumerTimeout{Millis: pick(x, int64(0), 20_000, 1_800_000, 3_600_000)})
 }
@@ -228,6 +229,7 @@ func (x *storm) policy() {
 		x.field("max-length-bytes", i32(0, 40, 80)...), x.field("overflow", "drop-head", "reject-publish", "reject-publish-dlx"),
 		x.field("dead-letter-exchange", "", "amq.fanout", "e1", "later"), x.field("dead-letter-routing-key", "q0", "q1", "a.b"),
 		x.field("delivery-limit", i32(0, 1, 2, -1)...), x.field("consumer-timeout", i32(500, 3000)...),
+		x.field("consumer-timeout-action", "release", "release", "close"),
 		x.field("alternate-exchange", "amq.fanout", "e0"), x.field(deduplication, true, false), x.field("x-cache-size", i32(1, 5)...))
 	x.control(&entry.PolicySet{
 		Vhost:      vhost,
@@ -324,6 +326,7 @@ func (x *storm) declareQueue(ref entry.Ref) entry.Command {
 		{x.field("x-dead-letter-exchange", "", "e1"), x.field("x-dead-letter-routing-key", x.queue())},
 		{x.field("x-dead-letter-strategy", "at-least-once", "at-most-once")},
 		{x.field("x-consumer-timeout", i32(500, 3000)...)},
+		{x.field("x-consumer-timeout", i32(500, 3000)...), x.field(timeoutAction, "release")},
 		{x.field(deduplication, true)}, {x.field(deduplication, true)},
 		{x.field("x-expires", i32(5000, 100_000)...)},
 	}
@@ -393,7 +396,13 @@ func (x *storm) command(ref entry.Ref, look *core.ChannelLook) []entry.Command {
 		return []entry.Command{x.settle(ref, look)}
 	case n < 37:
 		consume := &entry.Consume{Ref: ref, Queue: x.queue(), Tag: x.tag(), NoAck: x.coin(4), Exclusive: x.coin(20),
-			Arguments: x.fields(3, x.field("x-priority", i32(-1, 1, 2)...), x.field("x-consumer-timeout", i32(300, 20_000)...))}
+			Arguments: x.fields(3, x.field("x-priority", i32(-1, 1, 2)...), x.field("x-consumer-timeout", i32(300, 20_000)...),
+				x.field(timeoutAction, "release", "release", "close"))}
+		if x.coin(4) { // a timeout suspends the consumers of this protocol, instead of cancelling them
+			consume.Arguments = x.fields(1, x.field("x-priority", i32(0, 1)...), x.field("x-consumer-timeout", i32(300)...),
+				x.field(timeoutAction, "release"))
+			return []entry.Command{&entry.SetProtocol{Ref: ref, Protocol: entry.ProtocolSTOMP}, consume}
+		}
 		return []entry.Command{&entry.Qos{Ref: ref, Prefetch: pick(x, uint32(0), 1, 2, 5), Global: x.coin(4)}, consume}
 	case n < 39 && len(look.Consumers) > 0:
 		return []entry.Command{&entry.Cancel{Ref: ref, Tag: pick(x, look.Consumers...)}}
@@ -439,7 +448,9 @@ func (x *storm) anyTag(look *core.ChannelLook) uint64 {
 
 func (x *storm) settle(ref entry.Ref, look *core.ChannelLook) entry.Command {
 	s := &entry.Settle{Ref: ref, Outcome: entry.Outcome(x.one(4)), Multiple: x.coin(2)}
-	s.First = x.anyTag(look)
+	if s.First = x.anyTag(look); len(look.Late) > 0 && x.coin(2) {
+		s.First = pick(x, look.Late...)
+	}
 	s.Last = s.First
 	if !s.Multiple && x.coin(20) {
 		s.Last += uint64(x.one(2))

@@ -21,6 +21,8 @@ var (
 	stormPairs = flag.Bool("storm-pairs", false, "print how often what was at work together in one queue")
 )
 
+const timeoutAction = "x-consumer-timeout-action"
+
 // TestEverythingTogether sends random commands for all features to one state machine. It has no
 // model, and checks invariants instead. core.Audit recounts the state after each entry.
 // coretest.Driver compares the state machine, which restarts, with a replica that does not, and

@@ -130,12 +130,13 @@ type progress struct {
 	place // where the consumer resumes
 }
 
-// code encodes or decodes a consumer's position in a stream. It writes nothing for other consumers.
-func (p *progress) code(c *rowCoder) {
-	if (c.encoding && *p == (progress{})) || (!c.encoding && len(c.buf) == 0) {
+// code encodes or decodes a consumer's position in a stream. It writes nothing for other consumers,
+// unless more fields follow.
+func (p *progress) code(c *rowCoder, more bool) {
+	if !c.tail(more || *p != progress{}) {
 		return
 	}
-	p.Reads = true
+	p.Reads = p.Reads || !c.encoding
 	c.u64(&p.Offset)
 	c.i64(&p.NotBefore)
 }

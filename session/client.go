@@ -58,10 +58,13 @@ func encodeAttach(x *entry.AttachOwned, willBytes uint32) []byte {
 // setProtocol tells the state machine the protocol of an MQTT or STOMP client, with the session's
 // next flush. Without feature.ProtocolCounters, the client's traffic is counted as AMQP.
 func (s *Session) setProtocol(p entry.Protocol) {
-	if p == 0 || s.level == nil {
+	if p == 0 {
 		return
 	}
-	if level, _ := s.level(s.home.Group); feature.ProtocolCounters.In(level) {
-		s.appendCommand(&entry.SetProtocol{Protocol: p})
+	if s.level != nil {
+		if level, _ := s.level(s.home.Group); !feature.ProtocolCounters.In(level) {
+			return
+		}
 	}
+	s.appendCommand(&entry.SetProtocol{Protocol: p})
 }

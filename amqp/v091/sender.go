@@ -225,6 +225,8 @@ func (s *sender) event(e *session.Event) {
 		s.status(e)
 	case core.EffectRefused:
 		s.refused(e)
+	case core.EffectTimedOut:
+		s.timedOut(e)
 	case core.EffectConsumerCancelled:
 		if s.shared.cancelNotify.Load() {
 			s.method(e.Channel, &wire.BasicCancel{ConsumerTag: e.Name, NoWait: true})
@@ -252,6 +254,15 @@ func (s *sender) confirmAll() {
 		s.confirm(number)
 	}
 	s.dirty = s.dirty[:0]
+}
+
+// timedOut reports a consumer whose deliveries were requeued. As in RabbitMQ, a client that would get
+// no basic.cancel loses the channel instead.
+func (s *sender) timedOut(e *session.Event) {
+	frontend.LogTimeout(s.log, e)
+	if !s.shared.cancelNotify.Load() {
+		s.refused(e)
+	}
 }
 
 // refused closes the channel, or the connection if the code is a hard error.

@@ -265,3 +265,14 @@ func TestDeadLetterIsRenderedAndBCCIsHidden(t *testing.T) {
 		}
 	}
 }
+
+func TestATimeoutClosesTheChannelOnlyOfAClientThatGetsNoCancel(t *testing.T) {
+	timedOut := session.Event{Kind: core.EffectTimedOut, Channel: 1, Name: "t", Code: core.CodePreconditionFailed, Text: "timed out"}
+	cancelled := session.Event{Kind: core.EffectConsumerCancelled, Channel: 1, Name: "t"}
+	g := opened(t, 1)
+	want(t, "capable client", g.tell(timedOut, cancelled), `1 BasicCancel ConsumerTag="t" NoWait=true`)
+	g.recv.describe(clientProperties(false))
+	if got := g.tell(timedOut, cancelled); len(got) != 1 || !strings.HasPrefix(got[0], "1 ChannelClose ReplyCode=406") {
+		t.Errorf("the other client gets %q", got)
+	}
+}

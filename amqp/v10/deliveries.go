@@ -164,6 +164,20 @@ func (d *deliveries) tidy(at int) {
 	}
 }
 
+// each passes the ids of a link's unsettled deliveries to visit, in order.
+func (d *deliveries) each(channel uint16, visit func(id uint32)) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, number := range d.used[channel] {
+		at, there := d.find(number)
+		for i := 0; there && i < pageSize; i++ {
+			if d.pages[at].list[i].channel == channel {
+				visit(uint32(number*pageSize) + uint32(i))
+			}
+		}
+	}
+}
+
 // forget removes the deliveries of a link that ends, and passes them to each in order.
 func (d *deliveries) forget(channel uint16, each func(delivery)) {
 	d.mu.Lock()

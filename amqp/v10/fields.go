@@ -27,6 +27,9 @@ var (
 	consumerProperties = map[string]string{"rabbitmq:priority": "x-priority", "rabbitmq:consumer-timeout": "x-consumer-timeout"}
 )
 
+// timeoutActionProperty is a link property, and the consumer argument that means the same.
+const timeoutActionProperty = "x-consumer-timeout-action"
+
 // readAttach validates an attach frame's settle modes, maximum message size and properties, and
 // stores them in the link.
 func (l *inLink) readAttach(x *wire.Attach) *fault {
@@ -43,6 +46,9 @@ func (l *inLink) readAttach(x *wire.Attach) *fault {
 	}
 	for _, p := range x.Properties {
 		key, _ := amqp10.Text(p.Key)
+		if action, ok := amqp10.Text(p.Value); ok && key == timeoutActionProperty {
+			l.asks = append(l.asks, message.Field{Key: key, Value: action})
+		}
 		if consumerProperties[key] == "" || p.Value == nil {
 			continue
 		}

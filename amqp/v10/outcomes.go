@@ -124,3 +124,14 @@ func (s *sender) grant(l *outLink, now bool) {
 		LinkCredit:    wire.Some(uint32(highest - min(received, highest))),
 	})
 }
+
+// tellReleased tells a consumer that has timed out that its deliveries are released. They stay
+// unsettled, because the client's settlement makes the state machine resume the consumer.
+func (s *sender) tellReleased(l *outLink) {
+	var ids answers
+	l.session.deliveries.each(l.channel, func(id uint32) { ids.add(id, l.channel) })
+	for _, x := range ids.runs[l.channel] {
+		s.frame(wire.TypeAMQP, l.session.channel, &wire.Disposition{First: x.First, Last: x.Last, State: released})
+		s.room()
+	}
+}

@@ -226,6 +226,9 @@ func (s *sender) event(e *session.Event) {
 		l.browsing.page = append(l.browsing.page, *e)
 	case core.EffectActive:
 		s.hold(l, &creditQuestion{link: l.link, active: activity(e.Active)}, e)
+	case core.EffectTimedOut:
+		frontend.LogTimeout(s.log, e)
+		s.hold(l, &creditQuestion{link: l.link}, e) // the dispositions must follow the transfers
 	case core.EffectRefused:
 		s.refuse(l, refused(e.Code, e.Text))
 	case core.EffectConsumerCancelled:

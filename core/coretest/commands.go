@@ -80,6 +80,7 @@ func (l *line) control() entry.Command {
 		_, hasLimit := l.values["limit"]
 		return &entry.QuorumRules{
 			NackCounts: l.flag("nack-counts"), RequeueToBack: l.flag("to-back"), HasLimit: hasLimit, Limit: l.signed("limit"),
+			TimeoutReleases: l.flag("timeout-releases"),
 		}
 	case "possible-loss":
 		return entry.PossibleLoss()

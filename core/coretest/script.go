@@ -280,6 +280,8 @@ func Format(e *core.Effect) string {
 		return fmt.Sprintf("%s active %v, %d ready", where, e.Active, e.Messages)
 	case core.EffectReading:
 		return where + readingText(e.Reading())
+	case core.EffectTimedOut:
+		return fmt.Sprintf("%s consumer %s timed out", where, e.Name)
 	case core.EffectConsumerCancelled:
 		return fmt.Sprintf("%s consumer %s cancelled", where, e.Name)
 	}

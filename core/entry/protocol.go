@@ -1,6 +1,6 @@
 package entry
 
-// Protocol is the protocol of a client, for statistics. The numbers are permanent.
+// Protocol is the protocol of a client, for statistics and timeouts. The numbers are permanent.
 type Protocol uint8
 
 // The protocols of clients. Protocols is their number.

@@ -313,6 +313,11 @@ const (
 	// After: an operator can remove single messages, and cancel or release delayed ones.
 	MessageRepair Gate = 5
 
+	// Before: an acknowledgement timeout closes the channel, and x-consumer-timeout-action is ignored.
+	// After: a timeout can requeue the consumer's deliveries and leave the channel open. The timeout of a
+	// resumed consumer is always stored at once.
+	ReleasingTimeouts Gate = 5
+
 	// Before: entry.RetainedDelete is unknown.
 	// After: an operator can delete retained messages.
 	RetainedDeletion Gate = 5

@@ -125,6 +125,8 @@ func (s *sender) event(e *session.Event) {
 		s.reply(e)
 	case core.EffectReading:
 		s.conn.Readers().Change(e, s.conn.Session(), 0, nil)
+	case core.EffectTimedOut: // STOMP has no frame for it
+		frontend.LogTimeout(s.conn.Log(), e)
 	case core.EffectConsumerCancelled:
 		s.cancelled(e)
 	case core.EffectRefused:

@@ -171,6 +171,8 @@ func consumerArguments(f *frame) []byte {
 		switch h.name {
 		case "x-priority":
 			value = f.number(h.name, math.MinInt32, math.MaxInt32)
+		case "x-consumer-timeout-action":
+			value = h.value
 		case "x-stream-offset":
 			value = streamOffset(h.value)
 		case "x-stream-match-unfiltered":

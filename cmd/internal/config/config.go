@@ -215,6 +215,8 @@ type Config struct {
 	QuorumNackCounts    bool  `yaml:"quorum-nack-counts"`
 	QuorumRequeueToBack bool  `yaml:"quorum-requeue-to-back"`
 
+	QuorumTimeoutReleases bool `yaml:"quorum-timeout-releases"`
+
 	ProductName string `yaml:"product-name" as:"choice"`
 
 	AMQPAdvertise      string `yaml:"amqp-advertise" as:"address"` // HOST:PORT; "" is the peer address's host and the AMQP port

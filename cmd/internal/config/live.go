@@ -24,7 +24,7 @@ import (
 var reloadable = append(strings.Fields(`log-level memory-high memory-high-bytes disk-free-min backup-age-max connections-max
 	consumer-timeout-seconds session-expiry-max sessions-per-user-max drain-seconds trace traces-per-second-max
 	parked-sessions-per-user-max mqtt-wills-per-user-max mqtt-will-bytes-per-user-max mqtt-retained-per-user-max
-	mqtt-retained-bytes-per-user-max quorum-delivery-limit quorum-nack-counts quorum-requeue-to-back
+	mqtt-retained-bytes-per-user-max quorum-delivery-limit quorum-nack-counts quorum-requeue-to-back quorum-timeout-releases
 	history-hours history-bytes site-name`), negotiated...)
 
 // negotiated lists the settings that a connection keeps from its start.

@@ -14,11 +14,15 @@ func (c *Config) bindQuorum(f *pflag.FlagSet) {
 		"count a nack with requeue as a failed delivery in quorum queues, as RabbitMQ did up to 4.2; the same on every node")
 	f.BoolVar(&c.QuorumRequeueToBack, "quorum-requeue-to-back", c.QuorumRequeueToBack,
 		"requeue to the back of a quorum queue that has no delivery limit, as RabbitMQ did from 3.10 to 4.2; the same on every node")
+	f.BoolVar(&c.QuorumTimeoutReleases, "quorum-timeout-releases", c.QuorumTimeoutReleases,
+		"leave the channel or link open when a quorum queue's consumer times out, as RabbitMQ 4.3 does; the same on every node")
 }
 
 // QuorumRules returns the rules for requeued messages in quorum queues. They are zero by default.
 func (c Config) QuorumRules() entry.QuorumRules {
-	rules := entry.QuorumRules{NackCounts: c.QuorumNackCounts, RequeueToBack: c.QuorumRequeueToBack}
+	rules := entry.QuorumRules{
+		NackCounts: c.QuorumNackCounts, RequeueToBack: c.QuorumRequeueToBack, TimeoutReleases: c.QuorumTimeoutReleases,
+	}
 	if c.QuorumDeliveryLimit != core.DefaultDeliveryLimit {
 		rules.HasLimit = true
 		rules.Limit = c.QuorumDeliveryLimit

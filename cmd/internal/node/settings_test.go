@@ -102,9 +102,10 @@ func TestEveryReloadableSettingTakesEffect(t *testing.T) {
 		"history-hours": {"2", func() bool { return shows("/api/status", `"window_seconds":7200`) }},
 		"history-bytes": {"7MiB", func() bool { return shows("/api/status", `"limit_bytes":7340032`) }},
 
-		"quorum-delivery-limit":  {"-1", func() bool { return rules() == entry.QuorumRules{HasLimit: true, Limit: -1} }},
-		"quorum-nack-counts":     {"true", func() bool { return rules() == entry.QuorumRules{NackCounts: true} }},
-		"quorum-requeue-to-back": {"true", func() bool { return rules() == entry.QuorumRules{RequeueToBack: true} }},
+		"quorum-delivery-limit":   {"-1", func() bool { return rules() == entry.QuorumRules{HasLimit: true, Limit: -1} }},
+		"quorum-nack-counts":      {"true", func() bool { return rules() == entry.QuorumRules{NackCounts: true} }},
+		"quorum-timeout-releases": {"true", func() bool { return rules() == entry.QuorumRules{TimeoutReleases: true} }},
+		"quorum-requeue-to-back":  {"true", func() bool { return rules() == entry.QuorumRules{RequeueToBack: true} }},
 
 		"consumer-timeout-seconds": {"7", func() (ok bool) {
 			n.groups.View(1, func(m *core.Machine) { ok = m.HasConsumerTimeout(entry.ConsumerTimeout{Millis: 7000}) })

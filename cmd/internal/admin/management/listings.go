@@ -260,6 +260,8 @@ func (c *Cluster) Consumers(vhost string) []api.Consumer {
 	return gather(c, vhost, c.consumers, func(x core.ConsumerInfo) api.Consumer {
 		status := "up"
 		switch {
+		case x.Suspended:
+			status = "timed_out"
 		case !x.Active:
 			status = "waiting"
 		case x.SingleActive:

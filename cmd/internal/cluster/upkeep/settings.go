@@ -49,7 +49,7 @@ func QuorumRulesTask(set *groups.Set, rules func() entry.QuorumRules, log *slog.
 	return setting[*entry.QuorumRules]{
 		name: "rules of quorum queues",
 		gate: feature.OlderQuorumRules,
-		tooOld: "quorum-delivery-limit, quorum-nack-counts and quorum-requeue-to-back need feature level %d: " +
+		tooOld: "quorum-delivery-limit, quorum-nack-counts, quorum-requeue-to-back and quorum-timeout-releases need feature level %d: " +
 			"they do not apply until the cluster's upgrade is finished",
 		command: func() *entry.QuorumRules { return new(rules()) },
 		applied: func(m *core.Machine, cmd *entry.QuorumRules) bool { return m.QuorumRules() == *cmd },

@@ -90,6 +90,11 @@ var rules = []rule{
 		here:  "a channel is closed if a delivery is not acknowledged in 30 minutes: raise consumer-timeout-seconds for slow consumers",
 	},
 	{
+		from: version{4, 3}, affected: quorumQueues,
+		there: "a consumer's timeout requeues its messages and leaves its channel or link open", here: "the channel or link is closed",
+		setting: "quorum-timeout-releases", value: "true",
+	},
+	{
 		until: version{3, 10}, affected: quorumQueues,
 		there: "messages never expire", here: "they expire by their property expiration, and by a policy with message-ttl",
 	},

@@ -35,7 +35,7 @@ func TestTheOlderRulesDependOnTheVersionAndTheQueues(t *testing.T) {
 		{"4.0.0+beta.1", quorum, nack, "two priorities"},
 		{"4.2.5", unlimited, nack + back, "set quorum-requeue-to-back to true"},
 		{"4.2.5", classic, "", "[]"},
-		{"4.3.0", quorum, "", "[]"},
+		{"4.3.0", quorum, "quorum-timeout-releases:true", "leaves its channel or link open"},
 		{"4.10.0", classic, "", "raise consumer-timeout-seconds"},
 	} {
 		r := check(t, running(c.version, c.queues))

@@ -14,6 +14,7 @@ const queueKeys = {
   "dead-letter-strategy": [["at-most-once", "at-least-once"], "Quorum queues only."],
   "delivery-limit": ["number", "Redeliveries before a message is dead-lettered. Quorum queues only."],
   "consumer-timeout": ["number", "Milliseconds that a consumer has to acknowledge a delivery."],
+  "consumer-timeout-action": [["close", "release"], "A timeout closes the consumer's channel, or only releases its messages."],
   "max-age": ["text", "Retention, such as 7D or 12h. Streams only."],
   "stream-max-segment-size-bytes": ["number", "Streams only."],
 };
