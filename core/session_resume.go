@@ -70,6 +70,22 @@ func (m *Machine) parkAll(s *session) {
 	clear(s.channels[len(kept):])
 	s.channels = kept
 	s.lastUsed = nil
+	if m.has(feature.YieldingEndsAtParking) {
+		m.endYielding(s)
+	}
+}
+
+// endYielding lets the single active consumers continue that were yielding to those of a parked session.
+func (m *Machine) endYielding(s *session) {
+	seen := map[*queue]bool{}
+	for _, h := range s.channels {
+		for _, c := range h.consumers {
+			if q := c.queue; q.set.singleActive && !seen[q] {
+				seen[q] = true
+				m.replaceActive(q)
+			}
+		}
+	}
 }
 
 // empty reports whether a parked channel has no state worth keeping.

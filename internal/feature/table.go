@@ -318,6 +318,11 @@ const (
 	// resumed consumer is always stored at once.
 	ReleasingTimeouts Gate = 5
 
+	// Before: a single active consumer that yields to a higher priority waits on when that consumer's
+	// session is parked.
+	// After: it gets deliveries again.
+	YieldingEndsAtParking Gate = 5
+
 	// Before: entry.RetainedDelete is unknown.
 	// After: an operator can delete retained messages.
 	RetainedDeletion Gate = 5
