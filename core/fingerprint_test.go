@@ -265,6 +265,7 @@ var derived = map[string]string{
 	"streamState.bytes":            "sum over the segments",
 	"streamState.count":            "sum over the segments",
 	"vhost.loops":                  "for the operator only: no command reads it",
+	"Machine.shortExpiries":        "for the operator only: no command reads it",
 	"Machine.looping":              "for the operator only: no command reads it",
 	"exchange.owners":              "from bindings",
 	"queue.heldBack":               "for listings only: no command reads it",

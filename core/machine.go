@@ -78,6 +78,8 @@ type Machine struct {
 
 	// looping has the searches that have lately found a looping message. No command reads it.
 	looping []*loop
+	// shortExpiries lists queues of fragments by their last expiry of a short TTL. No command reads it.
+	shortExpiries []shortExpiry
 
 	agenda
 	current

@@ -172,6 +172,9 @@ func (m *Machine) expireLane(q *queue, lane *ready.List, spare bool) bool {
 		}
 		m.dueLeft--
 		r = m.takeFrom(q, lane)
+		if q.vhost.pulls != nil {
+			m.watchExpiry(q, &r)
+		}
 		m.deadLetter(q, &r, reasonExpired)
 	}
 	return true

@@ -25,6 +25,7 @@ const (
 	ProblemLimitReached = "limit-reached"
 	ProblemRedelivery   = "redelivery-loop"
 	ProblemIgnored      = "argument-ignored"
+	ProblemShortTTL     = "short-ttl"
 	ProblemNodeSilent   = "node-silent"
 	ProblemNodeExcluded = "node-excluded"
 	ProblemPeerAddress  = "peer-address"

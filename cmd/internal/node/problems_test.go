@@ -130,6 +130,7 @@ var provocations = map[string]func(t *testing.T) *Node{
 
 // provokedIn lists the files whose tests cause the health problems that this file's tests do not.
 var provokedIn = map[string][]string{
+	"pulls_test.go":          {api.ProblemShortTTL},
 	"mistakes_test.go":       {api.ProblemNodeExcluded},
 	"bridge_holding_test.go": {api.ProblemBridgeWaits, api.ProblemSetAside},
 	"../admin/management/watch_test.go": {api.ProblemMemory, api.ProblemDisk, api.ProblemCertificate,

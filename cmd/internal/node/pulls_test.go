@@ -2,11 +2,13 @@ package node
 
 import (
 	"bytes"
+	"encoding/json"
 	"errors"
 	"net/http"
 	"regexp"
 	"slices"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -14,6 +16,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/fragments"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/monitor/health"
 	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
@@ -94,6 +97,45 @@ func TestGetsDrainsAndConsumersAtAProxyReachTheMessagesOfAnotherFragment(t *test
 		}
 		if pullCounter(t, proxy, "understudy_pulled_messages_total") == 0 {
 			t.Error("the proxy has counted no pull")
+		}
+	})
+}
+
+func TestAProblemNamesTheQueuesWhoseTTLIsTooShortForAPull(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		n := serving(t, settings(t, 1))
+		v := addJobs(t, n)
+		from, to := channelIn(t, n, v, 0), channelIn(t, n, v, 1)
+		administer(t, n, "PUT", "/api/policies/jobs/p", `{"pattern":"^policy$","definition":{"message-ttl":0}}`)
+		now := amqp.Table{"x-message-ttl": int32(0)}
+		for _, x := range []struct {
+			queue, expiration string
+			arguments         amqp.Table
+			consumer          *amqp.Channel
+		}{
+			{"argument", "", now, to}, {"policy", "", nil, to}, {"expiration", "0", nil, to},
+			{"long", "2000", nil, to}, {"local", "", now, from}, {"unused", "", now, nil},
+		} {
+			succeeds(t, errorOf(from.QueueDeclare(x.queue, true, false, false, false, x.arguments)))
+			if x.consumer != nil {
+				succeeds(t, errorOf(x.consumer.Consume(x.queue, "", true, false, false, false, nil)))
+			}
+			succeeds(t, from.Publish("", x.queue, false, false, amqp.Publishing{Expiration: x.expiration}))
+		}
+		reported := func() (queues []string) {
+			var seen health.Report
+			succeeds(t, json.Unmarshal(n.groups.Peers().Answer(0, []byte(`{"want":"health"}`)), &seen))
+			for _, p := range seen.Findings {
+				if p.ID == "short-ttl" {
+					queues = append(queues, strings.Split(p.What, "'")[1])
+				}
+			}
+			slices.Sort(queues)
+			return queues
+		}
+		time.Sleep(5 * time.Second)
+		if got := reported(); !slices.Equal(got, []string{"argument", "expiration", "policy"}) {
+			t.Errorf("the reported queues are %q", got)
 		}
 	})
 }

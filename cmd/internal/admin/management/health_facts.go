@@ -83,8 +83,29 @@ func (h *Health) facts() *health.Facts {
 			f.Loops = append(f.Loops, m.Loops()...)
 			f.Ignored = append(f.Ignored, m.IgnoredArguments()...)
 		})
+		f.ShortExpiries = append(f.ShortExpiries, h.shortExpiries(g)...)
 	}
 	return f
+}
+
+// shortExpiries returns a group's queues in which a short TTL may have kept a message from a consumer
+// of another fragment. A fragment without a replica on this node counts as having consumers.
+func (h *Health) shortExpiries(group uint64) (list []core.ShortExpiry) {
+	h.o.Groups.TryView(group, func(m *core.Machine) { list = m.ShortExpiries() })
+	return slices.DeleteFunc(list, func(x core.ShortExpiry) bool {
+		return !slices.ContainsFunc(x.Fragments.Groups(), func(other uint64) bool {
+			if other == group {
+				return false
+			}
+			_, local := h.o.Groups.Local(other)
+			consumed := !local
+			h.o.Groups.TryView(other, func(m *core.Machine) {
+				q, _ := m.Queue(x.Vhost, x.Queue)
+				consumed = q.Consumers > 0
+			})
+			return consumed
+		})
+	})
 }
 
 func (h *Health) historyReach() *api.HistoryReach {

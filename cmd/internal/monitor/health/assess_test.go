@@ -224,6 +224,12 @@ var states = append(placementStates, []state{
 	{"work-limit", "held back", changes{func(f *Facts) {
 		f.Work = map[uint64]core.Work{1: {Held: core.Overrun{Count: 1, Stamp: start.UnixMilli()}}}
 	}}},
+	{"short-ttl", "queue 'q' in vhost '/'", changes{func(f *Facts) {
+		f.ShortExpiries = []core.ShortExpiry{
+			{Vhost: "/", Queue: "q", At: start.UnixMilli()},
+			{Vhost: "/", Queue: "ended", At: start.Add(-time.Hour).UnixMilli()},
+		}
+	}}},
 	{"redelivery-loop", "queue 'q' in vhost '/'", changes{loop(core.Loop{})}},
 	{"redelivery-loop", "Set quorum-nack-counts", changes{loop(core.Loop{Quorum: true, Limited: true})}},
 	{"redelivery-loop", "policy with delivery-limit", changes{loop(core.Loop{Quorum: true}), on(2, loop(core.Loop{Quorum: true}))}},

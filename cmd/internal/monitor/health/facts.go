@@ -58,6 +58,8 @@ type Facts struct {
 	Limits       map[*limits.Limit]limits.Summary
 	Panics       map[panics.Scope]panics.Summary
 	FailingTasks []task.Failure
+
+	ShortExpiries []core.ShortExpiry // without the queues that are known to have no consumer in another fragment
 }
 
 // Cluster has the inputs of the health checks that show which nodes run, and whether this one
