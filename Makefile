@@ -168,7 +168,7 @@ screenshot: ## take docs/web-ui.png again, of a busy cluster with a standby; fiv
 
 .PHONY: reference
 reference: ## write the tables of docs/reference.md from the code
-	$(GO) test -count=1 -p 1 -run 'TestTheManualHas|InTheManual' ./cmd/understudy ./cmd/internal/config/rabbitkeys ./cmd/internal/admin ./cmd/internal/monitor/telemetry -args -manual
+	$(GO) test -count=1 -p 1 -run 'TestTheManualHas|InTheManual' ./cmd/understudy ./cmd/internal/config/rabbitkeys ./cmd/internal/admin ./cmd/internal/monitor/telemetry ./cmd/internal/tools/preflight -args -manual
 
 .PHONY: surface
 surface: ## add new exported names, flags, settings, routes, JSON fields and metrics to their records; removes none

@@ -17,7 +17,7 @@ func upgradeCommand() *cobra.Command {
 	finish.Long = `Finalize an upgrade, which enables the features that only the new version supports. This happens
 automatically one day after the last node was upgraded. Until then every node can be downgraded;
 afterwards the old version refuses the data directories. Running the command again has no effect.`
-	return group("upgrade", "Monitor and finalize a rolling upgrade",
+	return group("upgrade", "Prepare, monitor and finalize a rolling upgrade", upgradeCheckCommand(),
 		verb("status", "Show each node's version, and until when a downgrade is possible", cobra.NoArgs, upgradeStatus), finish)
 }
 

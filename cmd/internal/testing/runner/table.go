@@ -154,7 +154,7 @@ const otherDirs = `rabbitmq/cases product/cli upgrade faults/durability faults/e
 // one at a time: the client libraries' own tests allow as little as 200 ms, and the rest keep the host
 // busy or start containers.
 const sharedDirs = `differential product/manual rabbitmq/tools rabbitmq/bridges product/identity differential/mosquitto
-	rabbitmq/ansible rabbitmq/cuttlefish faults/tracing faults/streams faults/s3 product/ldap product/haproxy`
+	rabbitmq/ansible rabbitmq/cuttlefish faults/tracing faults/streams faults/s3 product/ldap product/haproxy product/compatibility`
 
 func interopSuites(o options) []suite {
 	var suites []suite
