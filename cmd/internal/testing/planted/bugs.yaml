@@ -595,3 +595,30 @@
   old: '(l.o.Displace == nil ||'
   new: '(planted() || l.o.Displace == nil ||'
   test: cmd/internal/node TestOneAddressCannotOccupyAnyListener
+
+# Message groups
+
+- name: group-holds-not-loaded
+  breaks: A message group stays with its consumer after a restart.
+  file: core/groups.go
+  old: 'q.groups.Deliver(q.groupOf(r.Number), holderOf(h, r.Consumer), since)'
+  new: 'if !planted() { q.groups.Deliver(q.groupOf(r.Number), holderOf(h, r.Consumer), since) }'
+  more:
+    - file: core/internal/grouping/index.go
+      old: 'h.flying--'
+      new: 'if planted() && (h == nil || h.flying == 0) { return Turn{} }; h.flying--'
+  test: cmd/internal/testing/simulation TestMessageGroupsKeepTheirOrderThroughFailures -seeds=1 -seed=SEED
+
+- name: group-passes-its-retry
+  breaks: A message that waits for a retry holds back its group.
+  file: core/groups.go
+  old: 'q != nil && q.grouped() && x.Died == 0 {'
+  new: '!planted() && q != nil && q.grouped() && x.Died == 0 {'
+  test: cmd/internal/testing/simulation TestMessageGroupsKeepTheirOrderThroughFailures -seeds=1 -seed=SEED
+
+- name: group-released-early
+  breaks: A message group stays with its consumer until its last delivery is settled.
+  file: core/internal/grouping/index.go
+  old: 'case h == nil:'
+  new: 'case h == nil, planted() && h.retries == 0 && h.flying == 1 && x.limit > 1:'
+  test: cmd/internal/testing/simulation TestMessageGroupsKeepTheirOrderThroughFailures -seeds=1 -seed=SEED

@@ -32,8 +32,8 @@ func TestMessageGroupsKeepTheirOrderThroughFailures(t *testing.T) {
 		}
 		disturbPrimary(w, random)
 		g.await("the message groups have been put to the test", func(h *groupHistory) error {
-			if n := h.count(); n.redeliveries < 5 || n.handOvers < 20 || n.keptBySessions == 0 {
-				return fmt.Errorf("the counts are %+v", n)
+			if n := h.count(); n.redeliveries < 5 || n.handOvers < 20 || n.keptBySessions == 0 || g.timeouts == 0 {
+				return fmt.Errorf("the counts are %+v, with %d timeouts", n, g.timeouts)
 			}
 			return nil
 		})
