@@ -76,7 +76,7 @@ func (m *Machine) tellActive(c *consumer) {
 func (h *channel) waiting() (ready uint32, none bool) {
 	none = true
 	for _, c := range h.consumers {
-		n := c.queue.ready.len() + int(c.Owed)
+		n := c.queue.readyFor(c) + int(c.Owed)
 		ready += uint32(n)
 		if n > 0 && !h.exhausted() && c.windowed() && !c.credit() && !c.paused() && !c.suspended() {
 			none = false

@@ -82,6 +82,9 @@ func FragmentRefusal(vhost string, cmd entry.Command) string {
 // FragmentRefusalAt is FragmentRefusal for a command that creates its object at a feature level. A
 // queue with x-message-deduplication that already exists may always be declared again.
 func FragmentRefusalAt(level uint64, vhost string, cmd entry.Command) string {
+	if x, ok := cmd.(*entry.QueueDeclare); ok && AsksForMessageGroups(x) && feature.MessageGroups.In(level) {
+		return refusalInFragments(vhost, messageGroupsApart, notInOrder)
+	}
 	if !checksDeduplication(level) {
 		return FragmentRefusal(vhost, cmd)
 	}
@@ -92,9 +95,6 @@ func FragmentRefusalAt(level uint64, vhost string, cmd entry.Command) string {
 func unfragmentableIfNew(cmd entry.Command) (unsupported, reason string) {
 	if x, ok := cmd.(*entry.QueueDeclare); ok && !x.Passive && asksForDeduplication(tableOf(x.Arguments)) {
 		return argumentDeduplication, keysApart
-	}
-	if x, ok := cmd.(*entry.QueueDeclare); ok && AsksForMessageGroups(x) {
-		return messageGroupsApart, notInOrder
 	}
 	return unfragmentable(cmd)
 }
@@ -107,9 +107,6 @@ func (v *vhost) fragmentRefusal(cmd entry.Command) string {
 	unsupported, reason := unfragmentable(cmd)
 	if unsupported == argumentDeduplication && !v.has(feature.Deduplication) {
 		return ""
-	}
-	if unsupported == messageGroupsApart && !v.has(feature.MessageGroups) {
-		unsupported, reason = unfragmentable(cmd)
 	}
 	return refusalInFragments(v.Name, unsupported, reason)
 }

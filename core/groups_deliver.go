@@ -40,6 +40,17 @@ func (q *queue) nextReceiver() *consumer {
 	return q.vhost.consumer[q.groups.Woken(busy)]
 }
 
+// readyFor returns the number of ready messages, or 0 if all of them wait behind their groups and so
+// cannot go to a consumer.
+func (q *queue) readyFor(c *consumer) int {
+	if q.grouped() {
+		if _, _, some := q.groups.Next(holderOf(c.channel, c.Number)); !some {
+			return 0
+		}
+	}
+	return q.ready.len()
+}
+
 // expireNext removes expired messages until a holder's next one, if any, is live. Each ends its group's
 // turn, so that a group with very many delays no other. expireNext returns false if the work budget
 // ran out.

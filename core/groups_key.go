@@ -13,6 +13,7 @@ import (
 	"github.com/understudy-mq/understudy/core/internal/grouping"
 	"github.com/understudy-mq/understudy/core/internal/route"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/core/message/amqp10"
 	"github.com/understudy-mq/understudy/internal/feature"
 )
 
@@ -33,6 +34,13 @@ const (
 	fieldLongGroupID = route.PropertyPrefix + "group_id" // a group-id that does not fit into app_id
 )
 
+// fieldUUIDs has a message's application properties of the type uuid, which are not among its headers
+// because AMQP 0-9-1 lacks that type. Only the first uuidsSearched can be keys.
+const (
+	fieldUUIDs    = route.PropertyPrefix + "uuids"
+	uuidsSearched = 64
+)
+
 var groupIDFields = [...]string{headerGroupID, fieldAppID, fieldLongGroupID}
 
 // groupIDPosition is the index of group-id among the properties of AMQP 1.0.
@@ -49,6 +57,7 @@ type keyedMessage struct {
 	record  *message.Record
 	routing *annotationData // overrides the record's routing key
 	digests []uint64        // pairs of the digests of a source and of its key
+	uuids   message.Table   // caches uuidsOf the record; nil until they are needed
 }
 
 // keyText returns a header's value as a key. A number is the same key as its digits, since STOMP has
@@ -73,7 +82,13 @@ func (x *keyedMessage) field(name string) (key []byte, ok bool) {
 	r := x.record
 	switch {
 	case r == nil:
-		value, _ := x.routing.tableOfHeaders().Get(name)
+		fields := x.routing.tableOfHeaders()
+		value, found := fields.Get(name)
+		if !found {
+			nested, _ := fields.Get(fieldUUIDs)
+			uuids, _ := nested.(message.Table)
+			value, _ = uuids.Get(name)
+		}
 		return keyText(value)
 	case name == fieldAppID:
 		return message.Text(r.Properties, message.PropAppID), message.HasAny(r.Properties, message.PropAppID)
@@ -83,12 +98,34 @@ func (x *keyedMessage) field(name string) (key []byte, ok bool) {
 	}
 	switch encoded := message.Header(r.Properties, name); {
 	case len(encoded) == 0:
-		return nil, false
+		if x.uuids == nil {
+			x.uuids = uuidsOf(r)
+		}
+		value, _ := x.uuids.Get(name)
+		return keyText(value)
 	case encoded[0] == 'S': // the usual case, which needs no copy: a type, a length of four bytes, and the text
 		return encoded[5:], true
 	default:
 		return keyText(message.Value(encoded))
 	}
+}
+
+// uuidsOf returns the value of fieldUUIDs, which is not nil. A UUID is the same key as its usual text.
+func uuidsOf(r *message.Record) message.Table {
+	t := message.Table{}
+	var h amqp10.Head
+	if r.Form == message.FormAMQP091 || amqp10.ParseSections(r.Sections, &h) != nil || h.ApplicationProperties == nil {
+		return t
+	}
+	section, _ := amqp10.Parse(h.ApplicationProperties) // the endpoint has validated it
+	properties, _ := section.(amqp10.Map)
+	for _, p := range properties {
+		name, _ := amqp10.Text(p.Key)
+		if id, ok := p.Value.(amqp10.UUID); ok && len(name) <= math.MaxUint8 && len(t) < uuidsSearched {
+			t = append(t, message.Field{Key: name, Value: fmt.Sprintf("%x-%x-%x-%x-%x", id[:4], id[4:6], id[6:8], id[8:10], id[10:])})
+		}
+	}
+	return t
 }
 
 func (x *keyedMessage) key(source string) (key []byte, ok bool) {
@@ -190,10 +227,14 @@ func (v *vhost) needsFields(routes []uint32) bool {
 // fieldsOf returns the encoded headers and properties that are kept to route a message later.
 func (m *Machine) fieldsOf(r *message.Record) []byte {
 	t := routedBy(r)
-	if m.has(feature.MessageGroups) && !message.HasAny(r.Properties, message.PropAppID) {
-		if id, ok := textProperty(r, groupIDPosition); ok {
-			t = append(message.Table{{Key: fieldLongGroupID, Value: id}}, t...)
-		}
+	if !m.has(feature.MessageGroups) {
+		return message.AppendTable(nil, t)
+	}
+	if id, ok := textProperty(r, groupIDPosition); ok && !message.HasAny(r.Properties, message.PropAppID) {
+		t = append(message.Table{{Key: fieldLongGroupID, Value: id}}, t...)
+	}
+	if uuids := uuidsOf(r); len(uuids) > 0 {
+		t = append(message.Table{{Key: fieldUUIDs, Value: uuids}}, t...)
 	}
 	return message.AppendTable(nil, t)
 }

@@ -101,6 +101,14 @@ func TestEveryKindOfKeySurvivesEveryWayIntoAQueue(t *testing.T) {
 			return recordWithGroupID(exchange, key, id, headers)
 		}
 	}
+	uuid := func(exchange, key string, headers []byte) []byte {
+		properties := amqp10.Map{{Key: "k", Value: amqp10.UUID{15: 0xab}}}
+		return message.AppendRecord(nil, &message.Record{
+			Form: message.FormSections, Exchange: []byte(exchange), RoutingKey: []byte(key),
+			Properties: message.AppendProperties(nil, &message.Properties{Set: message.PropHeaders, Headers: headers}),
+			Sections:   amqp10.AppendSection(nil, amqp10.SectionApplicationProperties, properties),
+		})
+	}
 	long := strings.Repeat("k", 300)
 	keys := []struct {
 		source, text string
@@ -113,6 +121,7 @@ func TestEveryKindOfKeySurvivesEveryWayIntoAQueue(t *testing.T) {
 		{"header:k", "42", header("k", int16(42))},
 		{"header:k", "true", header("k", true)},
 		{"header:k", long, header("k", long)},
+		{"header:k", "00000000-0000-0000-0000-0000000000ab", uuid},
 		{"group-id", "jms", header("JMSXGroupID", "jms")},
 		{"group-id", "id", groupID("id")},
 		{"group-id", long, groupID(long)},
@@ -185,6 +194,15 @@ func TestAnOlderQueueDoesNotPassForOneWithGroups(t *testing.T) {
 	x.control(&entry.LevelRaise{Level: entry.Level})
 	x.queues(1, table(groupKey, "header:k"))
 	x.refusedWith("an older version created it")
+}
+
+func TestAFragmentedVhostRefusesGroupsOnceTheyHaveAnEffect(t *testing.T) {
+	x := &entry.QueueDeclare{Name: "g", Durable: true, Arguments: table(groupKey, "routing-key")}
+	for level, want := range map[uint64]bool{3: false, 4: false, entry.Level: true} {
+		if text := core.FragmentRefusalAt(level, "/", x); strings.Contains(text, "message groups") != want {
+			t.Errorf("at level %d the refusal is %q", level, text)
+		}
+	}
 }
 
 func TestAQueueWithGroupsKeepsItsVhostFromBeingFragmented(t *testing.T) {

@@ -112,6 +112,9 @@ func (e *exporter) queues() bool {
 		e.refuseInFragments("queue", q.Name, &entry.QueueDeclare{
 			Name: q.Name, Exclusive: q.Owner != 0, AutoDelete: q.AutoDelete, Generated: q.Generated, Arguments: q.Arguments,
 		})
+		if q.grouped() && e.Fragmented {
+			e.Obstacle = "queue '" + q.Name + "' has message groups, which a fragmented vhost does not support"
+		}
 		if q.stream != nil {
 			e.Obstacle = "queue '" + q.Name + "' is a stream, and streams stay in their group"
 		}
