@@ -78,10 +78,17 @@ func Validate(cmd entry.Addressed) *Error {
 }
 
 // ValidatePolicy checks a policy's definition by the same rules as the arguments of a queue or
-// exchange. The policy's name must be UTF-8.
+// exchange. The policy's name must be UTF-8, and it must not ask for message groups.
 func ValidatePolicy(p *entry.PolicySet) *Error {
 	if !utf8.ValidString(p.Name) {
 		return invalid("invalid policy name %.100q: invalid UTF-8 is not allowed", p.Name)
+	}
+	definition, _ := message.ParseTable(p.Definition) // checkArguments refuses a malformed one
+	for _, f := range definition {
+		if key := strings.TrimPrefix(f.Key, "x-"); key == "message-group-key" || key == "message-group-in-flight" {
+			return invalid("policy '%s' cannot set '%s', because a change would break the order of waiting messages: "+
+				"declare the queue with the argument x-%s", p.Name, f.Key, key)
+		}
 	}
 	if err := checkArguments(p.Definition, argumentAlternate, ""); err != nil {
 		return err

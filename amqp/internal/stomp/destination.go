@@ -124,10 +124,10 @@ func declaration(f *frame, d destination, name string) *entry.QueueDeclare {
 	var arguments message.Table
 	for _, h := range f.headers {
 		switch h.name {
-		case "x-dead-letter-exchange", "x-dead-letter-routing-key", "x-max-age", "x-queue-type":
+		case "x-dead-letter-exchange", "x-dead-letter-routing-key", "x-max-age", "x-queue-type", "x-message-group-key":
 			arguments = append(arguments, message.Field{Key: h.name, Value: strings.TrimSpace(h.value)})
 		case "x-expires", "x-max-length", "x-max-length-bytes", "x-max-priority", "x-message-ttl",
-			"x-stream-max-segment-size-bytes", "x-stream-filter-size-bytes":
+			"x-stream-max-segment-size-bytes", "x-stream-filter-size-bytes", "x-message-group-in-flight":
 			arguments = append(arguments, message.Field{Key: h.name, Value: f.number(h.name, 0, math.MaxInt64)})
 		}
 	}
@@ -167,17 +167,30 @@ func (r *receiver) ensureQueue(f *frame, d destination, channel uint16) *fault {
 	}
 	x.Channel = channel
 	x.NoWait = true
+	x.Passive = isDefault(&x) && r.hasMessageGroups(x.Name)
 	r.session.Do(&x)
 	return nil
 }
 
+// hasMessageGroups reports whether a queue is known to have message groups. No policy can supply their
+// arguments, so a client that names none could otherwise not use the queue's /queue destination.
+func (r *receiver) hasMessageGroups(queue string) bool {
+	look := r.opts.Look
+	if r.opts.LookFor != nil {
+		look = r.opts.LookFor(func(error) {}) // after a failed lookup the declare decides
+	}
+	q, _ := look.Queue(r.vhost, queue)
+	return q.Groups != nil
+}
+
 // describesQueue reports whether a frame is a SUBSCRIBE that asks for other than the default queue.
 func describesQueue(f *frame, d destination) bool {
-	if f.command != "SUBSCRIBE" {
-		return false
-	}
-	x := declaration(f, d, d.key)
-	return !x.Durable || x.AutoDelete || x.Exclusive || len(x.Arguments) > 0
+	return f.command == "SUBSCRIBE" && !isDefault(declaration(f, d, d.key))
+}
+
+// isDefault reports whether a declaration is that of a frame without headers for its queue.
+func isDefault(x *entry.QueueDeclare) bool {
+	return x.Durable && !x.AutoDelete && !x.Exclusive && len(x.Arguments) == 0
 }
 
 const subscriptionPrefix = "stomp-subscription-"

@@ -10,6 +10,7 @@ import (
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/session"
 )
 
@@ -157,6 +158,9 @@ func (c *check) rehearse(w *Within) {
 	}
 	w.Objects = slices.DeleteFunc(w.Objects, func(cmd entry.Addressed) bool {
 		text := r.do(cmd)
+		if x, ok := cmd.(*entry.QueueDeclare); ok && core.AsksForMessageGroups(x) && !feature.MessageGroups.In(c.have.Level) {
+			text = "message groups: " + tooNew // the state machine would ignore the argument, so only the session refuses it
+		}
 		if text == "" || (!c.skip && (reserved(cmd) || c.follows(w.Vhost, cmd))) {
 			return text != ""
 		}
