@@ -15,10 +15,27 @@ func showQueue() *cobra.Command {
 }
 
 func (c *client) showQueue(path string) error {
-	var q api.QueueDetails
-	if printed, err := c.get(path, &q); err != nil || printed {
+	response, err := c.Get(path)
+	if err != nil {
 		return err
 	}
+	var q api.QueueDetails
+	if err := c.Decode(response, &q); err != nil {
+		return err
+	}
+	if !c.json {
+		return c.printQueue(path, &q)
+	}
+	if q.MessageGroups != nil {
+		if response, err = c.withMessageGroups(path, response, q.MessageGroups); err != nil {
+			return err
+		}
+	}
+	_, err = c.out.Write(response)
+	return err
+}
+
+func (c *client) printQueue(path string, q *api.QueueDetails) error {
 	var bindings []binding
 	if err := c.Fetch(path+"/bindings", &bindings); err != nil {
 		return err
@@ -28,6 +45,11 @@ func (c *client) showQueue(path string) error {
 	}
 	if err := c.showFragments(q.Fragments); err != nil {
 		return err
+	}
+	if q.MessageGroups != nil {
+		if err := c.showMessageGroups(path); err != nil {
+			return err
+		}
 	}
 	fmt.Fprintln(c.out, "\nBindings:")
 	if err := tableOf(c.out, bindingTitles, bindings, bindingRow); err != nil || len(q.ConsumerDetails) == 0 {
@@ -86,6 +108,9 @@ func queueProperties(q *api.Queue) [][]any {
 	}
 	if q.Stream != nil {
 		rows = append(rows, []any{"first-offset", q.FirstOffset}, []any{"next-offset", q.NextOffset})
+	}
+	if q.MessageGroups != nil {
+		rows = append(rows, messageGroupProperties(q.MessageGroups)...)
 	}
 	if q.Waiting != "" {
 		rows = append(rows, []any{"waiting", q.Waiting})

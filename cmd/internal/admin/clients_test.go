@@ -189,6 +189,10 @@ func (f *fake) PeekMessages(_ context.Context, user, vhost, queue string, p api.
 	return api.Peeked{Total: 7}, f.called("%s looks into %s %s: %+v", user, vhost, queue, p)
 }
 
+func (f *fake) MessageGroups(_ context.Context, user, vhost, queue string) (api.MessageGroups, error) {
+	return api.MessageGroups{}, f.called("%s lists the message groups of %s %s", user, vhost, queue)
+}
+
 func (f *fake) Unacked(vhost, queue string, limit int) []api.Delivery {
 	_ = f.called("%d of %s %s", limit, vhost, queue)
 	return []api.Delivery{{User: "guest", Session: new("s")}, {User: "management", Session: new("own")}}

@@ -124,6 +124,9 @@ var purposes = map[string]string{
 	"/api/health/checks/quorum-queues-without-elected-leaders/vhost/{vhost}":                   "200 while this node is ready, and all Raft groups of the vhost have a leader and respond",
 	"/api/health/checks/quorum-queues-without-elected-leaders/vhost/{vhost}/pattern/{pattern}": "200 while this node is ready, and all Raft groups of the vhost have a leader and respond; the pattern is ignored",
 
+	"/api/queues/{vhost}/{name}/message-groups": "the largest and the longest-blocked " +
+		"[message groups](message-groups.md#find-a-blocked-group), with their keys and holders",
+
 	"/api/queued-messages/{vhost}/remove":   "removes [chosen messages](repair.md#http-api) from a queue",
 	"/api/queued-messages/{vhost}/move":     "moves [chosen messages](repair.md#http-api) to another queue",
 	"/api/delayed-messages/{vhost}":         "lists [delayed messages](repair.md#http-api)",

@@ -29,6 +29,8 @@ type Messages interface {
 	RouteMessage(ctx context.Context, user, vhost, exchange string, p api.PublishMessage) (api.Route, error)
 	// PeekMessages shows ready messages and leaves them as they are; fewer if they are very big.
 	PeekMessages(ctx context.Context, user, vhost, queue string, p api.Peek) (api.Peeked, error)
+	// MessageGroups lists a queue's largest and longest-blocked message groups, with their keys.
+	MessageGroups(ctx context.Context, user, vhost, queue string) (api.MessageGroups, error)
 	// MoveMessages moves ready messages to another queue; with dry it only counts them. It may stop
 	// early, and then sets More in the result.
 	MoveMessages(ctx context.Context, user, vhost, queue string, x api.Move, dry bool) (api.Moved, error)
@@ -51,6 +53,7 @@ func (h *Handler) messageRoutes() router {
 		{"POST", "/api/queues/{vhost}/{name}/move", h.moveMessages},
 		{"GET", "/api/queues/{vhost}/{name}/messages", h.peekMessages},
 		{"GET", "/api/queues/{vhost}/{name}/unacked", h.unacked},
+		{"GET", "/api/queues/{vhost}/{name}/message-groups", h.messageGroups},
 		{"GET", "/api/sessions/{vhost}/{id}/deliveries", h.sessionDeliveries},
 		{"GET", "/api/message-history/{vhost}", h.findMessages},
 		{"POST", "/api/message-history/{vhost}/republish", h.republishMessages},
@@ -91,6 +94,29 @@ func (h *Handler) peekMessages(w http.ResponseWriter, r *http.Request) {
 	answer(w, http.StatusOK, seen)
 }
 
+func (h *Handler) messageGroups(w http.ResponseWriter, r *http.Request) {
+	vhost, ok := h.inVhost(w, r)
+	if !ok {
+		return
+	}
+	x, err := h.on(r).Messages.MessageGroups(r.Context(), caller(r).Name, vhost, r.PathValue("name"))
+	if err != nil {
+		made(w, true, err)
+		return
+	}
+	for _, group := range slices.Concat(x.Largest, x.Blocked) {
+		if holder := group.Holder; holder != nil && !seesSessionID(r, holder.User, holder.Owner) {
+			holder.Session = nil
+		}
+	}
+	answer(w, http.StatusOK, x)
+}
+
+// seesSessionID reports whether the caller may see the ids of a user's named sessions.
+func seesSessionID(r *http.Request, user, owner string) bool {
+	return seesAll(r) || caller(r).Is(user, owner)
+}
+
 func (h *Handler) unacked(w http.ResponseWriter, r *http.Request) {
 	if vhost, name, ok := h.queueThere(w, r); ok {
 		h.deliveries(w, r, func(limit int) []api.Delivery { return h.on(r).Messages.Unacked(vhost, name, limit) })
@@ -112,7 +138,7 @@ func (h *Handler) deliveries(w http.ResponseWriter, r *http.Request, list func(l
 	}
 	rows := list(limit)
 	for i := range rows {
-		if !seesAll(r) && !caller(r).Is(rows[i].User, rows[i].Owner) {
+		if !seesSessionID(r, rows[i].User, rows[i].Owner) {
 			rows[i].Session = nil
 		}
 	}

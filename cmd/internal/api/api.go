@@ -251,6 +251,8 @@ type Queue struct {
 	Waiting string `json:"waiting,omitempty"`
 	// Fragments is absent in an ordinary vhost.
 	Fragments []QueueFragment `json:"fragments,omitempty"`
+	// MessageGroups is absent unless the queue has message groups.
+	MessageGroups *MessageGroupCounts `json:"message_groups,omitempty"`
 	*Stream
 }
 

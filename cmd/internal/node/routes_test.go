@@ -66,6 +66,8 @@ var changes = [][3]string{
 	{"POST", "/api/definitions/VHOST", `{"queues":[{"name":"it","durable":true,"arguments":{"x-max-length":1}}]}`},
 	{"PUT", "/api/exchanges/VHOST/it", `{"type":"fanout"}`},
 	{"PUT", "/api/exchanges/VHOST/it", `{"type":"fanout"}`},
+	{"PUT", "/api/queues/VHOST/grouped", `{"arguments":{"x-message-group-key":"routing-key"}}`},
+	{"POST", "/api/exchanges/VHOST/amq.default/publish", `{"payload":"a","routing_key":"grouped"}`},
 	{"PUT", "/api/exchanges/VHOST/gone", `{}`},
 	{"PUT", "/api/queues/VHOST/gone", `{}`},
 	{"PUT", "/api/queues/VHOST/gone", `{}`},
@@ -179,6 +181,8 @@ func requestsOf(route, vhost string) []string {
 		return []string{
 			path + "?columns=object_totals,queue_totals,message_stats,churn_rates", path + spans + "&columns=queue_totals,message_stats",
 		}
+	case "/api/queues/{vhost}/{name}/message-groups":
+		return []string{strings.Replace(path, "/it/", "/grouped/", 1)}
 	case "/api/queues/{vhost}/{name}/messages":
 		return []string{path, strings.Replace(path, "/it/", "/log/", 1), strings.Replace(path, "/it/", "/missing/", 1)}
 	}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/url"
 	"strconv"
+	"strings"
 	"testing"
 
 	amqp10 "github.com/Azure/go-amqp"
@@ -224,6 +225,18 @@ func (c *client10) ask(method, path string, o operation) string {
 // /messages instead of /publish and /get.
 func overHTTP(t *testing.T, n *node.Node, who, vhost string, inspect bool) entrance {
 	return overAPI(t, vhost, inspect, func(method, path, body string) (int, string) { return request(t, n, who, method, path, body) })
+}
+
+// overMessageGroups lists a queue's message groups instead of getting a message. The test's queues have
+// none, which only a user who may read them is told.
+func overMessageGroups(t *testing.T, n *node.Node, who, vhost string) entrance {
+	return func(o operation) string {
+		status, text := request(t, n, who, "GET", "/api/queues/"+vhost+"/"+url.PathEscape(o.name)+"/message-groups", "")
+		if status == 404 && strings.Contains(text, "with message groups") {
+			return accepted
+		}
+		return verdictOfStatus(status)
+	}
 }
 
 // api sends a request to a path under /api/ of /management.

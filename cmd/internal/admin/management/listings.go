@@ -135,6 +135,7 @@ func (c *Cluster) queueRow(now time.Time, spans api.Ranges, group uint64, q *det
 	row.ConsumerCapacity = float64(telemetry.ConsumerCapacity(&q.QueueInfo))
 	row.ConsumerUtilisation = row.ConsumerCapacity
 	row.Fragments = q.Fragments
+	row.MessageGroups = messageGroupCounts(q.Groups)
 	row.IdleSince = q.IdleSince
 	row.Waiting = limits.DeadLetterWork.ReasonIf(q.HeldBack > 0)
 	if row.Node == "" {

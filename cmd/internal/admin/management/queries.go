@@ -102,6 +102,7 @@ func (c *Cluster) serveQueries() {
 	vhostTotals.Serve(c.groups, c.readVhostTotals)
 	groupHistory.Serve(c.groups, c.readGroupHistory)
 	peekAt.Serve(c.groups, c.peekQueue)
+	messageGroupsAt.Serve(c.groups, c.readMessageGroups)
 	retainedAt.Serve(c.groups, c.readRetained)
 	holdingsAt.Serve(c.groups, c.readHoldings)
 }

@@ -162,7 +162,7 @@ func TestTheWorkLimitHoldsAtEveryEntrance(t *testing.T) {
 			checkFilterLimits(t, n, do)
 			continue
 		}
-		if name == "retained" || name == "repair" { // they route nothing; core's TestWorkIsBounded has their reads and commands
+		if name == "retained" || name == "repair" || name == "groups" { // they route nothing; core's tests bound their reads and commands
 			continue
 		}
 		if name != "definitions" {

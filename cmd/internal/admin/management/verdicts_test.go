@@ -87,6 +87,8 @@ func expressible(entrance string, o operation) bool {
 	case "mqtt": // one exchange, and no user-id or CC; a filter may be longer than a binding's key
 		return (o.verb == "bind" && o.source == "amq.topic" && len(o.key) <= 255) ||
 			(o.verb == "publish" && o.name == "amq.topic" && o.userID == "" && o.arguments == nil)
+	case "groups":
+		return o.verb == "get"
 	case "metrics":
 		return o.verb == "filter"
 	case "inspect", "history":
@@ -129,6 +131,7 @@ func allEntrances(t *testing.T, n *node.Node, user string, furnish func(vhost st
 		"stomp":       overSTOMP(t, n, user, "secret", user+"stomp"),
 		"http":        overHTTP(t, n, user+":secret", user+"http", false),
 		"inspect":     overHTTP(t, n, user+":secret", user+"http", true),
+		"groups":      overMessageGroups(t, n, user+":secret", user+"http"),
 		"metrics":     overMetrics(t, n),
 		"retained":    overRetained(t, n, user+":secret", user+"http"),
 		"repair":      overRepair(t, n, user+":secret", user+"http"),

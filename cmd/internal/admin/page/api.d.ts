@@ -166,6 +166,7 @@ declare namespace api {
     message_stats: Record<string, any>;
     waiting?: string;
     fragments?: QueueFragment[];
+    message_groups?: MessageGroupCounts;
   }
   interface QueueFragment {
     group: number;
@@ -903,6 +904,36 @@ declare namespace api {
     dedup_id?: number[];
     publisher?: number[];
     sequence?: number;
+  }
+  interface MessageGroupCounts {
+    key_source: string;
+    in_flight_limit: number;
+    groups: number;
+    held: number;
+    keyless: number;
+  }
+  interface MessageGroups extends MessageGroupCounts {
+    largest: MessageGroup[];
+    blocked: MessageGroup[];
+  }
+  interface MessageGroup {
+    key: string;
+    key_encoding: string;
+    key_bytes: number;
+    next: number;
+    messages_ready: number;
+    messages_unacknowledged: number;
+    messages_retrying: number;
+    blocked_since: number | null;
+    holder: MessageGroupHolder | null;
+  }
+  interface MessageGroupHolder {
+    consumer_tag: string;
+    user: string;
+    owner?: string;
+    session: string | null;
+    away: boolean;
+    channel_details: ChannelRef;
   }
   interface MessageSearch {
     id?: string;

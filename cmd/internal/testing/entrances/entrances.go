@@ -21,6 +21,7 @@ var Entrances = List{
 	"history":     nil, // searches of the message history, and republishing
 	"retained":    nil, // the HTTP routes that list and delete retained messages
 	"repair":      nil, // the HTTP routes that act on single messages
+	"groups":      nil, // the HTTP route that lists the keys of message groups
 	"metrics":     nil, // the port without a login, which only reads
 	"api10":       {"relay in cmd/internal/node"},
 	"shovel":      {"bridge in cmd/internal/node"}, // federation links use the same connections

@@ -24,6 +24,8 @@ export const queueArguments = {
   ...Object.fromEntries(Object.entries(queueKeys).map(([key, spec]) => ["x-" + key, spec])),
   "x-max-priority": ["number", "Enables priorities from 0 to this number."],
   "x-message-deduplication": ["boolean", "Drops a message if the queue has one with the same x-deduplication-header."],
+  "x-message-group-key": ["text", "Keeps the messages of each key in order. The key is routing-key, group-id or header:NAME."],
+  "x-message-group-in-flight": ["number", "Unacknowledged messages that a message group may have. The default is 1."],
   "x-single-active-consumer": ["boolean", "Only one consumer at a time receives messages."],
 };
 

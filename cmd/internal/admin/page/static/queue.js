@@ -12,6 +12,7 @@ import { fromSamples, lastTenMinutes } from "./samples.js";
 import { MessageCharts } from "./chart.js";
 import { ClientLink, useClientNames } from "./clientnames.js";
 import { isCustomTag, stuckSeconds, Unacked } from "./unacked.js";
+import { MessageGroups } from "./messagegroups.js";
 import { MoveMessages } from "./deadletters.js";
 import { ReadyMessages } from "./messages.js";
 import { QueueHistory } from "./find.js";
@@ -39,6 +40,7 @@ export function Queue({ route }) {
       <${QueueActions} queue=${q} path=${path} />
       <${Figures} list=${figures(q)} />
       <${MessageCharts} series=${series} />
+      ${q.message_groups && html`<${MessageGroups} vhost=${vhost} path=${path} counts=${q.message_groups} />`}
       ${!stream && html`<${Unacked} vhost=${vhost} live=${unacked} total=${q.messages_unacknowledged} />`}
       <${Consumers} queue=${q} />
       <${Bindings} title="Bindings" vhost=${vhost} end=${{ destination: name, destination_type: "queue" }} editable=${q.may.includes("write")} />

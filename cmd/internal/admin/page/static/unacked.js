@@ -62,4 +62,4 @@ export function Deliveries({ list, names }) {
 }
 
 /** @param {{ since: number }} p */
-const Age = ({ since }) => (secondsSince(since) > stuckSeconds ? html`<${Badge} tone="warn"><${Elapsed} since=${since} /></${Badge}>` : html`<${Elapsed} since=${since} />`);
+export const Age = ({ since }) => (secondsSince(since) > stuckSeconds ? html`<${Badge} tone="warn"><${Elapsed} since=${since} /></${Badge}>` : html`<${Elapsed} since=${since} />`);
