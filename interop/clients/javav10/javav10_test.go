@@ -41,6 +41,14 @@ func TestQpidJMSBrowsesAndHasNoLocalTemporaryTopicsAndUniqueClientIDs(t *testing
 		"temporary topic: [a, b], [a, b]", "it ends with its connection", "duplicate id: refused", "after close: accepted")
 }
 
+func TestQpidJMSConsumersShareMessageGroups(t *testing.T) {
+	n := harness.Start(t, harness.Options{}).Node(1)
+	if err := n.Put(t.Context(), "/api/queues/%2F/grouped", `{"arguments":{"x-message-group-key":"group-id"}}`); err != nil {
+		t.Fatal(err)
+	}
+	client(t, "jms").Prints(t, n.URL(), "groups", "a1 of a", "b1 of b", "blocked: null", "a2 of a")
+}
+
 func TestNodeKilledUnderQpidJMSsSession(t *testing.T) { client(t, "jms").SessionFailover10(t) }
 
 func TestQpidJMSReconnectsToThePromotedStandby(t *testing.T) { client(t, "jms").TakeOver10(t) }

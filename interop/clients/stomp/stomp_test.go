@@ -34,6 +34,14 @@ func TestEveryVersionWithStompPy(t *testing.T) {
 	}
 }
 
+func TestStompPyConsumersShareMessageGroups(t *testing.T) {
+	client := programs.StompPy(t)
+	_, port := start(t)
+	p := client.Start(t, nil, "groups", port)
+	p.Says("a1 at first", "b1 at second", "a1 at second", "a2 at second")
+	p.Ends()
+}
+
 func TestSpringsRelayServesUsersBeforeAndAfterARestart(t *testing.T) {
 	client := programs.Java(t)
 	n, port := start(t)

@@ -46,8 +46,10 @@ var elsewhere = map[string]string{
 var before = map[string]string{
 	"echo guest | understudy context set": "unset UNDERSTUDY_ADMIN_URL UNDERSTUDY_AMQP_URL",
 	"understudy groups add":               "understudy vhosts add shop",
-	"understudy queues move dead":         "understudy queues add dead",
-	"understudy queues show orders":       "understudy queues add orders",
+	"understudy queues add orders.all": "understudy exchanges add orders --type x-consistent-hash\n" +
+		"for q in orders.1 orders.2; do understudy queues add $q; understudy bindings add orders $q 1; done",
+	"understudy queues move dead":   "understudy queues add dead",
+	"understudy queues show orders": "understudy queues add orders",
 }
 
 // samples lists the code needed around each Go snippet of the manual, by a prefix of their first
