@@ -99,12 +99,18 @@ func (r *release) publish(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	// CreateFromVCS does not recognize a linked worktree, so it gets the main one, which has the same commits.
+	gitDir, err := r.git(ctx, "rev-parse", "--path-format=absolute", "--git-common-dir")
+	if err != nil {
+		return err
+	}
+	repository := filepath.Dir(strings.TrimSpace(string(gitDir)))
 	packed, err := os.Create(filepath.Join(dir, v.Version+".zip"))
 	if err != nil {
 		return err
 	}
 	return errors.Join(
-		zip.CreateFromVCS(packed, v, r.source, r.commit, ""), packed.Close(),
+		zip.CreateFromVCS(packed, v, repository, r.commit, ""), packed.Close(),
 		os.WriteFile(filepath.Join(dir, v.Version+".mod"), mod, 0o644),
 		os.WriteFile(filepath.Join(dir, v.Version+".info"), info, 0o644),
 		os.WriteFile(filepath.Join(dir, "list"), []byte(v.Version+"\n"), 0o644))
