@@ -34,8 +34,8 @@ var (
 		"go_goroutines":                 {"goroutines", 1, 20},
 		"process_open_fds":              {"open files", 1, 15},
 	}
-	// A log grows and shrinks in files of 64 MiB, and keeps four of them until the next rewind image.
-	logFiles   = figure{"log without the history, MiB", mebibyte, 320}
+	// A log has two to five files of 64 MiB.
+	logFiles   = figure{"log without the history, MiB", mebibyte, 256}
 	otherFiles = figure{"other files, MiB", mebibyte, 32}
 )
 
