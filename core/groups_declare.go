@@ -2,6 +2,7 @@ package core
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/understudy-mq/understudy/core/entry"
@@ -88,6 +89,17 @@ func (q *queue) compareGroups(x *entry.QueueDeclare) (Code, string) {
 		return CodePreconditionFailed, what + " has no message groups, because an older version created it: delete it, and declare it again"
 	}
 	return code, text
+}
+
+// argumentsForRestore returns the queue's arguments, without those of message groups that an older version
+// has ignored. They could make the restore fail, or change how the queue delivers.
+func (q *queue) argumentsForRestore() []byte {
+	all := tableOf(q.Arguments)
+	isOfGroups := func(f message.Field) bool { return slices.Contains(groupArguments, f.Key) }
+	if q.grouped() || !slices.ContainsFunc(all, isOfGroups) {
+		return q.Arguments
+	}
+	return message.AppendTable(nil, slices.DeleteFunc(all, isOfGroups))
 }
 
 // countGroupSource adds a queue to (n = 1) or removes it from (n = -1) the users of its kind of key.

@@ -2,6 +2,7 @@ package core_test
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
@@ -202,6 +203,18 @@ func TestAFragmentedVhostRefusesGroupsOnceTheyHaveAnEffect(t *testing.T) {
 		if text := core.FragmentRefusalAt(level, "/", x); strings.Contains(text, "message groups") != want {
 			t.Errorf("at level %d the refusal is %q", level, text)
 		}
+	}
+}
+
+func TestAnOlderQueueIsRestoredWithoutGroups(t *testing.T) {
+	from := coretest.NewReleased(t)
+	from.Control(&entry.NodeUp{Node: 1, Nonce: 7}, &entry.VhostCreate{ID: "v1", Name: "/"})
+	from.Batch(1, &entry.Attach{Vhost: "/"}, &entry.ChannelOpen{Ref: ref},
+		&entry.QueueDeclare{Ref: ref, Name: "q", Durable: true, Arguments: table(groupKey, "anything")}, publish("1"))
+	to := restoreTarget(t, from.Stamp)
+	end := restoreInto(to, salvaged(t, from, &core.Salvage{}), rand.New(rand.NewPCG(1, 1)))
+	if q, _ := to.Machine.Queue("copy", "q"); !end.Done || q.Ready != 1 || q.Groups != nil {
+		t.Errorf("the restore has ended with %+v, and the queue is %+v", end, q)
 	}
 }
 

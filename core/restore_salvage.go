@@ -199,7 +199,7 @@ func salvageQueue(q *queue) *salvagedQueue {
 	exclusive := q.Owner != 0
 	declare := &entry.QueueDeclare{
 		Name: q.Name, Durable: q.Durable || exclusive, AutoDelete: q.AutoDelete && !exclusive,
-		Generated: q.Generated || reserved(q.Name), Arguments: q.Arguments,
+		Generated: q.Generated || reserved(q.Name), Arguments: q.argumentsForRestore(),
 	}
 	return &salvagedQueue{
 		name: q.Name, declare: commandItem(declare, q.reportAccess), paused: q.Paused, exclusive: exclusive,

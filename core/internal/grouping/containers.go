@@ -1,9 +1,6 @@
 package grouping
 
-import (
-	"container/heap"
-	"maps"
-)
+import "container/heap"
 
 // link makes a value a member of at most one list.
 type link[T any] struct {
@@ -86,7 +83,7 @@ func (r *ranking[T]) Pop() any {
 // isSparse reports whether a container that once had peak members should give its memory back.
 func isSparse(members, peak int) bool { return peak > 64 && members < peak/32 }
 
-// table maps the digests of keys to values. Unlike a Go map, it shrinks. It recycles a few values,
+// table maps the digests of keys to values. Unlike a Go map, it can shrink. It recycles a few values,
 // because groups come and go with every message while the consumers keep up.
 type table[T any] struct {
 	of    map[uint64]*T
@@ -118,11 +115,15 @@ func (t *table[T]) remove(key uint64, value *T) {
 	if len(t.spare) < spares {
 		t.spare = append(t.spare, value)
 	}
+}
+
+// shrink empties the table if it is sparse, and reports whether it did. The caller then puts the values
+// back, because core never iterates a map.
+func (t *table[T]) shrink() bool {
 	if !isSparse(len(t.of), t.peak) {
-		return
+		return false
 	}
-	smaller := make(map[uint64]*T, len(t.of))
-	maps.Copy(smaller, t.of)
-	t.of = smaller
-	t.peak = len(smaller)
+	t.peak = len(t.of)
+	t.of = make(map[uint64]*T, t.peak)
+	return true
 }

@@ -125,6 +125,11 @@ func (x *Index) Remove(key, number uint64) Turn {
 	x.leave(g)
 	heap.Remove(&x.bySize, g.bySize)
 	x.groups.remove(key, g)
+	if x.groups.shrink() {
+		for _, other := range x.bySize {
+			x.groups.of[other.key] = other
+		}
+	}
 	if x.holds.of[key] != nil {
 		x.idleHolds++
 	}
@@ -257,6 +262,11 @@ func (x *Index) release(h *hold, now int64) Turn {
 		return x.join(g)
 	}
 	x.holds.remove(h.key, h)
+	if x.holds.shrink() {
+		for other := x.byAge.first; other != nil; other = other.next {
+			x.holds.of[other.value.key] = other.value
+		}
+	}
 	if g == nil {
 		x.idleHolds--
 		return Turn{}

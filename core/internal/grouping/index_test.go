@@ -90,8 +90,12 @@ func TestEmptyGroupsTakeNoMemory(t *testing.T) {
 		x.Add(key, key)
 	}
 	full := heapBytes() - before
-	for range groups - 1 {
-		pass(x)
+	for key := uint64(1); key < groups; key++ {
+		x.Deliver(key, Holder{Consumer: 1}, 0)
+		x.Remove(key, key)
+	}
+	for key := uint64(1); key < groups; key++ {
+		x.Settle(key, 0)
 	}
 	if left := heapBytes() - before; full > 250*groups || left > groups || x.Len() != 1 {
 		t.Errorf("%d groups take %d bytes, and the last one takes %d", groups, full, left)
