@@ -67,10 +67,10 @@ func (n *Node) listen() (err error) {
 			return fmt.Errorf("--metrics-tls-cert: %w", err)
 		}
 	}
-	n.restrictTLS("metrics-tls-cert", n.metricsTLS)
-	n.restrictTLS("tls-cert", n.clientTLS)
-	n.restrictTLS("admin-tls-cert", n.adminTLS)
-	n.restrictTLS("web-tls-cert", n.webTLS)
+	restrictTLS(&n.cfg, "metrics-tls-cert", n.metricsTLS)
+	restrictTLS(&n.cfg, "tls-cert", n.clientTLS)
+	restrictTLS(&n.cfg, "admin-tls-cert", n.adminTLS)
+	restrictTLS(&n.cfg, "web-tls-cert", n.webTLS)
 	for _, l := range n.wantedPorts() {
 		if l.address == "" {
 			continue

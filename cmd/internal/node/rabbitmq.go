@@ -12,6 +12,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/admin/definitions"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/placement"
+	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/text/jsontext"
 	"github.com/understudy-mq/understudy/session/auth"
 )
@@ -56,8 +57,8 @@ func (n *Node) certificateLogin() func(*x509.Certificate, net.Addr) (string, err
 
 // restrictTLS applies the TLS versions and the depth of RabbitMQ's configuration to a listener.
 // setting names the listener's certificate, and server is nil or comes from certs.Server.
-func (n *Node) restrictTLS(setting string, server *tls.Config) {
-	t := n.cfg.RabbitMQ.Translated
+func restrictTLS(cfg *config.Config, setting string, server *tls.Config) {
+	t := cfg.RabbitMQ.Translated
 	if t == nil || server == nil {
 		return
 	}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -19,6 +20,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/understudy-mq/understudy/cmd/internal/config"
+	"github.com/understudy-mq/understudy/cmd/internal/config/rabbitkeys"
 	"github.com/understudy-mq/understudy/cmd/internal/host/certs/certstest"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
@@ -198,6 +200,28 @@ func TestRabbitMQsTLSVersionsLimitAListener(t *testing.T) {
 	n := serving(t, switched(t, settings(t, 1), fmt.Sprintf(conf, files.Cert, files.Key), ""))
 	for version, want := range map[uint16]bool{tls.VersionTLS12: false, tls.VersionTLS13: true} {
 		c, err := tls.Dial("tcp", address(n, protocolAMQPS), &tls.Config{RootCAs: ca.Pool(), ServerName: "localhost", MaxVersion: version})
+		if err == nil {
+			_ = c.Close()
+		}
+		if (err == nil) != want {
+			t.Errorf("%s: %v", tls.VersionName(version), err)
+		}
+	}
+}
+
+func TestRabbitMQsTLSVersionsLimitTheAdminPortDuringARejoin(t *testing.T) {
+	t.Parallel()
+	ca := certstest.New(t)
+	files, _ := ca.Issue("server")
+	cfg := config.Config{Admin: "127.0.0.1:0", AdminTLSCert: files.Cert, AdminTLSKey: files.Key}
+	cfg.RabbitMQ.Translated = &rabbitkeys.Result{OnlyTLS13: []string{"admin-tls-cert"}}
+	p := &waitingPort{o: &Options{Config: cfg, Logger: slog.New(slog.DiscardHandler)}}
+	l, err := p.listen()
+	succeed(t, err)
+	p.serving.Go(func() { _ = p.server.Serve(l) })
+	defer p.close()
+	for version, want := range map[uint16]bool{tls.VersionTLS12: false, tls.VersionTLS13: true} {
+		c, err := tls.Dial("tcp", l.Addr().String(), &tls.Config{RootCAs: ca.Pool(), ServerName: "localhost", MaxVersion: version})
 		if err == nil {
 			_ = c.Close()
 		}

@@ -51,6 +51,7 @@ func (p *waitingPort) listen() (l net.Listener, err error) {
 		if secure, err = certs.Server(certs.Files{Cert: cfg.AdminTLSCert, Key: cfg.AdminTLSKey}, p.o.Logger); err != nil {
 			return nil, err
 		}
+		restrictTLS(cfg, "admin-tls-cert", secure)
 	}
 	if l, err = p.o.host().Listen("tcp", cfg.Admin); err != nil {
 		return nil, err
