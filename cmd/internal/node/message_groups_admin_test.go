@@ -93,6 +93,14 @@ func TestMessageGroupsAreRefusedWithAReasonWhereTheyCannotWork(t *testing.T) {
 		older := startWith(t, o)
 		ready(t, older)
 		refused(older, "%2F", "", "finalize the upgrade")
+
+		// An older level ignores the second argument, so an export must not pass it on.
+		nodetest.Call(t, older, "PUT", "/api/queues/%2F/old", `{"arguments":{"x-message-group-in-flight":2,"x-max-length":5}}`, 201)
+		_, exported := nodetest.Ask(t, older, "/api/definitions/%2F")
+		nodetest.Talk(t, n, []nodetest.Exchange{
+			{"POST", "/api/definitions/%2F", exported, 204, ""},
+			{"GET", "/api/queues/%2F/old", "", 200, `"arguments":{"x-max-length":5}`},
+		})
 	})
 }
 

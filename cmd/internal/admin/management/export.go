@@ -28,7 +28,7 @@ func (c *Cluster) defineObjects(d *api.Definitions, vhost string) {
 			continue
 		}
 		queues[q.Name] = true
-		arguments := definitions.KeepType(q.Arguments, "classic", home.QueueType)
+		arguments := definitions.KeepType(withoutIgnoredGroups(q), "classic", home.QueueType)
 		d.Queues = append(d.Queues, api.DefinedQueue{
 			Name:       q.Name,
 			Vhost:      vhost,

@@ -5,12 +5,14 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"unicode/utf8"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/session"
 )
 
@@ -77,6 +79,20 @@ func messageGroupCounts(x *core.GroupsInfo) *api.MessageGroupCounts {
 		return nil
 	}
 	return &api.MessageGroupCounts{KeySource: x.Source, InFlightLimit: x.InFlight, Groups: x.Groups, Held: x.Held, Keyless: x.Keyless}
+}
+
+// withoutIgnoredGroups returns a queue's arguments, without those of message groups that an older version
+// has stored and ignored. An import would refuse them, or create a queue that delivers differently.
+func withoutIgnoredGroups(q *core.QueueInfo) []byte {
+	if q.Groups != nil {
+		return q.Arguments
+	}
+	all, _ := message.ParseTable(q.Arguments) // the declare has validated them
+	isOfGroups := func(f message.Field) bool { return f.Key == "x-message-group-key" || f.Key == "x-message-group-in-flight" }
+	if !slices.ContainsFunc(all, isOfGroups) {
+		return q.Arguments
+	}
+	return message.AppendTable(nil, slices.DeleteFunc(all, isOfGroups))
 }
 
 // messageGroupRows reads each group's key from its next message, in the log of a Raft group.
