@@ -88,7 +88,9 @@ func withoutIgnoredGroups(q *core.QueueInfo) []byte {
 		return q.Arguments
 	}
 	all, _ := message.ParseTable(q.Arguments) // the declare has validated them
-	isOfGroups := func(f message.Field) bool { return f.Key == "x-message-group-key" || f.Key == "x-message-group-in-flight" }
+	isOfGroups := func(f message.Field) bool {
+		return f.Key == "x-message-group-key" || f.Key == "x-message-group-in-flight"
+	}
 	if !slices.ContainsFunc(all, isOfGroups) {
 		return q.Arguments
 	}
