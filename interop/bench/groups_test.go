@@ -217,8 +217,9 @@ func TestMessageGroupsBesideABusyKey(t *testing.T) {
 			q.publish(1)
 			d := <-deliveries
 			took := time.Since(began)
-			if must(t, d.Ack(false)); d.RoutingKey != "1" {
-				t.Errorf("a second message of the blocked group was delivered")
+			must(t, d.Ack(false))
+			if d.RoutingKey != "1" {
+				t.Error("a second message of the blocked group was delivered")
 			}
 			return took
 		})
