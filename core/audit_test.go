@@ -515,7 +515,8 @@ func (a *audit) ring(q *queue) {
 			a.suspended(c)
 		}
 		if c.Turn != 0 {
-			a.must(!c.Claim && c.Owed == 0 && (!q.set.singleActive || q.Active == c.Number), "queue %s: %s is in the ring", q.Name, c.Tag)
+			a.must(c.available() && c.Owed == 0 && (!q.set.singleActive || q.Active == c.Number),
+				"queue %s: %s is in the ring", q.Name, c.Tag)
 		}
 	}
 	same(a, n, turns, "ring of %s", q.Name)

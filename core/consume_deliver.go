@@ -64,11 +64,11 @@ func (m *Machine) feed(q *queue) {
 		c := q.first
 		q.leave(c)
 		m.touchInline(c, &c.meta)
-		if !c.credit() {
+		if !c.hasRoom() {
 			continue
 		}
 		m.deliver(q, c, m.takeReady(q))
-		if c.credit() {
+		if c.hasRoom() {
 			m.steps += q.join(c)
 		}
 	}
@@ -157,10 +157,10 @@ func (m *Machine) deliver(q *queue, c *consumer, r ready.Ref) {
 // describe sets an effect's message: its location, flags and annotations.
 func (m *Machine) describe(e *Effect, q *queue, r *ready.Ref) {
 	e.Redelivered = q.vhost.redelivered(r)
-	e.Grouped = q.grouped()
 	m.locate(&e.Content, q.vhost, r)
 	if r.Flags&^(flagRedelivered|flagInPieces) != 0 {
 		e.Extra = m.extraOf(q, r)
+		e.Grouped = q.grouped() // such a queue's messages all have flagNoted
 	}
 	if m.follows() {
 		m.delivers(e, q, r.Number)

@@ -19,8 +19,11 @@ const (
 func (c *consumer) windowed() bool { return c.Limit == 0 }
 
 // credit reports whether the consumer may get another delivery.
-func (c *consumer) credit() bool {
-	if c.channel.exhausted() || c.paused() || c.suspended() {
+func (c *consumer) credit() bool { return !c.suspended() && c.hasRoom() }
+
+// hasRoom is credit for a consumer that is not suspended, such as one in its queue's round-robin order.
+func (c *consumer) hasRoom() bool {
+	if c.channel.exhausted() || c.paused() {
 		return false
 	}
 	if c.windowed() {

@@ -9,20 +9,20 @@ import (
 func (m *Machine) feedGroups(q *queue) {
 	for c := q.nextReceiver(); c != nil; c = q.nextReceiver() {
 		to := holderOf(c.channel, c.Number)
-		if m.commandSpent() || (c.credit() && !m.expireNext(q, to)) {
+		if m.commandSpent() || (c.hasRoom() && !m.expireNext(q, to)) {
 			m.leaveBehind(q)
 			return
 		}
-		if _, _, some := q.groups.Next(to); !some && c.credit() {
+		if _, _, some := q.groups.Next(to); !some && c.hasRoom() {
 			continue // its messages have expired, so the consumer keeps its turn
 		}
 		q.leave(c)
 		m.touchInline(c, &c.meta)
-		if !c.credit() {
+		if !c.hasRoom() {
 			continue
 		}
 		m.deliver(q, c, m.takeNext(q, to, c.NoAck))
-		if c.credit() {
+		if c.hasRoom() {
 			m.steps += q.join(c)
 		}
 	}

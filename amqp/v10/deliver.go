@@ -103,12 +103,12 @@ func (s *sender) next(x *outSession) bool {
 		if h.link.ended {
 			continue
 		}
-		if h.Kind == core.EffectTimedOut {
-			s.tellReleased(h.link)
-			continue
-		}
 		if h.question != nil {
-			s.credited(h.link, h.question, &h.Event)
+			if h.Kind == core.EffectTimedOut {
+				s.tellReleased(h.link)
+			} else {
+				s.credited(h.link, h.question, &h.Event)
+			}
 			continue
 		}
 		if h.Kind == core.EffectBrowsed {
