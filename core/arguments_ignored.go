@@ -68,6 +68,9 @@ func withElement[T any](list []T, element T, at int, there, wanted bool) []T {
 	switch {
 	case wanted && !there:
 		return slices.Insert(list, at, element)
+	case !wanted && there && at == 0: // a change of a policy removes all in this order
+		clear(list[:1])
+		return list[1:]
 	case !wanted && there:
 		return slices.Delete(list, at, at+1)
 	}
