@@ -91,10 +91,10 @@ func (r *run) level() level {
 	return link.Level
 }
 
-// awaitLevel waits until the cluster has a feature level. The first release never records its own.
+// awaitLevel waits until the cluster has a feature level.
 func (r *run) awaitLevel(want int) {
 	harness.Eventually(r, func(context.Context) error {
-		if now := r.level().Now; max(now, 1) != want {
+		if now := r.level().Now; now != want {
 			return fmt.Errorf("the feature level is %d, want %d", now, want)
 		}
 		return nil
