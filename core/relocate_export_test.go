@@ -106,6 +106,10 @@ func (d *description) object(o object) {
 		row.Vhost = 0
 		row.FirstID = 0
 		row.Left = 0
+		row.Takeovers = slices.Clone(row.Takeovers)
+		for i := range row.Takeovers {
+			row.Takeovers[i].Answered = false // a replaced connection may answer in a paused vhost too
+		}
 		d.add(encoded(&row))
 	case *channel:
 		d.add(encoded(x), d.name(x.Session))

@@ -140,6 +140,7 @@ func TestARestoredVhostHasTheMessagesOfItsOriginal(t *testing.T) {
 		if len(s.Counts().Overfull) > 0 {
 			return
 		}
+		changing := slices.ContainsFunc(x.d.Machine.Vhosts(), func(v core.VhostInfo) bool { return v.Backlogged })
 		for _, q := range coretest.Queues(x.d.Machine, "/") {
 			restored, _ := to.Machine.Queue("copy", q.Name)
 			want, got := readyTexts(x.d, "/", q.Name), readyTexts(to, "copy", q.Name)
@@ -149,6 +150,7 @@ func TestARestoredVhostHasTheMessagesOfItsOriginal(t *testing.T) {
 			case !isSubsequence(want, got) || restored.Ready < q.Ready+q.Unacknowledged:
 				x.Fatalf("%s had %d unacknowledged messages and\n%s\nbut has\n%s", q.Name, q.Unacknowledged,
 					strings.Join(want, "\n"), strings.Join(got, "\n"))
+			case changing: // a restore has no part of an unfinished change of a policy
 			case restored.Policy != q.Policy || restored.Paused != q.Paused || !reflect.DeepEqual(restored.Arguments, q.Arguments):
 				x.Fatalf("the queue %+v is restored as %+v", q, restored)
 			}

@@ -97,10 +97,15 @@ func AuditWitnesses(m *Machine) (messages int, err error) {
 				return
 			}
 			messages++
-			if cmp.Or(origins[r.Loc], x.Origin) != x.Origin || cmp.Or(records[x.Origin], r.Loc) != r.Loc {
+			a := v.annotations.of[r.Number]
+			waited := a != nil && a.Waited // its delay has given it a new origin, unlike the copies that were not delayed
+			if (!waited && cmp.Or(origins[r.Loc], x.Origin) != x.Origin) || cmp.Or(records[x.Origin], r.Loc) != r.Loc {
 				wrong = append(wrong, fmt.Errorf("#%d has the witness of #%d", r.Number, x.Origin))
 			}
-			origins[r.Loc], records[x.Origin] = x.Origin, r.Loc
+			records[x.Origin] = r.Loc
+			if !waited {
+				origins[r.Loc] = x.Origin
+			}
 		}
 		eachReference(m, v, look)
 	}

@@ -2,6 +2,7 @@ package core_test
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"reflect"
 	"slices"
@@ -104,6 +105,11 @@ func (q *inquest) findVictims() {
 		v.reasons, other = q.outcomes(&old, &look)
 		v.certain = !other && there && len(v.reasons) > 0
 		q.victims[old.Loc] = append(q.victims[old.Loc], v)
+	}
+	for _, list := range q.victims { // of two equal messages, the older one has the earlier dead letter
+		slices.SortFunc(list, func(a, b *victim) int {
+			return cmp.Or(cmp.Compare(a.at.Number, b.at.Number), cmp.Compare(a.at.Queue, b.at.Queue))
+		})
 	}
 }
 
