@@ -39,7 +39,7 @@ func (q *queue) groupOf(number uint64) uint64 {
 	return note.Group
 }
 
-// holderOf returns who holds a group through a delivery on a channel. consumer is 0 for a get.
+// holderOf returns the holder of a group that has a delivery on a channel. consumer is 0 for a get.
 func holderOf(h *channel, consumer uint32) grouping.Holder {
 	if consumer == 0 {
 		return grouping.Holder{Session: h.Session, Channel: h.Number}

@@ -228,7 +228,7 @@ func overHTTP(t *testing.T, n *node.Node, who, vhost string, inspect bool) entra
 }
 
 // overMessageGroups lists a queue's message groups instead of getting a message. The test's queues have
-// none, which only a user who may read them is told.
+// no groups. The route reports that only to a user with the read permission.
 func overMessageGroups(t *testing.T, n *node.Node, who, vhost string) entrance {
 	return func(o operation) string {
 		status, text := request(t, n, who, "GET", "/api/queues/"+vhost+"/"+url.PathEscape(o.name)+"/message-groups", "")
