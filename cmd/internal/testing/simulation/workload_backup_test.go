@@ -5,9 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net/http"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
@@ -22,7 +22,8 @@ import (
 // backedUp are clients, and a backup that follows their cluster.
 type backedUp struct {
 	*Traffic
-	place backup.Place
+	place  backup.Place
+	stored *atomic.Pointer[backup.Stored] // the latest report of the backup's run
 }
 
 // FollowingBackup is the workload of "backup run --follow", with clients that give it something to
@@ -38,6 +39,9 @@ func FollowingBackup(w *World) Clients {
 	w.Must("open the directory", err)
 
 	o := backup.RunOptions{Host: host, TokenFile: "/token", TLS: secure, To: place, Follow: true, Logger: logger}
+	stored := new(atomic.Pointer[backup.Stored])
+	stored.Store(&backup.Stored{})
+	o.Stored = func(report backup.Stored) { stored.Store(&report) }
 	s := w.Sites[0]
 	o.Sources = s.LinkAddresses()
 	for id := s.lastID + 1; id <= s.lastID+rounds; id++ { // the nodes that may replace others
@@ -57,7 +61,7 @@ func FollowingBackup(w *World) Clients {
 		cancel()
 		running.Wait()
 	})
-	return &backedUp{Traffic: queuesIn(w, addVhost(w, "saved", placementRule{}, api.NewVhost{})), place: place}
+	return &backedUp{Traffic: queuesIn(w, addVhost(w, "saved", placementRule{}, api.NewVhost{})), place: place, stored: stored}
 }
 
 // Finish stops the clients, and checks that the backup catches up and can be restored.
@@ -67,17 +71,18 @@ func (b *backedUp) Finish() {
 	b.StopProducers()
 	end := time.Now()
 	w.Await("the backup has caught up", func() error {
-		if w.Sites[0].hadWrongClock { // cluster time may lag, and only a change advances the recovery point at once
-			change := request(http.MethodPut, "/api/global-parameters/time", map[string]any{"value": time.Now().UnixMilli()})
-			_ = change(primaryNodes(w)[0]) // the next poll tries again
-		}
+		complete := b.stored.Load().Complete
 		list, err := backup.List(context.Background(), b.place)
 		if err != nil || len(list) == 0 {
 			return fmt.Errorf("there is no backup (error: %v)", err)
 		}
 		newest = slices.MaxFunc(list, func(x, y *backup.Backup) int { return x.Until.Compare(y.Until) })
-		if newest.Until.Before(end) {
-			return fmt.Errorf("its recovery point is %v before the end of the faults", end.Sub(newest.Until))
+		reached := newest.Until
+		if w.Sites[0].hadWrongClock { // cluster time may be behind or ahead, but the clock of the backup's host is right
+			reached = complete
+		}
+		if reached.Before(end) {
+			return fmt.Errorf("its recovery point is %v before the end of the faults", end.Sub(reached))
 		}
 		return nil
 	})
