@@ -52,12 +52,19 @@ func TestTheUIShowsZonesReplicasMovesAndClasses(t *testing.T) {
 	b.sectionShows("members", "Tolerates 1 node failure", "zone a", "zone c", "proxy")
 	b.sectionShows("groups", "1 (a), 2 (b), 3 (c) default durable", "Node 2 2 (b) scratch single", "no replica here")
 
-	// A move stays in progress while its target does not get the replica.
+	// A move stays in progress while its target is paused. A move to a paused node might be refused, so a cut holds the
+	// replica back until the pause. The cut alone is not enough, because another node soon relays the traffic.
 	call(http.MethodPut, "/api/cluster/balance", `{"on": false}`)
 	c.CutBoth(2, 3)
 	call(http.MethodPost, "/api/cluster/moves", `{"group": 2, "from": 2, "to": 3}`)
-	b.sectionShows("moves", "Replica from node 2 to node 3", "copying")
+	if err := c.Node(3).Pause(); err != nil {
+		t.Fatal(err)
+	}
 	c.Heal()
+	b.sectionShows("moves", "Replica from node 2 to node 3", "copying")
+	if err := c.Node(3).Resume(); err != nil {
+		t.Fatal(err)
+	}
 	b.sectionShows("groups", "Node 3 3 (c) scratch single")
 	b.await("the end of the move", func() bool { return b.section("moves") == "" })
 
