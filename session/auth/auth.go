@@ -122,8 +122,12 @@ func (a *Authenticator) Authenticate(user, password string, peer net.Addr) (*Ide
 	}
 	var begun attempt
 	// an unknown user's empty hash never matches
-	matches, ok := a.verifier.matches(fair.SourceOfIP(from), u.PasswordHash, u.Algorithm, password, func() (ok bool) {
-		begun, ok = a.limiter.begin(from, user, byUser)
+	matches, ok := a.verifier.matches(fair.SourceOfIP(from), u.PasswordHash, u.Algorithm, password, func(matched bool) (ok bool) {
+		if matched && byUser && password != "" {
+			begun, ok = a.limiter.beginFree(from, user)
+		} else {
+			begun, ok = a.limiter.begin(from, user, byUser)
+		}
 		return ok
 	})
 	switch {

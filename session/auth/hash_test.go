@@ -106,7 +106,7 @@ func BenchmarkRememberedLogin(b *testing.B) {
 	v := newVerifier(1)
 	hash := HashSlowly("x")
 	for b.Loop() {
-		v.matches(fair.Source{}, hash, AlgorithmSlow, "x", func() bool { return true })
+		v.matches(fair.Source{}, hash, AlgorithmSlow, "x", func(bool) bool { return true })
 	}
 }
 

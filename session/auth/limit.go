@@ -28,7 +28,7 @@ func (l Limit) withDefaults() Limit {
 // attempts gain nothing, and refunded if it succeeds. It is charged to its source address and to
 // its user. If the user has logged in from that source before, only the account of that pair is
 // charged. Failures from other addresses, or of other users at the same address, thus cannot lock
-// the user out.
+// the user out. A login whose password has matched without a slow hash is not charged at all.
 type limiter struct {
 	now     func() time.Time
 	mu      sync.Mutex
@@ -52,6 +52,7 @@ type attempt struct {
 	pair    pair
 	known   bool // charged only to the pair of source and user
 	byUser  bool // charged to the user as well as the source
+	free    bool // not charged
 }
 
 // begin counts a login attempt towards the rate limits, and reports whether it is allowed. byUser
@@ -74,6 +75,12 @@ func (l *limiter) begin(from netip.Addr, user string, byUser bool) (attempt, boo
 		return a, false
 	}
 	return a, true
+}
+
+// beginFree is begin for a login that is certain to succeed. It charges nothing: many such logins at
+// once could otherwise reach the limit before the first of them is refunded.
+func (l *limiter) beginFree(from netip.Addr, user string) (attempt, bool) {
+	return attempt{limiter: l, pair: pair{fair.SourceOfIP(from), user}, free: true}, !l.spent(from, user, true)
 }
 
 // knows reports whether a login comes from loopback or from an address where the user has logged in
@@ -101,13 +108,14 @@ func (a attempt) succeeded() {
 	l := a.limiter
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if a.known {
+	switch {
+	case a.known:
 		l.pairs.payBack(a.pair)
-		return
-	}
-	l.sources.payBack(a.pair.source)
-	if a.byUser {
-		l.users.payBack(a.pair.user)
+	case !a.free:
+		l.sources.payBack(a.pair.source)
+		if a.byUser {
+			l.users.payBack(a.pair.user)
+		}
 	}
 	l.pairs.open(a.pair)
 }

@@ -37,26 +37,26 @@ func newVerifier(rounds int) *verifier {
 // whether it did. A wrong password costs one slow hash whatever the algorithm, so that timing
 // reveals nothing. An attempt that queues for a slow hash calls pay only when its turn comes, so
 // that a reconnect storm does not exhaust the rate limit. It then checks the cache again, which an
-// earlier attempt may have filled.
-func (v *verifier) matches(from fair.Source, hash, algorithm, password string, pay func() bool) (ok, paid bool) {
+// earlier attempt may have filled. pay is told whether the password has already matched without a
+// slow hash.
+func (v *verifier) matches(from fair.Source, hash, algorithm, password string, pay func(matched bool) bool) (ok, paid bool) {
 	key := cacheKey(v.secret, algorithm+hash, password)
 	if algorithm == AlgorithmSlow && !v.knows(key) {
 		defer v.awaitTurn(from).Release()
 	}
+	matched := v.knows(key) || (algorithm != AlgorithmSlow && v.verify(hash, algorithm, password))
 	switch {
-	case !pay():
+	case !pay(matched):
 		return false, false
-	case v.knows(key):
+	case matched:
 		return true, true
-	case algorithm == AlgorithmSlow:
-		ok = v.slow(hash, password)
-	default:
-		ok = v.verify(hash, algorithm, password) || v.refused(from, password)
+	case algorithm != AlgorithmSlow:
+		return v.refused(from, password), true
+	case !v.slow(hash, password):
+		return false, true
 	}
-	if ok {
-		v.remember(key)
-	}
-	return ok, true
+	v.remember(key)
+	return true, true
 }
 
 // slow verifies a password against a PBKDF2 hash. If the hash is empty or malformed, it spends the

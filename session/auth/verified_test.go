@@ -74,6 +74,66 @@ func TestRightLoginsThatWaitAreNotCountedAsFailures(t *testing.T) {
 	}
 }
 
+// pausedLogins returns an Authenticator whose check of a password with a cheap hash waits for the given time.
+func pausedLogins(pause func(password string) time.Duration) *Authenticator {
+	users := Static{"app": {Name: "app", PasswordHash: HashPassword("right")}}
+	a := New(Options{Users: users, Iterations: 1, Limit: Limit{Burst: 10, Every: time.Hour}})
+	a.verifier.verify = func(hash, algorithm, password string) bool {
+		if algorithm != AlgorithmSlow {
+			time.Sleep(pause(password))
+		}
+		return Verify(hash, algorithm, password)
+	}
+	return a
+}
+
+func TestRightLoginsThatOverlapAreNotCountedAsFailures(t *testing.T) {
+	for _, ip := range []net.IP{net.IPv4(192, 0, 2, 1), net.IPv4(127, 0, 0, 1)} {
+		replay.Test(t, func(t *testing.T) {
+			a := pausedLogins(func(string) time.Duration { return time.Second })
+			var logins sync.WaitGroup
+			for range 50 {
+				logins.Go(func() {
+					if _, err := a.Authenticate("app", "right", &net.TCPAddr{IP: ip}); err != nil {
+						t.Errorf("a login from %v fails: %#v", ip, err)
+					}
+				})
+			}
+			logins.Wait()
+		})
+	}
+}
+
+func TestACachedLoginIsKnownToBeRightBeforeItIsCharged(t *testing.T) {
+	v, hash := newVerifier(1), hashSlowly("right", 1)
+	for _, cached := range []bool{false, true} {
+		ok, _ := v.matches(fair.Source{}, hash, AlgorithmSlow, "right", func(matched bool) bool { return matched == cached })
+		if !ok {
+			t.Errorf("the rate limit was not told that matched is %v", cached)
+		}
+	}
+}
+
+func TestARightGuessAmongOverlappingWrongOnesIsLimited(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
+		a := pausedLogins(func(password string) time.Duration {
+			if password == "right" {
+				return 2 * time.Second
+			}
+			return time.Second
+		})
+		peer := &net.TCPAddr{IP: net.IPv4(192, 0, 2, 1)}
+		var guesses sync.WaitGroup
+		defer guesses.Wait()
+		for range 50 {
+			guesses.Go(func() { _, _ = a.Authenticate("app", "wrong", peer) })
+		}
+		if _, err := a.Authenticate("app", "right", peer); err == nil {
+			t.Error("a guess that ends after 50 wrong ones is accepted, although 10 are allowed")
+		}
+	})
+}
+
 func TestTheSlowHashesOfOneAddressDoNotDelayAnother(t *testing.T) {
 	replay.Test(t, func(t *testing.T) {
 		users := Static{"slow": {Name: "slow", PasswordHash: hashSlowly("right", 1), Algorithm: AlgorithmSlow}}
