@@ -235,7 +235,7 @@ func (h *history) advance(written uint64) {
 	h.n.warn("cannot save the extent of the message history", h.saveRecord())
 }
 
-// saveRecord writes historyFile if it is out of date.
+// saveRecord writes historyFile if it is out of date. It stays so after an error.
 func (h *history) saveRecord() error {
 	h.mu.Lock()
 	if !h.changed {
@@ -245,6 +245,16 @@ func (h *history) saveRecord() error {
 	h.changed = false
 	record := historyRecord{States: slices.Clone(h.States), Retired: slices.Clone(h.Retired), Cut: h.Cut}
 	h.mu.Unlock()
+	err := h.writeRecord(record)
+	if err != nil {
+		h.mu.Lock()
+		h.changed = true
+		h.mu.Unlock()
+	}
+	return err
+}
+
+func (h *history) writeRecord(record historyRecord) error {
 	record.Cluster = h.n.opts.ClusterID()
 	text, err := json.Marshal(record)
 	if err := errors.Join(err, durable.MakeDir(h.n.opts.FS, h.Dir, 0o700)); err != nil {

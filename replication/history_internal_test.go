@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 )
 
 func TestTheHistorysLimitFollowsItsSettingAndTheDisk(t *testing.T) {
@@ -38,6 +39,24 @@ func TestTheHistorysSpaceDoesNotEndALogRetention(t *testing.T) {
 		if got := h.needs(1, 6); got != want {
 			t.Errorf("with a history of %d bytes, the retention is in effect: %v", borrowed, got)
 		}
+	}
+}
+
+func TestAFailedWriteOfTheHistorysRecordIsRepeated(t *testing.T) {
+	disk := vfs.NewMem()
+	failing := &errorfs.Toggle{Injector: errorfs.ErrInjected}
+	h := &history{changed: true}
+	h.init(&Node{opts: Options{
+		FS: errorfs.Wrap(disk, failing), ClusterID: func() string { return "cluster" }, History: HistoryOptions{Dir: "/history"},
+	}})
+	failing.On()
+	if h.saveRecord() == nil {
+		t.Fatal("the write does not fail")
+	}
+	failing.Off()
+	err := h.saveRecord()
+	if _, ok := readHistoryRecord(disk, h.Dir); err != nil || !ok {
+		t.Errorf("the second attempt has written no record (error: %v)", err)
 	}
 }
 
