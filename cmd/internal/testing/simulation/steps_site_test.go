@@ -83,15 +83,21 @@ func (p linkedSites) start() linkedSites {
 	return p
 }
 
-// awaitCaughtUp waits until the standby's running nodes have all that the primary has applied now.
-func (p linkedSites) awaitCaughtUp() {
-	p.t.Helper()
+// appliedIndexes returns, for each group, the last entry that a running node of a site has applied.
+func (s *Site) appliedIndexes() map[uint64]uint64 {
 	applied := map[uint64]uint64{}
-	for _, n := range p.primary.Running() {
+	for _, n := range s.Running() {
 		for _, g := range mustGet[[]api.Group](n, "/api/groups") {
 			applied[g.Group] = max(applied[g.Group], g.Applied)
 		}
 	}
+	return applied
+}
+
+// awaitCaughtUp waits until the standby's running nodes have all that the primary has applied now.
+func (p linkedSites) awaitCaughtUp() {
+	p.t.Helper()
+	applied := p.primary.appliedIndexes()
 	behind := func(g api.LinkGroup) bool { return g.Position.Index < applied[g.Group] }
 	for _, n := range p.standby.Running() {
 		p.Await(n.Name+" has caught up", func() error {

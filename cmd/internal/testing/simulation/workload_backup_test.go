@@ -7,7 +7,6 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
@@ -16,14 +15,14 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/site/standby"
 	"github.com/understudy-mq/understudy/cmd/pagecache"
 	"github.com/understudy-mq/understudy/internal/platform"
+	"github.com/understudy-mq/understudy/link/wire"
 	"github.com/understudy-mq/understudy/replication/durable"
 )
 
 // backedUp are clients, and a backup that follows their cluster.
 type backedUp struct {
 	*Traffic
-	place  backup.Place
-	stored *atomic.Pointer[backup.Stored] // the latest report of the backup's run
+	place backup.Place
 }
 
 // FollowingBackup is the workload of "backup run --follow", with clients that give it something to
@@ -39,9 +38,6 @@ func FollowingBackup(w *World) Clients {
 	w.Must("open the directory", err)
 
 	o := backup.RunOptions{Host: host, TokenFile: "/token", TLS: secure, To: place, Follow: true, Logger: logger}
-	stored := new(atomic.Pointer[backup.Stored])
-	stored.Store(&backup.Stored{})
-	o.Stored = func(report backup.Stored) { stored.Store(&report) }
 	s := w.Sites[0]
 	o.Sources = s.LinkAddresses()
 	for id := s.lastID + 1; id <= s.lastID+rounds; id++ { // the nodes that may replace others
@@ -61,7 +57,7 @@ func FollowingBackup(w *World) Clients {
 		cancel()
 		running.Wait()
 	})
-	return &backedUp{Traffic: queuesIn(w, addVhost(w, "saved", placementRule{}, api.NewVhost{})), place: place, stored: stored}
+	return &backedUp{Traffic: queuesIn(w, addVhost(w, "saved", placementRule{}, api.NewVhost{})), place: place}
 }
 
 // Finish stops the clients, and checks that the backup catches up and can be restored.
@@ -69,20 +65,18 @@ func (b *backedUp) Finish() {
 	w := b.world
 	var newest *backup.Backup
 	b.StopProducers()
-	end := time.Now()
+	end, applied := time.Now(), w.Sites[0].appliedIndexes()
 	w.Await("the backup has caught up", func() error {
-		complete := b.stored.Load().Complete
 		list, err := backup.List(context.Background(), b.place)
 		if err != nil || len(list) == 0 {
 			return fmt.Errorf("there is no backup (error: %v)", err)
 		}
 		newest = slices.MaxFunc(list, func(x, y *backup.Backup) int { return x.Until.Compare(y.Until) })
-		reached := newest.Until
-		if w.Sites[0].hadWrongClock { // cluster time may be behind or ahead, but the clock of the backup's host is right
-			reached = complete
+		if w.Sites[0].hadWrongClock { // the recovery point is in cluster time, which may be behind or ahead
+			return hasEntries(newest, applied)
 		}
-		if reached.Before(end) {
-			return fmt.Errorf("its recovery point is %v before the end of the faults", end.Sub(reached))
+		if newest.Until.Before(end) {
+			return fmt.Errorf("its recovery point is %v before the end of the faults", end.Sub(newest.Until))
 		}
 		return nil
 	})
@@ -91,6 +85,28 @@ func (b *backedUp) Finish() {
 	}
 	b.checkRestore(newest)
 	b.Traffic.Finish()
+}
+
+// hasEntries returns an error unless a backup has each group's entries up to the given index.
+func hasEntries(saved *backup.Backup, indexes map[uint64]uint64) error {
+	past, _, err := backup.Choose([]*backup.Backup{saved}, "", time.Time{}, func(_, _ int64) {})
+	if err != nil {
+		return err
+	}
+	stored := map[uint64]uint64{}
+	for _, snapshot := range past.Seed().Files {
+		stored[snapshot.Position.Group] = snapshot.Position.Index
+	}
+	err = past.Entries(context.Background(), func(group uint64, item wire.Item) error {
+		stored[group] = item.Index
+		return nil
+	})
+	for group, index := range indexes {
+		if stored[group] < index {
+			err = errors.Join(err, fmt.Errorf("it has %d of the %d entries of group %d", stored[group], index, group))
+		}
+	}
+	return err
 }
 
 // checkRestore restores a backup on a new machine, whose kept messages must equal the cluster's.
