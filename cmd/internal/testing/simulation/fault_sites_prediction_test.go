@@ -68,10 +68,14 @@ func LoseQuorumThatIsProtected(w *World, random *rand.Rand) (end func()) {
 }
 
 // LoseStandbyThatIsProtected is the fault in which the standby is lost if any node says that the
-// pair is protected. The primary must confirm again in time.
+// pair is protected, and the primary is not lost itself. The primary must confirm again in time.
 func LoseStandbyThatIsProtected(w *World, random *rand.Rand) (end func()) {
 	primary := protectedPrimary(w, random)
 	if primary == nil {
+		return nothing
+	}
+	if !w.hasQuorum(nil, primary.Site.views()) && !slices.ContainsFunc(primary.Site.Nodes, (*Node).saysProtected) {
+		w.Eventf("the primary counts as lost, and the standby is about to take over")
 		return nothing
 	}
 	end = primary.Site.Other().lose(random)
