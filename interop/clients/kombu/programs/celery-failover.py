@@ -1,5 +1,6 @@
 """celery-failover.py COUNT: the same as tasks of Celery, acked late. Worker and sender reconnect by Celery's own means to the
 next of the addresses."""
+import logging
 import os
 import sys
 import threading
@@ -8,6 +9,8 @@ import warnings
 from celery import Celery, bootsteps
 
 warnings.simplefilter("ignore")  # of running as root, where tests do
+# Celery reports an acknowledgement that the lost connection could not send as critical. The message is redelivered.
+logging.getLogger("celery.worker.request").addFilter(lambda record: not record.getMessage().startswith("Couldn't ack"))
 count = int(sys.argv[1])
 app = Celery("failover", broker=os.environ["AMQP_URLS"].replace(",", ";"))
 # Remote control has an exclusive queue named after the worker. It belongs to the lost connection until the cluster has declared the
