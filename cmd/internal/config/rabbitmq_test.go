@@ -161,7 +161,8 @@ func TestTheMigrationCheckAgreesWithANode(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		s, err := Load(pflag.NewFlagSet("", pflag.ContinueOnError), path, nil)
+		environ := []string{"SYS_PREFIX=" + t.TempDir()} // the host may have RabbitMQ's cookie
+		s, err := Load(pflag.NewFlagSet("", pflag.ContinueOnError), path, environ)
 		if err == nil {
 			err = errors.Join(s.Validate(), s.RabbitMQ.Refusal())
 		}
