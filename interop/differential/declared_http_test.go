@@ -65,7 +65,7 @@ var httpDeclarations = []declaration{
 	{"Request bodies", `^field (\.vhosts)?(\.metadata)?\.(description|tags) of GET /(vhosts|definitions)`,
 		`^("(é|d)"|\["a"(,"b")?\])$`, `^(""|\[\])$`, false},
 	{"Request bodies", `^PUT /users/\S+ with \.password_hash = \(missing\)`, `^400$`, `^201 then`, false},
-	{"Request bodies", `^field \.password_hash of definitions of users with \.password_hash = \(missing\)`, `^""$`, `^"string"$`, false},
+	{"Request bodies", `^field \.password_hash of (definitions of users|PUT /users/\S+) with \.password_hash = \(missing\)`, `^""$`, `^"string"$`, false},
 	{"Request bodies", `^definitions of global_parameters with \.value = \(missing\)`, `^204 then 404$`, `^204 then 200`, false},
 	// RabbitMQ stores or skips these values without checking them.
 	{"Request bodies", `^field \S* of .* with \.(value\.|metadata\.)?(description|tags|hashing_algorithm|routing_key|apply-to) ` + unset,
