@@ -165,6 +165,16 @@ func callRoutes(r *run) {
 			}
 		}
 	}
+	r.removePassword()
+}
+
+// removePassword updates a user as the topology operator does, which omits an empty hash.
+func (r *run) removePassword() {
+	r.addUser("updated", "management", "")
+	defer r.call("DELETE", "users/updated", "")
+	r.call("PUT", "users/updated", `{"tags":"management","hashing_algorithm":"rabbit_password_hashing_sha256"}`)
+	status, _ := r.request("updated", "GET", "/api/whoami", "")
+	r.see("login with a removed password", status)
 }
 
 // get records a route's status for each kind of user, and the administrator's response. It skips a
