@@ -177,7 +177,8 @@ var populations = []population{
 		x.queues(1, nil)
 		manyConsumers(x, ref, n)
 	}, []event{after("given up", 31_000, takeOver), connectionError(ref), replaced, nodeDown}},
-	{"delayed messages", 500_000, 30_000, func(x *tenant, n int) {
+	// A move sets all their timers in one command, which exceeds the budget with 500,000 (see DESIGN.md).
+	{"delayed messages", 450_000, 30_000, func(x *tenant, n int) {
 		quorumQueue(x, retrying)
 		anonymousInFlight(x, n, nil)
 		x.do(&entry.End{Ref: anonymous})
