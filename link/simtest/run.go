@@ -50,7 +50,7 @@ func (w *World) narrow() error {
 	if _, already := w.promoted(); already {
 		return nil
 	}
-	w.Met["single roads"]++
+	w.count("single roads")
 	w.heal()
 	w.cutOff()
 	w.mu.Lock()
@@ -97,13 +97,13 @@ func (w *World) cancelled() error {
 	defer healed.Stop()
 	err := w.conductors[w.rng.IntN(nodes)].Switchover(ctx, time.Second)
 	if _, promoted := w.promoted(); promoted { // the promotion came before the cancellation, so any result is valid
-		w.Met["switches that came first"]++
+		w.count("switches that came first")
 		return nil
 	}
 	if !errors.Is(err, link.ErrCancelled) {
 		return fmt.Errorf("a switch whose caller gave up: %w", err)
 	}
-	w.Met["cancelled switches"]++
+	w.count("cancelled switches")
 	err = w.await("the source is open again", func() bool {
 		return !slices.ContainsFunc(w.source, func(g *sourceGroup) bool { return g.fence != "" })
 	})
@@ -116,7 +116,7 @@ func (w *World) planned() error {
 	if _, already := w.promoted(); already {
 		return nil
 	}
-	w.Met["planned switches"]++
+	w.count("planned switches")
 	done := make(chan error, 1)
 	first := w.rng.IntN(nodes)
 	if w.seed%4 == 1 { // add a group just before the primary is fenced
@@ -166,7 +166,7 @@ func (w *World) forced() error {
 	if _, already := w.promoted(); already {
 		return nil
 	}
-	w.Met["forced promotions"]++
+	w.count("forced promotions")
 	if w.rng.IntN(3) > 0 {
 		w.lagging()
 	}
@@ -236,7 +236,7 @@ func (w *World) bounded() error {
 			if since.IsZero() {
 				continue
 			}
-			w.Met["bounds"]++
+			w.count("bounds")
 			w.mu.Lock()
 			g := w.source[f.Group]
 			cut := len(w.standby[f.Group].replayed)

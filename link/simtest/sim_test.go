@@ -29,6 +29,8 @@ func TestSimulatedPairKeepsItsGuaranteesAgainstLoss(t *testing.T) {
 			if err != nil {
 				t.Errorf("%v\nreplay: go test ./link/simtest -run Simulated -seed %d", err, seed)
 			}
+			w.mu.Lock()
+			defer w.mu.Unlock()
 			for what, n := range w.Met {
 				met[what] += n
 			}

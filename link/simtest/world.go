@@ -141,6 +141,13 @@ func (w *World) fail(format string, args ...any) {
 	}
 }
 
+// count adds an event to Met, in which the servers' handlers also count.
+func (w *World) count(event string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.Met[event]++
+}
+
 // after calls do with w.mu held, after a random delay of at most limit.
 func (w *World) after(limit time.Duration, do func()) {
 	time.AfterFunc(time.Duration(w.jitter.Int64N(int64(limit)+1)), func() {
