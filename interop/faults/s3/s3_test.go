@@ -153,14 +153,22 @@ func channel(t *testing.T, n *harness.Node) *amqp.Channel {
 }
 
 func TestBackupAndRestore(t *testing.T) {
-	t.Run("direct", func(t *testing.T) { backUpAndRestore(t, startMinIO(t)) })
+	t.Run("direct", func(t *testing.T) {
+		store := startMinIO(t)
+		backUpAndRestore(t, store, store)
+	})
 	t.Run("behind a proxy that stalls", func(t *testing.T) {
-		backedUp, restored := backUpAndRestore(t, stallingProxy(t, startMinIO(t)), "--s3-stall-timeout=3s")
+		store := startMinIO(t)
+		// The backup reads its files back, so the restore needs a proxy that has not stalled yet.
+		backedUp, restored := backUpAndRestore(t, stallingProxy(t, store), stallingProxy(t, store), "--s3-stall-timeout=3s")
 		if !strings.Contains(backedUp, "has stalled") || !strings.Contains(restored, "has stalled") {
 			t.Errorf("a stall is not logged:\n%s\n%s", backedUp, restored)
 		}
 	})
-	t.Run("with the default stall timeout", func(t *testing.T) { backUpAndRestore(t, stallingProxy(t, startMinIO(t))) })
+	t.Run("with the default stall timeout", func(t *testing.T) {
+		store := startMinIO(t)
+		backUpAndRestore(t, stallingProxy(t, store), store)
+	})
 }
 
 // startFilled starts a node with messages, and returns their bodies and the arguments of a backup.
@@ -181,7 +189,7 @@ func startFilled(t *testing.T) (source *harness.Node, bodies [][]byte, run []str
 }
 
 // backUpAndRestore returns the output of the first backup and of the restore.
-func backUpAndRestore(t *testing.T, store string, flags ...string) (backedUp, restored string) {
+func backUpAndRestore(t *testing.T, store, restoreFrom string, flags ...string) (backedUp, restored string) {
 	source, bodies, run := startFilled(t)
 	backedUp = understudy(t, store, append(run, flags...)...)
 	if again := understudy(t, store, run...); strings.Contains(again, "could not be removed") {
@@ -195,7 +203,7 @@ func backUpAndRestore(t *testing.T, store string, flags ...string) (backedUp, re
 	}
 
 	target := harness.New(t, harness.Options{Args: []string{"--groups", "1"}}).Node(1)
-	restored = understudy(t, store, append([]string{"restore", "--from", place, "--data", target.Data}, flags...)...)
+	restored = understudy(t, restoreFrom, append([]string{"restore", "--from", place, "--data", target.Data}, flags...)...)
 	understudy(t, store, "backup", "verify", "--from", place)
 	check(t, target.Start())
 	check(t, target.WaitReady(t.Context()))
