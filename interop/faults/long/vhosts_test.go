@@ -161,13 +161,14 @@ func goes(t *testing.T, node *harness.Node, neighbour *steady, tr traffic, path 
 	t.Logf("%d dead letters in %.1f s: longest gap between the neighbour's confirms %v, data folder %d MB",
 		tr.messages, time.Since(begin).Seconds(), neighbour.longest(), size>>20)
 
+	const emptyMiB = 300 + 96 // four files of the log, the store, and the history
 	begin = time.Now()
 	api(t, node, http.MethodDelete, path, "")
 	answered := time.Since(begin)
 	must(t, harness.Await(timeout, func(context.Context) error {
 		size, err := node.DataBytes()
-		if err == nil && size >= 300<<20 {
-			err = fmt.Errorf("the data folder has %d MB, want less than 300", size>>20)
+		if err == nil && size>>20 >= emptyMiB {
+			err = fmt.Errorf("the data folder has %d MB, want less than %d", size>>20, emptyMiB)
 		}
 		return err
 	}))
