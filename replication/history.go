@@ -235,7 +235,7 @@ func (h *history) advance(written uint64) {
 	h.n.warn("cannot save the extent of the message history", h.saveRecord())
 }
 
-// saveRecord writes historyFile if it is out of date. It stays so after an error.
+// saveRecord writes historyFile if it is out of date. After an error, the next call tries again.
 func (h *history) saveRecord() error {
 	h.mu.Lock()
 	if !h.changed {

@@ -37,8 +37,8 @@ func newVerifier(rounds int) *verifier {
 // whether it did. A wrong password costs one slow hash whatever the algorithm, so that timing
 // reveals nothing. An attempt that queues for a slow hash calls pay only when its turn comes, so
 // that a reconnect storm does not exhaust the rate limit. It then checks the cache again, which an
-// earlier attempt may have filled. pay is told whether the password has already matched without a
-// slow hash.
+// earlier attempt may have filled. The argument of pay reports whether the password has already
+// matched without a slow hash.
 func (v *verifier) matches(from fair.Source, hash, algorithm, password string, pay func(matched bool) bool) (ok, paid bool) {
 	key := cacheKey(v.secret, algorithm+hash, password)
 	if algorithm == AlgorithmSlow && !v.knows(key) {
