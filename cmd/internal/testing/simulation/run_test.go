@@ -22,7 +22,8 @@ var (
 )
 
 // spinTimeout is the processor time that one simulated second may take, and stallSeconds the real
-// time. Real seconds are counted one by one, so that a stop in a debugger counts as one.
+// time for which all goroutines may wait. Real seconds are counted one by one, so that a stop in a
+// debugger counts as one.
 const (
 	spinTimeout  = time.Minute
 	stallSeconds = 300
@@ -112,7 +113,7 @@ func countSeconds(seconds *atomic.Int64) (stop func()) {
 // the synctest bubble.
 func watchClock(run replay.Run, j *journal, seconds *atomic.Int64) (stop func()) {
 	last := int64(-1)
-	stalled := 0 // real seconds since simulated time has moved
+	stalled := 0 // real seconds since simulated time has moved, or a goroutine was seen able to run
 	used := processorTime()
 	// A simulated second may take slowSeconds on a busy host. One sample of the stacks proves no
 	// deadlock, because a goroutine leaves its synctest bubble while it helps the garbage collector.
@@ -141,8 +142,13 @@ func watchClock(run replay.Run, j *journal, seconds *atomic.Int64) (stop func())
 			cause = "a wait has no timeout"
 		case blocked >= blockedSamples:
 			cause = "a goroutine waits for a mutex whose holder waits too"
-		case processorTime()-used > spinTimeout, stalled > stallSeconds:
-			cause = "a goroutine spins, or waits for something outside the simulation"
+		case processorTime()-used > spinTimeout:
+			cause = "a goroutine spins"
+		case canRun.MatchString(stacks): // the host is busy, and frequent samples would slow the run further
+			stalled = 0
+			return
+		case stalled > stallSeconds:
+			cause = "a goroutine waits for something outside the simulation"
 		default:
 			return
 		}
