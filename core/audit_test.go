@@ -101,22 +101,27 @@ func (a *audit) timers() {
 	})
 	heaps := 0
 	for _, v := range a.m.vhosts {
-		n -= len(v.returns.heap) + len(v.timers.heap)
+		n -= len(v.returns.heap) + len(v.timers.heap) + len(v.delays.heap)
+		if v.suspended() {
+			same(a, v.delays.first.place, 0, "the place of a suspended vhost's earliest delay")
+		} else {
+			n += a.represented(&v.delays, &v.timers.timers)
+		}
 		heaps += a.represented(&v.returns, &a.m.returns) + a.represented(&v.timers, &a.m.timers)
 	}
 	same(a, n, 0, "timers that are in no heap")
 	same(a, len(a.m.returns.heap)+len(a.m.timers.heap), heaps, "earliest timers of the vhosts")
 }
 
-// represented checks that the group's heap has a copy of a vhost's earliest timer. It returns the
+// represented checks that the parent heap has a copy of a heap's earliest timer. It returns the
 // number of such timers, 0 or 1.
-func (a *audit) represented(own *vhostTimers, group *timers) int {
+func (a *audit) represented(own *vhostTimers, parent *timers) int {
 	if len(own.heap) == 0 {
 		return 0
 	}
 	want := *own.heap[0]
 	want.place = own.first.place
-	a.must(own.first == want && slices.Index(group.heap, &own.first) == want.place-1, "the group lacks the timer %d", want.id)
+	a.must(own.first == want && slices.Index(parent.heap, &own.first) == want.place-1, "the parent lacks the timer %d", want.id)
 	return 1
 }
 

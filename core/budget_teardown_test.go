@@ -177,12 +177,9 @@ var populations = []population{
 		x.queues(1, nil)
 		manyConsumers(x, ref, n)
 	}, []event{after("given up", 31_000, takeOver), connectionError(ref), replaced, nodeDown}},
-	// A move sets all their timers in one command, which exceeds the budget with 500,000 (see DESIGN.md).
-	{"delayed messages", 450_000, 30_000, func(x *tenant, n int) {
-		quorumQueue(x, retrying)
-		anonymousInFlight(x, n, nil)
-		x.do(&entry.End{Ref: anonymous})
-	}, []event{queueDeleted, client("purge", &entry.QueuePurge{Ref: ref, Name: nth(0)}), vhostDeleted, vhostMoved}},
+	{"delayed messages", 500_000, 30_000, delayedMessages, []event{
+		queueDeleted, client("purge", &entry.QueuePurge{Ref: ref, Name: nth(0)}), vhostDeleted, vhostMoved,
+	}},
 	{"messages with a TTL", 3_000_000, 0, func(x *tenant, n int) {
 		x.queues(1, table("x-message-ttl", int32(3_600_000)))
 		publishToFirst(x, n)
@@ -220,6 +217,13 @@ var populations = []population{
 		x.queues(1, nil)
 		x.do(bindTo(nth(0), nth(0), "", nil))
 	}, []event{queueDeleted, vhostDeleted, vhostMoved}},
+}
+
+// delayedMessages makes n messages wait for a retry.
+func delayedMessages(x *tenant, n int) {
+	quorumQueue(x, retrying)
+	anonymousInFlight(x, n, nil)
+	x.do(&entry.End{Ref: anonymous})
 }
 
 // vhostMoved moves the test's vhost to a new copy in the same state machine.
@@ -281,6 +285,30 @@ func TestEventsThatConcernManyObjectsStayWithinBudget(t *testing.T) {
 			if peak := x.m.Work().Peak; peak > core.StepsMax || len(core.Tasks(x.m)) > 0 {
 				t.Errorf("%d %s, %s: a command took %d steps; tasks left: %v", n, c.name, e.name, peak, core.Tasks(x.m))
 			}
+		}
+	}
+}
+
+func TestAMoveStopsAndStartsAllDelaysAtOnce(t *testing.T) {
+	steps := func(level uint8, delayed int) uint64 {
+		x := newTenant(t, level)
+		delayedMessages(x, delayed)
+		x.do(&entry.End{Ref: ref}) // the named session would expire before the delays end
+		due, before := x.m.NextDeadline(), x.m.Work().Steps
+		x.control(&entry.CopyStep{CopyKey: entry.CopyKey{ID: "v"}, Move: 1, Phase: entry.CopyPaused})
+		if at := x.m.NextDeadline(); at != 0 {
+			t.Errorf("level %d: the paused vhost has a deadline at %d", level, at)
+		}
+		x.control(&entry.CopyStep{CopyKey: entry.CopyKey{ID: "v"}, Move: 1, Phase: entry.CopyServing})
+		if at := x.m.NextDeadline(); at != due || at == 0 {
+			t.Errorf("level %d: the next deadline is %d after the pause, and was %d", level, at, due)
+		}
+		return x.m.Work().Steps - before
+	}
+	// Level 4 is released, so its cost must stay.
+	for level, each := range map[uint8]uint64{4: 20, entry.Level: 0} {
+		if more := steps(level, 1010) - steps(level, 10); more != 1000*each {
+			t.Errorf("level %d: 1,000 more delayed messages take %d more steps, want %d", level, more, 1000*each)
 		}
 	}
 }

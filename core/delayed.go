@@ -145,7 +145,7 @@ func (m *Machine) endDelay(x *delayed) {
 
 func (x *delayed) timing() *timer { return &x.timer }
 func (x *delayed) deadline() int64 {
-	if x.isUnread() || x.To != 0 || x.vhost.suspended() {
+	if x.isUnread() || x.To != 0 {
 		return 0
 	}
 	return max(x.Until, 1)

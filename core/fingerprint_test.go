@@ -191,6 +191,7 @@ var derived = map[string]string{
 	"session.holdings":            "counts over the channels",
 	"vhost.timerHolds":            "count over the deferred commands",
 	"vhost.timers":                "each object says when it is due",
+	"vhost.delays":                "each object says when it is due",
 	"vhost.returns":               "each object says when it is due",
 	"current.ceded":               "of the command at hand",
 	"agenda.behind":               "the vhosts that have deferred commands",

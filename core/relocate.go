@@ -163,11 +163,15 @@ func (m *Machine) setPhase(v *vhost, phase entry.CopyPhase) {
 	if v.suspended() == wasSuspended {
 		return
 	}
-	m.steps += (v.queues.len() + v.delayed.len() + v.wills.len() + v.sessions.len()) * stepsSession
+	m.representDelays(v)
+	if !m.has(feature.SharedTicks) {
+		m.steps += v.delayed.len() * stepsSession
+		v.delayed.each(func(x *delayed) { m.schedule(x) })
+	}
+	m.steps += (v.queues.len() + v.wills.len() + v.sessions.len()) * stepsSession
 	for q := range v.queues.all() {
 		m.schedule(q)
 	}
-	v.delayed.each(func(x *delayed) { m.schedule(x) })
 	v.wills.each(func(x *storedMessage) { m.schedule(x) })
 	v.sessions.each(func(s *session) {
 		if s.named() {

@@ -1,8 +1,8 @@
 package core
 
 // Deadlines are kept in heaps, and recomputed from an object whenever it changes. Each vhost has its
-// own heaps, and the group's heaps have the earliest timer of each vhost. Only a Tick runs timers
-// (timers_tick.go).
+// own heaps, and the group's heaps have the earliest timer of each vhost. In the same way, a vhost's
+// heap has the earliest timer of its delayed messages. Only a Tick runs timers (timers_tick.go).
 
 // timed is an object with a deadline.
 type timed interface {
@@ -126,24 +126,35 @@ func (h *timers) eachDue(i int, now int64, visit func(*timer)) {
 type vhostTimers struct {
 	timers
 
-	// first represents the vhost in the group's heap.
+	// first represents this heap in its parent heap.
 	//
-	// Invariant: apart from its place, it is a copy of the earliest timer. It is in the group's heap
-	// exactly if the vhost's heap is not empty.
+	// Invariant: apart from its place, it is a copy of the earliest timer. It is in the parent exactly
+	// if this heap is not empty, except for the delays of a suspended vhost.
 	first timer
 }
 
-// represent updates the copy of the earliest timer in the group's heap.
-func (h *vhostTimers) represent(group *timers) {
+// represent updates the copy of the earliest timer in the parent heap.
+func (h *vhostTimers) represent(parent *timers) {
 	if len(h.heap) == 0 {
-		group.set(&h.first, 0)
+		parent.set(&h.first, 0)
 		return
 	}
 	earliest, place := h.heap[0], h.first.place
 	h.first = *earliest
 	h.first.place = place
 	h.first.at = 0 // makes set restore the order, even if only the tie-breaking fields have changed
-	group.set(&h.first, earliest.at)
+	parent.set(&h.first, earliest.at)
+}
+
+// representDelays passes the earliest timer of a vhost's delayed messages on to the group's heap, or
+// withdraws that timer while the vhost is suspended. A move thus stops all delays at once.
+func (m *Machine) representDelays(v *vhost) {
+	if v.suspended() {
+		v.timers.set(&v.delays.first, 0)
+	} else {
+		v.delays.represent(&v.timers.timers)
+	}
+	v.timers.represent(&m.timers)
 }
 
 // schedule recomputes an object's deadline and updates its timer.
@@ -153,19 +164,28 @@ func (m *Machine) schedule(o timed) {
 		at = o.deadline()
 	}
 	if t := o.timing(); t.at != at {
-		own, group := m.timersOf(o)
+		own, parent := m.timersOf(o)
 		own.set(t, at)
-		own.represent(group)
+		if t.table == tableDelayed {
+			m.representDelays(o.home())
+		} else {
+			own.represent(parent)
+		}
 	}
 }
 
-// timersOf returns the vhost's and the group's heap for an object's timer. Sessions and channels
-// have their own, because their timers requeue deliveries.
-func (m *Machine) timersOf(o timed) (own *vhostTimers, group *timers) {
-	if t := o.timing().table; t == tableSession || t == tableChannel {
-		return &o.home().returns, &m.returns
+// timersOf returns the heap for an object's timer, and that heap's parent. Sessions and channels have
+// their own, because their timers requeue deliveries.
+func (m *Machine) timersOf(o timed) (own *vhostTimers, parent *timers) {
+	v := o.home()
+	switch o.timing().table {
+	case tableSession, tableChannel:
+		return &v.returns, &m.returns
+	case tableDelayed:
+		return &v.delays, &v.timers.timers
+	default:
+		return &v.timers, &m.timers
 	}
-	return &o.home().timers, &m.timers
 }
 
 // NextDeadline returns the time (Unix ms) at which a Tick is due, or 0. A fenced group has no

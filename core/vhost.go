@@ -80,6 +80,7 @@ type vhost struct {
 	// Invariant: an object is in its heap exactly if it has a deadline, and at that deadline.
 	returns vhostTimers
 	timers  vhostTimers
+	delays  vhostTimers
 
 	// timerHolds stops the vhost's timers while it is above 0.
 	//

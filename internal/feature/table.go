@@ -331,8 +331,10 @@ const (
 	// After: entry.LinkRevive makes it serve again, and raises the level itself.
 	Revive Gate = 5
 
-	// Before: a Tick runs the timers of all vhosts in one order, and charges no vhost for them.
-	// After: each vhost has a share of every Tick, and is charged for its background work.
+	// Before: a Tick runs the timers of all vhosts in one order, and charges no vhost for them. A move of
+	// a vhost sets the timer of each delayed message.
+	// After: each vhost has a share of every Tick, and is charged for its background work. A move stops
+	// and starts its delays all at once.
 	SharedTicks Gate = 5
 
 	// Before: a publish to more than about 40,000 queues is refused.
