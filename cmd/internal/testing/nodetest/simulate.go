@@ -5,6 +5,7 @@ import (
 	"math"
 	"net"
 	"net/netip"
+	"runtime"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -25,6 +26,9 @@ var simulated atomic.Pointer[simnet.Host]
 func Simulate(t *testing.T, test func(*testing.T)) {
 	t.Helper()
 	t.Setenv("NO_PROXY", "*") // Setenv also rejects a parallel test
+	// All timers of a bubble share one context of the race detector, which crashes if two processors
+	// use it at once (Go issue 78156).
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	replay.EmptyPools()
 	defer replay.EmptyPools()
 	defer simulated.Store(nil)
