@@ -15,10 +15,18 @@ var broadcast = publishTo("amq.topic", "all", nil)
 
 var connectedPopulation = population{"connected devices", 100_000, 0, func(x *tenant, n int) {
 	attachDevices(x, n, func(i int) []entry.Command { return []entry.Command{deviceSubscribes(i, "all", i%2 == 0)} })
-}, []event{client("broadcasts", broadcast, broadcast), nodeDown}}
+}, []event{broadcasts, nodeDown}}
 
 var parkedPopulation = population{"parked devices", 100_000, 0, parkDevices, []event{
-	client("broadcasts", broadcast, broadcast), after("expired", 100_000_000),
+	broadcasts, after("expired", 100_000_000),
+}}
+
+// broadcasts sends a second broadcast while the first may still be in progress. Each has its own
+// entry. In one entry they would share the hashing of the rows, but only in a fleet so small that
+// nothing is deferred, so that the costs of two sizes could not be compared.
+var broadcasts = event{"broadcasts", func(x *tenant) {
+	x.send(broadcast)
+	x.do(broadcast)
 }}
 
 func parkDevices(x *tenant, n int) {
