@@ -71,6 +71,7 @@
 //	moves          moving a replica to another node
 //	rebuild        discarding a replica, and founding a group
 //	remote         groups without a local replica, and the leader's bulletins
+//	remote_term    a node outside a group whose term is later than the leader's
 //	feed           sending and receiving the effects for a node without a replica
 //	recovery       reducing a membership to one node after the loss of a majority
 //	ask            requests between nodes that bypass Raft

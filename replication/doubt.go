@@ -194,9 +194,8 @@ func (g *Group) endTerm(node uint64) {
 	case g.raw.BasicStatus().LeadTransferee != 0:
 	case len(targets) > 0:
 		g.raw.TransferLeader(targets[g.ticks%uint64(len(targets))].node)
-	default: // no voter can take over, so depose this leader with a message of a higher term
-		g.injectRaft(&pb.Message{Type: pb.MsgAppResp.Enum(), From: new(node), To: new(g.env.self), Term: new(g.term + 1)})
-		g.stand(0)
+	default: // no voter can take over
+		g.standAgain()
 	}
 }
 

@@ -515,6 +515,12 @@ func (g *Group) stand(gone uint64) {
 	g.standAt = g.ticks + 1 + standApartTicks*rank
 }
 
+// standAgain deposes this leader with a message of a higher term, and schedules its campaign.
+func (g *Group) standAgain() {
+	g.injectRaft(&pb.Message{Type: pb.MsgAppResp.Enum(), From: new(g.env.self), To: new(g.env.self), Term: new(g.term + 1)})
+	g.stand(0)
+}
+
 func (g *Group) tickElection() {
 	if g.standAt == 0 || g.ticks < g.standAt {
 		return

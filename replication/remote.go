@@ -29,6 +29,7 @@ const (
 	frameFeedRequest
 	frameFeed
 	frameLogEnd
+	frameTerm
 )
 
 func (g *Group) sendRemote(to uint64, urgent bool, payload []byte, rest ...[]byte) bool {
@@ -68,6 +69,8 @@ func (g *Group) receiveRemote(from uint64, payload []byte) error {
 		return err
 	case frameLogEnd:
 		return g.receiveLogEnd(from, &r)
+	case frameTerm:
+		return g.receiveTerm(from, &r)
 	}
 	return nil // from a newer version
 }
@@ -158,7 +161,11 @@ func (g *Group) tickBulletins() {
 }
 
 func (g *Group) takeBulletin(from uint64, b *bulletin) {
-	if g.err != nil || g.rebuilding || b.term < g.term {
+	if g.err != nil || g.rebuilding {
+		return
+	}
+	if b.term < g.term {
+		g.reportTerm(from, b)
 		return
 	}
 	member := b.members.member(g.env.self)
