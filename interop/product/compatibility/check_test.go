@@ -67,7 +67,7 @@ func TestTheCheckFindsTheRowsThatApplyToEachRelease(t *testing.T) {
 			if _, applying := r.check(); !slices.Equal(applying, want) {
 				t.Errorf("before finalizing: %q, want %q", applying, want)
 			}
-			r.call("POST", "upgrade/finish", "")
+			r.finalize()
 			r.awaitLevel(r.level().Reads)
 			if code, applying := r.check(); code != 0 || applying != nil {
 				t.Errorf("after finalizing: exit code %d, and %q", code, applying)

@@ -82,8 +82,9 @@ func startRelease(t *testing.T, position int, binary string) *run {
 	return r
 }
 
-// level is the cluster's feature level, and the highest that the node supports.
-type level struct{ Now, Reads int }
+// level is the cluster's feature level, the highest that the node supports, and the highest that all
+// members have reported.
+type level struct{ Now, Reads, Members int }
 
 func (r *run) level() level {
 	var link struct{ Level level }
@@ -101,6 +102,17 @@ func (r *run) awaitLevel(want int) {
 	})
 }
 
+// finalize finalizes an upgrade. A node can be ready before it has reported its feature level.
+func (r *run) finalize() {
+	harness.Eventually(r, func(context.Context) error {
+		if l := r.level(); l.Members != l.Reads {
+			return fmt.Errorf("the node has reported feature level %d, want %d", l.Members, l.Reads)
+		}
+		return nil
+	})
+	r.call("POST", "upgrade/finish", "")
+}
+
 // observe has one binary create a cluster with users and queues, and restarts it with another. It
 // then runs the programs.
 func observe(t *testing.T, position int, creator, successor string, finalize bool) results {
@@ -111,7 +123,7 @@ func observe(t *testing.T, position int, creator, successor string, finalize boo
 	r.must(r.node.Replace(t.Context(), successor))
 	r.binary = successor
 	if finalize {
-		r.call("POST", "upgrade/finish", "")
+		r.finalize()
 		created = r.level().Reads
 	}
 	r.awaitLevel(created)
