@@ -191,8 +191,16 @@ func (r *resumed) consume(c *resume.Consumer) {
 // Groups returns the data groups that these clients need, or nil for all.
 func (r *resumed) Groups() []uint64 { return r.world.groupsNeededBy(r.vhost) }
 
-// AwaitProgress implements Clients.
-func (r *resumed) AwaitProgress() { r.awaitReceived(r.published.Load() + 1) }
+// AwaitProgress implements Clients. A slow disk or link, also a synchronous standby's, delays each
+// refill of the consumer's prefetch by seconds. Each part of the backlog then has its own timeout.
+func (r *resumed) AwaitProgress() {
+	const part = backlogMax / 4
+	count := r.published.Load() + 1
+	for r.received.Load()+part < count && congested(r.world.Nodes()) {
+		r.awaitReceived(min(r.received.Load()+part, count))
+	}
+	r.awaitReceived(count)
+}
 
 func (r *resumed) awaitReceived(count uint64) {
 	r.world.Await("the sessions in /"+r.vhost.Name+" make progress", func() error {
