@@ -30,6 +30,7 @@ func TestShippedTestsOfAmqplibPass(t *testing.T) {
 	modules := programs.NodeModules(t, "amqplib-tests-"+shippedVersion, "amqplib@"+shippedVersion, "claire@"+generatorVersion)
 	dir := copyPackage(t, modules, node)
 	viaIPv6(t, dir, node)
+	awaitPolling(t, dir)
 	files, err := filepath.Glob(filepath.Join(dir, "test", "*.test.js"))
 	if err != nil {
 		t.Fatal(err)
@@ -40,6 +41,9 @@ func TestShippedTestsOfAmqplibPass(t *testing.T) {
 	cmd.Dir = dir
 	cmd.Env = append(os.Environ(), "NODE_PATH="+filepath.Join(modules, "node_modules"), "URL="+node.URL())
 	out, err := cmd.CombinedOutput()
+	if ctx.Err() != nil {
+		t.Fatalf("the shipped tests timed out; their output ends with:\n%s", out[max(0, len(out)-4000):])
+	}
 	failed, passed := verdicts(string(out))
 	for _, name := range failed {
 		t.Errorf("%s fails", name)
@@ -73,6 +77,14 @@ func viaIPv6(t *testing.T, dir string, node *harness.Node) {
 		t.Fatal(err)
 	}
 	programs.Forward(t, net.JoinHostPort("::1", port(t, node)), node.AMQP)
+}
+
+// awaitPolling corrects the tests' helper waitForQueue, which returns after its first poll and
+// continues to poll in the background. After a slow sync, a test may consume the messages before
+// the helper sees them, and Node.js then never exits.
+func awaitPolling(t *testing.T, dir string) {
+	t.Helper()
+	replace(t, filepath.Join(dir, "test", "channel_api.test.js"), "schedule(check);", "return check();")
 }
 
 func port(t *testing.T, node *harness.Node) string {
