@@ -35,10 +35,11 @@ lines({Translations, Mappings, Validators}, Mapping) ->
     Key = [case Part of [$$ | _] -> "1"; _ -> Part end || Part <- cuttlefish_mapping:variable(Mapping)],
     lists:append([first_accepted(Schema, Key, Values) || Type <- cuttlefish_mapping:datatype(Mapping), Values <- samples(Type)]).
 
+%% The modifier k sorts the keys of maps, whose order otherwise differs between runs.
 first_accepted(_, _, []) -> [];
 first_accepted(Schema, Key, [Value | Others]) ->
     case catch cuttlefish_generator:map(Schema, [{Key, Value}]) of
-        Terms when is_list(Terms) -> [lists:flatten(io_lib:format("~s = ~s\t~0p.~n", [lists:join(".", Key), Value, Terms]))];
+        Terms when is_list(Terms) -> [lists:flatten(io_lib:format("~s = ~s\t~0kp.~n", [lists:join(".", Key), Value, Terms]))];
         _ -> first_accepted(Schema, Key, Others)
     end.
 
