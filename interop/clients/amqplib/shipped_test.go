@@ -42,7 +42,7 @@ func TestShippedTestsOfAmqplibPass(t *testing.T) {
 	cmd.Env = append(os.Environ(), "NODE_PATH="+filepath.Join(modules, "node_modules"), "URL="+node.URL())
 	out, err := cmd.CombinedOutput()
 	if ctx.Err() != nil {
-		t.Fatalf("the shipped tests timed out; their output ends with:\n%s", out[max(0, len(out)-4000):])
+		t.Errorf("the shipped tests timed out; their output ends with:\n%s", out[max(0, len(out)-4000):])
 	}
 	failed, passed := verdicts(string(out))
 	for _, name := range failed {
