@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"slices"
+	"sync"
 	"sync/atomic"
 
 	"go.etcd.io/raft/v3"
@@ -31,6 +32,9 @@ type inquiries struct {
 	waiting []inquiry // sorted by round
 
 	alone atomic.Uint64 // the result of AloneSince; 0 for none
+
+	askGoal sync.Once
+	goal    atomic.Uint64 // the read index that CaughtUp compares with; 0 until it is known
 }
 
 // Committed returns Raft's read index: at the time of the call, no node knew of a committed entry
@@ -47,6 +51,17 @@ func (g *Group) Committed(ctx context.Context) (uint64, error) {
 	case <-ctx.Done():
 		return 0, fmt.Errorf("group %d: no quorum confirmed the commit index: %w", g.id, ctx.Err())
 	}
+}
+
+// CaughtUp reports whether this node has applied every entry that was committed before the first
+// call. It does not wait: the first call requests the read index. Safe from any goroutine.
+func (g *Group) CaughtUp() bool {
+	q := &g.inquiries
+	q.askGoal.Do(func() {
+		g.in.put(event{kind: eventCall, call: func(g *Group) { g.inquire(context.Background(), q.goal.Store) }})
+	})
+	goal := q.goal.Load()
+	return goal != 0 && g.Status().Applied >= goal
 }
 
 // AloneSince reports whether this node is known to lead the group as its only member, and returns

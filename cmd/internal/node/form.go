@@ -98,11 +98,11 @@ func (n *Node) admitClients() {
 // from the data directory's. A state that is still catching up is ignored: it may have an id that
 // was replaced later.
 func (n *Node) learn() error {
-	id := n.groups.ClusterID()
 	behind := !n.groups.Registered(groups.System)
-	if n.groups.IsStandby() { // nodes do not register in a standby's groups
-		behind = n.groups.Status(groups.System).Leader == 0
+	if n.groups.IsStandby() {
+		behind = !n.currentAsStandby(groups.System)
 	}
+	id := n.groups.ClusterID()
 	if behind || id == "" {
 		return nil
 	}
@@ -199,12 +199,41 @@ func (n *Node) standbyReady() error {
 	if id := n.groups.ClusterID(); id == "" || id != n.ClusterID() {
 		return errors.New("the standby cluster is forming")
 	}
-	for _, g := range n.groups.All() {
-		if n.groups.Status(g).Leader == 0 && !n.mover.Arriving(g) {
-			return n.groups.NotServing(g)
+	var behind []uint64
+	for _, g := range n.groups.All() { // no early return, so that all groups ask their leaders at once
+		if !n.mover.Arriving(g) && !n.currentAsStandby(g) {
+			behind = append(behind, g)
 		}
 	}
+	if len(behind) > 0 {
+		return n.groups.NotServing(behind[0])
+	}
+	if !n.groups.IsStandby() && !n.hasStarted() { // the node has applied its promotion during this call
+		return errForming
+	}
 	return nil
+}
+
+// currentAsStandby reports whether a standby's group has a leader and, on a starting node, whether
+// the replica has caught up. Until then even the role may be outdated, because the rest of the log
+// may have a promotion. A primary's node knows this from its registration; a standby's has none.
+func (n *Node) currentAsStandby(group uint64) bool {
+	g, err := n.groups.Raft(group)
+	if err != nil {
+		return false
+	}
+	status := g.Status()
+	return status.Leader != 0 && (n.hasStarted() || status.Remote || g.CaughtUp())
+}
+
+// hasStarted reports whether the node has opened its ports to clients.
+func (n *Node) hasStarted() bool {
+	select {
+	case <-n.ready:
+		return true
+	default:
+		return false
+	}
 }
 
 // ServeAsPromoted waits until the node serves as a primary. If the former primary was lost before

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// The node's last checkpoint is a standby's. In some schedules the node becomes ready in that role
-// before it has replayed its promotion.
+// The node's last checkpoint is a standby's. The node has that role until it has replayed its
+// promotion.
 func TestAPromotedNodeServesAfterACrashWithoutItsFormerPrimary(t *testing.T) {
 	Run(t, 4, func(w *World) {
 		d := newDisaster(w, repertoire{sizes: smallPairs[:1], manual: 100})
