@@ -119,16 +119,32 @@ func (w *World) connected(members []view) bool {
 func majorityFor(clients Clients, members []view) bool {
 	for _, v := range members {
 		for _, g := range v.groups {
-			former := slices.Clone(g.Voters)
-			if m := g.Move; m != nil && m.Kind == string(placement.Swap) && slices.Contains(former, m.To) {
-				former[slices.Index(former, m.To)] = m.From
-			}
-			if needs(clients, g.Group) && !(areMajority(members, g.Voters, g.Class) && areMajority(members, former, g.Class)) {
+			lacking := func(voters []uint64) bool { return !areMajority(members, voters, g.Class) }
+			if needs(clients, g.Group) && (lacking(g.Voters) || slices.ContainsFunc(formerVoters(g), lacking)) {
 				return false
 			}
 		}
 	}
 	return true
+}
+
+// formerVoters returns each set of voters that a group may have had before an unfinished swap. The
+// planner drops a swap in its last step when voters are lost. Only the learner then shows the swap,
+// and any voter may be the new one.
+func formerVoters(g api.Group) (sets [][]uint64) {
+	for i, voter := range g.Voters {
+		var replaced []uint64
+		switch m := g.Move; {
+		case m != nil && m.Kind == string(placement.Swap) && m.To == voter:
+			replaced = []uint64{m.From}
+		case m == nil && g.Leader == 0 && g.Group != placement.SystemGroup:
+			replaced = g.Learners
+		}
+		for _, old := range replaced {
+			sets = append(sets, slices.Replace(slices.Clone(g.Voters), i, i+1, old))
+		}
+	}
+	return sets
 }
 
 // areMajority reports whether the members are a majority of the voters. A replica of the memory
