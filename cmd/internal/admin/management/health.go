@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
-	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/diskspeed"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/health"
 	"github.com/understudy-mq/understudy/link/wire"
@@ -139,9 +138,10 @@ func (h *Health) Forget(ctx context.Context, name string) error {
 			return api.Conflict{Err: fmt.Errorf("%s is connected: stop it first", name)}
 		}
 	}
-	answers := groups.CallRunning(ctx, h.o.Groups, forgetMethod, forgetRequest{Name: name})
-	for _, id := range h.o.Groups.Members() {
-		if _, answered := answers[id]; !answered {
+	members := h.o.Groups.Members() // also those that have not registered since their start or a promotion
+	answers, failed := forgetMethod.CallAll(ctx, h.o.Groups.Peers(), members, forgetRequest{Name: name})
+	for _, id := range members {
+		if failed[id] != nil {
 			return api.Unavailable{Err: fmt.Errorf("%s is unreachable or runs an older release, and may still retain the log for %s: "+
 				"repeat this once it is back or upgraded", api.NodeName(id), name)}
 		}

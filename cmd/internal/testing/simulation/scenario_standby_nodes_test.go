@@ -118,3 +118,21 @@ func TestAStandbyParksAClientUntilThePromotionOrTheHandshakeTimeout(t *testing.T
 		w.Must("admit the parked client", nextFrom(w, "the parked client", admitted))
 	})
 }
+
+// Just after a start or a promotion, a node answers its peers before the system group lists it as up.
+func TestUnpairingReachesANodeThatHasNotRegisteredYet(t *testing.T) {
+	Run(t, 2, func(w *World) {
+		p := addLinkedSites(w, 3, 1, 1).start()
+		p.awaitCaughtUp()
+		leader := p.primary.awaitLeaderOf(0)
+		late, asked := leader.neighbour(), leader.neighbour().neighbour()
+		p.standby.killNodes()
+		late.Kill()
+		time.Sleep(noticeTime)
+		asked.mustRefuse(http.MethodPost, "/api/link/standby/unpair", `{"force":true}`, "is unreachable")
+		w.Network.SetDelay(late.Name, leader.Name, 2*time.Second)
+		late.Start()
+		time.Sleep(1500 * time.Millisecond)
+		asked.mustSubmit(http.MethodPost, "/api/link/standby/unpair", `{"force":true}`)
+	})
+}
