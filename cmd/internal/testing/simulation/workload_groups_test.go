@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -261,11 +262,28 @@ func noGroupIsStuck(h *groupHistory) error {
 	return nil
 }
 
+// awaitSlowDrain gives each unfinished message its own timeout. A standby that parks clients keeps
+// a consumer for silenceMax at each of its nodes, so the queue may seldom have a consumer.
+func (g *groupClients) awaitSlowDrain() {
+	for left := math.MaxInt; left > 0; {
+		g.await("the backlog of the message groups shrinks", func(h *groupHistory) error {
+			if len(h.unfinished()) >= left {
+				return noGroupIsStuck(h)
+			}
+			left = len(h.unfinished())
+			return nil
+		})
+	}
+}
+
 // Finish implements Clients.
 func (g *groupClients) Finish() {
 	w := g.world
 	g.stopPublisher()
 	g.stopRepairs()
+	if twoSites(w) {
+		g.awaitSlowDrain()
+	}
 	g.await("every confirmed message of a group is finished", noGroupIsStuck)
 	awaitEmptySessionQueue(w, g.vhost)
 	for _, stop := range g.stopConsumers {
