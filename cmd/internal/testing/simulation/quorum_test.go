@@ -119,8 +119,8 @@ func (w *World) connected(members []view) bool {
 func majorityFor(clients Clients, members []view) bool {
 	for _, v := range members {
 		for _, g := range v.groups {
-			lacking := func(voters []uint64) bool { return !areMajority(members, voters, g.Class) }
-			if needs(clients, g.Group) && (lacking(g.Voters) || slices.ContainsFunc(formerVoters(g), lacking)) {
+			noMajority := func(voters []uint64) bool { return !areMajority(members, voters, g.Class) }
+			if needs(clients, g.Group) && (noMajority(g.Voters) || slices.ContainsFunc(formerVoters(g), noMajority)) {
 				return false
 			}
 		}
