@@ -2,8 +2,11 @@ package cases
 
 import (
 	"context"
+	"errors"
+	"os"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/understudy-mq/understudy/interop/harness"
 	"github.com/understudy-mq/understudy/interop/rawclient"
@@ -32,7 +35,7 @@ func TestDeclareOnAFullDiskIsRefusedAndDoesNotHappenLater(t *testing.T) {
 	room, err := n.FullDisk()
 	must(t, err)
 	const full = "connection.close 320 CONNECTION_FORCED - node cannot accept commands for the vhost: node is read-only: "
-	confirmed, end := publisher.publishUntilRefused("before")
+	published, confirmed, end := publisher.publishUntilRefused("before")
 	closed := strings.HasPrefix(end.String(), full) && strings.Contains(end.String(), "disk is full")
 	if !closed && end.String() != "connection.blocked low on disk" { // the disk alarm may precede the failed publish
 		t.Errorf("publish %d: got %s", confirmed+1, end)
@@ -54,22 +57,51 @@ func TestDeclareOnAFullDiskIsRefusedAndDoesNotHappenLater(t *testing.T) {
 	c, err := dial()
 	must(t, err)
 	c.refused("404 NOT_FOUND - no queue 'refused'", "queue.declare", "refused", true)
-	if got := c.ready("before"); got < confirmed || got > confirmed+1 {
-		t.Errorf("%d messages, %d were confirmed and one was not", got, confirmed)
+	if got := c.ready("before"); got < confirmed || got > published {
+		t.Errorf("the queue has %d messages; %d were published and %d confirmed", got, published, confirmed)
 	}
 	c.call(1, "queue.declare-ok", "queue.declare", "refused", false, true)
 }
 
-// publishUntilRefused publishes a MiB at a time, and returns how many were confirmed and what came
-// instead of a confirm.
-func (c *client) publishUntilRefused(queue string) (confirmed uint64, end *event) {
+// publishUntilRefused publishes a MiB at a time. It returns the numbers of published and confirmed
+// messages, and the event that came instead of a confirm.
+//
+// A publish that the node accepts just before it finds the disk full gets no reply until there is
+// space. Only the next publish is refused, so an empty one follows whenever a confirm is late.
+func (c *client) publishUntilRefused(queue string) (published, confirmed uint64, end *event) {
 	c.t.Helper()
-	body := strings.Repeat("b", 1<<20)
-	for {
-		c.publish("", queue, body)
-		if e := c.next(); e.Name != "basic.ack" {
-			return confirmed, e
+	large := strings.Repeat("b", 1<<20)
+	lastConfirm := time.Now()
+	for time.Since(lastConfirm) < harness.Patience {
+		if confirmed == published {
+			c.publish("", queue, large)
+			published++
 		}
-		confirmed++
+		switch e := c.nextWithin(time.Second); {
+		case e == nil:
+			c.publish("", queue, "")
+			published++
+		case e.Name == "basic.ack":
+			confirmed = e.Number(0)
+			lastConfirm = time.Now()
+		default:
+			return published, confirmed, e
+		}
 	}
+	c.t.Fatalf("publishes %d to %d were neither confirmed nor refused", confirmed+1, published)
+	return published, confirmed, nil
+}
+
+// nextWithin returns the next event, or nil if none arrives before the timeout.
+func (c *client) nextWithin(timeout time.Duration) *event {
+	c.t.Helper()
+	usual := c.Patience
+	c.Patience = timeout
+	e, err := c.Next()
+	c.Patience = usual
+	if errors.Is(err, os.ErrDeadlineExceeded) {
+		return nil
+	}
+	must(c.t, err)
+	return e
 }
