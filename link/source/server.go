@@ -47,6 +47,8 @@ type Identity struct {
 	Former     string // the cluster in whose place this one was promoted
 	Role       string // primary, standby, promoted
 	Fenced     bool
+	// Joining is set until the node has received its cluster's state. Only Cluster is valid meanwhile.
+	Joining bool
 }
 
 // Notes records the positions of standbys and backups, for log retention and synchronous confirms.
@@ -232,13 +234,17 @@ func (s *Server) decode(w http.ResponseWriter, r *http.Request, v any) bool {
 }
 
 // checkReader reports whether a standby or backup may be served. If not, it responds with 409
-// Conflict.
+// Conflict, or with 503 Service Unavailable if another node may serve the request.
 func (s *Server) checkReader(w http.ResponseWriter, r *http.Request, reader, standby string) bool {
-	reason := s.admits(reader, standby)
-	if reason != "" {
+	switch reason := s.admits(reader, standby); reason {
+	case "":
+		return true
+	case reasonJoining:
+		s.refuse(w, r, http.StatusServiceUnavailable, reason)
+	default:
 		s.refuse(w, r, http.StatusConflict, reason)
 	}
-	return reason == ""
+	return false
 }
 
 // admits returns the reason to refuse a standby or backup, or "" if it may be served.
@@ -251,6 +257,8 @@ func (s *Server) admits(reader, standby string) string {
 		return "this cluster is still forming"
 	case standby == id.Cluster:
 		return ReasonSelf
+	case id.Joining:
+		return reasonJoining
 	case id.Role == RoleStandby:
 		return ReasonStandby
 	}
@@ -264,6 +272,7 @@ const RoleStandby = "standby"
 const (
 	ReasonSelf    = "the source is the standby itself"
 	ReasonStandby = "this cluster is a standby itself: point --link-source at its primary"
+	reasonJoining = "this node has not received its cluster's state yet: try again, or use another node"
 )
 
 // note records the log positions of a standby or backup.

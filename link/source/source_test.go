@@ -294,6 +294,16 @@ func TestAClusterThatIsNotAPrimarySaysSo(t *testing.T) {
 	}
 }
 
+func TestAJoiningNodeRefusesEveryReaderTemporarily(t *testing.T) {
+	for _, path := range []string{wire.PathRead, wire.PathBeat, wire.PathSeed, wire.PathRewind} {
+		r := newRig(t, 5, nil)
+		r.id.Joining = true
+		if w := r.post(path, "", wire.SeedRequest{Reader: "reader"}); w.Code != http.StatusServiceUnavailable {
+			t.Errorf("%s: status %d, %s", path, w.Code, w.Body)
+		}
+	}
+}
+
 func TestEveryReadAndHeartbeatIsRecorded(t *testing.T) {
 	r := newRig(t, 5, nil)
 	r.read(ask(2))

@@ -54,6 +54,7 @@ func (s *Site) LocalLog() http.Handler { return s.source.Local() }
 
 // Identity returns what this node reports about its cluster to standbys.
 func (s *Site) Identity() source.Identity {
+	applied, _ := s.groups.System().State.Applied() // first, so that the state below is at least as new
 	state := s.groups.Link(groups.System)
 	id := source.Identity{
 		Cluster:    s.o.Node.ClusterID(),
@@ -61,6 +62,7 @@ func (s *Site) Identity() source.Identity {
 		Former:     state.Source,
 		Role:       state.Role.String(),
 		Fenced:     s.groups.Fenced(),
+		Joining:    applied == 0,
 	}
 	if s.groups.IsStandby() { // also while it is waiting to become one
 		id.Role = source.RoleStandby
