@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net/http"
 	"slices"
 	"sync"
 	"time"
@@ -66,6 +67,8 @@ func (b *backedUp) Finish() {
 	var newest *backup.Backup
 	b.StopProducers()
 	end, applied := time.Now(), w.Sites[0].appliedIndexes()
+	// Without a later entry, the recovery point of an idle cluster advances only after five minutes.
+	w.Sites[0].contact().awaitSubmit(http.MethodPut, "/api/exchanges/"+b.vhost.Name+"/after-the-faults", `{"type":"direct"}`)
 	w.Await("the backup has caught up", func() error {
 		list, err := backup.List(context.Background(), b.place)
 		if err != nil || len(list) == 0 {
