@@ -61,6 +61,7 @@ func (d *Disk) copy(of func(*node) *node) *Disk {
 	copies := map[*node]*node{}
 	for _, n := range d.nodes() {
 		copies[n] = of(n)
+		copies[n].modified = n.modified
 	}
 	for _, n := range copies {
 		for _, names := range n.everyNames() {

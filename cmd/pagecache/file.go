@@ -115,18 +115,19 @@ func (f *file) Fd() uintptr { return vfs.InvalidFd }
 
 // info is the result of Stat.
 type info struct {
-	name   string
-	size   int64
-	folder bool
+	name     string
+	size     int64
+	folder   bool
+	modified time.Time
 }
 
 func (n *node) info(name string) info {
-	return info{path.Base(name), int64(n.data.size), n.names != nil}
+	return info{path.Base(name), int64(n.data.size), n.names != nil, n.modified}
 }
 
 func (i info) Name() string       { return i.name }
 func (i info) Size() int64        { return i.size }
-func (i info) ModTime() time.Time { return time.Time{} }
+func (i info) ModTime() time.Time { return i.modified }
 func (i info) IsDir() bool        { return i.folder }
 func (i info) Sys() any           { return nil }
 

@@ -3,6 +3,7 @@ package pagecache
 import (
 	"maps"
 	"slices"
+	"time"
 )
 
 // node is the inode of a file or a directory.
@@ -13,12 +14,16 @@ type node struct {
 	// lost, which no later sync writes.
 	dirty, unregistered map[int]bool
 
+	modified time.Time // when a file was created or last written
+
 	names map[string]*node // a directory's entries; nil for a file
 	// past has the earlier versions of a directory's entries, starting with that of its last sync.
 	past []map[string]*node
 }
 
-func newFile() *node { return &node{dirty: map[int]bool{}, unregistered: map[int]bool{}} }
+func newFile() *node {
+	return &node{dirty: map[int]bool{}, unregistered: map[int]bool{}, modified: time.Now()}
+}
 
 func newFolder() *node { return &node{names: map[string]*node{}} }
 
@@ -39,6 +44,7 @@ func (n *node) write(b []byte, at int64) {
 	}
 	end := int(at) + len(b)
 	n.data.write(b, int(at))
+	n.modified = time.Now()
 	for page := int(at) / pageBytes; page*pageBytes < end; page++ {
 		n.dirty[page] = true
 	}
