@@ -186,6 +186,7 @@ func (m *Machine) applyGet(x *entry.Get) {
 	m.use(q)
 	if h.OwedGets > 0 {
 		m.steps += h.flight.Len() * stepsVisit
+		m.returnOwedGets(h, q)
 	}
 	if tag := h.reget(q); tag != 0 && !x.NoAck && !m.fence.Holds() {
 		m.sendAgain(h, tag)

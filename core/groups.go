@@ -50,18 +50,29 @@ func holderOf(h *channel, consumer uint32) grouping.Holder {
 // storeTurn concludes a change of a group, and stores the group's new turn, if any.
 func (m *Machine) storeTurn(q *queue, x grouping.Turn) {
 	m.steps += stepsGroup
-	if x == (grouping.Turn{}) {
-		return
+	if x.Former != 0 {
+		m.noteTurn(q, x.Former, 0)
 	}
-	note := q.notes.SetTurn(x.Message, x.Turn)
+	if x.Message != 0 {
+		m.noteTurn(q, x.Message, x.Turn)
+	}
+}
+
+func (m *Machine) noteTurn(q *queue, number, turn uint64) {
+	note := q.notes.SetTurn(number, turn)
 	m.fingerprint -= noteHash(q, &note)
-	note.Turn = x.Turn
+	note.Turn = turn
 	m.fingerprint += noteHash(q, &note)
 	m.touchInline(q, &q.meta)
 }
 
+// enterGroup records that a message is ready. A requeued one waits until its consumer has given back the
+// group's later messages, because new deliveries would overtake those.
 func (m *Machine) enterGroup(q *queue, r *ready.Ref) {
 	m.storeTurn(q, q.groups.Add(q.groupOf(r.Number), r.Number))
+	if r.Flags&flagRedelivered != 0 {
+		m.drainGroup(q, r.Number)
+	}
 }
 
 // leaveGroup records that a message is no longer ready, and flags it if a lost entry may have
@@ -81,6 +92,9 @@ func (q *queue) predatesLoss(r *ready.Ref) bool {
 // holdGroup records an unsettled delivery that was imported with its vhost, or has a new consumer.
 func (m *Machine) holdGroup(q *queue, h *channel, r *ledger.Record) {
 	m.storeTurn(q, q.groups.Deliver(q.groupOf(r.Number), holderOf(h, r.Consumer), m.header.Stamp))
+	if q.followsRequeue(&r.Ref) {
+		m.drainGroup(q, r.Number)
+	}
 }
 
 // releaseGroup records the end of a delivery that awaited its settlement.

@@ -1,6 +1,7 @@
 package core
 
 import (
+	"math"
 	"slices"
 
 	"github.com/understudy-mq/understudy/core/internal/grouping"
@@ -26,6 +27,9 @@ func (a *audit) countGroups(q *queue) map[uint64]*grouping.Info {
 		if g.Waiting == 0 {
 			g.First = r.Number
 		}
+		note, _ := q.notes.Get(r.Number)
+		drains := g.Waiting == 0 && q.groups.Info(g.Key).Drains
+		a.must((note.Turn == math.MaxUint64) == drains, "queue %s: #%d stores a wrong drain", q.Name, r.Number)
 		g.Waiting++
 	})
 	for _, x := range q.delayed {
@@ -62,6 +66,8 @@ func (a *audit) groups(q *queue) {
 	counted := a.countGroups(q)
 	for key, want := range counted {
 		got := q.groups.Info(key)
+		a.must(!got.Drains || got.Flying+got.Retries > 0, "queue %s: a free group drains", q.Name)
+		got.Drains = false
 		got.Since = 0
 		if got.Flying == 0 {
 			got.Holder = grouping.Holder{}
@@ -77,6 +83,9 @@ func (a *audit) groups(q *queue) {
 func (a *audit) groupsServe(c *consumer) {
 	q := c.queue
 	for _, g := range a.countGroups(q) {
+		if q.groups.Info(g.Key).Drains {
+			continue
+		}
 		isOpen := g.Flying == 0 || (g.Flying < q.set.groupInFlight && g.Holder == holderOf(c.channel, c.Number))
 		a.must(g.Waiting == 0 || g.Retries > 0 || !isOpen, "queue %s: %s waits with credit for #%d", q.Name, c.Tag, g.First)
 	}

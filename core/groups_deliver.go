@@ -13,8 +13,13 @@ func (m *Machine) feedGroups(q *queue) {
 			m.leaveBehind(q)
 			return
 		}
-		if _, _, some := q.groups.Next(to); !some && c.hasRoom() {
+		key, number, some := q.groups.Next(to)
+		if !some && c.hasRoom() {
 			continue // its messages have expired, so the consumer keeps its turn
+		}
+		if some && m.shouldHandOver(c, key) {
+			m.drainGroup(q, number)
+			continue
 		}
 		q.leave(c)
 		m.touchInline(c, &c.meta)
@@ -79,7 +84,11 @@ func (m *Machine) takeNext(q *queue, to grouping.Holder, noAck bool) ready.Ref {
 	} else {
 		m.storeTurn(q, q.groups.Deliver(key, to, m.header.Stamp))
 	}
-	return m.takeNumbered(q, number)
+	r := m.takeNumbered(q, number)
+	if q.keepsFailing(&r) {
+		m.drainGroup(q, number)
+	}
+	return r
 }
 
 func (m *Machine) takeNumbered(q *queue, number uint64) ready.Ref {

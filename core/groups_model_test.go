@@ -75,6 +75,8 @@ type groupModel struct {
 	messages []*groupMessage
 	// passed has, for each group that any consumer could get, the groups that were served meanwhile.
 	passed map[string]map[string]bool
+	// mayDrain has the held groups that have had a reason to deliver no more until they are free.
+	mayDrain map[string]bool
 }
 
 // next returns the message that a holder may get from each group. holder may be nil.
@@ -86,11 +88,25 @@ func (m *groupModel) next(holder *groupHolder) map[string]*groupMessage {
 			next[x.key] = cmp.Or(next[x.key], x)
 		case x.key != "":
 			flying[x.key]++
-			closed[x.key] = closed[x.key] || x.retryAt != 0 || x.holder != holder || flying[x.key] >= m.limit
+			closed[x.key] = closed[x.key] || x.retryAt != 0 || x.holder != holder || flying[x.key] >= m.limit || next[x.key] != nil
 		}
 	}
 	maps.DeleteFunc(next, func(key string, _ *groupMessage) bool { return closed[key] })
 	return next
+}
+
+// due is next without the groups that may be draining.
+func (m *groupModel) due(holder *groupHolder) map[string]*groupMessage {
+	next := m.next(holder)
+	maps.DeleteFunc(next, func(key string, _ *groupMessage) bool { return m.mayDrain[key] })
+	return next
+}
+
+// followsRequeue reports whether a message's group has an earlier ready message, or a retry.
+func (m *groupModel) followsRequeue(x *groupMessage) bool {
+	return x.key != "" && slices.ContainsFunc(m.messages, func(other *groupMessage) bool {
+		return other.key == x.key && (other.retryAt != 0 || (other.isReady() && other.id < x.id))
+	})
 }
 
 func (m *groupModel) heldBy(is func(*groupHolder) bool) []*groupMessage {
@@ -144,20 +160,28 @@ func newGroupProgram(t *testing.T, seed uint64, seen map[string]int) *groupProgr
 	return p
 }
 
-// apply applies commands whose effect the model already has, and checks their deliveries.
-func (p *groupProgram) apply(node uint64, cmds ...entry.Command) (effects []core.Effect) {
+// applyLogged applies a node's commands, or control commands for node 0, and logs them with their effects.
+func (x *storm) applyLogged(node uint64, cmds ...entry.Command) (effects []core.Effect) {
 	for _, c := range cmds {
-		p.log = append(p.log, fmt.Sprintf("%d: %T %+v", p.d.Stamp, c, c))
+		x.log = append(x.log, fmt.Sprintf("%d: %T %+v", x.d.Stamp, c, c))
 	}
 	if node == 0 {
-		effects = p.d.Control(cmds...)
+		effects = x.d.Control(cmds...)
 	} else {
-		effects = p.d.Batch(node, cmds...)
+		effects = x.d.Batch(node, cmds...)
 	}
+	for i := range effects {
+		x.log = append(x.log, "    "+coretest.Format(&effects[i]))
+	}
+	return effects
+}
+
+// apply applies commands whose effect the model already has, and checks their deliveries.
+func (p *groupProgram) apply(node uint64, cmds ...entry.Command) []core.Effect {
+	effects := p.applyLogged(node, cmds...)
 	p.seen["expired"] += p.remove(func(x *groupMessage) bool { return x.isReady() && x.expires != 0 && x.expires <= p.d.Stamp })
 	for i := range effects {
 		e := &effects[i]
-		p.log = append(p.log, "    "+coretest.Format(e))
 		switch e.Kind { //nolint:exhaustive // the other effects concern no message
 		case core.EffectRefused:
 			p.Fatalf("a command was refused")
@@ -170,7 +194,22 @@ func (p *groupProgram) apply(node uint64, cmds ...entry.Command) (effects []core
 		p.messages = slices.Delete(p.messages, at, at+1)
 	}
 	p.forgetTurns()
+	p.reviewDrains()
 	return effects
+}
+
+// reviewDrains ends the drains of free groups, and allows those that may serve another consumer.
+func (p *groupProgram) reviewDrains() {
+	consumers := countWhere(p.clients, func(c *groupClient) bool { return c.consumer != nil && !c.away })
+	mayDrain := map[string]bool{}
+	for _, x := range p.messages {
+		if x.isReady() || x.key == "" {
+			continue
+		}
+		holdsOthers := slices.ContainsFunc(p.messages, func(other *groupMessage) bool { return other.holder == x.holder && other.key != x.key })
+		mayDrain[x.key] = mayDrain[x.key] || p.mayDrain[x.key] || (holdsOthers && consumers > 1)
+	}
+	p.mayDrain = mayDrain
 }
 
 func countWhere[T any](list []T, is func(T) bool) (n int) {
@@ -213,6 +252,8 @@ func (p *groupProgram) delivered(e *core.Effect) {
 	p.takeTurn(x.key)
 	if p.next(nil)[x.key] == nil {
 		p.seen["shared"]++
+	} else {
+		delete(p.mayDrain, x.key)
 	}
 	p.seen[[]string{"delivered", "again"}[min(x.deliveries, 1)]]++
 	x.holder = holder
@@ -259,8 +300,8 @@ func (p *groupProgram) check() {
 			continue
 		}
 		held := len(p.heldBy(func(h *groupHolder) bool { return h == c.consumer }))
-		if held > c.consumer.prefetch || (held < c.consumer.prefetch && len(p.next(c.consumer)) > 0) {
-			p.Fatalf("%+v has %d messages, and could get %v", c.consumer, held, p.next(c.consumer))
+		if held > c.consumer.prefetch || (held < c.consumer.prefetch && len(p.due(c.consumer)) > 0) {
+			p.Fatalf("%+v has %d messages, and could get %v", c.consumer, held, p.due(c.consumer))
 		}
 	}
 }
@@ -311,6 +352,7 @@ func (p *groupProgram) publish(c *groupClient) {
 // giveBack requeues a message. A failure waits for its retry.
 func (p *groupProgram) giveBack(x *groupMessage, failed bool) {
 	x.holder = nil
+	p.mayDrain[x.key] = true
 	if failed && p.retry > 0 {
 		x.retryAt = p.d.Stamp + p.retry
 		p.seen["retried"]++
@@ -358,9 +400,9 @@ func (p *groupProgram) get(c *groupClient) {
 	if c.key != "" {
 		return
 	}
-	some := len(p.next(c.gets)) > 0
-	if empty := len(only(p.apply(1, &entry.Get{Ref: c.ref, Queue: "q"}), core.EffectGetEmpty)) > 0; empty == some {
-		p.Fatalf("a get found nothing: %v", empty)
+	some := len(p.due(c.gets)) > 0
+	if empty := len(only(p.apply(1, &entry.Get{Ref: c.ref, Queue: "q"}), core.EffectGetEmpty)) > 0; empty && some {
+		p.Fatalf("a get found nothing")
 	}
 	if !some && countWhere(p.messages, (*groupMessage).isReady) > 0 {
 		p.seen["empty"]++
@@ -395,9 +437,15 @@ func (p *groupProgram) connect(c *groupClient) {
 	c.away = false
 	c.gets = &groupHolder{client: c}
 	p.apply(1, &entry.ChannelOpen{Ref: c.ref})
-	if c.consumer != nil {
-		p.consume(c)
+	if c.consumer == nil {
+		return
 	}
+	for _, x := range p.heldBy(func(h *groupHolder) bool { return h == c.consumer }) {
+		if p.followsRequeue(x) {
+			p.giveBack(x, false)
+		}
+	}
+	p.consume(c)
 }
 
 // pass lets time pass. The retries of one Tick end one by one, so their turns are not checked.
@@ -418,25 +466,29 @@ func (p *groupProgram) pass(millis int64) {
 	}
 }
 
-// moveVhost moves the vhost to a new copy, with restarts in between. The groups get new turns.
+// moveVhost moves the vhost. The groups get new turns.
 func (p *groupProgram) moveVhost() {
-	r := &p.move
-	r.number++
 	for _, c := range p.clients {
 		p.lose(c, false)
 	}
-	p.apply(0, r.step(r.target(), entry.CopyArriving), r.step(r.origin, entry.CopyPaused))
+	p.moveWithRestarts(&p.move, p.apply)
+	p.passed = nil
+	p.seen["moved"]++
+}
+
+// moveWithRestarts moves a vhost to a new copy, with restarts in between.
+func (x *storm) moveWithRestarts(r *relocation, apply func(uint64, ...entry.Command) []core.Effect) {
+	r.number++
+	apply(0, r.step(r.target(), entry.CopyArriving), r.step(r.origin, entry.CopyPaused))
 	for r.progress().Phase == entry.CopyArriving {
 		commands, obstacle := r.next()
 		if len(commands) == 0 {
-			p.Fatalf("the move does not continue: %q", obstacle)
+			x.Fatalf("the move does not continue: %q", obstacle)
 		}
-		p.apply(0, commands...)
-		p.restart()
+		apply(0, commands...)
+		x.restart()
 	}
-	p.apply(0, r.step(r.origin, entry.CopyRetired), r.step(r.target(), entry.CopyServing))
-	p.apply(0, r.step(r.origin, entry.CopyDiscarded), &entry.Tick{})
+	apply(0, r.step(r.origin, entry.CopyRetired), r.step(r.target(), entry.CopyServing))
+	apply(0, r.step(r.origin, entry.CopyDiscarded), &entry.Tick{})
 	r.origin = r.target()
-	p.passed = nil
-	p.seen["moved"]++
 }

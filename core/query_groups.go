@@ -104,6 +104,8 @@ func (q *queue) behindGroup(r *ready.Ref) string {
 	case x.Key == grouping.NoKey:
 	case x.Retries > 0:
 		return "; it waits behind its group, in which a message waits for a delayed retry"
+	case x.Drains:
+		return fmt.Sprintf("; it waits behind its group, which continues when its %d unacknowledged are settled", x.Flying)
 	case x.Flying > 0:
 		return fmt.Sprintf("; it waits behind its group, which has %d ready and %d unacknowledged", x.Waiting, x.Flying)
 	case x.First != r.Number:

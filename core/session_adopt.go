@@ -172,7 +172,8 @@ func (m *Machine) awaitResend(c *consumer) {
 }
 
 func (m *Machine) resendAll() {
-	for _, c := range m.owing {
+	for i := 0; i < len(m.owing); i++ { // a delivery that returns to its group can extend the list
+		c := m.owing[i]
 		c.owing = false
 		if c.gone || c.Claim || c.channel.Dead || m.fence.Holds() {
 			continue
@@ -203,7 +204,11 @@ func (m *Machine) resend(c *consumer) {
 			break // the remaining ones are reserved by a transaction
 		}
 		c.Cursor = tag
-		m.resendOne(c, tag)
+		if m.mustReturn(c.queue, &h.flight.Get(tag).Ref) {
+			m.giveBack(h, tag, entry.Released)
+		} else {
+			m.resendOne(c, tag)
+		}
 	}
 }
 

@@ -353,4 +353,9 @@ const (
 	// Before: entry.RestorePut is refused, and entry.RestorePart is ignored.
 	// After: one vhost can be restored from a backup into a running cluster.
 	VhostRestore Gate = 5
+
+	// Before: a message group with several messages in flight is always refilled at its consumer.
+	// After: it first drains after a requeue, behind a message that keeps failing, and for a consumer with
+	// less work.
+	DrainingGroups Gate = 6
 )

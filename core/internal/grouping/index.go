@@ -3,6 +3,7 @@ package grouping
 import (
 	"cmp"
 	"container/heap"
+	"math"
 	"slices"
 )
 
@@ -19,7 +20,14 @@ type Holder struct {
 
 // Turn is a group's place in the order of turns. The caller stores it with the group's first waiting
 // message. The zero Turn says that there is nothing to store.
-type Turn struct{ Message, Turn uint64 }
+type Turn struct {
+	Message, Turn uint64
+	Former        uint64 // a message whose stored turn the caller must reset to 0, if any
+}
+
+// draining is the turn of a group that delivers nothing until its hold has ended. Unlike other turns, it
+// must not stay with a message that is no longer the first, because Load could not tell that it is stale.
+const draining = math.MaxUint64
 
 // group is the waiting messages of one key. It has at least one.
 type group struct {
@@ -33,6 +41,8 @@ type group struct {
 
 func (g *group) before(other *group) bool { return g.waiting.n > other.waiting.n }
 func (g *group) place() *int              { return &g.bySize }
+
+func (g *group) storedTurn() Turn { return Turn{Message: g.waiting.first(), Turn: g.turn} }
 
 // ring is a list of groups that can deliver, in the order of their turns.
 type ring struct {
@@ -60,7 +70,8 @@ type Index struct {
 	turns *uint64 // the last turn; the caller stores it
 
 	// Invariant: groups and bySize have the same members. A group is in free if it has no hold. It is in
-	// its holder's ring if its hold has no retry and is below the limit. No ring in held is empty.
+	// its holder's ring if its hold has no retry and is below the limit, unless it drains. No ring in
+	// held is empty.
 	groups table[group]
 	bySize ranking[*group]
 	free   ring
@@ -82,32 +93,37 @@ func New(limit int, turns *uint64) *Index { return &Index{limit: limit, turns: t
 
 // Add adds a new or returned message to the waiting ones.
 func (x *Index) Add(key, number uint64) Turn {
-	g := x.add(key, number)
+	g, former := x.add(key, number)
 	switch {
 	case g.waiting.n == 1:
 		return x.join(g)
-	case g.ring != nil && g.waiting.first() == number:
-		return Turn{number, g.turn}
+	case number < former && g.turn == draining:
+		return Turn{Message: number, Turn: draining, Former: former}
+	case number < former && g.ring != nil:
+		return g.storedTurn()
 	}
 	return Turn{}
 }
 
-func (x *Index) add(key, number uint64) *group {
-	g := x.groups.of[key]
+// add returns the message's group, and the message that was its first one before, or 0.
+func (x *Index) add(key, number uint64) (g *group, former uint64) {
+	g = x.groups.of[key]
 	if g != nil {
+		former = g.waiting.first()
 		g.waiting.add(number)
 		heap.Fix(&x.bySize, g.bySize)
-		return g
+		return g, former
 	}
 	g = x.groups.add(key)
 	g.value = g
 	g.key = key
+	g.turn = 0
 	g.waiting.add(number)
 	heap.Push(&x.bySize, g)
 	if x.holds.of[key] != nil {
 		x.idleHolds--
 	}
-	return g
+	return g, 0
 }
 
 // Remove removes a waiting message. Its group keeps its turn.
@@ -117,8 +133,8 @@ func (x *Index) Remove(key, number uint64) Turn {
 	g.waiting.remove(number)
 	if g.waiting.n > 0 {
 		heap.Fix(&x.bySize, g.bySize)
-		if wasFirst && g.ring != nil {
-			return Turn{g.waiting.first(), g.turn}
+		if wasFirst && (g.ring != nil || g.turn == draining) {
+			return g.storedTurn()
 		}
 		return Turn{}
 	}
@@ -147,7 +163,7 @@ func (x *Index) ringOf(g *group) *ring {
 	switch {
 	case h == nil:
 		return &x.free
-	case h.retries > 0 || h.flying >= x.limit:
+	case h.retries > 0 || h.flying >= x.limit || g.turn == draining:
 		return nil
 	}
 	r := x.held[h.holder]
@@ -170,7 +186,7 @@ func (x *Index) join(g *group) Turn {
 	*x.turns++
 	g.turn = *x.turns
 	g.ring.append(&g.link)
-	return Turn{g.waiting.first(), g.turn}
+	return g.storedTurn()
 }
 
 func (x *Index) leave(g *group) {
@@ -194,6 +210,17 @@ func (x *Index) Pass(key uint64) Turn {
 	}
 	x.leave(g)
 	return x.join(g)
+}
+
+// Drain stops a group's deliveries until it has no message in flight, or no waiting one.
+func (x *Index) Drain(key uint64) Turn {
+	g := x.groups.of[key]
+	if g == nil || x.holds.of[key] == nil {
+		return Turn{}
+	}
+	x.leave(g)
+	g.turn = draining
+	return g.storedTurn()
 }
 
 // Deliver records that a holder gets one of a group's messages, and ends the group's turn.
@@ -327,7 +354,7 @@ func (x *Index) Woken(busy func(consumer uint32) bool) uint32 {
 // Load adds a waiting message with its stored turn. Pass the messages in order, after Deliver and
 // Delay for the others, and then call Loaded.
 func (x *Index) Load(key, number, turn uint64) {
-	if g := x.add(key, number); g.waiting.n == 1 {
+	if g, _ := x.add(key, number); g.waiting.n == 1 {
 		g.turn = turn
 	}
 }

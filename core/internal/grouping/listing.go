@@ -9,6 +9,7 @@ type Info struct {
 	Waiting, Flying, Retries int
 	Holder                   Holder // valid if Flying is not 0
 	Since                    int64  // the time of the last progress; valid if Flying or Retries is not 0
+	Drains                   bool
 }
 
 // Len returns the number of keys that have a message. NoKey does not count.
@@ -28,6 +29,7 @@ func (x *Index) Info(key uint64) Info {
 	if g := x.groups.of[key]; g != nil {
 		info.First = g.waiting.first()
 		info.Waiting = g.waiting.n
+		info.Drains = g.turn == draining
 	}
 	if h := x.holds.of[key]; h != nil {
 		info.Flying = h.flying
