@@ -58,6 +58,9 @@ func (r Release) newPair(t testing.TB, v versions) *harness.Pair {
 	if r.hasLevel4() {
 		args = append(args, level4Args...)
 	}
+	if r.hasLevel5() {
+		args = append(args, level5Args...)
+	}
 	return harness.NewPair(t, harness.PairOptions{
 		Direct:        true,
 		FrontEnds:     r.hasLevel4(),

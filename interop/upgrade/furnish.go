@@ -116,7 +116,7 @@ func (r Release) furnish(t testing.TB, n *harness.Node) (open []*amqp.Connection
 	if err := addLevel3(ctx, n); err != nil || !r.hasLevel4() {
 		return open, err
 	}
-	return open, addLevel4(t, n)
+	return open, r.addVhosts(t, n)
 }
 
 func (r Release) declare(ch *amqp.Channel) error {

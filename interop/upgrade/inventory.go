@@ -37,6 +37,11 @@ func (r Release) inventory(ctx context.Context, n *harness.Node) (string, error)
 			return "", err
 		}
 	}
+	if r.hasLevel5() {
+		if err := useLevel5(n, tell); err != nil {
+			return "", err
+		}
+	}
 	clerk, err := amqp.Dial(strings.Replace(n.URL(), "guest:guest", "clerk:secret", 1))
 	if err != nil {
 		return "", fmt.Errorf("a user of the folder: %w", err)

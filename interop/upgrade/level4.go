@@ -36,8 +36,9 @@ var level4Settings = []request{
 	{"PUT", "vhosts/" + moved, `{}`},
 }
 
-// addLevel4 adds the state of feature level 4. Some MQTT connections stay open until the test ends.
-func addLevel4(t testing.TB, n *harness.Node) error {
+// addVhosts adds the vhosts with the state of feature level 4 and later. Some MQTT connections stay
+// open until the test ends.
+func (r Release) addVhosts(t testing.TB, n *harness.Node) error {
 	if err := sendAll(n, level4Settings...); err != nil {
 		return err
 	}
@@ -45,11 +46,18 @@ func addLevel4(t testing.TB, n *harness.Node) error {
 		return err
 	}
 	for _, vhost := range []string{unmoved, moved} {
-		if err := errors.Join(addDeduplication(n, vhost), addDevices(t, n, vhost)); err != nil {
+		err := errors.Join(addDeduplication(n, vhost), addDevices(t, n, vhost))
+		if err == nil && r.hasLevel5() {
+			err = r.addLevel5(t, n, vhost)
+		}
+		if err != nil {
 			return err
 		}
 	}
-	return errors.Join(moveVhost(t.Context(), n), addBackupPlan(t, n))
+	if err := errors.Join(moveVhost(t.Context(), n), addBackupPlan(t, n)); err != nil || !r.hasLevel5() {
+		return err
+	}
+	return r.restoreVhost(t, n)
 }
 
 // useLevel4 reads the state of feature level 4.

@@ -42,6 +42,7 @@ func TestTheCheckFindsTheRowsThatApplyToEachRelease(t *testing.T) {
 			"forwarded-reports[queue 'firehose' in vhost '/']", "routes-to-reports[queue 'twins' in vhost '/']",
 		},
 		{"hashing[exchange 'hash' in vhost '/']"},
+		{},
 	}
 	for position, release := range upgrade.Releases(t) {
 		t.Run(release.Version, func(t *testing.T) {
@@ -51,11 +52,18 @@ func TestTheCheckFindsTheRowsThatApplyToEachRelease(t *testing.T) {
 			}
 			r.declareForCheck()
 			want := slices.Concat(rows[position:]...)
-			if code, applying := r.check(); code != 3 || !slices.Equal(applying, want) {
+			wantCode, parts := 0, []string{release.Version + ", feature", "undecided: stop-time"}
+			if len(want) > 0 {
+				wantCode = 3
+			}
+			if position < withGroups {
+				parts = append(parts, "applies: hashing", "exchange 'hash'", "undecided: haproxy")
+			}
+			if code, applying := r.check(); code != wantCode || !slices.Equal(applying, want) {
 				t.Errorf("exit code %d, and %q, want %q", code, applying, want)
 			}
 			text, _ := r.command(harness.Binary(t), "upgrade", "check")
-			for _, part := range []string{release.Version + ", feature", "applies: hashing", "exchange 'hash'", "undecided: haproxy"} {
+			for _, part := range parts {
 				if !strings.Contains(text, part) {
 					t.Errorf("%q is missing from:\n%s", part, text)
 				}

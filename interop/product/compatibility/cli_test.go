@@ -55,6 +55,12 @@ var commandLines = []struct{ listings, others string }{
 		others: `queues add added, queues show added, exchanges add added, bindings add amq.topic added, messages find --queue none,
 			messages find --id none, log-level show, backup show`,
 	},
+	{
+		listings: `delayed list, retained list, retained count, queues messages orders --vhost shop --handles`,
+		others: `publish cli body, messages delete cli --routing-key cli --dry-run, messages move cli --routing-key cli --to added --yes,
+			messages delete added --routing-key cli --yes, messages delete cli --id none --yes, delayed cancel --id none --yes,
+			delayed release --id none --yes, retained show none, retained delete --all --dry-run, messages find --publisher guest`,
+	},
 }
 
 // runCommands runs the commands of the release with the node's own binary. The release's binary

@@ -35,12 +35,15 @@ var programs = []struct {
 	{"amqp10", 1, attachLinks},
 	{"mqtt", withFrontEnds, speakMQTT},
 	{"stomp", withFrontEnds, speakSTOMP},
+	{"groups", withGroups, useGroups},
 }
 
-// The positions of the first releases with the log exchange, and with MQTT and STOMP.
+// The positions of the first releases with the log exchange, with MQTT and STOMP, and with message
+// groups.
 const (
 	withLogExchange = 2
 	withFrontEnds   = 3
+	withGroups      = 4
 )
 
 // run is one execution of the programs.

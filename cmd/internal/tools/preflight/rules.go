@@ -93,6 +93,9 @@ var rules = map[string][]rule{
 		{"report-readers", "scripts that create new clusters", possible(intentions, nodes(hasDefaultReaders))},
 		{"message-groups", "`x-message-group-key`", certain(groupingQueues)},
 	},
+	"0.5.0": {
+		{"stop-time", "kills a node soon after", cannotSee("how the nodes are stopped")},
+	},
 }
 
 // A search returns the names of the objects that it finds in a cluster.
