@@ -79,7 +79,8 @@ func (s *Server) Sockets() int {
 	return len(s.sockets)
 }
 
-func (s *Server) endpoints() []*endpoint.Conn {
+// Endpoints returns the connections that have sent a valid protocol header.
+func (s *Server) Endpoints() []*endpoint.Conn {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.Collect(maps.Keys(s.conns))
@@ -88,7 +89,7 @@ func (s *Server) endpoints() []*endpoint.Conn {
 // Connections lists the connections, sorted by name.
 func (s *Server) Connections() []ConnectionInfo {
 	var infos []ConnectionInfo
-	for _, c := range s.endpoints() {
+	for _, c := range s.Endpoints() {
 		infos = append(infos, c.Info())
 	}
 	slices.SortFunc(infos, func(a, b ConnectionInfo) int { return strings.Compare(a.Name, b.Name) })
@@ -115,7 +116,7 @@ func (s *Server) Channels() (n int) {
 // Users counts the connections by user. Those still in their handshake count under "".
 func (s *Server) Users() map[string]int {
 	users := map[string]int{}
-	for _, c := range s.endpoints() {
+	for _, c := range s.Endpoints() {
 		users[c.User()]++
 	}
 	return users
@@ -123,7 +124,7 @@ func (s *Server) Users() map[string]int {
 
 // CloseConnectionsOf closes the connections of a user with 320 and reason.
 func (s *Server) CloseConnectionsOf(user, reason string) {
-	for _, c := range s.endpoints() {
+	for _, c := range s.Endpoints() {
 		if c.User() == user {
 			c.CloseWith(session.Error{Text: reason, Administrative: true})
 		}
@@ -133,7 +134,7 @@ func (s *Server) CloseConnectionsOf(user, reason string) {
 // CloseConnectionsOfPrincipal closes a user's connections with reply code 320 and reason. It spares
 // other users of the same name, such as those of another login backend; see auth.Principal.
 func (s *Server) CloseConnectionsOfPrincipal(user, principal, reason string) {
-	for _, c := range s.endpoints() {
+	for _, c := range s.Endpoints() {
 		if c.User() == user && auth.Principal(user, c.Info().Owner) == principal {
 			c.CloseWith(session.Error{Text: reason, Administrative: true})
 		}
@@ -142,7 +143,7 @@ func (s *Server) CloseConnectionsOfPrincipal(user, principal, reason string) {
 
 // CloseConnection closes the connection of that name with 320 and reason; false if there is none.
 func (s *Server) CloseConnection(name, reason string) bool {
-	for _, c := range s.endpoints() {
+	for _, c := range s.Endpoints() {
 		if c.Name() == name {
 			c.CloseWith(session.Error{Text: reason, Administrative: true})
 			return true
@@ -154,14 +155,14 @@ func (s *Server) CloseConnection(name, reason string) bool {
 // CloseAll closes the current connections with reply code 320 and reason. The server keeps
 // listening.
 func (s *Server) CloseAll(reason string) {
-	for _, c := range s.endpoints() {
+	for _, c := range s.Endpoints() {
 		c.Close(reason)
 	}
 }
 
 // CloseSome closes up to n connections with 320 and reason.
 func (s *Server) CloseSome(n int, reason string) {
-	all := s.endpoints()
+	all := s.Endpoints()
 	for _, c := range all[:min(max(n, 0), len(all))] {
 		c.Close(reason)
 	}
@@ -175,7 +176,10 @@ const abortTimeout = time.Second
 // all have ended. If ctx ends first, it closes the remaining sockets and returns an error with
 // their number. Sockets that have no endpoint yet are closed at once.
 func (s *Server) Close(ctx context.Context, reason string) error {
-	s.shut(fmt.Sprintf("broker forced connection closure with reason '%s'", reason))
+	why := s.StopAccepting(reason)
+	for _, c := range s.Endpoints() {
+		c.CloseWith(why)
+	}
 	gone := make(chan struct{})
 	go func() {
 		s.serving.Wait()
@@ -197,7 +201,9 @@ func (s *Server) Close(ctx context.Context, reason string) error {
 	return fmt.Errorf("close AMQP clients: %d did not reply in time and were disconnected", n)
 }
 
-func (s *Server) shut(text string) {
+// StopAccepting is the first step of Close: it closes the listeners, and the sockets that have no
+// endpoint yet. It returns the error for the remaining connections.
+func (s *Server) StopAccepting(reason string) session.Error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.closed = true
@@ -209,9 +215,7 @@ func (s *Server) shut(text string) {
 			_ = nc.Close()
 		}
 	}
-	for c := range s.conns {
-		c.CloseWith(session.Error{Text: text, Shutdown: true})
-	}
+	return session.Error{Text: fmt.Sprintf("broker forced connection closure with reason '%s'", reason), Shutdown: true}
 }
 
 // abort closes all sockets and returns how many there were.

@@ -128,7 +128,7 @@ func TestSTOMPSessionKeepsItsSubscriptionsDeliveriesAndReplies(t *testing.T) {
 	})
 }
 
-func TestSTOMPPublishersWaitDuringAnAlarmButAcknowledgementsPass(t *testing.T) {
+func TestSTOMPPublishersWaitDuringAnAlarmUnlessTheyAcknowledge(t *testing.T) {
 	for _, size := range []int{50_000, 3 << 20} {
 		withSTOMP(t, func(r *stompRig) {
 			c := r.connect()
@@ -140,7 +140,7 @@ func TestSTOMPPublishersWaitDuringAnAlarmButAcknowledgementsPass(t *testing.T) {
 			var read atomic.Bool
 			go func() { read.Store(c.Post(slices.Repeat([]stomptest.Frame{stompSend("q", body)}, count)...) == nil) }()
 			time.Sleep(time.Minute)
-			r.holds("q 0 0")
+			r.holds("q 0 1") // "b" has replaced "a"
 			if read.Load() {
 				r.Error("the broker has buffered all frames")
 			}

@@ -219,13 +219,14 @@ const (
 	lost                    // the connection was lost while its node stayed up, and the client did not resume
 	crashed                 // its node crashed or lost its registration
 	relocated               // its vhost moves to another group
+	drained                 // a planned operation has closed its connection
 )
 
 // outcome returns how an ending channel's deliveries are requeued. From
 // feature.CloseCountsAsFailure on, even a clean close counts as a failed delivery, because a client
 // may close its channel when it cannot handle a message.
 func (m *Machine) outcome(how ending) entry.Outcome {
-	blameless := how == detached || how == late || how == relocated
+	blameless := how == detached || how == late || how == relocated || how == drained
 	if blameless || (how == closed && !m.has(feature.CloseCountsAsFailure)) {
 		return entry.Released
 	}

@@ -46,7 +46,7 @@ func (m *Machine) serve() {
 
 // feed hands ready messages to consumers with credit, one each in turn.
 func (m *Machine) feed(q *queue) {
-	if m.fence.Holds() || q.Paused || q.vhost.Phase != entry.CopyServing || (q.vhost.tearingDown() && !m.fansOut()) {
+	if m.handsOver(q) || q.Paused || (q.vhost.tearingDown() && !m.fansOut()) {
 		return
 	}
 	if q.grouped() {
@@ -188,12 +188,12 @@ func (m *Machine) applyGet(x *entry.Get) {
 		m.steps += h.flight.Len() * stepsVisit
 		m.returnOwedGets(h, q)
 	}
-	if tag := h.reget(q); tag != 0 && !x.NoAck && !m.fence.Holds() {
+	if tag := h.reget(q); tag != 0 && !x.NoAck && !m.pausesGet(h.session, q) {
 		m.sendAgain(h, tag)
 		m.got(h, q, tag, &h.flight.Get(tag).Ref, false)
 		return
 	}
-	some := !m.fence.Holds() && !q.Paused && m.hasMessageFor(h, q)
+	some := !m.pausesGet(h.session, q) && !q.Paused && m.hasMessageFor(h, q)
 	m.wait(q) // the messages after the expired ones may now be deliverable
 	if !some {
 		h.session.counters().of(q).GotEmpty++

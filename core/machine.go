@@ -448,6 +448,8 @@ func (m *Machine) apply(cmd entry.Command) {
 		m.applyAttachEarly(x)
 	case *entry.AnsweredEarly:
 		m.applyAnsweredEarly(x)
+	case *entry.Drain:
+		m.applyDrain(x)
 	case *entry.Barrier:
 		m.applyBarrier(x)
 	case *entry.Bar:

@@ -54,6 +54,8 @@ func (o *observation) disconnected(s *session, how ending) {
 		cause = "its connection was lost"
 	case crashed:
 		cause = "its client's node went down, or the cluster failed over"
+	case drained:
+		cause = "the stop or drain of its node, or a switchover, closed its connection"
 	case relocated:
 		cause = "a move of the vhost closed its connection"
 	default:

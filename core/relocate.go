@@ -72,7 +72,8 @@ func (m *Machine) copyBy(k entry.CopyKey) *vhost {
 	return nil
 }
 
-func movingText(vhost string) string {
+// MovingReason returns the error text for the clients of a vhost that moves.
+func MovingReason(vhost string) string {
 	return "vhost '" + vhost + "' is moving to another Raft group: connect again"
 }
 

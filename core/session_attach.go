@@ -29,7 +29,7 @@ func (m *Machine) applyAttachWill(cmd *entry.AttachWill) {
 		return
 	}
 	if v.suspended() {
-		m.refuseAttach(x, CodeConnectionForced, movingText(v.Name))
+		m.refuseAttach(x, CodeConnectionForced, MovingReason(v.Name))
 		return
 	}
 	m.payer = v
@@ -208,6 +208,7 @@ func (m *Machine) endsWithAttachment(s *session) bool {
 // detach handles the loss of a session's connection. A named session keeps its deliveries and
 // consumers until it expires. Any other session ends.
 func (m *Machine) detach(s *session, how ending) {
+	how = s.unlessDrained(how)
 	if m.endsWithAttachment(s) {
 		m.endWithConnection(s, how)
 		return

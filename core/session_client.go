@@ -3,6 +3,7 @@ package core
 import (
 	"slices"
 
+	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/internal/feature"
 )
 
@@ -18,12 +19,14 @@ type client struct {
 	Sole     bool
 	Parent   uint64
 	Slow     bool // see entry.SubscriberSlow
+	Draining entry.DrainPause
 }
 
 // codeClient codes the optional end of a session's row. It writes nothing if those fields are all
 // zero, which keeps the format of version 0.2.0.
 func (s *sessionRow) codeClient(c *rowCoder) {
-	later := s.FirstID != 0 || s.Protocol != 0 || s.Slow
+	draining := s.Draining != entry.PauseNone
+	later := s.FirstID != 0 || s.Protocol != 0 || s.Slow || draining
 	allZero := s.client == (client{}) && s.Owner == "" && s.Barred == 0 && !later
 	if (c.encoding && allZero) || (!c.encoding && len(c.buf) == 0) {
 		return
@@ -43,11 +46,14 @@ func (s *sessionRow) codeClient(c *rowCoder) {
 	if c.tail(later) {
 		c.u64(&s.FirstID)
 	}
-	if c.tail(s.Protocol != 0 || s.Slow) {
+	if c.tail(s.Protocol != 0 || s.Slow || draining) {
 		c.u8((*uint8)(&s.Protocol))
 	}
-	if c.tail(s.Slow) {
+	if c.tail(s.Slow || draining) {
 		c.boolean(&s.Slow)
+	}
+	if c.tail(draining) {
+		c.u8((*uint8)(&s.Draining))
 	}
 }
 

@@ -57,11 +57,11 @@ func (s *session) pauses(held int) bool {
 	return p == reserveUsed || (p == atLimit && held > 0)
 }
 
-// paused reports whether a consumer waits because of its session's limit. Owed deliveries are in
-// flight already, so they are always sent.
+// paused reports whether a consumer waits because of a drain, or of its session's limit. Owed
+// deliveries are in flight already, so the limit does not stop them.
 func (c *consumer) paused() bool {
 	s := c.channel.session
-	return s.flying >= s.flyingMax && c.Owed == 0 && s.pauses(int(c.InFlight+c.Unwritten))
+	return s.drains(c.queue) || (s.flying >= s.flyingMax && c.Owed == 0 && s.pauses(int(c.InFlight+c.Unwritten)))
 }
 
 // countFlight counts a new delivery towards its session's limit on unsettled deliveries.

@@ -177,7 +177,7 @@ func (m *Machine) promoteSessions(generation uint64) {
 // standby never saw. The expiry starts with the first leader, because the last stamp is old.
 func (m *Machine) promoteSession(s *session, generation uint64) {
 	if !s.named() || (s.attached() && m.endsWithAttachment(s)) {
-		m.endWithConnection(s, crashed)
+		m.endWithConnection(s, s.unlessDrained(crashed))
 		return
 	}
 	if s.attached() {

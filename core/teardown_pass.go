@@ -89,7 +89,7 @@ func (m *Machine) visitSession(s *session, t *task) {
 	case kind == passDisown && s.attached():
 		m.detach(s, crashed)
 	case kind == passVhostMoves && s.attached():
-		m.tellDetached(s, movingText(s.vhost.Name))
+		m.tellDetached(s, MovingReason(s.vhost.Name))
 		m.detach(s, relocated)
 	case kind == passVhostDeleted:
 		m.tellDetached(s, "vhost '"+s.vhost.Name+"' is deleted")

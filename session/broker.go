@@ -112,6 +112,7 @@ func (b *Broker) Disconnect(id, session uint64, reason string) {
 func (s *Session) disconnect(code core.Code, text string) {
 	if !s.disconnected {
 		s.disconnected = true
+		s.abandonDrain()
 		s.endpoint.Closed(&Error{Code: code, Text: text})
 	}
 }

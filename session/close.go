@@ -14,7 +14,13 @@ const closeWait = 10 * time.Second
 func (s *Session) End() { s.leave(&entry.End{}, nil) }
 
 // Detach reports that the session's connection is lost. No events follow.
-func (s *Session) Detach() { s.leave(&entry.Detach{}, nil) }
+func (s *Session) Detach() {
+	if s.detachDeferred {
+		s.releaseWithheld(func(uint16) bool { return true })
+		return
+	}
+	s.leave(&entry.Detach{}, nil)
+}
 
 // Close is End, but returns nil only once the session's earlier commands, such as acknowledgements,
 // are on a majority's disks. Otherwise it returns an *Error, and they may be lost.
@@ -81,6 +87,7 @@ func (g *group) forget(s *Session, applied chan *Error) (registration uint64, ok
 		return 0, false
 	}
 	delete(g.sessions, s.id)
+	s.abandonDrain()
 	if applied != nil {
 		g.closing[s.id] = applied
 	}

@@ -72,6 +72,9 @@ func (g *group) dispatch(list []Event) {
 			g.holdUnsynced(s, e)
 			continue
 		}
+		if len(s.drainAnswers) > 0 && g.answersDrain(s, e) {
+			continue
+		}
 		if (e.Kind == core.EffectReply || e.Kind == core.EffectRefused) && s.early != nil && g.observe(s, e) {
 			continue
 		}

@@ -20,7 +20,8 @@ type Flow struct {
 	mu       sync.Mutex            // guards changes
 	watchers map[*func()]struct{}
 
-	allowance allowance // of the current alarm
+	allowance  allowance // of the current alarm
+	admissions admissions
 }
 
 // waits holds the reasons why publishers are blocked. It is immutable once stored in a Flow.
@@ -99,6 +100,7 @@ func (f *Flow) change(set func(*waits)) {
 	}
 	if next.all == "" && len(next.alarms) == 0 {
 		f.allowance.renew()
+		f.admissions.renew()
 	}
 	if next.all == "" && len(next.vhosts)+len(next.alarms) == 0 {
 		f.waits.Store(nil)

@@ -29,6 +29,10 @@ type Intake struct {
 
 	withheldBytes int  // this connection's share of Flow.blocked
 	nodeFull      bool // the node's limit was reached when withheldBytes last changed
+
+	admitting bool // Admit is running
+	exempt    bool // see Exempt
+	closing   bool // see BeginClose
 }
 
 // NewIntake returns the Intake of a client that has not logged in yet.
@@ -97,7 +101,12 @@ func (in *Intake) parseAndCheck(properties []byte) *Error {
 }
 
 // Blocked reports whether the client's publishes have to wait, and why.
-func (in *Intake) Blocked() (reason string, yes bool) { return in.flow.Blocked(in.vhost) }
+func (in *Intake) Blocked() (reason string, yes bool) {
+	if in.admitting || in.exempt {
+		return "", false
+	}
+	return in.flow.Blocked(in.vhost)
+}
 
 // Withhold counts input that the connection buffers unprocessed, against the limits of the
 // connection and of the node. The connection must Release all of it before it ends.
@@ -118,7 +127,8 @@ func (in *Intake) Full() bool { return in.FullWith(0) }
 
 // FullWith is Full for a connection that also buffers part of a frame which it will withhold.
 func (in *Intake) FullWith(partBytes int) bool {
-	return in.withheldBytes+partBytes > WithheldBytesMax || (in.withheldBytes > 0 && in.nodeFull)
+	overLimit := in.withheldBytes+partBytes > WithheldBytesMax && !in.closing // a drain must read to the end
+	return overLimit || (in.withheldBytes > 0 && in.nodeFull)
 }
 
 // PieceEncoder encodes a piece of a large body, before its publish. *Session implements it.

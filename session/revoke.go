@@ -161,6 +161,7 @@ func (g *group) whileAttached(s *Session, f func()) {
 // expel closes a session's endpoint and detaches the session. The caller holds g.mu.
 func (g *group) expel(s *Session, why *Error) {
 	s.disconnected = true
+	s.abandonDrain()
 	s.endpoint.Closed(why)
 	commands := entry.Append(nil, &entry.Detach{Ref: s.ref(0)})
 	n := 1
@@ -188,6 +189,7 @@ func (s *Session) endOfDeletedUser() *entry.SessionClose {
 // closed releases the resources of a session that is no longer attached, and closes its connection
 // unless that has been done. The caller holds group.mu.
 func (s *Session) closed(why *Error) {
+	s.abandonDrain()
 	s.pause.set(false)
 	s.release()
 	if !s.disconnected {

@@ -100,6 +100,9 @@ type Session struct {
 	early    *early // nil if every reply comes from the log
 	behind   bool   // catchUp has work to do
 
+	drainAnswers   []chan Jobs // in the order of their commands; guarded by group.mu
+	detachDeferred bool
+
 	pause pause
 	ahead readAhead
 

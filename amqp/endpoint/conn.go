@@ -31,6 +31,13 @@ type Protocol struct {
 	// LogTimeout logs the end of a connection whose client has sent nothing for too long. If it is nil,
 	// the log says that the client missed two heartbeats.
 	LogTimeout func(log *slog.Logger, c Info)
+	// EndsByEOF is set if a client may stay connected until the broker ends the stream.
+	EndsByEOF bool
+	// Intake is the Receiver's. If it is nil, Conn.Disconnect closes the connection at once.
+	Intake *session.Intake
+	// Joined returns the sessions from Conn.Join that are still in use. It belongs to the reading
+	// goroutine, and may be nil.
+	Joined func() []Session
 }
 
 // Receiver turns the client's frames into commands. It belongs to the reading goroutine.
@@ -84,6 +91,9 @@ type Status struct {
 
 	// ClosedByClient is set when the client has begun an orderly close.
 	ClosedByClient atomic.Bool
+	// Parting is set when a drain sends its close. Unless Closing is set too, the Receiver still takes
+	// publishes and settlements, which the client has sent before it saw that close.
+	Parting atomic.Bool
 
 	pacer pacing.Pacer
 	owed  uint64 // set by Owes; belongs to the reading goroutine
@@ -127,6 +137,7 @@ type Conn struct {
 	sent     atomic.Uint64
 
 	closedFor atomic.Pointer[session.Error] // the broker's first reason to close the connection, for the log
+	departure atomic.Pointer[departure]     // nil until Disconnect
 
 	unwatch func()         // stops watching Options.Flow
 	waits   sync.WaitGroup // goroutines started by Await
@@ -136,6 +147,7 @@ type Conn struct {
 	calls   bool     // the read was interrupted because the reader has work
 	toCall  []func() // functions for the reading goroutine to run
 	session Session
+	left    bool  // the reader has stopped
 	broken  error // the error that stopped the writer
 	info    Info
 }
@@ -179,6 +191,9 @@ func (c *Conn) Serve(opened func()) {
 func (c *Conn) leave(err error) {
 	in := c.protocol.Receiver
 	c.noteLoss(err)
+	c.mu.Lock()
+	c.left = true
+	c.mu.Unlock()
 	c.unwatch()
 	c.contained(in.Leave)
 	c.opts.subscribers.remove(c.subscriber)
@@ -195,6 +210,7 @@ func (c *Conn) leave(err error) {
 		c.contained(func() { c.readers.Report(true, s) })
 		c.contained(s.Detach) // does nothing to a session that has ended
 	}
+	c.contained(c.endDrain)
 	c.waits.Wait()
 	for _, f := range c.takeCalls() {
 		c.contained(f)
@@ -231,12 +247,11 @@ func (c *Conn) part() (closed bool) {
 	c.expire()
 	c.out.finish()
 	<-c.written
-	if !c.status.ClosedByClient.Load() {
-		w, ok := c.nc.(interface{ CloseWrite() error })
-		if !ok {
-			return false
-		}
-		_ = w.CloseWrite()
+	if c.status.Parting.Load() && !c.status.ClosedByClient.Load() { // the client has answered, and others wait
+		return false
+	}
+	if !c.status.ClosedByClient.Load() && !c.closeWrite() {
+		return false
 	}
 	err := os.ErrDeadlineExceeded
 	for errors.Is(err, os.ErrDeadlineExceeded) { // Call interrupts a read
@@ -244,6 +259,15 @@ func (c *Conn) part() (closed bool) {
 		_, err = io.Copy(io.Discard, c.nc)
 	}
 	return err == nil
+}
+
+// closeWrite ends the stream to the client, and reports false if the transport cannot do that.
+func (c *Conn) closeWrite() bool {
+	w, ok := c.nc.(interface{ CloseWrite() error })
+	if ok {
+		_ = w.CloseWrite()
+	}
+	return ok
 }
 
 // Events queues the state machine's events for the writer. It never blocks.

@@ -61,7 +61,7 @@ func (c *Conn) Info() Info {
 	if c.status.Blocked.Load() {
 		x.State = "blocked"
 	}
-	if c.status.Closing.Load() {
+	if c.Ending() || c.status.Parting.Load() {
 		x.State = "closing"
 	}
 	x.Name = c.name
@@ -96,7 +96,7 @@ func (c *Conn) noteLoss(err error) {
 	case !c.attached || c.protocol.Receiver.Finished():
 	case broken != nil:
 		log.Info("client disconnected without closing its connection", "error", broken)
-	case c.Ending():
+	case c.Ending(), c.status.Parting.Load():
 	case errors.Is(err, os.ErrDeadlineExceeded) && c.protocol.LogTimeout != nil:
 		c.protocol.LogTimeout(log, c.Info())
 	case errors.Is(err, os.ErrDeadlineExceeded):

@@ -33,6 +33,9 @@ func (c *Conn) read() error {
 		c.status.owed = 0
 		c.received.Add(uint64(n))
 		if n > 0 {
+			if intake := c.protocol.Intake; intake != nil && intake.Closing() {
+				intake.Count(n)
+			}
 			taken := receiver.Input(in.octets())
 			in.taken(taken)
 			if taken > 0 {

@@ -121,6 +121,19 @@ type lent struct {
 	to     *batch // nil once the delivery is settled
 }
 
+// unsettled reports whether the client has to settle a delivery from a stream. It is safe from any
+// goroutine.
+func (r *Readers) unsettled() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, h := range r.channels {
+		if len(h.lent) > h.settled {
+			return true
+		}
+	}
+	return false
+}
+
 // Any reports whether the connection has ever had a stream consumer.
 func (r *Readers) Any() bool { return r != nil && r.some.Load() }
 

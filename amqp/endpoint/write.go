@@ -44,7 +44,7 @@ func (c *Conn) writeTurns() (rests bool) {
 		}
 		events, notices, last = c.out.Take(events, notices)
 		err := c.turn(events, notices)
-		if err == nil && c.readers.Any() && !c.protocol.Sender.Closed() {
+		if err == nil && c.readers.Any() && !c.protocol.Sender.Closed() && c.departure.Load() == nil {
 			err = c.readOn()
 		}
 		if err != nil {
@@ -88,6 +88,9 @@ func (c *Conn) turn(events []session.Event, notices []Notice) error {
 		clock.now = time.Now()
 	}
 	if sender.Closed() {
+		if !clock.ended && c.status.Parting.Load() {
+			c.wroteDrainClose()
+		}
 		c.expire()
 		clock.ended = true
 		return nil

@@ -54,18 +54,18 @@ func TestTheDeclarationOfAnOccupiedQueueWaitsAndNothingElse(t *testing.T) {
 
 func TestAWaitingDeclarationHoldsUpOnlyItsOwnChannel(t *testing.T) {
 	g := occupied(t, 1, 2)
-	g.in(declare(1, "mine"), published(1, "a"), ack(1, 1), declare(1, "second"), published(2, "b"), ack(2, 1))
+	g.in(declare(1, "mine"), published(2, "b"), ack(2, 1), published(1, "a"), ack(1, 1), declare(1, "second"))
 	if got := g.commands(); len(got) != 2 || !strings.Contains(got[0], `Publish 2`) || !strings.Contains(got[1], "Settle 2") {
 		t.Errorf("while it waits: %q, want what came on the other channel", got)
 	}
-	g.in(ack(1, 2), published(2, "c"))
+	g.in(ack(1, 2), published(2, "c"), ack(2, 2)) // this acknowledgement follows a publish that waits
 	if got := g.commands(); len(got) != 1 || !strings.Contains(got[0], "Publish 2") {
 		t.Errorf("while it waits: %q, want what came on the other channel", got)
 	}
 	g.resume(g.waits[0])
 	want(t, "once it has waited", g.commands(), declaredMine,
 		`Publish 1 mandatory=false inPieces=false "" "q" "\x00\x00" "a" of 1`, "Settle 1 outcome=0 multiple=false 1..1",
-		`QueueDeclare Channel=1 Name="second" Exclusive=true`, "Settle 1 outcome=0 multiple=false 2..2")
+		`QueueDeclare Channel=1 Name="second" Exclusive=true`, "Settle 1 outcome=0 multiple=false 2..2", "Settle 2 outcome=0 multiple=false 2..2")
 	if g.recv.intake.Withheld() != 0 || len(g.recv.blocked.channels) != 0 {
 		t.Errorf("%d bytes of %d channels are still kept back", g.recv.intake.Withheld(), len(g.recv.blocked.channels))
 	}
@@ -250,8 +250,8 @@ func TestAConnectionIsReadWhileADeclarationWaits(t *testing.T) {
 				_ = p.nc.SetWriteDeadline(time.Now().Add(p.opts.OccupiedWait - 1))
 				p.send(c.frames...)
 				p.send(raw(wire.FrameHeartbeat, 0, nil), published(2, "b"), ack(2, 1))
-				if got := p.session.told(); contains(got, `Publish 2`) != 1 || contains(got, "Settle 2") != 1 {
-					t.Errorf("the broker was told %q, want what came on the other channel", got)
+				if got := p.session.told(); contains(got, `Publish 2`) != 1 || contains(got, "Settle 2") != contains(got, `"a"`) {
+					t.Errorf("the broker got %q, want the other channel's publish, and its settlement only with the first publish", got)
 				}
 				p.send(frame(0, &wire.ConnectionClose{}))
 				close(freed)

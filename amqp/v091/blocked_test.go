@@ -92,14 +92,14 @@ func TestAClientWithoutTheCapabilityIsBlockedWithoutNotice(t *testing.T) {
 	}
 }
 
-func TestAcknowledgementsGoAheadOfPublishesThatAreHeldBack(t *testing.T) {
+func TestAcknowledgementsAdmitWithheldPublishesAndOtherChannelsContinue(t *testing.T) {
 	g := alarmed(t, 1, 2)
 	g.in(published(1, "a"), frame(1, &wire.BasicAck{DeliveryTag: 1}), frame(1, &wire.BasicReject{DeliveryTag: 2}),
 		frame(1, &wire.BasicNack{DeliveryTag: 3}))
-	if got := g.commands(); contains(got, "Settle") != 3 || len(got) != 3 {
-		t.Errorf("on the channel of the publish: %q, want three settlements", got)
+	if got := g.commands(); contains(got, "Settle") != 3 || len(got) != 4 || contains(got[:1], "Publish") != 1 {
+		t.Errorf("on the channel of the publish: %q, want the publish and three settlements", got)
 	}
-	g.in(frame(2, &wire.QueueDelete{Queue: "q"}), frame(2, &wire.BasicConsume{Queue: "p"}))
+	g.in(published(1, "b"), frame(2, &wire.QueueDelete{Queue: "q"}), frame(2, &wire.BasicConsume{Queue: "p"}))
 	if got := g.commands(); contains(got, "QueueDelete") != 1 || contains(got, "Consume") != 1 {
 		t.Errorf("on another channel: %q, want the delete and the consume", got)
 	}

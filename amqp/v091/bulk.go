@@ -13,11 +13,11 @@ func (r *receiver) bulk(number uint16, b []byte) (n int) {
 		return 0
 	}
 	ch := r.channels[number]
-	if ch == nil || ch.state == closed || ch.state == refused || r.shared.failed.has(number) || len(ch.blocked) > 0 {
+	if ch == nil || ch.state == closed || ch.state == refused || r.shared.failed.has(number) || ch.withholds {
 		return 0
 	}
 	a := &ch.content
-	if a.state != awaitBody || a.size <= session.PieceBytes {
+	if a.state != awaitBody || a.size <= session.PieceBytes || a.rechecked {
 		return 0
 	}
 	room := min(uint64(session.PieceBytes-len(a.body)), a.size-a.received-1, assemblies*r.opts.MaxMessageBytes-r.content.bytes)

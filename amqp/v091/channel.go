@@ -18,17 +18,22 @@ const (
 
 // channel is the receiver's state of a channel.
 type channel struct {
-	number     uint16
-	state      channelState
-	lastQueue  string // the queue declared last; an empty queue name refers to it
-	unnamed    bool   // lastQueue is server-named; the state machine may use another name
-	replies    replies
-	acked      uint64 // highest tag settled
-	content    assembly
-	transacted bool     // tx.select was sent
-	blocked    []byte   // withheld frames
-	waits      *waiting // the deferred method; nil if frames are withheld because publishers are blocked
-	waited     bool     // the next method is a declaration that has already waited
+	number    uint16
+	state     channelState
+	lastQueue string // the queue declared last; an empty queue name refers to it
+	unnamed   bool   // lastQueue is server-named; the state machine may use another name
+	replies   replies
+	acked     uint64 // highest tag settled
+	content   assembly
+
+	confirming  bool // confirm.select was sent
+	transacted  bool // tx.select was sent
+	uncommitted bool // the open transaction has a settlement
+
+	withholds        bool     // the channel has withheld frames
+	withholdsPublish bool     // one of them belongs to a publish
+	waits            *waiting // the deferred method, or nil
+	waited           bool     // the next method is a declaration that has already waited
 }
 
 func (r *receiver) channel(number uint16) *channel {
@@ -68,6 +73,12 @@ func (r *receiver) channelFrame(f *wire.Frame) *fault {
 	}
 	if ch == nil || ch.state == closed {
 		return r.closedChannelFrame(f)
+	}
+	if r.blocked.admissible && ch.settles(f) {
+		r.blocked.settles = true
+		if r.admit() {
+			return r.frame(f) // the admitted frames may have closed the channel
+		}
 	}
 	if ch.state == refused || r.shared.failed.has(f.Channel) {
 		return r.refusedChannelFrame(ch, f)
@@ -111,7 +122,9 @@ func (r *receiver) closedChannelFrame(f *wire.Frame) *fault {
 	ch.state = open
 	ch.lastQueue = ""
 	ch.replies = replies{}
+	ch.confirming = false
 	ch.transacted = false
+	ch.uncommitted = false
 	ch.waited = false
 	r.shared.Channels.Add(1)
 	r.session.Do(&entry.ChannelOpen{Ref: entry.Ref{Channel: f.Channel}})
@@ -120,6 +133,12 @@ func (r *receiver) closedChannelFrame(f *wire.Frame) *fault {
 
 // refusedChannelFrame discards all frames except the client's close-ok, or its own channel.close.
 func (r *receiver) refusedChannelFrame(ch *channel, f *wire.Frame) *fault {
+	ch.waits.end()
+	ch.waits = nil
+	if ch.withholds {
+		r.release()
+		return r.frame(f)
+	}
 	id := frameMethod(f)
 	if id == wire.IDChannelOpen {
 		return refuse(core.CodeChannelError, id, "second 'channel.open' seen")
@@ -139,7 +158,6 @@ func (r *receiver) refusedChannelFrame(ch *channel, f *wire.Frame) *fault {
 
 func (r *receiver) shut(ch *channel) {
 	r.content.drop(&ch.content)
-	r.letGo(ch)
 	r.shared.failed.remove(ch.number)
 	r.shared.gone.add(ch.number)
 	ch.state = closed
@@ -177,7 +195,16 @@ func (r *receiver) methodFrame(ch *channel, payload []byte) *fault {
 	if fault := decode(m, args); fault != nil {
 		return fault
 	}
+	if r.shared.Parting.Load() && changesConsumers(id) {
+		return nil
+	}
 	return r.method(ch, m)
+}
+
+// changesConsumers reports whether a method can start or end deliveries. After the broker's close, the
+// client would not get the messages, and a library's cleanup would delete auto-delete queues.
+func changesConsumers(id wire.ID) bool {
+	return id == wire.IDBasicGet || id == wire.IDBasicConsume || id == wire.IDBasicCancel || id == wire.IDChannelClose
 }
 
 // method processes a channel's methods other than publishes and acknowledgements, by a command to
@@ -196,6 +223,7 @@ func (r *receiver) method(ch *channel, m wire.Method) *fault {
 	case *wire.BasicRecoverAsync:
 		return r.recover(ref, m.ID(), m.Requeue, true)
 	case *wire.ConfirmSelect:
+		ch.confirming = true
 		r.session.Do(&entry.ConfirmSelect{Ref: ref, NoWait: m.NoWait})
 	case *wire.ChannelOpen:
 		return refuse(core.CodeChannelError, m.ID(), "second 'channel.open' seen")
@@ -218,8 +246,10 @@ func (r *receiver) method(ch *channel, m wire.Method) *fault {
 		ch.transacted = true
 		r.session.Do(&entry.TxSelect{Ref: ref})
 	case *wire.TxCommit:
+		ch.uncommitted = false
 		r.session.Do(&entry.TxCommit{Ref: ref})
 	case *wire.TxRollback:
+		ch.uncommitted = false
 		r.session.Do(&entry.TxRollback{Ref: ref})
 	default:
 		return r.topology(ch, m)
@@ -228,6 +258,7 @@ func (r *receiver) method(ch *channel, m wire.Method) *fault {
 }
 
 func (r *receiver) settle(ch *channel, o entry.Outcome, multiple bool, tag uint64) {
+	ch.uncommitted = ch.transacted
 	if r.readers.Any() || endpoint.OfStream(tag) {
 		read, queues := r.readers.Settle(ch.number, tag, multiple, r.grant.Named)
 		if queues > 0 {

@@ -24,6 +24,7 @@ func New(c *endpoint.Conn, opts *endpoint.Options) endpoint.Protocol {
 		Name:     "AMQP 0-9-1",
 		Receiver: receiver,
 		Sender:   sender,
+		Intake:   &receiver.intake,
 		Close:    func(e *session.Error) any { return connectionClose(&fault{code: e.Code, text: e.Text}) },
 	}
 }

@@ -36,6 +36,7 @@ type assembly struct {
 	state     assemblyState
 	mandatory bool
 	inPieces  bool
+	rechecked bool // the remaining frames may have to wait
 	empties   uint8
 	exchange  uint8  // length of the exchange in names
 	key       uint8  // length of the routing key in names

@@ -24,8 +24,9 @@
 // for the first one that the state machine or the endpoint refuses.
 //
 // While publishers are blocked (session.Flow), a publish and everything after it on its channel is
-// withheld in order; acknowledgements outside a transaction overtake it. When the withheld frames
-// reach their limit, the connection is no longer read.
+// withheld in order. No settlement on any channel passes a withheld publish: it admits the publish
+// (session.Intake.Admit), or waits too. When the withheld frames reach their limit, the connection is
+// no longer read.
 //
 // Declaring another connection's exclusive queue waits until that connection is known to be alive
 // or gone, for at most endpoint.Options.OccupiedWait, because a client that reconnects quickly

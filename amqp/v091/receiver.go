@@ -249,6 +249,8 @@ func (r *receiver) frame(f *wire.Frame) *fault {
 		return heartbeat(f)
 	case r.phase < running:
 		return r.handshake(f)
+	case f.Channel == 0 && r.shared.Parting.Load():
+		return r.closingFrame(f)
 	case f.Channel == 0:
 		return r.connectionFrame(f)
 	case f.Channel > r.channelMax:
@@ -323,14 +325,11 @@ func (r *receiver) connectionFrame(f *wire.Frame) *fault {
 	}
 	switch m := m.(type) {
 	case *wire.ConnectionClose:
-		if r.intake.Withheld() == 0 {
-			r.closedByClient(m)
-			return nil
-		}
 		r.blocked.closing = m
 		for _, ch := range r.blocked.channels {
 			ch.waits.hurry()
 		}
+		r.closeLate()
 	case *wire.ConnectionUpdateSecret:
 		if err := r.world.Refresh(string(m.NewSecret)); err != nil {
 			return refuse(core.CodeNotAllowed, id, "%v", err)

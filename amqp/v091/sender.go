@@ -59,6 +59,7 @@ type sender struct {
 	grant    *session.Grant
 	toSettle uint64 // deliveries encoded that the client must settle
 	closed   bool   // connection.close or close-ok was the last frame
+	blocked  bool   // connection.blocked was sent, and no connection.unblocked since
 
 	*outgoing // nil before the first message, and while the connection is idle
 	ack       wire.BasicAck
@@ -172,7 +173,14 @@ func (s *sender) notice(frame any) {
 		return
 	}
 	switch m.(type) {
+	case *wire.ConnectionBlocked:
+		s.blocked = true
+	case *wire.ConnectionUnblocked:
+		s.blocked = false
 	case *wire.ConnectionClose, *wire.ConnectionCloseOk:
+		if s.blocked { // aio-pika never recovers from the close of a blocked connection
+			s.method(0, &wire.ConnectionUnblocked{})
+		}
 		s.confirmAll()
 		s.buf = wire.AppendMethod(s.buf, 0, m)
 		s.closed = true

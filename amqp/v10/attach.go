@@ -97,6 +97,7 @@ func (r *receiver) attach(s *inSession, list []byte) *fault {
 		f = r.keep(l, x, answer)
 	}
 	r.attached.add(l)
+	r.publishes = r.publishes || (f == nil && l.publishes())
 	r.shared.Channels.Add(1)
 	r.out.Notify(attachNotice{s.channel, l.link, answer})
 	r.session.Do(&entry.ChannelOpen{Ref: entry.Ref{Channel: l.channel}})

@@ -51,6 +51,8 @@ func speak(c *endpoint.Conn, opts *endpoint.Options, begins phase) endpoint.Prot
 		Name:     "AMQP 1-0",
 		Receiver: r,
 		Sender:   out,
+		Intake:   &r.intake,
+		Joined:   r.joined,
 		Close: func(e *session.Error) any {
 			return closeNotice{&wire.Close{Error: wire.Append(nil, errorOf(refusal(e)))}}
 		},

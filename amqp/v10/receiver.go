@@ -53,6 +53,8 @@ type receiver struct {
 	transactions map[string]*transaction // by id
 	declared     uint32                  // number of transactions declared so far
 	blocked      bool                    // publishers get no more credit
+	publishes    bool                    // the client has attached a link that publishes messages
+	withheld     []byte                  // a frame that has to wait, and all frames after it
 	gathered     int                     // octets of unfinished messages
 	exchange     string                  // an exchange that was found to exist during this read burst
 	temporary    string                  // a temporary topic that was found to exist during this read burst
@@ -154,30 +156,6 @@ func (r *receiver) Flush() error {
 	return r.session.Flush()
 }
 
-// FlowChanged blocks or releases publishers. Blocked publishers get no more credit, and their
-// sessions' windows close. Credit is never revoked, because some libraries miscount it then.
-func (r *receiver) FlowChanged() {
-	_, blocked := r.intake.Blocked()
-	if r.session == nil || blocked == r.blocked {
-		return
-	}
-	r.blocked = blocked
-	r.shared.Blocked.Store(blocked)
-	for _, s := range r.sessions {
-		if shut := blocked && s.publishes(); shut != s.shut {
-			s.shut = shut
-			r.renewWindow(s)
-		}
-	}
-	if !blocked {
-		r.out.Notify(creditNotice{})
-	}
-}
-
-// Full implements endpoint.Receiver. It is always false, because link credit limits the input and
-// no frame is withheld.
-func (r *receiver) Full() bool { return false }
-
 // Finished implements endpoint.Receiver.
 func (r *receiver) Finished() bool { return r.phase == finished }
 
@@ -187,6 +165,7 @@ func (r *receiver) Leave() {
 	if r.session == nil {
 		return
 	}
+	r.takeWithheld()
 	r.watched = nil
 	r.api.cancel()
 	for _, l := range r.attached.byChannel {
@@ -246,16 +225,25 @@ func (r *receiver) take(b []byte) *fault {
 		return nil
 	case r.phase == closing:
 		return nil
+	case (r.blocked || r.intake.Closing()) && r.withholds(b, f.Channel, code, list):
+		return nil
 	}
 	return r.sessionFrame(f.Channel, code, list, payload)
 }
 
 // closed ends the connection: the client has closed it, or answers our close.
 func (r *receiver) closed() {
+	if r.shared.Parting.Load() {
+		r.phase = closing
+	} else if r.intake.Closing() { // the client awaits no outcomes, and will resend nothing
+		r.intake.Admit(r.release)
+	}
 	switch {
 	case r.session == nil: // the connection was refused before it had a session
 	case r.phase == closing:
 		r.session.Answered()
+	case len(r.withheld) > 0:
+		r.refuse(refuse(limitExceeded, "publishers are blocked, so the last settlements and transfers are not stored"))
 	default:
 		for _, s := range r.sessions {
 			for _, l := range s.links {

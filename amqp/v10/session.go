@@ -32,12 +32,14 @@ type inSession struct {
 // their window during an alarm, so that they can commit and use /management to drain queues.
 func (s *inSession) publishes() bool {
 	for _, l := range s.links {
-		if l.publisher && !l.at.management && !l.at.coordinator {
+		if l.publishes() {
 			return true
 		}
 	}
 	return false
 }
+
+func (l *inLink) publishes() bool { return l.publisher && !l.at.management && !l.at.coordinator }
 
 // renewWindow gives the client a window that starts at its next transfer.
 func (r *receiver) renewWindow(s *inSession) {

@@ -69,6 +69,7 @@ type commands struct {
 	*endpoint.Commands
 	termini   map[uint16]*terminus
 	unflushed []*terminus // termini with commands since the last Flush
+	published bool        // a publish was encoded since the last Flush
 }
 
 func newCommands(own *endpoint.Commands) *commands {
@@ -86,8 +87,17 @@ func (c *commands) of(channel uint16) *terminus {
 	return t
 }
 
+// submitPublishes must precede a settlement. Each session has its own buffer, so the settlement could
+// otherwise reach the log before an earlier publish of another link.
+func (c *commands) submitPublishes() (ok bool) {
+	return !c.published || len(c.termini) == 0 || c.Flush() == nil
+}
+
 // Do encodes a command.
 func (c *commands) Do(cmd entry.Addressed) {
+	if kind := cmd.Kind(); (kind == entry.KindModify || kind == entry.KindDischarge) && !c.submitPublishes() {
+		return
+	}
 	if x, ok := cmd.(entry.OnChannel); ok && len(c.termini) > 0 {
 		if t := c.of(x.ChannelNumber()); t != nil {
 			x.SetChannelNumber(terminusChannel)
@@ -109,6 +119,9 @@ func (c *commands) Fragment(channel uint16, piece []byte) {
 
 // Settle encodes the outcome of deliveries.
 func (c *commands) Settle(channel uint16, o entry.Outcome, multiple bool, first, last uint64) {
+	if !c.submitPublishes() {
+		return
+	}
 	if t := c.of(channel); t != nil {
 		t.Settle(terminusChannel, o, multiple, first, last)
 		return
@@ -129,7 +142,20 @@ func (c *commands) Flush() error {
 	}
 	clear(c.unflushed)
 	c.unflushed = c.unflushed[:0]
-	return c.Commands.Flush()
+	err := c.Commands.Flush()
+	c.published = c.published && err != nil
+	return err
+}
+
+// joined implements endpoint.Protocol.Joined.
+func (r *receiver) joined() (sessions []endpoint.Session) {
+	if r.session == nil {
+		return nil
+	}
+	for _, t := range r.session.termini {
+		sessions = append(sessions, t.Session)
+	}
+	return sessions
 }
 
 // outlives returns for how many seconds a terminus is kept after its link ends, or 0 if it is not

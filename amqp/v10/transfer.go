@@ -96,10 +96,14 @@ func (r *receiver) transfer(s *inSession, x *wire.Transfer, payload []byte) *fau
 		return refuse(windowViolation, "a transfer exceeds the session's window of %d", windowFrames)
 	}
 	s.incoming++
+	if !r.intake.Closing() && r.intake.Count(transferBytes+len(payload)) { // a drain counts all input itself
+		r.FlowChanged()
+	}
 	// A late transfer makes a closed window negative, which some clients read as huge.
 	if s.incoming-s.renewed >= windowFrames/2 || s.shut {
 		r.renewWindow(s)
 	}
+	r.session.published = true
 	l := s.links[x.Handle]
 	switch {
 	case l == nil && s.gone[x.Handle]:

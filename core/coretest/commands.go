@@ -185,6 +185,8 @@ func (l *line) channelCommand(ref entry.Ref) entry.Command {
 		return &entry.TxRollback{Ref: ref}
 	case "refuse": // the command that a node submits in place of a forbidden publish
 		return &entry.Refuse{Ref: ref, Command: entry.KindPublish, Code: uint8(core.CodeAccessRefused), Text: l.values["text"]}
+	case "drain":
+		return &entry.Drain{Ref: ref, Pause: entry.DrainPause(l.tag())}
 	case "credit":
 		return &entry.Credit{Ref: ref, Count: l.tag(), Drain: l.flag("drain"), Echo: l.flag("echo")}
 	case "qos":

@@ -209,6 +209,7 @@ var kindNames = map[entry.Kind]string{
 	entry.KindConsume:         "consume",
 	entry.KindCancel:          "cancel",
 	entry.KindGet:             "get",
+	entry.KindDrain:           "drain",
 	entry.KindCredit:          "credit",
 	entry.KindDischarge:       "discharge",
 	entry.KindPublish:         "publish",
@@ -375,6 +376,8 @@ func counts(e *core.Effect) string {
 		return fmt.Sprintf(" moved=%d left=%d", e.Messages, e.Consumers)
 	case entry.KindConsume, entry.KindCancel:
 		return " " + e.Name
+	case entry.KindDrain:
+		return fmt.Sprintf(" unsettled=%d auto-ack=%t", e.Count, e.NoAck)
 	case entry.KindCredit:
 		return fmt.Sprintf(" given=%d left=%d messages=%d", e.Tag, e.Count, e.Messages)
 	}

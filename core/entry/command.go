@@ -422,6 +422,7 @@ var makers = [256]func() Command{
 	KindSetProtocol:          func() Command { return new(SetProtocol) },
 	KindAttachEarly:          func() Command { return new(AttachEarly) },
 	KindAnsweredEarly:        func() Command { return new(AnsweredEarly) },
+	KindDrain:                func() Command { return new(Drain) },
 	KindBarrier:              func() Command { return new(Barrier) },
 	KindAttachOwned:          func() Command { return new(AttachOwned) },
 	KindAttachClient:         func() Command { return new(AttachClient) },

@@ -353,6 +353,14 @@ const (
 	// Before: entry.RestorePut is refused, and entry.RestorePart is ignored.
 	// After: one vhost can be restored from a backup into a running cluster.
 	VhostRestore Gate = 5
+)
+
+// The changes of feature level 6.
+const (
+	// Before: entry.Drain is ignored, and a switchover or a move pauses the consumers of all queues.
+	// After: a node can pause the deliveries to its clients, and exclusive and non-durable auto-delete
+	// queues deliver until just before the close.
+	Drain Gate = 6
 
 	// Before: a message group with several messages in flight is always refilled at its consumer.
 	// After: it first drains after a requeue, behind a message that keeps failing, and for a consumer with

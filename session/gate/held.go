@@ -110,7 +110,8 @@ func waits(e *core.Effect, mode core.ConfirmMode) bool {
 // replyWaits reports whether the reply to a command promises something that a standby could lack.
 func replyWaits(command entry.Kind, mode core.ConfirmMode) bool {
 	switch command {
-	case entry.KindChannelOpen, entry.KindQos, entry.KindCancel, entry.KindCredit, entry.KindConfirmSelect, entry.KindTxSelect:
+	case entry.KindChannelOpen, entry.KindQos, entry.KindCancel, entry.KindCredit, entry.KindConfirmSelect, entry.KindTxSelect,
+		entry.KindDrain:
 		return false
 	case entry.KindConsume:
 		return mode == core.ConfirmSync

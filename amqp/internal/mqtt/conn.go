@@ -68,6 +68,8 @@ func New(c *endpoint.Conn, opts *endpoint.Options) endpoint.Protocol {
 		Sender:     &sender{connection: shared, traced: c.Traced()},
 		Close:      r.closeNotice,
 		LogTimeout: logTimeout,
+		Intake:     &r.intake,
+		EndsByEOF:  true,
 	}
 }
 

@@ -15,7 +15,7 @@ type receiver struct {
 	topics  map[uint16][]byte // by the client's alias
 	encoder encoder
 
-	blocked []byte // PUBLISH and PUBREL packets that wait for the end of an alarm
+	blocked []byte // a PUBLISH that the Intake withholds, and the packets that must not pass it
 	acks    int    // acknowledgements since the last urgent submit
 	wakes   bool   // the sender gets a wake at the end of the burst
 }
@@ -71,13 +71,17 @@ func (r *receiver) packet(b []byte, header int) *wire.Error {
 	case wire.Connect:
 		return r.connect(&in)
 	case wire.Publish:
-		if r.withholds(b) {
+		const qosBits = 6
+		if confirmed := b[0]&qosBits != 0; r.blocked != nil || r.intake.Withholds(confirmed) {
+			r.withhold(b, r.intake.Closing() && !confirmed)
 			return nil
 		}
 		return r.publish(b[0], &in)
 	case wire.Puback, wire.Pubrec, wire.Pubrel, wire.Pubcomp:
-		// A PUBREL must not pass a repeat of its PUBLISH, which would then count as a new message.
-		if t == wire.Pubrel && r.blocked != nil && r.withholds(b) {
+		// PUBACK and PUBREC settle a delivery. A PUBREL must not pass a repeat of its PUBLISH, which would
+		// then count as a new message.
+		if t != wire.Pubcomp && r.blocked != nil {
+			r.withhold(b, t != wire.Pubrel)
 			return nil
 		}
 		return r.acknowledge(t, &in)
@@ -89,6 +93,9 @@ func (r *receiver) packet(b []byte, header int) *wire.Error {
 		r.Outbox().Notify(pong{})
 		return in.End()
 	case wire.Disconnect:
+		if r.intake.Closing() { // the client awaits no acknowledgements
+			r.intake.Admit(r.release)
+		}
 		return r.disconnect(&in)
 	}
 	const duplicate = 8 // MQTT 3.1 has this flag on any repeated packet
@@ -110,17 +117,19 @@ func (r *receiver) fail(err *wire.Error) {
 	r.finished = true
 }
 
-// withholds buffers a packet if publishers are blocked, and reports whether it did. The client's
-// acknowledgements and pings are still read until the Intake is full.
-func (r *receiver) withholds(packet []byte) bool {
-	if _, blocked := r.intake.Blocked(); !blocked && r.blocked == nil {
-		return false
-	}
+// withhold buffers a packet. With admits it then processes all buffered packets, if the Intake has room
+// for them. Pings are still read until the Intake is full.
+func (r *receiver) withhold(packet []byte, admits bool) {
 	r.blocked = append(r.blocked, packet...)
 	r.intake.Withhold(len(packet))
 	r.Status().Blocked.Store(true)
-	return true
+	if admits {
+		r.intake.Admit(r.release)
+	}
 }
+
+// release processes the withheld packets as if they had just arrived.
+func (r *receiver) release() { r.Input(r.takeBlocked()) }
 
 // FlowChanged implements endpoint.Receiver.
 func (r *receiver) FlowChanged() {
@@ -128,7 +137,7 @@ func (r *receiver) FlowChanged() {
 		return
 	}
 	if _, blocked := r.intake.Blocked(); !blocked {
-		r.Input(r.takeBlocked())
+		r.release()
 	}
 }
 

@@ -194,8 +194,11 @@ func (s *sender) close(err *wire.Error) {
 	} else if code, ok := err.Reason.ReturnCode(); ok && s.session == nil {
 		s.appendPacket(wire.Connack, []byte{0, code}, nil, nil)
 	}
+	defer close(s.opened)
+	if s.Status().Parting.Load() && s.session != nil {
+		return
+	}
 	s.Status().Closing.Store(true)
-	close(s.opened)
 	s.Call(func() { s.finished = true })
 }
 

@@ -3,6 +3,7 @@ package stomp
 import (
 	"bytes"
 	"cmp"
+	"slices"
 	"strings"
 	"sync/atomic"
 
@@ -74,10 +75,12 @@ func New(c *endpoint.Conn, opts *endpoint.Options) endpoint.Protocol {
 	return endpoint.Protocol{
 		Name:     "STOMP",
 		Receiver: r,
+		Intake:   &r.intake,
 		Sender:   &sender{shared: r.shared, call: r.call, traced: c.Traced(), subscriptions: map[string]*subscription{}},
 		Close:    func(e *session.Error) any { return refusal(e.Code, "%s", e.Text) },
 
 		AnswersByClosing: true,
+		EndsByEOF:        true,
 	}
 }
 
@@ -121,10 +124,13 @@ func (r *receiver) Input(b []byte) (taken int) {
 			r.report(err)
 		case f == nil:
 			return taken
-		case r.mustWait(f) || (len(r.withheld) > 0 && !overtakes(f)):
+		case r.mustWait(f) || len(r.withheld) > 0:
 			f.body = bytes.Clone(f.body)
 			r.withheld = append(r.withheld, f)
 			r.intake.Withhold(f.footprint())
+			if r.admits(f) {
+				r.intake.Admit(r.release)
+			}
 		default:
 			r.process(f)
 		}
@@ -135,20 +141,32 @@ func (r *receiver) Input(b []byte) (taken int) {
 // footprint estimates the memory of a parsed frame.
 func (f *frame) footprint() int { return f.size + 32*cap(f.headers) + 100 }
 
-// overtakes reports whether a frame passes those that wait while publishers are blocked. As in AMQP
-// 0-9-1, acknowledgements do so because they free space, unless the client could observe it.
-func overtakes(f *frame) bool {
-	return (f.command == "ACK" || f.command == "NACK") && !f.has("transaction") && !f.has("receipt")
+// admits reports whether a frame takes the withheld ones before it along, if the Intake has room.
+// Acknowledgements do so because they free space. At the end of a drain, so do the frames that the
+// client would not repeat.
+func (r *receiver) admits(f *frame) bool {
+	switch {
+	case r.phase != running || (f.has("transaction") && f.command != "COMMIT"):
+		return false
+	case f.command == "SEND" || f.command == "COMMIT":
+		return r.intake.Closing() && !f.has("receipt")
+	}
+	return f.command == "ACK" || f.command == "NACK"
 }
 
 // mustWait reports whether a frame cannot be processed yet.
 func (r *receiver) mustWait(f *frame) bool {
-	if r.phase == committing || f.command != "SEND" || r.session == nil {
-		return r.phase == committing
+	switch {
+	case r.phase == committing:
+		return true
+	case f.command == "COMMIT":
+		return r.intake.Closing() && r.intake.Withholds(f.has("receipt"))
+	case f.command != "SEND" || r.session == nil:
+		return false
 	}
-	_, blocked := r.intake.Blocked()
-	r.conn.Status().Blocked.Store(blocked)
-	return blocked
+	waits := r.intake.Withholds(r.intake.Closing() && f.has("receipt"))
+	r.conn.Status().Blocked.Store(waits)
+	return waits
 }
 
 // Full implements endpoint.Receiver. While frames wait for a commit, reading pauses at once, so
@@ -162,6 +180,14 @@ func (r *receiver) Full() bool {
 
 // FlowChanged processes the withheld frames that need not wait any longer.
 func (r *receiver) FlowChanged() {
+	r.release()
+	if slices.ContainsFunc(r.withheld, r.admits) {
+		r.intake.Admit(r.release)
+	}
+}
+
+// release processes the withheld frames up to the first that must wait.
+func (r *receiver) release() {
 	for len(r.withheld) > 0 && r.phase == running && !r.conn.Ending() && !r.mustWait(r.withheld[0]) {
 		f := r.withheld[0]
 		r.withheld[0] = nil
@@ -207,6 +233,8 @@ func (r *receiver) dispatch(f *frame) *fault {
 		return r.connect(f)
 	case r.session == nil:
 		return fatal("Illegal command", "the first frame must be CONNECT, not %.32q", f.command)
+	case r.conn.Status().Parting.Load() && (f.command == "SUBSCRIBE" || f.command == "UNSUBSCRIBE" || f.command == "DISCONNECT"):
+		return nil // a library's cleanup after the broker's ERROR must not end a named session
 	}
 	switch f.command {
 	case "SEND":

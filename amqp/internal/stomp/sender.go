@@ -46,8 +46,11 @@ func (s *sender) Send(events []session.Event, notices []endpoint.Notice) error {
 }
 
 func (s *sender) events(events []session.Event) {
-	for i := 0; i < len(events) && !s.closed; i++ {
-		s.event(&events[i])
+	for i := range events {
+		// After the close of a drain, the receiver may still wait for the result of a COMMIT.
+		if e := &events[i]; !s.closed || (!s.conn.Ending() && e.Kind != core.EffectDelivered) {
+			s.event(e)
+		}
 	}
 }
 
@@ -78,6 +81,9 @@ func (s *sender) Closed() bool { return s.closed }
 // close ends the connection after the frames so far. STOMP has no reply to a close.
 func (s *sender) close() {
 	s.closed = true
+	if s.conn.Status().Parting.Load() {
+		return
+	}
 	s.conn.Status().Closing.Store(true)
 	s.call(func(r *receiver) { r.phase = finished })
 }

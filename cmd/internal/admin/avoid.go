@@ -24,6 +24,8 @@ func (h *Handler) forBalancers(passes func(api.Status) bool) http.HandlerFunc {
 		switch s := h.o.Health.Service(); {
 		case !valid:
 			fail(w, http.StatusBadRequest, "bad_request", "slow must be 200, 404 or 503")
+		case !passes(s) && status == http.StatusNotFound && drainsClients(s):
+			answer(w, status, api.Health{Status: "failed", Reason: s.Reason})
 		case !passes(s):
 			failed(w, api.Health{Reason: s.Reason})
 		case s.Incomplete != "":
@@ -34,6 +36,11 @@ func (h *Handler) forBalancers(passes func(api.Status) bool) http.HandlerFunc {
 			healthy(w)
 		}
 	}
+}
+
+// drainsClients reports whether a node closes its clients itself, once they have finished their jobs.
+func drainsClients(s api.Status) bool {
+	return s.Reason == api.ErrStopping.Error() || s.Reason == api.ErrDrained.Error()
 }
 
 func isReady(s api.Status) bool  { return s.Ready }

@@ -24,3 +24,9 @@ func (e Unavailable) Error() string  { return e.Err.Error() }
 
 // ErrNoUser is returned for a request about a user who does not exist.
 var ErrNoUser = errors.New("no such user")
+
+// A node that is not ready for one of these reasons may still be draining its clients.
+var (
+	ErrStopping = errors.New("node is stopping")
+	ErrDrained  = errors.New("node is drained: connect to another node")
+)

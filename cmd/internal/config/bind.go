@@ -177,7 +177,7 @@ func (c *Config) bindLimits(f *pflag.FlagSet) {
 	f.StringVar(&c.DiskFreeMin, "disk-free-min", c.DiskFreeMin,
 		"free disk space below which publishers are blocked: sizes and percentages, of which the lowest applies (0: no limit)")
 	f.Float64Var(&c.DrainSeconds, "drain-seconds", c.DrainSeconds,
-		"time limit for a graceful shutdown, in seconds or as a duration such as 1m")
+		"time limit for a graceful shutdown, in seconds or as a duration such as 1m; consumers get half of it to acknowledge")
 	f.Float64Var(&c.ConsumerTimeoutSeconds, "consumer-timeout-seconds", c.ConsumerTimeoutSeconds,
 		"time to acknowledge a delivery unless its consumer, queue or policy sets one, in seconds or as a duration such as 4h (0: no limit); the same on every node")
 	c.bindQuorum(f)

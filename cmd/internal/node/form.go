@@ -9,8 +9,8 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
-	"github.com/understudy-mq/understudy/cmd/internal/cluster/mover"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/vhosts"
 	"github.com/understudy-mq/understudy/cmd/internal/site/failover/driver"
 	"github.com/understudy-mq/understudy/core"
@@ -56,7 +56,7 @@ func (n *Node) form(ctx context.Context) {
 			}
 		}
 		err := n.Ready()
-		if (err == nil || errors.Is(err, mover.ErrDrained) || errors.Is(err, driver.ErrContested)) && !n.holdsClients() {
+		if (err == nil || errors.Is(err, api.ErrDrained) || errors.Is(err, driver.ErrContested)) && !n.holdsClients() {
 			n.loader.pending.Store(nil) // a standby gets its definitions from the primary
 			n.logIgnoredDefaultUser()
 			n.warnOfOpenGuest()

@@ -26,6 +26,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/admin/weblogin"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/bridge"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/drain"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/lookups"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/remotegate"
@@ -140,6 +141,7 @@ type Node struct {
 	listeners  []port
 	shares     descriptors.Shares
 	clients    *amqp.Server
+	drain      *drain.Service
 	bridges    *bridge.Supervisor
 	clientTLS  *tls.Config
 	webTLS     *tls.Config // nil unless WebSocket has a certificate of its own
@@ -200,7 +202,7 @@ func (n *Node) Ready() error { return n.readyIn(n.groups.All()) }
 // readyIn is like Ready, but ignores the state of other groups than these.
 func (n *Node) readyIn(ids []uint64) error {
 	if n.draining.Load() {
-		return errors.New("node is stopping")
+		return api.ErrStopping
 	}
 	if err := n.excluded(); err != nil {
 		return err

@@ -3,6 +3,7 @@ package node
 import (
 	"time"
 
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/drain"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/fragments"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/levels"
@@ -141,7 +142,9 @@ func (n *Node) newBroker() *session.Broker {
 // standby.
 func (n *Node) openSite() error {
 	n.pairing = newPairing(n)
+	n.drain = drain.New(drain.Options{Groups: n.groups, Logger: n.log, StopTime: func() time.Duration { return n.o.Live.Now().Drain() }})
 	n.site = standby.New(standby.Options{
+		Drain:       n.drain,
 		Config:      n.cfg,
 		Host:        n.linkHost,
 		Logger:      n.log,

@@ -78,7 +78,7 @@ func TestGetsDrainsAndConsumersAtAProxyReachTheMessagesOfAnotherFragment(t *test
 		if q := queueIn(t, replica, v, 0); q.Ready != 5 {
 			t.Errorf("three gets have left %d of 8 messages in the origin", q.Ready)
 		}
-		for _, body := range drain(t, proxy, v, 1, 2) {
+		for _, body := range consumeAll(t, proxy, v, 1, 2) {
 			arrives(body)
 		}
 		deliveries, err := to.Consume("q", "", true, false, false, false, nil)
@@ -151,9 +151,9 @@ func (d drainer) Events(list []session.Event) {
 func (drainer) Closed(*session.Error) {}
 func (drainer) Ending() bool          { return false }
 
-// drain takes count messages as an AMQP 1.0 link does whose credit comes with a drain. go-amqp
+// consumeAll takes count messages as an AMQP 1.0 link does whose credit comes with a drain. go-amqp
 // cannot do that: its drains have no credit.
-func drain(t *testing.T, n *Node, v session.Fragmented, fragment int, count uint64) (bodies [][]byte) {
+func consumeAll(t *testing.T, n *Node, v session.Fragmented, fragment int, count uint64) (bodies [][]byte) {
 	t.Helper()
 	events, ref := make(drainer, 64), entry.Ref{Channel: 1}
 	s, err := n.broker.Attach(t.Context(), session.Attach{

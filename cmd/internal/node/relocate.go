@@ -17,7 +17,7 @@ const (
 // newRelocator creates the service that moves vhosts.
 func newRelocator(n *Node) *relocate.Service {
 	return relocate.New(relocate.Options{
-		Groups: n.groups, Logger: n.log, ClusterID: n.ClusterID,
+		Groups: n.groups, Drain: n.drain, Logger: n.log, ClusterID: n.ClusterID,
 		MayLoseEntries:  func(group uint64) bool { return n.mover.MayLoseEntries(group) },
 		StandbyPosition: n.gate.Position,
 		Readers:         n.site.Readers,
@@ -38,5 +38,8 @@ func (n *Node) awaitMove(ctx context.Context, name string) {
 // checkVhostData implements session.Options.CheckVhost.
 func (n *Node) checkVhostData(ctx context.Context, name string, group uint64) error {
 	v, _ := n.accounts.Vhost(name)
+	if err := n.drain.Refusal(name); err != nil && v.Relocation.Halted {
+		return err
+	}
 	return n.relocator.CheckData(ctx, v, group)
 }

@@ -196,7 +196,8 @@ func (n *Node) connect() error {
 		Pull:      n.pulls.Before,
 		Fragments: n.fragments,
 	})
-	n.mover.Connect(n.clients, n.management.Contacts, n.streams, n.site)
+	n.drain.Connect(n.clients)
+	n.mover.Connect(n.drain, n.management.Contacts, n.streams, n.site)
 	n.site.Connect(n.clients, n.management.Health)
 	n.bridges.Connect(n.management)
 	return nil

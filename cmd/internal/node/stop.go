@@ -5,17 +5,18 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 )
 
-// Stop drains the node. It becomes unready, transfers leadership, closes its clients with 320 so
+// Stop drains the node. It becomes unready, transfers leadership, drains and closes its clients so
 // that they reconnect elsewhere, and writes a checkpoint. It returns when ctx ends at the latest.
 func (n *Node) Stop(ctx context.Context) error {
 	n.caughtUp = n.isCaughtUp()
 	n.draining.Store(true)
 	n.log.Info("stopping", "clients", n.clients.Open())
 	n.groups.Node().HandOver(ctx)
-	n.closeClients(ctx)
+	if err := n.drain.Stop(ctx, "node is being stopped"); err != nil {
+		n.log.Warn("clients", "error", err)
+	}
 	n.reports.flush(ctx)
 	done := make(chan error, 1)
 	go func() {
@@ -27,19 +28,6 @@ func (n *Node) Stop(ctx context.Context) error {
 		return err
 	case <-ctx.Done():
 		return fmt.Errorf("the node did not stop in time: %w", ctx.Err())
-	}
-}
-
-// closeClients closes the client connections, in at most half of the time that is left for the
-// node's stop.
-func (n *Node) closeClients(ctx context.Context) {
-	if end, ok := ctx.Deadline(); ok {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, time.Until(end)/2)
-		defer cancel()
-	}
-	if err := n.clients.Close(ctx, "node is being stopped"); err != nil {
-		n.log.Warn("clients", "error", err)
 	}
 }
 

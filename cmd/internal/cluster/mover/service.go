@@ -2,19 +2,18 @@ package mover
 
 import (
 	"context"
-	"errors"
 	"log/slog"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/understudy-mq/understudy/amqp"
-	"github.com/understudy-mq/understudy/internal/feature"
-
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/drain"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/placement"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
+	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/internal/task"
 )
 
@@ -22,9 +21,6 @@ const (
 	stepInterval = 200 * time.Millisecond // the shortest time between two steps of a task
 	planInterval = time.Second            // the time between plans while the placement state is unchanged
 	stepTimeout  = 10 * time.Second       // limits one attempt at a step
-
-	// In each step, a drained node closes 1/clientPortions of its clients, and at least one.
-	clientPortions = 50
 )
 
 // Options connect a Service to its node.
@@ -63,7 +59,7 @@ type Service struct {
 	set *groups.Set
 	log *slog.Logger
 
-	clients  *amqp.Server
+	clients  *drain.Service
 	contacts Contacts
 	streams  Retainer
 	standbys Retainer // and backups
@@ -76,7 +72,6 @@ type Service struct {
 	// Each of these fields is used by only one task, and needs no lock.
 	drivers task.Workers[intent]
 	planner planner
-	portion int // the number of clients that a drained node closes in each step
 
 	mu      sync.Mutex
 	waiting map[uint64]string // by group: why the move that this node drives has not finished
@@ -99,7 +94,7 @@ func New(o Options) *Service {
 
 // Connect supplies the parts of the node that depend on the Service. It must be called before the
 // Raft groups start.
-func (s *Service) Connect(clients *amqp.Server, contacts Contacts, streams, standbys Retainer) {
+func (s *Service) Connect(clients *drain.Service, contacts Contacts, streams, standbys Retainer) {
 	s.clients = clients
 	s.contacts = contacts
 	s.streams = streams
@@ -200,13 +195,10 @@ func (s *Service) Arriving(group uint64) bool {
 	return v.founds(group) || notYetFounded || movesHere
 }
 
-// ErrDrained is why a drained node takes no clients.
-var ErrDrained = errors.New("node is drained: connect to another node")
-
-// Drained returns ErrDrained if this node is draining and has no replicas left.
+// Drained returns api.ErrDrained if this node is draining and has no replicas left.
 func (s *Service) Drained() error {
 	if s.drained.Load() {
-		return ErrDrained
+		return api.ErrDrained
 	}
 	return nil
 }
@@ -214,17 +206,15 @@ func (s *Service) Drained() error {
 // Draining reports whether a member is being drained, or has been.
 func (s *Service) Draining(node uint64) bool { return s.read().Nodes[node].Draining }
 
-// closeClients closes a drained node's clients in portions, so that they do not all arrive at the
-// other nodes at once.
-func (s *Service) closeClients(_ context.Context, v *view) error {
+// closeClients closes a drained node's clients.
+func (s *Service) closeClients(ctx context.Context, v *view) error {
 	self := s.set.Self()
 	drained := v.Nodes[self].Draining && !s.holds(self)
 	if s.drained.Swap(drained) != drained && drained {
 		s.log.Info("this node is drained, and closes its clients", "clients", s.clients.Open())
-		s.portion = s.clients.Open()/clientPortions + 1
 	}
 	if drained {
-		s.clients.CloseSome(s.portion, ErrDrained.Error())
+		s.clients.Evict(ctx, api.ErrDrained.Error())
 	}
 	return task.AgainIf(drained)
 }

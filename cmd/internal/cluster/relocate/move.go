@@ -9,15 +9,17 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/drain"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/internal/task"
 )
 
 const (
-	// drainTime is how long consumers may settle their deliveries before they are disconnected.
-	drainTime = time.Second
+	// drainPerCheck is the time after which a drain checks whether its move was cancelled.
+	drainPerCheck = time.Second
 	// releaseTime lets every node hear from the standby, and release the confirms that it holds.
 	releaseTime = 200 * time.Millisecond
 	// stallTime is how long clients wait for a move that makes no progress. The vhost then serves
@@ -192,8 +194,7 @@ func (m *move) pauseOrigin(ctx context.Context) error {
 	if err := m.stepOrigin(ctx, entry.CopyDraining); err != nil {
 		return err
 	}
-	m.awaitOrigin(ctx, drainTime, func(x core.CopyInfo) bool { return x.Unacknowledged == 0 || x.Phase != entry.CopyDraining })
-	if err := m.stepOrigin(ctx, entry.CopyClosing); err != nil {
+	if err := m.closeOrigin(ctx); err != nil {
 		return err
 	}
 	if err := m.awaitStandby(ctx, m.From, m.origin(), []uint64{m.From}); !task.Sleep(ctx, releaseTime) || err != nil {
@@ -204,6 +205,28 @@ func (m *move) pauseOrigin(ctx context.Context) error {
 	}
 	m.awaitOrigin(ctx, requestTimeout, func(x core.CopyInfo) bool { return x.Still })
 	return nil
+}
+
+// closeOrigin drains the vhost's clients, and then makes its old group ignore their commands.
+func (m *move) closeOrigin(ctx context.Context) error {
+	if x, err := m.find(ctx, m.From, m.origin()); err != nil || x.Phase > entry.CopyDraining {
+		return err
+	}
+	until := time.Now().Add(m.o.Drain.JobTime())
+	if !feature.Drain.In(m.set.Level(m.From)) { // the nodes cannot count their clients' jobs
+		m.awaitOrigin(ctx, time.Until(until), func(x core.CopyInfo) bool { return x.Unacknowledged == 0 || x.Phase != entry.CopyDraining })
+	}
+	op := drain.Operation{ID: fmt.Sprint(m.ID, "/", m.Number), Vhost: m.Name, Reason: core.MovingReason(m.Name)}
+	defer m.o.Drain.End(ctx, op.ID)
+	for drained := false; !drained; m.noteProgress() {
+		if err := m.proceed(ctx); err != nil {
+			return err
+		}
+		limited, cancel := context.WithTimeout(ctx, drainPerCheck)
+		drained = m.o.Drain.Run(limited, op, until) == nil
+		cancel()
+	}
+	return m.stepOrigin(ctx, entry.CopyClosing)
 }
 
 // stepOrigin returns once the vhost's copy in its old group has reached or passed the given phase

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/drain"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/internal/feature"
@@ -19,6 +20,7 @@ const driveInterval = 100 * time.Millisecond
 // Options connect a Service to its node.
 type Options struct {
 	Groups    *groups.Set
+	Drain     *drain.Service
 	Logger    *slog.Logger
 	ClusterID func() string
 	// MayLoseEntries reports whether a group is of the memory or the confirmed class.

@@ -33,8 +33,12 @@ func (s *Site) Parked() int { return int(s.parked.Load()) }
 // standby that does not let clients wait for a promotion, or this node does not receive changes of
 // permissions.
 func (s *Site) Admit(ctx context.Context) error {
-	if fence := s.groups.Link(groups.System).Fence; fence.Fenced {
+	closing := s.o.Drain.Refusal("")
+	switch fence := s.groups.Link(groups.System).Fence; {
+	case fence.Fenced:
 		return &session.Error{Code: core.CodeConnectionForced, Text: fence.Reason()}
+	case closing != nil && fence.Drain != 0:
+		return closing
 	}
 	if err := s.park(ctx); err != nil {
 		return err

@@ -24,20 +24,20 @@ func (s *Site) gateTask() task.Task {
 	}}
 }
 
-// HandingOver is the reason for blocking publishers while a switchover drains this cluster.
+// HandingOver is the reason for blocking publishers once this cluster is fenced.
 const HandingOver = "this cluster is handing over to another one"
 
-// SlowPublishers blocks the publishers of vhosts whose standby lags too much or that are being
-// drained. It returns the reasons by vhost, and logs the differences from before. In a fenced group
+// SlowPublishers blocks the publishers of vhosts whose standby lags too much or whose group is
+// fenced. It returns the reasons by vhost, and logs the differences from before. In a fenced group
 // publishers stay blocked until they are closed, because their messages would be dropped.
 func (s *Site) SlowPublishers(before map[string]string) (now map[string]string) {
 	now = s.gate.Slow()
 	for _, g := range s.groups.Data() {
-		if l := s.groups.Link(g); !l.Fence.Holds() { // does not block on a stuck group
+		if l := s.groups.Link(g); !l.Fence.Fenced { // does not block on a stuck group
 			continue
 		}
 		s.groups.View(g, func(m *core.Machine) {
-			if l := m.Link(); l.Fence.Holds() {
+			if l := m.Link(); l.Fence.Fenced {
 				for _, v := range m.Vhosts() {
 					now[v.Name] = HandingOver
 				}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/drain"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
@@ -35,6 +36,7 @@ type Options struct {
 	Dir     *datadir.Dir
 	Groups  *groups.Set
 	Broker  *session.Broker
+	Drain   *drain.Service
 	Pairing *pairing.Service
 	Level   uint64 // the feature level that this node reads
 	// Downloaded reports that this process has downloaded an initial snapshot.

@@ -9,9 +9,11 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/drain"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/link/source"
 	"github.com/understudy-mq/understudy/link/wire"
 	"github.com/understudy-mq/understudy/replication"
@@ -20,10 +22,12 @@ import (
 const (
 	// drainSlack is how much longer than the requested drain time deliveries stay paused, so that the
 	// primary is fenced before they would resume.
-	drainSlack = 15 * time.Second
+	drainSlack = drain.CloseTime + 3*time.Second
 	drainMax   = time.Hour
 	// switchoverRequestTimeout limits one switchover request from the standby, which then retries.
 	switchoverRequestTimeout = 5 * time.Second
+	// drainPerRequest is how long one request waits for the clients.
+	drainPerRequest = time.Second
 )
 
 // switchover carries out, on a primary, the requests of a standby that takes over. Every step is a
@@ -49,17 +53,18 @@ func (h *switchover) Drain(ctx context.Context, d wire.Drain) (wire.DrainAnswer,
 		err := h.everywhere(ctx, func(uint64) entry.Command {
 			return &entry.LinkFenceCancel{Cluster: d.Cluster, Switch: d.Switch}
 		}, func(l core.Link) bool { return l.Fence.Cancelled == d.Switch })
+		h.s.o.Drain.End(ctx, d.Switch)
 		return wire.DrainAnswer{State: "cancelled"}, err
 	}
-	drain := &entry.LinkDrain{Cluster: d.Cluster, Switch: d.Switch, Millis: (h.length(d) + drainSlack).Milliseconds()}
-	err := h.everywhere(ctx, func(uint64) entry.Command { return drain },
+	pause := &entry.LinkDrain{Cluster: d.Cluster, Switch: d.Switch, Millis: (h.length(d) + drainSlack).Milliseconds()}
+	err := h.everywhere(ctx, func(uint64) entry.Command { return pause },
 		// A group that drains for another switchover still needs this command. The state machine keeps
 		// the shorter of the two drain times.
 		func(l core.Link) bool { return (l.Fence.Drain != 0 && l.Fence.Switch == d.Switch) || l.Fence.Fenced })
 	if err != nil {
 		return wire.DrainAnswer{State: "draining"}, err
 	}
-	if !h.drained(ctx) {
+	if !h.drained(ctx, d) {
 		return wire.DrainAnswer{State: "draining"}, nil
 	}
 	return h.fence(ctx, d)
@@ -79,6 +84,7 @@ func (h *switchover) fence(ctx context.Context, d wire.Drain) (wire.DrainAnswer,
 			return wire.DrainAnswer{}, err
 		}
 	}
+	h.s.o.Drain.End(ctx, d.Switch)
 	a := wire.DrainAnswer{State: "fenced"}
 	for _, g := range h.s.groups.All() {
 		a.Fences = append(a.Fences, wire.Position{Group: g, Position: entry.Position{Index: h.s.groups.Link(g).Fence.FencedAt}})
@@ -107,14 +113,31 @@ func (h *switchover) length(d wire.Drain) time.Duration {
 	return min(max(time.Duration(d.Millis)*time.Millisecond, 0), drainMax)
 }
 
-// drained reports whether no delivery is unacknowledged, or the drain time is over.
-func (h *switchover) drained(ctx context.Context) bool {
+// drained continues the drain, and reports whether the clients of all nodes are closed.
+func (h *switchover) drained(ctx context.Context, d wire.Drain) bool {
 	set := h.s.groups
+	if set.Link(groups.System).Fence.Fenced {
+		return true
+	}
+	left := drainMax
 	for _, g := range set.All() {
-		if until := set.Link(g).Fence.Drain; until != 0 && set.Now(g).Add(drainSlack).UnixMilli() >= until {
-			return true
+		if until := set.Link(g).Fence.Drain; until != 0 {
+			left = min(left, time.UnixMilli(until).Sub(set.Now(g))-drainSlack)
 		}
 	}
+	if left > 0 && !feature.Drain.In(set.Level(groups.System)) && !h.acknowledged(ctx) {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, drainPerRequest)
+	defer cancel()
+	fence := core.Fence{Hosts: strings.Join(d.Hosts, ",")}
+	return h.s.o.Drain.Run(ctx, drain.Operation{ID: d.Switch, Reason: fence.Reason()}, time.Now().Add(left)) == nil
+}
+
+// acknowledged reports whether no delivery is unacknowledged. Without feature.Drain, the nodes cannot
+// count their clients' jobs.
+func (h *switchover) acknowledged(ctx context.Context) bool {
+	set := h.s.groups
 	counts, failed := unacknowledged.AskEach(ctx, set, set.Data(), struct{}{})
 	return len(failed) == 0 && !slices.ContainsFunc(set.Data(), func(g uint64) bool { return counts[g] > 0 })
 }

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
-	"github.com/understudy-mq/understudy/cmd/internal/cluster/mover"
 )
 
 const (
@@ -360,7 +359,7 @@ func (d *disasterRun) protectedPair(primary *Node) error {
 	}
 	for _, n := range d.Nodes() {
 		unready := d.Operator.Ready(n)
-		if unready != nil && strings.Contains(unready.Error(), mover.ErrDrained.Error()) { // the operator has asked for that
+		if unready != nil && strings.Contains(unready.Error(), api.ErrDrained.Error()) { // the operator has asked for that
 			unready = nil
 		}
 		if err := errors.Join(d.hasRole(n, primary.Site, d.links[primary].Cluster), unready); err != nil {

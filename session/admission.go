@@ -1,0 +1,98 @@
+package session
+
+import "sync"
+
+// A settlement must not take effect without the publishes that its connection sent before it. So that
+// a worker can still empty its queue while publishers are blocked, its settlement admits those
+// publishes, within a limit. Beyond the limit the settlement waits with them. See DESIGN.md.
+
+// The input that one node admits while publishers are blocked.
+const (
+	userAdmittedBytesMax = 8 << 20
+	nodeAdmittedBytesMax = 32 << 20
+	// drainAdmittedBytesMax applies instead to connections that a drain is closing, whose input would be
+	// lost. It leaves room for all withheld input, and for as much again in the sockets.
+	drainAdmittedBytesMax = 160 << 20
+)
+
+// admissions counts the input that was admitted since publishers were blocked. It is safe from any
+// goroutine, and its zero value is ready for use.
+type admissions struct {
+	mu     sync.Mutex
+	total  int
+	byUser map[string]int
+}
+
+// take counts input, or returns false if a limit was reached before.
+func (a *admissions) take(user string, bytes int, closing bool) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	full := a.byUser[user] >= userAdmittedBytesMax || a.total >= nodeAdmittedBytesMax
+	if closing {
+		full = a.total >= drainAdmittedBytesMax
+	}
+	if full {
+		return false
+	}
+	if a.byUser == nil {
+		a.byUser = map[string]int{}
+	}
+	a.byUser[user] += bytes
+	a.total += bytes
+	return true
+}
+
+func (a *admissions) renew() {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.total = 0
+	a.byUser = nil
+}
+
+// hasRoom reports whether the node takes so many bytes of publishes, and counts them if publishers
+// are blocked.
+func (in *Intake) hasRoom(bytes int) bool {
+	_, blocked := in.flow.Blocked(in.vhost)
+	return !blocked || in.flow.admissions.take(in.user, bytes, in.closing)
+}
+
+// Withholds reports whether a publish has to wait. confirmed says that the client awaits its result.
+func (in *Intake) Withholds(confirmed bool) bool {
+	_, blocked := in.Blocked()
+	return blocked || (in.closing && confirmed && !in.admitting)
+}
+
+// Admit is called for a settlement that follows withheld publishes. If the node has room for them, it
+// calls process, during which no publish has to wait, and returns true.
+func (in *Intake) Admit(process func()) bool {
+	if in.admitting || (!in.exempt && !in.hasRoom(in.withheldBytes)) {
+		return false
+	}
+	in.admitting = true
+	process()
+	in.admitting = false
+	return true
+}
+
+// Exempt unblocks the client for as long as the node has room for the input that Count reports.
+func (in *Intake) Exempt() { in.exempt = in.hasRoom(in.withheldBytes) }
+
+// Count counts the input of an exempt client, and reports whether that has ended the exemption.
+func (in *Intake) Count(bytes int) (ended bool) {
+	if !in.exempt {
+		return false
+	}
+	in.exempt = in.hasRoom(bytes)
+	return !in.exempt
+}
+
+// BeginClose prepares for the close that ends a drain. From now on the client is exempt. But a publish
+// that awaits a confirm is withheld: the confirm could not precede the close, so the client would
+// resend a stored message.
+func (in *Intake) BeginClose() {
+	in.closing = true
+	in.Exempt()
+}
+
+// Closing reports whether BeginClose was called.
+func (in *Intake) Closing() bool { return in.closing }

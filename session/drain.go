@@ -1,0 +1,92 @@
+package session
+
+import (
+	"math"
+	"time"
+
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/feature"
+)
+
+const (
+	// drainBarrier is the number of a drain's barriers. Those of early answers count from 1.
+	drainBarrier = math.MaxUint64
+	// assumedCommitTime replaces a barrier in a group whose feature level has none.
+	assumedCommitTime = 250 * time.Millisecond
+)
+
+// Jobs describes the deliveries that a client may still be working on.
+type Jobs struct {
+	Unsettled int
+	AutoAck   bool // a consumer acknowledges nothing, so its jobs cannot be counted
+}
+
+// Drain is a command method that submits an entry.Drain. The channel gets the answer, or is closed if
+// the attachment ends first. Without feature.Drain nothing is paused, and the channel is closed.
+func (s *Session) Drain(pause entry.DrainPause) <-chan Jobs {
+	answer := make(chan Jobs, 1)
+	if s.reaches(feature.Drain) {
+		s.askForDrain(&entry.Drain{Pause: pause}, answer)
+	} else {
+		close(answer)
+	}
+	return answer
+}
+
+// Barrier is a command method. Its channel is closed once the session's earlier commands are synced and
+// applied, and the endpoint has their events, or when the attachment ends.
+func (s *Session) Barrier() <-chan Jobs {
+	answer := make(chan Jobs, 1)
+	if s.reaches(feature.Preview) {
+		s.askForDrain(&entry.Barrier{Number: drainBarrier}, answer)
+	} else {
+		_ = s.Flush() // a failure closes the endpoint
+		time.AfterFunc(assumedCommitTime, func() { close(answer) })
+	}
+	return answer
+}
+
+// DeferDetach is a command method. While it is on, Detach leaves the session attached.
+func (s *Session) DeferDetach(on bool) { s.detachDeferred = on }
+
+func (s *Session) askForDrain(cmd entry.Addressed, answer chan Jobs) {
+	g := s.group
+	g.mu.Lock()
+	attached := g.sessions[s.id] == s && !s.disconnected && s.err == nil
+	if attached {
+		s.drainAnswers = append(s.drainAnswers, answer)
+	}
+	g.mu.Unlock()
+	if !attached {
+		close(answer)
+		return
+	}
+	s.add(cmd)
+	_ = s.Flush() // a failure disconnects the session, which closes the channel
+}
+
+// answersDrain passes on the reply to Drain or Barrier, and reports false for any other event. g.mu is
+// held.
+func (g *group) answersDrain(s *Session, e *Event) bool {
+	isBarrier := e.Command == entry.KindBarrier && e.Request == drainBarrier
+	if e.Kind != core.EffectReply || (e.Command != entry.KindDrain && !isBarrier) {
+		return false
+	}
+	g.deliver(s)
+	answer := s.drainAnswers[0]
+	s.drainAnswers = s.drainAnswers[1:]
+	if !isBarrier {
+		answer <- Jobs{Unsettled: int(e.Count), AutoAck: e.NoAck}
+	}
+	close(answer)
+	return true
+}
+
+// abandonDrain ends the waits of a session that gets no further events. group.mu is held.
+func (s *Session) abandonDrain() {
+	for _, answer := range s.drainAnswers {
+		close(answer)
+	}
+	s.drainAnswers = nil
+}
