@@ -176,8 +176,9 @@ func TestPublishersWaitWhileTheStandbyIsFurtherBehindThanTheirPolicyHasIt(t *tes
 		eventually(t, "publishers have to wait", func() bool { return waitsFor(source, firstVhost) != "" })
 		held := publish(t, ch)
 		wantBlocking(t, heard, true, "standby-"+standby.ClusterID()+" is more than 300ms behind (link-max-lag)")
+		publish(t, ch)
 		ack(t, d)
-		eventually(t, "the acknowledgement counts, and nothing was published", func() bool { return messagesIn(source, "q") == 0 })
+		eventually(t, "the acknowledgement counts, and has admitted both publishes", func() bool { return messagesIn(source, "q") == 2 })
 		late, err := dial(t, source).Channel()
 		if err != nil {
 			t.Fatal(err)
@@ -233,7 +234,7 @@ func unsettled(t *testing.T, n *Node) (settle func()) {
 	return func() { ack(t, d) }
 }
 
-func TestAPublishDuringADrainWaitsAndIsRepeatedAtTheStandby(t *testing.T) {
+func TestAPublishDuringADrainIsConfirmedAndReachesTheStandby(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		from, to := pair(t)
 		source, standby := start(t, from), start(t, to)
@@ -247,37 +248,35 @@ func TestAPublishDuringADrainWaitsAndIsRepeatedAtTheStandby(t *testing.T) {
 			_, err := standby.site.Switchover(t.Context(), api.Switchover{DrainSeconds: 60})
 			switched <- err
 		}()
-		eventually(t, "publishers have to wait", func() bool { return waitsFor(source, firstVhost) != "" })
-		held := publish(t, ch)
-		wantBlocking(t, heard, true, handingOver)
+		time.Sleep(time.Second)
+		mustConfirm(t, publish(t, ch))
 		settle()
 		if err := <-switched; err != nil {
 			t.Fatal(err)
 		}
 		wantClosed(t, closed, "switched over")
-		if held.Acked() {
-			t.Fatal("what was held back was confirmed by the source")
+		if b, blocked := <-heard; blocked {
+			t.Errorf("the publisher was blocked: %+v", b)
 		}
 		if reason := source.site.SlowPublishers(nil)[firstVhost]; reason != handingOver {
 			t.Errorf("behind the fence publishers wait for %q: what is held back could be let go, and dropped", reason)
 		}
-		if n := messagesIn(standby, "q") + messagesIn(standby, "work"); n != 0 {
-			t.Errorf("the standby has %d messages, want none: the one was acknowledged, the other not published", n)
+		if n := messagesIn(standby, "work"); n != 0 {
+			t.Errorf("the standby has %d messages that were acknowledged", n)
 		}
-		send(t, dial(t, standby), "q", "again")
-		if body := take(t, dial(t, standby), "q"); body != "again" {
+		if body := take(t, dial(t, standby), "q"); body != "body" {
 			t.Errorf("got %q", body)
 		}
 	})
 }
 
-func TestAPublishDuringADrainIsAcceptedWhenTheDrainIsCancelled(t *testing.T) {
+func TestAPublisherDoesNotNoticeADrainThatIsCancelled(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		from, to := pair(t)
 		source, standby := start(t, from), start(t, to)
 		ready(t, source, standby)
 		unsettled(t, source)
-		_, ch, heard := publisher(t, source, firstVhost)
+		_, ch, _ := publisher(t, source, firstVhost)
 		follows(t, source, standby)
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
@@ -286,16 +285,15 @@ func TestAPublishDuringADrainIsAcceptedWhenTheDrainIsCancelled(t *testing.T) {
 			_, err := standby.site.Switchover(ctx, api.Switchover{DrainSeconds: 60})
 			switched <- err
 		}()
-		eventually(t, "publishers have to wait", func() bool { return waitsFor(source, firstVhost) != "" })
-		held := publish(t, ch)
-		wantBlocking(t, heard, true, handingOver)
+		time.Sleep(time.Second)
+		mustConfirm(t, publish(t, ch))
 		cancel()
 		if err := <-switched; err == nil || !strings.Contains(err.Error(), "cancel") {
 			t.Fatalf("the switch: %v", err)
 		}
-		wantBlocking(t, heard, false, "")
-		mustConfirm(t, held)
-		if n := messagesIn(source, "q"); n != 1 {
+		time.Sleep(2 * time.Minute)
+		mustConfirm(t, publish(t, ch))
+		if n := messagesIn(source, "q"); n != 2 {
 			t.Errorf("the queue has %d messages", n)
 		}
 	})
