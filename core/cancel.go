@@ -72,6 +72,9 @@ func (m *Machine) removeConsumer(c *consumer) {
 			m.endReading(c)
 		}
 	}
+	if q.stream != nil {
+		m.keepBookmark(c)
+	}
 	c.countReader(-1)
 	c.gone = true
 	q.consumers.tidy()

@@ -267,6 +267,8 @@ var derived = map[string]string{
 	"streamState.count":            "sum over the segments",
 	"vhost.loops":                  "for the operator only: no command reads it",
 	"Machine.shortExpiries":        "for the operator only: no command reads it",
+	"Machine.conflicts":            "for the operator only: no command reads it",
+	"session.conflict":             "for the operator only: no command reads it",
 	"Machine.looping":              "for the operator only: no command reads it",
 	"exchange.owners":              "from bindings",
 	"queue.heldBack":               "for listings only: no command reads it",

@@ -36,6 +36,9 @@ var tails = []string{".Granted", ".Given", ".Crashed", ".Waited", ".Annotations.
 	".Tagged",
 	".GroupTurns", ".GroupsAtLoss", ".Pending.GroupDigests",
 	".Rules.TimeoutReleases", ".Action", ".OldestTag", ".NewestTag", ".Lapsed", ".Rescan",
+	".Draining",
+	".Abandoned", ".Bookmarks.Queue", ".Bookmarks.Consumer", ".Bookmarks.Start", ".Bookmarks.Tag", ".Bookmarks.Epoch",
+	".Bookmarks.Offset", ".Bookmarks.NotBefore",
 }
 
 // headerTimeout names the header's optional field Timeout, as opposed to a consumer's mandatory

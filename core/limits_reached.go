@@ -21,6 +21,8 @@ type Limits struct {
 	ParkedSessions Overrun
 	Wills          Overrun
 	UserRetained   Overrun
+
+	Bookmarks Overrun // a session forgot the position of an ended stream reader
 }
 
 // noteLimit counts a limit that an object of the vhost has reached.

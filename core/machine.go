@@ -78,6 +78,9 @@ type Machine struct {
 
 	// looping has the searches that have lately found a looping message. No command reads it.
 	looping []*loop
+
+	// conflicts has the sessions that two clients have lately competed for. No command reads it.
+	conflicts []*conflict
 	// shortExpiries lists queues of fragments by their last expiry of a short TTL. No command reads it.
 	shortExpiries []shortExpiry
 
@@ -462,6 +465,8 @@ func (m *Machine) apply(cmd entry.Command) {
 		m.applyEnd(x)
 	case *entry.Answered:
 		m.applyAnswered(x)
+	case *entry.Abandoned:
+		m.applyAbandoned(x)
 	case *entry.SubscriberUpdate:
 		m.applySubscriberUpdate(x)
 	case *entry.SubscriberSlow:

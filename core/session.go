@@ -33,6 +33,9 @@ type sessionRow struct {
 	Protocol   entry.Protocol // of its last connection; 0 for both versions of AMQP
 	terms                     // only for a named session
 	client
+
+	Abandoned bool       // the client's side ended the last connection: see session_failures.go
+	Bookmarks []bookmark // the positions of ended stream readers, oldest first
 }
 
 // session is the state of one client connection. A named session outlives the connection.
@@ -63,6 +66,7 @@ type session struct {
 	publishers []*publisher
 
 	subscriber *subscriber // nil unless it is a subscriber session
+	conflict   *conflict   // nil unless an attach has found the session attached
 
 	// lastUsed caches the last lookup in channels.
 	//

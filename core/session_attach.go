@@ -38,6 +38,7 @@ func (m *Machine) applyAttachWill(cmd *entry.AttachWill) {
 		s = v.byKey[sessionKey{principal(x.User, full.Owner), x.Key}]
 	}
 	if code, text := m.validateAttach(v, s, full); code != CodeOK {
+		m.noteRefusal(s, x, code)
 		m.refuseAttach(x, code, text)
 		return
 	}
@@ -89,7 +90,7 @@ func (m *Machine) validateAttach(v *vhost, s *session, x *entry.AttachOwned) (Co
 	switch {
 	case len(x.Key) > keyBytesMax || len(x.Process) > keyBytesMax || len(x.Address) > keyBytesMax:
 		return CodeNotAllowed, fmt.Sprintf("session id or incarnation is longer than %d bytes", keyBytesMax)
-	case s != nil && m.header.Stamp < s.Contended:
+	case s != nil && m.locked(s):
 		return CodeResourceLocked, contendedText
 	case s != nil && x.Process != "" && slices.Contains(s.Former, processDigest(x.Process)):
 		return CodeConnectionForced, "session taken over by a newer incarnation of the client"
@@ -142,7 +143,9 @@ func (m *Machine) newSession(v *vhost, old *session, x *entry.AttachOwned) *sess
 		s.Released = uint32(old.inFlight())
 		if old.attached() {
 			m.tellTaken(old)
+			m.noteRival(old, s.Connection, old.Connection)
 		}
+		s.conflict = old.conflict
 		if m.observer != nil {
 			m.observer.replaced(old, s, &x.Attach)
 		}
@@ -202,7 +205,7 @@ func (m *Machine) applyDetach(x *entry.Detach) {
 }
 
 func (m *Machine) endsWithAttachment(s *session) bool {
-	return !s.named() || (s.Expiry == 0 && s.Contended <= m.header.Stamp)
+	return !s.named() || (s.Expiry == 0 && s.lockedOutUntil() <= m.header.Stamp)
 }
 
 // detach handles the loss of a session's connection. A named session keeps its deliveries and

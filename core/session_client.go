@@ -25,8 +25,9 @@ type client struct {
 // codeClient codes the optional end of a session's row. It writes nothing if those fields are all
 // zero, which keeps the format of version 0.2.0.
 func (s *sessionRow) codeClient(c *rowCoder) {
-	draining := s.Draining != entry.PauseNone
-	later := s.FirstID != 0 || s.Protocol != 0 || s.Slow || draining
+	forResume := s.Abandoned || (len(s.Bookmarks) > 0 && s.Bookmarks[0] != bookmark{})
+	afterSlow := s.Draining != entry.PauseNone || forResume
+	later := s.FirstID != 0 || s.Protocol != 0 || s.Slow || afterSlow
 	allZero := s.client == (client{}) && s.Owner == "" && s.Barred == 0 && !later
 	if (c.encoding && allZero) || (!c.encoding && len(c.buf) == 0) {
 		return
@@ -46,14 +47,18 @@ func (s *sessionRow) codeClient(c *rowCoder) {
 	if c.tail(later) {
 		c.u64(&s.FirstID)
 	}
-	if c.tail(s.Protocol != 0 || s.Slow || draining) {
+	if c.tail(s.Protocol != 0 || s.Slow || afterSlow) {
 		c.u8((*uint8)(&s.Protocol))
 	}
-	if c.tail(s.Slow || draining) {
+	if c.tail(s.Slow || afterSlow) {
 		c.boolean(&s.Slow)
 	}
-	if c.tail(draining) {
+	if c.tail(afterSlow) {
 		c.u8((*uint8)(&s.Draining))
+	}
+	if c.tail(forResume) {
+		c.boolean(&s.Abandoned)
+		s.codeBookmarks(c)
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // A named session remembers the ids of its publishes, to detect duplicates. The command that
@@ -239,6 +240,12 @@ func (m *Machine) deduplicate(h *channel, p *publication) (proceed bool) {
 		m.refuse(h, entry.KindPublish, CodePreconditionFailed, tooOldText)
 	}
 	return false
+}
+
+// repeatsOnPurpose reports whether a publish is a new message with a known id, which its transaction's
+// commit must not drop.
+func (m *Machine) repeatsOnPurpose(s *session, p *publication) bool {
+	return p.cmd.First && m.has(feature.ExactResends) && m.recognise(s, &p.token) == isRepeated
 }
 
 const tooOldText = "the sequence number is too far behind the publisher's highest to detect a duplicate: publish with a new number"

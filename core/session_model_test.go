@@ -116,7 +116,7 @@ type wSession struct {
 	numbered               map[string]map[uint64]bool
 	highest                map[string]uint64
 	generated              []*wQueue
-	failed                 bool
+	failed, abandoned      bool
 }
 
 type wTakeover struct {
@@ -173,7 +173,8 @@ func (s *wSession) inFlight() int {
 func (w *world) attach(node uint64, x *entry.Attach) {
 	s := w.find(x.Key)
 	switch {
-	case s != nil && w.now < s.contended:
+	case s != nil && s.node != 0 && w.now < s.contended:
+		s.contended = w.now + 30_000
 		w.say("refused %d", core.CodeResourceLocked)
 		return
 	case s != nil && x.Process != "" && slices.Contains(s.former, x.Process):
@@ -235,8 +236,9 @@ func (w *world) resume(s *wSession, x *entry.Attach) (core.SessionState, int) {
 		h := s.channels[n]
 		for _, tag := range h.tags() {
 			f := h.flight[tag]
+			failed := !same || (s.abandoned && !f.owed)
 			f.owed, f.sentAt = !(x.KeepInFlight && same), w.now
-			if !same && !f.queue.gone {
+			if failed && !f.queue.gone {
 				f.failed++
 				if f.queue.limit >= 0 && f.failed > f.queue.limit {
 					released++
@@ -250,6 +252,7 @@ func (w *world) resume(s *wSession, x *entry.Attach) (core.SessionState, int) {
 			s.adopt = w.now + 30_000
 		}
 	}
+	s.abandoned = false
 	return state, released
 }
 
@@ -294,7 +297,7 @@ func (h *wChannel) rollback() {
 }
 
 func (w *world) detach(s *wSession) {
-	if s.key == "" || (s.expiry == 0 && s.contended <= w.now) {
+	if s.key == "" || s.expiry == 0 {
 		w.end(s, entry.Modified)
 		return
 	}
@@ -423,7 +426,7 @@ func (w *world) pass(now int64) {
 	w.now = now
 	for _, s := range w.byID() {
 		switch {
-		case s.node == 0 && max(s.left+s.expiry, s.contended) <= now:
+		case s.node == 0 && s.left+s.expiry <= now:
 			w.end(s, entry.Modified)
 		case s.node != 0 && s.adopt != 0 && s.adopt <= now:
 			w.giveUp(s)

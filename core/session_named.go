@@ -14,7 +14,7 @@ import (
 const (
 	adoptWait      = 30_000 // after a resume, deliveries that no consumer adopts within this time are requeued
 	takeoverWindow = 30_000
-	contendedWait  = 30_000 // how long a contended session refuses all attaches
+	contendedWait  = 30_000 // a session stays contended for this long after it has refused an attach
 )
 
 // Bounds of a named session.
@@ -39,7 +39,7 @@ type terms struct {
 	Adopt        int64 // deadline for adopting the previous connection's consumers and deliveries; 0 for none
 	Released     uint32
 	Takeovers    []takeover
-	Contended    int64  // attaches are refused until this time
+	Contended    int64  // the session cannot be taken over until this time
 	Tags         uint64 // new channels start above this tag, because a former primary may have assigned lower ones
 	Crashed      bool   // the session is detached because its node crashed
 }
@@ -132,7 +132,7 @@ func (s *session) expires() int64 {
 	if s.Left == 0 {
 		return 0
 	}
-	return max(s.Left+int64(s.Expiry)*1000, s.Contended, 1)
+	return max(s.Left+int64(s.Expiry)*1000, s.lockedOutUntil(), 1)
 }
 
 func (s *session) due(m *Machine) {

@@ -126,7 +126,9 @@ func (m *Machine) park(h *channel) {
 func (m *Machine) resume(s *session, x *entry.AttachOwned) {
 	s.State = StateResumed
 	changed := s.Process != x.Process
+	failed := s.blameAtResume(x.Process)
 	if s.attached() {
+		m.noteRival(s, x.Connection, s.Connection)
 		s.State = StateTakenOver
 		if !changed {
 			s.noteTakeover(m.header.Stamp)
@@ -150,11 +152,12 @@ func (m *Machine) resume(s *session, x *entry.AttachOwned) {
 	s.Incarnation = m.batch.Incarnation
 	s.Failed = false
 	s.Crashed = false
+	s.Abandoned = false
 	s.Left = 0
 	s.Adopt = 0
 	s.Released = 0
 	for _, h := range s.channels {
-		m.reclaim(h, s.KeepInFlight && !changed, changed)
+		m.reclaim(h, s.KeepInFlight && !changed, failed)
 		if h.flight.Len() > 0 || len(h.consumers) > 0 {
 			s.Adopt = m.header.Stamp + adoptWait
 		}
@@ -162,8 +165,8 @@ func (m *Machine) resume(s *session, x *entry.AttachOwned) {
 }
 
 // reclaim prepares a parked channel for a new connection. Its deliveries become owed unless keep is
-// set. With failed, the client's process has changed, and each counts as a failed delivery.
-func (m *Machine) reclaim(h *channel, keep, failed bool) {
+// set. failed selects those that count as failed deliveries.
+func (m *Machine) reclaim(h *channel, keep bool, failed blame) {
 	h.Owed = 0
 	h.OwedGets = 0
 	for _, c := range h.consumers {
@@ -188,24 +191,26 @@ func (m *Machine) reclaim(h *channel, keep, failed bool) {
 // reclaimOne prepares one unsettled delivery for the session's new connection. It reports whether
 // the delivery has exceeded its queue's delivery limit, and is reserved to be dead-lettered in a
 // later entry.
-func (m *Machine) reclaimOne(h *channel, tag uint64, keep, failed bool) (reserved bool) {
+func (m *Machine) reclaimOne(h *channel, tag uint64, keep bool, failed blame) (reserved bool) {
 	r := *h.flight.Get(tag)
+	hasFailed := failed.covers(&r)
 	r.Flags &^= flagOwed
 	r.Flags |= flagAgain
 	q := h.session.vhost.queueByID(r.Queue)
-	if failed && q != nil {
+	if hasFailed && q != nil {
 		countFailure(&r.Ref)
-		if q.failedTooOften(&r.Ref) {
-			h.session.Released++
-			if !m.maySettle(q.vhost) {
-				m.mark(h, tag, r.Flags|flagGathered, ^uint32(0))
-				return true
-			}
-			m.mark(h, tag, 0, flagOwed)
-			m.takeFlight(h, tag)
-			m.deadLetter(q, &r.Ref, reasonDeliveryLimit)
-			return false
+		m.watchForLoop(q, &r.Ref, true)
+	}
+	if q != nil && (hasFailed || m.countsAbandoned(h.session)) && q.failedTooOften(&r.Ref) {
+		h.session.Released++
+		if !m.maySettle(q.vhost) {
+			m.mark(h, tag, r.Flags|flagGathered, ^uint32(0))
+			return true
 		}
+		m.mark(h, tag, 0, flagOwed)
+		m.takeFlight(h, tag)
+		m.deadLetter(q, &r.Ref, reasonDeliveryLimit)
+		return false
 	}
 	if !keep {
 		r.Flags |= flagOwed | flagRedelivered

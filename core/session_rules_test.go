@@ -373,10 +373,6 @@ func (w *world) answered(s *wSession, epoch uint64) {
 		return
 	}
 	s.contended, s.takeovers = w.now+30_000, nil
-	if s.node != 0 {
-		w.say("s%d detached from %d.%d", s.id, s.node, s.epoch)
-		w.detach(s)
-	}
 }
 
 // check compares a command's effects with the model.
@@ -557,7 +553,7 @@ func (w *world) compare(m *core.Machine) {
 	for _, s := range w.byID() {
 		until := int64(0)
 		if s.node == 0 {
-			until = max(s.left+s.expiry, s.contended)
+			until = s.left + s.expiry
 		}
 		want = append(want, fmt.Sprintf("s%d on %d epoch %d until %d in-flight %d", s.id, s.node, s.epoch, until, s.inFlight()))
 		for _, h := range s.channels {

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 const (
@@ -44,13 +45,14 @@ func (s *session) noteTakeover(stamp int64) {
 }
 
 // applyAnswered records that a session was taken from a connection that was still alive. If that
-// happens too often, the session refuses all attaches for a while, because two connections would
+// happens too often, the session refuses takeovers for a while, because two connections would
 // otherwise compete for it forever.
 func (m *Machine) applyAnswered(x *entry.Answered) {
 	s := m.session[x.Session]
 	if s == nil {
 		return
 	}
+	m.noteLiveRival(s)
 	n := 0
 	for i := range s.Takeovers {
 		t := &s.Takeovers[i]
@@ -67,13 +69,43 @@ func (m *Machine) applyAnswered(x *entry.Answered) {
 	}
 }
 
-// contend detaches a session that two connections compete for, and refuses all attaches for
-// contendedWait.
+// locked reports whether a session refuses attaches because two connections compete for it.
+func (m *Machine) locked(s *session) bool {
+	if s.attached() {
+		return m.header.Stamp < s.Contended
+	}
+	return m.header.Stamp < s.lockedOutUntil()
+}
+
+// lockedOutUntil returns the time until which a session refuses attaches even without a connection. Only
+// older feature levels do that.
+func (s *session) lockedOutUntil() int64 {
+	if s.vhost.has(feature.ContendedSessionStays) {
+		return 0
+	}
+	return s.Contended
+}
+
+// noteRefusal records an attach that was refused in favour of the session's connection, which keeps a
+// contended session for as long as its rival tries. s may be nil.
+func (m *Machine) noteRefusal(s *session, x *entry.Attach, code Code) {
+	if s == nil || !s.attached() || code == CodeNotAllowed {
+		return
+	}
+	m.noteRival(s, s.Connection, x.Connection)
+	m.noteLiveRival(s)
+	if code == CodeResourceLocked && m.has(feature.ContendedSessionStays) {
+		s.Contended = m.header.Stamp + contendedWait
+		m.touch(s)
+	}
+}
+
+// contend locks a session that two connections compete for. Older feature levels also detach it.
 func (m *Machine) contend(s *session) {
 	s.Contended = m.header.Stamp + contendedWait
 	s.Takeovers = nil
 	m.touch(s)
-	if !s.attached() {
+	if !s.attached() || m.has(feature.ContendedSessionStays) {
 		return
 	}
 	if e := m.emit(s, EffectDetached, 0); e != nil {

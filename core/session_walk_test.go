@@ -251,6 +251,11 @@ func (x *ramble) detach() {
 // lose is the loss of a session's connection.
 func (x *ramble) lose(s *wSession) {
 	ref, node := entry.Ref{Session: s.id, Epoch: s.epoch}, s.node
+	if s.epoch%2 == 1 {
+		s.abandoned = s.process == ""
+		x.note("s%d abandoned", s.id)
+		x.validate(x.d.Batch(node, &entry.Abandoned{Ref: ref}))
+	}
 	x.w.detach(s)
 	x.note("s%d detach", s.id)
 	x.validate(x.d.Batch(node, &entry.Detach{Ref: ref}))

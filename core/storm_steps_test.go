@@ -68,14 +68,14 @@ func (x *storm) leave() {
 		x.control(&entry.SessionClose{Session: s.ID, Text: "closed"})
 	case n == 1 && s.Epoch > 1:
 		ref.Epoch -= 1 + uint64(x.one(int(min(s.Epoch-1, 2))))
-		x.entry(1, &entry.Answered{Ref: ref}, &entry.Answered{Ref: ref})
+		x.entry(1, &entry.Answered{Ref: ref}, &entry.Answered{Ref: ref}, &entry.Abandoned{Ref: ref})
 	case s.Node == 0:
 	case n < 4:
 		x.entry(s.Node, &entry.End{Ref: ref})
 	case n == 4:
 		x.entry(s.Node, &entry.SessionStatus{Ref: ref})
 	default:
-		x.entry(s.Node, &entry.Detach{Ref: ref})
+		x.entry(s.Node, &entry.Abandoned{Ref: ref}, &entry.Detach{Ref: ref})
 	}
 }
 

@@ -156,6 +156,7 @@ func (m *Machine) beginReading(c *consumer) {
 	if !c.Reads {
 		c.Reads = true
 		c.place, _ = s.place(tableOf(c.Arguments), m.header.Stamp)
+		m.takeBookmark(c)
 	}
 	if e := m.emit(c.channel.session, EffectReading, c.Channel); e != nil {
 		e.Name = c.Tag

@@ -73,7 +73,7 @@ func (x *storm) subscriberStep() {
 	ref := entry.Ref{Session: s.ID, Epoch: s.Epoch, Channel: entry.ChannelReliable}
 	switch look, failed := core.LookAt(x.d.Machine, s.ID, ref.Channel); {
 	case failed:
-		x.entry(s.Node, &entry.Detach{Ref: ref})
+		x.entry(s.Node, &entry.Abandoned{Ref: ref}, &entry.Detach{Ref: ref})
 	case !look.There || look.Dead:
 		will := pick(x, x.publishTo(ref), x.publishTopic(ref), &entry.Publish{})
 		x.entry(s.Node, &entry.SubscriberOpen{

@@ -161,7 +161,7 @@ func (m *Machine) gather(h *channel, p *publication) {
 		m.refuse(h, entry.KindPublish, CodePreconditionFailed, tooLarge(txMax, "publishes"))
 		return
 	}
-	x := m.pendingOf(h.session.vhost, p)
+	x := m.pendingOf(h, p)
 	m.live.add(uint64(x.Loc), x.Size)
 	h.Pending = append(h.Pending, x)
 	h.session.pending += x.weight()
@@ -174,7 +174,8 @@ func (m *Machine) gather(h *channel, p *publication) {
 }
 
 // pendingOf copies from a routed publish all that its commit needs.
-func (m *Machine) pendingOf(v *vhost, p *publication) pending {
+func (m *Machine) pendingOf(h *channel, p *publication) pending {
+	v := h.session.vhost
 	x := pending{
 		Loc:       p.loc,
 		Size:      uint32(len(p.cmd.Record)),
@@ -191,7 +192,7 @@ func (m *Machine) pendingOf(v *vhost, p *publication) pending {
 	for _, id := range p.routes {
 		x.Routes = append(x.Routes, uint64(id))
 	}
-	if p.marked {
+	if p.marked && !m.repeatsOnPurpose(h.session, p) {
 		x.Token = token{Digest: clone(p.token.Digest), Publisher: clone(p.token.Publisher), Sequence: p.token.Sequence}
 	}
 	if len(p.held) > 0 {

@@ -261,6 +261,7 @@ func (b *Broker) attachCommand(a Attach, s *Session) (entry.Attach, error) {
 	}
 	r.Expiry = b.cappedExpiry(a, r.Expiry)
 	s.dedup = newRecogniser(&r)
+	s.resends = newResends(&r, a.Properties)
 	s.grant = Grant{Named: true, Expiry: r.Expiry, KeepInFlight: r.KeepInFlight, KeepNumbers: r.KeepNumbers}
 	cmd.Key = r.Key
 	cmd.Process = r.Incarnation

@@ -61,11 +61,15 @@ func (s *Session) leave(cmd entry.Addressed, applied chan *Error) bool {
 	registration, ok := s.group.forget(s, applied)
 	s.pause.set(false) // a removed session gets no effect that could end the pause
 	if !ok {
+		s.reportUnanswered()
 		return false
 	}
 	defer s.release()
 	if s.willRevoked.Load() {
 		s.Do(&entry.SubscriberUpdate{CancelWill: true})
+	}
+	if s.isAbandoned() {
+		s.appendCommand(&entry.Abandoned{})
 	}
 	s.Do(cmd)
 	if end := s.endOfDeletedUser(); end != nil {

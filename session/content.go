@@ -48,6 +48,9 @@ type fetchedContent struct {
 // Expect announces events that the endpoint is about to send, so that Content can fetch their
 // messages together. It is safe from any goroutine.
 func (s *Session) Expect(events []Event) {
+	for i := 0; s.resends != nil && i < len(events); i++ {
+		s.resends.noteDelivery(&events[i], events[i].Record) // Content notes those without a record
+	}
 	if f := s.group.fetcher; f == nil || !f.Remote() {
 		return
 	}
@@ -74,6 +77,9 @@ func (s *Session) Content(e *Event) (record []byte, parts [][]byte, err error) {
 	if record = e.Record; record == nil {
 		if record, err = s.content(message.Part{Loc: e.Loc, Size: e.Size}); err != nil {
 			return nil, nil, err
+		}
+		if s.resends != nil {
+			s.resends.noteDelivery(e, record)
 		}
 	}
 	for _, p := range e.Parts {

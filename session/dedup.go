@@ -33,12 +33,13 @@ type recogniser struct {
 	scratch   []byte   // buffer for the properties without the dedup headers
 
 	// The following fields describe the current publish.
-	id        []byte
-	publisher []byte
-	sequence  uint64
-	numbered  bool
-	queue     []byte
-	wrong     string
+	id          []byte
+	fromMessage bool // id is the message id
+	publisher   []byte
+	sequence    uint64
+	numbered    bool
+	queue       []byte
+	wrong       string
 }
 
 func newRecogniser(r *Request) *recogniser {
@@ -62,6 +63,7 @@ func (d *recogniser) recognise(rec *message.Record) (wrong string) {
 	d.publisher = d.publisher[:0]
 	d.sequence = 0
 	d.numbered = false
+	d.fromMessage = false
 	d.queue = d.queue[:0]
 	d.wrong = ""
 	if !message.HasAny(rec.Properties, message.PropHeaders|message.PropMessageID) {
@@ -85,6 +87,7 @@ func (d *recogniser) recognise(rec *message.Record) (wrong string) {
 	case d.byMessage && len(d.id) == 0 && !d.numbered:
 		if p, err := message.ParseProperties(rec.Properties); err == nil {
 			d.id = append(d.id, p.MessageID...)
+			d.fromMessage = len(d.id) > 0
 		}
 	}
 	return d.wrong

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"math"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -211,6 +212,11 @@ func (w wishes) takeQpid(properties message.Table) error {
 	return w.take(properties, qpidTimeout, keyExpiry)
 }
 
+// countedName matches the default connection names of Spring AMQP, which end in a count of the process's
+// connections. A session of such a name would never be resumed, and would only withhold its deliveries
+// and exclusive queues from the next connection.
+var countedName = regexp.MustCompile(`#[0-9a-f]{5,8}:\d+(\.publisher)?$`)
+
 // complete adds the policy's values where the client has set none.
 func (w wishes) complete(policy *core.SessionPolicy, name, clientID string) {
 	give := func(key, value string) {
@@ -222,6 +228,9 @@ func (w wishes) complete(policy *core.SessionPolicy, name, clientID string) {
 	give(keyInFlight, policy.InFlight)
 	if policy.Expiry >= 0 {
 		give(keyExpiry, strconv.FormatInt(policy.Expiry, 10))
+	}
+	if clientID == "" && countedName.MatchString(name) {
+		return
 	}
 	switch policy.Session {
 	case "connection-name":

@@ -224,3 +224,18 @@ func TestPropertiesThatNameASessionAreNotShown(t *testing.T) {
 		t.Errorf("shown: %v", got)
 	}
 }
+
+func TestAPolicyNamesNoSessionAfterACountedConnectionName(t *testing.T) {
+	for name, named := range map[string]bool{
+		"rabbitConnectionFactory#5a7005d:0":           false,
+		"rabbitConnectionFactory.publisher#5a7005d:1": false,
+		"SpringAMQP#1b2c6ec2:12.publisher":            false,
+		"billing:1":                                   true,
+		"billing#1":                                   true,
+	} {
+		r, err := ParseRequest(message.Table{{Key: "connection_name", Value: name}}, "", core.SessionPolicy{Session: "connection-name"})
+		if err != nil || (r.Key != "") != named {
+			t.Errorf("the connection %q has the session %q (%v)", name, r.Key, err)
+		}
+	}
+}

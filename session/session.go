@@ -86,6 +86,7 @@ type Session struct {
 
 	grant       Grant
 	dedup       *recogniser // nil if the session is anonymous or deduplication is off
+	resends     *resends    // nil unless a policy deduplicates by message id
 	will        *forwarding // the destination of a subscriber session's will, or nil
 	willBytes   uint32      // the size of that will, if the feature level lets the attach announce it
 	willRevoked atomic.Bool
@@ -195,6 +196,7 @@ func (s *Session) DoValidated(cmd entry.Addressed) {
 		return
 	}
 	if x, closes := cmd.(*entry.ChannelClose); closes {
+		s.resends.endMessage(x.Channel)
 		s.releaseWithheld(func(channel uint16) bool { return channel == x.Channel })
 	}
 	if s.pull != nil {
@@ -249,6 +251,9 @@ func (s *Session) Publish(channel uint16, mandatory, inPieces bool, rec *message
 		x.DedupID = s.dedup.id
 		x.Publisher = s.dedup.publisher
 		x.Sequence = s.dedup.sequence
+		if s.resends != nil {
+			s.identifyResend(&x, rec)
+		}
 		if x.Queue = s.dedup.queue; len(x.Queue) > 0 && !s.administers() {
 			s.refuse(channel, entry.KindPublish, core.CodeAccessRefused, headerQueue+" is for administrators")
 			return
@@ -326,6 +331,9 @@ func (s *Session) Fragment(channel uint16, piece []byte) { s.FragmentOf(channel,
 // the rest of the body, which the client is still writing.
 func (s *Session) FragmentOf(channel uint16, pieces [][]byte) {
 	s.catchUp()
+	if s.resends != nil {
+		s.resends.addBody(channel, pieces...)
+	}
 	size := 0
 	for _, p := range pieces {
 		size += len(p)

@@ -208,6 +208,7 @@ func (c *Conn) leave(err error) {
 	<-c.written
 	if s := c.Session(); s != nil {
 		c.contained(func() { c.readers.Report(true, s) })
+		c.contained(func() { c.noteHangUp(s, err) })
 		c.contained(s.Detach) // does nothing to a session that has ended
 	}
 	c.contained(c.endDrain)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"slices"
 	"sort"
 	"sync"
@@ -95,7 +96,14 @@ type reader struct {
 	credit  int
 	next    uint64 // offset after the last message sent
 	told    uint64 // offset last reported to the state machine
+
+	// returned is the lowest offset that the client has requeued, unless it has since finished a later
+	// message; otherwise it is noneReturned. Libraries requeue their prefetched messages when they stop, and
+	// the reader's position must not pass those.
+	returned uint64
 }
+
+const noneReturned = math.MaxUint64
 
 // batch is the deliveries that were sent to a stream consumer in one go. It is kept while any of
 // them is unsettled. Their tags are consecutive.
@@ -146,14 +154,15 @@ func (r *Readers) Change(e *session.Event, s Session, sent uint64, to Taker) {
 		return
 	}
 	x := &reader{
-		from:    s.Read(e),
-		to:      to,
-		noAck:   c.NoAck,
-		channel: c.Channel,
-		name:    c.Consumer,
-		credit:  c.Credit,
-		next:    c.Offset,
-		told:    c.Offset,
+		from:     s.Read(e),
+		to:       to,
+		noAck:    c.NoAck,
+		channel:  c.Channel,
+		name:     c.Consumer,
+		credit:   c.Credit,
+		next:     c.Offset,
+		told:     c.Offset,
+		returned: noneReturned,
 	}
 	x.stream = c.Queue
 	if r.lineage != nil {
@@ -226,7 +235,7 @@ func (r *Readers) Report(now bool, s Session) (some bool) {
 	defer r.mu.Unlock()
 	for len(r.moved) > 0 {
 		x := r.moved[0]
-		at := r.settledUpTo(x)
+		at := min(r.settledUpTo(x), x.returned)
 		news := at > x.told && !x.ended
 		if news && !now {
 			return true
@@ -411,6 +420,12 @@ func (r *Readers) lend(x *reader, list []message.Numbered) {
 // caller must settle queue deliveries too, or 0. A named session may settle a tag of an earlier
 // connection, which has no effect.
 func (r *Readers) Settle(channel uint16, tag uint64, multiple, named bool) (read bool, queues uint64) {
+	return r.SettleAs(entry.Accepted, channel, tag, multiple, named)
+}
+
+// SettleAs is Settle with an outcome. A requeued message is not sent again on this connection, but a
+// named session resumes at it, unless the client finishes a later message first.
+func (r *Readers) SettleAs(o entry.Outcome, channel uint16, tag uint64, multiple, named bool) (read bool, queues uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	c := r.channels[channel]
@@ -428,14 +443,14 @@ func (r *Readers) Settle(channel uint16, tag uint64, multiple, named bool) (read
 	before := c.settled
 	switch {
 	case !multiple:
-		r.settle(c, at)
+		r.settle(c, at, o)
 		queues = 0
 	case read:
-		r.settleUpTo(c, at+1)
+		r.settleUpTo(c, at+1, o)
 	case tag == 0:
-		r.settleUpTo(c, len(c.lent))
+		r.settleUpTo(c, len(c.lent), o)
 	default: // a queue's tag: settles the stream deliveries that were sent before it
-		r.settleUpTo(c, sort.Search(len(c.lent), func(i int) bool { return c.lent[i].queues >= tag }))
+		r.settleUpTo(c, sort.Search(len(c.lent), func(i int) bool { return c.lent[i].queues >= tag }), o)
 	}
 	r.counters.settled.Add(uint64(c.settled - before))
 	c.tidy()
@@ -464,8 +479,9 @@ func (r *Readers) release(c *streamChannel, at int) *reader {
 	return b.reader
 }
 
-func (r *Readers) settle(c *streamChannel, at int) {
+func (r *Readers) settle(c *streamChannel, at int, o entry.Outcome) {
 	if x := r.release(c, at); x != nil {
+		x.noteOutcome(c.lent[at].offset, o.Fate())
 		x.credit++
 		if x.credit == 1 {
 			r.turns.add(x)
@@ -473,9 +489,17 @@ func (r *Readers) settle(c *streamChannel, at int) {
 	}
 }
 
-func (r *Readers) settleUpTo(c *streamChannel, n int) {
+func (x *reader) noteOutcome(offset uint64, o entry.Outcome) {
+	if o == entry.Released || o == entry.Modified {
+		x.returned = min(x.returned, offset)
+	} else if offset > x.returned {
+		x.returned = noneReturned
+	}
+}
+
+func (r *Readers) settleUpTo(c *streamChannel, n int, o entry.Outcome) {
 	for i := range n {
-		r.settle(c, i)
+		r.settle(c, i, o)
 	}
 }
 

@@ -61,6 +61,7 @@ func (r *receiver) refuseChannel(number uint16, f *fault) {
 // closeChannel closes a channel in the state machine, so that the reply follows those of earlier
 // commands. The client then gets close-ok, or channel.close with the fault if there is one.
 func (r *receiver) closeChannel(number uint16, f *fault) {
+	r.saveStreamPositions()
 	r.shared.closes.expect(number, f)
 	r.session.Do(&entry.ChannelClose{Ref: entry.Ref{Channel: number}, Reply: true})
 }
@@ -260,7 +261,7 @@ func (r *receiver) method(ch *channel, m wire.Method) *fault {
 func (r *receiver) settle(ch *channel, o entry.Outcome, multiple bool, tag uint64) {
 	ch.uncommitted = ch.transacted
 	if r.readers.Any() || endpoint.OfStream(tag) {
-		read, queues := r.readers.Settle(ch.number, tag, multiple, r.grant.Named)
+		read, queues := r.readers.SettleAs(o, ch.number, tag, multiple, r.grant.Named)
 		if queues > 0 {
 			r.session.Settle(ch.number, o|entry.Settled, true, 0, queues)
 		}
@@ -291,6 +292,13 @@ func (r *receiver) settle(ch *channel, o entry.Outcome, multiple bool, tag uint6
 	r.session.Settle(ch.number, o, multiple, first, tag)
 }
 
+// saveStreamPositions reports the progress of the stream readers, before a command that ends some of them.
+func (r *receiver) saveStreamPositions() {
+	if r.grant.Named && r.readers.Any() {
+		r.readers.Report(true, r.session)
+	}
+}
+
 func outcome(requeue bool, requeued, discarded entry.Outcome) entry.Outcome {
 	if requeue {
 		return requeued
@@ -312,7 +320,7 @@ func (r *receiver) recover(ref entry.Ref, id wire.ID, requeue, noWait bool) *fau
 		return refuse(core.CodeNotImplemented, id, "requeue=false")
 	}
 	if r.readers.Any() { // a stream's messages are never redelivered
-		r.readers.Settle(ref.Channel, 0, true, false)
+		r.readers.SettleAs(entry.Released, ref.Channel, 0, true, false)
 	}
 	r.session.Do(&entry.Recover{Ref: ref, Requeue: requeue, NoWait: noWait})
 	return nil

@@ -173,6 +173,7 @@ func (r *receiver) Leave() {
 	}
 	_ = r.session.Flush() // a session that is gone has returned its deliveries
 	for _, t := range r.session.termini {
+		t.lost = true
 		t.Detach()
 	}
 	clear(r.session.termini)

@@ -22,6 +22,7 @@ type terminus struct {
 	channel uint16 // the link's channel number within the connection
 	of      *receiver
 	closed  bool // the terminus ends with its link
+	lost    bool // its connection has ended
 	listed  bool // the terminus is in commands.unflushed
 }
 
@@ -62,6 +63,12 @@ func (t *terminus) Closed(why *session.Error) {
 
 // Ending implements session.Endpoint.
 func (t *terminus) Ending() bool { return t.of.shared.Closing.Load() }
+
+// Abandoned implements session.Abandoner. A client that only suspends the link fails no delivery.
+func (t *terminus) Abandoned() bool {
+	conn, ok := t.of.world.(session.Abandoner)
+	return ok && t.lost && conn.Abandoned()
+}
 
 // commands routes each command to the connection's session or, if its channel belongs to a
 // resumable link, to that link's own named session.

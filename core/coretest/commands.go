@@ -167,6 +167,8 @@ func (l *line) channelCommand(ref entry.Ref) entry.Command {
 		return &entry.Bar{Ref: ref, Reports: uint8(l.number("reports")), Evict: l.flag("evict")}
 	case "answered":
 		return &entry.Answered{Ref: ref}
+	case "abandoned":
+		return &entry.Abandoned{Ref: ref}
 	case "status":
 		return &entry.SessionStatus{Ref: ref}
 	case "open":

@@ -366,6 +366,7 @@ var makers = [256]func() Command{
 	KindTopicPermissionClear: func() Command { return new(TopicPermissionClear) },
 	KindRefuse:               func() Command { return new(Refuse) },
 	KindAnswered:             func() Command { return new(Answered) },
+	KindAbandoned:            func() Command { return new(Abandoned) },
 	KindSessionStatus:        func() Command { return new(SessionStatus) },
 	KindSessionClose:         func() Command { return new(SessionClose) },
 	KindLinkAttach:           func() Command { return new(LinkAttach) },

@@ -5,6 +5,7 @@ const (
 	KindAnswered Kind = iota + 80
 	KindSessionStatus
 	KindSessionClose
+	KindAbandoned // needs feature.AbandonedDeliveries
 	kindSessionsEnd
 )
 
@@ -66,8 +67,12 @@ type (
 	// Answered reports that the connection whose attachment Ref names was still alive when another
 	// took its session over (EffectDetached with Command KindAttach): it answered the close, say.
 	// After three such takeovers in 30 s between connections with the same Process the session is
-	// contended: it is detached, and refuses every Attach for 30 s.
+	// contended: while it is attached, it refuses every Attach, until none has come for 30 s.
 	Answered struct{ Ref }
+	// Abandoned reports that the client's side has ended the connection whose attachment Ref names. It
+	// precedes the Detach or End, or follows a takeover that the connection did not answer. In a named
+	// session without a Process, the connection's deliveries then count as failed.
+	Abandoned struct{ Ref }
 	// SessionStatus requests an EffectStatus, in order with the channel's commands. It serves
 	// basic.get and a passive queue.declare on amq.session.
 	SessionStatus struct{ Ref }
@@ -81,6 +86,7 @@ type (
 )
 
 func (*Answered) Kind() Kind      { return KindAnswered }
+func (*Abandoned) Kind() Kind     { return KindAbandoned }
 func (*SessionStatus) Kind() Kind { return KindSessionStatus }
 func (*SessionClose) Kind() Kind  { return KindSessionClose }
 
@@ -100,6 +106,7 @@ func (x *Attach) code(c *coder) {
 	c.str(&x.VhostID)
 }
 func (x *Answered) code(c *coder)      { x.Ref.code(c) }
+func (x *Abandoned) code(c *coder)     { x.Ref.code(c) }
 func (x *SessionStatus) code(c *coder) { x.Ref.code(c) }
 func (x *SessionClose) code(c *coder) {
 	c.u64(&x.Session)

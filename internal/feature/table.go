@@ -367,3 +367,23 @@ const (
 	// less work.
 	DrainingGroups Gate = 6
 )
+
+// The changes of feature level 6 that concern named sessions.
+const (
+	// Before: entry.Abandoned is unknown, so a resume counts failed deliveries only if the client's
+	// incarnation has changed.
+	// After: without an incarnation, it counts them if the client's side ended the previous connection.
+	AbandonedDeliveries Gate = 6
+
+	// Before: a contended session loses its connection, and refuses every attach.
+	// After: it keeps its connection, and refuses attaches only while it has one.
+	ContendedSessionStays Gate = 6
+
+	// Before: a policy that deduplicates by message id drops every publish with a known id.
+	// After: it keeps a retry, and a publish with another destination or content.
+	ExactResends Gate = 6
+
+	// Before: a stream reader's position ends with its consumer.
+	// After: a session that outlives a clean close keeps it for a later connection.
+	StreamBookmarks Gate = 6
+)

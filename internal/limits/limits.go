@@ -60,6 +60,11 @@ var (
 		Effect: "The oldest incarnation was forgotten. If its process still runs, it could take the session over.",
 		Remedy: "Find out why the client restarts so often, and make sure that its old processes have ended.",
 	}
+	Bookmarks = &Limit{
+		Name: "positions of ended stream readers that a session keeps", Value: "256",
+		Effect: "The oldest position was forgotten. If that reader returns, it starts at its offset argument.",
+		Remedy: "Spread the readers over more sessions, or let them track their own offsets.",
+	}
 	Retained = &Limit{
 		Name: "retained messages of a vhost", Value: "1,000,000",
 		Effect: "A message for a new topic was not retained. At QoS 0 or as a will it was still delivered; otherwise it was refused.",

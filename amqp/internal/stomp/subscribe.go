@@ -218,6 +218,7 @@ func (r *receiver) unsubscribe(f *frame) *fault {
 	}
 	r.forget(sub)
 	r.replies.expect(applied, outputFunc(func(s *sender) { s.endSubscription(sub) }))
+	r.conn.Readers().Report(true, r.session) // a named session may keep a stream reader's position
 	r.session.Do(&entry.Cancel{Ref: onMain, Tag: tag})
 	if sub.prefix == toTopic && durable(f, false) {
 		r.session.Do(&entry.QueueDelete{Ref: onMain, Name: f.text("x-queue-name", durableQueue(sub.key, f.text("id", "")))})

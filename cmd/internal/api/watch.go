@@ -24,6 +24,7 @@ const (
 	ProblemWorkLimit    = "work-limit"
 	ProblemLimitReached = "limit-reached"
 	ProblemRedelivery   = "redelivery-loop"
+	ProblemSharedID     = "session-conflict"
 	ProblemIgnored      = "argument-ignored"
 	ProblemShortTTL     = "short-ttl"
 	ProblemNodeSilent   = "node-silent"

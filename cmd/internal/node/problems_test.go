@@ -39,6 +39,7 @@ var provocations = map[string]func(t *testing.T) *Node{
 	api.ProblemRabbitMQ:     restartedWithABlocker,
 	api.ProblemWorkLimit:    ringOfDeadLetters,
 	api.ProblemLimitReached: cappedSession,
+	api.ProblemSharedID:     sharedClientID,
 	api.ProblemRedelivery: func(t *testing.T) *Node {
 		n := serving(t, settings(t, 1))
 		administer(t, n, "PUT", "/api/queues/%2F/q", `{"durable":true,"arguments":{"x-queue-type":"quorum"}}`)

@@ -20,6 +20,9 @@ const (
 // The node is killed while a worker runs its first task and holds the others. This worker must run
 // each task exactly once, and a second worker on the queue must get none. The worker must regain
 // its exclusive remote-control queue without delay.
+//
+// This works only for a worker with one connection: the solo pool, without gossip, mingle and heartbeats.
+// The manual therefore suggests no session for Celery, but such workers must keep working.
 func TestSessionKeepsTheTasksOfACeleryWorkerThatLosesItsNode(t *testing.T) {
 	cluster := harness.Start(t, harness.Options{Nodes: 3})
 	p := client(t).Start(t, append(programs.Addresses(t, cluster), "AMQP_SESSION=celery-worker"), "celery-session")

@@ -115,7 +115,7 @@ func TestExclusiveQueuesAreTheSessionsAtOnceWhenTheOldConnectionIsHalfOpen(t *te
 	t.Logf("the session had its queue again after %v", time.Since(began))
 }
 
-func TestTwoProcessesThatContendForASessionAreRefused(t *testing.T) {
+func TestOneOfTwoProcessesThatContendForASessionIsRefused(t *testing.T) {
 	c := shared()
 	id := unique("s")
 	holder := connect(t, c.Node(1).URL(), session(id))
@@ -128,10 +128,10 @@ func TestTwoProcessesThatContendForASessionAreRefused(t *testing.T) {
 	}
 	err := harness.Await(harness.Patience, func(context.Context) error {
 		f, err := rawclient.DialFrames(c.Node(1).URL(), rawclient.Handshake{Properties: session(id)})
-		if err != nil { // the last close-ok may arrive after this attach, and then ends it
+		if err != nil {
 			return err
 		}
-		defer f.Close() //nolint:errcheck // the broker has closed it, or the attempt has failed
+		t.Cleanup(func() { _ = f.Close() }) // if this attach precedes the last close-ok, it holds the session
 		if err := f.Send(1, "channel.open"); err != nil {
 			return err
 		}

@@ -81,6 +81,7 @@ func (h *Health) facts() *health.Facts {
 		h.o.Groups.TryView(g, func(m *core.Machine) {
 			f.Work[g] = m.Work()
 			f.Loops = append(f.Loops, m.Loops()...)
+			f.Conflicts = append(f.Conflicts, m.SessionConflicts()...)
 			f.Ignored = append(f.Ignored, m.IgnoredArguments()...)
 		})
 		f.ShortExpiries = append(f.ShortExpiries, h.shortExpiries(g)...)

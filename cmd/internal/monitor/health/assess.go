@@ -30,7 +30,7 @@ var rules = []func(*Facts) []api.Problem{
 	stoppedGroups, stalledGroups, shortages, slowDisk, damagedStreams, recentPanics, failingTasks,
 	skewedClocks, driftedTime, misaddressedNode, plainPort, defaultUser, expiringCertificates, mixedVersions,
 	failingBridges, overruns, reachedLimits, staleBackups, failingAutoBackup, unverifiedBackups, silentBackends,
-	unencryptedCopies, unusableKeys, unhonouredKeys, loneNode, redeliveryLoops, ignoredArguments, shortTTLs,
+	unencryptedCopies, unusableKeys, unhonouredKeys, loneNode, redeliveryLoops, sessionConflicts, ignoredArguments, shortTTLs,
 	splitBrain, fencedCluster, relayedAlert, primarySide, standbySide, automaticFailover, otherSite, blockedRejoin, lostTailFiles,
 }
 

@@ -233,6 +233,9 @@ var states = append(placementStates, []state{
 	{"redelivery-loop", "queue 'q' in vhost '/'", changes{loop(core.Loop{})}},
 	{"redelivery-loop", "Set quorum-nack-counts", changes{loop(core.Loop{Quorum: true, Limited: true})}},
 	{"redelivery-loop", "policy with delivery-limit", changes{loop(core.Loop{Quorum: true}), on(2, loop(core.Loop{Quorum: true}))}},
+	{"session-conflict", "Connection 'a' has it, and connection 'b'", changes{func(f *Facts) {
+		f.Conflicts = []core.SessionConflict{{Holder: "a", Rival: "b", Until: start.Add(time.Hour).UnixMilli()}, {User: "ended"}}
+	}}},
 	{"argument-ignored", "x-y of queue 'q'", changes{func(f *Facts) {
 		f.Ignored = []core.IgnoredArgument{{Object: "queue 'q'", What: "x-y", Why: "it is odd"}}
 	}}},

@@ -54,6 +54,7 @@ type Facts struct {
 	AutoBackup   api.BackupStatus  // zero if automatic backups are off
 	Work         map[uint64]core.Work
 	Loops        []core.Loop
+	Conflicts    []core.SessionConflict
 	Ignored      []core.IgnoredArgument
 	Limits       map[*limits.Limit]limits.Summary
 	Panics       map[panics.Scope]panics.Summary

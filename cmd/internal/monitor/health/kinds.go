@@ -86,6 +86,7 @@ var kinds = map[string]kind{
 	api.ProblemWorkLimit:    {},
 	api.ProblemLimitReached: {},
 	api.ProblemShortTTL:     {common: true, acceptable: true},
+	api.ProblemSharedID:     {common: true, acceptable: true},
 	api.ProblemRedelivery:   {common: true, acceptable: true},
 	api.ProblemIgnored:      {common: true, acceptable: true, canWait: true},
 	api.ProblemBackupStale:  {delay: 2 * time.Second},

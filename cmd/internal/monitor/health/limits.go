@@ -28,7 +28,8 @@ func allLimits(f *Facts) map[*limits.Limit]limits.Summary {
 			limits.PatternSteps: w.Limits.PatternSteps, limits.LikeSteps: w.Limits.LikeSteps,
 			limits.Annotations: w.Limits.Annotations, limits.Cascades: w.Limits.Cascades, limits.Traces: w.Limits.Traces,
 			limits.SessionIDs: w.Limits.SessionIDs, limits.GroupIDs: w.Limits.GroupIDs, limits.ExchangeKeys: w.Limits.ExchangeKeys,
-			limits.InFlight: w.Limits.InFlight, limits.Incarnations: w.Limits.Incarnations, limits.Retained: w.Limits.Retained,
+			limits.Bookmarks: w.Limits.Bookmarks,
+			limits.InFlight:  w.Limits.InFlight, limits.Incarnations: w.Limits.Incarnations, limits.Retained: w.Limits.Retained,
 			limits.UserRetained: w.Limits.UserRetained, limits.Wills: w.Limits.Wills, limits.ParkedSessions: w.Limits.ParkedSessions,
 		} {
 			if o.Count == 0 {

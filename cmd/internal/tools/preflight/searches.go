@@ -40,6 +40,10 @@ func synchronousPolicies(c *cluster) []string {
 	return matching("policy", c.Policies, func(p object) bool { return p.Definition["link-confirm"] == "sync" })
 }
 
+func messageIDPolicies(c *cluster) []string {
+	return matching("policy", c.Policies, func(p object) bool { return p.Definition["session-dedup"] == "message-id" })
+}
+
 func shovels(c *cluster) []string {
 	return matching("shovel", c.Parameters, func(p object) bool { return p.Component == "shovel" })
 }

@@ -1,0 +1,105 @@
+package core
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/feature"
+)
+
+// Many libraries cancel their consumers and close their channels before they close the connection. A
+// session that outlives a clean close therefore keeps the positions of its ended stream readers, and
+// a later connection continues from them, as it would after a crash.
+
+// bookmarksMax limits the positions of ended readers that a session keeps.
+const bookmarksMax = 256
+
+// bookmark is the position of a stream reader that has ended.
+type bookmark struct {
+	Queue    uint32
+	Consumer uint32 // the reader's number
+	Start    uint64 // digest of the reader's x-stream-offset
+	Tag      uint64 // digest of its consumer tag
+	Epoch    uint64 // of the connection that ended the reader; 0 if that connection had not resumed it
+	place
+}
+
+func (s *sessionRow) codeBookmarks(c *rowCoder) {
+	n := uint64(len(s.Bookmarks))
+	c.count(&n)
+	if !c.encoding && n > 0 {
+		s.Bookmarks = make([]bookmark, n)
+	}
+	for i := range s.Bookmarks {
+		b := &s.Bookmarks[i]
+		c.u32(&b.Queue)
+		c.u32(&b.Consumer)
+		c.u64(&b.Start)
+		c.u64(&b.Tag)
+		c.u64(&b.Epoch)
+		c.u64(&b.Offset)
+		c.i64(&b.NotBefore)
+	}
+}
+
+// bookmark returns the reader's present position.
+func (c *consumer) bookmark() bookmark {
+	start, _ := tableOf(c.Arguments).Get(argumentOffset)
+	b := bookmark{
+		Queue:    c.Queue,
+		Consumer: c.Number,
+		Start:    xxhash.Sum64(message.AppendTable(nil, message.Table{{Value: start}})),
+		Tag:      xxhash.Sum64String(c.Tag),
+		place:    c.place,
+	}
+	if !c.Claim {
+		b.Epoch = c.channel.session.Epoch
+	}
+	return b
+}
+
+// keepBookmark stores the position of a reader that ends. Any named session keeps that of a reader which
+// its client has not resumed yet, because the client may have used the reader's channel for other work.
+func (m *Machine) keepBookmark(c *consumer) {
+	s := c.channel.session
+	if (!s.KeepOnClose && !c.Claim) || !m.has(feature.StreamBookmarks) {
+		return
+	}
+	m.steps += len(s.Bookmarks) + len(c.Arguments)
+	if len(s.Bookmarks) >= bookmarksMax {
+		s.Bookmarks = slices.Delete(s.Bookmarks, 0, 1)
+		if s.attached() && s.KeepOnClose { // otherwise the session itself is probably ending
+			s.vhost.noteLimit(&m.work.Limits.Bookmarks, "a session of user", s.User)
+		}
+	}
+	s.Bookmarks = append(s.Bookmarks, c.bookmark())
+	m.touch(s)
+}
+
+// takeBookmark removes the bookmark of a new reader's predecessor: a reader of the same stream with the
+// same x-stream-offset, preferably with the same tag, or else the oldest. The new reader continues there,
+// unless its own connection has ended the predecessor, which is how a client starts again.
+func (m *Machine) takeBookmark(c *consumer) {
+	s := c.channel.session
+	if len(s.Bookmarks) == 0 {
+		return
+	}
+	m.steps += len(s.Bookmarks) * stepsVisit
+	own := c.bookmark()
+	alike := slices.DeleteFunc(slices.Clone(s.Bookmarks), func(b bookmark) bool { return b.Queue != own.Queue || b.Start != own.Start })
+	if len(alike) == 0 {
+		return
+	}
+	found := slices.MinFunc(alike, func(a, b bookmark) int { return cmp.Compare(a.Consumer, b.Consumer) })
+	if at := slices.IndexFunc(alike, func(b bookmark) bool { return b.Tag == own.Tag }); at >= 0 {
+		found = alike[at]
+	}
+	if found.Epoch != own.Epoch {
+		c.place = found.place
+	}
+	s.Bookmarks = slices.DeleteFunc(s.Bookmarks, func(b bookmark) bool { return b == found })
+	m.touch(s)
+}
