@@ -10,6 +10,8 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
 	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 func TestMessageGroupsAreListedWithKeysAndHoldersAtEveryNode(t *testing.T) {
@@ -89,7 +91,7 @@ func TestMessageGroupsAreRefusedWithAReasonWhereTheyCannotWork(t *testing.T) {
 		}
 
 		o := options(t, settings(t, 1))
-		o.Newer-- // the sum with entry.Level wraps around
+		o.Newer = feature.MessageGroups.Level() - 1 - entry.Level // the sum with entry.Level wraps around
 		older := startWith(t, o)
 		ready(t, older)
 		refused(older, "%2F", "", "finalize the upgrade")
