@@ -88,6 +88,9 @@ func failoverSuites(o options) []suite {
 		{name: "devices", needs: "pika", shared: true, tests: []goTest{
 			{dir: "interop/faults/devices", flags: "-tags=interop"},
 		}},
+		{name: "chain", shared: true, tests: []goTest{
+			{dir: "interop/faults/chain", flags: "-tags=interop"},
+		}},
 		{name: "transactions", shared: true, tests: []goTest{
 			{dir: "interop/faults/transactions", args: o.rounds("")},
 		}},
