@@ -47,6 +47,24 @@ func (s *Session) Barrier() <-chan Jobs {
 	return answer
 }
 
+// AwaitApplied is a command method that submits the session's commands, and waits until they are applied
+// or the attachment has ended. It returns false if they cannot be submitted, or if the connection ends
+// first. Without feature.Drain it does not wait.
+func (s *Session) AwaitApplied() bool {
+	answer := s.Drain(entry.PauseNone) // unlike a barrier, its reply waits for no standby
+	for s.Flush() == nil {
+		select {
+		case <-answer:
+			return true
+		case <-time.After(endingEvery):
+		}
+		if s.endpoint.Ending() {
+			break
+		}
+	}
+	return false
+}
+
 // DeferDetach is a command method. While it is on, Detach leaves the session attached.
 func (s *Session) DeferDetach(on bool) { s.detachDeferred = on }
 

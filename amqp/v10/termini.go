@@ -76,11 +76,13 @@ type commands struct {
 	*endpoint.Commands
 	termini   map[uint16]*terminus
 	unflushed []*terminus // termini with commands since the last Flush
-	published bool        // a publish was encoded since the last Flush
+
+	// publishers has the sessions whose publishes a settlement of another session could pass.
+	publishers map[*endpoint.Commands]struct{}
 }
 
 func newCommands(own *endpoint.Commands) *commands {
-	return &commands{Commands: own, termini: map[uint16]*terminus{}}
+	return &commands{Commands: own, termini: map[uint16]*terminus{}, publishers: map[*endpoint.Commands]struct{}{}}
 }
 
 // of returns the state of the resumable link on a channel, or nil. The next Flush then submits that
@@ -94,18 +96,42 @@ func (c *commands) of(channel uint16) *terminus {
 	return t
 }
 
-// submitPublishes must precede a settlement. Each session has its own buffer, so the settlement could
-// otherwise reach the log before an earlier publish of another link.
-func (c *commands) submitPublishes() (ok bool) {
-	return !c.published || len(c.termini) == 0 || c.Flush() == nil
+// sessionOf returns the session that has a channel.
+func (c *commands) sessionOf(channel uint16) *endpoint.Commands {
+	if t := c.termini[channel]; t != nil {
+		return t.Commands
+	}
+	return c.Commands
+}
+
+// notePublish records that a publish on a channel is about to be encoded.
+func (c *commands) notePublish(channel uint16) {
+	if len(c.termini) > 0 {
+		c.publishers[c.sessionOf(channel)] = struct{}{}
+	}
+}
+
+// awaitPublishes must precede a settlement on a channel, which is dropped if it returns false. Commands
+// keep their order only within a session, so it waits until the other sessions' publishes are applied.
+func (c *commands) awaitPublishes(channel uint16) bool {
+	for other := range c.publishers {
+		if other == c.sessionOf(channel) {
+			continue
+		}
+		if s, ok := other.Session.(interface{ AwaitApplied() bool }); ok && !s.AwaitApplied() {
+			return false
+		}
+		delete(c.publishers, other)
+	}
+	return true
 }
 
 // Do encodes a command.
 func (c *commands) Do(cmd entry.Addressed) {
-	if kind := cmd.Kind(); (kind == entry.KindModify || kind == entry.KindDischarge) && !c.submitPublishes() {
-		return
-	}
 	if x, ok := cmd.(entry.OnChannel); ok && len(c.termini) > 0 {
+		if kind := cmd.Kind(); (kind == entry.KindModify || kind == entry.KindDischarge) && !c.awaitPublishes(x.ChannelNumber()) {
+			return
+		}
 		if t := c.of(x.ChannelNumber()); t != nil {
 			x.SetChannelNumber(terminusChannel)
 			t.Do(cmd)
@@ -126,7 +152,7 @@ func (c *commands) Fragment(channel uint16, piece []byte) {
 
 // Settle encodes the outcome of deliveries.
 func (c *commands) Settle(channel uint16, o entry.Outcome, multiple bool, first, last uint64) {
-	if !c.submitPublishes() {
+	if len(c.termini) > 0 && !c.awaitPublishes(channel) {
 		return
 	}
 	if t := c.of(channel); t != nil {
@@ -149,9 +175,7 @@ func (c *commands) Flush() error {
 	}
 	clear(c.unflushed)
 	c.unflushed = c.unflushed[:0]
-	err := c.Commands.Flush()
-	c.published = c.published && err != nil
-	return err
+	return c.Commands.Flush()
 }
 
 // joined implements endpoint.Protocol.Joined.
@@ -335,6 +359,7 @@ func (r *receiver) part(l *link) {
 		return
 	}
 	delete(r.session.termini, l.channel)
+	delete(r.session.publishers, t.Commands)
 	if t.closed {
 		t.End()
 	} else {

@@ -103,7 +103,6 @@ func (r *receiver) transfer(s *inSession, x *wire.Transfer, payload []byte) *fau
 	if s.incoming-s.renewed >= windowFrames/2 || s.shut {
 		r.renewWindow(s)
 	}
-	r.session.published = true
 	l := s.links[x.Handle]
 	switch {
 	case l == nil && s.gone[x.Handle]:
@@ -112,7 +111,11 @@ func (r *receiver) transfer(s *inSession, x *wire.Transfer, payload []byte) *fau
 		return refuse(unattachedHandle, "transfer on link %d, which is not attached", x.Handle)
 	case !l.publisher:
 		return refuse(notAllowed, "transfer on link %d, which the client attached as a receiver", x.Handle)
-	case r.publishCached(l, x, payload):
+	}
+	if l.publishes() {
+		r.session.notePublish(l.channel)
+	}
+	if r.publishCached(l, x, payload) {
 		return nil
 	}
 	if f := r.content(s, l, x, payload); f != nil {
