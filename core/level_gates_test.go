@@ -92,6 +92,13 @@ var gateProbes = map[string]func(*testing.T, *coretest.Driver) any{
 	"readers of reports need a tag": func(_ *testing.T, d *coretest.Driver) any { return d.Machine.TagsReportReaders() },
 	"fingerprint":                   func(_ *testing.T, d *coretest.Driver) any { return d.Machine.Fingerprint() },
 	"number of policies":            func(_ *testing.T, d *coretest.Driver) any { return len(d.Machine.Policies("/")) },
+	"confirms wait after another vhost gets a policy": func(_ *testing.T, d *coretest.Driver) any {
+		own, other := confirmPolicy("p", ".*", "link-confirm", "sync"), confirmPolicy("p", ".*", "link-confirm", "async")
+		other.Vhost = "neighbour"
+		d.Control(own, &entry.LinkGate{Cluster: coretest.SourceCluster, Standby: "first", State: entry.GateUp})
+		d.Control(&entry.VhostCreate{ID: other.Vhost, Name: other.Vhost}, other)
+		return d.Machine.Link().Confirms == entry.GateUp
+	},
 	"number of dead letters to read": func(_ *testing.T, d *coretest.Driver) any {
 		d.Batch(1, &entry.Settle{Ref: ref, Outcome: entry.Rejected, First: 1, Last: 1})
 		return len(d.Letters(1))

@@ -2,11 +2,13 @@ package core
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // The keys of a vhost's policy that say what its confirms wait for.
@@ -174,6 +176,17 @@ func checkConfirm(t message.Table) error {
 		}
 	}
 	return nil
+}
+
+// regateChanged is regate for a policy of v that has changed. A group has one gate, which stays as it
+// is while the confirms of another vhost depend on it.
+func (m *Machine) regateChanged(v *vhost, p *policy, cmd entry.Kind) {
+	isOther := func(c Confirm) bool { return c.Vhost != v.Name }
+	if p.ApplyTo == "vhost" && !m.replaying && m.has(feature.SharedGate) && slices.ContainsFunc(m.Confirms(), isOther) {
+		m.linked(cmd, "")
+		return
+	}
+	m.regate(p, cmd)
 }
 
 // regate lets confirms stop waiting for the standby when a policy with link-confirm changes. The

@@ -288,14 +288,14 @@ func (m *Machine) finishChange(v *vhost, kind entry.Kind) {
 			c.next.stored, old.stored = old.stored, false
 		}
 		m.touch(old)
-		m.regate(old, kind)
+		m.regateChanged(v, old, kind)
 	}
 	if p := c.next; p != nil {
 		at, _ := v.searchPolicy(p.Name, p.Operator)
 		v.policies = slices.Insert(v.policies, at, p)
 		m.steps += v.matchOwn(p)
 		m.touch(p)
-		m.regate(p, kind)
+		m.regateChanged(v, p, kind)
 	}
 }
 

@@ -362,6 +362,11 @@ const (
 	// queues deliver until just before the close.
 	Drain Gate = 6
 
+	// Before: a change of one vhost's link-confirm policy makes its whole group asynchronous, until a
+	// standby has caught up.
+	// After: the confirms of the group's other vhosts continue to wait.
+	SharedGate Gate = 6
+
 	// Before: a message group with several messages in flight is always refilled at its consumer.
 	// After: it first drains after a requeue, behind a message that keeps failing, and for a consumer with
 	// less work.
