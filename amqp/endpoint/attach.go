@@ -98,6 +98,9 @@ func (c *Conn) Join(a session.Attach, e session.Endpoint) (Session, error) {
 // Attach attaches the connection to its session when the client opens it. about has the Title,
 // Properties and ChannelMax for listings. Only the reading goroutine may call it.
 func (c *Conn) Attach(a session.Attach, about Info) (Session, error) {
+	c.mu.Lock()
+	c.vhost = a.Vhost
+	c.mu.Unlock()
 	key := clientKey{a.Vhost, a.User, a.ClientID}
 	if a.Subscriber != nil {
 		c.opts.subscribers.awaitInput(key)

@@ -147,8 +147,9 @@ type Conn struct {
 	calls   bool     // the read was interrupted because the reader has work
 	toCall  []func() // functions for the reading goroutine to run
 	session Session
-	left    bool  // the reader has stopped
-	broken  error // the error that stopped the writer
+	vhost   string // set before the attach
+	left    bool   // the reader has stopped
+	broken  error  // the error that stopped the writer
 	info    Info
 }
 

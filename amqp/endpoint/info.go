@@ -43,6 +43,13 @@ func (c *Conn) User() string {
 	return c.info.User
 }
 
+// Vhost returns the vhost that the client has asked for, even if it is not attached yet.
+func (c *Conn) Vhost() string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.vhost
+}
+
 // Channels returns the number of open channels.
 func (c *Conn) Channels() int { return int(c.status.Channels.Load()) }
 

@@ -205,8 +205,6 @@ func TestARunningJobCanFinishDuringADrain(t *testing.T) {
 	inEveryPlannedOperation(t, func(s *ordinarySite, operate func()) {
 		jobs := s.fill("jobs", 2)
 		_, ch := nodetest.ChannelAs(s.t, s.n, "ann")
-		_, other := nodetest.ChannelAs(s.t, s.n, "ann")
-		wantSuccess(s.t, other.Confirm(false))
 		_, err := ch.QueueDeclare("replies", false, false, true, false, nil)
 		wantSuccess(s.t, err)
 		replies, err := ch.Consume("replies", "", true, false, false, false, nil)
@@ -215,8 +213,11 @@ func TestARunningJobCanFinishDuringADrain(t *testing.T) {
 		deliveries, err := ch.Consume("jobs", "", false, false, false, false, nil)
 		wantSuccess(s.t, err)
 		job := <-deliveries
-		go func() { // the job needs a confirm on another connection, and a reply
+		n := s.n
+		go func() { // the job needs a confirm on a new connection, and a reply
 			time.Sleep(3 * time.Second)
+			_, other := nodetest.ChannelAs(s.t, n, "ann")
+			wantSuccess(s.t, other.Confirm(false))
 			confirm, err := other.PublishWithDeferredConfirm("", "replies", false, false, amqp.Publishing{Body: job.Body})
 			if err == nil && confirm.Wait() && (<-replies).Body != nil {
 				_ = job.Ack(false)

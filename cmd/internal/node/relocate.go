@@ -28,7 +28,7 @@ func newRelocator(n *Node) *relocate.Service {
 // awaitMove implements session.Options.AwaitVhost.
 func (n *Node) awaitMove(ctx context.Context, name string) {
 	for waited := time.Duration(0); waited < moveWait && ctx.Err() == nil; waited += movePoll {
-		if v, _ := n.accounts.Vhost(name); !v.Relocation.Halted {
+		if v, _ := n.accounts.Vhost(name); !v.Relocation.Halted || n.drain.Admit(name) {
 			return
 		}
 		time.Sleep(movePoll)

@@ -21,6 +21,8 @@ const (
 	CloseTime = 12 * time.Second
 	// leaseTime is how long a node continues an operation after the coordinator's last request.
 	leaseTime = 10 * time.Second
+	// admitAfter is the duration of the wait for jobs from which a moving vhost admits new clients.
+	admitAfter = time.Second
 )
 
 // Operation is a drain of all nodes. The caller has paused its deliveries in the state machines.
@@ -95,6 +97,8 @@ type share struct {
 	ctx      context.Context
 	end      context.CancelFunc
 	lease    *time.Timer
+	began    time.Time
+	admitted bool                    // new clients have been admitted; constant once the close has begun
 	finished map[string]*atomic.Bool // of the steps that have begun
 }
 
@@ -107,7 +111,7 @@ func (s *Service) takeStep(q request) (finished bool) {
 	}
 	x := s.shares[q.ID]
 	if x == nil {
-		x = &share{Operation: q.Operation, finished: map[string]*atomic.Bool{}}
+		x = &share{Operation: q.Operation, began: time.Now(), admitted: q.Vhost == "", finished: map[string]*atomic.Bool{}}
 		x.ctx, x.end = context.WithCancel(context.Background())
 		x.lease = time.AfterFunc(leaseTime, func() { s.takeStep(request{Operation: q.Operation, Step: stepEnd}) })
 		s.shares[q.ID] = x
@@ -115,21 +119,25 @@ func (s *Service) takeStep(q request) (finished bool) {
 	x.lease.Reset(leaseTime)
 	if x.finished[q.Step] == nil {
 		x.finished[q.Step] = new(atomic.Bool)
-		go s.runStep(x.ctx, q, x.finished[q.Step])
+		go s.runStep(x, q, x.finished[q.Step])
 	}
 	return x.finished[q.Step].Load()
 }
 
-func (s *Service) runStep(ctx context.Context, q request, finished *atomic.Bool) {
+func (s *Service) runStep(x *share, q request, finished *atomic.Bool) {
 	defer panics.Recover(s.o.Logger, panics.Task, nil)
 	defer finished.Store(true)
 	until := time.Now().Add(time.Duration(q.JobsMillis) * time.Millisecond)
 	switch q.Step {
 	case stepJobs:
-		s.awaitJobs(ctx, q.Vhost, entry.PauseNone, until)
+		s.awaitJobs(x.ctx, q.Vhost, entry.PauseNone, until)
 	case stepClose:
-		s.disconnect(ctx, s.connections(q.Vhost), endpoint.Disconnection{
-			Why: session.Error{Text: q.Reason}, JobsUntil: until, ConfirmWait: confirmWait, Detach: ctx.Done(),
+		list := s.connections(q.Vhost)
+		if !x.admitted { // new clients are waiting for the end of the move
+			list = attached(list)
+		}
+		s.disconnect(x.ctx, list, endpoint.Disconnection{
+			Why: session.Error{Text: q.Reason}, JobsUntil: until, ConfirmWait: confirmWait, Detach: x.ctx.Done(),
 		})
 	}
 }
@@ -150,6 +158,20 @@ func (s *Service) endShares() {
 	for id := range s.shares {
 		s.endShare(id)
 	}
+}
+
+// Admit reports whether a new client of a moving vhost may connect, instead of waiting for the end of
+// the move. It may during a long wait for jobs, which can depend on the new connection.
+func (s *Service) Admit(vhost string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, x := range s.shares {
+		if x.Vhost == vhost && x.finished[stepClose] == nil && time.Since(x.began) > admitAfter {
+			x.admitted = true
+			return true
+		}
+	}
+	return false
 }
 
 // Refusal returns the error for a new client while an Operation with this Vhost closes the node's

@@ -86,7 +86,7 @@ func (s *Service) Stop(ctx context.Context, reason string) error {
 func (s *Service) Evict(ctx context.Context, reason string) {
 	how := endpoint.Disconnection{Why: session.Error{Text: reason}, JobsUntil: time.Now().Add(s.JobTime()), ConfirmWait: confirmWait}
 	s.awaitJobs(ctx, "", entry.PauseLasting, how.JobsUntil)
-	all := slices.DeleteFunc(s.connections(""), func(c *endpoint.Conn) bool { return c.Session() == nil })
+	all := attached(s.connections(""))
 	var running sync.WaitGroup
 	for portion := range slices.Chunk(all, max(len(all)/portions+1, portionMin)) {
 		running.Go(func() { s.disconnect(ctx, portion, how) })
@@ -97,7 +97,11 @@ func (s *Service) Evict(ctx context.Context, reason string) {
 
 // connections returns the node's connections to a vhost, or with "" all connections.
 func (s *Service) connections(vhost string) []*endpoint.Conn {
-	return slices.DeleteFunc(s.clients.Endpoints(), func(c *endpoint.Conn) bool { return vhost != "" && c.Info().Vhost != vhost })
+	return slices.DeleteFunc(s.clients.Endpoints(), func(c *endpoint.Conn) bool { return vhost != "" && c.Vhost() != vhost })
+}
+
+func attached(list []*endpoint.Conn) []*endpoint.Conn {
+	return slices.DeleteFunc(list, func(c *endpoint.Conn) bool { return c.Session() == nil })
 }
 
 // awaitJobs waits until the clients have settled their deliveries, including those that connect
@@ -110,8 +114,8 @@ func (s *Service) awaitJobs(ctx context.Context, vhost string, pause entry.Drain
 	var busy atomic.Int64
 	seen := map[*endpoint.Conn]bool{}
 	for ctx.Err() == nil {
-		for _, c := range s.connections(vhost) {
-			if seen[c] || c.Session() == nil {
+		for _, c := range attached(s.connections(vhost)) {
+			if seen[c] {
 				continue
 			}
 			seen[c] = true
