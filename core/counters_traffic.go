@@ -73,7 +73,7 @@ func (m *Machine) applySetProtocol(x *entry.SetProtocol) {
 // protocol returns the protocol of the session's client. Of the AMQP clients, only those of version
 // 1.0 register a client id.
 func (s *session) protocol() entry.Protocol {
-	if s.Protocol == 0 && s.client != (client{}) {
+	if s.Protocol == 0 && s.client != (client{Draining: s.Draining}) {
 		return entry.ProtocolAMQP10
 	}
 	return s.Protocol
