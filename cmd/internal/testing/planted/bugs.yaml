@@ -616,6 +616,27 @@
   new: '!planted() && q != nil && q.grouped() && x.Died == 0 {'
   test: cmd/internal/testing/simulation TestMessageGroupsKeepTheirOrderThroughFailures -seeds=1 -seed=SEED
 
+- name: group-refilled-after-requeue
+  breaks: A consumer that follows the manual finishes a group's messages in order, also after a requeue.
+  file: core/groups.go
+  old: 'if r.Flags&flagRedelivered != 0 {'
+  new: 'if !planted() && r.Flags&flagRedelivered != 0 {'
+  test: cmd/internal/testing/simulation TestEverything -theme=careless -seeds=1 -seed=SEED
+
+- name: group-resent-after-requeue
+  breaks: A resumed session gets no message of a group before an earlier one that it has requeued.
+  file: core/groups_drain.go
+  old: 'endangersOthers || q.followsRequeue(r)'
+  new: 'endangersOthers || (!planted() && q.followsRequeue(r))'
+  test: core TestWorkersFinishEachGroupInOrder
+
+- name: group-never-handed-over
+  breaks: A new consumer gets its share of the groups that have several messages in flight.
+  file: core/groups_drain.go
+  old: 'if flying == 0 || kept == 0 {'
+  new: 'if planted() || flying == 0 || kept == 0 {'
+  test: core TestNewWorkersGetTheirShareOfTheGroups
+
 - name: group-released-early
   breaks: A message group stays with its consumer until its last delivery is settled.
   file: core/internal/grouping/index.go

@@ -63,6 +63,8 @@ type Catalog struct {
 	// Predictions follow the other faults of a round. Each asks whether a failure would be
 	// harmless, causes it if so, and checks the answer.
 	Predictions []Part[Fault]
+	// Maintenance has the planned operations that follow the last round, without any fault.
+	Maintenance []Part[Fault]
 	Checks      []Part[Check]
 }
 
@@ -85,6 +87,7 @@ func (c Catalog) Run(w *World) {
 	for round := range rounds + 1 - len(w.Sites) { // a pair has one round fewer, because it recovers more slowly
 		c.runRound(w, round*stepsPerRound+1)
 	}
+	c.runMaintenance(w, rounds*stepsPerRound+1)
 
 	if w.vhostsMove {
 		w.Check(vhostMovesEnded)

@@ -127,8 +127,9 @@ func ReplaceNode(w *World, random *rand.Rand) (end func()) {
 			return nil
 		}
 		redirect := func(*Node) error {
-			w.successors.Store(old.Name+stompPort, next.Name+stompPort)
-			w.successors.Store(old.Name+amqpPort, next.Name+amqpPort)
+			for _, port := range []string{amqpPort, stompPort, mqttPort} {
+				w.successors.Store(old.Name+port, next.Name+port)
+			}
 			return nil
 		}
 		drain := fmt.Sprint(memberPath(old), "/drain?replaced_by=", next.Config.NodeID)

@@ -34,6 +34,7 @@ type Node struct {
 	clockOffset atomic.Int64 // the time.Duration by which the wall clock is wrong
 	slowSyncs   atomic.Int64 // the time.Duration that a sync may take
 	paused      atomic.Pointer[process]
+	shortage    atomic.Pointer[shortage]
 	diskFull    atomic.Bool
 	diskBytes   uint64      // the size of the disk for the alarm, or 0 for a huge one
 	diskFails   atomic.Bool // syncs fail, so the process may exit

@@ -236,7 +236,10 @@ func (n *Node) gauges() alarm.Reading {
 		r.DiskFree = n.diskUsage().AvailBytes
 		r.DiskTotal = n.diskBytes
 	}
-	if n.diskFull.Load() {
+	if n.lacks("memory") {
+		r.MemoryUsed = r.MemoryTotal
+	}
+	if n.diskFull.Load() || n.lacks("disk") {
 		r.DiskFree = 0
 	}
 	return r

@@ -16,13 +16,32 @@ var themeFlag = flag.String("theme", "", "give every world of a search this them
 // achieves.
 var themes = map[string]Catalog{
 	"moves": movesTheme, "feeds": feedsTheme, "pulls": pullsTheme, "quorums": quorumsTheme, "rejoins": rejoinsTheme,
-	"vhosts": vhostsTheme, "witness": witnessTheme, "message-groups": messageGroupsTheme(),
+	"vhosts": vhostsTheme, "witness": witnessTheme, "message-groups": messageGroupsTheme(), "careless": carelessTheme(),
 }
 
 // messageGroupsTheme lets message groups meet every shape and fault.
 func messageGroupsTheme() Catalog {
 	c := everything
 	c.Workloads = []Part[Workload]{{MessageGroups, anyWorld}}
+	return c
+}
+
+// carelessTheme lets careless clients meet every fault in small clusters. Alarms are more frequent.
+func carelessTheme() Catalog {
+	c := everything
+	asynchronousPair := func(w *World) {
+		ByToken(w, w.AddSite("a", 1), w.AddSite("b", 1))
+		w.AwaitReady()
+	}
+	c.Shapes = []Shape{Cluster(1), Cluster(1), Cluster(3), movesTheme.Shapes[0], unequalPair(1, 1), asynchronousPair}
+	c.Workloads = []Part[Workload]{
+		{WorkerChain, anyWorld},
+		{UnconfirmedPublishes, anyWorld},
+		{RemoteCalls, anyWorld},
+		{PoisonedJobs, anyWorld},
+		{RequeuedGroups, anyWorld},
+	}
+	c.Faults = append(slices.Repeat([]Part[Fault]{{RaiseAlarm, anyWorld}}, 5), c.Faults...)
 	return c
 }
 
@@ -83,6 +102,8 @@ var vhostsTheme = Catalog{
 		{Shovel, anyWorld},
 		{MQTT, anyWorld},
 		{MessageGroups, anyWorld},
+		{WorkerChain, anyWorld},
+		{RequeuedGroups, anyWorld},
 	},
 	Faults: []Part[Fault]{{SlowlyMoveVhost, severalNodes}},
 	Checks: everything.Checks,

@@ -46,7 +46,7 @@ type groupConsumer struct {
 	session  string // "" for an anonymous client
 	prefetch int
 	stalls   bool
-	open     func(*groupConsumer, context.Context, *groupVisit) (groupLink, error)
+	open     func(*groupConsumer, context.Context, *clientVisit) (groupLink, error)
 
 	arrived   chan struct{}
 	visits    int
@@ -76,7 +76,7 @@ func groupConsumers(random *rand.Rand) []*groupConsumer {
 }
 
 // visit consumes until the connection fails, or the client chooses to leave.
-func (c *groupConsumer) visit(ctx context.Context, v *groupVisit) error {
+func (c *groupConsumer) visit(ctx context.Context, v *clientVisit) error {
 	c.locked(c.beginVisit)
 	link, err := c.open(c, ctx, v)
 	if err != nil {
@@ -111,7 +111,7 @@ func (c *groupConsumer) beginVisit() {
 }
 
 // step handles one delivery, if there is one.
-func (c *groupConsumer) step(ctx context.Context, v *groupVisit, link groupLink) error {
+func (c *groupConsumer) step(ctx context.Context, v *clientVisit, link groupLink) error {
 	if link.poll != nil {
 		if err := link.poll(); err != nil {
 			return err
@@ -175,7 +175,7 @@ func (c *groupConsumer) next(ctx context.Context, random *rand.Rand) *heldDelive
 
 // stall keeps its deliveries until the consumer timeout has released them. Its acknowledgements then come
 // too late, and must have no effect.
-func (c *groupConsumer) stall(ctx context.Context, v *groupVisit, link groupLink) error {
+func (c *groupConsumer) stall(ctx context.Context, v *clientVisit, link groupLink) error {
 	time.Sleep(Between(v.random, 0, stallTimeout))
 	if err := c.prove(v, link); err != nil {
 		return err
@@ -227,7 +227,7 @@ func (c *groupConsumer) receive(body string, redelivered bool, settle func(settl
 
 // prove has a publish confirmed. The broker still knew the holder when that was sent, and has stored the
 // connection's earlier deliveries and settlements, also at a synchronous standby.
-func (c *groupConsumer) prove(v *groupVisit, link groupLink) error {
+func (c *groupConsumer) prove(v *clientVisit, link groupLink) error {
 	var sent time.Duration
 	c.locked(func() { sent = c.now() })
 	if err := link.confirm(); err != nil {

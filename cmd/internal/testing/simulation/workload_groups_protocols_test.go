@@ -30,7 +30,7 @@ func (c *groupConsumer) receiveV091(d amqp.Delivery) {
 }
 
 // subscribe opens a consumer of AMQP 0-9-1.
-func (c *groupConsumer) subscribe(ctx context.Context, v *groupVisit) (link groupLink, err error) {
+func (c *groupConsumer) subscribe(ctx context.Context, v *clientVisit) (link groupLink, err error) {
 	ch, err := c.openChannel(ctx, v, c.session)
 	if err != nil {
 		return link, err
@@ -59,7 +59,7 @@ func (c *groupConsumer) subscribe(ctx context.Context, v *groupVisit) (link grou
 }
 
 // get opens a channel that uses basic.get.
-func (c *groupConsumer) get(ctx context.Context, v *groupVisit) (link groupLink, err error) {
+func (c *groupConsumer) get(ctx context.Context, v *clientVisit) (link groupLink, err error) {
 	ch, err := c.openChannel(ctx, v, c.session)
 	if err != nil {
 		return link, err
@@ -77,7 +77,7 @@ func (c *groupConsumer) get(ctx context.Context, v *groupVisit) (link groupLink,
 }
 
 // subscribeBySTOMP opens a subscription of STOMP.
-func (c *groupConsumer) subscribeBySTOMP(ctx context.Context, v *groupVisit) (link groupLink, err error) {
+func (c *groupConsumer) subscribeBySTOMP(ctx context.Context, v *clientVisit) (link groupLink, err error) {
 	conn, err := configUntil(ctx, c.world).Dial("tcp", v.node.Name+stompPort)
 	if err != nil {
 		return link, err
@@ -126,17 +126,12 @@ func (c *groupConsumer) readSTOMP(client *stomptest.Client, receipts chan<- bool
 }
 
 // attach opens a receiver of AMQP 1.0.
-func (c *groupConsumer) attach(ctx context.Context, v *groupVisit) (link groupLink, err error) {
+func (c *groupConsumer) attach(ctx context.Context, v *clientVisit) (link groupLink, err error) {
 	socket, err := configUntil(ctx, c.world).Dial("tcp", v.node.Name+amqpPort)
 	if err != nil {
 		return link, err
 	}
-	options := &amqp10.ConnOptions{SASLType: amqp10.SASLTypePlain(user, password), HostName: "vhost:" + c.vhost.Name}
-	conn, err := amqp10.NewConn(ctx, socket, options)
-	if err != nil {
-		return link, err
-	}
-	session, err := conn.NewSession(ctx, nil)
+	_, session, err := beginV10(ctx, socket, c.vhost.Name)
 	if err != nil {
 		return link, err
 	}

@@ -12,7 +12,7 @@ import (
 )
 
 // repair is an operator who removes single messages of the groups, and cancels or releases their retries.
-func (g *groupClients) repair(ctx context.Context, v *groupVisit) error {
+func (g *groupClients) repair(ctx context.Context, v *clientVisit) error {
 	hurried := &Operator{&http.Client{Transport: g.world.Operator.web.Transport, Timeout: 2 * time.Second}}
 	if err := hurried.Get(v.node, "/health/active", nil); err != nil || ctx.Err() != nil {
 		return err

@@ -22,8 +22,6 @@ const (
 	proofQueue = "proofs"
 	// groupBacklogMax is the number of unfinished messages at which the publisher skips a key.
 	groupBacklogMax = 8
-	// silenceMax is the time without a confirm after which a client tries the next node.
-	silenceMax = 8 * time.Second
 )
 
 // groupClients are a publisher and competing consumers of one queue with message groups.
@@ -104,36 +102,12 @@ func (g *groupClients) locked(f func()) {
 	f()
 }
 
-// groupVisit is one connection of a client.
-type groupVisit struct {
-	node     *Node
-	random   *rand.Rand
-	watchdog *time.Timer    // closes the socket
-	readers  sync.WaitGroup // end once the socket is closed
-}
-
-// start runs a client, whose socket is closed when it returns. After a failure it tries the next node.
-func (g *groupClients) start(name string, client func(context.Context, *groupVisit) error) (stop func()) {
-	nodes, random := g.world.Nodes(), g.world.Random("grouped "+name)
-	return runUntilStopped(g.world, func(ctx context.Context) {
-		for i := random.IntN(len(nodes)); ctx.Err() == nil; i++ {
-			connected, disconnect := context.WithCancel(ctx)
-			v := &groupVisit{node: nodes[i%len(nodes)], random: random, watchdog: time.AfterFunc(silenceMax, disconnect)}
-			err := client(connected, v)
-			v.watchdog.Stop()
-			disconnect()
-			v.readers.Wait()
-			if err == nil {
-				time.Sleep(Between(random, 0, time.Second))
-				i += random.IntN(len(nodes))
-			}
-			time.Sleep(250 * time.Millisecond)
-		}
-	})
+func (g *groupClients) start(name string, client func(context.Context, *clientVisit) error) (stop func()) {
+	return startVisits(g.world, "grouped "+name, client)
 }
 
 // openChannel connects by AMQP 0-9-1, and opens a channel with confirms. session may be "".
-func (g *groupClients) openChannel(ctx context.Context, v *groupVisit, session string) (*amqp.Channel, error) {
+func (g *groupClients) openChannel(ctx context.Context, v *clientVisit, session string) (*amqp.Channel, error) {
 	config := configUntil(ctx, g.world)
 	if session != "" {
 		config.Properties = amqp.Table{"x-session-id": session, "x-session-expiry": int32(86400)}
@@ -151,7 +125,7 @@ func (g *groupClients) openChannel(ctx context.Context, v *groupVisit, session s
 
 // publish sends each burst until it is confirmed. Its named session discards the duplicates, so the
 // queue has the messages in the order of their numbers.
-func (g *groupClients) publish(ctx context.Context, v *groupVisit) error {
+func (g *groupClients) publish(ctx context.Context, v *clientVisit) error {
 	ch, err := g.openChannel(ctx, v, "publisher")
 	for err == nil && ctx.Err() == nil {
 		v.watchdog.Reset(silenceMax)

@@ -65,7 +65,7 @@ func (d *devices) run(id string, willDelay uint32, receive func(*paho.Publish), 
 	connect := func(ctx context.Context, will string) {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
-		conn, err := configUntil(ctx, w).Dial("tcp", d.address(Pick(random, nodes)))
+		conn, err := configUntil(ctx, w).Dial("tcp", Pick(random, nodes).Name+mqttPort)
 		if err != nil {
 			return
 		}
@@ -108,15 +108,6 @@ func (d *devices) run(id string, willDelay uint32, receive func(*paho.Publish), 
 			time.Sleep(200 * time.Millisecond)
 		}
 	})
-}
-
-// address returns the MQTT address of a node, or of the node that has replaced it.
-func (d *devices) address(n *Node) string {
-	var address string
-	for next, ok := any(n.Name+amqpPort), true; ok; next, ok = d.world.successors.Load(address) {
-		address = next.(string)
-	}
-	return strings.TrimSuffix(address, amqpPort) + mqttPort
 }
 
 func (d *devices) locked(f func()) {

@@ -49,7 +49,7 @@ type World struct {
 	conditions conditions
 	authority  *certstest.Authority // nil until a certificate is needed
 	workloads  []Clients            // the running workloads of a Catalog
-	successors sync.Map             // from the AMQP address of a replaced node to that of the new one
+	successors sync.Map             // from a client address of a replaced node to that of the new one
 	target     *Site                // see Target
 	switching  atomic.Bool          // a switchover has begun, and is not known to have ended
 	losses     []loss
