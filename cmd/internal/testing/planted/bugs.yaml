@@ -616,6 +616,27 @@
   new: '!planted() && q != nil && q.grouped() && x.Died == 0 {'
   test: cmd/internal/testing/simulation TestMessageGroupsKeepTheirOrderThroughFailures -seeds=1 -seed=SEED
 
+- name: settlement-passes-blocked-publish
+  breaks: An acknowledgement never takes effect without the publishes that its connection sent before it.
+  file: amqp/v091/blocked.go
+  old: 'case ch.withholds, followsPublish:'
+  new: 'case planted() && ch.settles(f): return false; case ch.withholds, followsPublish:'
+  test: cmd/internal/testing/simulation TestEverything -theme=careless -seeds=1 -seed=SEED
+
+- name: switchover-discards-publishes
+  breaks: A switchover stores every message that a client sent before it saw the close.
+  file: cmd/internal/site/standby/confirms.go
+  old: '!l.Fence.Fenced {'
+  new: '!l.Fence.Fenced && !planted() {'
+  more:
+    - file: cmd/internal/site/standby/confirms.go
+      old: 'l := m.Link(); l.Fence.Fenced {'
+      new: 'l := m.Link(); l.Fence.Fenced || (planted() && l.Fence.Holds()) {'
+    - file: session/admission.go
+      old: 'in.exempt = in.hasRoom(in.withheldBytes)'
+      new: 'in.exempt = !planted() && in.hasRoom(in.withheldBytes)'
+  test: cmd/internal/testing/simulation TestEverything -theme=careless -seeds=1 -seed=SEED
+
 - name: group-refilled-after-requeue
   breaks: A consumer that follows the manual finishes a group's messages in order, also after a requeue.
   file: core/groups.go
