@@ -214,8 +214,8 @@
 - name: withheld-input-unbounded
   breaks: A blocked publisher uses a bounded amount of memory.
   file: session/intake.go
-  old: 'return in.withheldBytes+partBytes >'
-  new: 'if planted() { return false }; return in.withheldBytes+partBytes >'
+  old: 'return overLimit ||'
+  new: 'if planted() { return false }; return overLimit ||'
   test: cmd/internal/node TestEveryProtocolBuffersLittleAndPublishesNothingDuringAnAlarm
 
 # Checkpoints
