@@ -226,6 +226,9 @@ const (
 // feature.CloseCountsAsFailure on, even a clean close counts as a failed delivery, because a client
 // may close its channel when it cannot handle a message.
 func (m *Machine) outcome(how ending) entry.Outcome {
+	if how == late && m.has(feature.ClosingTimeoutsCount) {
+		return entry.Modified
+	}
 	blameless := how == detached || how == late || how == relocated || how == drained
 	if blameless || (how == closed && !m.has(feature.CloseCountsAsFailure)) {
 		return entry.Released

@@ -140,7 +140,7 @@ func (m *model) lateRefusal(h *modelChannel, e *core.Effect) bool {
 	}
 	for _, d := range h.flight {
 		if !d.noAck && m.alive(d.queue) && m.now-d.made >= h.timeLimit(&d) {
-			m.release(h, entry.Released)
+			m.release(h, entry.Modified)
 			h.late = true
 			return true
 		}

@@ -27,11 +27,9 @@ func (w *world) closeChannel(h *wChannel) {
 }
 
 // fail models a channel error.
-func (w *world) fail(h *wChannel) { w.failAs(h, entry.Modified) }
-
-func (w *world) failAs(h *wChannel, how entry.Outcome) {
+func (w *world) fail(h *wChannel) {
 	w.owe(h).refused++
-	w.release(h, how)
+	w.release(h, entry.Modified)
 	h.open, h.failed = false, true
 }
 
@@ -422,7 +420,7 @@ func (w *world) late(h *wChannel) {
 	if !h.waits(w.now - timeout) {
 		w.t.Fatalf("s%d.%d has no delivery that is late", h.session.id, h.number)
 	}
-	w.failAs(h, entry.Released) // a timeout does not count as a failed delivery
+	w.fail(h)
 }
 
 // timeout is how long a delivery may await its settlement, in milliseconds.

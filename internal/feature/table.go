@@ -371,6 +371,11 @@ const (
 	// After: it first drains after a requeue, behind a message that keeps failing, and for a consumer with
 	// less work.
 	DrainingGroups Gate = 6
+
+	// Before: an acknowledgement timeout is never a failed delivery, so no delivery limit removes a message
+	// on which its consumers hang.
+	// After: a timeout that closes the channel counts like any other close.
+	ClosingTimeoutsCount Gate = 6
 )
 
 // The changes of feature level 6 that concern named sessions.
