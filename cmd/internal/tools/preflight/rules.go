@@ -97,6 +97,8 @@ var rules = map[string][]rule{
 		{"stop-time", "kills a node soon after", cannotSee("how the nodes are stopped")},
 		{"dedup-by-message-id", "`session-dedup: message-id`", certain(messageIDPolicies)},
 		{"session-failures", "named sessions often lose", possible("how often your clients reconnect", quorumQueues)},
+		{"counted-timeouts", "run into the consumer timeout", cannotSee("how long your consumers take")},
+		{"group-batches", "acknowledge in batches", possible(clients, groupingQueues)},
 	},
 }
 
