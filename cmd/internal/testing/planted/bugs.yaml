@@ -621,6 +621,10 @@
   file: amqp/v091/blocked.go
   old: 'case ch.withholds, followsPublish:'
   new: 'case planted() && ch.settles(f): return false; case ch.withholds, followsPublish:'
+  more:
+    - file: amqp/v091/channel.go
+      old: 'if r.blocked.admissible && ch.settles(f) {'
+      new: 'if !planted() && r.blocked.admissible && ch.settles(f) {'
   test: cmd/internal/testing/simulation TestEverything -theme=careless -seeds=1 -seed=SEED
 
 - name: switchover-discards-publishes
