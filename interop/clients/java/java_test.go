@@ -32,6 +32,30 @@ func spring(t *testing.T) programs.Client {
 
 func TestNodeKilledUnderSpringsListenerContainer(t *testing.T) { spring(t).Failover(t) }
 
+// Spring's default connection name changes at each reconnect, so only a fixed name gets a session.
+func TestSpringsListenerRecoversUnderASessionPolicy(t *testing.T) {
+	const policy = `{"pattern":"","apply-to":"connections","definition":{"session":"connection-name","session-expiry":120}}`
+	application := spring(t)
+	for name, args := range map[string][]string{"default name": nil, "fixed name": {"billing-1"}} {
+		t.Run(name, func(t *testing.T) {
+			cluster := harness.Start(t, harness.Options{Nodes: 3})
+			if err := cluster.Node(1).Put(t.Context(), "/api/policies/%2F/sessions", policy); err != nil {
+				t.Fatal(err)
+			}
+			p := application.Start(t, programs.Addresses(t, cluster), "session", args...)
+			p.Tell("before")
+			p.Says("before")
+			programs.KillAttached(t, cluster)
+			p.Tell("after")
+			p.Says("after")
+			var sessions []any
+			if err := cluster.Running()[0].Get(t.Context(), "/api/sessions", &sessions); err != nil || len(sessions) != len(args) {
+				t.Errorf("the named sessions are %v (%v), want %d", sessions, err, len(args))
+			}
+		})
+	}
+}
+
 // TestFeaturesOfSpringOnOneNode: an application with @RabbitListener over both kinds of
 // container, declarations by RabbitAdmin, correlated confirms with returns and refusals, retries
 // and dead letters, acks by hand from a quorum queue, replies, batches, transactions, a container

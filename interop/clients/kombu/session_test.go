@@ -48,6 +48,14 @@ func TestSessionKeepsTheTasksOfACeleryWorkerThatLosesItsNode(t *testing.T) {
 	rival.Stop()
 }
 
+func TestSessionKeepsTheExclusiveQueueOfADefaultKombuConsumer(t *testing.T) {
+	cluster := harness.Start(t, harness.Options{Nodes: 3})
+	p := client(t).Start(t, append(programs.Addresses(t, cluster), "AMQP_SESSION=consumer"), "session")
+	p.Says("held")
+	programs.KillAttached(t, cluster)
+	p.Says("held")
+}
+
 // holds waits until count messages are unacknowledged and none is ready.
 func holds(t *testing.T, c *harness.Cluster, count int64) {
 	t.Helper()
