@@ -284,6 +284,7 @@ NEEDS_cost := valgrind:valgrind
 NEEDS_all := etcd:etcd-server strace:strace promtool:prometheus openssl:openssl
 NEEDS_pika := python3:python3 ensurepip:python3-venv
 NEEDS_bench := ip:iproute2 nft:nftables $(NEEDS_pika)
+NEEDS_differential := /usr/lib/rabbitmq:rabbitmq-server
 NEEDS_mosquitto := /usr/sbin/mosquitto:mosquitto
 NEEDS_mosquitto-clients := mosquitto_pub:mosquitto-clients
 NEEDS_amqplib := node:nodejs npm:npm

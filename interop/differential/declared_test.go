@@ -58,6 +58,11 @@ var stompDeclarations = []declaration{
 }
 
 var amqpDeclarations = []declaration{
+	{"Requeues that never count", `^requeue by (recover|HTTP get|1.0 detach|1.0 end|STOMP unsubscribe) (quorum|limited|unlimited)$`,
+		`^m0 again, m1 again, m2, m3, m4; dead: \[\]$`, `again \d|delivery_limit`, false},
+	{"Order after `modified`", `^requeue by 1.0 (modified|failed) unlimited`, `^m4, m0 again 1, m1 again 1, m2 `, `^m0 again 2, `, false},
+	{"Single active consumer", `^basic.get past an active consumer quorum`, `^ok$`, `^405 `, true},
+	{"Lost connection", `^jobs kept .*, (exits|crashes)$`, `^5$`, `^[0-4]$`, false},
 	{"Error texts", `^login wrong password`, `^connection.close 403 .* 10 11$`, `^connection.close 403 .* 0 0$`, false},
 	{"Errors", `^basic.publish user-id`, `^406 .* user_id`, `^403 .* write access`, false},
 	{"Errors", `^(attach \w+|transfer) \w+ (/queues/|/exchanges/|/exchanges/amq.default/k)( |$)`, ` amqp:`, ` amqp:`, false},

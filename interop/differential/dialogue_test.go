@@ -49,6 +49,8 @@ type target struct {
 	address, admin, stompAddress, mqttAddress string
 	// requeueTime is the wait for a requeue. RabbitMQ may answer a later command first.
 	requeueTime time.Duration
+	// setAlarm changes the limit of an alarm. Only the targets of a series have it.
+	setAlarm func(a alarm, limit int64) error
 }
 
 // The users besides guest. They may configure, write and read the objects whose names contain

@@ -54,19 +54,13 @@ func TestDialoguesMatchRabbitMQ(t *testing.T) {
 	for _, s := range everySurface {
 		t.Run(s.name, func(t *testing.T) {
 			if *record {
-				s.record(t, rabbit)
+				s.record(t, rabbit, func(f func(uint64)) { eachSeed(1, s.recorded, f) })
 				return
 			}
 			var reached reach
 			node := s.node(t, node)
 			eachSeed(*firstSeed, uint64(*runs), func(seed uint64) {
-				ours := s.dialogue(t.Context(), node, seed)
-				text := compare(ours, s.dialogue(t.Context(), rabbit, seed), &reached)
-				for try := 1; text != "" && try < rabbitTries; try++ {
-					reached.count("repeated on RabbitMQ")
-					text = compare(ours, s.dialogue(t.Context(), rabbit, seed), &reach{})
-				}
-				if text != "" {
+				if text := s.difference(t, node, rabbit, seed, &reached); text != "" {
 					t.Errorf("make interop CLIENT=differential RUNS=1 SEED=%d\n%s", seed, text)
 				}
 			})
@@ -85,9 +79,21 @@ func TestDialoguesMatchRabbitMQ(t *testing.T) {
 	}
 }
 
-func (s surface) record(t *testing.T, rabbit target) {
+// difference plays a seed with both brokers, and returns the first undocumented difference, or "".
+func (s surface) difference(t *testing.T, node, rabbit target, seed uint64, reached *reach) string {
+	ours := s.dialogue(t.Context(), node, seed)
+	text := compare(ours, s.dialogue(t.Context(), rabbit, seed), reached)
+	for try := 1; text != "" && try < rabbitTries; try++ {
+		reached.count("repeated on RabbitMQ")
+		text = compare(ours, s.dialogue(t.Context(), rabbit, seed), &reach{})
+	}
+	return text
+}
+
+// record stores RabbitMQ's answers for the seeds that each visits.
+func (s surface) record(t *testing.T, rabbit target, each func(func(seed uint64))) {
 	dialogues := make([]string, s.recorded)
-	eachSeed(1, s.recorded, func(seed uint64) {
+	each(func(seed uint64) {
 		for _, l := range s.dialogue(t.Context(), rabbit, seed) {
 			dialogues[seed-1] += fmt.Sprintln(l)
 		}

@@ -9,7 +9,8 @@
 //
 // The tests add dialogues: short seeded conversations about further features, AMQP 1.0 among them,
 // which are played with each broker separately and can therefore be recorded (dialogue_test.go).
-// They also compare the brokers' Prometheus metrics after fixed traffic (metrics_test.go).
+// Series are dialogues with a fixed list of cases: requeues, disconnects and alarms (series_test.go).
+// The tests also compare the brokers' Prometheus metrics after fixed traffic (metrics_test.go).
 //
 // Guarantees: the same random seed gives the same conversation, as long as the second broker gives
 // the same replies. Any difference in the compared data is found, even one word of a reply.

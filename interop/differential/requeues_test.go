@@ -10,8 +10,8 @@ import (
 )
 
 // startNodeLikeRabbitMQ42 starts a node with the rules of RabbitMQ 4.2, and waits until a nack counts.
-func startNodeLikeRabbitMQ42(t *testing.T) target {
-	node := startNode(t, "--quorum-nack-counts", "--quorum-requeue-to-back")
+func startNodeLikeRabbitMQ42(t *testing.T, args ...string) target {
+	node := startNode(t, append(args, "--quorum-nack-counts", "--quorum-requeue-to-back")...)
 	probe := surface{play: func(d *dialogue) {
 		c := d.client("guest")
 		queue := c.queue("q", amqp.Table{"x-queue-type": "quorum"})
@@ -38,11 +38,7 @@ func playRequeues(d *dialogue) {
 		amqp.Table{"x-queue-type": "quorum", "x-delivery-limit": 2}, amqp.Table{"x-queue-type": "quorum", "x-delivery-limit": -1},
 		amqp.Table{"x-queue-type": "quorum", "x-delivery-limit": -1})
 	c := d.client("guest")
-	queue := c.queue("q", arguments)
-	for i := range 4 {
-		_, err := c.publish("", queue, amqp.Publishing{Body: fmt.Append(nil, "m", i)})
-		d.must(err)
-	}
+	queue := c.filledQueue("q", arguments, 4)
 	for range 25 {
 		m, ok, err := c.ch.Get(queue, false)
 		d.must(err)
