@@ -103,7 +103,8 @@ func TestAForgottenIncarnationIsCounted(t *testing.T) {
 func TestAForgottenStreamPositionIsCounted(t *testing.T) {
 	x := newTenant(t, entry.Level)
 	own := entry.Ref{Session: 2, Epoch: 1, Channel: 1}
-	x.do(&entry.Attach{Vhost: "/", Key: "s", Expiry: 60, KeepOnClose: true}, &entry.ChannelOpen{Ref: own}, &entry.Qos{Ref: own, Prefetch: 1},
+	x.do(&entry.Attach{Vhost: "/", Key: "s", Expiry: 60, KeepOnClose: true},
+		&entry.ChannelOpen{Ref: own}, &entry.Qos{Ref: own, Prefetch: 1},
 		&entry.QueueDeclare{Ref: own, Name: "s", Durable: true, Arguments: table("x-queue-type", "stream")})
 	x.each(257, func(i int) entry.Command { return &entry.Consume{Ref: own, Queue: "s", Tag: fmt.Sprint(i)} })
 	x.do(&entry.ChannelClose{Ref: own})

@@ -236,7 +236,7 @@ func (w *world) resume(s *wSession, x *entry.Attach) (core.SessionState, int) {
 		h := s.channels[n]
 		for _, tag := range h.tags() {
 			f := h.flight[tag]
-			failed := !same || (s.abandoned && !f.owed)
+			failed := !same || (s.abandoned && !f.owed && f.queue.limit >= 0)
 			f.owed, f.sentAt = !(x.KeepInFlight && same), w.now
 			if failed && !f.queue.gone {
 				f.failed++

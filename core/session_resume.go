@@ -198,7 +198,9 @@ func (m *Machine) reclaimOne(h *channel, tag uint64, keep bool, failed blame) (r
 	r.Flags |= flagAgain
 	q := h.session.vhost.queueByID(r.Queue)
 	if hasFailed && q != nil {
-		countFailure(&r.Ref)
+		if failed == blameAll || q.deliveryLimit() != none { // elsewhere, a mere reconnect leaves the count that clients see
+			countFailure(&r.Ref)
+		}
 		m.watchForLoop(q, &r.Ref, true)
 	}
 	if q != nil && (hasFailed || m.countsAbandoned(h.session)) && q.failedTooOften(&r.Ref) {
