@@ -186,7 +186,7 @@ func (s *sender) content(o *outgoing, last *outSectionCache) (ok bool) {
 		d.First = d.First && !e.Extra.Moved // a dead letter does not count as first acquired
 	}
 	if e.Resent && !o.resumed {
-		d.Failed++
+		d.Failed = max(d.Failed, 1) // JMS derives its redelivered flag from the count, which may include this loss already
 	}
 	if own := s.traced.Context(e, &s.record); own != "" {
 		s.inject(&d, own)
