@@ -309,6 +309,7 @@ NEEDS_identity := $(NEEDS_pika) $(NEEDS_amqplib) $(NEEDS_java)
 NEEDS_manual := $(NEEDS_ldap) $(NEEDS_pika) $(NEEDS_java) curl:curl $(NEEDS_mosquitto-clients)
 NEEDS_stomp := $(NEEDS_pika) $(NEEDS_java) $(NEEDS_page)
 NEEDS_mqtt := $(NEEDS_stomp) $(NEEDS_mosquitto-clients)
+NEEDS_stacks := $(NEEDS_pika) $(NEEDS_amqplib) $(NEEDS_java) haproxy:haproxy
 NEEDS_javav10 := $(NEEDS_java)
 NEEDS_tracing := $(NEEDS_pika) $(NEEDS_amqplib) $(NEEDS_java)
 NEEDS_streams := $(NEEDS_pika) $(NEEDS_java)

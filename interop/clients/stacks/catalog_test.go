@@ -1,0 +1,51 @@
+//go:build interop
+
+package stacks
+
+import (
+	"os/exec"
+	"path/filepath"
+	"testing"
+
+	"github.com/understudy-mq/understudy/interop/programs"
+)
+
+// stack is a library or framework. Its id names its vhost and its program.
+type stack struct {
+	id, name string
+	install  func(testing.TB) programs.Client
+}
+
+var stacks = []stack{
+	{"spring", "Spring Boot", programs.Java},
+	{"java", "Java", programs.Java},
+	{"celery", "Celery", celery},
+	{"pika", "pika", programs.Pika},
+	{"aiopika", "aio-pika", aioPika},
+	{"amqplib", "amqplib", node},
+	{"manager", "amqp-connection-manager", node},
+	{"nest", "NestJS", node},
+	{"go", "amqp091-go", goProgram},
+}
+
+func celery(t testing.TB) programs.Client {
+	const version = "5.7.0"
+	return programs.Python(t, "celery-"+version+"-"+version, "celery=="+version, "kombu=="+version)
+}
+
+func aioPika(t testing.TB) programs.Client {
+	const version = "10.2.1"
+	return programs.Python(t, "aio-pika-"+version, "aio-pika=="+version)
+}
+
+func node(t testing.TB) programs.Client {
+	const nest, amqplib, manager = "11.2.12", "2.3.1", "5.0.0"
+	return programs.Node(t, "nestjs-"+nest+"-"+amqplib+"-"+manager, "amqplib@"+amqplib, "amqp-connection-manager@"+manager,
+		"@nestjs/common@"+nest, "@nestjs/core@"+nest, "@nestjs/microservices@"+nest)
+}
+
+func goProgram(t testing.TB) programs.Client {
+	binary := filepath.Join(t.TempDir(), "goapp")
+	must(t, programs.Run(".", "go", "build", "-o", binary, "./programs/goapp"))
+	return func(_ string, args ...string) *exec.Cmd { return exec.Command(binary, args...) }
+}
