@@ -206,7 +206,9 @@ func (p *groupProgram) reviewDrains() {
 		if x.isReady() || x.key == "" {
 			continue
 		}
-		holdsOthers := slices.ContainsFunc(p.messages, func(other *groupMessage) bool { return other.holder == x.holder && other.key != x.key })
+		holdsOthers := slices.ContainsFunc(p.messages, func(other *groupMessage) bool {
+			return other.holder == x.holder && other.key != x.key
+		})
 		mayDrain[x.key] = mayDrain[x.key] || p.mayDrain[x.key] || (holdsOthers && consumers > 1)
 	}
 	p.mayDrain = mayDrain

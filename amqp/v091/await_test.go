@@ -65,7 +65,8 @@ func TestAWaitingDeclarationHoldsUpOnlyItsOwnChannel(t *testing.T) {
 	g.resume(g.waits[0])
 	want(t, "once it has waited", g.commands(), declaredMine,
 		`Publish 1 mandatory=false inPieces=false "" "q" "\x00\x00" "a" of 1`, "Settle 1 outcome=0 multiple=false 1..1",
-		`QueueDeclare Channel=1 Name="second" Exclusive=true`, "Settle 1 outcome=0 multiple=false 2..2", "Settle 2 outcome=0 multiple=false 2..2")
+		`QueueDeclare Channel=1 Name="second" Exclusive=true`, "Settle 1 outcome=0 multiple=false 2..2",
+		"Settle 2 outcome=0 multiple=false 2..2")
 	if g.recv.intake.Withheld() != 0 || len(g.recv.blocked.channels) != 0 {
 		t.Errorf("%d bytes of %d channels are still kept back", g.recv.intake.Withheld(), len(g.recv.blocked.channels))
 	}

@@ -40,7 +40,9 @@ func TestNoSettlementPassesAPublishOfItsConnection(t *testing.T) {
 				publishes++
 			default:
 				tag := uint64(2*len(before) + 1) // consecutive tags would be merged
-				kinds := []wire.Method{&wire.BasicAck{DeliveryTag: tag}, &wire.BasicNack{DeliveryTag: tag}, &wire.BasicReject{DeliveryTag: tag}}
+				kinds := []wire.Method{
+					&wire.BasicAck{DeliveryTag: tag}, &wire.BasicNack{DeliveryTag: tag}, &wire.BasicReject{DeliveryTag: tag},
+				}
 				g.in(frame(channel, kinds[r.IntN(len(kinds))]))
 				before = append(before, publishes)
 			}

@@ -113,7 +113,10 @@ func (s *Service) takeStep(q request) (finished bool) {
 	if x == nil {
 		x = &share{Operation: q.Operation, began: time.Now(), admitted: q.Vhost == "", finished: map[string]*atomic.Bool{}}
 		x.ctx, x.end = context.WithCancel(context.Background())
-		x.lease = time.AfterFunc(leaseTime, func() { s.takeStep(request{Operation: q.Operation, Step: stepEnd}) })
+		x.lease = time.AfterFunc(leaseTime, func() {
+			defer panics.Recover(s.o.Logger, panics.Task, nil)
+			s.takeStep(request{Operation: q.Operation, Step: stepEnd})
+		})
 		s.shares[q.ID] = x
 	}
 	x.lease.Reset(leaseTime)

@@ -87,12 +87,11 @@ func (s *Service) Evict(ctx context.Context, reason string) {
 	how := endpoint.Disconnection{Why: session.Error{Text: reason}, JobsUntil: time.Now().Add(s.JobTime()), ConfirmWait: confirmWait}
 	s.awaitJobs(ctx, "", entry.PauseLasting, how.JobsUntil)
 	all := attached(s.connections(""))
-	var running sync.WaitGroup
-	for portion := range slices.Chunk(all, max(len(all)/portions+1, portionMin)) {
-		running.Go(func() { s.disconnect(ctx, portion, how) })
-		task.Sleep(ctx, portionInterval)
-	}
-	running.Wait()
+	portion := max(len(all)/portions+1, portionMin)
+	task.Each(s.o.Logger, panics.Connection, all, func(i int, c *endpoint.Conn) {
+		task.Sleep(ctx, time.Duration(i/portion)*portionInterval)
+		c.Disconnect(ctx, how)
+	})
 }
 
 // connections returns the node's connections to a vhost, or with "" all connections.

@@ -89,7 +89,7 @@ func failoverSuites(o options) []suite {
 			{dir: "interop/faults/devices", flags: "-tags=interop"},
 		}},
 		{name: "chain", shared: true, tests: []goTest{
-			{dir: "interop/faults/chain", flags: "-tags=interop"},
+			{dir: "interop/internal/chain", flags: "-tags=interop"},
 		}},
 		{name: "transactions", shared: true, tests: []goTest{
 			{dir: "interop/faults/transactions", args: o.rounds("")},
