@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"sync/atomic"
+	"testing"
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
@@ -221,3 +222,5 @@ func (u *unconfirmed) BeginMaintenance() {
 	})
 	u.owes.Store(true)
 }
+
+func TestCarelessClientsLoseNoJob(t *testing.T) { Search(t, 4, carelessTheme().Run) }
