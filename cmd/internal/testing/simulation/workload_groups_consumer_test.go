@@ -53,6 +53,7 @@ type groupConsumer struct {
 	asked     time.Duration // when the holder began to ask for messages
 	lastProof time.Duration // when the last confirmed publish was sent
 	held      []*heldDelivery
+	returned  map[string]bool // the keys of which this connection has requeued a message
 }
 
 func groupConsumers(random *rand.Rand) []*groupConsumer {
@@ -99,12 +100,15 @@ func (c *groupConsumer) visit(ctx context.Context, v *clientVisit) error {
 }
 
 // beginVisit forgets the deliveries of the last connection, except those that a named session keeps.
+// The broker may take back those of a group in which the session has requeued another message.
 func (c *groupConsumer) beginVisit() {
 	c.visits++
 	if c.session == "" {
 		c.held = nil
 		c.asked = c.now()
 	}
+	c.held = slices.DeleteFunc(c.held, func(d *heldDelivery) bool { return c.history.limit > 1 && c.returned[d.key] })
+	c.returned = map[string]bool{}
 	for _, d := range c.held {
 		d.settle = nil
 	}
@@ -138,7 +142,9 @@ func (c *groupConsumer) step(ctx context.Context, v *clientVisit, link groupLink
 	c.locked(func() {
 		d.settled = c.now()
 		d.requeued = how == requeue
-		if !d.requeued {
+		if d.requeued {
+			c.returned[d.key] = true
+		} else {
 			d.finished = min(d.finished, d.settled)
 		}
 	})
