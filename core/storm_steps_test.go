@@ -73,7 +73,7 @@ func (x *storm) leave() {
 	case n < 4:
 		x.entry(s.Node, &entry.End{Ref: ref})
 	case n == 4:
-		x.entry(s.Node, &entry.SessionStatus{Ref: ref})
+		x.entry(s.Node, &entry.SessionStatus{Ref: ref}, &entry.Drain{Ref: ref, Pause: entry.DrainPause(s.ID % 4)})
 	default:
 		x.entry(s.Node, &entry.Abandoned{Ref: ref}, &entry.Detach{Ref: ref})
 	}
@@ -412,8 +412,6 @@ func (x *storm) command(ref entry.Ref, look *core.ChannelLook) []entry.Command {
 		return []entry.Command{&entry.Written{Ref: ref, Tag: x.anyTag(look)}}
 	case n < 49:
 		return []entry.Command{&entry.Qos{Ref: ref, Prefetch: pick(x, uint32(0), 1, 2, 5), Global: x.coin(3)}}
-	case n < 50 && x.coin(6):
-		return []entry.Command{&entry.Drain{Ref: ref, Pause: entry.DrainPause(x.one(4))}}
 	case n < 50:
 		return []entry.Command{&entry.Recover{Ref: ref, Requeue: !x.coin(3)}}
 	case n < 51 && x.coin(2):

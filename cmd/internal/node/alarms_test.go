@@ -76,15 +76,16 @@ func TestAnAlarmBlocksPublishesButNoAcksOrOtherChannels(t *testing.T) {
 
 	g.now.Store(&lowOnBoth)
 	eventually(t, "publishers have to wait", func() bool { return blocked(n) != "" })
-	confirm, err := ch.PublishWithDeferredConfirm("", "q", true, false, amqp.Publishing{Body: []byte("held")})
-	if err != nil {
-		t.Fatal(err)
-	}
+	admitted := publish(t, ch)
 	wantBlocking(t, heard, true, "low on memory & low on disk")
 	if err := d.Ack(false); err != nil { // acknowledgements must work on a blocked channel
 		t.Fatal(err)
 	}
-	eventually(t, "the acknowledgement counts", func() bool { return queuesOf(n, "/")[0].Messages == 0 })
+	mustConfirm(t, admitted)
+	ack(t, next(t, deliveries))
+	eventually(t, "the acknowledgements count", func() bool { return queuesOf(n, "/")[0].Messages == 0 })
+	confirm, err := ch.PublishWithDeferredConfirm("", "q", true, false, amqp.Publishing{Body: []byte("held")})
+	wantSuccess(t, err)
 	other, err := client.Channel()
 	if err != nil {
 		t.Fatal(err)

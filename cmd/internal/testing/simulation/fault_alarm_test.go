@@ -11,7 +11,7 @@ type shortage struct {
 	until    time.Duration // of World.elapsed
 }
 
-func (n *Node) lacks(resource string) bool {
+func (n *Node) isLowOn(resource string) bool {
 	s := n.shortage.Load()
 	return s != nil && s.resource == resource && n.world.elapsed() < s.until
 }

@@ -236,10 +236,10 @@ func (n *Node) gauges() alarm.Reading {
 		r.DiskFree = n.diskUsage().AvailBytes
 		r.DiskTotal = n.diskBytes
 	}
-	if n.lacks("memory") {
+	if n.isLowOn("memory") {
 		r.MemoryUsed = r.MemoryTotal
 	}
-	if n.diskFull.Load() || n.lacks("disk") {
+	if n.diskFull.Load() || n.isLowOn("disk") {
 		r.DiskFree = 0
 	}
 	return r

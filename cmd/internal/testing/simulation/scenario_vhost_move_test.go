@@ -206,8 +206,9 @@ func TestAVhostServesInItsOldGroupAfterACancelledOrStalledMove(t *testing.T) {
 		n.awaitSubmit(http.MethodPost, defaultMovePath, toSecondGroup)
 		n.awaitMoveStep(api.VhostMovePausing)
 		target.Kill()
+		time.Sleep(n.Config.Drain() / 2) // the pause follows the wait for the backlog's unacknowledged message
 		began := time.Now()
-		time.Sleep(3 * time.Second)
+		time.Sleep(2 * time.Second)
 		if cancel {
 			n.mustSubmit(http.MethodDelete, defaultMovePath, "")
 			n.awaitText(defaultMovePath, api.VhostMoveCancelled)
