@@ -69,7 +69,7 @@ func (g *Group) tickDisk() {
 		cause = "has taken no writes"
 	}
 	t := uint64(g.env.opts.ElectionTicks)
-	if waited < t || g.commit <= g.last.index {
+	if waited < t || (g.commit <= g.last.index && !g.rebuilding) {
 		return
 	}
 	if g.lead != nil {

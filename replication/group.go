@@ -368,7 +368,7 @@ func (g *Group) turn() {
 	if g.err != nil {
 		return
 	}
-	if ticks > 0 && !g.rebuilding {
+	if ticks > 0 {
 		g.tick()
 	}
 	for {
@@ -465,6 +465,10 @@ func (g *Group) injectRaft(m *pb.Message) {
 }
 
 func (g *Group) tick() {
+	if g.rebuilding { // Raft is stopped, but the rebuild may be waiting for the disk
+		g.tickDisk()
+		return
+	}
 	g.ticks++
 	g.contact++
 	if g.lead != nil {

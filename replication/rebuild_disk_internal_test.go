@@ -1,0 +1,21 @@
+package replication
+
+import "testing"
+
+// The node's clients cannot be served meanwhile. While it stays registered, their consumers keep their
+// deliveries.
+func TestARebuildThatWaitsForAFullDiskEndsTheRegistration(t *testing.T) {
+	g, net := bare(1)
+	g.leader = 2
+	g.registration(1, 1, registered{node: 1, incarnation: 7, nonce: g.me.nonce})
+	g.rebuilding = true
+	for _, full := range []bool{false, true} {
+		if full {
+			g.env.diskWatchdog.fullTicks.Store(uint64(2 * g.env.opts.ElectionTicks))
+		}
+		g.tick()
+		if ended := g.me.incarnation == 0 && len(net.sent) > 0; ended != full {
+			t.Errorf("with a full disk (%t): incarnation %d, %d frames for the leader", full, g.me.incarnation, len(net.sent))
+		}
+	}
+}
