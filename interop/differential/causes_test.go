@@ -43,7 +43,8 @@ var requeueCauses091 = []requeueCause{
 	afterCancel("nack", func(ch *amqp.Channel) error { return ch.Nack(2, true, true) }),
 	afterCancel("reject", func(ch *amqp.Channel) error { return errors.Join(ch.Reject(1, true), ch.Reject(2, true)) }),
 	afterCancel("committed nack", func(ch *amqp.Channel) error { return errors.Join(ch.Tx(), ch.Nack(2, true, true), ch.TxCommit()) }),
-	afterCancel("recover", func(ch *amqp.Channel) error { return ch.Recover(true) }), //nolint:staticcheck // clients still send it
+	//lint:ignore SA1019 Applications still send basic.recover.
+	afterCancel("recover", func(ch *amqp.Channel) error { return ch.Recover(true) }),
 	afterCancel("cancel and close", (*amqp.Channel).Close),
 	cause091("uncommitted ack", func(h holder091) error { return errors.Join(h.ch.Tx(), h.ch.Ack(2, true), h.ch.Close()) }),
 	cause091("channel close", func(h holder091) error { return h.ch.Close() }),

@@ -13,7 +13,7 @@ import (
 // RabbitMQ publishes statistics every 5 s, so all comparisons of the HTTP API's fields read one
 // vhost with clients and traffic, which is set up once for each broker. Its connection ends with
 // the broker.
-var busyVhosts sync.Map // maps a target to a func() (map[string]string, error)
+var busyVhosts sync.Map // maps a target's address to a func() (map[string]string, error)
 
 const busyMark = "-busy"
 
@@ -42,7 +42,7 @@ var readings = routesOf(`
 func playFields(d *dialogue) {
 	const each = 8
 	v := &visit{dialogue: d, escape: url.PathEscape, user: "guest", own: busyMark, types: true}
-	once, _ := busyVhosts.LoadOrStore(d.target, sync.OnceValue(v.busyVhost))
+	once, _ := busyVhosts.LoadOrStore(d.target.address, sync.OnceValue(v.busyVhost))
 	v.names = once.(func() map[string]string)()
 	for i := range uint64(each) {
 		route := readings[((d.seed-1)*each+i)%uint64(len(readings))]
