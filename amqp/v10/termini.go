@@ -232,6 +232,9 @@ func (r *receiver) keep(l *inLink, x, answer *wire.Attach) *fault {
 	t.Commands = endpoint.NewCommands(s)
 	l.kept = s
 	r.session.termini[l.channel] = t
+	if r.publishes { // notePublish records nothing before the first terminus
+		r.session.publishers[r.session.Commands] = struct{}{}
+	}
 	if x.Unsettled == nil {
 		return nil
 	}

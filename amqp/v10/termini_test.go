@@ -42,3 +42,16 @@ func TestAResumableLinksSettlementWaitsForThePublishesOfOtherLinks(t *testing.T)
 		}
 	}
 }
+
+func TestAResumableLinksSettlementWaitsForAPublishBeforeItsAttach(t *testing.T) {
+	w := newWorkload(t)
+	var calls []string
+	w.session.Session = orderedSession{w.session.Session, &calls, true}
+	w.attachSender(0, &wire.Target{Address: amqp10.Append(nil, "q")})
+	w.input(8, &wire.Transfer{DeliveryID: wire.Some(0)}, amqp10.AppendSection(nil, amqp10.SectionData, amqp10.Binary("result")))
+	w.deliver(w.attachMany(1, wire.Source{ExpiryPolicy: "never"}), 1)
+	w.input(0, &wire.Disposition{Receiver: true, Settled: true, State: accepted}, nil)
+	if !slices.Equal(calls, []string{"wait"}) {
+		t.Errorf("the publisher's session got %q, want one wait", calls)
+	}
+}
