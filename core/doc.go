@@ -18,6 +18,7 @@
 //
 //	annotations  data that the broker or a consumer adds to a message, and its rendering
 //	arguments    comparison of the arguments of a repeated declare
+//	audit        the check of all invariants, which only tests and the simulation call
 //	binding      bindings
 //	budget       the step counter, which bounds the work of a command
 //	cancel       removal of consumers

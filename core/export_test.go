@@ -2,6 +2,12 @@ package core
 
 import "reflect"
 
+// Audit checks a Machine's invariants.
+func Audit(m *Machine) error { return auditMachine(m) }
+
+// DigestOfKey returns the digest by which a queue knows the key of a message group.
+func DigestOfKey(key []byte, ok bool) uint64 { return digestOfKey(key, ok) }
+
 // NewFrugal returns a Machine that frees at most two purged messages per entry, so that small
 // purges take many entries.
 func NewFrugal(group uint64) *Machine {

@@ -15,7 +15,7 @@ import (
 //
 // Invariants in the comments on fields hold between any two entries, though not within one. Those
 // that count messages or consumers do not hold in the incomplete copy of a moving vhost. The
-// scripts and the random tests check them after every entry; see Audit in audit_test.go.
+// scripts and the random tests check them after every entry; see auditMachine.
 type Machine struct {
 	config
 

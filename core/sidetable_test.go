@@ -7,7 +7,6 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/understudy-mq/understudy/core/internal/ledger"
 	"github.com/understudy-mq/understudy/core/internal/ready"
 )
 
@@ -110,28 +109,6 @@ func AuditWitnesses(m *Machine) (messages int, err error) {
 		eachReference(m, v, look)
 	}
 	return messages, errors.Join(wrong...)
-}
-
-// eachReference visits every reference to a message of the vhost.
-func eachReference(m *Machine, v *vhost, visit func(*ready.Ref)) {
-	for q := range v.queues.all() {
-		q.ready.each(func(r ready.Ref) { visit(&r) })
-	}
-	for _, x := range v.pendingPurges {
-		x.list.Each(func(r ready.Ref) { visit(&r) })
-	}
-	v.delayed.each(func(x *delayed) {
-		if r := x.ref(); x.Queue != 0 {
-			visit(&r)
-		}
-	})
-	m.sessions.each(func(s *session) {
-		for _, h := range s.channels {
-			if s.vhost == v {
-				h.flight.Each(func(_ uint64, r *ledger.Record) { visit(&r.Ref) })
-			}
-		}
-	})
 }
 
 func TestADerivedMessageInheritsSideRows(t *testing.T) {

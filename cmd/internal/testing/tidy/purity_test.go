@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"testing"
 
 	"golang.org/x/tools/go/packages"
@@ -23,9 +24,15 @@ func pure(dir string) bool {
 	return within(dir, "core") && !within(dir, "core/store") && !within(dir, "core/coretest")
 }
 
+// isAudit reports whether a file belongs to core's audit. The audit may iterate maps, because only
+// tests run it.
+func isAudit(file string) bool {
+	return filepath.Base(filepath.Dir(file)) == "core" && strings.HasPrefix(filepath.Base(file), "audit")
+}
+
 func TestCoreImportsNothingImpure(t *testing.T) {
 	for _, f := range allSources(t) {
-		if f.test || !pure(f.dir) {
+		if f.test || !pure(f.dir) || isAudit(f.path) {
 			continue
 		}
 		for _, imp := range f.ast.Imports {
@@ -75,7 +82,15 @@ func concurrent(n ast.Node) string {
 func TestCoreNeverIteratesAMap(t *testing.T) {
 	for _, p := range typed(t, nil, purePackages(t)...) {
 		for _, at := range mapIterations(p) {
-			t.Errorf("%s: core may not iterate a map: its order differs between replicas", at)
+			if !isAudit(at.Filename) {
+				t.Errorf("%s: core may not iterate a map: its order differs between replicas", at)
+			}
+		}
+		for name, object := range p.TypesInfo.Uses {
+			at := p.Fset.Position(name.Pos())
+			if isAudit(p.Fset.Position(object.Pos()).Filename) && !isAudit(at.Filename) {
+				t.Errorf("%s: %s belongs to the audit, which is not deterministic and is only for tests", at, name.Name)
+			}
 		}
 	}
 }

@@ -12,10 +12,13 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// Audit recomputes a Machine's redundant state (indexes, counts, references and deadlines) and
-// returns any mismatch. It also fails if a consumer waits although it could be served. It must pass
-// between any two entries.
-func Audit(m *Machine) error {
+// auditMachine recomputes a Machine's redundant state (indexes, counts, references and deadlines)
+// and returns any mismatch. It also fails if a consumer waits although it could be served. It must
+// pass between any two entries, and changes nothing.
+//
+// Only tests call it, so the linker leaves it out of the binary. The simulation declares it with
+// go:linkname in its audit_test.go, which must have the same name and signature.
+func auditMachine(m *Machine) error {
 	a := &audit{m: m}
 	a.lists()
 	a.machineFields()
@@ -177,6 +180,28 @@ func (a *audit) traced() {
 		}
 	}
 	same(a, a.m.traced.len(), n, "traced by number")
+}
+
+// eachReference visits every reference to a message of the vhost.
+func eachReference(m *Machine, v *vhost, visit func(*ready.Ref)) {
+	for q := range v.queues.all() {
+		q.ready.each(func(r ready.Ref) { visit(&r) })
+	}
+	for _, x := range v.pendingPurges {
+		x.list.Each(func(r ready.Ref) { visit(&r) })
+	}
+	v.delayed.each(func(x *delayed) {
+		if r := x.ref(); x.Queue != 0 {
+			visit(&r)
+		}
+	})
+	m.sessions.each(func(s *session) {
+		for _, h := range s.channels {
+			if s.vhost == v {
+				h.flight.Each(func(_ uint64, r *ledger.Record) { visit(&r.Ref) })
+			}
+		}
+	})
 }
 
 // holders counts the references to a vhost's messages.

@@ -9,7 +9,7 @@ import (
 )
 
 // This file checks the invariants on the fields of the central types that concern links between
-// objects, counters and caches. audit_test.go checks those about messages and deliveries, and
+// objects, counters and caches. audit.go checks those about messages and deliveries, and
 // coretest.Driver checks the fingerprint.
 
 func (a *audit) machineFields() {

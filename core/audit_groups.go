@@ -9,9 +9,6 @@ import (
 	"github.com/understudy-mq/understudy/core/internal/ready"
 )
 
-// DigestOfKey returns the digest by which a queue knows the key of a message group.
-func DigestOfKey(key []byte, ok bool) uint64 { return digestOfKey(key, ok) }
-
 // countGroups derives a queue's message groups from its messages, and checks that none has two holders.
 func (a *audit) countGroups(q *queue) map[uint64]*grouping.Info {
 	all := map[uint64]*grouping.Info{}
