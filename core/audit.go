@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/internal/ledger"
 	"github.com/understudy-mq/understudy/core/internal/ready"
 	"github.com/understudy-mq/understudy/core/message"
@@ -693,4 +694,10 @@ func (a *audit) channel(h *channel) {
 			same(a, c.UnwrittenBytes, t.bytes, "%s: unwritten bytes to %s", where, c.Tag)
 		}
 	}
+}
+
+// partial reports whether a copy of a moving vhost may have only some of its messages and
+// consumers.
+func (v *vhost) partial() bool {
+	return v.Phase == entry.CopyArriving || v.Phase == entry.CopyDiscarded
 }

@@ -13,12 +13,6 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// partial reports whether a copy of a moving vhost may have only some of its messages and
-// consumers.
-func (v *vhost) partial() bool {
-	return v.Phase == entry.CopyArriving || v.Phase == entry.CopyDiscarded
-}
-
 // DescribeCopy lists every row and message of a vhost's copy, without the ids that differ between
 // groups. It finds the rows as the fingerprint does, so it exposes any table that a move fails to
 // copy.
