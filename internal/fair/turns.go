@@ -15,7 +15,8 @@ const (
 
 // Turns is a semaphore that shares its capacity among sources.
 type Turns struct {
-	capacity int
+	capacity  int
+	perSource int // the number of turns that one source can hold
 
 	mu            sync.Mutex
 	held, waiting lines[Turn]
@@ -38,7 +39,10 @@ type Turn struct {
 }
 
 // NewTurns returns Turns of which capacity can be held at once.
-func NewTurns(capacity int) *Turns { return &Turns{capacity: capacity} }
+func NewTurns(capacity int) *Turns { return &Turns{capacity: capacity, perSource: capacity} }
+
+// NewSingleTurns is NewTurns for turns that may last minutes. Each source holds at most one.
+func NewSingleTurns(capacity int) *Turns { return &Turns{capacity: capacity, perSource: 1} }
 
 // Capacity returns the number of turns that can be held at once.
 func (t *Turns) Capacity() int { return t.capacity }
@@ -52,7 +56,7 @@ func (t *Turns) AskRevocable(from Source, revoke func()) *Turn {
 	x := &Turn{turns: t, source: from, granted: make(chan struct{}), revoke: revoke}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.held.total < t.capacity {
+	if t.hasRoomFor(from) {
 		t.grant(x)
 		return x
 	}
@@ -107,6 +111,10 @@ func (x *Turn) leave() {
 	x.in = nil
 }
 
+func (t *Turns) hasRoomFor(s Source) bool {
+	return t.held.total < t.capacity && t.held.length(s) < t.perSource
+}
+
 func (t *Turns) grant(x *Turn) {
 	x.since = time.Now()
 	x.join(&t.held)
@@ -119,7 +127,7 @@ func (t *Turns) release(x *Turn) {
 	}
 	x.leave()
 	t.rank(x.source)
-	if t.held.total == t.capacity || t.waiting.total == 0 {
+	if t.waiting.total == 0 || !t.hasRoomFor(t.next.lowest()) {
 		return
 	}
 	t.freed++

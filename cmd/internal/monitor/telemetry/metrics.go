@@ -12,6 +12,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/internal/fair"
 )
 
 // Identity has the facts about a node that are constant while it runs.
@@ -103,7 +104,7 @@ type Metrics struct {
 	steps                      *prometheus.HistogramVec
 	examples                   []example
 	logger                     *slog.Logger
-	turns                      *turns
+	turns                      *fair.Turns // for per-object scrapes
 }
 
 // NewMetrics returns Metrics with the counters and histograms that callers update. Watch adds the
@@ -135,7 +136,7 @@ func NewMetrics(logger *slog.Logger) *Metrics {
 			Help: "Message contents copied out of old log segments, so that those can be deleted.",
 		}),
 		steps:  newSteps(),
-		logger: logger, turns: newTurns(),
+		logger: logger, turns: fair.NewSingleTurns(scrapesMax),
 	}
 	m.registry.MustRegister(m.fsync, m.leaders, m.checkpoint, m.checkpointBytes, m.evacuated, m.steps, collectors.NewGoCollector(),
 		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))

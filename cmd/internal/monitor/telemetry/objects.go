@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
@@ -15,6 +16,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/text/namefilter"
 	"github.com/understudy-mq/understudy/cmd/internal/text/safetext"
 	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/internal/fair"
 )
 
 // Objects lists the objects that have their own metrics: the queues and exchanges of the groups
@@ -270,14 +272,19 @@ func (s *selection) filterQueues(ctx context.Context, values []string) error {
 	return cmp.Or(ctx.Err(), filter.Err())
 }
 
+// scrapesMax limits the per-object scrapes that run at once, because a scrape of 100,000 queues
+// needs about 30 MB.
+const scrapesMax = 4
+
 // objects returns a handler that serves a per-object scrape when it has its turn.
 func (m *Metrics) objects(write func(w http.ResponseWriter, r *http.Request, out *bufio.Writer)) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		release, ok := m.turns.take(r)
-		if !ok {
+		client, _ := netip.ParseAddrPort(r.RemoteAddr) // callers without an address count as one
+		turn := m.turns.Ask(fair.SourceOfIP(client.Addr().Unmap()))
+		defer turn.Release()
+		if !turn.Wait(r.Context().Done()) {
 			return
 		}
-		defer release()
 		to := newTimedWriter(w)
 		defer to.finish()
 		w.Header().Set("Content-Type", "text/plain; version=0.0.4; charset=utf-8")
