@@ -56,7 +56,7 @@ func pages() (map[string]*page, error) {
 		return nil, err
 	}
 	all := map[string]*page{}
-	for _, path := range append(paths, "../../../README.md") {
+	for _, path := range append(paths, "../../../README.md") { // it replaces the contents page, which has no commands
 		text, err := os.ReadFile(path)
 		if err != nil {
 			return nil, err

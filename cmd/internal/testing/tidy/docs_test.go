@@ -60,8 +60,8 @@ func TestTestsNamedInDocumentsExist(t *testing.T) {
 	})
 }
 
-func TestEveryPageIsInTheReadme(t *testing.T) {
-	readme, err := os.ReadFile(filepath.Join(rootDir, "README.md"))
+func TestEveryPageIsInTheContents(t *testing.T) {
+	contents, err := os.ReadFile(filepath.Join(rootDir, "docs", "README.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -70,8 +70,8 @@ func TestEveryPageIsInTheReadme(t *testing.T) {
 		t.Fatalf("no pages in docs: %v", err)
 	}
 	for _, p := range pages {
-		if name := "docs/" + filepath.Base(p); !strings.Contains(string(readme), name) {
-			t.Errorf("README.md does not lead to %s", name)
+		if name := filepath.Base(p); name != "README.md" && !strings.Contains(string(contents), "]("+name+")") {
+			t.Errorf("docs/README.md does not lead to %s", name)
 		}
 	}
 }
