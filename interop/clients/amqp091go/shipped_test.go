@@ -72,7 +72,21 @@ func copyModule(t *testing.T, node *harness.Node) string {
 	replace(t, to, "recovery_test.go", `"15672"`, `"`+port+`"`)
 	replace(t, to, "internal/utils/http.go", "localhost:15672", "127.0.0.1:"+port)
 	replace(t, to, "integration_test.go", "j < 10000;", fmt.Sprintf("j < %d;", programs.ChannelsInTurn))
+	fixStolenReply(t, to)
 	return to
+}
+
+// fixStolenReply removes a race from the library, without changing what it sends. Channel.call looks
+// up the Go channels for its reply only after sending. If the broker refuses the request and the
+// recovery reopens the channel first, the call takes the recovery's channel.open-ok. A test such as
+// TestConnectionRecoverySkipAndContinueNoInfiniteLoop then hangs.
+func fixStolenReply(t *testing.T, dir string) {
+	t.Helper()
+	const (
+		send   = "\tif err := ch.send(req); err != nil {\n\t\treturn err\n\t}\n\n"
+		lookUp = "\t\tch.m.Lock()\n\t\terrors := ch.errors\n\t\trpc := ch.rpc\n\t\tch.m.Unlock()\n"
+	)
+	replace(t, dir, "channel.go", send+"\tif req.wait() {\n"+lookUp, "if !req.wait() { return ch.send(req) } else {\n"+lookUp+send)
 }
 
 func replace(t *testing.T, dir, file, from, to string) {
