@@ -66,6 +66,7 @@ func (t *Transport) incoming(accepted net.Conn, place *fair.Place) {
 		case roleDetour:
 			err = t.forward(conn, fr)
 		default:
+			t.dialBack(h)
 			err = t.takeFrames(conn, h.From, fr)
 		}
 	}

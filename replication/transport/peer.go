@@ -62,7 +62,8 @@ type pipe struct {
 	role  role
 	limit int
 
-	errorLog *errorLog // shared by the peer's two pipes
+	errorLog *errorLog   // shared by the peer's two pipes
+	redial   task.Signal // ends the pause between two dials
 
 	mu     sync.Mutex // guards the fields from up to bytes
 	up     bool       // the connection is open; each change discards the queue
@@ -75,7 +76,7 @@ type pipe struct {
 }
 
 func newPipe(t *Transport, to uint64, r role, limit int, shared *errorLog) *pipe {
-	return &pipe{t: t, to: to, role: r, limit: limit, errorLog: shared, wake: make(chan struct{}, 1)}
+	return &pipe{t: t, to: to, role: r, limit: limit, errorLog: shared, redial: task.NewSignal(), wake: make(chan struct{}, 1)}
 }
 
 func (p *pipe) put(f Frame) bool {
@@ -146,9 +147,20 @@ func (p *pipe) awaitDirect(ctx context.Context) (net.Conn, *frameReader) {
 			return conn, fr
 		}
 		p.log(err)
-		if !task.Sleep(ctx, wait) {
+		select {
+		case <-time.After(wait):
+		case <-p.redial:
+		case <-ctx.Done():
 			return nil, nil
 		}
+	}
+}
+
+// dialBack ends the pause before the next dial to a peer that has just connected. A node that has
+// started would otherwise count as unreachable for up to backoffMax.
+func (t *Transport) dialBack(h Hello) {
+	if p := t.peer(h.From); p != nil {
+		p.pipe(h.role == roleUrgent).redial.Wake()
 	}
 }
 

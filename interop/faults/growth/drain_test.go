@@ -15,12 +15,6 @@ func TestADrainUnderLoadEmptiesTheNodeAndLosesNothing(t *testing.T) {
 	c := harness.Start(t, harness.Options{Nodes: 3, Spare: 1, Direct: true, Args: []string{"--groups", "3"}})
 	o, drained := operator{t, c.Node(1)}, c.Node(2)
 	loads := loadVhosts(t, 3, c.Members()...)
-	harness.Eventually(t, func(context.Context) error { // the remedy differs until node 1 counts node 3 as running
-		if _, err := o.try("members drain 2"); err != nil && strings.Contains(err.Error(), "start node 3 first") {
-			return err
-		}
-		return nil
-	})
 	o.isRefused("members drain 2", "add a node first")
 	must(t, c.Join(t.Context(), 4))
 	harness.Eventually(t, func(context.Context) error { // succeeds once node 4 has reported its settings

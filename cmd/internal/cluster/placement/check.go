@@ -89,10 +89,12 @@ func CheckDrain(c Cluster, id uint64) error {
 	}
 	s := newState(c)
 	usable := count(s.nodes, (*node).usable)
-	remedy := "add a node first"
 	staying := s.staying()
-	if len(staying) > usable {
-		remedy = startFirst(staying) + ", or add a node"
+	remedy := func(nodesNeeded int) string {
+		if len(staying) < nodesNeeded { // starting the unreachable nodes would not suffice
+			return "add a node first"
+		}
+		return startFirst(staying) + ", or add a node"
 	}
 	replicas := 0
 	for _, g := range s.dataGroups() {
@@ -105,13 +107,13 @@ func CheckDrain(c Cluster, id uint64) error {
 		}
 		switch {
 		case usable == 0 && !g.system():
-			return fmt.Errorf("node %d has the last copy of %v, and no other node can take it: %s", id, g, remedy)
+			return fmt.Errorf("node %d has the last copy of %v, and no other node can take it: %s", id, g, remedy(max(needed, 1)))
 		case usable < needed:
 			return fmt.Errorf("%v needs %s to protect its quorum, and without node %d only %d can hold replicas: %s",
-				g, plural(needed, "node"), id, usable, remedy)
+				g, plural(needed, "node"), id, usable, remedy(needed))
 		case replicas > usable*NodeReplicasMax:
 			return fmt.Errorf("the other nodes cannot take the replicas of node %d, because a node holds at most %d: %s",
-				id, NodeReplicasMax, remedy)
+				id, NodeReplicasMax, remedy((replicas+NodeReplicasMax-1)/NodeReplicasMax))
 		}
 		return g.checkQuorum()
 	})
