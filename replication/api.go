@@ -168,6 +168,8 @@ type Status struct {
 	// CommitLatency is the time from sealing this node's latest batch to applying it here, or 0 before
 	// the first batch.
 	CommitLatency time.Duration `json:"commit_latency"`
+	// OutgoingVoters are the former voters during a swap. The group then needs a majority of them too.
+	OutgoingVoters []uint64 `json:"outgoing_voters,omitempty"`
 }
 
 // EnsureDefaults sets the options that are zero to their defaults.

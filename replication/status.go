@@ -23,6 +23,7 @@ func (g *Group) Status() Status {
 	g.statusLock.Lock()
 	s := g.status
 	s.Voters = slices.Clone(s.Voters)
+	s.OutgoingVoters = slices.Clone(s.OutgoingVoters)
 	s.Learners = slices.Clone(s.Learners)
 	s.Removed = slices.Clone(s.Removed)
 	g.statusLock.Unlock()
@@ -72,6 +73,7 @@ func (g *Group) publish() {
 		s.Position = b.position
 	}
 	s.Voters = m.raft.GetVoters()
+	s.OutgoingVoters = m.raft.GetVotersOutgoing()
 	s.Learners = m.raft.GetLearners()
 	s.Removed = m.removed
 	s.Addresses = m.addresses

@@ -519,6 +519,9 @@ type Group struct {
 	Class    string       `json:"class"`
 	Replicas int          `json:"replicas"`       // the number that the placement rule specifies
 	Move     *ReplicaMove `json:"move,omitempty"` // the move in progress, if any
+
+	// OutgoingVoters are the former voters during a swap. The group then needs a majority of them too.
+	OutgoingVoters []uint64 `json:"outgoing_voters,omitempty"`
 }
 
 // Fingerprint is one row in the output of the fingerprint subcommand.

@@ -86,7 +86,7 @@ func (c *Cluster) Groups() []api.Group {
 		rows[i] = api.Group{
 			Group: s.Group, Leader: s.Leader, Term: s.Term, Applied: s.Applied, Role: s.Role, Commit: s.Commit,
 			Fingerprint: fmt.Sprintf("%016x", s.Fingerprint), FirstIndex: s.FirstIndex, LastIndex: s.LastIndex, Error: s.Error,
-			Voters: orEmpty(s.Voters), Learners: orEmpty(s.Learners),
+			Voters: orEmpty(s.Voters), Learners: orEmpty(s.Learners), OutgoingVoters: s.OutgoingVoters,
 		}
 	}
 	c.o.Mover.DescribeGroups(rows)

@@ -347,6 +347,7 @@ declare namespace api {
     class: string;
     replicas: number;
     move?: ReplicaMove;
+    outgoing_voters?: number[];
   }
   interface Fingerprint {
     group: number;

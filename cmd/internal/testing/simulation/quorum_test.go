@@ -2,6 +2,7 @@ package simulation
 
 import (
 	"slices"
+	"testing"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/placement"
@@ -114,37 +115,18 @@ func (w *World) connected(members []view) bool {
 	return true
 }
 
-// majorityFor reports whether the members are a majority by the view of each. While two voters are
-// swapped, a group may need a majority of its former voters too.
+// majorityFor reports whether the members are a majority by the view of each. In Raft's joint
+// configuration, a group needs a majority of its outgoing voters too.
 func majorityFor(clients Clients, members []view) bool {
 	for _, v := range members {
 		for _, g := range v.groups {
-			noMajority := func(voters []uint64) bool { return !areMajority(members, voters, g.Class) }
-			if needs(clients, g.Group) && (noMajority(g.Voters) || slices.ContainsFunc(formerVoters(g), noMajority)) {
+			ofOutgoing := len(g.OutgoingVoters) == 0 || areMajority(members, g.OutgoingVoters, g.Class)
+			if needs(clients, g.Group) && !(ofOutgoing && areMajority(members, g.Voters, g.Class)) {
 				return false
 			}
 		}
 	}
 	return true
-}
-
-// formerVoters returns each set of voters that a group may have had before an unfinished swap. The
-// planner drops a swap in its last step when voters are lost. Only the learner then shows the swap,
-// and any voter may be the new one.
-func formerVoters(g api.Group) (sets [][]uint64) {
-	for i, voter := range g.Voters {
-		var replaced []uint64
-		switch m := g.Move; {
-		case m != nil && m.Kind == string(placement.Swap) && m.To == voter:
-			replaced = []uint64{m.From}
-		case m == nil && g.Leader == 0 && g.Group != placement.SystemGroup:
-			replaced = g.Learners
-		}
-		for _, old := range replaced {
-			sets = append(sets, slices.Replace(slices.Clone(g.Voters), i, i+1, old))
-		}
-	}
-	return sets
 }
 
 // areMajority reports whether the members are a majority of the voters. A replica of the memory
@@ -157,4 +139,16 @@ func areMajority(members []view, voters []uint64, class string) bool {
 		}
 	}
 	return votes > len(voters)/2
+}
+
+func TestOnlyAJointConfigurationExcusesAMajorityWithoutALeader(t *testing.T) {
+	for _, outgoing := range [][]uint64{nil, {1, 3, 4}} {
+		groups := []api.Group{{Group: 1, Voters: []uint64{1, 2, 3}, Learners: []uint64{4}, OutgoingVoters: outgoing}}
+		members := []view{{new(Node), groups}, {new(Node), groups}}
+		members[0].node.Config.NodeID = 1
+		members[1].node.Config.NodeID = 2
+		if got := majorityFor(nil, members); got != (outgoing == nil) {
+			t.Errorf("with the outgoing voters %v, nodes 1 and 2 count as a quorum: %v", outgoing, got)
+		}
+	}
 }
