@@ -3,8 +3,6 @@ package core
 import (
 	"strings"
 
-	"github.com/RaduBerinde/btreemap"
-
 	"github.com/understudy-mq/understudy/core/internal/ready"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/internal/topic"
@@ -154,7 +152,7 @@ func (m *Machine) scanByKey(q *queue, x *subscription) (done bool) {
 		first = nameByKey(x.Exchange, strings.TrimSuffix(x.Key[:wildcard], "."))
 	}
 	advanced := false
-	for name, stored := range q.vhost.retained.byName.Ascend(btreemap.GE(max(first, x.Next)), btreemap.Max[string]()) {
+	for name, stored := range q.vhost.retained.ascend(max(first, x.Next)) {
 		if !strings.HasPrefix(name, first) || (wildcard < 0 && name != first) {
 			break
 		}

@@ -6,8 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/RaduBerinde/btreemap"
-
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/internal/feature"
@@ -77,7 +75,10 @@ func (m *Machine) KeyedRetained(limit int) (list []KeyedRetained) {
 		if v.Deleted || v.suspended() || v.retained.len() == 0 {
 			continue
 		}
-		for name, x := range v.retained.byName.Ascend(btreemap.Min[string](), btreemap.LT(byTopic)) {
+		for name, x := range v.retained.ascend("") {
+			if name >= byTopic {
+				break
+			}
 			if len(list) >= limit {
 				return list
 			}

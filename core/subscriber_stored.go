@@ -1,6 +1,7 @@
 package core
 
 import (
+	"iter"
 	"strings"
 
 	"github.com/RaduBerinde/btreemap"
@@ -84,12 +85,28 @@ func (x *storedMessageRow) visit(visit func(message.Loc, uint32)) {
 // storedMessages holds a vhost's retained messages, or its wills.
 type storedMessages struct {
 	series[*storedMessage]
-	byName *btreemap.BTreeMap[string, *storedMessage] // nil before the first message
+	byName storedIndex // nil before the first message
 
 	// Invariant: bytes is the size of all messages, and usage has the share of each principal that
 	// has any.
 	bytes int64
 	usage map[string]usage
+}
+
+// storedIndex is a B-tree. If a field named its generic type, Go would compile the tree again for
+// each package that uses a Machine.
+type storedIndex interface {
+	Len() int
+	Get(name string) (string, *storedMessage, bool)
+	ReplaceOrInsert(name string, x *storedMessage) (string, *storedMessage, bool)
+	Delete(name string) (string, *storedMessage, bool)
+}
+
+// ascend returns the messages whose names are not below from, in order. The list must not be empty.
+func (l *storedMessages) ascend(from string) iter.Seq2[string, *storedMessage] {
+	return func(yield func(string, *storedMessage) bool) {
+		l.byName.(*btreemap.BTreeMap[string, *storedMessage]).AscendFunc(btreemap.GE(from), btreemap.Max[string](), yield)
+	}
 }
 
 // find returns the message with a name, or nil.
@@ -102,7 +119,7 @@ func (l *storedMessages) find(name string) (x *storedMessage) {
 
 // seek returns the first message whose name is not below from, or nil. The list must not be empty.
 func (l *storedMessages) seek(from string) *storedMessage {
-	for _, x := range l.byName.Ascend(btreemap.GE(from), btreemap.Max[string]()) {
+	for _, x := range l.ascend(from) {
 		return x
 	}
 	return nil

@@ -62,7 +62,7 @@ type prepared struct {
 
 // rowSlices are the parts of one checkpoint's batch, in order. They are joined outside the apply
 // goroutine, because a large allocation makes its goroutine help the garbage collector for long.
-type rowSlices []*pebble.Batch
+type rowSlices []pendingWrites
 
 func (s rowSlices) bytes() (n int) {
 	for _, b := range s {
@@ -76,10 +76,10 @@ func (d *DB) applyRows(s rowSlices) error {
 	if len(s) == 1 {
 		return d.apply(s[0])
 	}
-	whole := d.p.NewBatchWithSize(s.bytes())
+	whole := pebbleOf(d).NewBatchWithSize(s.bytes())
 	defer whole.Close()
 	for _, b := range s {
-		if err := whole.Apply(b, nil); err != nil {
+		if err := whole.Apply(b.(*pebble.Batch), nil); err != nil {
 			d.fail(err)
 			return d.failure
 		}
@@ -105,12 +105,12 @@ func (g *Group) PrepareCheckpoint() bool {
 	if p.left <= sliceObjects || !g.mayCheckpoint() {
 		return false
 	}
-	b := g.db.p.NewBatch()
+	b := pebbleOf(g.db).NewBatch()
 	p.rows = append(p.rows, b)
 	p.left -= sliceObjects
 	g.machineMu.Lock()
 	defer g.machineMu.Unlock()
-	g.collectRows(b, max(g.m.Changed()-p.left, 0))
+	collectRows(g, b, max(g.m.Changed()-p.left, 0))
 	return true
 }
 
@@ -143,28 +143,28 @@ func (g *Group) awaitCommit() {
 // applied index. gone is a key range to compact afterwards, or nil. files must be synced before the
 // batch is committed.
 func (g *Group) collect() (rows rowSlices, gone *keyRange, files *streams.Unsaved) {
-	b := g.db.p.NewBatch()
+	b := pebbleOf(g.db).NewBatch()
 	rows = append(g.prepared.rows, b)
 	g.prepared = prepared{}
 	generation := g.where.Load().generation
-	g.collectState(b)
-	gone = g.collectDeletions(b, generation)
+	collectState(g, b)
+	gone = collectDeletions(g, b, generation)
 	state := stateMeta{generation: generation, index: g.applied.index, term: g.applied.term, hash: g.applied.hash, conf: g.conf}
 	b.Set(metaKey(g.id, metaState), state.encode(), nil)
-	return rows, gone, g.collectFiles(b)
+	return rows, gone, collectFiles(g, b)
 }
 
 // collectState adds all changed rows to the batch, and updates the reference counts of evacuated
 // contents.
-func (g *Group) collectState(b *pebble.Batch) {
+func collectState(g *Group, b *pebble.Batch) {
 	g.machineMu.Lock()
 	defer g.machineMu.Unlock()
-	g.collectRows(b, g.m.Changed())
+	collectRows(g, b, g.m.Changed())
 	g.m.TakeReferences(g.refs.add, g.refs.drop)
 }
 
 // collectRows puts the rows of n changed objects into the batch. machineMu is held.
-func (g *Group) collectRows(b *pebble.Batch, n int) {
+func collectRows(g *Group, b *pebble.Batch, n int) {
 	prefix := rowPrefix(g.id, g.where.Load().generation)
 	g.m.CheckpointSome(n,
 		func(key, value []byte) {
@@ -182,7 +182,7 @@ func (g *Group) collectRows(b *pebble.Batch, n int) {
 
 // collectDeletions adds to the batch the deletion of contents that lost their last reference. It
 // returns a key range to compact, or nil.
-func (g *Group) collectDeletions(b *pebble.Batch, generation uint64) (gone *keyRange) {
+func collectDeletions(g *Group, b *pebble.Batch, generation uint64) (gone *keyRange) {
 	r := &g.refs
 	all := keyRange{contentKey(g.id, generation, 0), contentKey(g.id, generation, firstLoc(r.floor))}
 	pinned := g.takePinned()

@@ -51,7 +51,7 @@ func (d *DB) compact(ctx context.Context) {
 		d.mu.Unlock()
 		for _, s := range wanted {
 			// Pebble also reports a failure to backgroundError, which handles it.
-			if d.p.Compact(ctx, s.start, s.end, false) != nil && ctx.Err() != nil {
+			if pebbleOf(d).Compact(ctx, s.start, s.end, false) != nil && ctx.Err() != nil {
 				return
 			}
 		}

@@ -31,7 +31,7 @@ func (g *Group) Content(loc message.Loc, size uint32) ([]byte, error) {
 
 func (g *Group) content(at *place, c ref) ([]byte, error) {
 	if c.loc.Index() < at.floor {
-		return g.movedContent(g.db.p, at.generation, c)
+		return g.movedContent(pebbleOf(g.db), at.generation, c)
 	}
 	b, err := g.o.ReadEntry(c.loc.Index(), c.loc.Offset(), int(c.size))
 	if err != nil {
@@ -41,7 +41,7 @@ func (g *Group) content(at *place, c ref) ([]byte, error) {
 }
 
 // movedContent reads a content that was moved out of the log.
-func (g *Group) movedContent(r pebble.Reader, generation uint64, c ref) ([]byte, error) {
+func (g *Group) movedContent(r getter, generation uint64, c ref) ([]byte, error) {
 	b, closer, err := r.Get(contentKey(g.id, generation, c.loc))
 	if err != nil {
 		return nil, fmt.Errorf("group %d: content at entry %d offset %d, moved out of the log: %w",
@@ -156,7 +156,7 @@ func (g *Group) evacuate(e *evacuation) error {
 	}
 	// Delete the copies made so far. Their messages may be settled before the next attempt, and then
 	// nothing would delete them.
-	b := g.db.p.NewBatch()
+	b := pebbleOf(g.db).NewBatch()
 	defer b.Close()
 	b.DeleteRange(contentKey(g.id, at.generation, firstLoc(at.floor)), contentKey(g.id, at.generation, firstLoc(e.to)), nil)
 	return errors.Join(err, g.db.apply(b))
@@ -170,7 +170,7 @@ func (g *Group) copyContents(e *evacuation, generation uint64) error {
 	if err := g.db.syncLog(); err != nil {
 		return err
 	}
-	w := bulk{db: g.db, b: g.db.p.NewBatch()}
+	w := bulk{db: g.db, b: pebbleOf(g.db).NewBatch()}
 	defer w.close()
 	var total int64
 	err := g.readLog(e.refs, func(c ref, b []byte) error {
@@ -249,7 +249,7 @@ func (g *Group) resumeEvacuation(generation, swept, floor uint64) error {
 	}
 	e := &evacuation{to: floor, finished: make(chan struct{})}
 	close(e.finished)
-	it, err := g.db.p.NewIter(&pebble.IterOptions{
+	it, err := pebbleOf(g.db).NewIter(&pebble.IterOptions{
 		LowerBound: contentKey(g.id, generation, firstLoc(swept)), UpperBound: contentKey(g.id, generation, firstLoc(floor)),
 	})
 	if err != nil {
@@ -269,10 +269,10 @@ func (g *Group) resumeEvacuation(generation, swept, floor uint64) error {
 // sweepOrphans deletes, at startup, the copies of an evacuation that a crash interrupted, and any
 // incomplete or outdated staged snapshot.
 func (g *Group) sweepOrphans(state stateMeta, floor uint64) error {
-	b := g.db.p.NewBatch()
+	b := pebbleOf(g.db).NewBatch()
 	defer b.Close()
 	b.DeleteRange(contentKey(g.id, state.generation, firstLoc(floor)), contentEnd(g.id, state.generation), nil)
-	staged, ok, err := readState(g.db.p, g.id, metaStaged)
+	staged, ok, err := readState(pebbleOf(g.db), g.id, metaStaged)
 	if err != nil {
 		return err
 	}
@@ -303,7 +303,7 @@ func (w *bulk) commit() error {
 		return err
 	}
 	w.b.Close()
-	w.b = w.db.p.NewBatch()
+	w.b = pebbleOf(w.db).NewBatch()
 	return nil
 }
 

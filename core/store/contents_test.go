@@ -113,14 +113,14 @@ func TestDiskIsGivenBackWhenEvacuatedContentsAreGone(t *testing.T) {
 	r := newRig(t, vfs.NewMem(), 1)
 	r.apply(put([]byte("stays"), 0))
 	r.checkpoint()
-	base := r.db.p.Metrics().DiskSpaceUsage()
+	base := pebbleOf(r.db).Metrics().DiskSpaceUsage()
 	const n = 400
 	for k := uint16(1); k <= n; k++ {
 		r.apply(put(r.content(20<<10), k))
 	}
 	r.evacuate(n + 2)
 	r.g.Round()
-	full := r.db.p.Metrics().DiskSpaceUsage()
+	full := pebbleOf(r.db).Metrics().DiskSpaceUsage()
 	if full < base+n*20<<10 {
 		t.Fatalf("%d bytes on disk with %d contents moved, %d without", full, n, base)
 	}
@@ -130,8 +130,8 @@ func TestDiskIsGivenBackWhenEvacuatedContentsAreGone(t *testing.T) {
 	r.g.Round()
 	r.checkpoint()
 	r.until("the disk is given back", func() bool {
-		r.db.p.TestOnlyWaitForCleaning()
-		return r.db.p.Metrics().DiskSpaceUsage() < base+64<<10
+		pebbleOf(r.db).TestOnlyWaitForCleaning()
+		return pebbleOf(r.db).Metrics().DiskSpaceUsage() < base+64<<10
 	})
 }
 
@@ -194,7 +194,7 @@ func TestCopiesOfAnEvacuationThatACrashInterruptedAreDeletedAtBoot(t *testing.T)
 	r := newRig(t, vfs.NewMem(), 1)
 	r.random(20, 20)
 	r.checkpoint()
-	r.must(r.db.p.Set(contentKey(rigGroup, 0, message.NewLoc(3, 7)), []byte("copy"), pebble.NoSync))
+	r.must(pebbleOf(r.db).Set(contentKey(rigGroup, 0, message.NewLoc(3, 7)), []byte("copy"), pebble.NoSync))
 	r.must(r.db.flush())
 	r.reopen()
 	if n := r.moved(); n != 0 {

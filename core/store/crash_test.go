@@ -207,7 +207,7 @@ func tidy(r *rig, name string) {
 	if n := r.count(dataKey(rigGroup, 0), dataKey(rigGroup, generation)); n != 0 {
 		r.t.Fatalf("%s: %d rows of the state before the install", name, n)
 	}
-	if swept, err := readIndex(r.db.p, rigGroup, metaSwept); err != nil || swept != at+1 {
+	if swept, err := readIndex(pebbleOf(r.db), rigGroup, metaSwept); err != nil || swept != at+1 {
 		r.t.Fatalf("%s: a restart would sweep from %d on, want %d (%v)", name, swept, at+1, err)
 	}
 }

@@ -58,11 +58,11 @@ type Metrics struct {
 
 // DB is a node's store: one Pebble database for all its groups.
 type DB struct {
-	p    *pebble.DB
-	fs   vfs.FS // retries calls while disk space or file descriptors are exhausted
-	dir  string
-	o    Options
-	kind machineKind
+	database any    // see pebbleOf
+	fs       vfs.FS // retries calls while disk space or file descriptors are exhausted
+	dir      string
+	o        Options
+	kind     machineKind
 
 	opened  atomic.Bool
 	watch   io.Closer     // stops the watchdog for hung file system calls
@@ -115,12 +115,12 @@ func open(fs vfs.FS, dir string, o Options, kind machineKind) (*DB, error) {
 	}
 	fs, d.watch = d.watched(ordered{fs})
 	d.fs = retryFS{fs, d}
-	p, err := pebble.Open(dir, d.pebbleOptions(d.fs))
+	p, err := pebble.Open(dir, pebbleOptions(d))
 	if err != nil {
 		_ = d.watch.Close()
 		return nil, fmt.Errorf("opening the store in %s: %w", dir, err)
 	}
-	d.p = p
+	d.database = p
 	if err := d.hasFailed(); err != nil {
 		return nil, errors.Join(fmt.Errorf("opening the store in %s: %w", dir, err), p.Close(), d.watch.Close())
 	}
@@ -130,9 +130,9 @@ func open(fs vfs.FS, dir string, o Options, kind machineKind) (*DB, error) {
 	return d, nil
 }
 
-func (d *DB) pebbleOptions(fs vfs.FS) *pebble.Options {
+func pebbleOptions(d *DB) *pebble.Options {
 	return &pebble.Options{
-		FS:                          fs,
+		FS:                          d.fs,
 		DisableWAL:                  true, // the raft log is the redo log
 		FormatMajorVersion:          format,
 		CacheSize:                   d.o.CacheBytes,
@@ -168,7 +168,7 @@ func (d *DB) Close() error {
 	d.life.Lock()
 	defer d.life.Unlock()
 	d.closed = true
-	return errors.Join(d.p.Close(), d.watch.Close())
+	return errors.Join(pebbleOf(d).Close(), d.watch.Close())
 }
 
 // fail records the store's first failure and passes it to Options.Fatal. Later failures are
@@ -195,8 +195,8 @@ func (d *DB) end(err error) (first bool) {
 }
 
 // apply commits a batch, to be made durable by flush.
-func (d *DB) apply(b *pebble.Batch) error {
-	if err := d.p.Apply(b, pebble.NoSync); err != nil {
+func (d *DB) apply(b pendingWrites) error {
+	if err := pebbleOf(d).Apply(b.(*pebble.Batch), pebble.NoSync); err != nil {
 		d.fail(err)
 		return d.failure
 	}
@@ -210,7 +210,7 @@ func (d *DB) flush() error {
 	if err := d.hasFailed(); err != nil {
 		return err
 	}
-	done, err := d.p.AsyncFlush()
+	done, err := pebbleOf(d).AsyncFlush()
 	if err != nil {
 		d.fail(err)
 		return d.failure

@@ -114,7 +114,7 @@ func (f *faulted) lives(snapshot []byte) error {
 		go func() {
 			_, _, _, err := g.Stage(context.Background(), bytes.NewReader(snapshot))
 			// Pebble handles a failed compaction itself: it is fatal or retried.
-			_ = db.p.Compact(context.Background(), []byte{0}, []byte{255}, false)
+			_ = pebbleOf(db).Compact(context.Background(), []byte{0}, []byte{255}, false)
 			done(err)
 		}()
 	})

@@ -15,7 +15,7 @@ func TestPebblesFormatIsPinned(t *testing.T) {
 	r := newRig(t, vfs.NewMem(), 1)
 	r.random(10, 10)
 	r.checkpoint()
-	if now := r.db.p.FormatMajorVersion(); now != released {
+	if now := pebbleOf(r.db).FormatMajorVersion(); now != released {
 		t.Errorf("directories are written in format %d, want %d", now, released)
 	}
 	names, err := r.fs.List("store")

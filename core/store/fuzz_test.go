@@ -42,7 +42,7 @@ func FuzzSnapshot(f *testing.F) {
 // decodes reads a snapshot without keeping it.
 func (r *rig) decodes(b []byte) bool {
 	r.t.Helper()
-	s := &stager{g: r.g, out: bulk{db: r.db, b: r.db.p.NewBatch()}}
+	s := &stager{g: r.g, out: bulk{db: r.db, b: pebbleOf(r.db).NewBatch()}}
 	defer s.out.close()
 	_, err := s.read(context.Background(), bytes.NewReader(b))
 	if err != nil && !errors.Is(err, ErrSnapshot) {

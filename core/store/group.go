@@ -106,15 +106,15 @@ func (d *DB) Group(id uint64, o GroupOptions) (*Group, error) {
 
 // boot loads the newest checkpoint and removes the leftovers of a crash.
 func (g *Group) boot() error {
-	state, _, err := readState(g.db.p, g.id, metaState)
+	state, _, err := readState(pebbleOf(g.db), g.id, metaState)
 	if err != nil {
 		return err
 	}
-	floor, err := readIndex(g.db.p, g.id, metaFloor)
+	floor, err := readIndex(pebbleOf(g.db), g.id, metaFloor)
 	if err != nil {
 		return err
 	}
-	swept, err := readIndex(g.db.p, g.id, metaSwept)
+	swept, err := readIndex(pebbleOf(g.db), g.id, metaSwept)
 	if err != nil {
 		return err
 	}
@@ -143,7 +143,7 @@ func (g *Group) load(generation uint64) (machine, error) {
 	if m, ok := m.(*core.Machine); ok {
 		m.SkipCommands(g.db.o.Skip)
 	}
-	return m, loadRows(g.db.p, m, g.id, generation)
+	return m, loadRows(pebbleOf(g.db), m, g.id, generation)
 }
 
 // after returns the mark after the next entry.

@@ -11,7 +11,7 @@ import (
 
 func (r *rig) count(lower, upper []byte) int {
 	r.t.Helper()
-	it, err := r.db.p.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
+	it, err := pebbleOf(r.db).NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
 	r.must(err)
 	n := 0
 	for ok := it.First(); ok; ok = it.Next() {

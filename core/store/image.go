@@ -12,7 +12,7 @@ import (
 // Image copies the store to dir, which must not exist, using hard links. The copy has each group's
 // newest durable checkpoint, or a later one. Safe from any goroutine.
 func (d *DB) Image(dir string) error {
-	if err := d.p.Checkpoint(dir); err != nil {
+	if err := pebbleOf(d).Checkpoint(dir); err != nil {
 		return fmt.Errorf("creating a copy of the store in %s: %w", dir, err)
 	}
 	return nil

@@ -29,7 +29,7 @@ func (g *Group) Stage(ctx context.Context, r io.Reader) (index, term uint64, con
 // conf replaces its membership, and that cluster's local rows are skipped. The caller holds
 // g.staging.
 func (g *Group) stage(ctx context.Context, r io.Reader, conf []byte) (stateMeta, error) {
-	s := &stager{g: g, generation: g.where.Load().generation + 1, seeds: conf != nil, out: bulk{db: g.db, b: g.db.p.NewBatch()}}
+	s := &stager{g: g, generation: g.where.Load().generation + 1, seeds: conf != nil, out: bulk{db: g.db, b: pebbleOf(g.db).NewBatch()}}
 	defer func() { s.out.close() }()
 	s.clear()
 	state, err := s.read(ctx, r)
@@ -290,7 +290,7 @@ func (g *Group) Install(index, term uint64) error {
 		return fmt.Errorf("group %d: %w", g.id, errStaging)
 	}
 	defer g.staging.Unlock()
-	state, ok, err := readState(g.db.p, g.id, metaStaged)
+	state, ok, err := readState(pebbleOf(g.db), g.id, metaStaged)
 	if err != nil {
 		return err
 	}
@@ -313,7 +313,7 @@ func (g *Group) Install(index, term uint64) error {
 // adopt makes the received snapshot the current state on disk, in one atomic step. Its message
 // contents are all in Pebble.
 func (g *Group) adopt(state stateMeta) error {
-	b := g.db.p.NewBatch()
+	b := pebbleOf(g.db).NewBatch()
 	defer b.Close()
 	b.Set(metaKey(g.id, metaState), state.encode(), nil)
 	b.Set(metaKey(g.id, metaFloor), encodeIndex(state.index+1), nil)
@@ -321,7 +321,7 @@ func (g *Group) adopt(state stateMeta) error {
 	b.Delete(metaKey(g.id, metaStaged), nil)
 	old := keyRange{dataKey(g.id, 0), dataKey(g.id, state.generation)}
 	b.DeleteRange(old.start, old.end, nil)
-	files := g.collectFiles(b) // an initial snapshot's stream files have no rows yet
+	files := collectFiles(g, b) // an initial snapshot's stream files have no rows yet
 	if err := g.db.sync(files); err != nil {
 		return err
 	}

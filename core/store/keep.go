@@ -51,7 +51,7 @@ func (g *Group) openStreams() error {
 		g.kept.set.Linked()
 	}
 	prefix := filesPrefix(g.id)
-	it, err := g.db.p.NewIter(&pebble.IterOptions{LowerBound: prefix, UpperBound: filesEnd(g.id)})
+	it, err := pebbleOf(g.db).NewIter(&pebble.IterOptions{LowerBound: prefix, UpperBound: filesEnd(g.id)})
 	if err != nil {
 		return fmt.Errorf("group %d: reading the index of stream files: %w", g.id, err)
 	}
@@ -167,7 +167,7 @@ func (g *Group) olderContent(index uint64, c ref) ([]byte, error) {
 }
 
 // collectFiles adds the changed rows about stream files to a checkpoint's batch.
-func (g *Group) collectFiles(b *pebble.Batch) *streams.Unsaved {
+func collectFiles(g *Group, b *pebble.Batch) *streams.Unsaved {
 	prefix := filesPrefix(g.id)
 	files, err := g.kept.set.Collect(
 		func(key, value []byte) { b.Set(append(prefix, key...), value, nil) },

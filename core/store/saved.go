@@ -16,7 +16,7 @@ import (
 
 // Saved is a group's checkpoint, opened for a replay. The caller must close it.
 type Saved struct {
-	from  pebble.Reader
+	from  getter // a pebble.Reader
 	group uint64
 	state stateMeta
 }
@@ -32,7 +32,7 @@ func OpenSaved(fs vfs.FS, dir string, group uint64) (*Saved, error) {
 
 // Saved returns a group's newest checkpoint, which must be closed before the store. Safe from any
 // goroutine.
-func (d *DB) Saved(group uint64) (*Saved, error) { return savedIn(d.p.NewSnapshot(), group) }
+func (d *DB) Saved(group uint64) (*Saved, error) { return savedIn(pebbleOf(d).NewSnapshot(), group) }
 
 func savedIn(from pebble.Reader, group uint64) (*Saved, error) {
 	state, _, err := readState(from, group, metaState)
@@ -51,7 +51,7 @@ func (s *Saved) Close() error { return s.from.Close() }
 // Load returns a new state machine with the checkpoint's state. It calls pace before each row, and
 // ends with that function's error.
 func (s *Saved) Load(pace func() error) (_ *core.Machine, err error) {
-	it, err := s.from.NewIter(&pebble.IterOptions{
+	it, err := s.from.(pebble.Reader).NewIter(&pebble.IterOptions{
 		LowerBound: rowPrefix(s.group, s.state.generation),
 		UpperBound: rowEnd(s.group, s.state.generation),
 	})
@@ -73,7 +73,7 @@ func (s *Saved) Load(pace func() error) (_ *core.Machine, err error) {
 
 // Rows is a core.RowReader for the checkpoint.
 func (s *Saved) Rows(prefix []byte, visit func(key, value []byte) bool) {
-	it, err := s.from.NewIter(&pebble.IterOptions{
+	it, err := s.from.(pebble.Reader).NewIter(&pebble.IterOptions{
 		LowerBound: append(rowPrefix(s.group, s.state.generation), prefix...),
 		UpperBound: rowEnd(s.group, s.state.generation),
 	})

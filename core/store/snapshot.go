@@ -68,7 +68,7 @@ func (g *Group) Snapshot() (Snapshot, error) {
 	})
 	return &snapshot{
 		streams: runs,
-		g:       g, p: g.db.p.NewSnapshot(), floor: at.floor,
+		g:       g, p: pebbleOf(g.db).NewSnapshot(), floor: at.floor,
 		state: stateMeta{generation: at.generation, index: g.applied.index, term: g.applied.term, hash: g.applied.hash, conf: g.conf},
 	}, nil
 }

@@ -329,7 +329,7 @@ func TestDamagedRowStopsTheOpeningAndIsNamed(t *testing.T) {
 	r.apply(put([]byte("x"), 0x1234))
 	r.checkpoint()
 	k := append(rowPrefix(rigGroup, 0), 0x12, 0x34)
-	r.must(r.db.p.Set(k, []byte("short"), pebble.NoSync))
+	r.must(pebbleOf(r.db).Set(k, []byte("short"), pebble.NoSync))
 	r.must(r.db.flush())
 	r.close()
 	db, err := open(r.fs, "store", Options{}, toyKind)
@@ -347,7 +347,7 @@ func TestNewerStoredFormIsRefused(t *testing.T) {
 	r.checkpoint()
 	b := (&stateMeta{index: 1, term: 1}).encode()
 	b[0] = formatVersion + 1
-	r.must(r.db.p.Set(metaKey(rigGroup, metaState), b, pebble.NoSync))
+	r.must(pebbleOf(r.db).Set(metaKey(rigGroup, metaState), b, pebble.NoSync))
 	r.must(r.db.flush())
 	r.close()
 	db, err := open(r.fs, "store", Options{}, toyKind)

@@ -10,9 +10,18 @@ import (
 // ranking orders sources by a count. Of two sources with the same count, the one that was set
 // earlier is lower. The zero value is empty.
 type ranking struct {
-	order   *btreemap.BTreeMap[rank, Source]
+	order   rankTree
 	ranks   map[Source]rank
 	changes uint64
+}
+
+// rankTree is a B-tree. If a field named its generic type, Go would compile the tree again for each
+// package that can reach a Room or Turns.
+type rankTree interface {
+	ReplaceOrInsert(rank, Source) (rank, Source, bool)
+	Delete(rank) (rank, Source, bool)
+	Min() (rank, Source, bool)
+	Max() (rank, Source, bool)
 }
 
 type rank struct {

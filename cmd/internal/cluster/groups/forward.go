@@ -7,6 +7,7 @@ import (
 	"encoding/gob"
 	"errors"
 	"fmt"
+	"reflect"
 	"slices"
 	"time"
 
@@ -39,9 +40,19 @@ type verdict struct {
 	Error   string
 }
 
+// untypedQuery is the part of a Query that is compiled once, instead of for each pair of types. It
+// passes arguments and results as pointers.
+type untypedQuery struct {
+	name         string
+	args, result reflect.Type
+	run          func(r *Replica, args any) (result any, err error) // does not wait for a replica that is stuck
+}
+
 // search sends a query to a replica of each group, and returns the errors of those that have none.
 // It asks in rounds: each group goes to its best node that has not failed yet.
-func (q *Query[A, R]) search(ctx context.Context, s *Set, ids []uint64, args A, take func(group, node uint64, result R)) map[uint64]error {
+func (q *untypedQuery) search(
+	ctx context.Context, s *Set, ids []uint64, args any, take func(group, node uint64, result any),
+) map[uint64]error {
 	failed := map[uint64]error{}
 	tried := map[uint64][]uint64{}
 	down := map[uint64]error{}
@@ -55,13 +66,13 @@ func (q *Query[A, R]) search(ctx context.Context, s *Set, ids []uint64, args A, 
 			}
 		}
 		ids = nil
-		responses := make(chan response[R], len(byNode))
+		responses := make(chan response, len(byNode))
 		for node, asked := range byNode {
 			if node == s.self {
 				continue
 			}
 			go func() {
-				x := response[R]{node: node, asked: asked, err: errors.New("internal error")}
+				x := response{node: node, asked: asked, err: errors.New("internal error")}
 				defer func() { responses <- x }()
 				defer panics.Recover(s.log, panics.Request, nil)
 				x.outcomes, x.err = q.askNode(ctx, s, node, asked, args)
@@ -93,15 +104,15 @@ func (q *Query[A, R]) search(ctx context.Context, s *Set, ids []uint64, args A, 
 
 // response has one node's results for a prefix of the groups in asked. Unless the request failed,
 // there is at least one result.
-type response[R any] struct {
+type response struct {
 	node     uint64
 	asked    []uint64
-	outcomes []outcome[R]
+	outcomes []outcome
 	err      error
 }
 
-type outcome[R any] struct {
-	result R
+type outcome struct {
+	result any
 	err    error
 }
 
@@ -149,22 +160,22 @@ func (s *Set) replicaNodes(id uint64) []uint64 {
 	return slices.Concat(status.Voters, status.Learners)
 }
 
-func (q *Query[A, R]) askSelf(s *Set, ids []uint64, args A) response[R] {
-	x := response[R]{node: s.self, asked: ids, outcomes: make([]outcome[R], len(ids))}
+func (q *untypedQuery) askSelf(s *Set, ids []uint64, args any) response {
+	x := response{node: s.self, asked: ids, outcomes: make([]outcome, len(ids))}
 	for i, id := range ids {
-		x.outcomes[i].result, x.outcomes[i].err = q.run(s.Replica(id), args, false)
+		x.outcomes[i].result, x.outcomes[i].err = q.run(s.Replica(id), args)
 	}
 	return x
 }
 
-func (q *Query[A, R]) askNode(ctx context.Context, s *Set, node uint64, ids []uint64, args A) (outcomes []outcome[R], err error) {
+func (q *untypedQuery) askNode(ctx context.Context, s *Set, node uint64, ids []uint64, args any) (outcomes []outcome, err error) {
 	x := request{Query: q.name, Groups: ids}
 	for _, id := range ids {
 		x.Seen = append(x.Seen, s.Replica(id).seen())
 	}
 	question := new(bytes.Buffer)
 	e := gob.NewEncoder(question)
-	if err := errors.Join(e.Encode(x), e.Encode(&args)); err != nil {
+	if err := errors.Join(e.Encode(x), e.Encode(args)); err != nil {
 		return nil, err
 	}
 	b, err := queryMethod.Call(ctx, s.peers, node, question.Bytes())
@@ -174,9 +185,10 @@ func (q *Query[A, R]) askNode(ctx context.Context, s *Set, node uint64, ids []ui
 	rest := bytes.NewReader(b)
 	for d := gob.NewDecoder(rest); len(outcomes) < len(ids) && (rest.Len() > 0 || len(outcomes) == 0); {
 		var v verdict
-		var o outcome[R]
+		var o outcome
 		if err = d.Decode(&v); err == nil && v.Error == "" {
-			err = d.Decode(&o.result)
+			o.result = reflect.New(q.result).Interface()
+			err = d.Decode(o.result)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("node %d runs another version, which does not support query %s: %w", node, q.name, err)
@@ -190,11 +202,6 @@ func (q *Query[A, R]) askNode(ctx context.Context, s *Set, node uint64, ids []ui
 	return outcomes, nil
 }
 
-// answerer is a Query of any argument and result types.
-type answerer interface {
-	answer(s *Set, x request, args *gob.Decoder) []byte
-}
-
 // answerQuery answers another node's Query.
 func (s *Set) answerQuery(question []byte) []byte {
 	var x request
@@ -205,9 +212,9 @@ func (s *Set) answerQuery(question []byte) []byte {
 	return queries[x.Query].answer(s, x, d)
 }
 
-func (q *Query[A, R]) answer(s *Set, x request, d *gob.Decoder) []byte {
-	var args A
-	if d.Decode(&args) != nil {
+func (q *untypedQuery) answer(s *Set, x request, d *gob.Decoder) []byte {
+	args := reflect.New(q.args).Interface()
+	if d.Decode(args) != nil {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), catchUpTimeout)
@@ -215,18 +222,18 @@ func (q *Query[A, R]) answer(s *Set, x request, d *gob.Decoder) []byte {
 	var out bytes.Buffer
 	e := gob.NewEncoder(&out)
 	for i, id := range x.Groups {
-		var result R
+		var result any
 		var v verdict
 		r := s.Replica(id)
 		err := r.catchUp(ctx, x.Seen[i])
 		if err == nil {
-			result, err = q.run(r, args, false)
+			result, err = q.run(r, args)
 			v.Applied, _ = r.State.Applied()
 		}
 		before := out.Len()
 		if err != nil {
 			err = e.Encode(verdict{Error: err.Error()})
-		} else if err = errors.Join(e.Encode(v), e.Encode(&result)); out.Len() > responseBytesMax {
+		} else if err = errors.Join(e.Encode(v), e.Encode(result)); out.Len() > responseBytesMax {
 			err = fmt.Errorf("the result exceeds %d MiB", responseBytesMax>>20)
 		}
 		if err == nil {

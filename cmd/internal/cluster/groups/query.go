@@ -20,22 +20,30 @@ var ErrUnavailable = errors.New("unavailable")
 //
 // Never run a query from an apply goroutine or inside a callback of View.
 type Query[A, R any] struct {
-	name string
-	read func(*core.Machine, A) R // nil if Serve supplies the function
+	untyped *untypedQuery
+	read    func(*core.Machine, A) R // nil if Serve supplies the function
 }
 
 // queries has every Query by name. It is complete before main starts.
-var queries = map[string]answerer{}
+var queries = map[string]*untypedQuery{}
 
 // NewQuery declares a query that reads the state machine. Assign it to a package-level variable.
 // The group applies nothing while read runs, so read must be short.
 func NewQuery[A, R any](name string, read func(*core.Machine, A) R) *Query[A, R] {
-	q := &Query[A, R]{name, read}
-	if err := errors.Join(encodable(reflect.TypeFor[A]()), encodable(reflect.TypeFor[R]())); err != nil || queries[name] != nil {
+	q := &Query[A, R]{read: read}
+	q.untyped = declareQuery(name, reflect.TypeFor[A](), reflect.TypeFor[R](), func(r *Replica, args any) (any, error) {
+		result, err := q.run(r, *args.(*A), false)
+		return &result, err
+	})
+	return q
+}
+
+func declareQuery(name string, args, result reflect.Type, run func(*Replica, any) (any, error)) *untypedQuery {
+	if err := errors.Join(encodable(args), encodable(result)); err != nil || queries[name] != nil {
 		panic(fmt.Sprintf("query %q is declared twice, or cannot be encoded: %v", name, err))
 	}
-	queries[name] = q
-	return q
+	queries[name] = &untypedQuery{name, args, result, run}
+	return queries[name]
 }
 
 // NewServedQuery declares a query that needs more than the state machine. Serve sets the function
@@ -45,7 +53,7 @@ func NewServedQuery[A, R any](name string) *Query[A, R] { return NewQuery[A, R](
 // Serve sets the function that answers a query that was declared with NewServedQuery, from a node's
 // replicas. If it returns an error, the next replica is asked.
 func (q *Query[A, R]) Serve(s *Set, answer func(*Replica, A) (R, error)) {
-	s.served.Store(q.name, answer)
+	s.served.Store(q.untyped.name, answer)
 }
 
 // encodable returns an error if gob would silently drop a part of a value of type t.
@@ -89,7 +97,7 @@ func (q *Query[A, R]) run(r *Replica, args A, wait bool) (result R, err error) {
 		err = r.view(wait, func(m *core.Machine) { result = q.read(m, args) })
 		return result, err
 	}
-	answer, ok := r.set.served.Load(q.name)
+	answer, ok := r.set.served.Load(q.untyped.name)
 	if !ok {
 		return result, errStarting
 	}
@@ -117,7 +125,7 @@ func (q *Query[A, R]) askOne(ctx context.Context, s *Set, group uint64, args A) 
 			return result, s.self, nil
 		}
 	}
-	failed := q.search(ctx, s, []uint64{group}, args, func(_, from uint64, answer R) { result, node = answer, from })
+	failed := q.untyped.search(ctx, s, []uint64{group}, new(args), func(_, from uint64, answer any) { result, node = *answer.(*R), from })
 	return result, node, failed[group]
 }
 
@@ -126,7 +134,7 @@ func (q *Query[A, R]) askOne(ctx context.Context, s *Set, group uint64, args A) 
 // Ask, it does not wait for a local replica that is stuck.
 func (q *Query[A, R]) AskEach(ctx context.Context, s *Set, ids []uint64, args A) (answers map[uint64]R, failed map[uint64]error) {
 	answers = make(map[uint64]R, len(ids))
-	return answers, q.search(ctx, s, ids, args, func(group, _ uint64, answer R) { answers[group] = answer })
+	return answers, q.untyped.search(ctx, s, ids, &args, func(group, _ uint64, answer any) { answers[group] = *answer.(*R) })
 }
 
 // Listing is a Query whose rows are read in portions, so that the group keeps applying.

@@ -59,13 +59,13 @@ type handler interface {
 }
 
 type served[Request, Response any] struct {
-	Method[Request, Response]
+	method Method[Request, Response]
 	answer func(from uint64, q Request) (Response, error)
 }
 
 func (s served[Request, Response]) respond(from uint64, request []byte) ([]byte, error) {
-	if s.Prefixed {
-		request = request[len(s.key()):]
+	if s.method.Prefixed {
+		request = request[len(s.method.key()):]
 	}
 	q, err := decode[Request](request)
 	if err != nil {
@@ -81,6 +81,6 @@ func (s served[Request, Response]) respond(from uint64, request []byte) ([]byte,
 func (s served[Request, Response]) example(fill func(any)) string {
 	var q Request
 	fill(&q)
-	text, _ := s.encodeRequest(q) // after an error the example is empty, which fails the test
+	text, _ := s.method.encodeRequest(q) // after an error the example is empty, which fails the test
 	return string(text)
 }
