@@ -406,7 +406,9 @@ func (a *audit) sessionsOf(v *vhost) {
 			if !s.attached() {
 				detachedOf[s.principal()]++
 			}
-			named[s.principal()]++
+			if s.parks() {
+				named[s.principal()]++
+			}
 			a.must(v.byKey[sessionKey{s.principal(), s.Key}] == s || v.tearingDown(), "session %d is not found by its key", s.ID)
 		}
 		owned, generated := []*queue(nil), []*queue(nil)

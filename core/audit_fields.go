@@ -153,6 +153,24 @@ func (a *audit) sessionFields(s *session) {
 	for _, h := range s.channels {
 		a.channelFields(s, h)
 	}
+	if s.exact() && !s.vhost.partial() {
+		a.transcript(s.transcript)
+	}
+}
+
+func (a *audit) transcript(t *transcript) {
+	a.must(!t.open && t.unsealedEffects+t.unsealedBytes+len(a.m.unsealed) == 0, "the transcript of session %d is not sealed", t.Session)
+	last := t.forgotten()
+	var counted transcript
+	for _, p := range t.pages {
+		a.must(p.First == last+1 && p.Session == t.session.ID, "page %d of session %d is out of place", p.First, t.Session)
+		same(a, p.bodies, partsBytes(p.Contents), "bodies of page %d of session %d", p.First, t.Session)
+		counted.count(p, 1)
+		last = p.last()
+	}
+	same(a, t.Last, last, "last effect of session %d", t.Session)
+	same(a, t.bytes, counted.bytes, "bytes in the transcript of session %d", t.Session)
+	same(a, t.bodies, counted.bodies, "bodies in the transcript of session %d", t.Session)
 }
 
 func (a *audit) channelFields(s *session, h *channel) {

@@ -64,6 +64,7 @@ type channelRow struct {
 	again          // redelivery state, in a named session
 	grant
 	lapses
+	exactChannel
 }
 
 // channel is an AMQP 0-9-1 channel, or its equivalent in another protocol.
@@ -288,7 +289,7 @@ func (m *Machine) release(h *channel, how ending) {
 	}
 	m.cause = ""
 	h.flight.Clear(&m.tagPool)
-	if h.session.named() {
+	if h.session.parks() {
 		h.flight.Loaded(h.LastTag)
 	} else {
 		h.LastTag = 0
@@ -360,6 +361,10 @@ func (m *Machine) refuseAs(h *channel, kind entry.Kind, code Code, text string, 
 		m.standIn.result = Effect{Code: code, Text: text}
 		return
 	}
+	if h.ignoresRefusal(kind) {
+		m.dropParts(h)
+		return
+	}
 	s := h.session
 	if m.observer != nil && kind == entry.KindPublish {
 		m.observer.routing(IncidentRefused, s.vhost, nil, "refused: "+text)
@@ -379,7 +384,7 @@ func (m *Machine) refuseAs(h *channel, kind entry.Kind, code Code, text string, 
 // fail handles a connection error: the session's commands are ignored until it resumes or ends. A
 // named session is parked, as if its connection were lost.
 func (m *Machine) fail(s *session) {
-	if s.named() {
+	if s.parks() {
 		m.parkAll(s)
 	} else {
 		m.failAnonymous(s)
@@ -424,6 +429,9 @@ func (m *Machine) confirm(h *channel, kind EffectKind, queue string) (begun *Eff
 	s := h.session
 	if h.Confirm {
 		s.counters().answered(kind)
+		if s.exact() {
+			return m.confirmExact(h, kind, queue)
+		}
 	}
 	if !h.Confirm || !m.fx.collects(s.Node) {
 		return nil

@@ -165,7 +165,7 @@ func (m *Machine) validateConsume(h *channel, x *entry.Consume) (q *queue, claim
 		return nil, nil, code, text
 	}
 	others := q.consumers.len()
-	if h.session.Adopt != 0 || (h.session.named() && q.stream != nil) {
+	if h.session.Adopt != 0 || (h.session.parks() && q.stream != nil) {
 		claim = h.claimFor(q, x, m.claimCandidates(h.session, q))
 	}
 	if claim != nil {

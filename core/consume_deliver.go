@@ -150,6 +150,9 @@ func (m *Machine) deliver(q *queue, c *consumer, r ready.Ref) {
 	if e := m.emit(h.session, EffectDelivered, h.Number); e != nil {
 		e.Name, e.Tag, e.NoAck, e.Windowed = c.Tag, tag, c.NoAck, c.windowed()
 		m.describe(e, q, &r)
+		if h.session.exact() {
+			m.weighDelivery(h.session.transcript, e)
+		}
 		e.Unsynced = e.Unsynced && !h.session.leavesNoTrace(e)
 	}
 }
@@ -217,5 +220,8 @@ func (m *Machine) got(h *channel, q *queue, tag uint64, r *ready.Ref, noAck bool
 	if e := m.emit(h.session, EffectGot, h.Number); e != nil {
 		e.Command, e.Tag, e.NoAck, e.Messages = entry.KindGet, tag, noAck, uint32(q.ready.len())
 		m.describe(e, q, r)
+		if h.session.exact() {
+			m.weighDelivery(h.session.transcript, e)
+		}
 	}
 }

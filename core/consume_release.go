@@ -88,11 +88,16 @@ type lapses struct {
 
 // codeTail encodes or decodes the optional end of a channel's row.
 func (h *channelRow) codeTail(c *rowCoder) {
-	more := h.lapses != lapses{}
+	exact := h.exactChannel != exactChannel{}
+	more := h.lapses != lapses{} || exact
 	h.grant.code(c, more)
 	if c.tail(more) {
 		c.u64(&h.Lapsed)
 		c.boolean(&h.Rescan)
+	}
+	if c.tail(exact) {
+		c.u64(&h.Answered)
+		c.str(&h.LastQueue)
 	}
 }
 

@@ -227,6 +227,8 @@ func (m *Machine) lineOf(cmd entry.Command) (v *vhost, line uint64) {
 		return m.lineOf(&x.Attach)
 	case *entry.AttachOwned:
 		return m.lineOfAttach(&x.Attach, x.Owner)
+	case *entry.AttachExact:
+		return m.lineOf(&x.AttachOwned)
 	case *entry.AttachWill:
 		return m.lineOf(&x.AttachOwned)
 	case *entry.Attach:
@@ -291,13 +293,14 @@ func (m *Machine) resumeFirst(x *deferredCommand) (steps int) {
 	m.batch = entry.Batch{Node: x.Node, Incarnation: x.Incarnation}
 	m.resumed = x
 	m.unfinished = false
+	needsNode := x.Session != policyLine && !m.outlivesConnection(x)
 	switch n := m.node(x.Node); {
 	case x.Session == teardownLine:
 		m.unfinished = !m.resumeTask(x)
-	case x.Session != policyLine && (n == nil || !n.Up || n.Incarnation != x.Incarnation):
+	case needsNode && (n == nil || !n.Up || n.Incarnation != x.Incarnation):
 	case x.Rest:
 		m.resumeSettlement(x)
-	case x.Session != policyLine && x.Epoch != m.header.Generation: // submitted before a promotion
+	case needsNode && x.Epoch != m.header.Generation: // submitted before a promotion
 	default:
 		_, _ = m.applyNext(x.Command) // cannot fail: the command was decoded before
 	}

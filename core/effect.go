@@ -96,6 +96,9 @@ type Effect struct {
 	Consumers   uint32
 	State       SessionState
 	Outcome     entry.Outcome // for a refused Settle, the outcome that the client requested
+	Exact       bool          // the effect is for an exact session, all of whose effects must keep their order
+	Numbered    bool          // the effect is in that session's transcript
+	Sequence    uint32        // the low bits of its number there
 	Session     uint64
 	Epoch       uint64
 	Node        uint64

@@ -7,7 +7,8 @@ import (
 )
 
 // Effects for a node without a replica are encoded as one entry's index, then a series of items.
-// This encoding is sent between the nodes of a cluster and never stored.
+// This encoding is sent between the nodes of a cluster and not stored, except for the parts that
+// storedEffect uses.
 
 // fedBodyBytesMax limits the bodies that are sent with one entry's effects. The node fetches the
 // rest.
@@ -115,7 +116,10 @@ func (c *rowCoder) effect(e *Effect, withRecord bool) {
 		c.u8(v)
 	}
 	status := e.Status != nil
-	c.booleans(&e.Redelivered, &e.Resent, &e.NoAck, &e.Active, &e.Windowed, &status, &e.Unsynced, &e.Grouped)
+	c.booleans(&e.Redelivered, &e.Resent, &e.NoAck, &e.Active, &e.Windowed, &status, &e.Unsynced, &e.Grouped, &e.Exact, &e.Numbered)
+	if e.Numbered {
+		c.u32(&e.Sequence)
+	}
 	c.u16(&e.Channel)
 	for _, v := range []*uint32{&e.Count, &e.Messages, &e.Consumers} {
 		c.u32(v)

@@ -216,6 +216,7 @@ func (m *Machine) each(visit func(object)) {
 		visitAll(s.windows, visit)
 		visitAll(s.publishers, visit)
 		s.subscriber.each(visit)
+		s.transcript.each(visit)
 	})
 	m.traced.each(func(t *traced) { visit(t) })
 	m.access.each(visit)

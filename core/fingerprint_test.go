@@ -126,6 +126,10 @@ func populated(t *testing.T) *Machine {
 			Receipt: 1 << 16,
 		},
 		&entry.Subscribe{Ref: subscriber, Subscription: entry.Subscription{Name: "n", Exchange: "amq.topic", Queue: "own", Key: "#"}})
+	exact := entry.Ref{Session: 4, Epoch: 1, Channel: 1}
+	attach := &entry.AttachExact{Attempt: 1}
+	attach.Attach = entry.Attach{Vhost: "topics", Key: entry.ExactPrefix + "e", Expiry: 60}
+	apply(1, 1, seq+2, attach, &entry.ChannelOpen{Ref: exact}, &entry.Publish{Ref: exact, Record: record, Mandatory: true})
 	return m
 }
 
@@ -144,6 +148,18 @@ var derived = map[string]string{
 	"Machine.agenda":  "by field",
 	"Machine.current": "by field",
 	"Machine.scratch": "by field",
+
+	"session.transcript":         "the object itself is a row",
+	"transcript.session":         "by id",
+	"transcript.pages":           "the objects themselves are rows",
+	"transcript.bytes":           "sum over the pages",
+	"transcript.bodies":          "sum over the pages",
+	"transcript.open":            "of the entry at hand",
+	"transcript.unsealedEffects": "of the entry at hand",
+	"transcript.unsealedBytes":   "of the entry at hand",
+	"current.unsealed":           "of the entry at hand",
+	"page.bodies":                "sum over the contents",
+	"pageRow.Contents.Loc":       "a location is local knowledge",
 
 	"vhost.topics":               "the objects themselves are rows",
 	"session.subscriber":         "the objects themselves are rows",
@@ -560,6 +576,8 @@ func TestEveryFieldIsReplicatedOrHasAReasonNotToBe(t *testing.T) {
 		subscription{},
 		handshakes{},
 		window{},
+		transcript{},
+		page{},
 		publisher{},
 		accessVersion{},
 		vhostRegistry{},

@@ -64,6 +64,7 @@ func (m *Machine) beginPromoted(generation uint64) {
 	m.jump()
 	m.liftFence(m.fence)
 	m.serve()
+	m.sealTranscripts() // these effects are for the former primary's nodes
 }
 
 // disown detaches every session and forgets the former primary's nodes.

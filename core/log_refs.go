@@ -154,6 +154,9 @@ func (m *Machine) contents(visit func(loc message.Loc, size uint32)) {
 		}
 	}
 	m.sessions.each(func(s *session) {
+		for _, p := range s.transcript.allPages() {
+			parts(p.Contents)
+		}
 		for _, h := range s.channels {
 			h.flight.Each(func(_ uint64, r *ledger.Record) { visit(message.Loc(r.Loc), r.Size) })
 			parts(h.Parts)

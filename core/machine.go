@@ -138,6 +138,7 @@ type current struct {
 	nowhere   Effects    // discards the effects of replayed entries
 	replayed  *Effects   // receives the trace steps of a replayed entry
 	touched   []object   // changed by this entry
+	unsealed  []Effect   // this entry's effects for exact sessions
 	kept      []Kept     // this entry's changes to streams
 	dueLeft   int        // timers and expiries that this entry may still process
 	clearLeft int        // purged messages and objects that this entry may still free
@@ -278,6 +279,9 @@ func (m *Machine) run(index uint64, data []byte, r entry.Reader, fx *Effects) (e
 	}
 	if err == nil {
 		err = r.Err()
+	}
+	if len(m.unsealed) > 0 {
+		m.sealTranscripts()
 	}
 	m.settleRows()
 	m.data = nil
@@ -451,6 +455,12 @@ func (m *Machine) apply(cmd entry.Command) {
 		m.applyAttachEarly(x)
 	case *entry.AnsweredEarly:
 		m.applyAnsweredEarly(x)
+	case *entry.AttachExact:
+		m.applyAttachExact(x)
+	case *entry.Advance:
+		m.applyAdvance(x)
+	case *entry.Echo:
+		m.applyEcho(x)
 	case *entry.Drain:
 		m.applyDrain(x)
 	case *entry.Barrier:

@@ -35,6 +35,9 @@ func (m *Machine) skipNext(b []byte) (rest []byte, err error) {
 	m.begin()
 	cmd, rest, err := m.decode(b)
 	if ref, ok := entry.RefOf(cmd); ok && err == nil && !m.fence.Fenced {
+		if s := m.sessionOf(&ref); s != nil && s.exact() { // its client would take the command for applied
+			m.applySessionClose(&entry.SessionClose{Session: s.ID, Text: "an operator has skipped a command of this connection"})
+		}
 		m.applyDetach(&entry.Detach{Ref: ref})
 	}
 	return rest, err

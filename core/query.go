@@ -311,7 +311,7 @@ func (m *Machine) Vhost(name string) (VhostInfo, bool) {
 	return v.info(), true
 }
 
-// Occupant returns the anonymous session that owns an exclusive queue, and its node. It returns
+// Occupant returns the anonymous or exact session that owns an exclusive queue, and its node. It returns
 // zeros if there is no owner, or the owner is a named session, which outlives its connection.
 func (m *Machine) Occupant(vhost, name string) (session, node uint64) {
 	v := m.vhost[vhost]
@@ -319,8 +319,11 @@ func (m *Machine) Occupant(vhost, name string) (session, node uint64) {
 		return 0, 0
 	}
 	s := m.session[v.queueByName[name].Owner]
-	if s == nil || s.named() {
+	if s == nil || s.parks() {
 		return 0, 0
+	}
+	if s.exact() && !s.attached() {
+		return s.ID, NoNode
 	}
 	return s.ID, s.Node
 }

@@ -361,6 +361,9 @@ func (m *Machine) applyQueueDeclare(x *entry.QueueDeclare) {
 		return
 	}
 	x.Name = cleanName(x.Name)
+	if !isReplies(x.Name) || !x.Generated {
+		m.noteDeclared(h, x.Name)
+	}
 	if m.has(feature.DirectReplyQueues) && isReplies(x.Name) && !x.Generated {
 		m.declareReplies(h, x)
 		return
@@ -369,7 +372,7 @@ func (m *Machine) applyQueueDeclare(x *entry.QueueDeclare) {
 	if !m.standIn.copying {
 		v.giveType(x)
 	}
-	if x.Generated && h.session.named() {
+	if x.Generated && h.session.parks() {
 		if q := m.declaredBefore(h, x); q != nil {
 			x.Name = q.Name
 		}

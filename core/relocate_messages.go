@@ -135,7 +135,12 @@ func (in *importer) delivery() {
 	m.fingerprint += flightHash(h, d.tag, &r)
 	m.touch(h)
 	s.flying++
-	if q := v.queue[d.queue]; q != nil {
+	if ref.Flags&flagGathered != 0 {
+		s.reserved++
+	}
+	if ref.Flags&flagNoAck != 0 {
+		s.noAck++
+	} else if q := v.queue[d.queue]; q != nil {
 		q.Unacked++
 		v.unacked++
 		q.flying += v.sizeOf(&ref)

@@ -70,19 +70,26 @@ func (in *importer) session() {
 	s.ID = m.header.Sessions
 	s.Vhost = in.v.Vhost
 	m.addSession(s)
+	s.transcript.each(m.touch)
 	m.touch(s)
 }
 
 func (e *exporter) channels() bool {
 	return e.eachSession(func(s *session) bool {
-		return byIndex(e, s.channels, &e.at.Item, func(h *channel) { e.owned(s, new(h.channelRow)) })
+		return byIndex(e, s.channels, &e.at.Item, func(h *channel) {
+			row := h.channelRow
+			row.Pending = nil // they have a section of their own
+			row.Parts = nil   // the client resends an incomplete message
+			row.PartBytes = 0
+			e.owned(s, &row)
+		})
 	})
 }
 
 func (in *importer) channel() {
 	var row channelRow
 	s := in.owned(&row)
-	if !in.need(row.Parked && len(row.Parts)+len(row.Pending) == 0) {
+	if !in.need(s != nil && (row.Parked || s.exact()) && len(row.Parts)+len(row.Pending) == 0) {
 		return
 	}
 	row.Session = s.ID

@@ -44,6 +44,9 @@ var sections = [...]section{
 	{(*exporter).handshakes, (*importer).handshakes},
 	{(*exporter).retained, (*importer).stored},
 	{(*exporter).wills, (*importer).stored},
+	{(*exporter).transcripts, (*importer).transcript},
+	{(*exporter).pages, (*importer).page},
+	{(*exporter).uncommitted, (*importer).uncommitted},
 }
 
 const (

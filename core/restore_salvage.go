@@ -283,7 +283,7 @@ func (s *Salvage) share(history []byte) string {
 
 // addSession returns a session's unacknowledged messages to their queues.
 func (x *salvager) addSession(s *session) {
-	if s.named() {
+	if s.parks() {
 		x.counts.Sessions++
 	}
 	for _, h := range s.channels {

@@ -280,6 +280,10 @@ func RowContents(key, value []byte, visit func(message.Loc, uint32)) error {
 		for i := range row.Pending {
 			row.Pending[i].visit(visit)
 		}
+	case tablePage:
+		var row pageRow
+		row.code(&c)
+		visitParts(row.Contents, visit)
 	case tableDelayed:
 		var row delayedRow
 		row.code(&c)

@@ -64,6 +64,10 @@ func (m *Machine) loadRow(t table, c *rowCoder) {
 		if w.session = m.ownerOf(c, w.Session); w.session != nil {
 			m.dedup.add(w)
 		}
+	case tableTranscript:
+		m.loadTranscript(c)
+	case tablePage:
+		m.loadPage(c)
 	case tableSubscription:
 		m.loadSubscription(c)
 	case tableHandshakes:

@@ -66,6 +66,7 @@ type session struct {
 	publishers []*publisher
 
 	subscriber *subscriber // nil unless it is a subscriber session
+	transcript *transcript // nil unless it is an exact session
 	conflict   *conflict   // nil unless an attach has found the session attached
 
 	// lastUsed caches the last lookup in channels.
@@ -73,7 +74,7 @@ type session struct {
 	// Invariant: nil, or in channels.
 	lastUsed *channel
 
-	lastEffect int // place of its newest effect in Effects.List
+	lastEffect int // place of its newest effect in Effects.List, or in Machine.unsealed
 	counted    *Traffic
 
 	// Invariant: holdings equals a count over all channels.
@@ -100,6 +101,9 @@ func (s *sessionRow) code(c *rowCoder) {
 // emit appends an effect for a session and returns it. It returns nil if this node does not collect
 // the effects of the session's node.
 func (m *Machine) emit(s *session, kind EffectKind, channel uint16) *Effect {
+	if s.exact() {
+		return m.emitExact(s, kind, channel)
+	}
 	if !m.fx.collects(s.Node) {
 		return nil
 	}
@@ -113,4 +117,12 @@ func (m *Machine) emit(s *session, kind EffectKind, channel uint16) *Effect {
 	e.Node = s.Node
 	e.Unsynced = m.relaxed && m.mustBeSynced(s, kind)
 	return e
+}
+
+// effectsOf returns the list to which a session's effects are appended.
+func (m *Machine) effectsOf(s *session) *[]Effect {
+	if s.exact() {
+		return &m.unsealed
+	}
+	return &m.fx.List
 }

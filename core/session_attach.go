@@ -20,19 +20,10 @@ func (m *Machine) applyAttachWill(cmd *entry.AttachWill) {
 	full := &cmd.AttachOwned
 	x := &full.Attach
 	c := client{ClientID: full.ClientID, Sole: full.Sole, Parent: full.Parent}
-	if m.batch.Incarnation == 0 {
-		return // only a registered node can hold a session
-	}
-	v := m.vhost[x.Vhost]
-	if v == nil || (x.VhostID != "" && v.ID != x.VhostID) {
-		m.refuseAttach(x, CodeNotAllowed, m.missingText(x))
+	v := m.vhostToAttach(x)
+	if v == nil || isExactKey(x.Key) {
 		return
 	}
-	if v.suspended() {
-		m.refuseAttach(x, CodeConnectionForced, MovingReason(v.Name))
-		return
-	}
-	m.payer = v
 	var s *session
 	if x.Key != "" {
 		s = v.byKey[sessionKey{principal(x.User, full.Owner), x.Key}]
@@ -56,18 +47,43 @@ func (m *Machine) applyAttachWill(cmd *entry.AttachWill) {
 	} else {
 		s = m.newSession(v, s, full)
 	}
+	m.finishAttach(s, c, x.Request)
+}
+
+// vhostToAttach returns the vhost of an attach, or nil if the attach is refused or ignored.
+func (m *Machine) vhostToAttach(x *entry.Attach) *vhost {
+	if m.batch.Incarnation == 0 {
+		return nil // only a registered node can hold a session
+	}
+	v := m.vhost[x.Vhost]
+	if v == nil || (x.VhostID != "" && v.ID != x.VhostID) {
+		m.refuseAttach(x, CodeNotAllowed, m.missingText(x))
+		return nil
+	}
+	if v.suspended() {
+		m.refuseAttach(x, CodeConnectionForced, MovingReason(v.Name))
+		return nil
+	}
+	m.payer = v
+	return v
+}
+
+// finishAttach records a session's new connection, and returns the EffectAttached if it is collected.
+func (m *Machine) finishAttach(s *session, c client, request uint64) *Effect {
 	s.Protocol = 0
 	s.setClient(c)
 	m.counts.Attached++
 	s.counters().SessionsOpened++
 	m.touch(s)
-	if e := m.emit(s, EffectAttached, 0); e != nil {
-		e.Request = x.Request
+	e := m.emit(s, EffectAttached, 0)
+	if e != nil {
+		e.Request = request
 		e.State = s.State
 		e.Count = s.Released
 		e.Messages = uint32(s.flying - s.reserved)
 		e.Name = s.Address
 	}
+	return e
 }
 
 // resumedBy reports whether an attach with the session's key continues the session. s may be nil.
@@ -167,7 +183,11 @@ func (m *Machine) addSession(s *session) {
 	}
 	if s.named() {
 		v.byKey[sessionKey{s.principal(), s.Key}] = s
-		v.namedOf[s.principal()]++
+		if isExactKey(s.Key) {
+			s.transcript = &transcript{transcriptRow: transcriptRow{Session: s.ID}, session: s}
+		} else {
+			v.namedOf[s.principal()]++
+		}
 		s.indexSubscriber()
 		if !s.attached() {
 			s.countDetached(1)
@@ -192,7 +212,9 @@ func (m *Machine) sessionOf(r *entry.Ref) *session {
 		return nil
 	}
 	if s.Node != m.batch.Node || s.Incarnation != m.batch.Incarnation || s.Node == 0 || s.vhost.suspended() {
-		return nil
+		if !m.outlivesConnection(m.resumed) {
+			return nil
+		}
 	}
 	m.payer = s.vhost
 	return s
@@ -211,12 +233,19 @@ func (m *Machine) endsWithAttachment(s *session) bool {
 // detach handles the loss of a session's connection. A named session keeps its deliveries and
 // consumers until it expires. Any other session ends.
 func (m *Machine) detach(s *session, how ending) {
+	if s.exact() && !s.attached() { // the command has outlived its connection
+		return
+	}
 	how = s.unlessDrained(how)
 	if m.endsWithAttachment(s) {
 		m.endWithConnection(s, how)
 		return
 	}
-	m.parkAll(s)
+	if s.exact() {
+		m.freeze(s)
+	} else {
+		m.parkAll(s)
+	}
 	m.startWill(s)
 	s.setClient(client{})
 	s.counters().SessionsClosed++
@@ -300,7 +329,11 @@ func (m *Machine) end(s *session, how ending) {
 		if !s.attached() {
 			s.countDetached(-1)
 		}
-		v.namedOf[s.principal()]--
+		if s.exact() {
+			m.endTranscript(s.transcript)
+		} else {
+			v.namedOf[s.principal()]--
+		}
 		if v.namedOf[s.principal()] == 0 {
 			delete(v.namedOf, s.principal())
 		}

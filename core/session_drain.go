@@ -29,7 +29,7 @@ func (m *Machine) pausesGet(s *session, q *queue) bool {
 	if !m.has(feature.Drain) {
 		return m.fence.Holds()
 	}
-	return m.handsOver(q) || s.drains(q)
+	return (m.handsOver(q) || s.drains(q)) && !s.exact() // an exact session takes its deliveries along
 }
 
 // unlessDrained returns how, or else drained if a drain has closed the session's connection.

@@ -48,6 +48,9 @@ func (m *Machine) applyAnsweredEarly(x *entry.AnsweredEarly) {
 		m.applyQos(&entry.Qos{Ref: x.Ref, Prefetch: x.Count, Global: x.Global}, true)
 	case entry.KindQueueDeclare:
 		s.counters().QueuesDeclared += uint64(x.Count)
+		if h := s.channel(x.Channel); h != nil {
+			m.noteDeclared(h, x.Queue)
+		}
 	case entry.KindGet:
 		q := s.vhost.queueByName[x.Queue]
 		s.counters().of(q).GotEmpty += uint64(x.Count)

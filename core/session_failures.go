@@ -47,6 +47,7 @@ func (m *Machine) applyAbandoned(x *entry.Abandoned) {
 		return
 	}
 	switch {
+	case s.exact() && (x.Epoch < s.Epoch || !s.attached()):
 	case x.Epoch < s.Epoch: // a replaced client may only be too busy to answer, so its other deliveries are spared
 		m.payer = s.vhost
 		m.failOldest(s, flagAgain)

@@ -61,6 +61,9 @@ func (s *session) pauses(held int) bool {
 // deliveries are in flight already, so the limit does not stop them.
 func (c *consumer) paused() bool {
 	s := c.channel.session
+	if s.exact() && s.transcript.stalls() {
+		return true
+	}
 	return s.drains(c.queue) || (s.flying >= s.flyingMax && c.Owed == 0 && s.pauses(int(c.InFlight+c.Unwritten)))
 }
 

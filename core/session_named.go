@@ -121,6 +121,9 @@ func (s *session) deadline() int64 {
 	if s.vhost.suspended() {
 		return 0
 	}
+	if s.exact() && s.transcript.overflows() {
+		return 1
+	}
 	if s.attached() {
 		return s.Adopt
 	}
@@ -132,12 +135,18 @@ func (s *session) expires() int64 {
 	if s.Left == 0 {
 		return 0
 	}
+	if s.exact() && s.Abandoned {
+		return s.Left + min(int64(s.Expiry)*1000, abandonedWait)
+	}
 	return max(s.Left+int64(s.Expiry)*1000, s.lockedOutUntil(), 1)
 }
 
 func (s *session) due(m *Machine) {
 	switch {
 	case s.gone || !s.named():
+	case s.exact() && s.transcript.overflows():
+		m.forgetEffects(s.transcript, s.transcript.Last)
+		m.applySessionClose(&entry.SessionClose{Session: s.ID, Text: overflowText})
 	case !s.attached() && s.Left != 0 && s.expires() <= m.header.Stamp:
 		m.counts.Expired++
 		if m.observer != nil {
@@ -183,8 +192,13 @@ func (m *Machine) promoteSession(s *session, generation uint64) {
 	if s.attached() {
 		m.detach(s, crashed)
 	}
-	s.Epoch = generation << epochCounterBits
 	s.Left = 0
+	if s.exact() { // its tags continue, because a client that has seen lost deliveries cannot resume it
+		s.Abandoned = false
+		m.touch(s)
+		return
+	}
+	s.Epoch = generation << epochCounterBits
 	m.pauseWill(s)
 	s.Tags += gapTags
 	m.touch(s)

@@ -28,7 +28,7 @@ func (n *naming) code(c *rowCoder) {
 func (m *Machine) claimName(h *channel, q *queue) {
 	s := h.session
 	switch {
-	case !s.named() || !q.Generated || (q.Maker != 0 && q.Maker != s.ID):
+	case !s.parks() || !q.Generated || (q.Maker != 0 && q.Maker != s.ID):
 		return
 	case q.Maker == 0:
 		q.Maker = s.ID

@@ -146,14 +146,8 @@ func (m *Machine) resume(s *session, x *entry.AttachOwned) {
 		s.Process = x.Process
 	}
 	m.returnUnreadable(s, x)
-	m.agree(s, &x.Attach)
-	s.Epoch++
-	s.setNode(m.batch.Node)
-	s.Incarnation = m.batch.Incarnation
+	m.connect(s, &x.Attach)
 	s.Failed = false
-	s.Crashed = false
-	s.Abandoned = false
-	s.Left = 0
 	s.Adopt = 0
 	s.Released = 0
 	for _, h := range s.channels {
@@ -162,6 +156,17 @@ func (m *Machine) resume(s *session, x *entry.AttachOwned) {
 			s.Adopt = m.header.Stamp + adoptWait
 		}
 	}
+}
+
+// connect makes the node of the current batch that of an existing session.
+func (m *Machine) connect(s *session, x *entry.Attach) {
+	m.agree(s, x)
+	s.Epoch++
+	s.setNode(m.batch.Node)
+	s.Incarnation = m.batch.Incarnation
+	s.Crashed = false
+	s.Abandoned = false
+	s.Left = 0
 }
 
 // reclaim prepares a parked channel for a new connection. Its deliveries become owed unless keep is

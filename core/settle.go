@@ -32,10 +32,10 @@ func (m *Machine) meant(x *entry.Settle) (*channel, settlement) {
 	what := settlement{settled: settled{Outcome: uint8(m.outcomeOf(x.Outcome)), First: x.First, Last: x.Last}}
 	switch {
 	case h == nil:
-	case !h.session.named() && !h.reach(&what, x.Multiple) && x.Outcome&entry.Settled == 0:
+	case !h.session.parks() && !h.reach(&what, x.Multiple) && x.Outcome&entry.Settled == 0:
 		m.refuseSettle(h, x.Outcome, fmt.Sprintf("unknown delivery tag %d", what.Last))
 		return nil, what
-	case h.session.named() && !h.reachNamed(&what, x.Multiple):
+	case h.session.parks() && !h.reachNamed(&what, x.Multiple):
 		m.refuseSettle(h, x.Outcome, fmt.Sprintf("unknown delivery tag %d", max(x.First, x.Last)))
 		return nil, what
 	case h.Lapsed != 0 && what.First <= h.Lapsed:
@@ -129,10 +129,11 @@ func (x *settlement) covers(h *channel, tag uint64, gathered uint32) bool {
 }
 
 func (m *Machine) refuseSettle(h *channel, said entry.Outcome, text string) {
-	at := len(m.fx.List)
+	list := m.effectsOf(h.session)
+	at := len(*list)
 	m.refuse(h, entry.KindSettle, CodePreconditionFailed, text)
-	if at < len(m.fx.List) && m.fx.List[at].Kind == EffectRefused { // only the client's node has the effect
-		m.fx.List[at].Outcome = said
+	if at < len(*list) && (*list)[at].Kind == EffectRefused { // other nodes than the client's may have no effect
+		(*list)[at].Outcome = said
 	}
 }
 
@@ -284,11 +285,12 @@ func (m *Machine) applyRecover(x *entry.Recover) {
 // applyWritten records that deliveries have reached the socket. They no longer count against their
 // consumer's limit of unwritten deliveries, and no-ack deliveries are settled.
 func (m *Machine) applyWritten(x *entry.Written) {
-	h := m.channelOf(&x.Ref)
-	if h == nil {
-		return
+	if h := m.channelOf(&x.Ref); h != nil {
+		m.noteWritten(h, min(x.Tag, h.LastTag))
 	}
-	last := min(x.Tag, h.LastTag)
+}
+
+func (m *Machine) noteWritten(h *channel, last uint64) {
 	if len(h.Resent) > 0 {
 		last = m.writtenAgain(h, last)
 	}

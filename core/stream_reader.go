@@ -151,14 +151,15 @@ func sameOffset(earlier, now []byte) bool {
 
 // beginReading sends a stream consumer's start to its node. A resumed consumer starts at its stored
 // position.
-func (m *Machine) beginReading(c *consumer) {
+func (m *Machine) beginReading(c *consumer) *Effect {
 	s := c.queue.stream
 	if !c.Reads {
 		c.Reads = true
 		c.place, _ = s.place(tableOf(c.Arguments), m.header.Stamp)
 		m.takeBookmark(c)
 	}
-	if e := m.emit(c.channel.session, EffectReading, c.Channel); e != nil {
+	e := m.emit(c.channel.session, EffectReading, c.Channel)
+	if e != nil {
 		e.Name = c.Tag
 		e.Tag = s.number()
 		e.Number = c.Offset
@@ -169,6 +170,7 @@ func (m *Machine) beginReading(c *consumer) {
 		e.NoAck = c.NoAck
 		e.Text = c.queue.Name
 	}
+	return e
 }
 
 // applyProgress records a stream consumer's position, which never decreases.

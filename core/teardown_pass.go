@@ -98,7 +98,7 @@ func (m *Machine) visitSession(s *session, t *task) {
 		m.shortenTimeout(s, int64(t.Subject))
 	case kind == passPromote:
 		m.promoteSession(s, t.Subject)
-	case kind == passRestartExpiry:
+	case kind == passRestartExpiry, kind == passFenceCancelled && s.exact():
 		m.restartExpiry(s)
 	}
 }

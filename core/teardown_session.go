@@ -70,6 +70,7 @@ func (m *Machine) failAnonymous(s *session) {
 // budget, it is done in later Ticks.
 func (m *Machine) endSession(s *session, how ending) {
 	room := m.teardownRoom(s.vhost) - s.channelSteps() - len(s.generated)*stepsRow - s.subscriber.teardownSteps()
+	room -= s.transcript.teardownSteps()
 	for i := 0; i < len(s.exclusive) && room >= 0; i++ {
 		room = s.exclusive[i].roomAfter(room)
 	}

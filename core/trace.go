@@ -301,7 +301,8 @@ func (m *Machine) published(h *channel, p *publication, number uint64, cause Tro
 	if step == nil {
 		return
 	}
-	m.fx.List = append(m.fx.List, Effect{Kind: EffectPublished, Channel: h.Number, Session: s.ID, Epoch: s.Epoch, Node: s.Node,
+	list := m.effectsOf(s)
+	*list = append(*list, Effect{Kind: EffectPublished, Channel: h.Number, Session: s.ID, Epoch: s.Epoch, Node: s.Node,
 		Content: Content{Number: number, Size: uint32(len(p.cmd.Record)), Record: p.cmd.Record, Extra: &Extra{Step: step}}})
 }
 

@@ -243,6 +243,8 @@ func Format(e *core.Effect) string {
 	case core.EffectNode:
 		n := e.NodeChange()
 		return fmt.Sprintf("node %d incarnation %d nonce %d", n.Node, n.Incarnation, n.Nonce)
+	case core.EffectAdvanced:
+		return fmt.Sprintf("s%d advanced to %q, effects=%d", e.Session, e.Record, e.Tag)
 	case core.EffectSynced:
 		return fmt.Sprintf("node %d synced", e.Node)
 	case core.EffectReply:

@@ -33,7 +33,7 @@ func known() []Kind {
 		{KindVhostPlace, kindRelocateEnd},
 		{KindRestorePut, kindRestoreEnd},
 		{KindRelax, KindRelax + 1},
-		{KindDrain, KindDrain + 1},
+		{KindDrain, KindEcho + 1},
 		{KindConsumerTimeout, KindConsumerTimeout + 1},
 		{KindQuorumRules, KindQuorumRules + 1},
 		{KindSubscriberOpen, KindSubscriberSent + 1},

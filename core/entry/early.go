@@ -32,7 +32,7 @@ type AnsweredEarly struct {
 	Command Kind
 	Count   uint32 // the prefetch of a Qos, or the number of gets or declares
 	Global  bool   // for a Qos
-	Queue   string // for a Get
+	Queue   string // for a Get, and for an exact session's QueueDeclare
 }
 
 // Kind implements Command.

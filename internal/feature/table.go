@@ -396,4 +396,8 @@ const (
 	// Before: a stream reader's position ends with its consumer.
 	// After: a session that outlives a clean close keeps it for a later connection.
 	StreamBookmarks Gate = 6
+
+	// Before: entry.AttachExact is ignored, so a sidecar's connections are not protected.
+	// After: a session can keep its channels and its effects, and continue exactly on another connection.
+	ExactResume Gate = 6
 )

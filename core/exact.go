@@ -1,0 +1,226 @@
+package core
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/feature"
+)
+
+// An exact session behaves like an anonymous one while it has a connection. When it loses the connection, it
+// is frozen instead of parked: everything stays as it is, and only deliveries pause. amqp/sidecar/DESIGN.md
+// describes the whole mechanism.
+
+// EffectAdvanced answers an entry.Advance, whose Progress is in Record. Number is the entry's index, and Tag
+// the number of the session's last effect after that entry. Active is set if the whole submit is applied, and
+// the node may answer requests without the log.
+const EffectAdvanced EffectKind = 131
+
+// NoNode is the result of Machine.Occupant for an exact session without a connection.
+const NoNode = math.MaxUint64
+
+// abandonedWait replaces the expiry of an exact session if a healthy node has seen its client's side end the
+// connection, in milliseconds.
+const abandonedWait = 5000
+
+func (s *session) exact() bool { return s.transcript != nil }
+
+// parks reports whether the session is a named one whose client reopens its channels after a reconnect.
+func (s *session) parks() bool { return s.named() && !s.exact() }
+
+func isExactKey(key string) bool { return strings.HasPrefix(key, entry.ExactPrefix) }
+
+// exactChannel is the state that a node keeps for the channel of any other session.
+type exactChannel struct {
+	Answered  uint64 // the publishes that were confirmed or nacked
+	LastQueue string // the queue that was declared last
+}
+
+func (m *Machine) noteDeclared(h *channel, name string) {
+	if h.session.exact() && h.LastQueue != name {
+		h.LastQueue = name
+		m.touch(h)
+	}
+}
+
+func (m *Machine) applyAttachExact(x *entry.AttachExact) {
+	if !m.has(feature.ExactResume) || !isExactKey(x.Key) {
+		return
+	}
+	v := m.vhostToAttach(&x.Attach)
+	if v == nil {
+		return
+	}
+	s := v.byKey[sessionKey{principal(x.User, x.Owner), x.Key}]
+	if code, text := m.validateExact(v, s, x); code != CodeOK {
+		m.refuseAttach(&x.Attach, code, text)
+		return
+	}
+	if s == nil {
+		s = m.newSession(v, nil, &x.AttachOwned)
+		s.transcript.Generation = x.Generation
+		m.noteFork(s.transcript)
+	} else {
+		m.thaw(s, x)
+	}
+	t := s.transcript
+	t.Attempt = x.Attempt
+	t.Submits = 0
+	m.touch(t)
+	received := t.shared(x)
+	resumption := m.encodeResumption(s, received, x.Generation < m.header.Generation)
+	if e := m.finishAttach(s, client{}, x.Request); e != nil {
+		e.Record = resumption
+	}
+	m.resendEffects(t, received)
+	m.continueConsumers(s)
+}
+
+// validateExact returns the refusal of an attach, or CodeOK. s may be nil.
+func (m *Machine) validateExact(v *vhost, s *session, x *entry.AttachExact) (Code, string) {
+	if newest := max(x.Generation, x.NewestGeneration); m.header.Generation < newest {
+		const format = "this cluster has generation %d, but the client has seen %d: another cluster was promoted in its place"
+		return CodeConnectionForced, fmt.Sprintf(format, m.header.Generation, newest)
+	}
+	if s == nil {
+		if x.HasAllInput && x.Generation < m.header.Generation {
+			x.Expect = entry.ExpectAny
+		}
+		if x.Expect != entry.ExpectResume && x.Generation == m.header.Generation && x.Received > 0 {
+			x.Expect = entry.ExpectResume
+		}
+		return m.validateAttach(v, nil, &x.AttachOwned)
+	}
+	t := s.transcript
+	if x.Attempt <= t.Attempt {
+		return CodeConnectionForced, "the client has made a newer attempt to resume the session"
+	}
+	m.noteFork(t)
+	m.sealTranscripts()
+	if received := t.shared(x); received > t.Last || received < t.forgotten() || t.overflows() {
+		return CodeNotFound, "the session cannot continue, because its history differs from the client's"
+	}
+	return CodeOK, ""
+}
+
+// freeze pauses the deliveries and timeouts of an exact session that loses its connection.
+func (m *Machine) freeze(s *session) {
+	for _, h := range s.channels {
+		for _, c := range h.consumers {
+			c.queue.leave(c)
+			m.touch(c)
+		}
+		m.touch(h)
+	}
+}
+
+func (h *channel) frozen() bool { return h.session.exact() && !h.session.attached() }
+
+// thaw gives an exact session a new connection.
+func (m *Machine) thaw(s *session, x *entry.AttachExact) {
+	if s.attached() {
+		m.tellTaken(s)
+		s.counters().SessionsClosed++
+	} else {
+		s.countDetached(-1)
+	}
+	m.counts.Resumed++
+	s.State = StateResumed
+	s.Epoch = max(s.Epoch, m.header.Generation<<epochCounterBits)
+	m.connect(s, &x.Attach)
+	for _, h := range s.channels {
+		m.dropParts(h) // the client resends an incomplete message from its start
+		if !h.Dead {
+			m.noteWritten(h, h.LastTag) // the transcript keeps the deliveries that the client has not received
+		}
+		if len(h.Runs) > 0 { // an outage does not count toward the acknowledgement timeout
+			h.Runs = []run{{Tag: h.Runs[0].Tag, Stamp: m.header.Stamp, Epoch: s.Epoch}}
+		}
+		m.touch(h)
+	}
+}
+
+// continueConsumers restarts the deliveries to a resumed session.
+func (m *Machine) continueConsumers(s *session) {
+	for _, h := range s.channels {
+		if h.Dead {
+			continue
+		}
+		m.regainAll(h)
+		for _, c := range h.consumers {
+			if c.queue.stream != nil {
+				m.beginReading(c).Resent = true
+			}
+		}
+	}
+}
+
+func (m *Machine) applyAdvance(x *entry.Advance) {
+	s := m.sessionOf(&x.Ref)
+	if s == nil || !s.exact() {
+		return
+	}
+	t := s.transcript
+	if x.Number != t.Submits+1 { // a fence or a move has ignored a submit, so the later ones must be ignored too
+		m.disconnect(s, "the vhost has ignored some of the connection's commands")
+		s.Epoch++
+		m.touch(s)
+		return
+	}
+	stalled := t.stalls()
+	t.Submits = x.Number
+	t.Progress = clone(x.Progress)
+	t.Recovering = x.Recovering
+	generation, _ := EpochParts(s.Epoch)
+	t.Forks = slices.DeleteFunc(t.Forks, func(f fork) bool { return f.Generation <= generation })
+	m.touch(t)
+	if !t.overflows() {
+		m.forgetEffects(t, x.Received)
+	}
+	m.emit(s, EffectAdvanced, 0).Record = t.Progress
+	if stalled && !t.stalls() {
+		m.steps += len(s.channels) * stepsVisit
+		for _, h := range s.channels {
+			m.regainAll(h)
+		}
+	}
+}
+
+func (m *Machine) applyEcho(x *entry.Echo) {
+	s := m.sessionOf(&x.Ref)
+	if s == nil || !s.exact() || s.Failed || (x.Channel != 0 && m.channelOf(&x.Ref) == nil) {
+		return
+	}
+	e := m.emit(s, EffectStatus, x.Channel)
+	e.Command = entry.KindEcho
+	e.Text = x.Data
+	if x.Status {
+		m.steps += (len(s.channels) + min(s.flying, statusTagsMax+s.noAck)) * 2 * stepsVisit
+		e.Status = s.status()
+	}
+}
+
+// outlivesConnection reports whether a deferred command is applied even after its connection has ended. The
+// client of an exact session does not resend such a command. x may be nil.
+func (m *Machine) outlivesConnection(x *deferredCommand) bool {
+	if x == nil {
+		return false
+	}
+	s := m.session[x.Session]
+	return s != nil && s.exact() && entry.Kind(x.Command[0]) != entry.KindAttachExact
+}
+
+// ignoresRefusal reports whether a channel stays open after a refusal, so that it can recover the lost
+// publishes that follow. A transaction must still fail as a whole.
+func (h *channel) ignoresRefusal(kind entry.Kind) bool {
+	ofTransaction := h.Tx && (kind == entry.KindPublish || kind == entry.KindTxCommit)
+	return h.session.exact() && h.session.transcript.Recovering && !ofTransaction && kind != entry.KindNone && kind != entry.KindFragment
+}
+
+// answersEarly reports whether the node of an exact session may answer its requests without the log.
+func (m *Machine) answersEarly(s *session) bool {
+	return !s.Failed && len(s.vhost.deferred) == 0 && !m.waitsForStandby()
+}

@@ -1,0 +1,96 @@
+package core
+
+import "slices"
+
+// Resumption is the state from which a node continues the connection of an exact session.
+type Resumption struct {
+	Received     uint64 // the effects after this one follow the EffectAttached
+	Last         uint64 // the last of those effects
+	Progress     []byte // from the last entry.Advance
+	AnswersEarly bool   // as in EffectAdvanced
+	Channels     []ResumedChannel
+}
+
+// ResumedChannel is a channel that its client has not closed.
+type ResumedChannel struct {
+	Number      uint16
+	Failed      bool
+	Confirm     bool
+	Tx          bool
+	Uncommitted bool   // the open transaction has a settlement
+	Prefetch    uint32 // the latest count, of either kind
+	LastQueue   string
+	Consumers   []ResumedConsumer
+}
+
+// ResumedConsumer is a consumer of a ResumedChannel.
+type ResumedConsumer struct {
+	Tag, Queue string
+	// The last promotion has skipped a stream's offsets from SkippedFrom up to SkippedTo. Both are 0 if the
+	// client knows that promotion.
+	SkippedFrom, SkippedTo uint64
+}
+
+// Resumption returns the contents of an exact session's EffectAttached.
+func (e *Effect) Resumption() *Resumption {
+	r := new(Resumption)
+	r.code(&rowCoder{buf: e.Record})
+	return r
+}
+
+func (r *Resumption) code(c *rowCoder) {
+	c.u64(&r.Received)
+	c.u64(&r.Last)
+	c.bytes(&r.Progress)
+	c.boolean(&r.AnswersEarly)
+	codeEach(c, &r.Channels, func(h *ResumedChannel) {
+		c.u16(&h.Number)
+		c.booleans(&h.Failed, &h.Confirm, &h.Tx, &h.Uncommitted)
+		c.u32(&h.Prefetch)
+		c.str(&h.LastQueue)
+		codeEach(c, &h.Consumers, func(x *ResumedConsumer) {
+			c.str(&x.Tag)
+			c.str(&x.Queue)
+			c.u64(&x.SkippedFrom)
+			c.u64(&x.SkippedTo)
+		})
+	})
+}
+
+// encodeResumption describes a session. promoted says that its client comes from an older generation.
+func (m *Machine) encodeResumption(s *session, received uint64, promoted bool) []byte {
+	r := Resumption{Received: received, Last: s.transcript.Last, Progress: s.transcript.Progress, AnswersEarly: m.answersEarly(s)}
+	for _, h := range s.channels {
+		x := ResumedChannel{
+			Number: h.Number, Failed: h.Dead, Confirm: h.Confirm, Tx: h.Tx, Uncommitted: len(h.Settled) > 0,
+			Prefetch: max(h.Prefetch, h.Limit), LastQueue: h.LastQueue,
+		}
+		for _, c := range h.consumers {
+			consumer := ResumedConsumer{Tag: c.Tag, Queue: c.queue.Name}
+			if promoted && c.queue.stream != nil {
+				consumer.SkippedFrom, consumer.SkippedTo = m.lastJump(c.queue.stream)
+			}
+			x.Consumers = append(x.Consumers, consumer)
+		}
+		r.Channels = append(r.Channels, x)
+	}
+	c := rowCoder{encoding: true}
+	r.code(&c)
+	m.steps += len(c.buf) / 8
+	return c.buf
+}
+
+// lastJump returns the offsets that the last promotion has skipped in a stream. A segment lasts at least a
+// second, and a session soon expires, so only the newest segments are searched.
+func (m *Machine) lastJump(s *streamState) (from, to uint64) {
+	const searched = 64
+	m.steps += searched
+	to = s.First
+	for _, x := range slices.Backward(s.closed[max(len(s.closed)-searched, 0):]) {
+		if x.Next != to {
+			return x.Next, to
+		}
+		to = x.First
+	}
+	return to - min(to, gapWide), to
+}

@@ -1,0 +1,371 @@
+package core
+
+import (
+	"slices"
+
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/message"
+)
+
+// The transcript of an exact session numbers its effects, and keeps them until the client has received them.
+// Every replica therefore makes those effects. They wait in Machine.unsealed while their commands complete
+// them, and are stored as immutable pages at the end of the entry.
+
+const (
+	tableTranscript table = iota + 56
+	tablePage
+)
+
+// Deliveries to an exact session pause while its transcript has this many effects or bytes, including bodies.
+const (
+	transcriptWindowEffects = 8192
+	transcriptWindowBytes   = 8 << 20
+)
+
+// An exact session ends if its transcript exceeds one of these limits. A client that follows the protocol stays
+// below them.
+const (
+	transcriptEffectsMax = 1 << 17
+	transcriptPagesMax   = 3 << 14
+	transcriptBytesMax   = 64 << 20 // without bodies
+)
+
+// A page ends at this many effects or bytes, because only whole pages are freed.
+const (
+	pageEffects = 256
+	pageBytes   = 256 << 10
+)
+
+// stepsTranscript is the cost of storing or resending an effect.
+const stepsTranscript = 15
+
+const overflowText = "the client has not reported the receipt of too many replies and deliveries"
+
+type transcriptRow struct {
+	Session    uint64
+	Last       uint64 // the number of the newest effect
+	Attempt    uint64 // from the last entry.AttachExact
+	Submits    uint64 // this and the next two fields are from the last entry.Advance
+	Progress   []byte
+	Recovering bool
+	Generation uint64 // of the cluster that made the newest effects
+	Forks      []fork // the promotions that the client may not know of, oldest first
+}
+
+// fork says that the effects after Last were made by a promoted cluster. Its former primary may have given
+// the same numbers to others.
+type fork struct{ Generation, Last uint64 }
+
+type transcript struct {
+	meta
+	transcriptRow
+	session *session
+
+	// Invariant: pages has consecutive effects up to Last. bytes and bodies are the sums of their sizes.
+	pages         []*page
+	bytes, bodies int
+
+	// open is set while the session has unsealed effects. The counts cover only its deliveries among them, so
+	// that sealing never ends a stall.
+	//
+	// Invariant: all three are zero between entries.
+	open                           bool
+	unsealedEffects, unsealedBytes int
+}
+
+func (t *transcript) key(dst []byte) []byte { return keyOf(dst, tableTranscript, t.Session) }
+
+func (t *transcriptRow) code(c *rowCoder) {
+	c.u64(&t.Session)
+	c.u64(&t.Last)
+	c.u64(&t.Attempt)
+	c.u64(&t.Submits)
+	c.bytes(&t.Progress)
+	c.boolean(&t.Recovering)
+	c.u64(&t.Generation)
+	codeEach(c, &t.Forks, func(f *fork) {
+		c.u64(&f.Generation)
+		c.u64(&f.Last)
+	})
+}
+
+// each visits the rows of a transcript, which may be nil.
+func (t *transcript) each(visit func(object)) {
+	if t != nil {
+		visit(t)
+		visitAll(t.pages, visit)
+	}
+}
+
+// allPages returns the pages of a transcript, which may be nil.
+func (t *transcript) allPages() []*page {
+	if t == nil {
+		return nil
+	}
+	return t.pages
+}
+
+// forgotten returns the number of the last effect that cannot be resent.
+func (t *transcript) forgotten() uint64 {
+	if len(t.pages) == 0 {
+		return t.Last
+	}
+	return t.pages[0].First - 1
+}
+
+func (t *transcript) effects() int { return int(t.Last-t.forgotten()) + t.unsealedEffects }
+
+// stalls reports whether the session's consumers get no deliveries.
+func (t *transcript) stalls() bool {
+	full := t.effects() >= transcriptWindowEffects || t.bytes+t.bodies+t.unsealedBytes >= transcriptWindowBytes
+	return full || t.Recovering || !t.session.attached()
+}
+
+func (t *transcript) overflows() bool {
+	return t.effects() > transcriptEffectsMax || len(t.pages) > transcriptPagesMax || t.bytes > transcriptBytesMax
+}
+
+// teardownSteps estimates the work of deleting a transcript, which may be nil.
+func (t *transcript) teardownSteps() int { return len(t.allPages()) * stepsRow }
+
+// noteFork must be called before a transcript gets a new effect, and before it is compared with a client's.
+func (m *Machine) noteFork(t *transcript) {
+	if t.Generation != m.header.Generation {
+		t.Generation = m.header.Generation
+		t.Forks = append(t.Forks, fork{t.Generation, t.Last})
+		m.touch(t)
+	}
+}
+
+// shared returns the number of the last effect that a resuming client has from this transcript's history.
+func (t *transcript) shared(x *entry.AttachExact) uint64 {
+	for _, f := range t.Forks {
+		if f.Generation > x.Generation {
+			return min(x.Received, f.Last)
+		}
+	}
+	return x.Received
+}
+
+// emitExact is emit for an exact session. It never returns nil.
+func (m *Machine) emitExact(s *session, kind EffectKind, channel uint16) *Effect {
+	t := s.transcript
+	m.steps += stepsTranscript
+	if !t.open {
+		t.open = true
+		m.steps += stepsRow
+		m.noteFork(t)
+		m.touch(t)
+	}
+	s.lastEffect = len(m.unsealed)
+	e := appended(&m.unsealed)
+	e.Kind = kind
+	e.Channel = channel
+	m.addressExact(e, s)
+	return e
+}
+
+func (m *Machine) addressExact(e *Effect, s *session) {
+	e.Session = s.ID
+	e.Epoch = s.Epoch
+	e.Node = s.Node
+	e.Unsynced = m.relaxed && m.mustBeSynced(s, e.Kind)
+}
+
+// confirmExact is confirm for an exact session. The effect's Tag is the number of its last publish.
+func (m *Machine) confirmExact(h *channel, kind EffectKind, queue string) (begun *Effect) {
+	s := h.session
+	h.Answered++
+	m.touchInline(h, &h.meta)
+	if s.transcript.open {
+		if e := &m.unsealed[s.lastEffect]; e.Kind == kind && e.Channel == h.Number && e.Name == queue {
+			e.Count++
+			e.Tag = h.Answered
+			return nil
+		}
+	}
+	e := m.emitExact(s, kind, h.Number)
+	e.Count = 1
+	e.Name = queue
+	e.Tag = h.Answered
+	return e
+}
+
+// weighDelivery counts a delivery's message toward the window of its transcript, and its annotations toward
+// the work budget.
+func (m *Machine) weighDelivery(t *transcript, e *Effect) {
+	t.unsealedEffects++
+	t.unsealedBytes += int(e.Size) + partsBytes(e.Parts)
+	m.steps += len(e.Parts) * stepsVisit
+	if extra := storedExtra(e.Extra); extra != nil {
+		m.coder = rowCoder{buf: m.coder.buf[:0], encoding: true}
+		m.coder.extra(extra)
+		t.unsealedBytes += len(m.coder.buf)
+		m.steps += len(m.coder.buf) / 2
+	}
+}
+
+// transcribed reports whether an effect concerns the client, and not only its present connection.
+func transcribed(e *Effect) bool {
+	switch e.Kind {
+	case EffectAttached, EffectDetached, EffectBacklog, EffectPublished, EffectAdvanced:
+		return false
+	case EffectReply:
+		return e.Command != entry.KindEnd && e.Command != entry.KindDrain && e.Command != entry.KindBarrier
+	}
+	return !e.Resent
+}
+
+// sealTranscripts stores the effects of exact sessions, and adds them to those that this node collects. The
+// work was charged when they were made.
+func (m *Machine) sealTranscripts() {
+	steps := m.steps
+	var s *session
+	for i := range m.unsealed {
+		e := &m.unsealed[i]
+		if s == nil || s.ID != e.Session {
+			s = m.session[e.Session]
+		}
+		if s != nil && !e.Numbered && transcribed(e) {
+			m.transcribe(s.transcript, e)
+		}
+	}
+	for i := range m.unsealed {
+		e := &m.unsealed[i]
+		if s == nil || s.ID != e.Session {
+			s = m.session[e.Session]
+		}
+		if s != nil && s.transcript.open {
+			m.finishSeal(s.transcript)
+		}
+		if s != nil && e.Kind == EffectAdvanced {
+			e.Number = m.index
+			e.Tag = s.transcript.Last
+			e.Active = m.answersEarly(s)
+		}
+		e.Exact = true
+		if e.Node != 0 && m.fx.collects(e.Node) {
+			m.fx.List = append(m.fx.List, *e)
+		}
+	}
+	clear(m.unsealed)
+	if m.unsealed = m.unsealed[:0]; cap(m.unsealed) > deliveriesMax {
+		m.unsealed = nil
+	}
+	m.steps = steps
+}
+
+// finishSeal replaces the estimates of a transcript's new effects by their stored sizes.
+func (m *Machine) finishSeal(t *transcript) {
+	t.open = false
+	t.unsealedEffects = 0
+	t.unsealedBytes = 0
+	if t.overflows() {
+		m.touch(t.session) // a Tick ends the session
+	}
+}
+
+// transcribe numbers an effect, and appends it to a page of the current entry.
+func (m *Machine) transcribe(t *transcript, e *Effect) {
+	t.Last++
+	e.Numbered = true
+	e.Sequence = uint32(t.Last)
+	if n := len(t.pages); n == 0 || !t.pages[n-1].touched || t.pages[n-1].full() {
+		t.pages = append(t.pages, &page{pageRow: pageRow{Session: t.Session, First: t.Last}})
+		m.touch(t.pages[n])
+	}
+	p := t.pages[len(t.pages)-1]
+	t.count(p, -1)
+	m.live.addParts(p.add(e))
+	t.count(p, 1)
+}
+
+// count adds (n = 1) or subtracts (n = -1) the sizes of a page.
+func (t *transcript) count(p *page, n int) {
+	t.bytes += n * len(p.Effects)
+	t.bodies += n * p.bodies
+}
+
+// addPage appends a page that was loaded or imported.
+func (t *transcript) addPage(p *page) {
+	p.bodies = partsBytes(p.Contents)
+	t.pages = append(t.pages, p)
+	t.count(p, 1)
+}
+
+// forgetEffects frees the pages whose effects all have a number up to last.
+func (m *Machine) forgetEffects(t *transcript, last uint64) {
+	for len(t.pages) > 0 && t.pages[0].last() <= last {
+		p := t.pages[0]
+		t.pages[0] = nil
+		t.pages = t.pages[1:]
+		t.count(p, -1)
+		m.live.removeParts(p.Contents)
+		m.steps += len(p.Contents)
+		p.Effects = nil
+		p.Contents = nil
+		p.weight = 0
+		p.gone = true
+		m.touch(p)
+	}
+}
+
+// endTranscript deletes the transcript of a session that ends.
+func (m *Machine) endTranscript(t *transcript) {
+	m.forgetEffects(t, t.Last)
+	t.gone = true
+	m.touch(t)
+}
+
+// resendEffects emits the stored effects that follow the one with the number received.
+func (m *Machine) resendEffects(t *transcript, received uint64) {
+	for _, p := range t.pages {
+		m.steps += stepsVisit
+		if p.last() <= received {
+			continue
+		}
+		m.steps += int(p.Count)*stepsTranscript + len(p.Effects)/rowBytes
+		from := len(m.unsealed)
+		m.unsealed, _ = p.appendEffects(m.unsealed) // a page is checked when it is loaded
+		if p.First <= received {
+			m.unsealed = slices.Delete(m.unsealed, from, from+int(received-p.First+1))
+		}
+		for i := from; i < len(m.unsealed); i++ {
+			m.addressExact(&m.unsealed[i], t.session)
+		}
+	}
+}
+
+func (m *Machine) loadTranscript(c *rowCoder) {
+	var row transcriptRow
+	row.code(c)
+	if t := m.transcriptOf(c, row.Session); t != nil {
+		t.transcriptRow = row
+		t.stored = true
+	}
+}
+
+func (m *Machine) loadPage(c *rowCoder) {
+	p := &page{meta: meta{stored: true}}
+	p.code(c)
+	if _, ok := p.appendEffects(nil); !ok {
+		c.fail("a page of a transcript is malformed")
+	} else if t := m.transcriptOf(c, p.Session); t != nil {
+		t.addPage(p)
+	}
+}
+
+func (m *Machine) transcriptOf(c *rowCoder, id uint64) *transcript {
+	if s := m.session[id]; s != nil && s.exact() {
+		return s.transcript
+	}
+	c.fail("the transcript's session is missing")
+	return nil
+}
+
+func partsBytes(parts []message.Part) (bytes int) {
+	for _, p := range parts {
+		bytes += int(p.Size)
+	}
+	return bytes
+}

@@ -1,0 +1,87 @@
+package core
+
+import "github.com/understudy-mq/understudy/core/message"
+
+// This file exports and imports the state that only the exact sessions of a moving vhost have.
+
+func (e *exporter) transcripts() bool {
+	return e.eachSession(func(s *session) bool {
+		if s.exact() {
+			e.owned(s, &s.transcript.transcriptRow)
+		}
+		return true
+	})
+}
+
+func (in *importer) transcript() {
+	var row transcriptRow
+	if s := in.owned(&row); in.need(s != nil && s.exact()) {
+		row.Session = s.ID
+		s.transcript.transcriptRow = row
+		in.m.touch(s.transcript)
+	}
+}
+
+func (e *exporter) pages() bool {
+	return e.eachSession(func(s *session) bool {
+		return byIndex(e, s.transcript.allPages(), &e.at.Item, func(p *page) {
+			e.owned(s, new(p.pageRow))
+			e.Contents = append(e.Contents, p.Contents...)
+			e.steps += len(p.Contents) * stepsImport
+		})
+	})
+}
+
+func (in *importer) page() {
+	p := &page{}
+	s := in.owned(p)
+	if _, ok := p.appendEffects(nil); !in.need(ok && s != nil && s.exact()) || !in.locate(p.Contents) {
+		return
+	}
+	p.Session = s.ID
+	s.transcript.addPage(p)
+	in.m.live.addParts(p.Contents)
+	in.m.touch(p)
+}
+
+// uncommitted exports the publishes of open transactions.
+func (e *exporter) uncommitted() bool {
+	return e.eachSession(func(s *session) bool {
+		for ; s.exact() && e.at.Part < uint64(len(s.channels)); e.at.Part++ {
+			h := s.channels[e.at.Part]
+			done := byIndex(e, h.Pending, &e.at.Item, func(p pending) {
+				e.owned(s, &p)
+				e.u16(&h.Number)
+				e.Contents = append(e.Contents, message.Part{Loc: p.Loc, Size: p.Size})
+				e.Contents = append(e.Contents, p.Parts...)
+			})
+			if !done {
+				return false
+			}
+			e.at.Item = 0
+			e.steps += stepsVisit
+		}
+		return true
+	})
+}
+
+func (in *importer) uncommitted() {
+	var p pending
+	var number uint16
+	s := in.owned(&p)
+	in.u16(&number)
+	loc, staged := in.v.staged(p.Loc)
+	if !in.need(staged && s != nil && s.channel(number) != nil) || !in.locate(p.Parts) {
+		return
+	}
+	p.Loc = loc
+	if p.Annotated {
+		p.Annotations.Vhost = in.v.Vhost
+	}
+	h := s.channel(number)
+	h.Pending = append(h.Pending, p)
+	s.pending += p.weight()
+	in.m.live.add(uint64(p.Loc), p.Size)
+	in.m.live.addParts(p.Parts)
+	in.m.touch(h)
+}
