@@ -16,7 +16,8 @@ type Abandoner interface {
 // isAbandoned reports whether the state machine is to learn that the client has abandoned the connection.
 func (s *Session) isAbandoned() bool {
 	e, ok := s.endpoint.(Abandoner)
-	return ok && s.grant.Named && s.grant.Expiry > 0 && e.Abandoned() && s.reaches(feature.AbandonedDeliveries)
+	lasts := s.exact != nil || (s.grant.Named && s.grant.Expiry > 0)
+	return ok && lasts && e.Abandoned() && s.reaches(feature.AbandonedDeliveries)
 }
 
 // reportUnanswered reports a connection that lost its session to another one, and never answered. Its

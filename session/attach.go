@@ -43,6 +43,8 @@ type Attach struct {
 	TopologyWait time.Duration
 	// Protocol labels the statistics of an MQTT or STOMP client. AMQP clients leave it zero.
 	Protocol entry.Protocol
+	// Exact requests an exact session, regardless of policies; may be nil.
+	Exact *Exact
 }
 
 // Part is a part of a connection that outlives it.
@@ -67,7 +69,7 @@ type Grant struct {
 // Connect is Attach for a client's connection, subject to Options.Admit. With a Previewer it may
 // return before the state machine has the session.
 func (b *Broker) Connect(ctx context.Context, a Attach, e Endpoint) (*Session, error) {
-	if err := b.o.Admit(ctx); err != nil {
+	if err := b.admit(ctx, &a); err != nil {
 		return nil, err
 	}
 	return b.attach(ctx, a, e, true)
@@ -89,6 +91,9 @@ func (b *Broker) attach(ctx context.Context, a Attach, e Endpoint, client bool) 
 		return nil, err
 	}
 	s := b.newSession(a, e, home, g)
+	if err := b.chooseExact(ctx, a, s); err != nil {
+		return nil, err
+	}
 	if a.Lease != nil {
 		if err := b.useLease(ctx, s, a.Lease); err != nil {
 			return nil, err
@@ -106,17 +111,25 @@ func (b *Broker) attach(ctx context.Context, a Attach, e Endpoint, client bool) 
 			s.release()
 		}
 	}()
-	cmd, err := b.attachCommand(a, s)
-	if err == nil {
-		err = b.submitAttach(ctx, a, s, cmd, client)
-	}
-	if err != nil {
-		return nil, markNamed(err, cmd.Key != "")
+	if err := b.attachSession(ctx, a, s, client); err != nil {
+		return nil, err
 	}
 	attached = true
 	s.setProtocol(a.Protocol)
 	b.Stats.Attached.Add(1)
 	return s, nil
+}
+
+// attachSession attaches an admitted session of any kind.
+func (b *Broker) attachSession(ctx context.Context, a Attach, s *Session, client bool) error {
+	if s.exact != nil {
+		return s.exact.attach(ctx)
+	}
+	cmd, err := b.attachCommand(a, s)
+	if err == nil {
+		err = b.submitAttach(ctx, a, s, cmd, client)
+	}
+	return markNamed(err, cmd.Key != "")
 }
 
 // locate returns a vhost's home, and the group that the new session belongs in. In a fragmented
@@ -340,7 +353,7 @@ func (g *group) attach(ctx context.Context, cmd *entry.AttachOwned, s *Session) 
 	defer g.abandon(request)
 	cmd.Request = request
 	g.submitRecords() // limits and client ids must take this node's earlier connections into account
-	if err := g.submitter.Submit(encodeAttach(cmd, s.willBytes), 1); err != nil {
+	if err := g.submitter.Submit(s.encodeAttach(cmd), 1); err != nil {
 		return &Error{Code: core.CodeConnectionForced, Text: "node cannot reach the vhost's leader: " + err.Error()}
 	}
 	select {
@@ -378,7 +391,8 @@ func (g *group) abandon(request uint64) bool {
 	return ok
 }
 
-func (g *group) attached(e core.Attached) {
+func (g *group) attached(event *Event) {
+	e := event.Attached()
 	if e.Node != g.o.Node {
 		return
 	}
@@ -398,6 +412,9 @@ func (g *group) attached(e core.Attached) {
 		s.grant.Address = e.Address
 		s.grant.InFlight = e.InFlight
 		s.grant.Released = e.Released
+	}
+	if s.exact != nil {
+		s.exact.Resumption = event.Resumption()
 	}
 	s.id = e.Session
 	s.epoch = e.Epoch

@@ -43,10 +43,12 @@ func (s *Session) identify(a Attach, cmd entry.Attach) *entry.AttachClient {
 
 // encodeAttach encodes x as the oldest kind of attach command that has all of its non-zero fields.
 // Every feature level can read a plain Attach.
-func encodeAttach(x *entry.AttachOwned, willBytes uint32) []byte {
+func (s *Session) encodeAttach(x *entry.AttachOwned) []byte {
 	switch {
-	case willBytes > 0:
-		return entry.Append(nil, &entry.AttachWill{AttachOwned: *x, WillBytes: willBytes})
+	case s.exact != nil: // x is a part of this command
+		return entry.Append(nil, &s.exact.Command)
+	case s.willBytes > 0:
+		return entry.Append(nil, &entry.AttachWill{AttachOwned: *x, WillBytes: s.willBytes})
 	case x.Owner != "" || x.Unreadable != "":
 		return entry.Append(nil, x)
 	case x.ClientID != "" || x.Parent != 0:

@@ -30,7 +30,7 @@ func (g *group) dispatch(list []Event) {
 		e := &list[i]
 		switch e.Kind {
 		case core.EffectAttached:
-			g.attached(e.Attached())
+			g.attached(e)
 			continue
 		case core.EffectTopology:
 			g.answered(e)
@@ -137,7 +137,7 @@ func (g *group) deliver(s *Session) {
 // detached ends an attachment that the state machine has ended.
 func (g *group) detached(s *Session, e *Event) {
 	g.deliver(s)
-	if e.Command == entry.KindAttach {
+	if e.Command == entry.KindAttach && s.exact == nil { // an exact session has no rival
 		s.takenOver.Store(true)
 	}
 	s.closed(&Error{

@@ -187,6 +187,9 @@ func (e *early) forgetAsked() {
 
 // endBurst answers the burst's steps early, or else encodes them for the log.
 func (s *Session) endBurst() {
+	if s.exact != nil {
+		s.exact.beginSubmit()
+	}
 	e := s.early
 	if e == nil {
 		return
@@ -298,17 +301,9 @@ type awaitedClose struct {
 // replyEarly adds a step's reply to the pending events. group.mu is held.
 func (s *Session) replyEarly(step earlyStep, preview *core.Preview) {
 	e := s.early
-	reply := Event{Kind: core.EffectReply, Command: step.cmd.Kind(), Channel: channelOf(step.cmd), Session: s.id, Epoch: s.epoch}
-	switch x := step.cmd.(type) {
-	case *entry.ChannelOpen:
-		delete(e.failed, x.Channel)
-	case *entry.Get:
-		reply.Kind = core.EffectGetEmpty
-	case *entry.QueueDeclare:
-		reply.Name = x.Name
-		reply.Messages = preview.Counts[0][0]
-		reply.Consumers = preview.Counts[0][1]
-		preview.Counts = preview.Counts[1:]
+	reply := s.earlyReply(step, preview)
+	if reply.Command == entry.KindChannelOpen {
+		delete(e.failed, reply.Channel)
 	}
 	switch {
 	case step.silent:
@@ -317,6 +312,21 @@ func (s *Session) replyEarly(step earlyStep, preview *core.Preview) {
 	default:
 		s.pending = append(s.pending, reply)
 	}
+}
+
+// earlyReply returns the reply to a step, and consumes its part of the preview.
+func (s *Session) earlyReply(step earlyStep, preview *core.Preview) Event {
+	reply := Event{Kind: core.EffectReply, Command: step.cmd.Kind(), Channel: channelOf(step.cmd), Session: s.id, Epoch: s.epoch}
+	switch x := step.cmd.(type) {
+	case *entry.Get:
+		reply.Kind = core.EffectGetEmpty
+	case *entry.QueueDeclare:
+		reply.Name = x.Name
+		reply.Messages = preview.Counts[0][0]
+		reply.Consumers = preview.Counts[0][1]
+		preview.Counts = preview.Counts[1:]
+	}
+	return reply
 }
 
 // observe follows a session's replies and refusals from the log. It reports whether the event is a

@@ -88,8 +88,12 @@ func (s *Session) takeConnection(u *usage) *Error {
 	limit := s.access.Limits().Connections
 	limits := used{limit, -1}
 	if !u.add(s, limits, u.others(s, limits), used{connections: 1}) {
+		code := core.CodeNotAllowed
+		if s.exact != nil && s.exact.Resumes { // its previous connection may still be counted
+			code = core.CodeConnectionForced
+		}
 		return &Error{
-			Code: core.CodeNotAllowed,
+			Code: code,
 			Text: fmt.Sprintf("connection refused for user '%s': user connection limit (%d) is reached", s.user, limit),
 		}
 	}
@@ -123,16 +127,15 @@ func (s *Session) authorizeChannel(cmd entry.Addressed) string {
 	}
 	switch x := cmd.(type) {
 	case *entry.ChannelOpen:
-		return s.takeChannel(x.Channel)
+		return s.countChannel(x.Channel, used{-1, s.access.Limits().Channels})
 	case *entry.ChannelClose:
 		s.releaseChannel(x.Channel)
 	}
 	return ""
 }
 
-func (s *Session) takeChannel(number uint16) (refusal string) {
+func (s *Session) countChannel(number uint16, limits used) (refusal string) {
 	x := &s.share
-	limits := used{-1, s.access.Limits().Channels}
 	others := x.usage.others(s, limits)
 	x.mu.Lock()
 	defer x.mu.Unlock()

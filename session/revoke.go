@@ -164,6 +164,9 @@ func (g *group) expel(s *Session, why *Error) {
 	s.abandonDrain()
 	s.endpoint.Closed(why)
 	commands := entry.Append(nil, &entry.Detach{Ref: s.ref(0)})
+	if s.exact != nil {
+		commands = entry.Append(nil, &entry.End{Ref: s.ref(0)})
+	}
 	n := 1
 	if s.willRevoked.Load() {
 		commands = append(entry.Append(nil, &entry.SubscriberUpdate{Ref: s.ref(0), CancelWill: true}), commands...)

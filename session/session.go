@@ -98,6 +98,7 @@ type Session struct {
 	err   error  // the error of an earlier submit
 
 	promises promises
+	exact    *Exact // nil unless it is an exact session
 	early    *early // nil if every reply comes from the log
 	behind   bool   // catchUp has work to do
 
@@ -208,7 +209,10 @@ func (s *Session) DoValidated(cmd entry.Addressed) {
 
 // add encodes an accepted command, for an early answer or for the log.
 func (s *Session) add(cmd entry.Addressed) {
-	if !s.askEarly(cmd) {
+	if s.exact != nil {
+		cmd = s.exact.replace(cmd)
+	}
+	if cmd != nil && !s.askEarly(cmd) {
 		s.catchUp()
 		s.appendCommand(cmd)
 		s.flushIfFull()
@@ -339,7 +343,7 @@ func (s *Session) FragmentOf(channel uint16, pieces [][]byte) {
 		size += len(p)
 	}
 	s.buf = entry.AppendFragmentHead(s.buf, s.ref(channel), size)
-	if j, ok := s.group.submitter.(Joiner); ok {
+	if j, ok := s.group.submitter.(Joiner); ok && s.exact == nil {
 		s.n++
 		s.later = false
 		if s.early != nil {
@@ -374,7 +378,7 @@ func (s *Session) encoded() {
 }
 
 func (s *Session) flushIfFull() {
-	if len(s.buf) >= flushBytes {
+	if len(s.buf) >= flushBytes && s.exact == nil {
 		s.err = s.Flush()
 	}
 }

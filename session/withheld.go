@@ -18,7 +18,7 @@ type Delivery struct {
 // client that times out and reconnects while the standby is away would destroy messages. A named
 // session keeps its deliveries for its next connection.
 func (s *Session) releaseWithheld(on func(channel uint16) bool) {
-	if s.group.o.Withheld == nil || s.grant.Named {
+	if s.group.o.Withheld == nil || s.grant.Named || s.exact != nil {
 		return
 	}
 	list := s.group.o.Withheld(s.home.Group, s.ID(), on)

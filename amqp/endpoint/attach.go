@@ -23,6 +23,9 @@ func (c *Conn) certificate() *x509.Certificate {
 	return state.VerifiedChains[0][0]
 }
 
+// Secure reports whether the connection uses TLS.
+func (c *Conn) Secure() bool { return c.tlsState() != nil }
+
 // Certified reports whether the client can log in with a verified certificate.
 func (c *Conn) Certified() bool { return c.opts.Certified != nil && c.certificate() != nil }
 
@@ -126,6 +129,7 @@ func (c *Conn) Attach(a session.Attach, about Info) (Session, error) {
 	c.info = about
 	c.info.User = a.User
 	c.info.Vhost = a.Vhost
+	c.info.Exact = a.Exact != nil && a.Exact.Unprotected == ""
 	c.info.Mechanism = c.mechanism
 	if placed, ok := s.(interface{ Group() uint64 }); ok { // optional, because the released Session interface cannot gain methods
 		c.info.Group = placed.Group()

@@ -39,7 +39,7 @@ func (c *Commands) pacer() *pacing.Pacer {
 
 // Do encodes a command.
 func (c *Commands) Do(cmd entry.Addressed) {
-	c.urgent()
+	c.Hurry()
 	c.Session.Do(cmd)
 }
 
@@ -55,7 +55,7 @@ func (c *Commands) Publish(channel uint16, mandatory, inPieces bool, rec *messag
 		c.settled.flush(c.Session)
 		c.paced.Published()
 	} else {
-		c.urgent()
+		c.Hurry()
 	}
 	c.Session.Publish(channel, mandatory, inPieces, rec)
 }
@@ -75,24 +75,27 @@ func (c *Commands) Presettled() {
 
 // PublishKnown encodes a publish with a deduplication id; rec is copied.
 func (c *Commands) PublishKnown(channel uint16, inPieces bool, rec *message.Record, id []byte, first bool) {
-	c.urgent()
+	c.Hurry()
 	c.Session.PublishKnown(channel, inPieces, rec, id, first)
 }
 
 // Fragment encodes a piece of a large body, before its Publish.
 func (c *Commands) Fragment(channel uint16, piece []byte) {
-	c.urgent()
+	c.Hurry()
 	c.Session.Fragment(channel, piece)
 }
 
 // FragmentOf is Fragment for a piece that consists of several slices.
 func (c *Commands) FragmentOf(channel uint16, pieces [][]byte) {
-	c.urgent()
+	c.Hurry()
 	c.Session.FragmentOf(channel, pieces)
 }
 
-// urgent encodes the pending settlements, and marks the burst as one that somebody waits for.
-func (c *Commands) urgent() {
+// EncodePending encodes the settlements that wait to be merged with later ones.
+func (c *Commands) EncodePending() { c.settled.flush(c.Session) }
+
+// Hurry encodes the pending settlements, and marks the burst as one that somebody waits for.
+func (c *Commands) Hurry() {
 	c.settled.flush(c.Session)
 	c.pacer().Urgent()
 }

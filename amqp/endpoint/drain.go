@@ -41,6 +41,9 @@ type departure struct {
 // queues that outlast it, or when the connection or ctx has ended. A pause cannot be undone, so
 // Disconnect must follow it.
 func (c *Conn) AwaitJobs(ctx context.Context, pause entry.DrainPause) {
+	if c.Info().Exact { // its jobs continue on the next connection
+		return
+	}
 	for c.countJobs(ctx, pause).Unsettled > 0 && task.Sleep(ctx, jobsInterval) {
 	}
 }
@@ -50,7 +53,7 @@ func (c *Conn) AwaitJobs(ctx context.Context, pause entry.DrainPause) {
 // timeouts of these steps, or when ctx ends.
 func (c *Conn) Disconnect(ctx context.Context, how Disconnection) {
 	how.Why.Code = core.CodeConnectionForced
-	if c.Session() == nil || c.protocol.Intake == nil {
+	if c.Session() == nil || c.protocol.Intake == nil || c.Info().Exact {
 		c.CloseWith(how.Why)
 		return
 	}

@@ -31,6 +31,7 @@ type Info struct {
 	Secure    bool                 // the connection uses TLS
 	Group     uint64               // the Raft group of its session; 0 until the client is attached
 	ClientID  string               // MQTT's client id, or the session header of STOMP's CONNECTED
+	Exact     bool                 // the connection has an exact session, so its application will not notice a failover
 }
 
 // Name returns the connection's display name.

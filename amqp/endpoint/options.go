@@ -7,6 +7,7 @@ import (
 	"crypto/x509"
 	"encoding/base64"
 	"log/slog"
+	"math"
 	"net"
 	"time"
 
@@ -158,6 +159,16 @@ type Options struct {
 	// Referrals returns the AMQP addresses of other nodes for a client that this node cannot serve. It
 	// may be nil.
 	Referrals func() []string
+	// SiteHosts returns the addresses of the nodes of this cluster and of the other sites, for clients with or
+	// without TLS. nil means Hosts, if HostsUseTLS fits.
+	SiteHosts func(secure bool) []string
+	// Replicated returns the last entry of a group that every standby is known to have, and math.MaxUint64 if
+	// there is no standby. It is called for every batch of an exact session's output. nil means no standby.
+	Replicated func(group uint64) (index uint64)
+	// Unavailable reports whether the node would refuse every client, for example as part of a standby. It is
+	// called for every connection, and may be nil.
+	Unavailable func() bool
+
 	// Hosts are the addresses, host:port, at which the cluster serves clients; may be nil.
 	Hosts       func() []string
 	HostsUseTLS bool         // the addresses of Hosts require TLS
@@ -210,6 +221,17 @@ func (o *Options) EnsureDefaults() {
 	}
 	if o.Announce == nil {
 		o.Announce = func(string, string, []byte, []byte) {}
+	}
+	if o.SiteHosts == nil {
+		o.SiteHosts = func(secure bool) []string {
+			if secure != o.HostsUseTLS {
+				return nil
+			}
+			return o.Hosts()
+		}
+	}
+	if o.Replicated == nil {
+		o.Replicated = func(uint64) uint64 { return math.MaxUint64 }
 	}
 	if o.Hosts == nil {
 		o.Hosts = func() []string { return nil }

@@ -52,8 +52,11 @@ type Readers struct {
 	counts   *StreamCounts  // may be nil
 	protocol entry.Protocol // as in session.Attach
 
+	settlingAt uint64 // see SettlingAt; 0 for other sessions than exact ones
+
 	mu       sync.Mutex // guards the following fields, and the readers' credit and progress
 	channels map[uint16]*streamChannel
+	restored uint64          // the consumers and deliveries that Restore has added
 	moved    []*reader       // the readers that may have progress to report
 	counters *streamCounters // the part of counts for the connection's protocol; set with channels
 }
@@ -116,10 +119,11 @@ type batch struct {
 
 // streamChannel tracks one channel's deliveries from streams, in the order of their tags.
 type streamChannel struct {
-	tag     uint64 // last tag assigned to a stream delivery
-	queues  uint64 // highest tag of a queue delivery on this channel
-	lent    []lent
-	settled int // number of settled entries in lent
+	tag      uint64 // last tag assigned to a stream delivery
+	queues   uint64 // highest tag of a queue delivery on this channel
+	lent     []lent
+	settled  int        // number of settled entries in lent
+	unstored []unstored // only in an exact session
 }
 
 type lent struct {
@@ -148,6 +152,10 @@ func (r *Readers) Any() bool { return r != nil && r.some.Load() }
 // Change starts, replaces or ends a stream consumer as a core.EffectReading requests. sent is the
 // highest tag of a queue delivery on the channel so far. to may be nil.
 func (r *Readers) Change(e *session.Event, s Session, sent uint64, to Taker) {
+	if e.Resent {
+		r.reopen(e, s)
+		return
+	}
 	c := e.Reading()
 	r.End(c.Channel, c.Consumer)
 	if c.Ended {
@@ -173,17 +181,22 @@ func (r *Readers) Change(e *session.Event, s Session, sent uint64, to Taker) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.turns.add(x)
-	r.some.Store(true)
-	if r.channels == nil {
-		r.counters = r.counts.of(cmp.Or(r.protocol, amqpVersion(to != nil)))
-		r.channels = map[uint16]*streamChannel{}
-		r.named = map[readerKey]*reader{}
-	}
+	r.prepare(cmp.Or(r.protocol, amqpVersion(to != nil)))
 	r.named[readerKey{x.channel, x.name}] = x
 	if r.channels[c.Channel] == nil {
 		r.channels[c.Channel] = &streamChannel{tag: tagsFrom(uint64(c.Stamp)), queues: sent}
 	}
 	r.wake()
+}
+
+// prepare must precede each new stream consumer. r.mu is held.
+func (r *Readers) prepare(protocol entry.Protocol) {
+	if r.channels == nil {
+		r.counters = r.counts.of(protocol)
+		r.channels = map[uint16]*streamChannel{}
+		r.named = map[readerKey]*reader{}
+	}
+	r.some.Store(true)
 }
 
 // End ends the stream consumer of that name, if there is one.
@@ -360,7 +373,7 @@ func (r *Readers) due(x *reader) int {
 		}
 	}
 	r.mu.Lock()
-	limit := min(x.credit, room)
+	limit := min(max(x.credit, 0), room) // a restored consumer has no credit until it is reopened
 	r.mu.Unlock()
 	if limit == 0 && x.to != nil { // the client has room, and has set no prefetch
 		r.reportLimit(x)
@@ -480,6 +493,9 @@ func (r *Readers) release(c *streamChannel, at int) *reader {
 }
 
 func (r *Readers) settle(c *streamChannel, at int, o entry.Outcome) {
+	if r.settlingAt != 0 && c.lent[at].to != nil {
+		c.unstored = append(c.unstored, unstored{c.lent[at], r.settlingAt})
+	}
 	if x := r.release(c, at); x != nil {
 		x.noteOutcome(c.lent[at].offset, o.Fate())
 		x.credit++
@@ -513,6 +529,8 @@ func (c *streamChannel) tidy() {
 
 // close closes all stream readers. Their progress can still be reported.
 func (r *Readers) close() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	for _, x := range r.named {
 		_ = x.from.Close()
 	}

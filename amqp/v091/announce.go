@@ -72,11 +72,16 @@ func (r *receiver) bindAnnouncements(ch *channel, m *wire.QueueBind) *fault {
 			w.purpose = wantSession
 		}
 	}
-	r.shared.answers.expect(ch.number, w)
+	if r.exact == nil {
+		r.shared.answers.expect(ch.number, w)
+	}
 	ref := entry.Ref{Channel: ch.number}
 	r.session.Do(&entry.QueueBind{Binding: entry.Binding{
-		Ref: ref, Destination: m.Queue, Source: m.Exchange, Key: m.RoutingKey, Arguments: m.Arguments,
+		Ref: ref, Destination: m.Queue, Source: m.Exchange, Key: m.RoutingKey, Arguments: m.Arguments, NoWait: m.NoWait && r.exact != nil,
 	}})
+	if r.exact != nil {
+		r.echo(ch.number, w)
+	}
 	if w.purpose == wantSession {
 		r.askStatus(ch, wanted{purpose: wantAnnounced, queue: m.Queue})
 	}

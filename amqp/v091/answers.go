@@ -16,7 +16,8 @@ type wanted struct {
 	queue   string      // the queue that gets the status message, for wantHosts and the later purposes
 }
 
-// purpose says which reply of the state machine is expected, and how it is used.
+// purpose says which reply of the state machine is expected, and how it is used. Exact sessions store it:
+// never renumber it.
 type purpose uint8
 
 const (

@@ -40,7 +40,7 @@ func (w *waiting) follow(id wire.ID) {
 // awaits defers a declare, and reports true, if the queue is exclusive to another connection that
 // may be dead. A client that reconnects quickly would treat a refusal as final.
 func (r *receiver) awaits(ch *channel, m *wire.QueueDeclare) bool {
-	if ch.waited {
+	if ch.waited || r.exact.repeats() {
 		ch.waited = false
 		return false
 	}

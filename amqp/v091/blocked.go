@@ -99,6 +99,9 @@ func (r *receiver) keep(ch *channel, frames []byte) {
 		ch.withholds = true
 		r.blocked.channels = append(r.blocked.channels, ch)
 	}
+	if x := r.exact; x != nil {
+		x.withheld = append(x.withheld, gap{ch.number, x.current})
+	}
 	r.intake.Withhold(len(frames) - len(r.blocked.frames))
 	r.blocked.frames = frames
 	if r.intake.Full() { // a waiting declare must not stop the connection from being read
@@ -148,6 +151,10 @@ func (r *receiver) release() {
 			r.refused(0, refuse(core.CodeConnectionForced, 0, text, ch.number))
 		}
 	}
+	if r.exact != nil {
+		r.releaseExact()
+		return
+	}
 	for frames := r.takeWithheld(); len(frames) > 0 && r.phase == running; {
 		var f wire.Frame
 		n, err := wire.Parse(frames, r.payloadMax(), &f)
@@ -155,9 +162,7 @@ func (r *receiver) release() {
 			return // cannot happen: only complete frames are withheld
 		}
 		frames = frames[n:]
-		if fault := r.frame(&f); fault != nil {
-			r.refused(f.Channel, fault)
-		}
+		r.handle(&f)
 	}
 }
 
@@ -196,4 +201,7 @@ func (r *receiver) Leave() {
 	}
 	r.takeWithheld()
 	r.blocked.closing = nil
+	if r.exact != nil {
+		r.leaveExact()
+	}
 }

@@ -9,7 +9,7 @@ import (
 // returns the bytes consumed. It leaves a body's last frame, and any frame that may be invalid, to
 // the normal path.
 func (r *receiver) bulk(number uint16, b []byte) (n int) {
-	if r.phase != running || int(number) >= len(r.channels) {
+	if r.phase != running || r.exact != nil || int(number) >= len(r.channels) {
 		return 0
 	}
 	ch := r.channels[number]

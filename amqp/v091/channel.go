@@ -25,6 +25,7 @@ type channel struct {
 	replies   replies
 	acked     uint64 // highest tag settled
 	content   assembly
+	publishAt uint64 // in an exact session, the offset of the last basic.publish; 0 unless in exactInput.begun
 
 	confirming  bool // confirm.select was sent
 	transacted  bool // tx.select was sent
@@ -62,7 +63,12 @@ func (r *receiver) refuseChannel(number uint16, f *fault) {
 // commands. The client then gets close-ok, or channel.close with the fault if there is one.
 func (r *receiver) closeChannel(number uint16, f *fault) {
 	r.saveStreamPositions()
-	r.shared.closes.expect(number, f)
+	if r.exact == nil {
+		r.shared.closes.expect(number, f)
+	} else if f != nil {
+		r.refuseExact(number, f)
+		return
+	}
 	r.session.Do(&entry.ChannelClose{Ref: entry.Ref{Channel: number}, Reply: true})
 }
 
@@ -107,7 +113,7 @@ func (r *receiver) closedChannelFrame(f *wire.Frame) *fault {
 	switch frameMethod(f) {
 	case wire.IDChannelOpen:
 	case wire.IDChannelCloseOk:
-		if int(f.Channel) < len(r.channels) && r.channels[f.Channel] != nil {
+		if (int(f.Channel) < len(r.channels) && r.channels[f.Channel] != nil) || r.exact.hasResumed() {
 			return nil
 		}
 		fallthrough
@@ -150,7 +156,7 @@ func (r *receiver) refusedChannelFrame(ch *channel, f *wire.Frame) *fault {
 	switch {
 	case id == wire.IDChannelClose:
 		r.closeChannel(ch.number, nil)
-	case ch.state != refused: // the state machine keeps a failed channel until it is closed
+	case ch.state != refused || r.exact != nil: // the state machine keeps a failed channel until it is closed
 		r.session.Do(&entry.ChannelClose{Ref: entry.Ref{Channel: ch.number}})
 	}
 	r.shut(ch)
@@ -174,6 +180,16 @@ func (r *receiver) methodFrame(ch *channel, payload []byte) *fault {
 	id, args, ok := wire.SplitMethod(payload)
 	if !ok {
 		return noMethod(&wire.Frame{Type: wire.FrameMethod, Payload: payload})
+	}
+	if x := r.exact; x != nil {
+		switch {
+		case x.leavesOut(id):
+			return nil
+		case x.resumed && id == wire.IDChannelCloseOk: // the previous node may have closed the channel by itself
+			return r.refusedChannelFrame(ch, &wire.Frame{Type: wire.FrameMethod, Channel: ch.number, Payload: payload})
+		case id == wire.IDBasicPublish:
+			x.beginMessage(ch)
+		}
 	}
 	if fault := ch.content.expects(idle); fault != nil {
 		return fault
@@ -261,7 +277,7 @@ func (r *receiver) method(ch *channel, m wire.Method) *fault {
 func (r *receiver) settle(ch *channel, o entry.Outcome, multiple bool, tag uint64) {
 	ch.uncommitted = ch.transacted
 	if r.readers.Any() || endpoint.OfStream(tag) {
-		read, queues := r.readers.SettleAs(o, ch.number, tag, multiple, r.grant.Named)
+		read, queues := r.settleStreams(o, ch.number, tag, multiple)
 		if queues > 0 {
 			r.session.Settle(ch.number, o|entry.Settled, true, 0, queues)
 		}
@@ -292,6 +308,14 @@ func (r *receiver) settle(ch *channel, o entry.Outcome, multiple bool, tag uint6
 	r.session.Settle(ch.number, o, multiple, first, tag)
 }
 
+// settleStreams is endpoint.Readers.SettleAs.
+func (r *receiver) settleStreams(o entry.Outcome, channel uint16, tag uint64, multiple bool) (read bool, queues uint64) {
+	if r.exact != nil {
+		r.readers.SettlingAt(r.exact.current)
+	}
+	return r.readers.SettleAs(o, channel, tag, multiple, r.grant.Named || r.exact.hasResumed())
+}
+
 // saveStreamPositions reports the progress of the stream readers, before a command that ends some of them.
 func (r *receiver) saveStreamPositions() {
 	if r.grant.Named && r.readers.Any() {
@@ -320,7 +344,7 @@ func (r *receiver) recover(ref entry.Ref, id wire.ID, requeue, noWait bool) *fau
 		return refuse(core.CodeNotImplemented, id, "requeue=false")
 	}
 	if r.readers.Any() { // a stream's messages are never redelivered
-		r.readers.SettleAs(entry.Released, ref.Channel, 0, true, false)
+		r.settleStreams(entry.Released, ref.Channel, 0, true)
 	}
 	r.session.Do(&entry.Recover{Ref: ref, Requeue: requeue, NoWait: noWait})
 	return nil

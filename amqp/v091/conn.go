@@ -25,6 +25,11 @@ func New(c *endpoint.Conn, opts *endpoint.Options) endpoint.Protocol {
 		Receiver: receiver,
 		Sender:   sender,
 		Intake:   &receiver.intake,
-		Close:    func(e *session.Error) any { return connectionClose(&fault{code: e.Code, text: e.Text}) },
+		Close: func(e *session.Error) any {
+			if !e.Resumable() {
+				sh.expelled.Store(true)
+			}
+			return brokerClose{e}
+		},
 	}
 }

@@ -99,13 +99,12 @@ func (s *sender) content(e *session.Event) (parts [][]byte, ok bool) {
 		}
 		return parts, true
 	}
-	if s.shared.gone.has(e.Channel) || s.shared.failed.has(e.Channel) {
+	if (s.shared.gone.has(e.Channel) || s.shared.failed.has(e.Channel)) && s.exact == nil {
 		return nil, false
 	}
 	s.traced.Logger(s.log, e).Error("cannot read a message", "channel", e.Channel, "number", e.Number, "error", err)
 	s.shared.Closing.Store(true)
-	f := &fault{code: core.CodeInternalError, text: fmt.Sprintf("cannot read message %d: see the node's log", e.Number)}
-	s.notice(connectionClose(f))
+	s.closeFor(&session.Error{Code: core.CodeInternalError, Text: fmt.Sprintf("cannot read message %d: see the node's log", e.Number)}, true)
 	return nil, false
 }
 

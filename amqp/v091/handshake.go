@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/amqp/endpoint"
+	"github.com/understudy-mq/understudy/amqp/internal/exact"
 	"github.com/understudy-mq/understudy/amqp/internal/frontend"
 	"github.com/understudy-mq/understudy/amqp/sasl"
 	"github.com/understudy-mq/understudy/amqp/v091/wire"
@@ -43,7 +44,7 @@ func (r *receiver) serverProperties() message.Table {
 		capabilities = append(capabilities, message.Field{Key: name, Value: true})
 	}
 	product, version := r.opts.Identity()
-	return message.Table{
+	properties := message.Table{
 		{Key: "capabilities", Value: capabilities},
 		{Key: "cluster_name", Value: r.opts.ClusterName()},
 		{Key: "information", Value: "https://github.com/understudy-mq/understudy"},
@@ -52,7 +53,12 @@ func (r *receiver) serverProperties() message.Table {
 		{Key: "understudy", Value: r.opts.Version},
 		{Key: "version", Value: version},
 		{Key: "x-session-version", Value: int32(1)},
+		{Key: exact.PropertyVersion, Value: int32(1)},
 	}
+	if r.opts.Unavailable != nil && r.opts.Unavailable() {
+		properties = append(properties, message.Field{Key: exact.PropertyUnavailable, Value: true})
+	}
+	return properties
 }
 
 // handshake handles a frame before the connection is open. Only the next method of the handshake
@@ -64,6 +70,9 @@ func (r *receiver) handshake(f *wire.Frame) *fault {
 	id, args, ok := wire.SplitMethod(f.Payload)
 	if !ok {
 		return noMethod(f)
+	}
+	if r.phase == awaitOpen && exact.KindOf(f) != exact.KindNone {
+		return r.greet(f)
 	}
 	due := [...]wire.ID{wire.IDConnectionStartOk, wire.IDConnectionTuneOk, wire.IDConnectionOpen}[r.phase]
 	if f.Channel != 0 || (id != due && id != wire.IDConnectionClose) {
@@ -184,8 +193,8 @@ func (r *receiver) tuneOk(m *wire.ConnectionTuneOk) *fault {
 	r.frameMax = m.FrameMax
 	r.channelMax = m.ChannelMax
 	r.shared.FrameMax.Store(m.FrameMax)
-	interval := time.Duration(m.Heartbeat) * time.Second
-	r.world.Heartbeats(interval, interval)
+	r.heartbeat = time.Duration(m.Heartbeat) * time.Second
+	r.world.Heartbeats(r.heartbeat, r.heartbeat)
 	r.phase = awaitOpen
 	return nil
 }
@@ -194,9 +203,10 @@ func (r *receiver) tuneOk(m *wire.ConnectionTuneOk) *fault {
 // libraries hide why a connection failed to open.
 func (r *receiver) open(m *wire.ConnectionOpen) *fault {
 	if r.authErr != nil {
+		r.tellRefused(r.authErr)
 		return refusal(r.authErr, m.ID())
 	}
-	asked := session.Attach{Vhost: m.VirtualHost, User: r.user, Properties: r.client.properties}
+	asked := session.Attach{Vhost: m.VirtualHost, User: r.user, Properties: r.client.properties, Exact: r.requestExact()}
 	about := endpoint.Info{Title: r.client.name, Properties: r.client.shown, ChannelMax: r.channelMax}
 	s, err := r.world.Attach(asked, about)
 	r.client.properties = nil
@@ -205,6 +215,8 @@ func (r *receiver) open(m *wire.ConnectionOpen) *fault {
 		f := refusal(err, m.ID())
 		if f.named {
 			r.out.Notify(&wire.ConnectionOpenOk{})
+		} else {
+			r.tellRefused(err)
 		}
 		return f
 	}
@@ -221,7 +233,11 @@ func (r *receiver) open(m *wire.ConnectionOpen) *fault {
 		r.shared.grant.Store(&r.grant)
 		ok.KnownHosts = joinHosts(r.opts.Hosts())
 	}
-	r.out.Notify(ok)
+	if r.greeting != nil {
+		r.openExact(ok)
+	} else {
+		r.out.Notify(ok)
+	}
 	return nil
 }
 

@@ -39,6 +39,7 @@ const earlyFrameMax = 64 << 10
 type world interface {
 	endpoint.Opener
 	Refresh(secret string) error
+	Secure() bool
 	Call(f func())
 	Await(limit time.Duration, wait func(context.Context), then func()) (stop func())
 }
@@ -55,10 +56,12 @@ type shared struct {
 	delivered    atomic.Uint64 // deliveries sent that the client is to settle
 	cancelNotify atomic.Bool   // the client declared consumer_cancel_notify
 
-	grant   atomic.Pointer[session.Grant] // set once a named session is attached
-	answers answers
-	closes  closes
-	tags    tags
+	grant    atomic.Pointer[session.Grant] // set once a named session is attached
+	expelled atomic.Bool                   // the broker has closed the connection for good
+	retried  atomic.Bool                   // the broker has told the client to resume its exact session
+	answers  answers
+	closes   closes
+	tags     tags
 }
 
 func newShared(status *endpoint.Status) *shared {
@@ -127,6 +130,9 @@ type receiver struct {
 	grant      session.Grant
 	frameMax   uint32
 	channelMax uint16
+	heartbeat  time.Duration
+	greeting   *greeting   // set during the handshake of an exact session
+	exact      *exactInput // set after it
 
 	channels  []*channel // indexed by number; nil if never opened
 	intake    session.Intake
@@ -195,7 +201,9 @@ func (r *receiver) Input(b []byte) (n int) {
 			}
 		}
 		n += w
-		if fault := r.frame(&f); fault != nil {
+		if r.exact != nil {
+			r.exactFrame(&f, n == len(b))
+		} else if fault := r.frame(&f); fault != nil {
 			r.refused(f.Channel, fault)
 		}
 	}
@@ -205,9 +213,16 @@ func (r *receiver) Input(b []byte) (n int) {
 	return n
 }
 
+// handle processes a frame, and closes its channel or the connection if the frame is at fault.
+func (r *receiver) handle(f *wire.Frame) {
+	if fault := r.frame(f); fault != nil {
+		r.refused(f.Channel, fault)
+	}
+}
+
 // Flush implements endpoint.Receiver.
 func (r *receiver) Flush() error {
-	if r.session == nil {
+	if r.session == nil || (r.exact != nil && r.delaysFlush()) {
 		return nil
 	}
 	return r.session.Flush()
@@ -231,6 +246,10 @@ func (r *receiver) refused(channel uint16, f *fault) {
 	}
 	if r.session != nil {
 		r.log.Info("closing a connection after a client error", "user", r.user, "error", f)
+	}
+	if r.exact != nil && !f.broken {
+		r.refuseExact(0, f)
+		return
 	}
 	r.shared.Closing.Store(true)
 	r.out.Notify(connectionClose(f))
@@ -334,11 +353,11 @@ func (r *receiver) connectionFrame(f *wire.Frame) *fault {
 		if err := r.world.Refresh(string(m.NewSecret)); err != nil {
 			return refuse(core.CodeNotAllowed, id, "%v", err)
 		}
-		r.out.Notify(&wire.ConnectionUpdateSecretOk{})
+		r.answerConnection(&wire.ConnectionUpdateSecretOk{})
 	case *wire.ConnectionCloseOk:
 		return refuse(core.CodeCommandInvalid, id, "connection.close-ok without a connection.close")
 	case *wire.AccessRequest:
-		r.out.Notify(&wire.AccessRequestOk{Ticket: 1})
+		r.answerConnection(&wire.AccessRequestOk{Ticket: 1})
 	default:
 		return refuse(core.CodeChannelError, id, "unexpected method in connection state %s", r.phase)
 	}
@@ -349,13 +368,13 @@ func (r *receiver) connectionFrame(f *wire.Frame) *fault {
 // connection sent is durable, and with a close of its own if that is not known.
 func (r *receiver) closedByClient(m *wire.ConnectionClose) {
 	r.log.Debug("client closed the connection", "code", m.ReplyCode, "text", m.ReplyText)
-	var reply wire.Method = &wire.ConnectionCloseOk{}
+	var reply any = &wire.ConnectionCloseOk{}
 	if r.session != nil {
 		if r.readers.Any() { // a session that outlives the connection resumes its streams from this progress
 			r.readers.Report(true, r.session)
 		}
 		if why := r.session.Close(); why != nil {
-			reply = connectionClose(&fault{code: why.Code, text: why.Text})
+			reply = brokerClose{why}
 		}
 	}
 	r.shared.ClosedByClient.Store(true)

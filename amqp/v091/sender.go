@@ -23,6 +23,10 @@ type outChannel struct {
 	highest   uint64 // highest tag sent to a named session
 	sent      uint64 // highest tag of a queue's delivery
 	pending   uint32 // confirms not yet encoded; one basic.ack covers them all
+
+	// An exact session also needs these.
+	ended    bool // close-ok was sent, so the channel needs no memo
+	outdated bool // the channel is in exactOutput.changed
 }
 
 // socket is the destination of a sender.
@@ -57,9 +61,10 @@ type sender struct {
 	traced   endpoint.Traced
 	readers  *endpoint.Readers
 	grant    *session.Grant
-	toSettle uint64 // deliveries encoded that the client must settle
-	closed   bool   // connection.close or close-ok was the last frame
-	blocked  bool   // connection.blocked was sent, and no connection.unblocked since
+	exact    *exactOutput // nil unless the client has asked for an exact session
+	toSettle uint64       // deliveries encoded that the client must settle
+	closed   bool         // connection.close or close-ok was the last frame
+	blocked  bool         // connection.blocked was sent, and no connection.unblocked since
 
 	*outgoing // nil before the first message, and while the connection is idle
 	ack       wire.BasicAck
@@ -95,12 +100,19 @@ func (s *sender) Send(events []session.Event, notices []endpoint.Notice) error {
 	}
 	frontend.Merge(events, notices, s.events, s.notice)
 	s.confirmAll()
+	if s.exact != nil {
+		s.markIfDue()
+	}
 	s.shared.delivered.Store(s.toSettle) // before the client can settle them
 	s.write()
 	return s.err
 }
 
 func (s *sender) events(events []session.Event) {
+	if s.exact != nil {
+		s.exactEvents(events)
+		return
+	}
 	for i := 0; i < len(events) && !s.closed; i++ {
 		s.event(&events[i])
 	}
@@ -154,6 +166,9 @@ func (s *sender) Report(all bool) (left bool) { return s.reports.Tell(all, s.ses
 func (s *sender) Heartbeat() error {
 	if !s.closed {
 		s.buf = wire.AppendHeartbeat(s.buf)
+		if s.exact != nil {
+			s.mark()
+		}
 		s.write()
 	}
 	return s.err
@@ -168,9 +183,16 @@ func (s *sender) method(channel uint16, m wire.Method) {
 
 // notice sends a frame that originates in the connection itself, not in the state machine.
 func (s *sender) notice(frame any) {
-	m, ok := frame.(wire.Method)
-	if s.closed || !ok {
+	if s.closed {
 		return
+	}
+	m, ok := frame.(wire.Method)
+	if !ok {
+		s.exactNotice(frame)
+		return
+	}
+	if s.exact != nil {
+		s.exact.unmarked++
 	}
 	switch m.(type) {
 	case *wire.ConnectionBlocked:
@@ -182,6 +204,9 @@ func (s *sender) notice(frame any) {
 			s.method(0, &wire.ConnectionUnblocked{})
 		}
 		s.confirmAll()
+		if s.exact != nil {
+			s.mark()
+		}
 		s.buf = wire.AppendMethod(s.buf, 0, m)
 		s.closed = true
 		return

@@ -28,6 +28,10 @@ func (r *receiver) getStatus(ch *channel, m *wire.BasicGet) *fault {
 }
 
 func (r *receiver) askStatus(ch *channel, w wanted) {
+	if r.exact != nil {
+		r.echo(ch.number, w)
+		return
+	}
 	r.shared.answers.expect(ch.number, w)
 	r.session.Do(&entry.SessionStatus{Ref: entry.Ref{Channel: ch.number}})
 }
@@ -38,10 +42,27 @@ func (r *receiver) answer(ch *channel, m wire.Method) {
 	r.askStatus(ch, wanted{purpose: wantMethod, method: m})
 }
 
-// status sends the session's status in the form that the client requested.
+// answerConnection sends the endpoint's own reply to a request on channel 0.
+func (r *receiver) answerConnection(m wire.Method) {
+	if r.exact != nil {
+		r.echo(0, wanted{purpose: wantMethod, method: m})
+	} else {
+		r.out.Notify(m)
+	}
+}
+
+// status handles a core.EffectStatus.
 func (s *sender) status(e *session.Event) {
-	switch w, ok := s.shared.answers.take(e.Channel, ""); {
-	case !ok || e.Status == nil:
+	if e.Command == entry.KindEcho {
+		s.echoed(e)
+	} else if w, ok := s.shared.answers.take(e.Channel, ""); ok && e.Status != nil {
+		s.sendStatus(w, e)
+	}
+}
+
+// sendStatus sends the session's status in the form that the client requested.
+func (s *sender) sendStatus(w wanted, e *session.Event) {
+	switch {
 	case w.purpose == wantMethod:
 		s.method(e.Channel, w.method)
 	case w.purpose == wantAnnounced:

@@ -183,7 +183,7 @@ func (r *receiver) bind(ch *channel, m *wire.QueueBind) *fault {
 	if session.Announces(m.Exchange) {
 		return r.bindAnnouncements(ch, m)
 	}
-	if !m.NoWait {
+	if !m.NoWait && r.exact == nil {
 		r.shared.answers.expect(ch.number, wanted{purpose: wantBound})
 	}
 	return r.checked(m.ID(), m.Arguments, &entry.QueueBind{Binding: entry.Binding{

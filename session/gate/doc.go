@@ -8,6 +8,8 @@
 // session always passes. Streams are read without effects, so Kept and Reader stop their readers at
 // the standby's position. Await does the same for any other direct read of messages.
 //
+// The effects of an exact session all wait in mode sync, and never overtake each other.
+//
 // In mode bounded, confirms and replies wait only while the replication lag exceeds the policy's
 // limit, until it is down to half of that. Consumers do not wait. Slow lists the vhosts whose
 // publishers are blocked meanwhile.

@@ -68,7 +68,7 @@ func (g *group) dispatch(fx *core.Effects) {
 		case e.Kind == core.EffectAttached || e.Kind == core.EffectDetached:
 			delete(g.held, e.Session) // the session's next connection must not get the effects of its last
 		case e.Kind == core.EffectReply && e.Command == entry.KindEnd: // an ended session has no held effects
-		case mode != core.ConfirmAsync && (waits(e, mode) || g.held[e.Session].has(e.Channel)):
+		case mode != core.ConfirmAsync && (waits(e, mode) || g.held[e.Session].precedes(e)):
 			g.fx.List = append(g.fx.List, fx.List[from:i]...)
 			from = i + 1
 			g.hold(e, vhost, at)
@@ -96,6 +96,9 @@ func (g *group) pass() {
 // its channel does. With synchronous replication, all kinds wait except those listed in this
 // function.
 func waits(e *core.Effect, mode core.ConfirmMode) bool {
+	if e.Exact && mode == core.ConfirmSync { // the standby can continue only a conversation that it has all of
+		return true
+	}
 	switch e.Kind {
 	case core.EffectRefused, core.EffectPublished:
 		return false
@@ -133,8 +136,10 @@ func (b *heldEffects) count(e *core.Effect, n int) {
 	}
 }
 
-// has reports whether any effect of the channel is waiting for the standby. b may be nil.
-func (b *heldEffects) has(channel uint16) bool { return b != nil && b.channels[channel] > 0 }
+// precedes reports whether a waiting effect must be sent before e. b may be nil.
+func (b *heldEffects) precedes(e *core.Effect) bool {
+	return b != nil && (e.Exact || b.channels[e.Channel] > 0)
+}
 
 // hold appends an effect to its session's list. A delivery drops its record, which would keep a
 // whole log entry in memory; the record is read from the store when the delivery is sent.
@@ -159,7 +164,7 @@ func (g *group) hold(e *core.Effect, vhost string, at position) {
 // many effects wait for the standby. It extends only recent confirms, because extending an old one
 // would keep delaying all effects behind it.
 func (b *heldEffects) merge(e *core.Effect, at position) bool {
-	if e.Kind != core.EffectConfirmed || len(b.items) <= mergeAbove {
+	if e.Kind != core.EffectConfirmed || e.Exact || len(b.items) <= mergeAbove {
 		return false
 	}
 	for i := len(b.items) - 1; i >= len(b.items)-mergeAbove/2; i-- {

@@ -1,0 +1,316 @@
+package v091
+
+import (
+	"math"
+	"slices"
+	"time"
+
+	"github.com/understudy-mq/understudy/amqp/endpoint"
+	"github.com/understudy-mq/understudy/amqp/internal/exact"
+	"github.com/understudy-mq/understudy/amqp/v091/wire"
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/session"
+)
+
+const (
+	// markBytes is the output, or the stored input, after which a mark is due.
+	markBytes = 64 << 10
+	// unreplicatedSamples is the number of a connection's submits whose replication is tracked singly.
+	unreplicatedSamples = 256
+	// hostsEvery is how often the nodes' addresses are compared with those last sent.
+	hostsEvery = 5 * time.Second
+)
+
+// markAtOnce is the notice that the client waits for every mark.
+type markAtOnce struct{}
+
+// brokerClose is the notice of a close that the client has not caused.
+type brokerClose struct{ *session.Error }
+
+// exactOutput is the sender's state of an exact session. As a notice, it replaces that state.
+type exactOutput struct {
+	exact.Mark // the next one
+	memo       connectionMemo
+	input      *appliedInput
+
+	waiting bool // the handshake is not complete
+	kept    []session.Event
+
+	channels map[uint16]outChannel // these two are from the previous connection
+	early    earlyAnswer
+
+	recovering bool
+	atOnce     bool
+	unmarked   int        // about the bytes of output since the last mark
+	told       exact.Mark // the last mark
+	toldMemo   connectionMemo
+	changed    []uint16 // the channels whose memos are outdated
+	unsent     uint64   // within a batch from a stream, the tag of its next delivery; otherwise 0
+	unsentOn   uint16   // the channel of that batch
+	scratch    []byte
+
+	replicated   func() uint64 // returns the last entry that every standby has
+	unreplicated []storedAt
+
+	currentHosts func() []string
+	hosts        []string
+	hostsAt      time.Time
+}
+
+// storedAt says that an entry completes the input before an offset.
+type storedAt struct{ index, offset uint64 }
+
+// exactNotice handles a notice that is not a method of AMQP.
+func (s *sender) exactNotice(frame any) {
+	switch f := frame.(type) {
+	case exact.Frame:
+		s.buf = exact.Append(s.buf, f)
+	case *exactOutput:
+		s.beginExact(f)
+	case earlyAnswer:
+		s.answerEarly(f)
+	case markAtOnce:
+		s.exact.atOnce = true
+	case brokerClose:
+		s.closeFor(f.Error, f.Resumable())
+	}
+}
+
+// closeFor closes the connection for a reason of the broker.
+func (s *sender) closeFor(why *session.Error, resumable bool) {
+	if s.exact != nil && resumable {
+		s.shared.Closing.Store(true)
+		s.mark()
+		s.shared.retried.Store(true)
+		s.buf = exact.Append(s.buf, &exact.Notice{Of: exact.KindRetry, Reason: why.Text})
+	}
+	s.notice(connectionClose(&fault{code: why.Code, text: why.Text}))
+}
+
+// beginExact installs x, which is nil if the client has got another kind of session.
+func (s *sender) beginExact(x *exactOutput) {
+	before := s.exact
+	s.exact = x
+	if x != nil {
+		for number, h := range x.channels {
+			*s.channel(number) = h
+		}
+		x.channels = nil
+		x.hostsAt = time.Now()
+		x.told = x.Mark
+		x.toldMemo = x.memo
+		s.blocked = x.memo.blocked
+		if x.early.reply != nil {
+			s.answerEarly(x.early)
+		}
+	}
+	if before != nil {
+		s.events(before.kept)
+	}
+}
+
+func (s *sender) answerEarly(a earlyAnswer) {
+	s.event(a.reply)
+	s.noteOutput(a.reply)
+	s.exact.Answered = a.to
+	s.exact.memo.earlyFrom = a.from
+}
+
+// exactEvents is events for an exact session.
+func (s *sender) exactEvents(events []session.Event) {
+	x := s.exact
+	if x.waiting {
+		x.kept = append(x.kept, events...)
+		return
+	}
+	for i := 0; i < len(events) && !s.closed; i++ {
+		e := &events[i]
+		x.unsent = 0
+		if e.Kind == core.EffectDelivered && endpoint.OfStream(e.Tag) {
+			x.unsent = e.Tag
+			x.unsentOn = e.Channel
+		}
+		if x.unmarked >= markBytes {
+			s.mark()
+		}
+		switch {
+		case e.Kind == core.EffectAdvanced:
+			x.advanced(e)
+		case e.Numbered && e.Sequence != uint32(x.Received+1):
+			s.closeFor(&session.Error{Code: core.CodeConnectionForced, Text: "the node has missed a reply or a delivery"}, true)
+		default:
+			s.exactEvent(e)
+		}
+	}
+	x.unsent = 0
+}
+
+func (s *sender) exactEvent(e *session.Event) {
+	x := s.exact
+	closes := e.Channel == 0 || (e.Kind == core.EffectRefused && e.Code.Hard())
+	if (!x.recovering || closes) && s.isNews(e) {
+		s.event(e)
+	}
+	s.noteOutput(e)
+	if e.Numbered {
+		x.Received++
+		if e.Kind != core.EffectConfirmed {
+			x.memo.needed = x.Received
+		}
+	}
+}
+
+// isNews removes from a confirm the publishes that a lost primary has confirmed already, and reports whether
+// anything is left of the event.
+func (s *sender) isNews(e *session.Event) bool {
+	if e.Kind != core.EffectConfirmed && e.Kind != core.EffectNacked {
+		return true
+	}
+	c := s.channel(e.Channel)
+	news := e.Tag - min(e.Tag, c.confirmed+uint64(c.pending))
+	if news < uint64(e.Count) && e.Kind == core.EffectNacked {
+		const text = "the promoted standby has rejected a message that the former primary had confirmed, because a queue is full: "
+		s.buf = exact.Append(s.buf, &exact.Notice{Of: exact.KindLost, Reason: text + e.Name})
+	}
+	e.Count = uint32(news)
+	return news > 0
+}
+
+// noteOutput records that an event may have changed the memo of its channel.
+func (s *sender) noteOutput(e *session.Event) {
+	s.exact.unmarked += 32 + int(e.Size) + len(e.Parts)*markBytes
+	if e.Kind == core.EffectReply && e.Command == entry.KindChannelClose {
+		s.channel(e.Channel).ended = true
+	}
+	s.outdate(e.Channel)
+}
+
+func (s *sender) outdate(channel uint16) {
+	if c := s.channel(channel); !c.outdated && channel != 0 {
+		c.outdated = true
+		s.exact.changed = append(s.exact.changed, channel)
+	}
+}
+
+func (x *exactOutput) advanced(e *session.Event) {
+	var p progress
+	p.code(exact.Decoder(e.Record))
+	x.Read = p.read
+	x.Stored = p.stored()
+	x.input.set(x.Stored, e.Tag, e.Active)
+	if len(x.unreplicated) == unreplicatedSamples { // every second sample is enough
+		for i := range unreplicatedSamples / 2 {
+			x.unreplicated[i] = x.unreplicated[2*i+1]
+		}
+		x.unreplicated = x.unreplicated[:unreplicatedSamples/2]
+	}
+	x.unreplicated = append(x.unreplicated, storedAt{e.Number, x.Stored})
+}
+
+func (x *exactOutput) noteReplicated() {
+	if len(x.unreplicated) == 0 {
+		return
+	}
+	index := x.replicated()
+	n := 0
+	for ; n < len(x.unreplicated) && x.unreplicated[n].index <= index; n++ {
+		x.Replicated = x.unreplicated[n].offset
+	}
+	x.unreplicated = slices.Delete(x.unreplicated, 0, n)
+}
+
+// markIfDue ends a batch. Progress alone waits for other output or a heartbeat, unless the client needs it.
+func (s *sender) markIfDue() {
+	x := s.exact
+	if x.unmarked > 0 || x.atOnce || x.Read-x.told.Read >= markBytes || x.Stored-x.told.Stored >= markBytes {
+		s.mark()
+	}
+}
+
+// mark completes the output so far.
+func (s *sender) mark() {
+	x := s.exact
+	if x.waiting || s.closed || s.shared.retried.Load() {
+		return
+	}
+	s.confirmAll()
+	x.noteReplicated()
+	if s.readers.Any() {
+		s.readers.Stored(x.Stored, s.outdate)
+	}
+	s.collectMemos()
+	s.buf = exact.Append(s.buf, &x.Mark)
+	x.told = x.Mark
+	x.unmarked = 0
+	s.tellHosts()
+}
+
+// collectMemos puts the changed memos into the next mark.
+func (s *sender) collectMemos() {
+	x := s.exact
+	x.Memos = x.Memos[:0]
+	c := exact.Coder{Buf: x.scratch[:0]}
+	x.memo.blocked = s.blocked
+	if x.memo != x.toldMemo {
+		x.toldMemo = x.memo
+		x.memo.code(&c)
+		x.Memos = append(x.Memos, exact.Memo{Data: c.Buf})
+	}
+	for _, number := range x.changed {
+		h := s.channel(number)
+		h.outdated = false
+		from := len(c.Buf)
+		if !h.ended {
+			streams := s.saveStreams(number)
+			h.code(&c, &streams)
+		}
+		x.Memos = append(x.Memos, exact.Memo{Key: uint64(number), Data: c.Buf[from:]})
+	}
+	x.changed = x.changed[:0]
+	x.scratch = c.Buf
+}
+
+func (s *sender) saveStreams(channel uint16) []byte {
+	if !s.readers.Any() {
+		return nil
+	}
+	if x := s.exact; x.unsent != 0 && x.unsentOn == channel {
+		return s.readers.Save(nil, channel, x.unsent)
+	}
+	return s.readers.Save(nil, channel, math.MaxUint64)
+}
+
+// tellHosts sends the nodes' addresses again if they have changed.
+func (s *sender) tellHosts() {
+	x := s.exact
+	if time.Since(x.hostsAt) < hostsEvery {
+		return
+	}
+	x.hostsAt = time.Now()
+	if hosts := x.currentHosts(); !slices.Equal(hosts, x.hosts) {
+		x.hosts = hosts
+		s.buf = exact.Append(s.buf, &exact.Hosts{Addresses: hosts})
+	}
+}
+
+// echoed sends a reply that an endpoint has passed through the log.
+func (s *sender) echoed(e *session.Event) {
+	var w wanted
+	c := exact.Decoder([]byte(e.Text))
+	w.code(c)
+	_, closes := w.method.(*wire.ConnectionClose)
+	switch {
+	case c.Failed:
+		s.closeFor(&session.Error{Code: core.CodeInternalError, Text: "cannot read a reply of another node: upgrade this node"}, true)
+	case closes:
+		s.shared.Closing.Store(true)
+		s.notice(w.method)
+	case w.purpose == wantMethod:
+		s.method(e.Channel, w.method)
+	case e.Status == nil:
+		s.bound(w, e)
+	default:
+		s.sendStatus(w, e)
+	}
+}
