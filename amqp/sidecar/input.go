@@ -1,0 +1,234 @@
+package sidecar
+
+import (
+	"bytes"
+	"cmp"
+	"net"
+	"time"
+
+	"github.com/understudy-mq/understudy/amqp/internal/exact"
+	"github.com/understudy-mq/understudy/amqp/v091/wire"
+)
+
+// This file carries frames from the application to the node.
+
+// The application is not read while the connection is at one of these limits.
+const (
+	// These limit the input that the node has not read. The small window applies at Options.MemoryLimit.
+	windowBytes      = 8 << 20
+	smallWindowBytes = 256 << 10
+	windowMethods    = 16384
+	// unreportedOutput limits the node's output for which the sidecar has sent no receipt.
+	unreportedOutput = 24576
+	// bufferBytes limits the input that is not stored, and separately the output that the application has not
+	// taken. It leaves room for the largest message.
+	bufferBytes = 192 << 20
+)
+
+const (
+	writeBytes  = 1 << 20 // of input, between two chances for a receipt
+	joinedBytes = 4 << 10 // up to this size, a receipt and the input are copied into one write
+)
+
+// readApplication reads until the application disconnects, or answers a close.
+func (c *conn) readApplication() {
+	reason := "the application has disconnected"
+	for c.takeInput() && c.awaitRoom() {
+		if err := c.app.fill(2 * c.heartbeat()); err != nil {
+			if isTimeout(err) {
+				reason = "the application has missed two heartbeats"
+			}
+			break
+		}
+	}
+	_ = c.app.Close()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.left = time.Now()
+	c.endInput(closeWith(wire.ReplyConnectionForced, "%s", reason).frame())
+	c.changed.Broadcast()
+}
+
+// takeInput sends the complete frames of the read buffer, and reports whether to read on.
+func (c *conn) takeInput() (more bool) {
+	payloadMax := min(cmp.Or(c.login.tuning.FrameMax, bufferBytes), bufferBytes)
+	b := c.app.unread()
+	var f frame
+	size, methods := 0, 0
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for more = true; more; {
+		complete, err := f.parse(b[size:], payloadMax)
+		if complete && c.isInput(&f) {
+			size += len(f.raw)
+			if f.Type == wire.FrameMethod {
+				methods++
+			}
+			continue
+		}
+		if size > 0 && c.closeFrame == nil && !c.over {
+			c.in.add(b[:size], methods)
+		}
+		c.app.consume(size + len(f.raw))
+		if err != nil {
+			c.app.consume(len(c.app.unread()))
+			c.refuse(wire.ReplyFrameError, err.Error())
+		}
+		if !complete {
+			break
+		}
+		more = c.takeOwn(&f)
+		b = c.app.unread()
+		size, methods = 0, 0
+	}
+	if l := c.link; l != nil && !l.sending && l.sent < c.in.end {
+		l.sending = true
+		c.send(l)
+	}
+	return more
+}
+
+// isInput reports whether a frame belongs in the input log. c.mu is held.
+func (c *conn) isInput(f *frame) bool {
+	if f.Channel != 0 || f.Type != wire.FrameMethod {
+		return f.Type != wire.FrameHeartbeat
+	}
+	switch f.method() {
+	case wire.IDConnectionClose:
+		return false
+	case wire.IDConnectionCloseOk:
+		return c.dismissed.IsZero()
+	case wire.IDConnectionUpdateSecret:
+		var m wire.ConnectionUpdateSecret
+		if f.decode(&m) {
+			c.secret = bytes.Clone(m.NewSecret)
+		}
+	}
+	return exact.KindOf(&f.Frame) == exact.KindNone
+}
+
+// takeOwn handles a frame that is for the sidecar, and reports whether to read on. c.mu is held.
+func (c *conn) takeOwn(f *frame) (more bool) {
+	switch id := f.method(); {
+	case f.Type == wire.FrameHeartbeat && (f.Channel != 0 || len(f.Payload) > 0):
+		c.refuse(wire.ReplyFrameError, "a heartbeat must be empty, and on channel 0")
+	case f.Type == wire.FrameHeartbeat:
+	case id == wire.IDConnectionCloseOk:
+		return false
+	case id == wire.IDConnectionClose:
+		c.wantsOk = true
+		c.endInput(bytes.Clone(f.raw))
+	default:
+		c.refuse(wire.ReplyCommandInvalid, "unimplemented method")
+	}
+	return true
+}
+
+// refuse closes the connection after bad input. The earlier input is delivered. c.mu is held.
+func (c *conn) refuse(code uint16, problem string) {
+	if c.closeFrame == nil {
+		last := c.badInput(code, problem).frame()
+		c.dismiss(last)
+		c.endInput(last)
+	}
+}
+
+// awaitRoom waits until the connection may take more input, and reports false if it has ended.
+func (c *conn) awaitRoom() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for !c.over && c.closeFrame == nil && c.inputFull() {
+		if !c.in.full {
+			c.in.full = true
+			c.changed.Broadcast()
+		}
+		c.changed.Wait()
+	}
+	c.in.full = false
+	return !c.over
+}
+
+func (c *conn) inputFull() bool {
+	window := uint64(windowBytes)
+	if c.s.buffered.Load() > c.s.o.MemoryLimit {
+		window = smallWindowBytes
+	}
+	return c.in.end-c.mark.Read >= window || c.in.methodsAfter(c.mark.Read) >= windowMethods ||
+		c.in.end-c.mark.Stored >= bufferBytes || c.mark.Received-c.out.taken.Received >= unreportedOutput
+}
+
+// mayClose reports whether the node may get connection.close. If the reply to that is lost, only the marks
+// show that the input was stored. c.mu is held.
+func (c *conn) mayClose() bool {
+	answered := c.mark.Answered == c.in.end && c.lost == nil
+	return c.closeFrame != nil && (c.mark.Read == c.in.end || answered)
+}
+
+// receipt returns the receipt that the node should have. c.mu is held.
+func (c *conn) receipt() exact.Receipt {
+	r := c.out.taken
+	r.Closing = c.closeFrame != nil || c.lost != nil
+	return r
+}
+
+// sendLater is send for a goroutine that must not wait for the node. c.mu is held.
+func (c *conn) sendLater() {
+	l := c.link
+	if l == nil || l.sending {
+		return
+	}
+	l.sending = true
+	c.spawn(func() {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.send(l)
+	})
+}
+
+// send writes to a node until nothing is left. The caller has set l.sending. c.mu is held, and released during
+// the writes.
+func (c *conn) send(l *link) {
+	for first := true; c.link == l && l.broken == nil && !c.over; first = false {
+		if !first && l.sent == c.in.end && c.closeFrame == nil && !c.receiptDue(l) {
+			break
+		}
+		frames := c.nextWrite(l)
+		if len(frames) == 0 {
+			break
+		}
+		l.lastWrite = time.Now()
+		c.mu.Unlock()
+		_, err := frames.WriteTo(l.Conn)
+		c.mu.Lock()
+		if err != nil { // the link stays open, because the node's reason may be unread
+			l.broken = cmp.Or(l.broken, err)
+			c.changed.Broadcast()
+		}
+	}
+	l.sending = false
+}
+
+// nextWrite returns the frames that are due for a node. c.mu is held.
+func (c *conn) nextWrite(l *link) (frames net.Buffers) {
+	if r := c.receipt(); !l.closeSent && (r != l.receipt || !l.receipted) {
+		frames = append(frames, exact.Append(make([]byte, 0, 32), &r))
+		l.receipt = r
+		l.receipted = true
+		c.out.unreportedBytes = 0
+	}
+	from := l.sent
+	frames, l.sent = c.in.appendFrom(frames, from, writeBytes)
+	if !l.closeSent && l.sent == c.in.end && c.mayClose() {
+		frames = append(frames, c.closeFrame)
+		l.closeSent = true
+		c.closeSent = true
+	}
+	if len(frames) == 0 && l.beat {
+		frames = append(frames, wire.AppendHeartbeat(nil))
+	}
+	l.beat = false
+	if len(frames) > 1 && l.sent-from <= joinedBytes {
+		frames = append(frames[:0], bytes.Join(frames, nil))
+	}
+	return frames
+}

@@ -1,0 +1,54 @@
+package sidecar
+
+import (
+	"bytes"
+	"slices"
+
+	"github.com/understudy-mq/understudy/amqp/v091/wire"
+	"github.com/understudy-mq/understudy/core/message"
+)
+
+const failureClose = "authentication_failure_close"
+
+// login is the application's half of the handshake, which the sidecar repeats at every node.
+type login struct {
+	startOk, tuneOk, open []byte // frames; nil until the application has sent them
+	tuning                wire.ConnectionTuneOk
+	vhost                 string
+	expectsSilence        bool // the application knows a refused login only by a closed socket
+}
+
+// setStartOk keeps the login. It asks the broker for explicit refusals, which a lost node would otherwise
+// resemble.
+func (x *login) setStartOk(m *wire.ConnectionStartOk) {
+	if properties, err := message.ParseTable(m.ClientProperties); err == nil {
+		value, _ := properties.Get("capabilities")
+		capabilities, _ := value.(message.Table)
+		if asked, _ := capabilities.Get(failureClose); asked != true {
+			x.expectsSilence = true
+			m.ClientProperties = message.AppendTable(nil, with(properties, "capabilities", with(capabilities, failureClose, true)))
+		}
+	}
+	x.startOk = wire.AppendMethod(nil, 0, m)
+}
+
+func with(t message.Table, key string, value any) message.Table {
+	return append(slices.DeleteFunc(t, func(f message.Field) bool { return f.Key == key }), message.Field{Key: key, Value: value})
+}
+
+// startOkWith returns the login with the secret of a connection.update-secret, which may be nil.
+func (x *login) startOkWith(secret []byte) []byte {
+	var f frame
+	var m wire.ConnectionStartOk
+	if complete, _ := f.parse(x.startOk, uint32(len(x.startOk))); secret == nil || !complete || !f.decode(&m) {
+		return x.startOk
+	}
+	switch m.Mechanism {
+	case "PLAIN":
+		m.Response = slices.Concat(m.Response[:bytes.LastIndexByte(m.Response, 0)+1], secret)
+	case "AMQPLAIN":
+		fields, _ := message.ParseTable(m.Response) // a node has accepted it
+		m.Response = message.AppendTable(nil, with(fields, "PASSWORD", string(secret)))
+	}
+	return wire.AppendMethod(nil, 0, &m)
+}

@@ -1,0 +1,208 @@
+package sidecar
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/understudy-mq/understudy/internal/panics"
+	"github.com/understudy-mq/understudy/internal/task"
+)
+
+const (
+	// concurrentResumes spreads the reconnects after a failover.
+	concurrentResumes = 128
+	// acceptPause follows a failure to accept a connection, such as a lack of file descriptors.
+	acceptPause = 100 * time.Millisecond
+)
+
+// Sidecar carries the connections of applications to a cluster and its standby.
+type Sidecar struct {
+	o        Options
+	nodes    *nodes
+	report   report
+	buffered atomic.Int64  // bytes of all connections' input logs
+	resumes  chan struct{} // has an element for each resume in progress
+
+	ctx     context.Context // ends when Shutdown returns or gives up
+	cancel  context.CancelFunc
+	serving sync.WaitGroup
+
+	mu          sync.Mutex
+	stopped     bool
+	listeners   []net.Listener
+	conns       map[*conn]bool
+	generations map[string]generation // by vhost
+}
+
+// generation is the newest one that has served a vhost. Another cluster's vhost has another id.
+type generation struct {
+	vhostID string
+	number  uint64
+}
+
+// New returns a Sidecar. It connects to a node only when an application connects.
+func New(o Options) (*Sidecar, error) {
+	addresses, err := o.complete()
+	if err != nil {
+		return nil, err
+	}
+	s := &Sidecar{o: o, resumes: make(chan struct{}, concurrentResumes), conns: map[*conn]bool{}, generations: map[string]generation{}}
+	s.ctx, s.cancel = context.WithCancel(context.Background())
+	s.report.log = o.Logger
+	s.nodes = newNodes(s, addresses)
+	return s, nil
+}
+
+// Serve accepts applications until Shutdown, and then returns nil. It closes l.
+func (s *Sidecar) Serve(l net.Listener) error {
+	defer l.Close() //nolint:errcheck // Shutdown may have closed it
+	s.mu.Lock()
+	s.listeners = append(s.listeners, l)
+	s.mu.Unlock()
+	for !s.isStopped() {
+		nc, err := l.Accept()
+		switch {
+		case err == nil:
+			s.start(nc)
+		case s.isStopped():
+		case errors.Is(err, net.ErrClosed):
+			return err
+		default:
+			s.report.warn("cannot accept a connection", err.Error())
+			task.Sleep(s.ctx, acceptPause)
+		}
+	}
+	return nil
+}
+
+// Dial returns a connection through the sidecar, and ignores its arguments. It fits the field Dial of
+// amqp091-go's Config. The library's URL gives the login and the vhost, and must begin with amqp://, because
+// the sidecar adds TLS.
+func (s *Sidecar) Dial(_, _ string) (net.Conn, error) {
+	theirs, ours := net.Pipe()
+	if !s.start(ours) {
+		return nil, fmt.Errorf("the sidecar has been shut down: %w", net.ErrClosed)
+	}
+	return theirs, nil
+}
+
+// start serves an application's connection, or closes it and returns false after Shutdown.
+func (s *Sidecar) start(nc net.Conn) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.stopped {
+		_ = nc.Close()
+		return false
+	}
+	c := newConn(s, nc)
+	s.conns[c] = true
+	s.serving.Go(func() {
+		defer s.remove(c)
+		defer panics.Recover(s.o.Logger, panics.Connection, nil)
+		c.serve()
+	})
+	return true
+}
+
+func (s *Sidecar) remove(c *conn) {
+	c.abort()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.conns, c)
+}
+
+func (s *Sidecar) isStopped() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.stopped
+}
+
+func (s *Sidecar) connections() []*conn {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Collect(maps.Keys(s.conns))
+}
+
+// Shutdown closes the applications' connections with reply code 320, delivers their buffered input, and ends
+// their sessions. If ctx ends first, it drops the remaining connections and returns an error.
+func (s *Sidecar) Shutdown(ctx context.Context) error {
+	s.mu.Lock()
+	s.stopped = true
+	for _, l := range s.listeners {
+		_ = l.Close()
+	}
+	s.mu.Unlock()
+	for _, c := range s.connections() {
+		c.stop()
+	}
+	const poll = 10 * time.Millisecond
+	for len(s.connections()) > 0 && task.Sleep(ctx, poll) {
+	}
+	left := s.connections()
+	s.cancel()
+	for _, c := range left {
+		c.abort()
+	}
+	s.serving.Wait()
+	s.nodes.close()
+	if len(left) > 0 {
+		return fmt.Errorf("%d connections were dropped, and their last publishes and acknowledgements may be lost: %w", len(left), ctx.Err())
+	}
+	return nil
+}
+
+// Check returns nil once a node accepts connections. If ctx ends first, the error has each node's problem.
+func (s *Sidecar) Check(ctx context.Context) error {
+	for ctx.Err() == nil && s.ctx.Err() == nil {
+		if n := s.nodes.choose(ctx, "", false); n != nil && s.nodes.probe(ctx, n) == nil {
+			return nil
+		}
+	}
+	return errors.New("no node accepts connections: " + s.nodes.problems())
+}
+
+func (s *Sidecar) newestGeneration(vhost string) generation {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.generations[vhost]
+}
+
+// noteGeneration records the generation of a vhost's node, and moves the vhost's connections away from older
+// ones.
+func (s *Sidecar) noteGeneration(vhost string, g generation) {
+	s.mu.Lock()
+	known := s.generations[vhost]
+	if known.vhostID != g.vhostID || known.number < g.number {
+		s.generations[vhost] = g
+	}
+	s.mu.Unlock()
+	if known.vhostID != g.vhostID || known.number == g.number {
+		return
+	}
+	g.number = max(g.number, known.number)
+	for _, c := range s.connections() {
+		c.leaveOlder(g)
+	}
+}
+
+// leadsToItself reports whether a connection has reached one of the sidecar's own listeners.
+func (s *Sidecar) leadsToItself(nc net.Conn) bool {
+	from, _ := nc.LocalAddr().(*net.TCPAddr)
+	to, _ := nc.RemoteAddr().(*net.TCPAddr)
+	if from == nil || to == nil || (!to.IP.IsLoopback() && !to.IP.Equal(from.IP)) {
+		return false
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.ContainsFunc(s.listeners, func(l net.Listener) bool {
+		own, _ := l.Addr().(*net.TCPAddr)
+		return own != nil && own.Port == to.Port && (own.IP.IsUnspecified() || own.IP.Equal(to.IP))
+	})
+}
