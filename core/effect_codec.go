@@ -116,8 +116,10 @@ func (c *rowCoder) effect(e *Effect, withRecord bool) {
 		c.u8(v)
 	}
 	status := e.Status != nil
-	c.booleans(&e.Redelivered, &e.Resent, &e.NoAck, &e.Active, &e.Windowed, &status, &e.Unsynced, &e.Grouped, &e.Exact, &e.Numbered)
-	if e.Numbered {
+	sequence := e.Sequence != 0
+	c.booleans(&e.Redelivered, &e.Resent, &e.NoAck, &e.Active, &e.Windowed, &status, &e.Unsynced, &e.Grouped,
+		&e.Exact, &e.Numbered, &sequence)
+	if sequence {
 		c.u32(&e.Sequence)
 	}
 	c.u16(&e.Channel)

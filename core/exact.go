@@ -14,7 +14,7 @@ import (
 // is frozen instead of parked: everything stays as it is, and only deliveries pause. amqp/sidecar/DESIGN.md
 // describes the whole mechanism.
 
-// EffectAdvanced answers an entry.Advance, whose Progress is in Record. Number is the entry's index, and Tag
+// EffectAdvanced answers an entry.Advance, whose Progress is in Record. Loc has the entry's index, and Tag
 // the number of the session's last effect after that entry. Active is set if the whole submit is applied, and
 // the node may answer requests without the log.
 const EffectAdvanced EffectKind = 131

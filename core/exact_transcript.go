@@ -239,7 +239,7 @@ func (m *Machine) sealTranscripts() {
 			m.finishSeal(s.transcript)
 		}
 		if s != nil && e.Kind == EffectAdvanced {
-			e.Number = m.index
+			e.Loc = message.NewLoc(m.index, 0)
 			e.Tag = s.transcript.Last
 			e.Active = m.answersEarly(s)
 		}

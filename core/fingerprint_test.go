@@ -543,7 +543,7 @@ func TestFingerprintChangesWithAnyReplicatedField(t *testing.T) {
 			f.Set(old)
 		}
 	})
-	if len(seen) != 35 {
+	if len(seen) != 37 {
 		t.Errorf("only %d kinds of rows were there: %v", len(seen), seen)
 	}
 }

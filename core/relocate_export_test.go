@@ -106,7 +106,15 @@ func (d *description) object(o object) {
 		}
 		d.add(encoded(&row))
 	case *channel:
-		d.add(encoded(x), d.name(x.Session))
+		moved := &channel{channelRow: x.channelRow}
+		moved.Parts = nil // the client resends an incomplete message
+		moved.PartBytes = 0
+		moved.Pending = slices.Clone(x.Pending)
+		for i, p := range x.Pending {
+			moved.Pending[i].Annotations.Vhost = 0
+			d.add(d.name(x.Session), x.Number, i, d.message(ready.Ref{Loc: uint64(p.Loc), Size: p.Size}, p.Parts...))
+		}
+		d.add(encoded(moved), d.name(x.Session))
 		x.flight.Each(func(tag uint64, r *ledger.Record) {
 			d.add(d.name(x.Session), x.Number, tag, r.Queue, r.Consumer, d.message(r.Ref))
 		})

@@ -78,9 +78,11 @@ func (e *exporter) channels() bool {
 	return e.eachSession(func(s *session) bool {
 		return byIndex(e, s.channels, &e.at.Item, func(h *channel) {
 			row := h.channelRow
-			row.Pending = nil // they have a section of their own
-			row.Parts = nil   // the client resends an incomplete message
-			row.PartBytes = 0
+			if s.exact() {
+				row.Pending = nil // they have a section of their own
+				row.Parts = nil   // the client resends an incomplete message
+				row.PartBytes = 0
+			}
 			e.owned(s, &row)
 		})
 	})

@@ -205,7 +205,7 @@ func (x *exactOutput) advanced(e *session.Event) {
 		}
 		x.unreplicated = x.unreplicated[:unreplicatedSamples/2]
 	}
-	x.unreplicated = append(x.unreplicated, storedAt{e.Number, x.Stored})
+	x.unreplicated = append(x.unreplicated, storedAt{e.Loc.Index(), x.Stored})
 }
 
 func (x *exactOutput) noteReplicated() {

@@ -266,6 +266,9 @@ func Format(e *core.Effect) string {
 		}
 		return fmt.Sprintf("%s detached: %s", where, e.Text)
 	case core.EffectStatus:
+		if e.Status == nil {
+			return fmt.Sprintf("s%d.%d echo %q", e.Session, e.Channel, e.Text)
+		}
 		return where + " status" + statusText(e.Status)
 	case core.EffectConfirmed:
 		return fmt.Sprintf("%s confirmed %d", where, e.Count)
