@@ -344,3 +344,5 @@ func header(channel uint16, size uint64) []byte {
 }
 
 func bodyOf(channel uint16, s string) []byte { return wire.AppendBody(nil, channel, []byte(s)) }
+
+func (*rig) Secure() bool { return false }
