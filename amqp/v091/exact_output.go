@@ -64,10 +64,10 @@ type storedAt struct{ index, offset uint64 }
 // exactNotice handles a notice that is not a method of AMQP.
 func (s *sender) exactNotice(frame any) {
 	switch f := frame.(type) {
+	case *exactOutput: // its Mark makes it a Frame too
+		s.beginExact(f)
 	case exact.Frame:
 		s.buf = exact.Append(s.buf, f)
-	case *exactOutput:
-		s.beginExact(f)
 	case earlyAnswer:
 		s.answerEarly(f)
 	case markAtOnce:
