@@ -353,7 +353,8 @@ func (x *Stream) collect(u *Unsaved, put func(key, value []byte), del func(key [
 	if len(x.buf) == 0 {
 		x.buf = nil // otherwise each stream would keep the buffer of its largest burst
 	}
-	if x.full, x.dropped, x.rowless = nil, nil, nil; x.fresh {
+	x.full, x.dropped, x.rowless = nil, nil, nil
+	if x.fresh && !x.over { // a deleted stream may never have had its directory
 		x.fresh = false
 		u.directories = append(u.directories, x.directories()...)
 	}

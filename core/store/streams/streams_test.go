@@ -262,3 +262,13 @@ func TestDamageIsReported(t *testing.T) {
 		t.Errorf("after %d messages: %v", n, err)
 	}
 }
+
+func TestAStreamMayEndBeforeItsFirstWrite(t *testing.T) {
+	r := newRig(t)
+	r.add(1, 0, 1000, true)
+	r.set.End(1)
+	r.save()
+	if len(r.rows) != 0 {
+		t.Errorf("rows remain: %q", r.rows)
+	}
+}
