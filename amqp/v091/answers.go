@@ -97,7 +97,7 @@ func (a *answers) learnt(channel uint16) {
 	}
 }
 
-// drop forgets the pending replies of a channel that is closed or has failed, because they will
+// drop forgets the pending replies of a channel that has failed, because they will
 // never arrive.
 func (a *answers) drop(channel uint16) {
 	a.mu.Lock()

@@ -165,12 +165,15 @@ func (r *receiver) refusedChannelFrame(ch *channel, f *wire.Frame) *fault {
 
 func (r *receiver) shut(ch *channel) {
 	r.content.drop(&ch.content)
+	if r.shared.failed.has(ch.number) { // otherwise the pending replies precede the close
+		r.shared.answers.drop(ch.number)
+	}
 	r.shared.failed.remove(ch.number)
 	r.shared.gone.add(ch.number)
 	ch.state = closed
 	ch.lastQueue = ""
 	ch.acked = 0
-	r.shared.answers.drop(ch.number)
+	ch.unnamed = false
 	r.shared.Channels.Add(-1)
 }
 
