@@ -26,6 +26,7 @@ type conn struct {
 	// These belong to the goroutine that reads the nodes.
 	overLoopback bool // the first node was reached over loopback
 	memos        map[uint64][]byte
+	passed       int // bytes of the nodes' output so far
 	memoBytes    int
 
 	mu         sync.Mutex // never held during I/O
@@ -97,12 +98,12 @@ func (c *conn) protect(o *opening) {
 	c.mu.Unlock()
 	c.spawn(c.readApplication)
 	for since := time.Now(); err == nil; {
-		began, before := time.Now(), c.mark
+		began, stored, passed := time.Now(), c.mark.Stored, c.passed
 		err = c.leave(o.link, c.readNode(o.link))
 		if final(err) != nil || errors.Is(err, errClosed) || c.ctx.Err() != nil {
 			break
 		}
-		if c.mark.Received != before.Received || c.mark.Stored != before.Stored || time.Since(began) >= time.Second {
+		if c.passed != passed || c.mark.Stored != stored || time.Since(began) >= time.Second {
 			since = time.Now()
 		} else { // a failure that repeats at once must neither spin nor last forever
 			task.Sleep(c.ctx, min(time.Since(since)/8, time.Second))
@@ -141,7 +142,7 @@ func (c *conn) resume(from *node, cause error, since time.Time) (*opening, error
 	o, err := c.find(since, true, func(n *node) (*opening, error) {
 		c.s.resumes <- struct{}{}
 		defer func() { <-c.s.resumes }()
-		if err := c.s.nodes.unreachable(n); err != nil { // another connection has found that out meanwhile
+		if err := c.s.nodes.unusable(n); err != nil { // another connection has found that out meanwhile
 			return nil, err
 		}
 		return c.handshake(n)

@@ -122,8 +122,8 @@ func (c *conn) handshake(n *node) (*opening, error) {
 	}
 	o := &opening{link: l}
 	err = l.greet()
-	if err == nil && l.unavailable {
-		c.s.nodes.failed(n, errUnavailable)
+	if err == nil && l.unavailable && !c.s.nodes.mayAsk(n) {
+		err = errUnavailable
 	}
 	if err == nil {
 		err = c.logIn(o)
@@ -190,6 +190,7 @@ func (c *conn) loginRefused(l *link, refusal *closure, secret []byte) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch {
+	case l.unavailable && c.hello.Resumes:
 	case secret != nil: // a node ignores a local user's new secret, so the password may still be the first one
 		refusal.resumable = true
 		if bytes.Equal(secret, c.secret) {

@@ -35,6 +35,7 @@ type node struct {
 	problem  error
 	probing  bool
 	probeAt  time.Time
+	asking   bool // one connection may log in although the node is unavailable
 	askAt    time.Time
 	refusing map[string]time.Time // by vhost: when the next connection may try
 }
@@ -106,6 +107,7 @@ func (x *nodes) worthATry(vhost string, logsIn bool) (due *node) {
 		}
 		if logsIn && !x.s.o.NoDiscovery && !n.up && errors.Is(n.problem, errUnavailable) && now.After(n.askAt) {
 			n.askAt = now.Add(askPause)
+			n.asking = true
 			return n
 		}
 	}
@@ -149,14 +151,23 @@ func (x *nodes) probe(ctx context.Context, n *node) error {
 	return err
 }
 
-// unreachable returns the problem of a node that is known not to answer, or nil.
-func (x *nodes) unreachable(n *node) error {
+// unusable returns the problem of a node that is known not to serve, or nil.
+func (x *nodes) unusable(n *node) error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if n.up || errors.Is(n.problem, errUnavailable) {
+	if n.up || n.asking {
 		return nil
 	}
 	return n.problem
+}
+
+// mayAsk reports whether the caller is the connection that logs in at an unavailable node.
+func (x *nodes) mayAsk(n *node) bool {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	asking := n.asking
+	n.asking = false
+	return asking
 }
 
 func (x *nodes) update(change func()) {

@@ -198,6 +198,7 @@ func (c *conn) takeMark(l *link, x *scan, frames []byte) error {
 	c.mark = *m
 	c.mark.Memos = nil
 	c.out.blocked = x.markBlocked
+	c.passed += len(frames)
 	c.dropInput()
 	c.write(frames)
 	if x.lost != "" {

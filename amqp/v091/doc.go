@@ -10,6 +10,8 @@
 // tags written on this connection and the names of server-named queues, and reports the session's
 // status to the client (status.go, announce.go).
 //
+// An exact session continues at the very frame (exact_*.go, docs/exact-resume.md).
+//
 // endpoint.Conn drives two halves, which do no I/O:
 //
 //	receiver   frames in, commands and notices out; belongs to the reading goroutine

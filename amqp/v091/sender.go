@@ -202,6 +202,7 @@ func (s *sender) notice(frame any) {
 	case *wire.ConnectionClose, *wire.ConnectionCloseOk:
 		if s.blocked { // aio-pika never recovers from the close of a blocked connection
 			s.method(0, &wire.ConnectionUnblocked{})
+			s.blocked = false
 		}
 		s.confirmAll()
 		if s.exact != nil {
