@@ -87,6 +87,7 @@ func withSidecar(t *testing.T, o Options, test func(*rig)) {
 		go r.Serve(must(r.network.Host("pod").Listen("tcp", ":5672"))) //nolint:errcheck // clients would fail
 		defer r.Shutdown(context.Background())                         //nolint:errcheck // likewise
 		test(r)
+		time.Sleep(time.Minute) // the servers notice their closed connections
 	})
 }
 
