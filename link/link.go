@@ -48,6 +48,8 @@ type Options struct {
 	Alert func() *wire.Alert
 	// Site returns the name of this cluster's site. May be nil.
 	Site func() string
+	// Clients has the client addresses of both clusters. May be nil.
+	Clients wire.AddressBook
 	// Encrypts reports whether this node encrypts its files. May be nil.
 	Encrypts func() bool
 	// Failover returns the message of automatic failover to send with the next heartbeat to an
@@ -245,13 +247,20 @@ func (l *Link) beat(outer context.Context, i int) error {
 	asked := time.Now()
 	first := l.all()[0].replica.Standing()
 	positions, remote := l.positions(first.Source)
+	var clients *wire.ClientAddresses
+	if l.o.Clients != nil {
+		clients = new(l.o.Clients.Own())
+	}
 	var a wire.BeatAnswer
 	err := l.shared.client.call(ctx, l.o.Addresses[i], wire.PathBeat, wire.Beat{
 		Reader: l.o.Name(), Standby: l.o.Cluster(), Cluster: first.Source, Level: l.o.Level(),
 		Positions: positions, Remote: remote, Prove: l.toProve(i, slices.Concat(positions, remote)),
 		Alert: l.o.Alert(), Failover: l.o.Failover(l.o.Addresses[i]), Encrypted: l.o.Encrypts != nil && l.o.Encrypts(),
-		Site: l.o.Site(),
+		Site: l.o.Site(), Clients: clients,
 	}, &a)
+	if err == nil && l.o.Clients != nil && a.Clients != nil && a.Cluster == first.Source {
+		l.o.Clients.Heard(a.Cluster, *a.Clients)
+	}
 	if err == nil && a.Failover != nil {
 		l.o.Heard(l.o.Addresses[i], a.Failover)
 	}

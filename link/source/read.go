@@ -242,6 +242,9 @@ func (s *Server) beat(w http.ResponseWriter, r *http.Request) {
 	if paired {
 		a.Failover = s.o.Failover.Answer()
 	}
+	if q.Cluster == id.Cluster {
+		a.Clients = s.exchangeAddresses(r, &q)
+	}
 	if s.o.Site != nil {
 		a.Site = s.o.Site()
 	}
@@ -259,6 +262,18 @@ func (s *Server) beat(w http.ResponseWriter, r *http.Request) {
 		})
 	}
 	wire.WriteJSON(w, http.StatusOK, a)
+}
+
+// exchangeAddresses records a standby's client addresses, and returns this cluster's.
+func (s *Server) exchangeAddresses(r *http.Request, q *wire.Beat) *wire.ClientAddresses {
+	if s.o.Clients == nil || q.Clients == nil || wire.IsBackup(q.Reader) {
+		return nil
+	}
+	if !s.mayFence(r) { // sidecars would send their applications' logins there, with no certificate to check
+		q.Clients.Plain = nil
+	}
+	s.o.Clients.Heard(q.Reader, *q.Clients)
+	return new(s.o.Clients.Own())
 }
 
 // backupNotes is implemented by a Notes that also records the progress of backups.

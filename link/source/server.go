@@ -102,6 +102,8 @@ type Options struct {
 	Alert func() *wire.Alert
 	// Site returns the name of this cluster's site. May be nil.
 	Site func() string
+	// Clients has the client addresses of both clusters. May be nil.
+	Clients wire.AddressBook
 }
 
 // Server is the HTTP handler of the link port.

@@ -81,6 +81,8 @@ type Beat struct {
 	Encrypted bool `json:"encrypted,omitempty"`
 	// Site is the name of the standby's site, for operators only.
 	Site string `json:"site,omitempty"`
+	// Clients has the addresses at which the standby would serve clients. It may be nil.
+	Clients *ClientAddresses `json:"clients,omitempty"`
 	// Alert is the worst problem of the standby's node; nil for none.
 	Alert *Alert `json:"alert,omitempty"`
 	// Failover is a message of automatic failover, which this package does not interpret.
@@ -105,10 +107,26 @@ type BeatAnswer struct {
 	Now int64 `json:"now,omitempty"`
 	// Site is the name of the primary's site, for operators only.
 	Site string `json:"site,omitempty"`
+	// Clients has the addresses at which the primary serves clients. It may be nil.
+	Clients *ClientAddresses `json:"clients,omitempty"`
 	// Alert is the worst problem of the answering node; nil for none.
 	Alert *Alert `json:"alert,omitempty"`
 	// Failover is a message of automatic failover, which this package does not interpret.
 	Failover []byte `json:"failover,omitempty"`
+}
+
+// ClientAddresses are the addresses, HOST:PORT, of nodes' AMQP ports without and with TLS.
+type ClientAddresses struct {
+	Plain  []string `json:"plain,omitempty"`
+	Secure []string `json:"secure,omitempty"`
+}
+
+// AddressBook keeps the client addresses that two clusters exchange in their heartbeats.
+type AddressBook interface {
+	// Own returns the addresses of this cluster.
+	Own() ClientAddresses
+	// Heard records the addresses of another cluster.
+	Heard(cluster string, addresses ClientAddresses)
 }
 
 // Hold is the state of a node's log retention for a standby. It is the wire form of

@@ -8,8 +8,10 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/admin/management"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/site/sitemap"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/link/wire"
 )
 
 // recordAddress records this node's client address and feature level in the system group. A standby
@@ -64,21 +66,49 @@ func (n *Node) ClientAddress() string {
 	if n.cfg.AMQPAdvertise != "" {
 		return n.cfg.AMQPAdvertise
 	}
+	return listenAddress(n, protocolAMQP, protocolAMQPS)
+}
+
+// listenAddress returns the address at which clients reach the first listener with one of the protocols, or "".
+func listenAddress(n *Node, protocols ...string) string {
 	host, _ := management.HostPort(n.cfg.Peer)
 	if n.plan != nil {
 		host, _ = management.HostPort(n.plan.Address)
 	}
 	for _, l := range n.listeners {
-		if l.protocol != protocolAMQP && l.protocol != protocolAMQPS {
+		if !slices.Contains(protocols, l.protocol) {
 			continue
 		}
 		own, port := management.HostPort(l.Addr().String())
-		if ip := net.ParseIP(own); ip != nil && !ip.IsUnspecified() {
+		if n.cfg.AMQPAdvertise != "" {
+			host, _ = management.HostPort(n.cfg.AMQPAdvertise)
+		} else if ip := net.ParseIP(own); ip != nil && !ip.IsUnspecified() {
 			host = own
 		}
 		return net.JoinHostPort(host, strconv.Itoa(port))
 	}
 	return ""
+}
+
+func newSitemap(n *Node) *sitemap.Service {
+	advertised := func(hosts ...string) wire.ClientAddresses {
+		if n.cfg.AMQP == "" {
+			return wire.ClientAddresses{Secure: hosts}
+		}
+		return wire.ClientAddresses{Plain: hosts}
+	}
+	return sitemap.New(sitemap.Options{
+		Groups: n.groups,
+		Node: func() wire.ClientAddresses {
+			own := advertised(n.ClientAddress())
+			if secure := listenAddress(n, protocolAMQPS); own.Secure == nil && secure != "" {
+				own.Secure = []string{secure}
+			}
+			return own
+		},
+		Referrals: func() wire.ClientAddresses { return advertised(n.site.Referrals()...) },
+		Standbys:  func() sitemap.Positions { return n.site.StandbyPositions() },
+	})
 }
 
 func (n *Node) addresses() map[uint64]string {

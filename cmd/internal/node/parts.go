@@ -143,7 +143,9 @@ func (n *Node) newBroker() *session.Broker {
 func (n *Node) openSite() error {
 	n.pairing = newPairing(n)
 	n.drain = drain.New(drain.Options{Groups: n.groups, Logger: n.log, StopTime: func() time.Duration { return n.o.Live.Now().Drain() }})
+	n.sitemap = newSitemap(n)
 	n.site = standby.New(standby.Options{
+		Addresses:   n.sitemap,
 		Drain:       n.drain,
 		Config:      n.cfg,
 		Host:        n.linkHost,

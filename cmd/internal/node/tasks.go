@@ -17,6 +17,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/diskspeed"
 	"github.com/understudy-mq/understudy/cmd/internal/site/autobackup"
 	"github.com/understudy-mq/understudy/cmd/internal/site/lastbackup"
+	"github.com/understudy-mq/understudy/cmd/internal/site/sitemap"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/internal/task"
@@ -36,6 +37,7 @@ type tasks struct {
 	mover      *mover.Service
 	pulls      *pull.Service
 	relocator  *relocate.Service
+	sitemap    *sitemap.Service
 	streams    *streams.Fetcher
 }
 
@@ -59,6 +61,7 @@ func (n *Node) startTasks() error {
 		n.levels.Task(),
 		vhosts.Task(n.groups, n.log, n.formed.Load),
 		{Name: "bindings of reports", Interval: bindingsInterval, On: changes, Step: n.reports.checkBindings},
+		n.sitemap.Task(),
 		n.streams.Task(),
 		n.timeline.Task(),
 		n.alarms.Task(),

@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"strings"
 	"time"
 
 	"github.com/understudy-mq/understudy/amqp/endpoint"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/session"
 )
@@ -73,7 +75,7 @@ type sighting struct {
 
 func (s sighting) free() bool { return s.node == 0 && !s.failed }
 
-// occupant looks for an anonymous session on another node that holds an exclusive queue. A holder
+// occupant looks for an anonymous or exact session that holds an exclusive queue. An anonymous holder
 // on this node does not count: its end precedes this node's later declarations in the log.
 func (s *Service) occupant(vhost, queue string) sighting {
 	home, ok := s.vhostHome(vhost)
@@ -91,6 +93,10 @@ var (
 		h.Session, h.Node = m.Occupant(x.Vhost, x.Name)
 		return h
 	})
+	isExact = groups.NewQuery("is-exact-session", func(m *core.Machine, id uint64) bool {
+		x, _ := m.SessionByID(id)
+		return strings.HasPrefix(x.Key, entry.ExactPrefix)
+	})
 	soleClientOf = groups.NewQuery("sole-client", func(m *core.Machine, x groups.Object) (h holder) {
 		h.Session, h.Node = m.SoleClient(x.Vhost, x.Name)
 		return h
@@ -101,6 +107,11 @@ func (s *Service) holder(group uint64, q *groups.Query[groups.Object, holder], o
 	ctx, cancel := context.WithTimeout(context.Background(), rollTimeout)
 	defer cancel()
 	h, err := q.Ask(ctx, s.groups, group, of)
+	if h.Node == s.groups.Self() && !s.broker.Attached(group, h.Session) {
+		if exact, _ := isExact.Ask(ctx, s.groups, group, h.Session); exact { // its detach is on the way, and will not end it
+			h.Node = core.NoNode
+		}
+	}
 	if err == nil && (h.Node == 0 || h.Node == s.groups.Self()) {
 		return sighting{}
 	}

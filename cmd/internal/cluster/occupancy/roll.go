@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/peer"
+	"github.com/understudy-mq/understudy/core"
 )
 
 var attachedMethod = peer.Method[attachedRequest, []bool]{Name: "attached"}
@@ -43,7 +44,8 @@ func newRoll(ask func(ctx context.Context, node uint64, sessions []SessionRef) (
 
 // await checks on the session that holds an exclusive queue or a client id. It returns when the
 // holder's node confirms that the holder is attached, when find reports no holder, after holderWait
-// within one term, or when ctx ends. If the holder changes, the new holder's node is asked.
+// within one term, or when ctx ends. If the holder changes, the new holder's node is asked. An exact
+// session without a connection is awaited until it resumes or expires.
 func (r *roll) await(ctx context.Context, seen sighting, find func() sighting) {
 	look := time.NewTicker(occupantPoll)
 	timeout := time.NewTimer(holderWait)
@@ -55,7 +57,7 @@ func (r *roll) await(ctx context.Context, seen sighting, find func() sighting) {
 		answered chan struct{} // nil unless a request is pending
 	)
 	ask := func() {
-		if !seen.failed && (answered == nil || seen.session != asked) {
+		if !seen.failed && seen.node != core.NoNode && (answered == nil || seen.session != asked) {
 			call = r.call(seen.node, seen.session)
 			asked = seen.session
 			answered = call.answered
@@ -73,7 +75,7 @@ func (r *roll) await(ctx context.Context, seen sighting, find func() sighting) {
 			if seen = find(); seen.free() {
 				return
 			}
-			if seen.term != term {
+			if seen.term != term || seen.node == core.NoNode {
 				timeout.Reset(holderWait)
 			}
 			ask()

@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/internal/replay"
 )
 
@@ -42,6 +43,11 @@ func (p *peers) ask(ctx context.Context, node uint64, sessions []SessionRef) ([]
 // chronicle simulates which session holds an exclusive queue at a given time after another client's
 // declaration.
 type chronicle = func(time.Duration) sighting
+
+// frozen is the chronicle of an exact session without a connection.
+func frozen(time.Duration) sighting {
+	return sighting{node: core.NoNode, session: SessionRef{Group: 1, Session: 7}}
+}
 
 // waited returns how long a declaration waits for the holder of an exclusive queue.
 func waited(r *roll, occupant chronicle) time.Duration {
@@ -97,6 +103,8 @@ func TestADeclarationWaitsUntilTheHolderIsConfirmedOrGone(t *testing.T) {
 			3 * time.Second, 3*time.Second + occupantPoll},
 		{"the first lookups fail", map[uint64][]uint64{2: {7}}, switches(unanswered, time.Second, stays),
 			time.Second, time.Second + occupantPoll},
+		{"an exact session expires", nil, switches(frozen, 3*holderWait, free), 3 * holderWait, 3*holderWait + occupantPoll},
+		{"an exact session resumes", map[uint64][]uint64{2: {7}}, switches(frozen, occupantPoll, stays), occupantPoll, 2 * occupantPoll},
 		{"every lookup fails", nil, unanswered, holderWait, holderWait},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -52,6 +52,12 @@ func (s *Site) Admit(ctx context.Context) error {
 	return nil
 }
 
+// RefusesAll reports whether this node is part of a standby or a fenced cluster, or has no quorum. It does
+// not block.
+func (s *Site) RefusesAll() bool {
+	return s.groups.IsStandby() || s.Superseded() || (!s.groups.Registered(groups.System) && !s.JustPromoted())
+}
+
 // Referrals returns the client addresses to which this node refers the clients that it cannot
 // serve. A standby knows those of its primary only from the witness.
 func (s *Site) Referrals() []string {

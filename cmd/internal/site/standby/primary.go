@@ -4,6 +4,7 @@ import (
 	"net/http"
 
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/monitor/health"
 	"github.com/understudy-mq/understudy/link/source"
 	"github.com/understudy-mq/understudy/link/wire"
 )
@@ -24,6 +25,7 @@ func (s *Site) serveLink(routes map[string]http.HandlerFunc) error {
 		Open: s.cfg.LinkTLSCA != "" && s.cfg.LinkServeTokenFile == "", Logger: s.log, Alert: s.health.Alert,
 	}
 	o.Site = s.o.Name
+	o.Clients = s.o.Addresses
 	o.Trusted = s.o.Pairing.Trusted
 	if o.Seeds, err = source.OpenSeedsOn(s.dir.FS(), s.dir.Path(SeedsDir), nil, s.log); err != nil {
 		return err
@@ -73,6 +75,18 @@ func (s *Site) Identity() source.Identity {
 // Superseded reports whether another cluster has been promoted in place of this one, or is taking
 // over in a switchover.
 func (s *Site) Superseded() bool { return s.groups.Link(groups.System).Fence.Fenced }
+
+// StandbyPositions returns the last entry of each group that each standby has reported, also for a standby
+// that is unreachable.
+func (s *Site) StandbyPositions() map[string]map[uint64]uint64 {
+	positions := map[string]map[uint64]uint64{}
+	for _, h := range s.groups.Node().Holds() {
+		if kindOf(h.Name) == health.KindStandby {
+			positions[h.Name] = h.Positions
+		}
+	}
+	return positions
+}
 
 // linkNotes records the positions of standbys and backups.
 type linkNotes struct{ s *Site }

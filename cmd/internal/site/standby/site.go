@@ -47,6 +47,8 @@ type Options struct {
 	Node   Node
 	Levels Levels
 	Audit  *audit.Log
+	// Addresses keeps the client addresses of both sites.
+	Addresses wire.AddressBook
 
 	Name        func() string     // returns the setting site-name
 	RoomForSeed func() error      // returns an error if the disk has no room for a snapshot
@@ -194,6 +196,7 @@ func (s *Site) Start(tasks *task.Runner, routes map[string]http.HandlerFunc) err
 		Logger:    s.log,
 		Alert:     s.health.Alert,
 		Site:      s.o.Name,
+		Clients:   s.o.Addresses,
 		Compress:  s.cfg.LinkCompress,
 		Encrypts:  s.o.Encrypts,
 	})
