@@ -37,7 +37,12 @@ func (c *client) credentials(cmd *cobra.Command) {
 // UNDERSTUDY_ADMIN_URL. Unlike an argument, a variable is hidden from other users of the host.
 func fromEnvironment(cmd *cobra.Command, _ []string) error {
 	protectOutput(cmd)
-	for _, name := range []string{"admin-url", "admin-ca", "user", "amqp-url", "encryption-key-file", "encryption-key-command"} {
+	return setFromVariables(cmd, "admin-url", "admin-ca", "user", "amqp-url", "encryption-key-file", "encryption-key-command")
+}
+
+// setFromVariables sets those of the named flags that a command has, and that were not given.
+func setFromVariables(cmd *cobra.Command, names ...string) error {
+	for _, name := range names {
 		variable := config.Variable(name)
 		f := cmd.Flags().Lookup(name)
 		value := os.Getenv(variable)

@@ -19,6 +19,7 @@ func helpSections() []helpSection {
 	return []helpSection{
 		{"Get started", []*cobra.Command{
 			serveCommand(),
+			sidecarCommand(),
 			demoCommand(),
 			statusCommand(),
 			contextCommand(),

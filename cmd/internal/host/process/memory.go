@@ -43,15 +43,26 @@ func SampleHeapRarely() {
 
 // TuneGC adapts the GC percentage to the live heap after each collection, and returns free memory
 // to the operating system while the node is idle.
-func TuneGC() {
-	now := garbageMax
+func TuneGC() { tuneGC(garbagePercent) }
+
+// TuneSmallGC is TuneGC for a process that allocates quickly, but must stay small.
+func TuneSmallGC() { tuneGC(smallGarbagePercent) }
+
+// smallGarbagePercent allows 8 MiB of garbage, or a third of a larger heap.
+func smallGarbagePercent(live, _ uint64) int {
+	const bytes = 8 << 20
+	return int(min(max(bytes*100/max(live, 1), 33), 300)) // the runtime's smallest heap is this percentage of 4 MiB
+}
+
+func tuneGC(percent func(live, walked uint64) int) {
+	now := percent(0, 0)
 	debug.SetGCPercent(now)
 	go releaseWhenQuiet()
 	afterGC(func() {
 		live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/scan/heap:bytes"}}
 		metrics.Read(live)
 		// SetGCPercent stops the world, so changes of up to a tenth are skipped.
-		if next := garbagePercent(live[0].Value.Uint64(), live[1].Value.Uint64()); next < now*9/10 || next > now*11/10 {
+		if next := percent(live[0].Value.Uint64(), live[1].Value.Uint64()); next < now*9/10 || next > now*11/10 {
 			now = next
 			debug.SetGCPercent(now)
 		}

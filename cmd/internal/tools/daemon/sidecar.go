@@ -1,0 +1,137 @@
+package daemon
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/http"
+	"os"
+	"os/signal"
+	"syscall"
+	"time"
+
+	"github.com/understudy-mq/understudy/amqp/sidecar"
+	"github.com/understudy-mq/understudy/cmd/internal/host/certs"
+	"github.com/understudy-mq/understudy/cmd/internal/host/process"
+	"github.com/understudy-mq/understudy/cmd/internal/tools/console"
+)
+
+// sidecarCheckTimeout is how long a check looks for a node. It is below the timeout of understudy health.
+const sidecarCheckTimeout = 4 * time.Second
+
+// SidecarOptions configure RunSidecar.
+type SidecarOptions struct {
+	sidecar.Options
+	Listen      string
+	Metrics     string // "" is off
+	Files       certs.Files
+	StopTimeout time.Duration
+}
+
+// RunSidecar tunes the Go runtime, and runs a sidecar until a signal stops it.
+func RunSidecar(o SidecarOptions) error {
+	process.CrashBySignal()
+	process.SampleHeapRarely()
+	if os.Getenv("GOGC") == "" {
+		process.TuneSmallGC()
+	}
+	signal.Ignore(syscall.SIGHUP) // hooks that renew certificates send it
+	return runSidecar(o, process.StopSignals())
+}
+
+func runSidecar(o SidecarOptions, signals <-chan os.Signal) error {
+	if err := o.loadTLS(); err != nil {
+		return console.Usage(err)
+	}
+	s, err := sidecar.New(o.Options)
+	if err != nil {
+		return console.Usage(err)
+	}
+	l, err := net.Listen("tcp", o.Listen)
+	if err != nil {
+		return fmt.Errorf("%w: choose another address with --listen", err)
+	}
+	defer l.Close()
+	if o.Metrics != "" {
+		port, err := net.Listen("tcp", o.Metrics)
+		if err != nil {
+			return fmt.Errorf("%w: choose another address with --metrics", err)
+		}
+		web := &http.Server{Handler: sidecarRoutes(s), ReadTimeout: time.Minute, WriteTimeout: time.Minute, MaxHeaderBytes: 16 << 10}
+		defer web.Close()
+		go func() { _ = web.Serve(port) }()
+	}
+	if !l.Addr().(*net.TCPAddr).IP.IsLoopback() {
+		o.Logger.Warn("other hosts can reach the sidecar: their passwords arrive without TLS, "+
+			"and their connections to the sidecar are not protected", "listen", o.Listen)
+	}
+	failed := make(chan error, 1)
+	go func() { failed <- s.Serve(l) }()
+	fmt.Printf("ready: sidecar at amqp://%s\n", l.Addr())
+	notify("READY=1")
+	running, stop := context.WithCancel(context.Background())
+	go logFirstCheck(running, s, o.Logger)
+	select {
+	case <-signals:
+	case err = <-failed:
+	}
+	stop()
+	return errors.Join(err, stopSidecar(s, o, signals))
+}
+
+// loadTLS reads the TLS files, if there are any.
+func (o *SidecarOptions) loadTLS() error {
+	if o.Files == (certs.Files{}) {
+		return nil
+	}
+	if (o.Files.Cert == "") != (o.Files.Key == "") {
+		return errors.New("give both --tls-cert and --tls-key, or neither")
+	}
+	current, err := certs.Verifying(o.Files, o.Logger)
+	if err != nil {
+		return err
+	}
+	o.TLS = current("")
+	if o.Files.Cert != "" {
+		o.TLS.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
+			return &current("").Certificates[0], nil
+		}
+	}
+	return nil
+}
+
+func checkSidecar(ctx context.Context, s *sidecar.Sidecar) error {
+	ctx, cancel := context.WithTimeout(ctx, sidecarCheckTimeout)
+	defer cancel()
+	return s.Check(ctx)
+}
+
+func logFirstCheck(ctx context.Context, s *sidecar.Sidecar, log *slog.Logger) {
+	if err := checkSidecar(ctx, s); err == nil {
+		log.Info("a node accepts connections")
+	} else if ctx.Err() == nil {
+		log.Warn("applications will wait for a node: check --to and the cluster", "reason", err)
+	}
+}
+
+// stopSidecar stops a sidecar gracefully, until the timeout or a second signal.
+func stopSidecar(s *sidecar.Sidecar, o SidecarOptions, signals <-chan os.Signal) error {
+	notify(extendTimeout(o.StopTimeout+extension) + "STOPPING=1")
+	ctx, cancel := context.WithTimeout(context.Background(), o.StopTimeout)
+	defer cancel()
+	go func() {
+		select {
+		case <-signals:
+			cancel()
+		case <-ctx.Done():
+		}
+	}()
+	err := s.Shutdown(ctx)
+	if err == nil {
+		o.Logger.Info("stopped")
+	}
+	return err
+}
