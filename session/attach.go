@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/understudy-mq/understudy/core"
@@ -45,6 +46,8 @@ type Attach struct {
 	Protocol entry.Protocol
 	// Exact requests an exact session, regardless of policies; may be nil.
 	Exact *Exact
+	// Published counts the publishes that the session has submitted; may be nil.
+	Published *atomic.Uint64
 }
 
 // Part is a part of a connection that outlives it.
@@ -184,6 +187,7 @@ func (b *Broker) newSession(a Attach, e Endpoint, home Home, g *group) *Session 
 		trace:      b.o.Trace,
 		level:      b.o.Level,
 		reports:    b.o.Reports,
+		published:  a.Published,
 		links:      a.Client != nil && a.Client.Links,
 	}
 	if !a.Own {

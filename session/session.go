@@ -97,6 +97,9 @@ type Session struct {
 	later bool   // the last submit was deferrable, and may still be waiting
 	err   error  // the error of an earlier submit
 
+	publishes uint64         // among the commands in buf
+	published *atomic.Uint64 // Attach.Published
+
 	promises promises
 	exact    *Exact // nil unless it is an exact session
 	early    *early // nil if every reply comes from the log
@@ -306,6 +309,7 @@ func (s *Session) publish(x *entry.Publish, rec *message.Record) {
 	}
 	b := entry.AppendPublishHead(s.buf, x, message.RecordBytes(rec))
 	s.buf = append(message.AppendRecord(b, rec), rec.Body...) // one assignment, so that a panic cannot leave half a command
+	s.publishes++
 	s.encoded()
 }
 
@@ -411,6 +415,10 @@ func (s *Session) submitWith(submit func([]byte, int) error) error {
 		return s.err
 	}
 	s.pause.await(s.endpoint)
+	if s.publishes > 0 && s.published != nil {
+		s.published.Add(s.publishes)
+		s.publishes = 0
+	}
 	s.err = submit(s.buf, s.n)
 	s.n = 0
 	s.submitted()

@@ -81,6 +81,7 @@ func (c *Conn) Refresh(secret string) error {
 func (c *Conn) attachTo(ctx context.Context, a session.Attach, e session.Endpoint) (Session, error) {
 	a.Connection = c.name
 	a.Lease = c.lease
+	a.Published = &c.published
 	s, err := c.opts.Attach(ctx, a, e)
 	if errors.Is(err, context.DeadlineExceeded) {
 		const cause = "its Raft leader does not respond, or it is busy with a large deletion; retry or connect to another node"

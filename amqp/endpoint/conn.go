@@ -134,7 +134,9 @@ type Conn struct {
 	silence  atomic.Int64 // time.Duration between the client's heartbeats; 0 disables the timeout
 	beat     atomic.Int64 // time.Duration within which the client expects a heartbeat; 0 for none
 	received atomic.Uint64
-	sent     atomic.Uint64
+
+	published atomic.Uint64 // messages of all its sessions
+	sent      atomic.Uint64
 
 	closedFor atomic.Pointer[session.Error] // the broker's first reason to close the connection, for the log
 	departure atomic.Pointer[departure]     // nil until Disconnect

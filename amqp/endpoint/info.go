@@ -32,6 +32,8 @@ type Info struct {
 	Group     uint64               // the Raft group of its session; 0 until the client is attached
 	ClientID  string               // MQTT's client id, or the session header of STOMP's CONNECTED
 	Exact     bool                 // the connection has an exact session, so its application will not notice a failover
+
+	Published, Delivered uint64 // messages
 }
 
 // Name returns the connection's display name.
@@ -53,6 +55,13 @@ func (c *Conn) Vhost() string {
 
 // Channels returns the number of open channels.
 func (c *Conn) Channels() int { return int(c.status.Channels.Load()) }
+
+// Messages returns how many messages the client has published, and how many were delivered to it.
+func (c *Conn) Messages() (published, delivered uint64) {
+	c.out.mu.Lock()
+	defer c.out.mu.Unlock()
+	return c.published.Load(), c.out.delivered + c.readers.delivered.Load()
+}
 
 // Info returns a snapshot of the connection's state.
 func (c *Conn) Info() Info {
@@ -81,6 +90,7 @@ func (c *Conn) Info() Info {
 	x.FrameMax = c.status.FrameMax.Load()
 	x.Heartbeat = cmp.Or(x.Heartbeat, time.Duration(c.silence.Load()))
 	x.Received, x.Sent = c.received.Load(), c.sent.Load()
+	x.Published, x.Delivered = c.Messages()
 	return x
 }
 

@@ -42,6 +42,8 @@ type Outbox struct {
 	notices []Notice
 	records int // bytes of delivered records kept
 	answers int // bytes of all other events and notices
+
+	delivered uint64 // messages from queues, since the start
 }
 
 // NewOutbox returns an empty Outbox.
@@ -109,8 +111,12 @@ func (o *Outbox) add(events []session.Event) bool {
 func (o *Outbox) account(e *session.Event) {
 	if e.Kind != core.EffectDelivered {
 		o.answers += eventBytes + len(e.Record)
+		if e.Kind == core.EffectGot {
+			o.delivered++
+		}
 		return
 	}
+	o.delivered++
 	o.records += len(e.Record)
 	if o.records > recordsKeptBytes {
 		o.records -= len(e.Record)

@@ -52,6 +52,8 @@ type Readers struct {
 	counts   *StreamCounts  // may be nil
 	protocol entry.Protocol // as in session.Attach
 
+	delivered atomic.Uint64 // messages, since the start
+
 	settlingAt uint64 // see SettlingAt; 0 for other sessions than exact ones
 
 	mu       sync.Mutex // guards the following fields, and the readers' credit and progress
@@ -413,6 +415,7 @@ func (r *Readers) lend(x *reader, list []message.Numbered) {
 	defer r.mu.Unlock()
 	c := r.channels[x.channel]
 	r.noteMoved(x)
+	r.delivered.Add(uint64(len(list)))
 	if x.next = list[len(list)-1].Offset + 1; x.noAck {
 		c.tag += uint64(len(list))
 		r.counters.deliveredNoAck.Add(uint64(len(list)))

@@ -12,16 +12,26 @@ import (
 )
 
 func connectionsCommand() *cobra.Command {
-	titles := []string{"NAME", "USER", "VHOST", "PROTOCOL", "TLS", "CHANNELS", "STATE", "CLIENT"}
+	titles := []string{"NAME", "USER", "VHOST", "PROTOCOL", "TLS", "CHANNELS", "STATE", "CLIENT", "FAILOVER", "PUBLISHED/S", "DELIVERED/S"}
 	return group("connections", "Manage client connections",
 		verb("list", "List client connections", cobra.NoArgs, func(c *client, _ []string) error {
-			return list(c, "/api/connections", titles, func(x api.Connection) []any {
-				return []any{x.Name, x.User, x.Vhost, x.Protocol, x.SSL, x.Channels, x.State, orDash(clientName(x))}
-			})
+			return list(c, "/api/connections", titles, connectionRow)
 		}),
 		showVerb("Show a client connection; NAME is the first column of connections list", connectionPath),
 		alias("delete", verb("close NAME", "Close a client connection; NAME is the first column of connections list", cobra.ExactArgs(1),
 			func(c *client, args []string) error { return c.Delete(connectionPath(args[0])) })))
+}
+
+func connectionRow(x api.Connection) []any {
+	failover := "noticed"
+	if x.ExactResume {
+		failover = "hidden"
+	}
+	row := []any{x.Name, x.User, x.Vhost, x.Protocol, x.SSL, x.Channels, x.State, orDash(clientName(x)), failover}
+	if s := x.MessageStats; s != nil {
+		return append(row, fmt.Sprintf("%.1f", s.PublishRate.Rate), fmt.Sprintf("%.1f", s.DeliverRate.Rate))
+	}
+	return append(row, "-", "-")
 }
 
 func connectionPath(name string) string { return "/api/connections/" + url.PathEscape(name) }

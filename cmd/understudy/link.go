@@ -295,6 +295,9 @@ func printPlan(c *client, p *api.LinkPlan) {
 	default:
 		fmt.Fprintf(c.out, "failover: loses at most what the primary confirmed in the last %.1f seconds\n", *p.Loss)
 	}
+	if x := p.Connections; x != nil {
+		fmt.Fprintf(c.out, "connections: %d will notice, and %d will resume through a sidecar\n", x.Noticing, x.Exact)
+	}
 }
 
 func cancelSwitchover() *cobra.Command {

@@ -406,6 +406,10 @@ type Connection struct {
 	ConnectedAt      int64          `json:"connected_at"` // Unix ms
 	ClientProperties map[string]any `json:"client_properties"`
 	AuthMechanism    string         `json:"auth_mechanism,omitempty"`
+	// ExactResume is set if a sidecar hides failovers from the connection's application.
+	ExactResume bool `json:"exact_resume"`
+	// MessageStats is absent if the connection's node runs release 0.5.0 or older.
+	MessageStats *ConnectionStats `json:"message_stats,omitempty"`
 	// Group is the Raft group of its vhost, or of its fragment. It is absent during the handshake.
 	Group uint64 `json:"group,omitempty"`
 	// UserWhoPerformedAction repeats User, as in RabbitMQ.

@@ -12,6 +12,14 @@ type ConnectionRef struct {
 	PeerPort int    `json:"peer_port"`
 }
 
+// ConnectionStats counts a connection's messages.
+type ConnectionStats struct {
+	Published   uint64 `json:"publish"`
+	PublishRate Rate   `json:"publish_details"`
+	Delivered   uint64 `json:"deliver_get"`
+	DeliverRate Rate   `json:"deliver_get_details"`
+}
+
 // Channel is one row of /api/channels.
 type Channel struct {
 	Name                   string        `json:"name"`

@@ -224,6 +224,14 @@ type LinkPlan struct {
 	Switch  *LinkSwitch `json:"switch"` // as in /api/link
 	// SourceSite is the primary's setting site-name, if it has one. It then replaces Source.
 	SourceSite string `json:"source_site,omitempty"`
+	// Connections is absent if this cluster is no standby, or one of its groups does not answer.
+	Connections *PlanConnections `json:"connections,omitempty"`
+}
+
+// PlanConnections counts the primary's client connections, as far as the standby has replayed them.
+type PlanConnections struct {
+	Exact    int `json:"exact"`    // a sidecar resumes them
+	Noticing int `json:"noticing"` // their applications must reconnect
 }
 
 // LinkLoss is the data of one group that a forced promotion would lose.

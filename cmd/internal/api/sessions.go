@@ -14,6 +14,8 @@ type Session struct {
 	Channels   int    `json:"channels"`
 	Expiry     uint32 `json:"expiry"`     // seconds that it outlives its connection
 	ExpiresAt  *int64 `json:"expires_at"` // Unix ms, null while attached
+	// Exact marks the session of a connection through a sidecar. Its ID is "exact" and a random text.
+	Exact bool `json:"exact,omitempty"`
 	// Waiting describes the limit that delays the session's deliveries. It is absent if none does.
 	Waiting string `json:"waiting,omitempty"`
 }

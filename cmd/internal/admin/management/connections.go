@@ -47,6 +47,8 @@ func (c *Cluster) ownConnections() []api.Connection {
 			UserWhoPerformedAction: x.User,
 			Owner:                  x.Owner,
 			Group:                  x.Group,
+			ExactResume:            x.Exact,
+			MessageStats:           connectionStats(c.traffic, &x),
 			SSL:                    x.Secure,
 			AuthMechanism:          x.Mechanism,
 			ClientProperties:       jsontable.Decode(x.Properties),

@@ -132,6 +132,7 @@ type Cluster struct {
 // shared is the state that a Cluster and its per-request and per-fragment copies have in common.
 type shared struct {
 	meter     *rates.Meter
+	traffic   *rates.Meter // of this node's connections
 	tally     tally
 	history   rates.History
 	importing longlock.Mutex // held while definitions are imported
@@ -144,7 +145,7 @@ func New(o Options) *Cluster {
 	c := &Cluster{
 		o: o, cfg: o.Config, log: o.Logger, audit: auditor{log: o.Audit}, accounts: o.Accounts, broker: o.Broker, clients: o.Clients,
 		groups: o.Groups, started: time.Now(),
-		shared: &shared{meter: rates.NewMeter()},
+		shared: &shared{meter: rates.NewMeter(), traffic: rates.NewRateMeter()},
 	}
 	c.Contacts = &Contacts{groups: o.Groups, link: o.Link, log: o.Logger, of: map[uint64]*contact{}}
 	c.Health = &Health{o: o, contacts: c.Contacts, started: c.started}

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/understudy-mq/understudy/amqp/endpoint"
+	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/rates"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/internal/task"
@@ -21,12 +23,32 @@ func (c *Cluster) sampleQueues(ctx context.Context) {
 	for started := false; ; {
 		began, wait := time.Now(), readyPoll
 		if started = started || c.o.Node.Ready() == nil; started {
+			sampleConnections(c.traffic, began.UnixMilli(), c.clients.Endpoints())
 			c.sample(began)
 			wait = max(time.Until(began.Truncate(rates.SampleInterval).Add(rates.SampleInterval)), sampleShare*time.Since(began))
 		}
 		if !task.Sleep(ctx, wait) {
 			return
 		}
+	}
+}
+
+func sampleConnections(m *rates.Meter, stamp int64, connections []*endpoint.Conn) {
+	m.Begin(stamp)
+	for _, x := range connections {
+		m.Note(stamp, rates.Connection(x.Name()), rates.ConnectionCounts(x.Messages()))
+	}
+	m.End(stamp)
+}
+
+// connectionStats returns a connection's counts of messages, with their rates.
+func connectionStats(m *rates.Meter, x *endpoint.Info) *api.ConnectionStats {
+	t := m.Trends(time.Now(), api.Range{}, []rates.Subject{rates.Connection(x.Name)}, 0, rates.ConnectionCounts(x.Published, x.Delivered))
+	return &api.ConnectionStats{
+		Published:   x.Published,
+		PublishRate: api.Rate{Rate: t[0].Rate},
+		Delivered:   x.Delivered,
+		DeliverRate: api.Rate{Rate: t[1].Rate},
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
@@ -31,6 +32,7 @@ func (c *Cluster) Sessions(vhost string) []api.Session {
 			Channels:   s.Channels,
 			Expiry:     s.Expiry,
 			Node:       api.NodeName(s.Node),
+			Exact:      strings.HasPrefix(s.Key, entry.ExactPrefix),
 			Waiting:    limits.InFlight.ReasonIf(s.AtLimit),
 		}
 		if !s.Attached {

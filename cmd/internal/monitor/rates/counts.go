@@ -14,6 +14,11 @@ func ExchangeCounts(c *core.ExchangeCounters) []Count {
 	return []Count{{Name: "publish_in", Value: c.In}, {Name: "publish_out", Value: c.Out}}
 }
 
+// ConnectionCounts returns the counters of a client connection.
+func ConnectionCounts(published, delivered uint64) []Count {
+	return []Count{{Name: "publish", Value: published}, {Name: "deliver_get", Value: delivered}}
+}
+
 // QueueCounts returns the traffic counters of a queue.
 func QueueCounts(c *core.QueueCounters) [9]Count { // an array avoids an allocation for each queue
 	return [...]Count{

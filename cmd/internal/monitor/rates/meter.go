@@ -25,10 +25,14 @@ type Meter struct {
 	passes []int64 // when samples were taken, Unix ms, the oldest first
 	done   int64   // the time of the last complete pass
 	series map[Subject]*series
+	depth  int // samples per subject
 }
 
 // NewMeter returns a Meter without samples.
-func NewMeter() *Meter { return &Meter{series: map[Subject]*series{}} }
+func NewMeter() *Meter { return &Meter{series: map[Subject]*series{}, depth: samplesMax} }
+
+// NewRateMeter returns a Meter that keeps only the samples that the current rates need.
+func NewRateMeter() *Meter { return &Meter{series: map[Subject]*series{}, depth: 3} }
 
 // Subject identifies a sampled vhost, queue or exchange in one group.
 type Subject struct {
@@ -46,6 +50,9 @@ func Queue(group uint64, vhost, name string) Subject { return Subject{"queue", v
 func Exchange(group uint64, vhost, name string) Subject {
 	return Subject{"exchange", vhost, name, group}
 }
+
+// Connection returns the Subject of a client connection.
+func Connection(name string) Subject { return Subject{kind: "connection", name: name} }
 
 type series struct {
 	at        []int64  // the times of the samples, in Unix ms
@@ -101,7 +108,7 @@ func (m *Meter) Note(now int64, whose Subject, counts []Count) {
 	if len(s.at) > 0 && slices.EqualFunc(s.by(now), counts, func(was uint64, c Count) bool { return was == c.Value }) {
 		return
 	}
-	if limit := max(2, min(samplesMax, samplesAll/len(m.series))); len(s.at) >= limit {
+	if limit := max(2, min(m.depth, samplesAll/len(m.series))); len(s.at) >= limit {
 		gone := len(s.at) - limit + 1
 		s.at = slices.Delete(s.at, 0, gone)
 		s.values = slices.Delete(s.values, 0, gone*len(counts))

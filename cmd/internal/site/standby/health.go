@@ -150,14 +150,15 @@ func (s *Site) ProbeFence(ctx context.Context) error {
 	return s.follow.ProbeFence(ctx)
 }
 
-// WithProgress adds the cluster's role, its recovery point and the state of a running promotion to
-// the API response p.
+// WithProgress adds the cluster's role, its recovery point, the primary's connections and the state of a
+// running promotion to the API response p.
 func (s *Site) WithProgress(p api.LinkPlan) api.LinkPlan {
 	p.Role, p.Switch = s.role(), s.planned()
 	running, err := s.takeover.state()
 	if p.Running = running; err != nil {
 		p.Error = err.Error()
 	}
+	p.Connections = s.primaryConnections()
 	return s.withLoss(p)
 }
 

@@ -127,6 +127,7 @@ func New(o Options) *Site {
 		Dispatch: o.Broker.Dispatch, Connected: o.Broker.Connected, Disconnect: o.Broker.Disconnect, VhostOf: o.Broker.VhostOf,
 	})
 	s.groups.OnAdded(func(r *groups.Replica) { s.gate.AddGroup(r.ID, gated{r.State}) })
+	connectionCounts.Serve(s.groups, countConnections)
 	s.failover = s.newFailover()
 	return s
 }

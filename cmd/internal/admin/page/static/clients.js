@@ -1,11 +1,11 @@
 // Connections and named sessions: their lists and pages.
 
 import { html } from "./vendor.js";
-import { count, duration, nodeName, time } from "./format.js";
+import { count, duration, nodeName, rateOf, time } from "./format.js";
 import { apiPath, now } from "./http.js";
 import { useLive } from "./live.js";
 import { href, navigate } from "./router.js";
-import { Badge, Bytes, Dotted, Elapsed, LoadError, Name, QueueLink, Section } from "./components.js";
+import { Badge, Bytes, Dotted, Elapsed, LoadError, Name, QueueLink, Rate, Section } from "./components.js";
 import { Table } from "./table.js";
 import { List, useVhostColumn } from "./list.js";
 import { clientName, peerOf } from "./clientnames.js";
@@ -31,8 +31,11 @@ export function Connections({ route }) {
     vhostColumn && { ...vhostColumn, minor: true },
     { title: "State", cell: (c) => (c.state === "running" ? c.state : html`<${Badge} tone="warn">${c.state}</${Badge}>`) },
     { title: "Protocol", minor: true, cell: (c) => c.protocol + (c.ssl ? ", TLS" : "") },
+    { title: "Failover", minor: true, cell: (c) => (c.exact_resume ? html`<${Badge} tone="good">hidden</${Badge}>` : "noticed") },
     { title: "Node", minor: true, cell: (c) => nodeName(c.node) },
     { title: "Channels", number: true, minor: true, cell: (c) => count(c.channels) },
+    { title: "Published", number: true, minor: true, cell: (c) => html`<${Rate} of=${rateOf(c.message_stats, "publish")} />` },
+    { title: "Delivered", number: true, minor: true, cell: (c) => html`<${Rate} of=${rateOf(c.message_stats, "deliver_get")} />` },
     { title: "Age", number: true, minor: true, cell: (c) => html`<${Elapsed} since=${c.connected_at} />` },
     { title: "", cell: (c) => html`<${CloseConnection} label="Close" connection=${c.name} client=${titleOf(c)} user=${c.user} />` },
   ];
@@ -100,9 +103,11 @@ export function Connection({ route }) {
         <dt>Node</dt><dd>${nodeName(c.node)}</dd>
         <dt>Protocol</dt><dd>${c.protocol}${c.ssl ? " over TLS" : ", not encrypted"}</dd>
         ${c.client_id && html`<dt>Client ID</dt><dd><${Name} of=${c.client_id} /></dd>`}
+        <dt>Failover</dt><dd>${c.exact_resume ? "hidden: a sidecar resumes this connection exactly" : "noticed: the application must reconnect"}</dd>
         <dt>Heartbeat</dt><dd>${c.timeout ? `${c.timeout} s` : "off"}</dd>
         <dt>Library</dt><dd><${Name} of=${[c.client_properties?.product, c.client_properties?.version].filter((x) => typeof x === "string").join(" ")} none="unknown" /></dd>
         <dt>Traffic</dt><dd><${Bytes} of=${c.recv_oct} /> received, <${Bytes} of=${c.send_oct} /> sent</dd>
+        ${c.message_stats && html`<dt>Messages</dt><dd>${count(c.message_stats.publish)} published, ${count(c.message_stats.deliver_get)} delivered</dd>`}
       </dl>
       <${Section} title="Channels" id="channels">
         <${Table} caption="Channels" rows=${channels.data} id=${["name"]} columns=${channelColumns} empty="No channel is open." />
@@ -134,6 +139,7 @@ export function Session({ route }) {
     ${live.error ? html`<${LoadError} error=${live.error} subject="this session" />` : s && html`
       <dl class="facts">
         <dt>State</dt><dd>${sessionState(s)}</dd>
+        ${s.exact && html`<dt>Kind</dt><dd>exact: a sidecar has opened it for one connection</dd>`}
         <dt>User</dt><dd><${Name} of=${s.user} /></dd>
         <dt>Vhost</dt><dd><${Name} of=${s.vhost} /></dd>
         ${s.state === "attached" ? html`<dt>Connection</dt><dd><a href=${href(["connections", s.connection])}>${peerOf(s.connection)}</a> on ${nodeName(s.node)}</dd>`

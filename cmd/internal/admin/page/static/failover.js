@@ -1,7 +1,7 @@
 // Switchover and failover on a standby: what each would lose, the progress, and the report.
 
 import { html, useEffect } from "./vendor.js";
-import { counted, duration, time } from "./format.js";
+import { count, counted, duration, time } from "./format.js";
 import { send } from "./http.js";
 import { refresh, useLive } from "./live.js";
 import { useViewer } from "./viewer.js";
@@ -49,9 +49,10 @@ export function Failover() {
         ${plan.error && html`<p class="error" role="alert">${plan.error}</p>`}
         ${plan.planned ? html`<${Status} label="Possible now"><${Name} of=${plan.source} /> stops serving and this cluster becomes the primary. No message is lost.</${Status}>`
           : html`<${Status} tone="warn" label="Not possible">${plan.missing.join(" ")}</${Status}>`}
+        ${plan.connections && html`<p>Connections: ${count(plan.connections.noticing)} will notice, and ${count(plan.connections.exact)} will resume through a sidecar.</p>`}
         ${admin && plan.planned && html`
           <div class="actions"><${Action} title="Switch over" onStandby run=${start("link/switchover")}>
-            <p>No message is lost. Clients are disconnected for a few seconds, and reconnect here if they know this cluster's address.</p>${confirmation}
+            <p>No message is lost. Clients without a sidecar are disconnected for a few seconds, and reconnect here if they know this cluster's address.</p>${confirmation}
           </${Action}></div>`}
       </${Section}>
       <${Section} title="Failover" id="failover">
