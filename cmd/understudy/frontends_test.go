@@ -3,6 +3,7 @@ package main
 import (
 	"io"
 	"net"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -38,6 +39,23 @@ func TestCtlShowsTheListenersAndClientsOfMQTTAndSTOMP(t *testing.T) {
 		out, code := ctlWith(t, map[string]string{"UNDERSTUDY_DATA": s.data}, strings.Fields(c.args)...)
 		if code != c.code || !strings.Contains(out, c.want) {
 			t.Errorf("%s: exit %d with %q, want %d with %q", c.args, code, out, c.code, c.want)
+		}
+	}
+}
+
+func TestAPluginThatAwaitsARestartDoesNotCountAsRunning(t *testing.T) {
+	t.Parallel()
+	environment := map[string]string{
+		"UNDERSTUDY_DATA":               serveNode(t).data,
+		"UNDERSTUDY_RABBITMQ_CONFIG":    "yes",
+		"RABBITMQ_ENABLED_PLUGINS_FILE": filepath.Join(t.TempDir(), "enabled_plugins"),
+	}
+	ctlWith(t, environment, "enable", "rabbitmq_mqtt")
+	for command, want := range map[string]string{
+		"is_enabled": "restart the node", "is_enabled --offline": "is enabled on", "list": "[E ] rabbitmq_mqtt",
+	} {
+		if out, _ := ctlWith(t, environment, strings.Fields(command+" rabbitmq_mqtt")...); !strings.Contains(out, want) {
+			t.Errorf("%s: %q, want %q", command, out, want)
 		}
 	}
 }

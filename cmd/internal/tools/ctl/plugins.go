@@ -58,6 +58,22 @@ func (c *call) pluginNode() (running bool) {
 	return running
 }
 
+// runningPlugins returns a function that reports whether the node runs a plugin. The listeners of MQTT and
+// STOMP follow the file only after a restart.
+func (c *call) runningPlugins(f pluginFile) func(name string) bool {
+	var s survey
+	if f.path == "" || c.identify() != nil || c.get(path("overview"), &s.overview) != nil {
+		return f.isOn
+	}
+	open := s.protocolPlugins(c.node)
+	return func(name string) bool {
+		if slices.Contains(api.ProtocolPlugins, name) {
+			return api.Enables(open, name)
+		}
+		return f.isOn(name)
+	}
+}
+
 func (c *call) inform(line string) {
 	if !c.quiet() && !c.isJSON() {
 		c.println(line)
@@ -77,6 +93,7 @@ func listPlugins(c *call, f pluginFile) error {
 		return !pattern.MatchString(name) || !strings.Contains(selected, mark(name))
 	})
 	running := c.pluginNode()
+	runs := c.runningPlugins(f)
 	width := slices.Max(append(convert(names, func(name string) int { return len(name) }), 0))
 	lines := names
 	if !c.on("minimal") {
@@ -84,7 +101,7 @@ func listPlugins(c *call, f pluginFile) error {
 			cmp.Or(when(running, "* = running on "+c.node), "[failed to contact "+c.node+" - status not shown]") + "\n |/")
 		lines = convert(names, func(name string) string {
 			return fmt.Sprintf("[%s%s] %-*s %s",
-				mark(name), cmp.Or(when(running && f.isOn(name), "*"), " "), width, name, api.CompatibleVersion)
+				mark(name), cmp.Or(when(running && runs(name), "*"), " "), width, name, api.CompatibleVersion)
 		})
 	}
 	c.report(strings.Join(lines, "\n"), object{
@@ -92,7 +109,7 @@ func listPlugins(c *call, f pluginFile) error {
 			return object{
 				"name":    name,
 				"enabled": map[string]string{"E": "enabled", "e": "implicit", " ": "not_enabled"}[mark(name)],
-				"running": running && f.isOn(name),
+				"running": running && runs(name),
 				"version": api.CompatibleVersion,
 			}
 		}),
@@ -195,7 +212,11 @@ func isEnabled(c *call, f pluginFile) error {
 	if err := missingPlugins(f, c.args, exitUnavailable); err != nil {
 		return err
 	}
+	runs := c.runningPlugins(f)
 	for _, name := range c.args {
+		if f.isOn(name) && !runs(name) && !c.on("offline") {
+			return fail(exitUnavailable, "Plugin %s is enabled in %s, but has no listener: restart the node", name, f.path)
+		}
 		if !f.isOn(name) && !slices.Contains(f.names, name) {
 			return fail(exitUnavailable, "Plugin %s is not enabled in %s", name, cmp.Or(f.path, "the node's settings"))
 		}
