@@ -61,7 +61,7 @@ run: build ## a node on port 5672 with its data in ./understudy-data
 	exec bin/understudy serve
 
 .PHONY: demo
-demo: build ## on this host: a site dies, its standby takes over, a session resumes, the site rejoins
+demo: build ## on this host: a node and a site die, and a client with no reconnect code notices only pauses
 	bin/understudy demo
 
 .PHONY: trace

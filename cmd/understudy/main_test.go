@@ -264,12 +264,20 @@ func serveNode(t *testing.T, args ...string) *server {
 		admin: "http://" + ports[0],
 		amqp:  "amqp://guest:guest@" + ports[1] + "/",
 		data:  filepath.Join(t.TempDir(), "d"),
-		log:   &bytes.Buffer{},
 	}
 	args = append([]string{
 		"serve", "--data", s.data, "--admin", ports[0], "--amqp", ports[1], "--peer", ports[2], "--groups", "1", "--disk-free-min", "0",
 	}, args...)
 	s.cmd = program(t, args...)
+	s.start()
+	return s
+}
+
+// start starts the process, and waits for its ready line.
+func (s *server) start() {
+	t := s.t
+	t.Helper()
+	s.log = &bytes.Buffer{}
 	s.cmd.Stderr = s.log
 	out, err := s.cmd.StdoutPipe()
 	if err != nil {
@@ -286,7 +294,6 @@ func serveNode(t *testing.T, args ...string) *server {
 	if !s.lines.Scan() || !strings.HasPrefix(s.lines.Text(), "ready") {
 		t.Fatalf("it printed %q, want a line that begins with ready", s.lines.Text())
 	}
-	return s
 }
 
 func (s *server) signal(sig os.Signal) {

@@ -98,7 +98,7 @@ func (b *Broker) start() {
 	b.t.Helper()
 	n, err := node.Start(context.Background(), node.Options{
 		Config: b.cfg, Version: "understudytest",
-		Logger: slog.New(slog.NewTextHandler(b.t.Output(), &slog.HandlerOptions{Level: slog.LevelError})),
+		Logger: logger(b.t, slog.LevelError),
 		Fatal:  func(err error) { b.t.Errorf("understudytest: broker %d has failed: %v", b.cfg.NodeID, err) },
 	})
 	if err != nil {
@@ -123,4 +123,8 @@ func (b *Broker) awaitCluster() {
 			time.Sleep(10 * time.Millisecond)
 		}
 	}
+}
+
+func logger(t testing.TB, level slog.Leveler) *slog.Logger {
+	return slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: level}))
 }

@@ -22,6 +22,7 @@ var pastVFS = map[string]string{
 	"cmd/internal/host/process":    "a crash's trace, and files in memory",
 	"cmd/internal/tools/contexts":  "a file in the caller's home directory",
 	"cmd/internal/tools/demo":      "a temporary directory",
+	"cmd/internal/tools/localpair": "a token in a temporary directory",
 	"cmd/internal/tools/offline":   "a temporary restore, and the removal of an unused rewind",
 	"cmd/internal/testing/runner":  "the logs of tests",
 	"cmd/internal/testing/overlay": "an overlay for tests, which every build writes again",

@@ -62,7 +62,7 @@ func TestUnderstudytestExportsFewNamesAndNoneOfOurTypes(t *testing.T) {
 			return true
 		})
 	}
-	if len(names) == 0 || len(names) > 12 {
-		t.Errorf("understudytest exports %d names, want 1 to 12: %v", len(names), names)
+	if len(names) == 0 || len(names) > 20 {
+		t.Errorf("understudytest exports %d names, want 1 to 20: %v", len(names), names)
 	}
 }

@@ -3,78 +3,61 @@ package demo
 import (
 	"context"
 	"errors"
-	"net/http"
-	"syscall"
+	"log/slog"
 	"time"
 
-	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/tools/localpair"
 )
 
-// protect enables automatic failover, which is the only operator action in the demo.
-func (d *demo) protect(ctx context.Context) error {
-	var refusal error
-	err := d.await(ctx, "automatic failover is enabled", func() bool { // a new cluster may refuse at first
-		_, err := d.primary[0].client.Ask(ctx, http.MethodPost, "/api/link/failover/enable", api.FailoverChange{})
-		if ctx.Err() == nil {
-			refusal = err
-		}
-		return err == nil
-	})
-	if err != nil {
-		return errors.Join(err, refusal)
-	}
-	return d.awaitProtected(ctx, d.primary[0])
-}
+// messagesPerStep is the number of messages that the client consumes before and after each fault.
+const messagesPerStep = 1000
 
-func (d *demo) awaitProtected(ctx context.Context, primary *node) error {
-	var l api.Link
-	err := d.await(ctx, "the pair is protected", func() bool {
-		return primary.get(ctx, "/api/link", &l) == nil && l.Failover != nil && l.Failover.Protected
-	})
-	if err == nil {
-		d.say("protected: %s", l.Failover.Summary)
-	}
-	return err
-}
-
-// failOver kills the primary, and watches the standby take over.
+// failOver kills a node and then a site under a client that has no reconnect code.
 func (d *demo) failOver(ctx context.Context) error {
-	d.say("%d messages confirmed; killing all three nodes of the primary", d.confirmed.Load())
-	for _, n := range d.primary {
-		_ = n.cmd.Process.Signal(syscall.SIGKILL)
-	}
-	killed := time.Now()
-	if err := d.await(ctx, "the standby takes over", func() bool {
-		return d.standby[0].get(ctx, "/health/active", nil) == nil
-	}); err != nil {
+	p, err := d.startPair(ctx, "127.0.0.1:0", slog.DiscardHandler)
+	if err != nil {
 		return err
 	}
-	d.say("the standby took over by itself after %v", time.Since(killed).Round(time.Millisecond))
-	confirmed := d.confirmed.Load()
-	if err := d.await(ctx, "the client resumes", func() bool { return d.confirmed.Load() >= confirmed+confirmsAfter }); err != nil {
+	defer p.Close()
+	d.say("two sites of three nodes, a witness and a sidecar are running")
+	c, err := startClient(p.URL())
+	if err != nil {
 		return err
 	}
-	d.say("the client has %d more confirms after %v", confirmsAfter, time.Since(killed).Round(time.Millisecond))
+	d.say("a plain amqp091-go client, with no reconnect code, publishes and consumes")
+	if _, err := c.awaitMore(ctx, messagesPerStep); err != nil {
+		return err
+	}
+	for _, fault := range []localpair.Action{localpair.KillNode, localpair.LoseSite} {
+		if err := d.do(ctx, p, fault); err != nil {
+			return err
+		}
+		pause, err := c.awaitMore(ctx, messagesPerStep)
+		if err != nil {
+			return err
+		}
+		d.say("  the client continued on the same connection, after a pause of %v", pause.Round(time.Millisecond))
+	}
+	if err := d.do(ctx, p, localpair.Repair); err != nil {
+		return err
+	}
+	n, err := c.finish(ctx)
+	if err != nil {
+		return err
+	}
+	d.say("\npublished %d, confirmed %d, consumed %d, repeated or out of order %d", n.published, n.confirmed, n.consumed, n.misplaced)
+	if n.confirmed != n.published || n.consumed != n.published || n.misplaced > 0 {
+		return errors.New("the demo failed: messages were lost, repeated or reordered")
+	}
 	return nil
 }
 
-// rejoin starts the killed nodes with their old settings, and watches them become the standby.
-func (d *demo) rejoin(ctx context.Context) error {
-	d.say("starting the three nodes again")
-	for _, n := range d.primary {
-		<-n.ended
-		if err := n.start(n.data, n.args...); err != nil {
-			return err
-		}
+func (d *demo) do(ctx context.Context, p *localpair.Pair, a localpair.Action) error {
+	stop := showProgress(a.Help)
+	result, err := p.Do(ctx, a)
+	stop()
+	if err == nil {
+		d.say("%s", result)
 	}
-	started := time.Now()
-	err := d.await(ctx, "the former primary rejoins", func() bool {
-		var r api.Rejoin
-		return d.standby[0].get(ctx, "/api/link/rejoin", &r) == nil && r.State == api.RejoinDone
-	})
-	if err != nil {
-		return err
-	}
-	d.say("they rejoined as the standby by themselves after %v", time.Since(started).Round(time.Millisecond))
-	return d.awaitProtected(ctx, d.standby[0])
+	return err
 }

@@ -6,11 +6,12 @@ import (
 	"fmt"
 	"net/http"
 	"strings"
-	"syscall"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/understudy-mq/understudy/cmd/internal/tools/amqpclient"
+	"github.com/understudy-mq/understudy/cmd/internal/tools/localpair"
+	"github.com/understudy-mq/understudy/cmd/loopback"
 	"github.com/understudy-mq/understudy/cmd/spans"
 	"github.com/understudy-mq/understudy/session/resume"
 )
@@ -25,9 +26,20 @@ func (d *demo) trace(ctx context.Context, endpoint string) error {
 		return err
 	}
 	defer func() { _ = r.Close() }()
-	if err := d.startTraced(ctx, r.URL()); err != nil {
+	ports, err := loopback.Hold(localpair.SiteAddresses)
+	if err != nil {
 		return err
 	}
+	defer ports.Release()
+	d.primary = localpair.NewSite("demo", d.dir, ports.Addresses, "--otlp-endpoint", r.URL(), "--trace", "1")
+	defer d.primary.Close()
+	if err := d.startTraced(ctx); err != nil {
+		return err
+	}
+	return d.traceMessage(ctx, r, endpoint)
+}
+
+func (d *demo) traceMessage(ctx context.Context, r *spans.Receiver, endpoint string) error {
 	leader, err := d.leader(ctx)
 	if err != nil {
 		return err
@@ -61,7 +73,7 @@ func (d *demo) trace(ctx context.Context, endpoint string) error {
 		return err
 	}
 	d.say("the consumer has the message; killing node %d", leader+1)
-	_ = d.primary[leader].cmd.Process.Signal(syscall.SIGKILL)
+	d.primary[leader].Kill()
 	select {
 	case <-resumed:
 	case <-ctx.Done():
@@ -95,14 +107,12 @@ func has(names ...string) func([]spans.Span) bool {
 	}
 }
 
-func (d *demo) startTraced(ctx context.Context, endpoint string) error {
-	d.primary = d.newNodes()[:3]
-	for i := range d.primary {
-		if err := d.startMember(i, "--otlp-endpoint", endpoint, "--trace", "1"); err != nil {
-			return err
-		}
+func (d *demo) startTraced(ctx context.Context) error {
+	defer showProgress("starting three nodes")()
+	if err := d.primary.Start(launch); err != nil {
+		return err
 	}
-	return d.await(ctx, "the cluster is ready", func() bool { return d.primaryReady(ctx) })
+	return localpair.Await(ctx, "the cluster is ready", func() error { return d.primary.Check(ctx, "ready") })
 }
 
 // leader declares the queue and returns the index of the node that leads its Raft group.
@@ -115,10 +125,10 @@ func (d *demo) leader(ctx context.Context) (at int, err error) {
 		return 0, err
 	}
 	var q struct{ Node string }
-	err = d.await(ctx, "the queue has a leader", func() bool {
-		_ = d.primary[0].get(ctx, "/api/queues/%2F/"+tracedQueue, &q)
+	err = localpair.Await(ctx, "the queue has a leader", func() error {
+		_ = d.primary[0].Get(ctx, "/api/queues/%2F/"+tracedQueue, &q)
 		_, err := fmt.Sscanf(q.Node, "understudy@%d", &at)
-		return err == nil
+		return err
 	})
 	return at - 1, err
 }
@@ -126,7 +136,7 @@ func (d *demo) leader(ctx context.Context) (at int, err error) {
 // from returns the nodes' URLs, starting with the given one.
 func (d *demo) from(first int) (urls []string) {
 	for i := range d.primary {
-		urls = append(urls, "amqp://guest:guest@"+d.primary[(first+i)%len(d.primary)].amqp+"/")
+		urls = append(urls, "amqp://guest:guest@"+d.primary[(first+i)%len(d.primary)].AMQP+"/")
 	}
 	return urls
 }
