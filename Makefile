@@ -168,11 +168,11 @@ screenshot: ## take docs/web-ui.png again, of a busy cluster with a standby; fiv
 
 .PHONY: reference
 reference: ## write the tables of docs/reference.md from the code
-	$(GO) test -count=1 -p 1 -run 'TestTheManualHas|InTheManual' ./cmd/understudy ./cmd/internal/config/rabbitkeys ./cmd/internal/admin ./cmd/internal/monitor/telemetry ./cmd/internal/tools/preflight -args -manual
+	$(GO) test -count=1 -p 1 -run 'TestTheManualHas|InTheManual' ./cmd/understudy ./cmd/internal/config/rabbitkeys ./cmd/internal/admin ./cmd/internal/monitor/telemetry ./cmd/internal/tools/preflight ./cmd/internal/tools/daemon -args -manual
 
 .PHONY: surface
 surface: ## add new exported names, flags, settings, routes, JSON fields and metrics to their records; removes none
-	$(GO) test -count=1 -run TestSurfaceOf ./cmd/internal/testing/tidy ./cmd/understudy ./cmd/internal/admin ./cmd/internal/monitor/telemetry -args -surface
+	$(GO) test -count=1 -run TestSurfaceOf ./cmd/internal/testing/tidy ./cmd/understudy ./cmd/internal/admin ./cmd/internal/monitor/telemetry ./cmd/internal/tools/daemon -args -surface
 
 .PHONY: profile
 profile: build ## write cmd/understudy/default.pgo, which guides the compiler; after a change of the hot path

@@ -24,6 +24,10 @@ fi
 if [ -d /run/systemd/system ]; then
 	systemctl daemon-reload || true
 	systemctl --quiet is-active understudy || fresh=yes # the service is stopped, or was removed earlier
+	if systemctl --quiet is-active understudy-sidecar; then
+		echo "Understudy: the running sidecar still uses the old version. Restart it together with its applications." >&2
+		[ -z "$fresh" ] || exit 0 # this host runs no node
+	fi
 fi
 
 if [ -z "$fresh" ]; then
@@ -43,3 +47,4 @@ if [ ! -e $password ] && [ ! -d /var/lib/understudy/data ]; then
 fi
 echo "To start the node:" >&2
 echo "    sudo systemctl enable --now understudy" >&2
+echo "On an application's host, edit /etc/understudy/sidecar.env and enable understudy-sidecar instead." >&2

@@ -29,6 +29,13 @@ contents:
   - src: files/understudy.service
     dst: /usr/lib/systemd/system/understudy.service
     file_info: {mode: 0644}
+  - src: files/understudy-sidecar.service
+    dst: /usr/lib/systemd/system/understudy-sidecar.service
+    file_info: {mode: 0644}
+  - src: files/sidecar.env
+    dst: /etc/understudy/sidecar.env
+    type: config|noreplace
+    file_info: {mode: 0644}
   - src: files/understudy.yaml
     dst: /etc/understudy/understudy.yaml
     type: config|noreplace

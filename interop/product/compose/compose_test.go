@@ -68,7 +68,7 @@ func TestTheStandbyOfTheComposeFilesTakesOver(t *testing.T) {
 }
 
 func TestDockerComposeTakesTheFiles(t *testing.T) {
-	cmd := exec.Command("docker-compose", "-f", file, "-f", standbyFile, "-f", witnessFile, "config", "-q")
+	cmd := exec.Command("docker-compose", "-f", file, "-f", standbyFile, "-f", witnessFile, "-f", sidecarFile, "config", "-q")
 	cmd.Env = os.Environ()
 	for key, value := range settings {
 		cmd.Env = append(cmd.Env, key+"="+value)

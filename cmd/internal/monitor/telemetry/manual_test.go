@@ -98,7 +98,7 @@ func TestTheManualHasEveryMetric(t *testing.T) {
 	manual.Check(t, manual.Reference, "families", manual.Table([]string{"family", "metrics"}, rows))
 	for page, text := range manual.Pages(t) {
 		for _, name := range metricInText.FindAllString(text, -1) {
-			if !known[name] {
+			if !known[name] && !strings.HasPrefix(name, "understudy_sidecar_") { // those are in package daemon
 				t.Errorf("%s tells of %s, which is no metric", page, name)
 			}
 		}

@@ -21,7 +21,7 @@ func TestSurfaceOfGoAPI(t *testing.T) {
 }
 
 // supported are the packages that applications are meant to import.
-var supported = []string{"session/resume", "cmd/understudy/understudytest"}
+var supported = []string{"amqp/sidecar", "session/resume", "cmd/understudy/understudytest"}
 
 func TestPublicPackagesSayThatTheyAreNotSupported(t *testing.T) {
 	for _, f := range allSources(t) {

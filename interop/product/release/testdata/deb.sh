@@ -16,6 +16,9 @@ grep -F '\-\-default\-pass\-file' /tmp/understudy.1
 [ "$(stat -c '%U %G %a' /etc/understudy/understudy.yaml)" = "root understudy 640" ]
 systemd-analyze verify $unit
 systemd-analyze security --offline=true --threshold=20 $unit
+systemd-analyze verify "${unit%.service}-sidecar.service"
+systemd-analyze security --offline=true --threshold=20 "${unit%.service}-sidecar.service"
+grep -q UNDERSTUDY_TO= /etc/understudy/sidecar.env
 lintian --fail-on error --suppress-tags-from-file "$(dirname "$0")/lintian" "$1"
 
 # Without the password a start says what is missing, and does not try again.
