@@ -27,6 +27,8 @@ var elsewhere = map[string]string{
 	`echo '{"resource_server_id"`:                   "interop/product/identity starts a provider",
 	"understudy nodes replace":                      "the full deployment replaces a node",
 	"understudy nodes drain":                        "the full deployment retires a node",
+	"understudy demo":                               "cmd/understudy runs a local pair",
+	"understudy sidecar --to amqp://mq1":            "cmd/understudy runs sidecars",
 	"make release":                                  "interop/product/release makes a release",
 	"sudo apt install":                              "interop/product/release installs the package",
 	"echo 'PASSWORD' | sudo":                        "interop/product/release installs the package",
@@ -55,6 +57,10 @@ var before = map[string]string{
 // samples lists the code needed around each Go snippet of the manual, by a prefix of their first
 // line.
 var samples = map[string]sample{
+	"s, err := sidecar.New": {
+		imports: []string{`"context"`, `amqp "github.com/rabbitmq/amqp091-go"`, `"github.com/understudy-mq/understudy/amqp/sidecar"`},
+		given:   "ctx := context.Background()",
+	},
 	"s, err := resume.Dial": {
 		imports: []string{`"context"`, `amqp "github.com/rabbitmq/amqp091-go"`, `"github.com/understudy-mq/understudy/session/resume"`},
 		given:   "ctx, order := context.Background(), []byte{}",

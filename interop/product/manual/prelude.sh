@@ -7,10 +7,11 @@ declare -A services
 # This is the mount point of the backup volume. The manual must create any directory below it.
 mkdir backups
 
-# A node is always started in the background, where exec makes the job the node itself.
+# A node or a sidecar is always started in the background, where exec makes the job the process itself.
 understudy() {
 	case " $* " in
 	" serve "*) exec "$binary" "$@" >>"$HOME/$host.log" 2>&1 ;;
+	" sidecar "*) exec "$binary" "$@" ;;
 	*" OTHER-SITE "*) confirm_other_site "$@" ;;
 	*" FORMER-ID "*) set_aside "$@" ;;
 	*) "$binary" "$@" ;;

@@ -15,8 +15,8 @@ const tutorialPage = "tutorial"
 // programName matches the first line of a complete program, which has the name of its file.
 var programName = regexp.MustCompile(`^# (\w+\.py)\n`)
 
-// The page's expected output makes the checks: both programs must report that they lost the killed
-// node, and the last command compares the worker's record with the published orders.
+// The page's expected output makes the checks: the sidecar must report a hidden
+// failover, and the last command compares the worker's record with the published orders.
 func TestTheTutorialLosesNoMessageWhenANodeIsKilled(t *testing.T) {
 	t.Parallel()
 	all, err := pages()
