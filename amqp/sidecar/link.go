@@ -85,6 +85,9 @@ func (s *Sidecar) connectAs(ctx context.Context, n *node, name string, local boo
 	case s.o.TLS != nil:
 		config := s.o.TLS.Clone()
 		config.ServerName = cmp.Or(config.ServerName, name)
+		if s.o.RootCAs != nil {
+			config.RootCAs = s.o.RootCAs()
+		}
 		if !local {
 			config.Certificates = nil
 			config.GetClientCertificate = nil

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -29,6 +30,8 @@ type Options struct {
 	// TLS is for amqps. nil trusts the system's certificate authorities. Its client certificate is used only
 	// for applications on this host.
 	TLS *tls.Config
+	// RootCAs, unless it is nil, replaces TLS.RootCAs for each connection, so that the authorities can change.
+	RootCAs func() *x509.CertPool
 	// OutageTimeout is how long a connection waits for a node before it is closed.
 	OutageTimeout time.Duration
 	// MemoryLimit limits the input that all connections keep for resending, in bytes. Beyond it, the sidecar
@@ -59,7 +62,7 @@ func (o *Options) complete() (addresses []string, err error) {
 			secured++
 		}
 	}
-	if (secured > 0 || o.TLS != nil) && secured < len(addresses) {
+	if (secured > 0 || o.TLS != nil || o.RootCAs != nil) && secured < len(addresses) {
 		return nil, errors.New("with TLS, all of the sidecar's URLs must begin with amqps://")
 	}
 	if secured > 0 && o.TLS == nil {

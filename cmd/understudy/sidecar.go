@@ -40,7 +40,7 @@ closes the connections. The exit code is 1 if that takes longer than --stop-time
 	f.DurationVar(&o.OutageTimeout, "outage-timeout", sidecar.DefaultOutageTimeout, "time that a connection waits for a node")
 	f.DurationVar(&o.StopTimeout, "stop-timeout", 20*time.Second, "time for delivering the buffered input after SIGTERM")
 	memory := f.String("memory-limit", strconv.Itoa(sidecar.DefaultMemoryLimit>>20)+"MiB", "size of the input that is kept for resending")
-	f.StringVar(&o.Files.CA, "tls-ca", "", "CA that verifies the nodes (PEM; default: the system's CAs)")
+	f.StringVar(&o.Files.CA, "tls-ca", "", "CA that verifies the nodes (PEM; reloaded when it changes; default: the system's CAs)")
 	f.StringVar(&o.Files.Cert, "tls-cert", "", "client certificate for the applications on this host (PEM; reloaded when it changes)")
 	f.StringVar(&o.Files.Key, "tls-key", "", "private key of --tls-cert (PEM)")
 	f.StringVar(&o.Metrics, "metrics", "", "listen address for /metrics and /health without TLS or authentication (off by default)")

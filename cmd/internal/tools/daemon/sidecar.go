@@ -3,6 +3,7 @@ package daemon
 import (
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -95,6 +96,7 @@ func (o *SidecarOptions) loadTLS() error {
 		return err
 	}
 	o.TLS = current("")
+	o.RootCAs = func() *x509.CertPool { return current("").RootCAs }
 	if o.Files.Cert != "" {
 		o.TLS.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
 			return &current("").Certificates[0], nil
