@@ -81,7 +81,7 @@ func TestEveryKindOfObjectHasShowAndDelete(t *testing.T) {
 }
 
 func TestTheManualAndTheHelpUseNoFormerName(t *testing.T) {
-	former := regexp.MustCompile(`understudy (link|members|failover (promote|plan|status)|\w+ (clear|remove))\b`)
+	former := regexp.MustCompile(`understudy (link|members|failover (promote|plan|status)|\w+ (clear|remove))([^\w-]|$)`)
 	texts := manual.Pages(t)
 	for _, cmd := range allCommands(root()) {
 		texts[cmd.CommandPath()] = cmd.Long + cmd.Example

@@ -70,7 +70,7 @@ func Request(ctx context.Context, out io.Writer, control string, a localpair.Act
 	if err != nil {
 		return err
 	}
-	stop := showProgress(a.Help)
+	stop := showProgress("waiting for " + a.Name)
 	answer, err := (&http.Client{Timeout: 5 * time.Minute}).Do(q)
 	stop()
 	if err != nil {

@@ -53,7 +53,7 @@ func (d *demo) failOver(ctx context.Context) error {
 }
 
 func (d *demo) do(ctx context.Context, p *localpair.Pair, a localpair.Action) error {
-	stop := showProgress(a.Help)
+	stop := showProgress("waiting for " + a.Name)
 	result, err := p.Do(ctx, a)
 	stop()
 	if err == nil {
