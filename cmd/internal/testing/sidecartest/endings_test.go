@@ -1,0 +1,167 @@
+package sidecartest
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/understudy-mq/understudy/amqp/sidecar"
+	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
+)
+
+func TestAnEndingConnectionDeliversItsInputAndEndsItsSessionAtOnce(t *testing.T) {
+	for name, end := range map[string]func(*application){
+		"the application closes": func(a *application) {
+			if err := a.conn.Close(); err != nil {
+				a.s.Error(err)
+			}
+		},
+		"the application dies": func(a *application) { _ = a.socket.Close() },
+		"the sidecar is stopped": func(a *application) {
+			if err := a.s.sidecar.Shutdown(a.s.Context()); err != nil {
+				a.s.Error(err)
+			}
+			a.wantClosed(320, "stopping")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withSite(t, func(s *site) {
+				a := s.application().declare("jobs", "results")
+				a.publish("jobs", 0, 2)
+				done := a.take("jobs")
+				a.take("jobs")
+				nodetest.Stop(s.T, s.n)
+				a.publish("results", 0, 50)
+				s.must(done.Ack(false))
+				go end(a)
+				time.Sleep(time.Minute)
+				s.n = s.start(s.settings)
+				time.Sleep(time.Second)
+				if n := s.sessions(); n != 0 {
+					s.Errorf("%d sessions remain", n)
+				}
+				s.wantNumbers("results", 0, 50)
+				d := s.applicationAt("guest:guest@"+s.direct(), nil).take("jobs")
+				if string(d.Body) != "1" || !d.Redelivered || d.Headers["x-delivery-count"] != int64(1) {
+					s.Errorf("the unfinished job is %+v", d)
+				}
+			})
+		})
+	}
+}
+
+func TestAStopDuringAnOutageEndsInTimeAndSaysWhatIsLost(t *testing.T) {
+	withSite(t, func(s *site) {
+		a := s.application().declare("q")
+		nodetest.Stop(s.T, s.n)
+		a.publish("q", 0, 1)
+		ctx, cancel := context.WithTimeout(s.Context(), 5*time.Second)
+		defer cancel()
+		began := time.Now()
+		if err := s.sidecar.Shutdown(ctx); err == nil || time.Since(began) > 6*time.Second {
+			s.Errorf("Shutdown returned %v after %v", err, time.Since(began))
+		}
+		if stats := s.sidecar.Stats(); stats.BufferedBytes != 0 || stats.Protected+stats.Waiting != 0 {
+			s.Errorf("after Shutdown: %+v", stats)
+		}
+	})
+}
+
+func TestARestartedApplicationGetsItsExclusiveQueueAfterItsSidecarHasDied(t *testing.T) {
+	withSite(t, func(s *site) {
+		a := s.application().declare("jobs")
+		a.publish("jobs", 0, 1)
+		a.take("jobs")
+		s.must(a.lock("own"))
+		s.relay.set(cutAll)
+		kill(s.sidecar)
+		died := time.Now()
+		time.Sleep(100 * time.Millisecond)
+		s.startSidecar(sidecar.Options{})
+		s.must(s.application().lock("own"))
+		if waited := time.Since(died); waited < 4*time.Second || waited > 6*time.Second {
+			s.Errorf("the session has stayed for %v", waited)
+		}
+		s.wantNumbers("jobs", 0, 1)
+	})
+}
+
+func TestASessionWaitsLongerAfterTheLossOfItsNode(t *testing.T) {
+	withSite(t, func(s *site) {
+		a := s.application()
+		for _, unreachable := range []time.Duration{25 * time.Second, 35 * time.Second} {
+			s.must(a.lock("own"))
+			nodetest.Stop(s.T, s.n)
+			time.Sleep(2 * time.Minute) // the application's heartbeats are answered, and the session does not age
+			s.relay.set(cutAll)
+			s.n = s.start(s.settings)
+			time.Sleep(unreachable)
+			s.relay.set(nil)
+		}
+		a.wantClosed(320, "expired")
+	})
+}
+
+func TestALongOutageClosesTheConnectionWithItsCause(t *testing.T) {
+	withSite(t, func(s *site) {
+		s.startSidecar(sidecar.Options{OutageTimeout: 20 * time.Second})
+		a := s.application()
+		nodetest.Stop(s.T, s.n)
+		a.wantClosed(320, "connection refused")
+	})
+}
+
+func TestANewConnectionWaitsForANode(t *testing.T) {
+	withSite(t, func(s *site) {
+		s.relay.set(cutAll)
+		impatient := s.newClient(s.address)
+		time.AfterFunc(3*time.Second, func() { _ = impatient.Close() })
+		time.AfterFunc(8*time.Second, func() { s.relay.set(nil) })
+		s.application().declare("q")
+		if attached := s.n.Broker().Stats.Attached.Load(); attached != 1 {
+			s.Errorf("%d connections have reached the node", attached)
+		}
+	})
+}
+
+func TestTheLossOfARightReachesTheApplication(t *testing.T) {
+	type request struct{ method, path, body string }
+	for name, r := range map[string]request{
+		"closed":   {"DELETE", "/api/connections/username/ann", ""},
+		"deleted":  {"DELETE", "/api/users/ann", ""},
+		"excluded": {"DELETE", "/api/permissions/%2F/ann", ""},
+		"no read":  {"PUT", "/api/permissions/%2F/ann", `{"configure":".*","write":".*","read":"other"}`},
+	} {
+		for _, when := range []string{"connected", "resumed", "unheard", "away"} {
+			if name == "closed" && when == "away" { // there is no connection to close
+				continue
+			}
+			t.Run(name+"/"+when, func(t *testing.T) {
+				withSite(t, func(s *site) {
+					nodetest.NewUser(s.T, s.n, "ann", ".*", ".*", ".*")
+					a := s.applicationAt("ann:secret@"+s.address, nil).declare("q")
+					deliveries, err := a.Consume("q", "", false, false, false, false, nil)
+					s.must(err)
+					switch when {
+					case "resumed":
+						s.restart()
+					case "unheard":
+						s.relay.set(cutAtClose)
+					case "away":
+						s.relay.set(cutAll)
+					}
+					time.Sleep(2 * time.Second)
+					nodetest.Call(s.T, s.n, r.method, r.path, r.body, 204)
+					time.Sleep(100 * time.Millisecond)
+					s.applicationAt("guest:guest@"+s.direct(), nil).publish("q", 0, 1)
+					time.Sleep(100 * time.Millisecond)
+					s.relay.set(nil)
+					if d, open := <-deliveries; open {
+						s.Fatalf("the application has got %+v", d)
+					}
+					s.wantNumbers("q", 0, 1)
+				})
+			})
+		}
+	}
+}

@@ -1,0 +1,110 @@
+package sidecartest
+
+import (
+	"flag"
+	"math/rand/v2"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/coretest"
+)
+
+var (
+	programs  = flag.Uint64("programs", 8, "the number of random programs")
+	firstSeed = flag.Uint64("seed", 1, "the seed of the first program")
+)
+
+func undisturbed(_ int, write func()) { write() }
+
+func (s *site) compare(name string, seed uint64, got, want []string) {
+	for i := range min(len(got), len(want)) {
+		if got[i] != want[i] {
+			s.Errorf("%s, with -seed %d -programs 1:\n%s\nthrough the sidecar: %s\ndirectly: %s",
+				name, seed, strings.Join(want[:i], ""), got[i], want[i])
+			return
+		}
+	}
+}
+
+func (s *site) sessions() (count int) {
+	home, _ := s.n.VhostHome("/")
+	replica, _ := s.n.Groups().Local(home.Group)
+	replica.State.View(func(m *core.Machine) { count = len(coretest.Sessions(m, "/")) })
+	return count
+}
+
+func (s *site) awaitSessions(count int) {
+	nodetest.Eventually(s.T, "the sessions have ended", func() bool { return s.sessions() <= count })
+}
+
+func TestAProgramNoticesNoCut(t *testing.T) {
+	const programsOfASite = 25
+	rules := map[string]func(*rand.Rand) rule{"input": everyInputFrame, "output": everyOutputFrame, "random frames": randomFrames}
+	var resumes uint64
+	end := *firstSeed + *programs
+	for first := *firstSeed; first < end; first += programsOfASite {
+		withSite(t, func(s *site) {
+			for seed := first; seed < min(first+programsOfASite, end); seed++ {
+				want := s.play(s.direct(), seed, undisturbed)
+				for name, newRule := range rules {
+					s.relay.set(newRule(rand.New(rand.NewPCG(seed, 2))))
+					s.compare("cuts of "+name, seed, s.play(s.address, seed, undisturbed), want)
+				}
+			}
+			resumes += s.sidecar.Stats().Resumes
+		})
+	}
+	t.Logf("%d resumes", resumes)
+	if resumes < 2*moves**programs {
+		t.Error("too few connections were cut")
+	}
+}
+
+func TestAProgramNoticesNoChangeOfItsNode(t *testing.T) {
+	unheard := func(s *site, write, operation func()) {
+		s.relay.set(deaf)
+		write()
+		time.Sleep(20 * time.Millisecond)
+		operation()
+	}
+	for name, disturb := range map[string]func(s *site, write func()){
+		"restart":    func(s *site, write func()) { unheard(s, write, s.restart) },
+		"move":       func(s *site, write func()) { unheard(s, write, s.move) },
+		"switchover": func(s *site, write func()) { unheard(s, write, s.switchOver) },
+		"failover": func(s *site, write func()) {
+			s.failOver(func() {
+				write()
+				time.Sleep(time.Second)
+			})
+		},
+	} {
+		for i := range max(*programs/8, 1) {
+			seed := *firstSeed + i
+			if name == "move" {
+				// Such a program has no stream, which cannot move, and one message group, because a move deals new turns.
+				seed *= 2
+			}
+			t.Run(name, func(t *testing.T) {
+				withSite(t, func(s *site) {
+					once := name == "switchover" || name == "failover"
+					want := s.play(s.direct(), seed, undisturbed)
+					if once {
+						s.addStandby(name == "failover")
+					}
+					got := s.play(s.address, seed, func(move int, write func()) {
+						if move%10 != int(seed%10) || (once && move/10 != 2) || s.alarm.Load() {
+							write()
+							return
+						}
+						disturb(s, write)
+						s.relay.set(nil)
+					})
+					s.compare(name, *firstSeed+i, got, want)
+				})
+			})
+		}
+	}
+}
