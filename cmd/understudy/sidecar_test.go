@@ -91,11 +91,12 @@ func TestASidecarStaysAliveInAnOutageAndStopsInTime(t *testing.T) {
 func TestASidecarUsesRenewedCertificates(t *testing.T) {
 	t.Parallel()
 	ca := certstest.New(t)
-	own, _ := ca.IssueFor("node", "127.0.0.1")
+	own, _ := ca.Issue("node")
 	address := loopback.Addresses(t, 1)[0]
 	serveNode(t, "--amqps", address, "--tls-cert", own.Cert, "--tls-key", own.Key, "--tls-ca", own.CA, "--tls-login-from", "common_name")
 	old, _ := certstest.New(t).Issue("stranger")
-	s := startSidecar(t, "amqps://"+address, "--tls-ca", old.CA, "--tls-cert", old.Cert, "--tls-key", old.Key)
+	to := strings.Replace(address, "127.0.0.1", "amqps://localhost", 1)
+	s := startSidecar(t, to, "--tls-ca", old.CA, "--tls-cert", old.Cert, "--tls-key", old.Key)
 	renewed, _ := ca.Issue("guest")
 	succeeds(t, os.Rename(renewed.Cert, old.Cert))
 	succeeds(t, os.Rename(renewed.Key, old.Key))

@@ -86,7 +86,7 @@ func TestOnlyTheActiveSiteIsAvailableAndTheOtherNamesIt(t *testing.T) {
 			t.Error("the wrong site is available after the switchover")
 		}
 		awaitSiteHosts(t, primary, protocolAMQP, primary, standby)
-		eventually(t, "the former primary does not count as a standby", func() bool { return standby.sitemap.Replicated(1) == math.MaxUint64 })
+		eventually(t, "the former primary is no standby", func() bool { return standby.sitemap.Replicated(1) == math.MaxUint64 })
 	})
 }
 

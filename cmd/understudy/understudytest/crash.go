@@ -36,7 +36,7 @@ func launcher(t testing.TB) localpair.Launcher {
 				Config:    settings.Config,
 				Version:   "understudytest",
 				Logger:    slog.New(slog.DiscardHandler), // the faults cause errors
-				Network:   mortalNetwork{alive: alive},
+				Network:   localpair.NetworkUntil(alive),
 				Fatal:     fail,
 				QuickHash: true,
 			}))

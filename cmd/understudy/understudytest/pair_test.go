@@ -12,6 +12,8 @@ import (
 	"github.com/understudy-mq/understudy/cmd/understudy/understudytest"
 )
 
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+
 func receive[T any](t *testing.T, from <-chan T) T {
 	t.Helper()
 	var value T
@@ -27,8 +29,7 @@ func receive[T any](t *testing.T, from <-chan T) T {
 }
 
 func TestOneConnectionSurvivesEveryFaultOfAPair(t *testing.T) {
-	earlier := goleak.IgnoreCurrent()
-	t.Cleanup(func() { goleak.VerifyNone(t, earlier) })
+	t.Parallel()
 	p := understudytest.StartPair(t)
 	conn, err := amqp.Dial(p.URL())
 	check(t, err)

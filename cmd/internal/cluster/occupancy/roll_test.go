@@ -44,8 +44,8 @@ func (p *peers) ask(ctx context.Context, node uint64, sessions []SessionRef) ([]
 // declaration.
 type chronicle = func(time.Duration) sighting
 
-// frozen is the chronicle of an exact session without a connection.
-func frozen(time.Duration) sighting {
+// detached is the chronicle of an exact session without a connection.
+func detached(time.Duration) sighting {
 	return sighting{node: core.NoNode, session: SessionRef{Group: 1, Session: 7}}
 }
 
@@ -103,8 +103,8 @@ func TestADeclarationWaitsUntilTheHolderIsConfirmedOrGone(t *testing.T) {
 			3 * time.Second, 3*time.Second + occupantPoll},
 		{"the first lookups fail", map[uint64][]uint64{2: {7}}, switches(unanswered, time.Second, stays),
 			time.Second, time.Second + occupantPoll},
-		{"an exact session expires", nil, switches(frozen, 3*holderWait, free), 3 * holderWait, 3*holderWait + occupantPoll},
-		{"an exact session resumes", map[uint64][]uint64{2: {7}}, switches(frozen, occupantPoll, stays), occupantPoll, 2 * occupantPoll},
+		{"an exact session expires", nil, switches(detached, 3*holderWait, free), 3 * holderWait, 3*holderWait + occupantPoll},
+		{"an exact session resumes", map[uint64][]uint64{2: {7}}, switches(detached, occupantPoll, stays), occupantPoll, 2 * occupantPoll},
 		{"every lookup fails", nil, unanswered, holderWait, holderWait},
 	} {
 		t.Run(c.name, func(t *testing.T) {

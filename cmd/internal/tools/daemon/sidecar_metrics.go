@@ -56,7 +56,8 @@ func sidecarMetrics(s *sidecar.Sidecar) *prometheus.Registry {
 	counter("resumes_total", "Connections that were resumed.", func() float64 { return float64(s.Stats().Resumes) })
 	counter("lost_connections_total", "Connections that were closed because they could not resume exactly.",
 		func() float64 { return float64(s.Stats().Lost) })
-	counter("refused_connections_total", "Connections that were closed for bad input.", func() float64 { return float64(s.Stats().Refused) })
+	counter("refused_connections_total", "Connections that were closed for bad input.",
+		func() float64 { return float64(s.Stats().Refused) })
 	counter("overflows_total", "Times that publishes which a standby lacked were no longer kept, because of the memory limit.",
 		func() float64 { return float64(s.Stats().Overflows) })
 	return r

@@ -1,4 +1,4 @@
-package understudytest
+package localpair
 
 import (
 	"context"
@@ -7,7 +7,10 @@ import (
 	"github.com/understudy-mq/understudy/internal/platform"
 )
 
-// mortalNetwork closes its listeners and connections when alive ends.
+// NetworkUntil returns a network whose listeners and connections are closed when alive ends. To others, a node
+// in this process then seems to have crashed.
+func NetworkUntil(alive context.Context) platform.Network { return mortalNetwork{alive: alive} }
+
 type mortalNetwork struct {
 	platform.System
 	alive context.Context
