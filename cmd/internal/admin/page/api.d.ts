@@ -282,6 +282,8 @@ declare namespace api {
     connected_at: number;
     client_properties: Record<string, any>;
     auth_mechanism?: string;
+    exact_resume: boolean;
+    message_stats?: ConnectionStats;
     group?: number;
     user_who_performed_action: string;
   }
@@ -454,6 +456,12 @@ declare namespace api {
     name: string;
     peer_host: string;
     peer_port: number;
+  }
+  interface ConnectionStats {
+    publish: number;
+    publish_details: Rate;
+    deliver_get: number;
+    deliver_get_details: Rate;
   }
   interface Channel {
     name: string;
@@ -889,6 +897,11 @@ declare namespace api {
     error?: string;
     switch: LinkSwitch | null;
     source_site?: string;
+    connections?: PlanConnections;
+  }
+  interface PlanConnections {
+    exact: number;
+    noticing: number;
   }
   interface LinkLoss {
     group: number;
@@ -1322,6 +1335,7 @@ declare namespace api {
     channels: number;
     expiry: number;
     expires_at: number | null;
+    exact?: boolean;
     waiting?: string;
   }
   interface NodeChoice {
