@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"errors"
 	"net/url"
 	"slices"
 	"strings"
@@ -97,6 +98,38 @@ func TestEveryCloseByAnOperatorReachesTheApplicationBehindASidecar(t *testing.T)
 			nodetest.Call(t, n, "DELETE", path, "", 204)
 			nodetest.WantClosed(t, closed, c.reason)
 			eventually(t, "the session has ended", func() bool { return len(n.management.Sessions("/")) == 0 })
+		}
+	})
+}
+
+func TestASwitchoverDoesNotWaitForAJobBehindASidecar(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		from, to := pair(t)
+		primary, standby := start(t, from), start(t, to)
+		ready(t, primary, standby)
+		awaitSiteHosts(t, primary, protocolAMQP, primary, standby)
+		conn := dialProtected(t, primary)
+		send(t, conn, "work", "job")
+		ch, err := conn.Channel()
+		if err != nil {
+			t.Fatal(err)
+		}
+		jobs, err := ch.Consume("work", "", false, false, false, false, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		job := <-jobs
+		if s := primary.management.Connections(t.Context())[0].MessageStats; s.Delivered != 1 {
+			t.Errorf("the consumer has %+v", s)
+		}
+		follows(t, primary, standby)
+		began := time.Now()
+		_, err = standby.site.Switchover(t.Context(), api.Switchover{DrainSeconds: 30})
+		if err != nil || time.Since(began) > 5*time.Second {
+			t.Fatalf("the switchover took %v: %v", time.Since(began), err)
+		}
+		if err := errors.Join(job.Ack(false), ch.Close()); err != nil {
+			t.Error(err)
 		}
 	})
 }
