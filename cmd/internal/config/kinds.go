@@ -6,6 +6,7 @@ import (
 	"reflect"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/spf13/pflag"
 
@@ -93,13 +94,17 @@ var kinds = map[string]kind{
 
 // kindName returns the name of a setting's kind.
 func kindName(f *pflag.Flag) string {
-	for field := range reflect.TypeFor[Config]().Fields() {
-		if name := field.Tag.Get("as"); name != "" && field.Tag.Get("yaml") == f.Name {
-			return name
-		}
-	}
-	return f.Value.Type()
+	return cmp.Or(taggedKinds()[f.Name], f.Value.Type())
 }
+
+// taggedKinds returns the `as` tags of Config by the names of their settings.
+var taggedKinds = sync.OnceValue(func() map[string]string {
+	tags := map[string]string{}
+	for field := range reflect.TypeFor[Config]().Fields() {
+		tags[field.Tag.Get("yaml")] = field.Tag.Get("as")
+	}
+	return tags
+})
 
 func kindOf(f *pflag.Flag) kind { return kinds[kindName(f)] }
 
