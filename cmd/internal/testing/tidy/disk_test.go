@@ -100,6 +100,9 @@ func TestEveryRowOfTheTablesOfFilesHasAReasonAndAUse(t *testing.T) {
 	for _, f := range allSources(t) {
 		ast.Inspect(f.ast, func(n ast.Node) bool {
 			pkg, name := selected(n)
+			if pkg != "os" && name != "Rename" && name != "OpenDir" {
+				return true
+			}
 			for folder := range pastVFS {
 				used[folder] = used[folder] || (pkg == "os" && writes[name] && within(f.dir, folder))
 			}

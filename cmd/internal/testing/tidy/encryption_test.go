@@ -58,7 +58,7 @@ func TestNoCodeWritesPastTheEncryption(t *testing.T) {
 	used := map[string]bool{}
 	for _, f := range allSources(t) {
 		ast.Inspect(f.ast, func(n ast.Node) bool {
-			if pkg, name := selected(n); shipped(f) && slices.Contains(direct, pkg+"."+name) {
+			if pkg, name := selected(n); pkg != "" && slices.Contains(direct, pkg+"."+name) && shipped(f) {
 				if used[f.path] = true; pastEncryption[f.path] == "" {
 					t.Errorf("%s: %s.%s bypasses encryption at rest: use datadir.Dir.FS, or say in pastEncryption why not",
 						where(n), pkg, name)
