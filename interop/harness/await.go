@@ -19,11 +19,14 @@ func Await(timeout time.Duration, condition func(ctx context.Context) error) err
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	for {
+		began := time.Now()
 		err := condition(ctx)
 		if err == nil {
 			return nil
 		}
-		if !task.Sleep(ctx, 20*time.Millisecond) {
+		// A costly condition, such as one that starts a command, must not keep a processor busy.
+		pause := min(max(4*time.Since(began), 20*time.Millisecond), 200*time.Millisecond)
+		if !task.Sleep(ctx, pause) {
 			return errors.Join(fmt.Errorf("not within %v", timeout), err)
 		}
 	}

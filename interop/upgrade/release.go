@@ -59,8 +59,19 @@ func (r Release) source() ([]byte, error) {
 // Binary returns the path of the release's binary. It is built on first use, and kept.
 func (r Release) Binary(t testing.TB) string {
 	t.Helper()
-	return filepath.Join(programs.Install(t, "release-"+r.Commit, r.build), "understudy")
+	key := "release-" + r.Commit
+	if sparesInlining() {
+		key += "-unoptimized"
+	}
+	return filepath.Join(programs.Install(t, key, r.build), "understudy")
 }
+
+// noInlining is the compiler's flags for the packages whose speed does not matter to `make test`.
+const noInlining = "-dwarf=false -l"
+
+// sparesInlining reports whether the tests were built as by `make test`. A release is then built
+// without inlining, and must not be used for measurements.
+func sparesInlining() bool { return strings.Contains(os.Getenv("GOFLAGS"), noInlining+"'") }
 
 // build builds the release's binary into dir.
 func (r Release) build(dir string) error {
@@ -76,8 +87,11 @@ func (r Release) build(dir string) error {
 	if err := r.stamp(source); err != nil {
 		return err
 	}
-	binary := filepath.Join(dir, "understudy")
-	if err := programs.Run(source, "go", "build", "-mod=mod", "-buildvcs=false", "-pgo=off", "-o", binary, "./cmd/understudy"); err != nil {
+	args := []string{"build", "-mod=mod", "-buildvcs=false", "-pgo=off", "-o", filepath.Join(dir, "understudy")}
+	if sparesInlining() {
+		args = append(args, "-gcflags=./...="+noInlining)
+	}
+	if err := programs.Run(source, "go", append(args, "./cmd/understudy")...); err != nil {
 		return err
 	}
 	return errors.Join(os.RemoveAll(source), os.Remove(packed))
@@ -95,11 +109,11 @@ func (r Release) stamp(source string) error {
 	return os.WriteFile(path, []byte(stamped), 0o644)
 }
 
-// share makes the release use this version's golang.org/x modules, which do not affect stored data.
+// share makes the release use this version's utility modules, which do not affect stored data.
 // Their dependents, such as Pebble, then need not be compiled again.
 func share(source string) error {
 	require, err := exec.Command("go", "list", "-m", "-f", "-require={{.Path}}@{{.Version}}",
-		"golang.org/x/exp", "golang.org/x/sync", "golang.org/x/sys", "golang.org/x/text").Output()
+		"golang.org/x/exp", "golang.org/x/sync", "golang.org/x/sys", "golang.org/x/text", "github.com/rogpeppe/go-internal").Output()
 	if err != nil {
 		return fmt.Errorf("go list -m: %w", err)
 	}

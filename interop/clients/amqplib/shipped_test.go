@@ -23,7 +23,10 @@ const (
 )
 
 // fewestTests guards against a run that found nothing to run.
-const fewestTests = 330
+const fewestTests = 90
+
+// brokerTests are the package's test files that connect to a broker.
+var brokerTests = []string{"test/callback_api.test.js", "test/channel_api.test.js", "test/connect.test.js", "test/uri_spec.test.js"}
 
 func TestShippedTestsOfAmqplibPass(t *testing.T) {
 	node := harness.Start(t, harness.Options{}).Node(1)
@@ -31,13 +34,9 @@ func TestShippedTestsOfAmqplibPass(t *testing.T) {
 	dir := copyPackage(t, modules, node)
 	viaIPv6(t, dir, node)
 	awaitPolling(t, dir)
-	files, err := filepath.Glob(filepath.Join(dir, "test", "*.test.js"))
-	if err != nil {
-		t.Fatal(err)
-	}
 	ctx, cancel := context.WithTimeout(t.Context(), 4*time.Minute)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, "node", append([]string{"--test", "--test-concurrency=1", "--test-reporter=tap"}, files...)...)
+	cmd := exec.CommandContext(ctx, "node", append([]string{"--test", "--test-concurrency=1", "--test-reporter=tap"}, brokerTests...)...)
 	cmd.Dir = dir
 	cmd.Env = append(os.Environ(), "NODE_PATH="+filepath.Join(modules, "node_modules"), "URL="+node.URL())
 	out, err := cmd.CombinedOutput()

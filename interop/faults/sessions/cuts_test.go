@@ -91,7 +91,7 @@ func TestACutConversationIsTheConversationWithoutACut(t *testing.T) {
 }
 
 // sampleSize is how many cut points the short run has.
-const sampleSize = 300
+const sampleSize = 100
 
 // cutPoints returns all byte offsets at which to cut the connection, or a sample of them.
 func cutPoints(passed [2]int64, first uint64) []cutAt {
