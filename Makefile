@@ -12,19 +12,28 @@ ONLY ?=
 RUNS ?=
 SEED ?=
 PGO ?= off
+MODULE := github.com/understudy-mq/understudy
 PACKAGES := $(GO) list ./...
 
 # Tests are built without vet, which lint runs, and without symbols. Parallel tests mostly wait, so four run at once.
 RUNTESTS := $(GO) run ./cmd/internal/testing/runtests -vet=off -ldflags='-s -w' -parallel 4
 
 # Compilers, linters and tests spend a quarter of their time on garbage collection at the default GOGC.
-build test check lint lint-go macos planted race fuzz simulate replay prerelease: export GOGC ?= 400
+build test quick check lint lint-go lint-modules macos planted race fuzz simulate replay prerelease: export GOGC ?= 400
 
 # A profile guides the compiler (make profile), which then compiles every package a second time.
 # make build and make test save that time; make run and make test also omit debug information. The long targets with real processes
 # test the binary as it is released (make binaries).
 export QUICK_GOFLAGS := $(shell $(GO) env GOFLAGS) -pgo=off -gcflags=all=-dwarf=false -ldflags=-w
-run test unit check lint lint-go device planted runner simulate replay cost profile: export GOFLAGS := $(QUICK_GOFLAGS)
+simulate replay cost profile: export GOFLAGS := $(QUICK_GOFLAGS)
+
+# Inlining takes a third of the compiler's time. The everyday targets keep it for the packages on a message's way, for those whose
+# tests count allocations, and for the linter's engine. They all use the same flags, and so share the compiled packages.
+INLINED := std $(patsubst %,$(MODULE)/%/...,amqp core internal link replication session cmd/internal/access/identity) \
+  $(patsubst %,github.com/%/...,cespare klauspost rabbitmq) go.etcd.io/... google.golang.org/protobuf/... \
+  filippo.io/... golang.org/x/crypto/... golang.org/x/tools/internal/... honnef.co/go/tools/go/...
+EVERYDAY_GOFLAGS := $(QUICK_GOFLAGS) '-gcflags=all=-dwarf=false -l' $(INLINED:%=-gcflags=%=-dwarf=false)
+run demo trace test unit quick check lint lint-go lint-modules device planted runner: export GOFLAGS := $(EVERYDAY_GOFLAGS)
 
 # make test keeps temporary files in memory if 8 GB are free and programs may run from there. Tests share one disk, so one
 # test's writes would delay another's syncs beyond the 200 ms that client libraries' own tests allow. It also saves a fifth
@@ -44,7 +53,7 @@ help: ## list the targets
 
 .PHONY: build
 build: ## build bin/understudy; with PGO=auto as it is released, which takes twice as long
-	@[ -e bin/understudy ] || echo "The first build downloads and compiles the dependencies, which takes a minute or two." >&2
+	@[ -e bin/understudy ] || echo "The first build downloads and compiles the dependencies, which takes a few minutes." >&2
 	$(GO) build -pgo=$(PGO) -o bin/understudy ./cmd/understudy
 
 .PHONY: build-powercut
@@ -89,24 +98,38 @@ linter:
 lint-go: linter
 	@unformatted=$$(gofmt -l $$(git ls-files -co --exclude-standard '*.go')); \
 	if [ -n "$$unformatted" ]; then echo "gofmt these files:"; echo "$$unformatted"; exit 1; fi
-	bin/lint/go -tags $(TAGS) ./...
-	bin/lint/go $(UNTAGGED)
+	bin/lint/go $$($(PACKAGES) | sed 's|^$(MODULE)|.|' | grep -vxF "$(call constrained,interop)") $(call constrained,!interop)
+	bin/lint/go -tags interop,powercut $(call constrained,interop|powercut)
 
-# One run lints with all build tags. Packages with files that a tag excludes are linted again without tags.
-TAGS := powercut,interop
-UNTAGGED = $$(git grep -l '^//go:build !' -- '*.go' | xargs -n1 dirname | sort -u | sed 's|^|./|')
+# constrained lists the packages with a file that has one of the given build constraints. Only those are linted with tags,
+# because a tag makes Go compile a package again.
+constrained = $$(git grep --untracked -lE '^//go:build ($(1))' -- '*.go' | xargs -n1 dirname | sort -u | sed 's|^|./|')
+
+# The slowest tests of core: those that build large states to check a bound, and the searches that combine features.
+LARGE_STATES := Bounded|Grows|Budget|Fleet|IdleSessions|ManyLetters|AChainOfMany|AnyPageSize
+COMBINATIONS := MeetEverythingElse|OfAStorm|EveryFault|EveryTask|WorkInSlices|PrintTheSame
+
+# The tests of core run one after the other, so two processes share them by their initials.
+.PHONY: quick
+quick: ## a verdict on core within a minute: its scripts, short searches and the replay of the releases' logs
+	$(GO) test -c -vet=off -o bin/core.test ./core
+	cd core && printf '%s\n' '^Test[A-J]' '^(Test[^A-J]|Fuzz|Example)' | \
+	  xargs -P 2 -n 1 ../bin/core.test -test.short -test.timeout 10m -test.skip '$(LARGE_STATES)|$(COMBINATIONS)' -test.run
+
+# These packages have the longest random searches, which -short reduces. make long runs them at full size.
+SEARCHES := cmd/internal/testing/simulation core cmd/internal/node cmd/internal/testing/faulttest
+OTHER_UNITS = $(PACKAGES) | grep -v /interop | grep -vxF $(SEARCHES:%=-e $(MODULE)/%)
 
 .PHONY: check
-check: lint-go ## the fast loop: lint of the main module and the tests beside the code
-	$(RUNTESTS) -timeout 10m $$($(PACKAGES) | grep -v /interop)
+check: lint-go ## lint of the main module and the tests beside the code
+	$(RUNTESTS) -timeout 30m -short $(SEARCHES:%=./%)
+	$(RUNTESTS) -timeout 10m $$($(OTHER_UNITS))
 
-# Downloads, compiling and waiting overlap. Other languages' packages are installed while the unit tests run, and lint
-# uses the processor time that the black-box tests leave idle. The slowest packages start first.
+# Other languages' packages are installed while the unit tests run. The slowest packages start first.
 .PHONY: test
-test: ## the tests and the lint that CI runs, with the time of each phase; a skipped test fails it
-	@$(MAKE) --no-print-directory -j2 phase-installs phase-unit
-	@$(MAKE) --no-print-directory phase-blackbox-compile
-	@$(MAKE) --no-print-directory -j2 phase-blackbox phase-lint-background
+test: ## the tests that CI runs, with the time of each phase; a skipped test fails it
+	@$(MAKE) --no-print-directory -j2 phase-clients phase-unit
+	@$(MAKE) --no-print-directory phase-blackbox
 	@$(MAKE) --no-print-directory left-out
 
 # Without root, make test leaves out the tests that the host does not allow. Linux's Yama module can forbid attaching
@@ -124,19 +147,10 @@ left-out:
 phase-%:
 	@$(MAKE) --no-print-directory $*; echo "time  the phase $* took $$SECONDS s"
 
-# Otherwise both the black-box tests and the lint would compile these packages.
-.PHONY: blackbox-compile
-blackbox-compile:
-	@$(GO) list -export -test ./interop/... >/dev/null
-
-.PHONY: installs
-installs: clients
-	@$(MAKE) --no-print-directory lint-scripts
-	@nice -n 3 $(MAKE) --no-print-directory linter
-
 .PHONY: unit
 unit:
-	$(RUNTESTS) -timeout 30m -p 3 ./cmd/internal/testing/simulation ./cmd/internal/node ./core ./cmd/internal/testing/faulttest $$($(PACKAGES) | grep -v -e /interop -e '/replication/log$$')
+	$(RUNTESTS) -timeout 30m -p 3 -short $(SEARCHES:%=./%)
+	$(RUNTESTS) -timeout 30m -p 3 $$($(OTHER_UNITS) | grep -v '/replication/log$$')
 	TMPDIR=$(DISK_TMPDIR) $(RUNTESTS) -timeout 10m ./replication/log
 	@$(if $(HAS_DEVICES),$(MAKE) --no-print-directory device)
 
@@ -151,11 +165,11 @@ blackbox: build build-powercut
 	UNDERSTUDY_BINARY=$(CURDIR)/bin/understudy UNDERSTUDY_POWERCUT_BINARY=$(CURDIR)/bin/understudy-powercut \
 	  $(RUNTESTS) -count=1 -timeout 40m -p 4 $(if $(MAY_ATTACH),,-skip '$(ATTACHING_TESTS)') \
 	  ./interop/faults/standby ./interop/upgrade ./interop/faults/sessions ./interop/clients/amqp091go \
-	  ./interop/product/page ./interop/product/manual ./interop/...
+	  ./interop/product/page ./interop/product/manual $$($(GO) list ./interop/... | grep -v '/bench$$')
+	UNDERSTUDY_BINARY=$(CURDIR)/bin/understudy $(RUNTESTS) -count=1 -timeout 10m -run '$(BENCH_CHECKS)' ./interop/bench
 
-.PHONY: lint-background
-lint-background:
-	@nice -n 3 $(MAKE) --no-print-directory -j2 lint-go lint-modules
+# The other tests of interop/bench only show that a measurement can be taken. make long runs them.
+BENCH_CHECKS := TestLoadsRun|TestAStandby|TestAStall|TestAMedian|TestTheMinimalBroker
 
 # Nobody runs this binary, so it is built without optimisation, which is faster.
 .PHONY: macos
@@ -234,7 +248,7 @@ failover: runner ## real processes under load and faults, as root; ONLY=suites R
 	@$(BINARIES) $(SUITES) -state='$(STATE)'
 
 .PHONY: long
-long: runner ## backlog, reclamation, catching up and member replacement at full size; ONLY=suites LIST=1 RESUME=1
+long: runner ## backlog, reclamation, catching up, member replacement and random searches at full size; ONLY=suites LIST=1 RESUME=1
 	@$(BINARIES) $(SUITES)
 
 .PHONY: fuzz

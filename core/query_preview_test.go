@@ -65,6 +65,9 @@ func (x *storm) checkPreview(s core.SessionInfo, cmd entry.Command) bool {
 func TestACommandWithAPreviewChangesNothingAndHasThatReply(t *testing.T) {
 	previewed := map[entry.Kind]int{}
 	for seed := range uint64(12) {
+		if testing.Short() && seed >= 3 && len(previewed) == 5 {
+			break
+		}
 		x := newStorm(t, seed)
 		x.storm(0)
 		for range 400 {

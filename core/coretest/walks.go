@@ -3,6 +3,7 @@ package coretest
 import (
 	"flag"
 	"fmt"
+	"testing"
 	"time"
 )
 
@@ -24,8 +25,14 @@ func NewWalks(name, test string, operations, each int) *Walks {
 		seed:       flag.Uint64(name+"-seed", 1, "seed of "+test+", 0 for a new one")}
 }
 
-// Operations returns the total number of operations in all runs of the randomized test.
-func (w *Walks) Operations() int { return *w.operations }
+// Operations returns the total number of operations in all runs of the randomized test. With
+// -short, a large number is reduced to a fifth, but not below 2,000.
+func (w *Walks) Operations() int {
+	if flag.Parsed() && testing.Testing() && testing.Short() {
+		return min(*w.operations, max(*w.operations/5, 2000))
+	}
+	return *w.operations
+}
 
 // Run calls walk with consecutive seeds until all operations are done.
 func (w *Walks) Run(walk func(seed uint64, operations int)) {
@@ -33,8 +40,8 @@ func (w *Walks) Run(walk func(seed uint64, operations int)) {
 	if seed == 0 {
 		seed = uint64(time.Now().UnixNano())
 	}
-	for done := 0; done < *w.operations; done += w.each {
-		walk(seed, min(w.each, *w.operations-done))
+	for done := 0; done < w.Operations(); done += w.each {
+		walk(seed, min(w.each, w.Operations()-done))
 		seed++
 	}
 }

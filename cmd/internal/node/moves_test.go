@@ -115,7 +115,11 @@ func TestClientsNoticeNothingWhileTheirNodeGainsAndLosesTheReplica(t *testing.T)
 		for _, n := range nodes {
 			clients = append(clients, numbering(t, n))
 		}
-		for i := range 6 {
+		moves := 6
+		if testing.Short() {
+			moves = 2 // the first node loses its replica, and gets it back
+		}
+		for i := range moves {
 			for _, advances := range clients {
 				advances()
 			}

@@ -16,6 +16,9 @@ var seedFlag = flag.Uint64("seed", 0, "seed of the one run of each test of power
 // to replay a failure.
 func eachSeed(t *testing.T, n uint64, run func(t *testing.T, ctx context.Context, seed uint64) error) {
 	first, last := uint64(1), n
+	if testing.Short() {
+		last = min(n, n/4+1)
+	}
 	if *seedFlag != 0 {
 		first, last = *seedFlag, *seedFlag
 	}

@@ -185,6 +185,10 @@ func longSuites() []suite {
 		{name: "full-size", tests: []goTest{{dir: "interop/faults/long", args: long}}},
 		{name: "ldap", needs: "ldap", tests: []goTest{{dir: "interop/product/ldap", flags: "-run=NestedGroupsCostNoQueries", args: long}}},
 		{name: "streams", tests: []goTest{{dir: "interop/faults/streams", flags: "-run=FilesStayNearTheLimit", args: long}}},
+		{name: "searches", tests: []goTest{ // `make test` runs these with -short
+			{dir: "core"}, {dir: "cmd/internal/node"}, {dir: "cmd/internal/testing/faulttest"}, {dir: "cmd/internal/testing/simulation"},
+		}},
+		{name: "measurements", needs: "bench", tests: []goTest{{dir: "interop/bench"}}},
 	}
 }
 

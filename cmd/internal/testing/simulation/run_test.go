@@ -38,9 +38,17 @@ var (
 	canRun        = regexp.MustCompile(`(?m)^goroutine [^[]*\[(running|runnable|syscall|preempted|copystack|semacquire|GC )`)
 )
 
-// Run runs a scenario once for each seed, in a new simulation. The flag -seeds overrides the
-// number.
+// Run runs a scenario once for each seed, in a new simulation. With -short it takes a third of the
+// seeds. The flag -seeds overrides the number.
 func Run(t *testing.T, seeds int, scenario func(*World)) {
+	if testing.Short() {
+		seeds = (seeds + 2) / 3
+	}
+	RunVariants(t, seeds, scenario)
+}
+
+// RunVariants is Run for a scenario in which each seed selects another case. It ignores -short.
+func RunVariants(t *testing.T, seeds int, scenario func(*World)) {
 	if *seedsFlag > 0 {
 		seeds = *seedsFlag
 	}

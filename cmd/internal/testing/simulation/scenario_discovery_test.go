@@ -24,7 +24,7 @@ import (
 
 func TestNodesThatDiscoverEachOtherFormOneCluster(t *testing.T) {
 	sources := []source{byList, byOrdinals, byDNS, byConsul, byList, byOrdinalsAlone, byDNSAndSize}
-	Run(t, len(sources), func(w *World) {
+	RunVariants(t, len(sources), func(w *World) {
 		random := w.Random("scenario")
 		by := sources[w.seed%uint64(len(sources))]
 		s := w.addDiscoveringSite(Pick(random, []int{2, 3, 3, 3, 3, 3, 4, 5}), by)
@@ -212,7 +212,7 @@ func (n *Node) runJoinScript(first *Node, reset bool) error {
 }
 
 func TestScriptsWithJoinClusterFormOneClusterAtEveryStart(t *testing.T) {
-	Run(t, 2, func(w *World) {
+	RunVariants(t, 2, func(w *World) {
 		random := w.Random("scenario")
 		s := w.addDiscoveringSite(3, byScript)
 		first := s.Nodes[0]

@@ -28,7 +28,7 @@ func stopBalancing(w *World) {
 }
 
 func TestANodeIsReplacedInASiteWithFewerNodesThanReplicas(t *testing.T) {
-	Run(t, 2, func(w *World) {
+	RunVariants(t, 2, func(w *World) {
 		Cluster(1 + int(w.seed%2))(w)
 		clients := SingleQueues(w)
 		ReplaceNode(w, w.Random("scenario"))()

@@ -11,7 +11,7 @@ import (
 // Of every eight seeds, one has a single site, two fail over to an asynchronous standby, and five to a
 // synchronous one. Nodes fail before and after the failover.
 func TestMessageGroupsKeepTheirOrderThroughFailures(t *testing.T) {
-	Run(t, 3, func(w *World) {
+	RunVariants(t, 3, func(w *World) {
 		random := w.Random("scenario")
 		sizes := Pick(random, [][2]int{{1, 1}, {3, 1}, {3, 1}, {1, 3}})
 		switch w.seed % 8 {

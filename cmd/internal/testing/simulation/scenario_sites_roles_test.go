@@ -16,7 +16,7 @@ func (n *Node) awaitSwitchover() {
 }
 
 func TestANodeThatMissesSeveralGenerationsRejoinsItsSite(t *testing.T) {
-	Run(t, 3, func(w *World) {
+	RunVariants(t, 3, func(w *World) {
 		a, b, clients := busyPair(w, 3, 1)
 		late := a.Nodes[2]
 		late.Kill()
