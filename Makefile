@@ -276,10 +276,12 @@ cost: ## count the work per message, against the last release or BEFORE=binary; 
 	$(GO) test -tags interop ./interop/internal/cost -vet=off -count=1 -timeout 40m -v -run '/$(ONLY)' -before='$(abspath $(BEFORE))'
 
 .PHONY: bench
-bench: ## what the broker spends per message; ONLY=loads with commas between them, shapes, mqtt or fleet; RUNS=n rounds
+bench: ## what the broker spends per message; ONLY=loads with commas between them, shapes, sidecar, mqtt or fleet; RUNS=n rounds
 	@$(MAKE) --no-print-directory clients FOR="bench $(if $(findstring mqtt,$(or $(ONLY),mqtt)),mosquitto)"
 ifeq ($(ONLY),shapes)
 	$(GO) test ./interop/bench -count=1 -timeout 60m -v -run Shapes -args -measure -rounds=$(or $(RUNS),5)
+else ifeq ($(ONLY),sidecar)
+	$(GO) test ./interop/bench -count=1 -timeout 30m -v -run Sidecar -args -measure -only=sidecar -rounds=$(or $(RUNS),15)
 else ifeq ($(ONLY),fleet)
 	$(GO) test ./interop/bench -count=1 -timeout 30m -v -run ALargeFleet -args -measure -only=fleet
 else ifeq ($(ONLY),mqtt)
@@ -297,7 +299,7 @@ NEEDS_haproxy := $(NEEDS_witness) openssl:openssl
 NEEDS_cost := valgrind:valgrind
 NEEDS_all := etcd:etcd-server strace:strace promtool:prometheus openssl:openssl
 NEEDS_pika := python3:python3 ensurepip:python3-venv
-NEEDS_bench := ip:iproute2 nft:nftables $(NEEDS_pika)
+NEEDS_bench := haproxy:haproxy ip:iproute2 nft:nftables $(NEEDS_pika)
 NEEDS_differential := /usr/lib/rabbitmq:rabbitmq-server
 NEEDS_mosquitto := /usr/sbin/mosquitto:mosquitto
 NEEDS_mosquitto-clients := mosquitto_pub:mosquitto-clients

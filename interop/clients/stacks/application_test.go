@@ -39,6 +39,8 @@ type application struct {
 // start runs an application until the test ends.
 func (d deployment) start(t *testing.T, s *sites, stack installed) *application {
 	must(t, harness.MakeVhost("http://"+s.serving.Admin, stack.id))
+	const synchronous = `{"pattern":".*","apply-to":"vhost","definition":{"link-confirm":"sync"}}`
+	must(t, s.serving.Put(t.Context(), "/api/policies/"+stack.id+"/link", synchronous))
 	a := &application{installed: stack, replicas: d.replicas, ledger: newLedger()}
 	var running sync.WaitGroup
 	t.Cleanup(running.Wait)

@@ -74,7 +74,16 @@ func install(t *testing.T) (selected []installed) {
 // meet takes the stacks through a fault, and returns a cell for each.
 func (d deployment) meet(t *testing.T, f fault, selected []installed) []cell {
 	s := startSites(t)
-	var apps []*application
+	apps := d.startAll(t, s, selected)
+	if f.slow {
+		s.holdDelivery(t)
+	}
+	beginCounting(t, apps, s.serving)
+	f.cause(s, t)
+	return settleAll(apps, s.serving)
+}
+
+func (d deployment) startAll(t *testing.T, s *sites, selected []installed) (apps []*application) {
 	for _, stack := range selected {
 		a := d.start(t, s, stack)
 		apps = append(apps, a)
@@ -82,17 +91,17 @@ func (d deployment) meet(t *testing.T, f fault, selected []installed) []cell {
 			t.Fatalf("%s does not start: %v. Its output:\n%s", a.name, err, a.ledger.count(nil).output)
 		}
 	}
-	if f.slow {
-		s.holdDelivery(t)
-	}
-	for i, c := range settleAll(apps, s.serving) {
+	return apps
+}
+
+// beginCounting checks that the applications work, and forgets the errors of their start.
+func beginCounting(t *testing.T, apps []*application, n *harness.Node) {
+	for i, c := range settleAll(apps, n) {
 		if found := violations(c, cell{}); len(found) > 0 {
 			t.Fatalf("before the fault, %s %s. Its output:\n%s", apps[i].name, strings.Join(found, ", and "), c.output)
 		}
 		apps[i].ledger.begin()
 	}
-	f.cause(s, t)
-	return settleAll(apps, s.serving)
 }
 
 // violations describes what a planned fault must not do to a stack, given the stack's cell for a kill.

@@ -63,7 +63,7 @@ func (s *site) play(address string, seed uint64, around func(move int, write fun
 	p.prepare(address)
 	alarms := p.oneIn(4)
 	for move := range moves {
-		if alarms && p.oneIn(10) {
+		if alarms && p.oneIn(10) && len(p.rest) == 0 { // an alarm blocks an incomplete message only if it is resent
 			s.setAlarm(!s.alarm.Load())
 			p.sent = append(p.sent, fmt.Sprint("alarm ", s.alarm.Load()))
 			p.settle()
@@ -171,7 +171,7 @@ func (p *program) queueMove() {
 		p.settleOne()
 	case p.h.mode == wire.IDTxSelect && p.oneIn(2):
 		p.send(pick[wire.Method](p.r, &wire.TxCommit{}, &wire.TxCommit{}, &wire.TxRollback{}))
-	case p.oneIn(12):
+	case p.oneIn(12) && !p.alarm.Load():
 		p.publish()
 		last := len(p.c.out) - (1 + wire.FrameOverhead)
 		p.rest[p.h] = slices.Clone(p.c.out[last:])
