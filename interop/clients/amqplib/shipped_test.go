@@ -29,7 +29,10 @@ const fewestTests = 90
 var brokerTests = []string{"test/callback_api.test.js", "test/channel_api.test.js", "test/connect.test.js", "test/uri_spec.test.js"}
 
 func TestShippedTestsOfAmqplibPass(t *testing.T) {
-	node := harness.Start(t, harness.Options{}).Node(1)
+	passShipped(t, harness.Start(t, harness.Options{}).Node(1))
+}
+
+func passShipped(t *testing.T, node *harness.Node) {
 	modules := programs.NodeModules(t, "amqplib-tests-"+shippedVersion, "amqplib@"+shippedVersion, "claire@"+generatorVersion)
 	dir := copyPackage(t, modules, node)
 	viaIPv6(t, dir, node)
