@@ -294,3 +294,19 @@ var exactConsumersPopulation = population{"consumers of an exact session", 20_00
 	client("resumed", attachExact("e", 2, 0)), after("abandoned", 6000, &entry.Abandoned{Ref: anonymous}, &entry.Detach{Ref: anonymous}),
 	client("drained", &entry.Drain{Ref: anonymous, Pause: entry.PauseAll}), nodeDown, failover, vhostMoved,
 }}
+
+func TestAPromotedClusterCreatesOnlyTheSessionsThatItNeverHad(t *testing.T) {
+	d := newExactSession(t, core.New)
+	d.Batch(1, &entry.End{Ref: ref})
+	d.Promote()
+	d.Control(&entry.NodeUp{Node: 1, Nonce: 8})
+	for session, want := range map[uint64]core.Code{1: core.CodeNotFound, 2: core.CodeOK} {
+		attach := attachExact(fmt.Sprint(session), 2, 2)
+		attach.HasAllInput = true
+		attach.Group = d.Machine.Group()
+		attach.Session = session
+		if got := d.Batch(1, attach)[0].Code; got != want {
+			t.Errorf("session %d: code %v, want %v", session, got, want)
+		}
+	}
+}

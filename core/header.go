@@ -23,6 +23,8 @@ type headerRow struct {
 	Rules entry.QuorumRules
 
 	Tagged bool // TagsReportReaders was true before the group gained feature.PermittedReaders
+
+	Inherited uint64 // Sessions at the last promotion; the former primary's later sessions were lost
 }
 
 type header struct {
@@ -40,7 +42,7 @@ func (h *headerRow) code(c *rowCoder) {
 	c.u64(&h.Generation)
 	c.u64(&h.Chunks)
 	c.u64(&h.Level)
-	hasRules := h.Rules != entry.QuorumRules{}
+	hasRules := h.Rules != entry.QuorumRules{} || h.Inherited != 0
 	hasQuotas := h.Quotas != entry.Quotas{} || hasRules
 	if c.tail(h.Predates || h.Relaxes || h.Overdrawn || h.Tagged || h.Timeout != 0 || hasQuotas) {
 		c.booleans(&h.Predates, &h.Relaxes, &h.Overdrawn, &h.Tagged)
@@ -54,6 +56,9 @@ func (h *headerRow) code(c *rowCoder) {
 	if c.tail(hasRules) {
 		c.booleans(&h.Rules.NackCounts, &h.Rules.RequeueToBack, &h.Rules.HasLimit, &h.Rules.TimeoutReleases)
 		c.i64(&h.Rules.Limit)
+	}
+	if c.tail(h.Inherited != 0) {
+		c.u64(&h.Inherited)
 	}
 }
 

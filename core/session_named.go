@@ -4,6 +4,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // A named session outlives its connection. While it is detached its channels are parked: their
@@ -177,6 +178,9 @@ func (m *Machine) restartExpiry(s *session) {
 // promoteSessions starts a new generation, whose epochs order above all of the former primary's.
 func (m *Machine) promoteSessions(generation uint64) {
 	m.header.Generation = generation
+	if m.has(feature.ExactResume) {
+		m.header.Inherited = m.header.Sessions
+	}
 	m.touch(&m.header)
 	m.passOverGroup(passPromote, generation)
 }

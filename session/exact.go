@@ -159,8 +159,8 @@ func (x *Exact) Refuse(channel uint16, kind entry.Kind, why *Error) {
 	x.session.add(&entry.Refuse{Ref: entry.Ref{Channel: channel}, Command: kind, Code: uint8(why.Code), Text: why.Text})
 }
 
-// Group returns the Raft group that has the session.
-func (x *Exact) Group() uint64 { return x.session.home.Group }
+// Place returns the Raft group that has the session, and its id there.
+func (x *Exact) Place() (group, id uint64) { return x.session.home.Group, x.session.id }
 
 // Resumable reports whether a client with an exact session should continue elsewhere after this close or
 // refusal, without telling its application.

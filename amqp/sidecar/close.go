@@ -80,7 +80,7 @@ func (c *conn) reportLost(reason string) *closure {
 // recoverInput closes the connection once its lost publishes are resent. The application's next publishes then
 // follow them. c.mu is held.
 func (c *conn) recoverInput(reason string) {
-	if !c.hello.Recovering {
+	if !c.hello.Recovering && !c.isHeadless {
 		c.hello.Recovering = true
 		c.lost = c.reportLost(reason)
 		c.lostFrom = c.in.end
@@ -93,7 +93,7 @@ func (c *conn) cannotResume(cause, err error) error {
 	defer c.mu.Unlock()
 	refusal := final(err)
 	switch {
-	case c.ctx.Err() != nil:
+	case c.ctx.Err() != nil || c.watched != nil:
 		return err
 	case refusal != nil && refusal.ReplyCode == wire.ReplyNotFound && c.closeSent && max(c.mark.Stored, c.mark.Answered) == c.in.end:
 		return errClosed // only the reply to the close was lost

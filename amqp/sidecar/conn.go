@@ -17,11 +17,14 @@ import (
 // conn is an application's connection. One goroutine finds nodes and reads them, and another reads the
 // application. Each writes to the other side itself, so a request passes no further goroutine.
 type conn struct {
-	s      *Sidecar
-	app    socket
-	ctx    context.Context
-	cancel context.CancelFunc
-	login  login // constant once the connection is open
+	s          *Sidecar
+	app        socket
+	ctx        context.Context
+	cancel     context.CancelFunc
+	local      bool        // the application is on this host
+	isHeadless bool        // see closed.go
+	watched    *generation // set for a watch connection
+	login      login       // constant once the connection is open
 
 	// These belong to the goroutine that reads the nodes.
 	overLoopback bool // the first node was reached over loopback
@@ -45,7 +48,7 @@ type conn struct {
 }
 
 func newConn(s *Sidecar, nc net.Conn) *conn {
-	c := &conn{s: s, app: socket{Conn: nc}, memos: map[uint64][]byte{}}
+	c := &conn{s: s, app: socket{Conn: nc}, local: isLocal(nc.RemoteAddr()), memos: map[uint64][]byte{}}
 	c.ctx, c.cancel = context.WithCancel(s.ctx)
 	c.changed.L = &c.mu
 	c.hello.Session = rand.Text()
@@ -92,11 +95,26 @@ func (c *conn) protect(o *opening) {
 	c.overLoopback = isLocal(o.RemoteAddr())
 	_ = c.app.put(o.last) // reading reports a closed socket
 	err := c.adopt(o)
+	c.startTicker()
+	c.spawn(c.readApplication)
+	if err == nil {
+		err = c.carry(o)
+	}
+	if errors.Is(err, errClosed) {
+		c.keepUnreplicated()
+	}
+	c.finish(err)
+}
+
+func (c *conn) startTicker() {
 	c.mu.Lock()
+	defer c.mu.Unlock()
 	c.out.lastWrite = time.Now()
 	c.ticker = time.AfterFunc(c.tickInterval(), c.tick)
-	c.mu.Unlock()
-	c.spawn(c.readApplication)
+}
+
+// carry reads one node after another, and returns how the session has ended.
+func (c *conn) carry(o *opening) (err error) {
 	for since := time.Now(); err == nil; {
 		began, stored, passed := time.Now(), c.mark.Stored, c.passed
 		err = c.leave(o.link, c.readNode(o.link))
@@ -110,7 +128,7 @@ func (c *conn) protect(o *opening) {
 		}
 		o, err = c.resume(o.node, err, since)
 	}
-	c.finish(err)
+	return err
 }
 
 // leave closes a link that has ended with err, and returns the first cause.
@@ -139,6 +157,18 @@ func (c *conn) resume(from *node, cause error, since time.Time) (*opening, error
 	to := ""
 	c.s.report.interrupt(from.address, cause)
 	defer func() { c.s.report.endInterruption(to) }()
+	o, err := c.reconnect(since)
+	if err != nil {
+		return nil, c.cannotResume(cause, err)
+	}
+	if !o.resumed.Recovering {
+		to = o.node.address
+	}
+	return o, nil
+}
+
+// reconnect finds a node that has the session.
+func (c *conn) reconnect(since time.Time) (*opening, error) {
 	o, err := c.find(since, true, func(n *node) (*opening, error) {
 		c.s.resumes <- struct{}{}
 		defer func() { <-c.s.resumes }()
@@ -150,13 +180,7 @@ func (c *conn) resume(from *node, cause error, since time.Time) (*opening, error
 	if err == nil {
 		err = c.adopt(o)
 	}
-	if err != nil {
-		return nil, c.cannotResume(cause, err)
-	}
-	if !o.resumed.Recovering {
-		to = o.node.address
-	}
-	return o, nil
+	return o, err
 }
 
 // adopt makes a link the connection's, and resends the input that its node needs.
@@ -170,10 +194,13 @@ func (c *conn) adopt(o *opening) error {
 		return errors.New("the cluster has lost input that the sidecar no longer had, so confirmed messages may be missing")
 	}
 	c.hello.Resumes = true
+	c.hello.Group = r.Group
+	c.hello.Number = r.Number
 	c.generation = generation{r.VhostID, r.Generation}
 	c.mark.Received = r.Received
 	c.mark.Read = r.From
 	c.mark.Stored = r.From
+	c.mark.Replicated = min(c.mark.Replicated, r.From)
 	c.out.taken.Received = min(c.out.taken.Received, r.Received)
 	c.link = o.link
 	c.progressed = time.Now()
@@ -182,6 +209,7 @@ func (c *conn) adopt(o *opening) error {
 	if r.Recovering {
 		c.recoverInput("a standby was promoted that had not received all deliveries and replies of this connection")
 	}
+	c.endWatch()
 	if c.in.end > 0 || c.closeFrame != nil {
 		c.sendLater()
 	}
@@ -231,5 +259,7 @@ func (c *conn) tick() {
 		l.beat = true // while the node is not read, only a write can reveal its loss
 		c.sendLater()
 	}
-	c.limitClose()
+	if !c.isHeadless {
+		c.limitClose()
+	}
 }

@@ -10,7 +10,7 @@ func (c *conn) connectPlain(n *node) (*opening, error) {
 	if err := c.s.nodes.probe(c.ctx, n); err != nil {
 		return nil, err
 	}
-	l, err := c.s.connect(c.ctx, n, isLocal(c.app.RemoteAddr()))
+	l, err := c.s.connect(c.ctx, n, c.local)
 	return &opening{link: l, unprotected: "its protocol is not AMQP 0-9-1"}, err
 }
 

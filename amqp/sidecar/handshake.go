@@ -101,7 +101,7 @@ func (c *conn) keepWaiting(since time.Time) bool {
 	if time.Since(since) >= outageWarning {
 		c.s.report.warn("connections are waiting for a node", c.s.nodes.problems())
 	}
-	if c.hello.Resumes {
+	if c.hello.Resumes || c.isHeadless {
 		return true
 	}
 	if c.login.open != nil && c.heartbeat() > 0 && c.app.put(wire.AppendHeartbeat(nil)) != nil {
@@ -116,7 +116,7 @@ func (c *conn) keepWaiting(since time.Time) bool {
 
 // handshake opens the connection at a node, or resumes it there.
 func (c *conn) handshake(n *node) (*opening, error) {
-	l, err := c.s.connect(c.ctx, n, isLocal(c.app.RemoteAddr()))
+	l, err := c.s.connect(c.ctx, n, c.local)
 	if err != nil {
 		return nil, err
 	}
@@ -309,7 +309,7 @@ func (c *conn) appendHello(frames []byte) []byte {
 	h.Answered = c.mark.Answered
 	h.VhostID = newest.vhostID
 	h.NewestGeneration = newest.number
-	h.HasAllInput = c.in.first == 0 && !c.closeSent
+	h.HasAllInput = c.in.first == 0
 	frames = exact.Append(frames, h)
 	for key, data := range c.memos {
 		for piece := range slices.Chunk(data, wire.FrameMaxMin/2) {

@@ -64,6 +64,9 @@ func (c *conn) takeInput() (more bool) {
 			if f.Type == wire.FrameMethod {
 				methods++
 			}
+			if f.Type == wire.FrameHeader || isCommit(&f) {
+				c.in.published = c.in.end + uint64(size)
+			}
 			continue
 		}
 		if size > 0 && c.closeFrame == nil && !c.over {
@@ -86,6 +89,11 @@ func (c *conn) takeInput() (more bool) {
 		c.send(l)
 	}
 	return more
+}
+
+func isCommit(f *frame) bool {
+	id, _, _ := wire.SplitMethod(f.Payload)
+	return f.Type == wire.FrameMethod && id == wire.IDTxCommit
 }
 
 // isInput reports whether a frame belongs in the input log. c.mu is held.

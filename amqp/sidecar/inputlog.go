@@ -16,6 +16,7 @@ type inputLog struct {
 	chunks     []chunk
 	first, end uint64 // the offsets that chunks covers
 	methods    uint64 // the method frames before end
+	published  uint64 // the end of the last content header or commit
 	total      *atomic.Int64
 	full       bool // the application is not read
 }

@@ -38,11 +38,10 @@ func with(t message.Table, key string, value any) message.Table {
 
 // startOkWith returns the login with the secret of a connection.update-secret, which may be nil.
 func (x *login) startOkWith(secret []byte) []byte {
-	var f frame
-	var m wire.ConnectionStartOk
-	if complete, _ := f.parse(x.startOk, uint32(len(x.startOk))); secret == nil || !complete || !f.decode(&m) {
+	if secret == nil {
 		return x.startOk
 	}
+	m := x.decodeStartOk()
 	switch m.Mechanism {
 	case "PLAIN":
 		m.Response = slices.Concat(m.Response[:bytes.LastIndexByte(m.Response, 0)+1], secret)
@@ -50,5 +49,21 @@ func (x *login) startOkWith(secret []byte) []byte {
 		fields, _ := message.ParseTable(m.Response) // a node has accepted it
 		m.Response = message.AppendTable(nil, with(fields, "PASSWORD", string(secret)))
 	}
-	return wire.AppendMethod(nil, 0, &m)
+	return wire.AppendMethod(nil, 0, m)
+}
+
+// rename replaces the connection's name in listings.
+func (x *login) rename(name string) {
+	m := x.decodeStartOk()
+	properties, _ := message.ParseTable(m.ClientProperties) // a node has accepted them
+	m.ClientProperties = message.AppendTable(nil, with(properties, "connection_name", name))
+	x.startOk = wire.AppendMethod(nil, 0, m)
+}
+
+func (x *login) decodeStartOk() *wire.ConnectionStartOk {
+	var f frame
+	m := new(wire.ConnectionStartOk)
+	_, _ = f.parse(x.startOk, uint32(len(x.startOk))) // setStartOk has encoded it
+	f.decode(m)
+	return m
 }

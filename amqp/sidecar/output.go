@@ -207,6 +207,7 @@ func (c *conn) takeMark(l *link, x *scan, frames []byte) error {
 	if c.lost != nil && m.Read >= c.lostFrom {
 		c.dismiss(c.lost.frame())
 	}
+	c.endWatch()
 	if c.mayClose() && !l.closeSent {
 		c.sendLater()
 	}
@@ -221,9 +222,7 @@ func (c *conn) takeMark(l *link, x *scan, frames []byte) error {
 func (c *conn) dropInput() {
 	c.in.dropBefore(c.mark.Replicated)
 	if c.s.buffered.Load() > c.s.o.MemoryLimit && c.in.dropBefore(c.mark.Stored) {
-		c.s.report.count(func(s *Stats) { s.Overflows++ })
-		c.s.report.warn("a promotion of the standby could now lose confirmed messages",
-			"the standby is further behind than the sidecar's memory limit allows")
+		c.s.report.overflow()
 	}
 }
 

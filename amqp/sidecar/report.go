@@ -79,6 +79,12 @@ func (r *report) warn(message, reason string, attributes ...any) {
 	}
 }
 
+// overflow reports that input is dropped which a standby may not have.
+func (r *report) overflow() {
+	r.count(func(s *Stats) { s.Overflows++ })
+	r.warn("a promotion of the standby could now lose confirmed messages", "the standby is further behind than the memory limit allows")
+}
+
 // interrupt records that a connection has lost its node.
 func (r *report) interrupt(node string, cause error) {
 	r.mu.Lock()

@@ -26,6 +26,7 @@ const (
 type Sidecar struct {
 	o        Options
 	nodes    *nodes
+	closed   closedConns
 	report   report
 	buffered atomic.Int64  // bytes of all connections' input logs
 	resumes  chan struct{} // has an element for each resume in progress
@@ -55,6 +56,7 @@ func New(o Options) (*Sidecar, error) {
 	}
 	s := &Sidecar{o: o, resumes: make(chan struct{}, concurrentResumes), conns: map[*conn]bool{}, generations: map[string]generation{}}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
+	s.closed.byVhost = map[string][]*conn{}
 	s.report.log = o.Logger
 	s.nodes = newNodes(s, addresses)
 	return s, nil

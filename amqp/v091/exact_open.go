@@ -64,6 +64,7 @@ func (r *receiver) requestExact() *session.Exact {
 	r.out.Notify(&exactOutput{waiting: true})
 	g.request = session.Exact{ID: g.Session, Resumes: g.Resumes, Advance: r.advance, Command: entry.AttachExact{
 		Attempt: g.Attempt, Received: g.Received, Generation: g.Generation, NewestGeneration: g.NewestGeneration, HasAllInput: g.HasAllInput,
+		Group: g.Group, Session: g.Number,
 	}}
 	g.request.Command.VhostID = g.VhostID
 	return &g.request
@@ -97,10 +98,11 @@ func (r *receiver) openExact(ok *wire.ConnectionOpenOk) {
 	out := r.restore(g)
 	out.hosts = hosts
 	out.currentHosts = func() []string { return r.opts.SiteHosts(secure) }
-	group := g.request.Group()
+	group, id := g.request.Place()
 	out.replicated = func() uint64 { return r.opts.Replicated(group) }
 	r.out.Notify(&exact.Resumed{
 		VhostID: g.request.VhostID, Generation: g.request.Generation, Received: out.Received, From: out.Stored, Recovering: out.recovering,
+		Group: group, Number: id,
 	})
 	r.out.Notify(ok)
 	r.blocked.notified = out.memo.blocked

@@ -23,8 +23,10 @@ type AttachExact struct {
 
 	NewestGeneration uint64 // a cluster of an older generation refuses the attach
 
-	// HasAllInput lets a newer generation create the session, which its standby may never have received.
-	HasAllInput bool
+	// HasAllInput lets a newer generation create the session, if the standby never received it. Group and
+	// Session are those of the last attach.
+	HasAllInput    bool
+	Group, Session uint64
 }
 
 // Kind implements Command.
@@ -37,6 +39,8 @@ func (x *AttachExact) code(c *coder) {
 	c.u64(&x.Generation)
 	c.u64(&x.NewestGeneration)
 	c.boolean(&x.HasAllInput)
+	c.u64(&x.Group)
+	c.u64(&x.Session)
 }
 
 // Advance begins each submit of an exact session. If it is applied, so are the session's other commands of

@@ -69,7 +69,9 @@ func Decode(f *wire.Frame, to Frame) bool {
 type Hello struct {
 	Session    string
 	Attempt    uint64
-	Generation uint64 // from the last Resumed
+	Generation uint64 // these three are from the last Resumed
+	Group      uint64
+	Number     uint64
 	Received   uint64 // these three are from the last Mark
 	Stored     uint64
 	Answered   uint64
@@ -88,7 +90,7 @@ func (*Hello) Kind() Kind { return KindHello }
 
 func (x *Hello) code(c *Coder) {
 	c.Text(&x.Session)
-	c.Numbers(&x.Attempt, &x.Generation, &x.Received, &x.Stored, &x.Answered)
+	c.Numbers(&x.Attempt, &x.Generation, &x.Group, &x.Number, &x.Received, &x.Stored, &x.Answered)
 	c.Text(&x.VhostID)
 	c.Numbers(&x.NewestGeneration)
 	c.Flags(&x.Resumes, &x.HasAllInput, &x.Recovering)
@@ -129,6 +131,8 @@ type Resumed struct {
 	Generation uint64
 	Received   uint64 // replaces the client's value
 	From       uint64 // the offset from which the client must send its input
+	Group      uint64 // the session's Raft group
+	Number     uint64 // its id there
 	// Recovering says that the client has seen output which a failover has lost. The broker then only recovers
 	// the lost publishes, and the client must close the connection.
 	Recovering bool
@@ -139,7 +143,7 @@ func (*Resumed) Kind() Kind { return KindResumed }
 
 func (x *Resumed) code(c *Coder) {
 	c.Text(&x.VhostID)
-	c.Numbers(&x.Generation, &x.Received, &x.From)
+	c.Numbers(&x.Generation, &x.Received, &x.From, &x.Group, &x.Number)
 	c.Flags(&x.Recovering)
 }
 

@@ -128,6 +128,11 @@ func describe(properties, body []byte) (text, replyTo string) {
 	p, _ := message.ParseProperties(properties)
 	headers, _ := message.ParseTable(p.Headers)
 	headers = slices.DeleteFunc(headers, func(f message.Field) bool { return f.Key == "x-death" }) // it has a time
+	for i, f := range headers {
+		if f.Key == "x-stream-offset" { // offsets jump at a promotion
+			headers[i].Value = f.Value.(int64) % (1 << 40)
+		}
+	}
 	return fmt.Sprintf("%.8s %x %v %s", bytes.TrimSpace(body), crc32.ChecksumIEEE(body), headers, p.ReplyTo), p.ReplyTo
 }
 

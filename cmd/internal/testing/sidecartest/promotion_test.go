@@ -150,3 +150,34 @@ func TestTheAddressOfAStandbyIsEnough(t *testing.T) {
 		s.wantNumbers("q", 0, 1)
 	})
 }
+
+func TestAnApplicationThatConnectsForEachMessageLosesNothing(t *testing.T) {
+	withSite(t, func(s *site) {
+		s.addStandby(false)
+		publish := func(first, end int) {
+			for i := first; i < end; i++ {
+				a := s.application().declare("q")
+				a.publish("q", i, i+1)
+				s.must(a.conn.Close())
+				time.Sleep(lag / 20)
+			}
+		}
+		publish(0, 5)
+		time.Sleep(10 * time.Second)
+		if kept := s.sidecar.Stats().BufferedBytes; kept != 0 || s.sessions() != 0 {
+			s.Errorf("%d bytes and %d sessions remain", kept, s.sessions())
+		}
+		older := s.application()
+		publish(5, 10) // the standby gets these, but the sidecar does not learn that
+		s.failOver(func() {
+			older.publish("q", 10, 11)
+			s.must(older.conn.Close())
+			publish(11, 30)
+		})
+		time.Sleep(10 * time.Second)
+		s.wantNumbers("q", 0, 30)
+		if stats := s.sidecar.Stats(); stats.BufferedBytes != 0 || stats.Lost != 0 {
+			s.Errorf("%+v", stats)
+		}
+	})
+}
