@@ -146,7 +146,7 @@ func (h *channel) timing() *timer { return &h.timer }
 // deadline returns the earliest time at which a delivery could time out, assuming the channel's
 // shortest timeout. due does the exact check.
 func (h *channel) deadline() int64 {
-	if h.Dead || len(h.Runs) == 0 || h.flight.Len() == 0 || h.frozen() {
+	if h.Dead || len(h.Runs) == 0 || h.flight.Len() == 0 || h.awaitsResume() {
 		return 0
 	}
 	shortest := int64(consumerTimeout)
@@ -164,7 +164,7 @@ func (h *channel) deadline() int64 {
 
 // due starts the search for deliveries that have exceeded their acknowledgement timeout.
 func (h *channel) due(m *Machine) {
-	if h.gone || h.Dead || len(h.Runs) == 0 || h.frozen() {
+	if h.gone || h.Dead || len(h.Runs) == 0 || h.awaitsResume() {
 		return
 	}
 	h.Checked = m.header.Stamp + consumerTimeout

@@ -118,7 +118,7 @@ func (m *Machine) freeze(s *session) {
 	}
 }
 
-func (h *channel) frozen() bool { return h.session.exact() && !h.session.attached() }
+func (h *channel) awaitsResume() bool { return h.session.exact() && !h.session.attached() }
 
 // thaw gives an exact session a new connection.
 func (m *Machine) thaw(s *session, x *entry.AttachExact) {

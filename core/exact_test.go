@@ -265,7 +265,8 @@ func TestAnExactSessionWithoutReceiptsEnds(t *testing.T) {
 
 func TestAnOutageDoesNotCountTowardTheAcknowledgementTimeout(t *testing.T) {
 	d := newExactSession(t, core.New)
-	d.Batch(1, &entry.Consume{Ref: ref, Queue: "q", Tag: "c", Arguments: table("x-consumer-timeout", int32(10_000))}, publishTo("", "q", nil))
+	d.Batch(1, &entry.Consume{Ref: ref, Queue: "q", Tag: "c", Arguments: table("x-consumer-timeout", int32(10_000))})
+	d.Batch(1, publishTo("", "q", nil))
 	d.Control(&entry.NodeDown{Node: 1, Incarnation: 1})
 	passTime(d, 25_000)
 	early := append(d.Batch(2, attachExact("e", 2, 4)), passTime(d, 9000)...)

@@ -137,8 +137,9 @@ func (r *Readers) Restore(channel uint16, queues uint64, state []byte, valid fun
 		if !valid(x.name, x.next) {
 			return false
 		}
-		readers = append(readers, &reader{from: unopened{}, channel: channel, name: x.name, next: x.next, told: x.next, returned: noneReturned})
-		r.named[readerKey{channel, x.name}] = readers[len(readers)-1]
+		restored := &reader{from: unopened{}, channel: channel, name: x.name, next: x.next, told: x.next, returned: noneReturned}
+		readers = append(readers, restored)
+		r.named[readerKey{channel, x.name}] = restored
 	}
 	next := uint64(streamTags)
 	for _, run := range saved.runs {

@@ -155,7 +155,7 @@ func (s *Sidecar) Shutdown(ctx context.Context) error {
 	s.serving.Wait()
 	s.nodes.close()
 	if len(left) > 0 {
-		return fmt.Errorf("%d connections were dropped, and their last publishes and acknowledgements may be lost: %w", len(left), ctx.Err())
+		return fmt.Errorf("%d connections were dropped, and their last input may be lost: %w", len(left), ctx.Err())
 	}
 	return nil
 }

@@ -104,7 +104,8 @@ func (s *sender) content(e *session.Event) (parts [][]byte, ok bool) {
 	}
 	s.traced.Logger(s.log, e).Error("cannot read a message", "channel", e.Channel, "number", e.Number, "error", err)
 	s.shared.Closing.Store(true)
-	s.closeFor(&session.Error{Code: core.CodeInternalError, Text: fmt.Sprintf("cannot read message %d: see the node's log", e.Number)}, true)
+	text := fmt.Sprintf("cannot read message %d: see the node's log", e.Number)
+	s.closeFor(&session.Error{Code: core.CodeInternalError, Text: text}, true)
 	return nil, false
 }
 

@@ -63,8 +63,8 @@ func (r *receiver) requestExact() *session.Exact {
 	}
 	r.out.Notify(&exactOutput{waiting: true})
 	g.request = session.Exact{ID: g.Session, Resumes: g.Resumes, Advance: r.advance, Command: entry.AttachExact{
-		Attempt: g.Attempt, Received: g.Received, Generation: g.Generation, NewestGeneration: g.NewestGeneration, HasAllInput: g.HasAllInput,
-		Group: g.Group, Session: g.Number,
+		Attempt: g.Attempt, Received: g.Received, Generation: g.Generation, NewestGeneration: g.NewestGeneration,
+		HasAllInput: g.HasAllInput, Group: g.Group, Session: g.Number,
 	}}
 	g.request.Command.VhostID = g.VhostID
 	return &g.request

@@ -126,5 +126,6 @@ func TestSidecarCrowd(t *testing.T) {
 	ownErr := direct.Tx()
 	own := time.Since(killed)
 	resuming.Wait()
-	t.Logf("pause: %v at another node (error: %v), and %v more until %d connections had resumed", own, ownErr, time.Since(killed)-own, count)
+	t.Logf("pause: %v at another node (error: %v), and %v more until %d connections had resumed",
+		own, ownErr, time.Since(killed)-own, count)
 }

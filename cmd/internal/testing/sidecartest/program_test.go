@@ -96,7 +96,8 @@ func (p *program) prepare(address string) {
 // settle waits until nothing more happens, and records the move.
 func (p *program) settle() {
 	p.awaitQuiet()
-	p.transcript = append(p.transcript, strings.Join(p.sent, "; ")+"\n"+p.clients[0].take()+strings.ReplaceAll(p.clients[1].take(), "<", "<<"))
+	heard := p.clients[0].take() + strings.ReplaceAll(p.clients[1].take(), "<", "<<")
+	p.transcript = append(p.transcript, strings.Join(p.sent, "; ")+"\n"+heard)
 	p.sent = nil
 }
 

@@ -27,16 +27,16 @@ func TestPublishersLoseNothingWhenALaggingStandbyIsPromoted(t *testing.T) {
 		if kept := s.sidecar.Stats().BufferedBytes; kept != 0 {
 			s.Errorf("the sidecar keeps %d bytes that the standby has", kept)
 		}
-		var young *application
+		var recent *application
 		s.failOver(func() {
-			young = s.application().declare("new")
-			own, err := young.QueueDeclare("", false, false, true, false, nil)
+			recent = s.application().declare("new")
+			own, err := recent.QueueDeclare("", false, false, true, false, nil)
 			s.must(err)
-			s.must(young.QueueBind(own.Name, "", "amq.fanout", false, nil)) // cannot succeed again
+			s.must(recent.QueueBind(own.Name, "", "amq.fanout", false, nil)) // cannot succeed again
 			for i := 10; i < 30; i++ {
 				plain.publish("plain", i, i+1)
 				confirmed.publish("confirmed", i, i+1)
-				young.publish("new", i, i+1)
+				recent.publish("new", i, i+1)
 				time.Sleep(lag / 20)
 			}
 			s.must(committed.TxCommit())
@@ -44,7 +44,7 @@ func TestPublishersLoseNothingWhenALaggingStandbyIsPromoted(t *testing.T) {
 		})
 		plain.publish("plain", 30, 40)
 		confirmed.publish("confirmed", 30, 40)
-		young.wantClosed(320, "a standby was promoted")
+		recent.wantClosed(320, "a standby was promoted")
 		committed.wantClosed(320, "a standby was promoted")
 		s.wantNumbers("plain", 0, 40)
 		s.wantNumbers("confirmed", 0, 40)

@@ -64,16 +64,16 @@ func TestAProgramNoticesNoCut(t *testing.T) {
 }
 
 func TestAProgramNoticesNoChangeOfItsNode(t *testing.T) {
-	unheard := func(s *site, write, operation func()) {
-		s.relay.set(deaf)
+	withoutOutput := func(s *site, write, operation func()) {
+		s.relay.set(unheard)
 		write()
 		time.Sleep(20 * time.Millisecond)
 		operation()
 	}
 	for name, disturb := range map[string]func(s *site, write func()){
-		"restart":    func(s *site, write func()) { unheard(s, write, s.restart) },
-		"move":       func(s *site, write func()) { unheard(s, write, s.move) },
-		"switchover": func(s *site, write func()) { unheard(s, write, s.switchOver) },
+		"restart":    func(s *site, write func()) { withoutOutput(s, write, s.restart) },
+		"move":       func(s *site, write func()) { withoutOutput(s, write, s.move) },
+		"switchover": func(s *site, write func()) { withoutOutput(s, write, s.switchOver) },
 		"failover": func(s *site, write func()) {
 			s.failOver(func() {
 				write()

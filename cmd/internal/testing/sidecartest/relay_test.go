@@ -253,9 +253,9 @@ func randomFrames(r *rand.Rand) rule {
 	}
 }
 
-// deaf discards the output of the open connections. A connection that has missed some is cut instead of
+// unheard discards the output of the open connections. A connection that has missed some is cut instead of
 // getting more.
-func deaf(l *link, f *wire.Frame, up bool) verdict {
+func unheard(l *link, f *wire.Frame, up bool) verdict {
 	if up || !l.open || f.Type == wire.FrameHeartbeat || methodOf(f) == wire.IDConnectionClose {
 		return pass
 	}

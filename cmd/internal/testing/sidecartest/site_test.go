@@ -143,7 +143,8 @@ func (s *site) setAlarm(on bool) {
 func (s *site) addStandby(synchronous bool) {
 	s.standby = s.start(s.otherSettings)
 	if synchronous {
-		nodetest.Call(s.T, s.n, "PUT", "/api/policies/%2F/sync", `{"pattern":".*","apply-to":"vhost","definition":{"link-confirm":"sync"}}`, 201)
+		nodetest.Call(s.T, s.n, "PUT", "/api/policies/%2F/sync",
+			`{"pattern":".*","apply-to":"vhost","definition":{"link-confirm":"sync"}}`, 201)
 	}
 	time.Sleep(8 * time.Second)
 }
