@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"io"
+	"os"
 	"slices"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -48,8 +49,11 @@ func (x *Stream) copyTail(f *file, at int64, first uint64) (rest *file, c tailCo
 	if !there {
 		return nil, c, nil
 	}
-	if c.from, err = x.set.fs.Open(x.path(f)); err != nil {
-		return nil, tailCopy{}, nil //nolint:nilerr // the file is gone, so the gap extends to its end
+	switch c.from, err = x.set.fs.Open(x.path(f)); {
+	case errors.Is(err, os.ErrNotExist):
+		return nil, tailCopy{}, nil // the gap extends to the file's end
+	case err != nil:
+		return nil, tailCopy{}, err // the later blocks may be intact
 	}
 	if h, ok := headAt(c.from, at, is.bytes); ok {
 		places = append([]int64{at + headBytes + int64(h.length)}, places...)

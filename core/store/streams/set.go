@@ -125,7 +125,8 @@ func (x *Stream) compare() error {
 	x.files = slices.DeleteFunc(x.files, func(f *file) bool {
 		name := x.path(f)
 		info, err := x.set.fs.Stat(name)
-		if err == nil && info.Size() >= f.bytes {
+		// After any other error the file may be intact, and the only copy. Reading it reports a lasting fault.
+		if lost := errors.Is(err, os.ErrNotExist) || (err == nil && info.Size() < f.bytes); !lost {
 			known[x.set.fs.PathBase(name)] = true
 			return false
 		}
