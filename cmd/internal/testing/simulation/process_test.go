@@ -116,10 +116,20 @@ func (p *process) serve(ctx context.Context, o node.Options) (again bool) {
 }
 
 // awaitStop returns when a node has to stop, and reports whether stop_app is the reason.
+// Meanwhile it audits the node's replicas.
 func (p *process) awaitStop(ctx context.Context, n *node.Node) (suspended bool) {
-	for started := n.Started(); ; started = nil {
+	a := auditor{process: p, groups: n.Groups(), standby: map[uint64]bool{}}
+	a.auditAll("after loading it")
+	defer a.auditAll("before the node stops")
+	poll := time.NewTicker(pollInterval)
+	defer poll.Stop()
+	for started := n.Started(); ; {
+		a.auditPromoted()
 		select {
+		case <-poll.C:
 		case <-started:
+			started = nil
+			a.auditAll("after the start")
 			if !p.abandoned.Load() {
 				p.node.Site.served.Store(n.ClusterID(), true)
 			}
