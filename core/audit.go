@@ -169,7 +169,7 @@ func (a *audit) dedup() {
 // traced checks that each traced message has a trace row for as long as it is referenced.
 func (a *audit) traced() {
 	inOrder(a, &a.m.traced, func(t *traced) uint64 { return t.Order }, "traced")
-	a.must(a.m.traced.len() <= a.m.bounds.traced, "%d messages are followed, at most %d should be", a.m.traced.len(), a.m.bounds.traced)
+	a.must(a.m.traced.len() <= a.m.bounds.traced, "%d messages are traced, at most %d should be", a.m.traced.len(), a.m.bounds.traced)
 	n := 0
 	for _, v := range a.m.vhosts {
 		refs := map[uint64]uint32{}

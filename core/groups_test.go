@@ -89,7 +89,8 @@ func recordWithGroupID(exchange, key, id string, headers []byte) []byte {
 	})
 }
 
-// Each way into a queue reads the key elsewhere. A direct publish and the other way must agree.
+// Each way into a queue reads the key elsewhere. A direct publish and the other way must agree,
+// also after a restore.
 func TestEveryKindOfKeySurvivesEveryWayIntoAQueue(t *testing.T) {
 	type record func(exchange, key string, headers []byte) []byte
 	header := func(name string, value any) record {
@@ -162,6 +163,11 @@ func TestEveryKindOfKeySurvivesEveryWayIntoAQueue(t *testing.T) {
 			largest, _ := d.Machine.MessageGroups("/", "q", 5)
 			if len(largest) != 1 || largest[0].Ready != 2 {
 				t.Fatalf("after %s, the key %.10q of %s has the groups %+v", way, key.text, key.source, largest)
+			}
+			items := salvaged(t, d, &core.Salvage{})
+			d.Control(partOf(d.Machine, items, len(items)))
+			if restored, _ := d.Machine.MessageGroups("copy", "q", 5); len(restored) != 1 || restored[0].Ready != 2 {
+				t.Fatalf("after %s and a restore, the key %.10q of %s has the groups %+v", way, key.text, key.source, restored)
 			}
 			first := &largest[0].First
 			if text, ok := first.GroupKey(key.source, d.Content(first.Loc, first.Size)); !ok || string(text) != key.text {

@@ -191,3 +191,33 @@ func TestAHandleLastsThroughAFailoverAndFitsNoOtherHistory(t *testing.T) {
 		}
 	}
 }
+
+// The commands that cancel or remove messages act on the results of these searches.
+func TestASearchFindsOnlyTheDelayedMessagesThatItNames(t *testing.T) {
+	d := newRepairDriver(t)
+	d.Batch(1, &entry.QueueDeclare{Ref: ref, Name: "dying", Arguments: table("x-dead-letter-exchange", "amq.headers")},
+		bindTo("amq.headers", "q", "", table("a", "b")), publishTo("", "dying", table("a", "b")), &entry.Get{Ref: ref, Queue: "dying"})
+	d.Batch(1, &entry.Settle{Ref: ref, Outcome: entry.Rejected, First: 3, Last: 3})
+	for _, c := range []struct {
+		search core.HoldingSearch
+		delays []uint64 // 1 and 2 are at the exchange, 3 is the retry, and 4 the dead letter
+	}{
+		{core.HoldingSearch{Delayed: true}, []uint64{1, 2, 3}},
+		{core.HoldingSearch{Delayed: true, Exchange: "later"}, []uint64{1, 2}},
+		{core.HoldingSearch{Delayed: true, Exchange: "amq.direct"}, nil},
+		{core.HoldingSearch{Delayed: true, Queue: "q"}, []uint64{3}},
+		{core.HoldingSearch{Delayed: true, Queue: "dying"}, nil},
+		{core.HoldingSearch{Delayed: true, Numbers: []uint64{2}}, []uint64{3}},
+		{core.HoldingSearch{Delayed: true, Numbers: []uint64{1}}, nil},
+		{core.HoldingSearch{Queue: "dying"}, []uint64{4}},
+	} {
+		c.search.Vhost = "/"
+		var delays []uint64
+		for _, x := range holdings(d.Machine, c.search, 100) {
+			delays = append(delays, x.Delay)
+		}
+		if !slices.Equal(slices.Compact(delays), c.delays) {
+			t.Errorf("%+v finds the delays %v, want %v", c.search, delays, c.delays)
+		}
+	}
+}

@@ -23,8 +23,13 @@ func TestAReplicaIsRetiredOnlyIfNoReaderDependsOnIt(t *testing.T) {
 		"it is down with the last copy":       {map[uint64]retained{1: at(50, 10), 2: at(90, 10)}, false},
 		"no other replica answers":            {map[uint64]retained{leaving: {First: 2}}, false},
 	} {
-		if err := mayRetire(c.logs, []uint64{1, 2}, leaving, func(string) bool { return true }); (err == nil) != c.may {
-			t.Errorf("%s: %v", name, err)
+		for _, voters := range [][]uint64{{1, 2}, {1, 2, leaving}} {
+			if err := mayRetire(c.logs, voters, leaving, func(string) bool { return true }); (err == nil) != c.may {
+				t.Errorf("%s, with the voters %v: %v", name, voters, err)
+			}
+		}
+		if err := mayRetire(c.logs, []uint64{1, 2}, leaving, func(string) bool { return false }); err != nil && len(c.logs) > 1 {
+			t.Errorf("%s, but that reader does not count: %v", name, err)
 		}
 	}
 }

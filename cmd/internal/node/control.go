@@ -102,9 +102,13 @@ func (c *Control) Rest() (wanted <-chan struct{}, release func() error, err erro
 	if err != nil {
 		return nil, nil, errors.Join(err, dir.Close())
 	}
-	rest := resting{n: n, dir: dir}
-	if rest.discovery, err = n.openDiscovery(); err != nil {
+	service, err := n.openDiscovery()
+	if err != nil {
 		return nil, nil, errors.Join(err, l.Close(), dir.Close())
+	}
+	rest := resting{n: n, dir: dir}
+	if service != nil {
+		rest.discovery = service
 	}
 	start := make(chan struct{})
 	once := sync.OnceFunc(func() { close(start) })

@@ -211,7 +211,13 @@ func (h holdings) obstacle() error {
 type resting struct {
 	n         *Node
 	dir       *datadir.Dir
-	discovery *discovery.Service // nil if the node takes no part in discovery
+	discovery locator // nil if the node takes no part in discovery
+}
+
+// locator finds the clusters of other nodes. *discovery.Service implements it.
+type locator interface {
+	Locate(ctx context.Context, name string) (discovery.Located, error)
+	Close() error
 }
 
 func (r resting) close() error {

@@ -1,9 +1,13 @@
 package management
 
 import (
+	"errors"
 	"slices"
 	"testing"
 
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups/groupstest"
+	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/replication"
 )
 
@@ -39,4 +43,31 @@ func TestOnlyVotersVouchForTheStreamsOfADeletedNode(t *testing.T) {
 			t.Errorf("%s: the group depends on the node: %v", name, got)
 		}
 	}
+}
+
+func TestANodeWithTheOnlyCopyOfAStreamIsNotDeleted(t *testing.T) {
+	groupstest.Run(t, 2, func(t *testing.T, c *groupstest.Cluster) {
+		const deleted, withoutReplica = 2, 9
+		gaps := []streamGap{{groupstest.Data, 7, 0, 10}}
+		for _, n := range c.Nodes {
+			streamGapsMethod.Serve(n.Peers(), withoutRequest(func() []streamGap { return gaps }))
+		}
+		c.Start(entry.Level)
+		p := &Placement{groups: c.Nodes[0].Set}
+		if p.mayHaveOnlyCopy(t.Context(), deleted) {
+			t.Error("a group without streams needs the node")
+		}
+		arguments := groupstest.Table("x-queue-type", "stream")
+		c.Nodes[0].Client("user").Apply(&entry.QueueDeclare{Ref: groupstest.Channel, Name: "s", Durable: true, Arguments: arguments})
+		if err := p.RemoveMember(t.Context(), "admin", deleted, false); !errors.As(err, new(api.Conflict)) {
+			t.Errorf("while the other node lacks messages, the removal returns %v", err)
+		}
+		if p.mayHaveOnlyCopy(t.Context(), withoutReplica) {
+			t.Error("the group needs a node that has no replica")
+		}
+		gaps = nil
+		if p.mayHaveOnlyCopy(t.Context(), deleted) {
+			t.Error("the group needs the node although the other one has all messages")
+		}
+	})
 }

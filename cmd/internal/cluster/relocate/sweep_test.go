@@ -4,6 +4,8 @@ import (
 	"testing"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups/groupstest"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 )
@@ -57,4 +59,75 @@ func checkCorrections(t *testing.T, v *vhost, copies []placedCopy) {
 			t.Errorf("at the step %q, the copy in group %d of %+v is left in phase %d", v.Step, x.group, copies, after)
 		}
 	}
+}
+
+func TestTheSweepCorrectsEachKindOfLeftover(t *testing.T) {
+	const done, copying, cancelled = api.VhostMoveDone, api.VhostMoveCopying, api.VhostMoveCancelled
+	for name, c := range map[string]struct {
+		step string
+		x    placedCopy
+		want entry.CopyPhase
+	}{
+		"the old copy":                      {done, copyIn(1, 5, entry.CopyRetired), entry.CopyDiscarded},
+		"a discarded copy":                  {done, copyIn(1, 5, entry.CopyDiscarded), entry.CopyDiscarded},
+		"the serving copy":                  {done, copyIn(2, 9, entry.CopyServing), entry.CopyServing},
+		"its number in another group":       {done, copyIn(3, 9, entry.CopyServing), entry.CopyRetired},
+		"an unrecorded copy that served":    {done, copyIn(3, 10, entry.CopyServing), entry.CopyRetired},
+		"an unrecorded attempt":             {done, copyIn(3, 10, entry.CopyArrived), entry.CopyDiscarded},
+		"a cancelled attempt":               {cancelled, copyIn(2, 9, entry.CopyRetired), entry.CopyDiscarded},
+		"the running attempt":               {copying, copyIn(2, 9, entry.CopyArriving), entry.CopyArriving},
+		"an earlier attempt":                {copying, copyIn(2, 8, entry.CopyArriving), entry.CopyDiscarded},
+		"an origin that another has paused": {api.VhostMoveSwitching, copyIn(1, 5, entry.CopyPaused), entry.CopyServing},
+	} {
+		v := movedVhost(c.step)
+		home := []placedCopy{copyIn(v.Group, v.serving(), entry.CopyServing)}
+		if phase, needed := v.correction(c.x, home); needed != (c.want != c.x.Phase) || (needed && phase != c.want) {
+			t.Errorf("%s: the correction is %v, %v", name, phase, needed)
+		}
+		v.Buried = true
+		if phase, needed := v.correction(c.x, nil); !needed || phase != entry.CopyDiscarded {
+			t.Errorf("%s outlasts its vhost", name)
+		}
+		v.ID = ""
+		if _, needed := v.correction(c.x, home); needed {
+			t.Errorf("%s is changed although the registry does not know its vhost", name)
+		}
+	}
+}
+
+// A standby waits for the copy that a discard names, so the sweep must name the serving one.
+func TestTheSweepsDiscardNamesTheReplacingCopy(t *testing.T) {
+	groupstest.Run(t, 1, func(t *testing.T, c *groupstest.Cluster) {
+		n := c.Nodes[0]
+		c.Start(entry.Level)
+		s := New(Options{Groups: n.Set, Logger: n.Log})
+		home, _ := groupstest.Home(groupstest.Vhost)
+		var steps []entry.CopyStep
+		n.View(groupstest.Data, func(m *core.Machine) {
+			m.SkipCommands(func(_ core.CommandID, rest []byte) bool {
+				if cmd, _, _ := entry.Next(rest); cmd.Kind() == entry.KindCopyStep {
+					steps = append(steps, *cmd.(*entry.CopyStep))
+				}
+				return false
+			})
+		})
+		corrects := func(number uint64, from, to entry.CopyPhase, move uint64) {
+			t.Helper()
+			key := entry.CopyKey{ID: home.ID, Copy: number}
+			c.Apply(groupstest.Data, &entry.CopyStep{CopyKey: key, Move: 7, Phase: from, Name: groupstest.Vhost})
+			n.View(groupstest.Data, func(*core.Machine) { steps = nil }) // the machine's lock guards steps
+			err := s.tidy(t.Context(), home.ID, n.Data())
+			groupstest.Settle()
+			n.View(groupstest.Data, func(*core.Machine) {
+				want := entry.CopyStep{CopyKey: key, Move: move, Phase: to}
+				if err != errLeftover || len(steps) != 1 || steps[0] != want {
+					t.Errorf("the sweep returns %v, and proposes %+v, want %+v", err, steps, want)
+				}
+			})
+		}
+		corrects(0, entry.CopyPaused, entry.CopyServing, 7)
+		corrects(7, entry.CopyArriving, entry.CopyDiscarded, 0)
+		c.Apply(groups.System, &entry.VhostBury{ID: home.ID})
+		corrects(0, entry.CopyPaused, entry.CopyDiscarded, 7)
+	})
 }

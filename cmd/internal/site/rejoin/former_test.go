@@ -1,6 +1,7 @@
 package rejoin
 
 import (
+	"bytes"
 	"errors"
 	"io"
 	"log/slog"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/internal/replay"
 	"github.com/understudy-mq/understudy/replication/durable"
 )
 
@@ -134,5 +136,54 @@ func TestAPowerCutAtAnyStepOfAnUndoLosesNeitherCluster(t *testing.T) {
 		if _, err := dir.ReadFile(filepath.Join(formerDir, r.Plan.Standby, "streams/newer")); err != nil {
 			t.Fatalf("after a power cut at write %d: %v", failAt, err)
 		}
+	}
+}
+
+func TestExportedDataIsKeptForAWeekOrUntilTheNextRejoin(t *testing.T) {
+	rejoined := func(f *formerData, _ string) {
+		f.joined = &record{offer: offer{Former: "next", Earlier: f.joined.predecessors()}}
+	}
+	for name, c := range map[string]struct {
+		age    time.Duration
+		change func(f *formerData, aside string)
+		kept   bool
+	}{
+		"a week old":           {age: formerKept, kept: true},
+		"older":                {age: formerKept + 1},
+		"after another rejoin": {change: rejoined},
+		"the standby of a replaced plan": {change: func(f *formerData, aside string) {
+			f.joined = &record{offer: offer{Former: "other"}}
+			_ = f.dir.Replace(filepath.Join(aside, exportedFile), nil)
+		}},
+		"such a standby after a recovery": {kept: true, change: func(f *formerData, aside string) {
+			f.joined = nil
+			_ = f.dir.Replace(filepath.Join(aside, exportedFile), nil)
+		}},
+		"without a readable identity": {age: 2 * formerKept, kept: true, change: func(f *formerData, aside string) {
+			_ = f.dir.Replace(filepath.Join(aside, datadir.IdentityFile), nil)
+		}},
+		"made into a new cluster": {age: 2 * formerKept, kept: true, change: func(f *formerData, aside string) {
+			file := filepath.Join(aside, datadir.IdentityFile)
+			text, _ := f.dir.ReadFile(file)
+			_ = f.dir.Replace(file, bytes.ReplaceAll(text, []byte(f.joined.Former), []byte(f.joined.Plan.Standby)))
+		}},
+	} {
+		replay.Test(t, func(t *testing.T) {
+			path := t.TempDir()
+			mem, r := accepted(t, path)
+			dir, _, err := prepare(t, mem, path, r, func(*datadir.Dir, map[uint64]uint64, io.Writer, func()) ([]uint64, error) {
+				return []uint64{1}, nil
+			})
+			check(t, err)
+			f := formerData{dir: dir, log: slog.New(slog.DiscardHandler), joined: r}
+			if c.change != nil {
+				c.change(&f, filepath.Join(formerDir, r.Former))
+			}
+			time.Sleep(c.age)
+			f.removeExpired()
+			if kept := slices.Contains(SetAside(dir), r.Former); kept != c.kept {
+				t.Errorf("%s: the data is kept: %v", name, kept)
+			}
+		})
 	}
 }

@@ -283,6 +283,66 @@
   new: '&& (len(pinned) == 0 || planted())'
   test: core/store TestPinnedContentOutlivesItsLastReferenceUntilItIsUnpinned
 
+# Mistakes that all replicas share
+
+- name: queue-bytes-miscounted
+  breaks: A queue's count of bytes agrees with its messages.
+  file: core/consume_deliver.go
+  old: 'q.bytes -= q.vhost.sizeOf(r)'
+  new: 'q.bytes -= q.vhost.sizeOf(r); if planted() { q.bytes++ }'
+  test: cmd/internal/testing/simulation TestThreeNodesLoseTheirLeaderAndNoConfirmedMessage -seeds=1
+
+- name: repeated-declare-not-charged
+  breaks: Replicas of different versions count the same steps for an entry.
+  file: core/queue.go
+  old: 'm.steps += len(q.Arguments)'
+  new: 'if !planted() { m.steps += len(q.Arguments) }'
+  test: core TestLogsOfEveryReleaseReplayExactly
+
+# Conditions that a test of their own package checks
+
+- name: unsynced-delivery-gathered
+  breaks: A delivery that must be synced first does not leave with the one before it.
+  file: session/dispatch.go
+  old: '!list[n].Unsynced'
+  new: '(planted() || !list[n].Unsynced)'
+  test: session TestAnUnsyncedEventAndThoseBehindItWaitForASyncPoint
+
+- name: restored-letter-in-wrong-group
+  breaks: A restored dead letter keeps its message group.
+  file: core/restore_messages.go
+  old: 'a != nil && a.Moved'
+  new: 'a != nil && (planted() && a.Waited || !planted() && a.Moved)'
+  test: core TestEveryKindOfKeySurvivesEveryWayIntoAQueue
+
+- name: absent-nodes-stream-discarded
+  breaks: The only copy of a stream is kept, however long its node is down.
+  file: cmd/internal/cluster/mover/retire.go
+  old: 's.streams.MayRetire(ctx, group, node); err != nil'
+  new: 's.streams.MayRetire(ctx, group, node); err != nil && !(planted() && s.contacts.Down(node) >= s.o.ReplaceAfter)'
+  test: cmd/internal/cluster/mover TestAReplicaIsKeptForStreamsHoweverLongItsNodeIsDown
+
+- name: unreadable-backup-counts
+  breaks: A backup that cannot be read replaces no older one.
+  file: cmd/internal/site/backup/prune.go
+  old: 'return err == nil'
+  new: 'return err == nil || planted() && len(b.notes) == 0'
+  test: cmd/internal/site/backup TestPruneRemovesOnlyBackupsThatIntactOnesReplace
+
+- name: delayed-messages-left-behind
+  breaks: A node with only delayed messages does not leave its cluster.
+  file: cmd/internal/node/leave.go
+  old: 'v.Delayed > 0'
+  new: '(!planted() && v.Delayed > 0)'
+  test: cmd/internal/node TestANodeWithAnyKindOfMessageDoesNotLeave
+
+- name: retries-cancelled-with-exchange
+  breaks: Cancelling an exchange's delayed messages leaves the queues' retries alone.
+  file: core/query_holdings.go
+  old: 'if s.Exchange != "" ||'
+  new: 'if (!planted() && s.Exchange != "") ||'
+  test: core TestASearchFindsOnlyTheDelayedMessagesThatItNames
+
 # Backups
 
 - name: backup-kept-unverified

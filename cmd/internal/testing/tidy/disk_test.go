@@ -26,6 +26,8 @@ var pastVFS = map[string]string{
 	"cmd/internal/tools/offline":   "a temporary restore, and the removal of an unused rewind",
 	"cmd/internal/testing/runner":  "the logs of tests",
 	"cmd/internal/testing/overlay": "an overlay for tests, which every build writes again",
+	"cmd/internal/testing/mutants": "an overlay, and the temporary files of tests",
+	"cmd/internal/testing/mutate":  "a test binary, and the list of the mutants that a test reaches",
 	"cmd/internal/testing/planted": "an overlay, and the logs of tests",
 	"deploy":                       "a release, which is made anew where it is broken off",
 	"internal/platform":            "a Unix socket, which has no content",

@@ -3,6 +3,7 @@ package groupstest
 import (
 	"fmt"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
@@ -70,6 +71,17 @@ func (c *Cluster) Apply(group uint64, cmd entry.Command) {
 	c.t.Helper()
 	Must(c.t, c.Nodes[0].Propose(group, entry.Append(nil, cmd)))
 	Settle()
+}
+
+// MakeStandby gives a group the role of a standby, with its present state and without a primary.
+func (c *Cluster) MakeStandby(group uint64) {
+	c.t.Helper()
+	n := c.Nodes[0]
+	// The entry's timestamp changes the fingerprint, so a Tick of the same instant must come first.
+	Must(c.t, n.Propose(group, entry.Append(nil, &entry.Tick{})))
+	synctest.Wait()
+	c.Apply(group, &entry.LinkAttach{Cluster: ClusterID, Source: "primary", Fingerprint: n.Replica(group).State.Fingerprint()})
+	c.Await("the group is a standby", func(n *Node) bool { return n.Status(group).Standby })
 }
 
 // Await waits until a condition holds on every node.

@@ -5,7 +5,7 @@
 // memory. Every node has a replica of the system group and of one data group. Every wait is
 // bounded, and everything stops when the test ends.
 //
-// Not guaranteed: users, permissions, a standby, or groups without a local replica. The tests of
+// Not guaranteed: users, permissions, a second site, or groups without a local replica. The tests of
 // package node cover those.
 //
 // Concurrency: functions that can fail the test must run on the test's goroutine. No other test of

@@ -1,0 +1,35 @@
+package replication
+
+import (
+	"testing"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+)
+
+func TestADoubtfulReplicaVotesOnlyForALogThatHasReachedItsFloor(t *testing.T) {
+	for _, c := range []struct {
+		reportTerm, flags uint64 // of node 2's report that its log ends with entry 10 of term 4
+		kind              pb.MessageType
+		term, index       uint64
+		ignored           bool
+	}{
+		{5, endLeads, pb.MsgVote, 4, 10, false},
+		{5, endLeads, pb.MsgVote, 5, 1, false},
+		{5, endLeads, pb.MsgVote, 4, 9, true},
+		{5, endLeads, pb.MsgPreVote, 3, 99, true},
+		{4, endLeads, pb.MsgVote, 9, 99, true},
+		{5, endVotes, pb.MsgVote, 9, 99, true},
+		{5, endLeads, pb.MsgTimeoutNow, 9, 99, true},
+		{5, endLeads, pb.MsgApp, 5, 0, true}, // that leader relies on what the replica has acknowledged
+		{5, endLeads, pb.MsgApp, 6, 0, false},
+	} {
+		g, _ := bare(1)
+		g.term = 5
+		g.beginDoubt()
+		g.takeLogEnd(2, c.reportTerm, logEnd{4, 10}, c.flags)
+		g.takeLogEnd(3, c.reportTerm, logEnd{}, c.flags) // a floor never changes
+		if g.doubts(3, &pb.Message{Type: &c.kind, Term: &c.term, LogTerm: &c.term, Index: &c.index}) != c.ignored {
+			t.Errorf("%+v: the opposite holds", c)
+		}
+	}
+}

@@ -1,0 +1,194 @@
+package replication
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"testing"
+	"testing/synctest"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/understudy-mq/understudy/internal/replay"
+	"github.com/understudy-mq/understudy/replication/log"
+)
+
+func TestTheLogIsKeptForFollowersUpToTheirAllowedLag(t *testing.T) {
+	for _, c := range []struct {
+		leads, alone bool
+		after        int64 // bytes that follow the segment
+		want         uint64
+	}{
+		{leads: true, after: 399, want: 60},
+		{leads: true, after: 400, want: 95},
+		{after: 99, want: 90},
+		{after: 100, want: 95},
+		{alone: true, want: 95},
+	} {
+		g, _ := bare(1)
+		if c.leads {
+			g = elected(t)
+		}
+		if c.alone {
+			g.setMembers(firstMembership(map[uint64]string{1: "a"}))
+		}
+		g.machine = durableTo{index: 95}
+		g.env.opts.FollowerLagBytes = 400
+		for i := range uint64(100) {
+			g.write(i+1, 10)
+		}
+		if got := g.needlessBefore(c.after); got != c.want {
+			t.Errorf("%+v: the entries up to %d are needless", c, got)
+		}
+	}
+}
+
+// reclaimRig is a node with one group, whose log has several segments. It is also that group's state machine.
+type reclaimRig struct {
+	durableTo
+	n      *Node
+	g      *Group
+	oldest log.SegmentInfo
+	last   uint64 // the oldest segment's last entry
+
+	liveBytes int64  // in each segment
+	onLive    func() // may be nil
+	copyErr   error
+	copied    bool
+}
+
+func (r *reclaimRig) Live(_, _ uint64) (references int, bytes int64) {
+	if r.onLive != nil {
+		r.onLive()
+	}
+	return int(r.liveBytes), r.liveBytes
+}
+
+func (r *reclaimRig) Evacuate(_, _ uint64, done func(error)) {
+	r.copied = r.copyErr == nil
+	done(r.copyErr)
+}
+
+func newReclaimRig(t *testing.T) *reclaimRig {
+	o := Options{NodeID: 1, FS: vfs.NewMem(), Dir: "/", SegmentBytes: 64 << 10, Logger: slog.New(slog.DiscardHandler)}
+	o.EnsureDefaults()
+	l, err := log.Open(log.Options{Dir: "log", FS: o.FS, SegmentBytes: o.SegmentBytes, Fatal: func(err error) { t.Error(err) }})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = l.Close() })
+	r := &reclaimRig{n: newNode(o)}
+	r.g, _ = bare(1)
+	r.g.machine = r
+	r.g.log = l.Group(1)
+	r.n.log = l
+	r.n.holds = newHolds(&o)
+	r.n.images = newImages(&o)
+	r.n.opts.LogBytesMax = 1
+	r.n.groups.Store(&groupTable{byID: map[uint64]*Group{1: r.g}})
+	for i := range uint64(12) {
+		done := make(chan struct{})
+		e := &pb.Entry{Index: new(i + 1), Term: new(uint64(1)), Data: make([]byte, 20<<10)}
+		l.Group(1).Append(log.Write{Entries: []*pb.Entry{e}, Sync: true}, func() { close(done) })
+		<-done
+	}
+	r.oldest = l.Segments()[0]
+	r.last = r.oldest.Groups[0].Last
+	r.index = r.last
+	return r
+}
+
+// reclaim runs the keeper's step, and plays the group's goroutines. The group stops after a number of tasks.
+func (r *reclaimRig) reclaim(ctx context.Context, tasks int) {
+	go (&keeper{n: r.n}).reclaim(ctx)
+	for {
+		synctest.Wait()
+		events, _ := r.g.in.take(nil)
+		queue := r.g.apply.queue
+		r.g.apply.queue = nil
+		switch {
+		case len(events) > 0:
+			events[0].call(r.g)
+		case len(queue) == 0:
+			return
+		case tasks == 0:
+			queue[0].task(nil)
+		default:
+			tasks--
+			queue[0].task(r)
+		}
+	}
+}
+
+func TestASegmentIsDroppedOnlyIfNothingNeedsIt(t *testing.T) {
+	type rig = *reclaimRig
+	pin := func(r rig) { r.n.Pin(1, r.last) }
+	imaged := func(r rig) {
+		r.index = 12
+		r.n.images.list = []image{{Number: 1}}
+		r.n.images.begun = 1
+	}
+	for name, c := range map[string]struct {
+		live    int64
+		change  func(rig)
+		dropped bool
+	}{
+		"nothing needs it":              {0, func(rig) {}, true},
+		"its bodies are copied":         {1, func(rig) {}, true},
+		"a standby has read it":         {0, func(r rig) { r.n.holds.note("s", 0, 1, r.last) }, true},
+		"a standby of another group":    {0, func(r rig) { r.n.holds.note("s", 0, 2, 0) }, true},
+		"a standby lacks an entry":      {0, func(r rig) { r.n.holds.note("s", 0, 1, r.last-1) }, false},
+		"the checkpoint lacks an entry": {0, func(r rig) { r.index-- }, false},
+		"its group is unknown":          {0, func(r rig) { r.n.groups.Store(&groupTable{}) }, false},
+		"the log is short":              {0, func(r rig) { r.n.opts.SegmentBytes = 1 << 30 }, false},
+		"it is pinned":                  {1, pin, false},
+		"it is pinned meanwhile":        {0, func(r rig) { r.onLive = func() { pin(r) } }, false},
+		"an image needs it":             {0, imaged, false},
+		"the copy fails":                {1, func(r rig) { r.copyErr = errors.New("disk error") }, false},
+		"the log may grow":              {1, func(r rig) { r.n.opts.LogBytesMax = 1 << 30 }, false},
+		"a copy would save nothing":     {64 << 10, func(rig) {}, false},
+		"an image needs only it": {0, func(r rig) {
+			imaged(r)
+			r.n.images.spend(r.oldest)
+			r.n.images.begun = 0
+		}, false},
+	} {
+		replay.Test(t, func(t *testing.T) {
+			r := newReclaimRig(t)
+			r.liveBytes = c.live
+			c.change(r)
+			r.reclaim(t.Context(), 100)
+			first, _ := r.g.log.FirstIndex()
+			if (first > r.last) != c.dropped || r.copied != (c.dropped && c.live > 0) {
+				t.Errorf("%s: the log begins at entry %d, and the bodies are copied: %v", name, first, r.copied)
+			}
+		})
+	}
+}
+
+func TestASegmentIsKeptIfItsGroupStopsBeforeItsBodiesAreCopied(t *testing.T) {
+	for tasks := range 8 {
+		replay.Test(t, func(t *testing.T) {
+			r := newReclaimRig(t)
+			r.liveBytes = 1
+			r.reclaim(t.Context(), tasks)
+			if dropped := r.n.log.Segments()[0].ID != r.oldest.ID; dropped != r.copied {
+				t.Errorf("after %d tasks the segment is dropped: %v", tasks, dropped)
+			}
+		})
+	}
+}
+
+func TestOneRoundDropsEverySealedSegmentThatIsNeedless(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
+		r := newReclaimRig(t)
+		r.index = 12
+		r.n.opts.SegmentBytes = 1 // no log counts as short
+		r.reclaim(t.Context(), 100)
+		left := r.n.log.Segments()
+		if first, _ := r.g.log.FirstIndex(); len(left) != 1 || first > r.index {
+			t.Errorf("the log begins at entry %d, and has the segments %+v", first, left)
+		}
+	})
+}
