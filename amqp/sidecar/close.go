@@ -93,10 +93,12 @@ func (c *conn) cannotResume(cause, err error) error {
 	defer c.mu.Unlock()
 	refusal := final(err)
 	switch {
-	case c.ctx.Err() != nil || c.watched != nil:
+	case c.ctx.Err() != nil:
 		return err
 	case refusal != nil && refusal.ReplyCode == wire.ReplyNotFound && c.closeSent && max(c.mark.Stored, c.mark.Answered) == c.in.end:
 		return errClosed // only the reply to the close was lost
+	case c.watched != nil:
+		return err
 	}
 	_, reason, own := strings.Cut(err.Error(), " - sidecar: ")
 	if !own {

@@ -172,8 +172,8 @@ func (c *conn) reconnect(since time.Time) (*opening, error) {
 	o, err := c.find(since, true, func(n *node) (*opening, error) {
 		c.s.resumes <- struct{}{}
 		defer func() { <-c.s.resumes }()
-		if err := c.s.nodes.unusable(n); err != nil { // another connection has found that out meanwhile
-			return nil, err
+		if !c.s.nodes.usable(n) {
+			return nil, errOutdated
 		}
 		return c.handshake(n)
 	})

@@ -86,6 +86,7 @@ func (c *conn) find(since time.Time, logsIn bool, try func(*node) (*opening, err
 			return nil, closeWith(wire.ReplyAccessRefused, "%v", err)
 		case final(err) != nil || errors.Is(err, errApplicationGone) || c.ctx.Err() != nil:
 			return nil, err
+		case errors.Is(err, errOutdated):
 		case refused:
 			nodes.refused(n, c.login.vhost, err)
 		default:

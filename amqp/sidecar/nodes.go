@@ -23,7 +23,10 @@ const (
 	learnedNodes = 64
 )
 
-var errUnavailable = errors.New("it accepts no clients at present")
+var (
+	errUnavailable = errors.New("it accepts no clients at present")
+	errOutdated    = errors.New("another connection has found a problem with the node")
+)
 
 // node is an address at which a broker may serve.
 type node struct {
@@ -33,6 +36,7 @@ type node struct {
 	// nodes.mu guards these.
 	up       bool // nothing speaks against connecting
 	problem  error
+	failedAt time.Time
 	probing  bool
 	probeAt  time.Time
 	asking   bool // one connection may log in although the node is unavailable
@@ -105,7 +109,8 @@ func (x *nodes) worthATry(vhost string, logsIn bool) (due *node) {
 		if n.up && !n.refusing[vhost].After(now) && (due == nil || n.refusing[vhost].Before(due.refusing[vhost])) {
 			due = n
 		}
-		if logsIn && !x.s.o.NoDiscovery && !n.up && errors.Is(n.problem, errUnavailable) && now.After(n.askAt) {
+		answers := !n.up && errors.Is(n.problem, errUnavailable) && now.Sub(n.failedAt) < 2*retryPause
+		if logsIn && !x.s.o.NoDiscovery && answers && now.After(n.askAt) {
 			n.askAt = now.Add(askPause)
 			n.asking = true
 			return n
@@ -151,14 +156,11 @@ func (x *nodes) probe(ctx context.Context, n *node) error {
 	return err
 }
 
-// unusable returns the problem of a node that is known not to serve, or nil.
-func (x *nodes) unusable(n *node) error {
+// usable reports whether a node that choose has returned is still worth a try.
+func (x *nodes) usable(n *node) bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if n.up || n.asking {
-		return nil
-	}
-	return n.problem
+	return n.up || n.asking
 }
 
 // mayAsk reports whether the caller is the connection that logs in at an unavailable node.
@@ -184,6 +186,7 @@ func (x *nodes) served(n *node, vhost string) {
 		return
 	}
 	n.up = true
+	n.problem = nil
 	delete(n.refusing, vhost)
 	close(x.changed)
 	x.changed = make(chan struct{})
@@ -200,6 +203,7 @@ func (x *nodes) failed(n *node, problem error) {
 	}
 	n.up = false
 	n.problem = problem
+	n.failedAt = time.Now()
 }
 
 // refused records that a node cannot serve a vhost at present.

@@ -212,3 +212,17 @@ func TestCertificatesAreVerifiedAtLearnedAddressesAndLentOnlyToLocalApplications
 		})
 	}
 }
+
+func TestNoConnectionWaitsForAnotherNodeOfASilentSite(t *testing.T) {
+	withSidecar(t, Options{URLs: []string{"first", "second", "third"}}, func(r *rig) {
+		first, second, third := r.nodes.all[0], r.nodes.all[1], r.nodes.all[2]
+		r.nodes.served(first, "")
+		r.nodes.served(second, "")
+		r.nodes.failed(third, errUnavailable)
+		time.Sleep(time.Second)
+		r.nodes.failed(first, context.DeadlineExceeded)
+		if n := r.nodes.choose(r.t.Context(), "/", true); n != nil {
+			r.t.Errorf("chose %s without a probe", n.address)
+		}
+	})
+}

@@ -16,6 +16,8 @@ import (
 const (
 	// markBytes is the output, or the stored input, after which a mark is due.
 	markBytes = 64 << 10
+	// markInterval is the time after which progress alone gets a mark.
+	markInterval = 250 * time.Millisecond
 	// unreplicatedSamples is the number of a connection's submits whose replication is tracked singly.
 	unreplicatedSamples = 256
 	// hostsEvery is how often the nodes' addresses are compared with those last sent.
@@ -44,6 +46,7 @@ type exactOutput struct {
 	atOnce     bool
 	unmarked   int        // about the bytes of output since the last mark
 	told       exact.Mark // the last mark
+	toldAt     time.Time
 	toldMemo   connectionMemo
 	changed    []uint16 // the channels whose memos are outdated
 	unsent     uint64   // within a batch from a stream, the tag of its next delivery; otherwise 0
@@ -97,7 +100,8 @@ func (s *sender) beginExact(x *exactOutput) {
 			*s.channel(number) = h
 		}
 		x.channels = nil
-		x.hostsAt = time.Now()
+		x.toldAt = time.Now()
+		x.hostsAt = x.toldAt
 		x.told = x.Mark
 		x.toldMemo = x.memo
 		s.blocked = x.memo.blocked
@@ -221,9 +225,11 @@ func (x *exactOutput) noteReplicated() {
 }
 
 // markIfDue ends a batch. Progress alone waits for other output or a heartbeat, unless the client needs it.
+// Every batch postpones the heartbeat, so a run of batches without output needs marks too.
 func (s *sender) markIfDue() {
 	x := s.exact
-	if x.unmarked > 0 || x.atOnce || x.Read-x.told.Read >= markBytes || x.Stored-x.told.Stored >= markBytes {
+	advanced := x.Read-x.told.Read >= markBytes || x.Stored-x.told.Stored >= markBytes
+	if x.unmarked > 0 || x.atOnce || advanced || time.Since(x.toldAt) >= markInterval {
 		s.mark()
 	}
 }
@@ -242,6 +248,7 @@ func (s *sender) mark() {
 	s.collectMemos()
 	s.buf = exact.Append(s.buf, &x.Mark)
 	x.told = x.Mark
+	x.toldAt = time.Now()
 	x.unmarked = 0
 	s.tellHosts()
 }
@@ -284,10 +291,10 @@ func (s *sender) saveStreams(channel uint16) []byte {
 // tellHosts sends the nodes' addresses again if they have changed.
 func (s *sender) tellHosts() {
 	x := s.exact
-	if time.Since(x.hostsAt) < hostsEvery {
+	if x.toldAt.Sub(x.hostsAt) < hostsEvery {
 		return
 	}
-	x.hostsAt = time.Now()
+	x.hostsAt = x.toldAt
 	if hosts := x.currentHosts(); !slices.Equal(hosts, x.hosts) {
 		x.hosts = hosts
 		s.buf = exact.Append(s.buf, &exact.Hosts{Addresses: hosts})

@@ -211,3 +211,18 @@ func TestAnAlarmReachesTheApplicationAcrossRestarts(t *testing.T) {
 		}
 	})
 }
+
+func TestAHealthyConnectionIsNeverResumed(t *testing.T) {
+	withSite(t, func(s *site) {
+		a := s.application().declare("q")
+		for _, pause := range []time.Duration{100 * time.Millisecond, 900 * time.Millisecond, 30 * time.Second} {
+			for range max(5*time.Second/pause, 1) {
+				a.publish("q", 0, 1)
+				time.Sleep(pause)
+			}
+		}
+		if stats := s.sidecar.Stats(); stats.Resumes != 0 || stats.Protected != 1 {
+			s.Errorf("%+v", stats)
+		}
+	})
+}
