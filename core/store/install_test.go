@@ -16,7 +16,7 @@ func TestAnInstallThatCannotFinishKeepsTheOldState(t *testing.T) {
 	stream := source.stream()
 	for want, spoil := range map[string]func(*rig){
 		errStaging.Error():      func(r *rig) { r.g.staging.Lock() },
-		"row":                   func(r *rig) { r.must(r.db.p.Set(metaKey(rigGroup, metaStaged), []byte{0}, pebble.NoSync)) },
+		"row":                   func(r *rig) { r.must(pebbleOf(r.db).Set(metaKey(rigGroup, metaStaged), []byte{0}, pebble.NoSync)) },
 		"installing a snapshot": func(r *rig) { r.db.kind.make = func(uint64) machine { return unloadable{} } },
 	} {
 		r := newRig(t, vfs.NewMem(), 12)
