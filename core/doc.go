@@ -31,6 +31,7 @@
 //	delayed      messages that wait for a delay or a retry
 //	duplicates   exchanges and queues that deduplicate by a header
 //	effect       the output of Apply
+//	exact        exact sessions, which a sidecar resumes, and their transcripts
 //	exchange     exchanges, and the table of the built-in ones
 //	fingerprint  the hash of the state, and change tracking
 //	fragment     vhosts that span several groups, and the copying of their topology

@@ -173,9 +173,7 @@ func (r *Readers) reopen(e *session.Event, s Session) {
 	if _, waits := x.from.(unopened); !waits { // the consumer has begun on this connection
 		return
 	}
-	from := *e
-	from.Number = max(c.Offset, x.next)
-	x.from = s.Read(&from)
+	x.from = s.Read(startingAt(*e, max(c.Offset, x.next)))
 	x.stream = c.Queue
 	x.waits.Store(false)
 	r.mu.Lock()
@@ -183,6 +181,12 @@ func (r *Readers) reopen(e *session.Event, s Session) {
 	r.mu.Unlock()
 	r.turns.add(x)
 	r.wake()
+}
+
+// startingAt returns the start of a stream consumer with another offset.
+func startingAt(e session.Event, offset uint64) *session.Event {
+	e.Number = offset
+	return &e
 }
 
 // unopened is the stream of a restored consumer until the state machine has named it.

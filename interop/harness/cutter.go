@@ -62,7 +62,7 @@ func (c *cutter) copy(to, from net.Conn, open *atomic.Bool) {
 	for n, err := from.Read(b); err == nil; n, err = from.Read(b) {
 		passed, cut := n, false
 		if open.Load() {
-			passed, cut = c.judge(n)
+			passed, cut = c.decide(n)
 		}
 		if _, err := to.Write(b[:passed]); err != nil || cut {
 			break
@@ -73,9 +73,9 @@ func (c *cutter) copy(to, from net.Conn, open *atomic.Bool) {
 	_ = from.Close()
 }
 
-// judge returns how many of n bytes pass, and whether a cut follows them. Cuts become rarer, so that tests with
+// decide returns how many of n bytes pass, and whether a cut follows them. Cuts become rarer, so that tests with
 // much traffic end.
-func (c *cutter) judge(n int) (passed int, cut bool) {
+func (c *cutter) decide(n int) (passed int, cut bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.r.IntN(12+c.cuts/25) > 0 {

@@ -15,7 +15,8 @@ import (
 
 // deployment says how the applications run.
 type deployment struct {
-	replicas int // of each role
+	replicas    int // of each role
+	callSeconds int // the timeout of an RPC
 	// route returns the address to which one process connects. It may start a proxy for that process.
 	route func(*testing.T, *sites) string
 }
@@ -29,7 +30,7 @@ type installed struct {
 // application is the processes of one stack, in a vhost of their own.
 type application struct {
 	installed
-	replicas  int
+	deployment
 	processes []*process
 	ledger    *ledger
 	numbers   atomic.Int64 // of jobs and calls
@@ -39,9 +40,7 @@ type application struct {
 // start runs an application until the test ends.
 func (d deployment) start(t *testing.T, s *sites, stack installed) *application {
 	must(t, harness.MakeVhost("http://"+s.serving.Admin, stack.id))
-	const synchronous = `{"pattern":".*","apply-to":"vhost","definition":{"link-confirm":"sync"}}`
-	must(t, s.serving.Put(t.Context(), "/api/policies/"+stack.id+"/link", synchronous))
-	a := &application{installed: stack, replicas: d.replicas, ledger: newLedger()}
+	a := &application{installed: stack, deployment: d, ledger: newLedger()}
 	var running sync.WaitGroup
 	t.Cleanup(running.Wait)
 	for _, role := range []string{worker, server, publisher, caller} {

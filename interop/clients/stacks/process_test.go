@@ -60,7 +60,7 @@ func (p *process) supervise(ctx context.Context) {
 // run runs the program once, and ends its children with it.
 func (p *process) run(ctx context.Context) error {
 	cmd := p.app.client(p.app.id+"-app", p.role)
-	cmd.Env = append(cmd.Environ(), "AMQP_URL="+p.url)
+	cmd.Env = append(cmd.Environ(), "AMQP_URL="+p.url, fmt.Sprint("CALL_SECONDS=", p.app.callSeconds))
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setpgid: true}
 	input, inputErr := cmd.StdinPipe()
 	output, writeEnd, err := os.Pipe()

@@ -44,7 +44,7 @@ func TestApplicationsBehindSidecarsNoticeNothing(t *testing.T) {
 	witness, _ := harness.StartWitness(t)
 	p := harness.StartPair(t, harness.PairOptions{Nodes: 3, StandbyNodes: 1, Direct: true, Args: append(witness, "--groups", "2")})
 	s := &protectedSites{sites: &sites{Pair: p, serving: p.Source.Node(1)}}
-	d := deployment{replicas: *replicas, route: func(t *testing.T, _ *sites) string {
+	d := deployment{replicas: *replicas, callSeconds: 15, route: func(t *testing.T, _ *sites) string {
 		s.sidecars = append(s.sidecars, harness.StartSidecar(t, "amqp://"+s.serving.AMQP))
 		return s.sidecars[len(s.sidecars)-1].AMQP
 	}}

@@ -21,7 +21,7 @@ import (
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
-// sites are a primary of three nodes and a synchronous standby of one, behind HAProxy.
+// sites are a primary of three nodes and a standby of one, behind HAProxy. Only the vhost "/" waits for the standby.
 type sites struct {
 	*harness.Pair
 	balancer string

@@ -29,7 +29,7 @@ func must(t testing.TB, err error) {
 }
 
 func TestOrdinaryApplicationsLoseAndRepeatNothingInPlannedFaults(t *testing.T) {
-	d := deployment{replicas: *replicas, route: throughBalancer}
+	d := deployment{replicas: *replicas, callSeconds: 5, route: throughBalancer}
 	selected := install(t)
 	columns := map[string][]cell{}
 	for _, f := range faults {

@@ -41,7 +41,7 @@ type rule func(l *link, f *wire.Frame, up bool) verdict
 type relay struct {
 	mu     sync.Mutex
 	rule   rule
-	recent []judged
+	recent []checked
 	active time.Time       // of the last frame, other than those of an idle connection
 	broken map[string]bool // the sessions whose last connection was cut
 }
@@ -60,7 +60,7 @@ type link struct {
 	pending int    // frames of output since the last mark
 }
 
-type judged struct {
+type checked struct {
 	up      bool
 	channel uint16
 	method  wire.ID
@@ -112,7 +112,7 @@ func fromApplication(f *wire.Frame) bool {
 	return f.Type != wire.FrameHeartbeat && methodOf(f).Class() != 0xF000
 }
 
-func (l *link) judge(f *wire.Frame, up bool) (v verdict) {
+func (l *link) decide(f *wire.Frame, up bool) (v verdict) {
 	r := l.relay
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -126,7 +126,7 @@ func (l *link) judge(f *wire.Frame, up bool) (v verdict) {
 	if fromApplication(f) || v != pass {
 		r.active = time.Now()
 	}
-	r.recent = append(r.recent[max(len(r.recent)-60, 0):], judged{up, f.Channel, methodOf(f), v})
+	r.recent = append(r.recent[max(len(r.recent)-60, 0):], checked{up, f.Channel, methodOf(f), v})
 	l.follow(f, up)
 	if v != pass {
 		if r.broken == nil {
@@ -171,7 +171,7 @@ func (l *link) filter(b []byte, up bool) (passed, rest []byte, cut bool) {
 		if n == 0 {
 			return passed, b, false
 		}
-		v := l.judge(&f, up)
+		v := l.decide(&f, up)
 		passed = append(passed, b[:map[verdict]int{pass: n, cutWithin: n / 2, cutAfter: n}[v]]...)
 		if v >= cutBefore {
 			return passed, nil, true

@@ -5,7 +5,7 @@ import java.util.concurrent.TimeoutException;
 final class App {
     static final String URL = System.getenv("AMQP_URL");
     static final long JOB_MILLIS = 60;
-    static final long CALL_SECONDS = 5;
+    static final long CALL_SECONDS = Long.parseLong(System.getenv("CALL_SECONDS"));
 
     interface Sender {
         String send(String number) throws Exception;

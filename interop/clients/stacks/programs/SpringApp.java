@@ -37,6 +37,7 @@ public class SpringApp {
     @Bean
     @Profile("caller")
     CommandLineRunner caller(RabbitTemplate template) {
+        template.setReplyTimeout(1000 * App.CALL_SECONDS);
         return args -> App.eachRequest(number -> {
             Object reply = template.convertSendAndReceive("calls", number);
             if (reply == null) {

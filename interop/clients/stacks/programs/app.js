@@ -5,7 +5,7 @@ const readline = require("node:readline");
 const { setTimeout: sleep } = require("node:timers/promises");
 
 const jobMillis = 60;
-const callMillis = 5000;
+const callMillis = 1000 * Number(process.env.CALL_SECONDS);
 const replies = new EventEmitter();
 
 function report(event, detail) {

@@ -8,7 +8,7 @@ from collections.abc import Callable
 URL = os.environ["AMQP_URL"]
 ROLE = sys.argv[1]
 JOB_SECONDS = 0.06
-CALL_SECONDS = 5
+CALL_SECONDS = int(os.environ["CALL_SECONDS"])
 
 
 def report(event: str, detail: object) -> None:

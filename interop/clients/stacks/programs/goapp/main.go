@@ -10,10 +10,9 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-const (
-	jobTime  = 60 * time.Millisecond
-	callTime = 5 * time.Second
-)
+const jobTime = 60 * time.Millisecond
+
+var callTime, _ = time.ParseDuration(os.Getenv("CALL_SECONDS") + "s")
 
 func main() {
 	conn, err := amqp.Dial(os.Getenv("AMQP_URL"))
