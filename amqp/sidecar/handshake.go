@@ -51,6 +51,7 @@ func final(err error) *closure {
 // opening is the result of a handshake.
 type opening struct {
 	*link
+	tuneOk      []byte
 	last        []byte         // the node's last frame, which the application has not got
 	resumed     *exact.Resumed // nil for an unprotected connection
 	unprotected string
@@ -175,8 +176,8 @@ func (c *conn) logIn(o *opening) error {
 	case f.decode(&refusal.ConnectionClose):
 		return c.loginRefused(o.link, refusal, secret)
 	case f.decode(&tune):
-		return c.tune(f.raw, &tune)
-	case c.login.tuneOk == nil && f.method() == wire.IDConnectionSecure:
+		return c.tune(o, f.raw, &tune)
+	case c.login.open == nil && f.method() == wire.IDConnectionSecure:
 		o.last = bytes.Clone(f.raw)
 		o.unprotected = "its login has a challenge"
 		return nil
@@ -199,25 +200,28 @@ func (c *conn) loginRefused(l *link, refusal *closure, secret []byte) error {
 		}
 	case c.overLoopback && !isLocal(l.RemoteAddr()): // the user may be guest
 		refusal.resumable = true
-	case c.login.expectsSilence && c.login.tuneOk == nil && refusal.ReplyCode == wire.ReplyAccessRefused:
+	case c.login.expectsSilence && c.login.open == nil && refusal.ReplyCode == wire.ReplyAccessRefused:
 		return errApplicationGone
 	}
 	return refusal
 }
 
-// tune gets connection.tune-ok and connection.open from the application, unless it has sent them.
-func (c *conn) tune(proposal []byte, limits *wire.ConnectionTune) (err error) {
+// tune gets connection.tune-ok and connection.open from the application, unless it has sent them. A later
+// node gets the application's limits, or its own if those are lower.
+func (c *conn) tune(o *opening, proposal []byte, limits *wire.ConnectionTune) (err error) {
 	x := &c.login
 	if x.open != nil {
+		lower := x.tuning
+		lower.ChannelMax = min(lower.ChannelMax, cmp.Or(limits.ChannelMax, lower.ChannelMax))
+		lower.FrameMax = min(lower.FrameMax, cmp.Or(limits.FrameMax, lower.FrameMax))
+		o.tuneOk = wire.AppendMethod(nil, 0, &lower)
 		return nil
 	}
-	if x.tuneOk, err = c.ask(proposal, &x.tuning); err != nil {
+	if _, err = c.ask(proposal, &x.tuning); err != nil {
 		return err
 	}
-	if x.tuning.FrameMax == 0 { // the next node may have another default
-		x.tuning.FrameMax = limits.FrameMax
-		x.tuneOk = wire.AppendMethod(nil, 0, &x.tuning)
-	}
+	x.tuning.FrameMax = cmp.Or(x.tuning.FrameMax, limits.FrameMax) // the next node may have another default
+	o.tuneOk = wire.AppendMethod(nil, 0, &x.tuning)
 	var m wire.ConnectionOpen
 	x.open, err = c.ask(nil, &m)
 	x.vhost = m.VirtualHost
@@ -247,7 +251,7 @@ func (c *conn) ask(question []byte, answer wire.Method) ([]byte, error) {
 
 // open performs the handshake from connection.tune-ok on.
 func (c *conn) open(o *opening) error {
-	frames := bytes.Clone(c.login.tuneOk)
+	frames := o.tuneOk
 	silence := handshakeTimeout
 	if o.capable {
 		frames = c.appendHello(frames)

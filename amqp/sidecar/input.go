@@ -168,8 +168,14 @@ func (c *conn) inputFull() bool {
 // mayClose reports whether the node may get connection.close. If the reply to that is lost, only the marks
 // show that the input was stored. c.mu is held.
 func (c *conn) mayClose() bool {
-	answered := c.mark.Answered == c.in.end && c.lost == nil
-	return c.closeFrame != nil && (c.mark.Read == c.in.end || answered)
+	if c.closeFrame == nil {
+		return false
+	}
+	taken := c.mark.Read // an incomplete message is never stored
+	if c.out.blocked || time.Since(c.out.unblocked) < silenceTimeout {
+		taken = c.mark.Stored
+	}
+	return taken == c.in.end || (c.mark.Answered == c.in.end && c.lost == nil)
 }
 
 // receipt returns the receipt that the node should have. c.mu is held.

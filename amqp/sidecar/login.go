@@ -12,10 +12,10 @@ const failureClose = "authentication_failure_close"
 
 // login is the application's half of the handshake, which the sidecar repeats at every node.
 type login struct {
-	startOk, tuneOk, open []byte // frames; nil until the application has sent them
-	tuning                wire.ConnectionTuneOk
-	vhost                 string
-	expectsSilence        bool // the application knows a refused login only by a closed socket
+	startOk, open  []byte // frames; nil until the application has sent them
+	tuning         wire.ConnectionTuneOk
+	vhost          string
+	expectsSilence bool // the application knows a refused login only by a closed socket
 }
 
 // setStartOk keeps the login. It asks the broker for explicit refusals, which a lost node would otherwise

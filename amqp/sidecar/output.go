@@ -31,6 +31,7 @@ type output struct {
 	writing   bool
 	failed    time.Time // when a write failed
 	blocked   bool      // the application has had connection.blocked
+	unblocked time.Time // when that ended
 	lastWrite time.Time
 
 	taken           exact.Receipt // of the output whose write has begun
@@ -197,6 +198,9 @@ func (c *conn) takeMark(l *link, x *scan, frames []byte) error {
 	}
 	c.mark = *m
 	c.mark.Memos = nil
+	if c.out.blocked && !x.markBlocked {
+		c.out.unblocked = time.Now()
+	}
 	c.out.blocked = x.markBlocked
 	c.passed += len(frames)
 	c.dropInput()

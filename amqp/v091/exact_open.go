@@ -18,6 +18,8 @@ import (
 const (
 	// memoBytesMax limits the state that a client returns when it resumes.
 	memoBytesMax = 2 << 20
+	// largestFrameBytes is the most that any node negotiates. An exact session may have begun at such a node.
+	largestFrameBytes = 1 << 20
 	// exactHeartbeat makes the broker send a frame every second, whatever the application has negotiated.
 	exactHeartbeat = 2 * time.Second
 )
@@ -43,7 +45,10 @@ func (r *receiver) greet(f *wire.Frame) *fault {
 		}
 	case r.authErr != nil: // the client has not logged in, so nothing is kept for it
 		return nil
-	case exact.Decode(f, &memo) && memo.Key <= uint64(r.channelMax):
+	case exact.Decode(f, &memo):
+		if memo.Key > uint64(r.channelMax) {
+			return refuse(core.CodeNotAllowed, 0, "channel %d is open, but this node's channel-max is %d", memo.Key, r.channelMax)
+		}
 		g.memoBytes += len(f.Payload)
 		if g.memoBytes > memoBytesMax {
 			return refuse(core.CodeResourceError, 0, "the memos of an exact resume exceed %d bytes", memoBytesMax)
@@ -95,6 +100,7 @@ func (r *receiver) openExact(ok *wire.ConnectionOpenOk) {
 		r.out.Notify((*exactOutput)(nil))
 		return
 	}
+	r.frameMax = max(r.frameMax, largestFrameBytes)
 	out := r.restore(g)
 	out.hosts = hosts
 	out.currentHosts = func() []string { return r.opts.SiteHosts(secure) }

@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	amqp "github.com/rabbitmq/amqp091-go"
+
 	"github.com/understudy-mq/understudy/amqp/sidecar"
 	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
 )
@@ -164,4 +166,18 @@ func TestTheLossOfARightReachesTheApplication(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestAConnectionResumesAtANodeWithLowerLimits(t *testing.T) {
+	withSite(t, func(s *site) {
+		a := s.application().declare("q")
+		s.settings.ChannelMax = 10
+		s.settings.FrameMax = 4096
+		s.restart()
+		const size = 300 << 10
+		s.must(a.Publish("", "q", false, false, amqp.Publishing{Body: make([]byte, size)}))
+		if got := len(a.take("q").Body); got != size {
+			s.Errorf("the message has %d bytes", got)
+		}
+	})
 }
