@@ -701,6 +701,34 @@
       new: 'in.exempt = !planted() && in.hasRoom(in.withheldBytes)'
   test: cmd/internal/testing/simulation TestEverything -theme=careless -seeds=1 -seed=SEED
 
+- name: exact-nack-forgotten
+  breaks: A nack that is lost with its connection reaches the application behind a sidecar as a nack.
+  file: amqp/v091/exact_output.go
+  old: 'closes := e.Channel == 0 ||'
+  new: 'if planted() && e.Kind == core.EffectNacked && x.Received < x.resent { e.Kind = core.EffectConfirmed }; closes := e.Channel == 0 ||'
+  more:
+    - file: amqp/v091/exact_output.go
+      old: 'type exactOutput struct {'
+      new: 'type exactOutput struct { resent uint64'
+    - file: amqp/v091/exact_open.go
+      old: 'out.recovering = x.recovering'
+      new: 'out.recovering = x.recovering; if planted() { out.resent = state.Last }'
+  test: cmd/internal/testing/simulation TestEverything -theme=sidecar -seeds=1 -seed=SEED
+
+- name: exact-input-stored-early
+  breaks: A sidecar keeps the publishes that a node has read but not stored, as during an alarm.
+  file: amqp/v091/exact_output.go
+  old: 'x.Stored = p.stored()'
+  new: 'x.Stored = p.stored(); if planted() { x.Stored = p.read }'
+  test: cmd/internal/testing/simulation TestEverything -theme=sidecar -seeds=1 -seed=SEED
+
+- name: exact-input-replicated-early
+  breaks: A sidecar keeps publishes until an asynchronous standby has them.
+  file: amqp/v091/exact_output.go
+  old: 'index := x.replicated()'
+  new: 'index := x.replicated(); if planted() { index = math.MaxUint64 }'
+  test: cmd/internal/testing/simulation TestEverything -theme=sidecar -seeds=1 -seed=SEED
+
 - name: group-refilled-after-requeue
   breaks: A consumer that follows the manual finishes a group's messages in order, also after a requeue.
   file: core/groups.go

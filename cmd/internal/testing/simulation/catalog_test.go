@@ -66,12 +66,19 @@ type Catalog struct {
 	// Maintenance has the planned operations that follow the last round, without any fault.
 	Maintenance []Part[Fault]
 	Checks      []Part[Check]
+	// Brief gives seven seeds in eight only the last round, and at most two workloads.
+	Brief bool
 }
 
 // Run chooses workloads and faults at random, runs rounds of faults, and checks the result.
 func (c Catalog) Run(w *World) {
 	Pick(w.Random("shape"), c.Shapes)(w)
-	for _, p := range someOf(w, "workloads", fitting(w, c.Workloads), workloadsMax) {
+	firstRound, workloads := 0, workloadsMax
+	lastRound := rounds - len(w.Sites) // a pair has one round fewer, because it recovers more slowly
+	if c.Brief && w.Random("length").IntN(8) > 0 {
+		firstRound, workloads = lastRound, 2
+	}
+	for _, p := range someOf(w, "workloads", fitting(w, c.Workloads), workloads) {
 		w.Eventf("workload %v", p)
 		w.workloads = append(w.workloads, p.Run(w))
 	}
@@ -84,7 +91,7 @@ func (c Catalog) Run(w *World) {
 	c.Faults = append(c.Faults, someOf(w, "faults of a pair", fitting(w, c.PairFaults), 4)...)
 	c.Operations = append(c.Operations, someOf(w, "operations of a pair", fitting(w, c.PairOperations), 2)...)
 	c.Predictions = fitting(w, c.Predictions)
-	for round := range rounds + 1 - len(w.Sites) { // a pair has one round fewer, because it recovers more slowly
+	for round := firstRound; round <= lastRound; round++ {
 		c.runRound(w, round*stepsPerRound+1)
 	}
 	c.runMaintenance(w, rounds*stepsPerRound+1)

@@ -235,11 +235,12 @@ func StopNodeOfPairThatMayStop(w *World, random *rand.Rand) (end func()) {
 type loss struct{ from, until time.Time }
 
 // lossCanBeChecked reports whether the pair replicates asynchronously, and each workload has plain
-// queues or message groups in one log. Only then does the manual promise that messages confirmed before
-// the recovery point survive.
+// queues, message groups or sidecars in one log. Only then does the manual promise that messages confirmed
+// before the recovery point survive.
 func lossCanBeChecked(w *World) bool {
 	return twoSites(w) && !withWitness(w) && !slices.ContainsFunc(w.workloads, func(clients Clients) bool {
-		if _, grouped := clients.(*groupClients); grouped {
+		switch clients.(type) {
+		case *groupClients, *sidecarApplication:
 			return false
 		}
 		t, ok := clients.(*Traffic)
@@ -277,6 +278,13 @@ func LosePrimaryAndPromote(w *World, random *rand.Rand) (end func()) {
 	w.losses = append(w.losses, lost)
 	w.awaitProgress()
 	return inTurn(primary.Site.hideUntilReplaced, end)
+}
+
+// PromoteLaggingStandby is LosePrimaryAndPromote after the standby has received nothing for up to 3 s.
+func PromoteLaggingStandby(w *World, random *rand.Rand) (end func()) {
+	heal := CutSites(w, random)
+	time.Sleep(Between(random, 0, 3*time.Second))
+	return inTurn(heal, LosePrimaryAndPromote(w, random))
 }
 
 // hideUntilReplaced keeps the clients from each node of a former primary until that node is fenced

@@ -29,11 +29,7 @@ func messageGroupsTheme() Catalog {
 // carelessTheme lets careless clients meet every fault in small clusters. Alarms are more frequent.
 func carelessTheme() Catalog {
 	c := everything
-	asynchronousPair := func(w *World) {
-		ByToken(w, w.AddSite("a", 1), w.AddSite("b", 1))
-		w.AwaitReady()
-	}
-	c.Shapes = []Shape{Cluster(1), Cluster(1), Cluster(3), movesTheme.Shapes[0], unequalPair(1, 1), asynchronousPair}
+	c.Shapes = []Shape{Cluster(1), Cluster(1), Cluster(3), movesTheme.Shapes[0], unequalPair(1, 1), asynchronousPair(1)}
 	c.Workloads = []Part[Workload]{
 		{WorkerChain, anyWorld},
 		{UnconfirmedPublishes, anyWorld},
@@ -42,6 +38,34 @@ func carelessTheme() Catalog {
 		{RequeuedGroups, anyWorld},
 	}
 	c.Faults = append(slices.Repeat([]Part[Fault]{{RaiseAlarm, anyWorld}}, 5), c.Faults...)
+	return c
+}
+
+// sidecarTheme lets applications behind sidecars meet every fault, mostly in small clusters.
+func sidecarTheme() Catalog {
+	c := everything
+	c.Brief = true
+	promotable := func(primaryNodes int) Shape {
+		return func(w *World) {
+			w.conditions.driftMax = 0 // a recovery point needs correct clocks
+			asynchronousPair(primaryNodes)(w)
+		}
+	}
+	c.Shapes = []Shape{
+		Cluster(1), Cluster(1), Cluster(3), Cluster(3), Cluster(3), feedsTheme.Shapes[0], feedsTheme.Shapes[0],
+		unequalPair(1, 1), unequalPair(1, 1), unequalPair(1, 1), promotable(1), promotable(1), promotable(1), promotable(1),
+		func(w *World) {
+			Pick(w.Random("large shape"), []Shape{unequalPair(3, 1), unequalPair(1, 3), promotable(3), AnySites})(w)
+		},
+	}
+	c.Workloads = []Part[Workload]{
+		{SidecarChain, anyWorld},
+		{SidecarFullQueue, anyWorld},
+		{SidecarStream, anyWorld},
+		{SidecarCalls, anyWorld},
+	}
+	c.Faults = append(slices.Repeat([]Part[Fault]{{DropClientData, anyWorld}, {DropClientDataInAlarm, anyWorld}}, 4), c.Faults...)
+	c.Predictions = append(slices.Repeat([]Part[Fault]{{PromoteLaggingStandby, lossCanBeChecked}}, 6), c.Predictions...)
 	return c
 }
 
@@ -124,6 +148,13 @@ func unequalPair(primary, standby int) Shape {
 	}
 }
 
+func asynchronousPair(primaryNodes int) Shape {
+	return func(w *World) {
+		ByToken(w, w.AddSite("a", primaryNodes), w.AddSite("b", 1))
+		w.AwaitReady()
+	}
+}
+
 func sessionsAtLastNode(w *World) Clients {
 	nodes := w.Nodes()
 	return startSessions(w, addVhost(w, "named", placementRule{}, api.NewVhost{}), nodes[len(nodes)-1:])
@@ -137,8 +168,10 @@ func everythingOrTheme(w *World) {
 	switch {
 	case slices.Contains(names, *themeFlag):
 		themes[*themeFlag].Run(w)
+	case *themeFlag == "sidecar", *themeFlag == "" && *sitesFlag == 0 && w.seed%36 == 18: // as often as each other theme
+		sidecarTheme().Run(w)
 	case *themeFlag != "":
-		w.Must("choose the theme", fmt.Errorf("the themes are %v", names))
+		w.Must("choose the theme", fmt.Errorf("the themes are %v", append(names, "sidecar")))
 	case w.seed%4 != 0 || *sitesFlag != 0:
 		everything.Run(w)
 	default:
