@@ -243,6 +243,9 @@ func (c *conn) tickInterval() time.Duration {
 // tick sends heartbeats and late receipts, and ends closes that take too long.
 func (c *conn) tick() {
 	defer panics.Recover(c.s.o.Logger, panics.Connection, c.abort)
+	if c.isHeadless { // the sidecar does not list it
+		c.leaveOlder(c.s.newestGeneration(c.login.vhost))
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.over {
