@@ -155,6 +155,10 @@ func (w *World) pairMustServe() bool {
 		w.Eventf("no site has to serve: a switchover may be under way, or no primary answers")
 		return false
 	}
+	if !w.Network.Reaches("clients", primary.Name) {
+		w.Eventf("only a former primary answers, which is hidden from the clients")
+		return false
+	}
 	standby := primary.Site.Other()
 	quorums := w.quorums(nil, primary.Site.views())
 	withoutWitness := func(members []view) bool {
