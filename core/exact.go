@@ -86,8 +86,7 @@ func (m *Machine) validateExact(v *vhost, s *session, x *entry.AttachExact) (Cod
 		return CodeConnectionForced, fmt.Sprintf(format, m.header.Generation, newest)
 	}
 	if s == nil {
-		neverArrived := x.Generation < m.header.Generation && (x.Group != m.group || x.Session > m.header.Inherited)
-		if x.HasAllInput && neverArrived {
+		if x.HasAllInput && m.lostSession(v, x) {
 			x.Expect = entry.ExpectAny
 		}
 		if x.Expect != entry.ExpectResume && x.Generation == m.header.Generation && x.Received > 0 {

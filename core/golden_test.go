@@ -39,7 +39,7 @@ var tails = []string{".Granted", ".Given", ".Crashed", ".Waited", ".Annotations.
 	".Draining",
 	".Abandoned", ".Bookmarks.Queue", ".Bookmarks.Consumer", ".Bookmarks.Start", ".Bookmarks.Tag", ".Bookmarks.Epoch",
 	".Bookmarks.Offset", ".Bookmarks.NotBefore",
-	".Answered", ".LastQueue", ".Inherited",
+	".Answered", ".LastQueue", ".Inherited", ".Origin.Group", ".Origin.Generation", ".Origin.Sessions", ".Origin.Inherited",
 }
 
 // headerTimeout names the header's optional field Timeout, as opposed to a consumer's mandatory

@@ -11,6 +11,7 @@ import (
 	"github.com/understudy-mq/understudy/core/internal/ledger"
 	"github.com/understudy-mq/understudy/core/internal/ready"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // DescribeCopy lists every row and message of a vhost's copy, without the ids that differ between
@@ -77,6 +78,7 @@ func (d *description) object(o object) {
 		row.Remains = nil
 		row.Busy = 0
 		row.copyRow = copyRow{}
+		row.Origin = originRow{}
 		d.add(encoded(&row))
 	case *queue:
 		row := x.queueRow
@@ -148,6 +150,12 @@ func TestExcerptsLookAsTheirFormatSays(t *testing.T) {
 	retained := m.vhost["topics"].retained.seek("")
 	retained.Name = nameByKey("", "q")
 	var now strings.Builder
+	level := m.header.Level
+	m.header.Level = uint64(feature.ExactResume) - 1 // the vhost's row has no origin yet
+	older := &exporter{rowCoder: rowCoder{encoding: true}, m: m, v: m.vhosts[0], at: &entry.CopyCursor{}}
+	older.vhost()
+	fmt.Fprintf(&now, "section 0 %x\n", older.buf)
+	m.header.Level = level
 	for number, s := range sections {
 		e := &exporter{rowCoder: rowCoder{encoding: true}, m: m, v: m.vhosts[0], at: &entry.CopyCursor{Section: uint8(number)}}
 		e.Move = 1

@@ -31,7 +31,7 @@ func (e *exporter) vhost() bool {
 	e.object(&vhostRow{
 		Messages: v.Messages, Queues: v.Queues, Consumers: v.Consumers, Delayed: v.Delayed,
 		QueueType: v.QueueType, MaxQueues: v.MaxQueues, MaxConnections: v.MaxConnections, copyRow: copyRow{Lenient: v.lenient()},
-		lossRow: v.lossRow,
+		lossRow: v.lossRow, Origin: e.m.asOrigin(),
 	})
 	return true
 }
@@ -52,6 +52,7 @@ func (in *importer) vhost() {
 	if v.pulls == nil {
 		v.Messages = row.Messages
 		v.lossRow = row.lossRow
+		v.Origin = row.Origin
 		return
 	}
 	// The messages count as pulled, so that a fragment's share of a length limit drops none.

@@ -33,6 +33,7 @@ type vhostRow struct {
 	fragmentRow
 	copyRow
 	lossRow
+	Origin originRow
 }
 
 // vhost is a virtual host, one fragment of one, or one copy of a moving one.
@@ -253,7 +254,8 @@ func (v *vhostRow) code(c *rowCoder) {
 	if n == 0 {
 		v.Remains = nil
 	}
-	lost := v.lossRow != lossRow{}
+	hasOrigin := v.Origin != originRow{}
+	lost := v.lossRow != lossRow{} || hasOrigin
 	moved := v.copyRow != copyRow{} || lost
 	if c.tail(v.Busy != 0 || v.rollout != rollout{} || v.fragmentRow != fragmentRow{} || moved) {
 		c.i64(&v.Busy)
@@ -267,6 +269,9 @@ func (v *vhostRow) code(c *rowCoder) {
 	}
 	if c.tail(lost) {
 		v.lossRow.code(c)
+	}
+	if c.tail(hasOrigin) {
+		v.Origin.code(c)
 	}
 }
 

@@ -1,6 +1,9 @@
 package sidecartest
 
 import (
+	"context"
+	"net"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -180,4 +183,40 @@ func TestAnApplicationThatConnectsForEachMessageLosesNothing(t *testing.T) {
 			s.Errorf("%+v", stats)
 		}
 	})
+}
+
+func TestClosedConnectionsPublishOnceAcrossAPromotionAndAMove(t *testing.T) {
+	for name, movesFirst := range map[string]bool{"the move is first": true, "the promotion is first": false} {
+		t.Run(name, func(t *testing.T) {
+			withSite(t, func(s *site) {
+				s.addStandby(false)
+				var unreachable atomic.Bool
+				s.startSidecar(sidecar.Options{DialContext: func(ctx context.Context, network, address string) (net.Conn, error) {
+					if unreachable.Load() {
+						return nil, net.ErrClosed
+					}
+					return s.relay.dial(ctx, network, address)
+				}})
+				publish := func(number int) {
+					unreachable.Store(false)
+					a := s.application().declare("q")
+					unreachable.Store(true) // the sidecar cannot learn what the standby has
+					a.publish("q", number, number+1)
+					s.must(a.conn.Close())
+				}
+				publish(0)
+				if movesFirst {
+					s.move()
+				}
+				time.Sleep(lag)
+				s.failOver(func() { publish(1) })
+				if !movesFirst {
+					s.move()
+				}
+				unreachable.Store(false)
+				time.Sleep(10 * time.Second)
+				s.wantNumbers("q", 0, 2)
+			})
+		})
+	}
 }

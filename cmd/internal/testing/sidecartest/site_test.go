@@ -107,7 +107,9 @@ func (s *site) startSidecar(o sidecar.Options) {
 	if o.URLs == nil {
 		o.URLs = []string{s.settings.AMQP}
 	}
-	o.DialContext = s.relay.dial
+	if o.DialContext == nil {
+		o.DialContext = s.relay.dial
+	}
 	o.Logger = s.log.With("process", "sidecar")
 	started, err := sidecar.New(o)
 	s.must(err)
