@@ -18,7 +18,7 @@ import (
 // pass between any two entries, and changes nothing.
 //
 // Only tests call it, so the linker leaves it out of the binary. The simulation declares it with
-// go:linkname in its audit_test.go, which must have the same name and signature.
+// a linkname directive in its audit_test.go, which must have the same name and signature.
 func auditMachine(m *Machine) error {
 	a := &audit{m: m}
 	a.lists()

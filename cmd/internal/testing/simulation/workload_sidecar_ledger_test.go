@@ -176,8 +176,9 @@ func (l *onceLedger) check() {
 		seen := map[int]bool{}
 		newest := -1
 		for _, a := range r.arrivals {
-			if problem := l.judge(r, a, seen[a.number], newest); problem != "" {
-				l.world.Errorf("/%s: at %.3f, the %s gets message %d %s", l.name, a.at.Sub(l.world.began).Seconds(), r.name, a.number, problem)
+			if problem := l.problemWith(r, a, seen[a.number], newest); problem != "" {
+				l.world.Errorf("/%s: at %.3f, the %s gets message %d %s",
+					l.name, a.at.Sub(l.world.began).Seconds(), r.name, a.number, problem)
 				break
 			}
 			seen[a.number] = true
@@ -186,8 +187,8 @@ func (l *onceLedger) check() {
 	}
 }
 
-// judge returns what is wrong with an arrival, or "".
-func (l *onceLedger) judge(r *onceReceiver, a numberedArrival, repeated bool, newest int) string {
+// problemWith returns the error in an arrival, or "".
+func (l *onceLedger) problemWith(r *onceReceiver, a numberedArrival, repeated bool, newest int) string {
 	promoted := slices.ContainsFunc(l.world.losses, func(x loss) bool { return a.at.After(x.from) })
 	closed := func(name string) bool {
 		return promoted && slices.ContainsFunc(l.closes, func(c connectionEnd) bool {
