@@ -186,7 +186,7 @@ func (o operator) version(t *testing.T) {
 func (o operator) clientNames(t *testing.T) {
 	o.consume(t, "named", "billing-7")
 	for _, listing := range []string{"connections list", "consumers list", "sessions list", "sessions show named", "queues unacked named"} {
-		matches(t, o.ok(t, strings.Fields(listing)...), ` CLIENT$`, ` billing-7$`)
+		matches(t, o.ok(t, strings.Fields(listing)...), ` CLIENT( |$)`, ` billing-7( |$)`)
 	}
 }
 

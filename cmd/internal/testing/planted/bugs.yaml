@@ -705,11 +705,11 @@
   breaks: A nack that is lost with its connection reaches the application behind a sidecar as a nack.
   file: amqp/v091/exact_output.go
   old: 'closes := e.Channel == 0 ||'
-  new: 'if planted() && e.Kind == core.EffectNacked && x.Received < x.resent { e.Kind = core.EffectConfirmed }; closes := e.Channel == 0 ||'
+  new: 'if planted() && e.Kind == core.EffectNacked && x.forgets() { e.Kind = core.EffectConfirmed }; closes := e.Channel == 0 ||'
   more:
     - file: amqp/v091/exact_output.go
       old: 'type exactOutput struct {'
-      new: 'type exactOutput struct { resent uint64'
+      new: 'func (x *exactOutput) forgets() bool { return planted() && x.Received < x.resent }; type exactOutput struct { resent uint64'
     - file: amqp/v091/exact_open.go
       old: 'out.recovering = x.recovering'
       new: 'out.recovering = x.recovering; if planted() { out.resent = state.Last }'
