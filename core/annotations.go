@@ -66,7 +66,8 @@ var reasonNames = [...]string{
 type annotations struct {
 	meta
 	annotationsRow
-	at int // in vhost.annotations
+	vhost *vhost
+	at    int // in vhost.annotations
 }
 
 func (t *annotations) side() (*sideRow, *int) { return &t.sideRow, &t.at }
@@ -85,6 +86,10 @@ func (t *annotationsRow) code(c *rowCoder) {
 
 func (t *annotationData) code(c *rowCoder) {
 	c.str(&t.Key)
+	t.codeAfterKey(c)
+}
+
+func (t *annotationData) codeAfterKey(c *rowCoder) {
 	c.strs(&t.CC)
 	c.strs(&t.BCC)
 	c.bytes(&t.Headers)
@@ -190,22 +195,33 @@ type annotationTable struct{}
 // new ones.
 func (annotationTable) lay(m *Machine, v *vhost, number uint64, refs uint32, x sideData) bool {
 	p := x.annotations
-	if from := v.annotations.of[x.of]; p == nil && from != nil {
-		p = from.annotationData
-	}
 	if p == nil {
-		return false
+		from := v.annotationsOf(x.of)
+		if from == nil {
+			return false
+		}
+		p = from.annotationData
 	}
 	m.steps += p.steps()
 	row := annotationsRow{sideRow{v.Vhost, number, refs}, v.sharing.shared(p)}
-	m.touch(v.annotations.add(&annotations{annotationsRow: row}))
+	m.touch(v.annotations.add(&annotations{annotationsRow: row, vhost: v}))
 	return true
 }
 
-func (annotationTable) find(v *vhost, number uint64) sideObject { return v.annotations.find(number) }
+func (annotationTable) find(v *vhost, number uint64) sideObject {
+	if t := v.annotationsOf(number); t != nil {
+		return t
+	}
+	return nil
+}
 
 // drop implements sideTable.
-func (annotationTable) drop(m *Machine, v *vhost, number uint64) { v.annotations.drop(m, number) }
+func (annotationTable) drop(m *Machine, v *vhost, number uint64) {
+	m.openAnnotations(v, number)
+	if t, last := v.annotations.drop(m, number); last && t.packed {
+		v.annotations.packed.Remove(number)
+	}
+}
 
 func (annotationTable) each(v *vhost, visit func(object)) { visitAll(v.annotations.list, visit) }
 
@@ -217,6 +233,7 @@ func (annotationTable) load(m *Machine, t table, c *rowCoder) bool {
 	x.code(c)
 	if v := m.vhostOf(c, x.Vhost); v != nil {
 		x.annotationData = v.sharing.shared(x.annotationData)
+		x.vhost = v
 		v.annotations.add(x)
 	}
 	return true
@@ -302,7 +319,7 @@ func (m *Machine) extraOf(q *queue, r *ready.Ref) *Extra {
 	var t *annotations
 	var said []byte
 	if r.Flags&flagSideData != 0 {
-		t, said = q.vhost.annotations.of[r.Number], q.vhost.remarks.of[r.Number].in(q.ID)
+		t, said = q.vhost.annotationsOf(r.Number), q.vhost.remarks.of[r.Number].in(q.ID)
 	}
 	failed := r.Flags >> countShift
 	moved := t != nil && t.Moved

@@ -95,6 +95,10 @@ func (a *audit) timers() {
 		if !ok {
 			return
 		}
+		if d, ok := o.(*delayed); ok && d.packed && d.vhost.delayed.open[d.ID] == nil {
+			a.packedDelayed(d)
+			return
+		}
 		t := x.timing()
 		same(a, t.at, x.deadline(), "timer of table %d, %d", t.table, t.id)
 		if t.place != 0 {
@@ -173,7 +177,7 @@ func (a *audit) traced() {
 	n := 0
 	for _, v := range a.m.vhosts {
 		refs := map[uint64]uint32{}
-		eachReference(a.m, v, func(r *ready.Ref) { refs[r.Number]++ })
+		v.eachReference(func(r ready.Ref) { refs[r.Number]++ })
 		for number, t := range v.traced {
 			n++
 			same(a, t.Refs, refs[number], "references to traced #%d", number)
@@ -181,28 +185,6 @@ func (a *audit) traced() {
 		}
 	}
 	same(a, a.m.traced.len(), n, "traced by number")
-}
-
-// eachReference visits every reference to a message of the vhost.
-func eachReference(m *Machine, v *vhost, visit func(*ready.Ref)) {
-	for q := range v.queues.all() {
-		q.ready.each(func(r ready.Ref) { visit(&r) })
-	}
-	for _, x := range v.pendingPurges {
-		x.list.Each(func(r ready.Ref) { visit(&r) })
-	}
-	v.delayed.each(func(x *delayed) {
-		if r := x.ref(); x.Queue != 0 {
-			visit(&r)
-		}
-	})
-	m.sessions.each(func(s *session) {
-		for _, h := range s.channels {
-			if s.vhost == v {
-				h.flight.Each(func(_ uint64, r *ledger.Record) { visit(&r.Ref) })
-			}
-		}
-	})
 }
 
 // holders counts the references to a vhost's messages.
@@ -225,9 +207,9 @@ func (a *audit) vhost(v *vhost) {
 	for _, x := range v.pendingPurges {
 		x.list.Each(func(r ready.Ref) { h.hold(&r, x.Queue) })
 	}
-	inOrder(a, &v.delayed, func(x *delayed) uint64 { return x.ID }, "delayed")
+	inOrder(a, &v.delayed.unpacked, func(x *delayed) uint64 { return x.ID }, "delayed")
 	toRead := 0
-	v.delayed.each(func(x *delayed) {
+	v.eachDelayed(func(x *delayed) {
 		toRead += count(x.isUnread())
 		if x.Number != 0 {
 			r := x.ref()
@@ -286,6 +268,12 @@ func (a *audit) references(v *vhost, h *holders) {
 			i++
 		})
 	}
+	v.eachPackedAnnotations(func(o object) {
+		row, _ := o.(sideObject).side()
+		same(a, row.Refs, h.sideData[flagSideData][row.Number], "references in packed row %x", o.key(nil))
+		a.must(row.Refs > 0, "packed row %x is unused", o.key(nil))
+		has[flagSideData][row.Number] = true
+	})
 	for flag, messages := range h.sideData {
 		for number := range messages {
 			a.must(has[flag][number], "nothing lies beside #%d, whose flags %b say that there is", number, flag)
@@ -486,7 +474,7 @@ func (a *audit) queue(q *queue, h *holders) {
 		same(a, q.stockedAt != 0, n > 0, "%s is stocked", q.Name)
 	}
 	unread, inTransit := 0, 0
-	for i, x := range q.delayed {
+	for i, x := range q.delayed.objects() {
 		unread += count(x.isUnread())
 		inTransit += count(x.To != 0)
 		a.must(x.atQueue == i && x.Queue == q.ID && !x.gone, "queue %s: delayed %d is not in its place", q.Name, x.ID)

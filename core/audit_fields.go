@@ -90,16 +90,32 @@ func (a *audit) deferredLines(v *vhost) {
 	}
 }
 
+// packedDelayed checks the copy of a packed message: its queue lists it, and it is not the first that is due.
+func (a *audit) packedDelayed(x *delayed) {
+	x.initTimer()
+	x.timer.at = x.deadline()
+	heap := x.vhost.delays.heap
+	a.must(len(heap) > 0 && heap[0].before(&x.timer), "delayed %d is due first, but has no timer", x.ID)
+	if q := x.vhost.queue[x.Queue]; q != nil {
+		a.must(q.delayed.packed.Get(x.ID) != nil, "queue %s does not list delayed %d", q.Name, x.ID)
+	}
+}
+
 func (a *audit) delayedCounts(v *vhost) {
 	at := map[string]int{}
 	total := 0
-	v.delayed.each(func(x *delayed) {
+	inQueue := map[uint32]int{}
+	v.eachDelayed(func(x *delayed) {
+		inQueue[x.Queue]++
 		a.must(x.ID <= v.Delayed, "delayed %d is above the counter", x.ID)
 		if x.Queue == 0 && x.Died == 0 {
 			at[x.Exchange]++
 			total++
 		}
 	})
+	for q := range v.queues.all() {
+		same(a, q.delayed.len(), inQueue[q.ID], "delayed messages of %s", q.Name)
+	}
 	a.must(maps.Equal(v.delayedAt, at), "messages at delayed exchanges are %v, counted %v", v.delayedAt, at)
 	same(a, v.delayedTotal, total, "messages at delayed exchanges")
 }
@@ -132,7 +148,7 @@ func (a *audit) queueFields(q *queue) {
 	a.must(!q.waiting, "queue %s still waits to be served", q.Name)
 	a.must(q.Owner == 0 || a.m.session[q.Owner] != nil, "queue %s has lost its owner", q.Name)
 	heldBack := 0
-	for _, x := range q.delayed {
+	for _, x := range q.delayed.objects() {
 		heldBack += count(x.overBudget)
 	}
 	same(a, int(q.heldBack), heldBack, "dead letters of %s that are over budget", q.Name)

@@ -29,7 +29,10 @@ func (a *audit) countGroups(q *queue) map[uint64]*grouping.Info {
 		a.must((note.Turn == math.MaxUint64) == drains, "queue %s: #%d stores a wrong drain", q.Name, r.Number)
 		g.Waiting++
 	})
-	for _, x := range q.delayed {
+	for x := range q.vhost.delayedAfter(0) {
+		if x.gone || x.Queue != q.ID {
+			continue
+		}
 		if x.Died == 0 && q.groupOf(x.Number) != grouping.NoKey {
 			of(x.Number).Retries++
 		}

@@ -142,7 +142,7 @@ func (m *Machine) publishLetter(v *vhost, x *delayedRow, said *annotationData) m
 		return ifUnroutable
 	}
 	old := said
-	if a := v.annotations.of[x.Number]; a != nil {
+	if a := v.annotationsOf(x.Number); a != nil {
 		old = a.annotationData
 	}
 	if old == nil && m.has(feature.LetterHeadersFromLog) && (q == nil || !q.set.deadAlways) {

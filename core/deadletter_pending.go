@@ -1,7 +1,6 @@
 package core
 
 import (
-	"cmp"
 	"slices"
 
 	"github.com/understudy-mq/understudy/core/entry"
@@ -91,7 +90,7 @@ func (m *Machine) waitOfLetter(v *vhost, x *delayedRow, missing missingPart) int
 	}
 	limit := int64(letterRetryMax)
 	if q := v.queue[x.Queue]; q != nil {
-		limit += int64(len(q.delayed) / 10)
+		limit += int64(q.delayed.len() / 10)
 	}
 	return m.header.Stamp + min(max(m.header.Stamp-x.Died, 1000), limit)
 }
@@ -174,8 +173,8 @@ func (m *Machine) applyLetterRead(x *entry.LetterRead) {
 		return
 	}
 	v := m.vhosts[at]
-	i, ok := slices.BinarySearchFunc(v.delayed.list, x.Letter, func(x *delayed, id uint64) int { return cmp.Compare(x.ID, id) })
-	if !ok || !v.delayed.list[i].isUnread() {
+	letter := m.openDelayed(v, x.Letter)
+	if letter == nil || !letter.isUnread() {
 		return
 	}
 	if m.letters.vhost != v {
@@ -185,7 +184,6 @@ func (m *Machine) applyLetterRead(x *entry.LetterRead) {
 		m.fx.Unread = true
 		return
 	}
-	letter := v.delayed.list[i]
 	if said := m.readLetter(x.Record); said != nil {
 		m.tryLetter(letter, said)
 	} else {

@@ -92,13 +92,10 @@ func (x *delayedRow) visit(visit func(message.Loc, uint32)) {
 func (v *vhost) addDelayed(row delayedRow) *delayed {
 	row.Annotations.annotationData = v.sharing.shared(row.Annotations.annotationData)
 	x := &delayed{delayedRow: row, vhost: v}
-	// Delayed messages that are due together are enqueued in order of their numbers, because each is
-	// offered to consumers before the next.
-	x.timer = timer{table: tableDelayed, vhost: v.Vhost, rank: row.Number, id: row.ID, owner: x}
-	v.delayed.add(x)
+	x.initTimer()
+	v.delayed.unpacked.add(x)
 	if q := v.queue[row.Queue]; q != nil {
-		x.atQueue = len(q.delayed)
-		q.delayed = append(q.delayed, x)
+		q.listDelayed(x)
 		q.inTransit += x.inTransit()
 	}
 	if peer := v.fragmentIndex(row.To); peer >= 0 {
@@ -107,6 +104,12 @@ func (v *vhost) addDelayed(row delayedRow) *delayed {
 	v.countUnread(x, 1)
 	v.countDelayed(x, 1)
 	return x
+}
+
+// initTimer orders messages that are due together by their numbers, because each is offered to consumers
+// before the next.
+func (x *delayed) initTimer() {
+	x.timer = timer{table: tableDelayed, vhost: x.Vhost, rank: x.Number, id: x.ID, owner: x}
 }
 
 // addDelay stores a delayed message. The caller must have counted its reference to the content.
@@ -133,13 +136,11 @@ func (m *Machine) endDelay(x *delayed) {
 	x.markOverBudget(false)
 	m.resumeGroup(x)
 	if q := x.vhost.queue[x.Queue]; q != nil {
-		if y := take(&q.delayed, x.atQueue); y != nil {
-			y.atQueue = x.atQueue
-		}
+		q.unlistDelayed(x)
 		q.inTransit -= x.inTransit()
 	}
 	x.gone = true
-	x.vhost.delayed.tidy()
+	x.vhost.delayed.remove(x)
 	m.touch(x)
 }
 
@@ -315,8 +316,11 @@ func (m *Machine) retryLater(q *queue, r ready.Ref, wait int64) {
 // dropDelayed drops the delayed messages of a purged or deleted queue, and returns their number. It
 // keeps dead letters that only wait to be read, and messages in transit to another fragment.
 func (m *Machine) dropDelayed(q *queue) (n int) {
-	for left := 0; len(q.delayed) > left; {
-		x := q.delayed[left]
+	for q.delayed != nil && q.delayed.packed.Len() > 0 {
+		m.openDelayed(q.vhost, q.delayed.packed.After(0).Number)
+	}
+	for left := 0; q.delayed.len() > left; {
+		x := q.delayed.list[left]
 		if !x.droppable() {
 			left++
 			continue

@@ -13,6 +13,7 @@ func DigestOfKey(key []byte, ok bool) uint64 { return digestOfKey(key, ok) }
 func NewFrugal(group uint64) *Machine {
 	m := New(group)
 	m.bounds.clears = 2
+	m.bounds.unpacked = 2
 	return m
 }
 
@@ -54,6 +55,7 @@ func NewThrifty(group uint64) *Machine {
 func NewSlicing(group uint64) *Machine {
 	m := New(group)
 	m.budget.slice, m.budget.teardown = 600, 1500
+	m.bounds.unpacked = 0
 	return m
 }
 

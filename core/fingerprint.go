@@ -178,8 +178,21 @@ func (m *Machine) refHashes() uint64 {
 	return sum
 }
 
-// each visits every object of the state.
+// each visits every row of the state. For a packed row, it may pass a copy that is valid only during the visit.
 func (m *Machine) each(visit func(object)) {
+	m.eachUnpacked(visit)
+	for _, v := range m.vhosts {
+		v.eachPackedAnnotations(visit)
+		v.eachDelayed(func(x *delayed) {
+			if x.packed {
+				visit(x)
+			}
+		})
+	}
+}
+
+// eachUnpacked visits the objects of the state, except those of packed delayed messages.
+func (m *Machine) eachUnpacked(visit func(object)) {
 	visit(&m.header)
 	visit(&m.local)
 	visit(&m.link)
@@ -204,7 +217,7 @@ func (m *Machine) each(visit func(object)) {
 		visitAll(v.policies, visit)
 		visitAll(v.parameters, visit)
 		v.eachStored(func(x *storedMessage) { visit(x) })
-		v.delayed.each(func(x *delayed) { visit(x) })
+		v.delayed.unpacked.each(func(x *delayed) { visit(x) })
 		for _, list := range v.keys.lists() {
 			list.each(func(k *storedKey) { visit(k) })
 		}

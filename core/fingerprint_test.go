@@ -334,6 +334,7 @@ var derived = map[string]string{
 	"vhost.remarks":                "the objects themselves are rows",
 	"remarks.at":                   "place in a list without order",
 	"current.notBefore":            "of the command at hand",
+	"annotations.vhost":            "found by its number",
 	"annotations.at":               "place in a list without order",
 	"current.cascade":              "of the command at hand",
 	"scratch.deadLetterRoutes":     "scratch",

@@ -214,6 +214,14 @@ var gateProbes = map[string]func(*testing.T, *coretest.Driver) any{
 		}
 		return steps(120) > steps(12)
 	},
+	"rows for 2000 messages that may die": func(t *testing.T, d *coretest.Driver) any {
+		x := newTenant(t, uint8(d.Machine.Level()))
+		x.fanOut(1, deadLettersTo("amq.direct"))
+		x.each(2000, func(i int) entry.Command { return publishTo("amq.fanout", nth(i), nil) })
+		rows := 0
+		x.m.Checkpoint(func(_, _ []byte) { rows++ }, func([]byte) {})
+		return rows
+	},
 	"ready messages after a burst to a best-effort subscriber": func(t *testing.T, d *coretest.Driver) any {
 		x := newTenant(t, uint8(d.Machine.Level()))
 		attachDevices(x, 1, subscribesToBurst)

@@ -29,6 +29,9 @@ type bounds struct {
 	// are dropped. Otherwise queues that all overflow into each other would never finish.
 	cascades int
 	traced   int // traced messages per group; about 300 bytes each
+	// unpacked is the number of annotations, and of delayed messages, that a vhost keeps as objects. It has
+	// no effect on the replicated state.
+	unpacked int
 }
 
 var ourBounds = bounds{
@@ -52,6 +55,7 @@ var ourBounds = bounds{
 	inFlight:         200_000,
 	sessionConsumers: 20_000,
 	transacted:       100_000,
+	unpacked:         256,
 }
 
 // The error texts match RabbitMQ's for the limits that it also has.

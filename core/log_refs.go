@@ -143,7 +143,7 @@ func (m *Machine) contents(visit func(loc message.Loc, size uint32)) {
 		for _, x := range v.pendingPurges {
 			x.list.Each(func(r ready.Ref) { visit(message.Loc(r.Loc), r.Size) })
 		}
-		v.delayed.each(func(x *delayed) { x.visit(visit) })
+		v.eachDelayed(func(x *delayed) { x.visit(visit) })
 		v.eachStored(func(x *storedMessage) { x.visit(visit) })
 		v.eachDeferred(func(x *deferredCommand) { x.visit(visit) })
 		if v.pulls != nil {

@@ -62,7 +62,7 @@ func Copies(m *Machine) map[CopyOf]Copy {
 		for q := range v.queues.all() {
 			q.ready.each(func(r ready.Ref) { note(q, &r, Copy{Place: CopyReady}) })
 		}
-		v.delayed.each(func(x *delayed) {
+		v.eachDelayed(func(x *delayed) {
 			if q := v.queue[x.Queue]; q != nil {
 				r := x.ref()
 				copy := Copy{Place: CopyWaiting, Until: x.Until, Died: x.Died}
@@ -216,7 +216,9 @@ type Annotations struct {
 func Annotated(m *Machine) map[MessageOf]Annotations {
 	all := map[MessageOf]Annotations{}
 	for _, v := range m.vhosts {
-		for _, t := range v.annotations.list {
+		list := slices.Clone(v.annotations.list)
+		v.eachPackedAnnotations(func(o object) { list = append(list, v.annotationsOf(o.(*annotations).Number)) })
+		for _, t := range list {
 			x := Annotations{
 				Key:        t.Key,
 				CC:         t.CC,

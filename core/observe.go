@@ -180,7 +180,7 @@ func (o *observation) survey(v *vhost, wants func(*queue, Incident) bool) {
 			}
 		})
 	}
-	v.delayed.each(func(x *delayed) {
+	v.eachDelayed(func(x *delayed) {
 		c := x.content(v)
 		c.Number = cmp.Or(c.Number, heldBack|x.ID)
 		if wants(v.queue[x.Queue], Incident{Kind: IncidentPending, Content: c}) {

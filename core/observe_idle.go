@@ -87,7 +87,7 @@ func (x *Idle) addRows(v *vhost, has func(message.Loc) bool) {
 			x.places++
 		}
 	}
-	v.delayed.each(func(d *delayed) { add(d, d.Loc) })
+	v.eachDelayed(func(d *delayed) { add(d, d.Loc) })
 	v.eachStored(func(s *storedMessage) { add(s, s.Loc) })
 }
 

@@ -63,7 +63,7 @@ func (q *queue) historyOf(r *ready.Ref) history {
 		Rank:        uint8(q.rankOf(r)),
 		Expires:     q.expiresAt(r),
 	}
-	if t := v.annotations.of[r.Number]; t != nil && r.Flags&flagSideData != 0 {
+	if t := v.annotationsOf(r.Number); t != nil && r.Flags&flagSideData != 0 {
 		h.Annotations = t.annotationData
 	}
 	if t := v.remarks.of[r.Number]; t != nil && r.Flags&flagSideData != 0 {
@@ -88,7 +88,7 @@ func (h *history) append(dst []byte) []byte {
 // historyBytes is about the size of a message's history.
 func (v *vhost) historyBytes(number uint64) int {
 	n := v.remarks.of[number].size()
-	if t := v.annotations.of[number]; t != nil {
+	if t := v.annotationsOf(number); t != nil {
 		n += t.size()
 	}
 	return n

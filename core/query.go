@@ -354,7 +354,7 @@ func (q *queue) memory() uint64 {
 		groups = memoryOfMember*q.notes.Len() + memoryOfGroup*q.groups.Len()
 	}
 	return uint64(groups) + memoryOfQueue + memoryOfReady*uint64(q.ready.len()+q.notes.Len()) + memoryOfFlight*uint64(q.Unacked) +
-		memoryOfDelayed*uint64(len(q.delayed)) + memoryOfConsumer*uint64(q.consumers.len())
+		memoryOfDelayed*uint64(q.delayed.len()) + memoryOfConsumer*uint64(q.consumers.len())
 }
 
 func (q *queue) info() QueueInfo {
@@ -379,7 +379,7 @@ func (q *queue) info() QueueInfo {
 		Ready:               q.messages(),
 		Unacknowledged:      int(q.Unacked),
 		ReadyBytes:          q.bytes,
-		Waiting:             len(q.delayed),
+		Waiting:             q.delayed.len(),
 		UnacknowledgedBytes: q.flying,
 		Consumers:           q.consumers.len(),
 		MemoryBytes:         q.memory(),

@@ -180,7 +180,7 @@ func (s *holdingScan) numbered(lane *ready.List) bool {
 }
 
 func (s *holdingScan) delayed() bool {
-	if s.q != nil && len(s.q.delayed) == 0 {
+	if s.q != nil && s.q.delayed.len() == 0 {
 		return true
 	}
 	s.at.Until = cmp.Or(s.at.Until, s.v.Delayed)
@@ -188,7 +188,7 @@ func (s *holdingScan) delayed() bool {
 		s.at.Item = max(s.at.Item, s.Numbers[0]&^heldBack-1)
 		s.at.Until = min(s.at.Until, s.Numbers[len(s.Numbers)-1]&^heldBack)
 	}
-	for _, x := range elementsAfter(s.v.delayed.list, s.at.Item) {
+	for x := range s.v.delayedAfter(s.at.Item) {
 		if x.ID > s.at.Until {
 			break
 		}

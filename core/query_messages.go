@@ -42,7 +42,7 @@ func (q *queue) leadsWithLetter() bool {
 	if r.Flags&flagSideData == 0 {
 		return false
 	}
-	a := q.vhost.annotations.of[r.Number]
+	a := q.vhost.annotationsOf(r.Number)
 	return a != nil && a.Moved
 }
 

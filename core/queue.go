@@ -76,11 +76,7 @@ type queue struct {
 	meta
 	queueRow
 
-	// delayed has the queue's messages that wait for a retry, a dead-letter route or a transfer, in
-	// no order.
-	//
-	// Invariant: a message's field atQueue is its index here.
-	delayed []*delayed
+	delayed *queueDelayed // nil until the first message waits
 
 	chosen
 	vhost *vhost

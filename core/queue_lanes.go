@@ -202,11 +202,11 @@ func (l *lanes) firsts(dst []uint64) []uint64 {
 
 // loaded finishes loading. It returns false if the lanes' first messages disagree with the queue's
 // row.
-func (l *lanes) loaded(first uint64, firsts []uint64) bool {
+func (l *lanes) loaded(p *ready.Pool, first uint64, firsts []uint64) bool {
 	if len(firsts) != len(l.more) {
 		return false
 	}
-	l.zero.Loaded(first)
+	l.zero.Loaded(p, first)
 	l.n = l.zero.Len()
 	good := l.zero.First() == first
 	if l.n > 0 {
@@ -214,7 +214,7 @@ func (l *lanes) loaded(first uint64, firsts []uint64) bool {
 	}
 	for i := range l.more {
 		x := &l.more[i]
-		x.Loaded(firsts[i])
+		x.Loaded(p, firsts[i])
 		good = good && x.First() == firsts[i]
 		l.n += x.Len()
 		if x.Len() > 0 {

@@ -74,7 +74,7 @@ func (m *Machine) enqueueMoved(from, to *queue, r *ready.Ref, head []byte) {
 	meta := messageMeta{ttl: none, body: from.bodyOf(r)}
 	meta.keys, head = m.splitHead(head)
 	var p *annotationData
-	if t := v.annotations.of[r.Number]; t != nil {
+	if t := v.annotationsOf(r.Number); t != nil {
 		p = t.annotationData
 	}
 	if published := asPublished(head, &meta, p); published != nil {

@@ -151,7 +151,7 @@ func (m *Machine) takeApart(v *vhost) bool {
 		if m.clearLeft <= 0 {
 			return false
 		}
-		x := v.delayed.newest()
+		x := m.openDelayed(v, v.delayed.newest())
 		m.endDelay(x)
 		if m.observer != nil {
 			m.observer.focus(x.content(v))
@@ -202,7 +202,7 @@ func (m *Machine) linkPurges(v *vhost) error {
 		if q := v.queue[x.Queue]; q != nil && q.ready.has(int(x.Lane)) {
 			q.ready.lane(int(x.Lane)).Behind(x.Last)
 		}
-		x.list.Loaded(x.First)
+		x.list.Loaded(&m.queuePool, x.First)
 		if x.list.First() != x.First {
 			return fmt.Errorf("%w: the pending purge of queue %d in vhost '%s' should start with message %d, but its stored messages do not",
 				ErrRow, x.Queue, v.Name, x.First)

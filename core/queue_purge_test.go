@@ -15,6 +15,13 @@ const letters = 5_000
 // vhost.
 func withLetters(t *testing.T) *coretest.Driver {
 	t.Helper()
+	d := withoutLetters(t)
+	publishMany(d, "full", letters)
+	return d
+}
+
+func withoutLetters(t *testing.T) *coretest.Driver {
+	t.Helper()
 	d := coretest.New(t)
 	d.Control(&entry.NodeUp{Node: 1, Nonce: 7}, &entry.VhostCreate{ID: "v1", Name: "/"}, &entry.VhostCreate{ID: "v2", Name: "other"})
 	d.Batch(1, &entry.Attach{Vhost: "/"}, &entry.ChannelOpen{Ref: ref},
@@ -24,7 +31,6 @@ func withLetters(t *testing.T) *coretest.Driver {
 			Name:      "full",
 			Arguments: table("x-max-length", int32(0), "x-dead-letter-exchange", "", "x-dead-letter-routing-key", "dead"),
 		})
-	publishMany(d, "full", letters)
 	return d
 }
 
@@ -84,9 +90,11 @@ func TestAPurgedQueueIsEmptyAtOnceAndIsFreedGradually(t *testing.T) {
 }
 
 func TestADeletedQueueIsGoneAtOnceAndIsFreedGradually(t *testing.T) {
-	d := withLetters(t)
+	d := withoutLetters(t)
 	d.Checkpoint()
 	before := d.Rows()
+	publishMany(d, "full", letters)
+	d.Checkpoint()
 	d.Batch(1, &entry.QueuePurge{Ref: ref, Name: "dead"})
 	publishMany(d, "full", letters)
 	fx := d.Batch(1, &entry.QueueDelete{Ref: ref, Name: "dead"}, &entry.QueueDelete{Ref: ref, Name: "full"})
@@ -96,7 +104,7 @@ func TestADeletedQueueIsGoneAtOnceAndIsFreedGradually(t *testing.T) {
 	d.Batch(1, &entry.QueueDeclare{Ref: ref, Name: "dead"}) // a new queue with the same name
 	drained(t, d, 2*letters)
 	d.Checkpoint()
-	if live := d.Live(); live != 0 || ready(d, "dead") != 0 || d.Rows() > before-letters {
+	if live := d.Live(); live != 0 || ready(d, "dead") != 0 || d.Rows() != before-1 {
 		t.Errorf("%d messages live, %d rows of %d are left", live, d.Rows(), before)
 	}
 }

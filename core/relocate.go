@@ -167,7 +167,7 @@ func (m *Machine) setPhase(v *vhost, phase entry.CopyPhase) {
 	m.representDelays(v)
 	if !m.has(feature.SharedTicks) {
 		m.steps += v.delayed.len() * stepsSession
-		v.delayed.each(func(x *delayed) { m.schedule(x) })
+		v.delayed.unpacked.each(func(x *delayed) { m.schedule(x) })
 	}
 	m.steps += (v.queues.len() + v.wills.len() + v.sessions.len()) * stepsSession
 	for q := range v.queues.all() {

@@ -26,6 +26,10 @@ func DescribeCopy(m *Machine, k entry.CopyKey, read func(message.Loc, uint32) []
 			current = x
 		case *session:
 			current, d.session = x.vhost, x
+		case *annotations:
+			current = x.vhost
+		case *delayed:
+			current = x.vhost
 		case *traced: // a group may drop a trace at any time
 			current = nil
 		}

@@ -152,12 +152,19 @@ func (in *importer) delivery() {
 }
 
 func (e *exporter) delayed() bool {
-	return byID(e, e.v.delayed.list, func(x *delayed) uint64 { return x.ID }, func(x *delayed) bool {
-		e.object(new(x.delayedRow))
-		e.Contents = append(e.Contents, x.Parts...)
-		e.reference(new(x.ref()))
-		return true
-	})
+	for x := range e.v.delayedAfter(max(e.at.Object, 1) - 1) {
+		e.at.Object = x.ID
+		if e.full() {
+			return false
+		}
+		e.steps += stepsSession
+		if !x.gone {
+			e.object(new(x.delayedRow))
+			e.Contents = append(e.Contents, x.Parts...)
+			e.reference(new(x.ref()))
+		}
+	}
+	return true
 }
 
 func (in *importer) delayed() {
@@ -249,6 +256,7 @@ func (in *importer) reference() (ready.Ref, bool) {
 		m.live.addParts(x.parts)
 		contentTable{}.lay(m, v, x.Number, 0, sideData{parts: x.parts})
 	}
+	m.openAnnotations(v, x.Number)
 	for _, side := range m.sides {
 		if x.Flags&side.flag != 0 {
 			in.countSideRow(side, &x)

@@ -56,7 +56,7 @@ func (m *Machine) applyDelayEnd(cmd *entry.DelayEnd) {
 	}
 	m.steps += stepsSeek
 	ended := 1
-	switch x := h.session.vhost.findDelayed(cmd.Delay); {
+	switch x := m.openDelayed(h.session.vhost, cmd.Delay); {
 	case x == nil || !x.isNamedBy(cmd, q):
 		ended = 0
 	case cmd.Release:
@@ -68,14 +68,6 @@ func (m *Machine) applyDelayEnd(cmd *entry.DelayEnd) {
 }
 
 func (x *delayed) number() uint64 { return x.ID }
-
-// findDelayed returns the delayed message with an id, or nil.
-func (v *vhost) findDelayed(id uint64) *delayed {
-	if at, there := placeIn(v.delayed.list, id); there && !v.delayed.list[at].gone {
-		return v.delayed.list[at]
-	}
-	return nil
-}
 
 // isNamedBy reports whether a message waits where the command says. q is the command's queue, or nil.
 func (x *delayed) isNamedBy(cmd *entry.DelayEnd, q *queue) bool {

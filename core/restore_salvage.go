@@ -121,7 +121,7 @@ func (m *Machine) Salvage(k entry.CopyKey, s *Salvage) bool {
 		x.addPendingCopy(q, c)
 	}
 	v.sessions.each(x.addSession)
-	v.delayed.each(x.addDelayed)
+	v.eachDelayed(x.addDelayed)
 	v.retained.each(x.addRetained)
 	for i, from := range v.Fragments.Groups() {
 		s.received[[2]uint64{from, m.group}] = v.pulls.Peers[i].Received

@@ -62,6 +62,7 @@ type meta struct {
 	dirty   bool   // on Machine.dirty: changed since the last checkpoint
 	stored  bool   // the row is in the last checkpoint
 	gone    bool   // deleted
+	packed  bool   // the row is also in a packed table; see annotations_packed.go
 	local   bool   // local to this cluster, and outside the fingerprint
 }
 

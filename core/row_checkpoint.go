@@ -111,6 +111,8 @@ type checkpoint struct {
 	put func(key, value []byte)
 	del func(key []byte)
 	key []byte
+
+	annotated []*vhost // those whose batches of annotations may have changed
 }
 
 // Changed returns the number of objects that the next Checkpoint will write. Each takes memory
@@ -132,8 +134,14 @@ func (m *Machine) CheckpointSome(n int, put func(key, value []byte), del func(ke
 	c := checkpoint{m: m, put: put, del: del}
 	n = min(n, len(m.dirty))
 	for _, o := range m.dirty[:n] {
+		if t, ok := o.(*annotations); ok {
+			c.annotations(t)
+			continue
+		}
 		c.row(o)
 		switch x := o.(type) {
+		case *delayed:
+			m.packDelayed(x)
 		case *queue:
 			c.readyChunks(x)
 			c.notes(x)
@@ -142,6 +150,9 @@ func (m *Machine) CheckpointSome(n int, put func(key, value []byte), del func(ke
 		case *vhost:
 			c.pendingPurge(x)
 		}
+	}
+	for _, v := range c.annotated {
+		c.annotationBatches(v)
 	}
 	m.dirty = slices.Delete(m.dirty, 0, n)
 }
@@ -258,17 +269,9 @@ func RowContents(key, value []byte, visit func(message.Loc, uint32)) error {
 	c := rowCoder{buf: value}
 	switch table(key[0]) {
 	case tableReady:
-		_, refs := c.readyChunk()
-		for i := range refs {
-			visit(message.Loc(refs[i].Loc), refs[i].Size)
-		}
+		c.visitReady(visit)
 	case tableFlight:
-		_, records := c.flightChunk()
-		for i := range records {
-			if records[i].Number != 0 {
-				visit(message.Loc(records[i].Loc), records[i].Size)
-			}
-		}
+		c.visitFlight(visit)
 	case tableContent:
 		var row contentRow
 		row.code(&c)
@@ -306,6 +309,26 @@ func RowContents(key, value []byte, visit func(message.Loc, uint32)) error {
 	return c.err
 }
 
+func (c *rowCoder) visitReady(visit func(message.Loc, uint32)) {
+	var r ready.Ref
+	for _, n := c.chunkHead(ready.ChunkRefs, "invalid count of messages"); n > 0; n-- {
+		c.ref(&r)
+		if r.Number != 0 && c.err == nil {
+			visit(message.Loc(r.Loc), r.Size)
+		}
+	}
+}
+
+func (c *rowCoder) visitFlight(visit func(message.Loc, uint32)) {
+	var r ledger.Record
+	for _, n := c.chunkHead(ledger.ChunkRecords, "invalid count of deliveries"); n > 0; n-- {
+		c.flight(&r)
+		if r.Number != 0 && c.err == nil {
+			visit(message.Loc(r.Loc), r.Size)
+		}
+	}
+}
+
 func visitParts(parts []message.Part, visit func(message.Loc, uint32)) {
 	for i := range parts {
 		visit(parts[i].Loc, parts[i].Size)
@@ -326,15 +349,19 @@ func (c *rowCoder) flightChunk() (chunkOwner, []ledger.Record) {
 	return chunkOf(c, ledger.ChunkRecords, "invalid count of deliveries", (*rowCoder).flight)
 }
 
-// chunkOf decodes a chunk's owner and up to limit items. It checks the count before it allocates.
-func chunkOf[T any](c *rowCoder, limit uint64, count string, code func(*rowCoder, *T)) (chunkOwner, []T) {
-	var owner chunkOwner
-	var n uint64
+// chunkHead decodes a chunk's owner and its number of items. Above limit, it fails with the text count.
+func (c *rowCoder) chunkHead(limit uint64, count string) (owner chunkOwner, n uint64) {
 	owner.code(c, &n)
 	if n > limit || n > uint64(len(c.buf)) {
 		c.fail(count)
-		return owner, nil
+		return owner, 0
 	}
+	return owner, n
+}
+
+// chunkOf decodes a chunk's owner and up to limit items. It checks the count before it allocates.
+func chunkOf[T any](c *rowCoder, limit uint64, count string, code func(*rowCoder, *T)) (chunkOwner, []T) {
+	owner, n := c.chunkHead(limit, count)
 	things := make([]T, n)
 	for i := range things {
 		code(c, &things[i])

@@ -114,6 +114,8 @@ func (m *Machine) loadOfVhost(t table, c *rowCoder) {
 		m.loadParameter(c)
 	case tableReady:
 		m.loadReady(c)
+	case tableAnnotations:
+		m.loadAnnotations(c)
 	case tableNotes:
 		m.loadNotes(c)
 	case tableStream:
@@ -298,7 +300,13 @@ func (m *Machine) loadDelayed(c *rowCoder) {
 		c.fail("a delayed message's queue is missing, or does not support its priority")
 		return
 	}
-	v.addDelayed(row).stored = true
+	if row.ID <= v.delayed.newest() {
+		c.fail("a delayed message is out of order")
+		return
+	}
+	x := v.addDelayed(row)
+	x.stored = true
+	m.packDelayed(x)
 }
 
 func (m *Machine) loadPolicy(c *rowCoder) {
@@ -327,7 +335,7 @@ func (m *Machine) loadNotes(c *rowCoder) {
 		c.fail("a chunk of expiry times is empty, or its queue is missing")
 		return
 	}
-	q.notes.Load(uint32(owner[2]), notes)
+	q.notes.Load(&m.queuePool, uint32(owner[2]), notes)
 }
 
 func (m *Machine) loadFlight(c *rowCoder) {
@@ -380,6 +388,7 @@ func (m *Machine) Loaded() error {
 		}
 	})
 	for _, v := range m.vhosts {
+		v.countBatchedAnnotations()
 		if err := v.loadGroups(); err != nil {
 			return err
 		}
@@ -387,13 +396,16 @@ func (m *Machine) Loaded() error {
 	slices.SortFunc(m.dedup.windows.list, func(a, b *window) int { return cmp.Compare(a.Chunk, b.Chunk) })
 	m.live.buckets = m.live.buckets[:0]
 	m.contents(func(loc message.Loc, size uint32) { m.live.add(uint64(loc), size) })
-	m.each(func(o object) { o.state().hash = m.rowHash(o) })
+	m.eachUnpacked(func(o object) { o.state().hash = m.rowHash(o) })
 	m.fingerprint = m.Recompute()
-	m.each(func(o object) {
+	m.eachUnpacked(func(o object) {
 		if x, ok := o.(timed); ok {
 			m.schedule(x)
 		}
 	})
+	for _, v := range m.vhosts {
+		m.representDelays(v)
+	}
 	return nil
 }
 
@@ -423,7 +435,7 @@ func (h *channel) countHoldings() {
 // linkQueue rebuilds a loaded queue's derived state: the round-robin order of its consumers, its
 // sizes and its owner's reference to it.
 func (m *Machine) linkQueue(q *queue) error {
-	if !q.ready.loaded(q.First, q.Firsts) {
+	if !q.ready.loaded(&m.queuePool, q.First, q.Firsts) {
 		return fmt.Errorf("%w: %s should start with message %d, but its stored messages do not",
 			ErrRow, q.vhost.named("queue", q.Name), q.First)
 	}

@@ -1,6 +1,7 @@
 package core
 
 import (
+	"github.com/understudy-mq/understudy/core/internal/ledger"
 	"github.com/understudy-mq/understudy/core/internal/ready"
 	"github.com/understudy-mq/understudy/core/message"
 )
@@ -33,10 +34,11 @@ type sideTable interface {
 	// lay creates a message's row with refs references. It returns false if x has no data for this
 	// table.
 	lay(m *Machine, v *vhost, number uint64, refs uint32, x sideData) bool
-	// find returns the row of a message, nil for none.
+	// find returns the row of a message, nil for none. Call openAnnotations before changing it.
 	find(v *vhost, number uint64) sideObject
 	// drop ends one reference to a message.
 	drop(m *Machine, v *vhost, number uint64)
+	// each visits the rows that are objects.
 	each(v *vhost, visit func(object))
 	// load takes a row that a checkpoint reported; false if it is another table's.
 	load(m *Machine, t table, c *rowCoder) bool
@@ -70,6 +72,7 @@ func (m *Machine) putSideData(v *vhost, r *ready.Ref, refs int, x sideData) {
 // layMore adds optional rows, such as annotations, to an already enqueued message, and flags its
 // reference r. Each such row counts the flagged references.
 func (m *Machine) layMore(v *vhost, r *ready.Ref, x sideData) {
+	m.openAnnotations(v, r.Number)
 	refs := uint32(1)
 	for i := range m.sides {
 		if o := m.sides[i].find(v, r.Number); m.sides[i].flag == flagSideData && o != nil {
@@ -95,6 +98,26 @@ func (m *Machine) dropSideData(v *vhost, r *ready.Ref) {
 	for i := range m.sides {
 		if s := &m.sides[i]; r.Flags&s.flag != 0 {
 			s.drop(m, v, r.Number)
+		}
+	}
+}
+
+// eachReference visits every reference to a message of the vhost.
+func (v *vhost) eachReference(visit func(ready.Ref)) {
+	for q := range v.queues.all() {
+		q.ready.each(visit)
+	}
+	for _, x := range v.pendingPurges {
+		x.list.Each(visit)
+	}
+	v.eachDelayed(func(x *delayed) {
+		if x.Queue != 0 {
+			visit(x.ref())
+		}
+	})
+	for s := range v.sessions.all() {
+		for _, h := range s.channels {
+			h.flight.Each(func(_ uint64, r *ledger.Record) { visit(r.Ref) })
 		}
 	}
 }
@@ -151,18 +174,23 @@ func (s *sideRows[T]) drop(m *Machine, number uint64) (o T, last bool) {
 		return o, false
 	}
 	m.touch(o)
-	row, at := o.side()
+	row, _ := o.side()
 	row.Refs--
 	if row.Refs > 0 {
 		return o, false
 	}
+	s.remove(o)
+	o.state().gone = true
+	return o, true
+}
+
+func (s *sideRows[T]) remove(o T) {
+	row, at := o.side()
 	end := len(s.list) - 1
 	moved := s.list[end]
 	_, place := moved.side()
 	s.list[*at], *place = moved, *at
 	clear(s.list[end:])
 	s.list = s.list[:end]
-	delete(s.of, number)
-	o.state().gone = true
-	return o, true
+	delete(s.of, row.Number)
 }

@@ -87,7 +87,7 @@ func AuditWitnesses(m *Machine) (messages int, err error) {
 	var wrong []error
 	for _, v := range m.vhosts {
 		origins, records := map[uint64]uint64{}, map[uint64]uint64{}
-		look := func(r *ready.Ref) {
+		look := func(r ready.Ref) {
 			x := w.rows(v).of[r.Number]
 			if x == nil {
 				if r.Flags&(flagInPieces|flagSideData) != 0 {
@@ -96,7 +96,7 @@ func AuditWitnesses(m *Machine) (messages int, err error) {
 				return
 			}
 			messages++
-			a := v.annotations.of[r.Number]
+			a := v.annotationsOf(r.Number)
 			waited := a != nil && a.Waited // its delay has given it a new origin, unlike the copies that were not delayed
 			if (!waited && cmp.Or(origins[r.Loc], x.Origin) != x.Origin) || cmp.Or(records[x.Origin], r.Loc) != r.Loc {
 				wrong = append(wrong, fmt.Errorf("#%d has the witness of #%d", r.Number, x.Origin))
@@ -106,7 +106,7 @@ func AuditWitnesses(m *Machine) (messages int, err error) {
 				origins[r.Loc] = x.Origin
 			}
 		}
-		eachReference(m, v, look)
+		v.eachReference(look)
 	}
 	return messages, errors.Join(wrong...)
 }
@@ -125,7 +125,7 @@ func TestADerivedMessageInheritsSideRows(t *testing.T) {
 	if x := v.contents.of[1000+big.Number]; x.Refs != 2 || !slices.Equal(x.Parts, big.Parts) {
 		t.Errorf("the content is %+v, want that of %+v", x.contentRow, big.contentRow)
 	}
-	if x := v.annotations.of[1000+annotated.Number]; x.Refs != 2 || !x.equal(annotated.annotationData) {
+	if x := v.annotationsOf(1000 + annotated.Number); x.Refs != 2 || !x.equal(annotated.annotationData) {
 		t.Errorf("the annotations are %+v, want those of %+v", x.annotationData, annotated.annotationData)
 	}
 }

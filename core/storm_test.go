@@ -257,6 +257,9 @@ func (x *storm) restart() {
 
 // step performs one random action.
 func (x *storm) step() {
+	if x.seed%2 == 0 && len(x.log)%3 == 0 {
+		x.d.Checkpoint() // packs rows, which the replica never does
+	}
 	type step struct {
 		weight int
 		do     func()

@@ -1,10 +1,5 @@
 package core
 
-import (
-	"cmp"
-	"slices"
-)
-
 // roomAfter subtracts the cost of deleting the queue from room, the remaining work budget. Only the
 // sign of a negative result is the same on every replica.
 func (q *queue) roomAfter(room int) int {
@@ -15,9 +10,9 @@ func (q *queue) roomAfter(room int) int {
 // droppable returns the number of delayed messages that a purge or deletion of the queue drops.
 func (q *queue) droppable() int {
 	if q.vhost.Deleted {
-		return len(q.delayed)
+		return q.delayed.len()
 	}
-	return len(q.delayed) - int(q.unread+q.inTransit)
+	return q.delayed.len() - int(q.unread+q.inTransit)
 }
 
 // deleteQueueLater defers a queue's deletion to later Ticks if it exceeds the work budget, and
@@ -94,11 +89,10 @@ func (m *Machine) dropDelayedSlice(q *queue, t *task) (few bool) {
 	if q.droppable() <= m.batchItems() {
 		return true
 	}
-	var batch []*delayed
-	list := q.vhost.delayed.list
-	at, _ := slices.BinarySearchFunc(list, t.Cursor, func(x *delayed, id uint64) int { return cmp.Compare(x.ID, id) })
+	var batch []uint64
+	rest := q.vhost.delayedAfter(max(t.Cursor, 1) - 1)
 	t.Cursor = 0
-	for _, x := range list[at:] {
+	for x := range rest {
 		if x.gone {
 			continue
 		}
@@ -108,11 +102,11 @@ func (m *Machine) dropDelayedSlice(q *queue, t *task) (few bool) {
 		}
 		m.steps += stepsVisit
 		if x.Queue == q.ID && x.droppable() {
-			batch = append(batch, x)
+			batch = append(batch, x.ID)
 		}
 	}
-	for _, x := range batch {
-		m.dropOneDelayed(q, x)
+	for _, id := range batch {
+		m.dropOneDelayed(q, m.openDelayed(q.vhost, id))
 	}
 	return false
 }

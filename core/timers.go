@@ -149,6 +149,7 @@ func (h *vhostTimers) represent(parent *timers) {
 // representDelays passes the earliest timer of a vhost's delayed messages on to the group's heap, or
 // withdraws that timer while the vhost is suspended. A move thus stops all delays at once.
 func (m *Machine) representDelays(v *vhost) {
+	m.openEarliestDelayed(v)
 	if v.suspended() {
 		v.timers.set(&v.delays.first, 0)
 	} else {

@@ -23,7 +23,7 @@ var traits = []struct {
 	{"dead-letters", func(v *queueView) bool { return v.set.deadLetters }},
 	{"holds dead letters", func(v *queueView) bool { return v.flags&flagSideData != 0 }},
 	{"failed deliveries", func(v *queueView) bool { return v.flags>>countShift != 0 && v.set.deliveryLimit != none }},
-	{"waits for its retry", func(v *queueView) bool { return len(v.delayed) > 0 }},
+	{"waits for its retry", func(v *queueView) bool { return v.delayed.len() > 0 }},
 	{"expires itself", func(v *queueView) bool { return v.set.expires != none }},
 	{"exclusive", func(v *queueView) bool { return v.Owner != 0 }},
 	{"auto-delete", func(v *queueView) bool { return v.AutoDelete }},
@@ -115,7 +115,7 @@ func viewOf(m *Machine, q *queue) *queueView {
 	for _, x := range q.vhost.pendingPurges {
 		v.pendingPurges = v.pendingPurges || x.Queue == q.ID
 	}
-	q.vhost.delayed.each(func(x *delayed) { v.routing = v.routing || x.Queue == 0 })
+	q.vhost.eachDelayed(func(x *delayed) { v.routing = v.routing || x.Queue == 0 })
 	return v
 }
 

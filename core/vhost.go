@@ -44,9 +44,7 @@ type vhost struct {
 	reached *Limits // the group's counts of reached limits
 
 	// delayed has the messages that wait for a delay, a retry, a route or a transfer.
-	//
-	// Invariant: sorted by id.
-	delayed series[*delayed]
+	delayed vhostDelayed
 
 	pendingPurges []*pendingPurge // messages of purged and deleted queues that Ticks free, oldest first
 	drained       []*pendingPurge // finished purges, whose rows the next checkpoint deletes
@@ -122,7 +120,7 @@ type vhost struct {
 	// Invariant: a row's Refs is the number of flagged references to its message, and every flagged
 	// reference has a row.
 	contents    sideRows[*content]
-	annotations sideRows[*annotations]
+	annotations vhostAnnotations
 	remarks     sideRows[*remarks]
 
 	traced   map[uint64]*traced // by message

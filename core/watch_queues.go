@@ -80,7 +80,7 @@ func (q *queue) reportsRefusal(barred ReportSet) string {
 // doneWithReports reports whether a queue that held broker reports is empty, unused and no longer
 // bound to their exchanges, so that it may become an ordinary queue again.
 func (q *queue) doneWithReports() bool {
-	empty := q.stream == nil && q.ready.len() == 0 && q.Unacked == 0 && len(q.delayed) == 0
+	empty := q.stream == nil && q.ready.len() == 0 && q.Unacked == 0 && q.delayed.len() == 0
 	return empty && q.reportBindings == 0 && q.consumers.len() == 0
 }
 

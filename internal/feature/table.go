@@ -376,6 +376,10 @@ const (
 	// on which its consumers hang.
 	// After: a timeout that closes the channel counts like any other close.
 	ClosingTimeoutsCount Gate = 6
+
+	// Before: a checkpoint has a row for the routing key and the deaths of each message.
+	// After: those of a backlog are stored in batches.
+	BatchedAnnotations Gate = 6
 )
 
 // The changes of feature level 6 that concern named sessions.

@@ -1,9 +1,6 @@
 package ready
 
-import (
-	"iter"
-	"sort"
-)
+import "iter"
 
 // AppendAfter appends the messages with a number above the given one to dst, in order, until dst
 // has limit entries.
@@ -11,12 +8,9 @@ func (l *List) AppendAfter(dst []Ref, number uint64, limit int) []Ref {
 	if l.n == 0 {
 		return dst
 	}
-	chunks := l.chunks[l.head:]
-	at := sort.Search(len(chunks), func(i int) bool { return chunks[i].refs[len(chunks[i].refs)-1].Number > number })
-	for ; at < len(chunks) && len(dst) < limit; at++ {
-		live := chunks[at].live()
-		live = live[sort.Search(len(live), func(i int) bool { return live[i].Number > number }):]
-		dst = append(dst, live[:min(len(live), limit-len(dst))]...)
+	for at := max(l.chunkOf(number), l.head); at < len(l.chunks) && len(dst) < limit; at++ {
+		c := l.chunks[at]
+		dst = c.appendTo(dst, c.upTo(number), limit)
 	}
 	return dst
 }
@@ -36,7 +30,7 @@ func (l *Notes) After(number uint64) iter.Seq[Note] {
 		}
 		at, _, _ := l.find(number)
 		for _, c := range l.chunks[at:] {
-			for place := c.first; place < len(c.notes); place++ {
+			for place := c.first; place < c.end(); place++ {
 				if x := c.at(place); x.Number > number && !yield(x) {
 					return
 				}

@@ -4,7 +4,8 @@
 //
 // Guarantees: pushing a new message and popping the first are O(1). Requeueing a message at its
 // original position, or removing one from the middle, moves at most one chunk. A reference takes 24
-// bytes, in chunks of up to ChunkRefs that a Pool recycles. Sparse neighbours are merged, and an
+// bytes, in chunks of up to ChunkRefs that a Pool recycles. In the middle of a long list, references
+// and notes are packed into about a quarter of their size. Sparse neighbours are merged, and an
 // empty list keeps at most one small chunk. Each chunk is a checkpoint row, and only changed
 // chunks are reported.
 //

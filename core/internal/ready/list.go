@@ -3,6 +3,8 @@ package ready
 import (
 	"slices"
 	"sort"
+
+	"github.com/understudy-mq/understudy/core/internal/packed"
 )
 
 // List is the ready messages of a queue, by message number. The zero List is empty.
@@ -87,6 +89,7 @@ func (l *List) grow(p *Pool, c *chunk) *chunk {
 	}
 	c = l.fresh(p, min(l.n, ChunkRefs))
 	l.chunks = append(l.chunks, c)
+	l.pack(p, len(l.chunks)-2)
 	return c
 }
 
@@ -108,32 +111,30 @@ func (l *List) Take(p *Pool, number uint64) (Ref, bool) {
 	if l.n == 0 {
 		return Ref{}, false
 	}
-	at := l.head + sort.Search(len(l.chunks)-l.head, func(i int) bool {
-		c := l.chunks[l.head+i]
-		return c.refs[c.start].Number > number
-	}) - 1
+	at := l.chunkOf(number)
 	if at < l.head {
 		return Ref{}, false
 	}
 	c := l.chunks[at]
-	i := c.start + sort.Search(len(c.live()), func(i int) bool { return c.refs[c.start+i].Number >= number })
+	i := c.upTo(number) - 1
+	r := c.at(i)
 	switch {
-	case i == len(c.refs) || c.refs[i].Number != number:
+	case r.Number != number:
 		return Ref{}, false
-	case at == l.head && i == c.start:
+	case at == l.head && i == 0:
 		return l.Pop(p), true
-	}
-	r := c.refs[i]
-	if at == l.head && i-c.start < len(c.refs)-i {
-		copy(c.refs[c.start+1:], c.refs[c.start:i])
+	case c.packed != nil:
+		c.packed.Delete(i)
+	case at == l.head && i < c.len()-i:
+		copy(c.live()[1:], c.live()[:i])
 		c.start++
-	} else {
-		c.refs = slices.Delete(c.refs, i, i+1)
+	default:
+		c.refs = slices.Delete(c.refs, c.start+i, c.start+i+1)
 	}
 	c.dirty = true
 	l.n--
 	switch {
-	case len(c.refs) == 0: // an empty chunk here is never the first
+	case c.len() == 0: // an empty chunk here is never the first
 		l.remove(p, at)
 	case !l.merge(p, at-1):
 		l.merge(p, at)
@@ -141,9 +142,17 @@ func (l *List) Take(p *Pool, number uint64) (Ref, bool) {
 	return r, true
 }
 
+// chunkOf returns the position of the last chunk that begins at or before a number, or l.head-1.
+func (l *List) chunkOf(number uint64) int {
+	chunks := l.chunks[l.head:]
+	return l.head + sort.Search(len(chunks), func(i int) bool { return chunks[i].number(0) > number }) - 1
+}
+
 func (l *List) remove(p *Pool, at int) {
 	l.release(p, l.chunks[at])
-	l.chunks = slices.Delete(l.chunks, at, at+1)
+	l.chunks = packed.Without(l.chunks[l.head:], at-l.head)
+	l.head = 0
+	l.unpack(p, len(l.chunks)-1)
 }
 
 // merge joins the chunks at and at+1 if they fill at most half of a chunk, and reports whether it did.
@@ -153,12 +162,18 @@ func (l *List) merge(p *Pool, at int) bool {
 		return false
 	}
 	c, next := l.chunks[at], l.chunks[at+1]
-	if len(c.live())+len(next.refs) > cap(c.refs)/2 {
+	room := cap(c.refs)
+	if c.packed != nil {
+		room = ChunkRefs
+	}
+	if c.len()+next.len() > room/2 {
 		return false
 	}
-	c.refs = append(append(c.refs[:0], c.live()...), next.refs...)
+	c = l.unpack(p, at)
+	c.refs = next.appendTo(append(c.refs[:0], c.live()...), 0, ChunkRefs)
 	c.start = 0
 	c.dirty = true
+	l.pack(p, at)
 	l.remove(p, at+1)
 	return true
 }
@@ -186,7 +201,9 @@ func (l *List) drain(p *Pool) {
 		l.chunks = l.chunks[:n]
 		l.head = 0
 	}
-	if l.n == 0 && cap(l.chunks) > classes[1] {
+	if l.n > 0 {
+		l.unpack(p, l.head)
+	} else if cap(l.chunks) > classes[1] {
 		l.chunks = nil
 	}
 }
@@ -200,20 +217,19 @@ func (l *List) release(p *Pool, c *chunk) {
 
 // insert puts a message somewhere before the last one.
 func (l *List) insert(p *Pool, r Ref) {
-	at := l.head + sort.Search(len(l.chunks)-l.head, func(i int) bool {
-		c := l.chunks[l.head+i]
-		return c.refs[c.start].Number > r.Number
-	})
+	at := l.chunkOf(r.Number)
 	l.n++
-	if at == l.head {
+	if at < l.head {
 		l.insertFront(p, r)
 		return
 	}
-	at--
 	c := l.chunks[at]
-	i := c.start + sort.Search(len(c.live()), func(i int) bool { return c.refs[c.start+i].Number > r.Number })
+	i := c.start + c.upTo(r.Number)
 	c.dirty = true
 	switch {
+	case c.packed != nil && c.len() < ChunkRefs:
+		p.values = appendRef(p.values[:0], r)
+		c.packed.Insert(i, p.values)
 	case c.start > 0: // only the first chunk has room in front
 		copy(c.refs[c.start-1:], c.refs[c.start:i])
 		c.start--
@@ -239,6 +255,7 @@ func (l *List) insertFront(p *Pool, r Ref) {
 		f.start = len(f.refs)
 		l.open(l.head)
 		l.chunks[l.head] = f
+		l.pack(p, l.head+2) // not the former head, which the next pop may need again
 		c = f
 	}
 	c.start--
@@ -258,7 +275,7 @@ func (l *List) open(at int) {
 
 // split divides the full chunk at position at into two.
 func (l *List) split(p *Pool, at int) {
-	c := l.chunks[at]
+	c := l.unpack(p, at)
 	half := len(c.refs) / 2
 	f := l.fresh(p, cap(c.refs))
 	f.refs = append(f.refs, c.refs[half:]...)
@@ -267,6 +284,8 @@ func (l *List) split(p *Pool, at int) {
 	l.chunks = append(l.chunks, nil)
 	copy(l.chunks[at+2:], l.chunks[at+1:])
 	l.chunks[at+1] = f
+	l.pack(p, at)
+	l.pack(p, at+1)
 }
 
 // Each visits the messages in order.
@@ -275,8 +294,8 @@ func (l *List) Each(visit func(Ref)) {
 		return
 	}
 	for _, c := range l.chunks[l.head:] {
-		for _, r := range c.live() {
-			visit(r)
+		for i := range c.len() {
+			visit(c.at(i))
 		}
 	}
 }
@@ -285,12 +304,19 @@ func (l *List) Each(visit func(Ref)) {
 func (l *List) ChangeFirst(limit int, change func(*Ref)) {
 	for at, left := l.head, min(limit, l.n); left > 0; at++ {
 		c := l.chunks[at]
-		refs := c.live()[:min(left, len(c.live()))]
-		for i := range refs {
-			change(&refs[i])
+		n := min(left, c.len())
+		var r Ref
+		for i := range n {
+			r = c.at(i)
+			change(&r)
+			if c.packed != nil {
+				c.packed.Set(i, refFlags, uint64(r.Flags))
+			} else {
+				c.live()[i].Flags = r.Flags
+			}
 		}
 		c.dirty = true
-		left -= len(refs)
+		left -= n
 	}
 }
 
@@ -300,12 +326,11 @@ func (l *List) Part(from, limit int) (refs []Ref) {
 		return nil
 	}
 	for _, c := range l.chunks[l.head:] {
-		live := c.live()
-		if from >= len(live) {
-			from -= len(live)
+		if from >= c.len() {
+			from -= c.len()
 			continue
 		}
-		refs = append(refs, live[from:min(len(live), from+limit-len(refs))]...)
+		refs = c.appendTo(refs, from, limit)
 		if from = 0; len(refs) >= limit {
 			break
 		}

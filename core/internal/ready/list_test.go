@@ -35,7 +35,7 @@ func (m *model) reload(l *List, p *Pool) *List {
 			n.Load(p, id, refs)
 		}
 	}
-	n.Loaded(l.First())
+	n.Loaded(p, l.First())
 	return &n
 }
 
@@ -47,14 +47,14 @@ func (m *model) checkpoint(l *List) {
 
 func TestListBehavesAsASortedSlice(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		p, l := &Pool{}, &List{}
+		p, l := &Pool{unpacked: rapid.SampledFrom([]int{unpackedMax, unpackedMax - 3, 0}).Draw(t, "unpacked")}, &List{}
 		m := &model{rows: map[uint32][]Ref{}}
 		var out []Ref
 		next := uint64(0)
 		push := func(n int) {
 			for ; n > 0; n-- {
 				next++
-				r := Ref{Number: next, Loc: next * 7, Size: uint32(next), Flags: 1}
+				r := Ref{Number: next, Loc: next * 70_007, Size: uint32(next), Flags: 1}
 				l.Push(p, r)
 				m.push(r)
 			}
@@ -114,6 +114,14 @@ func TestListBehavesAsASortedSlice(t *testing.T) {
 			if l.Len() != len(m.refs) || l.First() != first {
 				t.Fatalf("%d messages from %d on, want %d from %d on", l.Len(), l.First(), len(m.refs), first)
 			}
+		}
+		flagged := rapid.IntRange(0, len(m.refs)).Draw(t, "flagged")
+		l.ChangeFirst(flagged, func(r *Ref) { r.Flags = 6 })
+		for i := range flagged {
+			m.refs[i].Flags = 6
+		}
+		if flagged > 0 && !slices.Equal(l.AppendAfter(nil, m.refs[flagged-1].Number, l.Len()), m.refs[flagged:]) {
+			t.Fatalf("the messages after the first %d differ", flagged)
 		}
 		if got := contents(l); !slices.Equal(got, m.refs) {
 			t.Fatalf("holds %v, want %v", got, m.refs)
@@ -187,19 +195,19 @@ func TestEmptyListKeepsNoMoreThanASmallChunk(t *testing.T) {
 	}
 }
 
-func TestReadyMessageTakesTwentyFourBytes(t *testing.T) {
+func TestAMessageOfALongListTakesSevenBytes(t *testing.T) {
 	p, l := &Pool{}, &List{}
 	const n = 1_000_000
 	var before, after runtime.MemStats
 	runtime.GC()
 	runtime.ReadMemStats(&before)
 	for i := uint64(1); i <= n; i++ {
-		l.Push(p, Ref{Number: i})
+		l.Push(p, Ref{Number: i, Loc: i/1000<<offsetBits | i%1000*200, Size: uint32(100 + i%90)})
 	}
 	runtime.GC()
 	runtime.ReadMemStats(&after)
-	if each := float64(after.HeapAlloc-before.HeapAlloc) / n; each > 24.5 {
-		t.Errorf("%.1f bytes per message, want 24 and little more", each)
+	if each := float64(after.HeapAlloc-before.HeapAlloc) / n; each > 7 {
+		t.Errorf("%.1f bytes per message, want at most 7", each)
 	}
 	runtime.KeepAlive(l)
 }

@@ -3,6 +3,8 @@ package ready
 import (
 	"slices"
 	"sort"
+
+	"github.com/understudy-mq/understudy/core/internal/packed"
 )
 
 // ChunkNotes is the most notes that a chunk holds.
@@ -34,18 +36,21 @@ type note struct {
 }
 
 type noteChunk struct {
-	id     uint32
-	first  int // notes[:first] are removed
-	live   int
-	stored bool
-	dirty  bool
-	notes  []note // by number, removed ones with number 0 among them
-	base   uint64 // the number of the first note ever added, by which chunks are searched
+	chunkRow
+	first int // notes[:first] are removed
+	live  int
+	notes []note // by number, removed ones with number 0 among them
+	base  uint64 // the number of the first note ever added, by which chunks are searched
 
 	members []Membership // of the notes at the same places; the notes beyond its end have none
+
+	packed *packed.Records // if it is not nil, it replaces notes and members, and has no removed note
 }
 
 func (c *noteChunk) at(place int) Note {
+	if c.packed != nil {
+		return c.packedAt(place)
+	}
 	n := &c.notes[place]
 	x := Note{Number: n.Number, Expires: n.Expires, Body: n.Body}
 	if place < len(c.members) {
@@ -69,19 +74,20 @@ func (c *noteChunk) append(x Note) {
 	c.notes = append(c.notes, note{x.Number, x.Expires, x.Body})
 }
 
-// pack appends the notes of a chunk that are not removed. The chunk may be c itself, which it then
+// absorb appends the notes of a chunk that are not removed. The chunk may be c itself, which it then
 // replaces.
-func (c *noteChunk) pack(from *noteChunk) {
+func (c *noteChunk) absorb(from *noteChunk) {
 	source := *from
 	if from == c {
 		c.notes = c.notes[:0]
 		c.members = c.members[:0]
+		c.packed = nil
 		c.first = 0
 		c.live = 0
 	}
-	for place := source.first; place < len(source.notes); place++ {
-		if source.notes[place].Number != 0 {
-			c.append(source.at(place))
+	for place := source.first; place < source.end(); place++ {
+		if x := source.at(place); x.Number != 0 {
+			c.append(x)
 		}
 	}
 	c.live += source.live
@@ -133,21 +139,17 @@ func (l *Notes) tail(p *Pool, number uint64) *noteChunk {
 	if end > 0 {
 		c := l.chunks[end-1]
 		if len(c.notes) == ChunkNotes && c.live <= sparseNotes {
-			c.pack(c)
+			c.absorb(c)
 		}
-		if len(c.notes) < ChunkNotes && (c.base < High) == (number < High) {
+		if c.packed == nil && len(c.notes) < ChunkNotes && (c.base < High) == (number < High) {
 			return c
 		}
+		l.pack(p, end-1)
 	}
-	var c *noteChunk
-	if n := len(p.notes); n > 0 {
-		c = p.notes[n-1]
-		p.notes = p.notes[:n-1]
-	} else {
-		c = new(noteChunk)
-	}
+	c := p.getNotes()
 	l.lastID++
-	*c = noteChunk{id: l.lastID, base: number, notes: c.notes[:0], members: c.members[:0]}
+	c.id = l.lastID
+	c.base = number
 	l.chunks = slices.Insert(l.chunks, end, c)
 	return c
 }
@@ -171,6 +173,10 @@ func (l *Notes) find(number uint64) (at, place int, ok bool) {
 		at = max(sort.Search(len(l.chunks), func(i int) bool { return l.chunks[i].base > number })-1, 0)
 	}
 	c := l.chunks[at]
+	if c.packed != nil {
+		place, ok = c.packed.Search(number)
+		return at, place, ok
+	}
 	place = c.search(number)
 	return at, place, place < len(c.notes) && c.notes[place].Number == number
 }
@@ -212,7 +218,11 @@ func (l *Notes) SetTurn(number, turn uint64) (old Note) {
 	at, place, _ := l.find(number)
 	c := l.chunks[at]
 	old = c.at(place)
-	c.member(place).Turn = turn
+	if c.packed != nil {
+		c.packed.Set(place, noteTurn, turn)
+	} else {
+		c.member(place).Turn = turn
+	}
 	c.dirty = true
 	return old
 }
@@ -225,7 +235,11 @@ func (l *Notes) Remove(p *Pool, number uint64) (Note, bool) {
 	}
 	c := l.chunks[at]
 	x := c.at(place)
-	c.notes[place] = note{}
+	if c.packed != nil {
+		c.packed.Delete(place)
+	} else {
+		c.notes[place] = note{}
+	}
 	c.dirty = true
 	c.live--
 	l.n--
@@ -233,7 +247,7 @@ func (l *Notes) Remove(p *Pool, number uint64) (Note, bool) {
 		l.free(p, at)
 		return x, true
 	}
-	for c.notes[c.first].Number == 0 {
+	for c.packed == nil && c.notes[c.first].Number == 0 {
 		c.first++
 	}
 	if c.live <= sparseNotes && !l.merge(p, at-1) {
@@ -252,16 +266,19 @@ func (l *Notes) merge(p *Pool, at int) bool {
 	if c.live > sparseNotes || next.live > sparseNotes || (c.base < High) != (next.base < High) {
 		return false
 	}
-	c.pack(c)
-	c.pack(next)
+	c.absorb(c)
+	c.absorb(next)
 	l.free(p, at+1)
+	if at+1 < len(l.chunks) {
+		l.pack(p, at)
+	}
 	return true
 }
 
 // Pop removes and returns the note with the lowest number. There must be one.
 func (l *Notes) Pop(p *Pool) Note {
 	c := l.chunks[0]
-	x, _ := l.Remove(p, c.notes[c.first].Number)
+	x, _ := l.Remove(p, c.at(c.first).Number)
 	return x
 }
 
@@ -270,12 +287,12 @@ func (l *Notes) free(p *Pool, at int) {
 	if c.stored {
 		l.dropped = append(l.dropped, c.id)
 	}
-	copy(l.chunks[at:], l.chunks[at+1:])
-	l.chunks[len(l.chunks)-1] = nil
-	l.chunks = l.chunks[:len(l.chunks)-1]
-	if len(p.notes) < pooledMax {
-		p.notes = append(p.notes, c)
+	if len(l.chunks) > unpackedNoteChunks {
+		l.chunks = packed.Without(l.chunks, at)
+	} else {
+		l.chunks = slices.Delete(l.chunks, at, at+1) // keeps the capacity for the next chunk
 	}
+	p.putNotes(c)
 }
 
 // Each visits the notes by number.
@@ -284,7 +301,7 @@ func (l *Notes) Each(visit func(Note)) {
 		return
 	}
 	for _, c := range l.chunks {
-		for place := c.first; place < len(c.notes); place++ {
+		for place := c.first; place < c.end(); place++ {
 			if x := c.at(place); x.Number != 0 {
 				visit(x)
 			}
@@ -321,8 +338,8 @@ func (l *Notes) Changes(put func(id uint32, notes []Note), del func(id uint32)) 
 		if !c.dirty {
 			continue
 		}
-		notes = slices.Grow(notes[:0], len(c.notes)-c.first)
-		for place := c.first; place < len(c.notes); place++ {
+		notes = slices.Grow(notes[:0], c.end()-c.first)
+		for place := c.first; place < c.end(); place++ {
 			notes = append(notes, c.at(place))
 		}
 		put(c.id, notes)
@@ -333,9 +350,12 @@ func (l *Notes) Changes(put func(id uint32, notes []Note), del func(id uint32)) 
 
 // Load adds a chunk that Changes reported. Chunks must come by ascending id, which on each side of
 // High is also the order of message numbers.
-func (l *Notes) Load(id uint32, notes []Note) {
+func (l *Notes) Load(p *Pool, id uint32, notes []Note) {
 	l.open()
-	c := &noteChunk{id: id, stored: true, notes: make([]note, 0, len(notes))}
+	c := p.getNotes()
+	c.id = id
+	c.stored = true
+	c.notes = slices.Grow(c.notes, len(notes))
 	for _, x := range notes {
 		c.append(x)
 		if x.Number == 0 {
@@ -349,7 +369,9 @@ func (l *Notes) Load(id uint32, notes []Note) {
 	for c.first < len(notes) && notes[c.first].Number == 0 {
 		c.first++
 	}
-	l.chunks = slices.Insert(l.chunks, l.end(c.base), c)
+	at := l.end(c.base)
+	l.chunks = slices.Insert(l.chunks, at, c)
+	l.pack(p, at)
 	l.n += c.live
 	l.lastID = max(l.lastID, id)
 }

@@ -15,6 +15,11 @@ func TestNotesBehaveAsAMap(t *testing.T) {
 		want := map[uint64]Note{}
 		rows := map[uint32][]Note{}
 		next := uint64(0)
+		for range rapid.SampledFrom([]int{0, 0, (unpackedNoteChunks + 2) * ChunkNotes}).Draw(t, "backlog") {
+			next++
+			want[next] = Note{Number: next, Body: next % 7}
+			l.Add(p, want[next])
+		}
 		checkpoint := func() {
 			l.Changes(func(id uint32, notes []Note) { rows[id] = slices.Clone(notes) }, func(id uint32) { delete(rows, id) })
 		}
@@ -66,7 +71,7 @@ func TestNotesBehaveAsAMap(t *testing.T) {
 				checkpoint()
 				l = &Notes{}
 				for _, id := range slices.Sorted(maps.Keys(rows)) {
-					l.Load(id, rows[id])
+					l.Load(p, id, rows[id])
 				}
 			}
 			for number := base; number <= base+next+1; number += 1 + next/50 {

@@ -1,5 +1,7 @@
 package ready
 
+import "github.com/understudy-mq/understudy/core/internal/packed"
+
 // ChunkRefs is the most references that a chunk holds.
 const ChunkRefs = 512
 
@@ -20,11 +22,17 @@ type Ref struct {
 }
 
 type chunk struct {
-	id     uint32
+	chunkRow
 	start  int // refs[:start] are consumed, or free for requeued messages
+	refs   []Ref
+	packed *packed.Records // replaces refs if it is not nil
+}
+
+// chunkRow is the state of a chunk's row in the checkpoints.
+type chunkRow struct {
+	id     uint32
 	stored bool
 	dirty  bool
-	refs   []Ref
 }
 
 func (c *chunk) live() []Ref { return c.refs[c.start:] }
@@ -33,6 +41,9 @@ func (c *chunk) live() []Ref { return c.refs[c.start:] }
 type Pool struct {
 	free  [len(classes)][]*chunk
 	notes []*noteChunk
+
+	unpacked int      // full-sized chunks in use that are not packed
+	values   []uint64 // a buffer for packing
 }
 
 // get returns an empty chunk with room for at least want references, or as many as a chunk may
@@ -42,6 +53,7 @@ func (p *Pool) get(want int) *chunk {
 	for k < len(classes)-1 && classes[k] < want {
 		k++
 	}
+	p.unpacked += classes[k] / ChunkRefs
 	if n := len(p.free[k]); n > 0 {
 		c := p.free[k][n-1]
 		p.free[k] = p.free[k][:n-1]
@@ -51,11 +63,30 @@ func (p *Pool) get(want int) *chunk {
 }
 
 func (p *Pool) put(c *chunk) {
+	p.unpacked -= cap(c.refs) / ChunkRefs
 	for k, n := range classes {
 		if cap(c.refs) == n && len(p.free[k]) < pooledMax {
 			*c = chunk{refs: c.refs[:0]}
 			p.free[k] = append(p.free[k], c)
 			return
 		}
+	}
+}
+
+// getNotes returns an empty chunk of notes.
+func (p *Pool) getNotes() *noteChunk {
+	last := len(p.notes) - 1
+	if last < 0 {
+		return &noteChunk{}
+	}
+	c := p.notes[last]
+	p.notes = p.notes[:last]
+	*c = noteChunk{notes: c.notes[:0], members: c.members[:0]}
+	return c
+}
+
+func (p *Pool) putNotes(c *noteChunk) {
+	if c.packed == nil && len(p.notes) < pooledMax {
+		p.notes = append(p.notes, c)
 	}
 }

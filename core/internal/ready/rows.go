@@ -16,12 +16,19 @@ func (l *List) Changes(put func(id uint32, refs []Ref), del func(id uint32)) {
 	if l.n == 0 {
 		return
 	}
+	var unpacked []Ref
 	for _, c := range l.chunks[l.head:] {
-		if c.dirty {
-			put(c.id, c.live())
-			c.dirty = false
-			c.stored = true
+		if !c.dirty {
+			continue
 		}
+		refs := c.live()
+		if c.packed != nil {
+			unpacked = c.appendTo(slices.Grow(unpacked[:0], ChunkRefs), 0, ChunkRefs)
+			refs = unpacked
+		}
+		put(c.id, refs)
+		c.dirty = false
+		c.stored = true
 	}
 }
 
@@ -38,21 +45,31 @@ func (l *List) Exact() bool {
 
 // Load adds a chunk that Changes reported, in any order; Loaded must follow.
 func (l *List) Load(p *Pool, id uint32, refs []Ref) {
-	c := p.get(len(refs))
+	var c *chunk
+	if len(l.chunks) > 0 && len(refs) > classes[0] {
+		c = &chunk{packed: p.packRefs(refs)}
+	} else {
+		c = p.get(len(refs))
+		c.refs = append(c.refs, refs...)
+	}
 	c.id = id
 	c.stored = true
-	c.refs = append(c.refs, refs...)
 	l.chunks = append(l.chunks, c)
 	l.lastID = max(l.lastID, id)
 }
 
 // Loaded finishes loading, and drops the messages before the number first, which were consumed.
-func (l *List) Loaded(first uint64) {
-	slices.SortFunc(l.chunks, func(a, b *chunk) int { return cmp.Compare(a.refs[0].Number, b.refs[0].Number) })
+func (l *List) Loaded(p *Pool, first uint64) {
+	if len(l.chunks) == 0 {
+		return
+	}
+	slices.SortFunc(l.chunks, func(a, b *chunk) int { return cmp.Compare(a.number(0), b.number(0)) })
+	l.unpack(p, 0)
+	l.unpack(p, len(l.chunks)-1)
 	for i, c := range l.chunks {
 		for i == 0 && c.start < len(c.refs)-1 && c.refs[c.start].Number < first {
 			c.start++
 		}
-		l.n += len(c.live())
+		l.n += c.len()
 	}
 }

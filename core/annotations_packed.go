@@ -1,0 +1,193 @@
+package core
+
+import (
+	"bytes"
+
+	"github.com/understudy-mq/understudy/core/internal/packed"
+	"github.com/understudy-mq/understudy/core/internal/ready"
+	"github.com/understudy-mq/understudy/internal/feature"
+)
+
+// An annotations row is an object while it changes. A checkpoint packs the rows of a backlog, and a command
+// that changes a packed row opens it as an object again. Packing is local to a replica: it changes no
+// hash, and no count of steps.
+//
+// With feature.BatchedAnnotations, new packed rows are also stored in batches instead of one by one.
+
+// packedBytesMax is the largest row that is packed. An object adds little to a larger one.
+const packedBytesMax = 2 << 10
+
+// The texts of a packed row of annotations or of a delayed message.
+const (
+	textKey  = iota // the routing key
+	textRest        // the encoded row, without the fields that are kept apart
+)
+
+// valueRefs is the only value of a packed row of annotations.
+const valueRefs = 0
+
+// vhostAnnotations has the annotations of a vhost's messages.
+type vhostAnnotations struct {
+	sideRows[*annotations]               // the objects; one that is open overrules its packed row
+	packed                 *packed.Table // nil until the first row is packed
+
+	// rest is the last textRest that was decoded, and decoded the result. Neighbours mostly share it.
+	rest    []byte
+	decoded *annotationData
+}
+
+// decode sets a.decoded to a packed row's data without the key, and reports whether the row is well formed.
+func (a *vhostAnnotations) decode(r *packed.Row) bool {
+	if a.decoded != nil && bytes.Equal(a.rest, r.Texts[textRest]) {
+		return true
+	}
+	a.rest = append(a.rest[:0], r.Texts[textRest]...)
+	a.decoded = &annotationData{}
+	c := rowCoder{buf: a.rest}
+	a.decoded.codeAfterKey(&c)
+	return c.err == nil && len(c.buf) == 0
+}
+
+// unpackAnnotations returns a packed row as an object, whose data it puts into p.
+func (v *vhost) unpackAnnotations(r *packed.Row, p *annotationData) annotations {
+	v.annotations.decode(r)
+	*p = *v.annotations.decoded
+	p.Key = string(r.Texts[textKey])
+	row := annotationsRow{sideRow{v.Vhost, r.Number, uint32(r.Values[valueRefs])}, p}
+	return annotations{meta: meta{stored: !r.Batched, packed: true}, annotationsRow: row, vhost: v}
+}
+
+// annotationsOf returns a message's annotations, or nil. The caller must not change them, because they
+// may be a copy.
+func (v *vhost) annotationsOf(number uint64) *annotations {
+	if t := v.annotations.of[number]; t != nil || v.annotations.packed == nil {
+		return t
+	}
+	if r := v.annotations.packed.Get(number); r != nil {
+		return new(v.unpackAnnotations(r, &annotationData{}))
+	}
+	return nil
+}
+
+// openAnnotations makes an object of a message's annotations if they are packed, so that they can change.
+func (m *Machine) openAnnotations(v *vhost, number uint64) {
+	if v.annotations.packed.Len() == 0 || v.annotations.of[number] != nil {
+		return
+	}
+	if t := v.annotationsOf(number); t != nil {
+		t.hash = m.rowHash(t)
+		m.changed(v.annotations.add(t)) // the next checkpoint closes it
+	}
+}
+
+// eachPackedAnnotations visits the packed rows that are not open. An object is valid only during its visit.
+func (v *vhost) eachPackedAnnotations(visit func(object)) {
+	a := &v.annotations
+	if a.packed.Len() == 0 {
+		return
+	}
+	var t annotations
+	var data annotationData
+	for r := a.packed.After(0); r != nil; r = a.packed.After(t.Number) {
+		if t = v.unpackAnnotations(r, &data); a.of[t.Number] == nil {
+			visit(&t)
+		}
+	}
+}
+
+func (a *vhostAnnotations) table() *packed.Table {
+	if a.packed == nil {
+		a.packed = packed.NewTable(valueRefs + 1)
+	}
+	return a.packed
+}
+
+// packAnnotations replaces an object by a packed row, if it was open or its vhost has many. It reports
+// whether a batch stores the row.
+func (m *Machine) packAnnotations(t *annotations) (batched bool) {
+	a := &t.vhost.annotations
+	if t.packed {
+		a.packed.Set(t.Number, valueRefs, uint64(t.Refs))
+		a.remove(t)
+		return !t.stored
+	}
+	if len(a.list) <= m.bounds.unpacked || t.size() > packedBytesMax {
+		return false
+	}
+	// A batch takes only the newest rows. The scattered ones of a vhost's move would each rewrite a batch.
+	batched = !t.stored && m.has(feature.BatchedAnnotations) && a.table().IsNewest(t.Number)
+	r := packed.Row{Number: t.Number, Batched: batched}
+	r.Values[valueRefs] = uint64(t.Refs)
+	m.coder = rowCoder{buf: append(m.coder.buf[:0], t.Key...), encoding: true}
+	t.codeAfterKey(&m.coder)
+	r.Texts[textKey] = m.coder.buf[:len(t.Key)]
+	r.Texts[textRest] = m.coder.buf[len(t.Key):]
+	a.table().Add(&r)
+	a.remove(t)
+	return batched
+}
+
+// annotations adds a changed row to the checkpoint, or leaves it to its batch.
+func (c *checkpoint) annotations(t *annotations) {
+	if t.gone || !c.m.packAnnotations(t) {
+		c.row(t)
+	}
+	if v, n := t.vhost, len(c.annotated); v.annotations.packed != nil && (n == 0 || c.annotated[n-1] != v) {
+		c.annotated = append(c.annotated, v)
+	}
+}
+
+// annotationBatches adds a vhost's changed batches to the checkpoint. A batch is in the table of the single
+// rows, and sorts before those of its range. Its message number is 0.
+func (c *checkpoint) annotationBatches(v *vhost) {
+	key := func(after uint64) []byte {
+		c.key = append(keyOf(c.key[:0], tableAnnotations, uint64(v.Vhost), after), 0)
+		return c.key
+	}
+	v.annotations.packed.Save(func(after uint64, batch []byte) {
+		row := c.begin()
+		(&sideRow{Vhost: v.Vhost}).codeSide(row)
+		row.u64(&after)
+		row.bytes(&batch)
+		c.put(key(after), row.buf)
+	}, func(after uint64) { c.del(key(after)) })
+}
+
+// loadAnnotations loads a single row or a batch.
+func (m *Machine) loadAnnotations(c *rowCoder) {
+	whole := c.buf
+	var head sideRow
+	head.codeSide(c)
+	v := m.vhostOf(c, head.Vhost)
+	if v == nil {
+		return
+	}
+	a := &v.annotations
+	if head.Number == 0 {
+		var after uint64
+		c.u64(&after)
+		if !a.table().Load(after, c.view(), a.decode) {
+			c.fail("invalid batch of annotations")
+		}
+		return
+	}
+	c.buf = whole
+	annotationTable{}.load(m, tableAnnotations, c)
+	if c.err == nil {
+		m.packAnnotations(a.of[head.Number])
+	}
+}
+
+// countBatchedAnnotations finishes loading a vhost's batches, which store no counts of references.
+func (v *vhost) countBatchedAnnotations() {
+	rows := v.annotations.packed
+	if rows.Len() == 0 {
+		return
+	}
+	v.eachReference(func(r ready.Ref) {
+		if r.Flags&flagSideData != 0 {
+			rows.Use(r.Number)
+		}
+	})
+	rows.DropUnused()
+}
