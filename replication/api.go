@@ -12,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"go.etcd.io/raft/v3"
 
+	"github.com/understudy-mq/understudy/internal/diskspace"
 	"github.com/understudy-mq/understudy/internal/peersecret"
 	"github.com/understudy-mq/understudy/internal/platform"
 )
@@ -34,6 +35,9 @@ type Options struct {
 	Listen string            // peer address to listen on; "" for a cluster of one that has no peers
 	Peers  map[uint64]string // addresses of the founding members, including this node; ignored once there is data
 	Join   bool              // start without members, to be added to a running cluster
+
+	// Disk is the account of the disk that has the log and the state machines. nil is an unlimited disk.
+	Disk *diskspace.Account
 
 	// Network carries the connections between peers; nil is the operating system's.
 	Network platform.Network

@@ -12,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/internal/diskspace"
 )
 
 // ErrClosed is returned by reads after Close.
@@ -27,6 +28,8 @@ type Options struct {
 	// NoSpace is called each time a call fails for lack of disk space or file descriptors. Such calls
 	// are retried, so a checkpoint is only delayed. It may be nil, and must not call the store.
 	NoSpace func(error)
+	// Disk is the account of the store's disk. nil is an unlimited disk.
+	Disk    *diskspace.Account
 	Metrics Metrics
 	// SyncLog returns when every applied entry is on disk. It is called before checkpoints, snapshots
 	// and evacuations, from any goroutine. nil if entries are applied only after their sync.

@@ -44,6 +44,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/site/standby"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/store"
+	"github.com/understudy-mq/understudy/internal/diskspace"
 	"github.com/understudy-mq/understudy/internal/limits"
 	"github.com/understudy-mq/understudy/internal/peersecret"
 	"github.com/understudy-mq/understudy/internal/platform"
@@ -130,6 +131,7 @@ type Node struct {
 	reports reports
 
 	dir    *datadir.Dir
+	space  *diskspace.Account
 	groups *groups.Set
 	store  *store.DB
 	broker *session.Broker

@@ -57,6 +57,7 @@ func (n *Node) openStore() error {
 		FilesMax: n.shares.Store,
 		Level:    n.levels.Reads(),
 		Skip:     skip,
+		Disk:     n.space,
 		SyncLog:  n.groups.SyncLog,
 		Wanted:   n.streams.Wake,
 		Streams:  n.dir.Path(datadir.StreamsDir),
@@ -95,13 +96,14 @@ func (n *Node) openBroker() error {
 		Events: n.reports.Hub,
 		Logger: n.log,
 		Gauges: gauges,
+		Disk:   n.space,
 		Limits: n.cfg.Alarms(),
 	})
 	n.encryption = encryption.New(encryption.Options{
 		Node:   n.Name(),
 		Dir:    n.dir,
 		Keys:   n.cfg.EncryptionKeys(),
-		Spare:  n.alarms.SpareBytes,
+		Spare:  n.space.Spare,
 		Logger: n.log,
 	})
 	n.disk = n.newDiskMonitor()

@@ -37,6 +37,7 @@ func (n *Node) startRaft(listen string) error {
 		NodeID:  n.cfg.NodeID,
 		Dir:     n.dir.Path(datadir.LogDir),
 		FS:      n.dir.FS(),
+		Disk:    n.space,
 		Network: n.o.Network,
 		Listen:  listen,
 		Peers:   peers,

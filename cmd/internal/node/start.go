@@ -8,6 +8,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/host/descriptors"
+	"github.com/understudy-mq/understudy/cmd/internal/monitor/alarms"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/telemetry"
 	"github.com/understudy-mq/understudy/cmd/internal/site/rejoin"
 	"github.com/understudy-mq/understudy/internal/limits"
@@ -49,6 +50,7 @@ func newNode(o Options, dir *datadir.Dir) *Node {
 		o:      o,
 		cfg:    o.Config,
 		dir:    dir,
+		space:  alarms.NewDiskAccount(dir, o.Gauges, o.Config.Alarms()),
 		limits: new(limits.Tally),
 		shares: descriptors.Of(listener.FilesMax()),
 		met:    make(chan struct{}),

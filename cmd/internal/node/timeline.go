@@ -33,7 +33,7 @@ func newTimeline(n *Node) (*timeline.Service, error) {
 func historyOptions(n *Node) replication.HistoryOptions {
 	return replication.HistoryOptions{
 		Dir: n.dir.Path(datadir.HistoryDir), StoreDir: n.dir.Path(datadir.StoreDir),
-		Spare: n.alarms.SpareBytes, Borrowed: n.alarms.SetBorrowed,
+		Spare: n.space.Spare, Borrowed: n.space.SetBorrowed,
 		Limits: func() (time.Duration, int64) {
 			now := n.o.Live.Now()
 			return now.HistoryWindow(), now.HistoryBytes

@@ -52,7 +52,7 @@ func (a Alarms) Reason() string {
 type Reading struct {
 	MemoryUsed, MemoryTotal uint64 // the process's use, and the memory available to it
 	DiskFree, DiskTotal     uint64 // the data directory's file system
-	DiskFull                bool   // a log write has failed for lack of space
+	DiskFull                bool   // the disk is too full, whatever the limits are
 }
 
 // Gauges measures a node's memory and disk usage.

@@ -16,6 +16,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/telemetry"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/diskspace"
 	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/session"
 )
@@ -32,6 +33,7 @@ type Options struct {
 	Events *events.Hub // may be nil
 	Logger *slog.Logger
 	Gauges alarm.Gauges
+	Disk   *diskspace.Account
 	Limits alarm.Limits // as configured
 }
 
@@ -43,8 +45,7 @@ type Service struct {
 	log    *slog.Logger
 	gauges alarm.Gauges
 	now    atomic.Uint32 // alarm.Alarms
-
-	borrowed atomic.Int64 // disk space that the message history gives back on demand
+	disk   *diskspace.Account
 
 	configured alarm.Limits
 	changed    atomic.Pointer[alarm.Limits] // replaces configured, unless it is nil
@@ -58,23 +59,16 @@ type Service struct {
 // New returns a Service, which raises no alarm before its first evaluation.
 func New(o Options) *Service {
 	s := &Service{groups: o.Groups, flow: o.Flow, events: o.Events, log: o.Logger, configured: o.Limits}
-	s.gauges = func() alarm.Reading {
-		r := o.Gauges()
-		if r.DiskTotal > 0 {
-			r.DiskFree = min(r.DiskFree+uint64(s.borrowed.Load()), r.DiskTotal)
-		}
-		return r
-	}
+	s.disk = o.Disk
+	s.gauges = func() alarm.Reading { return withDisk(o.Gauges(), o.Disk.Read()) }
 	return s
 }
 
-// SetBorrowed sets the size of the message history. All of the Service's methods count that disk
-// space as free, because the history gives it back when the disk fills.
-func (s *Service) SetBorrowed(bytes int64) { s.borrowed.Store(bytes) }
-
 // Task returns the task that evaluates the alarms.
 func (s *Service) Task() task.Task {
-	return task.Every("alarms", alarmInterval, func(context.Context) { s.Evaluate() })
+	t := task.Every("alarms", alarmInterval, func(context.Context) { s.Evaluate() })
+	t.Wake = s.disk.Filled()
+	return t
 }
 
 // Measure reads the gauges of memory and disk.
@@ -89,6 +83,7 @@ func (s *Service) Edit(change func(*alarm.Limits)) alarm.Limits {
 	limits := s.limits()
 	change(&limits)
 	s.changed.Store(&limits)
+	setFloor(s.disk, limits)
 	return limits
 }
 
@@ -114,7 +109,8 @@ func (s *Service) Evaluate() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	r := s.gauges()
-	r.DiskFull, _ = s.groups.Node().ReadOnly()
+	readOnly, _ := s.groups.Node().ReadOnly()
+	r.DiskFull = r.DiskFull || readOnly
 	before := s.Own()
 	own := s.limits().Evaluate(before, r)
 	if own != before {

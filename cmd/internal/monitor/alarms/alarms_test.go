@@ -8,6 +8,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/host/alarm"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/diskspace"
 )
 
 func TestPublishersAreBlockedByTheirNodesAlarmOrWithoutAHealthyMajority(t *testing.T) {
@@ -47,6 +48,7 @@ func TestAlarmsReachTheOtherNodesAndBlockThemWithoutAHealthyMajority(t *testing.
 		var all []*Service
 		for _, n := range c.Nodes {
 			s := New(Options{
+				Disk:   diskspace.New(diskspace.Options{Gauge: func() (free, total int64) { return 0, 0 }}),
 				Groups: n.Set,
 				Flow:   n.Broker.Flow(),
 				Logger: n.Log,

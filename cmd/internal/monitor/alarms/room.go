@@ -3,7 +3,6 @@ package alarms
 import (
 	"errors"
 	"fmt"
-	"math"
 )
 
 // RoomForSeed returns an error if the disk has no room for a snapshot, which includes all streams.
@@ -28,13 +27,4 @@ func (s *Service) RoomForSearch() error {
 		return errors.New("the node is close to its memory alarm: search a standby or a backup")
 	}
 	return nil
-}
-
-// SpareBytes returns the free disk space above the alarm's limit. An unknown size is unlimited.
-func (s *Service) SpareBytes() int64 {
-	r := s.gauges()
-	if r.DiskTotal == 0 {
-		return math.MaxInt64
-	}
-	return int64(r.DiskFree) - int64(s.limits().DiskBytes(r))
 }

@@ -47,6 +47,7 @@ var exceptions = map[[2]string]string{
 	{"cmd/internal/testing/simulation", "interop/load"}:    "its clients are those of the black-box tests",
 	{"cmd/internal/testing/simulation", "interop/checker"}: "there is one ledger of messages",
 	{"core", "session"}:                                  "only an external test can import it: the work search needs its alarms",
+	{"core/store", "internal/diskspace"}:                 "it shares the disk with the log",
 	{"core/store", "internal/panics"}:                    "it runs the machine, and reports a panic of it",
 	{"core/store/streams", "internal/atrest"}:            "it starts a new file where encryption cannot continue one",
 	{"core/store/streams", "internal/atrest/atresttest"}: "its tests look for a reused keystream",
