@@ -20,6 +20,8 @@ type liveness struct {
 	// begun and ended list the added and removed references to content that was moved out of the log.
 	// Dead letters and messages whose delay is over add such references.
 	begun, ended []message.Loc
+	watched      uint64 // the index below which those are listed; at least the floor
+	added        uint64 // all references that were ever added
 }
 
 // bucket counts the references into a range of log entries.
@@ -31,7 +33,8 @@ type bucket struct {
 func bucketOf(loc uint64) uint64 { return message.Loc(loc).Index() >> bucketShift }
 
 func (l *liveness) add(loc uint64, size uint32) {
-	if message.Loc(loc).Index() < l.floor {
+	l.added++
+	if message.Loc(loc).Index() < l.watched {
 		l.begun = append(l.begun, message.Loc(loc))
 	}
 	b := bucketOf(loc)
@@ -75,7 +78,7 @@ func (l *liveness) shift(n int) {
 }
 
 func (l *liveness) remove(loc uint64, size uint32) {
-	if message.Loc(loc).Index() < l.floor {
+	if message.Loc(loc).Index() < l.watched {
 		l.ended = append(l.ended, message.Loc(loc))
 	}
 	if b := bucketOf(loc); b >= l.floor>>bucketShift {
@@ -175,10 +178,18 @@ func (m *Machine) SetFloor(index uint64) {
 		return
 	}
 	l.floor = index
+	l.watched = max(l.watched, index)
 	if b := index >> bucketShift; b > l.base {
 		l.shift(int(min(b-l.base, uint64(len(l.buckets)))))
 	}
 }
+
+// WatchReferences makes TakeReferences cover the entries below an index, while their content is being
+// moved out of the log. Unlike SetFloor, a later call can undo it.
+func (m *Machine) WatchReferences(below uint64) { m.live.watched = max(below, m.live.floor) }
+
+// ReferencesAdded returns how many references to content this replica has loaded or added.
+func (m *Machine) ReferencesAdded() uint64 { return m.live.added }
 
 // TakeReferences reports the references to evacuated content that were added and removed since the
 // last call. Additions come first, so that a content that passes from one message to another never

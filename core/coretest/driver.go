@@ -342,6 +342,7 @@ func (d *Driver) Restart() {
 	if _, is := d.Machine.Live(0, 1<<40); was != is {
 		d.t.Fatalf("%d bytes of content were live before the restart, %d after it", was, is)
 	}
+	d.checkRowContents(before)
 }
 
 // Standby returns the standby that replays every entry of the driver until it is promoted.
@@ -358,6 +359,7 @@ func (d *Driver) Promote() {
 	d.entries = d.standby.entries
 	d.Checkpoint()
 	d.replica = d.Loaded()
+	d.checkRowContents(d.replica)
 	d.check()
 	d.audit("promoted machine", d.Machine)
 }

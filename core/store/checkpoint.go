@@ -15,10 +15,13 @@ type job struct {
 	rows  rowSlices
 	at    mark
 	bytes int
-	gone  *keyRange // the key range to compact because the batch deletes much of it, or nil
+	after cleanup // may be nil
 	files *streams.Unsaved
 	began time.Time
 	done  func(error) // may be nil
+
+	keepsView bool   // the writer sets view
+	view      getter // the store directly after the commit; the job's owner closes it
 
 	committed chan struct{} // closed when the batch is in Pebble, or has failed
 	finished  chan struct{} // closed when err is known
@@ -34,19 +37,12 @@ func (g *Group) Checkpoint(done func(error)) bool {
 		return false
 	}
 	g.settle()
-	g.begin(done)
+	g.begin(&job{done: done})
 	return true
 }
 
 func (g *Group) mayCheckpoint() bool {
-	if g.job != nil {
-		select {
-		case <-g.job.finished:
-		default:
-			return false
-		}
-	}
-	return !g.partial
+	return !g.partial && (g.job == nil || isClosed(g.job.finished))
 }
 
 // sliceObjects is the number by which each slice of a checkpoint reduces the changed objects. To
@@ -55,9 +51,10 @@ const sliceObjects = 2 << 10
 
 // prepared holds the rows that were already collected for the next checkpoint.
 type prepared struct {
-	rows rowSlices
-	left int  // changed objects after the last slice
-	due  bool // many objects have changed, so Round itself works towards a checkpoint
+	rows  rowSlices
+	left  int    // changed objects after the last slice
+	added uint64 // the state machine's ReferencesAdded at the last checkpoint
+	due   bool   // many objects have changed, so Round itself works towards a checkpoint
 }
 
 // rowSlices are the parts of one checkpoint's batch, in order. They are joined outside the apply
@@ -115,13 +112,17 @@ func (g *Group) PrepareCheckpoint() bool {
 }
 
 // begin collects a checkpoint and queues it for the writer goroutine, which writes in order.
-func (g *Group) begin(done func(error)) *job {
-	g.job = &job{g: g, began: time.Now(), done: done, committed: make(chan struct{}), finished: make(chan struct{})}
-	g.job.at = g.applied
-	g.job.rows, g.job.gone, g.job.files = g.collect()
-	g.job.bytes = g.job.rows.bytes()
-	g.db.enqueue(g.job)
-	return g.job
+func (g *Group) begin(j *job) *job {
+	j.g = g
+	j.at = g.applied
+	j.began = time.Now()
+	j.committed = make(chan struct{})
+	j.finished = make(chan struct{})
+	j.rows, j.after, j.files = g.collect()
+	j.bytes = j.rows.bytes()
+	g.job = j
+	g.db.enqueue(j)
+	return j
 }
 
 // awaitJob waits until no checkpoint is under way.
@@ -140,27 +141,26 @@ func (g *Group) awaitCommit() {
 }
 
 // collect returns the slices of a batch with all changes since the previous batch, and the new
-// applied index. gone is a key range to compact afterwards, or nil. files must be synced before the
-// batch is committed.
-func (g *Group) collect() (rows rowSlices, gone *keyRange, files *streams.Unsaved) {
+// applied index. files must be synced before the batch is committed, and after is scheduled then.
+func (g *Group) collect() (rows rowSlices, after cleanup, files *streams.Unsaved) {
 	b := pebbleOf(g.db).NewBatch()
 	rows = append(g.prepared.rows, b)
-	g.prepared = prepared{}
+	g.prepared = prepared{added: g.m.ReferencesAdded()}
 	generation := g.where.Load().generation
 	collectState(g, b)
-	gone = collectDeletions(g, b, generation)
+	g.takeReferences()
+	after = collectDeletions(g, b, generation)
+	collectSwept(g, b)
 	state := stateMeta{generation: generation, index: g.applied.index, term: g.applied.term, hash: g.applied.hash, conf: g.conf}
 	b.Set(metaKey(g.id, metaState), state.encode(), nil)
-	return rows, gone, collectFiles(g, b)
+	return rows, after, collectFiles(g, b)
 }
 
-// collectState adds all changed rows to the batch, and updates the reference counts of evacuated
-// contents.
+// collectState adds all changed rows to the batch.
 func collectState(g *Group, b *pebble.Batch) {
 	g.machineMu.Lock()
 	defer g.machineMu.Unlock()
 	collectRows(g, b, g.m.Changed())
-	g.m.TakeReferences(g.refs.add, g.refs.drop)
 }
 
 // collectRows puts the rows of n changed objects into the batch. machineMu is held.
@@ -168,44 +168,18 @@ func collectRows(g *Group, b *pebble.Batch, n int) {
 	prefix := rowPrefix(g.id, g.where.Load().generation)
 	g.m.CheckpointSome(n,
 		func(key, value []byte) {
+			g.zones.touch(key)
 			op := b.SetDeferred(len(prefix)+len(key), len(value))
 			copy(op.Key[copy(op.Key, prefix):], key)
 			copy(op.Value, value)
 			op.Finish() // fails for indexed batches only
 		},
 		func(key []byte) {
+			g.zones.touch(key)
 			op := b.DeleteDeferred(len(prefix) + len(key))
 			copy(op.Key[copy(op.Key, prefix):], key)
 			op.Finish()
 		})
-}
-
-// collectDeletions adds to the batch the deletion of contents that lost their last reference. It
-// returns a key range to compact, or nil.
-func collectDeletions(g *Group, b *pebble.Batch, generation uint64) (gone *keyRange) {
-	r := &g.refs
-	all := keyRange{contentKey(g.id, generation, 0), contentKey(g.id, generation, firstLoc(r.floor))}
-	pinned := g.takePinned()
-	r.reclaim += len(r.dropped)
-	empty := r.moved == 0 && len(r.dropped) > 0 && len(pinned) == 0
-	if empty || r.reclaim >= max(compactDropped, r.moved) {
-		gone = &all
-		r.reclaim = 0
-	}
-	if empty {
-		// No content is left, so one range tombstone deletes them all.
-		b.DeleteRange(all.start, all.end, nil)
-	} else {
-		for _, loc := range r.dropped {
-			b.Delete(contentKey(g.id, generation, loc), nil)
-		}
-	}
-	r.dropped = pinned
-	if r.unswept {
-		b.Set(metaKey(g.id, metaSwept), encodeIndex(r.floor), nil)
-		r.unswept = false
-	}
-	return gone
 }
 
 func (d *DB) enqueue(j *job) {
@@ -251,6 +225,9 @@ func (d *DB) writeJobs(jobs []*job) {
 		if j.err = errors.Join(unsynced, d.sync(j.files)); j.err == nil {
 			j.err = d.applyRows(j.rows)
 		}
+		if j.keepsView {
+			j.view = pebbleOf(d).NewSnapshot()
+		}
 		j.rows.close()
 		j.rows = nil
 		close(j.committed)
@@ -280,9 +257,7 @@ func (j *job) finish() {
 		j.g.durable = j.at
 		j.g.marks.Unlock()
 		j.files.Remove()
-		if j.gone != nil {
-			j.g.db.wantCompaction(*j.gone)
-		}
+		j.g.db.schedule(j.after)
 		if f := j.g.db.o.Metrics.Checkpoint; f != nil {
 			f(j.g.id, j.bytes, time.Since(j.began).Seconds())
 		}

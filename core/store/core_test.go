@@ -47,7 +47,11 @@ func (b *broker) open() {
 	b.t.Helper()
 	b.log.sums[0] = core.New(brokerGroup).Fingerprint()
 	var err error
-	b.db, err = Open(b.fs, b.dir, Options{Linked: b.linked, Fatal: func(err error) { b.t.Errorf("fatal: %v", err) }})
+	kind := coreMachine
+	if _, measures := b.t.(*testing.B); !measures {
+		kind.sizes = smallSizes
+	}
+	b.db, err = open(b.fs, b.dir, Options{Linked: b.linked, Fatal: func(err error) { b.t.Errorf("fatal: %v", err) }}, kind)
 	b.must(err)
 	b.g, err = b.db.Group(brokerGroup, GroupOptions{
 		ReadEntry: func(index uint64, offset, size int) ([]byte, error) { return b.log.read(index, offset, size) },
@@ -183,23 +187,11 @@ func (b *broker) intact(loc message.Loc, size uint32) {
 
 func (b *broker) allIntact() {
 	b.t.Helper()
-	at, _ := b.g.Applied()
-	var refs []ref
-	b.g.View(func(m *core.Machine) { refs = distinct(collectRefs(m, 0, at+1)) })
-	for _, c := range refs {
+	for c := range referred(b.g) {
 		b.intact(c.loc, c.size)
 	}
-	b.g.m.TakeReferences(b.g.refs.add, b.g.refs.drop)
 	r := rig{t: b.t, db: b.db, g: b.g}
-	moved := 0
-	for _, c := range refs {
-		if c.loc.Index() < b.g.refs.floor {
-			moved++
-		}
-	}
-	if b.g.evac == nil && b.g.refs.moved != moved {
-		b.t.Fatalf("%d moved contents are counted, there are %d", b.g.refs.moved, moved)
-	}
+	moved := r.countsAgree()
 	generation := b.g.where.Load().generation
 	if n := r.count(contentKey(brokerGroup, generation, 0), contentEnd(brokerGroup, generation)); n < moved {
 		b.t.Fatalf("%d contents in Pebble, %d are referred to", n, moved)

@@ -197,9 +197,10 @@ func tidy(r *rig, name string) {
 	r.g.Round()
 	r.checkpoint()
 	r.readable()
-	if got, want := r.moved(), len(distinct(collectRefs(r.g.m, 0, at+1))); got != want || r.g.refs.moved != want {
-		r.t.Fatalf("%s: %d contents in Pebble, %d counted, %d referred to", name, got, r.g.refs.moved, want)
+	if got, want := r.moved(), r.countsAgree(); got != want {
+		r.t.Fatalf("%s: %d contents in Pebble, %d referred to", name, got, want)
 	}
+	r.checkpoint() // records the end of the background deletions
 	generation := r.g.where.Load().generation
 	if n := r.count(dataKey(rigGroup, generation+1), dataEnd(rigGroup)); n != 0 {
 		r.t.Fatalf("%s: %d rows of a snapshot that is of no use", name, n)

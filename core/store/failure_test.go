@@ -166,7 +166,11 @@ func TestAReadWaitsForAFileDescriptor(t *testing.T) {
 		}
 	}})
 	at := r.apply(put([]byte("moved"), 1))
-	used.Store(true)
+	readLog := r.g.o.ReadEntry
+	r.g.o.ReadEntry = func(index uint64, offset, size int) ([]byte, error) {
+		used.Store(true) // after the evacuation has read the rows
+		return readLog(index, offset, size)
+	}
 	r.evacuate(at + 1)
 	read := make(chan error, 1)
 	go func() {

@@ -146,6 +146,8 @@ func (g *Group) Vacate(index, term uint64) error {
 		return err
 	}
 	g.handOver()
-	g.become(m, state)
-	return nil
+	g.machineMu.Lock()
+	g.m = m
+	g.machineMu.Unlock()
+	return g.become(state)
 }

@@ -77,6 +77,9 @@ type Group struct {
 	feeds    core.Feeds
 	prepared prepared
 	refs     references
+	zones    zoneMap
+	swept    uint64 // as the last checkpoint has it
+	sweeps   []sweep
 	kept     keeper
 	evac     *evacuation // running, or finished but not yet settled; nil if none
 }
@@ -126,15 +129,18 @@ func (g *Group) boot() error {
 	g.conf = state.conf
 	g.emitted.Store(state.index)
 	g.where.Store(&place{generation: state.generation, floor: floor})
-	g.refs = countReferences(g.m, swept)
-	g.m.SetFloor(swept)
+	g.swept = swept
+	g.prepared.added = g.m.ReferencesAdded()
 	if err := g.sweepOrphans(state, floor); err != nil {
 		return err
 	}
 	if err := g.openStreams(); err != nil {
 		return err
 	}
-	return g.resumeEvacuation(state.generation, swept, floor)
+	if floor > state.index+1 {
+		return g.countLoaded(swept) // settleReplayed counts the rest
+	}
+	return g.countLoaded(floor)
 }
 
 // load builds a state machine from a generation's rows.
@@ -198,7 +204,7 @@ func (g *Group) ApplyConf(index, term uint64, conf []byte) error {
 	}
 	g.conf = append([]byte{}, conf...)
 	g.marks.Unlock()
-	j := g.begin(nil) // checkpoints are written in order, so this follows a running one
+	j := g.begin(&job{}) // checkpoints are written in order, so this follows a running one
 	<-j.finished
 	return j.err
 }
@@ -209,6 +215,10 @@ const effectsKept = 16 << 10
 // changedMax is the number of changed objects that starts a checkpoint. It limits their memory.
 const changedMax = 32 << 10
 
+// addedMax is the number of new references to contents that starts a checkpoint. It limits the size
+// of a checkpoint after a fanout or dead-lettering, which fill queues without filling the log.
+const addedMax = 1 << 20
+
 // Round ends a series of Apply calls. It passes their effects to OnEffects, and works towards a
 // checkpoint if many objects have changed.
 func (g *Group) Round() {
@@ -217,7 +227,8 @@ func (g *Group) Round() {
 	}
 	g.emit()
 	g.settle()
-	g.prepared.due = g.prepared.due || g.m.Changed() >= changedMax
+	g.takeReferences()
+	g.prepared.due = g.prepared.due || g.m.Changed() >= changedMax || g.m.ReferencesAdded()-g.prepared.added >= addedMax
 	if g.prepared.due && !g.PrepareCheckpoint() {
 		g.Checkpoint(nil)
 	}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"runtime"
 
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/core/store/streams"
@@ -74,7 +75,9 @@ type stager struct {
 	state      stateMeta
 	lastKey    []byte
 	rows       uint64
-	refs       []ref // the contents that the rows refer to and that have not yet arrived
+	expected   *census   // the contents that the rows refer to; nil until all rows have arrived
+	refs       []counted // the rest of its current page
+	key        []byte    // of the last content
 	contents   uint64
 	pieces     []byte // the parts received so far of stream blocks that span several frames
 	rowPieces  []byte // the parts received so far of a row that spans several frames
@@ -187,7 +190,7 @@ func (s *stager) row(b []byte) error {
 	if s.seeds && s.g.db.kind.localRow(key) {
 		return nil
 	}
-	err := s.g.db.kind.rowContents(key, value, func(loc message.Loc, size uint32) { s.refs = append(s.refs, ref{loc, size}) })
+	err := s.g.db.kind.rowContents(key, value, func(message.Loc, uint32) {})
 	if err != nil {
 		return fmt.Errorf("%w: row %x: %w", ErrSnapshot, key, err)
 	}
@@ -206,16 +209,28 @@ func (s *stager) rowPiece(b []byte) error {
 	return nil
 }
 
-// startContents sorts the expected contents into log order, in which the snapshot has them.
-func (s *stager) startContents() {
-	if s.contents == 0 {
-		sortRefs(s.refs)
-		s.refs = distinct(s.refs)
+// expect makes s.refs begin with the next content that the rows refer to, if any is left.
+func (s *stager) expect() (err error) {
+	if s.expected == nil {
+		if err := s.out.commit(); err != nil {
+			return err
+		}
+		s.key = contentKey(s.g.id, s.generation, 0)
+		rows := storedRows{from: pebbleOf(s.g.db), g: s.g, generation: s.generation}
+		if s.expected, err = rows.wholeCensus(); err != nil {
+			return err
+		}
 	}
+	if len(s.refs) == 0 {
+		s.refs, err = s.expected.next()
+	}
+	return err
 }
 
 func (s *stager) content(b []byte) error {
-	s.startContents()
+	if err := s.expect(); err != nil {
+		return err
+	}
 	if len(b) < 8 {
 		return fmt.Errorf("%w: a content of %d bytes", ErrSnapshot, len(b))
 	}
@@ -230,7 +245,7 @@ func (s *stager) content(b []byte) error {
 	}
 	s.refs = s.refs[1:]
 	s.contents++
-	return s.out.set(contentKey(s.g.id, s.generation, loc), b)
+	return s.out.set(withLoc(s.key, loc), b)
 }
 
 // piecesMax limits the size of reassembled stream blocks. It allows for a block with the largest
@@ -268,11 +283,13 @@ func (s *stager) blocks(b []byte) error {
 }
 
 func (s *stager) end(counts []byte) error {
-	s.startContents()
+	if err := s.expect(); err != nil {
+		return err
+	}
 	rows := binary.BigEndian.Uint64(counts)
 	contents := binary.BigEndian.Uint64(counts[8:])
 	if rows != s.rows || contents != s.contents || len(s.refs) > 0 {
-		return fmt.Errorf("%w: received %d rows and %d messages, with %d messages missing; expected %d and %d",
+		return fmt.Errorf("%w: received %d rows and %d messages, with at least %d messages missing; expected %d and %d",
 			ErrSnapshot, s.rows, s.contents, len(s.refs), rows, contents)
 	}
 	return nil
@@ -280,8 +297,7 @@ func (s *stager) end(counts []byte) error {
 
 // Install replaces the state by the snapshot staged at index and term, and returns when that is on
 // disk. Effects not yet passed to OnEffects are dropped. It does nothing if the state has reached
-// index, so it can be repeated after a crash. An error leaves the state unchanged. The old and the
-// new state are briefly both in memory.
+// index, so it can be repeated after a crash. An error leaves the state unchanged.
 func (g *Group) Install(index, term uint64) error {
 	if index <= g.applied.index {
 		return nil
@@ -297,17 +313,69 @@ func (g *Group) Install(index, term uint64) error {
 	if !ok || state.index != index || state.term != term {
 		return fmt.Errorf("group %d: no snapshot at index %d of term %d is staged", g.id, index, term)
 	}
-	m, err := g.load(state.generation)
+	g.awaitJob()
+	g.abandon()
+	size, err := pebbleOf(g.db).EstimateDiskUsage(rowPrefix(g.id, state.generation), rowEnd(g.id, state.generation))
+	if err == nil && size > g.db.kind.sizes.rowBytes && !g.partial {
+		err = g.replaceLarge(state)
+	} else {
+		err = g.replaceSmall(state)
+	}
 	if err != nil {
 		return fmt.Errorf("installing a snapshot: %w", err)
 	}
-	g.awaitJob()
-	g.abandon()
+	return g.become(state)
+}
+
+// replaceSmall replaces the state machine by that of a staged snapshot. Readers use the old one
+// meanwhile.
+func (g *Group) replaceSmall(state stateMeta) error {
+	m, err := g.load(state.generation)
+	if err != nil {
+		return err
+	}
 	if err := g.adopt(state); err != nil {
 		return err
 	}
-	g.become(m, state)
+	g.machineMu.Lock()
+	defer g.machineMu.Unlock()
+	g.m = m
 	return nil
+}
+
+// replaceLarge is replaceSmall without two states in memory, so readers wait. It saves the old state,
+// and loads that again if the new one is unreadable.
+func (g *Group) replaceLarge(state stateMeta) (err error) {
+	g.settle()
+	if g.applied.index > g.durableIndex() {
+		if err := g.commitExactRows(); err != nil {
+			return err
+		}
+	}
+	g.machineMu.Lock()
+	defer g.machineMu.Unlock()
+	g.noteEntry(state.index)
+	defer g.applying.Store(0)
+	if err = g.reload(state.generation); err == nil {
+		return g.adopt(state)
+	}
+	if err := g.reload(g.where.Load().generation); err != nil {
+		g.partial = true
+		g.db.fail(err)
+	}
+	g.m.SetFloor(g.refs.floor)
+	return err
+}
+
+// reload frees the state machine, and then loads a generation's. machineMu is held.
+func (g *Group) reload(generation uint64) error {
+	g.m = g.db.kind.make(g.id)
+	runtime.GC()
+	m, err := g.load(generation)
+	if err == nil {
+		g.m = m
+	}
+	return err
 }
 
 // adopt makes the received snapshot the current state on disk, in one atomic step. Its message
@@ -336,19 +404,18 @@ func (g *Group) adopt(state stateMeta) error {
 	return nil
 }
 
-// become replaces the group's state machine by that of the installed snapshot.
-func (g *Group) become(m machine, state stateMeta) {
+// become resets the group after its state machine has been replaced.
+func (g *Group) become(state stateMeta) error {
 	floor := state.index + 1
-	g.machineMu.Lock()
-	g.m = m
-	g.refs = countReferences(m, floor)
-	m.SetFloor(floor)
-	g.machineMu.Unlock()
+	g.refs = references{}
+	g.zones = zoneMap{}
+	g.swept = floor
+	g.sweeps = nil
 	if err := g.expectStreams(); err != nil {
 		g.db.fail(err)
 	}
 	g.evac = nil
-	g.prepared = prepared{}
+	g.prepared = prepared{added: g.m.ReferencesAdded()}
 	g.fx.List = nil
 	g.fx.Linked = true
 	g.fx.Steps = nil
@@ -361,4 +428,9 @@ func (g *Group) become(m machine, state stateMeta) {
 	g.durable = state.mark()
 	g.conf = state.conf
 	g.marks.Unlock()
+	if err := g.countLoaded(floor); err != nil {
+		g.db.fail(err)
+		return err
+	}
+	return nil
 }

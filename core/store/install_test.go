@@ -15,9 +15,17 @@ func TestAnInstallThatCannotFinishKeepsTheOldState(t *testing.T) {
 	source := newSource(t)
 	stream := source.stream()
 	for want, spoil := range map[string]func(*rig){
-		errStaging.Error():      func(r *rig) { r.g.staging.Lock() },
-		"row":                   func(r *rig) { r.must(pebbleOf(r.db).Set(metaKey(rigGroup, metaStaged), []byte{0}, pebble.NoSync)) },
-		"installing a snapshot": func(r *rig) { r.db.kind.make = func(uint64) machine { return unloadable{} } },
+		errStaging.Error(): func(r *rig) { r.g.staging.Lock() },
+		"row":              func(r *rig) { r.must(pebbleOf(r.db).Set(metaKey(rigGroup, metaStaged), []byte{0}, pebble.NoSync)) },
+		"installing a snapshot": func(r *rig) {
+			made := 0
+			r.db.kind.make = func(uint64) machine {
+				if made++; made == 2 { // the first takes the old state's place during the load
+					return unloadable{}
+				}
+				return newToy()
+			}
+		},
 	} {
 		r := newRig(t, vfs.NewMem(), 12)
 		r.random(30, 50)
@@ -57,7 +65,7 @@ func TestASecondSnapshotOrEvacuationIsRefusedWhileOneRuns(t *testing.T) {
 
 func TestASnapshotEndsOnlyWithAllItsRowsAndContents(t *testing.T) {
 	for _, counts := range [][2]uint64{{1, 0}, {0, 1}} {
-		if (&stager{}).end(binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, counts[0]), counts[1])) == nil {
+		if (&stager{expected: &census{}}).end(binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, counts[0]), counts[1])) == nil {
 			t.Errorf("an empty snapshot passes for one with %v rows and contents", counts)
 		}
 	}

@@ -53,6 +53,16 @@ func contentKey(group, generation uint64, loc message.Loc) []byte {
 	return binary.BigEndian.AppendUint64(append(dataKey(group, generation), kindContent), uint64(loc))
 }
 
+// withLoc changes a content's key into that of another content of the same generation.
+func withLoc(key []byte, loc message.Loc) []byte {
+	binary.BigEndian.PutUint64(key[rowPrefixBytes:], uint64(loc))
+	return key
+}
+
+func contentKeys(group, generation uint64, r locRange) keyRange {
+	return keyRange{contentKey(group, generation, r.from), contentKey(group, generation, r.to)}
+}
+
 // contentEnd returns the exclusive upper bound of the keys of evacuated contents, in one version of
 // a group's data.
 func contentEnd(group, generation uint64) []byte {

@@ -21,7 +21,8 @@ type machine interface {
 	Loaded() error
 
 	Live(from, to uint64) (references int, bytes int64)
-	Contents(from, to uint64, visit func(message.Loc, uint32))
+	ReferencesAdded() uint64
+	WatchReferences(below uint64)
 	SetFloor(index uint64)
 	TakeReferences(begun, ended func(message.Loc))
 	Kept() []core.Kept
@@ -33,6 +34,17 @@ type machineKind struct {
 	make        func(group uint64) machine
 	rowContents func(key, value []byte, visit func(message.Loc, uint32)) error
 	localRow    func(key []byte) bool // reports whether a row must not be copied to another cluster
+	sizes       sizes
+}
+
+// sizes divide the work on a large state into parts. Tests use small ones.
+type sizes struct {
+	zoneBytes int   // of the rows in a zone
+	page      int   // contents in a page of a census
+	run       int32 // contents in a run
+	deletions int   // single contents that a checkpoint deletes in its own batch
+	// rowBytes is the compressed size of a snapshot's rows up to which it is loaded beside the old state.
+	rowBytes uint64
 }
 
 var _ machine = (*core.Machine)(nil)
@@ -42,4 +54,5 @@ var coreMachine = machineKind{
 	make:        func(group uint64) machine { return core.New(group) },
 	rowContents: core.RowContents,
 	localRow:    core.LocalRow,
+	sizes:       sizes{zoneBytes: 32 << 10, page: 128 << 10, run: 512, deletions: 64 << 10, rowBytes: 1 << 20},
 }

@@ -24,20 +24,11 @@ func (g *Group) extraRefs(from, to uint64) (refs []ref) {
 	return refs
 }
 
-// takePinned exempts from deletion the message contents that the Pinned callback wants to keep
-// readable, and returns them.
-func (g *Group) takePinned() (pinned []message.Loc) {
-	r := &g.refs
-	if g.o.Pinned == nil || len(r.dropped) == 0 {
-		return nil
+// pinned returns the contents that the Pinned callback wants to keep readable, in log order.
+func (g *Group) pinned() (pinned []message.Loc) {
+	if g.o.Pinned != nil && len(g.refs.runs) > 0 {
+		g.o.Pinned(g.id, func(loc message.Loc, _ uint32) { pinned = append(pinned, loc) })
 	}
-	is := map[message.Loc]bool{}
-	g.o.Pinned(g.id, func(loc message.Loc, _ uint32) { is[loc] = true })
-	r.dropped = slices.DeleteFunc(r.dropped, func(loc message.Loc) bool {
-		if is[loc] {
-			pinned = append(pinned, loc)
-		}
-		return is[loc]
-	})
+	slices.Sort(pinned)
 	return pinned
 }

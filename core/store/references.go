@@ -2,95 +2,146 @@ package store
 
 import (
 	"cmp"
+	"math"
 	"slices"
+	"sort"
 
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// ref is the location and size of a referenced message content.
-type ref struct {
-	loc  message.Loc
-	size uint32 // bytes
-}
-
-// firstLoc is the lowest Loc of entry index.
-func firstLoc(index uint64) message.Loc { return message.NewLoc(index, 0) }
+// runBytes is the size of the contents after which a run ends.
+const runBytes = 1 << 20
 
 // references counts the references to contents that were moved out of the log, so that a content is
-// deleted with its last reference. Nearly all have one reference; only the others take memory.
+// deleted with its last reference.
 type references struct {
-	floor   uint64                 // only contents of entries below this index are counted
-	moved   int                    // contents below floor that have a reference
-	more    map[message.Loc]uint32 // references beyond the first
-	dropped []message.Loc          // unreferenced contents, which the next checkpoint deletes
-	reclaim int                    // number of contents deleted since the last compaction
-	unswept bool                   // the next checkpoint records that no unreferenced content is left below floor
+	floor   uint64 // only contents of entries below this index are counted
+	runs    []run  // in log order
+	recent  int    // the position of the run that was found last
+	waiting bool   // some runs have unreferenced contents that are not yet deleted
+	garbage int64  // bytes of deleted runs after the last one, which no compaction has removed yet
 }
 
-// countReferences counts all references to evacuated contents, which are those of the entries
-// before index floor.
-func countReferences(m machine, floor uint64) references {
-	r := references{more: map[message.Loc]uint32{}}
-	r.raise(m, floor, nil)
-	r.unswept = false
-	return r
+// run counts the references to consecutive contents. Most have the same number of references as
+// their neighbours, and only the others take memory. Offsets are relative to first.
+type run struct {
+	first, last message.Loc
+	live        int32    // contents that have a reference
+	usual       uint32   // the references to each live content that is not among others
+	others      []tally  // ordered by offset
+	dropped     []uint32 // the offsets of unreferenced contents; nil once the whole run can be deleted
+
+	stored  int32 // contents, with the deleted ones that no compaction has removed yet
+	bytes   int64 // their size
+	garbage int64 // bytes of deleted runs directly before this one, which no compaction has removed yet
 }
 
-// raise extends the evacuated range of the log up to index `to`, and counts the references into the
-// added entries. copied lists their contents that are in Pebble, in log order; the unreferenced
-// ones are scheduled for deletion.
-func (r *references) raise(m machine, to uint64, copied []ref) {
-	live := collectRefs(m, r.floor, to)
-	for i, l := range live {
-		if i > 0 && live[i-1].loc == l.loc {
-			r.more[l.loc]++
+// tally is the number of references to one content of a run.
+type tally struct{ offset, references uint32 }
+
+// appendRuns divides a census's page into runs of at most limit contents.
+func appendRuns(runs []run, page []counted, limit int32) []run {
+	for len(page) > 0 {
+		r := run{first: page[0].loc}
+		for _, c := range page {
+			if r.stored == limit || r.bytes >= runBytes || c.loc-r.first > math.MaxUint32 {
+				break
+			}
+			r.last = c.loc
+			r.stored++
+			r.bytes += int64(c.size)
+		}
+		r.count(page[:r.stored])
+		runs = append(runs, r)
+		page = page[r.stored:]
+	}
+	return runs
+}
+
+// count records the references to the contents of a new run.
+func (r *run) count(contents []counted) {
+	r.usual = majority(contents, func(c counted) uint32 { return c.references })
+	for _, c := range contents {
+		offset := uint32(c.loc - r.first)
+		if c.references == 0 {
+			r.dropped = append(r.dropped, offset)
 			continue
 		}
-		r.moved++
-		for len(copied) > 0 && copied[0].loc < l.loc {
-			r.dropped = append(r.dropped, copied[0].loc)
-			copied = copied[1:]
-		}
-		if len(copied) > 0 && copied[0].loc == l.loc {
-			copied = copied[1:]
+		r.live++
+		if c.references != r.usual {
+			r.others = append(r.others, tally{offset, c.references})
 		}
 	}
-	for _, c := range copied {
-		r.dropped = append(r.dropped, c.loc)
+}
+
+// majority returns the value that more than half of a list has, or else any of its values.
+func majority[T any](list []T, value func(T) uint32) (leader uint32) {
+	lead := 0
+	for _, x := range list {
+		if lead == 0 {
+			leader = value(x)
+		}
+		if value(x) == leader {
+			lead++
+		} else {
+			lead--
+		}
 	}
+	return leader
+}
+
+// change adds n to the references of a live content, and reports whether none is left.
+func (r *run) change(loc message.Loc, n int) (unreferenced bool) {
+	now := tally{uint32(loc - r.first), r.usual}
+	at, listed := slices.BinarySearchFunc(r.others, now.offset, func(t tally, offset uint32) int { return cmp.Compare(t.offset, offset) })
+	if listed {
+		now = r.others[at]
+		r.others = slices.Delete(r.others, at, at+1)
+	}
+	now.references += uint32(n)
+	if now.references == 0 {
+		r.live--
+		r.dropped = append(r.dropped, now.offset)
+	} else if now.references != r.usual {
+		r.others = slices.Insert(r.others, at, now)
+	}
+	r.shrink()
+	return now.references == 0
+}
+
+// shrink frees the lists that a run no longer needs.
+func (r *run) shrink() {
+	if len(r.others) == int(r.live) {
+		r.usual = majority(r.others, func(t tally) uint32 { return t.references })
+		r.others = slices.DeleteFunc(r.others, func(t tally) bool { return t.references == r.usual })
+	}
+	if len(r.others) == 0 {
+		r.others = nil
+	}
+	if r.live == 0 {
+		r.dropped = nil
+	}
+}
+
+func (r *run) has(loc message.Loc) bool { return r.first <= loc && loc <= r.last }
+
+// extend adds the runs of the entries from the floor up to index `to`.
+func (r *references) extend(runs []run, to uint64) {
+	if len(runs) > 0 {
+		runs[0].garbage = r.garbage
+		r.garbage = 0
+	}
+	r.runs = append(r.runs, runs...)
 	r.floor = to
-	r.unswept = true
+	r.waiting = true
 }
 
-// add counts another reference to a content that already has one.
-func (r *references) add(loc message.Loc) { r.more[loc]++ }
-
-// drop removes a reference. Removing the last schedules the content for deletion.
-func (r *references) drop(loc message.Loc) {
-	switch n := r.more[loc]; {
-	case n > 1:
-		r.more[loc] = n - 1
-	case n == 1:
-		delete(r.more, loc)
-	default:
-		r.moved--
-		r.dropped = append(r.dropped, loc)
+// change adds n to the references of a content that has at least one.
+func (r *references) change(loc message.Loc, n int) {
+	if r.recent >= len(r.runs) || !r.runs[r.recent].has(loc) {
+		r.recent = sort.Search(len(r.runs), func(i int) bool { return r.runs[i].last >= loc })
 	}
-}
-
-// collectRefs returns one element per reference to the entries from <= index < to, in log order.
-func collectRefs(m machine, from, to uint64) []ref {
-	var refs []ref
-	m.Contents(from, to, func(loc message.Loc, size uint32) { refs = append(refs, ref{loc, size}) })
-	sortRefs(refs)
-	return refs
-}
-
-func sortRefs(refs []ref) {
-	slices.SortFunc(refs, func(a, b ref) int { return cmp.Compare(a.loc, b.loc) })
-}
-
-// distinct drops repeated contents from a sorted list, in place.
-func distinct(refs []ref) []ref {
-	return slices.CompactFunc(refs, func(a, b ref) bool { return a.loc == b.loc })
+	if r.recent < len(r.runs) && r.runs[r.recent].has(loc) && r.runs[r.recent].change(loc, n) {
+		r.waiting = true
+	}
 }

@@ -162,6 +162,9 @@ func (r *rig) toy() *toy { return r.g.m.(*toy) }
 // moved counts the contents in Pebble.
 func (r *rig) moved() int {
 	r.t.Helper()
+	for _, s := range r.g.sweeps {
+		wait(r.t, s.done)
+	}
 	g := r.g.where.Load().generation
 	return r.count(contentKey(rigGroup, g, 0), contentEnd(rigGroup, g))
 }

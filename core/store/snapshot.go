@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"io"
+	"sort"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -36,28 +37,12 @@ type streamRun struct{ stream, from, to uint64 }
 
 // Snapshot captures the current state without copying it. The snapshot reads contents from the log,
 // which must therefore keep all its entries until Close, even evacuated ones. Snapshot waits for a
-// running checkpoint's commit, but not for its flush. WriteTo may be called once, from any
-// goroutine.
+// running checkpoint's commit, but not for its flush. WriteTo may be called repeatedly, from any
+// goroutine, and writes the same bytes each time.
 func (g *Group) Snapshot() (Snapshot, error) {
 	g.settle()
-	g.awaitCommit()
-	if err := g.db.syncLog(); err != nil {
+	if err := g.commitExactRows(); err != nil {
 		return nil, err
-	}
-	g.machineMu.Lock()
-	g.m.Exact() // so that no row refers to a consumed message, whose content may be gone
-	g.machineMu.Unlock()
-	rows, gone, files := g.collect()
-	defer rows.close()
-	if err := g.db.sync(files); err != nil {
-		return nil, err
-	}
-	if err := g.db.applyRows(rows); err != nil {
-		return nil, err
-	}
-	files.RemoveLater()
-	if gone != nil {
-		g.db.wantCompaction(*gone)
 	}
 	at := g.where.Load()
 	var runs []streamRun
@@ -73,12 +58,34 @@ func (g *Group) Snapshot() (Snapshot, error) {
 	}, nil
 }
 
+// commitExactRows commits a checkpoint without waiting for its flush.
+func (g *Group) commitExactRows() error {
+	g.awaitCommit()
+	if err := g.db.syncLog(); err != nil {
+		return err
+	}
+	g.machineMu.Lock()
+	g.m.Exact() // so that no row refers to a consumed message, whose content may be gone
+	g.machineMu.Unlock()
+	rows, after, files := g.collect()
+	defer rows.close()
+	if err := g.db.sync(files); err != nil {
+		return err
+	}
+	if err := g.db.applyRows(rows); err != nil {
+		return err
+	}
+	files.RemoveLater()
+	g.db.schedule(after)
+	return nil
+}
+
 func (s *snapshot) Index() uint64 { return s.state.index }
 func (s *snapshot) Term() uint64  { return s.state.term }
 func (s *snapshot) Conf() []byte  { return s.state.conf }
 func (s *snapshot) Close() error  { return s.p.Close() }
 
-// WriteTo streams the snapshot. It takes 16 bytes of memory for each reference to a content.
+// WriteTo streams the snapshot.
 func (s *snapshot) WriteTo(w io.Writer) (int64, error) { return s.write(w, nil) }
 
 // WriteWhole writes the snapshot including the messages of stream queues, which WriteTo leaves out.
@@ -89,13 +96,12 @@ func (s *snapshot) write(w io.Writer, streams []streamRun) (int64, error) {
 	if err := out.frame(frameHeader, s.header(), s.state.conf); err != nil {
 		return out.bytes, err
 	}
-	rows, refs, err := s.writeRows(out)
+	rows, err := s.writeRows(out)
 	if err != nil {
 		return out.bytes, err
 	}
-	sortRefs(refs)
-	refs = distinct(refs)
-	if err := s.writeContents(out, refs); err != nil {
+	contents, err := s.writeContents(out)
+	if err != nil {
 		return out.bytes, err
 	}
 	for _, x := range streams {
@@ -106,7 +112,7 @@ func (s *snapshot) write(w io.Writer, streams []streamRun) (int64, error) {
 			return out.bytes, fmt.Errorf("group %d: %w", s.g.id, err)
 		}
 	}
-	err = out.end(rows, uint64(len(refs)))
+	err = out.end(rows, contents)
 	return out.bytes, err
 }
 
@@ -123,52 +129,37 @@ func (s *snapshot) header() []byte {
 	return append(b, 1)
 }
 
-func (s *snapshot) writeRows(out *streamWriter) (rows uint64, refs []ref, err error) {
-	it, err := s.p.NewIter(&pebble.IterOptions{
-		LowerBound: rowPrefix(s.g.id, s.state.generation), UpperBound: rowEnd(s.g.id, s.state.generation),
-	})
-	if err != nil {
-		return 0, nil, err
-	}
-	defer func() {
-		if e := it.Close(); err == nil && e != nil {
-			err = fmt.Errorf("group %d: reading its rows: %w", s.g.id, explained(e))
-		}
-	}()
-	var head []byte
-	for ok := it.First(); ok; ok = it.Next() {
-		key := it.Key()[rowPrefixBytes:]
-		value, err := it.ValueAndErr()
-		if err == nil {
-			err = s.g.db.kind.rowContents(key, value, func(loc message.Loc, size uint32) { refs = append(refs, ref{loc, size}) })
-		}
-		if err != nil {
-			return 0, nil, fmt.Errorf("group %d: the row %x cannot be read: %w", s.g.id, key, err)
-		}
-		head = append(binary.BigEndian.AppendUint32(head[:0], uint32(len(key))), key...)
-		if err := out.row(head, value); err != nil {
-			return 0, nil, err
-		}
-		rows++
-	}
-	return rows, refs, nil
+func (s *snapshot) rows() storedRows {
+	return storedRows{from: s.p, g: s.g, generation: s.state.generation}
 }
 
-func (s *snapshot) writeContents(out *streamWriter, refs []ref) error {
+func (s *snapshot) writeRows(out *streamWriter) (rows uint64, err error) {
+	var head []byte
+	err = s.rows().each(keyRange{}, func(key, value []byte) error {
+		rows++
+		head = append(binary.BigEndian.AppendUint32(head[:0], uint32(len(key))), key...)
+		return out.row(head, value)
+	})
+	return rows, err
+}
+
+func (s *snapshot) writeContents(out *streamWriter) (contents uint64, err error) {
+	all, err := s.rows().wholeCensus()
+	if err != nil {
+		return 0, err
+	}
 	var head [8]byte
-	write := func(c ref, b []byte) error {
-		binary.BigEndian.PutUint64(head[:], uint64(c.loc))
+	write := func(loc message.Loc, b []byte) error {
+		binary.BigEndian.PutUint64(head[:], uint64(loc))
 		return out.frame(frameContent, head[:], b)
 	}
-	for len(refs) > 0 && refs[0].loc.Index() < s.floor {
-		b, err := s.g.movedContent(s.p, s.state.generation, refs[0])
-		if err != nil {
+	err = all.each(func(page []counted) error {
+		contents += uint64(len(page))
+		moved := sort.Search(len(page), func(i int) bool { return page[i].loc.Index() >= s.floor })
+		if err := s.rows().readMoved(page[:moved], write); err != nil {
 			return err
 		}
-		if err := write(refs[0], b); err != nil {
-			return err
-		}
-		refs = refs[1:]
-	}
-	return s.g.readLog(refs, write)
+		return s.g.readLog(page[moved:], write)
+	})
+	return contents, err
 }

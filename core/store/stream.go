@@ -55,7 +55,8 @@ type streamWriter struct {
 	w     *bufio.Writer
 	sum   *xxhash.Digest
 	bytes int64
-	err   error // the first write error
+	head  [5]byte // of the current frame
+	err   error   // the first write error
 }
 
 func newStreamWriter(w io.Writer) *streamWriter {
@@ -80,7 +81,7 @@ func (s *streamWriter) frame(kind byte, head, body []byte) error {
 	if size > frameBytesMax && s.err == nil {
 		s.err = fmt.Errorf("snapshot frame %q of %d bytes is larger than %d", kind, size, frameBytesMax)
 	}
-	var b [5]byte
+	b := &s.head
 	b[0] = kind
 	binary.BigEndian.PutUint32(b[1:], uint32(size))
 	s.write(b[:])

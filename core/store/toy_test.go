@@ -35,7 +35,10 @@ var errToy = errors.New("toy row is damaged")
 
 func newToy() *toy { return &toy{items: map[uint16]item{}, changed: map[uint16]bool{}} }
 
-var toyKind = machineKind{make: func(uint64) machine { return newToy() }, rowContents: toyContents}
+// smallSizes divide even a test's state into many parts.
+var smallSizes = sizes{zoneBytes: 100, page: 7, run: 4, deletions: 2}
+
+var toyKind = machineKind{make: func(uint64) machine { return newToy() }, rowContents: toyContents, sizes: smallSizes}
 
 func toyContents(key, value []byte, visit func(message.Loc, uint32)) error {
 	if len(key) != 2 || len(value) != 20 {
@@ -170,6 +173,10 @@ func (t *toy) Contents(from, to uint64, visit func(message.Loc, uint32)) {
 }
 
 func (t *toy) SetFloor(index uint64) { t.floor = index }
+
+func (t *toy) WatchReferences(below uint64) { t.floor = below }
+
+func (t *toy) ReferencesAdded() uint64 { return 0 }
 
 func (t *toy) TakeReferences(_, ended func(message.Loc)) {
 	for _, loc := range t.dropped {

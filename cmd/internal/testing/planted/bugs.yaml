@@ -234,12 +234,12 @@
   new: 'if planted() {} else if err := g.db.syncLog(); err != nil {'
   test: core/store TestCrashLeavesTheStateOfItsAppliedIndexAndAllItsContents
 
-- name: evacuation-before-log-sync
-  breaks: In the confirmed class, a message whose acknowledgement is lost with the power still has its body.
-  file: core/store/contents.go
-  old: 'if err := g.db.syncLog(); err != nil {'
-  new: 'if planted() {} else if err := g.db.syncLog(); err != nil {'
-  test: core/store TestCrashLeavesTheStateOfItsAppliedIndexAndAllItsContents
+- name: evacuation-misses-changed-rows
+  breaks: A message that moves to another row between two evacuations keeps its body.
+  file: core/store/zones.go
+  old: 'z.changed[z.find(key)] = true'
+  new: 'z.changed[z.find(key)] = !planted()'
+  test: core/store TestReferencesAgreeWithAModel
 
 - name: stream-directory-unsynced
   breaks: A stream's messages survive a loss of power after a checkpoint.
@@ -250,7 +250,7 @@
 
 - name: evacuation-unflushed
   breaks: A message that was moved out of the log survives a crash.
-  file: core/store/contents.go
+  file: core/store/evacuation.go
   old: 'if err := g.db.flush(); err != nil {'
   new: 'if planted() {} else if err := g.db.flush(); err != nil {'
   test: core/store TestContentIsReadableBeforeDuringAndAfterItsEvacuation
@@ -278,9 +278,9 @@
 
 - name: held-content-deleted
   breaks: A delivery that waits for the standby keeps its body.
-  file: core/store/checkpoint.go
-  old: '&& len(pinned) == 0'
-  new: '&& (len(pinned) == 0 || planted())'
+  file: core/store/deletions.go
+  old: 'x.live == 0 && !isPinned'
+  new: 'x.live == 0 && (!isPinned || planted())'
   test: core/store TestPinnedContentOutlivesItsLastReferenceUntilItIsUnpinned
 
 # Mistakes that all replicas share
