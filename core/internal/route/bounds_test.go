@@ -115,8 +115,8 @@ func TestHostileTopicMatchingIsBoundedByPatternTimesKey(t *testing.T) {
 	root.insert(pattern).bucket.add(new(binding))
 	var w topicWalk
 	w.match(&root, []byte(key), 1<<30)
-	if limit := 127; len(w.here) > limit || cap(w.next) > 2*limit {
-		t.Errorf("%d places at once, of %d in the trie", len(w.here), limit)
+	if limit := 127; len(w.next) > limit || cap(w.next) > 2*limit {
+		t.Errorf("%d places at once, of %d in the trie", len(w.next), limit)
 	}
 }
 

@@ -78,29 +78,24 @@ func (w *walk) accepts(x *exchange, b *binding, byKey bool) bool {
 // matchLevels is match for a topic. A '*' matches one word, or all the words of one level. The result
 // includes the key of every filter that matches the topic.
 func (t *topicWalk) matchLevels(root *node, topic []byte, limit int) (nodes []*node, steps int) {
-	t.next = t.next[:0]
-	t.step++
-	t.enter(root)
+	t.nextWord()
+	t.enter(place{node: root})
 	steps = stepsLookup + len(topic)/bytesPerStep
 	for level := range bytes.SplitSeq(topic, []byte{'/'}) {
 		t.before = append(t.before[:0], t.next...)
 		for word := range bytes.SplitSeq(level, dot) {
-			t.here, t.next = t.next, t.here[:0]
-			steps += 1 + len(t.here)*(stepsNode+len(word)/bytesPerStep)
+			steps += 1 + len(t.next)*(stepsNode+len(word)/bytesPerStep)
 			if steps > limit {
 				return nil, steps
 			}
-			t.step++
-			for _, n := range t.here {
-				t.advance(n, word)
-			}
+			t.advance(word)
 		}
-		for _, n := range t.before {
-			t.enter(n.star)
+		for _, p := range t.before {
+			t.enter(p.afterStar())
 		}
 		if len(t.next) == 0 {
 			break
 		}
 	}
-	return t.next, steps
+	return t.matched(), steps
 }

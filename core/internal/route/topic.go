@@ -1,73 +1,120 @@
 package route
 
 import (
-	"bytes"
+	"maps"
+	"slices"
 	"strings"
 )
 
-// node is a node in the trie of a topic exchange's binding patterns, with one edge per word. '*'
-// matches one word, and '#' any number. Words are separated by dots and may be empty; the empty key
-// has no words.
+// node is a node in the trie of a topic exchange's binding patterns. '*' matches one word, and '#'
+// any number. Words are separated by dots and may be empty; the empty key has no words.
+//
+// An edge has all the words up to the next branch or binding, so a pattern takes at most two nodes,
+// however many words it has.
 type node struct {
-	bucket bucket // bindings whose pattern ends here
-	words  map[string]*node
+	bucket bucket           // bindings whose pattern ends here
+	words  map[string]*node // by the first word of the edge
 	star   *node
 	hash   *node
-	isHash bool // a '#' node, which stays active after any word
 	parent *node
-	word   string // the label of the edge from parent
-	step   uint64 // identifies the last word of a key at which routing visited the node
+	edge   string // the words from parent to here, each after a dot
+	step   uint64 // identifies the last word of a key at which routing visited the edge
+	seen   uint64 // a bit for each place near the edge's end that was entered in that step
 }
 
-// insert returns the trie node for a pattern, and creates it if necessary.
+// firstWord returns the first word of a nonempty edge, or of the rest of one.
+func firstWord(edge string) string {
+	word, _, _ := strings.Cut(edge[1:], ".")
+	return word
+}
+
+// endsWord reports whether a word of an edge ends after n bytes.
+func endsWord(edge string, n int) bool { return n == len(edge) || edge[n] == '.' }
+
+// commonWords returns the length of the words with which two edges both begin.
+func commonWords(a, b string) (n int) {
+	for n < len(a) && n < len(b) && a[n] == b[n] {
+		n++
+	}
+	if endsWord(a, n) && endsWord(b, n) {
+		return n
+	}
+	return strings.LastIndexByte(a[:n], '.')
+}
+
+// insert returns the trie node for a pattern, and creates it if necessary. Edges are copied, so that
+// a short one does not keep the memory of a long pattern.
 func (n *node) insert(pattern string) *node {
-	for _, w := range normal(pattern) {
-		n = n.child(w)
+	if pattern == "" {
+		return n
+	}
+	for rest := "." + strings.Join(normal(pattern), "."); rest != ""; rest = rest[len(n.edge):] {
+		c := n.child(firstWord(rest))
+		if c == nil {
+			return n.attach(new(node), strings.Clone(rest))
+		}
+		if common := commonWords(c.edge, rest); common < len(c.edge) {
+			branch := n.attach(new(node), strings.Clone(c.edge[:common]))
+			branch.attach(c, strings.Clone(c.edge[common:]))
+			c = branch
+		}
+		n = c
 	}
 	return n
 }
 
 func (n *node) child(word string) *node {
-	at := &n.star
 	switch word {
 	case "*":
+		return n.star
 	case "#":
-		at = &n.hash
-	default:
-		c := n.words[word]
-		if c == nil {
-			if n.words == nil {
-				n.words = make(map[string]*node)
-			}
-			c = &node{parent: n, word: word}
-			n.words[word] = c
-		}
-		return c
+		return n.hash
 	}
-	if *at == nil {
-		*at = &node{parent: n, word: word, isHash: word == "#"}
-	}
-	return *at
+	return n.words[word]
 }
 
-// prune removes n and its ancestors for as long as they have no bindings and no children.
+// attach makes c a child of n, in place of any whose edge has the same first word. It returns c.
+func (n *node) attach(c *node, edge string) *node {
+	c.parent = n
+	c.edge = edge
+	n.setChild(firstWord(edge), c)
+	return c
+}
+
+// setChild replaces the child whose edge begins with a word. nil removes it.
+func (n *node) setChild(word string, c *node) {
+	switch {
+	case word == "*":
+		n.star = c
+	case word == "#":
+		n.hash = c
+	case c == nil:
+		delete(n.words, word)
+	case n.words == nil:
+		n.words = map[string]*node{word: c}
+	default:
+		n.words[word] = c
+	}
+}
+
+// prune removes n, and then its parent, unless they have bindings or are branches.
 func (n *node) prune() {
-	for n.parent != nil && len(n.bucket.list) == 0 && len(n.words) == 0 && n.star == nil && n.hash == nil {
-		up := n.parent
-		switch n {
-		case up.star:
-			up.star = nil
-		case up.hash:
-			up.hash = nil
-		default:
-			delete(up.words, n.word)
-		}
-		n = up
+	if n.parent == nil || len(n.bucket.list) > 0 || len(n.words) > 1 {
+		return
+	}
+	children := slices.AppendSeq([]*node{n.star, n.hash}, maps.Values(n.words))
+	children = slices.DeleteFunc(children, func(c *node) bool { return c == nil })
+	switch len(children) {
+	case 0:
+		n.parent.setChild(firstWord(n.edge), nil)
+		n.parent.prune()
+	case 1:
+		n.parent.attach(children[0], n.edge+children[0].edge)
 	}
 }
 
 // normal splits a pattern into words, and rewrites each run of wildcards that contains '#' as its
-// stars followed by one '#'. The meaning is unchanged, but "#.#.#" becomes one trie node instead of
+// stars followed by one '#'. The meaning is unchanged, but "#.#.#" becomes one word instead of
 // many that must all be tried.
 func normal(pattern string) []string {
 	if pattern == "" {
@@ -89,55 +136,4 @@ func normal(pattern string) []string {
 		out = append(out, "#")
 	}
 	return out
-}
-
-// topicWalk matches all patterns at once, word by word. For each word it visits only the nodes that
-// match the key so far. Its slices are reused.
-type topicWalk struct {
-	here, next []*node
-	before     []*node // the nodes that matched before the current level of a topic
-	step       uint64
-}
-
-// match returns the nodes whose patterns match key, and the steps that it took. It stops beyond
-// limit. The slice is good until the next call.
-func (t *topicWalk) match(root *node, key []byte, limit int) (nodes []*node, steps int) {
-	t.next = t.next[:0]
-	t.step++
-	t.enter(root)
-	t.here, t.next = t.next, t.here[:0]
-	steps = stepsLookup + len(key)/bytesPerStep
-	for more := len(key) > 0; more && len(t.here) > 0; {
-		var word []byte
-		word, key, more = bytes.Cut(key, dot)
-		steps += len(t.here) * (stepsNode + len(word)/bytesPerStep)
-		if steps > limit {
-			return nil, steps
-		}
-		t.step++
-		for _, n := range t.here {
-			t.advance(n, word)
-		}
-		t.here, t.next = t.next, t.here[:0]
-	}
-	return t.here, steps
-}
-
-var dot = []byte{'.'}
-
-func (t *topicWalk) advance(n *node, word []byte) {
-	if n.isHash {
-		t.enter(n)
-	}
-	t.enter(n.star)
-	t.enter(n.words[string(word)])
-}
-
-// enter adds the trie node n to those that match the key so far, with the '#' nodes reachable from
-// it without consuming a word.
-func (t *topicWalk) enter(n *node) {
-	for ; n != nil && n.step != t.step; n = n.hash {
-		n.step = t.step
-		t.next = append(t.next, n)
-	}
 }
