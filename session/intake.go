@@ -234,7 +234,7 @@ func (s *Session) checkGrowth(cmd entry.Addressed) *Error {
 		return s.takeAllowance(bytes, code, reason)
 	}
 	object, arguments := creates(cmd)
-	bytes := objectBytes + len(arguments)
+	bytes := objectBytes + contentMemory(cmd, arguments)
 	if len(arguments) > smallArgumentsBytes {
 		return s.takeAllowance(bytes, code, reason)
 	}
