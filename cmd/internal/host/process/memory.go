@@ -1,8 +1,6 @@
 package process
 
 import (
-	"cmp"
-	"math"
 	"os"
 	"runtime"
 	"runtime/debug"
@@ -116,17 +114,3 @@ func afterGC(f func()) {
 	}, f)
 }
 
-// RaiseMemoryLimit lets the heap grow up to a memory alarm's new limit.
-func RaiseMemoryLimit(bytes uint64) {
-	if os.Getenv("GOMEMLIMIT") == "" {
-		debug.SetMemoryLimit(max(int64(bytes), debug.SetMemoryLimit(-1)))
-	}
-}
-
-// SetMemoryLimit makes the runtime collect garbage before it raises the memory alarm. 0 is no
-// limit.
-func SetMemoryLimit(bytes uint64) {
-	if os.Getenv("GOMEMLIMIT") == "" {
-		debug.SetMemoryLimit(cmp.Or(int64(bytes), math.MaxInt64))
-	}
-}
