@@ -276,7 +276,7 @@ cost: ## count the work per message, against the last release or BEFORE=binary; 
 	$(GO) test -tags interop ./interop/internal/cost -vet=off -count=1 -timeout 40m -v -run '/$(ONLY)' -before='$(abspath $(BEFORE))'
 
 .PHONY: bench
-bench: ## what the broker spends per message; ONLY=loads with commas between them, shapes, sidecar, mqtt or fleet; RUNS=n rounds
+bench: ## what the broker spends per message; ONLY=loads with commas between them, shapes, sidecar, mqtt, fleet or huge; RUNS=n rounds
 	@$(MAKE) --no-print-directory clients FOR="bench $(if $(findstring mqtt,$(or $(ONLY),mqtt)),mosquitto)"
 ifeq ($(ONLY),shapes)
 	$(GO) test ./interop/bench -count=1 -timeout 60m -v -run Shapes -args -measure -rounds=$(or $(RUNS),5)
@@ -284,6 +284,8 @@ else ifeq ($(ONLY),sidecar)
 	$(GO) test ./interop/bench -count=1 -timeout 30m -v -run Sidecar -args -measure -only=sidecar -rounds=$(or $(RUNS),15)
 else ifeq ($(ONLY),fleet)
 	$(GO) test ./interop/bench -count=1 -timeout 30m -v -run ALargeFleet -args -measure -only=fleet
+else ifeq ($(ONLY),huge)
+	$(GO) test -tags interop ./interop/faults/memory -count=1 -timeout 180m -v -skip WhateverItHasAdmitted
 else ifeq ($(ONLY),mqtt)
 	$(GO) test ./interop/bench -count=1 -timeout 60m -v -run MQTT -args -measure -rounds=$(or $(RUNS),3)
 else

@@ -151,7 +151,7 @@ const interopDirs = `clients/amqp091go clients/goamqp clients/pika clients/amqpl
 // otherDirs are test directories that other make targets cover. `make interop` runs one only if
 // CLIENT names it.
 const otherDirs = `rabbitmq/cases product/cli upgrade faults/durability faults/encryption faults/failover faults/growth
-	faults/guards faults/health faults/long faults/pairing faults/sessions faults/standby faults/transactions`
+	faults/guards faults/health faults/long faults/memory faults/pairing faults/sessions faults/standby faults/transactions`
 
 // sharedDirs are the suites of interop that mostly wait, and have no short timeouts. The others run
 // one at a time: the client libraries' own tests allow as little as 200 ms, and the rest keep the host
@@ -183,6 +183,7 @@ func longSuites() []suite {
 	long := []string{"-long"}
 	return []suite{
 		{name: "full-size", tests: []goTest{{dir: "interop/faults/long", args: long}}},
+		{name: "memory", tests: []goTest{{dir: "interop/faults/memory", args: long}}},
 		{name: "ldap", needs: "ldap", tests: []goTest{{dir: "interop/product/ldap", flags: "-run=NestedGroupsCostNoQueries", args: long}}},
 		{name: "streams", tests: []goTest{{dir: "interop/faults/streams", flags: "-run=FilesStayNearTheLimit", args: long}}},
 		{name: "searches", tests: []goTest{ // `make test` runs these with -short
