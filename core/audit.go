@@ -129,6 +129,9 @@ func (a *audit) represented(own *vhostTimers, parent *timers) int {
 	}
 	want := *own.heap[0]
 	want.place = own.first.place
+	if want.table == tableDelayed {
+		want.at = max(want.at, want.owner.home().DelaysResume)
+	}
 	a.must(own.first == want && slices.Index(parent.heap, &own.first) == want.place-1, "the parent lacks the timer %d", want.id)
 	return 1
 }
@@ -452,9 +455,6 @@ func (a *audit) queue(q *queue, h *holders) {
 		if q.ready.more != nil {
 			same(a, q.ready.used[i>>6]>>(i&63)&1 == 1, lane.Len() > 0, "queue %s: lane %d is in use", q.Name, i)
 		}
-	}
-	if q.set.maxBytes == none {
-		bodies = 0
 	}
 	same(a, q.ready.len(), n, "ready in %s", q.Name)
 	same(a, q.bytes, bytes, "bytes of %s", q.Name)

@@ -59,6 +59,9 @@ func (m *Machine) feed(q *queue) {
 			return
 		}
 		if q.notes.Len() > 0 && !m.expireHead(q) {
+			if q.lettersPaused() && q.ready.len() > 0 { // the timer of a paused queue ignores expiry
+				m.leaveBehind(q)
+			}
 			return
 		}
 		c := q.first
@@ -92,7 +95,7 @@ func (m *Machine) taken(q *queue, r *ready.Ref) {
 	q.bytes -= q.vhost.sizeOf(r)
 	if q.vhost.isPulled(r) {
 		q.pulled--
-	} else if q.set.maxBytes != none {
+	} else {
 		q.bodies -= q.bodyOf(r)
 	}
 	if q.grouped() {

@@ -205,6 +205,7 @@ func (m *Machine) publishLetter(v *vhost, x *delayedRow, said *annotationData) m
 	if len(routes) > 0 {
 		m.deliverLetter(v, x, p, routes, messageMeta{key: key, keys: v.keysOfRouted(p.Key, said)})
 	}
+	m.pauseAfterLetter(v, x, routes, len(held))
 	return nothing
 }
 

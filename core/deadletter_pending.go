@@ -74,6 +74,9 @@ const letterRetryMax = 10_000
 
 // keepLetter keeps a dead letter in its queue until it can be published.
 func (m *Machine) keepLetter(v *vhost, x *delayedRow, missing missingPart) {
+	if missing != needsRead {
+		m.pauseAfterLetter(v, x, nil, 1)
+	}
 	x.Until = m.waitOfLetter(v, x, missing)
 	m.addDelay(v, *x).markOverBudget(missing == needsBudget)
 	m.fx.Unread = m.fx.Unread || missing == needsRead
@@ -112,6 +115,7 @@ func (m *Machine) tryLetter(x *delayed, said *annotationData) {
 }
 
 func (m *Machine) postpone(x *delayed, missing missingPart) {
+	m.pauseAfterLetter(x.vhost, &x.delayedRow, nil, 1)
 	x.vhost.countUnread(x, -1)
 	x.Until = m.waitOfLetter(x.vhost, &x.delayedRow, missing)
 	x.vhost.countUnread(x, 1)

@@ -227,6 +227,7 @@ func (m *Machine) arrive(x *delayed, key *messageKey, routes []uint32) {
 	}
 	m.concludeKey(v, key, len(routes))
 	m.enqueueAll(v, routes, r, &meta, &with)
+	m.pauseDelays(v, m.piledCopies(v, routes))
 }
 
 func (x *delayedRow) ref() ready.Ref {

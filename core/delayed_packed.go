@@ -165,7 +165,7 @@ func (m *Machine) openEarliestDelayed(v *vhost) {
 	if v.delayed.packed.Len() == len(v.delayed.open) {
 		return
 	}
-	values, id := v.delayed.packed.Least()
+	values, id := v.delayed.packed.Lowest()
 	earliest := timer{at: int64(values[valueUntil]), table: tableDelayed, vhost: v.Vhost, rank: values[valueNumber], id: id}
 	if len(v.delays.heap) == 0 || earliest.before(v.delays.heap[0]) {
 		m.openDelayed(v, id)

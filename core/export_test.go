@@ -14,6 +14,7 @@ func NewFrugal(group uint64) *Machine {
 	m := New(group)
 	m.bounds.clears = 2
 	m.bounds.unpacked = 2
+	m.bounds.pile = -1
 	return m
 }
 
@@ -25,6 +26,15 @@ func NewNarrow(group uint64) *Machine {
 	m.bounds.exchangeKeys = 3
 	m.bounds.retained = 3
 	m.budget.spread = 6
+	return m
+}
+
+// NewPausing makes a Machine in which a few dead letters are a backlog.
+func NewPausing(group uint64) *Machine {
+	m := New(group)
+	m.bounds.pile = 60
+	m.bounds.unread = 10
+	m.bounds.dues = 50
 	return m
 }
 

@@ -222,6 +222,16 @@ var gateProbes = map[string]func(*testing.T, *coretest.Driver) any{
 		x.m.Checkpoint(func(_, _ []byte) { rows++ }, func([]byte) {})
 		return rows
 	},
+	"dead letters during a memory alarm": func(t *testing.T, d *coretest.Driver) any {
+		return grownUnderAlarm(t, uint8(d.Machine.Level()), "a TTL", 1).ready(nth(0))
+	},
+	"steps of a byte limit for 300 messages": func(t *testing.T, d *coretest.Driver) any {
+		x := newTenant(t, uint8(d.Machine.Level()))
+		x.fillWork(nil)
+		before := x.m.Work().Steps
+		x.setPolicy("max-length-bytes", int32(1<<20))
+		return x.m.Work().Steps - before
+	},
 	"ready messages after a burst to a best-effort subscriber": func(t *testing.T, d *coretest.Driver) any {
 		x := newTenant(t, uint8(d.Machine.Level()))
 		attachDevices(x, 1, subscribesToBurst)

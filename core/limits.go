@@ -23,12 +23,13 @@ type bounds struct {
 	clears           int // purged messages, and queues of deleted vhosts, that one entry frees
 	// dues limits the timers and expiries that one entry processes. The rest stay due.
 	dues   int
-	unread int // expiry pauses while this many dead letters of a vhost wait to be read, because they take much memory
+	unread int // expiry and overflow pause while this many dead letters of a vhost wait to be read
 	trims  int // older messages that one command drops from a queue for a new length limit
 	// cascades limits how many of its own dead letters one command may dead-letter again; further ones
 	// are dropped. Otherwise queues that all overflow into each other would never finish.
 	cascades int
 	traced   int // traced messages per group; about 300 bytes each
+	pile     int // messages that may wait at the destinations of a dead letter before a memory alarm pauses its queue
 	// unpacked is the number of annotations, and of delayed messages, that a vhost keeps as objects. It has
 	// no effect on the replicated state.
 	unpacked int
@@ -55,6 +56,7 @@ var ourBounds = bounds{
 	inFlight:         200_000,
 	sessionConsumers: 20_000,
 	transacted:       100_000,
+	pile:             10_000,
 	unpacked:         256,
 }
 

@@ -212,6 +212,13 @@ type Annotations struct {
 	Deaths      []Death
 }
 
+// DiedBeforeItsDelay reports whether a dead letter has been delayed, and last died in an earlier second.
+func DiedBeforeItsDelay(m *Machine, x MessageOf) bool {
+	at, _ := searchVhost(m.vhosts, x.Vhost)
+	t := m.vhosts[at].annotationsOf(x.Number)
+	return t.Waited && t.Deaths[0].Count == 1 && t.Deaths[0].Time < m.header.Stamp/1000
+}
+
 // Annotated returns the annotations of all messages that have any.
 func Annotated(m *Machine) map[MessageOf]Annotations {
 	all := map[MessageOf]Annotations{}

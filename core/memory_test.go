@@ -82,7 +82,8 @@ var backlogKinds = []backlogKind{
 		return publishWith(i, "amq.fanout", oneOfThousand(i), p)
 	}},
 	{"With a routing key of its own", 36_000, oneQueue(deadLettersTo("amq.topic")), keyedBy(uniqueID)},
-	{"In a [message group]", 36_000, oneQueue(table("x-message-group-key", "routing-key")), keyedBy(oneOfThousand)},
+	{"In a [message group]", 36_000, oneQueue(table("x-message-group-key", "routing-key")),
+		keyedBy(func(i int) string { return uniqueID(i / 7) })},
 	{"In a [message group]", 36_000, oneQueue(table("x-message-group-key", "routing-key")), keyedBy(uniqueID)},
 	{"At a delayed exchange", 12_000, declareDelayed, func(i int) []entry.Command {
 		p := withHeaders("x-delay", int32(3_600_000+scramble(i)%86_400_000))
@@ -161,20 +162,24 @@ func (l *rowLog) rows() map[string][]byte {
 	return rows
 }
 
-// load returns the stored state, and the most memory that it took before and after Loaded.
-func (l *rowLog) load(t *testing.T) (m *core.Machine, memory int64) {
-	rows := l.rows()
-	before := heap()
-	m = core.New(1)
+func loadRows(t *testing.T, rows map[string][]byte, m *core.Machine, beforeLoaded func()) *core.Machine {
 	for _, key := range slices.Sorted(maps.Keys(rows)) {
 		if err := m.Load([]byte(key), rows[key]); err != nil {
 			t.Fatal(err)
 		}
 	}
-	memory = heap()
+	beforeLoaded()
 	if err := m.Loaded(); err != nil {
 		t.Fatal(err)
 	}
+	return m
+}
+
+// load returns the stored state, and the most memory that it took before and after Loaded.
+func (l *rowLog) load(t *testing.T) (m *core.Machine, memory int64) {
+	rows := l.rows()
+	before := heap()
+	m = loadRows(t, rows, core.New(1), func() { memory = heap() })
 	memory = max(memory, heap()) - before
 	runtime.KeepAlive(rows)
 	return m, memory

@@ -13,7 +13,7 @@ type nodeRow struct {
 	Nonce       uint64
 	Seq         uint64 // sequence number of the last applied batch
 	Up          bool
-	Alarms      uint8 // resource alarms; opaque to this package
+	Alarms      uint8 // resource alarms; see alarmMemory
 }
 
 type node struct {

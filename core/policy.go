@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"github.com/understudy-mq/understudy/core/entry"
-	"github.com/understudy-mq/understudy/core/internal/ready"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/core/pattern"
 	"github.com/understudy-mq/understudy/internal/feature"
@@ -418,7 +417,6 @@ func (v *vhost) configure(q *queue) bool {
 	if q.set != nil && s == *q.set {
 		return false
 	}
-	counted := q.set != nil && q.set.maxBytes != none // q.bodies is up to date
 	if q.set != nil {
 		v.countQueue(q, -1)
 	}
@@ -434,15 +432,6 @@ func (v *vhost) configure(q *queue) bool {
 	limited := s.maxLength != none || s.maxBytes != none
 	q.trims = limited && s.overflow == dropHead
 	q.plain = s.ttl == none && s.expires == none && !limited && s.maxPriority == 0 && !s.deduplicates && !q.grouped()
-	if s.maxBytes == none {
-		q.bodies = 0
-	} else if !counted {
-		q.ready.each(func(r ready.Ref) {
-			if !v.isPulled(&r) {
-				q.bodies += q.bodyOf(&r)
-			}
-		})
-	}
 	v.countQueue(q, 1)
 	return true
 }

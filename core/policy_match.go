@@ -385,7 +385,7 @@ func (m *Machine) reconfigure(q *queue) (timeout int64) {
 	if !v.configure(q) {
 		return consumerTimeout
 	}
-	if q.set.maxBytes != none && !counted {
+	if q.set.maxBytes != none && !counted && !m.has(feature.CheapByteLimit) {
 		m.steps += q.ready.len()
 	}
 	m.use(q)

@@ -303,7 +303,7 @@ func (m *Machine) enqueue(q *queue, r ready.Ref) {
 	q.bytes += q.vhost.sizeOf(&r)
 	if q.vhost.isPulled(&r) {
 		q.pulled++
-	} else if q.set.maxBytes != none {
+	} else {
 		q.bodies += q.bodyOf(&r)
 	}
 	if q.grouped() {

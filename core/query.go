@@ -82,6 +82,8 @@ type QueueInfo struct {
 	// HeldBack counts the dead letters whose last routing exceeded the work limit. It is not
 	// replicated state: a restarted replica counts each only from its next attempt.
 	HeldBack int
+	// LettersPaused is set while a memory alarm pauses the queue's expiry and overflow.
+	LettersPaused bool
 	// Share is this fragment's part of the queue's length limits. It is set only in a fragmented
 	// vhost.
 	Share *QueueShare
@@ -337,26 +339,6 @@ func (m *Machine) Queue(vhost, name string) (QueueInfo, bool) {
 	return v.queueByName[name].info(), true
 }
 
-// The approximate memory use of a queue and of each of its items, in bytes.
-const (
-	memoryOfQueue    = 800
-	memoryOfReady    = 24 // a ready message, or its note of expiry and size
-	memoryOfFlight   = 32
-	memoryOfDelayed  = 288
-	memoryOfConsumer = 200
-	memoryOfMember   = 24 // the part of a message in its group
-	memoryOfGroup    = 180
-)
-
-func (q *queue) memory() uint64 {
-	groups := 0
-	if q.grouped() {
-		groups = memoryOfMember*q.notes.Len() + memoryOfGroup*q.groups.Len()
-	}
-	return uint64(groups) + memoryOfQueue + memoryOfReady*uint64(q.ready.len()+q.notes.Len()) + memoryOfFlight*uint64(q.Unacked) +
-		memoryOfDelayed*uint64(q.delayed.len()) + memoryOfConsumer*uint64(q.consumers.len())
-}
-
 func (q *queue) info() QueueInfo {
 	var active string
 	if c := q.vhost.consumer[q.Active]; c != nil && q.set.singleActive {
@@ -383,6 +365,7 @@ func (q *queue) info() QueueInfo {
 		UnacknowledgedBytes: q.flying,
 		Consumers:           q.consumers.len(),
 		MemoryBytes:         q.memory(),
+		LettersPaused:       q.lettersPaused(),
 		HeldBack:            int(q.heldBack),
 		Arguments:           q.Arguments,
 		Policy:              q.policy.nameOf(),

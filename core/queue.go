@@ -69,6 +69,7 @@ type queueRow struct {
 
 	reserveRow
 	groupsRow
+	letterPause
 }
 
 // queue is a classic queue, a quorum queue or a stream.
@@ -120,8 +121,7 @@ type queue struct {
 	// These fields are sums, for length limits and listings.
 	//
 	// Invariant: bytes is the stored size of the ready messages, and flying that of the
-	// unacknowledged ones. bodies is the body size of the ready messages that were not pulled, or 0
-	// if the queue has no x-max-length-bytes.
+	// unacknowledged ones. bodies is the body size of the ready messages that were not pulled.
 	bytes  uint64
 	flying uint64
 	bodies uint64
@@ -209,7 +209,7 @@ func (q *queueRow) code(c *rowCoder) {
 	fragmented := q.milestones != milestones{}
 	marked := q.reportAccess != reportAccess{}
 	voided := q.KeysAfter != 0
-	reserved := q.reserveRow != reserveRow{}
+	reserved := q.reserveRow != reserveRow{} || q.letterPause != letterPause{}
 	grouped := q.groupsRow != groupsRow{}
 	if !c.tail(q.Paused || q.Behind || named || fragmented || marked || voided || q.Stretched || reserved || grouped) {
 		return // keeps the row format of version 0.1.0
@@ -234,6 +234,9 @@ func (q *queueRow) code(c *rowCoder) {
 	}
 	if c.tail(reserved) {
 		q.reserveRow.code(c)
+	}
+	if c.tail(q.letterPause != letterPause{}) {
+		q.letterPause.code(c)
 	}
 }
 

@@ -118,9 +118,14 @@ func (m *Machine) dispose(v *vhost, q *queue, r *ready.Ref) {
 // queue recorded it, or else that of its record.
 func (q *queue) bodyOf(r *ready.Ref) uint64 {
 	if r.Flags&flagNoted != 0 {
-		if note, ok := q.notes.Get(r.Number); ok {
-			return note.Body
-		}
+		return q.notedBodyOf(r)
+	}
+	return uint64(r.Size)
+}
+
+func (q *queue) notedBodyOf(r *ready.Ref) uint64 {
+	if note, ok := q.notes.Get(r.Number); ok {
+		return note.Body
 	}
 	return uint64(r.Size)
 }
@@ -167,7 +172,7 @@ func (m *Machine) expireLane(q *queue, lane *ready.List, spare bool) bool {
 		if !m.isExpired(q, &r, spare) {
 			return true
 		}
-		if !m.mayExpire(q) {
+		if !m.mayExpire(q) || (q.lettersPaused() && !spare) {
 			return false
 		}
 		m.dueLeft--
@@ -180,9 +185,15 @@ func (m *Machine) expireLane(q *queue, lane *ready.List, spare bool) bool {
 	return true
 }
 
-// mayExpire reports whether the work budget allows one more of a queue's messages to expire.
+// mayExpire reports whether the work budget and the memory allow one more of a queue's messages to expire.
 func (m *Machine) mayExpire(q *queue) bool {
-	return m.dueLeft > 0 && !m.sliceSpent() && q.vhost.toRead < m.bounds.unread
+	return m.dueLeft > 0 && !m.sliceSpent() && q.vhost.toRead < m.bounds.unread && !q.LettersMultiply
+}
+
+// mayTrim is like mayExpire, for a message beyond a length limit.
+func (m *Machine) mayTrim(q *queue) bool {
+	awaitsReads := q.unread > 0 && q.vhost.toRead >= m.bounds.unread && m.has(feature.PausedGrowth)
+	return !m.sliceSpent() && !awaitsReads && !q.lettersPaused()
 }
 
 // expire removes the expired messages from the head of each priority of a queue.
@@ -220,7 +231,7 @@ func (m *Machine) trim(q *queue) {
 	if q.Owner != 0 {
 		m.setStretched(q, q.excess() > 0 && q.waitsForBroker())
 	}
-	for old := 0; old < m.bounds.trims && q.over() && q.ownReady() > 0 && !m.sliceSpent(); {
+	for old := 0; old < m.bounds.trims && q.over() && q.ownReady() > 0 && m.mayTrim(q); {
 		r := m.takeOldestOwn(q)
 		if !m.isFresh(q.vhost, &r) {
 			old++
@@ -295,16 +306,16 @@ func (q *queue) deadline() int64 {
 	if q.vhost.suspended() {
 		return 0
 	}
-	if q.Behind || (q.trims && q.over()) || q.wantsRetained() {
+	if (q.Behind && !q.LettersMultiply) || (q.trims && q.over() && !q.lettersPaused()) || q.wantsRetained() {
 		return 1
 	}
-	at := int64(0)
+	at := q.LettersResume
 	sooner := func(x int64) {
 		if x != 0 && (at == 0 || x < at) {
 			at = x
 		}
 	}
-	if q.notes.Len() > 0 {
+	if q.notes.Len() > 0 && !q.lettersPaused() {
 		q.ready.heads(func(r ready.Ref) { sooner(q.expiresAt(&r)) })
 	}
 	if wait := q.unusedFor(); wait != none {
@@ -316,6 +327,7 @@ func (q *queue) deadline() int64 {
 // due continues deferred deliveries, deletes the queue if it has expired, or else drops overflowing
 // and expired messages.
 func (q *queue) due(m *Machine) {
+	m.resumeLetters(q)
 	wait := q.unusedFor()
 	switch {
 	case q.gone:

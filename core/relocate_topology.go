@@ -45,6 +45,7 @@ func (in *importer) vhost() {
 	v.Queues = row.Queues
 	v.Consumers = row.Consumers
 	v.Delayed = row.Delayed
+	v.DelaysResume = row.DelaysResume
 	v.QueueType = row.QueueType
 	v.MaxQueues = row.MaxQueues
 	v.MaxConnections = row.MaxConnections

@@ -446,7 +446,7 @@ func (m *Machine) linkQueue(q *queue) error {
 		q.bytes += q.vhost.sizeOf(&r)
 		if q.vhost.isPulled(&r) {
 			q.pulled++
-		} else if q.set.maxBytes != none {
+		} else {
 			q.bodies += q.bodyOf(&r)
 		}
 	})

@@ -232,7 +232,7 @@ func (q *inquest) explain(at core.MessageOf) {
 	case ok:
 		q.arrived(at, &letter, keys, loc)
 		return
-	case !all || q.mayBeDuplicate(loc):
+	case !all || q.mayBeDuplicate(loc) || core.DiedBeforeItsDelay(q.d.Machine, at):
 		q.seen.unknown++
 		return
 	}

@@ -260,6 +260,10 @@ func (x *storm) step() {
 	if x.seed%2 == 0 && len(x.log)%3 == 0 {
 		x.d.Checkpoint() // packs rows, which the replica never does
 	}
+	if x.walks == alarmedStorms && x.coin(20) {
+		incarnation, _, _ := x.d.Machine.Incarnation(1)
+		x.control(&entry.NodeAlarm{Node: 1, Incarnation: incarnation, Alarms: pick(x, uint8(0), 1, 1, 3)})
+	}
 	type step struct {
 		weight int
 		do     func()

@@ -129,7 +129,7 @@ type vhostTimers struct {
 	// first represents this heap in its parent heap.
 	//
 	// Invariant: apart from its place, it is a copy of the earliest timer. It is in the parent exactly
-	// if this heap is not empty, except for the delays of a suspended vhost.
+	// if this heap is not empty, except for the delays of a suspended vhost. Paused delays have a later time.
 	first timer
 }
 
@@ -154,6 +154,9 @@ func (m *Machine) representDelays(v *vhost) {
 		v.timers.set(&v.delays.first, 0)
 	} else {
 		v.delays.represent(&v.timers.timers)
+		if first := &v.delays.first; first.at != 0 {
+			v.timers.set(first, max(first.at, v.DelaysResume))
+		}
 	}
 	v.timers.represent(&m.timers)
 }

@@ -34,6 +34,8 @@ type vhostRow struct {
 	copyRow
 	lossRow
 	Origin originRow
+
+	DelaysResume int64 // no delay ends before this time; see pauseDelays
 }
 
 // vhost is a virtual host, one fragment of one, or one copy of a moving one.
@@ -252,7 +254,7 @@ func (v *vhostRow) code(c *rowCoder) {
 	if n == 0 {
 		v.Remains = nil
 	}
-	hasOrigin := v.Origin != originRow{}
+	hasOrigin := v.Origin != originRow{} || v.DelaysResume != 0
 	lost := v.lossRow != lossRow{} || hasOrigin
 	moved := v.copyRow != copyRow{} || lost
 	if c.tail(v.Busy != 0 || v.rollout != rollout{} || v.fragmentRow != fragmentRow{} || moved) {
@@ -270,6 +272,9 @@ func (v *vhostRow) code(c *rowCoder) {
 	}
 	if c.tail(hasOrigin) {
 		v.Origin.code(c)
+	}
+	if c.tail(v.DelaysResume != 0) {
+		c.i64(&v.DelaysResume)
 	}
 }
 

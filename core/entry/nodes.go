@@ -8,7 +8,7 @@ const (
 	kindNodesEnd
 )
 
-// NodeAlarm sets a node's resource alarms, a bit set that package core does not interpret; 0 clears
+// NodeAlarm sets a node's resource alarms, a bit set whose lowest bit is the memory alarm; 0 clears
 // them. It names the node's incarnation, so that a late one cannot affect a newer registration.
 // Alarms end with their incarnation.
 type NodeAlarm struct {

@@ -380,6 +380,15 @@ const (
 	// Before: a checkpoint has a row for the routing key and the deaths of each message.
 	// After: those of a backlog are stored in batches.
 	BatchedAnnotations Gate = 6
+
+	// Before: expiry, overflow and delays continue during a memory alarm, and overflow can make any number of
+	// dead letters wait to be read.
+	// After: they pause while their messages pile up.
+	PausedGrowth Gate = 6
+
+	// Before: a policy that gives a queue its first byte limit costs a step for each ready message.
+	// After: it costs a fixed number of steps.
+	CheapByteLimit Gate = 6
 )
 
 // The changes of feature level 6 that concern named sessions.

@@ -69,7 +69,7 @@ type Index struct {
 	limit int     // messages in flight per group
 	turns *uint64 // the last turn; the caller stores it
 
-	// Invariant: groups and bySize have the same members. A group is in free if it has no hold. It is in
+	// Invariant: groups and bySize have the same members. A group is in free or small if it has no hold. It is in
 	// its holder's ring if its hold has no retry and is below the limit, unless it drains. No ring in
 	// held is empty.
 	groups table[group]
@@ -86,14 +86,20 @@ type Index struct {
 	byAge list[*hold]
 
 	idleHolds int // holds whose key has no waiting message
+
+	small   smallGroups
+	objects int // groupObjects, except in tests
 }
 
 // New returns an empty Index. It counts the turns in *turns.
-func New(limit int, turns *uint64) *Index { return &Index{limit: limit, turns: turns} }
+func New(limit int, turns *uint64) *Index {
+	return &Index{limit: limit, turns: turns, objects: groupObjects}
+}
 
 // Add adds a new or returned message to the waiting ones.
 func (x *Index) Add(key, number uint64) Turn {
 	g, former := x.add(key, number)
+	defer x.pack(g)
 	switch {
 	case g.waiting.n == 1:
 		return x.join(g)
@@ -107,31 +113,52 @@ func (x *Index) Add(key, number uint64) Turn {
 
 // add returns the message's group, and the message that was its first one before, or 0.
 func (x *Index) add(key, number uint64) (g *group, former uint64) {
-	g = x.groups.of[key]
+	g = x.find(key)
 	if g != nil {
 		former = g.waiting.first()
-		g.waiting.add(number)
-		heap.Fix(&x.bySize, g.bySize)
+		x.extend(g, number)
 		return g, former
 	}
-	g = x.groups.add(key)
-	g.value = g
-	g.key = key
-	g.turn = 0
-	g.waiting.add(number)
-	heap.Push(&x.bySize, g)
+	g = x.newGroup(key, number)
 	if x.holds.of[key] != nil {
 		x.idleHolds--
 	}
 	return g, 0
 }
 
+func (x *Index) newGroup(key, number uint64) *group {
+	g := x.groups.add(key)
+	g.value = g
+	g.key = key
+	g.turn = 0
+	g.waiting.add(number)
+	heap.Push(&x.bySize, g)
+	return g
+}
+
+func (x *Index) extend(g *group, number uint64) {
+	g.waiting.add(number)
+	heap.Fix(&x.bySize, g.bySize)
+}
+
+// forget deletes the object of a group that is in no ring.
+func (x *Index) forget(g *group) {
+	heap.Remove(&x.bySize, g.bySize)
+	x.groups.remove(g.key, g)
+	if x.groups.shrink() {
+		for _, other := range x.bySize {
+			x.groups.of[other.key] = other
+		}
+	}
+}
+
 // Remove removes a waiting message. Its group keeps its turn.
 func (x *Index) Remove(key, number uint64) Turn {
-	g := x.groups.of[key]
+	g := x.find(key)
 	wasFirst := g.waiting.first() == number
 	g.waiting.remove(number)
 	if g.waiting.n > 0 {
+		defer x.pack(g)
 		heap.Fix(&x.bySize, g.bySize)
 		if wasFirst && (g.ring != nil || g.turn == draining) {
 			return g.storedTurn()
@@ -139,13 +166,7 @@ func (x *Index) Remove(key, number uint64) Turn {
 		return Turn{}
 	}
 	x.leave(g)
-	heap.Remove(&x.bySize, g.bySize)
-	x.groups.remove(key, g)
-	if x.groups.shrink() {
-		for _, other := range x.bySize {
-			x.groups.of[other.key] = other
-		}
-	}
+	x.forget(g)
 	if x.holds.of[key] != nil {
 		x.idleHolds++
 	}
@@ -154,7 +175,7 @@ func (x *Index) Remove(key, number uint64) Turn {
 
 // Clear removes all waiting messages, in constant time.
 func (x *Index) Clear() {
-	*x = Index{limit: x.limit, turns: x.turns, holds: x.holds, byAge: x.byAge, idleHolds: len(x.holds.of)}
+	*x = Index{limit: x.limit, turns: x.turns, objects: x.objects, holds: x.holds, byAge: x.byAge, idleHolds: len(x.holds.of)}
 }
 
 // ringOf returns the ring in which a group belongs, or nil.
@@ -194,8 +215,12 @@ func (x *Index) leave(g *group) {
 	if r == nil {
 		return
 	}
-	r.remove(&g.link)
 	g.ring = nil
+	if r == &x.small.ring {
+		x.small.byTurn.Remove(g.turn)
+		return
+	}
+	r.remove(&g.link)
 	if r.first == nil && r != &x.free {
 		delete(x.held, r.holder)
 		x.lull(r)
@@ -204,7 +229,7 @@ func (x *Index) leave(g *group) {
 
 // Pass ends a group's turn. The group gets the last one, if it can deliver.
 func (x *Index) Pass(key uint64) Turn {
-	g := x.groups.of[key]
+	g := x.find(key)
 	if g == nil {
 		return Turn{}
 	}
@@ -214,7 +239,7 @@ func (x *Index) Pass(key uint64) Turn {
 
 // Drain stops a group's deliveries until it has no message in flight, or no waiting one.
 func (x *Index) Drain(key uint64) Turn {
-	g := x.groups.of[key]
+	g := x.find(key)
 	if g == nil || x.holds.of[key] == nil {
 		return Turn{}
 	}
@@ -270,7 +295,7 @@ func (x *Index) holdOf(key uint64, now int64) *hold {
 	*h = hold{key: key, since: now}
 	h.value = h
 	x.byAge.append(&h.link)
-	if x.groups.of[key] == nil {
+	if x.find(key) == nil {
 		x.idleHolds++
 	}
 	return h
@@ -298,18 +323,23 @@ func (x *Index) release(h *hold, now int64) Turn {
 		x.idleHolds--
 		return Turn{}
 	}
+	defer x.pack(g)
 	x.leave(g)
 	return x.join(g)
 }
 
 // HasFree reports whether a group can deliver to any holder.
-func (x *Index) HasFree() bool { return x.free.first != nil }
+func (x *Index) HasFree() bool { return x.free.first != nil || x.small.byTurn.Len() > 0 }
 
 // Next returns the next message for a holder, or false if there is none.
 func (x *Index) Next(to Holder) (key, number uint64, ok bool) {
 	next := x.free.first
 	if r := x.held[to]; r != nil && (next == nil || r.first.value.turn < next.value.turn) {
 		next = r.first
+	}
+	if r := x.small.byTurn.After(0); r != nil && (next == nil || r.Number < next.value.turn) {
+		key = r.Values[0]
+		return key, x.Info(key).First, true
 	}
 	if next == nil {
 		return 0, 0, false
@@ -354,14 +384,16 @@ func (x *Index) Woken(busy func(consumer uint32) bool) uint32 {
 // Load adds a waiting message with its stored turn. Pass the messages in order, after Deliver and
 // Delay for the others, and then call Loaded.
 func (x *Index) Load(key, number, turn uint64) {
-	if g, _ := x.add(key, number); g.waiting.n == 1 {
+	g, _ := x.add(key, number)
+	if g.waiting.n == 1 {
 		g.turn = turn
 	}
+	x.pack(g)
 }
 
 // Loaded finishes loading.
 func (x *Index) Loaded() {
-	byTurn := slices.Clone(x.bySize)
+	byTurn := slices.DeleteFunc(slices.Clone(x.bySize), func(g *group) bool { return g.ring != nil })
 	slices.SortFunc(byTurn, func(a, b *group) int { return cmp.Compare(a.turn, b.turn) })
 	for _, g := range byTurn {
 		if g.ring = x.ringOf(g); g.ring != nil {

@@ -14,10 +14,11 @@ type Info struct {
 
 // Len returns the number of keys that have a message. NoKey does not count.
 func (x *Index) Len() int {
+	n := len(x.groups.of) + x.small.byKey.Len() + x.idleHolds
 	if x.groups.of[NoKey] != nil {
-		return len(x.groups.of) + x.idleHolds - 1
+		n--
 	}
-	return len(x.groups.of) + x.idleHolds
+	return n
 }
 
 // Held returns the number of keys that have a message in flight, or one that waits for a retry.
@@ -30,6 +31,9 @@ func (x *Index) Info(key uint64) Info {
 		info.First = g.waiting.first()
 		info.Waiting = g.waiting.n
 		info.Drains = g.turn == draining
+	} else if r := x.small.byKey.Get(key); r != nil {
+		info.First = r.Values[valueMessages]
+		info.Waiting = len(distancesOf(r))
 	}
 	if h := x.holds.of[key]; h != nil {
 		info.Flying = h.flying
@@ -40,7 +44,8 @@ func (x *Index) Info(key uint64) Info {
 	return info
 }
 
-// Largest returns up to limit groups with the most waiting messages, largest first, without NoKey.
+// Largest returns up to limit groups with the most waiting messages, largest first, without NoKey. Of the
+// packed groups, which are all small, it considers only the first.
 func (x *Index) Largest(limit int) (list []Info) {
 	var candidates []*group // the children, in the heap, of the groups that are listed
 	for next := x.bySize[:min(1, len(x.bySize))]; len(list) < limit; {
@@ -54,7 +59,11 @@ func (x *Index) Largest(limit int) (list []Info) {
 		}
 		next = x.bySize[min(2*g.bySize+1, len(x.bySize)):min(2*g.bySize+3, len(x.bySize))]
 	}
-	return list
+	for r, n := x.small.byKey.After(0), 0; r != nil && n < limit; r, n = x.small.byKey.After(r.Number), n+1 {
+		list = append(list, x.Info(r.Number))
+	}
+	slices.SortStableFunc(list, func(a, b Info) int { return b.Waiting - a.Waiting })
+	return list[:min(len(list), max(limit, 0))]
 }
 
 // holdsSearched bounds the work of Blocked.

@@ -119,7 +119,6 @@ func (t *Table) DropUnused() {
 			t.retire(b)
 			continue
 		}
-		t.measure(b)
 		kept = append(kept, b)
 	}
 	clear(t.blocks[len(kept):])

@@ -5,10 +5,7 @@ import (
 	"slices"
 )
 
-const (
-	blockRowsMax = 512
-	blockBytes   = 300 // the memory of a block besides its records and texts
-)
+const blockRowsMax = 512
 
 // block has the rows of a range of numbers. Only a block that is being added or removed is empty.
 type block struct {
@@ -17,12 +14,11 @@ type block struct {
 	arena   []byte           // see compress.go
 	newest  [rowTexts]handle // the last text of each kind in the arena
 	removed int              // rows whose texts may still be in the arena, and in the saved batch
-	bytes   int              // the block's part of Table.bytes
 	saved   bool             // the block has a saved batch
 	unsaved bool             // the block is in Table.unsaved
 
-	least rank
-	place int // in the ranking, from 1
+	lowest rank
+	place  int // in the ranking, from 1
 }
 
 func (b *block) isBatched(i int) bool { return b.At(i, fieldBatched) != 0 }
@@ -68,7 +64,7 @@ func (t *Table) appendText(dst []byte, b *block, k int, h handle) []byte {
 	return dst
 }
 
-// blockRows returns the most rows of a block. A ranked table searches a whole block for each least row.
+// blockRows returns the most rows of a block. A ranked table searches a whole block for each lowest row.
 func (t *Table) blockRows() int {
 	if t.ranking != nil {
 		return blockRowsMax / 2
@@ -76,17 +72,10 @@ func (t *Table) blockRows() int {
 	return blockRowsMax
 }
 
-func (t *Table) measure(b *block) {
-	size := blockBytes + cap(b.data) + cap(b.arena)
-	t.bytes += size - b.bytes
-	b.bytes = size
-}
-
 // pack gives a block its records, and frees its spare room.
 func (t *Table) pack(b *block, values []uint64) {
 	b.Records = Pack(values, t.fields)
 	b.arena = slices.Clone(b.arena)
-	t.measure(b)
 }
 
 // appendBlock packs the last block, and adds an empty one, which takes over its memory.
@@ -129,7 +118,6 @@ func (t *Table) shrink(at int) {
 // retire empties a block that leaves the table, so that Save deletes its batch.
 func (t *Table) retire(b *block) {
 	t.ranking.remove(b)
-	t.bytes -= b.bytes
 	b.Records = Records{}
 	b.arena = nil
 	if b.saved {

@@ -32,7 +32,6 @@ type Table struct {
 	fields  int // of a record
 	blocks  []*block
 	n       int
-	bytes   int    // of the blocks
 	highest uint64 // of the numbers that were ever added
 
 	dictionaries [rowTexts]dictionary
@@ -57,14 +56,6 @@ func (t *Table) Len() int {
 		return 0
 	}
 	return t.n
-}
-
-// Bytes estimates the table's memory.
-func (t *Table) Bytes() int {
-	if t == nil {
-		return 0
-	}
-	return t.bytes + t.dictionaries[0].bytes + t.dictionaries[1].bytes
 }
 
 // IsNewest reports whether a number is above all that the table has ever had.
@@ -189,7 +180,6 @@ func (t *Table) insert(b *block, i int, r *Row) {
 	b.Insert(i, record[:t.fields])
 	t.n++
 	t.highest = max(t.highest, r.Number)
-	t.measure(b)
 	t.ranking.consider(b, i)
 }
 
@@ -198,7 +188,6 @@ func (t *Table) Set(number uint64, k int, value uint64) {
 	p, _ := t.search(number)
 	b := t.blocks[p.block]
 	b.Set(p.record, fieldValues+k, value)
-	t.measure(b)
 	t.ranking.withdraw(b, number)
 	t.ranking.consider(b, p.record)
 }

@@ -128,8 +128,8 @@ func (m *model) compare() {
 	}
 	if m.table.ranking != nil && len(m.rows) > 0 {
 		want := slices.MinFunc(m.rows, func(a, b *Row) int { return slices.Compare(a.Values[:], b.Values[:]) })
-		if _, got := m.table.Least(); got != want.Number {
-			m.Fatalf("the least row is %d, want %d", got, want.Number)
+		if _, got := m.table.Lowest(); got != want.Number {
+			m.Fatalf("the lowest row is %d, want %d", got, want.Number)
 		}
 	}
 }
@@ -173,8 +173,8 @@ func TestATableBehavesAsASortedSlice(t *testing.T) {
 				m.remove(0)
 			}
 			m.save()
-			if len(m.batches) > 0 || m.table.Bytes() != 0 {
-				t.Errorf("an empty table has %d batches and %d bytes", len(m.batches), m.table.Bytes())
+			if terms := m.table.dictionaries[0].bytes + m.table.dictionaries[1].bytes; len(m.batches)+len(m.table.blocks)+terms > 0 {
+				t.Errorf("an empty table has %d batches, %d blocks and %d bytes of terms", len(m.batches), len(m.table.blocks), terms)
 			}
 		})
 	}

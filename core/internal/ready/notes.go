@@ -169,7 +169,9 @@ func (l *Notes) find(number uint64) (at, place int, ok bool) {
 	if l.n == 0 {
 		return 0, 0, false
 	}
-	if len(l.chunks) > 1 && number >= l.chunks[1].base {
+	if last := len(l.chunks) - 1; number >= l.chunks[last].base {
+		at = last
+	} else if last > 0 && number >= l.chunks[1].base {
 		at = max(sort.Search(len(l.chunks), func(i int) bool { return l.chunks[i].base > number })-1, 0)
 	}
 	c := l.chunks[at]
@@ -184,6 +186,13 @@ func (l *Notes) find(number uint64) (at, place int, ok bool) {
 // search is a binary search that skips removed notes.
 func (c *noteChunk) search(number uint64) int {
 	low, high := c.first, len(c.notes)
+	switch { // most searches are for a message that is about to leave, or has just arrived
+	case low == high || number == 0:
+	case c.notes[low].Number == number:
+		return low
+	case c.notes[high-1].Number == number:
+		return high - 1
+	}
 	for low < high {
 		middle := int(uint(low+high) >> 1)
 		probe := middle

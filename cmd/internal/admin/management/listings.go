@@ -137,7 +137,7 @@ func (c *Cluster) queueRow(now time.Time, spans api.Ranges, group uint64, q *det
 	row.Fragments = q.Fragments
 	row.MessageGroups = messageGroupCounts(q.Groups)
 	row.IdleSince = q.IdleSince
-	row.Waiting = limits.DeadLetterWork.ReasonIf(q.HeldBack > 0)
+	row.Waiting = cmp.Or(limits.DeadLetterWork.ReasonIf(q.HeldBack > 0), limits.DeadLetterBacklog.ReasonIf(q.LettersPaused))
 	if row.Node == "" {
 		row.State = "down"
 	}

@@ -136,6 +136,7 @@ func (s *Service) Evaluate() {
 		s.log.Info("publishers on this node are unblocked")
 	}
 	s.flow.SetAll(reason)
+	s.tellDataGroups(own, nodes)
 }
 
 // blocked returns why all of this node's publishers are blocked, or else those of some vhosts.

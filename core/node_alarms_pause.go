@@ -1,0 +1,95 @@
+package core
+
+import (
+	"slices"
+
+	"github.com/understudy-mq/understudy/internal/feature"
+)
+
+// An alarm blocks publishers, but expiry, overflow and the end of a delay make new messages without them.
+// While a replica is short of memory, their source pauses for a second after each message whose copies pile
+// up. The next message then finds out whether the alarm has ended, or consumers have made room. Messages
+// whose destinations are consumed never pause, so the consumers can end the alarm.
+
+const (
+	alarmMemory = 1 // the bit of entry.NodeAlarm
+	pauseMillis = 1000
+
+	// copiesOfADelay is the number of copies that fit into the memory of a delayed message.
+	copiesOfADelay = 2
+)
+
+// letterPause is the part of a queue's row that pauses its expiry and overflow.
+type letterPause struct {
+	LettersResume int64 // the time at which the queue's timer ends the pause; 0 for no pause
+
+	// LettersMultiply is set if several copies of each dead letter pile up. Otherwise the messages that keep
+	// a consumer waiting still expire, because each frees about as much memory as its dead letter takes.
+	LettersMultiply bool
+}
+
+func (p *letterPause) code(c *rowCoder) {
+	c.i64(&p.LettersResume)
+	c.boolean(&p.LettersMultiply)
+}
+
+func (p *letterPause) lettersPaused() bool { return p.LettersResume != 0 }
+
+// shortOfMemory reports whether a node with a replica has a memory alarm.
+func (m *Machine) shortOfMemory() bool {
+	return slices.ContainsFunc(m.nodes, func(n *node) bool { return n.Alarms&alarmMemory != 0 }) && m.has(feature.PausedGrowth)
+}
+
+// piledCopies returns how many copies of a message lengthen a backlog during a memory alarm.
+func (m *Machine) piledCopies(v *vhost, routes []uint32) int {
+	if !m.shortOfMemory() {
+		return 0
+	}
+	m.steps += len(routes) * stepsVisit
+	return countQueues(v, routes, func(q *queue) bool {
+		dropsAnother := q.trims && !q.set.deadLetters && q.over()
+		return (q.ready.len()-1)*len(routes) > m.bounds.pile && !dropsAnother
+	})
+}
+
+// pauseAfterLetter pauses the source of a dead letter if necessary. The letter has entered the queues in
+// routes, and a number of its copies wait as delayed messages.
+func (m *Machine) pauseAfterLetter(v *vhost, x *delayedRow, routes []uint32, delayed int) {
+	piled := m.piledCopies(v, routes)
+	if v.delayed.len() > m.bounds.pile && m.shortOfMemory() {
+		piled += delayed
+	}
+	if x.Until != 0 { // its own timer has tried it again
+		m.pauseDelays(v, piled)
+		return
+	}
+	why := reason(x.Reason)
+	if piled == 0 || (why != reasonExpired && why != reasonMaxLength) {
+		return
+	}
+	if q := v.queue[x.Queue]; q != nil {
+		if !q.lettersPaused() {
+			q.LettersResume = m.header.Stamp + pauseMillis
+		}
+		q.LettersMultiply = q.LettersMultiply || piled > 1
+		m.touch(q)
+		m.schedule(q)
+	}
+}
+
+// resumeLetters ends a queue's pause if its time is up.
+func (m *Machine) resumeLetters(q *queue) {
+	if q.lettersPaused() && q.LettersResume <= m.header.Stamp {
+		q.letterPause = letterPause{}
+		m.touch(q)
+	}
+}
+
+// pauseDelays pauses a vhost's delayed messages if the piled copies of one take more memory than it did.
+func (m *Machine) pauseDelays(v *vhost, piled int) {
+	if piled > copiesOfADelay {
+		v.DelaysResume = m.header.Stamp + pauseMillis
+		m.touch(v)
+		m.representDelays(v)
+	}
+}

@@ -1,0 +1,140 @@
+package core_test
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/coretest"
+	"github.com/understudy-mq/understudy/core/entry"
+)
+
+const pausedBacklog = 300
+
+func (x *tenant) setAlarms(alarms uint8) {
+	x.control(&entry.NodeAlarm{Node: 1, Incarnation: 1, Alarms: alarms})
+}
+
+func (x *tenant) setPolicy(definition ...any) {
+	x.control(&entry.PolicySet{Vhost: "/", Name: "p", Pattern: "^work$", ApplyTo: "queues", Definition: table(definition...)})
+}
+
+func (x *tenant) fillWork(arguments []byte) {
+	x.do(&entry.QueueDeclare{Ref: ref, Name: "work", Arguments: arguments})
+	x.each(pausedBacklog, func(int) entry.Command { return publishTo("", "work", nil) })
+}
+
+// growths each make a backlog that the broker itself sends to amq.fanout within ten seconds.
+var growths = map[string]func(*tenant){
+	"a TTL": func(x *tenant) { x.fillWork(deadLettersTo("amq.fanout", "x-message-ttl", int32(5000))) },
+	"a TTL and groups": func(x *tenant) {
+		x.fillWork(deadLettersTo("amq.fanout", "x-message-ttl", int32(5000), "x-message-group-key", "routing-key"))
+	},
+	"a length limit": func(x *tenant) {
+		x.fillWork(deadLettersTo("amq.fanout"))
+		x.setPolicy("max-length", int32(0))
+	},
+	"letters that must be read": func(x *tenant) {
+		x.fillWork(nil)
+		x.setPolicy("max-length-bytes", int32(0), "dead-letter-exchange", "amq.fanout")
+	},
+	"letters that have waited for a route": func(x *tenant) {
+		x.fillWork(deadLettersTo("amq.topic", "x-message-ttl", int32(0), "x-queue-type", "quorum",
+			"x-overflow", "reject-publish", "x-dead-letter-strategy", "at-least-once"))
+		x.do(&entry.ExchangeBind{Binding: entry.Binding{Ref: ref, Source: "amq.topic", Destination: "amq.fanout", Key: "#"}})
+	},
+	"a delay": func(x *tenant) {
+		declareDelayed(x)
+		x.do(&entry.ExchangeBind{Binding: entry.Binding{Ref: ref, Source: "later", Destination: "amq.fanout"}})
+		x.each(pausedBacklog, func(int) entry.Command { return publishTo("later", "", table("x-delay", int32(5000))) })
+	},
+}
+
+// grownUnderAlarm returns a state in which a growth has begun during a memory alarm.
+func grownUnderAlarm(t *testing.T, level uint8, growth string, copies int) *tenant {
+	x := newTenantOf(t, core.NewPausing(1), level)
+	x.fanOut(copies, nil)
+	x.setAlarms(1)
+	growths[growth](x)
+	x.wait(10_000)
+	if err := core.Audit(x.m); err != nil || len(x.refusals) > 0 {
+		t.Fatal(err, x.refusals)
+	}
+	return x
+}
+
+func TestGrowthPausesDuringAMemoryAlarmUntilItEndsOrConsumersMakeRoom(t *testing.T) {
+	const copies = 3
+	ends := map[string]func(*tenant){
+		"only the disk is short": func(x *tenant) { x.setAlarms(2) },
+		"the node fails":         func(x *tenant) { x.control(&entry.NodeDown{Node: 1, Incarnation: 1}) },
+		"failover":               (*tenant).promote,
+		"consumers": func(x *tenant) {
+			x.each(copies, func(i int) entry.Command { return &entry.Consume{Ref: ref, Queue: nth(i), Tag: nth(i)} })
+		},
+	}
+	for growth := range growths {
+		for name, end := range ends {
+			t.Run(growth+", "+name, func(t *testing.T) {
+				x := grownUnderAlarm(t, entry.Level, growth, copies)
+				var rows rowLog
+				rows.checkpoint(x.m)
+				x.m = loadRows(t, rows.rows(), core.NewPausing(1), func() {})
+				x.wait(1000)
+				if n := x.ready(nth(0)); n == 0 || n > pausedBacklog/5 {
+					t.Fatalf("%d messages have arrived during the alarm", n)
+				}
+				end(x)
+				for range 30 {
+					x.wait(1000)
+				}
+				if q, _ := x.m.Queue("/", nth(0)); q.Ready+q.Unacknowledged != pausedBacklog {
+					t.Errorf("%d and %d messages have arrived, want %d", q.Ready, q.Unacknowledged, pausedBacklog)
+				}
+			})
+		}
+	}
+}
+
+func TestAConsumerGetsOnlyLiveMessagesFromAQueueWhoseDeadLettersArePaused(t *testing.T) {
+	for _, growth := range []string{"a TTL", "a TTL and groups"} {
+		for copies := 1; copies <= 2; copies++ {
+			t.Run(fmt.Sprint(growth, copies), func(t *testing.T) {
+				x := grownUnderAlarm(t, entry.Level, growth, copies)
+				if q, _ := x.m.Queue("/", "work"); !q.LettersPaused {
+					t.Error("the listing does not show the pause")
+				}
+				x.do(publishTo("", "work", nil), &entry.Consume{Ref: ref, Queue: "work", Tag: "c"})
+				if got := x.effects[core.EffectDelivered]; got != 2-copies {
+					t.Errorf("%d deliveries during the alarm", got)
+				}
+				x.setAlarms(0)
+				x.wait(1000)
+				if got := x.effects[core.EffectDelivered]; got != 1 || x.ready(nth(0)) != pausedBacklog {
+					t.Errorf("%d deliveries and %d dead letters", got, x.ready(nth(0)))
+				}
+			})
+		}
+	}
+}
+
+func TestALengthLimitMakesNoMoreDeadLettersThanTheLeaderHasRead(t *testing.T) {
+	x := newTenantOf(t, core.NewPausing(1), entry.Level)
+	x.fanOut(1, nil)
+	peak := 0
+	x.check = func() { peak = max(peak, len(x.m.Unread(pausedBacklog))) }
+	growths["letters that must be read"](x)
+	if peak > 10 || x.ready(nth(0)) != pausedBacklog {
+		t.Errorf("%d dead letters have waited at once, and %d have arrived", peak, x.ready(nth(0)))
+	}
+}
+
+var alarmedStorms = coretest.NewWalks("alarmed", "./core -run TestAlarmsMeetEverythingElse", 3000, 500)
+
+func TestAlarmsMeetEverythingElse(t *testing.T) {
+	alarmedStorms.Run(func(seed uint64, operations int) {
+		x := newStorm(t, seed)
+		x.walks = alarmedStorms
+		x.run(operations)
+	})
+}
