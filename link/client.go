@@ -54,7 +54,8 @@ type client struct {
 	host   platform.Host
 	token  string // path of the token file
 
-	compress bool // ask for compressed streams and snapshots
+	compress   bool  // ask for compressed streams and snapshots
+	rangeBytes int64 // the size of the ranges in which snapshots are requested; 0 is the default
 }
 
 type dialFunc = func(ctx context.Context, network, address string) (net.Conn, error)

@@ -17,9 +17,11 @@ import (
 )
 
 // One TCP connection carries a send buffer per round trip, 4 MiB by Linux's default. So a snapshot
-// is requested in ranges over several connections, and written in order.
+// is requested in ranges over several connections, and written in order. Both sides keep these
+// ranges in memory.
 const (
-	seedRangeBytes  = 16 << 20
+	seedRangeBytes  = 8 << 20
+	localRangeBytes = 1 << 20 // for a reader in the node's own process
 	seedConnections = 4
 	seedChunk       = 256 << 10
 )
@@ -29,6 +31,15 @@ type seedRange struct {
 	chunks chan []byte // buffered for the whole range; closed when the download ends
 	err    error       // valid once chunks is closed
 }
+
+// writeError is a failure of a download's destination.
+type writeError struct{ error }
+
+func (e writeError) Unwrap() error { return e.error }
+
+// patience returns how long a download that has run for some time waits for its node to return,
+// before it starts over. A node releases an unused snapshot after ten minutes.
+func patience(invested time.Duration) time.Duration { return min(invested, 10*time.Minute) }
 
 // part downloads a file from the offset have to its end, or until a failure. It returns the number
 // of bytes written.
@@ -40,16 +51,17 @@ func (f *fetch) part(
 	defer running.Wait()
 	defer cancel()
 	path := wire.PathSeed + "/" + f.seed.ID + "/" + strconv.FormatUint(x.Position.Group, 10)
+	rangeBytes := cmp.Or(f.client.rangeBytes, seedRangeBytes)
 	var begun []*seedRange
 	for next := have; have+n < x.Bytes; begun = begun[1:] {
-		for ; len(begun) < seedConnections && next < x.Bytes; next += seedRangeBytes {
-			r := &seedRange{chunks: make(chan []byte, seedRangeBytes/seedChunk)}
+		for ; len(begun) < seedConnections && next < x.Bytes; next += rangeBytes {
+			r := &seedRange{chunks: make(chan []byte, rangeBytes/seedChunk)}
 			from := next
 			begun = append(begun, r)
 			running.Go(func() {
 				defer close(r.chunks)
 				r.err = panics.Try(cmp.Or(f.o.Logger, slog.Default()), panics.Link, func() error {
-					return f.client.download(ctx, address, path, from, min(from+seedRangeBytes, x.Bytes), r.chunks)
+					return f.client.download(ctx, address, path, from, min(from+rangeBytes, x.Bytes), r.chunks)
 				})
 			})
 		}
@@ -57,9 +69,11 @@ func (f *fetch) part(
 			written, err := to.Write(chunk)
 			n += int64(written)
 			if err != nil {
-				return n, err
+				return n, writeError{err}
 			}
-			progress(have + n)
+			if written > 0 {
+				progress(have + n)
+			}
 		}
 		if err := begun[0].err; err != nil {
 			return n, fmt.Errorf("interrupted after %d of %d bytes: %w", have+n, x.Bytes, err)
@@ -77,8 +91,13 @@ func (c *client) download(ctx context.Context, address, path string, from, end i
 	header := c.compression()
 	header.Set("Range", fmt.Sprintf("bytes=%d-%d", from, end-1))
 	r, err := c.do(ctx, http.MethodGet, address, path, nil, header)
+	for err == nil && r.StatusCode == http.StatusAccepted { // the primary is advancing towards the range
+		_ = r.Body.Close()
+		stall.Reset(seedStall)
+		r, err = c.do(ctx, http.MethodGet, address, path, nil, header)
+	}
 	if refused := (*refusal)(nil); errors.As(err, &refused) && refused.status == http.StatusNotFound {
-		return errSeedGone
+		return fmt.Errorf("%w: %s", errSeedGone, refused.reason)
 	}
 	if err != nil {
 		return caused(ctx, err)

@@ -12,10 +12,12 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"sync"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/internal/platform"
 	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/link/wire"
@@ -25,6 +27,7 @@ import (
 const (
 	seedCall   = 30 * time.Second // timeout of a snapshot request, which is repeated until the snapshot is ready
 	seedStall  = 30 * time.Second // a download fails after this long without data
+	seedRenew  = 5 * time.Second  // the interval at which a standby that does not read yet renews its log retention
 	seedGroups = 4097             // maximum files of a snapshot: the system group and 4096 data groups
 )
 
@@ -41,6 +44,8 @@ type SeedOptions struct {
 	Dir             string // receives one file per group, named by the group's number
 	// Progress is called with the bytes downloaded so far and the total. May be nil.
 	Progress func(done, total int64)
+	// Measured is called before the download, with the bytes that the primary has measured. May be nil.
+	Measured func(bytes int64)
 	Logger   *slog.Logger
 	Compress bool   // ask the primary to compress
 	Source   string // the only cluster whose snapshot is accepted, or "" for any
@@ -52,8 +57,8 @@ type Fetched struct {
 	Address string `json:"address"`
 }
 
-// seedTries is the number of consecutive attempts to resume a download from one node, before it is
-// restarted from another.
+// seedTries is the least number of attempts without progress to resume a download from one node,
+// before it is restarted from another.
 const seedTries = 5
 
 // errSeedGone means that the primary has deleted the snapshot, so the download must start over.
@@ -68,7 +73,7 @@ func FetchSeed(ctx context.Context, o SeedOptions, known Fetched, save func(Fetc
 	if o.FS == nil {
 		o.FS = vfs.Default
 	}
-	f := &fetch{o: o, client: newClient(o.Host, o.TokenFile, o.TLS, nil), seed: known, save: save}
+	f := &fetch{o: o, client: newClient(o.Host, o.TokenFile, o.TLS, nil), seed: known, save: save, began: time.Now()}
 	defer f.client.http.CloseIdleConnections()
 	f.client.compress = o.Compress
 	if err := durable.MakeDir(o.FS, o.Dir, 0o700); err != nil {
@@ -77,6 +82,7 @@ func FetchSeed(ctx context.Context, o SeedOptions, known Fetched, save func(Fetc
 	pause := backOffMin
 	at := max(slices.Index(o.Addresses, known.Address), 0)
 	for try := 1; ; try++ {
+		before := f.advanced
 		err := f.from(ctx, o.Addresses[at])
 		if err == nil {
 			return f.seed, nil
@@ -85,11 +91,43 @@ func FetchSeed(ctx context.Context, o SeedOptions, known Fetched, save func(Fetc
 			return Fetched{}, fmt.Errorf("initial snapshot: %w (%w)", ctx.Err(), err)
 		}
 		o.Logger.Warn("cannot download the initial snapshot yet", "source", o.Addresses[at], "error", err)
-		if f.seed.Address != o.Addresses[at] || try%seedTries == 0 {
+		if f.advanced.After(before) {
+			try = 0
+			pause = backOffMin
+		}
+		stalled := try >= seedTries && time.Since(f.advanced) >= patience(f.advanced.Sub(f.began))
+		if f.seed.Address != o.Addresses[at] || stalled {
+			try = 0
 			at = (at + 1) % len(o.Addresses)
 		}
 		task.Sleep(ctx, pause)
 		pause = min(2*pause, backOffMax)
+	}
+}
+
+// RenewSeed makes the primary retain the log after a snapshot until stop is called or ctx ends.
+// FetchSeed does that itself. A standby calls RenewSeed while it loads the snapshot.
+func RenewSeed(ctx context.Context, o SeedOptions, seed Fetched) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var running sync.WaitGroup
+	running.Go(func() {
+		defer panics.Recover(o.Logger, panics.Link, nil)
+		c := newClient(o.Host, o.TokenFile, o.TLS, nil)
+		defer c.http.CloseIdleConnections()
+		request := wire.SeedRequest{Reader: o.Reader, Standby: o.Standby, Renews: seed.ID}
+		for task.Sleep(ctx, seedRenew) {
+			var answer wire.Seed
+			call, cancel := context.WithTimeout(ctx, seedCall)
+			err := c.call(call, seed.Address, wire.PathSeed, request, &answer)
+			cancel()
+			if err == nil && answer.ID != seed.ID { // a primary of an older release has lost the snapshot
+				return
+			}
+		}
+	})
+	return func() {
+		cancel()
+		running.Wait()
 	}
 }
 
@@ -99,6 +137,9 @@ type fetch struct {
 	client *client
 	seed   Fetched
 	save   func(Fetched) error
+
+	began, advanced time.Time // when this process started on the snapshot, and last got further in it
+	furthest        int64
 }
 
 // from downloads the snapshot from one node. It starts over if that node offers a snapshot other
@@ -113,12 +154,17 @@ func (f *fetch) from(ctx context.Context, address string) error {
 			return err
 		}
 	}
+	defer RenewSeed(ctx, f.o, Fetched{next, address})()
 	total, done := int64(0), int64(0)
 	for _, x := range f.seed.Files {
 		total += x.Bytes
 	}
 	for _, x := range f.seed.Files {
 		err := f.file(ctx, address, x, func(n int64) {
+			if done+n > f.furthest {
+				f.furthest = done + n
+				f.advanced = time.Now()
+			}
 			if f.o.Progress != nil {
 				f.o.Progress(done+n, total)
 			}
@@ -134,14 +180,19 @@ func (f *fetch) from(ctx context.Context, address string) error {
 // ask has the node make a snapshot, and waits until it is ready.
 func (f *fetch) ask(ctx context.Context, address string) (seed wire.Seed, err error) {
 	for {
+		var answer wire.SeedAnswer
 		call, cancel := context.WithTimeout(ctx, seedCall)
-		err = f.client.call(call, address, wire.PathSeed, wire.SeedRequest{Reader: f.o.Reader, Standby: f.o.Standby}, &seed)
+		err = f.client.call(call, address, wire.PathSeed, wire.SeedRequest{Reader: f.o.Reader, Standby: f.o.Standby}, &answer)
 		cancel()
+		seed = answer.Seed
 		if err != nil || len(seed.Files) > 0 {
 			break
 		}
 		if ctx.Err() != nil {
 			return seed, ctx.Err()
+		}
+		if f.o.Measured != nil {
+			f.o.Measured(answer.Measured)
 		}
 	}
 	if err == nil && (len(seed.Files) > seedGroups || seed.Cluster == "") {
@@ -164,6 +215,8 @@ func (f *fetch) begin(next Fetched) error {
 		return err
 	}
 	f.seed = next
+	f.began = time.Now()
+	f.furthest = 0
 	return nil
 }
 

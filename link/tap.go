@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"time"
 
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/internal/platform"
@@ -32,7 +33,8 @@ func NewTapOn(host platform.Host, id, tokenFile string, secure *tls.Config) *Tap
 
 // NewTapThrough returns a Tap that sends its requests through transport, without a token.
 func NewTapThrough(transport http.RoundTripper, id string) *Tap {
-	return &Tap{client: &client{scheme: "http", http: &http.Client{Transport: transport}}, reader: wire.BackupName(id)}
+	c := &client{scheme: "http", http: &http.Client{Transport: transport}, rangeBytes: localRangeBytes}
+	return &Tap{client: c, reader: wire.BackupName(id)}
 }
 
 // Close closes the idle connections.
@@ -51,23 +53,35 @@ func (t *Tap) Beat(ctx context.Context, address string, b wire.Beat) (a wire.Bea
 // Seed asks a node of the primary for a snapshot of every group, and returns its description once
 // it is ready.
 func (t *Tap) Seed(ctx context.Context, address string) (wire.Seed, error) {
-	f := fetch{o: SeedOptions{Reader: t.reader}, client: t.client}
+	return t.SeedWithProgress(ctx, address, nil)
+}
+
+// SeedWithProgress is Seed, and reports the bytes that the node has measured so far.
+func (t *Tap) SeedWithProgress(ctx context.Context, address string, measured func(bytes int64)) (wire.Seed, error) {
+	f := fetch{o: SeedOptions{Reader: t.reader, Measured: measured}, client: t.client}
 	return f.ask(ctx, address)
 }
 
 // File downloads one file of a snapshot, and writes it in order. It resumes after an interruption,
-// and gives up after seedTries attempts without progress. The caller must verify the checksum.
+// and gives up once it has made no progress for as long as it had run, or for ten minutes. The caller
+// must verify the checksum.
 func (t *Tap) File(ctx context.Context, address string, s wire.Seed, x wire.SeedFile, to io.Writer, progress func(done int64)) error {
 	f := fetch{client: t.client, seed: Fetched{s, address}}
 	pause, tries := backOffMin, 0
+	began := time.Now()
+	advanced := began
 	for have := int64(0); have < x.Bytes; {
-		n, err := f.part(ctx, address, x, to, have, progress)
+		n, err := f.part(ctx, address, x, to, have, func(done int64) {
+			advanced = time.Now()
+			progress(done)
+		})
 		have += n
 		if n > 0 {
 			pause, tries = backOffMin, 0
 		}
 		tries++
-		if err != nil && (tries >= seedTries || ctx.Err() != nil || errors.Is(err, errSeedGone)) {
+		stalled := tries >= seedTries && time.Since(advanced) >= patience(advanced.Sub(began))
+		if err != nil && (stalled || ctx.Err() != nil || errors.Is(err, errSeedGone) || errors.As(err, new(writeError))) {
 			return err
 		}
 		if err != nil {

@@ -19,6 +19,23 @@ type Export struct {
 	Fingerprint uint64
 	Replayed    uint64 // on a standby, the index in the primary's log that the state has reached
 	unpin       func()
+	ctx         context.Context // nil if the export is not a node's
+}
+
+// Repeatable reports whether WriteTo may be called again, and then writes the same bytes. That is
+// true of a node's exports, except those that a node of an older release relays.
+func (e *Export) Repeatable() bool {
+	once, ok := e.Snapshot.(interface{ WritesOnce() bool })
+	return !ok || !once.WritesOnce()
+}
+
+// Context ends when the export can no longer be read: the node stops, or needs the disk space that
+// the export pins. The caller must then let WriteTo return, and call Close.
+func (e *Export) Context() context.Context {
+	if e.ctx == nil {
+		return context.Background()
+	}
+	return e.ctx
 }
 
 // WriteTo writes the self-contained form of the snapshot; see Snapshot.WriteWhole.
@@ -72,16 +89,19 @@ func (g *Group) Export(ctx context.Context) (*Export, error) {
 	}
 }
 
-func (e *Export) take(m Machine, snapshots *openSnapshots) (err error) {
+func (e *Export) take(m Machine, snapshots *openSnapshots) error {
 	if m == nil {
 		return errStoppedGroup
 	}
 	if m.Conf() == nil {
 		return errNoReplica
 	}
-	if e.Snapshot, err = snapshots.take(m); err != nil {
+	s, err := snapshots.take(m)
+	if err != nil {
 		return err
 	}
+	e.Snapshot = s
+	e.ctx = s.ctx
 	_, e.Hash = m.RollingHash()
 	e.Stamp, e.Fingerprint = m.Stamp(), m.Fingerprint()
 	_, e.Replayed, _ = m.Standing()

@@ -43,6 +43,8 @@ const (
 	relayRetention
 	relayReserve
 	relayUnhold
+	relayKeepExport
+	relayRepeatExport
 )
 
 // The first byte of the response to a relayed request.
@@ -58,6 +60,9 @@ var (
 	errNoReplica = errors.New("the node has no replica of the group")
 	errNoRelay   = errors.New("the node runs an older version")
 )
+
+// relayRefusal is an error with which the other node has answered a relayed request.
+type relayRefusal struct{ error }
 
 // relays is a node's state for serving the log and snapshot requests that other nodes relay to it.
 type relays struct {
@@ -103,7 +108,7 @@ func (n *Node) relay(ctx context.Context, to uint64, q relayed, timeout time.Dur
 	case len(b) > 0 && b[0] == relayOK:
 		return &reader{b: b[1:]}, nil
 	case len(b) > 0 && b[0] == relayFailed:
-		return nil, fmt.Errorf("node %d: %s", to, b[1:])
+		return nil, relayRefusal{fmt.Errorf("node %d: %s", to, b[1:])}
 	}
 	return nil, fmt.Errorf("node %d: %w", to, errNoRelay)
 }
@@ -126,7 +131,12 @@ func (n *Node) answerRelayed(_ uint64, question []byte) []byte {
 func (n *Node) carryOutRelayed(ctx context.Context, q relayed, out []byte) ([]byte, error) {
 	switch q.verb {
 	case relayChunk:
-		return n.nextChunk(ctx, q.numbers[0], out)
+		return n.nextChunk(q.numbers[0], q.numbers[1], out)
+	case relayKeepExport:
+		_, err := n.lent(q.numbers[0])
+		return out, err
+	case relayRepeatExport:
+		return out, n.repeatExport(q.numbers[0], q.numbers[1])
 	case relayEndExport:
 		n.endExport(q.numbers[0])
 		return out, nil
@@ -156,7 +166,7 @@ func (n *Node) carryOutRelayed(ctx context.Context, q relayed, out []byte) ([]by
 		}
 		return appendNumbers(out, index, term, hash), err
 	case relayExport:
-		return n.lendExport(ctx, g, out)
+		return n.lendExport(ctx, g, q.numbers[0] != 0, out)
 	case relayRetention:
 		return n.retentionOf(g, out)
 	}

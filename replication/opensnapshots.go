@@ -5,6 +5,8 @@ import (
 	"errors"
 	"io"
 	"sync"
+
+	"github.com/understudy-mq/understudy/internal/longlock"
 )
 
 // openSnapshots owns the snapshots that a node has taken. Stop closes the remaining ones, because
@@ -15,12 +17,13 @@ type openSnapshots struct {
 }
 
 // take takes a snapshot of m. It runs in the group's apply goroutine.
-func (o *openSnapshots) take(m Machine) (Snapshot, error) {
+func (o *openSnapshots) take(m Machine) (*openSnapshot, error) {
 	inner, err := m.Snapshot()
 	if err != nil {
 		return nil, err
 	}
 	s := &openSnapshot{Snapshot: inner, owner: o}
+	s.ctx, s.cancel = context.WithCancelCause(o.running)
 	o.open.Store(s, nil)
 	return s, nil
 }
@@ -37,8 +40,10 @@ func (o *openSnapshots) closeAll() (err error) {
 // openSnapshot may be closed more than once, and from any goroutine.
 type openSnapshot struct {
 	Snapshot
-	owner *openSnapshots
-	mu    sync.Mutex // held while the snapshot is written or closed
+	owner  *openSnapshots
+	ctx    context.Context // ends when the snapshot is closed or revoked, or the node stops
+	cancel context.CancelCauseFunc
+	mu     longlock.Mutex // held while the snapshot is written or closed
 }
 
 func (s *openSnapshot) WriteTo(w io.Writer) (int64, error) { return s.write(s.Snapshot.WriteTo, w) }
@@ -50,13 +55,22 @@ func (s *openSnapshot) WriteWhole(w io.Writer) (int64, error) {
 func (s *openSnapshot) write(to func(io.Writer) (int64, error), w io.Writer) (int64, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.owner.running.Err() != nil {
-		return 0, errStopped
+	if err := s.err(); err != nil {
+		return 0, err
 	}
-	return to(untilStop{w, s.owner.running})
+	return to(whileOpen{w, s})
+}
+
+// err returns the reason why the snapshot may no longer be read, or nil.
+func (s *openSnapshot) err() error {
+	if s.owner.running.Err() != nil {
+		return errStopped
+	}
+	return context.Cause(s.ctx)
 }
 
 func (s *openSnapshot) Close() error {
+	s.cancel(errExportGone)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if _, open := s.owner.open.Load(s); !open {
@@ -66,15 +80,15 @@ func (s *openSnapshot) Close() error {
 	return s.Snapshot.Close()
 }
 
-// untilStop is a writer that fails once the node stops.
-type untilStop struct {
-	w       io.Writer
-	running context.Context
+// whileOpen is a writer that fails once its snapshot may no longer be read.
+type whileOpen struct {
+	to       io.Writer
+	snapshot *openSnapshot
 }
 
-func (u untilStop) Write(b []byte) (int, error) {
-	if u.running.Err() != nil {
-		return 0, errStopped
+func (w whileOpen) Write(b []byte) (int, error) {
+	if err := w.snapshot.err(); err != nil {
+		return 0, err
 	}
-	return u.w.Write(b)
+	return w.to.Write(b)
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/core/store/streams"
 )
 
 // Snapshot is replication.Snapshot, which this package may not import.
@@ -30,6 +31,7 @@ type snapshot struct {
 	floor uint64 // the contents of entries below this index are in the Pebble snapshot
 
 	streams []streamRun
+	files   streams.Frozen
 }
 
 // streamRun is a stream's messages with the offsets from <= offset < to.
@@ -53,6 +55,7 @@ func (g *Group) Snapshot() (Snapshot, error) {
 	})
 	return &snapshot{
 		streams: runs,
+		files:   g.kept.set.Freeze(),
 		g:       g, p: pebbleOf(g.db).NewSnapshot(), floor: at.floor,
 		state: stateMeta{generation: at.generation, index: g.applied.index, term: g.applied.term, hash: g.applied.hash, conf: g.conf},
 	}, nil
@@ -83,7 +86,14 @@ func (g *Group) commitExactRows() error {
 func (s *snapshot) Index() uint64 { return s.state.index }
 func (s *snapshot) Term() uint64  { return s.state.term }
 func (s *snapshot) Conf() []byte  { return s.state.conf }
-func (s *snapshot) Close() error  { return s.p.Close() }
+
+// Retained returns the size of the stream files that are kept only for open snapshots.
+func (s *snapshot) Retained() int64 { return s.files.Retained() }
+
+func (s *snapshot) Close() error {
+	s.files.Close()
+	return s.p.Close()
+}
 
 // WriteTo streams the snapshot.
 func (s *snapshot) WriteTo(w io.Writer) (int64, error) { return s.write(w, nil) }
@@ -105,7 +115,7 @@ func (s *snapshot) write(w io.Writer, streams []streamRun) (int64, error) {
 		return out.bytes, err
 	}
 	for _, x := range streams {
-		err := s.g.kept.set.Whole(x.stream, x.from, x.to, func(blocks []byte, begins bool) error {
+		err := s.files.Whole(x.stream, x.from, x.to, func(blocks []byte, begins bool) error {
 			return out.blocks(x.stream, blocks, begins)
 		})
 		if err != nil {

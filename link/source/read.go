@@ -219,6 +219,9 @@ func (s *Server) beat(w http.ResponseWriter, r *http.Request) {
 	if s.o.Seeds != nil && q.Restorable > 0 && wire.IsBackup(q.Reader) { // a complete backup has stored its snapshot
 		s.o.Seeds.drop(q.Reader)
 	}
+	if s.o.Seeds != nil && len(q.Positions) > 0 && !wire.IsBackup(q.Reader) {
+		s.o.Seeds.dropSent(q.Reader)
+	}
 	if q.Done && wire.IsBackup(q.Reader) { // only a backup may end its own log retention
 		s.done(q.Reader)
 	} else if q.Cluster == "" || q.Cluster == id.Cluster {

@@ -15,7 +15,7 @@ import (
 const (
 	PathRead   = "/link/v1/read"   // ReadRequest, answered with a stream (Reader)
 	PathBeat   = "/link/v1/beat"   // Beat, answered with BeatAnswer
-	PathSeed   = "/link/v1/seed"   // SeedRequest, answered with Seed; the files are served below this path
+	PathSeed   = "/link/v1/seed"   // SeedRequest, answered with SeedAnswer; the files are served below this path
 	PathRewind = "/link/v1/rewind" // RewindRequest, answered with Rewind
 	PathDrain  = "/link/v1/drain"  // Drain, answered with DrainAnswer; needs a token that may fence
 	PathFence  = "/link/v1/fence"  // Fence, answered with FenceAnswer; needs a token that may fence
@@ -158,6 +158,15 @@ type GroupBeat struct {
 type SeedRequest struct {
 	Reader  string `json:"reader"`
 	Standby string `json:"standby,omitempty"`
+	// Renews is the id of a snapshot that the standby is downloading or loading. The request then only
+	// renews the log retention. Older releases ignore the field, and renew it too.
+	Renews string `json:"renews,omitempty"`
+}
+
+// SeedAnswer is the response to a SeedRequest. It has no files while the snapshot is being measured.
+type SeedAnswer struct {
+	Seed
+	Measured int64 `json:"measured_bytes,omitempty"`
 }
 
 // Seed describes an initial snapshot that a node of the primary has ready. It has one file per

@@ -19,8 +19,12 @@ type Set struct {
 	wanted func() // called when a reader waits for missing messages; nil if they cannot be fetched
 	linked bool   // the initial files are hard links shared with another store
 
-	mu      sync.Mutex // guards streams
-	streams map[uint64]*Stream
+	mu        sync.Mutex // guards the next three fields
+	streams   map[uint64]*Stream
+	frozen    []*Set   // the view of each open Frozen
+	postponed []string // paths to remove once no Frozen needs them
+
+	origin *Set // the set of which this one is a frozen view, or nil
 
 	repairing sync.Mutex // held while a damaged file is truncated
 	fileBytes int64      // a file of fetched messages is not extended beyond this size
@@ -263,7 +267,9 @@ func syncDirectories(fs vfs.FS, directories []string) error {
 func (u *Unsaved) Remove() {
 	if u != nil {
 		for _, name := range u.gone {
-			_ = u.set.fs.Remove(name)
+			if !u.set.postpone(name) {
+				_ = u.set.fs.Remove(name)
+			}
 		}
 	}
 }

@@ -101,6 +101,11 @@ func (x *Stream) leaveOut(offset, end uint64, err error) (next uint64, _ error) 
 
 // triggerRepair reads a damaged message, which causes it to be fetched from another node.
 func (x *Stream) triggerRepair(offset uint64) error {
+	if origin := x.set.origin; origin != nil {
+		if x = origin.find(x.id); x == nil {
+			return nil
+		}
+	}
 	r := x.Read(offset, 0)
 	_, err := r.Next(1)
 	return errors.Join(err, r.Close())

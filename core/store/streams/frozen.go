@@ -1,0 +1,125 @@
+package streams
+
+import (
+	"slices"
+	"strconv"
+)
+
+// Frozen is a set's messages at one moment. Their files stay on disk until Close, even if
+// retention drops them, so that a snapshot has the same bytes each time that it is written.
+type Frozen struct{ view *Set }
+
+// Freeze captures the messages that have been flushed. Only the writer goroutine may call it.
+func (s *Set) Freeze() Frozen {
+	view := New(s.fs, s.dir, nil)
+	view.origin = s
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for id, x := range s.streams {
+		view.streams[id] = x.cloneInto(view)
+	}
+	s.frozen = append(s.frozen, view)
+	return Frozen{view}
+}
+
+func (x *Stream) cloneInto(view *Set) *Stream {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	clone := &Stream{set: view, id: x.id, dir: x.dir, gaps: slices.Clone(x.gaps)}
+	for _, f := range x.files {
+		clone.files = append(clone.files, new(*f))
+	}
+	return clone
+}
+
+// Whole is Set.Whole for the captured messages. Safe from any goroutine.
+func (f Frozen) Whole(id, from, to uint64, visit func(blocks []byte, begins bool) error) error {
+	return f.view.Whole(id, from, to, visit)
+}
+
+// Retained returns the size of the captured files that the set has dropped since.
+func (f Frozen) Retained() (bytes int64) {
+	for id, x := range f.view.streams {
+		live := f.view.origin.find(id)
+		for _, captured := range x.files {
+			if live.hasFile(captured.first) {
+				break // retention drops the oldest files first
+			}
+			bytes += captured.bytes
+		}
+	}
+	return bytes
+}
+
+// Close deletes the files that were kept only for f. Safe from any goroutine.
+func (f Frozen) Close() {
+	s := f.view.origin
+	s.mu.Lock()
+	s.frozen = slices.DeleteFunc(s.frozen, func(view *Set) bool { return view == f.view })
+	postponed := s.postponed
+	s.postponed = nil
+	s.mu.Unlock()
+	for _, path := range postponed {
+		if !s.postpone(path) {
+			s.removeUnused(path)
+		}
+	}
+}
+
+// postpone reports whether a Frozen needs a file or directory, and then leaves its removal to
+// Frozen.Close.
+func (s *Set) postpone(path string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	id, first, isFile := s.parsePath(path)
+	for _, view := range s.frozen {
+		if x := view.streams[id]; x != nil && (!isFile || x.hasFile(first)) {
+			s.postponed = append(s.postponed, path)
+			return true
+		}
+	}
+	return false
+}
+
+// removeUnused removes a file or directory, unless its name is in use again: a replica that was
+// discarded may have returned, and fetched the same messages.
+func (s *Set) removeUnused(path string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	id, first, isFile := s.parsePath(path)
+	if x := s.streams[id]; x != nil {
+		x.mu.Lock()
+		defer x.mu.Unlock()
+		if !isFile || slices.ContainsFunc(x.files, startsAt(first)) {
+			return
+		}
+	}
+	_ = s.fs.Remove(path) // the next start removes a file without a row
+}
+
+// parsePath returns the stream of a path that this set has made, and the first offset of a file.
+func (s *Set) parsePath(path string) (id, first uint64, isFile bool) {
+	const directoryNameBytes = 16
+	name := s.fs.PathBase(path)
+	isFile = len(name) != directoryNameBytes
+	if isFile {
+		first, _ = strconv.ParseUint(name, 10, 64)
+		name = s.fs.PathBase(s.fs.PathDir(path))
+	}
+	id, _ = strconv.ParseUint(name, 16, 64)
+	return id, first, isFile
+}
+
+// hasFile reports whether a file starts at an offset. A nil stream has no files.
+func (x *Stream) hasFile(first uint64) bool {
+	if x == nil {
+		return false
+	}
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	return slices.ContainsFunc(x.files, startsAt(first))
+}
+
+func startsAt(offset uint64) func(*file) bool {
+	return func(f *file) bool { return f.first == offset }
+}
