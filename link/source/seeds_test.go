@@ -5,14 +5,18 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
+	"fmt"
 	"io"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/understudy-mq/understudy/internal/replay"
@@ -22,9 +26,12 @@ import (
 
 // picture is an Exporter whose snapshot is a fixed text.
 type picture struct {
-	text  string
-	err   error
-	ready chan struct{} // if not nil, Export waits for this channel
+	text         string
+	err          error
+	once         bool // the snapshot can be written only once
+	open, passes atomic.Int32
+	pause        time.Duration // before each MiB
+	ready        chan struct{} // if not nil, Export waits for this channel
 }
 
 func (p *picture) Export(context.Context) (*replication.Export, error) {
@@ -34,21 +41,33 @@ func (p *picture) Export(context.Context) (*replication.Export, error) {
 	if p.err != nil {
 		return nil, p.err
 	}
-	return &replication.Export{Snapshot: textSnapshot{p.text}, Hash: 9, Fingerprint: 8}, nil
+	p.open.Add(1)
+	return &replication.Export{Snapshot: textSnapshot{p}, Hash: 9, Fingerprint: 8}, nil
 }
 
 // textSnapshot is a fake replication.Snapshot whose content is a fixed text.
-type textSnapshot struct{ text string }
+type textSnapshot struct{ *picture }
 
 func (c textSnapshot) Index() uint64                      { return 5 }
 func (c textSnapshot) Term() uint64                       { return 2 }
 func (c textSnapshot) Conf() []byte                       { return nil }
-func (c textSnapshot) Close() error                       { return nil }
+func (c textSnapshot) WritesOnce() bool                   { return c.once }
 func (c textSnapshot) WriteTo(w io.Writer) (int64, error) { return c.WriteWhole(w) }
 
 func (c textSnapshot) WriteWhole(w io.Writer) (int64, error) {
-	n, err := io.WriteString(w, c.text)
-	return int64(n), err
+	c.passes.Add(1)
+	for part := range slices.Chunk([]byte(c.text), 1<<20) {
+		time.Sleep(c.pause)
+		if _, err := w.Write(part); err != nil {
+			return 0, err
+		}
+	}
+	return int64(len(c.text)), nil
+}
+
+func (c textSnapshot) Close() error {
+	c.open.Add(-1)
+	return nil
 }
 
 // seeding returns a test server that serves snapshots of group 1.
@@ -65,6 +84,11 @@ func seeding(t *testing.T, p *picture) (*rig, *Seeds) {
 	if _, err := os.Stat(dir); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("what an earlier process left is there: %v", err)
 	}
+	t.Cleanup(func() {
+		for reader := range s.seeds {
+			s.drop(reader)
+		}
+	})
 	return newRig(t, 5, func(o *Options) { o.Seeds = s }), s
 }
 
@@ -95,15 +119,22 @@ func (r *rig) get(path, part string) *httptest.ResponseRecorder {
 	return w
 }
 
-func TestNoInitialSnapshotIsTakenWithoutDiskSpace(t *testing.T) {
-	r, s := seeding(t, &picture{text: "the whole state"})
-	s.Room = func() error { return errors.New("the disk has 5 MiB free") }
-	w := r.post(wire.PathSeed, "", wire.SeedRequest{Reader: "reader", Standby: "standby"})
-	if w.Code != http.StatusServiceUnavailable || !strings.Contains(w.Body.String(), "the disk has 5 MiB free") {
-		t.Errorf("status %d: %s", w.Code, w.Body)
-	}
-	if _, err := os.Stat(s.dir); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("something was written: %v", err)
+func TestOnlyASnapshotThatCannotBeRepeatedNeedsDiskSpace(t *testing.T) {
+	for _, c := range []struct{ once, full bool }{{false, true}, {true, true}, {true, false}} {
+		replay.Test(t, func(t *testing.T) {
+			p := &picture{text: "state", once: c.once}
+			r, s := seeding(t, p)
+			if c.full {
+				s.Room = func() error { return errors.New("the disk has 5 MiB free") }
+			}
+			seed, status := r.seedFor("reader")
+			served := status == http.StatusOK && r.get(wire.PathSeed+"/"+seed.ID+"/1", "").Body.String() == p.text
+			synctest.Wait()
+			files, _ := os.ReadDir(s.dir)
+			if served == (c.once && c.full) || (len(files) == 0) != c.full || (p.passes.Load() == 1) != c.once {
+				t.Errorf("%+v: status %d, files %v, %d passes", c, status, files, p.passes.Load())
+			}
+		})
 	}
 }
 
@@ -164,48 +195,89 @@ func TestAFailedInitialSnapshotIsReportedAndRetried(t *testing.T) {
 	}
 }
 
-// Each snapshot takes as much disk space as the state, so only a few are kept, and unused ones are
-// deleted with their files.
 func TestInitialSnapshotsAreLimitedAndUnusedOnesExpire(t *testing.T) {
-	r, s := seeding(t, &picture{text: "state"})
-	now := time.Unix(1_700_000_000, 0)
-	s.now = func() time.Time { return now }
-	for i := range seedsMax {
-		if _, status := r.seedFor(string(rune('a' + i))); status != http.StatusOK {
-			t.Fatalf("status %d", status)
+	replay.Test(t, func(t *testing.T) {
+		p := &picture{text: "state"}
+		r, _ := seeding(t, p)
+		for i := range seedsMax {
+			if _, status := r.seedFor(string(rune('a' + i))); status != http.StatusOK {
+				t.Fatalf("status %d", status)
+			}
 		}
-	}
-	if _, status := r.seedFor("one more"); status != http.StatusServiceUnavailable {
-		t.Errorf("status %d for one more", status)
-	}
-	now = now.Add(seedIdle + time.Second)
-	x, status := r.seedFor("one more")
-	if status != http.StatusOK {
-		t.Errorf("status %d once the others are idle", status)
-	}
-	left, err := os.ReadDir(s.dir)
-	if err != nil || len(left) != 1 || left[0].Name() != x.ID {
-		t.Errorf("left %v, %v", left, err)
-	}
+		if _, status := r.seedFor("one more"); status != http.StatusServiceUnavailable {
+			t.Errorf("status %d for one more", status)
+		}
+		time.Sleep(seedIdle + time.Second)
+		if n := p.open.Load(); n != 0 {
+			t.Errorf("%d abandoned snapshots are open", n)
+		}
+	})
 }
 
 func TestASnapshotThatIsNoLongerDownloadedMakesRoomForAnother(t *testing.T) {
-	r, s := seeding(t, &picture{text: "state"})
-	now := time.Unix(1_700_000_000, 0)
-	s.now = func() time.Time { return now }
-	r.seedFor("finished")
-	slow, _ := r.seedFor("slow")
-	_, finish, err := s.open(slow.ID, "1")
-	if err != nil {
-		t.Fatal(err)
+	replay.Test(t, func(t *testing.T) {
+		r, _ := seeding(t, &picture{text: "state"})
+		r.seedFor("unused")
+		slow, _ := r.seedFor("slow")
+		time.Sleep(seedUnused + time.Second)
+		r.get(wire.PathSeed+"/"+slow.ID+"/1", "bytes=0-1")
+		if _, status := r.seedFor("one more"); status != http.StatusOK {
+			t.Errorf("status %d although one snapshot is unused", status)
+		}
+		if again, _ := r.seedFor("slow"); again.ID != slow.ID {
+			t.Errorf("the snapshot %s was replaced by %s during its download", slow.ID, again.ID)
+		}
+	})
+}
+
+func TestASlowDownloadKeepsItsSnapshotAndLogUntilTheStandbyReplicates(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
+		p := &picture{text: "the whole state"}
+		r, _ := seeding(t, p)
+		seed, _ := r.seedFor("reader")
+		r.log.n = 500
+		for i := range len(p.text) {
+			time.Sleep(seedIdle - time.Second)
+			w := r.get(wire.PathSeed+"/"+seed.ID+"/1", fmt.Sprintf("bytes=%d-%d", i, i))
+			if w.Body.String() != p.text[i:i+1] || len(r.notes.list) != i+2 || r.notes.list[i+1].at[0].Index != 5 {
+				t.Fatalf("byte %d: %s; noted %+v", i, w.Body, r.notes.list)
+			}
+		}
+		r.post(wire.PathBeat, "", wire.Beat{Reader: "reader", Positions: []wire.Position{seed.Files[0].Position}})
+		synctest.Wait()
+		if p.open.Load() != 0 {
+			t.Error("the snapshot is still open")
+		}
+	})
+}
+
+func TestASnapshotIsReadAgainOnlyForARangeThatHasLeftTheMemory(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
+		p := &picture{text: strings.Repeat("0123456789a", 1<<20), pause: 9 * time.Second}
+		r, _ := seeding(t, p)
+		seed, _ := r.seedFor("reader")
+		for _, c := range []struct{ mib, passes int32 }{{3, 2}, {0, 2}, {2, 2}, {9, 2}, {6, 2}, {10, 2}, {7, 2}, {5, 3}} {
+			var w *httptest.ResponseRecorder
+			for w == nil || w.Code == http.StatusAccepted {
+				w = r.get(wire.PathSeed+"/"+seed.ID+"/1", fmt.Sprintf("bytes=%d-%d", c.mib<<20, (c.mib+1)<<20-1))
+			}
+			if w.Body.String() != p.text[c.mib<<20:][:1<<20] || p.passes.Load() != c.passes {
+				t.Fatalf("%+v: status %d, %d bytes, %d passes", c, w.Code, w.Body.Len(), p.passes.Load())
+			}
+		}
+	})
+}
+
+func TestASnapshotWhoseBytesChangeIsReplaced(t *testing.T) {
+	p := &picture{text: "state"}
+	r, _ := seeding(t, p)
+	seed, _ := r.seedFor("reader")
+	p.text = "other"
+	if w := r.get(wire.PathSeed+"/"+seed.ID+"/1", ""); !strings.Contains(w.Body.String(), errChanged.Error()) {
+		t.Errorf("status %d: %s", w.Code, w.Body)
 	}
-	defer finish()
-	now = now.Add(seedUnused + time.Second)
-	if _, status := r.seedFor("one more"); status != http.StatusOK {
-		t.Errorf("status %d although one snapshot is unused", status)
-	}
-	if again, _ := r.seedFor("slow"); again.ID != slow.ID {
-		t.Errorf("the snapshot %s was replaced by %s during its download", slow.ID, again.ID)
+	if again, _ := r.seedFor("reader"); again.ID == seed.ID {
+		t.Error("the snapshot is offered again")
 	}
 }
 

@@ -22,18 +22,19 @@ const (
 	kindChunk
 	kindEnd
 	kindDetour // requests a detour to the node in Group, or grants it
+	kindResume // continues the snapshot with this header; the answer has the number of bytes received
 
-	Raft     Kind = iota + 16 - 9 // a raft message
-	Append                        // a raft message with entries, followed by their data
-	Batch                         // a node's commands for a group's leader
-	Expect                        // a leader's announcement of the batch that it expects next
-	Request                       // a membership request to a group's leader
-	Response                      // the answer to a Request
-	Ask                           // a question to a node
-	Tell                          // the answer to an Ask
-	Replay                        // an entry of the primary, for the leader of a standby's group
-	Covered                       // a standby's position in a group
-	Retained                      // a leader's notice of the log that it keeps for a follower
+	Raft     Kind = iota + 16 - 10 // a raft message
+	Append                         // a raft message with entries, followed by their data
+	Batch                          // a node's commands for a group's leader
+	Expect                         // a leader's announcement of the batch that it expects next
+	Request                        // a membership request to a group's leader
+	Response                       // the answer to a Request
+	Ask                            // a question to a node
+	Tell                           // the answer to an Ask
+	Replay                         // an entry of the primary, for the leader of a standby's group
+	Covered                        // a standby's position in a group
+	Retained                       // a leader's notice of the log that it keeps for a follower
 	kindsEnd
 )
 

@@ -2,11 +2,14 @@ package transport
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
 	"net"
 	"time"
+
+	"github.com/understudy-mq/understudy/internal/task"
 )
 
 const (
@@ -15,46 +18,78 @@ const (
 	// the receiver may take to sync the snapshot after its last chunk.
 	stallMax = 30 * time.Second
 	stageMax = 5 * time.Minute
+	// A transfer that has reached resumeBytes waits up to resumeTimeout for a new connection. A
+	// shorter one is cheaper to repeat.
+	resumeBytes   = 4 << 20
+	resumeTimeout = 2 * time.Minute
+	resumePause   = 500 * time.Millisecond
+	// resumeHangUps is the number of unanswered requests to resume after which the receiver is taken
+	// for an older release.
+	resumeHangUps = 3
+)
+
+var (
+	errRewind   = errors.New("the receiver lacks bytes that were sent")
+	errReceiver = errors.New("the receiver of a snapshot reports")
 )
 
 // Stream sends a snapshot's header and body over a separate connection. It returns nil once the
-// receiver confirms that the snapshot is on disk.
+// receiver confirms that the snapshot is on disk. If the connection breaks, the transfer resumes on
+// a new one. body is then written again, and the bytes that the receiver has are skipped.
 func (t *Transport) Stream(ctx context.Context, to, group uint64, header []byte, body io.WriterTo) error {
-	conn, fr, err := t.dial(ctx, to, t.Detour(to), roleStream)
-	if err != nil {
+	w := &chunkWriter{t: t, ctx: ctx, to: to, group: group, header: header, buf: make([]byte, 0, chunkBytes), hangUp: func() {}}
+	defer func() { w.hangUp() }()
+	if err := w.connect(kindStream); err != nil {
 		return fmt.Errorf("connect for a snapshot: %w", err)
 	}
-	defer conn.Close()
-	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
-	defer stop()
-	w := &chunkWriter{conn: conn, group: group, buf: make([]byte, 0, chunkBytes)}
-	if err := w.frame(kindStream, header); err != nil {
-		return fmt.Errorf("send a snapshot's header: %w", err)
+	for {
+		_, err := body.WriteTo(w)
+		if err == nil {
+			err = w.finish()
+		}
+		if err == nil {
+			return nil
+		}
+		if !errors.Is(err, errRewind) {
+			return fmt.Errorf("send a snapshot: %w", err)
+		}
+		w.buf = w.buf[:0]
+		w.offset = 0
 	}
-	if _, err := body.WriteTo(w); err != nil {
-		return fmt.Errorf("send a snapshot: %w", err)
-	}
-	if err := errors.Join(w.flush(), w.frame(kindEnd, nil)); err != nil {
-		return fmt.Errorf("send a snapshot's end: %w", err)
-	}
-	if err := conn.SetReadDeadline(time.Now().Add(stageMax)); err != nil {
-		return err
-	}
-	f, err := fr.next()
-	if err != nil {
-		return fmt.Errorf("read the reply to a snapshot: %w", err)
-	}
-	if f.Kind != kindTaken {
-		return fmt.Errorf("the receiver of a snapshot reports: %s", f.Payload)
-	}
-	return nil
 }
 
 // chunkWriter splits a snapshot's bytes into frames.
 type chunkWriter struct {
-	conn  net.Conn
-	group uint64
-	buf   []byte
+	t         *Transport
+	ctx       context.Context
+	to, group uint64
+	header    []byte
+
+	conn   net.Conn
+	fr     *frameReader
+	hangUp func()
+	wrote  time.Time // when the last frame was written
+
+	buf      []byte
+	offset   int64 // of buf in the snapshot
+	received int64 // the receiver had the chunks before this offset when the transfer last resumed
+}
+
+// connect replaces the connection, and sends the header in a frame of the given kind.
+func (w *chunkWriter) connect(k Kind) error {
+	w.hangUp()
+	conn, fr, err := w.t.dial(w.ctx, w.to, w.t.Detour(w.to), roleStream)
+	if err != nil {
+		return err
+	}
+	stop := context.AfterFunc(w.ctx, func() { _ = conn.Close() })
+	w.conn = conn
+	w.fr = fr
+	w.hangUp = func() {
+		stop()
+		_ = conn.Close()
+	}
+	return w.frame(k, w.header)
 }
 
 func (w *chunkWriter) Write(p []byte) (int, error) {
@@ -76,88 +111,95 @@ func (w *chunkWriter) flush() error {
 	if len(w.buf) == 0 {
 		return nil
 	}
-	err := w.frame(kindChunk, w.buf)
+	err := w.persist(func() error {
+		switch {
+		case w.offset >= w.received:
+			return w.frame(kindChunk, w.buf)
+		case time.Since(w.wrote) > stallMax/6: // the receiver must not take the skipping for a stall
+			return w.frame(kindChunk, nil)
+		}
+		return w.ctx.Err()
+	})
+	w.offset += int64(len(w.buf))
 	w.buf = w.buf[:0]
 	return err
 }
 
+// finish sends the rest of the snapshot, and waits for the receiver's confirmation.
+func (w *chunkWriter) finish() error {
+	if err := w.flush(); err != nil {
+		return err
+	}
+	return w.persist(func() error {
+		if err := w.frame(kindEnd, nil); err != nil {
+			return err
+		}
+		_, err := w.reply(kindTaken, stageMax)
+		return err
+	})
+}
+
+// persist repeats send on a new connection until it succeeds. It returns errRewind if the receiver
+// needs earlier bytes first.
+func (w *chunkWriter) persist(send func() error) error {
+	for {
+		cause := send()
+		if cause == nil || errors.Is(cause, errReceiver) || max(w.offset, w.received) < resumeBytes {
+			return cause
+		}
+		if err := w.resume(); err != nil {
+			return fmt.Errorf("%w, and the transfer cannot resume: %w", cause, err)
+		}
+		w.t.opts.Logger.Info("a snapshot transfer resumes", "peer", w.to, "group", w.group, "bytes", w.received, "error", cause)
+		if w.received < w.offset {
+			return errRewind
+		}
+	}
+}
+
+// resume connects again, and learns how much the receiver has.
+func (w *chunkWriter) resume() (err error) {
+	hangUps := 0
+	for began := time.Now(); time.Since(began) < resumeTimeout && hangUps < resumeHangUps; {
+		if !task.Sleep(w.ctx, resumePause) {
+			return w.ctx.Err()
+		}
+		if err = w.connect(kindResume); err != nil {
+			continue
+		}
+		var offset []byte
+		offset, err = w.reply(kindResume, stallMax)
+		switch {
+		case err == nil && len(offset) == 8:
+			w.received = int64(binary.BigEndian.Uint64(offset))
+			return nil
+		case err == nil:
+			return errUnexpected
+		case errors.Is(err, errReceiver):
+			return err
+		case hungUp(err):
+			hangUps++
+		}
+	}
+	return err
+}
+
+// reply returns the payload of the receiver's next frame, which must have the given kind.
+func (w *chunkWriter) reply(k Kind, timeout time.Duration) ([]byte, error) {
+	if err := w.conn.SetReadDeadline(time.Now().Add(timeout)); err != nil {
+		return nil, err
+	}
+	f, err := w.fr.next()
+	if err == nil && f.Kind != k {
+		err = fmt.Errorf("%w: %s", errReceiver, f.Payload)
+	}
+	return f.Payload, err
+}
+
 func (w *chunkWriter) frame(k Kind, payload []byte) error {
-	if err := w.conn.SetWriteDeadline(time.Now().Add(stallMax)); err != nil {
+	w.wrote = time.Now()
+	if err := w.conn.SetWriteDeadline(w.wrote.Add(stallMax)); err != nil {
 		return err
 	}
 	return writeFrame(w.conn, Frame{Kind: k, Group: w.group, Payload: payload})
-}
-
-// takeStream receives a snapshot, and replies with a confirmation or a refusal.
-func (t *Transport) takeStream(conn net.Conn, from uint64, fr *frameReader) error {
-	if err := conn.SetDeadline(time.Time{}); err != nil {
-		return err
-	}
-	fr.limit = chunkBytes + helloBytes
-	r := &chunkReader{conn: conn, fr: fr}
-	f, err := r.next()
-	if err != nil {
-		return err
-	}
-	if f.Kind != kindStream {
-		return errUnexpected
-	}
-	header := append([]byte(nil), f.Payload...)
-	if err = t.opts.Snapshot(t.ctx, from, f.Group, header, r); err == nil {
-		_, err = io.Copy(io.Discard, r) // read up to the end frame, without which the stream is truncated
-	}
-	answer := Frame{Kind: kindTaken}
-	if err != nil {
-		text := []byte(err.Error())
-		answer = Frame{Kind: kindRefusal, Payload: text[:min(len(text), helloBytes)]}
-	}
-	if e := conn.SetWriteDeadline(time.Now().Add(stallMax)); e != nil {
-		return e
-	}
-	return errors.Join(err, writeFrame(conn, answer))
-}
-
-// chunkReader reads a snapshot's bytes from its frames. It returns io.EOF only after the end frame.
-type chunkReader struct {
-	conn net.Conn
-	fr   *frameReader
-	left []byte
-	done bool
-}
-
-func (r *chunkReader) next() (Frame, error) {
-	if err := r.conn.SetReadDeadline(time.Now().Add(stallMax)); err != nil {
-		return Frame{}, err
-	}
-	f, err := r.fr.next()
-	if errors.Is(err, io.EOF) {
-		err = io.ErrUnexpectedEOF
-	}
-	return f, err
-}
-
-// Close closes the connection, which interrupts a blocked Read. Safe from any goroutine.
-func (r *chunkReader) Close() error { return r.conn.Close() }
-
-func (r *chunkReader) Read(p []byte) (int, error) {
-	for len(r.left) == 0 {
-		if r.done {
-			return 0, io.EOF
-		}
-		f, err := r.next()
-		if err != nil {
-			return 0, err
-		}
-		switch f.Kind {
-		case kindChunk:
-			r.left = f.Payload
-		case kindEnd:
-			r.done = true
-		default:
-			return 0, errUnexpected
-		}
-	}
-	n := copy(p, r.left)
-	r.left = r.left[n:]
-	return n, nil
 }

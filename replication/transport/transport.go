@@ -71,14 +71,15 @@ var errUnexpected = errors.New("an unexpected frame")
 
 // Transport connects a node with its peers. See the package's documentation.
 type Transport struct {
-	opts     Options
-	host     platform.Host
-	listener net.Listener
-	ctx      context.Context
-	cancel   context.CancelFunc
-	wait     sync.WaitGroup
-	accepted fair.Room
-	callers  callers
+	opts      Options
+	host      platform.Host
+	listener  net.Listener
+	ctx       context.Context
+	cancel    context.CancelFunc
+	wait      sync.WaitGroup
+	accepted  fair.Room
+	callers   callers
+	transfers sync.Map // the *chunkReader of each incoming snapshot, by transferID
 
 	mu        sync.Mutex
 	peers     map[uint64]*peer
