@@ -15,6 +15,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/tools/console"
+	"github.com/understudy-mq/understudy/cmd/internal/tools/largeimport"
 )
 
 // importTimeout bounds the import of definitions, which may be many.
@@ -83,6 +84,9 @@ func (x *definitionsImport) run() error {
 	if err != nil {
 		return fmt.Errorf("cannot read the definitions: %w", err)
 	}
+	if largeimport.Needed(text) {
+		return x.runInParts(text)
+	}
 	x.Activity = "checking " + x.file
 	response, err := x.post(text, true)
 	if err != nil || len(response) == 0 { // a server without dry runs has imported the file
@@ -110,6 +114,22 @@ func (x *definitionsImport) run() error {
 		}
 	}
 	p.LeftOut = done.LeftOut
+	return x.showSummary(&p)
+}
+
+func (x *definitionsImport) runInParts(text []byte) error {
+	post := func(activity string, part []byte, dry bool) ([]byte, error) {
+		fmt.Fprintln(x.Progress, activity)
+		x.Activity = activity
+		return x.post(part, dry)
+	}
+	p, err := largeimport.Import{Vhost: x.vhost, Skip: x.skip, Dry: x.dry, Post: post}.Run(text)
+	switch {
+	case err != nil:
+		return err
+	case x.dry && !x.json:
+		return x.showPreview(&p)
+	}
 	return x.showSummary(&p)
 }
 

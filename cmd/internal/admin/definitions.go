@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
 
@@ -65,6 +66,11 @@ func (h *Handler) importDefinitions(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	sources, err := sourcesOf(r)
+	if big, ok := errors.AsType[*http.MaxBytesError](err); ok {
+		fail(w, http.StatusRequestEntityTooLarge, "bad_request", fmt.Sprintf(
+			"the request body exceeds the limit of %d bytes: understudy definitions import sends a larger file in parts", big.Limit))
+		return
+	}
 	if err != nil {
 		unreadable(w, err)
 		return

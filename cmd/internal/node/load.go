@@ -154,7 +154,8 @@ func readSources(path string) ([]definitions.Source, error) {
 		}
 		left -= info.Size()
 		if left < 0 {
-			return nil, fmt.Errorf("%s: the definitions exceed the limit of %d bytes", name, pendingBytes)
+			return nil, fmt.Errorf("%s: the definitions exceed the limit of %d bytes: start without them, and run understudy definitions import",
+				name, pendingBytes)
 		}
 		text, err := os.ReadFile(name)
 		if err != nil {

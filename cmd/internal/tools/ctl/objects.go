@@ -13,6 +13,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/tools/adminclient"
+	"github.com/understudy-mq/understudy/cmd/internal/tools/largeimport"
 )
 
 var objectCommands = []command{
@@ -166,6 +167,9 @@ func importDefinitions(c *call) error {
 	text, err := io.ReadAll(io.LimitReader(from, adminclient.BodyBytesMax)) // the node's limit is lower
 	if err != nil {
 		return fail(exitData, "Cannot read the definitions: %v", err)
+	}
+	if largeimport.Needed(text) {
+		return fail(exitData, "The definitions are too large for one request. Import them with: understudy definitions import FILE")
 	}
 	err = c.send(http.MethodPost, path("definitions"), text)
 	if r := (refusal{}); errors.As(err, &r) && r.status == http.StatusBadRequest {
