@@ -70,6 +70,7 @@ func (s *Server) awaitTurn(a *arrival, socket net.Conn, client net.Addr, timeout
 		return silent
 	}
 	a.place.SetBusy()
+	s.gate.Wait(from, a.place.Evicted())
 	a.turn = s.handshakes.AskRevocable(from, a.place.Evict)
 	if !a.turn.Granted() {
 		s.reportCrowd(socket)

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/amqp/endpoint"
+	"github.com/understudy-mq/understudy/amqp/internal/admission"
 	"github.com/understudy-mq/understudy/amqp/listener"
 	v091 "github.com/understudy-mq/understudy/amqp/v091"
 	"github.com/understudy-mq/understudy/internal/fair"
@@ -36,6 +37,9 @@ type Options struct {
 
 	// Balancers finds the addresses of clients behind load balancers; nil trusts no balancer.
 	Balancers *listener.Balancers
+	// Runnable returns the number of goroutines that wait for a processor, and of the processors. New
+	// connections are slowed down while many wait. nil admits them at once.
+	Runnable func() (goroutines, processors int)
 }
 
 // ConnectionInfo is what listings show of a connection.
@@ -47,7 +51,8 @@ type Server struct {
 	endpoint   atomic.Pointer[endpoint.Options] // for new connections; SetLimits replaces it
 	protocols  []protocol
 	newConn    connMaker
-	arrivals   fair.Room   // the connections that are not open yet
+	arrivals   fair.Room // the connections that are not open yet
+	gate       *admission.Gate
 	handshakes *fair.Turns // for those that have begun their handshake
 
 	mu        sync.Mutex
@@ -70,6 +75,7 @@ func New(o Options) *Server {
 	spoken, newConn := o.dialect()
 	s := &Server{
 		opts: o, protocols: spoken, newConn: newConn,
+		gate:       admission.New(o.Runnable),
 		handshakes: fair.NewTurns(o.HandshakesMax),
 		listeners:  map[net.Listener]struct{}{}, sockets: map[net.Conn]bool{}, conns: map[*endpoint.Conn]struct{}{},
 	}

@@ -77,6 +77,7 @@ func (n *Node) openClients() error {
 			TraceID:         tracing.ID,
 		},
 		Balancers:      listener.NewBalancers(balancers, n.log),
+		Runnable:       n.o.Runnable,
 		ConnectionsMax: n.ClientsMax,
 		Logger:         n.log,
 	})

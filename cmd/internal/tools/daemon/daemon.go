@@ -164,6 +164,7 @@ func start(o node.Options, signals chan os.Signal) (*node.Node, error) {
 	o.Export = losttail.Export
 	o.Opened = func() { crashFileErr = process.RecordCrashes(fs, o.Config.Data, o.Logger) }
 	o.MemoryLimitChanged = process.RaiseMemoryLimit
+	o.Runnable = process.Runnable
 	o.Replaying = process.UseAllProcessors
 	o.MemoryLimitReloaded = process.SetMemoryLimit
 	n, err := node.Start(ctx, withFaults(o))
