@@ -37,9 +37,9 @@ type writeError struct{ error }
 
 func (e writeError) Unwrap() error { return e.error }
 
-// patience returns how long a download that has run for some time waits for its node to return,
+// resumeTimeout returns how long a download that has run for some time waits for its node to return,
 // before it starts over. A node releases an unused snapshot after ten minutes.
-func patience(invested time.Duration) time.Duration { return min(invested, 10*time.Minute) }
+func resumeTimeout(invested time.Duration) time.Duration { return min(invested, 10*time.Minute) }
 
 // part downloads a file from the offset have to its end, or until a failure. It returns the number
 // of bytes written.

@@ -95,7 +95,7 @@ func FetchSeed(ctx context.Context, o SeedOptions, known Fetched, save func(Fetc
 			try = 0
 			pause = backOffMin
 		}
-		stalled := try >= seedTries && time.Since(f.advanced) >= patience(f.advanced.Sub(f.began))
+		stalled := try >= seedTries && time.Since(f.advanced) >= resumeTimeout(f.advanced.Sub(f.began))
 		if f.seed.Address != o.Addresses[at] || stalled {
 			try = 0
 			at = (at + 1) % len(o.Addresses)

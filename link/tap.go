@@ -80,7 +80,7 @@ func (t *Tap) File(ctx context.Context, address string, s wire.Seed, x wire.Seed
 			pause, tries = backOffMin, 0
 		}
 		tries++
-		stalled := tries >= seedTries && time.Since(advanced) >= patience(advanced.Sub(began))
+		stalled := tries >= seedTries && time.Since(advanced) >= resumeTimeout(advanced.Sub(began))
 		if err != nil && (stalled || ctx.Err() != nil || errors.Is(err, errSeedGone) || errors.As(err, new(writeError))) {
 			return err
 		}

@@ -39,6 +39,11 @@ type Options struct {
 	// Disk is the account of the disk that has the log and the state machines. nil is an unlimited disk.
 	Disk *diskspace.Account
 
+	// Expendable returns the most bytes that discarding this node's replica of a group could free, or
+	// 0 if the replica may have data that no snapshot replaces. If it is nil, no replica is discarded
+	// to make room for a snapshot.
+	Expendable func(ctx context.Context, group uint64) int64
+
 	// Network carries the connections between peers; nil is the operating system's.
 	Network platform.Network
 

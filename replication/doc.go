@@ -80,6 +80,7 @@
 // Snapshots and the log's size:
 //
 //	snapshot       taking, sending and receiving snapshots for followers
+//	snapshot_room  the disk space of an incoming snapshot
 //	opensnapshots  closing all snapshots when the node stops
 //	retention      the log that is kept for a follower after its snapshot
 //	reclaim        checkpoints, dropping segments, and evacuation
@@ -92,6 +93,7 @@
 //	linkrelay      relaying such reads to a node with a replica
 //	export         snapshots for a standby or backup
 //	linkexport     fetching such a snapshot from another node
+//	linklend       sending it to that node
 //	holds          the log that is retained for standbys and backups
 //	images         copies of the store from which a former primary rewinds
 //

@@ -58,7 +58,7 @@ func (g *Group) Export(ctx context.Context) (*Export, error) {
 	g.apply.put(work{task: func(m Machine) {
 		err := g.syncForReader()
 		if err == nil {
-			err = e.take(m, g.env.snapshots)
+			err = e.take(m, g)
 		}
 		done <- err
 	}})
@@ -89,19 +89,22 @@ func (g *Group) Export(ctx context.Context) (*Export, error) {
 	}
 }
 
-func (e *Export) take(m Machine, snapshots *openSnapshots) error {
+func (e *Export) take(m Machine, g *Group) error {
 	if m == nil {
 		return errStoppedGroup
 	}
 	if m.Conf() == nil {
 		return errNoReplica
 	}
-	s, err := snapshots.take(m)
+	s, err := g.env.snapshots.take(m)
 	if err != nil {
 		return err
 	}
 	e.Snapshot = s
 	e.ctx = s.ctx
+	if g.env.opts.Disk != nil {
+		go g.revokeUnderPressure(s, g.env.written(), contentBytes(m))
+	}
 	_, e.Hash = m.RollingHash()
 	e.Stamp, e.Fingerprint = m.Stamp(), m.Fingerprint()
 	_, e.Replayed, _ = m.Standing()

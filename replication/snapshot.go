@@ -2,6 +2,7 @@ package replication
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -41,6 +42,8 @@ type snapshots struct {
 	retained map[uint64]*retention // by follower; empty unless this node leads
 	paused   uint64                // no snapshot is taken before this tick
 	notices  map[uint64]notice     // the notices received from leaders, by follower
+
+	sizes snapshotSizes // safe from any goroutine
 
 	staging sync.Mutex // guards the fields below, which a stream's goroutine shares with the group's
 	// busy is set from the start of receiving a snapshot until it is installed or refused, and during
@@ -129,8 +132,7 @@ func (g *Group) stream(m *pb.Message) {
 	to := m.GetTo()
 	index := m.GetSnapshot().GetMetadata().GetIndex()
 	c := g.snapshots.handedAt(index)
-	header, err := proto.Marshal(m)
-	if c == nil || err != nil {
+	if c == nil {
 		g.raw.ReportSnapshot(to, raft.SnapshotFailure)
 		return
 	}
@@ -138,11 +140,28 @@ func (g *Group) stream(m *pb.Message) {
 	g.logger.Info("sending a snapshot", "to", to, "index", index)
 	kept.stop = g.env.spawn(func(ctx context.Context) {
 		err := panics.Try(g.logger, panics.Peer, func() error {
-			return g.env.network.Stream(ctx, to, g.id, header, counted{c.snap, &kept.sent})
+			return g.send(ctx, proto.CloneOf(m), counted{c.snap, &kept.sent})
 		})
 		c.close()
 		g.in.put(event{kind: eventCall, call: func(g *Group) { g.streamed(to, kept, err) }})
 	})
+}
+
+// send streams a snapshot. The message's context, which Raft does not use, announces the size, so
+// that the follower can reserve the space first.
+func (g *Group) send(ctx context.Context, m *pb.Message, snapshot io.WriterTo) error {
+	if g.env.opts.Disk != nil {
+		size, err := g.snapshots.sizes.measure(ctx, snapshot)
+		if err != nil {
+			return err
+		}
+		m.Context = binary.AppendVarint(nil, size)
+	}
+	header, err := proto.Marshal(m)
+	if err != nil {
+		return err
+	}
+	return g.env.network.Stream(ctx, m.GetTo(), g.id, header, snapshot)
 }
 
 func (g *Group) streamed(to uint64, r *retention, err error) {
@@ -239,12 +258,15 @@ func (g *Group) receiveSnapshot(ctx context.Context, from uint64, header []byte,
 	if !s.begin(r) {
 		return errBusy
 	}
-	index, term, conf, err := g.machine.Stage(ctx, r)
+	index, term, conf, err := g.stage(ctx, m, r)
 	if meta := m.GetSnapshot().GetMetadata(); err == nil && (index != meta.GetIndex() || term != meta.GetTerm()) {
 		err = fmt.Errorf("snapshot at %d of term %d was announced as %d of term %d", index, term, meta.GetIndex(), meta.GetTerm())
 	}
 	if err != nil {
 		s.release()
+		if errors.As(err, new(outgrown)) {
+			g.in.put(event{kind: eventCall, call: func(g *Group) { g.yieldTo(m) }})
+		}
 		return err
 	}
 	s.staging.Lock()

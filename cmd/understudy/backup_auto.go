@@ -121,6 +121,7 @@ func showBackup(c *client, _ []string) error {
 	}
 	line(true, "State", s.State)
 	line(s.State == api.BackupPaused, "Reason", "this cluster was restored: run understudy backup set again")
+	line(s.Progress != "", "Progress", s.Progress)
 	line(s.Node != "", "Node", s.Node)
 	line(true, "Destination", p.To)
 	line(p.S3.Endpoint != "", "Endpoint", p.S3.Endpoint)

@@ -43,6 +43,7 @@ func (g *Group) stage(ctx context.Context, r io.Reader, conf []byte) (stateMeta,
 	if err != nil {
 		s.out.b.Reset()
 		s.clear()
+		defer g.db.wantCompaction(keyRange{dataKey(g.id, s.generation), dataEnd(g.id)}) // the next attempt needs the space
 		return stateMeta{}, errors.Join(fmt.Errorf("group %d: staging a snapshot: %w", g.id, err), s.out.commit())
 	}
 	return state, nil

@@ -31,7 +31,7 @@ type snapshot struct {
 	floor uint64 // the contents of entries below this index are in the Pebble snapshot
 
 	streams []streamRun
-	files   streams.Frozen
+	files   streams.Capture
 }
 
 // streamRun is a stream's messages with the offsets from <= offset < to.
@@ -55,7 +55,7 @@ func (g *Group) Snapshot() (Snapshot, error) {
 	})
 	return &snapshot{
 		streams: runs,
-		files:   g.kept.set.Freeze(),
+		files:   g.kept.set.Capture(),
 		g:       g, p: pebbleOf(g.db).NewSnapshot(), floor: at.floor,
 		state: stateMeta{generation: at.generation, index: g.applied.index, term: g.applied.term, hash: g.applied.hash, conf: g.conf},
 	}, nil

@@ -9,6 +9,8 @@ import (
 	"net"
 	"time"
 
+	"github.com/understudy-mq/understudy/internal/longlock"
+	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/internal/task"
 )
 
@@ -16,8 +18,9 @@ const (
 	chunkBytes = 256 << 10
 	// stallMax is the timeout for sending or receiving one chunk of a snapshot. stageMax is how long
 	// the receiver may take to sync the snapshot after its last chunk.
-	stallMax = 30 * time.Second
-	stageMax = 5 * time.Minute
+	stallMax          = 30 * time.Second
+	stageMax          = 5 * time.Minute
+	keepAliveInterval = stallMax / 3
 	// A transfer that has reached resumeBytes waits up to resumeTimeout for a new connection. A
 	// shorter one is cheaper to repeat.
 	resumeBytes   = 4 << 20
@@ -42,6 +45,7 @@ func (t *Transport) Stream(ctx context.Context, to, group uint64, header []byte,
 	if err := w.connect(kindStream); err != nil {
 		return fmt.Errorf("connect for a snapshot: %w", err)
 	}
+	defer w.keepAlive()()
 	for {
 		_, err := body.WriteTo(w)
 		if err == nil {
@@ -65,6 +69,7 @@ type chunkWriter struct {
 	to, group uint64
 	header    []byte
 
+	mu     longlock.Mutex // held while the connection is used; guards the next four fields
 	conn   net.Conn
 	fr     *frameReader
 	hangUp func()
@@ -73,6 +78,22 @@ type chunkWriter struct {
 	buf      []byte
 	offset   int64 // of buf in the snapshot
 	received int64 // the receiver had the chunks before this offset when the transfer last resumed
+}
+
+// keepAlive sends empty chunks while the snapshot's source is silent, so that the receiver waits.
+func (w *chunkWriter) keepAlive() (stop func()) {
+	ctx, cancel := context.WithCancel(w.ctx)
+	go func() {
+		defer panics.Recover(w.t.opts.Logger, panics.Peer, nil)
+		for task.Sleep(ctx, keepAliveInterval) {
+			w.mu.Lock()
+			if time.Since(w.wrote) >= keepAliveInterval && w.frame(kindChunk, nil) != nil {
+				w.hangUp() // the next chunk resumes the transfer
+			}
+			w.mu.Unlock()
+		}
+	}()
+	return cancel
 }
 
 // connect replaces the connection, and sends the header in a frame of the given kind.
@@ -115,7 +136,7 @@ func (w *chunkWriter) flush() error {
 		switch {
 		case w.offset >= w.received:
 			return w.frame(kindChunk, w.buf)
-		case time.Since(w.wrote) > stallMax/6: // the receiver must not take the skipping for a stall
+		case time.Since(w.wrote) > keepAliveInterval/2: // detects a connection that breaks while bytes are skipped
 			return w.frame(kindChunk, nil)
 		}
 		return w.ctx.Err()
@@ -142,6 +163,8 @@ func (w *chunkWriter) finish() error {
 // persist repeats send on a new connection until it succeeds. It returns errRewind if the receiver
 // needs earlier bytes first.
 func (w *chunkWriter) persist(send func() error) error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
 	for {
 		cause := send()
 		if cause == nil || errors.Is(cause, errReceiver) || max(w.offset, w.received) < resumeBytes {

@@ -53,8 +53,9 @@ func TestASnapshotTransferResumesOnANewConnection(t *testing.T) {
 				a.opts.Network, a.opts.Listen = network.Host("a"), "a:1"
 				b.opts.Network, b.opts.Listen = network.Host("b"), "b:1"
 			})
+			silence := func() { time.Sleep(2 * stallMax) }
 			fault := func() { c.fault(network) }
-			err := a.Stream(t.Context(), 2, 7, nil, slowSnapshot{data, map[int]func(){18: fault, 24: fault}})
+			err := a.Stream(t.Context(), 2, 7, nil, slowSnapshot{data, map[int]func(){1: silence, 18: fault, 24: fault}})
 			resumed := strings.Contains(a.logged(), "a snapshot transfer resumes")
 			b.mu.Lock()
 			defer b.mu.Unlock()

@@ -63,6 +63,8 @@ type BackupStatus struct {
 	Verified    time.Time `json:"verified,omitzero"`
 	Damaged     []string  `json:"damaged,omitempty"`
 	VerifyError string    `json:"verify_error,omitempty"` // why the backups cannot be verified
+	// Progress describes the snapshot that is being copied or verified, with the remaining time.
+	Progress string `json:"progress,omitempty"`
 }
 
 // BackupAccepted is the response to a new BackupPlan.

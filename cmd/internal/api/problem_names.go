@@ -7,13 +7,14 @@ const (
 	ProblemTaskFailing  = "task-failing"
 	ProblemDiskSlow     = "disk-slow"
 
-	ProblemGroupQuorum  = "group-without-quorum"
-	ProblemFewReplicas  = "too-few-replicas"
-	ProblemUnpromoted   = "node-not-promoted"
-	ProblemRuleUnmet    = "rule-unmet"
-	ProblemMoveStuck    = "move-stuck"
-	ProblemDrainBlocked = "drain-blocked"
-	ProblemWritesLost   = "recent-writes-lost"
+	ProblemGroupQuorum   = "group-without-quorum"
+	ProblemReplicaBehind = "replica-behind"
+	ProblemFewReplicas   = "too-few-replicas"
+	ProblemUnpromoted    = "node-not-promoted"
+	ProblemRuleUnmet     = "rule-unmet"
+	ProblemMoveStuck     = "move-stuck"
+	ProblemDrainBlocked  = "drain-blocked"
+	ProblemWritesLost    = "recent-writes-lost"
 
 	ProblemVhostDataMissing = "vhost-data-missing"
 )

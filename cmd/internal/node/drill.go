@@ -21,7 +21,7 @@ func (n *Node) Accounts() *accounts.Service { return n.accounts }
 func newDrills(n *Node) *drill.Service {
 	return drill.New(drill.Options{
 		Dir: n.dir, Groups: n.groups, Logger: n.log, Version: n.o.Version, Child: n.o.DrillChild, Link: n.site.Link,
-		Witness: witnessCheck(n.o.host(), &n.cfg), Spare: n.space.Spare, Audit: n.audit.Keep,
+		Witness: witnessCheck(n.o.host(), &n.cfg), Spare: n.space.Spare, Memory: n.alarms.RoomForDrill, Audit: n.audit.Keep,
 	})
 }
 

@@ -125,8 +125,8 @@ func TestALostPrimaryIsRewoundToTheCutAndReplicates(t *testing.T) {
 		standby := start(t, back(a, b))
 		ready(t, standby)
 		follows(t, promoted, standby)
-		if _, err := os.Stat(filepath.Join(promoted.cfg.Data, seedsDir)); !errors.Is(err, os.ErrNotExist) {
-			t.Errorf("a seed was made: %v", err)
+		if standby.downloaded {
+			t.Error("a snapshot was downloaded")
 		}
 		if l := standby.site.Link(); l.Role != "standby" || l.Source != promoted.ClusterID() {
 			t.Errorf("%+v", l)

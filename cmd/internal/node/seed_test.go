@@ -5,10 +5,13 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/understudy-mq/understudy/cmd/internal/host/alarm"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
+	"github.com/understudy-mq/understudy/cmd/internal/monitor/activity"
 )
 
 func TestAStandbyBeginsWithASnapshotOfASourceThatHasAHistory(t *testing.T) {
@@ -85,5 +88,43 @@ func TestAnInitialSnapshotLeavesADirectoryWithDataAlone(t *testing.T) {
 		if body := take(t, dial(t, n), "mine"); body != "kept" {
 			t.Errorf("got %q", body)
 		}
+	})
+}
+
+func TestAStandbyWithATightDiskWaitsForRoomAndRepeatsAnInterruptedLoad(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		from, to := pair(t)
+		to.Standby = false
+		to.LinkSeed = 1
+		source := start(t, from)
+		ready(t, source)
+		send(t, dial(t, source), "work", strings.Repeat("x", 2<<20))
+		enlarged := time.Now().Add(20 * time.Second)
+		o := options(t, to)
+		o.Gauges = func() alarm.Reading {
+			if time.Now().Before(enlarged) {
+				return alarm.Reading{DiskFree: 1 << 20, DiskTotal: 1 << 30}
+			}
+			return alarm.Reading{DiskFree: 5 << 19, DiskTotal: 1 << 30}
+		}
+		ctx, interrupt := context.WithCancel(t.Context())
+		defer interrupt()
+		ctx = activity.Observe(ctx, func(step string) {
+			if time.Now().Before(enlarged) {
+				t.Errorf("%s without room", step)
+			}
+			parts, _ := filepath.Glob(filepath.Join(to.Data, seedDir, "*.*"))
+			if strings.HasPrefix(step, "loading") && len(parts) < 6 {
+				interrupt()
+			}
+		})
+		if n, err := Start(ctx, o); err == nil {
+			stop(t, n)
+			t.Fatal("the download did not shrink while it was loaded")
+		}
+		send(t, dial(t, source), "work", "later")
+		standby := start(t, to)
+		ready(t, standby)
+		follows(t, source, standby)
 	})
 }

@@ -32,19 +32,19 @@ func (n *Node) installSeed(ctx context.Context) error {
 	if n.seed == nil {
 		return nil
 	}
-	return n.seed.Load(ctx, n.dir, n.groups, n.cfg.Peer)
+	return n.seed.Load(ctx, n.dir, n.groups, n.cfg.Peer, n.space.Read().Free)
 }
 
 // fetchSeed downloads the initial snapshot if the node needs one. Meanwhile the admin port shows
 // the progress.
 func (n *Node) fetchSeed(ctx context.Context) (err error) {
 	var ratio atomic.Pointer[float64]
+	var text atomic.Pointer[string]
 	pages := map[string]http.HandlerFunc{
 		"/api/link": func(w http.ResponseWriter, _ *http.Request) {
-			why := fmt.Sprintf("downloading the initial snapshot from the primary: %.1f %%", 100**ratio.Load())
 			_ = json.NewEncoder(w).Encode(api.Link{
 				Role:   "standby",
-				Groups: []api.LinkGroup{{State: string(link.Seeding), Role: "standby", Error: &why}},
+				Groups: []api.LinkGroup{{State: string(link.Seeding), Role: "standby", Error: text.Load()}},
 			})
 		},
 		"/metrics": func(w http.ResponseWriter, _ *http.Request) {
@@ -52,15 +52,21 @@ func (n *Node) fetchSeed(ctx context.Context) (err error) {
 			fmt.Fprintf(w, "# TYPE understudy_link_seed_progress_ratio gauge\nunderstudy_link_seed_progress_ratio %g\n", *ratio.Load())
 		},
 	}
-	n.seed, err = standby.FetchSeed(ctx, n.o.host(), n.dir, &n.cfg, n.keys, n.log, func(done, total int64) {
-		if ratio.Swap(new(float64(done)/float64(max(total, 1)))) == nil {
+	n.seed, err = standby.FetchSeed(ctx, standby.SeedOptions{
+		Host: n.o.host(), Dir: n.dir, Config: &n.cfg, Keys: n.keys, Logger: n.log,
+		Free: func() int64 { return n.space.Read().Free },
+		Progress: func(now string, share float64) {
+			text.Store(&now)
+			ratio.Store(&share)
+		},
+		Downloading: func() {
+			n.downloaded = true
 			remedy := pairing.NoCopyRemedy
 			if wayBack := rejoin.WayBack(n.dir); wayBack != "" {
 				remedy = rejoin.RebuiltPrimaryRemedy + " " + wayBack
 			}
 			n.serveStarting("the node is downloading the initial snapshot from the primary. "+remedy, pages)
-		}
+		},
 	})
-	n.downloaded = ratio.Load() != nil
 	return err
 }

@@ -5,14 +5,12 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
-	"github.com/understudy-mq/understudy/cmd/internal/host/alarm"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 )
 
@@ -302,24 +300,6 @@ func TestAStreamDropsOldMessagesWithoutAPublish(t *testing.T) {
 			t.Errorf("it is listed as %+v", q)
 		}
 	})
-}
-
-func TestASnapshotWithStreamsIsRefusedWhereTheDiskHasNoRoom(t *testing.T) {
-	t.Parallel()
-	g := &gauge{}
-	g.now.Store(&well)
-	o := options(t, settings(t, 1))
-	o.Gauges = func() alarm.Reading { return *g.now.Load() }
-	n := startWith(t, o)
-	ready(t, n)
-	fillStream(t, dial(t, n), "s", 0, 100)
-	if err := n.alarms.RoomForSeed(); err != nil {
-		t.Error(err)
-	}
-	g.now.Store(&alarm.Reading{DiskFree: 100, DiskTotal: 1 << 40})
-	if err := n.alarms.RoomForSeed(); err == nil || !strings.Contains(err.Error(), "free some space") {
-		t.Errorf("with 100 bytes free: %v", err)
-	}
 }
 
 func TestAFirstStartLoadsDefinitionsWithStreams(t *testing.T) {

@@ -77,9 +77,9 @@ func wantUnlocked(t *testing.T, path string) {
 // Aliases for names in package standby, because variables called standby shadow that package in the
 // tests.
 const (
-	standbyReason, parkedMax                   = api.StandbyReason, standby.ParkedMax
-	handingOver, rewindDir                     = standby.HandingOver, standby.RewindDir
-	seedFile, seedDir, seedsDir, promotionFile = standby.SeedFile, standby.SeedDir, standby.SeedsDir, standby.PromotionFile
+	standbyReason, parkedMax         = api.StandbyReason, standby.ParkedMax
+	handingOver, rewindDir           = standby.HandingOver, standby.RewindDir
+	seedFile, seedDir, promotionFile = standby.SeedFile, standby.SeedDir, standby.PromotionFile
 )
 
 var (

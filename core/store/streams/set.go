@@ -21,10 +21,10 @@ type Set struct {
 
 	mu        sync.Mutex // guards the next three fields
 	streams   map[uint64]*Stream
-	frozen    []*Set   // the view of each open Frozen
-	postponed []string // paths to remove once no Frozen needs them
+	captured  []*Set   // the view of each open Capture
+	postponed []string // paths to remove once no Capture needs them
 
-	origin *Set // the set of which this one is a frozen view, or nil
+	origin *Set // the set of which this one is a captured view, or nil
 
 	repairing sync.Mutex // held while a damaged file is truncated
 	fileBytes int64      // a file of fetched messages is not extended beyond this size

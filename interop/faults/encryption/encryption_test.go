@@ -22,7 +22,7 @@ import (
 
 const token = "a token of the encryption tests"
 
-// keepSeed makes the primary write an initial snapshot that nobody fetches.
+// keepSeed makes the primary take an initial snapshot that nobody fetches.
 func (s *site) keepSeed() {
 	harness.Eventually(s.t, func(ctx context.Context) error {
 		q, _ := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+s.first().Link+"/link/v1/seed",
@@ -54,7 +54,7 @@ func isEncrypted(f encrypted.File) bool { return f.Header != "" }
 
 func TestNoPlaintextIsInDataFilesSnapshotsOrBackups(t *testing.T) {
 	t.Parallel()
-	kinds := []string{"log/*.seg", "store/*.sst", "streams/*/*/*", "link-seeds/*/1", "audit.jsonl"}
+	kinds := []string{"log/*.seg", "store/*.sst", "streams/*/*/*", "audit.jsonl"}
 	tokens := file(t, token)
 	fill := func(s *site) {
 		s.publish(0, 20)

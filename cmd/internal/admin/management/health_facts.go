@@ -126,6 +126,7 @@ func (h *Health) clusterFacts() health.Cluster {
 	for _, s := range h.o.Groups.Statuses() {
 		g := health.Group{ID: s.Group, Leader: s.Leader, Error: s.Error, Voters: s.Voters, Remote: s.Remote, Durability: s.Durability}
 		g.Removed = s.Removed
+		g.Incoming = h.o.Groups.Replica(s.Group).Raft().Incoming()
 		g.Single = s.Group != groups.System && h.o.Mover.Class(s.Group) == placement.Single
 		if r, local := h.o.Groups.Local(s.Group); local {
 			g.StalledAt, _ = r.Raft().Stalled()

@@ -61,10 +61,9 @@ func (d *Dir) refuseOccupied() error {
 	return nil
 }
 
-// HasRoom refuses a volume that would fill up before the snapshots are loaded. A full store would
+// HasRoom refuses a volume with less free space than the snapshots need. A full store would
 // wait for space forever.
-func (d *Dir) HasRoom(snapshotBytes uint64) error {
-	limit := 2 * snapshotBytes // the snapshots are stored twice: as files, and in the store
+func (d *Dir) HasRoom(limit uint64) error {
 	u, err := d.fs.GetDiskUsage(d.path)
 	if err == nil && u.AvailBytes < limit {
 		return fmt.Errorf("data directory %s has room for %d MiB, but the snapshots need %d MiB: free some space, or choose another directory (--data)",

@@ -5,19 +5,13 @@ import (
 	"fmt"
 )
 
-// RoomForSeed returns an error if the disk has no room for a snapshot, which includes all streams.
-func (s *Service) RoomForSeed() error {
-	r := s.gauges()
-	var limit uint64
-	for _, g := range s.groups.Locals() {
-		limit += g.State.Files().Bytes()
+// RoomForDrill returns an error if the memory could not hold a second copy of the node's state.
+func (s *Service) RoomForDrill() error {
+	if r := s.gauges(); r.MemoryTotal > 0 && r.MemoryUsed > r.MemoryTotal/5*2 {
+		return fmt.Errorf("the node uses %d of %d MiB of memory, and a copy needs as much again: add memory, or wait for a smaller backlog",
+			r.MemoryUsed>>20, r.MemoryTotal>>20)
 	}
-	minimum := s.limits().DiskBytes(r)
-	if limit == 0 || r.DiskTotal == 0 || r.DiskFree >= limit+minimum {
-		return nil
-	}
-	return fmt.Errorf("the snapshot needs %d MiB for streams, but node %d has %d MiB of disk free and must keep %d MiB: free some space, or use another node",
-		limit>>20, s.groups.Self(), r.DiskFree>>20, minimum>>20)
+	return nil
 }
 
 // RoomForSearch returns an error if a search of the message history might raise the memory alarm.

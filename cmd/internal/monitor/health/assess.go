@@ -24,7 +24,7 @@ type Verdict struct {
 
 // rules are the health checks. Each returns the findings about one subject, and leaves Since unset.
 var rules = []func(*Facts) []api.Problem{
-	excludedNodes, unreachableNodes, partitions, leaderlessGroups, unreadyNodes,
+	excludedNodes, unreachableNodes, partitions, leaderlessGroups, unreadyNodes, incomingSnapshots,
 	groupsWithoutQuorum, missingReplicas, unpromotedNodes, unmetRules, stuckMoves, blockedDrains, lostWrites,
 	stuckVhostMoves, vhostsWithoutData,
 	stoppedGroups, stalledGroups, shortages, slowDisk, damagedStreams, recentPanics, failingTasks,

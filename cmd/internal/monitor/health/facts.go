@@ -112,6 +112,7 @@ type Group struct {
 	Remote  bool     // this node has no replica
 	Single  bool     // the group's placement rule specifies one replica
 	replication.Durability
+	Incoming replication.Incoming
 }
 
 // Placement is the input of the replica planner.

@@ -48,6 +48,9 @@ var kinds = map[string]kind{
 		api.ProblemNodeSilent, api.ProblemPartition, api.ProblemNotReady, api.ProblemStandbyLagging,
 		api.ProblemBridge, api.ProblemBridgeWaits,
 	}},
+	api.ProblemReplicaBehind: {
+		delay: 10 * time.Second, relayed: true, explainsOnNode: unready,
+	},
 	api.ProblemGroupQuorum: {
 		delay: settle, ownView: true, relayed: true,
 		explains: []string{api.ProblemNotReady, api.ProblemStandbyLagging}, explainsOnNode: []string{api.ProblemNodeSilent},

@@ -86,6 +86,8 @@ var placementStates = []state{
 	}}},
 	{"no-leader!", "A quorum is reachable", changes{grown, dead(4), secondGroup(0, 3, 4, 5)}},
 	{"no-leader!", "No quorum: 2 of 5", changes{grown, dead(3, 4, 5), leaderless, secondGroup(0, 3, 4, 5), placed}},
+	{"replica-behind!", "lacks 5 B", changes{func(f *Facts) { f.Groups[1].Incoming.Lacking = 5 }}},
+	{"replica-behind", "It has 7 B so far", changes{func(f *Facts) { f.Groups[1].Incoming.Received = 7 }}},
 	{"too-few-replicas", "groups plan", changes{grown, secondGroup(3, 3, 4), placed}},
 	{"too-few-replicas", "balance on", changes{grown, secondGroup(3, 3), placed, func(f *Facts) { f.Placement.Manual = true }}},
 	{"rule-unmet", "no node in zone x", changes{grown, placed, func(f *Facts) {

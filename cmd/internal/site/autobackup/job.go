@@ -11,6 +11,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/site/backup"
+	"github.com/understudy-mq/understudy/cmd/internal/text/units"
 	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/internal/task"
 )
@@ -47,6 +48,7 @@ type job struct {
 	until          time.Time // the recovery point
 	complete       time.Time // see backup.Stored
 	err, verifyErr error
+	progress       string
 }
 
 // run works until ctx ends, and retries after every failure.
@@ -94,6 +96,7 @@ func (j *job) backUp(ctx context.Context) error {
 	if o.To, err = j.s.open(ctx, j.plan.To, j.plan.S3); err != nil {
 		return err
 	}
+	o.Progress = j.reporter("copying a snapshot")
 	o.SkipVerify = true // keepVerifying does that
 	newest, err := j.newest(ctx, o.To)
 	if err != nil {
@@ -182,10 +185,28 @@ func (j *job) stored(s backup.Stored) {
 	j.err = nil
 }
 
+// reporter returns a callback that shows the progress of some work in the status.
+func (j *job) reporter(work string) func(done, total int64) {
+	var progress units.Progress
+	return func(done, total int64) {
+		j.mu.Lock()
+		defer j.mu.Unlock()
+		switch text := progress.Describe(time.Now(), done, total); {
+		case total == 0:
+			j.progress = "measuring a snapshot: " + text
+		case done < total:
+			j.progress = work + ": " + text
+		default:
+			j.progress = ""
+		}
+	}
+}
+
 func (j *job) setError(err error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.err = err
+	j.progress = ""
 }
 
 // late reports whether a continuous backup may be missing a change that is older than
@@ -205,6 +226,7 @@ func (j *job) status() api.BackupStatus {
 	}
 	s.Backup = j.current
 	s.Until = j.until
+	s.Progress = j.progress
 	s.Verified = r.Verified
 	s.VerifyError = errorText(j.verifyErr)
 	s.Damaged = slices.Sorted(maps.Values(r.Damaged))

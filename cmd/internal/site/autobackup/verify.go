@@ -52,6 +52,7 @@ func (j *job) keepVerifying(ctx context.Context, place backup.Place) error {
 		}
 		j.mu.Lock()
 		j.verifyErr = err
+		j.progress = ""
 		j.mu.Unlock()
 		if err != nil {
 			j.s.o.Logger.Error("the backups cannot be verified; retrying", "destination", j.plan.To, "error", err)
@@ -105,7 +106,7 @@ func (j *job) verify(ctx context.Context, place backup.Place, last record, curre
 
 // firstFault reads a backup, and describes its first fault. It returns "" for an intact backup.
 func (j *job) firstFault(ctx context.Context, b *backup.Backup) (string, error) {
-	faults, err := b.Check(ctx, func(int64, int64) {})
+	faults, err := b.Check(ctx, j.reporter("verifying backup "+b.ID))
 	if err != nil || len(faults) == 0 {
 		return "", err
 	}

@@ -29,7 +29,8 @@ type RunOptions struct {
 	Keep      int // number of intact backups to keep; 0 keeps all
 	Version   string
 	Logger    *slog.Logger
-	// Progress is called with the received and the total bytes of the snapshots. It may be nil.
+	// Progress is called with the received and the total bytes of the snapshots. The total is 0 while
+	// the node measures them. Progress may be nil.
 	Progress func(done, total int64)
 	Pace     Pace // zero is DefaultPace
 

@@ -83,7 +83,7 @@ func (t *taking) begin(ctx context.Context) error {
 	}
 	at, _ := t.watch.serving(source.Cluster)
 	for i, a := range at {
-		if t.m.Seed, err = t.tap.Seed(ctx, t.o.Sources[a]); err == nil {
+		if t.m.Seed, err = t.tap.SeedWithProgress(ctx, t.o.Sources[a], func(bytes int64) { t.o.Progress(bytes, 0) }); err == nil {
 			at = at[i:]
 			break
 		}

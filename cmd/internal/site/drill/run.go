@@ -129,6 +129,9 @@ func (d *run) witness(ctx context.Context) (string, error) {
 
 // snapshot writes every group's state to the scratch directory, from other nodes if necessary.
 func (d *run) snapshot(ctx context.Context) (string, error) {
+	if err := d.s.o.Memory(); err != nil {
+		return "", err
+	}
 	d.plan = Plan{Dir: d.s.o.Dir.Path(scratchDir), Seed: wire.Seed{ID: d.report.ID, Cluster: d.report.Cluster}}
 	d.plan.Seed.Generation = d.s.o.Groups.Link(groups.System).SourceGeneration
 	if d.s.o.Dir.Encrypting() != nil {

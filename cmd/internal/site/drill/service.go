@@ -41,6 +41,8 @@ type Options struct {
 	Link  func() api.Link
 	// Spare returns the bytes that may be written before the disk alarm is raised.
 	Spare func() int64
+	// Memory returns an error if the memory has no room for a copy of the state.
+	Memory func() error
 	// Witness tests the witness store, using a key reserved for tests; nil if there is no witness.
 	Witness func(ctx context.Context, name string) error
 	Audit   func(audit.Event)

@@ -1,6 +1,7 @@
 package standby
 
 import (
+	"errors"
 	"net/http"
 
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
@@ -9,7 +10,7 @@ import (
 	"github.com/understudy-mq/understudy/link/wire"
 )
 
-// SeedsDir holds the snapshots that a primary has prepared for standbys.
+// SeedsDir holds the snapshots for standbys that nodes of an older release have relayed.
 const SeedsDir = "link-seeds"
 
 // serveLink serves the link port. Unless it is configured, it stays closed until the cluster is
@@ -30,7 +31,7 @@ func (s *Site) serveLink(routes map[string]http.HandlerFunc) error {
 	if o.Seeds, err = source.OpenSeedsOn(s.dir.FS(), s.dir.Path(SeedsDir), nil, s.log); err != nil {
 		return err
 	}
-	o.Seeds.Room = s.o.RoomForSeed
+	o.Seeds.Room = s.roomToSpool
 	o.Seeds.Groups = s.exporters
 	for _, t := range []struct {
 		file string
@@ -48,6 +49,14 @@ func (s *Site) serveLink(routes map[string]http.HandlerFunc) error {
 		s.source.HandleFencing(pattern, handler)
 	}
 	s.o.Node.ServeLink(s.o.Pairing.Guard(s.source), s.o.Pairing.Keyring().ShareTLS(secure))
+	return nil
+}
+
+// roomToSpool returns an error if a relayed snapshot would raise the disk alarm.
+func (s *Site) roomToSpool() error {
+	if s.o.Disk.Read().Low() {
+		return errors.New("a node of an older release relays this snapshot, and the disk has no room to store it: finish the upgrade, or free some space")
+	}
 	return nil
 }
 

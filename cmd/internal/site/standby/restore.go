@@ -12,6 +12,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
+	"github.com/understudy-mq/understudy/cmd/internal/host/splitfile"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/link"
@@ -240,17 +241,14 @@ func (x *replaying) flush(ctx context.Context) error {
 // SeedFromPast copies a backup's snapshots into an empty data directory.
 func SeedFromPast(ctx context.Context, dir *datadir.Dir, past Past) (*Seed, error) {
 	record := &Seed{Standby: uuid.NewString(), Whole: true, Seed: link.Fetched{Seed: past.Seed()}}
-	var bytes uint64
-	for _, f := range record.Seed.Files {
-		bytes += uint64(f.Bytes)
-	}
+	bytes := roomToLoad(record.Seed.Seed)
 	if _, ok := past.(interface{ InPlace() }); ok {
-		bytes /= 2 // the files are on this volume already
+		bytes = seedBytes(record.Seed.Seed) // the files are on this volume already
 	}
-	if err := dir.HasRoom(bytes); err != nil {
+	if err := dir.HasRoom(uint64(bytes)); err != nil {
 		return nil, err
 	}
-	if err := past.Fetch(ctx, dir.FS(), dir.Path(SeedDir)); err != nil {
+	if err := past.Fetch(ctx, splitfile.FS{FS: dir.FS()}, dir.Path(SeedDir)); err != nil {
 		return nil, err
 	}
 	return record, writeSeed(dir, record)

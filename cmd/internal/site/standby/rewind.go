@@ -24,10 +24,13 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/host/certs"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
+	"github.com/understudy-mq/understudy/cmd/internal/host/splitfile"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/activity"
 	"github.com/understudy-mq/understudy/cmd/internal/site/pairing"
 	"github.com/understudy-mq/understudy/core/store"
+	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/internal/platform"
+	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/link"
 	"github.com/understudy-mq/understudy/link/wire"
 	"github.com/understudy-mq/understudy/replication/durable"
@@ -154,6 +157,7 @@ func RewindTo(ctx context.Context, o RewindOptions, standby string, told link.Cu
 	if err := errors.Join(r.fs.RemoveAll(o.To), r.fs.RemoveAll(r.part), r.fs.MkdirAll(filepath.Join(r.part, SeedDir), 0o700)); err != nil {
 		return nil, fmt.Errorf("rewind: %w", err)
 	}
+	defer renewCuts(ctx, o, standby)()
 	files, err := r.files(ctx)
 	if err != nil {
 		return nil, errors.Join(err, r.fs.RemoveAll(r.part))
@@ -162,6 +166,21 @@ func RewindTo(ctx context.Context, o RewindOptions, standby string, told link.Cu
 		Standby: standby, Whole: true, Rewound: true, Source: told.Cluster,
 		Seed: link.Fetched{Seed: wire.Seed{ID: uuid.NewString(), Cluster: told.Cluster, Generation: told.Generation, Files: files}},
 	})
+}
+
+// cutsRenewal is the interval at which a rewinding node renews its log retention.
+const cutsRenewal = 10 * time.Second
+
+// renewCuts makes the promoted cluster retain its log until stop is called.
+func renewCuts(ctx context.Context, o RewindOptions, standby string) (stop func()) {
+	ctx, stop = context.WithCancel(ctx)
+	go func() {
+		defer panics.Recover(o.Logger, panics.Link, nil)
+		for task.Sleep(ctx, cutsRenewal) {
+			_, _ = AskCuts(ctx, o, standby) // the next attempt may succeed
+		}
+	}()
+	return stop
 }
 
 // rewind is the state of one call of RewindTo.
@@ -354,7 +373,7 @@ func (r *rewind) group(ctx context.Context, db *store.DB, c wire.Cut) (f wire.Se
 		return f, fmt.Errorf("%w: group %d: %w", ErrNoRewind, id, err)
 	}
 	f = wire.SeedFile{Position: c.Here, Fingerprint: c.Fingerprint}
-	f.Bytes, f.SHA256, err = writeSnapshot(ctx, r.fs, g, link.SeedPath(filepath.Join(r.part, SeedDir), id))
+	f.Bytes, f.SHA256, err = writeSnapshot(ctx, splitfile.FS{FS: r.fs}, g, link.SeedPath(filepath.Join(r.part, SeedDir), id))
 	if err != nil {
 		return f, fmt.Errorf("%w: the state of group %d at the cut cannot be written: %w", ErrNoRewind, id, err)
 	}

@@ -6,22 +6,22 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"os"
 	"time"
 
 	"github.com/google/uuid"
 
-	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
+	"github.com/understudy-mq/understudy/cmd/internal/host/splitfile"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/activity"
 	"github.com/understudy-mq/understudy/cmd/internal/site/pairing"
 	"github.com/understudy-mq/understudy/cmd/internal/text/jsontext"
+	"github.com/understudy-mq/understudy/cmd/internal/text/units"
 	"github.com/understudy-mq/understudy/internal/platform"
+	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/link"
-	"github.com/understudy-mq/understudy/replication"
 )
 
 // The record of an initial snapshot, and the directory of its files until they are loaded.
@@ -42,6 +42,11 @@ type Seed struct {
 	// Source is the cluster from which a rejoining former primary will replicate. It is empty unless
 	// the snapshot is for a rejoin.
 	Source string `json:"source,omitempty"`
+	// Consumed is set instead of Whole while the files are removed as they are loaded.
+	Consumed bool `json:"consumed,omitempty"`
+
+	report *seedReport                         // nil unless FetchSeed has returned the record
+	renew  func(context.Context) (stop func()) // keeps the primary's log retention; may be nil
 }
 
 // readSeed returns the record of the data directory's initial snapshot, or nil if there is none.
@@ -94,80 +99,129 @@ func seeded(dir *datadir.Dir, group uint64) (b link.Beginning, ok bool) {
 	return b, false
 }
 
+// SeedOptions configure FetchSeed.
+type SeedOptions struct {
+	Host   platform.Host
+	Dir    *datadir.Dir
+	Config *config.Config
+	Keys   *pairing.Keyring
+	Logger *slog.Logger
+	// Free returns the free disk space.
+	Free func() int64
+	// Downloading is called before a download begins or resumes.
+	Downloading func()
+	// Progress receives a description of the download or load, and the share of it that is done.
+	Progress func(text string, ratio float64)
+}
+
 // FetchSeed downloads the initial snapshot if a fresh directory is configured to start from one, or
 // resumes a download. It returns only when the snapshot is complete, because the node would
 // otherwise start empty. It returns nil for a directory that has none.
-func FetchSeed(
-	ctx context.Context, host platform.Host, dir *datadir.Dir, cfg *config.Config, keys *pairing.Keyring, logger *slog.Logger,
-	progress func(done, total int64),
-) (*Seed, error) {
-	r, err := readSeed(dir)
-	if err != nil || (r != nil && r.Whole) {
+func FetchSeed(ctx context.Context, o SeedOptions) (*Seed, error) {
+	r, err := o.record()
+	if err != nil || r == nil || r.Taken {
 		return r, err
 	}
-	if r == nil {
-		if !dir.Fresh() || cfg.LinkSeed != cfg.NodeID {
-			return nil, nil
-		}
-		r = &Seed{Standby: cmp.Or(keys.StandbyID(), uuid.NewString())}
-		if err := writeSeed(dir, r); err != nil {
-			return nil, err
-		}
+	r.report = &seedReport{o: &o, logged: time.Now()}
+	if r.Whole && r.Seed.Address == "" { // it was not downloaded
+		return r, nil
 	}
-	secure, err := linkClientTLS(cfg, keys, logger)
+	cfg := o.Config
+	secure, err := linkClientTLS(cfg, o.Keys, o.Logger)
 	if err != nil {
 		return nil, err
 	}
-	progress(0, 0)
-	shown := time.Now()
-	r.Seed, err = link.FetchSeed(ctx, link.SeedOptions{
+	source := link.SeedOptions{
 		Addresses: cfg.LinkSources(), TokenFile: cfg.LinkTokenFile, TLS: secure, Reader: ReaderName(r.Standby), Standby: r.Standby,
-		Host: host, FS: dir.FS(), Dir: dir.Path(SeedDir), Logger: logger, Compress: cfg.LinkCompress, Source: r.Source,
-		Progress: func(done, total int64) {
-			progress(done, total)
-			activity.Note(ctx, "downloading an initial snapshot")
-			if time.Since(shown) > 2*time.Second || done == total {
-				shown = time.Now()
-				logger.Info("downloading the initial snapshot", "bytes", done, "of", total)
-			}
-		},
-	}, r.Seed, func(s link.Fetched) error {
-		r.Seed = s
-		return writeSeed(dir, r)
-	})
-	if err != nil {
-		return nil, err
+		Host: o.Host, Logger: o.Logger, Compress: cfg.LinkCompress, Source: r.Source,
 	}
-	r.Whole = true
-	return r, writeSeed(dir, r)
+	r.renew = func(ctx context.Context) func() { return link.RenewSeed(ctx, source, r.Seed) }
+	if r.Whole {
+		return r, nil
+	}
+	return r, o.download(ctx, r, source)
 }
 
-// Load makes each group's snapshot its state, and removes the files, also those left by a process
-// that crashed. It is idempotent.
-func (r *Seed) Load(ctx context.Context, dir *datadir.Dir, set *groups.Set, peer string) error {
-	files := dir.Path(SeedDir)
-	if r.Taken {
-		return dir.FS().RemoveAll(files)
+// record returns the record of the initial snapshot, after creating it if the node needs one.
+func (o *SeedOptions) record() (*Seed, error) {
+	r, err := readSeed(o.Dir)
+	switch {
+	case err != nil:
+		return nil, err
+	case r == nil && o.Dir.Fresh() && o.Config.LinkSeed == o.Config.NodeID:
+		r = &Seed{Standby: cmp.Or(o.Keys.StandbyID(), uuid.NewString())}
+		return r, writeSeed(o.Dir, r)
+	case r != nil && r.Consumed && !r.Taken:
+		o.Logger.Warn("the loading of the initial snapshot was interrupted, so it is downloaded again")
+		return r, r.startOver(o.Dir)
 	}
-	conf := replication.FirstMembership(set.Self(), peer)
-	for _, x := range r.Seed.Files {
-		local, ok := set.Local(x.Position.Group)
-		if !ok {
-			return fmt.Errorf("initial snapshot of group %d: %w", x.Position.Group, groups.ErrNoReplica)
+	return r, nil
+}
+
+func (o *SeedOptions) download(ctx context.Context, r *Seed, source link.SeedOptions) (err error) {
+	o.Progress("downloading the initial snapshot from the primary", 0)
+	o.Downloading()
+	source.FS = splitfile.FS{FS: o.Dir.FS()}
+	source.Dir = o.Dir.Path(SeedDir)
+	source.Measured = func(bytes int64) {
+		activity.Note(ctx, "waiting for an initial snapshot")
+		r.report.advance("the primary is measuring the initial snapshot", bytes, 0)
+	}
+	source.Progress = func(done, total int64) {
+		activity.Note(ctx, "downloading an initial snapshot")
+		r.report.advance("downloading the initial snapshot", done, total)
+	}
+	r.Seed, err = link.FetchSeed(ctx, source, r.Seed, func(s link.Fetched) error {
+		if err := o.awaitRoom(ctx, roomToLoad(s.Seed)); err != nil {
+			return err
 		}
-		g := local.State
-		if index, _ := g.Applied(); index > 0 {
-			continue
-		}
-		in, err := dir.FS().Open(link.SeedPath(files, x.Position.Group))
-		if err != nil {
-			return fmt.Errorf("initial snapshot of group %d: %w", x.Position.Group, err)
-		}
-		observed := io.TeeReader(in, activity.Writer(ctx, "loading its initial snapshot"))
-		if err := errors.Join(g.Seed(ctx, observed, conf), in.Close()); err != nil {
-			return fmt.Errorf("initial snapshot of group %d: %w", x.Position.Group, err)
+		r.Seed = s
+		return writeSeed(o.Dir, r)
+	})
+	if err != nil {
+		return err
+	}
+	r.Whole = true
+	return writeSeed(o.Dir, r)
+}
+
+// roomTimeout is how long a node waits for disk space before it asks for another snapshot, which
+// may be smaller. The primary has released the first one by then.
+const roomTimeout = 11 * time.Minute
+
+// awaitRoom waits until the disk has room for a snapshot.
+func (o *SeedOptions) awaitRoom(ctx context.Context, bytes int64) error {
+	if o.Free() >= bytes {
+		return nil
+	}
+	remedy := "enlarge the disk, or consume messages on the primary"
+	if has, _ := o.Dir.Has(datadir.FormerDir); has {
+		remedy += ", or move the former primary's data in " + o.Dir.Path(datadir.FormerDir) + " to another volume"
+	}
+	err := fmt.Errorf("the initial snapshot needs %s of disk space, and %s are free: %s",
+		units.FormatSize(bytes), units.FormatSize(o.Free()), remedy)
+	o.Logger.Error("waiting for disk space", "error", err)
+	o.Progress(err.Error(), 0)
+	for began := time.Now(); o.Free() < bytes; {
+		if time.Since(began) > roomTimeout || !task.Sleep(ctx, time.Second) {
+			return err
 		}
 	}
-	r.Taken = true
-	return errors.Join(writeSeed(dir, r), dir.FS().RemoveAll(files))
+	return nil
+}
+
+// seedReport shows the progress of an initial snapshot in the log and the status.
+type seedReport struct {
+	o        *SeedOptions
+	progress units.Progress
+	logged   time.Time
+}
+
+func (s *seedReport) advance(step string, done, total int64) {
+	text := s.progress.Describe(time.Now(), done, total)
+	s.o.Progress(step+": "+text, float64(min(done, total))/float64(max(total, 1)))
+	if time.Since(s.logged) > 2*time.Second || done == total {
+		s.logged = time.Now()
+		s.o.Logger.Info(step, "bytes", done, "of", total, "progress", text)
+	}
 }

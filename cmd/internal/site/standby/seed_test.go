@@ -37,7 +37,7 @@ func TestAnInitialSnapshotIsRemovedOnlyOnceEveryGroupHasLoadedIt(t *testing.T) {
 			r := Seed{Taken: x.taken}
 			r.Seed.Files = make([]wire.SeedFile, 1)
 			r.Seed.Files[0].Position.Group = x.group
-			err = r.Load(t.Context(), dir, c.Nodes[0].Set, "peer")
+			err = r.Load(t.Context(), dir, c.Nodes[0].Set, "peer", 0)
 			if kept, _ := dir.Has(file); kept == x.remove || (err == nil) != x.remove || r.Taken != x.remove {
 				t.Errorf("%s: Load returns %v, and keeps the file: %v", name, err, kept)
 			}

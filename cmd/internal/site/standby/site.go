@@ -18,6 +18,7 @@ import (
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/store"
+	"github.com/understudy-mq/understudy/internal/diskspace"
 	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/internal/platform"
 	"github.com/understudy-mq/understudy/internal/task"
@@ -50,10 +51,10 @@ type Options struct {
 	// Addresses keeps the client addresses of both sites.
 	Addresses wire.AddressBook
 
-	Name        func() string     // returns the setting site-name
-	RoomForSeed func() error      // returns an error if the disk has no room for a snapshot
-	Encrypts    func() bool       // reports whether this node encrypts its files
-	BackedUp    func(until int64) // a backup contains everything up to this time, in Unix ms
+	Name     func() string // returns the setting site-name
+	Disk     *diskspace.Account
+	Encrypts func() bool       // reports whether this node encrypts its files
+	BackedUp func(until int64) // a backup contains everything up to this time, in Unix ms
 }
 
 // Node is the node that a Site belongs to.

@@ -62,6 +62,8 @@ func (c *Client) AwaitBackup() (status api.BackupStatus, err error) {
 		switch err := c.Fetch("/api/backup", &status); {
 		case err != nil, status.State != api.BackupStarting:
 			return "", err
+		case status.Progress != "":
+			return status.Progress, nil
 		case status.Backup == "":
 			return "taking the first backup", nil
 		}

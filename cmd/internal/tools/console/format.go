@@ -7,20 +7,11 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/text/safetext"
+	"github.com/understudy-mq/understudy/cmd/internal/text/units"
 )
 
 // Bytes formats a size with a binary unit.
-func Bytes(n int64) string {
-	const factor = 1024
-	size, unit := float64(n), 0
-	for size >= factor && unit < 4 {
-		size, unit = size/factor, unit+1
-	}
-	if unit == 0 {
-		return fmt.Sprintf("%d B", n)
-	}
-	return fmt.Sprintf("%.1f %ciB", size, "KMGT"[unit-1])
-}
+func Bytes(n int64) string { return units.FormatSize(n) }
 
 // Counted returns a number with its noun: "1 policy", "2 policies".
 func Counted(n int, noun string) string {

@@ -8,23 +8,26 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/text/safetext"
+	"github.com/understudy-mq/understudy/cmd/internal/text/units"
 )
 
 // ProgressPause is the minimum time between two lines of progress.
 const ProgressPause = 2 * time.Second
 
-// Progress returns a callback that reports bytes done of a total. On a terminal it reuses one line.
+// Progress returns a callback that reports bytes done of a total, which is 0 while it is unknown,
+// and the remaining time. On a terminal it reuses one line.
 func Progress(out *os.File, what string) func(done, total int64) {
 	began := time.Now()
 	shown := time.Now()
 	screen := IsScreen(out)
+	var progress units.Progress
 	return func(done, total int64) {
+		line := what + ": " + progress.Describe(time.Now(), done, total)
 		long := time.Since(began) > ProgressPause
-		if !long || (time.Since(shown) < ProgressPause && done < total) {
+		if !long || (time.Since(shown) < ProgressPause && (done < total || total == 0)) {
 			return
 		}
 		shown = time.Now()
-		line := fmt.Sprintf("%s: %s of %s", what, Bytes(done), Bytes(total))
 		switch {
 		case !screen:
 			fmt.Fprintln(out, line)

@@ -5,12 +5,12 @@ import (
 	"strconv"
 )
 
-// Frozen is a set's messages at one moment. Their files stay on disk until Close, even if
+// Capture is a set's messages at one moment. Their files stay on disk until Close, even if
 // retention drops them, so that a snapshot has the same bytes each time that it is written.
-type Frozen struct{ view *Set }
+type Capture struct{ view *Set }
 
-// Freeze captures the messages that have been flushed. Only the writer goroutine may call it.
-func (s *Set) Freeze() Frozen {
+// Capture returns the messages that have been flushed. Only the writer goroutine may call it.
+func (s *Set) Capture() Capture {
 	view := New(s.fs, s.dir, nil)
 	view.origin = s
 	s.mu.Lock()
@@ -18,8 +18,8 @@ func (s *Set) Freeze() Frozen {
 	for id, x := range s.streams {
 		view.streams[id] = x.cloneInto(view)
 	}
-	s.frozen = append(s.frozen, view)
-	return Frozen{view}
+	s.captured = append(s.captured, view)
+	return Capture{view}
 }
 
 func (x *Stream) cloneInto(view *Set) *Stream {
@@ -33,14 +33,14 @@ func (x *Stream) cloneInto(view *Set) *Stream {
 }
 
 // Whole is Set.Whole for the captured messages. Safe from any goroutine.
-func (f Frozen) Whole(id, from, to uint64, visit func(blocks []byte, begins bool) error) error {
-	return f.view.Whole(id, from, to, visit)
+func (c Capture) Whole(id, from, to uint64, visit func(blocks []byte, begins bool) error) error {
+	return c.view.Whole(id, from, to, visit)
 }
 
 // Retained returns the size of the captured files that the set has dropped since.
-func (f Frozen) Retained() (bytes int64) {
-	for id, x := range f.view.streams {
-		live := f.view.origin.find(id)
+func (c Capture) Retained() (bytes int64) {
+	for id, x := range c.view.streams {
+		live := c.view.origin.find(id)
 		for _, captured := range x.files {
 			if live.hasFile(captured.first) {
 				break // retention drops the oldest files first
@@ -51,11 +51,11 @@ func (f Frozen) Retained() (bytes int64) {
 	return bytes
 }
 
-// Close deletes the files that were kept only for f. Safe from any goroutine.
-func (f Frozen) Close() {
-	s := f.view.origin
+// Close deletes the files that were kept only for c. Safe from any goroutine.
+func (c Capture) Close() {
+	s := c.view.origin
 	s.mu.Lock()
-	s.frozen = slices.DeleteFunc(s.frozen, func(view *Set) bool { return view == f.view })
+	s.captured = slices.DeleteFunc(s.captured, func(view *Set) bool { return view == c.view })
 	postponed := s.postponed
 	s.postponed = nil
 	s.mu.Unlock()
@@ -66,13 +66,13 @@ func (f Frozen) Close() {
 	}
 }
 
-// postpone reports whether a Frozen needs a file or directory, and then leaves its removal to
-// Frozen.Close.
+// postpone reports whether a Capture needs a file or directory, and then leaves its removal to
+// Capture.Close.
 func (s *Set) postpone(path string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	id, first, isFile := s.parsePath(path)
-	for _, view := range s.frozen {
+	for _, view := range s.captured {
 		if x := view.streams[id]; x != nil && (!isFile || x.hasFile(first)) {
 			s.postponed = append(s.postponed, path)
 			return true

@@ -5,15 +5,15 @@ import (
 	"testing"
 )
 
-func TestFrozenMessagesOutlastRetentionAndDeletion(t *testing.T) {
+func TestCapturedMessagesOutlastRetentionAndDeletion(t *testing.T) {
 	r := newRig(t)
 	for i := range uint64(20) {
 		r.add(1, i, 1, i%5 == 0)
 	}
 	r.save()
-	frozen, other := r.set.Freeze(), r.set.Freeze()
+	captured, other := r.set.Capture(), r.set.Capture()
 	export := func() (all []byte) {
-		r.must(frozen.Whole(1, 0, 20, func(blocks []byte, _ bool) error {
+		r.must(captured.Whole(1, 0, 20, func(blocks []byte, _ bool) error {
 			all = append(all, blocks...)
 			return nil
 		}))
@@ -28,11 +28,11 @@ func TestFrozenMessagesOutlastRetentionAndDeletion(t *testing.T) {
 	} {
 		change()
 		r.save()
-		if got := export(); !bytes.Equal(got, want) || (frozen.Retained() > 0) != (i > 0) {
-			t.Fatalf("after change %d: %d of %d bytes, %d retained", i, len(got), len(want), frozen.Retained())
+		if got := export(); !bytes.Equal(got, want) || (captured.Retained() > 0) != (i > 0) {
+			t.Fatalf("after change %d: %d of %d bytes, %d retained", i, len(got), len(want), captured.Retained())
 		}
 	}
-	frozen.Close()
+	captured.Close()
 	if left, err := r.fs.List(r.set.dir); err != nil || len(left) > 0 {
 		t.Errorf("left: %v, %v", left, err)
 	}
@@ -42,12 +42,12 @@ func TestAPostponedRemovalSparesAFileWhoseNameIsUsedAgain(t *testing.T) {
 	r := newRig(t)
 	r.add(1, 0, 1, true)
 	r.save()
-	frozen := r.set.Freeze()
+	captured := r.set.Capture()
 	r.set.End(1)
 	r.save()
 	r.add(1, 0, 1, true)
 	r.save()
-	frozen.Close()
+	captured.Close()
 	if _, next := r.read(1, 0, 0, 10); next != 1 {
 		t.Error("the message is lost")
 	}
