@@ -319,7 +319,7 @@ func (m *Machine) extraOf(q *queue, r *ready.Ref) *Extra {
 	var t *annotations
 	var said []byte
 	if r.Flags&flagSideData != 0 {
-		t, said = q.vhost.annotationsOf(r.Number), q.vhost.remarks.of[r.Number].in(q.ID)
+		t, said = q.vhost.shownAnnotations(r.Number), q.vhost.remarks.of[r.Number].in(q.ID)
 	}
 	failed := r.Flags >> countShift
 	moved := t != nil && t.Moved

@@ -48,13 +48,12 @@ func (a *vhostAnnotations) decode(r *packed.Row) bool {
 	return c.err == nil && len(c.buf) == 0
 }
 
-// unpackAnnotations returns a packed row as an object, whose data it puts into p.
-func (v *vhost) unpackAnnotations(r *packed.Row, p *annotationData) annotations {
+// unpackAnnotations returns a packed row as an object.
+func (v *vhost) unpackAnnotations(r *packed.Row) *annotations {
 	v.annotations.decode(r)
-	*p = *v.annotations.decoded
-	p.Key = string(r.Texts[textKey])
-	row := annotationsRow{sideRow{v.Vhost, r.Number, uint32(r.Values[valueRefs])}, p}
-	return annotations{meta: meta{stored: !r.Batched, packed: true}, annotationsRow: row, vhost: v}
+	row := annotationsRow{sideRow{v.Vhost, r.Number, uint32(r.Values[valueRefs])}, new(*v.annotations.decoded)}
+	row.Key = string(r.Texts[textKey])
+	return &annotations{meta: meta{stored: !r.Batched, packed: true}, annotationsRow: row, vhost: v}
 }
 
 // annotationsOf returns a message's annotations, or nil. The caller must not change them, because they
@@ -64,7 +63,19 @@ func (v *vhost) annotationsOf(number uint64) *annotations {
 		return t
 	}
 	if r := v.annotations.packed.Get(number); r != nil {
-		return new(v.unpackAnnotations(r, &annotationData{}))
+		return v.unpackAnnotations(r)
+	}
+	return nil
+}
+
+// shownAnnotations is like annotationsOf, but does not unpack a row of which a delivery shows nothing.
+func (v *vhost) shownAnnotations(number uint64) *annotations {
+	a := &v.annotations
+	if t := a.of[number]; t != nil {
+		return t
+	}
+	if r := a.packed.Get(number); r != nil && a.decode(r) && (a.decoded.Moved || a.decoded.Waited) {
+		return v.unpackAnnotations(r)
 	}
 	return nil
 }
@@ -80,16 +91,28 @@ func (m *Machine) openAnnotations(v *vhost, number uint64) {
 	}
 }
 
+// encodedAnnotations is a packed row that can be hashed without being decoded. Its annotationData is nil.
+type encodedAnnotations struct {
+	annotations
+	row *packed.Row
+}
+
+func (t *encodedAnnotations) code(c *rowCoder) {
+	t.codeSide(c)
+	c.bytes(&t.row.Texts[textKey])
+	c.buf = append(c.buf, t.row.Texts[textRest]...)
+}
+
 // eachPackedAnnotations visits the packed rows that are not open. An object is valid only during its visit.
 func (v *vhost) eachPackedAnnotations(visit func(object)) {
 	a := &v.annotations
 	if a.packed.Len() == 0 {
 		return
 	}
-	var t annotations
-	var data annotationData
-	for r := a.packed.After(0); r != nil; r = a.packed.After(t.Number) {
-		if t = v.unpackAnnotations(r, &data); a.of[t.Number] == nil {
+	t := encodedAnnotations{annotations: annotations{vhost: v}}
+	for t.row = a.packed.After(0); t.row != nil; t.row = a.packed.After(t.Number) {
+		t.sideRow = sideRow{v.Vhost, t.row.Number, uint32(t.row.Values[valueRefs])}
+		if a.of[t.Number] == nil {
 			visit(&t)
 		}
 	}

@@ -318,7 +318,7 @@ func (m *Machine) retryLater(q *queue, r ready.Ref, wait int64) {
 // keeps dead letters that only wait to be read, and messages in transit to another fragment.
 func (m *Machine) dropDelayed(q *queue) (n int) {
 	for q.delayed != nil && q.delayed.packed.Len() > 0 {
-		m.openDelayed(q.vhost, q.delayed.packed.After(0).Number)
+		m.openDelayed(q.vhost, q.delayed.packed.Next(0))
 	}
 	for left := 0; q.delayed.len() > left; {
 		x := q.delayed.list[left]

@@ -51,22 +51,34 @@ func (d *vhostDelayed) remove(x *delayed) {
 	}
 }
 
+// idsAfter yields the higher ids of delayed messages in order, each with its object, or nil if it has none.
+// Some objects may be gone.
+func (d *vhostDelayed) idsAfter(after uint64) iter.Seq2[uint64, *delayed] {
+	return func(yield func(uint64, *delayed) bool) {
+		list := elementsAfter(d.unpacked.list, after)
+		for id := d.packed.Next(after); ; id = d.packed.Next(id) {
+			for ; len(list) > 0 && (id == 0 || list[0].ID < id); list = list[1:] {
+				replaced := list[0].packed // its packed row has the same id
+				if !replaced && !yield(list[0].ID, list[0]) {
+					return
+				}
+			}
+			if id == 0 || !yield(id, d.open[id]) {
+				return
+			}
+		}
+	}
+}
+
 // delayedAfter yields the delayed messages with a higher id, in order, and some that are gone. The caller
 // must not change a message, because it may be a copy.
-func (v *vhost) delayedAfter(id uint64) iter.Seq[*delayed] {
+func (v *vhost) delayedAfter(after uint64) iter.Seq[*delayed] {
 	return func(yield func(*delayed) bool) {
-		list := elementsAfter(v.delayed.unpacked.list, id)
-		next := v.unpackDelayed(v.delayed.packed.After(id))
-		for next != nil || len(list) > 0 {
-			x := next
-			if x == nil || (len(list) > 0 && list[0].ID < x.ID) {
-				x = list[0]
-				list = list[1:]
-			} else {
-				next = v.unpackDelayed(v.delayed.packed.After(x.ID))
+		for id, x := range v.delayed.idsAfter(after) {
+			if x == nil {
+				x = v.unpackDelayed(v.delayed.packed.Get(id))
 			}
-			replaced := x.gone && x.packed // its packed row has the same id
-			if !replaced && !yield(x) {
+			if !yield(x) {
 				return
 			}
 		}

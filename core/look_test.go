@@ -224,7 +224,7 @@ func Annotated(m *Machine) map[MessageOf]Annotations {
 	all := map[MessageOf]Annotations{}
 	for _, v := range m.vhosts {
 		list := slices.Clone(v.annotations.list)
-		v.eachPackedAnnotations(func(o object) { list = append(list, v.annotationsOf(o.(*annotations).Number)) })
+		v.eachPackedAnnotations(func(o object) { list = append(list, v.annotationsOf(o.(*encodedAnnotations).Number)) })
 		for _, t := range list {
 			x := Annotations{
 				Key:        t.Key,

@@ -255,12 +255,12 @@ func TestTheContentsOfRowsOfMessagesAreReadWithoutAllocations(t *testing.T) {
 
 // Only one of two state machines takes checkpoints, and so packs its rows.
 func TestPackingChangesNeitherTheStateNorTheWorkOfABacklog(t *testing.T) {
-	const n = 3000
+	const n = 1600
 	for _, level := range []uint8{5, entry.Level} {
 		var rows rowLog
 		var seen [2][]string
 		for side := range 2 {
-			x := newTenant(t, level)
+			x := newTenantOf(t, core.NewSliced(100_000, core.InFlightMax)(1), level)
 			x.check = func() {
 				seen[side] = append(seen[side], fmt.Sprint(x.m.Fingerprint(), x.m.NextDeadline(), x.m.Work().Steps))
 				if side == 1 {
@@ -285,6 +285,7 @@ func TestPackingChangesNeitherTheStateNorTheWorkOfABacklog(t *testing.T) {
 					t.Fatalf("level %d: a restart changes the state: %v", level, core.Audit(m))
 				}
 			}
+			x.each(n, func(int) entry.Command { return publishTo("later", "", table("x-delay", int32(60_000))) })
 			x.control(&entry.VhostDelete{ID: "v"})
 		}
 		if !slices.Equal(seen[0], seen[1]) {

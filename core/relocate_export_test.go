@@ -26,8 +26,9 @@ func DescribeCopy(m *Machine, k entry.CopyKey, read func(message.Loc, uint32) []
 			current = x
 		case *session:
 			current, d.session = x.vhost, x
-		case *annotations:
+		case *encodedAnnotations:
 			current = x.vhost
+			o = x.vhost.annotationsOf(x.Number)
 		case *delayed:
 			current = x.vhost
 		case *traced: // a group may drop a trace at any time

@@ -90,19 +90,19 @@ func (m *Machine) dropDelayedSlice(q *queue, t *task) (few bool) {
 		return true
 	}
 	var batch []uint64
-	rest := q.vhost.delayedAfter(max(t.Cursor, 1) - 1)
+	rest := q.vhost.delayed.idsAfter(max(t.Cursor, 1) - 1)
 	t.Cursor = 0
-	for x := range rest {
-		if x.gone {
+	for id, x := range rest {
+		if x != nil && x.gone {
 			continue
 		}
 		if m.steps+len(batch)*stepsItem >= m.budget.slice {
-			t.Cursor = x.ID
+			t.Cursor = id
 			break
 		}
 		m.steps += stepsVisit
-		if x.Queue == q.ID && x.droppable() {
-			batch = append(batch, x.ID)
+		if q.delayed.packed.Get(id) != nil || (x != nil && x.Queue == q.ID && x.droppable()) {
+			batch = append(batch, id)
 		}
 	}
 	for _, id := range batch {

@@ -93,9 +93,12 @@ func (t *Table) Get(number uint64) *Row {
 }
 
 // After returns the first row with a higher number, or nil.
-func (t *Table) After(number uint64) *Row {
+func (t *Table) After(number uint64) *Row { return t.Get(t.Next(number)) }
+
+// Next returns the number of the row that After would return, or 0.
+func (t *Table) Next(number uint64) uint64 {
 	if t.Len() == 0 {
-		return nil
+		return 0
 	}
 	p, found := t.search(number)
 	if found {
@@ -105,9 +108,10 @@ func (t *Table) After(number uint64) *Row {
 		p = position{block: p.block + 1}
 	}
 	if p.block == len(t.blocks) {
-		return nil
+		return 0
 	}
-	return t.read(t.blocks[p.block], p.record)
+	t.recent = p
+	return t.blocks[p.block].At(p.record, fieldNumber)
 }
 
 // Last returns the highest number of a row, or 0.
