@@ -40,6 +40,7 @@ var tails = []string{".Granted", ".Given", ".Crashed", ".Waited", ".Annotations.
 	".Abandoned", ".Bookmarks.Queue", ".Bookmarks.Consumer", ".Bookmarks.Start", ".Bookmarks.Tag", ".Bookmarks.Epoch",
 	".Bookmarks.Offset", ".Bookmarks.NotBefore",
 	".Answered", ".LastQueue", ".Inherited", ".Origin.Group", ".Origin.Generation", ".Origin.Sessions", ".Origin.Inherited",
+	".DelaysResume", ".LettersResume", ".LettersMultiply",
 }
 
 // headerTimeout names the header's optional field Timeout, as opposed to a consumer's mandatory
@@ -77,6 +78,20 @@ func TestDeliveryCountsLookAsTheirFormatSays(t *testing.T) {
 	(&annotationData{Moved: true, Spread: 300, EarlierFailures: 301}).code(&letter)
 	(&remarksRow{Releases: []releases{{300, 301}}}).code(&requeued)
 	golden.Check(t, "testdata/counts.golden", fmt.Sprintf("annotations %x\nremarks %x\n", letter.buf, requeued.buf))
+}
+
+func TestBatchesOfAnnotationsLookAsTheirFormatSays(t *testing.T) {
+	m := New(1)
+	m.header.Level = entry.Level
+	m.bounds.unpacked = 0
+	v := newVhost(vhostRow{Vhost: 300})
+	for i, key := range []string{"key.a", "key.b"} {
+		annotationTable{}.lay(m, v, uint64(301+2*i), 1, sideData{annotations: &annotationData{Key: key, Priority: 7}})
+	}
+	m.settleRows()
+	var now strings.Builder
+	m.Checkpoint(func(key, value []byte) { fmt.Fprintf(&now, "key %x row %x\n", key, value) }, nil)
+	golden.Check(t, "testdata/annotations.golden", now.String())
 }
 
 func TestPendingKeysLookAsTheirFormatSays(t *testing.T) {

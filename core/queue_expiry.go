@@ -123,6 +123,9 @@ func (q *queue) bodyOf(r *ready.Ref) uint64 {
 	return uint64(r.Size)
 }
 
+// notedBodyOf stays a call, so that the compiler inlines bodyOf, which runs for every message.
+//
+//go:noinline
 func (q *queue) notedBodyOf(r *ready.Ref) uint64 {
 	if note, ok := q.notes.Get(r.Number); ok {
 		return note.Body
