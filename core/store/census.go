@@ -26,7 +26,7 @@ func firstLoc(index uint64) message.Loc { return message.NewLoc(index, 0) }
 
 // pagesMax limits the pages of a census, and so how often it reads a row. Pages grow beyond their
 // usual size instead, which takes half a byte of memory for each reference.
-const pagesMax = 64
+const pagesMax = 128
 
 // census lists the contents that stored rows refer to, in log order. It works in pages, and reads
 // for each page only the zones that refer to its part of the log.
@@ -38,6 +38,7 @@ type census struct {
 
 	pageSize int
 	page     []counted
+	spare    []counted   // for merging
 	end      message.Loc // of the page that is being collected
 }
 
@@ -117,16 +118,42 @@ func (c *census) add(x counted) {
 	}
 }
 
-// merge sorts the page, and adds up the references to each content.
+// merge sorts the page, and adds up the references to each content. A queue's references are already
+// in order, so merging such sequences is several times faster than a general sort.
 func (c *census) merge() {
-	slices.SortFunc(c.page, func(a, b counted) int { return cmp.Compare(a.loc, b.loc) })
-	merged := c.page[:0]
-	for _, x := range c.page {
-		if n := len(merged); n > 0 && merged[n-1].loc == x.loc {
-			merged[n-1].references += x.references
-		} else {
-			merged = append(merged, x)
+	for ascending(c.page) < len(c.page) {
+		merged := slices.Grow(c.spare[:0], len(c.page))
+		for rest := c.page; len(rest) > 0; {
+			middle := ascending(rest)
+			end := middle + ascending(rest[middle:])
+			merged = appendMerged(merged, rest[:middle], rest[middle:end])
+			rest = rest[end:]
 		}
+		c.page, c.spare = merged, c.page
 	}
-	c.page = merged
+}
+
+// ascending returns how many leading contents are distinct and in log order.
+func ascending(list []counted) int {
+	n := min(len(list), 1)
+	for n < len(list) && list[n-1].loc < list[n].loc {
+		n++
+	}
+	return n
+}
+
+func appendMerged(merged, a, b []counted) []counted {
+	for len(a) > 0 && len(b) > 0 {
+		if b[0].loc < a[0].loc {
+			a, b = b, a
+		}
+		x := a[0]
+		a = a[1:]
+		if b[0].loc == x.loc {
+			x.references += b[0].references
+			b = b[1:]
+		}
+		merged = append(merged, x)
+	}
+	return append(append(merged, a...), b...)
 }

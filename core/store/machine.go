@@ -54,5 +54,5 @@ var coreMachine = machineKind{
 	make:        func(group uint64) machine { return core.New(group) },
 	rowContents: core.RowContents,
 	localRow:    core.LocalRow,
-	sizes:       sizes{zoneBytes: 32 << 10, page: 128 << 10, run: 512, deletions: 64 << 10, rowBytes: 1 << 20},
+	sizes:       sizes{zoneBytes: 32 << 10, page: 64 << 10, run: 512, deletions: 64 << 10, rowBytes: 1 << 20},
 }

@@ -107,7 +107,7 @@ type Options struct {
 	repickAfter time.Duration // set by tests: rejoin.Options.RepickAfter
 
 	BeforeCommand func(rest []byte)          // set by tests, to make a group panic or stall
-	TuneStore     func(*store.Options)       // set by tests, to change sizes that have no setting
+	TuneStore     func(*store.Options)       // changes sizes that have no setting
 	TuneRaft      func(*replication.Options) // set by tests, to change sizes and times that have no setting
 	QuickHash     bool                       // set by tests: the first user's password gets a hash that is cheap to check
 }

@@ -131,7 +131,7 @@ func TestTheMemoryOfEachKind(t *testing.T) {
 				s := startSite(t, k, 1, 12<<30)
 				empty := s.liveHeap()
 				must(t, s.fillAll(size))
-				must(t, s.restart())
+				must(t, s.first.Replace(t.Context(), harness.Binary(t)))
 				t.Logf("%.1f bytes of memory a message; the goal is %d", (s.liveHeap()-empty)/float64(size), k.goal)
 			})
 		}

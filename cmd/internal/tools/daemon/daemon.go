@@ -12,11 +12,11 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/admin/definitions"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
-	"github.com/understudy-mq/understudy/cmd/internal/host/alarm"
 	"github.com/understudy-mq/understudy/cmd/internal/host/process"
 	"github.com/understudy-mq/understudy/cmd/internal/node"
 	"github.com/understudy-mq/understudy/cmd/internal/tools/console"
 	"github.com/understudy-mq/understudy/cmd/internal/tools/losttail"
+	"github.com/understudy-mq/understudy/core/store"
 	"github.com/understudy-mq/understudy/internal/task"
 )
 
@@ -33,7 +33,7 @@ func Run(o node.Options) error {
 	signal.Notify(reloads, syscall.SIGHUP)
 	for {
 		o.Config = o.Live.Updated(o.Config)
-		process.SetMemoryLimit(o.Config.Alarms().MemoryBytes(alarm.System(o.Config.Data)()))
+		process.SetMemoryLimit(memoryAlarm(o.Config))
 		n, err := start(o, signals)
 		if errors.As(err, new(definitions.Faults)) || errors.As(err, new(config.Faults)) {
 			return console.Usage(err)
@@ -165,6 +165,7 @@ func start(o node.Options, signals chan os.Signal) (*node.Node, error) {
 	o.Opened = func() { crashFileErr = process.RecordCrashes(fs, o.Config.Data, o.Logger) }
 	o.MemoryLimitChanged = process.RaiseMemoryLimit
 	o.Runnable = process.Runnable
+	o.TuneStore = func(s *store.Options) { fitStore(s, memoryAlarm(o.Config)) }
 	o.Replaying = process.UseAllProcessors
 	o.MemoryLimitReloaded = process.SetMemoryLimit
 	n, err := node.Start(ctx, withFaults(o))
