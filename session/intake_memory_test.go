@@ -82,7 +82,8 @@ func TestAnAdditionCountsTheMemoryThatItTakes(t *testing.T) {
 			cmd := input(fmt.Sprint("n", i))
 			_, arguments := creates(cmd)
 			counted += objectBytes + contentMemory(cmd, arguments)
-			data := coretest.Entry(d.Stamp+int64(i)*1000, entry.Batch{Node: 1, Incarnation: 1, Seq: 3 + i, Commands: entry.Append(nil, cmd)})
+			batch := entry.Batch{Node: 1, Incarnation: 1, Seq: 3 + i, Commands: entry.Append(nil, cmd)}
+			data := coretest.Entry(d.Stamp+int64(i)*1000, batch)
 			length += len(data)
 			if err := d.Machine.Apply(d.Index+1+i, data, new(core.Effects)); err != nil {
 				t.Fatal(err)

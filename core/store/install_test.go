@@ -65,7 +65,8 @@ func TestASecondSnapshotOrEvacuationIsRefusedWhileOneRuns(t *testing.T) {
 
 func TestASnapshotEndsOnlyWithAllItsRowsAndContents(t *testing.T) {
 	for _, counts := range [][2]uint64{{1, 0}, {0, 1}} {
-		if (&stager{expected: &census{}}).end(binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, counts[0]), counts[1])) == nil {
+		s := stager{expected: &census{}}
+		if s.end(binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, counts[0]), counts[1])) == nil {
 			t.Errorf("an empty snapshot passes for one with %v rows and contents", counts)
 		}
 	}

@@ -1,8 +1,6 @@
 package route
 
 import (
-	"maps"
-	"slices"
 	"strings"
 )
 
@@ -12,14 +10,16 @@ import (
 // An edge has all the words up to the next branch or binding, so a pattern takes at most two nodes,
 // however many words it has.
 type node struct {
-	bucket bucket           // bindings whose pattern ends here
-	words  map[string]*node // by the first word of the edge
-	star   *node
-	hash   *node
-	parent *node
-	edge   string // the words from parent to here, each after a dot
-	step   uint64 // identifies the last word of a key at which routing visited the edge
-	seen   uint64 // a bit for each place near the edge's end that was entered in that step
+	bucket   bucket           // bindings whose pattern ends here
+	words    map[string]*node // by the first word of the edge
+	star     *node
+	hash     *node
+	parent   *node
+	children []*node // all of them, in no particular order
+	slot     int     // in parent.children
+	edge     string  // the words from parent to here, each after a dot
+	step     uint64  // identifies the last word of a key at which routing visited the edge
+	seen     uint64  // a bit for each place near the edge's end that was entered in that step
 }
 
 // firstWord returns the first word of a nonempty edge, or of the rest of one.
@@ -75,10 +75,26 @@ func (n *node) child(word string) *node {
 
 // attach makes c a child of n, in place of any whose edge has the same first word. It returns c.
 func (n *node) attach(c *node, edge string) *node {
+	if old := n.child(firstWord(edge)); old != nil {
+		old.detach()
+	}
 	c.parent = n
 	c.edge = edge
+	c.slot = len(n.children)
+	n.children = append(n.children, c)
 	n.setChild(firstWord(edge), c)
 	return c
+}
+
+// detach removes n from its parent's children.
+func (n *node) detach() {
+	up := n.parent
+	last := len(up.children) - 1
+	up.children[n.slot] = up.children[last]
+	up.children[n.slot].slot = n.slot
+	up.children[last] = nil
+	up.children = up.children[:last]
+	up.setChild(firstWord(n.edge), nil)
 }
 
 // setChild replaces the child whose edge begins with a word. nil removes it.
@@ -99,17 +115,15 @@ func (n *node) setChild(word string, c *node) {
 
 // prune removes n, and then its parent, unless they have bindings or are branches.
 func (n *node) prune() {
-	if n.parent == nil || len(n.bucket.list) > 0 || len(n.words) > 1 {
+	if n.parent == nil || len(n.bucket.list) > 0 {
 		return
 	}
-	children := slices.AppendSeq([]*node{n.star, n.hash}, maps.Values(n.words))
-	children = slices.DeleteFunc(children, func(c *node) bool { return c == nil })
-	switch len(children) {
+	switch len(n.children) {
 	case 0:
-		n.parent.setChild(firstWord(n.edge), nil)
+		n.detach()
 		n.parent.prune()
 	case 1:
-		n.parent.attach(children[0], n.edge+children[0].edge)
+		n.parent.attach(n.children[0], n.edge+n.children[0].edge)
 	}
 }
 

@@ -15,8 +15,8 @@ import (
 	"github.com/understudy-mq/understudy/interop/rawclient"
 )
 
-// patience bounds each activity.
-const patience = 20 * time.Minute
+// timeout bounds each activity.
+const timeout = 20 * time.Minute
 
 // backlog is the clients' side of a test, at any broker.
 type backlog struct {
@@ -127,7 +127,7 @@ func (b *backlog) drain(q int, name string) error {
 	if b.fanout {
 		d.missing = b.confirmed
 	}
-	err := harness.Await(patience, func(context.Context) error { return d.consume(name) })
+	err := harness.Await(timeout, func(context.Context) error { return d.consume(name) })
 	if err = errors.Join(err, d.wrong); err != nil {
 		return fmt.Errorf("%s, with %d messages missing: %w", name, d.missing, err)
 	}

@@ -44,7 +44,7 @@ func TestAHugeBacklogFitsASmallNode(t *testing.T) {
 			measure("replica", s.addReplica)
 			measure("standby", s.addStandby)
 			measure("drain", func() error { return eachQueue(s.consume) })
-			must(t, s.pair.WaitEqual(patience))
+			must(t, s.pair.WaitEqual(timeout))
 			s.checkPeak("catching up")
 		})
 	}
@@ -64,7 +64,7 @@ func (s *site) measure(name string, f func() error) (cpu time.Duration, rest str
 	for _, n := range s.running() {
 		before[n.Pid()] = cpuOf(s.t, n.Pid())
 	}
-	rest = s.beside(s.t, f)
+	rest = s.probing(s.t, f)
 	for _, n := range s.running() {
 		cpu += cpuOf(s.t, n.Pid()) - before[n.Pid()]
 	}
@@ -77,8 +77,8 @@ func cpuOf(t *testing.T, pid int) time.Duration {
 	return cpu
 }
 
-// beside runs f while a client of another queue waits for confirms, and describes both times.
-func (b *backlog) beside(t *testing.T, f func() error) string {
+// probing runs f while a client of another queue waits for confirms, and describes both times.
+func (b *backlog) probing(t *testing.T, f func() error) string {
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
 	var longest time.Duration
@@ -150,7 +150,7 @@ func TestRabbitMQWithTheSmallerBacklog(t *testing.T) {
 			empty := anonymousMemory(pid)
 			measure := func(name string, f func() error) {
 				before := cpuOf(t, pid)
-				rest := b.beside(t, f)
+				rest := b.probing(t, f)
 				t.Logf("%-8s %5.2f µs of CPU a message, %s", name, (cpuOf(t, pid)-before).Seconds()*1e6/float64(size), rest)
 			}
 			measure("fill", func() error { return b.fillAll(size) })

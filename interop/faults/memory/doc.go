@@ -9,4 +9,6 @@
 // simulation has the same search for the disk.
 //
 // Concurrency: one site per test.
+//
+// Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package memory

@@ -17,7 +17,7 @@ import (
 var (
 	long     = flag.Bool("long", false, "run all cases of the search, each with a backlog up to the memory alarm")
 	seed     = flag.Uint64("seed", 1, "chooses which activities meet which kind of message and cluster")
-	limitMiB = flag.Int64("limit", 256, "each node's memory in the search, in MiB")
+	limitMiB = flag.Int64("limit", 160, "each node's memory in the search, in MiB")
 )
 
 func TestMain(m *testing.M) {
@@ -140,7 +140,7 @@ func runCase(t *testing.T, k kind, l layout, messages int, steps ...step) {
 	}
 	must(t, s.pair.Source.Fingerprints(harness.Patience))
 	if s.pair.Standby.Node(1).Running() {
-		must(t, s.pair.WaitEqual(patience))
+		must(t, s.pair.WaitEqual(timeout))
 	}
 	s.checkPeak("catching up")
 }

@@ -18,7 +18,10 @@ import (
 	"github.com/understudy-mq/understudy/interop/rawclient"
 )
 
-const dataGroup = 1
+const (
+	dataGroup    = 1
+	alarmPercent = 60 // the default
+)
 
 // site is a cluster with a backlog, whose nodes all have the same limit of memory. Its methods
 // without a result other than an error are activities; they repeat a request that a restart interrupts.
@@ -39,7 +42,7 @@ func startSite(t *testing.T, k kind, members int, limit int64) *site {
 	s := &site{t: t, limit: limit, members: members, joined: members}
 	s.pair = harness.NewPair(t, harness.PairOptions{
 		Nodes: members, SourceSpare: 2, StandbyNodes: 1, Seeded: true, Direct: true,
-		Args: []string{"--groups", "1", "--history-bytes", "96MiB", "--memory-high-bytes", strconv.FormatInt(limit*6/10, 10)},
+		Args: []string{"--groups", "1", "--history-bytes", "96MiB", "--memory-high-bytes", strconv.FormatInt(limit*alarmPercent/100, 10)},
 	})
 	must(t, s.pair.StartSource())
 	s.first = s.pair.Source.Node(1)
@@ -92,7 +95,7 @@ func (s *site) restart() error {
 }
 
 func (s *site) awaitReady(n *harness.Node) error {
-	ctx, cancel := context.WithTimeout(s.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(s.t.Context(), timeout)
 	defer cancel()
 	return n.WaitReady(ctx)
 }
@@ -106,7 +109,7 @@ func (s *site) backUp() error {
 	if err := errors.Join(err, os.Mkdir(dir, 0o700), s.put("/api/backup", plan)); err != nil {
 		return err
 	}
-	return harness.Await(patience, func(ctx context.Context) error {
+	return harness.Await(timeout, func(ctx context.Context) error {
 		if err := s.first.Get(ctx, "/api/backup", &now); err != nil || now.State != "running" || now.Backup == before.Backup {
 			return errors.Join(err, fmt.Errorf("the backup is %+v", now))
 		}
@@ -122,7 +125,7 @@ func (s *site) addReplica() error {
 	if err := errors.Join(n.Start("--join", "http://"+s.first.Admin), s.awaitReady(n)); err != nil {
 		return err
 	}
-	return harness.Await(patience, func(ctx context.Context) error {
+	return harness.Await(timeout, func(ctx context.Context) error {
 		want := c.Applied(ctx, 1, dataGroup)
 		groups, err := n.Groups(ctx)
 		if err != nil {
@@ -145,11 +148,11 @@ func (s *site) addStandby() error {
 	if err := errors.Join(os.RemoveAll(n.Data), n.Start(), s.awaitReady(n)); err != nil {
 		return err
 	}
-	return s.pair.WaitCaughtUpWithin(100, patience)
+	return s.pair.WaitCaughtUpWithin(100, timeout)
 }
 
 // passTraffic fills the log with messages that do not stay, so that the backlog is moved out of it.
-// An alarm ends the traffic early.
+// The alarm is lifted meanwhile, as if the node were just below it.
 func (s *site) passTraffic() error {
 	const bodyBytes, blockSize = 16 << 10, 16
 	var frames []byte
@@ -160,11 +163,27 @@ func (s *site) passTraffic() error {
 	if err := s.put("/api/policies/%2F/other", `{"pattern": "^other$", "definition": {"max-length": 1}}`); err != nil {
 		return err
 	}
-	return harness.Await(patience, func(context.Context) error {
-		messages, err := s.publish(150*s.confirmed/bodyBytes, blockSize, func(int) []byte { return frames })
-		s.t.Logf("%d MiB of other traffic have passed", messages*bodyBytes>>20)
-		return err
+	left := 150 * s.confirmed / bodyBytes
+	err := harness.Await(timeout, func(context.Context) error {
+		if err := s.setAlarms(85); err != nil {
+			return err
+		}
+		passed, err := s.publish(left, blockSize, func(int) []byte { return frames })
+		if left -= passed; left > 0 {
+			return errors.Join(err, fmt.Errorf("%d messages have not passed", left))
+		}
+		return nil
 	})
+	return errors.Join(err, harness.Await(timeout, func(context.Context) error { return s.setAlarms(alarmPercent) }))
+}
+
+// setAlarms moves the members' memory alarms to a percentage of their limit.
+func (s *site) setAlarms(percent int64) (err error) {
+	body := fmt.Sprintf(`{"memory_high": {"bytes": %d}}`, s.limit*percent/100)
+	for _, n := range s.pair.Source.Members() {
+		err = errors.Join(err, n.Put(s.t.Context(), "/api/node/alarm-limits", body))
+	}
+	return err
 }
 
 // setPolicy turns on the features that keep data about each message, without removing any message.
@@ -199,7 +218,7 @@ func (s *site) deadLetter(q int) error {
 }
 
 func (s *site) purge(q int) error {
-	return harness.Await(patience, func(context.Context) error {
+	return harness.Await(timeout, func(context.Context) error {
 		return s.channel(func(ch *amqp.Channel) error {
 			_, waiting := ch.QueuePurge(queueName(q), false)
 			_, dead := ch.QueuePurge(deadName(q), false)

@@ -113,4 +113,3 @@ func afterGC(f func()) {
 		afterGC(f)
 	}, f)
 }
-

@@ -64,8 +64,11 @@ func softLimitFor(alarm, needed uint64) int64 {
 // neededMemory returns the runtime's memory that no collection can free.
 func neededMemory() uint64 {
 	s := []metrics.Sample{
-		{Name: "/memory/classes/total:bytes"}, {Name: "/gc/heap/live:bytes"},
-		{Name: "/memory/classes/heap/objects:bytes"}, {Name: "/memory/classes/heap/free:bytes"}, {Name: "/memory/classes/heap/released:bytes"},
+		{Name: "/memory/classes/total:bytes"},
+		{Name: "/gc/heap/live:bytes"},
+		{Name: "/memory/classes/heap/objects:bytes"},
+		{Name: "/memory/classes/heap/free:bytes"},
+		{Name: "/memory/classes/heap/released:bytes"},
 	}
 	metrics.Read(s)
 	needed := s[0].Value.Uint64() + s[1].Value.Uint64()
