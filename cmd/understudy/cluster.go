@@ -67,6 +67,8 @@ func printStatus(c *client, cluster *api.Cluster, s *api.Status) {
 	printReplication(c, s)
 	fmt.Fprintf(c.out, "last good backup: %s\n", backupAge(cluster.BackupAge))
 	printHistoryReach(c, s)
+	printCapacity(c, s, "memory", func(x *api.Capacity) *api.ResourceUse { return x.Memory })
+	printCapacity(c, s, "disk", func(x *api.Capacity) *api.ResourceUse { return x.Disk })
 	printDifferentSettings(c, s)
 	c.printVerdict(s)
 }

@@ -17,4 +17,7 @@ const (
 	ProblemWritesLost    = "recent-writes-lost"
 
 	ProblemVhostDataMissing = "vhost-data-missing"
+
+	ProblemMemoryFilling = "memory-filling"
+	ProblemDiskFilling   = "disk-filling"
 )

@@ -85,6 +85,8 @@ type NodeStatus struct {
 	Draining bool   `json:"draining,omitempty"`
 	// History is absent for a node that does not answer, holds no messages or runs an older release.
 	History *HistoryReach `json:"history,omitempty"`
+	// Capacity is absent for a node that does not answer, has just started or runs an older release.
+	Capacity *Capacity `json:"capacity,omitempty"`
 }
 
 // Answers reports whether the node is known to be a running member, ready or not.

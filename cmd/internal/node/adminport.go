@@ -15,6 +15,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/admin/management"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/host/certs"
+	"github.com/understudy-mq/understudy/cmd/internal/monitor/capacity"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/telemetry"
 )
 
@@ -114,7 +115,9 @@ func (n *Node) openManagement() (err error) {
 	if n.timeline, err = newTimeline(n); err != nil {
 		return err
 	}
+	n.capacity = capacity.New(capacity.Options{Groups: n.groups, Dir: n.dir, Disk: n.space, Alarms: n.alarms, Connections: n.clients.Open})
 	n.management = management.New(management.Options{
+		Capacity:   n.capacity.Last,
 		Timeline:   n.timeline,
 		Process:    n.readProcess,
 		Config:     n.cfg,
@@ -237,7 +240,9 @@ func (n *Node) afterRecords(next http.Handler) http.Handler {
 // readProcess returns the statistics that the node reports about its process.
 func (n *Node) readProcess() telemetry.Process {
 	if n.o.Gauges == nil {
-		return telemetry.ReadProcess(n.cfg.Data)
+		p := telemetry.ReadProcess(n.cfg.Data)
+		p.DiskFreeBytes = min(p.DiskFreeBytes, n.space.Read().Free) // a quota may allow less
+		return p
 	}
 	r := n.o.Gauges()
 	return telemetry.Process{ResidentBytes: int64(r.MemoryUsed), DiskFreeBytes: int64(r.DiskFree)}

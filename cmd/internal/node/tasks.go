@@ -14,6 +14,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/vhosts"
 	"github.com/understudy-mq/understudy/cmd/internal/host/encryption"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/alarms"
+	"github.com/understudy-mq/understudy/cmd/internal/monitor/capacity"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/diskspeed"
 	"github.com/understudy-mq/understudy/cmd/internal/site/autobackup"
 	"github.com/understudy-mq/understudy/cmd/internal/site/lastbackup"
@@ -29,6 +30,7 @@ type tasks struct {
 	announcer  *announce.Service
 	backedUp   *lastbackup.Time
 	backups    *autobackup.Service
+	capacity   *capacity.Monitor
 	disk       *diskspeed.Monitor
 	encryption *encryption.Service
 	fragments  *fragments.Service
@@ -65,6 +67,7 @@ func (n *Node) startTasks() error {
 		n.streams.Task(),
 		n.timeline.Task(),
 		n.alarms.Task(),
+		n.capacity.Task(),
 		task.Once("cluster formation", panics.Task, n.form),
 		task.Once("promotion to a voter", panics.Task, n.becomeVoter),
 		task.Once("client address", panics.Task, n.recordAddress),

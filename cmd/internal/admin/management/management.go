@@ -88,6 +88,7 @@ type Options struct {
 	Bridges    *bridge.Supervisor
 	Identities *identity.Service
 	Disk       *diskspeed.Monitor
+	Capacity   func() *api.Capacity
 
 	Node       Node
 	Alarms     Alarms

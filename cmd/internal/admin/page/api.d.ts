@@ -452,6 +452,24 @@ declare namespace api {
     upstream_queue?: string;
     forwarded: number;
   }
+  interface Capacity {
+    memory?: ResourceUse;
+    disk?: ResourceUse;
+  }
+  interface ResourceUse {
+    used_bytes: number;
+    limit_bytes: number;
+    quota?: boolean;
+    bytes_per_second: number | null;
+    seconds_left: number | null;
+    parts: ResourcePart[];
+    queues: ResourcePart[];
+  }
+  interface ResourcePart {
+    name: string;
+    vhost?: string;
+    bytes: number;
+  }
   interface ConnectionRef {
     name: string;
     peer_host: string;
@@ -1432,6 +1450,7 @@ declare namespace api {
     proxy?: boolean;
     draining?: boolean;
     history?: HistoryReach;
+    capacity?: Capacity;
   }
   interface Replication {
     name: string;

@@ -12,8 +12,9 @@ import (
 
 // Verdict is the result of running all health checks on a node.
 type Verdict struct {
-	sites   map[string]string // Link.Sites
-	history *api.HistoryReach // Facts.History
+	sites    map[string]string // Link.Sites
+	history  *api.HistoryReach // Facts.History
+	capacity *api.Capacity     // Facts.Capacity
 
 	api.Status
 	// Findings are all results of this node's own health checks, including those that are not shown
@@ -27,7 +28,7 @@ var rules = []func(*Facts) []api.Problem{
 	excludedNodes, unreachableNodes, partitions, leaderlessGroups, unreadyNodes, incomingSnapshots,
 	groupsWithoutQuorum, missingReplicas, unpromotedNodes, unmetRules, stuckMoves, blockedDrains, lostWrites,
 	stuckVhostMoves, vhostsWithoutData,
-	stoppedGroups, stalledGroups, shortages, slowDisk, damagedStreams, recentPanics, failingTasks,
+	stoppedGroups, stalledGroups, shortages, fillingResources, slowDisk, damagedStreams, recentPanics, failingTasks,
 	skewedClocks, driftedTime, misaddressedNode, plainPort, defaultUser, expiringCertificates, mixedVersions,
 	failingBridges, overruns, reachedLimits, staleBackups, failingAutoBackup, unverifiedBackups, silentBackends,
 	unencryptedCopies, unusableKeys, unhonouredKeys, loneNode, redeliveryLoops, sessionConflicts, ignoredArguments, shortTTLs,
@@ -47,6 +48,7 @@ func Assess(f *Facts) Verdict {
 	v.Site = f.Site
 	v.sites = f.Link.Sites
 	v.addHistory(f)
+	v.addCapacity(f)
 	v.Problems = []api.Problem{}
 	v.Accepted = []api.Problem{}
 	v.Failover = f.Link.Automatic

@@ -206,6 +206,15 @@ var states = append(placementStates, []state{
 	{"read-only!", "on understudy@3", changes{on(3, leaderless, func(f *Facts) { f.ReadOnly, f.Disk.Alarm = "no room", true })}},
 	{"group-stopped!", "damage", changes{func(f *Facts) { f.Groups[1] = Group{ID: 1, Error: "damage"} }}},
 	{"group-stalled!", "stalled on understudy@1, understudy@2 and understudy@3", changes{stalled, on(3, stalled), on(2, stalled)}},
+	{"memory-filling", "that is in 10m0s", changes{func(f *Facts) {
+		f.Capacity = &api.Capacity{Memory: &api.ResourceUse{UsedBytes: 60, LimitBytes: 100, SecondsLeft: new(600.0)}}
+	}}},
+	{"disk-filling", "on understudy@3", changes{on(3, func(f *Facts) {
+		f.Capacity = &api.Capacity{
+			Disk:   &api.ResourceUse{UsedBytes: 95, LimitBytes: 100, Parts: []api.ResourcePart{{Name: "log", Bytes: 90}}},
+			Memory: &api.ResourceUse{UsedBytes: 95, LimitBytes: 100, Parts: []api.ResourcePart{{Name: api.OtherUse, Bytes: 95}}},
+		}
+	})}},
 	{"disk-slow", "now take 800ms", changes{func(f *Facts) {
 		f.DiskSpeed.Slow = true
 		f.DiskSpeed.SyncMillis = 800

@@ -36,6 +36,8 @@ type Facts struct {
 	HistoryWindow time.Duration     // the setting history-hours, or 0 if the history is off
 	History       *api.HistoryReach // nil if this node holds no messages
 
+	Capacity *api.Capacity // nil before the first measurement
+
 	Memory, Disk Resource
 	ReadOnly     string // why the node cannot write; empty if it can
 	Clocks       Clocks
@@ -235,6 +237,8 @@ type Report struct {
 	Settings map[string]string `json:"settings,omitzero"`
 	// DiskSpeed is the state of the sender's disk; zero from an older release.
 	DiskSpeed diskspeed.Report `json:"disk_speed,omitzero"`
+	// Capacity is the sender's Facts.Capacity; nil from an older release.
+	Capacity *api.Capacity `json:"capacity,omitempty"`
 	// History and Sites are the sender's Facts.History and Link.Sites; nil from an older release.
 	History *api.HistoryReach `json:"history,omitempty"`
 	Sites   map[string]string `json:"sites,omitempty"`

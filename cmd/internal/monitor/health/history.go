@@ -47,5 +47,6 @@ func (v *Verdict) addHistory(f *Facts) {
 // Extend adds the facts that the verdict has kept to this node's report.
 func (v *Verdict) Extend(r *Report) {
 	r.History = v.history
+	r.Capacity = v.capacity
 	r.Sites = v.sites
 }

@@ -64,7 +64,7 @@ var kinds = map[string]kind{
 	api.ProblemDisk:         {relayed: true},
 	api.ProblemDiskSlow:     {relayed: true, explainsOnNode: unready},
 	api.ProblemReadOnly: {relayed: true, explainsOnNode: []string{
-		api.ProblemNotReady, api.ProblemDisk, api.ProblemGroupStalled, api.ProblemStandbyLagging,
+		api.ProblemNotReady, api.ProblemDisk, api.ProblemGroupStalled, api.ProblemStandbyLagging, api.ProblemHold,
 	}},
 	api.ProblemClockSkew:   {delay: settle, relayed: true},
 	api.ProblemClusterTime: {delay: settle},
@@ -73,6 +73,9 @@ var kinds = map[string]kind{
 	api.ProblemStreamLost:  {},
 	api.ProblemPanic:       {},
 	api.ProblemTaskFailing: {canWait: true},
+
+	api.ProblemMemoryFilling: {acceptable: true},
+	api.ProblemDiskFilling:   {acceptable: true},
 
 	api.ProblemFewReplicas:  {delay: 8 * time.Second, ownView: true, relayed: true},
 	api.ProblemUnpromoted:   {delay: 5 * time.Second, ownView: true, acceptable: true},

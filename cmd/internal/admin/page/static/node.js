@@ -4,7 +4,7 @@ import { html } from "./vendor.js";
 import { count, duration, listed, nodeName } from "./format.js";
 import { useLive } from "./live.js";
 import { href } from "./router.js";
-import { Badge, Bytes, Figures, Name, Section, Status } from "./components.js";
+import { Badge, Bytes, Figures, Name, QueueLink, Section, Status } from "./components.js";
 import { NodeState, Problem, tones } from "./status.js";
 import { groupList } from "./placement.js";
 
@@ -29,6 +29,8 @@ export function Node({ route, health: { status } }) {
       ${problems.map((p) => html`<div key=${p.id + p.what} class=${"banner " + tones[p.severity]}><${Problem} problem=${p} /></div>`)}
       ${row && html`<${Resources} node=${row} />`}
       <div class="columns">
+        ${node.capacity?.memory && html`<${Use} title="Memory use" id="memory-use" of=${node.capacity.memory} />`}
+        ${node.capacity?.disk && html`<${Use} title="Disk use" id="disk-use" of=${node.capacity.disk} />`}
         ${member && html`<${Membership} node=${node} member=${member} row=${row} />`}
         ${node.history && html`<${History} of=${node.history} />`}
       </div>`}`;
@@ -47,6 +49,28 @@ function Resources({ node: n }) {
     { title: "Uptime", value: duration(n.uptime / 1000) },
   ]} />`;
 }
+
+/** @param {api.ResourceUse} use */
+function forecast(use) {
+  if (use.limit_bytes > 0 && use.used_bytes >= use.limit_bytes) return "At its limit";
+  if (use.seconds_left !== null) return `Lasts ${duration(use.seconds_left)} at the current rate`;
+  if (use.bytes_per_second === null) return "Growth not known yet";
+  return use.bytes_per_second > 0 ? "Growing" : "Not growing";
+}
+
+/** @param {{ title: string, id: string, of: api.ResourceUse }} p */
+const Use = ({ title, id, of: use }) => html`
+  <${Section} title=${title} id=${id}>
+    <${Status} label=${forecast(use)}>
+      <${Bytes} of=${use.used_bytes} /> in use.
+      ${use.limit_bytes > 0 && html` Publishers are blocked at <${Bytes} of=${use.limit_bytes} />${use.quota && ", because of a quota"}.`}
+    </${Status}>
+    <dl class="facts">
+      ${use.parts.map((p) => html`<dt>${p.name}</dt><dd><${Bytes} of=${p.bytes} /></dd>`)}
+      ${use.queues.length > 0 && html`<dt>Largest queues</dt><dd>${use.queues.map((q) => html`
+        <div><${QueueLink} vhost=${q.vhost ?? ""} name=${q.name} /> <${Bytes} of=${q.bytes} /></div>`)}</dd>`}
+    </dl>
+  </${Section}>`;
 
 /** @param {{ node: api.NodeStatus, member: api.Member, row?: api.Node }} p */
 const Membership = ({ node, member: m, row }) => html`
