@@ -7,12 +7,13 @@ import (
 )
 
 // An alarm blocks publishers, but expiry, overflow and the end of a delay make new messages without them.
-// While a replica is short of memory, their source pauses for a second after each message whose copies pile
-// up. The next message then finds out whether the alarm has ended, or consumers have made room. Messages
+// While a replica is short of memory or disk, their source pauses for a second after each message whose copies
+// pile up. The next message then finds out whether the alarm has ended, or consumers have made room. Messages
 // whose destinations are consumed never pause, so the consumers can end the alarm.
 
 const (
-	alarmMemory = 1 // the bit of entry.NodeAlarm
+	alarmMemory = 1 // the bits of entry.NodeAlarm
+	alarmDisk   = 2
 	pauseMillis = 1000
 
 	// copiesOfADelay is the number of copies that fit into the memory of a delayed message.
@@ -35,18 +36,21 @@ func (p *letterPause) code(c *rowCoder) {
 
 func (p *letterPause) lettersPaused() bool { return p.LettersResume != 0 }
 
-// shortOfMemory reports whether a node with a replica has a memory alarm.
-func (m *Machine) shortOfMemory() bool {
-	return slices.ContainsFunc(m.nodes, func(n *node) bool { return n.Alarms&alarmMemory != 0 }) && m.has(feature.PausedGrowth)
+// shortOf reports whether a node with a replica has one of the alarms.
+func (m *Machine) shortOf(alarms uint8) bool {
+	return slices.ContainsFunc(m.nodes, func(n *node) bool { return n.Alarms&alarms != 0 }) && m.has(feature.PausedGrowth)
 }
 
-// piledCopies returns how many copies of a message lengthen a backlog during a memory alarm.
+// piledCopies returns how many copies of a message lengthen a backlog during an alarm.
 func (m *Machine) piledCopies(v *vhost, routes []uint32) int {
-	if !m.shortOfMemory() {
+	if !m.shortOf(alarmMemory | alarmDisk) {
 		return 0
 	}
 	m.steps += len(routes) * stepsVisit
 	return countQueues(v, routes, func(q *queue) bool {
+		if q.stream != nil { // it stores the body again
+			return m.shortOf(alarmDisk)
+		}
 		dropsAnother := q.trims && !q.set.deadLetters && q.over()
 		return (q.ready.len()-1)*len(routes) > m.bounds.pile && !dropsAnother
 	})
@@ -56,7 +60,7 @@ func (m *Machine) piledCopies(v *vhost, routes []uint32) int {
 // routes, and a number of its copies wait as delayed messages.
 func (m *Machine) pauseAfterLetter(v *vhost, x *delayedRow, routes []uint32, delayed int) {
 	piled := m.piledCopies(v, routes)
-	if v.delayed.len() > m.bounds.pile && m.shortOfMemory() {
+	if v.delayed.len() > m.bounds.pile && m.shortOf(alarmMemory|alarmDisk) {
 		piled += delayed
 	}
 	if x.Until != 0 { // its own timer has tried it again

@@ -66,9 +66,9 @@ func grownUnderAlarm(t *testing.T, level uint8, growth string, copies int) *tena
 func TestGrowthPausesDuringAMemoryAlarmUntilItEndsOrConsumersMakeRoom(t *testing.T) {
 	const copies = 3
 	ends := map[string]func(*tenant){
-		"only the disk is short": func(x *tenant) { x.setAlarms(2) },
-		"the node fails":         func(x *tenant) { x.control(&entry.NodeDown{Node: 1, Incarnation: 1}) },
-		"failover":               (*tenant).promote,
+		"the alarm ends": func(x *tenant) { x.setAlarms(0) },
+		"the node fails": func(x *tenant) { x.control(&entry.NodeDown{Node: 1, Incarnation: 1}) },
+		"failover":       (*tenant).promote,
 		"consumers": func(x *tenant) {
 			x.each(copies, func(i int) entry.Command { return &entry.Consume{Ref: ref, Queue: nth(i), Tag: nth(i)} })
 		},
@@ -137,4 +137,17 @@ func TestAlarmsMeetEverythingElse(t *testing.T) {
 		x.walks = alarmedStorms
 		x.run(operations)
 	})
+}
+
+func TestOnlyADiskAlarmPausesDeadLettersToAStream(t *testing.T) {
+	for alarms, pauses := range map[uint8]bool{1: false, 2: true} {
+		x := newTenantOf(t, core.NewPausing(1), entry.Level)
+		x.do(&entry.QueueDeclare{Ref: ref, Name: "archive", Durable: true, Arguments: table("x-queue-type", "stream")})
+		x.setAlarms(alarms)
+		x.fillWork(deadLettersTo("", "x-dead-letter-routing-key", "archive", "x-message-ttl", int32(5000)))
+		x.wait(10_000)
+		if q, _ := x.m.Queue("/", "work"); (q.Ready > pausedBacklog/2) != pauses || len(x.refusals) > 0 {
+			t.Errorf("with the alarms %b, %d messages are left (refusals: %v)", alarms, q.Ready, x.refusals)
+		}
+	}
 }

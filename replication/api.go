@@ -37,6 +37,7 @@ type Options struct {
 	Join   bool              // start without members, to be added to a running cluster
 
 	// Disk is the account of the disk that has the log and the state machines. nil is an unlimited disk.
+	// On a disk below 4 GiB, the default sizes of the log shrink in proportion.
 	Disk *diskspace.Account
 
 	// Expendable returns the most bytes that discarding this node's replica of a group could free, or
@@ -200,12 +201,13 @@ func (o *Options) EnsureDefaults() {
 	}
 	o.TickInterval = cmp.Or(o.TickInterval, 100*time.Millisecond)
 	o.ElectionTicks = cmp.Or(o.ElectionTicks, 15)
-	o.SegmentBytes = cmp.Or(o.SegmentBytes, 64<<20)
-	o.LogBytesMax = cmp.Or(o.LogBytesMax, 128<<20)
-	o.FollowerLagBytes = cmp.Or(o.FollowerLagBytes, 256<<20)
+	unit := o.Disk.Read().Unit()
+	o.SegmentBytes = cmp.Or(o.SegmentBytes, unit)
+	o.LogBytesMax = cmp.Or(o.LogBytesMax, 2*unit)
+	o.FollowerLagBytes = cmp.Or(o.FollowerLagBytes, 4*unit)
 	o.HoldSilence = cmp.Or(o.HoldSilence, time.Hour)
 	o.HoldDiskPercent = cmp.Or(o.HoldDiskPercent, 80)
-	o.CheckpointBytes = cmp.Or(o.CheckpointBytes, 64<<20)
+	o.CheckpointBytes = cmp.Or(o.CheckpointBytes, unit)
 	o.ImageInterval = cmp.Or(o.ImageInterval, 30*time.Second)
 	o.DiskSilence = cmp.Or(o.DiskSilence, time.Minute)
 	if o.Fenced == nil {
@@ -254,4 +256,12 @@ func (o *Options) Validate() error {
 		fault("replication: the codec is incomplete")
 	}
 	return errors.Join(faults...)
+}
+
+// diskUsage returns the usage of the log's volume, or of the quota that the account has found.
+func (o *Options) diskUsage() (vfs.DiskUsage, error) {
+	if r := o.Disk.Read(); r.Quota {
+		return vfs.DiskUsage{TotalBytes: uint64(r.Total), AvailBytes: uint64(r.Free), UsedBytes: uint64(r.Total - r.Free)}, nil
+	}
+	return o.FS.GetDiskUsage(o.Dir)
 }

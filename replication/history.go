@@ -221,6 +221,9 @@ func (h *history) advance(written uint64) {
 	if h.Dir == "" {
 		return
 	}
+	if h.n.opts.Disk.Read().Quota { // it may be new, and then the disk is full already
+		h.readLimit()
+	}
 	h.trim()
 	h.mu.Lock()
 	pause := historyPause * time.Duration(1+len(h.Retired)/historyPauseSegments)

@@ -29,6 +29,9 @@ const (
 	historyMargin = 2
 	// historyRoomy is the number of free segments from which the files of dropped ones are recycled.
 	historyRoomy = 16
+	// An idle node measures the saved states every historyIdleRounds seconds, because compactions
+	// leave more tables to them.
+	historyIdleRounds = 3
 	// The extents are computed once a second, and a second later for each historySurveySegments.
 	historySurveySegments = 256
 )
@@ -106,7 +109,7 @@ func (h *history) publish() {
 func (h *history) watch(ctx context.Context) {
 	measured := uint64(0)
 	for round := 0; h.Dir != "" && task.Tick(ctx, time.Second); round++ {
-		if written := h.n.log.Stats().Bytes; written != measured {
+		if written := h.n.log.Stats().Bytes; written != measured || round%historyIdleRounds == 0 {
 			measured = written
 			h.mu.Lock()
 			h.measure()

@@ -106,7 +106,7 @@ type hold struct {
 func newHolds(o *Options) *holds {
 	h := &holds{
 		logger: o.Logger, fs: o.FS, path: o.FS.PathJoin(o.Dir, holdsFile), now: o.Wall, list: map[string]*hold{}, left: -1,
-		usage:  func() (vfs.DiskUsage, error) { return o.FS.GetDiskUsage(o.Dir) },
+		usage:  o.diskUsage,
 		silent: o.HoldSilence, fill: o.HoldDiskPercent, absent: map[uint64]time.Time{}, ended: map[string]time.Time{},
 	}
 	return h
@@ -299,6 +299,21 @@ func (h *holds) needs(group, last uint64) bool {
 	defer h.mu.Unlock()
 	for _, x := range h.list {
 		if after, ok := x.After[group]; ok && after < last && h.lasts(x) {
+			return true
+		}
+	}
+	return false
+}
+
+// holdReading is the time after its last contact for which a standby counts as reading.
+const holdReading = 5 * time.Second
+
+// awaits is needs for the standbys that are reading, whether or not their retention is in effect.
+func (h *holds) awaits(group, last uint64) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, x := range h.list {
+		if after, ok := x.After[group]; ok && after < last && h.now().Sub(x.Seen) < min(holdReading, h.silent) {
 			return true
 		}
 	}

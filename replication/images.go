@@ -210,9 +210,7 @@ func (k *keeper) image(ctx context.Context, written uint64) {
 	f := following{fenced: n.opts.Fenced(), pressed: n.holds.pressed(), written: written}
 	f.at, f.followed = n.holds.reached(idsOf(n.all())) // all groups: an image may include one whose replica has moved away
 	drop, more := x.plan(f)
-	for range drop {
-		n.warn("cannot remove a rewind image", x.drop())
-	}
+	k.dropImages(drop)
 	// The log written between two images must be kept, so heavy writing makes the next image due
 	// sooner.
 	early := n.mono()-x.tried < n.opts.ImageInterval && written-x.written < imageEvery*uint64(n.opts.CheckpointBytes)
@@ -222,6 +220,13 @@ func (k *keeper) image(ctx context.Context, written uint64) {
 	x.tried = n.mono()
 	x.written = written
 	n.warn("cannot create a rewind image: after a failover this node may need an initial snapshot", k.makeImage(ctx))
+}
+
+// dropImages removes a number of the oldest images.
+func (k *keeper) dropImages(count int) {
+	for range count {
+		k.n.warn("cannot remove a rewind image", k.n.images.drop())
+	}
 }
 
 func (n *Node) warn(what string, err error) {
@@ -240,7 +245,9 @@ func (k *keeper) makeImage(ctx context.Context) error {
 	if len(x.list) > 0 {
 		k.since = x.tried
 		k.sinceBytes = x.written
-		if err := n.checkpointNow(ctx); err != nil {
+		var err error
+		k.await(ctx, func() { err = n.checkpointNow(ctx) })
+		if err != nil || len(x.list) == 0 { // a full disk may have taken the images meanwhile
 			return err
 		}
 	}

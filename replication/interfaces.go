@@ -63,6 +63,7 @@ type env struct {
 	spawn        func(f func(ctx context.Context)) (stop func())
 	written      func() int64 // returns the bytes that the log has written since the start, for all groups
 	pressed      func() bool  // reports whether the volume is too full to retain log for other nodes
+	makingRoom   *atomic.Bool // see awaitRoom; may be nil
 	diskWatchdog *diskWatchdog
 	clocks       *clocks
 	exclude      func(Fault) // stops all groups of the node

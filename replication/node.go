@@ -45,6 +45,7 @@ type Node struct {
 	failed       sync.Once
 	full         atomic.Pointer[string] // why the log cannot be written, or nil
 	noSpace      atomic.Bool            // the reason is a full disk
+	makingRoom   atomic.Bool            // an evacuation is freeing a full disk
 	diskWatchdog diskWatchdog
 	clocks       *clocks
 	faults       faults
@@ -81,7 +82,7 @@ func Start(o Options) (*Node, error) {
 	}
 	n := newNode(o)
 	l, err := log.Open(log.Options{
-		Dir: o.Dir, FS: o.FS, SegmentBytes: o.SegmentBytes, Logger: o.Logger,
+		Dir: o.Dir, FS: o.FS, Disk: o.Disk, SegmentBytes: o.SegmentBytes, Logger: o.Logger,
 		Fatal: n.fatal, Full: n.diskFull, Synced: o.Observer.Synced, Retired: n.history.readRecord(),
 	})
 	if err != nil {
@@ -181,6 +182,7 @@ func (n *Node) env() *env {
 		spawn:        n.spawn,
 		written:      func() int64 { return int64(n.log.Stats().Bytes) },
 		pressed:      n.holds.pressed,
+		makingRoom:   &n.makingRoom,
 		diskWatchdog: &n.diskWatchdog,
 		clocks:       n.clocks,
 		exclude:      n.exclude,

@@ -8,13 +8,15 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"github.com/understudy-mq/understudy/internal/diskspace"
 	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/replication/log"
 )
 
 const (
-	checkpointEvery = 30 * time.Second
-	reclaimTicks    = 2 // ticks between attempts to drop segments; a fast disk fills several in a second
+	checkpointEvery    = 30 * time.Second
+	checkpointEveryLow = 2 * time.Second // while the disk is low
+	reclaimTicks       = 2               // ticks between attempts to drop segments; a fast disk fills several in a second
 	// The byte offset of an entry is sampled every FollowerLagBytes/sampleParts bytes. Old samples are
 	// thinned to a spacing of 1/sampleShare of their distance from the log's end.
 	sampleParts = 256
@@ -123,6 +125,12 @@ type keeper struct {
 	since      time.Duration // the time of the last checkpoint
 	sinceBytes uint64        // bytes that the log had written at the last checkpoint
 	balanced   time.Duration
+
+	surveyDue time.Duration      // the earliest time at which an evacuation is considered again
+	surveyed  uint64             // the newest segment at the last survey
+	evacuated uint64             // the newest segment that the running call of reclaim has evacuated
+	starved   bool               // the last evacuation found no room
+	sharing   map[uint64]sharing // by group
 }
 
 func (k *keeper) run(ctx context.Context) {
@@ -135,11 +143,10 @@ func (k *keeper) round(ctx context.Context) {
 	stats := k.n.log.Stats()
 	k.n.observeHolds()
 	k.image(ctx, stats.Bytes) // before the checkpoint, which may move the stored state past a new standby's position
-	grown := stats.Bytes - k.sinceBytes
-	if grown >= uint64(k.n.opts.CheckpointBytes) || (grown > 0 && k.n.mono()-k.since > checkpointEvery) {
+	if k.checkpointDue(int64(stats.Bytes - k.sinceBytes)) {
 		k.since = k.n.mono()
 		k.sinceBytes = stats.Bytes
-		k.n.checkpoint(ctx)
+		k.await(ctx, func() { k.n.checkpoint(ctx) })
 	}
 	k.reclaim(ctx)
 	k.n.history.advance(stats.Bytes)
@@ -152,22 +159,65 @@ func (k *keeper) round(ctx context.Context) {
 	}
 }
 
-// reclaim drops sealed segments from the oldest on, until one is still needed. It passes over
-// segments that only a rewind image needs, and drops them in a later call, once the image is gone.
+// checkpointDue reports whether to make a checkpoint, given the log's growth since the last one.
+// Only a checkpoint frees the space of consumed messages, so a disk that is low gets them sooner.
+func (k *keeper) checkpointDue(grown int64) bool {
+	age := k.n.mono() - k.since
+	return grown >= k.n.opts.CheckpointBytes ||
+		(grown > 0 && (age > checkpointEvery || (age > checkpointEveryLow && k.n.opts.Disk.Read().Low())))
+}
+
+// await runs a job that writes to the store. The store may be waiting for disk space, so the keeper
+// goes on dropping the files that are free.
+func (k *keeper) await(ctx context.Context, job func()) {
+	running, finish := context.WithCancel(context.WithoutCancel(ctx))
+	k.n.spawn(func(context.Context) {
+		defer finish()
+		job()
+	})
+	for task.Sleep(running, time.Second) {
+		if disk := k.n.opts.Disk.Read(); disk.Available(diskspace.Reclaiming) == 0 {
+			if k.n.holds.pressed() {
+				k.dropImages(len(k.n.images.list))
+			}
+			k.dropFree(ctx)
+		}
+	}
+}
+
+// reclaim drops segments, and evacuates those whose live bodies are in the way. It returns after
+// about a second, so that the keeper's other work is not delayed.
 func (k *keeper) reclaim(ctx context.Context) {
+	defer func() { k.evacuated = 0 }()
+	began := k.n.mono()
+	for {
+		blocked := k.dropFree(ctx)
+		if k.evacuated != 0 {
+			k.n.history.trim() // the next evacuation needs the space of the last one's segments
+		}
+		if blocked == nil || k.n.mono()-began > time.Second || !k.evacuateOldest(ctx, blocked) {
+			return
+		}
+	}
+}
+
+// dropFree drops sealed segments from the oldest on, until one is still needed. If only its live
+// bodies keep that segment, dropFree returns it and all later ones. It passes over segments that
+// only a rewind image needs, and drops them in a later call, once the image is gone.
+func (k *keeper) dropFree(ctx context.Context) (blocked []log.SegmentInfo) {
 	held, kept := false, 0
 	defer func() { k.n.holds.stretch(held) }()
 	for ctx.Err() == nil {
 		segments := k.n.segmentsAfter(k.n.history.lastRetired())[kept:]
 		if len(segments) == 0 || !segments[0].Sealed || k.n.recent(segments) || !k.n.needless(ctx, segments) {
-			return
+			return nil
 		}
-		if held = k.n.held(segments[0]); held {
-			return
+		if held = k.n.held(segments); held {
+			return nil
 		}
 		if !k.n.images.spent(segments[0].ID) {
-			if !k.empty(ctx, segments) {
-				return
+			if !k.empty(ctx, segments[0]) {
+				return segments
 			}
 			k.n.images.spend(segments[0])
 		}
@@ -176,16 +226,26 @@ func (k *keeper) reclaim(ctx context.Context) {
 			continue
 		}
 		if k.n.inUse(segments[0]) {
-			return // pinned since the first check, perhaps by a snapshot that still refers to bodies in the segment
+			return nil // pinned since the first check, perhaps by a snapshot that still refers to bodies in the segment
 		}
 		if err := k.drop(segments[0]); err != nil {
 			if !errors.Is(err, log.ErrNeeded) && !errors.Is(err, log.ErrClosed) {
 				k.n.logger.Warn("cannot drop a log segment", "segment", segments[0].ID, "error", err)
 			}
-			return
+			return nil
 		}
 		k.n.images.dropped(segments[0].ID)
 	}
+	return nil
+}
+
+// empty reports whether a segment is known to have no message bodies that are still needed.
+func (k *keeper) empty(ctx context.Context, s log.SegmentInfo) bool {
+	if s.ID <= k.evacuated {
+		return true
+	}
+	use, ok := k.live(ctx, s)
+	return ok && use.references == 0
 }
 
 // segmentsAfter returns the log's segments after the one with the given id. Their index ranges leave
@@ -206,34 +266,6 @@ func (n *Node) segmentsAfter(id uint64) []log.SegmentInfo {
 	return list
 }
 
-// empty reports whether the first segment is free of message bodies that are still needed. If it
-// has some, it first moves them to the store, provided that is worth the cost.
-func (k *keeper) empty(ctx context.Context, segments []log.SegmentInfo) bool {
-	oldest, ok := k.n.live(ctx, segments[0])
-	if !ok || oldest.references == 0 {
-		return ok
-	}
-	stats := k.n.log.Stats()
-	extent := stats.SegmentBytes - stats.RetiredBytes - k.n.images.spentBytes()
-	if extent <= k.n.opts.LogBytesMax {
-		return false
-	}
-	uses := []usage{oldest}
-	for _, s := range segments[1:] {
-		u, ok := k.n.live(ctx, s)
-		if !ok {
-			return false
-		}
-		uses = append(uses, u)
-	}
-	if !worthEvacuating(uses, extent, k.n.opts.LogBytesMax) {
-		return false
-	}
-	k.n.logger.Info("moving live messages out of a log segment", "segment", segments[0].ID,
-		"messages", oldest.references, "bytes", oldest.live)
-	return k.n.evacuate(ctx, segments[0])
-}
-
 // recentMax is the maximum number of segments of a short log that is kept in full. Each restart
 // begins a new segment.
 const recentMax = 6
@@ -242,11 +274,7 @@ const recentMax = 6
 // initial snapshot. That is so while it has less than one segment's worth of data, has seen few
 // restarts, and the volume has room.
 func (n *Node) recent(segments []log.SegmentInfo) bool {
-	bytes := int64(0)
-	for _, s := range segments {
-		bytes += s.Bytes
-	}
-	return len(segments) <= recentMax && bytes < n.opts.SegmentBytes && !n.holds.pressed()
+	return len(segments) <= recentMax && bytesOf(segments) < n.opts.SegmentBytes && !n.holds.pressed()
 }
 
 // drop removes a segment, or leaves that to the history window.
@@ -274,10 +302,7 @@ func (n *Node) needless(ctx context.Context, segments []log.SegmentInfo) bool {
 	if n.inUse(segments[0]) {
 		return false
 	}
-	after := int64(0)
-	for _, s := range segments[1:] {
-		after += s.Bytes
-	}
+	after := bytesOf(segments[1:])
 	for _, r := range segments[0].Groups {
 		g := n.Group(r.Group)
 		if g == nil {
@@ -302,63 +327,20 @@ func (n *Node) inUse(s log.SegmentInfo) bool {
 	return slices.ContainsFunc(s.Groups, func(r log.GroupRange) bool { return n.pinned(r.Group, r.Last) })
 }
 
-// held reports whether a segment is retained for a standby.
-func (n *Node) held(s log.SegmentInfo) bool {
-	return slices.ContainsFunc(s.Groups, func(r log.GroupRange) bool { return n.holds.needs(r.Group, r.Last) })
+// held reports whether the first segment is retained for a standby. Even on a volume that is too
+// full for retention, a standby that is reading may lag as far as a follower.
+func (n *Node) held(segments []log.SegmentInfo) bool {
+	near := bytesOf(segments[1:]) < n.opts.FollowerLagBytes
+	return slices.ContainsFunc(segments[0].Groups, func(r log.GroupRange) bool {
+		return n.holds.needs(r.Group, r.Last) || (near && n.holds.awaits(r.Group, r.Last))
+	})
 }
 
-// live returns how much of a segment the state machines still refer to. It returns false if a group
-// has stopped or ctx ends.
-func (n *Node) live(ctx context.Context, s log.SegmentInfo) (sum usage, ok bool) {
-	sum.bytes = s.Bytes
-	for _, r := range s.Groups {
-		part := make(chan usage, 1)
-		n.Group(r.Group).apply.put(work{task: func(m Machine) {
-			if m == nil {
-				close(part)
-				return
-			}
-			references, live := m.Live(r.First, r.Last+1)
-			part <- usage{references: references, live: live}
-		}})
-		select {
-		case u, ok := <-part:
-			if !ok {
-				return sum, false
-			}
-			sum.references += u.references
-			sum.live += u.live
-			sum.entries += r.Last + 1 - r.First
-		case <-ctx.Done():
-			return sum, false
-		}
+func bytesOf(segments []log.SegmentInfo) (sum int64) {
+	for _, s := range segments {
+		sum += s.Bytes
 	}
-	return sum, true
-}
-
-// evacuate makes every group copy the message bodies that it still needs from a segment into the
-// store, and reports whether all succeeded.
-func (n *Node) evacuate(ctx context.Context, s log.SegmentInfo) bool {
-	for _, r := range s.Groups {
-		done := make(chan error, 1)
-		n.Group(r.Group).apply.put(work{task: func(m Machine) {
-			if m == nil {
-				done <- errStoppedGroup
-				return
-			}
-			m.Evacuate(r.First, r.Last+1, func(err error) { done <- err })
-		}})
-		select {
-		case err := <-done:
-			if err != nil {
-				n.logger.Error("cannot move live messages out of the log", "group", r.Group, "segment", s.ID, "error", err)
-				return false
-			}
-		case <-ctx.Done():
-			return false
-		}
-	}
-	return true
+	return sum
 }
 
 // checkpointPreparer is an optional interface of Machine.

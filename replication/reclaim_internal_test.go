@@ -4,12 +4,15 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"github.com/understudy-mq/understudy/internal/diskspace"
 	"github.com/understudy-mq/understudy/internal/replay"
 	"github.com/understudy-mq/understudy/replication/log"
 )
@@ -55,6 +58,7 @@ type reclaimRig struct {
 	liveBytes int64  // in each segment
 	onLive    func() // may be nil
 	copyErr   error
+	copyWaits bool
 	copied    bool
 }
 
@@ -66,6 +70,9 @@ func (r *reclaimRig) Live(_, _ uint64) (references int, bytes int64) {
 }
 
 func (r *reclaimRig) Evacuate(_, _ uint64, done func(error)) {
+	if r.copyWaits {
+		return
+	}
 	r.copied = r.copyErr == nil
 	done(r.copyErr)
 }
@@ -102,6 +109,10 @@ func newReclaimRig(t *testing.T) *reclaimRig {
 // reclaim runs the keeper's step, and plays the group's goroutines. The group stops after a number of tasks.
 func (r *reclaimRig) reclaim(ctx context.Context, tasks int) {
 	go (&keeper{n: r.n}).reclaim(ctx)
+	r.play(tasks)
+}
+
+func (r *reclaimRig) play(tasks int) {
 	for {
 		synctest.Wait()
 		events, _ := r.g.in.take(nil)
@@ -189,6 +200,92 @@ func TestOneRoundDropsEverySealedSegmentThatIsNeedless(t *testing.T) {
 		left := r.n.log.Segments()
 		if first, _ := r.g.log.FirstIndex(); len(left) != 1 || first > r.index {
 			t.Errorf("the log begins at entry %d, and has the segments %+v", first, left)
+		}
+	})
+}
+
+// limitDisk gives the rig a disk, and returns its number of free bytes for changing.
+func (r *reclaimRig) limitDisk(bytes int64) *atomic.Int64 {
+	free := new(atomic.Int64)
+	free.Store(bytes)
+	r.n.opts.Disk = diskspace.New(diskspace.Options{Gauge: func() (_, total int64) { return free.Load(), 1 << 20 }})
+	return free
+}
+
+func TestAnEvacuationDoesNotBeginWithoutRoom(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
+		r := newReclaimRig(t)
+		r.liveBytes = 10 << 10
+		r.limitDisk(r.liveBytes)
+		r.reclaim(t.Context(), 100)
+		if r.copied {
+			t.Error("the copies have taken the last byte")
+		}
+	})
+}
+
+func TestAFreeSegmentIsDroppedWhileAnEvacuationWaitsForRoom(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
+		r := newReclaimRig(t)
+		free := r.limitDisk(1 << 20)
+		r.liveBytes = 1
+		r.copyWaits = true
+		r.reclaim(t.Context(), 100)
+		free.Store(0)
+		r.liveBytes = 0 // a purge
+		time.Sleep(2 * time.Second)
+		r.play(100)
+		if r.n.log.Segments()[0].ID == r.oldest.ID {
+			t.Error("the segment is kept")
+		}
+	})
+}
+
+func TestALongLogIsSurveyedLessOftenThanItsOldestSegment(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
+		r := newReclaimRig(t)
+		r.liveBytes = 64 << 10
+		k := &keeper{n: r.n}
+		questions := 0
+		r.onLive = func() { questions++ }
+		for range 2 {
+			questions = 0
+			go k.reclaim(t.Context())
+			r.play(100)
+			time.Sleep(reclaimTicks * r.n.opts.TickInterval)
+		}
+		if questions != 1 {
+			t.Errorf("the second round has asked about %d segments", questions)
+		}
+	})
+}
+
+func TestAFullVolumeKeepsALittleLogForAStandbyThatIsReading(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
+		r := newReclaimRig(t)
+		r.n.holds.usage = func() (vfs.DiskUsage, error) { return vfs.DiskUsage{UsedBytes: 900, AvailBytes: 100}, nil }
+		r.n.holds.note("s", 0, 1, r.last-1)
+		for _, kept := range []bool{true, false} {
+			r.reclaim(t.Context(), 100)
+			if (r.n.log.Segments()[0].ID == r.oldest.ID) != kept {
+				t.Errorf("the segment should be kept: %v", kept)
+			}
+			time.Sleep(holdReading)
+		}
+	})
+}
+
+func TestAStandbysEntriesWaitWhileItsFullDiskIsFreed(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
+		r := newReclaimRig(t)
+		r.limitDisk(20 << 10)
+		r.liveBytes = 1
+		r.copyWaits = true
+		r.reclaim(t.Context(), 100)
+		began := time.Now()
+		r.n.env().awaitRoom()
+		if waited := time.Since(began); waited != r.n.env().electionTime() {
+			t.Errorf("they have waited for %v", waited)
 		}
 	})
 }

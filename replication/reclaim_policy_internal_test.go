@@ -3,6 +3,8 @@ package replication
 import (
 	"slices"
 	"testing"
+
+	"github.com/understudy-mq/understudy/internal/diskspace"
 )
 
 func TestLiveBodiesAreEvacuatedOnlyIfThatIsWorthTheCost(t *testing.T) {
@@ -32,6 +34,25 @@ func TestLiveBodiesAreEvacuatedOnlyIfThatIsWorthTheCost(t *testing.T) {
 		}
 		if got := worthEvacuating(x.segments, extent, limit); got != x.want {
 			t.Errorf("%s: moved out: %v, want %v", x.name, got, x.want)
+		}
+	}
+}
+
+func TestAFillingDiskPressesForTheDeadBytes(t *testing.T) {
+	for name, x := range map[string]struct {
+		free, dead, live int64
+		want             bool
+	}{
+		"much room":                          {6000, 2000, 2000, false},
+		"log retention would end soon":       {2500, 1000, 6500, true},
+		"log retention has ended anyway":     {1500, 300, 8200, false},
+		"the alarm would be raised soon":     {700, 400, 8900, true},
+		"the disk is full of messages":       {490, 100, 9400, false},
+		"the space below the alarm runs out": {300, 200, 9500, true},
+	} {
+		p := pressure{diskspace.Reading{Total: 10000, Free: x.free, Floor: 500}, 80}
+		if got := p.presses(x.dead, x.live); got != x.want {
+			t.Errorf("%s: %v", name, got)
 		}
 	}
 }

@@ -25,7 +25,7 @@ var ErrNoLeader = errors.New("the Raft group has no leader: check that a majorit
 
 // Replay forwards entries of the primary, wrapped by entry.AppendReplay, to the group's leader.
 // They must be consecutive from index first, and must not be changed afterwards. Its only error is
-// ErrNoLeader. It is safe from any goroutine.
+// ErrNoLeader. It is safe from any goroutine, and may wait briefly for disk space.
 //
 // Delivery is not guaranteed, and the leader accepts only the next entry in sequence. If the
 // position (the state machine's Standing) stalls, the caller must replay from there. Duplicates are
@@ -34,6 +34,7 @@ func (g *Group) Replay(first uint64, envelopes [][]byte) error {
 	if g.Status().Leader == 0 {
 		return ErrNoLeader
 	}
+	g.env.awaitRoom()
 	g.in.put(event{kind: eventCall, call: func(g *Group) {
 		for i, e := range envelopes {
 			g.sendReplay(first+uint64(i), e)

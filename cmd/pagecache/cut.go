@@ -58,6 +58,8 @@ func cloneAll(in []map[string]*node) (out []map[string]*node) {
 func (d *Disk) copy(of func(*node) *node) *Disk {
 	out := New(d.rng.Uint64())
 	out.Keep = d.Keep
+	out.capacity = d.capacity
+	out.capacity.used = 0
 	copies := map[*node]*node{}
 	for _, n := range d.nodes() {
 		copies[n] = of(n)

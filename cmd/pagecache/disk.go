@@ -24,6 +24,7 @@ type Disk struct {
 	mu       sync.Mutex // guards what follows, and all nodes
 	rng      *rand.Rand
 	root     *node
+	capacity capacity
 	locks    map[*node]bool
 	readOnly bool // a folder's sync has failed
 	fail     func(errorfs.Op) error
@@ -123,6 +124,7 @@ func (d *Disk) put(name string, n *node) error {
 	if err != nil {
 		return err
 	}
+	d.capacity.used = 0
 	folder.change(func(names map[string]*node) {
 		if names[base] = n; n == nil {
 			delete(names, base)
@@ -213,6 +215,7 @@ func (d *Disk) move(from, to string) error {
 	if path.Dir(from) != path.Dir(to) {
 		return errors.Join(d.put(to, n), d.put(from, nil))
 	}
+	d.capacity.used = 0
 	folder, base, err := d.parent(to)
 	if err == nil {
 		folder.change(func(names map[string]*node) {
@@ -316,12 +319,6 @@ func (d *Disk) Stat(name string) (info vfs.FileInfo, err error) {
 		return err
 	})
 	return info, err
-}
-
-// GetDiskUsage implements vfs.FS: there is always room.
-func (d *Disk) GetDiskUsage(name string) (vfs.DiskUsage, error) {
-	const size = 1 << 40
-	return vfs.DiskUsage{TotalBytes: size, AvailBytes: size}, d.ask(errorfs.OpGetDiskUsage, name, 0)
 }
 
 func (d *Disk) PathBase(p string) string           { return path.Base(p) }

@@ -63,6 +63,9 @@ func (f *file) write(kind errorfs.OpKind, b []byte, at int64) (int, error) {
 	}
 	f.disk.mu.Lock()
 	defer f.disk.mu.Unlock()
+	if err := f.extend(int(at) + len(b)); err != nil {
+		return 0, err
+	}
 	if !f.disk.readOnly {
 		f.node.write(b, at)
 	}

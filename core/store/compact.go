@@ -32,6 +32,7 @@ func (d *DB) schedule(c cleanup) {
 	if c == nil {
 		return
 	}
+	d.pace.hurry()
 	d.mu.Lock()
 	d.compactor.wanted = append(d.compactor.wanted, c)
 	d.mu.Unlock()

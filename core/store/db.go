@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"math"
 	"sync"
 	"sync/atomic"
 
@@ -47,7 +48,7 @@ type Options struct {
 	Level uint64
 
 	CacheBytes    int64  // size of the block cache; default 32 MiB
-	MemTableBytes uint64 // size of each of up to four memtables; default 16 MiB
+	MemTableBytes uint64 // size of each of up to four memtables; default 16 MiB, less on a disk below 4 GiB
 	FilesMax      int    // limit on open files, at least 74; default 1000
 }
 
@@ -78,7 +79,9 @@ type DB struct {
 	groups  map[uint64]*Group
 	damaged map[string]bool // damaged files that have already been logged
 
+	unitBytes int64 // diskspace.Reading.Unit at the start
 	compactor compactor
+	pace      compactionPace
 
 	wake    chan struct{} // capacity 1: there may be jobs
 	stop    chan struct{} // closed by Close
@@ -109,16 +112,19 @@ func open(fs vfs.FS, dir string, o Options, kind machineKind) (*DB, error) {
 	if o.Streams == "" {
 		o.Streams = dir + "-streams"
 	}
+	disk := o.Disk.Read()
 	if o.MemTableBytes == 0 {
-		o.MemTableBytes = 16 << 20
+		o.MemTableBytes = uint64(max(disk.Unit()/4, 256<<10))
 	}
 	d := &DB{
 		dir: dir, o: o, kind: kind, groups: map[uint64]*Group{}, damaged: map[string]bool{}, closing: make(chan struct{}),
 		wake: make(chan struct{}, 1), stop: make(chan struct{}), stopped: make(chan struct{}), failed: make(chan struct{}),
 	}
+	d.pace.wake = make(chan struct{}, 1)
+	d.unitBytes = disk.Unit()
 	fs, d.watch = d.watched(ordered{fs})
 	d.fs = retryFS{fs, d}
-	p, err := pebble.Open(dir, pebbleOptions(d))
+	p, err := pebble.Open(dir, fitToDisk(pebbleOptions(d), disk))
 	if err != nil {
 		_ = d.watch.Close()
 		return nil, fmt.Errorf("opening the store in %s: %w", dir, err)
@@ -142,12 +148,14 @@ func pebbleOptions(d *DB) *pebble.Options {
 		MemTableSize:                d.o.MemTableBytes,
 		MemTableStopWritesThreshold: 4,
 		MaxOpenFiles:                d.o.FilesMax,
-		L0CompactionThreshold:       24,   // twice the checkpoints that one compaction merges; see DESIGN.md
-		L0StopWritesThreshold:       1000, // a checkpoint is never stalled by compactions
+		L0CompactionThreshold:       24,            // twice the checkpoints that one compaction merges; see DESIGN.md
+		L0StopWritesThreshold:       math.MaxInt32, // a checkpoint never waits for compactions, which may lack room
 		BytesPerSync:                512 << 10,
 		CompactionConcurrencyRange:  func() (int, int) { return 1, 2 },
 		Logger:                      &pebbleLogger{d},
-		EventListener:               &pebble.EventListener{BackgroundError: d.backgroundError, DataCorruption: d.damageFound},
+		EventListener: &pebble.EventListener{
+			BackgroundError: d.backgroundError, DataCorruption: d.damageFound, CompactionEnd: d.pace.ended,
+		},
 	}
 }
 

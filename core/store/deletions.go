@@ -57,25 +57,26 @@ func (r *references) takeDeletions(pinned []message.Loc) (ranges []locRange, som
 	return ranges, some
 }
 
-const (
-	// compactionBytes is the garbage that justifies compactions. It also limits the live contents
-	// that each one is asked to rewrite, so that a nearly full disk has room for the result.
-	compactionBytes = 8 << 20
-	// Live contents are rewritten only to free at least 1/garbageShare of their size.
-	garbageShare = 8
-)
+// Live contents are rewritten only to free at least 1/garbageShare of their size.
+const garbageShare = 8
+
+// compactionBytes returns the garbage that justifies compactions: 8 MiB, or less on a small disk. It
+// also limits the live contents that each one is asked to rewrite, so that a nearly full disk has
+// room for the result.
+func (d *DB) compactionBytes() int64 { return d.unitBytes / 8 }
 
 // compactions gathers the ranges whose garbage is worth a compaction.
 type compactions struct {
 	ranges []locRange
 	live   int64 // bytes in the last range
+	limit  int64 // see compactionBytes
 }
 
 func worthCompacting(live, garbage int64) bool { return garbage > live/garbageShare }
 
 // add adds a range that follows the others, and has live bytes of contents.
 func (c *compactions) add(r locRange, live int64) {
-	if n := len(c.ranges); n > 0 && c.ranges[n-1].to == r.from && c.live < compactionBytes {
+	if n := len(c.ranges); n > 0 && c.ranges[n-1].to == r.from && c.live < c.limit {
 		c.ranges[n-1].to = r.to
 		c.live += live
 		return
@@ -94,7 +95,7 @@ func (r *run) sizes() (live, garbage int64) {
 }
 
 // needsCompaction reports whether there is much garbage, or nothing else.
-func (r *references) needsCompaction() bool {
+func (r *references) needsCompaction(limit int64) bool {
 	var allLive int64
 	gain := r.garbage
 	for i := range r.runs {
@@ -104,15 +105,15 @@ func (r *references) needsCompaction() bool {
 			gain += garbage
 		}
 	}
-	return len(r.runs) == 0 || gain >= min(compactionBytes, max(allLive, runBytes/4))
+	return len(r.runs) == 0 || gain >= min(limit, max(allLive, runBytes/4))
 }
 
 // takeCompactions returns the ranges to compact, and forgets their garbage.
-func (r *references) takeCompactions() []locRange {
-	if !r.needsCompaction() {
+func (r *references) takeCompactions(limit int64) []locRange {
+	if !r.needsCompaction(limit) {
 		return nil
 	}
-	var c compactions
+	c := compactions{limit: limit}
 	var from message.Loc
 	for i := range r.runs {
 		x := &r.runs[i]
@@ -146,7 +147,7 @@ func collectDeletions(g *Group, b *pebble.Batch, generation uint64) cleanup {
 		deleteSingles(b, contentKey(g.id, generation, 0), some[0])
 		n += len(some[0].offsets)
 	}
-	compact := g.refs.takeCompactions()
+	compact := g.refs.takeCompactions(g.db.compactionBytes())
 	done := make(chan struct{})
 	if len(some) > 0 {
 		g.sweeps = append(g.sweeps, sweep{some[0].first.Index(), done})

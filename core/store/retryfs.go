@@ -13,7 +13,7 @@ import (
 
 // A call that fails because the disk or a quota is full, or file descriptors are exhausted, is
 // retried until it succeeds. Pebble by itself would retry a flush in a loop, and treat a failed
-// manifest write as fatal.
+// manifest write as fatal. Compactions are the exception: see space.go.
 
 // shortagePause is the wait before retrying a call that found no disk space or file descriptor.
 const shortagePause = 100 * time.Millisecond
@@ -33,6 +33,9 @@ func (d *DB) retry(do func() error) error {
 		short := shortage(err)
 		if short == nil || !d.opened.Load() || d.closingNow() {
 			return err
+		}
+		if durable.IsFull(err) {
+			d.o.Disk.Failed(0)
 		}
 		if !told && d.o.Logger != nil {
 			d.o.Logger.Warn("the store is waiting for disk space or file descriptors", "directory", d.dir, "error", short)
@@ -66,6 +69,9 @@ func (p retryFS) file(get func() (vfs.File, error)) (f vfs.File, err error) {
 
 // Create implements vfs.FS.
 func (p retryFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
+	if c == compactionCategory {
+		return p.createForCompaction(name)
+	}
 	return p.file(func() (vfs.File, error) { return p.FS.Create(name, c) })
 }
 

@@ -89,7 +89,7 @@ func (g *Group) deleteUnlisted(c *census) ([]locRange, error) {
 	w := bulk{db: g.db, b: pebbleOf(g.db).NewBatch()}
 	defer w.close()
 	var page []counted
-	var compact compactions
+	compact := compactions{limit: g.db.compactionBytes()}
 	var live, garbage int64
 	part := locRange{c.from, c.to}
 	err := c.rows.scan(contentKeys(g.id, c.rows.generation, part), func(key, value []byte) (err error) {

@@ -57,6 +57,9 @@ type Reading struct {
 // Room returns the bytes that clients can still fill before the alarm. It is negative under the alarm.
 func (r Reading) Room() int64 { return r.Free + r.Borrowed - r.Floor }
 
+// Full reports whether publishers must wait: the disk has no room, or borrowed space is late.
+func (r Reading) Full() bool { return r.Room() < 0 || r.Free < min(r.Floor/2, 2*r.Unit()) }
+
 // Low reports whether the disk is under its alarm, or close to it.
 func (r Reading) Low() bool { return r.Room() < max(r.Unit(), r.Floor/16) }
 
@@ -125,7 +128,7 @@ func (a *Account) SetBorrowed(bytes int64) {
 // Allocated declares that a large file was created, so that the alarm need not wait for its timer.
 func (a *Account) Allocated() {
 	a.Recount()
-	if a.Read().Room() < 0 {
+	if a.Read().Full() {
 		a.filled.Wake()
 	}
 }

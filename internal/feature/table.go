@@ -381,7 +381,7 @@ const (
 	// After: those of a backlog are stored in batches.
 	BatchedAnnotations Gate = 6
 
-	// Before: expiry, overflow and delays continue during a memory alarm, and overflow can make any number of
+	// Before: expiry, overflow and delays continue during an alarm, and overflow can make any number of
 	// dead letters wait to be read.
 	// After: they pause while their messages pile up.
 	PausedGrowth Gate = 6

@@ -19,9 +19,9 @@ var (
 		Remedy: "Simplify the bindings of the dead-letter exchange, or purge the queue. The problem work-limit has the cause.",
 	}
 	DeadLetterBacklog = &Limit{
-		Name: "backlog that dead letters may join during a memory alarm", Value: "10,000 messages",
+		Name: "backlog that dead letters may join during an alarm", Value: "10,000 messages",
 		Effect: "Expired and excess messages stay in the queue. No expired message is delivered.",
-		Remedy: "Consume or purge the dead-letter queues, or give the nodes more memory.",
+		Remedy: "Consume or purge the dead-letter queues, or give the nodes more memory or disk space.",
 	}
 	VhostShare = &Limit{
 		Name: "work by which a vhost may exceed its share", Value: "2,000,000 steps",

@@ -68,7 +68,7 @@ func (l *Log) replaceStaleSpares() (err error) {
 	if !slices.ContainsFunc(l.spares, func(s spare) bool { return stale(s.file) }) {
 		return nil
 	}
-	fresh, err := l.makeSpare(l.o.SegmentBytes)
+	fresh, err := l.newSpare()
 	if err != nil {
 		return err
 	}

@@ -38,7 +38,7 @@ func (l *Log) keepSpare() {
 			l.fitSpares(int64(now - written))
 			written = now
 			l.followKey()
-			if l.isWaiting() {
+			if l.followDisk() || l.isWaiting() {
 				l.refill()
 			}
 		}
@@ -54,16 +54,7 @@ func (l *Log) isWaiting() bool {
 // refill preallocates a file for the next segment if there is none, and lets a write that found the
 // disk full try again.
 func (l *Log) refill() {
-	l.sparesMu.Lock()
-	var err error
-	if len(l.spares) == 0 {
-		var s spare
-		if s, err = l.makeSpare(l.o.SegmentBytes); err == nil {
-			l.spares = append(l.spares, s)
-		}
-	}
-	l.sparesMu.Unlock()
-	switch {
+	switch err := l.stockSpares(); {
 	case err == nil:
 		l.setFull(nil)
 	case waits(err):
@@ -132,6 +123,7 @@ func (l *Log) retryWhileFull(what string, segment uint64, do func() error) error
 		if !full || !l.opened {
 			return err
 		}
+		l.o.Disk.Failed(0)
 		l.setStuck(err)
 		if !l.awaitRetry() {
 			return ErrClosed

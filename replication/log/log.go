@@ -174,7 +174,7 @@ func (l *Log) Pin(group, index uint64) (release func()) { return l.Group(group).
 func (l *Log) Stats() Stats {
 	s := Stats{Bytes: l.stats.bytes.Load(), Writes: l.stats.writes.Load(), Syncs: l.stats.syncs.Load(), TailBytes: l.stats.tail.Load()}
 	l.sparesMu.Lock()
-	s.SpareBytes = int64(len(l.spares)) * l.o.SegmentBytes
+	s.SpareBytes = l.stockBytes()
 	l.sparesMu.Unlock()
 	l.segmentsMu.RLock()
 	defer l.segmentsMu.RUnlock()

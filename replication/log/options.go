@@ -7,12 +7,17 @@ import (
 	"log/slog"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/understudy-mq/understudy/internal/diskspace"
 )
 
 // Options configure a Log.
 type Options struct {
 	Dir string // the log's directory, created if necessary
 	FS  vfs.FS // vfs.Default if nil
+	// Disk is the account of the disk. The log keeps it up to date, and makes smaller segments when
+	// little space is free. May be nil.
+	Disk *diskspace.Account
 
 	// SegmentBytes is the size at which a segment is sealed and the next one begun; 64 MiB if 0. A
 	// single bigger record makes a bigger segment.

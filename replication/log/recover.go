@@ -114,14 +114,19 @@ func (l *Log) removeSpares(numbers []uint64) error {
 }
 
 // openScanners opens the segments. On an error it also returns those opened so far, which the
-// caller must close.
+// caller must close. The scanners share one buffer, so only one may be used at a time.
 func openScanners(fs vfs.FS, dir string, ids []uint64) ([]*scanner, error) {
 	var out []*scanner
-	for _, id := range ids {
+	buf := make([]byte, scanBufferBytes)
+	for i, id := range ids {
 		s, err := openScanner(fs, fs.PathJoin(dir, segmentName(id)), id)
 		if err != nil {
 			return out, err
 		}
+		if i < len(ids)-1 {
+			s.header.seals = nil // only the newest list counts, and all lists together grow quadratically
+		}
+		s.buf = buf
 		out = append(out, s)
 	}
 	return out, nil

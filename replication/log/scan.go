@@ -31,7 +31,7 @@ type scanner struct {
 	chain  uint32
 	skims  bool              // skip the data of all entries
 	after  map[uint64]uint64 // by group: skip the data of the entries up to this index
-	buf    []byte
+	buf    []byte            // made by the first call of next, unless it is shared
 	// barrier is the last start-of-write record (KindBarrier) that was read.
 	barrier record
 }
@@ -68,7 +68,6 @@ func (s *scanner) readHeader(id uint64) error {
 	if s.limit < headerBlock {
 		return damage("it is too short for a segment")
 	}
-	s.buf = make([]byte, min(s.limit, scanBufferBytes))
 	b := make([]byte, headerFixedBytes)
 	if err := s.read(b, 0); err != nil {
 		return err
@@ -105,6 +104,9 @@ func (s *scanner) read(b []byte, offset int64) error {
 // next reads the next record and advances past it. At invalid bytes it returns a *badRecord and
 // does not advance.
 func (s *scanner) next() (record, error) {
+	if s.buf == nil {
+		s.buf = make([]byte, min(s.limit, scanBufferBytes))
+	}
 	if s.limit-s.offset < recordHeaderBytes {
 		return record{}, &badRecord{"the file ends"}
 	}

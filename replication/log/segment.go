@@ -33,7 +33,7 @@ type segment struct {
 	chain  uint32                // the CRC of the last record, once the segment is sealed
 	sealed bool                  // guarded by Log.segmentsMu
 	size   int64                 // the file's size when it was created or recovered
-	own    bool                  // this process created the file with the standard size, so it may be recycled
+	own    bool                  // this process created the file for appends, so it may be recycled
 
 	retired atomic.Bool
 	groups  []GroupRange // replaces ranges in a retired segment; guarded by Log.segmentsMu
@@ -129,7 +129,7 @@ func (l *Log) takeSpare() (spare, error) {
 	defer l.sparesMu.Unlock()
 	n := len(l.spares)
 	if n == 0 {
-		return l.makeSpare(l.o.SegmentBytes)
+		return l.newSpare()
 	}
 	s := l.spares[n-1]
 	l.spares = l.spares[:n-1]
@@ -258,7 +258,8 @@ func (l *Log) remove(s *segment) error {
 func (l *Log) takeOut(s *segment) (gone vfs.File, err error) {
 	l.sparesMu.Lock()
 	defer l.sparesMu.Unlock()
-	again := s.own && s.end <= l.o.SegmentBytes && len(l.spares) < sparesMax+l.surplus && !stale(s.file)
+	suits := s.end <= s.size && (len(l.spares) == 0 || s.size == l.spareBytes())
+	again := s.own && suits && len(l.spares) < sparesMax+l.surplus && !stale(s.file)
 	if again {
 		l.spareNext++
 		err = l.o.FS.Rename(l.segmentPath(s.id), l.sparePath(l.spareNext))
@@ -283,7 +284,7 @@ func (l *Log) takeOut(s *segment) (gone vfs.File, err error) {
 	s.readers.Unlock()
 	l.open = slices.DeleteFunc(l.open, func(o *segment) bool { return o == s })
 	if again {
-		l.spares = append(l.spares, spare{l.spareNext, f, l.o.SegmentBytes})
+		l.spares = append(l.spares, spare{l.spareNext, f, s.size})
 	} else {
 		gone = f
 	}
@@ -305,7 +306,5 @@ func (l *Log) fitSpares(written int64) {
 	s := l.spares[0]
 	l.spares = l.spares[1:]
 	l.sparesMu.Unlock()
-	if err := errors.Join(l.o.FS.Remove(l.sparePath(s.number)), s.file.Close()); err != nil {
-		l.o.Logger.Warn("cannot remove a spare log file; the next start removes it", "error", err)
-	}
+	l.deleteSpare(s)
 }

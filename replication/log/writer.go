@@ -272,7 +272,7 @@ func (w *writer) makeRoom(n int) error {
 		if w.buf.bytes == 0 {
 			n += barrierBytes
 		}
-		fits := at+int64(n) <= w.log.o.SegmentBytes
+		fits := at+int64(n) <= w.current.size
 		if empty := at == w.current.header.bytes; fits || empty {
 			return nil
 		}
@@ -302,6 +302,7 @@ func (w *writer) roll() error {
 		err = w.begin(spare)
 	}
 	if err == nil {
+		w.current.own = true
 		err = w.name(spare.number)
 	}
 	if err != nil {
@@ -339,6 +340,7 @@ func (w *writer) begin(s spare) error {
 		}
 	}
 	b := h.encode()
+	h.seals = nil // the lists of all segments together would grow quadratically
 	recycle(s.file)
 	if err := w.log.retryWhileFull("writing the header of", h.id, func() error {
 		_, err := s.file.WriteAt(b, 0)

@@ -175,7 +175,7 @@ func (c *Config) bindLimits(f *pflag.FlagSet) {
 	f.IntVar(&c.ConnectionsMax, "connections-max", c.ConnectionsMax,
 		"maximum number of client connections to this node (0: as the limit of open files allows)")
 	f.StringVar(&c.DiskFreeMin, "disk-free-min", c.DiskFreeMin,
-		"free disk space below which publishers are blocked: sizes and percentages, of which the lowest applies (0: no limit)")
+		"free disk space below which publishers are blocked: sizes and percentages, of which the lowest applies (0: only a reserve of up to 64 MiB)")
 	f.Float64Var(&c.DrainSeconds, "drain-seconds", c.DrainSeconds,
 		"time limit for a graceful shutdown, in seconds or as a duration such as 1m; consumers get half of it to acknowledge")
 	f.Float64Var(&c.ConsumerTimeoutSeconds, "consumer-timeout-seconds", c.ConsumerTimeoutSeconds,

@@ -21,6 +21,7 @@ func newRelocator(n *Node) *relocate.Service {
 		MayLoseEntries:  func(group uint64) bool { return n.mover.MayLoseEntries(group) },
 		StandbyPosition: n.gate.Position,
 		Readers:         n.site.Readers,
+		Disk:            n.space,
 		Blocked:         n.alarms.BlockedIn,
 	})
 }

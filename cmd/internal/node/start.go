@@ -23,6 +23,7 @@ func Start(ctx context.Context, o Options) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
+	makeRoomToStart(&o, dir)
 	if err := dir.PrepareToWrite(); err != nil {
 		return nil, errors.Join(err, dir.Close())
 	}
@@ -77,7 +78,6 @@ type step func() error
 // those that change the data directory.
 func (n *Node) startSteps(ctx context.Context) []step {
 	return []step{
-		n.makeRoomToStart,
 		n.depart,
 		n.checkRabbitMQ,
 		n.adoptPlan,

@@ -40,18 +40,3 @@ func historyOptions(n *Node) replication.HistoryOptions {
 		},
 	}
 }
-
-// startBytes is the free disk space below which a starting node gives up its message history.
-const startBytes = 4 << 20
-
-// makeRoomToStart removes the message history if the disk has filled while the node was stopped,
-// because the store and the log must write before the history can shrink.
-func (n *Node) makeRoomToStart() error {
-	if usage, err := n.dir.FS().GetDiskUsage(n.dir.Path()); err != nil || usage.TotalBytes == 0 || usage.AvailBytes >= startBytes {
-		return nil
-	}
-	if err := replication.RemoveHistory(n.dir.FS(), n.dir.Path(datadir.LogDir), n.dir.Path(datadir.HistoryDir)); err != nil {
-		n.log.Warn("cannot remove the message history from the full disk", "error", err)
-	}
-	return nil
-}

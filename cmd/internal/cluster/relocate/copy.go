@@ -11,6 +11,7 @@ import (
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/diskspace"
 )
 
 // This file copies a moving vhost's message bodies and state from its old group to its new ones.
@@ -100,6 +101,13 @@ func (m *move) stageBatch(ctx context.Context, contents []message.Part) error {
 	group := m.To[0]
 	if reason := m.o.Blocked(group); reason != "" {
 		return fmt.Errorf("group %d takes no messages: %s", group, reason)
+	}
+	if _, local := m.set.Local(group); local {
+		release, err := m.o.Disk.TryReserve(diskspace.Optional, batchBytes+m.o.Disk.Read().Unit()) // the log grows by whole files
+		if err != nil {
+			return obstacle(fmt.Sprintf("node %d cannot store a second copy of the messages: %v", m.set.Self(), err))
+		}
+		defer release()
 	}
 	target, err := m.arriving(ctx, group)
 	if err != nil {

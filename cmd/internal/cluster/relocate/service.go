@@ -9,6 +9,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/drain"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/internal/diskspace"
 	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/internal/task"
 )
@@ -27,6 +28,8 @@ type Options struct {
 	MayLoseEntries func(group uint64) bool
 	// Blocked returns the alarm that blocks a group's publishers, or "".
 	Blocked func(group uint64) string
+	// Disk is the account of this node's disk. nil is an unlimited disk.
+	Disk *diskspace.Account
 	// StandbyPosition is gate.Gate.Position.
 	StandbyPosition func(standby string, group uint64) uint64
 	// Readers returns the last entry of a group that each standby and backup has.

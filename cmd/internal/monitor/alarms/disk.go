@@ -33,7 +33,7 @@ func withDisk(r alarm.Reading, disk diskspace.Reading) alarm.Reading {
 	if disk.Total > 0 {
 		r.DiskTotal = uint64(disk.Total)
 		r.DiskFree = uint64(min(disk.Free+disk.Borrowed, disk.Total))
-		r.DiskFull = disk.Room() < 0
+		r.DiskFull = disk.Full()
 	}
 	return r
 }

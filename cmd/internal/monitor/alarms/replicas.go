@@ -9,7 +9,7 @@ import (
 	"github.com/understudy-mq/understudy/internal/feature"
 )
 
-// tellDataGroups records the memory alarms of replicas in the data groups that this node leads, so that
+// tellDataGroups records the alarms of replicas in the data groups that this node leads, so that
 // their state machines stop growing by themselves. nodes is from the system group. The leader does this,
 // because a node that has lost its replica could not see that its alarm is still recorded there.
 func (s *Service) tellDataGroups(own alarm.Alarms, nodes []core.NodeInfo) {
@@ -18,9 +18,9 @@ func (s *Service) tellDataGroups(own alarm.Alarms, nodes []core.NodeInfo) {
 	}
 	short := map[uint64]alarm.Alarms{}
 	for _, n := range nodes {
-		short[n.Node] = alarm.Alarms(n.Alarms) & alarm.Memory
+		short[n.Node] = alarm.Alarms(n.Alarms)
 	}
-	short[s.groups.Self()] = own & alarm.Memory
+	short[s.groups.Self()] = own
 	for _, id := range s.groups.Data() {
 		if s.groups.Leads(id) {
 			s.tellGroup(id, short)
@@ -49,7 +49,7 @@ func (s *Service) tellGroup(id uint64, short map[uint64]alarm.Alarms) {
 		return
 	}
 	if err := s.groups.Propose(id, commands); err != nil {
-		s.log.Debug("cannot record the memory alarms of a group's replicas", "group", id, "error", err)
+		s.log.Debug("cannot record the alarms of a group's replicas", "group", id, "error", err)
 	}
 }
 
