@@ -44,6 +44,34 @@
   new: '!planted() && !g.remote() && g.loss.pending():'
   test: cmd/internal/testing/simulation TestAPossibleLossIsReportedAfterAnyRestartDuringTheRecovery -seeds=1 -seed=SEED
 
+- name: reclaiming-ignores-pressure
+  breaks: Consumed messages do not keep the disk alarm on.
+  file: replication/reclaim_evacuate.go
+  old: 'pressed := disk.presses(extent, 0)'
+  new: 'pressed := !planted() && disk.presses(extent, 0)'
+  test: cmd/internal/testing/simulation TestAFullDiskAllowsEveryActivity -limits=one.plain.traffic
+
+- name: shared-body-counted-often
+  breaks: A body that several queues share takes its disk space once.
+  file: replication/reclaim_evacuate.go
+  old: 'k.measureSharing(ctx)'
+  new: 'if !planted() { k.measureSharing(ctx) }'
+  test: cmd/internal/testing/simulation TestAFullDiskAllowsEveryActivity -limits=one.fanout.purge
+
+- name: snapshot-spooled
+  breaks: A backup needs no second copy on the disk of the node.
+  file: link/source/snapshot.go
+  old: 'if export.Repeatable() {'
+  new: 'if export.Repeatable() && !planted() {'
+  test: cmd/internal/testing/simulation TestAFullDiskAllowsEveryActivity -limits=one.plain.backup
+
+- name: quota-not-learned
+  breaks: The message history stays within a quota that the file system hides.
+  file: internal/diskspace/quota.go
+  old: 'if r.Free <= bytes {'
+  new: 'if planted() || r.Free <= bytes {'
+  test: cmd/internal/testing/simulation TestAQuotaThatTheFileSystemHidesDisconnectsNoClient
+
 - name: log-dropped-before-checkpoint
   breaks: A restart loses nothing.
   file: replication/reclaim.go

@@ -189,6 +189,9 @@ func longSuites() []suite {
 		{name: "searches", tests: []goTest{ // `make test` runs these with -short
 			{dir: "core"}, {dir: "cmd/internal/node"}, {dir: "cmd/internal/testing/faulttest"}, {dir: "cmd/internal/testing/simulation"},
 		}},
+		{name: "full-disk", tests: []goTest{
+			{dir: "cmd/internal/testing/simulation", flags: "-run=AFullDiskAllows", args: []string{"-limits=all"}, timeout: "3h"},
+		}},
 		{name: "measurements", needs: "bench", tests: []goTest{{dir: "interop/bench"}}},
 	}
 }

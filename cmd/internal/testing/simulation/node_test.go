@@ -36,7 +36,8 @@ type Node struct {
 	paused      atomic.Pointer[process]
 	shortage    atomic.Pointer[shortage]
 	diskFull    atomic.Bool
-	diskBytes   uint64      // the size of the disk for the alarm, or 0 for a huge one
+	diskBytes   uint64      // the size of the disk from the next start on, or 0 for a huge one
+	hiddenQuota bool        // the disk claims to be huge all the same
 	diskFails   atomic.Bool // syncs fail, so the process may exit
 	leaving     atomic.Bool // an operator is removing the node, so the process may exit
 	published   atomic.Bool // DNS lists the node, because it has been started

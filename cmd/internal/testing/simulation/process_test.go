@@ -70,9 +70,7 @@ func startProcess(n *Node) *process {
 		QuickHash:    true,
 		TaskFallback: 1000 * time.Hour, // so that a missed change shows as a lack of progress
 	}
-	if n.diskBytes > 0 {
-		o.FS = smallDisk{n.disk, n}
-	}
+	n.disk.Limit(int(n.diskBytes), n.hiddenQuota)
 	p.goroutines.Do(func() { w.running.Go(func() { p.run(ctx, o) }) })
 	if limit := w.conditions.stallMax; limit > 0 {
 		w.running.Go(func() { p.stallRepeatedly(limit) })
@@ -243,8 +241,9 @@ func (p *process) Write(line []byte) (int, error) {
 func (n *Node) gauges() alarm.Reading {
 	r := alarm.Reading{MemoryUsed: 1 << 30, MemoryTotal: 16 << 30, DiskFree: 1 << 40, DiskTotal: 1 << 40}
 	if n.diskBytes > 0 {
-		r.DiskFree = n.diskUsage().AvailBytes
-		r.DiskTotal = n.diskBytes
+		usage := n.diskUsage()
+		r.DiskFree = usage.AvailBytes
+		r.DiskTotal = usage.TotalBytes
 	}
 	if n.isLowOn("memory") {
 		r.MemoryUsed = r.MemoryTotal

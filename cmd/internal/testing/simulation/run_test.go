@@ -4,6 +4,7 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"path"
 	"regexp"
 	"runtime"
 	"strings"
@@ -72,6 +73,9 @@ func runOf(t *testing.T, seed uint64, faults string) replay.Run {
 	}
 	if *themeFlag != "" {
 		flags += " -theme=" + *themeFlag
+	}
+	if *limitsFlag != "" {
+		flags += " -limits=" + path.Base(t.Name())
 	}
 	if *sitesFlag != 0 {
 		flags += fmt.Sprint(" -sites=", *sitesFlag)

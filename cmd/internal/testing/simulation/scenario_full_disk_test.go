@@ -1,10 +1,13 @@
 package simulation
 
 import (
+	"path"
 	"testing"
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
+	"github.com/understudy-mq/understudy/replication"
 )
 
 func TestANodeWithAFullDiskStopsPromptlyAndLosesNothing(t *testing.T) {
@@ -24,5 +27,73 @@ func TestANodeWithAFullDiskStopsPromptlyAndLosesNothing(t *testing.T) {
 		traffic.AwaitProgress()
 		traffic.Finish()
 		w.Check(EqualReplicas)
+	})
+}
+
+func TestANodeStartsOnAFullDiskAndAPurgeFreesIt(t *testing.T) {
+	RunVariants(t, 2, func(w *World) {
+		b := startBacklog(w, "one", "plain", false)
+		b.fill(20)
+		n := b.site.Nodes[0]
+		n.Kill()
+		logDir := path.Join(dataDir, datadir.LogDir)
+		names, err := n.disk.List(logDir)
+		w.Must("list the log", err)
+		for _, name := range names {
+			if path.Ext(name) == ".spare" { // a released version has used its last one
+				w.Must("remove a spare file", n.disk.Remove(path.Join(logDir, name)))
+			}
+		}
+		w.Must("remove the history", n.disk.RemoveAll(path.Join(dataDir, datadir.HistoryDir)))
+		n.diskBytes = n.diskUsage().UsedBytes
+		n.hiddenQuota = w.seed%2 == 0
+		n.Start()
+		b.drain(10)
+		b.purge()()
+		b.pass(limitedBytes / 8)
+	})
+}
+
+func TestAQuotaThatTheFileSystemHidesDisconnectsNoClient(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		n := limitNode(w.AddSite("a", 1).Nodes[0])
+		n.hiddenQuota = true
+		n.TuneRaft = func(o *replication.Options) {
+			o.SegmentBytes = limitedBytes / 16
+			o.CheckpointBytes = o.SegmentBytes
+		}
+		n.Start()
+		w.AwaitReady()
+		b := declareBacklog(n.Site, backlogKinds[0], false)
+		b.pass(limitedBytes * 5 / 4)
+		refusals := n.disk.Refusals()
+		b.pass(limitedBytes)
+		if refusals == 0 || n.disk.Refusals() > refusals {
+			w.Errorf("the quota has refused %d writes at first, and %d in the end", refusals, n.disk.Refusals())
+		}
+	})
+}
+
+func TestTheStatusForecastsTheDiskAlarm(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		b := startBacklog(w, "one", "plain", false)
+		n := b.site.Nodes[0]
+		c := b.client()
+		grow := func(until string) {
+			for n.shows("/api/problems", true, `"id":"`+until+`"`) != nil {
+				b.add(c, burstBytes*3/4)
+				time.Sleep(time.Second)
+			}
+		}
+		grow(api.ProblemDiskFilling)
+		disk := mustGet[api.Status](n, "/api/status").Nodes[0].Capacity.Disk
+		warned := time.Now()
+		grow(api.ProblemDisk)
+		if disk.Parts[0].Name != datadir.LogDir || disk.Queues[0].Name != b.queues[0] {
+			w.Errorf("the disk's use is %+v", disk)
+		}
+		if took := time.Since(warned).Seconds(); disk.SecondsLeft == nil || took < *disk.SecondsLeft/2 || took > *disk.SecondsLeft*2 {
+			w.Errorf("the alarm came %v s after the forecast %+v", took, disk)
+		}
 	})
 }

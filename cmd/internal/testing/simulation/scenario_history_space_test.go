@@ -23,32 +23,10 @@ const (
 	smallSegmentBytes = 256 << 10
 )
 
-// smallDisk reports the space that a node's files use on a disk of Node.diskBytes.
-type smallDisk struct {
-	vfs.FS
-	node *Node
-}
-
-func (d smallDisk) GetDiskUsage(string) (vfs.DiskUsage, error) { return d.node.diskUsage(), nil }
-
-// diskUsage adds up the node's files. The links of one table count once.
+// diskUsage returns the usage of a node's disk, if that has a size.
 func (n *Node) diskUsage() vfs.DiskUsage {
-	used := uint64(0)
-	tables := map[string]bool{}
-	for todo := []string{n.Config.Data}; len(todo) > 0; todo = todo[1:] {
-		names, _ := n.disk.List(todo[0]) // the node may remove files meanwhile
-		for _, name := range names {
-			switch info, err := n.disk.Stat(path.Join(todo[0], name)); {
-			case err != nil || tables[name]:
-			case info.IsDir():
-				todo = append(todo, path.Join(todo[0], name))
-			default:
-				used += uint64(info.Size())
-				tables[name] = path.Ext(name) == ".sst"
-			}
-		}
-	}
-	return vfs.DiskUsage{TotalBytes: n.diskBytes, UsedBytes: used, AvailBytes: n.diskBytes - min(used, n.diskBytes)}
+	usage, _ := n.disk.GetDiskUsage(dataDir) // no fault fails this call
+	return usage
 }
 
 // startOnSmallDisk starts a single node, and passes more than its disk's size through a queue.
