@@ -65,7 +65,8 @@ type Machine struct {
 	// Invariant: equal to Recompute().
 	fingerprint uint64
 
-	dirty []object // changed since the last checkpoint
+	dirty         []object // changed since the last checkpoint
+	dirtyMessages int      // the objects in dirty that belong to single messages
 
 	// live counts the references to message contents in the log, so that the store knows which
 	// contents it must keep.

@@ -119,6 +119,18 @@ type checkpoint struct {
 // until then.
 func (m *Machine) Changed() int { return len(m.dirty) }
 
+// ChangedMessages returns how many of the changed objects belong to single messages. A checkpoint frees
+// most of their memory, unlike that of queues and sessions.
+func (m *Machine) ChangedMessages() int { return m.dirtyMessages }
+
+func isOfMessage(o object) bool {
+	switch o.(type) {
+	case *annotations, *delayed:
+		return true
+	}
+	return false
+}
+
 // Checkpoint reports the changes since its last call, or since the state was loaded or created, as
 // rows to put and delete. The caller must write them in this order in one batch, and later load
 // them in key order. The slices are valid only during the callback. Keys start with a table number;
@@ -134,6 +146,7 @@ func (m *Machine) CheckpointSome(n int, put func(key, value []byte), del func(ke
 	c := checkpoint{m: m, put: put, del: del}
 	n = min(n, len(m.dirty))
 	for _, o := range m.dirty[:n] {
+		m.dirtyMessages -= count(isOfMessage(o))
 		if t, ok := o.(*annotations); ok {
 			c.annotations(t)
 			continue

@@ -76,6 +76,8 @@ type applier struct {
 	steps  atomic.Uint64 // counts the entries and items done
 	logger *slog.Logger
 
+	installing atomic.Bool // a snapshot is being loaded, which may take minutes and is no stall
+
 	feed    feed
 	buffers feedBuffers
 
@@ -231,6 +233,8 @@ func (a *applier) do(w *work, r *report) {
 }
 
 func (a *applier) install(w *work, r *report) {
+	a.installing.Store(true)
+	defer a.installing.Store(false)
 	index := w.install.GetIndex()
 	term := w.install.GetTerm()
 	if a.feed.feeder != nil {

@@ -41,7 +41,8 @@ func (s *stall) tick(steps uint64, hasWork bool, interval time.Duration) bool {
 func (g *Group) tickStall() {
 	applied, _ := g.machine.Applied()
 	was := g.stall.entry.Load()
-	is := g.stall.tick(g.apply.steps.Load(), g.apply.busy.Load() || g.commit > applied, g.env.opts.TickInterval)
+	hasWork := (g.apply.busy.Load() || g.commit > applied) && !g.apply.installing.Load()
+	is := g.stall.tick(g.apply.steps.Load(), hasWork, g.env.opts.TickInterval)
 	switch {
 	case is && was == 0:
 		g.logger.Error("the group is stalled: it has work and applies nothing", "entry", applied+1, "for", stalledAfter)

@@ -51,10 +51,12 @@ const sliceObjects = 2 << 10
 
 // prepared holds the rows that were already collected for the next checkpoint.
 type prepared struct {
-	rows  rowSlices
-	left  int    // changed objects after the last slice
-	added uint64 // the state machine's ReferencesAdded at the last checkpoint
-	due   bool   // many objects have changed, so Round itself works towards a checkpoint
+	rows    rowSlices
+	left    int    // changed objects after the last slice
+	bytes   uint64 // of rows
+	slicing bool   // PrepareCheckpoint has collected a slice
+	added   uint64 // the state machine's ReferencesAdded at the last checkpoint
+	due     bool   // many objects have changed, so Round itself works towards a checkpoint
 }
 
 // rowSlices are the parts of one checkpoint's batch, in order. They are joined outside the apply
@@ -96,19 +98,26 @@ func (s rowSlices) close() {
 // the rest never grows. It belongs to the apply goroutine.
 func (g *Group) PrepareCheckpoint() bool {
 	p := &g.prepared
-	if p.rows == nil {
+	if !p.slicing {
 		p.left = g.m.Changed()
 	}
 	if p.left <= sliceObjects || !g.mayCheckpoint() {
 		return false
 	}
-	b := pebbleOf(g.db).NewBatch()
-	p.rows = append(p.rows, b)
+	p.slicing = true
 	p.left -= sliceObjects
+	g.prepareSlice(max(g.m.Changed()-p.left, 0))
+	return true
+}
+
+// prepareSlice collects the rows of n changed objects for the next checkpoint.
+func (g *Group) prepareSlice(n int) {
+	b := pebbleOf(g.db).NewBatch()
 	g.machineMu.Lock()
 	defer g.machineMu.Unlock()
-	collectRows(g, b, max(g.m.Changed()-p.left, 0))
-	return true
+	collectRows(g, b, n)
+	g.prepared.rows = append(g.prepared.rows, b)
+	g.prepared.bytes += uint64(b.Len())
 }
 
 // begin collects a checkpoint and queues it for the writer goroutine, which writes in order.

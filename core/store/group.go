@@ -168,6 +168,7 @@ func (g *Group) Apply(index, term uint64, data []byte) error {
 	if index != g.applied.index+1 {
 		return fmt.Errorf("group %d: entry %d cannot be applied after entry %d", g.id, index, g.applied.index)
 	}
+	g.limitUnsaved()
 	next := g.after(index, term, data) // first, because hashing loads the data into the CPU cache
 	g.takeOver()
 	if err := g.applyContained(index, data); err != nil {
@@ -215,10 +216,6 @@ const effectsKept = 16 << 10
 // changedMax is the number of changed objects that starts a checkpoint. It limits their memory.
 const changedMax = 32 << 10
 
-// addedMax is the number of new references to contents that starts a checkpoint. It limits the size
-// of a checkpoint after a fanout or dead-lettering, which fill queues without filling the log.
-const addedMax = 1 << 20
-
 // Round ends a series of Apply calls. It passes their effects to OnEffects, and works towards a
 // checkpoint if many objects have changed.
 func (g *Group) Round() {
@@ -227,8 +224,7 @@ func (g *Group) Round() {
 	}
 	g.emit()
 	g.settle()
-	g.takeReferences()
-	g.prepared.due = g.prepared.due || g.m.Changed() >= changedMax || g.m.ReferencesAdded()-g.prepared.added >= addedMax
+	g.prepared.due = g.prepared.due || g.m.Changed() >= changedMax
 	if g.prepared.due && !g.PrepareCheckpoint() {
 		g.Checkpoint(nil)
 	}

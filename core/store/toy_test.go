@@ -121,6 +121,8 @@ func (t *toy) Standing() (standby bool, at, since uint64)  { return }
 
 func (t *toy) Changed() int { return len(t.changed) }
 
+func (t *toy) ChangedMessages() int { return 0 }
+
 func (t *toy) Exact() {} // its rows never refer to deleted content
 
 func (t *toy) Kept() []core.Kept                 { return nil } // it has no streams
