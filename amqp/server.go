@@ -38,7 +38,7 @@ type Options struct {
 	// Balancers finds the addresses of clients behind load balancers; nil trusts no balancer.
 	Balancers *listener.Balancers
 	// Runnable returns the number of goroutines that wait for a processor, and of the processors. New
-	// connections are slowed down while many wait. nil admits them at once.
+	// and lost connections are handled more slowly while many wait. nil handles them at once.
 	Runnable func() (goroutines, processors int)
 }
 
@@ -71,11 +71,14 @@ func New(o Options) *Server {
 	o.Endpoint.Logger = cmp.Or(o.Endpoint.Logger, o.Logger)
 	o.Balancers = cmp.Or(o.Balancers, listener.NewBalancers(nil, o.Logger))
 	o.Endpoint.Streams = cmp.Or(o.Endpoint.Streams, &endpoint.StreamCounts{})
+	if o.Runnable != nil {
+		o.Endpoint.Lost = admission.New(admission.LossInterval, o.Runnable).WaitAs
+	}
 	o.Endpoint.EnsureDefaults()
 	spoken, newConn := o.dialect()
 	s := &Server{
 		opts: o, protocols: spoken, newConn: newConn,
-		gate:       admission.New(o.Runnable),
+		gate:       admission.New(admission.ArrivalInterval, o.Runnable),
 		handshakes: fair.NewTurns(o.HandshakesMax),
 		listeners:  map[net.Listener]struct{}{}, sockets: map[net.Conn]bool{}, conns: map[*endpoint.Conn]struct{}{},
 	}

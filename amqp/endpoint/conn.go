@@ -193,7 +193,7 @@ func (c *Conn) Serve(opened func()) {
 // earlier one panics.
 func (c *Conn) leave(err error) {
 	in := c.protocol.Receiver
-	c.noteLoss(err)
+	lost, broken := c.loss()
 	c.mu.Lock()
 	c.left = true
 	c.mu.Unlock()
@@ -209,6 +209,9 @@ func (c *Conn) leave(err error) {
 	}
 	c.end()
 	<-c.written
+	if lost {
+		c.contained(func() { c.noteLoss(err, broken) })
+	}
 	if s := c.Session(); s != nil {
 		c.contained(func() { c.readers.Report(true, s) })
 		c.contained(func() { c.noteHangUp(s, err) })

@@ -104,17 +104,29 @@ func (c *Conn) noteBroken(err error) {
 	c.broken = err
 }
 
-// noteLoss logs a client that disconnected without closing its connection. err is the error that
-// ended the reading. Only the reading goroutine may call it.
-func (c *Conn) noteLoss(err error) {
+// loss reports whether the client has disconnected without closing its connection. broken is the
+// error of a failed write. Only the reading goroutine may call it.
+func (c *Conn) loss() (lost bool, broken error) {
 	c.mu.Lock()
-	broken, log := c.broken, c.log.With("user", c.info.User)
+	broken = c.broken
+	c.mu.Unlock()
+	open := c.attached && !c.protocol.Receiver.Finished()
+	return open && (broken != nil || (!c.Ending() && !c.status.Parting.Load())), broken
+}
+
+// noteLoss logs a lost connection, whose reading err has ended. An MQTT connection first waits for
+// its turn, because its client can take the session over meanwhile. Other clients would find their
+// exclusive queues and consumers still in use.
+func (c *Conn) noteLoss(err, broken error) {
+	if c.opts.Lost != nil && c.subscriber != nil {
+		c.opts.Lost(c.Vhost())
+	}
+	c.mu.Lock()
+	log := c.log.With("user", c.info.User)
 	c.mu.Unlock()
 	switch {
-	case !c.attached || c.protocol.Receiver.Finished():
 	case broken != nil:
 		log.Info("client disconnected without closing its connection", "error", broken)
-	case c.Ending(), c.status.Parting.Load():
 	case errors.Is(err, os.ErrDeadlineExceeded) && c.protocol.LogTimeout != nil:
 		c.protocol.LogTimeout(log, c.Info())
 	case errors.Is(err, os.ErrDeadlineExceeded):

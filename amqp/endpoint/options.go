@@ -146,6 +146,9 @@ type Options struct {
 	// Announce asynchronously publishes a message from the broker to a queue. It must not block, and
 	// may be nil.
 	Announce func(vhost, queue string, properties, body []byte)
+	// Lost is called before the session of a lost MQTT connection is detached, and may delay that. It
+	// may be nil.
+	Lost func(vhost string)
 	// Watcher is notified of logins, and of opened and closed connections. It may be nil.
 	Watcher Watcher
 	// Delivered is called for each traced message after it is written, and must not block. It is nil

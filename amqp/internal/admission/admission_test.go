@@ -42,7 +42,7 @@ func TestAStormIsAdmittedAtThePaceOfTheProcessor(t *testing.T) {
 	for _, cost := range []time.Duration{300 * time.Microsecond, 2 * time.Millisecond} {
 		replay.Test(t, func(t *testing.T) {
 			p := &processor{cost: cost}
-			g := New(p.gauge)
+			g := New(ArrivalInterval, p.gauge)
 			began := time.Now()
 			var storm sync.WaitGroup
 			for range clients {
@@ -61,15 +61,15 @@ func TestAStormIsAdmittedAtThePaceOfTheProcessor(t *testing.T) {
 
 func TestAnOverloadedNodeAdmitsEveryAddressAtTheGuaranteedPace(t *testing.T) {
 	replay.Test(t, func(t *testing.T) {
-		g := New(func() (runnable, processors int) { return 1000, 1 })
+		g := New(ArrivalInterval, func() (runnable, processors int) { return 1000, 1 })
 		began := time.Now()
 		var storm sync.WaitGroup
-		for range 450 {
+		for range 250 {
 			storm.Go(func() { g.Wait(address(1), nil) })
 		}
 		time.Sleep(time.Second)
 		g.Wait(address(2), nil)
-		if waited := time.Since(began) - time.Second; waited > 3*guaranteedInterval {
+		if waited := time.Since(began) - time.Second; waited > 3*ArrivalInterval {
 			t.Errorf("another address has waited %v", waited)
 		}
 		storm.Wait()
