@@ -162,6 +162,7 @@ func (g *Group) yieldTo(m *pb.Message) {
 	const reason = "the disk has no room for a snapshot beside this outdated replica"
 	g.unregister(reason, ErrUnregistered)
 	if g.discard(end.index, end.term, nil) {
+		g.bulletin = nil
 		g.logger.Warn(reason+": the replica is discarded first", "index", end.index, "snapshot", meta.GetIndex())
 	}
 }

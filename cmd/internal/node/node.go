@@ -214,6 +214,9 @@ func (n *Node) readyIn(ids []uint64) error {
 	if err := n.unhealthy(ids); err != nil {
 		return err
 	}
+	if err := n.groups.AwaitedSnapshot(ids); err != nil {
+		return err
+	}
 	if n.groups.IsStandby() {
 		return n.standbyReady()
 	}

@@ -52,3 +52,17 @@ func TestAPostponedRemovalSparesAFileWhoseNameIsUsedAgain(t *testing.T) {
 		t.Error("the message is lost")
 	}
 }
+
+func TestTheCheckpointAfterASnapshotRemovesFilesWithoutAnotherChange(t *testing.T) {
+	r := newRig(t)
+	r.add(1, 0, 1, true)
+	r.save()
+	r.set.End(1)
+	u, err := r.set.Collect(func(_, _ []byte) {}, func([]byte) {})
+	r.must(err)
+	u.RemoveLater()
+	r.save()
+	if left, err := r.fs.List(r.set.dir); err != nil || len(left) > 0 {
+		t.Errorf("left: %v, %v", left, err)
+	}
+}

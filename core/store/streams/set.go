@@ -214,7 +214,7 @@ func (s *Set) Collect(put func(key, value []byte), del func(key []byte)) (*Unsav
 	}
 	s.sideChanged = nil
 	s.sideMu.Unlock()
-	if len(s.changed)+len(s.ended)+len(s.unwritten) == 0 {
+	if len(s.changed)+len(s.ended)+len(s.unwritten)+len(s.gone) == 0 {
 		return nil, nil
 	}
 	if err := s.Flush(); err != nil {

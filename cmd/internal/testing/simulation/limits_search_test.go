@@ -21,6 +21,7 @@ var limitShapes = []string{"one", "three", "pair"}
 // quickLimitCases run without the flag -limits. A case names a shape, a kind and the activities.
 var quickLimitCases = []string{
 	"one.plain.traffic.restart",
+	"three.stream.follower",
 	"one.fanout.dead-letter",
 	"one.plain.backup.standby",
 }
