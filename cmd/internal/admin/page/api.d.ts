@@ -404,6 +404,7 @@ declare namespace api {
     verified: string;
     damaged?: string[];
     verify_error?: string;
+    progress?: string;
   }
   interface BackupAccepted {
     warnings?: string[];
