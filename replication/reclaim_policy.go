@@ -59,7 +59,7 @@ type pressure struct {
 // presses reports whether the disk needs the log's dead bytes enough to copy its live ones. That is
 // so when they exceed the room that is left, either before the alarm or before log retention ends.
 func (p pressure) presses(dead, live int64) bool {
-	if p.Room() < -p.Floor/4 && dead > p.Floor/8 {
+	if p.Critical() && dead > min(p.Floor/8, 2*p.Unit()) {
 		return true // acknowledgements are using up the space below the alarm
 	}
 	room := p.Room()

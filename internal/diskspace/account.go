@@ -17,6 +17,7 @@ const (
 	unitBytesMax = 64 << 20
 	// Whatever the alarm's setting, 1/floorShareMin of a disk stays free, up to unitBytesMax.
 	floorShareMin = 32
+	floorUnits    = 16 // the default alarm's limit on a large disk
 )
 
 // Options configure New.
@@ -59,6 +60,10 @@ func (r Reading) Room() int64 { return r.Free + r.Borrowed - r.Floor }
 
 // Full reports whether publishers must wait: the disk has no room, or borrowed space is late.
 func (r Reading) Full() bool { return r.Room() < 0 || r.Free < min(r.Floor/2, 2*r.Unit()) }
+
+// Critical reports whether the space below the alarm is running out. A huge limit, which operators
+// set to block publishers, does not make it so.
+func (r Reading) Critical() bool { return r.Free+r.Borrowed < min(r.Floor, floorUnits*r.Unit())/4*3 }
 
 // Low reports whether the disk is under its alarm, or close to it.
 func (r Reading) Low() bool { return r.Room() < max(r.Unit(), r.Floor/16) }

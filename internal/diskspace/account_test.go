@@ -99,3 +99,11 @@ func TestAFailureThatTheGaugeExplainsRevealsNoQuota(t *testing.T) {
 		t.Errorf("%+v", r)
 	}
 }
+
+func TestAHugeLimitBlocksPublishersButNotReclaiming(t *testing.T) {
+	d := newDisk(5000 * mib)
+	d.SetFloor(func(int64) int64 { return 1 << 60 })
+	if r := d.Read(); !r.Full() || r.Critical() || r.Available(Reclaiming) < 4000*mib {
+		t.Errorf("%+v", r)
+	}
+}

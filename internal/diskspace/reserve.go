@@ -26,7 +26,7 @@ const (
 	Optional Priority = iota
 	// Replicating stores data that another node has admitted. It leaves half of the alarm's limit.
 	Replicating
-	// Reclaiming frees space when it ends. It leaves an eighth of the alarm's limit.
+	// Reclaiming frees space when it ends. It leaves an eighth of the alarm's limit, up to two units.
 	Reclaiming
 )
 
@@ -38,7 +38,7 @@ func (r Reading) Available(p Priority) int64 {
 	case Replicating:
 		return max(r.Room()-r.Reserved+r.Floor/2, 0)
 	default: // it writes too fast to wait for borrowed space
-		return max(r.Free-r.Reserved-r.Floor/8, 0)
+		return max(r.Free-r.Reserved-min(r.Floor/8, 2*r.Unit()), 0)
 	}
 }
 

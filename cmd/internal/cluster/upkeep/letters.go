@@ -71,7 +71,7 @@ func (l *LetterReader) read(group uint64, told map[uint64]core.Unread) {
 	if len(list) == 0 || list[0] == told[group] || l.groups.IsStandby() || !l.groups.Leads(group) {
 		return
 	}
-	if disk := l.Disk.Read(); disk.Room() < -disk.Floor/4 { // the reads take log space: one letter for each lettersRetry
+	if l.Disk.Read().Critical() { // the reads take log space: one letter for each lettersRetry
 		if _, recently := told[group]; recently {
 			return
 		}
