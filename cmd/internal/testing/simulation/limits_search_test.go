@@ -87,6 +87,7 @@ func runLimitCase(w *World, words []string) {
 // limitNode gives a node a small disk and a link port.
 func limitNode(n *Node) *Node {
 	n.diskBytes = limitedBytes
+	n.world.Cleanup(func() { n.disk.Limit(0, false) }) // Pebble would repeat a failing flush without a pause, and so stop time
 	n.ServeLink()
 	return n
 }
