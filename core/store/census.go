@@ -36,7 +36,7 @@ type census struct {
 	from, to message.Loc // the range that is not yet listed
 	extra    []ref       // contents to list even if they have no reference
 
-	pageSize int
+	pageSize int // half of a full page
 	page     []counted
 	spare    []counted   // for merging
 	end      message.Loc // of the page that is being collected
@@ -112,9 +112,9 @@ func (c *census) add(x counted) {
 		return
 	}
 	c.merge()
-	if len(c.page) > c.pageSize {
-		c.end = c.page[c.pageSize].loc
-		c.page = c.page[:c.pageSize]
+	if keep := c.pageSize * 3 / 2; len(c.page) > keep {
+		c.end = c.page[keep].loc
+		c.page = c.page[:keep]
 	}
 }
 

@@ -4,7 +4,9 @@ import (
 	"encoding/binary"
 	"fmt"
 	"io"
+	"math"
 	"sort"
+	"sync"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -30,6 +32,7 @@ type snapshot struct {
 	state stateMeta
 	floor uint64 // the contents of entries below this index are in the Pebble snapshot
 
+	zones   func() ([]zone, error) // reads the rows only at its first call
 	streams []streamRun
 	files   streams.Capture
 }
@@ -53,12 +56,14 @@ func (g *Group) Snapshot() (Snapshot, error) {
 			runs = append(runs, streamRun{stream, x[0], x[1]})
 		}
 	})
-	return &snapshot{
+	s := &snapshot{
 		streams: runs,
 		files:   g.kept.set.Capture(),
 		g:       g, p: pebbleOf(g.db).NewSnapshot(), floor: at.floor,
 		state: stateMeta{generation: at.generation, index: g.applied.index, term: g.applied.term, hash: g.applied.hash, conf: g.conf},
-	}, nil
+	}
+	s.zones = sync.OnceValues(func() ([]zone, error) { return s.rows().zones(zoneMap{}) })
+	return s, nil
 }
 
 // commitExactRows commits a checkpoint without waiting for its flush.
@@ -154,7 +159,7 @@ func (s *snapshot) writeRows(out *streamWriter) (rows uint64, err error) {
 }
 
 func (s *snapshot) writeContents(out *streamWriter) (contents uint64, err error) {
-	all, err := s.rows().wholeCensus()
+	zones, err := s.zones()
 	if err != nil {
 		return 0, err
 	}
@@ -163,7 +168,7 @@ func (s *snapshot) writeContents(out *streamWriter) (contents uint64, err error)
 		binary.BigEndian.PutUint64(head[:], uint64(loc))
 		return out.frame(frameContent, head[:], b)
 	}
-	err = all.each(func(page []counted) error {
+	err = s.rows().census(zones, 0, math.MaxUint64, nil).each(func(page []counted) error {
 		contents += uint64(len(page))
 		moved := sort.Search(len(page), func(i int) bool { return page[i].loc.Index() >= s.floor })
 		if err := s.rows().readMoved(page[:moved], write); err != nil {
