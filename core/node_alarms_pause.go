@@ -97,3 +97,13 @@ func (m *Machine) pauseDelays(v *vhost, piled int) {
 		m.representDelays(v)
 	}
 }
+
+// unreadLimit returns how many dead letters of a vhost may wait to be read. All of them pass between two
+// pauses, and their reads take log space, so a disk alarm allows only a few.
+func (m *Machine) unreadLimit() int {
+	const few = 32
+	if m.shortOf(alarmDisk) {
+		return min(m.bounds.unread, few)
+	}
+	return m.bounds.unread
+}

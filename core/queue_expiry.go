@@ -190,12 +190,12 @@ func (m *Machine) expireLane(q *queue, lane *ready.List, spare bool) bool {
 
 // mayExpire reports whether the work budget and the memory allow one more of a queue's messages to expire.
 func (m *Machine) mayExpire(q *queue) bool {
-	return m.dueLeft > 0 && !m.sliceSpent() && q.vhost.toRead < m.bounds.unread && !q.LettersMultiply
+	return m.dueLeft > 0 && !m.sliceSpent() && q.vhost.toRead < m.unreadLimit() && !q.LettersMultiply
 }
 
 // mayTrim is like mayExpire, for a message beyond a length limit.
 func (m *Machine) mayTrim(q *queue) bool {
-	awaitsReads := q.unread > 0 && q.vhost.toRead >= m.bounds.unread && m.has(feature.PausedGrowth)
+	awaitsReads := q.unread > 0 && q.vhost.toRead >= m.unreadLimit() && m.has(feature.PausedGrowth)
 	return !m.sliceSpent() && !awaitsReads && !q.lettersPaused()
 }
 

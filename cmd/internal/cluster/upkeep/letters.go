@@ -8,7 +8,6 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
-	"github.com/understudy-mq/understudy/internal/diskspace"
 	"github.com/understudy-mq/understudy/internal/task"
 )
 
@@ -23,9 +22,6 @@ const (
 // LetterReader reads the messages of dead letters from the log, which a state machine cannot do.
 // See core.Machine.Unread.
 type LetterReader struct {
-	// Disk is the account of the node's disk, and is set before the task runs. nil is an unlimited disk.
-	Disk *diskspace.Account
-
 	groups  *groups.Set
 	log     *slog.Logger
 	traceID func(trace string) string
@@ -70,12 +66,6 @@ func (l *LetterReader) read(group uint64, told map[uint64]core.Unread) {
 	l.groups.TryView(group, func(m *core.Machine) { list = m.Unread(lettersMax) })
 	if len(list) == 0 || list[0] == told[group] || l.groups.IsStandby() || !l.groups.Leads(group) {
 		return
-	}
-	if l.Disk.Read().Critical() { // the reads take log space: one letter for each lettersRetry
-		if _, recently := told[group]; recently {
-			return
-		}
-		list = list[:1]
 	}
 	told[group] = list[0]
 	var commands []byte
