@@ -431,6 +431,7 @@ var derived = map[string]string{
 	"Machine.fingerprint":          "itself",
 	"current.touched":              "empty between entries",
 	"Machine.dirty":                "local knowledge about the store",
+	"Machine.dirtyMessages":        "local knowledge about the store",
 	"scratch.coder":                "scratch",
 	"current.index":                "of the entry at hand",
 	"current.data":                 "of the entry at hand",
