@@ -20,7 +20,8 @@ func TestAnInstallThatCannotFinishKeepsTheOldState(t *testing.T) {
 		"installing a snapshot": func(r *rig) {
 			made := 0
 			r.db.kind.make = func(uint64) machine {
-				if made++; made == 2 { // the first takes the old state's place during the load
+				made++
+				if made == 2 { // the first takes the old state's place during the load
 					return unloadable{}
 				}
 				return newToy()

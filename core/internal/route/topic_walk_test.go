@@ -88,7 +88,8 @@ func TestTheTrieHasTwoNodesForAPatternAndMatchesLikeOneWithANodeForEachWord(t *t
 		if !slices.EqualFunc(got, want, func(n *node, path string) bool { return &n.bucket == ends[path] }) {
 			t.Fatalf("%q matches %d patterns, want %q in this order", key, len(got), want)
 		}
-		if wantSteps += stepsLookup + len(key)/bytesPerStep; steps != wantSteps {
+		wantSteps += stepsLookup + len(key)/bytesPerStep
+		if steps != wantSteps {
 			t.Fatalf("%q takes %d steps, want %d", key, steps, wantSteps)
 		}
 		if nodes := root.count(); nodes > 2*len(bound) {
