@@ -96,7 +96,7 @@ func (m *Machine) changed(o object) {
 	if t := o.state(); !t.dirty {
 		t.dirty = true
 		m.dirty = append(m.dirty, o)
-		m.dirtyMessages += count(isOfMessage(o))
+		m.dirtyMessages += messagesIn(o)
 	}
 }
 

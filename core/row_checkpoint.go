@@ -123,12 +123,13 @@ func (m *Machine) Changed() int { return len(m.dirty) }
 // most of their memory, unlike that of queues and sessions.
 func (m *Machine) ChangedMessages() int { return m.dirtyMessages }
 
-func isOfMessage(o object) bool {
+// messagesIn returns 1 for an object that belongs to a single message, and otherwise 0.
+func messagesIn(o object) int {
 	switch o.(type) {
 	case *annotations, *delayed:
-		return true
+		return 1
 	}
-	return false
+	return 0
 }
 
 // Checkpoint reports the changes since its last call, or since the state was loaded or created, as
@@ -146,7 +147,7 @@ func (m *Machine) CheckpointSome(n int, put func(key, value []byte), del func(ke
 	c := checkpoint{m: m, put: put, del: del}
 	n = min(n, len(m.dirty))
 	for _, o := range m.dirty[:n] {
-		m.dirtyMessages -= count(isOfMessage(o))
+		m.dirtyMessages -= messagesIn(o)
 		if t, ok := o.(*annotations); ok {
 			c.annotations(t)
 			continue
