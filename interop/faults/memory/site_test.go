@@ -169,7 +169,8 @@ func (s *site) passTraffic() error {
 			return err
 		}
 		passed, err := s.publish(left, blockSize, func(int) []byte { return frames })
-		if left -= passed; left > 0 {
+		left -= passed
+		if left > 0 {
 			return errors.Join(err, fmt.Errorf("%d messages have not passed", left))
 		}
 		return nil
