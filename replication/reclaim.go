@@ -168,7 +168,7 @@ func (k *keeper) checkpointDue(grown int64) bool {
 }
 
 // await runs a job that writes to the store. The store may be waiting for disk space, so the keeper
-// goes on dropping the files that are free.
+// continues to drop the files that are free.
 func (k *keeper) await(ctx context.Context, job func()) {
 	running, finish := context.WithCancel(context.WithoutCancel(ctx))
 	k.n.spawn(func(context.Context) {
