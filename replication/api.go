@@ -36,6 +36,9 @@ type Options struct {
 	Peers  map[uint64]string // addresses of the founding members, including this node; ignored once there is data
 	Join   bool              // start without members, to be added to a running cluster
 
+	// Founded is set if the cluster of Peers is known to exist. A node without data then founds none.
+	Founded bool
+
 	// Disk is the account of the disk that has the log and the state machines. nil is an unlimited disk.
 	// On a disk below 4 GiB, the default sizes of the log shrink in proportion.
 	Disk *diskspace.Account
@@ -64,7 +67,7 @@ type Options struct {
 	// since. 0 means that it had all groups.
 	SeededGroups int
 	// Known reports whether a node has taken part in this cluster before. A voter that has done so
-	// and now has no data is refused. Registrations show the same, but a standby's nodes do not
+	// and now has no data has amnesia. Registrations show the same, but a standby's nodes do not
 	// register. May be nil. Safe from any goroutine.
 	Known func(node uint64) bool
 
@@ -76,7 +79,8 @@ type Options struct {
 	// commit once it is written, and is synced within 100 ms. It is polled. May be nil. Safe from any
 	// goroutine.
 	Memory func(group uint64) bool
-	// Boot identifies the host's current boot. If it is "", every crash counts as a loss of power.
+	// Boot identifies the page cache of Dir: it must change when the host boots, and when the volume is
+	// mounted again. If it is "", every crash counts as a loss of power.
 	Boot string
 
 	// Placed reports whether the caller decides where leaders are; until then the node balances

@@ -2,7 +2,9 @@ package replication
 
 import (
 	"encoding/binary"
+	"maps"
 	"math"
+	"slices"
 
 	"github.com/understudy-mq/understudy/replication/transport"
 )
@@ -48,7 +50,7 @@ func decodeBeacon(payload []byte) (beacon, error) {
 }
 
 func (n *Node) sendBeacon(to uint64, urgent bool) {
-	b := beacon{fault: n.faults.own().Kind, voters: n.cluster.Load().members.raft.GetVoters()}
+	b := beacon{fault: n.ownFault().Kind, voters: n.cluster.Load().members.raft.GetVoters()}
 	b.wall, b.vote = n.clocks.own()
 	n.net.Send(to, transport.Frame{Kind: transport.Retained, Group: beaconGroup, Urgent: urgent, Payload: b.encode()})
 }
@@ -60,7 +62,13 @@ func (n *Node) tickBeacons() {
 	if n.ticks%beaconTicks != 0 {
 		return
 	}
-	for _, id := range n.peers() {
+	peers := n.peers()
+	if n.ownFault().Kind == FaultAmnesia { // the node may not know the members
+		n.mu.Lock()
+		peers = slices.Sorted(maps.Keys(n.heardAt))
+		n.mu.Unlock()
+	}
+	for _, id := range peers {
 		n.sendBeacon(id, true)
 	}
 }

@@ -184,6 +184,7 @@ func (n *Node) membersChanged(group uint64, m membership) {
 		n.cluster.Store(&clusterMembers{m, m.ids()})
 		n.tell(event{kind: eventCall, call: (*Group).rewatch})
 	}
+	n.reached.keepVoters(group, m)
 	n.mu.Lock()
 	old := n.conf[group]
 	n.conf[group] = m
@@ -241,8 +242,7 @@ func (n *Node) fresh() bool {
 }
 
 // admit decides whether to accept a peer's connection. It refuses non-members, and a voter that has
-// taken part before and now has no data. That voter has forgotten its votes and acknowledgements,
-// so it must rejoin under a new id.
+// lost its data and runs an older release, which would vote at once.
 func (n *Node) admit(h transport.Hello) error {
 	select { // wait for the membership to load, or this node would accept any peer as a joining node does
 	case <-n.opened:
@@ -258,14 +258,20 @@ func (n *Node) admit(h transport.Hello) error {
 	member := n.memberLocked(h.From)
 	introduced := n.introduced[h.From]
 	n.mu.Unlock()
-	if !known || introduced { // a joining node knows no members yet, so it accepts any peer
+	// A joining node knows no members yet, and a node that has lost its data knows only the first ones.
+	outdated := !member && !h.Fresh && len(n.all()) > 0 && n.all()[0].env.formation.Load() != formationAllowed
+	if !known || introduced || outdated {
 		n.net.SetPeer(h.From, h.Address)
 		return nil
 	}
 	if !member {
-		return fmt.Errorf("node %d is not a member of this cluster", h.From)
+		return fmt.Errorf("node %d %s", h.From, notMember)
 	}
-	return n.admitData(h.From, h.Fresh && voter && (n.wasRegistered(h.From) || (n.opts.Known != nil && n.opts.Known(h.From))))
+	err := n.admitData(h.From, h.Fresh && voter && (n.wasRegistered(h.From) || (n.opts.Known != nil && n.opts.Known(h.From))))
+	if h.Recovers { // the groups remind the peer instead
+		return nil
+	}
+	return err
 }
 
 // admitData refuses a voter whose handshake shows that it has no data. A founding member may have
@@ -347,7 +353,9 @@ func (n *Node) balance() {
 // transferTargets returns the followers that may take over the leadership: voters that answer
 // heartbeats. A transfer to a dead node would block proposals for an election timeout.
 func (g *Group) transferTargets() []progress {
-	return slices.DeleteFunc(g.followers(), func(p progress) bool { return !p.voter || !g.answersHeartbeats(p.node) })
+	return slices.DeleteFunc(g.followers(), func(p progress) bool {
+		return !p.voter || !g.answersHeartbeats(p.node) || g.reportsDoubt(p.node)
+	})
 }
 
 // answersHeartbeats reports whether this leader has heard from a node within three heartbeats.

@@ -59,6 +59,22 @@ func (m membership) learner(id uint64) bool {
 }
 func (m membership) member(id uint64) bool { return slices.Contains(m.ids(), id) }
 
+// votes reports whether a node is a voter, or an outgoing voter of a joint change.
+func (m membership) votes(id uint64) bool {
+	return m.voter(id) || slices.Contains(m.raft.GetVotersOutgoing(), id)
+}
+
+// hasMajority reports whether the nodes include a majority of the voters, or of the outgoing voters.
+func (m membership) hasMajority(nodes []uint64) bool {
+	for _, voters := range [][]uint64{m.raft.GetVoters(), m.raft.GetVotersOutgoing()} {
+		others := slices.DeleteFunc(slices.Clone(voters), func(id uint64) bool { return slices.Contains(nodes, id) })
+		if 2*len(others) < len(voters) {
+			return true
+		}
+	}
+	return false
+}
+
 // changed returns the membership after a change that resulted in the Raft configuration cs. The
 // change's context carries an added node's address.
 func (m membership) changed(cs *pb.ConfState, change *pb.ConfChangeV2) membership {

@@ -103,6 +103,9 @@
 //	relaxed        the confirmed class
 //	thrift         delaying the messages to followers that no client waits for
 //	doubt          replicas that may have lost acknowledged entries
+//	amnesia        replicas that may have lost their votes too, or all their data
+//	reminders      detection of a data directory that is empty or an older copy
+//	formation      whether the first members may elect their first leader
 //	clock          the timestamps of a group's entries
 //	clocks         the nodes' clocks, and the time on which they agree
 //	beacon         a node's periodic status message

@@ -34,7 +34,16 @@ const (
 	endLeads                // the sender is the leader
 	endVotes                // the sender is a voter
 	endAsks                 // the sender requests the end of the receiver's log
+	endAmnesia              // the sender may have lost votes too
 )
+
+// doubtful reports whether this replica may have lost acknowledged entries.
+func (g *Group) doubtful() bool { return g.doubt != nil || g.amnesia != nil }
+
+// reportsDoubt reports whether a member has lately told this leader that it may have lost entries.
+func (g *Group) reportsDoubt(node uint64) bool {
+	return g.lead != nil && g.ticks < g.lead.thrift.follower(node).doubtfulUntil
+}
 
 func (g *Group) logEnd() logEnd {
 	index, _ := g.log.LastIndex()
@@ -44,10 +53,13 @@ func (g *Group) logEnd() logEnd {
 
 func (g *Group) sendLogEnd(to uint64, asks bool) {
 	end := g.logEnd()
-	flags := bit(g.doubt != nil)*endDoubtful | bit(g.lead != nil)*endLeads | bit(asks)*endAsks
+	flags := bit(g.doubtful())*endDoubtful | bit(g.lead != nil)*endLeads | bit(asks)*endAsks
 	out, term := []byte{frameLogEnd}, g.term
 	if g.doubt != nil {
 		term = g.doubt.term
+	} else if g.amnesia != nil {
+		term = g.amnesia.term
+		flags |= endAmnesia
 	}
 	for _, n := range []uint64{
 		term, end.term, end.index, flags | bit(g.members.member(g.env.self) && !g.members.learner(g.env.self))*endVotes,
@@ -72,7 +84,16 @@ func (g *Group) takeLogEnd(from, term uint64, end logEnd, flags uint64) {
 	if g.err != nil || g.rebuilding {
 		return
 	}
-	if flags&endDoubtful != 0 {
+	if g.formation != nil {
+		g.formation.hasCluster[from] = end.index > firstIndex || flags&endAmnesia != 0
+		g.reviewFormation()
+	}
+	if flags&endDoubtful != 0 && g.lead != nil {
+		g.lead.thrift.follower(from).doubtfulUntil = g.ticks + 2*bulletinTicks
+	}
+	// Amnesia loses entries only together with a loss of power, because a majority with amnesia waits.
+	unsynced := g.syncing.recorded == markUnsynced || g.syncing.recorded == markDoubtful
+	if flags&endDoubtful != 0 && (flags&endAmnesia == 0 || unsynced) {
 		g.suspect(from)
 		g.loss.doubted = max(g.loss.doubted, term)
 	}
@@ -115,7 +136,7 @@ func (g *Group) lostEntries() bool {
 // leader is applied. If they were a majority, that leader first ends all registrations, because
 // clients may have seen results of lost entries.
 func (g *Group) clearSuspects(r *report) {
-	if g.doubt != nil || len(g.suspects) == 0 || r.leadTerm != g.term {
+	if g.doubtful() || len(g.suspects) == 0 || r.leadTerm != g.term {
 		return
 	}
 	if g.lostEntries() && r.leadTerm <= g.lostTerm && g.lead == nil {
@@ -134,7 +155,7 @@ func (g *Group) clearSuspects(r *report) {
 // beginDoubt suspends this replica's vote. It must be called before Raft's first message.
 func (g *Group) beginDoubt() {
 	g.doubt = &doubt{term: g.term, ends: map[uint64]logEnd{}}
-	g.logger.Warn("the host has restarted without a clean stop: this replica has no vote until it has caught up")
+	g.logger.Warn("the host has restarted, or the volume was mounted again, without a clean stop: this replica has no vote until it has caught up")
 	g.suspect(g.env.self)
 	g.loss.doubted = g.term
 }
@@ -223,8 +244,14 @@ type Durability struct {
 	// Confirmed is set if the group has the confirmed class, in which relaxed entries are
 	// acknowledged before their sync.
 	Confirmed bool `json:"confirmed,omitempty"`
-	// Doubtful is set while this replica has no vote, because its host restarted without a clean stop.
+	// Doubtful is set while this replica has no vote, because it may have lost acknowledged entries.
 	Doubtful bool `json:"doubtful,omitempty"`
+	// Amnesia is set together with Doubtful if the cause is an empty, older or damaged data directory.
+	Amnesia bool `json:"amnesia,omitempty"`
+	// Obstacle says why a replica with amnesia cannot begin to catch up, once that has lasted a while.
+	Obstacle string `json:"obstacle,omitempty"`
+	// Reverted is set if the loss at LostAt was the amnesia of the only voter, and so has no bound.
+	Reverted bool `json:"reverted,omitempty"`
 	// LostAt is when this process found that a majority was doubtful, so that the group may have
 	// lost its last entries. It is zero if that has not happened.
 	LostAt time.Time `json:"lost_at,omitzero"`

@@ -22,6 +22,7 @@ const (
 	FaultDiverged                      // the node has committed entries that the leader lacks
 	FaultEmptied                       // the node is a voter and has no data
 	FaultRefused                       // the node and this one refuse each other's connections
+	FaultAmnesia                       // the node has lost data, and cannot copy it from the others
 )
 
 // Fault describes a node that runs but cannot take part, usually because of its data directory.
@@ -39,6 +40,8 @@ func (f Fault) Cause() string {
 		text = "lacks entries that it had acknowledged: its data directory was replaced by an older copy or snapshot"
 	case FaultDiverged:
 		text = "has committed entries that the cluster's leader lacks: the data directory of another node was replaced by an older copy or snapshot"
+	case FaultAmnesia:
+		text = "has an empty, older or damaged data directory, and cannot safely copy the data from the other nodes"
 	case FaultEmptied:
 		text = "is a voter, but its data directory is empty: the directory was replaced or is not mounted"
 	}
@@ -54,7 +57,11 @@ func (f Fault) Remedy() string {
 	switch f.Kind {
 	case FaultRefused: // either of the two nodes may be misconfigured
 		return "Check --data, --node-id and the peer secret of both nodes, and stop any node that was removed from the cluster. " +
-			"If this node's own data directory is lost, " + replace
+			"If they belong to different clusters, keep every data directory until \"understudy queues list\" at each shows which has the messages"
+	case FaultAmnesia:
+		return "Start the node on its own current data directory. If that is lost, start all other members with this release, " +
+			"and the node catches up by itself. If a majority has lost its data, keep the remaining nodes' data directories, " +
+			"and follow the remedy that \"understudy problems\" shows there"
 	case FaultDiverged:
 		return "Keep a copy of this node's data directory. To continue with its history, stop all nodes and run " +
 			"\"understudy recover --force-new-cluster\" on it. To give up its entries, " + replace
@@ -70,6 +77,9 @@ const faultFile = "excluded"
 
 // lostData is the text by which every release marks its refusal of a voter without data.
 const lostData = "is a voter but has lost its data"
+
+// notMember is the text by which every release marks its refusal of a node outside its cluster.
+const notMember = "is not a member of this cluster"
 
 // faults are this node's fault and those that peers have reported. Safe from any goroutine.
 type faults struct {
@@ -110,9 +120,20 @@ func (f *faults) notePeer(id uint64, kind FaultKind) {
 	f.peers[id] = kind
 }
 
+// ownFault returns the reason why this node cannot take part, or the zero Fault.
+func (n *Node) ownFault() Fault {
+	f := n.faults.own()
+	if groups := n.all(); f.Kind == 0 && len(groups) > 0 {
+		if obstacle := groups[0].Status().Durability.Obstacle; obstacle != "" {
+			return Fault{FaultAmnesia, n.opts.NodeID, obstacle}
+		}
+	}
+	return f
+}
+
 // Faults returns the members, including this node, that run but cannot take part.
 func (n *Node) Faults() (list []Fault) {
-	if own := n.faults.own(); own.Kind != 0 {
+	if own := n.ownFault(); own.Kind != 0 {
 		list = append(list, own)
 	}
 	for _, id := range n.peers() {
@@ -126,6 +147,7 @@ func (n *Node) Faults() (list []Fault) {
 			f.Kind = FaultEmptied
 		case n.fresh():
 			f = Fault{Kind: FaultEmptied, Node: n.opts.NodeID}
+			list = slices.DeleteFunc(list, func(own Fault) bool { return own.Node == f.Node })
 		}
 		if f.Kind != 0 && !slices.Contains(list, f) {
 			list = append(list, f)
@@ -183,17 +205,10 @@ func (g *Group) withdraw(f Fault) {
 	}
 }
 
-// contradiction checks a leader's message against this node's log. Raft assumes that no log loses
-// acknowledged entries: it would panic, or count this node as a replica of entries that it lacks.
+// contradiction checks a leader's message against this node's log. Raft assumes that no leader lacks
+// committed entries, and would count this node as a replica of entries that differ.
 func (g *Group) contradiction(m *pb.Message) (f Fault, found bool) {
-	switch {
-	case m.GetType() == pb.MsgHeartbeat && m.GetCommit() > g.commit:
-		// A heartbeat's commit index never exceeds what the follower has acknowledged.
-		if last, err := g.log.LastIndex(); err == nil && m.GetCommit() > last {
-			detail := fmt.Sprintf("group %d ends at entry %d, but had reached entry %d", g.id, last, m.GetCommit())
-			return Fault{FaultOutdated, g.env.self, detail}, true
-		}
-	case m.GetType() == pb.MsgApp && m.GetIndex() < g.commit:
+	if m.GetType() == pb.MsgApp && m.GetIndex() < g.commit {
 		// Logs that agree on an entry agree on all earlier ones, so the last committed one decides.
 		index, term := m.GetIndex(), m.GetLogTerm()
 		if n := min(g.commit-index, uint64(len(m.Entries))); n > 0 {

@@ -141,6 +141,12 @@ type Group struct {
 	lostTerm uint64    // the term at the time lostAt
 	loss     lossWatch
 
+	// amnesia is not nil while this replica may have lost votes too. It replaces a doubt.
+	amnesia   *amnesia
+	reverted  bool       // the group has continued at lostAt from a replica with amnesia
+	announced uint64     // the applied index in the last periodic reminder
+	formation *formation // nil once the system group has entries, and in other groups
+
 	appended appended
 	acked    lastAck
 }
@@ -177,12 +183,16 @@ func newGroup(id uint64, e *env, l GroupLog, m Machine, founding bool) (*Group, 
 	}
 	g.apply.buffers.send = func(to uint64, payload []byte, rest [][]byte) bool { return g.sendRemote(to, false, payload, rest...) }
 	g.me.renew()
-	if err := g.recover(founding); err != nil {
+	g.syncing.recorded = e.marks.of(id)
+	if err := g.recover(founding && g.syncing.recorded != markLost); err != nil {
 		return nil, fmt.Errorf("group %d: %w", id, err)
 	}
-	if g.syncing.recorded = e.marks.of(id); g.syncing.recorded == markDoubtful {
+	if g.syncing.recorded == markLost || g.inheritsAmnesia() {
+		g.beginAmnesia()
+	} else if g.syncing.recorded == markDoubtful {
 		g.beginDoubt()
 	}
+	g.beginFormation()
 	g.publish()
 	return g, nil
 }
@@ -416,13 +426,21 @@ func (g *Group) handle(e *event) {
 // receiveRaft passes a peer's message to Raft. If Raft refuses it, for example because the sender
 // is not a member, that is only logged.
 func (g *Group) receiveRaft(from uint64, m *pb.Message) {
-	if (g.remote() && g.refusesEntries(from, m)) || (g.doubt != nil && g.doubts(from, m)) {
+	if g.amnesia != nil && g.forbids(from, m) {
+		return
+	}
+	// The first membership of a node that has lost its data may differ from the one that the log continues.
+	needsSnapshot := g.remote() || (g.amnesia != nil && g.logEnd().index == firstIndex)
+	if (needsSnapshot && g.refusesEntries(from, m)) || (g.doubt != nil && g.doubts(from, m)) {
 		return
 	}
 	switch m.GetType() {
 	case pb.MsgApp, pb.MsgHeartbeat, pb.MsgSnap:
 		if m.GetTerm() < g.term {
 			break
+		}
+		if m.GetType() == pb.MsgHeartbeat && !g.checkHeartbeat(m) {
+			return
 		}
 		if f, found := g.contradiction(m); found {
 			if g.outlivedLoss(f) {
@@ -434,6 +452,10 @@ func (g *Group) receiveRaft(from uint64, m *pb.Message) {
 		}
 		g.contact = 0
 		g.clock.live = true
+	case pb.MsgPreVote, pb.MsgVote:
+		if !g.remind(from, true) || !g.mayVote(m) {
+			return
+		}
 	case pb.MsgVoteResp:
 		g.loss.takeVote(m)
 	case pb.MsgTimeoutNow:
@@ -476,6 +498,7 @@ func (g *Group) tick() {
 	}
 	g.raw.Tick()
 	g.tickClock()
+	g.tickFormation()
 	g.tickElection()
 	g.tickDisk()
 	g.tickStall()
@@ -483,6 +506,8 @@ func (g *Group) tick() {
 	g.tickRemote()
 	g.tickFeed()
 	g.tickDoubt()
+	g.tickAmnesia()
+	g.tickReminders()
 	g.tickSyncing()
 	g.tickSnapshots()
 	g.tickWaiters()
@@ -521,8 +546,13 @@ func (g *Group) stand(gone uint64) {
 
 // standAgain deposes this leader with a message of a higher term, and schedules its campaign.
 func (g *Group) standAgain() {
-	g.injectRaft(&pb.Message{Type: pb.MsgAppResp.Enum(), From: new(g.env.self), To: new(g.env.self), Term: new(g.term + 1)})
+	g.enterTerm(g.term + 1)
 	g.stand(0)
+}
+
+// enterTerm makes Raft a follower in a later term.
+func (g *Group) enterTerm(term uint64) {
+	g.injectRaft(&pb.Message{Type: pb.MsgAppResp.Enum(), From: new(g.env.self), To: new(g.env.self), Term: new(term)})
 }
 
 func (g *Group) tickElection() {
@@ -558,7 +588,7 @@ func (g *Group) ready(rd raft.Ready) {
 		case raft.LocalApplyThread:
 			g.storageApply(m)
 		default:
-			if g.doubt != nil && campaigns(m) {
+			if campaigns(m) && (!g.mayCampaign(m) || !g.remind(m.GetTo(), true)) {
 				continue
 			}
 			if m.GetType() == pb.MsgVote {

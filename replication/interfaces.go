@@ -72,6 +72,15 @@ type env struct {
 	syncSoon     func(memoryClass bool) // schedules a sync of the log
 	cluster      *atomic.Pointer[clusterMembers]
 	snapshots    *openSnapshots
+
+	reached      *reached
+	tell         func(event) // puts an event into every group's inbox
+	forgetAll    func()
+	blank        func() bool
+	tookPart     func(peer uint64) bool
+	refusalBy    func(peer uint64) string
+	formation    atomic.Int32 // whether a leader without entries may be elected; the system group sets it
+	amnesiaUntil atomic.Int64 // the monotonic time until which new groups begin with amnesia
 }
 
 // silence returns the time since the node last heard from a peer.

@@ -5,6 +5,8 @@ import (
 	"io"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/understudy-mq/understudy/replication/transport"
 )
 
@@ -19,6 +21,10 @@ type Manual struct {
 // as sending a snapshot, is passed to spawn, which decides when to run it. All calls must come from
 // one goroutine.
 func StartManual(o Options, logs map[uint64]GroupLog, network Network, mono func() time.Duration, spawn func(func())) (*Manual, error) {
+	if o.FS == nil {
+		o.FS = vfs.NewMem()
+		o.Dir = "/"
+	}
 	o.EnsureDefaults()
 	if err := o.Validate(); err != nil {
 		return nil, err
@@ -37,10 +43,8 @@ func StartManual(o Options, logs map[uint64]GroupLog, network Network, mono func
 	e.written = n.appended
 	n.letGoAtOnce = true
 	m := &Manual{node: n, now: mono}
-	if o.Memory != nil {
-		if err := n.marks.load(); err != nil {
-			return nil, err
-		}
+	if err := n.marks.load(); err != nil {
+		return nil, err
 	}
 	return m, n.openGroups(e, func(id uint64) GroupLog { return logs[id] })
 }
@@ -60,6 +64,7 @@ func (m *Manual) Group(id uint64) *Group { return m.node.Group(id) }
 func (m *Manual) Tick() {
 	m.node.beat()
 	m.node.tickBeacons()
+	m.node.tickReached()
 	for _, g := range m.node.all() {
 		g.in.tick()
 	}

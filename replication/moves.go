@@ -160,7 +160,7 @@ func (g *Group) mayDemote(node uint64, voters []uint64) error {
 
 // following reports whether a member is reachable and receives this leader's log.
 func (g *Group) following(node uint64) bool {
-	return g.env.silence(node) <= g.env.electionTime() && g.caughtUp(node) == nil
+	return g.env.silence(node) <= g.env.electionTime() && g.caughtUp(node) == nil && !g.reportsDoubt(node)
 }
 
 func (g *Group) matchOf(node uint64) (match uint64) {

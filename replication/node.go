@@ -50,7 +50,9 @@ type Node struct {
 	clocks       *clocks
 	faults       faults
 	marks        syncMarks
-	ticks        uint64 // belongs to the goroutine that ticks
+	reached      reached
+	forgot       atomic.Bool // every group has had amnesia in this process
+	ticks        uint64      // belongs to the goroutine that ticks
 
 	opened      chan struct{} // closed once the groups, and with them the members, are known
 	letGoAtOnce bool          // removed members are disconnected without delay
@@ -136,7 +138,7 @@ func (n *Node) open() error {
 	}
 	t, err := transport.Start(transport.Options{
 		Self: n.opts.NodeID, Listen: n.opts.Listen, Advertise: n.opts.Peers[n.opts.NodeID], TLS: n.opts.PeerTLS, Network: n.opts.Network,
-		ClusterID: n.opts.ClusterID, Fresh: n.fresh, Admit: n.admit,
+		ClusterID: n.opts.ClusterID, Fresh: n.fresh, Recovers: true, Admit: n.admit,
 		Receive: n.receive, Connected: n.connected, HungUp: n.hungUp, Snapshot: n.receiveSnapshot,
 		PeerAddr: n.opts.PeerAddr, Detours: n.opts.Detours, ConnectionsMax: n.opts.PeerConnectionsMax, Logger: n.logger,
 		TickOrigin: n.opts.TickOrigin, Inquired: n.opts.Inquired, Guard: n.opts.PeerGuard,
@@ -160,6 +162,7 @@ func (n *Node) open() error {
 }
 
 func (n *Node) openGroups(e *env, logOf func(uint64) GroupLog) error {
+	n.loadReached()
 	var groups []*Group
 	for _, id := range n.opts.Groups {
 		// Once the system group has entries, a group without data was added later or has moved.
@@ -191,6 +194,12 @@ func (n *Node) env() *env {
 		syncLog:      n.SyncLog,
 		syncSoon:     n.syncSoon,
 		snapshots:    &n.snapshots,
+		reached:      &n.reached,
+		tell:         n.tell,
+		forgetAll:    n.forgetAll,
+		blank:        n.blank,
+		tookPart:     n.tookPart,
+		refusalBy:    n.refusalBy,
 	}
 }
 
@@ -229,6 +238,7 @@ func (n *Node) tick() {
 	for task.Tick(n.ctx, n.opts.TickInterval) {
 		n.beat()
 		n.tickBeacons()
+		n.tickReached()
 		for _, g := range n.all() {
 			g.in.tick()
 		}
@@ -266,6 +276,7 @@ func (n *Node) Stop(ctx context.Context) error {
 	n.adding.Unlock()
 	err := n.wires.Close()
 	n.wait.Wait()
+	n.saveReached()
 	err = errors.Join(err, n.snapshots.closeAll(), n.holds.save(true))
 	if closed := n.log.Close(); closed != nil {
 		return errors.Join(err, closed)
@@ -431,6 +442,7 @@ func (n *Node) connected(peer uint64) {
 func (n *Node) hungUp(peer uint64) {
 	n.clocks.forget(peer)
 	n.abandonAsks(peer)
+	n.reached.urgent.Store(true)
 	n.faults.notePeer(peer, 0)
 	n.tell(event{kind: eventGone, from: peer})
 }

@@ -8,7 +8,6 @@ import (
 	"net"
 	"os"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -276,24 +275,6 @@ func brief(vs []uint64) string {
 	return fmt.Sprintf("%d, %d to %d", len(vs), vs[0], vs[len(vs)-1])
 }
 
-// logBuffer collects log output, and is safe from any goroutine.
-type logBuffer struct {
-	mu sync.Mutex
-	b  strings.Builder
-}
-
-func (l *logBuffer) Write(p []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.b.Write(p)
-}
-
-func (l *logBuffer) has(text string) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return strings.Contains(l.b.String(), text)
-}
-
 // halfOpen is a proxy in front of a node. It passes the urgent connection (heartbeats and votes)
 // once its field small is set, and the bulk connection (entries) once its field big is set too.
 type halfOpen struct {
@@ -387,14 +368,9 @@ func TestAFirstMemberRegistersOnlyOnceItHasData(t *testing.T) {
 	})
 }
 
-func TestVoterThatLostItsDataIsKeptOut(t *testing.T) {
+func TestVoterThatLostItsDataCatchesUpAndVotesAgain(t *testing.T) {
 	replay.Test(t, func(t *testing.T) {
-		var logged logBuffer
-		ms := cluster(t, 3, func(m *member) {
-			if m.opts.NodeID == 1 {
-				m.opts.Logger = slog.New(slog.NewTextHandler(&logged, nil))
-			}
-		})
+		ms := cluster(t, 3, func(*member) {})
 		for _, m := range ms {
 			<-m.reg
 		}
@@ -406,12 +382,10 @@ func TestVoterThatLostItsDataIsKeptOut(t *testing.T) {
 		blank.connect(ms[3].network)
 		blank.start()
 		defer blank.stop()
-		eventually(t, "kept out", func() bool { return logged.has("has lost its data") })
+		<-blank.reg
 		idle()
-		if s := blank.group().Status(); s.LastIndex > 1 {
-			t.Errorf("it has taken entries up to %d", s.LastIndex)
-		}
-		ms[2].mustSubmit(2_000_000, 2_000_010)
-		eventually(t, "the others go on", func() bool { return ms[1].machine.Count() == 20 })
+		ms[2].stop()
+		blank.mustSubmit(2_000_000, 2_000_010)
+		eventually(t, "nodes 1 and 3 are a quorum", func() bool { return blank.machine.Count() == 20 })
 	})
 }

@@ -194,6 +194,10 @@ func (g *Group) expected(from uint64, e expectation) {
 // peerUp handles a new connection to a peer, and resends the frames that may have been lost with
 // the old one. Batches are never resent on a timeout.
 func (g *Group) peerUp(peer uint64) {
+	g.remind(peer, false)
+	if g.formation != nil {
+		g.sendLogEnd(peer, true)
+	}
 	if g.leader == 0 && g.role != raft.StateLeader {
 		g.stand(0)
 	}

@@ -30,6 +30,9 @@ const (
 	frameFeed
 	frameLogEnd
 	frameTerm
+	frameReminder
+	frameAskTestimony
+	frameTestimony
 )
 
 func (g *Group) sendRemote(to uint64, urgent bool, payload []byte, rest ...[]byte) bool {
@@ -71,6 +74,12 @@ func (g *Group) receiveRemote(from uint64, payload []byte) error {
 		return g.receiveLogEnd(from, &r)
 	case frameTerm:
 		return g.receiveTerm(from, &r)
+	case frameReminder:
+		return g.receiveReminder(from, &r)
+	case frameAskTestimony:
+		g.in.put(event{kind: eventCall, from: from, call: func(g *Group) { g.sendTestimony(from) }})
+	case frameTestimony:
+		return g.receiveTestimony(from, &r)
 	}
 	return nil // from a newer version
 }

@@ -84,6 +84,8 @@ func bare(self uint64) (*Group, *sink) {
 		readOnly:     func() error { return nil },
 		pressed:      func() bool { return false },
 		diskWatchdog: new(diskWatchdog),
+		reached:      new(reached),
+		tookPart:     func(uint64) bool { return false },
 	}
 	e.cluster = new(atomic.Pointer[clusterMembers])
 	e.cluster.Store(&clusterMembers{})

@@ -148,6 +148,9 @@ func (g *Group) yieldTo(m *pb.Message) {
 	}
 	meta := m.GetSnapshot().GetMetadata()
 	end := g.logEnd()
+	if a := g.amnesia; a != nil && (a.floor == nil || g.term <= a.term) {
+		return
+	}
 	if d := g.doubt; d != nil { // the empty log must refuse the same candidates as the doubt
 		if d.floor == nil || g.term <= d.term {
 			return

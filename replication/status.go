@@ -61,7 +61,10 @@ func (g *Group) publish() {
 	s.Durability = Durability{
 		Memory:    g.syncing.unsynced && g.syncing.memory,
 		Confirmed: g.relaxes(),
-		Doubtful:  g.doubt != nil,
+		Doubtful:  g.doubtful(),
+		Amnesia:   g.amnesia != nil,
+		Obstacle:  g.amnesiaObstacle(),
+		Reverted:  g.reverted,
 		LostAt:    g.lostAt,
 	}
 	m := g.members

@@ -36,6 +36,8 @@ type recipient struct {
 	askedAt    time.Duration // when the oldest such message was sent
 	quick      bool          // the last answer came within quickAnswer
 
+	doubtfulUntil uint64 // the tick until which the member counts as doubtful
+
 	entries, heartbeat *pb.Message // nil for none
 }
 

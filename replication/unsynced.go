@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"os"
 	"slices"
 	"strings"
@@ -12,14 +13,16 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/replication/durable"
 	"github.com/understudy-mq/understudy/replication/log"
 )
 
 // A group of the memory class acknowledges entries when they are written, and syncs them later. A
-// crash of the process loses none of them, but a restart of the host may. So the node first records
-// the group and the host's boot in a file.
+// crash of the process loses none of them, but a restart of the host or a new mount may. So the node
+// first records the group and Options.Boot in a file.
 
 const (
 	// memorySyncDelay leaves half of the memory class's 100 ms for the sync itself.
@@ -39,7 +42,29 @@ const (
 	markSynced   syncMark = iota // every acknowledged entry is on disk
 	markUnsynced                 // entries may be unsynced during this boot
 	markDoubtful                 // acknowledged entries may have been lost: see doubt
+	markLost                     // votes may have been lost too: see amnesia
 )
+
+// everyGroup stands for all groups in unsyncedFile, until a start has named them.
+const everyGroup = math.MaxUint64
+
+// MarkLost durably records that a stopped node's replicas of the groups, or of all groups if none is
+// given, may have lost entries and votes. dir is Options.Dir. The caller may then shorten or remove
+// their logs and states. After the start they found no group, and catch up before they vote.
+func MarkLost(fs vfs.FS, dir string, groups ...uint64) error {
+	if len(groups) == 0 {
+		groups = []uint64{everyGroup}
+	}
+	m := syncMarks{opts: &Options{FS: fs, Dir: dir, Groups: []uint64{everyGroup}}, groups: map[uint64]syncMark{}}
+	if err := errors.Join(durable.MakeDir(fs, dir, 0o755), m.load()); err != nil {
+		return err
+	}
+	return m.edit(func(marks map[uint64]syncMark) {
+		for _, group := range groups {
+			marks[group] = markLost
+		}
+	})
+}
 
 // syncMarks holds the contents of unsyncedFile. Safe from any goroutine.
 type syncMarks struct {
@@ -62,17 +87,24 @@ func (m *syncMarks) load() error {
 	if err != nil {
 		return fmt.Errorf("read %s: %w", m.path(), err)
 	}
-	boot, rest, _ := strings.Cut(string(text), "\n")
+	boot, rest, complete := strings.Cut(string(text), "\n")
+	allLost := !complete // a damaged file may have had any mark
 	for line := range strings.Lines(rest) {
 		var group uint64
 		var mark syncMark
-		if _, err := fmt.Sscan(line, &group, &mark); err != nil {
-			return fmt.Errorf("%s is damaged: replace this node (%w)", m.path(), err)
+		if _, err := fmt.Sscan(line, &group, &mark); err != nil || group == everyGroup || mark < markUnsynced || mark > markLost {
+			allLost = true
+			continue
 		}
-		if boot == "" || boot != m.opts.Boot {
+		if mark == markUnsynced && (boot == "" || boot != m.opts.Boot) {
 			mark = markDoubtful
 		}
 		m.groups[group] = mark
+	}
+	if allLost {
+		for _, group := range m.opts.Groups {
+			m.groups[group] = markLost
+		}
 	}
 	return nil
 }
@@ -169,6 +201,8 @@ func (g *Group) tickSyncing() {
 	primary := !g.system() && !g.standby && !g.remote()
 	s.memory = primary && !g.last.relaxes && memory != nil && memory(g.id)
 	switch {
+	case g.amnesia != nil:
+		want = markLost
 	// A replica keeps its doubtful mark until a leader has had the chance to report the possible loss,
 	// because no node would remember the doubt after another crash.
 	case g.doubt != nil, s.recorded == markDoubtful && !g.remote() && g.loss.pending():

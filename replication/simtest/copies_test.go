@@ -38,14 +38,29 @@ func (n *simNode) says(text string) func() bool {
 	return func() bool { return strings.Contains(n.node.Group(0).Status().Error, text) }
 }
 
-func TestANodeOnAnOlderCopyStopsAndTheOthersContinue(t *testing.T) {
+func TestANodeOnAnOlderCopyCatchesUp(t *testing.T) {
 	s, leader, older, _ := twin(t)
 	s.commit(leader, 20)
 	s.restore(older)
-	s.until(100, "the node does not notice", s.nodes[older.id].says("replaced by an older copy"))
 	s.commit(leader, 20)
-	if n := len(leader.machine.Values()); s.err != nil || n != 40 {
-		t.Errorf("%d of 40 values applied, %v", n, s.err)
+	s.endsWell(t)
+}
+
+func TestAnOlderCopyElectsNoLaggingNodeThatHasSeenItFurtherOn(t *testing.T) {
+	s, holder, older, lagging := twin(t)
+	s.commit(holder, 20)
+	lagging.node.HungUp(older.id)
+	s.tick(0)
+	lagging.crash()
+	s.commit(holder, 20)
+	holder.crash()
+	s.restore(older)
+	lagging.start()
+	s.until(300, "the older copy does not wait", func() bool { return s.nodes[older.id].node.Group(0).Status().Durability.Obstacle != "" })
+	holder.start()
+	s.endsWell(t)
+	if n := len(lagging.machine.Values()); n != 40 {
+		t.Errorf("%d of 40 values are left", n)
 	}
 }
 

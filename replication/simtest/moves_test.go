@@ -35,6 +35,8 @@ type growth struct {
 	lossy   bool   // a majority has lost power, so entries may be lost
 	reason  string // why the last registration was lost
 	met     map[string]int
+
+	keepsPower bool // no further host may lose unsynced entries
 }
 
 // account tracks the test values of one node's registration in the data group. Applying a value
@@ -291,6 +293,7 @@ func (h *host) move(load bool) {
 	n.node.Turn(0)
 	n.disk.Sync()
 	n.node.Apply(0)
+	n.checkFingerprint()
 	n.node.Turn(dataGroup)
 	if s.rng.IntN(2) == 0 {
 		h.write()
@@ -336,7 +339,7 @@ func (s *growth) injectFault() {
 	h := s.hosts[s.ids[s.rng.IntN(hostCount)]]
 	switch n := h.node; s.rng.IntN(70) {
 	case 0:
-		h.crash(!s.memory || (s.rng.IntN(2) == 0 && s.doubtful() == 0))
+		h.crash(!s.memory || (s.rng.IntN(2) == 0 && s.doubtful() == 0 && !s.keepsPower))
 	case 1, 2, 3, 4, 5, 6:
 		if n.node == nil {
 			n.start()

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/understudy-mq/understudy/replication"
 )
 
@@ -62,6 +64,7 @@ type simNode struct {
 	node    *replication.Manual
 	disk    *Disk
 	machine *Machine
+	fs      vfs.FS // has the small files beside the log
 	peers   map[uint64]string
 	join    bool
 	speed   int  // the node runs in this many of ten rounds
@@ -116,7 +119,7 @@ func (s *Sim) form(n int) {
 }
 
 func (s *Sim) add(id uint64, peers map[uint64]string, join bool) *simNode {
-	n := &simNode{sim: s, id: id, disk: new(Disk), machine: NewMachine(), peers: peers, join: join, speed: 10}
+	n := &simNode{sim: s, id: id, disk: new(Disk), machine: NewMachine(), fs: vfs.NewMem(), peers: peers, join: join, speed: 10}
 	s.nodes[id] = n
 	s.ids = append(s.ids, id)
 	n.start()
@@ -132,7 +135,7 @@ func (s *Sim) fail(format string, args ...any) {
 func (n *simNode) start() {
 	s := n.sim
 	o := replication.Options{
-		NodeID: n.id, Dir: "-", Listen: "-", Peers: n.peers, Join: n.join, Groups: []uint64{0}, Codec: Codec(),
+		NodeID: n.id, FS: n.fs, Dir: "/", Listen: "-", Peers: n.peers, Join: n.join, Groups: []uint64{0}, Codec: Codec(),
 		Machines:         map[uint64]replication.Machine{0: n.machine},
 		Standby:          s.source != nil,
 		FollowerLagBytes: 2048, TickInterval: tickTime,

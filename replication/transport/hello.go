@@ -21,6 +21,7 @@ const Version = 1
 const (
 	handshakeTime = 5 * time.Second
 	helloBytes    = 4096
+	flagRecovers  = 2 // older releases take any flag for Hello.Fresh
 )
 
 // role is the purpose of a connection.
@@ -40,6 +41,7 @@ type Hello struct {
 	From, To uint64
 	Address  string // where the sender listens
 	Fresh    bool   // the sender has no data
+	Recovers bool   // only with Fresh: see Options.Recovers
 	role     role
 }
 
@@ -61,6 +63,9 @@ func (h *Hello) encode() []byte {
 	if h.Fresh {
 		b[2] = 1
 	}
+	if h.Fresh && h.Recovers {
+		b[2] |= flagRecovers
+	}
 	b = binary.BigEndian.AppendUint64(b, h.From)
 	b = binary.BigEndian.AppendUint64(b, h.To)
 	b = binary.AppendUvarint(b, uint64(len(h.Cluster)))
@@ -80,6 +85,7 @@ func decodeHello(b []byte) (Hello, error) {
 		return Hello{}, fmt.Errorf("%w: truncated handshake", ErrRefused)
 	}
 	h := Hello{role: role(b[1]), Fresh: b[2] != 0, From: binary.BigEndian.Uint64(b[3:]), To: binary.BigEndian.Uint64(b[11:])}
+	h.Recovers = b[2]&flagRecovers != 0
 	n, w := binary.Uvarint(b[19:])
 	if w <= 0 || n > uint64(len(b)-19-w) || h.role > roleInquiry {
 		return Hello{}, fmt.Errorf("%w: malformed handshake", ErrRefused)
@@ -94,6 +100,9 @@ func decodeHello(b []byte) (Hello, error) {
 // has none yet. Options.Admit checks the peer's membership and data.
 func (t *Transport) validate(h *Hello) error {
 	if t.opts.Self == 0 {
+		if t.opts.Called != nil {
+			t.opts.Called(*h)
+		}
 		return ErrUndecided
 	}
 	if h.To != t.opts.Self {
@@ -156,6 +165,7 @@ func (t *Transport) greet(conn net.Conn, to uint64, r role) (*frameReader, error
 // hello returns this node's encoded Hello.
 func (t *Transport) hello(to uint64, r role) []byte {
 	h := Hello{Cluster: t.opts.ClusterID(), From: t.opts.Self, To: to, Address: t.opts.Advertise, Fresh: t.opts.Fresh(), role: r}
+	h.Recovers = t.opts.Recovers
 	return h.encode()
 }
 

@@ -77,5 +77,9 @@ func (t *Transport) takeInquiry(conn net.Conn, h Hello, fr *frameReader) error {
 	}
 	ctx, cancel := context.WithTimeout(t.ctx, inquiryTime)
 	defer cancel()
-	return writeFrame(conn, Frame{Kind: Tell, Payload: t.opts.Inquired(ctx, f.Payload)})
+	answer := t.opts.Inquired(ctx, f.Payload)
+	if answer == nil {
+		return writeFrame(conn, Frame{Kind: kindRefusal, Payload: []byte(errNoInquiries.Error())})
+	}
+	return writeFrame(conn, Frame{Kind: Tell, Payload: answer})
 }

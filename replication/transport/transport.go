@@ -32,6 +32,10 @@ type Options struct {
 	ClusterID func() string
 	Fresh     func() bool
 	Admit     func(Hello) error
+	// Recovers tells the peers that this node does not vote once it learns that it has lost its data.
+	Recovers bool
+	// Called gets the handshakes of members that dial a node without a cluster. May be nil.
+	Called func(Hello)
 
 	// Receive takes a frame; an error closes the connection.
 	Receive func(from uint64, f Frame) error
@@ -42,7 +46,7 @@ type Options struct {
 	HungUp func(peer uint64)
 	// Snapshot receives a snapshot, and returns nil once it is on disk.
 	Snapshot func(ctx context.Context, from, group uint64, header []byte, r io.ReadCloser) error
-	// Inquired answers the question of Transport.Inquire. If it is nil, inquiries are refused.
+	// Inquired answers the question of Transport.Inquire. If it is nil or returns nil, the inquiry is refused.
 	Inquired func(ctx context.Context, question []byte) []byte
 	// PeerAddr overrides a peer's address unless it returns "". May be nil.
 	PeerAddr func(peer uint64) string

@@ -27,7 +27,7 @@ func (h *Handler) forBalancers(passes func(api.Status) bool) http.HandlerFunc {
 		case !passes(s) && status == http.StatusNotFound && drainsClients(s):
 			answer(w, status, api.Health{Status: "failed", Reason: s.Reason})
 		case !passes(s):
-			failed(w, api.Health{Reason: s.Reason})
+			failed(w, api.Health{Reason: whyUnready(s)})
 		case s.Incomplete != "":
 			failed(w, api.Health{Reason: s.Incomplete})
 		case s.Avoid != "" && status != http.StatusOK:
@@ -38,10 +38,18 @@ func (h *Handler) forBalancers(passes func(api.Status) bool) http.HandlerFunc {
 	}
 }
 
+// whyUnready returns the reason for a failed check. A standby has a Reason even while it is ready.
+func whyUnready(s api.Status) string {
+	if s.Ready && s.Filling != "" {
+		return s.Filling
+	}
+	return s.Reason
+}
+
 // drainsClients reports whether a node closes its clients itself, once they have finished their jobs.
 func drainsClients(s api.Status) bool {
 	return s.Reason == api.ErrStopping.Error() || s.Reason == api.ErrDrained.Error()
 }
 
-func isReady(s api.Status) bool  { return s.Ready }
+func isReady(s api.Status) bool  { return s.Ready && s.Filling == "" }
 func isActive(s api.Status) bool { return s.Active }

@@ -92,8 +92,8 @@ func (h *Handler) alarms(w http.ResponseWriter, r *http.Request, local bool) {
 	h.ready(w, r)
 }
 
-// mayStop fails if a Raft group would lose its quorum without this node. Only ready voters count,
-// and a single node may always stop. So may the node of a group whose rule asks for one replica.
+// mayStop fails if a Raft group would lose its quorum without this node. Only ready voters with complete
+// replicas count. A single node may always stop, and so may the node of a group whose rule asks for one replica.
 // Callers need no password, so they wait for each other: the other nodes get one query at a time.
 func (h *Handler) mayStop(w http.ResponseWriter, r *http.Request) {
 	if reason := h.failoverForbidsStop(); reason != "" {
@@ -105,9 +105,9 @@ func (h *Handler) mayStop(w http.ResponseWriter, r *http.Request) {
 		passed(w, api.Health{Reason: "single node cluster"})
 		return
 	}
+	self := func(id uint64) bool { return api.NodeName(id) == h.o.Cluster.Name() }
 	groups = slices.DeleteFunc(groups, func(g api.Group) bool {
-		self := func(id uint64) bool { return api.NodeName(id) == h.o.Cluster.Name() }
-		return !slices.ContainsFunc(g.Voters, self) || (len(g.Voters) == 1 && g.Class == string(placement.Single))
+		return !slices.ContainsFunc(slices.Concat(g.Voters, g.Learners), self) || (len(g.Voters) == 1 && g.Class == string(placement.Single))
 	})
 	select {
 	case h.asks <- struct{}{}:
@@ -116,19 +116,30 @@ func (h *Handler) mayStop(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	serves := map[string]bool{}
+	incomplete := map[string][]api.IncompleteReplica{}
 	for _, n := range h.o.Cluster.Nodes(r.Context()) {
 		serves[n.Name] = n.Running && n.NotReady == "" && !n.BeingDrained && n.Name != h.o.Cluster.Name()
+		incomplete[n.Name] = n.IncompleteReplicas
 	}
 	broken := health.BrokenPathsOf(h.o.Health.Service().Nodes)
 	for _, g := range groups {
 		var serving []uint64
 		var missing []string
+		needed := slices.ContainsFunc(g.Voters, self)
 		for _, id := range g.Voters {
-			if name := api.NodeName(id); serves[name] {
-				serving = append(serving, id)
-			} else {
+			name := api.NodeName(id)
+			switch r := api.FindIncomplete(incomplete[name], g.Group); {
+			case !serves[name]:
 				missing = append(missing, name)
+			case r != nil:
+				needed = true // even a learner may have the data that the voter is copying
+				missing = append(missing, fmt.Sprintf("%s (%s)", name, r.Reason))
+			default:
+				serving = append(serving, id)
 			}
+		}
+		if !needed {
+			continue
 		}
 		if len(serving) <= len(g.Voters)/2 {
 			failed(w, api.Health{

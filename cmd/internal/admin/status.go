@@ -41,8 +41,8 @@ func (h *Handler) problems(w http.ResponseWriter, r *http.Request) {
 
 // ready passes on a node that has a quorum and has caught up, also on a standby.
 func (h *Handler) ready(w http.ResponseWriter, _ *http.Request) {
-	if s := h.o.Health.Service(); !s.Ready {
-		failed(w, api.Health{Reason: s.Reason})
+	if s := h.o.Health.Service(); !isReady(s) {
+		failed(w, api.Health{Reason: whyUnready(s)})
 		return
 	}
 	healthy(w)

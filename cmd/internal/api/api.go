@@ -158,6 +158,8 @@ type Node struct {
 	DBDir           string        `json:"db_dir,omitempty"`           // the data directory
 	NotReady        string        `json:"not_ready,omitempty"`        // why the node does not serve clients
 	Outdated        bool          `json:"outdated,omitempty"`         // another member supports a higher feature level
+	// IncompleteReplicas are the node's replicas that do not count as copies.
+	IncompleteReplicas []IncompleteReplica `json:"incomplete_replicas,omitempty"`
 }
 
 // Version returns the Understudy version that the node runs.
@@ -461,6 +463,8 @@ type Cluster struct {
 	// Incomplete is as in Status. TargetSize is the number of nodes in RabbitMQ's configuration, or 0 if
 	// that has none.
 	Incomplete string `json:"incomplete,omitempty"`
+	// Filling says why a node that began without data fails its probes; empty once it has the data.
+	Filling    string `json:"filling,omitempty"`
 	TargetSize int    `json:"target_size,omitempty"`
 }
 

@@ -16,7 +16,8 @@ const (
 	ProblemDrainBlocked  = "drain-blocked"
 	ProblemWritesLost    = "recent-writes-lost"
 
-	ProblemVhostDataMissing = "vhost-data-missing"
+	ProblemReplicaIncomplete = "replica-incomplete"
+	ProblemVhostDataMissing  = "vhost-data-missing"
 
 	ProblemMemoryFilling = "memory-filling"
 	ProblemDiskFilling   = "disk-filling"

@@ -21,6 +21,8 @@ type Status struct {
 	// Incomplete says why the node should get no clients although it works: it should have peers, and
 	// has none.
 	Incomplete string `json:"incomplete,omitempty"`
+	// Filling says why a node that began without data fails its probes; empty once it has the data.
+	Filling string `json:"filling,omitempty"`
 	// Reason says why the node serves no clients.
 	Reason string       `json:"reason,omitempty"`
 	Quorum Quorum       `json:"quorum"`
@@ -79,6 +81,8 @@ type NodeStatus struct {
 	// CutOffFrom are the running nodes that the member reaches only through another node, or not at
 	// all.
 	CutOffFrom []uint64 `json:"cut_off_from,omitempty"`
+	// IncompleteReplicas are the node's replicas that do not count as copies.
+	IncompleteReplicas []IncompleteReplica `json:"incomplete_replicas,omitempty"`
 
 	Zone     string `json:"zone,omitempty"`
 	Proxy    bool   `json:"proxy,omitempty"`

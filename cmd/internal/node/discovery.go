@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/complete"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/discovery"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/placement"
@@ -35,6 +36,9 @@ type forming struct {
 	found     discovery.Place    // set if this process has joined through discovery
 	settling  atomic.Bool        // the node has joined, and does not have its vote yet
 	hadPeer   atomic.Bool
+	joinURLs  []string // --join of an empty node, even if findPlace has cleared the setting
+	founded   bool     // a node at --join has answered that the cluster exists
+	filling   complete.Filling
 	leaving
 }
 
@@ -93,14 +97,24 @@ func (n *Node) openDiscovery() (*discovery.Service, error) {
 	if n.plan == nil {
 		return nil, nil
 	}
-	peerTLS, err := n.peerTLS()
+	port, err := peerPort(n)
 	if err != nil {
 		return nil, err
 	}
-	port := transport.Options{Listen: n.cfg.Peer, TLS: peerTLS, Guard: n.peerGuard, Network: n.o.Network, ConnectionsMax: n.shares.Peers}
 	exposed := n.peerGuard != nil && !n.requiresPeerSecret()
-	return discovery.Open(discovery.Options{Plan: *n.plan, Transport: port, Exposed: exposed, Logger: n.log})
+	return discovery.Open(discovery.Options{Plan: *n.plan, Transport: port, Exposed: exposed, Files: n.dir, Logger: n.log})
 }
+
+// peerPort returns the options with which a node without a cluster opens its peer port.
+func peerPort(n *Node) (transport.Options, error) {
+	peerTLS, err := n.peerTLS()
+	return transport.Options{
+		Listen: n.cfg.Peer, TLS: peerTLS, Guard: n.peerGuard, Network: n.o.Network, ConnectionsMax: n.shares.Peers, Logger: n.log,
+	}, err
+}
+
+// showWaiting makes the admin port report why the node has no cluster yet.
+func (n *Node) showWaiting(reason string) { n.serveStarting(isWaiting+"for its cluster: "+reason, nil) }
 
 // discover finds the cluster of an empty node. Meanwhile the admin port reports why the node waits.
 func (n *Node) discover(ctx context.Context) (err error) {
@@ -111,17 +125,17 @@ func (n *Node) discover(ctx context.Context) (err error) {
 	if !n.dir.Fresh() {
 		return nil
 	}
-	waiting := func(reason string) { n.serveStarting("the node is waiting for its cluster: "+reason, nil) }
 	if n.plan.Size != 1 || n.joinAt != "" {
-		waiting("it is asking the other nodes")
+		n.showWaiting(api.ErrFilling.Error() + ", and is asking the other nodes")
 	}
-	n.found, err = n.discovery.Find(ctx, n.joinAt, waiting)
+	n.found, err = n.discovery.Find(ctx, n.joinAt, n.showWaiting)
 	if at := (*net.OpError)(nil); errors.As(err, &at) && at.Op == "listen" {
 		return occupied("peer", at)
 	}
 	if n.found.ID != 0 {
 		n.takeAddress(n.found.ID, n.plan)
 		n.settling.Store(true)
+		n.showWaiting(api.ErrFilling.Error())
 	}
 	return err
 }
@@ -129,6 +143,11 @@ func (n *Node) discover(ctx context.Context) (err error) {
 // finishDiscovery follows the claim of the data directory. A node that has joined treats its
 // definitions as at a later start, because the cluster has had its first.
 func (n *Node) finishDiscovery() error {
+	if n.discovery != nil {
+		if err := n.discovery.ForgetSeen(); err != nil {
+			return err
+		}
+	}
 	if err := n.forgetDeparture(); err != nil || n.found.ID == 0 {
 		return err
 	}
@@ -136,10 +155,12 @@ func (n *Node) finishDiscovery() error {
 	return n.loader.takeDefinitions()
 }
 
-// inquired returns the function that answers other nodes' discovery, or nil.
+// inquired returns the function that answers other nodes' discovery.
 func (n *Node) inquired() func(context.Context, []byte) []byte {
 	if n.discovery == nil {
-		return nil
+		return func(_ context.Context, question []byte) []byte {
+			return discovery.AnswerLookout(question, n.ClusterID(), n.dir.Identity().Groups)
+		}
 	}
 	return n.discovery.Answer
 }
@@ -233,7 +254,9 @@ func (n *Node) hasPeer() bool {
 }
 
 // missesPeers reports whether the node should have peers, and has never had one.
-func (n *Node) missesPeers() bool { return n.plan != nil && n.plan.Size > 1 && !n.hasPeer() }
+func (n *Node) missesPeers() bool {
+	return n.plan != nil && (n.plan.Size > 1 || (n.plan.Size == 0 && n.dir.Identity().Provisional)) && !n.hasPeer()
+}
 
 // holdsClients reports whether clients must wait, because a confirmed message would have one copy
 // where several are expected. A node that has served alone before continues to do so.
@@ -254,6 +277,9 @@ func (n *Node) Incomplete() string {
 	}
 	return ""
 }
+
+// Filling returns the reason why a node that began without data does not have it all yet, or "".
+func (n *Node) Filling() string { return n.filling.Reason(n.groups, n.Ready) }
 
 // member implements discovery.Member.
 type member struct{ n *Node }
@@ -300,6 +326,15 @@ func (m member) CatchUp(ctx context.Context) error {
 
 func (m member) Add(ctx context.Context, id uint64, address string) error {
 	return m.n.management.Placement.AddMember(ctx, m.n.Name(), api.NewMember{ID: id, Address: address})
+}
+
+func (m member) ServeAlone() {
+	if !m.n.dir.Identity().Provisional {
+		return
+	}
+	if err := m.n.dir.EndProvisional(); err != nil {
+		m.n.log.Warn("cannot record that this node serves alone", "error", err)
+	}
 }
 
 func (m member) GiveWay(address string) {

@@ -41,7 +41,7 @@ func (n *Node) form(ctx context.Context) {
 		if g, err := n.groups.Raft(proposed.group); err == nil && !proposed.at.IsZero() {
 			changed = g.Changed()
 		}
-		if err := n.learn(); err != nil {
+		if err := errors.Join(n.learn(), n.loader.skipFirstLoad(n.groups.Node().HadAmnesia())); err != nil {
 			n.o.Fatal(err)
 			return
 		}

@@ -32,6 +32,9 @@ const (
 	contentTypeJSON = "application/json"
 )
 
+var errLogin = errors.New("--default-user and its password must be those of an administrator of that cluster " +
+	"(guest can log in from localhost only)")
+
 // joining is a new node's request to join a cluster through the admin API.
 type joining struct {
 	cfg            config.Config
@@ -45,7 +48,7 @@ type joining struct {
 // join asks the cluster at the --join URLs to add this node as a learner, and returns that
 // cluster's description. Meanwhile the admin port reports that the node is waiting.
 func (n *Node) join(ctx context.Context) (api.Cluster, error) {
-	n.serveStarting("the node is waiting to join its cluster (--join)", nil)
+	n.serveStarting(isWaiting+"to join its cluster (--join)", nil)
 	j, err := n.joining(n.password)
 	if err != nil {
 		return api.Cluster{}, err
@@ -224,7 +227,7 @@ func (j *joining) refused(answer *http.Response, text []byte) error {
 	case http.StatusServiceUnavailable:
 		return notYet{err}
 	case http.StatusUnauthorized, http.StatusForbidden:
-		return fmt.Errorf("%w: --default-user and its password must be those of an administrator of that cluster (guest can log in from localhost only)", err)
+		return fmt.Errorf("%w: %w", err, errLogin)
 	}
 	return err
 }

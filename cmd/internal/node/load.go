@@ -200,6 +200,16 @@ func (l *loader) keepDefinitions() error {
 	return errors.Join(l.dir.Replace(pendingFile, d.Text()), l.dir.Replace(loadedFile, []byte(load.hash)))
 }
 
+// skipFirstLoad drops the definitions of a first start if the cluster turns out to exist, where they
+// would undo later changes.
+func (l *loader) skipFirstLoad(exists bool) error {
+	if load := l.pending.Load(); !exists || load == nil || !load.first {
+		return nil
+	}
+	l.pending.Store(nil)
+	return l.dir.Remove(pendingFile)
+}
+
 // bringsAdministrator reports whether the definitions of a first start contain the default user or
 // another administrator.
 func (l *loader) bringsAdministrator() bool {

@@ -61,7 +61,7 @@ func TestTheOnlyVoterRecordsThePeerAddressThatItIsStartedWith(t *testing.T) {
 	})
 }
 
-func TestAReplacedDataDirectoryIsNamedWithItsRemedy(t *testing.T) {
+func TestAReplacedDataDirectoryCatchesUpOnceAllOtherVotersRun(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		nodes := trio(t)
 		c, older := nodes[2].cfg, filepath.Join(t.TempDir(), "older")
@@ -72,28 +72,25 @@ func TestAReplacedDataDirectoryIsNamedWithItsRemedy(t *testing.T) {
 		n := start(t, c)
 		ready(t, n)
 		send(t, dial(t, n), "work", "newer")
+		time.Sleep(2 * time.Second) // the node announces its position
 		stop(t, n)
-		for _, x := range []struct{ data, cause string }{
-			{older, "older copy"},
-			{older, "older copy"},
-			{t.TempDir(), "directory is empty"},
-		} {
-			c.Data = x.data
+		for _, c.Data = range []string{older, t.TempDir()} {
+			stop(t, nodes[1])
 			n = start(t, c)
-			eventually(t, "the node says: "+x.cause, func() bool {
+			eventually(t, "the node says why it waits", func() bool {
 				err := n.Ready()
-				return err != nil && strings.Contains(err.Error(), x.cause)
+				return err != nil && strings.Contains(err.Error(), "the nodes [2] have not answered")
 			})
-			eventually(t, "the others say: "+x.cause, func() bool {
+			eventually(t, "the other node names the remedy", func() bool {
 				return slices.ContainsFunc(nodes[0].management.Health.Status(t.Context()).Problems, func(p api.Problem) bool {
-					return p.ID == "node-excluded" && p.Node == n.Name() && strings.Contains(p.Why, x.cause) &&
-						strings.Contains(p.Remedy, "nodes delete 3")
+					return p.ID == "node-excluded" && p.Node == n.Name() && strings.Contains(p.Remedy, "start all other members")
 				})
 			})
+			nodes[1] = start(t, nodes[1].cfg)
+			ready(t, nodes[0], nodes[1], n)
+			send(t, dial(t, n), "work", "after")
 			stop(t, n)
 		}
-		ready(t, nodes[:2]...)
-		send(t, dial(t, nodes[0]), "work", "after")
 	})
 }
 

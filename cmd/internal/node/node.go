@@ -71,7 +71,7 @@ type Options struct {
 	FS vfs.FS
 	// Network carries the node's connections; nil is the operating system's.
 	Network platform.Network
-	// Boot identifies the host's current boot: see replication.Options.Boot.
+	// Boot identifies the host's boot and the volume's mount: see replication.Options.Boot.
 	Boot string
 	// Opened is called once the data directory is locked and its keys are accepted. May be nil.
 	Opened func()

@@ -2,12 +2,17 @@ package node
 
 import (
 	"context"
+	"errors"
+	"fmt"
+	"net"
 	"net/http"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/discovery"
+	"github.com/understudy-mq/understudy/internal/founding"
 	"github.com/understudy-mq/understudy/internal/task"
 )
 
@@ -23,6 +28,9 @@ const successorIncrement = 100
 // respond.
 const placeTimeout = 3 * time.Second
 
+// isWaiting begins the answers of a node that has no cluster yet.
+const isWaiting = "the node is waiting "
+
 // findPlace clears either --cluster or --join if both are set, and gives the replacement of a
 // removed node its new id. It runs before the steps of the start.
 func (n *Node) findPlace(ctx context.Context) {
@@ -32,9 +40,14 @@ func (n *Node) findPlace(ctx context.Context) {
 	}
 	known := n.dir.Identity()
 	if n.dir.Fresh() {
-		n.takeID(successorID(c.NodeID, n.removedMembers(ctx)))
 		first, _ := c.Members() // the settings were validated
-		n.unattended = first[c.NodeID] == ""
+		n.joinURLs = c.JoinURLs()
+		// Without an answer, a first member still founds nothing before it has asked the others.
+		if cluster, _ := n.clusterAtJoin(ctx); cluster != nil && cluster.ID != "" {
+			n.founded = true
+			n.takeID(successorID(c.NodeID, cluster.Removed))
+		}
+		n.unattended = first[c.NodeID] == "" || (n.founded && len(first) == 1)
 	} else {
 		n.unattended = known.Joined
 		if (known.Joined || known.JoinedBefore) && known.NodeID%successorIncrement == c.NodeID%successorIncrement {
@@ -42,9 +55,8 @@ func (n *Node) findPlace(ctx context.Context) {
 		}
 	}
 	switch {
-	case n.unattended: // a joining node takes its members and its role from the cluster
-		c.Cluster = ""
-		c.Standby = false
+	case n.unattended:
+		n.becomeJoiner()
 	case known.JoinedBefore: // a recovered node has its members on disk, and --cluster may not list its id
 		c.Cluster = ""
 		c.Join = ""
@@ -52,6 +64,65 @@ func (n *Node) findPlace(ctx context.Context) {
 		c.Join = ""
 	}
 	n.o.Config = *c
+}
+
+// becomeJoiner clears the settings with which the node would found a cluster. A joining node takes its
+// members, its role and its data from the cluster.
+func (n *Node) becomeJoiner() {
+	n.unattended = true
+	n.cfg.Cluster = ""
+	n.cfg.Standby = false
+	if n.cfg.LinkSeed == n.cfg.NodeID {
+		n.cfg.LinkSeed = 0
+	}
+	n.o.Config = n.cfg
+}
+
+// foundsAlone reports whether the node is about to found a cluster by itself, at an address that
+// other nodes may have joined before. Discovery and invitations have their own checks.
+func (n *Node) foundsAlone() bool {
+	c := &n.cfg
+	first, _ := c.Members() // the settings were validated
+	if !n.dir.Fresh() || len(first) > 1 || c.Join != "" || c.PairFile != "" || n.plan != nil {
+		return false
+	}
+	host, _, _ := net.SplitHostPort(first[c.NodeID])
+	ip := net.ParseIP(host)
+	return len(n.joinURLs) > 0 || (host != "" && host != "localhost" && !ip.IsLoopback() && !ip.IsUnspecified())
+}
+
+// lookForCluster makes the only first member join its cluster, if that exists already.
+func (n *Node) lookForCluster(ctx context.Context) error {
+	if !n.foundsAlone() {
+		return nil
+	}
+	port, err := peerPort(n)
+	if err != nil {
+		return err
+	}
+	n.showWaiting("it checks whether the cluster exists already")
+	ask := func(ctx context.Context) (bool, error) {
+		cluster, err := n.clusterAtJoin(ctx)
+		return cluster != nil, err
+	}
+	n.found, err = discovery.Lookout{Transport: port, Ask: ask, Waiting: n.showWaiting}.Search(ctx)
+	switch at := (*net.OpError)(nil); {
+	case errors.As(err, &at) && at.Op == "listen":
+		return occupied("peer", at)
+	case errors.Is(err, founding.ErrExists):
+	case err != nil, n.found.ID == 0:
+		return err
+	case n.found.ID != n.cfg.NodeID && (len(n.joinURLs) == 0 || n.found.ID%successorIncrement != n.cfg.NodeID%successorIncrement):
+		return fmt.Errorf("cluster %s expects its node %d at this peer address: start with --node-id %[2]d, or choose another --peer",
+			n.found.Cluster, n.found.ID)
+	default:
+		n.takeID(n.found.ID)
+	}
+	n.log.Warn("the data directory is empty, but the cluster exists: this node joins it")
+	n.cfg.Join = strings.Join(n.joinURLs, ",")
+	n.becomeJoiner()
+	n.loader.pending.Store(nil)
+	return nil
 }
 
 // successorID returns id, or the id of its replacement if a node with that id has been removed.
@@ -71,27 +142,31 @@ func (n *Node) takeID(id uint64) {
 	n.o.Config.NodeID = id
 }
 
-// removedMembers returns the ids that the cluster at --join has removed. If no node responds, it
-// assumes a new cluster and returns nil. That is safe, because an existing cluster refuses a member
-// that has lost its data.
-func (n *Node) removedMembers(ctx context.Context) []uint64 {
+// clusterAtJoin returns the cluster that a node at --join belongs to, or nil. An error means that one
+// of those nodes has not answered whether it has a cluster.
+func (n *Node) clusterAtJoin(ctx context.Context) (_ *api.Cluster, unanswered error) {
+	if len(n.joinURLs) == 0 {
+		return nil, nil
+	}
 	password, _ := n.cfg.Password() // later steps report an unusable password or CA file
 	j, err := n.joining(password)
 	if err != nil {
-		return nil
+		return nil, err
 	}
 	defer j.web.CloseIdleConnections()
-	for _, u := range n.cfg.JoinURLs() {
+	for _, u := range n.joinURLs {
 		var cluster api.Cluster
 		ctx, cancel := context.WithTimeout(ctx, placeTimeout)
 		err := j.call(ctx, http.MethodGet, strings.TrimRight(u, "/")+clusterPath, nil, &cluster)
 		cancel()
-		if err == nil {
-			return cluster.Removed
+		switch {
+		case err == nil && cluster.ID != "", errors.Is(err, errLogin): // a node that checks logins has a cluster
+			return &cluster, nil
+		case err != nil && !strings.Contains(err.Error(), isWaiting):
+			unanswered = fmt.Errorf("%s: %w", u, err)
 		}
-		n.log.Info("no cluster is reachable at --join", "reason", err)
 	}
-	return nil
+	return nil, unanswered
 }
 
 // becomeVoter makes this node a voter once it has caught up, if it has joined automatically, under

@@ -42,6 +42,7 @@ func (n *Node) startRaft(listen string) error {
 		Listen:  listen,
 		Peers:   peers,
 		Join:    n.dir.Identity().Joined,
+		Founded: n.founded,
 		Standby: n.cfg.Standby,
 		Seeded:  n.seeded > 0, SeededGroups: n.seeded,
 		Offline:    listen == "",

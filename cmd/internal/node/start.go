@@ -87,6 +87,7 @@ func (n *Node) startSteps(ctx context.Context) []step {
 		n.takePeerSecret,
 		n.checkLDAP,
 		n.prepareAuthHTTP,
+		func() error { return n.lookForCluster(ctx) },
 		func() error { return n.acceptInvitation(ctx) },
 		func() error { return n.fetchSeed(ctx) },
 		func() error { return n.discover(ctx) },
@@ -179,8 +180,9 @@ func (n *Node) claim(ctx context.Context) error {
 	case known.Joined, known.JoinedBefore: // the cluster's number of groups overrides the setting
 		want.Groups = known.Groups
 	}
-	n.founding = n.dir.Fresh() && !want.Joined && seed == nil && !n.cfg.Standby
-	want.Provisional = n.founding && n.plan != nil && n.plan.Size > 1
+	n.founding = n.dir.Fresh() && !n.founded && !want.Joined && seed == nil && !n.cfg.Standby
+	want.Provisional = n.founding && n.plan != nil && (n.plan.Size > 1 || n.found.Unlisted)
+	n.filling.Joined = n.dir.Fresh() && want.Joined
 	want.Balance = balanceNewClusters && !want.Joined
 	return n.dir.Claim(want)
 }

@@ -33,7 +33,7 @@ var groups = []struct {
 	}},
 	{"host", shape{primary: 3, standby: 1, faults: true}, []state{
 		{name: "apply-stalled", cause: applyStalled, alerts: "NodeNotServing"},
-		{name: "empty-data-directory", cause: emptyDirectory, alerts: "NodeNotServing"},
+		{name: "excluded-data-directory", cause: excludedDirectory, alerts: "NodeNotServing"},
 	}},
 	{"replication", shape{primary: 1, standby: 1}, []state{
 		{name: "primary-dead", cause: primaryDead, alerts: "PrimaryUnreachable Down", noSwitchover: true},
@@ -63,10 +63,13 @@ func quorumLost(t *testing.T, r *rig) (expectation, func()) {
 	return inPrimary(want{problem: "no-leader", says: "No quorum: 1 of 3", down: c.Members()}), func() { restart(t, c.Node(2), c.Node(3)) }
 }
 
-func emptyDirectory(t *testing.T, r *rig) (expectation, func()) {
+func excludedDirectory(t *testing.T, r *rig) (expectation, func()) {
 	victim := r.primary.Node(3)
 	victim.Kill9()
 	must(t, os.Rename(victim.Data, victim.Data+".current"))
+	must(t, os.MkdirAll(victim.Data+"/log", 0o755))
+	must(t, os.Link(victim.Data+".current/node.json", victim.Data+"/node.json"))
+	must(t, os.WriteFile(victim.Data+"/log/excluded", []byte("1"), 0o644))
 	restart(t, victim)
 	expect := func(n *harness.Node, ofStandby bool) want {
 		if ofStandby {

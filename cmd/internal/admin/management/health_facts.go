@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/complete"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/placement"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/health"
@@ -124,6 +125,7 @@ func (h *Health) historyReach() *api.HistoryReach {
 func (h *Health) clusterFacts() health.Cluster {
 	f := h.memberFacts()
 	f.Incomplete = h.o.Node.Incomplete()
+	f.Filling = h.o.Node.Filling()
 	for _, s := range h.o.Groups.Statuses() {
 		g := health.Group{ID: s.Group, Leader: s.Leader, Error: s.Error, Voters: s.Voters, Remote: s.Remote, Durability: s.Durability}
 		g.Removed = s.Removed
@@ -148,6 +150,7 @@ func (h *Health) memberFacts() health.Cluster {
 	f.Fence = h.o.Groups.Link(groups.System).Fence  // after Ready: a node without a lease becomes ready when it is fenced
 	f.Standby = f.Standby || h.o.Groups.IsStandby() // a starting node may have been ready as a standby
 	f.DiskSpeed = h.o.Disk.Report()
+	f.IncompleteReplicas = complete.Missing(h.o.Groups)
 	faults := map[uint64]*health.Exclusion{}
 	for _, x := range h.o.Groups.Node().Faults() {
 		faults[x.Node] = &health.Exclusion{Cause: x.Cause(), Remedy: x.Remedy()}

@@ -39,6 +39,8 @@ type Node interface {
 	Ready() error
 	// Incomplete returns the reason why a ready node should get no clients, or "".
 	Incomplete() string
+	// Filling returns the reason why a node that began without data does not have it all yet, or "".
+	Filling() string
 	Stopping() bool
 	Listeners() []api.Listener
 	ClientsMax() int

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/complete"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/peer"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
@@ -111,6 +112,8 @@ func (c *Cluster) ownRow() api.Node {
 		RabbitMQVersion: api.CompatibleVersion,
 		DBDir:           c.cfg.Data,
 		NotReady:        notReady,
+
+		IncompleteReplicas: complete.Missing(c.groups),
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/complete"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/peer"
 	"github.com/understudy-mq/understudy/replication"
@@ -15,13 +16,20 @@ type streamGap struct {
 	Stream uint64 `json:"stream"`
 	From   uint64 `json:"from"`
 	To     uint64 `json:"to"`
+	// Unknown is set instead of a range if the node lacks the group's state, and so may lack any message.
+	Unknown bool `json:"unknown,omitempty"`
 }
 
 func (c *Cluster) ownStreamGaps() []streamGap {
 	list := []streamGap{}
 	for _, g := range c.groups.Locals() {
 		for _, l := range g.State.Files().Missing() {
-			list = append(list, streamGap{g.ID, l.Stream, l.From, l.To})
+			list = append(list, streamGap{Group: g.ID, Stream: l.Stream, From: l.From, To: l.To})
+		}
+	}
+	for _, r := range complete.Missing(c.groups) {
+		if !complete.HasState(c.groups, r.Group) {
+			list = append(list, streamGap{Group: r.Group, Unknown: true})
 		}
 	}
 	return list
@@ -37,7 +45,7 @@ func common(all [][]streamGap) (left []streamGap) {
 		var both []streamGap
 		for _, a := range left {
 			for _, b := range list {
-				x := streamGap{a.Group, a.Stream, max(a.From, b.From), min(a.To, b.To)}
+				x := streamGap{Group: a.Group, Stream: a.Stream, From: max(a.From, b.From), To: min(a.To, b.To)}
 				if a.Group == b.Group && a.Stream == b.Stream && x.From < x.To {
 					both = append(both, x)
 				}
@@ -70,7 +78,7 @@ func (p *Placement) mayHaveOnlyCopy(ctx context.Context, id uint64) bool {
 func dependsOn(group replication.Status, id uint64, gaps map[uint64][]streamGap) bool {
 	var all [][]streamGap
 	for node, list := range gaps {
-		if node != id && slices.Contains(group.Voters, node) {
+		if node != id && slices.Contains(group.Voters, node) && !slices.Contains(list, streamGap{Group: group.Group, Unknown: true}) {
 			all = append(all, list)
 		}
 	}

@@ -12,14 +12,14 @@ import (
 )
 
 func TestCommonGapsAreTheOffsetsMissingOnEveryNode(t *testing.T) {
-	a := []streamGap{{1, 7, 0, 100}, {1, 8, 0, 10}, {2, 7, 0, 10}}
-	b := []streamGap{{1, 7, 50, 60}, {1, 7, 90, 200}, {2, 7, 10, 20}}
+	a := []streamGap{{1, 7, 0, 100, false}, {1, 8, 0, 10, false}, {2, 7, 0, 10, false}}
+	b := []streamGap{{1, 7, 50, 60, false}, {1, 7, 90, 200, false}, {2, 7, 10, 20, false}}
 	for name, x := range map[string]struct{ all, want [][]streamGap }{
 		"nobody answers":   {nil, nil},
 		"one has all":      {[][]streamGap{a, {}, b}, nil},
 		"one other":        {[][]streamGap{b}, [][]streamGap{b}},
-		"some of it":       {[][]streamGap{a, b}, [][]streamGap{{{1, 7, 50, 60}, {1, 7, 90, 100}}}},
-		"different things": {[][]streamGap{{{1, 8, 0, 10}}, b}, nil},
+		"some of it":       {[][]streamGap{a, b}, [][]streamGap{{{1, 7, 50, 60, false}, {1, 7, 90, 100, false}}}},
+		"different things": {[][]streamGap{{{1, 8, 0, 10, false}}, b}, nil},
 	} {
 		if got := common(x.all); !slices.Equal(got, slices.Concat(x.want...)) {
 			t.Errorf("%s: %v, want %v", name, got, x.want)
@@ -35,9 +35,10 @@ func TestOnlyVotersVouchForTheStreamsOfADeletedNode(t *testing.T) {
 		depends bool
 	}{
 		"the voter is complete":               {map[uint64][]streamGap{voter: {}}, false},
-		"the voter has gaps in another group": {map[uint64][]streamGap{voter: {{2, 7, 0, 10}}}, false},
-		"only the learner reports no gaps":    {map[uint64][]streamGap{voter: {{1, 7, 0, 10}}, learner: {}}, true},
+		"the voter has gaps in another group": {map[uint64][]streamGap{voter: {{2, 7, 0, 10, false}}}, false},
+		"only the learner reports no gaps":    {map[uint64][]streamGap{voter: {{1, 7, 0, 10, false}}, learner: {}}, true},
 		"no other voter responds":             {map[uint64][]streamGap{deleted: {}, learner: {}}, true},
+		"the voter lacks its snapshot":        {map[uint64][]streamGap{voter: {{Group: 1, Unknown: true}}}, true},
 	} {
 		if got := dependsOn(group, deleted, c.gaps); got != c.depends {
 			t.Errorf("%s: the group depends on the node: %v", name, got)
@@ -48,7 +49,7 @@ func TestOnlyVotersVouchForTheStreamsOfADeletedNode(t *testing.T) {
 func TestANodeWithTheOnlyCopyOfAStreamIsNotDeleted(t *testing.T) {
 	groupstest.Run(t, 2, func(t *testing.T, c *groupstest.Cluster) {
 		const deleted, withoutReplica = 2, 9
-		gaps := []streamGap{{groupstest.Data, 7, 0, 10}}
+		gaps := []streamGap{{groupstest.Data, 7, 0, 10, false}}
 		for _, n := range c.Nodes {
 			streamGapsMethod.Serve(n.Peers(), withoutRequest(func() []streamGap { return gaps }))
 		}

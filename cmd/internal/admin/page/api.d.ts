@@ -117,6 +117,7 @@ declare namespace api {
     db_dir?: string;
     not_ready?: string;
     outdated?: boolean;
+    incomplete_replicas?: IncompleteReplica[];
   }
   interface Named {
     name: string;
@@ -307,6 +308,7 @@ declare namespace api {
     removed?: number[];
     backup_age_seconds?: number;
     incomplete?: string;
+    filling?: string;
     target_size?: number;
   }
   interface Member {
@@ -794,6 +796,11 @@ declare namespace api {
     remedy?: string;
     bytes: number;
     limit_bytes: number;
+  }
+  interface IncompleteReplica {
+    group: number;
+    reason: string;
+    blocked?: boolean;
   }
   interface Link {
     failover?: Failover;
@@ -1424,6 +1431,7 @@ declare namespace api {
     history_seconds: number;
     avoid?: string;
     incomplete?: string;
+    filling?: string;
     reason?: string;
     quorum: Quorum;
     nodes: NodeStatus[];
@@ -1447,6 +1455,7 @@ declare namespace api {
     contact_age_seconds: number | null;
     reason?: string;
     cut_off_from?: number[];
+    incomplete_replicas?: IncompleteReplica[];
     zone?: string;
     proxy?: boolean;
     draining?: boolean;

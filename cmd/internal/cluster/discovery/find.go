@@ -6,6 +6,7 @@ import (
 	"net"
 	"time"
 
+	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/placement"
 	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/replication/transport"
@@ -17,24 +18,26 @@ const (
 	joinTimeout  = 20 * time.Second
 )
 
-// Place is a node's place in a cluster that it has joined. The zero Place means that the node founds
-// the cluster.
+// Place is a node's place in a cluster that it has joined. If ID is 0, the node founds the cluster.
 type Place struct {
 	Cluster string
 	ID      uint64
 	Groups  int
+	// Unlisted is set if the founder must serve no clients until the registry lists it.
+	Unlisted bool
 }
 
 // seeker is the state of Find.
 type seeker struct {
 	*Service
 	through string
-	offer   question // the id that this process was offered last
+	offer   question        // the id that this process was offered last
+	seen    map[string]bool // the content of seenFile
 }
 
 // Find returns the place of a node without data. It listens on the peer port until then, and passes
 // the reason for each delay to waiting. If through is an address, the node joins only the cluster there.
-// Find fails only if the port cannot be opened, or ctx ends.
+// Find fails only if the port or the data directory cannot be used, or ctx ends.
 func (s *Service) Find(ctx context.Context, through string, waiting func(reason string)) (Place, error) {
 	if through == "" && s.plan.Size == 1 && !s.plan.isDynamic() {
 		return Place{}, nil
@@ -46,12 +49,18 @@ func (s *Service) Find(ctx context.Context, through string, waiting func(reason 
 		return Place{}, err
 	}
 	defer port.Close()
-	k := seeker{Service: s, through: through, offer: question{Join: true}}
+	k := seeker{Service: s, through: through, offer: question{Join: true}, seen: map[string]bool{}}
+	if err := k.loadSeen(); err != nil {
+		return Place{}, err
+	}
 	logged := time.Now().Add(settling - logInterval) // a short wait is normal
 	for {
 		place, reason := k.try(ctx)
 		if reason == nil {
 			return place, nil
+		}
+		if len(k.seen) > 0 {
+			reason = fmt.Errorf("%w: %w", api.ErrFilling, reason)
 		}
 		waiting(reason.Error())
 		if time.Since(logged) >= logInterval {
@@ -74,6 +83,9 @@ func (s *Service) setState(seeking, candidate bool) {
 // try makes one attempt to join or found the cluster.
 func (k *seeker) try(ctx context.Context) (Place, error) {
 	v := k.survey(ctx) // also tells the other nodes this node's IP address
+	if err := k.saveSeen(&v); err != nil {
+		return Place{}, err
+	}
 	if k.through != "" {
 		return k.join(ctx, k.through)
 	}
@@ -84,7 +96,7 @@ func (k *seeker) try(ctx context.Context) (Place, error) {
 		k.setState(true, true)
 		if v = k.survey(ctx); v.mayFound(&k.plan) && ctx.Err() == nil {
 			k.log.Info("this node founds the cluster", "discovery", v.describe(&k.plan))
-			return Place{}, nil
+			return Place{Unlisted: !v.listed}, nil
 		}
 		k.setState(true, false)
 	}

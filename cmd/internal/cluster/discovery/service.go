@@ -46,6 +46,8 @@ type Member interface {
 	Add(ctx context.Context, id uint64, address string) error
 	// GiveWay makes the node leave its cluster for that at an address, unless its claim is firm by then.
 	GiveWay(address string)
+	// ServeAlone ends the provisional state of a founder that the registry did not list at first.
+	ServeAlone()
 }
 
 // Options configure a Service.
@@ -56,6 +58,7 @@ type Options struct {
 	// Exposed is set if the port has a secret, but admits nodes without it. The Service then acts on no
 	// node's request.
 	Exposed bool
+	Files   Files
 	Logger  *slog.Logger
 }
 
@@ -68,6 +71,7 @@ type Service struct {
 	consul    *consulClient // nil unless the plan has Consul
 	log       *slog.Logger
 	exposed   bool
+	files     Files
 	token     string // tells this process from others that answer at an address
 	began     time.Time
 	admitting chan struct{} // a semaphore: one node is added at a time
@@ -90,6 +94,7 @@ func Open(o Options) (s *Service, err error) {
 		host:      platform.Host{Network: o.Transport.Network},
 		log:       o.Logger,
 		exposed:   o.Exposed,
+		files:     o.Files,
 		token:     rand.Text(),
 		began:     time.Now(),
 		admitting: make(chan struct{}, 1),
@@ -133,6 +138,8 @@ type question struct {
 	Join    bool   `json:"join,omitempty"`    // the sender asks for an id, or to be added with ID
 	ID      uint64 `json:"id,omitempty"`      // an id that was offered
 	Cluster string `json:"cluster,omitempty"` // the cluster that has offered ID
+	// Returning is set by a Lookout that the receiver has dialled.
+	Returning bool `json:"returning,omitempty"`
 }
 
 // answer is a node's response to a question. Its fields must stay too.

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/understudy-mq/understudy/internal/founding"
 	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/internal/task"
 )
@@ -20,7 +21,7 @@ const (
 	// settling is how long a node waits for others to appear before it founds a cluster without them.
 	settling = 5 * time.Second
 	// unanimityWait is how long a founder waits for all nodes before a majority is enough.
-	unanimityWait = 20 * time.Second
+	unanimityWait = founding.Timeout
 )
 
 // contact is a node that a registry lists, and the result of asking it.
@@ -60,9 +61,17 @@ func (s *Service) contacts(ctx context.Context) (list []contact, err error) {
 		for _, ip := range ips {
 			list = append(list, contact{address: net.JoinHostPort(ip.Unmap().String(), s.plan.Port)})
 		}
-		return list, err
+		if !isUnknownName(err) {
+			return list, err
+		}
 	}
 	return list, nil
+}
+
+// isUnknownName reports whether DNS has answered that a name does not exist. A failed lookup says nothing.
+func isUnknownName(err error) bool {
+	dns, ok := errors.AsType[*net.DNSError](err)
+	return ok && dns.IsNotFound
 }
 
 // survey reads the registries, and then asks every node.
@@ -96,7 +105,7 @@ func (s *Service) survey(ctx context.Context) (v survey) {
 // record adds a contact to a survey. The caller holds s.mu.
 func (s *Service) record(v *survey, c contact) {
 	isSame := func(other contact) bool { return other.answer.Token == c.answer.Token }
-	absent := c.possible && (errors.As(c.err, new(*net.DNSError)) || v.waited >= unanimityWait)
+	absent := c.possible && (isUnknownName(c.err) || v.waited >= unanimityWait)
 	switch {
 	case c.err != nil && s.clustered[c.address]:
 		v.hidden = true
@@ -155,35 +164,59 @@ func (v *survey) first(p *Plan) string {
 	return lowest
 }
 
-// mayFound reports whether this node may found a cluster, or become a candidate for that.
-func (v *survey) mayFound(p *Plan) bool {
-	switch {
-	case v.knowsOfCluster(), slices.ContainsFunc(v.answered, func(c contact) bool { return c.answer.Candidate }):
-		return false
-	case p.Founder != "" && p.Founder != p.Name, p.Founder == "" && v.lowestAnswering(p) != p.Address:
-		return false
-	case p.Size == 0:
-		return v.isWhole() && v.waited >= settling
-	case v.isWhole() && len(v.answered)+1 >= p.findable():
-		return true
-	case v.first(p) == p.Address:
-		return v.waited >= settling
+// evidence returns the survey's signs of an existing cluster, for a node that needs every answer.
+func (v *survey) evidence(p *Plan) founding.Evidence {
+	return founding.Evidence{
+		Exists:     v.knowsOfCluster(),
+		Unanswered: !v.isWhole() || len(v.answered)+1 < p.findable(),
+		Waited:     v.waited,
+		Timeout:    founding.Forever,
 	}
-	return v.waited >= 2*settling
+}
+
+func (v *survey) hasCandidate() bool {
+	return slices.ContainsFunc(v.answered, func(c contact) bool { return c.answer.Candidate })
+}
+
+// mayFound reports whether this node may found a cluster, or become a candidate for that. The short
+// timeouts are for provisional founders, which serve no clients before mayGrow or mayServeAlone agrees.
+func (v *survey) mayFound(p *Plan) bool {
+	e := v.evidence(p)
+	switch {
+	case v.hasCandidate(), p.Founder != "" && p.Founder != p.Name, p.Founder == "" && v.lowestAnswering(p) != p.Address:
+		return false
+	case p.Size == 0 && p.DNS != "" && v.err == nil && len(v.answered)+len(v.silent) == 0: // DNS may list only healthy nodes
+		e.Listen = settling
+		e.Timeout = settling
+	case p.Size == 0:
+		e.Listen = settling
+	case v.first(p) == p.Address:
+		e.Timeout = settling
+	default:
+		e.Timeout = 2 * settling
+	}
+	return e.Check() == nil
+}
+
+// mayServeAlone reports whether a founder that the registry did not list at first is the only one.
+func (v *survey) mayServeAlone(p *Plan) bool {
+	return p.Size == 0 && !v.hasCandidate() && v.evidence(p).Check() == nil
 }
 
 // mayGrow returns nil if a provisional founder may admit the node at an address.
 func (v *survey) mayGrow(p *Plan, joiner string) error {
-	found := len(v.answered) + 1
-	all := v.isWhole() && found >= p.findable()
-	enough := found > p.findable()/2
+	enough := len(v.answered)+1 > p.findable()/2
 	if p.isDynamic() {
 		enough = v.isWhole()
 	}
-	switch first := v.first(p); {
-	case v.knowsOfCluster():
+	e := v.evidence(p)
+	if enough {
+		e.Timeout = unanimityWait
+	}
+	switch first, err := v.first(p), e.Check(); {
+	case errors.Is(err, founding.ErrExists):
 		return errors.New("another node has a cluster too")
-	case !all && (!enough || v.waited < unanimityWait):
+	case err != nil:
 		return errors.New("it waits for the other nodes: " + v.describe(p))
 	case first != p.Address && first != joiner:
 		return fmt.Errorf("it waits for the first node, %s", p.NameOf(first))
@@ -205,6 +238,9 @@ func (v *survey) describe(p *Plan) string {
 	}
 	for _, c := range v.silent {
 		parts = append(parts, fmt.Sprintf("%s: %v", c.address, c.err))
+	}
+	if v.hidden {
+		parts = append(parts, "one of them had the cluster's data; if all data is lost, restore a backup or empty this data directory")
 	}
 	if p.Consul != nil && len(v.silent) > 0 {
 		parts = append(parts, "deregister the nodes that no longer exist from Consul")

@@ -2,6 +2,7 @@ package discovery
 
 import (
 	"errors"
+	"net"
 	"strings"
 	"testing"
 	"time"
@@ -104,5 +105,16 @@ func TestALearnerTellsItsEmptiedFounderWhereToFindTheRemedy(t *testing.T) {
 	response := s.Answer(t.Context(), []byte(`{"address":"a:1","join":true}`))
 	if !strings.Contains(string(response), "If that node has lost its data") {
 		t.Errorf("the response is %s", response)
+	}
+}
+
+func TestAFailedLookupIsNoProofThatAPodIsAbsent(t *testing.T) {
+	for _, notFound := range []bool{false, true} {
+		s := &Service{plan: Plan{Name: "rabbit@a", Founder: "rabbit@a"}}
+		v := survey{listed: true, waited: unanimityWait - 1}
+		s.record(&v, contact{address: "b:1", possible: true, err: &net.DNSError{IsNotFound: notFound}})
+		if v.mayFound(&s.plan) != notFound {
+			t.Errorf("the name is known not to exist: %v; the node founds: %v", notFound, !notFound)
+		}
 	}
 }

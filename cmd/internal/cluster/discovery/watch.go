@@ -35,6 +35,9 @@ func (s *Service) Watch(ctx context.Context) {
 // just joined, the survey only tells the members its IP address.
 func (s *Service) compareClaims(ctx context.Context, m Membership) {
 	v := s.survey(ctx)
+	if v.mayServeAlone(&s.plan) {
+		s.member.ServeAlone()
+	}
 	other, found := v.best()
 	if !found || m.Cluster == "" || other.answer.Cluster == "" || other.answer.Cluster == m.Cluster {
 		s.note(v, "")

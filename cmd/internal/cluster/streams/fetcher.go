@@ -94,6 +94,9 @@ type streamGap struct {
 }
 
 func (f *Fetcher) serveComplete(r *groups.Replica, _ []byte) ([]byte, error) {
+	if r.Raft().Status().Durability.Doubtful {
+		return nil, errors.New("the replica may have lost entries, and is catching up")
+	}
 	var missing uint64
 	for _, l := range r.State.Files().Lacking() {
 		missing += l.To - l.From

@@ -304,6 +304,15 @@ func (d *Dir) SetGroups(total int) error {
 	return d.write(next)
 }
 
+// EndProvisional records that the node may serve clients alone.
+func (d *Dir) EndProvisional() error {
+	d.changing.Lock()
+	defer d.changing.Unlock()
+	next := d.identity
+	next.Provisional = false
+	return d.write(next)
+}
+
 // ReplaceClusterID records that the node is a new cluster of its own from now on.
 func (d *Dir) ReplaceClusterID(id string) error {
 	next := d.identity

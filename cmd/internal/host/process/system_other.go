@@ -23,5 +23,5 @@ func ChildAttributes() *syscall.SysProcAttr { return nil }
 // holdParentDeathSignal does nothing, because only Linux has parent-death signals.
 func holdParentDeathSignal() (release func()) { return func() {} }
 
-// BootID returns "", so that every crash counts as a loss of power.
-func BootID() string { return "" }
+// CacheID returns "", so every crash counts as a loss of power.
+func CacheID(string) string { return "" }

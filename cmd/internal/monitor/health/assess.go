@@ -27,7 +27,7 @@ type Verdict struct {
 var rules = []func(*Facts) []api.Problem{
 	excludedNodes, unreachableNodes, partitions, leaderlessGroups, unreadyNodes, incomingSnapshots,
 	groupsWithoutQuorum, missingReplicas, unpromotedNodes, unmetRules, stuckMoves, blockedDrains, lostWrites,
-	stuckVhostMoves, vhostsWithoutData,
+	stuckVhostMoves, vhostsWithoutData, incompleteReplicas,
 	stoppedGroups, stalledGroups, shortages, fillingResources, slowDisk, damagedStreams, recentPanics, failingTasks,
 	skewedClocks, driftedTime, misaddressedNode, plainPort, defaultUser, expiringCertificates, mixedVersions,
 	failingBridges, overruns, reachedLimits, staleBackups, failingAutoBackup, unverifiedBackups, silentBackends,
@@ -230,6 +230,7 @@ func (c *Cluster) Report(now time.Time, findings []api.Problem, age time.Duratio
 		Silence:  map[uint64]float64{},
 	}
 	r.Encrypted = c.Encrypted
+	r.IncompleteReplicas = c.IncompleteReplicas
 	r.DiskSpeed = c.DiskSpeed
 	for _, m := range c.Members {
 		if m.ID != c.Self {

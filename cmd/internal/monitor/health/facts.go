@@ -80,6 +80,9 @@ type Cluster struct {
 	// Encrypted is true if this node encrypts new files.
 	Encrypted bool
 	DiskSpeed diskspeed.Report
+	// IncompleteReplicas are the node's replicas that do not count as copies.
+	IncompleteReplicas []api.IncompleteReplica
+	Filling            string // see api.Status
 }
 
 // Member is a voter or learner of the system group. Silence, Failed and Report are unused for the
@@ -228,6 +231,8 @@ type Report struct {
 	Silence  map[uint64]float64 `json:"silence_seconds,omitempty"` // Member.Silence, by node
 	Detours  []uint64           `json:"detours,omitempty"`         // the nodes with Member.Detour
 	Findings []api.Problem      `json:"findings,omitempty"`
+	// IncompleteReplicas are the node's replicas that do not count as copies.
+	IncompleteReplicas []api.IncompleteReplica `json:"incomplete_replicas,omitempty"`
 	// Encrypted is true if the sender encrypts new files.
 	Encrypted bool `json:"encrypted,omitempty"`
 	// Fenced are the addresses at which a former primary has confirmed its fence. Only the leader

@@ -46,17 +46,20 @@ var kinds = map[string]kind{
 	api.ProblemNotReady:   {delay: 5 * time.Second, ownView: true, relayed: true},
 	api.ProblemNoLeader: {delay: settle, ownView: true, relayed: true, explains: []string{
 		api.ProblemNodeSilent, api.ProblemPartition, api.ProblemNotReady, api.ProblemStandbyLagging,
-		api.ProblemBridge, api.ProblemBridgeWaits,
+		api.ProblemBridge, api.ProblemBridgeWaits, api.ProblemReplicaIncomplete,
 	}},
 	api.ProblemReplicaBehind: {
-		delay: 10 * time.Second, relayed: true, explainsOnNode: unready,
+		delay: 10 * time.Second, relayed: true, explainsOnNode: []string{api.ProblemNotReady, api.ProblemReplicaIncomplete},
 	},
+	api.ProblemReplicaIncomplete: {delay: settle, relayed: true, explainsOnNode: unready},
 	api.ProblemGroupQuorum: {
 		delay: settle, ownView: true, relayed: true,
-		explains: []string{api.ProblemNotReady, api.ProblemStandbyLagging}, explainsOnNode: []string{api.ProblemNodeSilent},
+		explains:       []string{api.ProblemNotReady, api.ProblemStandbyLagging, api.ProblemReplicaIncomplete},
+		explainsOnNode: []string{api.ProblemNodeSilent},
 	},
 	api.ProblemNodeExcluded: {delay: settle, relayed: true, explainsOnNode: []string{
 		api.ProblemNodeSilent, api.ProblemPartition, api.ProblemNotReady, api.ProblemGroupStopped, api.ProblemStandbyLagging,
+		api.ProblemReplicaIncomplete,
 	}},
 	api.ProblemGroupStopped: {common: true, relayed: true, explainsOnNode: unready},
 	api.ProblemGroupStalled: {common: true, relayed: true, explainsOnNode: []string{api.ProblemNotReady, api.ProblemStandbyLagging}},

@@ -22,11 +22,13 @@ func (c *Cluster) Service() api.Status {
 	s := api.Status{Node: c.name(), Role: c.role(), Ready: c.NotReady == "", Reason: c.NotReady, Nodes: []api.NodeStatus{}}
 	s.Avoid = c.whyAvoided()
 	s.Incomplete = c.Incomplete
+	s.Filling = c.Filling
 	var running []uint64
 	for i := range c.Members {
 		m := &c.Members[i]
 		n := c.status(m)
 		n.CutOffFrom = c.cutOffFrom(m)
+		n.IncompleteReplicas = c.incompleteAt(m)
 		s.Nodes = append(s.Nodes, n)
 		if !m.Voter {
 			continue
@@ -228,7 +230,7 @@ func leaderlessGroups(f *Facts) []api.Problem {
 	absent := f.absent()
 	for _, g := range f.Groups {
 		leaderless := g.Leader == 0 || (f.quorumLost() && hasID(absent, g.Leader)) // a learner never forgets its leader
-		if leaderless && g.Error == "" && (f.quorumLost() || len(g.waitsFor(absent)) == 0) {
+		if leaderless && g.Error == "" && (f.quorumLost() || len(g.waitsFor(f.absentFrom(&g, absent))) == 0) {
 			groups = append(groups, g.ID)
 			if unlocated == nil && g.Remote && len(g.Voters) == 0 {
 				unlocated = &g

@@ -19,12 +19,18 @@ const (
 // weaken lowers the tolerated failures to those of the weakest data group.
 func (c *Cluster) weaken(s *api.Status, broken BrokenPaths) {
 	running := map[uint64]bool{}
+	incomplete := map[uint64][]api.IncompleteReplica{}
 	for _, n := range s.Nodes {
 		running[n.ID] = n.State == api.NodeRunning
+		incomplete[n.ID] = n.IncompleteReplicas
 	}
 	for _, g := range c.Groups {
-		absent := func(id uint64) bool { return !running[id] || (id == c.Self && g.Doubtful) }
-		tolerates := broken.Connected(slices.DeleteFunc(slices.Clone(g.Voters), absent)) - majority(len(g.Voters))
+		voting := slices.DeleteFunc(slices.Clone(g.Voters), func(id uint64) bool { return !running[id] || (id == c.Self && g.Doubtful) })
+		tolerates := broken.Connected(voting) - majority(len(g.Voters))
+		if tolerates > 0 {
+			copies := slices.DeleteFunc(voting, func(id uint64) bool { return api.FindIncomplete(incomplete[id], g.ID) != nil })
+			tolerates = max(0, broken.Connected(copies)-majority(len(g.Voters)))
+		}
 		if len(g.Voters) > 0 && tolerates < s.Quorum.Tolerates && !(g.Single && tolerates == 0) {
 			s.Quorum.Tolerates = tolerates
 			s.Quorum.Weakest = g.ID
@@ -159,6 +165,10 @@ func lostUnconfirmedWrites(g Group) api.Problem {
 func lostWrites(f *Facts) (found []api.Problem) {
 	for _, g := range f.Groups {
 		if g.LostAt.IsZero() || f.Now.Sub(g.LostAt) > lossShownFor {
+			continue
+		}
+		if g.Reverted {
+			found = append(found, revertedGroup(g))
 			continue
 		}
 		if g.Confirmed {

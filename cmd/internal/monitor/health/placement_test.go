@@ -88,6 +88,7 @@ var placementStates = []state{
 	{"no-leader!", "No quorum: 2 of 5", changes{grown, dead(3, 4, 5), leaderless, secondGroup(0, 3, 4, 5), placed}},
 	{"replica-behind!", "lacks 5 B", changes{func(f *Facts) { f.Groups[1].Incoming.Lacking = 5 }}},
 	{"replica-behind", "It has 7 B so far", changes{func(f *Facts) { f.Groups[1].Incoming.Received = 7 }}},
+	{"replica-incomplete", "7 messages", changes{copying}},
 	{"too-few-replicas", "groups plan", changes{grown, secondGroup(3, 3, 4), placed}},
 	{"too-few-replicas", "balance on", changes{grown, secondGroup(3, 3), placed, func(f *Facts) { f.Placement.Manual = true }}},
 	{"rule-unmet", "no node in zone x", changes{grown, placed, func(f *Facts) {
@@ -131,9 +132,14 @@ func TestTheWeakestGroupDecidesHowManyNodesMayFail(t *testing.T) {
 		{changes{dead(4, 5)}, api.Quorum{Voters: 5, Reachable: 3, Tolerates: -1, Weakest: 2}},
 		{changes{dead(4), secondGroup(0, 4), single}, api.Quorum{Voters: 5, Reachable: 4, Tolerates: -1, Weakest: 2}},
 		{changes{func(f *Facts) { f.Groups[1].Doubtful = true }}, api.Quorum{Voters: 5, Reachable: 5, Tolerates: 0, Weakest: 1}},
+		{changes{copying}, api.Quorum{Voters: 5, Reachable: 5, Tolerates: 0, Weakest: 1}},
 	} {
 		if got := changed(changed(healthy(), changes{grown}), c.changes).Service().Quorum; got != c.want {
 			t.Errorf("got %+v, want %+v", got, c.want)
 		}
 	}
+}
+
+func copying(f *Facts) {
+	f.IncompleteReplicas = []api.IncompleteReplica{{Group: 1, Reason: "7 messages of streams are still to be copied"}}
 }

@@ -63,11 +63,13 @@ func groupsWithoutQuorum(f *Facts) []api.Problem {
 	absent := f.absent()
 	doubt := ""
 	for _, g := range f.Groups {
-		if missing := g.waitsFor(absent); g.Leader == 0 && g.Error == "" && len(missing) > 0 {
+		if missing := g.waitsFor(f.absentFrom(&g, absent)); g.Leader == 0 && g.Error == "" && len(missing) > 0 {
 			first = cmp.Or(first, &g)
 			groups = append(groups, g.ID)
 			nodes = append(nodes, missing...)
-			if g.Doubtful {
+			if len(missing) > len(g.waitsFor(absent)) {
+				doubt = " A node that has lost its data counts as down, until it is started on its own data directory or can catch up."
+			} else if g.Doubtful {
 				doubt = " After a host has failed, a group of the memory or confirmed class without a leader needs all its replicas."
 			}
 		}
@@ -81,7 +83,7 @@ func groupsWithoutQuorum(f *Facts) []api.Problem {
 		ID: api.ProblemGroupQuorum, Severity: api.Critical, Nodes: nodes, What: "No quorum in Raft " + counted("group", groups),
 		Why: fmt.Sprintf("%s %s down or removed. The vhosts of %s are unavailable; other groups are not affected.%s",
 			list(nodes), plural(len(nodes), "is", "are"), plural(len(groups), "this group", "these groups"), doubt),
-		Remedy: "Start those nodes, or repair the network. " + f.lossRemedy(first, absent),
+		Remedy: "Start those nodes, or repair the network. " + f.lossRemedy(first, f.absentFrom(first, absent)),
 	}}
 }
 

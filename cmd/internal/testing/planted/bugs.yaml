@@ -413,9 +413,46 @@
 - name: silent-node-taken-for-empty
   breaks: A node that DNS or Consul lists is heard before a cluster is founded.
   file: cmd/internal/cluster/discovery/survey.go
-  old: 'return v.isWhole() && v.waited >= settling'
-  new: 'return (planted() || v.isWhole()) && v.waited >= settling'
+  old: 'Unanswered: !v.isWhole() ||'
+  new: 'Unanswered: (!v.isWhole() && !(p.Size == 0 && planted())) ||'
   test: cmd/internal/testing/simulation TestNodesThatDiscoverEachOtherFormOneCluster
+
+# Lost volumes
+
+- name: founding-ignores-evidence
+  breaks: A node with an emptied volume founds no cluster beside the running one.
+  file: internal/founding/founding.go
+  old: 'case e.Exists:'
+  new: 'case e.Exists && !planted():'
+  test: cmd/internal/testing/simulation TestAnEmptiedMajorityFoundsNothingEvenWhileTheSurvivorIsStopped
+
+- name: only-first-member-founds-at-once
+  breaks: The first node of a grown or restored cluster joins it after the loss of its volume.
+  file: cmd/internal/node/place.go
+  old: 'if !n.foundsAlone() {'
+  new: 'if !n.foundsAlone() || planted() {'
+  test: cmd/internal/testing/simulation TestVolumesThatAreReplacedAsTheChecksAllowLoseNoStream
+
+- name: empty-members-elect-at-once
+  breaks: Listed members with emptied volumes elect no leader among themselves.
+  file: replication/formation.go
+  old: 'if g.system() && g.blank && !g.members.alone() {'
+  new: 'if g.system() && g.blank && !g.members.alone() && !planted() {'
+  test: replication/simtest TestVolumeFaultsOfAMajorityAreReportedAndElectNoLeader
+
+- name: older-copy-not-reminded
+  breaks: A node on an older copy of its volume helps to elect no leader that lacks confirmed messages.
+  file: replication/reminders.go
+  old: 'case end.before(x.yours):'
+  new: 'case end.before(x.yours) && !planted():'
+  test: replication/simtest TestAnOlderCopyElectsNoLaggingNodeThatHasSeenItFurtherOn
+
+- name: replica-counts-without-streams
+  breaks: Volumes that are replaced when the checks allow it lose no message of a stream.
+  file: cmd/internal/cluster/complete/complete.go
+  old: 'if missing == 0 {'
+  new: 'if missing == 0 || planted() {'
+  test: cmd/internal/testing/simulation TestVolumesThatAreReplacedAsTheChecksAllowLoseNoStream
 
 # Slow and full disks
 

@@ -106,6 +106,7 @@ func failoverSuites(o options) []suite {
 		}},
 		{name: "growth-model", group: "growth", shared: true, tests: []goTest{
 			{dir: "replication/simtest", flags: "-run=NoTermHasTwoLeaders", args: []string{"-move-runs=" + cmp.Or(o.runs, "300")}},
+			{dir: "replication/simtest", flags: "-run=VolumeFaults", args: []string{"-volume-runs=" + cmp.Or(o.runs, "300")}},
 			{dir: "cmd/internal/cluster/placement", args: seeded},
 		}},
 		{name: "growth-faults", group: "growth", needs: "all", tests: []goTest{

@@ -117,7 +117,7 @@ func (s *Site) wantOneClusterServed() {
 	for id := range s.served.Range {
 		clusters = append(clusters, id)
 	}
-	if len(clusters) > 1 && s.Nodes[0].Config.RabbitMQ.Formation().Size != 1 {
+	if plan := s.Nodes[0].Config.RabbitMQ.Formation(); len(clusters) > 1 && (plan == nil || plan.Size != 1) {
 		s.world.Must("one cluster serves", fmt.Errorf("the clusters %v have admitted clients", clusters))
 	}
 }

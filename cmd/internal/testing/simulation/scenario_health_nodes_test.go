@@ -10,6 +10,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/pagecache"
+	"github.com/understudy-mq/understudy/replication/durable"
 )
 
 // withoutNode is the health status expected of primary and standby while one node is unreachable.
@@ -90,7 +91,7 @@ func TestBothSitesShowAPartialPartitionAWrongClockAndAFullDisk(t *testing.T) {
 	})
 }
 
-func TestBothSitesShowAStaleOrEmptyDataDirectory(t *testing.T) {
+func TestBothSitesShowAnExcludedDataDirectoryAndAStaleOrEmptyOneHeals(t *testing.T) {
 	Run(t, 1, func(w *World) {
 		p := addLinkedSites(w, 3, 1, 1)
 		n := p.primary.Nodes[2]
@@ -109,6 +110,14 @@ func TestBothSitesShowAStaleOrEmptyDataDirectory(t *testing.T) {
 		w.awaitShown(allWell)
 
 		for _, wrong := range []*pagecache.Disk{stale, empty} {
+			restartOn(wrong.Restart())
+			w.awaitShown(allWell)
+
+			identity, err := durable.Read(n.disk, dataDir+"/node.json", 1<<10)
+			w.Must("read the identity", err)
+			w.Must("make the directory", durable.MakeDir(wrong, dataDir+"/log", 0o755))
+			w.Must("copy the identity", durable.Replace(wrong, dataDir+"/node.json", identity))
+			w.Must("record an earlier exclusion", durable.Replace(wrong, dataDir+"/log/excluded", []byte("1")))
 			current := restartOn(wrong)
 			state := shown{
 				problem: api.ProblemNodeExcluded,

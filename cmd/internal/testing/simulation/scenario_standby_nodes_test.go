@@ -37,7 +37,7 @@ func TestAStandbyCatchesUpAfterATimeWithoutAQuorum(t *testing.T) {
 }
 
 // The standby's state machine knows the primary's nodes, which have the same ids as its own.
-func TestAStandbyAdmitsALateNodeButNotOneThatLostItsData(t *testing.T) {
+func TestAStandbyAdmitsALateNodeAndOneThatLostItsData(t *testing.T) {
 	Run(t, 1, func(w *World) {
 		p := addLinkedSites(w, 3, 3, 1)
 		first, late := p.standby.Nodes[0], p.standby.Nodes[2]
@@ -57,9 +57,9 @@ func TestAStandbyAdmitsALateNodeButNotOneThatLostItsData(t *testing.T) {
 		late.Kill()
 		late.disk = empty
 		late.Start()
-		time.Sleep(noticeTime)
-		if first.timesLogged("node 3 is a voter but has lost its data") == 0 || w.Operator.Ready(late) == nil {
-			w.Errorf("a voter without its data was not kept out")
+		w.Await("the node has caught up", func() error { return w.Operator.Ready(late) })
+		if late.timesLogged("has its vote again") == 0 {
+			w.Errorf("a voter without its data has kept its vote")
 		}
 	})
 }

@@ -102,7 +102,7 @@ func (g stopGate) wait(ctx context.Context) (reason string, err error) {
 			explained = time.Now()
 			fmt.Fprintln(g.log, "waiting until this node can stop:", safetext.Escape(safetext.Redact(refusal.Error())))
 		}
-		if g.check("ready") == nil {
+		if err := g.check("ready"); err == nil || api.IsFilling(err) { // a node that copies streams has its vote
 			lastReady = time.Now()
 		} else if time.Since(lastReady) >= unreadyFor {
 			return "this node is not ready, so stopping it loses nothing", nil

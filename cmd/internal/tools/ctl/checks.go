@@ -27,6 +27,9 @@ var checkCommands = needing(needsProcess, []command{
 	{
 		usage: "ping", banner: "Will ping {node}. This only checks if the OS process is running and registered with epmd. Timeout: {seconds}000 ms.",
 		run: func(c *call) error {
+			if err := c.filled(); err != nil {
+				return err
+			}
 			c.say("Ping succeeded")
 			return nil
 		}, // run is reached only if the node has responded
@@ -144,8 +147,21 @@ func (c *call) running() error {
 	return err
 }
 
+// filled returns an error while a node that began without data copies its cluster's. A rolling restart
+// of pods without volumes must wait for that, whichever command is its probe.
+func (c *call) filled() error {
+	var cluster api.Cluster
+	switch err := c.get(path("cluster"), &cluster); {
+	case api.IsFilling(err):
+		return err
+	case cluster.Filling != "":
+		return errors.New(cluster.Filling)
+	}
+	return nil
+}
+
 func checkRunning(c *call) error {
-	err := c.running()
+	err := cmp.Or(c.running(), c.filled())
 	if err == nil {
 		c.say(c.expand(runningText))
 	}

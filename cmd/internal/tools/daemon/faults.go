@@ -12,8 +12,8 @@ import (
 // disk returns the file system for a node's data directory.
 func disk(string) (vfs.FS, error) { return vfs.Default, nil }
 
-// boot returns an ID of the host's current boot.
-func boot(string) string { return process.BootID() }
+// boot returns an ID of the data directory's page cache.
+func boot(data string) string { return process.CacheID(data) }
 
 // withFaults is the hook for fault injection in test builds. In a released binary it changes
 // nothing.

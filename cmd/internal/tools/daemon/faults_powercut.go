@@ -18,7 +18,7 @@ import (
 func disk(data string) (vfs.FS, error) { return powercut.Open(data) }
 
 // boot returns a boot ID that changes with each simulated power cut.
-func boot(data string) string { return process.BootID() + " " + powercut.Boot(data) }
+func boot(data string) string { return process.CacheID(data) + " " + powercut.Boot(data) }
 
 // withFaults lets a black-box test that sets POWERCUT_FAULTS cause faults through two files next to
 // the data directory. DATA.clock has an offset for the wall clock. While DATA.stall exists,

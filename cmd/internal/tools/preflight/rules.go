@@ -95,6 +95,7 @@ var rules = map[string][]rule{
 	},
 	"0.5.0": {
 		{"stop-time", "kills a node soon after", cannotSee("how the nodes are stopped")},
+		{"liveness-probes", "a liveness probe that runs", cannotSee(balancers)},
 		{"dedup-by-message-id", "`session-dedup: message-id`", certain(messageIDPolicies)},
 		{"session-failures", "named sessions often lose", possible("how often your clients reconnect", quorumQueues)},
 		{"counted-timeouts", "run into the consumer timeout", cannotSee("how long your consumers take")},

@@ -1,0 +1,108 @@
+package replication
+
+import (
+	"errors"
+	"strings"
+	"time"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/understudy-mq/understudy/internal/founding"
+)
+
+// The members in Options.Peers found their cluster by electing a leader without entries. Nodes that
+// have lost their volumes would do the same, so each first asks the others whether they have data.
+
+// The values of env.formation.
+const (
+	formationAllowed = iota // also once the system group has entries
+	formationDelayed
+	formationForbidden
+)
+
+// formationTicks is founding.Timeout at the default length of a tick.
+const formationTicks = 200
+
+// formation is the state of a system group that has only its first membership.
+type formation struct {
+	hasCluster map[uint64]bool // each node's latest answer
+}
+
+func (g *Group) beginFormation() {
+	if g.system() && g.blank && !g.members.alone() {
+		g.formation = &formation{hasCluster: map[uint64]bool{}}
+		g.env.formation.Store(formationDelayed)
+	}
+}
+
+func (g *Group) tickFormation() {
+	if g.formation == nil {
+		return
+	}
+	for _, id := range g.members.ids() {
+		if id != g.env.self {
+			g.sendLogEnd(id, true)
+		}
+	}
+	g.reviewFormation()
+}
+
+// reviewFormation decides whether this node's groups may elect a leader without entries.
+func (g *Group) reviewFormation() {
+	state := int32(formationAllowed)
+	switch err := g.foundingEvidence().Check(); {
+	case !g.blank:
+		g.formation = nil
+	case errors.Is(err, founding.ErrExists):
+		state = formationForbidden
+	case err != nil:
+		state = formationDelayed
+	}
+	if g.env.formation.Swap(state) != state && state == formationAllowed {
+		g.env.tell(event{kind: eventCall, call: func(g *Group) {
+			g.standAt = 0
+			g.stand(0)
+		}})
+	}
+}
+
+func (g *Group) foundingEvidence() founding.Evidence {
+	e := founding.Evidence{
+		Exists:  g.env.opts.Founded,
+		Waited:  time.Duration(g.ticks) * (founding.Timeout / formationTicks),
+		Timeout: founding.Timeout,
+	}
+	for _, id := range g.members.ids() {
+		hasCluster, answered := g.formation.hasCluster[id]
+		refusal := g.env.refusalBy(id)
+		if strings.Contains(refusal, lostData) { // by an older release
+			g.env.forgetAll()
+		}
+		e.Exists = e.Exists || hasCluster || strings.Contains(refusal, lostData) || strings.Contains(refusal, notMember)
+		e.Unanswered = e.Unanswered || (!answered && id != g.env.self)
+	}
+	return e
+}
+
+// refusalBy returns the reason for which a peer has refused this node's last connection, or "".
+func (n *Node) refusalBy(peer uint64) string {
+	if n.wires == nil {
+		return ""
+	}
+	if reason, byPeer := n.wires.Refusal(peer); byPeer {
+		return reason
+	}
+	return ""
+}
+
+// mayCampaign reports whether this node may send a request for a vote.
+func (g *Group) mayCampaign(m *pb.Message) bool {
+	return !g.doubtful() && (m.GetIndex() > firstIndex || g.env.formation.Load() == formationAllowed)
+}
+
+// mayVote reports whether Raft may see a request for a vote. A node without any log has never been a
+// voter, or has lost its data.
+func (g *Group) mayVote(m *pb.Message) bool {
+	hasFloor := g.logEnd().index > 0 || g.amnesia != nil // forbids has compared the candidate with the floor
+	return hasFloor && (m.GetIndex() > firstIndex || g.env.formation.Load() != formationForbidden)
+}

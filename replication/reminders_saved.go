@@ -1,0 +1,120 @@
+package replication
+
+import (
+	"context"
+	"encoding/binary"
+	"hash/crc32"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/understudy-mq/understudy/replication/durable"
+)
+
+const (
+	// reachedFile is in the log's directory. It has a checksum, the cluster's id, and then a group, a
+	// node, a term and an index for each replica. Without it, fewer older copies are detected.
+	reachedFile     = "peers"
+	reachedBytesMax = 1 << 20
+	// reachedTicks is the interval at which changes are saved, unless a peer disconnects.
+	reachedTicks = 600
+)
+
+// reached has the latest entries that the other voters have announced. Safe from any goroutine.
+type reached struct {
+	urgent atomic.Bool // a peer has disconnected since the last save
+	saving atomic.Bool
+
+	mu      sync.Mutex
+	groups  map[uint64]map[uint64]logEnd // by group and node
+	changed bool
+}
+
+func (r *reached) of(group, node uint64) logEnd {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.groups[group][node]
+}
+
+func (r *reached) raise(group, node uint64, end logEnd) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if !r.groups[group][node].before(end) {
+		return
+	}
+	if r.groups == nil {
+		r.groups = map[uint64]map[uint64]logEnd{}
+	}
+	if r.groups[group] == nil {
+		r.groups[group] = map[uint64]logEnd{}
+	}
+	r.groups[group][node] = end
+	r.changed = true
+}
+
+// keepVoters forgets the nodes that no longer vote in a group, because they may discard their logs.
+func (r *reached) keepVoters(group uint64, m membership) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	before := len(r.groups[group])
+	maps.DeleteFunc(r.groups[group], func(node uint64, _ logEnd) bool { return !m.votes(node) })
+	r.changed = r.changed || len(r.groups[group]) < before
+}
+
+// takeChanges returns the content of reachedFile, or nil if nothing has changed since the last call.
+func (r *reached) takeChanges(cluster string) []byte {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if !r.changed {
+		return nil
+	}
+	r.changed = false
+	body := appendString(nil, cluster)
+	for _, group := range slices.Sorted(maps.Keys(r.groups)) {
+		for _, node := range slices.Sorted(maps.Keys(r.groups[group])) {
+			end := r.groups[group][node]
+			for _, n := range []uint64{group, node, end.term, end.index} {
+				body = binary.AppendUvarint(body, n)
+			}
+		}
+	}
+	return append(binary.AppendUvarint(nil, uint64(crc32.ChecksumIEEE(body))), body...)
+}
+
+func (n *Node) reachedPath() string { return n.opts.FS.PathJoin(n.opts.Dir, reachedFile) }
+
+// loadReached ignores a file that is missing, damaged or of another cluster. The next save replaces it.
+func (n *Node) loadReached() {
+	text, err := durable.Read(n.opts.FS, n.reachedPath(), reachedBytesMax)
+	r := reader{b: text}
+	sum := r.uvarint()
+	if err != nil || sum != uint64(crc32.ChecksumIEEE(r.b)) || string(r.bytes()) != n.opts.ClusterID() {
+		return
+	}
+	for len(r.b) > 0 {
+		n.reached.raise(r.uvarint(), r.uvarint(), logEnd{r.uvarint(), r.uvarint()})
+	}
+}
+
+func (n *Node) saveReached() {
+	if n.readOnly() != nil {
+		return
+	}
+	if text := n.reached.takeChanges(n.opts.ClusterID()); text != nil {
+		n.warn("cannot save the positions of the other voters", durable.Replace(n.opts.FS, n.reachedPath(), text))
+	}
+}
+
+// tickReached saves the other voters' positions in the background when that is due.
+func (n *Node) tickReached() {
+	r := &n.reached
+	if due := n.ticks%reachedTicks == 0 || r.urgent.Load(); !due || !r.saving.CompareAndSwap(false, true) {
+		return
+	}
+	r.urgent.Store(false)
+	n.all()[0].env.spawn(func(context.Context) {
+		defer r.saving.Store(false)
+		n.saveReached()
+	})
+}
