@@ -194,6 +194,7 @@ func (m *Machine) applyLetterRead(x *entry.LetterRead) {
 		m.postpone(letter, needsRoute)
 	}
 	m.serve()
+	m.wakeAfterRead(v.queue[letter.Queue])
 	m.letters.steps += m.steps
 	m.fx.Unread = v.tidyUnread() || m.fx.Unread
 }

@@ -13,7 +13,7 @@ import (
 // crowd sets up a queue with n messages that expire together. They arrived through a named exchange
 // before a policy added dead-lettering, so their records must be read.
 func crowd(t *testing.T, n int) *coretest.Driver {
-	d := coretest.NewOf(t, core.NewNarrow)
+	d := coretest.NewOf(t, core.NewPausing)
 	d.Audit = core.Audit
 	d.Control(&entry.NodeUp{Node: 1, Nonce: 7}, &entry.VhostCreate{ID: "v1", Name: "/"})
 	d.Batch(1, &entry.Attach{Vhost: "/"}, &entry.ChannelOpen{Ref: ref}, &entry.QueueDeclare{
@@ -43,7 +43,7 @@ func crowd(t *testing.T, n int) *coretest.Driver {
 }
 
 func TestManyLettersAreReadInPiecesAndKeepTheirOrder(t *testing.T) {
-	const n, limit = 300, 2 // limit is NewNarrow's bound on unread dead letters
+	const n, limit = 300, 5 // limit is one queue's share of NewPausing's bound on unread dead letters
 	d := crowd(t, n)
 	d.Stamp += 1000
 	waited := 0

@@ -35,6 +35,7 @@ func NewPausing(group uint64) *Machine {
 	m.bounds.pile = 60
 	m.bounds.unread = 10
 	m.bounds.dues = 50
+	m.bounds.trims = 2
 	return m
 }
 

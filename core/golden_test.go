@@ -40,7 +40,7 @@ var tails = []string{".Granted", ".Given", ".Crashed", ".Waited", ".Annotations.
 	".Abandoned", ".Bookmarks.Queue", ".Bookmarks.Consumer", ".Bookmarks.Start", ".Bookmarks.Tag", ".Bookmarks.Epoch",
 	".Bookmarks.Offset", ".Bookmarks.NotBefore",
 	".Answered", ".LastQueue", ".Inherited", ".Origin.Group", ".Origin.Generation", ".Origin.Sessions", ".Origin.Inherited",
-	".DelaysResume", ".LettersResume", ".LettersMultiply",
+	".DelaysResume", ".LettersResume", ".LettersMultiply", ".NextTurn",
 }
 
 // headerTimeout names the header's optional field Timeout, as opposed to a consumer's mandatory

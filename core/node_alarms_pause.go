@@ -27,11 +27,16 @@ type letterPause struct {
 	// LettersMultiply is set if several copies of each dead letter pile up. Otherwise the messages that keep
 	// a consumer waiting still expire, because each frees about as much memory as its dead letter takes.
 	LettersMultiply bool
+
+	NextTurn int64 // the queue's timer does not run before this time; see yieldQueue
 }
 
 func (p *letterPause) code(c *rowCoder) {
 	c.i64(&p.LettersResume)
 	c.boolean(&p.LettersMultiply)
+	if c.tail(p.NextTurn != 0) {
+		c.i64(&p.NextTurn)
+	}
 }
 
 func (p *letterPause) lettersPaused() bool { return p.LettersResume != 0 }

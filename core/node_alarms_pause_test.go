@@ -15,14 +15,9 @@ func (x *tenant) setAlarms(alarms uint8) {
 	x.control(&entry.NodeAlarm{Node: 1, Incarnation: 1, Alarms: alarms})
 }
 
-func (x *tenant) setPolicy(definition ...any) {
-	x.control(&entry.PolicySet{Vhost: "/", Name: "p", Pattern: "^work$", ApplyTo: "queues", Definition: table(definition...)})
-}
+func (x *tenant) setPolicy(definition ...any) { x.control(policyOfQueue("work", definition...)...) }
 
-func (x *tenant) fillWork(arguments []byte) {
-	x.do(&entry.QueueDeclare{Ref: ref, Name: "work", Arguments: arguments})
-	x.each(pausedBacklog, func(int) entry.Command { return publishTo("", "work", nil) })
-}
+func (x *tenant) fillWork(arguments []byte) { x.fillQueue("work", pausedBacklog, arguments) }
 
 // growths each make a backlog that the broker itself sends to amq.fanout within ten seconds.
 var growths = map[string]func(*tenant){

@@ -190,12 +190,12 @@ func (m *Machine) expireLane(q *queue, lane *ready.List, spare bool) bool {
 
 // mayExpire reports whether the work budget and the memory allow one more of a queue's messages to expire.
 func (m *Machine) mayExpire(q *queue) bool {
-	return m.dueLeft > 0 && !m.sliceSpent() && q.vhost.toRead < m.unreadLimit() && !q.LettersMultiply
+	return m.dueLeft > 0 && !m.sliceSpent() && !m.awaitsReads(q) && !q.LettersMultiply
 }
 
 // mayTrim is like mayExpire, for a message beyond a length limit.
 func (m *Machine) mayTrim(q *queue) bool {
-	awaitsReads := q.unread > 0 && q.vhost.toRead >= m.unreadLimit() && m.has(feature.PausedGrowth)
+	awaitsReads := m.awaitsReads(q) && m.has(feature.PausedGrowth)
 	return !m.sliceSpent() && !awaitsReads && !q.lettersPaused()
 }
 
@@ -309,8 +309,11 @@ func (q *queue) deadline() int64 {
 	if q.vhost.suspended() {
 		return 0
 	}
-	if (q.Behind && !q.LettersMultiply) || (q.trims && q.over() && !q.lettersPaused()) || q.wantsRetained() {
+	if (q.Behind && !q.lettersPaused()) || q.wantsRetained() {
 		return 1
+	}
+	if (q.Behind && !q.LettersMultiply) || (q.trims && q.over() && !q.lettersPaused()) {
+		return max(q.NextTurn, 1)
 	}
 	at := q.LettersResume
 	sooner := func(x int64) {
@@ -324,13 +327,17 @@ func (q *queue) deadline() int64 {
 	if wait := q.unusedFor(); wait != none {
 		sooner(max(q.Used+wait, 1))
 	}
-	return at
+	if at == 0 {
+		return 0
+	}
+	return max(at, q.NextTurn)
 }
 
 // due continues deferred deliveries, deletes the queue if it has expired, or else drops overflowing
 // and expired messages.
 func (q *queue) due(m *Machine) {
 	m.resumeLetters(q)
+	m.setNextTurn(q, 0)
 	wait := q.unusedFor()
 	switch {
 	case q.gone:

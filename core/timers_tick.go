@@ -40,6 +40,7 @@ func (m *Machine) runTimers(returns, others *timers, held bool) {
 		o.due(m)
 		m.serve()
 		m.schedule(o)
+		m.yield(o)
 	}
 }
 
@@ -47,13 +48,14 @@ func (m *Machine) runTimers(returns, others *timers, held bool) {
 // is spent, or if the timers are held.
 func (m *Machine) nextDue(h *timers, held bool) timed {
 	due := len(h.heap) > 0 && h.heap[0].at <= m.header.Stamp
-	spent := m.dueLeft <= 0 || m.sliceSpent() || m.commandSpent()
-	if !due || spent || held {
+	if !due || m.turnSpent() || held {
 		return nil
 	}
 	m.dueLeft--
 	return h.heap[0].owner
 }
+
+func (m *Machine) turnSpent() bool { return m.dueLeft <= 0 || m.sliceSpent() || m.commandSpent() }
 
 // allowance is an amount of background work.
 type allowance struct {
