@@ -56,6 +56,9 @@ func (in *Intake) hasRoom(bytes int) bool {
 	return !blocked || in.flow.admissions.take(in.user, bytes, in.closing)
 }
 
+// MayWithhold is false if Withholds is false for every publish. It is cheaper than Withholds.
+func (in *Intake) MayWithhold() bool { return in.closing || in.flow.waits.Load() != nil }
+
 // Withholds reports whether a publish has to wait. confirmed says that the client awaits its result.
 func (in *Intake) Withholds(confirmed bool) bool {
 	_, blocked := in.Blocked()

@@ -33,6 +33,11 @@ func (ch *channel) settles(f *wire.Frame) bool {
 	return id == wire.IDBasicAck || id == wire.IDBasicNack || id == wire.IDBasicReject
 }
 
+// mayWait is a quick check that spares most frames the call of keepBack.
+func (r *receiver) mayWait(ch *channel) bool {
+	return ch.waits != nil || len(r.blocked.frames) > 0 || r.intake.MayWithhold()
+}
+
 // keepBack buffers a received frame if it has to wait, and reports whether it did.
 func (r *receiver) keepBack(ch *channel, f *wire.Frame) bool {
 	b := &r.blocked

@@ -90,7 +90,7 @@ func (r *receiver) channelFrame(f *wire.Frame) *fault {
 	if ch.state == refused || r.shared.failed.has(f.Channel) {
 		return r.refusedChannelFrame(ch, f)
 	}
-	if r.keepBack(ch, f) {
+	if r.mayWait(ch) && r.keepBack(ch, f) {
 		return nil
 	}
 	switch f.Type {
