@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/understudy-mq/understudy/amqp/sidecar"
+	"github.com/understudy-mq/understudy/cmd/internal/host/process"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/telemetry"
 	"github.com/understudy-mq/understudy/cmd/internal/text/units"
 	"github.com/understudy-mq/understudy/cmd/internal/tools/console"
@@ -49,6 +50,7 @@ closes the connections. The exit code is 1 if that takes longer than --stop-time
 	var names []string
 	f.VisitAll(func(flag *pflag.Flag) { names = append(names, flag.Name) })
 	cmd.RunE = func(cmd *cobra.Command, _ []string) (err error) {
+		execErr := process.KeepSysmonAwake() // must come first, because it re-executes the process
 		if err := setFromVariables(cmd, names...); err != nil {
 			return err
 		}
@@ -57,6 +59,9 @@ closes the connections. The exit code is 1 if that takes longer than --stop-time
 		}
 		if o.Logger, err = telemetry.NewLogger(os.Stderr, *level, *format); err != nil {
 			return console.Usage(err)
+		}
+		if execErr != nil {
+			o.Logger.Warn("cannot restart the process with tuned runtime settings; the sidecar will use more CPU", "error", execErr)
 		}
 		return daemon.RunSidecar(o)
 	}
