@@ -19,6 +19,7 @@ const (
 	burstBytes   = limitedBytes / 256    // published before waiting for the confirms
 	burstTime    = 40 * time.Millisecond // in the model, 400 MiB a second
 	backlogVhost = "backlog"
+	backlogDelay = 150 * time.Second
 	backlogTTL   = 4 * time.Minute // only in the cases with an expiry
 )
 
@@ -29,6 +30,7 @@ type backlogKind struct {
 	arguments amqp.Table
 	copies    int  // further queues that get every message
 	stream    bool // a stream gets every message too
+	delayed   bool // the messages wait in an exchange for backlogDelay
 	passing   int  // messages that are dropped at once, for each one that waits
 	edit      func(m *amqp.Publishing, number int)
 }
@@ -45,6 +47,8 @@ var backlogKinds = []backlogKind{
 	{name: "groups", bytes: 8 << 10, arguments: amqp.Table{"x-message-group-key": "header:account", "x-message-group-in-flight": 50},
 		edit: func(m *amqp.Publishing, _ int) { m.Headers = amqp.Table{"account": "one"} }},
 	{name: "stream", bytes: 16 << 10, stream: true},
+	{name: "delayed", bytes: 8 << 10, delayed: true,
+		edit: func(m *amqp.Publishing, _ int) { m.Headers = amqp.Table{"x-delay": backlogDelay.Milliseconds()} }},
 }
 
 // span is the numbers of consecutive messages, from <= number < to.
@@ -55,13 +59,14 @@ func (s span) count() int { return s.to - s.from }
 // backlog is the messages that fill a site's disks, and a model of where they should be.
 type backlog struct {
 	*World
-	kind    backlogKind
-	site    *Site
-	queues  []string
-	waiting span // in each of the queues
-	dead    span // the dead letters of the first queue
-	filled  time.Time
-	backups *backupStore // nil until backups are on
+	kind     backlogKind
+	site     *Site
+	exchange string // of the publishes
+	queues   []string
+	waiting  span         // in each of the queues
+	dead     span         // the dead letters of the first queue
+	filled   time.Time    // when the last message enters its queue
+	backups  *backupStore // nil until backups are on
 }
 
 // client connects to the first node. The caller hangs up.
@@ -78,13 +83,18 @@ func (b *backlog) client() scriptedClient {
 
 // declareBacklog creates the vhost and the queues of a backlog.
 func declareBacklog(s *Site, kind backlogKind, expires bool) *backlog {
-	b := &backlog{World: s.world, kind: kind, site: s}
+	b := &backlog{World: s.world, kind: kind, site: s, exchange: "amq.fanout"}
 	s.createVhost(backlogVhost, "")
 	c := b.client()
 	defer hangUp(c.conn)
 	declare := func(name string, arguments amqp.Table, exchange string) {
 		_, err := c.QueueDeclare(name, true, false, false, false, arguments)
 		b.Must("declare "+name, errors.Join(err, c.QueueBind(name, name, exchange, false, nil)))
+	}
+	if kind.delayed {
+		b.exchange = "later"
+		b.Must("declare the exchange",
+			c.ExchangeDeclare(b.exchange, "x-delayed-message", true, false, false, false, amqp.Table{"x-delayed-type": "fanout"}))
 	}
 	arguments := amqp.Table{}
 	if expires {
@@ -93,10 +103,10 @@ func declareBacklog(s *Site, kind backlogKind, expires bool) *backlog {
 	maps.Copy(arguments, kind.arguments)
 	for i := range 1 + kind.copies {
 		b.queues = append(b.queues, fmt.Sprint("waiting", i))
-		declare(b.queues[i], arguments, "amq.fanout")
+		declare(b.queues[i], arguments, b.exchange)
 	}
 	if kind.stream {
-		declare("stream", amqp.Table{"x-queue-type": "stream"}, "amq.fanout")
+		declare("stream", amqp.Table{"x-queue-type": "stream"}, b.exchange)
 	}
 	declare("dead", nil, "amq.direct")
 	declare("passing", amqp.Table{"x-max-length": 1}, "amq.direct")
@@ -133,7 +143,7 @@ func (b *backlog) add(c scriptedClient, bytes int) {
 		if b.kind.edit != nil {
 			b.kind.edit(&m, b.waiting.to)
 		}
-		p, err := c.PublishWithDeferredConfirm("amq.fanout", fmt.Sprint("key", b.waiting.to%100), false, false, m)
+		p, err := c.PublishWithDeferredConfirm(b.exchange, fmt.Sprint("key", b.waiting.to%100), false, false, m)
 		b.Must("publish", err)
 		pending = append(pending, p)
 		b.waiting.to++
@@ -163,8 +173,14 @@ func (b *backlog) fill(percent int) {
 		b.add(c, burstBytes)
 	}
 	b.filled = time.Now()
+	if b.kind.delayed {
+		b.filled = b.filled.Add(backlogDelay)
+	}
 	b.Eventf("%d messages wait, whose bodies take %d %% of the disk", b.waiting.count(), b.percent())
 }
+
+// awaitDelays waits until every message has entered its queue.
+func (b *backlog) awaitDelays() { time.Sleep(time.Until(b.filled.Add(time.Second))) }
 
 // percent returns the share of a disk that the waiting bodies take.
 func (b *backlog) percent() int {

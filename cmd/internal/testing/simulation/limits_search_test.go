@@ -71,6 +71,9 @@ func runLimitCase(w *World, words []string) {
 			finish()
 			finish = nothing
 		}
+		if a.removes {
+			b.awaitDelays()
+		}
 		w.Eventf("activity: %s", name)
 		finish = inTurn(finish, a.begin(b))
 		removing = a.removes
@@ -112,6 +115,7 @@ func startBacklog(w *World, shape, kind string, expires bool) *backlog {
 
 // verify checks all copies of the backlog, consumes it, and waits until the disks are free again.
 func (b *backlog) verify() {
+	b.awaitDelays()
 	b.AwaitReady()
 	b.awaitCounts()
 	b.Check(EqualReplicas)
