@@ -50,6 +50,9 @@ type Options struct {
 
 	// Network carries the connections between peers; nil is the operating system's.
 	Network platform.Network
+	// InflightBytes limits the entries of one group that a follower has not acknowledged, and so has in
+	// memory. It is kept between 4 and 64 MiB; 0 means the latter.
+	InflightBytes uint64
 
 	// Groups lists the ids of the Raft groups, starting with 0, the system group. Machines has the
 	// state machine of each.

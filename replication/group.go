@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"cmp"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -19,7 +20,7 @@ import (
 // leader yet.
 const standApartTicks = 3
 
-// inflightBytes limits the size of the unacknowledged entries sent to one follower.
+// inflightBytes is the default and the maximum of Options.InflightBytes.
 const inflightBytes = 64 << 20
 
 // Group is this node's part of one Raft group. Its fields belong to the group's goroutine (see
@@ -253,6 +254,7 @@ func (g *Group) startRaft() error {
 
 func (g *Group) config(applied uint64) *raft.Config {
 	o := g.env.opts
+	inflight := min(max(cmp.Or(o.InflightBytes, inflightBytes), 4*entryBytesMax), inflightBytes)
 	return &raft.Config{
 		ID:                        g.env.self,
 		ElectionTick:              o.ElectionTicks,
@@ -261,10 +263,10 @@ func (g *Group) config(applied uint64) *raft.Config {
 		Applied:                   applied,
 		AsyncStorageWrites:        true,
 		MaxSizePerMsg:             1 << 20,
-		MaxCommittedSizePerReady:  16 << 20,
+		MaxCommittedSizePerReady:  inflight / 4,
 		MaxUncommittedEntriesSize: 64 << 20,
-		MaxInflightMsgs:           inflightBytes / entryBytesMax, // Raft's byte limit does not count new entries; see propose
-		MaxInflightBytes:          inflightBytes,
+		MaxInflightMsgs:           int(inflight / entryBytesMax), // Raft's byte limit does not count new entries; see propose
+		MaxInflightBytes:          inflight,
 		CheckQuorum:               true,
 		PreVote:                   true,
 		ReadOnlyOption:            raft.ReadOnlySafe,

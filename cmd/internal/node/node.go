@@ -108,7 +108,7 @@ type Options struct {
 
 	BeforeCommand func(rest []byte)          // set by tests, to make a group panic or stall
 	TuneStore     func(*store.Options)       // changes sizes that have no setting
-	TuneRaft      func(*replication.Options) // set by tests, to change sizes and times that have no setting
+	TuneRaft      func(*replication.Options) // changes sizes and times that have no setting
 	QuickHash     bool                       // set by tests: the first user's password gets a hash that is cheap to check
 }
 

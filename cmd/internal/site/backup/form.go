@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"io"
 	"path"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -157,7 +158,9 @@ const itemBytes = 64
 // encode returns the buffered entries as the content of a log file. at has every group's log
 // position at the end of the file, in group order.
 func (p *piece) encode(m *manifest, at []wire.Position) ([]byte, error) {
+	const groupBytes = 1024 // for the heads; more only costs a copy
 	var body bytes.Buffer
+	body.Grow(p.bytes + len(at)*groupBytes)
 	h := pieceHead{At: at, Lengths: make([]int, len(at))}
 	for i, x := range at {
 		from := body.Len()
@@ -179,7 +182,7 @@ func (p *piece) encode(m *manifest, at []wire.Position) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return append(append(head, '\n'), body.Bytes()...), nil
+	return slices.Insert(body.Bytes(), 0, append(head, '\n')...), nil
 }
 
 // errHead means that the header line of a backup's log file is invalid or does not match the rest.

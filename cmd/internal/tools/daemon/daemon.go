@@ -166,6 +166,7 @@ func start(o node.Options, signals chan os.Signal) (*node.Node, error) {
 	o.MemoryLimitChanged = process.RaiseMemoryLimit
 	o.Runnable = process.Runnable
 	o.TuneStore = func(s *store.Options) { fitStore(s, memoryAlarm(o.Config)) }
+	o.TuneRaft = fitReplication(memoryAlarm(o.Config))
 	o.Replaying = process.UseAllProcessors
 	o.MemoryLimitReloaded = process.SetMemoryLimit
 	n, err := node.Start(ctx, withFaults(o))

@@ -4,6 +4,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/host/alarm"
 	"github.com/understudy-mq/understudy/core/store"
+	"github.com/understudy-mq/understudy/replication"
 )
 
 // memoryAlarm returns the bytes at which a node raises its memory alarm, or 0.
@@ -18,4 +19,10 @@ func fitStore(o *store.Options, alarmBytes uint64) {
 		o.MemTableBytes = min(max(alarmBytes/32, smallest), largest)
 	}
 	o.CacheBytes = int64(3 * o.MemTableBytes) // Pebble counts its two memtables against the cache
+}
+
+// fitReplication sizes the entries that a slow follower holds. It assumes that the followers have as much
+// memory as their leader.
+func fitReplication(alarmBytes uint64) func(*replication.Options) {
+	return func(o *replication.Options) { o.InflightBytes = alarmBytes / 16 }
 }
