@@ -107,7 +107,8 @@ func (h *Handler) mayStop(w http.ResponseWriter, r *http.Request) {
 	}
 	self := func(id uint64) bool { return api.NodeName(id) == h.o.Cluster.Name() }
 	groups = slices.DeleteFunc(groups, func(g api.Group) bool {
-		return !slices.ContainsFunc(slices.Concat(g.Voters, g.Learners), self) || (len(g.Voters) == 1 && g.Class == string(placement.Single))
+		hasReplica := slices.ContainsFunc(slices.Concat(g.Voters, g.Learners), self)
+		return !hasReplica || (len(g.Voters) == 1 && g.Class == string(placement.Single))
 	})
 	select {
 	case h.asks <- struct{}{}:
