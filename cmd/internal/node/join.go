@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"net"
 	"net/http"
 	"net/url"
 	"strings"
@@ -19,6 +18,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/host/certs"
 	"github.com/understudy-mq/understudy/internal/task"
+	"github.com/understudy-mq/understudy/internal/transient"
 )
 
 const (
@@ -210,7 +210,7 @@ func unanswered(err error) error {
 	if where, ok := errors.AsType[*url.Error](err); ok {
 		err = where.Err // the rest repeats the URL
 	}
-	if errors.As(err, new(net.Error)) || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, context.Canceled) {
+	if transient.Is(err) || errors.Is(err, context.Canceled) {
 		return notYet{err}
 	}
 	return certs.Advise(err)

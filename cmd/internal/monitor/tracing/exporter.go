@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"net"
 	"net/url"
@@ -13,7 +12,6 @@ import (
 	"strconv"
 	"strings"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"go.opentelemetry.io/otel/attribute"
@@ -28,6 +26,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/understudy-mq/understudy/internal/task"
+	"github.com/understudy-mq/understudy/internal/transient"
 )
 
 // destination is where spans go.
@@ -253,7 +252,7 @@ func plain(err error) error {
 	switch text := err.Error(); {
 	case strings.Contains(text, "malformed HTTP response"), strings.Contains(text, "readLoopPeekFailLocked"):
 		return errors.New("the collector's response is not HTTP: " + remedy)
-	case errors.Is(err, io.EOF), errors.Is(err, syscall.ECONNRESET), errors.Is(err, syscall.EPIPE), errors.Is(err, net.ErrClosed):
+	case transient.Closed(err):
 		return errors.New("the collector closed the connection without a response: " + remedy)
 	}
 	if op := (*net.OpError)(nil); errors.As(err, &op) {

@@ -10,8 +10,10 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/http/httptrace"
 	"net/url"
 	"strings"
+	"sync/atomic"
 	"time"
 	"unicode"
 
@@ -19,6 +21,7 @@ import (
 	"github.com/understudy-mq/understudy/internal/platform"
 	"github.com/understudy-mq/understudy/internal/textfile"
 	"github.com/understudy-mq/understudy/internal/tokenfile"
+	"github.com/understudy-mq/understudy/internal/transient"
 )
 
 // answerBytesMax limits the size of a response from the witness store.
@@ -124,8 +127,26 @@ type answer struct {
 	body   []byte
 }
 
+// sendTries is the number of connections on which a request is tried.
+const sendTries = 8
+
+// send repeats a request if the store has closed a connection that was kept open, as some do after a
+// refusal. That is safe, because every write is conditional.
+func (c *client) send(r *http.Request) (*http.Response, error) {
+	var reused atomic.Bool
+	trace := &httptrace.ClientTrace{GotConn: func(conn httptrace.GotConnInfo) { reused.Store(conn.Reused) }}
+	for try := 1; ; try++ {
+		attempt := r.Clone(httptrace.WithClientTrace(r.Context(), trace))
+		attempt.Body, _ = r.GetBody() // the body is in memory
+		response, err := c.http.Do(attempt)
+		if !transient.Closed(err) || !reused.Swap(false) || try == sendTries {
+			return response, err
+		}
+	}
+}
+
 func (c *client) do(r *http.Request) (answer, error) {
-	response, err := c.http.Do(r)
+	response, err := c.send(r)
 	if err != nil {
 		return answer{}, explain(err)
 	}

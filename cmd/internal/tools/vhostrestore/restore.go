@@ -23,7 +23,7 @@ type Options struct {
 	// Scratch configures the replay of the backup. Config.Data must be an empty directory.
 	Scratch node.Options
 	// Post sends a request to the cluster's admin API, and decodes the response unless that is nil.
-	// Run repeats the request after an api.Unavailable or a net.Error.
+	// Run repeats the request after an api.Unavailable or a transient error.
 	Post func(ctx context.Context, path string, request, response any) error
 
 	Expire bool // see core.Salvage

@@ -4,12 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/tools/adminclient"
 	"github.com/understudy-mq/understudy/internal/task"
+	"github.com/understudy-mq/understudy/internal/transient"
 )
 
 const (
@@ -92,7 +92,7 @@ func (u *upload) send(ctx context.Context) error {
 func (u *upload) post(ctx context.Context, path string, request, response any) error {
 	for began := time.Now(); ; {
 		err := u.o.Post(ctx, path, request, response)
-		passing := errors.As(err, new(api.Unavailable)) || errors.As(err, new(net.Error))
+		passing := errors.As(err, new(api.Unavailable)) || transient.Is(err)
 		switch {
 		case err != nil && ctx.Err() != nil:
 			return errors.New("interrupted")
