@@ -299,7 +299,7 @@ func (f *follower) take(ctx context.Context, a *answer, p *pipeline, asked time.
 	case wire.Mismatch:
 		f.differs()
 		return wire.Mismatch, halt{fmt.Errorf("the primary at %s has a different history from this standby at entry %d: "+
-			"it was restored from a backup, or is another cluster; a new initial snapshot is needed (--link-seed)",
+			"it was restored from a backup, has lost data, or is another cluster",
 			f.shared.addresses[a.address], p.last.Index)}
 	}
 	return a.Status, nil

@@ -100,6 +100,9 @@ type SourceNode struct {
 	Refused    bool        // Error is about credentials or identity, not about reaching the node
 	Alert      *wire.Alert // the node's worst health problem
 	Site       string      // the name of the node's site
+
+	// Divergence is set if the node has found that this standby has entries which the primary has lost.
+	Divergence wire.Divergence
 }
 
 // New returns a Link, which does nothing until Run is called.
@@ -276,7 +279,7 @@ func (l *Link) beat(outer context.Context, i int) error {
 	}
 	*n = SourceNode{
 		Address: n.Address, Answered: asked, Cluster: a.Cluster, Role: a.Role, Fenced: a.Fenced, Generation: a.Generation, Hold: a.Hold,
-		Alert: a.Alert, Site: a.Site,
+		Alert: a.Alert, Site: a.Site, Divergence: a.Divergence,
 	}
 	if first.Source != "" && a.Cluster != first.Source {
 		n.Error = "this node belongs to cluster " + a.Cluster

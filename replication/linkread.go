@@ -45,7 +45,7 @@ type LinkRead struct {
 // ReadLink returns the applied entries after a position in the group's log, up to bytesMax bytes,
 // but at least one if there is any. The position is an entry's index, term and rolling hash. In a
 // promoted group, the entries before the promotion belong to another cluster's history and count as
-// purged. Safe from any goroutine.
+// purged. A bytesMax of 0 only compares the position. Safe from any goroutine.
 //
 // It fails if the log cannot be read, because it is damaged or the node is stopping.
 func (g *Group) ReadLink(index, term, hash uint64, bytesMax int) (LinkRead, error) {
@@ -86,7 +86,7 @@ func (g *Group) readAfter(r *LinkRead, index, term, hash uint64, bytesMax int) (
 		r.Status = ReadMismatch
 		return nil
 	}
-	if index == r.Applied {
+	if index == r.Applied || bytesMax == 0 {
 		return nil
 	}
 	if err := g.syncForReader(); err != nil {

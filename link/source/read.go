@@ -6,13 +6,10 @@ import (
 	"io"
 	"log/slog"
 	"net/http"
-	"slices"
-	"sync"
 	"time"
 
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/internal/feature"
-	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/link/wire"
 	"github.com/understudy-mq/understudy/replication"
@@ -52,10 +49,11 @@ func (s *Server) read(w http.ResponseWriter, r *http.Request) {
 		s.refuse(w, r, http.StatusConflict, "this cluster has no such Raft group: both clusters need the same --groups")
 		return
 	}
-	if s.acknowledges(q) {
+	known := s.acknowledges(q) && counts(locate(r.Context(), log, q.After))
+	if known {
 		s.note(q.Reader, q.Standby, q.Level, []wire.Position{q.After})
 	}
-	if s.upgrade(w, r, log, q) {
+	if s.upgrade(w, r, log, q, known) {
 		return
 	}
 	s.await(r.Context(), log, q)
@@ -117,7 +115,7 @@ func (s *Server) answer(w http.ResponseWriter, log Log, q wire.ReadRequest) {
 	b := s.buffers.Get().(*buffer)
 	defer s.buffers.Put(b)
 	out := b.to(w)
-	writeEntries(wire.NewWriter(out, head), log, q, first, func(uint64) {})
+	writeEntries(wire.NewWriter(out, head), log, q, first, func(entry.Position) {})
 	_ = out.Flush() // a reader that misses the end frame reads again
 }
 
@@ -171,7 +169,7 @@ var statuses = map[replication.ReadStatus]wire.Status{
 // writeEntries completes an answer with entries and those after them, up to the request's limit in
 // bytes or the applied index. It calls sending before each entry, and returns the last position.
 func writeEntries(
-	out *wire.Writer, log Log, q wire.ReadRequest, entries []replication.LinkEntry, sending func(index uint64),
+	out *wire.Writer, log Log, q wire.ReadRequest, entries []replication.LinkEntry, sending func(entry.Position),
 ) entry.Position {
 	last, left := q.After.Position, answerBytes(q)
 	for len(entries) > 0 {
@@ -181,7 +179,7 @@ func writeEntries(
 			if e.Printed {
 				item.Fingerprint = e.Fingerprint
 			}
-			sending(e.Index)
+			sending(last)
 			if out.Item(item) != nil {
 				return last
 			}
@@ -207,7 +205,8 @@ func (s *Server) beat(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	id, now := s.o.Identity(), s.now().UnixMilli()
-	var proven map[uint64]uint64
+	var compared comparisons
+	var divergence wire.Divergence
 	// A failover message can make this cluster fence itself, so it needs the same token as a fence.
 	paired := s.o.Failover != nil && q.Failover != nil && q.Cluster == id.Cluster && s.mayFence(r)
 	if paired {
@@ -225,11 +224,10 @@ func (s *Server) beat(w http.ResponseWriter, r *http.Request) {
 	if q.Done && wire.IsBackup(q.Reader) { // only a backup may end its own log retention
 		s.done(q.Reader)
 	} else if q.Cluster == "" || q.Cluster == id.Cluster {
-		s.note(q.Reader, q.Standby, q.Level, q.Positions)
 		s.contacts.noteAlert(time.Now(), &q)
 		s.contacts.noteSite(&q)
 		s.contacts.noteStorage(time.Now(), &q)
-		proven = s.prove(r.Context(), q)
+		compared, divergence = s.notePositions(r, &q)
 	}
 	a := wire.BeatAnswer{
 		Cluster:    id.Cluster,
@@ -241,6 +239,7 @@ func (s *Server) beat(w http.ResponseWriter, r *http.Request) {
 		Backups:    true,
 		Former:     id.Former,
 		Now:        now,
+		Divergence: divergence,
 	}
 	if paired {
 		a.Failover = s.o.Failover.Answer()
@@ -260,7 +259,7 @@ func (s *Server) beat(w http.ResponseWriter, r *http.Request) {
 			Group:     g,
 			Applied:   now.Applied,
 			Leads:     now.Leader == s.o.Node,
-			Committed: proven[g],
+			Committed: compared[g].committed,
 			Relayed:   now.Remote,
 		})
 	}
@@ -294,46 +293,4 @@ func (s *Server) done(reader string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.readers, reader)
-}
-
-// prove returns the committed index of each requested group for which a quorum confirms it in time.
-func (s *Server) prove(ctx context.Context, q wire.Beat) map[uint64]uint64 {
-	ctx, cancel := context.WithTimeout(ctx, proveTimeout)
-	defer cancel()
-	var wait sync.WaitGroup
-	var mu sync.Mutex
-	proven := map[uint64]uint64{}
-	positions := slices.Concat(q.Positions, q.Remote)
-	for g, log := range s.o.CurrentLogs() {
-		i := slices.IndexFunc(positions, func(p wire.Position) bool { return p.Group == g })
-		if i < 0 || !slices.Contains(q.Prove, g) {
-			continue
-		}
-		wait.Go(func() {
-			defer panics.Recover(s.o.Logger, panics.Link, nil)
-			if index, ok := committed(ctx, log, positions[i]); ok {
-				mu.Lock()
-				proven[g] = index
-				mu.Unlock()
-			}
-		})
-	}
-	wait.Wait()
-	return proven
-}
-
-// committed returns a group's committed index, and reports whether the log contains the standby's
-// position. The index of another history, such as a restored backup, proves nothing.
-func committed(ctx context.Context, log Log, at wire.Position) (uint64, bool) {
-	index, err := log.Committed(ctx)
-	if err != nil {
-		return 0, false
-	}
-	var r replication.LinkRead
-	if relay, ok := log.(relayingLog); ok {
-		r, err = relay.Read(ctx, at.Index, at.Term, at.Hash, 0)
-	} else {
-		r, err = log.ReadLink(at.Index, at.Term, at.Hash, 0)
-	}
-	return index, err == nil && r.Status == replication.ReadEntries
 }

@@ -161,7 +161,7 @@ func TestInvalidRequestsAreRefusedWithTheReason(t *testing.T) {
 func TestTheNumberOfRememberedReadersIsLimited(t *testing.T) {
 	s, _ := gatekeeper(t, "reads", "")
 	for i := range 3 * readersMax {
-		body := fmt.Sprintf(`{"reader":"r%d","positions":[{"Group":1,"Index":5},{"Group":%d,"Index":5}]}`, i, i+2)
+		body := fmt.Sprintf(`{"reader":"r%d","prove":[1],"positions":[{"Group":1,"Index":5},{"Group":%d,"Index":5}]}`, i, i+2)
 		if got := call(s, http.MethodPost, wire.PathBeat, "reads", body); got.Code != http.StatusOK {
 			t.Fatalf("reader %d: %d %s", i, got.Code, got.Body)
 		}

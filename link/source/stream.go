@@ -8,7 +8,6 @@ import (
 	"net"
 	"net/http"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/understudy-mq/understudy/internal/panics"
@@ -71,13 +70,13 @@ type stream struct {
 	request *http.Request
 	conn    net.Conn
 	read    wire.ReadRequest // the original request; its position advances as entries are sent
-	sent    atomic.Uint64    // the highest index that the reader may have received
-	pinned  bool             // the reader was admitted by a pinned key
+	sent    sentEntries
+	pinned  bool // the reader was admitted by a pinned key
 }
 
 // upgrade serves a read as a stream until it ends. It returns false, having written nothing, if the
-// reader did not ask for a stream or none can be opened.
-func (s *Server) upgrade(w http.ResponseWriter, r *http.Request, log Log, q wire.ReadRequest) bool {
+// reader did not ask for a stream or none can be opened. known reports that the log has the position.
+func (s *Server) upgrade(w http.ResponseWriter, r *http.Request, log Log, q wire.ReadRequest, known bool) bool {
 	if r.Header.Get("Upgrade") != duplex.Protocol || !s.acknowledges(q) || !s.streams.begin() {
 		return false
 	}
@@ -87,7 +86,10 @@ func (s *Server) upgrade(w http.ResponseWriter, r *http.Request, log Log, q wire
 		return false
 	}
 	x := &stream{server: s, log: log, request: r, conn: conn, read: q, pinned: s.trusts(r)}
-	x.sent.Store(q.After.Index)
+	x.sent.last = q.After.Index
+	if known {
+		x.sent.add(q.After.Position)
+	}
 	x.serve(buffered.Reader)
 	return true
 }
@@ -119,11 +121,17 @@ func (x *stream) serve(acks io.Reader) {
 func (x *stream) receiveAcks(r io.Reader, q wire.ReadRequest) {
 	for {
 		ack, err := duplex.ReadAck(r)
-		if err != nil || ack.Index > x.sent.Load() {
+		if err != nil {
+			return
+		}
+		sent, foreign := x.sent.acknowledge(ack.Position)
+		if foreign {
 			return
 		}
 		_ = x.conn.SetDeadline(time.Now().Add(ackTimeout))
-		x.server.note(q.Reader, q.Standby, ack.Level, []wire.Position{{Group: q.After.Group, Position: ack.Position}})
+		if sent {
+			x.server.note(q.Reader, q.Standby, ack.Level, []wire.Position{{Group: q.After.Group, Position: ack.Position}})
+		}
 	}
 }
 
@@ -149,7 +157,7 @@ func (x *stream) send(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		x.read.After.Position = writeEntries(wire.NewWriter(out, head), x.log, x.read, first, x.sent.Store)
+		x.read.After.Position = writeEntries(wire.NewWriter(out, head), x.log, x.read, first, x.sent.add)
 		if err := flush(); err != nil || head.Status != wire.Entries {
 			return err
 		}

@@ -107,6 +107,8 @@ type BeatAnswer struct {
 	Now int64 `json:"now,omitempty"`
 	// Site is the name of the primary's site, for operators only.
 	Site string `json:"site,omitempty"`
+	// Divergence is set if the standby has entries that the primary has lost.
+	Divergence Divergence `json:"divergence,omitzero"`
 	// Clients has the addresses at which the primary serves clients. It may be nil.
 	Clients *ClientAddresses `json:"clients,omitempty"`
 	// Alert is the worst problem of the answering node; nil for none.
@@ -114,6 +116,19 @@ type BeatAnswer struct {
 	// Failover is a message of automatic failover, which this package does not interpret.
 	Failover []byte `json:"failover,omitempty"`
 }
+
+// Divergence reports that a standby's position is not in its primary's log. A standby receives only
+// committed entries, so the primary has lost some. The zero value means that none is known.
+type Divergence struct {
+	Group   uint64 `json:"group"`
+	Standby uint64 `json:"standby"` // the index of the standby's last entry
+	Primary uint64 `json:"primary"` // the primary's commit index
+	// GivenUp means that an operator has chosen to continue without the standby's entries.
+	GivenUp bool `json:"given_up,omitempty"`
+}
+
+// Found reports whether d describes a divergence.
+func (d Divergence) Found() bool { return d.Standby > 0 }
 
 // ClientAddresses are the addresses, HOST:PORT, of nodes' AMQP ports without and with TLS.
 type ClientAddresses struct {

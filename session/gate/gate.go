@@ -195,6 +195,16 @@ func (x *Gate) Covered(name string, id, index uint64) (more bool) {
 	return true
 }
 
+// Uncover forgets the standbys' positions in a group, whose log may have lost the entries that they
+// refer to. Effects wait until the standby reports a position again.
+func (x *Gate) Uncover(id uint64) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	for _, s := range x.standbys {
+		delete(s.covered, id)
+	}
+}
+
 // Once the gate tracks standbysMax standbys, it forgets those that have been unreachable for
 // silentAfter.
 const (

@@ -821,3 +821,10 @@
   old: 'case h == nil:'
   new: 'case h == nil, planted() && h.retries == 0 && h.flying == 1 && x.limit > 1:'
   test: cmd/internal/testing/simulation TestMessageGroupsKeepTheirOrderThroughFailures -seeds=1 -seed=SEED
+
+- name: position-unchecked
+  breaks: A standby's position releases confirms only if it is in the primary's log.
+  file: link/source/history.go
+  old: 'return r.Status'
+  new: 'if planted() { return replication.ReadEntries }; return r.Status'
+  test: link/source TestOnlyAPositionInTheLogIsAnAcknowledgement
