@@ -7,17 +7,28 @@ import (
 	"fmt"
 	"io"
 	"regexp"
+	"strconv"
 	"time"
 )
 
 // warningRecord is the PAX record in which an archive carries a warning for its receiver.
 const warningRecord = "comment"
 
+const (
+	// measuredRecord is the PAX record, in a global header, with the bytes that the node has measured.
+	measuredRecord = "UNDERSTUDY.measured"
+	// noteInterval is the minimum time before each such header.
+	noteInterval = 15 * time.Second
+)
+
 // Send takes a single backup, and writes its files to w as a tar archive. The manifest is the last
 // file, so a truncated archive holds no usable backup. o.To is not used.
 func Send(ctx context.Context, o RunOptions, w io.Writer) error {
-	out := &archive{tar: tar.NewWriter(w)}
+	out := &archive{to: w, tar: tar.NewWriter(w), noted: time.Now()}
 	o.To = out
+	if o.SendsProgress {
+		o.Progress = out.noteProgress
+	}
 	r := newRun(o)
 	defer r.cancel()
 	out.backup = r.taking(newID(time.Now()))
@@ -30,8 +41,25 @@ func Send(ctx context.Context, o RunOptions, w io.Writer) error {
 
 // archive is a Place that can only be written.
 type archive struct {
-	tar    *tar.Writer
-	backup *taking
+	tar      *tar.Writer
+	backup   *taking
+	to       io.Writer
+	noted    time.Time // when progress was last sent
+	measured int64     // the bytes that were reported then
+}
+
+// noteProgress shows the receiver that the measuring of the snapshots advances. The first file reports
+// a failed write.
+func (a *archive) noteProgress(done, total int64) {
+	if total > 0 || done == a.measured || time.Since(a.noted) < noteInterval {
+		return
+	}
+	a.noted = time.Now()
+	a.measured = done
+	_ = a.tar.WriteHeader(&tar.Header{Typeflag: tar.TypeXGlobalHeader, PAXRecords: map[string]string{measuredRecord: fmt.Sprint(done)}})
+	if buffered, ok := a.to.(interface{ Flush() error }); ok {
+		_ = buffered.Flush()
+	}
 }
 
 // Put implements Place.
@@ -86,6 +114,10 @@ func (r *run) unpack(ctx context.Context, in *tar.Reader) (id string, names []st
 		header, err := in.Next()
 		if err != nil {
 			return id, names, interrupted(err)
+		}
+		if measured, err := strconv.ParseInt(header.PAXRecords[measuredRecord], 10, 64); err == nil {
+			r.o.Progress(measured, 0)
+			continue
 		}
 		match := archivedName.FindStringSubmatch(header.Name)
 		if match == nil || (id != "" && match[1] != id) {

@@ -4,6 +4,7 @@ import (
 	"archive/tar"
 	"bytes"
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -39,4 +40,19 @@ func TestOnlyAnIntactArchiveLeavesFiles(t *testing.T) {
 		}
 		wantRestored(t, o.To, time.Time{}, "1")
 	})
+}
+
+func TestADownloadShowsProgressOnlyWhileTheMeasuringAdvances(t *testing.T) {
+	var sent bytes.Buffer
+	a := &archive{to: &sent, tar: tar.NewWriter(&sent)}
+	for _, measured := range []int64{5, 5, 9} {
+		a.noted = time.Time{}
+		a.noteProgress(measured, 0)
+	}
+	var shown []int64
+	r := newRun(RunOptions{Progress: func(done, _ int64) { shown = append(shown, done) }})
+	defer r.cancel()
+	if _, names, _ := r.unpack(t.Context(), tar.NewReader(&sent)); len(names) > 0 || !slices.Equal(shown, []int64{5, 9}) {
+		t.Errorf("the receiver has stored %q, and shown %v", names, shown)
+	}
 }

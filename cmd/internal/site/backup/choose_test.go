@@ -58,3 +58,22 @@ func TestTheNewestBackupThatCoversTheTimeIsRestored(t *testing.T) {
 		t.Errorf("%v, %v", b, err)
 	}
 }
+
+func TestTheBackupOfAReplacedPrimaryIsRestoredOnlyByItsID(t *testing.T) {
+	replaced, promoted := made("a1", "a", "", 1, 9), made("b1", "b", "a", 4, 6)
+	promoted.manifest.Seed.Generation.Number = 1
+	list := []*Backup{replaced, promoted}
+	for _, at := range []time.Time{{}, replaced.Until} {
+		if _, err := choose(list, "", at); err == nil || !strings.Contains(err.Error(), "add --backup b1, and otherwise --backup a1") {
+			t.Errorf("the choice for %v returns %v", at, err)
+		}
+		if b, err := choose(list, "a1", at); b != replaced || err != nil {
+			t.Errorf("the choice by the ID for %v returns %v, %v", at, b, err)
+		}
+	}
+	for _, want := range list {
+		if b, err := choose(list, "", want.From); b != want || err != nil {
+			t.Errorf("the choice for %v returns %v, %v", want.From, b, err)
+		}
+	}
+}

@@ -64,9 +64,10 @@ func (r *run) follow(ctx context.Context) error {
 const repairAgain = 6
 
 // outdated reports whether a backup is due to be replaced. That includes a start time more than an
-// hour in the future, which a wrong clock has written.
+// hour in the future, which a wrong clock has written. The age is by the cluster's clock, because
+// hosts with different clocks may continue a backup in turn.
 func (r *run) outdated(t *taking) bool {
-	age := time.Since(time.UnixMilli(t.m.Began))
+	age := time.Since(t.watch.localTime(t.m.Began))
 	repair := t.damaged && time.Since(r.repaired) > repairAgain*r.o.Pace.Again
 	return (age > r.o.Pace.Renew || age < -time.Hour || repair) && time.Since(r.began) > r.o.Pace.Again
 }

@@ -39,10 +39,12 @@ const (
 type manifest struct {
 	Format  int    `json:"format"`
 	Version string `json:"version"` // version of the program that wrote the backup
-	Began   int64  `json:"began"`   // Unix ms, by the clock of the host that took the backup
+	Began   int64  `json:"began"`   // Unix ms, by the cluster's clock; older releases used their host's
 	// Former is the ID of the previous primary, if the backed-up cluster is a promoted standby.
 	Former string    `json:"former,omitempty"`
 	Seed   wire.Seed `json:"seed"` // the cluster's description of the snapshots
+	// Continuous is set if the backup began as a continuous one. Older releases do not record that.
+	Continuous bool `json:"continuous,omitempty"`
 	// Encryption is nil in a plain backup.
 	Encryption *encryption `json:"encryption,omitempty"`
 }

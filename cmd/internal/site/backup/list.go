@@ -49,6 +49,7 @@ type Backup struct {
 	in           Place
 	manifest     manifest
 	manifestFile string
+	completed    time.Time // when the manifest was written, by the storage's clock
 	seeds        []File
 	pieces       []pieceFile
 
@@ -125,6 +126,7 @@ func (b *Backup) addFile(ctx context.Context, f File, name string) error {
 		b.notes = append(b.notes, f.Name)
 	case strings.HasPrefix(name, manifestName) && path.Ext(name) == manifestEnd:
 		b.manifestFile = f.Name
+		b.completed = f.Written
 		text, err := b.read(ctx, f.Name, manifestBytesMax)
 		if err == nil {
 			err = jsontext.Explain(json.Unmarshal(text, &b.manifest))

@@ -68,6 +68,16 @@ func choose(list []*Backup, id string, at time.Time) (*Backup, error) {
 		return nil, fmt.Errorf("there are backups of several clusters, such as %s of %s and %s of %s: choose one with --backup",
 			usable[i].ID, usable[i].Cluster, newest.ID, newest.Cluster)
 	}
+	b, err := latestCovering(usable, at)
+	if err != nil {
+		return nil, err
+	}
+	return b, b.refuseReplaced(usable, at)
+}
+
+// latestCovering returns the newest backup that covers a time, or else that with the latest recovery
+// point if the time is zero.
+func latestCovering(usable []*Backup, at time.Time) (*Backup, error) {
 	if at.IsZero() {
 		return slices.MaxFunc(usable, func(a, b *Backup) int { return a.Until.Compare(b.Until) }), nil
 	}

@@ -77,13 +77,33 @@ func surplus(list []*Backup, current *Backup, keep int, intact func(*Backup) boo
 		needed := keep > 0 || ((furthest || !saved[b.Cluster]) && current.From.Sub(last[b.Cluster]) < clusterExpiry)
 		switch {
 		case needed && intact(b):
-			keep--
+			if b.continuous() || !current.continuous() || !hasEarlierSpan(list, b) {
+				keep--
+			}
 			saved[b.Cluster] = true
-		case !needed && b != current:
+		case !needed && b != current && current.replaces(b, list):
 			gone = append(gone, b)
 		}
 	}
 	return gone
+}
+
+// continuous reports whether the backup covers a span of time, rather than one moment.
+func (b *Backup) continuous() bool {
+	extended := len(b.pieces) > 0 && !b.completed.IsZero() && b.pieces[len(b.pieces)-1].Written.After(b.completed)
+	return b.manifest.Continuous || extended
+}
+
+// replaces reports whether b's retention applies to another backup. A single backup does not have the
+// times that a continuous one covers, and so replaces none while continuous backups may still be written.
+func (b *Backup) replaces(other *Backup, list []*Backup) bool {
+	recent := func(x *Backup) bool { return x.continuous() && b.From.Sub(x.written()) < clusterExpiry }
+	return b.continuous() || !other.continuous() || !other.usable() || !slices.ContainsFunc(Related(list, b.Cluster), recent)
+}
+
+// hasEarlierSpan reports whether a continuous backup of b's cluster began before b.
+func hasEarlierSpan(list []*Backup, b *Backup) bool {
+	return slices.ContainsFunc(list, func(x *Backup) bool { return x.Cluster == b.Cluster && x.continuous() && x.From.Before(b.From) })
 }
 
 // series returns the backups of current's cluster, and those of the related clusters that stored

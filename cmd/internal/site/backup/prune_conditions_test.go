@@ -52,6 +52,13 @@ func describedBackups(words string, p *unreadablePlace) (list []*Backup, current
 				b.in = &unreadablePlace{removal: errors.New("access denied")}
 			case "continuous":
 				b.Until = at.Add(5 * time.Hour)
+			case "noted": // a verification has found damage
+				defer func() { b.State = Damaged }()
+			case "follows":
+				b.manifest.Continuous = true
+			case "extended": // by a release that does not record the kind
+				b.completed = at
+				b.pieces = []pieceFile{{File: File{Written: at.Add(time.Second)}}}
 			case "nameless":
 				b.Cluster = ""
 			default:
@@ -73,6 +80,13 @@ func TestPruneRemovesOnlyBackupsThatIntactOnesReplace(t *testing.T) {
 		{"a1 a2 a3", 0, ""},
 		{"a1 a2 a3", 1, "a2 a1"},
 		{"a1 a2 a3", 2, "a1"},
+		{"a1:follows a2 a3 a4", 2, "a2"},
+		{"a1:extended a2 a3", 1, "a2"},
+		{"a1:follows:noted a2", 1, "a1"},
+		{"a1:follows a2 a3 a4:follows a5", 3, "a2"},
+		{"a1:follows a2 a300", 1, "a2 a1"},
+		{"a1:follows a2:follows a3 a4 a5:follows", 2, "a1"},
+		{"a1 a2 a3:follows", 2, "a1"},
 		{"a1 a2 a3:unreadable", 1, "a1"},
 		{"a1 a2:unreadable a3", 2, ""},
 		{"a1 a2 a3:short", 1, "a1"},

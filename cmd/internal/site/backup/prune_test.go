@@ -203,12 +203,15 @@ func runAndDamage(t *testing.T, random *rand.Rand) {
 				t.Fatalf("the intact backup %s was removed, and these are left: %v", id, left)
 			}
 		}
+		ofKind := len(slices.DeleteFunc(list(t, v), func(b *Backup) bool { // the other kind has its own retention
+			return !slices.Contains(left, b.ID) || b.continuous() != (way == "continuous")
+		}))
 		switch single := way == "link" || way == "download"; {
 		case single && damages != "" && failedReads <= 1 && err == nil:
 			t.Fatal("the run reports a damaged backup as taken")
 		case damages == "" && (failedReads <= 1 || way == "link") && err != nil:
 			t.Fatalf("the run fails although its backup is intact: %v", err)
-		case damages == "" && failedReads == 0 && (len(left) == 0 || (len(left) > o.Keep && way != "continuous") || len(left) > o.Keep+1):
+		case damages == "" && failedReads == 0 && (len(left) == 0 || (ofKind > o.Keep && way != "continuous") || ofKind > o.Keep+1):
 			t.Fatalf("the intact backups are %v", left)
 		}
 		for range random.IntN(2) {

@@ -48,6 +48,8 @@ type RunOptions struct {
 	HandOver bool
 	// SkipVerify leaves the verification of new backups to the caller.
 	SkipVerify bool
+	// SendsProgress lets Send begin the archive with notes of its progress, which older receivers refuse.
+	SendsProgress bool
 }
 
 // Stored describes how far a continuous backup has come.

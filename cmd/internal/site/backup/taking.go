@@ -2,6 +2,7 @@ package backup
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -76,7 +77,8 @@ func (t *taking) begin(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	t.m = manifest{Format: formatPlain, Version: t.o.Version, Began: time.Now().UnixMilli(), Former: source.Former}
+	t.m = manifest{Format: formatPlain, Version: t.o.Version, Former: source.Former, Continuous: t.o.Follow}
+	t.m.Began = cmp.Or(source.Now, time.Now().UnixMilli())
 	if names := t.o.EncryptTo.names; len(names) > 0 {
 		t.m.Format = formatEncrypted
 		t.m.Encryption = &encryption{Recipients: names}
