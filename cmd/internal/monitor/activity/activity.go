@@ -2,7 +2,10 @@ package activity
 
 import (
 	"context"
+	"fmt"
 	"io"
+	"sync/atomic"
+	"time"
 )
 
 type observerKey struct{}
@@ -30,4 +33,27 @@ type writer func()
 func (w writer) Write(p []byte) (int, error) {
 	w()
 	return len(p), nil
+}
+
+// WithStallTimeout returns a context that ends once no progress has been noted on it for a time. Its
+// cause then says so. The caller must call cancel.
+func WithStallTimeout(ctx context.Context, timeout time.Duration) (_ context.Context, cancel func()) {
+	ctx, stop := context.WithCancelCause(ctx)
+	stalled := fmt.Errorf("no progress for %v", timeout)
+	timer := time.AfterFunc(timeout, func() { stop(stalled) })
+	return Observe(ctx, func(string) { timer.Reset(timeout) }), func() {
+		timer.Stop()
+		stop(nil)
+	}
+}
+
+// Sample is Observe for an observer that is called at most once in each interval, and not in the first.
+func Sample(ctx context.Context, interval time.Duration, observer func()) context.Context {
+	var last atomic.Pointer[time.Time]
+	last.Store(new(time.Now()))
+	return Observe(ctx, func(string) {
+		if at := last.Load(); time.Since(*at) >= interval && last.CompareAndSwap(at, new(time.Now())) {
+			observer()
+		}
+	})
 }

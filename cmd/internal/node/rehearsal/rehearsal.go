@@ -15,6 +15,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/understudy-mq/understudy/cmd/internal/config"
+	"github.com/understudy-mq/understudy/cmd/internal/monitor/activity"
 	"github.com/understudy-mq/understudy/cmd/internal/node"
 	"github.com/understudy-mq/understudy/cmd/internal/site/drill"
 	"github.com/understudy-mq/understudy/internal/panics"
@@ -23,8 +24,9 @@ import (
 )
 
 const (
-	startTimeout = 10 * time.Minute
-	anyLoopback  = "127.0.0.1:0"
+	startTimeout     = 10 * time.Minute
+	progressInterval = 10 * time.Second
+	anyLoopback      = "127.0.0.1:0"
 )
 
 // rehearsal is the state of the child process that tests a copy of the standby.
@@ -59,11 +61,12 @@ func Run(ctx context.Context, in io.Reader, out io.Writer, o node.Options) error
 	c.DiskFreeMin = "0"
 	r.o.Config, r.o.FS, r.o.NoBridges = c, r.plan.FS(), true
 	emit := func(e drill.Event) { _ = json.NewEncoder(out).Encode(e) } // a parent that is gone ends ctx
+	work := activity.Sample(ctx, progressInterval, func() { emit(drill.Event{}) })
 	for _, step := range []struct {
 		name string
 		run  func(context.Context) (string, error)
 	}{{"checksums", r.verify}, {"promotion", r.promote}, {"start", r.start}, {"session", r.resume}, {"messages", r.exchange}} {
-		if !drill.Check(emit, step.name, func() (string, error) { return step.run(ctx) }) {
+		if !drill.Check(emit, step.name, func() (string, error) { return step.run(work) }) {
 			return errors.New("a check has failed")
 		}
 	}
@@ -72,14 +75,14 @@ func Run(ctx context.Context, in io.Reader, out io.Writer, o node.Options) error
 	return nil
 }
 
-func (r *rehearsal) verify(context.Context) (string, error) {
+func (r *rehearsal) verify(ctx context.Context) (string, error) {
 	for _, f := range r.plan.Seed.Files {
 		file, err := r.o.FS.Open(link.SeedPath(r.plan.Dir, f.Position.Group))
 		if err != nil {
 			return "", err
 		}
 		sum := sha256.New()
-		_, err = io.Copy(sum, file)
+		_, err = io.Copy(io.MultiWriter(sum, activity.Writer(ctx, "verifying")), file)
 		if err = errors.Join(err, file.Close()); err != nil {
 			return "", err
 		}

@@ -29,7 +29,8 @@ func (p *Plan) FS() vfs.FS {
 	return atrest.New(vfs.Default, atrest.KeyOf(*p.Key))
 }
 
-// Event is a line that the drill's child process writes to its standard output.
+// Event is a line that the drill's child process writes to its standard output. An empty one reports
+// progress.
 type Event struct {
 	Step  string          `json:"step,omitempty"` // a check that begins
 	Check *api.DrillCheck `json:"check,omitempty"`

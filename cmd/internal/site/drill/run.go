@@ -18,6 +18,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/monitor/activity"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/internal/atrest"
 	"github.com/understudy-mq/understudy/link"
@@ -25,7 +26,7 @@ import (
 )
 
 const (
-	drillTimeout   = 6 * time.Hour
+	stallTimeout   = 30 * time.Minute // how long a drill may make no progress
 	witnessTimeout = 30 * time.Second
 	followTimeout  = 5 * time.Second // the time for a group to reconnect to another node of the primary
 	roomInterval   = 16 << 20        // bytes copied between two checks of the free disk space
@@ -60,7 +61,7 @@ func (d *run) note(e Event) {
 		d.report.Checks = append(d.report.Checks, *e.Check)
 	case e.Done != nil:
 		d.outcome = e.Done
-	default:
+	case e.Step != "":
 		d.s.mu.Lock()
 		defer d.s.mu.Unlock()
 		d.s.status.Step = e.Step
@@ -68,7 +69,7 @@ func (d *run) note(e Event) {
 }
 
 func (d *run) run(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, drillTimeout)
+	ctx, cancel := activity.WithStallTimeout(ctx, stallTimeout)
 	defer cancel()
 	check := func(name string, run func(context.Context) (string, error)) bool {
 		return Check(d.note, name, func() (string, error) { return run(ctx) })
@@ -188,7 +189,8 @@ func (m *meter) Write(b []byte) (int, error) {
 			return 0, fmt.Errorf("the disk is too full for a copy, after %d MiB: a drill needs twice the size of the data above --disk-free-min", copied>>20)
 		}
 	}
-	return len(b), m.ctx.Err()
+	activity.Note(m.ctx, "copying")
+	return len(b), context.Cause(m.ctx)
 }
 
 // childBytes is the disk space allowed for the Raft log of the drill's child process.
@@ -207,6 +209,7 @@ func (d *run) rehearse(ctx context.Context) bool {
 			if in.Decode(&e) != nil {
 				break
 			}
+			activity.Note(ctx, "testing the copy")
 			d.note(e)
 			if e.Check != nil && e.Check.Result == api.DrillFailed {
 				return false
@@ -215,7 +218,7 @@ func (d *run) rehearse(ctx context.Context) bool {
 		if d.outcome != nil {
 			return true
 		}
-		err = errors.Join(ctx.Err(), d.stop())
+		err = errors.Join(context.Cause(ctx), d.stop())
 	}
 	return Check(d.note, "copy", func() (string, error) {
 		return "", fmt.Errorf("the process of the copy has ended early (%v): %s", err, strings.TrimSpace(log.String()))
