@@ -42,8 +42,12 @@ type lostVerdict struct {
 	Missing   bool     `json:"missing"`
 }
 
-// eachCommand visits the commands of an entry.
+// eachCommand visits the commands of an entry. It skips an entry that the cluster replayed while it
+// was a standby, because the other site has written that one.
 func eachCommand(r *log.Record, visit func(stamp int64, node uint64, cmd entry.Command) error) error {
+	if entry.IsReplay(r.Data) {
+		return nil
+	}
 	e, err := entry.Read(r.Data)
 	if err != nil {
 		return fmt.Errorf("group %d entry %d: %w", r.Group, r.Index, err)

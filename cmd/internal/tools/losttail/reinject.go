@@ -143,12 +143,8 @@ func (x *reinjector) entry(r *log.Record) error {
 	})
 }
 
-// commandsOf visits the commands of a log entry. It skips an entry that the cluster replayed from
-// another primary while it was a standby.
+// commandsOf is eachCommand for a visitor that needs only the commands.
 func commandsOf(r *log.Record, visit func(entry.Command) error) error {
-	if entry.IsReplay(r.Data) {
-		return nil
-	}
 	return eachCommand(r, func(_ int64, _ uint64, cmd entry.Command) error { return visit(cmd) })
 }
 

@@ -1,6 +1,7 @@
 package losttail
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -56,7 +57,7 @@ func Examine(c *adminclient.Client, dir *datadir.Dir, strict bool) (*Tail, error
 	}
 	t.cluster = p.Source
 	done := c.Status.Start(func() string { return "replaying the log" })
-	err = t.findOutcomes()
+	err = errors.Join(t.lowerCuts(p.Groups), t.findOutcomes())
 	done()
 	if err != nil && strict {
 		return nil, err
@@ -87,6 +88,25 @@ func newTail(dir *datadir.Dir, cuts map[uint64]uint64) (*Tail, error) {
 	return t, log.DumpAfter(t.fs, filepath.Join(t.data, datadir.LogDir), skipped, func(r log.Record) error {
 		if r.Kind == log.KindTruncate || r.Kind == log.KindSnapshot {
 			t.starts[r.Group] = max(t.starts[r.Group], r.Index)
+		}
+		return nil
+	})
+}
+
+// lowerCuts moves each cut before the first entry that is newer than the standby's last one. A primary
+// that returns to an older copy of its data writes such entries at indexes that it has used before.
+func (t *Tail) lowerCuts(promoted []api.PromotionGroup) error {
+	ends := map[uint64]api.LinkPosition{}
+	starts := map[uint64]uint64{}
+	for _, g := range promoted {
+		ends[g.Group] = g.Position
+		starts[g.Group] = t.starts[g.Group]
+	}
+	return t.each(starts, func(r *log.Record) error {
+		end := ends[r.Group]
+		newer := r.Term > end.Term || (end.Stamp > 0 && entry.Stamp(r.Data) > end.Stamp)
+		if newer && r.Index <= t.cuts[r.Group] {
+			t.cuts[r.Group] = r.Index - 1
 		}
 		return nil
 	})

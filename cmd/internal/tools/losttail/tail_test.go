@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/node"
@@ -60,6 +61,33 @@ func TestTheTailSaysWhichGroupsANodeCannotExamine(t *testing.T) {
 		}
 		if err := tail.findOutcomes(); err != nil {
 			t.Errorf("%s: %v", data, err)
+		}
+	}
+}
+
+func TestEntriesNewerThanTheCutAreUnreplicatedWhateverTheirIndex(t *testing.T) {
+	t.Parallel()
+	c := nodetest.Settings(t, 1)
+	n := launch.Node(t, c)
+	nodetest.Ready(t, n)
+	status := n.Groups().Status(0)
+	nodetest.Stop(t, n)
+	dir, err := datadir.OpenUsed(nil, c.Data, datadir.Program{Version: "test", Level: entry.Level})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer dir.Close()
+	for end, lowered := range map[api.LinkPosition]bool{
+		{Term: status.Term}:           false,
+		{Term: status.Term - 1}:       true,
+		{Term: status.Term, Stamp: 1}: true,
+	} {
+		tail, err := newTail(dir, map[uint64]uint64{0: status.Applied})
+		if err == nil {
+			err = tail.lowerCuts([]api.PromotionGroup{{Position: end}})
+		}
+		if err != nil || (tail.cuts[0] < status.Applied) != lowered {
+			t.Errorf("with the standby at %+v, the cuts are %v (error: %v)", end, tail.cuts, err)
 		}
 	}
 }
