@@ -345,6 +345,7 @@ func (a *audit) indexes(v *vhost) {
 func (a *audit) ignoringOf(v *vhost) {
 	var want ignoring
 	for q := range v.queues.all() {
+		a.must(q.Paused == slices.Contains(v.pausedQueues, q), "the list of paused queues is wrong")
 		if argument, _ := v.ignoredOf(q.set, tableOf(q.Arguments)); argument != "" {
 			want.queues = append(want.queues, q)
 		}

@@ -428,6 +428,7 @@ func (v *vhost) configure(q *queue) bool {
 	q.kind = kindOfQueue(q.Name, q.set)
 	ignored, _ := v.ignoredOf(q.set, args)
 	v.ignoring.setQueue(q, ignored != "")
+	v.setPaused(q, q.Paused)
 	q.ready.ranked = s.ranked
 	limited := s.maxLength != none || s.maxBytes != none
 	q.trims = limited && s.overflow == dropHead

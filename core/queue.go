@@ -581,6 +581,7 @@ func (m *Machine) dissolveQueue(q *queue) {
 	delete(v.queueByName, q.Name)
 	v.router.Unname(q.Name)
 	v.ignoring.setQueue(q, false)
+	v.setPaused(q, false)
 	if q.Holds != 0 {
 		m.steps += len(v.reportQueues) / pointersMoved
 		v.indexReportQueue(q, false)

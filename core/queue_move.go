@@ -172,6 +172,7 @@ func (m *Machine) applyQueuePause(x *entry.QueuePause) {
 	}
 	if q.Paused != x.Paused {
 		q.Paused = x.Paused
+		q.vhost.setPaused(q, q.Paused)
 		m.touch(q)
 		m.wait(q)
 	}

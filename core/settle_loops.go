@@ -24,6 +24,7 @@ type Loop struct {
 	Limited      bool   // the queue has a delivery limit, but the requeues do not count towards it
 	Requeues     uint32 // how often the message was requeued, at least
 	Until        int64  // when the loop counts as ended unless the message is requeued again, Unix ms
+	Number       uint64 // the message's number
 }
 
 // loop is a queue's search for a looping message. A classic queue does not count the requeues of each
@@ -36,6 +37,7 @@ type loop struct {
 	seen    int64  // the time of its last requeue
 	timeout int64  // for how long it stays the suspect without a requeue
 
+	number   uint64 // as in Loop
 	requeues uint32 // as in Loop
 	found    int64  // the last requeue of a looping message
 	until    int64  // as in Loop
@@ -87,6 +89,7 @@ func (m *Machine) watchForLoop(q *queue, r *ready.Ref, failed bool) {
 	if pause := now - l.found; pause < loopPauseMax {
 		l.until += 2 * pause
 	}
+	l.number = r.Number
 	l.requeues = requeues
 	l.found = now
 	m.listLoop(l)
@@ -112,7 +115,7 @@ func (m *Machine) Loops() (list []Loop) {
 		if q := l.queue; !q.gone && !q.vhost.hidden() {
 			list = append(list, Loop{
 				Vhost: q.vhost.Name, Queue: q.Name, Quorum: q.set.quorum, Limited: q.deliveryLimit() != none,
-				Requeues: l.requeues, Until: l.until,
+				Requeues: l.requeues, Until: l.until, Number: l.number,
 			})
 		}
 	}

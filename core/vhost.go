@@ -209,6 +209,8 @@ type vhost struct {
 	// alternate exchange takes only the broker's messages.
 	ignoring ignoring
 
+	pausedQueues []*queue // sorted by id
+
 	// reporting is subtracted from the counts of connections.
 	//
 	// Invariant: the number of sessions on which nodes publish their reports.
