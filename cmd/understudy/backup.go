@@ -243,8 +243,12 @@ func fromFlag(cmd *cobra.Command) func(ctx context.Context) (backup.Place, []*ba
 	}
 }
 
-// skippedBackups returns a warning for each damaged backup that began after the chosen one.
-func skippedBackups(list []*backup.Backup, chosen *backup.Backup) (warnings []string) {
+// skippedBackups returns a warning for each damaged backup that began after the chosen one, and for
+// each earlier one with data that the chosen one lacks.
+func skippedBackups(ctx context.Context, list []*backup.Backup, chosen *backup.Backup) (warnings []string) {
+	for _, b := range chosen.Ahead(ctx, list) {
+		warnings = append(warnings, "an earlier backup seems to have data that the cluster lost afterwards: to restore that one, add --backup "+b.ID)
+	}
 	for _, b := range backup.Related(list, chosen.Cluster) {
 		if b.State == backup.Damaged && b.Began.After(chosen.Began) {
 			warnings = append(warnings, fmt.Sprintf("the later backup %s is damaged and is not used: %s", b.ID, b.Fault))

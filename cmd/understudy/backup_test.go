@@ -15,7 +15,7 @@ func TestARestoreNamesTheLaterBackupsThatAreDamaged(t *testing.T) {
 		{ID: "foreign", Cluster: "z", State: backup.Damaged, Began: time.Unix(3, 0)},
 		{ID: "skipped", Cluster: "a", State: backup.Damaged, Began: time.Unix(4, 0)},
 	}
-	if warnings := skippedBackups(list, list[1]); len(warnings) != 1 || !strings.Contains(warnings[0], "skipped") {
+	if warnings := skippedBackups(t.Context(), list, list[1]); len(warnings) != 1 || !strings.Contains(warnings[0], "skipped") {
 		t.Errorf("the warnings are %q", warnings)
 	}
 }

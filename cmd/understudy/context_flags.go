@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -120,4 +121,14 @@ func brokerFlag(cmd *cobra.Command) string {
 		return ""
 	}
 	return "amqp-url"
+}
+
+// requireOneNode refuses a list of URLs for a health check, which is about the node that answers.
+func requireOneNode(cmd *cobra.Command) error {
+	urls, _ := cmd.Flags().GetString("admin-url") // a command without the flag has none
+	aboutNode := strings.HasPrefix(cmd.CommandPath(), "understudy health") || cmd.Name() == "pre-stop" || cmd.Name() == "may-stop"
+	if aboutNode && strings.Contains(urls, ",") {
+		return console.Usagef("this command is about one node: give only its URL in --admin-url")
+	}
+	return nil
 }

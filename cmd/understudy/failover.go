@@ -84,7 +84,9 @@ recovered or formed anew refuses clients in that case, because the other site ma
 Without --force, nothing is changed, and the command states what the witness says. With --force, this cluster serves at
 once, and replaces the record as soon as the witness answers. The former pair's standby then never takes over by itself,
 and its primary refuses clients once it reads the record. Stop the other site first: until then both sites confirm
-messages. Messages that only the other site has are not served here.`
+messages. Messages that only the other site has are not served here.
+
+With --force it also lets a primary continue that has lost data which its standby has. That standby must then be replaced.`
 	forceFlags(cmd, &force, &other, "serve this cluster's data; messages that only the other site has are given up")
 	return cmd
 }
@@ -133,7 +135,7 @@ is not known to be fenced. With --force, nothing can fence that site, so both si
 
 func forceFlags(cmd *cobra.Command, force *bool, other *string, usage string) {
 	cmd.Flags().BoolVar(force, "force", false, usage)
-	cmd.Flags().StringVar(other, "other-site", "", "cluster ID of the other site, which --force otherwise asks for")
+	cmd.Flags().StringVar(other, "other-site", "", "name or cluster ID of the other site, which --force otherwise asks for")
 }
 
 // stateRisk prints the effect of --force, if that flag is set.
@@ -197,6 +199,9 @@ func (c *client) confirmClaim(in io.Reader, named string) error {
 		return nil
 	}
 	warning := fmt.Sprintf("--force takes the active role from cluster %s. %s.", other, api.ClaimRisk)
+	if l.Contest.Cause == api.ContestBehind {
+		warning = "--force gives up the messages that only the standby has: " + l.Contest.Reason + "."
+	}
 	return c.confirmOtherSite(in, named, other, warning)
 }
 
@@ -207,11 +212,21 @@ func (c *client) confirmOtherSite(in io.Reader, named, other, warning string) er
 		return nil
 	}
 	if named == "" && isTerminal(in) {
-		fmt.Fprintf(c.Progress, "%s\nType that cluster's ID to continue: ", warning)
+		fmt.Fprintf(c.Progress, "%s\nType that cluster's ID or its site's name to continue: ", warning)
 		named, _ = bufio.NewReader(in).ReadString('\n') // the end of input is a wrong ID
 	}
-	if strings.TrimSpace(named) != other {
+	if !c.namesCluster(named, other) {
 		return fmt.Errorf("nothing was changed: %s To continue, add --other-site %s", warning, other)
 	}
 	return nil
+}
+
+// namesCluster reports whether a text is a cluster's ID, or the name that its site has reported.
+func (c *client) namesCluster(text, cluster string) bool {
+	text = strings.TrimSpace(text)
+	if text == "" || text == cluster {
+		return text == cluster
+	}
+	var l api.Link
+	return c.Fetch("/api/link", &l) == nil && l.Sites[cluster] == text
 }

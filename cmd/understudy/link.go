@@ -87,8 +87,8 @@ func switchoverCommand() *cobra.Command {
 		})
 	cmd.Long = `Make this standby the primary without loss. The primary stops delivering, gives consumers --drain-timeout seconds to
 acknowledge, closes its clients and fences itself. Publishers continue until the close. The standby then promotes itself.
-The token in --link-token-file must be listed in the primary's --link-fence-token-file; understudy standby plan
-checks that.
+Unless the sites are paired, the token in --link-token-file must be listed in the primary's --link-fence-token-file;
+understudy standby plan checks that.
 
 If the switchover cannot complete, or this command is interrupted, it is cancelled and the primary resumes, unless the
 standby has already begun its promotion.`

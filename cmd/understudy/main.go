@@ -88,6 +88,9 @@ func prepare(cmd *cobra.Command, args []string) error {
 	if err := fromContext(cmd); err != nil {
 		return err
 	}
+	if err := requireOneNode(cmd); err != nil {
+		return err
+	}
 	if err := keepPipedFlags(cmd); err != nil {
 		return err
 	}

@@ -19,6 +19,17 @@ func queueRow(q api.Queue) []any {
 	return []any{q.Vhost, q.Name, q.MessagesReady, q.MessagesUnacknowledged, q.Messages, q.Consumers, q.Durable}
 }
 
+// printQueues prints the table of queues, and below it those that are paused.
+func (c *client) printQueues(rows []api.Queue) error {
+	err := tableOf(c.out, queueTitles, rows, queueRow)
+	for _, q := range rows {
+		if q.Paused {
+			fmt.Fprintf(c.Progress, "queue '%s' in vhost '%s' is paused\n", console.Cell(q.Name), console.Cell(q.Vhost))
+		}
+	}
+	return err
+}
+
 func listQueues() *cobra.Command {
 	var (
 		vhost, sort, only string
@@ -38,17 +49,20 @@ func listQueues() *cobra.Command {
 		if only != "" {
 			query.Set("only", only)
 		}
+		var rows []api.Queue
 		if first == 0 {
-			return list(c, path+"?"+query.Encode(), queueTitles, queueRow)
+			if printed, err := c.get(path+"?"+query.Encode(), &rows); err != nil || printed {
+				return err
+			}
+			return c.printQueues(rows)
 		}
 		query.Set("page", "1")
 		query.Set("page_size", strconv.Itoa(first))
-		var rows []api.Queue
 		p := api.Page{Items: &rows}
 		if printed, err := c.get(path+"?"+query.Encode(), &p); err != nil || printed {
 			return err
 		}
-		if err := tableOf(c.out, queueTitles, rows, queueRow); err != nil || p.FilteredCount <= len(rows) {
+		if err := c.printQueues(rows); err != nil || p.FilteredCount <= len(rows) {
 			return err
 		}
 		_, err := fmt.Fprintf(c.out, "%d of %d\n", len(rows), p.FilteredCount)

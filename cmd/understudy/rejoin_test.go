@@ -60,8 +60,8 @@ func TestARejoinWithSeedSkipsTheRewindAndSaysWhy(t *testing.T) {
 	if _, err := os.Stat(filepath.Join(r.Former, "node.json")); err != nil {
 		t.Errorf("the former data: %v", err)
 	}
-	if _, err := os.Stat(data); !os.IsNotExist(err) {
-		t.Errorf("there is a folder in its place: %v", err)
+	if left, err := os.ReadDir(data); err != nil || len(left) != 1 || left[0].Name() != "awaits-snapshot" {
+		t.Errorf("the directory in its place has %v (error: %v)", left, err)
 	}
 }
 

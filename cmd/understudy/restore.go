@@ -75,7 +75,7 @@ cluster until it is emptied and paired again.`,
 			return fmt.Errorf("%s: %w", p, err)
 		}
 		if when.IsZero() && *id == "" {
-			warn(cmd.ErrOrStderr(), skippedBackups(list, b))
+			warn(cmd.ErrOrStderr(), skippedBackups(cmd.Context(), list, b))
 		}
 		if err := b.Unlock(ids); err != nil {
 			return console.Usage(err)

@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"fmt"
 	"io"
-	"strings"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/tools/console"
@@ -52,10 +51,10 @@ func (c *client) confirmRevival(in io.Reader, named string, p *api.LinkPlan) err
 		return nil
 	}
 	if named == "" && isTerminal(in) {
-		fmt.Fprint(c.Progress, "Type the other cluster's ID to continue: ")
+		fmt.Fprint(c.Progress, "Type the other cluster's ID or its site's name to continue: ")
 		named, _ = bufio.NewReader(in).ReadString('\n') // the end of input is a wrong ID
 	}
-	if strings.TrimSpace(named) != p.GivesUp {
+	if !c.namesCluster(named, p.GivesUp) {
 		return fmt.Errorf("nothing was changed. To continue: understudy standby promote --force --other-site %s", p.GivesUp)
 	}
 	return nil

@@ -26,6 +26,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/host/certs/certstest"
+	"github.com/understudy-mq/understudy/cmd/internal/site/witness"
 	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
 	"github.com/understudy-mq/understudy/cmd/internal/tools/adminclient"
 	"github.com/understudy-mq/understudy/cmd/loopback"
@@ -89,7 +90,12 @@ func TestTheSearchFindsEncodedAndCompressedSecrets(t *testing.T) {
 // TestNoSettingShowsASecret in package config plants a marker in each single setting.
 func TestABundleHasNoPlantedSecret(t *testing.T) {
 	nodetest.WithoutAWS(t)
+	var started atomic.Bool
 	echo := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if !started.Load() && strings.HasSuffix(r.URL.Path, "/record") { // a new cluster waits for its witness
+			witness.NewMemory().ServeHTTP(w, r)
+			return
+		}
 		http.Error(w, fmt.Sprint(r.URL, r.Header), http.StatusBadRequest) // repeats the credentials
 	}))
 	defer echo.Close()
@@ -112,6 +118,7 @@ func TestABundleHasNoPlantedSecret(t *testing.T) {
 		"--ldap-servers", "ldap://"+ports[2], "--ldap-bind-dn", "cn=a", "--ldap-bind-password-file", saved(t, marker+"ldap"),
 		"--auth-http-user-path", service, "--auth-http-vhost-path", service, "--auth-http-resource-path", service)
 	ctlOn(t, s, 0, "change_password", "guest", "guest")
+	started.Store(true)
 	crash := fmt.Sprintf("panic: %s\n\ngoroutine 1 [running]:\nmain.f(0x%x)\n\t/main.go:1\n", marker, marker)
 	succeeds(t, os.WriteFile(filepath.Join(s.data, "last-crash.txt"), []byte(crash), 0o600))
 	succeeds(t, os.WriteFile(file, []byte(marker+"key: 1\nweight: "+marker+"value"), 0o600))

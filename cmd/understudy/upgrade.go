@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/text/units"
 	"github.com/understudy-mq/understudy/cmd/internal/tools/console"
 )
 
@@ -18,7 +19,27 @@ func upgradeCommand() *cobra.Command {
 automatically one day after the last node was upgraded. Until then every node can be downgraded;
 afterwards the old version refuses the data directories. Running the command again has no effect.`
 	return group("upgrade", "Prepare, monitor and finalize a rolling upgrade", upgradeCheckCommand(),
-		verb("status", "Show each node's version, and until when a downgrade is possible", cobra.NoArgs, upgradeStatus), finish)
+		verb("status", "Show each node's version, and until when a downgrade is possible", cobra.NoArgs, upgradeStatus),
+		postponeUpgrade(), finish)
+}
+
+func postponeUpgrade() *cobra.Command {
+	var length string
+	cmd := verb("postpone", "Keep a downgrade possible for longer than a day", cobra.NoArgs, func(c *client, _ []string) error {
+		d, ok := units.Duration(length)
+		p := api.UpgradePostponement{ForSeconds: int64(d.Seconds())}
+		if !ok || p.Check() != nil {
+			return console.Usagef("--for: expected a duration of at most a year, such as 72h or 7d")
+		}
+		if err := c.Post("/api/upgrade/postpone", p); err != nil {
+			return err
+		}
+		return upgradeStatus(c, nil)
+	})
+	cmd.Long = `Postpone the automatic end of an upgrade, so that every node can still be downgraded. Run it against an upgraded node
+of the primary. Running it again sets a new time, and "understudy upgrade finish" ends the wait.`
+	cmd.Flags().StringVar(&length, "for", "7d", "time from now before which the upgrade does not become final")
+	return cmd
 }
 
 func upgradeStatus(c *client, _ []string) error {
@@ -27,6 +48,9 @@ func upgradeStatus(c *client, _ []string) error {
 		return err
 	}
 	fmt.Fprintf(c.out, "feature level %d; %s\n\n", u.Level, outlook(u))
+	if u.At == nil && u.PostponedUntil != 0 {
+		fmt.Fprintf(c.out, "the end of the upgrade is postponed until at least %s\n\n", console.Time(u.PostponedUntil))
+	}
 	rows := make([][]any, len(u.Readers))
 	for i, r := range u.Readers {
 		rows[i] = []any{r.Name, r.Version, r.Level}

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"io"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -27,9 +29,26 @@ func (c *client) printVerdict(s *api.Status) {
 			fmt.Fprintln(c.out, "unknown: "+console.Cell(text))
 		}
 	}
+	printNext(c.out, s.Problems)
 	for _, p := range s.Accepted {
 		fmt.Fprintf(c.out, "accepted: %s (%s)\n", console.Cell(p.What), console.Cell(p.ID))
 	}
+}
+
+// printNext prints the command of the worst problem that has one.
+func printNext(out io.Writer, problems []api.Problem) {
+	i := slices.IndexFunc(problems, func(p api.Problem) bool { return p.Next != nil })
+	if i < 0 {
+		return
+	}
+	next, label := problems[i].Next, "next"
+	if next.If == api.IfOtherSiteLost {
+		label += ", only if the other site is lost"
+	}
+	if next.At == api.AtOtherSite {
+		label += ", at the other site"
+	}
+	fmt.Fprintf(out, "%s: %s\n", label, console.Cell(next.String()))
 }
 
 // checkCodes are the exit codes of problems --check, as monitoring plugins have them.

@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"strings"
 
@@ -15,8 +16,31 @@ import (
 func vhostsCommand() *cobra.Command {
 	return group("vhosts", "Manage virtual hosts", listVhosts(), addVhost(), moveVhost(), restoreVhost(),
 		showVerb("Show a virtual host's settings, placement and totals", adminclient.VhostPath),
-		verb("delete NAME", "Delete a virtual host and everything in it, and close its connections", cobra.ExactArgs(1),
-			func(c *client, args []string) error { return c.Delete(adminclient.VhostPath(args[0])) }))
+		deleteVhost())
+}
+
+func deleteVhost() *cobra.Command {
+	var cmd *cobra.Command
+	var yes bool
+	cmd = verb("delete NAME", "Delete a virtual host and everything in it, and close its connections", cobra.ExactArgs(1),
+		func(c *client, args []string) error {
+			if in := cmd.InOrStdin(); !yes && isTerminal(in) && isTerminal(c.out) && !c.agrees(in, c.deletionQuestion(args[0])) {
+				return errors.New("nothing was deleted: answer y, or add --yes")
+			}
+			return c.Delete(adminclient.VhostPath(args[0]))
+		})
+	cmd.Flags().BoolVar(&yes, "yes", false, "skip the confirmation prompt that appears on a terminal")
+	return cmd
+}
+
+// deletionQuestion asks whether to delete a vhost, with the number of its messages if that is known.
+func (c *client) deletionQuestion(name string) string {
+	content := "all its messages"
+	var v api.Vhost
+	if c.Fetch(adminclient.VhostPath(name), &v) == nil && v.Messages > 0 {
+		content = console.Counted(int(v.Messages), "message")
+	}
+	return fmt.Sprintf("Delete the vhost %q with its queues and %s?", name, content)
 }
 
 func listVhosts() *cobra.Command {

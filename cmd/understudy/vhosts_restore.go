@@ -101,7 +101,7 @@ func (x *vhostRestore) chooseBackup(ctx context.Context) (err error) {
 		return fmt.Errorf("%s: %w", place, err)
 	}
 	if when.IsZero() && x.id == "" {
-		warn(x.cmd.ErrOrStderr(), skippedBackups(list, b))
+		warn(x.cmd.ErrOrStderr(), skippedBackups(x.cmd.Context(), list, b))
 	}
 	x.o.Past = past
 	x.o.At = cmp.Or(when, b.Until)

@@ -683,3 +683,7 @@ func TestTheOperatorsStartupProbeNeedsNoLogin(t *testing.T) {
 		}
 	}
 }
+
+func (f *fake) PostponeUpgrade(context.Context, time.Duration) error {
+	return f.called("postpones the upgrade")
+}

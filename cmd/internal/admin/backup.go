@@ -17,7 +17,7 @@ type Backups interface {
 	Set(ctx context.Context, by string, p api.BackupPlan) (api.BackupAccepted, error)
 	Delete(ctx context.Context, by string) error
 	// Download writes a single backup to w as a tar archive. Errors: Conflict, Unavailable.
-	Download(ctx context.Context, by string, e api.BackupEncryption, w io.Writer) error
+	Download(ctx context.Context, by string, e api.BackupEncryption, progress bool, w io.Writer) error
 	Confirm(r api.BackupReceipt) error
 }
 
@@ -73,7 +73,8 @@ func (h *Handler) downloadBackup(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	out := &backupResponse{w: w}
-	switch err := h.o.Backups.Download(r.Context(), caller(r).Name, encryption, out); {
+	progress := r.URL.Query().Get("progress") == "true"
+	switch err := h.o.Backups.Download(r.Context(), caller(r).Name, encryption, progress, out); {
 	case err == nil:
 	case out.begun:
 		breakOff(w, err)
@@ -96,3 +97,6 @@ func (b *backupResponse) Write(p []byte) (int, error) {
 	_ = http.NewResponseController(b.w).SetWriteDeadline(time.Now().Add(downloadStall)) // a request over AMQP has no deadline
 	return b.w.Write(p)
 }
+
+// Flush sends the buffered part of the response.
+func (b *backupResponse) Flush() error { return http.NewResponseController(b.w).Flush() }

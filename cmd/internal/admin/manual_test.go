@@ -44,6 +44,7 @@ var purposes = map[string]string{
 	"/api/link/rejoin":                  "`POST` makes the former primary a standby of this cluster; `GET` returns the progress",
 	"/api/encryption":                   "for each node, the bytes on disk that are encrypted and unencrypted, and the ids of its keys",
 	"/api/encryption/rewrite":           "makes every node rewrite the files that do not use its current encryption key",
+	"/api/upgrade/postpone":             "keeps a downgrade possible for `for_seconds`",
 	"/api/upgrade/finish":               "finalizes an upgrade, after which no node can be downgraded",
 	"/api/node/alarm-limits":            "sets this node's alarm thresholds until its next start. The body has `memory_high`, `disk_free_min` or both, each as `{\"bytes\"}` or `{\"share_of_memory\"}`",
 	"/api/node/log":                     "this node's newest log lines; `?count=` defaults to 50",

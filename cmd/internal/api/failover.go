@@ -56,22 +56,27 @@ const (
 
 // Contest is why another site may be active beside this primary.
 type Contest struct {
-	// Cause is restored, recovered, new (the cluster was formed without data) or displaced (another
-	// cluster has claimed the witness's record).
+	// Cause is restored, recovered, new (the cluster was formed without data), displaced (another
+	// cluster has claimed the witness's record) or ContestBehind.
 	Cause  string `json:"cause"`
 	Reason string `json:"reason"`
 	// Blocks reports that the node refuses clients. It does not if it has no witness.
 	Blocks bool `json:"blocks"`
 	// Answered reports that the witness has answered, and Active is the other cluster that it names.
+	// For ContestBehind, Active is the standby.
 	Answered bool   `json:"answered"`
 	Active   string `json:"active,omitempty"`
 }
 
+// ContestBehind is the Cause of a primary that has lost log entries which its standby has.
+const ContestBehind = "behind"
+
 // ClaimRemedy names the command by which a primary overrides the witness's record, and ClaimRisk
 // states its consequence.
 const (
-	ClaimRemedy = "If the other site is permanently lost, or stopped and to be emptied, run here: understudy failover claim --force."
-	ClaimRisk   = "Messages that only the other site has are then not served, and if that site is running, " +
+	ClaimCondition = "If the other site is permanently lost, or stopped and to be emptied, run here: "
+	ClaimRemedy    = ClaimCondition + "understudy failover claim --force."
+	ClaimRisk      = "Messages that only the other site has are then not served, and if that site is running, " +
 		"both sites confirm messages until it reads the witness"
 )
 
@@ -125,5 +130,6 @@ const (
 	ProblemWitnessSilent  = "witness-silent"
 	ProblemWitnessRewound = "witness-rewound"
 	ProblemOtherSite      = "other-site-active"
+	ProblemStandbyAhead   = "standby-ahead"
 	ProblemCopyOfPair     = "restored-from-pair"
 )

@@ -11,6 +11,8 @@ type Link struct {
 	Failover *Failover `json:"failover,omitempty"`
 	// Contest is absent unless another site may be active beside this primary.
 	Contest *Contest `json:"contest,omitempty"`
+	// Sites has the names that the other sites have reported to this node, by cluster id.
+	Sites map[string]string `json:"sites,omitempty"`
 	// SourceGeneration is the generation of a standby's primary.
 	SourceGeneration uint64 `json:"source_generation,omitempty"`
 
@@ -222,6 +224,8 @@ type LinkPlan struct {
 	Running bool        `json:"running"`
 	Error   string      `json:"error,omitempty"`
 	Switch  *LinkSwitch `json:"switch"` // as in /api/link
+	// Next is the command that makes this site serve. It is absent if the site serves.
+	Next *NextCommand `json:"next,omitempty"`
 	// SourceSite is the primary's setting site-name, if it has one. It then replaces Source.
 	SourceSite string `json:"source_site,omitempty"`
 	// Connections is absent if this cluster is no standby, or one of its groups does not answer.

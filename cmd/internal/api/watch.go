@@ -11,6 +11,9 @@ type Problem struct {
 	What     string   `json:"what"`
 	Why      string   `json:"why"`
 	Remedy   string   `json:"remedy"`
+
+	// Next is the command of the remedy, if one command is enough.
+	Next *NextCommand `json:"next,omitempty"`
 }
 
 // The ids of problems.
@@ -24,6 +27,7 @@ const (
 	ProblemWorkLimit    = "work-limit"
 	ProblemLimitReached = "limit-reached"
 	ProblemRedelivery   = "redelivery-loop"
+	ProblemQueuePaused  = "queue-paused"
 	ProblemSharedID     = "session-conflict"
 	ProblemIgnored      = "argument-ignored"
 	ProblemShortTTL     = "short-ttl"

@@ -1,7 +1,10 @@
 package node
 
 import (
+	"errors"
+
 	"github.com/understudy-mq/understudy/cmd/internal/site/autobackup"
+	"github.com/understudy-mq/understudy/cmd/internal/site/failover/driver"
 )
 
 func newBackups(n *Node) *autobackup.Service {
@@ -15,6 +18,7 @@ func newBackups(n *Node) *autobackup.Service {
 		Audit:        n.audit.Keep,
 		Encrypts:     n.encryption.Encrypts,
 		BackedUp:     n.backedUp.Note,
+		Contested:    func() bool { return errors.Is(n.site.Failover().Refusal(), driver.ErrContested) },
 	})
 }
 

@@ -61,7 +61,7 @@ func adoptPair(ctx context.Context, n *Node, j *joining) error {
 func newPairing(n *Node) *pairing.Service {
 	return pairing.New(pairing.Options{
 		Keys: n.keys, Port: n.linkPort, Groups: n.groups, Logger: n.log, Audit: n.audit.Keep,
-		Refusal: func() error { return n.site.Failover().Refusal() }, // the site is opened later
+		Refusal: func() error { return n.site.Failover().MayActAsPrimary() }, // the site is opened later
 		AddMember: func(ctx context.Context, id uint64, address string) error {
 			return n.mover.AddMember(ctx, id, address, false)
 		},

@@ -146,6 +146,10 @@ func (n *Node) openSite() error {
 	n.pairing = newPairing(n)
 	n.drain = drain.New(drain.Options{Groups: n.groups, Logger: n.log, StopTime: func() time.Duration { return n.o.Live.Now().Drain() }})
 	n.sitemap = newSitemap(n)
+	unchecked, err := standby.Unchecked(n.dir, n.cfg.Witness, n.founding)
+	if err != nil {
+		return err
+	}
 	n.site = standby.New(standby.Options{
 		Addresses:  n.sitemap,
 		Drain:      n.drain,
@@ -158,7 +162,7 @@ func (n *Node) openSite() error {
 		Pairing:    n.pairing,
 		Level:      n.levels.Reads(),
 		Downloaded: n.downloaded,
-		Founding:   n.founding,
+		Founding:   unchecked,
 		Node:       n,
 		Levels:     n.levels,
 		Audit:      n.audit,

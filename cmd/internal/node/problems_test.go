@@ -40,6 +40,14 @@ var provocations = map[string]func(t *testing.T) *Node{
 	api.ProblemWorkLimit:    ringOfDeadLetters,
 	api.ProblemLimitReached: cappedSession,
 	api.ProblemSharedID:     sharedClientID,
+	api.ProblemQueuePaused: func(t *testing.T) *Node {
+		c := settings(t, 1)
+		n := serving(t, c)
+		administer(t, n, "PUT", "/api/queues/%2F/q", `{"durable":true}`)
+		succeed(t, n.management.PauseQueue(t.Context(), "guest", "/", "q", true))
+		stop(t, n)
+		return serving(t, c)
+	},
 	api.ProblemRedelivery: func(t *testing.T) *Node {
 		n := serving(t, settings(t, 1))
 		administer(t, n, "PUT", "/api/queues/%2F/q", `{"durable":true,"arguments":{"x-queue-type":"quorum"}}`)

@@ -33,6 +33,9 @@ func (n *Node) openRejoin() (err error) {
 		Lossless:      n.site.Lossless,
 		HeardLossless: n.site.HeardLossless,
 		Yield:         n.site.Yield,
+		Refusal:       n.site.Failover().MayActAsPrimary,
+		Pair:          n.site.Failover().Pair,
+		MissesCuts:    n.site.MissesCuts,
 		Automatic:     n.site.Failover().Enabled,
 		Audit:         n.audit.Keep,
 	}

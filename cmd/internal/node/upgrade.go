@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/admin"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
@@ -20,3 +21,8 @@ func (n *Node) Upgrade(ctx context.Context) api.Upgrade {
 
 // FinishUpgrade implements admin.Upgrades.
 func (n *Node) FinishUpgrade(ctx context.Context) error { return n.levels.FinishUpgrade(ctx) }
+
+// PostponeUpgrade implements admin.Upgrades.
+func (n *Node) PostponeUpgrade(ctx context.Context, length time.Duration) error {
+	return n.levels.Postpone(ctx, length)
+}

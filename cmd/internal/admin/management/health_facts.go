@@ -76,6 +76,7 @@ func (h *Health) facts() *health.Facts {
 	f.KeyError = encryption.KeyError
 	f.LoginProbes = h.o.Identities.Status().Probes
 	f.Rejoin = h.o.Rejoin.Status()
+	f.Link.RejoinRefusal = h.o.Rejoin.Refusal()
 	f.LostTails = h.o.Rejoin.LostTails()
 	f.BackupAge = h.o.Backup.Age()
 	f.AutoBackup = h.o.AutoBackup.Facts()
@@ -83,6 +84,7 @@ func (h *Health) facts() *health.Facts {
 		h.o.Groups.TryView(g, func(m *core.Machine) {
 			f.Work[g] = m.Work()
 			f.Loops = append(f.Loops, m.Loops()...)
+			f.Paused = append(f.Paused, m.PausedQueues()...)
 			f.Conflicts = append(f.Conflicts, m.SessionConflicts()...)
 			f.Ignored = append(f.Ignored, m.IgnoredArguments()...)
 		})

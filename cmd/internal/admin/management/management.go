@@ -64,6 +64,8 @@ type Rejoin interface {
 	Status() api.Rejoin
 	// LostTails returns the files to which this node has exported unreplicated messages.
 	LostTails() []string
+	// Refusal returns why a rejoin cannot be requested, or nil.
+	Refusal() error
 }
 
 // Options are the parts of the node that the admin API reads and changes.

@@ -805,6 +805,7 @@ declare namespace api {
   interface Link {
     failover?: Failover;
     contest?: Contest;
+    sites?: Record<string, string>;
     source_generation?: number;
     role: string;
     cluster: string;
@@ -922,6 +923,7 @@ declare namespace api {
     running: boolean;
     error?: string;
     switch: LinkSwitch | null;
+    next?: NextCommand;
     source_site?: string;
     connections?: PlanConnections;
   }
@@ -1137,6 +1139,11 @@ declare namespace api {
     messages: number;
     left: number;
     why?: string;
+  }
+  interface NextCommand {
+    words: string[];
+    at: string;
+    if?: string;
   }
   interface Joining {
     node?: string;
@@ -1495,6 +1502,10 @@ declare namespace api {
     at: number | null;
     held_by: string[];
     readers: Reads[];
+    postponed_until?: number;
+  }
+  interface UpgradePostponement {
+    for_seconds: number;
   }
   interface Reads {
     name: string;
@@ -1629,6 +1640,7 @@ declare namespace api {
     what: string;
     why: string;
     remedy: string;
+    next?: NextCommand;
   }
   interface History {
     step_seconds: number;

@@ -214,7 +214,12 @@ func (s *Service) levelHeld() string {
 
 // rise returns the scheduled rise of the feature level.
 func (s *Service) rise() (r core.Rise) {
-	s.groups.View(groups.System, func(m *core.Machine) { r = m.Rise() })
+	s.groups.View(groups.System, func(m *core.Machine) {
+		r = m.Rise()
+		if r.From != 0 { // FinishUpgrade schedules no time
+			r.From = max(r.From, postponed(m))
+		}
+	})
 	return r
 }
 

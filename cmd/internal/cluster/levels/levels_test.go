@@ -10,6 +10,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups/groupstest"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
+	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
@@ -93,6 +94,28 @@ func TestAnUpgradedClusterKeepsItsLevelUntilTheUpgradeIsFinished(t *testing.T) {
 		c.Await("the groups have the new level", atLevel(entry.Level))
 		if level := s.o.Dir.Identity().Level; level != entry.Level {
 			t.Errorf("the data directory records the level %d", level)
+		}
+	})
+}
+
+func TestAPostponementOutlastsANodesDowngrade(t *testing.T) {
+	const old, week = entry.Level - 1, 7 * 24 * time.Hour
+	groupstest.Run(t, 2, func(t *testing.T, c *groupstest.Cluster) {
+		s := start(t, c, old, "")[0]
+		report(c, 1, entry.Level)
+		report(c, 2, entry.Level)
+		groupstest.Must(t, s.Postpone(t.Context(), week))
+		report(c, 2, old)
+		report(c, 2, entry.Level)
+		due := core.Rise{Level: entry.Level, From: time.Now().UnixMilli()} // as if the usual day had passed
+		groupstest.Must(t, s.groups.System().Raft().Control(entry.Append(nil, due.Command(s.o.ClusterID()))))
+		time.Sleep(5 * levelInterval)
+		if u := s.Upgrade(nil); u.Level != old || u.At == nil || time.Until(time.UnixMilli(*u.At)) < week-time.Minute {
+			t.Fatalf("after the usual time: %+v", u)
+		}
+		groupstest.Must(t, s.FinishUpgrade(t.Context()))
+		if err := s.Postpone(t.Context(), week); !errors.As(err, new(api.Conflict)) || s.Upgrade(nil).PostponedUntil != 0 {
+			t.Errorf("postponing a finished upgrade: %v", err)
 		}
 	})
 }

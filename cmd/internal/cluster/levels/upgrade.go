@@ -30,6 +30,7 @@ func (s *Service) Upgrade(versions []string) api.Upgrade {
 		Readers: slices.Concat(members, standbys),
 		HeldBy:  []string{},
 	}
+	u.PostponedUntil = s.postponed()
 	for _, r := range members {
 		u.Next = max(u.Next, r.Level)
 	}

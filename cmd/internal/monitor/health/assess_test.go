@@ -317,6 +317,8 @@ var states = append(placementStates, []state{
 	{"witness-silent", "etcd://w:1/mq cannot be used: its error", changes{witnessIs(api.WitnessUnreachable)}},
 	{"witness-rewound!", "failover enable", changes{witnessIs(api.WitnessRewound)}},
 	{"other-site-active!", "failover claim --force", changes{contested(true)}},
+	{"standby-ahead!", "The standby has more", changes{func(f *Facts) { f.Link.Divergence = wire.Divergence{Standby: 9, Primary: 5} }}},
+	{"queue-paused", "queues resume --vhost / -- q", changes{func(f *Facts) { f.Paused = []core.PausedQueue{{Vhost: "/", Queue: "q"}} }}},
 	{"restored-from-pair", "its reason", changes{contested(false)}},
 	{"rejoin-blocked", "wrong token", changes{former, func(f *Facts) {
 		f.Rejoin = api.Rejoin{State: api.RejoinBlocked, Reason: "wrong token"}

@@ -56,6 +56,7 @@ type Facts struct {
 	AutoBackup   api.BackupStatus  // zero if automatic backups are off
 	Work         map[uint64]core.Work
 	Loops        []core.Loop
+	Paused       []core.PausedQueue
 	Conflicts    []core.SessionConflict
 	Ignored      []core.IgnoredArgument
 	Limits       map[*limits.Limit]limits.Summary
@@ -160,6 +161,17 @@ type Link struct {
 	LeaseEnded bool
 	// Contest is why another site may be active beside this primary, or nil.
 	Contest *api.Contest
+	// Claimed is set if this cluster serves by its own claim of the witness's record.
+	Claimed bool
+	Paired  bool   // the sites have exchanged keys, and use no tokens
+	Cluster string // this cluster's id
+	// ToServe is the command that makes this site serve after the loss of the other, or nil.
+	ToServe *api.NextCommand
+	// RejoinRefusal is why the command standby rejoin would fail here, or nil.
+	RejoinRefusal error
+	// Divergence is set if the standby cluster Ahead has entries that its primary has lost.
+	Divergence wire.Divergence
+	Ahead      string
 	// Policies are the vhosts whose confirms should wait for a standby. A standby has them too.
 	Policies []Policy
 	// Alerts are the worst problems that the other cluster's nodes have just reported.

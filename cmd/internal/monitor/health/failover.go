@@ -16,18 +16,20 @@ const newStandbyRemedy = "If the standby is permanently lost, set up a new one: 
 // otherSite reports that another site may be active beside this primary.
 func otherSite(f *Facts) []api.Problem {
 	c := f.Link.Contest
-	if c == nil {
+	if c == nil || f.Link.behind() {
 		return nil
 	}
 	p := api.Problem{
 		ID: api.ProblemOtherSite, Severity: api.Critical, What: "This cluster refuses clients, because another site may be active",
-		Why: sentence("The reason: " + c.Reason),
-		Remedy: api.ClaimRemedy + " " + api.ClaimRisk + ". To keep the other site instead, stop this cluster, " +
-			"and set it up as the standby with empty data directories.",
+		Why:  sentence("The reason: " + c.Reason),
+		Next: f.Link.toServe(claim.Forced(c.Active)),
 	}
+	p.Remedy = api.ClaimCondition + p.Next.String() + ". " + api.ClaimRisk + ". To keep the other site instead, stop this cluster, " +
+		"move its data aside, and set it up as the standby with empty data directories."
 	switch {
 	case !c.Blocks:
 		p.ID = api.ProblemCopyOfPair
+		p.Next = nil
 		p.Severity = api.Warning
 		p.What = "This cluster is a copy of a site with automatic failover, and that pair may still serve clients"
 		p.Remedy = "If this cluster replaces the pair, set witness on every node as the pair had it, and restart them. " + api.ClaimRemedy
@@ -44,14 +46,19 @@ func exposedRemedy(f *Facts) string {
 	case f.Link.Automatic.NeedsClaim:
 		return "Check that no other pair has the same --witness. " + api.ClaimRemedy + " " + api.ClaimRisk + "."
 	case f.Standby:
-		return bringBack + "If the primary is permanently lost, run on the standby: understudy standby promote --force"
+		return bringBack + "If the primary is permanently lost, run on the standby: " + f.Link.toServe(promote.Forced("")).String()
 	case f.Link.LeaseEnded:
 		return "Repair the network to the standby or the witness, and keep the other site's data, which may be newer. " +
-			"If the standby is permanently lost, and the witness too, run on the primary: understudy failover disable --force"
+			"If the standby is permanently lost, and the witness too, run on the primary: " + f.Link.withoutStandby().String()
 	case len(f.Link.standbys()) == 0:
 		return "Set up a standby with empty data directories; protection then begins by itself: understudy standby invite"
 	}
 	return bringBack + newStandbyRemedy
+}
+
+// withoutStandby returns the command with which a primary continues without its standby and the witness.
+func (l *Link) withoutStandby() *api.NextCommand {
+	return l.toServe(api.Command("failover", "disable").Forced(l.Automatic.Standby))
 }
 
 // automaticFailover reports why the standby would not take over by itself.
@@ -73,7 +80,7 @@ func automaticFailover(f *Facts) (found []api.Problem) {
 	case !a.Protected:
 		p := api.Problem{
 			ID: api.ProblemExposed, Severity: api.Warning, What: "The pair is not protected by automatic failover", Why: a.Summary,
-			Remedy: exposedRemedy(f),
+			Remedy: exposedRemedy(f), Next: f.Link.ToServe,
 		}
 		if f.Now.Sub(time.UnixMilli(a.Since)) >= exposedCritical {
 			p.Severity = api.Critical

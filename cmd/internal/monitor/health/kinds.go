@@ -97,6 +97,7 @@ var kinds = map[string]kind{
 	api.ProblemShortTTL:     {common: true, acceptable: true},
 	api.ProblemSharedID:     {common: true, acceptable: true},
 	api.ProblemRedelivery:   {common: true, acceptable: true},
+	api.ProblemQueuePaused:  {common: true, acceptable: true, canWait: true},
 	api.ProblemIgnored:      {common: true, acceptable: true, canWait: true},
 	api.ProblemBackupStale:  {delay: 2 * time.Second},
 
@@ -133,6 +134,10 @@ var kinds = map[string]kind{
 	api.ProblemCopyOfPair:         {ownView: true, acceptable: true},
 	api.ProblemOtherSite: {delay: settle, ownView: true, explains: slices.Concat(unconfirmed, unready, []string{
 		api.ProblemConfirmsBlocked, api.ProblemConfirmsDegraded, api.ProblemUnpromoted,
+	})},
+	api.ProblemStandbyAhead: {delay: time.Second, explains: slices.Concat(unconfirmed, unready, []string{
+		api.ProblemConfirmsBlocked, api.ProblemConfirmsDegraded, api.ProblemLinkHalted, api.ProblemExposed, api.ProblemHold,
+		api.ProblemStandbyUnhealthy, api.ProblemPrimaryUnhealthy,
 	})},
 	api.ProblemSplitBrain: {explains: slices.Concat(unconfirmed, []string{
 		api.ProblemLostTail, api.ProblemConfirmsBlocked, api.ProblemConfirmsDegraded,

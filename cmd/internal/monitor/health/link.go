@@ -46,20 +46,32 @@ func (f *Facts) siteOf(cluster string) string {
 }
 
 func splitBrain(f *Facts) []api.Problem {
-	if f.Link.SplitBrain == "" {
+	displaced := f.Link.Revived && f.Link.Contest != nil && f.Link.Contest.Blocks // otherSite has the remedy
+	if f.Link.SplitBrain == "" || displaced {
 		return nil
+	}
+	token := " and a token of its --link-fence-token-file"
+	if f.Link.Paired {
+		token = ""
 	}
 	p := api.Problem{
 		ID: api.ProblemSplitBrain, Severity: api.Critical, What: "Split brain: two clusters may be serving clients",
 		Why: sentence("The reason: " + f.Link.SplitBrain),
-		Remedy: "Stop the former primary, or let the promoted cluster fence it: that needs the network and a token of its --link-fence-token-file. " +
+		Remedy: "Stop the former primary, or let the promoted cluster fence it: that needs the network" + token + ". " +
 			"Then list its unreplicated messages: understudy standby lost-tail. " +
 			"If the other site is permanently lost, run: understudy standby unpair --force",
 	}
 	switch {
+	case f.Link.Rival && f.Link.Revived && f.Link.RejoinRefusal != nil:
+		p.Remedy = "Keep clients away from the cluster that has returned, and keep its data. It cannot rejoin yet: " + f.Link.RejoinRefusal.Error()
 	case f.Link.Rival && f.Link.Revived:
+		p.Next = f.Link.rejoinCommand()
 		p.Remedy = "Keep clients away from the cluster that has returned. " +
 			"To make it a standby, which saves its own messages in files, run here: understudy standby rejoin"
+	case f.Link.Rival && f.Link.Claimed:
+		p.Next = new(api.Command("standby", "invite"))
+		p.Remedy = "This cluster has claimed the active role. Stop the other site, and move its data aside, which may have messages of its own. " +
+			"Then set it up as a new standby: " + p.Next.String()
 	case f.Link.Rival:
 		p.Remedy = "Keep clients away from one of the clusters. " +
 			"To make this one a standby, which saves its own messages in files, run at the other site: understudy standby rejoin"
@@ -72,11 +84,7 @@ const rejoinRemedy = "make this cluster a standby, at the other site: understudy
 // RevivalRemedy returns the remedy for a fenced cluster after the loss of its successor, whose id may
 // be "".
 func RevivalRemedy(successor string) string {
-	remedy := "If the other site is permanently lost, make this cluster serve again: understudy standby promote --force"
-	if successor != "" {
-		remedy += " --other-site " + successor
-	}
-	return remedy
+	return "If the other site is permanently lost, make this cluster serve again: " + promote.Forced(successor).String()
 }
 
 func fencedCluster(f *Facts) []api.Problem {
@@ -104,6 +112,7 @@ func fencedCluster(f *Facts) []api.Problem {
 			n, plural(int(min(n, 2)), "message that was", "messages that were"))
 		p.Remedy = "Save or replay them with understudy standby lost-tail. Then " + rejoinRemedy
 	}
+	p.Next = f.Link.ToServe
 	p.Remedy = sentence(p.Remedy) + " " + RevivalRemedy(cmp.Or(f.Fence.By.Cluster, f.Link.Successor))
 	return []api.Problem{p}
 }

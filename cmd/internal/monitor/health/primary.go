@@ -128,6 +128,7 @@ func formerPrimary(l *Link, r *Reader) api.Problem {
 			About:    r.Name,
 			What:     "The former primary has not rejoined as a standby",
 			Why:      "Until it does, this cluster has no standby.",
+			Next:     l.rejoinCommand(),
 			Remedy: "Start it; without automatic failover, then run here: understudy standby rejoin" + forget +
 				". If it has ended the pairing with this site, set it up again with empty data directories",
 		}
@@ -209,8 +210,9 @@ func blockedConfirms(l *Link, blocked []Policy) api.Problem {
 	}
 	if l.Automatic != nil && slices.ContainsFunc(blocked, func(p Policy) bool { return p.Degrade >= 0 }) {
 		p.Why = "With automatic failover they wait for the standby, until the witness has recorded that it may not take over. " + cause.Why
+		p.Next = l.withoutStandby()
 		p.Remedy = "Bring back the standby or the witness. " +
-			"Only if " + blocked[0].Standby + " is certainly down: understudy failover disable --force"
+			"Only if " + blocked[0].Standby + " is certainly down: " + p.Next.String()
 	}
 	return p
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/text/safetext"
 	"github.com/understudy-mq/understudy/core"
 )
 
@@ -19,9 +20,10 @@ func redeliveryLoops(f *Facts) (found []api.Problem) {
 		cause, remedy := explainLoop(l)
 		found = append(found, api.Problem{
 			ID: api.ProblemRedelivery, Severity: api.Warning, About: queue,
-			What:   "A message of " + queue + " is redelivered without end",
-			Why:    fmt.Sprintf("It was requeued at least %d times, and may block the messages behind it. %s", l.Requeues, cause),
-			Remedy: remedy,
+			What: "A message of " + queue + " is redelivered without end",
+			Why: fmt.Sprintf("Message number %d was requeued at least %d times, and may block the messages behind it. %s",
+				l.Number, l.Requeues, cause),
+			Remedy: remedy + " " + removalRemedy(l),
 		})
 	}
 	return found
@@ -38,4 +40,33 @@ func explainLoop(l core.Loop) (cause, remedy string) {
 	}
 	return "The queue has no delivery limit.",
 		"Give the queue a policy with delivery-limit and set quorum-nack-counts to true on every node, or " + reject
+}
+
+// removalRemedy returns the commands that take a looping message out of its queue.
+func removalRemedy(l core.Loop) string {
+	queue := queueArguments(l.Vhost, l.Queue)
+	return fmt.Sprintf("To take the message out, run understudy queues pause %[1]s, find its handle with understudy queues messages --handles %[1]s, "+
+		"run understudy messages move --handle HANDLE --to QUEUE %[1]s, and then understudy queues resume %[1]s", queue)
+}
+
+// pausedQueues reports the queues that an operator has paused, and may have forgotten.
+func pausedQueues(f *Facts) (found []api.Problem) {
+	if f.role() != api.RolePrimary {
+		return nil
+	}
+	for _, q := range f.Paused {
+		queue := fmt.Sprintf("queue '%s' in vhost '%s'", q.Queue, q.Vhost)
+		found = append(found, api.Problem{
+			ID: api.ProblemQueuePaused, Severity: api.Warning, About: queue, What: "The " + queue + " is paused",
+			Why:    "Its consumers get no messages.",
+			Remedy: "When the repair is done, run: understudy queues resume " + queueArguments(q.Vhost, q.Queue),
+		})
+	}
+	return found
+}
+
+// queueArguments returns the last arguments of a command about a queue. A client has chosen the name,
+// which must not be taken for a flag.
+func queueArguments(vhost, queue string) string {
+	return "--vhost " + safetext.ShellWord(vhost) + " -- " + safetext.ShellWord(queue)
 }

@@ -31,3 +31,11 @@ func lostTailFiles(f *Facts) []api.Problem {
 		Remedy: review + ", replay them with understudy standby lost-tail if necessary, and then move the files away on every node.",
 	}}
 }
+
+// rejoinCommand returns the command that makes the other site a standby, or nil if it would be refused.
+func (l *Link) rejoinCommand() *api.NextCommand {
+	if l.RejoinRefusal != nil {
+		return nil
+	}
+	return new(api.Command("standby", "rejoin"))
+}

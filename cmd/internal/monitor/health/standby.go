@@ -45,6 +45,9 @@ func (l *Link) halted() *api.LinkGroup {
 // loss returns at most how many seconds' worth of confirmed messages a failover would lose, or nil
 // if that is not known.
 func (l *Link) loss() (seconds *float64) {
+	if l.Divergence.Found() {
+		return nil
+	}
 	if a := l.Automatic; a != nil && a.Protected && len(a.LossyVhosts) == 0 && l.heardWithin(a.AfterSeconds) {
 		return new(0.0) // the primary confirms nothing that this standby does not have
 	}
@@ -76,7 +79,7 @@ func (l *Link) standbyState() api.Replication {
 		s.LagEntries += g.LagEntries
 	}
 	switch {
-	case l.halted() != nil:
+	case l.halted() != nil, l.Divergence.Found():
 		s.State = api.ReplicationHalted
 	case !l.connected() && l.refusing() != nil:
 		s.State = api.ReplicationRefused
@@ -100,35 +103,70 @@ func standbySide(f *Facts) (found []api.Problem) {
 		return nil
 	}
 	l := &f.Link
-	add := func(id, severity, what, why, remedy string) {
-		found = append(found, api.Problem{ID: id, Severity: severity, Node: f.name(), What: what + f.name(), Why: why, Remedy: remedy})
-	}
 	if s := l.refusing(); s != nil {
-		severity := api.Warning
-		why := sentence(s.Address + ": " + s.Error)
-		if !l.connected() {
-			severity, why = api.Critical, why+l.consequences()
-		}
-		add(api.ProblemLinkRefused, severity, "The primary refuses replication to ", why,
-			"Check --link-token-file, --link-source and the --link-tls settings here against those of the primary. "+
-				"If this standby was removed or replaced at the primary, start its nodes with empty data directories and a new invitation.")
+		found = append(found, l.refusedBy(s))
 	}
 	switch s := l.standbyState(); {
 	case s.State == api.ReplicationHalted:
-		g := l.halted()
-		add(api.ProblemLinkHalted, api.Critical,
-			"Replication has halted on ",
-			sentence(fmt.Sprintf("Raft group %d: %s", g.Group, errorOf(g, "its history differs from the primary's"))),
-			"Give the standby a new initial snapshot: start its nodes with empty data directories. "+
-				"Keep the old directories until it has caught up.")
+		found = append(found, l.haltedReplication())
 	case s.State == api.ReplicationDisconnected:
-		add(api.ProblemPrimaryUnreachable, api.Critical, "The primary is unreachable from ", l.silence()+l.consequences(),
-			"Start the primary, or repair the network. If the primary is permanently lost, make sure that it is stopped, and fail over: understudy standby promote")
+		next := l.toServe(promote)
+		found = append(found, api.Problem{
+			ID: api.ProblemPrimaryUnreachable, Severity: api.Critical, What: "The primary is unreachable from ",
+			Why: l.silence() + l.consequences(), Next: next,
+			Remedy: "Start the primary, or repair the network. " +
+				"If the primary is permanently lost, make sure that it is stopped, and fail over: " + next.String(),
+		})
 	case s.State == api.ReplicationLagging && !l.otherHasNoQuorum():
-		add(api.ProblemStandbyLagging, api.Warning, fmt.Sprintf("The replication lag is %v on ", rounded(*s.LagSeconds)),
-			l.describeLag(s.LagEntries), lagRemedy)
+		found = append(found, api.Problem{
+			ID: api.ProblemStandbyLagging, Severity: api.Warning,
+			What: fmt.Sprintf("The replication lag is %v on ", rounded(*s.LagSeconds)),
+			Why:  l.describeLag(s.LagEntries), Remedy: lagRemedy,
+		})
+	}
+	for i := range found {
+		found[i].Node = f.name()
+		found[i].What += f.name()
 	}
 	return found
+}
+
+// refusedBy describes a node of the primary that refuses this standby.
+func (l *Link) refusedBy(s *Source) api.Problem {
+	p := api.Problem{
+		ID: api.ProblemLinkRefused, Severity: api.Warning, What: "The primary refuses replication to ",
+		Why: sentence(s.Address + ": " + s.Error),
+	}
+	if !l.Paired {
+		p.Remedy = "Check --link-token-file, --link-source and the --link-tls settings here against those of the primary. "
+	}
+	if !l.connected() {
+		p.Severity = api.Critical
+		p.Why += l.consequences()
+		p.Remedy += l.keepRemedy()
+		p.Next = l.toServe(promote)
+	}
+	p.Remedy += "If this standby was removed or replaced at the primary, start its nodes with empty data directories and a new invitation."
+	return p
+}
+
+// haltedReplication describes a standby that cannot continue with its data.
+func (l *Link) haltedReplication() api.Problem {
+	p := api.Problem{
+		ID: api.ProblemLinkHalted, Severity: api.Critical, What: "Replication has halted on ",
+		Why:    sentence("The reason: " + DescribeLoss(l.Ahead, l.Divergence)),
+		Remedy: "Give the standby a new initial snapshot: " + newSnapshotRemedy,
+	}
+	g := l.halted()
+	if g != nil {
+		p.Why = sentence(fmt.Sprintf("Raft group %d: %s", g.Group, errorOf(g, "its history differs from the primary's")))
+	}
+	primaryHasAll := l.Divergence.GivenUp || (g != nil && g.Mismatches == 0)
+	if !primaryHasAll || !l.connected() {
+		p.Next = l.toServe(promote)
+		p.Remedy = l.keepRemedy() + "Otherwise give the standby a new initial snapshot: " + newSnapshotRemedy
+	}
+	return p
 }
 
 func errorOf(g *api.LinkGroup, otherwise string) string {

@@ -10,8 +10,9 @@ import (
 	"github.com/understudy-mq/understudy/link/wire"
 )
 
-// Download takes a single backup, and writes it to w as a tar archive.
-func (s *Service) Download(ctx context.Context, by string, e api.BackupEncryption, w io.Writer) error {
+// Download takes a single backup, and writes it to w as a tar archive. For progress, see
+// backup.RunOptions.SendsProgress.
+func (s *Service) Download(ctx context.Context, by string, e api.BackupEncryption, progress bool, w io.Writer) error {
 	if s.o.Groups.ReadOnly() != nil {
 		return api.Unavailable{Err: errors.New("this cluster is a standby or is fenced: take the backup from the primary")}
 	}
@@ -26,6 +27,7 @@ func (s *Service) Download(ctx context.Context, by string, e api.BackupEncryptio
 	s.audit(ctx, by, "backup_downloaded", "")
 	// The backup counts only once its receiver confirms that it is stored.
 	o := s.runOptions(recipients, func(_ context.Context, b *wire.Beat) { b.Restorable = 0 })
+	o.SendsProgress = progress
 	if err := backup.Send(ctx, o, w); err != nil {
 		s.o.Logger.Warn("the download of a backup failed", "user", by, "error", err)
 		return api.Unavailable{Err: err}

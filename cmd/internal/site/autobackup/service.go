@@ -30,6 +30,10 @@ type Options struct {
 	Data         string // the node's data directory
 	InstanceRole bool   // the setting s3-instance-role
 
+	// Contested reports whether another site may have the current data. Backups of this cluster would
+	// then displace better ones.
+	Contested func() bool
+
 	Audit    func(audit.Event)
 	Encrypts func() bool       // reports whether this node encrypts its files
 	BackedUp func(until int64) // records the recovery point of a backup, in Unix ms
@@ -85,7 +89,7 @@ func (s *Service) step(ctx context.Context) error {
 	p := s.refresh().plan
 	var assigned []assignment
 	if p.Revision != "" && !p.Paused && s.o.Groups.Leads(groups.System) {
-		assigned = append(assigned, assignment{p.Revision, s.o.Groups.ReadOnly() == nil})
+		assigned = append(assigned, assignment{p.Revision, s.o.Groups.ReadOnly() == nil && !s.o.Contested()})
 	}
 	s.workers.Set(ctx, s.o.Logger, assigned, func(ctx context.Context, a assignment) {
 		j := &job{s: s, plan: p, primary: a.primary, started: time.Now()}

@@ -16,8 +16,9 @@ type Cause string
 const (
 	Restored  Cause = "restored"  // the cluster was restored from a backup
 	Recovered Cause = "recovered" // the cluster was recovered from one node of another
-	Founded   Cause = "new"       // the cluster was formed empty while the witness named another
+	Founded   Cause = "new"       // the cluster was formed empty, and the witness may name another
 	Displaced Cause = "displaced" // another cluster has claimed the witness's record
+	Behind    Cause = "behind"    // see State.Loss
 )
 
 // Doubt keeps a primary from serving clients, because another site may be active. The zero Doubt is
@@ -38,11 +39,12 @@ type Sighting struct {
 	Record   Record // the last answer; zero if the key has no record
 }
 
-// Held reports whether the cluster's stored Doubt keeps this node from serving. A copy without a
-// witness serves, so that a backup can be examined on a spare host.
+// Held reports whether the cluster's stored Doubt or Loss keeps this node from serving. A copy without
+// a witness serves, so that a backup can be examined on a spare host.
 func (s *Site) Held() bool {
 	cause := s.State.Doubt.Cause
-	return !s.Standby && cause != "" && (s.HasWitness || cause == Displaced)
+	doubts := cause != "" && (s.HasWitness || cause == Displaced)
+	return !s.Standby && (doubts || s.State.Loss != Loss{})
 }
 
 // Contested returns the Doubt that keeps this node from serving clients: the stored one, or one that
@@ -51,12 +53,14 @@ func (s *Site) Contested(r Record) Doubt {
 	set := s.State.Settings
 	switch {
 	case s.Stopped:
+	case s.Held() && s.State.Loss != Loss{}:
+		return Doubt{Cause: Behind}
 	case s.Held():
 		return s.State.Doubt
-	case s.Standby, s.State.Claims, r.Seq == 0, s.Cluster == "", s.owns(r):
-	case s.On() && strings.HasPrefix(r.Pair, set.Pair+"/"):
+	case s.Standby, s.State.Claims, s.Cluster == "", s.owns(r):
+	case set.Pair != "" && strings.HasPrefix(r.Pair, set.Pair+"/"):
 		return Doubt{Cause: Displaced}
-	case s.Founding && set.Revision == 0:
+	case s.Founding && s.HasWitness && set.Revision == 0:
 		return Doubt{Cause: Founded}
 	}
 	return Doubt{}
@@ -69,7 +73,9 @@ func Review(s *Site, n *Node, r Record) Action {
 	doubt := s.Contested(r)
 	idle := r.Seq > 0 && r.Active == doubt.Former && !r.Protected() // no standby of the former cluster takes over
 	switch {
-	case s.Standby, s.Stopped:
+	case s.Standby, s.Stopped, doubt.Cause == Behind:
+	case s.Misses(r):
+		return save(s, func(st *State) { st.Loss = Loss{Standby: r.Standby} })
 	case s.State.Claims, doubt.Cause == Recovered && doubt.Automatic && (idle || s.owns(r)):
 		return claim(s, n, r)
 	case doubt.Cause == "":
@@ -114,6 +120,7 @@ func (s *Site) Claim(st *State) {
 	st.Settings.Pair += pairSuffix(s.Cluster, st.Settings)
 	st.Seen = Record{}
 	st.Doubt = Doubt{}
+	st.GiveUpLoss()
 	st.Claims = true
 }
 

@@ -107,6 +107,10 @@ type State struct {
 	Waived uint64 `json:"waived,omitempty"`
 	// Doubt is set while this cluster has to assume that another site is active.
 	Doubt Doubt `json:"doubt,omitzero"`
+	// Loss keeps a primary from serving until an operator chooses a copy. GivenUp lists the standbys
+	// against which that choice was made, with spaces.
+	Loss    Loss   `json:"loss,omitzero"`
+	GivenUp string `json:"given_up,omitempty"`
 	// Claims is set from an operator's forced claim until the witness's record names this cluster.
 	Claims bool `json:"claims,omitempty"`
 	// Dismissed is the former primary that an operator has removed, and that need not be fenced.
@@ -127,7 +131,7 @@ type Site struct {
 	Hosts  string
 
 	HasWitness bool // this node has a witness setting
-	Founding   bool // this process has formed a new primary, and has never found the witness without a record
+	Founding   bool // this node has formed a new primary, and has never found the witness without a record
 
 	Stopped  bool // the system group is fenced, possibly for a switchover that is cancelled later
 	Fenced   bool // every group is fenced permanently

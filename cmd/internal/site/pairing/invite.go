@@ -110,16 +110,11 @@ func (s *Service) Revoke(ctx context.Context) error {
 }
 
 func (s *Service) mayInvite() error {
-	switch {
-	case s.set.IsStandby():
-		return errors.New("this cluster is a standby: send the command to the primary")
-	case s.set.Link(groups.System).Fence.Fenced:
-		return errors.New("this cluster is fenced: send the command to the cluster that took over")
-	case !feature.Pairing.In(s.set.Level(groups.System)):
-		return fmt.Errorf("pairing needs feature level %d: upgrade every node, then run `understudy upgrade finish`", feature.Pairing)
-	}
 	if err := s.o.Refusal(); err != nil { // the operator would empty the site that may have the newest data
-		return fmt.Errorf("this cluster may not be the active site, so it invites no standby (see `understudy problems`): %w", err)
+		return err
+	}
+	if !feature.Pairing.In(s.set.Level(groups.System)) {
+		return fmt.Errorf("pairing needs feature level %d: upgrade every node, then run `understudy upgrade finish`", feature.Pairing)
 	}
 	return nil
 }

@@ -51,7 +51,7 @@ type Options struct {
 	Groups *groups.Set
 	Logger *slog.Logger
 	Audit  func(audit.Event)
-	// Refusal returns why this primary may not serve clients, as the other site may be active, or nil.
+	// Refusal returns why this cluster may not act as the primary, or nil.
 	Refusal func() error
 	// AddMember adds a node to this cluster. It can be repeated.
 	AddMember func(ctx context.Context, id uint64, address string) error

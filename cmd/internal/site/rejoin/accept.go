@@ -36,6 +36,9 @@ func (s *Service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if o.Heartbeat != nil && o.Heartbeat.Standby == s.Status().Standby {
 		s.heartbeat.Store(o.Heartbeat)
 	}
+	if o.Former == a.Cluster {
+		s.correctCuts(r.Context(), &o)
+	}
 	if o.Lossless && o.Former == a.Cluster {
 		s.o.HeardLossless()
 	}
@@ -55,6 +58,21 @@ func (s *Service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		}
 	}
 	wire.WriteJSON(w, http.StatusOK, a)
+}
+
+// correctCuts replaces an offer's cuts if they are not positions in this cluster's log. Every message
+// since this cluster's own promotion then counts as unreplicated.
+func (s *Service) correctCuts(ctx context.Context, o *offer) {
+	if !o.Revived && !s.o.MissesCuts(ctx, o.Primary, o.Positions) {
+		return
+	}
+	o.Lossless = false
+	for id := range o.Cuts {
+		o.Cuts[id] = 0
+		if own := s.groups.Link(id); !own.Revived() {
+			o.Cuts[id] = own.Since
+		}
+	}
 }
 
 func (s *Service) describe(a *reply) {

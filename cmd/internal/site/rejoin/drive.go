@@ -22,6 +22,7 @@ import (
 	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/internal/task"
+	"github.com/understudy-mq/understudy/link/wire"
 )
 
 // register is the key under which the system group stores the progress of a rejoin.
@@ -95,8 +96,8 @@ func (s *Service) promoted() bool {
 	})
 }
 
-// Request starts the rejoin for an operator. It does nothing if one was started before.
-func (s *Service) Request(ctx context.Context, by string) error {
+// Refusal returns the error with which Request would refuse now, or nil.
+func (s *Service) Refusal() error {
 	switch {
 	case !s.promoted():
 		return api.Conflict{Err: errors.New("this cluster is not a promoted primary: send the command to the cluster that has taken over")}
@@ -106,6 +107,14 @@ func (s *Service) Request(ctx context.Context, by string) error {
 		return api.Conflict{Err: errors.New("the former primary's addresses are not known: set --link-source on this cluster's nodes. " + pairAnew)}
 	case !feature.RejoinWhileRunning.In(s.groups.Level(groups.System)):
 		return api.Conflict{Err: errors.New("the cluster's upgrade is not finished: run understudy upgrade finish, or rejoin a stopped node with --data")}
+	}
+	return s.o.Refusal()
+}
+
+// Request starts the rejoin for an operator. It does nothing if one was started before.
+func (s *Service) Request(ctx context.Context, by string) error {
+	if err := s.Refusal(); err != nil {
+		return err
 	}
 	if p, revision, _ := s.load(); p.State == api.RejoinNone {
 		p.State = api.RejoinWaiting
@@ -171,15 +180,12 @@ func (s *Service) drive(ctx context.Context, d *driver) {
 	if !ok || p.State == api.RejoinDone || (p.State == api.RejoinNone && (!s.o.Automatic() || p.Revival > 0)) {
 		return
 	}
+	if s.o.Refusal() != nil {
+		return
+	}
 	before, _ := json.Marshal(p)
 	p.Sources = union(p.Sources, s.links(ctx))
-	o := offer{
-		Former: p.Former, Primary: s.o.Dir.Identity().ClusterID, Generation: s.groups.Link(groups.System).Generation,
-		Sources: p.Sources, Cuts: map[uint64]uint64{}, Lossless: s.o.Lossless(), Revived: p.Revival > 0,
-	}
-	for _, id := range s.groups.All() {
-		o.Cuts[id] = s.groups.Link(id).Position.Index
-	}
+	o := s.newOffer(&p)
 	answers := s.send(ctx, union(s.otherSite(), p.Links), o)
 	if h := s.heartbeat.Swap(nil); h != nil && h.Standby == d.standby {
 		d.alive = time.Now()
@@ -193,7 +199,7 @@ func (s *Service) drive(ctx context.Context, d *driver) {
 				return
 			}
 			p.Reason = fmt.Sprintf("the groups %.200s may have unreplicated messages that were not exported: "+
-				"too few of their nodes have rejoined with the log; run understudy standby lost-tail on any other", fmt.Sprint(ids))
+				"too few of their nodes have rejoined and read their log; see those nodes' errors, and run understudy standby lost-tail", fmt.Sprint(ids))
 			s.log.Warn("the former primary's log was not examined completely", "groups", ids)
 		}
 	}
@@ -210,6 +216,25 @@ func (s *Service) drive(ctx context.Context, d *driver) {
 			s.log.Warn("a node of the former primary cannot rejoin", "address", a.address, "reason", a.Blocked)
 		}
 	}
+}
+
+// newOffer returns the offer for the former primary, without a plan.
+func (s *Service) newOffer(p *progress) offer {
+	o := offer{
+		Former: p.Former, Primary: s.o.Dir.Identity().ClusterID, Generation: s.groups.Link(groups.System).Generation,
+		Sources: p.Sources, Cuts: map[uint64]uint64{}, Lossless: s.o.Lossless(), Revived: p.Revival > 0,
+	}
+	if o.Revived {
+		o.Pair = s.o.Pair()
+	}
+	for _, id := range s.groups.All() {
+		cut := s.groups.Link(id).Position
+		o.Cuts[id] = cut.Index
+		if cut.Index > 0 && !o.Revived {
+			o.Positions = append(o.Positions, wire.Position{Group: id, Position: cut})
+		}
+	}
+	return o
 }
 
 func (s *Service) send(ctx context.Context, addresses []string, o offer) []answer {

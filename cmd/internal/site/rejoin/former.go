@@ -25,6 +25,8 @@ const (
 	// keptFile marks a directory in formerDir whose state may have confirmed messages that neither
 	// the export nor the new primary has.
 	keptFile = "kept"
+	// failedFile marks a directory in formerDir whose export has failed.
+	failedFile = "export-failed"
 )
 
 // formerData is the data that a running node's rejoins have set aside.

@@ -15,6 +15,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/text/jsontext"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/link/wire"
 )
 
 // route is the link port's route for requests to rejoin as a standby.
@@ -41,6 +42,10 @@ type offer struct {
 	Plan       *plan             `json:"plan,omitempty"`    // set if the node is to carry it out now
 	Links      []string          `json:"links,omitempty"`   // the former primary's link addresses
 
+	// Positions are the Cuts with their terms and rolling hashes. Older releases send none.
+	Positions []wire.Position `json:"positions,omitempty"`
+	// Pair is the sender's Options.Pair, if it was revived.
+	Pair string `json:"pair,omitempty"`
 	// Lossless means that the promoted cluster has every message that the former primary confirmed.
 	Lossless bool `json:"lossless,omitempty"`
 	// Revived means that the sender was revived after the loss of Former, and that an operator has asked

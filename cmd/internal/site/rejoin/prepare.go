@@ -161,6 +161,9 @@ func (p *preparation) useFormer(ctx context.Context, first bool) error {
 	if err := p.exportTail(ctx, former); err != nil {
 		p.log.Error("cannot export the unreplicated messages: the old data is kept until you remove it",
 			"directory", former.Path(), "error", err)
+		if err := former.Replace(failedFile, nil); err != nil {
+			return err
+		}
 	}
 	if !first {
 		return nil
@@ -263,13 +266,18 @@ func (p *preparation) seed(ctx context.Context, former *datadir.Dir) error {
 }
 
 // LostTails returns the paths of the files with this node's unreplicated messages, except those
-// that are known to contain no confirmed one.
+// that are known to contain no confirmed one. If the export has failed, the old data takes its place.
 func (s *Service) LostTails() (paths []string) {
 	names, _ := s.o.Dir.FS().List(s.o.Dir.Path()) // monitoring reports a broken disk elsewhere
 	for _, name := range slices.Sorted(slices.Values(names)) {
 		unconfirmed := func(p predecessor) bool { return p.Lossless && name == tailFile(p.Cluster) }
 		if strings.HasPrefix(name, tailPrefix) && !slices.ContainsFunc(s.joined.predecessors(), unconfirmed) {
 			paths = append(paths, s.o.Dir.Path(name))
+		}
+	}
+	for _, p := range s.joined.predecessors() {
+		if failed, _ := s.o.Dir.Has(filepath.Join(formerDir, p.Cluster, failedFile)); failed && !p.Lossless {
+			paths = append(paths, s.o.Dir.Path(formerDir, p.Cluster))
 		}
 	}
 	return paths

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 )
@@ -21,6 +22,8 @@ func (s *Service) settleRivalry(ctx context.Context, o *offer) error {
 	case asked && s.groups.IsStandby():
 		return errors.New("is a standby that cannot replicate from a revived cluster. " +
 			"Start its nodes with empty data directories and a new invitation: understudy standby invite")
+	case asked && o.Pair != "" && strings.HasPrefix(s.o.Pair(), o.Pair+"/"): // the sender has not read the witness yet
+		return errors.New("has claimed the active role since this cluster was revived. See `understudy problems`")
 	case asked && o.Generation.Over(own.Generation):
 		return s.yield(ctx, o)
 	case own.Revived() && (o.Primary == own.Source || asked):

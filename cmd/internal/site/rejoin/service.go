@@ -21,6 +21,7 @@ import (
 	"github.com/understudy-mq/understudy/internal/platform"
 	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/link"
+	"github.com/understudy-mq/understudy/link/wire"
 )
 
 const (
@@ -50,6 +51,12 @@ type Options struct {
 	// HeardLossless is called on the former primary when the promoted cluster says so.
 	Lossless      func() bool
 	HeardLossless func()
+	// Refusal returns why this cluster may not act as the primary, or nil.
+	Refusal func() error
+	// Pair returns the id of the witness's series of records, which each claim extends.
+	Pair func() string
+	// MissesCuts reports whether this cluster has lost entries that the promoted one has replicated.
+	MissesCuts func(ctx context.Context, promoted string, cuts []wire.Position) bool
 	// Yield fences this cluster in favour of a revived one.
 	Yield func(context.Context, entry.Generation) error
 	// RepickAfter replaces repickTimeout in tests.

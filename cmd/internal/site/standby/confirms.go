@@ -17,7 +17,9 @@ const gateInterval = 100 * time.Millisecond
 // unblocks publishers.
 func (s *Site) gateTask() task.Task {
 	var waits map[string]string
+	applied := map[uint64]uint64{}
 	return task.Task{Name: "synchronous replication", Interval: gateInterval, On: s.groups.Changes(), Step: func(context.Context) error {
+		s.uncoverShortened(applied)
 		s.gate.Decide()
 		waits = s.SlowPublishers(waits)
 		return task.AgainIf(len(waits) > 0 || s.gate.Wants(groups.System))

@@ -16,6 +16,7 @@ func (s *Site) newFailover() *driver.Driver {
 		Groups: s.groups, ClusterID: s.o.Node.ClusterID, Hosts: standbyCluster{s}.Hosts, Reader: ReaderName, Position: s.gate.Position,
 		Witness:   WitnessOptions(s.o.Host, &s.cfg),
 		Founding:  s.o.Founding,
+		Successor: func() string { return s.successor().cluster },
 		LevelHeld: func() string { return s.o.Levels.Status().HeldBy }, Logger: s.log,
 		Audit: func(event, text string) { s.o.Audit.Keep(audit.Event{Event: event, Text: text}) },
 	})

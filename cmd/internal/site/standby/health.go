@@ -35,6 +35,11 @@ func (s *Site) Facts() health.Link {
 	l.Automatic = s.failover.Status()
 	l.LeaseEnded = errors.Is(s.failover.Refusal(), driver.ErrLease)
 	l.Contest = s.failover.Contest()
+	l.Cluster = s.o.Node.ClusterID()
+	l.ToServe = s.failover.ToServe()
+	l.Paired = s.o.Pairing.Keyring().Paired()
+	l.Claimed = s.failover.Claimed()
+	l.Ahead, l.Divergence = s.divergence()
 	if s.groups.IsStandby() {
 		s.addPrimary(&l)
 		return l
@@ -159,6 +164,7 @@ func (s *Site) WithProgress(p api.LinkPlan) api.LinkPlan {
 		p.Error = err.Error()
 	}
 	p.Connections = s.primaryConnections()
+	p.Next = s.failover.ToServe()
 	return s.withLoss(p)
 }
 

@@ -118,6 +118,9 @@ type SeedOptions struct {
 // resumes a download. It returns only when the snapshot is complete, because the node would
 // otherwise start empty. It returns nil for a directory that has none.
 func FetchSeed(ctx context.Context, o SeedOptions) (*Seed, error) {
+	if err := o.refuseEmptyPrimary(); err != nil {
+		return nil, err
+	}
 	r, err := o.record()
 	if err != nil || r == nil || r.Taken {
 		return r, err

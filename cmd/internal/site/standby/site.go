@@ -42,7 +42,7 @@ type Options struct {
 	Level   uint64 // the feature level that this node reads
 	// Downloaded reports that this process has downloaded an initial snapshot.
 	Downloaded bool
-	// Founding reports that this process began with an empty directory, to form a new primary.
+	// Founding is the result of Unchecked.
 	Founding bool
 
 	Node   Node
@@ -106,6 +106,7 @@ type Site struct {
 	degraded   degradation
 	progress   progress
 	tail       tail
+	loss       atomic.Pointer[sightedLoss]
 
 	follow    *link.Link      // nil if no primary is configured
 	conductor *link.Conductor // nil if no primary is configured
@@ -167,6 +168,9 @@ func (s *Site) Start(tasks *task.Runner, routes map[string]http.HandlerFunc) err
 		return err
 	}
 	tasks.Start(append(s.failover.Tasks(), s.gateTask())...)
+	if s.o.Founding {
+		tasks.Start(task.Once("first check of the witness", panics.Link, s.awaitWitnessCheck))
+	}
 	defer s.startPairing(tasks) // deferred, because it needs s.follow
 	if len(s.cfg.LinkSources()) == 0 {
 		tasks.Start(task.Once("promotion", panics.Link, s.watchReplayedPromotion))

@@ -3,7 +3,9 @@ package standby
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
@@ -32,10 +34,28 @@ func (s *Site) Link() api.Link {
 	l.Switch = s.planned()
 	l.Failover = s.failover.Status()
 	l.Contest = s.failover.Contest()
+	l.Sites = s.siteNames()
 	for _, h := range s.groups.Node().Holds() {
 		l.Holds = append(l.Holds, linkHold(h))
 	}
 	return l
+}
+
+// siteNames returns the names that other clusters have reported to this node, by cluster id.
+func (s *Site) siteNames() map[string]string {
+	names := map[string]string{}
+	if s.follow != nil {
+		for _, n := range s.follow.Sources() {
+			names[n.Cluster] = cmp.Or(n.Site, names[n.Cluster])
+		}
+	}
+	if s.source != nil {
+		for reader, name := range s.source.Contacts().Sites {
+			names[strings.TrimPrefix(reader, ReaderName(""))] = name
+		}
+	}
+	maps.DeleteFunc(names, func(_, name string) bool { return name == "" })
+	return names
 }
 
 // role returns primary, standby or promoted. A cluster counts as a standby even before it has

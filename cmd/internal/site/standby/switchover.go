@@ -234,11 +234,15 @@ func (h *switchover) Fence(ctx context.Context, f wire.Fence) (wire.FenceAnswer,
 
 // verify compares the positions at which the other cluster was promoted with the groups' logs, so
 // that a cluster with another history cannot fence this one. A position that is in no reachable log
-// any more proves nothing, but at least one must be found.
+// any more proves nothing, but at least one must be found. The exception is this cluster's own
+// standby, if this cluster has lost entries that it had sent there.
 func (h *switchover) verify(ctx context.Context, f wire.Fence, cuts map[uint64]entry.Position) error {
 	own := h.s.groups.Link(groups.System).Generation
 	if !f.Generation.Over(own) {
 		return fmt.Errorf("%w: its generation %d is not below %d", source.ErrConflict, own.Number, f.Generation.Number)
+	}
+	if h.s.MissesCuts(ctx, f.Generation.Cluster, f.Cuts) {
+		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, switchoverRequestTimeout/2)
 	defer cancel()

@@ -83,6 +83,9 @@ func (s *Site) promoteStandby(ctx context.Context) (api.Promotion, error) {
 
 // Switchover drains and fences the primary, then promotes this cluster, and returns once it serves.
 func (s *Site) Switchover(ctx context.Context, planned api.Switchover) (api.Promotion, error) {
+	if standby, d := s.divergence(); d.Found() && s.groups.IsStandby() {
+		return api.Promotion{}, api.Conflict{Err: errors.New(health.DescribeLoss(standby, d) + ". See `understudy problems`")}
+	}
 	drain := time.Duration(planned.DrainSeconds * float64(time.Second))
 	return s.promoted(ctx, func(ctx context.Context, c *link.Conductor) error {
 		if err := s.failover.AwaitSettings(ctx); err != nil {
@@ -94,7 +97,7 @@ func (s *Site) Switchover(ctx context.Context, planned api.Switchover) (api.Prom
 
 func (s *Site) promoted(ctx context.Context, how func(context.Context, *link.Conductor) error) (api.Promotion, error) {
 	if s.conductor == nil {
-		return api.Promotion{}, api.Conflict{Err: fmt.Errorf("%w (--link-source is not set)", link.ErrNoStandby)}
+		return api.Promotion{}, s.notStandby()
 	}
 	ctx, cancel := context.WithTimeout(ctx, promotionTimeout)
 	defer cancel()
@@ -107,6 +110,14 @@ func (s *Site) promoted(ctx context.Context, how func(context.Context, *link.Con
 		return api.Promotion{}, api.Conflict{Err: err}
 	}
 	return api.Promotion{}, api.Unavailable{Err: err}
+}
+
+// notStandby returns the refusal of a promotion or switchover at a node that replicates from no primary.
+func (s *Site) notStandby() error {
+	if s.groups.IsStandby() {
+		return api.Conflict{Err: errors.New("this node does not know its primary: use another node, or restart this one with --link-source")}
+	}
+	return api.Conflict{Err: fmt.Errorf("%w. Run the command against a node of the standby%s", link.ErrNoStandby, s.failover.Advice())}
 }
 
 // heldBack returns an error if this promoted cluster refuses clients, because another site may be
@@ -123,7 +134,7 @@ func (s *Site) heldBack() error {
 // Begin implements admin.Link.
 func (s *Site) Begin(planned *api.Switchover) error {
 	if s.conductor == nil || !s.groups.IsStandby() {
-		return api.Conflict{Err: link.ErrNoStandby}
+		return s.notStandby()
 	}
 	return s.takeover.begin(s.log, func(ctx context.Context) (err error) {
 		if planned == nil {

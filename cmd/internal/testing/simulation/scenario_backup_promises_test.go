@@ -1,12 +1,16 @@
 package simulation
 
 import (
+	"context"
+	"errors"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/site/backup"
 )
 
 // storeFor has four messages a second confirmed in the queue "work", for some time.
@@ -83,6 +87,13 @@ func TestSingleAndAutomaticBackupsShareTheirRetention(t *testing.T) {
 		if err := promises.runBackup(n); err == nil || !strings.Contains(err.Error(), "no backup was taken") {
 			w.Errorf("a run whose backup is damaged returns %v", err)
 		}
+		files, err := promises.store.List(context.Background())
+		w.Must("list the files", err)
+		manifest := slices.IndexFunc(files, func(f backup.File) bool { return strings.HasPrefix(f.Name, first+"/manifest") })
+		if manifest < 0 {
+			w.Must("keep the continuous backup", errors.New("single backups have replaced it"))
+		}
+		w.Must("remove the continuous backup", promises.store.Remove(context.Background(), files[manifest].Name))
 		c.storeFor(2 * promisedDelay) // the node notices that its backup is gone, and its next ones are damaged
 		n.awaitText("/api/problems", api.ProblemBackupUnverified)
 		end()

@@ -83,6 +83,19 @@ func TestOnlyAFailoverThatMayLoseConfirmsReportsLostMessages(t *testing.T) {
 	})
 }
 
+func TestAFailedExportIsReported(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		p := addLinkedSites(w, 1, 1, 1)
+		former := p.primary.Nodes[0]
+		former.Export = func(*datadir.Dir, map[uint64]uint64, io.Writer, func()) ([]uint64, error) {
+			return nil, io.ErrUnexpectedEOF
+		}
+		p.start().standby.contact().mustSubmit(http.MethodPost, "/api/link/promote", "")
+		p.standby.contact().awaitRejoined()
+		former.awaitText("/api/problems", "/former/")
+	})
+}
+
 func TestConfirmsThatFailoverBlocksAreNotBlamedOnAPolicy(t *testing.T) {
 	Run(t, 1, func(w *World) {
 		p := startWitnessedSites(w, 1)

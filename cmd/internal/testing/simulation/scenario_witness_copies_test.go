@@ -41,11 +41,16 @@ func (p linkedSites) restoreElsewhere() *Node {
 // /health/active before that, nor admit a client.
 func (n *Node) awaitHeldBack(reason string) {
 	n.world.t.Helper()
+	n.awaitHeldBackBy(api.ProblemOtherSite, reason)
+}
+
+func (n *Node) awaitHeldBackBy(problem, reason string) {
+	n.world.t.Helper()
 	n.world.Await(n.Name+" is held back", func() error {
 		if anyActive([]*Node{n}) {
 			n.world.Must("hold "+n.Name+" back", errors.New("it passes /health/active"))
 		}
-		return n.shows("/api/problems", true, api.ProblemOtherSite, reason, "understudy failover claim --force")
+		return n.shows("/api/problems", true, problem, reason, "understudy failover claim --force")
 	})
 	if n.admitsClient() == nil {
 		n.world.Errorf("%s admits a client", n.Name)
@@ -169,6 +174,34 @@ func TestAnEmptyClusterDoesNotServeWhileAnotherSiteIsActive(t *testing.T) {
 		p.primary.contact().mustSubmit(http.MethodPost, failoverPath+"disable", "{}")
 		p.primary.contact().mustSubmit(http.MethodPost, failoverPath+"reset", "{}")
 		empty.awaitServing()
+	})
+}
+
+func TestAnEmptyClusterWaitsForTheWitnessAlsoAfterARestart(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		p := startWitnessedSites(w, 1)
+		empty := p.addThirdSite("c")
+		heal := p.cutWitnessFrom([]*Node{empty})
+		empty.Start()
+		empty.awaitHeldBack("the witness cannot be read")
+		empty.Crash()
+		empty.Start()
+		empty.awaitHeldBack("the witness cannot be read")
+		heal()
+		empty.awaitHeldBack("the witness names cluster")
+	})
+}
+
+func TestAnUnpairedPrimaryNoticesAClaim(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		p := startWitnessedSites(w, 1)
+		restored := p.restoreElsewhere()
+		p.standby.killNodes()
+		p.primary.contact().awaitSubmit(http.MethodPost, "/api/link/standby/unpair", forced)
+		restored.Start()
+		restored.followNext().awaitServing()
+		time.Sleep(failoverBound)
+		p.primary.contact().awaitHeldBack("has claimed")
 	})
 }
 

@@ -9,10 +9,11 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/monitor/activity"
 )
 
-// downloadStall is how long a node may send no data of a backup. It sends none while it takes the
-// snapshots.
+// downloadStall is how long a node may send no data of a backup. While it measures the snapshots, it
+// sends notes of its progress.
 const downloadStall = 30 * time.Minute
 
 // DownloadBackup has the node take a backup, and passes the archive to receive as it arrives.
@@ -21,12 +22,10 @@ func (c *Client) DownloadBackup(ctx context.Context, e api.BackupEncryption, rec
 	if _, err := c.Ask(ctx, http.MethodGet, "/api/whoami", nil); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	stall := time.AfterFunc(downloadStall, func() { cancel(fmt.Errorf("no data for %v", downloadStall)) })
-	defer stall.Stop()
+	ctx, cancel := activity.WithStallTimeout(ctx, downloadStall)
+	defer cancel()
 	const path = "/api/backup/download"
-	r, err := c.request(ctx, http.MethodPost, path, e)
+	r, err := c.request(ctx, http.MethodPost, path+"?progress=true", e)
 	if err != nil {
 		return err
 	}
@@ -39,20 +38,12 @@ func (c *Client) DownloadBackup(ctx context.Context, e api.BackupEncryption, rec
 	defer response.Body.Close()
 	switch response.StatusCode {
 	case http.StatusOK:
-		return receive(io.TeeReader(response.Body, stallTimer{stall}))
+		return receive(io.TeeReader(response.Body, activity.Writer(ctx, "downloading")))
 	case http.StatusNotFound:
 		return errors.New("this version of the node cannot send a backup: upgrade it, or use --source")
 	}
 	reason, _ := io.ReadAll(io.LimitReader(response.Body, 1<<20)) // without a reason, the status is shown
 	return c.refused(path, response, reason)
-}
-
-// stallTimer is a writer that restarts a download's timeout.
-type stallTimer struct{ timer *time.Timer }
-
-func (s stallTimer) Write(b []byte) (int, error) {
-	s.timer.Reset(downloadStall)
-	return len(b), nil
 }
 
 // AwaitBackup returns once the cluster's current automatic backup is verified, or has failed.

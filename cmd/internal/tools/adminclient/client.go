@@ -24,7 +24,7 @@ const callTimeout = 30 * time.Second
 
 // Client calls a node's admin API, or RabbitMQ's management API.
 type Client struct {
-	URL      string
+	URL      string           // or several with commas, until the first request has chosen one
 	User     string           // USER:PASSWORD
 	CA       string           // file with the CA of the admin port's certificate
 	Hint     string           // advice to add to a connection error; empty for the default advice
@@ -55,6 +55,9 @@ func (c *Client) Do(method, path string, body any) ([]byte, error) {
 // and any other body as JSON. An error has the node's reason, and is an api.Unavailable for status
 // 503.
 func (c *Client) Ask(ctx context.Context, method, path string, body any) ([]byte, error) {
+	if err := c.chooseNode(ctx); err != nil {
+		return nil, err
+	}
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(c.Timeout, callTimeout))
 	defer cancel()
 	r, err := c.request(ctx, method, path, body)

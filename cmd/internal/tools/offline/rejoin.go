@@ -78,6 +78,11 @@ func (j *Rejoin) Run(ctx context.Context) (*Rejoined, error) {
 	if err := j.keepKeys(dir, r.Former); err != nil {
 		return nil, err
 	}
+	if r.Way == "seed" {
+		if err := standby.ExpectStandby(j.Host.Disk(), j.Data); err != nil {
+			return nil, fmt.Errorf("%w (the old data is in %s)", err, r.Former)
+		}
+	}
 	r.Seconds = time.Since(began).Seconds()
 	return r, nil
 }
@@ -125,15 +130,16 @@ func hasLinkKeys(host platform.Host, data string) bool {
 	return err == nil
 }
 
-// keepKeys moves a paired node's keys from its old data directory into the new one.
+// keepKeys copies a paired node's keys from its old data directory into the new one. The old one keeps
+// them, so that it can be moved back.
 func (j *Rejoin) keepKeys(dir *datadir.Dir, former string) error {
 	if !hasLinkKeys(j.Host, former) {
 		return nil
 	}
 	from := filepath.Join(former, pairing.Dir)
 	if err := errors.Join(durable.MakeDir(j.Host.Disk(), j.Data, 0o700), dir.ShareKeys(j.Data),
-		durable.Rename(j.Host.Disk(), from, filepath.Join(j.Data, pairing.Dir))); err != nil {
-		return fmt.Errorf("keep the node's link keys: %w; move %s into %s before you start the node", err, from, j.Data)
+		dir.At(former).Clone(pairing.Dir, dir.At(j.Data))); err != nil {
+		return fmt.Errorf("keep the node's link keys: %w; copy %s into %s before you start the node", err, from, j.Data)
 	}
 	return nil
 }

@@ -100,6 +100,9 @@ var rules = map[string][]rule{
 		{"session-failures", "named sessions often lose", possible("how often your clients reconnect", quorumQueues)},
 		{"counted-timeouts", "run into the consumer timeout", cannotSee("how long your consumers take")},
 		{"group-batches", "acknowledge in batches", possible(clients, groupingQueues)},
+		{"diverged-standby", "a standby that has halted", possible("the standby's problems", pair)},
+		{"witness-first", "before its witness", cannotSee(scripts)},
+		{"vhost-prompt", "`vhosts delete`", cannotSee(scripts)},
 	},
 }
 

@@ -31,15 +31,17 @@ export function Failover() {
   const loss = plan.loss_seconds === null ? "The recovery point is unknown, so any number of messages may be lost."
     : plan.loss_seconds === 0 ? "No confirmed message is lost."
     : `Messages that the primary confirmed in the last ${duration(plan.loss_seconds)} may be lost.`;
+  const forced = !alive && (plan.next?.words.includes("--force") ?? false);
   /** @param {string} path @returns {import("./actions.js").Submit} */
   const start = (path) => async (form) => {
     requireTypedName(form, plan.source);
-    return send("POST", path + "?wait=false", { drain_seconds: drainSeconds });
+    return send("POST", path, { drain_seconds: drainSeconds });
   };
   const confirmation = html`<${Field} title=${`Type the primary's name to confirm: ${plan.source}`} name="confirm" />`;
   const failOver = html`
-    <div class="actions"><${Action} title="Fail over" danger onStandby run=${start("link/promote")}>
+    <div class="actions"><${Action} title="Fail over" danger onStandby run=${start(forced ? "link/promote?force=true" : "link/promote?wait=false")}>
       ${alive && html`<${Status} tone="bad" label="The primary is still running">It responded ${duration(plan.silent_seconds ?? 0)} ago. Both clusters may serve clients (split brain) until it is fenced.</${Status}>`}
+      ${forced && html`<${Status} tone="bad" label="This overrides automatic failover">Make sure that the primary is down. Otherwise both clusters may confirm messages.</${Status}>`}
       <p>This promotes the standby without the primary, and cannot be undone. ${loss}</p>${confirmation}
     </${Action}></div>`;
   return html`
@@ -51,7 +53,7 @@ export function Failover() {
           : html`<${Status} tone="warn" label="Not possible">${plan.missing.join(" ")}</${Status}>`}
         ${plan.connections && html`<p>Connections: ${count(plan.connections.noticing)} will notice, and ${count(plan.connections.exact)} will resume through a sidecar.</p>`}
         ${admin && plan.planned && html`
-          <div class="actions"><${Action} title="Switch over" onStandby run=${start("link/switchover")}>
+          <div class="actions"><${Action} title="Switch over" onStandby run=${start("link/switchover?wait=false")}>
             <p>No message is lost. Clients without a sidecar are disconnected for a few seconds, and reconnect here if they know this cluster's address.</p>${confirmation}
           </${Action}></div>`}
       </${Section}>

@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/monitor/health"
 	"github.com/understudy-mq/understudy/cmd/internal/site/failover"
 )
 
@@ -18,6 +20,8 @@ const (
 	sightTimeout = 1500 * time.Millisecond
 	// claimTimeout is how long the command waits for its claim to reach the witness.
 	claimTimeout = 5 * time.Second
+	// watchInterval is the time between two reads of the witness while automatic failover is off.
+	watchInterval = 2 * time.Second
 )
 
 // ErrContested is wrapped by the refusal of a primary that has to assume that another site is
@@ -45,7 +49,10 @@ func (d *Driver) noteSighting(r failover.Record, err error) failover.Sighting {
 		d.sighting.Record = r
 		d.node.Learn(&d.site, r, d.now())
 	}
-	d.vacant = d.vacant || d.sighting.Record.Seq == 0
+	if (err == nil && r.Seq == 0) || errors.Is(err, errNotRecord) {
+		d.vacant = true
+		d.site.Founding = false
+	}
 	return d.sighting
 }
 
@@ -59,11 +66,33 @@ func (d *Driver) review(ctx context.Context, s *failover.Site) {
 	case d.witness == nil:
 	case !seen.Tried:
 		d.sight(ctx)
-	case s.State.Claims, s.Contested(seen.Record).Cause != "":
+	case s.State.Claims, s.Contested(seen.Record).Cause != "", s.Misses(seen.Record):
 		if err := d.settle(ctx); err != nil {
 			d.o.Logger.Debug("the check for another active site has to wait", "error", err)
 		}
 	}
+}
+
+// watch reads the witness while automatic failover is off. A primary that has had it on learns of
+// another site's claim that way. A standby without its primary learns whether a promotion needs force.
+func (d *Driver) watch(ctx context.Context, s *failover.Site) {
+	if d.witness == nil || s.On() || s.Stopped || d.now()-d.watched < watchInterval {
+		return
+	}
+	d.watched = d.now()
+	switch _, n := d.snapshot(); {
+	case s.Standby && d.now()-n.Heard >= watchInterval:
+		d.glance(ctx)
+	case !s.Standby && s.State.Settings.Pair != "":
+		d.sight(ctx)
+	}
+}
+
+// Unchecked reports whether this node has formed a new primary, and may still have to find another
+// active site in the witness.
+func (d *Driver) Unchecked() bool {
+	s, _ := d.snapshot()
+	return s.Founding && s.State.Settings.Revision == 0
 }
 
 // settle takes one step of failover.Review. The node catches up after it has read the record, so
@@ -106,6 +135,11 @@ func (d *Driver) contest() *api.Contest {
 	if r.Active != s.Cluster {
 		c.Active = r.Active
 	}
+	if doubt.Cause == failover.Behind {
+		c.Active = s.State.Loss.Standby
+		c.Reason = health.DescribeLoss(c.Active, s.State.Loss.Divergence)
+		return c
+	}
 	var finding string
 	switch stored := s.State.Doubt; {
 	case doubt.Cause == "" && (!stored.Automatic || s.Standby || s.Stopped):
@@ -144,10 +178,17 @@ func origin(doubt failover.Doubt) string {
 // d.mu is held.
 func (d *Driver) contestRefusal() error {
 	s := &d.site
-	if s.HasWitness && !d.sighting.Tried && !s.Standby && !s.Stopped && (s.On() || s.Founding) {
+	if s.HasWitness && !d.sighting.Tried && !s.Standby && !s.Stopped && (s.On() || s.Founding || s.State.Settings.Pair != "") {
+		return errUnchecked
+	}
+	// A node that has had a lease only lags. One that has just started may have an older copy of its data.
+	if !s.Held() && !s.Stopped && s.Misses(d.sighting.Record) && !d.history.leased {
 		return errUnchecked
 	}
 	if c := d.contest(); c != nil && c.Blocks {
+		if d.sightErr != nil { // it may quote the store's response, and callers without a login see a refusal
+			c.Reason = strings.TrimSuffix(c.Reason, ": "+d.sightErr.Error())
+		}
 		return fmt.Errorf("%w: %s", ErrContested, c.Reason)
 	}
 	return nil
@@ -162,7 +203,7 @@ func claimRefusal(reason string) error {
 // changes nothing, and returns an error if a claim is needed.
 func (d *Driver) Claim(ctx context.Context, force bool) error {
 	return d.primaryCommand(ctx, func(ctx context.Context, s *failover.Site) error {
-		if d.witness == nil && s.State.Doubt.Cause == "" {
+		if d.witness == nil && s.State.Doubt.Cause == "" && !s.Held() {
 			return api.Conflict{Err: errNoWitness}
 		}
 		reason := d.claimReason(ctx, s)
@@ -177,6 +218,7 @@ func (d *Driver) Claim(ctx context.Context, force bool) error {
 				s.Claim(st)
 			} else { // a witness that is set later may belong to a pair that this copy must not disturb
 				st.Doubt = failover.Doubt{}
+				st.GiveUpLoss()
 			}
 		})
 		if err != nil {

@@ -67,14 +67,11 @@ func (d *Driver) primaryCommand(ctx context.Context, run func(context.Context, *
 	if s := d.refresh(); !s.Standby && !s.Stopped && d.catchUp(ctx) != nil {
 		return errNoQuorum
 	}
-	switch s := d.refresh(); {
-	case s.Standby:
-		return conflict("this cluster is a standby: run the command against a node of the primary")
-	case s.Stopped:
-		return conflict("this cluster is fenced: run the command against a node of the primary")
-	default:
-		return run(ctx, &s)
+	s := d.refresh()
+	if err := d.roleRefusal(&s); err != nil {
+		return err
 	}
+	return run(ctx, &s)
 }
 
 // change edits the cluster's failover settings.

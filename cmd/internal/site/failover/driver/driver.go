@@ -37,7 +37,7 @@ type Options struct {
 	// Witness has the address and credentials of the witness store. Its URL is "" if the node has no
 	// witness setting.
 	Witness witness.Options
-	// Founding reports that this process began with an empty directory, to form a new primary.
+	// Founding reports that this node has formed a new primary, and not checked the witness since.
 	Founding  bool
 	ClusterID func() string
 	Hosts     func() []string // the client addresses of this cluster
@@ -45,6 +45,8 @@ type Options struct {
 	// entry of a group that such a reader has.
 	Reader   func(cluster string) string
 	Position func(reader string, group uint64) uint64
+	// Successor returns the cluster for which this one is fenced, or "".
+	Successor func() string
 	// LevelHeld returns what keeps the cluster at its present feature level.
 	LevelHeld func() string
 	Audit     func(event, text string)
@@ -81,10 +83,12 @@ type Driver struct {
 	history    history
 	mirror     mirror
 	sighting   failover.Sighting
-	sightErr   error // why the last sighting had no answer
-	vacant     bool  // a sighting has ended before any record was found
+	sightErr   error             // why the last sighting had no answer
+	vacant     bool              // the witness has answered that it has no record
+	glanced    failover.Sighting // the result of glance
 
 	sample        sample                   // only observe uses it
+	watched       failover.Time            // only watch uses it
 	groupPolicies map[uint64]groupPolicies // only readPolicies uses it
 }
 
@@ -157,6 +161,7 @@ func (d *Driver) Tasks() []task.Task {
 		d.task("witness reads", readInterval, d.poll),
 		d.task("witness probes", readInterval, d.probe),
 		d.task("check for another active site", shareInterval, d.review),
+		d.task("witness reads while off", readInterval, d.watch),
 		d.task("copy of the settings", shareInterval, d.publishSettings),
 		d.task("proof of quorums", shareInterval, whileOn(d.prove)),
 		d.task("proof of the standby", time.Second, whileOn(d.proveStandby)),

@@ -31,15 +31,33 @@ func (d *Driver) MarkCopy(ctx context.Context, cause failover.Cause, former stri
 }
 
 // MarkClaim makes this cluster claim the witness's record as a forced Claim does, once it is not
-// fenced. It changes nothing while failover is off.
+// fenced. While failover is off, it only gives up a known loss of entries.
 func (d *Driver) MarkClaim(ctx context.Context) error {
 	return d.mark(ctx, func(s *failover.Site, st *failover.State) {
+		st.GiveUpLoss()
 		if s.On() {
 			st.Settings.Revision++
 			s.Claim(st)
 		}
 	})
 }
+
+// MarkLoss stops this primary, because a standby has entries that it has lost. It changes nothing if an
+// operator has given those up.
+func (d *Driver) MarkLoss(ctx context.Context, loss failover.Loss) error {
+	isNew := func(st *failover.State) bool { return !st.Loss.Divergence.Found() && !st.HasGivenUp(loss.Standby) }
+	if s, _ := d.snapshot(); !isNew(&s.State) {
+		return nil
+	}
+	return d.mark(ctx, func(_ *failover.Site, st *failover.State) {
+		if isNew(st) {
+			st.Loss = loss
+		}
+	})
+}
+
+// State returns the cluster's stored state.
+func (d *Driver) State() *failover.State { return new(d.refresh().State) }
 
 // mark edits the failover state of a cluster that is not a standby. Below the feature level of
 // automatic failover, a cluster has no such state.

@@ -25,14 +25,15 @@ func (d *Driver) MayPromote(ctx context.Context) error {
 		return d.awaitFailover(ctx, &s)
 	}
 	if reason, _ := d.unaware(ctx); reason != "" {
-		return promotionRefusal("automatic failover may be on: " + reason)
+		return promotionRefusal(&s, "automatic failover may be on: "+reason)
 	}
 	return nil
 }
 
-func promotionRefusal(reason string) error {
-	return conflict("%s. If the primary is permanently lost, or certainly down, run: understudy standby promote --force. "+
-		"Confirmed messages that this standby lacks are then lost, and a primary that is still running may confirm too", reason)
+func promotionRefusal(s *failover.Site, reason string) error {
+	return conflict("%s. If the primary is permanently lost, or certainly down, run: %s. "+
+		"Confirmed messages that this standby lacks are then lost, and a primary that is still running may confirm too",
+		reason, promote.Forced(s.Source))
 }
 
 // unaware asks the witness, and returns why this standby cannot be sure that failover is off, or "".
@@ -41,9 +42,21 @@ func (d *Driver) unaware(ctx context.Context) (reason string, r failover.Record)
 	if d.witness == nil {
 		return "", r
 	}
-	s, n := d.snapshot() // before the read, from which the node learns the record
-	seen := d.sight(ctx)
+	s, n := d.snapshot()
+	seen := d.glance(ctx)
 	return failover.Unaware(&s, &n, seen), seen.Record
+}
+
+// glance reads the witness's key. Unlike sight, it leaves the record unknown to the failover rules, so
+// that a record which is new to this standby refuses a repeated promotion too.
+func (d *Driver) glance(ctx context.Context) failover.Sighting {
+	ctx, cancel := context.WithTimeout(ctx, sightTimeout)
+	defer cancel()
+	r, _, err := get(ctx, d.witness.Record)
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.glanced = failover.Sighting{Tried: true, Answered: err == nil, Record: r}
+	return d.glanced
 }
 
 // awaitFailover returns nil once the rules have promoted this standby, or else why they do not.
@@ -69,7 +82,7 @@ func (d *Driver) awaitFailover(ctx context.Context, s *failover.Site) error {
 	if now := d.refresh(); !now.Standby {
 		return nil
 	}
-	return promotionRefusal("automatic failover does not allow a promotion: " + reason)
+	return promotionRefusal(s, "automatic failover does not allow a promotion: "+reason)
 }
 
 // PrepareForce enables failover in a standby that is about to be promoted by force, if only the
@@ -81,6 +94,9 @@ func (d *Driver) PrepareForce(ctx context.Context) error {
 		return nil
 	}
 	reason, r := d.unaware(ctx)
+	if r.Seq > 0 {
+		d.noteSighting(r, nil)
+	}
 	if reason == "" || r.Seq == 0 || r.Active != s.Source {
 		return nil
 	}

@@ -105,12 +105,9 @@ func (d *Driver) Refusal() error {
 	return d.refusal()
 }
 
-// outdated reports whether a node with a witness has learned its cluster's id, or applied a change
+// outdated reports whether the node has learned its cluster's id, or applied a change
 // of the failover state, since s was read.
 func (d *Driver) outdated(s failover.Site) bool {
-	if !s.HasWitness {
-		return false
-	}
 	revision := s.State.Revision
 	d.readState(&s.State)
 	return s.State.Revision != revision || s.Cluster != d.o.ClusterID()

@@ -12,7 +12,7 @@ import (
 )
 
 func TestAPrimaryRefusesClientsWithoutItsLeaseOrWhileAnotherSiteMayBeActive(t *testing.T) {
-	type facts struct{ off, noWitness, unread, standby, stopped, founding, leased, restored, replaced, hosts bool }
+	type facts struct{ off, noWitness, unread, standby, stopped, founding, leased, restored, replaced, hosts, paired, missing bool }
 	lease, unchecked := ErrLease.Error(), errUnchecked.Error()
 	for x, want := range map[facts]string{
 		{leased: true}:                              "<nil>",
@@ -25,6 +25,11 @@ func TestAPrimaryRefusesClientsWithoutItsLeaseOrWhileAnotherSiteMayBeActive(t *t
 		{off: true, unread: true, replaced: true}:   "<nil>",
 		{standby: true, unread: true}:               "<nil>", // other checks refuse its clients
 		{stopped: true, unread: true}:               "<nil>",
+		{off: true, unread: true, paired: true}:     unchecked,
+		{off: true, missing: true}:                  unchecked,
+		{off: true, missing: true, leased: true}:    "<nil>",
+		{off: true, missing: true, stopped: true}:   "<nil>",
+		{off: true, missing: true, restored: true}:  ErrContested.Error(),
 
 		{off: true, unread: true, founding: true, noWitness: true, restored: true}: "<nil>",
 	} {
@@ -38,6 +43,13 @@ func TestAPrimaryRefusesClientsWithoutItsLeaseOrWhileAnotherSiteMayBeActive(t *t
 			}
 			if x.leased {
 				d.node.Extend(d.now())
+			}
+			d.history.leased = x.leased
+			if x.paired {
+				d.site.State.Settings.Pair = "p"
+			}
+			if x.missing {
+				d.sighting.Record = failover.Record{Seq: 1, Active: "a", Guard: 1}
 			}
 			if x.restored {
 				d.site.State.Doubt.Cause = failover.Restored

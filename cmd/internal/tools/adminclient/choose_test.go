@@ -1,0 +1,40 @@
+package adminclient
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync"
+	"testing"
+)
+
+func TestACommandReachesOnlyTheFirstNodeThatResponds(t *testing.T) {
+	var changed sync.Map
+	node := func(status int) string {
+		s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.Method == http.MethodPost {
+				changed.Store("http://"+r.Host, true)
+			}
+			if status == 0 {
+				panic(http.ErrAbortHandler)
+			}
+			w.WriteHeader(status)
+		}))
+		t.Cleanup(s.Close)
+		return s.URL
+	}
+	urls := []string{node(0), node(http.StatusServiceUnavailable), node(http.StatusOK), node(http.StatusOK)}
+	c := Client{URL: strings.Join(urls, ","), User: "a:b"}
+	if _, err := c.Ask(t.Context(), http.MethodPost, "/api/link/promote", nil); err != nil {
+		t.Fatal(err)
+	}
+	for i, address := range urls {
+		if _, got := changed.Load(address); got != (i == 2) {
+			t.Errorf("node %d has received the change: %v", i, got)
+		}
+	}
+	c = Client{URL: urls[0] + "," + node(0), User: "a:b"}
+	if _, err := c.Ask(t.Context(), http.MethodGet, "/api/link", nil); err == nil || !strings.Contains(err.Error(), urls[0]) {
+		t.Errorf("without a node that responds: %v", err)
+	}
+}
