@@ -22,6 +22,8 @@ type Failover interface {
 	Reset(ctx context.Context, force bool) error
 	// Status returns nil while failover is off.
 	Status() *api.Failover
+	// Contest returns why another site may be active beside this primary, or nil.
+	Contest() *api.Contest
 	// AwaitStandby returns once a failover would keep everything that this node has applied.
 	AwaitStandby(ctx context.Context) error
 }
@@ -80,6 +82,22 @@ var siteOnly = []string{
 
 var errUnreplicated = errors.New("the change was made on this site, but the standby does not have it yet, so a failover would undo it: " +
 	"check `understudy standby status`, and repeat the request")
+
+var errContested = errors.New("this cluster refuses clients, because another site may have the current data: see `understudy problems`")
+
+// asClient guards a route that publishes or consumes. A cluster that refuses its clients must not
+// confirm messages over HTTP either.
+func (h *Handler) asClient(next http.HandlerFunc) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		if h.o.Failover != nil {
+			if c := h.o.Failover.Contest(); c != nil && c.Blocks {
+				done(w, api.Unavailable{Err: errContested})
+				return
+			}
+		}
+		next(w, r)
+	}
+}
 
 // replicated delays the success of a change until a failover would keep the change.
 func (h *Handler) replicated(next http.Handler) http.Handler {

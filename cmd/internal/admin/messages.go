@@ -47,8 +47,8 @@ type Messages interface {
 
 func (h *Handler) messageRoutes() router {
 	return router{
-		{"POST", "/api/queues/{vhost}/{name}/get", h.getMessages},
-		{"POST", "/api/exchanges/{vhost}/{name}/publish", h.publishMessage},
+		{"POST", "/api/queues/{vhost}/{name}/get", h.asClient(h.getMessages)},
+		{"POST", "/api/exchanges/{vhost}/{name}/publish", h.asClient(h.publishMessage)},
 		{"POST", "/api/exchanges/{vhost}/{name}/route", h.routeMessage},
 		{"POST", "/api/queues/{vhost}/{name}/move", h.moveMessages},
 		{"GET", "/api/queues/{vhost}/{name}/messages", h.peekMessages},

@@ -186,7 +186,7 @@ func settings(t *testing.T, files map[string]string, addresses []string) string 
 	for i, key := range []string{"admin", "link", "amqp", "amqps", "peer", "web-mqtts"} {
 		text += key + ": " + addresses[i] + "\n"
 	}
-	text += "witness: consul://" + addresses[1] + "/mq\n"                       // unused while failover is off
+	text += "witness: consul://" + addresses[1] + "/mq\n"                       // never answers, so clients are refused
 	text += "ldap-servers: ldaps://" + addresses[1] + "\nldap-bind-dn: cn=mq\n" // unused without rules
 	for _, question := range []string{"user", "vhost", "resource"} {            // unused for local users
 		text += "auth-http-" + question + "-path: https://" + addresses[1] + "\n"

@@ -52,6 +52,7 @@ func (n *Node) awaitHeldBackBy(problem, reason string) {
 		}
 		return n.shows("/api/problems", true, problem, reason, "understudy failover claim --force")
 	})
+	n.mustRefuse(http.MethodPost, "/api/exchanges/%2F/amq.default/publish", "{}", "refuses clients")
 	if n.admitsClient() == nil {
 		n.world.Errorf("%s admits a client", n.Name)
 	}
