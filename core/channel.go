@@ -220,7 +220,7 @@ const (
 	lost                    // the connection was lost while its node stayed up, and the client did not resume
 	crashed                 // its node crashed or lost its registration
 	relocated               // its vhost moves to another group
-	drained                 // a planned operation has closed its connection
+	drained                 // a planned operation or a damaged disk has closed its connection
 )
 
 // outcome returns how an ending channel's deliveries are requeued. From

@@ -478,6 +478,8 @@ func (m *Machine) apply(cmd entry.Command) {
 		m.applyAnswered(x)
 	case *entry.Abandoned:
 		m.applyAbandoned(x)
+	case *entry.Unreadable:
+		m.applyUnreadable(x)
 	case *entry.SubscriberUpdate:
 		m.applySubscriberUpdate(x)
 	case *entry.SubscriberSlow:

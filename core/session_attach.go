@@ -259,18 +259,21 @@ func (m *Machine) detach(s *session, how ending) {
 }
 
 func (m *Machine) applyEnd(x *entry.End) {
-	s := m.sessionOf(&x.Ref)
-	if s == nil {
-		return
+	if s := m.sessionOf(&x.Ref); s != nil {
+		m.closeCleanly(s, lost, closed)
 	}
+}
+
+// closeCleanly answers an End. It detaches a session that outlives a clean close, and ends any other.
+func (m *Machine) closeCleanly(s *session, ifKept, otherwise ending) {
 	if e := m.emit(s, EffectReply, 0); e != nil {
 		e.Command = entry.KindEnd
 	}
 	if s.named() && s.KeepOnClose && s.Expiry > 0 {
-		m.detach(s, lost)
+		m.detach(s, ifKept)
 		return
 	}
-	m.endWithConnection(s, closed)
+	m.endWithConnection(s, otherwise)
 }
 
 // endWithConnection ends a session because its connection has ended.

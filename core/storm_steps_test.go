@@ -75,6 +75,9 @@ func (x *storm) leave() {
 	case n == 4:
 		x.entry(s.Node, &entry.SessionStatus{Ref: ref}, &entry.Drain{Ref: ref, Pause: entry.DrainPause(s.ID % 4)})
 	default:
+		if s.ID%2 == 0 {
+			x.entry(s.Node, &entry.Unreadable{Ref: ref, Tag: 1, End: s.ID%4 == 0})
+		}
 		x.entry(s.Node, &entry.Abandoned{Ref: ref}, &entry.Detach{Ref: ref})
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"go.etcd.io/raft/v3"
 
+	"github.com/understudy-mq/understudy/internal/damage"
 	"github.com/understudy-mq/understudy/internal/diskspace"
 	"github.com/understudy-mq/understudy/internal/peersecret"
 	"github.com/understudy-mq/understudy/internal/platform"
@@ -42,6 +43,8 @@ type Options struct {
 	// Disk is the account of the disk that has the log and the state machines. nil is an unlimited disk.
 	// On a disk below 4 GiB, the default sizes of the log shrink in proportion.
 	Disk *diskspace.Account
+	// Damage lists the damaged files. If it is nil, a node with a damaged log does not start.
+	Damage *damage.Registry
 
 	// Expendable returns the most bytes that discarding this node's replica of a group could free, or
 	// 0 if the replica may have data that no snapshot replaces. If it is nil, no replica is discarded

@@ -46,6 +46,7 @@
 //	inbox          the event queue of that goroutine
 //	apply          the apply goroutine, which runs the state machine
 //	storage        Raft's writes to the log, its messages to peers, and recovery at start
+//	damage         reading damaged entries from other replicas, and repairing the log
 //	acks           suppression of repeated acknowledgements
 //	status         a group's Status
 //	manual         a node without goroutines, for simulations

@@ -150,6 +150,9 @@ type Group struct {
 
 	appended appended
 	acked    lastAck
+
+	fetched fetchedEntries // safe from any goroutine
+	awaited awaitedEntry
 }
 
 // target is the leader to which this node sends its batches, as announced by an Expect frame. It is
@@ -259,11 +262,11 @@ func (g *Group) config(applied uint64) *raft.Config {
 		ID:                        g.env.self,
 		ElectionTick:              o.ElectionTicks,
 		HeartbeatTick:             heartbeatTicks,
-		Storage:                   storage{GroupLog: g.log, applied: applied},
+		Storage:                   storage{GroupLog: g.log, group: g, applied: applied},
 		Applied:                   applied,
 		AsyncStorageWrites:        true,
-		MaxSizePerMsg:             1 << 20,
-		MaxCommittedSizePerReady:  inflight / 4,
+		MaxSizePerMsg:             sentEntriesBytes,
+		MaxCommittedSizePerReady:  max(inflight/4, sentEntriesBytes+1),
 		MaxUncommittedEntriesSize: 64 << 20,
 		MaxInflightMsgs:           int(inflight / entryBytesMax), // Raft's byte limit does not count new entries; see propose
 		MaxInflightBytes:          inflight,
@@ -328,11 +331,15 @@ func (g *Group) sendForward(f forward) {
 	}
 }
 
-// ReadEntry returns size bytes at offset in an entry's data. They come from memory, or from the
-// log's file with their checksum verified. The caller must not change them. Safe from any
-// goroutine.
+// ReadEntry returns size bytes at offset in an entry's data. They come from memory, from the
+// log's file with their checksum verified, or from another replica if that file is damaged. The
+// caller must not change them. Safe from any goroutine.
 func (g *Group) ReadEntry(index uint64, offset, size int) ([]byte, error) {
-	return g.log.Bytes(index, offset, size)
+	b, err := g.log.Bytes(index, offset, size)
+	if err != nil {
+		return g.readFetched(index, offset, size, err)
+	}
+	return b, nil
 }
 
 // Checksum returns the CRC32C of an entry's data, if the log has it cached. Safe from any
@@ -385,10 +392,9 @@ func (g *Group) turn() {
 	}
 	for {
 		g.pump()
-		if g.rebuilding || !g.raw.HasReady() {
+		if g.rebuilding || !g.advance() {
 			break
 		}
-		g.ready(g.raw.Ready())
 	}
 	g.publish()
 }

@@ -64,6 +64,7 @@ type env struct {
 	written      func() int64 // returns the bytes that the log has written since the start, for all groups
 	pressed      func() bool  // reports whether the volume is too full to retain log for other nodes
 	makingRoom   *atomic.Bool // see awaitRoom; may be nil
+	fetchEntry   func(g *Group, index uint64) (*raftpb.Entry, error)
 	diskWatchdog *diskWatchdog
 	clocks       *clocks
 	exclude      func(Fault) // stops all groups of the node

@@ -92,7 +92,7 @@ func (g *Group) readAfter(r *LinkRead, index, term, hash uint64, bytesMax int) (
 	if err := g.syncForReader(); err != nil {
 		return err
 	}
-	entries, err := g.log.Entries(index+1, r.Applied+1, uint64(bytesMax))
+	entries, err := g.readEntries(index+1, r.Applied+1, uint64(bytesMax))
 	if err != nil {
 		return err
 	}
@@ -240,7 +240,7 @@ func (h *hashes) at(g *Group, index uint64) (uint64, error) {
 // sum returns the contribution of the entries from first to last, inclusive, to the rolling hash.
 func (g *Group) sum(first, last uint64) (sum uint64, err error) {
 	for first <= last {
-		entries, err := g.log.Entries(first, last+1, walkBytes)
+		entries, err := g.readEntries(first, last+1, walkBytes)
 		if err != nil {
 			return 0, err
 		}

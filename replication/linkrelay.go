@@ -45,6 +45,7 @@ const (
 	relayUnhold
 	relayKeepExport
 	relayRepeatExport
+	relayCopy // for a replica whose own copy of an entry is damaged
 )
 
 // The first byte of the response to a relayed request.
@@ -167,6 +168,8 @@ func (n *Node) carryOutRelayed(ctx context.Context, q relayed, out []byte) ([]by
 		return appendNumbers(out, index, term, hash), err
 	case relayExport:
 		return n.lendExport(ctx, g, q.numbers[0] != 0, out)
+	case relayCopy:
+		return n.appendCopy(out, g, q.numbers[0], q.numbers[1])
 	case relayRetention:
 		return n.retentionOf(g, out)
 	}

@@ -86,6 +86,7 @@ func Start(o Options) (*Node, error) {
 	l, err := log.Open(log.Options{
 		Dir: o.Dir, FS: o.FS, Disk: o.Disk, SegmentBytes: o.SegmentBytes, Logger: o.Logger,
 		Fatal: n.fatal, Full: n.diskFull, Synced: o.Observer.Synced, Retired: n.history.readRecord(),
+		Tolerance: n.tolerance(), Damage: o.Damage,
 	})
 	if err != nil {
 		n.cancel()
@@ -136,6 +137,9 @@ func (n *Node) open() error {
 	if err := n.marks.load(); err != nil {
 		return err
 	}
+	if err := n.checkReplay(); err != nil {
+		return err
+	}
 	t, err := transport.Start(transport.Options{
 		Self: n.opts.NodeID, Listen: n.opts.Listen, Advertise: n.opts.Peers[n.opts.NodeID], TLS: n.opts.PeerTLS, Network: n.opts.Network,
 		ClusterID: n.opts.ClusterID, Fresh: n.fresh, Recovers: true, Admit: n.admit,
@@ -183,6 +187,7 @@ func (n *Node) env() *env {
 		readOnly:     n.readOnly,
 		after:        func(d time.Duration, f func()) (stop func() bool) { return time.AfterFunc(d, f).Stop },
 		spawn:        n.spawn,
+		fetchEntry:   n.fetchEntry,
 		written:      func() int64 { return int64(n.log.Stats().Bytes) },
 		pressed:      n.holds.pressed,
 		makingRoom:   &n.makingRoom,

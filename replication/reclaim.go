@@ -131,6 +131,8 @@ type keeper struct {
 	evacuated uint64             // the newest segment that the running call of reclaim has evacuated
 	starved   bool               // the last evacuation found no room
 	sharing   map[uint64]sharing // by group
+
+	repairs logRepair
 }
 
 func (k *keeper) run(ctx context.Context) {
@@ -148,6 +150,7 @@ func (k *keeper) round(ctx context.Context) {
 		k.sinceBytes = stats.Bytes
 		k.await(ctx, func() { k.n.checkpoint(ctx) })
 	}
+	k.repair(ctx)
 	k.reclaim(ctx)
 	k.n.history.advance(stats.Bytes)
 	if err := k.n.holds.save(false); err != nil {

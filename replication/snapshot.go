@@ -304,8 +304,8 @@ func (g *Group) offerSnapshot(from uint64, m *pb.Message) {
 		return
 	}
 	g.receiveRaft(from, m)
-	for g.raw.HasReady() {
-		g.ready(g.raw.Ready())
+	for g.advance() {
+		continue
 	}
 	s := &g.snapshots
 	s.staging.Lock()

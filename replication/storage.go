@@ -30,6 +30,7 @@ func errOrDamage(err error) error {
 // stored commit index may be lower, because it is written lazily.
 type storage struct {
 	GroupLog
+	group   *Group
 	applied uint64
 }
 
@@ -108,7 +109,7 @@ func (g *Group) storageAppend(m *pb.Message) {
 	if hard := g.hardState(m); hard != nil || len(w.Entries) > 0 || !raft.IsEmptySnap(m.GetSnapshot()) {
 		w.Sync = hard != nil || !raft.IsEmptySnap(m.GetSnapshot()) || slices.ContainsFunc(w.Entries, g.needsSync)
 		if m.Term != nil {
-			w.HardState = &pb.HardState{Term: m.Term, Vote: m.Vote, Commit: m.Commit}
+			w.HardState = &pb.HardState{Term: m.Term, Vote: m.Vote, Commit: g.commitBefore(m)}
 		}
 	}
 	g.appended.add(m.GetEntries(), g.env.opts.FollowerLagBytes)
@@ -133,6 +134,18 @@ func (g *Group) storageAppend(m *pb.Message) {
 		g.env.diskWatchdog.answered.Add(1)
 		g.apply.put(work{install: meta, conf: conf, responses: responses})
 	})
+}
+
+// commitBefore returns the commit index to store before the entries of m. It must not cover entries that
+// these replace, or a restart that finds only the start of the write would apply the replaced ones.
+func (g *Group) commitBefore(m *pb.Message) *uint64 {
+	if len(m.Entries) == 0 || m.GetCommit() < m.Entries[0].GetIndex() {
+		return m.Commit
+	}
+	if last, _ := g.log.LastIndex(); last < m.Entries[0].GetIndex() {
+		return m.Commit
+	}
+	return new(m.Entries[0].GetIndex() - 1)
 }
 
 // requestVotes sends a candidate's requests once the log has its new term and vote. Raft would send

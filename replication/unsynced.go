@@ -80,6 +80,13 @@ type syncMarks struct {
 func (m *syncMarks) path() string { return m.opts.FS.PathJoin(m.opts.Dir, unsyncedFile) }
 
 func (m *syncMarks) load() error {
+	repaired, err := durable.Restore(m.opts.FS, m.path(), unsyncedBytesMax, true)
+	if err != nil {
+		return fmt.Errorf("check %s: %w", m.path(), err)
+	}
+	if repaired {
+		m.opts.Damage.Fixed(m.path(), errors.New("it differed from its second copy"))
+	}
 	text, err := durable.Read(m.opts.FS, m.path(), unsyncedBytesMax)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil
@@ -129,7 +136,7 @@ func (m *syncMarks) edit(change func(map[uint64]syncMark)) error {
 	for _, group := range slices.Sorted(maps.Keys(next)) {
 		text = fmt.Appendln(text, group, next[group])
 	}
-	if err := durable.Replace(m.opts.FS, m.path(), text); err != nil {
+	if err := durable.ReplaceWithCopy(m.opts.FS, m.path(), text); err != nil {
 		return err
 	}
 	m.groups = next

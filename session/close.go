@@ -68,6 +68,7 @@ func (s *Session) leave(cmd entry.Addressed, applied chan *Error) bool {
 	if s.willRevoked.Load() {
 		s.Do(&entry.SubscriberUpdate{CancelWill: true})
 	}
+	s.reportUnreadable(cmd)
 	if s.isAbandoned() {
 		s.appendCommand(&entry.Abandoned{})
 	}

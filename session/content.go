@@ -76,7 +76,7 @@ func (s *Session) Expect(events []Event) {
 func (s *Session) Content(e *Event) (record []byte, parts [][]byte, err error) {
 	if record = e.Record; record == nil {
 		if record, err = s.content(message.Part{Loc: e.Loc, Size: e.Size}); err != nil {
-			return nil, nil, err
+			return nil, nil, s.noteRead(e, err)
 		}
 		if s.resends != nil {
 			s.resends.noteDelivery(e, record)
@@ -85,11 +85,14 @@ func (s *Session) Content(e *Event) (record []byte, parts [][]byte, err error) {
 	for _, p := range e.Parts {
 		b, err := s.content(p)
 		if err != nil {
-			return nil, nil, err
+			return nil, nil, s.noteRead(e, err)
 		}
 		parts = append(parts, b)
 	}
-	return record, parts, nil
+	if s.unreadable.Load() != nil {
+		err = s.noteRead(e, nil)
+	}
+	return record, parts, err
 }
 
 func (s *Session) content(c message.Part) ([]byte, error) {

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/salvage"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/host/keyring"
 	"github.com/understudy-mq/understudy/cmd/internal/node"
@@ -27,6 +28,9 @@ the newest data (see --dry-run). It can lose confirmed messages that had not rea
 node, and can keep messages that were never confirmed. Never start the other nodes with their old data
 again; join them with empty data directories. --dry-run states the time up to which the node's data is
 complete, and changes nothing.
+
+It also repairs a node whose files are damaged and that has no other replica: it keeps everything that is
+intact, and lists the messages that are lost.
 
 A fenced former primary serves again afterwards, without anything that happened at the other site. A
 standby stays a standby: start it, and promote it.
@@ -73,6 +77,7 @@ type recovery struct {
 	newCluster, discard, force, dryRun, json bool
 	group                                    uint64
 	former                                   string
+	damage                                   *salvage.Report // nil unless damaged files were found
 }
 
 func (r *recovery) check() error {
@@ -91,6 +96,7 @@ func (r *recovery) check() error {
 }
 
 func (r *recovery) run(o node.Options) error {
+	o.Salvaged = r.noteDamage
 	if r.cmd.Flags().Changed("group") {
 		return r.recoverGroup(o)
 	}
@@ -117,14 +123,14 @@ func (r *recovery) run(o node.Options) error {
 }
 
 func (r *recovery) forceNewCluster(o node.Options) error {
-	done := working(r.cmd, "replaying the log")
+	done := working(r.cmd, "checking the files and replaying the log")
 	recovered, err := node.ForceNewCluster(r.cmd.Context(), o, r.discard)
 	done()
 	if err != nil {
 		return err
 	}
 	if r.json {
-		return json.NewEncoder(r.cmd.OutOrStdout()).Encode(recoveredJSON(recovered))
+		return json.NewEncoder(r.cmd.OutOrStdout()).Encode(r.withDamage(recoveredJSON(recovered)))
 	}
 	return printRecovered(r.cmd.OutOrStdout(), recovered)
 }
@@ -134,7 +140,7 @@ func (r *recovery) recoverGroup(o node.Options) error {
 	if err != nil {
 		return err
 	}
-	return printResult(r.cmd.OutOrStdout(), r.json, map[string]any{"group": r.group, "others": append([]uint64{}, others...)},
+	return printResult(r.cmd.OutOrStdout(), r.json, r.withDamage(map[string]any{"group": r.group, "others": append([]uint64{}, others...)}),
 		"This node is now the only voter of group %d. Messages that only the other nodes had are lost.\n"+
 			"Start it, and run \"understudy nodes delete\" for these nodes: %s. Never start them with their old data again.\n"+
 			"If one returns before it is removed, the messages that the group confirms from now on can be lost too.\n"+

@@ -169,6 +169,8 @@ func (l *line) channelCommand(ref entry.Ref) entry.Command {
 		return &entry.Answered{Ref: ref}
 	case "abandoned":
 		return &entry.Abandoned{Ref: ref}
+	case "unreadable":
+		return &entry.Unreadable{Ref: ref, Tag: l.number("tag"), End: l.flag("end")}
 	case "status":
 		return &entry.SessionStatus{Ref: ref}
 	case "open":

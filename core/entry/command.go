@@ -367,6 +367,7 @@ var makers = [256]func() Command{
 	KindRefuse:               func() Command { return new(Refuse) },
 	KindAnswered:             func() Command { return new(Answered) },
 	KindAbandoned:            func() Command { return new(Abandoned) },
+	KindUnreadable:           func() Command { return new(Unreadable) },
 	KindSessionStatus:        func() Command { return new(SessionStatus) },
 	KindSessionClose:         func() Command { return new(SessionClose) },
 	KindLinkAttach:           func() Command { return new(LinkAttach) },

@@ -5,7 +5,8 @@ const (
 	KindAnswered Kind = iota + 80
 	KindSessionStatus
 	KindSessionClose
-	KindAbandoned // needs feature.AbandonedDeliveries
+	KindAbandoned  // needs feature.AbandonedDeliveries
+	KindUnreadable // needs feature.UnreadableDeliveries
 	kindSessionsEnd
 )
 

@@ -2,11 +2,13 @@ package store
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/damage"
 )
 
 // Content reads the record of size bytes at loc from the log or, after an evacuation, from Pebble.
@@ -41,7 +43,12 @@ func (g *Group) content(at *place, c ref) ([]byte, error) {
 
 // movedContent reads a content that was moved out of the log.
 func (g *Group) movedContent(r getter, generation uint64, c ref) ([]byte, error) {
+	g.db.readers.Add(1)
 	b, closer, err := r.Get(contentKey(g.id, generation, c.loc))
+	g.db.readers.Add(-1)
+	if err != nil && !errors.Is(err, pebble.ErrNotFound) {
+		err = fmt.Errorf("%w: %w", err, damage.ErrNoCopy) // a caller returns this error only after it has asked the other nodes
+	}
 	if err != nil {
 		return nil, fmt.Errorf("group %d: content at entry %d offset %d, moved out of the log: %w",
 			g.id, c.loc.Index(), c.loc.Offset(), explained(err))
@@ -66,7 +73,8 @@ func (g *Group) readLog(refs []counted, visit func(loc message.Loc, b []byte) er
 		first := refs[0].loc
 		b, err := g.o.ReadEntry(first.Index(), first.Offset(), size)
 		if err != nil {
-			return fmt.Errorf("group %d: reading contents of entry %d: %w", g.id, first.Index(), err)
+			cause := fmt.Errorf("group %d: reading contents of entry %d: %w", g.id, first.Index(), err)
+			return g.readOrFetch(refs, cause, func(c ref) ([]byte, error) { return g.content(&place{}, c) }, visit)
 		}
 		if len(b) != size {
 			return fmt.Errorf("group %d: reading contents of entry %d: %d bytes at offset %d, not %d",
@@ -103,19 +111,24 @@ func (r storedRows) readMoved(refs []counted, visit func(loc message.Loc, b []by
 		return nil
 	}
 	keys := contentKeys(r.g.id, r.generation, locRange{refs[0].loc, refs[len(refs)-1].loc + 1})
+	var refused error
 	err := r.scan(keys, func(key, value []byte) error {
 		c := refs[0]
 		if contentLoc(key) != c.loc || len(value) != int(c.size) {
 			return nil
 		}
 		refs = refs[1:]
-		return visit(c.loc, value)
+		refused = visit(c.loc, value)
+		return refused
 	})
+	if refused != nil || errors.Is(err, errAbandoned) {
+		return err
+	}
 	if err == nil && len(refs) > 0 {
 		err = fmt.Errorf("group %d: content at entry %d offset %d is missing or has the wrong size: the store is damaged",
 			r.g.id, refs[0].loc.Index(), refs[0].loc.Offset())
 	}
-	return err
+	return r.g.readOrFetch(refs, err, func(c ref) ([]byte, error) { return r.g.movedContent(r.from, r.generation, c) }, visit)
 }
 
 // batchBytes is the size at which bulk writes are handed to Pebble.

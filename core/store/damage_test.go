@@ -12,9 +12,9 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// damage corrupts one byte of text wherever the store's tables contain it, and returns the changed
+// corrupt corrupts one byte of text wherever the store's tables contain it, and returns the changed
 // files.
-func damage(t *testing.T, fs vfs.FS, dir string, text []byte) (files []string) {
+func corrupt(t *testing.T, fs vfs.FS, dir string, text []byte) (files []string) {
 	t.Helper()
 	names, err := fs.List(dir)
 	if err != nil {
@@ -84,7 +84,7 @@ func TestADamagedBlockIsAnErrorForItsReaderAlone(t *testing.T) {
 	r.g.Round()
 	r.checkpoint()
 	r.close()
-	files := damage(t, r.fs, "store", bad[1000:1040])
+	files := corrupt(t, r.fs, "store", bad[1000:1040])
 	if len(files) == 0 {
 		t.Fatal("the content is in no table")
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/internal/damage"
 	"github.com/understudy-mq/understudy/internal/diskspace"
 )
 
@@ -31,6 +32,7 @@ type Options struct {
 	NoSpace func(error)
 	// Disk is the account of the store's disk. nil is an unlimited disk.
 	Disk    *diskspace.Account
+	Damage  *damage.Registry // lists the damaged files; by default they are only logged
 	Metrics Metrics
 	// SyncLog returns when every applied entry is on disk. It is called before checkpoints, snapshots
 	// and evacuations, from any goroutine. nil if entries are applied only after their sync.
@@ -64,6 +66,7 @@ type Metrics struct {
 type DB struct {
 	database any    // see pebbleOf
 	fs       vfs.FS // retries calls while disk space or file descriptors are exhausted
+	plainFS  vfs.FS // as given to Open
 	dir      string
 	o        Options
 	kind     machineKind
@@ -77,7 +80,11 @@ type DB struct {
 	mu      sync.Mutex // guards what follows
 	queue   []*job
 	groups  map[uint64]*Group
-	damaged map[string]bool // damaged files that have already been logged
+	damaged map[string]bool // the files in which damage was found
+
+	options  optionsFile                 // as it was after the start
+	manifest atomic.Pointer[manifestSum] // nil until this process has written one
+	readers  atomic.Int32                // the reads of contents and rows in progress
 
 	unitBytes int64 // diskspace.Reading.Unit at the start
 	compactor compactor
@@ -112,6 +119,9 @@ func open(fs vfs.FS, dir string, o Options, kind machineKind) (*DB, error) {
 	if o.Streams == "" {
 		o.Streams = dir + "-streams"
 	}
+	if o.Damage == nil && o.Logger != nil {
+		o.Damage = damage.NewRegistry(o.Logger)
+	}
 	disk := o.Disk.Read()
 	if o.MemTableBytes == 0 {
 		o.MemTableBytes = uint64(max(disk.Unit()/4, 256<<10))
@@ -122,17 +132,19 @@ func open(fs vfs.FS, dir string, o Options, kind machineKind) (*DB, error) {
 	}
 	d.pace.wake = make(chan struct{}, 1)
 	d.unitBytes = disk.Unit()
+	d.plainFS = fs
 	fs, d.watch = d.watched(ordered{fs})
 	d.fs = retryFS{fs, d}
 	p, err := pebble.Open(dir, fitToDisk(pebbleOptions(d), disk))
 	if err != nil {
 		_ = d.watch.Close()
-		return nil, fmt.Errorf("opening the store in %s: %w", dir, err)
+		return nil, fmt.Errorf("opening the store in %s: %w", dir, unusable(err))
 	}
 	d.database = p
 	if err := d.hasFailed(); err != nil {
 		return nil, errors.Join(fmt.Errorf("opening the store in %s: %w", dir, err), p.Close(), d.watch.Close())
 	}
+	d.options = readOptions(d.plainFS, dir)
 	d.opened.Store(true)
 	go d.write()
 	d.startCompactor()
@@ -140,7 +152,7 @@ func open(fs vfs.FS, dir string, o Options, kind machineKind) (*DB, error) {
 }
 
 func pebbleOptions(d *DB) *pebble.Options {
-	return &pebble.Options{
+	o := &pebble.Options{
 		FS:                          d.fs,
 		DisableWAL:                  true, // the raft log is the redo log
 		FormatMajorVersion:          format,
@@ -157,6 +169,8 @@ func pebbleOptions(d *DB) *pebble.Options {
 			BackgroundError: d.backgroundError, DataCorruption: d.damageFound, CompactionEnd: d.pace.ended,
 		},
 	}
+	o.Experimental.DisableIngestAsFlushable = func() bool { return true } // such a repair would be durable only with a WAL
+	return o
 }
 
 // Close waits for pending writes and closes the store. All snapshots must be closed, and the apply

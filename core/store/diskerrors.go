@@ -3,13 +3,19 @@ package store
 import (
 	"errors"
 	"fmt"
+	"io"
+	"os"
+	"strings"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/understudy-mq/understudy/internal/damage"
 )
 
-// damaged is the advice to the operator that is appended to read errors.
-const damaged = "the store is damaged: replace this node, or restore its data directory"
+// damaged is appended to read errors.
+const damaged = "the store is damaged"
 
 // damagePause delays a goroutine that has read a damaged block, because Pebble would retry a failed
 // compaction in a tight loop.
@@ -17,26 +23,39 @@ const damagePause = time.Second
 
 var errFullAtClose = errors.New("the disk was full at shutdown, so the last checkpoint was not written; the next start replays the log")
 
-// damageFound logs a corrupt block, once per file. Only the block's reader gets an error; by
+// damageFound reports a corrupt block, once per file. Only the block's reader gets an error; by
 // default Pebble would end the process on every read of it. It runs in the reader's goroutine,
 // without Pebble's locks.
 func (d *DB) damageFound(at pebble.DataCorruptionInfo) {
-	d.mu.Lock()
-	told := d.damaged[at.Path]
-	d.damaged[at.Path] = true
-	d.mu.Unlock()
-	if !told && d.o.Logger != nil {
-		d.o.Logger.Error("part of the store cannot be read; no message is dropped, and undamaged data is still served", "file", at.Path,
-			"error", at.Details, "remedy", damaged)
+	d.noteDamage(at.Path, at.Details)
+	if d.readers.Load() > 0 { // probably not a compaction
+		d.pause(time.Millisecond)
+		return
 	}
 	d.pause(damagePause)
+}
+
+func (d *DB) noteDamage(path string, cause error) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.damaged[path] = true
+	d.o.Damage.Found(path, cause)
+}
+
+// unusable adds damage.ErrUnusable to an error that means corrupt, shortened or missing files. Other errors
+// of the disk may pass, and are no reason to give up the store.
+func unusable(err error) error {
+	if err != nil && (IsDamage(err) || errors.Is(err, os.ErrNotExist) || strings.Contains(err.Error(), "object size mismatch")) {
+		return fmt.Errorf("%w: %w", err, damage.ErrUnusable)
+	}
+	return err
 }
 
 // IsDamage reports whether err means corrupt data on disk. A retry cannot help, but another replica
 // may have an intact copy.
 func IsDamage(err error) bool { return pebble.IsCorruptionError(err) }
 
-// explained adds advice for the operator, and the damaged file's name if known, to a read error.
+// explained adds the damaged file's name, if it is known, to a read error.
 func explained(err error) error {
 	if errors.Is(err, pebble.ErrNotFound) {
 		return err
@@ -80,4 +99,18 @@ func (d *DB) closingNow() bool {
 	default:
 		return false
 	}
+}
+
+// paddedTable is a table that continues with zeros if its file was truncated. Pebble then finds a damaged block,
+// instead of an error that would end the process.
+type paddedTable struct{ vfs.File }
+
+// ReadAt implements io.ReaderAt.
+func (f paddedTable) ReadAt(b []byte, offset int64) (int, error) {
+	n, err := f.File.ReadAt(b, offset)
+	if !errors.Is(err, io.EOF) {
+		return n, err
+	}
+	clear(b[n:])
+	return len(b), nil
 }

@@ -29,6 +29,9 @@ type GroupOptions struct {
 	// ReadEntry reads size bytes at offset of the data of the log's entry index. Safe from any
 	// goroutine.
 	ReadEntry func(index uint64, offset, size int) ([]byte, error)
+	// Fetch reads contents from another replica: the first, and perhaps some of the others. It is called
+	// if an evacuation, a snapshot or a repair cannot read them. May be nil.
+	Fetch func(contents []message.Part) ([][]byte, error)
 	// Checksum returns the CRC32C of an entry's data, if the log has it. May be nil.
 	Checksum func(index, term uint64) (crc uint32, known bool)
 }
@@ -102,7 +105,7 @@ func (d *DB) Group(id uint64, o GroupOptions) (*Group, error) {
 		d.mu.Lock()
 		delete(d.groups, id)
 		d.mu.Unlock()
-		return nil, err
+		return nil, unusable(err)
 	}
 	return g, nil
 }

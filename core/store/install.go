@@ -10,6 +10,7 @@ import (
 
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/core/store/streams"
+	"github.com/understudy-mq/understudy/internal/damage"
 )
 
 var errStaging = errors.New("a snapshot is being staged or installed")
@@ -312,7 +313,7 @@ func (g *Group) Install(index, term uint64) error {
 		return err
 	}
 	if !ok || state.index != index || state.term != term {
-		return fmt.Errorf("group %d: no snapshot at index %d of term %d is staged", g.id, index, term)
+		return fmt.Errorf("group %d: no snapshot at index %d of term %d is staged: %w", g.id, index, term, damage.ErrUnusable)
 	}
 	g.awaitJob()
 	g.abandon()

@@ -47,6 +47,7 @@ func (k *keeper) unsaved(durable uint64) []older {
 func (g *Group) openStreams() error {
 	fs := g.db.fs
 	g.kept.set = streams.New(fs, fs.PathJoin(g.db.o.Streams, strconv.FormatUint(g.id, 10)), g.db.o.Wanted)
+	g.kept.set.ReportTo(g.db.o.Damage)
 	if g.db.o.Linked {
 		g.kept.set.Linked()
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strings"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -72,12 +73,20 @@ func (p retryFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) 
 	if c == compactionCategory {
 		return p.createForCompaction(name)
 	}
-	return p.file(func() (vfs.File, error) { return p.FS.Create(name, c) })
+	f, err := p.file(func() (vfs.File, error) { return p.FS.Create(name, c) })
+	if err == nil && strings.HasPrefix(p.PathBase(name), manifestPrefix) && p.PathJoin(p.d.dir, p.PathBase(name)) == name {
+		f = &summedManifest{File: f, d: p.d, written: manifestSum{path: name}}
+	}
+	return f, err
 }
 
 // Open implements vfs.FS.
 func (p retryFS) Open(name string, o ...vfs.OpenOption) (vfs.File, error) {
-	return p.file(func() (vfs.File, error) { return p.FS.Open(name, o...) })
+	f, err := p.file(func() (vfs.File, error) { return p.FS.Open(name, o...) })
+	if err == nil && strings.HasSuffix(name, ".sst") {
+		f = paddedTable{f}
+	}
+	return f, err
 }
 
 // OpenReadWrite implements vfs.FS.

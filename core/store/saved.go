@@ -90,7 +90,7 @@ func (s *Saved) Rows(prefix []byte, visit func(key, value []byte) bool) {
 
 // Content returns a content that had been moved out of the log at the time of the checkpoint.
 func (s *Saved) Content(loc message.Loc, size uint32) ([]byte, error) {
-	return (&Group{id: s.group}).movedContent(s.from, s.state.generation, ref{loc, size})
+	return (&Group{id: s.group, db: new(DB)}).movedContent(s.from, s.state.generation, ref{loc, size})
 }
 
 // ReadSnapshot returns a new state machine with the state of a group's snapshot. It passes the

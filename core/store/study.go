@@ -28,7 +28,11 @@ func Study(fs vfs.FS, dir string, group uint64) (m *core.Machine, applied uint64
 }
 
 func openReadOnly(fs vfs.FS, dir string) (*pebble.DB, error) {
-	return pebble.Open(dir, &pebble.Options{
+	return pebble.Open(dir, readOnlyOptions(fs))
+}
+
+func readOnlyOptions(fs vfs.FS) *pebble.Options {
+	return &pebble.Options{
 		FS:               fs,
 		ReadOnly:         true,
 		ErrorIfNotExists: true,
@@ -36,7 +40,7 @@ func openReadOnly(fs vfs.FS, dir string) (*pebble.DB, error) {
 		EventListener: &pebble.EventListener{
 			DataCorruption: func(pebble.DataCorruptionInfo) {}, // the reader gets an error instead
 		},
-	})
+	}
 }
 
 // quiet is a Pebble logger that discards messages.

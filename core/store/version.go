@@ -24,7 +24,7 @@ func (f Format) Newer() bool { return f.Written > f.Reads }
 func Formats(disk vfs.FS, dir string, groups []uint64) (files, rows Format, members [][]byte, err error) {
 	files = Format{Reads: uint64(pebble.FormatNewest)}
 	rows = Format{Reads: formatVersion}
-	value, err := atomicfs.ReadMarker(disk, dir, "format-version")
+	value, err := atomicfs.ReadMarker(disk, dir, formatMarker)
 	if errors.Is(err, fs.ErrNotExist) || (err == nil && value == "") {
 		return files, rows, nil, nil
 	}

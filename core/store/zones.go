@@ -138,6 +138,8 @@ func (r storedRows) summarise(keys keyRange) (zones []zone, err error) {
 
 // scan visits a range of the store's keys.
 func (r storedRows) scan(keys keyRange, visit func(key, value []byte) error) error {
+	r.g.db.readers.Add(1)
+	defer r.g.db.readers.Add(-1)
 	it, err := r.from.(pebble.Reader).NewIter(&pebble.IterOptions{LowerBound: keys.start, UpperBound: keys.end})
 	if err != nil {
 		return err

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
+	"path/filepath"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
@@ -111,4 +112,28 @@ func (c *codec) streamAt(offset int64) cipher.Stream {
 	skipped := counter[:offset%aes.BlockSize]
 	s.XORKeyStream(skipped, skipped)
 	return s
+}
+
+// CheckHeader returns an error if an open file could not be decrypted after a restart, because it has
+// lost its name or its header. Its handles do not notice that. Without encryption it does nothing.
+func CheckHeader(disk vfs.FS, name string) error {
+	fs, ok := disk.(*FS)
+	if !ok {
+		return nil
+	}
+	path := filepath.Clean(name)
+	defer fs.claim(path)()
+	fs.mu.Lock()
+	n := fs.open[path]
+	fs.mu.Unlock()
+	if n == nil {
+		return nil
+	}
+	n.swap.RLock()
+	defer n.swap.RUnlock()
+	key, err := Inspect(fs.FS, name)
+	if err == nil && key != n.header().key {
+		return fmt.Errorf("%s: the header of its encryption is damaged", name)
+	}
+	return err
 }

@@ -389,6 +389,10 @@ const (
 	// Before: a policy that gives a queue its first byte limit costs a step for each ready message.
 	// After: it costs a fixed number of steps.
 	CheapByteLimit Gate = 6
+
+	// Before: entry.Unreadable is unknown, so a connection that ends at an unreadable message fails its deliveries.
+	// After: they return to their queues without a failure.
+	UnreadableDeliveries Gate = 6
 )
 
 // The changes of feature level 6 that concern named sessions.

@@ -5,7 +5,7 @@
 // Guarantees: the effect of a call that returns nil survives a power loss, including the names.
 // Replace and Rename are atomic: a reader finds the old file or the new one. The content that Read
 // returns is durable too. MakeDir also completes an earlier MakeDir that was interrupted. On macOS
-// every sync is an F_FULLFSYNC.
+// every sync is an F_FULLFSYNC. Restore repairs a file from the second copy that ReplaceWithCopy writes.
 //
 // Not guaranteed: which version remains after an error, or after a power loss during the call.
 // Renaming a directory does not sync the files in it. A temporary file with the suffix ".next" may

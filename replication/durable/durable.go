@@ -105,6 +105,14 @@ func Remove(fs vfs.FS, name string) error {
 // syncs the directory, because that Replace may have been interrupted before its last sync, so the
 // returned content is durable.
 func Read(fs vfs.FS, name string, bytesMax int64) ([]byte, error) {
+	b, err := read(fs, name, bytesMax)
+	if err == nil {
+		err = syncFound(fs, name)
+	}
+	return b, err
+}
+
+func read(fs vfs.FS, name string, bytesMax int64) ([]byte, error) {
 	f, err := fs.Open(name)
 	if err != nil {
 		return nil, err
@@ -113,8 +121,5 @@ func Read(fs vfs.FS, name string, bytesMax int64) ([]byte, error) {
 	if err == nil && int64(len(b)) > bytesMax {
 		err = fmt.Errorf("%s has more than %d bytes", name, bytesMax)
 	}
-	if err = errors.Join(err, f.Close()); err == nil {
-		err = syncFound(fs, name)
-	}
-	return b, err
+	return b, errors.Join(err, f.Close())
 }

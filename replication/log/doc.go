@@ -5,13 +5,14 @@
 // Guarantees: when the done callback of a Write with Sync runs, that write and all earlier ones
 // survive a power loss. Group implements raft.Storage over everything appended, synced or not. Open
 // discards a torn write, and makes durable whatever it keeps of an unsynced write or a failed sync.
-// Corruption of synced data fails Open with a DamageError that names the file and offset; it is
-// never repaired by truncation. Old bytes of a recycled file never pass for records. A segment is
+// Corruption of synced data fails Open with a DamageError that names the file and offset. With a
+// Tolerance, Open continues, and reports any record that may be lost.
+// Old bytes of a recycled file never pass for records. A segment is
 // removed only when no group or pin needs it, and never holds the only copy of a vote, term or
 // truncation point.
 //
-// Not guaranteed: that a Write without Sync survives more than the end of the process. Corruption
-// of the last synced write looks like a torn write, unless the log was closed cleanly.
+// Not guaranteed: that a Write without Sync survives more than the end of the process. Zeros in
+// place of the last second's writes look like a torn write, unless the log was closed cleanly.
 //
 // Concurrency: Log and Group are safe from any goroutine. A group's Appends take effect in call
 // order, so one goroutine should make them. The done callbacks run in order on the writer's

@@ -36,7 +36,7 @@ func DumpAfter(fs vfs.FS, dir string, after map[uint64]uint64, visit func(Record
 	if err != nil {
 		return err
 	}
-	scanners, err := openScanners(fs, dir, found.segments)
+	scanners, err := (&Log{o: Options{FS: fs, Dir: dir}}).openScanners(found.segments)
 	defer func() {
 		for _, s := range scanners {
 			s.file.Close() //nolint:errcheck // the file was only read

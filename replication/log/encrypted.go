@@ -56,7 +56,7 @@ func (l *Log) followKey() {
 	outdated := stale(l.segments[len(l.segments)-1].file) // the newest segment is never dropped
 	l.segmentsMu.RUnlock()
 	if outdated && !l.isWaiting() {
-		l.enqueue(op{rekey: true, wake: true})
+		l.enqueue(op{leave: true, wake: true})
 	}
 }
 
@@ -79,10 +79,10 @@ func (l *Log) replaceStaleSpares() (err error) {
 	return err
 }
 
-// rekey starts a new segment if the current one has an outdated key. If there is no room, followKey
-// retries later.
-func (w *writer) rekey() error {
-	if !stale(w.current.file) {
+// leave starts a new segment if the current one has an outdated key or is damaged. If there is no room,
+// the request is repeated later.
+func (w *writer) leave() error {
+	if !stale(w.current.file) && !w.current.damaged.Load() {
 		return nil
 	}
 	if err := w.roll(); !waits(err) {

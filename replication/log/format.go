@@ -5,8 +5,8 @@ import (
 	"hash/crc32"
 )
 
-// These constants define the on-disk format, which DESIGN.md explains. Any change needs a new
-// formatVersion.
+// These constants define the on-disk format, which DESIGN.md explains. A change that older versions
+// cannot read needs a new formatVersion.
 const (
 	formatVersion = 1
 
@@ -61,7 +61,7 @@ func checksum(b []byte) uint32 { return crc32.Checksum(b, castagnoli) }
 // recordHeader precedes each record's data. On disk, little endian:
 //
 //	0 crc of bytes 4..48, seeded with the chain   4 data length   8 crc of the data   12 generation
-//	16 kind   17 entry type   18 zero   24 group   32 index   40 term
+//	16 kind   17 entry type   18 previous term   24 group   32 index   40 term
 //	48 data, padded to 8
 //	   of data longer than a chunk: the crc of each chunk, padded to 8; "crc of the data" is then the crc of these
 //
@@ -77,6 +77,9 @@ type recordHeader struct {
 	group      uint64
 	index      uint64
 	term       uint64
+	// previous is the term of the entry before, if this entry is the first of its term, and otherwise 0. It
+	// has 48 bits. Versions up to 0.5 write 0, and ignore it.
+	previous uint64
 }
 
 // put encodes h at the start of b with a CRC seeded by seed, and stores that CRC in h.chain.
@@ -85,7 +88,7 @@ func (h *recordHeader) put(b []byte, seed uint32) {
 	binary.LittleEndian.PutUint32(b[4:], h.size)
 	binary.LittleEndian.PutUint32(b[8:], h.dataCRC)
 	binary.LittleEndian.PutUint32(b[12:], h.generation)
-	binary.LittleEndian.PutUint64(b[16:], uint64(h.kind)|uint64(h.entryType)<<8)
+	binary.LittleEndian.PutUint64(b[16:], uint64(h.kind)|uint64(h.entryType)<<8|h.previous<<16)
 	binary.LittleEndian.PutUint64(b[24:], h.group)
 	binary.LittleEndian.PutUint64(b[32:], h.index)
 	binary.LittleEndian.PutUint64(b[40:], h.term)
@@ -103,6 +106,7 @@ func parseRecordHeader(b []byte, seed uint32) (h recordHeader, ok bool) {
 		generation: binary.LittleEndian.Uint32(b[12:]),
 		kind:       Kind(b[16]),
 		entryType:  b[17],
+		previous:   binary.LittleEndian.Uint64(b[16:]) >> 16,
 		group:      binary.LittleEndian.Uint64(b[24:]),
 		index:      binary.LittleEndian.Uint64(b[32:]),
 		term:       binary.LittleEndian.Uint64(b[40:]),

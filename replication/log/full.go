@@ -42,6 +42,7 @@ func (l *Log) keepSpare() {
 				l.refill()
 			}
 		}
+		l.markEnd()
 	}
 }
 

@@ -24,6 +24,9 @@ type Group struct {
 	verified verifiedCache
 	summed   [summedMax]summed // checksums of recent large entries, at index % summedMax
 
+	interrupted bool   // recovery has missed records since the last entry: see anchor
+	laterCommit uint64 // the commit index that recovery has found since then
+
 	written groupState // the state that is in the files; only the writer uses it
 	// durable is the truncation point that is on disk.
 	durable atomic.Uint64
@@ -114,6 +117,7 @@ func (g *Group) admit(entries []*raftpb.Entry, o *op) error {
 		g.verified.clear()
 	}
 	next := entries[0].GetIndex()
+	o.previous, _ = g.index.term(next - 1)
 	for _, e := range entries {
 		if e.GetIndex() != next || len(e.Data) > dataBytesMax {
 			return fmt.Errorf("log: group %d: entry %d of %d bytes is too large or out of order, expected entry %d",

@@ -47,6 +47,8 @@ type header struct {
 	seals  []seal
 	bytes  int64  // the header's size on disk
 	chain  uint32 // the header's CRC, which seeds that of the first record
+
+	guessed bool // the header is damaged, so groups and seals are unknown
 }
 
 func newNonce() uint64 {

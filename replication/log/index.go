@@ -76,6 +76,9 @@ func (x *index) term(i uint64) (uint64, error) {
 		return x.truncated.term, nil
 	}
 	s, err := x.at(i)
+	if s.missing() && s.term == 0 {
+		return 0, raft.ErrCompacted
+	}
 	return s.term, err
 }
 

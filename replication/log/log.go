@@ -51,6 +51,14 @@ type Log struct {
 	surplus   int    // how many spare files beyond sparesMax may be kept
 	spareNext uint64 // the number of the newest spare file
 
+	syncedMu  sync.Mutex // guards synced
+	synced    syncedEnd
+	marked    syncedEnd   // as the directory has it; belongs to the keepSpare goroutine
+	anyDamage atomic.Bool // a segment has been found damaged since Open
+	loss      Loss        // found by recovery
+	missed    error       // why recovery has missed records since the last intact header, or nil
+	ruined    []uint64    // the segment files in which recovery has found no record
+
 	keeperWake chan struct{}
 	stop       chan struct{}
 	stopped    chan struct{} // closed when the writer has ended
@@ -65,7 +73,8 @@ type Log struct {
 
 // Open opens and recovers the log in o.Dir, and locks the directory until Close.
 //
-// It returns a DamageError if synced data is corrupt, and fails if the directory is in use.
+// It returns a DamageError if synced data is corrupt, unless o.Tolerance is set. It fails if the
+// directory is in use.
 func Open(o Options) (*Log, error) {
 	o.EnsureDefaults()
 	if err := o.Validate(); err != nil {
@@ -141,6 +150,7 @@ func (l *Log) Close() error {
 	close(l.stop)
 	<-l.stopped
 	<-l.keeperDone
+	l.markEnd()
 	return l.release()
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/understudy-mq/understudy/internal/damage"
 	"github.com/understudy-mq/understudy/internal/diskspace"
 )
 
@@ -31,6 +32,10 @@ type Options struct {
 	CheckBytes int64
 	// Retired has the results of Retire in an earlier process. Open does not read these segments.
 	Retired []Retired
+	// Tolerance, if set, lets Open continue past damage, and makes the log keep a mark of its end.
+	Tolerance *Tolerance
+	// Damage lists the damaged segments. May be nil.
+	Damage *damage.Registry
 
 	// Fatal is called once when a write or an fsync failed: nothing further is acknowledged, and the
 	// process must end. It may run on the writer's goroutine, so it must not call Close. Required.
@@ -133,6 +138,5 @@ type DamageError struct {
 }
 
 func (e *DamageError) Error() string {
-	return fmt.Sprintf("log: %s is damaged at offset %d: %s; the file was not changed; replace this node or restore a backup",
-		e.File, e.Offset, e.Reason)
+	return fmt.Sprintf("log: %s is damaged at offset %d: %s", e.File, e.Offset, e.Reason)
 }

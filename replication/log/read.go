@@ -32,6 +32,9 @@ func (g *Group) Bytes(index uint64, offset, size int) ([]byte, error) {
 	}
 	if n := s.bytes(); offset < 0 || size < 0 || offset > n || size > n-offset {
 		g.mu.Unlock()
+		if s.missing() {
+			return nil, g.check(index, s, false)
+		}
 		return nil, fmt.Errorf("log: group %d entry %d has %d bytes, cannot read %d at %d: %w", g.id, index, n, size, offset, ErrBounds)
 	}
 	if e := g.index.entry(index); e != nil {
@@ -91,8 +94,12 @@ func (g *Group) check(index uint64, s slot, ok bool) error {
 	if ok {
 		return nil
 	}
-	return &DamageError{File: g.log.segmentPath(uint64(s.segment)), Offset: int64(s.offset),
-		Reason: fmt.Sprintf("the data of group %d entry %d has a wrong checksum", g.id, index)}
+	reason := fmt.Sprintf("the data of group %d entry %d has a wrong checksum", g.id, index)
+	if s.missing() {
+		reason = fmt.Sprintf("group %d entry %d is missing from this file or the one before it", g.id, index)
+	}
+	id := uint64(s.segment)
+	return g.log.noteDamage(id, &DamageError{File: g.log.segmentPath(id), Offset: int64(s.offset), Reason: reason})
 }
 
 // Entries implements raft.Storage. Entries that are not in the tail cache are read from disk and
@@ -201,14 +208,14 @@ func (l *Log) read(id uint32, offset int64, b []byte) error {
 		}
 		s.readers.RLock()
 	}
-	defer s.readers.RUnlock()
 	l.stats.reads.Add(1)
 	n, err := s.file.ReadAt(b, offset)
+	s.readers.RUnlock()
 	if n == len(b) {
 		return nil
 	}
 	if errors.Is(err, io.EOF) {
-		return &DamageError{File: l.segmentPath(s.id), Offset: offset + int64(n), Reason: "the file ends too early"}
+		return l.noteDamage(s.id, &DamageError{File: l.segmentPath(s.id), Offset: offset + int64(n), Reason: "the file ends too early"})
 	}
-	return fmt.Errorf("log: reading %s at %d: %w", l.segmentPath(s.id), offset, err)
+	return l.noteDamage(s.id, fmt.Errorf("log: reading %s at %d: %w", l.segmentPath(s.id), offset, err))
 }

@@ -12,7 +12,10 @@ import (
 )
 
 // listing has the numbers of the segment files and spare files in a log's directory.
-type listing struct{ segments, spares []uint64 }
+type listing struct {
+	segments, spares []uint64
+	end              syncedEnd // zero without a mark
+}
 
 func list(fs vfs.FS, dir string) (listing, error) {
 	names, err := fs.List(dir)
@@ -25,6 +28,8 @@ func list(fs vfs.FS, dir string) (listing, error) {
 			out.segments = append(out.segments, id)
 		} else if id, ok := parseName(name, spareSuffix); ok {
 			out.spares = append(out.spares, id)
+		} else if end, ok := parseEndMark(name); ok && name > out.end.name() {
+			out.end = end
 		}
 	}
 	slices.Sort(out.segments)
@@ -51,7 +56,11 @@ func (l *Log) recover() (*writer, error) {
 	}
 	l.o.Retired = nil
 	l.segments = slices.Collect(maps.Values(unread))
-	scanners, err := openScanners(l.o.FS, l.o.Dir, slices.DeleteFunc(found.segments, func(id uint64) bool { return unread[id] != nil }))
+	l.marked = found.end
+	if n := len(found.segments); n > 0 && found.segments[n-1] > found.end.segment {
+		found.end = syncedEnd{segment: found.segments[n-1]}
+	}
+	scanners, err := l.openScanners(slices.DeleteFunc(found.segments, func(id uint64) bool { return unread[id] != nil }))
 	for _, s := range scanners {
 		l.segments = append(l.segments, &segment{id: s.header.id, header: s.header, file: s.file, size: s.limit,
 			sealed: true, ranges: map[uint64]GroupRange{}})
@@ -60,26 +69,28 @@ func (l *Log) recover() (*writer, error) {
 	if err != nil {
 		return nil, err
 	}
-	w := &writer{log: l, next: 1}
-	if len(scanners) == 0 {
+	w := &writer{log: l, next: found.end.segment + 1}
+	if w.next == 1 {
 		return w, w.roll()
 	}
-	return w, w.follow(scanners)
+	return w, w.follow(scanners, found.end)
 }
 
-// follow replays the existing segments, and starts a new segment for writing.
-func (w *writer) follow(scanners []*scanner) error {
+// follow replays the existing segments, which must reach the given end, and starts a new segment for
+// writing.
+func (w *writer) follow(scanners []*scanner, synced syncedEnd) error {
 	l := w.log
 	scanners, ends := live(scanners)
-	newest := scanners[len(scanners)-1]
-	tail, err := newest.findTail()
+	newest, tail, err := l.findEnds(scanners, ends)
 	if err != nil {
 		return err
 	}
-	ends[newest.header.id] = tail.seal
+	if err := l.loseEnd(l.checkEnd(syncedEnd{segment: tail.id, offset: tail.end}, synced)); err != nil {
+		return err
+	}
 	skim(scanners, ends, l.o.CheckBytes)
-	newest.skims = true // findTail has just verified this segment's data
 	for _, s := range scanners {
+		s.skims = s.skims || s == newest // findTail has just verified that segment's data
 		if err := l.replaySegment(l.segment(s.header.id), s, ends[s.header.id]); err != nil {
 			return err
 		}
@@ -90,15 +101,34 @@ func (w *writer) follow(scanners []*scanner) error {
 	}); err != nil {
 		return err
 	}
-	w.next = newest.header.id + 1
 	w.number = tail.number
 	if err := w.renew(newest, tail); err != nil {
 		return err
 	}
+	l.noteMissing()
 	if err := l.removeSegments(func(s *segment) bool { return s.sealed && len(s.ranges)+len(s.groups) == 0 }); err != nil {
 		return err
 	}
-	return l.settleGroups()
+	return cmp.Or(l.removeRuined(), l.settleGroups())
+}
+
+// findEnds adds to ends the segments that no intact header lists, usually only the newest. It returns
+// that segment and its tail.
+func (l *Log) findEnds(scanners []*scanner, ends map[uint64]seal) (newest *scanner, t tail, err error) {
+	for _, s := range scanners {
+		if _, sealed := ends[s.header.id]; sealed {
+			continue
+		}
+		if newest != nil {
+			ends[t.id] = seal{t.id, t.end, t.endChain}
+		}
+		if t, err = l.findEnd(s); err != nil {
+			return nil, t, err
+		}
+		newest = s
+		ends[t.id] = t.seal
+	}
+	return newest, t, nil
 }
 
 // removeSpares removes the spare files of an earlier process. A write to one of them may have
@@ -115,16 +145,25 @@ func (l *Log) removeSpares(numbers []uint64) error {
 
 // openScanners opens the segments. On an error it also returns those opened so far, which the
 // caller must close. The scanners share one buffer, so only one may be used at a time.
-func openScanners(fs vfs.FS, dir string, ids []uint64) ([]*scanner, error) {
-	var out []*scanner
+func (l *Log) openScanners(ids []uint64) (out []*scanner, err error) {
 	buf := make([]byte, scanBufferBytes)
-	for i, id := range ids {
-		s, err := openScanner(fs, fs.PathJoin(dir, segmentName(id)), id)
+	listing := new(header)
+	for _, id := range ids {
+		var s *scanner
+		if l.o.Tolerance != nil {
+			s, err = l.openTolerantly(id)
+		} else {
+			s, err = openScanner(l.o.FS, l.segmentPath(id), id)
+		}
 		if err != nil {
 			return out, err
 		}
-		if i < len(ids)-1 {
-			s.header.seals = nil // only the newest list counts, and all lists together grow quadratically
+		if s == nil {
+			continue
+		}
+		if !s.header.guessed {
+			listing.seals = nil // only the newest list counts, and all lists together grow quadratically
+			listing = s.header
 		}
 		s.buf = buf
 		out = append(out, s)
@@ -132,21 +171,23 @@ func openScanners(fs vfs.FS, dir string, ids []uint64) ([]*scanner, error) {
 	return out, nil
 }
 
-// live returns the segments that the newest segment's header lists, followed by the newest itself,
+// live returns the segments that the newest intact header lists, followed by its own and later ones,
 // and the recorded ends of the sealed ones. Any other file is a dropped segment whose removal a
 // crash interrupted.
 func live(scanners []*scanner) ([]*scanner, map[uint64]seal) {
-	if len(scanners) == 0 {
-		return nil, nil
+	newest := new(header)
+	for _, s := range scanners {
+		if !s.header.guessed {
+			newest = s.header
+		}
 	}
-	newest := scanners[len(scanners)-1].header
 	ends := map[uint64]seal{}
 	for _, e := range newest.seals {
 		ends[e.id] = e
 	}
 	var out []*scanner
 	for _, s := range scanners {
-		if _, ok := ends[s.header.id]; ok || s.header == newest {
+		if _, ok := ends[s.header.id]; ok || s.header.id >= newest.id {
 			out = append(out, s)
 		}
 	}
@@ -181,7 +222,20 @@ func (l *Log) removeSegments(needless func(s *segment) bool) error {
 // replaySegment reads a segment into the groups, up to its end.
 func (l *Log) replaySegment(seg *segment, s *scanner, end seal) error {
 	for _, state := range s.header.groups {
-		l.Group(state.group).replayState(state)
+		l.Group(state.group).replayState(state, seg)
+	}
+	if !s.header.guessed {
+		l.missed = nil
+	} else if l.segment(seg.id-1) == nil { // only this header had the result of that segment
+		l.interrupt(s.damage)
+	}
+	if s.tolerant {
+		if err := l.replayAround(seg, s, end); err != nil {
+			return err
+		}
+	}
+	if s.damage != nil {
+		_ = l.noteDamage(seg.id, s.damage)
 	}
 	if err := walk(s, end, true, func(r record) error {
 		l.replay(seg, r)
@@ -249,10 +303,17 @@ func (l *Log) replay(seg *segment, r record) {
 		s.offset = uint32(r.offset)
 		s.crc = r.dataCRC
 		seg.note(r.group, r.index)
+		if g.interrupted || (r.index > g.index.last()+1 && l.o.Tolerance != nil) {
+			g.anchorAtEntry(r, seg)
+		}
 		if r.index > g.index.truncated.index {
 			g.index.put(r.index, s)
 		}
 	case KindHardState:
+		if g.interrupted { // the commit index may refer to entries that have replaced the known ones
+			g.laterCommit = r.index
+			r.index = min(r.index, g.hard.GetCommit())
+		}
 		g.hard = makeHardState(r.term, r.vote, r.index)
 	case KindTruncate:
 		g.index.truncate(p)
@@ -266,15 +327,17 @@ func (l *Log) replay(seg *segment, r record) {
 
 // replayState applies the group's state from a segment's header. The entries of dropped segments
 // are missing at this point; settleGroups later checks that they were truncated.
-func (g *Group) replayState(s groupState) {
-	if s.term != 0 || s.vote != 0 || s.commit != 0 {
-		g.hard = makeHardState(s.term, s.vote, s.commit)
-	}
+func (g *Group) replayState(s groupState, seg *segment) {
 	g.index.truncate(s.truncated)
 	g.trim()
-	if g.index.last() != s.last.index { // a dropped segment had replaced or continued the indexed entries
+	if g.log.o.Tolerance != nil {
+		g.anchor(s.last, seg)
+	} else if g.index.last() != s.last.index { // a dropped segment had replaced or continued the indexed entries
 		g.index.slots = nil
 		g.index.base = s.last.index + 1
+	}
+	if s.term != 0 || s.vote != 0 || s.commit != 0 {
+		g.hard = makeHardState(s.term, s.vote, s.commit)
 	}
 }
 

@@ -14,9 +14,10 @@ const truncationRoom = 64 << 10
 
 // tail describes the possibly unsynced records at the end of an unsealed segment.
 type tail struct {
-	seal          // the end of the data that is known to be synced
-	end    int64  // the end of the last valid record
-	number uint64 // the number of the last write
+	seal            // the end of the data that is known to be synced
+	end      int64  // the end of the last valid record
+	endChain uint32 // the CRC of that record
+	number   uint64 // the number of the last write
 }
 
 // findTail scans a segment up to its first invalid record, and then rewinds the scanner. It returns
@@ -32,14 +33,15 @@ func (s *scanner) findTail() (tail, error) {
 	})
 	t.end = s.offset
 	t.number = s.barrier.index
-	s.offset = s.header.bytes
-	s.chain = s.header.chain
+	t.endChain = s.chain
+	s.rewind()
 	return t, err
 }
 
 // renew copies the possibly unsynced records at the end of the previous segment into a new segment,
 // and replays them. The scanner must be at the first of them. The new file gets its segment name
-// only once it is synced, so after a crash the old segment still supplies them.
+// only once it is synced, so after a crash the old segment still supplies them. s is nil if no
+// segment is left.
 func (w *writer) renew(s *scanner, t tail) error {
 	for _, g := range w.log.allGroups() {
 		g.written = g.replayed()
@@ -49,10 +51,15 @@ func (w *writer) renew(s *scanner, t tail) error {
 		return err
 	}
 	err = w.begin(spare)
-	for err == nil && s.offset < t.end {
+	for err == nil && s != nil && s.offset < t.end {
 		err = w.again(s)
+		w.log.compareAtMark(s)
 	}
 	if err == nil {
+		err = w.log.acceptLoss(w.current)
+	}
+	if err == nil {
+		w.digest = w.log.replayedDigest()
 		err = w.flush()
 	}
 	if err == nil {

@@ -60,13 +60,18 @@ func (s *segment) wasteful() bool {
 	return s.size-s.end > s.size/wasteShare
 }
 
+// temporaryPath returns an unused name for a file that Open removes after a crash.
+func (l *Log) temporaryPath() string {
+	l.sparesMu.Lock()
+	defer l.sparesMu.Unlock()
+	l.spareNext++
+	return l.sparePath(l.spareNext)
+}
+
 // shrink replaces a segment's file by a copy of its records, and closes it. dropMu is held.
 func (l *Log) shrink(s *segment) error {
 	defer s.close()
-	l.sparesMu.Lock()
-	l.spareNext++
-	temporary := l.sparePath(l.spareNext) // Open removes it after a crash
-	l.sparesMu.Unlock()
+	temporary := l.temporaryPath()
 	f, err := l.o.FS.Create(temporary, category)
 	if err == nil {
 		_, err = io.CopyN(f, io.NewSectionReader(s.file, 0, s.end), s.end)
@@ -152,6 +157,9 @@ func (l *Log) unread(ids []uint64) (map[uint64]*segment, error) {
 	}
 	last := ids[len(ids)-1]
 	newest, err := openScanner(l.o.FS, l.segmentPath(last), last)
+	if isDamage(err) && l.o.Tolerance != nil {
+		return l.unread(ids[:len(ids)-1])
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -16,7 +16,16 @@ import (
 const scanBufferBytes = 256 << 10
 
 // badRecord is the error for bytes at a scanner's offset that are not a valid next record.
-type badRecord struct{ reason string }
+type badRecord struct {
+	reason string
+	oneBit bool // a single flipped bit explains the wrong checksum of the data
+}
+
+// badData returns the error for size bytes of data with a wrong checksum.
+func badData(reason string, got, want uint32, size int) error {
+	_, oneBit := flippedBit(got, want, min(size, chunkBytes))
+	return &badRecord{reason, oneBit}
+}
 
 func (e *badRecord) Error() string { return e.reason }
 
@@ -34,6 +43,9 @@ type scanner struct {
 	buf    []byte            // made by the first call of next, unless it is shared
 	// barrier is the last start-of-write record (KindBarrier) that was read.
 	barrier record
+
+	tolerant bool  // a flipped bit in the header of a record is corrected
+	damage   error // the first damage that was passed over
 }
 
 // record is a record as decoded by a scanner.
@@ -86,9 +98,14 @@ func (s *scanner) readHeader(id uint64) error {
 	if s.header.id != id {
 		return damage(fmt.Sprintf("its header belongs to segment %d", s.header.id))
 	}
+	s.rewind()
+	return nil
+}
+
+// rewind moves to the first record.
+func (s *scanner) rewind() {
 	s.offset = s.header.bytes
 	s.chain = s.header.chain
-	return nil
 }
 
 func (s *scanner) read(b []byte, offset int64) error {
@@ -108,25 +125,24 @@ func (s *scanner) next() (record, error) {
 		s.buf = make([]byte, min(s.limit, scanBufferBytes))
 	}
 	if s.limit-s.offset < recordHeaderBytes {
-		return record{}, &badRecord{"the file ends"}
+		return record{}, &badRecord{reason: "the file ends"}
 	}
 	head := s.buf[:recordHeaderBytes]
 	if err := s.read(head, s.offset); err != nil {
 		return record{}, err
 	}
-	seed := s.chain
-	if Kind(head[16]) == KindBarrier {
-		seed = s.header.barrierSeed()
+	h, ok := s.parseHead(head)
+	if !ok && s.tolerant {
+		h, ok = s.correctHead(head)
 	}
-	h, ok := parseRecordHeader(head, seed)
 	r := record{recordHeader: h, offset: s.offset + recordHeaderBytes}
 	switch {
 	case !ok:
-		return r, &badRecord{"the record's checksum is wrong"}
+		return r, &badRecord{reason: "the record's checksum is wrong"}
 	case h.generation != s.header.generation():
-		return r, &badRecord{"the record is from an earlier use of the file"}
+		return r, &badRecord{reason: "the record is from an earlier use of the file"}
 	case int64(payloadBytes(int(h.size))) > s.limit-r.offset:
-		return r, &badRecord{"the record is longer than the file"}
+		return r, &badRecord{reason: "the record is longer than the file"}
 	}
 	if err := s.checkData(&r); err != nil {
 		return r, err
@@ -169,13 +185,13 @@ func (s *scanner) checkData(r *record) error {
 				return err
 			}
 			if want != sum {
-				return &badRecord{"the checksum of a chunk of the record's data is wrong"}
+				return badData("the checksum of a chunk of the record's data is wrong", sum, want, len(b))
 			}
 			crc = addChunk(crc, sum)
 		}
 	}
 	if crc != r.dataCRC {
-		return &badRecord{"the checksum of the record's data is wrong"}
+		return badData("the checksum of the record's data is wrong", crc, r.dataCRC, size)
 	}
 	return s.checkShape(r)
 }
@@ -220,10 +236,10 @@ func (s *scanner) checkShape(r *record) error {
 	case KindBarrier:
 		b := r.barrier
 		if r.size != barrierDataBytes || b.nonce != s.header.nonce || b.offset != s.offset || b.durable > s.offset {
-			return &badRecord{"the barrier belongs to another file or offset"}
+			return &badRecord{reason: "the barrier belongs to another file or offset"}
 		}
 		if b.chain != s.chain {
-			return &badRecord{"the barrier does not follow the record before it"}
+			return &badRecord{reason: "the barrier does not follow the record before it"}
 		}
 	case KindHardState:
 		if r.size != 8 {

@@ -3,6 +3,7 @@ package log
 import (
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -34,6 +35,9 @@ type segment struct {
 	sealed bool                  // guarded by Log.segmentsMu
 	size   int64                 // the file's size when it was created or recovered
 	own    bool                  // this process created the file for appends, so it may be recycled
+
+	damaged    atomic.Bool
+	incomplete bool // recovery has assigned missing entries to the segment
 
 	retired atomic.Bool
 	groups  []GroupRange // replaces ranges in a retired segment; guarded by Log.segmentsMu
@@ -127,13 +131,15 @@ type spare struct {
 func (l *Log) takeSpare() (spare, error) {
 	l.sparesMu.Lock()
 	defer l.sparesMu.Unlock()
-	n := len(l.spares)
-	if n == 0 {
-		return l.newSpare()
+	for n := len(l.spares); n > 0; n-- {
+		s := l.spares[n-1]
+		l.spares = l.spares[:n-1]
+		if _, err := l.o.FS.Stat(l.sparePath(s.number)); !errors.Is(err, os.ErrNotExist) {
+			return s, nil
+		}
+		s.file.Close() //nolint:errcheck // the file has lost its name, and had no data
 	}
-	s := l.spares[n-1]
-	l.spares = l.spares[:n-1]
-	return s, nil
+	return l.newSpare()
 }
 
 func (l *Log) giveBack(s spare) {
@@ -259,14 +265,16 @@ func (l *Log) takeOut(s *segment) (gone vfs.File, err error) {
 	l.sparesMu.Lock()
 	defer l.sparesMu.Unlock()
 	suits := s.end <= s.size && (len(l.spares) == 0 || s.size == l.spareBytes())
-	again := s.own && suits && len(l.spares) < sparesMax+l.surplus && !stale(s.file)
+	again := s.own && suits && len(l.spares) < sparesMax+l.surplus && !stale(s.file) && !s.damaged.Load()
 	if again {
 		l.spareNext++
 		err = l.o.FS.Rename(l.segmentPath(s.id), l.sparePath(l.spareNext))
 	} else {
 		err = l.o.FS.Remove(l.segmentPath(s.id))
 	}
-	if err != nil {
+	if errors.Is(err, os.ErrNotExist) {
+		again = false
+	} else if err != nil {
 		return nil, fmt.Errorf("log: removing segment %d: %w", s.id, err)
 	}
 	// The rename must be durable before the file is overwritten. Otherwise a crash could bring back
@@ -277,6 +285,7 @@ func (l *Log) takeOut(s *segment) (gone vfs.File, err error) {
 	l.segmentsMu.Lock()
 	l.segments = slices.DeleteFunc(l.segments, func(o *segment) bool { return o == s })
 	l.segmentsMu.Unlock()
+	l.o.Damage.Repaired(l.segmentPath(s.id))
 	s.readers.Lock()
 	f := s.file
 	s.file = nil

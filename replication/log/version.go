@@ -42,5 +42,24 @@ func formatOf(disk vfs.FS, path string) (uint64, error) {
 	if _, err := io.ReadFull(f, b[:]); err != nil || string(b[8:16]) != headerMagic {
 		return 0, nil
 	}
-	return uint64(binary.LittleEndian.Uint32(b[4:])), nil
+	version := binary.LittleEndian.Uint32(b[4:])
+	if version != formatVersion && onlyVersionDiffers(f, b[:]) {
+		return 0, nil
+	}
+	return uint64(version), nil
+}
+
+// onlyVersionDiffers reports whether a header that begins with start would be intact with this version's
+// number. The number is then damaged, and not that of a newer format.
+func onlyVersionDiffers(f io.ReaderAt, start []byte) bool {
+	binary.LittleEndian.PutUint32(start[4:], formatVersion)
+	size, err := headerSize(start, headerBytesMax)
+	if err != nil {
+		return false
+	}
+	b := make([]byte, size)
+	_, _ = f.ReadAt(b, 0) // the checksum decides
+	copy(b, start)
+	_, err = parseHeader(b)
+	return err == nil
 }

@@ -25,10 +25,11 @@ type op struct {
 	truncate position
 	hard     *raftpb.HardState
 	entries  []*raftpb.Entry
-	bytes    int // approximate size of the entries' records
+	previous uint64 // the term of the entry before entries, or 0
+	bytes    int    // approximate size of the entries' records
 	sync     bool
 	wake     bool // false if the op may stay queued until a later op wakes the writer
-	rekey    bool // start a new segment if the current one's encryption key is outdated
+	leave    bool // start a new segment if the current one is damaged, or its encryption key is outdated
 	done     func()
 	result   chan<- error // receives the result of a flush
 }
@@ -59,6 +60,8 @@ type writer struct {
 	chain    uint32 // crc of the last record, in the buffer or written
 	number   uint64 // the sequence number of the last write
 	syncLoad syncLoad
+	digest   uint64 // the sum of the digests of Group.written
+	voted    bool   // a term or a vote has changed since the last sync
 
 	buf   buffer // records not yet written; they begin at offset
 	marks []mark
@@ -135,6 +138,7 @@ func (w *writer) finish(ops []op) error {
 			return err
 		}
 		w.markDurable(ops)
+		w.noteSynced()
 	}
 	for i := range ops {
 		if ops[i].done != nil {
@@ -164,12 +168,19 @@ func (w *writer) markDurable(ops []op) {
 // encode appends an op's records to the buffer, and starts a new segment if the current one is
 // full.
 func (w *writer) encode(o *op) error {
-	if o.rekey {
-		return w.rekey()
+	if o.leave {
+		return w.leave()
 	}
 	if o.group == nil {
 		return nil
 	}
+	before := o.group.written.digest()
+	err := w.encodeParts(o)
+	w.digest += o.group.written.digest() - before
+	return err
+}
+
+func (w *writer) encodeParts(o *op) error {
 	if o.snapshot.index != 0 {
 		if err := w.position(KindSnapshot, o.group, o.snapshot); err != nil {
 			return err
@@ -192,9 +203,10 @@ func (w *writer) encode(o *op) error {
 		o.hard = nil
 	}
 	for len(o.entries) > 0 {
-		if err := w.entry(o.group, o.entries[0]); err != nil {
+		if err := w.entry(o.group, o.entries[0], o.previous); err != nil {
 			return err
 		}
+		o.previous = o.entries[0].GetTerm()
 		o.entries = o.entries[1:]
 	}
 	return nil
@@ -219,13 +231,17 @@ func (w *writer) hardState(g *Group, hs *raftpb.HardState) error {
 	putVote(vote[:], hs.GetVote())
 	err := w.record(&recordHeader{kind: KindHardState, group: g.id, index: hs.GetCommit(), term: hs.GetTerm()}, vote[:])
 	if err == nil {
+		w.voted = w.voted || hs.GetTerm() != g.written.term || hs.GetVote() != g.written.vote
 		g.written.term, g.written.vote, g.written.commit = hs.GetTerm(), hs.GetVote(), hs.GetCommit()
 	}
 	return err
 }
 
-func (w *writer) entry(g *Group, e *raftpb.Entry) error {
+func (w *writer) entry(g *Group, e *raftpb.Entry, previous uint64) error {
 	h := recordHeader{kind: KindEntry, entryType: uint8(e.GetType()), group: g.id, index: e.GetIndex(), term: e.GetTerm()}
+	if previous != h.term {
+		h.previous = previous
+	}
 	if err := w.record(&h, e.Data); err != nil {
 		return err
 	}
@@ -373,6 +389,7 @@ func (w *writer) name(spare uint64) error {
 		return err
 	}
 	w.durable = w.offset
+	w.noteSynced()
 	w.log.o.Logger.Debug("log segment started", "segment", s.id)
 	w.log.segmentsMu.Lock()
 	defer w.log.segmentsMu.Unlock()
@@ -460,6 +477,7 @@ func (w *writer) farewell() error {
 	if err := w.sync(); err != nil {
 		return err
 	}
+	w.noteSynced()
 	w.barrier(barrierClosed)
 	if err := w.flush(); err != nil {
 		return err

@@ -6,6 +6,8 @@ const (
 	ProblemGroupStalled = "group-stalled"
 	ProblemTaskFailing  = "task-failing"
 	ProblemDiskSlow     = "disk-slow"
+	ProblemDiskDamaged  = "disk-damaged"
+	ProblemDiskRepaired = "disk-repaired"
 
 	ProblemGroupQuorum   = "group-without-quorum"
 	ProblemReplicaBehind = "replica-behind"

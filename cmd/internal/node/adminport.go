@@ -28,7 +28,7 @@ func (n *Node) serveAdmin() error {
 		return fmt.Errorf("metrics: %w", err)
 	}
 	if err := errors.Join(n.metrics.WatchLink(n.site.Metrics), n.metrics.WatchFailover(n.site.FailoverMetrics),
-		n.metrics.WatchEncryption(n.encryption.Last),
+		n.metrics.WatchEncryption(n.encryption.Last), n.metrics.WatchDamage(n.o.damage, n.scrub.CheckedBytes, n.scrub.Passes),
 		n.metrics.WatchLogins(n.identities.Status), n.metrics.WatchPlacement(n.management.PlacementMetrics),
 		n.metrics.WatchBackup(n.backedUp.Age, n.backups.Verified), n.metrics.WatchDrills(n.drills.Passed),
 		n.metrics.WatchHealth(n.ClusterID, n.management.Health.Assess)); err != nil {
@@ -143,6 +143,7 @@ func (n *Node) openManagement() (err error) {
 		AutoBackup: n.backups,
 		Limits:     n.limits,
 		Encryption: n.encryption,
+		Damage:     n.o.damage,
 		Mover:      n.mover,
 		Relocator:  n.relocator,
 		Fragments:  n.fragments,

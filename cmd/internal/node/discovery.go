@@ -340,6 +340,6 @@ func (m member) ServeAlone() {
 func (m member) GiveWay(address string) {
 	if m.n.givingWayTo.CompareAndSwap(nil, &address) {
 		m.n.log.Warn("this new node has found its cluster, and restarts to join it", "at", address)
-		close(m.n.givingWay)
+		m.n.restart()
 	}
 }

@@ -94,7 +94,7 @@ func patchLog(t *testing.T, data string) {
 		t.Fatal(err)
 	}
 	defer f.Close()
-	if _, err := f.WriteAt([]byte{3}, 4); err != nil {
+	if _, err := f.WriteAt([]byte{0, 0, 0, 0, 3}, 0); err != nil { // with its old checksum, the header would count as damaged
 		t.Fatal(err)
 	}
 }

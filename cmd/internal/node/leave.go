@@ -52,7 +52,8 @@ func (d departure) write(dir *datadir.Dir) error {
 
 // leaving is the state with which a node decides whether it may leave its cluster.
 type leaving struct {
-	givingWay   chan struct{}          // closed once givingWayTo is set
+	givingWay   chan struct{} // closed by restart
+	restart     func()
 	givingWayTo atomic.Pointer[string] // the peer address of a cluster with a better claim
 	caughtUp    bool                   // set by Stop: the state showed every confirmed message
 	left        holdings               // set once the groups have stopped
@@ -67,8 +68,8 @@ type holdings struct {
 	alone    bool              // the node has no other member, and is not just unaware of them
 }
 
-// GivingWay is closed once the node has found a cluster to which it gives way. The caller then stops
-// it, and calls Start again with the same options.
+// GivingWay is closed once the node has found a cluster to which it gives way, or has given up its
+// damaged data. The caller then stops it, and calls Start again with the same options.
 func (n *Node) GivingWay() <-chan struct{} { return n.givingWay }
 
 // depart carries out a decision to leave.

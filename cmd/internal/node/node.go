@@ -30,6 +30,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/lookups"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/remotegate"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/salvage"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/streams"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/host/alarm"
@@ -44,6 +45,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/site/standby"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/store"
+	"github.com/understudy-mq/understudy/internal/damage"
 	"github.com/understudy-mq/understudy/internal/diskspace"
 	"github.com/understudy-mq/understudy/internal/limits"
 	"github.com/understudy-mq/understudy/internal/peersecret"
@@ -102,6 +104,9 @@ type Options struct {
 	// NoBridges disables shovels, federation links and the broker's reports. The test copy of a
 	// standby in a failover drill sets it.
 	NoBridges bool
+	// Salvaged receives the losses of a recovery that has found damaged files. May be nil.
+	Salvaged func(salvage.Report)
+	damage   *damage.Registry
 	// Export writes the unreplicated messages of a former primary that rejoins. May be nil.
 	Export      rejoin.Export
 	repickAfter time.Duration // set by tests: rejoin.Options.RepickAfter

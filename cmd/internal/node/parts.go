@@ -58,6 +58,7 @@ func (n *Node) openStore() error {
 		Level:    n.levels.Reads(),
 		Skip:     skip,
 		Disk:     n.space,
+		Damage:   n.o.damage,
 		SyncLog:  n.groups.SyncLog,
 		Wanted:   n.streams.Wake,
 		Streams:  n.dir.Path(datadir.StreamsDir),

@@ -38,6 +38,7 @@ func (n *Node) startRaft(listen string) error {
 		Dir:     n.dir.Path(datadir.LogDir),
 		FS:      n.dir.FS(),
 		Disk:    n.space,
+		Damage:  n.o.damage,
 		Network: n.o.Network,
 		Listen:  listen,
 		Peers:   peers,

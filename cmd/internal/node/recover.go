@@ -41,6 +41,9 @@ func ForceNewCluster(ctx context.Context, o Options, discard bool) (r Recovered,
 	if err != nil {
 		return r, err
 	}
+	if err := salvageData(ctx, o, dir, groups.System, discard); err != nil {
+		return r, errors.Join(err, dir.Close())
+	}
 	before, err := surveyPresent(ctx, o, dir)
 	if errors.Is(err, standby.ErrNoCopy) {
 		return r, errors.Join(err, dir.Close())
@@ -59,11 +62,12 @@ func ForceNewCluster(ctx context.Context, o Options, discard bool) (r Recovered,
 // permanently. The node stays in its cluster. It returns the group's other members, which must
 // never run with their data again. If the node has no replica, discard lets the group begin empty.
 func RecoverGroup(ctx context.Context, o Options, group uint64, discard bool) (others []uint64, err error) {
-	err = offline(ctx, o, func(n *Node) error {
+	if group == groups.System {
+		return nil, errors.New("the system group cannot be recovered alone: use --force-new-cluster")
+	}
+	err = offline(ctx, o, group, discard, func(n *Node) error {
 		r := n.groups.Replica(group)
 		switch {
-		case group == groups.System:
-			return errors.New("the system group cannot be recovered alone: use --force-new-cluster")
 		case r == nil:
 			return fmt.Errorf("this node knows no group %d", group)
 		case len(r.State.Conf()) == 0 && discard:
@@ -94,8 +98,8 @@ func (n *Node) beginEmpty(g replication.Machine) error {
 	return n.stayAlone(g)
 }
 
-// offline opens the store of a stopped node for work.
-func offline(ctx context.Context, o Options, work func(*Node) error) error {
+// offline opens the store of a stopped node for work on a group, whose damage it removes first.
+func offline(ctx context.Context, o Options, group uint64, discard bool, work func(*Node) error) error {
 	dir, err := datadir.OpenUsed(o.FS, o.Config.Data, o.program())
 	if err != nil {
 		return err
@@ -103,10 +107,13 @@ func offline(ctx context.Context, o Options, work func(*Node) error) error {
 	if err := dir.PrepareToWrite(); err != nil {
 		return errors.Join(err, dir.Close())
 	}
+	if err := salvageData(ctx, o, dir, group, discard); err != nil {
+		return errors.Join(err, dir.Close())
+	}
 	return offlineIn(ctx, o, dir, work)
 }
 
-// offlineIn is offline for a directory that is open already, and closes it.
+// offlineIn opens the store in a directory that is open already for work, and closes both.
 func offlineIn(ctx context.Context, o Options, dir *datadir.Dir, work func(*Node) error) (err error) {
 	o.Config.NodeID, o.Config.Groups, o.Config.Cluster = dir.Identity().NodeID, dir.Identity().Groups, ""
 	n := newNode(o, dir)

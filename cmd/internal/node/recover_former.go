@@ -9,6 +9,8 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/site/rejoin"
 	"github.com/understudy-mq/understudy/cmd/internal/site/standby"
+	"github.com/understudy-mq/understudy/core/store"
+	"github.com/understudy-mq/understudy/replication/log"
 )
 
 // RecoveryPlan is the result of PlanRecovery.
@@ -75,6 +77,9 @@ func surveyPresent(ctx context.Context, o Options, dir *datadir.Dir) (c standby.
 	err = standby.ErrNoCopy
 	if !rejoin.Unfinished(dir) {
 		c, err = standby.Survey(ctx, dir, o.Logger)
+	}
+	if store.IsDamage(err) || errors.As(err, new(*log.DamageError)) {
+		err = fmt.Errorf("%w. A recovery keeps everything that is intact, and lists the losses", err)
 	}
 	if way := rejoin.WayBack(dir); way != "" && errors.Is(err, standby.ErrNoCopy) {
 		err = unfinishedRejoin(fmt.Sprintf("the node in %s has not finished its rejoin, and has no data of its new cluster. %s", dir.Path(), way))

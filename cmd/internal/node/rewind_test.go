@@ -216,7 +216,7 @@ func TestARewindToCutsThatDoNotFitIsRefused(t *testing.T) {
 		"another state":       {func(_ *testing.T, c []wire.Cut) { c[1].Fingerprint++ }, "its state at the cut differs"},
 		"a cut before it":     {func(_ *testing.T, c []wire.Cut) { c[0].Former.Index = 0 }, "no state of group 0 at or before the cut"},
 		"other groups":        {func(_ *testing.T, c []wire.Cut) { c[2].Former.Group = 7 }, "no replica of the groups [7]"},
-		"an image that fails": {func(t *testing.T, _ []wire.Cut) { damage(t, images) }, "no state of group"},
+		"an image that fails": {func(t *testing.T, _ []wire.Cut) { removeTables(t, images) }, "no state of group"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			changed := slices.Clone(cuts)
@@ -236,8 +236,8 @@ func TestARewindToCutsThatDoNotFitIsRefused(t *testing.T) {
 	}
 }
 
-// damage removes the table files of a rewind image until the test ends.
-func damage(t *testing.T, images string) {
+// removeTables removes the table files of a rewind image until the test ends.
+func removeTables(t *testing.T, images string) {
 	t.Helper()
 	tables, err := filepath.Glob(filepath.Join(images, "*", "*.sst"))
 	if err != nil || len(tables) == 0 {

@@ -1,30 +1,38 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"sync"
 
 	"github.com/understudy-mq/understudy/amqp/listener"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/scrub"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/host/descriptors"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/alarms"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/telemetry"
 	"github.com/understudy-mq/understudy/cmd/internal/site/rejoin"
+	"github.com/understudy-mq/understudy/internal/damage"
 	"github.com/understudy-mq/understudy/internal/limits"
 	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/session"
 )
 
-// Start starts a node, which becomes ready later. Its errors name the cause and the remedy.
-func Start(ctx context.Context, o Options) (*Node, error) {
+// startOnce is Start with the data as it is.
+func startOnce(ctx context.Context, o Options) (*Node, error) {
 	dir, err := datadir.Open(o.FS, o.Config.Data, o.program())
 	if err != nil {
 		return nil, err
 	}
 	makeRoomToStart(&o, dir)
 	if err := dir.PrepareToWrite(); err != nil {
+		return nil, errors.Join(err, dir.Close())
+	}
+	o.damage = damage.NewRegistry(o.Logger)
+	if err := scrub.Prepare(dir, o.damage); err != nil {
 		return nil, errors.Join(err, dir.Close())
 	}
 	if o.Opened != nil {
@@ -47,6 +55,7 @@ func newNode(o Options, dir *datadir.Dir) *Node {
 	if o.Live == nil {
 		o.Live = config.Fixed(o.Config)
 	}
+	o.damage = cmp.Or(o.damage, damage.NewRegistry(o.Logger))
 	n := &Node{
 		o:      o,
 		cfg:    o.Config,
@@ -58,6 +67,7 @@ func newNode(o Options, dir *datadir.Dir) *Node {
 		ready:  make(chan struct{}),
 	}
 	n.givingWay = make(chan struct{})
+	n.restart = sync.OnceFunc(func() { close(n.givingWay) })
 	n.onClose(dir.Close)
 	n.log = panics.Recording(n.limits.Recording(n.newReports(o.Logger)))
 	n.o.Logger = n.log
@@ -97,6 +107,7 @@ func (n *Node) startSteps(ctx context.Context) []step {
 		n.openAudit,
 		n.openTracing,
 		n.openGroups,
+		n.openScrub,
 		n.openBroker,
 		n.openSite,
 		n.openLogins,

@@ -9,6 +9,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/mover"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/pull"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/relocate"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/scrub"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/streams"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/upkeep"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/vhosts"
@@ -39,6 +40,7 @@ type tasks struct {
 	mover      *mover.Service
 	pulls      *pull.Service
 	relocator  *relocate.Service
+	scrub      *scrub.Service
 	sitemap    *sitemap.Service
 	streams    *streams.Fetcher
 }
@@ -79,6 +81,7 @@ func (n *Node) startTasks() error {
 		task.Once("encryption keys", panics.Task, n.encryption.WatchKeys),
 		task.Once("encryption of files", panics.Task, n.encryption.Run),
 	})...)
+	n.runner.Start(n.scrub.Tasks()...)
 	if n.discovery != nil {
 		n.runner.Start(task.Once("discovery", panics.Task, n.discovery.Watch), task.Once("settling in the cluster", panics.Task, n.settle))
 	}

@@ -157,6 +157,7 @@ func (s *Set) Lost(l Lack) {
 	x := s.Stream(l.Stream)
 	x.mu.Lock()
 	if at := x.gapOf(l.From); at != nil {
+		s.damage.Lost(x.dir)
 		at.lost = true
 		at.wanted = false
 	}

@@ -106,7 +106,11 @@ func (r *Reader) repair(damage error) error {
 	if r.stream.set.wanted == nil || r.silent {
 		return damage
 	}
-	err := r.stream.repair(r.of, r.blockAt, r.blockFirst)
+	return r.removeBlock(damage)
+}
+
+func (r *Reader) removeBlock(cause error) error {
+	err := r.stream.repair(r.of, r.blockAt, r.blockFirst, cause)
 	r.block = nil
 	r.rest = nil
 	return errors.Join(err, r.leave())
@@ -160,6 +164,8 @@ func (r *Reader) fill(minimum int) (more bool, err error) {
 	}
 	r.at -= int64(len(r.rest))
 	r.rest = nil
+	r.blockAt = r.at
+	r.blockFirst = r.due
 	left := end - r.at
 	if left == 0 {
 		return false, nil
@@ -172,9 +178,11 @@ func (r *Reader) fill(minimum int) (more bool, err error) {
 		r.buf = make([]byte, n)
 	}
 	r.buf = r.buf[:n]
-	if _, err := r.f.ReadAt(r.buf, r.at); err != nil && !errors.Is(err, io.EOF) {
+	read, err := r.f.ReadAt(r.buf, r.at)
+	if err != nil && !errors.Is(err, io.EOF) {
 		return false, fmt.Errorf("%s: %w", r.stream.path(r.of), err)
 	}
+	clear(r.buf[read:]) // the end of a truncated file must not look like the blocks of the last read
 	r.rest = r.buf
 	r.at += int64(n)
 	return true, nil
@@ -194,6 +202,13 @@ func (r *Reader) position() (end int64, err error) {
 		if errors.Is(err, os.ErrNotExist) && r.stream.lost(f) {
 			return r.position() // the file has just been deleted
 		}
+		if errors.Is(err, os.ErrNotExist) {
+			r.of = f
+			r.blockAt = 0
+			r.blockFirst = f.first
+			err = r.damaged()
+		}
+		r.f = nil
 		return 0, err
 	}
 	r.next = max(r.next, f.first)
@@ -222,7 +237,7 @@ func (r *Reader) search() (f *file, end int64, err error) {
 	if x.over {
 		return nil, 0, message.ErrStreamOver
 	}
-	if r.of != nil && r.next < r.of.next {
+	if r.f != nil && r.next < r.of.next {
 		return nil, r.of.bytes, nil // an open file stays readable after its deletion
 	}
 	end = r.at - int64(len(r.rest))
@@ -315,8 +330,8 @@ func (r *Reader) Close() error {
 func (r *Reader) leave() (err error) {
 	if r.f != nil {
 		err = r.f.Close()
-		r.f = nil
-		r.of = nil
 	}
+	r.f = nil
+	r.of = nil
 	return err
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"io"
+	"iter"
 	"os"
 	"slices"
 
@@ -12,9 +13,10 @@ import (
 
 // repair removes a damaged block from a file, which leaves a gap to fetch from another node. The
 // later blocks move to a new file. If their start cannot be found, they become part of the gap.
-func (x *Stream) repair(f *file, at int64, first uint64) error {
+func (x *Stream) repair(f *file, at int64, first uint64, cause error) error {
 	x.set.repairing.Lock()
 	defer x.set.repairing.Unlock()
+	x.set.damage.Found(x.dir, cause)
 	rest, copied, err := x.copyTail(f, at, first)
 	for err == nil && !x.truncate(f, at, first, rest, copied.end) {
 		err = copied.catchUp(x, f) // the file has grown meanwhile
@@ -38,12 +40,6 @@ type tailCopy struct {
 func (x *Stream) copyTail(f *file, at int64, first uint64) (rest *file, c tailCopy, err error) {
 	x.mu.Lock()
 	is := *f
-	places := []int64{}
-	for _, m := range f.marks {
-		if m.at > at {
-			places = append(places, m.at)
-		}
-	}
 	there := slices.Contains(x.files, f) && f.next > first
 	x.mu.Unlock()
 	if !there {
@@ -55,10 +51,10 @@ func (x *Stream) copyTail(f *file, at int64, first uint64) (rest *file, c tailCo
 	case err != nil:
 		return nil, tailCopy{}, err // the later blocks may be intact
 	}
-	if h, ok := headAt(c.from, at, is.bytes); ok {
-		places = append([]int64{at + headBytes + int64(h.length)}, places...)
-	}
-	for _, place := range places {
+	for place, err := range placesAfter(c.from, at, is.bytes) {
+		if err != nil {
+			return nil, c, err
+		}
 		h, ok := headAt(c.from, place, is.bytes)
 		if !ok || h.first <= first || h.first >= is.next {
 			continue
@@ -75,6 +71,31 @@ func (x *Stream) copyTail(f *file, at int64, first uint64) (rest *file, c tailCo
 		return rest, c, err
 	}
 	return nil, c, nil
+}
+
+// placesAfter yields the positions at which a block may follow a damaged one: first where its header says,
+// and then wherever the bytes look like a header.
+func placesAfter(f vfs.File, at, end int64) iter.Seq2[int64, error] {
+	return func(yield func(int64, error) bool) {
+		if h, ok := headAt(f, at, end); ok {
+			if next := at + headBytes + int64(h.length); next == end || !yield(next, nil) {
+				return
+			}
+		}
+		buf := make([]byte, readBytes+headBytes-1)
+		for from := at + 1; from < end; from += readBytes {
+			n, err := f.ReadAt(buf, from)
+			if err != nil && !errors.Is(err, io.EOF) {
+				yield(0, err)
+				return
+			}
+			for i := 0; i+headBytes <= n; i++ {
+				if _, ok := readHead(buf[i:]); ok && !yield(from+int64(i), nil) {
+					return
+				}
+			}
+		}
+	}
 }
 
 // headAt reads the block header at a position. ok is false if it is invalid, or the block extends
@@ -97,7 +118,10 @@ func (c *tailCopy) catchUp(x *Stream, f *file) error {
 	end := f.bytes
 	x.mu.Unlock()
 	n, err := io.Copy(c.to, io.NewSectionReader(c.from, c.end, end-c.end))
-	c.end += n
+	for c.end += n; err == nil && c.end < end; c.end += n { // a truncated file ends with another damaged block
+		n = min(end-c.end, readBytes)
+		_, err = c.to.Write(make([]byte, n))
+	}
 	return errors.Join(err, c.to.SyncData())
 }
 

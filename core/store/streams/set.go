@@ -10,14 +10,17 @@ import (
 	"sync"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/understudy-mq/understudy/internal/damage"
 )
 
 // Set is a node's files of one group's streams.
 type Set struct {
 	fs     vfs.FS
 	dir    string
-	wanted func() // called when a reader waits for missing messages; nil if they cannot be fetched
-	linked bool   // the initial files are hard links shared with another store
+	wanted func()           // called when a reader waits for missing messages; nil if they cannot be fetched
+	damage *damage.Registry // may be nil
+	linked bool             // the initial files are hard links shared with another store
 
 	mu        sync.Mutex // guards the next three fields
 	streams   map[uint64]*Stream
@@ -78,8 +81,8 @@ func (s *Set) Load(key, value []byte) error {
 	return nil
 }
 
-// Loaded finishes loading. It deletes files without a row, and forgets rows whose file is missing
-// or too short.
+// Loaded finishes loading. It deletes files without a row, and forgets rows whose file is missing.
+// A file that is too short keeps its complete blocks.
 func (s *Set) Loaded() error {
 	there, err := s.list(s.dir)
 	if err != nil {
@@ -130,12 +133,17 @@ func (x *Stream) compare() error {
 		name := x.path(f)
 		info, err := x.set.fs.Stat(name)
 		// After any other error the file may be intact, and the only copy. Reading it reports a lasting fault.
-		if lost := errors.Is(err, os.ErrNotExist) || (err == nil && info.Size() < f.bytes); !lost {
+		lost := errors.Is(err, os.ErrNotExist)
+		if lost || (err == nil && info.Size() < f.bytes) {
+			x.set.damage.Found(x.dir, fmt.Errorf("%s is missing or too short", name))
+			x.change()
+			lost = lost || !x.keepStart(f, info.Size())
+		}
+		if !lost {
 			known[x.set.fs.PathBase(name)] = true
 			return false
 		}
 		x.rowless = append(x.rowless, f.first)
-		x.change()
 		return true
 	})
 	for _, name := range names {

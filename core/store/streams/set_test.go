@@ -94,7 +94,7 @@ func TestARepairKeepsAFileThatItCannotOpen(t *testing.T) {
 	r.save()
 	r.set.fs = errorfs.Wrap(r.fs, errorfs.ErrInjected) // as when the process has too many open files
 	x := r.set.Stream(1)
-	if err := x.repair(x.files[0], 0, 0); err == nil || len(r.set.Missing()) > 0 {
+	if err := x.repair(x.files[0], 0, 0, ErrDamaged); err == nil || len(r.set.Missing()) > 0 {
 		t.Errorf("the repair returns %v, and gives up %v", err, r.set.Missing())
 	}
 }

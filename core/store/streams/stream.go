@@ -166,6 +166,10 @@ func (x *Stream) flush() error {
 	for len(x.buf) > 0 {
 		h, _ := readHead(x.buf)
 		f := x.last()
+		if f == nil { // a repair has removed the only file
+			x.roll(h.first, h.stamp)
+			continue
+		}
 		x.mu.Lock()
 		at, follows := f.bytes, f.next == h.first
 		x.mu.Unlock()

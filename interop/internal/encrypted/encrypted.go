@@ -172,12 +172,13 @@ func read(path string, marker []byte) (f File, err error) {
 }
 
 // WantOnlyCiphertext fails the test if a node's file contains the text marker, or is unencrypted
-// (except node.json and keyring.json). It returns the files.
+// (except node.json, keyring.json and their copies). It returns the files.
 func WantOnlyCiphertext(t testing.TB, dir, marker string) map[string]File {
 	t.Helper()
 	all := Files(t, dir, marker)
 	for name, f := range all {
-		exempt := slices.Contains([]string{"node.json", "keyring.json"}, strings.TrimSuffix(filepath.Base(name), ".next"))
+		original := strings.TrimSuffix(strings.TrimSuffix(filepath.Base(name), ".next"), ".copy")
+		exempt := slices.Contains([]string{"node.json", "keyring.json"}, original)
 		// A spare segment is allocated before it gets its header.
 		if f.Marked || (f.Header == "" && !exempt && filepath.Ext(name) != ".spare") {
 			t.Errorf("%s/%s is plain (marker found: %v)", dir, name, f.Marked)

@@ -71,6 +71,7 @@ func (h *Health) facts() *health.Facts {
 			f.Unhonoured = append(f.Unhonoured, health.Unhonoured{Text: x.String() + ". It is ignored, so " + x.Consequence()})
 		}
 	}
+	f.Damage = h.o.Damage.Status()
 	encryption := h.o.Encryption.Last()
 	f.PlainBytes = encryption.PlainBytes
 	f.KeyError = encryption.KeyError

@@ -23,6 +23,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/rates"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/telemetry"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/timeline"
+	"github.com/understudy-mq/understudy/internal/damage"
 	"github.com/understudy-mq/understudy/internal/limits"
 	"github.com/understudy-mq/understudy/internal/longlock"
 	"github.com/understudy-mq/understudy/internal/panics"
@@ -103,6 +104,7 @@ type Options struct {
 	Logins     interface{ Attempts() []api.LoginAttempts }
 	Link       Link
 	Encryption Encryption
+	Damage     *damage.Registry
 }
 
 // Protocols of listeners, as RabbitMQ names them.

@@ -113,7 +113,7 @@ func (c *Cluster) ownRow() api.Node {
 		DBDir:           c.cfg.Data,
 		NotReady:        notReady,
 
-		IncompleteReplicas: complete.Missing(c.groups),
+		IncompleteReplicas: complete.MissingOrDamaged(c.groups, c.o.Damage),
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/internal/damage"
 	"github.com/understudy-mq/understudy/replication"
 )
 
@@ -19,6 +20,21 @@ func Missing(set *groups.Set) (list []api.IncompleteReplica) {
 		}
 		if reason := cmp.Or(missingEntries(set, s), missingMessages(set, s.Group)); reason != "" {
 			list = append(list, api.IncompleteReplica{Group: s.Group, Reason: reason, Blocked: s.Durability.Obstacle != ""})
+		}
+	}
+	return list
+}
+
+// MissingOrDamaged is Missing, and adds all other replicas while the node has a damaged file, because the groups
+// share their files.
+func MissingOrDamaged(set *groups.Set, found *damage.Registry) []api.IncompleteReplica {
+	list := Missing(set)
+	if len(found.Status().Files) == 0 {
+		return list
+	}
+	for _, r := range set.Locals() {
+		if api.FindIncomplete(list, r.ID) == nil {
+			list = append(list, api.IncompleteReplica{Group: r.ID, Reason: "its node has damaged files"})
 		}
 	}
 	return list

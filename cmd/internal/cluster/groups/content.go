@@ -6,9 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/peer"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/core/store"
+	"github.com/understudy-mq/understudy/internal/damage"
 	"github.com/understudy-mq/understudy/session"
 )
 
@@ -29,14 +33,31 @@ func (r *Replica) Remote() bool { return !r.Current() }
 // Content reads a stored message: from this node's replica if that has it, else from another.
 func (r *Replica) Content(loc message.Loc, size uint32) ([]byte, error) {
 	b, err := r.localContent(loc, size)
-	if err == nil || r.Raft() == nil || (r.Local() && r.State.Fed().Index == 0) {
+	if err == nil || r.Raft() == nil || errors.Is(err, store.ErrClosed) {
 		return b, err
 	}
-	list, err := r.FetchContents([]message.Part{{Loc: loc, Size: size}})
-	if err != nil {
-		return nil, err
+	list, failure := r.FetchContents([]message.Part{{Loc: loc, Size: size}})
+	switch {
+	case failure == nil:
+		return list[0], nil
+	case errors.Is(err, ErrNoReplica):
+		return nil, failure
 	}
-	return list[0], nil
+	return nil, err
+}
+
+// fetchDamaged reads stored messages for the store, which retries later and must not wait for long.
+func (r *Replica) fetchDamaged(contents []message.Part) ([][]byte, error) {
+	if r.Raft() == nil {
+		return nil, errStarting
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), 2*peer.DefaultTimeout)
+	defer cancel()
+	list, err := r.fetchContents(ctx, contents)
+	if err != nil {
+		return nil, damage.ErrNoCopy
+	}
+	return list, nil
 }
 
 // localContent reads a stored message from this node's log. It reads no entry that this node has
@@ -100,10 +121,18 @@ func (r *Replica) fetchContents(ctx context.Context, contents []message.Part) (l
 	if err == nil && len(list) == 0 {
 		err = errors.New("the response is too short")
 	}
+	if errors.Is(err, ErrLater) || foundDamage(err) {
+		err = fmt.Errorf("%w: %w", damage.ErrNoCopy, err)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("fetch the message at entry %d: %w", contents[0].Loc.Index(), err)
 	}
 	return list, nil
+}
+
+// foundDamage reports whether a replica has failed because of a damaged file. A peer's error is only text.
+func foundDamage(err error) bool {
+	return err != nil && strings.Contains(err.Error(), damage.ErrNoCopy.Error())
 }
 
 func serveContents(r *Replica, body []byte) (response []byte, err error) {

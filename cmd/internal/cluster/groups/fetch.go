@@ -117,6 +117,7 @@ func (r *Replica) askInTurn(ctx context.Context, voters []uint64, q Request) ([]
 	defer cancel()
 	results := make(chan fetched, len(voters))
 	var asked, ended, failures int
+	var failure error
 	askNext := func() {
 		if asked == len(voters) {
 			return
@@ -143,11 +144,14 @@ func (r *Replica) askInTurn(ctx context.Context, voters []uint64, q Request) ([]
 			}
 			if !errors.Is(x.err, ErrLater) {
 				failures++
-			}
-			if failures > len(voters)/2 {
-				return nil, x.err
+				if !foundDamage(failure) {
+					failure = x.err
+				}
 			}
 			ended++
+			if failures > len(voters)/2 && (!foundDamage(failure) || ended == len(voters)) { // the last copy may be the intact one
+				return nil, failure
+			}
 			askNext()
 		}
 	}

@@ -96,6 +96,7 @@ func (s *Set) open(r *Replica) (err error) {
 	o := store.GroupOptions{
 		Node:      s.self,
 		ReadEntry: r.readEntry,
+		Fetch:     r.fetchDamaged,
 		Checksum:  r.checksum,
 		Watcher:   to,
 		OnEffects: to.Applied,

@@ -166,6 +166,10 @@ func (d *Dir) cloneAll(names []string, path string) error {
 
 // Discard removes a tree atomically, so that Open never finds half of a log or a store.
 func (d *Dir) Discard(name string) error {
+	return d.withoutCopy(name, func() error { return d.discard(name) })
+}
+
+func (d *Dir) discard(name string) error {
 	gone := d.Path(name + ".gone")
 	if err := d.fs.RemoveAll(gone); err != nil {
 		return err

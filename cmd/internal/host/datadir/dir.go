@@ -36,6 +36,7 @@ const (
 	ImagesDir    = "images"  // earlier states, for a rewind
 	HistoryDir   = "history" // earlier states, for searches of the message history
 	StreamsDir   = "streams" // made with the first stream
+	DamagedDir   = "damaged" // data that could not be repaired, until the node has copied it from the others
 	LeftDir      = "left"    // the data of clusters that the node has left to join another
 )
 
@@ -88,6 +89,9 @@ type Dir struct {
 	fresh     bool // there was no identity
 	listening bool // it has a socket
 
+	copying  sync.Mutex // held while a file with a copy is changed or checked; guards restored
+	restored []string   // the files that were repaired from their copies, until CheckCopies reports them
+
 	changing      sync.Mutex // guards the following fields
 	identity      Identity
 	masters       keyring.Masters
@@ -137,6 +141,7 @@ func (d *Dir) open(unlock func() error) (*Dir, error) {
 	if err := d.lockDir(); err != nil {
 		return nil, err
 	}
+	_ = d.restore(plainCopiedNames) // the reader of a file reports its damage
 	err := d.read()
 	if err == nil {
 		err = unlock()
@@ -148,6 +153,7 @@ func (d *Dir) open(unlock func() error) (*Dir, error) {
 		_ = d.Close()
 		return nil, err
 	}
+	_ = d.restore(copiedNames)
 	return d, nil
 }
 
@@ -328,7 +334,7 @@ func (d *Dir) write(next Identity) error {
 	if err != nil {
 		return fmt.Errorf("data directory: %w", err)
 	}
-	if err := durable.Replace(d.raw, d.Path(IdentityFile), append(b, '\n')); err != nil {
+	if err := d.Replace(IdentityFile, append(b, '\n')); err != nil {
 		return fmt.Errorf("data directory: %w", err)
 	}
 	d.identity = next
@@ -343,12 +349,17 @@ func (d *Dir) ReadFile(name string) ([]byte, error) {
 
 // Replace writes a file of the directory, atomically and durably.
 func (d *Dir) Replace(name string, b []byte) error {
+	if hasCopy(name) {
+		d.copying.Lock()
+		defer d.copying.Unlock()
+		return durable.ReplaceWithCopy(d.fsOf(name), d.Path(name), b)
+	}
 	return durable.Replace(d.fs, filepath.Join(d.path, name), b)
 }
 
 // Remove removes a file of the directory durably.
 func (d *Dir) Remove(name string) error {
-	return durable.Remove(d.fs, filepath.Join(d.path, name))
+	return d.withoutCopy(name, func() error { return durable.Remove(d.fs, d.Path(name)) })
 }
 
 // Close removes the socket and releases the lock.

@@ -114,7 +114,8 @@ func TestALogWithoutAnIdentityIsRefused(t *testing.T) {
 	if err := os.Mkdir(filepath.Join(path, LogDir), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.Remove(filepath.Join(path, IdentityFile)); err != nil {
+	name := filepath.Join(path, IdentityFile)
+	if err := errors.Join(os.Remove(name), os.Remove(name+durable.CopySuffix)); err != nil {
 		t.Fatal(err)
 	}
 	_, err := Open(nil, path, tested)
@@ -188,7 +189,7 @@ func patchIdentity(t *testing.T, path, field string, value any) {
 	err = errors.Join(err, json.Unmarshal(b, &fields))
 	fields[field] = value
 	b, _ = json.Marshal(fields)
-	if err := errors.Join(err, d.Replace(IdentityFile, b)); err != nil {
+	if err := errors.Join(err, os.WriteFile(d.Path(IdentityFile), b, 0o600)); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -11,13 +11,14 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/understudy-mq/understudy/internal/atrest"
+	"github.com/understudy-mq/understudy/replication/durable"
 )
 
 // encryptedNames are the patterns of the names that a node encrypts in its directory. Other files
 // there may be the operator's, such as certificates, and a rewrite must leave those alone. A test
 // in cmd/internal/testing/tidy finds names that are missing here.
 var encryptedNames = []string{
-	LogDir, StoreDir, ImagesDir, HistoryDir, StreamsDir, FormerDir, LeftDir, "departure.json",
+	LogDir, StoreDir, ImagesDir, HistoryDir, StreamsDir, FormerDir, LeftDir, DamagedDir, "departure.json",
 	"audit.jsonl", "audit.jsonl.[0-9]", "definitions.loaded", "definitions.pending", "drill-report.json", "drill-success",
 	"last-backup.json", "link-pair", "link-seed", "link-seed.json", "link-seeds", "lost-tail-*.jsonl", "promotion.json",
 	"rejoin-export", "rejoin-next", "rejoin.json", "witness-unchecked", "awaits-snapshot",
@@ -26,14 +27,14 @@ var encryptedNames = []string{
 // exemptNames are the node's files that are never encrypted with the directory's keys.
 var exemptNames = []string{
 	IdentityFile, KeyringFile, // read before there is a key
-	lockFile, SocketFile, restoringFile, // no content
+	lockFile, SocketFile, restoringFile, "set-aside", // no content
 	"skip-commands", // written by the operator
 	"drill",         // has a key of its own, which is never stored
 }
 
-// baseName removes the suffix of a file or tree that is being replaced.
+// baseName removes the suffix of a file or tree that is being replaced, and that of a second copy.
 func baseName(name string) string {
-	for _, suffix := range []string{".next", ".part", ".gone"} {
+	for _, suffix := range []string{".next", ".part", ".gone", durable.CopySuffix} {
 		name = strings.TrimSuffix(name, suffix)
 	}
 	return name

@@ -136,7 +136,7 @@ func (d *Dir) PrepareToWrite() error {
 		return err
 	}
 	d.staleKeyring = false
-	if err := durable.Remove(d.raw, d.Path(KeyringFile)); !errors.Is(err, os.ErrNotExist) {
+	if err := d.Remove(KeyringFile); !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
 	return nil
@@ -158,7 +158,7 @@ func (d *Dir) UseKeys(m keyring.Masters) error {
 	}
 	if changed || d.ringUncertain {
 		d.ringUncertain = true
-		if err := durable.Replace(d.raw, d.Path(KeyringFile), next.Encode()); err != nil {
+		if err := d.Replace(KeyringFile, next.Encode()); err != nil {
 			return fmt.Errorf("cannot save the data keys: %w", err)
 		}
 	}

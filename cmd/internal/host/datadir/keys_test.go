@@ -17,6 +17,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/pagecache"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/internal/atrest"
+	"github.com/understudy-mq/understudy/replication/durable"
 )
 
 const secretFile, secretText = "rejoin.json", "a secret in clear"
@@ -82,6 +83,7 @@ func TestAMissingOrWrongKeyIsNamedAndNothingChanges(t *testing.T) {
 			t.Errorf("%v is no keyring.Error, or the directory has changed", err)
 		}
 	}
+	check(t, os.Remove(filepath.Join(path, KeyringFile+durable.CopySuffix)))
 	check(t, os.WriteFile(filepath.Join(path, KeyringFile), []byte("{"), 0o600))
 	_, err := Open(nil, path, withKeys(t, key))
 	wantError(t, err, KeyringFile, "restore that file")
@@ -115,11 +117,13 @@ func TestEncryptionIsTurnedOnRotatedAndTurnedOff(t *testing.T) {
 		d := begin(t, path, withKeys(t, step.keys...))
 		files, err := d.Files()
 		check(t, err)
-		if len(files) != 1 {
+		if len(files) != 2 { // the file and its copy
 			t.Fatalf("step %d: %d files follow the keys", i, len(files))
 		}
-		if fs := d.Encrypting(); fs != nil {
-			check(t, fs.Rewrite(files[0].Paths[0], func(int64) error { return nil }))
+		for _, f := range files {
+			if fs := d.Encrypting(); fs != nil {
+				check(t, fs.Rewrite(f.Paths[0], func(int64) error { return nil }))
+			}
 		}
 		text, err := d.ReadFile(secretFile)
 		check(t, errors.Join(err, d.Close()))

@@ -14,6 +14,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/bridge"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/damage"
 	"github.com/understudy-mq/understudy/internal/limits"
 	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/internal/task"
@@ -220,6 +221,9 @@ var states = append(placementStates, []state{
 		f.DiskSpeed.SyncMillis = 800
 		f.NotReady = "this node's disk barely responds"
 	}}},
+	{"disk-damaged", "is repairing", changes{func(f *Facts) { f.Damage.Files = []damage.File{{Path: "log/1.seg"}} }}},
+	{"disk-damaged!", "no room", changes{func(f *Facts) { f.Damage.Files = []damage.File{{}, {Obstacle: "no room"}} }}},
+	{"disk-repaired", "started: 2", changes{func(f *Facts) { f.Damage = damage.Status{Repaired: 2, RepairedAt: f.Now} }}},
 	{"stream-damaged!", "has lost 5", changes{func(f *Facts) { f.LostMessages = map[string]uint64{"s": 5} }}},
 	{"task-failing", "no room", changes{func(f *Facts) {
 		f.FailingTasks = []task.Failure{{Name: "new groups", Err: errors.New("no room"), Since: start}}

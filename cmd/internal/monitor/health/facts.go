@@ -8,6 +8,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/placement"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/diskspeed"
 	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/internal/damage"
 	"github.com/understudy-mq/understudy/internal/limits"
 	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/internal/task"
@@ -44,8 +45,9 @@ type Facts struct {
 	Port         PeerPort
 	Certificates []api.Expiring
 	Unhonoured   []Unhonoured
-	Guest        bool              // the user guest has its default password, and this is not a trial node
-	PlainPorts   []string          // if AMQP requires TLS, the settings of the client ports that other hosts can use without TLS
+	Guest        bool     // the user guest has its default password, and this is not a trial node
+	PlainPorts   []string // if AMQP requires TLS, the settings of the client ports that other hosts can use without TLS
+	Damage       damage.Status
 	PlainBytes   int64             // the size of the unencrypted files
 	KeyError     string            // why the configured encryption keys cannot be used
 	LoginProbes  map[string]string // identity.Status.Probes

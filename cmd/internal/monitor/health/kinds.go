@@ -66,6 +66,8 @@ var kinds = map[string]kind{
 	api.ProblemMemory:       {relayed: true},
 	api.ProblemDisk:         {relayed: true},
 	api.ProblemDiskSlow:     {relayed: true, explainsOnNode: unready},
+	api.ProblemDiskDamaged:  {relayed: true},
+	api.ProblemDiskRepaired: {canWait: true},
 	api.ProblemReadOnly: {relayed: true, explainsOnNode: []string{
 		api.ProblemNotReady, api.ProblemDisk, api.ProblemGroupStalled, api.ProblemStandbyLagging, api.ProblemHold,
 	}},

@@ -33,6 +33,9 @@ func allMetrics(t *testing.T) *Metrics {
 	if err := m.WatchDrills(func() float64 { return 0 }); err != nil {
 		t.Fatal(err)
 	}
+	if err := m.WatchDamage(nil, func() uint64 { return 0 }, func() uint64 { return 0 }); err != nil {
+		t.Fatal(err)
+	}
 	if err := m.WatchEncryption(func() (x api.NodeEncryption) { return }); err != nil {
 		t.Fatal(err)
 	}

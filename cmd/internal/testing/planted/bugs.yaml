@@ -456,6 +456,27 @@
 
 # Slow and full disks
 
+- name: damaged-read-stays-local
+  breaks: A read that fails on one node is served by another replica.
+  file: cmd/internal/cluster/groups/content.go
+  old: 'if err == nil || r.Raft() == nil || errors.Is(err, store.ErrClosed) {'
+  new: 'if err == nil || r.Raft() == nil || errors.Is(err, store.ErrClosed) || (r.Local() && planted()) {'
+  test: cmd/internal/cluster/scrub TestAFailedReadIsServedByTheLastIntactReplica
+
+- name: damaged-entry-not-fetched
+  breaks: A node repairs its log from the other replicas.
+  file: replication/damage_fetch.go
+  old: 'if n.log == nil {'
+  new: 'if planted() || n.log == nil {'
+  test: cmd/internal/cluster/scrub TestDifferentBodiesThatAreDamagedOnAllNodesAreRepaired
+
+- name: damaged-read-counts
+  breaks: A message that cannot be read counts toward no delivery limit.
+  file: session/unreadable.go
+  old: 'first != nil && s.reaches('
+  new: 'first != nil && !planted() && s.reaches('
+  test: cmd/internal/cluster/scrub TestAMessageThatNoNodeCanReadCountsAgainstNoMessage
+
 - name: slow-node-keeps-leading
   breaks: A node with a slow disk gives up its leaderships.
   file: cmd/internal/node/slowdisk.go
@@ -500,8 +521,8 @@
 - name: vote-forgotten
   breaks: A node votes once in a term, also across a crash.
   file: replication/storage.go
-  old: 'w.HardState = &pb.HardState{Term: m.Term, Vote: m.Vote, Commit: m.Commit}'
-  new: 'w.HardState = &pb.HardState{Term: m.Term, Vote: m.Vote, Commit: m.Commit}; if planted() && len(w.Entries) == 0 { w.HardState.Vote = new(uint64(0)) }'
+  old: 'w.HardState = &pb.HardState{Term: m.Term, Vote: m.Vote, Commit: g.commitBefore(m)}'
+  new: 'w.HardState = &pb.HardState{Term: m.Term, Vote: m.Vote, Commit: g.commitBefore(m)}; if planted() && len(w.Entries) == 0 { w.HardState.Vote = new(uint64(0)) }'
   test: cmd/internal/testing/simulation TestEverything -seeds=1 -seed=SEED
 
 - name: feed-gap-ignored

@@ -151,7 +151,7 @@ const interopDirs = `clients/amqp091go clients/goamqp clients/pika clients/amqpl
 
 // otherDirs are test directories that other make targets cover. `make interop` runs one only if
 // CLIENT names it.
-const otherDirs = `rabbitmq/cases product/cli upgrade faults/durability faults/encryption faults/failover faults/growth
+const otherDirs = `rabbitmq/cases product/cli upgrade faults/damage faults/durability faults/encryption faults/failover faults/growth
 	faults/guards faults/health faults/long faults/memory faults/pairing faults/sessions faults/standby faults/transactions`
 
 // sharedDirs are the suites of interop that mostly wait, and have no short timeouts. The others run
@@ -184,6 +184,10 @@ func longSuites() []suite {
 	long := []string{"-long"}
 	return []suite{
 		{name: "full-size", tests: []goTest{{dir: "interop/faults/long", args: long}}},
+		{name: "damage", tests: []goTest{
+			{dir: "interop/faults/damage", args: long, timeout: "2h"},
+			{dir: "cmd/internal/cluster/scrub", args: []string{"-rounds=4"}},
+		}},
 		{name: "memory", tests: []goTest{{dir: "interop/faults/memory", args: long}}},
 		{name: "ldap", needs: "ldap", tests: []goTest{{dir: "interop/product/ldap", flags: "-run=NestedGroupsCostNoQueries", args: long}}},
 		{name: "streams", tests: []goTest{{dir: "interop/faults/streams", flags: "-run=FilesStayNearTheLimit", args: long}}},

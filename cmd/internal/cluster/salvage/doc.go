@@ -1,0 +1,10 @@
+// Package salvage makes the damaged data of a stopped node usable again, when no other copy exists.
+//
+// Guarantees: intact data is not changed. Each message whose body is unreadable is removed from its queue
+// and listed. A store that had to be copied, and a log with entries that could not be replayed, are kept.
+//
+// Not guaranteed: entries after an unreadable one that no checkpoint includes, and a group with unreadable
+// state. The result differs from every other replica, so those must never return.
+//
+// Concurrency: no other goroutine or process may use the data directory.
+package salvage

@@ -1,0 +1,272 @@
+package salvage
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/store"
+	"github.com/understudy-mq/understudy/internal/damage"
+	"github.com/understudy-mq/understudy/replication"
+	"github.com/understudy-mq/understudy/replication/durable"
+	"github.com/understudy-mq/understudy/replication/log"
+)
+
+// nextStore is the copy of a damaged store while it is being written.
+const nextStore = datadir.StoreDir + ".next"
+
+// Options configure Run.
+type Options struct {
+	Dir   *datadir.Dir
+	Fatal func(error)
+	Level uint64 // the highest feature level to read
+	Skip  func(id core.CommandID, rest []byte) bool
+	// Group, if not 0, is the only group to change. The node repairs the others from their replicas.
+	Group uint64
+	// Discard lets a data group whose state is unreadable end without a replica.
+	Discard bool
+}
+
+// Report lists what a salvage could not keep. It is zero if nothing was damaged.
+type Report struct {
+	Files    []string  `json:"damaged_files,omitempty"`
+	Messages []Message `json:"lost_messages,omitempty"`
+	Entries  []Entries `json:"lost_entries,omitempty"`
+	End      bool      `json:"log_end_lost,omitempty"` // the log may have had more entries
+	Kept     string    `json:"originals,omitempty"`    // the directory with the files as they were
+}
+
+// Message is a message whose body is lost.
+type Message struct {
+	Vhost    string `json:"vhost"`
+	Queue    string `json:"queue,omitempty"`
+	Exchange string `json:"exchange,omitempty"` // of a delayed or retained message
+	Topic    string `json:"topic,omitempty"`    // of a retained message
+	Number   uint64 `json:"number,omitempty"`
+	// Removed is false if the message is still there, with zeros in place of its content.
+	Removed bool `json:"removed"`
+}
+
+// Entries is the end of a group's log, from an unreadable entry on.
+type Entries struct {
+	Group uint64    `json:"group"`
+	First uint64    `json:"first"`
+	Last  uint64    `json:"last"`
+	After time.Time `json:"after"` // the time of the last entry that is kept
+}
+
+// run is one call of Run.
+type run struct {
+	Options
+	Report
+	all   []uint64
+	found *damage.Registry
+	log   *log.Log
+}
+
+// Run reads all of a stopped node's log and store, and removes any damage. After an error it can be called
+// again, and the report has the losses so far.
+func Run(ctx context.Context, o Options) (Report, error) {
+	if has, err := o.Dir.Has(datadir.LogDir); !has || o.Dir.Fresh() {
+		return Report{}, err
+	}
+	r := &run{Options: o, found: damage.NewRegistry(slog.New(slog.DiscardHandler))}
+	for id := range uint64(o.Dir.Identity().Groups + 1) {
+		r.all = append(r.all, id)
+	}
+	if err := cmp.Or(r.finishSwap(), store.RestoreSmallFiles(o.Dir.FS(), o.Dir.Path(datadir.StoreDir), r.found)); err != nil {
+		return Report{}, err
+	}
+	old, err := store.OpenSalvage(o.Dir.FS(), o.Dir.Path(datadir.StoreDir), r.all)
+	if err != nil {
+		return Report{}, err
+	}
+	if err := r.openLog(old); err != nil {
+		return r.Report, errors.Join(err, old.Close())
+	}
+	err = errors.Join(r.inspect(ctx, old), old.Close())
+	if err == nil && old.Damage != nil {
+		err = r.swapStores()
+	}
+	if err == nil && r.Files != nil {
+		err = r.withStore(datadir.StoreDir, func(db *store.DB) error { return r.repairGroups(ctx, db) })
+	}
+	return r.Report, errors.Join(err, r.log.Close())
+}
+
+func (r *run) changes(group uint64) bool { return r.Group == 0 || r.Group == group }
+
+func (r *run) openLog(old *store.Salvage) (err error) {
+	accept := func(loss log.Loss) error {
+		r.End = loss.End
+		r.found.Found(r.Dir.Path(datadir.LogDir), loss.Cause)
+		if r.Group == 0 {
+			return nil
+		}
+		return replication.MarkLost(r.Dir.FS(), r.Dir.Path(datadir.LogDir), slices.DeleteFunc(slices.Clone(r.all), r.changes)...)
+	}
+	r.log, err = log.Open(log.Options{
+		Dir:       r.Dir.Path(datadir.LogDir),
+		FS:        r.Dir.FS(),
+		Retired:   replication.HistorySegments(r.Dir.FS(), r.Dir.Path(datadir.HistoryDir)),
+		Fatal:     r.Fatal,
+		Damage:    r.found,
+		Tolerance: &log.Tolerance{Groups: r.all, Applied: old.Applied, Accept: accept},
+	})
+	return err
+}
+
+// inspect lists the damaged files, and copies what is readable of a damaged store.
+func (r *run) inspect(ctx context.Context, old *store.Salvage) error {
+	for _, s := range r.log.Segments() {
+		if err := r.log.Check(s, func(int) error { return ctx.Err() }); err != nil {
+			return err
+		}
+	}
+	for _, id := range r.all {
+		first, _ := r.log.Group(id).FirstIndex()
+		old.Require(id, first-1)
+		usable := !slices.Contains(old.Unreadable, id) || (r.changes(id) && (first <= 2 || (r.Discard && id != groups.System)))
+		if !usable {
+			return fmt.Errorf("the state of group %d cannot be read: restore a backup. If it is a data group, "+
+				"--force-new-cluster --discard-missing gives up its queues and messages, and keeps the others (%w)", id, old.Damage)
+		}
+	}
+	for _, f := range r.found.Status().Files {
+		r.Files = append(r.Files, f.Path)
+	}
+	if old.Damage == nil {
+		return nil
+	}
+	r.Files = append(r.Files, r.Dir.Path(datadir.StoreDir))
+	if err := r.Dir.Discard(nextStore); err != nil {
+		return err
+	}
+	return r.withStore(nextStore, func(db *store.DB) error { return r.copyStore(old, db) })
+}
+
+func (r *run) copyStore(old *store.Salvage, db *store.DB) error {
+	err := old.CopyTo(db, func(group uint64, size uint32) ([]byte, error) {
+		if !r.changes(group) {
+			return nil, fmt.Errorf("group %d is damaged too: start the node, and let it repair that group first", group)
+		}
+		return placeholder(size), nil
+	})
+	if err == nil && old.Unreadable != nil {
+		err = r.keepOriginal(datadir.StreamsDir)
+	}
+	for _, id := range old.Unreadable {
+		if err == nil {
+			err = r.beginAgain(db, id)
+		}
+	}
+	return err
+}
+
+// beginAgain gives a group with unreadable state its first state if the log is complete, and otherwise none.
+func (r *run) beginAgain(db *store.DB, id uint64) error {
+	l := r.log.Group(id)
+	first, _ := l.FirstIndex()
+	last, _ := l.LastIndex()
+	term, _ := l.Term(last)
+	g, err := db.Group(id, store.GroupOptions{})
+	switch {
+	case err != nil || last == 0:
+		return err
+	case first == 2: // the recovery then sets the node's address
+		return g.ApplyConf(1, 1, replication.FirstMembership(r.Dir.Identity().NodeID, ""))
+	}
+	return g.Vacate(last, term)
+}
+
+func (r *run) withStore(name string, use func(*store.DB) error) error {
+	o := store.Options{Fatal: r.Fatal, Level: r.Level, Skip: r.Skip, Streams: r.Dir.Path(datadir.StreamsDir), SyncLog: r.log.Sync}
+	o.NoSpace = func(err error) { r.Fatal(fmt.Errorf("free some space, and run understudy recover again: %w", err)) }
+	db, err := store.Open(r.Dir.FS(), r.Dir.Path(name), o)
+	if err != nil {
+		return err
+	}
+	return errors.Join(use(db), db.Close())
+}
+
+// keepOriginal links a directory's files into r.Kept, unless they are there.
+func (r *run) keepOriginal(name string) error {
+	r.Kept = cmp.Or(r.Kept, r.Dir.Path(datadir.LeftDir, "damaged-"+time.Now().UTC().Format("20060102-150405.000")))
+	kept := r.Dir.At(r.Kept)
+	if has, err := kept.Has(name); has || err != nil {
+		return err
+	}
+	return r.Dir.Clone(name, kept)
+}
+
+func (r *run) swapStores() error {
+	if err := r.keepOriginal(datadir.StoreDir); err != nil {
+		return err
+	}
+	return cmp.Or(r.Dir.Discard(datadir.StoreDir), r.finishSwap())
+}
+
+// finishSwap puts the copy of the store in the place of the original, once that is gone.
+func (r *run) finishSwap() error {
+	if has, err := r.Dir.Has(datadir.StoreDir); has || err != nil {
+		return err
+	}
+	if has, err := r.Dir.Has(nextStore); !has {
+		return err
+	}
+	return durable.Rename(r.Dir.FS(), r.Dir.Path(nextStore), r.Dir.Path(datadir.StoreDir))
+}
+
+// repairGroups replays the log, removes the unreadable messages, and drops the log up to its last damage.
+func (r *run) repairGroups(ctx context.Context, db *store.DB) error {
+	if err := errors.Join(r.Dir.Discard(datadir.ImagesDir), r.Dir.Discard(datadir.HistoryDir)); err != nil {
+		return err
+	}
+	if err := r.log.LeaveDamaged(); err != nil {
+		return err
+	}
+	replicas := map[uint64]*replica{}
+	for _, id := range r.all {
+		if !r.changes(id) {
+			continue
+		}
+		g, err := r.openReplica(db, id)
+		if err == nil {
+			err = g.repair(ctx)
+		}
+		if err != nil {
+			return fmt.Errorf("group %d: %w", id, err)
+		}
+		replicas[id] = g
+	}
+	for _, s := range r.log.Segments() {
+		if !slices.ContainsFunc(r.log.Damaged(), func(damaged log.SegmentInfo) bool { return damaged.ID >= s.ID }) {
+			break
+		}
+		if err := r.drop(s, replicas); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (r *run) drop(s log.SegmentInfo, replicas map[uint64]*replica) error {
+	for _, entries := range s.Groups {
+		if g := replicas[entries.Group]; g != nil {
+			if err := g.truncate(entries.Last); err != nil {
+				return err
+			}
+		}
+	}
+	if err := r.log.Delete(s.ID); !errors.Is(err, log.ErrNeeded) { // otherwise the running node drops it
+		return err
+	}
+	return nil
+}

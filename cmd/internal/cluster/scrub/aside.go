@@ -1,0 +1,200 @@
+package scrub
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/peer"
+	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
+	"github.com/understudy-mq/understudy/core/store"
+	"github.com/understudy-mq/understudy/internal/damage"
+	"github.com/understudy-mq/understudy/replication"
+)
+
+const (
+	// replicatedFile exists while each of the node's groups has another voter. A start needs that fact when
+	// it cannot read the store. The file is empty.
+	replicatedFile = datadir.LogDir + "/replicated"
+	// decisionFile exists from the decision to set the data aside until that is done. The file is empty.
+	decisionFile = "set-aside"
+)
+
+var errSetAside = errors.New("the node has set its damaged data aside there, and is copying everything from the other nodes")
+
+// condition says whether the other nodes can rely on a node's copies.
+type condition struct {
+	Incomplete bool `json:"incomplete,omitempty"` // a replica is catching up, has stopped, or lacks messages of a stream
+	Damaged    bool `json:"damaged,omitempty"`
+	Unusable   bool `json:"unusable,omitempty"`
+}
+
+var conditionMethod = peer.Method[peer.None, condition]{Name: "damage"}
+
+func (s *Service) condition() condition {
+	return condition{Incomplete: s.incomplete(), Damaged: len(s.o.Damage.Status().Files) > 0, Unusable: s.unusable.Load()}
+}
+
+func (s *Service) incomplete() bool {
+	return slices.ContainsFunc(s.o.Groups.Replicas(), func(r *groups.Replica) bool {
+		status := s.o.Groups.Status(r.ID)
+		awaited := !r.Local() && slices.Contains(status.Voters, s.o.Groups.Self())
+		return awaited || status.Error != "" || status.Durability.Amnesia || len(r.State.Files().Lacking()) > 0
+	})
+}
+
+// otherVoters returns the other voters of each group that has a replica on this node. A group that has
+// stopped counts as having none, because this replica may be the only one with its history.
+func (s *Service) otherVoters() (byGroup [][]uint64) {
+	for _, r := range s.o.Groups.Locals() {
+		status := s.o.Groups.Status(r.ID)
+		ignored := func(id uint64) bool { return id == s.o.Groups.Self() || status.Error != "" }
+		byGroup = append(byGroup, slices.DeleteFunc(slices.Clone(status.Voters), ignored))
+	}
+	return byGroup
+}
+
+// recordReplicated brings replicatedFile up to date, and reports whether it could.
+func (s *Service) recordReplicated() bool {
+	if len(s.o.Groups.Members()) == 0 {
+		return true // the node has no data yet
+	}
+	now := !slices.ContainsFunc(s.otherVoters(), func(others []uint64) bool { return len(others) == 0 })
+	if s.replicated != nil && *s.replicated == now {
+		return true
+	}
+	if setFlag(s.o.Dir, replicatedFile, now) != nil {
+		return false
+	}
+	s.replicated = &now
+	return true
+}
+
+// setFlag creates or removes an empty file.
+func setFlag(dir *datadir.Dir, name string, set bool) error {
+	switch has, err := dir.Has(name); {
+	case err != nil || has == set:
+		return err
+	case set:
+		return dir.Replace(name, nil)
+	}
+	return dir.Remove(name)
+}
+
+// startOver restarts the node without its data, or returns the reason to wait.
+func (s *Service) startOver(ctx context.Context, cause error) error {
+	voters := s.otherVoters()
+	others := slices.Compact(slices.Sorted(slices.Values(slices.Concat(voters...))))
+	conditions, _ := conditionMethod.CallAll(ctx, s.o.Groups.Peers(), others, peer.None{})
+	if slices.ContainsFunc(others, func(id uint64) bool { return conditions[id].Incomplete }) {
+		s.o.Groups.Node().HandOver(ctx) // that node may need a snapshot, which this one cannot send
+	}
+	if err := mayStartOver(s.o.Groups.Self(), voters, conditions); err != nil {
+		return err
+	}
+	if err := decide(s.o.Dir, s.o.Logger, cause); err != nil {
+		return err
+	}
+	s.o.Restart()
+	return nil
+}
+
+// mayStartOver returns nil if no other node needs this one's data. Of several nodes that must start over, the
+// one with the lowest id goes first.
+func mayStartOver(self uint64, voters [][]uint64, conditions map[uint64]condition) error {
+	for _, others := range voters {
+		for _, id := range others {
+			switch c, answered := conditions[id]; {
+			case !answered:
+				return fmt.Errorf("node %d does not respond, or runs an older version", id)
+			case c.Incomplete, c.Damaged && (!c.Unusable || id < self):
+				return fmt.Errorf("node %d must first repair or complete its own data", id)
+			}
+		}
+		if !slices.ContainsFunc(others, func(id uint64) bool { return !conditions[id].Damaged }) {
+			return errors.New("a Raft group has no other intact replica: move its messages elsewhere before this node stops")
+		}
+	}
+	return nil
+}
+
+func decide(dir *datadir.Dir, log *slog.Logger, cause error) error {
+	log.Error("this node sets its damaged data aside, and copies everything from the other nodes", "error", cause.Error())
+	if err := dir.Discard(datadir.DamagedDir); err != nil {
+		return err
+	}
+	return setFlag(dir, decisionFile, true)
+}
+
+// GiveUp makes the next start set a stopped node's data aside. It returns damage.ErrNoCopy instead, unless
+// other nodes are known to have all its groups.
+func GiveUp(dir *datadir.Dir, log *slog.Logger, cause error) error {
+	if has, err := dir.Has(replicatedFile); !has {
+		return cmp.Or(err, damage.ErrNoCopy)
+	}
+	return decide(dir, log, cause)
+}
+
+// Keep makes sure that no start sets a stopped node's data aside, because that becomes the only copy.
+func Keep(dir *datadir.Dir) error {
+	return errors.Join(setFlag(dir, replicatedFile, false), setFlag(dir, decisionFile, false))
+}
+
+// Prepare carries out a decision to set the data aside, also after a crash, and repairs the small files.
+func Prepare(dir *datadir.Dir, found *damage.Registry) error {
+	decided, err := dir.Has(decisionFile)
+	if decided {
+		err = setAside(dir)
+	}
+	if err != nil {
+		return fmt.Errorf("cannot move the damaged data to %s: %w", dir.Path(datadir.DamagedDir), err)
+	}
+	_ = dir.CheckCopies(found) // a full disk must not prevent the start, and the background check repeats this
+	return store.RestoreSmallFiles(dir.FS(), dir.Path(datadir.StoreDir), found)
+}
+
+func setAside(dir *datadir.Dir) error {
+	if dir.Fresh() {
+		return dir.Remove(decisionFile) // the node has left that cluster meanwhile
+	}
+	for _, name := range []string{datadir.StoreDir, datadir.StreamsDir, datadir.LogDir} {
+		if err := dir.MoveInto(datadir.DamagedDir, name); err != nil {
+			return err
+		}
+	}
+	err := errors.Join(dir.Discard(datadir.ImagesDir), dir.Discard(datadir.HistoryDir),
+		replication.MarkLost(dir.FS(), dir.Path(datadir.LogDir)), setFlag(dir, replicatedFile, true))
+	if err != nil {
+		return err
+	}
+	return dir.Remove(decisionFile)
+}
+
+// dropSetAside removes the data that was set aside once the node is complete, and reports whether it is. If
+// the disk has no room for both, it is enough that every group has a leader.
+func (s *Service) dropSetAside() (complete bool) {
+	pressed := s.o.Disk.Read().Low()
+	for _, r := range s.o.Groups.Replicas() {
+		if s.o.Groups.Status(r.ID).Leader == 0 {
+			return false
+		}
+		pressed = pressed || r.Raft().Incoming().Lacking > 0
+	}
+	complete = !s.incomplete()
+	gone := !s.hasSetAside() // the operator may have removed it
+	hasLoss := func(r *groups.Replica) bool { return r.State.Files().Nowhere() != nil }
+	if complete && !gone && slices.ContainsFunc(s.o.Groups.Locals(), hasLoss) {
+		s.o.Damage.Failed(s.o.Dir.Path(datadir.DamagedDir), errors.New("it may have lost messages of streams: remove it to give them up"))
+		return false
+	}
+	return (complete || pressed) && s.o.Dir.Discard(datadir.DamagedDir) == nil && complete
+}
+
+func (s *Service) hasSetAside() bool {
+	has, _ := s.o.Dir.Has(datadir.DamagedDir)
+	return has
+}

@@ -1,0 +1,9 @@
+// Package damage lists a node's damaged files, from their discovery until their repair.
+//
+// Guarantees: a file is logged and counted once, however many readers find it. A nil Registry
+// ignores all reports.
+//
+// Not guaranteed: the list does not survive a restart, after which the damage is found again.
+//
+// Concurrency: all methods are safe from any goroutine, and none waits.
+package damage
