@@ -183,7 +183,8 @@ func (g *Group) entriesAtHand(lo, hi, size uint64) ([]*pb.Entry, error) {
 		if e == nil {
 			break
 		}
-		if total += uint64(weightOf(e)); total > size && index > lo {
+		total += uint64(weightOf(e))
+		if total > size && index > lo {
 			break
 		}
 		entries = append(entries, e)
