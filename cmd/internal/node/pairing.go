@@ -25,6 +25,10 @@ type paired struct {
 // new.
 func (n *Node) acceptInvitation(ctx context.Context) (err error) {
 	n.invited, err = pairing.Accept(ctx, n.linkPort, n.log, func(reason string) { n.serveStarting(reason, nil) })
+	// An invitation works only once, so a member with a new volume returns through its own cluster.
+	if first, _ := n.cfg.Members(); err != nil && n.dir.Fresh() && len(first) > 1 && n.joinIfFound(ctx) == nil && n.unattended {
+		err = nil
+	}
 	if n.cfg.PairFile != "" && (n.invited != nil || n.cfg.Join != "" || n.dir.Identity().Joined) {
 		n.unattended = true
 	}

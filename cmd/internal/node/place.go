@@ -96,6 +96,11 @@ func (n *Node) lookForCluster(ctx context.Context) error {
 	if !n.foundsAlone() {
 		return nil
 	}
+	return n.joinIfFound(ctx)
+}
+
+// joinIfFound listens for an existing cluster, and makes the node join it.
+func (n *Node) joinIfFound(ctx context.Context) error {
 	port, err := peerPort(n)
 	if err != nil {
 		return err

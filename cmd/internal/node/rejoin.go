@@ -28,6 +28,7 @@ func (n *Node) openRejoin() (err error) {
 		Keys:          n.keys,
 		Logger:        n.log,
 		Ready:         n.Ready,
+		Restart:       n.restart,
 		RepickAfter:   n.o.repickAfter,
 		Host:          n.linkHost,
 		Lossless:      n.site.Lossless,

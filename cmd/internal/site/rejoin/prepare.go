@@ -69,8 +69,11 @@ func Prepare(
 	ctx context.Context, host platform.Host, dir *datadir.Dir, cfg *config.Config, export Export, log *slog.Logger, waiting func(string),
 ) error {
 	r, err := readRecord(dir)
-	if err != nil || r == nil {
+	if err != nil {
 		return err
+	}
+	if r == nil {
+		return applyInherited(dir, cfg)
 	}
 	if err := r.finishUndo(dir); err != nil {
 		return err

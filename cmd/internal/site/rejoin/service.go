@@ -46,6 +46,7 @@ type Options struct {
 	// Automatic reports whether automatic failover is enabled.
 	Automatic func() bool
 	Ready     func() error
+	Restart   func()
 	Audit     func(audit.Event)
 	// Lossless reports whether this cluster has every message that its former primary has confirmed.
 	// HeardLossless is called on the former primary when the promoted cluster says so.
@@ -85,6 +86,7 @@ func New(o Options) (*Service, error) {
 	s, err := newCaller(o)
 	if err == nil {
 		linkAddressMethod.Serve(o.Groups.Peers(), func(peer.None) []byte { return []byte(s.linkAddress()) })
+		inheritMethod.Serve(o.Groups.Peers(), s.shareAddresses)
 	}
 	return s, err
 }
@@ -144,6 +146,7 @@ func (s *Service) Tasks() []task.Task {
 	}
 	return []task.Task{
 		{Name: "rejoin", Interval: offerInterval, On: s.groups.Changes(), Step: step, Close: s.closeCallers},
+		{Name: "the primary's addresses", Interval: offerInterval, On: s.groups.Changes(), Step: s.inherit},
 		task.Every("removal of a former primary's data", time.Hour, func(context.Context) { s.formerData().removeExpired() }),
 	}
 }

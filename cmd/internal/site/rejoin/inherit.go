@@ -1,0 +1,88 @@
+package rejoin
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"io/fs"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/peer"
+	"github.com/understudy-mq/understudy/cmd/internal/config"
+	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
+	"github.com/understudy-mq/understudy/internal/task"
+)
+
+// After a rejoin or an invitation, the primary's addresses are in the data directory, and not in the
+// settings. A node with a new volume gets them from its cluster, and restarts to replicate from them.
+
+const inheritedFile = "primary-addresses.json"
+
+// inherited is the content of inheritedFile. Paired sites need none, because their keys have the addresses.
+type inherited struct {
+	Cluster   string `json:"cluster"`
+	Addresses string `json:"addresses"` // as in the setting link-source
+}
+
+var inheritMethod = peer.Method[peer.None, inherited]{Name: "primary-addresses", Timeout: time.Second}
+
+// readInherited returns the addresses that the node has got from its present cluster, or "".
+func readInherited(dir *datadir.Dir) (string, error) {
+	text, err := dir.ReadFile(inheritedFile)
+	if errors.Is(err, fs.ErrNotExist) {
+		return "", nil
+	}
+	var x inherited
+	if err != nil || json.Unmarshal(text, &x) != nil || x.Cluster != dir.Identity().ClusterID {
+		return "", err
+	}
+	return x.Addresses, nil
+}
+
+// applyInherited adds those addresses to settings that name no primary.
+func applyInherited(dir *datadir.Dir, cfg *config.Config) error {
+	addresses, err := readInherited(dir)
+	if addresses != "" && cfg.LinkSource == "" {
+		cfg.LinkSource = addresses
+		cfg.LinkTokenFile = tokenFile(cfg)
+	}
+	return err
+}
+
+// shareAddresses returns the primary's addresses if they come from a rejoin.
+func (s *Service) shareAddresses(peer.None) inherited {
+	own, _ := readInherited(s.o.Dir) // another node can answer instead
+	if s.o.Keys.Paired() || (s.joined == nil && own == "") {
+		return inherited{}
+	}
+	return inherited{Cluster: s.o.Dir.Identity().ClusterID, Addresses: s.o.Config.LinkSource}
+}
+
+// inherit restarts a standby's node that has no primary, once it has learnt of one.
+func (s *Service) inherit(ctx context.Context) error {
+	cluster := s.o.Dir.Identity().ClusterID
+	switch {
+	case s.o.Config.LinkSource != "":
+		return task.ErrDone
+	case !s.groups.IsStandby() || len(s.groups.Members()) <= 1:
+		return nil
+	case cluster == "" || s.o.Ready() != nil: // the rest of the log may have a promotion
+		return task.Again
+	case !s.o.Keys.Pair().Follows || len(s.o.Keys.Sources()) == 0:
+		byNode, _ := inheritMethod.CallAll(ctx, s.groups.Peers(), s.groups.Members(), peer.None{}) // one answer is enough
+		answers := slices.Collect(maps.Values(byNode))
+		at := slices.IndexFunc(answers, func(x inherited) bool { return x.Cluster == cluster && x.Addresses != "" })
+		if at < 0 {
+			return task.Again
+		}
+		text, _ := json.Marshal(answers[at]) // the type has nothing that can fail
+		if err := s.o.Dir.Replace(inheritedFile, text); err != nil {
+			return err
+		}
+	}
+	s.log.Info("this node has learnt the primary's addresses from its cluster, and restarts to use them")
+	s.o.Restart()
+	return task.ErrDone
+}
