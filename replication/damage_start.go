@@ -20,7 +20,10 @@ func (n *Node) tolerance() *log.Tolerance {
 		}
 		return index, term
 	}
-	return &log.Tolerance{Groups: n.opts.Groups, Applied: applied, Accept: n.acceptLoss}
+	marks := syncMarks{opts: &n.opts, groups: map[uint64]syncMark{}}
+	_ = marks.load() // open reports the error
+	lost := slices.DeleteFunc(slices.Clone(n.opts.Groups), func(id uint64) bool { return marks.of(id) != markLost })
+	return &log.Tolerance{Groups: n.opts.Groups, Lost: lost, Applied: applied, Accept: n.acceptLoss}
 }
 
 // acceptLoss decides whether the node may start with a log that has lost records. The replicas must

@@ -15,6 +15,8 @@ type Tolerance struct {
 	Applied func(group uint64) (index, term uint64)
 	// Groups lists the groups for which Applied is called.
 	Groups []uint64
+	// Lost lists the groups that have not yet recovered from a loss which an earlier Open has found.
+	Lost []uint64
 	// Accept is called if records may be lost, before Open removes the evidence. Its error ends Open.
 	Accept func(Loss) error
 }
@@ -242,7 +244,7 @@ func (g *Group) reach(applied position, seg *segment) {
 	case applied.index <= x.truncated.index || s.term == applied.term:
 	case err == nil && s.term == 0:
 		x.slots[applied.index-x.base].term = applied.term
-	case x.last() > 0 || g.log.loss.End: // otherwise the state is an initial snapshot
+	case x.last() > 0, g.log.loss.End, slices.Contains(g.log.o.Tolerance.Lost, g.id): // otherwise the state is an initial snapshot
 		reason := fmt.Sprintf("entry %d of group %d was applied, but is not in the log", applied.index, g.id)
 		g.log.loss = Loss{Cause: &DamageError{File: g.log.o.Dir, Reason: reason}, End: true}
 		g.anchor(applied, seg)

@@ -80,6 +80,7 @@ type volumeFaults struct {
 	older  map[*host]volume
 	victim *host // nil once it has recovered
 	goal   [2]uint64
+	single bool // the moves have left the data group with one voter, which is no minority
 }
 
 // newVolumeFaults copies all volumes, and lets the nodes see each other advance beyond the copies.
@@ -115,6 +116,12 @@ func (f *volumeFaults) strike() {
 	if f.victim != nil && f.recovered(f.victim) {
 		f.victim = nil
 		f.met["recoveries during faults"]++
+	}
+	for _, h := range f.hosts {
+		f.single = f.single || (h.node.node != nil && len(h.status().Voters) == 1)
+	}
+	if f.single {
+		return
 	}
 	h := f.hosts[f.ids[f.rng.IntN(hostCount)]]
 	if f.rng.IntN(10) != 0 || (f.victim != nil && (f.victim != h || f.rng.IntN(4) != 0)) || (f.memory && f.doubtful() > 0) {
