@@ -95,3 +95,26 @@ func TestAwaitOnlineQuorumPlusOneWaitsUntilTheNodeMayStop(t *testing.T) {
 		t.Errorf("exit %d after %d checks, want 0 after 3: %s", code, checks.Load(), out)
 	}
 }
+
+func TestPingFailsOnlyWhileANewNodeCopiesItsClustersData(t *testing.T) {
+	filling := `"` + api.ErrFilling.Error() + `"`
+	for _, c := range []struct {
+		status int
+		body   string
+		passes bool
+	}{
+		{http.StatusOK, `{"ready":true,"filling":` + filling + `}`, false},
+		{http.StatusServiceUnavailable, `{"status":"failed","reason":` + filling + `}`, false},
+		{http.StatusOK, `{"reason":"no quorum"}`, true},
+		{http.StatusServiceUnavailable, `{"status":"failed","reason":"the node is waiting for its cluster"}`, true},
+	} {
+		node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			w.WriteHeader(c.status)
+			_, _ = io.WriteString(w, c.body)
+		}))
+		if out, code := ctlWith(t, map[string]string{"UNDERSTUDY_ADMIN_URL": node.URL}, "ping"); (code == 0) != c.passes {
+			t.Errorf("%+v: exit %d: %s", c, code, out)
+		}
+		node.Close()
+	}
+}

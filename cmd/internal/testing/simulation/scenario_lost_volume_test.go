@@ -154,26 +154,21 @@ func TestAFirstNodeThatDNSListsOnlyWhileHealthyServesOnceItIsListed(t *testing.T
 	})
 }
 
-func TestBothSitesOfAPairReplaceAllVolumesBeforeAndAfterASwitchover(t *testing.T) {
+func TestAStandbysNodeWithANewVolumeCanLeadASwitchoverAlsoAfterARejoin(t *testing.T) {
 	runCases(t, map[string]Link{"invitation": ByInvitation, "token": ByToken}, func(w *World, link Link) {
 		ProtectedPair(3, link)(w)
 		w.Sites[0].contact().storeWork(3)
 		for _, next := range []*Site{w.Sites[1], w.Sites[0]} {
-			for _, n := range w.Nodes() {
-				n.Site.awaitOneCluster()
-				n.Kill()
-				w.Must("empty the volume", n.disk.RemoveAll(dataDir))
-				n.Start()
-				w.AwaitReady()
-				time.Sleep(noticeTime)
-			}
+			next.served.Clear() // a rejoin begins a new cluster
+			next.awaitOneCluster()
+			n := next.contact()
+			n.Kill()
+			w.Must("empty the volume", n.disk.RemoveAll(dataDir))
+			n.Start()
+			w.AwaitReady()
+			w.Await("the switchover", func() error { return switchoverCommand(n) })
 			w.AwaitPair()
-			w.Await("the switchover", func() error { return switchoverCommand(next.contact()) })
-			w.AwaitPair()
-			next.contact().awaitWork(3)
-			for _, s := range w.Sites {
-				s.served.Clear() // a rejoin begins a new cluster
-			}
+			n.awaitWork(3)
 		}
 	})
 }
