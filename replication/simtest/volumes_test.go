@@ -19,6 +19,7 @@ var volumeRuns = flag.Uint64("volume-runs", 8, "seeds of the simulations with fa
 type volume struct {
 	logs   [2]contents
 	states [2]state
+	staged [2]*state
 	files  vfs.FS
 }
 
@@ -38,6 +39,7 @@ func (h *host) volume() volume {
 	return volume{
 		logs:   [2]contents{h.node.disk.durable, h.disk.durable},
 		states: [2]state{h.node.machine.disk.clone(), h.Machine.disk.clone()},
+		staged: [2]*state{h.node.machine.staged, h.staged},
 		files:  h.copyFiles(h.fs),
 	}
 }
@@ -52,6 +54,7 @@ func (h *host) attach(v volume) {
 	}
 	for group, m := range []*Machine{h.node.machine, h.Machine} {
 		m.disk = v.states[group].clone()
+		m.staged = v.staged[group]
 		m.Crash()
 	}
 }
