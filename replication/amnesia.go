@@ -160,7 +160,10 @@ func (g *Group) seekFloor(view testimony) {
 	if a.waiting = a.obstacle(g.env.self, view); a.waiting != "" {
 		return
 	}
-	floor, term := view.end, view.term
+	floor, term := logEnd{}, view.term
+	if view.leads { // otherwise it may be a learner's log, which no candidate can reach
+		floor = view.end
+	}
 	for id, t := range a.answers {
 		if view.members.votes(id) || (!view.leads && view.members.member(id)) {
 			term = max(term, t.term)
@@ -169,7 +172,9 @@ func (g *Group) seekFloor(view testimony) {
 			floor = t.end
 		}
 	}
-	if a.floor == nil {
+	if floor.index == 0 {
+		a.waiting = "no voter has a replica"
+	} else if a.floor == nil {
 		a.term = term
 		a.since = g.ticks
 		a.floor = &floor
