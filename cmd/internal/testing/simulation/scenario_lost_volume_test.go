@@ -157,15 +157,20 @@ func TestAFirstNodeThatDNSListsOnlyWhileHealthyServesOnceItIsListed(t *testing.T
 func TestAStandbysNodeWithANewVolumeCanLeadASwitchoverAlsoAfterARejoin(t *testing.T) {
 	runCases(t, map[string]Link{"invitation": ByInvitation, "token": ByToken}, func(w *World, link Link) {
 		ProtectedPair(3, link)(w)
-		w.Sites[0].contact().storeWork(3)
-		for _, next := range []*Site{w.Sites[1], w.Sites[0]} {
-			next.served.Clear() // a rejoin begins a new cluster
-			next.awaitOneCluster()
-			n := next.contact()
+		empty := func(n *Node) { // keeps the files of the settings
 			n.Kill()
 			w.Must("empty the volume", n.disk.RemoveAll(dataDir))
 			n.Start()
 			w.AwaitReady()
+		}
+		w.Sites[0].contact().storeWork(3)
+		empty(w.Sites[0].contact())
+		w.AwaitPair()
+		for _, next := range []*Site{w.Sites[1], w.Sites[0]} {
+			next.served.Clear() // a rejoin begins a new cluster
+			next.awaitOneCluster()
+			n := next.contact()
+			empty(n)
 			w.Await("the switchover", func() error { return switchoverCommand(n) })
 			w.AwaitPair()
 			n.awaitWork(3)
