@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
+	"slices"
 	"strconv"
 	"time"
 
@@ -164,7 +165,7 @@ func (b *backlog) fill(percent int) {
 	for alarms := 0; alarms < 15 && b.percent() < percent; {
 		if n.diskUsage().AvailBytes < limitedBytes/12 {
 			time.Sleep(600 * time.Millisecond) // the nodes evaluate their alarms
-			if n.shows("/api/health/checks/alarms", true) != nil {
+			if slices.ContainsFunc(b.site.Nodes, (*Node).reportsAlarm) {
 				alarms++
 				continue
 			}
@@ -178,6 +179,9 @@ func (b *backlog) fill(percent int) {
 	}
 	b.Eventf("%d messages wait, whose bodies take %d %% of the disk", b.waiting.count(), b.percent())
 }
+
+// reportsAlarm is current only about the node itself, because the other nodes' reports are cached.
+func (n *Node) reportsAlarm() bool { return n.shows("/api/health/checks/alarms", true) != nil }
 
 // awaitDelays waits until every message has entered its queue.
 func (b *backlog) awaitDelays() { time.Sleep(time.Until(b.filled.Add(time.Second))) }
