@@ -96,6 +96,8 @@ var rules = map[string][]rule{
 	"0.5.0": {
 		{"stop-time", "kills a node soon after", cannotSee("how the nodes are stopped")},
 		{"liveness-probes", "a liveness probe that runs", cannotSee(balancers)},
+		{"disk-reserve", "`disk-free-min: 0`", cannotSee("how full your disks become")},
+		{"room-for-moves", "scripts that move vhosts", cannotSee("which vhosts you will move")},
 		{"dedup-by-message-id", "`session-dedup: message-id`", certain(messageIDPolicies)},
 		{"session-failures", "named sessions often lose", possible("how often your clients reconnect", quorumQueues)},
 		{"counted-timeouts", "run into the consumer timeout", cannotSee("how long your consumers take")},
