@@ -54,6 +54,8 @@ type Catalog struct {
 	Shapes    []Shape
 	Workloads []Part[Workload]
 	Faults    []Part[Fault]
+	// Frequent faults take part in every run, each as often as all other faults together.
+	Frequent []Part[Fault]
 	// Operations are operator actions. They begin while faults are active, and must finish once those
 	// have ended.
 	Operations []Part[Fault]
@@ -90,6 +92,7 @@ func (c Catalog) Run(w *World) {
 	c.Operations = someOf(w, "operations", fitting(w, c.Operations), 3)
 	c.Faults = append(c.Faults, someOf(w, "faults of a pair", fitting(w, c.PairFaults), 4)...)
 	c.Operations = append(c.Operations, someOf(w, "operations of a pair", fitting(w, c.PairOperations), 2)...)
+	c.Faults = append(c.Faults, slices.Repeat(fitting(w, c.Frequent), len(c.Faults))...)
 	c.Predictions = fitting(w, c.Predictions)
 	for round := firstRound; round <= lastRound; round++ {
 		c.runRound(w, round*stepsPerRound+1)

@@ -42,6 +42,7 @@ type Node struct {
 	leaving     atomic.Bool // an operator is removing the node, so the process may exit
 	published   atomic.Bool // DNS lists the node, because it has been started
 	rebooted    bool        // the node has rebooted since all nodes were last ready
+	lostState   bool        // likewise, its volume was harmed
 
 	successor atomic.Uint64 // the id that the last process has taken in place of a removed one, or 0
 }

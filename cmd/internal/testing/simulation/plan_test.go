@@ -73,6 +73,7 @@ func (w *World) AwaitReady() {
 	w.Await("every node is ready", func() error { return w.Operator.Ready(w.Nodes()...) })
 	for _, n := range w.Nodes() {
 		n.rebooted = false
+		n.lostState = false
 	}
 }
 

@@ -130,11 +130,11 @@ func majorityFor(clients Clients, members []view) bool {
 }
 
 // areMajority reports whether the members are a majority of the voters. A replica of the memory
-// class has no vote after a reboot, until it has caught up.
+// class has no vote after a reboot, until it has caught up. Neither has a replica with lost state.
 func areMajority(members []view, voters []uint64, class string) bool {
 	votes := 0
 	for _, m := range members {
-		if slices.Contains(voters, m.node.Config.NodeID) && (!defersSyncs(class) || !m.node.rebooted) {
+		if slices.Contains(voters, m.node.Config.NodeID) && !m.node.lostState && (!defersSyncs(class) || !m.node.rebooted) {
 			votes++
 		}
 	}

@@ -170,8 +170,10 @@ func everythingOrTheme(w *World) {
 		themes[*themeFlag].Run(w)
 	case *themeFlag == "sidecar", *themeFlag == "" && *sitesFlag == 0 && w.seed%36 == 18: // as often as each other theme
 		sidecarTheme().Run(w)
+	case *themeFlag == "volumes", *themeFlag == "" && *sitesFlag == 0 && w.seed%12 == 11:
+		volumesTheme().Run(w)
 	case *themeFlag != "":
-		w.Must("choose the theme", fmt.Errorf("the themes are %v", append(names, "sidecar")))
+		w.Must("choose the theme", fmt.Errorf("the themes are %v", append(names, "sidecar", "volumes")))
 	case w.seed%4 != 0 || *sitesFlag != 0:
 		everything.Run(w)
 	default:
