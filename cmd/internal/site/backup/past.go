@@ -182,7 +182,7 @@ func (x contextReader) Read(b []byte) (int, error) {
 // Entries implements standby.Past.
 func (p *Past) Entries(ctx context.Context, each func(group uint64, item wire.Item) error) error {
 	ended := map[uint64]bool{}
-	err := p.b.log(ctx, func(x pieceFile) bool {
+	err := p.b.log(ctx, aheadBytes, func(x pieceFile) bool {
 		return p.at.IsZero() || x.until.Before(p.at.Add(clocksApart))
 	}, func(group uint64, item wire.Item) error {
 		if stamp := entry.Stamp(item.Data); !p.at.IsZero() && stamp > p.at.UnixMilli() {
@@ -207,13 +207,15 @@ func (p *Past) Entries(ctx context.Context, each func(group uint64, item wire.It
 // log calls each once for every entry after the snapshots, in log order within a group. The last
 // log file that it reads is the first for which more returns false. A corrupt file or a gap gives
 // an error of type damaged.
-func (b *Backup) log(ctx context.Context, more func(pieceFile) bool, each func(group uint64, item wire.Item) error, m *meter) error {
+func (b *Backup) log(
+	ctx context.Context, ahead int64, more func(pieceFile) bool, each func(group uint64, item wire.Item) error, m *meter,
+) error {
 	at := b.manifest.positions()
 	pieces := b.pieces
 	if last := slices.IndexFunc(pieces, func(x pieceFile) bool { return !more(x) }); last >= 0 {
 		pieces = pieces[:last+1]
 	}
-	for x, read := range b.readPieces(ctx, pieces) {
+	for x, read := range b.readPieces(ctx, pieces, ahead) {
 		text, err := read.text, read.err
 		if err != nil {
 			return err

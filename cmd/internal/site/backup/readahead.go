@@ -14,6 +14,8 @@ import (
 const (
 	aheadPieces = 32
 	aheadBytes  = 64 << 20
+	// verifyAheadBytes is lower, because a node verifies its backups also when its memory is full.
+	verifyAheadBytes = pieceBytes
 )
 
 type fetched struct {
@@ -22,8 +24,8 @@ type fetched struct {
 }
 
 // readPieces yields the contents of a backup's log files in order, while it fetches the following
-// ones in parallel. Encrypted files stay encrypted if the key was not given.
-func (b *Backup) readPieces(ctx context.Context, pieces []pieceFile) iter.Seq2[pieceFile, fetched] {
+// ones in parallel, up to limit bytes. Encrypted files stay encrypted if the key was not given.
+func (b *Backup) readPieces(ctx context.Context, pieces []pieceFile, limit int64) iter.Seq2[pieceFile, fetched] {
 	return func(yield func(pieceFile, fetched) bool) {
 		var fetching sync.WaitGroup
 		defer fetching.Wait()
@@ -33,7 +35,7 @@ func (b *Backup) readPieces(ctx context.Context, pieces []pieceFile) iter.Seq2[p
 		var bytes int64
 		for i, x := range pieces {
 			for _, next := range pieces[i+len(ahead):] {
-				if len(ahead) == aheadPieces || (len(ahead) > 0 && bytes+next.Bytes > aheadBytes) {
+				if len(ahead) == aheadPieces || (len(ahead) > 0 && bytes+next.Bytes > limit) {
 					break
 				}
 				done := make(chan fetched, 1)

@@ -184,7 +184,7 @@ func TestPiecesAreFetchedAheadWithinBounds(t *testing.T) {
 				pieces[i].Bytes, pieces[i].number = size, i
 			}
 			used := int64(0)
-			for x := range (&Backup{in: &p}).readPieces(t.Context(), pieces) {
+			for x := range (&Backup{in: &p}).readPieces(t.Context(), pieces, aheadBytes) {
 				synctest.Wait()
 				if got := p.opened.Load(); got != min(used+want, 100) || int64(x.number) != used {
 					t.Fatalf("pieces of %d bytes: %d are fetched when piece %d is used in place %d", size, got, x.number, used)

@@ -39,7 +39,7 @@ func Verify(ctx context.Context, b *Backup, progress func(done, total int64)) (f
 		}
 	}
 	if b.Locked() {
-		for x, read := range b.readPieces(ctx, b.pieces) {
+		for x, read := range b.readPieces(ctx, b.pieces, verifyAheadBytes) {
 			if err := note(read.err); err != nil {
 				return faults, fmt.Errorf("%s: %w", x.Name, err)
 			}
@@ -48,7 +48,7 @@ func Verify(ctx context.Context, b *Backup, progress func(done, total int64)) (f
 		return faults, nil
 	}
 	known := len(faults)
-	err = note(b.log(ctx, func(pieceFile) bool { return true }, func(uint64, wire.Item) error { return nil }, m))
+	err = note(b.log(ctx, verifyAheadBytes, func(pieceFile) bool { return true }, func(uint64, wire.Item) error { return nil }, m))
 	if err != nil || len(faults) == known {
 		return faults, err
 	}

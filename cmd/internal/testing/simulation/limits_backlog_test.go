@@ -180,7 +180,7 @@ func (b *backlog) fill(percent int) {
 	b.Eventf("%d messages wait, whose bodies take %d %% of the disk", b.waiting.count(), b.percent())
 }
 
-// reportsAlarm is current only about the node itself, because the other nodes' reports are cached.
+// reportsAlarm is current only about the node itself, because the other nodes' reports can be a second old.
 func (n *Node) reportsAlarm() bool { return n.shows("/api/health/checks/alarms", true) != nil }
 
 // awaitDelays waits until every message has entered its queue.
