@@ -59,6 +59,9 @@ func Settled(w *World) error {
 		if len(s.reboots) > 0 {
 			explained = append(explained, api.ProblemWritesLost)
 		}
+		if s.hadDamage {
+			explained = append(explained, api.ProblemDiskRepaired)
+		}
 		if s.hadWrongClock {
 			explained = append(explained, "cluster-time")
 		}

@@ -26,6 +26,7 @@ func damagedFile(kind diskfault.Kind) volumeHarm {
 		return func() {
 			damage, err := diskfault.Strike(n.disk, dataDir, kind, random)
 			n.world.Must("damage a file", err)
+			n.Site.hadDamage = true
 			n.world.Eventf("the volume of %s has %s", n.Name, damage)
 		}
 	}

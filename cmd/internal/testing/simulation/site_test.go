@@ -35,6 +35,7 @@ type Site struct {
 	keys          []atrest.Key // the keys in keyFile
 	founders      int          // the number of nodes that formed the cluster
 	hadWrongClock bool
+	hadDamage     bool
 	rejoins       chan *Node // a waiting receiver gets the next node that restarts for a rejoin
 	served        sync.Map   // has the ids of the clusters that have admitted clients
 	vhosts        []string   // the vhosts that workloads have created
