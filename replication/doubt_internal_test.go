@@ -40,7 +40,8 @@ func TestALearnersLongerLogIsNoFloorForAReplicaWithAmnesia(t *testing.T) {
 	voter := testimony{term: 5, end: logEnd{5, 10}, replayed: true, members: members}
 	learner := testimony{term: 5, end: logEnd{5, 20}, replayed: true, members: members}
 	g.amnesia = &amnesia{floor: &logEnd{5, 30}, answers: map[uint64]testimony{1: {lost: true}, 2: voter, 3: learner}}
-	if g.seekFloor(learner); *g.amnesia.floor != voter.end {
+	g.seekFloor(learner)
+	if *g.amnesia.floor != voter.end {
 		t.Errorf("the floor is %v, which the only candidate cannot reach", *g.amnesia.floor)
 	}
 }

@@ -127,7 +127,8 @@ func (n *fileNode) crash() {
 func (c *fileCluster) work(steps int) {
 	for range steps {
 		for _, n := range c.nodes {
-			if c.next++; n.node != nil {
+			c.next++
+			if n.node != nil {
 				_ = n.node.Group(0).Submit(Value(c.next), 1) // it fails while the node is not registered
 			}
 		}

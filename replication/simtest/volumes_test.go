@@ -169,7 +169,8 @@ func strikeVolumes(s *growth) {
 
 func (s *growth) awaitIdly(failure string, done func() bool) {
 	for i := 0; s.err == nil && !done(); i++ {
-		if s.tick(false); i == 600 {
+		s.tick(false)
+		if i == 600 {
 			s.fail("%s: %s", failure, s.describe())
 		}
 	}
