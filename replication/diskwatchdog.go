@@ -64,12 +64,16 @@ func (n *Node) beat() {
 func (g *Group) tickDisk() {
 	waited := g.env.diskWatchdog.ticks.Load()
 	cause := "has not responded"
-	if full := g.env.diskWatchdog.fullTicks.Load(); full > 0 {
+	full := g.env.diskWatchdog.fullTicks.Load()
+	if full > 0 {
 		waited = full
 		cause = "has taken no writes"
 	}
 	t := uint64(g.env.opts.ElectionTicks)
-	if waited < t || (g.commit <= g.last.index && !g.rebuilding) {
+	g.me.writable = g.me.writable || full == 0
+	// A read-only node cannot submit the ends of its sessions, also in a group that does not need its disk.
+	stranded := g.remote() && full > 0 && g.me.writable
+	if waited < t || (g.commit <= g.last.index && !g.rebuilding && !stranded) {
 		return
 	}
 	if g.lead != nil {

@@ -19,3 +19,20 @@ func TestARebuildThatWaitsForAFullDiskEndsTheRegistration(t *testing.T) {
 		}
 	}
 }
+
+func TestAFullDiskEndsARegistrationWithoutAReplicaOnce(t *testing.T) {
+	g, _ := bare(1)
+	g.members = membership{}
+	tooLong := uint64(2 * g.env.opts.ElectionTicks)
+	for i, step := range []struct {
+		fullTicks uint64
+		ends      bool
+	}{{0, false}, {1, false}, {tooLong, true}, {tooLong + 1, false}, {0, false}, {tooLong, true}} {
+		g.me.incarnation = 7
+		g.env.diskWatchdog.fullTicks.Store(step.fullTicks)
+		g.tickDisk()
+		if ended := g.me.incarnation == 0; ended != step.ends {
+			t.Errorf("step %d: the registration has ended: %t", i, ended)
+		}
+	}
+}

@@ -43,6 +43,7 @@ type registration struct {
 	fedAt       uint64 // the last tick at which the feed delivered a frame, or none was expected
 	restartedAt uint64 // the last tick at which the feed was requested again after a gap
 	lost        bool   // the loss of a registration was logged, and the next one was not yet
+	writable    bool   // the node could submit at some tick since it chose the nonce
 }
 
 func (r *registration) renew() {
