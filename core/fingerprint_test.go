@@ -304,6 +304,7 @@ var derived = map[string]string{
 	"vhost.delayed":                "the objects themselves are rows",
 	"vhost.unread":                 "index of the delayed",
 	"vhost.replies":                "count over the queues",
+	"vhost.pausedQueues":           "index of the queues",
 	"vhost.toRead":                 "count over the delayed",
 	"queue.unread":                 "count over the delayed",
 	"scratch.unread":               "scratch",

@@ -25,7 +25,7 @@ func (l *List) Find(number uint64) (Ref, bool) {
 // After yields the notes with a number above the given one, in order.
 func (l *Notes) After(number uint64) iter.Seq[Note] {
 	return func(yield func(Note) bool) {
-		if l.n == 0 {
+		if l.Len() == 0 {
 			return
 		}
 		at, _, _ := l.find(number)

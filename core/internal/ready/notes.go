@@ -96,12 +96,10 @@ func (c *noteChunk) absorb(from *noteChunk) {
 
 // Notes is the notes of one queue, by message number. The zero Notes is empty, and small: most
 // queues never have one.
-type Notes struct {
-	n int
-	*noteChunks
-}
+type Notes struct{ *noteChunks }
 
 type noteChunks struct {
+	n       int
 	chunks  []*noteChunk
 	lastID  uint32
 	dropped []uint32
@@ -115,7 +113,12 @@ func (l *Notes) open() {
 }
 
 // Len is how many notes there are.
-func (l *Notes) Len() int { return l.n }
+func (l *Notes) Len() int {
+	if l.noteChunks == nil {
+		return 0
+	}
+	return l.n
+}
 
 // High divides message numbers into two ranges that ascend independently. A fragment numbers its
 // own messages from High on, and those from other fragments below it.
@@ -166,7 +169,7 @@ func (l *Notes) end(number uint64) int {
 
 // find returns the chunk and the place of a note; false if it is not there.
 func (l *Notes) find(number uint64) (at, place int, ok bool) {
-	if l.n == 0 {
+	if l.Len() == 0 {
 		return 0, 0, false
 	}
 	if last := len(l.chunks) - 1; number >= l.chunks[last].base {
@@ -306,7 +309,7 @@ func (l *Notes) free(p *Pool, at int) {
 
 // Each visits the notes by number.
 func (l *Notes) Each(visit func(Note)) {
-	if l.n == 0 {
+	if l.Len() == 0 {
 		return
 	}
 	for _, c := range l.chunks {
@@ -320,7 +323,7 @@ func (l *Notes) Each(visit func(Note)) {
 
 // Clear removes all notes. The next Changes reports their rows as deleted.
 func (l *Notes) Clear() {
-	if l.n == 0 {
+	if l.Len() == 0 {
 		return
 	}
 	for _, c := range l.chunks {
