@@ -244,7 +244,8 @@ func flip(t *testing.T, mem *vfs.MemFS, name string, at int64) {
 	}
 }
 
-func TestDamageBeforeTheLogsTailStopsTheNodeNamingFileAndOffset(t *testing.T) {
+// A node without another replica can start only if its checkpoint covers the damaged record.
+func TestDamageBeforeTheLogsTailIsReportedOrStopsTheNode(t *testing.T) {
 	c, ctx := running(t, 1)
 	k := watch(c, 1, pace{1 << 30, 1 << 30}, 1)
 	if err := crew(ctx, c, k, 1, 0, func() bool { return len(segments(t, c.disks[1].mem)) > 3 }); err != nil {
@@ -263,8 +264,11 @@ func TestDamageBeforeTheLogsTailStopsTheNodeNamingFileAndOffset(t *testing.T) {
 	restarted := newCluster(t, 1, img.disks)
 	err := restarted.start()
 	if err == nil {
-		restarted.crash()
-		t.Fatal("a node boots over a damaged log")
+		defer restarted.crash()
+		if s := restarted.nodes[1].damage.Status(); len(s.Files) == 0 && s.Repaired == 0 {
+			t.Error("a node boots over a damaged log, and reports nothing")
+		}
+		return
 	}
 	var d *log.DamageError
 	if !errors.As(err, &d) || (!strings.HasSuffix(damaged, d.File) && d.File != damaged) || d.Offset <= 0 || d.Offset > at {

@@ -14,6 +14,7 @@ import (
 	broker "github.com/understudy-mq/understudy/cmd/internal/node"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/store"
+	"github.com/understudy-mq/understudy/internal/damage"
 	"github.com/understudy-mq/understudy/internal/simnet"
 	"github.com/understudy-mq/understudy/replication"
 )
@@ -44,6 +45,7 @@ type node struct {
 	disk   *disk
 	host   *simnet.Host
 	log    *slog.Logger
+	damage *damage.Registry
 	raft   *replication.Node
 	states map[uint64]*store.Group
 	failed chan error // receives the node's fatal error
@@ -91,6 +93,7 @@ func (n *node) tuneStore(o *store.Options) {
 // tuneRaft makes the node seal, empty and drop segments and make checkpoints all the time. It also
 // counts the installed snapshots.
 func (n *node) tuneRaft(o *replication.Options) {
+	n.damage = o.Damage
 	o.ElectionTicks = 100
 	o.SegmentBytes = segmentBytes
 	o.LogBytesMax = 32 << 10
