@@ -194,6 +194,15 @@ func (h *holds) note(name string, level, group, after uint64) (tell bool) {
 	return tell
 }
 
+func (h *holds) renew(name string) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if x := h.list[name]; x != nil && !x.Reserved {
+		x.Seen = h.now()
+		h.dirty = true
+	}
+}
+
 // drop forgets a standby.
 func (h *holds) drop(name string) {
 	h.mu.Lock()
@@ -433,6 +442,9 @@ func (n *Node) Hold(name string, level, group, after uint64) {
 		n.tellCovered(name, group, after)
 	}
 }
+
+// Renew records that a standby is alive, and leaves its positions unchanged. Safe from any goroutine.
+func (n *Node) Renew(name string) { n.holds.renew(name) }
 
 // Reserve retains log for a backup, or for a standby that has not read yet. Unlike Hold, it sets
 // the positions of several groups at once, on this node only.

@@ -144,6 +144,8 @@ func (s *Server) Divergence(ctx context.Context, cuts []wire.Position) wire.Dive
 
 // historyNotes is implemented by a Notes that acts on a loss of entries.
 type historyNotes interface {
+	// Called records the heartbeat of a standby whose positions this node cannot check, as without a quorum.
+	Called(reader string)
 	// Diverged records that a standby has entries that this cluster has lost, and reports whether an
 	// operator has given them up. mayFence reports that the standby is allowed to stop this cluster.
 	Diverged(ctx context.Context, standby string, d wire.Divergence, mayFence bool) (givenUp bool)
@@ -162,10 +164,22 @@ func (s *Server) notePositions(r *http.Request, q *wire.Beat) (all comparisons, 
 		return all, d
 	}
 	d = all.divergence()
-	if notes, ok := s.o.Notes.(historyNotes); ok && d.Found() {
+	switch notes, ok := s.o.Notes.(historyNotes); {
+	case !ok:
+	case d.Found():
 		d.GivenUp = notes.Diverged(r.Context(), q.Standby, d, s.mayFence(r))
+	case s.isCutOff(q.Positions):
+		notes.Called(q.Reader)
 	}
 	return all, d
+}
+
+// isCutOff reports whether this node knows no leader in the group of one of the positions.
+func (s *Server) isCutOff(positions []wire.Position) bool {
+	return slices.ContainsFunc(positions, func(at wire.Position) bool {
+		log := s.o.CurrentLogs()[at.Group]
+		return log != nil && log.Status().Leader == 0
+	})
 }
 
 // sentEntries has the rolling hashes of a stream's entries, from the last acknowledged one on.

@@ -88,3 +88,6 @@ func (s *Site) uncoverShortened(applied map[uint64]uint64) {
 		applied[id] = index
 	}
 }
+
+// Called keeps a standby's log retention in effect.
+func (x linkNotes) Called(reader string) { x.s.groups.Node().Renew(reader) }
