@@ -123,6 +123,13 @@ var populations = []population{
 		client("recovered", &entry.Attach{Vhost: "/", Key: "k", Expiry: 60, KeepInFlight: true}, &entry.ChannelOpen{Ref: resumed},
 			&entry.Consume{Ref: resumed, Queue: nth(0), Tag: "c"}, &entry.Recover{Ref: resumed}),
 	}},
+	{"unwritten deliveries without acks", core.InFlightMax, 30_000, unwritten, []event{
+		client("unreadable", &entry.Unreadable{Ref: ref}), client("unreadable at the end", &entry.Unreadable{Ref: ref, End: true}),
+	}},
+	{"unwritten deliveries of an anonymous session", 500_000, 30_000, func(x *tenant, n int) {
+		x.sessions(1, false, nothingMore)
+		unwrittenTo(x, anonymous, n)
+	}, []event{client("unreadable", &entry.Unreadable{Ref: anonymous, End: true})}},
 	{"deliveries at their delivery limit", core.InFlightMax, 30_000, func(x *tenant, n int) {
 		quorumQueue(x, table("x-queue-type", "quorum", "x-delivery-limit", int32(0), "x-dead-letter-exchange", "amq.direct"))
 		inFlight(x, n)

@@ -10,8 +10,9 @@ func (m *Machine) applyUnreadable(x *entry.Unreadable) {
 	if s == nil || !m.has(feature.UnreadableDeliveries) || (s.exact() && !x.End) { // an exact session sends everything again
 		return
 	}
-	if h := s.channel(x.Channel); h != nil && s.subscriber == nil && !s.exact() {
-		m.returnUnsent(h, x.Tag)
+	t := task{Kind: taskReturnUnsent, Subject: s.ID, Channel: x.Channel, Cursor: max(x.Tag, 1)}
+	if s.subscriber == nil && !s.exact() && !m.returnUnsent(&t) {
+		m.addTask(s.vhost, t, nil) // the session's end waits behind this task
 	}
 	if x.End {
 		m.closeCleanly(s, drained, drained)
@@ -20,9 +21,19 @@ func (m *Machine) applyUnreadable(x *entry.Unreadable) {
 	}
 }
 
-// returnUnsent returns a channel's no-ack deliveries from a tag on to their queues, as far as the work budget allows.
-func (m *Machine) returnUnsent(h *channel, first uint64) {
-	for tag := h.flight.Before(h.LastTag); tag >= max(first, 1) && m.teardownRoom(h.session.vhost) >= 0; tag = h.flight.Before(tag - 1) {
+// returnUnsent returns a channel's no-ack deliveries from the task's cursor on to their queues, and reports
+// whether it has finished. A named session is parked at once, and its limit on deliveries bounds the work.
+func (m *Machine) returnUnsent(t *task) (done bool) {
+	s := m.session[t.Subject]
+	if s == nil || s.channel(t.Channel) == nil {
+		return true
+	}
+	h := s.channel(t.Channel)
+	for tag := h.flight.Next(t.Cursor); tag != 0; tag = h.flight.Next(tag + 1) {
+		if !s.named() && m.sliceSpent() {
+			t.Cursor = tag
+			return false
+		}
 		m.steps += stepsVisit
 		if r := h.flight.Get(tag); r.Flags&flagNoAck == 0 || h.session.vhost.queueByID(r.Queue) == nil {
 			continue
@@ -34,4 +45,5 @@ func (m *Machine) returnUnsent(h *channel, first uint64) {
 		}
 		m.enqueue(q, r.Ref)
 	}
+	return true
 }

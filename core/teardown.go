@@ -55,7 +55,8 @@ const (
 
 	passVhostMoves // visits all sessions, and has no Subject
 
-	taskFanOut // the message's number; the row's Command is a fanOut
+	taskFanOut       // the message's number; the row's Command is a fanOut
+	taskReturnUnsent // a session id
 
 	taskKinds
 )
@@ -117,6 +118,8 @@ func (m *Machine) resumeTask(x *deferredCommand) (done bool) {
 	switch {
 	case t.Kind == taskFanOut:
 		done = m.fanOutSlice(x)
+	case t.Kind == taskReturnUnsent:
+		done = m.returnUnsent(t)
 	case t.Kind.visitsQueues():
 		done = m.visitQueues(v, t)
 	case t.Kind >= passNodeRestarted:
