@@ -122,7 +122,9 @@ func (g *Group) askForTestimony(members membership) {
 		if g.system() && members.member(id) && !g.members.member(id) {
 			g.env.network.SetPeer(id, members.addresses[id])
 		}
-		g.sendRemote(id, true, []byte{frameAskTestimony})
+		if g.remind(id, true) { // an older copy must know that before it answers
+			g.sendRemote(id, true, []byte{frameAskTestimony})
+		}
 		g.sendLogEnd(id, false) // a leader of a.term then ends its term
 	}
 }

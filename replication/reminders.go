@@ -23,10 +23,11 @@ type reminder struct {
 
 // remind sends a reminder to another voter. It precedes later frames on the same connection.
 func (g *Group) remind(to uint64, urgent bool) bool {
-	if to == g.env.self || !g.members.votes(to) {
+	yours := g.env.reached.of(g.id, to)
+	wasVoter := g.amnesia != nil && yours.index > 0 // the membership may be lost
+	if to == g.env.self || (!g.members.votes(to) && !wasVoter) {
 		return true
 	}
-	yours := g.env.reached.of(g.id, to)
 	out := []byte{frameReminder}
 	for _, n := range []uint64{g.last.term, g.last.index, yours.term, yours.index, bit(g.env.tookPart(to))} {
 		out = binary.AppendUvarint(out, n)

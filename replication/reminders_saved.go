@@ -9,6 +9,8 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/understudy-mq/understudy/replication/durable"
 )
 
@@ -55,6 +57,9 @@ func (r *reached) raise(group, node uint64, end logEnd) {
 
 // keepVoters forgets the nodes that no longer vote in a group, because they may discard their logs.
 func (r *reached) keepVoters(group uint64, m membership) {
+	if len(m.ids()) == 0 {
+		return // this replica has lost its state, or is about to get it
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	before := len(r.groups[group])
@@ -80,6 +85,16 @@ func (r *reached) takeChanges(cluster string) []byte {
 		}
 	}
 	return append(binary.AppendUvarint(nil, uint64(crc32.ChecksumIEEE(body))), body...)
+}
+
+// CopyPeerPositions copies the other voters' positions from a stopped node's former log directory to
+// the empty one that replaces it. The node can then still tell that the others are older copies.
+func CopyPeerPositions(fs vfs.FS, from, to string) error {
+	text, err := durable.Read(fs, fs.PathJoin(from, reachedFile), reachedBytesMax)
+	if err != nil {
+		return nil //nolint:nilerr // the file is missing or damaged, which loadReached also ignores
+	}
+	return durable.Replace(fs, fs.PathJoin(to, reachedFile), text)
 }
 
 func (n *Node) reachedPath() string { return n.opts.FS.PathJoin(n.opts.Dir, reachedFile) }

@@ -167,7 +167,8 @@ func setAside(dir *datadir.Dir) error {
 		}
 	}
 	err := errors.Join(dir.Discard(datadir.ImagesDir), dir.Discard(datadir.HistoryDir),
-		replication.MarkLost(dir.FS(), dir.Path(datadir.LogDir)), setFlag(dir, replicatedFile, true))
+		replication.MarkLost(dir.FS(), dir.Path(datadir.LogDir)), setFlag(dir, replicatedFile, true),
+		replication.CopyPeerPositions(dir.FS(), dir.Path(datadir.DamagedDir, datadir.LogDir), dir.Path(datadir.LogDir)))
 	if err != nil {
 		return err
 	}

@@ -16,10 +16,11 @@ import (
 // the process has ended.
 type volumeHarm func(n *Node, random *rand.Rand) (change func())
 
-var volumeHarms = []volumeHarm{
+var fileHarms = []volumeHarm{
 	damagedFile(diskfault.FlipBit), damagedFile(diskfault.ZeroBlock), damagedFile(diskfault.Truncate), damagedFile(diskfault.Remove),
-	emptiedVolume, olderVolume, remountedVolume,
 }
+
+var volumeHarms = slices.Concat(fileHarms, []volumeHarm{emptiedVolume, olderVolume, remountedVolume})
 
 func damagedFile(kind diskfault.Kind) volumeHarm {
 	return func(n *Node, random *rand.Rand) func() {
