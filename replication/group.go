@@ -134,6 +134,7 @@ type Group struct {
 	hasReplica atomic.Bool // the result of HasReplica; cleared before the state is discarded
 
 	syncing syncing
+	survey  survey // nil once it has ended
 	// doubt is not nil while this replica may have lost acknowledged entries. Only newGroup sets it,
 	// and tickDoubt clears it. The node does not campaign meanwhile.
 	doubt    *doubt
@@ -196,6 +197,7 @@ func newGroup(id uint64, e *env, l GroupLog, m Machine, founding bool) (*Group, 
 	} else if g.syncing.recorded == markDoubtful {
 		g.beginDoubt()
 	}
+	g.beginSurvey()
 	g.beginFormation()
 	g.publish()
 	return g, nil
@@ -513,6 +515,7 @@ func (g *Group) tick() {
 	g.tickRegistration()
 	g.tickRemote()
 	g.tickFeed()
+	g.tickSurvey()
 	g.tickDoubt()
 	g.tickAmnesia()
 	g.tickReminders()

@@ -45,6 +45,7 @@ type header struct {
 	nonce  uint64 // random for each use of the file, so that neither stale bytes nor client data can pass for records
 	groups []groupState
 	seals  []seal
+	size   int64  // the size to which the file was preallocated; 0 if an older release wrote it
 	bytes  int64  // the header's size on disk
 	chain  uint32 // the header's CRC, which seeds that of the first record
 
@@ -66,7 +67,7 @@ func (h *header) barrierSeed() uint32 { return uint32(h.nonce >> 32) }
 // encode serializes the segment header, and stores its size and CRC in the fields bytes and chain.
 // On disk, little endian:
 //
-//	0 crc of the rest   4 version   8 magic   16 id   24 nonce   32 size   40 groups   44 seals   48 zero
+//	0 crc of the rest   4 version   8 magic   16 id   24 nonce   32 size   40 groups   44 seals   48 file size   56 zero
 //	64 groups: group, term, vote, commit, truncated index and term, last index and term
 //	   seals: id, end, crc
 func (h *header) encode() []byte {
@@ -80,6 +81,7 @@ func (h *header) encode() []byte {
 	binary.LittleEndian.PutUint64(b[32:], uint64(h.bytes))
 	binary.LittleEndian.PutUint32(b[40:], uint32(len(h.groups)))
 	binary.LittleEndian.PutUint32(b[44:], uint32(len(h.seals)))
+	binary.LittleEndian.PutUint64(b[48:], uint64(h.size))
 	for _, g := range h.groups {
 		for _, v := range [...]uint64{g.group, g.term, g.vote, g.commit,
 			g.truncated.index, g.truncated.term, g.last.index, g.last.term} {
@@ -119,6 +121,7 @@ func parseHeader(b []byte) (*header, error) {
 		chain: binary.LittleEndian.Uint32(b),
 		id:    binary.LittleEndian.Uint64(b[16:]),
 		nonce: binary.LittleEndian.Uint64(b[24:]),
+		size:  int64(binary.LittleEndian.Uint64(b[48:])),
 		bytes: int64(len(b)),
 	}
 	if checksum(b[4:]) != h.chain {

@@ -19,12 +19,13 @@ const scanBufferBytes = 256 << 10
 type badRecord struct {
 	reason string
 	oneBit bool // a single flipped bit explains the wrong checksum of the data
+	cutOff bool // the file ends within the record
 }
 
 // badData returns the error for size bytes of data with a wrong checksum.
 func badData(reason string, got, want uint32, size int) error {
 	_, oneBit := flippedBit(got, want, min(size, chunkBytes))
-	return &badRecord{reason, oneBit}
+	return &badRecord{reason: reason, oneBit: oneBit}
 }
 
 func (e *badRecord) Error() string { return e.reason }
@@ -125,7 +126,7 @@ func (s *scanner) next() (record, error) {
 		s.buf = make([]byte, min(s.limit, scanBufferBytes))
 	}
 	if s.limit-s.offset < recordHeaderBytes {
-		return record{}, &badRecord{reason: "the file ends"}
+		return record{}, &badRecord{reason: "the file ends", cutOff: true}
 	}
 	head := s.buf[:recordHeaderBytes]
 	if err := s.read(head, s.offset); err != nil {
@@ -142,7 +143,7 @@ func (s *scanner) next() (record, error) {
 	case h.generation != s.header.generation():
 		return r, &badRecord{reason: "the record is from an earlier use of the file"}
 	case int64(payloadBytes(int(h.size))) > s.limit-r.offset:
-		return r, &badRecord{reason: "the record is longer than the file"}
+		return r, &badRecord{reason: "the record is longer than the file", cutOff: true}
 	}
 	if err := s.checkData(&r); err != nil {
 		return r, err

@@ -122,7 +122,8 @@ func (l *Log) passInvalid(s *scanner, synced bool) (more bool, err error) {
 	}
 	cause := &DamageError{File: s.path, Offset: s.offset, Reason: bad.reason}
 	if !synced {
-		if bad.oneBit && !l.loss.End { // a torn write lacks whole sectors
+		truncated := bad.cutOff && s.limit < s.header.size
+		if (bad.oneBit || truncated) && !l.loss.End { // a torn write lacks whole sectors, and shortens no file
 			l.loss = Loss{Cause: cause, End: true, Uncertain: true}
 		}
 		return false, nil

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"os"
+	"path/filepath"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -125,6 +127,36 @@ func TestAFlippedBitInTheLastWriteBeforeACrashIsNotTakenForATornWrite(t *testing
 		}
 		mustClose(t, l)
 		whole[at] ^= 1 << (at % 8)
+	}
+}
+
+func TestATruncationInTheLastWriteBeforeACrashIsNotTakenForATornWrite(t *testing.T) {
+	files := killed(t, Write{HardState: makeHardState(2, 3, 0), Entries: testEntries(1, 1, 2, 2, 16)})
+	whole := files[segmentName(1)]
+	for at := headerBlock; at < len(bytes.TrimRight(whole, "\x00")); at += 4 {
+		files[segmentName(1)] = whole[:at]
+		var loss Loss
+		mustClose(t, mustOpen(t, tolerant(t, diskOf(t, files), &loss)))
+		if !loss.End {
+			t.Errorf("a truncation at byte %d is not reported", at)
+		}
+	}
+}
+
+func TestATornWriteOnAFullDiskIsNotTakenForATruncation(t *testing.T) {
+	whole := killed(t, Write{Entries: testEntries(1, 1, 2, 2, 1000)})[segmentName(1)]
+	for at := headerBlock + 3000; at >= headerBlock; at -= 500 {
+		clear(whole[at:])
+		var loss Loss
+		o := tolerant(t, vfs.Default, &loss)
+		o.Dir = t.TempDir()
+		if err := errors.Join(os.WriteFile(filepath.Join(o.Dir, segmentName(1)), whole, 0o600), FreeUnused(o.FS, o.Dir)); err != nil {
+			t.Fatal(err)
+		}
+		mustClose(t, mustOpen(t, o))
+		if loss.End {
+			t.Errorf("a write that ends at byte %d is reported: %v", at, loss.Cause)
+		}
 	}
 }
 

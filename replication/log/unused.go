@@ -58,14 +58,39 @@ func (l *Log) readEnds(newest uint64) (map[uint64]int64, error) {
 		return nil, err
 	}
 	tail, err := s.findTail()
+	var end int64
+	if err == nil {
+		end, err = s.endOfInvalid(tail)
+	}
 	if err := errors.Join(err, s.file.Close()); err != nil {
 		return nil, err
 	}
-	ends := map[uint64]int64{newest: tail.end}
+	ends := map[uint64]int64{newest: end}
 	for _, sealed := range s.header.seals {
 		ends[sealed.id] = sealed.end
 	}
 	return ends, nil
+}
+
+// endOfInvalid returns the offset after the invalid record that follows a tail. Recovery takes a file
+// that ends earlier for a damaged one.
+func (s *scanner) endOfInvalid(t tail) (int64, error) {
+	s.offset = t.end
+	s.chain = t.endChain
+	end := t.end + recordHeaderBytes
+	if end > s.limit {
+		return end, nil
+	}
+	head := make([]byte, recordHeaderBytes)
+	err := s.read(head, t.end)
+	h, ok := s.parseHead(head)
+	if !ok {
+		h, ok = s.correctHead(head)
+	}
+	if ok {
+		end += int64(payloadBytes(int(h.size)))
+	}
+	return end, err
 }
 
 // truncateFile shortens a file to the given size, if that frees a block and the file system can do it.

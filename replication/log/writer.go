@@ -349,7 +349,7 @@ func (w *writer) begin(s spare) error {
 	if w.next > segmentIDLimit {
 		return fmt.Errorf("log: segment numbers are exhausted; replace this node")
 	}
-	h := &header{id: w.next, nonce: newNonce(), seals: w.log.seals()}
+	h := &header{id: w.next, nonce: newNonce(), seals: w.log.seals(), size: s.size}
 	for _, g := range w.log.allGroups() {
 		if !g.written.empty() {
 			h.groups = append(h.groups, g.written)

@@ -199,9 +199,9 @@ func (c *fileCluster) round() {
 	c.work(c.random.IntN(20))
 	holderFails := c.random.IntN(2) == 0
 	kind := diskfault.Kind(c.random.IntN(int(diskfault.Kinds) + 3))
-	if lags && (kind == diskfault.ZeroBlock || kind == diskfault.Truncate) {
-		// Erased writes of the last second look like unfinished ones, and the lagging node knows nothing of
-		// them. docs/guarantees.md lists that as undetectable.
+	if lags && holderFails && kind == diskfault.ZeroBlock {
+		// Zeroed writes of the last second look like unfinished ones, and no running node knows of them.
+		// docs/guarantees.md lists that as undetectable.
 		time.Sleep(2 * time.Second)
 	}
 	if holderFails {
@@ -235,6 +235,27 @@ func TestVolumeFaultsInTheFilesOfOneNodeAtATimeLoseNothing(t *testing.T) {
 		})
 	}
 	t.Log(met)
+}
+
+func TestWritesThatVanishWithoutATraceSurviveIfAnotherHolderAnswers(t *testing.T) {
+	for seed := range uint64(12) {
+		withFiles(t, seed, map[string]int{}, func(c *fileCluster) {
+			leader := c.nodes[0].node.Group(0).Status().Leader - 1
+			victim, lagging, holder := c.nodes[leader], c.nodes[(leader+1)%3], c.nodes[(leader+2)%3]
+			lagging.crash()
+			before := victim.synced()
+			for goal := len(c.confirmed); len(c.confirmed) == goal; {
+				c.work(1)
+			}
+			holder.crash()
+			victim.crash()
+			victim.volume = before
+			for _, n := range c.nodes {
+				n.start()
+			}
+			c.awaitIntact()
+		})
+	}
 }
 
 func TestANodeThatHasLostItsWholeLogStartsAgainBeforeItHasCaughtUp(t *testing.T) {

@@ -1,0 +1,57 @@
+package replication
+
+import pb "go.etcd.io/raft/v3/raftpb"
+
+// surveyTimeouts is the number of election timeouts after which a survey ends, because the voter with
+// the longest log may be unable to win an election.
+const surveyTimeouts = 5
+
+// survey has the ends of the other voters' logs, for which a replica asks when it starts.
+//
+// A last write that the disk has erased looks like one that was never completed. So a starting replica
+// supports no candidate while it can reach a voter with a longer log. Unlike a doubt, a survey waits
+// only one election timeout for answers, so a majority is still enough for an election.
+type survey map[uint64]logEnd
+
+func (g *Group) beginSurvey() {
+	if g.logEnd().index > firstIndex && g.members.votes(g.env.self) && !g.soleVoter() && !g.doubtful() {
+		g.survey = survey{g.env.self: {}}
+	}
+}
+
+func (g *Group) tickSurvey() {
+	if g.survey == nil {
+		return
+	}
+	if g.leadsSurvey(g.logEnd()) || g.ticks >= uint64(surveyTimeouts*g.env.opts.ElectionTicks) {
+		g.survey = nil
+		if g.leader == 0 {
+			g.stand(0)
+		}
+		return
+	}
+	for _, id := range g.members.raft.GetVoters() {
+		if _, answered := g.survey[id]; !answered {
+			g.sendLogEnd(id, true)
+		}
+	}
+}
+
+// leadsSurvey reports whether the survey is complete, and has found no reachable log beyond end.
+func (g *Group) leadsSurvey(end logEnd) bool {
+	for _, id := range g.members.raft.GetVoters() {
+		theirs, answered := g.survey[id]
+		if !answered && g.ticks < uint64(g.env.opts.ElectionTicks) {
+			return false
+		}
+		if end.before(theirs) && g.env.silence(id) < g.env.electionTime() {
+			return false
+		}
+	}
+	return true
+}
+
+// surveyAllows reports whether this replica may send or grant a request for a vote.
+func (g *Group) surveyAllows(m *pb.Message) bool {
+	return g.survey == nil || g.leadsSurvey(logEnd{m.GetLogTerm(), m.GetIndex()})
+}
