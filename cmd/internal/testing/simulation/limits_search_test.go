@@ -133,6 +133,9 @@ func (b *backlog) verify() {
 		b.Await("the disk of "+n.Name+" is free", func() error {
 			s := n.ownStatus()
 			if s.History == nil || int64(n.diskUsage().UsedBytes)-s.History.Bytes > limitedBytes/4 {
+				if len(b.Sites) > 1 {
+					b.pass(burstBytes) // without traffic or pressure, a rewind image keeps its log for minutes
+				}
 				return fmt.Errorf("its use is %+v", s.Capacity.Disk)
 			}
 			return nil
