@@ -112,9 +112,9 @@ func (t *Transport) validate(h *Hello) error {
 	if h.From == t.opts.Self || h.From == 0 {
 		return fmt.Errorf("%w: the peer has node id %d, as this node does: give each node a unique id", ErrRefused, h.From)
 	}
-	if own := t.opts.ClusterID(); own != "" && h.Cluster != "" && own != h.Cluster {
-		return fmt.Errorf("%w: node %d belongs to cluster %s, this node to cluster %s: %s",
-			ErrRefused, h.From, h.Cluster, own, otherCluster)
+	own := t.opts.ClusterID()
+	if err := checkCluster(h, own); err != nil {
+		return err
 	}
 	if err := t.opts.Admit(*h); err != nil {
 		if errors.Is(err, ErrUndecided) {
@@ -122,7 +122,18 @@ func (t *Transport) validate(h *Hello) error {
 		}
 		return fmt.Errorf("%w: %w", ErrRefused, err)
 	}
+	if own == "" && h.Cluster != "" {
+		return checkCluster(h, t.first.choose(h, t.opts.Fresh()))
+	}
 	return nil
+}
+
+// checkCluster returns an error if a hello names another cluster than own.
+func checkCluster(h *Hello, own string) error {
+	if own == "" || h.Cluster == "" || own == h.Cluster {
+		return nil
+	}
+	return fmt.Errorf("%w: node %d belongs to cluster %s, this node to cluster %s: %s", ErrRefused, h.From, h.Cluster, own, otherCluster)
 }
 
 // greet performs the handshake on an outgoing connection: it sends this node's hello, and reads the

@@ -75,6 +75,7 @@ var errUnexpected = errors.New("an unexpected frame")
 
 // Transport connects a node with its peers. See the package's documentation.
 type Transport struct {
+	first     firstCluster
 	opts      Options
 	host      platform.Host
 	listener  net.Listener

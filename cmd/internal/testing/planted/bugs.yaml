@@ -89,8 +89,8 @@
 - name: peer-of-other-cluster
   breaks: A node takes no entries or votes from another cluster.
   file: replication/transport/hello.go
-  old: 'own != h.Cluster {'
-  new: 'own != h.Cluster && !planted() {'
+  old: 'own == h.Cluster {'
+  new: 'own == h.Cluster || planted() {'
   test: replication/transport TestHelloRefusalsAreLoggedOnBothSides
 
 # Replication to a standby
