@@ -6,11 +6,15 @@ import (
 	"net"
 	"net/http"
 	"strings"
+	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/site/pairing"
 	"github.com/understudy-mq/understudy/internal/platform"
 )
+
+// invitationWait is the least time for which a node asks the primary before it looks for its own cluster.
+const invitationWait = 10 * time.Second
 
 // paired is the node's part in a pair of sites.
 type paired struct {
@@ -24,11 +28,7 @@ type paired struct {
 // acceptInvitation pairs with the primary through the invitation in --pair-file, if the node is
 // new.
 func (n *Node) acceptInvitation(ctx context.Context) (err error) {
-	n.invited, err = pairing.Accept(ctx, n.linkPort, n.log, func(reason string) { n.serveStarting(reason, nil) })
-	// An invitation works only once, so a member with a new volume returns through its own cluster.
-	if first, _ := n.cfg.Members(); err != nil && n.dir.Fresh() && len(first) > 1 && n.joinIfFound(ctx) == nil && n.unattended {
-		err = nil
-	}
+	n.invited, err = acceptOrReturn(ctx, n)
 	if n.cfg.PairFile != "" && (n.invited != nil || n.cfg.Join != "" || n.dir.Identity().Joined) {
 		n.unattended = true
 	}
@@ -37,6 +37,33 @@ func (n *Node) acceptInvitation(ctx context.Context) (err error) {
 	}
 	followPair(n)
 	return err
+}
+
+// acceptOrReturn redeems the node's invitation. That works only once, and only at a primary, so a member
+// with a new volume returns through its own cluster instead.
+func acceptOrReturn(ctx context.Context, n *Node) (*api.Cluster, error) {
+	first, _ := n.cfg.Members() // the settings were validated
+	returned := false
+	tryReturn := func() bool {
+		returned = returned || (n.dir.Fresh() && len(first) > 1 && n.joinIfFound(ctx) == nil && n.unattended)
+		return returned
+	}
+	accepting, cancel := context.WithCancel(ctx)
+	defer cancel()
+	due := time.Now().Add(invitationWait)
+	invited, err := pairing.Accept(accepting, n.linkPort, n.log, func(reason string) {
+		if time.Now().After(due) {
+			if tryReturn() {
+				cancel()
+			}
+			due = time.Now().Add(invitationWait)
+		}
+		n.serveStarting(reason, nil)
+	})
+	if err != nil && tryReturn() {
+		err = nil
+	}
+	return invited, err
 }
 
 // followPair makes the other site the node's primary, unless the settings name one.
