@@ -204,6 +204,7 @@ func (r *reservedReader) Read(b []byte) (int, error) {
 			r.starved = true
 			return 0, err
 		}
+		r.g.env.opts.Disk.AwaitBorrowed(r.ctx, r.partBytes)
 	}
 	n, err := r.from.Read(b)
 	r.Received += int64(n)

@@ -13,6 +13,9 @@ import (
 // retryInterval is the time between two attempts of a waiting reservation.
 const retryInterval = 200 * time.Millisecond
 
+// borrowedRetries limits the wait for borrowed space.
+const borrowedRetries = 10
+
 // ErrNoRoom is wrapped by the error of a refused reservation.
 var ErrNoRoom = errors.New("the disk has no room")
 
@@ -73,6 +76,17 @@ func (a *Account) Reserve(ctx context.Context, p Priority, bytes int64) (release
 		}
 		if !task.Sleep(ctx, retryInterval) {
 			return nil, fmt.Errorf("%w (%w)", err, context.Cause(ctx))
+		}
+	}
+}
+
+// AwaitBorrowed waits until a write of reserved bytes needs no space that is still borrowed. The
+// reservation makes the borrower delete its files, which takes a moment.
+func (a *Account) AwaitBorrowed(ctx context.Context, bytes int64) {
+	for range borrowedRetries {
+		r := a.Read()
+		if r.Borrowed == 0 || r.Free >= bytes+r.Floor/2 || !task.Sleep(ctx, retryInterval) {
+			return
 		}
 	}
 }

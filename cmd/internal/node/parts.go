@@ -31,7 +31,7 @@ func (n *Node) openGroups() error {
 	n.clusterID.Store(new(n.dir.Identity().ClusterID))
 	n.backedUp = lastbackup.Open(set, n.dir, n.log)
 	n.letters = upkeep.NewLetterReader(set, n.log, tracing.ID)
-	n.streams = streams.NewFetcher(set, n.log)
+	n.streams = streams.NewFetcher(set, n.space, n.log)
 	n.lookups = lookups.New(set, n.readableHome)
 	n.levels = levels.New(levels.Options{
 		Groups:        set,

@@ -12,6 +12,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/peer"
 	stored "github.com/understudy-mq/understudy/core/store/streams"
+	"github.com/understudy-mq/understudy/internal/diskspace"
 	"github.com/understudy-mq/understudy/internal/task"
 )
 
@@ -20,7 +21,7 @@ const (
 	streamInterval = 5 * time.Second
 	// streamAgain is the time after which messages that no node had are requested again.
 	streamAgain = time.Minute
-	// streamPart is the approximate size of one response, in bytes.
+	// streamPart is the approximate size of one response, in bytes. It is less on a small disk.
 	streamPart = 4 << 20
 	// streamTimeout limits one request to another node for missing stream messages.
 	streamTimeout = 10 * time.Second
@@ -45,14 +46,15 @@ var streamMethod = peer.Method[streamQuestion, []byte]{Name: "stream", Timeout: 
 // Fetcher copies missing messages of streams from other nodes, and serves their requests.
 type Fetcher struct {
 	groups  *groups.Set
+	disk    *diskspace.Account
 	log     *slog.Logger
 	woken   task.Signal // a reader waits for missing messages
 	retried time.Time   // when lost messages were last requested again
 }
 
 // NewFetcher returns a Fetcher, and registers its handlers for the other nodes.
-func NewFetcher(set *groups.Set, log *slog.Logger) *Fetcher {
-	f := &Fetcher{groups: set, log: log, woken: task.NewSignal()}
+func NewFetcher(set *groups.Set, disk *diskspace.Account, log *slog.Logger) *Fetcher {
+	f := &Fetcher{groups: set, disk: disk, log: log, woken: task.NewSignal()}
 	set.Serve(kindComplete, f.serveComplete)
 	streamMethod.Serve(set.Peers(), f.answer)
 	return f
@@ -72,7 +74,7 @@ func (f *Fetcher) answer(q streamQuestion) []byte {
 	if !ok {
 		return nil
 	}
-	answer, err := g.State.Files().Copy(q.Stream, q.From, q.To, q.Newest, streamPart)
+	answer, err := g.State.Files().Copy(q.Stream, q.From, q.To, q.Newest, int(min(streamPart, f.disk.Read().Unit()/2)))
 	if err != nil {
 		f.log.Warn("cannot read stream messages that another node requested", "group", q.Group, "error", err)
 		if len(answer) == 0 {
@@ -210,7 +212,7 @@ func (f *Fetcher) fetch(ctx context.Context) bool {
 		if len(answer) == 0 {
 			continue
 		}
-		if err := files.Fill(l.Stream, answer); err != nil {
+		if err := f.fill(ctx, files, l.Stream, answer); err != nil {
 			f.log.Warn("cannot store stream messages from another node", "node", id, "error", err)
 			silent = true
 			continue
@@ -222,6 +224,19 @@ func (f *Fetcher) fetch(ctx context.Context) bool {
 		files.Lost(l)
 	}
 	return !silent
+}
+
+// fill stores fetched messages in reserved space. A part that is small against the free space needs no
+// reservation, so that a generous limit of the disk alarm keeps no replica from catching up.
+func (f *Fetcher) fill(ctx context.Context, files *stored.Set, stream uint64, part []byte) error {
+	bytes := int64(len(part))
+	if release, err := f.disk.TryReserve(diskspace.Replicating, bytes); err == nil {
+		defer release()
+	} else if bytes > f.disk.Read().Free/8 {
+		return err
+	}
+	f.disk.AwaitBorrowed(ctx, bytes)
+	return files.Fill(stream, part)
 }
 
 // nextGap returns the range of missing stream messages to fetch first.

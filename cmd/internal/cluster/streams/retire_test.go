@@ -58,8 +58,8 @@ func TestAMajorityOfTheOtherVotersMustVouchForTheStreams(t *testing.T) {
 
 func TestAReplicaIsKeptForMessagesThatAnotherHasGivenUp(t *testing.T) {
 	groupstest.Run(t, 2, func(t *testing.T, c *groupstest.Cluster) {
-		f := NewFetcher(c.Nodes[0].Set, c.Nodes[0].Log)
-		NewFetcher(c.Nodes[1].Set, c.Nodes[1].Log)
+		f := NewFetcher(c.Nodes[0].Set, nil, c.Nodes[0].Log)
+		NewFetcher(c.Nodes[1].Set, nil, c.Nodes[1].Log)
 		stream := fill(c)
 		other := c.Nodes[1].Replica(groupstest.Data)
 		files := other.State.Files()

@@ -57,7 +57,7 @@ func TestMissingMessagesAreCopiedBeforeAnotherReplicaMayRetire(t *testing.T) {
 	groupstest.Run(t, 3, func(t *testing.T, c *groupstest.Cluster) {
 		var all []*Fetcher
 		for _, n := range c.Nodes {
-			all = append(all, NewFetcher(n.Set, n.Log))
+			all = append(all, NewFetcher(n.Set, nil, n.Log))
 		}
 		stream := fill(c, "a", "b", "c")
 		groupstest.Must(t, all[0].MayRetire(t.Context(), groupstest.Data, 1))
