@@ -22,6 +22,9 @@ import (
 // repairInterval is the time between attempts while a file is damaged.
 const repairInterval = 2 * time.Second
 
+// recordInterval is the time by which replicatedFile may lag. A damaged node cannot start without it.
+const recordInterval = 200 * time.Millisecond
+
 // Options configure a Service.
 type Options struct {
 	Groups *groups.Set
@@ -40,10 +43,11 @@ type Service struct {
 	checkedBytes, passes atomic.Uint64
 	unusable             atomic.Bool // the node waits for its turn to set its data aside
 
+	replicated *bool // as recorded in replicatedFile, or nil if unknown; it belongs to the task that records
+
 	// These fields belong to the task that repairs.
-	replicated *bool            // as recorded in replicatedFile, or nil if unknown
-	hopeless   map[string]error // the files of the store that cannot be repaired in place
-	retryAt    time.Time        // of the store's other files
+	hopeless map[string]error // the files of the store that cannot be repaired in place
+	retryAt  time.Time        // of the store's other files
 }
 
 // New returns a Service, and registers its handler for the other nodes.
@@ -61,6 +65,9 @@ func (s *Service) Tasks() []task.Task {
 	return []task.Task{
 		task.Once("check of files", panics.Task, s.checkForever),
 		{Name: "repair of files", Interval: repairInterval, On: s.o.Groups.Changes(), Wake: s.o.Damage.Signal(), Step: s.step},
+		{Name: "record of other voters", Interval: recordInterval, On: s.o.Groups.Changes(), Step: func(context.Context) error {
+			return task.AgainIf(!s.recordReplicated())
+		}},
 	}
 }
 
@@ -71,11 +78,10 @@ func (s *Service) CheckedBytes() uint64 { return s.checkedBytes.Load() }
 func (s *Service) Passes() uint64 { return s.passes.Load() }
 
 func (s *Service) step(ctx context.Context) error {
-	recorded := s.recordReplicated()
 	files := s.o.Damage.Status().Files
 	if len(files) == 0 {
 		s.unusable.Store(false)
-		return task.AgainIf(!recorded)
+		return nil
 	}
 	for _, f := range files {
 		if s.isOver(f.Path) {
