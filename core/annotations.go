@@ -246,7 +246,7 @@ func (m *Machine) needsAnnotations(v *vhost, p *publication) bool {
 	if v.deadLettering == 0 {
 		return false
 	}
-	hasRouting := len(p.record.Exchange) > 0 || mayHaveCopies(p.record.Properties)
+	hasRouting := len(p.record.Exchange) > 0 || mayHaveCopies(p.record.Properties) || m.hasForeignKey(p)
 	hasHeaders := m.keepsHeaders(v) && message.HasAny(p.record.Properties, message.PropHeaders)
 	if p.rank == (rank{}) && !hasRouting && !hasHeaders {
 		return false

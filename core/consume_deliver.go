@@ -153,6 +153,9 @@ func (m *Machine) deliver(q *queue, c *consumer, r ready.Ref) {
 	if e := m.emit(h.session, EffectDelivered, h.Number); e != nil {
 		e.Name, e.Tag, e.NoAck, e.Windowed = c.Tag, tag, c.NoAck, c.windowed()
 		m.describe(e, q, &r)
+		if len(c.Arguments) > 0 {
+			m.describeToMover(e, c, &r)
+		}
 		if h.session.exact() {
 			m.weighDelivery(h.session.transcript, e)
 		}

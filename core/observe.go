@@ -91,6 +91,7 @@ type observation struct {
 	m        *Machine
 	name, id string // of the vhost; an empty id matches any
 	incident Incident
+	queue    *queue  // of the incident; may be nil
 	routed   Content // the message that is being routed
 	repeated bool    // an exchange has dropped that message as a duplicate
 	removals map[*queue]removal
@@ -122,6 +123,7 @@ func (o *observation) wants(v *vhost, q *queue, x Incident) bool {
 	if !o.covers(v) {
 		return false
 	}
+	o.queue = q
 	if o.incident = x; q != nil {
 		o.incident.Queue = q.Name
 		o.incident.Private = q.Owner != 0 || q.Holds != 0

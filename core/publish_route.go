@@ -30,6 +30,9 @@ func (m *Machine) routePublish(h *channel, p *publication) (ok bool) {
 		return false
 	}
 	p.read(p.record.Properties, m.has(feature.QuorumPriorities))
+	if p.cmd.Lifetime != 0 && m.has(feature.UnchangedMoves) {
+		p.ttl = int64(min(p.cmd.Lifetime, expiryMax))
+	}
 	p.parts = nil
 	if p.cmd.Fragmented {
 		p.parts = m.takeParts(h)

@@ -80,6 +80,7 @@ func (m *Machine) enqueueMoved(from, to *queue, r *ready.Ref, head []byte) {
 	if published := asPublished(head, &meta, p); published != nil {
 		p = published
 	}
+	meta.ttl = m.restOfExpiration(from, r, meta.ttl)
 	if p != nil {
 		meta.rank = rank{p.Priority, p.Lowest}
 	}

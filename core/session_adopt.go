@@ -236,6 +236,7 @@ func (m *Machine) resendOne(c *consumer, tag uint64) {
 		e.Windowed = c.windowed()
 		e.Resent = true
 		m.describe(e, c.queue, &r.Ref)
+		m.describeToMover(e, c, &r.Ref)
 	}
 }
 

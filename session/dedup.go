@@ -20,6 +20,9 @@ const (
 	// headerQueue names the destination queue of a message from another broker. The message keeps its
 	// exchange and routing key. Only administrators may set this header.
 	headerQueue = "x-pub-queue"
+	// headerExpiration may accompany headerQueue. It has the expiration that consumers are to see, or ""
+	// for none. The property expiration then only sets the message's remaining lifetime.
+	headerExpiration = "x-pub-expiration"
 )
 
 // dedupIDMax bounds a dedup id, in bytes.

@@ -107,6 +107,7 @@ func MayEndDelay(a *auth.Access, x *entry.DelayEnd) string {
 func (s *Session) authorizeConsumer(cmd entry.Addressed) string {
 	switch x := cmd.(type) {
 	case *entry.Consume:
+		s.restrictMover(x)
 		if strings.HasPrefix(x.Queue, replyTo) {
 			return ""
 		}
@@ -162,9 +163,11 @@ func (s *Session) administers() bool {
 	return s.reaches(feature.PublishToQueue) && (s.access == nil || s.access.Tagged("administrator"))
 }
 
-// Impersonates reports whether the user has RabbitMQ's impersonator tag, which allows publishing
-// with another user's user-id.
-func (s *Session) Impersonates() bool { return s.access != nil && s.access.Tagged("impersonator") }
+// Impersonates reports whether the session may publish with another user's user-id. That needs RabbitMQ's
+// impersonator tag, except in an administrator's bridge.
+func (s *Session) Impersonates() bool {
+	return (s.access != nil && s.access.Tagged("impersonator")) || (s.dedup != nil && s.dedup.bridge && s.administers())
+}
 
 // Forbids returns why the user may not publish a message, or "" if the user may. It is for
 // endpoints that reject a single message without closing the channel.

@@ -262,8 +262,7 @@ func (s *Session) Publish(channel uint16, mandatory, inPieces bool, rec *message
 		if s.resends != nil {
 			s.identifyResend(&x, rec)
 		}
-		if x.Queue = s.dedup.queue; len(x.Queue) > 0 && !s.administers() {
-			s.refuse(channel, entry.KindPublish, core.CodeAccessRefused, headerQueue+" is for administrators")
+		if len(s.dedup.queue) > 0 && !s.directToQueue(&x, rec) {
 			return
 		}
 	}
@@ -298,7 +297,7 @@ func (s *Session) allows(channel uint16, rec *message.Record) bool {
 }
 
 func (s *Session) publish(x *entry.Publish, rec *message.Record) {
-	if s.timestamps != TimestampsOff {
+	if s.timestamps != TimestampsOff && len(x.Queue) == 0 { // a moved message has arrived before
 		var err *Error
 		if rec, err = s.timestamps.stamp(rec, time.Now()); err != nil {
 			s.refuse(x.Channel, entry.KindPublish, err.Code, err.Text)

@@ -223,6 +223,10 @@ type (
 
 		Retain  bool    // keep the message for later subscriptions; only in a subscriber session
 		Receipt Receipt // a repeat is confirmed and dropped; only in a subscriber session
+
+		// Lifetime, unless it is 0, replaces the effect of the message's expiration. It is in milliseconds,
+		// and needs Queue and feature.UnchangedMoves.
+		Lifetime uint64
 	}
 	// Fragment carries a piece (at most 1 MiB) of a big message's body, ahead of its Publish.
 	Fragment struct {

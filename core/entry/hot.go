@@ -40,6 +40,7 @@ func (x *Publish) head(c *coder) {
 		x.Sequence = 0
 		x.Trace = nil
 		x.Queue = nil
+		x.Lifetime = 0
 		x.Retain = false
 		x.Receipt = 0
 	}
@@ -54,12 +55,26 @@ func (x *Publish) head(c *coder) {
 		c.bytes(&x.Trace)
 	}
 	if flags&publishQueue != 0 {
-		c.bytes(&x.Queue)
+		x.codeQueue(c)
 	}
 	if flags&publishTopic != 0 {
 		c.boolean(&x.Retain)
 		c.u32((*uint32)(&x.Receipt))
 	}
+}
+
+// codeQueue codes Queue and Lifetime. No flag is left for Lifetime, so an empty name announces it.
+func (x *Publish) codeQueue(c *coder) {
+	if c.encoding && x.Lifetime != 0 {
+		c.bytes(new([]byte))
+	} else {
+		c.bytes(&x.Queue)
+		if len(x.Queue) > 0 {
+			return
+		}
+	}
+	c.u64(&x.Lifetime)
+	c.bytes(&x.Queue)
 }
 
 // PublisherOrdered, as the Publisher of a publish with a DedupID, makes the channel fail instead of
@@ -94,7 +109,7 @@ func (x *Publish) flags() (flags uint8) {
 	if len(x.Trace) > 0 {
 		flags |= publishTrace
 	}
-	if len(x.Queue) > 0 {
+	if len(x.Queue) > 0 || x.Lifetime != 0 {
 		flags |= publishQueue
 	}
 	if x.Retain || x.Receipt != 0 {

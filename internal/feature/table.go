@@ -386,6 +386,11 @@ const (
 	// After: they pause while their messages pile up.
 	PausedGrowth Gate = 6
 
+	// Before: a moved message's TTL starts again, and one that was published to its queue with the default
+	// exchange is dead-lettered with the queue's name as its key.
+	// After: it keeps its remaining lifetime and its key, and a consumer that moves messages learns the lifetime.
+	UnchangedMoves Gate = 6
+
 	// Before: a policy that gives a queue its first byte limit costs a step for each ready message.
 	// After: it costs a fixed number of steps.
 	CheapByteLimit Gate = 6

@@ -1,0 +1,73 @@
+package core
+
+import (
+	"bytes"
+	"slices"
+
+	"github.com/understudy-mq/understudy/core/internal/ready"
+	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/feature"
+)
+
+// A queue knows more of a message than its consumers see: when it expires, and its BCC keys. This file
+// lets a message take both along when an operator moves it.
+
+const (
+	// ArgumentMover marks a consumer that moves messages to another queue. Its deliveries have their BCC
+	// header and HeaderLifetime. The value is ignored.
+	ArgumentMover = "x-bridge-mover"
+	// HeaderLifetime has the milliseconds that a message had left at its delivery.
+	HeaderLifetime = "x-bridge-lifetime"
+)
+
+// lifetimeOf returns the milliseconds until a message expires, at least 1, or 0 if it never does.
+func (m *Machine) lifetimeOf(q *queue, r *ready.Ref) int64 {
+	if at := q.expiresAt(r); at != 0 {
+		return max(at-m.header.Stamp, 1)
+	}
+	return 0
+}
+
+// restOfExpiration returns the unused part of a message's own TTL, which may be none. The TTL of the queue
+// that it leaves does not follow the message.
+func (m *Machine) restOfExpiration(q *queue, r *ready.Ref, own int64) int64 {
+	left := m.lifetimeOf(q, r)
+	if own == none || left == 0 || !m.has(feature.UnchangedMoves) {
+		return own
+	}
+	waited := max(q.ttlOf(own)-left, 0)
+	return own - waited
+}
+
+// hasForeignKey reports whether a publish names a queue that differs from its routing key.
+func (m *Machine) hasForeignKey(p *publication) bool {
+	return len(p.cmd.Queue) > 0 && !bytes.Equal(p.cmd.Queue, p.record.RoutingKey) && m.has(feature.UnchangedMoves)
+}
+
+// IsMover reports whether a consumer's encoded arguments begin with ArgumentMover. It counts only in
+// that place, so that no delivery has to parse the arguments.
+func IsMover(arguments []byte) bool {
+	return len(arguments) > 0 && int(arguments[0]) == len(ArgumentMover) && bytes.HasPrefix(arguments[1:], []byte(ArgumentMover))
+}
+
+// describeToMover completes a delivery if its consumer has ArgumentMover.
+func (m *Machine) describeToMover(e *Effect, c *consumer, r *ready.Ref) {
+	if !IsMover(c.Arguments) || !m.has(feature.UnchangedMoves) {
+		return
+	}
+	var hidden message.Table
+	if left := m.lifetimeOf(c.queue, r); left != 0 {
+		hidden = append(hidden, message.Field{Key: HeaderLifetime, Value: left})
+	}
+	if t := c.queue.vhost.annotationsOf(r.Number); t != nil && len(t.BCC) > 0 {
+		var keys []any
+		for _, key := range t.BCC {
+			keys = append(keys, key)
+		}
+		hidden = append(hidden, message.Field{Key: copyHeaders[1], Value: keys})
+	}
+	if hidden != nil {
+		extra := allocated(&e.Extra)
+		extra.Remarks = message.AppendTable(slices.Clip(extra.Remarks), hidden)
+	}
+}
