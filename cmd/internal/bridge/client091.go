@@ -241,19 +241,25 @@ func (c *client091) reply(channel uint16, m wire.Method) bool {
 // the channel closed.
 func (c *client091) call(ctx context.Context, channel uint16, methods ...wire.Method) (reply wire.Method, err error) {
 	for _, m := range methods {
-		replies := make(chan wire.Method, 1)
-		c.mu.Lock()
-		c.replies[channel] = replies
-		c.mu.Unlock()
-		c.method(channel, m)
-		if reply, err = await(ctx, c.socket, replies); err != nil {
+		if reply, err = c.request(ctx, channel, wire.AppendMethod(nil, channel, m)); err != nil {
 			return nil, err
-		}
-		if refused, is := reply.(*wire.ChannelClose); is {
-			return nil, refusal091(refused.ReplyCode, refused.ReplyText)
 		}
 	}
 	return reply, nil
+}
+
+// request sends encoded frames to which the broker sends one reply.
+func (c *client091) request(ctx context.Context, channel uint16, frames []byte) (wire.Method, error) {
+	replies := make(chan wire.Method, 1)
+	c.mu.Lock()
+	c.replies[channel] = replies
+	c.mu.Unlock()
+	c.write(frames)
+	reply, err := await(ctx, c.socket, replies)
+	if refused, is := reply.(*wire.ChannelClose); is {
+		return nil, refusal091(refused.ReplyCode, refused.ReplyText)
+	}
+	return reply, err
 }
 
 // aside calls methods on a temporary channel, so that an error leaves the main channel open.

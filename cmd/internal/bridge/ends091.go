@@ -13,6 +13,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/understudy-mq/understudy/amqp/v091/wire"
+	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/message"
 )
 
@@ -30,12 +31,13 @@ type source091 struct {
 	client091
 	deliveries chan *parcel
 	queue, tag string
-	backlog    int // the queue's ready messages when the consumer started
+	backlog    int  // the queue's ready messages when the consumer started
+	unchanged  bool // as in terminus
 }
 
 // source091 connects to a source and prepares its queue. It does not consume yet.
 func (w *world) source091(ctx context.Context, at place, from *terminus, by caller, prefetch int) (*source091, error) {
-	s := &source091{deliveries: make(chan *parcel, prefetch), queue: from.queue}
+	s := &source091{deliveries: make(chan *parcel, prefetch), queue: from.queue, unchanged: from.unchanged}
 	s.event = s.handle
 	if err := w.open091(ctx, at, by, &s.client091); err != nil {
 		return nil, err
@@ -126,6 +128,9 @@ func (s *source091) consume(ctx context.Context, tag string, arguments amqp.Tabl
 	if _, has := t.Get(argumentTimeout); !has && s.ours && offset == nil {
 		t = with(t, argumentTimeout, holdMillis)
 	}
+	if s.unchanged && s.ours && offset == nil {
+		t = slices.Insert(t, 0, message.Field{Key: core.ArgumentMover, Value: true})
+	}
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
 	_, err := s.call(ctx, mainChannel, &wire.BasicQos{PrefetchCount: uint16(cap(s.deliveries))},
@@ -183,7 +188,8 @@ func (s *source091) leave() {
 type destination091 struct {
 	client091
 	to      *terminus
-	keeps   bool // at an Understudy, messages keep their exchange and key
+	user    string // the name with which the bridge has logged in
+	learned learned
 	outcome chan answer
 	isOpen  atomic.Bool // whether the main channel is open
 	blocked atomic.Pointer[string]
@@ -192,6 +198,7 @@ type destination091 struct {
 func (w *world) destination091(ctx context.Context, at place, to *terminus, by caller, prefetch int) (*destination091, error) {
 	d := &destination091{to: to, outcome: make(chan answer, answersRoom(prefetch))}
 	d.event = d.handle
+	d.user, _ = at.login(by.user)
 	return d, w.open091(ctx, at, by, &d.client091)
 }
 
@@ -200,6 +207,7 @@ func (d *destination091) open(ctx context.Context) error {
 		_, _ = d.call(ctx, mainChannel, &wire.ChannelClose{ReplyCode: 200}) // if this fails, so does the next call
 	}
 	discard(d.outcome)
+	d.learned = learned{}
 	var err error
 	if d.to.queue != "" {
 		_, err = d.ensure(ctx, d.to)
@@ -263,8 +271,11 @@ func (d *destination091) send(m *parcel, mustRoute bool) error {
 		return err
 	}
 	switch {
-	case d.to.queue != "" && d.keeps && d.ours:
-		out.properties = message.AddHeader(out.properties, headerQueue, d.to.queue)
+	case d.to.unchanged:
+		if err := d.addressUnchanged(out); err != nil {
+			d.fail(err) // the message is not to blame, and is sent again on the next connection
+			return nil
+		}
 	case d.to.queue != "":
 		out.exchange = ""
 		out.key = d.to.queue
@@ -287,7 +298,7 @@ func (d *destination091) send(m *parcel, mustRoute bool) error {
 	publish := &wire.BasicPublish{
 		Exchange:   []byte(out.exchange),
 		RoutingKey: []byte(out.key),
-		Mandatory:  mustRoute || d.to.queue != "" || out.exchange == "",
+		Mandatory:  mustRoute || d.to.queue != "" || d.to.unchanged || out.exchange == "",
 	}
 	pieces := [][]byte{wire.AppendMethod(nil, mainChannel, publish), head}
 	for piece := range slices.Chunk(out.body, d.frameMax-wire.FrameOverhead) {

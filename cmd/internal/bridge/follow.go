@@ -83,11 +83,9 @@ func (f *Follower) as(queue, end string) caller {
 // Draw moves a queue's messages until mood returns Leave or a broker fails. It calls moved for each
 // message that the destination has confirmed.
 func (f *Follower) Draw(ctx context.Context, queue string, mood func() Mood, moved func()) error {
-	there := &terminus{queue: queue, predeclared: true}
+	there := &terminus{queue: queue, predeclared: true, unchanged: true}
 	to := &outlet{delay: time.Second, dial: func(ctx context.Context, _ int) (destination, error) {
-		d, err := f.world.destination091(ctx, f.to, there, f.as(queue, "to"), f.prefetch)
-		d.keeps = true
-		return d, err
+		return f.world.destination091(ctx, f.to, there, f.as(queue, "to"), f.prefetch)
 	}}
 	said := ""
 	to.report = func(_, reason string) {
@@ -105,9 +103,7 @@ func (f *Follower) Draw(ctx context.Context, queue string, mood func() Mood, mov
 		return fmt.Errorf("%s: %w", f.from, err)
 	}
 	defer s.leave()
-	user, _ := f.to.login("")
 	change := func(m *parcel) {
-		m.keepUser(user)
 		if m.redelivered {
 			m.setHeader("x-redelivered", true)
 		}

@@ -12,14 +12,16 @@ import (
 
 	"github.com/understudy-mq/understudy/amqp/convert"
 	"github.com/understudy-mq/understudy/amqp/endpoint"
+	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/message"
 	values "github.com/understudy-mq/understudy/core/message/amqp10"
 )
 
 // Headers and annotations that an Understudy acts on. A bridge forwards none that it received.
 const (
-	headerDedup = "x-opt-dedup-id"
-	headerQueue = "x-pub-queue"
+	headerDedup      = "x-opt-dedup-id"
+	headerQueue      = "x-pub-queue"
+	headerExpiration = "x-pub-expiration"
 )
 
 // parcel is a message that passes through a bridge, still encoded in its source's protocol.
@@ -37,6 +39,9 @@ type parcel struct {
 	offset int64  // in its stream, if it was read from one
 	sum    uint64 // a hash of the body
 	id     string // for deduplication at the destination
+
+	expires time.Time // zero unless the source has reported the message's remaining lifetime
+	queue   string    // if set, replaces the queue of a destination that keeps messages unchanged
 
 	// The edits that the bridge makes to the message after any conversion, one for each protocol.
 	change091 func(*parcel)
@@ -57,8 +62,13 @@ func (m *parcel) received(ours bool) {
 				m.origin, _ = value.(string)
 			}
 			return true
+		case core.HeaderLifetime:
+			if left, ok := message.Integer(value); ok && ours {
+				m.expires = time.Now().Add(time.Duration(min(left, lifetimeMillis)) * time.Millisecond)
+			}
+			return true
 		}
-		return key == headerDedup || key == headerQueue
+		return key == headerDedup || key == headerQueue || key == headerExpiration
 	}
 	if m.is10 {
 		m.received10(note)

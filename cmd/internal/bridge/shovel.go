@@ -88,6 +88,7 @@ type shovel struct {
 	prefetch    int
 	forwarded   bool // add headers that name the shovel
 	stamped     bool // add a header with the time of forwarding
+	quarantine  bool // see KeyQuarantine
 	properties  map[string]any
 }
 
@@ -101,6 +102,7 @@ type terminus struct {
 	consumerTag   string
 	exchange, key *string // nil keeps each message's own exchange or routing key
 	predeclared   bool
+	unchanged     bool   // messages go from one queue to another as they are; see unchanged.go
 	address       string // AMQP 1.0 only
 
 	properties, annotations, applicationProperties map[string]any // string values to set on each AMQP 1.0 message
@@ -115,6 +117,7 @@ var shovelKeys = []string{
 	"dest-uri", "dest-protocol", "dest-queue", "dest-queue-args", "dest-exchange", "dest-exchange-key", "dest-predeclared", "dest-address",
 	"dest-add-forward-headers", "add-forward-headers", "dest-add-timestamp-header", "add-timestamp-header", "dest-publish-properties",
 	"publish-properties", "dest-properties", "dest-application-properties", "dest-message-annotations",
+	KeyUnchanged, KeyQuarantine,
 }
 
 // readShovel reads a shovel's definition. The error has all that is wrong with it.
@@ -154,6 +157,12 @@ func readShovel(name string, value []byte) (*shovel, error) {
 		x.fault("Cannot specify 'no-ack' and numerical 'delete-after'")
 	case src.protocol == amqp10 && s.deleteAfter == queueLength:
 		x.fault("src-delete-after should be a number greater than or equal to 0 or \"never\": AMQP 1.0 does not report a queue's length")
+	}
+	s.quarantine = x.flag(KeyQuarantine)
+	src.unchanged = x.flag(KeyUnchanged) || s.quarantine
+	dest.unchanged = src.unchanged
+	if dest.unchanged && (dest.queue == "" || dest.protocol == amqp10 || src.protocol == amqp10) {
+		x.fault("%s and %s need dest-queue, and AMQP 0-9-1 at both ends", KeyUnchanged, KeyQuarantine)
 	}
 	return s, x.err(name, shovelKeys)
 }

@@ -183,8 +183,12 @@ func (s *shovel) changes(w *worker, from place, to *outlet) func(*parcel) {
 }
 
 func (s *shovel) change091(m *parcel, by amqp.Table, owner string, from, to place) {
-	user, _ := to.login(owner)
-	m.keepUser(user)
+	if s.quarantine {
+		m.leaveQuarantine()
+	}
+	if user, _ := to.login(owner); !s.destination.unchanged {
+		m.keepUser(user)
+	}
 	if len(s.properties) > 0 {
 		m.edit(func(p *message.Properties) {
 			for name, value := range s.properties {

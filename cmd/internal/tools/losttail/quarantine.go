@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
@@ -130,12 +131,13 @@ func (q *quarantine) settle(left int) error {
 	return nil
 }
 
-// lostPrefix is the prefix of the headers that recovery adds to a message or renames.
-const lostPrefix = "x-lost-"
+const lostPrefix = bridge.LostPrefix
 
 // acting lists the headers that affect routing or deduplication on any exchange. Recovery renames
 // them so that they have no effect.
-var acting = map[string]bool{"CC": true, "BCC": true, "x-dedup-id": true, "x-pub-name": true, "x-pub-seq": true}
+var acting = map[string]bool{
+	"CC": true, "BCC": true, "x-dedup-id": true, "x-opt-dedup-id": true, "x-pub-name": true, "x-pub-seq": true, "x-pub-queue": true,
+}
 
 // publishing returns the message to publish to the quarantine vhost: the original, with headers
 // that describe its origin.
@@ -158,7 +160,7 @@ func (p *lostPublish) publishing() (amqp.Publishing, error) {
 	}
 	for _, h := range headers {
 		key := h.Key
-		if acting[key] {
+		if acting[key] || strings.HasPrefix(key, lostPrefix) { // a publisher must not choose x-lost-user-id
 			key = lostPrefix + key
 		}
 		m.Headers[key] = bridge.ClientValue(h.Value)
@@ -167,6 +169,9 @@ func (p *lostPublish) publishing() (amqp.Publishing, error) {
 		if value != "" {
 			m.Headers[lostPrefix+name] = value
 		}
+	}
+	if props.Has(message.PropPriority) && props.Priority == 0 { // the client library leaves out a priority of 0
+		m.Headers[lostPrefix+"priority"] = int32(0)
 	}
 	m.Headers[lostPrefix+"vhost"] = p.vhost
 	m.Headers[lostPrefix+"exchange"] = string(p.Exchange)

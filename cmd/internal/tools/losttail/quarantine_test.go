@@ -19,6 +19,8 @@ func TestARecoveredMessageKeepsItsContentWithActiveHeadersRenamed(t *testing.T) 
 		{Key: "bytes", Value: []byte{1}},
 		{Key: "BCC", Value: []any{"secret"}},
 		{Key: "x-pub-seq", Value: int64(4)},
+		{Key: "x-pub-queue", Value: "other"},
+		{Key: "x-lost-cluster-id", Value: "forged"},
 	}
 	p := lostPublish{group: 2, index: 30, place: 1, vhost: "orders", consumed: "no", surviving: "unknown", Record: message.Record{
 		Exchange: []byte("x"), RoutingKey: []byte("k"), Body: []byte("body"),
@@ -60,6 +62,9 @@ func TestARecoveredMessageKeepsItsContentWithActiveHeadersRenamed(t *testing.T) 
 			"x-lost-entry":       "2/30/1",
 			"x-lost-consumed":    "no",
 			"x-lost-surviving":   "unknown",
+
+			"x-lost-x-pub-queue":       "other",
+			"x-lost-x-lost-cluster-id": "forged",
 		},
 	}
 	if !reflect.DeepEqual(got, want) {
