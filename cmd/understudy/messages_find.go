@@ -155,6 +155,7 @@ func (x *finder) search(c *client, vhost string) (found *api.MessageHistory, err
 		r := timeline.Request{MessageSearch: x.MessageSearch, Vhost: vhost, Progress: progress}
 		if x.republish {
 			r.Bodies = true
+			r.ReturnTo = x.toQueue
 			r.BodyBytes = recoveredBytes
 		}
 		result, err = x.inBackup(ctx, r)

@@ -96,6 +96,7 @@ func (r *republication) send(page *api.MessageHistory) (after string, err error)
 		switch record := r.backedUp.Records[ref]; {
 		case record != nil:
 			x.Records = append(x.Records, record)
+			x.Former = append(x.Former, r.backedUp.Former[ref])
 			x.Refs = append(x.Refs, ref)
 		case r.backedUp.Records != nil:
 			r.Count++

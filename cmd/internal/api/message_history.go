@@ -97,10 +97,25 @@ type Republish struct {
 	// Records, if set, has the stored form of each message of Refs, from a backup. Only an
 	// administrator may set it.
 	Records [][]byte `json:"records,omitempty"`
+	// Former, if set, has the state of each of Records in the queue ToQueue.
+	Former []FormerState `json:"former,omitempty"`
 	// SkipMissing skips a message whose content has left the history, instead of stopping at it.
 	SkipMissing bool `json:"skip_missing,omitempty"`
 	// SkipRepeated skips a message that was republished before, and a copy that has not been lost.
 	SkipRepeated bool `json:"skip_repeated,omitempty"`
+}
+
+// FormerState says how a message in a queue differed from the message that was published.
+type FormerState struct {
+	Lifetime int64      `json:"lifetime,omitempty"` // the milliseconds that it had left when it was removed
+	Shown    *ShownHead `json:"shown,omitempty"`    // set for a dead letter, and for a message that was delayed
+}
+
+// ShownHead is a message without its body, as a consumer of AMQP 0-9-1 gets it.
+type ShownHead struct {
+	Exchange   []byte `json:"exchange"`
+	RoutingKey []byte `json:"routing_key"`
+	Properties []byte `json:"properties"`
 }
 
 // Republished is the response to a Republish. The first Count messages were routed and confirmed,

@@ -23,7 +23,7 @@ func (c *Cluster) RepublishMessages(ctx context.Context, user, vhost string, x a
 	if len(x.Refs) == 0 || len(x.Refs) > timeline.MessagesMax {
 		return done, fmt.Errorf("refs must name 1 to %d messages from the result of a search", timeline.MessagesMax)
 	}
-	r := timeline.Request{MessageSearch: api.MessageSearch{Bodies: true}, Vhost: vhost, Refs: x.Refs}
+	r := timeline.Request{MessageSearch: api.MessageSearch{Bodies: true}, Vhost: vhost, Refs: x.Refs, ReturnTo: x.ToQueue}
 	if err := cmp.Or(c.restrict(ctx, user, &r), errorIfBlocked(c.intake(ctx, user, vhost).Blocked())); err != nil {
 		return done, err
 	}
@@ -42,7 +42,7 @@ func (c *Cluster) RepublishMessages(ctx context.Context, user, vhost string, x a
 	if _, err := t.do(brief, &entry.ConfirmSelect{Ref: adminRef()}); err != nil {
 		return done, err
 	}
-	found, err := c.recordsFor(ctx, r, x.Records)
+	found, err := c.recordsFor(ctx, r, &x)
 	if err != nil {
 		return done, err
 	}
@@ -74,7 +74,7 @@ func (c *Cluster) republishAll(ctx context.Context, t *adminSession, x *api.Repu
 		case x.SkipRepeated && (marked[found.Marks[ref]] || found.Copies[ref]):
 			done.Repeated++
 		case found.Records[ref] != nil:
-			err = c.republish(ctx, t, found.Records[ref], found.Marks[ref], x.ToQueue)
+			err = c.republish(ctx, t, found, ref, x.ToQueue)
 		case found.LeftOut[ref] && done.Count == 0:
 			err = errors.New("the messages are too large for one request: name fewer, in the order of the search's result")
 		case found.LeftOut[ref]:
@@ -94,7 +94,8 @@ func (c *Cluster) republishAll(ctx context.Context, t *adminSession, x *api.Repu
 
 // recordsFor returns the records of the messages to republish: those that the caller has read from
 // a backup, or else those of the history.
-func (c *Cluster) recordsFor(ctx context.Context, r timeline.Request, given [][]byte) (found timeline.Result, err error) {
+func (c *Cluster) recordsFor(ctx context.Context, r timeline.Request, x *api.Republish) (found timeline.Result, err error) {
+	given := x.Records
 	switch {
 	case given == nil:
 		return c.o.Timeline.Find(ctx, r)
@@ -102,6 +103,12 @@ func (c *Cluster) recordsFor(ctx context.Context, r timeline.Request, given [][]
 		return found, api.Forbidden{Err: errors.New("only an administrator may republish messages from a backup")}
 	case len(given) != len(r.Refs):
 		return found, errors.New("records and refs must have the same length")
+	case x.Former != nil && len(x.Former) != len(r.Refs):
+		return found, errors.New("former and refs must have the same length")
+	}
+	found.Former = map[string]api.FormerState{}
+	for i, state := range x.Former {
+		found.Former[r.Refs[i]] = state
 	}
 	found.Records = map[string][]byte{}
 	found.Marks = map[string]string{}
@@ -127,48 +134,77 @@ func wellFormed(record []byte) bool {
 	return r.Form == message.FormAMQP091
 }
 
-// republish publishes a stored record to a queue, or to its own exchange if queue is "".
-func (c *Cluster) republish(ctx context.Context, t *adminSession, record []byte, mark, queue string) error {
+// republish publishes a found message to a queue, or to its own exchange if queue is "".
+func (c *Cluster) republish(ctx context.Context, t *adminSession, found *timeline.Result, ref, queue string) error {
 	var rec message.Record
-	if err := message.ParseRecord(record, &rec); err != nil {
+	if err := message.ParseRecord(found.Records[ref], &rec); err != nil {
 		return err
 	}
+	former := found.Former[ref]
+	if shown := former.Shown; shown != nil {
+		rec.Exchange = shown.Exchange
+		rec.RoutingKey = shown.RoutingKey
+		rec.Properties = shown.Properties
+	}
+	if err := c.admitRepublished(ctx, t, &rec); err != nil {
+		return err
+	}
+	route := &rec
+	if queue != "" {
+		route = &message.Record{Form: message.FormAMQP091, RoutingKey: []byte(queue), Properties: []byte{0, 0}}
+	}
+	if err := c.checkRoute(t, route); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, controlTimeout)
+	defer cancel()
+	mark := []byte(found.Marks[ref])
+	if inPieces := session.SplitBody(t, adminChannel, &rec); queue == "" {
+		t.PublishKnown(adminChannel, inPieces, &rec, mark, false)
+	} else {
+		t.PublishMoved(adminChannel, inPieces, &rec, session.Moved{Queue: queue, Lifetime: uint64(max(former.Lifetime, 0)), ID: mark})
+	}
+	routed, err := t.awaitConfirm(ctx)
+	if err == nil && !routed {
+		return reachesNoQueue(route)
+	}
+	return err
+}
+
+// admitRepublished applies the checks of every publish, except that an administrator may keep a user-id.
+func (c *Cluster) admitRepublished(ctx context.Context, t *adminSession, rec *message.Record) error {
 	intake := c.intake(ctx, t.User(), t.Vhost())
+	intake.Open(t.Vhost(), t.User(), func() bool {
+		return c.accounts.Tagged(ctx, t.User(), "administrator") || c.accounts.Tagged(ctx, t.User(), "impersonator")
+	})
 	if err := errorIfBlocked(intake.Blocked()); err != nil {
 		return err
 	}
-	if err := intake.CheckSize(uint64(len(rec.Body))); err != nil {
+	if err := cmp.Or(intake.CheckSize(uint64(len(rec.Body))), intake.CheckRecord(rec)); err != nil {
 		return err
 	}
-	if queue != "" {
-		rec.Exchange = nil
-		rec.RoutingKey = []byte(queue)
-		rec.Properties = message.CutHeaders(rec.Properties, nil, func(key, _ []byte) bool {
-			return string(key) == "CC" || string(key) == "BCC"
-		})
-	}
-	if err := intake.CheckRecord(&rec); err != nil {
+	return nil
+}
+
+// checkRoute returns an error if a message is forbidden or unroutable. An unroutable attempt would join
+// the history, and the next attempt would then publish two messages.
+func (c *Cluster) checkRoute(t *adminSession, rec *message.Record) error {
+	if err := session.ValidateMessage(rec); err != nil {
 		return err
 	}
-	if text := t.Forbids(&rec); text != "" {
+	if text := t.Forbids(rec); text != "" {
 		return api.Forbidden{Err: errors.New(text)}
 	}
-	// An unroutable attempt would join the history, and the next attempt would then publish two
-	// messages.
-	unroutable := fmt.Errorf("the message with the key '%s' reaches no queue: add a binding, or name an existing queue", rec.RoutingKey)
-	found := ask(c, t.Vhost(), routeOf, unrouted{t.Vhost(), message.AppendRecord(nil, &rec)})
+	found := ask(c, t.Vhost(), routeOf, unrouted{t.Vhost(), message.AppendRecord(nil, rec)})
 	if found.Error != "" && !c.hasExchange(t.Vhost(), string(rec.Exchange)) {
 		return errors.New(found.Error)
 	}
 	if found.Error == "" && len(found.Way.Queues)+len(found.Way.Delayed) == 0 {
-		return cmp.Or(c.Err(), unroutable)
+		return cmp.Or(c.Err(), reachesNoQueue(rec))
 	}
-	ctx, cancel := context.WithTimeout(ctx, controlTimeout)
-	defer cancel()
-	t.PublishKnown(adminChannel, session.SplitBody(t, adminChannel, &rec), &rec, []byte(mark), false)
-	routed, err := t.awaitConfirm(ctx)
-	if err == nil && !routed {
-		return unroutable
-	}
-	return err
+	return nil
+}
+
+func reachesNoQueue(rec *message.Record) error {
+	return fmt.Errorf("the message with the key '%s' reaches no queue: add a binding, or name an existing queue", rec.RoutingKey)
 }

@@ -175,12 +175,13 @@ func (v *moves) wants(x *core.MessageInfo) bool {
 	return numberMatches && reasonMatches && originMatches
 }
 
-// batch collects messages with the same destination queue and dead-letter reason.
+// batch collects messages with the same destination queue.
 type batch struct {
-	to, reason string
-	source     string // of the destination's message groups
-	messages   []byte
-	n, read    int
+	to       string
+	source   string // of the destination's message groups
+	messages []byte
+	reasons  []string // why each message was dead-lettered, or ""
+	read     int
 }
 
 // some moves the messages in list that match the request, and returns their number.
@@ -200,13 +201,13 @@ func (v *moves) some(ctx context.Context, list []core.MessageInfo) (moved int, e
 			v.count(to, reason, text)
 			continue
 		}
-		at := slices.IndexFunc(batches, func(b *batch) bool { return b.to == to && b.reason == reason })
+		at := slices.IndexFunc(batches, func(b *batch) bool { return b.to == to })
 		if at < 0 {
 			at = len(batches)
-			batches = append(batches, &batch{to: to, reason: reason, source: v.groupSources[to]})
+			batches = append(batches, &batch{to: to, source: v.groupSources[to]})
 		}
 		b := batches[at]
-		if err := v.add(b, x); err != nil {
+		if err := v.add(b, x, reason); err != nil {
 			return moved, err
 		}
 		if b.read >= headsBytesMax {
@@ -229,7 +230,7 @@ func (v *moves) some(ctx context.Context, list []core.MessageInfo) (moved int, e
 
 // add adds a message to a batch that is to be moved. It also reads the start of the stored message
 // from the log, if the destination queue needs that.
-func (v *moves) add(b *batch, x *core.MessageInfo) error {
+func (v *moves) add(b *batch, x *core.MessageInfo, reason string) error {
 	var head []byte
 	if x.GoesAsPublished(b.to) || b.source != "" {
 		record, err := v.groups.Content(v.group, x.Loc, x.Size)
@@ -240,34 +241,36 @@ func (v *moves) add(b *batch, x *core.MessageInfo) error {
 		b.read += len(record)
 	}
 	b.messages = entry.AppendMoved(b.messages, x.Number, head)
-	b.n++
+	b.reasons = append(b.reasons, reason)
 	return nil
 }
 
 // send submits the move of a batch, empties the batch, and returns the number of moved messages.
 func (v *moves) send(ctx context.Context, b *batch) (moved int, err error) {
-	if b.n == 0 {
+	reasons := b.reasons
+	if len(reasons) == 0 {
 		return 0, nil
 	}
 	e, err := v.adminSession.do(ctx, &entry.Move{Ref: adminRef(), Queue: v.queue, To: b.to, Messages: b.messages})
 	b.messages = nil
-	b.n = 0
+	b.reasons = nil
 	b.read = 0
 	if err != nil {
 		return 0, err
 	}
-	row := v.row(b.to, b.reason)
-	row.Messages += int(e.Messages)
-	row.Left += int(e.Consumers)
-	if e.Consumers > 0 {
-		row.Why = "the queue is full"
+	// The reply has only totals. If consumers took some messages meanwhile, the counts by reason are approximate.
+	for i, reason := range reasons[:e.Messages+e.Consumers] {
+		if i < int(e.Messages) {
+			v.count(b.to, reason, "")
+		} else {
+			v.count(b.to, reason, "the queue is full")
+		}
 	}
-	v.out.Messages += int(e.Messages)
 	return int(e.Messages), nil
 }
 
-// count adds an unmoved message to the result: as left behind if refusal gives a reason, and
-// otherwise as one that a dry run would move.
+// count adds a message to the result: as left behind if refusal gives a reason, and
+// otherwise as moved.
 func (v *moves) count(to, reason, refusal string) {
 	row := v.row(to, reason)
 	if refusal != "" {

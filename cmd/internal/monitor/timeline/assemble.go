@@ -14,12 +14,14 @@ func (s *search) assemble() {
 	sides := s.byHandover()
 	used := map[*trail]bool{}
 	s.result.Records = map[string][]byte{}
+	s.result.Former = map[string]api.FormerState{}
 	s.result.LeftOut = map[string]bool{}
 	s.result.Marks = map[string]string{}
 	s.result.Copies = map[string]bool{}
 	for _, first := range s.trails[:s.selected] {
 		if first.Record != nil {
 			s.result.Records[first.Head.Ref] = first.Record
+			s.result.Former[first.Head.Ref] = first.Former
 		}
 		if first.Record != nil && s.Refs != nil {
 			s.result.Marks[first.Head.Ref] = Mark(cmp.Or(first.Origin, first.Head.Ref), first.Record)

@@ -31,6 +31,7 @@ type job struct {
 	Events    int           // the most events of one message
 	BodyBytes int           // no further body is read after this many bytes
 	Time      time.Duration // the replay stops after this long
+	ReturnTo  string        // as in Request
 }
 
 // report is the result of a job.
@@ -67,9 +68,10 @@ type trail struct {
 	Events, Now []event
 	Omitted     int
 	Handovers   map[core.Handover]bool
-	Record      []byte // with the whole body; only if bodies were requested
-	Origin      string // the reference in the cluster at which it was published; only for job.Locs
-	Copy        bool   // it was republished from another, and has not been lost since; only for job.Locs
+	Record      []byte          // with the whole body; only if bodies were requested
+	Origin      string          // the reference in the cluster at which it was published; only for job.Locs
+	Copy        bool            // it was republished from another, and has not been lost since; only for job.Locs
+	Former      api.FormerState // only for job.ReturnTo
 
 	content core.Content
 }
@@ -291,5 +293,6 @@ func (p *pass) describe(t *trail, body bool) error {
 		return message.ErrRecord
 	}
 	t.Record = whole
+	t.renderFormer(r)
 	return nil
 }

@@ -18,6 +18,8 @@ type Request struct {
 	Vhost string
 	// Refs, if set, selects these messages. Their timelines may be incomplete.
 	Refs []string
+	// ReturnTo, if set, is the queue to which the messages will be republished; see Result.Former.
+	ReturnTo string
 	// BodyBytes, if set, replaces the usual limit on the size of the result's bodies.
 	BodyBytes int
 	// MayRead restricts the search to some queues. It is nil for an administrator.
@@ -33,6 +35,8 @@ type Result struct {
 	api.MessageHistory
 	// Records has each message's record with its whole body, by reference, if bodies were requested.
 	Records map[string][]byte
+	// Former has the last state of each of those messages in the queue Request.ReturnTo.
+	Former map[string]api.FormerState
 	// LeftOut has the references of the messages whose bodies did not fit into the result.
 	LeftOut map[string]bool
 	// Marks has the mark of each message that has a record, and Copies the messages that were
@@ -195,6 +199,7 @@ func (s *search) selectMessages(locs map[uint64][]message.Loc) {
 		j.Locs = slices.Sorted(slices.Values(locs[group]))
 		j.Restricted = s.MayRead != nil
 		j.BodyBytes = room
+		j.ReturnTo = s.ReturnTo
 		if group == after.group {
 			j.Above = after.loc
 		}

@@ -58,7 +58,7 @@ func (p *pass) Wants(x *core.Incident) bool {
 	}
 	p.noteCopy(x)
 	followed := p.follows(x)
-	if followed && !p.copies[x.Loc] {
+	if followed && !p.copies[x.Loc] && (p.ReturnTo == "" || p.endsInQueue(x)) {
 		p.plan.finish(x.Loc)
 	}
 	return followed
@@ -165,6 +165,7 @@ func (p *pass) hasContent(x *core.Incident) bool {
 // Observe implements core.Observer. Of a very long timeline it keeps the start and the end.
 func (p *pass) Observe(x *core.Incident, by core.Actor, text string) {
 	t := p.current
+	p.noteFormer(x)
 	if x.Handover != (core.Handover{}) && len(t.Handovers) < p.Events {
 		if t.Handovers == nil {
 			t.Handovers = map[core.Handover]bool{}

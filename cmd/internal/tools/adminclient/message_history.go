@@ -95,6 +95,7 @@ func (c *Client) Republish(vhost string, x api.Republish, sum *api.Republished, 
 			return err
 		}
 		x.Refs = x.Refs[done.Count:]
+		x.Former = x.Former[min(done.Count, len(x.Former)):]
 		if x.Records != nil {
 			x.Records = x.Records[done.Count:]
 		}
@@ -112,11 +113,15 @@ func firstRequest(x api.Republish) api.Republish {
 	room := 8 << 20
 	for i, record := range x.Records {
 		room -= len(record)
+		if i < len(x.Former) && x.Former[i].Shown != nil {
+			room -= len(x.Former[i].Shown.Properties)
+		}
 		if room < 0 && i > 0 {
 			x.Refs = x.Refs[:i]
 			x.Records = x.Records[:i]
 			break
 		}
 	}
+	x.Former = x.Former[:min(len(x.Former), len(x.Records))]
 	return x
 }
