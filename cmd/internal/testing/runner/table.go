@@ -157,7 +157,7 @@ const otherDirs = `rabbitmq/cases product/cli upgrade faults/damage faults/durab
 // sharedDirs are the suites of interop that mostly wait, and have no short timeouts. The others run
 // one at a time: the client libraries' own tests allow as little as 200 ms, and the rest keep the host
 // busy or start containers.
-const sharedDirs = `differential product/manual rabbitmq/tools rabbitmq/bridges product/identity differential/mosquitto
+const sharedDirs = `differential product/manual rabbitmq/tools rabbitmq/bridges rabbitmq/fidelity product/identity differential/mosquitto
 	rabbitmq/ansible rabbitmq/cuttlefish faults/tracing faults/streams faults/s3 product/ldap product/haproxy product/compatibility`
 
 func interopSuites(o options) []suite {
