@@ -330,14 +330,19 @@ func (m *Machine) extraOf(q *queue, r *ready.Ref) *Extra {
 	}
 	x := &Extra{Failed: failed, Acquired: acquired, Counted: q.counts(), Waited: waited, Remarks: said}
 	if moved {
-		x.Moved = true
-		x.Exchange = t.Exchange
-		x.RoutingKey = t.Key
-		x.NewKey = t.NewKey
-		x.FirstQueue = t.FirstQueue
-		x.FirstReason = reasonNames[t.FirstReason]
-		x.Deaths = t.Deaths
-		x.EarlierFailures = t.EarlierFailures
+		t.describeDeaths(x)
 	}
 	return x
+}
+
+// describeDeaths adds the history of a dead letter to x.
+func (t *annotationData) describeDeaths(x *Extra) {
+	x.Moved = true
+	x.Exchange = t.Exchange
+	x.RoutingKey = t.Key
+	x.NewKey = t.NewKey
+	x.FirstQueue = t.FirstQueue
+	x.FirstReason = reasonNames[t.FirstReason]
+	x.Deaths = t.Deaths
+	x.EarlierFailures = t.EarlierFailures
 }

@@ -29,10 +29,11 @@ type Holding struct {
 	MessageInfo // without Place; at a delayed exchange, Number only serves for a handle
 
 	State         HoldingState
-	Queue         string // "" at a delayed exchange
-	Exchange, Key string // set at a delayed exchange
-	Delay         uint64 // for entry.DelayEnd
-	Due           int64  // the end of a delay, Unix ms
+	Queue         string   // "" at a delayed exchange
+	Exchange, Key string   // set at a delayed exchange
+	Delay         uint64   // for entry.DelayEnd
+	Due           int64    // the end of a delay, Unix ms
+	BCC           []string // the hidden routing keys of a delayed message; must not be modified
 	Before, After HoldingPlace
 }
 
@@ -228,10 +229,17 @@ func (x *delayedRow) holdingState() HoldingState {
 func (m *Machine) delayedHolding(x *delayed) (h Holding) {
 	if state := x.holdingState(); state != HoldingDelayed {
 		h = m.holding(x.vhost.queue[x.Queue], new(x.ref()), state)
+		if t := x.vhost.annotationsOf(x.Number); t != nil {
+			h.BCC = t.BCC
+		}
 	} else {
 		h = Holding{State: state, Exchange: x.Exchange, Key: x.Annotations.Key}
 		h.Content = x.content(x.vhost)
 		h.Number = heldBack | x.ID
+		h.BCC = x.Annotations.BCC
+		if x.Annotations.Moved {
+			x.Annotations.describeDeaths(allocated(&h.Extra))
+		}
 	}
 	h.Delay = x.ID
 	h.Due = x.Until
