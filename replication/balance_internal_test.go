@@ -16,17 +16,32 @@ type emptyLog struct{ GroupLog }
 func (emptyLog) FirstIndex() (uint64, error) { return 1, nil }
 func (emptyLog) LastIndex() (uint64, error)  { return 0, nil }
 
-func TestBalancingTransfersTheGroupThatLocalClientsUseLeast(t *testing.T) {
+func leaderOfFiveGroups(standby bool) *Node {
 	n := &Node{opts: Options{NodeID: 1}}
 	n.groups.Store(&groupTable{})
 	for id := range uint64(5) {
 		g, _ := bare(1)
 		g.log = emptyLog{}
-		g.status = Status{Leader: 1, Voters: []uint64{1, 2, 3}}
+		g.status = Status{Leader: 1, Voters: []uint64{1, 2, 3}, Standby: standby}
 		g.id = id
 		g.hasReplica.Store(true)
 		n.addGroups(g)
 	}
+	return n
+}
+
+func TestBalancingKeepsTheLeaderOfAStandbysSystemGroup(t *testing.T) {
+	n := leaderOfFiveGroups(true)
+	n.balance()
+	for _, g := range n.all() {
+		if events, _ := g.in.take(nil); (len(events) > 0) != (g.id == 1) {
+			t.Errorf("group %d is asked %d times to hand over", g.id, len(events))
+		}
+	}
+}
+
+func TestBalancingTransfersTheGroupThatLocalClientsUseLeast(t *testing.T) {
+	n := leaderOfFiveGroups(false)
 	for quiet := range uint64(5) {
 		for id, g := range n.groups.Load().byID {
 			if id != quiet { // the load shrinks each round, to check that earlier rounds do not count

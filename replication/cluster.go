@@ -346,6 +346,8 @@ func (n *Node) balance() {
 	if len(voters) < 2 || (n.opts.Placed != nil && n.opts.Placed()) || len(mine) <= (len(groups)+len(voters)-1)/len(voters) {
 		return
 	}
+	// A new leader of a standby's system group starts the failover timeout again, which would delay a takeover.
+	mine = slices.DeleteFunc(mine, func(g *Group) bool { return g.id == groups[0].id && g.Status().Standby })
 	quietest := slices.MinFunc(mine, func(a, b *Group) int { return cmp.Compare(sent[a], sent[b]) })
 	quietest.in.put(event{kind: eventCall, call: func(g *Group) { g.handTo(loads) }})
 }
