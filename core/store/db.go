@@ -82,9 +82,10 @@ type DB struct {
 	groups  map[uint64]*Group
 	damaged map[string]bool // the files in which damage was found
 
-	options  optionsFile                 // as it was after the start
-	manifest atomic.Pointer[manifestSum] // nil until this process has written one
-	readers  atomic.Int32                // the reads of contents and rows in progress
+	options   optionsFile                     // as it was after the start
+	manifest  atomic.Pointer[manifestSum]     // nil until this process has written one
+	repairing atomic.Pointer[compactionWatch] // set while a repair waits for a compaction
+	readers   atomic.Int32                    // the reads of contents and rows in progress
 
 	unitBytes int64 // diskspace.Reading.Unit at the start
 	compactor compactor
@@ -163,10 +164,10 @@ func pebbleOptions(d *DB) *pebble.Options {
 		L0CompactionThreshold:       24,            // twice the checkpoints that one compaction merges; see DESIGN.md
 		L0StopWritesThreshold:       math.MaxInt32, // a checkpoint never waits for compactions, which may lack room
 		BytesPerSync:                512 << 10,
-		CompactionConcurrencyRange:  func() (int, int) { return 1, 2 },
+		CompactionConcurrencyRange:  func() (int, int) { return 1, compactionsAtOnce },
 		Logger:                      &pebbleLogger{d},
 		EventListener: &pebble.EventListener{
-			BackgroundError: d.backgroundError, DataCorruption: d.damageFound, CompactionEnd: d.pace.ended,
+			BackgroundError: d.backgroundError, DataCorruption: d.damageFound, CompactionEnd: d.compactionEnded,
 		},
 	}
 	o.Experimental.DisableIngestAsFlushable = func() bool { return true } // such a repair would be durable only with a WAL

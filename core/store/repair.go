@@ -107,6 +107,9 @@ func (d *DB) Repair(ctx context.Context, path string, between Between) error {
 	}
 	for _, part := range d.tables()[path].parts {
 		if err := d.rewrite(ctx, part); err != nil {
+			if other := damagedPath(err); other != "" && other != path {
+				return fmt.Errorf("%s must be repaired first: %w", other, err)
+			}
 			return unusable(err)
 		}
 	}
@@ -132,7 +135,7 @@ func (d *DB) rewrite(ctx context.Context, keys keyRange) error {
 	if err := d.apply(b); err != nil {
 		return err
 	}
-	return pebbleOf(d).Compact(ctx, before, after, false)
+	return d.compactForRepair(ctx, keyRange{before, after})
 }
 
 // repairContents replaces the group's unreadable contents within a range of keys.
