@@ -146,6 +146,8 @@ func (s *Server) Divergence(ctx context.Context, cuts []wire.Position) wire.Dive
 type historyNotes interface {
 	// Called records the heartbeat of a standby whose positions this node cannot check, as without a quorum.
 	Called(reader string)
+	// Reachable reports whether this node has lately heard from a node of its cluster.
+	Reachable(node uint64) bool
 	// Diverged records that a standby has entries that this cluster has lost, and reports whether an
 	// operator has given them up. mayFence reports that the standby is allowed to stop this cluster.
 	Diverged(ctx context.Context, standby string, d wire.Divergence, mayFence bool) (givenUp bool)
@@ -168,17 +170,21 @@ func (s *Server) notePositions(r *http.Request, q *wire.Beat) (all comparisons, 
 	case !ok:
 	case d.Found():
 		d.GivenUp = notes.Diverged(r.Context(), q.Standby, d, s.mayFence(r))
-	case s.isCutOff(q.Positions):
+	case s.isCutOff(q.Positions, notes):
 		notes.Called(q.Reader)
 	}
 	return all, d
 }
 
-// isCutOff reports whether this node knows no leader in the group of one of the positions.
-func (s *Server) isCutOff(positions []wire.Position) bool {
+// isCutOff reports whether this node reaches no leader in the group of one of the positions.
+func (s *Server) isCutOff(positions []wire.Position, notes historyNotes) bool {
 	return slices.ContainsFunc(positions, func(at wire.Position) bool {
 		log := s.o.CurrentLogs()[at.Group]
-		return log != nil && log.Status().Leader == 0
+		if log == nil {
+			return false
+		}
+		leader := log.Status().Leader
+		return leader == 0 || !notes.Reachable(leader) // a learner never forgets its leader
 	})
 }
 

@@ -1,6 +1,7 @@
 package source
 
 import (
+	"context"
 	"testing"
 
 	"github.com/understudy-mq/understudy/core/entry"
@@ -60,6 +61,41 @@ func TestAStreamCountsOnlyThePositionsThatItHasSent(t *testing.T) {
 	}{{3, 30, false, false}, {4, 40, true, false}, {4, 40, true, false}, {5, 51, false, true}, {6, 60, false, true}} {
 		if sent, foreign := s.acknowledge(entry.Position{Index: c.index, Hash: c.hash}); sent != c.sent || foreign != c.foreign {
 			t.Errorf("%+v: sent is %v, and foreign %v", c, sent, foreign)
+		}
+	}
+}
+
+// ledLog is a log with a given leader.
+type ledLog struct {
+	hashedLog
+	leader uint64
+}
+
+func (l ledLog) Status() replication.Status {
+	return replication.Status{Applied: l.n, Leader: l.leader}
+}
+
+// calledNotes belong to a node that reaches only node 2.
+type calledNotes struct {
+	noted
+	called bool
+}
+
+func (n *calledNotes) Called(string)                                              { n.called = true }
+func (*calledNotes) Reachable(node uint64) bool                                   { return node == 2 }
+func (*calledNotes) Diverged(context.Context, string, wire.Divergence, bool) bool { return false }
+
+func TestANodeThatReachesNoLeaderRecordsHeartbeatsThatItCannotCheck(t *testing.T) {
+	for leader, want := range map[uint64]bool{0: true, 2: false, 3: true} {
+		notes := new(calledNotes)
+		r := newRig(t, 5, func(o *Options) {
+			o.Logs[1] = ledLog{hashedLog{newEndless(5)}, leader}
+			o.Notes = notes
+		})
+		ahead := []wire.Position{{Group: 1, Position: entry.Position{Index: 7}}}
+		r.post(wire.PathBeat, "", wire.Beat{Reader: "reader", Standby: "standby", Cluster: "source", Positions: ahead})
+		if notes.called != want {
+			t.Errorf("with leader %d, the heartbeat is recorded: %v, want %v", leader, notes.called, want)
 		}
 	}
 }

@@ -91,3 +91,6 @@ func (s *Site) uncoverShortened(applied map[uint64]uint64) {
 
 // Called keeps a standby's log retention in effect.
 func (x linkNotes) Called(reader string) { x.s.groups.Node().Renew(reader) }
+
+// Reachable reports whether this node has lately heard from a node of its cluster.
+func (x linkNotes) Reachable(node uint64) bool { return x.s.groups.Node().Reachable(node) }
