@@ -111,6 +111,9 @@ type notYet struct{ error }
 
 func (e notYet) Unwrap() error { return e.error }
 
+// noCluster marks the answer of a node that is waiting for a cluster itself.
+type noCluster struct{ error }
+
 // round tries each URL until one adds the node. Its error is marked as temporary only if all URLs
 // failed temporarily.
 func (j *joining) round(ctx context.Context) (api.Cluster, error) {
@@ -225,6 +228,9 @@ func (j *joining) refused(answer *http.Response, text []byte) error {
 	err := fmt.Errorf("%s: %s", answer.Status, refusal.Reason)
 	switch answer.StatusCode {
 	case http.StatusServiceUnavailable:
+		if strings.HasPrefix(refusal.Reason, isWaiting) {
+			err = noCluster{err}
+		}
 		return notYet{err}
 	case http.StatusUnauthorized, http.StatusForbidden:
 		return fmt.Errorf("%w: %w", err, errLogin)

@@ -28,7 +28,8 @@ const successorIncrement = 100
 // respond.
 const placeTimeout = 3 * time.Second
 
-// isWaiting begins the answers of a node that has no cluster yet.
+// isWaiting begins the answers of a node that has no cluster yet. Released versions send it too, so it must
+// not change.
 const isWaiting = "the node is waiting "
 
 // findPlace clears either --cluster or --join if both are set, and gives the replacement of a
@@ -167,7 +168,7 @@ func (n *Node) clusterAtJoin(ctx context.Context) (_ *api.Cluster, unanswered er
 		switch {
 		case err == nil && cluster.ID != "", errors.Is(err, errLogin): // a node that checks logins has a cluster
 			return &cluster, nil
-		case err != nil && !strings.Contains(err.Error(), isWaiting):
+		case err != nil && !errors.As(err, new(noCluster)):
 			unanswered = fmt.Errorf("%s: %w", u, err)
 		}
 	}
