@@ -59,7 +59,7 @@ func lifeOfASession() []entry.Command {
 			&entry.Publish{Ref: ref, Publisher: []byte("p"), Sequence: 9, Record: coretest.Record("", "q", nil, "z")},
 			&entry.Consume{Ref: ref, Queue: "q", Tag: "ct"}, &entry.Get{Ref: ref, Queue: "q"}, &entry.Recover{Ref: ref},
 			&entry.Settle{Ref: ref, Multiple: true, Last: 1}, &entry.SessionStatus{Ref: ref}, &entry.Answered{Ref: ref},
-			&entry.Abandoned{Ref: ref}, &entry.Unreadable{Ref: ref, Tag: 1})
+			&entry.Abandoned{Ref: ref}, &entry.Unreadable{Ref: ref})
 	}
 	return append(all, &entry.Attach{Vhost: "/", Key: "k", Process: "q", Expiry: 1}, &entry.SessionClose{Session: 9})
 }

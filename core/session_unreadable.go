@@ -10,7 +10,7 @@ func (m *Machine) applyUnreadable(x *entry.Unreadable) {
 	if s == nil || !m.has(feature.UnreadableDeliveries) || (s.exact() && !x.End) { // an exact session sends everything again
 		return
 	}
-	t := task{Kind: taskReturnUnsent, Subject: s.ID, Channel: x.Channel, Cursor: max(x.Tag, 1)}
+	t := task{Kind: taskReturnUnsent, Subject: s.ID}
 	if s.subscriber == nil && !s.exact() && !m.returnUnsent(&t) {
 		m.addTask(s.vhost, t, nil) // the session's end waits behind this task
 	}
@@ -21,16 +21,32 @@ func (m *Machine) applyUnreadable(x *entry.Unreadable) {
 	}
 }
 
-// returnUnsent returns a channel's no-ack deliveries from the task's cursor on to their queues, and reports
-// whether it has finished. A named session is parked at once, and its limit on deliveries bounds the work.
+// returnUnsent returns a session's no-ack deliveries to their queues, from the task's channel and cursor on,
+// and reports whether it has finished.
 func (m *Machine) returnUnsent(t *task) (done bool) {
 	s := m.session[t.Subject]
-	if s == nil || s.channel(t.Channel) == nil {
+	if s == nil {
 		return true
 	}
-	h := s.channel(t.Channel)
-	for tag := h.flight.Next(t.Cursor); tag != 0; tag = h.flight.Next(tag + 1) {
-		if !s.named() && m.sliceSpent() {
+	first, _ := s.searchChannel(t.Channel)
+	for _, h := range s.channels[first:] {
+		if h.Number != t.Channel {
+			t.Channel = h.Number
+			t.Cursor = 0
+		}
+		if !m.returnUnsentOf(h, t) {
+			return false
+		}
+		m.steps += stepsVisit
+	}
+	return true
+}
+
+// returnUnsentOf is returnUnsent for one channel. A named session is parked at once, and its limit on
+// deliveries bounds the work.
+func (m *Machine) returnUnsentOf(h *channel, t *task) (done bool) {
+	for tag := h.flight.Next(max(t.Cursor, 1)); tag != 0; tag = h.flight.Next(tag + 1) {
+		if !h.session.named() && m.sliceSpent() {
 			t.Cursor = tag
 			return false
 		}

@@ -2,6 +2,7 @@ package core_test
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 
 	"github.com/understudy-mq/understudy/core"
@@ -17,21 +18,36 @@ func unwrittenTo(x *tenant, to entry.Ref, n int) {
 
 func unwritten(x *tenant, n int) { unwrittenTo(x, ref, n) }
 
-func TestEveryUnsentDeliveryBehindAnUnreadableOneReturns(t *testing.T) {
+// numbers returns a queue's ready messages, in the order of their delivery.
+func (x *tenant) numbers(queue string) (numbers []uint64) {
+	list, _, _ := x.m.Messages("/", queue, 0, x.ready(queue))
+	for _, m := range list {
+		numbers = append(numbers, m.Number)
+	}
+	return numbers
+}
+
+func TestEveryUnsentDeliveryBehindAnUnreadableOneReturnsInOrder(t *testing.T) {
 	for _, named := range []bool{false, true} {
 		for _, end := range []bool{false, true} {
 			t.Run(fmt.Sprint("named=", named, ",end=", end), func(t *testing.T) {
 				x := newTenantOf(t, core.NewSlicing(1), entry.Level)
-				var consumer entry.Ref
-				x.sessions(1, named, func(r entry.Ref) []entry.Command {
-					consumer = r
-					return nil
+				var channels []entry.Ref
+				x.sessions(1, named, func(first entry.Ref) []entry.Command {
+					second := first
+					second.Channel++
+					channels = []entry.Ref{first, second}
+					return []entry.Command{&entry.ChannelOpen{Ref: second}}
 				})
-				unwrittenTo(x, consumer, 500)
-				x.do(&entry.Unreadable{Ref: consumer, Tag: 11, End: end})
+				quorumQueue(x, nil)
+				publishToFirst(x, 600)
+				want := x.numbers(nth(0))[10:]
+				x.each(500, func(i int) entry.Command { return &entry.Get{Ref: channels[i%2], Queue: nth(0), NoAck: true} })
+				x.do(&entry.Written{Ref: channels[0], Tag: 5}, &entry.Written{Ref: channels[1], Tag: 5})
+				x.do(&entry.Unreadable{Ref: channels[1], End: end})
 				x.wait(1000)
-				if ready := x.ready(nth(0)); ready != 490 {
-					t.Errorf("%d messages have returned, want 490", ready)
+				if got := x.numbers(nth(0)); len(got) != 590 || !slices.Equal(got, want) {
+					t.Errorf("the queue has the messages %v, want %v", got, want)
 				}
 			})
 		}

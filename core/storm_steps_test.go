@@ -76,7 +76,7 @@ func (x *storm) leave() {
 		x.entry(s.Node, &entry.SessionStatus{Ref: ref}, &entry.Drain{Ref: ref, Pause: entry.DrainPause(s.ID % 4)})
 	default:
 		if s.ID%2 == 0 {
-			x.entry(s.Node, &entry.Unreadable{Ref: ref, Tag: 1, End: s.ID%4 == 0})
+			x.entry(s.Node, &entry.Unreadable{Ref: ref, End: s.ID%4 == 0})
 		}
 		x.entry(s.Node, &entry.Abandoned{Ref: ref}, &entry.Detach{Ref: ref})
 	}

@@ -76,7 +76,7 @@ func (s *Session) Expect(events []Event) {
 func (s *Session) Content(e *Event) (record []byte, parts [][]byte, err error) {
 	if record = e.Record; record == nil {
 		if record, err = s.content(message.Part{Loc: e.Loc, Size: e.Size}); err != nil {
-			return nil, nil, s.noteRead(e, err)
+			return nil, nil, err
 		}
 		if s.resends != nil {
 			s.resends.noteDelivery(e, record)
@@ -85,14 +85,11 @@ func (s *Session) Content(e *Event) (record []byte, parts [][]byte, err error) {
 	for _, p := range e.Parts {
 		b, err := s.content(p)
 		if err != nil {
-			return nil, nil, s.noteRead(e, err)
+			return nil, nil, err
 		}
 		parts = append(parts, b)
 	}
-	if s.unreadable.Load() != nil {
-		err = s.noteRead(e, nil)
-	}
-	return record, parts, err
+	return record, parts, nil
 }
 
 func (s *Session) content(c message.Part) ([]byte, error) {

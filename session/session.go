@@ -90,8 +90,8 @@ type Session struct {
 	will        *forwarding // the destination of a subscriber session's will, or nil
 	willBytes   uint32      // the size of that will, if the feature level lets the attach announce it
 	willRevoked atomic.Bool
-	unreadable  atomic.Pointer[entry.Unreadable] // see noteRead
-	takenOver   atomic.Bool                      // another connection has the session now
+	unreadable  atomic.Bool // see ReadFailed
+	takenOver   atomic.Bool // another connection has the session now
 
 	buf   []byte // commands encoded since the last Flush
 	n     int    // number of commands in buf

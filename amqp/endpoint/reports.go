@@ -71,3 +71,12 @@ func (r *Reports) Tell(all bool, s Session) (left bool) {
 	r.some = kept
 	return len(kept) > 0
 }
+
+// ReadFailed must precede the close of a connection that cannot read a message. It reports all deliveries
+// so far, so that only the unsent ones return to their queues.
+func (r *Reports) ReadFailed(s Session, err error) {
+	if own, ok := s.(*session.Session); ok {
+		r.Tell(true, s)
+		own.ReadFailed(err)
+	}
+}

@@ -103,6 +103,7 @@ func (s *sender) content(e *session.Event) (parts [][]byte, ok bool) {
 		return nil, false
 	}
 	s.traced.Logger(s.log, e).Error("cannot read a message", "channel", e.Channel, "number", e.Number, "error", err)
+	s.reports.ReadFailed(s.session(), err)
 	s.shared.Closing.Store(true)
 	text := fmt.Sprintf("cannot read message %d: see the node's log", e.Number)
 	s.closeFor(&session.Error{Code: core.CodeInternalError, Text: text}, true)

@@ -172,6 +172,7 @@ func (s *sender) content(o *outgoing, last *outSectionCache) (ok bool) {
 	}
 	if err != nil {
 		s.traced.Logger(s.log, e).Error("cannot read a message", "channel", e.Channel, "number", e.Number, "error", err)
+		s.reports.ReadFailed(s.get(), err)
 		s.shared.Closing.Store(true)
 		s.notice(closeNotice{&wire.Close{Error: encoded(refuse(internalError, "cannot read message %d: see the node's log", e.Number))}})
 		return false

@@ -170,7 +170,7 @@ func (l *line) channelCommand(ref entry.Ref) entry.Command {
 	case "abandoned":
 		return &entry.Abandoned{Ref: ref}
 	case "unreadable":
-		return &entry.Unreadable{Ref: ref, Tag: l.number("tag"), End: l.flag("end")}
+		return &entry.Unreadable{Ref: ref, End: l.flag("end")}
 	case "status":
 		return &entry.SessionStatus{Ref: ref}
 	case "open":

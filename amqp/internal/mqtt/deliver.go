@@ -75,6 +75,7 @@ func (s *sender) deliver(e *session.Event, waited bool) {
 		if !s.Ending() { // an ended session has released its messages
 			s.traced.Logger(s.Log(), e).Error("cannot read a message", "number", e.Number, "error", err)
 		}
+		s.reports.ReadFailed(s.session, err)
 		s.close(wire.Errorf(wire.Unspecified, "cannot read message %d: see the node's log", e.Number))
 		return
 	}

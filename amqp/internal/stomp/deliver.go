@@ -25,6 +25,7 @@ func (s *sender) deliver(e *session.Event) {
 	}
 	if err != nil {
 		s.traced.Logger(s.conn.Log(), e).Error("cannot read a message", "number", e.Number, "error", err)
+		s.reports.ReadFailed(s.conn.Session(), err)
 		refusal(core.CodeInternalError, "cannot read message %d: see the node's log", e.Number).send(s)
 		return
 	}

@@ -122,6 +122,7 @@ func (t *adminSession) getSome(ctx context.Context, queue string, q api.GetMessa
 func (t *adminSession) render(e *session.Event, q api.GetMessages) (api.Message, error) {
 	record, parts, err := t.Content(e)
 	if err != nil {
+		t.ReadFailed(err)
 		return api.Message{}, api.Unavailable{Err: err}
 	}
 	row, err := messageRow(record, parts, e.Extra, q.Encoding, (*int)(q.Truncate))

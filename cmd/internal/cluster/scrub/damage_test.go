@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/salvage"
@@ -210,6 +211,43 @@ func TestAMessageThatNoNodeCanReadCountsAgainstNoMessage(t *testing.T) {
 		}
 		if _, problems := nodetest.Ask(t, m, "/api/problems"); !strings.Contains(problems, "understudy recover") {
 			t.Errorf("the problems name no remedy: %s", problems)
+		}
+	})
+}
+
+func TestAnUnreadableMessageLosesNoDeliveryOfAnotherChannel(t *testing.T) {
+	nodetest.Simulate(t, func(t *testing.T) {
+		c := startCluster(t, 1, false)
+		m := c.members[0]
+		c.publish(50)
+		intact := c.numbers()[:20]
+		m.withChannel(func(ch *amqp.Channel) {
+			_, err := ch.QueueDeclare("intact", true, false, false, false, nil)
+			must(t, err)
+			for _, i := range intact {
+				must(t, ch.Publish("", "intact", false, false, amqp.Publishing{Body: body(i)}))
+			}
+		})
+		m.stop()
+		m.damageBody(segments, 25, zeroBytes)
+		c.start()
+		conn := nodetest.Dial(t, m)
+		defer conn.Close()
+		first, err := conn.Channel()
+		must(t, err)
+		second, err := conn.Channel()
+		must(t, err)
+		_, err = first.Consume("quorum", "", true, false, false, true, nil)
+		must(t, err)
+		received := 0
+		if deliveries, err := second.Consume("intact", "", true, false, false, true, nil); err == nil {
+			for range deliveries {
+				received++
+			}
+		}
+		time.Sleep(5 * time.Second)
+		if rest := m.receive("intact", true, intact[received:]); received+rest != len(intact) {
+			t.Errorf("%d and then %d of %d messages have arrived", received, rest, len(intact))
 		}
 	})
 }
