@@ -15,6 +15,7 @@ import (
 	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/link/wire"
+	"github.com/understudy-mq/understudy/replication"
 )
 
 // Pattern is the HTTP route of rejoin requests on the link port. Callers need the permission to
@@ -154,16 +155,12 @@ func (s *Service) consider(ctx context.Context, o offer) (err error) {
 	default:
 	}
 	id := s.o.Dir.Identity()
-	r := &record{offer: o, Node: id.NodeID, Groups: id.Groups, Left: id.ClusterID, FormerGroups: id.Groups, Quorums: map[uint64]int{}}
+	r := &record{offer: o, Node: id.NodeID, Groups: id.Groups, Left: id.ClusterID, FormerGroups: id.Groups}
 	if len(o.Cuts) > 1 { // either site may have added groups that the other lacks
 		r.Groups = len(o.Cuts) - 1
 	}
 	r.Groups = cmp.Or(o.LateGroups, r.Groups)
-	for _, g := range s.groups.Statuses() {
-		if slices.Contains(g.Voters, id.NodeID) {
-			r.Quorums[g.Group] = len(g.Voters)/2 + 1
-		}
-	}
+	r.Quorums = quorumsOf(id.NodeID, s.groups.Statuses())
 	if id.ClusterID != o.Former { // the node leaves a standby whose plan was replaced
 		r.FormerGroups = s.joined.FormerGroups
 		r.Quorums = s.joined.Quorums
@@ -184,6 +181,17 @@ func (s *Service) consider(ctx context.Context, o offer) (err error) {
 	s.formerData().removeIf(func(cluster string, _ time.Time) bool { return cluster != o.Former }) // the rewind needs the room
 	close(s.accepted)
 	return nil
+}
+
+// quorumsOf returns the quorum size of each group in which a node is a voter with all its entries.
+func quorumsOf(node uint64, statuses []replication.Status) map[uint64]int {
+	quorums := map[uint64]int{}
+	for _, g := range statuses {
+		if slices.Contains(g.Voters, node) && !g.Durability.Amnesia {
+			quorums[g.Group] = len(g.Voters)/2 + 1
+		}
+	}
+	return quorums
 }
 
 // reach returns the addresses under which this node finds the promoted cluster. The configured ones

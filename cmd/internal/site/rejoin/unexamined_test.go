@@ -4,6 +4,8 @@ import (
 	"errors"
 	"slices"
 	"testing"
+
+	"github.com/understudy-mq/understudy/replication"
 )
 
 func TestAGroupIsExaminedOnlyOnceAQuorumOfItsVotersHasExportedIt(t *testing.T) {
@@ -20,5 +22,13 @@ func TestAGroupIsExaminedOnlyOnceAQuorumOfItsVotersHasExportedIt(t *testing.T) {
 	})
 	if !slices.Equal(got, []uint64{2, 4, 5}) {
 		t.Errorf("the unexamined groups are %v", got)
+	}
+}
+
+func TestTheExportOfAReplicaWithLostEntriesCountsTowardNoQuorum(t *testing.T) {
+	statuses := []replication.Status{{Group: 1, Voters: []uint64{1, 2, 3}}, {Group: 2, Voters: []uint64{1, 2, 3}}}
+	statuses[1].Durability.Amnesia = true
+	if got := quorumsOf(1, statuses); len(got) != 1 || got[1] != 2 {
+		t.Errorf("the node counts toward the quorums %v", got)
 	}
 }
