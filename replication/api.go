@@ -80,6 +80,8 @@ type Options struct {
 	// ClusterID returns the cluster's UUID, or "" while the cluster is forming. Safe from any
 	// goroutine.
 	ClusterID func() string
+	// Adopt durably sets the result of ClusterID: see transport.Options. May be nil. Safe from any goroutine.
+	Adopt func(cluster string) error
 
 	// Memory reports whether a data group has the durability class "memory": an entry counts towards a
 	// commit once it is written, and is synced within 100 ms. It is polled. May be nil. Safe from any

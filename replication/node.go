@@ -142,7 +142,7 @@ func (n *Node) open() error {
 	}
 	t, err := transport.Start(transport.Options{
 		Self: n.opts.NodeID, Listen: n.opts.Listen, Advertise: n.opts.Peers[n.opts.NodeID], TLS: n.opts.PeerTLS, Network: n.opts.Network,
-		ClusterID: n.opts.ClusterID, Fresh: n.fresh, Recovers: true, Admit: n.admit,
+		ClusterID: n.opts.ClusterID, Adopt: n.opts.Adopt, Fresh: n.fresh, Recovers: true, Admit: n.admit,
 		Receive: n.receive, Connected: n.connected, HungUp: n.hungUp, Snapshot: n.receiveSnapshot,
 		PeerAddr: n.opts.PeerAddr, Detours: n.opts.Detours, ConnectionsMax: n.opts.PeerConnectionsMax, Logger: n.logger,
 		TickOrigin: n.opts.TickOrigin, Inquired: n.opts.Inquired, Guard: n.opts.PeerGuard,

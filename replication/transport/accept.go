@@ -103,6 +103,11 @@ func (t *Transport) takeFrames(conn net.Conn, from uint64, fr *frameReader) erro
 		if err != nil {
 			return err
 		}
+		if f.Kind == Append {
+			if err := t.adoptClusterOf(from); err != nil {
+				return err
+			}
+		}
 		switch {
 		case f.Kind == kindPing:
 			if err := conn.SetWriteDeadline(time.Now().Add(writeMax)); err != nil {

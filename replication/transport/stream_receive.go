@@ -71,6 +71,9 @@ func (t *Transport) takeStream(conn net.Conn, from uint64, fr *frameReader) erro
 	if f.Kind != kindStream {
 		return errUnexpected
 	}
+	if err := t.adoptClusterOf(from); err != nil {
+		return c.answer(err)
+	}
 	r := &chunkReader{offers: make(chan *streamConn)}
 	r.conn.Store(c)
 	r.ctx, r.cancel = context.WithCancel(t.ctx)

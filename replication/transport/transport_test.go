@@ -249,6 +249,31 @@ func TestAFormingNodeAcceptsAnyClusterID(t *testing.T) {
 	eventually(t, "received", func() bool { return len(b.frames()) == 1 })
 }
 
+func TestANodeTakesNoDataBeforeItHasRecordedItsCluster(t *testing.T) {
+	for name, send := range map[string]func(*testing.T, *end){
+		"entries": func(t *testing.T, a *end) { a.send(t, Frame{Kind: Append}) },
+		"snapshot": func(t *testing.T, a *end) {
+			_ = a.Stream(t.Context(), 2, 7, []byte("head"), strings.NewReader("state"))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			a, b := pair(t, func(_, b *end) {
+				b.opts.ClusterID = func() string { return "" }
+				b.opts.Adopt = func(cluster string) error {
+					b.opts.Logger.Info("no room for " + cluster)
+					return errors.New("the disk is full")
+				}
+			})
+			send(t, a)
+			eventually(t, "the node tries to record the id", func() bool { return strings.Contains(b.logged(), "no room for c1") })
+			_ = b.Close()
+			if len(b.frames()) > 0 || b.staged != nil {
+				t.Error("the node has taken the data")
+			}
+		})
+	}
+}
+
 // raw opens a plain connection to a transport, and performs the handshake as node 1.
 func raw(t *testing.T, e *end) net.Conn {
 	t.Helper()

@@ -106,15 +106,23 @@ func (n *Node) learn() error {
 	if behind || id == "" {
 		return nil
 	}
-	if err := n.dir.SetClusterID(id); err != nil {
+	if err := n.setClusterID(id); err != nil {
 		return err
 	}
-	n.clusterID.Store(&id)
 	if !n.groups.IsStandby() && servesFirstVhost(n.groups, n.cfg.DefaultVhost) && hasUsers(n.groups) {
 		n.accounts.Refresh()
 		n.formed.Store(true)
 		n.groups.Changes().Notify()
 	}
+	return nil
+}
+
+// setClusterID records the cluster's id durably. It refuses to change it.
+func (n *Node) setClusterID(id string) error {
+	if err := n.dir.SetClusterID(id); err != nil {
+		return err
+	}
+	n.clusterID.Store(&id)
 	return nil
 }
 

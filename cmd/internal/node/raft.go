@@ -33,7 +33,12 @@ func (n *Node) startRaft(listen string) error {
 	n.mover.Load()
 	n.onClose(n.stopWork) // after the groups have stopped, which ends the tasks' requests to them
 	o := replication.Options{
-		Opened:  n.groups.Attach,
+		Opened: func(node *replication.Node) {
+			n.groups.Attach(node)
+			if n.scrub != nil { // an offline node has none
+				n.scrub.Opened()
+			}
+		},
 		NodeID:  n.cfg.NodeID,
 		Dir:     n.dir.Path(datadir.LogDir),
 		FS:      n.dir.FS(),
@@ -54,6 +59,7 @@ func (n *Node) startRaft(listen string) error {
 		Codec:      groups.Codec(),
 		Observer:   n.observer(),
 		ClusterID:  n.ClusterID,
+		Adopt:      n.setClusterID,
 		PeerTLS:    peerTLS,
 		PeerGuard:  n.peerGuard,
 		Placed:     n.mover.Placed,

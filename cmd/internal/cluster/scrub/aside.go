@@ -74,6 +74,15 @@ func (s *Service) recordReplicated() bool {
 	return true
 }
 
+// Opened must be called before the node's groups receive anything. A node without a replica gets all its
+// data from others, so it may set even the first snapshot aside.
+func (s *Service) Opened() {
+	hasData := func(g replication.Status) bool { return g.LastIndex > 0 || g.Applied > 0 }
+	if !slices.ContainsFunc(s.o.Groups.Statuses(), hasData) {
+		_ = setFlag(s.o.Dir, replicatedFile, true) // recordReplicated tries again
+	}
+}
+
 // setFlag creates or removes an empty file.
 func setFlag(dir *datadir.Dir, name string, set bool) error {
 	switch has, err := dir.Has(name); {
