@@ -1,6 +1,10 @@
 package replication
 
-import "time"
+import (
+	"context"
+	"errors"
+	"time"
+)
 
 // Reachable reports whether a peer has sent this node anything but beacons within three election
 // timeouts. Two followers of a leader exchange nothing else, so the result is meaningful only if
@@ -24,4 +28,13 @@ func (n *Node) Detour(peer uint64) (via uint64) {
 		return 0
 	}
 	return n.wires.Detour(peer)
+}
+
+// Inquire sends a question to Options.Inquired of the node at a peer address, which may belong to another
+// cluster, and returns the answer.
+func (n *Node) Inquire(ctx context.Context, address string, question []byte) ([]byte, error) {
+	if n.wires == nil {
+		return nil, errors.ErrUnsupported
+	}
+	return n.wires.Inquire(ctx, address, question)
 }

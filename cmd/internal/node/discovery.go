@@ -157,12 +157,15 @@ func (n *Node) finishDiscovery() error {
 
 // inquired returns the function that answers other nodes' discovery.
 func (n *Node) inquired() func(context.Context, []byte) []byte {
-	if n.discovery == nil {
-		return func(_ context.Context, question []byte) []byte {
+	return func(ctx context.Context, question []byte) []byte {
+		if answer := n.rejoin.Answer(question); answer != nil {
+			return answer
+		}
+		if n.discovery == nil {
 			return discovery.AnswerLookout(question, n.ClusterID(), n.dir.Identity().Groups)
 		}
+		return n.discovery.Answer(ctx, question)
 	}
-	return n.discovery.Answer
 }
 
 // attachDiscovery lets other nodes join, once the groups run.

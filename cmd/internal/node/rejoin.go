@@ -26,6 +26,7 @@ func (n *Node) openRejoin() (err error) {
 		Groups:        n.groups,
 		Members:       n.mover,
 		Keys:          n.keys,
+		Introduce:     n.pairing.Introduce,
 		Logger:        n.log,
 		Ready:         n.Ready,
 		Restart:       n.restart,

@@ -118,6 +118,14 @@ func (k *Keyring) Adopt(p api.Pair) error {
 	return k.update(func(s *stored) { s.Pair = merge(s.Pair, p) })
 }
 
+// Pin replaces the key and the link address of a node of this site.
+func (k *Keyring) Pin(node api.PairNode) error {
+	if node.Key == "" || len(node.Key)+len(node.Address) > nameBytesMax {
+		return errors.New("the node's key or link address is malformed")
+	}
+	return k.update(func(s *stored) { s.Pair.Nodes = with(s.Pair.Nodes, node) })
+}
+
 func (k *Keyring) hasKey() bool { return k != nil && k.cert.Load() != nil }
 
 // key returns this node's public key, in the form in which other nodes pin it.

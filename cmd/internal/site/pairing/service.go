@@ -184,6 +184,16 @@ func (s *Service) serve() (string, error) {
 	return address, err
 }
 
+// Introduce adopts the keys that another node of this site knows, and opens the link port. It returns this
+// node's key and address, for a node whose own cluster can no longer publish them.
+func (s *Service) Introduce(p api.Pair) (api.PairNode, error) {
+	if err := s.keys.Adopt(p); err != nil {
+		return api.PairNode{}, err
+	}
+	address, err := s.serve()
+	return api.PairNode{ID: s.set.Self(), Key: s.keys.key(), Address: address}, err
+}
+
 // Close closes the port's own listener and its connections.
 func (s *Service) Close() error {
 	s.mu.Lock()

@@ -47,13 +47,20 @@ func (r *record) predecessors() []predecessor {
 // record of the rejoin.
 func (s *Service) fetchLateNodes(ctx context.Context) {
 	system := s.groups.Status(groups.System)
-	if s.joined == nil || !s.planIsFinal() || s.groups.Fenced() || s.o.Ready() != nil {
+	if s.groups.Fenced() || s.o.Ready() != nil {
 		return
 	}
 	late := slices.DeleteFunc(s.missingMembers(), func(id uint64) bool {
 		return slices.Contains(system.Voters, id) || id == s.groups.Self() || s.groups.Node().Reachable(id)
 	})
-	if len(late) == 0 {
+	if s.o.Keys.Applies(&s.o.Config) {
+		task.Each(s.log, panics.Link, late, func(_ int, id uint64) {
+			if err := s.exchangeKeys(ctx, id); err != nil { // the node is probably down
+				s.log.Debug("cannot exchange keys with a late node", "node", id, "error", err)
+			}
+		})
+	}
+	if len(late) == 0 || !s.planIsFinal() {
 		return
 	}
 	task.Each(s.log, panics.Link, union(s.joined.Links, s.likelyLinks(late)), func(_ int, address string) {

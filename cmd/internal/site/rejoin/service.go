@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
+	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/peer"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
@@ -60,6 +61,8 @@ type Options struct {
 	MissesCuts func(ctx context.Context, promoted string, cuts []wire.Position) bool
 	// Yield fences this cluster in favour of a revived one.
 	Yield func(context.Context, entry.Generation) error
+	// Introduce adopts the keys of both sites, and returns this node's key and link address.
+	Introduce func(api.Pair) (api.PairNode, error)
 	// RepickAfter replaces repickTimeout in tests.
 	RepickAfter time.Duration
 }
@@ -76,6 +79,7 @@ type Service struct {
 	local    *link.Caller // for this site, unless it is paired
 	accepted chan struct{}
 	leaving  longlock.Mutex // held while a plan is accepted
+	running  atomic.Bool    // the tasks have begun, so the node's other parts may be used
 
 	// heartbeat is the newest unprocessed progress report from the new standby's first node.
 	heartbeat atomic.Pointer[heartbeat]
@@ -134,18 +138,21 @@ func (s *Service) Accepted() <-chan struct{} { return s.accepted }
 // Tasks returns the tasks that ask nodes to rejoin, add members and remove old data.
 func (s *Service) Tasks() []task.Task {
 	var d driver
-	var fetched time.Time
 	step := func(ctx context.Context) error {
+		s.running.Store(true)
 		s.addMembers(ctx)
 		s.drive(ctx, &d)
-		if time.Since(fetched) > lateInterval {
-			s.fetchLateNodes(ctx)
-			fetched = time.Now()
-		}
 		return task.AgainIf(s.joined != nil || s.promoted()) // a rejoin depends on nodes outside this cluster
 	}
 	return []task.Task{
 		{Name: "rejoin", Interval: offerInterval, On: s.groups.Changes(), Step: step, Close: s.closeCallers},
+		{Name: "late nodes of a rejoin", Interval: lateInterval, Step: func(ctx context.Context) error {
+			if s.joined == nil {
+				return task.ErrDone
+			}
+			s.fetchLateNodes(ctx)
+			return nil
+		}, Close: s.closeCallers},
 		{Name: "the primary's addresses", Interval: offerInterval, On: s.groups.Changes(), Step: s.inherit},
 		task.Every("removal of a former primary's data", time.Hour, func(context.Context) { s.formerData().removeExpired() }),
 	}

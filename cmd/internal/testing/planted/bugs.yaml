@@ -473,9 +473,30 @@
 - name: damaged-read-counts
   breaks: A message that cannot be read counts toward no delivery limit.
   file: session/unreadable.go
-  old: 'first != nil && s.reaches('
-  new: 'first != nil && !planted() && s.reaches('
+  old: 's.unreadable.Load() &&'
+  new: 's.unreadable.Load() && !planted() &&'
   test: cmd/internal/cluster/scrub TestAMessageThatNoNodeCanReadCountsAgainstNoMessage
+
+- name: first-snapshot-counts-as-only-copy
+  breaks: A node that is damaged just after its first snapshot starts without an operator.
+  file: cmd/internal/cluster/scrub/aside.go
+  old: 'if !slices.ContainsFunc(s.o.Groups.Statuses(), hasData) {'
+  new: 'if !planted() && !slices.ContainsFunc(s.o.Groups.Statuses(), hasData) {'
+  test: cmd/internal/testing/simulation TestAnEmptiedNodeSurvivesDamageToItsFirstSnapshot
+
+- name: late-node-keeps-unknown-key
+  breaks: A node with a new volume follows its site's rejoin.
+  file: cmd/internal/site/rejoin/keys.go
+  old: 'if json.Unmarshal(text, &q) != nil ||'
+  new: 'if planted() || json.Unmarshal(text, &q) != nil ||'
+  test: cmd/internal/testing/simulation TestAnEmptiedNodeFollowsARejoinThatInterruptsItsRefill
+
+- name: data-without-cluster-id
+  breaks: A node with a new volume knows to which cluster its data belongs.
+  file: replication/transport/firstcluster.go
+  old: 'if t.opts.Adopt == nil ||'
+  new: 'if planted() || t.opts.Adopt == nil ||'
+  test: cmd/internal/testing/simulation TestAnEmptiedNodeFollowsARejoinThatInterruptsItsRefill
 
 - name: slow-node-keeps-leading
   breaks: A node with a slow disk gives up its leaderships.
@@ -570,8 +591,8 @@
 - name: late-node-not-fetched
   breaks: A node that has missed a rejoin joins its site later.
   file: cmd/internal/site/rejoin/late.go
-  old: 'if len(late) == 0 {'
-  new: 'if planted() || len(late) == 0 {'
+  old: 'if len(late) == 0 ||'
+  new: 'if planted() || len(late) == 0 ||'
   test: cmd/internal/testing/simulation TestEverything -theme=rejoins -seeds=1 -seed=SEED
 
 - name: data-quorums-unproven

@@ -36,6 +36,7 @@ type process struct {
 	lastDisk  atomic.Pointer[pagecache.Disk] // a copy of the disk from the moment of a fatal error or of a trap
 	trap      atomic.Pointer[trap]           // set while a fault waits for a message
 	advice    atomic.Pointer[string]         // the last log line or fatal error that names a command
+	started   atomic.Pointer[node.Node]      // the latest result of node.Start
 
 	goroutines *replay.Process
 	stalling   sync.Mutex // held while a goroutine stalls
@@ -99,6 +100,7 @@ func (p *process) serve(ctx context.Context, o node.Options) (again bool) {
 		}
 		return false
 	}
+	p.started.Store(n)
 	suspended := p.awaitStop(ctx, n)
 	stopping, cancel := context.WithTimeout(context.Background(), stopTimeout)
 	defer cancel()
