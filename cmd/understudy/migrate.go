@@ -28,7 +28,8 @@ const rabbitMQHint = "is RabbitMQ's management plugin enabled there?"
 
 // migrateCommand returns the subcommands for a migration from RabbitMQ.
 func migrateCommand() *cobra.Command {
-	return group("migrate", "Migrate from a running RabbitMQ", checkMigration(), followCommand())
+	return group("migrate", "Migrate from a running RabbitMQ", checkMigration(),
+		tryMigration(), startMigration(), migrationStatus(), finishMigration(), stopMigration(), followCommand())
 }
 
 func checkMigration() *cobra.Command {

@@ -23,17 +23,17 @@ import (
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
-// migration is a test server that acts as RabbitMQ's API and as a UAA (an OAuth 2 provider), with a
+// loginMigration is a test server that acts as RabbitMQ's API and as a UAA (an OAuth 2 provider), with a
 // directory for the test's files.
-type migration struct {
+type loginMigration struct {
 	t   *testing.T
 	url string
 	dir string
 	key ed25519.PrivateKey
 }
 
-func newMigration(t *testing.T) *migration {
-	m := &migration{t: t, dir: t.TempDir(), key: ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))}
+func newMigration(t *testing.T) *loginMigration {
+	m := &loginMigration{t: t, dir: t.TempDir(), key: ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))}
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
 		case "/uaa/.well-known/openid-configuration":
@@ -58,7 +58,7 @@ func newMigration(t *testing.T) *migration {
 	return m
 }
 
-func (m *migration) file(name, text string) string {
+func (m *loginMigration) file(name, text string) string {
 	path := filepath.Join(m.dir, name)
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 		m.t.Fatal(err)
@@ -66,7 +66,7 @@ func (m *migration) file(name, text string) string {
 	return path
 }
 
-func (m *migration) token(claims string) string {
+func (m *loginMigration) token(claims string) string {
 	options := new(jose.SignerOptions).WithHeader("jku", m.url+"/uaa/token_keys")
 	signer, err := jose.NewSigner(jose.SigningKey{Algorithm: jose.EdDSA, Key: m.key}, options)
 	if err != nil {
@@ -83,7 +83,7 @@ func (m *migration) token(claims string) string {
 
 // check runs migrate check with a secret on standard input, and returns its standard output. The
 // test fails unless it prints want and not the secret, and exits with code.
-func (m *migration) check(secret string, code int, want string, args ...string) []byte {
+func (m *loginMigration) check(secret string, code int, want string, args ...string) []byte {
 	m.t.Helper()
 	for attempt := 1; ; attempt++ {
 		cmd := program(m.t, append([]string{"migrate", "check", m.url}, args...)...)

@@ -101,6 +101,13 @@ func Pika(t testing.TB) Client {
 	return Python(t, "pika-"+version, "pika=="+version)
 }
 
+// Celery returns a client that runs Python programs with the versions of Celery and kombu that are tested.
+func Celery(t testing.TB) Client {
+	t.Helper()
+	const celery, kombu = "5.7.0", "5.7.0"
+	return Python(t, "celery-"+celery+"-"+kombu, "celery=="+celery, "kombu=="+kombu)
+}
+
 // StompPy returns a client that runs Python programs with the version of stomp.py that is tested.
 func StompPy(t testing.TB) Client {
 	t.Helper()

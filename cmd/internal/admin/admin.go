@@ -98,6 +98,7 @@ type Options struct {
 	Messages    Messages
 	Definitions Definitions
 	Bridges     Bridges
+	Migrations  Migrations
 	Sessions    Sessions
 	Login       Login
 	// Bearer authenticates a caller by the token in an Authorization header. Its errors are treated
@@ -220,7 +221,7 @@ func (h *Handler) openRoutes() router {
 func (h *Handler) apiRoutes() router {
 	return slices.Concat(h.stateRoutes(), h.policyRoutes(false), h.policyRoutes(true), h.limitRoutes(), h.objectRoutes(),
 		h.messageRoutes(), h.clientRoutes(), h.sessionRoutes(), h.healthRoutes(), h.backupRoutes(), h.minorRoutes(),
-		h.bridgeRoutes(), h.definitionRoutes(), h.vhostRoutes(),
+		h.bridgeRoutes(), h.migrationRoutes(), h.definitionRoutes(), h.vhostRoutes(),
 		h.nodeRoutes(), h.settingsRoutes(), h.supportRoutes(), h.placementRoutes())
 }
 

@@ -245,6 +245,7 @@ func (f *fake) handler() *Handler {
 		Messages:    f,
 		Definitions: f,
 		Bridges:     f,
+		Migrations:  f,
 		Sessions:    f,
 		Upgrades:    f,
 		Encryption:  f,

@@ -39,6 +39,12 @@ func (f *fake) SetParameter(_ context.Context, by, component, vhost, name string
 	return f.called("%s sets %s %s of %s to %s", by, component, name, vhost, value)
 }
 
+func (f *fake) Migrations(context.Context) ([]api.Migration, error) { return nil, nil }
+
+func (f *fake) SetMigration(_ context.Context, by, vhost string, x api.NewMigration) error {
+	return f.called("%s sets the migration of %s to %s", by, vhost, x.Mode)
+}
+
 func (f *fake) Shovels(context.Context, string) []api.Shovel { return []api.Shovel{{Name: "s"}} }
 
 func (f *fake) FederationLinks(context.Context, string) []api.FederationLink { return nil }

@@ -105,6 +105,8 @@ var purposes = map[string]string{
 	"/api/auth":                                        "whether the web UI has single sign-on",
 	"/api/auth/explain":                                "tests a login with `{\"username\",\"password\"}`, where the password may be a [token](oauth.md), and returns the result of each check and the user's permissions",
 	"/api/policies":                                    "policies of all vhosts",
+	"/api/migrations":                                  "the [migrations](rabbitmq.md#migrate) from RabbitMQ, and where each queue's messages and consumers are",
+	"/api/migrations/{vhost}":                          "starts a vhost's trial or migration, or changes its `mode`",
 	"/api/shovels":                                     "[shovels](bridges.md) and their status",
 	"/api/shovels/{vhost}":                             "a vhost's shovels",
 	"/api/shovels/vhost/{vhost}/{name}":                "`GET` returns a shovel's status; `DELETE` deletes the shovel",

@@ -44,6 +44,7 @@ const (
 	ProblemBridge       = "bridge-down"
 	ProblemBridgeWaits  = "bridge-waiting"
 	ProblemSetAside     = "bridge-set-aside"
+	ProblemStranded     = "migration-stranded"
 	ProblemVersions     = "versions-mixed"
 	ProblemGuest        = "guest"
 	ProblemPlainPort    = "port-without-tls"

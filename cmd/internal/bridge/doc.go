@@ -1,5 +1,5 @@
 // Package bridge moves messages between this cluster and other brokers, or between vhosts: shovels,
-// federation links and `migrate follow`.
+// federation links and the transfers of package migration.
 //
 // A bridge is a parameter of a vhost (core.VhostParameterInfo) and runs on the node that leads the
 // vhost's group. It is an AMQP client at both ends. An end in this cluster is connected within the

@@ -15,6 +15,7 @@ var (
 	errStream     = errors.New("the queue is a stream, which only a shovel can read")
 	errDeleted    = errors.New("the queue no longer exists")
 	errFull       = errors.New("the destination rejected a message; its queue may be full")
+	errUnanswered = errors.New("the destination confirms nothing")
 	errUnroutable = errors.New("the destination returned a message as unroutable")
 )
 

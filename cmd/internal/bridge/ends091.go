@@ -31,6 +31,7 @@ type source091 struct {
 	client091
 	deliveries chan *parcel
 	queue, tag string
+	window     int  // the prefetch of the next consumer; 0 for the capacity of deliveries
 	backlog    int  // the queue's ready messages when the consumer started
 	unchanged  bool // as in terminus
 }
@@ -133,7 +134,7 @@ func (s *source091) consume(ctx context.Context, tag string, arguments amqp.Tabl
 	}
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
-	_, err := s.call(ctx, mainChannel, &wire.BasicQos{PrefetchCount: uint16(cap(s.deliveries))},
+	_, err := s.call(ctx, mainChannel, &wire.BasicQos{PrefetchCount: uint16(cmp.Or(s.window, cap(s.deliveries)))},
 		&wire.BasicConsume{Queue: s.queue, ConsumerTag: s.tag, Arguments: message.AppendTable(nil, t)})
 	if offset == nil && refusesPriority(err) {
 		return errStream
@@ -152,6 +153,7 @@ func (s *source091) handle(m wire.Method, content *parcel) {
 		content.key = string(m.RoutingKey)
 		content.tag = m.DeliveryTag
 		content.redelivered = m.Redelivered
+		content.arrived = time.Now()
 		content.received(s.ours)
 		s.hand(content, s.deliveries)
 	case *wire.BasicCancel:
@@ -209,7 +211,7 @@ func (d *destination091) open(ctx context.Context) error {
 	discard(d.outcome)
 	d.learned = learned{}
 	var err error
-	if d.to.queue != "" {
+	if d.to.queue != "" && !d.to.private {
 		_, err = d.ensure(ctx, d.to)
 	}
 	if err == nil {
@@ -261,6 +263,9 @@ func (d *destination091) ready() bool { return true }
 // blames reports whether a refusal was caused by the message itself.
 func (d *destination091) blames(err error) bool {
 	refused, is := errors.AsType[*amqp.Error](err)
+	if is && d.to.copies && (Missing(err) || Refused(err)) {
+		return true // each copy names its own exchange
+	}
 	return is && (slices.Contains([]int{amqp.PreconditionFailed, amqp.ContentTooLarge, amqp.SyntaxError}, refused.Code) ||
 		(refused.Code == amqp.AccessRefused && d.to.key == nil && strings.Contains(refused.Reason, "access to topic")))
 }
@@ -274,6 +279,11 @@ func (d *destination091) send(m *parcel, mustRoute bool) error {
 	case d.to.unchanged:
 		if err := d.addressUnchanged(out); err != nil {
 			d.fail(err) // the message is not to blame, and is sent again on the next connection
+			return nil
+		}
+	case d.to.copies:
+		if err := d.carryUser(out); err != nil {
+			d.fail(err)
 			return nil
 		}
 	case d.to.queue != "":
@@ -298,7 +308,7 @@ func (d *destination091) send(m *parcel, mustRoute bool) error {
 	publish := &wire.BasicPublish{
 		Exchange:   []byte(out.exchange),
 		RoutingKey: []byte(out.key),
-		Mandatory:  mustRoute || d.to.queue != "" || d.to.unchanged || out.exchange == "",
+		Mandatory:  !d.to.private && (mustRoute || d.to.queue != "" || d.to.unchanged || out.exchange == ""),
 	}
 	pieces := [][]byte{wire.AppendMethod(nil, mainChannel, publish), head}
 	for piece := range slices.Chunk(out.body, d.frameMax-wire.FrameOverhead) {

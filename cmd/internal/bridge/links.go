@@ -178,3 +178,6 @@ func owner(parts []Bridge, isAdministrator func(string) bool) string {
 	}
 	return slices.MaxFunc(parts, func(a, b Bridge) int { return cmp.Compare(a.Revision, b.Revision) }).User
 }
+
+// IsLink reports whether a bridge of that component is a federation link.
+func IsLink(component string) bool { return component == LinkOfQueue || component == LinkOfExchange }

@@ -32,6 +32,7 @@ type parcel struct {
 	exchange, key string
 	redelivered   bool
 	malformed     error
+	arrived       time.Time // AMQP 0-9-1 only
 
 	tag    uint64 // the delivery tag at the source
 	size   int    // the bytes counted toward heldBytesMax

@@ -11,6 +11,21 @@ import (
 	"time"
 )
 
+// Mood tells a bridge whether to move a queue's messages, pause or stop.
+type Mood int
+
+// The moods. Draw moves messages, and Wait pauses. Leave stops, and requeues the messages that were
+// received but not forwarded.
+const (
+	Draw Mood = iota
+	Wait
+	Leave
+)
+
+// idleInterval is how often an idle bridge checks whether it should pause or stop, and whether the
+// destination makes progress.
+const idleInterval = 200 * time.Millisecond
+
 // run is the loop that moves a bridge's messages for as long as one connection to the source lasts.
 // It may reconnect to the destination any number of times, and keeps the source's deliveries
 // meanwhile (DESIGN.md).
@@ -343,6 +358,6 @@ func (r *run) watch(now time.Time) {
 		r.to.abort()
 		r.interrupt(fmt.Errorf("the destination has confirmed nothing for %v", silence))
 	case waited > silentAfter:
-		r.to.waits(errors.New("the destination confirms nothing"))
+		r.to.waits(errUnanswered)
 	}
 }

@@ -104,6 +104,8 @@ type terminus struct {
 	predeclared   bool
 	unchanged     bool   // messages go from one queue to another as they are; see unchanged.go
 	address       string // AMQP 1.0 only
+	private       bool   // the queue is another connection's, and its messages end with it
+	copies        bool   // the messages are a trial's, and keep their user-id
 
 	properties, annotations, applicationProperties map[string]any // string values to set on each AMQP 1.0 message
 }

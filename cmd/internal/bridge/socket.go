@@ -213,6 +213,13 @@ func (s *socket) release(m *parcel) {
 	s.room.Wake()
 }
 
+// holds reports whether a message was read and is not yet released.
+func (s *socket) holds() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.heldBytes > 0
+}
+
 // await returns the next value from c, or an error if the connection or the context ends first.
 func await[T any](ctx context.Context, s *socket, c <-chan T) (x T, err error) {
 	select {

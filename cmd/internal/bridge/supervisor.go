@@ -15,7 +15,7 @@ import (
 	"github.com/understudy-mq/understudy/internal/task"
 )
 
-// Bridge is the definition of a shovel or a federation link.
+// Bridge is the definition of a shovel, a federation link or a migration.
 type Bridge struct {
 	Vhost, VhostID  string
 	Component, Name string
@@ -47,6 +47,8 @@ type Options struct {
 	Look Look
 	// Cluster is this cluster's name, for headers.
 	Cluster func() string
+	// Migrate runs a migration until ctx ends. It returns nil if the migration is over.
+	Migrate func(context.Context, MigrationJob) error
 	Logger  *slog.Logger
 }
 
@@ -214,7 +216,7 @@ func (s *Supervisor) Status() []Status {
 	}
 	s.mu.Unlock()
 	for i := range list {
-		if status := &list[i]; !status.Queued() {
+		if status := &list[i]; !status.Queued() && status.Component != ComponentMigration {
 			status.Aside.Queue = asideQueue(status.Name)
 			status.Aside.Messages += s.o.Look.Queue(status.Vhost, status.Aside.Queue).Ready
 		}

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/internal/task"
 )
 
@@ -31,6 +32,7 @@ type Status struct {
 	Forwarded, Pending     int64
 	Left                   int64 // messages still to be moved; negative for no limit
 	Aside                  SetAside
+	Migration              *api.Migration // the last report of a migration, which must not be changed
 }
 
 // End describes a source or a destination for display.
@@ -73,7 +75,7 @@ type worker struct {
 func newWorker(s *Supervisor, b Bridge) *worker {
 	w := &worker{s: s, bridge: b, stop: func(error) {}, log: s.o.Logger.With("component", b.Component, "name", b.Name, "vhost", b.Vhost)}
 	w.counts.left.Store(never)
-	if l := (link{}); b.Component != ComponentShovel && json.Unmarshal([]byte(b.Value), &l) == nil {
+	if l := (link{}); IsLink(b.Component) && json.Unmarshal([]byte(b.Value), &l) == nil {
 		to := End{Exchange: l.Resource}
 		if b.Component == LinkOfQueue {
 			to = End{Queue: l.Resource}
@@ -116,7 +118,7 @@ func (w *worker) between(from, to End) {
 	w.status.To = to
 }
 
-// job is a shovel or a federation link that a worker can run.
+// job is a shovel, a federation link or a migration that a worker can run.
 type job interface {
 	// run connects both ends and moves messages until it fails or finishes. attempt selects the URI if
 	// an end has several.
@@ -125,8 +127,11 @@ type job interface {
 	retries() time.Duration
 }
 
-// job parses the bridge's stored definition into a shovel or federation link that can be run.
+// job parses the bridge's stored definition.
 func (w *worker) job() (job, error) {
+	if w.bridge.Component == ComponentMigration {
+		return MigrationJob{w.bridge, w}, nil
+	}
 	if w.bridge.Component != ComponentShovel {
 		return readLink(&w.bridge)
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/access/accounts"
 	"github.com/understudy-mq/understudy/cmd/internal/admin"
 	"github.com/understudy-mq/understudy/cmd/internal/admin/management"
+	"github.com/understudy-mq/understudy/cmd/internal/admin/migrations"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/host/certs"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/capacity"
@@ -52,6 +53,7 @@ func (n *Node) serveAdmin() error {
 		Messages:    m,
 		Definitions: m,
 		Bridges:     m,
+		Migrations:  n.migrations,
 		Sessions:    m,
 		Link:        n.site,
 		Failover:    n.site.Failover(),
@@ -151,6 +153,7 @@ func (n *Node) openManagement() (err error) {
 		Reports:    n.reports,
 		Rejoin:     n.rejoin,
 	})
+	n.migrations = migrations.New(migrations.Options{Cluster: n.management, Groups: n.groups, Bridges: n.bridges, Logger: n.log})
 	return nil
 }
 

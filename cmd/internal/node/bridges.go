@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"net"
 	"slices"
 
@@ -29,6 +30,7 @@ func (n *Node) openBridges() error {
 		Look:    bridging.Look(lookups.Vhosts{Groups: n.groups, Home: n.VhostHome}, n.fragments),
 		Here:    n.enter,
 		Cluster: n.ClusterID,
+		Migrate: func(ctx context.Context, job bridge.MigrationJob) error { return n.migrations.Run(ctx, job) },
 		Logger:  n.log,
 	})
 	return nil

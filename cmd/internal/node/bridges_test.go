@@ -5,14 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"sync/atomic"
 	"testing"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/understudy-mq/understudy/cmd/internal/access/login"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
-	"github.com/understudy-mq/understudy/cmd/internal/bridge"
 	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
 )
 
@@ -248,50 +246,6 @@ func TestAFederatedQueueIsDrawnWhileAConsumerWaits(t *testing.T) {
 			t.Errorf("got %s", d.Body)
 		}
 	})
-}
-
-func TestAFollowedQueueKeepsItsMessagesKeysAndOrder(t *testing.T) {
-	from, to := start(t, settings(t, 1)), start(t, settings(t, 1))
-	ready(t, from, to)
-	ch, err := nodetest.Dial(t, from).Channel()
-	if err == nil {
-		_, err = ch.QueueDeclare("q", true, false, false, false, nil)
-	}
-	if err == nil {
-		err = ch.QueueBind("q", "#", "amq.topic", false, nil)
-	}
-	for i := 0; i < 100 && err == nil; i++ {
-		err = ch.Publish("amq.topic", fmt.Sprint("k.", i), false, false, amqp.Publishing{Headers: amqp.Table{"n": int64(i)}})
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	in := own(t, to, "q", "", "")
-	f, err := bridge.NewFollower("amqp://guest:guest@"+nodetest.Address(from, "amqp"),
-		"amqp://guest:guest@"+nodetest.Address(to, "amqp"), 10)
-	if err != nil {
-		t.Fatal(err)
-	}
-	var mood atomic.Int32
-	var moved atomic.Int32
-	done := make(chan error, 1)
-	go func() {
-		done <- f.Draw(t.Context(), "q", func() bridge.Mood { return bridge.Mood(mood.Load()) }, func() { moved.Add(1) })
-	}()
-	for i := range 100 {
-		if d := <-in; d.Exchange != "amq.topic" || d.RoutingKey != fmt.Sprint("k.", i) ||
-			len(d.Headers) != 1 || d.Headers["n"] != int64(i) {
-			t.Fatalf("message %d is %s %s %v", i, d.Exchange, d.RoutingKey, d.Headers)
-		}
-	}
-	eventually(t, "all is confirmed", func() bool { return moved.Load() == 100 })
-	mood.Store(int32(bridge.Leave))
-	if err := <-done; err != nil {
-		t.Error(err)
-	}
-	if messages, consumers, err := f.Left(t.Context(), "q"); messages+consumers != 0 || err != nil {
-		t.Errorf("%d messages and %d consumers are left: %v", messages, consumers, err)
-	}
 }
 
 // Consumers trust a delivery's exchange and routing key, so ordinary users must not be able to

@@ -21,6 +21,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/access/identity/signin"
 	"github.com/understudy-mq/understudy/cmd/internal/access/login"
 	"github.com/understudy-mq/understudy/cmd/internal/admin/management"
+	"github.com/understudy-mq/understudy/cmd/internal/admin/migrations"
 	"github.com/understudy-mq/understudy/cmd/internal/admin/reconfigure"
 	"github.com/understudy-mq/understudy/cmd/internal/admin/support"
 	"github.com/understudy-mq/understudy/cmd/internal/admin/weblogin"
@@ -164,6 +165,7 @@ type Node struct {
 
 	timeline   *timeline.Service
 	management *management.Cluster
+	migrations *migrations.Service
 	settings   *reconfigure.Service
 	support    *support.Service
 	rejoin     *rejoin.Service

@@ -144,7 +144,8 @@ var provokedIn = map[string][]string{
 	"bridge_holding_test.go": {api.ProblemBridgeWaits, api.ProblemSetAside},
 	"../admin/management/watch_test.go": {api.ProblemMemory, api.ProblemDisk, api.ProblemCertificate,
 		api.ProblemGuest, api.ProblemNodeSilent, api.ProblemNoLeader},
-	"../../../interop/rabbitmq/cases/disk_test.go": {api.ProblemReadOnly},
+	"../bridge/migration/migrationtest/queues_test.go": {api.ProblemStranded},
+	"../../../interop/rabbitmq/cases/disk_test.go":     {api.ProblemReadOnly},
 }
 
 func TestEachProblemIsProvokedAndHasItsRemedyInTheManual(t *testing.T) {

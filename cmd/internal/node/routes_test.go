@@ -113,6 +113,7 @@ var changes = [][3]string{
 	{"PUT", "/api/queues/VHOST/idle", `{}`},
 	{"PUT", "/api/parameters/shovel/VHOST/it", `{"value":{"src-uri":"amqp:///VHOST","src-queue":"idle","dest-uri":"amqp:///VHOST","dest-queue":"it"}}`},
 	{"DELETE", "/api/shovels/vhost/VHOST/missing/restart"},
+	{"PUT", "/api/migrations/VHOST", `{"mode":"stop"}`},
 	{"DELETE", "/api/sessions/VHOST/gone"},
 	{"DELETE", "/api/retained-messages/VHOST?topic=missing"},
 	{"DELETE", "/api/topic-permissions/VHOST/guest"},
@@ -254,7 +255,7 @@ func compareRoutes(t *testing.T, with, without *Node, vhost string) {
 
 // needsGroup reports whether a route reads the state of a vhost's group.
 var needsGroup = regexp.MustCompile(`^/api/(queues|exchanges|bindings|consumers|sessions|policies|operator-policies|parameters|vhost-limits|shovels|` +
-	`retained-messages|delayed-messages|federation-links|definitions|all-configuration|aliveness-test|` +
+	`retained-messages|delayed-messages|migrations|federation-links|definitions|all-configuration|aliveness-test|` +
 	`channels$|vhosts/\{vhost\}/channels|health/checks/(virtual-hosts|quorum-queues))`).MatchString
 
 func TestEveryRouteAnswersAlikeWithAndWithoutAReplica(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 // that they reconnect elsewhere, and writes a checkpoint. It returns when ctx ends at the latest.
 func (n *Node) Stop(ctx context.Context) error {
 	n.caughtUp = n.isCaughtUp()
+	n.migrations.Suspend(ctx)
 	n.draining.Store(true)
 	n.log.Info("stopping", "clients", n.clients.Open())
 	n.groups.Node().HandOver(ctx)

@@ -10,17 +10,9 @@ import (
 	"github.com/understudy-mq/understudy/interop/programs"
 )
 
-// The versions that are tested with.
-const (
-	kombuVersion  = "5.7.0"
-	celeryVersion = "5.7.0"
-)
-
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 
-func client(t *testing.T) programs.Client {
-	return programs.Python(t, "celery-"+celeryVersion+"-"+kombuVersion, "celery=="+celeryVersion, "kombu=="+kombuVersion)
-}
+func client(t *testing.T) programs.Client { return programs.Celery(t) }
 
 func TestEveryPartOfTheProtocolWithKombu(t *testing.T) { client(t).Basics(t, programs.Broker(t), "x") }
 

@@ -39,7 +39,7 @@ var elsewhere = map[string]string{
 	"apiVersion: rabbitmq.com":                      "interop/rabbitmq/operator runs the operator's pod",
 	"rabbitmqctl stop_app":                          "cmd/understudy joins nodes with these commands",
 	"rabbitmqadmin export":                          "interop/rabbitmq/tools starts RabbitMQ",
-	"understudy migrate":                            "interop/rabbitmq/bridges migrates from RabbitMQ",
+	"understudy migrate":                            "interop/rabbitmq/migration migrates from RabbitMQ",
 	"understudy parameters set federation-upstream": "cmd/internal/node federates two brokers",
 }
 

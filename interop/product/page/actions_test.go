@@ -47,6 +47,7 @@ func (o *operator) everything() {
 	o.topicPermissions()
 	o.shovels()
 	o.federation()
+	o.migration()
 	o.warnings()
 }
 

@@ -198,7 +198,7 @@ func TestApplicationsAtWorkMoveInOneAtATimeThoughFollowIsKilled(t *testing.T) {
 	}
 	ours.call(t, "POST", "/api/definitions", rabbit.call(t, "GET", "/api/definitions", ""))
 	follow := func() *exec.Cmd {
-		cmd := exec.CommandContext(t.Context(), harness.Binary(t), "migrate", "follow", "--from", rabbit.url,
+		cmd := exec.CommandContext(t.Context(), harness.Binary(t), "migrate", "follow", "--from", rabbit.url, "--from-admin", rabbit.admin,
 			"--to", ours.url, "--admin-url", ours.admin, "--prefetch", fmt.Sprint(prefetch))
 		must(t, cmd.Start())
 		t.Cleanup(func() { _ = cmd.Wait() })

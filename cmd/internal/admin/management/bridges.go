@@ -190,7 +190,7 @@ func (c *Cluster) FederationLinks(ctx context.Context, vhost string) []api.Feder
 func (c *Cluster) ownFederationLinks() []api.FederationLink {
 	rows := []api.FederationLink{}
 	for _, s := range c.o.Bridges.Status() {
-		if s.Component == bridge.ComponentShovel {
+		if !bridge.IsLink(s.Component) {
 			continue
 		}
 		row := api.FederationLink{

@@ -1044,8 +1044,18 @@ declare namespace api {
     since?: number;
     to_queue?: string;
     records?: number[][];
+    former?: FormerState[];
     skip_missing?: boolean;
     skip_repeated?: boolean;
+  }
+  interface FormerState {
+    lifetime?: number;
+    shown?: ShownHead;
+  }
+  interface ShownHead {
+    exchange: number[];
+    routing_key: number[];
+    properties: number[];
   }
   interface Republished {
     count: number;
@@ -1118,6 +1128,39 @@ declare namespace api {
     owner?: string;
     session: string | null;
     channel_details: ChannelRef;
+  }
+  interface NewMigration {
+    mode: string;
+    from?: string;
+    from_admin?: string;
+    queues?: string;
+    prefetch?: number;
+  }
+  interface Migration {
+    vhost: string;
+    mode: string;
+    from: string;
+    node: string;
+    state: string;
+    reason?: string;
+    moved_here: number;
+    moved_there: number;
+    queues: MigratingQueue[];
+    queues_unlisted: number;
+    notes: string[];
+    remaining: string[];
+    stuck: string[];
+    settled: boolean;
+  }
+  interface MigratingQueue {
+    name: string;
+    ready_there: number;
+    consumers_there: number;
+    ready_here: number;
+    consumers_here: number;
+    towards?: string;
+    obstacle?: string;
+    stranded: number;
   }
   interface Move {
     to: string;

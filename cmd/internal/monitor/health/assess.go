@@ -30,7 +30,7 @@ var rules = []func(*Facts) []api.Problem{
 	stuckVhostMoves, vhostsWithoutData, incompleteReplicas,
 	stoppedGroups, stalledGroups, shortages, fillingResources, slowDisk, damagedFiles, damagedStreams, recentPanics, failingTasks,
 	skewedClocks, driftedTime, misaddressedNode, plainPort, defaultUser, expiringCertificates, mixedVersions,
-	failingBridges, overruns, reachedLimits, staleBackups, failingAutoBackup, unverifiedBackups, silentBackends,
+	failingBridges, strandedMessages, overruns, reachedLimits, staleBackups, failingAutoBackup, unverifiedBackups, silentBackends,
 	unencryptedCopies, unusableKeys, unhonouredKeys, loneNode, redeliveryLoops, sessionConflicts, ignoredArguments, shortTTLs,
 	splitBrain, fencedCluster, relayedAlert, primarySide, standbySide, automaticFailover, otherSite, blockedRejoin, lostTailFiles,
 	standbyAhead, pausedQueues,

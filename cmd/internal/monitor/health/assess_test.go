@@ -276,6 +276,9 @@ var states = append(placementStates, []state{
 	{"encryption-key", "no such file", changes{on(2, func(f *Facts) { f.KeyError = "no such file" })}},
 	{"bridge-down", "no route to it", changes{on(2, shovelDown)}},
 	{"bridge-waiting", "full", changes{func(f *Facts) { f.Bridges = []bridge.Status{{State: bridge.Waiting, Reason: "full"}} }}},
+	{"migration-stranded", "(7)", changes{func(f *Facts) {
+		f.Bridges = []bridge.Status{{Migration: &api.Migration{Queues: []api.MigratingQueue{{Name: "jobs", Stranded: 7}}}}}
+	}}},
 	{"bridge-set-aside", "(2)", changes{func(f *Facts) {
 		f.Bridges = make([]bridge.Status, 1)
 		f.Bridges[0].Aside.Messages = 2

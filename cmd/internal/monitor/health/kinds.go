@@ -94,6 +94,7 @@ var kinds = map[string]kind{
 	api.ProblemBridge:       {delay: 8 * time.Second},
 	api.ProblemBridgeWaits:  {delay: 5 * time.Second},
 	api.ProblemSetAside:     {},
+	api.ProblemStranded:     {},
 	api.ProblemWorkLimit:    {},
 	api.ProblemLimitReached: {},
 	api.ProblemShortTTL:     {common: true, acceptable: true},

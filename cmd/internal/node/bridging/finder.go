@@ -64,7 +64,7 @@ func (f *Finder) Known() map[bridge.Bridge]bool {
 			home, ok := f.o.VhostHome(b.Vhost)
 			switch b.VhostID = home.ID; {
 			case !ok:
-			case b.Component == bridge.ComponentShovel:
+			case b.Component == bridge.ComponentShovel, b.Component == bridge.ComponentMigration:
 				known[b] = leads
 			default:
 				federates[b.Vhost] = append(federates[b.Vhost], b)

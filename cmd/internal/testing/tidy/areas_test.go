@@ -14,7 +14,7 @@ var areas = []struct{ name, imports string }{
 	{"api", ""},
 	{"host", "api"},
 	{"access", "text api host"},
-	{"bridge", "text"},
+	{"bridge", "text api"},
 	{"cluster", "text api host"},
 	{"monitor", "text api host access bridge cluster"},
 	{"config", "text api host access bridge cluster monitor"},

@@ -16,7 +16,7 @@ import (
 // of --json and the files of a backup. Golden files pin the JSON that only nodes read.
 var jsonPackages = []string{
 	"./cmd/internal/api", "./cmd/internal/access/audit", "./cmd/internal/site/backup", "./cmd/internal/tools/migrate", "./cmd/understudy",
-	"./cmd/internal/tools/bench", "./cmd/internal/tools/losttail", "./cmd/internal/tools/offline",
+	"./cmd/internal/tools/bench", "./cmd/internal/tools/losttail", "./cmd/internal/tools/offline", "./cmd/internal/bridge/migration",
 }
 
 // isSubcommand reports whether a package declares the output of subcommands. The fields of all such
@@ -32,6 +32,8 @@ func TestSurfaceOfJSON(t *testing.T) {
 		prefix := p.Name + "."
 		if isSubcommand(p.Types) {
 			prefix = "main."
+		} else if p.Name == "migration" {
+			prefix = "migrate." // its fields were recorded in that package
 		}
 		for _, f := range p.Syntax {
 			ast.Inspect(f, func(n ast.Node) bool {

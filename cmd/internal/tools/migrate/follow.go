@@ -3,262 +3,221 @@ package migrate
 import (
 	"cmp"
 	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
+	"log/slog"
 	"net/url"
+	"slices"
+	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
+	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/bridge"
+	"github.com/understudy-mq/understudy/cmd/internal/bridge/migration"
+	"github.com/understudy-mq/understudy/internal/task"
 )
 
-const (
-	// backlogEnough is the number of ready messages in a destination queue above which the transfer to
-	// it pauses.
-	backlogEnough = 1000
-	// pollsPerReport is the number of polls between two progress lines, and between retries of a
-	// queue.
-	pollsPerReport = 5
-)
+// Peer is one of the two brokers of a Follow.
+type Peer struct {
+	Broker bridge.Broker
+	Get    func(ctx context.Context, path string) ([]byte, error) // queries its management API
+}
 
-// Follow moves the messages of a RabbitMQ's queues into the queues of the same names here.
+func (p Peer) read(ctx context.Context, path string, to any) error {
+	return into(func(path string) ([]byte, error) { return p.Get(ctx, path) }, path, to)
+}
+
+// Vhosts returns the names of the broker's vhosts.
+func (p Peer) Vhosts(ctx context.Context) (names []string, err error) {
+	var rows []struct{ Name string }
+	err = p.read(ctx, "/api/vhosts?columns=name", &rows)
+	for _, row := range rows {
+		names = append(names, row.Name)
+	}
+	return names, err
+}
+
+func (p Peer) end(vhost string) migration.End {
+	return migration.End{Broker: p.Broker.In(vhost), Catalog: migration.CatalogAt(p.Get, vhost), Name: p.Broker.Address()}
+}
+
+// Follow runs the migrations of a broker's vhosts in this process.
 type Follow struct {
-	Brokers *bridge.Follower
-	Here    Get
-	Put     func(path string, body any) error // sends a PUT request to this cluster's admin API
-	There   Get                               // queries RabbitMQ's API; needed only with Finish
-	// Finish moves the messages of all queues, also those without a consumer here, and ends once
-	// RabbitMQ has been empty and without clients for Calm.
+	From, To Peer
+	Put      func(path string, body any) error // sends a PUT request to the API of To
+	Queues   string                            // a regular expression that selects queues
+	Prefetch int
+	// Finish moves the messages of all queues, also those without a consumer, and ends once From has been
+	// empty and without clients for Calm.
 	Finish     bool
 	Poll, Calm time.Duration
 	Note       func(text string) // receives progress lines; called from several goroutines
 
-	moved     atomic.Int64
-	followers map[string]*bridge.Follower // by RabbitMQ's vhost
-	vhosts    map[string]bool             // the vhosts of this cluster
-
-	mu      sync.Mutex
-	here    map[queueID]localQueue
-	drawing map[queueID]bool      // RabbitMQ's queues whose messages are being moved
-	resting map[queueID]time.Time // queues that failed, and the time of their next attempt
+	emptied    string                          // names From in a sentence
+	migrations map[string]*migration.Migration // by the vhost of From
+	excluded   map[string]string               // the reasons why other vhosts have no migration
+	movedSoFar int64                           // by migrations that have ended
 }
 
-type queueID struct{ Vhost, Name string }
-
-func (q queueID) String() string { return "queue " + called(q.Name, q.Vhost) }
-
-type localQueue struct {
-	queueID
-	Type      string
-	Exclusive bool
-	Consumers int
-	Ready     int `json:"messages_ready"`
+// Moved returns the number of messages that were forwarded. It must not be called during Run.
+func (f *Follow) Moved() int64 {
+	n := f.movedSoFar
+	for _, m := range f.migrations {
+		n += m.Moved()
+	}
+	return n
 }
 
-// Moved returns the number of messages that this cluster has confirmed.
-func (f *Follow) Moved() int64 { return f.moved.Load() }
+// Emptied returns the name of the broker that Finish empties.
+func (f *Follow) Emptied() string { return cmp.Or(f.emptied, "RabbitMQ") }
 
-// Run moves messages until ctx ends. With Finish, it returns nil only when RabbitMQ is empty and
-// has no clients, and a Leftovers error if messages remain that it cannot move.
+// Run moves messages until ctx ends. With Finish, it returns nil only when From is empty and has no
+// clients, and a Leftovers error if messages remain that it cannot move.
 func (f *Follow) Run(ctx context.Context) error {
-	f.followers = map[string]*bridge.Follower{}
-	f.drawing = map[queueID]bool{}
-	f.resting = map[queueID]time.Time{}
-	defer func() {
-		for _, follower := range f.followers {
-			follower.Close()
-		}
-	}()
+	if err := f.refuseCopies(ctx); err != nil {
+		return err
+	}
 	if f.Finish {
-		if err := f.requireAdministrator(); err != nil {
+		if err := f.identify(ctx); err != nil {
 			return err
 		}
 	}
+	defer f.cleanUp(ctx)
 	for {
-		if err := f.drawUntilCalm(ctx); err != nil {
+		if err := f.runUntilCalm(ctx); err != nil {
 			return err
 		}
-		// The migration's consumers have closed, so RabbitMQ has requeued their unacknowledged messages.
+		// The migration's consumers have closed, so the broker has requeued their unacknowledged messages.
 		// Check once more that its queues are empty.
-		switch s := f.survey(ctx); {
-		case len(s.pending) > 0:
-		case len(s.stuck) > 0:
-			return Leftovers(s.stuck)
+		switch r := f.remainder(ctx); {
+		case len(r.Pending) > 0:
+		case len(r.Stuck) > 0:
+			return Leftovers{f.Emptied(), r.Stuck}
 		default:
 			return nil
 		}
 	}
 }
 
-// drawUntilCalm moves messages, and returns nil once nothing has been pending at RabbitMQ for
-// f.Calm.
-func (f *Follow) drawUntilCalm(ctx context.Context) error {
-	var draws sync.WaitGroup
-	defer draws.Wait()
+func (f *Follow) cleanUp(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), bridge.SettleTimeout)
+	defer cancel()
+	for _, m := range f.migrations {
+		m.CleanUp(ctx, 0)
+	}
+}
+
+// runUntilCalm moves messages, and returns nil once nothing has been pending at From for f.Calm.
+func (f *Follow) runUntilCalm(ctx context.Context) error {
+	f.movedSoFar = f.Moved()
+	f.migrations = map[string]*migration.Migration{}
+	f.excluded = map[string]string{}
+	var running sync.WaitGroup
+	defer running.Wait()
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	tick := time.NewTicker(f.Poll)
-	defer tick.Stop()
-	for poll, calmSince := 0, time.Now(); ; poll++ {
-		if err := f.refresh(); err != nil {
-			return err
+	for calmSince := time.Now(); ; {
+		for from, to := range f.newVhosts(ctx) {
+			m := f.newMigration(from, to)
+			f.migrations[from] = m
+			running.Go(func() { _ = m.Run(ctx) }) // it fails only because ctx ends
 		}
-		wanted, state := f.consumed(), ""
-		if f.Finish && poll%pollsPerReport == 0 {
-			s := f.survey(ctx)
-			if wanted, state = s.movable, s.String(); len(s.pending) > 0 {
+		state := ""
+		if f.Finish {
+			r := f.remainder(ctx)
+			if state = f.describe(r); len(r.Pending) > 0 {
 				calmSince = time.Now()
 			} else if time.Since(calmSince) >= f.Calm {
 				return nil
 			}
 		}
-		for _, q := range wanted {
-			if follower := f.follower(q.Vhost); f.claim(q) {
-				target := queueID{f.targetOf(q.Vhost), q.Name}
-				draws.Go(func() { f.draw(ctx, follower, q, target) })
-			}
-		}
-		if poll%pollsPerReport == 0 {
-			f.Note(fmt.Sprintf("%d messages moved. %s", f.Moved(), state))
-		}
-		select {
-		case <-ctx.Done():
+		f.Note(strings.TrimSpace(fmt.Sprintf("%d messages moved. %s", f.Moved(), state)))
+		if !task.Sleep(ctx, f.Poll) {
 			return ctx.Err()
-		case <-tick.C:
 		}
 	}
 }
 
-// refresh reads this cluster's vhosts and queues.
-func (f *Follow) refresh() error {
-	var vhosts []struct{ Name string }
-	var queues []localQueue
-	if err := errors.Join(into(f.Here, "/api/vhosts?columns=name", &vhosts),
-		into(f.Here, "/api/queues?columns=vhost,name,type,exclusive,consumers,messages_ready", &queues)); err != nil {
-		return err
+// newVhosts returns the destinations of the vhosts that need a migration and have none.
+func (f *Follow) newVhosts(ctx context.Context) map[string]string {
+	local, err := f.To.Vhosts(ctx)
+	if err != nil {
+		return nil // the migrations report the outage
 	}
-	f.vhosts = map[string]bool{}
-	for _, v := range vhosts {
-		f.vhosts[v.Name] = true
+	remote, err := f.From.Vhosts(ctx)
+	if err != nil {
+		remote = local
 	}
-	here := map[queueID]localQueue{}
-	for _, q := range queues {
-		here[q.queueID] = q
+	found := map[string]string{}
+	for _, from := range slices.Concat(remote, []string{f.only()}) {
+		switch to := f.targetOf(from, local); {
+		case f.migrations[from] != nil:
+		case to == "":
+			f.excluded[from] = "the URIs select another vhost: name no vhost in --from and --to"
+		case slices.Contains(local, to):
+			found[from] = to
+		case f.Finish:
+			if err := f.Put("/api/vhosts/"+url.PathEscape(to), struct{}{}); err != nil {
+				f.excluded[from] = fmt.Sprintf("its vhost cannot be created at %s: %v", f.To.Broker.Address(), err)
+				continue
+			}
+			f.Note(fmt.Sprintf("vhost '%s' was missing and is created; import the definitions again for its permissions and policies", to))
+			found[from] = to
+		}
 	}
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.here = here
-	return nil
+	return found
 }
 
-// only returns the one vhost of RabbitMQ that the URIs select, or "" for all of them.
+// only returns the one vhost of From that the URIs select, or "" for all of them.
 func (f *Follow) only() string {
-	from, to := f.Brokers.Vhosts()
-	if from == "" && to != "" {
-		return "/"
+	if f.To.Broker.Vhost() != "" {
+		return cmp.Or(f.From.Broker.Vhost(), "/")
 	}
-	return from
+	return f.From.Broker.Vhost()
 }
 
-// targetOf returns the vhost of this cluster that receives the messages of a RabbitMQ vhost, or ""
-// if the URIs exclude that vhost from the migration.
-func (f *Follow) targetOf(vhost string) string {
-	switch _, to := f.Brokers.Vhosts(); {
+// targetOf returns the vhost that receives the messages of a vhost of From, or "" if the URIs exclude that.
+func (f *Follow) targetOf(vhost string, local []string) string {
+	switch to := f.To.Broker.Vhost(); {
 	case f.only() == "":
 		return vhost
 	case f.only() != vhost:
 		return ""
-	case to == "" && f.vhosts[vhost]:
+	case to == "" && slices.Contains(local, vhost):
 		return vhost
 	default:
 		return cmp.Or(to, "/")
 	}
 }
 
-func (f *Follow) follower(vhost string) *bridge.Follower {
-	if f.followers[vhost] == nil {
-		follower := f.Brokers.Between(vhost, f.targetOf(vhost))
-		follower.Note = func(name, text string) { f.Note(fmt.Sprintf("%s: %s", queueID{vhost, name}, text)) }
-		f.followers[vhost] = follower
+func (f *Follow) newMigration(from, to string) *migration.Migration {
+	o := migration.Options{
+		There: f.From.end(from), Here: f.To.end(to),
+		Mode: api.MigrationMove, Queues: f.Queues, Prefetch: f.Prefetch,
+		Logger: slog.New(slog.DiscardHandler),
 	}
-	return f.followers[vhost]
+	if f.Finish {
+		o.Mode = api.MigrationFinish
+	}
+	var said []string
+	o.Report = func(status api.Migration) {
+		lines := warnings(status)
+		for _, line := range lines {
+			if line != "" && !slices.Contains(said, line) {
+				f.Note(fmt.Sprintf("vhost '%s': %s", from, line))
+			}
+		}
+		said = lines
+	}
+	return migration.New(o)
 }
 
-// consumed returns RabbitMQ's names of the queues that have consumers here.
-func (f *Follow) consumed() (list []queueID) {
-	for _, q := range f.here {
-		if vhost := cmp.Or(f.only(), q.Vhost); q.Consumers > 0 && q.Type != "stream" && !q.Exclusive && f.targetOf(vhost) == q.Vhost {
-			list = append(list, queueID{vhost, q.Name})
+func warnings(status api.Migration) []string {
+	lines := append([]string{status.Reason}, status.Notes...)
+	for _, q := range status.Queues {
+		if q.Stranded > 0 {
+			lines = append(lines, fmt.Sprintf("queue '%s' has stranded messages: %s", q.Name, q.Obstacle))
 		}
 	}
-	return list
-}
-
-// claim reserves a queue for the caller to move its messages. It returns false if they are already
-// being moved, or if the queue is waiting for a retry.
-func (f *Follow) claim(q queueID) bool {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.drawing[q] || time.Now().Before(f.resting[q]) {
-		return false
-	}
-	f.drawing[q] = true
-	return true
-}
-
-func (f *Follow) draw(ctx context.Context, follower *bridge.Follower, q, target queueID) {
-	err := follower.Draw(ctx, q.Name, func() bridge.Mood { return f.mood(target) }, func() { f.moved.Add(1) })
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	delete(f.drawing, q)
-	switch pause := pollsPerReport * f.Poll; {
-	case ctx.Err() != nil, err == nil:
-	case bridge.Missing(err) && !f.Finish: // the queue exists only here
-		f.resting[q] = time.Now().Add(f.Calm)
-	default:
-		f.resting[q] = time.Now().Add(pause)
-		f.Note(fmt.Sprintf("%s: %v", q, err))
-	}
-}
-
-func (f *Follow) mood(target queueID) bridge.Mood {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	switch q := f.here[target]; {
-	case f.Finish:
-		return bridge.Draw
-	case q.Consumers == 0:
-		return bridge.Leave
-	case q.Ready > backlogEnough:
-		return bridge.Wait
-	}
-	return bridge.Draw
-}
-
-// prepare makes sure that a queue here can take the messages of one of RabbitMQ's.
-func (f *Follow) prepare(q *remoteQueue, vhost string) error {
-	if local, exists := f.here[queueID{vhost, q.Name}]; exists {
-		if local.Exclusive {
-			return errors.New("the queue with the same name here is exclusive")
-		}
-		return nil
-	}
-	if !f.vhosts[vhost] {
-		if err := f.Put("/api/vhosts/"+url.PathEscape(vhost), struct{}{}); err != nil {
-			return fmt.Errorf("its vhost cannot be created here: %w", err)
-		}
-		f.vhosts[vhost] = true
-	}
-	body := map[string]any{
-		"durable":     q.Durable,
-		"auto_delete": q.AutoDelete,
-		"arguments":   json.RawMessage(cmp.Or(string(q.Arguments), "{}")),
-	}
-	if err := f.Put("/api/queues/"+url.PathEscape(vhost)+"/"+url.PathEscape(q.Name), body); err != nil {
-		return fmt.Errorf("it cannot be declared here: %w", err)
-	}
-	f.Note(fmt.Sprintf("%s was missing here and is declared; import RabbitMQ's definitions again for its bindings and policies", q.queueID))
-	return nil
+	return lines
 }

@@ -104,6 +104,7 @@ var rules = map[string][]rule{
 		{"group-batches", "acknowledge in batches", possible(clients, groupingQueues)},
 		{"diverged-standby", "a standby that has halted", possible("the standby's problems", pair)},
 		{"witness-first", "before its witness", cannotSee(scripts)},
+		{"follow-both-ways", "`migrate follow`", cannotSee(scripts)},
 		{"vhost-prompt", "`vhosts delete`", cannotSee(scripts)},
 	},
 }

@@ -11,6 +11,7 @@ import { Retained } from "./retained.js";
 import { Connection, Connections, Session, Sessions } from "./clients.js";
 import { Shovels } from "./shovels.js";
 import { Federation } from "./federation.js";
+import { Migration } from "./migration.js";
 import { Policies } from "./policies.js";
 import { Limits } from "./limits.js";
 import { Users } from "./users.js";
@@ -45,7 +46,9 @@ export const groups = [
     page("delayed", "Delayed messages", Delayed, Delayed),
   ] },
   { title: "Clients", pages: [page("connections", "Connections", Connections, Connection), page("sessions", "Named sessions", Sessions, null, Session)] },
-  { title: "Bridges", pages: [page("shovels", "Shovels", Shovels), page("federation", "Federation", Federation)] },
+  { title: "Bridges", pages: [
+    page("shovels", "Shovels", Shovels), page("federation", "Federation", Federation), page("migration", "Migration", Migration),
+  ] },
   { title: "Policies", pages: [page("policies", "Policies", Policies), page("operator-policies", "Operator policies", Policies), page("limits", "Limits", Limits)] },
   { title: "Admin", needs: "admin", pages: [
     page("users", "Users", Users), page("permissions", "Permissions", Permissions), page("topic-permissions", "Topic permissions", Permissions),

@@ -1,4 +1,4 @@
-package node
+package migrationtest
 
 import (
 	"context"
@@ -14,37 +14,45 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/tools/migrate"
 )
 
-// finishMigration runs `migrate follow --finish` between two nodes; the first stands for RabbitMQ.
-func finishMigration(t *testing.T, from, to *Node, fromVhost string) (moved int64, err error) {
-	t.Helper()
-	brokers, err := bridge.NewFollower("amqp://"+nodetest.Address(from, "amqp")+"/"+fromVhost, "amqp://"+nodetest.Address(to, "amqp"), 10)
-	succeed(t, err)
-	request := func(n *Node, method, path, body string) ([]byte, error) {
-		status, text := nodetest.Request(t, n, "guest:guest", method, path, body)
-		if status/100 != 2 {
-			return nil, errors.New(text)
-		}
-		return []byte(text), nil
+func (b *broker) request(method, path, body string) ([]byte, error) {
+	status, text := nodetest.Request(b.t, b, "guest:guest", method, path, body)
+	if status/100 != 2 {
+		return nil, errors.New(text)
 	}
+	return []byte(text), nil
+}
+
+func (b *broker) peer(vhost string) migrate.Peer {
+	at, err := bridge.ParseBroker(b.uri()+"/"+vhost, nodetest.Host().Network)
+	must(b.t, err)
+	return migrate.Peer{Broker: at, Get: func(_ context.Context, path string) ([]byte, error) { return b.request("GET", path, "") }}
+}
+
+// finishMigration runs `migrate follow --finish`.
+func finishMigration(t *testing.T, from, to *broker, fromVhost string) (moved int64, err error) {
+	t.Helper()
 	f := &migrate.Follow{
-		Brokers: brokers, Finish: true, Poll: 20 * time.Millisecond, Calm: 200 * time.Millisecond, Note: func(string) {},
-		Here:  func(path string) ([]byte, error) { return request(to, "GET", path, "") },
-		There: func(path string) ([]byte, error) { return request(from, "GET", path, "") },
+		From: from.peer(fromVhost), To: to.peer(""),
+		Finish: true, Poll: time.Second, Calm: 2 * time.Second, Note: func(string) {},
 		Put: func(path string, body any) error {
 			text, _ := json.Marshal(body)
-			_, err := request(to, "PUT", path, string(text))
+			_, err := to.request("PUT", path, string(text))
 			return err
 		},
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), nodetest.Timeout)
 	defer cancel()
 	err = f.Run(ctx)
+	if err == nil && !strings.HasPrefix(f.Emptied(), "Understudy at ") {
+		t.Errorf("the emptied broker is called %s", f.Emptied())
+	}
 	return f.Moved(), err
 }
 
-func TestAMigrationFinishesOnlyWhenEveryVhostIsEmpty(t *testing.T) {
-	from, to := start(t, settings(t, 1)), start(t, settings(t, 1))
-	ready(t, from, to)
+func TestAMigrationFinishesOnlyWhenEveryVhostIsEmpty(t *testing.T) { simulate(t, finishesEveryVhost) }
+
+func finishesEveryVhost(t *testing.T, s *scene) {
+	from, to := s.there, s.here
 	fill := func(vhost, queue, arguments string) {
 		nodetest.Request(t, from, "guest:guest", "PUT", "/api/vhosts/"+vhost, `{}`)
 		nodetest.Call(t, from, "PUT", "/api/queues/"+vhost+"/"+queue, `{"durable":true,"arguments":`+arguments+`}`, 201)
@@ -60,12 +68,13 @@ func TestAMigrationFinishesOnlyWhenEveryVhostIsEmpty(t *testing.T) {
 
 	var leftovers migrate.Leftovers
 	moved, err := finishMigration(t, from, to, "billing")
-	if moved != 2 || !errors.As(err, &leftovers) || len(leftovers) != 2 ||
+	if moved != 2 || !errors.As(err, &leftovers) || len(leftovers.Stuck) != 2 ||
 		!strings.Contains(err.Error(), "'orders' in vhost 'shop' has 1 message") {
 		t.Fatalf("one vhost: %d moved, %v", moved, err)
 	}
 	moved, err = finishMigration(t, from, to, "")
-	if moved != 1 || !errors.As(err, &leftovers) || len(leftovers) != 1 || !strings.Contains(leftovers[0], "'events' in vhost 'shop'") {
+	if moved != 1 || !errors.As(err, &leftovers) || len(leftovers.Stuck) != 1 ||
+		!strings.Contains(leftovers.Stuck[0], "'events' in vhost 'shop'") {
 		t.Fatalf("all vhosts: %d moved, %v", moved, err)
 	}
 	nodetest.Call(t, from, "DELETE", "/api/queues/shop/events", "", 204)

@@ -1,0 +1,45 @@
+package management
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"github.com/understudy-mq/understudy/cmd/internal/access/accounts"
+	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
+	"github.com/understudy-mq/understudy/cmd/internal/bridge"
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/feature"
+)
+
+// MigrationParameter returns the hidden parameter that defines a vhost's migration, or the zero Bridge.
+func (c *Cluster) MigrationParameter(ctx context.Context, vhost string) (bridge.Bridge, error) {
+	c = c.For(ctx)
+	stored, _ := c.parameter(vhost, bridge.ComponentMigration, bridge.MigrationName)
+	return stored, c.Err()
+}
+
+// StoreMigration sets the parameter that defines a vhost's migration. Its owner defaults to the caller.
+func (c *Cluster) StoreMigration(ctx context.Context, by, mode string, b bridge.Bridge) error {
+	c = c.For(ctx)
+	cmd := &entry.VhostParameter{
+		Vhost: b.Vhost, Component: bridge.ComponentMigration, Name: bridge.MigrationName,
+		Value: b.Value, User: cmp.Or(b.User, accounts.ActingUser(ctx, by)),
+	}
+	if len(b.Value) > parameterBytesMax {
+		return fmt.Errorf("the migration's definition has %d bytes, at most %d are allowed", len(b.Value), parameterBytesMax)
+	}
+	if err := cmp.Or(checkBridgeOwner(cmd.User, cmd.Component, cmd.Name, nil),
+		c.readableIn(feature.UnchangedMoves.Level(), b.Vhost)); err != nil {
+		return err
+	}
+	defer c.o.Bridges.Look()
+	err := c.control(ctx, b.Vhost, cmd, func(c *Cluster) bool {
+		now, _ := c.parameter(b.Vhost, cmd.Component, cmd.Name)
+		return now.Value == cmd.Value && now.User == cmd.User
+	})
+	if err == nil {
+		c.audit.Keep(audit.Event{Event: "parameter_set", By: by, Vhost: b.Vhost, Text: cmd.Component + " " + mode})
+	}
+	return err
+}

@@ -1,0 +1,35 @@
+package admin
+
+import (
+	"context"
+	"net/http"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+)
+
+// Migrations manages the migrations from RabbitMQ that the cluster runs, one for each vhost.
+type Migrations interface {
+	// Migrations lists them. Errors: Unavailable.
+	Migrations(ctx context.Context) ([]api.Migration, error)
+	// SetMigration starts or changes one. Errors: NotFound, Forbidden, Unavailable, or a validation error.
+	SetMigration(ctx context.Context, by, vhost string, x api.NewMigration) error
+}
+
+func (h *Handler) migrationRoutes() router {
+	return router{
+		{"GET", "/api/migrations", h.monitors(func(w http.ResponseWriter, r *http.Request) {
+			rows, err := h.o.Migrations.Migrations(r.Context())
+			if err != nil {
+				done(w, err)
+				return
+			}
+			answer(w, http.StatusOK, rows)
+		})},
+		{"PUT", "/api/migrations/{vhost}", h.administrators(func(w http.ResponseWriter, r *http.Request) {
+			var x api.NewMigration
+			if vhost, ok := h.inVhost(w, r); ok && decode(w, r, &x) {
+				made(w, true, h.o.Migrations.SetMigration(r.Context(), caller(r).Name, vhost, x))
+			}
+		})},
+	}
+}

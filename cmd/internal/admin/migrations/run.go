@@ -1,0 +1,112 @@
+package migrations
+
+import (
+	"context"
+	"encoding/json"
+	"math"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/bridge"
+	"github.com/understudy-mq/understudy/cmd/internal/bridge/migration"
+	"github.com/understudy-mq/understudy/internal/task"
+)
+
+const (
+	suspendTimeout  = 3 * time.Second
+	suspendInterval = 10 * time.Millisecond
+)
+
+// runs tracks the migrations that run on this node.
+type runs struct {
+	count     atomic.Int64
+	suspended context.Context
+	suspend   context.CancelFunc
+}
+
+// Run implements bridge.Options.Migrate.
+func (s *Service) Run(ctx context.Context, job bridge.MigrationJob) error {
+	err := s.runUntilSuspended(ctx, job)
+	if s.runs.suspended.Err() != nil {
+		<-ctx.Done()
+		return context.Cause(ctx)
+	}
+	return err
+}
+
+func (s *Service) runUntilSuspended(ctx context.Context, job bridge.MigrationJob) error {
+	s.runs.count.Add(1)
+	defer s.runs.count.Add(-1)
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(s.runs.suspended, cancel)()
+	var x api.NewMigration
+	if err := json.Unmarshal([]byte(job.Value), &x); err != nil {
+		return err
+	}
+	there, here, err := job.Brokers(x.From)
+	if err != nil {
+		return err
+	}
+	remote, err := there.API(x.FromAdmin)
+	if err != nil {
+		return err
+	}
+	defer remote.Close()
+	return migration.New(migration.Options{
+		There: migration.End{Broker: there, Catalog: migration.CatalogAt(remote.Get, there.Vhost()), Name: "RabbitMQ"},
+		Here:  migration.End{Broker: here, Catalog: s.catalog(job.Vhost), Name: "this cluster"},
+		Mode:  x.Mode, Queues: x.Queues, Prefetch: x.Prefetch,
+		ListRemainder: true, Report: job.Report, Logger: s.o.Logger.With("vhost", job.Vhost),
+	}).Run(ctx)
+}
+
+// Suspend settles the messages in flight, before the node closes its clients and stops.
+func (s *Service) Suspend(ctx context.Context) {
+	s.runs.suspend()
+	ctx, cancel := context.WithTimeout(ctx, suspendTimeout)
+	defer cancel()
+	for s.runs.count.Load() > 0 && ctx.Err() == nil {
+		task.Sleep(ctx, suspendInterval)
+	}
+}
+
+// queueRow has the fields of a queue that a migration reads.
+type queueRow struct {
+	api.QueueBasics
+	api.QueueTotals
+	Consumers int `json:"consumers"`
+}
+
+// catalog returns the listings of a vhost of this cluster.
+func (s *Service) catalog(vhost string) migration.Catalog {
+	return func(ctx context.Context, listing migration.Listing) ([]byte, error) {
+		c := s.o.Cluster.For(ctx)
+		var rows any
+		switch listing {
+		case migration.Queues:
+			refs, _, _ := c.PickQueues(api.QueuePick{Vhosts: []string{vhost}, Match: func(string) bool { return true }, Max: math.MaxInt32})
+			queues := make([]queueRow, 0, len(refs))
+			for _, q := range c.QueuesAt(refs, api.Ranges{}) {
+				queues = append(queues, queueRow{q.QueueBasics, q.QueueTotals, q.Consumers})
+			}
+			rows = queues
+		case migration.Exchanges:
+			rows = c.Exchanges(vhost)
+		case migration.Bindings:
+			rows = slices.DeleteFunc(c.Bindings(vhost), func(b api.Binding) bool { return b.Source == "" })
+		case migration.Connections:
+			rows = slices.DeleteFunc(c.Connections(ctx), func(x api.Connection) bool { return x.Vhost != vhost })
+		case migration.Parameters:
+			rows = c.Parameters(vhost)
+		case migration.Nodes:
+			rows = c.Nodes(ctx)
+		}
+		if err := c.Err(); err != nil {
+			return nil, err
+		}
+		return json.Marshal(rows)
+	}
+}

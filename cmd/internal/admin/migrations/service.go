@@ -1,0 +1,179 @@
+package migrations
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+
+	"github.com/understudy-mq/understudy/cmd/internal/admin/management"
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/bridge"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/peer"
+	"github.com/understudy-mq/understudy/cmd/internal/text/namefilter"
+)
+
+var statusMethod = peer.Method[peer.None, []api.Migration]{Name: "migrations"}
+
+// Options are the parts of a node that a Service uses.
+type Options struct {
+	Cluster *management.Cluster
+	Groups  *groups.Set
+	Bridges *bridge.Supervisor
+	Logger  *slog.Logger
+}
+
+// Service implements admin.Migrations.
+type Service struct {
+	o    Options
+	runs runs
+}
+
+// New returns a Service, which answers other nodes from then on.
+func New(o Options) *Service {
+	s := &Service{o: o}
+	s.runs.suspended, s.runs.suspend = context.WithCancel(context.Background())
+	statusMethod.Serve(o.Groups.Peers(), func(peer.None) []api.Migration { return s.own() })
+	return s
+}
+
+// stored returns a vhost's migration. Its Mode is "" if there is none.
+func (s *Service) stored(ctx context.Context, vhost string) (x api.NewMigration, owner string, err error) {
+	b, err := s.o.Cluster.MigrationParameter(ctx, vhost)
+	if err == nil && b.Value != "" {
+		err = json.Unmarshal([]byte(b.Value), &x)
+	}
+	return x, b.User, err
+}
+
+// SetMigration implements admin.Migrations.
+func (s *Service) SetMigration(ctx context.Context, by, vhost string, x api.NewMigration) error {
+	old, owner, err := s.stored(ctx, vhost)
+	switch {
+	case err != nil:
+		return err
+	case x != api.NewMigration{Mode: x.Mode}:
+		owner = ""
+	case old.Mode == "":
+		return api.NotFound{Err: fmt.Errorf("vhost '%s' has no migration: start one with understudy migrate start", vhost)}
+	default:
+		mode := x.Mode
+		x = old
+		x.Mode = mode
+	}
+	if err := cmp.Or(check(x), checkChange(vhost, old.Mode, x.Mode)); err != nil {
+		return err
+	}
+	if slices.Contains(trialModes, x.Mode) && !slices.Contains(trialModes, old.Mode) {
+		if err := s.requireEmpty(ctx, vhost); err != nil {
+			return err
+		}
+	}
+	value, _ := json.Marshal(x) // it has only texts and numbers
+	return s.o.Cluster.StoreMigration(ctx, by, x.Mode, bridge.Bridge{Vhost: vhost, User: owner, Value: string(value)})
+}
+
+var (
+	trialModes = []string{api.MigrationTry, api.MigrationTried}
+	moveModes  = []string{api.MigrationMove, api.MigrationFinish, api.MigrationReturn}
+)
+
+func check(x api.NewMigration) error {
+	if modes := slices.Concat(trialModes, moveModes, []string{api.MigrationStop}); !slices.Contains(modes, x.Mode) {
+		return fmt.Errorf("mode must be one of %q", modes)
+	}
+	there, err := bridge.ParseBroker(x.From, nil)
+	if err != nil {
+		return fmt.Errorf("from %w", err)
+	}
+	if _, err := there.API(x.FromAdmin); err != nil {
+		return err
+	}
+	if _, err := namefilter.New(x.Queues); err != nil {
+		return fmt.Errorf("queues must be a regular expression: %w", err)
+	}
+	if x.Prefetch < 0 {
+		return errors.New("prefetch must not be negative")
+	}
+	return nil
+}
+
+// checkChange keeps a trial's copies apart from real messages.
+func checkChange(vhost, from, to string) error {
+	switch {
+	case slices.Contains(trialModes, from) && slices.Contains(moveModes, to):
+		return fmt.Errorf("vhost '%s' has a trial, whose copies would reach RabbitMQ's consumers as duplicates: "+
+			"first run understudy migrate stop --purge", vhost)
+	case slices.Contains(moveModes, from) && slices.Contains(trialModes, to):
+		return fmt.Errorf("vhost '%s' is being migrated, and a trial would mix copies with its messages: "+
+			"first run understudy migrate finish --back", vhost)
+	}
+	return nil
+}
+
+// requireEmpty refuses a trial in a vhost whose own messages would be purged with the copies.
+func (s *Service) requireEmpty(ctx context.Context, vhost string) error {
+	n, err := s.catalog(vhost).Messages(ctx)
+	if n > 0 {
+		return fmt.Errorf("vhost '%s' has messages of its own (%d), which a trial would mix with copies: "+
+			"remove them, or select another vhost with --vhosts", vhost, n)
+	}
+	return err
+}
+
+func (s *Service) own() (rows []api.Migration) {
+	for _, b := range s.o.Bridges.Status() {
+		if b.Component == bridge.ComponentMigration {
+			row := *cmp.Or(b.Migration, &api.Migration{})
+			row.Vhost = b.Vhost
+			row.Node = s.o.Cluster.Name()
+			row.State = b.State
+			row.Reason = b.Reason
+			rows = append(rows, row)
+		}
+	}
+	return rows
+}
+
+// Migrations implements admin.Migrations. A migration that no node reports is listed as starting.
+func (s *Service) Migrations(ctx context.Context) ([]api.Migration, error) {
+	reported := map[string][]api.Migration{}
+	for _, list := range groups.CallRunning(ctx, s.o.Groups, statusMethod, peer.None{}) {
+		for _, row := range list {
+			reported[row.Vhost] = append(reported[row.Vhost], row)
+		}
+	}
+	rows := []api.Migration{}
+	for _, vhost := range s.o.Cluster.VhostNames() {
+		x, _, err := s.stored(ctx, vhost)
+		if err != nil {
+			return nil, err
+		}
+		if x.Mode != "" {
+			rows = append(rows, rowOf(vhost, x, reported[vhost]))
+		}
+	}
+	return rows, nil
+}
+
+// rowOf combines a definition with the nodes' reports. Two nodes report a migration while it moves.
+func rowOf(vhost string, x api.NewMigration, reports []api.Migration) api.Migration {
+	row := api.Migration{Vhost: vhost, State: bridge.Starting}
+	for _, report := range reports {
+		if cmp.Or(report.Mode, x.Mode) == x.Mode && row.State != bridge.Running {
+			row = report
+		}
+	}
+	there, _ := bridge.ParseBroker(x.From, nil) // it was checked when it was stored
+	row.From = there.In(cmp.Or(there.Vhost(), vhost)).String()
+	row.Mode = x.Mode
+	row.Queues = append([]api.MigratingQueue{}, row.Queues...)
+	for _, lines := range []*[]string{&row.Notes, &row.Remaining, &row.Stuck} {
+		*lines = append([]string{}, *lines...)
+	}
+	return row
+}

@@ -1,0 +1,147 @@
+package migration
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	amqp "github.com/rabbitmq/amqp091-go"
+
+	"github.com/understudy-mq/understudy/cmd/internal/bridge"
+)
+
+// The bounds of each queue that a migration declares for itself. The oldest messages are dropped first.
+const (
+	ownLengthMax = 100_000
+	ownBytesMax  = 128 << 20
+	ownExpiry    = 5 * time.Minute
+)
+
+// queueName and exchangeName are subjects of notes.
+type (
+	queueName    string
+	exchangeName string
+)
+
+func (n queueName) String() string    { return "queue '" + string(n) + "'" }
+func (n exchangeName) String() string { return "exchange '" + string(n) + "'" }
+
+// declare sends a request about an object to a broker, and reports whether it succeeded. A refusal becomes a
+// note, and the request is not repeated while that lasts.
+func (p *pair) declare(at side, object fmt.Stringer, arguments table, request func(*amqp.Channel, amqp.Table) error) bool {
+	if _, refused := p.notes.about(object); refused {
+		return false
+	}
+	decoded, err := arguments.decode()
+	if err == nil {
+		err = p.at[at].declare.Do(p.ctx, func(ch *amqp.Channel) error { return request(ch, decoded) })
+		if refusal, is := errors.AsType[*amqp.Error](err); !is || !refusal.Server || bridge.Missing(err) {
+			return err == nil // the next survey tries again
+		}
+	}
+	p.notes.add(object, fmt.Sprintf("%s cannot be declared at %s: %v", object, p.ends[at].Name, err))
+	return false
+}
+
+// copyExchange makes sure that a broker has one of the other's exchanges.
+func (p *pair) copyExchange(s *survey, to side, name string) bool {
+	x := s.at[to.other()].exchanges[name]
+	if s.at[to].exchanges[name] == nil && p.declare(to, exchangeName(name), x.Arguments, func(ch *amqp.Channel, t amqp.Table) error {
+		return ch.ExchangeDeclare(name, x.Type, x.Durable, x.AutoDelete, x.Internal, false, t)
+	}) {
+		declared := *x
+		declared.Delayed = 0
+		s.at[to].exchanges[name] = &declared
+	}
+	return s.at[to].exchanges[name] != nil
+}
+
+// copyQueue declares the other half of a queue.
+func (p *pair) copyQueue(s *survey, to side, q *queue) bool {
+	ok := p.declare(to, queueName(q.Name), q.Arguments, func(ch *amqp.Channel, t amqp.Table) error {
+		const argument = "x-queue-type"
+		if q.Type == "quorum" {
+			t[argument] = q.Type
+		} else if strings.HasPrefix(p.at[to].Version, "3.") {
+			delete(t, argument) // later versions add it, and this one would then refuse the application's declaration
+		}
+		_, err := ch.QueueDeclare(q.Name, q.Durable, q.AutoDelete, false, false, t)
+		return err
+	})
+	if ok {
+		s.at[to].queues[q.Name] = &queue{Name: q.Name, Type: q.Type, Durable: q.Durable, AutoDelete: q.AutoDelete, Arguments: q.Arguments}
+	}
+	return ok
+}
+
+// declareOwn declares one of the migration's own queues. Its arguments override any policy that would make
+// it refuse publishes, or send its overflow to an application's dead-letter exchange.
+func (p *pair) declareOwn(at side, name string) bool {
+	return p.declare(at, queueName(name), "", func(ch *amqp.Channel, _ amqp.Table) error {
+		_, err := ch.QueueDeclare(name, true, false, false, false, amqp.Table{
+			"x-queue-type":              "classic",
+			"x-expires":                 ownExpiry.Milliseconds(),
+			"x-max-length":              int64(ownLengthMax),
+			"x-max-length-bytes":        int64(ownBytesMax),
+			"x-overflow":                "drop-head",
+			"x-dead-letter-exchange":    "",
+			"x-dead-letter-routing-key": ownPrefix + "nowhere",
+		})
+		return err
+	})
+}
+
+func (p *pair) bind(s *survey, at side, b binding) bool {
+	ends := p.copyExchange(s, at, b.Source) && (b.Kind == toQueue || p.copyExchange(s, at, b.Destination))
+	return ends && p.declare(at, b, b.Arguments, func(ch *amqp.Channel, t amqp.Table) error {
+		if b.Kind == toQueue {
+			return ch.QueueBind(b.Destination, b.Key, b.Source, false, t)
+		}
+		return ch.ExchangeBind(b.Destination, b.Key, b.Source, false, t)
+	})
+}
+
+func (p *pair) unbind(at side, b binding) {
+	p.declare(at, b, b.Arguments, func(ch *amqp.Channel, t amqp.Table) error {
+		if b.Kind == toQueue {
+			return ch.QueueUnbind(b.Destination, b.Key, b.Source, t)
+		}
+		return ch.ExchangeUnbind(b.Destination, b.Key, b.Source, false, t)
+	})
+}
+
+// bindOwn gives one of the migration's own queues exactly the wanted bindings.
+func (p *pair) bindOwn(s *survey, at side, name string, wanted map[binding]bool) {
+	for b := range wanted {
+		if !s.at[at].bindings[b] {
+			p.bind(s, at, b)
+		}
+	}
+	for _, b := range s.at[at].byQueue[name] {
+		if !wanted[b] {
+			p.unbind(at, b)
+		}
+	}
+}
+
+func (p *pair) deleteOwn(ctx context.Context, at side, name string) error {
+	return p.at[at].declare.Do(ctx, func(ch *amqp.Channel) error {
+		_, err := ch.QueueDelete(name, false, false, false)
+		return err
+	})
+}
+
+func (p *pair) deleteOwnQueues(ctx context.Context) (err error) {
+	for _, at := range sides {
+		var queues []queue
+		err = errors.Join(err, p.ends[at].Catalog.read(ctx, Queues, &queues))
+		for _, q := range queues {
+			if strings.HasPrefix(q.Name, p.prefix) {
+				err = errors.Join(err, p.deleteOwn(ctx, at, q.Name))
+			}
+		}
+	}
+	return err
+}

@@ -1,0 +1,215 @@
+package migrationtest
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	amqp "github.com/rabbitmq/amqp091-go"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
+	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest/launch"
+)
+
+func TestMessagesReachTheirConsumersAtEitherBrokerInOrder(t *testing.T) {
+	simulate(t, func(t *testing.T, s *scene) {
+		s.there.client().durable("jobs", nil).bind("jobs", "amq.topic", "job.*")
+		s.move()
+		s.bothWays(func(a, b *broker) {
+			a.client().fill("amq.topic", "job.new", 2500)
+			worker := b.client()
+			expect(t, worker.consume("jobs", 0), "amq.topic", "job.new", 2500)
+			worker.leave()
+			time.Sleep(delay)
+		})
+		if m := s.status(); m.MovedHere != 2500 || m.MovedThere != 2500 || strings.Contains(m.From, "guest") {
+			t.Errorf("the status is %+v", m)
+		}
+	})
+}
+
+func TestATrialWorkerGetsItsShareAndStrandsNothing(t *testing.T) {
+	simulate(t, func(t *testing.T, s *scene) {
+		worker := s.there.client().durable("jobs", nil).fill("", "jobs", 300)
+		worker.consume("jobs", 1)
+		s.move()
+		canary := s.here.client()
+		in := canary.consume("jobs", 1)
+		for range 10 {
+			must(t, next(t, in).Ack(false))
+			time.Sleep(time.Second)
+		}
+		canary.leave()
+		time.Sleep(10 * time.Second)
+		m := s.status()
+		if left := s.here.client().ready("jobs"); left > 0 || worker.ready("jobs") != 289 || m.MovedHere > 15 {
+			t.Errorf("%d jobs are stranded, and the status is %+v", left, m)
+		}
+	})
+}
+
+func TestIdleConsumersAtBothBrokersTakeTurns(t *testing.T) {
+	simulate(t, func(t *testing.T, s *scene) {
+		publisher := s.there.client().durable("jobs", nil)
+		s.move()
+		s.there.client().consume("jobs", 0)
+		s.here.client().consume("jobs", 0)
+		time.Sleep(delay)
+		for range 40 {
+			publisher.fill("", "jobs", 1)
+			time.Sleep(100 * time.Millisecond)
+		}
+		if m := s.status(); m.MovedHere != 20 || m.MovedThere > 0 {
+			t.Errorf("the status is %+v", m)
+		}
+	})
+}
+
+func TestStrandedMessagesAreAProblem(t *testing.T) {
+	simulate(t, func(t *testing.T, s *scene) {
+		s.there.client().durable("jobs", nil).fill("", "jobs", 300).durable("other", nil).fill("", "other", 7)
+		s.begin(api.NewMigration{Mode: api.MigrationMove, Queues: "^jobs$"})
+		worker := s.here.client().durable("other", nil)
+		worker.consume("other", 1)
+		next(t, worker.consume("jobs", 1))
+		s.here.await("/api/problems", "Queue 'other' has 7 of them: --queues does not select it", true)
+		worker.leave()
+		s.here.await("/api/problems", "for a consumer that has left", true)
+		s.there.client().consume("jobs", 0)
+		s.here.await("/api/problems", "migration-stranded", false)
+	})
+}
+
+func TestAnUnusedQueueStillExpiresAndAUsedOneDoesNot(t *testing.T) {
+	simulate(t, func(t *testing.T, s *scene) {
+		expires := amqp.Table{"x-expires": int32(8000)}
+		s.move()
+		s.there.client().durable("unused", expires).fill("", "unused", 1).durable("used", expires)
+		in := s.here.client().durable("used", expires).consume("used", 0)
+		s.here.await("/api/queues", `"unused"`, true)
+		s.bothWays(func(a, _ *broker) { a.await("/api/queues", `"unused"`, false) })
+		s.there.client().fill("", "used", 3)
+		expect(t, in, "", "used", 3)
+	})
+}
+
+func TestStopsAndRestartsUnderTrafficNeitherLoseNorDuplicate(t *testing.T) {
+	simulate(t, func(t *testing.T, s *scene) {
+		const n = 3000
+		finish := api.NewMigration{Mode: api.MigrationFinish, Prefetch: 4}
+		s.there.client().durable("jobs", nil).fill("", "jobs", n).leave()
+		s.begin(finish)
+		for _, interrupt := range []func(){
+			func() {
+				s.stop()
+				if sum := s.there.client().ready("jobs") + s.here.client().ready("jobs"); sum != n {
+					t.Errorf("the brokers have %d messages", sum)
+				}
+				s.begin(finish)
+			},
+			func() {
+				nodetest.Stop(t, s.here.Node)
+				if s.there.shows("/api/queues/%2F/jobs", `"messages_unacknowledged":0`) {
+					s.here.start()
+					return
+				}
+				t.Fatal("the node has stopped with messages in flight")
+			},
+			func() {
+				nodetest.Stop(t, s.there.Node)
+				s.here.await("/api/problems", api.ProblemBridge, true)
+				s.there.start()
+			},
+		} {
+			watcher := s.here.client()
+			before := watcher.ready("jobs")
+			nodetest.Eventually(t, "messages move", func() bool { return watcher.ready("jobs") > before })
+			interrupt()
+		}
+		s.here.await("/api/migrations", `"settled":true`, true)
+		if got := s.here.client().ready("jobs"); got != n {
+			t.Errorf("%d of %d messages have arrived", got, n)
+		}
+	})
+}
+
+func TestAnotherNodeContinuesTheMigration(t *testing.T) {
+	nodetest.Simulate(t, func(t *testing.T) {
+		nodes := map[string]*broker{}
+		for _, c := range nodetest.Together(t, 3) {
+			nodes[api.NodeName(c.NodeID)] = &broker{launch.Node(t, c), t, c}
+		}
+		s := &scene{t, startBroker(t), nodes[api.NodeName(1)]}
+		nodetest.Ready(t, s.here.Node, nodes[api.NodeName(2)].Node, nodes[api.NodeName(3)].Node)
+		s.move()
+		runner := nodes[s.status().Node]
+		if runner == s.here {
+			s.here = nodes[api.NodeName(2)]
+		}
+		subscriber := s.here.client()
+		queue := subscriber.temporary("", true)
+		in := subscriber.bind(queue, "amq.fanout", "").consume(queue, 0)
+		time.Sleep(delay)
+		nodetest.Stop(t, runner.Node)
+		s.there.client().fill("amq.fanout", "k", 20)
+		expect(t, in, "amq.fanout", "k", 20)
+	})
+}
+
+func TestAReturnWaitsForClientsAndNamesStuckMessages(t *testing.T) {
+	simulate(t, func(t *testing.T, s *scene) {
+		app := s.here.client().durable("jobs", nil).fill("", "jobs", 50)
+		app.durable("log", amqp.Table{"x-queue-type": "stream"}).fill("", "log", 2)
+		nodetest.Call(t, s.here, "PUT", "/api/parameters/federation-upstream/%2F/up", `{"value":{"uri":"amqp://"}}`, 201)
+		s.begin(api.NewMigration{Mode: api.MigrationReturn})
+		time.Sleep(70 * time.Second)
+		if m := s.status(); m.Settled || len(m.Remaining) != 1 || len(m.Stuck) != 2 || !strings.Contains(m.Stuck[0], "is a stream") {
+			t.Fatalf("the status is %+v", m)
+		}
+		expect(t, s.there.client().consume("jobs", 0), "", "jobs", 50)
+	})
+}
+
+func TestASecondMigrationOfTheSameVhostsWaits(t *testing.T) {
+	simulate(t, func(t *testing.T, s *scene) {
+		s.move()
+		nodetest.Call(t, s.there, "PUT", route,
+			`{"mode":"move","from":"`+s.here.uri()+`","from_admin":"http://`+s.here.settings.Admin+`"}`, 204)
+		s.there.await("/api/migrations", "another migration connects these two vhosts", true)
+		s.stop()
+	})
+}
+
+func TestWorkQueuesAreForwardedWithoutTheManagementAPI(t *testing.T) {
+	simulate(t, func(t *testing.T, s *scene) {
+		s.there.client().durable("jobs", nil).fill("", "jobs", 30)
+		nodetest.Call(t, s.here, "PUT", route,
+			`{"mode":"move","from":"`+s.there.uri()+`","from_admin":"http://`+nodetest.Addresses(t, 1)[0]+`"}`, 204)
+		expect(t, s.here.client().durable("jobs", nil).consume("jobs", 0), "", "jobs", 30)
+		s.here.await("/api/problems", "the management API of RabbitMQ cannot be read", true)
+	})
+}
+
+func TestInvalidDefinitionsAreRefusedAndPasswordsStayHidden(t *testing.T) {
+	simulate(t, func(t *testing.T, s *scene) {
+		from := `"from":"` + s.there.uri() + `"`
+		nodetest.Talk(t, s.here, []nodetest.Exchange{
+			{"PUT", route, `{"mode":"stop"}`, 404, "has no migration"},
+			{"PUT", route, `{"mode":"fly",` + from + `}`, 400, "mode must be one of"},
+			{"PUT", route, `{"mode":"move","from":"amqp://"}`, 400, "has no host"},
+			{"PUT", route, `{"mode":"move",` + strings.Replace(from, "amqp:", "amqps:", 1) + `}`, 400, "without TLS"},
+			{"PUT", route, `{"mode":"move","from_admin":"rabbit",` + from + `}`, 400, "from_admin must be a URL"},
+			{"PUT", route, `{"mode":"move","queues":"(",` + from + `}`, 400, "regular expression"},
+			{"PUT", route, `{"mode":"move","prefetch":-1,` + from + `}`, 400, "negative"},
+			{"PUT", "/api/parameters/migration/%2F/rabbitmq", `{"value":{}}`, 400, "not found"},
+		})
+		s.move()
+		nodetest.Call(t, s.here, "PUT", route, `{"mode":"try"}`, 400)
+		for _, path := range []string{"migrations", "parameters", "definitions", "audit", "federation-links", "shovels"} {
+			if s.here.shows("/api/"+path, ":guest@") {
+				t.Errorf("/api/%s shows the password", path)
+			}
+		}
+	})
+}

@@ -1,0 +1,135 @@
+package migration
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	amqp "github.com/rabbitmq/amqp091-go"
+
+	"github.com/understudy-mq/understudy/cmd/internal/bridge"
+	"github.com/understudy-mq/understudy/internal/panics"
+	"github.com/understudy-mq/understudy/internal/task"
+)
+
+// ownPrefix starts the names of the queues that migrations declare for themselves.
+const ownPrefix = "understudy.migration."
+
+var errLocked = errors.New("another migration connects these two vhosts, and forwards in both directions: " +
+	"stop it, or check that the URIs name two different brokers")
+
+// connections are a pair's connections to one broker, apart from those that carry messages. A refused
+// declaration can end its connection, so each purpose has its own.
+type connections struct {
+	lock, probe, declare *bridge.Control
+	bridge.About
+}
+
+// pair is the state of a migration for as long as it stays connected to both brokers.
+type pair struct {
+	*Migration
+	at     [2]connections
+	prefix string // ownPrefix and the pair's id
+
+	// ctx ends the pair's goroutines, and fail ends ctx.
+	ctx     context.Context
+	fail    context.CancelCauseFunc
+	running sync.WaitGroup
+
+	last      atomic.Pointer[survey]
+	hurry     task.Signal // requests a survey
+	transfers atomic.Int64
+	notes     notes
+
+	mu        sync.Mutex
+	routes    map[routeID]*route
+	replyTo   map[string]bool // the recent reply addresses that need no proxy
+	requested map[string]bool // the queues that are carried because they get replies
+}
+
+// connect reaches both brokers, and makes sure that no other migration connects the same vhosts.
+func (m *Migration) connect(ctx context.Context) (*pair, error) {
+	p := &pair{
+		Migration: m, hurry: task.NewSignal(),
+		routes: map[routeID]*route{}, replyTo: map[string]bool{}, requested: map[string]bool{},
+	}
+	for s, end := range m.ends {
+		p.at[s] = connections{lock: end.Broker.Control(), probe: end.Broker.Control(), declare: end.Broker.Control()}
+	}
+	if err := p.lock(ctx); err != nil {
+		p.close()
+		return nil, err
+	}
+	return p, nil
+}
+
+// lock declares an exclusive queue at both brokers. Its name does not depend on which broker is which.
+func (p *pair) lock(ctx context.Context) (err error) {
+	var names []string
+	for s := range p.at {
+		if p.at[s].About, err = p.at[s].lock.Connect(ctx); err != nil {
+			return err
+		}
+		names = append(names, p.at[s].Cluster+"\x00"+p.ends[s].Broker.Vhost())
+	}
+	slices.Sort(names)
+	id := sha256.Sum256(fmt.Append(nil, names))
+	lock := fmt.Sprintf("%s%x", ownPrefix, id[:4])
+	p.prefix = lock + "."
+	for s := range p.at {
+		err := p.at[s].lock.Do(ctx, func(ch *amqp.Channel) error {
+			_, err := ch.QueueDeclare(lock, false, false, true, false, nil)
+			return err
+		})
+		switch {
+		case bridge.Locked(err):
+			return errLocked
+		case err != nil && !bridge.Refused(err): // a user who may only read can still empty the queues
+			return fmt.Errorf("cannot declare the queue '%s' at %s: %w", lock, p.ends[s].Name, err)
+		}
+	}
+	return nil
+}
+
+// run forwards messages until ctx ends or a broker is lost. It returns once those in flight are settled.
+func (p *pair) run(ctx context.Context) error {
+	p.ctx, p.fail = context.WithCancelCause(ctx)
+	mirror := newMirror(p)
+	p.spawn(func() { p.keepSurveying(mirror) })
+	select {
+	case <-p.ctx.Done():
+	case <-p.at[there].Lost:
+		p.fail(fmt.Errorf("the connection to %s is lost", p.ends[there].Name))
+	case <-p.at[here].Lost:
+		p.fail(fmt.Errorf("the connection to %s is lost", p.ends[here].Name))
+	}
+	p.running.Wait()
+	parting, cancel := context.WithTimeout(context.WithoutCancel(ctx), bridge.SettleTimeout)
+	defer cancel()
+	mirror.deleteUnusedCopies(parting)
+	return context.Cause(p.ctx)
+}
+
+// spawn runs f in a goroutine. A panic ends the pair.
+func (p *pair) spawn(f func()) {
+	p.running.Go(func() {
+		if err := panics.Try(p.o.Logger, panics.Bridge, func() error {
+			f()
+			return nil
+		}); err != nil {
+			p.fail(err)
+		}
+	})
+}
+
+func (p *pair) close() {
+	for _, c := range p.at {
+		c.probe.Close()
+		c.declare.Close()
+		c.lock.Close()
+	}
+}

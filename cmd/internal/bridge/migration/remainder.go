@@ -1,0 +1,140 @@
+package migration
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/understudy-mq/understudy/cmd/internal/bridge"
+)
+
+// Remainder is the work that is left before a vhost of a broker can be given up.
+type Remainder struct {
+	Pending []string // reasons to wait, which include everything unknown
+	Stuck   []string // messages that waiting will not move, each with its remedy
+}
+
+type connection struct {
+	Name, User, Protocol string
+	Properties           any `json:"client_properties"`
+}
+
+// Remainder lists the vhost's clients and messages. obstacle returns the reason why a queue is not
+// forwarded, or "". With exact, a vhost that the statistics show as empty has its queues counted too.
+func (e End) Remainder(ctx context.Context, exact bool, obstacle func(queue string) string) (r Remainder) {
+	var (
+		connections []connection
+		exchanges   []exchange
+		queues      []queue
+		nodes       []struct {
+			Name    string
+			Running bool
+		}
+	)
+	// List the clients before the queues. If a client publishes and disconnects between the two
+	// requests, its messages are then still counted.
+	c := e.Catalog
+	if err := cmp.Or(c.read(ctx, Connections, &connections), c.read(ctx, Nodes, &nodes),
+		c.read(ctx, Exchanges, &exchanges), c.read(ctx, Queues, &queues)); err != nil {
+		return Remainder{Pending: []string{fmt.Sprintf("its state is unknown (--from-admin, with an administrator in --from): %v", err)}}
+	}
+	for _, c := range connections {
+		r.addClient(c)
+	}
+	for _, n := range nodes {
+		if !n.Running {
+			r.Pending = append(r.Pending, "node "+n.Name+" is down, and may hold messages")
+		}
+	}
+	for _, x := range exchanges {
+		if x.Delayed > 0 {
+			r.Pending = append(r.Pending, fmt.Sprintf("exchange %s still delays %s (on the way back, see: understudy migrate return delayed)",
+				e.called(x.Name), messages(x.Delayed)))
+		}
+	}
+	control := e.Broker.Control()
+	defer control.Close()
+	for _, q := range queues {
+		switch name := "queue " + e.called(q.Name); {
+		case strings.HasPrefix(q.Name, ownPrefix):
+		case q.Exclusive || slices.Contains([]string{"down", "crashed", "stopped", "minority"}, q.State):
+			r.Pending = append(r.Pending, name+" is exclusive to a client, or unavailable")
+		case !exact || len(r.Pending) > 0 || r.count(ctx, control, name, &q):
+			r.addMessages(name, &q, obstacle(q.Name))
+		}
+	}
+	return r
+}
+
+// addBridges lists the shovels and federation upstreams that would end with the broker.
+func (r *Remainder) addBridges(ctx context.Context, e End) {
+	var parameters []struct{ Vhost, Component, Name string }
+	if err := e.Catalog.read(ctx, Parameters, &parameters); err != nil {
+		r.Pending = append(r.Pending, fmt.Sprintf("its shovels are unknown: %v", err))
+	}
+	for _, p := range parameters {
+		if p.Vhost == e.Broker.Vhost() && (p.Component == bridge.ComponentShovel || p.Component == bridge.ComponentUpstream) {
+			r.Stuck = append(r.Stuck, fmt.Sprintf("%s %s has not moved: see understudy migrate bridges", p.Component, e.called(p.Name)))
+		}
+	}
+}
+
+func (e End) called(name string) string {
+	return fmt.Sprintf("'%s' in vhost '%s'", name, e.Broker.Vhost())
+}
+
+func (r *Remainder) addClient(c connection) {
+	properties, _ := c.Properties.(map[string]any)
+	title, _ := properties["connection_name"].(string)
+	if title == bridge.MigrationTitle || title == bridge.FollowTitle {
+		return
+	}
+	text := fmt.Sprintf("%s of user '%s'", c.Name, c.User)
+	if title != "" {
+		text += " (" + title + ")"
+	}
+	if strings.HasPrefix(c.Protocol, "Direct ") {
+		text += ", a shovel or federation link that must be deleted there,"
+	}
+	r.Pending = append(r.Pending, text+" is connected")
+}
+
+// count corrects the length of a queue, and reports whether it could.
+func (r *Remainder) count(ctx context.Context, control *bridge.Control, name string, q *queue) bool {
+	ready, _, err := control.Count(ctx, q.Name)
+	switch {
+	case bridge.Refused(err):
+		r.Stuck = append(r.Stuck, fmt.Sprintf("%s cannot be read (%v): give the user of --from permissions there", name, err))
+	case err != nil:
+		r.Pending = append(r.Pending, fmt.Sprintf("%s cannot be counted: %v", name, err))
+	}
+	q.Messages = max(q.Messages, ready)
+	return err == nil
+}
+
+func (r *Remainder) addMessages(name string, q *queue, obstacle string) {
+	switch has := name + " has " + messages(q.Messages); {
+	case q.Messages == 0:
+	case q.Type == "stream":
+		r.Stuck = append(r.Stuck, has+" and is a stream, which is not migrated: delete it once its readers have finished")
+	case bridge.IsSetAside(q.Name):
+		r.Stuck = append(r.Stuck, has+" that the other broker refused: see their header x-set-aside-reason, then purge the queue")
+	case strings.HasPrefix(q.Name, DelayedPrefix):
+		r.Pending = append(r.Pending, has+" whose delay has not ended")
+	case q.private() || isPlumbing(q.Name):
+		r.Stuck = append(r.Stuck, has+", and its name is reserved: consume them there, or delete the queue")
+	case obstacle != "":
+		r.Stuck = append(r.Stuck, has+", and "+obstacle)
+	default:
+		r.Pending = append(r.Pending, has)
+	}
+}
+
+func messages(n int) string {
+	if n == 1 {
+		return "1 message"
+	}
+	return fmt.Sprintf("%d messages", n)
+}

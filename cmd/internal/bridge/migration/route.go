@@ -1,0 +1,303 @@
+package migration
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/bridge"
+	"github.com/understudy-mq/understudy/internal/task"
+)
+
+// fullTimeout is how long acknowledgements wait for room at the destination. Then the consumer is cancelled.
+const fullTimeout = 500 * time.Millisecond
+
+var errTransfers = fmt.Errorf("a migration forwards at most %d queues of a vhost at once: move the publishers too", transfersMax)
+
+// route is the goroutine that forwards one queue's messages, in one direction at a time.
+type route struct {
+	routeID
+	p      *pair
+	names  [2]string // of the halves
+	demand demand
+	flow   *flow // nil while there is no connection
+	// autoDelete is set for a half that the end of its last consumer deletes.
+	autoDelete [2]bool
+
+	// pair.mu guards these fields.
+	wanted   bool
+	wantedAt time.Time
+	status   routeStatus
+}
+
+// flow is a route's open transfer.
+type flow struct {
+	*bridge.Transfer
+	to        side
+	window    int       // of the current consumer
+	reported  int       // the value of Forwarded at the last update of the demand
+	offset    int       // added to Forwarded, it gives the destination's length if nothing was consumed
+	fullSince time.Time // zero while the destination has room
+}
+
+func newRoute(p *pair, id routeID) *route {
+	r := &route{routeID: id, p: p, names: [2]string{id.name, id.name}, status: routeStatus{towards: neither}}
+	r.demand = demand{prefetch: p.o.Prefetch, emptied: p.emptied(), towards: neither}
+	if id.home != neither {
+		r.names[id.home.other()] = p.prefix + id.name
+	}
+	return r
+}
+
+func (r *route) run() {
+	ctx := r.p.ctx
+	defer r.close()
+	for ctx.Err() == nil {
+		err := r.count(ctx)
+		if err == nil {
+			err = r.steer(ctx)
+		}
+		next, runs := r.p.checkIn(r, r.describe(err), r.inUse())
+		switch {
+		case !runs:
+			return
+		case err != nil:
+			task.Sleep(ctx, max(next, reconnectDelay))
+		case r.flow == nil && r.p.last.Load().err != nil && !r.demand.halves[there].exists:
+			task.Sleep(ctx, noteLifetime) // RabbitMQ logs each request for a missing queue
+		case r.flow == nil:
+			task.Sleep(ctx, next)
+		default:
+			r.acknowledgeFor(ctx, min(next, surveyInterval))
+		}
+	}
+	r.drain()
+}
+
+// inUse reports whether the route must continue, although the brokers' listings show no need for it.
+func (r *route) inUse() bool {
+	return r.flow != nil || (r.home == neither && time.Since(r.demand.turned) < idleAfter)
+}
+
+func (r *route) describe(err error) routeStatus {
+	d := &r.demand
+	status := routeStatus{counted: !d.counted.IsZero(), halves: d.halves, towards: d.towards, received: d.received}
+	if err != nil {
+		status.obstacle = err.Error()
+	} else if r.flow != nil {
+		status.obstacle = r.flow.Obstacle()
+	}
+	return status
+}
+
+// count updates the demand from both brokers.
+func (r *route) count(ctx context.Context) (err error) {
+	f := r.flow
+	if f != nil && f.Err() != nil {
+		r.close()
+		return f.Err()
+	}
+	forwarded := 0
+	if f != nil {
+		forwarded = f.Forwarded()
+	}
+	var halves [2]half
+	for _, at := range sides {
+		if halves[at], err = r.countHalf(ctx, at); err != nil {
+			return fmt.Errorf("it cannot be counted at %s: %w", r.p.ends[at].Name, err)
+		}
+	}
+	moved := 0
+	if f != nil {
+		moved = forwarded - f.reported
+		f.reported = forwarded
+		f.offset = halves[f.to].ready - forwarded
+	}
+	if r.demand.counted.IsZero() {
+		r.demand.turned = time.Now()
+	}
+	r.demand.update(time.Now(), halves, moved)
+	return nil
+}
+
+func (r *route) countHalf(ctx context.Context, at side) (half, error) {
+	switch q := r.p.last.Load().at[at].half(r.name); {
+	case r.home == neither && q == nil, r.home != neither && !r.p.hasRoute(r.routeID):
+		return half{}, nil
+	case r.home == at:
+		return half{exists: true, consumers: 1}, nil // only its client may count a private queue
+	case r.home == neither:
+		r.autoDelete[at] = q.AutoDelete
+		r.demand.ordered = q.ordered() || (at == here && r.demand.ordered)
+	}
+	ready, consumers, err := r.p.at[at].probe.Count(ctx, r.names[at])
+	switch {
+	case bridge.Missing(err) || bridge.Locked(err):
+		return half{}, nil
+	case r.home != neither:
+		consumers = 0
+	case r.flow != nil && r.flow.to != at && r.flow.Consuming():
+		consumers = max(consumers-1, 0)
+	}
+	return half{true, ready, consumers}, err
+}
+
+// keepsAlive reports whether the route is the last consumer of an auto-delete queue.
+func (r *route) keepsAlive() bool {
+	from := r.flow.to.other()
+	return r.autoDelete[from] && r.demand.halves[from].exists && r.demand.halves[from].consumers == 0
+}
+
+// unpaced reports whether the flow ignores the length of its destination.
+func (r *route) unpaced() bool { return r.home != neither || r.keepsAlive() || r.demand.takesAll() }
+
+// steer opens, adjusts or closes the flow, as the demand requires.
+func (r *route) steer(ctx context.Context) error {
+	d := &r.demand
+	if r.flow != nil && r.flow.to != d.towards {
+		if r.keepsAlive() && time.Since(d.turned) < orphanGrace {
+			return nil
+		}
+		r.close()
+		return nil // the next count includes the messages that were in flight
+	}
+	if d.towards == neither {
+		return nil
+	}
+	empty := d.halves[d.towards.other()].ready == 0
+	awaited := d.halves[d.towards].consumers > 0
+	open := r.p.transfers.Load()
+	switch {
+	case r.flow == nil && empty && (!awaited || open >= standingTransfers):
+		return nil
+	case r.flow == nil:
+		if err := r.open(ctx); err != nil {
+			return err
+		}
+	case d.idle(time.Now()) && empty && !r.flow.InFlight() && (!awaited || (open > standingTransfers && !r.keepsAlive())):
+		r.close()
+		return nil
+	}
+	err := r.pace(ctx)
+	if err != nil {
+		r.close()
+	}
+	return err
+}
+
+// pace starts, resizes or cancels the flow's consumer.
+func (r *route) pace(ctx context.Context) error {
+	d, f := &r.demand, r.flow
+	window := d.window
+	if r.unpaced() {
+		window = d.prefetch
+	}
+	switch {
+	case f.Obstacle() != "" && f.InFlight(), f.Consuming() && r.keepsAlive():
+	case r.unpaced() || d.hasRoom(d.halves[f.to].ready):
+		if !f.Consuming() || window != f.window {
+			f.window = window
+			f.fullSince = time.Time{}
+			return f.Consume(ctx, window)
+		}
+	case f.Consuming() && (window < f.window || (!f.fullSince.IsZero() && time.Since(f.fullSince) > fullTimeout)):
+		d.resize(d.window / 2)
+		return f.Pause(ctx)
+	}
+	return nil
+}
+
+// acknowledgeFor acknowledges forwarded messages for some time, whenever the destination has room for more.
+func (r *route) acknowledgeFor(ctx context.Context, period time.Duration) {
+	f := r.flow
+	for end := time.Now().Add(period); time.Now().Before(end) && ctx.Err() == nil && f.Err() == nil; {
+		if !f.Consuming() || r.unpaced() || r.hasRoom(ctx) {
+			f.fullSince = time.Time{}
+			f.Acknowledge()
+			f.Progress().Sleep(ctx, time.Until(end))
+			continue
+		}
+		if f.fullSince.IsZero() {
+			f.fullSince = time.Now()
+		}
+		task.Sleep(ctx, min(max(time.Since(f.fullSince)/2, probeGap), probeInterval))
+	}
+}
+
+// hasRoom counts the destination only if the forwarded messages may have filled it.
+func (r *route) hasRoom(ctx context.Context) bool {
+	f := r.flow
+	forwarded := f.Forwarded()
+	if r.demand.hasRoom(forwarded + f.offset) {
+		return true
+	}
+	ready, _, err := r.p.at[f.to].probe.Count(ctx, r.names[f.to])
+	if err != nil {
+		return false
+	}
+	f.offset = ready - forwarded
+	return r.demand.hasRoom(ready)
+}
+
+// drain empties an auto-delete queue that the end of the flow will delete.
+func (r *route) drain() {
+	if r.flow == nil || !r.keepsAlive() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.p.ctx), bridge.SettleTimeout)
+	defer cancel()
+	for r.count(ctx) == nil && r.demand.halves[r.flow.to.other()].ready > 0 && r.flow.Obstacle() == "" {
+		r.acknowledgeFor(ctx, probeInterval)
+	}
+}
+
+func (r *route) open(ctx context.Context) error {
+	if r.p.transfers.Add(1) > transfersMax {
+		r.p.transfers.Add(-1)
+		return errTransfers
+	}
+	to := r.demand.towards
+	t, err := bridge.OpenTransfer(ctx, r.transferTo(to))
+	if err != nil {
+		r.p.transfers.Add(-1)
+		return err
+	}
+	r.flow = &flow{Transfer: t, to: to, offset: r.demand.halves[to].ready}
+	return nil
+}
+
+func (r *route) transferTo(to side) bridge.TransferOptions {
+	p, from := r.p, to.other()
+	o := bridge.TransferOptions{
+		From: p.ends[from].Broker, Source: r.names[from],
+		To: p.ends[to].Broker, Destination: r.names[to],
+		Private: r.home != neither, Prefetch: p.o.Prefetch,
+		Moved: func() { p.moved[to].Add(1) },
+		Inspect: func(ctx context.Context, e *bridge.Envelope) bool {
+			p.readdress(ctx, from, e)
+			return true
+		},
+		SetAside: func(queue string, reason error) {
+			outcome := "dropped"
+			if queue != "" {
+				outcome = fmt.Sprintf("set aside in '%s' at %s", queue, p.ends[from].Name)
+			}
+			p.o.Logger.Warn("migration cannot forward a message", "queue", r.name, "outcome", outcome, "reason", reason)
+			p.notes.add(r.names, fmt.Sprintf("a message of queue '%s' is %s: %v", r.name, outcome, reason))
+		},
+	}
+	if r.routeID == tap {
+		o.Destination = ""
+		o.Inspect = func(_ context.Context, e *bridge.Envelope) bool { return p.copies(e) }
+	}
+	return o
+}
+
+func (r *route) close() {
+	if f := r.flow; f != nil {
+		f.Close(r.p.ctx)
+		r.demand.received[f.to] = r.demand.received[f.to] || f.Forwarded() > f.reported
+		r.flow = nil
+		r.p.transfers.Add(-1)
+	}
+}

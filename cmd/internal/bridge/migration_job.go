@@ -1,0 +1,47 @@
+package bridge
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+)
+
+// A vhost's migration is the hidden parameter with this component and name.
+const (
+	ComponentMigration = "migration"
+	MigrationName      = "rabbitmq"
+)
+
+// MigrationJob gives Options.Migrate the definition, the connections and the status of a bridge.
+type MigrationJob struct {
+	Bridge
+	w *worker
+}
+
+// Brokers returns the broker at a URI, and the migration's vhost in this cluster.
+func (j MigrationJob) Brokers(uri string) (there, here Broker, err error) {
+	here = Broker{&j.w.s.world, place{vhost: j.Vhost}, caller{vhost: j.Vhost, user: j.User, title: MigrationTitle}}
+	there, err = ParseBroker(uri, nil)
+	there.world = here.world
+	there.by = here.by
+	return there.In(cmp.Or(there.Vhost(), j.Vhost)), here, err
+}
+
+// Report sets the bridge's status.
+func (j MigrationJob) Report(status api.Migration) {
+	if j.w.setState(status.State, status.Reason) && status.State == Retrying {
+		j.w.log.Warn("migration is interrupted", "reason", status.Reason)
+	}
+	j.w.counts.forwarded.Store(status.MovedHere + status.MovedThere)
+	j.w.mu.Lock()
+	defer j.w.mu.Unlock()
+	j.w.status.Migration = &status
+}
+
+func (j MigrationJob) run(ctx context.Context, w *worker, _ int) error {
+	return cmp.Or(w.s.o.Migrate(ctx, j), errDone)
+}
+
+func (MigrationJob) retries() time.Duration { return reconnectDelay }

@@ -1,0 +1,255 @@
+package bridge
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/understudy-mq/understudy/amqp/v091/wire"
+	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/task"
+)
+
+// SettleTimeout is how long a Transfer that closes waits for the confirms of its messages in flight.
+const SettleTimeout = 10 * time.Second
+
+// TransferOptions describe the ends of a Transfer.
+type TransferOptions struct {
+	From, To Broker
+	Source   string // a queue
+	// Destination is a queue. If it is "", the messages are copies: each is published to its own exchange, and
+	// is dropped if the broker can never take it.
+	Destination string
+	// Private is set if the destination ends with its client. Messages that arrive later are dropped.
+	Private  bool
+	Prefetch int
+	// Inspect sees each message before it is sent, and returns false to drop it.
+	Inspect func(context.Context, *Envelope) bool
+	// SetAside reports a message that the destination can never take, and the source's queue that has it now.
+	SetAside func(queue string, reason error)
+	Moved    func() // is called for each confirmed message
+}
+
+// Envelope has the addresses of a message. TransferOptions.Inspect may change Key and ReplyTo.
+type Envelope struct {
+	Exchange, Key, ReplyTo string
+	DeadLettered           bool
+	Received               time.Time
+}
+
+// Transfer moves messages from one queue to another, unchanged. It forwards every delivery at once, and
+// its user sets the pace with Consume, Pause and Acknowledge. Its methods are for one goroutine.
+type Transfer struct {
+	from      *metered
+	to        *outlet
+	consuming bool
+	consumers int // how many were started
+	obstacle  atomic.Pointer[string]
+	leaving   atomic.Bool
+	stop      context.CancelFunc
+	ended     chan struct{}
+	err       error // valid once ended is closed
+}
+
+// metered is a source that leaves its acknowledgements to Transfer.Acknowledge.
+type metered struct {
+	*source091
+	finishedTag     atomic.Uint64
+	acknowledgedTag uint64
+	released        atomic.Int64
+	progress        task.Signal
+}
+
+func (s *metered) settle(m *parcel) {
+	s.finishedTag.Store(m.tag)
+	s.progress.Wake()
+}
+
+func (s *metered) release(m *parcel) {
+	s.source091.release(m)
+	s.released.Add(1)
+}
+
+// BoundPrefetch returns the nearest prefetch that a Transfer supports.
+func BoundPrefetch(n int) int { return min(max(n, 1), prefetchMax) }
+
+// IsSetAside reports whether a queue holds the messages that a bridge could not deliver.
+func IsSetAside(queue string) bool { return strings.HasSuffix(queue, asideSuffix) }
+
+// as returns the identity of one end. Its session has the same id in every process.
+func (o *TransferOptions) as(b Broker, end, expirySeconds string) caller {
+	id := sha256.Sum256(fmt.Appendf(nil, "%s\x00%s\x00%s", o.From, o.To, o.Source))
+	b.by.session = session{fmt.Sprintf("migration-%x-%s", id[:12], end), expirySeconds, "any"}
+	return b.by
+}
+
+// OpenTransfer connects both ends, and consumes nothing yet. The Transfer outlasts ctx, until it is closed.
+func OpenTransfer(ctx context.Context, o TransferOptions) (*Transfer, error) {
+	t := &Transfer{ended: make(chan struct{})}
+	copies := o.Destination == ""
+	to := &terminus{queue: o.Destination, predeclared: true, unchanged: !copies, private: o.Private, copies: copies}
+	t.to = &outlet{
+		delay:  time.Second,
+		report: func(_, reason string) { t.obstacle.Store(&reason) },
+		dial: func(ctx context.Context, _ int) (destination, error) {
+			return o.To.world.destination091(ctx, o.To.at, to, o.as(o.To, "to", "60"), o.Prefetch)
+		},
+	}
+	if err := t.to.connect(ctx); err != nil {
+		return nil, err
+	}
+	// The source's session expires soon, because its deliveries may be needed by consumers at the source.
+	from := &terminus{queue: o.Source, predeclared: true, unchanged: true}
+	s, err := o.From.world.source091(ctx, o.From.at, from, o.as(o.From, "from", "5"), o.Prefetch)
+	if err != nil {
+		t.to.leave()
+		return nil, fmt.Errorf("source: %w", err)
+	}
+	t.from = &metered{source091: s, progress: task.NewSignal()}
+	r := &run{
+		from: t.from, to: t.to, ackMode: onConfirm, prefetch: o.Prefetch, left: never, counts: &counts{},
+		prepare: markRedelivered, moved: o.Moved, setAside: o.setAside, mood: t.mood,
+	}
+	lasting, stop := context.WithCancel(context.WithoutCancel(ctx))
+	t.stop = stop
+	r.skip = func(m *parcel) bool { return !o.inspect(lasting, m) }
+	t.err = errClosed // stays after a panic
+	go contain(ctx, func() {
+		defer t.from.progress.Wake()
+		defer close(t.ended)
+		t.err = r.move(lasting)
+	})
+	return t, nil
+}
+
+func (t *Transfer) mood() Mood {
+	if t.leaving.Load() {
+		return Leave
+	}
+	return Draw
+}
+
+func markRedelivered(m *parcel) {
+	if m.redelivered && m.malformed == nil {
+		m.setHeader("x-redelivered", true)
+	}
+}
+
+func (o *TransferOptions) inspect(ctx context.Context, m *parcel) bool {
+	if m.malformed != nil {
+		return true
+	}
+	replyTo := string(message.Text(m.properties, message.PropReplyTo))
+	e := Envelope{
+		Exchange: originalExchange(m.exchange), Key: m.key, ReplyTo: replyTo, Received: m.arrived,
+		DeadLettered: message.Header(m.properties, "x-death") != nil,
+	}
+	forward := o.Inspect(ctx, &e)
+	m.key = e.Key
+	if e.ReplyTo != replyTo {
+		m.edit(func(p *message.Properties) { p.ReplyTo = e.ReplyTo })
+	}
+	return forward
+}
+
+func (o *TransferOptions) setAside(ctx context.Context, m *parcel, reason error) error {
+	queue := ""
+	if o.Destination != "" && !o.Private {
+		queue = asideQueue(o.Source)
+		if _, err := o.From.world.setAside(ctx, []place{o.From.at}, o.From.by, queue, m, reason); err != nil {
+			return err
+		}
+	}
+	o.SetAside(queue, reason)
+	return nil
+}
+
+// Consume replaces the source's consumer with one that gets up to window unacknowledged messages.
+func (t *Transfer) Consume(ctx context.Context, window int) error {
+	if err := t.Pause(ctx); err != nil {
+		return err
+	}
+	t.consumers++
+	t.from.window = window
+	t.consuming = true
+	return t.from.consume(context.WithoutCancel(ctx), "migration-"+strconv.Itoa(t.consumers), nil, nil)
+}
+
+// Consuming reports whether the Transfer is among the source's consumers.
+func (t *Transfer) Consuming() bool { return t.consuming }
+
+// Pause cancels the source's consumer. Messages that it has received are still forwarded.
+func (t *Transfer) Pause(ctx context.Context) error {
+	if !t.consuming {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), SettleTimeout)
+	defer cancel()
+	t.consuming = false
+	_, err := t.from.call(ctx, mainChannel, &wire.BasicCancel{ConsumerTag: t.from.tag})
+	t.Acknowledge()
+	return err
+}
+
+// Progress is signalled when there are messages to acknowledge, and when the Transfer fails.
+func (t *Transfer) Progress() task.Signal { return t.from.progress }
+
+// Forwarded returns the number of messages that are confirmed or dropped.
+func (t *Transfer) Forwarded() int { return int(t.from.released.Load()) }
+
+// Acknowledge removes the forwarded messages from the source, which then delivers as many more.
+func (t *Transfer) Acknowledge() {
+	if tag := t.from.finishedTag.Load(); tag > t.from.acknowledgedTag {
+		t.from.acknowledgedTag = tag
+		t.from.source091.settle(&parcel{tag: tag})
+	}
+}
+
+// Obstacle returns the reason why the destination takes no messages, or "".
+func (t *Transfer) Obstacle() string { return orEmpty(t.obstacle.Load()) }
+
+// InFlight reports whether a message was received and is not yet forwarded.
+func (t *Transfer) InFlight() bool { return t.from.holds() }
+
+// Err returns the reason why the Transfer has ended by itself, or nil.
+func (t *Transfer) Err() error {
+	select {
+	case <-t.ended:
+		return t.err
+	default:
+		return nil
+	}
+}
+
+// Close settles the messages in flight, even if ctx has ended, and disconnects. The source requeues those
+// that the destination does not take.
+func (t *Transfer) Close(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), SettleTimeout)
+	defer cancel()
+	// A refused message cannot be duplicated, but one that the destination has not answered can.
+	refuses := func() bool { return t.Obstacle() != "" && !strings.HasSuffix(t.Obstacle(), errUnanswered.Error()) }
+	if !refuses() {
+		_ = t.Pause(ctx) // the connection is closed below in any case
+	}
+	for t.InFlight() && t.Err() == nil && !refuses() && ctx.Err() == nil {
+		t.Progress().Sleep(ctx, idleInterval)
+	}
+	// A quorum queue may deliver after the cancel, so the loop must end between two messages.
+	t.leaving.Store(true)
+	t.to.due.Wake()
+	select {
+	case <-t.ended:
+	case <-ctx.Done():
+	}
+	t.stop()
+	<-t.ended
+	t.Acknowledge()
+	t.from.stopHolding()
+	_ = t.from.ping(ctx) // gives a slow source the time to take the acknowledgement
+	t.from.leave()
+	t.to.leave()
+}

@@ -1,0 +1,31 @@
+package health
+
+import (
+	"fmt"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+)
+
+// strandedMessages reports each migration that keeps messages from their consumers.
+func strandedMessages(f *Facts) (found []api.Problem) {
+	for _, s := range f.Bridges {
+		if s.Migration == nil {
+			continue
+		}
+		total := 0
+		for _, q := range s.Migration.Queues {
+			total += q.Stranded
+		}
+		if total == 0 {
+			continue
+		}
+		worst := s.Migration.Queues[0]
+		found = append(found, api.Problem{
+			ID: api.ProblemStranded, Severity: api.Warning, Node: f.name(), About: "migration " + s.Vhost,
+			What:   fmt.Sprintf("The migration of vhost '%s' has messages that reach no consumer (%d)", s.Vhost, total),
+			Why:    fmt.Sprintf("Queue '%s' has %d of them: %s.", worst.Name, worst.Stranded, worst.Obstacle),
+			Remedy: "Remove the cause, or start a consumer at the broker that has the messages. See all queues with: understudy migrate status",
+		})
+	}
+	return found
+}
