@@ -314,6 +314,7 @@ NEEDS_samba := ip:iproute2 /usr/sbin/samba:samba /usr/share/samba/setup/provisio
   /usr/lib/*/samba/ldb/samba_dsdb.so:samba-dsdb-modules /usr/lib/*/samba/vfs/acl_xattr.so:samba-vfs-modules
 NEEDS_aiopika := $(NEEDS_pika)
 NEEDS_ansible := $(NEEDS_pika)
+NEEDS_migration := $(NEEDS_pika) $(NEEDS_differential)
 NEEDS_kombu := $(NEEDS_pika)
 NEEDS_php := php:php-cli /usr/share/php/PhpAmqpLib/autoload.php:php-amqplib
 NEEDS_bunny := ruby:ruby /usr/share/doc/ruby-bunny:ruby-bunny
