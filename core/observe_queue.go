@@ -27,10 +27,10 @@ func (o *observation) entered(q *queue, r ready.Ref, ttl int64) {
 // ObservedCopy describes the message of the current incident as its queue holds it. extra is nil unless the
 // message is a dead letter or was delayed. lifetime is in milliseconds, and 0 if the message does not expire.
 func (m *Machine) ObservedCopy() (extra *Extra, lifetime int64) {
-	q := m.observer.queue
-	if q == nil {
+	if m.observer == nil || m.observer.queue == nil {
 		return nil, 0
 	}
+	q := m.observer.queue
 	r := ready.Ref{Number: m.observer.incident.Number, Flags: flagSideData | flagNoted}
 	if x := m.extraOf(q, &r); x != nil && (x.Moved || x.Waited) {
 		extra = x

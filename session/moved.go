@@ -31,7 +31,7 @@ func (s *Session) PublishMoved(channel uint16, inPieces bool, rec *message.Recor
 		return
 	}
 	if !s.reaches(feature.PublishToQueue) {
-		s.refuse(channel, entry.KindPublish, core.CodePreconditionFailed, "messages cannot be moved until the cluster's upgrade is finished")
+		s.refuse(channel, entry.KindPublish, core.CodePreconditionFailed, "messages cannot be moved until the upgrade is finished")
 		return
 	}
 	x := entry.Publish{Ref: s.ref(channel), Mandatory: true, Fragmented: inPieces, DedupID: to.ID, Queue: direct.RoutingKey}

@@ -191,15 +191,15 @@ func (d *destination091) addressUnbound(m *parcel, queue string) {
 		m.setHeader("x-original-cc", copies)
 	}
 	m.removeHeaders(func(key, _ []byte) bool { return string(key) == "CC" || string(key) == "BCC" })
-	if m.key == queue || strings.HasPrefix(queue, replyToPrefix) || !d.lacksQueue(m.key) {
+	if m.key == queue || strings.HasPrefix(queue, replyToPrefix) || !d.hasNoQueue(m.key) {
 		m.key = queue
 		return
 	}
 	m.setHeader("BCC", []any{queue})
 }
 
-// lacksQueue reports whether the broker is known to have no queue of that name.
-func (d *destination091) lacksQueue(name string) bool {
+// hasNoQueue reports whether the broker is known to have no queue of that name.
+func (d *destination091) hasNoQueue(name string) bool {
 	if name == "" || time.Now().Before(d.learned.absentUntil[name]) {
 		return true
 	}

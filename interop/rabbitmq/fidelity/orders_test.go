@@ -127,12 +127,12 @@ func checkLifetime(t *testing.T, d amqp.Delivery, allowed allowances) {
 	if allowed.atRabbitMQ {
 		left, _ = strconv.ParseInt(d.Expiration, 10, 64)
 	}
-	most := ttl - aged*9/10
+	limit := ttl - aged*9/10
 	if allowed.newLifetime {
-		most = ttl
+		limit = ttl
 	}
-	if (left > 0) != (d.Expiration != "") || left > most.Milliseconds() {
-		t.Fatalf("message %s with the expiration %q has %d ms left, want at most %v", d.MessageId, d.Expiration, left, most)
+	if (left > 0) != (d.Expiration != "") || left > limit.Milliseconds() {
+		t.Fatalf("message %s with the expiration %q has %d ms left, want at most %v", d.MessageId, d.Expiration, left, limit)
 	}
 }
 

@@ -22,7 +22,7 @@ func (p *pass) noteFormer(x *core.Incident) {
 	}
 }
 
-// endsInQueue reports whether an incident removes a message from the queue job.ReturnTo for good.
+// endsInQueue reports whether an incident purges or deletes a message of the queue job.ReturnTo.
 func (p *pass) endsInQueue(x *core.Incident) bool {
 	return x.Queue == p.ReturnTo && (x.Kind == core.IncidentPurged || x.Kind == core.IncidentDeleted)
 }
