@@ -19,13 +19,19 @@ func withChecksum(b []byte) []byte {
 	return fmt.Appendf(bytes.Clone(b), "%08x", crc32.ChecksumIEEE(b))
 }
 
-// ReplaceWithCopy is Replace for a text file that Restore can repair. The copy is written first, so that it
-// is never the older one.
+// ReplaceWithCopy is Replace for a text file that Restore can repair. The copy is replaced first, so that it
+// is never the older one. The file's next version exists by then, which distinguishes a crash from damage.
 func ReplaceWithCopy(fs vfs.FS, name string, b []byte) error {
+	if err := writeNext(fs, name, b); err != nil {
+		return err
+	}
+	if err := SyncDir(fs, fs.PathDir(name)); err != nil {
+		return err
+	}
 	if err := Replace(fs, name+CopySuffix, withChecksum(b)); err != nil {
 		return err
 	}
-	return Replace(fs, name, b)
+	return Rename(fs, name+nextSuffix, name)
 }
 
 // pair is a file and its copy.
@@ -66,6 +72,9 @@ func Restore(fs vfs.FS, name string, bytesMax int64, required bool) (repaired bo
 	p, err := readPair(fs, name, bytesMax)
 	if err != nil || !p.intact || (!p.hasText && !required) || (p.hasText && !looksDamaged(p.text, p.saved)) {
 		return false, err
+	}
+	if next, err := read(fs, name+nextSuffix, bytesMax); err == nil && bytes.Equal(next, p.saved) {
+		return false, Replace(fs, name, p.saved) // a write was interrupted
 	}
 	err = Replace(fs, name, p.saved)
 	return err == nil, err

@@ -69,8 +69,17 @@ func missingDirectories(fs vfs.FS, dir string) (missing []string, there string, 
 
 // Replace atomically and durably sets a file's content to b, and creates the file if necessary.
 func Replace(fs vfs.FS, name string, b []byte) error {
-	next := name + ".next"
-	f, err := fs.Create(next, vfs.WriteCategoryUnspecified)
+	if err := writeNext(fs, name, b); err != nil {
+		return err
+	}
+	return Rename(fs, name+nextSuffix, name)
+}
+
+// nextSuffix ends the name of a file that is about to replace another.
+const nextSuffix = ".next"
+
+func writeNext(fs vfs.FS, name string, b []byte) error {
+	f, err := fs.Create(name+nextSuffix, vfs.WriteCategoryUnspecified)
 	if err != nil {
 		return err
 	}
@@ -78,10 +87,7 @@ func Replace(fs vfs.FS, name string, b []byte) error {
 	if err == nil {
 		err = OfSync(f.Sync())
 	}
-	if err = errors.Join(err, f.Close()); err != nil {
-		return err
-	}
-	return Rename(fs, next, name)
+	return errors.Join(err, f.Close())
 }
 
 // Rename durably renames a file or directory within its parent directory. It replaces an existing

@@ -113,6 +113,24 @@ func TestAFileIsIntactAfterAPowerCutAtAnyPoint(t *testing.T) {
 	}
 }
 
+func TestAnInterruptedWriteOfAFileWithACopyIsNoDamage(t *testing.T) {
+	for _, former := range []string{"", "level 4"} { // no file, and a difference of one bit
+		var err error
+		for after := int64(0); after == 0 || err != nil; after++ {
+			mem := vfs.NewCrashableMem()
+			if former != "" {
+				must(t, ReplaceWithCopy(mem, "/f", []byte(former)))
+			}
+			err = ReplaceWithCopy(dying(mem, after), "/f", []byte("level 5"))
+			for seed := range uint64(20) {
+				if repaired, err := Restore(crash(mem, seed), "/f", 100, true); repaired || err != nil {
+					t.Fatalf("after %d operations on %q, Restore returns %v, %v", after, former, repaired, err)
+				}
+			}
+		}
+	}
+}
+
 func TestAFileThatWasReadSurvivesAPowerCut(t *testing.T) {
 	for after := int64(0); ; after++ {
 		mem := vfs.NewCrashableMem()
