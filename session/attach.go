@@ -142,7 +142,10 @@ func (b *Broker) locate(ctx context.Context, a Attach) (home Home, g *group, err
 		b.o.AwaitVhost(ctx, a.Vhost)
 	}
 	home, ok := b.o.VhostHome(a.Vhost)
-	if ok && home.Fragments != "" {
+	if !ok {
+		return home, nil, &Error{Code: core.CodeNotAllowed, Text: fmt.Sprintf("vhost %s not found", a.Vhost)}
+	}
+	if home.Fragments != "" {
 		if home.Group, err = b.fragmentFor(ctx, a, home); err != nil {
 			return home, nil, err
 		}
@@ -151,8 +154,8 @@ func (b *Broker) locate(ctx context.Context, a Attach) (home Home, g *group, err
 		}
 	}
 	g = b.group(home.Group)
-	if !ok || g == nil {
-		return home, nil, &Error{Code: core.CodeNotAllowed, Text: fmt.Sprintf("vhost %s not found", a.Vhost)}
+	if g == nil {
+		return home, nil, unavailable(fmt.Errorf("this node has not opened the Raft group of vhost '%s' yet: try again", a.Vhost))
 	}
 	return home, g, nil
 }

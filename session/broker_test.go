@@ -156,6 +156,14 @@ func TestAbandonedAttachIsEnded(t *testing.T) {
 	}
 }
 
+func TestAVhostWhoseGroupIsNotOpenYetIsUnavailableAndNotMissing(t *testing.T) {
+	b := New(Options{Node: 1, VhostHome: func(string) (Home, bool) { return Home{Group: 3}, true }})
+	var refusal *Error
+	if _, err := b.Attach(t.Context(), Attach{Vhost: "/"}, nil); !errors.As(err, &refusal) || refusal.Code != core.CodeConnectionForced {
+		t.Fatalf("got %v", err)
+	}
+}
+
 func TestAttachRefusals(t *testing.T) {
 	f := &fakeGroup{}
 	b := newBroker(f)
