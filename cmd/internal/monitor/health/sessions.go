@@ -2,16 +2,23 @@ package health
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
+
+// inProcess ends the name of a shovel's or a federation link's connection to its own node.
+const inProcess = " -> pipe"
 
 // sessionConflicts reports the sessions that two clients compete for. A standby only replays its
 // primary's conflicts.
 func sessionConflicts(f *Facts) (found []api.Problem) {
 	for _, c := range f.Conflicts {
 		if f.Standby || f.Now.After(time.UnixMilli(c.Until)) {
+			continue
+		}
+		if c.Holder == c.Rival && strings.HasSuffix(c.Holder, inProcess) { // a bridge has moved between nodes
 			continue
 		}
 		id := "session id"
