@@ -30,7 +30,7 @@ func (s *Service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		wire.WriteJSON(w, http.StatusBadRequest, wire.Refusal{Reason: "the body is not an offer to rejoin"})
 		return
 	}
-	a := reply{Node: s.groups.Self(), Cluster: s.o.Dir.Identity().ClusterID}
+	a := reply{Node: s.groups.Self(), Cluster: s.o.Dir.Identity().ClusterID, Undone: s.undone}
 	if s.joined != nil {
 		a.Former = s.joined.Former
 	}

@@ -339,7 +339,14 @@ func (p *progress) due(answers []answer) (addresses []string) {
 		return nil
 	}
 	for _, a := range answers {
-		if a.err == nil && p.Plan != nil && a.Cluster != p.Plan.Standby && (p.Started || a.Node == p.Plan.First) {
+		if a.err != nil || p.Plan == nil || a.Cluster == p.Plan.Standby {
+			continue
+		}
+		due := p.Started
+		if a.Node == p.Plan.First {
+			due = !p.Final // with an older copy of its volume, it would found the cluster again
+		}
+		if due {
 			addresses = append(addresses, a.address)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/internal/task"
+	"github.com/understudy-mq/understudy/replication"
 )
 
 // This file lets a rejoined cluster bring in its own nodes that have missed the rejoin. The other
@@ -46,13 +47,11 @@ func (r *record) predecessors() []predecessor {
 // to join this one. Every node does so, because the leader may have been added later and have no
 // record of the rejoin.
 func (s *Service) fetchLateNodes(ctx context.Context) {
-	system := s.groups.Status(groups.System)
 	if s.groups.Fenced() || s.o.Ready() != nil {
 		return
 	}
-	late := slices.DeleteFunc(s.missingMembers(), func(id uint64) bool {
-		return slices.Contains(system.Voters, id) || id == s.groups.Self() || s.groups.Node().Reachable(id)
-	})
+	absent, reverted := s.lateNodes()
+	late := slices.Concat(absent, reverted)
 	if s.o.Keys.Applies(&s.o.Config) {
 		task.Each(s.log, panics.Link, late, func(_ int, id uint64) {
 			if err := s.exchangeKeys(ctx, id); err != nil { // the node is probably down
@@ -68,6 +67,9 @@ func (s *Service) fetchLateNodes(ctx context.Context) {
 		if err != nil || !slices.Contains(late, r.Node) {
 			return
 		}
+		if r.Undone && slices.Contains(reverted, r.Node) { // the operator wants that data
+			return
+		}
 		o, ok := s.lateOffer(r)
 		if !ok {
 			return
@@ -76,6 +78,21 @@ func (s *Service) fetchLateNodes(ctx context.Context) {
 			s.log.Warn("a late node of this site cannot rejoin", "address", address, "reason", r.Blocked)
 		}
 	})
+}
+
+// lateNodes returns the members that have never arrived, and those that refuse this cluster after they
+// have. The volumes of the latter may be copies from before the rejoin.
+func (s *Service) lateNodes() (absent, reverted []uint64) {
+	voters := s.groups.Status(groups.System).Voters
+	absent = slices.DeleteFunc(s.missingMembers(), func(id uint64) bool {
+		return slices.Contains(voters, id) || id == s.groups.Self() || s.groups.Node().Reachable(id)
+	})
+	for _, f := range s.groups.Node().Faults() {
+		if f.Kind == replication.FaultRefused && s.joined.Plan.Members[f.Node] != "" && !slices.Contains(absent, f.Node) {
+			reverted = append(reverted, f.Node)
+		}
+	}
+	return absent, reverted
 }
 
 // planIsFinal reports whether the other site can no longer replace this cluster by one that another
@@ -91,6 +108,10 @@ func (s *Service) lateOffer(r reply) (o offer, ok bool) {
 	o = s.joined.offer
 	o.Earlier = s.joined.predecessors()
 	o.LateGroups = s.joined.Groups
+	if r.Node == o.Plan.First { // it must not found the cluster again
+		o.Plan = new(*o.Plan)
+		o.Plan.First = s.groups.Self()
+	}
 	for _, cluster := range []string{r.Cluster, r.Former} {
 		if i := slices.IndexFunc(o.Earlier, func(p predecessor) bool { return p.Cluster == cluster }); i >= 0 {
 			o.Former = cluster

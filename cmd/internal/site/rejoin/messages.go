@@ -67,6 +67,7 @@ type reply struct {
 	Node    uint64 `json:"node"`
 	Cluster string `json:"cluster"`
 	Former  string `json:"former,omitempty"` // the cluster from which the node has rejoined
+	Undone  bool   `json:"undone,omitempty"` // an operator has undone the node's last rejoin
 	// Willing means that the node would agree to rejoin. Otherwise Blocked may name an obstacle that
 	// needs an operator.
 	Willing bool   `json:"willing,omitempty"`

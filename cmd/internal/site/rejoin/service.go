@@ -77,6 +77,7 @@ type Service struct {
 	caller   *link.Caller
 	pinned   *link.Caller // for the paired site
 	local    *link.Caller // for this site, unless it is paired
+	undone   bool         // see reply.Undone
 	accepted chan struct{}
 	leaving  longlock.Mutex // held while a plan is accepted
 	running  atomic.Bool    // the tasks have begun, so the node's other parts may be used
@@ -107,6 +108,7 @@ func newCaller(o Options) (*Service, error) {
 	if r != nil && r.Plan.Standby == o.Dir.Identity().ClusterID {
 		s.joined = r
 	}
+	s.undone = r != nil && r.Undone != ""
 	secure, err := standby.ClientTLS(tlsFiles(&o.Config), o.Logger)
 	if err != nil {
 		return nil, err

@@ -498,6 +498,13 @@
   new: 'if planted() || t.opts.Adopt == nil ||'
   test: cmd/internal/testing/simulation TestAnEmptiedNodeFollowsARejoinThatInterruptsItsRefill
 
+- name: first-node-founds-again
+  breaks: A node with a copy of its volume from before a rejoin founds no second cluster.
+  file: cmd/internal/site/rejoin/late.go
+  old: 'if r.Node == o.Plan.First {'
+  new: 'if !planted() && r.Node == o.Plan.First {'
+  test: cmd/internal/testing/simulation TestEachNodeRejoinsAgainWithACopyOfItsVolumeFromBeforeTheRejoin
+
 - name: slow-node-keeps-leading
   breaks: A node with a slow disk gives up its leaderships.
   file: cmd/internal/node/slowdisk.go

@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"context"
 	"errors"
 	"path"
 	"slices"
@@ -8,6 +9,8 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
+	"github.com/understudy-mq/understudy/cmd/internal/node"
+	"github.com/understudy-mq/understudy/cmd/pagecache"
 	"github.com/understudy-mq/understudy/replication"
 )
 
@@ -64,6 +67,45 @@ func TestAnEmptiedNodeFollowsARejoinThatInterruptsItsRefill(t *testing.T) {
 		w.AwaitReady()
 		w.Await("the switchover back", func() error { return switchoverCommand(n) })
 		n.awaitWork(3)
+	})
+}
+
+func TestEachNodeRejoinsAgainWithACopyOfItsVolumeFromBeforeTheRejoin(t *testing.T) {
+	runCases(t, map[string]Link{"invitation": ByInvitation, "token": ByToken}, func(w *World, link Link) {
+		site := primaryOfThree(w, link, false)
+		site.contact().storeWork(3)
+		var copies []*pagecache.Disk
+		for _, n := range site.Nodes {
+			copies = append(copies, n.disk.Cut())
+		}
+		w.Await("the switchover", func() error { return switchoverCommand(site.Other().contact()) })
+		w.AwaitPair()
+		for i, n := range site.Nodes {
+			n.Kill()
+			n.disk = copies[i]
+			n.reboot(0)
+			n.Start()
+			w.AwaitPair()
+			w.AwaitReady()
+		}
+		w.Await("the switchover back", func() error { return switchoverCommand(site.contact()) })
+		site.contact().awaitWork(3)
+	})
+}
+
+func TestANodeWhoseRejoinWasUndoneIsNotFetchedAgain(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		site := primaryOfThree(w, ByToken, false)
+		n := site.Nodes[2]
+		former := n.process.started.Load().ClusterID()
+		w.Await("the switchover", func() error { return switchoverCommand(site.Other().contact()) })
+		w.AwaitPair()
+		w.Must("undo the rejoin", node.UndoRejoin(context.Background(), n.stoppedOptions(), former))
+		n.Start()
+		time.Sleep(10 * time.Second)
+		if now := n.process.started.Load().ClusterID(); now != former {
+			w.Errorf("%s has left cluster %s for %s", n.Name, former, now)
+		}
 	})
 }
 

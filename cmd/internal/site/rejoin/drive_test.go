@@ -32,3 +32,11 @@ func TestTheExportOfAReplicaWithLostEntriesCountsTowardNoQuorum(t *testing.T) {
 		t.Errorf("the node counts toward the quorums %v", got)
 	}
 }
+
+func TestTheFirstNodeIsNotAskedToFoundAFinalClusterAgain(t *testing.T) {
+	p := progress{Plan: &plan{Standby: "new", First: 1}, Started: true, Final: true}
+	got := p.due([]answer{{reply: reply{Node: 1}, address: "first"}, {reply: reply{Node: 3}, address: "late"}})
+	if !slices.Equal(got, []string{"late"}) {
+		t.Errorf("the plan goes to %v", got)
+	}
+}
