@@ -97,7 +97,7 @@ func followCommand() *cobra.Command {
 		})
 	})
 	cmd.Long = `Forward messages between RabbitMQ and this cluster, like "migrate start", but only for as long as this
-command runs. Use it if the nodes cannot reach RabbitMQ. Import RabbitMQ's definitions first.
+command runs. Use it if the nodes cannot reach RabbitMQ. Run "migrate import" first.
 
 Messages move in both directions, to the broker that has their consumers. All vhosts are covered unless a
 URI names one. The command reconnects to a broker that restarts. Ctrl-C settles the messages in flight.

@@ -25,7 +25,7 @@ func migrationVerb(use, short string, run func(c *client, vhosts []string) error
 
 func tryMigration() *cobra.Command {
 	cmd := beginMigration("try", api.MigrationTry, "Copy RabbitMQ's live traffic to this cluster, without taking its messages")
-	cmd.Long = `Copy RabbitMQ's live traffic to this cluster, until "migrate stop". Import RabbitMQ's definitions first.
+	cmd.Long = `Copy RabbitMQ's live traffic to this cluster, until "migrate stop". Run "migrate import" first.
 
 RabbitMQ's consumers still get every message, and nothing is published there. The copies pass through
 one bounded queue in each vhost, which expires if the trial is abandoned. The command lists the traffic
@@ -35,7 +35,7 @@ that it cannot copy.`
 
 func startMigration() *cobra.Command {
 	cmd := beginMigration("start", api.MigrationMove, "Join RabbitMQ and this cluster, so that applications can move in any order")
-	cmd.Long = `Join RabbitMQ and this cluster, until "migrate finish" or "migrate stop". Import RabbitMQ's definitions first.
+	cmd.Long = `Join RabbitMQ and this cluster, until "migrate finish" or "migrate stop". Run "migrate import" first.
 
 The cluster forwards jobs, broadcasts and replies in both directions, to the broker that has their
 consumers. It continues after restarts and failovers. Run the command again to change its flags.`
@@ -87,7 +87,7 @@ func vhostsToMigrate(c *client, there migrate.Peer, vhosts []string) ([]string, 
 	}
 	for _, vhost := range vhosts {
 		if !slices.Contains(local, vhost) {
-			return nil, fmt.Errorf("this cluster has no vhost '%s': import RabbitMQ's definitions, or select others with --vhosts", vhost)
+			return nil, fmt.Errorf("this cluster has no vhost '%s': run understudy migrate import, or select others with --vhosts", vhost)
 		}
 	}
 	return vhosts, nil

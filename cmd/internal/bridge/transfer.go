@@ -49,6 +49,7 @@ type Transfer struct {
 	consuming bool
 	consumers int // how many were started
 	obstacle  atomic.Pointer[string]
+	counts    counts
 	leaving   atomic.Bool
 	stop      context.CancelFunc
 	ended     chan struct{}
@@ -111,7 +112,7 @@ func OpenTransfer(ctx context.Context, o TransferOptions) (*Transfer, error) {
 	}
 	t.from = &metered{source091: s, progress: task.NewSignal()}
 	r := &run{
-		from: t.from, to: t.to, ackMode: onConfirm, prefetch: o.Prefetch, left: never, counts: &counts{},
+		from: t.from, to: t.to, ackMode: onConfirm, prefetch: o.Prefetch, left: never, counts: &t.counts,
 		prepare: markRedelivered, moved: o.Moved, setAside: o.setAside, mood: t.mood,
 	}
 	lasting, stop := context.WithCancel(context.WithoutCancel(ctx))
@@ -211,6 +212,9 @@ func (t *Transfer) Acknowledge() {
 
 // Obstacle returns the reason why the destination takes no messages, or "".
 func (t *Transfer) Obstacle() string { return orEmpty(t.obstacle.Load()) }
+
+// Waiting returns about the number of messages that were received and are not yet forwarded.
+func (t *Transfer) Waiting() int { return int(t.counts.pending.Load()) + len(t.from.deliveries) }
 
 // InFlight reports whether a message was received and is not yet forwarded.
 func (t *Transfer) InFlight() bool { return t.from.holds() }

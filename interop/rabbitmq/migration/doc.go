@@ -3,7 +3,7 @@
 // Guarantees: the tests fail if a job is lost, stranded or duplicated while applications move in random
 // orders, if a subscriber or a caller misses a message, or if a kill duplicates more than the prefetch.
 //
-// Not guaranteed: anything about RabbitMQ clusters of several nodes.
+// Not guaranteed: anything about RabbitMQ clusters of several nodes, except in a trial.
 //
 // Concurrency: the tests run one at a time. Each version of RabbitMQ starts once, with a vhost for each test.
 //

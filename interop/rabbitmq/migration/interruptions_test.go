@@ -5,6 +5,7 @@ package migration
 import (
 	"fmt"
 	"testing"
+	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 )
@@ -71,13 +72,15 @@ func (d direction) survives(interrupt func(direction), duplicatesMax int) {
 		d.t.Error("the interruption comes too late")
 	}
 	interrupt(d)
+	resumed := time.Now()
 	d.awaitLength(d.to, "jobs", func(n int) bool { return n >= backlog })
 	d.awaitLength(d.from, "jobs", exactly(0))
 	d.migrate("stop")
 	d.awaitLength(d.from, "jobs", exactly(0))
 	arrived := d.awaitLength(d.to, "jobs", func(int) bool { return true })
 	different := d.take(d.to, "jobs", arrived)
-	d.t.Logf("interrupted after %d messages: %d lost, %d duplicated", before, backlog-different, arrived-different)
+	d.t.Logf("interrupted after %d messages: %d lost, %d duplicated; the rest took %v",
+		before, backlog-different, arrived-different, time.Since(resumed).Round(time.Second))
 	if different != backlog || arrived-different > duplicatesMax {
 		d.t.Fail()
 	}

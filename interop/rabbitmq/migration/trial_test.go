@@ -3,8 +3,14 @@
 package migration
 
 import (
+	"context"
+	"slices"
 	"strings"
 	"testing"
+
+	amqp "github.com/rabbitmq/amqp091-go"
+
+	"github.com/understudy-mq/understudy/interop/harness"
 )
 
 func (b brokers) trialTakesNothing(t *testing.T) {
@@ -26,4 +32,24 @@ func (b brokers) trialTakesNothing(t *testing.T) {
 	p.awaitLength(p.here, "audit", exactly(0))
 	p.awaitLength(p.there, "jobs", exactly(1600))
 	p.awaitNoOwnQueues()
+}
+
+func TestProductionOutlastsTheNodeThatHasATrialsQueue(t *testing.T) {
+	for _, permitted := range []string{"true", "false"} {
+		t.Run("transient queues "+permitted, func(t *testing.T) {
+			config := "deprecated_features.permit.transient_nonexcl_queues = " + permitted + "\n"
+			nodes := harness.StartConfiguredRabbitMQs(t, slices.Repeat([]string{config}, 3))
+			p := brokers{nodes[2], harness.StartNode(t, harness.Options{})}.pair(t, "trial")
+			production := nodes[0].URL + p.vhost
+			p.declare(production, "jobs", "amq.direct", "job", amqp.Table{"x-queue-type": "quorum"})
+			p.importDefinitions()
+			p.migrate("try")
+			p.fill(production, "job", 10)
+			p.awaitLength(p.here, "jobs", exactly(10))
+			p.rabbit.Kill9()
+			harness.Eventually(t, func(context.Context) error {
+				return connected(production, func(ch *amqp.Channel) error { return publish(ch, "amq.direct", "job", amqp.Publishing{}) })
+			})
+		})
+	}
 }

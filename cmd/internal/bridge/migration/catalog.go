@@ -95,6 +95,9 @@ func (q *queue) private() bool {
 	return q.Exclusive || strings.HasPrefix(q.Name, "amq.") || strings.HasPrefix(q.Name, "mqtt-subscription-")
 }
 
+// lasting reports whether the queue outlasts a restart of its broker.
+func (q *queue) lasting() bool { return q.Durable && !q.Exclusive }
+
 func (q *queue) expires() bool { return q.Arguments.has("x-expires") || q.Policy.has("expires") }
 
 // temporary reports whether the broker deletes the queue when it is no longer used.

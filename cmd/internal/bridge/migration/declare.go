@@ -1,22 +1,13 @@
 package migration
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"strings"
-	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/understudy-mq/understudy/cmd/internal/bridge"
-)
-
-// The bounds of each queue that a migration declares for itself. The oldest messages are dropped first.
-const (
-	ownLengthMax = 100_000
-	ownBytesMax  = 128 << 20
-	ownExpiry    = 5 * time.Minute
 )
 
 // queueName and exchangeName are subjects of notes.
@@ -28,6 +19,12 @@ type (
 func (n queueName) String() string    { return "queue '" + string(n) + "'" }
 func (n exchangeName) String() string { return "exchange '" + string(n) + "'" }
 
+// isRefusal reports whether a broker has refused a request, as opposed to failing or stopping.
+func isRefusal(err error) bool {
+	answer, is := errors.AsType[*amqp.Error](err)
+	return is && answer.Server && answer.Code != amqp.ConnectionForced
+}
+
 // declare sends a request about an object to a broker, and reports whether it succeeded. A refusal becomes a
 // note, and the request is not repeated while that lasts.
 func (p *pair) declare(at side, object fmt.Stringer, arguments table, request func(*amqp.Channel, amqp.Table) error) bool {
@@ -37,7 +34,7 @@ func (p *pair) declare(at side, object fmt.Stringer, arguments table, request fu
 	decoded, err := arguments.decode()
 	if err == nil {
 		err = p.at[at].declare.Do(p.ctx, func(ch *amqp.Channel) error { return request(ch, decoded) })
-		if refusal, is := errors.AsType[*amqp.Error](err); !is || !refusal.Server || bridge.Missing(err) {
+		if !isRefusal(err) || bridge.Missing(err) {
 			return err == nil // the next survey tries again
 		}
 	}
@@ -76,23 +73,6 @@ func (p *pair) copyQueue(s *survey, to side, q *queue) bool {
 	return ok
 }
 
-// declareOwn declares one of the migration's own queues. Its arguments override any policy that would make
-// it refuse publishes, or send its overflow to an application's dead-letter exchange.
-func (p *pair) declareOwn(at side, name string) bool {
-	return p.declare(at, queueName(name), "", func(ch *amqp.Channel, _ amqp.Table) error {
-		_, err := ch.QueueDeclare(name, true, false, false, false, amqp.Table{
-			"x-queue-type":              "classic",
-			"x-expires":                 ownExpiry.Milliseconds(),
-			"x-max-length":              int64(ownLengthMax),
-			"x-max-length-bytes":        int64(ownBytesMax),
-			"x-overflow":                "drop-head",
-			"x-dead-letter-exchange":    "",
-			"x-dead-letter-routing-key": ownPrefix + "nowhere",
-		})
-		return err
-	})
-}
-
 func (p *pair) bind(s *survey, at side, b binding) bool {
 	ends := p.copyExchange(s, at, b.Source) && (b.Kind == toQueue || p.copyExchange(s, at, b.Destination))
 	return ends && p.declare(at, b, b.Arguments, func(ch *amqp.Channel, t amqp.Table) error {
@@ -110,38 +90,4 @@ func (p *pair) unbind(at side, b binding) {
 		}
 		return ch.ExchangeUnbind(b.Destination, b.Key, b.Source, false, t)
 	})
-}
-
-// bindOwn gives one of the migration's own queues exactly the wanted bindings.
-func (p *pair) bindOwn(s *survey, at side, name string, wanted map[binding]bool) {
-	for b := range wanted {
-		if !s.at[at].bindings[b] {
-			p.bind(s, at, b)
-		}
-	}
-	for _, b := range s.at[at].byQueue[name] {
-		if !wanted[b] {
-			p.unbind(at, b)
-		}
-	}
-}
-
-func (p *pair) deleteOwn(ctx context.Context, at side, name string) error {
-	return p.at[at].declare.Do(ctx, func(ch *amqp.Channel) error {
-		_, err := ch.QueueDelete(name, false, false, false)
-		return err
-	})
-}
-
-func (p *pair) deleteOwnQueues(ctx context.Context) (err error) {
-	for _, at := range sides {
-		var queues []queue
-		err = errors.Join(err, p.ends[at].Catalog.read(ctx, Queues, &queues))
-		for _, q := range queues {
-			if strings.HasPrefix(q.Name, p.prefix) {
-				err = errors.Join(err, p.deleteOwn(ctx, at, q.Name))
-			}
-		}
-	}
-	return err
 }

@@ -27,6 +27,7 @@ var errLocked = errors.New("another migration connects these two vhosts, and for
 type connections struct {
 	lock, probe, declare *bridge.Control
 	bridge.About
+	durableOnly bool // the broker refuses transient queues that are not exclusive
 }
 
 // pair is the state of a migration for as long as it stays connected to both brokers.
@@ -67,7 +68,7 @@ func (m *Migration) connect(ctx context.Context) (*pair, error) {
 	return p, nil
 }
 
-// lock declares an exclusive queue at both brokers. Its name does not depend on which broker is which.
+// lock declares an exclusive queue at each broker that allows one. Its name does not depend on which broker is which.
 func (p *pair) lock(ctx context.Context) (err error) {
 	var names []string
 	for s := range p.at {
@@ -85,10 +86,15 @@ func (p *pair) lock(ctx context.Context) (err error) {
 			_, err := ch.QueueDeclare(lock, false, false, true, false, nil)
 			return err
 		})
-		switch {
-		case bridge.Locked(err):
+		if bridge.Locked(err) {
 			return errLocked
-		case err != nil && !bridge.Refused(err): // a user who may only read can still empty the queues
+		}
+		if isRefusal(err) {
+			// The user may only read, or the vhost is fragmented. The refusal may have ended the connection.
+			p.at[s].lock.Close()
+			p.at[s].About, err = p.at[s].lock.Connect(ctx)
+		}
+		if err != nil {
 			return fmt.Errorf("cannot declare the queue '%s' at %s: %w", lock, p.ends[s].Name, err)
 		}
 	}
@@ -98,6 +104,9 @@ func (p *pair) lock(ctx context.Context) (err error) {
 // run forwards messages until ctx ends or a broker is lost. It returns once those in flight are settled.
 func (p *pair) run(ctx context.Context) error {
 	p.ctx, p.fail = context.WithCancelCause(ctx)
+	for _, at := range sides {
+		p.at[at].durableOnly = p.refusesTransient(ctx, at)
+	}
 	mirror := newMirror(p)
 	p.spawn(func() { p.keepSurveying(mirror) })
 	select {

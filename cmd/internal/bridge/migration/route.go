@@ -84,8 +84,9 @@ func (r *route) describe(err error) routeStatus {
 	status := routeStatus{counted: !d.counted.IsZero(), halves: d.halves, towards: d.towards, received: d.received}
 	if err != nil {
 		status.obstacle = err.Error()
-	} else if r.flow != nil {
+	} else if r.flow != nil && r.flow.Obstacle() != "" {
 		status.obstacle = r.flow.Obstacle()
+		status.halves[r.flow.to.other()].ready += r.flow.Waiting()
 	}
 	return status
 }

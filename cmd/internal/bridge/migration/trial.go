@@ -22,7 +22,7 @@ var tappable = []string{"direct", "fanout", "topic", "headers"}
 
 func (p *pair) adjustTap(s *survey, wanted map[routeID]bool) {
 	name := p.prefix + tap.name
-	if s.at[there].queues[name] == nil && !p.declareOwn(there, name) {
+	if s.at[there].queues[name] == nil && !p.declareOwn(tap, false) {
 		return
 	}
 	wanted[tap] = true
@@ -67,7 +67,8 @@ func (p *pair) copies(e *bridge.Envelope) bool {
 	case e.DeadLettered:
 		p.notCopied("dead letters and retries, because the consumers in this cluster cause their own")
 	case x == nil || x.Internal:
-		p.notCopied(fmt.Sprintf("the traffic of exchange '%s', which this cluster does not have: import the definitions", e.Exchange))
+		p.notCopied(fmt.Sprintf("the traffic of exchange '%s', which this cluster does not have: run understudy migrate import",
+			e.Exchange))
 	default:
 		return true
 	}

@@ -877,3 +877,19 @@
   old: 'return r.Status'
   new: 'if planted() { return replication.ReadEntries }; return r.Status'
   test: link/source TestOnlyAPositionInTheLogIsAnAcknowledgement
+
+# Migration
+
+- name: transfer-unsettled
+  breaks: A clean stop of a migration duplicates nothing.
+  file: cmd/internal/bridge/transfer.go
+  old: '// A refused message cannot'
+  new: 'if planted() { t.stop() } // A refused message cannot'
+  test: cmd/internal/bridge/migration/migrationtest TestAStopAwaitsTheConfirmsOfMessagesInFlight
+
+- name: backlog-follows-one-consumer
+  breaks: A consumer at the other broker gets its share, not the backlog.
+  file: cmd/internal/bridge/migration/route.go
+  old: 'return r.home != neither || r.keepsAlive()'
+  new: 'return planted() || r.home != neither || r.keepsAlive()'
+  test: cmd/internal/bridge/migration/migrationtest TestATrialWorkerGetsItsShareAndStrandsNothing

@@ -161,7 +161,7 @@ func (f *Follow) newVhosts(ctx context.Context) map[string]string {
 				f.excluded[from] = fmt.Sprintf("its vhost cannot be created at %s: %v", f.To.Broker.Address(), err)
 				continue
 			}
-			f.Note(fmt.Sprintf("vhost '%s' was missing and is created; import the definitions again for its permissions and policies", to))
+			f.Note(fmt.Sprintf("vhost '%s' was missing and is created; run understudy migrate import for its permissions and policies", to))
 			found[from] = to
 		}
 	}

@@ -1,6 +1,7 @@
 package migrationtest
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -9,7 +10,6 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
-	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest/launch"
 )
 
 func TestMessagesReachTheirConsumersAtEitherBrokerInOrder(t *testing.T) {
@@ -94,6 +94,23 @@ func TestAnUnusedQueueStillExpiresAndAUsedOneDoesNot(t *testing.T) {
 	})
 }
 
+// Only on the way back do confirms cross the network, and so take simulated time.
+func TestAStopAwaitsTheConfirmsOfMessagesInFlight(t *testing.T) {
+	simulate(t, func(t *testing.T, s *scene) {
+		const n = 2000
+		far, near := s.there.client().durable("jobs", nil), s.here.client().durable("jobs", nil).fill("", "jobs", n)
+		for range 3 {
+			s.begin(api.NewMigration{Mode: api.MigrationReturn, Prefetch: 4})
+			before := far.ready("jobs")
+			nodetest.Eventually(t, "messages move", func() bool { return far.ready("jobs") > before })
+			s.stop()
+			if moved, left := far.ready("jobs"), near.ready("jobs"); moved+left != n || left == 0 {
+				t.Fatalf("%d messages have moved, and %d are left", moved, left)
+			}
+		}
+	})
+}
+
 func TestStopsAndRestartsUnderTrafficNeitherLoseNorDuplicate(t *testing.T) {
 	simulate(t, func(t *testing.T, s *scene) {
 		const n = 3000
@@ -131,29 +148,6 @@ func TestStopsAndRestartsUnderTrafficNeitherLoseNorDuplicate(t *testing.T) {
 		if got := s.here.client().ready("jobs"); got != n {
 			t.Errorf("%d of %d messages have arrived", got, n)
 		}
-	})
-}
-
-func TestAnotherNodeContinuesTheMigration(t *testing.T) {
-	nodetest.Simulate(t, func(t *testing.T) {
-		nodes := map[string]*broker{}
-		for _, c := range nodetest.Together(t, 3) {
-			nodes[api.NodeName(c.NodeID)] = &broker{launch.Node(t, c), t, c}
-		}
-		s := &scene{t, startBroker(t), nodes[api.NodeName(1)]}
-		nodetest.Ready(t, s.here.Node, nodes[api.NodeName(2)].Node, nodes[api.NodeName(3)].Node)
-		s.move()
-		runner := nodes[s.status().Node]
-		if runner == s.here {
-			s.here = nodes[api.NodeName(2)]
-		}
-		subscriber := s.here.client()
-		queue := subscriber.temporary("", true)
-		in := subscriber.bind(queue, "amq.fanout", "").consume(queue, 0)
-		time.Sleep(delay)
-		nodetest.Stop(t, runner.Node)
-		s.there.client().fill("amq.fanout", "k", 20)
-		expect(t, in, "amq.fanout", "k", 20)
 	})
 }
 
@@ -211,5 +205,32 @@ func TestInvalidDefinitionsAreRefusedAndPasswordsStayHidden(t *testing.T) {
 				t.Errorf("/api/%s shows the password", path)
 			}
 		}
+	})
+}
+
+func TestAFullHalfLosesNothingAndKeepsTheOrder(t *testing.T) {
+	simulate(t, func(t *testing.T, s *scene) {
+		s.there.client().durable("jobs", nil).fill("", "jobs", 40)
+		worker := s.here.client().durable("jobs", amqp.Table{"x-max-length": 5, "x-overflow": "reject-publish"})
+		s.begin(api.NewMigration{Mode: api.MigrationFinish})
+		s.here.await("/api/migrations", "is full", true)
+		s.stop()
+		s.move()
+		in := worker.consume("jobs", 0)
+		for i := range 40 {
+			if d := next(t, in); string(d.Body) != fmt.Sprint(i) {
+				t.Fatalf("message %d is %s", i, d.Body)
+			}
+		}
+		expect(t, in, "", "jobs", 0)
+	})
+}
+
+func TestMessagesThatTheOtherHalfRefusesAreStranded(t *testing.T) {
+	simulate(t, func(t *testing.T, s *scene) {
+		s.there.client().durable("jobs", nil).fill("", "jobs", 8)
+		s.here.client().durable("jobs", amqp.Table{"x-max-length": 2, "x-overflow": "reject-publish"}).consume("jobs", 1)
+		s.move()
+		s.here.await("/api/problems", "Queue 'jobs' has 5 of them", true)
 	})
 }

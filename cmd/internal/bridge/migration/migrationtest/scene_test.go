@@ -37,11 +37,14 @@ func simulate(t *testing.T, test func(*testing.T, *scene)) {
 	nodetest.Simulate(t, func(t *testing.T) { test(t, &scene{t, startBroker(t), startBroker(t)}) })
 }
 
-func startBroker(t *testing.T) *broker {
+func startBroker(t *testing.T, changes ...func(*config.Config)) *broker {
 	b := &broker{t: t, settings: nodetest.Settings(t, 1)}
 	addresses := nodetest.Addresses(t, 2)
 	b.settings.AMQP = addresses[0]
 	b.settings.Admin = addresses[1]
+	for _, change := range changes {
+		change(&b.settings)
+	}
 	b.start()
 	return b
 }
@@ -115,8 +118,10 @@ type client struct {
 	conn *amqp.Connection
 }
 
-func (b *broker) client() *client {
-	conn := nodetest.Dial(b.t, b)
+func (b *broker) client() *client { return b.clientIn("/") }
+
+func (b *broker) clientIn(vhost string) *client {
+	conn := nodetest.InVhost(b.t, b, vhost)
 	ch, err := conn.Channel()
 	must(b.t, err)
 	must(b.t, ch.Confirm(false))

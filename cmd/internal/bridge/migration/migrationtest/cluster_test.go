@@ -1,0 +1,109 @@
+package migrationtest
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/config"
+	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
+	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest/launch"
+)
+
+func twoGroups(c *config.Config) { c.Groups = 2 }
+
+func TestAPromotedStandbyContinuesTheMigration(t *testing.T) {
+	nodetest.Simulate(t, func(t *testing.T) {
+		token := filepath.Join(t.TempDir(), "token")
+		must(t, os.WriteFile(token, []byte(strings.Repeat("secret", 8)), 0o600))
+		s := &scene{t, startBroker(t), startBroker(t, func(c *config.Config) {
+			c.Link = nodetest.Addresses(t, 1)[0]
+			c.LinkServeTokenFile = token
+		})}
+		c := nodetest.Settings(t, 1)
+		c.Standby = true
+		c.LinkSource = s.here.settings.Link
+		c.LinkTokenFile = token
+		standby := &broker{launch.Node(t, c), t, c}
+		s.there.client().durable("jobs", nil).fill("", "jobs", 30)
+		s.move()
+		standby.await("/api/queues", `"jobs"`, true)
+		nodetest.Stop(t, s.here.Node)
+		time.Sleep(delay)
+		if s.there.shows("/api/connections", "understudy migration") {
+			t.Error("the standby runs the migration")
+		}
+		nodetest.Call(t, standby, "POST", "/api/link/promote", "", 200)
+		nodetest.Ready(t, standby.Node)
+		expect(t, standby.client().consume("jobs", 0), "", "jobs", 30)
+	})
+}
+
+func TestAMigrationFollowsItsVhostToAnotherGroup(t *testing.T) {
+	nodetest.Simulate(t, func(t *testing.T) {
+		s := &scene{t, startBroker(t), startBroker(t, twoGroups)}
+		s.there.client().durable("jobs", nil).fill("", "jobs", 30)
+		s.move()
+		before, _ := s.here.VhostHome("/")
+		nodetest.Call(t, s.here, "POST", "/api/vhosts/%2F/move", fmt.Sprintf(`{"to_group":%d}`, 3-before.Group), 204)
+		nodetest.Eventually(t, "the vhost has moved", func() bool {
+			v, _ := s.here.Accounts().Vhost("/")
+			return v.Group != before.Group && !v.Relocation.Moving
+		})
+		expect(t, s.here.client().consume("jobs", 0), "", "jobs", 30)
+	})
+}
+
+func TestAFragmentedVhostExchangesJobsAndNamesWhatItRefuses(t *testing.T) {
+	nodetest.Simulate(t, func(t *testing.T) {
+		s := &scene{t, startBroker(t), startBroker(t, twoGroups)}
+		nodetest.Call(t, s.here, "PUT", "/api/vhosts/wide", `{"fragments":2}`, 201)
+		old := s.there.client().durable("jobs", nil).fill("", "jobs", 60)
+		old.temporary("cache", false)
+		nodetest.Call(t, s.here, "PUT", "/api/migrations/wide",
+			`{"mode":"move","from":"`+s.there.uri()+`/%2F","from_admin":"http://`+s.there.settings.Admin+`"}`, 204)
+		s.here.await("/api/migrations", "does not support auto-delete queues", true)
+		worker := s.here.clientIn("wide").durable("jobs", nil)
+		in := worker.consume("jobs", 0)
+		for range 60 {
+			next(t, in)
+		}
+		worker.leave()
+		for range 4 {
+			s.here.clientIn("wide").fill("", "jobs", 15)
+		}
+		in = old.consume("jobs", 0)
+		for range 60 {
+			next(t, in)
+		}
+		nodetest.Call(t, s.here, "PUT", "/api/migrations/wide", `{"mode":"stop"}`, 204)
+		s.here.await("/api/migrations", "vhost", false)
+	})
+}
+
+func TestAnotherNodeContinuesTheMigration(t *testing.T) {
+	nodetest.Simulate(t, func(t *testing.T) {
+		nodes := map[string]*broker{}
+		for _, c := range nodetest.Together(t, 3) {
+			nodes[api.NodeName(c.NodeID)] = &broker{launch.Node(t, c), t, c}
+		}
+		s := &scene{t, startBroker(t), nodes[api.NodeName(1)]}
+		nodetest.Ready(t, s.here.Node, nodes[api.NodeName(2)].Node, nodes[api.NodeName(3)].Node)
+		s.move()
+		runner := nodes[s.status().Node]
+		if runner == s.here {
+			s.here = nodes[api.NodeName(2)]
+		}
+		subscriber := s.here.client()
+		queue := subscriber.temporary("", true)
+		in := subscriber.bind(queue, "amq.fanout", "").consume(queue, 0)
+		time.Sleep(delay)
+		nodetest.Stop(t, runner.Node)
+		s.there.client().fill("amq.fanout", "k", 20)
+		expect(t, in, "amq.fanout", "k", 20)
+	})
+}

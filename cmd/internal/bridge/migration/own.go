@@ -1,0 +1,96 @@
+package migration
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"time"
+
+	amqp "github.com/rabbitmq/amqp091-go"
+)
+
+// This file manages the queues that a migration declares for itself: the tap and the proxies.
+
+// The bounds of each queue that a migration declares for itself. The oldest messages are dropped first.
+const (
+	ownLengthMax = 100_000
+	ownBytesMax  = 128 << 20
+	ownExpiry    = 5 * time.Minute
+)
+
+// refusesTransient reports whether a broker allows only durable or exclusive queues, as RabbitMQ 4.3 does by
+// default. Its refusal ends the connection, so nothing else may be declared meanwhile.
+func (p *pair) refusesTransient(ctx context.Context, at side) bool {
+	name := p.prefix + "amq.probe"
+	err := p.at[at].declare.Do(ctx, func(ch *amqp.Channel) error {
+		_, err := ch.QueueDeclare(name, false, false, false, false, ownArguments("classic"))
+		return err
+	})
+	if err == nil {
+		_ = p.deleteOwn(ctx, at, name) // otherwise it expires
+	}
+	return err != nil && strings.Contains(err.Error(), "transient_nonexcl_queues")
+}
+
+// ownArguments override any policy that would make a queue refuse publishes, or send its overflow to an
+// application's dead-letter exchange.
+func ownArguments(queueType string) amqp.Table {
+	return amqp.Table{
+		"x-queue-type":              queueType,
+		"x-expires":                 ownExpiry.Milliseconds(),
+		"x-max-length":              int64(ownLengthMax),
+		"x-max-length-bytes":        int64(ownBytesMax),
+		"x-overflow":                "drop-head",
+		"x-dead-letter-exchange":    "",
+		"x-dead-letter-routing-key": ownPrefix + "nowhere",
+	}
+}
+
+// declareOwn declares the tap or a proxy. It avoids durable classic queues where it can, because RabbitMQ
+// refuses all publishes that reach one while its node is down.
+func (p *pair) declareOwn(id routeID, durable bool) bool {
+	at, name := id.home.other(), p.prefix+id.name
+	durable = durable || p.at[at].durableOnly
+	queueType := "classic"
+	if durable && id == tap {
+		queueType = "quorum"
+	}
+	return p.declare(at, queueName(name), "", func(ch *amqp.Channel, _ amqp.Table) error {
+		_, err := ch.QueueDeclare(name, durable, false, false, false, ownArguments(queueType))
+		return err
+	})
+}
+
+// bindOwn gives one of the migration's own queues exactly the wanted bindings.
+func (p *pair) bindOwn(s *survey, at side, name string, wanted map[binding]bool) {
+	for b := range wanted {
+		if !s.at[at].bindings[b] {
+			p.bind(s, at, b)
+		}
+	}
+	for _, b := range s.at[at].byQueue[name] {
+		if !wanted[b] {
+			p.unbind(at, b)
+		}
+	}
+}
+
+func (p *pair) deleteOwn(ctx context.Context, at side, name string) error {
+	return p.at[at].declare.Do(ctx, func(ch *amqp.Channel) error {
+		_, err := ch.QueueDelete(name, false, false, false)
+		return err
+	})
+}
+
+func (p *pair) deleteOwnQueues(ctx context.Context) (err error) {
+	for _, at := range sides {
+		var queues []queue
+		err = errors.Join(err, p.ends[at].Catalog.read(ctx, Queues, &queues))
+		for _, q := range queues {
+			if strings.HasPrefix(q.Name, p.prefix) {
+				err = errors.Join(err, p.deleteOwn(ctx, at, q.Name))
+			}
+		}
+	}
+	return err
+}
