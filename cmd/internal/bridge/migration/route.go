@@ -67,6 +67,8 @@ func (r *route) run() {
 			task.Sleep(ctx, noteLifetime) // RabbitMQ logs each request for a missing queue
 		case r.flow == nil:
 			task.Sleep(ctx, next)
+		case r.demand.idle(time.Now()):
+			r.acknowledgeFor(ctx, max(next, surveyInterval)) // its consumer needs no count to get the next message
 		default:
 			r.acknowledgeFor(ctx, min(next, surveyInterval))
 		}
