@@ -133,3 +133,30 @@ func TestAnnotationsOfOthersAreNotAConsumers(t *testing.T) {
 		t.Errorf("the session ends with %+v", e)
 	}
 }
+
+func TestADeliveryTimeKeepsItsMilliseconds(t *testing.T) {
+	_, m, address := serve(t, nil)
+	if _, err := channel(t, dial(t, address)).QueueDeclare("q", true, false, false, false, amqp091.Table{"x-queue-type": "quorum"}); err != nil {
+		t.Fatal(err)
+	}
+	at := time.Now().Add(time.Hour).Unix()*1000 + 999
+	c := connectRaw10(t, address, opened()).begin()
+	c.publishes(0, "q", 0)
+	head := sections10(amqp10.SectionMessageAnnotations, pairs10(amqp10.Symbol("x-opt-delivery-time"), amqp10.Timestamp(at)))
+	c.transfer(&wire.Transfer{DeliveryID: wire.Some(0), DeliveryTag: []byte{1}}, append(head, data10("x")...))
+	c.accepted(0, 0)
+	if due := m.look().NextDeadline(); due != at {
+		t.Errorf("the message is due at %d, want %d", due, at)
+	}
+}
+
+func TestAClaimOfDeferralTokensIsRefused(t *testing.T) {
+	c := dialRaw10(t, opened())
+	c.consumes(1, "q")
+	c.credit(1, 0, 1, func(f *wire.Flow) {
+		f.Properties = amqp10.Append(nil, pairs10(amqp10.Symbol("rabbitmq:deferral-tokens"), amqp10.List{"token"}))
+	})
+	if end := expect[wire.End](c); end.Error.Condition != "amqp:not-implemented" {
+		t.Errorf("the session has ended with %+v", end.Error)
+	}
+}

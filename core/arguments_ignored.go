@@ -14,6 +14,8 @@ import (
 // ignoredListed is the largest number of objects that IgnoredArguments returns.
 const ignoredListed = 16
 
+const argumentPlacementTag = "x-member-placement-tag"
+
 // IgnoredArgument is a part of a declaration, or of a policy, that has no effect.
 type IgnoredArgument struct {
 	Object string // the queue or exchange, with its vhost
@@ -33,6 +35,7 @@ func (v *vhost) ignoredOf(s *settings, own message.Table) (argument, why string)
 	const keepsDuplicates = ", so the queue keeps duplicates"
 	value, given := own.Get(argumentDeduplication)
 	_, hasAction := own.Get(argumentTimeoutAction)
+	_, hasPlacement := own.Get(argumentPlacementTag)
 	switch on, valid := switchOf(value); {
 	case Builtin(s.deadExchange).Writer == WrittenByBroker:
 		return argumentDeadExchange, onlyBroker(s.deadExchange) + ", so no dead letter arrives there"
@@ -44,6 +47,8 @@ func (v *vhost) ignoredOf(s *settings, own message.Table) (argument, why string)
 		return argumentDeduplication, "a fragmented vhost does not deduplicate" + keepsDuplicates
 	case hasAction && timeoutActionOf(own) == actionUnset:
 		return argumentTimeoutAction, "its value is neither close nor release, so a timeout may close the consumer's channel"
+	case hasPlacement:
+		return argumentPlacementTag, "replicas are placed for whole vhosts, so only the nodes' setting zone spreads them"
 	}
 	return "", ""
 }

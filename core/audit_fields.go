@@ -105,8 +105,12 @@ func (a *audit) delayedCounts(v *vhost) {
 	at := map[string]int{}
 	total := 0
 	inQueue := map[uint32]int{}
+	scheduled := map[uint32]scheduledSum{}
 	v.eachDelayed(func(x *delayed) {
 		inQueue[x.Queue]++
+		sum := scheduled[x.Queue]
+		sum.add(x, 1)
+		scheduled[x.Queue] = sum
 		a.must(x.ID <= v.Delayed, "delayed %d is above the counter", x.ID)
 		if x.Queue == 0 && x.Died == 0 {
 			at[x.Exchange]++
@@ -115,6 +119,7 @@ func (a *audit) delayedCounts(v *vhost) {
 	})
 	for q := range v.queues.all() {
 		same(a, q.delayed.len(), inQueue[q.ID], "delayed messages of %s", q.Name)
+		same(a, q.scheduled(), scheduled[q.ID], "scheduled messages of %s", q.Name)
 	}
 	a.must(maps.Equal(v.delayedAt, at), "messages at delayed exchanges are %v, counted %v", v.delayedAt, at)
 	same(a, v.delayedTotal, total, "messages at delayed exchanges")

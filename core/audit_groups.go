@@ -33,7 +33,7 @@ func (a *audit) countGroups(q *queue) map[uint64]*grouping.Info {
 		if x.gone || x.Queue != q.ID {
 			continue
 		}
-		if x.Died == 0 && q.groupOf(x.Number) != grouping.NoKey {
+		if x.Died == 0 && !x.Scheduled && q.groupOf(x.Number) != grouping.NoKey {
 			of(x.Number).Retries++
 		}
 	}

@@ -112,6 +112,16 @@ var loads = slices.Concat([]load{
 			x.wait(10)
 		}
 	}},
+	{"scheduled copies", 20_000, func(x *tenant, n int, _ *rand.Rand) func() {
+		x.each(n, func(i int) entry.Command {
+			return &entry.QueueDeclare{Ref: ref, Name: nth(i), Durable: true, Arguments: table("x-queue-type", "quorum")}
+		})
+		x.each(n, func(i int) entry.Command { return bindTo("amq.fanout", nth(i), "", nil) })
+		return func() {
+			x.do(publishTo("amq.fanout", "", table("x-opt-delivery-time", x.stamp+5000)))
+			x.wait(6000)
+		}
+	}},
 	{"queues that deduplicate", 20_000, func(x *tenant, n int, _ *rand.Rand) func() {
 		x.fanOut(n, table(deduplication, true))
 		return sending(x, publishTo("amq.fanout", "", table(deduplicationHeader, "k")))

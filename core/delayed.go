@@ -8,9 +8,10 @@ import (
 	"github.com/understudy-mq/understudy/internal/feature"
 )
 
-// Three kinds of message wait before they are enqueued: one with an x-delay header at an
-// x-delayed-message exchange, one that was requeued to a queue with delayed retry, and a pending
-// dead letter (deadletter_pending.go). Each has its own row, usually with a deadline.
+// Four kinds of message wait before they are enqueued: one with an x-delay header at an
+// x-delayed-message exchange, one that was requeued to a queue with delayed retry, a scheduled one
+// (delayed_scheduled.go), and a pending dead letter (deadletter_pending.go). Each has its own row,
+// usually with a deadline.
 
 type delayedRow struct {
 	Vhost  uint32
@@ -33,6 +34,8 @@ type delayedRow struct {
 	transit           // for a message in transit to another fragment
 	Reports ReportSet // for a dead letter, the kinds of broker report that its queue held
 	Skips   ReportSet // the message must not enter a queue that holds these reports
+
+	Scheduled bool // it waits in Queue for its delivery time, and Body is set
 }
 
 type delayed struct {
@@ -64,7 +67,7 @@ func (x *delayedRow) code(c *rowCoder) {
 	c.u64(&x.Body)
 	c.parts(&x.Parts)
 	x.Annotations.code(c)
-	reports := x.Reports|x.Skips != 0
+	reports := x.Reports|x.Skips != 0 || x.Scheduled
 	pulled := x.transit != transit{} || reports
 	traced := x.tracing != tracing{}
 	if c.tail(x.letterRow != letterRow{} || traced || pulled) {
@@ -79,8 +82,11 @@ func (x *delayedRow) code(c *rowCoder) {
 	if c.tail(reports) {
 		c.u8((*uint8)(&x.Reports))
 	}
-	if c.tail(x.Skips != 0) {
+	if c.tail(x.Skips != 0 || x.Scheduled) {
 		c.u8((*uint8)(&x.Skips))
+	}
+	if c.tail(x.Scheduled) {
+		c.boolean(&x.Scheduled)
 	}
 }
 
@@ -97,6 +103,7 @@ func (v *vhost) addDelayed(row delayedRow) *delayed {
 	if q := v.queue[row.Queue]; q != nil {
 		q.listDelayed(x)
 		q.inTransit += x.inTransit()
+		q.delayed.scheduled.add(x, 1)
 	}
 	if peer := v.fragmentIndex(row.To); peer >= 0 {
 		v.pulls.outgoing[peer] = append(v.pulls.outgoing[peer], x)
@@ -138,6 +145,7 @@ func (m *Machine) endDelay(x *delayed) {
 	if q := x.vhost.queue[x.Queue]; q != nil {
 		q.unlistDelayed(x)
 		q.inTransit -= x.inTransit()
+		q.delayed.scheduled.add(x, -1)
 	}
 	x.gone = true
 	x.vhost.delayed.remove(x)
@@ -164,7 +172,11 @@ func (x *delayed) due(m *Machine) {
 	v := x.vhost
 	if x.Queue != 0 {
 		m.endDelay(x)
-		m.enqueue(v.queue[x.Queue], x.ref())
+		q, r := v.queue[x.Queue], x.ref()
+		if x.Scheduled {
+			r = m.renumber(q, &r)
+		}
+		m.enqueue(q, r)
 		return
 	}
 	p := x.Annotations.annotationData
@@ -175,7 +187,7 @@ func (x *delayed) due(m *Machine) {
 	m.laterRoutes = routes
 	v.router.Waited(false)
 	v.router.Screen(nil)
-	if !m.routed(v, len(routes), 0) || !m.keysFit(v, key, routes) {
+	if !m.routed(v, weighCopies(len(routes), m.keptDue(p)), 0) || !m.keysFit(v, key, routes) {
 		m.holdBack(m.tooMuchRouting(v, x.Exchange))
 		x.Until = m.nextTry(v)
 		m.touch(x)
@@ -213,6 +225,7 @@ func (m *Machine) arrive(x *delayed, key *messageKey, routes []uint32) {
 	r := ready.Ref{Number: v.Messages, Loc: uint64(x.Loc), Size: x.Size}
 	meta := messageMeta{rank: rank{x.Annotations.Priority, x.Annotations.Lowest}, ttl: x.TTL, body: x.Body, key: key}
 	meta.keys = v.keysOfRouted(x.Annotations.Key, x.Annotations.annotationData)
+	meta.due = m.keptDue(x.Annotations.annotationData)
 	with := sideData{parts: x.Parts, annotations: x.Annotations.annotationData}
 	if x.Trace != "" {
 		with.tracing = &x.tracing
@@ -302,16 +315,16 @@ func (q *queue) retryAfter(flags uint32, outcome entry.Outcome) int64 {
 	return min(wait, expiryMax)
 }
 
-// retryLater delays a requeued message by wait milliseconds.
-func (m *Machine) retryLater(q *queue, r ready.Ref, wait int64) {
-	m.addDelay(q.vhost, delayedRow{
-		Until:  m.header.Stamp + wait,
+// waitingRow returns the row of a message that waits in its queue.
+func waitingRow(q *queue, r ready.Ref, until int64) delayedRow {
+	return delayedRow{
+		Until:  until,
 		Queue:  q.ID,
 		Number: r.Number,
 		Loc:    message.Loc(r.Loc),
 		Size:   r.Size,
 		Flags:  r.Flags,
-	})
+	}
 }
 
 // dropDelayed drops the delayed messages of a purged or deleted queue, and returns their number. It

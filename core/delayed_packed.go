@@ -214,7 +214,8 @@ func (m *Machine) packDelayed(x *delayed) {
 	}
 }
 
-// queueDelayed has the messages of a queue that wait for a retry, a dead-letter route or a transfer.
+// queueDelayed has the messages of a queue that wait for a retry, their delivery time, a dead-letter route
+// or a transfer.
 type queueDelayed struct {
 	// list has the objects, in no order.
 	//
@@ -222,6 +223,8 @@ type queueDelayed struct {
 	list []*delayed
 
 	packed *packed.Table // the ids of the other messages
+
+	scheduled scheduledSum
 }
 
 // len returns the number of messages; d may be nil.

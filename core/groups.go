@@ -104,9 +104,9 @@ func (m *Machine) releaseGroup(q *queue, r *ready.Ref) {
 }
 
 // groupedQueue returns the queue with message groups in which a message waits for a retry, or nil. A
-// dead letter holds no group back.
+// dead letter or a scheduled message holds no group back.
 func (x *delayed) groupedQueue() *queue {
-	if q := x.vhost.queue[x.Queue]; q != nil && q.grouped() && x.Died == 0 {
+	if q := x.vhost.queue[x.Queue]; q != nil && q.grouped() && x.Died == 0 && !x.Scheduled {
 		return q
 	}
 	return nil

@@ -233,6 +233,9 @@ func (m *Machine) fieldsOf(r *message.Record) []byte {
 	if id, ok := textProperty(r, groupIDPosition); ok && !message.HasAny(r.Properties, message.PropAppID) {
 		t = append(message.Table{{Key: fieldLongGroupID, Value: id}}, t...)
 	}
+	if due := m.dueOf(r); due != 0 {
+		t = append(message.Table{{Key: fieldDeliveryTime, Value: due}}, t...)
+	}
 	if uuids := uuidsOf(r); len(uuids) > 0 {
 		t = append(message.Table{{Key: fieldUUIDs, Value: uuids}}, t...)
 	}

@@ -91,6 +91,9 @@ var backlogKinds = []backlogKind{
 		p.MessageID = uniqueID(i)
 		return publishWith(i, "later", oneOfThousand(i), p)
 	}},
+	{"Waiting for a retry", 12_000, oneQueue(table("x-queue-type", "quorum")), func(i int) []entry.Command {
+		return publishWith(i, "amq.fanout", "", withHeaders("x-opt-delivery-time", int64(1<<34+scramble(i)%86_400_000)))
+	}},
 	{"Waiting for a retry", 12_000, oneQueue(retrying), func(i int) []entry.Command { return returned(i, entry.Modified) }},
 	{"Waiting for a retry", 12_000,
 		oneQueue(deadLettersTo("missing", "x-queue-type", "quorum",

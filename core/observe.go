@@ -246,6 +246,8 @@ func (x *delayedRow) purpose() string {
 		return fmt.Sprintf("in transit to the fragment in group %d", x.To)
 	case x.Died != 0:
 		return "waiting to be dead-lettered to " + exchangeText(x.Exchange)
+	case x.Scheduled:
+		return "waiting for its delivery time"
 	case x.Queue != 0:
 		return "waiting for a delayed retry"
 	}

@@ -74,7 +74,7 @@ func (m *Machine) mayFanOut(v *vhost, p *publication) bool {
 
 // needsFanOut reports whether an admitted publish is left to a task.
 func (m *Machine) needsFanOut(v *vhost, p *publication) bool {
-	tooLarge := m.steps+v.copySteps(len(p.routes)) > m.budget.teardown
+	tooLarge := m.steps+v.copySteps(weighCopies(len(p.routes), p.due)) > m.budget.teardown
 	return tooLarge && p.divisible && len(p.held) == 0 && m.has(feature.SlicedFanOut)
 }
 
@@ -109,13 +109,14 @@ func (m *Machine) fanOutLater(v *vhost, p *publication, r ready.Ref, with *sideD
 func (m *Machine) fanOutSlice(x *deferredCommand) (done bool) {
 	v, p := x.vhost, m.publish
 	f, _ := decodeFanOut(&x.deferredRow, p) // cannot fail: the row is new, or was checked at its load
+	p.due = m.dueOf(&p.record)
 	end := uint64(f.queues())
 	p.routes = p.routes[:0]
 	for room := m.sliceLeft(); x.Cursor < end && (room > 0 || len(p.routes) <= f.queues()/fanOutSlicesMax); x.Cursor++ {
 		m.steps += stepsVisit
 		if q := f.queue(v, x.Cursor); q != nil {
 			p.routes = append(p.routes, q.ID)
-			room -= stepsCopy + stepsRow + len(q.Arguments)/rowBytes + v.groupSteps()
+			room -= weighCopies(1, p.due)*stepsCopy + stepsRow + len(q.Arguments)/rowBytes + v.groupSteps()
 		}
 	}
 	if len(p.routes) > 0 {

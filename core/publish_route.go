@@ -15,6 +15,9 @@ func (m *Machine) routePublish(h *channel, p *publication) (ok bool) {
 		return false
 	}
 	p.messageMeta = messageMeta{ttl: none, body: p.record.BodySize}
+	if message.HasAny(p.record.Properties, message.PropHeaders) {
+		p.due = m.dueOf(&p.record)
+	}
 	if v.keys.users > 0 {
 		p.key = m.keyOfRecord(&p.record)
 	}
@@ -101,7 +104,7 @@ func (m *Machine) route(v *vhost, p *publication, own bool) (Code, string) {
 	} else if code, text := m.routeCopies(v, p); code != CodeOK {
 		return code, text
 	}
-	if !m.routed(v, len(p.routes), len(p.record.Properties)) && !m.mayFanOut(v, p) {
+	if !m.routed(v, weighCopies(len(p.routes), p.due), len(p.record.Properties)) && !m.mayFanOut(v, p) {
 		m.work.Refused++
 		return CodePreconditionFailed, m.tooMuchRouting(v, string(p.record.Exchange))
 	}

@@ -22,7 +22,11 @@ const (
 	HoldingDelayed                // it waits at a delayed exchange
 	HoldingLetter                 // it waits to be dead-lettered
 	HoldingInTransit              // it is on its way to another fragment
+	HoldingScheduled              // it waits in its queue for the delivery time that its publisher has set
 )
+
+// isDelayInQueue reports whether a message only waits in its queue for some time.
+func (s HoldingState) isDelayInQueue() bool { return s == HoldingRetry || s == HoldingScheduled }
 
 // Holding is one copy of a message that a vhost holds.
 type Holding struct {
@@ -208,7 +212,7 @@ func (s *holdingScan) selects(x *delayed) bool {
 	if state == HoldingDelayed {
 		return s.q == nil && (s.Exchange == "" || s.Exchange == x.Exchange) && s.wants(heldBack|x.ID)
 	}
-	if s.Exchange != "" || (s.Delayed && state != HoldingRetry) || (s.q != nil && s.q.ID != x.Queue) {
+	if s.Exchange != "" || (s.Delayed && !state.isDelayInQueue()) || (s.q != nil && s.q.ID != x.Queue) {
 		return false
 	}
 	return s.wants(x.Number) && s.shows(s.v.queue[x.Queue])
@@ -220,6 +224,8 @@ func (x *delayedRow) holdingState() HoldingState {
 		return HoldingInTransit
 	case x.Died != 0:
 		return HoldingLetter
+	case x.Scheduled:
+		return HoldingScheduled
 	case x.Queue != 0:
 		return HoldingRetry
 	}

@@ -10,6 +10,7 @@ import (
 type messageMeta struct {
 	rank
 	ttl  int64 // milliseconds, or none if the message has no expiration
+	due  int64 // the delivery time in Unix milliseconds, or 0
 	body uint64
 	key  *messageKey   // nil unless the message can be deduplicated
 	keys *keyedMessage // nil unless the vhost has message groups
@@ -60,7 +61,7 @@ func (m *Machine) enter(q *queue, r ready.Ref, x *messageMeta) {
 		return
 	}
 	r.Flags |= q.laneOf(x.rank) << priorityShift
-	if q.plain && x.ttl == none {
+	if q.plain && x.ttl == none && x.due == 0 {
 		m.enqueue(q, r)
 		return
 	}
@@ -79,7 +80,7 @@ func (m *Machine) enter(q *queue, r ready.Ref, x *messageMeta) {
 			m.storeKey(q.vhost, storedKeyRow{Cache: q.ID, Number: r.Number, Expires: note.Expires, Digest: x.key.Digest})
 		}
 	}
-	m.enqueue(q, r)
+	m.enqueueAt(q, r, x.due)
 	if ttl == 0 {
 		m.await(q) // with a TTL of 0, the message is delivered now or never
 	}
@@ -214,10 +215,17 @@ func (m *Machine) expire(q *queue) {
 // only to these, so that a pull never causes a message to be dropped.
 func (q *queue) ownReady() int { return q.ready.len() - int(q.pulled) }
 
-// over reports whether the queue exceeds a length limit.
+// limitedLength returns the number of messages that count towards x-max-length.
+func (q *queue) limitedLength() int64 { return int64(q.ownReady()) + q.scheduled().count }
+
+// limitedBytes returns the size that counts towards x-max-length-bytes.
+func (q *queue) limitedBytes() uint64 { return q.bodies + uint64(q.scheduled().bodies) }
+
+// over reports whether the queue exceeds a length limit, and has a message to drop.
 func (q *queue) over() bool {
 	tooLong := q.excess() > 0 && (!q.Stretched || q.excess() > stretchMessagesMax)
-	return tooLong || (q.set.maxBytes != none && q.bodies > uint64(q.set.maxBytes))
+	tooLarge := q.set.maxBytes != none && q.limitedBytes() > uint64(q.set.maxBytes)
+	return (tooLong || tooLarge) && q.ownReady() > 0
 }
 
 // excess returns the number of messages beyond x-max-length. It is not positive if there are none.
@@ -225,7 +233,7 @@ func (q *queue) excess() int64 {
 	if q.set.maxLength == none {
 		return 0
 	}
-	return int64(q.ownReady()) - q.set.maxLength
+	return q.limitedLength() - q.set.maxLength
 }
 
 // trim drops the oldest messages of the lowest priority until the queue is within its limits. The
@@ -234,7 +242,7 @@ func (m *Machine) trim(q *queue) {
 	if q.Owner != 0 {
 		m.setStretched(q, q.excess() > 0 && q.waitsForBroker())
 	}
-	for old := 0; old < m.bounds.trims && q.over() && q.ownReady() > 0 && m.mayTrim(q); {
+	for old := 0; old < m.bounds.trims && q.over() && m.mayTrim(q); {
 		r := m.takeOldestOwn(q)
 		if !m.isFresh(q.vhost, &r) {
 			old++
@@ -250,8 +258,8 @@ func (q *queue) refuses(body uint64) bool {
 
 // full reports whether a queue has no room for one more message.
 func (q *queue) full(body uint64) bool {
-	return (q.set.maxLength != none && int64(q.ownReady()) >= q.set.maxLength) ||
-		(q.set.maxBytes != none && q.bodies+body > uint64(q.set.maxBytes))
+	return (q.set.maxLength != none && q.limitedLength() >= q.set.maxLength) ||
+		(q.set.maxBytes != none && q.limitedBytes()+body > uint64(q.set.maxBytes))
 }
 
 // abandonedExpiry is how many milliseconds a transient queue may stay unused after a node's

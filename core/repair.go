@@ -72,7 +72,7 @@ func (x *delayed) number() uint64 { return x.ID }
 // isNamedBy reports whether a message waits where the command says. q is the command's queue, or nil.
 func (x *delayed) isNamedBy(cmd *entry.DelayEnd, q *queue) bool {
 	if q != nil {
-		return x.holdingState() == HoldingRetry && x.Queue == q.ID
+		return x.holdingState().isDelayInQueue() && x.Queue == q.ID
 	}
 	return x.holdingState() == HoldingDelayed && x.Exchange == cmd.Exchange && x.Annotations.Key == cmd.Key
 }

@@ -120,7 +120,11 @@ func (r *restorer) place(p *placement, c *restored) error {
 	if h.Expires != 0 || q.set.maxBytes != none || q.grouped() {
 		m.addNote(q, &ref, note)
 	}
-	m.enqueue(q, ref)
+	if h.Redelivered || (h.Annotations != nil && h.Annotations.Moved) {
+		m.enqueue(q, ref)
+	} else {
+		m.enqueueAt(q, ref, m.dueOf(c.keys.record))
+	}
 	return nil
 }
 

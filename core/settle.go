@@ -226,7 +226,7 @@ func (m *Machine) giveBack(h *channel, tag uint64, outcome entry.Outcome) {
 		wait = min(m.notBefore-m.header.Stamp, expiryMax)
 	}
 	if wait > 0 {
-		m.retryLater(q, r.Ref, wait)
+		m.addDelay(q.vhost, waitingRow(q, r.Ref, m.header.Stamp+wait))
 		return
 	}
 	if q.requeuesAtBack(&r.Ref, outcome) {

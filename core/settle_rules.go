@@ -73,7 +73,7 @@ func (q *queue) requeuesAtBack(r *ready.Ref, outcome entry.Outcome) bool {
 }
 
 // renumber gives a message that is about to return to its queue the vhost's next number, by which the
-// queue sorts it last. The message keeps its history, expiry and deduplication key.
+// queue sorts it last. The message keeps its history, expiry, message group and deduplication key.
 func (m *Machine) renumber(q *queue, old *ready.Ref) ready.Ref {
 	v := q.vhost
 	v.Messages++
@@ -85,7 +85,9 @@ func (m *Machine) renumber(q *queue, old *ready.Ref) ready.Ref {
 	m.live.addParts(parts)
 	m.restore(q, &r, &h, parts)
 	if old.Flags&flagNoted != 0 {
-		m.addNote(q, &r, ready.Note{Number: r.Number, Expires: h.Expires, Body: q.bodyOf(old)})
+		note := ready.Note{Number: r.Number, Expires: h.Expires, Body: q.bodyOf(old)}
+		note.Group = q.groupOf(old.Number)
+		m.addNote(q, &r, note)
 		m.passKeyOn(q, old.Number, r.Number)
 	}
 	m.dispose(v, q, old)

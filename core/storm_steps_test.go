@@ -502,6 +502,10 @@ func (x *storm) publishTo(ref entry.Ref) *entry.Publish {
 		p.Set |= message.PropHeaders
 		p.Headers = append(p.Headers, table(deduplicationHeader, pick(x, "a", "a", "b", "c"))...)
 	}
+	if x.coin(6) {
+		p.Set |= message.PropHeaders
+		p.Headers = append(p.Headers, table("x-opt-delivery-time", x.d.Stamp+pick[int64](x, -1, 15, 60, 5000))...)
+	}
 	cmd := &entry.Publish{Ref: ref, Mandatory: x.coin(4), Record: coretest.RecordWith(&p, exchange, key, x.fresh("body "))}
 	if x.coin(3) {
 		cmd.Trace = []byte(x.fresh("trace"))

@@ -26,6 +26,7 @@ type pending struct {
 	Routes      []uint64 // ids of queues
 	Priority    uint8
 	TTL         int64
+	Due         int64 // see messageMeta
 	Body        uint64
 	Wait        int64  // the delay at the exchanges in Exchange, in milliseconds
 	Exchange    string // the exchanges that delay it, one per line; a final newline says that it also enters Routes
@@ -44,7 +45,11 @@ func (p *pending) code(c *rowCoder) {
 	c.u32(&p.Size)
 	keyed := p.Key != nil
 	grouped := len(p.GroupDigests) > 0
-	c.booleans(&p.Mandatory, &p.Lowest, &keyed, &grouped)
+	scheduled := p.Due != 0
+	c.booleans(&p.Mandatory, &p.Lowest, &keyed, &grouped, &scheduled)
+	if scheduled {
+		c.i64(&p.Due)
+	}
 	if grouped {
 		c.u64s(&p.GroupDigests)
 	}
@@ -184,6 +189,7 @@ func (m *Machine) pendingOf(h *channel, p *publication) pending {
 		Priority:  p.priority,
 		Lowest:    p.lowest,
 		TTL:       p.ttl,
+		Due:       p.due,
 		Body:      p.body,
 		Key:       m.pendingKeyOf(v, p),
 	}
@@ -340,7 +346,7 @@ func (m *Machine) commitPublish(h *channel, p *pending, room *int) {
 	v.Messages++
 	m.touch(v)
 	r := ready.Ref{Number: v.Messages, Loc: uint64(p.Loc), Size: p.Size}
-	x := messageMeta{rank: rank{p.Priority, p.Lowest}, ttl: p.TTL, body: p.Body, key: key, keys: v.keysOfPending(p)}
+	x := messageMeta{rank: rank{p.Priority, p.Lowest}, ttl: p.TTL, due: p.Due, body: p.Body, key: key, keys: v.keysOfPending(p)}
 	with := sideData{parts: p.Parts, annotations: p.Annotations.inQueues(p.Wait)}
 	switch {
 	case refused:

@@ -58,6 +58,9 @@ func (m *Machine) digest(h *channel) *gathered {
 		g.publishes.add(p, g.summed)
 		g.copies += len(p.Routes)
 		g.steps += p.commitSteps()
+		if p.Due != 0 {
+			g.steps += len(p.Routes) * stepsSchedule
+		}
 		if p.Key != nil {
 			g.steps += int(p.Key.Steps)
 		}

@@ -87,8 +87,8 @@ func (m *Machine) obstacle(h *channel) string {
 				continue
 			}
 			there = true
-			if q.refuses(p.Body) ||
-				(q.set.overflow != dropHead && q.set.maxLength != none && int64(uint64(q.ready.len())+added[id]) >= q.set.maxLength) {
+			length := int64(q.ready.len()) + q.scheduled().count + int64(added[id])
+			if q.refuses(p.Body) || (q.set.overflow != dropHead && q.set.maxLength != none && length >= q.set.maxLength) {
 				return "a message of the transaction is refused: " + v.named("queue", q.Name) + " is full"
 			}
 			added[id]++

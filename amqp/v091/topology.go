@@ -1,9 +1,13 @@
 package v091
 
 import (
+	"strings"
+	"unicode/utf8"
+
 	"github.com/understudy-mq/understudy/amqp/v091/wire"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/session"
 )
 
@@ -61,16 +65,16 @@ func (r *receiver) queueDeclare(ch *channel, m *wire.QueueDeclare) *fault {
 	if r.awaits(ch, m) {
 		return nil
 	}
+	if fault := checkTable(m.ID(), m.Arguments); fault != nil {
+		return fault
+	}
 	generated := m.Queue == "" && !m.Passive
 	if generated {
-		m.Queue = "amq.gen-" + r.random()
+		m.Queue = namePrefix(m.Arguments) + "-" + r.random()
 	}
 	cmd := &entry.QueueDeclare{
 		Ref: entry.Ref{Channel: ch.number}, Name: m.Queue, Passive: m.Passive, Durable: m.Durable, Exclusive: m.Exclusive,
 		AutoDelete: m.AutoDelete, NoWait: m.NoWait, Generated: generated, Arguments: m.Arguments,
-	}
-	if fault := checkTable(m.ID(), m.Arguments); fault != nil {
-		return fault
 	}
 	ch.lastQueue = m.Queue
 	ch.unnamed = generated
@@ -79,6 +83,22 @@ func (r *receiver) queueDeclare(ch *channel, m *wire.QueueDeclare) *fault {
 	}
 	r.session.Do(cmd)
 	return nil
+}
+
+// namePrefixMax is RabbitMQ's limit for x-name-prefix, in bytes.
+const namePrefixMax = 64
+
+// namePrefix returns the start of a server-named queue's name. A prefix that is too long or reserved is
+// not used, because released versions accept every value. The reply has the queue's true name.
+func namePrefix(arguments []byte) string {
+	table, _ := message.ParseTable(arguments) // the caller has checked them
+	value, _ := table.Get("x-name-prefix")
+	prefix, _ := value.(string)
+	prefix = strings.NewReplacer("\r", "", "\n", "").Replace(prefix)
+	if prefix == "" || len(prefix) > namePrefixMax || strings.HasPrefix(prefix, "amq.") || !utf8.ValidString(prefix) {
+		return "amq.gen"
+	}
+	return prefix
 }
 
 // expectName arranges to read the queue's name from the reply to a named session's declare. A

@@ -25,6 +25,20 @@ var releasedOutcome = outcome{Outcome: entry.Released}
 // keyDeliveryTime is the annotation with the time at which a message is to be redelivered.
 const keyDeliveryTime = "x-opt-delivery-time"
 
+// deferralTokens is the property of a flow with which RabbitMQ 4.4 delivers messages before that time.
+const deferralTokens = "rabbitmq:deferral-tokens"
+
+// claimsDeferred reports whether a flow has deferralTokens.
+func claimsDeferred(x *wire.Flow) bool {
+	if len(x.Properties) == 0 {
+		return false
+	}
+	parsed, _ := amqp10.Parse(x.Properties) // other properties are ignored, even malformed ones
+	properties, _ := parsed.(amqp10.Map)
+	_, claims := properties.Get(deferralTokens)
+	return claims
+}
+
 // remarksMax is how many bytes of annotations the state machine keeps with a message.
 const remarksMax = 16 << 10
 

@@ -219,6 +219,9 @@ func (r *receiver) flowed(s *inSession, x *wire.Flow) *fault {
 		}
 		return nil
 	}
+	if claimsDeferred(x) {
+		return refuse(notImplemented, "%s is not supported: wait for the message's delivery time, or release it through the HTTP API", deferralTokens)
+	}
 	l.count += uint64(int64(int32(x.DeliveryCount.Or(0) - uint32(l.count)))) // delivery-count wraps at 32 bits
 	credit := l.count + uint64(x.LinkCredit.Or(0))
 	before := l.credit.Swap(credit)

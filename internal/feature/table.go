@@ -395,6 +395,10 @@ const (
 	// After: it costs a fixed number of steps.
 	CheapByteLimit Gate = 6
 
+	// Before: a publisher's x-opt-delivery-time has no effect.
+	// After: a quorum queue keeps the message until that time.
+	ScheduledMessages Gate = 6
+
 	// Before: entry.Unreadable is unknown, so a connection that ends at an unreadable message fails its deliveries.
 	// After: they return to their queues without a failure.
 	UnreadableDeliveries Gate = 6

@@ -101,7 +101,7 @@ func (x *MessageSelection) CheckFor(a RepairAction) error {
 // HeldMessage is one copy of a message in a queue or at a delayed exchange.
 type HeldMessage struct {
 	Handle        string `json:"handle"`
-	State         string `json:"state"` // ready, unacknowledged, retry, delayed, dead-letter, in-transit or missing
+	State         string `json:"state"` // ready, unacknowledged, retry, scheduled, delayed, dead-letter, in-transit or missing
 	Queue         string `json:"queue,omitempty"`
 	Exchange      string `json:"exchange,omitempty"` // the delayed exchange at which it waits
 	Due           int64  `json:"due,omitempty"`      // the end of its delay, in Unix ms

@@ -53,7 +53,7 @@ type holdingRow struct {
 // holdingStates are the names of the states in the API.
 var holdingStates = [...]string{
 	core.HoldingReady: "ready", core.HoldingUnacked: "unacknowledged", core.HoldingRetry: "retry", core.HoldingDelayed: "delayed",
-	core.HoldingLetter: "dead-letter", core.HoldingInTransit: "in-transit",
+	core.HoldingLetter: "dead-letter", core.HoldingInTransit: "in-transit", core.HoldingScheduled: "scheduled",
 }
 
 // holdingReader is the state of one query.

@@ -27,7 +27,7 @@ const auditedMessages = 20
 const (
 	whyMissing = "the handle names no message here: the message has left, or it belongs to another queue or history"
 	whyUnacked = "a consumer holds it: pause the queue, and try again when the consumer has returned it"
-	whyRetry   = "it waits for a delayed retry: pause the queue, and release the message first"
+	whyRetry   = "it waits for a delayed retry or its delivery time: pause the queue, and release the message first"
 	whyLetter  = "it waits to be dead-lettered"
 	whyTransit = "it is on its way to another fragment: try again"
 	whyGone    = "it was delivered, expired or changed its state during the request"
@@ -148,7 +148,7 @@ func (r *repair) command(x *holdingRow) (cmd entry.Addressed, why string) {
 		return nil, whyLetter
 	case x.Place == core.HoldingInTransit:
 		return nil, whyTransit
-	case r.action == api.RepairMove && x.Place == core.HoldingRetry:
+	case r.action == api.RepairMove && (x.Place == core.HoldingRetry || x.Place == core.HoldingScheduled):
 		return nil, whyRetry
 	case r.action == api.RepairMove:
 		return &entry.Move{Ref: adminRef(), Queue: x.Queue, To: r.request.To, Messages: entry.AppendMoved(nil, x.Number, x.Head)}, ""

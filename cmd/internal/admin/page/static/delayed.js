@@ -69,7 +69,7 @@ function Matches({ route, vhost, selection, all }) {
 const columnsOf = (vhost) => [
   { title: "Message", long: true, cell: (m) => html`<${Message} message=${m.message} />` },
   { title: "Id", minor: true, cell: (m) => html`<${Name} of=${m.id} none="none" />` },
-  { title: "Waits at", minor: true, cell: (m) => (m.queue ? html`<${QueueLink} vhost=${vhost} name=${m.queue} /><small>for a retry</small>`
+  { title: "Waits at", minor: true, cell: (m) => (m.queue ? html`<${QueueLink} vhost=${vhost} name=${m.queue} /><small>${m.state === "retry" ? "for a retry" : "scheduled"}</small>`
     : html`<${ExchangeLink} vhost=${vhost} name=${m.exchange} />`) },
   { title: "Due", cell: (m) => time(m.due ?? 0) },
   { title: "", cell: (m) => html`<${MessageActions} vhost=${vhost} queue=${m.queue} handle=${m.handle} delayed />` },

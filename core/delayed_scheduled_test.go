@@ -1,0 +1,45 @@
+package core_test
+
+import (
+	"math/rand/v2"
+	"testing"
+
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/coretest"
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/message"
+)
+
+func withScheduledMessage(t *testing.T, at any) *coretest.Driver {
+	d := started(t)
+	d.Batch(1, &entry.QueueDeclare{Ref: ref, Name: "later", Durable: true, Arguments: table("x-queue-type", "quorum")},
+		publishTo("", "later", table("x-opt-delivery-time", at)))
+	return d
+}
+
+// wantDueAt checks that the message of withScheduledMessage becomes ready exactly at a time.
+func wantDueAt(t *testing.T, d *coretest.Driver, vhost string, at int64) {
+	t.Helper()
+	for ready := range 2 {
+		d.Stamp = at - 1 + int64(ready)
+		d.Control(&entry.Tick{})
+		if q, _ := d.Machine.Queue(vhost, "later"); q.Ready != ready || q.Waiting != 1-ready {
+			t.Errorf("at %d, %d messages are ready and %d wait", d.Stamp, q.Ready, q.Waiting)
+		}
+	}
+}
+
+func TestADeliveryTimeMayHaveTheTypeOfAnyClient(t *testing.T) {
+	for _, at := range []any{int64(5000), int32(5000), float64(5000), "5000", message.Timestamp(5)} {
+		wantDueAt(t, withScheduledMessage(t, at), "/", 5000)
+	}
+}
+
+func TestARestoredVhostKeepsDeliveryTimes(t *testing.T) {
+	d := withScheduledMessage(t, int64(5000))
+	to := restoreTarget(t, d.Stamp)
+	if end := restoreInto(to, salvaged(t, d, &core.Salvage{}), rand.New(rand.NewPCG(1, 1))); !end.Done {
+		t.Fatalf("the restore has ended with %+v", end)
+	}
+	wantDueAt(t, to, "copy", 5000)
+}
