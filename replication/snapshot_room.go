@@ -182,17 +182,14 @@ type reservedReader struct {
 	starved   bool
 }
 
-// reserve replaces the reservation. A snapshot that is small beside the free space needs none, so
-// that a generous limit of the disk alarm keeps no replica from catching up.
+// reserve replaces the reservation.
 func (r *reservedReader) reserve(bytes int64) error {
 	r.release()
-	disk := r.g.env.opts.Disk
-	release, err := disk.TryReserve(diskspace.Replicating, bytes)
-	if err == nil {
-		r.release = release
-	} else if r.Received+bytes > disk.Read().Free/8 {
+	release, err := r.g.env.opts.Disk.TryReserveCopy(r.Received, bytes)
+	if err != nil {
 		return fmt.Errorf("group %d: receive a snapshot: %w", r.g.id, err)
 	}
+	r.release = release
 	return nil
 }
 

@@ -67,6 +67,17 @@ func (a *Account) TryReserve(p Priority, bytes int64) (release func(), err error
 	}), nil
 }
 
+// TryReserveCopy reserves bytes for Replicating, of a copy that has already taken others. A copy that is
+// small against the free space needs no reservation, so that a generous limit of the disk alarm keeps no
+// replica from catching up.
+func (a *Account) TryReserveCopy(taken, bytes int64) (release func(), err error) {
+	release, err = a.TryReserve(Replicating, bytes)
+	if err != nil && taken+bytes <= a.Read().Free/8 {
+		return func() {}, nil
+	}
+	return release, err
+}
+
 // Reserve is TryReserve, but waits for the space. If ctx ends first, the error wraps both its cause
 // and ErrNoRoom.
 func (a *Account) Reserve(ctx context.Context, p Priority, bytes int64) (release func(), err error) {

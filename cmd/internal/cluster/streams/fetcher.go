@@ -45,11 +45,12 @@ var streamMethod = peer.Method[streamQuestion, []byte]{Name: "stream", Timeout: 
 
 // Fetcher copies missing messages of streams from other nodes, and serves their requests.
 type Fetcher struct {
-	groups  *groups.Set
-	disk    *diskspace.Account
-	log     *slog.Logger
-	woken   task.Signal // a reader waits for missing messages
-	retried time.Time   // when lost messages were last requested again
+	groups    *groups.Set
+	disk      *diskspace.Account
+	log       *slog.Logger
+	woken     task.Signal // a reader waits for missing messages
+	retried   time.Time   // when lost messages were last requested again
+	allowance int64       // see renewAllowance
 }
 
 // NewFetcher returns a Fetcher, and registers its handlers for the other nodes.
@@ -182,11 +183,19 @@ func (f *Fetcher) step(ctx context.Context) error {
 			replica.State.Files().AskAgain()
 		}
 	}
-	for f.fetch(ctx) {
-		continue // the most urgent gap may have changed
+	f.renewAllowance()
+	for f.fetch(ctx) { // the most urgent gap may have changed
+		if f.allowance <= 0 {
+			task.Sleep(ctx, time.Second)
+			f.renewAllowance()
+		}
 	}
 	return nil
 }
+
+// renewAllowance limits the bytes that are fetched without a pause. The log needs about a second to
+// notice that the disk fills, and to free its consumed messages.
+func (f *Fetcher) renewAllowance() { f.allowance = f.disk.Read().Free / 4 }
 
 // fetch copies one range of missing stream messages from another node. It returns false if none is
 // missing or no node responds.
@@ -226,15 +235,15 @@ func (f *Fetcher) fetch(ctx context.Context) bool {
 	return !silent
 }
 
-// fill stores fetched messages in reserved space. A part that is small against the free space needs no
-// reservation, so that a generous limit of the disk alarm keeps no replica from catching up.
+// fill stores fetched messages in reserved space.
 func (f *Fetcher) fill(ctx context.Context, files *stored.Set, stream uint64, part []byte) error {
 	bytes := int64(len(part))
-	if release, err := f.disk.TryReserve(diskspace.Replicating, bytes); err == nil {
-		defer release()
-	} else if bytes > f.disk.Read().Free/8 {
+	release, err := f.disk.TryReserveCopy(0, bytes)
+	if err != nil {
 		return err
 	}
+	defer release()
+	f.allowance -= bytes
 	f.disk.AwaitBorrowed(ctx, bytes)
 	return files.Fill(stream, part)
 }

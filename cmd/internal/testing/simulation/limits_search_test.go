@@ -90,6 +90,7 @@ func runLimitCase(w *World, words []string) {
 // limitNode gives a node a small disk and a link port.
 func limitNode(n *Node) *Node {
 	n.diskBytes = limitedBytes
+	n.Config.DiskFreeMin = n.world.Sites[0].Nodes[0].Config.DiskFreeMin
 	n.world.Cleanup(func() { n.disk.Limit(0, false) }) // Pebble would repeat a failing flush without a pause, and so stop time
 	n.ServeLink()
 	return n
@@ -102,6 +103,11 @@ func startBacklog(w *World, shape, kind string, expires bool) *backlog {
 		nodes = 3
 	}
 	s := w.AddSite("a", nodes)
+	if kind == "small" && shape == "pair" {
+		// The 10,000 dead letters that pass before an alarm pauses them do not shrink with the simulated disk.
+		// They take 2 MB, and a real disk of 2 GiB or more keeps at least 64 MiB free.
+		s.Nodes[0].Config.DiskFreeMin = "4MiB"
+	}
 	for _, n := range s.Nodes {
 		limitNode(n).Start()
 	}
