@@ -44,12 +44,16 @@ const (
 
 // HashPassword returns an AlgorithmSHA256 hash with a random salt. For a blank password it returns
 // "", which never matches.
-func HashPassword(password string) string {
-	if password == "" {
-		return ""
+func HashPassword(password string) string { return Hash(AlgorithmSHA256, password) }
+
+// Hash is like HashPassword, for any algorithm. An unknown one counts as AlgorithmSlow.
+func Hash(algorithm, password string) string {
+	h := digests(algorithm)
+	if h == nil || password == "" {
+		return HashSlowly(password)
 	}
 	salt := random(saltBytes)
-	return base64.StdEncoding.EncodeToString(append(salt, digest(sha256.New(), salt, password)...))
+	return base64.StdEncoding.EncodeToString(append(salt, digest(h, salt, password)...))
 }
 
 // HashSlowly makes a hash of AlgorithmSlow with a random salt; "" for a blank password.

@@ -2,6 +2,7 @@ package auth
 
 import (
 	"fmt"
+	"iter"
 	"regexp"
 	"slices"
 	"strings"
@@ -96,6 +97,17 @@ func (r *Registry) User(name string) (User, bool) {
 		return User{}, false
 	}
 	return p.user, true
+}
+
+// Users yields the local users, in no order.
+func (r *Registry) Users() iter.Seq[User] {
+	return func(yield func(User) bool) {
+		for _, p := range r.current.Load().users {
+			if !yield(p.user) {
+				return
+			}
+		}
+	}
 }
 
 // Count returns the number of users.

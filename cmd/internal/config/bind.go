@@ -139,6 +139,8 @@ func (c *Config) bindDefinitions(f *pflag.FlagSet) {
 	f.StringVar(&c.DefaultPassFile, "default-pass-file", c.DefaultPassFile, "file with the password of --default-user")
 	f.StringVar(&c.DefaultVhost, "default-vhost", c.DefaultVhost,
 		"vhost created with a new cluster, in which --default-user has all permissions")
+	f.StringVar(&c.PasswordHashing, "password-hashing", c.PasswordHashing,
+		"hash for new passwords: pbkdf2, or RabbitMQ's weaker sha256 or sha512, which RabbitMQ and all its tools can read")
 	f.StringVar(&c.DefaultQueueType, "default-queue-type", c.DefaultQueueType,
 		"default queue type of new vhosts that name none: classic, quorum or stream; the same on every node")
 	f.StringVar(&c.Loopback, "loopback-users", c.Loopback, "users that may connect only from the node's own host, USER,..., or none")

@@ -21,6 +21,8 @@ import (
 // FrameBytesMax bounds --frame-max, because each connection may buffer a whole frame.
 const FrameBytesMax = 1 << 20
 
+const handshakeSecondsMax = 3600
+
 var (
 	timestampModes = map[string]session.Timestamps{
 		"off": session.TimestampsOff, "add": session.TimestampsAdd, "overwrite": session.TimestampsOverwrite,
@@ -41,6 +43,8 @@ func (c *Config) bindClients(f *pflag.FlagSet) {
 		"path of the web UI and the admin API, such as /rabbitmq; the API also stays at /api")
 	f.Int64Var(&c.HeartbeatSeconds, "heartbeat-seconds", c.HeartbeatSeconds,
 		"heartbeat that is proposed to AMQP 0-9-1 clients, and the idle timeout of AMQP 1.0 clients (0: none)")
+	f.Int64Var(&c.HandshakeTimeout, "handshake-timeout", c.HandshakeTimeout, "seconds that an AMQP client has to open its connection (0: 10)")
+	f.Int64Var(&c.TLSHandshakeTimeout, "tls-handshake-timeout", c.TLSHandshakeTimeout, "seconds that a client has for its TLS handshake (0: 5)")
 	f.IntVar(&c.ChannelMax, "channel-max", c.ChannelMax, "maximum number of channels of an AMQP 0-9-1 connection (0: 65535)")
 	f.Int64Var(&c.FrameMax, "frame-max", c.FrameMax, "maximum size of an AMQP frame, 4KiB to 1MiB (0: 1MiB)")
 	f.StringVar(&c.IncomingTimestamps, "incoming-timestamps", c.IncomingTimestamps,
@@ -65,6 +69,8 @@ func (c Config) checkClients(f *Faults) {
 	if c.HeartbeatSeconds < 0 || c.HeartbeatSeconds > math.MaxUint16 {
 		f.add("heartbeat-seconds", "%d is out of range: expected 0 to %d", c.HeartbeatSeconds, math.MaxUint16)
 	}
+	checkHandshakeTimeout(f, "handshake-timeout", c.HandshakeTimeout)
+	checkHandshakeTimeout(f, "tls-handshake-timeout", c.TLSHandshakeTimeout)
 	if c.ChannelMax < 0 || c.ChannelMax > math.MaxUint16 {
 		f.add("channel-max", "%d is out of range: expected 0 to %d", c.ChannelMax, math.MaxUint16)
 	}
@@ -74,6 +80,12 @@ func (c Config) checkClients(f *Faults) {
 	}
 	if _, ok := timestampModes[c.IncomingTimestamps]; !ok {
 		f.add("incoming-timestamps", "%q is not a mode: expected off, add or overwrite", c.IncomingTimestamps)
+	}
+}
+
+func checkHandshakeTimeout(f *Faults, setting string, seconds int64) {
+	if seconds < 0 || seconds > handshakeSecondsMax {
+		f.add(setting, "%d is out of range: expected 0 to %d", seconds, handshakeSecondsMax)
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/host/alarm"
 	"github.com/understudy-mq/understudy/cmd/internal/host/certs"
 	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/session/auth"
 )
 
 // GroupsMax bounds the data groups of a cluster.
@@ -61,6 +62,8 @@ type Config struct {
 	TLSRequireClientCert bool   `yaml:"tls-require-client-cert"`
 	AdminPathPrefix      string `yaml:"admin-path-prefix"`
 	HeartbeatSeconds     int64  `yaml:"heartbeat-seconds" as:"whole-seconds"`
+	HandshakeTimeout     int64  `yaml:"handshake-timeout" as:"whole-seconds"`
+	TLSHandshakeTimeout  int64  `yaml:"tls-handshake-timeout" as:"whole-seconds"`
 	ChannelMax           int    `yaml:"channel-max"`
 	FrameMax             int64  `yaml:"frame-max" as:"size"`
 	IncomingTimestamps   string `yaml:"incoming-timestamps" as:"choice"`
@@ -171,6 +174,7 @@ type Config struct {
 	DefaultVhost    string `yaml:"default-vhost"`
 	Loopback        string `yaml:"loopback-users" as:"names"` // USER,... or NoLoopbackUsers
 
+	PasswordHashing  string `yaml:"password-hashing" as:"choice"`
 	DefaultQueueType string `yaml:"default-queue-type" as:"choice"`
 
 	LDAPServers          string `yaml:"ldap-servers" as:"ldap-urls"`
@@ -324,6 +328,7 @@ func Default() Config {
 		ConsumerTimeoutSeconds: 1800,
 		QuorumDeliveryLimit:    core.DefaultDeliveryLimit,
 
+		PasswordHashing:    "pbkdf2",
 		DefaultQueueType:   "classic",
 		TracesPerSecondMax: 1000,
 
@@ -364,6 +369,11 @@ func (c Config) Product() string {
 
 // NewVhostQueueType returns --default-queue-type as a vhost stores it: "" stands for classic.
 func (c Config) NewVhostQueueType() string { return strings.TrimPrefix(c.DefaultQueueType, "classic") }
+
+var hashAlgorithms = map[string]string{"pbkdf2": auth.AlgorithmSlow, "sha256": auth.AlgorithmSHA256, "sha512": auth.AlgorithmSHA512}
+
+// HashAlgorithm returns the algorithm of --password-hashing, or "" if it names none.
+func (c Config) HashAlgorithm() string { return hashAlgorithms[c.PasswordHashing] }
 
 // Drain returns the time limit for a graceful shutdown.
 func (c Config) Drain() time.Duration { return time.Duration(c.DrainSeconds * float64(time.Second)) }

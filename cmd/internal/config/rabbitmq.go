@@ -34,6 +34,8 @@ var ceilings = map[string]int64{
 	"heartbeat-seconds": math.MaxUint16,
 
 	"consumer-timeout-seconds": 3650 * 24 * 3600,
+	"handshake-timeout":        handshakeSecondsMax,
+	"tls-handshake-timeout":    handshakeSecondsMax,
 
 	"mqtt-prefetch":           math.MaxUint16,
 	"mqtt-session-expiry-max": math.MaxUint32,

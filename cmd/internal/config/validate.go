@@ -92,6 +92,9 @@ func (c Config) checkNode(f *Faults) {
 	if c.DefaultPass != "" && c.DefaultPassFile != "" {
 		f.add("default-pass-file", "cannot be combined with --default-pass: remove one of them")
 	}
+	if c.HashAlgorithm() == "" {
+		f.add("password-hashing", "%q is not a hash: expected pbkdf2, sha256 or sha512", c.PasswordHashing)
+	}
 	if t := c.DefaultQueueType; t != "classic" && t != "quorum" && t != "stream" {
 		f.add("default-queue-type", "%q is not a queue type: expected classic, quorum or stream", t)
 	}

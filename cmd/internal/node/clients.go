@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"time"
 
 	"github.com/understudy-mq/understudy/amqp"
 	"github.com/understudy-mq/understudy/amqp/endpoint"
@@ -48,7 +49,10 @@ func (n *Node) openClients() error {
 		Drained:   n.mover.Drained,
 	})
 	n.clients = amqp.New(amqp.Options{
+		TLSHandshakeTimeout: time.Duration(n.cfg.TLSHandshakeTimeout) * time.Second,
 		Endpoint: endpoint.Options{
+			HandshakeTimeout: time.Duration(n.cfg.HandshakeTimeout) * time.Second,
+
 			Attach:          holders.Attach,
 			Identify:        n.logins.Password,
 			Refresh:         n.logins.Refresh,

@@ -148,12 +148,12 @@ func (n *Node) missing() (kind entry.Kind, group uint64, command func() entry.Co
 // firstUser returns the command that creates a new cluster's administrator, with all permissions in
 // the first vhost.
 func (n *Node) firstUser() entry.Command {
-	hash, algorithm := auth.HashSlowly, auth.AlgorithmSlow
+	algorithm := n.cfg.HashAlgorithm()
 	if n.o.QuickHash {
-		hash, algorithm = auth.HashPassword, auth.AlgorithmSHA256
+		algorithm = auth.AlgorithmSHA256
 	}
 	return &entry.UserPut{
-		Name: n.cfg.DefaultUser, Hash: hash(n.password), Algorithm: algorithm, Tags: n.firstUserTags(),
+		Name: n.cfg.DefaultUser, Hash: auth.Hash(algorithm, n.password), Algorithm: algorithm, Tags: n.firstUserTags(),
 		FirstIn: n.cfg.DefaultVhost,
 	}
 }

@@ -69,6 +69,7 @@ func awaitBriefly(log *slog.Logger, check func()) {
 
 func (n *Node) newAccounts() *accounts.Service {
 	return accounts.New(accounts.Options{
+		Hashing:  n.cfg.HashAlgorithm(),
 		Loopback: n.cfg.LoopbackUsers(),
 		View:     n.groups.System().State.View,
 		Submit:   n.groups.System().Submit,

@@ -44,6 +44,8 @@ type Options struct {
 	Events   Events
 	// Loopback are the users that log in from the node's own machine only.
 	Loopback []string
+	// Hashing is the algorithm for new passwords; "" is auth.AlgorithmSlow.
+	Hashing string
 }
 
 // Service keeps this node's copy of the users, permissions and vhosts up to date with the system

@@ -91,7 +91,7 @@ func (s *Service) TopicPermissions() []api.TopicPermission {
 
 // PutUser makes a user or changes one.
 func (s *Service) PutUser(ctx context.Context, by, name string, u api.NewUser) error {
-	cmd, err := userPut(name, u)
+	cmd, err := userPut(name, u, cmp.Or(s.o.Hashing, auth.AlgorithmSlow))
 	if err != nil {
 		return err
 	}
@@ -117,18 +117,18 @@ func (s *Service) HasUser(user string) bool {
 
 // CheckUser returns an error that lists every invalid field of a user.
 func CheckUser(name string, u api.NewUser) error {
-	_, err := userPut(name, u)
+	_, err := userPut(name, u, auth.AlgorithmSHA256) // the hash is not used
 	return err
 }
 
 // userPut returns the command that creates or updates a user. The error lists every invalid field.
-func userPut(name string, u api.NewUser) (entry.UserPut, error) {
+func userPut(name string, u api.NewUser, algorithm string) (entry.UserPut, error) {
 	cmd := entry.UserPut{Name: name}
-	err := errors.Join(CheckName("user name", name), setPassword(&cmd, u), setTags(&cmd, u.Tags))
+	err := errors.Join(CheckName("user name", name), setPassword(&cmd, u, algorithm), setTags(&cmd, u.Tags))
 	return cmd, err
 }
 
-func setPassword(cmd *entry.UserPut, u api.NewUser) error {
+func setPassword(cmd *entry.UserPut, u api.NewUser, algorithm string) error {
 	switch {
 	case u.Password != nil && u.PasswordHash != nil:
 		return errors.New("give either a password or a password_hash")
@@ -137,11 +137,14 @@ func setPassword(cmd *entry.UserPut, u api.NewUser) error {
 	case u.Password != nil && len(*u.Password) > passwordBytesMax:
 		return fmt.Errorf("a password may have at most %d bytes", passwordBytesMax)
 	case u.Password != nil:
-		cmd.Hash = auth.HashSlowly(*u.Password)
-		cmd.Algorithm = auth.AlgorithmSlow
+		cmd.Hash = auth.Hash(algorithm, *u.Password)
+		cmd.Algorithm = algorithm
 	case u.PasswordHash != nil:
 		cmd.Hash = *u.PasswordHash
 		cmd.Algorithm = cmp.Or(u.HashingAlgorithm, auth.AlgorithmSHA256)
+		if u.HashingAlgorithm == "" && cmd.Hash != "" && auth.CheckHash(cmd.Hash, auth.AlgorithmSHA512) == nil {
+			cmd.Algorithm = auth.AlgorithmSHA512 // no other hash has its length
+		}
 		return auth.CheckHash(cmd.Hash, cmd.Algorithm)
 	default:
 		cmd.KeepHash = true

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/placement"
 	"github.com/understudy-mq/understudy/cmd/internal/text/jsontext"
 	"github.com/understudy-mq/understudy/cmd/internal/text/rabbitfile"
 )
@@ -65,5 +66,25 @@ func (t *translator) plugins() {
 			t.report(problem, e, "there is no such plugin: check that nothing depends on it, and disable it")
 		}
 		t.used[e.Key] = true
+	}
+}
+
+// zone translates the node tag by which RabbitMQ spreads the replicas of quorum queues.
+func (t *translator) zone() {
+	const tags = "node_tags."
+	chosen := t.get("quorum_queue.member_placement_tag")
+	switch tag := t.get(tags + chosen.Value); {
+	case !isSet(chosen), t.owns("zone"):
+	case !isSet(tag):
+		t.report(problem, chosen, "this node has no such tag, so it counts as a zone of its own: set "+tags+chosen.Value)
+	case placement.CheckZone(tag.Value) != nil:
+		t.report(problem, tag, placement.CheckZone(tag.Value).Error())
+	default:
+		t.set("zone", tag.Value, tag)
+	}
+	for _, e := range t.entries.Below(tags) {
+		if !t.used[e.Key] {
+			t.report(problem, e, "tags are not shown: if this one is the node's zone, name it in quorum_queue.member_placement_tag")
+		}
 	}
 }

@@ -57,6 +57,8 @@ func (t *translator) limits() {
 	t.carryNumber("frame-max", "frame_max", t.binarySize)
 	t.carryNumber("max-message-bytes", "max_message_size", t.size)
 	t.carryNumber("consumer-timeout-seconds", "consumer_timeout", t.timeoutSeconds)
+	t.carryNumber("handshake-timeout", "handshake_timeout", t.timeoutSeconds)
+	t.carryNumber("tls-handshake-timeout", "ssl_handshake_timeout", t.timeoutSeconds)
 }
 
 // carryNumber gives a setting the parsed value of a key, up to the setting's highest value.

@@ -35,13 +35,16 @@ const tlsSections = "{ssl_options,management.ssl,management.listener.ssl_opts,pr
 var table = []row{
 	// Values that describe what Understudy does anyway.
 	{ignored, "*.crl_check=false management.*disable_basic_auth=false " +
-		"management.restrictions.*=false {management.cors.allow_origins,management.tcp,management.ssl,prometheus.ssl}=none " +
+		"management.restrictions.operator_policy_changes.disabled=false " +
+		"{management.cors.allow_origins,management.tcp,management.ssl,prometheus.ssl}=none " +
 		"prometheus.authentication.enabled=false " +
 		"prometheus.path=/metrics {proxy_protocol,reverse_dns_lookups,prevent_startup_if_node_was_reset}=false " +
-		"anonymous_login_{user,pass}=guest {queue_types,exchange_types}.*=true deprecated_features.permit.*=true " +
+		"anonymous_login_{user,pass}=guest deprecated_features.permit.*=true " +
+		"queue_types.{classic,quorum,stream}.enabled=true exchange_types.local_random.enabled=true " +
 		"credential_validator.validation_backend=*accept_everything log.{file,syslog,journald}=false RABBITMQ_LOGS=- " +
 		"definitions.skip_if_unchanged=true event_exchange.protocol=amqp_0_9_1 shovel.topology.predeclared=false " +
-		"handshake_timeout=10000 {*_max,*_max_per_*,cluster_*_limit}=infinity",
+		"{connection_max,ranch_connection_max,vhost_max,channel_max_per_node,consumer_max_per_channel}=infinity " +
+		"cluster_{queue,exchange}_limit=infinity",
 		"Understudy behaves this way without a setting"},
 
 	// Listeners and TLS.
@@ -73,10 +76,11 @@ var table = []row{
 	{blocker, "RABBITMQ_{SSL,MANAGEMENT_SSL}_*FILE RABBITMQ_DEFAULT_USER_FILE",
 		"RabbitMQ 4 does not read this variable either: use rabbitmq.conf"},
 	{applied, "ssl_options.depth", "limits the intermediate CAs of a client's certificate"},
-	{ignored, tlsSections + ".{depth,dh,dhfile,honor_*,log_*,reuse_sessions,*renegotiat*,bypass_pem_cache,cacertfile} " +
-		"ssl_allow_poodle_attack", "tuning of Erlang's TLS library"},
-	{ignored, "tcp_listen_options* num_acceptors.* socket_writer.* initial_frame_max " +
-		"{management,prometheus}.*.{backlog,compress,*_timeout,max_keepalive}", "tuning of Erlang's sockets"},
+	{ignored, tlsSections + "." + tlsTuning + " ssl_allow_poodle_attack", "tuning of Erlang's TLS library"},
+	{blocker, "{tcp,mqtt.tcp,stomp.tcp,default}_listen_options.{ip,ifaddr,bind_to_device,netns}{,.*} " +
+		"distribution.listener.options.{bind_to_device,netns}",
+		"the port would be open on all interfaces: give the listener its address instead"},
+	{ignored, socketTuning, "tuning of Erlang's sockets"},
 
 	// MQTT and STOMP. The keys of a plugin that is off have no effect.
 	{ignored, "*{mqtt,stomp}.{proxy_protocol,sparkplug,use_http_auth,ws_opts.compress,ssl.fail_if_no_peer_cert}=false " +
@@ -102,12 +106,12 @@ var table = []row{
 	{blocker, "mqtt.sparkplug", "Sparkplug's topics get no special routing keys: adapt the AMQP bindings and topic permissions"},
 	{blocker, "web_stomp.use_http_auth", "HTTP credentials are ignored: send login and passcode in the CONNECT frame"},
 	{problem, "mqtt.retained_message_store=*noop", "retained messages are always stored: let the publishers clear the retain flag"},
-	{problem, "{mqtt,web_mqtt,web_stomp}.max_connections", "all listeners share one limit: set `connections-max`"},
+	{problem, "{,web_}{mqtt,stomp}.max_connections", "all listeners share one limit: set `connections-max`"},
 	{problem, "web_{mqtt,stomp}.ws_opts.max_frame_size", "set `mqtt-packet-bytes-max` or `stomp-frame-bytes-max` instead"},
 	{problem, "web_{mqtt,stomp}.ws_opts.compress", "WebSocket messages are not compressed: remove the key"},
 	{ignored, "web_{mqtt,stomp}.ws_opts{,.idle_timeout}", "MQTT's keep alive and STOMP's heart-beats find idle connections"},
-	{ignored, "{,web_}{mqtt,stomp}.{num_acceptors.*,tcp_listen_options*,*.backlog,cowboy_opts*,use_file_handle_cache} " +
-		"mqtt.{retained_message_store*,mailbox_soft_limit}", "tuning of RabbitMQ's plugins"},
+	{problem, "mqtt.retained_message_store.max_{messages,size_bytes}", "retained messages have other limits: see docs/limits.md"},
+	{ignored, pluginTuning, "tuning of RabbitMQ's plugins"},
 
 	// Users and logins.
 	{applied, "default_{user,pass,vhost} RABBITMQ_DEFAULT_{USER,PASS,PASS_FILE,VHOST}",
@@ -132,8 +136,9 @@ var table = []row{
 		"`mqtt-anonymous-user`, `mqtt-anonymous-pass`; also a problem, or without MQTT a blocker, because AMQP's ANONYMOUS is always guest"},
 	{blocker, "management.restrictions.operator_policy_changes.disabled",
 		"administrators can always change operator policies: give other users the tag policymaker instead"},
-	{ignored, "password_hashing_module=*sha256 credentials_obfuscation* management.credential_encryption_secret", "Understudy protects passwords in its own way"},
-	{problem, "password_hashing_module", "an imported hash counts as SHA-256 unless its user has a hashing_algorithm: add that field"},
+	{ignored, "{,erlang.}credentials_obfuscation.{cipher,enabled,hash,iterations} credentials_obfuscation_fallback_secret " +
+		"management.credential_encryption_secret", "Understudy protects passwords in its own way"},
+	{applied, "password_hashing_module", "`password-hashing`; a problem unless it is SHA-256 or SHA-512"},
 
 	// Definitions.
 	{applied, "load_definitions management.load_definitions definitions.{local.path,import_backend}", "`load-definitions`"},
@@ -142,7 +147,8 @@ var table = []row{
 	{blocker, "definitions.https.url", "definitions are not downloaded: fetch the file before the start, and set `load-definitions`"},
 	{problem, "definitions.skip_if_unchanged",
 		"definitions are loaded again only if they have changed: use `understudy definitions import`"},
-	{ignored, "definitions.{tls,hashing}.* management.definitions.require_json_extension", "details of how RabbitMQ loads definitions"},
+	{ignored, "definitions.hashing.algorithm management.definitions.require_json_extension definitions.tls." +
+		clientOptions, "details of how RabbitMQ loads definitions"},
 	{blocker, "default_policies.*", "new vhosts get no operator policies: put the policies into the definitions"},
 	{blocker, "amqp{,10}_client.ssl_options{,.*}", "shovels and federation links have no default TLS options: put them into each URI"},
 	{blocker, "amqp1_0.{default_user,default_vhost}", "RabbitMQ 4 refuses this key too: let AMQP 1.0 clients log in and name their vhost"},
@@ -151,16 +157,18 @@ var table = []row{
 
 	// Limits and messages.
 	{applied, "heartbeat channel_max max_channels_per_connection frame_max", "`heartbeat-seconds`, `channel-max`, `frame-max`"},
+	{applied, "{,ssl_}handshake_timeout", "`handshake-timeout`, `tls-handshake-timeout`"},
 	{applied, "consumer_timeout", "`consumer-timeout-seconds`"},
 	{applied, "max_message_size", "`max-message-bytes`"},
 	{applied, "connection_max max_connections ranch_connection_max", "`connections-max`"},
 	{applied, "vm_memory_high_watermark.{relative,absolute} total_memory_available_override_value", "`memory-high`, `memory-high-bytes`"},
 	{applied, "disk_free_limit.{relative,absolute}", "`disk-free-min`"},
 	{applied, "message_interceptors.incoming.set_header_timestamp.overwrite plugin.rabbitmq_message_timestamp", "`incoming-timestamps`"},
+	{problem, "channel_interceptor{.,_}priorities.*", "there are no channel interceptors: remove the key"},
 	{blocker, "*message_interceptors.*", "only the time of arrival can be added to messages: let the publishers set other headers"},
 	{problem, "default_limits.* channel_max_per_node cluster_{queue,exchange}_limit vhost_max runtime_parameters.limits.*",
 		"there is no such limit: set limits on vhosts or users"},
-	{problem, "consumer_max_per_channel session_max_per_connection link_max_per_session {,ssl_}handshake_timeout " +
+	{problem, "consumer_max_per_channel session_max_per_connection link_max_per_session " +
 		"management.{http.max_body_size,login_session_timeout} {management,prometheus}.{tcp,ssl}.max_connections " +
 		"stomp.max_frame_size_unauthenticated consumer_disconnected_timeout", "this limit is fixed: remove the key"},
 	{problem, "default_consumer_prefetch", "consumers have no default prefetch: let them call basic.qos"},
@@ -172,11 +180,14 @@ var table = []row{
 	// Clusters and storage.
 	{applied, "cluster_formation.{peer_discovery_backend,classic_config.nodes*,target_cluster_size_hint} " +
 		"cluster_formation.k8s.{ordinal_start,seed_node,hostname_suffix,service_name} cluster_formation.dns.hostname " +
-		"cluster_formation.consul.{host,port,scheme,acl_token,cluster_name,svc*,deregister_after} " +
+		"cluster_formation.consul.{host,port,scheme,acl_token,cluster_name,deregister_after} " +
+		"cluster_formation.consul.svc{,_addr,_addr_auto,_addr_nic,_addr_use_nodename,_id,_port,_ttl,_tags,_tags.*,_meta,_meta.*} " +
 		"cluster_formation.consul.ssl_options.{cacertfile,certfile} " +
 		"distribution.listener.{interface,port_range.min} RABBITMQ_{NODENAME,USE_LONGNAME,DIST_PORT,CLUSTER_NODE_NAME}",
 		"`peer`, and the discovery of nodes, unless `cluster` or `join` is set; the backends for AWS and etcd are blockers"},
-	{ignored, "cluster_formation.* RABBITMQ_NODE_TYPE aws.* plugin.rabbitmq_{peer_discovery_*,aws}", "details of RabbitMQ's peer discovery"},
+	{applied, "quorum_queue.member_placement_tag node_tags{,.*}", "`zone` is the value of the placement tag; other tags are a problem"},
+	{problem, "cluster_formation.registration.enabled=false", "a node always registers with Consul: use a list of nodes instead"},
+	{ignored, discoveryDetails, "details of RabbitMQ's peer discovery"},
 	{applied, "RABBITMQ_{ERLANG,ERL}_COOKIE{,_FILE} erlang.{setcookie,cookie}",
 		"`peer-secret`, also from the file .erlang.cookie; a blocker if a cluster has neither a cookie nor certificates"},
 	{applied, "RABBITMQ_MNESIA_{BASE,DIR}", "searched for RabbitMQ's data; a blocker unless `data` is inside"},
@@ -184,10 +195,7 @@ var table = []row{
 		"all data is in one directory: put `data` on the volume, and remove the key"},
 	{blocker, "prevent_startup_if_node_was_reset",
 		"a single node starts even if its data directory was emptied: check the volume before the start"},
-	{ignored, "cluster_{partition_handling*,keepalive_interval} net_ticktime distribution.* mirroring_* queue_{master,leader}_locator " +
-		"{raft,quorum_queue,classic_queue,metadata_store,stream.replication}.* stream{.,_}read_ahead{,_limit} " +
-		"{mnesia,message_store,msg_store,queue_index,quorum,khepri}_* vhost_restart_strategy management.restrictions.quorum_*",
-		"Understudy replicates and stores all queues in its own way"},
+	{ignored, storageTuning, "Understudy replicates and stores all queues in its own way"},
 
 	// Logs and monitoring.
 	{problem, "log.{console,file,default,exchange}.level=[!<=>]*", "a level cannot have an operator: name the lowest level to log"},
@@ -195,20 +203,21 @@ var table = []row{
 	{applied, "log.exchange log.exchange.level event_exchange.vhost", "`log-exchange`, `log-exchange-level`, `event-exchange-vhost`"},
 	{problem, "log.{file,dir,syslog,journald,*.file} management.http_log_dir http_dispatch.access_log_dir RABBITMQ_{LOGS,LOG_BASE}",
 		"the log goes only to standard error: collect it there"},
-	{ignored, "log.* log_levels.*", "layout and categories of RabbitMQ's log"},
+	{ignored, logLayout, "layout and categories of RabbitMQ's log"},
 	{problem, "event_exchange.protocol", "events have the headers of AMQP 0-9-1: read those"},
 	{problem, "prometheus.path *.filter_aggregated_queue_metrics_pattern", "/metrics covers all queues: change the job in Prometheus"},
 	{problem, "management.{cors,csp,hsts,headers}.* management.http.hide_allow_header web_{mqtt,stomp}.hsts.policy", "HTTP headers are fixed: set them in a proxy"},
-	{problem, "reverse_dns_lookups product.{name,version} motd_file node_tags.* RABBITMQ_{PRODUCT_*,MOTD_FILE}",
+	{problem, "reverse_dns_lookups product.{name,version} motd_file RABBITMQ_{PRODUCT_*,MOTD_FILE}",
 		"this information is not shown: remove the key"},
-	{ignored, "collect_statistics{,_interval} management_agent.* management.{rates_mode,sample_retention_policies.*,disable_stats," +
+	{ignored, "collect_statistics{,_interval} management_agent.disable_metrics_collector " +
+		"management.{rates_mode,sample_retention_policies.*,disable_stats," +
 		"enable_queue_totals,db_cache_multiplier,delegate_count,require_auth_for_api_reference}", "tuning of RabbitMQ's management plugin"},
 
 	// Plugins. Those in api.BuiltInPlugins are always on.
 	{problem, "plugin.rabbitmq_stream{,_management}", "there is no stream protocol: use streams over AMQP, and disable the plugin"},
 	{problem, "stream.*", "there is no stream protocol: remove the key"},
 	{problem, "tracing.*", "traces are not written to files: consume the firehose"},
-	{ignored, "plugin.{rabbitmq_auth_backend_*,oauth2_client}", "auth_backends selects the backends"},
+	{ignored, "plugin.rabbitmq_auth_backend_{cache,http,ldap,oauth2,internal_loopback} plugin.oauth2_client", "auth_backends selects the backends"},
 	{problem, "RABBITMQ_COMMUNITY_PLUGINS", "no plugin is downloaded: check that the plugins are built in, and remove the variable"},
 	{applied, "plugin.*", "built-in plugins are always on; any other is a problem"},
 
@@ -217,22 +226,18 @@ var table = []row{
 		"read as in RabbitMQ"},
 	{blocker, "rabbitmq-env.conf", "only assignments are read, and no command is run: write NAME=VALUE"},
 	{blocker, "erlang.{config,args_file}", "this file is not read: move its settings to advanced.config"},
-	{ignored, "backing_queue_module channel_{operation_timeout,tick_interval} dead_letter_worker_* disk_monitor_* fhc_* *gc_*threshold " +
-		"stream_messages_soft_limit halt_on_upgrade_failure tracking_execution_timeout vhost_process_reconciliation_* " +
-		"autoheal_state_transition_timeout track_auth_attempt_source ssl_apps license_line release_series_eol_date config_entry_decoder.* " +
-		"lazy_queue_* management.{process_stats_gc_timeout,stats_event_max_backlog} {sasl_,}error_logger",
-		"tuning that only advanced.config has"},
+	{ignored, advancedTuning, "tuning that only advanced.config has"},
 	{problem, "server_properties{,.*} trace_vhosts{,.*}", "this term has no equivalent: remove it"},
 	{blocker, "erlang.{ssl.protocol_version,public_key.*}", "Erlang's TLS library is not used: set ssl_options instead"},
-	{ignored, "erlang.* hipe_compile background_gc_* delegate_count default_worker_pool_size sysmon_handler.* credit_flow_* " +
-		"memory_monitor_interval vm_memory_{calculation_strategy,high_watermark_paging_ratio} federation.* shovel.*",
-		"tuning of Erlang's runtime and processes"},
-	{ignored, "RABBITMQ_*", "other variables concern Erlang, or RabbitMQ does not read them either"},
+	{ignored, runtimeTuning, "tuning of Erlang's runtime and processes"},
+	{ignored, runtimeVariables, "details of Erlang's runtime, and of images"},
+	{ignored, addressVariables, "RabbitMQ does not read these addresses either"},
+	{problem, toleratedKeys, "it is unknown here, and is not applied: check that it neither restricts access nor places data, and remove it"},
 }
 
 // The outcomes of keys that the table does not have.
 var (
-	unknownKey  = row{outcome: blocker, text: "RabbitMQ 4.3 has no such key: correct it, or remove it"}
+	unknownKey  = row{outcome: blocker, text: "RabbitMQ 4.4 has no such key: correct it, or remove it"}
 	unknownTerm = row{outcome: blocker, text: "this term has no known equivalent, and may restrict access: write it as in rabbitmq.conf, or remove it"}
 	encrypted   = row{outcome: blocker, text: "encrypted values cannot be read: give the plain value, for example as $(VARIABLE)"}
 )

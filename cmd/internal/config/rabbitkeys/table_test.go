@@ -5,6 +5,7 @@ import (
 	"os"
 	"reflect"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -14,7 +15,7 @@ import (
 
 // schemaKeys returns the keys in the schemas of RabbitMQ and its plugins, with 1 for each $name.
 func schemaKeys(t *testing.T) []string {
-	text := readTestData(t, "keys-4.2.5.txt") + readTestData(t, "keys-3.13-and-4.3.txt")
+	text := readTestData(t, "keys-4.2.5.txt") + readTestData(t, "keys-3.13-and-4.3.txt") + readTestData(t, "keys-4.4.txt")
 	return strings.Fields(regexp.MustCompile(`\$\w+`).ReplaceAllString(text, "1"))
 }
 
@@ -60,4 +61,24 @@ func TestTheManualHasEveryRow(t *testing.T) {
 		rows = append(rows, []string{"`" + strings.ReplaceAll(r.keys, " ", "`, `") + "`", name, r.text})
 	}
 	manual.Check(t, manual.Reference, "equivalents", manual.Table([]string{"RabbitMQ", "Outcome", "In Understudy"}, rows))
+}
+
+func TestNoKeyOfALaterRabbitMQPassesUnreported(t *testing.T) {
+	const future = "only_from"
+	sections := map[string]bool{"RABBITMQ_": true, "erlang.": true, "erlang.kernel.": true}
+	keys := schemaKeys(t)
+	for _, key := range keys {
+		for i, c := range key {
+			if c == '.' || c == '_' {
+				sections[key[:i+1]] = true
+			}
+		}
+	}
+	for section := range sections {
+		chosenByUser := slices.ContainsFunc(keys, func(key string) bool { return strings.HasPrefix(key, section+"1") })
+		partOfTerm := matches("*.{linger,key,color_esc_seqs,randomized_startup_delay_range}.", entry{Key: section})
+		if rowOf(entry{Key: section + future, Value: "7"}).outcome == ignored && !chosenByUser && !partOfTerm {
+			t.Errorf("%s%s counts as harmless", section, future)
+		}
+	}
 }

@@ -14,6 +14,7 @@ import (
 var surroundings = map[string]string{
 	"ssl_options":         "listeners.ssl.1 = 1",
 	"ssl_cert_login_from": "listeners.ssl.1 = 1\nssl_options.verify = verify_peer",
+	"distribution":        "cluster_formation.classic_config.nodes.1 = rabbit@other",
 	"management":          "ssl_options.certfile = file",
 	"auth_ldap":           "auth_backends.1 = ldap",
 	"auth_http":           "auth_backends.1 = http",

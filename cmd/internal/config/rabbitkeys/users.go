@@ -58,6 +58,15 @@ func (t *translator) defaultPassword(user entry) {
 	}
 }
 
+func (t *translator) passwordHashing() {
+	e := t.get("password_hashing_module")
+	if name := strings.TrimPrefix(e.Value, "rabbit_password_hashing_"); name == "sha256" || name == "sha512" {
+		t.set("password-hashing", name, e)
+	} else if isSet(e) {
+		t.report(problem, e, "an imported hash counts as SHA-256 unless its user has a hashing_algorithm: add that field")
+	}
+}
+
 // The variables that look like a user's name, and like a password.
 const (
 	userVariables     = "RABBITMQ_{,*_}{USER,USERS,USERNAME,USER_NAME,LOGIN}{,_FILE}"

@@ -129,23 +129,32 @@ func (r *reader) bitnamiLogin(sign Entry) {
 		delete(r.entries, "default_pass")
 	}
 	_, named := r.entries["default_user"]
-	if !r.hasAny("DEFAULT_USER") && r.fill("default_user", orDefault(r.variable("USERNAME"), "user", sign)) {
+	defined := isYes(r.variable("LOAD_DEFINITIONS")) && !r.hasAny("USERNAME", "PASSWORD") // the image then creates no user
+	if !defined && !r.hasAny("DEFAULT_USER") && r.fill("default_user", orDefault(r.variable("USERNAME"), "user", sign)) {
 		r.take("USERNAME")
 	}
+	public := false
 	switch {
 	case r.hasAny("DEFAULT_PASS", "DEFAULT_PASS_FILE"):
 	case r.fill("default_pass", r.variable("PASSWORD")):
 		r.take("PASSWORD")
-	case !named:
-		r.fill("default_pass", Entry{Value: BitnamiPassword, Origin: sign.Origin})
+	case !named && !defined:
+		public = r.fill("default_pass", Entry{Value: BitnamiPassword, Origin: sign.Origin})
 	}
 	if r.fill("default_vhost", r.variable("VHOST")) {
 		r.take("VHOST")
 	}
-	if open := r.take("MANAGEMENT_ALLOW_WEB_ACCESS"); open.Value != "" {
-		user := cmp.Or(r.variable("DEFAULT_USER").Value, r.entries["default_user"].Value)
-		r.entries.put("loopback_users."+user, strconv.FormatBool(!isYes(open)), open.Origin)
+	open := r.take("MANAGEMENT_ALLOW_WEB_ACCESS")
+	if public && r.entries["loopback_users"].Key == "" && r.entries["loopback_users."+r.bitnamiUser()].Key == "" {
+		open = orDefault(open, "false", sign)
 	}
+	if open.Value != "" {
+		r.entries.put("loopback_users."+r.bitnamiUser(), strconv.FormatBool(!isYes(open)), open.Origin)
+	}
+}
+
+func (r *reader) bitnamiUser() string {
+	return cmp.Or(r.variable("DEFAULT_USER").Value, r.entries["default_user"].Value, "user")
 }
 
 func (r *reader) bitnamiListeners(sign Entry) {

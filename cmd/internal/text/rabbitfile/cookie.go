@@ -17,6 +17,14 @@ const (
 
 var setCookie = regexp.MustCompile(`(?:^|\s)-setcookie\s+(?:'([^']*)'|"([^"]*)"|(\S+))`)
 
+// CookieIn returns the value of the first -setcookie among Erlang's arguments, or "".
+func CookieIn(arguments string) string {
+	if m := setCookie.FindStringSubmatch(arguments); m != nil {
+		return m[1] + m[2] + m[3]
+	}
+	return ""
+}
+
 // cookieArgument stores the value of -setcookie, and returns the other arguments.
 func (r *reader) cookieArgument(arguments, origin string) string {
 	for _, m := range setCookie.FindAllStringSubmatch(arguments, -1) {

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -97,6 +98,9 @@ func shellWord(word string, variables Entries) (value string, ok bool) {
 
 // arguments parses Erlang's command line, in which -APPLICATION KEY VALUE ... sets terms.
 func (r *reader) arguments() {
+	for _, name := range slices.Concat(erlangVariables, ArgumentVariables) {
+		r.kernelArguments(r.variables[name])
+	}
 	for _, name := range ArgumentVariables {
 		v := r.variables[name]
 		text := strings.TrimSpace(v.Value)
@@ -108,7 +112,7 @@ func (r *reader) arguments() {
 		for i, flag := range erlangFlag.FindAllStringSubmatch(text, -1) {
 			if strings.HasPrefix(flag[1], "rabbit") {
 				r.pairs(flag[1], values[i+1], v.Origin)
-			} else {
+			} else if flag[1] != "kernel" {
 				r.entries.put(Erlang+flag[1], "", v.Origin)
 			}
 		}

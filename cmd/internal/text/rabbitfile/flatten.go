@@ -12,7 +12,10 @@ var (
 	listenerKey     = regexp.MustCompile(`^(mqtt\.|stomp\.)?listeners\.`)
 )
 
-const classicNodes = "cluster_formation.classic_config.nodes"
+const (
+	classicNodes  = "cluster_formation.classic_config.nodes"
+	peerInterface = "distribution.listener.interface"
+)
 
 // positional has the names of the items of tuples and lists that have a fixed length.
 var positional = map[string][]string{
@@ -100,7 +103,7 @@ func (f flattener) flatten(key string, t term) {
 		f.flatten(key, t.items[0])
 	case strings.HasPrefix(key, "auth_ldap.queries.") || key == "shovel.shovels" || key == "default_consumer_prefetch":
 		f.put(key, "...", t) // reported once, not for each part
-	case strings.HasSuffix(key, ".ip"):
+	case strings.HasSuffix(key, ".ip") || key == peerInterface:
 		f.put(key, hostOf(t), t)
 	case listenerKey.MatchString(key) && t.kind == tuple && len(t.items) > 1:
 		f.put(key, hostOf(t.items[0])+":"+t.items[1].text, t)

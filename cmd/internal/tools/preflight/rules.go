@@ -105,6 +105,9 @@ var rules = map[string][]rule{
 		{"diverged-standby", "a standby that has halted", possible("the standby's problems", pair)},
 		{"witness-first", "before its witness", cannotSee(scripts)},
 		{"follow-both-ways", "`migrate follow`", cannotSee(scripts)},
+		{"delivery-time", "`x-opt-delivery-time`", possible(clients, quorumQueues)},
+		{"kernel-settings", "`inet_dist_use_interface`", possible(files, nodes(readsRabbitMQ))},
+		{"bitnami-password", "Bitnami's default password", possible(files, nodes(readsRabbitMQ))},
 		{"vhost-prompt", "`vhosts delete`", cannotSee(scripts)},
 	},
 }
