@@ -50,7 +50,7 @@ func (h *Handler) healthRoutes() router {
 		{"GET", checks + "alarms", h.checkAlarms},
 		{"GET", checks + "local-alarms", h.checkLocalAlarms},
 		{"GET", checks + "virtual-hosts", h.whileRunning(h.active)},
-		{"GET", checks + "metadata-store/initialized", h.ready},
+		{"GET", checks + "metadata-store/initialized", h.started},
 		{"GET", checks + "metadata-store/initialized/with-data", h.ready},
 		{"GET", checks + "quorum-queues-without-elected-leaders/all-vhosts", h.whileRunning(h.ready)},
 		{"GET", checks + "quorum-queues-without-elected-leaders/all-vhosts/pattern/{pattern}", h.whileRunning(h.ready)},
@@ -69,10 +69,10 @@ func (h *Handler) healthRoutes() router {
 	}
 }
 
-// checkAlarms fails while any node is short of memory or disk space, or this node is not ready.
+// checkAlarms fails while any node is short of memory or disk space, or this node has not started.
 func (h *Handler) checkAlarms(w http.ResponseWriter, r *http.Request) { h.alarms(w, r, false) }
 
-// checkLocalAlarms fails while this node is short of memory or disk space, or is not ready.
+// checkLocalAlarms fails while this node is short of memory or disk space, or has not started.
 func (h *Handler) checkLocalAlarms(w http.ResponseWriter, r *http.Request) { h.alarms(w, r, true) }
 
 // alarmResources maps problems to RabbitMQ's names of alarms.
@@ -87,6 +87,15 @@ func (h *Handler) alarms(w http.ResponseWriter, r *http.Request, local bool) {
 	}
 	if len(on) > 0 {
 		failed(w, api.Health{Reason: "alarms in effect", Alarms: on})
+		return
+	}
+	h.started(w, r)
+}
+
+// started passes on a node that is ready, or only waits for its peers to start.
+func (h *Handler) started(w http.ResponseWriter, r *http.Request) {
+	if s := h.o.Health.Service(); s.AwaitsPeers {
+		passed(w, api.Health{Reason: s.Reason})
 		return
 	}
 	h.ready(w, r)

@@ -464,8 +464,9 @@ type Cluster struct {
 	// that has none.
 	Incomplete string `json:"incomplete,omitempty"`
 	// Filling says why a node that began without data fails its probes; empty once it has the data.
-	Filling    string `json:"filling,omitempty"`
-	TargetSize int    `json:"target_size,omitempty"`
+	Filling     string `json:"filling,omitempty"`
+	TargetSize  int    `json:"target_size,omitempty"`
+	AwaitsPeers bool   `json:"awaits_peers,omitempty"` // as in Status
 }
 
 // ReachedTargetSize reports whether the node is ready, in a cluster of at least the configured size.

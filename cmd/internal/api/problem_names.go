@@ -13,6 +13,7 @@ const (
 	ProblemReplicaBehind = "replica-behind"
 	ProblemFewReplicas   = "too-few-replicas"
 	ProblemUnpromoted    = "node-not-promoted"
+	ProblemTwoVoters     = "two-nodes"
 	ProblemRuleUnmet     = "rule-unmet"
 	ProblemMoveStuck     = "move-stuck"
 	ProblemDrainBlocked  = "drain-blocked"

@@ -23,6 +23,9 @@ type Status struct {
 	Incomplete string `json:"incomplete,omitempty"`
 	// Filling says why a node that began without data fails its probes; empty once it has the data.
 	Filling string `json:"filling,omitempty"`
+	// AwaitsPeers is set on a node with RabbitMQ's configuration that has restarted with its data, and lacks
+	// the nodes for a quorum. It is not ready, but passes RabbitMQ's basic health checks.
+	AwaitsPeers bool `json:"awaits_peers,omitempty"`
 	// Reason says why the node serves no clients.
 	Reason string       `json:"reason,omitempty"`
 	Quorum Quorum       `json:"quorum"`

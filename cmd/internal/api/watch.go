@@ -47,6 +47,8 @@ const (
 	ProblemStranded     = "migration-stranded"
 	ProblemVersions     = "versions-mixed"
 	ProblemGuest        = "guest"
+	ProblemWeakPassword = "weak-password"
+	ProblemWeakSecret   = "weak-peer-secret"
 	ProblemPlainPort    = "port-without-tls"
 	ProblemAlone        = "node-alone"
 	ProblemRabbitMQ     = "rabbitmq-config"

@@ -1,10 +1,16 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
+	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/spf13/pflag"
+
+	"github.com/understudy-mq/understudy/cmd/internal/text/rabbitfile"
+	"github.com/understudy-mq/understudy/internal/peersecret"
 )
 
 const (
@@ -62,4 +68,30 @@ func (c Config) RequiresPeerSecret(readsCookie bool) bool {
 		return false
 	}
 	return c.hasPeerSecret() && !c.PeerSecretOptional
+}
+
+// HasWeakPeerSecret reports whether only a secret that can be guessed protects the peer port.
+func (c Config) HasWeakPeerSecret() bool {
+	secrets, _ := c.PeerSecrets() // a node does not start with an unreadable file
+	return c.PeerTLSCert == "" && slices.ContainsFunc(secrets, peersecret.IsWeak)
+}
+
+// FindCookie returns the peer secret in a command's environment or in Erlang's file, or "".
+func FindCookie(getenv func(string) string) string {
+	var environ []string
+	for _, name := range []string{"HOME", "XDG_CONFIG_HOME", "SYS_PREFIX"} {
+		environ = append(environ, name+"="+getenv(name))
+	}
+	secret := cmp.Or(getenv("UNDERSTUDY_PEER_SECRET"), getenv("RABBITMQ_ERLANG_COOKIE"), getenv("RABBITMQ_ERL_COOKIE"),
+		rabbitfile.CookieIn(getenv("RABBITMQ_CTL_ERL_ARGS")+" "+getenv("RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS")))
+	files := []string{getenv("UNDERSTUDY_PEER_SECRET_FILE"), getenv("RABBITMQ_ERLANG_COOKIE_FILE"), getenv("RABBITMQ_ERL_COOKIE_FILE")}
+	for _, dir := range homes(environ) {
+		files = append(files, filepath.Join(dir, ".erlang.cookie"))
+	}
+	for _, file := range files {
+		if secret == "" && file != "" {
+			secret, _ = ReadFile(file) // the caller reports a missing cookie
+		}
+	}
+	return strings.TrimSpace(secret)
 }

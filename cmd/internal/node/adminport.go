@@ -124,6 +124,7 @@ func (n *Node) openManagement() (err error) {
 		Process:    n.readProcess,
 		Config:     n.cfg,
 		PeerTLS:    n.cfg.PeerTLSCert != "" || n.requiresPeerSecret(),
+		WeakSecret: n.cfg.HasWeakPeerSecret(),
 		Settings:   n.settings,
 		Version:    n.o.Version,
 		Logger:     n.log,
@@ -191,7 +192,11 @@ func (n *Node) serveStarting(reason string, pages map[string]http.HandlerFunc) {
 type swappableHandler struct{ now atomic.Pointer[http.Handler] }
 
 func (f *swappableHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	(*f.now.Load()).ServeHTTP(w, r)
+	if now := f.now.Load(); now != nil {
+		(*now).ServeHTTP(w, r)
+	} else { // a probe can arrive before the admin port is served
+		startingPage("the node is starting", nil).ServeHTTP(w, r)
+	}
 }
 
 // openAdmin sets the handlers of the admin port (page) and of the unauthenticated metrics port

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/understudy-mq/understudy/cmd/internal/admin"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/complete"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/discovery"
@@ -24,6 +25,8 @@ const (
 	// predecessorWait is how long a node that has joined stays unready while its predecessor cannot be
 	// removed.
 	predecessorWait = 30 * time.Second
+	// peersWait is the time within which a restarted node reaches the peers that are running.
+	peersWait = 10 * time.Second
 )
 
 var errSettling = errors.New("the node has joined the cluster, and is taking up its vote")
@@ -36,8 +39,9 @@ type forming struct {
 	found     discovery.Place    // set if this process has joined through discovery
 	settling  atomic.Bool        // the node has joined, and does not have its vote yet
 	hadPeer   atomic.Bool
-	joinURLs  []string // --join of an empty node, even if findPlace has cleared the setting
-	founded   bool     // a node at --join has answered that the cluster exists
+	attached  atomic.Pointer[time.Time] // when the groups of a node with a plan began to run
+	joinURLs  []string                  // --join of an empty node, even if findPlace has cleared the setting
+	founded   bool                      // a node at --join has answered that the cluster exists
 	filling   complete.Filling
 	leaving
 }
@@ -102,7 +106,9 @@ func (n *Node) openDiscovery() (*discovery.Service, error) {
 		return nil, err
 	}
 	exposed := n.peerGuard != nil && !n.requiresPeerSecret()
-	return discovery.Open(discovery.Options{Plan: *n.plan, Transport: port, Exposed: exposed, Files: n.dir, Logger: n.log})
+	return discovery.Open(discovery.Options{
+		Plan: *n.plan, Transport: port, Exposed: exposed, Probed: admin.Probes(&n.adminHandler), Files: n.dir, Logger: n.log,
+	})
 }
 
 // peerPort returns the options with which a node without a cluster opens its peer port.
@@ -171,6 +177,7 @@ func (n *Node) inquired() func(context.Context, []byte) []byte {
 // attachDiscovery lets other nodes join, once the groups run.
 func (n *Node) attachDiscovery() error {
 	if n.discovery != nil {
+		n.attached.Store(new(time.Now()))
 		n.discovery.Attach(member{n})
 	}
 	return nil
@@ -284,6 +291,25 @@ func (n *Node) Incomplete() string {
 // Filling returns the reason why a node that began without data does not have it all yet, or "".
 func (n *Node) Filling() string { return n.filling.Reason(n.groups, n.Ready) }
 
+// AwaitsPeers reports whether a node that has restarted with its data has found no quorum since. It then
+// passes RabbitMQ's basic checks, because its deployment may start the next node only after that.
+func (n *Node) AwaitsPeers() bool {
+	select {
+	case <-n.ready:
+		return false
+	default:
+	}
+	since := n.attached.Load()
+	if since == nil || time.Since(*since) < peersWait || n.draining.Load() || n.excluded() != nil || n.Filling() != "" {
+		return false
+	}
+	absent := func(id uint64) bool { return id != n.cfg.NodeID && !n.groups.Node().Reachable(id) }
+	return slices.ContainsFunc(n.groups.Statuses(), func(s replication.Status) bool {
+		present := slices.DeleteFunc(slices.Clone(s.Voters), absent)
+		return s.Leader == 0 && len(s.Voters) > 0 && len(present) <= len(s.Voters)/2
+	})
+}
+
 // member implements discovery.Member.
 type member struct{ n *Node }
 
@@ -329,6 +355,11 @@ func (m member) CatchUp(ctx context.Context) error {
 
 func (m member) Add(ctx context.Context, id uint64, address string) error {
 	return m.n.management.Placement.AddMember(ctx, m.n.Name(), api.NewMember{ID: id, Address: address})
+}
+
+func (m member) Serves() bool {
+	s := m.n.management.Health.Service()
+	return s.Active && s.Incomplete == "" && s.Avoid == ""
 }
 
 func (m member) ServeAlone() {

@@ -55,6 +55,7 @@ func (c *Cluster) Cluster() api.Cluster {
 	c.o.Mover.DescribeMembers(about.Members)
 	about.Incomplete = service.Incomplete
 	about.Filling = service.Filling
+	about.AwaitsPeers = service.AwaitsPeers
 	if plan := c.cfg.RabbitMQ.Formation(); plan != nil {
 		about.TargetSize = plan.Size
 		for i, m := range about.Members {

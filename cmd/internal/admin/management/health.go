@@ -30,7 +30,7 @@ type Health struct {
 	contacts   *Contacts
 	started    time.Time
 	assessment assessment
-	guest      guestCheck
+	passwords  passwordAudit
 }
 
 // assessment is the result of the latest evaluation of the cluster's health.

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"net"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
@@ -16,14 +15,10 @@ import (
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/replication"
-	"github.com/understudy-mq/understudy/session/auth"
 )
 
-const (
-	wellKnownUser = "guest" // also that user's default password
-	// acceptedParameter is the global parameter that lists the ids of accepted warnings.
-	acceptedParameter = "accepted-warnings"
-)
+// acceptedParameter is the global parameter that lists the ids of accepted warnings.
+const acceptedParameter = "accepted-warnings"
 
 // Link is the node's part in replication between clusters.
 type Link interface {
@@ -56,6 +51,7 @@ func (h *Health) facts() *health.Facts {
 		Work: map[uint64]core.Work{}, Limits: h.o.Limits.Reached(), Panics: panics.Recorded(h.o.Logger),
 		FailingTasks: h.o.Tasks.Failing(),
 	}
+	f.WeakAdministrators = h.weakAdministrators()
 	f.Site = h.o.Settings.Now().SiteName
 	f.HistoryWindow = h.o.Settings.Now().HistoryWindow()
 	f.Capacity = h.o.Capacity()
@@ -129,6 +125,7 @@ func (h *Health) clusterFacts() health.Cluster {
 	f := h.memberFacts()
 	f.Incomplete = h.o.Node.Incomplete()
 	f.Filling = h.o.Node.Filling()
+	f.AwaitsPeers = h.o.Node.AwaitsPeers()
 	for _, s := range h.o.Groups.Statuses() {
 		g := health.Group{ID: s.Group, Leader: s.Leader, Error: s.Error, Voters: s.Voters, Remote: s.Remote, Durability: s.Durability}
 		g.Removed = s.Removed
@@ -184,6 +181,7 @@ func (h *Health) clocks() health.Clocks {
 func (h *Health) peerPort() health.PeerPort {
 	members, _ := h.o.Config.Members() // the settings were validated
 	port := health.PeerPort{Listen: h.o.Config.Peer, Advertised: members[h.o.Config.NodeID], TLS: h.o.PeerTLS}
+	port.WeakSecret = h.o.WeakSecret
 	for _, l := range h.o.Node.Listeners() {
 		if l.Protocol == ProtocolClustering {
 			port.IP = l.IPAddress
@@ -217,29 +215,6 @@ func (h *Health) acceptedWarnings() (ids []string) {
 		}
 	})
 	return ids
-}
-
-// guestCheck caches the slow verification of the user guest's password.
-type guestCheck struct {
-	mu        sync.Mutex
-	hash      string
-	isDefault bool
-}
-
-// hasGuest reports whether the user guest has its default password. It returns false if guest is
-// the only user and restricted to the node's host, as in a trial installation.
-func (h *Health) hasGuest() bool {
-	u, there := h.o.Accounts.Registry().User(wellKnownUser)
-	if !there || (u.LoopbackOnly && h.o.Accounts.Registry().Count() < 2) {
-		return false
-	}
-	g := &h.guest
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if g.hash != u.PasswordHash {
-		g.hash, g.isDefault = u.PasswordHash, auth.Verify(u.PasswordHash, u.Algorithm, wellKnownUser)
-	}
-	return g.isDefault
 }
 
 func (h *Health) placementFacts() health.Placement {

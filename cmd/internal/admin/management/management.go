@@ -42,6 +42,8 @@ type Node interface {
 	Incomplete() string
 	// Filling returns the reason why a node that began without data does not have it all yet, or "".
 	Filling() string
+	// AwaitsPeers reports whether the node has restarted with its data, and lacks the nodes for a quorum.
+	AwaitsPeers() bool
 	Stopping() bool
 	Listeners() []api.Listener
 	ClientsMax() int
@@ -73,6 +75,7 @@ type Rejoin interface {
 type Options struct {
 	Config     config.Config // as at the start
 	PeerTLS    bool          // the peer port refuses plain connections
+	WeakSecret bool          // only a secret that can be guessed protects the peer port
 	Settings   *reconfigure.Service
 	Version    string
 	Logger     *slog.Logger

@@ -53,6 +53,7 @@ type consulClient struct {
 	log     *slog.Logger
 	renewed atomic.Pointer[time.Time] // nil while the node is not known to be registered
 	failing atomic.Bool
+	serves  atomic.Bool // the result of the node's check
 }
 
 func newConsulClient(p *Plan, host platform.Host, log *slog.Logger) (*consulClient, error) {
@@ -98,7 +99,10 @@ func (c *consulClient) contacts(ctx context.Context) (list []contact, err error)
 }
 
 // renew keeps the node registered, and logs the first of a series of failures.
-func (c *consulClient) renew(ctx context.Context) {
+func (c *consulClient) renew(ctx context.Context, serves bool) {
+	if c.serves.Swap(serves) != serves && c.renewed.Load() != nil {
+		c.renewed.Store(&time.Time{}) // a change is reported at once
+	}
 	attempt, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	err := c.keepRegistered(attempt)
@@ -107,7 +111,7 @@ func (c *consulClient) renew(ctx context.Context) {
 	}
 }
 
-// keepRegistered passes the node's check three times in each TTL. It registers the node at first, and
+// keepRegistered reports the node's check three times in each TTL. It registers the node at first, and
 // after a failure, because the agent may have lost its state.
 func (c *consulClient) keepRegistered(ctx context.Context) (err error) {
 	switch last := c.renewed.Load(); {
@@ -117,7 +121,7 @@ func (c *consulClient) keepRegistered(ctx context.Context) (err error) {
 		return nil
 	}
 	if err == nil {
-		err = c.report(ctx, "pass")
+		err = c.report(ctx, c.serves.Load())
 	}
 	if err != nil {
 		c.renewed.Store(nil)
@@ -127,13 +131,17 @@ func (c *consulClient) keepRegistered(ctx context.Context) (err error) {
 	return nil
 }
 
-func (c *consulClient) report(ctx context.Context, result string) error {
+func (c *consulClient) report(ctx context.Context, passes bool) error {
+	result := "fail"
+	if passes {
+		result = "pass"
+	}
 	return c.call(ctx, http.MethodPut, "/v1/agent/check/"+result+"/"+url.PathEscape("service:"+c.plan.Consul.ID), nil, nil)
 }
 
 func (c *consulClient) registration() map[string]any {
 	s := c.plan.Consul
-	check := map[string]string{"TTL": s.TTL.String(), "Status": "passing"}
+	check := map[string]string{"TTL": s.TTL.String(), "Status": "critical"}
 	if s.DeregisterAfter > 0 {
 		check["DeregisterCriticalServiceAfter"] = s.DeregisterAfter.String()
 	}
@@ -154,7 +162,7 @@ func (c *consulClient) close() {
 	if c.renewed.Load() != nil {
 		ctx, cancel := context.WithTimeout(context.Background(), withdrawTimeout)
 		defer cancel()
-		_ = c.report(ctx, "fail") // the check expires otherwise
+		_ = c.report(ctx, false) // the check expires otherwise
 	}
 	c.web.CloseIdleConnections()
 }

@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"encoding/json"
 	"log/slog"
+	"net/http"
 	"sync"
 	"time"
 
@@ -48,6 +49,8 @@ type Member interface {
 	GiveWay(address string)
 	// ServeAlone ends the provisional state of a founder that the registry did not list at first.
 	ServeAlone()
+	// Serves reports whether load balancers should send clients to the node.
+	Serves() bool
 }
 
 // Options configure a Service.
@@ -58,6 +61,7 @@ type Options struct {
 	// Exposed is set if the port has a secret, but admits nodes without it. The Service then acts on no
 	// node's request.
 	Exposed bool
+	Probed  http.Handler // serves probes; may be nil
 	Files   Files
 	Logger  *slog.Logger
 }
@@ -71,6 +75,7 @@ type Service struct {
 	consul    *consulClient // nil unless the plan has Consul
 	log       *slog.Logger
 	exposed   bool
+	probed    http.Handler
 	files     Files
 	token     string // tells this process from others that answer at an address
 	began     time.Time
@@ -94,6 +99,7 @@ func Open(o Options) (s *Service, err error) {
 		host:      platform.Host{Network: o.Transport.Network},
 		log:       o.Logger,
 		exposed:   o.Exposed,
+		probed:    o.Probed,
 		files:     o.Files,
 		token:     rand.Text(),
 		began:     time.Now(),
@@ -140,6 +146,8 @@ type question struct {
 	Cluster string `json:"cluster,omitempty"` // the cluster that has offered ID
 	// Returning is set by a Lookout that the receiver has dialled.
 	Returning bool `json:"returning,omitempty"`
+	// Probe is the path and the query of a probe, which has no other field.
+	Probe string `json:"probe,omitempty"`
 }
 
 // answer is a node's response to a question. Its fields must stay too.
@@ -167,6 +175,9 @@ func (s *Service) Answer(ctx context.Context, text []byte) []byte {
 	var q question
 	if json.Unmarshal(text, &q) != nil {
 		return nil
+	}
+	if q.Probe != "" {
+		return s.answerProbe(ctx, q.Probe)
 	}
 	s.mu.Lock()
 	a := answer{Token: s.token, Address: s.plan.Address, Candidate: s.candidate, Member: !s.seeking}

@@ -15,7 +15,7 @@ const watchInterval = 2 * time.Second
 func (s *Service) Watch(ctx context.Context) {
 	for {
 		if s.consul != nil {
-			s.consul.renew(ctx)
+			s.consul.renew(ctx, s.member.Serves())
 		}
 		if m := s.member.Membership(); m.Voters > 1 {
 			s.note(survey{}, "")

@@ -33,7 +33,7 @@ var rules = []func(*Facts) []api.Problem{
 	failingBridges, strandedMessages, overruns, reachedLimits, staleBackups, failingAutoBackup, unverifiedBackups, silentBackends,
 	unencryptedCopies, unusableKeys, unhonouredKeys, loneNode, redeliveryLoops, sessionConflicts, ignoredArguments, shortTTLs,
 	splitBrain, fencedCluster, relayedAlert, primarySide, standbySide, automaticFailover, otherSite, blockedRejoin, lostTailFiles,
-	standbyAhead, pausedQueues,
+	standbyAhead, pausedQueues, weakPasswords, weakPeerSecret, twoVoters,
 }
 
 // Assess returns the verdict on a cluster as one of its nodes knows it.

@@ -263,6 +263,8 @@ var states = append(placementStates, []state{
 	{"login-backend-silent", "OAuth 2 provider does not answer", changes{func(f *Facts) {
 		f.LoginProbes = map[string]string{"oauth2": "refused", "ldap": ""}
 	}}},
+	{"weak-password", "passwords (2)", changes{func(f *Facts) { f.WeakAdministrators = 2 }}},
+	{"weak-peer-secret", "random --peer-secret", changes{func(f *Facts) { f.Port = PeerPort{IP: "::", TLS: true, WeakSecret: true} }}},
 	{"guest", "users delete guest", changes{func(f *Facts) { f.Guest = true }}},
 	{"port-without-tls", "on understudy@1, understudy@2 and understudy@3", changes{openPort, on(2, openPort), on(3, openPort)}},
 	{"port-without-tls", "to off: mqtt", changes{func(f *Facts) { f.PlainPorts = []string{"mqtt"} }}},

@@ -39,6 +39,8 @@ type Facts struct {
 
 	Capacity *api.Capacity // nil before the first measurement
 
+	WeakAdministrators int // those who can log in from other hosts with a well-known password
+
 	Memory, Disk Resource
 	ReadOnly     string // why the node cannot write; empty if it can
 	Clocks       Clocks
@@ -86,6 +88,7 @@ type Cluster struct {
 	// IncompleteReplicas are the node's replicas that do not count as copies.
 	IncompleteReplicas []api.IncompleteReplica
 	Filling            string // see api.Status
+	AwaitsPeers        bool   // see api.Status
 }
 
 // Member is a voter or learner of the system group. Silence, Failed and Report are unused for the
@@ -149,6 +152,7 @@ type PeerPort struct {
 	Advertised string // this node's address in --cluster, or else --peer
 	IP         string // the address to which the port is bound
 	TLS        bool
+	WeakSecret bool
 }
 
 // Link is what a node knows about replication between clusters.

@@ -84,6 +84,7 @@ var kinds = map[string]kind{
 
 	api.ProblemFewReplicas:  {delay: 8 * time.Second, ownView: true, relayed: true},
 	api.ProblemUnpromoted:   {delay: 5 * time.Second, ownView: true, acceptable: true},
+	api.ProblemTwoVoters:    {delay: 10 * time.Second, ownView: true, canWait: true, acceptable: true},
 	api.ProblemRuleUnmet:    {delay: settle, ownView: true, acceptable: true},
 	api.ProblemMoveStuck:    {ownView: true},
 	api.ProblemDrainBlocked: {delay: settle, ownView: true},
@@ -111,6 +112,8 @@ var kinds = map[string]kind{
 	api.ProblemRabbitMQ:     {alike: true, canWait: true},
 	api.ProblemVersions:     {delay: 7 * 24 * time.Hour, ownView: true, canWait: true},
 	api.ProblemGuest:        {ownView: true, canWait: true, acceptable: true},
+	api.ProblemWeakPassword: {common: true, canWait: true, acceptable: true},
+	api.ProblemWeakSecret:   {common: true, canWait: true, acceptable: true},
 	api.ProblemPlainPort:    {common: true, canWait: true, acceptable: true},
 
 	api.ProblemNotEncrypted:  {delay: settle, acceptable: true},

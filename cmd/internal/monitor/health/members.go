@@ -23,6 +23,7 @@ func (c *Cluster) Service() api.Status {
 	s.Avoid = c.whyAvoided()
 	s.Incomplete = c.Incomplete
 	s.Filling = c.Filling
+	s.AwaitsPeers = c.AwaitsPeers
 	var running []uint64
 	for i := range c.Members {
 		m := &c.Members[i]

@@ -99,6 +99,21 @@ func unpromotedNodes(f *Facts) (found []api.Problem) {
 	return found
 }
 
+// twoVoters reports a cluster that is less available than a single node.
+func twoVoters(f *Facts) []api.Problem {
+	isThird := func(m Member) bool { return !m.Voter && !m.Proxy }
+	if f.voterCount() != 2 || slices.ContainsFunc(f.Members, isThird) || f.excluded() || f.quorumLost() {
+		return nil
+	}
+	return []api.Problem{{
+		ID:       api.ProblemTwoVoters,
+		Severity: api.Warning,
+		What:     "A cluster of two nodes tolerates no failure",
+		Why:      "A quorum needs both nodes. While either one is stopped, even for a restart, the other refuses all clients.",
+		Remedy:   "Add a third node.",
+	}}
+}
+
 func unmetRules(f *Facts) (found []api.Problem) {
 	if err := f.Placement.RulesError; err != "" {
 		return []api.Problem{{

@@ -95,6 +95,7 @@ var placementStates = []state{
 		f.Placement.Rules, _ = placement.Parse([]byte(`{"default": {"leaders": ["x"]}}`))
 	}}},
 	{"rule-unmet", "must be an object", changes{func(f *Facts) { f.Placement.RulesError = "placement: must be an object" }}},
+	{"two-nodes", "third node", changes{func(f *Facts) { f.Members = f.Members[:2] }}},
 	{"node-not-promoted", "nodes promote 3", changes{func(f *Facts) { f.Members[2].Voter = false }}},
 	{"move-stuck", "1h0m0s ago, and its step is copying (group 2: move a replica from node 4 to node 1", changes{grown, moving(time.Hour)}},
 	{"move-stuck", "vhosts move 'my shop' --cancel", changes{movedVhost("my shop", api.VhostMoveCopying, time.Hour)}},

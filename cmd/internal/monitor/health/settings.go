@@ -108,6 +108,33 @@ func defaultUser(f *Facts) []api.Problem {
 	}}
 }
 
+func weakPasswords(f *Facts) []api.Problem {
+	if f.WeakAdministrators == 0 {
+		return nil
+	}
+	return []api.Problem{{
+		ID:       api.ProblemWeakPassword,
+		Severity: api.Warning,
+		What:     fmt.Sprintf("Administrators have well-known passwords (%d)", f.WeakAdministrators),
+		Why:      "Anyone who reaches a node can guess such a password. The node's log names the users.",
+		Remedy:   "Change their passwords, or delete them.",
+	}}
+}
+
+func weakPeerSecret(f *Facts) []api.Problem {
+	if !f.Port.WeakSecret || platform.IsLoopback(f.Port.IP) {
+		return nil
+	}
+	return []api.Problem{{
+		ID:       api.ProblemWeakSecret,
+		Severity: api.Warning,
+		Node:     f.name(),
+		What:     "The peer port has a weak secret on " + f.name(),
+		Why:      "Anyone who reaches the port and guesses the secret or Erlang cookie can join the cluster, and read all messages.",
+		Remedy:   "Give all nodes a random --peer-secret or cookie of at least 20 characters.",
+	}}
+}
+
 func plainPort(f *Facts) []api.Problem {
 	if platform.IsLoopback(f.Port.IP) || f.Port.TLS { // any other host name counts as open
 		return plainClientPorts(f)

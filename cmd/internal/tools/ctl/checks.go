@@ -34,7 +34,7 @@ var checkCommands = needing(needsProcess, []command{
 			return nil
 		}, // run is reached only if the node has responded
 	},
-	{usage: "check_running", banner: "Checking if RabbitMQ is running on node {node} ...", run: checkRunning},
+	{usage: "check_running", banner: "Checking if RabbitMQ is running on node {node} ...", run: checkRunning(runningText)},
 	{usage: "is_running", banner: "Asking node {node} for its status ...", run: isRunning},
 	{usage: "is_booting", banner: "Asking node {node} for its boot status ...", run: isBooting},
 	{usage: "check_local_alarms", banner: alarmsBanner, run: check("local-alarms", "Node {node} reported no local alarms")},
@@ -79,6 +79,24 @@ var checkCommands = needing(needsProcess, []command{
 	{
 		usage: "check_if_node_is_mirror_sync_critical", banner: "Checking if node {node} is critical for data safety of any queues ...",
 		run: check("node-is-mirror-sync-critical", "Node {node} reported no classic mirrored queues without online synchronised mirrors"),
+	},
+	{
+		usage:  "check_if_new_quorum_queue_replicas_have_finished_initial_sync",
+		run:    checkRunning("Node {node} reported no replicas that are still being copied"),
+		banner: "Checking if node {node} has replicas that are still being copied ...",
+	},
+	{
+		usage:  "check_for_quorum_queues_without_an_elected_leader [PATTERN] [--across-all-vhosts]",
+		banner: "Checking if all queues of node {node} have a leader ...",
+		run:    check("quorum-queues-without-elected-leaders all-vhosts", "Node {node} reported all quorum queues as having a leader"),
+	},
+	{
+		usage: "check_if_cluster_has_classic_queue_mirroring_policy",
+		run:   check("metadata-store initialized", "No policy mirrors classic queues: the keys for mirroring have no effect"),
+	},
+	{
+		usage: "check_if_any_deprecated_features_are_used",
+		run:   check("metadata-store initialized", "No deprecated feature is in use: Understudy deprecates none"),
 	},
 	{
 		usage: "has_reached_target_cluster_size", banner: "Checking if the cluster of node {node} has reached its target size ...",
@@ -137,10 +155,10 @@ func checkListener(kind, text string) func(*call) error {
 	}
 }
 
-// running is identify, but accepts a drained node, so that a liveness probe does not end its
+// running is started, but accepts a drained node, so that a liveness probe does not end its
 // maintenance.
 func (c *call) running() error {
-	err := c.identify()
+	err := c.started()
 	if errors.As(err, new(notReady)) && c.isDrained() {
 		return nil
 	}
@@ -160,12 +178,15 @@ func (c *call) filled() error {
 	return nil
 }
 
-func checkRunning(c *call) error {
-	err := cmp.Or(c.running(), c.filled())
-	if err == nil {
-		c.say(c.expand(runningText))
+// checkRunning returns a command that prints the text if the node runs and has its data.
+func checkRunning(text string) func(*call) error {
+	return func(c *call) error {
+		err := cmp.Or(c.running(), c.filled())
+		if err == nil {
+			c.say(c.expand(text))
+		}
+		return err
 	}
-	return err
 }
 
 // isReady prints the text ready if the node is ready, and else the text otherwise. Unlike a health
@@ -240,6 +261,9 @@ func checkConnectivity(c *call) error {
 
 // hostOf returns the host at which a listener is reached from here.
 func (c *call) hostOf(l listener) string {
+	if c.otherHost != "" {
+		return c.otherHost
+	}
 	if u, err := url.Parse(c.remote()); err == nil && u.Host != "" {
 		return u.Hostname()
 	}

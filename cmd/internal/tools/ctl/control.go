@@ -68,7 +68,7 @@ func startApp(c *call) error {
 	// The socket is missing while the node opens its data, and permanently if the start fails.
 	grace, cancel := context.WithTimeout(context.Background(), defaultTimeout)
 	defer cancel()
-	return c.awaitReady(grace)
+	return c.awaitReady(grace, c.identify)
 }
 
 func memoryLimit(c *call) (api.AlarmLimits, error) {

@@ -166,17 +166,27 @@ func (c *call) identify() error {
 	default:
 		return err
 	}
-	if name := c.flags["node"]; name != "" && !c.isThisNode(name) {
+	if name := c.flags["node"]; name != "" && c.otherHost == "" && !c.isThisNode(name) {
 		if !named {
 			return errNameUnknown
 		}
 		return fmt.Errorf("unable to perform an operation on node '%s', because this is node '%s': "+
 			"omit -n, run the command on that node's host, or set %s to its admin port", name, c.node, urlVariable)
 	}
+	c.awaitsPeers = cluster.AwaitsPeers
 	if !cluster.Ready {
 		return notReady(cluster.Reason)
 	}
 	return nil
+}
+
+// started is identify, but accepts a node that only waits for its peers to start.
+func (c *call) started() error {
+	err := c.identify()
+	if errors.As(err, new(notReady)) && c.awaitsPeers {
+		return nil
+	}
+	return err
 }
 
 // isThisNode reports whether a value of -n means the node that has answered: by its own name, or by

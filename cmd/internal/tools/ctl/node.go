@@ -104,12 +104,12 @@ func (c *call) await(condition, alive func() error) error {
 func awaitStartup(c *call) error {
 	grace, cancel := context.WithTimeout(context.Background(), readyWait)
 	defer cancel()
-	return c.awaitReady(grace)
+	return c.awaitReady(grace, c.started)
 }
 
-// awaitReady waits until the node is ready. Once grace has ended, the node must at least respond.
-func (c *call) awaitReady(grace context.Context) error {
-	return c.await(c.identify, func() error {
+// awaitReady waits until ready returns nil. Once grace has ended, the node must at least respond.
+func (c *call) awaitReady(grace context.Context, ready func() error) error {
+	return c.await(ready, func() error {
 		if grace.Err() == nil {
 			return nil
 		}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"text/tabwriter"
 
@@ -55,7 +56,7 @@ func (c *call) table(columns []string, rows []object, streamed bool) {
 		c.jsonTable(columns, rows)
 	case len(rows) == 0:
 	case format == "csv":
-		c.textTable(columns, rows, true, ",", func(cell string) string { return `"` + strings.ReplaceAll(cell, `"`, `""`) + `"` })
+		c.textTable(columns, rows, true, ",", csvCell)
 	default:
 		if format == "pretty_table" {
 			aligned := tabwriter.NewWriter(c.Stdout, 0, 0, 2, ' ', 0)
@@ -64,6 +65,15 @@ func (c *call) table(columns []string, rows []object, streamed bool) {
 		}
 		c.textTable(columns, rows, !c.on("silent") && c.flags["table-headers"] != "false", "\t", func(cell string) string { return cell })
 	}
+}
+
+// csvCell quotes a cell. A text that a spreadsheet would take for a formula begins with an apostrophe.
+func csvCell(cell string) string {
+	_, notNumber := strconv.ParseFloat(cell, 64)
+	if strings.IndexAny(strings.TrimLeft(cell, " "), "=+-@\t\r\n") == 0 && notNumber != nil {
+		cell = "'" + cell
+	}
+	return `"` + strings.ReplaceAll(cell, `"`, `""`) + `"`
 }
 
 func (c *call) textTable(columns []string, rows []object, header bool, separator string, quote func(string) string) {

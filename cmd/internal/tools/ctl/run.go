@@ -50,14 +50,16 @@ func fail(code int, format string, args ...any) error {
 // call is one run of a command.
 type call struct {
 	Process
-	ctx     context.Context
-	command *command
-	args    []string
-	flags   map[string]string // by long name; a switch is "true" or "false"
-	node    string            // the node's name, once it has answered
-	web     *http.Client
-	printed bool  // the command has printed a result
-	broken  error // the first error of Stdout
+	ctx         context.Context
+	command     *command
+	args        []string
+	flags       map[string]string // by long name; a switch is "true" or "false"
+	node        string            // the node's name, once it has answered
+	web         *http.Client
+	otherHost   string // the host of the node that is checked through its peer port, or ""
+	awaitsPeers bool   // see api.Status
+	printed     bool   // the command has printed a result
+	broken      error  // the first error of Stdout
 }
 
 // Run carries out a command line, and returns its exit code.
@@ -97,6 +99,9 @@ func (c *call) execute() error {
 	ctx, cancel := context.WithTimeout(c.ctx, c.timeout())
 	defer cancel()
 	c.ctx = ctx
+	if err := c.selectNode(); err != nil {
+		return err
+	}
 	if err := c.connect(c.command.needs); err != nil {
 		return err
 	}

@@ -1,13 +1,16 @@
 package daemon
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net"
 	"os"
+	"strings"
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/node"
+	"github.com/understudy-mq/understudy/internal/task"
 )
 
 // systemd (Type=notify) kills a service that does not report readiness in time. Replaying a log or
@@ -42,14 +45,33 @@ func extendTimeout(more time.Duration) string {
 	return fmt.Sprintf("EXTEND_TIMEOUT_USEC=%d\n", more.Microseconds())
 }
 
-// announce notifies the service manager once the node has started.
+// announce notifies the service manager once the node has started, and then of each change of its state.
 func announce(ctx context.Context, n *node.Node) {
+	if os.Getenv("NOTIFY_SOCKET") == "" {
+		return
+	}
+	awaitStart(ctx, n)
+	for shown := ""; task.Sleep(ctx, extendInterval); {
+		if status := statusOf(n); status != shown {
+			notify("STATUS=" + status)
+			shown = status
+		}
+	}
+}
+
+// statusOf returns one line on the node's health.
+func statusOf(n *node.Node) string {
+	s := n.Management().Health.Service()
+	return strings.ReplaceAll(cmp.Or(s.Reason, s.Incomplete, "serving clients"), "\n", " ")
+}
+
+func awaitStart(ctx context.Context, n *node.Node) {
 	ticker := time.NewTicker(extendInterval)
 	defer ticker.Stop()
 	for alone := time.Duration(0); alone < aloneTimeout; {
 		select {
 		case <-n.Started():
-			notify("READY=1\nSTATUS=serving clients")
+			notify("READY=1\nSTATUS=" + statusOf(n))
 			return
 		case <-ctx.Done():
 			return
@@ -64,7 +86,7 @@ func announce(ctx context.Context, n *node.Node) {
 	notify("READY=1\nSTATUS=waiting for a quorum")
 	select {
 	case <-n.Started():
-		notify("STATUS=serving clients")
+		notify("STATUS=" + statusOf(n))
 	case <-ctx.Done():
 	}
 }
