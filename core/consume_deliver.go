@@ -156,6 +156,9 @@ func (m *Machine) deliver(q *queue, c *consumer, r ready.Ref) {
 		if len(c.Arguments) > 0 {
 			m.describeToMover(e, c, &r)
 		}
+		if r.Flags&flagNoted != 0 && h.session.subscriber != nil {
+			m.describeExpiry(e, q, &r)
+		}
 		if h.session.exact() {
 			m.weighDelivery(h.session.transcript, e)
 		}

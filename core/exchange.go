@@ -129,6 +129,9 @@ func (v *vhost) exchangeType(x *entry.ExchangeDeclare) (kind route.Kind, delayed
 		return route.Fanout, delayed, v.has(feature.Deduplication)
 	}
 	kind, ok = route.ParseKind(name)
+	if kind == route.JMSTopic {
+		return kind, delayed, v.has(feature.JMSTopicExchange)
+	}
 	return kind, delayed, ok && (kind != route.LocalRandom || v.has(feature.LocalRandomExchange))
 }
 

@@ -1,6 +1,7 @@
 package core_test
 
 import (
+	"bytes"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -237,6 +238,18 @@ var gateProbes = map[string]func(*testing.T, *coretest.Driver) any{
 		attachDevices(x, 1, subscribesToBurst)
 		x.do(burst(3000)...)
 		return x.ready(burstQueue)
+	},
+	"deliveries to a subscriber that have their expiry": func(t *testing.T, d *coretest.Driver) any {
+		var subscriber entry.Ref
+		for _, e := range d.Batch(1, attachSubscriber("c")) {
+			subscriber = entry.Ref{Session: e.Session, Epoch: e.Epoch, Channel: firstSubscriber.Channel}
+		}
+		effects := d.Batch(1, &entry.SubscriberOpen{Ref: subscriber},
+			&entry.QueueDeclare{Ref: subscriber, Name: "t", Arguments: table("x-message-ttl", int32(50))},
+			&entry.Consume{Ref: subscriber, Queue: "t", Tag: "t"}, publishTo("", "t", nil))
+		return len(slices.DeleteFunc(effects, func(e core.Effect) bool {
+			return e.Extra == nil || !bytes.Contains(e.Extra.Remarks, []byte(core.RemarkExpires))
+		}))
 	},
 	"refusals of a publish to too many queues for one command": func(t *testing.T, d *coretest.Driver) any {
 		x := newTenantOf(t, core.NewFanningOut(1), uint8(d.Machine.Level()))

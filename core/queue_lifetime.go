@@ -71,3 +71,14 @@ func (m *Machine) describeToMover(e *Effect, c *consumer, r *ready.Ref) {
 		extra.Remarks = message.AppendTable(slices.Clip(extra.Remarks), hidden)
 	}
 }
+
+// RemarkExpires is the last annotation (Extra.Remarks) of a delivery to a subscriber session, if the
+// message expires. Its value is that time in Unix milliseconds, which the record of a will cannot have.
+const RemarkExpires = "x-expires-at"
+
+func (m *Machine) describeExpiry(e *Effect, q *queue, r *ready.Ref) {
+	if at := q.expiresAt(r); at != 0 && m.has(feature.SubscribersSeeExpiry) {
+		extra := allocated(&e.Extra)
+		extra.Remarks = message.AppendTable(slices.Clip(extra.Remarks), message.Table{{Key: RemarkExpires, Value: at}})
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 
+	"github.com/understudy-mq/understudy/core/internal/route"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/core/selector"
 	"github.com/understudy-mq/understudy/internal/feature"
@@ -11,6 +12,9 @@ import (
 
 // selectorOf returns the selector in the arguments of a binding from exchange x, or nil.
 func (v *vhost) selectorOf(x *exchange, args message.Table) (*selector.Selector, error) {
+	if x.Type == route.JMSTopic {
+		return selector.ParseErlang(text(args, selector.ErlangArgument))
+	}
 	value, ok := args.Get(selector.Argument)
 	if !ok || !v.has(feature.BindingSelectors) {
 		return nil, nil
@@ -28,7 +32,7 @@ func (v *vhost) selectorOf(x *exchange, args message.Table) (*selector.Selector,
 // configureBinding passes a binding's selector to the router. An invalid selector predates
 // feature.BindingSelectors. It is ignored and filters nothing.
 func (v *vhost) configureBinding(b *binding) {
-	if !bytes.Contains(b.Arguments, []byte(selector.Argument)) {
+	if b.source.Type != route.JMSTopic && !bytes.Contains(b.Arguments, []byte(selector.Argument)) {
 		return
 	}
 	args, _ := message.ParseTable(b.Arguments) // the bind has validated the arguments

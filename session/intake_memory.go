@@ -27,9 +27,12 @@ func contentMemory(cmd entry.Addressed, arguments []byte) int {
 		bytes += len(x.Name) + bindingCopies*len(x.Key)
 	}
 	table, _ := message.ParseTable(arguments) // the state machine refuses a malformed table
-	value, _ := table.Get(selector.Argument)
-	text, _ := value.(string)
-	return bytes + elementBytes*elements(table) + selectorFactor*len(text)
+	for _, name := range []string{selector.Argument, selector.ErlangArgument} {
+		value, _ := table.Get(name)
+		text, _ := value.(string)
+		bytes += selectorFactor * len(text)
+	}
+	return bytes + elementBytes*elements(table)
 }
 
 // elements counts the values within a table or array, at any depth.

@@ -18,6 +18,8 @@ const (
 type Selector struct {
 	root   node
 	length int // length of the source text
+
+	onlyHeaders bool
 }
 
 // parser is a recursive descent parser. Each method parses the construct that it is named after,
@@ -47,7 +49,7 @@ func Parse(text string) (*Selector, error) {
 	if p.err != nil {
 		return nil, p.err
 	}
-	return &Selector{root, len(text)}, nil
+	return &Selector{root: root, length: len(text)}, nil
 }
 
 func (p *parser) step() {

@@ -399,6 +399,14 @@ const (
 	// After: a quorum queue keeps the message until that time.
 	ScheduledMessages Gate = 6
 
+	// Before: the exchange type x-jms-topic is refused.
+	// After: it routes by the selectors of RabbitMQ's JMS client.
+	JMSTopicExchange Gate = 6
+
+	// Before: a delivery to a subscriber session does not say when its message expires.
+	// After: it does, so that a will's Message Expiry Interval counts down.
+	SubscribersSeeExpiry Gate = 6
+
 	// Before: entry.Unreadable is unknown, so a connection that ends at an unreadable message fails its deliveries.
 	// After: they return to their queues without a failure.
 	UnreadableDeliveries Gate = 6

@@ -19,6 +19,7 @@ type outgoing struct {
 	parts     [][]byte // the pieces of a large payload that precede record.Body
 	original  []byte   // the publisher's topic, if the routing key does not preserve it
 	expired   bool
+	expires   int64  // when the message would have expired in its queue, in Unix milliseconds; 0 if unknown
 	publisher string // the client id in annotationPublisher, or ""
 	matched   []*entry.Subscription
 
@@ -140,12 +141,29 @@ func (s *sender) read(e *session.Event) (*outgoing, error) {
 		return nil, err
 	}
 	o.parts = parts
-	core.Render(&o.record, e.Extra)
+	core.Render(&o.record, o.takeExpiry(e.Extra))
 	o.decode(s.opts.MQTT.Exchange, s.version)
 	if trace := s.traced.Context(e, &o.record); trace != "" {
 		o.Properties = o.Properties.WithUser(endpoint.HeaderTrace, trace)
 	}
 	return o, nil
+}
+
+// takeExpiry sets o.expires, and returns a delivery's additions without core.RemarkExpires.
+func (o *outgoing) takeExpiry(extra *core.Extra) *core.Extra {
+	o.expires = 0
+	if extra == nil {
+		return nil
+	}
+	remarks, _ := message.ParseTable(extra.Remarks)
+	last := len(remarks) - 1
+	if last < 0 || remarks[last].Key != core.RemarkExpires {
+		return extra
+	}
+	o.expires, _ = message.Integer(remarks[last].Value)
+	rest := *extra
+	rest.Remarks = message.AppendTable(nil, remarks[:last])
+	return &rest
 }
 
 // retainedFor returns the subscription for which a retained message was copied, or "" for any other
@@ -190,8 +208,13 @@ func (s *sender) applySubscriptions(e *session.Event, o *outgoing, retained bool
 	for _, x := range o.matched {
 		granted = max(granted, byte(x.Options&optionQoS))
 		asPublished = asPublished || x.Options&optionRetainAsPublished != 0
-		if id := uint32(x.Options >> identifierShift); id != 0 {
-			o.identifiers = append(o.identifiers, id)
+		o.identify(x)
+	}
+	if len(o.matched) == 0 { // a subscription with a new QoS has left the message in its former queue
+		for _, x := range s.subscriptions.matchTopic(nil, string(o.Topic)) {
+			if !x.Shared && (!retained || topic.Shorten(x.Name) == retainedFor(e)) {
+				o.identify(x)
+			}
 		}
 	}
 	switch {
@@ -204,6 +227,13 @@ func (s *sender) applySubscriptions(e *session.Event, o *outgoing, retained bool
 	o.QoS = min(o.QoS, granted)
 	o.Retain = retained || (o.Retain && asPublished)
 	return len(o.matched) > 0 || o.Topic[0] != '$'
+}
+
+// identify adds a subscription's identifier, if it has one.
+func (o *outgoing) identify(x *entry.Subscription) {
+	if id := uint32(x.Options >> identifierShift); id != 0 {
+		o.identifiers = append(o.identifiers, id)
+	}
 }
 
 // match sets o.matched to the subscriptions that have led a message to a queue, and restores the

@@ -84,6 +84,9 @@ func (o *outgoing) fromOriginal(head *amqp10.Head) bool {
 		if p.ID == wire.MessageExpiry && !message.HasAny(o.record.Properties, message.PropExpiration) {
 			continue // a dead letter has lost its expiry
 		}
+		if p.ID == wire.MessageExpiry && arrived == 0 && o.expires != 0 { // a will
+			arrived = o.expires - int64(p.Number)*1000
+		}
 		if p.ID == wire.MessageExpiry && arrived != 0 {
 			left := int64(p.Number) - max(time.Now().UnixMilli()-arrived, 0)/1000
 			o.expired = left <= 0

@@ -42,6 +42,7 @@ var ExchangeTypes = []Named{
 	{Name: "x-modulus-hash", Description: "by a hash of the routing key", Enabled: true},
 	{Name: "x-random", Description: "to one random binding", Enabled: true},
 	{Name: "x-local-random", Description: "to one random binding; all queues of a vhost are on the same nodes", Enabled: true},
+	{Name: "x-jms-topic", Description: "by the selectors of RabbitMQ's JMS client", Enabled: true},
 	{Name: "x-delayed-message", Description: "as another type, after a delay", Enabled: true},
 	{Name: "x-message-deduplication", Description: "to all bound queues, without duplicates", Enabled: true},
 }

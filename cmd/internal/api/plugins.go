@@ -11,7 +11,7 @@ var BuiltInPlugins = []string{
 	"rabbitmq_amqp1_0", "rabbitmq_auth_backend_oauth2", "rabbitmq_auth_mechanism_ssl",
 	"rabbitmq_consistent_hash_exchange", "rabbitmq_delayed_message_exchange",
 	"rabbitmq_event_exchange", "rabbitmq_exchange_federation", "rabbitmq_federation",
-	"rabbitmq_federation_common", "rabbitmq_federation_management",
+	"rabbitmq_federation_common", "rabbitmq_federation_management", "rabbitmq_jms_topic_exchange",
 	"rabbitmq_management", "rabbitmq_management_agent", "rabbitmq_message_deduplication",
 	"rabbitmq_prometheus", "rabbitmq_queue_federation", "rabbitmq_random_exchange",
 	"rabbitmq_shovel", "rabbitmq_shovel_management", "rabbitmq_web_dispatch",

@@ -329,3 +329,37 @@ func TestNoLocalHoldsForOverlappingMQTTSubscriptionsAndForWills(t *testing.T) {
 		c.Want("t q2 #4")
 	})
 }
+
+func TestTheExpiryOfAWillCountsDownFromItsPublish(t *testing.T) {
+	withMQTT(t, nil, func(t *testing.T, n *Node) {
+		const messageExpiry = 0x02
+		absent := mqtttest.Options{ID: "absent", Persistent: true}
+		openMQTT(t, n, absent).Subscribe("t", 1).Want("SUBACK 01").Send(mqtttest.Disconnect, "").Want("closed")
+		will := &mqtttest.Message{Topic: "t", Payload: "x", QoS: 1, Retain: true, Properties: mqtttest.Number(messageExpiry, 60)}
+		device := openMQTT(t, n, mqtttest.Options{ID: "device", Will: will})
+		time.Sleep(3 * time.Second)
+		device.Send(mqtttest.Disconnect, "\x04").Want("closed")
+		time.Sleep(5500 * time.Millisecond)
+		queued := mqtttest.Dial(t, n, absent).Want("CONNACK present 00", "t q1 #1 x")
+		retained := openMQTT(t, n, mqtttest.Options{}).Subscribe("t", 0).Want("SUBACK 00", "t q0 retained x")
+		if want := mqtttest.Number(messageExpiry, 55); queued.Properties != want || retained.Properties != want {
+			t.Errorf("the queued will has %q, and the retained one %q; want %q", queued.Properties, retained.Properties, want)
+		}
+	})
+}
+
+func TestABacklogKeepsItsIdentifierWhenItsSubscriptionGetsAnotherQoS(t *testing.T) {
+	withMQTT(t, nil, func(t *testing.T, n *Node) {
+		const identifier, receiveOne = "\x0b\x05", "\x21\x00\x01"
+		subscribe := "\x00\x01\x02" + identifier + mqtttest.Text("t")
+		c := openMQTT(t, n, mqtttest.Options{ID: "c", Properties: receiveOne}).Send(0x82, subscribe+"\x01").Want("SUBACK 01")
+		publisher := openMQTT(t, n, mqtttest.Options{})
+		for range 2 {
+			publisher.Publish(mqtttest.Message{Topic: "t", QoS: 1}).Want("PUBACK #1")
+		}
+		c.Want("t q1 #1").Send(0x82, subscribe+"\x00").Want("SUBACK 00").Ack(mqtttest.Puback, 1).Want("t q1 #2")
+		if c.Properties != identifier {
+			t.Errorf("the second message has the properties %q", c.Properties)
+		}
+	})
+}

@@ -38,10 +38,12 @@ const (
 	Random         // one destination per message
 	ModulusHash    // as ConsistentHash, all weights being 1
 	LocalRandom    // as Random; its bindings have no key
+	JMSTopic       // as Fanout; each binding has a compiled selector
 )
 
 var kindNames = [...]string{Direct: "direct", Fanout: "fanout", Topic: "topic", Headers: "headers",
-	ConsistentHash: "x-consistent-hash", Random: "x-random", ModulusHash: "x-modulus-hash", LocalRandom: "x-local-random"}
+	ConsistentHash: "x-consistent-hash", Random: "x-random", ModulusHash: "x-modulus-hash", LocalRandom: "x-local-random",
+	JMSTopic: "x-jms-topic"}
 
 // String returns the exchange type's AMQP name.
 func (k Kind) String() string { return kindNames[k] }

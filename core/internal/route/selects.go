@@ -35,7 +35,11 @@ func (w *walk) selects(b *binding) bool {
 		return true
 	}
 	w.openHeaders()
-	matches, steps, gaveUp := b.selector.Decide(w.headers.named)
+	fields := w.headers.named
+	if b.selector.OnlyHeaders() {
+		fields = w.headers.comparable
+	}
+	matches, steps, gaveUp := b.selector.Decide(fields)
 	w.steps += steps
 	if gaveUp {
 		w.gaveUp = true
@@ -81,6 +85,11 @@ func (h *headers) named(name string) any {
 		}
 		name = PropertyPrefix + property
 	}
+	return h.comparable(name)
+}
+
+// comparable returns a field in a type that selectors can compare, or nil.
+func (h *headers) comparable(name string) any {
 	value, _ := h.get(name)
 	b, isBytes := value.([]byte)
 	if !isBytes {
