@@ -2,9 +2,11 @@ package main
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/spf13/cobra"
 
+	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/tools/console"
 )
@@ -16,6 +18,9 @@ func auditCommand() *cobra.Command {
 		func(c *client, _ []string) error {
 			columns := []string{"TIME", "NODE", "EVENT", "BY", "ABOUT", "VHOST", "FROM", "PRINCIPAL", "TEXT"}
 			return list(c, fmt.Sprintf("/api/audit?count=%d&changes=%v", count, changes), columns, func(x api.AuditLine) []any {
+				if x.Outcome != "" && x.Outcome != audit.Done {
+					x.Text = strings.TrimSpace(x.Text + " (" + x.Outcome + ")")
+				}
 				return []any{
 					console.Time(x.Time.UnixMilli()), x.Node, x.Event, orDash(x.By), orDash(x.User), orDash(x.Vhost), orDash(x.Peer),
 					orDash(x.Principal), orDash(x.Text),

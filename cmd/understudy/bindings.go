@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/text/safetext"
 )
 
 // binding is an api.Binding whose arguments keep their exact numbers.
@@ -54,7 +55,7 @@ func bindingVerb(name, short string, run func(c *client, path string, b api.NewB
 			}
 			return run(c, "/api/bindings/"+url.PathEscape(vhost)+"/e/"+url.PathEscape(args[0])+kind+url.PathEscape(args[1]), b)
 		})
-	cmd.Example = "  understudy bindings " + name + " orders invoices 'order.*'"
+	cmd.Example = "  understudy bindings " + safetext.ShellWord(name) + " orders invoices 'order.*'"
 	cmd.Flags().BoolVar(&toExchange, "to-exchange", false, "DESTINATION is an exchange, not a queue")
 	cmd.Flags().StringVar(&arguments, "arguments", "{}", "binding arguments as JSON, such as "+example)
 	return cmd

@@ -13,6 +13,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/host/keyring"
+	"github.com/understudy-mq/understudy/cmd/internal/text/safetext"
 	"github.com/understudy-mq/understudy/cmd/internal/tools/console"
 	"github.com/understudy-mq/understudy/cmd/internal/tools/offline"
 )
@@ -97,16 +98,17 @@ func checkRejoin(j *offline.Rejoin, sources string) (err error) {
 // commandsAfterRejoin returns the command lines that start this node, join and promote a further
 // node, and list the unreplicated messages.
 func commandsAfterRejoin(j *offline.Rejoin, id uint64, former string) []string {
-	follow := "--link-source " + strings.Join(j.Sources, ",")
+	linkArguments := "--link-source " + safetext.ShellWord(strings.Join(j.Sources, ","))
 	if j.Token != "" || !offline.HasLinkKeys(j.Data) {
-		follow += " --link-token-file FILE"
+		linkArguments += " --link-token-file FILE"
 	}
-	follow += keyArguments(j.Program.Keys)
+	linkArguments += keyArguments(j.Program.Keys)
 	return []string{
-		fmt.Sprintf("understudy serve --data %s --node-id %d --link-seed %d %s", j.Data, id, id, follow),
-		fmt.Sprintf("understudy serve --data DIR --node-id N --join http://ADMIN-ADDRESS --peer ADDRESS %s", follow),
+		fmt.Sprintf("understudy serve --data %s --node-id %d --link-seed %d %s", safetext.ShellWord(j.Data), id, id, linkArguments),
+		fmt.Sprintf("understudy serve --data DIR --node-id N --join http://ADMIN-ADDRESS --peer ADDRESS %s", linkArguments),
 		"understudy nodes promote N --admin-url http://ADMIN-ADDRESS",
-		fmt.Sprintf("understudy standby lost-tail --data %s --admin-url URL-OF-THE-NEW-PRIMARY%s", former, keyArguments(j.Program.Keys)),
+		fmt.Sprintf("understudy standby lost-tail --data %s --admin-url URL-OF-THE-NEW-PRIMARY%s",
+			safetext.ShellWord(former), keyArguments(j.Program.Keys)),
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/node"
 	"github.com/understudy-mq/understudy/cmd/internal/site/backup"
 	"github.com/understudy-mq/understudy/cmd/internal/site/standby"
+	"github.com/understudy-mq/understudy/cmd/internal/text/safetext"
 	"github.com/understudy-mq/understudy/cmd/internal/tools/console"
 )
 
@@ -115,7 +116,7 @@ Join each further node with an empty data directory:
 
   understudy serve --data DIR --node-id N --join http://ADMIN-ADDRESS --peer ADDRESS
   understudy nodes promote N --admin-url http://ADMIN-ADDRESS
-`, cfg.Data, cfg.NodeID, cfg.Peer, keyArguments(cfg.EncryptionKeys()))
+`, safetext.ShellWord(cfg.Data), cfg.NodeID, safetext.ShellWord(cfg.Peer), keyArguments(cfg.EncryptionKeys()))
 	if err == nil && r.AutomaticFailover {
 		_, err = fmt.Fprint(out, restoredPairSteps)
 	}

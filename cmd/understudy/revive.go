@@ -7,6 +7,7 @@ import (
 	"io"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/text/safetext"
 	"github.com/understudy-mq/understudy/cmd/internal/tools/console"
 )
 
@@ -55,7 +56,7 @@ func (c *client) confirmRevival(in io.Reader, named string, p *api.LinkPlan) err
 		named, _ = bufio.NewReader(in).ReadString('\n') // the end of input is a wrong ID
 	}
 	if !c.namesCluster(named, p.GivesUp) {
-		return fmt.Errorf("nothing was changed. To continue: understudy standby promote --force --other-site %s", p.GivesUp)
+		return fmt.Errorf("nothing was changed. To continue: understudy standby promote --force --other-site %s", safetext.ShellWord(p.GivesUp))
 	}
 	return nil
 }

@@ -36,6 +36,9 @@ tls:
   nodeSecret: "" # between nodes and for the backup; also needs ca.crt, of a CA that signs nothing else
   adminSecret: "" # for the admin port; also needs ca.crt, and the name RELEASE.NAMESPACE.svc.CLUSTERDOMAIN
 
+# An existing Secret with the key "secret", which protects the peer port without certificates.
+peerSecret: ""
+
 # Opens the peer port to the nodes only, and the metrics port to the release's namespace.
 networkPolicy:
   enabled: true

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
 	"github.com/understudy-mq/understudy/cmd/internal/admin/page"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
@@ -53,7 +54,7 @@ type Cluster interface {
 	// Audit returns lines from all nodes' audit logs, newest first.
 	Audit(ctx context.Context, ask api.AuditAsk) []api.AuditLine
 	// Record writes a line without details to the audit log.
-	Record(ctx context.Context, by, event string)
+	Record(ctx context.Context, e audit.Event)
 	// LoginAttempts returns the login counters of the named node. Errors: NotFound, Unavailable.
 	LoginAttempts(ctx context.Context, node string) ([]api.LoginAttempts, error)
 }

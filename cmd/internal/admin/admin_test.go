@@ -19,6 +19,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
 	"github.com/understudy-mq/understudy/cmd/internal/access/identity"
 	"github.com/understudy-mq/understudy/cmd/internal/access/identity/signin"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
@@ -116,7 +117,7 @@ func (f *fake) LoginAttempts(_ context.Context, node string) ([]api.LoginAttempt
 	}
 	return []api.LoginAttempts{{Protocol: "http", All: 3, Failed: 1, Succeeded: 2}}, nil
 }
-func (f *fake) Record(context.Context, string, string) {}
+func (f *fake) Record(context.Context, audit.Event) {}
 
 func (f *fake) AddMember(_ context.Context, _ string, m api.NewMember) error {
 	id, address := m.ID, m.Address

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
 
@@ -137,9 +138,25 @@ func (h *Handler) history(w http.ResponseWriter, r *http.Request) {
 // auditDefault and auditMax are the default and the maximum number of audit lines in a response.
 const auditDefault, auditMax = 100, 1000
 
-// record writes the caller's request to the audit log, before it is carried out.
-func (h *Handler) record(r *http.Request, event string) {
-	h.o.Cluster.Record(r.Context(), caller(r).Name, event)
+// recorded writes the caller's request to the audit log. The writer that it returns adds the outcome.
+func (h *Handler) recorded(w http.ResponseWriter, r *http.Request, event string) http.ResponseWriter {
+	h.o.Cluster.Record(r.Context(), audit.Event{Event: audit.Requested, By: caller(r).Name, Text: event, Outcome: audit.Started})
+	return &heldAnswer{ResponseWriter: w, check: func(status int) error {
+		h.o.Cluster.Record(r.Context(), audit.Event{Event: event, By: caller(r).Name, Outcome: outcomeOf(status)})
+		return nil
+	}}
+}
+
+func outcomeOf(status int) string {
+	switch {
+	case status >= http.StatusInternalServerError:
+		return audit.Unknown
+	case status >= http.StatusBadRequest:
+		return audit.Refused
+	case status == http.StatusAccepted:
+		return audit.Started
+	}
+	return audit.Done
 }
 
 func (h *Handler) audit(w http.ResponseWriter, r *http.Request) {

@@ -41,7 +41,7 @@ func (h *Handler) failoverRoutes() router {
 				if c.Force {
 					event += "_forced"
 				}
-				h.record(r, event)
+				w = h.recorded(w, r, event)
 				err = run(r.Context(), c)
 			}
 			done(w, err)

@@ -60,7 +60,7 @@ func (h *Handler) linkPlan(w http.ResponseWriter, r *http.Request) {
 }
 
 func (h *Handler) cancelSwitchover(w http.ResponseWriter, r *http.Request) {
-	h.record(r, "switchover_cancelled")
+	w = h.recorded(w, r, "switchover_cancelled")
 	done(w, h.o.Link.Cancel(r.Context()))
 }
 
@@ -94,7 +94,7 @@ func (h *Handler) promote(w http.ResponseWriter, r *http.Request) {
 		promote = h.o.Link.ForcePromote
 		event = "promotion_forced"
 	}
-	h.record(r, event)
+	w = h.recorded(w, r, event)
 	if !waits(r) && !force {
 		h.begin(w, r, nil)
 		return
@@ -116,7 +116,7 @@ func (h *Handler) switchover(w http.ResponseWriter, r *http.Request) {
 		done(w, err)
 		return
 	}
-	h.record(r, "switchover")
+	w = h.recorded(w, r, "switchover")
 	if !waits(r) {
 		h.begin(w, r, &s)
 		return

@@ -32,7 +32,7 @@ func (h *Handler) removeStandby(w http.ResponseWriter, r *http.Request) {
 	if removal.Force {
 		event = "standby_removed_forced"
 	}
-	h.record(r, event)
+	w = h.recorded(w, r, event)
 	reader, err := h.o.Standbys.RemoveStandby(r.Context(), removal.Force)
 	if err == nil {
 		err = h.o.Health.Forget(r.Context(), reader)
@@ -52,7 +52,7 @@ func (h *Handler) invite(w http.ResponseWriter, r *http.Request) {
 		done(w, err)
 		return
 	}
-	h.record(r, "invitation")
+	w = h.recorded(w, r, "invitation")
 	invitation, err := h.o.Pairing.Invite(r.Context(), n)
 	if err != nil {
 		done(w, err)

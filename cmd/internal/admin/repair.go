@@ -1,10 +1,15 @@
 package admin
 
 import (
+	"bytes"
 	"context"
+	"encoding/json"
+	"fmt"
+	"io"
 	"maps"
 	"net/http"
 	"slices"
+	"strings"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
@@ -31,6 +36,10 @@ func (h *Handler) listDelayed(w http.ResponseWriter, r *http.Request) {
 	}
 	for name, text := range x.Texts() {
 		*text = query.Get(name)
+		if *text == "" && query.Has(name) && isCondition(name) {
+			refuseEmpty(w, name)
+			return
+		}
 	}
 	x.Handles = query["handle"]
 	page, err := h.on(r).Messages.DelayedMessages(r.Context(), caller(r).Name, vhost, x, count)
@@ -46,7 +55,7 @@ func (h *Handler) repair(action api.RepairAction) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		vhost, query, ok := h.strictQuery(w, r, "dry-run")
 		var x api.MessageSelection
-		if !ok || unclearDryRun(w, r, query) || !decodeStrictly(w, r, &x) {
+		if !ok || unclearDryRun(w, r, query) || !decodeSelection(w, r, &x) {
 			return
 		}
 		result, err := h.on(r).Messages.RepairMessages(r.Context(), caller(r).Name, vhost, action, x, asked(r, "dry-run"))
@@ -60,4 +69,33 @@ func (h *Handler) repair(action api.RepairAction) http.HandlerFunc {
 			answer(w, http.StatusMultiStatus, result)
 		}
 	}
+}
+
+// isCondition reports whether a field of a MessageSelection narrows the selection.
+func isCondition(name string) bool {
+	return !slices.Contains([]string{"after", "to", "all"}, strings.ToLower(name))
+}
+
+func refuseEmpty(w http.ResponseWriter, condition string) {
+	fail(w, http.StatusBadRequest, "bad_request", fmt.Sprintf("the condition %q is empty: give it a value, or leave it out", condition))
+}
+
+// decodeSelection is like decodeStrictly, and refuses an empty condition. A script with an unset variable
+// would otherwise select more messages than it means to.
+func decodeSelection(w http.ResponseWriter, r *http.Request, x *api.MessageSelection) bool {
+	var body bytes.Buffer
+	r.Body = io.NopCloser(io.TeeReader(r.Body, &body))
+	if !decodeStrictly(w, r, x) {
+		return false
+	}
+	var fields map[string]any
+	_ = json.Unmarshal(body.Bytes(), &fields) // only an empty body fails, which has no fields
+	for _, name := range slices.Sorted(maps.Keys(fields)) {
+		list, isList := fields[name].([]any)
+		if isCondition(name) && (fields[name] == nil || fields[name] == "" || (isList && len(list) == 0)) {
+			refuseEmpty(w, name)
+			return false
+		}
+	}
+	return true
 }

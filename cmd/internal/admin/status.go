@@ -86,6 +86,6 @@ func (h *Handler) clusterHealth(w http.ResponseWriter, _ *http.Request) {
 
 func (h *Handler) forgetReader(w http.ResponseWriter, r *http.Request) {
 	name := r.PathValue("name")
-	h.record(r, "reader_forgotten")
+	w = h.recorded(w, r, "reader_forgotten")
 	done(w, h.o.Health.Forget(r.Context(), name))
 }

@@ -17,6 +17,12 @@ type AuditLine struct {
 	// UserPrincipal distinguishes the affected user from others of the same name, in a change that can
 	// concern a token or LDAP user.
 	UserPrincipal string `json:"user_principal,omitempty"`
+	// Outcome is done, started, refused or unknown. Lines of earlier releases have none.
+	Outcome string `json:"outcome,omitempty"`
+	// An action on messages has their number, their destination queue, and the names of the first ones.
+	Count    int      `json:"count,omitempty"`
+	To       string   `json:"to,omitempty"`
+	Messages []string `json:"messages,omitempty"`
 }
 
 // AuditAsk is the query of /api/audit.

@@ -2,7 +2,8 @@ package api
 
 import (
 	"slices"
-	"strings"
+
+	"github.com/understudy-mq/understudy/cmd/internal/text/safetext"
 )
 
 // NextCommand is the command that leads out of a problem in the cluster's present state.
@@ -46,4 +47,10 @@ func (c NextCommand) Elsewhere() *NextCommand {
 }
 
 // String returns the command line.
-func (c NextCommand) String() string { return "understudy " + strings.Join(c.Words, " ") }
+func (c NextCommand) String() string {
+	line := "understudy"
+	for _, word := range c.Words {
+		line += " " + safetext.ShellWord(word)
+	}
+	return line
+}

@@ -9,6 +9,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/scrub"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/site/rejoin"
+	"github.com/understudy-mq/understudy/cmd/internal/text/safetext"
 	"github.com/understudy-mq/understudy/internal/damage"
 )
 
@@ -25,7 +26,7 @@ func Start(ctx context.Context, o Options) (*Node, error) {
 	}
 	if errors.Is(err, damage.ErrNoCopy) {
 		err = fmt.Errorf("%w. If other nodes have all its data, start this one with an empty data directory. Otherwise restore a backup, "+
-			"or keep everything that is intact: understudy recover --data %s --force-new-cluster", err, o.Config.Data)
+			"or keep everything that is intact: understudy recover --data %s --force-new-cluster", err, safetext.ShellWord(o.Config.Data))
 	}
 	return n, err
 }

@@ -55,6 +55,7 @@ type leaving struct {
 	givingWay   chan struct{} // closed by restart
 	restart     func()
 	givingWayTo atomic.Pointer[string] // the peer address of a cluster with a better claim
+	departed    bool                   // this start has moved a former cluster's data aside
 	caughtUp    bool                   // set by Stop: the state showed every confirmed message
 	left        holdings               // set once the groups have stopped
 }
@@ -93,6 +94,7 @@ func (n *Node) depart() error {
 		}
 		n.log.Warn("this node has left its former cluster, whose data is moved aside and can be deleted", "path", n.dir.Path(aside))
 	}
+	n.departed = true
 	return departure{Through: d.Through}.write(n.dir)
 }
 

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"log/slog"
 	"time"
 
@@ -23,6 +24,9 @@ func (n *Node) openAudit() (err error) {
 	n.audit, err = audit.Open(n.cfg.Data, audit.Options{FS: n.dir.FS(), Logger: n.log})
 	if err == nil {
 		n.onClose(n.audit.Close)
+	}
+	if err == nil && n.departed {
+		n.audit.Keep(audit.Event{Event: "cluster_left", Text: "to join: " + cmp.Or(n.joinAt, "as configured")})
 	}
 	return err
 }

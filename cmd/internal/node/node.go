@@ -82,7 +82,7 @@ type Options struct {
 	Gauges alarm.Gauges
 	// MemoryLimitChanged is called when an administrator sets the memory alarm's limit. May be nil.
 	MemoryLimitChanged func(bytes uint64)
-	// MemoryLimitReloaded is called when a reload changes the memory alarm's limit. May be nil.
+	// MemoryLimitReloaded is called when a reload or a resize changes the memory alarm's limit. May be nil.
 	MemoryLimitReloaded func(bytes uint64)
 	// Replaying is called before and during each replay for a search of the message history. May be
 	// nil.

@@ -92,13 +92,14 @@ func (n *Node) openBroker() error {
 		gauges = alarm.System(n.cfg.Data)
 	}
 	n.alarms = alarms.New(alarms.Options{
-		Groups: n.groups,
-		Flow:   n.broker.Flow(),
-		Events: n.reports.Hub,
-		Logger: n.log,
-		Gauges: gauges,
-		Disk:   n.space,
-		Limits: n.cfg.Alarms(),
+		Groups:  n.groups,
+		Flow:    n.broker.Flow(),
+		Events:  n.reports.Hub,
+		Logger:  n.log,
+		Gauges:  gauges,
+		Disk:    n.space,
+		Limits:  n.cfg.Alarms(),
+		Resized: n.o.MemoryLimitReloaded,
 	})
 	n.encryption = encryption.New(encryption.Options{
 		Node:   n.Name(),

@@ -14,6 +14,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/placement"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/text/jsontext"
+	"github.com/understudy-mq/understudy/cmd/internal/text/safetext"
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
@@ -158,7 +159,7 @@ func (l *loader) firstClass(d *definitions.File) []definitions.Source {
 	}
 	l.log.Info("this node replaces a single RabbitMQ node, so it uses the durability class confirmed: "+
 		"confirms wait for the disk, and deliveries do not",
-		"to_sync_everything", "rabbitmqctl clear_global_parameter "+placement.Parameter)
+		"to_sync_everything", "rabbitmqctl clear_global_parameter "+safetext.ShellWord(placement.Parameter))
 	rules := jsontext.Marshal(map[string]any{"default": map[string]string{"sync": placement.SyncConfirmed}})
 	return translatedSource("global_parameters", []api.GlobalParameter{{Name: placement.Parameter, Value: rules}})
 }

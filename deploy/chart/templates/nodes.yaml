@@ -138,6 +138,10 @@ spec:
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
             - name: UNDERSTUDY_NODE_ID
               valueFrom: {fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}}
+            {{- with .Values.peerSecret }}
+            - name: UNDERSTUDY_PEER_SECRET
+              valueFrom: {secretKeyRef: {name: {{ quote . }}, key: secret}}
+            {{- end }}
             {{- if $zones.enabled }}
             - name: UNDERSTUDY_ZONE
               valueFrom: {fieldRef: {fieldPath: {{ $zones.podLabel | default "topology.kubernetes.io/zone" | printf "metadata.labels['%s']" | quote }}}}

@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -38,6 +40,12 @@ type Event struct {
 	// UserPrincipal is the principal of the user whom a change affects (the field User). It is set for
 	// changes that can affect an OAuth 2 or LDAP user.
 	UserPrincipal string `json:"user_principal,omitempty"`
+	// Outcome is done, started, refused or unknown. Lines of earlier releases have none.
+	Outcome string `json:"outcome,omitempty"`
+	// An action on messages has their number, their destination queue, and the names of the first ones.
+	Count    int      `json:"count,omitempty"`
+	To       string   `json:"to,omitempty"`
+	Messages []string `json:"messages,omitempty"`
 }
 
 const (
@@ -50,6 +58,20 @@ const (
 
 // truncationMark is appended to a text that was truncated to textBytesMax.
 const truncationMark = " [cut at 1024 bytes]"
+
+// The outcomes of an event. Without one, a line gets Refused if its name says so, and otherwise Done.
+const (
+	Done    = "done"
+	Started = "started" // the work continues after this line
+	Refused = "refused"
+	Unknown = "unknown" // the request has failed, and may have taken effect
+)
+
+// Requested is the event that precedes a failover or a similar step, in case the node does not survive it.
+const Requested = "requested"
+
+// MessagesMax is the most messages that a line names.
+const MessagesMax = 20
 
 // Options configure a Log.
 type Options struct {
@@ -185,7 +207,16 @@ func (l *Log) Keep(e Event) {
 func (l *Log) add(e Event, awaited bool) (over <-chan struct{}) {
 	e.Time = l.o.Now().UTC()
 	e.Principal = e.principal() // not redacted: an issuer's URL and an address look like credentials
-	for _, text := range []*string{&e.User, &e.By, &e.Vhost, &e.Text} {
+	if e.Event == denied || strings.HasSuffix(e.Event, "_refused") {
+		e.Outcome = Refused
+	}
+	e.Outcome = cmp.Or(e.Outcome, Done)
+	e.Messages = slices.Clone(e.Messages[:min(len(e.Messages), MessagesMax)])
+	texts := []*string{&e.User, &e.By, &e.Vhost, &e.Text, &e.To}
+	for i := range e.Messages {
+		texts = append(texts, &e.Messages[i])
+	}
+	for _, text := range texts {
 		if *text = safetext.Redact(*text); len(*text) > textBytesMax {
 			*text = (*text)[:textBytesMax-len(truncationMark)] + truncationMark
 		}

@@ -13,10 +13,12 @@ import (
 const denied = "denied"
 
 // readOnlyEvents are the events that record no change. Any client can cause some of them.
-var readOnlyEvents = []string{"login", "login_refused", "login_explained", denied, "messages_searched"}
+var readOnlyEvents = []string{"login", "login_refused", "login_explained", denied, "messages_searched", Requested}
 
 // IsChange reports whether the event records a change.
-func (e *Event) IsChange() bool { return !slices.Contains(readOnlyEvents, e.Event) }
+func (e *Event) IsChange() bool {
+	return e.Outcome != Refused && !slices.Contains(readOnlyEvents, e.Event)
+}
 
 // preserveChanges appends the changes in the file that a rotation drops to the file with the next
 // number. That file has only changes, so only newer changes displace them.

@@ -23,8 +23,8 @@ func (a auditor) Keep(e audit.Event) {
 }
 
 // Record implements admin.Cluster.
-func (c *Cluster) Record(ctx context.Context, by, event string) {
-	c.scoped(ctx).audit.Keep(audit.Event{Event: event, By: by})
+func (c *Cluster) Record(ctx context.Context, e audit.Event) {
+	c.scoped(ctx).audit.Keep(e)
 }
 
 // Audit returns lines from the audit logs of all nodes that respond, newest first.
@@ -55,6 +55,7 @@ func (c *Cluster) ownAudit(ask *api.AuditAsk) []api.AuditLine {
 		rows = append(rows, api.AuditLine{
 			Time: e.Time, Event: e.Event, User: e.User, By: e.By, Peer: e.Peer, Vhost: e.Vhost, Text: e.Text,
 			Principal: e.Principal, UserPrincipal: e.UserPrincipal,
+			Outcome: e.Outcome, Count: e.Count, To: e.To, Messages: e.Messages,
 		})
 	}
 	return rows

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/peer"
 )
@@ -30,7 +31,7 @@ func (c *Cluster) Encryption(ctx context.Context) api.Encryption {
 
 // BeginRewrite starts the rewrite of outdated files on every member that answers.
 func (c *Cluster) BeginRewrite(ctx context.Context, by string) api.Encryption {
-	c.Record(ctx, by, "encryption_rewrite")
+	c.Record(ctx, audit.Event{Event: "encryption_rewrite", By: by, Outcome: audit.Started})
 	return c.askEncryption(ctx, rewriteMethod)
 }
 

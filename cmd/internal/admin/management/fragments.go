@@ -10,6 +10,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/fragments"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/rates"
+	"github.com/understudy-mq/understudy/cmd/internal/text/safetext"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/internal/feature"
@@ -250,7 +251,7 @@ func (c *Cluster) placeFragments(ctx context.Context, vhost string, n int, grow 
 	}
 	if _, total = c.o.Mover.RuleOf(vhost); total < n {
 		return "", api.Conflict{Err: fmt.Errorf(
-			"%d fragments need %d groups, and rule %s has %d: run understudy groups add %d --rule %s", n, n, rule, total, n-total, rule)}
+			"%d fragments need %d groups, and rule %s has %d: run understudy groups add %d --rule %s", n, n, rule, total, n-total, safetext.ShellWord(rule))}
 	}
 	if len(ids) < n {
 		return "", api.Unavailable{

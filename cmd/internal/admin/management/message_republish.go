@@ -50,13 +50,25 @@ func (c *Cluster) RepublishMessages(ctx context.Context, user, vhost string, x a
 	if err != nil {
 		done.Error = err.Error()
 	}
+	published := done.Count - done.Missing - done.Repeated
 	c.scoped(ctx).audit.Keep(audit.Event{Event: "messages_republished", By: user, Vhost: vhost,
+		Outcome: republishOutcome(published, err), Count: published, To: x.ToQueue,
 		Text: fmt.Sprintf("%d of %d messages, from %.50s on, to %.255s",
-			done.Count-done.Missing-done.Repeated, len(x.Refs), x.Refs[0], cmp.Or(x.ToQueue, "their exchanges"))})
+			published, len(x.Refs), x.Refs[0], cmp.Or(x.ToQueue, "their exchanges"))})
 	if done.Count == 0 {
 		return done, err
 	}
 	return done, nil
+}
+
+func republishOutcome(published int, err error) string {
+	switch {
+	case errors.As(err, new(api.Unavailable)):
+		return audit.Unknown
+	case published == 0:
+		return audit.Refused
+	}
+	return audit.Done
 }
 
 // republishAll publishes the messages of a request whose records were found.

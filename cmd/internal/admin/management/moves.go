@@ -75,6 +75,8 @@ func (c *Cluster) MoveMessages(ctx context.Context, user, vhost, queue string, x
 			Event: "messages_moved",
 			By:    user,
 			Vhost: vhost,
+			Count: v.out.Messages,
+			To:    x.To,
 			Text:  fmt.Sprintf("%d of queue %q", v.out.Messages, queue),
 		})
 	}

@@ -20,9 +20,6 @@ import (
 // by its number. The session is opened before the read. It ends with its vhost and at a failover, so
 // a number means the same message in the command as in the read.
 
-// auditedMessages is the number of messages that one line of the audit log names.
-const auditedMessages = 20
-
 // The reasons for which an action leaves a message.
 const (
 	whyMissing = "the handle names no message here: the message has left, or it belongs to another queue or history"
@@ -224,28 +221,38 @@ func (r *repair) conclude() (api.Repaired, error) {
 
 // audit records the messages that the request has changed or may have changed.
 func (r *repair) audit() {
-	text := describeRepaired(r.with(api.OutcomeDone))
-	if unknown := r.with(api.OutcomeUnknown); len(unknown) > 0 {
-		text += "; and possibly " + describeRepaired(unknown)
-	}
-	if r.request.To != "" {
-		text += fmt.Sprintf("; to queue %q", r.request.To)
-	}
-	r.cluster.audit.Keep(audit.Event{Event: "messages_" + r.action.Past(), By: r.user, Vhost: r.request.Search.Vhost, Text: text})
+	r.record(r.with(api.OutcomeDone), audit.Done)
+	r.record(r.with(api.OutcomeUnknown), audit.Unknown)
 }
 
-// describeRepaired returns the number of messages, and the names of the first ones.
-func describeRepaired(messages []api.RepairedMessage) string {
-	names := []string{fmt.Sprint(len(messages), " selected")}
-	for _, x := range messages[:min(len(messages), auditedMessages)] {
+func (r *repair) record(messages []api.RepairedMessage, outcome string) {
+	if len(messages) == 0 {
+		return
+	}
+	e := audit.Event{
+		Event: "messages_" + r.action.Past(), By: r.user, Vhost: r.request.Search.Vhost, Outcome: outcome,
+		Count: len(messages), To: r.request.To,
+	}
+	for _, x := range messages[:min(len(messages), audit.MessagesMax)] {
 		place := fmt.Sprintf("queue %.100q", x.Queue)
 		if x.Queue == "" {
 			place = fmt.Sprintf("exchange %.100q", x.Exchange)
 		}
-		names = append(names, fmt.Sprintf("%s (id %.100q) of %s", x.Handle, x.ID, place))
+		e.Messages = append(e.Messages, fmt.Sprintf("%s (id %.100q) of %s", x.Handle, x.ID, place))
 	}
-	if more := len(messages) - auditedMessages; more > 0 {
-		names = append(names, fmt.Sprintf("and %d more", more))
+	e.Text = summarize(&e)
+	r.cluster.audit.Keep(e)
+}
+
+// summarize returns the text for the record of a repair. It is short, so that it is not truncated.
+func summarize(e *audit.Event) string {
+	const named = 3
+	text := fmt.Sprintf("%d selected, %s", e.Count, strings.Join(e.Messages[:min(e.Count, named)], ", "))
+	if e.Count > named {
+		text += fmt.Sprintf(", and %d more", e.Count-named)
 	}
-	return strings.Join(names, ", ")
+	if e.To != "" {
+		text += fmt.Sprintf("; to queue %q", e.To)
+	}
+	return text
 }

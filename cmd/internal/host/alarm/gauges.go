@@ -1,24 +1,46 @@
 package alarm
 
 import (
+	"cmp"
 	"os"
 	"runtime/metrics"
 	"strconv"
 	"strings"
+	"sync"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
 // System returns Gauges that measure this process's memory and the file system of a directory.
 func System(folder string) Gauges {
-	total := systemMemory()
+	total := refreshed(systemMemory)
 	return func() Reading {
-		r := Reading{MemoryUsed: memoryUsed("/proc/self/statm"), MemoryTotal: total}
+		r := Reading{MemoryUsed: memoryUsed("/proc/self/statm"), MemoryTotal: total()}
 		if disk, err := vfs.Default.GetDiskUsage(folder); err == nil {
 			r.DiskFree = disk.AvailBytes
 			r.DiskTotal = disk.TotalBytes
 		}
 		return r
+	}
+}
+
+// totalLifetime is the time after which the memory's size is read again, because a pod can be resized.
+const totalLifetime = 10 * time.Second
+
+// refreshed caches a size for totalLifetime. A result of 0, which means unknown, keeps the last size.
+func refreshed(read func() uint64) func() uint64 {
+	var mu sync.Mutex
+	var size uint64
+	var at time.Time
+	return func() uint64 {
+		mu.Lock()
+		defer mu.Unlock()
+		if time.Since(at) >= totalLifetime {
+			size = cmp.Or(read(), size)
+			at = time.Now()
+		}
+		return size
 	}
 }
 

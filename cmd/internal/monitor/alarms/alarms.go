@@ -35,6 +35,8 @@ type Options struct {
 	Gauges alarm.Gauges
 	Disk   *diskspace.Account
 	Limits alarm.Limits // as configured
+	// Resized gets the memory alarm's limit after the size of the memory has changed. It may be nil.
+	Resized func(bytes uint64)
 }
 
 // Service watches the node's memory and disk, and blocks publishers when they run short.
@@ -54,12 +56,16 @@ type Service struct {
 	told time.Time  // when the alarms were last proposed to the system group
 
 	blockedVhosts int // the number of blocked vhosts that was last logged
+
+	resized     func(bytes uint64)
+	memoryTotal uint64 // at the last evaluation
 }
 
 // New returns a Service, which raises no alarm before its first evaluation.
 func New(o Options) *Service {
 	s := &Service{groups: o.Groups, flow: o.Flow, events: o.Events, log: o.Logger, configured: o.Limits}
 	s.disk = o.Disk
+	s.resized = o.Resized
 	s.gauges = func() alarm.Reading { return withDisk(o.Gauges(), o.Disk.Read()) }
 	return s
 }
@@ -109,6 +115,10 @@ func (s *Service) Evaluate() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	r := s.gauges()
+	if s.resized != nil && s.memoryTotal != 0 && s.memoryTotal != r.MemoryTotal {
+		s.resized(s.limits().MemoryBytes(r))
+	}
+	s.memoryTotal = r.MemoryTotal
 	readOnly, _ := s.groups.Node().ReadOnly()
 	r.DiskFull = r.DiskFull || readOnly
 	before := s.Own()

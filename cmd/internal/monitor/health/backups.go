@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/text/safetext"
 	"github.com/understudy-mq/understudy/link/wire"
 )
 
@@ -30,7 +31,7 @@ func staleBackups(f *Facts) (found []api.Problem) {
 			Why: fmt.Sprintf("It has not called for %v. The log is retained for it for %v (--link-hold-seconds).",
 				rounded(r.Silent), f.Link.Retention),
 			Remedy: "Start understudy backup run again. Within the retention it resumes; later it begins another backup, which leaves a gap. " +
-				"If it is not needed: understudy standby forget " + r.Name,
+				"If it is not needed: understudy standby forget " + safetext.ShellOperand(r.Name),
 		}
 		if f.AutoBackup.State != "" {
 			p.Remedy = "An automatic backup resumes by itself: see understudy backup show. For another backup: " + p.Remedy

@@ -6,6 +6,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/bridge"
+	"github.com/understudy-mq/understudy/cmd/internal/text/safetext"
 	"github.com/understudy-mq/understudy/internal/limits"
 )
 
@@ -34,7 +35,8 @@ func failingBridges(f *Facts) (found []api.Problem) {
 		switch {
 		case s.State == bridge.Stopped && s.Component == bridge.ComponentShovel:
 			add(api.ProblemBridge, "is down", s.Reason,
-				"Change its definition, or fix the error and run: understudy shovels restart "+s.Name+" --vhost "+s.Vhost)
+				"Change its definition, or fix the error and run: understudy shovels restart --vhost "+
+					safetext.ShellWord(s.Vhost)+" "+safetext.ShellOperand(s.Name))
 		case s.State == bridge.Stopped:
 			add(api.ProblemBridge, "is down", s.Reason, "Change its upstream.")
 		case s.State == bridge.Retrying:

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/text/safetext"
 	"github.com/understudy-mq/understudy/core"
 )
 
@@ -99,7 +100,7 @@ func absentStandby(name string, r *Reader) api.Problem {
 		ID: api.ProblemStandbyAbsent, Severity: api.Warning, About: name, What: "The standby is not connected",
 		Why: name + " is not connected.",
 		Remedy: "Start the standby, or repair its path to the link port. If it has been promoted, stop this cluster. " +
-			"If the standby is permanently gone, run: understudy standby forget " + name,
+			"If the standby is permanently gone, run: understudy standby forget " + safetext.ShellOperand(name),
 	}
 	if r != nil {
 		p.Why = fmt.Sprintf("%s has not called for %v.", name, rounded(r.Silent))
@@ -120,7 +121,7 @@ func laggingStandby(r *Reader) api.Problem {
 
 // formerPrimary describes a former primary that has not returned as a standby.
 func formerPrimary(l *Link, r *Reader) api.Problem {
-	forget := ". If the former primary is permanently gone, run: understudy standby forget " + r.Name
+	forget := ". If the former primary is permanently gone, run: understudy standby forget " + safetext.ShellOperand(r.Name)
 	if l.Failover == nil {
 		return api.Problem{
 			ID:       api.ProblemStandbyAbsent,

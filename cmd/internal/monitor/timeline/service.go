@@ -41,7 +41,7 @@ type Options struct {
 type Service struct {
 	o            Options
 	index        indexer
-	searching    chan struct{} // held by the search that this node coordinates
+	searching    *turn         // held by the search that this node coordinates
 	replaying    chan struct{} // held by the replay that this node runs
 	republishing chan struct{} // held by the request that republishes messages at this node
 
@@ -52,7 +52,7 @@ type Service struct {
 
 // New returns a Service, and registers its handlers for the other nodes.
 func New(o Options) *Service {
-	s := &Service{o: o, searching: make(chan struct{}, 1), replaying: make(chan struct{}, 1), workers: map[uint64]*worker{}}
+	s := &Service{o: o, searching: newTurn(), replaying: make(chan struct{}, 1), workers: map[uint64]*worker{}}
 	s.republishing = make(chan struct{}, 1)
 	s.index.o = &s.o
 	s.index.failed = map[string]bool{}
@@ -60,9 +60,6 @@ func New(o Options) *Service {
 	pollMethod.ServeFrom(o.Groups.Peers(), s.poll)
 	return s
 }
-
-// turnTimeout is how long a search waits for the previous one to end.
-const turnTimeout = 5 * time.Second
 
 var errTimeUp = fmt.Errorf("a search may take %v: search a shorter time", searchTimeMax)
 
@@ -112,14 +109,11 @@ func (s *Service) inTurn(ctx context.Context, r Request, run func(x *search, now
 			Err: errors.New("the message history is off: set history-hours above 0 and remove a history-bytes of 0, or search a backup"),
 		}
 	}
-	select {
-	case s.searching <- struct{}{}:
-		defer func() { <-s.searching }()
-	case <-time.After(turnTimeout):
-		return api.Unavailable{Err: errors.New("another search is running on this node: try again later")}
-	case <-ctx.Done():
-		return api.Unavailable{Err: ctx.Err()}
+	ctx, leave, err := s.searching.take(ctx, r.MayRead == nil)
+	if err != nil {
+		return api.Unavailable{Err: err}
 	}
+	defer leave()
 	var vhost core.RegisteredVhost
 	var exists bool
 	s.o.Groups.View(groups.System, func(m *core.Machine) { vhost, exists = m.RegisteredVhost(r.Vhost) })
@@ -134,9 +128,9 @@ func (s *Service) inTurn(ctx context.Context, r Request, run func(x *search, now
 		x.groups = s.o.Groups.Data()
 	}
 	x.run = func(j *job) (*report, error) { return s.runAtBest(ctx, j, deadline, r.Progress) }
-	err := run(&x, now.UnixMilli())
+	err = run(&x, now.UnixMilli())
 	if ctx.Err() != nil {
-		return api.Unavailable{Err: ctx.Err()}
+		return api.Unavailable{Err: context.Cause(ctx)}
 	}
 	return err
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
+	"github.com/understudy-mq/understudy/cmd/internal/text/safetext"
 )
 
 // SetAside returns the ids of the clusters whose data a node has set aside.
@@ -33,7 +34,7 @@ func WayBack(dir *datadir.Dir) string {
 		return ""
 	}
 	return "If the primary is permanently lost, stop this node and put back the data that its rejoin has set aside: " +
-		"understudy recover --data DIR --former " + r.Former + " --force"
+		"understudy recover --data DIR --former " + safetext.ShellWord(r.Former) + " --force"
 }
 
 // OpenSetAside opens the data of a former cluster of a stopped node.

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
+
+	"github.com/understudy-mq/understudy/cmd/internal/host/alarm"
 )
 
 const (
@@ -162,8 +164,9 @@ func (b *backlog) fill(percent int) {
 	c := b.client()
 	defer hangUp(c.conn)
 	n := b.site.Nodes[0]
+	floor := n.Config.Alarms().DiskBytes(alarm.Reading{DiskTotal: limitedBytes})
 	for alarms := 0; alarms < 15 && b.percent() < percent; {
-		if n.diskUsage().AvailBytes < limitedBytes/12 {
+		if n.diskUsage().AvailBytes < floor+limitedBytes/30 {
 			time.Sleep(600 * time.Millisecond) // the nodes evaluate their alarms
 			if slices.ContainsFunc(b.site.Nodes, (*Node).reportsAlarm) {
 				alarms++

@@ -46,6 +46,15 @@ type survey struct {
 	nodes []api.Node
 }
 
+// countClients returns the number of the node's connections. A peer port gives only the cluster's total.
+func (c *call) countClients(s *survey) (int, error) {
+	if c.otherHost != "" {
+		return s.overview.Totals.Connections, nil
+	}
+	clients, err := c.connections(func(x api.Connection) bool { return x.Node == c.node })
+	return len(clients), err
+}
+
 func (c *call) survey() (s survey, err error) {
 	if err := c.get(path("overview"), &s.overview); err != nil {
 		return s, err
@@ -139,7 +148,7 @@ func status(c *call) error {
 	if err = cmp.Or(err, c.get(path("vhosts")+"?columns=name", &vhosts)); err != nil {
 		return err
 	}
-	clients, err := c.connections(func(x api.Connection) bool { return x.Node == c.node })
+	clients, err := c.countClients(&s)
 	if err != nil {
 		return err
 	}
@@ -162,7 +171,7 @@ func status(c *call) error {
 			"Memory high watermark setting: "+size(n.MemLimit)+", computed to: "+size(n.MemLimit)),
 		section("File Descriptors", fmt.Sprintf("Total: %d, limit: %d", n.FDUsed, n.FDTotal)),
 		section("Free Disk Space", "Low free disk space watermark: "+size(n.DiskFreeLimit), "Free disk space: "+size(n.DiskFree)),
-		section("Totals", fmt.Sprint("Connection count: ", len(clients)), fmt.Sprint("Queue count: ", totals.Queues),
+		section("Totals", fmt.Sprint("Connection count: ", clients), fmt.Sprint("Queue count: ", totals.Queues),
 			fmt.Sprint("Virtual host count: ", len(vhosts))),
 		section("Listeners", listenerLines(listeners)...),
 	}, "\n\n"), object{
@@ -178,7 +187,7 @@ func status(c *call) error {
 			"sockets_limit": n.SocketsTotal,
 		},
 		"disk_free": n.DiskFree, "disk_free_limit": n.DiskFreeLimit, "listeners": listeners,
-		"totals": object{"virtual_host_count": len(vhosts), "connection_count": len(clients), "queue_count": totals.Queues},
+		"totals": object{"virtual_host_count": len(vhosts), "connection_count": clients, "queue_count": totals.Queues},
 	})
 	return nil
 }

@@ -108,6 +108,7 @@ var rules = map[string][]rule{
 		{"delivery-time", "`x-opt-delivery-time`", possible(clients, quorumQueues)},
 		{"kernel-settings", "`inet_dist_use_interface`", possible(files, nodes(readsRabbitMQ))},
 		{"bitnami-password", "Bitnami's default password", possible(files, nodes(readsRabbitMQ))},
+		{"empty-conditions", "empty or null conditions", cannotSee(scripts)},
 		{"vhost-prompt", "`vhosts delete`", cannotSee(scripts)},
 	},
 }

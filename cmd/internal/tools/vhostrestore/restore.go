@@ -77,7 +77,7 @@ func (u *upload) run(ctx context.Context, found *found, plan *Plan) error {
 	}
 	if err != nil {
 		return fmt.Errorf("%w. Unless vhost '%s' is listed as running, it is incomplete and refuses clients. "+
-			"Delete it before you repeat the restore: understudy vhosts delete %s", err, u.o.As, safetext.ShellWord(u.o.As))
+			"Delete it before you repeat the restore: understudy vhosts delete %s", err, u.o.As, safetext.ShellOperand(u.o.As))
 	}
 	return nil
 }

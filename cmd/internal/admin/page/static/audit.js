@@ -11,7 +11,7 @@ import { Table } from "./table.js";
 const columns = [
   { title: "Event", cell: (l) => html`
     ${l.event.replaceAll("_", " ")}${l.user && html` <${Name} of=${l.user} />`}
-    <small><${Dotted} list=${[l.vhost && html`vhost <${Name} of=${l.vhost} />`, l.text && html`<${Name} of=${l.text} />`]} /></small>` },
+    <small><${Dotted} list=${[l.outcome !== "done" && l.outcome, l.vhost && html`vhost <${Name} of=${l.vhost} />`, l.text && html`<${Name} of=${l.text} />`]} /></small>` },
   { title: "User", long: true, cell: (l) => html`
     <${Name} of=${l.by || l.user || ""} none="–" />
     <small><${Dotted} list=${[l.principal && html`<${Name} of=${l.principal} />`, l.peer]} /></small>` },
