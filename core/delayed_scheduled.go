@@ -97,6 +97,7 @@ func (m *Machine) enqueueAt(q *queue, r ready.Ref, due int64) {
 		m.enqueue(q, r)
 		return
 	}
+	q.ready.prepare(priorityOf(&r))
 	row := waitingRow(q, r, min(due, m.header.Stamp+expiryMax))
 	row.Scheduled = true
 	row.Body = q.bodyOf(&r)

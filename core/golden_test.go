@@ -41,6 +41,7 @@ var tails = []string{".Granted", ".Given", ".Crashed", ".Waited", ".Annotations.
 	".Bookmarks.Offset", ".Bookmarks.NotBefore",
 	".Answered", ".LastQueue", ".Inherited", ".Origin.Group", ".Origin.Generation", ".Origin.Sessions", ".Origin.Inherited",
 	".DelaysResume", ".LettersResume", ".LettersMultiply", ".NextTurn",
+	".Scheduled", ".Pending.Due",
 }
 
 // headerTimeout names the header's optional field Timeout, as opposed to a consumer's mandatory

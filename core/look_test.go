@@ -41,6 +41,7 @@ type Copy struct {
 	Died        int64 // when a pending dead letter died
 	Reason      string
 	Noted       bool
+	Scheduled   bool
 	Group       uint64 // the digest of its key in a queue with message groups
 }
 
@@ -65,7 +66,7 @@ func Copies(m *Machine) map[CopyOf]Copy {
 		v.eachDelayed(func(x *delayed) {
 			if q := v.queue[x.Queue]; q != nil {
 				r := x.ref()
-				copy := Copy{Place: CopyWaiting, Until: x.Until, Died: x.Died}
+				copy := Copy{Place: CopyWaiting, Until: x.Until, Died: x.Died, Scheduled: x.Scheduled}
 				if x.Died != 0 {
 					copy.Reason = reasonNames[x.letterRow.Reason]
 				}

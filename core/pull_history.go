@@ -17,12 +17,14 @@ type history struct {
 	Annotations *annotationData // may be nil
 	Attempts    uint32          // delivery attempts, if the message is traced
 	tracing
+
+	Scheduled bool // only in a restore: the message waits if its record has a delivery time
 }
 
 func (h *history) code(c *rowCoder) {
 	annotated := h.Annotations != nil
 	traced := h.Trace != ""
-	c.booleans(&h.Redelivered, &annotated, &traced)
+	c.booleans(&h.Redelivered, &annotated, &traced, &h.Scheduled)
 	c.u16(&h.Failures)
 	c.u32(&h.Releases)
 	c.u8(&h.Rank)

@@ -95,6 +95,14 @@ func (l *lanes) bottom() *ready.List {
 	return &l.zero
 }
 
+// prepare creates a quorum queue's lanes if a message needs one of them.
+func (l *lanes) prepare(lane int) {
+	if l.more == nil && lane != 0 {
+		l.open(ranks - 1)
+		l.used[0] = uint64(min(l.zero.Len(), 1))
+	}
+}
+
 func (l *lanes) push(p *ready.Pool, r ready.Ref) {
 	l.n++
 	i := priorityOf(&r)
@@ -103,8 +111,7 @@ func (l *lanes) push(p *ready.Pool, r ready.Ref) {
 			l.zero.Push(p, r)
 			return
 		}
-		l.open(ranks - 1)
-		l.used[0] = uint64(min(l.zero.Len(), 1))
+		l.prepare(i)
 	}
 	l.lane(i).Push(p, r)
 	l.used[i>>6] |= 1 << (i & 63)

@@ -31,7 +31,7 @@ func (e *exporter) vhost() bool {
 	e.object(&vhostRow{
 		Messages: v.Messages, Queues: v.Queues, Consumers: v.Consumers, Delayed: v.Delayed,
 		QueueType: v.QueueType, MaxQueues: v.MaxQueues, MaxConnections: v.MaxConnections, copyRow: copyRow{Lenient: v.lenient()},
-		lossRow: v.lossRow, Origin: e.m.asOrigin(),
+		lossRow: v.lossRow, Origin: e.m.asOrigin(), DelaysResume: v.DelaysResume,
 	})
 	return true
 }

@@ -120,10 +120,10 @@ func (r *restorer) place(p *placement, c *restored) error {
 	if h.Expires != 0 || q.set.maxBytes != none || q.grouped() {
 		m.addNote(q, &ref, note)
 	}
-	if h.Redelivered || (h.Annotations != nil && h.Annotations.Moved) {
-		m.enqueue(q, ref)
-	} else {
+	if h.Scheduled {
 		m.enqueueAt(q, ref, m.dueOf(c.keys.record))
+	} else {
+		m.enqueue(q, ref)
 	}
 	return nil
 }

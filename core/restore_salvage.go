@@ -7,6 +7,7 @@ import (
 	"github.com/understudy-mq/understudy/core/internal/ledger"
 	"github.com/understudy-mq/understudy/core/internal/ready"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // This file reads a vhost out of the replayed state of a backup. restore_items.go turns the result
@@ -221,6 +222,7 @@ func (x *salvager) addPendingCopy(q *queue, c pendingCopy) {
 	}
 	r := ready.Ref{Number: c.number, Loc: uint64(c.loc), Size: uint32(len(c.cmd.Record)), Flags: q.laneOf(c.rank) << priorityShift}
 	h := q.historyOf(&r)
+	h.Scheduled = deliveryTimeOf(&c.record) != 0 && x.v.has(feature.ScheduledMessages)
 	if ttl := q.ttlOf(c.ttl); ttl != none {
 		h.Expires = max(x.v.header.Stamp+ttl, 1)
 	}
@@ -310,6 +312,11 @@ func (x *salvager) addDelayed(d *delayed) {
 	case d.Died != 0:
 		x.counts.Letters++
 		x.addMessage(q, d.ref())
+	case d.Scheduled && x.byName[q.Name] != nil:
+		r := d.ref()
+		h := q.historyOf(&r)
+		h.Scheduled = true
+		x.messages = append(x.messages, x.messageWith(q, &r, x.v.partsOf(&r), h))
 	case d.Queue != 0:
 		x.addMessage(q, d.ref())
 	default:

@@ -93,17 +93,16 @@ func (c *calm) after(effects []core.Effect) {
 // followRequeued gives the messages that have moved to the back of their queues their new numbers in
 // c.had, so that they are checked like those that have stayed.
 func (c *calm) followRequeued(has map[core.CopyOf]core.Copy, looks map[[2]uint32]core.QueueLook) {
-	if !c.d.Machine.QuorumRules().RequeueToBack || c.only(entry.KindTick) {
-		return
-	}
+	toBack := c.d.Machine.QuorumRules().RequeueToBack && !c.only(entry.KindTick)
 	kept := core.Annotated(c.d.Machine)
 	for at, x := range has {
-		if _, had := c.had[at]; had || !x.Redelivered || looks[[2]uint32{at.Vhost, at.Queue}].DeliveryLimit >= 0 {
+		if _, had := c.had[at]; had {
 			continue
 		}
+		requeued := toBack && x.Redelivered && looks[[2]uint32{at.Vhost, at.Queue}].DeliveryLimit < 0
 		for before, old := range c.had {
 			_, stays := has[before]
-			if stays || before.Vhost != at.Vhost || before.Queue != at.Queue || old.Loc != x.Loc {
+			if stays || before.Vhost != at.Vhost || before.Queue != at.Queue || old.Loc != x.Loc || (!requeued && !old.Scheduled) {
 				continue
 			}
 			// A dead letter that returns to its queue has other annotations.
@@ -111,6 +110,9 @@ func (c *calm) followRequeued(has map[core.CopyOf]core.Copy, looks map[[2]uint32
 			if reflect.DeepEqual(was, kept[core.MessageOf{Vhost: at.Vhost, Number: at.Number}]) {
 				delete(c.had, before)
 				c.had[at] = old
+				if annotations, has := kept[core.MessageOf{Vhost: at.Vhost, Number: at.Number}]; has {
+					c.kept[core.MessageOf{Vhost: at.Vhost, Number: at.Number}] = annotations
+				}
 				break
 			}
 		}

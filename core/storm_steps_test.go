@@ -502,7 +502,7 @@ func (x *storm) publishTo(ref entry.Ref) *entry.Publish {
 		p.Set |= message.PropHeaders
 		p.Headers = append(p.Headers, table(deduplicationHeader, pick(x, "a", "a", "b", "c"))...)
 	}
-	if x.coin(6) {
+	if x.coin(6) && !x.extended { // a scheduled message is renumbered
 		p.Set |= message.PropHeaders
 		p.Headers = append(p.Headers, table("x-opt-delivery-time", x.d.Stamp+pick[int64](x, -1, 15, 60, 5000))...)
 	}

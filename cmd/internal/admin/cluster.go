@@ -150,7 +150,7 @@ func (h *Handler) recorded(w http.ResponseWriter, r *http.Request, event string)
 func outcomeOf(status int) string {
 	switch {
 	case status >= http.StatusInternalServerError:
-		return audit.Unknown
+		return audit.Uncertain
 	case status >= http.StatusBadRequest:
 		return audit.Refused
 	case status == http.StatusAccepted:

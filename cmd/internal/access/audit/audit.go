@@ -61,10 +61,10 @@ const truncationMark = " [cut at 1024 bytes]"
 
 // The outcomes of an event. Without one, a line gets Refused if its name says so, and otherwise Done.
 const (
-	Done    = "done"
-	Started = "started" // the work continues after this line
-	Refused = "refused"
-	Unknown = "unknown" // the request has failed, and may have taken effect
+	Done      = "done"
+	Started   = "started" // the work continues after this line
+	Refused   = "refused"
+	Uncertain = "unknown" // the request has failed, and may have taken effect
 )
 
 // Requested is the event that precedes a failover or a similar step, in case the node does not survive it.

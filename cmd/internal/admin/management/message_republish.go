@@ -64,7 +64,7 @@ func (c *Cluster) RepublishMessages(ctx context.Context, user, vhost string, x a
 func republishOutcome(published int, err error) string {
 	switch {
 	case errors.As(err, new(api.Unavailable)):
-		return audit.Unknown
+		return audit.Uncertain
 	case published == 0:
 		return audit.Refused
 	}

@@ -222,7 +222,7 @@ func (r *repair) conclude() (api.Repaired, error) {
 // audit records the messages that the request has changed or may have changed.
 func (r *repair) audit() {
 	r.record(r.with(api.OutcomeDone), audit.Done)
-	r.record(r.with(api.OutcomeUnknown), audit.Unknown)
+	r.record(r.with(api.OutcomeUnknown), audit.Uncertain)
 }
 
 func (r *repair) record(messages []api.RepairedMessage, outcome string) {

@@ -10,7 +10,7 @@ const (
 	httpOptions = "{backlog,compress,idle_timeout,inactivity_timeout,max_keepalive,request_timeout,shutdown_timeout}"
 	// clientOptions are the TLS options of a connection that Understudy never makes.
 	clientOptions = "{cacertfile,cacerts.*,cert,certfile,ciphers.*,client_renegotiation,depth,dh,dhfile,fail_if_no_peer_cert," +
-		"honor_cipher_order,honor_ecc_order,key.*,keyfile,log_alert,log_level,password,psk_identity,reuse_session,reuse_sessions," +
+		"honor_cipher_order,honor_ecc_order,key,key.*,keyfile,log_alert,log_level,password,psk_identity,reuse_session,reuse_sessions," +
 		"secure_renegotiate,verify,versions.*}"
 	logCategories = "{channel,connection,default,federation,file,mirroring,queue,ra,upgrade,user}"
 )
@@ -33,9 +33,9 @@ const discoveryDetails = "cluster_formation.{discovery_retry_interval,discovery_
 	"cluster_formation.consul.{,consul_}{domain,domain_suffix,include_nodes_with_warnings,lock_prefix,lock_timeout,lock_wait_time," +
 	"ssl_options,use_longname} " +
 	"cluster_formation.aws.{,aws_}{access_key,access_key_id,autoscaling,ec2_instance_states.*,ec2_region,ec2_tags,ec2_tags.*,hostname_path," +
-	"hostname_path.*,instance_tags,instance_tags.*,region,secret_key,use_autoscaling_group,use_private_ip} " +
+	"hostname_path.*,hostname_paths.*,instance_tags,instance_tags.*,region,secret_key,use_autoscaling_group,use_private_ip} " +
 	"cluster_formation.etcd.{,etcd_}{cluster_name,endpoints,endpoints.*,host,key_prefix,lock_timeout,lock_wait_time,node_ttl,password,port," +
-	"prefix,scheme,ssl_options,username} cluster_formation.{k8s.tls,etcd.ssl_options}." + clientOptions + " " +
+	"prefix,scheme,ssl_options,username} cluster_formation.{k8s.tls,k8s.ssl_options,etcd.ssl_options}." + clientOptions + " " +
 	"cluster_formation.consul.ssl_options.{verify,depth,dh,dhfile,fail_if_no_peer_cert,log_alert,reuse_sessions,secure_renegotiate} " +
 	"RABBITMQ_NODE_TYPE aws.{,aws_}prefer_imdsv2 plugin.rabbitmq_peer_discovery_{aws,common,consul,etcd,k8s} plugin.rabbitmq_aws"
 
@@ -57,11 +57,11 @@ const storageTuning = "cluster_partition_handling{,.pause_if_all_down.recover,.p
 
 const logLayout = "log." + logCategories + ".{level,rotation.compress,rotation.count,rotation.date,rotation.size,compress_on_rotate," +
 	"max_no_bytes,max_no_files,rotate_on_date} log_levels." + logCategories + " log.{console,error_logger_format_depth,summarize_process_state} " +
-	"log.console.{enabled,stdio,use_colors,color_esc_seqs.*} log.{exchange,syslog}.formatter log.journald.{fields,field_mapping.*,level} " +
+	"log.console.{enabled,stdio,use_colors,color_esc_seqs.*} log.{exchange,syslog}.formatter log.journald.{fields,fields.*,level} " +
 	"log.{console,exchange,file,syslog}.formatter.{json.field_map,json.verbosity_map,level_format,plaintext.format,single_line,time_format," +
 	"rabbit_logger_text_fmt.*} log.syslog.{facility,host,identity,ip,level,multiline_mode,port,protocol,transport} " +
 	"log.syslog.ssl_options." + clientOptions + " erlang.syslog.{app_name,dest_host,dest_port,facility,multiline_mode,protocol} " +
-	"erlang.lager.{crash_log,error_logger_hwm,handlers}"
+	"log.file.{compress,count,date,size} erlang.lager.{crash_log,error_logger_hwm,handlers}"
 
 const advancedTuning = "backing_queue_module channel_{operation_timeout,tick_interval} " +
 	"dead_letter_worker_{consumer_prefetch,publisher_confirm_timeout} disk_monitor_failure_{retries,retry_interval} fhc_{read,write}_buffering " +
@@ -82,7 +82,7 @@ const runtimeTuning = "erlang.{A,B,C,K,P,Q,S,SP,SDcpu,SDio,W,a,c,e,t,pc,hms,hmbs
 	"sysmon_handler.triggers.process.{garbage_collection,heap_size,long_scheduled_execution} " +
 	"erlang.sysmon_handler.{busy_dist_port,busy_port,gc_ms_limit,heap_word_limit,port_limit,process_limit,schedule_ms_limit} " +
 	"memory_monitor_interval vm_memory_{calculation_strategy,high_watermark_paging_ratio} " +
-	"federation.{exchanges,queues}.{connection_close_timeout,shutdown.link_batch_size,shutdown.throttle_delay,shutdown.timeout} " +
+	"federation.{exchanges,queues}.connection_close_timeout federation.{exchanges,queues}.shutdown{.,_}{link_batch_size,throttle_delay,timeout} " +
 	"shovel.{delete_after_duration_floor,local.max_credit,max_local_shovel_credit} shovel.operating_mode=standard"
 
 const runtimeVariables = "RABBITMQ_{ALLOW_INPUT,BASE,CTL_DIST_PORT_MAX,CTL_DIST_PORT_MIN,CTL_ERL_ARGS,DATA_DIR,DBG,DISTRIBUTION_BUFFER_SIZE," +
