@@ -310,6 +310,7 @@ declare namespace api {
     incomplete?: string;
     filling?: string;
     target_size?: number;
+    awaits_peers?: boolean;
   }
   interface Member {
     id: number;
@@ -370,6 +371,10 @@ declare namespace api {
     text?: string;
     principal?: string;
     user_principal?: string;
+    outcome?: string;
+    count?: number;
+    to?: string;
+    messages?: string[];
   }
   interface AuditAsk {
     count: number;
@@ -1482,6 +1487,7 @@ declare namespace api {
     avoid?: string;
     incomplete?: string;
     filling?: string;
+    awaits_peers?: boolean;
     reason?: string;
     quorum: Quorum;
     nodes: NodeStatus[];
