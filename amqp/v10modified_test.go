@@ -1,6 +1,7 @@
 package amqp_test
 
 import (
+	"bytes"
 	"testing"
 	"time"
 
@@ -136,7 +137,8 @@ func TestAnnotationsOfOthersAreNotAConsumers(t *testing.T) {
 
 func TestADeliveryTimeKeepsItsMilliseconds(t *testing.T) {
 	_, m, address := serve(t, nil)
-	if _, err := channel(t, dial(t, address)).QueueDeclare("q", true, false, false, false, amqp091.Table{"x-queue-type": "quorum"}); err != nil {
+	ch := channel(t, dial(t, address))
+	if _, err := ch.QueueDeclare("q", true, false, false, false, amqp091.Table{"x-queue-type": "quorum"}); err != nil {
 		t.Fatal(err)
 	}
 	at := time.Now().Add(time.Hour).Unix()*1000 + 999
@@ -145,7 +147,9 @@ func TestADeliveryTimeKeepsItsMilliseconds(t *testing.T) {
 	head := sections10(amqp10.SectionMessageAnnotations, pairs10(amqp10.Symbol("x-opt-delivery-time"), amqp10.Timestamp(at)))
 	c.transfer(&wire.Transfer{DeliveryID: wire.Some(0), DeliveryTag: []byte{1}}, append(head, data10("x")...))
 	c.accepted(0, 0)
-	if due := m.look().NextDeadline(); due != at {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if due := m.machine.NextDeadline(); due != at {
 		t.Errorf("the message is due at %d, want %d", due, at)
 	}
 }
@@ -156,7 +160,7 @@ func TestAClaimOfDeferralTokensIsRefused(t *testing.T) {
 	c.credit(1, 0, 1, func(f *wire.Flow) {
 		f.Properties = amqp10.Append(nil, pairs10(amqp10.Symbol("rabbitmq:deferral-tokens"), amqp10.List{"token"}))
 	})
-	if end := expect[wire.End](c); end.Error.Condition != "amqp:not-implemented" {
-		t.Errorf("the session has ended with %+v", end.Error)
+	if end := expect[wire.End](c); !bytes.Contains(end.Error, []byte("amqp:not-implemented")) {
+		t.Errorf("the session has ended with %q", end.Error)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/text/safetext"
 	"github.com/understudy-mq/understudy/cmd/internal/tools/console"
 )
 
@@ -30,7 +31,7 @@ func declareDelayPlace(f *pflag.FlagSet, x *api.MessageSelection) {
 func endDelays(action api.RepairAction, short string) *cobra.Command {
 	x := newRepairer(action, string(action), short)
 	x.cmd.Example = fmt.Sprintf(`  understudy delayed %[1]s --id reminder-4711
-  understudy delayed %[1]s --queue orders --all --dry-run`, action)
+  understudy delayed %[1]s --queue orders --all --dry-run`, safetext.ShellWord(string(action)))
 	declareDelayPlace(x.cmd.Flags(), &x.MessageSelection)
 	x.cmd.Flags().BoolVar(&x.All, "all", false, "select all delayed messages of --exchange or --queue")
 	return x.cmd

@@ -11,6 +11,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/bridge"
+	"github.com/understudy-mq/understudy/cmd/internal/text/safetext"
 	"github.com/understudy-mq/understudy/cmd/internal/tools/console"
 	"github.com/understudy-mq/understudy/cmd/internal/tools/migrate"
 )
@@ -58,8 +59,8 @@ func beginMigration(use, mode, short string) *cobra.Command {
 		}
 		return printMigrations(c, rows)
 	})
-	cmd.Example = "  understudy migrate " + use + " --from amqp://USER:PASSWORD@rabbit.example.com\n" +
-		"  understudy migrate " + use + " --from amqp://USER:PASSWORD@rabbit.example.com --vhosts shop --queues '^orders'"
+	cmd.Example = fmt.Sprintf(`  understudy migrate %[1]s --from amqp://USER:PASSWORD@rabbit.example.com
+  understudy migrate %[1]s --from amqp://USER:PASSWORD@rabbit.example.com --vhosts shop --queues '^orders'`, safetext.ShellWord(use))
 	x.add(cmd)
 	return cmd
 }

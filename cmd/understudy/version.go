@@ -20,7 +20,7 @@ func versionCommand() *cobra.Command {
 			"platform":      runtime.GOOS + "/" + runtime.GOARCH,
 			"feature_level": entry.Level,
 		}
-		return printResult(cmd.OutOrStdout(), *asJSON, details, "understudy version %s", versionText())
+		return printResult(cmd.OutOrStdout(), *asJSON, details, "%s version %s", cmd.Root().Name(), versionText())
 	}
 	return cmd
 }

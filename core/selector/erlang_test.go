@@ -9,7 +9,8 @@ var erlangNames = strings.NewReplacer("$n", `{'ident',<<"n">>}`, "$s", `{'ident'
 
 func TestACompiledSelectorMatchesAndItsNegationDoesNot(t *testing.T) {
 	for _, term := range []string{
-		`'true'`, `{'=',$s,<<"red">>}`, `{'<>',$s,<<"it's \"\\">>}`, `{'and',{'>=',$n,5},{'<=',$n,5.0E0}}`, `{'or',{'<',$n,-1},{'>',$n,4.5}}`,
+		`'true'`, `{'=',$s,<<"red">>}`, `{'<>',$s,<<"it's \"\\">>}`, `{'and',{'>=',$n,5},{'<=',$n,5.0E0}}`,
+		`{'or',{'<',$n,-1},{'>',$n,4.5}}`,
 		`{'=',{'*',{'-',$n,2},2},{'+',{'/',10,2},{'+',1}}}`, `{'=',{'-',$n},-5}`, `{'is_null',$x}`, `{'not_null',$n}`,
 		`{'between',$n,1,5}`, `{'not_between',$n,6,7}`, `{'in',$s,[<<"blue">>,<<"red">>]}`, `{'not_in',$s,[<<"blue">>]}`,
 		`{'like',$s,<<"r%">>,'no_escape'}`, `{'not_like',$s,<<"r!%">>,<<"!">>}`,
@@ -24,7 +25,8 @@ func TestACompiledSelectorMatchesAndItsNegationDoesNot(t *testing.T) {
 
 func TestAMalformedCompiledSelectorIsRefused(t *testing.T) {
 	whole := erlangNames.Replace(`{'and',{'in',$s,[<<"a">>,<<"b">>]},{'=',$n,1}}.`)
-	texts := []string{whole + "x", `{'xor',1,2}.`, `{'=',1}.`, `{'ident',1}.`, `other.`, strings.Repeat("[", 10_000), strings.Repeat("1", 20_000)}
+	texts := []string{whole + "x", `{'xor',1,2}.`, `{'=',1}.`, `{'ident',1}.`, `other.`,
+		strings.Repeat("[", 10_000), strings.Repeat("1", 20_000)}
 	for length := range whole {
 		texts = append(texts, whole[:length])
 	}

@@ -140,9 +140,14 @@ const auditDefault, auditMax = 100, 1000
 
 // recorded writes the caller's request to the audit log. The writer that it returns adds the outcome.
 func (h *Handler) recorded(w http.ResponseWriter, r *http.Request, event string) http.ResponseWriter {
-	h.o.Cluster.Record(r.Context(), audit.Event{Event: audit.Requested, By: caller(r).Name, Text: event, Outcome: audit.Started})
+	record := func(event, text, outcome string) {
+		h.o.Cluster.Record(r.Context(), audit.Event{
+			Event: event, By: caller(r).Name, Principal: caller(r).Principal(), Text: text, Outcome: outcome,
+		})
+	}
+	record(audit.Requested, event, audit.Started)
 	return &heldAnswer{ResponseWriter: w, check: func(status int) error {
-		h.o.Cluster.Record(r.Context(), audit.Event{Event: event, By: caller(r).Name, Outcome: outcomeOf(status)})
+		record(event, "", outcomeOf(status))
 		return nil
 	}}
 }

@@ -43,8 +43,10 @@ func (c *Config) bindClients(f *pflag.FlagSet) {
 		"path of the web UI and the admin API, such as /rabbitmq; the API also stays at /api")
 	f.Int64Var(&c.HeartbeatSeconds, "heartbeat-seconds", c.HeartbeatSeconds,
 		"heartbeat that is proposed to AMQP 0-9-1 clients, and the idle timeout of AMQP 1.0 clients (0: none)")
-	f.Int64Var(&c.HandshakeTimeout, "handshake-timeout", c.HandshakeTimeout, "seconds that an AMQP client has to open its connection (0: 10)")
-	f.Int64Var(&c.TLSHandshakeTimeout, "tls-handshake-timeout", c.TLSHandshakeTimeout, "seconds that a client has for its TLS handshake (0: 5)")
+	f.Int64Var(&c.HandshakeTimeout, "handshake-timeout", c.HandshakeTimeout,
+		"seconds that an AMQP client has to open its connection (0: 10)")
+	f.Int64Var(&c.TLSHandshakeTimeout, "tls-handshake-timeout", c.TLSHandshakeTimeout,
+		"seconds that a client has for its TLS handshake (0: 5)")
 	f.IntVar(&c.ChannelMax, "channel-max", c.ChannelMax, "maximum number of channels of an AMQP 0-9-1 connection (0: 65535)")
 	f.Int64Var(&c.FrameMax, "frame-max", c.FrameMax, "maximum size of an AMQP frame, 4KiB to 1MiB (0: 1MiB)")
 	f.StringVar(&c.IncomingTimestamps, "incoming-timestamps", c.IncomingTimestamps,

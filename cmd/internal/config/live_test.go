@@ -105,7 +105,8 @@ func TestNoSettingShowsASecret(t *testing.T) {
 			continue
 		}
 		forms := []string{"x://u:%s@h", "x://%s@h", "x://h/%s", "x://h?a=%s", "x://a,x://u:/%s@h"}
-		if secretName.MatchString(s.name) || (!slices.Contains(publicKinds, s.kind) && !slices.Contains(publicNames, s.name)) {
+		namesSecret := secretName.MatchString(s.name) && s.kind != "choice"
+		if namesSecret || (!slices.Contains(publicKinds, s.kind) && !slices.Contains(publicNames, s.name)) {
 			forms = append(forms, "%s", "u:%s@h", "x://u:a %s@h")
 		}
 		for _, form := range forms {

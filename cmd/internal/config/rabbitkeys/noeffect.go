@@ -56,7 +56,8 @@ const storageTuning = "cluster_partition_handling{,.pause_if_all_down.recover,.p
 	"management.restrictions.quorum_queue_replica_operations.disabled"
 
 const logLayout = "log." + logCategories + ".{level,rotation.compress,rotation.count,rotation.date,rotation.size,compress_on_rotate," +
-	"max_no_bytes,max_no_files,rotate_on_date} log_levels." + logCategories + " log.{console,error_logger_format_depth,summarize_process_state} " +
+	"max_no_bytes,max_no_files,rotate_on_date} log_levels." + logCategories + " " +
+	"log.{console,error_logger_format_depth,summarize_process_state} " +
 	"log.console.{enabled,stdio,use_colors,color_esc_seqs.*} log.{exchange,syslog}.formatter log.journald.{fields,fields.*,level} " +
 	"log.{console,exchange,file,syslog}.formatter.{json.field_map,json.verbosity_map,level_format,plaintext.format,single_line,time_format," +
 	"rabbit_logger_text_fmt.*} log.syslog.{facility,host,identity,ip,level,multiline_mode,port,protocol,transport} " +

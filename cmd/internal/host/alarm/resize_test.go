@@ -2,12 +2,13 @@ package alarm
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/understudy-mq/understudy/internal/replay"
 )
 
 func TestAResizedPodIsNoticed(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		var limit uint64
 		total := refreshed(func() uint64 { return limit })
 		for _, step := range []struct{ limit, want uint64 }{{4, 4}, {8, 8}, {0, 8}} {

@@ -121,7 +121,7 @@ func laggingStandby(r *Reader) api.Problem {
 
 // formerPrimary describes a former primary that has not returned as a standby.
 func formerPrimary(l *Link, r *Reader) api.Problem {
-	forget := ". If the former primary is permanently gone, run: understudy standby forget " + safetext.ShellOperand(r.Name)
+	forget := "If the former primary is permanently gone, run: understudy standby forget " + safetext.ShellOperand(r.Name)
 	if l.Failover == nil {
 		return api.Problem{
 			ID:       api.ProblemStandbyAbsent,
@@ -130,7 +130,7 @@ func formerPrimary(l *Link, r *Reader) api.Problem {
 			What:     "The former primary has not rejoined as a standby",
 			Why:      "Until it does, this cluster has no standby.",
 			Next:     l.rejoinCommand(),
-			Remedy: "Start it; without automatic failover, then run here: understudy standby rejoin" + forget +
+			Remedy: "Start it; without automatic failover, then run here: understudy standby rejoin. " + forget +
 				". If it has ended the pairing with this site, set it up again with empty data directories",
 		}
 	}
@@ -138,7 +138,7 @@ func formerPrimary(l *Link, r *Reader) api.Problem {
 		ID: api.ProblemLostTail, Severity: api.Warning, About: r.Name, What: "The former primary may have unreplicated messages",
 		Why: strings.TrimSpace("This cluster was promoted without a switchover, and has no standby now. " +
 			recoveryPoint(l.Failover) + " " + l.Failover.PullWarning()),
-		Remedy: "Recover them with understudy standby lost-tail, then run here: understudy standby rejoin" + forget,
+		Remedy: "Recover them with understudy standby lost-tail, then run here: understudy standby rejoin. " + forget,
 	}
 }
 

@@ -44,9 +44,9 @@ func explainLoop(l core.Loop) (cause, remedy string) {
 
 // removalRemedy returns the commands that take a looping message out of its queue.
 func removalRemedy(l core.Loop) string {
-	queue := queueArguments(l.Vhost, l.Queue)
 	return fmt.Sprintf("To take the message out, run understudy queues pause %[1]s, find its handle with understudy queues messages --handles %[1]s, "+
-		"run understudy messages move --handle HANDLE --to QUEUE %[1]s, and then understudy queues resume %[1]s", queue)
+		"run understudy messages move --handle HANDLE --to QUEUE %[1]s, and then understudy queues resume %[1]s",
+		queueArguments(l.Vhost, l.Queue))
 }
 
 // pausedQueues reports the queues that an operator has paused, and may have forgotten.

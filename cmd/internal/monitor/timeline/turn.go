@@ -1,6 +1,7 @@
 package timeline
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"sync/atomic"
@@ -33,15 +34,14 @@ func (t *turn) take(ctx context.Context, administrator bool) (_ context.Context,
 	if administrator {
 		t.urgent.Add(1)
 		defer t.urgent.Add(-1)
-		timer := time.AfterFunc(interruptInterval, t.interruptOther)
-		defer timer.Stop()
 	}
-	select {
-	case t.slot <- struct{}{}:
-	case <-time.After(turnTimeout):
-		return nil, nil, errBusy
-	case <-ctx.Done():
-		return nil, nil, ctx.Err()
+	if !t.await(ctx, interruptInterval) {
+		if administrator && ctx.Err() == nil {
+			t.interruptOther()
+		}
+		if !t.await(ctx, turnTimeout-interruptInterval) {
+			return nil, nil, cmp.Or(ctx.Err(), errBusy)
+		}
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	if !administrator {
@@ -54,6 +54,17 @@ func (t *turn) take(ctx context.Context, administrator bool) (_ context.Context,
 		cancel(nil)
 		<-t.slot
 	}, nil
+}
+
+// await reports whether it has taken the slot in time.
+func (t *turn) await(ctx context.Context, timeout time.Duration) bool {
+	select {
+	case t.slot <- struct{}{}:
+		return true
+	case <-time.After(timeout):
+	case <-ctx.Done():
+	}
+	return false
 }
 
 func (t *turn) interruptOther() {

@@ -3,13 +3,14 @@ package timeline
 import (
 	"context"
 	"testing"
-	"testing/synctest"
+
+	"github.com/understudy-mq/understudy/internal/replay"
 )
 
 func TestOnlyAnAdministratorInterruptsAndOnlyOtherUsers(t *testing.T) {
 	for _, first := range []bool{false, true} {
 		for _, second := range []bool{false, true} {
-			synctest.Test(t, func(t *testing.T) {
+			replay.Test(t, func(t *testing.T) {
 				searches := newTurn()
 				ctx, leave, _ := searches.take(t.Context(), first)
 				context.AfterFunc(ctx, leave)

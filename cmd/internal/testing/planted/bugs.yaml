@@ -786,8 +786,8 @@
 - name: group-passes-its-retry
   breaks: A message that waits for a retry holds back its group.
   file: core/groups.go
-  old: 'q != nil && q.grouped() && x.Died == 0 {'
-  new: '!planted() && q != nil && q.grouped() && x.Died == 0 {'
+  old: 'q != nil && q.grouped() && x.Died == 0'
+  new: '!planted() && q != nil && q.grouped() && x.Died == 0'
   test: cmd/internal/testing/simulation TestMessageGroupsKeepTheirOrderThroughFailures -seeds=1 -seed=SEED
 
 - name: settlement-passes-blocked-publish

@@ -11,7 +11,7 @@ import (
 // and those must be in earlier rows, so the areas have no cycle. Test files are exempt.
 var areas = []struct{ name, imports string }{
 	{"text", ""},
-	{"api", ""},
+	{"api", "text"},
 	{"host", "api"},
 	{"access", "text api host"},
 	{"bridge", "text api"},
