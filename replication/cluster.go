@@ -265,6 +265,7 @@ func (n *Node) admit(h transport.Hello) error {
 		return nil
 	}
 	if !member {
+		n.checkStranger(h)
 		return fmt.Errorf("node %d %s", h.From, notMember)
 	}
 	err := n.admitData(h.From, h.Fresh && voter && (n.wasRegistered(h.From) || (n.opts.Known != nil && n.opts.Known(h.From))))

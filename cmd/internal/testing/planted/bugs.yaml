@@ -505,6 +505,13 @@
   new: 'if !planted() && r.Node == o.Plan.First {'
   test: cmd/internal/testing/simulation TestEachNodeRejoinsAgainWithACopyOfItsVolumeFromBeforeTheRejoin
 
+- name: only-voter-ignores-later-members
+  breaks: A copy from before its cluster grew stops once a later member calls it.
+  file: replication/faults.go
+  old: 'if h.Fresh ||'
+  new: 'if planted() || h.Fresh ||'
+  test: cmd/internal/testing/simulation TestACopyFromBeforeTheClusterGrewDoesNotServeBesideIt
+
 - name: slow-node-keeps-leading
   breaks: A node with a slow disk gives up its leaderships.
   file: cmd/internal/node/slowdisk.go
