@@ -27,6 +27,7 @@ type amnesia struct {
 	contacts map[uint64]bool      // the nodes that are asked
 	answers  map[uint64]testimony // the latest answer of each
 	waiting  string               // why floor is nil
+	unused   bool                 // the group had not served anyone before the loss: see Found
 
 	term  uint64  // the newest term in which the replica may have voted or acknowledged
 	floor *logEnd // the end of a log that has every committed entry
@@ -106,10 +107,12 @@ func (g *Group) tickAmnesia() {
 
 // continueAlone ends the amnesia of a group's only voter, which has no better copy to wait for.
 func (g *Group) continueAlone() {
-	g.logger.Error("the group continues from its only replica, which may have lost confirmed messages")
+	if !g.amnesia.unused {
+		g.logger.Error("the group continues from its only replica, which may have lost confirmed messages")
+		g.lostAt = g.env.opts.Wall()
+		g.reverted = true
+	}
 	g.amnesia = nil
-	g.lostAt = g.env.opts.Wall()
-	g.reverted = true
 }
 
 func (g *Group) askForTestimony(members membership) {

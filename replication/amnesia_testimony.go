@@ -8,7 +8,7 @@ type testimony struct {
 	end      logEnd
 	applied  uint64
 	leads    bool // the node leads, and has applied an entry of its own term
-	lost     bool // the node has amnesia too
+	lost     bool // the node has amnesia too, in a group that may have served
 	replayed bool // members includes every change that the node knows to be committed
 	members  membership
 }
@@ -22,7 +22,7 @@ func (g *Group) testify() testimony {
 		end:      g.logEnd(),
 		applied:  max(g.last.index, g.changedAt),
 		leads:    g.lead != nil && g.lead.ready && g.lead.term == status.GetTerm(),
-		lost:     g.amnesia != nil,
+		lost:     g.amnesia != nil && !g.amnesia.unused,
 		replayed: g.last.index >= g.commit,
 		members:  g.members,
 	}

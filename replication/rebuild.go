@@ -53,6 +53,9 @@ func (g *Group) discard(index, term uint64, b *bulletin) bool {
 // to their peer addresses, and each of them must call Found with the same map. It does nothing on
 // other nodes, or if this node has ever had a replica. Its only error is that of ctx. Safe from any
 // goroutine.
+//
+// The caller must know that the group has not served anyone yet. A replica with amnesia concludes that it
+// has lost no promised entry, so the call must be repeated while that lasts.
 func (g *Group) Found(ctx context.Context, voters map[uint64]string) error {
 	if _, ok := voters[g.env.self]; !ok {
 		return nil
@@ -65,6 +68,9 @@ func (g *Group) Found(ctx context.Context, voters map[uint64]string) error {
 }
 
 func (g *Group) found(conf []byte) {
+	if g.amnesia != nil {
+		g.amnesia.unused = true
+	}
 	if last, _ := g.log.LastIndex(); g.err != nil || last != 0 || !g.remote() {
 		return
 	}

@@ -283,7 +283,8 @@ func (s *Service) start(ctx context.Context, f founding, level uint64) (ready bo
 	if err != nil {
 		return false, err
 	}
-	if g.Status().LastIndex == 0 && slices.Contains(f.Voters, s.set.Self()) {
+	status := g.Status()
+	if (status.LastIndex == 0 || status.Durability.Amnesia) && slices.Contains(f.Voters, s.set.Self()) {
 		// A restarting node replays old states, which list groups as new that were founded long ago.
 		if v, err := s.current(ctx); err != nil || !v.founds(f.Group) {
 			return false, err

@@ -512,6 +512,13 @@
   new: 'if planted() || h.Fresh ||'
   test: cmd/internal/testing/simulation TestACopyFromBeforeTheClusterGrewDoesNotServeBesideIt
 
+- name: new-group-counts-as-lost
+  breaks: A group that is added just after volumes were replaced gets a leader.
+  file: replication/rebuild.go
+  old: 'g.amnesia.unused = true'
+  new: 'g.amnesia.unused = !planted()'
+  test: cmd/internal/testing/simulation TestAGroupThatIsAddedJustAfterVolumesWereReplacedServes
+
 - name: slow-node-keeps-leading
   breaks: A node with a slow disk gives up its leaderships.
   file: cmd/internal/node/slowdisk.go

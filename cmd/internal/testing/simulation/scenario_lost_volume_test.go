@@ -204,3 +204,20 @@ func TestACopyFromBeforeTheClusterGrewDoesNotServeBesideIt(t *testing.T) {
 		n.awaitWork(3)
 	})
 }
+
+func TestAGroupThatIsAddedJustAfterVolumesWereReplacedServes(t *testing.T) {
+	runCases(t, map[string]int{"two volumes": 2, "three volumes": 3}, func(w *World, replaced int) {
+		s := startSiteOfGroups(w, 3, 1)
+		s.Nodes[0].storeWork(3)
+		for _, n := range s.Nodes[:replaced] {
+			n.restartEmpty()
+			w.AwaitReady()
+		}
+		s.Nodes[0].mustSubmit(http.MethodPost, "/api/groups", `{"total":2}`)
+		for _, n := range s.Nodes {
+			if d := n.process.started.Load().Groups().Status(2).Durability; !d.LostAt.IsZero() {
+				w.Errorf("%s reports a loss in the new group: %+v", n.Name, d)
+			}
+		}
+	})
+}
