@@ -593,7 +593,7 @@ func (a *audit) service(q *queue) {
 // fenceHolds reports whether a fence or drain currently suspends deliveries.
 func (m *Machine) fenceHolds() bool {
 	if m.link.Role == RoleStandby {
-		return m.link.SourceFence.Holds()
+		return m.link.SourceFence.Holds() || m.link.Rewound // a rewind drops the fence, and only the promotion follows
 	}
 	return m.link.Fence.Holds()
 }

@@ -60,6 +60,16 @@ func TestADrainedAndFencedPrimaryIsRewoundToTheFence(t *testing.T) {
 	}
 }
 
+func TestAPrimaryThatIsRewoundToADrainPassesTheAudit(t *testing.T) {
+	d := started(t)
+	d.Control(&entry.LinkDrain{Cluster: coretest.SourceCluster, Switch: "s", Millis: 60_000})
+	d.Batch(1, &entry.Consume{Ref: ref, Queue: "q", Tag: "c"}, publish("waits"))
+	if err := core.Audit(d.Rewound(promotion.Generation).Machine); err != nil {
+		t.Error(err)
+	}
+	changePlaces(d)
+}
+
 // Other commands that a standby logged before or with its promotion are ignored there, and must
 // also be ignored when they are replayed.
 func TestOnlyThePromotionCountsOfItsEntry(t *testing.T) {
