@@ -31,7 +31,10 @@ func (c *Cluster) weaken(s *api.Status, broken BrokenPaths) {
 			copies := slices.DeleteFunc(voting, func(id uint64) bool { return api.FindIncomplete(incomplete[id], g.ID) != nil })
 			tolerates = max(0, broken.Connected(copies)-majority(len(g.Voters)))
 		}
-		if len(g.Voters) > 0 && tolerates < s.Quorum.Tolerates && !(g.Single && tolerates == 0) {
+		if len(g.Voters) == 0 { // this node has not heard from the group, which may have no quorum
+			tolerates = 0
+		}
+		if (len(g.Voters) > 0 || g.Leader == 0) && tolerates < s.Quorum.Tolerates && !(g.Single && tolerates == 0) {
 			s.Quorum.Tolerates = tolerates
 			s.Quorum.Weakest = g.ID
 		}

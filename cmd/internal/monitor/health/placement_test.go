@@ -133,6 +133,7 @@ func TestTheWeakestGroupDecidesHowManyNodesMayFail(t *testing.T) {
 		{changes{dead(4, 5)}, api.Quorum{Voters: 5, Reachable: 3, Tolerates: -1, Weakest: 2}},
 		{changes{dead(4), secondGroup(0, 4), single}, api.Quorum{Voters: 5, Reachable: 4, Tolerates: -1, Weakest: 2}},
 		{changes{func(f *Facts) { f.Groups[1].Doubtful = true }}, api.Quorum{Voters: 5, Reachable: 5, Tolerates: 0, Weakest: 1}},
+		{changes{secondGroup(0)}, api.Quorum{Voters: 5, Reachable: 5, Tolerates: 0, Weakest: 2}},
 		{changes{copying}, api.Quorum{Voters: 5, Reachable: 5, Tolerates: 0, Weakest: 1}},
 	} {
 		if got := changed(changed(healthy(), changes{grown}), c.changes).Service().Quorum; got != c.want {
