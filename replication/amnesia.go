@@ -201,6 +201,8 @@ func (a *amnesia) obstacle(self uint64, view testimony) string {
 		case view.leads && !view.members.votes(id):
 		case t.lost:
 			lost = append(lost, id)
+		case answered && !a.unused && view.members.votes(id) && t.end.index <= firstIndex && view.applied > firstIndex:
+			lost = append(lost, id) // its reminder may still be on the way
 		case !answered, !view.leads && !t.replayed:
 			missing = append(missing, id)
 		}

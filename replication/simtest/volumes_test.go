@@ -13,7 +13,7 @@ import (
 	"github.com/understudy-mq/understudy/replication/durable"
 )
 
-var volumeRuns = flag.Uint64("volume-runs", 8, "seeds of the simulations with faults of volumes")
+var volumeRuns = flag.Uint64("volume-runs", 9, "seeds of the simulations with faults of volumes")
 
 // volume is the synced content of a host's disk. The arrays are indexed by group.
 type volume struct {
@@ -200,6 +200,7 @@ func TestVolumeFaultsOfAMajorityAreReportedAndElectNoLeader(t *testing.T) {
 			}
 		}
 		survivors := s.running()
+		voters := survivors[0].status().Voters
 		for _, h := range victims {
 			h.node.start()
 		}
@@ -215,7 +216,15 @@ func TestVolumeFaultsOfAMajorityAreReportedAndElectNoLeader(t *testing.T) {
 				s.fail("node %d does not wait: %+v", h.node.id, st)
 			}
 		}
+		now := survivors[0].status()
+		moved := now.Leader != 0 && !slices.Equal(voters, now.Voters)
 		for i, h := range victims { // the volumes were only not mounted
+			if moved && !h.status().Durability.Amnesia { // older copies could be the data group's majority now
+				v := h.volume()
+				originals[i].logs[1] = v.logs[1]
+				originals[i].states[1] = v.states[1]
+				originals[i].staged[1] = v.staged[1]
+			}
 			h.attach(originals[i])
 		}
 	})
