@@ -49,6 +49,7 @@ var exceptions = map[[2]string]string{
 	{"core", "session"}:                                  "only an external test can import it: the work search needs its alarms",
 	{"core/store", "internal/diskspace"}:                 "it shares the disk with the log",
 	{"core/store", "internal/damage"}:                    "it reports damaged files",
+	{"core/store", "internal/replay"}:                    "a test runs in simulated time",
 	{"core/store", "internal/atrest"}:                    "it checks the headers of open files",
 	{"core/store/streams", "internal/damage"}:            "it reports damaged files",
 	{"core/store", "internal/panics"}:                    "it runs the machine, and reports a panic of it",
