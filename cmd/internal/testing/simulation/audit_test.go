@@ -41,7 +41,12 @@ func (a *auditor) auditPromoted() {
 
 func (a *auditor) audit(group uint64, when string) {
 	var err error
-	a.groups.View(group, func(m *core.Machine) { err = auditMachine(m) })
+	standby := a.groups.Status(group).Standby
+	a.groups.View(group, func(m *core.Machine) {
+		if !standby || m.Link().Role != core.RolePrimary { // an initial snapshot has no fence until it is attached
+			err = auditMachine(m)
+		}
+	})
 	if err != nil {
 		a.process.failf("breaks an invariant of group %d %s: %v", group, when, err)
 	}
