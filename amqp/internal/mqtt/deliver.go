@@ -210,9 +210,11 @@ func (s *sender) applySubscriptions(e *session.Event, o *outgoing, retained bool
 		asPublished = asPublished || x.Options&optionRetainAsPublished != 0
 		o.identify(x)
 	}
-	if len(o.matched) == 0 { // a subscription with a new QoS has left the message in its former queue
+	subscribed := len(o.matched) > 0
+	if !subscribed { // a subscription with a new QoS has left the message in its former queue
 		for _, x := range s.subscriptions.matchTopic(nil, string(o.Topic)) {
 			if !x.Shared && (!retained || topic.Shorten(x.Name) == retainedFor(e)) {
+				subscribed = true
 				o.identify(x)
 			}
 		}
@@ -226,7 +228,7 @@ func (s *sender) applySubscriptions(e *session.Event, o *outgoing, retained bool
 	}
 	o.QoS = min(o.QoS, granted)
 	o.Retain = retained || (o.Retain && asPublished)
-	return len(o.matched) > 0 || o.Topic[0] != '$'
+	return subscribed || o.Topic[0] != '$'
 }
 
 // identify adds a subscription's identifier, if it has one.

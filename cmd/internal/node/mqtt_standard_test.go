@@ -351,13 +351,13 @@ func TestTheExpiryOfAWillCountsDownFromItsPublish(t *testing.T) {
 func TestABacklogKeepsItsIdentifierWhenItsSubscriptionGetsAnotherQoS(t *testing.T) {
 	withMQTT(t, nil, func(t *testing.T, n *Node) {
 		const identifier, receiveOne = "\x0b\x05", "\x21\x00\x01"
-		subscribe := "\x00\x01\x02" + identifier + mqtttest.Text("t")
+		subscribe := "\x00\x01\x02" + identifier + mqtttest.Text("$t")
 		c := openMQTT(t, n, mqtttest.Options{ID: "c", Properties: receiveOne}).Send(0x82, subscribe+"\x01").Want("SUBACK 01")
 		publisher := openMQTT(t, n, mqtttest.Options{})
 		for range 2 {
-			publisher.Publish(mqtttest.Message{Topic: "t", QoS: 1}).Want("PUBACK #1")
+			publisher.Publish(mqtttest.Message{Topic: "$t", QoS: 1}).Want("PUBACK #1")
 		}
-		c.Want("t q1 #1").Send(0x82, subscribe+"\x00").Want("SUBACK 00").Ack(mqtttest.Puback, 1).Want("t q1 #2")
+		c.Want("$t q1 #1").Send(0x82, subscribe+"\x00").Want("SUBACK 00").Ack(mqtttest.Puback, 1).Want("$t q1 #2")
 		if c.Properties != identifier {
 			t.Errorf("the second message has the properties %q", c.Properties)
 		}

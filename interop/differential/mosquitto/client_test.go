@@ -182,6 +182,8 @@ func (c *client) applyProperty(d *delivery, x property) {
 	case messageExpiry:
 		if x.number <= hour && x.number > hour/2 { // the rest depends on the host's speed
 			x.number = hour
+		} else if x.number > hour && x.number < aged {
+			x.number = aged - 1
 		}
 		fallthrough
 	default:

@@ -2,7 +2,10 @@
 
 package mosquitto
 
-import "strings"
+import (
+	"strings"
+	"time"
+)
 
 // The brokers send different numbers of copies for overlapping subscriptions, so those fill a window
 // or a packet differently. The episodes of this file therefore have a client with one subscription,
@@ -14,7 +17,7 @@ const lonelyTopic = "$lonely"
 func (g *generator) addEpisode() {
 	l := login{name: "loner", clientID: "loner", version: v5, clean: true, expiry: hour}
 	d := &device{}
-	pick(g, g.fillWindow, g.fillWindow, g.fillPacket, g.interruptPublish)(d, l)
+	pick(g, g.fillWindow, g.fillWindow, g.fillPacket, g.interruptPublish, g.changeQoS, g.ageMessages)(d, l)
 	g.act(d, func(c *client) { c.leave("") }, "disconnects")
 }
 
@@ -93,4 +96,41 @@ func (g *generator) interruptPublish(d *device, l login) {
 		c.run.connect(l)
 		c.run.with(l.name, func(c *client) { c.send(publish|flagDuplicate|m.flags(), c.encodePublish(m)) })
 	}, "publishes %v, and again after a takeover", m)
+}
+
+// changeQoS replaces a subscription that has a backlog.
+func (g *generator) changeQoS(d *device, l login) {
+	l.window = 1
+	l.bothWindows = true
+	l.postpones = true
+	g.open(d, l)
+	identifier := octets(subscriptionID) + varint(5)
+	g.subscribeTo(d, identifier, text(lonelyTopic)+octets(1))
+	g.publishLonely([]message{{qos: 1, payload: kept + " first"}, {qos: 1, payload: kept + " second"}}, false)
+	g.subscribeTo(d, identifier, text(lonelyTopic)+octets(byte(g.IntN(3))))
+	l.clean = false
+	l.postpones = false
+	g.open(d, l)
+}
+
+// aged is the expiry of a message that is read only after it must have begun to count down.
+const aged = 2 * hour
+
+// ageMessages reads a retained message or will some seconds after its publish.
+func (g *generator) ageMessages(d *device, l login) {
+	m := message{topic: lonelyTopic, payload: "aged", retain: true, properties: octets(messageExpiry) + long(aged)}
+	if g.oneIn(2) {
+		g.publishLonely([]message{m}, false)
+	} else {
+		const withWill = 4
+		dying := l
+		dying.will = &m
+		g.add(func(r *run) {
+			r.connect(dying)
+			r.with(l.name, func(c *client) { c.leave(octets(withWill)) })
+		}, "%s leaves the will %v", l.name, m)
+	}
+	g.open(d, l)
+	g.act(d, func(*client) { time.Sleep(2 * time.Second) }, "waits")
+	g.subscribeTo(d, "", text(lonelyTopic)+octets(0))
 }
