@@ -4,6 +4,7 @@ package memory
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"os/exec"
@@ -131,7 +132,8 @@ func TestTheMemoryOfEachKind(t *testing.T) {
 				s := startSite(t, k, 1, 12<<30)
 				empty := s.liveHeap()
 				must(t, s.fillAll(size))
-				must(t, s.first.Replace(t.Context(), harness.Binary(t)))
+				_, err := s.first.Terminate(t.Context()) // its checkpoint packs the last messages
+				must(t, errors.Join(err, s.first.Start(), s.first.WaitReady(t.Context())))
 				t.Logf("%.1f bytes of memory a message; the goal is %d", (s.liveHeap()-empty)/float64(size), k.goal)
 			})
 		}
