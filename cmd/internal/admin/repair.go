@@ -28,7 +28,7 @@ const delayedDefault = 100 // messages in a page
 
 func (h *Handler) listDelayed(w http.ResponseWriter, r *http.Request) {
 	var x api.MessageSelection
-	vhost, query, ok := h.strictQuery(w, r, append(slices.Sorted(maps.Keys(x.Texts())), "handle", "count")...)
+	vhost, query, ok := h.strictQuery(w, r, append(slices.Sorted(maps.Keys(x.Texts())), "handle", "count", "encoded")...)
 	q := numbers{query: query}
 	count := q.read("count", delayedDefault, 1, api.RepairsMax)
 	if !ok || q.refused(w) {
@@ -42,6 +42,7 @@ func (h *Handler) listDelayed(w http.ResponseWriter, r *http.Request) {
 		}
 	}
 	x.Handles = query["handle"]
+	x.Encoded = asked(r, "encoded")
 	page, err := h.on(r).Messages.DelayedMessages(r.Context(), caller(r).Name, vhost, x, count)
 	if err != nil {
 		made(w, true, err)

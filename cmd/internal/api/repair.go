@@ -49,6 +49,7 @@ type MessageSelection struct {
 	All           bool     `json:"all,omitempty"`   // all delayed messages of the queue or exchange
 	To            string   `json:"to,omitempty"`    // the destination queue of a move
 	After         string   `json:"after,omitempty"` // the field next of the previous response
+	Encoded       bool     `json:"-"`               // a listing fills DelayedMessage.Encoded
 }
 
 // Texts returns the fields that a listing takes, by the names of their query parameters.
@@ -114,7 +115,15 @@ type HeldMessage struct {
 // DelayedMessage is a delayed message with its properties and the start of its body.
 type DelayedMessage struct {
 	HeldMessage
-	Message Message `json:"message"`
+	Message Message         `json:"message"`
+	Encoded *EncodedMessage `json:"encoded,omitempty"` // only with ?encoded=true, which is for administrators
+}
+
+// EncodedMessage is a complete message in AMQP 0-9-1, as it will be after its delay, and with its BCC header.
+type EncodedMessage struct {
+	RoutingKey []byte `json:"routing_key"`
+	Properties []byte `json:"properties"`
+	Body       []byte `json:"body"`
 }
 
 // DelayedPage is the response to GET /api/delayed-messages/VHOST.

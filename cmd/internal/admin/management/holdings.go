@@ -3,8 +3,10 @@ package management
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"slices"
 
+	"github.com/understudy-mq/understudy/amqp/convert"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/timeline"
@@ -32,6 +34,7 @@ type holdingRequest struct {
 	Rows                                  int      // the most rows to return
 	To                                    string   // the destination, if the rows are to be moved
 	Content                               bool     // add each message's properties and the start of its body
+	Encoded                               bool     // add each complete message
 }
 
 type holdingsFound struct {
@@ -48,6 +51,14 @@ type holdingRow struct {
 	Key           string // with which a delayed exchange will route it
 	Head          []byte // for entry.Move
 	Content       asJSON[*api.Message]
+	Encoded       *api.EncodedMessage
+}
+
+func (r *holdingRow) encodedBytes() int {
+	if r.Encoded == nil {
+		return 0
+	}
+	return len(r.Encoded.Properties) + len(r.Encoded.Body)
 }
 
 // holdingStates are the names of the states in the API.
@@ -160,6 +171,35 @@ func (s *holdingReader) add(x *core.Holding) error {
 		row.Content.value = &content
 		s.kept += len(r.Properties) + len(content.Payload)
 	}
+	if s.Encoded {
+		if row.Encoded, err = s.encode(x, r); err != nil {
+			return err
+		}
+		s.kept += row.encodedBytes()
+	}
 	s.found.Rows = append(s.found.Rows, row)
 	return nil
+}
+
+func (s *holdingReader) encode(x *core.Holding, r message.Record) (*api.EncodedMessage, error) {
+	parts, _, err := s.cluster.readParts(s.replica.ID, x.Parts, math.MaxInt)
+	if err != nil {
+		return nil, err
+	}
+	if r.Form == message.FormSections {
+		convert.Body(&r, parts)
+	} else {
+		r.Body = slices.Concat(append(parts, r.Body)...)
+	}
+	extra := *cmp.Or(x.Extra, &core.Extra{})
+	extra.Waited = extra.Waited || x.State == core.HoldingDelayed
+	core.Render(&r, &extra)
+	var hidden []any
+	for _, key := range x.BCC {
+		hidden = append(hidden, key)
+	}
+	if hidden != nil {
+		r.Properties = message.AddHeader(r.Properties, "BCC", hidden)
+	}
+	return &api.EncodedMessage{RoutingKey: r.RoutingKey, Properties: r.Properties, Body: r.Body}, nil
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/core/store/streams"
 	"github.com/understudy-mq/understudy/session"
 	"github.com/understudy-mq/understudy/session/auth"
@@ -211,17 +212,25 @@ func peekStream(r *streams.Reader, p api.Peek, total int) (api.Peeked, error) {
 // peek returns the message of a record with up to truncate bytes of its body. It also returns the bytes
 // read from the log, including the record.
 func (c *Cluster) peek(group uint64, x *core.MessageInfo, record []byte, truncate int) (row api.Message, read int, err error) {
-	var parts [][]byte
-	for i := 0; i < len(x.Parts) && read < truncate; i++ {
-		part, err := c.groups.Content(group, x.Parts[i].Loc, x.Parts[i].Size)
+	parts, read, err := c.readParts(group, x.Parts, truncate)
+	if err != nil {
+		return row, 0, err
+	}
+	row, err = messageRow(record, parts, x.Extra, api.EncodingAuto, &truncate)
+	return row, len(record) + read, err
+}
+
+// readParts reads the pieces of a large body, until it has enough bytes.
+func (c *Cluster) readParts(group uint64, list []message.Part, enough int) (parts [][]byte, read int, err error) {
+	for i := 0; i < len(list) && read < enough; i++ {
+		part, err := c.groups.Content(group, list[i].Loc, list[i].Size)
 		if err != nil {
-			return row, 0, err
+			return nil, 0, err
 		}
 		parts = append(parts, part)
 		read += len(part)
 	}
-	row, err = messageRow(record, parts, x.Extra, api.EncodingAuto, &truncate)
-	return row, len(record) + read, err
+	return parts, read, nil
 }
 
 // Unacked lists up to limit unacknowledged deliveries of a queue, oldest first.

@@ -1,6 +1,7 @@
 package management_test
 
 import (
+	"errors"
 	"fmt"
 	"net/url"
 	"strings"
@@ -91,6 +92,33 @@ func TestAnActionIsNotCompleteIfAnEarlierPartHasLeftAMessage(t *testing.T) {
 		x.After = first.Next
 		if last := must(n.Management().RepairMessages(t.Context(), "guest", "/", api.RepairRemove, x, false))(t); last.Complete {
 			t.Errorf("the action is complete, although an earlier part has left a message: %+v", last)
+		}
+	})
+}
+
+func TestOnlyAnAdministratorReadsADelayedMessageWithItsHiddenKeys(t *testing.T) {
+	nodetest.Simulate(t, func(t *testing.T) {
+		n := start(t, settings(t, 1))
+		ready(t, n)
+		nodetest.NewUser(t, n, "u", ".*", ".*", ".*")
+		ch := must(nodetest.Dial(t, n).Channel())(t)
+		must(ch.QueueDeclare("q", true, false, false, false, amqp.Table{"x-message-ttl": 0, "x-dead-letter-exchange": "later"}))(t)
+		body := strings.Repeat("large", 300_000)
+		headers := amqp.Table{"x-delay": 900_000, "BCC": []any{"secret"}}
+		err := errors.Join(
+			ch.ExchangeDeclare("later", "x-delayed-message", true, false, false, false, amqp.Table{"x-delayed-type": "direct"}),
+			ch.Publish("", "q", false, false, amqp.Publishing{Body: []byte(body), Headers: headers}))
+		if err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(5 * time.Second)
+		x := api.MessageSelection{Encoded: true}
+		if _, err := n.Management().DelayedMessages(t.Context(), "u", "/", x, 1); !errors.As(err, new(api.Forbidden)) {
+			t.Errorf("a user gets %v", err)
+		}
+		m := must(n.Management().DelayedMessages(t.Context(), "guest", "/", x, 1))(t).Messages[0].Encoded
+		if p := string(m.Properties); string(m.Body) != body || !strings.Contains(p, "secret") || !strings.Contains(p, "x-death") {
+			t.Errorf("the message has %d bytes and the properties %q", len(m.Body), p)
 		}
 	})
 }

@@ -154,7 +154,7 @@ func (s *selection) inFragment(ctx context.Context) (rows []holdingRow, err erro
 func (s *selection) note(row *holdingRow) {
 	s.found[row.Handle] = true
 	s.cursor.Matched = true
-	s.kept += len(row.Head)
+	s.kept += len(row.Head) + row.encodedBytes()
 	if content := row.Content.value; content != nil {
 		s.kept += len(content.Payload) + len(fmt.Sprint(content.Properties))
 	}
@@ -211,6 +211,10 @@ func (c *Cluster) DelayedMessages(ctx context.Context, user, vhost string, x api
 	}
 	s.request.Search.Delayed = true
 	s.request.Content = true
+	s.request.Encoded = x.Encoded
+	if x.Encoded && !c.accounts.Tagged(ctx, user, "administrator") {
+		return page, api.Forbidden{Err: errors.New("only an administrator may read encoded messages, because they have their BCC keys")}
+	}
 	for more := !s.ended(); more; more = !s.stops() {
 		f := s.fragments[s.cursor.Fragment]
 		rows, err := s.inFragment(ctx)
@@ -221,7 +225,8 @@ func (c *Cluster) DelayedMessages(ctx context.Context, user, vhost string, x api
 			return page, err
 		}
 		for _, row := range rows {
-			page.Messages = append(page.Messages, api.DelayedMessage{HeldMessage: row.HeldMessage, Message: *row.Content.value})
+			m := api.DelayedMessage{HeldMessage: row.HeldMessage, Message: *row.Content.value, Encoded: row.Encoded}
+			page.Messages = append(page.Messages, m)
 		}
 	}
 	page.Next = s.next()

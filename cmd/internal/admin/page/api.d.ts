@@ -1349,6 +1349,12 @@ declare namespace api {
   }
   interface DelayedMessage extends HeldMessage {
     message: Message;
+    encoded?: EncodedMessage;
+  }
+  interface EncodedMessage {
+    routing_key: number[];
+    properties: number[];
+    body: number[];
   }
   interface DelayedPage {
     messages: DelayedMessage[];
