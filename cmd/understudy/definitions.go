@@ -71,19 +71,27 @@ func importDefinitions() *cobra.Command {
 			c.Timeout = importTimeout
 			return x.run()
 		})
-	cmd.Flags().BoolVar(&x.skip, "skip-refused", false, "skip and list the invalid entries, and import the rest")
-	cmd.Flags().BoolVar(&x.dry, "dry-run", false, "only show what would be created and changed")
+	x.addFlags(cmd)
 	cmd.Flags().StringVar(&x.vhost, "vhost", "", "import one vhost's definitions into this vhost")
 	return cmd
 }
 
-// run starts with a dry run, which supplies the summary: like RabbitMQ's, a real import returns
-// none.
+func (x *definitionsImport) addFlags(cmd *cobra.Command) {
+	cmd.Flags().BoolVar(&x.skip, "skip-refused", false, "skip and list the invalid entries, and import the rest")
+	cmd.Flags().BoolVar(&x.dry, "dry-run", false, "only show what would be created and changed")
+}
+
 func (x *definitionsImport) run() error {
 	text, err := os.ReadFile(x.file)
 	if err != nil {
 		return fmt.Errorf("cannot read the definitions: %w", err)
 	}
+	return x.importText(text)
+}
+
+// importText starts with a dry run, which supplies the summary: like RabbitMQ's, a real import returns
+// none.
+func (x *definitionsImport) importText(text []byte) error {
 	if largeimport.Needed(text) {
 		return x.runInParts(text)
 	}

@@ -11,6 +11,7 @@ import (
 	"net/url"
 	"os"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -28,12 +29,12 @@ const rabbitMQHint = "is RabbitMQ's management plugin enabled there?"
 
 // migrateCommand returns the subcommands for a migration from RabbitMQ.
 func migrateCommand() *cobra.Command {
-	return group("migrate", "Migrate from a running RabbitMQ", checkMigration(),
-		tryMigration(), startMigration(), migrationStatus(), finishMigration(), stopMigration(), followCommand())
+	return group("migrate", "Migrate from a running RabbitMQ", checkMigration(), importMigration(), tryMigration(), startMigration(),
+		migrationStatus(), migrateBridges(), finishMigration(), stopMigration(), followCommand(), returnCommand())
 }
 
 func checkMigration() *cobra.Command {
-	c := &client{Client: adminclient.Client{Hint: rabbitMQHint}}
+	c := &client{}
 	cmd := &cobra.Command{
 		Use:   "check http://HOST:15672",
 		Short: "Check a running RabbitMQ for migration blockers and differences; read-only, and exits with 1 if there are blockers",
@@ -50,19 +51,10 @@ func checkMigration() *cobra.Command {
 	var try sampleFlags
 	try.add(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		u, err := url.Parse(args[0])
-		if err != nil || u.Host == "" {
-			return console.Usagef("%q is not the URL of RabbitMQ's management plugin, such as http://rabbit.example:15672", args[0])
-		}
-		if u.User != nil {
-			password, _ := u.User.Password()
-			c.User = u.User.Username() + ":" + password
-			u.User = nil
+		if err := aimAtRabbitMQ(&c.Client, args[0]); err != nil {
+			return err
 		}
 		c.attach(cmd)
-		c.URL = u.String()
-		c.Timeout = importTimeout
-		c.Activity = "querying RabbitMQ"
 		samples, err := try.read(cmd.InOrStdin(), *conf)
 		if err != nil {
 			return err
@@ -99,12 +91,44 @@ func checkMigration() *cobra.Command {
 		} else {
 			err = printReport(c, r)
 		}
-		if n := len(r.InTheWay); err == nil && n > 0 {
-			err = fmt.Errorf("found %s: apply the remedies, and run the check again", console.Counted(n, "blocker"))
-		}
-		return err
+		return cmp.Or(err, errorOfBlockers(r.InTheWay))
 	}
 	return cmd
+}
+
+// aimAtRabbitMQ directs a client to the URL of RabbitMQ's management API, which may have a login.
+func aimAtRabbitMQ(c *adminclient.Client, address string) error {
+	u, err := url.Parse(address)
+	if err != nil || u.Host == "" || (u.Scheme != "http" && u.Scheme != "https") {
+		shown := address[strings.LastIndex(address, "@")+1:]
+		return console.Usagef("%q is not the URL of RabbitMQ's management plugin, such as http://rabbit.example:15672", shown)
+	}
+	if u.User != nil {
+		password, _ := u.User.Password()
+		c.User = u.User.Username() + ":" + password
+		u.User = nil
+	}
+	c.URL = u.String()
+	c.Hint = rabbitMQHint
+	c.Timeout = importTimeout
+	c.Activity = "querying RabbitMQ"
+	return nil
+}
+
+func errorOfBlockers(blockers []migrate.Finding) error {
+	if len(blockers) == 0 {
+		return nil
+	}
+	return fmt.Errorf("found %s: apply the remedies, and run the check again", console.Counted(len(blockers), "blocker"))
+}
+
+// printFindings prints the tables of a check. where is the title for the broker to which the clients move.
+func printFindings(c *client, where string, blockers, differences, notCarried []migrate.Finding) error {
+	row := func(f migrate.Finding) []any { return []any{f.What, f.Remedy} }
+	return errors.Join(
+		section(c, []string{"BLOCKER", "REMEDY"}, rowsOf(blockers, row)),
+		section(c, []string{"DIFFERENT", where}, rowsOf(differences, row)),
+		section(c, []string{"NOT CARRIED", "DURING THE MIGRATION"}, rowsOf(notCarried, row)))
 }
 
 // translateConfiguration translates RabbitMQ's configuration. It returns nil without a file.
@@ -138,12 +162,10 @@ func writeNewFile(flag, path string, content []byte) error {
 func printReport(c *client, r *migrate.Report) error {
 	fmt.Fprintf(c.out, "RabbitMQ %s at %s: %s, %s, %s; moving them takes about %v\n", console.Cell(r.Version), c.URL,
 		console.Counted(r.Queues, "queue"), console.Counted(int(r.Messages), "message"), console.Bytes(int64(r.Bytes)), r.Duration())
-	finding := func(f migrate.Finding) []any { return []any{f.What, f.Remedy} }
 	setting := func(name string) []any { return []any{name, cmp.Or(r.Settings[name], "off")} }
 	olderRule := func(name string) []any { return []any{name, r.OlderRules[name]} }
 	err := errors.Join(
-		section(c, []string{"BLOCKER", "REMEDY"}, rowsOf(r.InTheWay, finding)),
-		section(c, []string{"DIFFERENT", "HERE"}, rowsOf(r.Differs, finding)),
+		printFindings(c, "HERE", r.InTheWay, r.Differs, r.NotCarried),
 		section(c, []string{"SETTING FOR THE OLDER RULES", "VALUE"}, rowsOf(slices.Sorted(maps.Keys(r.OlderRules)), olderRule)),
 		section(c, []string{"SETTING", "VALUE"}, rowsOf(slices.Sorted(maps.Keys(r.Settings)), setting)),
 		section(c, []string{"NO EFFECT HERE"}, rowsOf(r.Ignored, func(key string) []any { return []any{key} })))

@@ -49,17 +49,17 @@ func StartRabbitMQ4(t testing.TB, plugins ...string) *RabbitMQ {
 // StartRabbitMQ3 starts one node of Debian's RabbitMQ 3.10, for tests of migration.
 func StartRabbitMQ3(t testing.TB) *RabbitMQ {
 	t.Helper()
-	return StartRabbitMQ3With(t)
+	return StartConfiguredRabbitMQ3(t, "")
 }
 
-// StartRabbitMQ3With is StartRabbitMQ3 with further plugins.
-func StartRabbitMQ3With(t testing.TB, plugins ...string) *RabbitMQ {
+// StartConfiguredRabbitMQ3 is StartRabbitMQ3 with further lines for rabbitmq.conf, and further plugins.
+func StartConfiguredRabbitMQ3(t testing.TB, config string, plugins ...string) *RabbitMQ {
 	t.Helper()
 	found, err := filepath.Glob("/usr/lib/rabbitmq/lib/rabbitmq_server-*/sbin")
 	if err != nil || len(found) == 0 {
 		t.Fatalf("Debian's RabbitMQ is missing (`make clients FOR=tools` installs it with apt-get): %v", err)
 	}
-	return startRabbitMQs(t, found[0], os.Getenv("PATH"), []string{""}, plugins)[0]
+	return startRabbitMQs(t, found[0], os.Getenv("PATH"), []string{config}, plugins)[0]
 }
 
 // StartRabbitMQs starts a cluster of RabbitMQ 4.2.5 with the management plugin and the named ones.

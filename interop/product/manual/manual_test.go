@@ -38,7 +38,6 @@ var elsewhere = map[string]string{
 	"docker run -d --name jaeger":                   "interop/faults/tracing builds Jaeger",
 	"apiVersion: rabbitmq.com":                      "interop/rabbitmq/operator runs the operator's pod",
 	"rabbitmqctl stop_app":                          "cmd/understudy joins nodes with these commands",
-	"rabbitmqadmin export":                          "interop/rabbitmq/tools starts RabbitMQ",
 	"understudy migrate":                            "interop/rabbitmq/migration migrates from RabbitMQ",
 	"understudy parameters set federation-upstream": "cmd/internal/node federates two brokers",
 }

@@ -14,6 +14,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"github.com/understudy-mq/understudy/cmd/loopback"
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
@@ -28,23 +29,41 @@ func must(t *testing.T, err error) {
 
 // site is a vhost of either broker.
 type site struct {
-	node  *harness.Node // of RabbitMQ, only the addresses are set
-	vhost string
+	node   *harness.Node // of RabbitMQ, only the addresses are set
+	vhost  string
+	server *harness.RabbitMQ // nil for Understudy
 }
 
 func understudy(t *testing.T, args ...string) site {
-	return site{harness.StartNode(t, harness.Options{Args: args}), "/"}
+	return site{node: harness.StartNode(t, harness.Options{Args: args, FrontEnds: true}), vhost: "/"}
 }
 
 // withEachRabbitMQ runs a subtest for each version that can be installed.
 func withEachRabbitMQ(t *testing.T, test func(t *testing.T, rabbit site)) {
-	plugins := []string{"rabbitmq_consistent_hash_exchange", "rabbitmq_shovel", "rabbitmq_federation"}
-	for i, start := range []func(testing.TB, ...string) *harness.RabbitMQ{harness.StartRabbitMQ3With, harness.StartRabbitMQ4} {
-		t.Run(fmt.Sprint("RabbitMQ", 3+i), func(t *testing.T) {
-			r := start(t, plugins...)
+	plugins := []string{
+		"rabbitmq_mqtt", "rabbitmq_consistent_hash_exchange", "rabbitmq_shovel_management", "rabbitmq_federation_management",
+	}
+	for _, version := range []string{"RabbitMQ3", "RabbitMQ4"} {
+		t.Run(version, func(t *testing.T) {
+			mqtt := loopback.Addresses(t, 1)[0]
+			config := "mqtt.listeners.tcp.1 = " + mqtt + "\n"
+			var r *harness.RabbitMQ
+			if version == "RabbitMQ3" {
+				r = harness.StartConfiguredRabbitMQ3(t, config, plugins...)
+			} else {
+				r = harness.StartConfiguredRabbitMQs(t, []string{config}, plugins...)[0]
+			}
 			address, err := url.Parse(r.URL)
 			must(t, err)
-			test(t, site{&harness.Node{Admin: strings.TrimPrefix(r.Admin, "http://"), AMQP: address.Host}, "/"})
+			harness.Eventually(t, func(context.Context) error { // RabbitMQ 3 opens this port after that of its API
+				conn, err := amqp.Dial(r.URL)
+				if err != nil {
+					return err
+				}
+				return conn.Close()
+			})
+			node := &harness.Node{Admin: strings.TrimPrefix(r.Admin, "http://"), AMQP: address.Host, MQTT: mqtt}
+			test(t, site{node: node, vhost: "/", server: r})
 		})
 	}
 }
@@ -59,7 +78,7 @@ func (s site) uri(user string) string {
 func (s site) call(t *testing.T, method, path, body string) string {
 	t.Helper()
 	path = "/api/" + strings.ReplaceAll(path, "VHOST", url.PathEscape(s.vhost))
-	text, err := s.node.Do(t.Context(), method, path, strings.NewReader(body))
+	text, err := s.node.Do(context.WithoutCancel(t.Context()), method, path, strings.NewReader(body))
 	must(t, err)
 	return string(text)
 }

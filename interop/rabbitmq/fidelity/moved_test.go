@@ -18,7 +18,7 @@ type mover func(t *testing.T, from site) site
 // try fills a new vhost of a broker, moves its orders, and compares them.
 func try(t *testing.T, broker site, allowed allowances, beforeFilling func(), move mover) {
 	control := broker
-	if beforeFilling != nil { // the broker will be killed
+	if broker.server == nil { // the mover may affect the whole node
 		control = understudy(t)
 	}
 	control = control.newVhost(t, "control").declareOrders(t)
@@ -41,6 +41,7 @@ func TestAMovedMessageIsTheSameMessage(t *testing.T) {
 		"republish backup":       republishedFromBackup,
 		"vhosts restore":         restoredVhost,
 		"restore":                restoredCluster,
+		"recover":                recovered,
 		"vhosts move":            movedVhost,
 		"shovel after a restore": shovelledAfterRestore,
 		"migration":              func(t *testing.T, from site) site { return migrated(t, from, understudy(t).newVhost(t, "new")) },
@@ -86,17 +87,27 @@ func republishedFromBackup(t *testing.T, s site) site {
 
 func restoredVhost(t *testing.T, s site) site {
 	s.run(t, "vhosts", "restore", s.vhost, "--as", "restored", "--expire", "--from", s.backUpAndPurge(t), "--scratch", t.TempDir())
-	return site{s.node, "restored"}
+	return site{node: s.node, vhost: "restored"}
 }
 
 func restoredCluster(t *testing.T, s site) site {
 	n := harness.New(t, harness.Options{}).Node(1)
-	if out, err := command(t, "restore", "--from", s.backUpAndPurge(t), "--data", n.Data, "--peer", n.Peer).CombinedOutput(); err != nil {
+	return s.startAfter(t, n, "restore", "--from", s.backUpAndPurge(t))
+}
+
+func recovered(t *testing.T, s site) site {
+	s.node.Kill9()
+	return s.startAfter(t, s.node, "recover", "--force-new-cluster")
+}
+
+// startAfter runs a command on a stopped node's data, starts the node, and returns the site's vhost there.
+func (s site) startAfter(t *testing.T, n *harness.Node, args ...string) site {
+	if out, err := command(t, append(args, "--data", n.Data, "--peer", n.Peer)...).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
 	must(t, n.Start())
 	must(t, n.WaitReady(t.Context()))
-	return site{n, s.vhost}
+	return site{node: n, vhost: s.vhost}
 }
 
 func movedVhost(t *testing.T, s site) site {
@@ -123,7 +134,7 @@ func tryLostTail(t *testing.T) {
 	}
 	try(t, site{node: p.Source.Node(1)}, allowances{newLifetime: true, noLetters: true}, cut, func(t *testing.T, old site) site {
 		old.node.Kill9()
-		next := site{p.Standby.Node(1), old.vhost}
+		next := site{node: p.Standby.Node(1), vhost: old.vhost}
 		_, err := next.node.Promote(t.Context(), "promote")
 		must(t, err)
 		next.run(t, "standby", "lost-tail", "--data", old.node.Data, "--amqp-url", next.node.URL(), "--into", "recovered")

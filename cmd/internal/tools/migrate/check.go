@@ -3,7 +3,6 @@ package migrate
 import (
 	"cmp"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"regexp"
 	"slices"
@@ -27,6 +26,8 @@ type Report struct {
 	Messages uint64    `json:"messages"`
 	Bytes    uint64    `json:"bytes"` // total size of the message bodies
 	Seconds  float64   `json:"seconds"`
+	// NotCarried are the uses of RabbitMQ that do not work in full while two brokers share them.
+	NotCarried []Finding `json:"not_carried"`
 	// Settings are the equivalents of RabbitMQ's configuration, without passwords, if it was given.
 	Settings map[string]string `json:"settings,omitempty"`
 	// OlderRules are the settings that restore the rules of RabbitMQ's version.
@@ -61,59 +62,52 @@ type Get func(path string) ([]byte, error)
 // nil.
 func Check(get Get, rules definitions.State, conf *rabbitkeys.Result) (*Report, error) {
 	rules.Vhost = func(name string) (definitions.Vhost, bool) { return definitions.Vhost{}, name == "/" }
-	var about struct {
-		Version string `json:"rabbitmq_version"`
+	b, err := readBroker(get)
+	if err != nil {
+		return nil, err
 	}
-	var nodes []struct {
-		Plugins []string `json:"enabled_plugins"`
-	}
-	var connections []connection
-	var queues []queue
 	var vhosts []vhost
-	text, err := get("/api/definitions")
-	err = errors.Join(err, into(get, "/api/overview", &about), into(get, "/api/nodes", &nodes), into(get, "/api/connections", &connections),
-		into(get, "/api/queues?columns=name,vhost,type,messages,message_bytes,arguments,effective_policy_definition", &queues),
-		into(get, "/api/vhosts?columns=name,tracing", &vhosts))
+	if err := into(get, "/api/vhosts?columns=name,tracing", &vhosts); err != nil {
+		return nil, err
+	}
+	plan, err := definitions.Check(b.file, rules, true)
 	if err != nil {
 		return nil, err
 	}
-	d, err := definitions.Read("", definitions.Source{Text: text})
-	if err != nil {
-		return nil, fmt.Errorf("its definitions cannot be read: %w", err)
-	}
-	plan, err := definitions.Check(d, rules, true)
-	if err != nil {
-		return nil, err
-	}
-	r := &Report{Version: about.Version, Queues: len(queues), InTheWay: []Finding{}, Differs: []Finding{}, Clients: clientsOf(connections)}
-	r.defined = d.Definitions
+	r := &Report{Version: b.Version, Queues: len(b.queues), InTheWay: []Finding{}, Differs: []Finding{}, Clients: clientsOf(b.connections)}
+	r.defined = *b.definitions
 	r.OlderRules = map[string]string{}
+	r.NotCarried = b.notCarried(arrivalUsages)
 	for _, fault := range plan.LeftOut {
-		r.InTheWay = append(r.InTheWay, Finding{fault, "change it in RabbitMQ, or skip it with definitions import --skip-refused"})
+		r.InTheWay = append(r.InTheWay, Finding{fault, "change it in RabbitMQ, or skip it with migrate import --skip-refused"})
 	}
-	for _, q := range queues {
+	for _, q := range b.queues {
 		r.Messages += q.Messages
 		r.Bytes += q.Bytes
-		if q.Type == "stream" && q.Messages > 0 {
-			r.InTheWay = append(r.InTheWay,
-				Finding{fmt.Sprintf("queue '%s' in vhost '%s' is a stream with %s", q.Name, q.Vhost, plural(q.Messages, "message")),
-					"a stream's messages are not migrated: switch its publishers first, and its readers once they have read everything"})
-		}
 	}
 	r.Seconds = max(float64(r.Messages)/messagesPerSecond, float64(r.Bytes)/bytesPerSecond)
-	r.InTheWay = append(r.InTheWay, foreign(connections)...)
-	var enabled []string
-	for _, n := range nodes {
-		enabled = append(enabled, n.Plugins...)
-	}
-	r.Differs = append(r.Differs,
-		slices.Concat(differencesOf(&d.Definitions), bridgeFindings(d.Parameters), firehoses(vhosts), otherPlugins(enabled))...)
-	r.Differs = append(r.Differs, protocolPlugins(enabled)...)
-	r.addConfiguration(enabled, conf)
-	s := &source{version: parseVersion(about.Version), queues: queues, definitions: &d.Definitions, plugins: enabled}
-	r.InTheWay = append(r.InTheWay, shardedExchanges(s)...)
-	r.addRules(s)
+	r.InTheWay = append(r.InTheWay, slices.Concat(b.filledStreams(), foreign(b.connections))...)
+	r.Differs = append(r.Differs, slices.Concat(
+		b.unknownVersion(),
+		differencesOf(b.withPolicies()),
+		bridgeFindings(b.definitions.Parameters),
+		firehoses(vhosts),
+		otherPlugins(b.plugins),
+		protocolPlugins(b.plugins))...)
+	r.addConfiguration(b.plugins, conf)
+	r.InTheWay = append(r.InTheWay, shardedExchanges(b)...)
+	r.addRules(b)
 	return r, nil
+}
+
+func (b *broker) filledStreams() (list []Finding) {
+	for _, q := range b.queues {
+		if q.isStream() && q.Messages > 0 {
+			list = append(list, Finding{fmt.Sprintf("queue %s is a stream with %s", called(q.Name, q.Vhost), plural(q.Messages, "message")),
+				"a stream's messages are not migrated: switch its publishers first, and its readers once they have read everything"})
+		}
+	}
+	return list
 }
 
 // Duration is how long the messages take to move.
@@ -134,6 +128,10 @@ func into(get Get, path string, to any) error {
 
 type queue struct {
 	Name, Vhost, Type string
+	Exclusive         bool
+	AutoDelete        bool `json:"auto_delete"`
+	Consumers         int
+	Counters          object `json:"message_stats"`
 	Messages          uint64
 	Bytes             uint64 `json:"message_bytes"`
 	Arguments         object
@@ -177,16 +175,20 @@ func some(n int, what, such string) string {
 	return fmt.Sprintf("%s (%s)", plural(uint64(n), what), such)
 }
 
+var pluralPredicates = strings.NewReplacer(
+	"that is ", "that are ", "and has ", "and have ", "by its ", "by their ",
+	"that rejects", "that reject", "that deduplicates", "that deduplicate", "that dead-letters", "that dead-letter")
+
 func plural(n uint64, what string) string {
 	if n == 1 {
 		return "1 " + what
 	}
-	// Only the first word of the phrase takes the plural.
+	// The first word of the phrase is its noun.
 	word, rest, _ := strings.Cut(what, " ")
 	if stem, y := strings.CutSuffix(word, "y"); y {
 		word = stem + "ie"
 	}
-	return strings.TrimSpace(fmt.Sprintf("%d %ss %s", n, word, rest))
+	return strings.TrimSpace(fmt.Sprintf("%d %ss %s", n, word, pluralPredicates.Replace(rest)))
 }
 
 // differencesOf returns a finding for each kind of definition that behaves differently on this

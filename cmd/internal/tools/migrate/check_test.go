@@ -31,6 +31,9 @@ func with(change answers) answers {
 		"/api/nodes":       `[{"enabled_plugins":["rabbitmq_management"]}]`,
 		"/api/connections": `[]`,
 		"/api/queues":      `[]`,
+		"/api/consumers":   `[]`,
+		"/api/exchanges":   `[]`,
+		"/api/sessions":    `[]`,
 		"/api/vhosts":      `[{"name":"/"}]`,
 		"/api/definitions": `{"vhosts":[{"name":"/"}],"queues":[{"name":"good","vhost":"/","durable":true,"arguments":{}}]}`,
 	}

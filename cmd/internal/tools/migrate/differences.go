@@ -3,6 +3,7 @@ package migrate
 import (
 	"fmt"
 	"regexp"
+	"strings"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
@@ -18,7 +19,7 @@ var differences = []difference{
 	{"queue that is not durable", "it survives a restart, and is deleted a day later if unused",
 		queues(func(q *api.DefinedQueue) bool { return !bool(q.Durable) })},
 	{"queue that rejects publishes when full", "if one of a message's queues rejects it, none of them receives it",
-		queues(func(q *api.DefinedQueue) bool { return argument(q, "x-overflow") == `"reject-publish"` })},
+		queues(func(q *api.DefinedQueue) bool { return strings.HasPrefix(argument(q, "x-overflow"), `"reject-publish`) })},
 	{"queue that is durable and auto-delete",
 		"it survives the failure of its consumer's node, until another consumer subscribes and cancels",
 		queues(func(q *api.DefinedQueue) bool { return bool(q.Durable) && bool(q.AutoDelete) })},

@@ -54,19 +54,15 @@ func firehoses(vhosts []vhost) (list []Finding) {
 	return list
 }
 
-// bridgeFindings returns a finding for each shovel and federation upstream, because they start to
-// run as soon as they are imported.
+// bridgeFindings returns a finding for each shovel and federation upstream.
 func bridgeFindings(parameters []api.Parameter) (list []Finding) {
 	for _, p := range parameters {
-		what := p.Component + " " + called(p.Name, p.Vhost)
-		switch p.Component {
-		case "shovel":
-			list = append(list, Finding{what, "the import starts a second copy here: delete it in RabbitMQ, or its connections block migrate follow --finish"})
-		case "federation-upstream":
-			list = append(list, Finding{what, "the import starts a second copy of its links here: delete it in RabbitMQ, or its links block migrate follow --finish"})
-		default:
+		if !isBridge(p.Component) {
 			continue
 		}
+		what := p.Component + " " + called(p.Name, p.Vhost)
+		list = append(list, Finding{what,
+			"migrate import leaves it at RabbitMQ until you move it with migrate bridges; definitions import would start a second copy"})
 		var value map[string]any
 		_ = json.Unmarshal(p.Value, &value) // the import reports a value that is no object
 		if value["trust-user-id"] == true {

@@ -29,9 +29,9 @@ const shardPrefix = "sharding: "
 
 // shardedExchanges returns a blocker if the sharding plugin is in use. Its consumers name the exchange as
 // their queue, which does not exist on this broker.
-func shardedExchanges(s *source) []Finding {
+func shardedExchanges(b *broker) []Finding {
 	var policies []func(*api.DefinedExchange) bool
-	for _, p := range s.definitions.Policies {
+	for _, p := range b.definitions.Policies {
 		if p.Definition["shards-per-node"] == nil || p.Pattern == nil || !slices.Contains([]string{"", "all", "exchanges"}, p.ApplyTo) {
 			continue
 		}
@@ -42,9 +42,9 @@ func shardedExchanges(s *source) []Finding {
 	isSharded := func(x *api.DefinedExchange) bool {
 		return slices.ContainsFunc(policies, func(matches func(*api.DefinedExchange) bool) bool { return matches(x) })
 	}
-	objects := defined("exchange with a sharding policy", exchanges(isSharded))(s)
-	if objects == "" && slices.Contains(s.plugins, "rabbitmq_sharding") {
-		objects = listed("queue of a sharded exchange", func(q *queue) bool { return strings.HasPrefix(q.Name, shardPrefix) })(s)
+	objects := defined("exchange with a sharding policy", exchanges(isSharded))(b)
+	if objects == "" && slices.Contains(b.plugins, "rabbitmq_sharding") {
+		objects = listed("queue of a sharded exchange", func(q *queue) bool { return strings.HasPrefix(q.Name, shardPrefix) })(b)
 	}
 	if objects == "" {
 		return nil

@@ -25,13 +25,30 @@ func parseVersion(text string) (v version) {
 
 func (v version) before(other version) bool { return slices.Compare(v[:], other[:]) < 0 }
 
-// source is a running RabbitMQ, as far as its version's rules concern it.
-type source struct {
-	version     version
-	queues      []queue
-	definitions *api.Definitions
-	plugins     []string
+// within reports whether a version is in a range that excludes until. A zero bound is no bound.
+func (v version) within(from, until version) bool {
+	return !v.before(from) && (until == version{} || v.before(until))
 }
+
+// newestKnown is the last release series of RabbitMQ that the rules cover.
+var newestKnown = version{4, 4}
+
+// unknownVersion returns a warning if the rules may not cover the broker's version.
+func (b *broker) unknownVersion() []Finding {
+	series := version{b.version[0], b.version[1]}
+	switch {
+	case !strings.HasPrefix(b.Version, series.series()):
+		return []Finding{{fmt.Sprintf("RabbitMQ's version %q cannot be read", b.Version), "the check assumes " + series.series()}}
+	case newestKnown.before(series):
+		return []Finding{{
+			fmt.Sprintf("RabbitMQ %s is newer than this check, which knows versions up to %s", series.series(), newestKnown.series()),
+			"later changes are not listed: read RabbitMQ's release notes, or use a newer Understudy",
+		}}
+	}
+	return nil
+}
+
+func (v version) series() string { return fmt.Sprintf("%d.%d", v[0], v[1]) }
 
 // rule is a behaviour that RabbitMQ has in some versions, and that this broker lacks by default.
 // docs/differences.md lists these rules.
@@ -42,15 +59,20 @@ type rule struct {
 	// setting and value restore the rule; "" if nothing does.
 	setting, value string
 	// affected describes the objects that the rule concerns, or returns "" if there are none.
-	affected func(*source) string
+	affected func(*broker) string
 }
 
 var (
-	quorumQueues = listed("queue of the type quorum", (*queue).isQuorum)
-	allQueues    = listed("queue", func(*queue) bool { return true })
+	quorumQueues  = listed("queue of the type quorum", (*queue).isQuorum)
+	allQueues     = listed("queue", func(*queue) bool { return true })
+	deadLettering = listed("queue with a dead-letter exchange", having("dead-letter-exchange"))
 )
 
-const oldMessageBytes = "128MiB"
+const (
+	oldMessageBytes = "128MiB"
+	deathsRestart   = "the count in x-death starts again if a client publishes a dead letter again"
+	deathsContinue  = "it continues, so a limit on that count is reached sooner"
+)
 
 var rules = []rule{
 	{
@@ -107,9 +129,17 @@ var rules = []rule{
 		there: "there are two priorities, delivered two to one", here: "there are 32, and a higher one is always delivered first",
 	},
 	{
-		until: version{4}, affected: listed("queue with a dead-letter exchange", (*queue).deadLetters),
-		there: "x-death keeps counting if a client publishes a dead letter again",
-		here:  "the count starts again: count such retries in a header of your own",
+		from: version{3, 13}, until: version{3, 13, 3}, affected: deadLettering,
+		there: deathsRestart, here: deathsContinue,
+	},
+	{
+		from: version{4}, affected: deadLettering,
+		there: deathsRestart, here: deathsContinue,
+	},
+	{
+		until: version{4, 2, 6}, affected: restrictedUsers,
+		there: "a passive declare needs no permission",
+		here:  "it gets 403 without any permission on the queue or exchange: give such users the permission to read it",
 	},
 	{
 		until: version{3, 13}, affected: defined("exchange with hash-header", exchanges(hashesHeader)),
@@ -119,19 +149,16 @@ var rules = []rule{
 }
 
 // listed returns a function that describes the matching queues.
-func listed(what string, is func(*queue) bool) func(*source) string {
-	return func(s *source) string {
-		if n, such := count(s.queues, is, func(q *queue) string { return called(q.Name, q.Vhost) }); n > 0 {
-			return some(n, what, such)
-		}
-		return ""
+func listed(what string, is func(*queue) bool) func(*broker) string {
+	return func(b *broker) string {
+		return describe(what, b.queues, is, func(q *queue) string { return called(q.Name, q.Vhost) })
 	}
 }
 
 // defined returns a function that describes the definitions that find selects.
-func defined(what string, find func(*api.Definitions) (int, string)) func(*source) string {
-	return func(s *source) string {
-		if n, such := find(s.definitions); n > 0 {
+func defined(what string, find func(*api.Definitions) (int, string)) func(*broker) string {
+	return func(b *broker) string {
+		if n, such := find(b.definitions); n > 0 {
 			return some(n, what, such)
 		}
 		return ""
@@ -140,16 +167,16 @@ func defined(what string, find func(*api.Definitions) (int, string)) func(*sourc
 
 // unlimitedQueues describes the quorum queues without a delivery limit. From RabbitMQ 4 on, only a
 // negative limit turns the default off.
-func unlimitedQueues(s *source) string {
+func unlimitedQueues(b *broker) string {
 	return listed("queue of the type quorum without a delivery limit", func(q *queue) bool {
 		limit, set := q.deliveryLimit()
-		return q.isQuorum() && (limit < 0 || (!set && s.version.before(version{4})))
-	})(s)
+		return q.isQuorum() && (limit < 0 || (!set && b.version.before(version{4})))
+	})(b)
 }
 
-func plugin(name string) func(*source) string {
-	return func(s *source) string {
-		if api.Enables(s.plugins, name) {
+func plugin(name string) func(*broker) string {
+	return func(b *broker) string {
+		if api.Enables(b.plugins, name) {
 			return "plugin " + name
 		}
 		return ""
@@ -158,8 +185,14 @@ func plugin(name string) func(*source) string {
 
 func (q *queue) isQuorum() bool { return q.Type == "quorum" }
 
-func (q *queue) deadLetters() bool {
-	return q.Arguments["x-dead-letter-exchange"] != nil || q.Policy["dead-letter-exchange"] != nil
+// restrictedUsers describes the permissions that leave some names without any right.
+func restrictedUsers(b *broker) string {
+	matchesAll := func(pattern string) bool { return slices.Contains([]string{".*", ".+"}, strings.Trim(pattern, "^$")) }
+	return describe("user with restricted permissions", b.definitions.Permissions,
+		func(p *api.Permission) bool {
+			return !slices.ContainsFunc([]string{p.Configure, p.Write, p.Read}, matchesAll)
+		},
+		func(p *api.Permission) string { return called(p.User, p.Vhost) })
 }
 
 // deliveryLimit returns the highest limit that the queue's arguments and policies set, and whether any
@@ -175,17 +208,16 @@ func (q *queue) deliveryLimit() (limit int64, set bool) {
 
 // addRules adds the rules of RabbitMQ's version that concern it to the report, with the settings that
 // restore them. A setting that RabbitMQ's own configuration has determined stays.
-func (r *Report) addRules(s *source) {
+func (r *Report) addRules(b *broker) {
 	for _, x := range rules {
-		applies := !s.version.before(x.from) && (x.until == version{} || s.version.before(x.until))
-		if _, configured := r.Settings[x.setting]; !applies || configured {
+		if _, configured := r.Settings[x.setting]; configured || !b.version.within(x.from, x.until) {
 			continue
 		}
-		objects := x.affected(s)
+		objects := x.affected(b)
 		if objects == "" {
 			continue
 		}
-		f := Finding{fmt.Sprintf("%s: in RabbitMQ %d.%d, %s", objects, s.version[0], s.version[1], x.there), x.here}
+		f := Finding{fmt.Sprintf("%s: in RabbitMQ %s, %s", objects, b.version.series(), x.there), x.here}
 		if x.setting != "" {
 			f.Remedy += fmt.Sprintf(": set %s to %s", x.setting, x.value)
 			r.OlderRules[x.setting] = x.value

@@ -109,6 +109,7 @@ var rules = map[string][]rule{
 		{"kernel-settings", "`inet_dist_use_interface`", possible(files, nodes(readsRabbitMQ))},
 		{"bitnami-password", "Bitnami's default password", possible(files, nodes(readsRabbitMQ))},
 		{"empty-conditions", "empty or null conditions", cannotSee(scripts)},
+		{"unchanged-moves", "to renew a TTL", cannotSee(scripts)},
 		{"vhost-prompt", "`vhosts delete`", cannotSee(scripts)},
 	},
 }

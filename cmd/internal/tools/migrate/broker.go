@@ -1,0 +1,83 @@
+package migrate
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/understudy-mq/understudy/cmd/internal/admin/definitions"
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+)
+
+// broker is the state of a running broker of either kind, as its management API shows it.
+type broker struct {
+	overview
+	version     version
+	file        *definitions.File
+	definitions *api.Definitions // those of file
+	policies    policyIndex
+	plugins     []string
+	queues      []queue
+	connections []connection
+	consumers   []consumer
+	// unlisted says why the consumers are unknown. RabbitMQ lists none if its statistics are off.
+	unlisted error
+}
+
+type overview struct {
+	Version       string  `json:"rabbitmq_version"`
+	Cluster       string  `json:"cluster_name"`
+	ExchangeTypes []named `json:"exchange_types"`
+}
+
+type named struct{ Vhost, Name string }
+
+func (n named) String() string { return called(n.Name, n.Vhost) }
+
+type consumer struct {
+	Queue     named
+	Exclusive bool
+	Arguments object
+}
+
+func readBroker(get Get) (*broker, error) {
+	const columns = "name,vhost,type,exclusive,auto_delete,arguments,effective_policy_definition," +
+		"consumers,messages,message_bytes,message_stats.get,message_stats.get_no_ack"
+	var nodes []struct {
+		Plugins []string `json:"enabled_plugins"`
+	}
+	b := &broker{}
+	text, err := get("/api/definitions")
+	if err != nil {
+		return nil, err
+	}
+	err = errors.Join(
+		into(get, "/api/overview", &b.overview),
+		into(get, "/api/nodes", &nodes),
+		into(get, "/api/connections", &b.connections),
+		into(get, "/api/queues?enable_queue_totals=true&columns="+columns, &b.queues))
+	if err != nil {
+		return nil, err
+	}
+	if b.file, err = definitions.Read("", definitions.Source{Text: text}); err != nil {
+		return nil, fmt.Errorf("its definitions cannot be read: %w", err)
+	}
+	b.unlisted = into(get, "/api/consumers", &b.consumers)
+	b.version = parseVersion(b.Version)
+	b.definitions = &b.file.Definitions
+	b.policies = indexPolicies(b.definitions)
+	for _, n := range nodes {
+		b.plugins = append(b.plugins, n.Plugins...)
+	}
+	for i, q := range b.queues {
+		if q.Policy == nil { // the queue has no statistics
+			b.queues[i].Policy = b.policies.keysFor(&q)
+		}
+	}
+	return b, nil
+}
+
+// hasPlugin reports whether a plugin is enabled, by itself or by one that needs it.
+func (b *broker) hasPlugin(name string) bool {
+	return api.Enables(b.plugins, name) || slices.Contains(b.plugins, name+"_management")
+}

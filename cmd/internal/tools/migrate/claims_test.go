@@ -1,0 +1,70 @@
+package migrate
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+)
+
+// untried are the claims that interop/rabbitmq/fidelity does not run, each with the reason.
+var untried = map[string]string{
+	"consumers have no timeout by default":                                           "no such version can be installed",
+	"consumers have no timeout":                                                      "no such version can be installed",
+	"a consumer's timeout requeues its messages and leaves its channel or link open": "no such version can be installed",
+
+	"queue with x-message-deduplication":           "RabbitMQ's packages lack the plugin",
+	"policy with x-message-deduplication":          "RabbitMQ's packages lack the plugin",
+	"exchange of the type x-message-deduplication": "RabbitMQ's packages lack the plugin",
+	"delayed-message exchange":                     "RabbitMQ's packages lack the plugin",
+
+	"queue that is durable and auto-delete": "only a cluster of RabbitMQ differs",
+	"exchange of the type x-local-random":   "only a cluster of RabbitMQ differs",
+	"mirroring policy":                      "only a cluster of RabbitMQ differs",
+	"policy whose pattern uses lookaround":  "it states a limit of this broker",
+
+	"exchange of a hashing type with several bindings": "interop/differential compares the mappings",
+}
+
+func TestEachClaimIsRunAgainstRabbitMQ(t *testing.T) {
+	tests, err := os.ReadFile("../../../../interop/rabbitmq/fidelity/claims_test.go")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var phrases []string
+	for _, x := range rules {
+		phrases = append(phrases, x.there)
+	}
+	for _, x := range differences {
+		phrases = append(phrases, x.what)
+	}
+	for _, phrase := range phrases {
+		if tried := strings.Contains(string(tests), `"`+phrase+`"`); tried == (untried[phrase] != "") {
+			t.Errorf("%q needs either an experiment or a reason in untried", phrase)
+		}
+	}
+}
+
+func TestEachUsageIsNamedOnlyIfItIsInUse(t *testing.T) {
+	if r := check(t, with(nil)); len(r.NotCarried) > 0 {
+		t.Errorf("an empty broker: %v", r.NotCarried)
+	}
+	a := with(answers{
+		"/api/queues": `[{"name":"s","type":"stream"},{"name":"federation: x","exclusive":true},{"name":"q","vhost":"/","type":"quorum",
+			"auto_delete":true,"consumers":2,"message_stats":{"get":1},
+			"arguments":{"x-single-active-consumer":true,"x-max-priority":2,"x-message-deduplication":true,"x-dead-letter-exchange":""}}]`,
+		"/api/consumers":   `[{"queue":{"name":"q"},"exclusive":true,"arguments":[]},{"arguments":{"x-priority":-1}}]`,
+		"/api/connections": `[{"protocol":"AMQP 1-0"},{"protocol":"Web MQTT 5-0"}]`,
+		"/api/definitions": `{"exchanges":[{"type":"x-delayed-message"},{"type":"x-message-deduplication"},{"type":"x-modulus-hash"}],
+			"queues":[{"name":"q","vhost":"/"}],"bindings":[{"source":"amq.rabbitmq.event"}],
+			"policies":[{"vhost":"/","name":"p","pattern":"^q","definition":{"message-ttl":1,"max-length":1,"overflow":"reject-publish"}}]}`,
+	})
+	r := check(t, a)
+	if len(r.NotCarried) != len(splitUsages)+len(arrivalUsages) || !strings.Contains(fmt.Sprint(r.Differs), "rejects publishes") {
+		t.Errorf("%+v", r)
+	}
+	delete(a, "/api/consumers")
+	if got := fmt.Sprint(check(t, a).NotCarried); !strings.Contains(got, "the consumers are unknown") {
+		t.Error(got)
+	}
+}
