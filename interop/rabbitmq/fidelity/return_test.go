@@ -26,13 +26,7 @@ func TestTheWayBack(t *testing.T) {
 		t.Run("definitions", func(t *testing.T) { tryDefinitions(t, rabbit) })
 	})
 	// RabbitMQ's packages lack the plugin for delayed messages, so an Understudy stands in.
-	t.Run("plugin", func(t *testing.T) { tryDelayed(t, namedUnderstudy(t, "plugin")) })
-}
-
-func namedUnderstudy(t *testing.T, name string) site {
-	s := understudy(t)
-	s.call(t, "PUT", "cluster-name", fmt.Sprintf(`{"name":%q}`, name))
-	return s
+	t.Run("plugin", func(t *testing.T) { tryDelayed(t, understudy(t)) })
 }
 
 // returnDefinitions exports the site's definitions, imports them at RabbitMQ, and returns the vhost there.
