@@ -21,7 +21,9 @@ func (c *Client) DelayedMessages(vhost string, x api.MessageSelection, count int
 		}
 		query := url.Values{"count": {strconv.Itoa(rows)}, "handle": x.Handles}
 		for name, text := range x.Texts() {
-			query.Set(name, *text)
+			if *text != "" {
+				query.Set(name, *text)
+			}
 		}
 		var page api.DelayedPage
 		err := c.askFor(ctx, http.MethodGet, "/api/delayed-messages/"+url.PathEscape(vhost)+"?"+query.Encode(), &page)
