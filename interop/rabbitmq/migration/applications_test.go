@@ -26,7 +26,7 @@ type application func(ctx context.Context, ch *amqp.Channel) error
 
 // shop is the state that the applications of the test system share.
 type shop struct {
-	retries, replies, heard atomic.Int64
+	retries, replies, heard, refusals atomic.Int64
 
 	mu         sync.Mutex
 	jobs       []int         // how often each was done
@@ -138,7 +138,13 @@ func (s *shop) announcer(ctx context.Context, ch *amqp.Channel) error {
 		n := len(s.broadcasts)
 		s.broadcasts = append(s.broadcasts, time.Now())
 		s.mu.Unlock()
-		return publish(ch, "amq.fanout", "news", amqp.Publishing{MessageId: strconv.Itoa(n)})
+		err := publish(ch, "amq.fanout", "news", amqp.Publishing{MessageId: strconv.Itoa(n)})
+		if errors.Is(err, errRefused) && !ch.IsClosed() {
+			// RabbitMQ 4 may refuse a publish while a subscriber's queue is deleted. The others must still get it.
+			s.refusals.Add(1)
+			return nil
+		}
+		return err
 	})
 }
 

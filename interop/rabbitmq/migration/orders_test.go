@@ -153,8 +153,8 @@ func (b brokers) applicationsMove(t *testing.T) {
 		d.moveTo("")
 		p.awaitJobs(s)
 	}
-	t.Logf("%d jobs, %d retries, %d replies, %d broadcasts, %d pings; subscriptions were complete after %v",
-		len(s.jobs), s.retries.Load(), s.replies.Load(), s.heard.Load(), c.pings, s.missedMax)
+	t.Logf("%d jobs, %d retries, %d replies, %d broadcasts (%d refused), %d pings; subscriptions were complete after %v",
+		len(s.jobs), s.retries.Load(), s.replies.Load(), s.heard.Load(), s.refusals.Load(), c.pings, s.missedMax)
 	if out := p.migrate("finish", "--back"); !strings.Contains(out, "This cluster has no messages") {
 		t.Error(out)
 	}
