@@ -82,14 +82,23 @@ func (p *pair) deleteOwn(ctx context.Context, at side, name string) error {
 	})
 }
 
+// deleteOwnQueues unbinds each queue first, because RabbitMQ may refuse the publishes that reach a quorum queue
+// while it is deleted.
 func (p *pair) deleteOwnQueues(ctx context.Context) (err error) {
 	for _, at := range sides {
-		var queues []queue
-		err = errors.Join(err, p.ends[at].Catalog.read(ctx, Queues, &queues))
-		for _, q := range queues {
-			if strings.HasPrefix(q.Name, p.prefix) {
-				err = errors.Join(err, p.deleteOwn(ctx, at, q.Name))
+		t, failure := p.ends[at].Catalog.topology(ctx)
+		if failure != nil {
+			err = errors.Join(err, failure)
+			continue
+		}
+		for name := range t.queues {
+			if !strings.HasPrefix(name, p.prefix) {
+				continue
 			}
+			for _, b := range t.byQueue[name] {
+				p.unbind(at, b)
+			}
+			err = errors.Join(err, p.deleteOwn(ctx, at, name))
 		}
 	}
 	return err

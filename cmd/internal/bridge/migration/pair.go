@@ -55,7 +55,7 @@ type pair struct {
 // connect reaches both brokers, and makes sure that no other migration connects the same vhosts.
 func (m *Migration) connect(ctx context.Context) (*pair, error) {
 	p := &pair{
-		Migration: m, hurry: task.NewSignal(),
+		Migration: m, ctx: ctx, hurry: task.NewSignal(),
 		routes: map[routeID]*route{}, replyTo: map[string]bool{}, requested: map[string]bool{},
 	}
 	for s, end := range m.ends {
