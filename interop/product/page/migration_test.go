@@ -11,6 +11,8 @@ func (o *operator) migration() {
 	o.visit("migration")
 	o.shows("No migration runs")
 	old := &scene{o.t, harness.StartNode(o.t, harness.Options{})}
+	old.put("/api/users/"+escape(nasty), `{"password":"p","tags":""}`)
+	old.put("/api/permissions/%2F/"+escape(nasty), `{"configure":".*","write":".*","read":".*"}`)
 	ch := old.connect("old-worker", nil)
 	old.declare(ch, nasty, nil)
 	old.publish(ch, nasty, 12)
