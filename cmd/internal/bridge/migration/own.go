@@ -46,8 +46,8 @@ func ownArguments(queueType string) amqp.Table {
 	}
 }
 
-// declareOwn declares the tap or a proxy. It avoids durable classic queues where it can, because RabbitMQ
-// refuses all publishes that reach one while its node is down.
+// declareOwn declares the tap or a proxy. A durable tap is a quorum queue, because RabbitMQ refuses the
+// publishes that reach a classic queue while its node is down.
 func (p *pair) declareOwn(id routeID, durable bool) bool {
 	at, name := id.home.other(), p.prefix+id.name
 	durable = durable || p.at[at].durableOnly

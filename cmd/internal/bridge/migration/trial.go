@@ -22,7 +22,7 @@ var tappable = []string{"direct", "fanout", "topic", "headers"}
 
 func (p *pair) adjustTap(s *survey, wanted map[routeID]bool) {
 	name := p.prefix + tap.name
-	if s.at[there].queues[name] == nil && !p.declareOwn(tap, false) {
+	if s.at[there].queues[name] == nil && !p.declareOwn(tap, p.mayBeCluster()) {
 		return
 	}
 	wanted[tap] = true
@@ -40,6 +40,12 @@ func (p *pair) adjustTap(s *survey, wanted map[routeID]bool) {
 	if p.routeStatus(tap).halves[there].ready >= ownLengthMax {
 		p.notCopied("the oldest messages, because the trial is slower than RabbitMQ's publishers")
 	}
+}
+
+// mayBeCluster reports whether RabbitMQ may serve publishers while one of its nodes is down.
+func (p *pair) mayBeCluster() bool {
+	var nodes []struct{}
+	return p.ends[there].Catalog.read(p.ctx, Nodes, &nodes) != nil || len(nodes) > 1
 }
 
 // tappedBindings returns those of a queue's bindings whose traffic can be copied, and notes the others.
