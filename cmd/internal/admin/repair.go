@@ -35,11 +35,7 @@ func (h *Handler) listDelayed(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	for name, text := range x.Texts() {
-		*text = query.Get(name)
-		if *text == "" && query.Has(name) && isCondition(name) {
-			refuseEmpty(w, name)
-			return
-		}
+		*text = query.Get(name) // a listing changes nothing, and released clients send empty conditions
 	}
 	x.Handles = query["handle"]
 	x.Encoded = asked(r, "encoded")
@@ -77,10 +73,6 @@ func isCondition(name string) bool {
 	return !slices.Contains([]string{"after", "to", "all"}, strings.ToLower(name))
 }
 
-func refuseEmpty(w http.ResponseWriter, condition string) {
-	fail(w, http.StatusBadRequest, "bad_request", fmt.Sprintf("the condition %q is empty: give it a value, or leave it out", condition))
-}
-
 // decodeSelection is like decodeStrictly, and refuses an empty condition. A script with an unset variable
 // would otherwise select more messages than it means to.
 func decodeSelection(w http.ResponseWriter, r *http.Request, x *api.MessageSelection) bool {
@@ -94,7 +86,7 @@ func decodeSelection(w http.ResponseWriter, r *http.Request, x *api.MessageSelec
 	for _, name := range slices.Sorted(maps.Keys(fields)) {
 		list, isList := fields[name].([]any)
 		if isCondition(name) && (fields[name] == nil || fields[name] == "" || (isList && len(list) == 0)) {
-			refuseEmpty(w, name)
+			fail(w, http.StatusBadRequest, "bad_request", fmt.Sprintf("the condition %q is empty: give it a value, or leave it out", name))
 			return false
 		}
 	}

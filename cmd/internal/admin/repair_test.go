@@ -46,3 +46,9 @@ func TestAMistakenRequestRepairsNoMessage(t *testing.T) {
 		}
 	}
 }
+
+func TestAListingAcceptsTheEmptyConditionsOfReleasedClients(t *testing.T) {
+	if w := (&fake{}).call("GET", "/api/delayed-messages/%2F?id=&queue=", ""); w.Code != 200 {
+		t.Errorf("the listing gets %d: %s", w.Code, w.Body)
+	}
+}
