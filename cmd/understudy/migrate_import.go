@@ -12,7 +12,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/tools/migrate"
 )
 
-const exampleRabbitMQ = "http://admin:PASSWORD@rabbit.example.com:15672"
+const exampleArguments = "http://admin:PASSWORD@rabbit.example.com:15672"
 
 // withRabbitMQ adapts a subcommand that uses both brokers. Its first argument is the URL of RabbitMQ's
 // management API, which never gets this cluster's login.
@@ -23,7 +23,7 @@ func withRabbitMQ(run func(c *client, there *adminclient.Client, args []string) 
 			return err
 		}
 		if _, err := there.Get("/api/whoami"); err != nil && strings.HasPrefix(err.Error(), "401 ") {
-			return fmt.Errorf("RabbitMQ refuses the login: put an administrator's into the URL, as in %s", exampleRabbitMQ)
+			return fmt.Errorf("RabbitMQ refuses the login: put an administrator's into the URL, as in %s", exampleArguments)
 		} else if err != nil {
 			return err
 		}
@@ -49,7 +49,7 @@ func importMigration() *cobra.Command {
 			fmt.Fprintf(c.Progress, "Shovels and federation upstreams (%d) stay at RabbitMQ until you move them: see understudy migrate bridges\n", bridges)
 			return nil
 		}))
-	cmd.Example = "  understudy migrate import " + exampleRabbitMQ
+	cmd.Example = "  understudy migrate import " + exampleArguments
 	x.addFlags(cmd)
 	return cmd
 }
@@ -73,7 +73,7 @@ func migrateBridges() *cobra.Command {
 
 A move starts a copy at the other broker, and deletes the original once the copy has run for a few seconds.
 If they read an exchange, both forward its messages during that time.`
-	cmd.Example = "  understudy migrate bridges " + exampleRabbitMQ + " --move archive"
+	cmd.Example = "  understudy migrate bridges " + exampleArguments + " --move archive"
 	cmd.Flags().StringVar(&name, "move", "", "name of the shovel or federation upstream to move to this cluster")
 	cmd.Flags().StringVar(&vhost, "vhost", "/", "name of the vhost")
 	cmd.Flags().BoolVar(&back, "back", false, "move it to RabbitMQ instead")

@@ -30,7 +30,7 @@ func checkReturn() *cobra.Command {
 			}
 			return cmp.Or(err, errorOfBlockers(r.InTheWay))
 		}))
-	cmd.Example = "  understudy migrate return check " + exampleRabbitMQ
+	cmd.Example = "  understudy migrate return check " + exampleArguments
 	return cmd
 }
 
@@ -55,7 +55,7 @@ func exportReturn() *cobra.Command {
 		}))
 	cmd.Long = `Export the definitions for the version and the plugins of the RabbitMQ at URL. The file lacks whatever that
 RabbitMQ would refuse, and "migrate return check" names it. The file is written even if there are blockers.`
-	cmd.Example = "  understudy migrate return export " + exampleRabbitMQ + " back.json"
+	cmd.Example = "  understudy migrate return export " + exampleArguments + " back.json"
 	return cmd
 }
 
@@ -87,7 +87,7 @@ func returnDelayed() *cobra.Command {
 			}
 			return c.result(n, "%s.", moved)
 		}))
-	cmd.Example = "  understudy migrate return delayed " + exampleRabbitMQ + " --to amqp://admin:PASSWORD@rabbit.example.com"
+	cmd.Example = "  understudy migrate return delayed " + exampleArguments + " --to amqp://admin:PASSWORD@rabbit.example.com"
 	cmd.Flags().StringVar(&to, "to", "", "AMQP URI of the same RabbitMQ, without a vhost")
 	cmd.Flags().StringSliceVar(&x.Vhosts, "vhosts", nil, "cover only these vhosts of this cluster, separated by commas")
 	_ = cmd.MarkFlagRequired("to")

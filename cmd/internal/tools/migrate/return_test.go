@@ -6,9 +6,9 @@ import (
 	"net/http"
 	"strings"
 	"testing"
-	"testing/synctest"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/internal/replay"
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
@@ -74,7 +74,7 @@ func TestABridgeIsDeletedOnlyAfterItsCopyHasRun(t *testing.T) {
 		{"/api/definitions", "{" + definedShovel + "}", "DELETE ", "<nil>"},
 		{"/api/definitions", "{" + strings.Replace(definedShovel, "jobs", "other", 1) + "}", "", "another definition"},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		replay.Test(t, func(t *testing.T) {
 			changes := ""
 			admin := func(a answers) Admin {
 				return func(method, path string, _ any) ([]byte, error) {
