@@ -135,6 +135,12 @@ var provocations = map[string]func(t *testing.T) *Node{
 		c.Peer = strings.Replace(c.Peer, "127.0.0.1", "0.0.0.0", 1)
 		return serving(t, c)
 	},
+	api.ProblemWeakSecret: func(t *testing.T) *Node {
+		c := settings(t, 1)
+		c.PeerSecret = "secret"
+		c.Peer = strings.Replace(c.Peer, "127.0.0.1", "0.0.0.0", 1)
+		return serving(t, c)
+	},
 }
 
 // provokedIn lists the files whose tests cause the health problems that this file's tests do not.
@@ -146,6 +152,8 @@ var provokedIn = map[string][]string{
 		api.ProblemGuest, api.ProblemNodeSilent, api.ProblemNoLeader},
 	"../bridge/migration/migrationtest/queues_test.go": {api.ProblemStranded},
 	"../../../interop/rabbitmq/cases/disk_test.go":     {api.ProblemReadOnly},
+
+	"../testing/simulation/scenario_audit_outcome_test.go": {api.ProblemWeakPassword},
 }
 
 func TestEachProblemIsProvokedAndHasItsRemedyInTheManual(t *testing.T) {

@@ -35,7 +35,7 @@ func TestAnAdministratorsWellKnownPasswordIsAProblemUntilItChanges(t *testing.T)
 			n.awaitSubmit(http.MethodPut, "/api/users/chief", fmt.Sprintf(`{"password":%q,"tags":"administrator"}`, secret))
 			w.Await("the password "+secret+" is judged", func() error {
 				problems := mustGet[api.Status](n, "/api/status").Problems
-				if slices.ContainsFunc(problems, func(p api.Problem) bool { return p.ID == api.ProblemWeakPassword }) != (i%2 == 0) {
+				if slices.ContainsFunc(problems, func(p api.Problem) bool { return p.ID == "weak-password" }) != (i%2 == 0) {
 					return fmt.Errorf("the problems are %+v", problems)
 				}
 				return nil
