@@ -111,7 +111,7 @@ func (o operator) migrateSize(t *testing.T) {
 }
 
 func (o operator) migrateShovel(t *testing.T) {
-	matches(t, o.checkRabbitMQ(t), `shovel 'copy'.*import.*--finish`)
+	matches(t, o.checkRabbitMQ(t), `shovel 'copy'.*migrate import.*migrate bridges`)
 }
 
 func (o operator) exchanges(t *testing.T) {
