@@ -173,7 +173,7 @@ func (x *delayed) due(m *Machine) {
 	if x.Queue != 0 {
 		m.endDelay(x)
 		q, r := v.queue[x.Queue], x.ref()
-		if x.Scheduled {
+		if x.isOwnScheduled() {
 			r = m.renumber(q, &r)
 		}
 		m.enqueue(q, r)

@@ -106,12 +106,16 @@ func (m *Machine) enqueueAt(q *queue, r ready.Ref, due int64) {
 	m.wait(q) // the queue may now exceed a length limit
 }
 
-// scheduledSum sums up the scheduled messages of a queue.
+// isOwnScheduled reports whether a message is scheduled, and is not from before its vhost was fragmented.
+// Such a message keeps its number and counts as pulled, so that a fragment's share of a limit drops none.
+func (x *delayed) isOwnScheduled() bool { return x.Scheduled && !x.vhost.isPulled(new(x.ref())) }
+
+// scheduledSum sums up the scheduled messages that count towards a queue's limits.
 type scheduledSum struct{ count, bodies int64 }
 
-// add adds a delayed message n times, which is 1 or -1, if it is scheduled.
+// add adds a delayed message n times, which is 1 or -1, if it counts.
 func (s *scheduledSum) add(x *delayed, n int64) {
-	if x.Scheduled {
+	if x.isOwnScheduled() {
 		s.count += n
 		s.bodies += n * int64(x.Body)
 	}

@@ -43,3 +43,22 @@ func TestARestoredVhostKeepsDeliveryTimes(t *testing.T) {
 	}
 	wantDueAt(t, to, "copy", 5000)
 }
+
+func TestAFragmentsShareOfALimitDropsNoMessageThatWasScheduledBefore(t *testing.T) {
+	const messages = 6
+	from, to := started(t), coretest.New(t)
+	arguments := table("x-queue-type", "quorum", "x-max-length", int32(8))
+	from.Batch(1, &entry.QueueDeclare{Ref: ref, Name: "later", Durable: true, Arguments: arguments})
+	for range messages {
+		from.Batch(1, publishTo("", "later", table("x-opt-delivery-time", int64(5000))))
+	}
+	if obstacle := relocate(from, to, entry.FragmentsIn(1, 2, 3, 4)); obstacle != "" {
+		t.Fatal(obstacle)
+	}
+	to.Restart()
+	to.Stamp = 5000
+	to.Control(&entry.Tick{})
+	if q, _ := to.Machine.Queue("/", "later"); q.Ready != messages {
+		t.Errorf("%d of %d messages are ready", q.Ready, messages)
+	}
+}
