@@ -152,17 +152,22 @@ func (m *Machine) deliver(q *queue, c *consumer, r ready.Ref) {
 	}
 	if e := m.emit(h.session, EffectDelivered, h.Number); e != nil {
 		e.Name, e.Tag, e.NoAck, e.Windowed = c.Tag, tag, c.NoAck, c.windowed()
-		m.describe(e, q, &r)
-		if len(c.Arguments) > 0 {
-			m.describeToMover(e, c, &r)
-		}
-		if r.Flags&flagNoted != 0 && h.session.subscriber != nil {
-			m.describeExpiry(e, q, &r)
-		}
+		m.describeTo(e, c, &r)
 		if h.session.exact() {
 			m.weighDelivery(h.session.transcript, e)
 		}
 		e.Unsynced = e.Unsynced && !h.session.leavesNoTrace(e)
+	}
+}
+
+// describeTo is describe for a first or repeated delivery to a consumer.
+func (m *Machine) describeTo(e *Effect, c *consumer, r *ready.Ref) {
+	m.describe(e, c.queue, r)
+	if len(c.Arguments) > 0 {
+		m.describeToMover(e, c, r)
+	}
+	if r.Flags&flagNoted != 0 && c.channel.session.subscriber != nil {
+		m.describeExpiry(e, c.queue, r)
 	}
 }
 

@@ -235,8 +235,7 @@ func (m *Machine) resendOne(c *consumer, tag uint64) {
 		e.Tag = tag
 		e.Windowed = c.windowed()
 		e.Resent = true
-		m.describe(e, c.queue, &r.Ref)
-		m.describeToMover(e, c, &r.Ref)
+		m.describeTo(e, c, &r.Ref)
 	}
 }
 

@@ -345,6 +345,11 @@ func TestTheExpiryOfAWillCountsDownFromItsPublish(t *testing.T) {
 		if want := mqtttest.Number(messageExpiry, 55); queued.Properties != want || retained.Properties != want {
 			t.Errorf("the queued will has %q, and the retained one %q; want %q", queued.Properties, retained.Properties, want)
 		}
+		time.Sleep(2 * time.Second)
+		resent := mqtttest.Dial(t, n, absent).Want("CONNACK present 00", "t q1 #1 dup x")
+		if want := mqtttest.Number(messageExpiry, 53); resent.Properties != want {
+			t.Errorf("the resent will has %q, want %q", resent.Properties, want)
+		}
 	})
 }
 
