@@ -26,7 +26,7 @@ type outlet struct {
 	dial        func(ctx context.Context, attempt int) (destination, error)
 	attempt     int
 	delay       time.Duration // the reconnect delay; 0 disables reconnecting
-	report      func(state, reason string)
+	report      func(state string, reason error)
 
 	isOpen     bool
 	reason     error // why messages do not pass, nil while they do
@@ -34,6 +34,14 @@ type outlet struct {
 	notBefore  time.Time
 	due        task.Signal // is signalled at notBefore
 	graceUntil time.Time
+}
+
+// textOf returns the text of an error, or "" for nil.
+func textOf(err error) string {
+	if err == nil {
+		return ""
+	}
+	return err.Error()
 }
 
 // connect makes the first connection. A bridge consumes nothing before it has succeeded.
@@ -80,7 +88,7 @@ func (o *outlet) reopen(ctx context.Context) error {
 	case err != nil:
 		o.interrupt(err)
 	case reconnects:
-		o.report(Running, "")
+		o.report(Running, nil)
 	}
 	return nil
 }
@@ -96,7 +104,7 @@ func (o *outlet) interrupt(reason error) {
 		return
 	}
 	o.reason = reason
-	o.report(Retrying, "destination: "+reason.Error())
+	o.report(Retrying, fmt.Errorf("destination: %w", reason))
 	o.schedule(o.delay, max(o.delay, min(delayMax, 12*o.delay)))
 }
 
@@ -116,7 +124,7 @@ func (o *outlet) isDue() bool { return !time.Now().Before(o.notBefore) }
 
 func (o *outlet) waits(reason error) {
 	o.reason = reason
-	o.report(Waiting, "destination: "+reason.Error())
+	o.report(Waiting, fmt.Errorf("destination: %w", reason))
 }
 
 // flows resets the error and the backoff after the destination has accepted a message.
@@ -124,7 +132,7 @@ func (o *outlet) flows() {
 	if o.reason != nil {
 		o.reason = nil
 		o.backoff = 0
-		o.report(Running, "")
+		o.report(Running, nil)
 	}
 }
 

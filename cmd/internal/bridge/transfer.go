@@ -3,6 +3,7 @@ package bridge
 import (
 	"context"
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -47,8 +48,8 @@ type Transfer struct {
 	from      *metered
 	to        *outlet
 	consuming bool
-	consumers int // how many were started
-	obstacle  atomic.Pointer[string]
+	consumers int                   // how many were started
+	obstacle  atomic.Pointer[error] // never nil
 	counts    counts
 	leaving   atomic.Bool
 	stop      context.CancelFunc
@@ -91,11 +92,12 @@ func (o *TransferOptions) as(b Broker, end, expirySeconds string) caller {
 // OpenTransfer connects both ends, and consumes nothing yet. The Transfer outlasts ctx, until it is closed.
 func OpenTransfer(ctx context.Context, o TransferOptions) (*Transfer, error) {
 	t := &Transfer{ended: make(chan struct{})}
+	t.obstacle.Store(new(error))
 	copies := o.Destination == ""
 	to := &terminus{queue: o.Destination, predeclared: true, unchanged: !copies, private: o.Private, copies: copies}
 	t.to = &outlet{
 		delay:  time.Second,
-		report: func(_, reason string) { t.obstacle.Store(&reason) },
+		report: func(_ string, reason error) { t.obstacle.Store(&reason) },
 		dial: func(ctx context.Context, _ int) (destination, error) {
 			return o.To.world.destination091(ctx, o.To.at, to, o.as(o.To, "to", "60"), o.Prefetch)
 		},
@@ -211,7 +213,7 @@ func (t *Transfer) Acknowledge() {
 }
 
 // Obstacle returns the reason why the destination takes no messages, or "".
-func (t *Transfer) Obstacle() string { return orEmpty(t.obstacle.Load()) }
+func (t *Transfer) Obstacle() string { return textOf(*t.obstacle.Load()) }
 
 // Waiting returns about the number of messages that were received and are not yet forwarded.
 func (t *Transfer) Waiting() int { return int(t.counts.pending.Load()) + len(t.from.deliveries) }
@@ -235,7 +237,10 @@ func (t *Transfer) Close(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), SettleTimeout)
 	defer cancel()
 	// A refused message cannot be duplicated, but one that the destination has not answered can.
-	refuses := func() bool { return t.Obstacle() != "" && !strings.HasSuffix(t.Obstacle(), errUnanswered.Error()) }
+	refuses := func() bool {
+		reason := *t.obstacle.Load()
+		return reason != nil && !errors.Is(reason, errUnanswered)
+	}
 	if !refuses() {
 		_ = t.Pause(ctx) // the connection is closed below in any case
 	}

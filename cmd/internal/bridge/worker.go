@@ -227,8 +227,8 @@ func (w *worker) as(s session) caller {
 }
 
 func (w *worker) outlet(delay time.Duration, attempt int, dial func(context.Context, int) (destination, error)) *outlet {
-	return &outlet{dial: dial, attempt: attempt, delay: delay, report: func(state, reason string) {
-		if w.setState(state, reason) && state == Retrying {
+	return &outlet{dial: dial, attempt: attempt, delay: delay, report: func(state string, reason error) {
+		if w.setState(state, textOf(reason)) && state == Retrying {
 			w.log.Warn("bridge keeps its messages and reconnects", "reason", reason)
 		}
 	}}
