@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"math"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -15,15 +16,27 @@ import (
 )
 
 const (
-	suspendTimeout  = 3 * time.Second
-	suspendInterval = 10 * time.Millisecond
+	suspendTimeout = 3 * time.Second
+	pollInterval   = 10 * time.Millisecond
 )
 
 // runs tracks the migrations that run on this node.
 type runs struct {
 	count     atomic.Int64
+	vhosts    sync.Map // has the vhosts whose migration runs, or still settles its messages
 	suspended context.Context
 	suspend   context.CancelFunc
+}
+
+// claim waits until a vhost's previous migration has ended. It returns false if ctx ends first.
+func (r *runs) claim(ctx context.Context, vhost string) bool {
+	for ctx.Err() == nil {
+		if _, taken := r.vhosts.LoadOrStore(vhost, true); !taken {
+			return true
+		}
+		task.Sleep(ctx, pollInterval)
+	}
+	return false
 }
 
 // Run implements bridge.Options.Migrate.
@@ -42,6 +55,10 @@ func (s *Service) runUntilSuspended(ctx context.Context, job bridge.MigrationJob
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(s.runs.suspended, cancel)()
+	if !s.runs.claim(ctx, job.Vhost) {
+		return context.Cause(ctx)
+	}
+	defer s.runs.vhosts.Delete(job.Vhost)
 	var x api.NewMigration
 	if err := json.Unmarshal([]byte(job.Value), &x); err != nil {
 		return err
@@ -58,7 +75,7 @@ func (s *Service) runUntilSuspended(ctx context.Context, job bridge.MigrationJob
 	return migration.New(migration.Options{
 		There: migration.End{Broker: there, Catalog: migration.CatalogAt(remote.Get, there.Vhost()), Name: "RabbitMQ"},
 		Here:  migration.End{Broker: here, Catalog: s.catalog(job.Vhost), Name: "this cluster"},
-		Mode:  x.Mode, Queues: x.Queues, Prefetch: x.Prefetch,
+		Mode:  x.Mode, Queues: x.Queues, Prefetch: x.Prefetch, ID: job.VhostID,
 		ListRemainder: true, Report: job.Report, Logger: s.o.Logger.With("vhost", job.Vhost),
 	}).Run(ctx)
 }
@@ -69,7 +86,7 @@ func (s *Service) Suspend(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, suspendTimeout)
 	defer cancel()
 	for s.runs.count.Load() > 0 && ctx.Err() == nil {
-		task.Sleep(ctx, suspendInterval)
+		task.Sleep(ctx, pollInterval)
 	}
 }
 

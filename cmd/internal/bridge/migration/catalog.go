@@ -134,11 +134,15 @@ func (b binding) String() string {
 // DelayedPrefix starts the names of the objects in which returned delayed messages wait at RabbitMQ.
 const DelayedPrefix = "understudy.delayed."
 
+// IsScaffolding reports whether a queue or an exchange only serves a migration.
+func IsScaffolding(name string) bool {
+	return strings.HasPrefix(name, ownPrefix) || strings.HasPrefix(name, DelayedPrefix) || bridge.IsMovedExchange(name)
+}
+
 // isPlumbing reports whether an exchange or a queue serves a bridge or the broker's own reports. It has a
 // meaning only at its broker.
 func isPlumbing(name string) bool {
-	return strings.HasPrefix(name, ownPrefix) || bridge.IsMovedExchange(name) || strings.HasPrefix(name, "federation: ") ||
-		strings.HasPrefix(name, "amq.rabbitmq.") || name == "amq.session" || strings.HasPrefix(name, DelayedPrefix)
+	return IsScaffolding(name) || strings.HasPrefix(name, "federation: ") || strings.HasPrefix(name, "amq.rabbitmq.") || name == "amq.session"
 }
 
 // topology is a vhost's exchanges, queues and bindings at one broker.

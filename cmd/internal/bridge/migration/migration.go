@@ -53,6 +53,8 @@ type Options struct {
 	Mode        string // such as api.MigrationMove
 	Queues      string // a regular expression that selects queues; "" for all
 	Prefetch    int
+	// ID names the migration's own queues. The default is made of the cluster's id, which a failover changes.
+	ID string
 	// ListRemainder adds the clients and messages of the broker that is being left to the status.
 	ListRemainder bool
 	// Report receives the status after each survey and each failure.
@@ -130,8 +132,8 @@ func (m *Migration) emptied() side {
 	return neither
 }
 
-// CleanUp deletes the migration's own queues at both brokers. It waits up to lockTimeout for a migration that
-// is still stopping. The queues of an unreachable broker are left to expire.
+// CleanUp empties and deletes the migration's own queues at both brokers. It waits up to lockTimeout for a
+// migration that is still stopping. The queues of an unreachable broker are left to expire.
 func (m *Migration) CleanUp(ctx context.Context, lockTimeout time.Duration) {
 	p, err := m.connect(ctx)
 	for end := time.Now().Add(lockTimeout); errors.Is(err, errLocked) && time.Now().Before(end); {

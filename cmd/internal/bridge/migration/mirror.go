@@ -71,8 +71,9 @@ func (m *mirror) forget(s *survey) {
 func (m *mirror) adjustQueue(s *survey, from side, q *queue) {
 	to := from.other()
 	known := m.queues[q.Name]
-	consumed := m.routeStatus(routeID{q.Name, neither}).halves[from].consumers > 0
-	if known != nil && known.copyAt == from && consumed {
+	status := m.routeStatus(routeID{q.Name, neither})
+	consumed := status.halves[from].consumers > 0
+	if known != nil && known.copyAt == from && (consumed || status.received[from]) {
 		known.copyAt = neither
 	}
 	switch {
@@ -85,22 +86,26 @@ func (m *mirror) adjustQueue(s *survey, from side, q *queue) {
 			m.queues[q.Name] = &twins{to, s.begun}
 		}
 	case known.copyAt == from && s.begun.Sub(known.seen) > orphanGrace && (q.AutoDelete || !q.Durable):
-		m.deleteCopy(m.ctx, from, q)
+		// When a subscription ends, a single broker drops its messages too.
+		if discard := q.AutoDelete && !q.Durable; discard || q.Messages == 0 {
+			m.deleteCopy(m.ctx, from, q, discard)
+		}
 	}
 }
 
-// deleteCopy deletes a queue that no application has consumed from, unless it has durable messages or expires.
-func (m *mirror) deleteCopy(ctx context.Context, at side, q *queue) {
-	if q.expires() || (q.Durable && q.Messages > 0) {
+// deleteCopy deletes a queue that no application has consumed from, unless it expires. Without discard, a
+// queue with messages stays.
+func (m *mirror) deleteCopy(ctx context.Context, at side, q *queue, discard bool) {
+	if q.expires() {
 		return
 	}
 	_ = m.at[at].declare.Do(ctx, func(ch *amqp.Channel) error { // the broker refuses if the queue is in use after all
-		_, err := ch.QueueDelete(q.Name, true, q.Durable, false)
+		_, err := ch.QueueDelete(q.Name, true, !discard, false)
 		return err
 	})
 }
 
-// deleteUnusedCopies deletes the copies of auto-delete queues, which would otherwise fill without end.
+// deleteUnusedCopies deletes the empty copies of auto-delete queues, which would otherwise fill without end.
 func (m *mirror) deleteUnusedCopies(ctx context.Context) {
 	s := m.last.Load()
 	for name, known := range m.queues {
@@ -108,7 +113,7 @@ func (m *mirror) deleteUnusedCopies(ctx context.Context) {
 			continue
 		}
 		if q := s.at[known.copyAt].half(name); q != nil && q.AutoDelete {
-			m.deleteCopy(ctx, known.copyAt, q)
+			m.deleteCopy(ctx, known.copyAt, q, false)
 		}
 	}
 }

@@ -82,24 +82,40 @@ func (p *pair) deleteOwn(ctx context.Context, at side, name string) error {
 	})
 }
 
-// deleteOwnQueues unbinds each queue first, because RabbitMQ may refuse the publishes that reach a quorum queue
-// while it is deleted.
+// deleteOwnQueues removes the tap and the proxies. The end of ctx interrupts only the search for them.
 func (p *pair) deleteOwnQueues(ctx context.Context) (err error) {
+	p.ctx, p.fail = context.WithCancelCause(p.linked)
+	defer p.running.Wait()
 	for _, at := range sides {
 		t, failure := p.ends[at].Catalog.topology(ctx)
 		if failure != nil {
 			err = errors.Join(err, failure)
 			continue
 		}
-		for name := range t.queues {
-			if !strings.HasPrefix(name, p.prefix) {
-				continue
+		for own := range t.queues {
+			if name, is := strings.CutPrefix(own, p.prefix); is {
+				p.spawn(func() { p.retire(routeID{name, at.other()}, t.byQueue[own]) })
 			}
-			for _, b := range t.byQueue[name] {
-				p.unbind(at, b)
-			}
-			err = errors.Join(err, p.deleteOwn(ctx, at, name))
 		}
 	}
 	return err
+}
+
+// retire deletes the tap, or a proxy once it is empty. It unbinds the queue first, also because RabbitMQ may
+// refuse the publishes that reach a quorum queue while it is deleted.
+func (p *pair) retire(id routeID, bindings []binding) {
+	at, name := id.home.other(), p.prefix+id.name
+	for _, b := range bindings {
+		p.unbind(at, b)
+	}
+	var err error
+	if id != tap {
+		err = p.drainProxy(p.ctx, id)
+	}
+	if err == nil {
+		err = p.deleteOwn(p.ctx, at, name)
+	}
+	if err != nil {
+		p.o.Logger.Warn("migration leaves a queue to expire", "queue", name, "at", p.ends[at].Name, "reason", err, "after", ownExpiry)
+	}
 }

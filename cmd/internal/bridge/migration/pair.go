@@ -1,6 +1,7 @@
 package migration
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -36,6 +37,8 @@ type pair struct {
 	at     [2]connections
 	prefix string // ownPrefix and the pair's id
 
+	// linked ends when a broker is lost, or the pair is closed.
+	linked context.Context
 	// ctx ends the pair's goroutines, and fail ends ctx.
 	ctx     context.Context
 	fail    context.CancelCauseFunc
@@ -55,7 +58,7 @@ type pair struct {
 // connect reaches both brokers, and makes sure that no other migration connects the same vhosts.
 func (m *Migration) connect(ctx context.Context) (*pair, error) {
 	p := &pair{
-		Migration: m, ctx: ctx, hurry: task.NewSignal(),
+		Migration: m, hurry: task.NewSignal(),
 		routes: map[routeID]*route{}, replyTo: map[string]bool{}, requested: map[string]bool{},
 	}
 	for s, end := range m.ends {
@@ -65,7 +68,21 @@ func (m *Migration) connect(ctx context.Context) (*pair, error) {
 		p.close()
 		return nil, err
 	}
+	linked, unlink := context.WithCancelCause(context.WithoutCancel(ctx))
+	p.linked = linked
+	for _, at := range sides {
+		go func() {
+			<-p.at[at].Lost
+			unlink(fmt.Errorf("the connection to %s is lost", p.ends[at].Name))
+		}()
+	}
 	return p, nil
+}
+
+// ownName returns a name that starts with ownPrefix, and depends only on the parts.
+func ownName(parts ...string) string {
+	id := sha256.Sum256(fmt.Append(nil, parts))
+	return fmt.Sprintf("%s%x", ownPrefix, id[:4])
 }
 
 // lock declares an exclusive queue at each broker that allows one. Its name does not depend on which broker is which.
@@ -77,10 +94,9 @@ func (p *pair) lock(ctx context.Context) (err error) {
 		}
 		names = append(names, p.at[s].Cluster+"\x00"+p.ends[s].Broker.Vhost())
 	}
+	p.prefix = ownName(names[there], cmp.Or(p.o.ID, names[here])) + "."
 	slices.Sort(names)
-	id := sha256.Sum256(fmt.Append(nil, names))
-	lock := fmt.Sprintf("%s%x", ownPrefix, id[:4])
-	p.prefix = lock + "."
+	lock := ownName(names...)
 	for s := range p.at {
 		err := p.at[s].lock.Do(ctx, func(ch *amqp.Channel) error {
 			_, err := ch.QueueDeclare(lock, false, false, true, false, nil)
@@ -111,10 +127,8 @@ func (p *pair) run(ctx context.Context) error {
 	p.spawn(func() { p.keepSurveying(mirror) })
 	select {
 	case <-p.ctx.Done():
-	case <-p.at[there].Lost:
-		p.fail(fmt.Errorf("the connection to %s is lost", p.ends[there].Name))
-	case <-p.at[here].Lost:
-		p.fail(fmt.Errorf("the connection to %s is lost", p.ends[here].Name))
+	case <-p.linked.Done():
+		p.fail(context.Cause(p.linked))
 	}
 	p.running.Wait()
 	parting, cancel := context.WithTimeout(context.WithoutCancel(ctx), bridge.SettleTimeout)

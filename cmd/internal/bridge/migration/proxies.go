@@ -83,6 +83,7 @@ func (p *pair) readdress(ctx context.Context, from side, e *bridge.Envelope) {
 	switch address, returns := strings.CutPrefix(e.ReplyTo, p.prefix); {
 	case returns:
 		e.ReplyTo = address
+	case p.last.Load() == nil: // the pair only cleans up, and will carry no reply
 	case address != "" && p.prepareReply(ctx, routeID{address, from}, e.Received):
 		e.ReplyTo = p.prefix + address
 	case strings.HasSuffix(e.Exchange, ".pidbox") && !strings.HasPrefix(e.Exchange, "reply."):

@@ -59,6 +59,9 @@ func (e End) Remainder(ctx context.Context, exact bool, obstacle func(queue stri
 	for _, q := range queues {
 		switch name := "queue " + e.called(q.Name); {
 		case strings.HasPrefix(q.Name, ownPrefix):
+			if q.Messages > 0 {
+				r.Pending = append(r.Pending, name+" has "+messages(q.Messages)+" for a client of the other broker")
+			}
 		case q.Exclusive || slices.Contains([]string{"down", "crashed", "stopped", "minority"}, q.State):
 			r.Pending = append(r.Pending, name+" is exclusive to a client, or unavailable")
 		case !exact || len(r.Pending) > 0 || r.count(ctx, control, name, &q):

@@ -73,7 +73,7 @@ func (r *route) run() {
 			r.acknowledgeFor(ctx, min(next, surveyInterval))
 		}
 	}
-	r.drain()
+	r.drainAutoDelete()
 }
 
 // inUse reports whether the route must continue, although the brokers' listings show no need for it.
@@ -100,10 +100,7 @@ func (r *route) count(ctx context.Context) (err error) {
 		r.close()
 		return f.Err()
 	}
-	forwarded := 0
-	if f != nil {
-		forwarded = f.Forwarded()
-	}
+	forwarded := r.forwarded()
 	var halves [2]half
 	for _, at := range sides {
 		if halves[at], err = r.countHalf(ctx, at); err != nil {
@@ -145,11 +142,21 @@ func (r *route) countHalf(ctx context.Context, at side) (half, error) {
 	return half{true, ready, consumers}, err
 }
 
-// keepsAlive reports whether the route is the last consumer of an auto-delete queue.
-func (r *route) keepsAlive() bool {
-	from := r.flow.to.other()
-	return r.autoDelete[from] && r.demand.halves[from].exists && r.demand.halves[from].consumers == 0
+// forwarded returns the number of messages that the current flow has forwarded.
+func (r *route) forwarded() int {
+	if r.flow == nil {
+		return 0
+	}
+	return r.flow.Forwarded()
 }
+
+// abandoned reports whether a half is auto-delete, and has no application's consumer.
+func (r *route) abandoned(at side) bool {
+	return r.autoDelete[at] && r.demand.halves[at].exists && r.demand.halves[at].consumers == 0
+}
+
+// keepsAlive reports whether the route is the last consumer of an auto-delete queue.
+func (r *route) keepsAlive() bool { return r.abandoned(r.flow.to.other()) }
 
 // unpaced reports whether the flow ignores the length of its destination.
 func (r *route) unpaced() bool { return r.home != neither || r.keepsAlive() || r.demand.takesAll() }
@@ -177,7 +184,7 @@ func (r *route) steer(ctx context.Context) error {
 		if err := r.open(ctx); err != nil {
 			return err
 		}
-	case d.idle(time.Now()) && empty && !r.flow.InFlight() && (!awaited || (open > standingTransfers && !r.keepsAlive())):
+	case d.idle(time.Now()) && empty && !r.flow.InFlight() && !r.keepsAlive() && (!awaited || open > standingTransfers):
 		r.close()
 		return nil
 	}
@@ -240,18 +247,6 @@ func (r *route) hasRoom(ctx context.Context) bool {
 	}
 	f.offset = ready - forwarded
 	return r.demand.hasRoom(ready)
-}
-
-// drain empties an auto-delete queue that the end of the flow will delete.
-func (r *route) drain() {
-	if r.flow == nil || !r.keepsAlive() {
-		return
-	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.p.ctx), bridge.SettleTimeout)
-	defer cancel()
-	for r.count(ctx) == nil && r.demand.halves[r.flow.to.other()].ready > 0 && r.flow.Obstacle() == "" {
-		r.acknowledgeFor(ctx, probeInterval)
-	}
 }
 
 func (r *route) open(ctx context.Context) error {

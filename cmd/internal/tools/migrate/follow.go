@@ -102,9 +102,11 @@ func (f *Follow) Run(ctx context.Context) error {
 func (f *Follow) cleanUp(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), bridge.SettleTimeout)
 	defer cancel()
+	var running sync.WaitGroup
 	for _, m := range f.migrations {
-		m.CleanUp(ctx, 0)
+		running.Go(func() { m.CleanUp(ctx, 0) })
 	}
+	running.Wait()
 }
 
 // runUntilCalm moves messages, and returns nil once nothing has been pending at From for f.Calm.
@@ -194,7 +196,7 @@ func (f *Follow) newMigration(from, to string) *migration.Migration {
 	o := migration.Options{
 		There: f.From.end(from), Here: f.To.end(to),
 		Mode: api.MigrationMove, Queues: f.Queues, Prefetch: f.Prefetch,
-		Logger: slog.New(slog.DiscardHandler),
+		Logger: slog.New(slog.NewTextHandler(noteWriter(f.Note), nil)).With("vhost", from),
 	}
 	if f.Finish {
 		o.Mode = api.MigrationFinish
@@ -210,6 +212,14 @@ func (f *Follow) newMigration(from, to string) *migration.Migration {
 		said = lines
 	}
 	return migration.New(o)
+}
+
+// noteWriter makes a note of each line of a log.
+type noteWriter func(text string)
+
+func (note noteWriter) Write(line []byte) (int, error) {
+	note(strings.TrimSpace(string(line)))
+	return len(line), nil
 }
 
 func warnings(status api.Migration) []string {

@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/understudy-mq/understudy/cmd/internal/bridge"
 	"github.com/understudy-mq/understudy/cmd/internal/bridge/migration"
@@ -12,12 +11,6 @@ import (
 
 // clusterName is the global parameter by which federation tells brokers apart, so each keeps its own.
 const clusterName = "cluster_name"
-
-// isScaffolding reports whether a queue or an exchange only serves a migration.
-func isScaffolding(name string) bool {
-	return bridge.IsMovedExchange(name) || strings.HasPrefix(name, "understudy.migration.") ||
-		strings.HasPrefix(name, migration.DelayedPrefix)
-}
 
 // isBridge reports whether the parameters of a component start to move messages.
 func isBridge(component string) bool {
@@ -47,7 +40,7 @@ func Importable(get Get) (text []byte, bridges int, err error) {
 				return true
 			}
 			return (section == "global_parameters" && x.Name == clusterName) ||
-				slices.ContainsFunc([]string{x.Name, x.Source, x.Destination}, isScaffolding)
+				slices.ContainsFunc([]string{x.Name, x.Source, x.Destination}, migration.IsScaffolding)
 		})
 		file[section], _ = json.Marshal(entries) // they were decoded from JSON
 	}

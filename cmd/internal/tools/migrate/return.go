@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/bridge/migration"
 )
 
 // Return says what would block, or change with, a return from this cluster to a running RabbitMQ.
@@ -146,7 +147,7 @@ func (r *returning) findDeleted() {
 		ours[x] = true
 	}
 	for _, x := range objectsOf(r.there.definitions) {
-		if ours[x] || isScaffolding(x.Name) {
+		if ours[x] || migration.IsScaffolding(x.Name) {
 			continue
 		}
 		name := called(x.Name, x.Vhost)
@@ -171,7 +172,7 @@ func objectsOf(d *api.Definitions) (list []api.Defined) {
 		list = append(list, named{q.Vhost, q.Name}.as(kindQueue))
 	}
 	for _, b := range d.Bindings {
-		if !isScaffolding(b.Destination) {
+		if !migration.IsScaffolding(b.Destination) {
 			list = append(list, bindingName(&b).as("binding"))
 		}
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/bridge"
+	"github.com/understudy-mq/understudy/cmd/internal/bridge/migration"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/placement"
 	"github.com/understudy-mq/understudy/session/auth"
 )
@@ -143,7 +144,7 @@ func (r *returning) inJSON(kind string, name named, exact **api.Exact) bool {
 
 func (r *returning) queue(q *api.DefinedQueue) bool {
 	name := named{q.Vhost, q.Name}
-	if isScaffolding(q.Name) || strings.HasPrefix(q.Name, "amq.") || !r.inJSON(kindQueue, name, &q.Exact) {
+	if migration.IsScaffolding(q.Name) || strings.HasPrefix(q.Name, "amq.") || !r.inJSON(kindQueue, name, &q.Exact) {
 		return false
 	}
 	switch argument(q, "x-queue-type") {
@@ -194,7 +195,7 @@ func (r *returning) misreadsLimit(value json.RawMessage) bool {
 
 func (r *returning) exchange(x *api.DefinedExchange) bool {
 	name := named{x.Vhost, x.Name}
-	if isScaffolding(x.Name) || !r.inJSON(kindExchange, name, &x.Exact) {
+	if migration.IsScaffolding(x.Name) || !r.inJSON(kindExchange, name, &x.Exact) {
 		return false
 	}
 	known := func(kind string) bool {
@@ -222,7 +223,7 @@ func (r *returning) exchange(x *api.DefinedExchange) bool {
 }
 
 func (r *returning) binding(b *api.DefinedBinding) bool {
-	if isScaffolding(b.Source) || isScaffolding(b.Destination) || !r.inJSON("binding", bindingName(b), &b.Exact) {
+	if migration.IsScaffolding(b.Source) || migration.IsScaffolding(b.Destination) || !r.inJSON("binding", bindingName(b), &b.Exact) {
 		return false
 	}
 	if !r.ends[named{b.Vhost, b.Source}.as(kindExchange)] || !r.ends[named{b.Vhost, b.Destination}.as(b.DestinationType)] {

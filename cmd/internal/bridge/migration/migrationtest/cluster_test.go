@@ -30,9 +30,12 @@ func TestAPromotedStandbyContinuesTheMigration(t *testing.T) {
 		c.LinkTokenFile = token
 		standby := &broker{launch.Node(t, c), t, c}
 		s.there.client().durable("jobs", nil).fill("", "jobs", 30)
+		const session = "mqtt-subscription-lampqos1" // it has a proxy, and outlasts the failover
+		s.here.client().durable(session, nil).bind(session, "amq.fanout", "")
 		s.move()
 		standby.await("/api/queues", `"jobs"`, true)
 		nodetest.Stop(t, s.here.Node)
+		s.there.client().fill("amq.fanout", "k", 5)
 		time.Sleep(delay)
 		if s.there.shows("/api/connections", "understudy migration") {
 			t.Error("the standby runs the migration")
@@ -40,6 +43,7 @@ func TestAPromotedStandbyContinuesTheMigration(t *testing.T) {
 		nodetest.Call(t, standby, "POST", "/api/link/promote", "", 200)
 		nodetest.Ready(t, standby.Node)
 		expect(t, standby.client().consume("jobs", 0), "", "jobs", 30)
+		expect(t, standby.client().consume(session, 0), "amq.fanout", "k", 5)
 	})
 }
 
