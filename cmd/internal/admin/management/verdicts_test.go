@@ -80,6 +80,8 @@ func expressible(entrance string, o operation) bool {
 		return expressibleBySTOMP(o)
 	case "shovel":
 		return expressibleByShovel(o)
+	case "migration":
+		return expressibleByMigration(o)
 	case "retained": // listing stands for a binding, and deleting for a publish
 		return expressible("mqtt", o) || (o.name == "secretx" && o.verb == "publish") || (o.source == "secretx" && o.key == "#")
 	case "repair":
@@ -122,7 +124,7 @@ func withAllProtocols(c config.Config) config.Config {
 // allEntrances returns, for each protocol and API, a client that performs operations as a local
 // user. Each has its own vhost, which the function furnish creates.
 func allEntrances(t *testing.T, n *node.Node, user string, furnish func(vhost string)) map[string]entrance {
-	for _, name := range []string{"091", "10", "stomp", "http", "shovel", "api10", "mqtt", "definitions"} {
+	for _, name := range []string{"091", "10", "stomp", "http", "shovel", "migration", "api10", "mqtt", "definitions"} {
 		furnish(user + name)
 	}
 	all := map[string]entrance{
@@ -138,6 +140,7 @@ func allEntrances(t *testing.T, n *node.Node, user string, furnish func(vhost st
 		"api10":       overAPI10(t, n, user, "secret", user+"api10"),
 		"mqtt":        overMQTT(t, n, user, "secret", user+"mqtt"),
 		"shovel":      overShovel(t, n, user, user+"shovel"),
+		"migration":   overMigration(t, n, user, user+"migration"),
 		"definitions": overDefinitions(t, n, user+"definitions"),
 	}
 	furnish(user + "history")
@@ -170,14 +173,14 @@ func TestEveryEntranceGivesTheSameVerdict(t *testing.T) {
 			want := reference(o)
 			seen[want]++
 			// Every protocol and API must give the same result as HTTP, but three may differ in the kind of
-			// refusal: an import always responds with 400, a shovel only gives a reason, and AMQP 1.0 calls
+			// refusal: an import always responds with 400, a bridge only gives a reason, and AMQP 1.0 calls
 			// a false user-id unauthorized.
 			for name, do := range entrances {
 				if !expressible(name, o) {
 					continue
 				}
 				got := do(o)
-				sameClass := name == "definitions" || name == "shovel" || (name == "10" && o.verb == "publish")
+				sameClass := name == "definitions" || name == "shovel" || name == "migration" || (name == "10" && o.verb == "publish")
 				sameClass = sameClass || (name == "history" && o.verb == "publish") // an unreadable message is not found
 				if got != want && (!sameClass || got == accepted || want == accepted) {
 					t.Errorf("%s, %.200q: %s over %s, %s over HTTP", user, fmt.Sprint(o), got, name, want)

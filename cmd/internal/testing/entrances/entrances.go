@@ -23,6 +23,7 @@ var Entrances = List{
 	"repair":      nil, // the HTTP routes that act on single messages
 	"groups":      nil, // the HTTP route that lists the keys of message groups
 	"metrics":     nil, // the port without a login, which only reads
+	"migration":   nil, // it has the connections of a shovel
 	"api10":       {"relay in cmd/internal/node"},
 	"shovel":      {"bridge in cmd/internal/node"}, // federation links use the same connections
 	"definitions": {"unvalidated command in cmd/internal/admin/management"},
