@@ -53,19 +53,30 @@ func withEachRabbitMQ(t *testing.T, test func(t *testing.T, rabbit site)) {
 			} else {
 				r = harness.StartConfiguredRabbitMQs(t, []string{config}, plugins...)[0]
 			}
-			address, err := url.Parse(r.URL)
-			must(t, err)
-			harness.Eventually(t, func(context.Context) error { // RabbitMQ 3 opens this port after that of its API
-				conn, err := amqp.Dial(r.URL)
-				if err != nil {
-					return err
-				}
-				return conn.Close()
-			})
-			node := &harness.Node{Admin: strings.TrimPrefix(r.Admin, "http://"), AMQP: address.Host, MQTT: mqtt}
-			test(t, site{node: node, vhost: "/", server: r})
+			rabbit := rabbitSite(t, r)
+			rabbit.node.MQTT = mqtt
+			test(t, rabbit)
 		})
 	}
+}
+
+func rabbitSite(t *testing.T, r *harness.RabbitMQ) site {
+	address, err := url.Parse(r.URL)
+	must(t, err)
+	harness.Eventually(t, func(context.Context) error { // RabbitMQ 3 opens this port after that of its API
+		conn, err := amqp.Dial(r.URL)
+		if err != nil {
+			return err
+		}
+		return conn.Close()
+	})
+	return site{node: &harness.Node{Admin: strings.TrimPrefix(r.Admin, "http://"), AMQP: address.Host}, vhost: "/", server: r}
+}
+
+func (s site) crashAndRestart(t *testing.T) {
+	s.node.Kill9()
+	must(t, s.node.Start())
+	must(t, s.node.WaitReady(t.Context()))
 }
 
 func (s site) admin() string { return "http://" + s.node.Admin }

@@ -68,6 +68,14 @@ var claims = []claim{
 		there: map[string]string{"messages never expire": "a"},
 	},
 	{
+		name: "delivery-time", arguments: quorum(), probe: firstAfterScheduling, here: "b",
+		there: map[string]string{"a publisher's x-opt-delivery-time is ignored": "a"},
+	},
+	{
+		name: "lookaround", probe: firstUnderLookaround, here: "b",
+		there: map[string]string{"policy whose pattern uses lookaround": "b"},
+	},
+	{
 		name: "priorities", arguments: quorum(), probe: orderOfPriorities, here: "987621",
 		there: map[string]string{"priorities are ignored": "126789", "there are two priorities, delivered two to one": "671892"},
 	},
@@ -210,9 +218,7 @@ func tryRestart(t *testing.T, rabbit, ours site) {
 	must(t, check(t, "check", rabbit.admin()).Differs.require("queue that is not durable"))
 	rabbit.server.Kill9()
 	rabbit.server.Start()
-	ours.node.Kill9()
-	must(t, ours.node.Start())
-	must(t, ours.node.WaitReady(t.Context()))
+	ours.crashAndRestart(t)
 	ours.open(t, "guest").length("transient")
 	if _, err := rabbit.open(t, "guest").QueueDeclarePassive("transient", false, false, false, false, nil); err == nil {
 		t.Error("the queue has survived a restart of RabbitMQ too")

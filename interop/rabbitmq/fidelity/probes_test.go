@@ -112,6 +112,19 @@ func firstAfterExpiry(c channel, _ site) any {
 	return c.bodies(1)
 }
 
+func firstAfterScheduling(c channel, _ site) any {
+	c.send("", "q", amqp.Publishing{Body: []byte("a"), Headers: amqp.Table{"x-opt-delivery-time": time.Now().Add(time.Hour).UnixMilli()}})
+	c.put("b")
+	return c.bodies(1)
+}
+
+func firstUnderLookaround(c channel, s site) any {
+	s.call(c.t, "PUT", "policies/VHOST/p", `{"pattern":"^(?!amq)","definition":{"max-length":1}}`)
+	c.put("ab")
+	c.awaitLength("q", 1)
+	return c.bodies(1)
+}
+
 func orderOfPriorities(c channel, _ site) any {
 	c.put("126789")
 	return c.bodies(6)

@@ -138,6 +138,10 @@ func (s site) delayMessages(t *testing.T) int {
 	}
 	c.send("amq.direct", "paid", delayed(delay))
 	must(t, c.get("retry").Reject(true))
+	c.declare("scheduled", quorum(), "amq.topic", "paid")
+	scheduled := delayed(delay)
+	scheduled.Headers["x-opt-delivery-time"] = time.Now().Add(delay).UnixMilli()
+	c.send("amq.topic", "paid", scheduled)
 	c.send("", "dying", delayed(delay))
 	large := delayed(delay)
 	large.Body = bytes.Repeat(large.Body, 200_000)
@@ -154,7 +158,7 @@ func tryDelayed(t *testing.T, rabbit site) {
 	ours := understudy(t).newVhost(t, "delays")
 	n := ours.delayMessages(t)
 	rabbit = ours.returnDefinitions(t, rabbit)
-	for _, want := range []int{*orders + n + 1, 0} {
+	for _, want := range []int{*orders + n + 2, 0} {
 		out := ours.run(t, "migrate", "return", "delayed", rabbit.admin(), "--to", "amqp://"+rabbit.node.AMQP, "--json")
 		if !strings.Contains(out, fmt.Sprintf(`"moved":%d,`, want)) {
 			t.Fatalf("%s, want %d moved", out, want)
@@ -162,14 +166,18 @@ func tryDelayed(t *testing.T, rabbit site) {
 	}
 	ours.node.Kill9()
 	c := rabbit.open(t, "guest")
+	scheduled, err := c.Consume("scheduled", "", true, false, false, false, nil)
+	must(t, err)
 	in, err := c.Consume("due", "", true, false, false, false, nil)
 	must(t, err)
-	for i := range n {
+	for i := range n + 1 {
 		select {
+		case d := <-scheduled:
+			checkDelayed(t, d)
 		case d := <-in:
 			checkDelayed(t, d)
 		case <-time.After(delay + harness.Patience):
-			t.Fatalf("%d of %d messages have arrived", i, n)
+			t.Fatalf("%d of %d messages have arrived", i, n+1)
 		}
 	}
 	checkDelayed(t, c.get("retry"))

@@ -18,18 +18,18 @@ var untried = map[string]string{
 	"exchange of the type x-message-deduplication": "RabbitMQ's packages lack the plugin",
 	"delayed-message exchange":                     "RabbitMQ's packages lack the plugin",
 
-	"queue that is durable and auto-delete": "only a cluster of RabbitMQ differs",
-	"exchange of the type x-local-random":   "only a cluster of RabbitMQ differs",
-	"mirroring policy":                      "only a cluster of RabbitMQ differs",
-	"policy whose pattern uses lookaround":  "it states a limit of this broker",
-
+	"mirroring policy": "it says nothing about RabbitMQ",
 	"exchange of a hashing type with several bindings": "interop/differential compares the mappings",
 }
 
 func TestEachClaimIsRunAgainstRabbitMQ(t *testing.T) {
-	tests, err := os.ReadFile("../../../../interop/rabbitmq/fidelity/claims_test.go")
-	if err != nil {
-		t.Fatal(err)
+	var tests []byte
+	for _, name := range []string{"claims_test.go", "claims_cluster_test.go"} {
+		text, err := os.ReadFile("../../../../interop/rabbitmq/fidelity/" + name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		tests = append(tests, text...)
 	}
 	var phrases []string
 	for _, x := range rules {

@@ -129,6 +129,10 @@ var rules = []rule{
 		there: "there are two priorities, delivered two to one", here: "there are 32, and a higher one is always delivered first",
 	},
 	{
+		until: version{4, 4}, affected: quorumQueues,
+		there: "a publisher's x-opt-delivery-time is ignored", here: "such a message waits until that time",
+	},
+	{
 		from: version{3, 13}, until: version{3, 13, 3}, affected: deadLettering,
 		there: deathsRestart, here: deathsContinue,
 	},
