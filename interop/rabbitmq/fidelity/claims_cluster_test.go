@@ -24,7 +24,8 @@ func TestTheClaimsAboutClustersAreTrue(t *testing.T) {
 		_, err = consumer.open(t, "guest").Consume("subscription", "", false, false, false, false, nil)
 		must(t, err)
 	}
-	must(t, check(t, "check", first.admin()).Differs.require("exchange of the type x-local-random", "queue that is durable and auto-delete"))
+	r := check(t, "check", first.admin())
+	must(t, r.Differs.require("exchange of the type x-local-random", "queue that is durable and auto-delete"))
 	second.server.Kill9()
 	ours.crashAndRestart(t)
 	harness.Eventually(t, func(context.Context) error {

@@ -142,7 +142,8 @@ func IsScaffolding(name string) bool {
 // isPlumbing reports whether an exchange or a queue serves a bridge or the broker's own reports. It has a
 // meaning only at its broker.
 func isPlumbing(name string) bool {
-	return IsScaffolding(name) || strings.HasPrefix(name, "federation: ") || strings.HasPrefix(name, "amq.rabbitmq.") || name == "amq.session"
+	return IsScaffolding(name) || strings.HasPrefix(name, "federation: ") ||
+		strings.HasPrefix(name, "amq.rabbitmq.") || name == "amq.session"
 }
 
 // topology is a vhost's exchanges, queues and bindings at one broker.

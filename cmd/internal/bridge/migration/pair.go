@@ -70,13 +70,21 @@ func (m *Migration) connect(ctx context.Context) (*pair, error) {
 	}
 	linked, unlink := context.WithCancelCause(context.WithoutCancel(ctx))
 	p.linked = linked
-	for _, at := range sides {
-		go func() {
-			<-p.at[at].Lost
-			unlink(fmt.Errorf("the connection to %s is lost", p.ends[at].Name))
-		}()
-	}
+	go func() {
+		defer panics.Recover(p.o.Logger, panics.Bridge, nil)
+		unlink(fmt.Errorf("the connection to %s is lost", p.ends[p.awaitLoss()].Name))
+	}()
 	return p, nil
+}
+
+// awaitLoss returns the first broker whose connection ends.
+func (p *pair) awaitLoss() side {
+	select {
+	case <-p.at[there].Lost:
+		return there
+	case <-p.at[here].Lost:
+		return here
+	}
 }
 
 // ownName returns a name that starts with ownPrefix, and depends only on the parts.
