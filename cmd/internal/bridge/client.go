@@ -6,6 +6,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"net"
+	"regexp"
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
@@ -85,6 +86,12 @@ type session struct {
 	expiry string // seconds
 	expect string
 }
+
+// sessionIDs matches the results of worker.id and TransferOptions.as.
+var sessionIDs = regexp.MustCompile(`^(bridge-.*|migration)-[0-9a-f]{24}-`)
+
+// OwnsSession reports whether a named session is that of a bridge.
+func OwnsSession(id string) bool { return sessionIDs.MatchString(id) }
 
 // properties returns the connection's client properties.
 func (by caller) properties() message.Table {

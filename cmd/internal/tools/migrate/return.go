@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/bridge"
 	"github.com/understudy-mq/understudy/cmd/internal/bridge/migration"
 )
 
@@ -48,7 +49,8 @@ func CheckReturn(here, there Get) (_ *Return, err error) {
 	if r.there, err = readBroker(there); err != nil {
 		return nil, fmt.Errorf("RabbitMQ: %w", err)
 	}
-	var exchanges, sessions []named
+	var exchanges []named
+	var sessions []api.Session
 	if err := into(there, "/api/exchanges?columns=name,vhost", &exchanges); err != nil {
 		return nil, fmt.Errorf("RabbitMQ: %w", err)
 	}
@@ -63,7 +65,10 @@ func CheckReturn(here, there Get) (_ *Return, err error) {
 	r.Differs = append(r.here.findUsages(r.otherRules()), r.there.unknownVersion()...)
 	r.NotCarried = r.here.notCarried(returnUsages)
 	for _, s := range sessions {
-		r.differ("session with a name", "in vhost '"+s.Vhost+"'",
+		if bridge.OwnsSession(s.ID) {
+			continue
+		}
+		r.differ("session with a name", called(s.ID, s.Vhost),
 			"RabbitMQ resumes no session and drops no resent message: remove the sidecars")
 	}
 	r.exportAll()

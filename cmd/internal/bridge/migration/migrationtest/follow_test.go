@@ -87,3 +87,20 @@ func finishesEveryVhost(t *testing.T, s *scene) {
 		}
 	}
 }
+
+func TestTheReturnCheckDoesNotTakeBridgesForSidecars(t *testing.T) {
+	simulate(t, func(t *testing.T, s *scene) {
+		s.here.client().durable("jobs", nil).consume("jobs", 0)
+		s.move()
+		nodetest.Call(t, s.here, "PUT", "/api/parameters/shovel/%2F/s",
+			`{"value":{"src-uri":"amqp://","src-queue":"a","dest-uri":"amqp://","dest-queue":"b"}}`, 201)
+		s.here.await("/api/sessions", "migration-", true)
+		s.here.await("/api/sessions", "bridge-", true)
+		get := func(path string) ([]byte, error) { return s.here.request("GET", path, "") }
+		r, err := migrate.CheckReturn(get, get)
+		must(t, err)
+		if strings.Contains(fmt.Sprint(r.Differs), "sidecars") {
+			t.Error(r.Differs)
+		}
+	})
+}
