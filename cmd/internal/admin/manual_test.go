@@ -105,7 +105,7 @@ var purposes = map[string]string{
 	"/api/auth":                                        "whether the web UI has single sign-on",
 	"/api/auth/explain":                                "tests a login with `{\"username\",\"password\"}`, where the password may be a [token](oauth.md), and returns the result of each check and the user's permissions",
 	"/api/policies":                                    "policies of all vhosts",
-	"/api/migrations":                                  "the [migrations](rabbitmq.md#migrate) from RabbitMQ, and where each queue's messages and consumers are",
+	"/api/migrations":                                  "the [migrations](rabbitmq.md#migrate) from RabbitMQ, with each queue's messages and consumers; `?vhost=` selects",
 	"/api/migrations/{vhost}":                          "starts a vhost's trial or migration, or changes its `mode`",
 	"/api/shovels":                                     "[shovels](bridges.md) and their status",
 	"/api/shovels/{vhost}":                             "a vhost's shovels",

@@ -9,8 +9,8 @@ import (
 
 // Migrations manages the migrations from RabbitMQ that the cluster runs, one for each vhost.
 type Migrations interface {
-	// Migrations lists them. Errors: Unavailable.
-	Migrations(ctx context.Context) ([]api.Migration, error)
+	// Migrations lists those of some vhosts, or all if none is given. Errors: Unavailable.
+	Migrations(ctx context.Context, vhosts []string) ([]api.Migration, error)
 	// SetMigration starts or changes one. Errors: NotFound, Forbidden, Unavailable, or a validation error.
 	SetMigration(ctx context.Context, by, vhost string, x api.NewMigration) error
 }
@@ -18,7 +18,7 @@ type Migrations interface {
 func (h *Handler) migrationRoutes() router {
 	return router{
 		{"GET", "/api/migrations", h.monitors(func(w http.ResponseWriter, r *http.Request) {
-			rows, err := h.o.Migrations.Migrations(r.Context())
+			rows, err := h.o.Migrations.Migrations(r.Context(), r.URL.Query()["vhost"])
 			if err != nil {
 				done(w, err)
 				return

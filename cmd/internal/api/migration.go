@@ -26,7 +26,7 @@ type Migration struct {
 	Mode   string `json:"mode"`
 	From   string `json:"from"` // without credentials
 	Node   string `json:"node"`
-	State  string `json:"state"` // starting, running, waiting or retrying
+	State  string `json:"state"` // starting, running, waiting or retrying; terminated after a restore
 	Reason string `json:"reason,omitempty"`
 	// The counters start at 0 when the migration changes its mode or its node.
 	MovedHere  int64 `json:"moved_here"`

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/understudy-mq/understudy/cmd/internal/admin/migrations"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/site/autobackup"
 	"github.com/understudy-mq/understudy/cmd/internal/site/failover"
@@ -66,7 +67,7 @@ func (n *Node) restore(ctx context.Context, past standby.Past) (r standby.Restor
 		if err != nil {
 			return err
 		}
-		return autobackup.Pause(ctx, n.groups)
+		return errors.Join(autobackup.Pause(ctx, n.groups), migrations.Pause(ctx, n.groups))
 	})
 	if err != nil {
 		return r, err

@@ -59,8 +59,12 @@ func (s *Service) runUntilSuspended(ctx context.Context, job bridge.MigrationJob
 		return context.Cause(ctx)
 	}
 	defer s.runs.vhosts.Delete(job.Vhost)
-	var x api.NewMigration
+	var x definition
 	if err := json.Unmarshal([]byte(job.Value), &x); err != nil {
+		return err
+	}
+	restore, err := lastRestore(s.o.Groups)
+	if err != nil {
 		return err
 	}
 	there, here, err := job.Brokers(x.From)
@@ -75,7 +79,8 @@ func (s *Service) runUntilSuspended(ctx context.Context, job bridge.MigrationJob
 	return migration.New(migration.Options{
 		There: migration.End{Broker: there, Catalog: migration.CatalogAt(remote.Get, there.Vhost()), Name: "RabbitMQ"},
 		Here:  migration.End{Broker: here, Catalog: s.catalog(job.Vhost), Name: "this cluster"},
-		Mode:  x.Mode, Queues: x.Queues, Prefetch: x.Prefetch, ID: job.VhostID,
+		Mode:  x.Mode, Queues: x.Queues, Prefetch: x.Prefetch,
+		ID: job.VhostID, Restored: x.Restore != restore,
 		ListRemainder: true, Report: job.Report, Logger: s.o.Logger.With("vhost", job.Vhost),
 	}).Run(ctx)
 }

@@ -41,8 +41,14 @@ func New(o Options) *Service {
 	return s
 }
 
+// definition is the stored form of a migration.
+type definition struct {
+	api.NewMigration
+	Restore string `json:"restore,omitempty"` // the result of lastRestore when an operator defined it
+}
+
 // stored returns a vhost's migration. Its Mode is "" if there is none.
-func (s *Service) stored(ctx context.Context, vhost string) (x api.NewMigration, owner string, err error) {
+func (s *Service) stored(ctx context.Context, vhost string) (x definition, owner string, err error) {
 	b, err := s.o.Cluster.MigrationParameter(ctx, vhost)
 	if err == nil && b.Value != "" {
 		err = json.Unmarshal([]byte(b.Value), &x)
@@ -53,16 +59,20 @@ func (s *Service) stored(ctx context.Context, vhost string) (x api.NewMigration,
 // SetMigration implements admin.Migrations.
 func (s *Service) SetMigration(ctx context.Context, by, vhost string, x api.NewMigration) error {
 	old, owner, err := s.stored(ctx, vhost)
+	restore := old.Restore
 	switch {
 	case err != nil:
 		return err
 	case x != api.NewMigration{Mode: x.Mode}:
 		owner = ""
+		if restore, err = lastRestore(s.o.Groups); err != nil {
+			return api.Unavailable{Err: err}
+		}
 	case old.Mode == "":
 		return api.NotFound{Err: fmt.Errorf("vhost '%s' has no migration: start one with understudy migrate start", vhost)}
 	default:
 		mode := x.Mode
-		x = old
+		x = old.NewMigration
 		x.Mode = mode
 	}
 	if err := cmp.Or(check(x), checkChange(vhost, old.Mode, x.Mode)); err != nil {
@@ -73,7 +83,7 @@ func (s *Service) SetMigration(ctx context.Context, by, vhost string, x api.NewM
 			return err
 		}
 	}
-	value, _ := json.Marshal(x) // it has only texts and numbers
+	value, _ := json.Marshal(definition{x, restore}) // it has only texts and numbers
 	return s.o.Cluster.StoreMigration(ctx, by, x.Mode, bridge.Bridge{Vhost: vhost, User: owner, Value: string(value)})
 }
 
@@ -140,7 +150,7 @@ func (s *Service) own() (rows []api.Migration) {
 }
 
 // Migrations implements admin.Migrations. A migration that no node reports is listed as starting.
-func (s *Service) Migrations(ctx context.Context) ([]api.Migration, error) {
+func (s *Service) Migrations(ctx context.Context, vhosts []string) ([]api.Migration, error) {
 	reported := map[string][]api.Migration{}
 	for _, list := range groups.CallRunning(ctx, s.o.Groups, statusMethod, peer.None{}) {
 		for _, row := range list {
@@ -149,12 +159,15 @@ func (s *Service) Migrations(ctx context.Context) ([]api.Migration, error) {
 	}
 	rows := []api.Migration{}
 	for _, vhost := range s.o.Cluster.VhostNames() {
+		if len(vhosts) > 0 && !slices.Contains(vhosts, vhost) {
+			continue
+		}
 		x, _, err := s.stored(ctx, vhost)
 		if err != nil {
-			return nil, err
+			return nil, api.Unavailable{Err: fmt.Errorf("vhost '%s' cannot be read, so select the others with --vhosts: %w", vhost, err)}
 		}
 		if x.Mode != "" {
-			rows = append(rows, rowOf(vhost, x, reported[vhost]))
+			rows = append(rows, rowOf(vhost, x.NewMigration, reported[vhost]))
 		}
 	}
 	return rows, nil

@@ -55,6 +55,8 @@ type Options struct {
 	Prefetch    int
 	// ID names the migration's own queues. The default is made of the cluster's id, which a failover changes.
 	ID string
+	// Restored pauses a migration that comes from a backup. It does not contact RabbitMQ, not even to stop.
+	Restored bool
 	// ListRemainder adds the clients and messages of the broker that is being left to the status.
 	ListRemainder bool
 	// Report receives the status after each survey and each failure.
@@ -98,6 +100,12 @@ func (m *Migration) Run(ctx context.Context) error {
 		m.CleanUp(ctx, 3*bridge.SettleTimeout)
 		return m.awaitNoCopies(ctx)
 	}
+	if m.o.Restored {
+		m.o.Report(m.status(bridge.Stopped, "it is paused, because this cluster was restored from a backup: "+
+			"repeat understudy migrate start (or try) if this cluster replaces the original, and otherwise run understudy migrate stop"))
+		<-ctx.Done()
+		return context.Cause(ctx)
+	}
 	for begun := time.Now(); ; {
 		p, err := m.connect(ctx)
 		if err == nil {
@@ -135,6 +143,9 @@ func (m *Migration) emptied() side {
 // CleanUp empties and deletes the migration's own queues at both brokers. It waits up to lockTimeout for a
 // migration that is still stopping. The queues of an unreachable broker are left to expire.
 func (m *Migration) CleanUp(ctx context.Context, lockTimeout time.Duration) {
+	if m.o.Restored {
+		return // the original cluster may still use them
+	}
 	p, err := m.connect(ctx)
 	for end := time.Now().Add(lockTimeout); errors.Is(err, errLocked) && time.Now().Before(end); {
 		task.Sleep(ctx, probeInterval)

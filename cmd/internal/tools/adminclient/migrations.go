@@ -15,9 +15,16 @@ import (
 // staleFor is how long a node may still report the failure of a migration's previous definition.
 const staleFor = 3 * time.Second
 
+// queryBytesMax keeps a URL within the limits of proxies.
+const queryBytesMax = 4096
+
 // Migrations returns the migrations of the given vhosts, or all of them.
 func (c *Client) Migrations(vhosts []string) (rows []api.Migration, err error) {
-	err = c.Fetch("/api/migrations", &rows)
+	path := "/api/migrations"
+	if query := (url.Values{"vhost": vhosts}).Encode(); query != "" && len(query) <= queryBytesMax {
+		path += "?" + query // the other vhosts may be unavailable
+	}
+	err = c.Fetch(path, &rows)
 	return slices.DeleteFunc(rows, func(m api.Migration) bool { return len(vhosts) > 0 && !slices.Contains(vhosts, m.Vhost) }), err
 }
 

@@ -10,24 +10,71 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
+	"github.com/understudy-mq/understudy/cmd/internal/node"
+	"github.com/understudy-mq/understudy/cmd/internal/site/backup"
 	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
 	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest/launch"
 )
 
 func twoGroups(c *config.Config) { c.Groups = 2 }
 
+// startPrimary starts a broker that serves standbys and backups.
+func startPrimary(t *testing.T) *broker {
+	token := filepath.Join(t.TempDir(), "token")
+	must(t, os.WriteFile(token, []byte(strings.Repeat("secret", 8)), 0o600))
+	return startBroker(t, func(c *config.Config) {
+		c.Link = nodetest.Addresses(t, 1)[0]
+		c.LinkServeTokenFile = token
+	})
+}
+
+// restored starts another broker from a new backup.
+func (b *broker) restored() *broker {
+	t, ctx := b.t, b.t.Context()
+	place, err := backup.Open(ctx, t.TempDir())
+	must(t, err)
+	_, err = backup.Run(ctx, backup.RunOptions{
+		Host: nodetest.Host(), Sources: []string{b.settings.Link}, TokenFile: b.settings.LinkServeTokenFile,
+		To: place, Logger: nodetest.Logger(t, "backup"),
+	})
+	must(t, err)
+	list, err := backup.List(ctx, place)
+	must(t, err)
+	past, _, err := backup.Choose(list, "", time.Time{}, func(_, _ int64) {})
+	must(t, err)
+	return startBroker(t, func(c *config.Config) {
+		_, err := node.Restore(ctx, node.RestoreOptions{Options: launch.Options(t, *c), Past: past})
+		must(t, err)
+	})
+}
+
+func TestARestoredClusterLeavesRabbitMQAloneUntilItsMigrationIsStartedAgain(t *testing.T) {
+	nodetest.Simulate(t, func(t *testing.T) {
+		s := &scene{t, startBroker(t), startPrimary(t)}
+		production := s.there.client().durable("jobs", nil).fill("", "jobs", 30)
+		subscriber := s.here.client()
+		subscriber.bind(subscriber.temporary("news", true), "amq.fanout", "")
+		s.move()
+		spare, successor := &scene{t, s.there, s.here.restored()}, &scene{t, s.there, s.here.restored()}
+		nodetest.Stop(t, s.here.Node)
+		in := successor.here.client().consume("jobs", 0)
+		successor.here.await("/api/problems", "restored from a backup", true)
+		spare.stop()
+		if n := production.ready("jobs"); n != 30 || !s.there.shows("/api/queues", ".news") {
+			t.Fatalf("RabbitMQ has %d of 30 jobs, or has lost the original's proxy", n)
+		}
+		successor.move()
+		expect(t, in, "", "jobs", 30)
+	})
+}
+
 func TestAPromotedStandbyContinuesTheMigration(t *testing.T) {
 	nodetest.Simulate(t, func(t *testing.T) {
-		token := filepath.Join(t.TempDir(), "token")
-		must(t, os.WriteFile(token, []byte(strings.Repeat("secret", 8)), 0o600))
-		s := &scene{t, startBroker(t), startBroker(t, func(c *config.Config) {
-			c.Link = nodetest.Addresses(t, 1)[0]
-			c.LinkServeTokenFile = token
-		})}
+		s := &scene{t, startBroker(t), startPrimary(t)}
 		c := nodetest.Settings(t, 1)
 		c.Standby = true
 		c.LinkSource = s.here.settings.Link
-		c.LinkTokenFile = token
+		c.LinkTokenFile = s.here.settings.LinkServeTokenFile
 		standby := &broker{launch.Node(t, c), t, c}
 		s.there.client().durable("jobs", nil).fill("", "jobs", 30)
 		const session = "mqtt-subscription-lampqos1" // it has a proxy, and outlasts the failover
@@ -71,6 +118,9 @@ func TestAFragmentedVhostExchangesJobsAndNamesWhatItRefuses(t *testing.T) {
 		nodetest.Call(t, s.here, "PUT", "/api/migrations/wide",
 			`{"mode":"move","from":"`+s.there.uri()+`/%2F","from_admin":"http://`+s.there.settings.Admin+`"}`, 204)
 		s.here.await("/api/migrations", "does not support auto-delete queues", true)
+		if s.here.shows("/api/migrations?vhost=%2F", "wide") || !s.here.shows("/api/migrations?vhost=%2F&vhost=wide", "wide") {
+			t.Error("the listing does not select vhosts")
+		}
 		worker := s.here.clientIn("wide").durable("jobs", nil)
 		in := worker.consume("jobs", 0)
 		for range 60 {
