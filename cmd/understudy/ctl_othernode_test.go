@@ -30,3 +30,32 @@ func TestCtlChecksAnotherNodeWithItsCookieAndChangesNothingThere(t *testing.T) {
 		t.Errorf("the first user does not have the configured hash: %s", text)
 	}
 }
+
+func TestCtlWithoutALocalNodeSaysWhereToChangeAnotherNode(t *testing.T) {
+	t.Parallel()
+	env := map[string]string{"UNDERSTUDY_DATA": t.TempDir()}
+	for _, line := range []string{"stop_app", "reset", "join_cluster rabbit@127.0.0.3", "start_app", "add_vhost x", "stop --idempotent"} {
+		text, code := ctlWith(t, env, strings.Fields("-n rabbit@127.0.0.2 "+line)...)
+		if code != 69 || !strings.Contains(text, "run the command on that host") {
+			t.Errorf("%s exits with %d: %s", line, code, text)
+		}
+	}
+}
+
+func TestCtlKnowsItsOwnNodeByTheNameInTheVariables(t *testing.T) {
+	t.Parallel()
+	s := serveNode(t)
+	host, err := os.Hostname()
+	succeeds(t, err)
+	host, _, _ = strings.Cut(host, ".")
+	for _, x := range []struct{ variable, value, name string }{
+		{"RABBITMQ_NODENAME", "first", "first"},
+		{"RABBITMQ_NODENAME", "first", "first@" + host},
+		{"RABBITMQ_NODE_NAME", "first@localhost", "first@localhost"},
+	} {
+		env := map[string]string{"UNDERSTUDY_DATA": s.data, x.variable: x.value}
+		if text, code := ctlWith(t, env, "-n", x.name, "list_users"); code != 0 {
+			t.Errorf("%+v: exits with %d: %s", x, code, text)
+		}
+	}
+}

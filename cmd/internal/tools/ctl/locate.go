@@ -72,6 +72,10 @@ func (c *call) dial(ctx context.Context, _, _ string) (net.Conn, error) {
 		return nil, fmt.Errorf("%w for its data directory %s: run this as the node's user or with sudo, or set %s and %s",
 			os.ErrPermission, dir, urlVariable, userVariable)
 	case errors.Is(err, os.ErrNotExist) || errors.Is(err, syscall.ECONNREFUSED):
+		if c.namedHost() != "" { // as in a container that only sets up the others
+			return nil, fmt.Errorf("-n can only check node '%s', which is on another host: "+
+				"run the command on that host, or set %s to its admin port", c.flags["node"], urlVariable)
+		}
 		return nil, fmt.Errorf("%w in the data directory %s: start it, or name another with --data or UNDERSTUDY_DATA", errNotRunning, dir)
 	}
 	return conn, err
@@ -192,7 +196,8 @@ func (c *call) started() error {
 // isThisNode reports whether a value of -n means the node that has answered: by its own name, or by
 // the name that RabbitMQ would have in its place.
 func (c *call) isThisNode(name string) bool {
-	if name == c.Getenv("RABBITMQ_NODENAME") && c.remote() == "" {
+	configured := []string{c.rabbitName(), c.Getenv("RABBITMQ_NODENAME"), c.Getenv("RABBITMQ_NODE_NAME")}
+	if slices.Contains(configured, name) && c.remote() == "" {
 		return true
 	}
 	prefix, host, hasHost := strings.Cut(name, "@")

@@ -19,18 +19,27 @@ var otherChecks = strings.Fields("status cluster_status server_version listeners
 	"await_online_quorum_plus_one await_online_synchronized_mirror node_health_check ping is_running is_booting alarms " +
 	"has_reached_target_cluster_size")
 
-// selectNode directs a check to the peer port of the node that -n names, if that is on another host.
-func (c *call) selectNode() error {
+// namedHost returns the host of the node that -n names, or "" unless that is another host.
+func (c *call) namedHost() string {
 	name := c.flags["node"]
 	prefix, host, _ := strings.Cut(name, "@")
-	isCheck := strings.HasPrefix(c.command.name(), "check_") || slices.Contains(otherChecks, c.command.name())
 	isID := strings.Trim(host, "0123456789") == ""
-	if !isCheck || isID || prefix == "" || c.remote() != "" || c.isThisNode(name) {
+	if isID || prefix == "" || c.remote() != "" || c.isThisNode(name) {
+		return ""
+	}
+	return host
+}
+
+// selectNode directs a check to the peer port of the node that -n names, if that is on another host.
+func (c *call) selectNode() error {
+	host := c.namedHost()
+	isCheck := strings.HasPrefix(c.command.name(), "check_") || slices.Contains(otherChecks, c.command.name())
+	if !isCheck || host == "" {
 		return nil
 	}
 	secret := cmp.Or(c.flags["erlang-cookie"], config.FindCookie(c.Getenv))
 	if secret == "" {
-		return errors.New("unable to perform an operation on node '" + name + "' without its cookie: " +
+		return errors.New("unable to perform an operation on node '" + c.flags["node"] + "' without its cookie: " +
 			"give --erlang-cookie, or set " + urlVariable + " to its admin port")
 	}
 	guard, err := peersecret.New(peersecret.Options{Secrets: []string{secret}})
