@@ -106,6 +106,11 @@ func (t *translator) enabled(key string) (string, entry) {
 func (t *translator) loopbackUsers() {
 	names, origin := t.enabled("loopback_users")
 	t.set("loopback-users", cmp.Or(names, "none"), origin)
+	user := t.Settings["default-user"].Text
+	if t.Settings["default-pass"].Text == rabbitfile.BitnamiPassword && slices.Contains(strings.Split(names, ","), user) {
+		t.Warnings = append(t.Warnings, "the default user cannot log in from other hosts or containers, as in Bitnami's newer images: "+
+			"change its password, and set RABBITMQ_MANAGEMENT_ALLOW_WEB_ACCESS=true")
+	}
 }
 
 func (t *translator) mechanisms() {
