@@ -151,7 +151,7 @@ func checkWorkLimit(t *testing.T, name string, do entrance) {
 
 func TestTheWorkLimitHoldsAtEveryEntrance(t *testing.T) {
 	t.Parallel()
-	n := start(t, withAllProtocols(settings(t, 1)))
+	n := start(t, withProbes(withAllProtocols(settings(t, 1))))
 	ready(t, n)
 	adminCall(t, n, "PUT", "/api/users/tenant", `{"password":"secret","tags":"policymaker"}`, 201)
 	for name, do := range allEntrances(t, n, "tenant", func(vhost string) { furnishCostly(t, n, vhost) }) {
@@ -160,6 +160,10 @@ func TestTheWorkLimitHoldsAtEveryEntrance(t *testing.T) {
 		}
 		if name == "metrics" { // a scrape publishes nothing
 			checkFilterLimits(t, n, do)
+			continue
+		}
+		if name == "probe" { // it lists only vhosts and nodes
+			checkProbeLimits(t, do)
 			continue
 		}
 		if name == "retained" || name == "repair" || name == "groups" { // they route nothing; core's tests bound their reads and commands

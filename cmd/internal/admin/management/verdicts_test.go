@@ -91,7 +91,7 @@ func expressible(entrance string, o operation) bool {
 			(o.verb == "publish" && o.name == "amq.topic" && o.userID == "" && o.arguments == nil)
 	case "groups":
 		return o.verb == "get"
-	case "metrics":
+	case "metrics", "probe":
 		return o.verb == "filter"
 	case "inspect", "history":
 		return o.verb == "get" || o.verb == "publish"
@@ -135,6 +135,7 @@ func allEntrances(t *testing.T, n *node.Node, user string, furnish func(vhost st
 		"inspect":     overHTTP(t, n, user+":secret", user+"http", true),
 		"groups":      overMessageGroups(t, n, user+":secret", user+"http"),
 		"metrics":     overMetrics(t, n),
+		"probe":       overProbe(t, n),
 		"retained":    overRetained(t, n, user+":secret", user+"http"),
 		"repair":      overRepair(t, n, user+":secret", user+"http"),
 		"api10":       overAPI10(t, n, user, "secret", user+"api10"),

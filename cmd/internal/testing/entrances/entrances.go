@@ -18,12 +18,13 @@ var Entrances = List{
 	"http":        {"attach in cmd/internal/admin/management"},
 	"inspect":     nil, // the HTTP routes that read a replica without a session
 	"mqtt":        {"attach in amqp/internal/mqtt"},
-	"history":     nil, // searches of the message history, and republishing
-	"retained":    nil, // the HTTP routes that list and delete retained messages
-	"repair":      nil, // the HTTP routes that act on single messages
-	"groups":      nil, // the HTTP route that lists the keys of message groups
-	"metrics":     nil, // the port without a login, which only reads
-	"migration":   nil, // it has the connections of a shovel
+	"history":     nil,                             // searches of the message history, and republishing
+	"retained":    nil,                             // the HTTP routes that list and delete retained messages
+	"repair":      nil,                             // the HTTP routes that act on single messages
+	"groups":      nil,                             // the HTTP route that lists the keys of message groups
+	"metrics":     nil,                             // the port without a login, which only reads
+	"migration":   nil,                             // it has the connections of a shovel
+	"probe":       {"probes in cmd/internal/node"}, // the checks of "rabbitmqctl -n", on the peer port
 	"api10":       {"relay in cmd/internal/node"},
 	"shovel":      {"bridge in cmd/internal/node"}, // federation links use the same connections
 	"definitions": {"unvalidated command in cmd/internal/admin/management"},

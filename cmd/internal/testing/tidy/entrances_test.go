@@ -66,6 +66,9 @@ func entranceMarks(dir string, n ast.Node) (marks []string) {
 		if types.ExprString(n) == "admin.Relay" {
 			return []string{"relay in " + dir}
 		}
+		if types.ExprString(n) == "admin.Probes" {
+			return []string{"probes in " + dir}
+		}
 		if n.Sel.Name == "DoValidated" && dir != "session" {
 			return []string{"unvalidated command in " + dir}
 		}
