@@ -211,6 +211,7 @@ type container struct {
 			FieldRef struct {
 				FieldPath string `yaml:"fieldPath"`
 			} `yaml:"fieldRef"`
+			Secret struct{ Name, Key string } `yaml:"secretKeyRef"`
 		} `yaml:"valueFrom"`
 	}
 }
@@ -222,6 +223,9 @@ func (c *container) play(name, index, folder string) *service {
 	s := &service{Environment: map[string]string{}, hook: slices.Clone(c.Lifecycle.PreStop.Exec.Command)}
 	for _, e := range c.Env {
 		s.Environment[e.Name] = e.Value + fields[e.ValueFrom.FieldRef.FieldPath]
+		if from := e.ValueFrom.Secret; from.Name != "" {
+			s.Environment[e.Name] = "the key " + from.Key + " of " + from.Name
+		}
 	}
 	for _, arg := range c.Args {
 		s.Command = append(s.Command, reference.ReplaceAllStringFunc(arg, func(r string) string {
@@ -260,6 +264,20 @@ func pods(t *testing.T, values map[string]any, folder string) map[string]*servic
 
 func TestAllPodsKilledAtOnceServeAgainInWhateverOrderTheyStart(t *testing.T) {
 	killAll(t, pods(t, map[string]any{"settings": map[string]any{"log-format": "json", "log-level": "warn"}}, secrets(t)))
+}
+
+func TestThePeerSecretReachesEveryNodeAndProxy(t *testing.T) {
+	const variable = "UNDERSTUDY_PEER_SECRET"
+	folder := secrets(t)
+	for secret, want := range map[string]string{"": "", "peers": "the key secret of peers"} {
+		all := pods(t, object{"peerSecret": secret, "nodes": 1, "moreNodes": 1, "proxies": object{"count": 1}}, folder)
+		for _, name := range []string{"mq-1", "mq-2", "mq-proxy-51"} {
+			if got := all[name].Environment[variable]; got != want {
+				t.Errorf("with peerSecret %q, %s has %s=%q", secret, name, variable, got)
+			}
+		}
+	}
+	killAll(t, pods(t, object{"peerSecret": "peers", "settings": object{"log-level": "error"}}, folder))
 }
 
 func TestFurtherPodsAndAProxyJoinOverTLSAndTheBackupHasTheirCluster(t *testing.T) {

@@ -253,6 +253,30 @@ func TestScriptsWithJoinClusterFormOneClusterAtEveryStart(t *testing.T) {
 	})
 }
 
+func TestTheAuditLogRecordsOnceThatANodeHasLeftItsCluster(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		s := w.addDiscoveringSite(2, byScript)
+		s.Start()
+		w.AwaitReady()
+		first := s.Nodes[0]
+		joiner := s.Nodes[1]
+		for range 2 { // the second time, the node stays in its cluster
+			w.Must("the script", joiner.runJoinScript(first, true))
+			s.awaitOneCluster()
+			events := mustGet[[]api.AuditLine](joiner, "/api/audit")
+			var departures []string
+			for _, e := range events {
+				if e.Event == "cluster_left" {
+					departures = append(departures, e.Text)
+				}
+			}
+			if !slices.Equal(departures, []string{"to join: " + first.Config.Peer}) {
+				w.Errorf("the audit log has %+v", events)
+			}
+		}
+	})
+}
+
 func TestAJoiningNodeDoesNotPassOnTheBackupTimeOfItsFormerCluster(t *testing.T) {
 	Run(t, 1, func(w *World) {
 		s := w.addDiscoveringSite(2, byScript)
