@@ -39,7 +39,7 @@ func (f *fake) SetParameter(_ context.Context, by, component, vhost, name string
 	return f.called("%s sets %s %s of %s to %s", by, component, name, vhost, value)
 }
 
-func (f *fake) Migrations(context.Context) ([]api.Migration, error) { return nil, nil }
+func (f *fake) Migrations(context.Context, []string) ([]api.Migration, error) { return nil, nil }
 
 func (f *fake) SetMigration(_ context.Context, by, vhost string, x api.NewMigration) error {
 	return f.called("%s sets the migration of %s to %s", by, vhost, x.Mode)
