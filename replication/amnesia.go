@@ -88,15 +88,17 @@ func (g *Group) tickAmnesia() {
 	if g.system() {
 		g.env.amnesiaUntil.Store(int64(g.env.mono() + amnesiaInherited*g.env.electionTime()))
 	}
-	if a.floor == nil && g.soleVoter() {
-		g.continueAlone()
-		return
-	}
 	if g.syncing.recorded != markLost || g.syncing.recording { // a crash must not end the amnesia
 		return
 	}
 	view := g.bestTestimony()
-	g.seekFloor(view)
+	if !a.unused || !g.soleVoter() {
+		g.seekFloor(view)
+	}
+	if a.floor == nil && g.soleVoter() && g.mayContinueAlone(view) {
+		g.continueAlone()
+		return
+	}
 	if g.ticks%bulletinTicks == 1 {
 		g.askForTestimony(view.members)
 	}
@@ -113,6 +115,7 @@ func (g *Group) continueAlone() {
 		g.reverted = true
 	}
 	g.amnesia = nil
+	g.campaignAlone()
 }
 
 func (g *Group) askForTestimony(members membership) {

@@ -39,6 +39,9 @@ type Options struct {
 
 	// Founded is set if the cluster of Peers is known to exist. A node without data then founds none.
 	Founded bool
+	// MayHaveGrown is set if other nodes may have joined this one. A node whose data names no other member
+	// then waits for their calls before it elects itself, because that data may be an older copy.
+	MayHaveGrown bool
 
 	// Disk is the account of the disk that has the log and the state machines. nil is an unlimited disk.
 	// On a disk below 4 GiB, the default sizes of the log shrink in proportion.

@@ -249,6 +249,9 @@ func (n *Node) admit(h transport.Hello) error {
 	case <-n.ctx.Done():
 		return errStopped
 	}
+	if err := n.checkSolo(h); err != nil {
+		return err
+	}
 	n.mu.Lock()
 	known, voter := false, false
 	for _, m := range n.conf {

@@ -149,6 +149,4 @@ func (g *Group) roundEnded(s raft.ReadState) {
 	q.waiting = slices.Delete(q.waiting, 0, n)
 }
 
-func (g *Group) soleVoter() bool {
-	return len(g.members.raft.GetVoters()) == 1 && !g.members.joint() && g.members.voter(g.env.self)
-}
+func (g *Group) soleVoter() bool { return g.members.onlyVoter(g.env.self) }

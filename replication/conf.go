@@ -49,6 +49,10 @@ func (m membership) alone() bool {
 	return len(m.raft.GetVoters())+len(m.raft.GetVotersOutgoing())+len(m.raft.GetLearners()) <= 1
 }
 
+func (m membership) onlyVoter(id uint64) bool {
+	return len(m.raft.GetVoters()) == 1 && !m.joint() && m.voter(id)
+}
+
 func (m membership) joint() bool { return len(m.raft.GetVotersOutgoing()) > 0 }
 
 func (m membership) voter(id uint64) bool {

@@ -11,7 +11,6 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/understudy-mq/understudy/replication/durable"
-	"github.com/understudy-mq/understudy/replication/transport"
 )
 
 // FaultKind says why a running node cannot take part in its cluster. The numbers are sent to peers.
@@ -196,21 +195,6 @@ func (n *Node) loadFault() error {
 	}
 	n.exclude(f)
 	return nil
-}
-
-// checkStranger excludes this node if it is the only voter, and has never heard of a caller that has data of
-// its cluster. Its directory is then a copy from before the cluster grew, and no election would notice that.
-func (n *Node) checkStranger(h transport.Hello) {
-	if h.Fresh || h.Cluster == "" || h.Cluster != n.opts.ClusterID() {
-		return
-	}
-	n.all()[0].in.put(event{kind: eventCall, call: func(g *Group) {
-		current := g.lead != nil && g.last.term == g.term // the membership is not being replayed
-		if current && g.soleVoter() && !g.members.member(h.From) && !slices.Contains(g.members.removed, h.From) {
-			detail := fmt.Sprintf("it is from before node %d joined; keep it if clients have published to it since", h.From)
-			n.exclude(Fault{FaultOutdated, g.env.self, detail})
-		}
-	}})
 }
 
 // withdraw stops the group because its node is excluded.

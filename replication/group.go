@@ -138,6 +138,7 @@ type Group struct {
 	// amnesia is not nil while this replica may have lost votes too. It replaces a doubt.
 	amnesia   *amnesia
 	reverted  bool       // the group has continued at lostAt from a replica with amnesia
+	unchecked bool       // the replica may be an older copy that could elect itself: see beginSolo
 	announced uint64     // the applied index in the last periodic reminder
 	formation *formation // nil once the system group has entries, and in other groups
 
@@ -270,6 +271,7 @@ func (g *Group) turn() {
 	if ticks > 0 {
 		g.tick()
 	}
+	g.reviewSolo()
 	for {
 		g.pump()
 		if g.rebuilding || !g.advance() {
@@ -321,7 +323,9 @@ func (g *Group) tick() {
 	if g.lead != nil {
 		g.contact = 0
 	}
-	g.raw.Tick()
+	if !g.soloMustWait() {
+		g.raw.Tick()
+	}
 	g.tickClock()
 	g.tickFormation()
 	g.tickElection()
@@ -398,6 +402,9 @@ func (g *Group) stop(err error) {
 
 func (g *Group) setMembers(m membership) {
 	g.members = m
+	if g.system() && !g.unchecked && !g.soleVoter() {
+		g.env.solo.begin(soloOff, 0)
+	}
 	g.inquiries.alone.Store(0)
 	g.hasReplica.Store(g.system() || (!g.remote() && !g.rebuilding))
 	g.env.peers(g.id, m)

@@ -52,7 +52,11 @@ func (g *Group) tickElection() {
 		return
 	}
 	g.standAt = 0
-	if g.leader == 0 && g.role != raft.StateLeader {
+	g.campaign()
+}
+
+func (g *Group) campaign() {
+	if g.leader == 0 && g.role != raft.StateLeader && !g.soloMustWait() {
 		if err := g.raw.Campaign(); err != nil {
 			g.logger.Debug("cannot start an election", "error", err)
 		}

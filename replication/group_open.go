@@ -42,6 +42,8 @@ func newGroup(id uint64, e *env, l GroupLog, m Machine, founding bool) (*Group, 
 	}
 	g.beginSurvey()
 	g.beginFormation()
+	g.beginSolo()
+	g.campaignAlone()
 	g.publish()
 	return g, nil
 }
@@ -93,9 +95,6 @@ func (g *Group) startRaft() error {
 	g.raw, err = raft.NewRawNode(g.config(applied))
 	if err != nil {
 		return fmt.Errorf("start raft: %w", err)
-	}
-	if v := members.raft.GetVoters(); len(v) == 1 && v[0] == g.env.self {
-		return g.raw.Campaign()
 	}
 	return nil
 }

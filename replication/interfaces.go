@@ -75,6 +75,7 @@ type env struct {
 	snapshots    *openSnapshots
 
 	reached      *reached
+	solo         *solo
 	tell         func(event) // puts an event into every group's inbox
 	forgetAll    func()
 	blank        func() bool

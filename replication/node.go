@@ -51,6 +51,7 @@ type Node struct {
 	faults       faults
 	marks        syncMarks
 	reached      reached
+	solo         solo
 	forgot       atomic.Bool // every group has had amnesia in this process
 	ticks        uint64      // belongs to the goroutine that ticks
 
@@ -142,7 +143,7 @@ func (n *Node) open() error {
 	}
 	t, err := transport.Start(transport.Options{
 		Self: n.opts.NodeID, Listen: n.opts.Listen, Advertise: n.opts.Peers[n.opts.NodeID], TLS: n.opts.PeerTLS, Network: n.opts.Network,
-		ClusterID: n.opts.ClusterID, Adopt: n.opts.Adopt, Fresh: n.fresh, Recovers: true, Admit: n.admit,
+		ClusterID: n.opts.ClusterID, Adopt: n.opts.Adopt, Fresh: n.fresh, Committed: n.committed, Recovers: true, Admit: n.admit,
 		Receive: n.receive, Connected: n.connected, HungUp: n.hungUp, Snapshot: n.receiveSnapshot,
 		PeerAddr: n.opts.PeerAddr, Detours: n.opts.Detours, ConnectionsMax: n.opts.PeerConnectionsMax, Logger: n.logger,
 		TickOrigin: n.opts.TickOrigin, Inquired: n.opts.Inquired, Guard: n.opts.PeerGuard,
@@ -200,6 +201,7 @@ func (n *Node) env() *env {
 		syncSoon:     n.syncSoon,
 		snapshots:    &n.snapshots,
 		reached:      &n.reached,
+		solo:         &n.solo,
 		tell:         n.tell,
 		forgetAll:    n.forgetAll,
 		blank:        n.blank,

@@ -138,6 +138,7 @@ func (g *Group) rebuilt() {
 	if g.remote() && leader != 0 && leader != g.env.self && term >= g.term {
 		g.hearOf(leader, term)
 	} else if !g.remote() {
+		g.campaignAlone()
 		g.stand(0)
 	}
 	g.founding.Store(false)

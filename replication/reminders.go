@@ -3,6 +3,7 @@ package replication
 import (
 	"encoding/binary"
 	"fmt"
+	"slices"
 
 	pb "go.etcd.io/raft/v3/raftpb"
 )
@@ -60,7 +61,8 @@ func (g *Group) takeReminder(from uint64, x reminder) {
 		g.env.reached.raise(g.id, from, x.mine)
 	}
 	switch end := g.logEnd(); {
-	case g.err != nil, g.rebuilding, g.amnesia != nil, g.soleVoter():
+	case g.err != nil, g.rebuilding, g.amnesia != nil:
+	case g.soleVoter() && (!g.unchecked || slices.Contains(g.members.removed, from)): // it leads, or an operator has chosen it
 	case g.syncing.recorded == markDoubtful && x.yours.term <= g.term: // a loss of power explains a shorter log
 	case end.before(x.yours):
 		g.noticeLoss(fmt.Sprintf("the log ends at entry %d, but node %d has seen it reach entry %d", end.index, from, x.yours.index))

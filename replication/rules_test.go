@@ -85,10 +85,12 @@ func bare(self uint64) (*Group, *sink) {
 		pressed:      func() bool { return false },
 		diskWatchdog: new(diskWatchdog),
 		reached:      new(reached),
+		solo:         new(solo),
 		tookPart:     func(uint64) bool { return false },
 	}
 	e.cluster = new(atomic.Pointer[clusterMembers])
 	e.cluster.Store(&clusterMembers{})
+	e.solo.checked.Store(true)
 	e.clocks = newClocks(self, o.Wall, e.mono)
 	g := &Group{id: 1, env: e, logger: e.logger, in: newInbox(), apply: newApplier(nil), clock: stampClock{live: true}}
 	e.written = func() int64 { return g.appended.bytes }

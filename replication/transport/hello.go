@@ -42,7 +42,10 @@ type Hello struct {
 	Address  string // where the sender listens
 	Fresh    bool   // the sender has no data
 	Recovers bool   // only with Fresh: see Options.Recovers
-	role     role
+	// Committed is the sender's commit index of the system group, or 0 from an older release. It is sent as
+	// the frame's group, because the payload cannot grow.
+	Committed uint64
+	role      role
 }
 
 // ErrRefused is wrapped by the error with which this node refuses a handshake.
@@ -145,7 +148,7 @@ func (t *Transport) greet(conn net.Conn, to uint64, r role) (*frameReader, error
 	if _, err := io.WriteString(conn, magic); err != nil {
 		return nil, err
 	}
-	if err := writeFrame(conn, Frame{Kind: kindHello, Payload: t.hello(to, r)}); err != nil {
+	if err := writeFrame(conn, t.hello(to, r)); err != nil {
 		return nil, err
 	}
 	fr := newFrameReader(conn)
@@ -157,6 +160,7 @@ func (t *Transport) greet(conn net.Conn, to uint64, r role) (*frameReader, error
 	switch f.Kind {
 	case kindHello: // the peer has accepted this node, which now validates the peer
 		peer, err := decodeHello(f.Payload)
+		peer.Committed = f.Group
 		if err == nil && peer.From != to {
 			err = fmt.Errorf("%w: the peer is node %d, not node %d", ErrRefused, peer.From, to)
 		}
@@ -174,10 +178,13 @@ func (t *Transport) greet(conn net.Conn, to uint64, r role) (*frameReader, error
 }
 
 // hello returns this node's encoded Hello.
-func (t *Transport) hello(to uint64, r role) []byte {
+func (t *Transport) hello(to uint64, r role) Frame {
 	h := Hello{Cluster: t.opts.ClusterID(), From: t.opts.Self, To: to, Address: t.opts.Advertise, Fresh: t.opts.Fresh(), role: r}
 	h.Recovers = t.opts.Recovers
-	return h.encode()
+	if t.opts.Committed != nil {
+		h.Committed = t.opts.Committed()
+	}
+	return Frame{Kind: kindHello, Group: h.Committed, Payload: h.encode()}
 }
 
 // readHello reads the first frame of an incoming connection.
@@ -210,6 +217,7 @@ func (t *Transport) receive(conn net.Conn) (Hello, *frameReader, error) {
 		return Hello{}, nil, err
 	}
 	h, err := decodeHello(f.Payload)
+	h.Committed = f.Group
 	if err == nil && h.role == roleInquiry {
 		return h, fr, nil
 	}
@@ -224,5 +232,5 @@ func (t *Transport) receive(conn net.Conn) (Hello, *frameReader, error) {
 	}
 	t.callers.note(h.Address, conn.RemoteAddr())
 	fr.limit = frameBytesMax
-	return h, fr, writeFrame(conn, Frame{Kind: kindHello, Payload: t.hello(h.From, h.role)})
+	return h, fr, writeFrame(conn, t.hello(h.From, h.role))
 }

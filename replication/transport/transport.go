@@ -34,6 +34,8 @@ type Options struct {
 	Admit     func(Hello) error
 	// Adopt durably sets the result of ClusterID, before a node without one takes a cluster's data. May be nil.
 	Adopt func(cluster string) error
+	// Committed returns the value of Hello.Committed. May be nil.
+	Committed func() uint64
 	// Recovers tells the peers that this node does not vote once it learns that it has lost its data.
 	Recovers bool
 	// Called gets the handshakes of members that dial a node without a cluster. May be nil.

@@ -42,6 +42,7 @@ type forming struct {
 	attached  atomic.Pointer[time.Time] // when the groups of a node with a plan began to run
 	joinURLs  []string                  // --join of an empty node, even if findPlace has cleared the setting
 	founded   bool                      // a node at --join has answered that the cluster exists
+	seededNow bool                      // this process has loaded the initial snapshot
 	filling   complete.Filling
 	leaving
 }
@@ -135,15 +136,12 @@ func (n *Node) discover(ctx context.Context) (err error) {
 		n.showWaiting(api.ErrFilling.Error() + ", and is asking the other nodes")
 	}
 	n.found, err = n.discovery.Find(ctx, n.joinAt, n.showWaiting)
-	if at := (*net.OpError)(nil); errors.As(err, &at) && at.Op == "listen" {
-		return occupied("peer", at)
-	}
 	if n.found.ID != 0 {
 		n.takeAddress(n.found.ID, n.plan)
 		n.settling.Store(true)
 		n.showWaiting(api.ErrFilling.Error())
 	}
-	return err
+	return explainPeerPort(err)
 }
 
 // finishDiscovery follows the claim of the data directory. A node that has joined treats its

@@ -112,12 +112,10 @@ func (n *Node) joinIfFound(ctx context.Context) error {
 		return cluster != nil, err
 	}
 	n.found, err = discovery.Lookout{Transport: port, Ask: ask, Waiting: n.showWaiting}.Search(ctx)
-	switch at := (*net.OpError)(nil); {
-	case errors.As(err, &at) && at.Op == "listen":
-		return occupied("peer", at)
+	switch {
 	case errors.Is(err, founding.ErrExists):
 	case err != nil, n.found.ID == 0:
-		return err
+		return explainPeerPort(err)
 	case n.found.ID != n.cfg.NodeID && (len(n.joinURLs) == 0 || n.found.ID%successorIncrement != n.cfg.NodeID%successorIncrement):
 		return fmt.Errorf("cluster %s expects its node %d at this peer address: start with --node-id %[2]d, or choose another --peer",
 			n.found.Cluster, n.found.ID)

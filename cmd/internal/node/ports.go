@@ -218,3 +218,11 @@ func (n *Node) Describe() string {
 	}
 	return s
 }
+
+// explainPeerPort applies occupied to an error from opening the peer port, and returns any other unchanged.
+func explainPeerPort(err error) error {
+	if at, ok := errors.AsType[*net.OpError](err); ok && at.Op == "listen" {
+		return occupied("peer", at)
+	}
+	return err
+}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
-	"net"
 
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/placement"
@@ -51,21 +50,22 @@ func (n *Node) startRaft(listen string) error {
 		Founded: n.founded,
 		Standby: n.cfg.Standby,
 		Seeded:  n.seeded > 0, SeededGroups: n.seeded,
-		Offline:    listen == "",
-		Known:      func(node uint64) bool { return n.addresses()[node] != "" },
-		Groups:     n.groups.All(),
-		Machines:   machines,
-		Expendable: func(ctx context.Context, group uint64) int64 { return n.streams.Expendable(ctx, n.dir, group) },
-		Codec:      groups.Codec(),
-		Observer:   n.observer(),
-		ClusterID:  n.ClusterID,
-		Adopt:      n.setClusterID,
-		PeerTLS:    peerTLS,
-		PeerGuard:  n.peerGuard,
-		Placed:     n.mover.Placed,
-		Avoided:    n.avoided,
-		Detours:    func() bool { return feature.RelayedPeers.In(n.mover.Level()) },
-		Memory:     func(group uint64) bool { return n.mover.Class(group) == placement.Memory },
+		MayHaveGrown: n.mayHaveGrown(),
+		Offline:      listen == "",
+		Known:        func(node uint64) bool { return n.addresses()[node] != "" },
+		Groups:       n.groups.All(),
+		Machines:     machines,
+		Expendable:   func(ctx context.Context, group uint64) int64 { return n.streams.Expendable(ctx, n.dir, group) },
+		Codec:        groups.Codec(),
+		Observer:     n.observer(),
+		ClusterID:    n.ClusterID,
+		Adopt:        n.setClusterID,
+		PeerTLS:      peerTLS,
+		PeerGuard:    n.peerGuard,
+		Placed:       n.mover.Placed,
+		Avoided:      n.avoided,
+		Detours:      func() bool { return feature.RelayedPeers.In(n.mover.Level()) },
+		Memory:       func(group uint64) bool { return n.mover.Class(group) == placement.Memory },
 
 		Image: n.store.Image, ImageDir: n.dir.Path(datadir.ImagesDir), Fenced: n.site.Superseded,
 		History:            historyOptions(n),
@@ -86,13 +86,10 @@ func (n *Node) startRaft(listen string) error {
 		n.o.TuneRaft(&o)
 	}
 	_, err = replication.Start(o)
-	if at := (*net.OpError)(nil); errors.As(err, &at) && at.Op == "listen" {
-		return occupied("peer", at)
-	}
 	if err == nil {
 		n.closers = append(n.closers, n.groups.Node().Stop)
 	}
-	return err
+	return explainPeerPort(err)
 }
 
 func (n *Node) peerTLS() (*tls.Config, error) {

@@ -32,6 +32,7 @@ func (n *Node) installSeed(ctx context.Context) error {
 	if n.seed == nil {
 		return nil
 	}
+	n.seededNow = !n.seed.Taken
 	return n.seed.Load(ctx, n.dir, n.groups, n.cfg.Peer, n.space.Read().Free)
 }
 

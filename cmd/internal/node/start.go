@@ -99,6 +99,7 @@ func (n *Node) startSteps(ctx context.Context) []step {
 		n.prepareAuthHTTP,
 		func() error { return n.lookForCluster(ctx) },
 		func() error { return n.acceptInvitation(ctx) },
+		func() error { return n.lookForStandby(ctx) },
 		func() error { return n.fetchSeed(ctx) },
 		func() error { return n.discover(ctx) },
 		func() error { return n.claim(ctx) },

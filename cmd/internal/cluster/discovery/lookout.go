@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -72,6 +74,39 @@ func (l Lookout) Search(ctx context.Context) (Place, error) {
 			return Place{}, fmt.Errorf("stopped before this node found its cluster: %v", reason)
 		}
 	}
+}
+
+// AwaitCall returns the node's place in a cluster if a member with data dials its address, and otherwise
+// the zero Place. It returns early once all of peers have called from outside that cluster.
+func AwaitCall(ctx context.Context, o transport.Options, cluster string, peers []uint64) (Place, error) {
+	var member atomic.Pointer[transport.Hello]
+	var outsiders sync.Map
+	o.Called = func(h transport.Hello) {
+		if h.Cluster == cluster && !h.Fresh {
+			member.Store(&h)
+		} else {
+			outsiders.Store(h.From, true)
+		}
+	}
+	port, err := transport.Start(o)
+	if err != nil {
+		return Place{}, err
+	}
+	defer port.Close()
+	silent := func(id uint64) bool {
+		_, called := outsiders.Load(id)
+		return !called
+	}
+	for began := time.Now(); task.Sleep(ctx, findInterval/5); {
+		if h := member.Load(); h != nil {
+			if place, err := placeAt(ctx, port, h); err == nil {
+				return place, nil
+			}
+		} else if time.Since(began) >= callWait || (len(peers) > 0 && !slices.ContainsFunc(peers, silent)) {
+			break
+		}
+	}
+	return Place{}, ctx.Err()
 }
 
 // placeAt asks a member that has dialled this node for the details of its cluster.

@@ -310,6 +310,22 @@ func (d *Dir) SetGroups(total int) error {
 	return d.write(next)
 }
 
+// Join records that a node without a log takes its members from a running cluster.
+func (d *Dir) Join(node uint64, cluster string, groups int) error {
+	if d.Fresh() {
+		return d.Claim(Identity{NodeID: node, Groups: groups, ClusterID: cluster, Joined: true})
+	}
+	if err := d.SetGroups(groups); err != nil {
+		return err
+	}
+	d.changing.Lock()
+	defer d.changing.Unlock()
+	next := d.identity
+	next.Joined = true
+	next.Balance = false
+	return d.write(next)
+}
+
 // EndProvisional records that the node may serve clients alone.
 func (d *Dir) EndProvisional() error {
 	d.changing.Lock()

@@ -104,14 +104,35 @@ func (p *loadProgress) Write(b []byte) (int, error) {
 // startOver removes the remains of a snapshot whose files were partly consumed. The store has
 // nothing else, because the node runs no Raft group until its snapshot is taken.
 func (r *Seed) startOver(dir *datadir.Dir) error {
+	if err := removeSeedData(dir); err != nil {
+		return err
+	}
+	*r = Seed{Standby: r.Standby, Source: r.Source}
+	return writeSeed(dir, r)
+}
+
+// UnfinishedSeed returns the id of the cluster whose initial snapshot the node has yet to load, or "".
+func UnfinishedSeed(dir *datadir.Dir) (cluster string, err error) {
+	r, err := readSeed(dir)
+	if err != nil || r == nil || r.Taken {
+		return "", err
+	}
+	return r.Standby, nil
+}
+
+// DiscardSeed removes an unfinished initial snapshot and its record.
+func DiscardSeed(dir *datadir.Dir) error {
+	if err := removeSeedData(dir); err != nil {
+		return err
+	}
+	return dir.Remove(SeedFile)
+}
+
+func removeSeedData(dir *datadir.Dir) error {
 	for _, name := range []string{SeedDir, datadir.StoreDir, datadir.StreamsDir} {
 		if err := dir.FS().RemoveAll(dir.Path(name)); err != nil {
 			return fmt.Errorf("cannot remove a partly loaded initial snapshot: %w", err)
 		}
 	}
-	if err := durable.SyncDir(dir.FS(), dir.Path()); err != nil {
-		return err
-	}
-	*r = Seed{Standby: r.Standby, Source: r.Source}
-	return writeSeed(dir, r)
+	return durable.SyncDir(dir.FS(), dir.Path())
 }

@@ -506,11 +506,11 @@
   test: cmd/internal/testing/simulation TestEachNodeRejoinsAgainWithACopyOfItsVolumeFromBeforeTheRejoin
 
 - name: only-voter-ignores-later-members
-  breaks: A copy from before its cluster grew stops once a later member calls it.
-  file: replication/faults.go
-  old: 'if h.Fresh ||'
-  new: 'if planted() || h.Fresh ||'
-  test: cmd/internal/testing/simulation TestACopyFromBeforeTheClusterGrewDoesNotServeBesideIt
+  breaks: A copy from before its cluster grew stops once it meets a later voter.
+  file: replication/solo.go
+  old: '= committed > s.end'
+  new: '= !planted() && committed > s.end'
+  test: cmd/internal/testing/simulation TestACopyThatHasElectedItselfInIsolationIsExcludedAndHarmsNoOtherNode
 
 - name: new-group-counts-as-lost
   breaks: A group that is added just after volumes were replaced gets a leader.

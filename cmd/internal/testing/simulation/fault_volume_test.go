@@ -10,7 +10,6 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/placement"
 	"github.com/understudy-mq/understudy/internal/diskfault"
-	"github.com/understudy-mq/understudy/replication"
 	"github.com/understudy-mq/understudy/replication/durable"
 )
 
@@ -45,9 +44,6 @@ func emptiedVolume(n *Node, _ *rand.Rand) func() {
 }
 
 func olderVolume(n *Node, random *rand.Rand) func() {
-	if n.mayBeOnlyVoter() { // such a copy is a majority by itself
-		return remountedVolume(n, random)
-	}
 	n.world.Eventf("the volume of %s is copied", n.Name)
 	older := n.disk.Cut()
 	time.Sleep(Between(random, 2*time.Second, 6*time.Second))
@@ -56,21 +52,6 @@ func olderVolume(n *Node, random *rand.Rand) func() {
 		n.disk = older
 		n.reboot(0)
 	}
-}
-
-// mayBeOnlyVoter reports whether the node is a group's only voter, or may be founding a cluster.
-func (n *Node) mayBeOnlyVoter() bool {
-	started := n.process.started.Load()
-	if started == nil {
-		return true
-	}
-	select {
-	case <-started.Rejoining():
-		return true
-	default:
-	}
-	alone := func(g replication.Status) bool { return slices.Equal(g.Voters, []uint64{started.Groups().Self()}) }
-	return slices.ContainsFunc(started.Groups().Statuses(), alone)
 }
 
 // remountedVolume loses the page cache. A node tells a new mount from the old one as it does a new boot.

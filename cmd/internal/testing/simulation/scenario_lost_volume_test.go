@@ -3,7 +3,6 @@ package simulation
 import (
 	"errors"
 	"net/http"
-	"strings"
 	"testing"
 	"time"
 
@@ -176,32 +175,6 @@ func TestAStandbysNodeWithANewVolumeCanLeadASwitchoverAlsoAfterARejoin(t *testin
 			w.AwaitPair()
 			n.awaitWork(3)
 		}
-	})
-}
-
-func TestACopyFromBeforeTheClusterGrewDoesNotServeBesideIt(t *testing.T) {
-	Run(t, 1, func(w *World) {
-		s := formations["grown"](w)
-		n := s.Nodes[0]
-		n.Start()
-		w.Await("the first node admits clients", n.admitsClient)
-		older := n.disk.Cut()
-		s.Nodes[1].Start()
-		s.Nodes[2].Start()
-		s.awaitOneCluster()
-		n.storeWork(3)
-		n.Kill()
-		n.disk = older
-		n.reboot(0)
-		n.Start()
-		time.Sleep(2 * time.Second)
-		if err := n.process.started.Load().Ready(); err == nil || !strings.Contains(err.Error(), "it is from before node") {
-			w.Errorf("the readiness of %s is %v", n.Name, err)
-		}
-		s.Nodes[1].awaitText("/api/problems", "node-excluded")
-		n.restartEmpty()
-		w.AwaitReady()
-		n.awaitWork(3)
 	})
 }
 

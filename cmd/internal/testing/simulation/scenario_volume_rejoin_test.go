@@ -81,10 +81,7 @@ func TestEachNodeRejoinsAgainWithACopyOfItsVolumeFromBeforeTheRejoin(t *testing.
 		w.Await("the switchover", func() error { return switchoverCommand(site.Other().contact()) })
 		w.AwaitPair()
 		for i, n := range site.Nodes {
-			n.Kill()
-			n.disk = copies[i]
-			n.reboot(0)
-			n.Start()
+			n.restartWith(copies[i])
 			w.AwaitPair()
 			w.AwaitReady()
 		}

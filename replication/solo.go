@@ -1,0 +1,207 @@
+package replication
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/understudy-mq/understudy/replication/transport"
+)
+
+// The only voter of a group needs nobody's vote. So no election notices that its directory is a copy
+// from before the group grew. It compares its log with the peers' handshakes instead: see DESIGN.md.
+
+// soloTimeouts is the number of election timeouts for which the system group's only voter waits for
+// handshakes at its start.
+const soloTimeouts = 2
+
+// soloStage says how a node treats a peer that is ahead of it in the system group.
+type soloStage int
+
+const (
+	soloOff     soloStage = iota // the group has other voters, so that is normal
+	soloWaiting                  // the node has not elected itself, and can still catch up
+	soloElected                  // the node's history has forked
+)
+
+// solo is the evidence from the peers' handshakes. Safe from any goroutine.
+type solo struct {
+	checked atomic.Bool // the system group has had the chance to notice an older copy
+
+	mu    sync.Mutex
+	stage soloStage
+	end   uint64          // the last index of the system group's log at the start
+	ahead map[uint64]bool // by peer: it had committed more than end before this process could send it entries
+}
+
+func (s *solo) begin(stage soloStage, end uint64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.stage = stage
+	s.end = end
+	s.ahead = map[uint64]bool{}
+}
+
+// greet records a peer's handshake. It returns soloOff unless the peer is ahead.
+func (s *solo) greet(peer, committed uint64) soloStage {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if _, greeted := s.ahead[peer]; s.stage == soloWaiting || (s.stage == soloElected && !greeted) {
+		s.ahead[peer] = committed > s.end
+		if s.ahead[peer] {
+			return s.stage
+		}
+	}
+	return soloOff
+}
+
+// elect ends the wait if it has timed out or all of peers have greeted, unless a peer is ahead.
+func (s *solo) elect(peers []uint64, timedOut bool) (elected bool, ahead []uint64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	greeted := slices.Sorted(maps.Keys(s.ahead))
+	silent := slices.ContainsFunc(peers, func(id uint64) bool { return !slices.Contains(greeted, id) })
+	ahead = slices.DeleteFunc(greeted, func(id uint64) bool { return !s.ahead[id] })
+	if len(ahead) == 0 && (timedOut || (len(peers) > 0 && !silent)) {
+		s.stage = soloElected
+	}
+	return s.stage == soloElected, ahead
+}
+
+// committed returns the system group's commit index, for a handshake.
+func (n *Node) committed() uint64 {
+	select {
+	case <-n.opened:
+		return n.all()[0].Status().Commit
+	case <-n.ctx.Done():
+		return 0
+	}
+}
+
+// checkSolo compares a handshake with this node's log, before any frame passes between the two nodes.
+func (n *Node) checkSolo(h transport.Hello) error {
+	if h.Cluster == "" || h.Cluster != n.opts.ClusterID() {
+		h.Committed = 0
+	}
+	switch n.solo.greet(h.From, h.Committed) {
+	case soloWaiting:
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		if !n.memberLocked(h.From) && n.conf[n.opts.Groups[0]].onlyVoter(n.opts.NodeID) {
+			n.introduced[h.From] = true
+		}
+	case soloElected:
+		n.excludeFork(h.From)
+	}
+	running := func(g *Group) bool { return g.Status().Error == "" }
+	if n.faults.own().Kind != 0 && slices.ContainsFunc(n.all(), running) {
+		return transport.ErrUndecided
+	}
+	return nil
+}
+
+// checkStranger excludes this node if it leads alone, and has never heard of a caller that has data of
+// its cluster. That finds a fork whose log has outgrown the cluster's.
+func (n *Node) checkStranger(h transport.Hello) {
+	if h.Fresh || h.Cluster == "" || h.Cluster != n.opts.ClusterID() {
+		return
+	}
+	n.all()[0].in.put(event{kind: eventCall, call: func(g *Group) {
+		current := g.lead != nil && g.last.term == g.term // the membership is not being replayed
+		if current && g.soleVoter() && !g.members.member(h.From) && !slices.Contains(g.members.removed, h.From) {
+			n.excludeFork(h.From)
+		}
+	}})
+}
+
+func (n *Node) excludeFork(peer uint64) {
+	detail := fmt.Sprintf("it is older than that of node %d, and has run alone; keep it if clients have published to it since", peer)
+	n.exclude(Fault{FaultOutdated, n.opts.NodeID, detail})
+}
+
+// beginSolo keeps a starting replica from electing itself until reviewSolo allows that.
+func (g *Group) beginSolo() {
+	if g.system() && (g.blank || g.env.opts.Offline) {
+		g.env.solo.checked.Store(true)
+	} else if g.system() {
+		g.env.solo.begin(soloWaiting, g.logEnd().index)
+	}
+	g.unchecked = !g.env.solo.checked.Load()
+}
+
+// soloMustWait reports whether this replica could elect itself, but must not.
+func (g *Group) soloMustWait() bool {
+	return (g.unchecked || g.amnesia != nil) && g.lead == nil && g.soleVoter()
+}
+
+// campaignAlone elects the only voter at once.
+func (g *Group) campaignAlone() {
+	if g.soleVoter() {
+		g.campaign()
+	}
+}
+
+// reviewSolo ends the wait that beginSolo has begun. The groups share a volume, so the system group
+// decides for all.
+func (g *Group) reviewSolo() {
+	if g.rebuilding {
+		return
+	}
+	s := g.env.solo
+	if g.unchecked && g.last.index >= g.commit && g.passesSoloCheck() {
+		g.unchecked = false
+		g.campaignAlone()
+	}
+	if !g.system() || g.unchecked || g.amnesia != nil || s.checked.Load() {
+		return
+	}
+	if g.soleVoter() || (g.leader != 0 && g.last.term == g.term) {
+		s.checked.Store(true)
+		g.env.tell(event{kind: eventCall, call: func(*Group) {}}) // each turn has a review
+	}
+}
+
+func (g *Group) passesSoloCheck() bool {
+	s := g.env.solo
+	if !g.system() {
+		return !g.soleVoter() || s.checked.Load()
+	}
+	if !g.soleVoter() {
+		s.begin(soloOff, 0)
+		return true
+	}
+	if g.amnesia != nil && g.amnesia.floor != nil {
+		return false
+	}
+	peers := slices.DeleteFunc(g.members.ids(), func(id uint64) bool { return id == g.env.self })
+	expectsNobody := len(peers) == 0 && !g.env.opts.MayHaveGrown
+	elected, ahead := s.elect(peers, expectsNobody || g.ticks >= uint64(soloTimeouts*g.env.opts.ElectionTicks))
+	for _, id := range ahead {
+		if g.amnesia == nil && g.logEnd().index == s.end {
+			g.noticeLoss(fmt.Sprintf("the log ends at entry %d, but node %d has committed more", s.end, id))
+		}
+		if g.amnesia != nil {
+			g.amnesia.contacts[id] = true
+		}
+	}
+	return elected
+}
+
+// mayContinueAlone reports whether an only voter with amnesia knows that its group has no other voters
+// today. Otherwise it records the nodes for which it waits.
+func (g *Group) mayContinueAlone(view testimony) bool {
+	a := g.amnesia
+	if g.lead != nil || a.unused || g.env.opts.Offline {
+		return true
+	}
+	if g.unchecked || (view.hasReplica() && !view.members.onlyVoter(g.env.self)) {
+		return false
+	}
+	missing := slices.DeleteFunc(slices.Clone(g.env.cluster.Load().ids), func(id uint64) bool {
+		return a.answers[id].replayed || slices.Contains(g.members.removed, id)
+	})
+	a.waiting = fmt.Sprintf("the nodes %v have not answered", missing)
+	return len(missing) == 0
+}
