@@ -1,6 +1,7 @@
 // Package soak looks for leaks in real processes: a protected pair of three nodes each, with TLS on
 // every connection of the nodes and clients, encryption at rest and backups. Clients of all
-// protocols keep a steady rate, and each round has one fault.
+// protocols keep a steady rate, and each round has one fault. Clients without reconnect code run behind
+// sidecars, and a large backlog waits through all faults.
 //
 // A restart hides a leak, so the first node of each site is never stopped. A rejoin replaces a
 // node's data and state inside its process, so the run has two phases, which are evaluated
@@ -14,8 +15,8 @@
 // number of messages, so a slow host takes longer and reaches the same verdict.
 //
 // Not guaranteed: that a leak below the allowances of figures_test.go is found, as most are in a run
-// of minutes. Duplicates and order are not checked, and the nodes of one site are never cut from
-// each other; ../failover covers both. The witness has no TLS.
+// of minutes. Duplicates and order are checked only behind the sidecars, and the nodes of one site are
+// never cut from each other; ../failover covers both. The witness has no TLS.
 //
 // Concurrency: one test, which needs the build tag interop and may share the host.
 //

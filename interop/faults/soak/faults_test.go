@@ -7,8 +7,12 @@ import (
 	"crypto/tls"
 	"fmt"
 	"math/rand/v2"
+	"path/filepath"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/understudy-mq/understudy/internal/diskfault"
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
@@ -29,6 +33,8 @@ var localFaults = []fault{
 		n := r.sites()[random.IntN(2)].Node(2 + random.IntN(2))
 		must(r.t, n.Replace(r.t.Context(), harness.Binary(r.t)))
 	}},
+	{"damage a file of the primary", func(r *rig, random *rand.Rand) { r.damage(r.home.Node(2), random) }},
+	{"damage a file of the standby", func(r *rig, random *rand.Rand) { r.damage(r.away.Node(2), random) }},
 	{"pause a node", func(r *rig, random *rand.Rand) {
 		n := r.sites()[random.IntN(2)].Node(1 + random.IntN(3))
 		must(r.t, n.Pause())
@@ -87,6 +93,17 @@ func schedule(faults []fault, rounds int, random *rand.Rand) (chosen []fault) {
 func (r *rig) kill(n *harness.Node) {
 	n.Kill9()
 	time.Sleep(outage)
+	must(r.t, n.Start())
+}
+
+// damage restarts a node with a flipped bit in its log or store. It is always the same node of a site,
+// because the next fault does not wait for the background check.
+func (r *rig) damage(n *harness.Node, random *rand.Rand) {
+	n.Kill9()
+	dir := filepath.Join(n.Data, []string{"log", "store"}[random.IntN(2)])
+	damage, err := diskfault.Strike(vfs.Default, dir, diskfault.FlipBit, random)
+	must(r.t, err)
+	r.t.Log(damage)
 	must(r.t, n.Start())
 }
 

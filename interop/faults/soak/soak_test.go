@@ -32,6 +32,8 @@ func TestAPairLeaksNothingAndLosesNothing(t *testing.T) {
 	third := max(samplesMin, int(*duration/roundLength)/3) // of the rounds
 	length := *duration / time.Duration(3*third)
 	r := startRig(t)
+	verifyBacklog := r.storeBacklog()
+	finishCareless := r.startCareless()
 	clients := startTraffic(r)
 	messages := max(2, int(length/interval))
 
@@ -48,7 +50,7 @@ func TestAPairLeaksNothingAndLosesNothing(t *testing.T) {
 			t.Errorf("with %s:\n%v", name, err)
 		}
 	}
-	phase("a local fault", localFaults, 2*third)
+	phase("a local fault", localFaults, max(2*third, len(localFaults)))
 	phase("the fault of a site", siteFaults, third)
 
 	ledger := clients.finish()
@@ -56,6 +58,8 @@ func TestAPairLeaksNothingAndLosesNothing(t *testing.T) {
 	if !ledger.OK() {
 		t.Errorf("the ledger has violations:\n%s", strings.Join(ledger.Examples, "\n"))
 	}
+	finishCareless()
+	verifyBacklog()
 	r.checkCopies()
 }
 
