@@ -23,6 +23,37 @@ type traffic struct {
 	consumed  sync.Map
 }
 
+// startTraffic connects a client to each node.
+func startTraffic(t *testing.T, c *harness.Cluster) (l *traffic, stop func()) {
+	ch := channelOf(t, c.Node(1))
+	for _, queue := range []string{"consumed", "kept"} {
+		_, err := ch.QueueDeclare(queue, true, false, false, false, nil)
+		must(t, err)
+		must(t, ch.QueueBind(queue, "", "amq.fanout", false, nil))
+	}
+	l = new(traffic)
+	var clients sync.WaitGroup
+	ctx, cancel := context.WithCancel(t.Context())
+	for _, n := range c.Members() {
+		clients.Go(func() {
+			for ; ctx.Err() == nil; time.Sleep(20 * time.Millisecond) {
+				l.through(ctx, n)
+			}
+		})
+	}
+	return l, func() {
+		cancel()
+		clients.Wait()
+	}
+}
+
+// check requires every confirmed message in both queues.
+func (l *traffic) check(t *testing.T, n *harness.Node) {
+	ch := channelOf(t, n)
+	l.checkAllArrive(t, ch, "consumed", &l.consumed)
+	l.checkAllArrive(t, ch, "kept", &sync.Map{})
+}
+
 // through publishes and consumes through one node until the connection fails or ctx ends.
 func (l *traffic) through(ctx context.Context, n *harness.Node) {
 	conn, err := amqp.Dial(n.URL())
@@ -113,24 +144,8 @@ func TestThreeNodesOfTheLastReleaseRollForwardBackAndForwardUnderLoad(t *testing
 	all := Releases(t)
 	old, now := all[len(all)-1].Binary(t), harness.Binary(t)
 	c := harness.Start(t, harness.Options{Nodes: 3, Direct: true, Binary: old})
-	ch := channelOf(t, c.Node(1))
-	for _, queue := range []string{"consumed", "kept"} {
-		_, err := ch.QueueDeclare(queue, true, false, false, false, nil)
-		must(t, err)
-		must(t, ch.QueueBind(queue, "", "amq.fanout", false, nil))
-	}
-	var l traffic
-	var clients sync.WaitGroup
-	ctx, stop := context.WithCancel(t.Context())
-	defer clients.Wait()
+	l, stop := startTraffic(t, c)
 	defer stop()
-	for _, n := range c.Members() {
-		clients.Go(func() {
-			for ; ctx.Err() == nil; time.Sleep(20 * time.Millisecond) {
-				l.through(ctx, n)
-			}
-		})
-	}
 	l.awaitProgress(t)
 	for _, binary := range []string{now, old, now} {
 		for _, n := range c.Members() {
@@ -144,8 +159,5 @@ func TestThreeNodesOfTheLastReleaseRollForwardBackAndForwardUnderLoad(t *testing
 	must(t, finalize(c.Node(1)))
 	l.awaitProgress(t)
 	stop()
-	clients.Wait()
-	ch = channelOf(t, c.Node(2))
-	l.checkAllArrive(t, ch, "consumed", &l.consumed)
-	l.checkAllArrive(t, ch, "kept", &sync.Map{})
+	l.check(t, c.Node(2))
 }

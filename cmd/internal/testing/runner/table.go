@@ -76,7 +76,7 @@ func failoverSuites(o options) []suite {
 			{dir: "interop/rabbitmq/bridges", flags: "-tags=interop -run=FaultMatrix", args: []string{"-seed=" + o.seed}},
 		}},
 		{name: "upgrade", needs: "all", shared: true, tests: []goTest{
-			{dir: "interop/upgrade", args: long},
+			{dir: "interop/upgrade", flags: "-tags=interop", args: long},
 		}},
 		{name: "pairing", needs: "all", shared: true, tests: []goTest{
 			{dir: "interop/faults/pairing", args: long},
