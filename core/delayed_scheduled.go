@@ -97,6 +97,11 @@ func (m *Machine) enqueueAt(q *queue, r ready.Ref, due int64) {
 		m.enqueue(q, r)
 		return
 	}
+	m.addScheduled(q, r, due)
+}
+
+// addScheduled lets a new message of a quorum queue wait for a time, which may have passed.
+func (m *Machine) addScheduled(q *queue, r ready.Ref, due int64) {
 	q.ready.prepare(priorityOf(&r))
 	row := waitingRow(q, r, min(due, m.header.Stamp+expiryMax))
 	row.Scheduled = true

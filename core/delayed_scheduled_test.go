@@ -2,6 +2,8 @@ package core_test
 
 import (
 	"math/rand/v2"
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/understudy-mq/understudy/core"
@@ -60,5 +62,23 @@ func TestAFragmentsShareOfALimitDropsNoMessageThatWasScheduledBefore(t *testing.
 	to.Control(&entry.Tick{})
 	if q, _ := to.Machine.Queue("/", "later"); q.Ready != messages {
 		t.Errorf("%d of %d messages are ready", q.Ready, messages)
+	}
+}
+
+func TestMessagesThatFellDueBeforeARestoreJoinTheEndInTheOrderOfTheirTimes(t *testing.T) {
+	publishAt := func(body string, at int64) entry.Command {
+		return &entry.Publish{Ref: ref, Record: coretest.Record("", "later", table("x-opt-delivery-time", at), body)}
+	}
+	d := started(t)
+	d.Batch(1, &entry.QueueDeclare{Ref: ref, Name: "later", Durable: true, Arguments: table("x-queue-type", "quorum")},
+		publishAt("cancel", 6000), publishAt("remind", 5000), publishAt("paid", 1))
+	to := restoreTarget(t, 9000)
+	if end := restoreInto(to, salvaged(t, d, &core.Salvage{}), rand.New(rand.NewPCG(1, 1))); !end.Done {
+		t.Fatalf("the restore has ended with %+v", end)
+	}
+	to.Control(&entry.Tick{})
+	got := readyTexts(to, "copy", "later")
+	if want := []string{"paid", "remind", "cancel"}; !slices.EqualFunc(got, want, strings.Contains) {
+		t.Errorf("the queue should have %v, but has\n%s", want, strings.Join(got, "\n"))
 	}
 }

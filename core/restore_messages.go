@@ -8,6 +8,7 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/internal/ready"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // This file adds messages to a vhost that is being restored. They get new numbers, in the order of
@@ -120,8 +121,8 @@ func (r *restorer) place(p *placement, c *restored) error {
 	if h.Expires != 0 || q.set.maxBytes != none || q.grouped() {
 		m.addNote(q, &ref, note)
 	}
-	if h.Scheduled {
-		m.enqueueAt(q, ref, m.dueOf(c.keys.record))
+	if h.Scheduled && q.set.quorum && m.has(feature.ScheduledMessages) {
+		m.addScheduled(q, ref, max(deliveryTimeOf(c.keys.record), 1)) // an overdue one must also join the end of its queue
 	} else {
 		m.enqueue(q, ref)
 	}

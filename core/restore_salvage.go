@@ -222,7 +222,7 @@ func (x *salvager) addPendingCopy(q *queue, c pendingCopy) {
 	}
 	r := ready.Ref{Number: c.number, Loc: uint64(c.loc), Size: uint32(len(c.cmd.Record)), Flags: q.laneOf(c.rank) << priorityShift}
 	h := q.historyOf(&r)
-	h.Scheduled = deliveryTimeOf(&c.record) != 0 && x.v.has(feature.ScheduledMessages)
+	h.Scheduled = deliveryTimeOf(&c.record) > x.v.header.Stamp && x.v.has(feature.ScheduledMessages)
 	if ttl := q.ttlOf(c.ttl); ttl != none {
 		h.Expires = max(x.v.header.Stamp+ttl, 1)
 	}
