@@ -82,3 +82,12 @@ func TestMessagesThatFellDueBeforeARestoreJoinTheEndInTheOrderOfTheirTimes(t *te
 		t.Errorf("the queue should have %v, but has\n%s", want, strings.Join(got, "\n"))
 	}
 }
+
+func TestAQueueWithAScheduledMessageIsNotDeletedAsEmpty(t *testing.T) {
+	d := withScheduledMessage(t, int64(5000))
+	refusals := only(d.Batch(1, &entry.QueueDelete{Ref: ref, Name: "later", IfEmpty: true}), core.EffectRefused)
+	if len(refusals) != 1 || refusals[0].Code != core.CodePreconditionFailed {
+		t.Fatalf("the refusals are %+v", refusals)
+	}
+	wantDueAt(t, d, "/", 5000)
+}

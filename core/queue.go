@@ -496,7 +496,7 @@ func (m *Machine) applyQueueDelete(x *entry.QueueDelete) {
 	case q == nil: // deleting a missing queue succeeds
 		code = CodeOK
 	case code != CodeOK:
-	case x.IfEmpty && q.messages() > 0:
+	case x.IfEmpty && (q.messages() > 0 || q.scheduled().count > 0):
 		code, text = CodePreconditionFailed, q.vhost.named("queue", q.Name)+" not empty"
 	case x.IfUnused && q.consumers.len() > 0:
 		code, text = CodePreconditionFailed, q.vhost.named("queue", q.Name)+" in use"
