@@ -137,6 +137,7 @@ func (c *conn) limitClose() {
 	switch {
 	case c.finished && (overdue(c.dismissed, closeTimeout) || c.stopping):
 		c.spawn(c.abort)
+	case c.mark.Stored < c.promised: // only the sidecar has these publishes, which may be confirmed
 	case c.link != nil && (overdue(c.left, closeTimeout) || overdue(c.out.failed, closeTimeout)) && overdue(c.progressed, closeTimeout):
 		c.s.report.warn("dropping the last input of an application that has disconnected", "the node does not store it, as during an alarm")
 		c.spawn(c.abort)

@@ -40,7 +40,8 @@ type conn struct {
 	link       *link      // nil during an outage
 	secret     []byte     // from the last connection.update-secret
 	ticker     *time.Timer
-	progressed time.Time // when the node last read input, or the link was made
+	progressed time.Time // when the node last read or stored input, or the link was made
+	promised   uint64    // an earlier node has stored the input before this offset
 	over       bool
 	in         inputLog
 	out        output
@@ -197,6 +198,7 @@ func (c *conn) adopt(o *opening) error {
 	c.hello.Group = r.Group
 	c.hello.Number = r.Number
 	c.generation = generation{r.VhostID, r.Generation}
+	c.promised = max(c.promised, c.mark.Stored)
 	c.mark.Received = r.Received
 	c.mark.Read = r.From
 	c.mark.Stored = r.From

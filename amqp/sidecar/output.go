@@ -193,7 +193,7 @@ func (c *conn) takeMark(l *link, x *scan, frames []byte) error {
 	if m.Read > l.sent || m.Stored > m.Read || m.Replicated > m.Stored || m.Answered > c.in.end || m.Received < c.mark.Received {
 		return c.badNode(l, "an impossible mark")
 	}
-	if m.Read > c.mark.Read {
+	if m.Read > c.mark.Read || m.Stored > c.mark.Stored {
 		c.progressed = time.Now()
 	}
 	c.mark = *m
