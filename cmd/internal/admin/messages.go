@@ -56,7 +56,7 @@ func (h *Handler) messageRoutes() router {
 		{"GET", "/api/queues/{vhost}/{name}/message-groups", h.messageGroups},
 		{"GET", "/api/sessions/{vhost}/{id}/deliveries", h.sessionDeliveries},
 		{"GET", "/api/message-history/{vhost}", h.findMessages},
-		{"POST", "/api/message-history/{vhost}/republish", h.republishMessages},
+		{"POST", "/api/message-history/{vhost}/republish", h.asClient(h.republishMessages)},
 		{"GET", "/api/retained-messages/{vhost}", h.listRetained},
 		{"DELETE", "/api/retained-messages/{vhost}", h.deleteRetained},
 		{"GET", "/api/retained-messages/{vhost}/content", h.retainedContent},
