@@ -1,6 +1,8 @@
 package bridge
 
 import (
+	"maps"
+	"slices"
 	"strings"
 
 	"github.com/understudy-mq/understudy/core/message"
@@ -17,6 +19,9 @@ const (
 // lostProperties are the keys of setters, by the names that those properties have in a quarantine.
 var lostProperties = map[string]string{"expiration": "expiration", "user-id": "user_id", "cluster-id": "cluster_id"}
 
+// lostHeaders are the renamed headers that a message gets back, apart from its own with LostPrefix.
+var lostHeaders = []string{"CC", "BCC", "x-dedup-id", "x-pub-name", "x-pub-seq"}
+
 // leaveQuarantine gives a recovered message the form in which it was published.
 func (m *parcel) leaveQuarantine() {
 	lost := map[string]any{}
@@ -31,9 +36,9 @@ func (m *parcel) leaveQuarantine() {
 		m.key = key
 		m.exchange, _ = lost["exchange"].(string)
 	}
-	for _, name := range []string{"CC", "BCC", "x-dedup-id", "x-pub-name", "x-pub-seq"} {
-		if value, ok := lost[name]; ok {
-			m.setHeader(name, value)
+	for _, name := range slices.Sorted(maps.Keys(lost)) {
+		if slices.Contains(lostHeaders, name) || strings.HasPrefix(name, LostPrefix) {
+			m.setHeader(name, lost[name])
 		}
 	}
 	m.edit(func(p *message.Properties) {
