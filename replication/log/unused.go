@@ -42,6 +42,7 @@ func FreeUnused(fs vfs.FS, dir string) error {
 	if err := l.removeSpares(found.spares); err != nil || len(found.segments) == 0 {
 		return err
 	}
+	l.marked = found.end
 	ends, err := l.readEnds(found.segments[len(found.segments)-1])
 	for _, id := range found.segments {
 		if end, known := ends[id]; known {
@@ -57,7 +58,8 @@ func (l *Log) readEnds(newest uint64) (map[uint64]int64, error) {
 	if err != nil {
 		return nil, err
 	}
-	tail, err := s.findTail()
+	s.tolerant = true // recovery keeps the records after damage
+	tail, err := l.findEnd(s)
 	var end int64
 	if err == nil {
 		end, err = s.endOfInvalid(tail)
@@ -65,7 +67,10 @@ func (l *Log) readEnds(newest uint64) (map[uint64]int64, error) {
 	if err := errors.Join(err, s.file.Close()); err != nil {
 		return nil, err
 	}
-	ends := map[uint64]int64{newest: end}
+	ends := map[uint64]int64{}
+	if !l.loss.End { // otherwise the rest of the file is the evidence of that loss
+		ends[newest] = end
+	}
 	for _, sealed := range s.header.seals {
 		ends[sealed.id] = sealed.end
 	}

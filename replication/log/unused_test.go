@@ -1,6 +1,10 @@
 package log
 
 import (
+	"bytes"
+	"errors"
+	"os"
+	"path/filepath"
 	"runtime"
 	"testing"
 
@@ -27,6 +31,38 @@ func TestFreeingTheUnusedSpaceKeepsEveryEntry(t *testing.T) {
 			if size := l.FileBytes(s.ID); s.Sealed && size > s.Bytes+2*headerBlock {
 				t.Errorf("segment %d has %d bytes in a file of %d", s.ID, s.Bytes, size)
 			}
+		}
+		mustClose(t, l)
+	}
+}
+
+func TestFreeingTheUnusedSpaceKeepsTheEntriesAfterDamageInTheLastWrite(t *testing.T) {
+	const size = 1000
+	whole := killed(t, Write{Entries: testEntries(1, 1, 3, 2, size)})[segmentName(1)]
+	offsets := map[uint64]int64{}
+	for _, r := range recordsOf(t, diskOf(t, map[string][]byte{segmentName(1): whole})) {
+		if r.Kind == KindEntry {
+			offsets[r.Index] = r.Offset
+		}
+	}
+	for name, c := range map[string]struct{ flipped, marked int64 }{
+		"a header after the end mark": {offsets[1] + 32, headerBlock},
+		"data before the end mark":    {offsets[1] + recordHeaderBytes, offsets[3] + int64(recordBytes(size))},
+	} {
+		var loss Loss
+		o := tolerant(t, vfs.Default, &loss)
+		o.Dir = t.TempDir()
+		damaged := bytes.Clone(whole)
+		damaged[c.flipped] ^= 1
+		mark := syncedEnd{segment: 1, offset: c.marked}
+		err := errors.Join(os.WriteFile(filepath.Join(o.Dir, segmentName(1)), damaged, 0o600),
+			os.WriteFile(filepath.Join(o.Dir, mark.name()), nil, 0o600), FreeUnused(o.FS, o.Dir))
+		if err != nil {
+			t.Fatal(err)
+		}
+		l := mustOpen(t, o)
+		if _, err := l.Group(1).Bytes(3, 0, size); err != nil || loss.End {
+			t.Errorf("%s: reading the last entry gives %v, and the loss is %v", name, err, loss.Cause)
 		}
 		mustClose(t, l)
 	}
