@@ -50,9 +50,9 @@ func (s *solo) greet(peer, committed uint64) soloStage {
 	defer s.mu.Unlock()
 	if _, greeted := s.ahead[peer]; s.stage == soloWaiting || (s.stage == soloElected && !greeted) {
 		s.ahead[peer] = committed > s.end
-		if s.ahead[peer] {
-			return s.stage
-		}
+	}
+	if s.ahead[peer] {
+		return s.stage
 	}
 	return soloOff
 }
