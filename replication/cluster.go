@@ -184,7 +184,7 @@ func (n *Node) membersChanged(group uint64, m membership) {
 		n.cluster.Store(&clusterMembers{m, m.ids()})
 		n.tell(event{kind: eventCall, call: (*Group).rewatch})
 	}
-	n.reached.keepVoters(group, m)
+	n.reached.prune(group, m, group == n.opts.Groups[0])
 	n.mu.Lock()
 	old := n.conf[group]
 	n.conf[group] = m

@@ -22,22 +22,29 @@ type reminder struct {
 	tookPart bool   // the receiver has had data of the cluster
 }
 
-// remind sends a reminder to another voter. It precedes later frames on the same connection.
+// keepsLog reports whether a node's log may never become shorter. The system group's learners count,
+// because that group decides whether the only voter of a data group is an older copy.
+func (m membership) keepsLog(id uint64, system bool) bool {
+	return m.votes(id) || (system && m.learner(id))
+}
+
+// remind sends a reminder to a node that keeps its log. It precedes later frames on the same connection.
 func (g *Group) remind(to uint64, urgent bool) bool {
 	yours := g.env.reached.of(g.id, to)
 	wasVoter := g.amnesia != nil && yours.index > 0 // the membership may be lost
-	if to == g.env.self || (!g.members.votes(to) && !wasVoter) {
+	if to == g.env.self || (!g.members.keepsLog(to, g.system()) && !wasVoter) {
 		return true
 	}
+	tookPart := !g.members.learner(to) && g.env.tookPart(to) // a new learner may have the id of a former cluster's node
 	out := []byte{frameReminder}
-	for _, n := range []uint64{g.last.term, g.last.index, yours.term, yours.index, bit(g.env.tookPart(to))} {
+	for _, n := range []uint64{g.last.term, g.last.index, yours.term, yours.index, bit(tookPart)} {
 		out = binary.AppendUvarint(out, n)
 	}
 	return g.sendRemote(to, urgent, out)
 }
 
 func (g *Group) tickReminders() {
-	if g.ticks%announceTicks != 0 || g.announced == g.last.index || !g.members.votes(g.env.self) {
+	if g.ticks%announceTicks != 0 || g.announced == g.last.index || !g.members.keepsLog(g.env.self, g.system()) {
 		return
 	}
 	g.announced = g.last.index
@@ -57,7 +64,7 @@ func (g *Group) receiveReminder(from uint64, r *reader) error {
 }
 
 func (g *Group) takeReminder(from uint64, x reminder) {
-	if g.members.votes(from) && x.mine.index > firstIndex {
+	if g.members.keepsLog(from, g.system()) && x.mine.index > firstIndex {
 		g.env.reached.raise(g.id, from, x.mine)
 	}
 	switch end := g.logEnd(); {

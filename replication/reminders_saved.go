@@ -55,15 +55,15 @@ func (r *reached) raise(group, node uint64, end logEnd) {
 	r.changed = true
 }
 
-// keepVoters forgets the nodes that no longer vote in a group, because they may discard their logs.
-func (r *reached) keepVoters(group uint64, m membership) {
+// prune forgets the nodes that may discard their logs of a group.
+func (r *reached) prune(group uint64, m membership, system bool) {
 	if len(m.ids()) == 0 {
 		return // this replica has lost its state, or is about to get it
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	before := len(r.groups[group])
-	maps.DeleteFunc(r.groups[group], func(node uint64, _ logEnd) bool { return !m.votes(node) })
+	maps.DeleteFunc(r.groups[group], func(node uint64, _ logEnd) bool { return !m.keepsLog(node, system) })
 	r.changed = r.changed || len(r.groups[group]) < before
 }
 
