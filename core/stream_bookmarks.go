@@ -28,13 +28,7 @@ type bookmark struct {
 }
 
 func (s *sessionRow) codeBookmarks(c *rowCoder) {
-	n := uint64(len(s.Bookmarks))
-	c.count(&n)
-	if !c.encoding && n > 0 {
-		s.Bookmarks = make([]bookmark, n)
-	}
-	for i := range s.Bookmarks {
-		b := &s.Bookmarks[i]
+	codeEach(c, &s.Bookmarks, func(b *bookmark) {
 		c.u32(&b.Queue)
 		c.u32(&b.Consumer)
 		c.u64(&b.Start)
@@ -42,7 +36,7 @@ func (s *sessionRow) codeBookmarks(c *rowCoder) {
 		c.u64(&b.Epoch)
 		c.u64(&b.Offset)
 		c.i64(&b.NotBefore)
-	}
+	})
 }
 
 // bookmark returns the reader's present position.
