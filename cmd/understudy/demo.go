@@ -11,6 +11,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/tools/console"
 	"github.com/understudy-mq/understudy/cmd/internal/tools/demo"
 	"github.com/understudy-mq/understudy/cmd/internal/tools/localpair"
+	"github.com/understudy-mq/understudy/internal/platform"
 )
 
 func demoCommand() *cobra.Command {
@@ -75,7 +76,7 @@ func completeLoopback(flag string, address *string) error {
 	if err := completeAddress(flag, address); err != nil {
 		return err
 	}
-	if host, _, _ := net.SplitHostPort(*address); host != "localhost" && !net.ParseIP(host).IsLoopback() {
+	if host, _, _ := net.SplitHostPort(*address); !platform.IsLoopback(host) {
 		return console.Usagef("%s must be a loopback address, because the pair has no secret password", flag)
 	}
 	return nil

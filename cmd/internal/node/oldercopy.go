@@ -7,6 +7,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/discovery"
 	"github.com/understudy-mq/understudy/cmd/internal/site/rejoin"
 	"github.com/understudy-mq/understudy/cmd/internal/site/standby"
+	"github.com/understudy-mq/understudy/internal/platform"
 )
 
 // mayHaveGrown reports whether the data directory may be a copy from before other nodes joined. A node on
@@ -16,7 +17,7 @@ func (n *Node) mayHaveGrown() bool {
 		return false
 	}
 	host, _, _ := net.SplitHostPort(n.cfg.Peer) // the settings were validated
-	return (host != "localhost" && !net.ParseIP(host).IsLoopback()) || len(rejoin.PlannedPeers(n.dir)) > 0
+	return !platform.IsLoopback(host) || len(rejoin.PlannedPeers(n.dir)) > 0
 }
 
 // lookForStandby makes a node with an unfinished initial snapshot join its standby cluster, if that is

@@ -13,6 +13,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/discovery"
 	"github.com/understudy-mq/understudy/internal/founding"
+	"github.com/understudy-mq/understudy/internal/platform"
 	"github.com/understudy-mq/understudy/internal/task"
 )
 
@@ -88,8 +89,7 @@ func (n *Node) foundsAlone() bool {
 		return false
 	}
 	host, _, _ := net.SplitHostPort(first[c.NodeID])
-	ip := net.ParseIP(host)
-	return len(n.joinURLs) > 0 || (host != "" && host != "localhost" && !ip.IsLoopback() && !ip.IsUnspecified())
+	return len(n.joinURLs) > 0 || (host != "" && !platform.IsLoopback(host) && !net.ParseIP(host).IsUnspecified())
 }
 
 // lookForCluster makes the only first member join its cluster, if that exists already.

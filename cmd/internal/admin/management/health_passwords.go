@@ -1,12 +1,12 @@
 package management
 
 import (
-	"net"
 	"slices"
 	"strings"
 	"sync"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/internal/platform"
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
@@ -62,7 +62,7 @@ func (h *Health) hasGuest() bool {
 // password or their own name. The log names them; the status must not, because other users read it.
 func (h *Health) weakAdministrators() (weak int) {
 	open := func(l api.Listener) bool {
-		return l.Protocol != ProtocolClustering && !net.ParseIP(l.IPAddress).IsLoopback()
+		return l.Protocol != ProtocolClustering && !platform.IsLoopback(l.IPAddress)
 	}
 	if !slices.ContainsFunc(h.o.Node.Listeners(), open) {
 		return 0
