@@ -155,7 +155,7 @@ func TestAStartFinishesTheDeletionsOfAPurge(t *testing.T) {
 	tidy(r, "restarted")
 }
 
-func TestAnEvacuationThatAReleaseLeftAheadOfItsCheckpointIsCompleted(t *testing.T) {
+func evacuatedAheadOfTheCheckpoint(t *testing.T) *rig {
 	r := newRig(t, vfs.NewMem(), 1)
 	r.random(20, 40)
 	r.evacuate(10)
@@ -172,9 +172,30 @@ func TestAnEvacuationThatAReleaseLeftAheadOfItsCheckpointIsCompleted(t *testing.
 	r.must(pebbleOf(r.db).Set(metaKey(rigGroup, metaFloor), encodeIndex(floor), pebble.NoSync))
 	r.must(r.db.flush())
 	r.random(5, 40)
+	return r
+}
+
+func TestAnEvacuationThatAReleaseLeftAheadOfItsCheckpointIsCompleted(t *testing.T) {
+	r := evacuatedAheadOfTheCheckpoint(t)
 	r.reopen()
 	r.replay()
 	tidy(r, "replayed")
+}
+
+func TestASalvageKeepsTheMessagesOfAnEvacuationAheadOfItsCheckpoint(t *testing.T) {
+	r := evacuatedAheadOfTheCheckpoint(t)
+	r.close()
+	s, err := OpenSalvage(r.fs, "store", []uint64{rigGroup})
+	r.must(err)
+	defer s.Close()
+	r.fs = vfs.NewMem()
+	to, err := open(r.fs, "store", Options{}, toyKind)
+	r.must(err)
+	r.must(s.CopyTo(to, nil))
+	r.must(to.Close())
+	r.open(Options{})
+	r.replay()
+	tidy(r, "salvaged")
 }
 
 func TestAnInstallFreesTheOldStateBeforeItLoadsALargeOne(t *testing.T) {

@@ -86,7 +86,7 @@ func (s *Salvage) Close() error {
 
 func (s *Salvage) rows(group uint64) (storedRows, error) {
 	state, _, err := readState(s.from.(pebble.Reader), group, metaState)
-	return storedRows{from: s.from, g: &Group{id: group, db: &DB{kind: coreMachine}}, generation: state.generation}, err
+	return storedRows{from: s.from, g: &Group{id: group, db: new(DB)}, generation: state.generation}, err
 }
 
 // eachRow visits all that a group has stored, except for its contents.
@@ -113,10 +113,18 @@ func (s *Salvage) CopyTo(to *DB, replace func(group uint64, size uint32) ([]byte
 
 func (s *Salvage) copyContents(group uint64, w *bulk, replace func(group uint64, size uint32) ([]byte, error)) error {
 	rows, unread := s.rows(group)
+	state, _, _ := readState(s.from.(pebble.Reader), group, metaState) // unread has its error
 	floor, err := readIndex(s.from.(pebble.Reader), group, metaFloor)
 	if err := cmp.Or(unread, err); err != nil {
 		return err
 	}
+	if floor > state.index+1 { // as a release may leave it; the log has the later contents
+		floor = state.index + 1
+		if err := w.set(metaKey(group, metaFloor), encodeIndex(floor)); err != nil {
+			return err
+		}
+	}
+	rows.g.db.kind = w.db.kind
 	zones, err := rows.zones(zoneMap{})
 	if err != nil {
 		return err
