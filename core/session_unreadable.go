@@ -7,14 +7,19 @@ import (
 
 func (m *Machine) applyUnreadable(x *entry.Unreadable) {
 	s := m.sessionOf(&x.Ref)
-	if s == nil || !m.has(feature.UnreadableDeliveries) || (s.exact() && !x.End) { // an exact session sends everything again
+	if s == nil || !m.has(feature.UnreadableDeliveries) {
+		return
+	}
+	// An exact session resumes, and sends everything again. But a resume settles its no-ack deliveries, which
+	// would be lost if the message stayed unreadable.
+	if s.exact() && !x.End && s.noAck == 0 {
 		return
 	}
 	t := task{Kind: taskReturnUnsent, Subject: s.ID}
-	if s.subscriber == nil && !s.exact() && !m.returnUnsent(&t) {
+	if s.subscriber == nil && !m.returnUnsent(&t) {
 		m.addTask(s.vhost, t, nil) // the session's end waits behind this task
 	}
-	if x.End {
+	if x.End || s.exact() {
 		m.closeCleanly(s, drained, drained)
 	} else {
 		m.detach(s, drained)

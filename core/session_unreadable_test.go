@@ -53,3 +53,17 @@ func TestEveryUnsentDeliveryBehindAnUnreadableOneReturnsInOrder(t *testing.T) {
 		}
 	}
 }
+
+func TestAnExactSessionReturnsItsNoAckDeliveriesBehindAnUnreadableOne(t *testing.T) {
+	for noAck, want := range map[bool]int{true: 7, false: 0} { // a session with acknowledgements resumes
+		d := newExactSession(t, core.New)
+		d.Batch(1, &entry.Consume{Ref: ref, Queue: "q", Tag: "c", NoAck: noAck})
+		d.Batch(1, slices.Repeat([]entry.Command{publishTo("", "q", nil)}, 10)...)
+		d.Batch(1, &entry.Written{Ref: ref, Tag: 3}, &entry.Unreadable{Ref: ref}, &entry.Detach{Ref: ref})
+		d.Batch(2, attachExact("e", 2, 0))
+		passTime(d, 1000)
+		if ready, _, _ := d.Machine.Messages("/", "q", 0, 10); len(ready) != want {
+			t.Errorf("with no-ack %v, %d messages are ready, want %d", noAck, len(ready), want)
+		}
+	}
+}
