@@ -142,6 +142,9 @@ func (b *Broker) locate(ctx context.Context, a Attach) (home Home, g *group, err
 		b.o.AwaitVhost(ctx, a.Vhost)
 	}
 	home, ok := b.o.VhostHome(a.Vhost)
+	if !ok && b.o.Starting != nil && b.o.Starting() {
+		return home, nil, unavailable(errors.New("this node is starting, and does not know its vhosts yet: try again"))
+	}
 	if !ok {
 		return home, nil, &Error{Code: core.CodeNotAllowed, Text: fmt.Sprintf("vhost %s not found", a.Vhost)}
 	}

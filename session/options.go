@@ -123,6 +123,8 @@ type Options struct {
 	// Fragments does the work that spans all fragments of a vhost. It may be nil if no vhost is
 	// fragmented.
 	Fragments Fragments
+	// Starting reports whether VhostHome may not know all vhosts yet. May be nil.
+	Starting func() bool
 	// AwaitVhost delays an attach while its vhost is paused for a move. It may be nil.
 	AwaitVhost func(ctx context.Context, vhost string)
 	// CheckVhost returns the reason why a group must not serve a vhost, or nil. It may be nil.

@@ -122,6 +122,7 @@ func (n *Node) newBroker() *session.Broker {
 		DeniedTo:       n.denied,
 		OwnedElsewhere: n.lookups.UsageElsewhere,
 		VhostHome:      n.VhostHome,
+		Starting:       func() bool { return !n.formed.Load() && !n.groups.IsStandby() },
 		AwaitVhost:     n.awaitMove,
 		CheckVhost:     n.checkVhostData,
 		FindPolicy:     n.lookups.SessionPolicy,

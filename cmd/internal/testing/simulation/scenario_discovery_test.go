@@ -314,7 +314,10 @@ func TestANodeWithAMessageIsNeitherResetNorJoined(t *testing.T) {
 				w.Errorf("with a message in a %s queue, reset and join_cluster answered: %v", queueType, err)
 			}
 			holder.awaitWork(1)
-			holder.mustSubmit(http.MethodDelete, "/api/queues/%2F/work", "")
+			if err := holder.submit(http.MethodDelete, "/api/queues/%2F/work", ""); !strings.Contains(fmt.Sprint(err), "503") {
+				w.Errorf("a node that is still starting has answered: %v", err)
+			}
+			holder.awaitSubmit(http.MethodDelete, "/api/queues/%2F/work", "")
 		}
 		w.Must("the script on the emptied node", holder.runJoinScript(s.Nodes[0], true))
 		s.awaitOneCluster()
