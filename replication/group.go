@@ -403,7 +403,7 @@ func (g *Group) stop(err error) {
 func (g *Group) setMembers(m membership) {
 	g.members = m
 	if g.system() && !g.unchecked && !g.soleVoter() {
-		g.env.solo.begin(soloOff, 0)
+		g.endSolo()
 	}
 	g.inquiries.alone.Store(0)
 	g.hasReplica.Store(g.system() || (!g.remote() && !g.rebuilding))

@@ -1,12 +1,15 @@
 package replication
 
 import (
+	"errors"
 	"fmt"
+	"io/fs"
 	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
 
+	"github.com/understudy-mq/understudy/replication/durable"
 	"github.com/understudy-mq/understudy/replication/transport"
 )
 
@@ -16,6 +19,10 @@ import (
 // soloTimeouts is the number of election timeouts for which the system group's only voter waits for
 // handshakes at its start.
 const soloTimeouts = 2
+
+// aloneFile, in the log's directory, exists once the node has restarted as the system group's only voter. Its log
+// may be a fork from then on, which must not be continued or replaced as if it were only older.
+const aloneFile = "alone"
 
 // soloStage says how a node treats a peer that is ahead of it in the system group.
 type soloStage int
@@ -28,7 +35,8 @@ const (
 
 // solo is the evidence from the peers' handshakes. Safe from any goroutine.
 type solo struct {
-	checked atomic.Bool // the system group has had the chance to notice an older copy
+	ranAlone atomic.Bool // aloneFile exists
+	checked  atomic.Bool // the system group has had the chance to notice an older copy
 
 	mu    sync.Mutex
 	stage soloStage
@@ -87,13 +95,16 @@ func (n *Node) checkSolo(h transport.Hello) error {
 	}
 	switch n.solo.greet(h.From, h.Committed) {
 	case soloWaiting:
+		if n.solo.ranAlone.Load() && n.faults.own().Kind == 0 {
+			return transport.ErrUndecided // until the log is replayed: see passesSoloCheck
+		}
 		n.mu.Lock()
 		defer n.mu.Unlock()
 		if !n.memberLocked(h.From) && n.conf[n.opts.Groups[0]].onlyVoter(n.opts.NodeID) {
 			n.introduced[h.From] = true
 		}
 	case soloElected:
-		n.excludeFork(h.From)
+		n.exclude(forkOf(n.opts.NodeID, h.From))
 	}
 	running := func(g *Group) bool { return g.Status().Error == "" }
 	if n.faults.own().Kind != 0 && slices.ContainsFunc(n.all(), running) {
@@ -111,14 +122,15 @@ func (n *Node) checkStranger(h transport.Hello) {
 	n.all()[0].in.put(event{kind: eventCall, call: func(g *Group) {
 		current := g.lead != nil && g.last.term == g.term // the membership is not being replayed
 		if current && g.soleVoter() && !g.members.member(h.From) && !slices.Contains(g.members.removed, h.From) {
-			n.excludeFork(h.From)
+			n.exclude(forkOf(g.env.self, h.From))
 		}
 	}})
 }
 
-func (n *Node) excludeFork(peer uint64) {
+// forkOf returns the fault of a node that has elected itself, although a peer has a later history.
+func forkOf(node, peer uint64) Fault {
 	detail := fmt.Sprintf("it is older than that of node %d, and has run alone; keep it if clients have published to it since", peer)
-	n.exclude(Fault{FaultOutdated, n.opts.NodeID, detail})
+	return Fault{FaultOutdated, node, detail}
 }
 
 // beginSolo keeps a starting replica from electing itself until reviewSolo allows that.
@@ -127,6 +139,8 @@ func (g *Group) beginSolo() {
 		g.env.solo.checked.Store(true)
 	} else if g.system() {
 		g.env.solo.begin(soloWaiting, g.logEnd().index)
+		_, err := g.env.opts.FS.Stat(g.alonePath())
+		g.env.solo.ranAlone.Store(!errors.Is(err, fs.ErrNotExist))
 	}
 	g.unchecked = !g.env.solo.checked.Load()
 }
@@ -169,7 +183,7 @@ func (g *Group) passesSoloCheck() bool {
 		return !g.soleVoter() || s.checked.Load()
 	}
 	if !g.soleVoter() {
-		s.begin(soloOff, 0)
+		g.endSolo()
 		return true
 	}
 	if g.amnesia != nil && g.amnesia.floor != nil {
@@ -178,6 +192,13 @@ func (g *Group) passesSoloCheck() bool {
 	peers := slices.DeleteFunc(g.members.ids(), func(id uint64) bool { return id == g.env.self })
 	expectsNobody := len(peers) == 0 && !g.env.opts.MayHaveGrown
 	elected, ahead := s.elect(peers, expectsNobody || g.ticks >= uint64(soloTimeouts*g.env.opts.ElectionTicks))
+	if len(ahead) > 0 && s.ranAlone.Load() {
+		g.env.exclude(forkOf(g.env.self, ahead[0]))
+		return false
+	}
+	if elected && !g.hasOnlySeed() {
+		g.markAlone(true)
+	}
 	for _, id := range ahead {
 		if g.amnesia == nil && g.logEnd().index == s.end {
 			g.noticeLoss(fmt.Sprintf("the log ends at entry %d, but node %d has committed more", s.end, id))
@@ -187,6 +208,34 @@ func (g *Group) passesSoloCheck() bool {
 		}
 	}
 	return elected
+}
+
+// endSolo is called when the system group has other voters.
+func (g *Group) endSolo() {
+	g.env.solo.begin(soloOff, 0)
+	g.markAlone(false)
+}
+
+// hasOnlySeed reports whether the group is being founded from an initial snapshot.
+func (g *Group) hasOnlySeed() bool {
+	first, _ := g.log.FirstIndex()
+	return g.env.opts.Seeded && !g.env.opts.MayHaveGrown && first > g.logEnd().index
+}
+
+func (g *Group) alonePath() string { return g.env.opts.FS.PathJoin(g.env.opts.Dir, aloneFile) }
+
+// markAlone creates or removes aloneFile. A failure must not keep a node with a full disk from starting.
+func (g *Group) markAlone(alone bool) {
+	var err error
+	switch was := g.env.solo.ranAlone.Swap(alone); {
+	case alone && !was:
+		err = durable.Replace(g.env.opts.FS, g.alonePath(), nil)
+	case was && !alone:
+		err = durable.Remove(g.env.opts.FS, g.alonePath())
+	}
+	if err != nil {
+		g.logger.Warn("cannot record whether this node runs alone", "error", err)
+	}
 }
 
 // mayContinueAlone reports whether an only voter with amnesia knows that its group has no other voters

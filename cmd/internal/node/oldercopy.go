@@ -13,11 +13,14 @@ import (
 // mayHaveGrown reports whether the data directory may be a copy from before other nodes joined. A node on
 // loopback, as with the default settings, expects no others and starts without a wait.
 func (n *Node) mayHaveGrown() bool {
-	if n.seededNow {
-		return false
-	}
 	host, _, _ := net.SplitHostPort(n.cfg.Peer) // the settings were validated
 	return !platform.IsLoopback(host) || len(rejoin.PlannedPeers(n.dir)) > 0
+}
+
+// awaitsCallers reports whether a single node listens for later members before it elects itself. With a witness,
+// that wait would turn each restart into a failover, and the standby notices an older copy instead.
+func (n *Node) awaitsCallers() bool {
+	return !n.seededNow && n.mayHaveGrown() && (n.cfg.Witness == "" || len(rejoin.PlannedPeers(n.dir)) > 0)
 }
 
 // lookForStandby makes a node with an unfinished initial snapshot join its standby cluster, if that is

@@ -50,7 +50,7 @@ func (n *Node) startRaft(listen string) error {
 		Founded: n.founded,
 		Standby: n.cfg.Standby,
 		Seeded:  n.seeded > 0, SeededGroups: n.seeded,
-		MayHaveGrown: n.mayHaveGrown(),
+		MayHaveGrown: n.awaitsCallers(),
 		Offline:      listen == "",
 		Known:        func(node uint64) bool { return n.addresses()[node] != "" },
 		Groups:       n.groups.All(),

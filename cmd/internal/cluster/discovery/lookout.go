@@ -99,8 +99,13 @@ func AwaitCall(ctx context.Context, o transport.Options, cluster string, peers [
 	}
 	for began := time.Now(); task.Sleep(ctx, findInterval/5); {
 		if h := member.Load(); h != nil {
-			if place, err := placeAt(ctx, port, h); err == nil {
+			place, err := placeAt(ctx, port, h)
+			if err == nil {
 				return place, nil
+			}
+			if time.Since(began) >= logInterval {
+				began = time.Now()
+				o.Logger.Warn("the node is waiting for its cluster", "reason", err)
 			}
 		} else if time.Since(began) >= callWait || (len(peers) > 0 && !slices.ContainsFunc(peers, silent)) {
 			break

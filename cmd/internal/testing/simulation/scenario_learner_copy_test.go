@@ -15,6 +15,7 @@ func TestACopyOfAMovedSingleReplicaIsNoticedOnALearnerOfTheSystemGroup(t *testin
 		s := w.Sites[0]
 		group := addVhost(w, "single", placementRule{Replicas: 1}, api.NewVhost{}).Group
 		s.Nodes[0].awaitGroup(0, "one node is a learner", func(g api.Group) bool { return g.Move == nil && len(g.Learners) == 1 })
+		time.Sleep(noticeTime) // the planner finishes its own moves
 		former := s.Nodes[awaitGroup(w, group).Leader-1]
 		successor := s.without(former)[0]
 		moveAway := func(group, to uint64) {
@@ -22,8 +23,12 @@ func TestACopyOfAMovedSingleReplicaIsNoticedOnALearnerOfTheSystemGroup(t *testin
 			w.Await("the move begins", func() error { return request(http.MethodPost, "/api/cluster/moves", move)(former) })
 			former.awaitGroup(group, "the move ends", func(g api.Group) bool { return g.Move == nil && slices.Contains(g.Voters, to) })
 		}
-		if learner := awaitGroup(w, 0).Learners[0]; learner != former.Config.NodeID {
-			moveAway(0, learner)
+		for other := range group { // a vote in any other group would reveal the copy
+			voters := awaitGroup(w, other).Voters
+			free := s.Nodes[slices.IndexFunc(s.Nodes, func(n *Node) bool { return !slices.Contains(voters, n.Config.NodeID) })]
+			if free != former {
+				moveAway(other, free.Config.NodeID)
+			}
 		}
 		older := former.disk.Cut()
 		moveAway(group, successor.Config.NodeID)

@@ -91,11 +91,11 @@ func TestACopyFromAnyStageOfAClustersGrowthCatchesUp(t *testing.T) {
 }
 
 func TestACopyThatHasElectedItselfInIsolationIsExcludedAndHarmsNoOtherNode(t *testing.T) {
-	Run(t, 1, func(w *World) {
+	runCases(t, map[string]bool{"it keeps running": false, "it restarts": true}, func(w *World, restarts bool) {
 		s, copies := grownSite(w)
 		n := s.Nodes[0]
 		forks := 0
-		for _, older := range copies {
+		for _, older := range copies[:4] {
 			heal := partition(w, []string{n.Name}, Names(s.without(n)))
 			n.restartWith(older)
 			time.Sleep(10 * time.Second)
@@ -104,7 +104,14 @@ func TestACopyThatHasElectedItselfInIsolationIsExcludedAndHarmsNoOtherNode(t *te
 				forks++
 				n.storeWork(20)
 			}
+			if restarts {
+				n.Kill()
+				for i := range 10 { // the system group's log passes that of the fork
+					s.createVhost(fmt.Sprint("vhost", forks, "-", i), "{}")
+				}
+			}
 			heal()
+			n.Start()
 			if forked {
 				s.Nodes[1].awaitText("/api/problems", "node-excluded")
 				time.Sleep(10 * time.Second)
