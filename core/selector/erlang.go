@@ -3,7 +3,7 @@ package selector
 import (
 	"errors"
 	"fmt"
-	"regexp"
+	"strconv"
 	"strings"
 )
 
@@ -13,15 +13,13 @@ const ErlangArgument = "rjms_erlang_selector"
 // erlangBytesMax limits a compiled selector, which is longer than its source.
 const erlangBytesMax = 4 * LengthMax
 
-// erlangToken matches a binary, an atom or a number, or else one character.
-var erlangToken = regexp.MustCompile(`<<"(?:[^"\\]|\\["\\])*">>|'[^']*'|[a-z_]+|-?\d+(?:\.\d+(?:[eE][-+]?\d+)?)?|\S`)
-
 // erlangForms has the SQL for each operator, by its name and its number of operands.
 var erlangForms = map[string]string{
 	"not/1": "NOT %s", "-/1": "-%s", "+/1": "+%s", "is_null/1": "%s IS NULL", "not_null/1": "%s IS NOT NULL",
 	"and/2": "%s AND %s", "or/2": "%s OR %s", "in/2": "%s IN %s", "not_in/2": "%s NOT IN %s",
 	"=/2": "%s=%s", "<>/2": "%s<>%s", "</2": "%s<%s", ">/2": "%s>%s", "<=/2": "%s<=%s", ">=/2": "%s>=%s",
-	"+/2": "%s+%s", "-/2": "%s-%s", "*/2": "%s*%s", "//2": "%s/%s",
+	"+/2": "%s+%s", "-/2": "%s-%s", "*/2": "%s*%s",
+	"//2":       "%s*1.0/%s", // RabbitMQ keeps the fraction when it divides integers
 	"between/3": "%s BETWEEN %s AND %s", "not_between/3": "%s NOT BETWEEN %s AND %s",
 	"like/2": "%s LIKE %s", "not_like/2": "%s NOT LIKE %s",
 	"like/3": "%s LIKE %s ESCAPE %s", "not_like/3": "%s NOT LIKE %s ESCAPE %s",
@@ -34,9 +32,9 @@ func ParseErlang(text string) (*Selector, error) {
 	if len(text) > erlangBytesMax {
 		return nil, fault(erlangBytesMax, "it has %d bytes, and the limit is %d", len(text), erlangBytesMax)
 	}
-	r := erlangReader{tokens: erlangToken.FindAllString(text, -1)}
+	r := erlangReader{text: strings.Trim(text, erlangSpaces)}
 	sql := r.term(0)
-	if r.next() != "." || len(r.tokens) > 0 || r.failed {
+	if r.next() != "." || r.text != "" || r.failed {
 		return nil, errErlang
 	}
 	s, err := Parse(sql)
@@ -52,18 +50,58 @@ func (s *Selector) OnlyHeaders() bool { return s.onlyHeaders }
 
 // erlangReader translates a term into SQL.
 type erlangReader struct {
-	tokens []string
+	text   string // the part that is not read yet
 	failed bool
 }
 
 // next consumes a token. It returns "" after the last one, and after a failure.
 func (r *erlangReader) next() string {
-	if len(r.tokens) == 0 || r.failed {
+	length := erlangTokenLength(r.text)
+	if length == 0 || r.failed {
 		return r.fail()
 	}
-	token := r.tokens[0]
-	r.tokens = r.tokens[1:]
+	token := r.text[:length]
+	r.text = strings.TrimLeft(r.text[length:], erlangSpaces)
 	return token
+}
+
+const erlangSpaces = " \t\r\n"
+
+// erlangTokenLength measures the binary, atom, number or punctuation at the start of text. It returns
+// 0 if there is none.
+func erlangTokenLength(text string) int {
+	switch {
+	case text == "":
+		return 0
+	case strings.HasPrefix(text, `<<"`):
+		return binaryLength(text)
+	case text[0] == '\'':
+		if atom, _, closed := strings.Cut(text[1:], "'"); closed {
+			return len(atom) + len("''")
+		}
+		return 0
+	case strings.IndexByte("{}[],.", text[0]) >= 0:
+		return 1
+	}
+	if end := strings.IndexAny(text, ",}]"+erlangSpaces); end >= 0 {
+		return end
+	}
+	return len(strings.TrimSuffix(text, "."))
+}
+
+// binaryLength measures the token such as <<"red">> at the start of text. It returns 0 if that is malformed.
+func binaryLength(text string) int {
+	for at := len(`<<"`); at < len(text); at++ {
+		switch rest := text[at:]; {
+		case strings.HasPrefix(rest, `">>`):
+			return at + len(`">>`)
+		case strings.HasPrefix(rest, `\"`), strings.HasPrefix(rest, `\\`):
+			at++
+		case rest[0] == '"', rest[0] == '\\':
+			return 0
+		}
+	}
+	return 0
 }
 
 func (r *erlangReader) fail() string {
@@ -80,12 +118,14 @@ func (r *erlangReader) term(depth int) string {
 	case token == "[":
 		first := r.term(depth + 1)
 		return "(" + strings.Join(append([]string{first}, r.rest(depth, "]")...), ",") + ")"
-	case strings.HasPrefix(token, "<<"):
+	case strings.HasPrefix(token, `<<"`):
 		return quoteBinary(token, "'")
 	case strings.Trim(token, "'") == "true", strings.Trim(token, "'") == "false", strings.Trim(token, "'") == "no_escape":
 		return strings.Trim(token, "'")
 	case isDigit(rune(token[len(token)-1])):
-		return token
+		if _, err := strconv.ParseFloat(token, 64); err == nil {
+			return token
+		}
 	}
 	return r.fail()
 }
@@ -124,7 +164,7 @@ func (r *erlangReader) operation(depth int) string {
 func (r *erlangReader) identifier() string {
 	comma := r.next()
 	name := r.next()
-	if comma != "," || !strings.HasPrefix(name, "<<") || r.next() != "}" {
+	if comma != "," || !strings.HasPrefix(name, `<<"`) || r.next() != "}" {
 		return r.fail()
 	}
 	return quoteBinary(name, `"`)
