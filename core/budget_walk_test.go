@@ -57,6 +57,17 @@ var loads = slices.Concat([]load{
 		long := strings.Repeat("x", 50_000)
 		return sending(x, publishTo("amq.topic", "k", table("a", []byte(long), "s", long, "CC", copyKeys(r.IntN(1001), "k"))))
 	}},
+	{"compiled selectors", 2000, func(x *tenant, n int, r *rand.Rand) func() {
+		const s = `{'ident',<<"s">>}`
+		term := oneOf(r, `{'like',`+s+`,<<"%`+strings.Repeat("x", 2000)+`y">>,'no_escape'}.`,
+			`{'in',`+s+`,[`+strings.Repeat(`1,`, 2000)+`2]}.`,
+			strings.Repeat(`{'or',{'<>',`+s+`,`+s+`},`, 90)+`'false'`+strings.Repeat("}", 90)+".")
+		bind := func(i int) entry.Command { return bindTo("x", nth(0), nth(i), table(compiledSelector, term)) }
+		x.queues(1, nil)
+		x.do(&entry.ExchangeDeclare{Ref: ref, Name: "x", Type: jmsTopic})
+		x.each(n, bind)
+		return sending(x, bind(n), publishTo("x", "k", table("s", strings.Repeat("x", 50_000), "CC", copyKeys(r.IntN(1001), "k"))))
+	}},
 	{"wildcards", 10_000, func(x *tenant, n int, r *rand.Rand) func() {
 		x.queues(1, nil)
 		tail := strings.Repeat(oneOf(r, ".#.a", ".*", ".*.#.a"), 30)

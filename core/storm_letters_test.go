@@ -117,7 +117,10 @@ func (q *inquest) findVictims() {
 // queue in another way.
 func (q *inquest) outcomes(old *core.Copy, look *core.QueueLook) (reasons []string, other bool) {
 	if old.Place == core.CopyUnwritten {
-		return nil, true
+		if _, returned := q.cmds[0].(*entry.Unreadable); !returned {
+			return nil, true
+		}
+		other = true
 	}
 	if _, purge := q.cmds[0].(*entry.QueuePurge); old.Died != 0 {
 		return []string{old.Reason}, purge
@@ -404,6 +407,7 @@ func (q *inquest) order() {
 		lane         int
 		session      uint64 // deliveries in flight are ordered only within a channel
 		channel      uint16
+		due          int64 // scheduled messages enter their queue in the order of their times
 	}
 	all := map[cause][]*victim{}
 	for _, list := range q.victims {
@@ -413,6 +417,9 @@ func (q *inquest) order() {
 				at := cause{vhost: v.at.Vhost, queue: v.at.Queue, reason: v.reason, lane: v.lane}
 				if v.inFlight() {
 					at.session, at.channel = v.session, v.channel
+				}
+				if old := q.had[v.at]; old.Scheduled {
+					at.due = old.Until
 				}
 				all[at] = append(all[at], v)
 			}

@@ -5,6 +5,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"strconv"
+	"strings"
 
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/coretest"
@@ -245,6 +246,12 @@ func (x *storm) policy() {
 	})
 }
 
+// The exchange type of RabbitMQ's JMS client, and the argument that its bindings need.
+const (
+	jmsTopic         = "x-jms-topic"
+	compiledSelector = "rjms_erlang_selector"
+)
+
 // change is a command about exchanges, queues or bindings.
 func (x *storm) change(ref entry.Ref) entry.Command {
 	binding := entry.Binding{
@@ -255,6 +262,8 @@ func (x *storm) change(ref entry.Ref) entry.Command {
 	}
 	if x.coin(4) {
 		binding.Arguments = table("x-match", pick(x, "any", "all"), "h", pick(x, "1", "2"))
+	} else if !strings.HasPrefix(binding.Source, "amq.") && x.coin(2) {
+		binding.Arguments = table(compiledSelector, pick(x, `{'=',{'ident',<<"h">>},<<"1">>}.`, `{'is_null',{'ident',<<"h">>}}.`))
 	}
 	switch x.one(16) {
 	case 0, 1, 2:
@@ -290,7 +299,7 @@ func (x *storm) declareExchange(ref entry.Ref) entry.Command {
 		AutoDelete: x.coin(4),
 		Internal:   x.coin(8),
 		Passive:    x.coin(8),
-		Type:       pick(x, "direct", "fanout", "topic", "headers", "x-consistent-hash", "x-random", "x-modulus-hash"),
+		Type:       pick(x, "direct", "fanout", "topic", "headers", "x-consistent-hash", "x-random", "x-modulus-hash", jmsTopic),
 	}
 	if d.Name != "later" && x.coin(3) {
 		d.Type = deduplication
@@ -302,7 +311,7 @@ func (x *storm) declareExchange(ref entry.Ref) entry.Command {
 		d.Arguments = x.fields(5, x.field("alternate-exchange", "amq.fanout", "e0", "later"))
 		return d
 	}
-	d.Arguments = table("x-delayed-type", pick(x, "direct", "direct", "topic", "fanout"))
+	d.Arguments = table("x-delayed-type", pick(x, "direct", "direct", "topic", "fanout", jmsTopic))
 	d.Type = "x-delayed-message"
 	d.Internal = false
 	return d

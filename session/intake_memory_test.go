@@ -39,6 +39,12 @@ func costlyInputs() map[string]func(name string) entry.Addressed {
 			}}
 		}
 	}
+	compiled := message.Table{{Key: selector.ErlangArgument, Value: `{'like',<<"a">>,<<"` + strings.Repeat("%_x", 1000) + `">>}.`}}
+	inputs["binding with a compiled selector"] = func(name string) entry.Addressed {
+		return &entry.QueueBind{Binding: entry.Binding{
+			Ref: declarer, Source: "jms", Destination: "q", Key: name, Arguments: message.AppendTable(nil, compiled),
+		}}
+	}
 	for shape, table := range map[string]message.Table{
 		"text":         {{Key: "k", Value: strings.Repeat("x", 8000)}},
 		"empty fields": make(message.Table, 2000),
@@ -76,6 +82,7 @@ func TestAnAdditionCountsTheMemoryThatItTakes(t *testing.T) {
 		d.Control(&entry.NodeUp{Node: 1, Nonce: 7}, &entry.VhostCreate{ID: "v1", Name: "/"})
 		d.Batch(1, &entry.Attach{Vhost: "/"}, &entry.Attach{Vhost: "/", Key: entry.SubscriberPrefix + "c", Expiry: 60})
 		d.Batch(1, &entry.ChannelOpen{Ref: declarer}, &entry.QueueDeclare{Ref: declarer, Name: "q"}, &entry.SubscriberOpen{Ref: subscriber})
+		d.Batch(1, &entry.ExchangeDeclare{Ref: declarer, Name: "jms", Type: "x-jms-topic"})
 		var counted, length int
 		before := liveHeap()
 		for i := range uint64(60) {
