@@ -1,10 +1,12 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"net/http"
 	"slices"
+	"strings"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/bridge"
@@ -50,8 +52,20 @@ func (h *Handler) bridgeRoutes() router {
 }
 
 func (h *Handler) shovelsOf(r *http.Request) func(vhost string) []api.Shovel {
-	return func(vhost string) []api.Shovel { return h.on(r).Bridges.Shovels(r.Context(), vhost) }
+	return func(vhost string) []api.Shovel {
+		rows := h.on(r).Bridges.Shovels(r.Context(), vhost)
+		if strings.HasPrefix(r.UserAgent(), "rabbitmqadmin ") {
+			for i := range rows {
+				rows[i].State = cmp.Or(rabbitMQShovelStates[rows[i].State], rows[i].State)
+			}
+		}
+		return rows
+	}
 }
+
+// rabbitMQShovelStates has RabbitMQ's nearest names for our own states. They are only for
+// rabbitmqadmin 2, which refuses a whole listing because of one unknown state.
+var rabbitMQShovelStates = map[string]string{bridge.Waiting: bridge.Starting, bridge.Retrying: bridge.Stopped}
 
 func (h *Handler) shovels(w http.ResponseWriter, r *http.Request) {
 	inList(h, w, r, visible(h, r, h.shovelsOf(r)), func(s api.Shovel) string { return s.Name })

@@ -18,8 +18,9 @@ import (
 )
 
 const (
-	// holdMillis is the consumer timeout that a bridge requests from an Understudy broker: a year.
-	holdMillis = int64(365 * 24 * time.Hour / time.Millisecond)
+	// holdMillis is the consumer timeout that a bridge requests from an Understudy broker: 24 days.
+	// Hop cannot list consumers if one has a timeout that exceeds a signed 32-bit number.
+	holdMillis = int64(24 * 24 * time.Hour / time.Millisecond)
 	// bufferMillis is the expiry of the queue that a shovel binds to its source exchange at another
 	// broker: a week without use.
 	bufferMillis = int64(7 * 24 * time.Hour / time.Millisecond)

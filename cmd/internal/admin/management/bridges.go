@@ -106,6 +106,7 @@ func (c *Cluster) Shovels(ctx context.Context, vhost string) []api.Shovel {
 		row, known := reported[[2]string{p.Vhost, p.Name}]
 		if !known {
 			row = api.Shovel{Name: p.Name, Vhost: p.Vhost, Type: "dynamic", State: bridge.Starting, Remaining: unlimited}
+			row.Timestamp = time.Now().UTC().Format(time.DateTime) // typed clients refuse an empty time
 		}
 		rows = append(rows, row)
 	}
