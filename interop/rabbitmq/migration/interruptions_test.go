@@ -64,6 +64,8 @@ func (b brokers) interruptionsLoseNothing(t *testing.T) {
 // survives uses a quorum queue, because a killed classic queue forgets acknowledgements by itself.
 func (d direction) survives(interrupt func(direction), duplicatesMax int) {
 	d.declare(d.there, "jobs", "amq.direct", "job", amqp.Table{"x-queue-type": "quorum"})
+	// RabbitMQ 3.10 saves a new quorum queue's name late. If it is killed before, it starts the queue again without messages.
+	d.must(d.rabbit.Ctl("eval", "[dets:sync(Table) || Table <- dets:all()]."))
 	d.importDefinitions()
 	d.fill(d.from, "job", backlog)
 	d.begin()

@@ -62,13 +62,19 @@ func (e End) Remainder(ctx context.Context, exact bool, obstacle func(queue stri
 			if q.Messages > 0 {
 				r.Pending = append(r.Pending, name+" has "+messages(q.Messages)+" for a client of the other broker")
 			}
-		case q.Exclusive || slices.Contains([]string{"down", "crashed", "stopped", "minority"}, q.State):
+		case q.Exclusive || q.unavailable():
 			r.Pending = append(r.Pending, name+" is exclusive to a client, or unavailable")
 		case !exact || len(r.Pending) > 0 || r.count(ctx, control, name, &q):
 			r.addMessages(name, &q, obstacle(q.Name))
 		}
 	}
 	return r
+}
+
+// unavailable reports whether the queue's length is unknown. RabbitMQ 3 lists a quorum queue that has had no
+// leader since its restart without a state, and answers a passive declare with 0 messages.
+func (q *queue) unavailable() bool {
+	return (q.Type == "quorum" && q.State == "") || slices.Contains([]string{"down", "crashed", "stopped", "minority"}, q.State)
 }
 
 // addBridges lists the shovels and federation upstreams that would end with the broker.
