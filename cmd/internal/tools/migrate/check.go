@@ -129,6 +129,7 @@ func into(get Get, path string, to any) error {
 type queue struct {
 	Name, Vhost, Type string
 	Exclusive         bool
+	Durable           bool
 	AutoDelete        bool `json:"auto_delete"`
 	Consumers         int
 	Counters          object `json:"message_stats"`

@@ -51,7 +51,7 @@ func TestEachUsageIsNamedOnlyIfItIsInUse(t *testing.T) {
 	}
 	a := with(answers{
 		"/api/queues": `[{"name":"s","type":"stream"},{"name":"federation: x","exclusive":true},{"name":"q","vhost":"/","type":"quorum",
-			"auto_delete":true,"consumers":2,"message_stats":{"get":1},
+			"durable":true,"auto_delete":true,"consumers":2,"message_stats":{"get":1},
 			"arguments":{"x-single-active-consumer":true,"x-max-priority":2,"x-message-deduplication":true,"x-dead-letter-exchange":""}}]`,
 		"/api/consumers":   `[{"queue":{"name":"q"},"exclusive":true,"arguments":[]},{"arguments":{"x-priority":-1}}]`,
 		"/api/connections": `[{"protocol":"AMQP 1-0"},{"protocol":"Web MQTT 5-0"}]`,

@@ -56,6 +56,13 @@ var splitUsages = []usage{
 		"a broker deletes its part, with the messages, when its last consumer leaves: move the consumers together",
 	},
 	{
+		listed("queue that is auto-delete and keeps durable messages", func(q *queue) bool {
+			return q.AutoDelete && q.Durable && !q.Exclusive
+		}),
+		"an interruption deletes its part at the broker without consumers, with the messages that are not forwarded yet: " +
+			"move its publishers and consumers together, or declare it without auto-delete",
+	},
+	{
 		listed("queue that is read with basic.get", func(q *queue) bool {
 			return q.Counters.nonzero("get") || q.Counters.nonzero("get_no_ack")
 		}),
