@@ -35,7 +35,9 @@ var useInternal = []string{"replication", "session", "amqp", "link", "cmd"}
 
 // forTests lists the helpers that the tests of any layer may import. All of interop counts as
 // tests.
-var forTests = []string{"cmd/golden", "cmd/loopback", "cmd/pagecache", "cmd/powercut", "cmd/spans", "internal/stomptest"}
+var forTests = []string{
+	"cmd/golden", "cmd/loopback", "cmd/pagecache", "cmd/powercut", "cmd/spans", "internal/diskfault", "internal/stomptest",
+}
 
 // exceptions are the allowed imports that the table of layers would forbid, each with its reason.
 var exceptions = map[[2]string]string{
