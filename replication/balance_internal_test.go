@@ -15,6 +15,7 @@ type emptyLog struct{ GroupLog }
 
 func (emptyLog) FirstIndex() (uint64, error) { return 1, nil }
 func (emptyLog) LastIndex() (uint64, error)  { return 0, nil }
+func (emptyLog) Term(uint64) (uint64, error) { return 0, nil }
 
 func leaderOfFiveGroups(standby bool) *Node {
 	n := &Node{opts: Options{NodeID: 1}}

@@ -64,7 +64,8 @@ func (g *Group) receiveReminder(from uint64, r *reader) error {
 }
 
 func (g *Group) takeReminder(from uint64, x reminder) {
-	if g.members.keepsLog(from, g.system()) && x.mine.index > firstIndex {
+	undecided := g.env.opts.ClusterID() == "" && g.env.blank() // during a rejoin, the node may yet follow another cluster
+	if g.members.keepsLog(from, g.system()) && x.mine.index > firstIndex && !undecided {
 		g.env.reached.raise(g.id, from, x.mine)
 	}
 	switch end := g.logEnd(); {

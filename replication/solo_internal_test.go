@@ -15,3 +15,16 @@ func TestEachHandshakeOfAPeerThatIsAheadShowsTheFork(t *testing.T) {
 		}
 	}
 }
+
+func TestANodeWithoutAClusterRecordsNoPositions(t *testing.T) {
+	for cluster, want := range map[string]uint64{"": 0, "known": 9} {
+		g, _ := bare(1)
+		g.log = emptyLog{}
+		g.env.blank = func() bool { return true }
+		g.env.opts.ClusterID = func() string { return cluster }
+		g.takeReminder(2, reminder{mine: logEnd{2, 9}})
+		if got := g.env.reached.of(g.id, 2).index; got != want {
+			t.Errorf("with the cluster id %q, the recorded index is %d", cluster, got)
+		}
+	}
+}
