@@ -67,9 +67,9 @@ func (s *Service) needsVote(statuses []replication.Status, id uint64) bool {
 }
 
 // addMembers adds the other rejoining nodes as learners, and promotes those that have caught up.
-// The leader of the system group does it.
+// The system group's leader does it, and so does the first node, because a leader with a new volume has no plan.
 func (s *Service) addMembers(ctx context.Context) {
-	if s.joined == nil || !s.groups.Leads(groups.System) || s.o.Ready() != nil {
+	if s.joined == nil || (!s.groups.Leads(groups.System) && s.joined.Plan.First != s.groups.Self()) || s.o.Ready() != nil {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)

@@ -3,6 +3,8 @@ package simulation
 import (
 	"context"
 	"errors"
+	"fmt"
+	"net/http"
 	"path"
 	"slices"
 	"testing"
@@ -10,6 +12,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/node"
+	"github.com/understudy-mq/understudy/cmd/internal/site/standby"
 	"github.com/understudy-mq/understudy/cmd/pagecache"
 	"github.com/understudy-mq/understudy/replication"
 )
@@ -140,5 +143,23 @@ func TestAnEmptiedNodeSurvivesDamageToItsFirstSnapshot(t *testing.T) {
 		n.Start()
 		w.AwaitReady()
 		n.awaitWork(3)
+	})
+}
+
+func TestARejoinFinishesUnderALeaderThatHasNoRecordOfIt(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		site := primaryOfThree(w, ByInvitation, false)
+		late := site.Nodes[2]
+		late.Stop()
+		w.Await("the switchover", func() error { return switchoverCommand(site.Other().contact()) })
+		time.Sleep(15 * time.Second) // the other nodes rejoin
+		leader := site.Nodes[slices.IndexFunc(site.Nodes, func(n *Node) bool { return n.bytesBelow(dataDir+"/"+standby.SeedFile) == 0 })]
+		leader.Stop()
+		w.Must("remove the record", errors.Join(leader.disk.Remove(dataDir+"/rejoin.json"), leader.disk.Remove(dataDir+"/rejoin.json.copy")))
+		leader.Start()
+		time.Sleep(noticeTime)
+		leader.awaitSubmit(http.MethodPost, "/api/cluster/transfer-leader", fmt.Sprintf(`{"group":0,"id":%d}`, leader.Config.NodeID))
+		late.Start()
+		w.AwaitPair()
 	})
 }
