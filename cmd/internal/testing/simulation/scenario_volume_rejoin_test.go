@@ -155,7 +155,8 @@ func TestARejoinFinishesUnderALeaderThatHasNoRecordOfIt(t *testing.T) {
 		time.Sleep(15 * time.Second) // the other nodes rejoin
 		leader := site.Nodes[slices.IndexFunc(site.Nodes, func(n *Node) bool { return n.bytesBelow(dataDir+"/"+standby.SeedFile) == 0 })]
 		leader.Stop()
-		w.Must("remove the record", errors.Join(leader.disk.Remove(dataDir+"/rejoin.json"), leader.disk.Remove(dataDir+"/rejoin.json.copy")))
+		record := dataDir + "/rejoin.json"
+		w.Must("remove the record", errors.Join(leader.disk.Remove(record), leader.disk.Remove(record+".copy")))
 		leader.Start()
 		time.Sleep(noticeTime)
 		leader.awaitSubmit(http.MethodPost, "/api/cluster/transfer-leader", fmt.Sprintf(`{"group":0,"id":%d}`, leader.Config.NodeID))
