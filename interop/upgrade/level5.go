@@ -43,7 +43,7 @@ func useLevel5(n *harness.Node, tell func(string, ...any)) error {
 	for _, vhost := range []string{unmoved, moved} {
 		if err := errors.Join(
 			resumeGroups(n, vhost, tell),
-			resend(n, vhost),
+			resend(n, vhost, sequenced(1)),
 			tellLongTopic(n, vhost, tell),
 			tellQueues(n, vhost, tell),
 		); err != nil {

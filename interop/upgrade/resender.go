@@ -33,22 +33,33 @@ func addResender(n *harness.Node, vhost string) error {
 	if err := sendAll(n, request{"PUT", "queues/" + vhost + "/resent", `{"durable":true}`}); err != nil {
 		return err
 	}
-	return inSession(n, vhost, "resender", func(ch *amqp.Channel) error { return publishRemembered(ch, 1) })
+	return inSession(n, vhost, "resender", func(ch *amqp.Channel) error { return publishAll(ch, remembered(1)) })
 }
 
-// resend resumes the session, and publishes its messages again, followed by new ones.
-func resend(n *harness.Node, vhost string) error {
+// resend resumes the session, and publishes the repeated messages, followed by new ones.
+func resend(n *harness.Node, vhost string, repeated ...amqp.Publishing) error {
 	return inSession(n, vhost, "resender", func(ch *amqp.Channel) error {
-		return errors.Join(publishRemembered(ch, 1), publishRemembered(ch, 2))
+		return errors.Join(publishAll(ch, repeated), publishAll(ch, remembered(2)))
 	})
 }
 
-func publishRemembered(ch *amqp.Channel, number int) (err error) {
-	for _, p := range []amqp.Publishing{
+// remembered returns a message with each kind of deduplication key.
+func remembered(number int) []amqp.Publishing {
+	return []amqp.Publishing{
 		identified(fmt.Sprint("message id ", number)),
 		{Headers: amqp.Table{"x-dedup-id": fmt.Sprint(number)}, Body: fmt.Append(nil, "header ", number)},
-		{Headers: amqp.Table{"x-pub-name": "counter", "x-pub-seq": int64(number)}, Body: fmt.Append(nil, "sequence ", number)},
-	} {
+		sequenced(number),
+	}
+}
+
+// sequenced returns a message with the only kind of key that does not expire in stored data.
+func sequenced(number int) amqp.Publishing {
+	headers := amqp.Table{"x-pub-name": "counter", "x-pub-seq": int64(number)}
+	return amqp.Publishing{Headers: headers, Body: fmt.Append(nil, "sequence ", number)}
+}
+
+func publishAll(ch *amqp.Channel, messages []amqp.Publishing) (err error) {
+	for _, p := range messages {
 		err = errors.Join(err, publish(ch, "", "resent", p))
 	}
 	return err
