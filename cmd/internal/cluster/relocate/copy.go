@@ -103,11 +103,13 @@ func (m *move) stageBatch(ctx context.Context, contents []message.Part) error {
 		return fmt.Errorf("group %d takes no messages: %s", group, reason)
 	}
 	if _, local := m.set.Local(group); local {
-		release, err := m.o.Disk.TryReserve(diskspace.Optional, batchBytes+m.o.Disk.Read().Unit()) // the log grows by whole files
+		bytes := batchBytes + m.o.Disk.Read().Unit() // the log grows by whole files
+		release, err := m.o.Disk.TryReserve(diskspace.Optional, bytes)
 		if err != nil {
 			return obstacle(fmt.Sprintf("node %d cannot store a second copy of the messages: %v", m.set.Self(), err))
 		}
 		defer release()
+		m.o.Disk.AwaitBorrowed(ctx, bytes+m.o.Disk.Read().Floor/2) // the next checkpoint lists all staged contents
 	}
 	target, err := m.arriving(ctx, group)
 	if err != nil {
