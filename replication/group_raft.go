@@ -125,6 +125,7 @@ func (g *Group) follow(rd raft.Ready) {
 	}
 	changed := leader != g.leader || term != g.term
 	former := g.leader
+	g.noteSoloTerm(term)
 	g.term = term
 	g.leader = leader
 	g.role = role

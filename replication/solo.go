@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -41,28 +42,55 @@ type solo struct {
 	mu    sync.Mutex
 	stage soloStage
 	end   uint64          // the last index of the system group's log at the start
-	ahead map[uint64]bool // by peer: it had committed more than end before this process could send it entries
+	ahead map[uint64]bool // by peer: it has committed entries that this node cannot have sent
+
+	unheard unheard
 }
 
-func (s *solo) begin(stage soloStage, end uint64) {
+func (s *solo) begin(end uint64, u unheard) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.stage = stage
+	s.stage = soloWaiting
 	s.end = end
 	s.ahead = map[uint64]bool{}
+	s.unheard = u
+}
+
+// stop ends the comparisons.
+func (s *solo) stop() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.stage = soloOff
+	clear(s.ahead)
+	if len(s.unheard.limits) == 0 {
+		return nil
+	}
+	clear(s.unheard.limits)
+	return s.unheard.save()
+}
+
+// lead records the learners that are still unheard in a term that this node leads.
+func (s *solo) lead(term uint64) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.unheard.limits) == 0 {
+		return nil
+	}
+	s.unheard.term = term
+	return s.unheard.save()
 }
 
 // greet records a peer's handshake. It returns soloOff unless the peer is ahead.
-func (s *solo) greet(peer, committed uint64) soloStage {
+func (s *solo) greet(peer, committed uint64) (soloStage, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if _, greeted := s.ahead[peer]; s.stage == soloWaiting || (s.stage == soloElected && !greeted) {
-		s.ahead[peer] = committed > s.end
+		s.ahead[peer] = committed > cmp.Or(s.unheard.limits[peer], s.end)
 	}
 	if s.ahead[peer] {
-		return s.stage
+		return s.stage, nil
 	}
-	return soloOff
+	return soloOff, s.unheard.forget(peer)
 }
 
 // elect ends the wait if it has timed out or all of peers have greeted, unless a peer is ahead.
@@ -70,10 +98,13 @@ func (s *solo) elect(peers []uint64, timedOut bool) (elected bool, ahead []uint6
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	greeted := slices.Sorted(maps.Keys(s.ahead))
-	silent := slices.ContainsFunc(peers, func(id uint64) bool { return !slices.Contains(greeted, id) })
+	silent := slices.DeleteFunc(slices.Clone(peers), func(id uint64) bool { return slices.Contains(greeted, id) })
 	ahead = slices.DeleteFunc(greeted, func(id uint64) bool { return !s.ahead[id] })
-	if len(ahead) == 0 && (timedOut || (len(peers) > 0 && !silent)) {
+	if len(ahead) == 0 && (timedOut || (len(peers) > 0 && len(silent) == 0)) {
 		s.stage = soloElected
+		for _, id := range silent {
+			s.unheard.limits[id] = cmp.Or(s.unheard.limits[id], s.end)
+		}
 	}
 	return s.stage == soloElected, ahead
 }
@@ -93,7 +124,12 @@ func (n *Node) checkSolo(h transport.Hello) error {
 	if h.Cluster == "" || h.Cluster != n.opts.ClusterID() {
 		h.Committed = 0
 	}
-	switch n.solo.greet(h.From, h.Committed) {
+	stage, err := n.solo.greet(h.From, h.Committed)
+	if err != nil {
+		n.warn("cannot record the return of a learner", err)
+		return transport.ErrUndecided
+	}
+	switch stage {
 	case soloWaiting:
 		if n.solo.ranAlone.Load() && n.faults.own().Kind == 0 {
 			return transport.ErrUndecided // until the log is replayed: see passesSoloCheck
@@ -138,7 +174,7 @@ func (g *Group) beginSolo() {
 	if g.system() && (g.blank || g.env.opts.Offline) {
 		g.env.solo.checked.Store(true)
 	} else if g.system() {
-		g.env.solo.begin(soloWaiting, g.logEnd().index)
+		g.env.solo.begin(g.logEnd().index, loadUnheard(g.env.opts.FS, g.env.opts.Dir, g.term))
 		_, err := g.env.opts.FS.Stat(g.alonePath())
 		g.env.solo.ranAlone.Store(!errors.Is(err, fs.ErrNotExist))
 	}
@@ -212,7 +248,7 @@ func (g *Group) passesSoloCheck() bool {
 
 // endSolo is called when the system group has other voters.
 func (g *Group) endSolo() {
-	g.env.solo.begin(soloOff, 0)
+	g.warnOfSoloRecord(g.env.solo.stop())
 	g.markAlone(false)
 }
 
@@ -233,6 +269,17 @@ func (g *Group) markAlone(alone bool) {
 	case was && !alone:
 		err = durable.Remove(g.env.opts.FS, g.alonePath())
 	}
+	g.warnOfSoloRecord(err)
+}
+
+// noteSoloTerm is called before a new term reaches the disk.
+func (g *Group) noteSoloTerm(term uint64) {
+	if g.system() && term > g.term {
+		g.warnOfSoloRecord(g.env.solo.lead(term))
+	}
+}
+
+func (g *Group) warnOfSoloRecord(err error) {
 	if err != nil {
 		g.logger.Warn("cannot record whether this node runs alone", "error", err)
 	}

@@ -508,8 +508,8 @@
 - name: only-voter-ignores-later-members
   breaks: A copy from before its cluster grew stops once it meets a later voter.
   file: replication/solo.go
-  old: '= committed > s.end'
-  new: '= !planted() && committed > s.end'
+  old: '= committed > cmp.Or('
+  new: '= !planted() && committed > cmp.Or('
   test: cmd/internal/testing/simulation TestACopyThatHasElectedItselfInIsolationIsExcludedAndHarmsNoOtherNode
 
 - name: new-group-counts-as-lost

@@ -90,8 +90,17 @@ func TestACopyFromAnyStageOfAClustersGrowthCatchesUp(t *testing.T) {
 	})
 }
 
+// outgrow makes the log of the node's system group longer than that of another node.
+func (n *Node) outgrow(other *Node) {
+	commit := func(x *Node) uint64 { return x.process.started.Load().Groups().Status(0).Commit }
+	for commit(n) < commit(other)+50 {
+		put := request(http.MethodPut, "/api/global-parameters/padding", map[string]any{"value": commit(n)})
+		n.world.Await("the log grows", func() error { return put(n) })
+	}
+}
+
 func TestACopyThatHasElectedItselfInIsolationIsExcludedAndHarmsNoOtherNode(t *testing.T) {
-	runCases(t, map[string]bool{"it keeps running": false, "it restarts": true}, func(w *World, restarts bool) {
+	runCases(t, map[string]int{"it keeps running": 0, "it restarts": 1, "it restarts in isolation": 2}, func(w *World, restarts int) {
 		s, copies := grownSite(w)
 		n := s.Nodes[0]
 		forks := 0
@@ -103,12 +112,14 @@ func TestACopyThatHasElectedItselfInIsolationIsExcludedAndHarmsNoOtherNode(t *te
 			if forked {
 				forks++
 				n.storeWork(20)
+				n.outgrow(s.Nodes[1])
 			}
-			if restarts {
-				n.Kill()
-				for i := range 10 { // the system group's log passes that of the fork
-					s.createVhost(fmt.Sprint("vhost", forks, "-", i), "{}")
+			for i := range restarts {
+				if i > 0 {
+					n.Start()
+					time.Sleep(10 * time.Second)
 				}
+				n.Kill()
 			}
 			heal()
 			n.Start()
