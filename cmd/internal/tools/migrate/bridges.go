@@ -123,8 +123,18 @@ func moveParameter(ctx context.Context, from, to Admin, p api.Parameter) error {
 		// The copy stays, because its queue may hold the only copy of some messages.
 		return fmt.Errorf("its copy does not run (%w): fix the cause and run the command again, or delete the copy", err)
 	}
+	if readsExchange(p) {
+		return errors.New("its copy runs, but the original reads an exchange through a queue that ends with it: " +
+			"delete the original yourself once that queue is empty, because both forward each new message")
+	}
 	_, err = from(http.MethodDelete, path, nil)
 	return err
+}
+
+// readsExchange reports whether a shovel has a private queue. Its source may be a third broker, whose queues are unknown.
+func readsExchange(p api.Parameter) bool {
+	var value map[string]any
+	return json.Unmarshal(p.Value, &value) == nil && value["src-exchange"] != nil
 }
 
 func equalJSON(a, b json.RawMessage) bool {

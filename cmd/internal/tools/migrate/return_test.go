@@ -95,6 +95,24 @@ func TestABridgeIsDeletedOnlyAfterItsCopyHasRun(t *testing.T) {
 	}
 }
 
+func TestAShovelWithAPrivateQueueIsNotDeleted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		broker := func(method, path string, _ any) ([]byte, error) {
+			if method == http.MethodDelete {
+				t.Error("the original is deleted")
+			}
+			if strings.HasPrefix(path, "/api/shovels") {
+				return []byte(`[{"name":"s","state":"running"}]`), nil
+			}
+			return []byte("{}"), nil
+		}
+		p := api.Parameter{Vhost: "/", Component: "shovel", Name: "s", Value: []byte(`{"src-exchange":"orders"}`)}
+		if err := moveParameter(t.Context(), broker, broker, p); !strings.Contains(fmt.Sprint(err), "once that queue is empty") {
+			t.Error(err)
+		}
+	})
+}
+
 func TestDelayedMessagesStayIfRabbitMQWouldLoseThem(t *testing.T) {
 	waiting := api.DelayedMessage{HeldMessage: api.HeldMessage{Exchange: "later"}, Encoded: &api.EncodedMessage{}}
 	here := func(method, path string, _ any) ([]byte, error) {
