@@ -140,7 +140,7 @@ func (m *Machine) applyCancel(x *entry.Cancel) {
 		m.giveBackOwed(c)
 	}
 	m.replyNamed(h, entry.KindCancel, x.NoWait, x.Tag, 0, 0)
-	if c != nil {
+	if c != nil && !m.sparesQueue(c) {
 		m.autoDelete(c.queue)
 	}
 }

@@ -317,7 +317,7 @@ func (m *Machine) release(h *channel, how ending) {
 func (m *Machine) deleteLeft(consumers []*consumer, how ending) {
 	var left []*queue
 	for _, c := range consumers {
-		if !m.outlasts(c.queue, how) {
+		if !m.outlasts(c.queue, how) && !m.sparesQueue(c) {
 			left = append(left, c.queue)
 		}
 	}

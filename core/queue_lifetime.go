@@ -50,6 +50,12 @@ func IsMover(arguments []byte) bool {
 	return len(arguments) > 0 && int(arguments[0]) == len(ArgumentMover) && bytes.HasPrefix(arguments[1:], []byte(ArgumentMover))
 }
 
+// sparesQueue reports whether the end of a consumer leaves its auto-delete queue in place. A mover
+// ends when the other broker fails, which must not delete durable messages.
+func (m *Machine) sparesQueue(c *consumer) bool {
+	return c.queue.AutoDelete && c.queue.Durable && IsMover(c.Arguments) && m.has(feature.UnchangedMoves)
+}
+
 // describeToMover completes a delivery if its consumer has ArgumentMover.
 func (m *Machine) describeToMover(e *Effect, c *consumer, r *ready.Ref) {
 	if !IsMover(c.Arguments) || !m.has(feature.UnchangedMoves) {

@@ -204,13 +204,13 @@ func (c *client091) read() error {
 			return refusal091(x.ReplyCode, x.ReplyText)
 		case *wire.ConnectionCloseOk:
 			return errClosed
-		case *wire.BasicDeliver, *wire.BasicReturn:
+		case *wire.BasicDeliver, *wire.BasicGetOk, *wire.BasicReturn:
 			content, err := c.nextContent()
 			if err != nil {
 				return err
 			}
 			c.event(m, content)
-		case *wire.BasicAck, *wire.BasicNack, *wire.BasicCancel, *wire.ConnectionBlocked, *wire.ConnectionUnblocked:
+		case *wire.BasicAck, *wire.BasicNack, *wire.BasicCancel, *wire.BasicGetEmpty, *wire.ConnectionBlocked, *wire.ConnectionUnblocked:
 			c.event(m, nil)
 		case *wire.ChannelFlow:
 			c.method(channel, &wire.ChannelFlowOk{Active: x.Active})

@@ -35,6 +35,7 @@ type source091 struct {
 	window     int  // the prefetch of the next consumer; 0 for the capacity of deliveries
 	backlog    int  // the queue's ready messages when the consumer started
 	unchanged  bool // as in terminus
+	polls      polls
 }
 
 // source091 connects to a source and prepares its queue. It does not consume yet.
@@ -157,6 +158,14 @@ func (s *source091) handle(m wire.Method, content *parcel) {
 		content.arrived = time.Now()
 		content.received(s.ours)
 		s.hand(content, s.deliveries)
+	case *wire.BasicGetOk:
+		s.polls.lastTag.Store(m.DeliveryTag)
+		s.polls.answered(m.MessageCount)
+		s.handle(&wire.BasicDeliver{
+			DeliveryTag: m.DeliveryTag, Redelivered: m.Redelivered, Exchange: m.Exchange, RoutingKey: m.RoutingKey,
+		}, content)
+	case *wire.BasicGetEmpty:
+		s.polls.answered(0)
 	case *wire.BasicCancel:
 		s.fail(errDeleted)
 	case *wire.ChannelClose:

@@ -47,7 +47,9 @@ type Envelope struct {
 type Transfer struct {
 	from      *metered
 	to        *outlet
+	local     bool // the source is in this cluster
 	consuming bool
+	polling   bool                  // it consumes with basic.get
 	consumers int                   // how many were started
 	obstacle  atomic.Pointer[error] // never nil
 	counts    counts
@@ -91,7 +93,7 @@ func (o *TransferOptions) as(b Broker, end, expirySeconds string) caller {
 
 // OpenTransfer connects both ends, and consumes nothing yet. The Transfer outlasts ctx, until it is closed.
 func OpenTransfer(ctx context.Context, o TransferOptions) (*Transfer, error) {
-	t := &Transfer{ended: make(chan struct{})}
+	t := &Transfer{local: o.From.at.here(), ended: make(chan struct{})}
 	t.obstacle.Store(new(error))
 	copies := o.Destination == ""
 	to := &terminus{queue: o.Destination, predeclared: true, unchanged: !copies, private: o.Private, copies: copies}
@@ -182,7 +184,7 @@ func (t *Transfer) Consume(ctx context.Context, window int) error {
 	return t.from.consume(context.WithoutCancel(ctx), "migration-"+strconv.Itoa(t.consumers), nil, nil)
 }
 
-// Consuming reports whether the Transfer is among the source's consumers.
+// Consuming reports whether the Transfer takes messages from the source.
 func (t *Transfer) Consuming() bool { return t.consuming }
 
 // Pause cancels the source's consumer. Messages that it has received are still forwarded.
@@ -193,8 +195,12 @@ func (t *Transfer) Pause(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), SettleTimeout)
 	defer cancel()
 	t.consuming = false
+	defer t.Acknowledge()
+	if t.polling {
+		t.polling = false
+		return t.from.ping(ctx) // the answer follows the requested messages
+	}
 	_, err := t.from.call(ctx, mainChannel, &wire.BasicCancel{ConsumerTag: t.from.tag})
-	t.Acknowledge()
 	return err
 }
 
@@ -209,6 +215,9 @@ func (t *Transfer) Acknowledge() {
 	if tag := t.from.finishedTag.Load(); tag > t.from.acknowledgedTag {
 		t.from.acknowledgedTag = tag
 		t.from.source091.settle(&parcel{tag: tag})
+	}
+	if t.polling && !t.leaving.Load() {
+		t.from.poll()
 	}
 }
 

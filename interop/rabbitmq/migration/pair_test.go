@@ -25,6 +25,7 @@ func testAll(t *testing.T, rabbit *harness.RabbitMQ) {
 	t.Run("a trial takes nothing", b.trialTakesNothing)
 	t.Run("applications move in random orders", b.applicationsMove)
 	t.Run("interruptions lose nothing", b.interruptionsLoseNothing)
+	t.Run("an auto-delete queue outlasts a kill", b.autoDeleteQueueOutlastsAKill)
 }
 
 type brokers struct {

@@ -92,11 +92,14 @@ type queue struct {
 // private reports whether the queue cannot be declared under its name at the other broker. That of an
 // MQTT session is private, because each broker declares it in its own way.
 func (q *queue) private() bool {
-	return q.Exclusive || strings.HasPrefix(q.Name, "amq.") || strings.HasPrefix(q.Name, "mqtt-subscription-")
+	return q.Exclusive || strings.HasPrefix(q.Name, "amq.") || q.ofMQTT()
 }
 
-// lasting reports whether the queue outlasts a restart of its broker.
-func (q *queue) lasting() bool { return q.Durable && !q.Exclusive }
+func (q *queue) ofMQTT() bool { return strings.HasPrefix(q.Name, "mqtt-subscription-") }
+
+// lasting reports whether the queue may outlast a restart of its broker. Understudy lists that of an MQTT
+// session as exclusive.
+func (q *queue) lasting() bool { return q.Durable && (!q.Exclusive || q.ofMQTT()) }
 
 func (q *queue) expires() bool { return q.Arguments.has("x-expires") || q.Policy.has("expires") }
 

@@ -57,7 +57,15 @@ func (p *pair) copyExchange(s *survey, to side, name string) bool {
 
 // copyQueue declares the other half of a queue.
 func (p *pair) copyQueue(s *survey, to side, q *queue) bool {
-	ok := p.declare(to, queueName(q.Name), q.Arguments, func(ch *amqp.Channel, t amqp.Table) error {
+	ok := p.declareHalf(to, q)
+	if ok {
+		s.at[to].queues[q.Name] = &queue{Name: q.Name, Type: q.Type, Durable: q.Durable, AutoDelete: q.AutoDelete, Arguments: q.Arguments}
+	}
+	return ok
+}
+
+func (p *pair) declareHalf(to side, q *queue) bool {
+	return p.declare(to, queueName(q.Name), q.Arguments, func(ch *amqp.Channel, t amqp.Table) error {
 		const argument = "x-queue-type"
 		if q.Type == "quorum" {
 			t[argument] = q.Type
@@ -67,15 +75,15 @@ func (p *pair) copyQueue(s *survey, to side, q *queue) bool {
 		_, err := ch.QueueDeclare(q.Name, q.Durable, q.AutoDelete, false, false, t)
 		return err
 	})
-	if ok {
-		s.at[to].queues[q.Name] = &queue{Name: q.Name, Type: q.Type, Durable: q.Durable, AutoDelete: q.AutoDelete, Arguments: q.Arguments}
-	}
-	return ok
 }
 
 func (p *pair) bind(s *survey, at side, b binding) bool {
 	ends := p.copyExchange(s, at, b.Source) && (b.Kind == toQueue || p.copyExchange(s, at, b.Destination))
-	return ends && p.declare(at, b, b.Arguments, func(ch *amqp.Channel, t amqp.Table) error {
+	return ends && p.declareBinding(at, b)
+}
+
+func (p *pair) declareBinding(at side, b binding) bool {
+	return p.declare(at, b, b.Arguments, func(ch *amqp.Channel, t amqp.Table) error {
 		if b.Kind == toQueue {
 			return ch.QueueBind(b.Destination, b.Key, b.Source, false, t)
 		}

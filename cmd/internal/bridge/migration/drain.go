@@ -21,7 +21,7 @@ func (r *route) drainAutoDelete() {
 		return
 	}
 	if err := r.drain(r.p.linked); err != nil {
-		r.p.o.Logger.Warn("migration leaves an auto-delete queue, which may end with its messages",
+		r.p.o.Logger.Warn("migration leaves messages in an auto-delete queue, which keeps them only if it is durable",
 			"queue", r.name, "at", r.p.ends[to.other()].Name, "reason", err)
 	}
 }

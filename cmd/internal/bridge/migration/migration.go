@@ -156,7 +156,7 @@ func (m *Migration) CleanUp(ctx context.Context, lockTimeout time.Duration) {
 		p.close()
 	}
 	if err != nil && ctx.Err() == nil {
-		m.o.Logger.Warn("migration leaves its queues to expire", "reason", err, "after", ownExpiry)
+		m.o.Logger.Warn("migration leaves its queues to expire", "reason", err)
 	}
 }
 

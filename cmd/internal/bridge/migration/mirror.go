@@ -105,14 +105,14 @@ func (m *mirror) deleteCopy(ctx context.Context, at side, q *queue, discard bool
 	})
 }
 
-// deleteUnusedCopies deletes the empty copies of auto-delete queues, which would otherwise fill without end.
+// deleteUnusedCopies deletes the empty copies of transient auto-delete queues, which would otherwise fill without end.
 func (m *mirror) deleteUnusedCopies(ctx context.Context) {
 	s := m.last.Load()
 	for name, known := range m.queues {
 		if known.copyAt == neither || s == nil {
 			continue
 		}
-		if q := s.at[known.copyAt].half(name); q != nil && q.AutoDelete {
+		if q := s.at[known.copyAt].half(name); q != nil && q.AutoDelete && !q.Durable {
 			m.deleteCopy(ctx, known.copyAt, q, false)
 		}
 	}

@@ -18,6 +18,9 @@ const (
 	ownExpiry    = 5 * time.Minute
 )
 
+// lastingExpiry is the only bound of a durable queue's proxy.
+const lastingExpiry = 7 * 24 * time.Hour
+
 // refusesTransient reports whether a broker allows only durable or exclusive queues, as RabbitMQ 4.3 does by
 // default. Its refusal ends the connection, so nothing else may be declared meanwhile.
 func (p *pair) refusesTransient(ctx context.Context, at side) bool {
@@ -50,13 +53,20 @@ func ownArguments(queueType string) amqp.Table {
 // publishes that reach a classic queue while its node is down.
 func (p *pair) declareOwn(id routeID, durable bool) bool {
 	at, name := id.home.other(), p.prefix+id.name
+	lasting := durable && id != tap
 	durable = durable || p.at[at].durableOnly
 	queueType := "classic"
 	if durable && id == tap {
 		queueType = "quorum"
 	}
+	arguments := ownArguments(queueType)
+	if lasting { // its messages are durable, and must outlast a long outage of the other broker
+		arguments["x-expires"] = lastingExpiry.Milliseconds()
+		delete(arguments, "x-max-length")
+		delete(arguments, "x-max-length-bytes")
+	}
 	return p.declare(at, queueName(name), "", func(ch *amqp.Channel, _ amqp.Table) error {
-		_, err := ch.QueueDeclare(name, durable, false, false, false, ownArguments(queueType))
+		_, err := ch.QueueDeclare(name, durable, false, false, false, arguments)
 		return err
 	})
 }
@@ -116,6 +126,6 @@ func (p *pair) retire(id routeID, bindings []binding) {
 		err = p.deleteOwn(p.ctx, at, name)
 	}
 	if err != nil {
-		p.o.Logger.Warn("migration leaves a queue to expire", "queue", name, "at", p.ends[at].Name, "reason", err, "after", ownExpiry)
+		p.o.Logger.Warn("migration leaves a queue to expire", "queue", name, "at", p.ends[at].Name, "reason", err)
 	}
 }

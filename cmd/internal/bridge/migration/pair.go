@@ -48,6 +48,7 @@ type pair struct {
 	hurry     task.Signal // requests a survey
 	transfers atomic.Int64
 	notes     notes
+	standIns  sync.Map // has the routeID of each stand-in that a goroutine is working on
 
 	mu        sync.Mutex
 	routes    map[routeID]*route

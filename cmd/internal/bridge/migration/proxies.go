@@ -38,6 +38,8 @@ func (p *pair) adjustProxies(s *survey, wanted map[routeID]bool) {
 			name, own := strings.CutPrefix(proxy, p.prefix)
 			switch id := (routeID{name, home}); {
 			case !own || wanted[id]:
+			case s.at[home].half(name) != nil:
+				p.retireStandIn(s, id)
 			case isDirectReply(name) && p.awaitsReplies(id):
 				wanted[id] = true
 			default:

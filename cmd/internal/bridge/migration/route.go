@@ -23,6 +23,7 @@ type route struct {
 	flow   *flow // nil while there is no connection
 	// autoDelete is set for a half that the end of its last consumer deletes.
 	autoDelete [2]bool
+	durable    [2]bool
 
 	// pair.mu guards these fields.
 	wanted   bool
@@ -67,7 +68,7 @@ func (r *route) run() {
 			task.Sleep(ctx, noteLifetime) // RabbitMQ logs each request for a missing queue
 		case r.flow == nil:
 			task.Sleep(ctx, next)
-		case r.demand.idle(time.Now()):
+		case r.demand.idle(time.Now()) && !r.flow.Polling():
 			r.acknowledgeFor(ctx, max(next, surveyInterval)) // its consumer needs no count to get the next message
 		default:
 			r.acknowledgeFor(ctx, min(next, surveyInterval))
@@ -128,6 +129,7 @@ func (r *route) countHalf(ctx context.Context, at side) (half, error) {
 		return half{exists: true, consumers: 1}, nil // only its client may count a private queue
 	case r.home == neither:
 		r.autoDelete[at] = q.AutoDelete
+		r.durable[at] = q.Durable
 		r.demand.ordered = q.ordered() || (at == here && r.demand.ordered)
 	}
 	ready, consumers, err := r.p.at[at].probe.Count(ctx, r.names[at])
@@ -136,7 +138,7 @@ func (r *route) countHalf(ctx context.Context, at side) (half, error) {
 		return half{}, nil
 	case r.home != neither:
 		consumers = 0
-	case r.flow != nil && r.flow.to != at && r.flow.Consuming():
+	case r.flow != nil && r.flow.to != at && r.flow.Consuming() && !r.flow.Polling():
 		consumers = max(consumers-1, 0)
 	}
 	return half{true, ready, consumers}, err
@@ -150,14 +152,6 @@ func (r *route) forwarded() int {
 	return r.flow.Forwarded()
 }
 
-// abandoned reports whether a half is auto-delete, and has no application's consumer.
-func (r *route) abandoned(at side) bool {
-	return r.autoDelete[at] && r.demand.halves[at].exists && r.demand.halves[at].consumers == 0
-}
-
-// keepsAlive reports whether the route is the last consumer of an auto-delete queue.
-func (r *route) keepsAlive() bool { return r.abandoned(r.flow.to.other()) }
-
 // unpaced reports whether the flow ignores the length of its destination.
 func (r *route) unpaced() bool { return r.home != neither || r.keepsAlive() || r.demand.takesAll() }
 
@@ -168,7 +162,9 @@ func (r *route) steer(ctx context.Context) error {
 		if r.keepsAlive() && time.Since(d.turned) < orphanGrace {
 			return nil
 		}
+		from := r.flow.to.other()
 		r.close()
+		r.deleteIfEnded(ctx, from)
 		return nil // the next count includes the messages that were in flight
 	}
 	if d.towards == neither {
@@ -184,6 +180,9 @@ func (r *route) steer(ctx context.Context) error {
 		if err := r.open(ctx); err != nil {
 			return err
 		}
+	case r.mustSpare() && !r.flow.Sparing() && empty && r.flow.Obstacle() == "":
+		r.renewSource()
+		return nil
 	case d.idle(time.Now()) && empty && !r.flow.InFlight() && !r.keepsAlive() && (!awaited || open > standingTransfers):
 		r.close()
 		return nil
@@ -208,6 +207,9 @@ func (r *route) pace(ctx context.Context) error {
 		if !f.Consuming() || window != f.window {
 			f.window = window
 			f.fullSince = time.Time{}
+			if r.mustSpare() {
+				return f.ConsumeSparing(ctx, window)
+			}
 			return f.Consume(ctx, window)
 		}
 	case f.Consuming() && (window < f.window || (!f.fullSince.IsZero() && time.Since(f.fullSince) > fullTimeout)):

@@ -59,8 +59,7 @@ var splitUsages = []usage{
 		listed("queue that is auto-delete and keeps durable messages", func(q *queue) bool {
 			return q.AutoDelete && q.Durable && !q.Exclusive
 		}),
-		"an interruption deletes its part at the broker without consumers, with the messages that are not forwarded yet: " +
-			"move its publishers and consumers together, or declare it without auto-delete",
+		"a broker deletes its part when its last consumer leaves: stop the consumers at one broker before you start them at the other",
 	},
 	{
 		listed("queue that is read with basic.get", func(q *queue) bool {

@@ -50,6 +50,53 @@ func TestQueuesWithoutConsumersKeepTheirMessagesInEveryMode(t *testing.T) {
 	}
 }
 
+func (c *client) lasting(name string, autoDelete bool) string {
+	c.t.Helper()
+	q, err := c.QueueDeclare(name, true, autoDelete, false, false, nil)
+	must(c.t, err)
+	c.bind(q.Name, "amq.fanout", "")
+	return q.Name
+}
+
+func TestEachKindOfDurableQueueGetsTheMessagesFromItsBrokersOutage(t *testing.T) {
+	simulate(t, func(t *testing.T, s *scene) {
+		s.move()
+		s.bothWays(func(home, away *broker) {
+			c := home.client()
+			queues := []string{c.lasting("jobs", false), c.lasting("news", true), c.lasting("", false), c.lasting("", true)}
+			for _, queue := range queues {
+				c.consume(queue, 0)
+			}
+			time.Sleep(2 * delay)
+			nodetest.Stop(t, home.Node)
+			time.Sleep(time.Minute)
+			away.client().fill("amq.fanout", "", 5)
+			time.Sleep(5 * time.Minute)
+			home.start()
+			c = home.client()
+			for _, queue := range queues {
+				t.Log(queue)
+				expect(t, c.consume(queue, 0), "amq.fanout", "", 5)
+			}
+			c.leave()
+		})
+	})
+}
+
+func TestADurableAutoDeleteQueueEndsAtBothBrokersWithItsSubscriber(t *testing.T) {
+	simulate(t, func(t *testing.T, s *scene) {
+		s.move()
+		s.bothWays(func(home, away *broker) {
+			c := home.client()
+			c.consume(c.lasting("news", true), 0)
+			time.Sleep(2 * delay)
+			c.leave()
+			away.client().fill("amq.fanout", "", 5)
+			s.awaitQueues(1)
+		})
+	})
+}
+
 func TestACopyWithMessagesOutlastsItsTransientOriginal(t *testing.T) {
 	simulate(t, func(t *testing.T, s *scene) {
 		nodetest.Call(t, s.there, "PUT", "/api/queues/%2F/jobs", `{"durable":false}`, 201)

@@ -1,0 +1,77 @@
+package migration
+
+import (
+	"context"
+	"slices"
+
+	amqp "github.com/rabbitmq/amqp091-go"
+)
+
+// This file decides when the half of an auto-delete queue ends, if only a route reads it.
+
+// abandoned reports whether a half is auto-delete, and has no application's consumer.
+func (r *route) abandoned(at side) bool {
+	return r.autoDelete[at] && r.demand.halves[at].exists && r.demand.halves[at].consumers == 0
+}
+
+// keepsAlive reports whether the route is the last consumer of an auto-delete queue.
+func (r *route) keepsAlive() bool { return r.abandoned(r.flow.to.other()) }
+
+// mustSpare reports whether the flow's source has to outlast an interruption, although it is auto-delete.
+func (r *route) mustSpare() bool { return r.keepsAlive() && r.durable[r.flow.to.other()] }
+
+// deleteIfEnded deletes a spared half after its subscription has ended at the other broker. It also checks the
+// listing, because RabbitMQ cannot count a queue whose node is down.
+func (r *route) deleteIfEnded(ctx context.Context, at side) {
+	s := r.p.last.Load()
+	ended := s.err == nil && s.at[at.other()].queues[r.name] == nil && !r.demand.halves[at.other()].exists
+	if !ended || !r.abandoned(at) || !r.durable[at] {
+		return
+	}
+	_ = r.p.at[at].declare.Do(ctx, func(ch *amqp.Channel) error { // the broker refuses if the subscriber has moved there
+		_, err := ch.QueueDelete(r.name, true, false, false)
+		return err
+	})
+}
+
+// renewSource replaces an empty half whose last consumer is the route, because the application has left. The new
+// half has never had a consumer, so it outlasts an interruption. A proxy stands in for it meanwhile.
+func (r *route) renewSource() {
+	p, at, id := r.p, r.flow.to.other(), routeID{r.name, r.flow.to}
+	s := p.last.Load()
+	if s.err != nil { // the half's bindings are unknown
+		return
+	}
+	if _, busy := p.standIns.LoadOrStore(id, true); busy {
+		return
+	}
+	defer p.standIns.Delete(id)
+	q, bindings := s.at[at].half(r.name), s.at[at].byQueue[r.name]
+	copies := slices.Clone(bindings)
+	for i := range copies {
+		copies[i].Destination = p.prefix + r.name
+	}
+	fails := func(b binding) bool { return !p.declareBinding(at, b) }
+	if q == nil || !p.declareProxy(id, true) || slices.ContainsFunc(copies, fails) {
+		return
+	}
+	r.close()
+	if p.declareHalf(at, q) && !slices.ContainsFunc(bindings, fails) {
+		p.retire(id, copies)
+	}
+}
+
+// retireStandIn empties and deletes the proxy that an interrupted renewSource has left.
+func (p *pair) retireStandIn(s *survey, id routeID) {
+	if !s.hasBothHalves(id.name) {
+		return
+	}
+	if _, busy := p.standIns.LoadOrStore(id, true); busy {
+		return
+	}
+	bindings := s.at[id.home.other()].byQueue[p.prefix+id.name]
+	p.spawn(func() {
+		defer p.standIns.Delete(id)
+		p.retire(id, bindings)
+	})
+}

@@ -1,0 +1,109 @@
+//go:build interop
+
+package migration
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	amqp "github.com/rabbitmq/amqp091-go"
+
+	"github.com/understudy-mq/understudy/interop/harness"
+)
+
+// subscribe consumes from a durable auto-delete queue, and returns the connection too.
+func (p *pair) subscribe(uri string) (*amqp.Connection, <-chan amqp.Delivery) {
+	conn, err := amqp.Dial(uri)
+	p.must(err)
+	p.t.Cleanup(func() { _ = conn.Close() })
+	ch, err := conn.Channel()
+	p.must(err)
+	_, err = ch.QueueDeclare("news", true, true, false, false, nil)
+	p.must(err)
+	p.must(ch.QueueBind("news", "news", "amq.direct", false, nil))
+	in, err := ch.Consume("news", "", true, false, false, false, nil)
+	p.must(err)
+	return conn, in
+}
+
+// awaitConsumers waits until the subscriber's queue has a binding at RabbitMQ, and so many consumers.
+func (p *pair) awaitConsumers(n int) {
+	harness.Eventually(p.t, func(context.Context) error {
+		return connected(p.there, func(ch *amqp.Channel) error {
+			q, err := ch.QueueDeclarePassive("news", true, true, false, false, nil)
+			bindings := p.askRabbitMQ("GET", "/api/bindings/"+p.vhost, "")
+			if err == nil && (q.Consumers != n || !strings.Contains(bindings, "amq.direct")) {
+				return fmt.Errorf("the queue has %d consumers, and the bindings are %s", q.Consumers, bindings)
+			}
+			return err
+		})
+	})
+}
+
+func (p *pair) expectBacklog(in <-chan amqp.Delivery) {
+	begun := time.Now()
+	for i := range backlog {
+		d, err := receive(in)
+		for strings.HasPrefix(d.MessageId, "rolling") { // a duplicate from before the kill
+			d, err = receive(in)
+		}
+		if err != nil || d.MessageId != fmt.Sprint(i) || d.RoutingKey != "news" {
+			p.t.Fatalf("message %d has the id %q and the key %q: %v", i, d.MessageId, d.RoutingKey, err)
+		}
+	}
+	p.t.Logf("%d messages took %v", backlog, time.Since(begun))
+}
+
+// publishUntilRenewed publishes at RabbitMQ until the migration is no consumer there, and expects every message.
+func (p *pair) publishUntilRenewed(in <-chan amqp.Delivery) {
+	ctx, stop := context.WithCancel(p.t.Context())
+	defer stop()
+	missing, ended := map[string]bool{}, make(chan error, 1)
+	go func() {
+		ended <- connected(p.there, func(ch *amqp.Channel) error {
+			for i := 0; ctx.Err() == nil; i++ {
+				// RabbitMQ may refuse a publish that meets the deletion of its queue.
+				if id := fmt.Sprint("rolling ", i); publish(ch, "amq.direct", "news", amqp.Publishing{MessageId: id}) == nil {
+					missing[id] = true
+				}
+			}
+			return nil
+		})
+	}()
+	p.awaitConsumers(0)
+	stop()
+	p.must(<-ended)
+	p.t.Logf("%d messages were confirmed during the move", len(missing))
+	for len(missing) > 0 {
+		d, err := receive(in)
+		if err != nil {
+			p.t.Fatalf("these messages are lost: %v", missing)
+		}
+		delete(missing, d.MessageId)
+	}
+}
+
+// The subscriber moves here in a rolling deployment, so the migration first is a consumer at RabbitMQ.
+func (b brokers) autoDeleteQueueOutlastsAKill(t *testing.T) {
+	p := b.pair(t, "auto-delete")
+	former, _ := p.subscribe(p.there)
+	_, in := p.subscribe(p.here)
+	p.migrate("start")
+	p.awaitConsumers(2)
+	p.must(former.Close())
+	p.publishUntilRenewed(in)
+	b.node.Kill9()
+	p.fill(p.there, "news", backlog)
+	p.must(b.node.Start())
+	p.must(b.node.WaitReady(t.Context()))
+	_, in = p.subscribe(p.here)
+	p.expectBacklog(in)
+	p.awaitConsumers(0)
+	p.fill(p.there, "news", backlog)
+	p.migrate("stop")
+	p.expectBacklog(in)
+	p.awaitLength(p.there, "news", exactly(0))
+}
