@@ -2,6 +2,7 @@ package datadir
 
 import (
 	"cmp"
+	"encoding/json"
 	"errors"
 	"os"
 	"path/filepath"
@@ -42,6 +43,9 @@ func (d *Dir) restore(names []string) (err error) {
 	for _, name := range names {
 		required := durable.EqualsCopy(d.raw, d.Path(IdentityFile), FileBytesMax)
 		if name == IdentityFile {
+			if !required && d.wasDowngraded() {
+				continue
+			}
 			required, _ = d.Has(LogDir)
 		}
 		repaired, failure := durable.Restore(d.fsOf(name), d.Path(name), FileBytesMax, required)
@@ -51,6 +55,44 @@ func (d *Dir) restore(names []string) (err error) {
 		err = errors.Join(err, failure)
 	}
 	return err
+}
+
+// versionsWithoutCopies are the releases that record their version, but update no copies.
+var versionsWithoutCopies = []string{"0.2.0", "0.3.0", "0.4.0", "0.5.0"}
+
+// wasDowngraded reports whether one of those releases has written the identity file. Its version may differ from
+// that of the copy by one bit, which would look like damage.
+func (d *Dir) wasDowngraded() bool {
+	var id Identity
+	b, err := durable.Read(d.raw, d.Path(IdentityFile), FileBytesMax)
+	if err != nil || json.Unmarshal(b, &id) != nil {
+		return false
+	}
+	return id.Version != d.program.Version && slices.Contains(versionsWithoutCopies, id.Version)
+}
+
+// removeStaleCopies must precede a write of the identity file, which then vouches for the other copies. It needs
+// no free space. d.copying is held.
+func (d *Dir) removeStaleCopies() error {
+	if d.fresh || durable.EqualsCopy(d.raw, d.Path(IdentityFile), FileBytesMax) {
+		return nil
+	}
+	for _, name := range slices.Concat([]string{KeyringFile}, copiedNames) {
+		if durable.EqualsCopy(d.fsOf(name), d.Path(name), FileBytesMax) {
+			continue
+		}
+		if err := d.removeCopy(name); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (d *Dir) removeCopy(name string) error {
+	if err := durable.Remove(d.fs, d.Path(name+durable.CopySuffix)); !errors.Is(err, os.ErrNotExist) {
+		return err
+	}
+	return nil
 }
 
 // CheckCopies repairs the small files and their copies from each other. It also reports the repairs of Open.
@@ -80,7 +122,7 @@ func (d *Dir) withoutCopy(name string, remove func() error) error {
 	if hasCopy(name) {
 		d.copying.Lock()
 		defer d.copying.Unlock()
-		if err := durable.Remove(d.fs, d.Path(name+durable.CopySuffix)); err != nil && !errors.Is(err, os.ErrNotExist) {
+		if err := d.removeCopy(name); err != nil {
 			return err
 		}
 	}

@@ -368,6 +368,11 @@ func (d *Dir) Replace(name string, b []byte) error {
 	if hasCopy(name) {
 		d.copying.Lock()
 		defer d.copying.Unlock()
+		if name == IdentityFile {
+			if err := d.removeStaleCopies(); err != nil {
+				return err
+			}
+		}
 		return durable.ReplaceWithCopy(d.fsOf(name), d.Path(name), b)
 	}
 	return durable.Replace(d.fs, filepath.Join(d.path, name), b)
