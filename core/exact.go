@@ -75,7 +75,9 @@ func (m *Machine) applyAttachExact(x *entry.AttachExact) {
 	if e := m.finishAttach(s, client{}, x.Request); e != nil {
 		e.Record = resumption
 	}
+	from := len(m.unsealed)
 	m.resendEffects(t, received)
+	m.noteWrittenAtResume(s, m.unsealed[from:])
 	m.continueConsumers(s)
 }
 
@@ -132,14 +134,32 @@ func (m *Machine) thaw(s *session, x *entry.AttachExact) {
 	s.Epoch = max(s.Epoch, m.header.Generation<<epochCounterBits)
 	m.connect(s, &x.Attach)
 	for _, h := range s.channels {
-		m.dropParts(h) // the client resends an incomplete message from its start
-		if !h.Dead {
-			m.noteWritten(h, h.LastTag) // the transcript keeps the deliveries that the client has not received
-		}
+		m.dropParts(h)       // the client resends an incomplete message from its start
 		if len(h.Runs) > 0 { // an outage does not count toward the acknowledgement timeout
 			h.Runs = []run{{Tag: h.Runs[0].Tag, Stamp: m.header.Stamp, Epoch: s.Epoch}}
 		}
 		m.touch(h)
+	}
+}
+
+// noteWrittenAtResume replaces the entry.Written commands that the former connection may have lost. It stops
+// before a channel's first no-ack delivery among resent, which returns to its queue if the node cannot read it.
+func (m *Machine) noteWrittenAtResume(s *session, resent []Effect) {
+	firstUnsent := map[uint16]uint64{}
+	for i := range resent {
+		e := &resent[i]
+		if (e.Kind == EffectDelivered || e.Kind == EffectGot) && e.NoAck && firstUnsent[e.Channel] == 0 {
+			firstUnsent[e.Channel] = e.Tag
+		}
+	}
+	for _, h := range s.channels {
+		last := h.LastTag
+		if tag := firstUnsent[h.Number]; tag != 0 {
+			last = min(last, tag-1)
+		}
+		if !h.Dead {
+			m.noteWritten(h, last)
+		}
 	}
 }
 

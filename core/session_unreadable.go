@@ -10,8 +10,8 @@ func (m *Machine) applyUnreadable(x *entry.Unreadable) {
 	if s == nil || !m.has(feature.UnreadableDeliveries) {
 		return
 	}
-	// An exact session resumes, and sends everything again. But a resume settles its no-ack deliveries, which
-	// would be lost if the message stayed unreadable.
+	// An exact session resumes, and sends everything again. But its no-ack deliveries would be lost with
+	// the session if the message stayed unreadable.
 	if s.exact() && !x.End && s.noAck == 0 {
 		return
 	}

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/coretest"
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
@@ -65,5 +66,19 @@ func TestAnExactSessionReturnsItsNoAckDeliveriesBehindAnUnreadableOne(t *testing
 		if ready, _, _ := d.Machine.Messages("/", "q", 0, 10); len(ready) != want {
 			t.Errorf("with no-ack %v, %d messages are ready, want %d", noAck, len(ready), want)
 		}
+	}
+}
+
+func TestAResumeSettlesOnlyTheNoAckDeliveriesThatItsClientHas(t *testing.T) {
+	d := newExactSession(t, core.New)
+	d.Batch(1, &entry.Consume{Ref: ref, Queue: "q", Tag: "c", NoAck: true})
+	sent := only(d.Batch(1, slices.Repeat([]entry.Command{publishTo("", "q", nil)}, 10)...), core.EffectDelivered)
+	resumed := ref
+	resumed.Epoch = only(d.Batch(1, attachExact("e", 2, uint64(sent[2].Sequence))), core.EffectAttached)[0].Epoch
+	d.Batch(1, &entry.Publish{Ref: resumed, Record: coretest.Record("", "q", nil, "x")})
+	d.Batch(1, &entry.Unreadable{Ref: resumed}, &entry.Detach{Ref: resumed})
+	passTime(d, 1000)
+	if ready, _, _ := d.Machine.Messages("/", "q", 0, 11); len(ready) != 8 {
+		t.Errorf("%d messages are ready, want the 8 that the client has not received", len(ready))
 	}
 }
