@@ -139,7 +139,7 @@ func (m *Machine) bind(v *vhost, b *binding, args message.Table) (Code, string) 
 	if code, text := m.checkBindings(v); code != CodeOK {
 		return code, text
 	}
-	if _, err := v.selectorOf(b.source, args); err != nil {
+	if err := m.checkSelector(v, b, args); err != nil {
 		return CodePreconditionFailed, err.Error()
 	}
 	if err := v.router.Bind(b.Source, b.dest(), b.Key, args); errors.Is(err, route.ErrMatch) ||

@@ -17,6 +17,7 @@ const (
 	stepsCommand  = 5   // a publish, a settlement or a Written, before it has any effect
 	stepsDecode   = 50  // any other command
 	stepsByte     = 4   // each byte of a decoded command, because arguments are parsed several times
+	stepsSelector = 20  // each byte of a new binding's selector, which is parsed twice
 	stepsRow      = 40  // to hash and schedule a changed row, once per entry
 	rowBytes      = 32  // bytes of a changed row per additional step
 	stepsObject   = 150 // to make or delete a queue, exchange, binding, consumer or delayed message

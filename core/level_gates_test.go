@@ -233,6 +233,11 @@ var gateProbes = map[string]func(*testing.T, *coretest.Driver) any{
 		x.setPolicy("max-length-bytes", int32(1<<20))
 		return x.m.Work().Steps - before
 	},
+	"a long selector costs over 20 steps a byte": func(t *testing.T, d *coretest.Driver) any {
+		x := newTenant(t, uint8(d.Machine.Level()))
+		x.queues(1, nil)
+		return x.stepsOf(bindTo("amq.topic", nth(0), "#", table("x-selector", longSum))) > uint64(20*len(longSum))
+	},
 	"ready messages after a burst to a best-effort subscriber": func(t *testing.T, d *coretest.Driver) any {
 		x := newTenant(t, uint8(d.Machine.Level()))
 		attachDevices(x, 1, subscribesToBurst)

@@ -29,6 +29,15 @@ func (v *vhost) selectorOf(x *exchange, args message.Table) (*selector.Selector,
 	return selector.Parse(text)
 }
 
+// checkSelector validates a new binding's selector, if it has one, and charges the work of parsing it.
+func (m *Machine) checkSelector(v *vhost, b *binding, args message.Table) error {
+	s, err := v.selectorOf(b.source, args)
+	if (s != nil || err != nil) && m.has(feature.ChargedSelectors) {
+		m.steps += stepsSelector * min(len(b.Arguments), selector.LengthMax)
+	}
+	return err
+}
+
 // configureBinding passes a binding's selector to the router. An invalid selector predates
 // feature.BindingSelectors. It is ignored and filters nothing.
 func (v *vhost) configureBinding(b *binding) {

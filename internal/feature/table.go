@@ -395,6 +395,10 @@ const (
 	// After: it costs a fixed number of steps.
 	CheapByteLimit Gate = 6
 
+	// Before: a binding's selector costs as many steps as any other argument of its size.
+	// After: the bind also pays for parsing it.
+	ChargedSelectors Gate = 6
+
 	// Before: a publisher's x-opt-delivery-time has no effect.
 	// After: a quorum queue keeps the message until that time.
 	ScheduledMessages Gate = 6
