@@ -53,7 +53,7 @@ func (c *Client) Do(method, path string, body any) ([]byte, error) {
 
 // Ask sends a request, and returns the body of a successful response. A []byte is sent unchanged,
 // and any other body as JSON. An error has the node's reason, and is an api.Unavailable for status
-// 503.
+// 503 and an api.NotFound for 404.
 func (c *Client) Ask(ctx context.Context, method, path string, body any) ([]byte, error) {
 	if err := c.chooseNode(ctx); err != nil {
 		return nil, err
@@ -87,6 +87,8 @@ func (c *Client) Ask(ctx context.Context, method, path string, body any) ([]byte
 		return c.Ask(ctx, method, path, body)
 	case answer.StatusCode == http.StatusServiceUnavailable:
 		return nil, api.Unavailable{Err: c.refused(path, answer, text)}
+	case answer.StatusCode == http.StatusNotFound:
+		return nil, api.NotFound{Err: c.refused(path, answer, text)}
 	case answer.StatusCode/100 != 2:
 		return nil, c.refused(path, answer, text)
 	}

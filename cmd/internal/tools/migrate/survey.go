@@ -2,7 +2,9 @@ package migrate
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"net/url"
 	"slices"
 	"strings"
 
@@ -29,14 +31,33 @@ func (f *Follow) identify(ctx context.Context) error {
 	if !slices.Contains(me.Tags, api.TagAdministrator) {
 		return fmt.Errorf("user '%s' is not a RabbitMQ administrator, and may not see all queues and clients: use an administrator in --from", me.Name)
 	}
-	var about struct{ Node string }
-	if err := f.From.read(ctx, "/api/overview", &about); err != nil {
-		return err
-	}
-	if strings.HasPrefix(about.Node, "understudy@") {
+	ours, err := f.From.isUnderstudy(ctx)
+	if ours {
 		f.emptied = "Understudy at " + f.From.Broker.Address()
 	}
-	return nil
+	return err
+}
+
+func (p Peer) isUnderstudy(ctx context.Context) (bool, error) {
+	var about struct{ Node string }
+	err := p.read(ctx, "/api/overview", &about)
+	return strings.HasPrefix(about.Node, "understudy@"), err
+}
+
+// migrations lists those of a vhost, or of all for "". RabbitMQ and older versions have none. Unless needsAPI
+// is set, a broker without a management API counts as RabbitMQ.
+func (p Peer) migrations(ctx context.Context, vhost string, needsAPI bool) (rows []api.Migration, err error) {
+	path := "/api/migrations"
+	if vhost != "" {
+		path += "?vhost=" + url.QueryEscape(vhost) // the other vhosts may be unavailable
+	}
+	if err = p.read(ctx, path, &rows); err == nil || errors.As(err, new(api.NotFound)) {
+		return rows, nil
+	}
+	if ours, unknown := p.isUnderstudy(ctx); ours || (unknown != nil && needsAPI) {
+		return nil, err
+	}
+	return nil, nil
 }
 
 // refuseCopies keeps the copies of a trial from being forwarded as real messages.
@@ -47,10 +68,16 @@ func (f *Follow) refuseCopies(ctx context.Context) error {
 	}
 	for _, end := range []struct {
 		Peer
-		only string
-	}{{f.From, f.only()}, {f.To, f.targetOf(f.only(), local)}} {
-		var rows []api.Migration
-		_ = end.read(ctx, "/api/migrations", &rows) // RabbitMQ and older versions lack the route
+		only     string
+		needsAPI bool
+	}{{f.From, f.only(), false}, {f.To, f.targetOf(f.only(), local), true}} {
+		rows, err := end.migrations(ctx, end.only, end.needsAPI)
+		if errors.As(err, new(api.Unavailable)) {
+			return fmt.Errorf("cannot check that %s has no copies of a trial: %w", end.Broker.Address(), err)
+		}
+		if err != nil { // the command has never needed the tag monitoring
+			f.Note(fmt.Sprintf("%s may have copies of a trial, which would be forwarded too: %v", end.Broker.Address(), err))
+		}
 		for _, m := range rows {
 			if m.IsTrial() && (end.only == "" || end.only == m.Vhost) {
 				return fmt.Errorf("vhost '%s' at %s has the copies of a trial: first run understudy migrate stop --purge", m.Vhost, end.Broker.Address())
