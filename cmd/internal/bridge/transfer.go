@@ -178,6 +178,24 @@ func (t *Transfer) Consume(ctx context.Context, window int) error {
 	if err := t.Pause(ctx); err != nil {
 		return err
 	}
+	return t.addConsumer(ctx, window)
+}
+
+// Resize is Consume for an auto-delete source. It starts the new consumer before it cancels the old one.
+func (t *Transfer) Resize(ctx context.Context, window int) error {
+	if t.polling {
+		t.from.window = window
+		return nil
+	}
+	former := t.from.tag
+	if err := t.addConsumer(ctx, window); err != nil {
+		return err
+	}
+	t.from.method(mainChannel, &wire.BasicCancel{ConsumerTag: former, NoWait: true}) // a reply could wait behind deliveries
+	return nil
+}
+
+func (t *Transfer) addConsumer(ctx context.Context, window int) error {
 	t.consumers++
 	t.from.window = window
 	t.consuming = true

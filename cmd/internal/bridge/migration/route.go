@@ -202,7 +202,12 @@ func (r *route) pace(ctx context.Context) error {
 		window = d.prefetch
 	}
 	switch {
-	case f.Obstacle() != "" && f.InFlight(), f.Consuming() && r.keepsAlive():
+	case f.Obstacle() != "" && f.InFlight():
+	case f.Consuming() && r.keepsAlive():
+		if window != f.window {
+			f.window = window
+			return f.Resize(ctx, window)
+		}
 	case r.unpaced() || d.hasRoom(d.halves[f.to].ready):
 		if !f.Consuming() || window != f.window {
 			f.window = window

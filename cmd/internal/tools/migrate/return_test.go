@@ -96,7 +96,7 @@ func TestABridgeIsDeletedOnlyAfterItsCopyHasRun(t *testing.T) {
 }
 
 func TestAShovelWithAPrivateQueueIsNotDeleted(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
 		broker := func(method, path string, _ any) ([]byte, error) {
 			if method == http.MethodDelete {
 				t.Error("the original is deleted")

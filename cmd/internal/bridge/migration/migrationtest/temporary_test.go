@@ -97,6 +97,30 @@ func TestADurableAutoDeleteQueueEndsAtBothBrokersWithItsSubscriber(t *testing.T)
 	})
 }
 
+func TestASubscriberOfAnAutoDeleteQueueMissesNothingInARollingDeployment(t *testing.T) {
+	simulate(t, func(t *testing.T, s *scene) {
+		former, c := s.there.client(), s.here.client()
+		former.consume(former.lasting("news", true), 0)
+		in := c.consume(c.lasting("news", true), 0)
+		s.move()
+		time.Sleep(10 * time.Second) // the idle migration becomes a consumer there
+		former.leave()
+		publisher := s.there.client()
+		const n = 1000
+		for i := range n {
+			must(t, publisher.Publish("amq.fanout", fmt.Sprint(i), false, false, amqp.Publishing{}))
+			time.Sleep(2 * time.Millisecond)
+		}
+		for seen := map[string]bool{}; len(seen) < n; {
+			seen[next(t, in).RoutingKey] = true
+		}
+		s.awaitQueues(2)
+		if q, err := publisher.QueueDeclarePassive("news", true, true, false, false, nil); err != nil || q.Consumers > 0 {
+			t.Errorf("the half would end with the migration: %+v, %v", q, err)
+		}
+	})
+}
+
 func TestACopyWithMessagesOutlastsItsTransientOriginal(t *testing.T) {
 	simulate(t, func(t *testing.T, s *scene) {
 		nodetest.Call(t, s.there, "PUT", "/api/queues/%2F/jobs", `{"durable":false}`, 201)
