@@ -34,6 +34,9 @@ func (g *Group) receiveRaft(from uint64, m *pb.Message) {
 		}
 		g.contact = 0
 		g.clock.live = true
+		if len(m.GetEntries()) > 0 && g.savesLastSpace() {
+			return // the leader repeats the entries
+		}
 	case pb.MsgPreVote, pb.MsgVote:
 		if !g.remind(from, true) || !g.mayVote(m) {
 			return

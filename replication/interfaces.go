@@ -83,6 +83,7 @@ type env struct {
 	refusalBy    func(peer uint64) string
 	formation    atomic.Int32 // whether a leader without entries may be elected; the system group sets it
 	amnesiaUntil atomic.Int64 // the monotonic time until which new groups begin with amnesia
+	savingUntil  atomic.Int64 // a monotonic time, or 0: see savesLastSpace
 }
 
 // silence returns the time since the node last heard from a peer.

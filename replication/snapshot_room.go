@@ -21,6 +21,8 @@ const (
 	stageWait = 20 * time.Second
 	// shortageGrace is the time in which reclaiming may end a shortage before a replica is discarded.
 	shortageGrace = 5 * time.Second
+	// savingTime is how long after the start of a shortage the other groups leave the last free space alone.
+	savingTime = 30 * time.Second
 	// shortageLifetime is the time after which a shortage is forgotten, unless another snapshot is refused.
 	shortageLifetime = 10 * time.Minute
 	// measuringShare is the inverse of the share of time that a leader may spend on measuring snapshots.
@@ -122,6 +124,7 @@ func (g *Group) refuse(ctx context.Context, m *pb.Message, before Incoming, size
 	z.refusedAt = g.env.mono()
 	if before.Lacking == 0 {
 		z.shortSince = z.refusedAt
+		g.env.savingUntil.Store(int64(z.shortSince + savingTime))
 	}
 	lasted := z.refusedAt - z.shortSince
 	z.mu.Unlock()
@@ -130,6 +133,13 @@ func (g *Group) refuse(ctx context.Context, m *pb.Message, before Incoming, size
 		return outgrown{cause}
 	}
 	return cause
+}
+
+// savesLastSpace reports whether a follower must decline entries, because another replica of its node is about to be
+// discarded, which needs a writable log. The pause is limited, because the entries may be acknowledgements.
+func (g *Group) savesLastSpace() bool {
+	until := time.Duration(g.env.savingUntil.Load())
+	return until != 0 && g.env.mono() < until && !g.system() && g.env.opts.Disk.Read().Critical()
 }
 
 // outgrown is the error of a snapshot that may fit in place of the replica, but not beside it.

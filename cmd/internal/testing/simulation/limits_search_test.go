@@ -22,6 +22,7 @@ var limitShapes = []string{"one", "three", "pair"}
 var quickLimitCases = []string{
 	"one.plain.traffic.restart",
 	"three.stream.follower",
+	"three.large.follower.move",
 	"one.fanout.dead-letter",
 	"one.plain.backup.standby",
 }
