@@ -41,13 +41,15 @@ func (c *client) publishMany(count int) {
 func TestAnApplicationThatReadsNothingCanPublishAndSurvivesARestart(t *testing.T) {
 	withSite(t, func(s *site) {
 		const count = 300 // more than both windows
+		// The node delivers 8 MiB without a receipt. The sidecar's blocked write can hold as much again.
+		const delivered = 2 * (8<<20/100_000 + 1)
 		c := s.unread()
 		c.send(1, &wire.BasicConsume{Queue: "q", ConsumerTag: "c", NoAck: true})
 		c.publishMany(count)
 		s.restart()
 		time.Sleep(time.Minute)
 		q, err := s.applicationAt("guest:guest@"+s.direct(), nil).QueueDeclarePassive("q", true, false, false, false, nil)
-		if err != nil || q.Messages < count/2 {
+		if err != nil || q.Messages < count-delivered {
 			s.Errorf("only %d messages wait in the queue: %v", q.Messages, err)
 		}
 		go c.read()
