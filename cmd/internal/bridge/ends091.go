@@ -36,6 +36,7 @@ type source091 struct {
 	backlog    int  // the queue's ready messages when the consumer started
 	unchanged  bool // as in terminus
 	polls      polls
+	lastTag    atomic.Uint64 // of the newest delivery
 }
 
 // source091 connects to a source and prepares its queue. It does not consume yet.
@@ -157,9 +158,10 @@ func (s *source091) handle(m wire.Method, content *parcel) {
 		content.redelivered = m.Redelivered
 		content.arrived = time.Now()
 		content.received(s.ours)
+		s.lastTag.Store(m.DeliveryTag)
 		s.hand(content, s.deliveries)
 	case *wire.BasicGetOk:
-		s.polls.lastTag.Store(m.DeliveryTag)
+		s.lastTag.Store(m.DeliveryTag) // before the next poll may start
 		s.polls.answered(m.MessageCount)
 		s.handle(&wire.BasicDeliver{
 			DeliveryTag: m.DeliveryTag, Redelivered: m.Redelivered, Exchange: m.Exchange, RoutingKey: m.RoutingKey,

@@ -248,6 +248,26 @@ func (t *Transfer) Waiting() int { return int(t.counts.pending.Load()) + len(t.f
 // InFlight reports whether a message was received and is not yet forwarded.
 func (t *Transfer) InFlight() bool { return t.from.holds() }
 
+// Flush waits for up to SettleTimeout, and reports whether every message that the source had sent is forwarded.
+func (t *Transfer) Flush(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, SettleTimeout)
+	defer cancel()
+	// The answer to the ping follows the messages that are still on the network. The first wait makes room for them.
+	if !t.awaitReceived(ctx) || t.from.ping(ctx) != nil {
+		return false
+	}
+	return t.awaitReceived(ctx)
+}
+
+func (t *Transfer) awaitReceived(ctx context.Context) bool {
+	last := t.from.lastTag.Load()
+	for t.from.finishedTag.Load() < last && t.Err() == nil && ctx.Err() == nil {
+		t.Progress().Sleep(ctx, idleInterval)
+	}
+	t.Acknowledge()
+	return t.from.finishedTag.Load() >= last
+}
+
 // Err returns the reason why the Transfer has ended by itself, or nil.
 func (t *Transfer) Err() error {
 	select {

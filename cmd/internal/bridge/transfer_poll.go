@@ -14,7 +14,6 @@ import (
 type polls struct {
 	unanswered atomic.Int64
 	ready      atomic.Uint32 // the queue's length at the last answer
-	lastTag    atomic.Uint64
 }
 
 func (p *polls) answered(ready uint32) {
@@ -48,7 +47,7 @@ func (s *metered) poll() {
 	if s.polls.unanswered.Load() > 0 {
 		return
 	}
-	unacknowledged := int(max(s.polls.lastTag.Load(), s.acknowledgedTag) - s.acknowledgedTag)
+	unacknowledged := int(max(s.lastTag.Load(), s.acknowledgedTag) - s.acknowledgedTag)
 	for range min(max(int(s.polls.ready.Load()), 1), s.window-unacknowledged) {
 		s.polls.unanswered.Add(1)
 		s.method(mainChannel, &wire.BasicGet{Queue: s.queue})

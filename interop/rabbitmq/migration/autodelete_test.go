@@ -4,6 +4,7 @@ package migration
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -84,6 +85,29 @@ func (p *pair) publishUntilRenewed(in <-chan amqp.Delivery) {
 		}
 		delete(missing, d.MessageId)
 	}
+}
+
+// A publish by the default exchange would be confirmed and dropped while the queue is missing at RabbitMQ.
+func (b brokers) autoDeleteQueueStaysForItsPublishers(t *testing.T) {
+	p := b.pair(t, "auto-delete-named")
+	former, _ := p.subscribe(p.there)
+	_, in := p.subscribe(p.here)
+	p.migrate("start")
+	p.awaitConsumers(2)
+	p.must(connected(p.there, func(ch *amqp.Channel) error {
+		for range 2 { // one for each subscriber
+			p.must(publish(ch, "", "news", amqp.Publishing{}))
+		}
+		_, err := receive(in)
+		p.must(errors.Join(err, former.Close()))
+		for i := range backlog {
+			p.must(publish(ch, "", "news", amqp.Publishing{MessageId: fmt.Sprint(i)}))
+		}
+		return nil
+	}))
+	p.expectBacklog(in)
+	p.awaitConsumers(0)
+	p.migrate("stop")
 }
 
 // The subscriber moves here in a rolling deployment, so the migration first is a consumer at RabbitMQ.

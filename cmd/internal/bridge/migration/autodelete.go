@@ -2,9 +2,9 @@ package migration
 
 import (
 	"context"
+	"fmt"
 	"slices"
-
-	amqp "github.com/rabbitmq/amqp091-go"
+	"time"
 )
 
 // This file decides when the half of an auto-delete queue ends, if only a route reads it.
@@ -28,15 +28,27 @@ func (r *route) deleteIfEnded(ctx context.Context, at side) {
 	if !ended || !r.abandoned(at) || !r.durable[at] {
 		return
 	}
-	_ = r.p.at[at].declare.Do(ctx, func(ch *amqp.Channel) error { // the broker refuses if the subscriber has moved there
-		_, err := ch.QueueDelete(r.name, true, false, false)
-		return err
-	})
+	r.p.deleteUnused(ctx, at, r.name, true)
+}
+
+// mayEndSource reports whether the source's messages are all forwarded, and no publisher has lately named it through
+// the default exchange. No proxy can stand in for that binding.
+func (r *route) mayEndSource(ctx context.Context) bool {
+	at := r.flow.to.other()
+	named := func() bool { return time.Since(time.Unix(0, r.namedAt.Load())) < idleAfter }
+	if named() {
+		text := fmt.Sprintf("%s will delete auto-delete queue '%s' if the migration is interrupted: move or pause its publishers there",
+			r.p.ends[at].Name, r.name)
+		r.p.notes.add(text, text)
+		return false
+	}
+	ready, _, err := r.p.at[at].probe.Count(ctx, r.name)
+	return err == nil && ready == 0 && r.flow.Obstacle() == "" && r.flow.Flush(ctx) && !named()
 }
 
 // renewSource replaces an empty half whose last consumer is the route, because the application has left. The new
 // half has never had a consumer, so it outlasts an interruption. A proxy stands in for it meanwhile.
-func (r *route) renewSource() {
+func (r *route) renewSource(ctx context.Context) {
 	p, at, id := r.p, r.flow.to.other(), routeID{r.name, r.flow.to}
 	s := p.last.Load()
 	if s.err != nil { // the half's bindings are unknown
@@ -53,6 +65,9 @@ func (r *route) renewSource() {
 	}
 	fails := func(b binding) bool { return !p.declareBinding(at, b) }
 	if q == nil || !p.declareProxy(id, true) || slices.ContainsFunc(copies, fails) {
+		return
+	}
+	if !r.mayEndSource(ctx) { // the proxy lacks the messages that arrived before it was bound
 		return
 	}
 	r.close()

@@ -96,11 +96,14 @@ func (m *mirror) adjustQueue(s *survey, from side, q *queue) {
 // deleteCopy deletes a queue that no application has consumed from, unless it expires. Without discard, a
 // queue with messages stays.
 func (m *mirror) deleteCopy(ctx context.Context, at side, q *queue, discard bool) {
-	if q.expires() {
-		return
+	if !q.expires() {
+		m.deleteUnused(ctx, at, q.Name, discard)
 	}
-	_ = m.at[at].declare.Do(ctx, func(ch *amqp.Channel) error { // the broker refuses if the queue is in use after all
-		_, err := ch.QueueDelete(q.Name, true, !discard, false)
+}
+
+func (p *pair) deleteUnused(ctx context.Context, at side, name string, discard bool) {
+	_ = p.at[at].declare.Do(ctx, func(ch *amqp.Channel) error { // the broker refuses if the queue is in use after all
+		_, err := ch.QueueDelete(name, true, !discard, false)
 		return err
 	})
 }

@@ -3,6 +3,7 @@ package migration
 import (
 	"context"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/bridge"
@@ -24,6 +25,8 @@ type route struct {
 	// autoDelete is set for a half that the end of its last consumer deletes.
 	autoDelete [2]bool
 	durable    [2]bool
+	// namedAt is the arrival of the last message from the default exchange, in Unix nanoseconds.
+	namedAt atomic.Int64
 
 	// pair.mu guards these fields.
 	wanted   bool
@@ -180,8 +183,8 @@ func (r *route) steer(ctx context.Context) error {
 		if err := r.open(ctx); err != nil {
 			return err
 		}
-	case r.mustSpare() && !r.flow.Sparing() && empty && r.flow.Obstacle() == "":
-		r.renewSource()
+	case r.mustSpare() && !r.flow.Sparing() && empty && r.mayEndSource(ctx):
+		r.renewSource(ctx)
 		return nil
 	case d.idle(time.Now()) && empty && !r.flow.InFlight() && !r.keepsAlive() && (!awaited || open > standingTransfers):
 		r.close()
@@ -279,6 +282,9 @@ func (r *route) transferTo(to side) bridge.TransferOptions {
 		Private: r.home != neither, Prefetch: p.o.Prefetch,
 		Moved: func() { p.moved[to].Add(1) },
 		Inspect: func(ctx context.Context, e *bridge.Envelope) bool {
+			if e.Exchange == "" {
+				r.namedAt.Store(e.Received.UnixNano())
+			}
 			p.readdress(ctx, from, e)
 			return true
 		},

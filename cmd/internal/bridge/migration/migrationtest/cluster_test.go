@@ -75,7 +75,7 @@ func TestAPromotedStandbyContinuesTheMigration(t *testing.T) {
 		c.Standby = true
 		c.LinkSource = s.here.settings.Link
 		c.LinkTokenFile = s.here.settings.LinkServeTokenFile
-		standby := &broker{launch.Node(t, c), t, c}
+		standby := &broker{Node: launch.Node(t, c), t: t, settings: c}
 		s.there.client().durable("jobs", nil).fill("", "jobs", 30)
 		const session = "mqtt-subscription-lampqos1" // it has a proxy, and outlasts the failover
 		s.here.client().durable(session, nil).bind(session, "amq.fanout", "")
@@ -143,7 +143,7 @@ func TestAnotherNodeContinuesTheMigration(t *testing.T) {
 	nodetest.Simulate(t, func(t *testing.T) {
 		nodes := map[string]*broker{}
 		for _, c := range nodetest.Together(t, 3) {
-			nodes[api.NodeName(c.NodeID)] = &broker{launch.Node(t, c), t, c}
+			nodes[api.NodeName(c.NodeID)] = &broker{Node: launch.Node(t, c), t: t, settings: c}
 		}
 		s := &scene{t, startBroker(t), nodes[api.NodeName(1)]}
 		nodetest.Ready(t, s.here.Node, nodes[api.NodeName(2)].Node, nodes[api.NodeName(3)].Node)

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
+	"github.com/understudy-mq/understudy/cmd/internal/host/alarm"
 	"github.com/understudy-mq/understudy/cmd/internal/node"
 	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
 	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest/launch"
@@ -25,6 +27,7 @@ type broker struct {
 	*node.Node
 	t        *testing.T
 	settings config.Config
+	alarm    atomic.Bool // its memory is full
 }
 
 type scene struct {
@@ -50,7 +53,15 @@ func startBroker(t *testing.T, changes ...func(*config.Config)) *broker {
 }
 
 func (b *broker) start() {
-	b.Node = launch.Node(b.t, b.settings)
+	o := launch.Options(b.t, b.settings)
+	o.Gauges = func() alarm.Reading {
+		reading := nodetest.Healthy
+		if b.alarm.Load() {
+			reading.MemoryUsed = reading.MemoryTotal
+		}
+		return reading
+	}
+	b.Node = nodetest.Start(b.t, node.Start, o)
 	nodetest.Ready(b.t, b.Node)
 }
 

@@ -97,13 +97,63 @@ func TestADurableAutoDeleteQueueEndsAtBothBrokersWithItsSubscriber(t *testing.T)
 	})
 }
 
+// overlap subscribes to a durable auto-delete queue at both brokers. It returns the client there and the deliveries here.
+func (s *scene) overlap() (*client, <-chan amqp.Delivery) {
+	former, c := s.there.client(), s.here.client()
+	former.consume(former.lasting("news", true), 0)
+	in := c.consume(c.lasting("news", true), 0)
+	s.move()
+	time.Sleep(10 * time.Second) // the idle migration becomes a consumer there
+	return former, in
+}
+
+func (c *client) expectSubscribers(n int) {
+	c.t.Helper()
+	if q, err := c.QueueDeclarePassive("news", true, true, false, false, nil); err != nil || q.Consumers != n {
+		c.t.Fatalf("the half has %d consumers instead of %d: %v", q.Consumers, n, err)
+	}
+}
+
+// RabbitMQ would delete the half with the migration's consumer.
+func TestAnAutoDeleteHalfKeepsItsConsumerWhileMessagesAreInFlight(t *testing.T) {
+	simulate(t, func(t *testing.T, s *scene) {
+		former, in := s.overlap()
+		publisher := s.there.client().fill("amq.fanout", "", 2) // one for each subscriber
+		next(t, in)
+		s.here.alarm.Store(true)
+		nodetest.Eventually(t, "the alarm begins", func() bool { return s.here.Broker().Flow().All() != "" })
+		former.leave()
+		publisher.fill("amq.fanout", "", 5)
+		time.Sleep(time.Minute)
+		publisher.expectSubscribers(1)
+		s.here.alarm.Store(false)
+		expect(t, in, "amq.fanout", "", 5)
+		time.Sleep(delay)
+		publisher.expectSubscribers(0)
+	})
+}
+
+func TestAnAutoDeleteHalfKeepsItsConsumerWhilePublishersNameIt(t *testing.T) {
+	simulate(t, func(t *testing.T, s *scene) {
+		former, in := s.overlap()
+		publisher := s.there.client().fill("", "news", 2) // one for each subscriber
+		next(t, in)
+		former.leave()
+		for range 20 {
+			publisher.fill("", "news", 1)
+			expect(t, in, "", "news", 1)
+			time.Sleep(time.Second)
+			publisher.expectSubscribers(1)
+		}
+		s.here.await("/api/migrations", "move or pause its publishers", true)
+		time.Sleep(10 * time.Second)
+		publisher.expectSubscribers(0)
+	})
+}
+
 func TestASubscriberOfAnAutoDeleteQueueMissesNothingInARollingDeployment(t *testing.T) {
 	simulate(t, func(t *testing.T, s *scene) {
-		former, c := s.there.client(), s.here.client()
-		former.consume(former.lasting("news", true), 0)
-		in := c.consume(c.lasting("news", true), 0)
-		s.move()
-		time.Sleep(10 * time.Second) // the idle migration becomes a consumer there
+		former, in := s.overlap()
 		former.leave()
 		publisher := s.there.client()
 		const n = 1000
@@ -115,9 +165,7 @@ func TestASubscriberOfAnAutoDeleteQueueMissesNothingInARollingDeployment(t *test
 			seen[next(t, in).RoutingKey] = true
 		}
 		s.awaitQueues(2)
-		if q, err := publisher.QueueDeclarePassive("news", true, true, false, false, nil); err != nil || q.Consumers > 0 {
-			t.Errorf("the half would end with the migration: %+v, %v", q, err)
-		}
+		publisher.expectSubscribers(0)
 	})
 }
 
