@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/config"
 )
 
 // EqualReplicas is the check that requires the replicas of each group at a site to have applied the
@@ -61,6 +62,10 @@ func Settled(w *World) error {
 		}
 		if s.hadDamage {
 			explained = append(explained, api.ProblemDiskRepaired)
+		}
+		isProxy := func(n *Node) bool { return n.Config.Role == config.RoleProxy }
+		if len(slices.DeleteFunc(slices.Clone(s.Nodes), isProxy)) == 2 {
+			explained = append(explained, api.ProblemTwoVoters)
 		}
 		if s.hadWrongClock {
 			explained = append(explained, "cluster-time")
