@@ -284,12 +284,15 @@ func (f *follower) read(ctx context.Context, now Standing) (wire.Status, error) 
 // take forwards the entries in one response of the primary to the group's leader. asked is when the
 // request was sent.
 func (f *follower) take(ctx context.Context, a *answer, p *pipeline, asked time.Time) (wire.Status, error) {
-	if p.start.Source != "" && a.Cluster != p.start.Source && f.shared.reaches(p.start.Source) {
+	foreign := p.start.Source != "" && a.Cluster != p.start.Source
+	if foreign && f.shared.reaches(p.start.Source) {
 		// This node missed its site's rejoin and still has the old cluster id. That does not mean that
 		// the primary's history differs, so do not halt.
 		return wire.Mismatch, fmt.Errorf("%s belongs to cluster %s", f.shared.addresses[a.address], a.Cluster)
 	}
-	f.shared.view.contact(f.group, a.address, a.Applied, asked)
+	if !foreign {
+		f.shared.view.contact(a.Cluster, f.group, a.address, a.Applied, asked)
+	}
 	switch a.Status {
 	case wire.Entries:
 		if err := f.continues(a, p); err != nil {

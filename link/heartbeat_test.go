@@ -31,3 +31,26 @@ func TestAHeartbeatHasNoPositionInAnotherClustersLog(t *testing.T) {
 		}
 	}
 }
+
+// A node that has missed a rejoin answers for its former cluster. A standby cannot tell while it replays its own past.
+func TestAnotherClustersProgressCountsForNeitherLagNorRecoveryPoint(t *testing.T) {
+	for _, replayed := range []string{"", sourceID} {
+		log := newHistory()
+		log.many(2, 10)
+		l := linkWithToken(t, "any", serve(t, log, nil).address())
+		r := newReplica()
+		r.s.Source = replayed
+		l.followers.Store(&[]*follower{{group: 1, replica: r}})
+		if err := l.beat(t.Context(), 0); err != nil || l.Followers()[0].Lag.Entries == 0 {
+			t.Fatalf("the heartbeat shows no lag: %v", err)
+		}
+		r.s.Source = "the-present-primary"
+		if lag := l.Followers()[0].Lag; lag.Entries > 0 || lag.ContactAge >= 0 {
+			t.Errorf("after an answer for the primary %q, the lag is %+v", replayed, lag)
+		}
+		r.s.Position.Index = 1000
+		if lag := l.Followers()[0].Lag; !lag.CaughtUp.IsZero() {
+			t.Errorf("the recovery point is %v", lag.CaughtUp)
+		}
+	}
+}

@@ -288,7 +288,7 @@ func (l *Link) beat(outer context.Context, i int) error {
 		return nil
 	}
 	l.logChange(i)
-	l.recordProgress(i, asked, a.Groups)
+	l.recordProgress(i, asked, &a)
 	return nil
 }
 
@@ -328,20 +328,20 @@ func (l *Link) toProve(i int, positions []wire.Position) (groups []uint64) {
 
 // recordProgress records how far the primary's node i is in each group, from its heartbeat
 // response.
-func (l *Link) recordProgress(i int, asked time.Time, groups []wire.GroupBeat) {
+func (l *Link) recordProgress(i int, asked time.Time, a *wire.BeatAnswer) {
 	v := l.shared.view
-	for _, g := range groups {
+	for _, g := range a.Groups {
 		f := l.follower(g.Group)
 		if f == nil {
 			continue
 		}
-		v.contact(g.Group, i, g.Applied, asked)
+		v.contact(a.Cluster, g.Group, i, g.Applied, asked)
 		v.serves(g.Group, i, !g.Relayed)
 		if g.Leads {
 			v.leads(g.Group, i)
 		}
 		if g.Committed > 0 {
-			v.proof(g.Group, i, g.Committed, asked)
+			v.proof(a.Cluster, g.Group, i, g.Committed, asked)
 		}
 		v.settled(g.Group, f.replica.Standing().Position.Index)
 	}
@@ -369,6 +369,9 @@ func (l *Link) Followers() []Follower {
 		f.mu.Unlock()
 		x.Position = now.Position
 		x.Stamp = now.Stamp
+		if now.Source != "" {
+			l.shared.view.follows(now.Source, g)
+		}
 		x.Lag = l.shared.view.lag(g, now.Position.Index)
 		if now.Role == Primary && l.o.Active() {
 			x.State, x.Error = Waiting, l.unattached(now.Leads)

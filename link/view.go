@@ -30,6 +30,7 @@ type view struct {
 }
 
 type groupView struct {
+	cluster   string         // whose log the indexes refer to
 	known     []sighting     // indexes beyond the position, and when each was first seen; ascending
 	proofs    []sighting     // commit indexes beyond the position, and when each was current; ascending
 	limit     uint64         // the highest index seen
@@ -56,12 +57,30 @@ func (v *view) group(id uint64) *groupView {
 	return g
 }
 
-// contact records that the node at address i had applied index, in answer to a request sent at
-// asked.
-func (v *view) contact(group uint64, i int, index uint64, asked time.Time) {
+// groupAt is group for a cluster's log, and drops the indexes of any other. While a node replays its past, it does not know
+// its present primary, and may hear from a node that has missed a rejoin.
+func (v *view) groupAt(cluster string, id uint64) *groupView {
+	if former := v.group(id).cluster; former != "" && former != cluster {
+		delete(v.groups, id)
+	}
+	g := v.group(id)
+	g.cluster = cluster
+	return g
+}
+
+// follows records which cluster is a group's primary.
+func (v *view) follows(cluster string, group uint64) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	g, now := v.group(group), v.now()
+	v.groupAt(cluster, group)
+}
+
+// contact records that the node at address i had applied index, in answer to a request sent at
+// asked.
+func (v *view) contact(cluster string, group uint64, i int, index uint64, asked time.Time) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	g, now := v.groupAt(cluster, group), v.now()
 	g.contact = later(g.contact, asked)
 	g.byAddress[i] = max(g.byAddress[i], index)
 	if index > g.limit {
@@ -72,10 +91,10 @@ func (v *view) contact(group uint64, i int, index uint64, asked time.Time) {
 
 // proof records that the primary had committed nothing beyond index at the time asked, as its node
 // i has confirmed with a quorum. The time of the response does not matter.
-func (v *view) proof(group uint64, i int, index uint64, asked time.Time) {
+func (v *view) proof(cluster string, group uint64, i int, index uint64, asked time.Time) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	g := v.group(group)
+	g := v.groupAt(cluster, group)
 	if v.now().Sub(g.proven) >= proofPause {
 		g.prover = i
 	}

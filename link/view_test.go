@@ -20,9 +20,9 @@ func newClockedView() (*view, *clock) {
 
 func TestLagIsTheAgeOfTheOldestEntryThatIsKnownAndMissing(t *testing.T) {
 	v, c := newClockedView()
-	v.contact(1, 0, 10, c.now())
+	v.contact(sourceID, 1, 0, 10, c.now())
 	c.pass(time.Second)
-	v.contact(1, 0, 15, c.now())
+	v.contact(sourceID, 1, 0, 15, c.now())
 	c.pass(500 * time.Millisecond)
 	if l := v.lag(1, 8); l.Entries != 7 || l.Seconds != 1.5 {
 		t.Errorf("behind both: %+v", l)
@@ -37,17 +37,17 @@ func TestLagIsTheAgeOfTheOldestEntryThatIsKnownAndMissing(t *testing.T) {
 
 func TestAnUnreachablePrimaryCountsAsLag(t *testing.T) {
 	v, c := newClockedView()
-	v.contact(1, 0, 10, c.now())
-	v.proof(1, 0, 10, c.now())
+	v.contact(sourceID, 1, 0, 10, c.now())
+	v.proof(sourceID, 1, 0, 10, c.now())
 	c.pass(time.Minute)
 	if l := v.lag(1, 10); l.Entries != 0 || l.Seconds != 60 || l.ContactAge != 60 {
 		t.Errorf("silent: %+v", l)
 	}
-	v.contact(1, 0, 10, c.now())
+	v.contact(sourceID, 1, 0, 10, c.now())
 	if l := v.lag(1, 10); l.Seconds != 60 || l.ContactAge != 0 {
 		t.Errorf("it answers, and proves nothing: %+v", l)
 	}
-	v.proof(1, 0, 10, c.now())
+	v.proof(sourceID, 1, 0, 10, c.now())
 	if l := v.lag(1, 10); l.Seconds != 0 || l.ContactAge != 0 {
 		t.Errorf("heard again: %+v", l)
 	}
@@ -65,11 +65,11 @@ func caughtUp(v *view, position uint64) float64 {
 func TestTheRecoveryPointIsTheNewestProofThatTheStandbyHasReached(t *testing.T) {
 	v, c := newClockedView()
 	c.pass(time.Second)
-	v.proof(1, 0, 10, c.now())
+	v.proof(sourceID, 1, 0, 10, c.now())
 	c.pass(time.Second)
-	v.proof(1, 0, 10, c.now())
+	v.proof(sourceID, 1, 0, 10, c.now())
 	c.pass(time.Second)
-	v.proof(1, 0, 12, c.now()) // entries 11 and 12 were committed since the last proof
+	v.proof(sourceID, 1, 0, 12, c.now()) // entries 11 and 12 were committed since the last proof
 	if got := caughtUp(v, 11); got != 2 {
 		t.Errorf("at 11, when nothing beyond 10 was there: %v", got)
 	}
@@ -81,10 +81,10 @@ func TestTheRecoveryPointIsTheNewestProofThatTheStandbyHasReached(t *testing.T) 
 func TestAnAnswerWithoutAProofDoesNotAdvanceTheRecoveryPoint(t *testing.T) {
 	v, c := newClockedView()
 	c.pass(time.Second)
-	v.proof(1, 0, 10, c.now())
+	v.proof(sourceID, 1, 0, 10, c.now())
 	c.pass(time.Second)
-	v.contact(1, 0, 10, c.now())
-	v.contact(1, 1, 12, c.now())
+	v.contact(sourceID, 1, 0, 10, c.now())
+	v.contact(sourceID, 1, 1, 12, c.now())
 	if got := caughtUp(v, 12); got != 1 {
 		t.Errorf("%v", got)
 	}
@@ -100,7 +100,7 @@ func TestProofsCountByRequestTimeInAnyOrder(t *testing.T) {
 		{11, 4}, {30, 8}, // proofs from another node
 		{30, 7},
 	} {
-		v.proof(1, 0, p.index, began.Add(time.Duration(p.second)*time.Second))
+		v.proof(sourceID, 1, 0, p.index, began.Add(time.Duration(p.second)*time.Second))
 	}
 	if n := len(v.group(1).proofs); n != 4 {
 		t.Errorf("%d proofs are kept: %+v", n, v.group(1).proofs)
@@ -128,8 +128,8 @@ func TestAllNodesAreAskedForProofsOnlyWhileNoneGivesOne(t *testing.T) {
 	if got := asked(); len(got) != 3 {
 		t.Errorf("at first %v are asked", got)
 	}
-	v.proof(1, 1, 10, c.now())
-	v.proof(1, 0, 10, c.now()) // node 0 was asked too, and answers second
+	v.proof(sourceID, 1, 1, 10, c.now())
+	v.proof(sourceID, 1, 0, 10, c.now()) // node 0 was asked too, and answers second
 	if got := asked(); !slices.Equal(got, []int{1}) {
 		t.Errorf("%v are asked, 1 has proven", got)
 	}
@@ -147,8 +147,8 @@ func TestSightingsAreBoundedAndKeepTheNewest(t *testing.T) {
 	v, c := newClockedView()
 	for i := range uint64(10 * sightingsMax) {
 		c.pass(time.Millisecond)
-		v.contact(1, 0, i+1, c.now())
-		v.proof(1, 0, i+1, c.now())
+		v.contact(sourceID, 1, 0, i+1, c.now())
+		v.proof(sourceID, 1, 0, i+1, c.now())
 	}
 	g := v.group(1)
 	for _, list := range [][]sighting{g.known, g.proofs} {
@@ -163,8 +163,8 @@ func TestAReaderLeavesAStuckNodeWhileTheOthersKeepAdvancing(t *testing.T) {
 	now := time.Unix(1000, 0)
 	v := newView(func() time.Time { return now })
 	for beat := range uint64(4) {
-		v.contact(1, 0, 10, now)
-		v.contact(1, 1, 11+beat, now)
+		v.contact(sourceID, 1, 0, 10, now)
+		v.contact(sourceID, 1, 1, 11+beat, now)
 		if to, found := v.better(1, 0, 10); found != (time.Duration(beat)*beatInterval >= silentBefore) || (found && to != 1) {
 			t.Errorf("at beat %d: node %d, %v", beat, to, found)
 		}
