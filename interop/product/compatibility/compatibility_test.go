@@ -116,6 +116,16 @@ func (r *run) finalize() {
 	r.call("POST", "upgrade/finish", "")
 }
 
+// awaitHistory waits for the figures of the message history. As in 0.5.0, a node has none in its first second.
+func (r *run) awaitHistory() {
+	harness.Eventually(r, func(context.Context) error {
+		if _, status := r.request("guest", "GET", "/api/status", ""); !strings.Contains(status, `"window_seconds"`) {
+			return fmt.Errorf("the status has no history: %s", status)
+		}
+		return nil
+	})
+}
+
 // observe has one binary create a cluster with users and queues, and restarts it with another. It
 // then runs the programs.
 func observe(t *testing.T, position int, creator, successor string, finalize bool) results {
@@ -130,6 +140,9 @@ func observe(t *testing.T, position int, creator, successor string, finalize boo
 		created = r.level().Reads
 	}
 	r.awaitLevel(created)
+	if successor == harness.Binary(t) {
+		r.awaitHistory()
+	}
 	for _, p := range programs {
 		if position >= p.since && selected(p.name) {
 			r.program = p.name
