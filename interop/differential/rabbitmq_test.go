@@ -53,7 +53,7 @@ func TestUnderstudyAnswersAsRabbitMQDoes(t *testing.T) {
 		}
 		p := &Pair{Ours: Broker{URL: n.URL() + vhost}, Theirs: Broker{URL: rabbitURL + vhost}}
 		p.reset = func() error {
-			return errors.Join(deleteQueues(t.Context(), "http://"+n.Admin, vhost), deleteQueues(t.Context(), rabbit, vhost))
+			return errors.Join(emptyVhost(t.Context(), "http://"+n.Admin, vhost), emptyVhost(t.Context(), rabbit, vhost))
 		}
 		wg.Go(func() {
 			for i := next.Add(1) - 1; i < uint64(*runs) && failures.Load() < failuresShown; i = next.Add(1) - 1 {
@@ -91,11 +91,30 @@ func TestUnderstudyAnswersAsRabbitMQDoes(t *testing.T) {
 	}
 }
 
-// deleteQueues empties a vhost. A random conversation leaves queues behind if it differs or
+func emptyVhost(ctx context.Context, admin, vhost string) error {
+	v := &visit{dialogue: &dialogue{target: target{admin: admin}, ctx: ctx}, user: "guest"}
+	return errors.Join(deleteQueues(v, vhost), unbindExchanges(v, vhost))
+}
+
+// unbindExchanges removes the bindings between exchanges. Those between built-in ones would route the next
+// conversation's messages, which its seed could then not reproduce. It replaces the vhost, because no URL can
+// name a binding whose key is a dot.
+func unbindExchanges(v *visit, vhost string) error {
+	r, err := v.send("GET /bindings/"+vhost, nil)
+	var bindings []struct{}
+	if err := errors.Join(err, json.Unmarshal(r.body, &bindings)); err != nil || len(bindings) == 0 {
+		return err
+	}
+	if r, err = v.send("DELETE /vhosts/"+vhost, nil); err != nil || len(r.body) > 0 {
+		return errors.Join(err, fmt.Errorf("%s keeps the vhost %s: %s", v.admin, vhost, r.body))
+	}
+	return harness.MakeVhost(v.admin, vhost)
+}
+
+// deleteQueues deletes all queues. A random conversation leaves queues behind if it differs or
 // declares them without a reply, and their dead letters would reach the next one through the
 // built-in exchanges.
-func deleteQueues(ctx context.Context, admin, vhost string) error {
-	v := &visit{dialogue: &dialogue{target: target{admin: admin}, ctx: ctx}, user: "guest"}
+func deleteQueues(v *visit, vhost string) error {
 	return harness.Await(harness.Patience, func(context.Context) error {
 		r, err := v.send("GET /queues/"+vhost+"?disable_stats=true&columns=name", nil)
 		var queues []struct{ Name string }
@@ -105,7 +124,7 @@ func deleteQueues(ctx context.Context, admin, vhost string) error {
 		for _, q := range queues { // an exclusive queue refuses, but soon ends with its connection
 			_, _ = v.send("DELETE /queues/"+vhost+"/"+url.PathEscape(q.Name), nil)
 		}
-		return fmt.Errorf("%s still has the queues %q", admin, queues)
+		return fmt.Errorf("%s still has the queues %q", v.admin, queues)
 	})
 }
 
