@@ -14,6 +14,17 @@ import (
 // Healthy is a reading of memory and disk that raises no alarm.
 var Healthy = alarm.Reading{MemoryUsed: 1 << 30, MemoryTotal: 16 << 30, DiskFree: 500 << 30, DiskTotal: 1 << 40}
 
+// FullMemoryWhile returns gauges that raise the memory alarm while full returns true, and are Healthy otherwise.
+func FullMemoryWhile(full func() bool) alarm.Gauges {
+	return func() alarm.Reading {
+		reading := Healthy
+		if full() {
+			reading.MemoryUsed = reading.MemoryTotal
+		}
+		return reading
+	}
+}
+
 // Process has the options that a node otherwise gets from its process and its host.
 type Process struct {
 	platform.Host

@@ -16,7 +16,6 @@ import (
 	"github.com/understudy-mq/understudy/amqp/sidecar"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
-	"github.com/understudy-mq/understudy/cmd/internal/host/alarm"
 	"github.com/understudy-mq/understudy/cmd/internal/node"
 	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
 	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest/launch"
@@ -89,13 +88,7 @@ func (s *site) start(c config.Config) *node.Node {
 	c.DiskFreeMin = config.Default().DiskFreeMin
 	o := launch.Options(s.T, c)
 	o.Logger = s.log.With("process", c.AMQP)
-	o.Gauges = func() alarm.Reading {
-		reading := nodetest.Healthy
-		if s.alarm.Load() {
-			reading.MemoryUsed = reading.MemoryTotal
-		}
-		return reading
-	}
+	o.Gauges = nodetest.FullMemoryWhile(s.alarm.Load)
 	n := nodetest.Start(s.T, node.Start, o)
 	nodetest.Ready(s.T, n)
 	return n

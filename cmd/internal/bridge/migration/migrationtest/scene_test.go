@@ -12,7 +12,6 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
-	"github.com/understudy-mq/understudy/cmd/internal/host/alarm"
 	"github.com/understudy-mq/understudy/cmd/internal/node"
 	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
 	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest/launch"
@@ -54,13 +53,7 @@ func startBroker(t *testing.T, changes ...func(*config.Config)) *broker {
 
 func (b *broker) start() {
 	o := launch.Options(b.t, b.settings)
-	o.Gauges = func() alarm.Reading {
-		reading := nodetest.Healthy
-		if b.alarm.Load() {
-			reading.MemoryUsed = reading.MemoryTotal
-		}
-		return reading
-	}
+	o.Gauges = nodetest.FullMemoryWhile(b.alarm.Load)
 	b.Node = nodetest.Start(b.t, node.Start, o)
 	nodetest.Ready(b.t, b.Node)
 }
