@@ -62,6 +62,10 @@ func beginMigration(use, mode, short string) *cobra.Command {
 	cmd.Example = fmt.Sprintf(`  understudy migrate %[1]s --from amqp://USER:PASSWORD@rabbit.example.com
   understudy migrate %[1]s --from amqp://USER:PASSWORD@rabbit.example.com --vhosts shop --queues '^orders'`, safetext.ShellWord(use))
 	x.add(cmd)
+	if mode == api.MigrationMove {
+		cmd.Flags().BoolVar(&x.AllowAutoDelete, "allow-auto-delete", false,
+			"accept durable auto-delete queues, which can lose messages if they have consumers at both brokers")
+	}
 	return cmd
 }
 

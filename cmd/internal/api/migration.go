@@ -18,6 +18,8 @@ type NewMigration struct {
 	FromAdmin string `json:"from_admin,omitempty"` // the URL of RabbitMQ's management API
 	Queues    string `json:"queues,omitempty"`     // a regular expression that selects queues; "" for all
 	Prefetch  int    `json:"prefetch,omitempty"`   // the limit on each queue's messages in flight
+	// AllowAutoDelete permits durable auto-delete queues, which must never have consumers at both brokers.
+	AllowAutoDelete bool `json:"allow_auto_delete,omitempty"`
 }
 
 // Migration is one row of /api/migrations.

@@ -14,19 +14,19 @@ const (
 	MigrationName      = "rabbitmq"
 )
 
-// MigrationJob gives Options.Migrate the definition, the connections and the status of a bridge.
+// MigrationJob gives Options.Migrate the definition and the status of a bridge.
 type MigrationJob struct {
 	Bridge
 	w *worker
 }
 
-// Brokers returns the broker at a URI, and the migration's vhost in this cluster.
-func (j MigrationJob) Brokers(uri string) (there, here Broker, err error) {
-	here = Broker{&j.w.s.world, place{vhost: j.Vhost}, caller{vhost: j.Vhost, user: j.User, title: MigrationTitle}}
+// MigrationBrokers returns the broker at a URI, and a vhost of this cluster, with the rights of a migration's owner.
+func (s *Supervisor) MigrationBrokers(vhost, owner, uri string) (there, here Broker, err error) {
+	here = Broker{&s.world, place{vhost: vhost}, caller{vhost: vhost, user: owner, title: MigrationTitle}}
 	there, err = ParseBroker(uri, nil)
 	there.world = here.world
 	there.by = here.by
-	return there.In(cmp.Or(there.Vhost(), j.Vhost)), here, err
+	return there.In(cmp.Or(there.Vhost(), vhost)), here, err
 }
 
 // Report sets the bridge's status.

@@ -92,7 +92,7 @@ func (b brokers) autoDeleteQueueStaysForItsPublishers(t *testing.T) {
 	p := b.pair(t, "auto-delete-named")
 	former, _ := p.subscribe(p.there)
 	_, in := p.subscribe(p.here)
-	p.migrate("start")
+	p.migrate("start", "--allow-auto-delete")
 	p.awaitConsumers(2)
 	p.must(connected(p.there, func(ch *amqp.Channel) error {
 		for range 2 { // one for each subscriber
@@ -114,8 +114,12 @@ func (b brokers) autoDeleteQueueStaysForItsPublishers(t *testing.T) {
 func (b brokers) autoDeleteQueueOutlastsAKill(t *testing.T) {
 	p := b.pair(t, "auto-delete")
 	former, _ := p.subscribe(p.there)
+	_, err := b.node.Command(t.Context(), "migrate", "start", "--vhosts", p.vhost, "--from", b.rabbit.URL, "--from-admin", b.rabbit.Admin)
+	if err == nil || !strings.Contains(err.Error(), "--allow-auto-delete") {
+		t.Fatalf("the start is not refused for the auto-delete queue: %v", err)
+	}
 	_, in := p.subscribe(p.here)
-	p.migrate("start")
+	p.migrate("start", "--allow-auto-delete")
 	p.awaitConsumers(2)
 	p.must(former.Close())
 	p.publishUntilRenewed(in)

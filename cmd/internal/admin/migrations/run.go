@@ -67,7 +67,7 @@ func (s *Service) runUntilSuspended(ctx context.Context, job bridge.MigrationJob
 	if err != nil {
 		return err
 	}
-	there, here, err := job.Brokers(x.From)
+	there, here, err := s.o.Bridges.MigrationBrokers(job.Vhost, job.User, x.From)
 	if err != nil {
 		return err
 	}

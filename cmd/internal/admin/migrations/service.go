@@ -60,10 +60,11 @@ func (s *Service) stored(ctx context.Context, vhost string) (x definition, owner
 func (s *Service) SetMigration(ctx context.Context, by, vhost string, x api.NewMigration) error {
 	old, owner, err := s.stored(ctx, vhost)
 	restore := old.Restore
+	defines := x != api.NewMigration{Mode: x.Mode}
 	switch {
 	case err != nil:
 		return err
-	case x != api.NewMigration{Mode: x.Mode}:
+	case defines:
 		owner = ""
 		if restore, err = lastRestore(s.o.Groups); err != nil {
 			return api.Unavailable{Err: err}
@@ -83,7 +84,13 @@ func (s *Service) SetMigration(ctx context.Context, by, vhost string, x api.NewM
 			return err
 		}
 	}
-	value, _ := json.Marshal(definition{x, restore}) // it has only texts and numbers
+	begins := defines || !slices.Contains(moveModes, old.Mode)
+	if begins && slices.Contains(moveModes, x.Mode) && !x.AllowAutoDelete {
+		if err := s.refuseAutoDelete(ctx, by, vhost, x); err != nil {
+			return err
+		}
+	}
+	value, _ := json.Marshal(definition{x, restore}) // it has only plain values
 	return s.o.Cluster.StoreMigration(ctx, by, x.Mode, bridge.Bridge{Vhost: vhost, User: owner, Value: string(value)})
 }
 

@@ -1140,6 +1140,7 @@ declare namespace api {
     from_admin?: string;
     queues?: string;
     prefetch?: number;
+    allow_auto_delete?: boolean;
   }
   interface Migration {
     vhost: string;

@@ -73,7 +73,10 @@ func (v *view) update(s *survey) api.Migration {
 	rows := v.rows(s)
 	status.Queues = slices.Clone(rows[:min(len(rows), rowsMax)])
 	status.QueuesUnlisted = len(rows) - len(status.Queues)
-	status.Notes = shortened(v.notes.list(s.begun))
+	if v.o.Mode != api.MigrationTry {
+		status.Notes = v.overlapWarnings(s)
+	}
+	status.Notes = shortened(append(status.Notes, v.notes.list(s.begun)...))
 	progress := v.progress.Load()
 	status.Remaining = shortened(progress.Pending)
 	status.Stuck = shortened(progress.Stuck)

@@ -50,8 +50,11 @@ func (c *Client) awaitMigrations(vhosts []string, pending func(api.Migration) (s
 
 // StartMigrations starts or redefines the migrations of vhosts, and waits until they run.
 func (c *Client) StartMigrations(vhosts []string, x api.NewMigration) ([]api.Migration, error) {
-	for _, vhost := range vhosts {
+	for i, vhost := range vhosts {
 		if err := c.setMigration(vhost, x); err != nil {
+			if i > 0 {
+				err = fmt.Errorf("%w. %d of the %d vhosts have already started: see understudy migrate status", err, i, len(vhosts))
+			}
 			return nil, err
 		}
 	}

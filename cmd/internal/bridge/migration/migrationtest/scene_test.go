@@ -77,13 +77,18 @@ func (b *broker) await(path, text string, shown bool) {
 	nodetest.Eventually(b.t, fmt.Sprintf("%s has %s: %v", path, text, shown), func() bool { return b.shows(path, text) == shown })
 }
 
-// begin starts a migration, and waits until it runs.
-func (s *scene) begin(x api.NewMigration) {
-	s.t.Helper()
+// definition returns the body of a request that starts a migration.
+func (s *scene) definition(x api.NewMigration) string {
 	x.From = s.there.uri()
 	x.FromAdmin = "http://" + s.there.settings.Admin
 	body, _ := json.Marshal(x)
-	nodetest.Call(s.t, s.here, "PUT", route, string(body), 204)
+	return string(body)
+}
+
+// begin starts a migration, and waits until it runs.
+func (s *scene) begin(x api.NewMigration) {
+	s.t.Helper()
+	nodetest.Call(s.t, s.here, "PUT", route, s.definition(x), 204)
 	s.here.await("/api/migrations", `"state":"running"`, true)
 }
 

@@ -1,0 +1,103 @@
+package migrationtest
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
+)
+
+// This file tests the rule that a durable auto-delete queue has its consumers at one broker at a time.
+
+func TestADurableAutoDeleteQueueAtEitherBrokerRefusesTheStart(t *testing.T) {
+	simulate(t, func(t *testing.T, s *scene) {
+		s.bothWays(func(home, _ *broker) {
+			c := home.client()
+			c.lasting("news", true)
+			for _, mode := range []string{api.MigrationMove, api.MigrationFinish, api.MigrationReturn} {
+				body := s.definition(api.NewMigration{Mode: mode})
+				nodetest.Talk(t, s.here, []nodetest.Exchange{{"PUT", route, body, 400, "--allow-auto-delete"}})
+			}
+			if s.here.shows("/api/migrations", "vhost") {
+				t.Fatal("a refused migration is stored")
+			}
+			for _, x := range []api.NewMigration{{Mode: api.MigrationTry}, {Mode: api.MigrationMove, Queues: "^jobs$"}} {
+				s.begin(x)
+				if s.here.shows("/api/migrations", "durable auto-delete") {
+					t.Errorf("%+v warns of a queue that it does not forward", x)
+				}
+				s.stop()
+			}
+			_, err := c.QueueDelete("news", false, false, false)
+			must(t, err)
+		})
+	})
+}
+
+func TestALaterAutoDeleteQueueGetsWarningsAndStopsNothing(t *testing.T) {
+	simulate(t, func(_ *testing.T, s *scene) {
+		s.move()
+		far, near := s.there.client(), s.here.client()
+		far.consume(far.lasting("news", true), 0)
+		s.here.await("/api/migrations", "durable auto-delete queues, such as 'news'", true)
+		near.consume(near.lasting("news", true), 0)
+		s.here.await("/api/migrations", "'news' has consumers at both brokers", true)
+		far.leave()
+		s.here.await("/api/migrations", "has consumers at both brokers", false)
+		s.setMode(api.MigrationFinish)
+	})
+}
+
+// The subscriber moves as the manual says. An interruption then meets messages that wait at its former broker.
+func TestASubscriberThatMovesWithoutAnOverlapLosesNothing(t *testing.T) {
+	interruptions := map[string]func(s *scene, former *broker){
+		"none": func(*scene, *broker) {},
+		"mode": func(s *scene, _ *broker) { s.setMode(api.MigrationFinish) },
+		"stop": func(s *scene, _ *broker) {
+			s.stop()
+			s.begin(api.NewMigration{Mode: api.MigrationMove, AllowAutoDelete: true})
+		},
+		"restart": func(s *scene, former *broker) {
+			nodetest.Stop(s.t, former.Node)
+			former.start()
+		},
+	}
+	for name, interrupt := range interruptions {
+		for _, gap := range []time.Duration{0, time.Second, 5200 * time.Millisecond, 15 * time.Second} {
+			for _, back := range []bool{false, true} {
+				t.Run(fmt.Sprintf("%s,gap=%v,back=%v", name, gap, back), func(t *testing.T) {
+					simulate(t, func(_ *testing.T, s *scene) {
+						from, to := s.there, s.here
+						if back {
+							from, to = to, from
+						}
+						s.moveSubscriber(from, to, gap, func() { interrupt(s, from) })
+					})
+				})
+			}
+		}
+	}
+}
+
+func (s *scene) moveSubscriber(from, to *broker, gap time.Duration, interrupt func()) {
+	s.move()
+	former, c := from.client(), to.client()
+	former.consume(former.lasting("news", true), 0)
+	time.Sleep(2 * delay)
+	former.leave()
+	time.Sleep(gap)
+	in := c.consume(c.lasting("news", true), 0)
+	time.Sleep(2 * delay)
+	to.alarm.Store(true)
+	nodetest.Eventually(s.t, "the alarm begins", func() bool { return to.Broker().Flow().All() != "" })
+	from.client().fill("amq.fanout", "", 5).fill("", "news", 5)
+	time.Sleep(delay)
+	interrupt()
+	to.alarm.Store(false)
+	for seen := map[string]bool{}; len(seen) < 10; {
+		d := next(s.t, in)
+		seen[d.Exchange+string(d.Body)] = true
+	}
+}
