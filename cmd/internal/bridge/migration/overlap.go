@@ -5,6 +5,8 @@ import (
 	"context"
 	"fmt"
 	"slices"
+
+	"github.com/google/uuid"
 )
 
 // This file finds the queues whose consumers must not overlap at the two brokers. A broker deletes its half of an
@@ -14,12 +16,19 @@ func (q *queue) durableAutoDelete() bool {
 	return q.Durable && q.AutoDelete && !q.private() && !isPlumbing(q.Name)
 }
 
-// DurableAutoDelete returns the names of the durable auto-delete queues that would have two halves.
+// ofOneProcess reports whether a client has generated the queue's name, as Celery does for its results. The
+// client's successor at the other broker generates another.
+func (q *queue) ofOneProcess() bool {
+	id, err := uuid.Parse(q.Name)
+	return err == nil && id.String() == q.Name && (q.Consumers == nil || *q.Consumers <= 1)
+}
+
+// DurableAutoDelete returns the names of the durable auto-delete queues that several processes may share.
 func (c Catalog) DurableAutoDelete(ctx context.Context) (names []string, err error) {
 	var queues []queue
 	err = c.read(ctx, Queues, &queues)
 	for _, q := range queues {
-		if q.durableAutoDelete() {
+		if q.durableAutoDelete() && !q.ofOneProcess() {
 			names = append(names, q.Name)
 		}
 	}
@@ -34,7 +43,9 @@ func (v *view) overlapWarnings(s *survey) (notes []string) {
 		if !selected || !q.durableAutoDelete() {
 			continue
 		}
-		names = append(names, name)
+		if !q.ofOneProcess() {
+			names = append(names, name)
+		}
 		if halves := v.queueStatus(s, name).halves; halves[there].consumers > 0 && halves[here].consumers > 0 {
 			notes = append(notes, fmt.Sprintf("auto-delete queue '%s' has consumers at both brokers, and can lose messages: "+
 				"pause its publishers and let it empty, before you stop the last consumer at either broker", name))

@@ -36,6 +36,20 @@ func TestADurableAutoDeleteQueueAtEitherBrokerRefusesTheStart(t *testing.T) {
 	})
 }
 
+func TestCelerysResultQueueNeedsNoFlagUnlessItIsShared(t *testing.T) {
+	simulate(t, func(t *testing.T, s *scene) {
+		c := s.there.client()
+		queue := c.lasting("04170ba6-f587-352c-8d2f-b0d33ef08143", true)
+		c.consume(queue, 0)
+		s.move()
+		if notes := s.status().Notes; len(notes) > 0 {
+			t.Errorf("the status has the notes %q", notes)
+		}
+		c.consume(queue, 0)
+		nodetest.Call(t, s.here, "PUT", route, s.definition(api.NewMigration{Mode: api.MigrationMove}), 400)
+	})
+}
+
 func TestALaterAutoDeleteQueueGetsWarningsAndStopsNothing(t *testing.T) {
 	simulate(t, func(_ *testing.T, s *scene) {
 		s.move()
@@ -65,7 +79,7 @@ func TestASubscriberThatMovesWithoutAnOverlapLosesNothing(t *testing.T) {
 		},
 	}
 	for name, interrupt := range interruptions {
-		for _, gap := range []time.Duration{0, time.Second, 5200 * time.Millisecond, 15 * time.Second} {
+		for _, gap := range []time.Duration{0, 5200 * time.Millisecond} { // the second meets the deletion of the unused half
 			for _, back := range []bool{false, true} {
 				t.Run(fmt.Sprintf("%s,gap=%v,back=%v", name, gap, back), func(t *testing.T) {
 					simulate(t, func(_ *testing.T, s *scene) {
