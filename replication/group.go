@@ -38,6 +38,8 @@ type Group struct {
 	in      *inbox
 	apply   *applier
 	submits *submitter
+	// lastAtStart is the log's last index when the group was opened.
+	lastAtStart uint64
 
 	raw    *raft.RawNode // replaced at the end of each rebuild
 	hard   *pb.HardState // the term and vote last handed to the log

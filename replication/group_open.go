@@ -35,6 +35,7 @@ func newGroup(id uint64, e *env, l GroupLog, m Machine, founding bool) (*Group, 
 	if err := g.recover(founding && g.syncing.recorded != markLost); err != nil {
 		return nil, fmt.Errorf("group %d: %w", id, err)
 	}
+	g.lastAtStart, _ = l.LastIndex()
 	if g.syncing.recorded == markLost || g.inheritsAmnesia() {
 		g.beginAmnesia()
 	} else if g.syncing.recorded == markDoubtful {

@@ -2,7 +2,11 @@ package replication
 
 import (
 	"context"
+	"errors"
+	"log/slog"
 	"time"
+
+	"go.etcd.io/raft/v3"
 
 	"github.com/understudy-mq/understudy/internal/diskspace"
 	"github.com/understudy-mq/understudy/replication/log"
@@ -201,8 +205,10 @@ func (k *keeper) live(ctx context.Context, s log.SegmentInfo) (sum usage, ok boo
 // store, and reports whether all succeeded.
 func (n *Node) evacuate(ctx context.Context, s log.SegmentInfo) bool {
 	for _, r := range s.Groups {
+		g := n.Group(r.Group)
+		replaying := g.Status().Applied < g.lastAtStart
 		done := make(chan error, 1)
-		n.Group(r.Group).apply.put(work{task: func(m Machine) {
+		g.apply.put(work{task: func(m Machine) {
 			if m == nil {
 				done <- errStoppedGroup
 				return
@@ -212,7 +218,8 @@ func (n *Node) evacuate(ctx context.Context, s log.SegmentInfo) bool {
 		select {
 		case err := <-done:
 			if err != nil {
-				n.logger.Error("cannot move live messages out of the log", "group", r.Group, "segment", s.ID, "error", err)
+				n.logger.Log(ctx, evacuationLevel(err, replaying), "cannot move live messages out of the log",
+					"group", r.Group, "segment", s.ID, "error", err)
 				return false
 			}
 		case <-ctx.Done():
@@ -220,4 +227,13 @@ func (n *Node) evacuate(ctx context.Context, s log.SegmentInfo) bool {
 		}
 	}
 	return true
+}
+
+// evacuationLevel returns the log level of a failed evacuation. After a crash, a group applies its last entries
+// only once it has a leader. Until then its state has the messages that those entries settle, without their bodies.
+func evacuationLevel(err error, replaying bool) slog.Level {
+	if replaying && errors.Is(err, raft.ErrCompacted) {
+		return slog.LevelDebug
+	}
+	return slog.LevelError
 }

@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/understudy-mq/understudy/internal/diskspace"
@@ -288,4 +290,30 @@ func TestAStandbysEntriesWaitWhileItsFullDiskIsFreed(t *testing.T) {
 			t.Errorf("they have waited for %v", waited)
 		}
 	})
+}
+
+func TestAMissingBodyIsAnErrorOnlyAfterTheReplay(t *testing.T) {
+	for _, c := range []struct {
+		err      error
+		applied  uint64
+		reported bool
+	}{
+		{raft.ErrCompacted, 11, false},
+		{raft.ErrCompacted, 12, true},
+		{errors.New("the disk fails"), 11, true},
+	} {
+		replay.Test(t, func(t *testing.T) {
+			var lines strings.Builder
+			r := newReclaimRig(t)
+			r.n.logger = slog.New(slog.NewTextHandler(&lines, nil))
+			r.copyErr = c.err
+			r.g.lastAtStart = 12
+			r.g.status.Applied = c.applied
+			go r.n.evacuate(t.Context(), r.oldest)
+			r.play(1)
+			if strings.Contains(lines.String(), "level=ERROR") != c.reported {
+				t.Errorf("%+v: the log has %q", c, &lines)
+			}
+		})
+	}
 }
