@@ -77,7 +77,7 @@ func TestPowerLossAtAnySyncOfAnEncryptedNodeDuringRotationLosesNothingPromised(t
 		}
 		for i, img := range images {
 			if err == nil {
-				err = survives(t, ctx, img, uint64(max(0, i%4-2)*i))
+				err = survives(t, img, uint64(max(0, i%4-2)*i))
 			}
 		}
 		return err

@@ -65,7 +65,7 @@ func TestFailedSyncEndsTheProcessAndNothingIsConfirmedAfterIt(t *testing.T) {
 			k.mu.Lock()
 			img := k.cut("after the failed sync") // 0 % of unsynced bytes are kept
 			k.mu.Unlock()
-			if err := survives(t, ctx, img, 0); err != nil {
+			if err := survives(t, img, 0); err != nil {
 				t.Error(err)
 			}
 		})
@@ -112,7 +112,8 @@ func TestALeaderWithAFullDiskBecomesReadOnlyAndAnotherTakesOver(t *testing.T) {
 		}
 	}
 	for _, name := range before {
-		if !slices.Contains(c.files(t, leader.id), name) && !strings.HasSuffix(name, ".spare") {
+		mayBeRenamed := strings.HasSuffix(name, ".spare") || strings.HasSuffix(name, ".end")
+		if !mayBeRenamed && !slices.Contains(c.files(t, leader.id), name) {
 			t.Errorf("%s is gone from the full disk", name)
 		}
 	}
@@ -315,7 +316,7 @@ func tearTails(ctx context.Context, t *testing.T, seed uint64) (torn int) {
 		}
 		flip(t, mem, newest, at)
 		torn++
-		if err := survives(t, ctx, img, 0); err != nil {
+		if err := survives(t, img, 0); err != nil {
 			t.Errorf("%s, and the last write torn: %v", img.name, err)
 		}
 	}

@@ -116,7 +116,10 @@ func expectMoved(t *testing.T) *atomic.Int64 {
 
 // survives boots a cluster from the disk contents that survived a power cut, and validates its
 // content. If again is not 0, the power is cut once more during the boot.
-func survives(t *testing.T, ctx context.Context, img image, again uint64) error {
+// Each boot has its own timeout, because a test has dozens.
+func survives(t *testing.T, img image, again uint64) error {
+	ctx, cancel := context.WithTimeout(t.Context(), 2*timeout)
+	defer cancel()
 	c := newCluster(t, len(img.disks), img.disks)
 	c.wrap = img.wrap
 	k := watch(c, again, pace{2, 2}, int(min(again, 1)))
@@ -131,7 +134,7 @@ func survives(t *testing.T, ctx context.Context, img image, again uint64) error 
 	}
 	for _, second := range k.images {
 		second.name = img.name + "; then, during the boot, " + second.name
-		if err := survives(t, ctx, second, 0); err != nil {
+		if err := survives(t, second, 0); err != nil {
 			return err
 		}
 	}
@@ -179,7 +182,7 @@ func TestPowerLossAtAnySyncOfASingleNodeLosesNothingPromised(t *testing.T) {
 		images, err := cutRun(t, ctx, 1, seed, pace{60, 20}, 50, moved)
 		for i, img := range images {
 			if err == nil {
-				err = survives(t, ctx, img, uint64(max(0, i%4-2)*i))
+				err = survives(t, img, uint64(max(0, i%4-2)*i))
 			}
 		}
 		return err
@@ -192,7 +195,7 @@ func TestPowerLossOfAllThreeNodesAtAnySyncLosesNothingPromised(t *testing.T) {
 		images, err := cutRun(t, ctx, 3, seed, pace{1000, 400}, 10, moved)
 		for _, img := range images {
 			if err == nil {
-				err = survives(t, ctx, img, 0)
+				err = survives(t, img, 0)
 			}
 		}
 		return err
