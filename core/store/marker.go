@@ -17,6 +17,9 @@ const markerPrefix = "marker."
 // and the store could not be opened.
 type ordered struct{ vfs.FS }
 
+// Unwrap implements vfs.FS.
+func (o ordered) Unwrap() vfs.FS { return o.FS }
+
 // Create implements vfs.FS.
 func (o ordered) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
 	if strings.HasPrefix(o.PathBase(name), markerPrefix) {

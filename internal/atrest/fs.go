@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -269,7 +270,7 @@ func (fs *FS) Remove(name string) error {
 	path := filepath.Clean(name)
 	defer fs.claim(path)()
 	err := fs.FS.Remove(name)
-	if err == nil {
+	if err == nil || errors.Is(err, os.ErrNotExist) {
 		fs.forget(path)
 	}
 	return err

@@ -114,11 +114,17 @@ func (c *codec) streamAt(offset int64) cipher.Stream {
 	return s
 }
 
+// ErrHeader means that an open file's header has changed on the disk.
+var ErrHeader = errors.New("the header of its encryption is damaged")
+
 // CheckHeader returns an error if an open file could not be decrypted after a restart, because it has
 // lost its name or its header. Its handles do not notice that. Without encryption it does nothing.
 func CheckHeader(disk vfs.FS, name string) error {
 	fs, ok := disk.(*FS)
 	if !ok {
+		if inner := disk.Unwrap(); inner != nil {
+			return CheckHeader(inner, name)
+		}
 		return nil
 	}
 	path := filepath.Clean(name)
@@ -133,7 +139,7 @@ func CheckHeader(disk vfs.FS, name string) error {
 	defer n.swap.RUnlock()
 	key, err := Inspect(fs.FS, name)
 	if err == nil && key != n.header().key {
-		return fmt.Errorf("%s: the header of its encryption is damaged", name)
+		return fmt.Errorf("%s: %w", name, ErrHeader)
 	}
 	return err
 }

@@ -3,6 +3,7 @@ package streams
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"maps"
 	"math"
 	"os"
@@ -10,6 +11,7 @@ import (
 	"sort"
 	"strconv"
 
+	"github.com/understudy-mq/understudy/internal/atrest"
 	"github.com/understudy-mq/understudy/internal/damage"
 )
 
@@ -45,7 +47,11 @@ func (x *Stream) check(pace func(bytes int) error) error {
 		if r.next >= end {
 			return nil
 		}
+		former := r.of
 		more, err := r.checkBlock()
+		if err == nil && r.of != nil && r.of != former {
+			err = r.checkHeader()
+		}
 		if errors.Is(err, ErrDamaged) {
 			more = r.removeBlock(err) == nil
 		}
@@ -80,6 +86,18 @@ func (r *Reader) checkBlock() (more bool, err error) {
 		r.next = r.due
 	}
 	return more, err
+}
+
+// checkHeader finds an encrypted file that only its open handles can still read. It blames the first block, so that
+// the repair copies the other blocks to a new file.
+func (r *Reader) checkHeader() error {
+	err := atrest.CheckHeader(r.stream.set.fs, r.stream.path(r.of))
+	if !errors.Is(err, os.ErrNotExist) && !errors.Is(err, atrest.ErrHeader) {
+		return err
+	}
+	r.blockAt = 0
+	r.blockFirst = r.of.first
+	return fmt.Errorf("%w: %w", ErrDamaged, err)
 }
 
 // Complete reports whether dir is the directory of one of the streams, and that has no gap.

@@ -3,6 +3,7 @@ package scrub_test
 import (
 	"bytes"
 	"cmp"
+	"errors"
 	"flag"
 	"fmt"
 	"math/rand/v2"
@@ -101,6 +102,37 @@ func TestEachKindOfFileIsRepairedAfterEachFault(t *testing.T) {
 			}
 			c.wantIntact(m)
 		})
+	}
+}
+
+// An open file keeps its key in memory, so its reads show neither fault. Random faults seldom hit a header.
+func TestAnOpenEncryptedFileThatLosesItsNameOrHeaderIsRepaired(t *testing.T) {
+	faults := map[string]func(name string) error{
+		"name": os.Remove,
+		"header": func(name string) error {
+			f, err := os.OpenFile(name, os.O_WRONLY, 0)
+			if err != nil {
+				return err
+			}
+			_, err = f.WriteAt([]byte("damage"), 20)
+			return errors.Join(err, f.Close())
+		},
+	}
+	for _, pattern := range []string{segments, tables, "store/MANIFEST-*", streamFiles} {
+		for lost, fault := range faults {
+			simulate(t, lost+" of "+pattern, func(t *testing.T) {
+				c := startCluster(t, 3, true)
+				c.publish(50)
+				c.each((*member).evacuate)
+				c.publish(10) // the evacuation has closed the stream's file
+				m := c.members[1]
+				must(t, fault(newest(m.files(pattern))))
+				c.publish(10)
+				c.awaitPass()
+				c.publish(10)
+				c.wantIntact(m)
+			})
+		}
 	}
 }
 
