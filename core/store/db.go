@@ -86,6 +86,8 @@ type DB struct {
 	manifest  atomic.Pointer[manifestSum]     // nil until this process has written one
 	repairing atomic.Pointer[compactionWatch] // set while a repair waits for a compaction
 	readers   atomic.Int32                    // the reads of contents and rows in progress
+	// ingesting is set while a repair replaces keys. Pebble then reads the damaged table under its lock.
+	ingesting atomic.Bool
 
 	unitBytes int64 // diskspace.Reading.Unit at the start
 	compactor compactor

@@ -25,9 +25,12 @@ var errFullAtClose = errors.New("the disk was full at shutdown, so the last chec
 
 // damageFound reports a corrupt block, once per file. Only the block's reader gets an error; by
 // default Pebble would end the process on every read of it. It runs in the reader's goroutine,
-// without Pebble's locks.
+// which has Pebble's lock only during an ingestion.
 func (d *DB) damageFound(at pebble.DataCorruptionInfo) {
 	d.noteDamage(at.Path, at.Details)
+	if d.ingesting.Load() { // a pause would stop the whole store
+		return
+	}
 	if d.readers.Load() > 0 { // probably not a compaction
 		d.pause(time.Millisecond)
 		return

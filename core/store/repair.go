@@ -250,6 +250,8 @@ func (r *contentRepair) ingest(ctx context.Context) error {
 		return err
 	}
 	keys := contentKeys(r.rows.g.id, r.rows.generation, locRange{r.from, r.done})
+	r.rows.g.db.ingesting.Store(true)
+	defer r.rows.g.db.ingesting.Store(false)
 	_, err = pebbleOf(r.rows.g.db).IngestAndExcise(ctx, []string{r.path()}, nil, nil, pebble.KeyRange{Start: keys.start, End: keys.end})
 	return unusable(err)
 }
