@@ -100,9 +100,14 @@ func (g *Group) startRaft() error {
 	return nil
 }
 
+// inflight returns the value of InflightBytes that is in force.
+func (o *Options) inflight() uint64 {
+	return min(max(cmp.Or(o.InflightBytes, inflightBytes), 4*entryBytesMax), inflightBytes)
+}
+
 func (g *Group) config(applied uint64) *raft.Config {
 	o := g.env.opts
-	inflight := min(max(cmp.Or(o.InflightBytes, inflightBytes), 4*entryBytesMax), inflightBytes)
+	inflight := o.inflight()
 	return &raft.Config{
 		ID:                        g.env.self,
 		ElectionTick:              o.ElectionTicks,

@@ -126,3 +126,29 @@ func TestResponsesOfTheLogDoNotOvertakeAnInstallation(t *testing.T) {
 		}
 	}
 }
+
+func TestAnInstallingFollowerAcknowledgesOnlyAsMuchAsItMayKeepInMemory(t *testing.T) {
+	const window = inflightBytes / entryBytesMax
+	const entries = 3 * window
+	g, l := installing()
+	net := g.env.network.(*sink)
+	data, leader := make([]byte, entryBytesMax), new(uint64(2))
+	for i := range uint64(entries) {
+		g.storageAppend(&pb.Message{
+			Entries:   []*pb.Entry{{Index: new(100 + i), Data: data}},
+			Responses: []*pb.Message{{Type: new(pb.MsgAppResp), To: leader, Index: new(100 + i)}},
+		})
+	}
+	g.storageAppend(&pb.Message{Responses: []*pb.Message{{Type: new(pb.MsgVoteResp), To: new(uint64(3))}}})
+	for len(l.done) > 0 {
+		l.sync()
+	}
+	if want := append(slices.Repeat([]uint64{2}, 2*window), 3); !slices.Equal(net.to, want) {
+		t.Errorf("during the installation, responses go to the nodes %v, want %v", net.to, want)
+	}
+	for g.apply.step() {
+	}
+	if len(net.to) != entries+1 {
+		t.Errorf("after the installation, %d of %d responses are sent", len(net.to), entries+1)
+	}
+}

@@ -43,6 +43,9 @@ type snapshots struct {
 	paused   uint64                // no snapshot is taken before this tick
 	notices  map[uint64]notice     // the notices received from leaders, by follower
 
+	// fullAt is the value of appended.bytes from which an installation in progress delays acknowledgements.
+	fullAt int64
+
 	sizes snapshotSizes // safe from any goroutine
 
 	staging sync.Mutex // guards the fields below, which a stream's goroutine shares with the group's

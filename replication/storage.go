@@ -119,13 +119,15 @@ func (g *Group) storageAppend(m *pb.Message) {
 	if raft.IsEmptySnap(snap) {
 		if w.Sync || len(w.Entries)+len(responses) > 0 {
 			g.env.diskWatchdog.asked.Add(1)
-			g.log.Append(w, func() { g.logged(responses) })
+			full := g.appended.bytes > g.snapshots.fullAt
+			g.log.Append(w, func() { g.logged(responses, full) })
 		}
 		if !w.Sync && len(w.Entries) > 0 {
 			g.env.syncSoon(g.syncing.memory)
 		}
 		return
 	}
+	g.snapshots.fullAt = g.appended.bytes + 2*int64(g.env.opts.inflight())
 	meta := snap.GetMetadata()
 	w.SnapshotIndex, w.SnapshotTerm = meta.GetIndex(), meta.GetTerm()
 	conf := g.snapshots.stagedConf(w.SnapshotIndex)
@@ -170,11 +172,20 @@ func (g *Group) hardState(m *pb.Message) *pb.HardState {
 // logged delivers the responses to a completed append, on the log's goroutine. Local responses wait
 // for a snapshot installation in progress, because Raft needs them in order. Responses to peers are
 // sent at once: the snapshot is already on disk, and the quorum may depend on this node during a
-// long installation.
-func (g *Group) logged(responses []*pb.Message) {
+// long installation. But Raft keeps the entries in memory until it gets the local responses. So with
+// full, acknowledgements wait too, and the leader stops sending.
+func (g *Group) logged(responses []*pb.Message, full bool) {
 	g.env.diskWatchdog.answered.Add(1)
 	if g.apply.holding() {
-		g.apply.put(work{held: true, responses: g.toPeers(responses)})
+		var held []*pb.Message
+		for _, m := range responses {
+			if m.GetTo() == g.env.self || (full && m.GetType() == pb.MsgAppResp && !m.GetReject()) {
+				held = append(held, m)
+			} else {
+				g.sendRaft(m)
+			}
+		}
+		g.apply.put(work{held: true, responses: held})
 		return
 	}
 	g.stored(responses)
