@@ -120,11 +120,8 @@ var ErrHeader = errors.New("the header of its encryption is damaged")
 // CheckHeader returns an error if an open file could not be decrypted after a restart, because it has
 // lost its name or its header. Its handles do not notice that. Without encryption it does nothing.
 func CheckHeader(disk vfs.FS, name string) error {
-	fs, ok := disk.(*FS)
-	if !ok {
-		if inner := disk.Unwrap(); inner != nil {
-			return CheckHeader(inner, name)
-		}
+	fs := layerOf(disk)
+	if fs == nil {
 		return nil
 	}
 	path := filepath.Clean(name)
@@ -142,4 +139,19 @@ func CheckHeader(disk vfs.FS, name string) error {
 		return fmt.Errorf("%s: %w", name, ErrHeader)
 	}
 	return err
+}
+
+// RestoreHeader replaces an open file that has failed CheckHeader by a copy of its content, as FS.Rewrite does.
+func RestoreHeader(disk vfs.FS, name string, step func(bytes int64) error) error {
+	return layerOf(disk).rewrite(name, step, func(*inode) bool { return true })
+}
+
+// layerOf returns the encrypting layer of a file system, or nil.
+func layerOf(disk vfs.FS) *FS {
+	for ; disk != nil; disk = disk.Unwrap() {
+		if fs, ok := disk.(*FS); ok {
+			return fs
+		}
+	}
+	return nil
 }

@@ -30,6 +30,10 @@ func IsTemporary(name string) bool { return strings.HasPrefix(filepath.Base(name
 // read and appended to meanwhile. step is called with the size of each copied part; its error ends
 // the rewrite.
 func (fs *FS) Rewrite(name string, step func(bytes int64) error) error {
+	return fs.rewrite(name, step, (*inode).Stale)
+}
+
+func (fs *FS) rewrite(name string, step func(bytes int64) error, needed func(*inode) bool) error {
 	fs.rewriting.Lock()
 	defer fs.rewriting.Unlock()
 	opened, err := fs.Open(name)
@@ -44,7 +48,7 @@ func (fs *FS) Rewrite(name string, step func(bytes int64) error) error {
 	n.lowest = math.MaxInt64
 	n.writing.Unlock()
 	switch {
-	case err != nil || !n.Stale():
+	case err != nil || !needed(n):
 		return err
 	case inUse:
 		return ErrBusy

@@ -3,7 +3,6 @@ package streams
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"maps"
 	"math"
 	"os"
@@ -19,20 +18,21 @@ import (
 func (s *Set) ReportTo(found *damage.Registry) { s.damage = found }
 
 // Check reads all files. Damaged blocks become gaps, which are then fetched from other nodes. It calls pace
-// with the size of each block, and returns only that function's error.
-func (s *Set) Check(pace func(bytes int) error) error {
+// with the size of each block, and stops at that function's error. Otherwise it returns the first error that made it
+// skip the rest of a file.
+func (s *Set) Check(pace func(bytes int) error) (skipped error) {
 	s.mu.Lock()
 	all := slices.SortedFunc(maps.Values(s.streams), func(a, b *Stream) int { return cmp.Compare(a.id, b.id) })
 	s.mu.Unlock()
 	for _, x := range all {
-		if err := x.check(pace); err != nil {
+		if err := x.check(pace, func(err error) { skipped = cmp.Or(skipped, err) }); err != nil {
 			return err
 		}
 	}
-	return nil
+	return skipped
 }
 
-func (x *Stream) check(pace func(bytes int) error) error {
+func (x *Stream) check(pace func(bytes int) error, skipped func(error)) error {
 	_, end := x.storedFrom(0)
 	r := x.Read(0, 0)
 	r.silent = true
@@ -40,25 +40,46 @@ func (x *Stream) check(pace func(bytes int) error) error {
 	for {
 		// A file that retention has dropped is left at once, and a gap is skipped.
 		if next, _ := x.storedFrom(r.next); next != r.next {
-			_ = r.leave()
-			r.rest = nil
-			r.next = next
+			r.skipTo(next)
 		}
 		if r.next >= end {
 			return nil
 		}
-		former := r.of
+		former, offset := r.of, r.next
 		more, err := r.checkBlock()
 		if err == nil && r.of != nil && r.of != former {
-			err = r.checkHeader()
+			err = x.restoreHeader(r.of, pace)
 		}
 		if errors.Is(err, ErrDamaged) {
-			more = r.removeBlock(err) == nil
+			more, err = true, r.removeBlock(err)
+		}
+		if err != nil {
+			skipped(err)
+			r.skipTo(x.endOfFile(offset))
+			more = true
 		}
 		if err := pace(headBytes + len(r.block)); err != nil || !more {
 			return err
 		}
 	}
+}
+
+func (r *Reader) skipTo(offset uint64) {
+	_ = r.leave() // the file was only read
+	r.rest = nil
+	r.next = offset
+}
+
+// endOfFile returns the end of the first file that has the offset or a later one.
+func (x *Stream) endOfFile(offset uint64) uint64 {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	for _, f := range x.files {
+		if f.next > offset {
+			return f.next
+		}
+	}
+	return math.MaxUint64
 }
 
 // storedFrom returns the first offset from the given one on that a file has, and the end of the last file.
@@ -88,16 +109,17 @@ func (r *Reader) checkBlock() (more bool, err error) {
 	return more, err
 }
 
-// checkHeader finds an encrypted file that only its open handles can still read. It blames the first block, so that
-// the repair copies the other blocks to a new file.
-func (r *Reader) checkHeader() error {
-	err := atrest.CheckHeader(r.stream.set.fs, r.stream.path(r.of))
-	if !errors.Is(err, os.ErrNotExist) && !errors.Is(err, atrest.ErrHeader) {
-		return err
+// restoreHeader rewrites an encrypted file that only its open handles can still read.
+func (x *Stream) restoreHeader(f *file, pace func(bytes int) error) error {
+	cause := atrest.CheckHeader(x.set.fs, x.path(f))
+	if !errors.Is(cause, os.ErrNotExist) && !errors.Is(cause, atrest.ErrHeader) {
+		return cause
 	}
-	r.blockAt = 0
-	r.blockFirst = r.of.first
-	return fmt.Errorf("%w: %w", ErrDamaged, err)
+	err := atrest.RestoreHeader(x.set.fs, x.path(f), func(bytes int64) error { return pace(int(bytes)) })
+	if err == nil {
+		x.set.damage.Fixed(x.path(f), cause)
+	}
+	return err
 }
 
 // Complete reports whether dir is the directory of one of the streams, and that has no gap.

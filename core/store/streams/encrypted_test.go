@@ -2,9 +2,7 @@ package streams
 
 import (
 	"errors"
-	"maps"
 	"math/rand/v2"
-	"slices"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -28,11 +26,7 @@ func TestEncryptedStreamsReuseNoKeystream(t *testing.T) {
 		restart := func() {
 			r.fs = r.fs.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 50 * rng.IntN(3), RNG: rng})
 			fs = atrest.New(ledger.Wrap(r.fs), keys[len(keys)-1], keys...)
-			r.set = New(fs, "data/streams", func() {})
-			for _, k := range slices.Sorted(maps.Keys(r.rows)) {
-				r.must(r.set.Load([]byte(k), []byte(r.rows[k])))
-			}
-			r.must(r.set.Loaded())
+			r.loadFrom(fs)
 			r.must(r.set.Expect(1, [][2]uint64{{0, saved}}))
 		}
 		restart()

@@ -70,8 +70,12 @@ func (s *Service) check(p *pacer) error {
 	}
 	err := cmp.Or(s.o.Groups.Node().CheckLog(p.pace), s.o.Store.Check(p.pace))
 	for _, r := range s.o.Groups.Locals() {
-		if err == nil {
-			err = r.State.Files().Check(p.pace)
+		if err != nil {
+			break
+		}
+		unread := r.State.Files().Check(p.pace)
+		if err = p.ctx.Err(); err == nil && unread != nil {
+			s.o.Logger.Warn("cannot check or repair a stream's file; if this repeats, examine the disk", "error", unread)
 		}
 	}
 	return cmp.Or(err, p.rest())
