@@ -328,7 +328,7 @@ func (l *load) measure(t testing.TB, n, devices int, seed uint64) (steps uint64,
 	}
 	steps = x.withNeighbour(fmt.Sprintf("%s of %d (-work-seed %d)", l.name, n, seed), run)
 	for _, text := range x.refusals {
-		if !strings.Contains(text, "limit of") {
+		if !strings.Contains(text, "limit of") && !strings.Contains(text, "Timeout value used") {
 			t.Errorf("%s of %d: the refusal names no limit: %s", l.name, n, text)
 		}
 	}
