@@ -7,12 +7,11 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/access/accounts"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
-	"github.com/understudy-mq/understudy/cmd/internal/bridge/migration"
 	"github.com/understudy-mq/understudy/cmd/internal/text/namefilter"
 )
 
 // remoteTimeout is how long the start of a migration waits for RabbitMQ's list of queues.
-const remoteTimeout = 5 * time.Second
+const remoteTimeout = 20 * time.Second
 
 // refuseAutoDelete refuses a migration that selects durable auto-delete queues, because their consumers cannot
 // move in any order without a loss.
@@ -21,8 +20,11 @@ func (s *Service) refuseAutoDelete(ctx context.Context, by, vhost string, x api.
 	if err != nil {
 		return api.Unavailable{Err: err}
 	}
-	// If RabbitMQ cannot be read, the imported queues stand in for its own, and the migration reports the failure.
-	remote, _ := s.remoteAutoDelete(ctx, accounts.ActingUser(ctx, by), vhost, x)
+	remote, err := s.remoteAutoDelete(ctx, accounts.ActingUser(ctx, by), vhost, x)
+	if err != nil {
+		return fmt.Errorf("cannot check RabbitMQ for durable auto-delete queues: %w; correct --from or --from-admin, "+
+			"or skip this check with --allow-auto-delete", err)
+	}
 	filter, err := namefilter.New(x.Queues)
 	if err != nil {
 		return err
@@ -38,16 +40,12 @@ func (s *Service) refuseAutoDelete(ctx context.Context, by, vhost string, x api.
 }
 
 func (s *Service) remoteAutoDelete(ctx context.Context, owner, vhost string, x api.NewMigration) ([]string, error) {
-	there, _, err := s.o.Bridges.MigrationBrokers(vhost, owner, x.From)
+	there, _, release, err := s.ends(vhost, owner, x)
 	if err != nil {
 		return nil, err
 	}
-	remote, err := there.API(x.FromAdmin)
-	if err != nil {
-		return nil, err
-	}
-	defer remote.Close()
+	defer release()
 	ctx, cancel := context.WithTimeout(ctx, remoteTimeout)
 	defer cancel()
-	return migration.CatalogAt(remote.Get, there.Vhost()).DurableAutoDelete(ctx)
+	return there.Catalog.DurableAutoDelete(ctx)
 }

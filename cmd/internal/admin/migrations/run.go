@@ -67,22 +67,32 @@ func (s *Service) runUntilSuspended(ctx context.Context, job bridge.MigrationJob
 	if err != nil {
 		return err
 	}
-	there, here, err := s.o.Bridges.MigrationBrokers(job.Vhost, job.User, x.From)
+	there, here, release, err := s.ends(job.Vhost, job.User, x.NewMigration)
 	if err != nil {
 		return err
 	}
-	remote, err := there.API(x.FromAdmin)
-	if err != nil {
-		return err
-	}
-	defer remote.Close()
+	defer release()
 	return migration.New(migration.Options{
-		There: migration.End{Broker: there, Catalog: migration.CatalogAt(remote.Get, there.Vhost()), Name: "RabbitMQ"},
-		Here:  migration.End{Broker: here, Catalog: s.catalog(job.Vhost), Name: "this cluster"},
-		Mode:  x.Mode, Queues: x.Queues, Prefetch: x.Prefetch,
+		There: there, Here: here,
+		Mode: x.Mode, Queues: x.Queues, Prefetch: x.Prefetch,
 		ID: job.VhostID, Restored: x.Restore != restore,
 		ListRemainder: true, Report: job.Report, Logger: s.o.Logger.With("vhost", job.Vhost),
 	}).Run(ctx)
+}
+
+// ends returns the two ends of a migration, and a function that closes the connections to RabbitMQ's management API.
+func (s *Service) ends(vhost, owner string, x api.NewMigration) (there, here migration.End, release func(), err error) {
+	from, to, err := s.o.Bridges.MigrationBrokers(vhost, owner, x.From)
+	if err != nil {
+		return there, here, nil, err
+	}
+	remote, err := from.API(x.FromAdmin)
+	if err != nil {
+		return there, here, nil, err
+	}
+	there = migration.End{Broker: from, Catalog: migration.CatalogAt(remote.Get, from.Vhost()), Name: "RabbitMQ"}
+	here = migration.End{Broker: to, Catalog: s.catalog(vhost), Name: "this cluster"}
+	return there, here, remote.Close, nil
 }
 
 // Suspend settles the messages in flight, before the node closes its clients and stops.
