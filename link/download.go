@@ -8,6 +8,7 @@ import (
 	"io"
 	"log/slog"
 	"net/http"
+	"runtime/debug"
 	"strconv"
 	"sync"
 	"time"
@@ -25,6 +26,13 @@ const (
 	seedConnections = 4
 	seedChunk       = 256 << 10
 )
+
+// fittedRangeBytes keeps the ranges in flight within a sixteenth of the runtime's memory limit, which a node sets to
+// its memory alarm. It assumes that the primary has as much memory as its standby.
+func fittedRangeBytes() int64 {
+	share := debug.SetMemoryLimit(-1) / (16 * seedConnections) // a negative argument only reads the limit
+	return min(max(share-share%localRangeBytes, localRangeBytes), seedRangeBytes)
+}
 
 // seedRange is a range of a file whose download has begun.
 type seedRange struct {
@@ -51,7 +59,7 @@ func (f *fetch) part(
 	defer running.Wait()
 	defer cancel()
 	path := wire.PathSeed + "/" + f.seed.ID + "/" + strconv.FormatUint(x.Position.Group, 10)
-	rangeBytes := cmp.Or(f.client.rangeBytes, seedRangeBytes)
+	rangeBytes := cmp.Or(f.client.rangeBytes, fittedRangeBytes())
 	var begun []*seedRange
 	for next := have; have+n < x.Bytes; begun = begun[1:] {
 		for ; len(begun) < seedConnections && next < x.Bytes; next += rangeBytes {
