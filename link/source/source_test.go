@@ -35,6 +35,8 @@ type endless struct {
 func newEndless(n uint64) *endless { return &endless{n: n, moved: make(chan struct{})} }
 
 func (l *endless) ReadLink(index, _, _ uint64, bytesMax int) (r replication.LinkRead, err error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
 	if l.fails != 0 && index >= l.fails {
 		return r, errors.New("the disk is broken")
 	}
@@ -67,7 +69,7 @@ func (l *endless) Committed(ctx context.Context) (uint64, error) {
 		<-ctx.Done()
 		return 0, ctx.Err()
 	}
-	return l.n + 2, nil
+	return l.Status().Applied + 2, nil
 }
 
 func (l *endless) grow() {
