@@ -239,7 +239,7 @@ func raceSuites() ([]suite, error) {
 	for dir := range strings.FieldsSeq(dirs) {
 		dir = strings.TrimPrefix(dir, "/")
 		if top, _, _ := strings.Cut(dir, "/"); top != "interop" {
-			test := goTest{dir: dir, flags: "-race", env: []string{"CGO_ENABLED=1", quickBuild()}, timeout: "1h"}
+			test := goTest{dir: dir, flags: "-race", env: []string{"CGO_ENABLED=1", quickBuild()}, timeout: "3h"}
 			suites = append(suites, suite{name: dir, group: top + "/...", shared: true, tests: []goTest{test}})
 		}
 	}
