@@ -22,14 +22,13 @@ func withChecksum(b []byte) []byte {
 // ReplaceWithCopy is Replace for a text file that Restore can repair. The copy is replaced first, so that it
 // is never the older one. The file's next version exists by then, which distinguishes a crash from damage.
 func ReplaceWithCopy(fs vfs.FS, name string, b []byte) error {
-	saved := withChecksum(b) // a vfs.File may change the bytes that it writes
 	if err := writeNext(fs, name, b); err != nil {
 		return err
 	}
 	if err := SyncDir(fs, fs.PathDir(name)); err != nil {
 		return err
 	}
-	if err := Replace(fs, name+CopySuffix, saved); err != nil {
+	if err := Replace(fs, name+CopySuffix, withChecksum(b)); err != nil {
 		return err
 	}
 	return Rename(fs, name+nextSuffix, name)
