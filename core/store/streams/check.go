@@ -74,10 +74,8 @@ func (r *Reader) skipTo(offset uint64) {
 func (x *Stream) endOfFile(offset uint64) uint64 {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	for _, f := range x.files {
-		if f.next > offset {
-			return f.next
-		}
+	if files := x.filesFrom(offset); len(files) > 0 {
+		return files[0].next
 	}
 	return math.MaxUint64
 }
@@ -86,11 +84,16 @@ func (x *Stream) endOfFile(offset uint64) uint64 {
 func (x *Stream) storedFrom(offset uint64) (next, end uint64) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	at := sort.Search(len(x.files), func(i int) bool { return x.files[i].next > offset })
-	if at == len(x.files) {
+	files := x.filesFrom(offset)
+	if len(files) == 0 {
 		return math.MaxUint64, 0
 	}
-	return max(offset, x.files[at].first), x.files[len(x.files)-1].next
+	return max(offset, files[0].first), files[len(files)-1].next
+}
+
+// filesFrom returns the files that have the offset or a later one. The caller holds x.mu.
+func (x *Stream) filesFrom(offset uint64) []*file {
+	return x.files[sort.Search(len(x.files), func(i int) bool { return x.files[i].next > offset }):]
 }
 
 // checkBlock verifies the next block, or refills the buffer.
