@@ -101,7 +101,7 @@ func (c *calm) marked(has map[core.CopyOf]core.Copy, looks map[[2]uint32]core.Qu
 			said, ttl = annotations, -1
 		case !known:
 			continue
-		case c.again(x.Loc, &p):
+		case c.again(&x, &p):
 			c.t.Fatalf("message %d of %s was published as %+v, which has been taken in before", at.Number, look.Name, p.as)
 		case kept && !reflect.DeepEqual(annotations, p.annotations):
 			c.t.Fatalf("message %d, published as %+v, has the annotations %+v", at.Number, p.annotations, annotations)
@@ -152,14 +152,16 @@ func (c *calm) keyed(has map[core.CopyOf]core.Copy, looks map[[2]uint32]core.Que
 
 // again reports whether the session still remembers an earlier publish with the same deduplication
 // id.
-func (c *calm) again(loc message.Loc, p *taken) bool {
+func (c *calm) again(x *core.Copy, p *taken) bool {
 	if p.as == (published{}) {
 		return false
 	}
 	first, ok := c.entered[p.as]
-	if was := c.records[first]; ok && first != loc && c.d.Machine.Stamp() < was.stamp+remembered {
+	if was := c.records[first]; ok && first != x.Loc && c.d.Machine.Stamp() < was.stamp+remembered {
 		return true
 	}
-	c.entered[p.as] = loc
+	if x.Died == 0 { // a publish that a full queue has refused may be repeated
+		c.entered[p.as] = x.Loc
+	}
 	return false
 }
