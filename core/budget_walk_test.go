@@ -327,9 +327,11 @@ func (l *load) measure(t testing.TB, n, devices int, seed uint64) (steps uint64,
 		t.Fatalf("%s of %d: the state was refused: %s", l.name, n, x.refusals[0])
 	}
 	steps = x.withNeighbour(fmt.Sprintf("%s of %d (-work-seed %d)", l.name, n, seed), run)
+	// One load closes its channel with this error on purpose.
+	x.refusals = slices.DeleteFunc(x.refusals, func(text string) bool { return strings.HasPrefix(text, "no queue 'missing'") })
 	for _, text := range x.refusals {
 		if !strings.Contains(text, "limit of") && !strings.Contains(text, "Timeout value used") {
-			t.Errorf("%s of %d: the refusal names no limit: %s", l.name, n, text)
+			t.Errorf("%s of %d (-work-seed %d): the refusal names no limit: %s", l.name, n, seed, text)
 		}
 	}
 	work := x.m.Work()
