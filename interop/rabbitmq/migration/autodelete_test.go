@@ -58,38 +58,42 @@ func (p *pair) expectBacklog(in <-chan amqp.Delivery) {
 	p.t.Logf("%d messages took %v", backlog, time.Since(begun))
 }
 
-// publishUntilRenewed publishes at RabbitMQ until the migration is no consumer there, and expects every message.
-func (p *pair) publishUntilRenewed(in <-chan amqp.Delivery) {
+// publishDuring publishes at RabbitMQ while event runs, and returns the ids of the confirmed messages.
+func (p *pair) publishDuring(event func()) map[string]bool {
 	ctx, stop := context.WithCancel(p.t.Context())
 	defer stop()
-	missing, ended := map[string]bool{}, make(chan error, 1)
+	confirmed, ended := map[string]bool{}, make(chan error, 1)
 	go func() {
 		ended <- connected(p.there, func(ch *amqp.Channel) error {
 			for i := 0; ctx.Err() == nil; i++ {
 				// RabbitMQ may refuse a publish that meets the deletion of its queue.
 				if id := fmt.Sprint("rolling ", i); publish(ch, "amq.direct", "news", amqp.Publishing{MessageId: id}) == nil {
-					missing[id] = true
+					confirmed[id] = true
 				}
 			}
 			return nil
 		})
 	}()
-	p.awaitConsumers(0)
+	event()
 	stop()
 	p.must(<-ended)
-	p.t.Logf("%d messages were confirmed during the move", len(missing))
+	p.t.Logf("%d messages were confirmed during the move", len(confirmed))
+	return confirmed
+}
+
+func (p *pair) expectAll(in <-chan amqp.Delivery, missing map[string]bool) {
 	for len(missing) > 0 {
 		d, err := receive(in)
 		if err != nil {
-			p.t.Fatalf("these messages are lost: %v", missing)
+			p.t.Fatalf("%d messages are lost: %v", len(missing), missing)
 		}
 		delete(missing, d.MessageId)
 	}
 }
 
-// A publish by the default exchange would be confirmed and dropped while the queue is missing at RabbitMQ.
-func (b brokers) autoDeleteQueueStaysForItsPublishers(t *testing.T) {
-	p := b.pair(t, "auto-delete-named")
+// becomeLastConsumer moves the subscriber here in a rolling deployment. Publishes by the default exchange keep the
+// migration a consumer at RabbitMQ for some seconds.
+func (p *pair) becomeLastConsumer() <-chan amqp.Delivery {
 	former, _ := p.subscribe(p.there)
 	_, in := p.subscribe(p.here)
 	p.migrate("start", "--allow-auto-delete")
@@ -99,7 +103,39 @@ func (b brokers) autoDeleteQueueStaysForItsPublishers(t *testing.T) {
 			p.must(publish(ch, "", "news", amqp.Publishing{}))
 		}
 		_, err := receive(in)
-		p.must(errors.Join(err, former.Close()))
+		return errors.Join(err, former.Close())
+	}))
+	return in
+}
+
+func (b brokers) autoDeleteQueueOutlastsAModeChange(t *testing.T) {
+	p := b.pair(t, "auto-delete-stop")
+	in := p.becomeLastConsumer()
+	p.expectAll(in, p.publishDuring(func() {
+		p.migrate("stop")
+		p.migrate("start", "--allow-auto-delete")
+	}))
+	p.migrate("stop")
+}
+
+func (b brokers) autoDeleteQueueOutlastsARestart(t *testing.T) {
+	p := b.pair(t, "auto-delete-restart")
+	p.becomeLastConsumer()
+	_, err := b.node.Terminate(t.Context())
+	p.must(err)
+	p.fill(p.there, "news", backlog)
+	p.must(b.node.Start())
+	p.must(b.node.WaitReady(t.Context()))
+	_, in := p.subscribe(p.here)
+	p.expectBacklog(in)
+	p.migrate("stop")
+}
+
+// A publish by the default exchange would be confirmed and dropped while the queue is missing at RabbitMQ.
+func (b brokers) autoDeleteQueueStaysForItsPublishers(t *testing.T) {
+	p := b.pair(t, "auto-delete-named")
+	in := p.becomeLastConsumer()
+	p.must(connected(p.there, func(ch *amqp.Channel) error {
 		for i := range backlog {
 			p.must(publish(ch, "", "news", amqp.Publishing{MessageId: fmt.Sprint(i)}))
 		}
@@ -122,7 +158,7 @@ func (b brokers) autoDeleteQueueOutlastsAKill(t *testing.T) {
 	p.migrate("start", "--allow-auto-delete")
 	p.awaitConsumers(2)
 	p.must(former.Close())
-	p.publishUntilRenewed(in)
+	p.expectAll(in, p.publishDuring(func() { p.awaitConsumers(0) }))
 	b.node.Kill9()
 	p.fill(p.there, "news", backlog)
 	p.must(b.node.Start())

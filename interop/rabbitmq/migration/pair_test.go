@@ -26,6 +26,8 @@ func testAll(t *testing.T, rabbit *harness.RabbitMQ) {
 	t.Run("applications move in random orders", b.applicationsMove)
 	t.Run("interruptions lose nothing", b.interruptionsLoseNothing)
 	t.Run("an auto-delete queue outlasts a kill", b.autoDeleteQueueOutlastsAKill)
+	t.Run("an auto-delete queue outlasts a restart", b.autoDeleteQueueOutlastsARestart)
+	t.Run("an auto-delete queue outlasts a change of mode", b.autoDeleteQueueOutlastsAModeChange)
 	t.Run("an auto-delete queue stays for its publishers", b.autoDeleteQueueStaysForItsPublishers)
 }
 

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/bridge"
 )
 
 // This file decides when the half of an auto-delete queue ends, if only a route reads it.
@@ -47,8 +49,9 @@ func (r *route) mayEndSource(ctx context.Context) bool {
 }
 
 // renewSource replaces an empty half whose last consumer is the route, because the application has left. The new
-// half has never had a consumer, so it outlasts an interruption. A proxy stands in for it meanwhile.
-func (r *route) renewSource(ctx context.Context) {
+// half has never had a consumer, so it outlasts an interruption. A proxy stands in for it meanwhile. emptied
+// reports whether the messages that the half had before the proxy was bound are forwarded.
+func (r *route) renewSource(ctx context.Context, emptied func(context.Context) bool) {
 	p, at, id := r.p, r.flow.to.other(), routeID{r.name, r.flow.to}
 	s := p.last.Load()
 	if s.err != nil { // the half's bindings are unknown
@@ -58,22 +61,55 @@ func (r *route) renewSource(ctx context.Context) {
 		return
 	}
 	defer p.standIns.Delete(id)
-	q, bindings := s.at[at].half(r.name), s.at[at].byQueue[r.name]
-	copies := slices.Clone(bindings)
+	copies := slices.Clone(s.at[at].byQueue[r.name])
 	for i := range copies {
 		copies[i].Destination = p.prefix + r.name
 	}
-	fails := func(b binding) bool { return !p.declareBinding(at, b) }
-	if q == nil || !p.declareProxy(id, true) || slices.ContainsFunc(copies, fails) {
+	fails := func(b binding) bool { return !p.declareBinding(ctx, at, b) }
+	if s.at[at].half(r.name) == nil || !p.declareProxy(ctx, id, true) || slices.ContainsFunc(copies, fails) {
 		return
 	}
-	if !r.mayEndSource(ctx) { // the proxy lacks the messages that arrived before it was bound
+	if !emptied(ctx) {
 		return
 	}
-	r.close()
-	if p.declareHalf(at, q) && !slices.ContainsFunc(bindings, fails) {
-		p.retire(id, copies)
+	r.closeFlow()
+	if r.restoreHalf(s, at) {
+		p.retire(ctx, id, copies)
 	}
+}
+
+// close ends the flow. If that deletes a durable half of a queue that the other broker still has, close declares
+// the half again, because its broker would confirm and drop the queue's messages.
+func (r *route) close() {
+	if r.flow == nil {
+		return
+	}
+	s, at := r.p.last.Load(), r.flow.to.other()
+	endangered := r.holdsDurableHalf()
+	r.closeFlow()
+	if !endangered {
+		return
+	}
+	ctx, cancel := r.p.parting()
+	defer cancel()
+	if _, _, err := r.p.at[at].probe.Count(ctx, r.name); bridge.Missing(err) {
+		r.restoreHalf(s, at)
+	}
+}
+
+// holdsDurableHalf reports whether the route is a consumer of a durable auto-delete half that must not end.
+func (r *route) holdsDurableHalf() bool {
+	at := r.flow.to.other()
+	return r.autoDelete[at] && r.durable[at] && !r.flow.Sparing() && r.demand.halves[r.flow.to].exists
+}
+
+// restoreHalf declares a half with its bindings as a survey has listed them, even if the pair is ending.
+func (r *route) restoreHalf(s *survey, at side) bool {
+	ctx, cancel := r.p.parting()
+	defer cancel()
+	fails := func(b binding) bool { return !r.p.declareBinding(ctx, at, b) }
+	q := s.at[at].half(r.name)
+	return q != nil && r.p.declareHalf(ctx, at, q) && !slices.ContainsFunc(s.at[at].byQueue[r.name], fails)
 }
 
 // retireStandIn empties and deletes the proxy that an interrupted renewSource has left.
@@ -87,6 +123,6 @@ func (p *pair) retireStandIn(s *survey, id routeID) {
 	bindings := s.at[id.home.other()].byQueue[p.prefix+id.name]
 	p.spawn(func() {
 		defer p.standIns.Delete(id)
-		p.retire(id, bindings)
+		p.retire(p.ctx, id, bindings)
 	})
 }

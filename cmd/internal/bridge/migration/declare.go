@@ -1,6 +1,7 @@
 package migration
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"strings"
@@ -27,13 +28,15 @@ func isRefusal(err error) bool {
 
 // declare sends a request about an object to a broker, and reports whether it succeeded. A refusal becomes a
 // note, and the request is not repeated while that lasts.
-func (p *pair) declare(at side, object fmt.Stringer, arguments table, request func(*amqp.Channel, amqp.Table) error) bool {
+func (p *pair) declare(
+	ctx context.Context, at side, object fmt.Stringer, arguments table, request func(*amqp.Channel, amqp.Table) error,
+) bool {
 	if _, refused := p.notes.about(object); refused {
 		return false
 	}
 	decoded, err := arguments.decode()
 	if err == nil {
-		err = p.at[at].declare.Do(p.ctx, func(ch *amqp.Channel) error { return request(ch, decoded) })
+		err = p.at[at].declare.Do(ctx, func(ch *amqp.Channel) error { return request(ch, decoded) })
 		if !isRefusal(err) || bridge.Missing(err) {
 			return err == nil // the next survey tries again
 		}
@@ -45,9 +48,10 @@ func (p *pair) declare(at side, object fmt.Stringer, arguments table, request fu
 // copyExchange makes sure that a broker has one of the other's exchanges.
 func (p *pair) copyExchange(s *survey, to side, name string) bool {
 	x := s.at[to.other()].exchanges[name]
-	if s.at[to].exchanges[name] == nil && p.declare(to, exchangeName(name), x.Arguments, func(ch *amqp.Channel, t amqp.Table) error {
+	request := func(ch *amqp.Channel, t amqp.Table) error {
 		return ch.ExchangeDeclare(name, x.Type, x.Durable, x.AutoDelete, x.Internal, false, t)
-	}) {
+	}
+	if s.at[to].exchanges[name] == nil && p.declare(p.ctx, to, exchangeName(name), x.Arguments, request) {
 		declared := *x
 		declared.Delayed = 0
 		s.at[to].exchanges[name] = &declared
@@ -57,15 +61,15 @@ func (p *pair) copyExchange(s *survey, to side, name string) bool {
 
 // copyQueue declares the other half of a queue.
 func (p *pair) copyQueue(s *survey, to side, q *queue) bool {
-	ok := p.declareHalf(to, q)
+	ok := p.declareHalf(p.ctx, to, q)
 	if ok {
 		s.at[to].queues[q.Name] = &queue{Name: q.Name, Type: q.Type, Durable: q.Durable, AutoDelete: q.AutoDelete, Arguments: q.Arguments}
 	}
 	return ok
 }
 
-func (p *pair) declareHalf(to side, q *queue) bool {
-	return p.declare(to, queueName(q.Name), q.Arguments, func(ch *amqp.Channel, t amqp.Table) error {
+func (p *pair) declareHalf(ctx context.Context, to side, q *queue) bool {
+	return p.declare(ctx, to, queueName(q.Name), q.Arguments, func(ch *amqp.Channel, t amqp.Table) error {
 		const argument = "x-queue-type"
 		if q.Type == "quorum" {
 			t[argument] = q.Type
@@ -79,11 +83,11 @@ func (p *pair) declareHalf(to side, q *queue) bool {
 
 func (p *pair) bind(s *survey, at side, b binding) bool {
 	ends := p.copyExchange(s, at, b.Source) && (b.Kind == toQueue || p.copyExchange(s, at, b.Destination))
-	return ends && p.declareBinding(at, b)
+	return ends && p.declareBinding(p.ctx, at, b)
 }
 
-func (p *pair) declareBinding(at side, b binding) bool {
-	return p.declare(at, b, b.Arguments, func(ch *amqp.Channel, t amqp.Table) error {
+func (p *pair) declareBinding(ctx context.Context, at side, b binding) bool {
+	return p.declare(ctx, at, b, b.Arguments, func(ch *amqp.Channel, t amqp.Table) error {
 		if b.Kind == toQueue {
 			return ch.QueueBind(b.Destination, b.Key, b.Source, false, t)
 		}
@@ -91,8 +95,8 @@ func (p *pair) declareBinding(at side, b binding) bool {
 	})
 }
 
-func (p *pair) unbind(at side, b binding) {
-	p.declare(at, b, b.Arguments, func(ch *amqp.Channel, t amqp.Table) error {
+func (p *pair) unbind(ctx context.Context, at side, b binding) {
+	p.declare(ctx, at, b, b.Arguments, func(ch *amqp.Channel, t amqp.Table) error {
 		if b.Kind == toQueue {
 			return ch.QueueUnbind(b.Destination, b.Key, b.Source, t)
 		}

@@ -14,15 +14,25 @@ import (
 // This file empties the queues that end with a migration: the proxies, and the auto-delete halves whose
 // only consumer it is.
 
-// drainAutoDelete empties a half that the end of the route may delete.
+// drainAutoDelete empties a half that the end of the route may delete, and renews a durable one.
 func (r *route) drainAutoDelete() {
+	if r.flow != nil && r.holdsDurableHalf() {
+		at := r.flow.to.other()
+		if current, err := r.countHalf(r.p.linked, at); err == nil { // the application may just have left
+			r.demand.halves[at] = current
+		}
+	}
 	to := r.demand.towards
 	if to == neither || !r.abandoned(to.other()) || (r.flow != nil && r.flow.to != to) {
 		return
 	}
 	if err := r.drain(r.p.linked); err != nil {
-		r.p.o.Logger.Warn("migration leaves messages in an auto-delete queue, which keeps them only if it is durable",
+		r.p.o.Logger.Warn("migration leaves messages in an auto-delete queue, which its broker may delete",
 			"queue", r.name, "at", r.p.ends[to.other()].Name, "reason", err)
+		return
+	}
+	if r.flow != nil && r.holdsDurableHalf() {
+		r.renewSource(r.p.linked, func(ctx context.Context) bool { return r.drain(ctx) == nil && r.flow.Flush(ctx) })
 	}
 }
 

@@ -134,7 +134,7 @@ func (m *mirror) adjustBinding(s *survey, from side, b binding) {
 			m.bindings[b] = &twins{to, s.begun}
 		}
 	case known.copyAt == from && s.begun.Sub(known.seen) > orphanGrace:
-		m.unbind(from, b)
+		m.unbind(m.ctx, from, b)
 	}
 }
 

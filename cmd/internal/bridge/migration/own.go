@@ -51,7 +51,7 @@ func ownArguments(queueType string) amqp.Table {
 
 // declareOwn declares the tap or a proxy. A durable tap is a quorum queue, because RabbitMQ refuses the
 // publishes that reach a classic queue while its node is down.
-func (p *pair) declareOwn(id routeID, durable bool) bool {
+func (p *pair) declareOwn(ctx context.Context, id routeID, durable bool) bool {
 	at, name := id.home.other(), p.prefix+id.name
 	lasting := durable && id != tap
 	durable = durable || p.at[at].durableOnly
@@ -65,7 +65,7 @@ func (p *pair) declareOwn(id routeID, durable bool) bool {
 		delete(arguments, "x-max-length")
 		delete(arguments, "x-max-length-bytes")
 	}
-	return p.declare(at, queueName(name), "", func(ch *amqp.Channel, _ amqp.Table) error {
+	return p.declare(ctx, at, queueName(name), "", func(ch *amqp.Channel, _ amqp.Table) error {
 		_, err := ch.QueueDeclare(name, durable, false, false, false, arguments)
 		return err
 	})
@@ -80,7 +80,7 @@ func (p *pair) bindOwn(s *survey, at side, name string, wanted map[binding]bool)
 	}
 	for _, b := range s.at[at].byQueue[name] {
 		if !wanted[b] {
-			p.unbind(at, b)
+			p.unbind(p.ctx, at, b)
 		}
 	}
 }
@@ -104,7 +104,7 @@ func (p *pair) deleteOwnQueues(ctx context.Context) (err error) {
 		}
 		for own := range t.queues {
 			if name, is := strings.CutPrefix(own, p.prefix); is {
-				p.spawn(func() { p.retire(routeID{name, at.other()}, t.byQueue[own]) })
+				p.spawn(func() { p.retire(p.ctx, routeID{name, at.other()}, t.byQueue[own]) })
 			}
 		}
 	}
@@ -113,17 +113,17 @@ func (p *pair) deleteOwnQueues(ctx context.Context) (err error) {
 
 // retire deletes the tap, or a proxy once it is empty. It unbinds the queue first, also because RabbitMQ may
 // refuse the publishes that reach a quorum queue while it is deleted.
-func (p *pair) retire(id routeID, bindings []binding) {
+func (p *pair) retire(ctx context.Context, id routeID, bindings []binding) {
 	at, name := id.home.other(), p.prefix+id.name
 	for _, b := range bindings {
-		p.unbind(at, b)
+		p.unbind(ctx, at, b)
 	}
 	var err error
 	if id != tap {
-		err = p.drainProxy(p.ctx, id)
+		err = p.drainProxy(ctx, id)
 	}
 	if err == nil {
-		err = p.deleteOwn(p.ctx, at, name)
+		err = p.deleteOwn(ctx, at, name)
 	}
 	if err != nil {
 		p.o.Logger.Warn("migration leaves a queue to expire", "queue", name, "at", p.ends[at].Name, "reason", err)

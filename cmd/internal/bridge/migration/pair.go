@@ -140,10 +140,15 @@ func (p *pair) run(ctx context.Context) error {
 		p.fail(context.Cause(p.linked))
 	}
 	p.running.Wait()
-	parting, cancel := context.WithTimeout(context.WithoutCancel(ctx), bridge.SettleTimeout)
+	parting, cancel := p.parting()
 	defer cancel()
 	mirror.deleteUnusedCopies(parting)
 	return context.Cause(p.ctx)
+}
+
+// parting returns a context for short work that the end of the pair must not interrupt.
+func (p *pair) parting() (context.Context, context.CancelFunc) {
+	return context.WithTimeout(context.WithoutCancel(p.ctx), bridge.SettleTimeout)
 }
 
 // spawn runs f in a goroutine. A panic ends the pair.

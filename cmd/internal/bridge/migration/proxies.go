@@ -29,7 +29,7 @@ func (p *pair) adjustProxies(s *survey, wanted map[routeID]bool) {
 			}
 			id := routeID{name, home}
 			needed := (s.selected[name] && len(s.at[home].byQueue[name]) > 0) || p.hasRoute(id)
-			if s.at[away].queues[p.prefix+name] != nil || (needed && p.declareProxy(id, q.lasting())) {
+			if s.at[away].queues[p.prefix+name] != nil || (needed && p.declareProxy(p.ctx, id, q.lasting())) {
 				p.bindOwn(s, away, p.prefix+name, proxyBindings(s.at[home].byQueue[name], p.prefix+name))
 				wanted[id] = true
 			}
@@ -65,12 +65,12 @@ func proxyBindings(bindings []binding, proxy string) map[binding]bool {
 	return all
 }
 
-func (p *pair) declareProxy(id routeID, durable bool) bool {
+func (p *pair) declareProxy(ctx context.Context, id routeID, durable bool) bool {
 	if len(p.prefix+id.name) > math.MaxUint8 {
 		p.notes.add(id, fmt.Sprintf("queue '%s' gets no messages from the other broker, because its name is too long", id.name))
 		return false
 	}
-	return p.hasRoomFor(id) && p.declareOwn(id, durable)
+	return p.hasRoomFor(id) && p.declareOwn(ctx, id, durable)
 }
 
 // awaitsReplies reports whether the caller with an address of direct reply-to may still be connected.
@@ -100,7 +100,7 @@ func (p *pair) prepareReply(ctx context.Context, id routeID, received time.Time)
 		return true
 	}
 	if isDirectReply(id.name) {
-		return p.awaitsReplies(id) && p.declareProxy(id, false) && p.startRoute(id)
+		return p.awaitsReplies(id) && p.declareProxy(p.ctx, id, false) && p.startRoute(id)
 	}
 	s := p.last.Load()
 	if s.at[id.home].queues[id.name] == nil && !p.isKnownAddress(id.name) {
@@ -114,7 +114,7 @@ func (p *pair) prepareReply(ctx context.Context, id routeID, received time.Time)
 	if !s.selected[id.name] && (len(s.at[id.home].byQueue[id.name]) > 0 || !q.private()) && p.request(q) {
 		p.surveyedAfter(ctx, time.Now())
 	}
-	return q.private() && p.declareProxy(id, q.lasting()) && p.startRoute(id)
+	return q.private() && p.declareProxy(p.ctx, id, q.lasting()) && p.startRoute(id)
 }
 
 func (p *pair) isKnownAddress(address string) bool {

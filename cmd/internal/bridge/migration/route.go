@@ -184,7 +184,7 @@ func (r *route) steer(ctx context.Context) error {
 			return err
 		}
 	case r.mustSpare() && !r.flow.Sparing() && empty && r.mayEndSource(ctx):
-		r.renewSource(ctx)
+		r.renewSource(ctx, r.mayEndSource)
 		return nil
 	case d.idle(time.Now()) && empty && !r.flow.InFlight() && !r.keepsAlive() && (!awaited || open > standingTransfers):
 		r.close()
@@ -304,7 +304,7 @@ func (r *route) transferTo(to side) bridge.TransferOptions {
 	return o
 }
 
-func (r *route) close() {
+func (r *route) closeFlow() {
 	if f := r.flow; f != nil {
 		f.Close(r.p.ctx)
 		r.demand.received[f.to] = r.demand.received[f.to] || f.Forwarded() > f.reported

@@ -22,7 +22,7 @@ var tappable = []string{"direct", "fanout", "topic", "headers"}
 
 func (p *pair) adjustTap(s *survey, wanted map[routeID]bool) {
 	name := p.prefix + tap.name
-	if s.at[there].queues[name] == nil && !p.declareOwn(tap, p.mayBeCluster()) {
+	if s.at[there].queues[name] == nil && !p.declareOwn(p.ctx, tap, p.mayBeCluster()) {
 		return
 	}
 	wanted[tap] = true
