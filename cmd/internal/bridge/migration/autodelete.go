@@ -105,8 +105,7 @@ func (r *route) holdsDurableHalf() bool {
 
 // restoreHalf declares a half with its bindings as a survey has listed them, even if the pair is ending.
 func (r *route) restoreHalf(s *survey, at side) bool {
-	ctx, cancel := r.p.parting()
-	defer cancel()
+	ctx := context.WithoutCancel(r.p.ctx) // each request has its own timeout, however many bindings there are
 	fails := func(b binding) bool { return !r.p.declareBinding(ctx, at, b) }
 	q := s.at[at].half(r.name)
 	return q != nil && r.p.declareHalf(ctx, at, q) && !slices.ContainsFunc(s.at[at].byQueue[r.name], fails)
