@@ -171,3 +171,34 @@ func (b brokers) autoDeleteQueueOutlastsAKill(t *testing.T) {
 	p.expectBacklog(in)
 	p.awaitLength(p.there, "news", exactly(0))
 }
+
+// The queue's name is too long for a proxy, whose binding would keep the exchange.
+func (b brokers) autoDeleteExchangeOutlastsAStop(t *testing.T) {
+	p, name := b.pair(t, "auto-delete-exchange"), strings.Repeat("n", 250)
+	subscribed := func(uri string, meanwhile func(*amqp.Channel)) {
+		p.must(connected(uri, func(ch *amqp.Channel) error {
+			p.must(ch.ExchangeDeclare("events", "fanout", true, true, false, false, nil))
+			_, err := ch.QueueDeclare(name, true, true, false, false, nil)
+			p.must(errors.Join(err, ch.QueueBind(name, "", "events", false, nil)))
+			_, err = ch.Consume(name, "subscriber", true, false, false, false, nil)
+			p.must(err)
+			meanwhile(ch)
+			return nil
+		}))
+	}
+	subscribed(p.here, func(*amqp.Channel) {
+		subscribed(p.there, func(ch *amqp.Channel) {
+			p.migrate("start", "--allow-auto-delete")
+			harness.Eventually(t, func(context.Context) error {
+				if q, err := ch.QueueDeclarePassive(name, true, true, false, false, nil); q.Consumers != 2 {
+					return errors.Join(errors.New("the migration is no consumer"), err)
+				}
+				return nil
+			})
+			p.must(ch.Cancel("subscriber", false))
+			p.migrate("stop")
+			p.must(publish(ch, "events", "", amqp.Publishing{}))
+			p.awaitLength(p.there, name, exactly(1))
+		})
+	})
+}

@@ -28,6 +28,7 @@ func testAll(t *testing.T, rabbit *harness.RabbitMQ) {
 	t.Run("an auto-delete queue outlasts a kill", b.autoDeleteQueueOutlastsAKill)
 	t.Run("an auto-delete queue outlasts a restart", b.autoDeleteQueueOutlastsARestart)
 	t.Run("an auto-delete queue outlasts a change of mode", b.autoDeleteQueueOutlastsAModeChange)
+	t.Run("an auto-delete exchange outlasts a stop", b.autoDeleteExchangeOutlastsAStop)
 	t.Run("an auto-delete queue stays for its publishers", b.autoDeleteQueueStaysForItsPublishers)
 }
 

@@ -106,7 +106,12 @@ func (r *route) holdsDurableHalf() bool {
 // restoreHalf declares a half with its bindings as a survey has listed them, even if the pair is ending.
 func (r *route) restoreHalf(s *survey, at side) bool {
 	ctx := context.WithoutCancel(r.p.ctx) // each request has its own timeout, however many bindings there are
-	fails := func(b binding) bool { return !r.p.declareBinding(ctx, at, b) }
+	fails := func(b binding) bool {
+		if x := s.at[at].exchanges[b.Source]; x != nil && x.AutoDelete { // it may have ended with the half's binding
+			r.p.declareExchange(ctx, at, x)
+		}
+		return !r.p.declareBinding(ctx, at, b)
+	}
 	q := s.at[at].half(r.name)
 	return q != nil && r.p.declareHalf(ctx, at, q) && !slices.ContainsFunc(s.at[at].byQueue[r.name], fails)
 }

@@ -48,15 +48,18 @@ func (p *pair) declare(
 // copyExchange makes sure that a broker has one of the other's exchanges.
 func (p *pair) copyExchange(s *survey, to side, name string) bool {
 	x := s.at[to.other()].exchanges[name]
-	request := func(ch *amqp.Channel, t amqp.Table) error {
-		return ch.ExchangeDeclare(name, x.Type, x.Durable, x.AutoDelete, x.Internal, false, t)
-	}
-	if s.at[to].exchanges[name] == nil && p.declare(p.ctx, to, exchangeName(name), x.Arguments, request) {
+	if s.at[to].exchanges[name] == nil && p.declareExchange(p.ctx, to, x) {
 		declared := *x
 		declared.Delayed = 0
 		s.at[to].exchanges[name] = &declared
 	}
 	return s.at[to].exchanges[name] != nil
+}
+
+func (p *pair) declareExchange(ctx context.Context, at side, x *exchange) bool {
+	return p.declare(ctx, at, exchangeName(x.Name), x.Arguments, func(ch *amqp.Channel, t amqp.Table) error {
+		return ch.ExchangeDeclare(x.Name, x.Type, x.Durable, x.AutoDelete, x.Internal, false, t)
+	})
 }
 
 // copyQueue declares the other half of a queue.
