@@ -193,7 +193,7 @@ profile: build ## write cmd/understudy/default.pgo, which guides the compiler; a
 	UNDERSTUDY_BINARY=$(CURDIR)/bin/understudy $(GO) test ./interop/bench -count=1 -run GuidesTheCompiler -args -guide=$(CURDIR)/cmd/understudy/default.pgo
 
 .PHONY: release
-release: ## write a release of the last commit to dist/: make release VERSION=0.6.0
+release: ## write a release of the last commit to dist/: make release VERSION=0.7.0
 	cd deploy && $(GO) run . -version "$(VERSION)"
 
 .PHONY: sign

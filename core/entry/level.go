@@ -4,7 +4,7 @@ import "fmt"
 
 // Level is the newest feature level that this code supports. A group's level determines which
 // commands its log may contain. It starts at 0, and LevelRaise raises it.
-const Level = 6
+const Level = 7
 
 // These released names of feature levels remain for compatibility. The table in internal/feature
 // lists the changes of each level, and code asks for a row of that table.

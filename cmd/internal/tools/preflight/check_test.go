@@ -30,6 +30,7 @@ func tablesOfTheManual(t *testing.T) map[string][]string {
 		for line := range strings.SplitSeq(link.ReplaceAllString(string(text), "$1"), "\n") {
 			if version, ok := strings.CutPrefix(line, "## Before you upgrade from "); ok {
 				release = version
+				tables[release] = nil // the newest release may have no rows yet
 			} else if strings.HasPrefix(line, "#") {
 				release = ""
 			}
@@ -132,13 +133,17 @@ func verdicts(t *testing.T, from Source) map[string]string {
 }
 
 func TestAnEmptyClusterGetsTheTablesFromItsLevelOn(t *testing.T) {
-	before := len(rowsFrom(0)) + 1
+	tables := tablesOfTheManual(t)
+	releases := slices.Sorted(maps.Keys(tables))
 	for level := 1; level <= entry.Level; level++ {
-		got := verdicts(t, at(level, nil))
-		if len(got) >= before || (len(got) == 0) != (level == entry.Level) || strings.Contains(fmt.Sprint(got), Applies) {
-			t.Errorf("level %d: %d rows after %d: %v", level, len(got), before, got)
+		want := 0
+		for _, release := range releases[level-1:] {
+			want += len(tables[release])
 		}
-		before = len(got)
+		got := verdicts(t, at(level, nil))
+		if len(got) != want || strings.Contains(fmt.Sprint(got), Applies) {
+			t.Errorf("level %d: %d rows, want %d: %v", level, len(got), want, got)
+		}
 	}
 }
 
