@@ -53,14 +53,14 @@ type rewriter struct {
 }
 
 // rewrite adds mutants to a file as Add describes, and returns its new text.
-func (s *Set) rewrite(name, text string, functions []string, kinds Kind) (string, error) {
+func (s *Set) rewrite(name, text string, mutates func(string) bool, kinds Kind) (string, error) {
 	r := rewriter{set: s, kinds: kinds, files: token.NewFileSet(), wrapped: map[ast.Expr]bool{}}
 	file, err := parser.ParseFile(r.files, name, text, parser.SkipObjectResolution)
 	if err != nil {
 		return "", err
 	}
 	for _, d := range file.Decls {
-		if f, ok := d.(*ast.FuncDecl); ok && (len(functions) == 0 || slices.Contains(functions, f.Name.Name)) {
+		if f, ok := d.(*ast.FuncDecl); ok && mutates(f.Name.Name) {
 			r.function = f.Name.Name
 			ast.Inspect(f, r.visit)
 		}

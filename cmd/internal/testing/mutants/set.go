@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -34,9 +35,9 @@ func New(root string) *Set {
 	return &Set{root: root, Files: map[string]string{runtimeDir + "/mutant.go": runtimeSource}}
 }
 
-// Add adds mutants to the files that match a glob, except test files. Unless functions is empty, it
-// changes only the functions with those names.
-func (s *Set) Add(glob string, functions []string, kinds Kind) error {
+// Add adds mutants to the files that match a glob, except test files. It changes only the functions
+// whose names mutates accepts.
+func (s *Set) Add(glob string, mutates func(function string) bool, kinds Kind) error {
 	paths, err := filepath.Glob(filepath.Join(s.root, glob))
 	if err != nil {
 		return err
@@ -50,7 +51,7 @@ func (s *Set) Add(glob string, functions []string, kinds Kind) error {
 			return err
 		}
 		name := strings.TrimPrefix(path, s.root+"/")
-		if s.Files[name], err = s.rewrite(name, string(text), functions, kinds); err != nil {
+		if s.Files[name], err = s.rewrite(name, string(text), mutates, kinds); err != nil {
 			return err
 		}
 	}
@@ -60,16 +61,28 @@ func (s *Set) Add(glob string, functions []string, kinds Kind) error {
 // AddStateMachine adds mutants to all packages that count the state machine's steps.
 func (s *Set) AddStateMachine(kinds Kind) error {
 	for _, dir := range []string{"core", "core/internal/route", "core/pattern", "core/selector"} {
-		if err := s.Add(dir+"/*.go", nil, kinds); err != nil {
+		if err := s.Add(dir+"/*.go", func(string) bool { return true }, kinds); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
+// Within returns a set to Build that changes only the packages in dirs, so that the others need no compiling.
+func (s *Set) Within(dirs []string) *Set {
+	part := New(s.root)
+	for name, text := range s.Files {
+		if slices.Contains(dirs, filepath.Dir(name)) {
+			part.Files[name] = text
+		}
+	}
+	return part
+}
+
 // Binary is the test binary of a package, with mutants.
 type Binary struct {
 	Tests     []string
+	Short     bool // run the tests with -short
 	path, dir string
 }
 
@@ -88,7 +101,7 @@ func (s *Set) Build(dir, scratch string) (*Binary, error) {
 		return nil, err
 	}
 	b := &Binary{path: filepath.Join(scratch, "mutants.test"), dir: filepath.Join(s.root, dir)}
-	build := exec.Command(toolchain.Go(), "test", "-c", "-vet=off", "-overlay", overlay, "-o", b.path, "./"+dir)
+	build := exec.Command(toolchain.Go(), "test", "-c", "-vet=off", "-ldflags=-s -w", "-overlay", overlay, "-o", b.path, "./"+dir)
 	build.Dir = s.root
 	if out, err := build.CombinedOutput(); err != nil {
 		return nil, fmt.Errorf("compile the tests of %s: %w\n%s", dir, err, out)
@@ -108,7 +121,7 @@ func (b *Binary) Run(test string, timeout time.Duration, env ...string) (output 
 	defer os.RemoveAll(temporary)
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
-	run := exec.CommandContext(ctx, b.path, "-test.failfast", "-test.run=^"+test+"$")
+	run := exec.CommandContext(ctx, b.path, "-test.failfast", fmt.Sprint("-test.short=", b.Short), "-test.run=^"+test+"$")
 	run.Dir = b.dir
 	run.Env = append(os.Environ(), "TMPDIR="+temporary, "RAPID_NOFAILFILE=true", "RAPID_SHRINKTIME=0s")
 	run.Env = append(run.Env, env...)

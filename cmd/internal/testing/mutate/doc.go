@@ -1,5 +1,5 @@
 // Command mutate checks that each safety condition fails a test beside its code. It makes the mutants of
-// the functions that targets.txt lists, and runs those tests of their own package that reach them, the
+// the code that targets.txt lists, and runs the tests that reach them, those of their own package and the
 // quickest first. Run it from the repository's root; -help lists its flags.
 //
 // Guarantees: it prints each chosen mutant that no test has noticed. A test notices a mutant if it passes

@@ -1,45 +1,38 @@
 package main
 
 import (
-	_ "embed"
-	"fmt"
+	"go/build"
+	"maps"
 	"path"
-	"regexp"
-	"strings"
+	"slices"
 
 	"github.com/understudy-mq/understudy/cmd/internal/testing/mutants"
 )
 
-//go:embed targets.txt
-var targets string
+// testers returns the directories of the packages whose tests count for a mutant, in the order in which to try them.
+type testers func(mutants.Mutant) []string
 
-// safetyMutants returns the mutants of targets.txt, by the directory of their package.
-func safetyMutants(root string) (map[string]*mutants.Set, error) {
-	sets := map[string]*mutants.Set{}
-	for line := range strings.Lines(targets) {
-		words := strings.Fields(line)
-		if len(words) == 0 || words[0] == "#" {
-			continue
+// safetyMutants returns the mutants of targets.txt, in the files that are compiled on this platform.
+func safetyMutants(root string) (*mutants.Set, testers, error) {
+	targets, err := mutants.ReadTargets(root)
+	if err != nil {
+		return nil, nil, err
+	}
+	set := mutants.New(root)
+	for _, file := range slices.Sorted(maps.Keys(targets)) {
+		compiled, err := build.Default.MatchFile(path.Split(path.Join(root, file)))
+		if compiled {
+			err = set.Add(file, targets[file].Mutates, mutants.Conditions|mutants.Boundaries)
 		}
-		file, functions := words[0], words[1:]
-		dir := path.Dir(file)
-		if sets[dir] == nil {
-			sets[dir] = mutants.New(root)
-		}
-		if err := sets[dir].Add(file, functions, mutants.Conditions|mutants.Boundaries); err != nil {
-			return nil, err
-		}
-		for _, name := range append(functions, `\w+`) {
-			if !regexp.MustCompile(`\nfunc (\(.*\) )?` + name + `\(`).MatchString(sets[dir].Files[file]) {
-				return nil, fmt.Errorf("%s has no function %s: update targets.txt", file, name)
-			}
+		if err != nil {
+			return nil, nil, err
 		}
 	}
-	return sets, nil
+	return set, func(m mutants.Mutant) []string { return append([]string{path.Dir(m.File)}, targets[m.File].Testers...) }, nil
 }
 
 // chargeMutants returns the mutants that each remove a charge of steps from the state machine.
-func chargeMutants(root string) (map[string]*mutants.Set, error) {
+func chargeMutants(root string) (*mutants.Set, testers, error) {
 	set := mutants.New(root)
-	return map[string]*mutants.Set{"core": set}, set.AddStateMachine(mutants.Charges)
+	return set, func(mutants.Mutant) []string { return []string{"core"} }, set.AddStateMachine(mutants.Charges)
 }
