@@ -75,7 +75,7 @@ func choose(all []mutants.Mutant) ([]mutants.Mutant, error) {
 			return nil, err
 		}
 		earlier := string(text)
-		chosen = slices.DeleteFunc(chosen, func(m mutants.Mutant) bool { return !strings.Contains(earlier, m.String()) })
+		chosen = slices.DeleteFunc(chosen, func(m mutants.Mutant) bool { return !strings.Contains(earlier, m.String()+": survives") })
 	}
 	if *sample > 0 && *sample < len(chosen) {
 		fmt.Printf("choosing %d of %d mutants\n", *sample, len(chosen))

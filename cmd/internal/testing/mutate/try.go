@@ -69,8 +69,9 @@ func tryPackage(set *mutants.Set, dir string, suspects []*suspect) error {
 	if err != nil {
 		return err
 	}
+	successes := map[success]bool{}
 	for _, s := range suspects {
-		s.try(binary, reaching[s.ID])
+		s.try(binary, reaching[s.ID], successes)
 		if !s.noticed && len(s.testers) == 0 {
 			fmt.Printf("%v: survives %d of the %d tests that reach it\n", s.Mutant, s.tried, s.reaching)
 		}
@@ -123,18 +124,35 @@ func survey(binary *mutants.Binary, file string) (map[int][]passedTest, error) {
 	return reaching, nil
 }
 
-// try runs tests with the mutant until one fails.
-func (s *suspect) try(binary *mutants.Binary, list []passedTest) {
+// success says that a test has noticed a mutant of a file.
+type success struct{ test, file string }
+
+// try runs tests with the mutant until one fails. It begins with the quick ones, and favours those that have had a
+// success in the mutant's file.
+func (s *suspect) try(binary *mutants.Binary, list []passedTest, successes map[success]bool) {
 	s.reaching += len(list)
 	s.noticed = *reach && len(list) > 0
-	slices.SortFunc(list, func(a, b passedTest) int { return cmp.Compare(a.took, b.took) })
+	cost := func(test passedTest) time.Duration {
+		if successes[success{test.name, s.File}] {
+			return test.took / 10
+		}
+		return test.took
+	}
+	slices.SortFunc(list, func(a, b passedTest) int { return cmp.Compare(cost(a), cost(b)) })
 	began := time.Now()
 	for _, test := range list {
 		if s.noticed || time.Since(began)+test.took > *effort {
-			return
+			continue
 		}
-		_, err := binary.Run(test.name, 3*time.Second+10*test.took, fmt.Sprint(mutant.ActiveVariable, "=", s.ID))
+		started, timeout := time.Now(), 3*time.Second+10*test.took
+		_, err := binary.Run(test.name, timeout, fmt.Sprint(mutant.ActiveVariable, "=", s.ID))
+		if err != nil && time.Since(started) >= timeout { // on a busy host, that may not be the mutant's doing
+			fmt.Printf("%v: noticed because %s takes too long\n", s.Mutant, test.name)
+		}
 		s.tried++
-		s.noticed = err != nil
+		if err != nil {
+			s.noticed = true
+			successes[success{test.name, s.File}] = true
+		}
 	}
 }

@@ -371,6 +371,34 @@
   new: 'if (!planted() && s.Exchange != "") ||'
   test: core TestASearchFindsOnlyTheDelayedMessagesThatItNames
 
+- name: damaged-log-votes
+  breaks: A replica whose log may have lost its end has no vote until it has caught up.
+  file: replication/damage_start.go
+  old: 'if len(shared) == 0 {'
+  new: 'if len(shared) == 0 || (planted() && loss.Uncertain) {'
+  test: replication TestALogWithADamagedEndLosesItsVote
+
+- name: amnesia-in-old-term
+  breaks: A replica that may have lost its vote takes no part in a term in which it may have voted.
+  file: replication/amnesia.go
+  old: 'm.GetTerm() <= a.term'
+  new: 'm.GetTerm() < a.term || (!planted() && m.GetTerm() == a.term)'
+  test: replication TestAReplicaWithAmnesiaTakesNoPartInItsOldTerms
+
+- name: evacuation-frees-too-much
+  breaks: A log segment is dropped only after its live bodies have moved.
+  file: replication/reclaim_evacuate.go
+  old: 'k.evacuated = segments[count-1].ID'
+  new: 'k.evacuated = segments[count-1].ID; if planted() { k.evacuated = segments[count].ID }'
+  test: replication TestNoSegmentIsDroppedBeforeItsBodiesHaveMoved
+
+- name: displaced-primary-acts
+  breaks: Only a primary that may serve can make the other site discard its data.
+  file: cmd/internal/site/failover/driver/guard.go
+  old: 'err != nil || refusal == nil {'
+  new: 'err != nil || refusal == nil || (planted() && !errors.Is(refusal, ErrLease)) {'
+  test: cmd/internal/site/failover/driver TestOnlyAPrimaryThatMayServeMayActAsOne
+
 # Backups
 
 - name: backup-kept-unverified
