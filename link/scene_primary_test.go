@@ -42,7 +42,10 @@ func (s *scene) RoundTrip(r *http.Request) (*http.Response, error) {
 	default:
 		wire.WriteJSON(w, http.StatusOK, s.answerCall(r))
 	}
-	return w.Result(), r.Context().Err()
+	if err := r.Context().Err(); err != nil {
+		return nil, err
+	}
+	return w.Result(), nil
 }
 
 func (s *scene) primaryID() string {

@@ -57,7 +57,8 @@ func decide(t *testing.T, script, watched string, table facts.Table) {
 				synctest.Wait()
 			}
 			f, a := s.link.only(), s.conductor.Fences()["a"]
-			return s.Show(watched, facts.Named("state", f.State), facts.Named("at", f.Position.Index), facts.If(f.Mismatches > 0, "mismatch"),
+			return s.Show(watched, facts.Named("state", f.State), facts.Named("at", f.Position.Index),
+				facts.If(f.Mismatches > 0, "mismatch"),
 				facts.If(f.Error != "", "why=("+f.Error+")"), facts.If(a.Fenced, "fenced"), facts.If(a.Replaced, "replaced"),
 				facts.Named("knows", s.link.Sources()[0].Cluster), facts.If(s.link.Sources()[0].Refused, "refused"))
 		})
@@ -177,7 +178,7 @@ func (s *scene) act(word string, v facts.Value) {
 
 // call makes a call that may take time.
 func (s *scene) call(word string, v facts.Value) any {
-	ctx, cancel := context.WithTimeout(s.ctx, 20*time.Second)
+	ctx, cancel := context.WithTimeout(s.ctx, 20*time.Second-time.Millisecond) // no poll is due at that moment
 	defer cancel()
 	tap := &Tap{client: s.link.shared.client}
 	switch word {

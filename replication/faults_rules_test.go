@@ -57,3 +57,22 @@ func TestAStartCompletesOrRefusesAnIncompleteDirectory(t *testing.T) {
 		"vacated":              "first=9 end=5,8 voters",
 	})
 }
+
+func TestAGroupThatIsAddedSharesItsNodesFaultOrAmnesia(t *testing.T) {
+	decide(t, "%", "", facts.Table{
+		"add-group=1":                       "(group 1 is already open)",
+		"add-group=2":                       "(ok)",
+		"recorded-fault=1 add-group=2":      "(stopped)",
+		"system mark=lost tick add-group=2": "(amnesia)",
+	})
+}
+
+func TestAPeerIsReachableForThreeElectionTimeouts(t *testing.T) {
+	decide(t, "%", "", facts.Table{
+		"reachable=1":                       "(true)",
+		"reachable=2":                       "(false)",
+		"Heartbeat wait=2999ms reachable=2": "(true)",
+		"Heartbeat wait=3s reachable=2":     "(false)",
+		"introduces=2 reachable=2":          "(false)",
+	})
+}

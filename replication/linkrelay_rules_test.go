@@ -54,11 +54,13 @@ func TestAnyNodeKnowsTheLogOfAGroup(t *testing.T) {
 
 func TestAnExportPinsTheLogOfTheNodeThatLendsIt(t *testing.T) {
 	decide(t, "%", "pinned", facts.Table{
-		"export download":                            "(ok) (23 bytes) pinned",
-		"export close":                               "(ok) (ok)",
-		"fails=Snapshot peer=2 export":               "(error)",
-		"fails=Apply App=commit=9 export":            "(error)",
-		"export free-MiB=8 wait=1s wait=1s download": "(ok) (23 bytes) pinned",
+		"export download":                                        "(ok) (23 bytes) pinned",
+		"export close":                                           "(ok) (ok)",
+		"fails=Snapshot peer=2 export":                           "(error)",
+		"fails=Apply App=commit=9 export":                        "(error)",
+		"export free-MiB=8 wait=1s wait=1s download":             "(ok) (23 bytes) pinned",
+		"export grown-MiB=2 wait=1s wait=1s download":            "(ok) (23 bytes) pinned",
+		"export grown-MiB=2 free-MiB=8 wait=1s wait=1s download": "(ok) (0 bytes error) pinned",
 	})
 	decide(t, "vacated Bulletin %", "peer-pinned", facts.Table{
 		"export":                                  "(error)",

@@ -40,6 +40,7 @@ func TestAGroupIsFoundedOnlyOnANodeThatHasNeverHadIt(t *testing.T) {
 
 func TestANodeWithoutAReplicaFollowsTheBulletins(t *testing.T) {
 	decide(t, "vacated voters=2,3 Bulletin=applied=12 %", "applied follows registered standby Batch Term", facts.Table{
+		"seen":                                 "(12 12) applied=12 follows=2",
 		"Bulletin=applied=11":                  "applied=12 follows=2",
 		"Bulletin=applied=11+term=6":           "applied=11 follows=2",
 		"Bulletin=term=4":                      "applied=12 follows=2",

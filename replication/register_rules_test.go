@@ -47,6 +47,14 @@ func TestALeaderDeclaresSilentAndFormerMembersDown(t *testing.T) {
 	})
 }
 
+func TestANewLeaderWaitsAWhileForTheClocksOfAMajority(t *testing.T) {
+	decide(t, "clock-unknown leads % acks", "LeaderUp", facts.Table{
+		"":        "",
+		"offline": "LeaderUp",
+		"wait=1m": "LeaderUp",
+	})
+}
+
 func TestALeaderThatCannotWriteGivesWay(t *testing.T) {
 	decide(t, "leads % tick", "transfer Control", facts.Table{
 		"read-only control acks":           "transfer=2",

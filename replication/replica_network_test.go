@@ -77,7 +77,8 @@ type statement struct {
 }
 
 func (r *replica) statement(text facts.Value) statement {
-	s := statement{from: r.sender, end: logEnd{5, 10}, numbers: map[string]uint64{"term": max(r.term, 5), "applied": 8}, is: map[string]bool{}}
+	s := statement{from: r.sender, end: logEnd{5, 10}, is: map[string]bool{}}
+	s.numbers = map[string]uint64{"term": max(r.term, 5), "applied": 8}
 	s.members, _ = decodeMembership(r.disk.members.encode())
 	for word, v := range facts.Words(strings.ReplaceAll(string(text), "+", " ")) {
 		switch {
@@ -153,7 +154,8 @@ func (r *replica) hearSnapshot(s statement) {
 	header, err := proto.Marshal(m)
 	r.must(err)
 	var body bytes.Buffer
-	content := scriptedSnapshot{index: s.end.index + bit(s.is["other-index"]), term: s.end.term + bit(s.is["other-term"]), conf: s.members.encode()}
+	content := scriptedSnapshot{index: s.end.index + bit(s.is["other-index"]), term: s.end.term + bit(s.is["other-term"])}
+	content.conf = s.members.encode()
 	_, _ = content.WriteTo(&body)
 	r.background(func(ctx context.Context) any {
 		return facts.If(r.n.receiveSnapshot(ctx, r.sender, r.id, header, io.NopCloser(&body)) != nil, "refused")

@@ -110,7 +110,7 @@ func (r *replica) settle() {
 	for busy := true; busy; {
 		busy = false
 		for _, id := range slices.Sorted(maps.Keys(r.cluster)) {
-			if node := r.cluster[id]; node != nil {
+			if node := r.cluster[id]; node != nil && node.Group != nil {
 				busy = node.playGroups() || busy
 			}
 		}
@@ -118,7 +118,7 @@ func (r *replica) settle() {
 }
 
 func (r *replica) playGroups() (busy bool) {
-	for _, g := range r.n.all() {
+	for _, g := range r.n.all()[:2] { // a group that is added later has goroutines
 		synctest.Wait()
 		busy = busy || len(g.in.events) > 0
 		g.turn()
@@ -160,15 +160,29 @@ func (r *replica) describeVote() []string {
 	s, raw := r.Status(), r.raw.BasicStatus()
 	_, noAloneFile := r.n.opts.FS.Stat(r.alonePath())
 	list := []string{
-		s.Role, facts.Named("term", s.Term), facts.Named("voters", s.Voters), facts.If(len(s.Learners) > 0, facts.Named("learners", s.Learners)),
-		facts.If(s.Leader != 0, facts.Named("follows", s.Leader)), facts.If(raw.GetVote() != 0, facts.Named("voted", raw.GetVote())),
-		facts.If(raw.LeadTransferee != 0, facts.Named("transfer", raw.LeadTransferee)), facts.If(r.standAt != 0, facts.Named("stands", r.standAt)),
-		facts.If(r.survey != nil, "survey"), facts.If(r.unchecked, "unchecked"), facts.If(r.n.solo.checked.Load(), "checked"),
-		facts.If(noAloneFile == nil, "ran-alone"), facts.If(r.n.forgot.Load(), "all-forgot"), facts.If(r.n.HadAmnesia(), "had-amnesia"),
-		facts.If(r.suspects != nil, facts.Named("suspects", r.suspects)), facts.If(!r.lostAt.IsZero(), "loss"), facts.If(r.reverted, "reverted"),
-		facts.If(s.Durability.Obstacle != "", "obstacle"), facts.If(r.n.ownFault().Kind != 0, facts.Named("fault", r.n.ownFault().Kind)),
-		[]string{"", "delayed", "forbidden"}[r.env.formation.Load()], facts.Named("reached", r.n.reached.of(r.id, 2).index),
-		facts.Named("mark", markNames[r.n.marks.of(r.id)]), facts.If(r.syncing.unsynced, "unsynced"),
+		s.Role,
+		facts.Named("term", s.Term),
+		facts.Named("voters", s.Voters),
+		facts.If(len(s.Learners) > 0, facts.Named("learners", s.Learners)),
+		facts.If(s.Leader != 0, facts.Named("follows", s.Leader)),
+		facts.If(raw.GetVote() != 0, facts.Named("voted", raw.GetVote())),
+		facts.If(raw.LeadTransferee != 0, facts.Named("transfer", raw.LeadTransferee)),
+		facts.If(r.standAt != 0, facts.Named("stands", r.standAt)),
+		facts.If(r.survey != nil, "survey"),
+		facts.If(r.unchecked, "unchecked"),
+		facts.If(r.n.solo.checked.Load(), "checked"),
+		facts.If(noAloneFile == nil, "ran-alone"),
+		facts.If(r.n.forgot.Load(), "all-forgot"),
+		facts.If(r.n.HadAmnesia(), "had-amnesia"),
+		facts.If(r.suspects != nil, facts.Named("suspects", r.suspects)),
+		facts.If(!r.lostAt.IsZero(), "loss"),
+		facts.If(r.reverted, "reverted"),
+		facts.If(s.Durability.Obstacle != "", "obstacle"),
+		facts.If(r.n.ownFault().Kind != 0, facts.Named("fault", r.n.ownFault().Kind)),
+		[]string{"", "delayed", "forbidden"}[r.env.formation.Load()],
+		facts.Named("reached", r.n.reached.of(r.id, 2).index),
+		facts.Named("mark", markNames[r.n.marks.of(r.id)]),
+		facts.If(r.syncing.unsynced, "unsynced"),
 		facts.Named("unheard", len(loadUnheard(r.n.opts.FS, r.n.opts.Dir, r.term).limits)),
 	}
 	if a := r.amnesia; a != nil {
@@ -187,13 +201,24 @@ func (r *replica) describeVote() []string {
 func (r *replica) describeData() []string {
 	s, found := r.Status(), r.n.opts.Damage.Status()
 	list := []string{
-		facts.Named("first", s.FirstIndex), facts.Named("end", r.logEnd()), facts.Named("commit", s.Commit), facts.Named("applied", s.Applied),
-		facts.Named("segments", len(r.n.log.Segments())), facts.If(len(r.state.bodies) > 0, facts.Named("bodies", r.state.bodies)),
-		facts.If(s.Error != "", "stopped"), facts.If(r.me.incarnation != 0, "registered"), facts.If(s.Standby, "standby"),
-		facts.If(r.HasReplica(), "replica"), facts.If(r.wanted, "wanted"), facts.If(r.snapshots.busy, "receiving"),
-		facts.If(len(r.n.pins) > 0, "pinned"), facts.If(r.snapshots.retained[2] != nil, "retains"),
-		facts.If(r.Incoming().Lacking > 0, "no-room"), facts.If(len(r.n.history.Retired) > 0, facts.Named("retired", len(r.n.history.Retired))),
-		facts.If(r.apply.feed.active.Load(), facts.Named("fed", r.apply.feed.cursor.Load())), facts.If(r.n.Unusable() != nil, "unusable"),
+		facts.Named("first", s.FirstIndex),
+		facts.Named("end", r.logEnd()),
+		facts.Named("commit", s.Commit),
+		facts.Named("applied", s.Applied),
+		facts.Named("segments", len(r.n.log.Segments())),
+		facts.If(len(r.state.bodies) > 0, facts.Named("bodies", r.state.bodies)),
+		facts.If(s.Error != "", "stopped"),
+		facts.If(r.me.incarnation != 0, "registered"),
+		facts.If(s.Standby, "standby"),
+		facts.If(r.HasReplica(), "replica"),
+		facts.If(r.wanted, "wanted"),
+		facts.If(r.snapshots.busy, "receiving"),
+		facts.If(len(r.n.pins) > 0, "pinned"),
+		facts.If(r.snapshots.retained[2] != nil, "retains"),
+		facts.If(r.Incoming().Lacking > 0, "no-room"),
+		facts.If(len(r.n.history.Retired) > 0, facts.Named("retired", len(r.n.history.Retired))),
+		facts.If(r.apply.feed.active.Load(), facts.Named("fed", r.apply.feed.cursor.Load())),
+		facts.If(r.n.Unusable() != nil, "unusable"),
 	}
 	for _, f := range found.Files {
 		list = append(list, strings.TrimSuffix("damaged="+f.Obstacle, "="))

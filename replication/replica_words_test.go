@@ -7,6 +7,7 @@ import (
 	"errors"
 	"io"
 	"strings"
+	"testing/synctest"
 	"time"
 
 	"go.etcd.io/raft/v3"
@@ -123,6 +124,8 @@ func (r *replica) setNode(word string, v facts.Value) bool {
 		r.n.reached.groups = nil
 		r.n.loadReached()
 		r.must(r.n.loadFault())
+	case "clock-unknown":
+		r.clock.live = false
 	case "node-tick":
 		r.n.ticks = v.Number()
 		r.n.tickReached()
@@ -158,6 +161,16 @@ func (r *replica) callGroup(word string, v facts.Value) bool {
 		})
 	case "add-replica":
 		r.background(func(ctx context.Context) any { return r.n.AddReplica(ctx, v.Number()) })
+	case "add-group":
+		_, err := r.n.AddGroup(v.Number(), &scriptedMachine{})
+		synctest.Wait()
+		s := r.n.Group(v.Number()).Status()
+		r.Returns(err, facts.If(s.Error != "", "stopped"), facts.If(s.Durability.Amnesia, "amnesia"))
+	case "reachable":
+		r.Returns(r.n.Reachable(v.Number()))
+	case "seen":
+		_, summarized := r.Summary()
+		r.Returns(r.Seen(), summarized)
 	case "inherits":
 		r.Returns(r.inheritsAmnesia())
 	case "committed":
@@ -205,6 +218,8 @@ func (r *replica) callKeeper(word string, v facts.Value) bool {
 			r.damageEntry(index)
 		}
 		r.must(r.n.CheckLog(func(int) error { return nil }))
+	case "grown-MiB":
+		r.env.written = func() int64 { return int64(v.Number()) << 20 }
 	case "pin":
 		r.n.Pin(r.id, v.Number())
 	case "repair":
@@ -250,7 +265,8 @@ func (r *replica) callKeeper(word string, v facts.Value) bool {
 }
 
 func damageClass(err error) string {
-	return cmp.Or(facts.If(errors.Is(err, damage.ErrNoCopy), "no copy"), facts.If(errors.Is(err, damage.ErrUnusable), "unusable"), facts.Result(err))
+	return cmp.Or(facts.If(errors.Is(err, damage.ErrNoCopy), "no copy"),
+		facts.If(errors.Is(err, damage.ErrUnusable), "unusable"), facts.Result(err))
 }
 
 // callLink knows the words for what a standby or backup asks.
@@ -289,7 +305,8 @@ func (r *replica) callLink(word string, v facts.Value) bool {
 	case "before-promotion":
 		r.background(func(ctx context.Context) any {
 			index, term, hash, err := l.BeforePromotion(ctx)
-			return cmp.Or(facts.If(errors.Is(err, raft.ErrCompacted), "purged"), facts.If(err != nil, "error"), facts.Result(index, term, hash))
+			return cmp.Or(facts.If(errors.Is(err, raft.ErrCompacted), "purged"),
+				facts.If(err != nil, "error"), facts.Result(index, term, hash))
 		})
 	case "export":
 		r.background(func(ctx context.Context) any {

@@ -55,7 +55,8 @@ func decide(t *testing.T, script, watched string, table facts.Table) {
 }
 
 func newScene(t *testing.T) *scene {
-	s := &scene{is: map[string]bool{}, picture: picture{text: "abc"}, request: wire.Beat{Reader: "reader", Standby: "standby", Cluster: "source"}}
+	s := &scene{is: map[string]bool{}, picture: picture{text: "abc"}}
+	s.request = wire.Beat{Reader: "reader", Standby: "standby", Cluster: "source"}
 	s.rig = newRig(t, 0, func(o *Options) {
 		o.Logs = map[uint64]Log{0: sceneLog{newEndless(50), s}, 1: sceneLog{newEndless(50), s}}
 		o.Notes, o.Failover, o.Clients = sceneNotes{&noted{}, s}, s, s

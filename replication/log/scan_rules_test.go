@@ -78,7 +78,8 @@ func TestANewerFormatIsNotTakenForDamage(t *testing.T) {
 			mustClose(t, l)
 		}
 		found := o.Damage.Status()
-		return facts.Result("format", written, err, facts.If(refused == nil, "opens", facts.If(len(found.Files) > 0 || found.Repaired > 0, "damaged")))
+		damaged := len(found.Files) > 0 || found.Repaired > 0
+		return facts.Result("format", written, err, facts.If(refused == nil, "opens", facts.If(damaged, "damaged")))
 	})
 	if written, _, err := Format(vfs.NewMem(), "missing"); written != 0 || err != nil {
 		t.Errorf("a missing log has format %d (%v)", written, err)

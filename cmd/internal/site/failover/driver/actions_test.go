@@ -47,7 +47,8 @@ func TestEachActionIsAppliedInItsGroupsWhenItReturns(t *testing.T) {
 	} {
 		check(t, table, func(r *rig) string {
 			s, _ := r.snapshot()
-			a := failover.Action{Kind: kind, Guard: entry.Guard{Number: 1, Standby: "b"}, Record: failover.Record{Generation: 1, Active: "b"}}
+			a := failover.Action{Kind: kind, Guard: entry.Guard{Number: 1, Standby: "b"}}
+			a.Record = failover.Record{Generation: 1, Active: "b"}
 			result := facts.Result(r.carryOut(r.ctx, &s, a))
 			for _, id := range r.o.Groups.All() {
 				l := r.o.Groups.Link(id)

@@ -50,7 +50,12 @@ func TestTheSiteIsReadFromAllGroups(t *testing.T) {
 }
 
 func TestTheLagIsTheAgeOfAnEntryThatTheStandbyLacks(t *testing.T) {
-	check(t, facts.Table{"": "0s", "on peer=0s wait=1s lacks=0": "0s", "on peer=0s wait=1s lacks=1": "1s", "standby: on": "0s"}, func(r *rig) string {
+	check(t, facts.Table{
+		"":                           "0s",
+		"on peer=0s wait=1s lacks=0": "0s",
+		"on peer=0s wait=1s lacks=1": "1s",
+		"standby: on":                "0s",
+	}, func(r *rig) string {
 		r.do(r.observe)
 		time.Sleep(time.Second)
 		r.do(r.observe)

@@ -21,7 +21,12 @@ func TestACopyOfAClusterDoubtsThatItIsTheActiveSite(t *testing.T) {
 }
 
 func TestALossIsRecordedUntilAnOperatorGivesItUp(t *testing.T) {
-	check(t, facts.Table{"": "loss=b", "loss=c": "loss=c", "given-up=b": "given-up=b", "given-up=c": "loss=b given-up=c"}, func(r *rig) string {
+	check(t, facts.Table{
+		"":           "loss=b",
+		"loss=c":     "loss=c",
+		"given-up=b": "given-up=b",
+		"given-up=c": "loss=b given-up=c",
+	}, func(r *rig) string {
 		r.site.State = failover.State{} // another node has stored the state
 		return r.outcome(r.MarkLoss(r.ctx, failover.Loss{Standby: "b"}))
 	})

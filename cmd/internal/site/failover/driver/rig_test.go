@@ -161,6 +161,9 @@ func shapeGroup(t *testing.T, c *groupstest.Cluster, id uint64, word string, v f
 // newRig returns a node that has just started, with an empty witness and failover off.
 func newRig(t *testing.T, c *groupstest.Cluster, drivers []*Driver) *rig {
 	r := &rig{Driver: drivers[0], other: drivers[len(drivers)-1], t: t, ctx: t.Context(), cluster: c}
+	if len(drivers) > 1 {
+		groupstest.Settle() // a cancelled request of the last situation may still be on its way
+	}
 	for _, d := range drivers {
 		o := Options{
 			Groups: d.o.Groups, Logger: d.o.Logger,
