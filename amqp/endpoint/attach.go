@@ -109,17 +109,16 @@ func (c *Conn) Attach(a session.Attach, about Info) (Session, error) {
 	if a.Subscriber != nil {
 		c.opts.subscribers.awaitInput(key)
 	}
-	ctx, cancel := context.WithDeadline(context.Background(), c.due)
-	defer cancel()
 	c.readers.protocol = a.Protocol
 	e := c.endpointFor(&a)
-	s, err := c.attachTo(ctx, a, e)
+	s, err := c.attachUnlessRefused(a, e)
 	if err != nil {
 		return nil, err
 	}
 	if a.Subscriber != nil {
 		c.subscriber = c.opts.subscribers.add(key, c)
 	}
+	defer c.closeIfRefused()
 	defer c.reportConnection(Watcher.Opened)
 	defer c.opened()
 	c.unwatch = c.opts.Flow.Watch(c.flowChanged)

@@ -1,6 +1,7 @@
 package endpoint
 
 import (
+	"context"
 	"errors"
 	"io"
 	"log/slog"
@@ -153,6 +154,9 @@ type Conn struct {
 	left    bool   // the reader has stopped
 	broken  error  // the error that stopped the writer
 	info    Info
+
+	refusal      *session.Error     // the reason of a close that came before the session
+	cancelAttach context.CancelFunc // set while Attach waits for the session
 }
 
 var _ session.Endpoint = (*Conn)(nil)
@@ -296,18 +300,22 @@ func (c *Conn) Closed(e *session.Error) {
 // Ending reports whether the connection is closing or closed.
 func (c *Conn) Ending() bool { return c.status.Closing.Load() }
 
-// Close closes the connection with CONNECTION_FORCED and text. Before the client is attached it
-// only closes the socket, because some clients (bunny 2) take a close frame at that point for a
-// wrong password and never reconnect.
+// Close closes the connection with CONNECTION_FORCED and text. A client that is still logging in may
+// finish that, and is refused when it opens the connection. During the login, Spring takes a closed
+// socket for a wrong password, and bunny 2 a close frame. Neither would reconnect.
 func (c *Conn) Close(text string) { c.CloseWith(session.Error{Text: text}) }
 
-// CloseWith is Close for a reason that has more than a text. It sets the code.
+// CloseWith is Close for a reason that has more than a text. It sets the code. An administrator's
+// close does not wait for a login.
 func (c *Conn) CloseWith(why session.Error) {
 	why.Code = core.CodeConnectionForced
-	if c.Session() == nil {
-		c.closedFor.CompareAndSwap(nil, &why)
+	c.closedFor.CompareAndSwap(nil, &why)
+	switch {
+	case !c.refuseAttach(&why):
+		c.Closed(&why)
+	case why.Administrative:
 		c.end()
-		return
+	case why.Shutdown: // a silent client would otherwise delay the stop until its handshake times out
+		c.expire()
 	}
-	c.Closed(&why)
 }
