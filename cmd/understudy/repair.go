@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/tools/adminclient"
 	"github.com/understudy-mq/understudy/cmd/internal/tools/console"
 )
 
@@ -105,6 +106,7 @@ func (x *repairer) run(c *client, vhost string) error {
 	if err := first.CheckFor(x.action); err != nil {
 		return console.Usage(err)
 	}
+	adminclient.SortHandles(x.Handles)
 	chosen := x.MessageSelection
 	if !x.dry && !x.yes {
 		plan, err := c.RepairMessages(vhost, x.action, chosen, true)

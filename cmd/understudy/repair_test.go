@@ -6,9 +6,13 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
+	amqp "github.com/rabbitmq/amqp091-go"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/tools/adminclient"
 )
 
@@ -92,4 +96,48 @@ func TestALongRepairAddsUpAndFailsUnlessItIsComplete(t *testing.T) {
 	line := "messages delete q --id a --yes --admin-url " + node.URL
 	wantSuccess(t, line, "Removed 2 messages.")
 	wantFailure(t, line+" --vhost failing", "unknown: w Removed 1 message. the command has stopped early")
+}
+
+func TestEveryWayToMoveManyMessagesKeepsTheirOrder(t *testing.T) {
+	t.Parallel()
+	s := serveNode(t)
+	c := &adminclient.Client{URL: s.admin, User: "guest:guest"}
+	conn, err := amqp.Dial(s.amqp)
+	succeeds(t, err)
+	defer conn.Close()
+	ch, err := conn.Channel()
+	succeeds(t, err)
+	succeeds(t, ch.Tx())
+	list := func(queue string) (ids, handles []string) {
+		plan, err := c.RepairMessages("/", api.RepairRemove, api.MessageSelection{Queue: queue, Header: "account=A"}, true)
+		succeeds(t, err)
+		for _, m := range plan.Messages {
+			ids = append(ids, m.ID)
+			handles = append(handles, m.Handle)
+		}
+		return ids, handles
+	}
+	for i, way := range []struct {
+		flags      string
+		priorities int
+	}{{"--header account=A", 2}, {"--header account=A --yes", 2}, {"--handle ALL", 1}, {"--handle ALL --yes", 1}} {
+		from, to := fmt.Sprint("from", i), fmt.Sprint("to", i)
+		for name, arguments := range map[string]amqp.Table{from: {"x-max-priority": 1}, to: nil} {
+			_, err := ch.QueueDeclare(name, true, false, false, false, arguments)
+			succeeds(t, err)
+		}
+		const count = api.RepairsMax + 100
+		for n := range count {
+			m := amqp.Publishing{MessageId: fmt.Sprint(n), Priority: uint8(n % way.priorities), Headers: amqp.Table{"account": "A"}}
+			succeeds(t, ch.Publish("", from, false, false, m))
+		}
+		succeeds(t, ch.TxCommit())
+		want, handles := list(from)
+		slices.Reverse(handles)
+		flags := strings.Replace(way.flags, "ALL", strings.Join(slices.Repeat(handles, 2), ","), 1)
+		out := answering(strings.NewReader("y\n"), fmt.Sprintf("messages move %s --to %s --admin-url %s %s", from, to, s.admin, flags))
+		if got, _ := list(to); len(got) != count || !slices.Equal(got, want) || !strings.HasSuffix(out, "error: <nil>") {
+			t.Errorf("%s: the destination has %v; the output ends with %s", way.flags, got, out[max(len(out)-200, 0):])
+		}
+	}
 }

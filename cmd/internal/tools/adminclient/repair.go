@@ -1,6 +1,7 @@
 package adminclient
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -9,6 +10,7 @@ import (
 	"strconv"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/core"
 )
 
 // DelayedMessages lists up to count delayed messages, or all if count is 0.
@@ -36,11 +38,12 @@ func (c *Client) DelayedMessages(vhost string, x api.MessageSelection, count int
 }
 
 // RepairMessages applies an action to all selected messages, in as many requests as that takes. It
-// returns the sum of the responses, also with an error.
+// returns the sum of the responses, also with an error. Handles must be in the order of a dry run or of
+// SortHandles, because a node keeps the messages' order only within one request.
 func (c *Client) RepairMessages(vhost string, action api.RepairAction, x api.MessageSelection, dry bool) (api.Repaired, error) {
 	sum := repairSum{Repaired: api.Repaired{DryRun: dry, Messages: []api.RepairedMessage{}}, index: map[string]int{}}
 	path := repairPath(vhost, action) + "?dry-run=" + strconv.FormatBool(dry)
-	handles := slices.Compact(slices.Sorted(slices.Values(x.Handles)))
+	handles := distinct(x.Handles)
 	verb := map[bool]string{true: "found", false: action.Past()}[dry]
 	err := c.repeat(verb, "message", func(ctx context.Context) (int, bool, error) {
 		x.Handles = handles[:min(len(handles), api.RepairsMax)]
@@ -62,6 +65,27 @@ func (c *Client) RepairMessages(vhost string, action api.RepairAction, x api.Mes
 	}
 	sum.Complete = err == nil && sum.Done == len(sum.Messages)
 	return sum.Repaired, err
+}
+
+// SortHandles sorts handles by the numbers of their messages, which puts the oldest first.
+func SortHandles(handles []string) {
+	numbers := map[string]uint64{}
+	for _, handle := range handles {
+		numbers[handle], _ = core.NumberOfHandle(handle) // a malformed one comes first, and the node refuses it
+	}
+	slices.SortStableFunc(handles, func(a, b string) int { return cmp.Compare(numbers[a], numbers[b]) })
+}
+
+// distinct returns the first occurrence of each handle.
+func distinct(handles []string) (list []string) {
+	seen := map[string]bool{}
+	for _, handle := range handles {
+		if !seen[handle] {
+			seen[handle] = true
+			list = append(list, handle)
+		}
+	}
+	return list
 }
 
 func repairPath(vhost string, action api.RepairAction) string {
