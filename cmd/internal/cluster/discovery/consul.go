@@ -44,6 +44,9 @@ type Consul struct {
 
 	TTL             time.Duration
 	DeregisterAfter time.Duration // 0 is never
+
+	// ReadOnly is set if an orchestrator registers the nodes and checks their health.
+	ReadOnly bool
 }
 
 // consulClient keeps a node registered, and lists the registered nodes.
@@ -90,9 +93,12 @@ func (c *consulClient) contacts(ctx context.Context) (list []contact, err error)
 	var entries []consulEntry
 	err = c.call(ctx, http.MethodGet, "/v1/health/service/"+url.PathEscape(c.plan.Consul.Service)+"?"+query.Encode(), nil, &entries)
 	for _, e := range entries {
+		// An orchestrator's instances have no mark. If they counted as RabbitMQ's, an empty node would
+		// found a second cluster while the nodes with the data are down.
+		ours := c.plan.Consul.ReadOnly || e.Service.Meta[productKey] != ""
 		list = append(list, contact{
 			address:  c.plan.AddressOf(cmp.Or(e.Service.Meta[nameKey], e.Service.Address, e.Node.Node)),
-			possible: slices.Contains(e.Checks, consulCheck{"critical"}) && e.Service.Meta[productKey] == "",
+			possible: slices.Contains(e.Checks, consulCheck{"critical"}) && !ours,
 		})
 	}
 	return list, err
@@ -115,6 +121,8 @@ func (c *consulClient) renew(ctx context.Context, serves bool) {
 // after a failure, because the agent may have lost its state.
 func (c *consulClient) keepRegistered(ctx context.Context) (err error) {
 	switch last := c.renewed.Load(); {
+	case c.plan.Consul.ReadOnly:
+		return nil
 	case last == nil:
 		err = c.call(ctx, http.MethodPut, "/v1/agent/service/register", c.registration(), nil)
 	case time.Since(*last) < c.plan.Consul.TTL/3:

@@ -81,7 +81,9 @@ func (p *Plan) String() string {
 	add("possibly with", strings.Join(p.Possible, ", "))
 	add("founded by", p.Founder)
 	add("DNS name", p.DNS)
-	if p.Consul != nil {
+	if p.Consul != nil && p.Consul.ReadOnly {
+		add("Consul service", p.Consul.Service+", without registration")
+	} else if p.Consul != nil {
 		add("Consul service", p.Consul.ID)
 	}
 	return strings.Join(parts, "; ")

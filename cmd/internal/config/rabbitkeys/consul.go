@@ -27,6 +27,9 @@ func (t *translator) consul(name string) *discovery.Consul {
 		DeregisterAfter: time.Duration(t.consulNumber("deregister_after", 0)) * time.Second,
 	}
 	c.ID = text("svc_id", c.Service+":"+cmp.Or(c.Address, discovery.Host(name)))
+	if e := t.get("cluster_formation.registration.enabled"); isSet(e) {
+		c.ReadOnly = !t.isOn(e)
+	}
 	if cluster := text("cluster_name", "default"); cluster != "default" {
 		c.Cluster = cluster
 	}

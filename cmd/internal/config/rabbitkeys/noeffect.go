@@ -27,7 +27,7 @@ const pluginTuning = "{,web_}{mqtt,stomp}.num_acceptors.{tcp,ssl} web_{mqtt,stom
 	"max_keepalive,max_request_line_length,timeout} mqtt.{retained_message_store,retained_message_store_dets_sync_interval,mailbox_soft_limit}"
 
 const discoveryDetails = "cluster_formation.{discovery_retry_interval,discovery_retry_limit,internal_lock_retries,lock_retry_limit," +
-	"lock_retry_timeout,node_type,randomized_startup_delay_range.*} cluster_formation.registration.enabled=true " +
+	"lock_retry_timeout,node_type,randomized_startup_delay_range.*} " +
 	"cluster_formation.node_cleanup.{interval,only_log_warning,cleanup_interval,cleanup_only_log_warning} " +
 	"cluster_formation.k8s.{,k8s_}{address_type,cert_path,host,namespace_path,port,scheme,token_path} " +
 	"cluster_formation.consul.{,consul_}{domain,domain_suffix,include_nodes_with_warnings,lock_prefix,lock_timeout,lock_wait_time," +

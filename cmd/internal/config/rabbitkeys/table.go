@@ -186,7 +186,7 @@ var table = []row{
 		"distribution.listener.{interface,port_range.min} RABBITMQ_{NODENAME,USE_LONGNAME,DIST_PORT,CLUSTER_NODE_NAME}",
 		"`peer`, and the discovery of nodes, unless `cluster` or `join` is set; the backends for AWS and etcd are blockers"},
 	{applied, "quorum_queue.member_placement_tag node_tags{,.*}", "`zone` is the value of the placement tag; other tags are a problem"},
-	{problem, "cluster_formation.registration.enabled=false", "a node always registers with Consul: use a list of nodes instead"},
+	{applied, "cluster_formation.registration.enabled", "with `false`, a node only reads from Consul, and an orchestrator must register it"},
 	{ignored, discoveryDetails, "details of RabbitMQ's peer discovery"},
 	{applied, "RABBITMQ_{ERLANG,ERL}_COOKIE{,_FILE} erlang.{setcookie,cookie}",
 		"`peer-secret`, also from the file .erlang.cookie; a blocker if a cluster has neither a cookie nor certificates"},
