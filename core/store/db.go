@@ -92,6 +92,7 @@ type DB struct {
 	unitBytes int64 // diskspace.Reading.Unit at the start
 	compactor compactor
 	pace      compactionPace
+	throttle  writeThrottle
 
 	wake    chan struct{} // capacity 1: there may be jobs
 	stop    chan struct{} // closed by Close
@@ -134,6 +135,7 @@ func open(fs vfs.FS, dir string, o Options, kind machineKind) (*DB, error) {
 		wake: make(chan struct{}, 1), stop: make(chan struct{}), stopped: make(chan struct{}), failed: make(chan struct{}),
 	}
 	d.pace.wake = make(chan struct{}, 1)
+	d.throttle.memTableBytes = int64(o.MemTableBytes)
 	d.unitBytes = disk.Unit()
 	d.plainFS = fs
 	fs, d.watch = d.watched(ordered{fs})
@@ -161,7 +163,7 @@ func pebbleOptions(d *DB) *pebble.Options {
 		FormatMajorVersion:          format,
 		CacheSize:                   d.o.CacheBytes,
 		MemTableSize:                d.o.MemTableBytes,
-		MemTableStopWritesThreshold: 4,
+		MemTableStopWritesThreshold: math.MaxInt32, // see throttle.go
 		MaxOpenFiles:                d.o.FilesMax,
 		L0CompactionThreshold:       24,            // twice the checkpoints that one compaction merges; see DESIGN.md
 		L0StopWritesThreshold:       math.MaxInt32, // a checkpoint never waits for compactions, which may lack room
@@ -170,6 +172,7 @@ func pebbleOptions(d *DB) *pebble.Options {
 		Logger:                      &pebbleLogger{d},
 		EventListener: &pebble.EventListener{
 			BackgroundError: d.backgroundError, DataCorruption: d.damageFound, CompactionEnd: d.compactionEnded,
+			FlushBegin: d.throttle.flushBegan, FlushEnd: d.throttle.flushEnded,
 		},
 	}
 	o.Experimental.DisableIngestAsFlushable = func() bool { return true } // such a repair would be durable only with a WAL
@@ -224,6 +227,9 @@ func (d *DB) end(err error) (first bool) {
 
 // apply commits a batch, to be made durable by flush.
 func (d *DB) apply(b pendingWrites) error {
+	if err := d.awaitRoom(b); err != nil {
+		return err
+	}
 	if err := pebbleOf(d).Apply(b.(*pebble.Batch), pebble.NoSync); err != nil {
 		d.fail(err)
 		return d.failure

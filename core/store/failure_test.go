@@ -1,14 +1,18 @@
 package store
 
 import (
+	"context"
 	"errors"
 	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
+
+	"github.com/understudy-mq/understudy/internal/replay"
 )
 
 // failing is a file system whose writes fail with err while it is on.
@@ -147,6 +151,72 @@ func TestCloseOnAFullDiskEnds(t *testing.T) {
 		}
 		wait(t, closed)
 	}
+}
+
+// floodRows writes twice as much as the memtables hold, in a cleanup. It returns the number of
+// batches written so far, and the result.
+func floodRows(r *rig) (written *atomic.Int32, done chan error) {
+	written, done = new(atomic.Int32), make(chan error, 1)
+	value := r.content(int(r.db.o.MemTableBytes / 4))
+	r.db.schedule(func(context.Context) (err error) {
+		for i := 0; i < 32 && err == nil; i++ {
+			b := pebbleOf(r.db).NewBatch()
+			err = errors.Join(b.Set([]byte("a key of no group"), value, nil), r.db.apply(b), b.Close())
+			written.Add(1)
+			time.Sleep(time.Millisecond)
+		}
+		done <- err
+		return nil
+	})
+	return written, done
+}
+
+// stallWriter runs a test with a store whose disk and memtables are full.
+func stallWriter(t *testing.T, test func(r *rig, f *short, done chan error)) {
+	replay.Test(t, func(t *testing.T) {
+		f := newShort(".sst", syscall.ENOSPC)
+		r := newRigWith(t, f, 1, Options{MemTableBytes: 256 << 10})
+		r.random(50, 50)
+		r.checkpoint()
+		f.on.Store(true)
+		written, done := floodRows(r)
+		time.Sleep(10 * time.Second)
+		if n := written.Load(); n < 8 || n > 20 {
+			t.Errorf("%d batches are in memory, want about the 16 of four memtables", n)
+		}
+		test(r, f, done)
+	})
+}
+
+func TestAStalledWriterContinuesWhenTheDiskHasRoom(t *testing.T) {
+	stallWriter(t, func(r *rig, f *short, done chan error) {
+		f.on.Store(false)
+		r.must(wait(r.t, done))
+	})
+}
+
+func TestCloseOnAFullDiskEndsAStalledWriter(t *testing.T) {
+	stallWriter(t, func(r *rig, f *short, done chan error) {
+		durable, _ := r.g.Durable()
+		r.db.schedule(func(context.Context) error {
+			time.Sleep(time.Second) // simulated time passes only if Pebble pauses between its attempts
+			f.on.Store(false)
+			time.Sleep(time.Second)
+			b := pebbleOf(r.db).NewBatch()
+			if err := r.db.apply(b); err == nil {
+				r.t.Error("a batch is accepted after an earlier one was refused")
+			}
+			return b.Close()
+		})
+		r.must(r.db.Close())
+		if err := wait(r.t, done); !errors.Is(err, errFullAtClose) {
+			r.t.Errorf("the writer ends with %v", err)
+		}
+		r.open(Options{})
+		if at, _ := r.g.Applied(); at != durable {
+			r.t.Errorf("reopened at %d, the checkpoint was at %d", at, durable)
+		}
+	})
 }
 
 // Clients may have used up all file descriptors when the store first opens a table.

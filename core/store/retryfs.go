@@ -19,6 +19,10 @@ import (
 // shortagePause is the wait before retrying a call that found no disk space or file descriptor.
 const shortagePause = 100 * time.Millisecond
 
+// closingPause delays such a failure while the store closes. Until Pebble is closed too, it repeats
+// the flush or compaction without a pause of its own.
+const closingPause = 10 * time.Millisecond
+
 // retryFS is a file system that retries calls while disk space or file descriptors are exhausted.
 // It never retries a sync, because a failed sync may have discarded the unwritten data.
 type retryFS struct {
@@ -32,7 +36,11 @@ func (d *DB) retry(do func() error) error {
 	for told := false; ; told = true {
 		err := do()
 		short := shortage(err)
-		if short == nil || !d.opened.Load() || d.closingNow() {
+		if short == nil || !d.opened.Load() {
+			return err
+		}
+		if d.closingNow() {
+			time.Sleep(closingPause)
 			return err
 		}
 		if durable.IsFull(err) {

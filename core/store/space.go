@@ -100,6 +100,7 @@ func (p retryFS) createForCompaction(name string) (vfs.File, error) {
 		case <-time.After(max(time.Duration(p.d.pace.pause.Load()), shortagePause)):
 		case <-p.d.pace.wake:
 		case <-p.d.closing:
+			time.Sleep(closingPause)
 		}
 		return nil, pebble.ErrCancelledCompaction // its input was chosen before the pause
 	}
