@@ -196,8 +196,22 @@ func (x *images) plan(f following) (drop int, more bool) {
 	case n > 1 && x.list[1].reached(f.at):
 		drop, n = 1, n-1
 	}
-	newest := n == 0 || (x.list[drop].reached(f.at) && f.written != x.written)
-	return drop, n < imagesMax && newest
+	if n != 1 {
+		return drop, n < imagesMax
+	}
+	only := &x.list[drop]
+	return drop, only.reached(f.at) && (f.written != x.written || x.keepsSpent(only))
+}
+
+// keepsSpent reports whether an image keeps a segment that a new image would not need. An idle node
+// must replace such an image too, or its disk would stay occupied until the next write.
+func (x *images) keepsSpent(i *image) bool {
+	for _, s := range x.spentAt {
+		if i.Number <= s.begun {
+			return true
+		}
+	}
+	return false
 }
 
 // image deletes and creates rewind images, so that there is one of a state that every standby has

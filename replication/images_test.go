@@ -132,6 +132,22 @@ func TestASpentSegmentIsKeptUntilOlderImagesAreGone(t *testing.T) {
 	}
 }
 
+func TestAnIdleNodeReplacesAnImageThatKeepsASpentSegment(t *testing.T) {
+	r := newImagesRig(t)
+	want := func(what string, position uint64, wantDrop int, wantMore bool) {
+		t.Helper()
+		if drop, more := r.plan(following{at: at(position), followed: true}); drop != wantDrop || more != wantMore {
+			t.Errorf("%s: %d go and another is made %v, want %d and %v", what, drop, more, wantDrop, wantMore)
+		}
+	}
+	r.made(12)
+	r.spend(log.SegmentInfo{ID: 7})
+	want("the standby has not reached the image", 11, 0, false)
+	want("it has", 12, 0, true)
+	r.made(12)
+	want("the new image keeps nothing", 12, 1, false)
+}
+
 func TestARestartKeepsCompleteImagesAndRemovesOthers(t *testing.T) {
 	r := newImagesRig(t)
 	r.made(12)

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
@@ -92,7 +93,6 @@ func runLimitCase(w *World, words []string) {
 func limitNode(n *Node) *Node {
 	n.diskBytes = limitedBytes
 	n.Config.DiskFreeMin = n.world.Sites[0].Nodes[0].Config.DiskFreeMin
-	n.world.Cleanup(func() { n.disk.Limit(0, false) }) // Pebble would repeat a failing flush without a pause, and so stop time
 	n.ServeLink()
 	return n
 }
@@ -136,19 +136,30 @@ func (b *backlog) verify() {
 		b.site.Nodes[0].awaitSubmit(http.MethodDelete, queuePath("stream"), "")
 	}
 	b.awaitCounts()
+	b.awaitFreeDisks()
+	b.pass(burstBytes)
+}
+
+func (b *backlog) awaitFreeDisks() {
 	for _, n := range b.Nodes() {
 		b.Await("the disk of "+n.Name+" is free", func() error {
 			s := n.ownStatus()
 			if s.History == nil || int64(n.diskUsage().UsedBytes)-s.History.Bytes > limitedBytes/4 {
-				if len(b.Sites) > 1 {
-					b.pass(burstBytes) // without traffic or pressure, a rewind image keeps its log for minutes
-				}
 				return fmt.Errorf("its use is %+v", s.Capacity.Disk)
 			}
 			return nil
 		})
 	}
-	b.pass(burstBytes)
+}
+
+func TestAnIdlePairFreesTheLogOfPurgedMessages(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		b := startBacklog(w, "pair", "plain", false)
+		b.fill(30)
+		time.Sleep(100 * time.Second) // the next write causes a rewind image at once, before any segment is free
+		b.purge()()
+		b.awaitFreeDisks()
+	})
 }
 
 // ownStatus returns the node's row of its status.
