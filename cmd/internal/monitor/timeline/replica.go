@@ -105,6 +105,17 @@ func (r *replica) close() {
 	}
 }
 
+// openState opens a saved state. With a damaged manifest, the store opens as an older or empty state
+// without an error. A replay from there would need entries that the log no longer has.
+func (r *replica) openState(state replication.PastState) (*store.Saved, error) {
+	saved, err := store.OpenSaved(r.o.FS, state.Dir, r.live.ID)
+	if err == nil && saved.Index() < state.Index {
+		err = fmt.Errorf("the state in %s is damaged: it ends at entry %d instead of %d", state.Dir, saved.Index(), state.Index)
+		closeSaved(&saved)
+	}
+	return saved, err
+}
+
 func closeSaved(s **store.Saved) {
 	if *s != nil {
 		_ = (*s).Close() // it was only read
@@ -120,7 +131,7 @@ func (r *replica) start(stamp int64, index uint64) int {
 		at++
 	}
 	for ; at >= 0 && index != math.MaxUint64; at-- { // a state may be later than its Index says
-		saved, err := store.OpenSaved(r.o.FS, states[at].Dir, r.live.ID)
+		saved, err := r.openState(states[at])
 		early := err == nil && saved.Index() < index
 		closeSaved(&saved)
 		if early {
@@ -140,7 +151,7 @@ func (r *replica) load(pace *pacer, stamp int64, index uint64) (*core.Machine, u
 		closeSaved(&r.opened)
 		var m *core.Machine
 		var err error
-		if r.opened, err = store.OpenSaved(r.o.FS, state.Dir, r.live.ID); err == nil {
+		if r.opened, err = r.openState(state); err == nil {
 			m, err = r.opened.Load(pace.step)
 		}
 		if err == nil {

@@ -116,7 +116,7 @@ func (s *skipper) with(state replication.PastState, use func(*store.Saved) bool)
 	if state.Dir == "" {
 		return use(s.newest)
 	}
-	saved, err := store.OpenSaved(s.o.FS, state.Dir, s.live.ID)
+	saved, err := s.openState(state)
 	defer closeSaved(&saved)
 	return cmp.Or(err, s.p.pace.step()) == nil && saved.Index() <= s.last && use(saved)
 }

@@ -97,9 +97,6 @@ func Settled(w *World) error {
 // up to the present state, at every site. It searches by outcome, because a search by id skips entries.
 func Replayable(w *World) error {
 	for _, s := range w.Sites {
-		if s.historyDamaged { // docs/guarantees.md lists that as only detected
-			continue
-		}
 		for _, vhost := range w.Sites[0].vhosts {
 			var h api.MessageHistory
 			if err := w.Operator.Get(s.Nodes[0], "/api/message-history/"+vhost+"?outcome=moved&limit=1", &h); err != nil {

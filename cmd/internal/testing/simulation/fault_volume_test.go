@@ -4,7 +4,6 @@ import (
 	"math/rand/v2"
 	"path"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
@@ -29,7 +28,6 @@ func damagedFile(kind diskfault.Kind) volumeHarm {
 			damage, err := diskfault.Strike(n.disk, dataDir, kind, random)
 			n.world.Must("damage a file", err)
 			n.Site.hadDamage = true
-			n.Site.historyDamaged = n.Site.historyDamaged || strings.Contains(damage, dataDir+"/history/")
 			n.world.Eventf("the volume of %s has %s", n.Name, damage)
 		}
 	}

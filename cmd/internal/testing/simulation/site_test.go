@@ -28,20 +28,19 @@ type Site struct {
 	Name  string
 	Nodes []*Node
 
-	world          *World
-	lastID         int
-	reboots        []time.Time  // the times at which any node rebooted
-	keyFile        string       // the key file that all nodes share; empty without encryption
-	keys           []atrest.Key // the keys in keyFile
-	founders       int          // the number of nodes that formed the cluster
-	hadWrongClock  bool
-	historyDamaged bool
-	hadDamage      bool
-	rejoins        chan *Node // a waiting receiver gets the next node that restarts for a rejoin
-	served         sync.Map   // has the ids of the clusters that have admitted clients
-	vhosts         []string   // the vhosts that workloads have created
-	rules          map[string]placementRule
-	busy           map[string]bool // the kinds of operation that are under way
+	world         *World
+	lastID        int
+	reboots       []time.Time  // the times at which any node rebooted
+	keyFile       string       // the key file that all nodes share; empty without encryption
+	keys          []atrest.Key // the keys in keyFile
+	founders      int          // the number of nodes that formed the cluster
+	hadWrongClock bool
+	hadDamage     bool
+	rejoins       chan *Node // a waiting receiver gets the next node that restarts for a rejoin
+	served        sync.Map   // has the ids of the clusters that have admitted clients
+	vhosts        []string   // the vhosts that workloads have created
+	rules         map[string]placementRule
+	busy          map[string]bool // the kinds of operation that are under way
 }
 
 // AddSite adds a cluster of nodes that form it together. The nodes of the site "a" are the machines
