@@ -21,7 +21,7 @@ import (
 	"github.com/understudy-mq/understudy/interop/load"
 )
 
-var long = flag.Bool("long", false, "every fault for each kind of file, instead of flipped bits in the logs")
+var long = flag.Bool("long", false, "every fault for each kind of file, instead of one")
 
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 
@@ -216,11 +216,11 @@ func TestEachKindOfFileIsDamagedUnderLoad(t *testing.T) {
 			must(t, err)
 			defer l.Stop()
 			s.damageAll(true)
-			if *long { // these faults wait for the background check, in real time
+			if *long {
 				s.damageAll(false)
-				for round := range 2 * len(faults) {
-					s.damageEach(first + round)
-				}
+			}
+			for round := first; round == first || (*long && round < first+2*len(faults)); round++ {
+				s.damageEach(round)
 			}
 			l.StopProducers()
 			must(t, l.WaitEmpty(t.Context()))
