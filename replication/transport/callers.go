@@ -6,6 +6,7 @@ import (
 	"net"
 	"sync"
 
+	"github.com/understudy-mq/understudy/internal/dialer"
 	"github.com/understudy-mq/understudy/internal/platform"
 )
 
@@ -39,15 +40,13 @@ func (c *callers) note(advertised string, remote net.Addr) {
 // DialContext implements platform.Network. If the remembered IP address fails too, it returns the
 // error of the name's lookup.
 func (c *callers) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
-	conn, err := c.Network.DialContext(ctx, network, address)
-	if !errors.As(err, new(*net.DNSError)) {
-		return conn, err
-	}
 	c.mu.Lock()
 	ip := c.ips[address]
 	c.mu.Unlock()
-	if ip == "" {
-		return nil, err
+	// A silent name server uses up ctx, so a node's dialer tries the IP address during the lookup.
+	conn, err := c.Network.DialContext(dialer.WithHint(ctx, ip), network, address)
+	if ip == "" || !errors.As(err, new(*net.DNSError)) {
+		return conn, err
 	}
 	_, port, _ := net.SplitHostPort(address) // the lookup shows that the address is well-formed
 	if conn, failure := c.Network.DialContext(ctx, network, net.JoinHostPort(ip, port)); failure == nil {

@@ -5,14 +5,15 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/site/rejoin"
+	"github.com/understudy-mq/understudy/internal/platform"
 )
 
 // prepareRejoin carries out the remaining steps of a rejoin, and meanwhile explains them on the admin
 // port.
-func prepareRejoin(ctx context.Context, o *Options, dir *datadir.Dir) error {
+func prepareRejoin(ctx context.Context, host platform.Host, o *Options, dir *datadir.Dir) error {
 	port := &waitingPort{o: o}
 	defer port.close()
-	return rejoin.Prepare(ctx, o.host(), dir, &o.Config, o.Export, o.Logger, port.explain)
+	return rejoin.Prepare(ctx, host, dir, &o.Config, o.Export, o.Logger, port.explain)
 }
 
 // Rejoining is closed once this node of a former primary has agreed to become a standby. The caller

@@ -15,6 +15,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/telemetry"
 	"github.com/understudy-mq/understudy/cmd/internal/site/rejoin"
 	"github.com/understudy-mq/understudy/internal/damage"
+	"github.com/understudy-mq/understudy/internal/dialer"
 	"github.com/understudy-mq/understudy/internal/limits"
 	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/internal/task"
@@ -38,9 +39,11 @@ func startOnce(ctx context.Context, o Options) (*Node, error) {
 	if o.Opened != nil {
 		o.Opened()
 	}
-	ctx, stopReporting := rejoin.ReportProgress(ctx, o.host(), dir, o.Config, o.Logger)
+	host, closeDialer := dialer.On(o.host())
+	defer closeDialer()
+	ctx, stopReporting := rejoin.ReportProgress(ctx, host, dir, o.Config, o.Logger)
 	defer stopReporting()
-	if err := prepareRejoin(ctx, &o, dir); err != nil {
+	if err := prepareRejoin(ctx, host, &o, dir); err != nil {
 		return nil, errors.Join(err, dir.Close())
 	}
 	n := newNode(o, dir)
@@ -74,10 +77,21 @@ func newNode(o Options, dir *datadir.Dir) *Node {
 	n.metrics = telemetry.NewMetrics(n.log)
 	n.metrics.WatchReports(n.reports.Counts)
 	n.runner = task.NewRunner(n.log, o.TaskFallback)
-	n.linkHost = o.host().Until(n.runner.Context())
+	n.openDialer()
+	n.linkHost = n.o.host().Until(n.runner.Context())
 	n.Control = &Control{n: n, suspending: make(chan struct{})}
 	n.loader = &loader{cfg: &n.cfg, dir: dir, log: n.log}
 	return n
+}
+
+// openDialer makes all connections of the node's host share the addresses that DNS has given.
+func (n *Node) openDialer() {
+	host, closeDialer := dialer.On(n.o.host())
+	n.o.Network = host.Network
+	n.onClose(func() error {
+		closeDialer()
+		return nil
+	})
 }
 
 // step is one step of the start. It uses only the results of earlier steps, and passes everything

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/understudy-mq/understudy/internal/dialer"
 	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/internal/platform"
 	"github.com/understudy-mq/understudy/internal/task"
@@ -87,6 +88,9 @@ const beginTries = 5
 // later call with Follow resumes that backup if the cluster still has the log, and otherwise starts
 // a new one.
 func Run(ctx context.Context, o RunOptions) (*Backup, error) {
+	host, closeDialer := dialer.On(o.Host)
+	defer closeDialer()
+	o.Host = host
 	r := newRun(o)
 	defer r.cancel()
 	if o.Follow {

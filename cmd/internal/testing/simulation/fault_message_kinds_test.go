@@ -88,5 +88,5 @@ func standbyPosition(x write) (promise, bool) {
 
 // witnessWrite recognises a request that changes the witness's record.
 func witnessWrite(x write) (promise, bool) {
-	return nil, x.address == WitnessName+witnessPort && bytes.HasPrefix(x.data, []byte("PUT "))
+	return nil, strings.HasSuffix(x.address, witnessPort) && bytes.HasPrefix(x.data, []byte("PUT /v1/kv/"))
 }

@@ -83,6 +83,10 @@ type tappedNetwork struct {
 }
 
 func (n tappedNetwork) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
+	host, _, _ := net.SplitHostPort(address) // empty for a Unix socket
+	if err := n.process.world.awaitDNS(ctx, host); err != nil {
+		return nil, err
+	}
 	c, err := n.Host.DialContext(ctx, network, address)
 	if err != nil {
 		return nil, err

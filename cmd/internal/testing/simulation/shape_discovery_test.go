@@ -89,6 +89,9 @@ func (n *Node) replaceDisk() {
 
 // LookupNetIP resolves serviceName to the nodes that have ever started.
 func (n tappedNetwork) LookupNetIP(ctx context.Context, network, host string) (all []netip.Addr, err error) {
+	if err := n.process.world.awaitDNS(ctx, host); err != nil {
+		return nil, err
+	}
 	if host != serviceName {
 		return n.Host.LookupNetIP(ctx, network, host)
 	}

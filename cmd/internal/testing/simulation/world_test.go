@@ -52,6 +52,7 @@ type World struct {
 	successors sync.Map             // from a client address of a replaced node to that of the new one
 	target     *Site                // see Target
 	switching  atomic.Bool          // a switchover has begun, and is not known to have ended
+	dnsDelay   atomic.Int64         // the time.Duration that the nodes' lookups take
 	losses     []loss
 	vhostsMove bool // vhosts may move, so clients may need any group
 	sendBuffer int  // of the nodes' connections, in bytes; 0 is the network's default
