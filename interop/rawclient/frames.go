@@ -208,6 +208,9 @@ func AppendFrame(b []byte, kind byte, channel uint16, payload []byte) []byte {
 	return append(append(appendHead(b, kind, channel, len(payload)), payload...), frameEnd)
 }
 
+// classExactResume is the class of the methods in docs/exact-resume.md, which Next does not decode.
+const classExactResume = 0xF000
+
 // Next reads the next event. The end of the connection is an event too. It returns an error if
 // nothing arrives within Patience.
 func (f *Frames) Next() (*Event, error) {
@@ -224,6 +227,9 @@ func (f *Frames) Next() (*Event, error) {
 		return nil, fmt.Errorf("a frame of type %d came, not a method", kind)
 	}
 	m := methodOf(p)
+	if m.class == classExactResume {
+		return &Event{Name: "exact-resume"}, nil
+	}
 	e := &Event{Channel: channel, Name: names[m]}
 	l, ok := layouts[e.Name]
 	if !ok {

@@ -22,6 +22,12 @@ import (
 func (r Release) inventory(ctx context.Context, n *harness.Node) (string, error) {
 	var told strings.Builder
 	tell := func(format string, arguments ...any) { fmt.Fprintf(&told, format+"\n", arguments...) }
+	if r.hasLevel6() { // first, because an exact session waits for only 30 seconds
+		err := errors.Join(useExactSessions(n, tell), useBookmark(n, tell), useLevel6(n, unmoved, tell), useLevel6(n, moved, tell))
+		if err != nil {
+			return "", err
+		}
+	}
 	for _, s := range sessions {
 		if err := s.resume(n.URL(), tell); err != nil {
 			return "", fmt.Errorf("session %s: %w", s.id, err)

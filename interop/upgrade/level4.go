@@ -50,6 +50,9 @@ func (r Release) addVhosts(t testing.TB, n *harness.Node) error {
 		if err == nil && r.hasLevel5() {
 			err = r.addLevel5(t, n, vhost)
 		}
+		if err == nil && r.hasLevel6() {
+			err = addLevel6(n, vhost)
+		}
 		if err != nil {
 			return err
 		}
@@ -57,7 +60,10 @@ func (r Release) addVhosts(t testing.TB, n *harness.Node) error {
 	if err := errors.Join(moveVhost(t.Context(), n), addBackupPlan(t, n)); err != nil || !r.hasLevel5() {
 		return err
 	}
-	return r.restoreVhost(t, n)
+	if err := r.restoreVhost(t, n); err != nil || !r.hasLevel6() {
+		return err
+	}
+	return errors.Join(addBookmark(n), addExactSessions(t, n))
 }
 
 // useLevel4 reads the state of feature level 4.

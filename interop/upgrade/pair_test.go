@@ -81,8 +81,11 @@ func checkBacklog(t *testing.T, ch *amqp.Channel) {
 }
 
 func TestAProtectedPairWithABacklogRollsForwardBackAndForwardAndThenFailsOver(t *testing.T) {
-	all := Releases(t)
-	old, now := all[len(all)-1].Binary(t), harness.Binary(t)
+	withNewest(t, rollPair)
+}
+
+func rollPair(t *testing.T, r Release) {
+	old, now := r.Binary(t), harness.Binary(t)
 	primary, standby := startProtectedPair(t, old)
 	storeBacklog(t, channelOf(t, primary.Node(1)))
 	l, stop := startTraffic(t, primary)

@@ -12,7 +12,7 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 
-var long = flag.Bool("long", false, "run the binary of every release, not only of the first and the newest")
+var long = flag.Bool("long", false, "run the binary of every release, not only of the first and the two newest")
 
 // built returns the releases whose binaries the tests run. Building one takes about a minute of
 // processor time. The data of all releases is tested in any case.
@@ -21,7 +21,15 @@ func built(t *testing.T) []Release {
 	if *long {
 		return all
 	}
-	return []Release{all[0], all[len(all)-1]}
+	return []Release{all[0], all[len(all)-2], all[len(all)-1]}
+}
+
+// withNewest runs a subtest for each of the two newest releases.
+func withNewest(t *testing.T, test func(*testing.T, Release)) {
+	all := Releases(t)
+	for _, r := range all[len(all)-2:] {
+		t.Run(r.Version, func(t *testing.T) { test(t, r) })
+	}
 }
 
 func TestEveryReleaseIsBuiltAndSaysItsVersion(t *testing.T) {

@@ -11,9 +11,11 @@ import (
 
 // The ids in the stored data directories have expired, so the release writes new ones.
 func TestASessionDetectsDuplicatesAfterAnUpgradeAndADowngrade(t *testing.T) {
+	withNewest(t, resendAcrossVersions)
+}
+
+func resendAcrossVersions(t *testing.T, r Release) {
 	const vhost = "resending"
-	all := Releases(t)
-	r := all[len(all)-1]
 	p := r.newPair(t, versions{r.Binary(t), r.Binary(t)})
 	must(t, p.StartSource())
 	n := p.Source.Node(1)

@@ -141,8 +141,11 @@ func awaitAllRunning(t *testing.T, n *harness.Node) {
 }
 
 func TestThreeNodesOfTheLastReleaseRollForwardBackAndForwardUnderLoad(t *testing.T) {
-	all := Releases(t)
-	old, now := all[len(all)-1].Binary(t), harness.Binary(t)
+	withNewest(t, rollThreeNodes)
+}
+
+func rollThreeNodes(t *testing.T, r Release) {
+	old, now := r.Binary(t), harness.Binary(t)
 	c := harness.Start(t, harness.Options{Nodes: 3, Direct: true, Binary: old})
 	l, stop := startTraffic(t, c)
 	defer stop()

@@ -17,8 +17,10 @@ import (
 // this version offers all of the release's features, and stores them so that the release reads
 // them.
 func TestTheNewestReleaseReadsThisVersionsDataBeforeTheUpgradeIsFinalized(t *testing.T) {
-	all := Releases(t)
-	r := all[len(all)-1]
+	withNewest(t, readUnfinalizedData)
+}
+
+func readUnfinalizedData(t *testing.T, r Release) {
 	p := r.newPair(t, versions{r.Binary(t), r.Binary(t)})
 	must(t, p.StartSource())
 	n := p.Source.Node(1)

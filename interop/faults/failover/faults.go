@@ -22,8 +22,8 @@ type fault struct {
 	lasts time.Duration // the duration, for faults that do not choose one
 	// released is set if the nodes start on an older release and end on this version.
 	released bool
-	// firstOrNewest restricts the starting version to the first or the newest release, because make
-	// test does not build the others.
+	// firstOrNewest restricts the starting version to the first and the two newest releases, because
+	// make ci does not build the others.
 	firstOrNewest bool
 	sites         bool // the fault makes the clients move to the standby
 }
@@ -306,7 +306,7 @@ func tellOutdated(c *harness.Cluster, runs map[int]string, now string) error {
 func (f fault) release(t testing.TB, seed uint64) upgrade.Release {
 	all := upgrade.Releases(t)
 	if f.firstOrNewest {
-		all = []upgrade.Release{all[0], all[len(all)-1]}
+		all = []upgrade.Release{all[0], all[len(all)-2], all[len(all)-1]}
 	}
 	return all[seed%uint64(len(all))]
 }

@@ -43,6 +43,7 @@ func TestTheCheckFindsTheRowsThatApplyToEachRelease(t *testing.T) {
 		},
 		{"hashing[exchange 'hash' in vhost '/']"},
 		{},
+		{},
 	}
 	for position, release := range upgrade.Releases(t) {
 		t.Run(release.Version, func(t *testing.T) {
@@ -52,9 +53,12 @@ func TestTheCheckFindsTheRowsThatApplyToEachRelease(t *testing.T) {
 			}
 			r.declareForCheck()
 			want := slices.Concat(rows[position:]...)
-			wantCode, parts := 0, []string{release.Version + ", feature", "undecided: stop-time"}
+			wantCode, parts := 0, []string{release.Version + ", feature"}
 			if len(want) > 0 {
 				wantCode = 3
+			}
+			if position < withSidecar {
+				parts = append(parts, "undecided: stop-time")
 			}
 			if position < withGroups {
 				parts = append(parts, "applies: hashing", "exchange 'hash'", "undecided: haproxy")

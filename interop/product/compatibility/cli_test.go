@@ -61,6 +61,10 @@ var commandLines = []struct{ listings, others string }{
 			messages delete added --routing-key cli --yes, messages delete cli --id none --yes, delayed cancel --id none --yes,
 			delayed release --id none --yes, retained show none, retained delete --all --dry-run, messages find --publisher guest`,
 	},
+	{
+		listings: `migrate status, migrate show, migrate return check`,
+		others:   `migrate return export, migrate stop, migrate finish, vhosts add cli, vhosts delete cli --yes, upgrade postpone --for never`,
+	},
 }
 
 // runCommands runs the commands of the release with the node's own binary. The release's binary

@@ -3,6 +3,7 @@
 package compatibility
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -32,7 +33,7 @@ func (r *run) client(user, vhost string) *client { return &client{run: r, user: 
 // do runs a step, on a new channel or connection if the last one is closed.
 func (c *client) do(step func(ch *amqp.Channel) error) *client {
 	if c.err == nil && (c.conn == nil || c.conn.IsClosed()) {
-		address := fmt.Sprintf("amqp://%s:%[1]s@%s/%s", c.user, c.node.AMQP, url.PathEscape(c.vhost))
+		address := fmt.Sprintf("amqp://%s:%[1]s@%s/%s", c.user, cmp.Or(c.sidecar, c.node.AMQP), url.PathEscape(c.vhost))
 		c.conn, c.err = amqp.DialConfig(address, amqp.Config{Properties: c.properties})
 		c.ch = nil
 	}

@@ -36,14 +36,16 @@ var programs = []struct {
 	{"mqtt", withFrontEnds, speakMQTT},
 	{"stomp", withFrontEnds, speakSTOMP},
 	{"groups", withGroups, useGroups},
+	{"sidecar", withSidecar, runBehindSidecar},
 }
 
-// The positions of the first releases with the log exchange, with MQTT and STOMP, and with message
-// groups.
+// The positions of the first releases with the log exchange, with MQTT and STOMP, with message
+// groups, and with the sidecar.
 const (
 	withLogExchange = 2
 	withFrontEnds   = 3
 	withGroups      = 4
+	withSidecar     = 5
 )
 
 // run is one execution of the programs.
@@ -53,6 +55,7 @@ type run struct {
 	position int    // of the release that is compared, oldest first
 	released string // that release's binary
 	binary   string // the node's binary
+	sidecar  string // the address for AMQP 0-9-1 clients, if they use a sidecar
 	program  string
 	seen     results
 }

@@ -93,7 +93,7 @@ const (
 		health/checks/alarms health/checks/virtual-hosts health/checks/is-in-service health/checks/node-is-quorum-critical
 		health/checks/protocol-listener/amqp health/checks/port-listener/1 aliveness-test/shop auth shovels federation-links
 		vhosts vhosts/shop vhosts/shop/connections users definitions support queues/shop/orders/messages
-		delayed-messages/shop retained-messages/shop`
+		delayed-messages/shop retained-messages/shop migrations`
 	exactRoutes = `queues/shop queues/shop/orders queues/shop/none queues/shop?page=1&page_size=1 queues/shop?columns=name,messages
 		queues/shop/orders/bindings exchanges/shop exchanges/shop/x exchanges/shop/x/bindings/source bindings/shop
 		bindings/shop/e/x/q/orders policies policies/shop/p operator-policies permissions topic-permissions users/app/permissions

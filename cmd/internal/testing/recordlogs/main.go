@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -17,8 +18,10 @@ import (
 const (
 	additions = "cmd/internal/testing/recordlogs/testdata/"
 	chooser   = "TestChooseLogs"
-	scripted  = "TestRareCharges"
 )
+
+// scripted are the tests in additions that write logs. They run every time, because they may have changed.
+var scripted = []string{"TestRareCharges", "TestLivesOfExactSessions"}
 
 func main() {
 	if len(os.Args) != 2 {
@@ -51,7 +54,7 @@ func record(version string) error {
 	}
 	for _, test := range binary.Tests {
 		path := filepath.Join(scratch, test+".entries")
-		if _, err := os.Stat(path); (err != nil && test != chooser) || test == scripted {
+		if _, err := os.Stat(path); (err != nil && test != chooser) || slices.Contains(scripted, test) {
 			_, _ = binary.Run(test, 10*time.Second, "COLLECT="+path) // a test that ends early leaves shorter logs
 		}
 	}
@@ -97,6 +100,9 @@ func instrument(version, source string) (*mutants.Set, error) {
 	added := []string{"core/release_log_test.go", additions + "collect_test.go", additions + "choose_test.go"}
 	if semver.Compare("v"+version, "v0.5.0") >= 0 {
 		added = append(added, additions+"rare_test.go")
+	}
+	if semver.Compare("v"+version, "v0.6.0") >= 0 {
+		added = append(added, additions+"exact_life_test.go")
 	}
 	for _, path := range added {
 		text, err := os.ReadFile(path)

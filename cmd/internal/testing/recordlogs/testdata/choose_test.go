@@ -104,6 +104,9 @@ func (c *logChoice) add(l *releaseLog) {
 		return true
 	})
 	x.Entries = x.Entries[:len(x.Results)]
+	if l.Test == "TestLivesOfExactSessions" {
+		x.kept = len(x.Entries)
+	}
 	c.candidates = append(c.candidates, x)
 }
 

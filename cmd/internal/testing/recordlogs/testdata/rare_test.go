@@ -19,7 +19,21 @@ func rarePublishes(x *tenant) {
 	x.each(rareCount, func(int) entry.Command { return publishTo("", nth(0), table("a", "b")) })
 }
 
+func readRareStream(r entry.Ref) []entry.Command {
+	return []entry.Command{
+		&entry.QueueDeclare{Ref: r, Name: "stream", Durable: true, Arguments: table("x-queue-type", "stream")},
+		&entry.Qos{Ref: r, Prefetch: 1},
+		&entry.Consume{Ref: r, Queue: "stream", Tag: "reader", Arguments: table("x-stream-offset", "first")},
+	}
+}
+
 var rareLogs = []func(x *tenant){
+	func(x *tenant) { // the end of a stream reader with arguments, in a session that keeps its position
+		keeping := entry.Ref{Session: 2, Epoch: 1, Channel: 1}
+		x.do(&entry.Attach{Vhost: "/", Key: "keeping", Expiry: 60, KeepOnClose: true}, &entry.ChannelOpen{Ref: keeping})
+		x.do(readRareStream(keeping)...)
+		x.do(&entry.ChannelClose{Ref: keeping})
+	},
 	func(x *tenant) { // long keys, in routing and in policies
 		x.control(&entry.PolicySet{Vhost: "/", Name: "p", Pattern: "k+$", ApplyTo: "all", Definition: table("max-length", int32(9))})
 		x.do(&entry.QueueDeclare{Ref: ref, Name: rareText})
