@@ -112,6 +112,8 @@ func TestADamagedSegmentIsDroppedOnlyIfNothingNeedsIt(t *testing.T) {
 		"peer=3+applied=7":                      "first=8 bodies=9",
 		"peer=3+applied=6 repair wait=30s":      "first=8 bodies=9",
 		"old-peer=3 history":                    "first=8 bodies=9",
+		"old-peer=3 evacuation-takes=500ms":     "first=8 bodies=9",
+		"old-peer=3 evacuation-takes=501ms":     "first=6 bodies=6,9 damaged",
 	})
 	decide(t, "long applied=10 bodies=9 peer=2+applied=10+truncated=8 old-peer=3 % repair", "first bodies damaged segments", facts.Table{
 		"damaged=3":                 "first=4 bodies=9 segments=4",

@@ -49,8 +49,8 @@ func TestAMarkIsOnDiskUnlessItsChangeFails(t *testing.T) {
 			return map[bool]error{true: errScripted}[count.Add(1) == failing]
 		})), "/", 1)
 		reached = count.Load() >= failing
-		m := syncMarks{opts: &Options{FS: disk, Dir: "/"}, groups: map[uint64]syncMark{}}
-		if errors.Join(m.load(), m.close()) != nil || m.of(0) != markLost || (err == nil && m.of(1) != markLost) {
+		m := syncMarks{opts: &Options{FS: disk, Dir: "/", Groups: []uint64{0, 1, 2}}, groups: map[uint64]syncMark{}}
+		if errors.Join(m.load(), m.close()) != nil || m.of(0) != markLost || m.of(2) != markSynced || (err == nil && m.of(1) != markLost) {
 			t.Errorf("after the failure of operation %d (%v), the marks are %v", failing, err, m.groups)
 		}
 	}

@@ -11,6 +11,7 @@ func TestEntriesCountAsPurgedOnlyIfAMajorityLacksThem(t *testing.T) {
 	decide(t, "truncated=8 % link-read=6,5,6", "", facts.Table{
 		"":                                    "(error)",
 		"peer=3":                              "(entries 7 8)",
+		"meanwhile peer=3":                    "(entries 7 8)",
 		"peer=2+truncated=8":                  "(purged)",
 		"peer=2+truncated=8 peer=3":           "(entries 7 8)",
 		"old-peer=2":                          "(purged)",

@@ -9,21 +9,23 @@ import (
 // The segments end with the entries 3, 5, 7 and 9.
 func TestNoSegmentIsDroppedBeforeItsBodiesHaveMoved(t *testing.T) {
 	decide(t, "long % reclaim", "first bodies", facts.Table{
-		"":                                      "first=8",
-		"bodies=2":                              "first=2 bodies=2",
-		"bodies=4":                              "first=4 bodies=4",
-		"bodies=5":                              "first=4 bodies=5",
-		"bodies=3,6,9 log-KiB=1":                "first=8 bodies=9",
-		"bodies=3,4,6 log-KiB=1":                "first=8",
-		"bodies=3,6 log-KiB=150":                "first=8",
-		"bodies=3,6 log-KiB=1 hold=6":           "first=6 bodies=6",
-		"bodies=3,6 log-KiB=1 durable=6":        "first=6 bodies=6",
-		"bodies=3,6 log-KiB=1 fails=Evacuate":   "first=2 bodies=3,6",
-		"bodies=3,6 free-MiB=8":                 "first=8",
-		"bodies=3,6 free-MiB=0":                 "first=2 bodies=3,6",
-		"bodies=3 reclaim log-KiB=1":            "first=2 bodies=3",
-		"bodies=3 reclaim log-KiB=1 wait=500ms": "first=8",
-		"fails=Apply App=commit=10":             "first=2",
+		"":                       "first=8",
+		"bodies=2":               "first=2 bodies=2",
+		"bodies=4":               "first=4 bodies=4",
+		"bodies=5":               "first=4 bodies=5",
+		"bodies=3,6,9 log-KiB=1": "first=8 bodies=9",
+		"bodies=3,4,6 log-KiB=1": "first=8",
+		"bodies=3,4,6 log-KiB=1 evacuation-takes=500ms": "first=8",
+		"bodies=3,4,6 log-KiB=1 evacuation-takes=501ms": "first=6 bodies=6",
+		"bodies=3,6 log-KiB=150":                        "first=8",
+		"bodies=3,6 log-KiB=1 hold=6":                   "first=6 bodies=6",
+		"bodies=3,6 log-KiB=1 durable=6":                "first=6 bodies=6",
+		"bodies=3,6 log-KiB=1 fails=Evacuate":           "first=2 bodies=3,6",
+		"bodies=3,6 free-MiB=8":                         "first=8",
+		"bodies=3,6 free-MiB=0":                         "first=2 bodies=3,6",
+		"bodies=3 reclaim log-KiB=1":                    "first=2 bodies=3",
+		"bodies=3 reclaim log-KiB=1 wait=500ms":         "first=8",
+		"fails=Apply App=commit=10":                     "first=2",
 	})
 }
 

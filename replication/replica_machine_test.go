@@ -8,6 +8,7 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"time"
 )
 
 var errScripted = errors.New("scripted failure")
@@ -23,7 +24,8 @@ type scriptedMachine struct {
 	standby, relaxes     bool
 	position, since      uint64
 	bodies               []uint64 // the entries that have live bodies
-	failing              string   // the name of the method that fails
+	evacuationTakes      time.Duration
+	failing              string // the name of the method that fails
 }
 
 func (m *scriptedMachine) attempt(method string, do func()) error {
@@ -96,6 +98,7 @@ func (m *scriptedMachine) Live(from, to uint64) (references int, size int64) {
 }
 
 func (m *scriptedMachine) Evacuate(from, to uint64, done func(error)) {
+	time.Sleep(m.evacuationTakes)
 	done(m.attempt("Evacuate", func() { m.bodies = m.outside(from, to) }))
 }
 

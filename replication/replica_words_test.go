@@ -46,6 +46,10 @@ func (r *replica) setGroup(word string, v facts.Value) bool {
 		m.failing = string(v)
 	case "bodies":
 		m.bodies = v.Numbers()
+	case "evacuation-takes":
+		m.evacuationTakes = v.Duration()
+	case "meanwhile": // a reader has seen the log's start before it was truncated
+		r.log = shortLog{GroupLog: r.log, first: 2}
 	case "durable":
 		m.durable = v.Number()
 	case "truncated":
