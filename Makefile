@@ -16,15 +16,18 @@ MODULE := github.com/understudy-mq/understudy
 PACKAGES := $(GO) list ./...
 
 # Tests are built without vet, which lint runs, and without symbols. Parallel tests mostly wait, so four run at once.
-RUNTESTS := $(GO) run ./cmd/internal/testing/runtests -vet=off -ldflags='-s -w' -parallel 4
+# cmd/internal/testing/runtests/rest.txt divides the tests into the tiers short and rest.
+TIER = all
+RUNTESTS = $(GO) run ./cmd/internal/testing/runtests $(TIER) -vet=off -ldflags='-s -w' -parallel 4
 
 # Compilers, linters and tests spend a quarter of their time on garbage collection at the default GOGC.
-build test quick check lint lint-go lint-modules macos planted race fuzz simulate replay prerelease: export GOGC ?= 400
+build test rest quick check lint lint-go lint-modules macos planted race fuzz simulate replay prerelease: export GOGC ?= 400
 
 # A profile guides the compiler (make profile), which then compiles every package a second time.
 # make build and make test save that time; make run and make test also omit debug information. The long targets with real processes
 # test the binary as it is released (make binaries).
-export QUICK_GOFLAGS := $(shell $(GO) env GOFLAGS) -pgo=off -gcflags=all=-dwarf=false -ldflags=-w
+# A nested make inherits the value. Otherwise it repeats the patterns of INLINED, each of which costs make test a second.
+export QUICK_GOFLAGS := $(or $(QUICK_GOFLAGS),$(shell $(GO) env GOFLAGS) -pgo=off -gcflags=all=-dwarf=false -ldflags=-w)
 simulate replay cost profile: export GOFLAGS := $(QUICK_GOFLAGS)
 
 # Inlining takes a third of the compiler's time. The everyday targets keep it for the packages on a message's way, for those whose
@@ -33,16 +36,16 @@ INLINED := std $(patsubst %,$(MODULE)/%/...,amqp core internal link replication 
   $(patsubst %,github.com/%/...,cespare klauspost rabbitmq) go.etcd.io/... google.golang.org/protobuf/... \
   filippo.io/... golang.org/x/crypto/... golang.org/x/tools/internal/... honnef.co/go/tools/go/...
 EVERYDAY_GOFLAGS := $(QUICK_GOFLAGS) '-gcflags=all=-dwarf=false -l' $(INLINED:%=-gcflags=%=-dwarf=false)
-run demo trace test unit quick check lint lint-go lint-modules device planted runner: export GOFLAGS := $(EVERYDAY_GOFLAGS)
+run demo trace test rest unit quick check lint lint-go lint-modules device planted runner: export GOFLAGS := $(EVERYDAY_GOFLAGS)
 
-# make test keeps temporary files in memory if 8 GB are free and programs may run from there. Tests share one disk, so one
+# Both tiers keep temporary files in memory if 8 GB are free and programs may run from there. Tests share one disk, so one
 # test's writes would delay another's syncs beyond the 200 ms that client libraries' own tests allow. It also saves a fifth
 # of the time. The log's tests and all other targets use the disk; so does everything if TMPDIR is set.
 DISK_TMPDIR := $(or $(DISK_TMPDIR),$(TMPDIR),/tmp)
 MEMORY_TMPDIR = $(shell [ "$$(df -Pk /dev/shm 2>/dev/null | awk 'NR == 2 { print $$4 }')" -gt 8000000 ] 2>/dev/null && \
   ! grep -qs ' /dev/shm .*noexec' /proc/mounts && echo /dev/shm)
 export DISK_TMPDIR
-test: export TMPDIR := $(or $(TMPDIR),$(MEMORY_TMPDIR),/tmp)
+test rest: export TMPDIR := $(or $(TMPDIR),$(MEMORY_TMPDIR),/tmp)
 
 # Tests use a binary without cgo, as releases do. That also saves compiling C. Only the race detector needs cgo.
 export CGO_ENABLED ?= 0
@@ -122,17 +125,27 @@ OTHER_UNITS = $(PACKAGES) | grep -v /interop | grep -vxF $(SEARCHES:%=-e $(MODUL
 
 .PHONY: check
 check: lint-go ## lint of the main module and the tests beside the code
-	$(RUNTESTS) -timeout 30m -short $(SEARCHES:%=./%)
-	$(RUNTESTS) -timeout 10m $$($(OTHER_UNITS))
+	$(RUNTESTS) -timeout 30m -short -- $(SEARCHES:%=./%)
+	$(RUNTESTS) -timeout 10m -- $$($(OTHER_UNITS))
+
+.PHONY: test
+test: ## the short tier: every package, two clients and a site's failover; needs only Go
+	@$(MAKE) --no-print-directory TIER=short phase-unit
+	@$(MAKE) --no-print-directory TIER=short phase-blackbox
+
+.PHONY: ci
+ci: ## everything that CI runs: lint, test, rest and macos
+	.ci/run
 
 # Other languages' packages are installed while the unit tests run. The slowest packages start first.
-.PHONY: test
-test: ## the tests that CI runs, with the time of each phase; a skipped test fails it
-	@$(MAKE) --no-print-directory -j2 phase-clients phase-unit
-	@$(MAKE) --no-print-directory phase-blackbox
+.PHONY: rest
+rest: ## the tests of CI that make test leaves out; installs their tools
+	@$(MAKE) --no-print-directory TIER=rest -j2 phase-clients phase-unit
+	@$(if $(HAS_DEVICES),$(MAKE) --no-print-directory device)
+	@$(MAKE) --no-print-directory TIER=rest phase-blackbox
 	@$(MAKE) --no-print-directory left-out
 
-# Without root, make test leaves out the tests that the host does not allow. Linux's Yama module can forbid attaching
+# Without root, make rest leaves out the tests that the host does not allow. Linux's Yama module can forbid attaching
 # strace to a running node.
 HAS_DEVICES = $(shell unshare -m true 2>/dev/null && losetup -f >/dev/null 2>&1 && command -v filefrag)
 MAY_ATTACH = $(shell grep -qs "$$([ "$$(id -u)" = 0 ] && echo 3 || echo '[123]')" $(PTRACE_SCOPE) || echo yes)
@@ -149,24 +162,23 @@ phase-%:
 
 .PHONY: unit
 unit:
-	$(RUNTESTS) -timeout 30m -p 3 -short $(SEARCHES:%=./%)
-	$(RUNTESTS) -timeout 30m -p 3 $$($(OTHER_UNITS) | grep -v '/replication/log$$')
-	TMPDIR=$(DISK_TMPDIR) $(RUNTESTS) -timeout 10m ./replication/log
-	@$(if $(HAS_DEVICES),$(MAKE) --no-print-directory device)
+	$(RUNTESTS) -timeout 30m -p 3 -short -- $(SEARCHES:%=./%)
+	$(RUNTESTS) -timeout 30m -p 3 -- $$($(OTHER_UNITS) | grep -v '/replication/log$$')
+	TMPDIR=$(DISK_TMPDIR) $(RUNTESTS) -timeout 10m -- ./replication/log
 
 .PHONY: device
 device: ## the log on a file system whose device fails; as root
-	TMPDIR=$(DISK_TMPDIR) $(RUNTESTS) -count=1 -tags device -run OnADevice -timeout 5m ./replication/log
+	TMPDIR=$(DISK_TMPDIR) $(RUNTESTS) -count=1 -tags device -run OnADevice -timeout 5m -- ./replication/log
 
 # Go's cache of results knows nothing of the binary under test, so these run always. The time-outs are for a machine
 # that is busy with something else.
 .PHONY: blackbox
-blackbox: build build-powercut
+blackbox: build $(if $(filter short,$(TIER)),,build-powercut)
 	UNDERSTUDY_BINARY=$(CURDIR)/bin/understudy UNDERSTUDY_POWERCUT_BINARY=$(CURDIR)/bin/understudy-powercut \
-	  $(RUNTESTS) -count=1 -timeout 40m -p 4 $(if $(MAY_ATTACH),,-skip '$(ATTACHING_TESTS)') \
+	  $(RUNTESTS) -count=1 -timeout 40m -p 4 $(if $(MAY_ATTACH),,-skip '$(ATTACHING_TESTS)') -- \
 	  ./interop/faults/standby ./interop/upgrade ./interop/faults/sessions ./interop/clients/amqp091go \
 	  ./interop/product/page ./interop/product/manual $$($(GO) list ./interop/... | grep -v '/bench$$')
-	UNDERSTUDY_BINARY=$(CURDIR)/bin/understudy $(RUNTESTS) -count=1 -timeout 10m -run '$(BENCH_CHECKS)' ./interop/bench
+	UNDERSTUDY_BINARY=$(CURDIR)/bin/understudy $(RUNTESTS) -count=1 -timeout 10m -run '$(BENCH_CHECKS)' -- ./interop/bench
 
 # The other tests of interop/bench only show that a measurement can be taken. make long runs them.
 BENCH_CHECKS := TestLoadsRun|TestAStandby|TestAStall|TestAMedian|TestTheMinimalBroker
@@ -293,7 +305,7 @@ else
 endif
 
 # The black-box tests' dependencies other than Go, by client family: a command or a file, and the Debian package that brings it.
-# The default is the families that make test runs.
+# The default is the families that make rest runs.
 FOR ?= amqp091go goamqp pika amqplib rhea page ldap mosquitto-clients
 NEEDS_witness := ip:iproute2 nsenter:util-linux haproxy:haproxy
 NEEDS_operator := ip:iproute2 nsenter:util-linux openssl:openssl

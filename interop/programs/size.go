@@ -2,7 +2,7 @@
 
 package programs
 
-// takeOverNodes is the number of nodes per cluster in TakeOver: one in `make test`, and three in
+// takeOverNodes is the number of nodes per cluster in TakeOver: one in `make ci`, and three in
 // `make interop`.
 const takeOverNodes = 1
 

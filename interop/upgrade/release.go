@@ -66,10 +66,10 @@ func (r Release) Binary(t testing.TB) string {
 	return filepath.Join(programs.Install(t, key, r.build), "understudy")
 }
 
-// noInlining is the compiler's flags for the packages whose speed does not matter to `make test`.
+// noInlining is the compiler's flags for the packages whose speed does not matter to `make ci`.
 const noInlining = "-dwarf=false -l"
 
-// sparesInlining reports whether the tests were built as by `make test`. A release is then built
+// sparesInlining reports whether the tests were built as by `make ci`. A release is then built
 // without inlining, and must not be used for measurements.
 func sparesInlining() bool { return strings.Contains(os.Getenv("GOFLAGS"), noInlining+"'") }
 

@@ -46,7 +46,7 @@ func must[T any](value T, err error) T {
 
 func toJSON(v any) string { return string(must(json.Marshal(v))) }
 
-// within checks a time bound. Only -long does, because make test shares its host.
+// within checks a time bound. Only -long does, because make ci shares its host.
 func within(t *testing.T, what string, took, bound time.Duration) {
 	t.Helper()
 	t.Logf("%s: %v", what, took.Round(time.Millisecond))

@@ -2,5 +2,5 @@
 
 package identity
 
-// withJava is true only with the tag interop, because make test installs no Java.
+// withJava is true only with the tag interop, because make ci installs no Java.
 const withJava = true

@@ -18,7 +18,7 @@ import (
 var recordCtl = flag.Bool("record-ctl", false, "replace the recorded transcript of RabbitMQ's command-line tools")
 
 // The same commands run with RabbitMQ's tools and with Understudy's stand-in for them. Both must
-// print the recorded output that make test expects.
+// print the recorded output that make ci expects.
 func TestRabbitmqctlAndItsStandInPrintTheSameTranscript(t *testing.T) {
 	t.Run("RabbitMQ", func(t *testing.T) {
 		r := harness.StartRabbitMQ4(t, "rabbitmq_federation")

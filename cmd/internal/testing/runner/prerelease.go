@@ -58,6 +58,7 @@ func prereleaseSuites(commit string) ([]suite, error) {
 	firstSeed, err := strconv.ParseUint(commit[:10], 16, 64) // so that each commit gets new seeds
 	return slices.Concat(
 		byMake("test", "test"),
+		byMake("rest", "rest"),
 		byMake("lint", "lint"),
 		byMake("device", "device"),
 		byMake("macos", "macos"),

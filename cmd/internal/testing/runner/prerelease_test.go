@@ -207,7 +207,7 @@ func TestEveryTargetIsPartOfPrereleaseAndEverySuiteHasItsOwnFile(t *testing.T) {
 			t.Errorf("the Makefile has no target %s", target)
 		}
 	}
-	const want = "test lint device macos cost release race failover long interop soak seeds fuzz"
+	const want = "test rest lint device macos cost release race failover long interop soak seeds fuzz"
 	if got := strings.Join(slices.Compact(targets), " "); got != want {
 		t.Errorf("the targets are %s, want %s", got, want)
 	}

@@ -192,7 +192,7 @@ func longSuites() []suite {
 		{name: "memory", tests: []goTest{{dir: "interop/faults/memory", args: long}}},
 		{name: "ldap", needs: "ldap", tests: []goTest{{dir: "interop/product/ldap", flags: "-run=NestedGroupsCostNoQueries", args: long}}},
 		{name: "streams", tests: []goTest{{dir: "interop/faults/streams", flags: "-run=FilesStayNearTheLimit", args: long}}},
-		{name: "searches", tests: []goTest{ // `make test` runs these with -short
+		{name: "searches", tests: []goTest{ // `make ci` runs these with -short
 			{dir: "core"}, {dir: "cmd/internal/node"}, {dir: "cmd/internal/testing/faulttest"}, {dir: "cmd/internal/testing/simulation"},
 		}},
 		{name: "full-disk", tests: []goTest{

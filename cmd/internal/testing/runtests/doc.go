@@ -1,7 +1,11 @@
-// Command runtests runs `go test` with its arguments, prints what failed, and counts a skipped test
-// as a failure.
+// Command runtests runs one tier of the given packages' tests, prints what failed, and counts a skipped
+// test as a failure. Run it from the repository's root:
 //
-// Guarantees: it exits with 0 only if every test ran and passed.
+//	runtests short|rest|all [FLAGS OF GO TEST] -- PACKAGES
+//
+// The tier "rest" has the tests that rest.txt lists, and "short" has all others.
+//
+// Guarantees: it exits with 0 only if every test of the tier ran and passed, and no line of rest.txt is stale.
 //
 // Not guaranteed: live output; a test's output is printed when it has failed.
 //

@@ -3,6 +3,7 @@ package main
 import (
 	"bufio"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -12,20 +13,51 @@ import (
 )
 
 func main() {
-	cmd := exec.Command("go", append([]string{"test", "-json"}, os.Args[1:]...)...)
+	if err := run(os.Args[1:]); err != nil {
+		fmt.Fprintln(os.Stderr, "runtests:", err)
+		os.Exit(1)
+	}
+}
+
+func run(args []string) error {
+	divider := slices.Index(args, "--")
+	if divider < 1 {
+		return errors.New("usage: runtests TIER [FLAGS] -- PACKAGES")
+	}
+	existing, err := readInventory()
+	if err != nil {
+		return err
+	}
+	r, err := parseRest(restText, existing)
+	if err != nil {
+		return err
+	}
+	var dirs []string
+	for _, name := range args[divider+1:] {
+		dirs = append(dirs, dirOf(name))
+	}
+	selections, err := r.selections(args[0], dirs)
+	for _, selected := range selections {
+		err = errors.Join(err, goTest(slices.Concat(args[1:divider], selected)))
+	}
+	return err
+}
+
+func goTest(args []string) error {
+	cmd := exec.Command("go", append([]string{"test", "-json"}, args...)...)
 	cmd.Stderr = os.Stderr
 	events, err := cmd.StdoutPipe()
 	if err == nil {
 		err = cmd.Start()
 	}
 	if err != nil {
-		fmt.Fprintln(os.Stderr, "runtests:", err)
-		os.Exit(1)
+		return err
 	}
 	ok := report(events, os.Stdout)
 	if cmd.Wait() != nil || !ok {
-		os.Exit(1)
+		return errors.New("not every test ran and passed")
 	}
+	return nil
 }
 
 // event is a line of `go test -json`.
