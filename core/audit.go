@@ -387,6 +387,7 @@ func count(yes bool) int {
 func (a *audit) sessionsOf(v *vhost) {
 	n := 0
 	detached := 0
+	kept, keptOf := 0, map[string]int{}
 	named, detachedOf := map[string]uint32{}, map[string]int{}
 	a.m.sessions.each(func(s *session) {
 		if s.vhost != v {
@@ -395,7 +396,10 @@ func (a *audit) sessionsOf(v *vhost) {
 		n++
 		if s.named() {
 			detached += count(!s.attached())
-			if !s.attached() {
+			kept += count(s.kept())
+			if s.kept() {
+				keptOf[s.principal()]++
+			} else if !s.attached() {
 				detachedOf[s.principal()]++
 			}
 			if s.parks() {
@@ -418,6 +422,7 @@ func (a *audit) sessionsOf(v *vhost) {
 	same(a, v.sessions.len(), n, "sessions of the vhost")
 	same(a, v.detached, detached, "detached sessions of the vhost")
 	a.must(maps.Equal(v.detachedOf, detachedOf), "detached sessions by user are %v, counted %v", v.detachedOf, detachedOf)
+	a.must(v.kept == kept && maps.Equal(v.keptOf, keptOf), "%d kept sessions by user are %v, counted %v", v.kept, v.keptOf, keptOf)
 	a.must(maps.Equal(v.namedOf, named), "named sessions by user are %v, counted %v", v.namedOf, named)
 }
 
@@ -569,7 +574,7 @@ func (a *audit) service(q *queue) {
 		}
 		if c.Owed > 0 {
 			c.channel.flight.Each(func(tag uint64, r *ledger.Record) {
-				a.must(a.m.fenceHolds() || q.vhost.tearingDown() ||
+				a.must(a.m.fenceHolds() || q.vhost.tearingDown() || q.vhost.partial() ||
 					!owedTo(c, r), "queue %s: %s is owed %d and has credit", q.Name, c.Tag, tag)
 			})
 			continue
@@ -577,7 +582,7 @@ func (a *audit) service(q *queue) {
 		if q.set.quorum && q.set.singleActive && c.InFlight > 0 && q.outranks(c) {
 			continue
 		}
-		a.must(c.Turn != 0 || q.vhost.tearingDown(), "queue %s: %s has credit and no turn", q.Name, c.Tag)
+		a.must(c.Turn != 0 || q.vhost.tearingDown() || q.vhost.partial(), "queue %s: %s has credit and no turn", q.Name, c.Tag)
 		if q.ready.len() == 0 || a.m.fenceHolds() || q.Paused || q.vhost.MoveOf != 0 || q.vhost.tearingDown() {
 			continue
 		}

@@ -107,7 +107,7 @@ func nothingMore(entry.Ref) []entry.Command { return nil }
 
 var populations = []population{
 	retainedPopulation, willPopulation, subscriptionPopulation, connectedPopulation, parkedPopulation,
-	transcriptPopulation, exactConsumersPopulation,
+	transcriptPopulation, exactConsumersPopulation, leasedPopulation(false), leasedPopulation(true),
 	{"deliveries of a named session", core.InFlightMax, 30_000, func(x *tenant, n int) {
 		quorumQueue(x, retrying)
 		inFlight(x, n)

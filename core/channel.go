@@ -65,6 +65,8 @@ type channelRow struct {
 	grant
 	lapses
 	exactChannel
+
+	Void []voidTags // see exact_redo.go
 }
 
 // channel is an AMQP 0-9-1 channel, or its equivalent in another protocol.
@@ -198,7 +200,7 @@ func (m *Machine) applyChannelClose(x *entry.ChannelClose) {
 	if h := s.channel(x.Channel); h != nil {
 		m.closeChannel(h)
 	}
-	if !x.Reply {
+	if !x.Reply || s.repeats() {
 		return
 	}
 	if e := m.emit(s, EffectReply, x.Channel); e != nil {
@@ -261,6 +263,7 @@ func (m *Machine) forget(h *channel) {
 		h.Dead = true
 		h.Parked = true
 		h.Resumed = true
+		h.exactChannel = exactChannel{}
 		return
 	}
 	at, _ := s.searchChannel(h.Number)
@@ -310,6 +313,7 @@ func (m *Machine) release(h *channel, how ending) {
 	h.resentTimes = nil
 	h.grant = grant{}
 	h.lapses = lapses{}
+	h.Void = nil
 	m.touch(h)
 }
 
@@ -329,7 +333,7 @@ func (m *Machine) reply(h *channel, kind entry.Kind, noWait bool) *Effect {
 	if h == m.standIn.channel {
 		return &m.standIn.result
 	}
-	if noWait {
+	if noWait || h.session.repeats() {
 		return nil
 	}
 	e := m.emit(h.session, EffectReply, h.Number)
@@ -361,11 +365,14 @@ func (m *Machine) refuseAs(h *channel, kind entry.Kind, code Code, text string, 
 		m.standIn.result = Effect{Code: code, Text: text}
 		return
 	}
+	s := h.session
+	if s.repeats() || (s.leased() && s.transcript.Recovering) {
+		m.diverge(s, text)
+	}
 	if h.ignoresRefusal(kind) {
 		m.dropParts(h)
 		return
 	}
-	s := h.session
 	if m.observer != nil && kind == entry.KindPublish {
 		m.observer.routing(IncidentRefused, s.vhost, nil, "refused: "+text)
 	}

@@ -222,16 +222,22 @@ func (m *Machine) newConsumer(h *channel, q *queue, claim *consumer, x *entry.Co
 		m.revive(claim, h, row)
 		return claim
 	}
+	c := &consumer{consumerRow: row}
+	m.addConsumer(c, q, h)
+	return c
+}
+
+// addConsumer numbers a new consumer, and adds it to its queue and channel.
+func (m *Machine) addConsumer(c *consumer, q *queue, h *channel) {
+	v := q.vhost
 	v.Consumers++
 	m.touch(v)
-	row.Number = v.Consumers
-	c := &consumer{consumerRow: row}
+	c.Number = v.Consumers
 	m.linkConsumer(c, q, h)
 	m.reportConsumer(c)
 	if q.set.singleActive && q.Active == 0 {
 		q.Active = c.Number
 	}
-	return c
 }
 
 func (m *Machine) linkConsumer(c *consumer, q *queue, h *channel) {

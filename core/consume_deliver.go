@@ -135,9 +135,10 @@ func (m *Machine) fly(h *channel, q *queue, c *consumer, r ready.Ref, noAck bool
 	return tag
 }
 
-func (m *Machine) deliver(q *queue, c *consumer, r ready.Ref) {
+// assign records a delivery to a consumer, and returns its tag.
+func (m *Machine) assign(q *queue, c *consumer, r ready.Ref) (tag uint64) {
 	h := c.channel
-	tag := m.fly(h, q, c, r, c.NoAck)
+	tag = m.fly(h, q, c, r, c.NoAck)
 	h.session.counters().of(q).delivered(&q.counters, c.NoAck, q.vhost.redelivered(&r))
 	m.tries(q, r.Number)
 	h.Served = c.Number
@@ -150,6 +151,12 @@ func (m *Machine) deliver(q *queue, c *consumer, r ready.Ref) {
 		c.Unwritten++
 		c.UnwrittenBytes += uint64(r.Size)
 	}
+	return tag
+}
+
+func (m *Machine) deliver(q *queue, c *consumer, r ready.Ref) {
+	h := c.channel
+	tag := m.assign(q, c, r)
 	if e := m.emit(h.session, EffectDelivered, h.Number); e != nil {
 		e.Name, e.Tag, e.NoAck, e.Windowed = c.Tag, tag, c.NoAck, c.windowed()
 		m.describeTo(e, c, &r)
@@ -234,6 +241,9 @@ func (m *Machine) got(h *channel, q *queue, tag uint64, r *ready.Ref, noAck bool
 	if e := m.emit(h.session, EffectGot, h.Number); e != nil {
 		e.Command, e.Tag, e.NoAck, e.Messages = entry.KindGet, tag, noAck, uint32(q.ready.len())
 		m.describe(e, q, r)
+		if h.session.leased() { // for entry.Reinstate
+			e.Name = q.Name
+		}
 		if h.session.exact() {
 			m.weighDelivery(h.session.transcript, e)
 		}

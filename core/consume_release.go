@@ -88,7 +88,7 @@ type lapses struct {
 
 // codeTail encodes or decodes the optional end of a channel's row.
 func (h *channelRow) codeTail(c *rowCoder) {
-	exact := h.exactChannel != exactChannel{}
+	exact := h.exactChannel != exactChannel{} || len(h.Void) > 0
 	more := h.lapses != lapses{} || exact
 	h.grant.code(c, more)
 	if c.tail(more) {
@@ -98,6 +98,9 @@ func (h *channelRow) codeTail(c *rowCoder) {
 	if c.tail(exact) {
 		c.u64(&h.Answered)
 		c.str(&h.LastQueue)
+	}
+	if c.tail(len(h.Void) > 0) {
+		h.codeVoid(c)
 	}
 }
 

@@ -229,6 +229,12 @@ func (m *Machine) lineOf(cmd entry.Command) (v *vhost, line uint64) {
 		return m.lineOfAttach(&x.Attach, x.Owner)
 	case *entry.AttachExact:
 		return m.lineOf(&x.AttachOwned)
+	case *entry.AttachLeased:
+		plain := x.Attach
+		if v := m.vhost[x.Vhost]; v != nil && v.byKey[sessionKey{principal(x.User, x.Owner), x.Key}] == nil {
+			plain.Key = x.Name
+		}
+		return m.lineOfAttach(&plain, x.Owner)
 	case *entry.AttachWill:
 		return m.lineOf(&x.AttachOwned)
 	case *entry.Attach:

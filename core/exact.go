@@ -26,10 +26,13 @@ const NoNode = math.MaxUint64
 // connection, in milliseconds.
 const abandonedWait = 5000
 
+// exactLease is how long a leased session holds its deliveries after the loss of its node, in milliseconds.
+const exactLease = 30_000
+
 func (s *session) exact() bool { return s.transcript != nil }
 
 // parks reports whether the session is a named one whose client reopens its channels after a reconnect.
-func (s *session) parks() bool { return s.named() && !s.exact() }
+func (s *session) parks() bool { return s.named() && !isExactKey(s.Key) }
 
 func isExactKey(key string) bool { return strings.HasPrefix(key, entry.ExactPrefix) }
 
@@ -46,55 +49,113 @@ func (m *Machine) noteDeclared(h *channel, name string) {
 	}
 }
 
-func (m *Machine) applyAttachExact(x *entry.AttachExact) {
-	if !m.has(feature.ExactResume) || !isExactKey(x.Key) {
+// applyExact applies a command of an exact session, and reports false for any other.
+func (m *Machine) applyExact(cmd entry.Command) bool {
+	switch x := cmd.(type) {
+	case *entry.AttachExact:
+		if m.has(feature.ExactResume) {
+			m.applyAttachExact(&entry.AttachLeased{AttachExact: *x}, false)
+		}
+	case *entry.AttachLeased:
+		if m.has(feature.LeasedSessions) {
+			m.applyAttachExact(x, true)
+		}
+	case *entry.Advance:
+		m.applyAdvance(x)
+	case *entry.Echo:
+		m.applyEcho(x)
+	case *entry.LeaseUpdate:
+		m.applyLeaseUpdate(x)
+	case *entry.Redo:
+		m.applyRedo(x)
+	case *entry.Reinstate:
+		m.applyReinstate(x)
+	default:
+		return false
+	}
+	return true
+}
+
+// applyAttachExact creates or resumes an exact session. leased applies only to a new one.
+func (m *Machine) applyAttachExact(x *entry.AttachLeased, leased bool) {
+	if !isExactKey(x.Key) || isExactKey(x.Name) || strings.HasPrefix(x.Name, entry.SubscriberPrefix) {
 		return
 	}
 	v := m.vhostToAttach(&x.Attach)
 	if v == nil {
 		return
 	}
-	s := v.byKey[sessionKey{principal(x.User, x.Owner), x.Key}]
-	if code, text := m.validateExact(v, s, x); code != CodeOK {
+	s, named := v.findExact(x)
+	if code, text := m.validateExact(s, &x.AttachExact); code != CodeOK {
 		m.refuseAttach(&x.Attach, code, text)
 		return
 	}
-	if s == nil {
-		s = m.newSession(v, nil, &x.AttachOwned)
+	if s != nil {
+		m.thaw(s, &x.AttachExact)
+	} else if s = m.createExact(v, named, x); s != nil {
+		s.Stub = x.Stub
+		s.transcript.Leased = leased
 		s.transcript.Generation = x.Generation
 		m.noteFork(s.transcript)
 	} else {
-		m.thaw(s, x)
+		return
 	}
 	t := s.transcript
 	t.Attempt = x.Attempt
 	t.Submits = 0
 	m.touch(t)
-	received := t.shared(x)
+	received := t.shared(&x.AttachExact)
 	resumption := m.encodeResumption(s, received, x.Generation < m.header.Generation)
-	if e := m.finishAttach(s, client{}, x.Request); e != nil {
-		e.Record = resumption
-	}
+	m.finishAttach(s, client{}, x.Request).Record = resumption
 	from := len(m.unsealed)
 	m.resendEffects(t, received)
 	m.noteWrittenAtResume(s, m.unsealed[from:])
 	m.continueConsumers(s)
 }
 
+// createExact creates an exact session, and returns nil after a refusal. named is the session that has the
+// requested name, or nil.
+func (m *Machine) createExact(v *vhost, named *session, x *entry.AttachLeased) *session {
+	lost := x.HasAllInput && m.lostSession(v, &x.AttachExact)
+	resumes := x.Session != 0
+	inUse := named != nil && named.attached()
+	switch {
+	case x.Name == "":
+	case resumes && !lost && inUse:
+		m.refuseTaken(named, x)
+		return nil
+	case !resumes:
+		return m.createNamedExact(v, x)
+	case lost && !(x.Gone && inUse): // the input of a closed connection must not disconnect its successor
+		x.Expect = entry.ExpectAny
+		return m.createNamedExact(v, x)
+	}
+	if x.Name != "" { // the session gets no name, and so none of a name's options
+		x.Process = ""
+		x.KeepOnClose = false
+		x.SessionsMax = 0
+	}
+	if lost {
+		x.Expect = entry.ExpectAny
+	}
+	if x.Generation == m.header.Generation && x.Received > 0 {
+		x.Expect = entry.ExpectResume
+	}
+	if code, text := m.validateAttach(v, nil, &x.AttachOwned); code != CodeOK {
+		m.refuseAttach(&x.Attach, code, text)
+		return nil
+	}
+	return m.newSession(v, nil, &x.AttachOwned)
+}
+
 // validateExact returns the refusal of an attach, or CodeOK. s may be nil.
-func (m *Machine) validateExact(v *vhost, s *session, x *entry.AttachExact) (Code, string) {
+func (m *Machine) validateExact(s *session, x *entry.AttachExact) (Code, string) {
 	if newest := max(x.Generation, x.NewestGeneration); m.header.Generation < newest {
 		const format = "this cluster has generation %d, but the client has seen %d: another cluster was promoted in its place"
 		return CodeConnectionForced, fmt.Sprintf(format, m.header.Generation, newest)
 	}
 	if s == nil {
-		if x.HasAllInput && m.lostSession(v, x) {
-			x.Expect = entry.ExpectAny
-		}
-		if x.Expect != entry.ExpectResume && x.Generation == m.header.Generation && x.Received > 0 {
-			x.Expect = entry.ExpectResume
-		}
-		return m.validateAttach(v, nil, &x.AttachOwned)
+		return CodeOK, ""
 	}
 	t := s.transcript
 	if x.Attempt <= t.Attempt {
@@ -130,12 +191,19 @@ func (m *Machine) thaw(s *session, x *entry.AttachExact) {
 		s.countDetached(-1)
 	}
 	m.counts.Resumed++
-	s.State = StateResumed
+	if s.leased() {
+		m.renewLease(s, &x.Attach)
+	}
 	s.Epoch = max(s.Epoch, m.header.Generation<<epochCounterBits)
 	m.connect(s, &x.Attach)
+	if s.parks() {
+		m.continueEpoch(s)
+	} else {
+		s.State = StateResumed
+	}
 	for _, h := range s.channels {
-		m.dropParts(h)       // the client resends an incomplete message from its start
-		if len(h.Runs) > 0 { // an outage does not count toward the acknowledgement timeout
+		m.dropParts(h)                     // the client resends an incomplete message from its start
+		if len(h.Runs) > 0 && !s.parks() { // an outage does not count toward the acknowledgement timeout
 			h.Runs = []run{{Tag: h.Runs[0].Tag, Stamp: m.header.Stamp, Epoch: s.Epoch}}
 		}
 		m.touch(h)
@@ -171,7 +239,7 @@ func (m *Machine) continueConsumers(s *session) {
 		}
 		m.regainAll(h)
 		for _, c := range h.consumers {
-			if c.queue.stream != nil {
+			if c.queue.stream != nil && !c.Claim {
 				m.beginReading(c).Resent = true
 			}
 		}
@@ -194,14 +262,24 @@ func (m *Machine) applyAdvance(x *entry.Advance) {
 	t.Submits = x.Number
 	t.Progress = clone(x.Progress)
 	t.Recovering = x.Recovering
+	t.Again = false
+	t.Closed = false
 	generation, _ := EpochParts(s.Epoch)
 	t.Forks = slices.DeleteFunc(t.Forks, func(f fork) bool { return f.Generation <= generation })
 	m.touch(t)
+	if t.Leased {
+		m.noteReceived(s, x.Received)
+	}
 	if !t.overflows() {
 		m.forgetEffects(t, x.Received)
 	}
 	m.emit(s, EffectAdvanced, 0).Record = t.Progress
-	if stalled && !t.stalls() {
+	m.continueAfterStall(s, stalled)
+}
+
+// continueAfterStall restarts the deliveries to a session whose transcript had stalled them, if it no longer does.
+func (m *Machine) continueAfterStall(s *session, stalled bool) {
+	if stalled && !s.transcript.stalls() {
 		m.steps += len(s.channels) * stepsVisit
 		for _, h := range s.channels {
 			m.regainAll(h)
@@ -217,6 +295,9 @@ func (m *Machine) applyEcho(x *entry.Echo) {
 	e := m.emit(s, EffectStatus, x.Channel)
 	e.Command = entry.KindEcho
 	e.Text = x.Data
+	if x.Channel != 0 && s.parks() { // only the state machine knows the name of such a session's server-named queue
+		e.Name = s.channel(x.Channel).LastQueue
+	}
 	if x.Status {
 		m.steps += (len(s.channels) + min(s.flying, statusTagsMax+s.noAck)) * 2 * stepsVisit
 		e.Status = s.status()
@@ -230,14 +311,26 @@ func (m *Machine) outlivesConnection(x *deferredCommand) bool {
 		return false
 	}
 	s := m.session[x.Session]
-	return s != nil && s.exact() && entry.Kind(x.Command[0]) != entry.KindAttachExact
+	if s == nil || !s.exact() {
+		return false
+	}
+	switch entry.Kind(x.Command[0]) {
+	case entry.KindAttachExact, entry.KindAttachLeased:
+		return false
+	case entry.KindAttach, entry.KindAttachClient, entry.KindAttachOwned, entry.KindAttachWill:
+		return !s.parks()
+	}
+	return true
 }
 
 // ignoresRefusal reports whether a channel stays open after a refusal, so that it can recover the lost
 // publishes that follow. A transaction must still fail as a whole.
 func (h *channel) ignoresRefusal(kind entry.Kind) bool {
-	ofTransaction := h.Tx && (kind == entry.KindPublish || kind == entry.KindTxCommit)
-	return h.session.exact() && h.session.transcript.Recovering && !ofTransaction && kind != entry.KindNone && kind != entry.KindFragment
+	s := h.session
+	settles := kind == entry.KindSettle && s.leased()
+	ofTransaction := h.Tx && (kind == entry.KindPublish || kind == entry.KindTxCommit || settles)
+	recovers := s.repeats() || (s.exact() && s.transcript.Recovering)
+	return recovers && !ofTransaction && kind != entry.KindNone && kind != entry.KindFragment
 }
 
 // answersEarly reports whether the node of an exact session may answer its requests without the log.

@@ -9,6 +9,12 @@ type Resumption struct {
 	Progress     []byte // from the last entry.Advance
 	AnswersEarly bool   // as in EffectAdvanced
 	Channels     []ResumedChannel
+
+	// These are set only for a leased session (entry.AttachLeased).
+	Leased   bool
+	Named    bool   // it has the requested name
+	Released bool   // its lease has ended while it held something
+	Number   uint64 // the client's value for entry.AttachExact.Session
 }
 
 // ResumedChannel is a channel that its client has not closed.
@@ -55,17 +61,34 @@ func (r *Resumption) code(c *rowCoder) {
 			c.u64(&x.SkippedTo)
 		})
 	})
+	if c.tail(r.Leased) {
+		c.booleans(&r.Leased, &r.Named, &r.Released)
+		c.u64(&r.Number)
+	}
 }
 
 // encodeResumption describes a session. promoted says that its client comes from an older generation.
 func (m *Machine) encodeResumption(s *session, received uint64, promoted bool) []byte {
-	r := Resumption{Received: received, Last: s.transcript.Last, Progress: s.transcript.Progress, AnswersEarly: m.answersEarly(s)}
+	t := s.transcript
+	r := Resumption{
+		Received: received, Last: t.Last, Progress: t.Progress, AnswersEarly: m.answersEarly(s),
+		Leased: t.Leased, Named: s.parks(), Released: t.Released, Number: s.ID,
+	}
+	if s.parks() && t.Group == m.group {
+		r.Number = t.Number
+	}
 	for _, h := range s.channels {
+		if h.Parked {
+			continue
+		}
 		x := ResumedChannel{
 			Number: h.Number, Failed: h.Dead, Confirm: h.Confirm, Tx: h.Tx, Uncommitted: len(h.Settled) > 0,
 			Prefetch: max(h.Prefetch, h.Limit), LastQueue: h.LastQueue,
 		}
 		for _, c := range h.consumers {
+			if c.Claim {
+				continue
+			}
 			consumer := ResumedConsumer{Tag: c.Tag, Queue: c.queue.Name}
 			if promoted && c.queue.stream != nil {
 				consumer.SkippedFrom, consumer.SkippedTo = m.lastJump(c.queue.stream)

@@ -12,7 +12,7 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-var exactStorms = coretest.NewWalks("exact", "./core -run TestExactSessionsMeetEverythingElse", 2400, 300)
+var exactStorms = coretest.NewWalks("exact", "./core -run TestExactSessionsMeetEverythingElse", 4800, 400)
 
 func attachExact(id string, attempt, received uint64) *entry.AttachExact {
 	x := &entry.AttachExact{Attempt: attempt, Received: received}
@@ -25,7 +25,8 @@ func attachExact(id string, attempt, received uint64) *entry.AttachExact {
 
 // exactClient records the effects of an exact session, each of which must always have the same content.
 type exactClient struct {
-	id       string
+	id, name string
+	leased   bool
 	seen     []string // by number, from 1
 	received uint64
 	reported uint64
@@ -54,6 +55,7 @@ func (x *exactStorm) note(e core.Effect) {
 		c.ref = entry.Ref{Session: e.Session, Epoch: e.Epoch}
 		c.received = e.Resumption().Received
 		c.submits = 0
+		x.clients = slices.Insert(x.clients, 0, c) // a named session passes to its newest client
 	}
 	if !e.Numbered {
 		return
@@ -91,30 +93,46 @@ func (x *exactStorm) describe(e core.Effect) string {
 	return text + fmt.Sprintf("%+v", e)
 }
 
+func (c *exactClient) attach(attempt, received uint64, expect entry.Expect) entry.Command {
+	x := attachLeased(c.id, attempt, received)
+	x.Expect = expect
+	x.Name = c.name
+	x.Session = c.ref.Session
+	if c.leased {
+		return x
+	}
+	return &x.AttachExact
+}
+
 func (x *exactStorm) exactStep() {
-	all := slices.DeleteFunc(x.sessions(false), func(s core.SessionInfo) bool { return !strings.HasPrefix(s.Key, entry.ExactPrefix) })
+	all := slices.DeleteFunc(x.sessions(false), func(s core.SessionInfo) bool {
+		return !s.NamedExact && !strings.HasPrefix(s.Key, entry.ExactPrefix)
+	})
 	attempt := uint64(len(x.attempts) + 2)
-	if len(all) < 3 {
-		c := &exactClient{id: x.fresh("exact")}
-		x.clients = append(x.clients, c)
+	if len(all) < 3 || x.coin(15) {
+		c := &exactClient{id: x.fresh("exact"), leased: !x.coin(3)}
+		if c.leased {
+			c.name = pick(x, "", "", "first name", "second name")
+		}
 		x.attempts[attempt] = c
-		attach := attachExact(c.id, attempt, 0)
-		attach.Expect = entry.ExpectAny
-		x.entry(1, attach)
+		x.entry(1, c.attach(attempt, 0, entry.ExpectAny))
 		return
 	}
 	s := pick(x, all...)
-	c := x.clients[slices.IndexFunc(x.clients, func(c *exactClient) bool { return entry.ExactPrefix+c.id == s.Key })]
+	c := x.clients[slices.IndexFunc(x.clients, func(c *exactClient) bool { return entry.ExactPrefix+c.id == s.Key || c.name == s.Key })]
 	had := c.reported + x.r.Uint64N(uint64(len(c.seen))-c.reported+1)
 	if s.Node == 0 || x.coin(2) {
 		x.attempts[attempt] = c
-		x.entry(uint64(1+x.one(2)), attachExact(c.id, attempt, had))
+		x.entry(uint64(1+x.one(2)), c.attach(attempt, had, entry.ExpectResume))
 		return
 	}
 	c.reported = had
 	c.submits++
 	x.entry(s.Node, &entry.Advance{Ref: c.ref, Number: c.submits, Received: had, Progress: []byte(x.fresh("p")), Recovering: x.coin(20)},
 		&entry.Echo{Ref: c.ref, Data: x.fresh("echo"), Status: x.coin(2)})
+	if c.leased {
+		x.entry(s.Node, x.leasedCommands(c.ref)...)
+	}
 }
 
 // The random commands of TestEverythingTogether also reach exact sessions, while the vhost moves repeatedly.
@@ -152,10 +170,14 @@ func TestExactSessionsMeetEverythingElse(t *testing.T) {
 
 // newExactSession returns a driver whose session 1 is an exact one with a queue q, and with two effects.
 func newExactSession(t *testing.T, machine func(uint64) *core.Machine) *coretest.Driver {
+	return newSessionBy(t, machine, attachExact("e", 1, 0))
+}
+
+func newSessionBy(t *testing.T, machine func(uint64) *core.Machine, attach entry.Command) *coretest.Driver {
 	d := coretest.NewOf(t, machine)
 	d.Audit = core.Audit
 	d.Control(&entry.NodeUp{Node: 1, Nonce: 7}, &entry.NodeUp{Node: 2, Nonce: 7}, &entry.VhostCreate{ID: "v1", Name: "/"})
-	d.Batch(1, attachExact("e", 1, 0))
+	d.Batch(1, attach)
 	d.Batch(1, &entry.ChannelOpen{Ref: ref}, &entry.QueueDeclare{Ref: ref, Name: "q", Durable: true})
 	passTime(d, 1000)
 	return d

@@ -50,6 +50,9 @@ type transcriptRow struct {
 	Recovering bool
 	Generation uint64 // of the cluster that made the newest effects
 	Forks      []fork // the promotions that the client may not know of, oldest first
+
+	leaseRow
+	Dormant []byte // the rows of a kept session's consumers
 }
 
 // fork says that the effects after Last were made by a promoted cluster. Its former primary may have given
@@ -87,6 +90,7 @@ func (t *transcriptRow) code(c *rowCoder) {
 		c.u64(&f.Generation)
 		c.u64(&f.Last)
 	})
+	t.codeLease(c)
 }
 
 // each visits the rows of a transcript, which may be nil.
@@ -117,8 +121,12 @@ func (t *transcript) effects() int { return int(t.Last-t.forgotten()) + t.unseal
 
 // stalls reports whether the session's consumers get no deliveries.
 func (t *transcript) stalls() bool {
-	full := t.effects() >= transcriptWindowEffects || t.bytes+t.bodies+t.unsealedBytes >= transcriptWindowBytes
-	return full || t.Recovering || !t.session.attached()
+	window := transcriptWindowBytes
+	if t.Leased {
+		window = min(window, int(t.Credit))
+	}
+	full := t.effects() >= transcriptWindowEffects || t.bytes+t.bodies+t.unsealedBytes >= window
+	return full || t.Recovering || t.Released || !t.session.attached()
 }
 
 func (t *transcript) overflows() bool {
@@ -177,6 +185,12 @@ func (m *Machine) confirmExact(h *channel, kind EffectKind, queue string) (begun
 	s := h.session
 	h.Answered++
 	m.touchInline(h, &h.meta)
+	if s.mutes() {
+		if kind == EffectNacked {
+			m.diverge(s, "the full queue '"+queue+"' has rejected a message")
+		}
+		return nil
+	}
 	if s.transcript.open {
 		if e := &m.unsealed[s.lastEffect]; e.Kind == kind && e.Channel == h.Number && e.Name == queue {
 			e.Count++
@@ -242,6 +256,9 @@ func (m *Machine) sealTranscripts() {
 			e.Loc = message.NewLoc(m.index, 0)
 			e.Tag = s.transcript.Last
 			e.Active = m.answersEarly(s)
+			if s.leased() {
+				e.Messages = s.vhost.bindingsMark()
+			}
 		}
 		e.Exact = true
 		if e.Node != 0 && m.fx.collects(e.Node) {
@@ -339,10 +356,25 @@ func (m *Machine) resendEffects(t *transcript, received uint64) {
 func (m *Machine) loadTranscript(c *rowCoder) {
 	var row transcriptRow
 	row.code(c)
-	if t := m.transcriptOf(c, row.Session); t != nil {
-		t.transcriptRow = row
-		t.stored = true
+	s := m.session[row.Session]
+	if s == nil || !s.named() {
+		c.fail("the transcript's session is missing")
+		return
 	}
+	s.setTranscript(row)
+	s.transcript.stored = true
+}
+
+// setTranscript sets the row of a session's transcript, which makes a named session exact.
+func (s *session) setTranscript(row transcriptRow) {
+	if !s.attached() { // the counts depend on the row
+		s.countDetached(-1)
+		defer s.countDetached(1)
+	}
+	if !s.exact() {
+		s.transcript = &transcript{session: s}
+	}
+	s.transcript.transcriptRow = row
 }
 
 func (m *Machine) loadPage(c *rowCoder) {

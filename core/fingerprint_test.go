@@ -367,6 +367,8 @@ var derived = map[string]string{
 	"vhost.noLocal":                "count over the queues",
 	"vhost.byKey":                  "index of sessions",
 	"vhost.detachedOf":             "count over the sessions",
+	"vhost.kept":                   "count over the sessions",
+	"vhost.keptOf":                 "count over the sessions",
 	"vhost.namedOf":                "count over the sessions",
 	"session.windows":              "the objects themselves are rows",
 	"session.publishers":           "the objects themselves are rows",

@@ -25,6 +25,8 @@ type headerRow struct {
 	Tagged bool // TagsReportReaders was true before the group gained feature.PermittedReaders
 
 	Inherited uint64 // Sessions at the last promotion; the former primary's later sessions were lost
+
+	LastResume int64 // the stamp at which a leased session was last resumed
 }
 
 type header struct {
@@ -42,7 +44,7 @@ func (h *headerRow) code(c *rowCoder) {
 	c.u64(&h.Generation)
 	c.u64(&h.Chunks)
 	c.u64(&h.Level)
-	hasRules := h.Rules != entry.QuorumRules{} || h.Inherited != 0
+	hasRules := h.Rules != entry.QuorumRules{} || h.Inherited != 0 || h.LastResume != 0
 	hasQuotas := h.Quotas != entry.Quotas{} || hasRules
 	if c.tail(h.Predates || h.Relaxes || h.Overdrawn || h.Tagged || h.Timeout != 0 || hasQuotas) {
 		c.booleans(&h.Predates, &h.Relaxes, &h.Overdrawn, &h.Tagged)
@@ -57,8 +59,11 @@ func (h *headerRow) code(c *rowCoder) {
 		c.booleans(&h.Rules.NackCounts, &h.Rules.RequeueToBack, &h.Rules.HasLimit, &h.Rules.TimeoutReleases)
 		c.i64(&h.Rules.Limit)
 	}
-	if c.tail(h.Inherited != 0) {
+	if c.tail(h.Inherited != 0 || h.LastResume != 0) {
 		c.u64(&h.Inherited)
+	}
+	if c.tail(h.LastResume != 0) {
+		c.i64(&h.LastResume)
 	}
 }
 

@@ -39,6 +39,7 @@ func (m *Machine) applyLevelRaise(x *entry.LevelRaise) {
 	m.header.Predates = m.PredatesReportRules() && feature.ProtectedReports.In(uint64(x.Level))
 	m.header.Level = uint64(x.Level)
 	m.touch(&m.header)
+	m.nameDeployment()
 	for _, v := range m.vhosts {
 		if !v.Deleted {
 			m.reinterpret(v, from)

@@ -129,7 +129,12 @@ var gateProbes = map[string]func(*testing.T, *coretest.Driver) any{
 		all, _ := d.Machine.Traffic("/")
 		return all[slices.IndexFunc(all, func(x core.Traffic) bool { return x.Published > 0 })].Protocol
 	},
-	"number of replies to AttachExact": func(_ *testing.T, d *coretest.Driver) any { return len(d.Batch(1, attachExact("e", 1, 0))) },
+	"number of replies to AttachExact":  func(_ *testing.T, d *coretest.Driver) any { return len(d.Batch(1, attachExact("e", 1, 0))) },
+	"number of replies to AttachLeased": func(_ *testing.T, d *coretest.Driver) any { return len(d.Batch(1, attachLeased("e", 1, 0))) },
+	"the deployment's id": func(_ *testing.T, d *coretest.Driver) any {
+		d.Control(&entry.Parameter{Name: core.ParameterDeployment, Value: "id"})
+		return fmt.Sprintf("%q", d.Machine.Deployment())
+	},
 	"previews are supported": func(_ *testing.T, d *coretest.Driver) any {
 		return d.Machine.Preview(core.PreviewRequest{Vhost: "/", VhostID: "v1"}).Supported
 	},

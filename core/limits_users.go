@@ -109,9 +109,14 @@ func (l *storedMessages) usageWithout(principal string, old *storedMessage) (cou
 func (s *session) countDetached(n int) {
 	v, principal := s.vhost, s.principal()
 	v.detached += n
-	v.detachedOf[principal] += n
-	if v.detachedOf[principal] == 0 {
-		delete(v.detachedOf, principal)
+	counts := v.detachedOf
+	if s.kept() { // the sessions of dead sidecars must not use up the limits of living clients
+		v.kept += n
+		counts = v.keptOf
+	}
+	counts[principal] += n
+	if counts[principal] == 0 {
+		delete(counts, principal)
 	}
 }
 

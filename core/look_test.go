@@ -3,6 +3,7 @@ package core
 import (
 	"slices"
 
+	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/internal/ledger"
 	"github.com/understudy-mq/understudy/core/internal/ready"
 	"github.com/understudy-mq/understudy/core/message"
@@ -282,4 +283,27 @@ func RoutesOf(m *Machine, vhost uint32, exchange string, keys []string, headers 
 
 func vhostBy(m *Machine, number uint32) *vhost {
 	return m.vhosts[slices.IndexFunc(m.vhosts, func(v *vhost) bool { return v.Vhost == number })]
+}
+
+// AnyReinstate returns a random command for a channel, which often names a ready message of one of its consumers.
+func AnyReinstate(m *Machine, r entry.Ref, random func(int) int) *entry.Reinstate {
+	x := &entry.Reinstate{Ref: r, NoAck: random(3) == 0}
+	h := m.channelBy(r.Session, r.Channel)
+	if h == nil || h.session.vhost.queues.len() == 0 {
+		return x
+	}
+	x.Tag = h.LastTag + uint64(random(4))
+	queues := h.session.vhost.queues.live()
+	q := queues[random(len(queues))]
+	x.Queue = q.Name
+	if len(h.consumers) > 0 && random(3) > 0 {
+		c := h.consumers[random(len(h.consumers))]
+		q = c.queue
+		x.Consumer = c.Tag
+		x.NoAck = c.NoAck
+	}
+	if q.ready.len() > 0 {
+		x.Number = q.ready.top().First() + uint64(random(5)/3)
+	}
+	return x
 }

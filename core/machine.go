@@ -456,12 +456,6 @@ func (m *Machine) apply(cmd entry.Command) {
 		m.applyAttachEarly(x)
 	case *entry.AnsweredEarly:
 		m.applyAnsweredEarly(x)
-	case *entry.AttachExact:
-		m.applyAttachExact(x)
-	case *entry.Advance:
-		m.applyAdvance(x)
-	case *entry.Echo:
-		m.applyEcho(x)
 	case *entry.Drain:
 		m.applyDrain(x)
 	case *entry.Barrier:
@@ -505,7 +499,7 @@ func (m *Machine) apply(cmd entry.Command) {
 	case *entry.SessionClose:
 		m.applySessionClose(x)
 	default:
-		if !m.applyAccess(cmd) && !m.applyLink(cmd) && !m.applyVhosts(cmd) && !m.applyToFragment(cmd) {
+		if !m.applyExact(cmd) && !m.applyAccess(cmd) && !m.applyLink(cmd) && !m.applyVhosts(cmd) && !m.applyToFragment(cmd) {
 			m.applyOnChannel(cmd)
 		}
 	}

@@ -88,6 +88,9 @@ func (m *Machine) admitPublish(h *channel, p *publication) (admitted bool) {
 	if len(p.held) > 0 && !m.has(feature.DelaysAnywhereOnRoute) {
 		p.routes = p.routes[:0]
 	}
+	if h.session.repeats() {
+		p.routes = m.spareNewer(h.session, p.routes, p.body)
+	}
 	if p.key != nil {
 		p.routes = m.skipDuplicates(v, p.key, p.routes)
 	}
@@ -120,6 +123,7 @@ func (m *Machine) rejectPublish(h *channel, p *publication, full *queue) {
 	r := m.numberPublish(v, p)
 	countRefusal(h, p)
 	m.turnAway(v, p.routes, r, &p.messageMeta, with)
+	m.noteUndelivered(h.session)
 	m.confirm(h, EffectNacked, full.Name)
 	p.routes = p.routes[:0]
 	if p.traced != nil {
@@ -262,6 +266,7 @@ func (m *Machine) unroutable(h *channel, p *publication, r *ready.Ref) (cause Tr
 		m.observer.unroutable(h.session.vhost, string(p.record.Exchange), returned)
 	}
 	h.session.vhost.countUnroutable(p, returned)
+	m.noteUndelivered(h.session)
 	if !returned {
 		h.session.counters().Dropped++
 	} else {
@@ -285,6 +290,10 @@ func (m *Machine) returnable(p *publication) bool { return p.cmd.Mandatory && !m
 // giveReturn returns a mandatory message to its publisher.
 func (m *Machine) giveReturn(h *channel, c Content, parts []message.Part) {
 	h.session.counters().Returned++
+	if h.session.repeats() { // the application has had no return, or cannot take one any more
+		m.diverge(h.session, "a mandatory message is unroutable")
+		return
+	}
 	if e := m.emit(h.session, EffectReturned, h.Number); e != nil {
 		e.Command = entry.KindPublish
 		e.Code = CodeNoRoute

@@ -167,12 +167,15 @@ type SessionInfo struct {
 	Owner string
 	// AtLimit is set while deliveries pause because too many are in flight.
 	AtLimit bool
+	// NamedExact is set while a session with a name of its own is also an exact one.
+	NamedExact bool `json:",omitempty"`
 }
 
 func (s *session) info() SessionInfo {
 	x := SessionInfo{ID: s.ID, Epoch: s.Epoch, Vhost: s.vhost.Name, User: s.User, Owner: s.Owner, Key: s.Key, Connection: s.Connection,
 		Node: s.Node, Incarnation: s.Incarnation, InFlight: s.inFlight(), Attached: s.attached(),
-		Process: s.Process, Expiry: s.Expiry, KeepInFlight: s.KeepInFlight, AtLimit: s.pressure() != belowLimit}
+		Process: s.Process, Expiry: s.Expiry, KeepInFlight: s.KeepInFlight, AtLimit: s.pressure() != belowLimit,
+		NamedExact: s.exact() && s.parks()}
 	for _, h := range s.channels {
 		if !h.Parked {
 			x.Channels++

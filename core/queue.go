@@ -374,6 +374,7 @@ func (m *Machine) applyQueueDeclare(x *entry.QueueDeclare) {
 	if x.Generated && h.session.parks() {
 		if q := m.declaredBefore(h, x); q != nil {
 			x.Name = q.Name
+			m.noteDeclared(h, q.Name)
 		}
 	}
 	q := v.queueByName[x.Name]

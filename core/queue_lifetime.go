@@ -53,6 +53,12 @@ func IsMover(arguments []byte) bool {
 // sparesQueue reports whether the end of a consumer leaves its auto-delete queue in place. A mover
 // ends when the other broker fails, which must not delete durable messages.
 func (m *Machine) sparesQueue(c *consumer) bool {
+	if s := c.channel.session; s.leased() && c.queue.Durable && c.queue.Owner == 0 {
+		// A close from before a promotion must not delete the messages that the new primary has confirmed.
+		if t := s.transcript; t.Again || (t.Promoted && t.Recovering) {
+			return true
+		}
+	}
 	return c.queue.AutoDelete && c.queue.Durable && IsMover(c.Arguments) && m.has(feature.UnchangedMoves)
 }
 

@@ -15,10 +15,14 @@ func (e *exporter) transcripts() bool {
 
 func (in *importer) transcript() {
 	var row transcriptRow
-	if s := in.owned(&row); in.need(s != nil && s.exact()) {
+	if s := in.owned(&row); in.need(s != nil) {
 		row.Session = s.ID
-		s.transcript.transcriptRow = row
+		s.setTranscript(row)
 		in.m.touch(s.transcript)
+		for _, h := range s.channels { // a named session is exact only from now on, which stops these timers
+			in.m.touch(h)
+		}
+		in.m.touch(s)
 	}
 }
 

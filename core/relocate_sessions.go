@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+
+	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // This file exports and imports the sessions of a moving vhost. A paused vhost has only detached
@@ -91,7 +93,8 @@ func (e *exporter) channels() bool {
 func (in *importer) channel() {
 	var row channelRow
 	s := in.owned(&row)
-	if !in.need(s != nil && (row.Parked || s.exact()) && len(row.Parts)+len(row.Pending) == 0) {
+	// A named session becomes exact only with its transcript, which follows.
+	if !in.need(s != nil && (row.Parked || s.exact() || in.m.has(feature.LeasedSessions)) && len(row.Parts)+len(row.Pending) == 0) {
 		return
 	}
 	row.Session = s.ID

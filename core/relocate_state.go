@@ -185,8 +185,12 @@ func (e *exporter) eachQueue(export func(*queue) (done bool)) bool {
 	return byID(e, e.v.queues.list, func(q *queue) uint64 { return uint64(q.ID) }, export)
 }
 
+// eachSession exports the vhost's sessions. Those that have outlived their lease hold nothing, and must not keep a
+// vhost from being split.
 func (e *exporter) eachSession(export func(*session) (done bool)) bool {
-	return byID(e, e.v.sessions.list, func(s *session) uint64 { return s.ID }, export)
+	return byID(e, e.v.sessions.list, func(s *session) uint64 { return s.ID }, func(s *session) bool {
+		return (e.Fragmented && s.kept()) || export(s)
+	})
 }
 
 // importer adds exported objects to the new copy of a moving vhost. It adds nothing after an error.

@@ -193,11 +193,7 @@ func (m *Machine) loadChannel(c *rowCoder) {
 	}
 	h := newChannel(s, row)
 	h.stored = true
-	if !h.Resumed {
-		for i := range h.Runs {
-			h.Runs[i].Epoch = s.Epoch
-		}
-	}
+	h.deriveEpochs()
 	h.session.channels = append(h.session.channels, h)
 }
 

@@ -36,6 +36,7 @@ type sessionRow struct {
 
 	Abandoned bool       // the client's side ended the last connection: see session_failures.go
 	Bookmarks []bookmark // the positions of ended stream readers, oldest first
+	Stub      string     // from the entry.AttachLeased that made the session exact
 }
 
 // session is the state of one client connection. A named session outlives the connection.

@@ -234,8 +234,11 @@ func (m *Machine) resendOne(c *consumer, tag uint64) {
 		e.Name = c.Tag
 		e.Tag = tag
 		e.Windowed = c.windowed()
-		e.Resent = true
+		e.Resent = !h.session.exact() // AMQP 0-9-1 has no use for it, and a transcript does not store it
 		m.describeTo(e, c, &r.Ref)
+		if h.session.exact() {
+			m.weighDelivery(h.session.transcript, e)
+		}
 	}
 }
 
@@ -316,6 +319,17 @@ func (h *channel) restartRuns(stamp int64) {
 		}
 	}
 	h.Runs = append(runs, run{Tag: h.LastTag + 1, Stamp: stamp, Epoch: h.session.Epoch})
+}
+
+// deriveEpochs attributes the deliveries of a channel that was never parked to the session's current epoch.
+// Its row stores no epochs, so replicas would otherwise differ by when they loaded or imported the row.
+func (h *channel) deriveEpochs() {
+	if h.Resumed {
+		return
+	}
+	for i := range h.Runs {
+		h.Runs[i].Epoch = h.session.Epoch
+	}
 }
 
 // runOf finds the range of deliveries with a shared timestamp that contains a tag.

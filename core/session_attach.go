@@ -17,13 +17,20 @@ func (m *Machine) applyAttach(full *entry.AttachOwned) {
 
 // applyAttachWill is applyAttach for a connection that may have a will.
 func (m *Machine) applyAttachWill(cmd *entry.AttachWill) {
-	full := &cmd.AttachOwned
-	x := &full.Attach
-	c := client{ClientID: full.ClientID, Sole: full.Sole, Parent: full.Parent}
-	v := m.vhostToAttach(x)
-	if v == nil || isExactKey(x.Key) {
+	c := client{ClientID: cmd.ClientID, Sole: cmd.Sole, Parent: cmd.Parent}
+	v := m.vhostToAttach(&cmd.Attach)
+	if v == nil || isExactKey(cmd.Key) {
 		return
 	}
+	if s := m.admitAttach(v, cmd, c); s != nil {
+		m.finishAttach(s, c, cmd.Request)
+	}
+}
+
+// admitAttach resumes or creates the session of an attach, and returns nil after a refusal.
+func (m *Machine) admitAttach(v *vhost, cmd *entry.AttachWill, c client) *session {
+	full := &cmd.AttachOwned
+	x := &full.Attach
 	var s *session
 	if x.Key != "" {
 		s = v.byKey[sessionKey{principal(x.User, full.Owner), x.Key}]
@@ -31,23 +38,26 @@ func (m *Machine) applyAttachWill(cmd *entry.AttachWill) {
 	if code, text := m.validateAttach(v, s, full); code != CodeOK {
 		m.noteRefusal(s, x, code)
 		m.refuseAttach(x, code, text)
-		return
+		return nil
 	}
 	if text := m.checkAttachQuotas(v, s, cmd); text != "" {
 		m.refuseAttach(x, m.quotaCode(x), text)
-		return
+		return nil
 	}
 	if v.clientIDTaken(c, s) {
 		m.refuseAttach(x, CodePreconditionFailed,
 			"another connection to vhost '"+v.Name+"' has this client id: close it, or use another id")
-		return
+		return nil
 	}
-	if s.resumedBy(x) {
-		m.resume(s, full)
-	} else {
-		s = m.newSession(v, s, full)
+	if s != nil && s.exact() {
+		m.returnNoAck(s)
+		m.endExactness(s)
 	}
-	m.finishAttach(s, c, x.Request)
+	if !s.resumedBy(x) {
+		return m.newSession(v, s, full)
+	}
+	m.resume(s, full)
+	return s
 }
 
 // vhostToAttach returns the vhost of an attach, or nil if the attach is refused or ignored.
@@ -227,7 +237,7 @@ func (m *Machine) applyDetach(x *entry.Detach) {
 }
 
 func (m *Machine) endsWithAttachment(s *session) bool {
-	return !s.named() || (s.Expiry == 0 && s.lockedOutUntil() <= m.header.Stamp)
+	return !s.named() || (s.Expiry == 0 && !s.leased() && s.lockedOutUntil() <= m.header.Stamp)
 }
 
 // detach handles the loss of a session's connection. A named session keeps its deliveries and
@@ -268,6 +278,10 @@ func (m *Machine) applyEnd(x *entry.End) {
 func (m *Machine) closeCleanly(s *session, ifKept, otherwise ending) {
 	if e := m.emit(s, EffectReply, 0); e != nil {
 		e.Command = entry.KindEnd
+	}
+	if s.exact() && s.parks() {
+		m.closeNamedExact(s, ifKept, otherwise)
+		return
 	}
 	if s.named() && s.KeepOnClose && s.Expiry > 0 {
 		m.detach(s, ifKept)
@@ -334,7 +348,8 @@ func (m *Machine) end(s *session, how ending) {
 		}
 		if s.exact() {
 			m.endTranscript(s.transcript)
-		} else {
+		}
+		if s.parks() {
 			v.namedOf[s.principal()]--
 		}
 		if v.namedOf[s.principal()] == 0 {

@@ -25,7 +25,7 @@ type client struct {
 // codeClient codes the optional end of a session's row. It writes nothing if those fields are all
 // zero, which keeps the format of version 0.2.0.
 func (s *sessionRow) codeClient(c *rowCoder) {
-	forResume := s.Abandoned || (len(s.Bookmarks) > 0 && s.Bookmarks[0] != bookmark{})
+	forResume := s.Abandoned || s.Stub != "" || (len(s.Bookmarks) > 0 && s.Bookmarks[0] != bookmark{})
 	afterSlow := s.Draining != entry.PauseNone || forResume
 	later := s.FirstID != 0 || s.Protocol != 0 || s.Slow || afterSlow
 	allZero := s.client == (client{}) && s.Owner == "" && s.Barred == 0 && !later
@@ -59,6 +59,9 @@ func (s *sessionRow) codeClient(c *rowCoder) {
 	if c.tail(forResume) {
 		c.boolean(&s.Abandoned)
 		s.codeBookmarks(c)
+	}
+	if c.tail(s.Stub != "") {
+		c.str(&s.Stub)
 	}
 }
 

@@ -136,6 +136,9 @@ func (s *session) expires() int64 {
 	if s.Left == 0 {
 		return 0
 	}
+	if s.leased() {
+		return s.Left + s.leaseMillis()
+	}
 	if s.exact() && s.Abandoned {
 		return s.Left + min(int64(s.Expiry)*1000, abandonedWait)
 	}
@@ -149,6 +152,9 @@ func (s *session) due(m *Machine) {
 		m.forgetEffects(s.transcript, s.transcript.Last)
 		m.applySessionClose(&entry.SessionClose{Session: s.ID, Text: overflowText})
 	case !s.attached() && s.Left != 0 && s.expires() <= m.header.Stamp:
+		if s.leased() && m.endLease(s) {
+			return
+		}
 		m.counts.Expired++
 		if m.observer != nil {
 			m.observer.expired(s)
@@ -197,13 +203,22 @@ func (m *Machine) promoteSession(s *session, generation uint64) {
 		m.detach(s, crashed)
 	}
 	s.Left = 0
-	if s.exact() { // its tags continue, because a client that has seen lost deliveries cannot resume it
+	if s.exact() { // its tags continue, because its client reports the lost deliveries before it gets new ones
 		s.Abandoned = false
+		if s.leased() {
+			s.transcript.Promoted = true
+			m.touch(s.transcript)
+		}
 		m.touch(s)
 		return
 	}
 	s.Epoch = generation << epochCounterBits
 	m.pauseWill(s)
+	m.jumpTags(s)
+}
+
+// jumpTags advances a session's delivery tags past any that a former primary may have assigned.
+func (m *Machine) jumpTags(s *session) {
 	s.Tags += gapTags
 	m.touch(s)
 	for _, h := range s.channels {

@@ -110,6 +110,9 @@ func (m *Machine) park(h *channel) {
 		m.touch(c)
 	}
 	m.steps += h.flight.Len() * stepsVisit
+	if h.session.exact() { // only an exact session keeps open channels while its epoch changes
+		h.deriveEpochs()
+	}
 	h.byTag = nil
 	h.resentTimes = nil
 	h.Tx = false
@@ -119,6 +122,8 @@ func (m *Machine) park(h *channel) {
 	h.Resumed = true
 	h.Resent = nil
 	h.grant = grant{}
+	h.exactChannel = exactChannel{}
+	h.Void = nil
 	m.touch(h)
 }
 

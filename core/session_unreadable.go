@@ -10,9 +10,9 @@ func (m *Machine) applyUnreadable(x *entry.Unreadable) {
 	if s == nil || !m.has(feature.UnreadableDeliveries) {
 		return
 	}
-	// An exact session resumes, and sends everything again. But its no-ack deliveries would be lost with
-	// the session if the message stayed unreadable.
-	if s.exact() && !x.End && s.noAck == 0 {
+	// An exact session resumes, and sends everything again. But without a lease, its no-ack deliveries would be
+	// lost with the session if the message stayed unreadable.
+	if s.exact() && !x.End && (s.noAck == 0 || s.leased()) {
 		return
 	}
 	t := task{Kind: taskReturnUnsent, Subject: s.ID}
@@ -56,15 +56,9 @@ func (m *Machine) returnUnsentOf(h *channel, t *task) (done bool) {
 			return false
 		}
 		m.steps += stepsVisit
-		if r := h.flight.Get(tag); r.Flags&flagNoAck == 0 || h.session.vhost.queueByID(r.Queue) == nil {
-			continue
+		if r := h.flight.Get(tag); r.Flags&flagNoAck != 0 && h.session.vhost.queueByID(r.Queue) != nil {
+			m.undoDelivery(h, tag, flagRedelivered)
 		}
-		r, q := m.takeFlight(h, tag)
-		r.Flags = r.Flags&^flagNoAck | flagRedelivered
-		if m.observer != nil {
-			m.observer.returned(h, q, r, TroubleConnection)
-		}
-		m.enqueue(q, r.Ref)
 	}
 	return true
 }

@@ -18,6 +18,10 @@ func (m *Machine) applySettle(x *entry.Settle) {
 		m.settleLater(h, &what, x.Outcome)
 		return
 	}
+	// The job's result may be missing, and so may the dead-letter policy of a repeated rejection.
+	if h.session.diverged() || (x.Outcome != entry.Accepted && h.session.repeats()) {
+		what.Outcome = uint8(entry.Released)
+	}
 	if what.First == what.Last {
 		m.settleRange(h, &what, 0)
 		return
@@ -40,6 +44,9 @@ func (m *Machine) meant(x *entry.Settle) (*channel, settlement) {
 		return nil, what
 	case h.Lapsed != 0 && what.First <= h.Lapsed:
 		m.settledLate(h, &what)
+		if len(h.Void) > 0 {
+			m.settleVoid(h, &what)
+		}
 	}
 	return h, what
 }
@@ -304,7 +311,7 @@ func (m *Machine) noteWritten(h *channel, last uint64) {
 		if r.Flags&flagAgain != 0 {
 			continue
 		}
-		if r.Flags&flagNoAck != 0 {
+		if r.Flags&flagNoAck != 0 && !h.session.leased() {
 			m.drop(h, tag)
 		} else if c := v.consumerByNumber(r.Consumer); c != nil && c.windowed() {
 			m.renew(c, r)

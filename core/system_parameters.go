@@ -64,7 +64,13 @@ func (m *Machine) applyParameter(x *entry.Parameter) {
 		}
 		m.changedVhosts() // nodes must reload their information about the vhost
 	}
-	p := &parameter{parameterRow: parameterRow{x.Vhost, x.Name, x.Value}}
+	m.setParameter(parameterRow{x.Vhost, x.Name, x.Value})
+	m.answerAccess(entry.KindParameter, x.Request, CodeOK, "")
+}
+
+// setParameter stores a parameter, or removes it if its value is "".
+func (m *Machine) setParameter(x parameterRow) {
+	p := &parameter{parameterRow: x}
 	at, there := slices.BinarySearchFunc(m.parameters, p, (*parameter).compare)
 	switch {
 	case x.Value == "":
@@ -76,7 +82,6 @@ func (m *Machine) applyParameter(x *entry.Parameter) {
 		m.parameters = slices.Insert(m.parameters, at, p)
 		m.touch(p)
 	}
-	m.answerAccess(entry.KindParameter, x.Request, CodeOK, "")
 }
 
 func (m *Machine) loadParameter(c *rowCoder) {

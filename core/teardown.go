@@ -57,6 +57,7 @@ const (
 
 	taskFanOut       // the message's number; the row's Command is a fanOut
 	taskReturnUnsent // a session id
+	taskRelease      // a session id
 
 	taskKinds
 )
@@ -120,6 +121,9 @@ func (m *Machine) resumeTask(x *deferredCommand) (done bool) {
 		done = m.fanOutSlice(x)
 	case t.Kind == taskReturnUnsent:
 		done = m.returnUnsent(t)
+	case t.Kind == taskRelease:
+		s := m.session[t.Subject]
+		done = s == nil || m.releaseSlice(s, t)
 	case t.Kind.visitsQueues():
 		done = m.visitQueues(v, t)
 	case t.Kind >= passNodeRestarted:

@@ -135,6 +135,11 @@ func (m *Machine) emptyChannel(h *channel, how ending) (done bool) {
 		m.stopChannel(h)
 		m.rollback(h)
 	}
+	return m.requeueAndCancel(h, how)
+}
+
+// requeueAndCancel is emptyChannel without the transaction.
+func (m *Machine) requeueAndCancel(h *channel, how ending) (done bool) {
 	m.cause = causes[how]
 	for tag := h.flight.Next(1); tag != 0 && !m.sliceSpent(); tag = h.flight.Next(tag + 1) {
 		m.giveBack(h, tag, m.outcome(how))
@@ -145,7 +150,7 @@ func (m *Machine) emptyChannel(h *channel, how ending) (done bool) {
 		m.removeConsumers(newest, slices.Backward(newest))
 		m.deleteLeft(newest, how)
 	}
-	return h.teardownSteps() == 0
+	return h.flight.Len()+len(h.consumers) == 0
 }
 
 // batchItems is the number of objects that a teardown may remove without checking its work budget.

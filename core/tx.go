@@ -160,6 +160,7 @@ func (m *Machine) transaction(r *entry.Ref, kind entry.Kind) *channel {
 func (m *Machine) gather(h *channel, p *publication) {
 	if p.hasNoDestination() {
 		h.session.vhost.countUnroutable(p, p.cmd.Mandatory)
+		m.noteUndelivered(h.session)
 	}
 	if len(h.Pending) == txMax {
 		m.live.removeParts(p.parts)
@@ -296,6 +297,11 @@ func (m *Machine) applyTxCommit(x *entry.TxCommit) {
 		m.refuse(h, entry.KindTxCommit, CodePreconditionFailed, tooOldText)
 		return
 	}
+	if h.session.leased() && m.commitsPartly(h) {
+		m.dropTransaction(h)
+		return
+	}
+	h.commitVoid()
 	m.commit(h)
 	m.reply(h, entry.KindTxCommit, false)
 }
@@ -307,6 +313,9 @@ func (m *Machine) commit(h *channel) {
 	room := m.budget.message / rerouteShare
 	for i := range published {
 		m.commitPublish(h, &published[i], &room)
+	}
+	if h.session.diverged() {
+		settlements = requeuing(settlements)
 	}
 	m.commitSettlements(h, settlements)
 }
@@ -329,6 +338,9 @@ func (m *Machine) commitPublish(h *channel, p *pending, room *int) {
 	}
 	to := m.destinationsAtCommit(v, p)
 	h.session.counters().Copies += uint64(len(to.routes))
+	if h.session.repeats() {
+		to.routes = m.spareNewer(h.session, slices.Clone(to.routes), p.Body)
+	}
 	key := m.commitKey(h.session, p, &to, room)
 	refused := v.firstRefusing(to.routes, p.Body) != nil
 	if !refused {
@@ -350,6 +362,7 @@ func (m *Machine) commitPublish(h *channel, p *pending, room *int) {
 	with := sideData{parts: p.Parts, annotations: p.Annotations.inQueues(p.Wait)}
 	switch {
 	case refused:
+		m.noteUndelivered(h.session)
 		m.turnAway(v, to.routes, r, &x, with)
 	case len(to.routes) > 0:
 		m.enqueueAll(v, to.routes, r, &x, &with)
@@ -431,6 +444,7 @@ func (m *Machine) rollback(h *channel) {
 	for i := range settlements {
 		m.unmark(h, &settlements[i])
 	}
+	h.rollBackVoid()
 	if h.Owed > 0 { // owed deliveries that the transaction had reserved can now be resent
 		for _, c := range h.consumers {
 			c.Cursor = 0

@@ -188,6 +188,11 @@ type vhost struct {
 	byKey      map[sessionKey]*session
 	namedOf    map[string]uint32
 
+	// Invariant: kept is the number of sessions that have outlived their lease, and keptOf that number for
+	// each user. detachedOf leaves those out.
+	kept   int
+	keptOf map[string]int
+
 	// clients describes the connections with each client id.
 	//
 	// Invariant: it counts exactly the sessions for which isConnection is true.
@@ -359,6 +364,7 @@ func newVhost(row vhostRow) *vhost {
 		consumer:    make(map[uint32]*consumer),
 		binding:     make(map[string]*binding),
 		byKey:       make(map[sessionKey]*session),
+		keptOf:      make(map[string]int),
 		detachedOf:  make(map[string]int),
 		namedOf:     make(map[string]uint32),
 	}
@@ -430,7 +436,7 @@ func (v *vhost) checkQueueLimit(name string) (Code, string) {
 
 // checkConnectionLimit returns an error text if the vhost has reached its connection limit, or "".
 func (v *vhost) checkConnectionLimit(user string) string {
-	if v.MaxConnections == none || int64(v.sessions.len()-v.reporting) < v.MaxConnections {
+	if v.MaxConnections == none || int64(v.sessions.len()-v.reporting-v.kept) < v.MaxConnections {
 		return ""
 	}
 	return fmt.Sprintf("access to vhost '%s' refused for user '%s': connection limit (%d) is reached", v.Name, user, v.MaxConnections)

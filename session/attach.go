@@ -44,7 +44,7 @@ type Attach struct {
 	TopologyWait time.Duration
 	// Protocol labels the statistics of an MQTT or STOMP client. AMQP clients leave it zero.
 	Protocol entry.Protocol
-	// Exact requests an exact session, regardless of policies; may be nil.
+	// Exact requests an exact session; may be nil.
 	Exact *Exact
 	// Published counts the publishes that the session has submitted; may be nil.
 	Published *atomic.Uint64
@@ -126,7 +126,7 @@ func (b *Broker) attach(ctx context.Context, a Attach, e Endpoint, client bool) 
 // attachSession attaches an admitted session of any kind.
 func (b *Broker) attachSession(ctx context.Context, a Attach, s *Session, client bool) error {
 	if s.exact != nil {
-		return s.exact.attach(ctx)
+		return b.attachExact(ctx, a, s)
 	}
 	cmd, err := b.attachCommand(a, s)
 	if err == nil {

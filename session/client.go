@@ -46,7 +46,7 @@ func (s *Session) identify(a Attach, cmd entry.Attach) *entry.AttachClient {
 func (s *Session) encodeAttach(x *entry.AttachOwned) []byte {
 	switch {
 	case s.exact != nil: // x is a part of this command
-		return entry.Append(nil, &s.exact.Command)
+		return entry.Append(nil, s.exact.command())
 	case s.willBytes > 0:
 		return entry.Append(nil, &entry.AttachWill{AttachOwned: *x, WillBytes: s.willBytes})
 	case x.Owner != "" || x.Unreadable != "":

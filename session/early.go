@@ -69,7 +69,7 @@ func (u channelUse) after(cmd entry.Command) channelUse {
 		if x.Global {
 			return u | channelLimited
 		}
-	case *entry.Consume, *entry.Get, *entry.Browse, *entry.TxSelect:
+	case *entry.Consume, *entry.Get, *entry.Browse, *entry.TxSelect, *entry.Reinstate:
 		return u | channelBusy
 	}
 	return u

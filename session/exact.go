@@ -2,12 +2,15 @@ package session
 
 import (
 	"context"
+	"errors"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/internal/feature"
+	"github.com/understudy-mq/understudy/internal/ticket"
 )
 
 const (
@@ -29,6 +32,12 @@ type Exact struct {
 	// Advance is called before each submit. It may encode further commands. It returns the first command of
 	// the submit, or nil if the client has sent nothing new.
 	Advance func() *entry.Advance
+
+	// Leased asks for a session of entry.AttachLeased, if the feature level has those. Name and Gone are as in that
+	// command. A new session gets its Name from the client's properties and the policies, unless Anonymous is set.
+	Leased, Gone, Anonymous bool
+	Name                    string
+	Secret                  string // of the session's Ticket
 
 	// A successful attach sets either Unprotected, the reason why the client got another kind of session, or
 	// the other fields.
@@ -61,20 +70,20 @@ func (b *Broker) chooseExact(ctx context.Context, a Attach, s *Session) error {
 	if err := printable("the id of an exact session", x.ID, 1, SessionIDMax); err != nil {
 		return &Error{Code: core.CodeNotAllowed, Text: err.Error()}
 	}
+	early := b.awaitLevel(ctx, s.home.Group, uint64(feature.ExactResume))
+	x.Leased = x.Leased && s.reaches(feature.LeasedSessions)
 	own, err := ParseRequest(a.Properties, "", NoPolicy)
 	switch {
-	case err != nil || own.Key != "":
-		x.Unprotected = "the application asks for a named session of its own"
+	case early != nil && (x.Resumes || ctx.Err() != nil):
+		return early
+	case x.Name != "" && !x.Leased:
+		return unavailable(errors.New("this node does not know the cluster's feature level yet"))
 	case s.fragments != nil:
 		x.Unprotected = "the vhost has several fragments"
-	default:
-		err := b.awaitLevel(ctx, s.home.Group, uint64(feature.ExactResume))
-		if err != nil && (x.Resumes || ctx.Err() != nil) {
-			return err
-		}
-		if err != nil {
-			x.Unprotected = "the cluster's upgrade is not finalized"
-		}
+	case early != nil:
+		x.Unprotected = "the cluster's upgrade is not finalized"
+	case !x.Leased && (err != nil || own.Key != ""):
+		x.Unprotected = "the application asks for a named session, and the cluster or the sidecar is not upgraded"
 	}
 	if x.Unprotected == "" {
 		s.exact = x
@@ -85,6 +94,73 @@ func (b *Broker) chooseExact(ctx context.Context, a Attach, s *Session) error {
 	return nil
 }
 
+// attachExact attaches an exact session, which may have a name.
+func (b *Broker) attachExact(ctx context.Context, a Attach, s *Session) error {
+	x := s.exact
+	x.Command.Owner = s.owner()
+	x.Command.Attach = entry.Attach{Vhost: s.vhost, VhostID: s.home.ID, User: s.user, Connection: s.connection, Expiry: exactExpirySeconds}
+	err := b.nameExact(a, s)
+	if err == nil {
+		err = x.attach(ctx)
+	}
+	// A superseded process must not try again, although its refusal has the code of a temporary one.
+	why, refused := errors.AsType[*Error](err)
+	final := refused && (!why.Resumable() || strings.HasPrefix(why.Text, "session taken over"))
+	return markNamed(err, final && x.Name != "")
+}
+
+// nameExact adds the named session that a client asks for, if any, to the attach of its exact session.
+func (b *Broker) nameExact(a Attach, s *Session) error {
+	x := s.exact
+	if !x.Leased || x.Anonymous || (x.Resumes && x.Name == "") {
+		x.Name = ""
+		return nil
+	}
+	cmd, err := b.attachCommand(a, s)
+	switch {
+	case err != nil:
+		return err
+	case !x.Resumes:
+		x.Name = cmd.Key
+	case cmd.Key != x.Name: // a policy has changed: the session continues, but the client cannot create it
+		s.grant.Named = true
+		x.Command.HasAllInput = false
+		x.Command.Session = max(x.Command.Session, 1)
+		return nil
+	}
+	if x.Name == "" {
+		return nil
+	}
+	x.Command.Attach = cmd
+	if x.Command.Unreadable, err = b.unreadable(s, x.Name); err != nil {
+		return err
+	}
+	if why := s.checkAttachGrowth(&x.Command.AttachOwned, nil); why != nil {
+		return why
+	}
+	return nil
+}
+
+// command returns the attach.
+func (x *Exact) command() entry.Command {
+	if !x.Leased {
+		return &x.Command
+	}
+	cmd := &entry.AttachLeased{AttachExact: x.Command, Name: x.Name, Gone: x.Gone}
+	if s := x.session; s.external == nil {
+		cmd.Stub = ticket.NewStub(x.Secret, "", nil)
+	} else if who := s.external.lease.Identity(); who.Origin != nil && who.Expires.IsZero() {
+		cmd.Stub = ticket.NewStub(x.Secret, who.Origin.Backend(), who.Origin.Record())
+	}
+	return cmd
+}
+
+// Ticket returns the text with which the client can resume an attached session without a login.
+func (x *Exact) Ticket() string {
+	s := x.session
+	return ticket.Ticket{Vhost: s.vhost, User: s.user, Owner: s.owner(), Name: x.Name, Session: x.ID, Secret: x.Secret}.Encode()
+}
+
 // attach creates or resumes the session in the state machine, and checks what it holds against the user's
 // present permissions and limits.
 func (x *Exact) attach(ctx context.Context) error {
@@ -92,16 +168,16 @@ func (x *Exact) attach(ctx context.Context) error {
 	if cmd.VhostID != s.home.ID {
 		cmd.NewestGeneration = 0
 	}
-	cmd.Owner = s.owner()
-	cmd.Attach = entry.Attach{
-		Vhost: s.vhost, VhostID: s.home.ID, User: s.user, Connection: s.connection,
-		Key: entry.ExactPrefix + x.ID, Expiry: exactExpirySeconds,
-	}
+	cmd.Key = entry.ExactPrefix + x.ID
 	if x.Resumes {
 		cmd.Expect = entry.ExpectResume
 	}
 	if err := s.group.attach(ctx, &cmd.AttachOwned, s); err != nil {
 		return err
+	}
+	if !x.Resumption.Named {
+		s.grant.Named = false
+		x.Name = ""
 	}
 	x.VhostID = s.home.ID
 	x.Generation, _ = core.EpochParts(s.epoch)
@@ -109,11 +185,15 @@ func (x *Exact) attach(ctx context.Context) error {
 	for i := 0; why == nil && i < len(x.Resumption.Channels); i++ {
 		why = x.admitChannel(&x.Resumption.Channels[i])
 	}
-	if why != nil {
-		s.End()
-		return why
+	if why == nil {
+		return nil
 	}
-	return nil
+	if err := s.access.Remote().RecentFailure(); err != nil { // a silent authorization service has refused nothing
+		s.Detach()
+		return unavailable(err)
+	}
+	s.End()
+	return why
 }
 
 // admitChannel passes a resumed channel and its consumers through the guard.

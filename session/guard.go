@@ -66,6 +66,10 @@ func (s *Session) checkAccess(cmd entry.Addressed) string {
 		return MayDeleteRetained(a, x.Exchange, x.Topic)
 	case *entry.Browse:
 		return a.May(auth.Read, auth.Queue, x.Queue)
+	case *entry.Reinstate:
+		if x.Queue != "" { // a consumer was checked when it began
+			return a.May(auth.Read, auth.Queue, x.Queue)
+		}
 	case *entry.Get:
 		return a.May(auth.Read, auth.Queue, x.Queue)
 	case *entry.ExchangeBind:

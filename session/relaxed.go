@@ -69,7 +69,7 @@ func isPromise(cmd entry.Command) bool {
 		return x.Durable && !x.Passive
 	case *entry.ChannelOpen, *entry.ChannelClose, *entry.ConfirmSelect, *entry.Qos, *entry.TxSelect, *entry.TxRollback,
 		*entry.Consume, *entry.Cancel, *entry.Credit, *entry.Get, *entry.Browse, *entry.Modify, *entry.Recover, *entry.Detach,
-		*entry.SetProtocol:
+		*entry.SetProtocol, *entry.LeaseUpdate:
 		return false
 	}
 	return true

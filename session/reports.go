@@ -103,7 +103,7 @@ func (s *Session) barBefore(cmd entry.Addressed) {
 	case *entry.ChannelOpen, *entry.SubscriberOpen:
 		opens = true
 	case *entry.QueueDeclare, *entry.QueueBind, *entry.ExchangeBind, *entry.Consume,
-		*entry.Get, *entry.Browse, *entry.Move, *entry.Remove, *entry.DelayEnd, *entry.Subscribe:
+		*entry.Get, *entry.Browse, *entry.Move, *entry.Remove, *entry.DelayEnd, *entry.Subscribe, *entry.Reinstate:
 	default:
 		return
 	}

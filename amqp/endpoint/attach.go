@@ -61,6 +61,20 @@ func (c *Conn) Login(with sasl.Credentials) (string, error) {
 	return name, err
 }
 
+// LoginByTicket is Login for the resume of an exact session. It returns "" and no error if the ticket is not valid.
+func (c *Conn) LoginByTicket(text, mechanism string) (string, error) {
+	if c.opts.Ticket == nil {
+		return "", nil
+	}
+	who, err := c.opts.Ticket(text, c.nc.RemoteAddr())
+	if who == nil {
+		return "", err
+	}
+	c.lease = auth.NewLease(who)
+	c.reportLogin(sasl.Credentials{User: who.User, Mechanism: mechanism}, who.User, nil)
+	return who.User, nil
+}
+
 func (c *Conn) identify(with sasl.Credentials) (*auth.Identity, error) {
 	if c.opts.IdentifyClient != nil {
 		return c.opts.IdentifyClient(with, c.nc.RemoteAddr())

@@ -171,6 +171,12 @@ type Options struct {
 	// Unavailable reports whether the node would refuse every client, for example as part of a standby. It is
 	// called for every connection, and may be nil.
 	Unavailable func() bool
+	// Deployment returns the id that the sites of this deployment share, or "". It is called for every connection, and
+	// may be nil.
+	Deployment func() string
+	// Ticket checks the ticket with which a client resumes an exact session. It returns nil and no error if the client
+	// must log in as usual. Errors are as for Authenticate. It may be nil.
+	Ticket func(text string, peer net.Addr) (*auth.Identity, error)
 
 	// Hosts are the addresses, host:port, at which the cluster serves clients; may be nil.
 	Hosts       func() []string

@@ -3,10 +3,13 @@ package sidecar
 import (
 	"errors"
 	"net"
+	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/understudy-mq/understudy/amqp/v091/wire"
+	"github.com/understudy-mq/understudy/internal/longlock"
 	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/internal/task"
 )
@@ -19,6 +22,8 @@ import (
 const (
 	// watchDelay lets the closed connections of a busy application share one watch.
 	watchDelay = time.Second
+	// unwatchedWait is how long the input is kept if no watch can log in.
+	unwatchedWait = 10 * time.Minute
 	// closedBytes is about the memory of a closed connection without its input.
 	closedBytes = 4 << 10
 )
@@ -27,7 +32,10 @@ const (
 type closedConns struct {
 	mu      sync.Mutex
 	byVhost map[string][]*conn // a vhost has an entry while its goroutine runs
+	count   atomic.Int64       // includes those that the goroutines have taken
 }
+
+func (x *closedConns) isEmpty() bool { return x.count.Load() == 0 }
 
 // headless returns a connection without an application, which logs in as c does.
 func (c *conn) headless() *conn {
@@ -36,6 +44,7 @@ func (c *conn) headless() *conn {
 	x.local = c.local
 	x.overLoopback = c.overLoopback
 	x.login = c.login
+	x.login.mu = new(longlock.Mutex)
 	x.secret = c.secret
 	x.generation = c.generation
 	x.dismissed = time.Now()
@@ -48,28 +57,42 @@ func (c *conn) keepUnreplicated() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	s := c.s
-	if c.in.published <= max(c.in.first, c.mark.Replicated) {
+	c.mark.Stored = c.in.end // the session has ended in order, so only incomplete messages are not stored
+	if !c.hasUnreplicated() {
 		return
 	}
-	if s.buffered.Load() > s.o.MemoryLimit {
-		s.report.overflow()
+	if s.memory.full() {
+		s.overflow()
 		return
 	}
 	x := c.headless()
 	x.hello = c.hello
+	x.ticket = c.ticket
 	x.hello.Recovering = true
 	x.mark = c.mark
 	x.closeFrame = c.closeFrame
 	x.closeSent = true
+	x.wantsOk = c.wantsOk
+	x.out.progress = c.out.progress
+	if c.out.writing || c.wantsOk { // a final receipt must return nothing that the application has got
+		x.out.written = c.mark.Received
+	}
+	x.channels = c.channels
+	x.outage = time.Now()
 	x.in = c.in
+	x.in.large = nil
 	c.in.chunks = nil
-	s.buffered.Add(closedBytes)
+	c.in.published = 0
+	x.results = c.results
+	c.results.counted = false
+	s.memory.input.Add(closedBytes)
 	s.keepClosed(x)
 }
 
 func (s *Sidecar) keepClosed(c *conn) {
 	s.closed.mu.Lock()
 	defer s.closed.mu.Unlock()
+	s.closed.count.Add(1)
 	vhost := c.login.vhost
 	list, watched := s.closed.byVhost[vhost]
 	s.closed.byVhost[vhost] = append(list, c)
@@ -89,24 +112,54 @@ func (s *Sidecar) watchClosed(vhost string) {
 		if batch = s.takeClosed(vhost, batch); len(batch) == 0 {
 			return
 		}
-		newest := batch[len(batch)-1]
-		now, err := newest.watch()
-		refusal := final(err)
-		if refusal != nil && refusal.ReplyCode != wire.ReplyAccessRefused && time.Since(newest.dismissed) < s.o.OutageTimeout {
-			continue // for example, the user is at a connection limit
-		}
-		if refusal != nil {
-			s.report.warn("cannot find out whether the standby has the publishes of closed connections", refusal.Error(), "vhost", vhost)
-		}
-		for _, c := range batch {
-			if now.vhostID == c.generation.vhostID && now.number > c.generation.number {
-				c.resendClosed()
-			}
-			c.abort()
-			s.buffered.Add(-closedBytes)
-		}
-		batch = nil
+		now, replicated := s.watchAny(vhost, batch)
+		batch = slices.DeleteFunc(batch, func(c *conn) bool { return c.endClosed(now, replicated) })
 	}
+}
+
+// watchAny is watch with the newest login that is not refused, as after a change of its password. Without an answer,
+// it returns the generation that the open connections have seen.
+func (s *Sidecar) watchAny(vhost string, batch []*conn) (_ generation, answered bool) {
+	for _, c := range slices.Backward(batch) {
+		if !c.watchRefused.IsZero() {
+			continue
+		}
+		now, err := c.watch()
+		refusal := final(err)
+		if refusal == nil {
+			return now, true
+		}
+		if refusal.ReplyCode != wire.ReplyAccessRefused && refusal.ReplyCode != wire.ReplyNotAllowed {
+			break // the watch's own session has ended
+		}
+		s.report.warn("cannot find out whether the standby has the publishes of closed connections", refusal.Error(), "vhost", vhost)
+		for _, other := range batch { // more logins could lock the account
+			if other.watchRefused.IsZero() && other.loginKey(nil) == c.loginKey(nil) {
+				other.watchRefused = time.Now()
+			}
+		}
+	}
+	return s.newestGeneration(vhost), false
+}
+
+// endClosed frees a closed connection after a watch, unless it must wait longer.
+func (c *conn) endClosed(now generation, replicated bool) (ended bool) {
+	s := c.s
+	switch {
+	case s.ctx.Err() != nil:
+	case now.follows(c.generation):
+		c.resendClosed()
+	case replicated:
+		c.mark.Replicated = c.in.end
+	case !c.watchRefused.IsZero() && s.memory.full():
+		s.overflow()
+	case !overdue(c.watchRefused, unwatchedWait):
+		return false
+	}
+	c.abort()
+	s.closed.count.Add(-1)
+	s.memory.input.Add(-closedBytes)
+	return true
 }
 
 // takeClosed appends a vhost's newly closed connections to batch. If the result is empty, the caller must end.
@@ -123,44 +176,37 @@ func (s *Sidecar) takeClosed(vhost string, batch []*conn) []*conn {
 
 // watch returns the vhost's generation, once its standbys have all earlier input or that generation is not c's.
 func (c *conn) watch() (generation, error) {
-	w := c.headless()
+	w := c.ownConnection("sidecar: waiting for the standby")
 	defer w.abort()
 	w.watched = &c.generation
-	w.generation = generation{}
-	w.login.rename("sidecar: waiting for the standby")
-	w.in.add(wire.AppendMethod(nil, 0, &wire.AccessRequest{}), 1)
-	o, err := w.find(time.Now(), true, w.handshake)
-	if err != nil {
-		return generation{}, err
-	}
-	if o.resumed == nil {
-		o.close()
-		return generation{}, nil
-	}
-	w.startTicker()
-	if err = w.adopt(o); err == nil {
-		err = w.carry(o)
+	w.addMethod(0, &wire.AccessRequest{})
+	o, err := w.openOwn()
+	if o != nil {
+		err = w.carryHeadless(o)
 	}
 	return w.generation, err
 }
 
 // endWatch closes a watch connection that has its answer. c.mu is held.
 func (c *conn) endWatch() {
-	if c.watched != nil && (c.mark.Replicated > 0 || c.generation != *c.watched) {
+	if c.watched == nil {
+		return
+	}
+	if c.mark.Replicated > 0 || c.generation.follows(*c.watched) || !c.generation.sameVhost(*c.watched) {
 		c.endInput(closeWith(wire.ReplyReplySuccess, "the watch is over").frame())
 	}
 }
 
 // resendClosed resends the input that a promoted standby does not have. Failures are logged where they occur.
 func (c *conn) resendClosed() {
-	o, err := c.reconnect(time.Now())
+	o, err := c.reconnect(c.ctx, time.Now())
 	if err != nil {
-		_ = c.cannotResume(nil, err)
-		return
-	}
-	c.startTicker()
-	if errors.Is(c.carry(o), errClosed) {
+		if err = c.cannotResume(nil, err); !errors.Is(err, errClosed) && c.ctx.Err() == nil {
+			c.promised = c.mark.Stored
+			c.mark.Stored = c.mark.Replicated // if the rescue fails too, these publishes count as discarded
+			c.passOnInput(err)
+		}
+	} else if errors.Is(c.carryHeadless(o), errClosed) {
 		c.s.report.warn("resent the publishes of closed connections", "a standby was promoted without them", "vhost", c.login.vhost)
-		c.keepUnreplicated()
 	}
 }

@@ -1,16 +1,21 @@
 package sidecar
 
 import (
+	"context"
 	"io"
 	"time"
 )
 
 // connectPlain connects to a serving node for a protocol that the sidecar does not know.
-func (c *conn) connectPlain(n *node) (*opening, error) {
-	if err := c.s.nodes.probe(c.ctx, n); err != nil {
+func (c *conn) connectPlain(ctx context.Context, n *node) (*opening, error) {
+	timeout := c.s.nodes.timeout(n)
+	if err := c.s.nodes.probe(ctx, n, timeout); err != nil {
 		return nil, err
 	}
-	l, err := c.s.connect(c.ctx, n, c.local)
+	l, err := c.s.connect(ctx, n, c.local, timeout)
+	if err == nil {
+		c.s.nodes.update(func() { l.deployment = n.deployment })
+	}
 	return &opening{link: l, unprotected: "its protocol is not AMQP 0-9-1"}, err
 }
 
@@ -22,6 +27,9 @@ func (c *conn) forward(o *opening) {
 	defer c.s.report.count(func(s *Stats) { s.Unprotected-- })
 	_ = c.app.SetDeadline(time.Time{}) // the copies report closed sockets
 	_ = o.SetDeadline(time.Time{})
+	c.mu.Lock()
+	c.forwarded = true
+	c.mu.Unlock()
 	c.spawn(func() {
 		copyAll(&o.socket, &c.app, nil)
 		if half, ok := o.Conn.(interface{ CloseWrite() error }); !ok || half.CloseWrite() != nil {

@@ -3,6 +3,7 @@ package sidecar
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -13,8 +14,12 @@ import (
 	"github.com/understudy-mq/understudy/amqp/v091/wire"
 )
 
-// outageWarning is the wait after which the log says why no node serves.
-const outageWarning = 5 * time.Second
+const (
+	// unansweredLinks is the number of a connection's links that stay open after their hello has had no answer.
+	unansweredLinks = 3
+	// predecessorWait is the longest that a new connection waits for the last input of a named session.
+	predecessorWait = 2 * time.Second
+)
 
 // errApplicationGone ends a connection whose application needs no further frame.
 var errApplicationGone = errors.New("the application has disconnected")
@@ -23,6 +28,7 @@ var errApplicationGone = errors.New("the application has disconnected")
 type closure struct {
 	wire.ConnectionClose
 	resumable bool
+	rescues   bool // the session is gone, but a new one can deliver its publishes
 }
 
 func (e *closure) Error() string { return e.ReplyText }
@@ -57,73 +63,21 @@ type opening struct {
 	unprotected string
 }
 
-// find tries nodes until try succeeds at one, or fails for good. The outage began at the time since.
-func (c *conn) find(since time.Time, logsIn bool, try func(*node) (*opening, error)) (*opening, error) {
-	nodes := c.s.nodes
-	c.s.report.count(func(s *Stats) { s.Waiting++ })
-	defer c.s.report.count(func(s *Stats) { s.Waiting-- })
-	for checked := time.Now(); c.ctx.Err() == nil; {
-		if time.Since(since) >= c.s.o.OutageTimeout {
-			return nil, closeWith(wire.ReplyConnectionForced, "no node has served for %v: %s", c.s.o.OutageTimeout, nodes.problems())
-		}
-		if time.Since(checked) >= c.tickInterval() {
-			checked = time.Now()
-			if !c.keepWaiting(since) {
-				break
-			}
-		}
-		n := nodes.choose(c.ctx, c.login.vhost, logsIn)
-		if n == nil {
-			continue
-		}
-		o, err := try(n)
-		_, refused := errors.AsType[*closure](err)
-		switch {
-		case err == nil:
-			nodes.served(n, c.login.vhost)
-			return o, nil
-		case errors.Is(err, errLooksLocal):
-			c.s.report.warn("refused an application", err.Error())
-			return nil, closeWith(wire.ReplyAccessRefused, "%v", err)
-		case final(err) != nil || errors.Is(err, errApplicationGone) || c.ctx.Err() != nil:
-			return nil, err
-		case errors.Is(err, errOutdated):
-		case refused:
-			nodes.refused(n, c.login.vhost, err)
-		default:
-			nodes.failed(n, err)
-		}
-	}
-	return nil, errApplicationGone
+func (o *opening) generation() generation {
+	return generation{o.deployment, o.resumed.VhostID, o.resumed.Generation}
 }
 
-// keepWaiting is called periodically during an outage. It reports false if an application has given up
-// opening its connection.
-func (c *conn) keepWaiting(since time.Time) bool {
-	if time.Since(since) >= outageWarning {
-		c.s.report.warn("connections are waiting for a node", c.s.nodes.problems())
-	}
-	if c.hello.Resumes || c.isHeadless {
-		return true
-	}
-	if c.login.open != nil && c.heartbeat() > 0 && c.app.put(wire.AppendHeartbeat(nil)) != nil {
-		return false
-	}
-	if len(c.app.unread()) > handshakeFrameBytes {
-		return true
-	}
-	err := c.app.fill(time.Millisecond)
-	return err == nil || isTimeout(err)
-}
-
-// handshake opens the connection at a node, or resumes it there.
-func (c *conn) handshake(n *node) (*opening, error) {
-	l, err := c.s.connect(c.ctx, n, c.local)
+// handshake opens the connection at a node, or resumes it there. ctx can end it only before the hello.
+func (c *conn) handshake(ctx context.Context, n *node) (*opening, error) {
+	l, err := c.s.connect(ctx, n, c.local, c.s.nodes.timeout(n))
 	if err != nil {
 		return nil, err
 	}
 	o := &opening{link: l}
 	err = l.greet()
+	if err == nil && !c.s.nodes.greeted(l, c.wish()) {
+		err = errOutdated // a stranger gets no password, and its refusal would mean nothing
+	}
 	if err == nil && l.unavailable && !c.s.nodes.mayAsk(n) {
 		err = errUnavailable
 	}
@@ -131,7 +85,11 @@ func (c *conn) handshake(n *node) (*opening, error) {
 		err = c.logIn(o)
 	}
 	if err == nil && o.unprotected == "" {
-		err = c.open(o)
+		l.bind(c.ctx)
+		if err = c.open(o); isTimeout(err) && c.hello.Resumes {
+			c.keepUnanswered(l)
+			return nil, err
+		}
 	}
 	if err == nil {
 		return o, nil
@@ -141,43 +99,50 @@ func (c *conn) handshake(n *node) (*opening, error) {
 		_ = l.put(closeOk()) // the node may have closed the socket
 	}
 	l.close()
-	if l.unavailable && !errors.Is(err, errApplicationGone) && (final(err) == nil || c.hello.Resumes) {
+	if l.unavailable && !errors.Is(err, errApplicationGone) && (final(err) == nil || !c.isOpening()) {
 		return nil, errUnavailable // a standby may not know the user yet
 	}
 	return nil, err
+}
+
+// keepUnanswered keeps a link open whose hello may have taken the session. A close would start the session's lease.
+func (c *conn) keepUnanswered(l *link) {
+	if len(c.unanswered) == unansweredLinks {
+		c.unanswered[0].close()
+		c.unanswered = c.unanswered[1:]
+	}
+	c.unanswered = append(c.unanswered, l)
 }
 
 // logIn performs the handshake up to connection.tune. It asks the application for the frames that it has not
 // sent yet.
 func (c *conn) logIn(o *opening) error {
 	if c.hello.Resumes && !o.capable {
-		return &closure{wire.ConnectionClose{ReplyText: "its version cannot resume a connection"}, true}
+		return &closure{ConnectionClose: wire.ConnectionClose{ReplyText: "its version cannot resume a connection"}, resumable: true}
 	}
-	if c.login.startOk == nil {
-		var m wire.ConnectionStartOk
-		if _, err := c.ask(o.start, &m); err != nil {
-			return err
-		}
-		c.login.setStartOk(&m)
+	if err := c.askLogin(o.greeting.start); err != nil {
+		return err
 	}
-	o.start = nil
 	c.mu.Lock()
 	secret := c.secret
 	c.mu.Unlock()
-	if err := o.put(c.login.startOkWith(secret)); err != nil {
+	startOk := c.login.startOkWith(secret)
+	if c.ticket != "" && o.version >= exact.Version {
+		startOk = withProperty(startOk, exact.PropertyTicket, c.ticket)
+	}
+	if err := o.put(startOk); err != nil {
 		return err
 	}
-	f, err := o.next(handshakeTimeout)
-	var tune wire.ConnectionTune
+	f, err := c.awaitLogin(o.link)
 	refusal := new(closure)
 	switch {
 	case err != nil:
 		return err
 	case f.decode(&refusal.ConnectionClose):
 		return c.loginRefused(o.link, refusal, secret)
-	case f.decode(&tune):
-		return c.tune(o, f.raw, &tune)
-	case c.login.open == nil && f.method() == wire.IDConnectionSecure:
+	case f.decode(&o.limits):
+		return c.tune(o)
+	case !c.login.isComplete() && f.method() == wire.IDConnectionSecure:
 		o.last = bytes.Clone(f.raw)
 		o.unprotected = "its login has a challenge"
 		return nil
@@ -185,10 +150,25 @@ func (c *conn) logIn(o *opening) error {
 	return errUnexpected
 }
 
+// awaitLogin returns a node's answer to a login. A node is silent while it asks an identity provider, so only a
+// probe shows whether it is still alive.
+func (c *conn) awaitLogin(l *link) (*frame, error) {
+	for began := time.Now(); ; {
+		f, err := l.next(time.Second)
+		if !isTimeout(err) || time.Since(began) >= handshakeTimeout+l.timeout {
+			return f, err
+		}
+		if c.s.nodes.isSilent(l.node) {
+			return nil, errOutdated
+		}
+	}
+}
+
 var errUnexpected = errors.New("it sent an unexpected frame in the handshake")
 
 // loginRefused decides whether another try can succeed.
 func (c *conn) loginRefused(l *link, refusal *closure, secret []byte) error {
+	complete := c.login.isComplete()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch {
@@ -200,53 +180,25 @@ func (c *conn) loginRefused(l *link, refusal *closure, secret []byte) error {
 		}
 	case c.overLoopback && !isLocal(l.RemoteAddr()): // the user may be guest
 		refusal.resumable = true
-	case c.login.expectsSilence && c.login.open == nil && refusal.ReplyCode == wire.ReplyAccessRefused:
+	case c.login.expectsSilence && !complete && refusal.ReplyCode == wire.ReplyAccessRefused:
 		return errApplicationGone
 	}
 	return refusal
 }
 
-// tune gets connection.tune-ok and connection.open from the application, unless it has sent them. A later
-// node gets the application's limits, or its own if those are lower.
-func (c *conn) tune(o *opening, proposal []byte, limits *wire.ConnectionTune) (err error) {
-	x := &c.login
-	if x.open != nil {
-		lower := x.tuning
-		lower.ChannelMax = min(lower.ChannelMax, cmp.Or(limits.ChannelMax, lower.ChannelMax))
-		lower.FrameMax = min(lower.FrameMax, cmp.Or(limits.FrameMax, lower.FrameMax))
-		o.tuneOk = wire.AppendMethod(nil, 0, &lower)
-		return nil
-	}
-	if _, err = c.ask(proposal, &x.tuning); err != nil {
+// tune makes a node's connection.tune-ok. It has the application's limits, or the node's if those are lower.
+func (c *conn) tune(o *opening) error {
+	asked := c.login.isComplete()
+	if err := c.askVhost(&o.limits); err != nil {
 		return err
 	}
-	x.tuning.FrameMax = cmp.Or(x.tuning.FrameMax, limits.FrameMax) // the next node may have another default
-	o.tuneOk = wire.AppendMethod(nil, 0, &x.tuning)
-	var m wire.ConnectionOpen
-	x.open, err = c.ask(nil, &m)
-	x.vhost = m.VirtualHost
-	return err
-}
-
-// ask sends a frame to the application, if there is one, and returns its answer.
-func (c *conn) ask(question []byte, answer wire.Method) ([]byte, error) {
-	if question != nil && c.app.put(question) != nil {
-		return nil, errApplicationGone
+	lower := c.login.tuning
+	if asked { // otherwise the node judges the application's own answer
+		lower.ChannelMax = min(lower.ChannelMax, cmp.Or(o.limits.ChannelMax, lower.ChannelMax))
+		lower.FrameMax = min(lower.FrameMax, cmp.Or(o.limits.FrameMax, lower.FrameMax))
 	}
-	f, err := c.app.next(handshakeTimeout)
-	_, malformed := errors.AsType[*wire.FrameError](err)
-	switch {
-	case malformed:
-		return nil, c.badInput(wire.ReplyFrameError, err.Error())
-	case err != nil:
-		return nil, errApplicationGone
-	case f.method() == wire.IDConnectionClose:
-		_ = c.app.put(closeOk()) // the connection ends either way
-		return nil, errApplicationGone
-	case !f.decode(answer):
-		return nil, c.badInput(wire.ReplyCommandInvalid, "expected a well-formed "+answer.ID().String())
-	}
-	return bytes.Clone(f.raw), nil
+	o.tuneOk = wire.AppendMethod(nil, 0, &lower)
+	return nil
 }
 
 // open performs the handshake from connection.tune-ok on.
@@ -254,8 +206,11 @@ func (c *conn) open(o *opening) error {
 	frames := o.tuneOk
 	silence := handshakeTimeout
 	if o.capable {
-		frames = c.appendHello(frames)
-		silence = silenceTimeout
+		if c.isOpening() && !o.unavailable {
+			c.awaitPredecessors()
+		}
+		frames = c.appendHello(frames, o.link)
+		silence = o.timeout
 	}
 	err := o.put(append(frames, c.login.open...))
 	refusal := new(closure)
@@ -273,6 +228,14 @@ func (c *conn) open(o *opening) error {
 		return errUnexpected
 	}
 	return err
+}
+
+// awaitPredecessors lets the sessions of applications that have gone end first. A restarted application would
+// otherwise find its exclusive queues locked, or take its named session over before the last input.
+func (c *conn) awaitPredecessors() {
+	ctx, cancel := context.WithTimeout(c.ctx, predecessorWait)
+	defer cancel()
+	await(ctx, func() bool { return c.s.parting.Load() == 0 })
 }
 
 // takeAnswer handles one of the frames that answer connection.open.
@@ -302,8 +265,11 @@ func (c *conn) takeAnswer(o *opening, f *frame, refusal *closure) error {
 }
 
 // appendHello appends the request to create or resume the session.
-func (c *conn) appendHello(frames []byte) []byte {
+func (c *conn) appendHello(frames []byte, l *link) []byte {
 	newest := c.s.newestGeneration(c.login.vhost)
+	if !sameDeployment(newest.deployment, l.deployment) { // a restored vhost keeps its id, but not its generation
+		newest = generation{}
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	h := &c.hello
@@ -315,7 +281,18 @@ func (c *conn) appendHello(frames []byte) []byte {
 	h.VhostID = newest.vhostID
 	h.NewestGeneration = newest.number
 	h.HasAllInput = c.in.first == 0
+	h.End = c.in.end
+	h.Sent = max(h.Sent, h.Applied)
+	if c.link != nil {
+		h.Sent = max(h.Sent, c.link.sent)
+	}
+	h.Incomplete = c.mayMissResults()
+	h.Gone = !c.listens()
+	h.Unwritten = c.out.dropped || c.out.bytes > 0 || c.hasUnreplicated()
 	frames = exact.Append(frames, h)
+	if l.version >= exact.Version {
+		frames = c.channels.appendRequests(frames, &c.in)
+	}
 	for key, data := range c.memos {
 		for piece := range slices.Chunk(data, wire.FrameMaxMin/2) {
 			frames = exact.Append(frames, &exact.Memo{Key: key, Data: piece})

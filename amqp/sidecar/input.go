@@ -3,7 +3,9 @@ package sidecar
 import (
 	"bytes"
 	"cmp"
+	"errors"
 	"net"
+	"syscall"
 	"time"
 
 	"github.com/understudy-mq/understudy/amqp/internal/exact"
@@ -33,8 +35,14 @@ const (
 // readApplication reads until the application disconnects, or answers a close.
 func (c *conn) readApplication() {
 	reason := "the application has disconnected"
+	silence := 2 * c.heartbeat()
+	if c.s.o.LongJobs && c.local { // the kernel reports the end of a local process
+		silence = 0
+	}
+	reset := false
 	for c.takeInput() && c.awaitRoom() {
-		if err := c.app.fill(2 * c.heartbeat()); err != nil {
+		if err := c.app.fill(silence); err != nil {
+			reset = errors.Is(err, syscall.ECONNRESET)
 			if isTimeout(err) {
 				reason = "the application has missed two heartbeats"
 			}
@@ -45,6 +53,11 @@ func (c *conn) readApplication() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.left = time.Now()
+	if reset && time.Since(c.in.freed) < dismissTimeout {
+		c.s.report.warn("an application's last publishes may be lost", "its socket was reset while the sidecar had no room for them")
+	}
+	c.setParting((c.hello.Name != "" || !c.outage.IsZero()) && !c.finished && !c.over)
+	c.sendLater()
 	c.endInput(closeWith(wire.ReplyConnectionForced, "%s", reason).frame())
 	c.changed.Broadcast()
 }
@@ -60,6 +73,7 @@ func (c *conn) takeInput() (more bool) {
 	for more = true; more; {
 		complete, err := f.parse(b[size:], payloadMax)
 		if complete && c.isInput(&f) {
+			c.noteInput(&f, c.in.end+uint64(size))
 			size += len(f.raw)
 			if f.Type == wire.FrameMethod {
 				methods++
@@ -71,6 +85,8 @@ func (c *conn) takeInput() (more bool) {
 		}
 		if size > 0 && c.closeFrame == nil && !c.over {
 			c.in.add(b[:size], methods)
+			c.in.requested = c.in.end
+			c.followResults()
 		}
 		c.app.consume(size + len(f.raw))
 		if err != nil {
@@ -84,16 +100,47 @@ func (c *conn) takeInput() (more bool) {
 		b = c.app.unread()
 		size, methods = 0, 0
 	}
-	if l := c.link; l != nil && !l.sending && l.sent < c.in.end {
+	if l := c.link; l != nil && !l.sending && l.sent < c.in.requested {
 		l.sending = true
 		c.send(l)
 	}
 	return more
 }
 
-func isCommit(f *frame) bool {
-	id, _, _ := wire.SplitMethod(f.Payload)
-	return f.Type == wire.FrameMethod && id == wire.IDTxCommit
+func isCommit(f *frame) bool { return f.id() == wire.IDTxCommit }
+
+// noteInput follows a frame that is about to enter the input log at an offset. c.mu is held.
+func (c *conn) noteInput(f *frame, offset uint64) {
+	if c.closeFrame != nil || c.over {
+		return
+	}
+	id := f.id()
+	if id == 0 {
+		c.in.noteContent(&f.Frame, offset+uint64(len(f.raw)))
+		return
+	}
+	c.in.abandonContent(f.Channel)
+	c.channels.noteInput(f.Channel, id, f.Payload[4:], offset, c.in.first)
+	if (id == wire.IDBasicCancel || id == wire.IDChannelClose) && !c.outage.IsZero() {
+		c.in.cancelled = offset + uint64(len(f.raw))
+	}
+	if id == wire.IDBasicConsume {
+		c.noteConsumer(f.Payload[4:])
+	}
+}
+
+func (c *conn) noteConsumer(args []byte) {
+	if !c.consumes {
+		c.consumes = true
+		c.s.memory.consumers.Add(1)
+	}
+	var m wire.BasicConsume
+	if m.Decode(args) == nil && m.NoAck {
+		c.autoAcks = true
+		if tcp, ok := c.app.Conn.(*net.TCPConn); ok {
+			_ = tcp.SetWriteBuffer(autoAckSocketBytes) // fails only for a closed socket
+		}
+	}
 }
 
 // isInput reports whether a frame belongs in the input log. c.mu is held.
@@ -146,23 +193,35 @@ func (c *conn) awaitRoom() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for !c.over && c.closeFrame == nil && c.inputFull() {
-		if !c.in.full {
-			c.in.full = true
-			c.changed.Broadcast()
-		}
+		c.setInputFull(true)
 		c.changed.Wait()
 	}
-	c.in.full = false
+	c.admitLargeInput()
+	c.setInputFull(false)
 	return !c.over
+}
+
+// setInputFull records whether the application is read. c.mu is held.
+func (c *conn) setInputFull(full bool) {
+	if c.in.full != full {
+		c.in.full = full
+		c.in.freed = time.Now()
+		c.reviewReservations()
+		c.changed.Broadcast()
+	}
 }
 
 func (c *conn) inputFull() bool {
 	window := uint64(windowBytes)
-	if c.s.buffered.Load() > c.s.o.MemoryLimit {
+	if c.s.memory.full() {
 		window = smallWindowBytes
 	}
+	if c.finished { // the rest of the socket's input joins the rescue
+		return c.in.end-c.mark.Read >= 2*window
+	}
+	unreported := c.listens() && c.mark.Received-c.out.written >= unreportedOutput
 	return c.in.end-c.mark.Read >= window || c.in.methodsAfter(c.mark.Read) >= windowMethods ||
-		c.in.end-c.mark.Stored >= bufferBytes || c.mark.Received-c.out.taken.Received >= unreportedOutput
+		c.in.end-c.mark.Stored >= bufferBytes || unreported
 }
 
 // mayClose reports whether the node may get connection.close. If the reply to that is lost, only the marks
@@ -175,14 +234,14 @@ func (c *conn) mayClose() bool {
 	if c.out.blocked || time.Since(c.out.unblocked) < silenceTimeout {
 		taken = c.mark.Stored
 	}
-	return taken == c.in.end || (c.mark.Answered == c.in.end && c.lost == nil)
+	// The close would end the deliveries that the application has yet to take.
+	return c.isApplied(taken) && !(c.leased && c.out.writing)
 }
 
-// receipt returns the receipt that the node should have. c.mu is held.
-func (c *conn) receipt() exact.Receipt {
-	r := c.out.taken
-	r.Closing = c.closeFrame != nil || c.lost != nil
-	return r
+// isApplied reports whether the input ends at an offset, or else with requests that needed no log entry. c.mu is held.
+func (c *conn) isApplied(offset uint64) bool {
+	answered := c.mark.Answered == c.in.end && c.lost == nil && c.mark.Stored >= c.hello.RedoEnd
+	return offset == c.in.end || answered
 }
 
 // sendLater is send for a goroutine that must not wait for the node. c.mu is held.
@@ -203,7 +262,7 @@ func (c *conn) sendLater() {
 // the writes.
 func (c *conn) send(l *link) {
 	for first := true; c.link == l && l.broken == nil && !c.over; first = false {
-		if !first && l.sent == c.in.end && c.closeFrame == nil && !c.receiptDue(l) {
+		if !first && l.sent >= max(c.in.requested, l.backlog) && c.closeFrame == nil && c.listens() && !c.receiptDue(l) {
 			break
 		}
 		frames := c.nextWrite(l)
@@ -224,14 +283,12 @@ func (c *conn) send(l *link) {
 
 // nextWrite returns the frames that are due for a node. c.mu is held.
 func (c *conn) nextWrite(l *link) (frames net.Buffers) {
-	if r := c.receipt(); !l.closeSent && (r != l.receipt || !l.receipted) {
-		frames = append(frames, exact.Append(make([]byte, 0, 32), &r))
-		l.receipt = r
-		l.receipted = true
-		c.out.unreportedBytes = 0
-	}
 	from := l.sent
+	if from < c.in.requested || !l.receipted { // a request is answered early only after the receipt of earlier replies
+		frames = c.appendReceipt(frames, l)
+	}
 	frames, l.sent = c.in.appendFrom(frames, from, writeBytes)
+	frames = c.appendReceipt(frames, l)
 	if !l.closeSent && l.sent == c.in.end && c.mayClose() {
 		frames = append(frames, c.closeFrame)
 		l.closeSent = true
@@ -245,4 +302,16 @@ func (c *conn) nextWrite(l *link) (frames net.Buffers) {
 		frames = append(frames[:0], bytes.Join(frames, nil))
 	}
 	return frames
+}
+
+// appendReceipt appends a receipt if the node's last one is outdated. c.mu is held.
+func (c *conn) appendReceipt(frames net.Buffers, l *link) net.Buffers {
+	r := c.receipt(l)
+	if l.closeSent || (r == l.receipt && l.receipted) {
+		return frames
+	}
+	l.receipt = r
+	l.receipted = true
+	c.out.unreportedBytes = 0
+	return append(frames, exact.Append(make([]byte, 0, 48), new(r)))
 }

@@ -2,9 +2,11 @@ package sidecar
 
 import (
 	"bytes"
+	"iter"
 	"net"
 	"sort"
 	"sync/atomic"
+	"time"
 )
 
 // chunkOverhead is about the memory of a chunk beyond its frames.
@@ -17,8 +19,14 @@ type inputLog struct {
 	first, end uint64 // the offsets that chunks covers
 	methods    uint64 // the method frames before end
 	published  uint64 // the end of the last content header or commit
+	cancelled  uint64 // the end of the last cancel or channel.close that has had to wait for a node
+	requested  uint64 // the end of the application's last frame; only the node's notes follow
 	total      *atomic.Int64
-	full       bool // the application is not read
+
+	full    bool      // the application is not read
+	freed   time.Time // when full last changed
+	large   []largeMessage
+	waiting reservation
 }
 
 // chunk has whole frames, and never changes.
@@ -31,8 +39,11 @@ type chunk struct {
 func (x *chunk) end() uint64 { return x.offset + uint64(len(x.frames)) }
 
 // add appends a copy of frames.
-func (l *inputLog) add(frames []byte, methods int) {
-	l.chunks = append(l.chunks, chunk{l.end, l.methods, bytes.Clone(frames)})
+func (l *inputLog) add(frames []byte, methods int) { l.keep(bytes.Clone(frames), methods) }
+
+// keep is add without the copy.
+func (l *inputLog) keep(frames []byte, methods int) {
+	l.chunks = append(l.chunks, chunk{l.end, l.methods, frames})
 	l.end += uint64(len(frames))
 	l.methods += uint64(methods)
 	l.total.Add(int64(len(frames) + chunkOverhead))
@@ -41,6 +52,19 @@ func (l *inputLog) add(frames []byte, methods int) {
 // after returns the chunks that end after an offset.
 func (l *inputLog) after(offset uint64) []chunk {
 	return l.chunks[sort.Search(len(l.chunks), func(i int) bool { return l.chunks[i].end() > offset }):]
+}
+
+// framesFrom yields the frames that begin at or after an offset, with their offsets.
+func (l *inputLog) framesFrom(start uint64) iter.Seq2[uint64, *frame] {
+	return func(yield func(uint64, *frame) bool) {
+		for _, x := range l.after(start) {
+			for at, f := range framesOf(x.frames) {
+				if offset := x.offset + uint64(at); offset >= start && !yield(offset, f) {
+					return
+				}
+			}
+		}
+	}
 }
 
 // methodsAfter returns an upper bound of the method frames after an offset.

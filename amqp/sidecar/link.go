@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	// silenceTimeout is the time after which a silent node counts as lost. A node sends a frame every second.
+	// silenceTimeout limits a connect, and a node's silence in a handshake, on a path that is not known to be slow.
 	silenceTimeout = 3 * time.Second
 	// handshakeTimeout limits each step of a handshake. A login may wait for an identity provider.
 	handshakeTimeout = 15 * time.Second
@@ -38,45 +38,52 @@ var errLooksLocal = errors.New("the application is on another host, but would lo
 // link is a connection to a node.
 type link struct {
 	socket
-	node   *node
-	tcp    net.Conn // closing this one never blocks
-	unbind func() bool
+	node    *node
+	tcp     net.Conn // closing this one never blocks
+	unbind  func() bool
+	dialed  time.Time
+	timeout time.Duration // see silenceTimeout
 
-	// greet sets these.
-	start       []byte // the frame connection.start
-	capable     bool   // the node has the exact resume
+	// The handshake sets these.
+	greeting
+	deployment  string
+	version     int32 // of the exact resume
+	capable     bool  // the node has the exact resume
 	unavailable bool
 
 	// conn.mu guards these.
-	sent      uint64 // the offset of the input up to which writes have begun
-	receipt   exact.Receipt
-	receipted bool // a receipt has been sent
-	beat      bool // a heartbeat is due
-	sending   bool
-	closeSent bool
-	lastWrite time.Time
-	broken    error
+	sent       uint64 // the offset of the input up to which writes have begun
+	backlog    uint64 // the end of the input when the link was adopted
+	creditFrom time.Time
+	receipt    exact.Receipt
+	receipted  bool // a receipt has been sent
+	beat       bool // a heartbeat is due
+	sending    bool
+	closeSent  bool
+	lastWrite  time.Time
+	broken     error
 }
 
 // connect dials a node, for an application on this host or on another. The link is closed when ctx ends.
-func (s *Sidecar) connect(ctx context.Context, n *node, local bool) (*link, error) {
-	host, _, _ := net.SplitHostPort(n.address)
-	l, err := s.connectAs(ctx, n, host, local)
+func (s *Sidecar) connect(ctx context.Context, n *node, local bool, timeout time.Duration) (*link, error) {
+	host, _, _ := net.SplitHostPort(n.name)
+	l, err := s.connectAs(ctx, n, host, local, timeout)
 	if _, wrongName := errors.AsType[x509.HostnameError](err); wrongName && !n.configured {
-		return s.connectAs(ctx, n, s.nodes.configuredHost, local) // all nodes may share a certificate for that name
+		return s.connectAs(ctx, n, s.nodes.configuredHost, local, timeout) // all nodes may share a certificate for that name
 	}
 	return l, err
 }
 
-func (s *Sidecar) connectAs(ctx context.Context, n *node, name string, local bool) (*link, error) {
-	limited, cancel := context.WithTimeout(ctx, silenceTimeout)
+func (s *Sidecar) connectAs(ctx context.Context, n *node, name string, local bool, timeout time.Duration) (*link, error) {
+	limited, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
+	dialed := time.Now()
 	nc, err := s.o.DialContext(limited, "tcp", n.address)
 	if err != nil {
 		return nil, err
 	}
-	l := &link{socket: socket{Conn: nc}, node: n, tcp: nc}
-	l.unbind = context.AfterFunc(ctx, func() { _ = nc.Close() })
+	l := &link{socket: socket{Conn: nc}, node: n, tcp: nc, timeout: timeout, dialed: dialed}
+	l.bind(ctx)
 	switch {
 	case s.leadsToItself(nc):
 		err = errors.New("this is the sidecar's own address")
@@ -104,6 +111,14 @@ func (s *Sidecar) connectAs(ctx context.Context, n *node, name string, local boo
 	return l, nil
 }
 
+// bind makes the link end with ctx, instead of with an earlier context.
+func (l *link) bind(ctx context.Context) {
+	if l.unbind != nil {
+		l.unbind()
+	}
+	l.unbind = context.AfterFunc(ctx, func() { _ = l.tcp.Close() })
+}
+
 func (l *link) close() {
 	l.unbind()
 	_ = l.tcp.Close()
@@ -114,7 +129,7 @@ func (l *link) greet() error {
 	if err := l.put([]byte(header091)); err != nil {
 		return err
 	}
-	f, err := l.next(silenceTimeout)
+	f, err := l.next(l.timeout)
 	var start wire.ConnectionStart
 	if _, malformed := errors.AsType[*wire.FrameError](err); malformed || (err == nil && !f.decode(&start)) {
 		return errors.New("the server does not speak AMQP 0-9-1: check the port, and whether it needs amqps://")
@@ -122,9 +137,13 @@ func (l *link) greet() error {
 	if err != nil {
 		return err
 	}
-	l.start = bytes.Clone(f.raw)
+	l.greeting.start = bytes.Clone(f.raw)
 	properties, _ := message.ParseTable(start.ServerProperties) // a malformed table announces nothing
-	_, l.capable = properties.Get(exact.PropertyVersion)
+	version, capable := properties.Get(exact.PropertyVersion)
+	l.capable = capable
+	l.version, _ = version.(int32)
+	deployment, _ := properties.Get(exact.PropertyDeployment)
+	l.deployment, _ = deployment.(string)
 	_, l.unavailable = properties.Get(exact.PropertyUnavailable)
 	if _, ours := properties.Get("understudy"); !ours && !l.node.configured {
 		return errors.New("another product has this address now")

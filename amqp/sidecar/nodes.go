@@ -6,12 +6,13 @@ import (
 	"errors"
 	"math/rand/v2"
 	"net"
+	"net/netip"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
-	"github.com/understudy-mq/understudy/internal/panics"
+	"github.com/understudy-mq/understudy/internal/dialer"
 )
 
 const (
@@ -21,6 +22,8 @@ const (
 	askPause = 5 * time.Second
 	// learnedNodes is the number of announced addresses that are kept.
 	learnedNodes = 64
+	// withdrawnWait is how long an address that does not answer is kept after its last announcement.
+	withdrawnWait = 24 * time.Hour
 )
 
 var (
@@ -30,15 +33,26 @@ var (
 
 // node is an address at which a broker may serve.
 type node struct {
-	address    string
-	configured bool // it is from Options.URLs
+	name       string // HOST:PORT, as it was configured or announced
+	address    string // one of the name's addresses, or the name itself
+	unresolved bool   // the node only stands for its name until the first lookup
+	configured bool   // it is from Options.URLs
 
 	// nodes.mu guards these.
-	up       bool // nothing speaks against connecting
-	problem  error
-	failedAt time.Time
-	probing  bool
-	probeAt  time.Time
+	up        bool // nothing speaks against connecting
+	problem   error
+	failedAt  time.Time
+	silences  int           // timeouts since the node was last up
+	delay     time.Duration // from the dial to the last greeting
+	announced time.Time
+
+	greeted    bool // deployment is valid
+	greetedAt  time.Time
+	deployment string
+
+	probing, probingLong, lookingUp bool
+	probeAt, lookedUp               time.Time
+
 	asking   bool // one connection may log in although the node is unavailable
 	askAt    time.Time
 	refusing map[string]time.Time // by vhost: when the next connection may try
@@ -49,31 +63,49 @@ type node struct {
 type nodes struct {
 	s              *Sidecar
 	configuredHost string
-	probes         sync.WaitGroup
+	resolver       *dialer.Dialer // nil if Options.DialContext resolves names
+	tasks          sync.WaitGroup
 
-	mu      sync.Mutex
-	closed  bool
-	all     []*node
-	changed chan struct{} // closed and replaced when a node becomes usable
+	mu          sync.Mutex
+	closed      bool
+	all         []*node
+	changed     chan struct{} // closed and replaced when a node becomes usable
+	keepsUp     bool
+	outageSince time.Time // zero while a node serves
+	deployments
 }
 
 func newNodes(s *Sidecar, addresses []string) *nodes {
 	x := &nodes{s: s, changed: make(chan struct{})}
 	x.configuredHost, _, _ = net.SplitHostPort(addresses[0])
+	if s.o.LookupHost != nil {
+		x.resolver = dialer.New(dialer.Options{Lookup: s.o.LookupHost})
+	}
 	for _, address := range addresses {
-		x.all = append(x.all, &node{address: address, configured: true, up: len(addresses) == 1})
+		n := x.add(address)
+		n.configured = true
+		n.up = len(addresses) == 1 && !n.unresolved
 	}
 	return x
 }
 
+func (x *nodes) add(name string) *node {
+	host, _, _ := net.SplitHostPort(name)
+	_, err := netip.ParseAddr(host)
+	n := &node{name: name, address: name, unresolved: err != nil && host != "" && x.resolver != nil, announced: time.Now()}
+	x.all = append(x.all, n)
+	return n
+}
+
 // choose returns a node to try, or nil after a short wait. If the caller logs in, the node may be an
 // unavailable one that can name others.
-func (x *nodes) choose(ctx context.Context, vhost string, logsIn bool) *node {
+func (x *nodes) choose(ctx context.Context, w wish, logsIn bool) *node {
 	x.mu.Lock()
-	n := x.best(vhost)
+	n := x.best(w)
 	if n == nil {
-		x.probeAll()
-		n = x.worthATry(vhost, logsIn)
+		x.noteOutage(true)
+		x.probeAll(w)
+		n = x.worthATry(w, logsIn)
 	}
 	changed := x.changed
 	x.mu.Unlock()
@@ -87,26 +119,88 @@ func (x *nodes) choose(ctx context.Context, vhost string, logsIn bool) *node {
 	return n
 }
 
+// suits reports whether nothing speaks against a node for a connection, apart from its vhost. x.mu is held.
+func (x *nodes) suits(w wish, n *node) bool {
+	return n.up && (!n.greeted || x.fits(w, n, n.deployment))
+}
+
 // best returns a random node without a known problem, preferably a configured one.
-func (x *nodes) best(vhost string) (best *node) {
-	count := 0
-	for _, n := range x.all { // the configured ones come first
-		if _, refuses := n.refusing[vhost]; !n.up || refuses || (best != nil && best.configured && !n.configured) {
-			continue
+func (x *nodes) best(w wish) (best *node) {
+	for _, configured := range []bool{true, false} {
+		count := 0
+		for _, n := range x.all {
+			if _, refuses := n.refusing[w.vhost]; refuses || n.configured != configured || !x.suits(w, n) {
+				continue
+			}
+			count++
+			if rand.IntN(count) == 0 {
+				best = n
+			}
 		}
-		count++
-		if rand.IntN(count) == 0 {
-			best = n
+		if best != nil {
+			break
 		}
 	}
 	return best
 }
 
+// noteOutage records whether the sidecar has looked for a node in vain. x.mu is held.
+func (x *nodes) noteOutage(inVain bool) {
+	if !inVain {
+		if x.s.Stats().Waiting == 0 {
+			x.outageSince = time.Time{}
+		}
+		return
+	}
+	if x.outageSince.IsZero() {
+		x.outageSince = time.Now()
+	}
+	if x.missedSince.IsZero() && x.best(wish{deployment: x.known}) == nil {
+		x.missedSince = time.Now()
+	}
+}
+
+// outage returns the time for which no node has served.
+func (x *nodes) outage() time.Duration {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if x.outageSince.IsZero() {
+		return 0
+	}
+	return time.Since(x.outageSince)
+}
+
+// timeout returns the silence that a node is allowed in a handshake.
+func (x *nodes) timeout(n *node) time.Duration {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	return silenceTimeout + 2*n.delay
+}
+
+// isSilent reports whether a node has stopped answering, and has it probed for the next call.
+func (x *nodes) isSilent(n *node) bool {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.startProbe(n)
+	return !n.up && isTimeout(n.problem)
+}
+
+// suspect is failed for a problem that began at a time. It is ignored if the node has greeted since, because many
+// connections notice one silence, each in its own time.
+func (x *nodes) suspect(n *node, problem error, since time.Time) {
+	x.mu.Lock()
+	outdated := isTimeout(problem) && n.greetedAt.After(since) && time.Since(n.greetedAt) < time.Second+n.delay
+	x.mu.Unlock()
+	if !outdated {
+		x.failed(n, problem)
+	}
+}
+
 // worthATry returns the refusing node whose next try is most overdue, and schedules the try after that.
-func (x *nodes) worthATry(vhost string, logsIn bool) (due *node) {
-	now := time.Now()
+func (x *nodes) worthATry(w wish, logsIn bool) (due *node) {
+	now, vhost := time.Now(), w.vhost
 	for _, n := range x.all {
-		if n.up && !n.refusing[vhost].After(now) && (due == nil || n.refusing[vhost].Before(due.refusing[vhost])) {
+		if x.suits(w, n) && !n.refusing[vhost].After(now) && (due == nil || n.refusing[vhost].Before(due.refusing[vhost])) {
 			due = n
 		}
 		answers := !n.up && errors.Is(n.problem, errUnavailable) && now.Sub(n.failedAt) < 2*retryPause
@@ -120,40 +214,6 @@ func (x *nodes) worthATry(vhost string, logsIn bool) (due *node) {
 		due.refusing[vhost] = now.Add(2 * retryPause)
 	}
 	return due
-}
-
-// probeAll examines the doubtful nodes in parallel. x.mu is held.
-func (x *nodes) probeAll() {
-	for _, n := range x.all {
-		if x.closed || n.up || n.probing || time.Now().Before(n.probeAt) {
-			continue
-		}
-		n.probing = true
-		n.probeAt = time.Now().Add(retryPause)
-		x.probes.Go(func() {
-			defer x.update(func() { n.probing = false })
-			defer panics.Recover(x.s.o.Logger, panics.Connection, nil)
-			_ = x.probe(x.s.ctx, n) // it records the error
-		})
-	}
-}
-
-// probe returns nil if a node accepts connections, and records the result.
-func (x *nodes) probe(ctx context.Context, n *node) error {
-	l, err := x.s.connect(ctx, n, true)
-	if err == nil {
-		defer l.close()
-		err = l.greet()
-	}
-	if err == nil && l.unavailable {
-		err = errUnavailable
-	}
-	if err == nil {
-		x.served(n, "")
-	} else if ctx.Err() == nil {
-		x.failed(n, err)
-	}
-	return err
 }
 
 // usable reports whether a node that choose has returned is still worth a try.
@@ -178,15 +238,24 @@ func (x *nodes) update(change func()) {
 	change()
 }
 
-// served records that a node has accepted a connection to a vhost, or a probe if that is "".
-func (x *nodes) served(n *node, vhost string) {
+// served records that a link's node has accepted a connection to a vhost.
+func (x *nodes) served(l *link, vhost string) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
+	x.pin(l)
+	x.outageSince = time.Time{}
+	x.markUp(l.node, vhost)
+	x.background(&x.keepsUp, x.keepUp)
+}
+
+// markUp records that a node accepts connections, also to a vhost unless that is "". x.mu is held.
+func (x *nodes) markUp(n *node, vhost string) {
 	if _, refused := n.refusing[vhost]; n.up && !refused {
 		return
 	}
 	n.up = true
 	n.problem = nil
+	n.silences = 0
 	delete(n.refusing, vhost)
 	close(x.changed)
 	x.changed = make(chan struct{})
@@ -196,6 +265,9 @@ func (x *nodes) served(n *node, vhost string) {
 func (x *nodes) failed(n *node, problem error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
+	if isTimeout(problem) {
+		n.silences++
+	}
 	if n.up && isTimeout(problem) {
 		for _, other := range x.all {
 			other.up = false
@@ -230,16 +302,26 @@ func (x *nodes) learn(from *link, addresses []string) {
 		if x.s.o.NoDiscovery || err != nil || (onThisHost && !isLocal(from.RemoteAddr())) {
 			continue
 		}
-		at := slices.IndexFunc(x.all, func(n *node) bool { return n.address == address })
-		if at < 0 {
-			x.all = append(x.all, &node{address: address})
-		} else if n := x.all[at]; !n.configured {
-			x.all = append(slices.Delete(x.all, at, at+1), n)
+		known := false
+		for _, n := range x.all {
+			if n.name == address {
+				known = true
+				n.announced = time.Now()
+			}
+		}
+		if !known {
+			x.add(address)
 		}
 	}
-	if configured := len(x.s.o.URLs); len(x.all) > configured+learnedNodes {
-		x.all = slices.Delete(x.all, configured, len(x.all)-learnedNodes)
-	}
+	slices.SortStableFunc(x.all, func(a, b *node) int { return b.announced.Compare(a.announced) })
+	learned := 0
+	x.all = slices.DeleteFunc(x.all, func(n *node) bool {
+		if n.configured {
+			return false
+		}
+		learned++
+		return learned > learnedNodes || (time.Since(n.announced) > withdrawnWait && !x.suits(wish{}, n))
+	})
 }
 
 // problems describes why the nodes do not serve.
@@ -249,6 +331,9 @@ func (x *nodes) problems() string {
 	var list []string
 	for _, n := range x.all {
 		problem := cmp.Or(n.problem, errors.New("no answer yet"))
+		if n.up && !x.suits(wish{deployment: x.known}, n) {
+			problem = errStranger
+		}
 		if op, ok := errors.AsType[*net.OpError](problem); ok { // omits the addresses
 			problem = op.Err
 		}
@@ -260,7 +345,10 @@ func (x *nodes) problems() string {
 // close waits for the probes, whose context has ended.
 func (x *nodes) close() {
 	x.update(func() { x.closed = true })
-	x.probes.Wait()
+	x.tasks.Wait()
+	if x.resolver != nil {
+		x.resolver.Close()
+	}
 }
 
 func isTimeout(err error) bool {

@@ -32,15 +32,22 @@ type Options struct {
 	TLS *tls.Config
 	// RootCAs, unless it is nil, replaces TLS.RootCAs for each connection, so that the authorities can change.
 	RootCAs func() *x509.CertPool
-	// OutageTimeout is how long a connection waits for a node before it is closed.
+	// OutageTimeout is how long an application waits for a node before its connection is closed. Its publishes
+	// wait for as long as the sidecar runs.
 	OutageTimeout time.Duration
-	// MemoryLimit limits the input that all connections keep for resending, in bytes. Beyond it, the sidecar
-	// stops keeping publishes for an asynchronous standby, and slows the publishers down.
+	// MemoryLimit limits the input and output that all connections buffer, in bytes. Beyond it, the sidecar
+	// stops keeping publishes for an asynchronous standby, and slows publishers and deliveries down.
 	MemoryLimit int64
 	// DialContext connects to a node. nil uses TCP.
 	DialContext func(ctx context.Context, network, address string) (net.Conn, error)
 	// Logger gets a line for each failover and each problem. nil means slog.Default().
 	Logger *slog.Logger
+	// LookupHost returns the IP addresses of a name, each of which counts as a node. nil uses the system's resolver,
+	// or leaves names to DialContext if that is set.
+	LookupHost func(ctx context.Context, host string) ([]string, error)
+	// LongJobs keeps the connection of an application on this host while its socket is open, even if the
+	// application misses its heartbeats.
+	LongJobs bool
 }
 
 // complete checks the options, fills in the defaults, and returns the addresses of the URLs.
@@ -73,6 +80,9 @@ func (o *Options) complete() (addresses []string, err error) {
 	o.Logger = cmp.Or(o.Logger, slog.Default())
 	if o.DialContext == nil {
 		o.DialContext = new(net.Dialer).DialContext
+		if o.LookupHost == nil {
+			o.LookupHost = net.DefaultResolver.LookupHost
+		}
 	}
 	return addresses, nil
 }

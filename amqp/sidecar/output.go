@@ -3,269 +3,169 @@ package sidecar
 import (
 	"bytes"
 	"net"
+	"slices"
 	"time"
 
 	"github.com/understudy-mq/understudy/amqp/internal/exact"
 	"github.com/understudy-mq/understudy/amqp/v091/wire"
 )
 
-// This file carries frames from the node to the application.
+// This file writes frames to the application, and tells the node how far that has got.
 
 const (
 	// A receipt travels alone after this much output. Otherwise it waits for input, or for the next tick.
 	receiptOutput = 1024
 	receiptBytes  = 1 << 20
 	// queuedBytes is the output for a slow application at which the node is no longer read. Only streams, gets
-	// and returns can reach it, because other deliveries wait for receipts.
+	// and returns can reach it, because other deliveries need credit.
 	queuedBytes = 24 << 20
 	// directWriteTimeout is the longest that the node's reader waits for the application's socket.
 	directWriteTimeout = 5 * time.Millisecond
-	// memosBytes limits the state that the sidecar keeps for a node.
-	memosBytes = 16 << 20
+	// streamTags is the first delivery tag of a stream's messages.
+	streamTags = 3 << 51
 )
+
+// position is a place in the node's output, from a mark.
+type position struct{ received, answered uint64 }
+
+// batch is the frames up to a mark, or a frame of the sidecar's own.
+type batch struct {
+	pieces   net.Buffers // each has whole frames
+	bytes    int
+	written  int
+	reserved int64 // of memory.largeOutput
+	end      position
+}
+
+// add appends frames, and keeps the slice.
+func (b *batch) add(frames []byte, m *memory) {
+	if len(frames) > 0 {
+		b.pieces = append(b.pieces, frames)
+		b.bytes += len(frames)
+		m.output.Add(int64(len(frames)))
+	}
+}
+
+// deliveries returns the number of queues' messages that were written completely.
+func (b *batch) deliveries() (count uint32) {
+	rest, delivers, missing := b.written, false, uint64(0)
+	for _, piece := range b.pieces {
+		for _, f := range framesOf(piece[:min(len(piece), max(rest, 0))]) {
+			switch f.Type {
+			case wire.FrameMethod:
+				var m wire.BasicDeliver
+				ofQueue := f.id() == wire.IDBasicDeliver && m.Decode(f.Payload[4:]) == nil && m.DeliveryTag < streamTags
+				delivers = ofQueue || f.id() == wire.IDBasicGetOk
+				continue
+			case wire.FrameHeader:
+				missing = bodySize(&f.Frame)
+			default:
+				missing -= uint64(len(f.Payload))
+			}
+			if delivers && missing == 0 {
+				count++
+			}
+		}
+		rest -= len(piece)
+	}
+	return count
+}
 
 // output has the frames that wait for the application.
 type output struct {
-	queued    net.Buffers
-	bytes     int // queued or being written
+	queued    []*batch // the first may be being written
+	bytes     int
 	writing   bool
+	waiting   reservation
 	failed    time.Time // when a write failed
-	blocked   bool      // the application has had connection.blocked
-	unblocked time.Time // when that ended
 	lastWrite time.Time
 
-	taken           exact.Receipt // of the output whose write has begun
+	blocked     bool      // the application has had the node's connection.blocked
+	unblocked   time.Time // when that ended
+	blockedHere bool      // it has had the sidecar's
+
+	progress
 	unreportedBytes int
 }
 
-// scan is the state of reading one link. The frames for the application are gathered at the start of the read
-// buffer. They are passed on only when a mark has completed them, because the next node sends the others again.
-type scan struct {
-	marked, gathered, parsed int // lengths within the unread bytes
-
-	mark        exact.Mark
-	hasMark     bool
-	blocked     bool // as of the gathered frames
-	markBlocked bool // as of the mark
-	lost        string
-	closure     closure
+// progress says how much of the node's output the application has.
+type progress struct {
+	taken      position // of the output whose write has begun
+	written    uint64   // position.received of the output whose write is complete
+	deliveries uint32   // those after written that a failed write has completed
+	dropped    bool     // some frames were never written
 }
 
-// readNode passes a node's frames to the application, and returns why the link has ended.
-func (c *conn) readNode(l *link) error {
-	x := &scan{mark: c.mark, blocked: c.out.blocked}
-	for {
-		b := l.unread()
-		err := c.scanFrames(l, x, b)
-		if x.hasMark {
-			if wrong := c.takeMark(l, x, b[:x.marked]); wrong != nil {
-				return wrong
-			}
-		}
-		if err != nil {
-			return err
-		}
-		rest := x.gathered - x.marked
-		if x.gathered != x.parsed {
-			copy(b[x.parsed-rest:], b[x.marked:x.gathered])
-		}
-		l.consume(x.parsed - rest)
-		x.marked = 0
-		x.gathered = rest
-		x.parsed = rest
-		x.hasMark = false
-		if len(l.unread()) > bufferBytes {
-			return c.badNode(l, "too much output without a mark")
-		}
-		if err := l.fill(silenceTimeout); err != nil {
-			return err
-		}
+// rewind forgets the positions beyond received, which a promotion has lost.
+func (o *output) rewind(received uint64) {
+	if o.written >= received {
+		o.written = received
+		o.deliveries = 0
 	}
-}
-
-func (c *conn) badNode(l *link, problem string) error {
-	return c.reportLost("the node " + l.node.address + " has broken the protocol: " + problem)
-}
-
-// scanFrames parses the new frames of b.
-func (c *conn) scanFrames(l *link, x *scan, b []byte) error {
-	var f frame
-	for {
-		complete, err := f.parse(b[x.parsed:], bufferBytes)
-		if err != nil {
-			return c.badNode(l, err.Error())
-		}
-		if !complete {
-			return nil
-		}
-		forwards := f.Channel != 0
-		if !forwards {
-			forwards, err = c.scanConnectionFrame(l, x, f)
-		}
-		if err != nil {
-			return err
-		}
-		if forwards && x.gathered != x.parsed {
-			copy(b[x.gathered:], f.raw)
-		}
-		if forwards {
-			x.gathered += len(f.raw)
-		}
-		x.parsed += len(f.raw)
-	}
-}
-
-// scanConnectionFrame handles a frame on channel 0, and reports whether it is for the application.
-func (c *conn) scanConnectionFrame(l *link, x *scan, f frame) (forwards bool, err error) {
-	if kind := exact.KindOf(&f.Frame); kind != exact.KindNone {
-		if !c.scanExtension(l, x, kind, &f.Frame) {
-			x.hasMark = false
-			return false, c.badNode(l, "a malformed frame")
-		}
-		return false, nil
-	}
-	switch id := f.method(); id {
-	case wire.IDConnectionClose:
-		if !f.decode(&x.closure.ConnectionClose) {
-			return false, c.badNode(l, "a malformed close")
-		}
-		return false, &x.closure
-	case wire.IDConnectionCloseOk:
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		if !l.closeSent {
-			return false, c.badNode(l, "a reply to no close")
-		}
-		return false, errClosed
-	case wire.IDConnectionBlocked, wire.IDConnectionUnblocked:
-		x.blocked = id == wire.IDConnectionBlocked
-	}
-	return f.Type != wire.FrameHeartbeat, nil
-}
-
-// scanExtension reports false for a malformed frame. It ignores the kinds of later versions.
-func (c *conn) scanExtension(l *link, x *scan, kind exact.Kind, f *wire.Frame) (ok bool) {
-	switch kind {
-	case exact.KindMark:
-		x.hasMark = true
-		x.marked = x.gathered
-		x.markBlocked = x.blocked
-		return exact.Decode(f, &x.mark) && c.keepMemos(x.mark.Memos)
-	case exact.KindHosts:
-		var hosts exact.Hosts
-		ok = exact.Decode(f, &hosts)
-		c.s.nodes.learn(l, hosts.Addresses)
-		return ok
-	case exact.KindLost:
-		notice := exact.Notice{Of: kind}
-		ok = exact.Decode(f, &notice)
-		x.lost = notice.Reason
-		return ok
-	case exact.KindRetry:
-		x.closure.resumable = true
-	}
-	return true
-}
-
-// keepMemos reports false if the memos take too much memory.
-func (c *conn) keepMemos(memos []exact.Memo) bool {
-	for _, m := range memos {
-		old, known := c.memos[m.Key]
-		if known {
-			c.memoBytes -= cap(old) + chunkOverhead
-			delete(c.memos, m.Key)
-		}
-		if len(m.Data) > 0 {
-			data := append(old[:0], m.Data...)
-			c.memos[m.Key] = data
-			c.memoBytes += cap(data) + chunkOverhead
-		}
-	}
-	clear(memos) // they refer to the read buffer
-	return c.memoBytes <= memosBytes
-}
-
-// takeMark records the last mark, and passes on the frames before it.
-func (c *conn) takeMark(l *link, x *scan, frames []byte) error {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	m := &x.mark
-	if m.Read > l.sent || m.Stored > m.Read || m.Replicated > m.Stored || m.Answered > c.in.end || m.Received < c.mark.Received {
-		return c.badNode(l, "an impossible mark")
-	}
-	if m.Read > c.mark.Read || m.Stored > c.mark.Stored {
-		c.progressed = time.Now()
-	}
-	c.mark = *m
-	c.mark.Memos = nil
-	if c.out.blocked && !x.markBlocked {
-		c.out.unblocked = time.Now()
-	}
-	c.out.blocked = x.markBlocked
-	c.passed += len(frames)
-	c.dropInput()
-	c.write(frames)
-	if x.lost != "" {
-		c.recoverInput(x.lost)
-	}
-	if c.lost != nil && m.Read >= c.lostFrom {
-		c.dismiss(c.lost.frame())
-	}
-	c.endWatch()
-	if c.mayClose() && !l.closeSent {
-		c.sendLater()
-	}
-	c.changed.Broadcast()
-	for !c.over && l.broken == nil && c.outputFull() {
-		c.changed.Wait()
-	}
-	return nil
-}
-
-// dropInput frees the input that no node can need again. c.mu is held.
-func (c *conn) dropInput() {
-	c.in.dropBefore(c.mark.Replicated)
-	if c.s.buffered.Load() > c.s.o.MemoryLimit && c.in.dropBefore(c.mark.Stored) {
-		c.s.report.overflow()
+	o.taken.received = min(o.taken.received, received)
+	for _, b := range o.queued {
+		b.end.received = min(b.end.received, received)
 	}
 }
 
 // outputFull reports whether the node is not read. An application may read only once its publishes are
 // written, so the marks that make room for those must still arrive. c.mu is held.
 func (c *conn) outputFull() bool {
-	return c.out.bytes >= bufferBytes || (c.out.bytes >= queuedBytes && !c.in.full)
+	limit := queuedBytes
+	if m := c.s.memory; m.output.Load() > m.limit/2 {
+		limit = 4 * smallCreditBytes
+	}
+	return c.out.bytes >= bufferBytes || (c.out.bytes >= limit && !c.in.full)
 }
 
 // listens reports whether the application still gets frames. c.mu is held.
-func (c *conn) listens() bool {
-	return c.dismissed.IsZero() && c.left.IsZero() && c.out.failed.IsZero()
+func (c *conn) listens() bool { return c.dismissed.IsZero() && !c.isGone() }
+
+func (c *conn) isGone() bool { return c.isHeadless || !c.left.IsZero() || !c.out.failed.IsZero() }
+
+// write passes the frames before the last mark to the application: first those of earlier, which it takes over.
+// c.mu is held, and released during the write.
+func (c *conn) write(earlier *batch, frames []byte) {
+	o := &c.out
+	end := position{c.mark.Received, c.mark.Answered}
+	if !c.listens() {
+		o.dropped = o.dropped || earlier.bytes+len(frames) > 0
+		c.s.memory.release(earlier)
+		return
+	}
+	if !o.writing && earlier.bytes == 0 {
+		c.s.memory.release(earlier)
+		c.writeDirectly(frames, end)
+		return
+	}
+	b := *earlier
+	*earlier = batch{}
+	b.add(bytes.Clone(frames), c.s.memory)
+	b.end = end
+	c.queueBatch(&b)
 }
 
-// write passes frames to the application, and queues those that its socket does not take at once. c.mu is held,
-// and released during the write.
-func (c *conn) write(frames []byte) {
+// writeDirectly writes frames without a copy, and queues them if the socket does not take them at once.
+func (c *conn) writeDirectly(frames []byte, end position) {
 	o := &c.out
-	if !c.listens() {
-		return
+	o.taken = end
+	n := 0
+	if len(frames) > 0 {
+		now := time.Now()
+		o.lastWrite = now
+		o.writing = true
+		c.mu.Unlock()
+		_ = c.app.SetWriteDeadline(now.Add(directWriteTimeout)) // the write reports a closed socket
+		n, _ = c.app.Write(frames)                              // writeQueued meets any error but the timeout again
+		c.mu.Lock()
 	}
-	if o.writing {
-		c.queue(bytes.Clone(frames))
-		return
-	}
-	c.noteTaken(len(frames))
-	if len(frames) == 0 {
-		return
-	}
-	now := time.Now()
-	o.lastWrite = now
-	o.writing = true
-	c.mu.Unlock()
-	_ = c.app.SetWriteDeadline(now.Add(directWriteTimeout)) // the write reports a closed socket
-	n, _ := c.app.Write(frames)                             // writeQueued meets any error but the timeout again
-	c.mu.Lock()
-	if n < len(frames) {
-		o.queued = append(net.Buffers{bytes.Clone(frames[n:])}, o.queued...)
-		o.bytes += len(frames) - n
+	if n == len(frames) {
+		c.noteWritten(n)
+	} else {
+		b := &batch{written: n, end: end}
+		b.add(bytes.Clone(frames), c.s.memory)
+		o.queued = slices.Insert(o.queued, 0, b)
+		o.bytes += b.bytes
 	}
 	o.writing = len(o.queued) > 0
 	if o.writing {
@@ -273,14 +173,27 @@ func (c *conn) write(frames []byte) {
 	}
 }
 
-// queue passes frames to the application without waiting, and keeps the slice. c.mu is held.
-func (c *conn) queue(frames []byte) {
+// queue passes a frame of the sidecar's own to the application, without waiting. c.mu is held.
+func (c *conn) queue(frame []byte) {
+	if c.listens() {
+		b := &batch{end: position{c.mark.Received, c.mark.Answered}}
+		b.add(frame, c.s.memory)
+		c.queueBatch(b)
+	}
+}
+
+func (c *conn) queueBatch(b *batch) {
 	o := &c.out
-	if !c.listens() || len(frames) == 0 {
+	o.bytes += b.bytes
+	if last := len(o.queued) - 1; last > 0 && (o.queued[last].bytes < largeBytes || b.bytes == 0) {
+		joined := o.queued[last]
+		joined.pieces = append(joined.pieces, b.pieces...)
+		joined.bytes += b.bytes
+		joined.reserved += b.reserved
+		joined.end = b.end
 		return
 	}
-	o.queued = append(o.queued, frames)
-	o.bytes += len(frames)
+	o.queued = append(o.queued, b)
 	if !o.writing {
 		o.writing = true
 		c.spawn(c.writeQueued)
@@ -293,34 +206,114 @@ func (c *conn) writeQueued() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for len(o.queued) > 0 {
-		frames, size := o.queued, o.bytes
-		o.queued = nil
-		if c.listens() {
-			c.noteTaken(size)
+		b := o.queued[0]
+		if o.failed.IsZero() {
+			c.writeBatch(b)
 		}
-		c.mu.Unlock()
-		_, err := frames.WriteTo(c.app.Conn)
-		c.mu.Lock()
-		o.lastWrite = time.Now()
-		if err != nil {
-			o.failed = o.lastWrite
-		}
-		o.bytes -= size
+		o.queued = o.queued[1:]
+		o.bytes -= b.bytes
+		c.s.memory.release(b)
 		c.changed.Broadcast()
 	}
 	o.writing = false
+	if c.closeFrame != nil || !c.listens() { // the final receipt and the close have waited for this
+		c.sendLater()
+	}
 }
 
-// noteTaken records that the write of all output so far begins. c.mu is held.
-func (c *conn) noteTaken(size int) {
-	c.out.taken = exact.Receipt{Received: c.mark.Received, Answered: c.mark.Answered}
+// writeBatch writes the rest of a batch. c.mu is held, and released during the write.
+func (c *conn) writeBatch(b *batch) {
+	o := &c.out
+	o.taken = b.end
+	rest := slices.Clone(b.pieces)
+	if b.written > 0 {
+		rest[0] = rest[0][b.written:]
+	}
+	c.mu.Unlock()
+	n, err := rest.WriteTo(c.app.Conn)
+	c.mu.Lock()
+	b.written += int(n)
+	o.lastWrite = time.Now()
+	if err == nil {
+		c.noteWritten(b.bytes)
+		return
+	}
+	o.failed = o.lastWrite
+	o.dropped = true
+	if o.taken.received > o.written {
+		o.deliveries = b.deliveries()
+	}
+}
+
+// noteWritten records that the write of all taken output is complete. c.mu is held.
+func (c *conn) noteWritten(size int) {
+	c.out.written = c.out.taken.received
 	c.out.unreportedBytes += size
 	if c.link != nil && c.receiptDue(c.link) {
 		c.sendLater()
 	}
 }
 
+// receiptDue reports whether deliveries may wait for the next receipt. c.mu is held.
 func (c *conn) receiptDue(l *link) bool {
-	unreported := c.out.taken.Received - l.receipt.Received
-	return unreported >= receiptOutput || (unreported > 0 && c.out.unreportedBytes >= receiptBytes)
+	reported, limit := l.receipt.Received, receiptBytes
+	if c.leased {
+		reported = l.receipt.Written
+	}
+	if credit := int(l.receipt.Credit); c.consumes && credit > 0 {
+		limit = min(limit, credit/4)
+	} else if c.consumes && c.credit(l) > 0 {
+		return true
+	}
+	unreported := c.out.written - min(reported, c.out.written)
+	return unreported >= receiptOutput || (unreported > 0 && c.out.unreportedBytes >= limit)
+}
+
+// receipt returns the receipt that a link's node should have. c.mu is held.
+func (c *conn) receipt(l *link) exact.Receipt {
+	o := &c.out
+	r := exact.Receipt{Received: o.taken.received, Answered: o.taken.answered, Closing: c.closeFrame != nil || c.lost != nil}
+	if c.leased {
+		r.ReceiptV2 = exact.ReceiptV2{
+			Written: o.written, Credit: c.credit(l), Deliveries: o.deliveries,
+			Final: !c.listens() && !o.writing, Release: c.released, Clean: c.wantsOk,
+		}
+	}
+	return r
+}
+
+// credit returns the bytes of deliveries that a link's node may send ahead. c.mu is held.
+func (c *conn) credit(l *link) uint32 {
+	switch {
+	case !c.leased || !c.listens() || c.closeFrame != nil || c.lost != nil:
+		return 0
+	case l.sent < c.in.cancelled: // the library of a cancelled consumer would discard its messages
+		return 0
+	case !l.creditFrom.IsZero() && time.Now().Before(l.creditFrom):
+		return 0
+	case c.autoAcks:
+		return min(c.s.memory.credit(), autoAckCreditBytes)
+	case c.consumes:
+		return c.s.memory.credit()
+	}
+	return smallCreditBytes
+}
+
+// blockPublisher tells an application when an outage has kept its publishes for long. c.mu is held.
+func (c *conn) blockPublisher() {
+	o := &c.out
+	waits := overdue(c.outage, shortOutage) && c.in.published > c.mark.Stored
+	if waits && c.login.hearsBlocked && !o.blocked && !o.blockedHere {
+		o.blockedHere = true
+		c.queue(wire.AppendMethod(nil, 0, &wire.ConnectionBlocked{Reason: "sidecar: no node serves"}))
+	}
+}
+
+// endOutage reverses blockPublisher. c.mu is held.
+func (c *conn) endOutage() {
+	c.outage = time.Time{}
+	if c.out.blockedHere {
+		c.out.blockedHere = false
+		c.queue(wire.AppendMethod(nil, 0, &wire.ConnectionUnblocked{}))
+	}
 }

@@ -3,6 +3,7 @@ package sidecar
 import (
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -16,15 +17,16 @@ type Stats struct {
 	Unprotected int // forwarded unchanged
 	Waiting     int // for a node, to open or to resume
 
-	BufferedBytes int64 // input that is kept for resending
+	BufferedBytes int64 // input that is kept for resending, and output that applications have not read
 
 	// These count since the start.
-	Failovers uint64        // interruptions after which connections were resumed
+	Failovers uint64        // interruptions after which every application continued
 	Resumes   uint64        // connections that were resumed
-	Paused    time.Duration // the sum of the failovers' pauses
+	Paused    time.Duration // the sum of those failovers' pauses, each from the node's last frame
 	Lost      uint64        // connections that were closed because they could not be resumed exactly
 	Refused   uint64        // connections that were closed for bad input
 	Overflows uint64        // times that input for an asynchronous standby was dropped at the memory limit
+	Discarded uint64        // publishes that were given up before a node was known to have stored them
 }
 
 // Stats returns the sidecar's numbers.
@@ -32,13 +34,17 @@ func (s *Sidecar) Stats() Stats {
 	s.report.mu.Lock()
 	defer s.report.mu.Unlock()
 	stats := s.report.stats
-	stats.BufferedBytes = s.buffered.Load()
+	if s.memory != nil { // the zero Sidecar has none
+		stats.BufferedBytes = s.memory.used()
+	}
+	stats.Overflows = s.report.overflows.Load()
 	return stats
 }
 
 // report counts and logs.
 type report struct {
-	log *slog.Logger
+	log       *slog.Logger
+	overflows atomic.Uint64
 
 	mu     sync.Mutex
 	stats  Stats
@@ -52,7 +58,7 @@ type report struct {
 type failover struct {
 	began, ended    time.Time
 	cause, from, to string
-	resumed         int
+	resumed, lost   int
 }
 
 func (r *report) count(change func(*Stats)) {
@@ -81,16 +87,42 @@ func (r *report) warn(message, reason string, attributes ...any) {
 
 // overflow reports that input is dropped which a standby may not have.
 func (r *report) overflow() {
-	r.count(func(s *Stats) { s.Overflows++ })
+	r.overflows.Add(1)
 	r.warn("a promotion of the standby could now lose confirmed messages", "the standby is further behind than the memory limit allows")
 }
 
-// interrupt records that a connection has lost its node.
-func (r *report) interrupt(node string, cause error) {
+// discard reports publishes that the sidecar gives up. It logs every call, so that the numbers add up.
+func (r *report) discard(publishes uint64, reason, vhost string) {
+	if publishes > 0 {
+		r.count(func(s *Stats) { s.Discarded += publishes })
+		r.log.Error("discarded publishes", "publishes", publishes, "vhost", vhost, "reason", reason)
+	}
+}
+
+// lose reports a connection that is closed because of a failover.
+func (r *report) lose(reason, vhost string) {
+	r.count(func(s *Stats) {
+		s.Lost++
+		r.failover.lost++
+		r.failover.ended = time.Now()
+	})
+	r.warn("closing a connection that cannot be resumed exactly", reason, "vhost", vhost)
+}
+
+// resumed records that a connection has a new link.
+func (r *report) resumed() {
+	r.count(func(s *Stats) {
+		s.Resumes++
+		r.failover.ended = time.Now()
+	})
+}
+
+// interrupt records that a connection has had nothing from its node since a time.
+func (r *report) interrupt(node string, cause error, since time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.interrupted == 0 {
-		r.failover = failover{began: time.Now(), cause: cause.Error(), from: node}
+		r.failover = failover{began: since, cause: cause.Error(), from: node}
 	}
 	r.interrupted++
 }
@@ -100,21 +132,21 @@ func (r *report) endInterruption(node string) {
 	r.mu.Lock()
 	r.interrupted--
 	if node != "" {
-		r.stats.Resumes++
 		r.failover.resumed++
 		r.failover.to = node
-		r.failover.ended = time.Now()
 	}
 	f := r.failover
-	pause := f.ended.Sub(f.began)
-	hidden := r.interrupted == 0 && f.resumed > 0
+	over := r.interrupted == 0
+	hidden := over && f.resumed > 0 && f.lost == 0
 	if hidden {
 		r.stats.Failovers++
-		r.stats.Paused += pause
+		r.stats.Paused += f.ended.Sub(f.began)
 	}
 	r.mu.Unlock()
+	pause := f.ended.Sub(f.began).Round(time.Millisecond).String()
 	if hidden {
-		r.log.Info("hid a failover",
-			"connections", f.resumed, "pause", pause.Round(time.Millisecond).String(), "from", f.from, "to", f.to, "cause", f.cause)
+		r.log.Info("hid a failover", "connections", f.resumed, "pause", pause, "from", f.from, "to", f.to, "cause", f.cause)
+	} else if over && f.lost > 0 {
+		r.log.Warn("could not hide a failover", "closed", f.lost, "resumed", f.resumed, "pause", pause, "from", f.from, "cause", f.cause)
 	}
 }

@@ -24,31 +24,51 @@ const (
 
 // Sidecar carries the connections of applications to a cluster and its standby.
 type Sidecar struct {
-	o        Options
-	nodes    *nodes
-	closed   closedConns
-	report   report
-	buffered atomic.Int64  // bytes of all connections' input logs
-	resumes  chan struct{} // has an element for each resume in progress
+	o       Options
+	nodes   *nodes
+	closed  closedConns
+	report  report
+	logins  knownLogins
+	memory  *memory
+	resumes chan struct{} // has an element for each resume in progress
+
+	results       results
+	closedSockets closedSockets
+
+	released, parting atomic.Int64  // the connections with these flags of ending
+	unreplicated      atomic.Uint64 // the publishes that a standby may have lacked when the sidecar stopped
 
 	ctx     context.Context // ends when Shutdown returns or gives up
 	cancel  context.CancelFunc
 	serving sync.WaitGroup
 
-	mu          sync.Mutex
-	stopped     bool
-	listeners   []net.Listener
-	conns       map[*conn]bool
-	generations map[string]generation // by vhost
+	mu           sync.Mutex
+	stopped      bool
+	lastAccepted time.Time
+	listeners    []net.Listener
+	conns        map[*conn]bool
+	generations  map[string]generation // by vhost
 }
 
 // generation is the newest one that has served a vhost. Another cluster's vhost has another id.
 type generation struct {
-	vhostID string
-	number  uint64
+	deployment, vhostID string
+	number              uint64
 }
 
-// New returns a Sidecar. It connects to a node only when an application connects.
+// sameDeployment reports whether two ids may name one deployment, which gets its id when its upgrade is finalized.
+func sameDeployment(a, b string) bool { return a == b || a == "" || b == "" }
+
+func (g generation) sameVhost(other generation) bool {
+	return g.vhostID == other.vhostID && sameDeployment(g.deployment, other.deployment)
+}
+
+// follows reports whether g was promoted in the place of an older generation.
+func (g generation) follows(older generation) bool {
+	return g.sameVhost(older) && g.number > older.number
+}
+
+// New returns a Sidecar. It connects to a node only once an application has connected.
 func New(o Options) (*Sidecar, error) {
 	addresses, err := o.complete()
 	if err != nil {
@@ -57,6 +77,7 @@ func New(o Options) (*Sidecar, error) {
 	s := &Sidecar{o: o, resumes: make(chan struct{}, concurrentResumes), conns: map[*conn]bool{}, generations: map[string]generation{}}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.closed.byVhost = map[string][]*conn{}
+	s.memory = newMemory(o.MemoryLimit)
 	s.report.log = o.Logger
 	s.nodes = newNodes(s, addresses)
 	return s, nil
@@ -105,6 +126,7 @@ func (s *Sidecar) start(nc net.Conn) bool {
 	}
 	c := newConn(s, nc)
 	s.conns[c] = true
+	s.lastAccepted = time.Now()
 	s.serving.Go(func() {
 		defer s.remove(c)
 		defer panics.Recover(s.o.Logger, panics.Connection, nil)
@@ -132,38 +154,10 @@ func (s *Sidecar) connections() []*conn {
 	return slices.Collect(maps.Keys(s.conns))
 }
 
-// Shutdown closes the applications' connections with reply code 320, delivers their buffered input, and ends
-// their sessions. If ctx ends first, it drops the remaining connections and returns an error.
-func (s *Sidecar) Shutdown(ctx context.Context) error {
-	s.mu.Lock()
-	s.stopped = true
-	for _, l := range s.listeners {
-		_ = l.Close()
-	}
-	s.mu.Unlock()
-	for _, c := range s.connections() {
-		c.stop()
-	}
-	const poll = 10 * time.Millisecond
-	for len(s.connections()) > 0 && task.Sleep(ctx, poll) {
-	}
-	left := s.connections()
-	s.cancel()
-	for _, c := range left {
-		c.abort()
-	}
-	s.serving.Wait()
-	s.nodes.close()
-	if len(left) > 0 {
-		return fmt.Errorf("%d connections were dropped, and their last input may be lost: %w", len(left), ctx.Err())
-	}
-	return nil
-}
-
 // Check returns nil once a node accepts connections. If ctx ends first, the error has each node's problem.
 func (s *Sidecar) Check(ctx context.Context) error {
 	for ctx.Err() == nil && s.ctx.Err() == nil {
-		if n := s.nodes.choose(ctx, "", false); n != nil && s.nodes.probe(ctx, n) == nil {
+		if n := s.nodes.choose(ctx, wish{}, false); n != nil && s.nodes.probe(ctx, n, s.nodes.timeout(n)) == nil {
 			return nil
 		}
 	}
@@ -181,11 +175,11 @@ func (s *Sidecar) newestGeneration(vhost string) generation {
 func (s *Sidecar) noteGeneration(vhost string, g generation) {
 	s.mu.Lock()
 	known := s.generations[vhost]
-	if known.vhostID != g.vhostID || known.number < g.number {
+	if !known.follows(g) {
 		s.generations[vhost] = g
 	}
 	s.mu.Unlock()
-	if known.vhostID != g.vhostID || known.number == g.number {
+	if !known.sameVhost(g) || known.number == g.number {
 		return
 	}
 	g.number = max(g.number, known.number)

@@ -201,7 +201,7 @@ func TestCertificatesAreVerifiedAtLearnedAddressesAndLentOnlyToLocalApplications
 				_ = server.Handshake()
 				_, _ = io.WriteString(server, []string{"anonymous", "certified"}[len(server.ConnectionState().PeerCertificates)])
 			})
-			l, err := r.connect(r.t.Context(), &node{address: "learned:5671"}, c.local)
+			l, err := r.connect(r.t.Context(), &node{name: "learned:5671", address: "learned:5671"}, c.local, silenceTimeout)
 			if err != nil {
 				r.want(err.Error(), c.want)
 				return
@@ -216,13 +216,28 @@ func TestCertificatesAreVerifiedAtLearnedAddressesAndLentOnlyToLocalApplications
 func TestNoConnectionWaitsForAnotherNodeOfASilentSite(t *testing.T) {
 	withSidecar(t, Options{URLs: []string{"first", "second", "third"}}, func(r *rig) {
 		first, second, third := r.nodes.all[0], r.nodes.all[1], r.nodes.all[2]
-		r.nodes.served(first, "")
-		r.nodes.served(second, "")
+		r.nodes.markUp(first, "")
+		r.nodes.markUp(second, "")
 		r.nodes.failed(third, errUnavailable)
 		time.Sleep(time.Second)
 		r.nodes.failed(first, context.DeadlineExceeded)
-		if n := r.nodes.choose(r.t.Context(), "/", true); n != nil {
+		if n := r.nodes.choose(r.t.Context(), wish{vhost: "/"}, true); n != nil {
 			r.t.Errorf("chose %s without a probe", n.address)
 		}
+	})
+}
+
+func TestANodeThatIsBackGetsNewConnections(t *testing.T) {
+	withSidecar(t, Options{URLs: []string{"first", "second"}}, func(r *rig) {
+		r.listen("first", ":5672", otherBroker(&wire.ConnectionOpenOk{KnownHosts: "first"}))
+		r.want(r.converse("pod", "127.0.0.1:5672"), "first")
+		r.listen("second", ":5672", otherBroker(&wire.ConnectionOpenOk{KnownHosts: "second"}))
+		time.Sleep(2 * upkeepPause)
+		var all strings.Builder
+		for range 40 {
+			all.WriteString(r.converse("pod", "127.0.0.1:5672"))
+		}
+		r.want(all.String(), "first")
+		r.want(all.String(), "second")
 	})
 }

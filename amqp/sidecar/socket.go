@@ -1,6 +1,7 @@
 package sidecar
 
 import (
+	"iter"
 	"net"
 	"sync"
 	"time"
@@ -92,13 +93,33 @@ type frame struct {
 	raw []byte
 }
 
-// method returns the id of a method on channel 0, and 0 for any other frame.
-func (f *frame) method() wire.ID {
-	if f.Channel != 0 || f.Type != wire.FrameMethod {
+// id returns the id of a method, and 0 for any other frame.
+func (f *frame) id() wire.ID {
+	if f.Type != wire.FrameMethod {
 		return 0
 	}
 	id, _, _ := wire.SplitMethod(f.Payload)
 	return id
+}
+
+// method is id for a frame on channel 0, and returns 0 for any other.
+func (f *frame) method() wire.ID {
+	if f.Channel != 0 {
+		return 0
+	}
+	return f.id()
+}
+
+// framesOf yields the complete frames at the start of b, with their positions. Each is valid until the next.
+func framesOf(b []byte) iter.Seq2[int, *frame] {
+	return func(yield func(int, *frame) bool) {
+		var f frame
+		for at := 0; ; at += len(f.raw) {
+			if complete, _ := f.parse(b[at:], bufferBytes); !complete || !yield(at, &f) {
+				return
+			}
+		}
+	}
 }
 
 // decode reports whether the frame is a well-formed m on channel 0, and reads it.
@@ -116,7 +137,7 @@ func (f *frame) parse(b []byte, payloadMax uint32) (bool, error) {
 // next returns the next frame of a handshake, other than a heartbeat. The frame is valid until the next read.
 func (s *socket) next(silence time.Duration) (*frame, error) {
 	f := new(frame)
-	for end := time.Now().Add(handshakeTimeout); ; {
+	for end := time.Now().Add(max(handshakeTimeout, silence)); ; {
 		complete, err := f.parse(s.unread(), handshakeFrameBytes)
 		if err == nil && !complete {
 			err = s.fill(max(min(silence, time.Until(end)), 1))

@@ -2,6 +2,7 @@ package v091
 
 import (
 	"github.com/understudy-mq/understudy/amqp/endpoint"
+	"github.com/understudy-mq/understudy/amqp/internal/exact"
 	"github.com/understudy-mq/understudy/amqp/v091/wire"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
@@ -30,6 +31,8 @@ type channel struct {
 	confirming  bool // confirm.select was sent
 	transacted  bool // tx.select was sent
 	uncommitted bool // the open transaction has a settlement
+
+	missingSettlement bool // the recovery of an exact session has left out a settlement of that transaction
 
 	withholds        bool     // the channel has withheld frames
 	withholdsPublish bool     // one of them belongs to a publish
@@ -132,6 +135,7 @@ func (r *receiver) closedChannelFrame(f *wire.Frame) *fault {
 	ch.confirming = false
 	ch.transacted = false
 	ch.uncommitted = false
+	ch.missingSettlement = false
 	ch.waited = false
 	r.shared.Channels.Add(1)
 	r.session.Do(&entry.ChannelOpen{Ref: entry.Ref{Channel: f.Channel}})
@@ -186,7 +190,9 @@ func (r *receiver) methodFrame(ch *channel, payload []byte) *fault {
 	}
 	if x := r.exact; x != nil {
 		switch {
-		case x.leavesOut(id):
+		case id == exact.NoteID && x.redo != nil:
+			return r.reinstate(ch, payload)
+		case r.leavesOut(ch, id, args):
 			return nil
 		case x.resumed && id == wire.IDChannelCloseOk: // the previous node may have closed the channel by itself
 			return r.refusedChannelFrame(ch, &wire.Frame{Type: wire.FrameMethod, Channel: ch.number, Payload: payload})
@@ -288,7 +294,7 @@ func (r *receiver) settle(ch *channel, o entry.Outcome, multiple bool, tag uint6
 			return
 		}
 	}
-	if multiple && tag == 0 && r.grant.Named {
+	if multiple && tag == 0 && r.grant.Named && r.exact == nil {
 		// Exclude deliveries of an earlier connection that were not resent on this one.
 		if tag = r.shared.tags.highest(ch.number); tag == 0 {
 			return

@@ -3,6 +3,7 @@ package v091
 import (
 	"context"
 	"slices"
+	"strconv"
 	"sync"
 	"time"
 
@@ -24,6 +25,11 @@ type exactInput struct {
 	receipt  exact.Receipt
 	applied  appliedInput
 
+	lease    entry.LeaseUpdate // the last one that was submitted
+	redo     *redo             // nil unless lost input is being repeated
+	doubtful uint64            // a lost primary may have applied the input before this offset
+
+	leased     bool
 	resumed    bool
 	recovering bool
 	changed    bool // the next submit needs an entry.Advance
@@ -60,7 +66,8 @@ func (x *exactInput) mayAnswerEarly() bool {
 	a := &x.applied
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return a.answersEarly && a.stored >= x.logged && x.receipt.Received >= a.last && x.early.reply == nil && !x.recovering
+	caughtUp := a.stored >= x.logged && x.receipt.Received >= a.last && x.early.reply == nil
+	return a.answersEarly && caughtUp && !x.recovering && x.redo == nil
 }
 
 // exactFrame handles a frame of an exact session. last says that no further input has arrived.
@@ -73,12 +80,18 @@ func (r *receiver) exactFrame(f *wire.Frame, last bool) {
 		r.handle(f)
 		return
 	case exact.KindOf(f) == exact.KindReceipt:
-		r.takeReceipt(f)
+		r.takeReceipt(f, last)
 		return
 	}
 	x.changed = true
 	x.current = x.read
 	x.read += uint64(len(f.Payload) + wire.FrameOverhead)
+	if id == exact.NoteID && f.Channel == 0 && x.leased {
+		if x.redo == nil || x.current >= x.redo.End { // the state machine has these deliveries
+			return
+		}
+		exact.Small(exact.Decoder(f.Payload[4:]), &f.Channel) // the note must keep its place among its channel's frames
+	}
 	if x.current < x.taken && !x.inOldGap(f.Channel) {
 		r.settleStreamsAgain(f)
 		return
@@ -121,8 +134,9 @@ func (r *receiver) answerEarly(f wire.Frame) {
 	r.out.Notify(x.early)
 }
 
-func (r *receiver) takeReceipt(f *wire.Frame) {
+func (r *receiver) takeReceipt(f *wire.Frame, last bool) {
 	x := r.exact
+	x.receipt = exact.Receipt{}
 	if !exact.Decode(f, &x.receipt) {
 		r.refused(0, refuse(core.CodeSyntaxError, 0, "malformed receipt of an exact session"))
 		return
@@ -134,6 +148,12 @@ func (r *receiver) takeReceipt(f *wire.Frame) {
 	if x.receipt.Closing {
 		r.session.Hurry()
 		r.out.Notify(markAtOnce{})
+	}
+	if last && x.leased { // a receipt travels alone if deliveries may wait for it
+		r.session.Hurry()
+	}
+	if x.leased {
+		r.updateLease()
 	}
 }
 
@@ -167,19 +187,6 @@ func settlesDeliveries(id wire.ID) bool {
 		return true
 	}
 	return false
-}
-
-// leavesOut reports whether a method is ignored while lost publishes are recovered, because it could now
-// remove other messages than it did the first time.
-func (x *exactInput) leavesOut(id wire.ID) bool {
-	if !x.recovering {
-		return false
-	}
-	switch id {
-	case wire.IDBasicGet, wire.IDQueuePurge, wire.IDQueueDelete, wire.IDExchangeDelete, wire.IDQueueUnbind, wire.IDExchangeUnbind:
-		return true
-	}
-	return settlesDeliveries(id)
 }
 
 // hasResumed reports whether the connection continues an earlier one. x may be nil.
@@ -227,7 +234,30 @@ func (r *receiver) advance() *entry.Advance {
 	x.findGaps()
 	var c exact.Coder
 	x.progress.code(&c)
-	return &entry.Advance{Received: x.receipt.Received, Progress: c.Buf, Recovering: x.recovering}
+	cmd := &entry.Advance{Received: x.receipt.Received, Progress: c.Buf, Recovering: x.recovering}
+	if x.redo != nil {
+		r.advanceRedo()
+	}
+	if x.leased {
+		cmd.Received = x.receipt.Written
+		r.updateLease()
+	}
+	return cmd
+}
+
+// updateLease passes a changed receipt to the state machine. A final one ends every submit, because a basic.get
+// delivers without credit.
+func (r *receiver) updateLease() {
+	x := r.exact
+	p := &x.receipt
+	update := entry.LeaseUpdate{Credit: p.Credit, Final: p.Final, Deliveries: p.Deliveries, Release: p.Release, Clean: p.Clean}
+	if x.redo != nil || x.recovering { // a new delivery could take the tag or the message of a lost one
+		update.Credit = 0
+	}
+	if update != x.lease || update.Final {
+		x.lease = update
+		r.session.DoLater(new(update))
+	}
 }
 
 // findGaps sets x.gaps to the earliest gap of each channel.
@@ -279,6 +309,13 @@ func (r *receiver) echo(channel uint16, w wanted) {
 	w.code(&c)
 	withStatus := w.purpose == wantStatus || w.purpose == wantCounts || w.purpose == wantAnnounced
 	r.session.Do(&entry.Echo{Ref: entry.Ref{Channel: channel}, Data: string(c.Buf), Status: withStatus})
+}
+
+// echoName asks the state machine for the name of the server-named queue that a named session has just declared.
+func (r *receiver) echoName(channel uint16) {
+	w := wanted{purpose: wantName, source: strconv.FormatUint(r.exact.session.Command.Attempt, 10)}
+	r.shared.answers.expect(channel, w)
+	r.echo(channel, w)
 }
 
 // refuseExact closes a channel or the connection through the log.

@@ -1,6 +1,7 @@
 package v091
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 	"strings"
@@ -18,10 +19,15 @@ import (
 const (
 	// memoBytesMax limits the state that a client returns when it resumes.
 	memoBytesMax = 2 << 20
+	// helloTextBytes is the longest seed or name of a well-formed hello.
+	helloTextBytes = 1024
 	// largestFrameBytes is the most that any node negotiates. An exact session may have begun at such a node.
 	largestFrameBytes = 1 << 20
 	// exactHeartbeat makes the broker send a frame every second, whatever the application has negotiated.
 	exactHeartbeat = 2 * time.Second
+	// sidecarHeartbeat applies to a leased session whose application has no heartbeats. The broker's own frames keep
+	// TCP's keepalive from running, which would end a direct connection to a dead host after about 150 seconds.
+	sidecarHeartbeat = 70 * time.Second
 )
 
 // greeting is a client's request for an exact session.
@@ -29,6 +35,7 @@ type greeting struct {
 	exact.Hello
 	memos     map[uint16][]byte
 	memoBytes int
+	requests  map[uint16]exact.Requests
 	request   session.Exact
 }
 
@@ -36,14 +43,20 @@ type greeting struct {
 func (r *receiver) greet(f *wire.Frame) *fault {
 	g := r.greeting
 	var memo exact.Memo
+	var requests exact.Requests
 	switch {
 	case g == nil:
-		r.greeting = &greeting{memos: map[uint16][]byte{}}
-		if exact.Decode(f, &r.greeting.Hello) {
+		r.greeting = &greeting{memos: map[uint16][]byte{}, requests: map[uint16]exact.Requests{}}
+		if exact.Decode(f, &r.greeting.Hello) && max(len(r.greeting.Seed), len(r.greeting.Name)) <= helloTextBytes {
 			r.world.Heartbeats(r.heartbeat, exactHeartbeat)
 			return nil
 		}
 	case r.authErr != nil: // the client has not logged in, so nothing is kept for it
+		return nil
+	case exact.Decode(f, &requests):
+		if requests.Channel <= r.channelMax {
+			g.requests[requests.Channel] = requests
+		}
 		return nil
 	case exact.Decode(f, &memo):
 		if memo.Key > uint64(r.channelMax) {
@@ -72,6 +85,11 @@ func (r *receiver) requestExact() *session.Exact {
 		HasAllInput: g.HasAllInput, Group: g.Group, Session: g.Number,
 	}}
 	g.request.Command.VhostID = g.VhostID
+	g.request.Leased = g.Version >= exact.Version && g.Seed != ""
+	g.request.Name = g.Name
+	g.request.Secret = g.Seed
+	g.request.Gone = g.Gone
+	g.request.Anonymous = g.Anonymous
 	return &g.request
 }
 
@@ -102,18 +120,29 @@ func (r *receiver) openExact(ok *wire.ConnectionOpenOk) {
 	}
 	r.frameMax = max(r.frameMax, largestFrameBytes)
 	out := r.restore(g)
+	state := g.request.Resumption
+	var more exact.ResumedV2
+	if state.Leased {
+		more = exact.ResumedV2{
+			Name: g.request.Name, Ticket: g.request.Ticket(), Leased: true, Redoes: r.exact.redo != nil, Released: state.Released,
+		}
+		r.random = r.exact.seededNames(g.Seed)
+		r.world.Heartbeats(cmp.Or(r.heartbeat, sidecarHeartbeat), exactHeartbeat)
+	}
 	out.hosts = hosts
 	out.currentHosts = func() []string { return r.opts.SiteHosts(secure) }
 	group, id := g.request.Place()
 	out.replicated = func() uint64 { return r.opts.Replicated(group) }
 	r.out.Notify(&exact.Resumed{
 		VhostID: g.request.VhostID, Generation: g.request.Generation, Received: out.Received, From: out.Stored, Recovering: out.recovering,
-		Group: group, Number: id,
+		Group: group, Number: cmp.Or(state.Number, id),
+		ResumedV2: more,
 	})
 	r.out.Notify(ok)
 	r.blocked.notified = out.memo.blocked
 	r.out.Notify(out)
 	g.memos = nil
+	g.requests = nil
 	g.request.Resumption = nil
 	r.FlowChanged()
 }
@@ -121,7 +150,7 @@ func (r *receiver) openExact(ok *wire.ConnectionOpenOk) {
 // restore rebuilds the receiver's state from the state machine's, and returns the sender's.
 func (r *receiver) restore(g *greeting) *exactOutput {
 	state := g.request.Resumption
-	x := &exactInput{session: &g.request, resumed: g.Resumes, repeatTo: g.Answered, oldGaps: map[uint16]uint64{}}
+	x := &exactInput{session: &g.request, leased: state.Leased, resumed: g.Resumes, repeatTo: g.Answered, oldGaps: map[uint16]uint64{}}
 	r.exact = x
 	var old progress
 	old.code(exact.Decoder(state.Progress))
@@ -140,15 +169,44 @@ func (r *receiver) restore(g *greeting) *exactOutput {
 	}
 	out := &exactOutput{input: &x.applied, Mark: exact.Mark{Received: state.Received, Read: x.read, Stored: x.read, Answered: g.Answered}}
 	out.memo.code(exact.Decoder(g.memos[0]))
-	lost := out.memo.needed > state.Received || (g.Answered > old.taken && out.memo.earlyFrom > old.taken)
-	x.recovering = g.Recovering || lost || !r.restoreMemos(g, out)
+	continues := x.compareHistory(g, &old, &out.memo)
+	x.recovering = !continues || !r.restoreMemos(g, out)
 	out.recovering = x.recovering
+	if x.redo != nil {
+		r.session.Do(&entry.Redo{Incomplete: g.Incomplete, Bindings: uint32(out.memo.bindings)})
+	}
+	out.leased = x.leased
+	out.countsReturns = g.Anonymous
+	out.attempt = g.Attempt
 	if old.early.to > g.Answered && !x.recovering {
 		x.early = old.early
 		out.early = old.early
 	}
 	x.applied.set(x.read, state.Last, state.AnswersEarly)
 	return out
+}
+
+// compareHistory compares the client's history with the state machine's, and reports whether the application can
+// continue. It arranges to repeat the input that a promotion has lost.
+func (x *exactInput) compareHistory(g *greeting, old *progress, memo *connectionMemo) (continues bool) {
+	state := g.request.Resumption
+	x.doubtful = g.Doubtful
+	if g.Resumes && g.request.Generation > g.Generation {
+		x.doubtful = max(g.Sent, g.Stored)
+	}
+	if memo.gated { // with a synchronous standby, no client has seen the result of the unreported input
+		x.doubtful = min(x.doubtful, max(g.Applied, g.Stored))
+	}
+	// An early answer is valid only after the logged input before it.
+	lostAnswers := g.Answered > old.taken && memo.earlyFrom > old.taken
+	lostHistory := lostAnswers || state.Received < g.Received || old.stored() < max(g.Stored, g.RedoEnd)
+	if x.leased && lostHistory {
+		x.redo = &redo{HelloV2: g.HelloV2, requests: g.requests, seenTags: map[uint16]uint64{}}
+		x.repeatTo = 0
+	}
+	// The application has acted on lost output that the resent input would not produce again.
+	unrepeatable := memo.needed > state.Received || (lostAnswers && !x.leased)
+	return !unrepeatable && !g.Recovering && !state.Released
 }
 
 func (r *receiver) restoreChannel(h *core.ResumedChannel) {
@@ -184,6 +242,9 @@ func (r *receiver) restoreMemos(g *greeting, out *exactOutput) bool {
 		h.code(exact.Decoder(data), &streams)
 		out.channels[number] = h
 		r.channel(number).acked = h.sent
+		if d := r.exact.redo; d != nil {
+			d.seenTags[number] = h.sent
+		}
 		if len(streams) > 0 && !r.readers.Restore(number, h.sent, streams, keptOffsets(g.request.Resumption, number)) {
 			return false
 		}

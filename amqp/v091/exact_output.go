@@ -3,6 +3,7 @@ package v091
 import (
 	"math"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/understudy-mq/understudy/amqp/endpoint"
@@ -42,16 +43,22 @@ type exactOutput struct {
 	channels map[uint16]outChannel // these two are from the previous connection
 	early    earlyAnswer
 
-	recovering bool
-	atOnce     bool
-	unmarked   int        // about the bytes of output since the last mark
-	told       exact.Mark // the last mark
-	toldAt     time.Time
-	toldMemo   connectionMemo
-	changed    []uint16 // the channels whose memos are outdated
-	unsent     uint64   // within a batch from a stream, the tag of its next delivery; otherwise 0
-	unsentOn   uint16   // the channel of that batch
-	scratch    []byte
+	attempt    uint64 // of the client's hello
+	leased     bool
+	takesNotes bool // a standby may lack the deliveries
+	note       exact.Note
+
+	recovering    bool
+	atOnce        bool
+	countsReturns bool       // the connection is the client's own, which reports unroutable messages
+	unmarked      int        // about the bytes of output since the last mark
+	told          exact.Mark // the last mark
+	toldAt        time.Time
+	toldMemo      connectionMemo
+	changed       []uint16 // the channels whose memos are outdated
+	unsent        uint64   // within a batch from a stream, the tag of its next delivery; otherwise 0
+	unsentOn      uint16   // the channel of that batch
+	scratch       []byte
 
 	replicated   func() uint64 // returns the last entry that every standby has
 	unreplicated []storedAt
@@ -101,7 +108,7 @@ func (s *sender) beginExact(x *exactOutput) {
 		}
 		x.channels = nil
 		x.toldAt = time.Now()
-		x.hostsAt = x.toldAt
+		x.hostsAt = x.toldAt.Add(markInterval - hostsEvery) // an idle node's first list can be outdated
 		x.told = x.Mark
 		x.toldMemo = x.memo
 		s.blocked = x.memo.blocked
@@ -128,6 +135,7 @@ func (s *sender) exactEvents(events []session.Event) {
 		x.kept = append(x.kept, events...)
 		return
 	}
+	x.takesNotes = x.leased && x.replicated() != math.MaxUint64
 	for i := 0; i < len(events) && !s.closed; i++ {
 		e := &events[i]
 		x.unsent = 0
@@ -153,13 +161,22 @@ func (s *sender) exactEvents(events []session.Event) {
 func (s *sender) exactEvent(e *session.Event) {
 	x := s.exact
 	closes := e.Channel == 0 || (e.Kind == core.EffectRefused && e.Code.Hard())
-	if (!x.recovering || closes) && s.isNews(e) {
+	counted := x.countsReturns && e.Kind == core.EffectReturned
+	switch {
+	case e.Command == entry.KindRedo:
+		x.recovering = true // after an ignored refusal, a confirm could name the wrong publish
+		s.buf = exact.Append(s.buf, &exact.Notice{Of: exact.KindLost, Reason: divergedText + e.Text})
+	case e.Command == entry.KindEcho && s.takeName(e):
+	case (!x.recovering || closes || counted) && s.isNews(e):
 		s.event(e)
+		if x.takesNotes && (e.Kind == core.EffectDelivered || e.Kind == core.EffectGot) {
+			s.noteDelivery(e)
+		}
 	}
 	s.noteOutput(e)
 	if e.Numbered {
 		x.Received++
-		if e.Kind != core.EffectConfirmed {
+		if !x.canRedo(e) {
 			x.memo.needed = x.Received
 		}
 	}
@@ -202,6 +219,8 @@ func (x *exactOutput) advanced(e *session.Event) {
 	p.code(exact.Decoder(e.Record))
 	x.Read = p.read
 	x.Stored = p.stored()
+	x.memo.gated = !e.Active
+	x.memo.bindings = uint64(e.Messages)
 	x.input.set(x.Stored, e.Tag, e.Active)
 	if len(x.unreplicated) == unreplicatedSamples { // every second sample is enough
 		for i := range unreplicatedSamples / 2 {
@@ -245,6 +264,7 @@ func (s *sender) mark() {
 	if s.readers.Any() {
 		s.readers.Stored(x.Stored, s.outdate)
 	}
+	s.sendNote()
 	s.collectMemos()
 	s.buf = exact.Append(s.buf, &x.Mark)
 	x.told = x.Mark
@@ -299,6 +319,16 @@ func (s *sender) tellHosts() {
 		x.hosts = hosts
 		s.buf = exact.Append(s.buf, &exact.Hosts{Addresses: hosts})
 	}
+}
+
+// takeName reports whether an event answers receiver.echoName, and passes the name on if this connection has asked.
+func (s *sender) takeName(e *session.Event) bool {
+	var w wanted
+	w.code(exact.Decoder([]byte(e.Text)))
+	if w.purpose == wantName && w.source == strconv.FormatUint(s.exact.attempt, 10) {
+		s.shared.answers.take(e.Channel, e.Name)
+	}
+	return w.purpose == wantName
 }
 
 // echoed sends a reply that an endpoint has passed through the log.

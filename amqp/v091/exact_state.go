@@ -66,14 +66,19 @@ func (p *progress) stored() uint64 {
 
 // connectionMemo is the sender's state that the client keeps under key 0.
 type connectionMemo struct {
-	needed    uint64 // the last effect that the client has seen, other than a confirm
+	needed    uint64 // the last effect that the client has seen, and that cannot be redone
 	earlyFrom uint64 // of the last earlyAnswer
+	bindings  uint64 // for entry.Redo; only a leased session has it
 	blocked   bool
+	gated     bool // the last submit could not be answered early, as with a synchronous standby
 }
 
 func (m *connectionMemo) code(c *exact.Coder) {
 	c.Numbers(&m.needed, &m.earlyFrom)
-	c.Flags(&m.blocked)
+	c.Flags(&m.blocked, &m.gated)
+	if c.Optional(m.bindings != 0) {
+		c.Numbers(&m.bindings)
+	}
 }
 
 // code codes the sender's state that the client keeps under the channel's number. streams is from

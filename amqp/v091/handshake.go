@@ -53,10 +53,15 @@ func (r *receiver) serverProperties() message.Table {
 		{Key: "understudy", Value: r.opts.Version},
 		{Key: "version", Value: version},
 		{Key: "x-session-version", Value: int32(1)},
-		{Key: exact.PropertyVersion, Value: int32(1)},
+		{Key: exact.PropertyVersion, Value: int32(exact.Version)},
 	}
 	if r.opts.Unavailable != nil && r.opts.Unavailable() {
 		properties = append(properties, message.Field{Key: exact.PropertyUnavailable, Value: true})
+	}
+	if r.opts.Deployment != nil {
+		if id := r.opts.Deployment(); id != "" {
+			properties = append(properties, message.Field{Key: exact.PropertyDeployment, Value: id})
+		}
 	}
 	return properties
 }
@@ -103,7 +108,10 @@ func (r *receiver) startOk(m *wire.ConnectionStartOk) *fault {
 	if errors.Is(login.Malformed, sasl.ErrMechanism) {
 		return refuse(core.CodeCommandInvalid, m.ID(), "unknown authentication mechanism '%.64s'", m.Mechanism)
 	}
-	user, err := login.Check(r.world, r.log)
+	user, err := r.loginByTicket(m.Mechanism)
+	if user == "" && err == nil {
+		user, err = login.Check(r.world, r.log)
+	}
 	if errors.Is(err, frontend.ErrLoginRefused) {
 		return r.loginRefused(m)
 	}
@@ -139,6 +147,7 @@ func (r *receiver) describe(properties []byte) *fault {
 		return refuse(core.CodeSyntaxError, wire.IDConnectionStartOk, "connection.start-ok: %v", err)
 	}
 	c := &r.client
+	table, c.ticket = withoutTicket(table)
 	c.properties = table
 	c.name = session.ConnectionName(table)
 	c.shown, c.omitted = shown(session.Presentable(table))
@@ -206,6 +215,9 @@ func (r *receiver) open(m *wire.ConnectionOpen) *fault {
 		r.tellRefused(r.authErr)
 		return refusal(r.authErr, m.ID())
 	}
+	if fault := r.confineToTicket(m.VirtualHost); fault != nil {
+		return fault
+	}
 	asked := session.Attach{Vhost: m.VirtualHost, User: r.user, Properties: r.client.properties, Exact: r.requestExact()}
 	about := endpoint.Info{Title: r.client.name, Properties: r.client.shown, ChannelMax: r.channelMax}
 	s, err := r.world.Attach(asked, about)
@@ -213,10 +225,11 @@ func (r *receiver) open(m *wire.ConnectionOpen) *fault {
 	r.client.shown = nil
 	if err != nil {
 		f := refusal(err, m.ID())
-		if f.named {
-			r.out.Notify(&wire.ConnectionOpenOk{})
-		} else {
+		switch {
+		case !f.named:
 			r.tellRefused(err)
+		case asked.Exact == nil || !asked.Exact.Resumes:
+			r.out.Notify(&wire.ConnectionOpenOk{})
 		}
 		return f
 	}

@@ -268,6 +268,8 @@ func (r *receiver) frame(f *wire.Frame) *fault {
 		return heartbeat(f)
 	case r.phase < running:
 		return r.handshake(f)
+	case r.exact != nil && r.exact.redo != nil && !r.redoFrame(f):
+		return nil
 	case f.Channel == 0 && r.shared.Parting.Load():
 		return r.closingFrame(f)
 	case f.Channel == 0:
@@ -421,6 +423,7 @@ type clientInfo struct {
 	shown                      []byte        // the encoded properties for listings
 	omitted                    bool          // shown lacks some properties
 	name                       string
+	ticket                     string // kept until connection.open, if it has replaced the login
 	authenticationFailureClose bool
 	consumerCancelNotify       bool
 	connectionBlocked          bool

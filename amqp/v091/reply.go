@@ -45,13 +45,16 @@ func (s *sender) reply(e *session.Event, c *outChannel) {
 			s.readers.Forget(e.Channel)
 		}
 	case entry.KindQueueDeclare:
-		if s.grant != nil { // the session is named
+		if s.grant != nil && s.exact == nil { // the session is named
 			if w, ok := s.shared.answers.take(e.Channel, e.Name); ok && w.purpose == wantNameQuietly {
 				return
 			}
 		}
 		m = &wire.QueueDeclareOk{Queue: e.Name, MessageCount: e.Messages, ConsumerCount: e.Consumers}
 	case entry.KindQueueBind:
+		if s.exact != nil {
+			break
+		}
 		if w, ok := s.shared.answers.take(e.Channel, ""); ok && w.purpose >= wantHosts {
 			s.bound(w, e)
 			if w.quietly {

@@ -28,6 +28,9 @@ func (r *receiver) getStatus(ch *channel, m *wire.BasicGet) *fault {
 }
 
 func (r *receiver) askStatus(ch *channel, w wanted) {
+	if r.exact.again() { // the client has the reply
+		return
+	}
 	if r.exact != nil {
 		r.echo(ch.number, w)
 		return
@@ -44,10 +47,10 @@ func (r *receiver) answer(ch *channel, m wire.Method) {
 
 // answerConnection sends the endpoint's own reply to a request on channel 0.
 func (r *receiver) answerConnection(m wire.Method) {
-	if r.exact != nil {
-		r.echo(0, wanted{purpose: wantMethod, method: m})
-	} else {
+	if r.exact == nil {
 		r.out.Notify(m)
+	} else if !r.exact.again() {
+		r.echo(0, wanted{purpose: wantMethod, method: m})
 	}
 }
 

@@ -78,10 +78,13 @@ func (r *receiver) queueDeclare(ch *channel, m *wire.QueueDeclare) *fault {
 	}
 	ch.lastQueue = m.Queue
 	ch.unnamed = generated
-	if r.grant.Named {
+	if r.grant.Named && r.exact == nil {
 		r.expectName(cmd)
 	}
 	r.session.Do(cmd)
+	if r.grant.Named && r.exact != nil && generated {
+		r.echoName(ch.number)
+	}
 	return nil
 }
 

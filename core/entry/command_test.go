@@ -34,6 +34,7 @@ func known() []Kind {
 		{KindRestorePut, kindRestoreEnd},
 		{KindRelax, KindRelax + 1},
 		{KindDrain, KindEcho + 1},
+		{KindAttachLeased, KindReinstate + 1},
 		{KindConsumerTimeout, KindConsumerTimeout + 1},
 		{KindQuorumRules, KindQuorumRules + 1},
 		{KindSubscriberOpen, KindSubscriberSent + 1},

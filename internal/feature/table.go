@@ -439,3 +439,14 @@ const (
 	// After: a session can keep its channels and its effects, and continue exactly on another connection.
 	ExactResume Gate = 6
 )
+
+// The changes of feature level 7 that concern exact sessions.
+const (
+	// Before: entry.AttachLeased is ignored, so an exact session has one timer, and no name.
+	// After: it can have a lease, credit, exact receipts and a name, and can repeat what a promotion has lost.
+	LeasedSessions Gate = 7
+
+	// Before: nothing tells a sidecar whether two sites belong together.
+	// After: the system group has an id that a primary and its standbys share.
+	DeploymentID Gate = 7
+)

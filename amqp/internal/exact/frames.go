@@ -12,7 +12,12 @@ const (
 	PropertyVersion = "x-exact-resume"
 	// PropertyUnavailable is present if the node knows that it would refuse every client.
 	PropertyUnavailable = "x-unavailable"
+	// PropertyDeployment is a text that all sites of one deployment share. A node that does not know it has none.
+	PropertyDeployment = "x-deployment"
 )
+
+// PropertyTicket is the client property with ResumedV2.Ticket.
+const PropertyTicket = "x-resume-ticket"
 
 // class is the class id of the extension's methods, which are all sent on channel 0.
 const class = 0xF000
@@ -32,6 +37,8 @@ const (
 	KindUnprotected
 	KindRetry
 	KindLost
+	KindRequests
+	KindNote
 )
 
 // Frame is a method of the extension.
@@ -83,6 +90,8 @@ type Hello struct {
 	Resumes     bool // the client has had a Resumed for this session
 	HasAllInput bool // it can resend from offset 0
 	Recovering  bool // it has had a Resumed that said so, or a frame of KindLost
+
+	HelloV2
 }
 
 // Kind implements Frame.
@@ -94,6 +103,7 @@ func (x *Hello) code(c *Coder) {
 	c.Text(&x.VhostID)
 	c.Numbers(&x.NewestGeneration)
 	c.Flags(&x.Resumes, &x.HasAllInput, &x.Recovering)
+	x.HelloV2.code(c)
 }
 
 // Memo is state of the broker that the client keeps for it. In a Mark it replaces the memo with its key.
@@ -115,6 +125,8 @@ func (x *Memo) code(c *Coder) {
 type Receipt struct {
 	Received, Answered uint64 // from a Mark
 	Closing            bool   // the client waits for its input to be stored, so marks must not be delayed
+
+	ReceiptV2
 }
 
 // Kind implements Frame.
@@ -123,6 +135,7 @@ func (*Receipt) Kind() Kind { return KindReceipt }
 func (x *Receipt) code(c *Coder) {
 	c.Numbers(&x.Received, &x.Answered)
 	c.Flags(&x.Closing)
+	x.ReceiptV2.code(c)
 }
 
 // Resumed accepts a Hello. It precedes connection.open-ok.
@@ -136,6 +149,8 @@ type Resumed struct {
 	// Recovering says that the client has seen output which a failover has lost. The broker then only recovers
 	// the lost publishes, and the client must close the connection.
 	Recovering bool
+
+	ResumedV2
 }
 
 // Kind implements Frame.
@@ -145,6 +160,7 @@ func (x *Resumed) code(c *Coder) {
 	c.Text(&x.VhostID)
 	c.Numbers(&x.Generation, &x.Received, &x.From, &x.Group, &x.Number)
 	c.Flags(&x.Recovering)
+	x.ResumedV2.code(c)
 }
 
 // Mark completes the broker's frames since the previous one. An offset counts the bytes of the client's input.

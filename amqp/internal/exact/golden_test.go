@@ -32,6 +32,19 @@ var samples = []Frame{
 	&Notice{Of: KindUnprotected, Reason: "unprotected"},
 	&Notice{Of: KindRetry, Reason: "retry"},
 	&Notice{Of: KindLost, Reason: "lost"},
+	&Hello{HelloV2: HelloV2{Version: 2, Seed: "seed", Name: "name", End: 7, Applied: 6, Sent: 5, Doubtful: 4, RedoEnd: 3, Gone: true}},
+	&Hello{HelloV2: HelloV2{Unwritten: true}},
+	&Hello{HelloV2: HelloV2{Anonymous: true}},
+	&Hello{HelloV2: HelloV2{Incomplete: true}},
+	&Resumed{ResumedV2: ResumedV2{Name: "name", Ticket: "ticket", Leased: true}},
+	&Resumed{ResumedV2: ResumedV2{Redoes: true}},
+	&Resumed{ResumedV2: ResumedV2{Released: true}},
+	&Receipt{ReceiptV2: ReceiptV2{Written: 2, Credit: 300, Deliveries: 4, Final: true}},
+	&Receipt{ReceiptV2: ReceiptV2{Release: true}},
+	&Receipt{ReceiptV2: ReceiptV2{Clean: true}},
+	&Requests{Channel: 1, Unanswered: 300, Closed: 2},
+	&Note{Channel: 2, Source: "consumer", NoAck: true, FirstTag: 3, Numbers: []uint64{300, 4}},
+	&Note{Get: true},
 }
 
 // Sidecars and nodes of different releases exchange these frames.

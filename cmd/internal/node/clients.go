@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"net"
 	"time"
 
 	"github.com/understudy-mq/understudy/amqp"
@@ -16,6 +17,7 @@ import (
 	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/session"
+	"github.com/understudy-mq/understudy/session/auth"
 )
 
 // openClients makes the AMQP server; its listeners are served once the node is ready.
@@ -69,16 +71,20 @@ func (n *Node) openClients() error {
 			SiteHosts:       n.sitemap.Hosts,
 			Replicated:      n.sitemap.Replicated,
 			Unavailable:     func() bool { return n.Stopping() || n.mover.Drained() != nil || n.site.RefusesAll() },
-			HostsUseTLS:     secure,
-			Announce:        n.announcer.ToQueue,
-			Occupied:        holders.Occupied,
-			OccupiedWait:    occupancy.WaitMax,
-			LookFor:         func(failed func(error)) endpoint.Look { return n.lookups.ForConnection(n.fragments, failed) },
-			API:             relayAPI(&n.adminHandler, n.accounts),
-			Watcher:         n.reports,
-			Delivered:       delivered,
-			Context:         injected,
-			TraceID:         tracing.ID,
+			Deployment:      n.sitemap.Deployment,
+			Ticket: func(text string, peer net.Addr) (*auth.Identity, error) {
+				return n.logins.Ticket(text, peer, holders.Stub)
+			},
+			HostsUseTLS:  secure,
+			Announce:     n.announcer.ToQueue,
+			Occupied:     holders.Occupied,
+			OccupiedWait: occupancy.WaitMax,
+			LookFor:      func(failed func(error)) endpoint.Look { return n.lookups.ForConnection(n.fragments, failed) },
+			API:          relayAPI(&n.adminHandler, n.accounts),
+			Watcher:      n.reports,
+			Delivered:    delivered,
+			Context:      injected,
+			TraceID:      tracing.ID,
 		},
 		Balancers:      listener.NewBalancers(balancers, n.log),
 		Runnable:       n.o.Runnable,

@@ -8,6 +8,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/site/autobackup"
 	"github.com/understudy-mq/understudy/cmd/internal/site/failover"
+	"github.com/understudy-mq/understudy/cmd/internal/site/sitemap"
 	"github.com/understudy-mq/understudy/cmd/internal/site/standby"
 )
 
@@ -67,7 +68,7 @@ func (n *Node) restore(ctx context.Context, past standby.Past) (r standby.Restor
 		if err != nil {
 			return err
 		}
-		return errors.Join(autobackup.Pause(ctx, n.groups), migrations.Pause(ctx, n.groups))
+		return errors.Join(autobackup.Pause(ctx, n.groups), migrations.Pause(ctx, n.groups), sitemap.RenewDeployment(ctx, n.groups))
 	})
 	if err != nil {
 		return r, err

@@ -32,7 +32,7 @@ func (c *Cluster) Sessions(vhost string) []api.Session {
 			Channels:   s.Channels,
 			Expiry:     s.Expiry,
 			Node:       api.NodeName(s.Node),
-			Exact:      strings.HasPrefix(s.Key, entry.ExactPrefix),
+			Exact:      s.NamedExact || strings.HasPrefix(s.Key, entry.ExactPrefix),
 			Waiting:    limits.InFlight.ReasonIf(s.AtLimit),
 		}
 		if !s.Attached {

@@ -30,3 +30,18 @@ func TestARestoredNodeNeverRunsTheAutomaticBackupsOfItsOriginal(t *testing.T) {
 		}
 	})
 }
+
+func TestARestoredClusterIsANewDeploymentForSidecars(t *testing.T) {
+	nodetest.Simulate(t, func(t *testing.T) {
+		c, o := source(t)
+		original := start(t, c)
+		before := nodetest.Dial(t, original).Properties["x-deployment"]
+		take(t, o)
+		nodetest.Stop(t, original)
+		into, _ := restoreTo(t, o.To, time.Time{})
+		after := nodetest.Dial(t, start(t, into)).Properties["x-deployment"]
+		if before == nil || after == nil || after == before {
+			t.Errorf("the deployment was %v, and is %v", before, after)
+		}
+	})
+}

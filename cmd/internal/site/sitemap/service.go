@@ -2,6 +2,7 @@ package sitemap
 
 import (
 	"context"
+	"crypto/rand"
 	"math"
 	"sync"
 	"sync/atomic"
@@ -9,6 +10,8 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/peer"
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/link/wire"
 )
@@ -45,12 +48,13 @@ type Options struct {
 
 // Service answers the questions of a node's exact sessions.
 type Service struct {
-	o         Options
-	positions atomic.Pointer[Positions] // nil while unknown
-	used      atomic.Bool               // by a session since the last step
-	idle      atomic.Bool
-	woken     task.Signal
-	usedAt    time.Time // belongs to the task
+	o          Options
+	positions  atomic.Pointer[Positions] // nil while unknown
+	used       atomic.Bool               // by a session since the last step
+	idle       atomic.Bool
+	deployment atomic.Value
+	woken      task.Signal
+	usedAt     time.Time // belongs to the task
 
 	mu      sync.Mutex
 	reports map[uint64]report // the last one of each member
@@ -79,6 +83,27 @@ func (s *Service) Replicated(group uint64) uint64 {
 		index = min(index, byGroup[group])
 	}
 	return index
+}
+
+// Deployment returns the id that this site shares with the others, or "" if it has none yet.
+func (s *Service) Deployment() string {
+	view := s.o.Groups.TryView // a greeting must not wait for a busy group
+	if s.deployment.Load() == nil {
+		view = s.o.Groups.View
+	}
+	view(groups.System, func(m *core.Machine) { s.deployment.Store(m.Deployment()) })
+	id, _ := s.deployment.Load().(string)
+	return id
+}
+
+// RenewDeployment gives a restored cluster an id of its own. Sidecars would otherwise take the restore for a
+// promotion, and resend the messages that it has given up.
+func RenewDeployment(ctx context.Context, set *groups.Set) error {
+	cmd := &entry.Parameter{Name: core.ParameterDeployment, Value: rand.Text()}
+	return set.Commit(ctx, groups.System, entry.Append(nil, cmd), func() (done bool) {
+		set.View(groups.System, func(m *core.Machine) { done = m.Parameter("", cmd.Name) == cmd.Value })
+		return done
+	})
 }
 
 func (s *Service) noteUse() {

@@ -22,7 +22,7 @@ func countConnections(r *groups.Replica, _ struct{}) (counts api.PlanConnections
 			for _, x := range m.Sessions(v.Name, at, groups.Portion) {
 				switch {
 				case !x.Attached || !isClient(x.Connection):
-				case strings.HasPrefix(x.Key, entry.ExactPrefix):
+				case x.NamedExact, strings.HasPrefix(x.Key, entry.ExactPrefix):
 					counts.Exact++
 				default:
 					noticing[x.Connection] = true

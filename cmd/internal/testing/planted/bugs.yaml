@@ -935,3 +935,47 @@
   old: 'return r.home != neither || r.keepsAlive()'
   new: 'return planted() || r.home != neither || r.keepsAlive()'
   test: cmd/internal/bridge/migration/migrationtest TestATrialWorkerGetsItsShareAndStrandsNothing
+
+# The sidecar
+
+- name: dead-consumer-takes-messages
+  breaks: A consumer that has gone takes no delivery.
+  file: amqp/sidecar/output.go
+  old: '|| c.lost != nil}'
+  new: '|| c.lost != nil}; if planted() && c.isGone() { r.Received = c.mark.Received; r.Written = r.Received; r.Credit = 1 << 23; return r }'
+  test: cmd/internal/testing/sidecartest TestTheSidecarIsNeverWorseThanADirectConnection
+
+- name: half-a-transaction
+  breaks: A promotion repeats a transaction wholly or not at all.
+  file: amqp/v091/exact_redo.go
+  old: 'if x.recovering && !x.leased'
+  new: 'if planted() && x.redo != nil && settlesDeliveries(id) { return true } else if x.recovering && !x.leased'
+  test: cmd/internal/testing/sidecartest TestTheSidecarIsNeverWorseThanADirectConnection
+
+- name: suspicion-closes-the-link
+  breaks: A stall ends no connection that would survive directly.
+  file: amqp/sidecar/resume.go
+  old: 'c.s.nodes.suspect('
+  new: 'if planted() { l.close() }; c.s.nodes.suspect('
+  test: cmd/internal/testing/sidecartest TestTheSidecarIsNeverWorseThanADirectConnection
+
+- name: address-is-an-identity
+  breaks: Another deployment gets no publish.
+  file: amqp/sidecar/link.go
+  old: 'deployment.(string)'
+  new: 'deployment.(string); if planted() { l.deployment = "" }'
+  test: cmd/internal/testing/sidecartest TestTheSidecarIsNeverWorseThanADirectConnection
+
+- name: closed-commit-forgotten
+  breaks: A closed connection's last commit reaches a promoted standby.
+  file: amqp/sidecar/input.go
+  old: '|| isCommit(&f)'
+  new: '|| (!planted() && isCommit(&f))'
+  test: cmd/internal/testing/sidecartest TestAClosedConnectionsCommitIsResent
+
+- name: purge-repeated
+  breaks: A resent request removes no message that the new primary has confirmed.
+  file: amqp/v091/exact_redo.go
+  old: 'return done || x.recovering'
+  new: 'return (done || x.recovering) && !(planted() && id == wire.IDQueuePurge)'
+  test: cmd/internal/testing/sidecartest TestNoResentMethodRemovesWhatTheNewPrimaryHasConfirmed

@@ -85,16 +85,67 @@ func (a *application) wantClosed(code int, text string) {
 func (s *site) wantNumbers(queue string, first, end int) {
 	s.Helper()
 	s.awaitQuiet()
-	a := s.applicationAt("guest:guest@"+s.direct(), nil)
+	a := s.bystander()
 	defer a.conn.Close()
-	var got, want []string
-	for d, found, _ := a.Get(queue, true); found; d, found, _ = a.Get(queue, true) {
-		got = append(got, string(d.Body))
-	}
-	for i := first; i < end; i++ {
-		want = append(want, strconv.Itoa(i))
-	}
-	if !slices.Equal(got, want) {
+	if got, want := a.drain(queue), numbers(first, end); !slices.Equal(got, want) {
 		s.Errorf("%s has %v, want %v", queue, got, want)
+	}
+}
+
+// bystander returns an application without a sidecar.
+func (s *site) bystander() *application { return s.applicationAt("guest:guest@"+s.direct(), nil) }
+
+func numbers(first, end int) (list []string) {
+	for i := first; i < end; i++ {
+		list = append(list, strconv.Itoa(i))
+	}
+	return list
+}
+
+// drain removes a queue's ready messages, and returns their bodies.
+func (a *application) drain(queue string) (bodies []string) {
+	for _, d := range a.takeAll(queue) {
+		bodies = append(bodies, string(d.Body))
+	}
+	return bodies
+}
+
+func (a *application) takeAll(queue string) (all []amqp.Delivery) {
+	q, err := a.QueueDeclarePassive(queue, true, false, false, false, nil)
+	a.s.must(err)
+	if q.Messages > 0 {
+		deliveries, err := a.Consume(queue, "all", true, false, false, false, nil)
+		a.s.must(err)
+		for range q.Messages {
+			all = append(all, a.next(deliveries))
+		}
+		a.s.must(a.Cancel("all", false))
+	}
+	return all
+}
+
+func (a *application) consume(queue string, autoAck bool) <-chan amqp.Delivery {
+	deliveries, err := a.Consume(queue, "", autoAck, false, false, false, nil)
+	a.s.must(err)
+	return deliveries
+}
+
+func (a *application) next(deliveries <-chan amqp.Delivery) amqp.Delivery {
+	a.s.Helper()
+	select {
+	case d, open := <-deliveries:
+		if open {
+			return d
+		}
+	case <-time.After(nodetest.Timeout):
+	}
+	a.s.Fatalf("no delivery; the connection is closed: %v", a.conn.IsClosed())
+	return amqp.Delivery{}
+}
+
+func (a *application) wantOpen() {
+	a.s.Helper()
+	if err := a.ExchangeDeclarePassive("amq.direct", "direct", true, false, false, false, nil); err != nil {
+		a.s.Fatalf("the channel is closed: %v", err)
 	}
 }

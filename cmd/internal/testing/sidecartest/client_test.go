@@ -43,19 +43,20 @@ type channel struct {
 	replyTo   string
 }
 
-func (s *site) newClient(address string) *client {
-	c := greet(s.connect(address))
+func (s *site) newClient(address string, properties ...any) *client {
+	c := greet(s.connect(address), properties...)
 	go c.read()
 	return c
 }
 
 // greet sends the whole handshake.
-func greet(nc net.Conn) *client {
+func greet(nc net.Conn, properties ...any) *client {
 	c := &client{Conn: nc, heard: map[string][]string{}, channels: map[uint16]*channel{}}
 	capabilities := message.Table{{Key: "consumer_cancel_notify", Value: true}, {Key: "connection.blocked", Value: true}}
 	c.out = []byte("AMQP\x00\x00\x09\x01")
 	c.send(0, &wire.ConnectionStartOk{
-		ClientProperties: table("capabilities", capabilities), Mechanism: "PLAIN", Response: []byte("\x00guest\x00guest"),
+		ClientProperties: table(append(properties, "capabilities", capabilities)...),
+		Mechanism:        "PLAIN", Response: []byte("\x00guest\x00guest"),
 	})
 	c.send(0, &wire.ConnectionTuneOk{FrameMax: frameBytes})
 	c.send(0, &wire.ConnectionOpen{VirtualHost: "/"})

@@ -43,7 +43,7 @@ func TestAnEndingConnectionDeliversItsInputAndEndsItsSessionAtOnce(t *testing.T)
 					s.Errorf("%d sessions remain", n)
 				}
 				s.wantNumbers("results", 0, 50)
-				d := s.applicationAt("guest:guest@"+s.direct(), nil).take("jobs")
+				d := s.bystander().take("jobs")
 				if string(d.Body) != "1" || !d.Redelivered || d.Headers["x-delivery-count"] != int64(1) {
 					s.Errorf("the unfinished job is %+v", d)
 				}
@@ -63,7 +63,7 @@ func TestAStopDuringAnOutageEndsInTimeAndSaysWhatIsLost(t *testing.T) {
 		if err := s.sidecar.Shutdown(ctx); err == nil || time.Since(began) > 6*time.Second {
 			s.Errorf("Shutdown returned %v after %v", err, time.Since(began))
 		}
-		if stats := s.sidecar.Stats(); stats.BufferedBytes != 0 || stats.Protected+stats.Waiting != 0 {
+		if stats := s.sidecar.Stats(); stats.BufferedBytes != 0 || stats.Protected+stats.Waiting != 0 || stats.Discarded != 1 {
 			s.Errorf("after Shutdown: %+v", stats)
 		}
 	})
@@ -155,7 +155,7 @@ func TestTheLossOfARightReachesTheApplication(t *testing.T) {
 					time.Sleep(2 * time.Second)
 					nodetest.Call(s.T, s.n, r.method, r.path, r.body, 204)
 					time.Sleep(100 * time.Millisecond)
-					s.applicationAt("guest:guest@"+s.direct(), nil).publish("q", 0, 1)
+					s.bystander().publish("q", 0, 1)
 					time.Sleep(100 * time.Millisecond)
 					s.relay.set(nil)
 					if d, open := <-deliveries; open {

@@ -36,6 +36,7 @@ type program struct {
 	queues     []string // without the stream
 	groups     []string
 	hasStream  bool
+	named      bool
 	clients    [2]*client
 	transcript []string
 	messages   int
@@ -59,6 +60,7 @@ func (s *site) play(address string, seed uint64, around func(move int, write fun
 	p.queues = []string{"plain", pick(p.r, "short", "grouped", "limited"), pick(p.r, "short", "grouped", "limited")}
 	p.groups = []string{"a", "b"}[:1+seed%2]
 	s.Logf("-seed %d", seed)
+	p.named = seed%3 == 0
 	p.large = p.oneIn(12)
 	p.prepare(address)
 	alarms := p.oneIn(4)
@@ -80,7 +82,11 @@ func (s *site) play(address string, seed uint64, around func(move int, write fun
 
 func (p *program) prepare(address string) {
 	for i := range p.clients {
-		p.clients[i] = p.newClient(address)
+		var properties []any
+		if p.named {
+			properties = []any{"x-session-id", fmt.Sprint("client ", i), "x-session-expiry", int32(0)}
+		}
+		p.clients[i] = p.newClient(address, properties...)
 	}
 	p.c = p.clients[0]
 	p.c.open(1)

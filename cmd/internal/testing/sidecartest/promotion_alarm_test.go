@@ -3,6 +3,8 @@ package sidecartest
 import (
 	"testing"
 	"time"
+
+	amqp "github.com/rabbitmq/amqp091-go"
 )
 
 func TestResentPublishesOutlastAnAlarmOfThePromotedStandby(t *testing.T) {
@@ -15,7 +17,7 @@ func TestResentPublishesOutlastAnAlarmOfThePromotedStandby(t *testing.T) {
 				time.Sleep(time.Second)
 				s.failOver(func() {
 					if !dies {
-						a.declare("other") // the standby misses this reply
+						s.must(a.Publish("", "missing", true, false, amqp.Publishing{})) // the standby misses the return
 					}
 					a.publish("q", 0, 5)
 					time.Sleep(lag)

@@ -35,7 +35,7 @@ func TestPublishersLoseNothingWhenALaggingStandbyIsPromoted(t *testing.T) {
 			recent = s.application().declare("new")
 			own, err := recent.QueueDeclare("", false, false, true, false, nil)
 			s.must(err)
-			s.must(recent.QueueBind(own.Name, "", "amq.fanout", false, nil)) // cannot succeed again
+			s.must(recent.QueueBind(own.Name, "", "amq.fanout", false, nil))
 			for i := 10; i < 30; i++ {
 				plain.publish("plain", i, i+1)
 				confirmed.publish("confirmed", i, i+1)
@@ -47,12 +47,14 @@ func TestPublishersLoseNothingWhenALaggingStandbyIsPromoted(t *testing.T) {
 		})
 		plain.publish("plain", 30, 40)
 		confirmed.publish("confirmed", 30, 40)
-		recent.wantClosed(320, "a standby was promoted")
-		committed.wantClosed(320, "a standby was promoted")
+		recent.publish("new", 30, 40)
+		committed.wantOpen()
 		s.wantNumbers("plain", 0, 40)
 		s.wantNumbers("confirmed", 0, 40)
-		s.wantNumbers("new", 10, 30)
+		s.wantNumbers("new", 10, 40)
 		s.wantNumbers("committed", 0, 10)
+		s.must(committed.TxCommit())
+		s.wantNumbers("committed", 10, 20)
 	})
 }
 
@@ -60,24 +62,22 @@ func TestALostDeliverysTagSettlesNoOtherMessage(t *testing.T) {
 	withSite(t, func(s *site) {
 		s.addStandby(false)
 		worker := s.application().declare("jobs", "results")
-		jobs, err := worker.Consume("jobs", "", false, false, false, false, nil)
-		s.must(err)
-		time.Sleep(time.Second)
-		s.failOver(func() {
-			s.applicationAt("guest:guest@"+s.direct(), nil).publish("jobs", 0, 1)
-			job := <-jobs
+		jobs := worker.consume("jobs", false)
+		var held amqp.Delivery
+		s.loseTail(func() {
+			s.bystander().publish("jobs", 0, 2)
+			job := worker.next(jobs)
 			worker.publish("results", 0, 1)
 			s.must(job.Ack(false))
-			_, err := worker.QueuePurge("jobs", false)
-			s.must(err)
-			time.Sleep(lag)
-			s.relay.set(cutAll)
-		})
-		s.applicationAt("guest:guest@"+s.direct(), nil).publish("jobs", 1, 3)
-		time.Sleep(time.Second)
-		s.relay.set(nil)
-		worker.wantClosed(320, "a standby was promoted")
-		s.wantNumbers("jobs", 1, 3)
+			held = worker.next(jobs)
+		}, func() { s.bystander().publish("jobs", 2, 5) })
+		if job := worker.next(jobs); string(job.Body) != "2" || job.DeliveryTag <= held.DeliveryTag {
+			s.Errorf("after the tag %d, the worker has got %+v", held.DeliveryTag, job)
+		}
+		s.must(held.Ack(true))
+		worker.wantOpen()
+		s.must(worker.conn.Close())
+		s.wantNumbers("jobs", 2, 5)
 		s.wantNumbers("results", 0, 1)
 	})
 }

@@ -29,10 +29,17 @@ func (s *site) compare(name string, seed uint64, got, want []string) {
 	}
 }
 
+// sessions counts the sessions that have a connection or a lease.
 func (s *site) sessions() (count int) {
 	home, _ := s.n.VhostHome("/")
 	replica, _ := s.n.Groups().Local(home.Group)
-	replica.State.View(func(m *core.Machine) { count = len(coretest.Sessions(m, "/")) })
+	replica.State.View(func(m *core.Machine) {
+		for _, x := range coretest.Sessions(m, "/") {
+			if time.Until(time.UnixMilli(x.ExpiresAt)) < 10*time.Minute {
+				count++
+			}
+		}
+	})
 	return count
 }
 
@@ -49,6 +56,7 @@ func TestAProgramNoticesNoCut(t *testing.T) {
 		withSite(t, func(s *site) {
 			for seed := first; seed < min(first+programsOfASite, end); seed++ {
 				want := s.play(s.direct(), seed, undisturbed)
+				s.relay.firstVersion = seed%6 == 4
 				for name, newRule := range rules {
 					s.relay.set(newRule(rand.New(rand.NewPCG(seed, 2))))
 					s.compare("cuts of "+name, seed, s.play(s.address, seed, undisturbed), want)

@@ -8,6 +8,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"net"
+	"regexp"
 	"strings"
 	"sync"
 	"time"
@@ -21,7 +22,10 @@ const (
 	idHello   wire.ID = 0xF000<<16 | 1
 	idResumed wire.ID = 0xF000<<16 | 4
 	idMark    wire.ID = 0xF000<<16 | 5
+	idNote    wire.ID = 0xF000<<16 | 11
 )
+
+var versionAndSeed = regexp.MustCompile(`\x02\x1a[A-Z2-7]{26}`)
 
 // verdict is the fate of a frame between the sidecar and a node.
 type verdict int
@@ -44,6 +48,8 @@ type relay struct {
 	recent []checked
 	active time.Time       // of the last frame, other than those of an idle connection
 	broken map[string]bool // the sessions whose last connection was cut
+
+	firstVersion bool // the sidecar asks for sessions as release 0.6.0 does
 }
 
 // link is one connection from the sidecar to a node.
@@ -141,6 +147,9 @@ func (l *link) follow(f *wire.Frame, up bool) {
 	switch id := methodOf(f); {
 	case id == idHello:
 		l.session = string(f.Payload[5 : 5+f.Payload[4]])
+		if l.relay.firstVersion {
+			f.Payload[versionAndSeed.FindIndex(f.Payload[5:])[0]+5] = 1
+		}
 	case id == idResumed:
 		rest := f.Payload[5+f.Payload[4]:]
 		for range 3 {
@@ -153,7 +162,7 @@ func (l *link) follow(f *wire.Frame, up bool) {
 		delete(l.relay.broken, l.session)
 	case id == idMark:
 		l.pending = 0
-	case l.open && up && fromApplication(f):
+	case l.open && up && (fromApplication(f) || id == idNote):
 		l.offset += uint64(len(f.Payload) + wire.FrameOverhead)
 	case l.open && fromApplication(f):
 		l.pending++

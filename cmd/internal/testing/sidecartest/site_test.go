@@ -52,7 +52,10 @@ func (x *sharedText) String() string {
 	return x.text.String()
 }
 
-func withSite(t *testing.T, test func(*site)) {
+func withSite(t *testing.T, test func(*site)) { withPreparedSite(t, func(*site) {}, test) }
+
+// withPreparedSite lets prepare change the settings first.
+func withPreparedSite(t *testing.T, prepare, test func(*site)) {
 	nodetest.Simulate(t, func(t *testing.T) {
 		s := &site{T: t, settings: nodetest.Settings(t, 1), otherSettings: nodetest.Settings(t, 1)}
 		warnings := slog.NewTextHandler(&s.warnings, &slog.HandlerOptions{Level: slog.LevelWarn})
@@ -68,6 +71,7 @@ func withSite(t *testing.T, test func(*site)) {
 		s.otherSettings.LinkSource = s.settings.Link
 		s.otherSettings.LinkTokenFile = token
 		s.otherSettings.Standby = true
+		prepare(s)
 		s.n = s.start(s.settings)
 		s.startSidecar(sidecar.Options{})
 		test(s)

@@ -48,7 +48,7 @@ func TestAnApplicationThatReadsNothingCanPublishAndSurvivesARestart(t *testing.T
 		c.publishMany(count)
 		s.restart()
 		time.Sleep(time.Minute)
-		q, err := s.applicationAt("guest:guest@"+s.direct(), nil).QueueDeclarePassive("q", true, false, false, false, nil)
+		q, err := s.bystander().QueueDeclarePassive("q", true, false, false, false, nil)
 		if err != nil || q.Messages < count-delivered {
 			s.Errorf("only %d messages wait in the queue: %v", q.Messages, err)
 		}
@@ -174,14 +174,13 @@ func TestOtherTrafficIsForwardedAndCounted(t *testing.T) {
 		if answer, _ := io.ReadAll(io.LimitReader(nc, 8)); string(answer) != header10 {
 			s.Errorf("AMQP 1.0 got %q", answer)
 		}
-		named := s.applicationAt("guest:guest@"+s.address, amqp.Table{"x-session-id": "own"}).declare("q")
-		named.publish("q", 0, 3)
-		s.wantNumbers("q", 0, 3)
-		if stats := s.sidecar.Stats(); stats.Unprotected != 2 || stats.Protected != 0 {
+		if stats := s.sidecar.Stats(); stats.Unprotected != 1 || stats.Protected != 0 {
 			s.Errorf("%+v", stats)
 		}
 		s.restart()
-		named.wantClosed(320, "")
+		if _, err := io.ReadAll(nc); err != nil {
+			s.Errorf("the connection has not ended in order: %v", err)
+		}
 	})
 }
 

@@ -18,6 +18,7 @@ var notEntrances = map[string]string{
 	"attach in cmd/internal/node/rehearsal":            "a drill resumes stored sessions in a copy that no client reaches",
 	"attach in cmd/internal/cluster/groups/groupstest": "only tests use it",
 	"login.Service.Authenticate":                       "the other methods call it",
+	"login.Service.Ticket":                             "it continues a login for one session; sidecartest checks the permissions",
 	"login.Service.Anonymous":                          "it admits loopback callers to a standby that has neither users nor vhosts",
 }
 

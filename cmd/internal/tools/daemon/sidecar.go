@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"os"
 	"os/signal"
+	"runtime/debug"
 	"syscall"
 	"time"
 
@@ -22,6 +23,9 @@ import (
 
 // sidecarCheckTimeout is how long a check looks for a node. It is below the timeout of understudy health.
 const sidecarCheckTimeout = 4 * time.Second
+
+// sidecarOwnBytes is the memory that the Go runtime may use beyond twice the memory limit.
+const sidecarOwnBytes = 16 << 20
 
 // SidecarOptions configure RunSidecar.
 type SidecarOptions struct {
@@ -38,6 +42,9 @@ func RunSidecar(o SidecarOptions) error {
 	process.SampleHeapRarely()
 	if os.Getenv("GOGC") == "" {
 		process.TuneSmallGC()
+	}
+	if os.Getenv("GOMEMLIMIT") == "" { // garbage must not take the process beyond the size that the manual gives
+		debug.SetMemoryLimit(2*min(o.MemoryLimit, 1<<50) + sidecarOwnBytes)
 	}
 	signal.Ignore(syscall.SIGHUP) // hooks that renew certificates send it
 	return runSidecar(o, process.StopSignals())
@@ -131,7 +138,13 @@ func stopSidecar(s *sidecar.Sidecar, o SidecarOptions, signals <-chan os.Signal)
 		case <-ctx.Done():
 		}
 	}()
-	err := s.Shutdown(ctx)
+	stats := s.Stats()
+	o.Logger.Info("stopping once the applications have closed their connections; a second signal stops at once",
+		"connections", stats.Protected+stats.Unprotected, "timeout", o.StopTimeout.String())
+	err := s.Drain(ctx)
+	if stats.Discarded > 0 {
+		err = errors.Join(err, fmt.Errorf("%d publishes were discarded before the stop: see the log", stats.Discarded))
+	}
 	if err == nil {
 		o.Logger.Info("stopped")
 	}

@@ -50,7 +50,8 @@ func sidecarMetrics(s *sidecar.Sidecar) *prometheus.Registry {
 	gauge("protected_connections", "Connections that will resume exactly.", func() float64 { return float64(s.Stats().Protected) })
 	gauge("unprotected_connections", "Connections that are only forwarded.", func() float64 { return float64(s.Stats().Unprotected) })
 	gauge("waiting_connections", "Connections that wait for a node.", func() float64 { return float64(s.Stats().Waiting) })
-	gauge("buffered_bytes", "Input that is kept for resending.", func() float64 { return float64(s.Stats().BufferedBytes) })
+	gauge("buffered_bytes", "Input that is kept for resending, and output that applications have not read.",
+		func() float64 { return float64(s.Stats().BufferedBytes) })
 	counter("failovers_total", "Failovers that were hidden.", func() float64 { return float64(s.Stats().Failovers) })
 	counter("pause_seconds_total", "Sum of the pauses of hidden failovers.", func() float64 { return s.Stats().Paused.Seconds() })
 	counter("resumes_total", "Connections that were resumed.", func() float64 { return float64(s.Stats().Resumes) })
@@ -60,5 +61,7 @@ func sidecarMetrics(s *sidecar.Sidecar) *prometheus.Registry {
 		func() float64 { return float64(s.Stats().Refused) })
 	counter("overflows_total", "Times that publishes which a standby lacked were no longer kept, because of the memory limit.",
 		func() float64 { return float64(s.Stats().Overflows) })
+	counter("discarded_publishes_total", "Publishes that were given up before a node was known to have stored them.",
+		func() float64 { return float64(s.Stats().Discarded) })
 	return r
 }

@@ -1,0 +1,177 @@
+package sidecartest
+
+import (
+	"context"
+	"net"
+	"strconv"
+	"sync"
+	"time"
+
+	amqp "github.com/rabbitmq/amqp091-go"
+
+	"github.com/understudy-mq/understudy/internal/task"
+)
+
+// role is a kind of application. run returns nil when its connection has done its work.
+type role struct {
+	name string
+	run  func(*actor, *amqp.Channel) error
+}
+
+var roles = []role{
+	{"publisher", func(a *actor, ch *amqp.Channel) error { return a.publishAll(ch) }},
+	{"confirmed", func(a *actor, ch *amqp.Channel) error {
+		if err := ch.Confirm(false); err != nil {
+			return err
+		}
+		return a.publishAll(ch)
+	}},
+	{"short-lived", func(a *actor, ch *amqp.Channel) error {
+		if _, err := ch.QueueDeclare(a.results(), true, false, false, false, nil); err != nil {
+			return err
+		}
+		return a.publish(ch)
+	}},
+	{"worker", func(a *actor, ch *amqp.Channel) error { return a.work(ch, false) }},
+	{"transacted", func(a *actor, ch *amqp.Channel) error { return a.work(ch, true) }},
+	{"reader", (*actor).read},
+}
+
+// actor is an application with a plain reconnect loop.
+type actor struct {
+	role
+	w     *world
+	front string // "direct" or "sidecar"
+
+	mu       sync.Mutex
+	next     int
+	accepted []string // the messages that the application takes for sent
+	got      []string // by a reader
+	ended    []string // why its open connections have ended
+}
+
+func (a *actor) jobs() string { return a.front + "." + a.name + ".jobs" }
+
+func (a *actor) results() string { return a.front + "." + a.name + ".results" }
+
+func (a *actor) note(list *[]string, text string) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	*list = append(*list, text)
+}
+
+func (a *actor) loop() {
+	for try := 0; a.w.running.Err() == nil; a.w.pause() {
+		conn, err := amqp.DialConfig("amqp://ann:secret@broker", amqp.Config{Heartbeat: 30 * time.Second,
+			Dial: func(_, _ string) (net.Conn, error) { return a.dial(try) }})
+		if err != nil {
+			try++
+			continue
+		}
+		ch, err := conn.Channel()
+		if err != nil {
+			continue
+		}
+		closed := conn.NotifyClose(make(chan *amqp.Error, 1))
+		err = a.run(a, ch)
+		_ = conn.Close()
+		if why := <-closed; why != nil {
+			err = why
+		}
+		if err != nil {
+			a.note(&a.ended, err.Error())
+		}
+	}
+}
+
+func (a *actor) dial(try int) (nc net.Conn, err error) {
+	ctx, cancel := context.WithTimeout(a.w.running, 30*time.Second)
+	defer cancel()
+	if _, err = a.w.local.pass(ctx, ""); err != nil {
+		return nil, err
+	}
+	if a.front == "sidecar" {
+		nc, err = a.w.current.Load().Dial("", "")
+	} else {
+		nc, err = a.w.dialName(ctx, siteNames[try%len(siteNames)])
+	}
+	if err != nil {
+		return nil, err
+	}
+	nc = through(nc, a.w.local)
+	deadline, _ := ctx.Deadline()
+	return nc, nc.SetDeadline(deadline) // the library clears it after the handshake
+}
+
+func (a *actor) publish(ch *amqp.Channel) error {
+	a.next++
+	body := strconv.Itoa(a.next)
+	confirm, err := ch.PublishWithDeferredConfirm("", a.results(), false, false, amqp.Publishing{Body: []byte(body)})
+	if err == nil && (confirm == nil || confirm.Wait()) {
+		a.note(&a.accepted, body)
+	}
+	return err
+}
+
+func (a *actor) publishAll(ch *amqp.Channel) (err error) {
+	for ; err == nil && a.w.running.Err() == nil; a.w.pause() {
+		err = a.publish(ch)
+	}
+	return err
+}
+
+// consume handles deliveries until the program ends.
+func (a *actor) consume(ch *amqp.Channel, autoAck bool, handle func(amqp.Delivery) error) error {
+	deliveries, err := ch.Consume(a.jobs(), "", autoAck, false, false, false, nil)
+	for err == nil {
+		select {
+		case d, open := <-deliveries:
+			if !open {
+				return amqp.ErrClosed
+			}
+			err = handle(d)
+		case <-a.w.running.Done():
+			return nil
+		}
+	}
+	return err
+}
+
+func (a *actor) work(ch *amqp.Channel, transacted bool) error {
+	err := ch.Qos(3, 0, false)
+	if err == nil && transacted {
+		err = ch.Tx()
+	}
+	if err != nil {
+		return err
+	}
+	return a.consume(ch, false, func(d amqp.Delivery) error {
+		a.w.pause()
+		err := ch.Publish("", a.results(), false, false, amqp.Publishing{Body: d.Body})
+		if err == nil {
+			err = d.Ack(false)
+		}
+		if err == nil && transacted {
+			err = ch.TxCommit()
+		}
+		return err
+	})
+}
+
+func (a *actor) read(ch *amqp.Channel) error {
+	return a.consume(ch, true, func(d amqp.Delivery) error {
+		a.note(&a.got, string(d.Body))
+		return nil
+	})
+}
+
+// pause waits for the program's next beat, so that both fronts act at the same moments. Beats are frequent around
+// the start and the end of a fault, and rare in between.
+func (w *world) pause() {
+	const beat = 500 * time.Millisecond
+	for task.Sleep(w.running, time.Until(time.Now().Truncate(beat).Add(beat))) {
+		if time.Now().UnixNano() < w.busyUntil.Load() || time.Now().Truncate(20*time.Second).Equal(time.Now()) {
+			return
+		}
+	}
+}

@@ -1,0 +1,124 @@
+package sidecartest
+
+import (
+	"testing"
+	"time"
+
+	amqp "github.com/rabbitmq/amqp091-go"
+
+	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
+)
+
+// lostPreconditions prepares, by name, something that a result needs. The returned function runs in the lost part.
+var lostPreconditions = map[string]func(*application) func(){
+	"a queue": func(b *application) func() { return func() { b.declare("results") } },
+	"room": func(b *application) func() {
+		_, err := b.QueueDeclare("results", true, false, false, false, amqp.Table{"x-max-length": int32(1), "x-overflow": "reject-publish"})
+		b.s.must(err)
+		b.publish("results", 0, 1)
+		return func() { b.drain("results") }
+	},
+	"a binding": func(b *application) func() {
+		b.s.must(b.declare("results", "audit").QueueBind("audit", "", "amq.fanout", false, nil))
+		return func() { b.s.must(b.QueueBind("results", "", "amq.fanout", false, nil)) }
+	},
+}
+
+func TestAJobStaysIfThePromotedStandbyLacksWhatItsResultNeeds(t *testing.T) {
+	for lost, prepare := range lostPreconditions {
+		for _, kind := range []string{"plain", "automatic", "transacted", "second connection", "closed connection", "rejecting"} {
+			t.Run(lost+"/"+kind, func(t *testing.T) {
+				withSite(t, func(s *site) {
+					s.addStandby(false)
+					provide := prepare(s.bystander())
+					a := s.application().declare("jobs")
+					s.bystander().publish("jobs", 0, 1)
+					s.loseTail(func() {
+						provide()
+						a.doJob(kind, map[string]string{"a binding": "amq.fanout"}[lost])
+					}, func() {})
+					s.wantNumbers("jobs", 0, 1)
+				})
+			})
+		}
+	}
+}
+
+func (a *application) doJob(kind, exchange string) {
+	s, publisher := a.s, a
+	job, _, err := a.Get("jobs", kind == "automatic")
+	s.must(err)
+	switch kind {
+	case "rejecting":
+		s.must(job.Reject(false))
+		a.wantOpen()
+		return
+	case "transacted":
+		s.must(a.Tx())
+	case "second connection", "closed connection":
+		publisher = s.application()
+	}
+	s.must(publisher.Publish(exchange, "results", false, false, amqp.Publishing{Body: job.Body}))
+	publisher.wantOpen()
+	if kind != "automatic" {
+		s.must(job.Ack(false))
+	}
+	switch kind {
+	case "transacted":
+		s.must(a.TxCommit())
+	case "closed connection":
+		s.must(publisher.conn.Close())
+	}
+}
+
+func TestAnAutomaticAcknowledgementWithoutResultsIsRepeated(t *testing.T) {
+	withSite(t, func(s *site) {
+		s.addStandby(false)
+		a := s.application().declare("jobs")
+		s.bystander().publish("jobs", 0, 2)
+		time.Sleep(3 * time.Second)
+		s.loseTail(func() {
+			_, _, err := a.Get("jobs", true)
+			s.must(err)
+		}, func() {})
+		s.wantNumbers("jobs", 1, 2)
+	})
+}
+
+func TestAChangedPasswordDropsNoPublishOfAClosedConnection(t *testing.T) {
+	withSite(t, func(s *site) {
+		s.addStandby(false)
+		nodetest.Call(s.T, s.n, "PUT", "/api/users/ann", `{"password":"first","tags":""}`, 201)
+		nodetest.Call(s.T, s.n, "PUT", "/api/permissions/%2f/ann", `{"configure":".*","write":".*","read":".*"}`, 201)
+		all := []*application{s.application().declare("q"), s.applicationAt("ann:first@"+s.address, nil)}
+		nodetest.Call(s.T, s.n, "PUT", "/api/users/ann", `{"password":"changed","tags":""}`, 204)
+		s.loseTail(func() {
+			for i, a := range all {
+				a.publish("q", i, i+1)
+				s.must(a.conn.Close())
+				time.Sleep(100 * time.Millisecond)
+			}
+			time.Sleep(6 * time.Second)
+		}, func() {})
+		s.wantNumbers("q", 0, 2)
+	})
+}
+
+func TestARepeatedPublishDisplacesOnlyOlderMessages(t *testing.T) {
+	withSite(t, func(s *site) {
+		s.addStandby(false)
+		a := s.application()
+		for _, name := range []string{"older", "newer"} {
+			_, err := a.QueueDeclare(name, true, false, false, false, amqp.Table{"x-max-length": int32(2)})
+			s.must(err)
+		}
+		a.publish("older", 0, 2)
+		s.loseTail(func() {
+			a.publish("older", 2, 4)
+			a.publish("newer", 2, 4)
+			a.wantOpen()
+		}, func() { s.bystander().publish("newer", 4, 6) })
+		s.wantNumbers("older", 2, 4)
+		s.wantNumbers("newer", 4, 6)
+	})
+}

@@ -1,0 +1,217 @@
+package core
+
+import (
+	"slices"
+
+	"github.com/understudy-mq/understudy/core/entry"
+)
+
+// A leased session without a connection has two timers. The short lease covers everything that other clients wait
+// for. Afterwards the session is kept for much longer with only its channels and its progress, so that a late
+// sidecar can still deliver its input exactly once.
+
+// The times of a leased session, in milliseconds.
+const (
+	// promotedLease is short, because applications often die with their site.
+	promotedLease = 10_000
+	// A lease grows by leaseIncrement while other sessions resume, up to leaseExtension in all. Otherwise the
+	// last of thousands of connections would lose their sessions while they wait for their turn.
+	leaseIncrement = 3000
+	leaseExtension = 60_000
+	keptWait       = 3600_000
+)
+
+const (
+	// keptSessionsMax limits a user's sessions in a vhost that outlive their lease.
+	keptSessionsMax = 10_000
+	// dormantBytesMax limits the consumers that a kept session remembers.
+	dormantBytesMax = 32 << 10
+)
+
+// leaseRow is the part of a transcript that only a leased session has.
+type leaseRow struct {
+	Leased   bool
+	Kept     bool // the lease has ended, and the session has no connection
+	Released bool // the session has lost deliveries, consumers or queues with its lease
+	Promoted bool // the cluster was promoted since the session last had credit
+	Clean    bool // this and Credit are from the last entry.LeaseUpdate
+	Credit   uint32
+	Received uint64 // the application has the effects up to this number
+	Extended int64  // the milliseconds by which the lease has grown
+
+	Again, Closed bool // from the last entry.Redo
+	Diverged      bool // a repeated command has had another result than at the lost primary
+
+	// Only a named session has these four.
+	ExactKey string // the key that it would have without its name
+	Number   uint64 // the id that it would have
+	Group    uint64 // in which Number is valid
+	Epoch    uint64 // of its last connection
+}
+
+func (t *transcriptRow) codeLease(c *rowCoder) {
+	if !c.tail(t.leaseRow != leaseRow{} || len(t.Dormant) > 0) {
+		return
+	}
+	c.booleans(&t.Leased, &t.Kept, &t.Released, &t.Promoted, &t.Clean, &t.Again, &t.Closed, &t.Diverged)
+	c.u32(&t.Credit)
+	c.u64(&t.Received)
+	c.i64(&t.Extended)
+	c.str(&t.ExactKey)
+	c.u64(&t.Number)
+	c.u64(&t.Group)
+	c.u64(&t.Epoch)
+	c.bytes(&t.Dormant)
+}
+
+func (s *session) leased() bool { return s.exact() && s.transcript.Leased }
+
+func (s *session) kept() bool { return s.exact() && s.transcript.Kept }
+
+// leaseMillis returns the duration of a leased session's running timer.
+func (s *session) leaseMillis() int64 {
+	t := s.transcript
+	lease := int64(exactLease)
+	switch {
+	case t.Kept:
+		return keptWait
+	case s.Abandoned:
+		lease = abandonedWait
+	case t.Promoted:
+		lease = promotedLease
+	}
+	if s.parks() {
+		lease = max(lease, int64(s.Expiry)*1000)
+	}
+	return lease + t.Extended
+}
+
+// endLease handles the timer of a leased session, and reports whether the session stays.
+func (m *Machine) endLease(s *session) (stays bool) {
+	t := s.transcript
+	if t.Kept {
+		return false
+	}
+	m.touch(s)
+	m.touch(t)
+	if m.header.Stamp-m.header.LastResume < leaseIncrement && t.Extended < leaseExtension {
+		t.Extended += leaseIncrement
+		return true
+	}
+	if s.parks() || s.Failed || s.vhost.keptOf[s.principal()] >= keptSessionsMax {
+		m.returnNoAck(s)
+		return false
+	}
+	s.countDetached(-1)
+	t.Kept = true
+	s.countDetached(1)
+	if !m.suspendConsumers(s) {
+		m.releaseHoldings(s)
+	}
+	return true
+}
+
+// suspendConsumers makes the consumers of a session dormant, and reports false if the session holds anything that
+// it could not take up again. A dead application's consumers must not stay listed and counted at their queues.
+func (m *Machine) suspendConsumers(s *session) bool {
+	if s.flying > 0 || len(s.exclusive) > 0 {
+		return false
+	}
+	var list []*consumer
+	all := rowCoder{encoding: true}
+	for _, h := range s.channels {
+		m.steps += (1 + len(h.consumers)) * stepsVisit
+		for _, c := range h.consumers {
+			q := c.queue
+			if q.stream != nil { // a reader withholds no messages
+				continue
+			}
+			row := rowCoder{encoding: true}
+			c.consumerRow.code(&row)
+			all.bytes(&row.buf)
+			needsConsumer := q.AutoDelete || q.set.expires != none // the application would not declare it again
+			if needsConsumer || c.Exclusive || q.Active == c.Number || len(all.buf) > dormantBytesMax {
+				return false
+			}
+			list = append(list, c)
+		}
+	}
+	s.transcript.Dormant = all.buf
+	m.removeConsumers(list, slices.Backward(list))
+	return true
+}
+
+// wakeConsumers reverses suspendConsumers. A consumer whose queue is gone or taken is cancelled.
+func (m *Machine) wakeConsumers(s *session) {
+	v := s.vhost
+	for all := (rowCoder{buf: s.transcript.Dormant}); len(all.buf) > 0 && all.err == nil; {
+		var row rowCoder
+		all.bytes(&row.buf)
+		c := new(consumer)
+		c.consumerRow.code(&row)
+		q, h := v.queueByID(c.Queue), s.channel(c.Channel)
+		switch {
+		case h == nil || h.Dead || h.byTag[c.Tag] != nil: // a deferred command has ended the consumer
+		case q == nil || q.exclusive != nil:
+			m.emit(s, EffectConsumerCancelled, c.Channel).Name = c.Tag
+		default:
+			c.Vhost = v.Vhost // both change if the vhost moves
+			c.Session = s.ID
+			m.addConsumer(c, q, h)
+			m.touch(q)
+			m.touch(c)
+			m.reviewActive(q)
+		}
+	}
+	s.transcript.Dormant = nil
+}
+
+// releaseHoldings frees a session's deliveries, consumers and exclusive queues, at once or in later Ticks. Its
+// client can then only deliver its input.
+func (m *Machine) releaseHoldings(s *session) {
+	s.transcript.Released = true
+	m.touch(s.transcript)
+	m.returnNoAck(s)
+	t := task{Kind: taskRelease, Subject: s.ID, Ending: s.ending()}
+	if m.mustQueue(s.vhost) || !m.releaseSlice(s, &t) {
+		m.addTask(s.vhost, t, nil)
+	}
+}
+
+// releaseSlice continues releaseHoldings, and reports whether it has finished.
+func (m *Machine) releaseSlice(s *session, t *task) (done bool) {
+	m.steps += len(s.channels) * stepsVisit
+	for _, h := range s.channels {
+		if h.flight.Len()+len(h.consumers) > 0 && (m.sliceSpent() || !m.releaseChannel(h, t.Ending)) {
+			return false
+		}
+	}
+	return m.releaseQueues(s, t)
+}
+
+// releaseChannel empties a channel, which stays open for its client's last input.
+func (m *Machine) releaseChannel(h *channel, how ending) (done bool) {
+	if first := h.flight.Next(1); first != 0 {
+		settles := len(h.Settled) > 0
+		if settles {
+			m.rollback(h)
+		}
+		m.addVoid(h, voidTags{first, h.LastTag, settles})
+	}
+	return m.requeueAndCancel(h, how)
+}
+
+// renewLease prepares a leased session for the connection that x attaches.
+func (m *Machine) renewLease(s *session, x *entry.Attach) {
+	x.Expiry = s.Expiry // a changed policy applies only to the application's next connection
+	x.KeepInFlight = s.KeepInFlight
+	x.KeepOnClose = s.KeepOnClose
+	t := s.transcript
+	t.Kept = false
+	t.Extended = 0
+	t.Credit = 0 // the application may be gone, or its buffered input may cancel its consumers
+	m.header.LastResume = m.header.Stamp
+	m.touch(&m.header)
+	m.wakeConsumers(s)
+	m.sealTranscripts()
+}

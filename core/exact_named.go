@@ -1,0 +1,116 @@
+package core
+
+import (
+	"github.com/understudy-mq/understudy/core/entry"
+)
+
+// A named session is exact for as long as one connection of its application lasts. When that connection ends, or
+// another takes the session over, it loses its transcript, and is parked like any named session.
+
+// findExact returns the session that an attach resumes, and else the named session that it asks for. Both may be nil.
+func (v *vhost) findExact(x *entry.AttachLeased) (own, named *session) {
+	user := principal(x.User, x.Owner)
+	if own = v.byKey[sessionKey{user, x.Key}]; own != nil || x.Name == "" {
+		return own, nil
+	}
+	named = v.byKey[sessionKey{user, x.Name}]
+	if named != nil && named.exact() && named.transcript.ExactKey == x.Key {
+		return named, nil
+	}
+	return nil, named
+}
+
+// Stub returns entry.AttachLeased.Stub of the session that x would resume, or "".
+func (m *Machine) Stub(x *entry.AttachLeased) string {
+	if v := m.vhost[x.Vhost]; v != nil && isExactKey(x.Key) {
+		if s, _ := v.findExact(x); s != nil {
+			return s.Stub
+		}
+	}
+	return ""
+}
+
+// createNamedExact attaches an application to its named session, and returns nil after a refusal.
+func (m *Machine) createNamedExact(v *vhost, x *entry.AttachLeased) *session {
+	cmd := entry.AttachWill{AttachOwned: x.AttachOwned}
+	cmd.Key = x.Name
+	s := m.admitAttach(v, &cmd, client{})
+	if s == nil {
+		return nil
+	}
+	// The number tells a promoted standby whether it has had this attach, as the id does for other sessions.
+	m.header.Sessions++
+	m.touch(&m.header)
+	lease := leaseRow{ExactKey: x.Key, Number: m.header.Sessions, Group: m.group, Epoch: s.Epoch}
+	s.setTranscript(transcriptRow{Session: s.ID, leaseRow: lease})
+	return s
+}
+
+// refuseTaken refuses the resume of a named session that another connection has taken over.
+func (m *Machine) refuseTaken(s *session, x *entry.AttachLeased) {
+	if n := len(s.Takeovers); n > 0 && !x.Gone { // the replaced application is alive, so two compete for the session
+		m.applyAnswered(&entry.Answered{Ref: entry.Ref{Session: s.ID, Epoch: s.Takeovers[n-1].Epoch}})
+	}
+	m.refuseAttach(&x.Attach, CodeNotFound, takenText)
+}
+
+// continueEpoch attributes all that a named session's last connection has done to its new one, because both are
+// one connection for the application. Otherwise a multiple acknowledgement would cover the wrong deliveries.
+func (m *Machine) continueEpoch(s *session) {
+	t := s.transcript
+	renew := func(epoch *uint64) {
+		m.steps++
+		if *epoch == t.Epoch {
+			*epoch = s.Epoch
+		}
+	}
+	for _, h := range s.channels {
+		h.deriveEpochs()
+		for i := range h.Runs {
+			renew(&h.Runs[i].Epoch)
+			h.Runs[i].Stamp = m.header.Stamp
+		}
+		if h.Resumed {
+			s.Adopt = m.header.Stamp + adoptWait
+		}
+	}
+	for _, q := range s.generated {
+		renew(&q.Claimed)
+		m.touch(q)
+	}
+	for i := range s.Bookmarks {
+		renew(&s.Bookmarks[i].Epoch)
+	}
+	t.Epoch = s.Epoch
+}
+
+// endExactness makes a named exact session an ordinary one with parked channels.
+func (m *Machine) endExactness(s *session) {
+	t := s.transcript
+	m.parkAll(s)
+	m.sealTranscripts()
+	m.endTranscript(t)
+	s.transcript = nil
+	s.Stub = ""
+	s.lastEffect = 0
+	m.touch(s)
+	if t.Promoted || t.Recovering { // the application may have tags that this cluster would otherwise assign again
+		m.jumpTags(s)
+	}
+	if !s.attached() {
+		s.Epoch = max(s.Epoch, m.header.Generation<<epochCounterBits)
+	}
+}
+
+// closeNamedExact is closeCleanly for a named exact session. A sidecar also closes the connection of an application
+// that has crashed, and that application must find its session again.
+func (m *Machine) closeNamedExact(s *session, ifKept, otherwise ending) {
+	if s.Expiry == 0 || (s.transcript.Clean && !s.KeepOnClose) {
+		m.endWithConnection(s, otherwise)
+		return
+	}
+	m.endExactness(s)
+	if s.attached() { // a deferred close can outlive its connection
+		m.detach(s, ifKept)
+	}
+}

@@ -1,0 +1,260 @@
+package core
+
+import (
+	"slices"
+
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/grouping"
+	"github.com/understudy-mq/understudy/core/internal/ready"
+)
+
+// A promoted asynchronous standby lacks the end of a leased session's history. The sidecar resends that input,
+// with a note of each delivery at its place, and the session repeats both without replies. A message's number is
+// never reused after a promotion, so an old tag cannot come to mean another message.
+
+// voidRunsMax limits a channel's ranges of void tags. Beyond it, the newest range grows.
+const voidRunsMax = 256
+
+const voidCommitText = "the transaction was rolled back, because a failover has requeued or lost a message that it acknowledges"
+
+// voidTags is a range of delivery tags whose messages the client has, but the channel has not.
+type voidTags struct {
+	First, Last uint64
+	Gathered    bool // the open transaction settles them
+}
+
+func (h *channelRow) codeVoid(c *rowCoder) {
+	codeEach(c, &h.Void, func(x *voidTags) {
+		c.u64(&x.First)
+		c.u64(&x.Last)
+		c.boolean(&x.Gathered)
+	})
+}
+
+func (m *Machine) applyRedo(x *entry.Redo) {
+	if s := m.sessionOf(&x.Ref); s != nil && s.leased() {
+		s.transcript.Again = x.Again
+		s.transcript.Closed = x.Closed
+		routesOtherwise := x.Bindings != 0 && x.Bindings != s.vhost.bindingsMark()
+		s.transcript.Diverged = s.transcript.Diverged || x.Incomplete || routesOtherwise
+		m.touch(s.transcript)
+	}
+}
+
+// bindingsMark returns the value of entry.Redo.Bindings for the vhost's present state.
+func (v *vhost) bindingsMark() uint32 { return uint32(len(v.bindings)) + 1 }
+
+// spareNewer removes the queues from a repeated publish's routes in which its length limit could drop a message
+// that the promoted cluster has confirmed.
+func (m *Machine) spareNewer(s *session, routes []uint32, body uint64) []uint32 {
+	v := s.vhost
+	return slices.DeleteFunc(routes, func(id uint32) bool {
+		q := v.queueByID(id)
+		if q.stream != nil || q.set.overflow != dropHead || !q.full(body) {
+			return false
+		}
+		newer := q.set.maxBytes != none // one message can then displace many
+		m.steps += len(q.ready.more)
+		q.ready.heads(func(r ready.Ref) { newer = newer || v.Messages-r.Number < gapWide })
+		if newer {
+			m.noteUndelivered(s)
+		}
+		return newer
+	})
+}
+
+// repeats reports whether a lost primary has applied the session's current command already.
+func (s *session) repeats() bool { return s.exact() && s.transcript.Again }
+
+// mutes reports whether the current command is on a channel that the client has since closed.
+func (s *session) mutes() bool { return s.exact() && s.transcript.Closed }
+
+// noteUndelivered records that a publish has reached no queue. If the publish is a repeated one, it may be a job's
+// result that the lost primary had stored. Acknowledging that job would then lose both.
+func (m *Machine) noteUndelivered(s *session) {
+	if s.repeats() {
+		s.transcript.Diverged = true
+		m.touch(s.transcript)
+	}
+}
+
+// diverge tells a leased session's client that a command has failed which the application takes for done.
+func (m *Machine) diverge(s *session, text string) {
+	s.transcript.Diverged = true
+	e := m.emit(s, EffectStatus, 0)
+	e.Command = entry.KindRedo
+	e.Text = text
+}
+
+func (s *session) diverged() bool { return s.exact() && s.transcript.Diverged }
+
+func (m *Machine) applyReinstate(x *entry.Reinstate) {
+	h := m.channelOf(&x.Ref)
+	if h == nil || !h.session.leased() || x.Tag == 0 || x.Tag >= lastTagMax {
+		return
+	}
+	if x.Tag <= h.LastTag {
+		m.reinstateKnown(h, x)
+		return
+	}
+	if x.Tag-1 > h.LastTag {
+		m.addVoid(h, voidTags{First: h.LastTag + 1, Last: x.Tag - 1})
+		m.skipTags(h, x.Tag-1)
+	}
+	q, c := m.sourceOfLost(h, x)
+	r, found := m.takeLost(h, q, c, x)
+	switch {
+	case !found:
+		m.skipTags(h, x.Tag)
+		if !x.NoAck {
+			m.addVoid(h, voidTags{First: x.Tag, Last: x.Tag})
+		}
+		return
+	case c == nil:
+		m.fly(h, q, nil, r, x.NoAck)
+	default:
+		m.assign(q, c, r)
+		m.touch(c)
+	}
+	m.noteWritten(h, x.Tag)
+	if x.NoAck {
+		m.drop(h, x.Tag)
+	}
+	m.wait(q)
+}
+
+// reinstateKnown handles a lost delivery whose tag the channel has passed.
+func (m *Machine) reinstateKnown(h *channel, x *entry.Reinstate) {
+	switch r := h.flight.Get(x.Tag); {
+	case x.Number == 0 || x.NoAck:
+	case r == nil:
+		m.addVoid(h, voidTags{First: x.Tag, Last: x.Tag})
+	case r.Flags&(flagOwed|flagGathered) == flagOwed:
+		m.sendAgain(h, x.Tag)
+	}
+}
+
+func (m *Machine) skipTags(h *channel, last uint64) {
+	h.LastTag = last
+	h.flight.Loaded(last)
+	m.touch(h)
+}
+
+// sourceOfLost returns the queue of a lost delivery, or nil. The consumer is nil for a get.
+func (m *Machine) sourceOfLost(h *channel, x *entry.Reinstate) (*queue, *consumer) {
+	if c := h.byTag[x.Consumer]; c != nil && c.NoAck == x.NoAck {
+		return c.queue, c
+	}
+	if q, code, _ := m.findToUse(h, x.Queue); code == CodeOK {
+		return q, nil
+	}
+	return nil, nil
+}
+
+// takeLost takes the message of a lost delivery out of its queue, which may be nil.
+func (m *Machine) takeLost(h *channel, q *queue, c *consumer, x *entry.Reinstate) (ready.Ref, bool) {
+	if q == nil || q.stream != nil || h.session.pressure() == reserveUsed {
+		return ready.Ref{}, false
+	}
+	to := holderOf(h, 0)
+	if c != nil {
+		to = holderOf(h, c.Number)
+	}
+	if key := q.groupOf(x.Number); q.grouped() && key != grouping.NoKey {
+		// Without this check, two consumers would hold one group, or get its messages out of order.
+		group := q.groups.Info(key)
+		heldByOther := group.Flying > 0 && group.Holder != to
+		if group.First != x.Number || group.Retries > 0 || group.Drains || heldByOther {
+			return ready.Ref{}, false
+		}
+		if !x.NoAck {
+			m.storeTurn(q, q.groups.Deliver(key, to, m.header.Stamp))
+		}
+	}
+	m.steps += stepsItem + len(q.ready.more)*stepsVisit
+	r, found := q.ready.take(&m.queuePool, x.Number)
+	if found {
+		m.taken(q, &r)
+	}
+	return r, found
+}
+
+// addVoid makes a range of tags void. Settling them is no error, and changes no message.
+func (m *Machine) addVoid(h *channel, x voidTags) {
+	h.Lapsed = max(h.Lapsed, x.Last)
+	m.touch(h)
+	if n := len(h.Void); n > 0 {
+		last := &h.Void[n-1]
+		adjacent := last.Last+1 == x.First && last.Gathered == x.Gathered
+		if adjacent || n >= voidRunsMax {
+			*last = voidTags{min(last.First, x.First), max(last.Last, x.Last), last.Gathered || x.Gathered}
+			return
+		}
+	}
+	h.Void = append(h.Void, x)
+}
+
+// settleVoid applies a settlement to a channel's void tags.
+func (m *Machine) settleVoid(h *channel, x *settlement) {
+	m.steps += len(h.Void) * stepsVisit
+	m.touch(h)
+	before := h.Void
+	h.Void = nil
+	for _, tags := range before {
+		first, last := max(tags.First, x.First), min(tags.Last, x.Last)
+		if tags.Gathered || first > last {
+			m.addVoid(h, tags)
+			continue
+		}
+		if tags.First < first {
+			m.addVoid(h, voidTags{First: tags.First, Last: first - 1})
+		}
+		if h.Tx {
+			m.addVoid(h, voidTags{first, last, true})
+		}
+		if last < tags.Last {
+			m.addVoid(h, voidTags{First: last + 1, Last: tags.Last})
+		}
+	}
+}
+
+// commitsPartly reports whether a leased session's commit would apply its publishes without all its settlements,
+// or the reverse.
+func (m *Machine) commitsPartly(h *channel) bool {
+	m.steps += len(h.Void)
+	if slices.ContainsFunc(h.Void, func(x voidTags) bool { return x.Gathered }) {
+		return len(h.Pending) > 0
+	}
+	return h.session.diverged() && len(h.Settled) > 0
+}
+
+// dropTransaction replaces a commit that would apply only a part. The transaction's jobs are delivered again.
+func (m *Machine) dropTransaction(h *channel) {
+	if s := h.session; !s.repeats() && !s.transcript.Recovering { // a commit-ok would be a false promise
+		m.refuse(h, entry.KindTxCommit, CodePreconditionFailed, voidCommitText)
+		return
+	}
+	settlements := h.Settled
+	h.Settled = nil
+	h.commitVoid()
+	m.rollback(h)
+	m.commitSettlements(h, requeuing(settlements))
+}
+
+// requeuing changes settlements so that they requeue their messages.
+func requeuing(list []settled) []settled {
+	for i := range list {
+		list[i].Outcome = uint8(entry.Released)
+	}
+	return list
+}
+
+func (h *channel) commitVoid() {
+	h.Void = slices.DeleteFunc(h.Void, func(x voidTags) bool { return x.Gathered })
+}
+
+func (h *channel) rollBackVoid() {
+	for i := range h.Void {
+		h.Void[i].Gathered = false
+	}
+}
