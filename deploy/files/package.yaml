@@ -40,6 +40,10 @@ contents:
     dst: /etc/understudy/understudy.yaml
     type: config|noreplace
     file_info: {mode: 0640, group: understudy}
+  - src: files/needrestart.conf
+    dst: /etc/needrestart/conf.d/understudy.conf
+    type: config|noreplace
+    file_info: {mode: 0644}
   - dst: /var/lib/understudy
     type: dir
     file_info: {mode: 0700, owner: understudy, group: understudy}

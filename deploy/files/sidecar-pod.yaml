@@ -22,7 +22,7 @@ spec:
         timeoutSeconds: 5
       resources:
         requests: {cpu: 50m, memory: 64Mi}
-        limits: {memory: 256Mi}
+        limits: {memory: 256Mi} # enough for this --memory-limit and about 200 busy connections
       securityContext:
         runAsNonRoot: true
         readOnlyRootFilesystem: true
