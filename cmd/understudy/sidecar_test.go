@@ -7,6 +7,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
@@ -25,14 +26,31 @@ func startSidecar(t *testing.T, to string, args ...string) *server {
 	return s
 }
 
-func (s *server) wantPage(path string, status int, text string) {
+func (s *server) page(path string) (status int, text string) {
 	s.t.Helper()
 	answer, err := http.Get(s.admin + path)
 	succeeds(s.t, err)
 	defer answer.Body.Close()
-	if body, _ := io.ReadAll(answer.Body); answer.StatusCode != status || !strings.Contains(string(body), text) {
-		s.t.Errorf("%s: %s with %q, want %d with %q", path, answer.Status, body, status, text)
+	body, err := io.ReadAll(answer.Body)
+	succeeds(s.t, err)
+	return answer.StatusCode, string(body)
+}
+
+func (s *server) wantPage(path string, status int, text string) {
+	s.t.Helper()
+	if got, body := s.page(path); got != status || !strings.Contains(body, text) {
+		s.t.Errorf("%s: %d with %q, want %d with %q", path, got, body, status, text)
 	}
+}
+
+func (s *server) awaitMetric(line string) {
+	s.t.Helper()
+	for began := time.Now(); time.Since(began) < timeout; time.Sleep(50 * time.Millisecond) {
+		if _, body := s.page("/metrics"); strings.Contains(body, line) {
+			return
+		}
+	}
+	s.wantPage("/metrics", http.StatusOK, line)
 }
 
 func declareExclusive(t *testing.T, url string) *amqp.Channel {
@@ -55,7 +73,7 @@ func TestAnApplicationGetsItsExclusiveQueueAgainAfterItsSidecarEnds(t *testing.T
 	s.signal(syscall.SIGKILL)
 	s.exit()
 
-	s = startSidecar(t, to)
+	s = startSidecar(t, to, "--stop-timeout", "8s") // the last quarter is for closing the connections
 	closed := declareExclusive(t, s.amqp).NotifyClose(make(chan *amqp.Error, 1))
 	s.wantPage("/metrics", http.StatusOK, "understudy_sidecar_protected_connections 1\n")
 	if out, _, _ := run(t, "connections", "list", "--admin-url", node.admin); !strings.Contains(out, " hidden ") {
@@ -83,7 +101,50 @@ func TestASidecarStaysAliveInAnOutageAndStopsInTime(t *testing.T) {
 	s.wantPage("/health/live", http.StatusOK, "ok")
 	s.wantPage("/health/ready", http.StatusOK, "ok")
 	s.signal(syscall.SIGTERM)
-	if code := s.exit(); code != exitFailure || !strings.Contains(s.log.String(), "may be lost") {
+	if code := s.exit(); code != exitFailure || !strings.Contains(s.log.String(), "1 publishes were discarded") {
+		t.Errorf("exit %d after\n%s", code, s.log)
+	}
+}
+
+func TestAStoppingSidecarServesUntilItsApplicationCloses(t *testing.T) {
+	t.Parallel()
+	node := serveNode(t)
+	s := startSidecar(t, strings.Replace(node.amqp, "guest:guest@", "", 1), "--stop-timeout", "1h", "--long-jobs")
+	conn, err := amqp.Dial(s.amqp)
+	succeeds(t, err)
+	s.signal(syscall.SIGHUP) // is ignored
+	s.signal(syscall.SIGTERM)
+	time.Sleep(3 * time.Second) // a job that is longer than the stop of an idle sidecar
+	_, err = conn.Channel()
+	succeeds(t, err)
+	succeeds(t, conn.Close())
+	if code := s.exit(); code != 0 {
+		t.Errorf("exit %d after\n%s", code, s.log)
+	}
+}
+
+func TestASidecarThatHasDiscardedAPublishSaysSoAtItsStop(t *testing.T) {
+	t.Parallel()
+	node := serveNode(t)
+	address := strings.Trim(strings.TrimPrefix(node.amqp, "amqp://guest:guest@"), "/")
+	s := startSidecar(t, address, "--outage-timeout", "3s")
+	ch := declareExclusive(t, s.amqp)
+	node.signal(syscall.SIGKILL)
+	node.exit()
+	succeeds(t, ch.Publish("", "mine", false, false, amqp.Publishing{}))
+
+	// The vhost is deleted while the node listens elsewhere, so the publish can never be stored.
+	data := node.data
+	node = serveNode(t, "--data", data)
+	if _, errors, code := run(t, "vhosts", "delete", "/", "--yes", "--admin-url", node.admin); code != 0 {
+		t.Fatal(errors)
+	}
+	node.signal(syscall.SIGKILL)
+	node.exit()
+	serveNode(t, "--data", data, "--amqp", address)
+	s.awaitMetric("understudy_sidecar_discarded_publishes_total 1\n")
+	s.signal(syscall.SIGTERM)
+	if code := s.exit(); code != exitFailure || !strings.Contains(s.log.String(), "discarded before the stop") {
 		t.Errorf("exit %d after\n%s", code, s.log)
 	}
 }
