@@ -16,6 +16,9 @@ type stack struct {
 	install  func(testing.TB) programs.Client
 }
 
+// perMessage ends the id of a stack's variant whose publisher connects for each message. Both have one program.
+const perMessage = "-per-message"
+
 var stacks = []stack{
 	{"spring", "Spring Boot", programs.Java},
 	{"java", "Java", programs.Java},
@@ -26,6 +29,16 @@ var stacks = []stack{
 	{"manager", "amqp-connection-manager", node},
 	{"nest", "NestJS", node},
 	{"go", "amqp091-go", goProgram},
+	{"php", "php-amqplib", php},
+	{"php" + perMessage, "php-amqplib, per message", php},
+	{"celery" + perMessage, "Celery, per message", celery},
+	{"aiopika" + perMessage, "aio-pika, per message", aioPika},
+}
+
+func php(testing.TB) programs.Client {
+	return func(program string, args ...string) *exec.Cmd {
+		return exec.Command("php", append([]string{filepath.Join("programs", program+".php")}, args...)...)
+	}
 }
 
 func celery(t testing.TB) programs.Client {

@@ -59,8 +59,11 @@ func (p *process) supervise(ctx context.Context) {
 
 // run runs the program once, and ends its children with it.
 func (p *process) run(ctx context.Context) error {
-	cmd := p.app.client(p.app.id+"-app", p.role)
+	cmd := p.app.client(strings.TrimSuffix(p.app.id, perMessage)+"-app", p.role)
 	cmd.Env = append(cmd.Environ(), "AMQP_URL="+p.url, fmt.Sprint("CALL_SECONDS=", p.app.callSeconds))
+	if p.connectsPerMessage() {
+		cmd.Env = append(cmd.Env, "PER_MESSAGE=1")
+	}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setpgid: true}
 	input, inputErr := cmd.StdinPipe()
 	output, writeEnd, err := os.Pipe()
@@ -86,6 +89,10 @@ func (p *process) run(ctx context.Context) error {
 }
 
 func (p *process) sends() bool { return p.role == publisher || p.role == caller }
+
+func (p *process) connectsPerMessage() bool {
+	return p.role == publisher && strings.HasSuffix(p.app.id, perMessage)
+}
 
 // request gives the program one number after another to send.
 func (p *process) request(ctx context.Context, input io.Writer, answered <-chan struct{}) {

@@ -40,7 +40,7 @@ func TestOrdinaryApplicationsLoseAndRepeatNothingInPlannedFaults(t *testing.T) {
 				if column := columns[killFault]; column != nil {
 					killed = column[i]
 				}
-				if found := violations(c, killed); f.planned && len(found) > 0 {
+				if found := violations(selected[i].excuse(c), killed); f.planned && len(found) > 0 {
 					t.Errorf("%s %s. Its output:\n%s", selected[i].name, strings.Join(found, ", and "), c.output)
 				} else if c.stuck != nil {
 					t.Logf("%s does not recover: %v. Its output:\n%s", selected[i].name, c.stuck, c.output)
@@ -48,7 +48,7 @@ func TestOrdinaryApplicationsLoseAndRepeatNothingInPlannedFaults(t *testing.T) {
 			}
 		})
 	}
-	t.Logf("crashes / exceptions / lost jobs / repeated jobs / RPC timeouts\n%s", table(selected, columns))
+	t.Log(table(selected, columns))
 }
 
 // throughBalancer connects a process to HAProxy, through a logging proxy if frames are to be logged.
@@ -104,6 +104,16 @@ func beginCounting(t *testing.T, apps []*application, n *harness.Node) {
 	}
 }
 
+// excuse removes the loss that the manual admits. A publisher with php-amqplib never reads the broker's close, and
+// continues until a write fails. It would lose 30 jobs if the broker did not read on for three seconds.
+func (s stack) excuse(c cell) cell {
+	const lastJobs = 15
+	if s.id == "php" && len(c.lost) <= *replicas*lastJobs {
+		c.lost = nil
+	}
+	return c
+}
+
 // violations describes what a planned fault must not do to a stack, given the stack's cell for a kill.
 func violations(c, killed cell) (found []string) {
 	if c.stuck == nil && len(c.lost) > 0 {
@@ -137,5 +147,5 @@ func table(selected []installed, columns map[string][]cell) string {
 			rows[2+i] += " " + c.String() + " |"
 		}
 	}
-	return strings.Join(rows, "\n")
+	return "crashes / exceptions / lost jobs / repeated jobs / RPC timeouts\n" + strings.Join(rows, "\n")
 }

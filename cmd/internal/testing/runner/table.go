@@ -109,6 +109,9 @@ func failoverSuites(o options) []suite {
 			{dir: "replication/simtest", flags: "-run=VolumeFaults", args: []string{"-volume-runs=" + cmp.Or(o.runs, "300")}},
 			{dir: "cmd/internal/cluster/placement", args: seeded},
 		}},
+		{name: "sidecar", needs: "sidecar", tests: []goTest{
+			{dir: "interop/faults/sidecar", flags: "-tags=interop"},
+		}},
 		{name: "growth-faults", group: "growth", needs: "all", tests: []goTest{
 			{dir: "interop/faults/failover", flags: "-tags=interop -run=TestGrowthRounds", args: o.rounds("5")},
 		}},

@@ -63,4 +63,16 @@ async def main() -> None:
     await asyncio.Future()
 
 
-asyncio.run(main())
+async def connect_and_publish(job: str) -> str:
+    async with await aio_pika.connect(app.URL) as connection:
+        channel = await connection.channel()
+        await channel.declare_queue("jobs", durable=True)
+        message = aio_pika.Message(job.encode(), delivery_mode=aio_pika.DeliveryMode.PERSISTENT)
+        await channel.default_exchange.publish(message, "jobs")
+    return job
+
+
+if app.PER_MESSAGE:
+    app.each_request(lambda job: asyncio.run(connect_and_publish(job)), (Exception, asyncio.CancelledError))
+else:
+    asyncio.run(main())

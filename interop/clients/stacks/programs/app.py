@@ -7,6 +7,7 @@ from collections.abc import Callable
 
 URL = os.environ["AMQP_URL"]
 ROLE = sys.argv[1]
+PER_MESSAGE = "PER_MESSAGE" in os.environ
 JOB_SECONDS = 0.06
 CALL_SECONDS = int(os.environ["CALL_SECONDS"])
 
@@ -20,7 +21,7 @@ def work(job: str) -> None:
     report("done", job)
 
 
-def each_request(send: Callable[[str], str], survive: tuple[type[Exception], ...] = ()) -> None:
+def each_request(send: Callable[[str], str], survive: tuple[type[BaseException], ...] = ()) -> None:
     for line in sys.stdin:
         try:
             report("ok", send(line.strip()))

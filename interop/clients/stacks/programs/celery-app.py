@@ -24,6 +24,12 @@ def publish(job: str) -> str:
     return job
 
 
+def connect_and_publish(job: str) -> str:
+    with tasks.connection_for_write() as connection:
+        work.apply_async((job,), connection=connection)
+    return job
+
+
 def call(number: str) -> str:
     try:
         return echo.delay(number).get(timeout=app.CALL_SECONDS)
@@ -32,7 +38,7 @@ def call(number: str) -> str:
 
 
 if app.ROLE == "publisher":
-    app.each_request(publish, (Exception,))
+    app.each_request(connect_and_publish if app.PER_MESSAGE else publish, (Exception,))
 elif app.ROLE == "caller":
     app.each_request(call, (Exception,))
 else:
