@@ -366,8 +366,8 @@ func (m *Machine) refuseAs(h *channel, kind entry.Kind, code Code, text string, 
 		return
 	}
 	s := h.session
-	if s.repeats() || (s.leased() && s.transcript.Recovering) {
-		m.diverge(s, text)
+	if s.leased() && s.recovers(kind) {
+		m.diverge(s, text).Active = kind == entry.KindPublish
 	}
 	if h.ignoresRefusal(kind) {
 		m.dropParts(h)

@@ -329,8 +329,7 @@ func (h *channel) ignoresRefusal(kind entry.Kind) bool {
 	s := h.session
 	settles := kind == entry.KindSettle && s.leased()
 	ofTransaction := h.Tx && (kind == entry.KindPublish || kind == entry.KindTxCommit || settles)
-	recovers := s.repeats() || (s.exact() && s.transcript.Recovering)
-	return recovers && !ofTransaction && kind != entry.KindNone && kind != entry.KindFragment
+	return s.recovers(kind) && !ofTransaction && kind != entry.KindNone && kind != entry.KindFragment
 }
 
 // answersEarly reports whether the node of an exact session may answer its requests without the log.

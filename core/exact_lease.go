@@ -19,6 +19,8 @@ const (
 	leaseIncrement = 3000
 	leaseExtension = 60_000
 	keptWait       = 3600_000
+	// backlogWait is the time in which a late sidecar resends its input.
+	backlogWait = 5000
 )
 
 const (
@@ -42,6 +44,10 @@ type leaseRow struct {
 	Again, Closed bool // from the last entry.Redo
 	Diverged      bool // a repeated command has had another result than at the lost primary
 
+	Redoing    bool   // an entry.Redo has come since the session last had credit
+	Topology   uint32 // from entry.Redo, while the vhost may lack something that the lost primary had
+	BacklogEnd int64  // until this time, publishes count as the backlog of an outage that has outlasted the lease
+
 	// Only a named session has these four.
 	ExactKey string // the key that it would have without its name
 	Number   uint64 // the id that it would have
@@ -53,7 +59,9 @@ func (t *transcriptRow) codeLease(c *rowCoder) {
 	if !c.tail(t.leaseRow != leaseRow{} || len(t.Dormant) > 0) {
 		return
 	}
-	c.booleans(&t.Leased, &t.Kept, &t.Released, &t.Promoted, &t.Clean, &t.Again, &t.Closed, &t.Diverged)
+	c.booleans(&t.Leased, &t.Kept, &t.Released, &t.Promoted, &t.Clean, &t.Again, &t.Closed, &t.Diverged, &t.Redoing)
+	c.u32(&t.Topology)
+	c.i64(&t.BacklogEnd)
 	c.u32(&t.Credit)
 	c.u64(&t.Received)
 	c.i64(&t.Extended)
@@ -67,6 +75,13 @@ func (t *transcriptRow) codeLease(c *rowCoder) {
 func (s *session) leased() bool { return s.exact() && s.transcript.Leased }
 
 func (s *session) kept() bool { return s.exact() && s.transcript.Kept }
+
+// recovers reports whether a refusal of the current command must spare the input that follows. A backlog can meet
+// one for an exchange that has ended with another session's lease.
+func (s *session) recovers(kind entry.Kind) bool {
+	t := s.transcript
+	return t != nil && (t.Again || t.Recovering || (kind == entry.KindPublish && s.vhost.header.Stamp < t.BacklogEnd))
+}
 
 // leaseMillis returns the duration of a leased session's running timer.
 func (s *session) leaseMillis() int64 {
@@ -207,6 +222,9 @@ func (m *Machine) renewLease(s *session, x *entry.Attach) {
 	x.KeepInFlight = s.KeepInFlight
 	x.KeepOnClose = s.KeepOnClose
 	t := s.transcript
+	if t.Kept {
+		t.BacklogEnd = m.header.Stamp + backlogWait
+	}
 	t.Kept = false
 	t.Extended = 0
 	t.Credit = 0 // the application may be gone, or its buffered input may cancel its consumers

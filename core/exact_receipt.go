@@ -82,6 +82,10 @@ func (m *Machine) applyLeaseUpdate(x *entry.LeaseUpdate) {
 	if x.Credit > 0 { // the node grants credit only after the last repeated command
 		t.Diverged = false
 		t.Promoted = false
+		t.Redoing = false
+		if s.vhost.topologySize() >= t.Topology {
+			t.Topology = 0
+		}
 	}
 	m.touch(t)
 	if x.Final {

@@ -35,14 +35,30 @@ func (m *Machine) applyRedo(x *entry.Redo) {
 	if s := m.sessionOf(&x.Ref); s != nil && s.leased() {
 		s.transcript.Again = x.Again
 		s.transcript.Closed = x.Closed
-		routesOtherwise := x.Bindings != 0 && x.Bindings != s.vhost.bindingsMark()
+		s.transcript.Redoing = true
+		s.transcript.Topology = max(s.transcript.Topology, x.Topology)
+		routesOtherwise := x.Topology != 0 && x.Topology != s.vhost.topologySize()
 		s.transcript.Diverged = s.transcript.Diverged || x.Incomplete || routesOtherwise
 		m.touch(s.transcript)
 	}
 }
 
-// bindingsMark returns the value of entry.Redo.Bindings for the vhost's present state.
-func (v *vhost) bindingsMark() uint32 { return uint32(len(v.bindings)) + 1 }
+// topologySize returns the value of entry.Redo.Topology for the vhost's present state.
+func (v *vhost) topologySize() uint32 {
+	return uint32(len(v.exchanges) + v.queues.len() + len(v.bindings) + len(v.policies))
+}
+
+// redoes reports whether a lost primary may have applied the session's current command.
+func (s *session) redoes() bool { return s.exact() && (s.transcript.Redoing || s.transcript.Again) }
+
+// noteUnroutable ends a connection whose queue a promotion may have lost. Its application would otherwise get
+// confirms forever, and never declare that queue again.
+func (m *Machine) noteUnroutable(s *session) {
+	m.noteUndelivered(s)
+	if s.exact() && s.vhost.topologySize() < s.transcript.Topology {
+		m.diverge(s, "a standby was promoted without some queues or bindings, and a message is unroutable").Active = true
+	}
+}
 
 // spareNewer removes the queues from a repeated publish's routes in which its length limit could drop a message
 // that the promoted cluster has confirmed.
@@ -72,18 +88,20 @@ func (s *session) mutes() bool { return s.exact() && s.transcript.Closed }
 // noteUndelivered records that a publish has reached no queue. If the publish is a repeated one, it may be a job's
 // result that the lost primary had stored. Acknowledging that job would then lose both.
 func (m *Machine) noteUndelivered(s *session) {
-	if s.repeats() {
+	if s.redoes() {
 		s.transcript.Diverged = true
 		m.touch(s.transcript)
 	}
 }
 
 // diverge tells a leased session's client that a command has failed which the application takes for done.
-func (m *Machine) diverge(s *session, text string) {
+// The caller sets the effect's Active if that has discarded a publish.
+func (m *Machine) diverge(s *session, text string) *Effect {
 	s.transcript.Diverged = true
 	e := m.emit(s, EffectStatus, 0)
 	e.Command = entry.KindRedo
 	e.Text = text
+	return e
 }
 
 func (s *session) diverged() bool { return s.exact() && s.transcript.Diverged }

@@ -257,7 +257,7 @@ func (m *Machine) sealTranscripts() {
 			e.Tag = s.transcript.Last
 			e.Active = m.answersEarly(s)
 			if s.leased() {
-				e.Messages = s.vhost.bindingsMark()
+				e.Messages = s.vhost.topologySize()
 			}
 		}
 		e.Exact = true

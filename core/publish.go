@@ -266,7 +266,7 @@ func (m *Machine) unroutable(h *channel, p *publication, r *ready.Ref) (cause Tr
 		m.observer.unroutable(h.session.vhost, string(p.record.Exchange), returned)
 	}
 	h.session.vhost.countUnroutable(p, returned)
-	m.noteUndelivered(h.session)
+	m.noteUnroutable(h.session)
 	if !returned {
 		h.session.counters().Dropped++
 	} else {

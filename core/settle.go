@@ -14,12 +14,16 @@ func (m *Machine) applySettle(x *entry.Settle) {
 	if h == nil {
 		return
 	}
+	// The dead-letter queue of a repeated rejection may be missing, or full of newer messages.
+	rejectsAgain := x.Outcome != entry.Accepted && h.session.redoes()
 	if h.Tx {
+		if rejectsAgain {
+			m.noteUndelivered(h.session)
+		}
 		m.settleLater(h, &what, x.Outcome)
 		return
 	}
-	// The job's result may be missing, and so may the dead-letter policy of a repeated rejection.
-	if h.session.diverged() || (x.Outcome != entry.Accepted && h.session.repeats()) {
+	if rejectsAgain || h.session.diverged() { // after a divergence, the job's result may be missing
 		what.Outcome = uint8(entry.Released)
 	}
 	if what.First == what.Last {

@@ -160,7 +160,7 @@ func (m *Machine) transaction(r *entry.Ref, kind entry.Kind) *channel {
 func (m *Machine) gather(h *channel, p *publication) {
 	if p.hasNoDestination() {
 		h.session.vhost.countUnroutable(p, p.cmd.Mandatory)
-		m.noteUndelivered(h.session)
+		m.noteUnroutable(h.session)
 	}
 	if len(h.Pending) == txMax {
 		m.live.removeParts(p.parts)

@@ -204,7 +204,9 @@ func (c *conn) limitClose() {
 		timeout = dismissTimeout
 	}
 	stuck := c.out.writing && overdue(c.out.lastWrite, timeout) && overdue(c.inputEnded, timeout)
-	if c.closeFrame != nil && (stuck || overdue(c.dismissed, timeout)) {
+	// Nothing more is accepted, so only a failed write tells an application that never reads.
+	told := !c.out.writing && overdue(c.dismissed, dismissTimeout)
+	if c.closeFrame != nil && (stuck || told || overdue(c.dismissed, timeout)) {
 		c.spawn(func() { _ = c.app.Close() })
 	}
 	gone := overdue(c.left, releaseTimeout) || overdue(c.out.failed, releaseTimeout)

@@ -53,12 +53,14 @@ func (c *conn) headless() *conn {
 }
 
 // keepUnreplicated passes on the input of a session that has ended, if a standby may not have its publishes.
+// Declarations count too, because the connections that rely on them stay open, and so never repeat them.
 func (c *conn) keepUnreplicated() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	s := c.s
+	declares := c.leased && min(c.in.declared, c.mark.Stored) > max(c.in.first, c.mark.Replicated)
 	c.mark.Stored = c.in.end // the session has ended in order, so only incomplete messages are not stored
-	if !c.hasUnreplicated() {
+	if !c.hasUnreplicated() && !declares {
 		return
 	}
 	if s.memory.full() {

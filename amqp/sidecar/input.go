@@ -124,8 +124,13 @@ func (c *conn) noteInput(f *frame, offset uint64) {
 	if (id == wire.IDBasicCancel || id == wire.IDChannelClose) && !c.outage.IsZero() {
 		c.in.cancelled = offset + uint64(len(f.raw))
 	}
-	if id == wire.IDBasicConsume {
+	switch id {
+	case wire.IDBasicConsume:
 		c.noteConsumer(f.Payload[4:])
+	case wire.IDQueueDeclare, wire.IDQueueBind, wire.IDExchangeDeclare, wire.IDExchangeBind:
+		c.in.declared = offset + uint64(len(f.raw))
+	case wire.IDQueueDelete, wire.IDQueueUnbind, wire.IDExchangeDelete, wire.IDExchangeUnbind:
+		c.in.declared = 0
 	}
 }
 

@@ -25,6 +25,7 @@ type scan struct {
 	replies                    []reply
 	notes                      []byte
 	markedReplies, markedNotes int
+	refused, markedRefused     uint64 // resent publishes
 	returns, markedReturns     uint64
 
 	mark        exact.Mark
@@ -172,6 +173,8 @@ func (c *conn) scanExtension(l *link, x *scan, kind exact.Kind, f *wire.Frame) (
 		x.markedNotes = len(x.notes)
 		x.markedReturns += x.returns
 		x.returns = 0
+		x.markedRefused += x.refused
+		x.refused = 0
 		x.announced = 0
 		return exact.Decode(f, &x.mark) && c.keepMemos(x.mark.Memos)
 	case exact.KindHosts:
@@ -184,6 +187,8 @@ func (c *conn) scanExtension(l *link, x *scan, kind exact.Kind, f *wire.Frame) (
 		ok = exact.Decode(f, &notice)
 		x.lost = notice.Reason
 		return ok
+	case exact.KindDiscarded:
+		x.refused++
 	case exact.KindRetry:
 		x.closure.resumable = true
 	}
@@ -232,6 +237,8 @@ func (c *conn) takeMark(l *link, x *scan, frames []byte) error {
 	c.passed += x.large.bytes + len(frames)
 	c.returned += x.markedReturns
 	x.markedReturns = 0
+	c.s.report.discard(x.markedRefused, "a node has refused them when they were resent", c.login.vhost)
+	x.markedRefused = 0
 	c.takeRepliesAndNotes(x)
 	c.dropInput()
 	c.write(&x.large, frames)

@@ -131,6 +131,9 @@ func (r *receiver) headerFrame(ch *channel, payload []byte) *fault {
 		return refuse(err.Code, id, "%s", err.Text)
 	}
 	if direct(h.Properties) {
+		if ch.replies.queue == "" && r.exact != nil && r.exact.recovering { // the consumer has ended with the lease
+			ch.replies.queue = directQueue + "." + r.random()
+		}
 		var fault *fault
 		if h.Properties, fault = ch.nameReplies(h.Properties); fault != nil {
 			return fault

@@ -173,7 +173,7 @@ func (r *receiver) restore(g *greeting) *exactOutput {
 	x.recovering = !continues || !r.restoreMemos(g, out)
 	out.recovering = x.recovering
 	if x.redo != nil {
-		r.session.Do(&entry.Redo{Incomplete: g.Incomplete, Bindings: uint32(out.memo.bindings)})
+		r.session.Do(&entry.Redo{Incomplete: g.Incomplete, Topology: uint32(out.memo.topology)})
 	}
 	out.leased = x.leased
 	out.countsReturns = g.Anonymous

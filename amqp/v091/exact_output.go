@@ -166,6 +166,9 @@ func (s *sender) exactEvent(e *session.Event) {
 	case e.Command == entry.KindRedo:
 		x.recovering = true // after an ignored refusal, a confirm could name the wrong publish
 		s.buf = exact.Append(s.buf, &exact.Notice{Of: exact.KindLost, Reason: divergedText + e.Text})
+		if e.Active {
+			s.buf = exact.Append(s.buf, &exact.Notice{Of: exact.KindDiscarded, Reason: e.Text})
+		}
 	case e.Command == entry.KindEcho && s.takeName(e):
 	case (!x.recovering || closes || counted) && s.isNews(e):
 		s.event(e)
@@ -220,7 +223,7 @@ func (x *exactOutput) advanced(e *session.Event) {
 	x.Read = p.read
 	x.Stored = p.stored()
 	x.memo.gated = !e.Active
-	x.memo.bindings = uint64(e.Messages)
+	x.memo.topology = uint64(e.Messages)
 	x.input.set(x.Stored, e.Tag, e.Active)
 	if len(x.unreplicated) == unreplicatedSamples { // every second sample is enough
 		for i := range unreplicatedSamples / 2 {

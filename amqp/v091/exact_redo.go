@@ -145,7 +145,7 @@ func (r *receiver) leavesOut(ch *channel, id wire.ID, args []byte) bool {
 
 // reportLeftOut makes the client close its application's connection, whose request is not honoured.
 func (r *receiver) reportLeftOut(ch *channel, id wire.ID) {
-	text := fmt.Sprintf("its %v is not repeated, because that could remove newer messages", id)
+	text := fmt.Sprintf("a standby was promoted without its %v, which is not repeated because that could remove newer messages", id)
 	if !r.exact.leased {
 		r.out.Notify(&exact.Notice{Of: exact.KindLost, Reason: divergedText + text})
 		return
@@ -159,7 +159,7 @@ func (r *receiver) reportLeftOut(ch *channel, id wire.ID) {
 	r.session.Do(&mode)
 }
 
-const divergedText = "a standby was promoted without the connection's last requests: "
+const divergedText = "a resent request has failed: "
 
 // seededNames returns a source of generated names that depends only on a secret and on the request's offset, so
 // that a repeated request gets the name that the client already has.

@@ -68,7 +68,7 @@ func (p *progress) stored() uint64 {
 type connectionMemo struct {
 	needed    uint64 // the last effect that the client has seen, and that cannot be redone
 	earlyFrom uint64 // of the last earlyAnswer
-	bindings  uint64 // for entry.Redo; only a leased session has it
+	topology  uint64 // for entry.Redo; only a leased session has it
 	blocked   bool
 	gated     bool // the last submit could not be answered early, as with a synchronous standby
 }
@@ -76,8 +76,8 @@ type connectionMemo struct {
 func (m *connectionMemo) code(c *exact.Coder) {
 	c.Numbers(&m.needed, &m.earlyFrom)
 	c.Flags(&m.blocked, &m.gated)
-	if c.Optional(m.bindings != 0) {
-		c.Numbers(&m.bindings)
+	if c.Optional(m.topology != 0) {
+		c.Numbers(&m.topology)
 	}
 }
 

@@ -63,9 +63,9 @@ type Redo struct {
 
 	// Incomplete says that the results of jobs may be lost. Settlements then requeue, until the session has credit.
 	Incomplete bool
-	// Bindings is one more than the number of the vhost's bindings at the lost primary, or 0. Another number at the
-	// promoted cluster has the effect of Incomplete, because results could miss a queue.
-	Bindings uint32
+	// Topology is the number of the vhost's exchanges, queues, bindings and policies at the lost primary, or 0. Another
+	// number at the promoted cluster has the effect of Incomplete, because results could miss a queue.
+	Topology uint32
 }
 
 // Kind implements Command.
@@ -76,7 +76,7 @@ func (x *Redo) code(c *coder) {
 	c.boolean(&x.Again)
 	c.boolean(&x.Closed)
 	c.boolean(&x.Incomplete)
-	c.u32(&x.Bindings)
+	c.u32(&x.Topology)
 }
 
 // Reinstate repeats a delivery that a lost primary has made to a leased session, without an effect. If the

@@ -39,6 +39,7 @@ const (
 	KindLost
 	KindRequests
 	KindNote
+	KindDiscarded
 )
 
 // Frame is a method of the extension.
@@ -189,7 +190,7 @@ func (*Hosts) Kind() Kind { return KindHosts }
 
 func (x *Hosts) code(c *Coder) { List(c, &x.Addresses, c.Text) }
 
-// Notice is a frame of the kind KindUnprotected, KindRetry or KindLost.
+// Notice is a frame of the kind KindUnprotected, KindRetry, KindLost or KindDiscarded.
 type Notice struct {
 	Of     Kind
 	Reason string

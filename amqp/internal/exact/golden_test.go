@@ -33,6 +33,7 @@ var samples = []Frame{
 	&Notice{Of: KindRetry, Reason: "retry"},
 	&Notice{Of: KindLost, Reason: "lost"},
 	&Hello{HelloV2: HelloV2{Version: 2, Seed: "seed", Name: "name", End: 7, Applied: 6, Sent: 5, Doubtful: 4, RedoEnd: 3, Gone: true}},
+	&Notice{Of: KindDiscarded, Reason: "discarded"},
 	&Hello{HelloV2: HelloV2{Unwritten: true}},
 	&Hello{HelloV2: HelloV2{Anonymous: true}},
 	&Hello{HelloV2: HelloV2{Incomplete: true}},

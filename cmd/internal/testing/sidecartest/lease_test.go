@@ -163,7 +163,7 @@ func TestPublishesOutliveTheirSession(t *testing.T) {
 		}
 		s.wantLog("may be duplicates")
 		s.wantLog("no exchange 'missing'")
-		if stats := s.sidecar.Stats(); stats.Discarded != 2 {
+		if stats := s.sidecar.Stats(); stats.Discarded != 3 { // the partial transaction, and the refused publish
 			s.Errorf("%+v", stats)
 		}
 	})
@@ -258,6 +258,41 @@ func TestAnApplicationThatRestartsInAnOutageGetsItsExclusiveQueue(t *testing.T) 
 			time.Sleep(500 * time.Millisecond)
 			a.publish("own", 0, 200)
 			_ = a.socket.Close()
+		}
+	})
+}
+
+func TestABacklogOutlivesAllThatEndsWithALease(t *testing.T) {
+	withSite(t, func(s *site) {
+		path := s.behindHop(sidecar.Options{})
+		caller, publisher := s.application().declare("requests", "q"), s.application()
+		caller.consume("amq.rabbitmq.reply-to", true)
+		end := path.cut(defect{refuses: true})
+		s.must(caller.Publish("", "requests", false, false, amqp.Publishing{ReplyTo: "amq.rabbitmq.reply-to", Body: []byte("0")}))
+		caller.publish("requests", 1, 3)
+		s.must(publisher.Publish("ended", "", false, false, amqp.Publishing{}))
+		publisher.publish("q", 0, 3)
+		time.Sleep(9 * time.Second)
+		end()
+		caller.wantClosed(320, "lease")
+		publisher.wantClosed(320, "no exchange")
+		s.wantNumbers("requests", 0, 3)
+		s.wantNumbers("q", 0, 3)
+		if stats := s.sidecar.Stats(); stats.Discarded != 1 {
+			s.Errorf("%+v", stats)
+		}
+	})
+}
+
+func TestAnApplicationThatIgnoresTheCloseSoonLosesItsSocket(t *testing.T) {
+	withSite(t, func(s *site) {
+		path := s.behindHop(sidecar.Options{OutageTimeout: time.Second})
+		c := s.unread()
+		defer path.cut(defect{refuses: true})()
+		go c.read() // it never answers
+		time.Sleep(6 * time.Second)
+		if stats := s.sidecar.Stats(); stats.Protected != 0 {
+			s.Errorf("the socket still takes publishes: %+v", stats)
 		}
 	})
 }

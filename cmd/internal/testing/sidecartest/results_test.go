@@ -50,8 +50,9 @@ func (a *application) doJob(kind, exchange string) {
 	s.must(err)
 	switch kind {
 	case "rejecting":
+		time.Sleep(lag)
+		s.relay.set(cutAll) // the sidecar does not learn whether the rejection was applied
 		s.must(job.Reject(false))
-		a.wantOpen()
 		return
 	case "transacted":
 		s.must(a.Tx())
@@ -120,5 +121,22 @@ func TestARepeatedPublishDisplacesOnlyOlderMessages(t *testing.T) {
 		}, func() { s.bystander().publish("newer", 4, 6) })
 		s.wantNumbers("older", 2, 4)
 		s.wantNumbers("newer", 4, 6)
+	})
+}
+
+func TestNoPublisherContinuesWithoutAQueueThatThePromotionHasLost(t *testing.T) {
+	withSite(t, func(s *site) {
+		s.addStandby(false)
+		idle, busy := s.application(), s.application()
+		s.loseTail(func() {
+			s.must(s.application().declare("own").conn.Close())
+			s.bystander().declare("foreign")
+			busy.publish("foreign", 0, 1)
+			busy.wantOpen()
+		}, func() {})
+		busy.wantClosed(320, "unroutable")
+		idle.publish("own", 0, 1)
+		idle.wantOpen()
+		s.wantNumbers("own", 0, 1)
 	})
 }
