@@ -154,6 +154,7 @@ func (m *Machine) bind(v *vhost, b *binding, args message.Table) (Code, string) 
 	v.addBinding(b)
 	v.configureBinding(b)
 	m.touch(b)
+	m.countTopology()
 	m.reportBinding(v, b)
 	return CodeOK, ""
 }

@@ -44,9 +44,9 @@ type leaseRow struct {
 	Again, Closed bool // from the last entry.Redo
 	Diverged      bool // a repeated command has had another result than at the lost primary
 
-	Redoing    bool   // an entry.Redo has come since the session last had credit
-	Topology   uint32 // from entry.Redo, while the vhost may lack something that the lost primary had
-	BacklogEnd int64  // until this time, publishes count as the backlog of an outage that has outlasted the lease
+	Redoing      bool  // an entry.Redo has come since the session last had credit
+	LostTopology bool  // a promotion has lost queues, bindings or policies that the client may rely on
+	BacklogEnd   int64 // until this time, publishes count as the backlog of an outage that has outlasted the lease
 
 	// Only a named session has these four.
 	ExactKey string // the key that it would have without its name
@@ -59,8 +59,7 @@ func (t *transcriptRow) codeLease(c *rowCoder) {
 	if !c.tail(t.leaseRow != leaseRow{} || len(t.Dormant) > 0) {
 		return
 	}
-	c.booleans(&t.Leased, &t.Kept, &t.Released, &t.Promoted, &t.Clean, &t.Again, &t.Closed, &t.Diverged, &t.Redoing)
-	c.u32(&t.Topology)
+	c.booleans(&t.Leased, &t.Kept, &t.Released, &t.Promoted, &t.Clean, &t.Again, &t.Closed, &t.Diverged, &t.Redoing, &t.LostTopology)
 	c.i64(&t.BacklogEnd)
 	c.u32(&t.Credit)
 	c.u64(&t.Received)

@@ -83,9 +83,6 @@ func (m *Machine) applyLeaseUpdate(x *entry.LeaseUpdate) {
 		t.Diverged = false
 		t.Promoted = false
 		t.Redoing = false
-		if s.vhost.topologySize() >= t.Topology {
-			t.Topology = 0
-		}
 	}
 	m.touch(t)
 	if x.Final {

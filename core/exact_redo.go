@@ -6,6 +6,7 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/internal/grouping"
 	"github.com/understudy-mq/understudy/core/internal/ready"
+	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // A promoted asynchronous standby lacks the end of a leased session's history. The sidecar resends that input,
@@ -36,16 +37,19 @@ func (m *Machine) applyRedo(x *entry.Redo) {
 		s.transcript.Again = x.Again
 		s.transcript.Closed = x.Closed
 		s.transcript.Redoing = true
-		s.transcript.Topology = max(s.transcript.Topology, x.Topology)
-		routesOtherwise := x.Topology != 0 && x.Topology != s.vhost.topologySize()
+		routesOtherwise := x.Topology != 0 && int32(x.Topology-m.header.InheritedTopology) > 0
+		s.transcript.LostTopology = s.transcript.LostTopology || routesOtherwise
 		s.transcript.Diverged = s.transcript.Diverged || x.Incomplete || routesOtherwise
 		m.touch(s.transcript)
 	}
 }
 
-// topologySize returns the value of entry.Redo.Topology for the vhost's present state.
-func (v *vhost) topologySize() uint32 {
-	return uint32(len(v.exchanges) + v.queues.len() + len(v.bindings) + len(v.policies))
+// countTopology records a change that publishes may rely on.
+func (m *Machine) countTopology() {
+	if m.has(feature.LeasedSessions) {
+		m.header.Topology++
+		m.touch(&m.header)
+	}
 }
 
 // redoes reports whether a lost primary may have applied the session's current command.
@@ -55,7 +59,7 @@ func (s *session) redoes() bool { return s.exact() && (s.transcript.Redoing || s
 // confirms forever, and never declare that queue again.
 func (m *Machine) noteUnroutable(s *session) {
 	m.noteUndelivered(s)
-	if s.exact() && s.vhost.topologySize() < s.transcript.Topology {
+	if s.exact() && s.transcript.LostTopology {
 		m.diverge(s, "a standby was promoted without some queues or bindings, and a message is unroutable").Active = true
 	}
 }
@@ -69,7 +73,8 @@ func (m *Machine) spareNewer(s *session, routes []uint32, body uint64) []uint32 
 		if q.stream != nil || q.set.overflow != dropHead || !q.full(body) {
 			return false
 		}
-		newer := q.set.maxBytes != none // one message can then displace many
+		// One message can displace many under a limit of bytes, and a lost policy may have raised the limit.
+		newer := q.set.maxBytes != none || s.transcript.LostTopology
 		m.steps += len(q.ready.more)
 		q.ready.heads(func(r ready.Ref) { newer = newer || v.Messages-r.Number < gapWide })
 		if newer {

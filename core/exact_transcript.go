@@ -187,7 +187,7 @@ func (m *Machine) confirmExact(h *channel, kind EffectKind, queue string) (begun
 	m.touchInline(h, &h.meta)
 	if s.mutes() {
 		if kind == EffectNacked {
-			m.diverge(s, "the full queue '"+queue+"' has rejected a message")
+			m.diverge(s, "the full queue '"+queue+"' has rejected a message").Active = true
 		}
 		return nil
 	}
@@ -257,7 +257,7 @@ func (m *Machine) sealTranscripts() {
 			e.Tag = s.transcript.Last
 			e.Active = m.answersEarly(s)
 			if s.leased() {
-				e.Messages = s.vhost.topologySize()
+				e.Messages = m.header.Topology
 			}
 		}
 		e.Exact = true

@@ -27,6 +27,10 @@ type headerRow struct {
 	Inherited uint64 // Sessions at the last promotion; the former primary's later sessions were lost
 
 	LastResume int64 // the stamp at which a leased session was last resumed
+
+	// Topology counts the new queues, bindings and policies, and wraps around. InheritedTopology is its value at the
+	// last promotion.
+	Topology, InheritedTopology uint32
 }
 
 type header struct {
@@ -44,7 +48,8 @@ func (h *headerRow) code(c *rowCoder) {
 	c.u64(&h.Generation)
 	c.u64(&h.Chunks)
 	c.u64(&h.Level)
-	hasRules := h.Rules != entry.QuorumRules{} || h.Inherited != 0 || h.LastResume != 0
+	forLeases := h.LastResume != 0 || h.Topology != 0 || h.InheritedTopology != 0
+	hasRules := h.Rules != entry.QuorumRules{} || h.Inherited != 0 || forLeases
 	hasQuotas := h.Quotas != entry.Quotas{} || hasRules
 	if c.tail(h.Predates || h.Relaxes || h.Overdrawn || h.Tagged || h.Timeout != 0 || hasQuotas) {
 		c.booleans(&h.Predates, &h.Relaxes, &h.Overdrawn, &h.Tagged)
@@ -59,11 +64,13 @@ func (h *headerRow) code(c *rowCoder) {
 		c.booleans(&h.Rules.NackCounts, &h.Rules.RequeueToBack, &h.Rules.HasLimit, &h.Rules.TimeoutReleases)
 		c.i64(&h.Rules.Limit)
 	}
-	if c.tail(h.Inherited != 0 || h.LastResume != 0) {
+	if c.tail(h.Inherited != 0 || forLeases) {
 		c.u64(&h.Inherited)
 	}
-	if c.tail(h.LastResume != 0) {
+	if c.tail(forLeases) {
 		c.i64(&h.LastResume)
+		c.u32(&h.Topology)
+		c.u32(&h.InheritedTopology)
 	}
 }
 

@@ -61,6 +61,7 @@ func (m *Machine) replayPromotion(x *entry.LinkPromote) {
 func (m *Machine) beginPromoted(generation uint64) {
 	m.disown()
 	m.promoteSessions(generation)
+	m.header.InheritedTopology = m.header.Topology
 	m.jump()
 	m.liftFence(m.fence)
 	m.serve()

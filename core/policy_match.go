@@ -276,6 +276,7 @@ func (m *Machine) applyPolicyChange(vhost string, cmd entry.Command) {
 
 // finishChange updates the vhost's list of policies once a change has reached all objects.
 func (m *Machine) finishChange(v *vhost, kind entry.Kind) {
+	m.countTopology()
 	c := v.change
 	m.fx.outdated = true
 	*v.rankingOf(c.operator) = c.ranking

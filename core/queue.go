@@ -419,6 +419,7 @@ func (m *Machine) applyQueueDeclare(x *entry.QueueDeclare) {
 }
 
 func (m *Machine) newQueue(s *session, x *entry.QueueDeclare, policies chosen) *queue {
+	m.countTopology()
 	v := s.vhost
 	v.Queues++
 	m.touch(v)

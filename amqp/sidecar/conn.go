@@ -58,6 +58,7 @@ type conn struct {
 	leased     bool      // the session follows version 2 of the protocol
 	consumes   bool      // the application has started a consumer
 	autoAcks   bool      // one of them acknowledges automatically
+	gets       bool      // it has sent a basic.get
 	over       bool
 	results    resultsView
 	channels   channels

@@ -53,8 +53,8 @@ func (c *conn) readApplication() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.left = time.Now()
-	if reset && time.Since(c.in.freed) < dismissTimeout {
-		c.s.report.warn("an application's last publishes may be lost", "its socket was reset while the sidecar had no room for them")
+	if (reset || !c.out.failed.IsZero()) && time.Since(c.in.freed) < dismissTimeout {
+		c.s.report.warn("an application's last publishes may be lost", "its socket was closed while the sidecar had no room for them")
 	}
 	c.setParting((c.hello.Name != "" || !c.outage.IsZero()) && !c.finished && !c.over)
 	c.sendLater()
@@ -125,12 +125,12 @@ func (c *conn) noteInput(f *frame, offset uint64) {
 		c.in.cancelled = offset + uint64(len(f.raw))
 	}
 	switch id {
+	case wire.IDBasicGet:
+		c.gets = true
 	case wire.IDBasicConsume:
 		c.noteConsumer(f.Payload[4:])
 	case wire.IDQueueDeclare, wire.IDQueueBind, wire.IDExchangeDeclare, wire.IDExchangeBind:
 		c.in.declared = offset + uint64(len(f.raw))
-	case wire.IDQueueDelete, wire.IDQueueUnbind, wire.IDExchangeDelete, wire.IDExchangeUnbind:
-		c.in.declared = 0
 	}
 }
 

@@ -19,7 +19,7 @@ type inputLog struct {
 	first, end uint64 // the offsets that chunks covers
 	methods    uint64 // the method frames before end
 	published  uint64 // the end of the last content header or commit
-	declared   uint64 // the end of the last declare or bind, unless a removal has followed
+	declared   uint64 // the end of the last declare or bind
 	cancelled  uint64 // the end of the last cancel or channel.close that has had to wait for a node
 	requested  uint64 // the end of the application's last frame; only the node's notes follow
 	total      *atomic.Int64

@@ -15,6 +15,7 @@ type results struct {
 // resultsView is a connection's part of results.
 type resultsView struct {
 	counted           bool // in results.unreplicated
+	refused           bool // a promoted standby has refused a repeated publish
 	dropped, repeated suspectInput
 }
 
@@ -62,4 +63,19 @@ func (c *conn) mayMissResults() bool {
 	c.followResults()
 	elsewhere := others > 0 || c.mark.Replicated < c.results.repeated.end
 	return c.mark.Replicated < c.results.dropped.end || (elsewhere && !c.channels.commitResults())
+}
+
+// closeWorkers ends the vhost's other connections that take jobs, after a promoted standby has refused publishes of
+// this one. They could still acknowledge the jobs whose results those were.
+func (c *conn) closeWorkers() {
+	for _, other := range c.s.connections() {
+		other.mu.Lock()
+		works := (other.consumes || other.gets) && other.login.vhost == c.login.vhost
+		if other != c && works && other.listens() && other.closeFrame == nil {
+			last := other.reportLost("a promoted standby has refused publishes that may be the results of its jobs").frame()
+			other.dismiss(last)
+			other.endInput(last)
+		}
+		other.mu.Unlock()
+	}
 }

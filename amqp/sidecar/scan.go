@@ -238,6 +238,10 @@ func (c *conn) takeMark(l *link, x *scan, frames []byte) error {
 	c.returned += x.markedReturns
 	x.markedReturns = 0
 	c.s.report.discard(x.markedRefused, "a node has refused them when they were resent", c.login.vhost)
+	if x.markedRefused > 0 && c.hello.RedoEnd > 0 && !c.results.refused {
+		c.results.refused = true
+		c.spawn(c.closeWorkers)
+	}
 	x.markedRefused = 0
 	c.takeRepliesAndNotes(x)
 	c.dropInput()

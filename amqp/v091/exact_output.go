@@ -196,6 +196,9 @@ func (s *sender) isNews(e *session.Event) bool {
 	if news < uint64(e.Count) && e.Kind == core.EffectNacked {
 		const text = "the promoted standby has rejected a message that the former primary had confirmed, because a queue is full: "
 		s.buf = exact.Append(s.buf, &exact.Notice{Of: exact.KindLost, Reason: text + e.Name})
+		for range uint64(e.Count) - news {
+			s.buf = exact.Append(s.buf, &exact.Notice{Of: exact.KindDiscarded, Reason: "a queue is full"})
+		}
 	}
 	e.Count = uint32(news)
 	return news > 0

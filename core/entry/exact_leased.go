@@ -63,8 +63,8 @@ type Redo struct {
 
 	// Incomplete says that the results of jobs may be lost. Settlements then requeue, until the session has credit.
 	Incomplete bool
-	// Topology is the number of the vhost's exchanges, queues, bindings and policies at the lost primary, or 0. Another
-	// number at the promoted cluster has the effect of Incomplete, because results could miss a queue.
+	// Topology is the lost primary's count of new queues, bindings and policies, as the client last saw it. If the promotion
+	// has lost some of those, the effect is that of Incomplete, because results could miss a queue.
 	Topology uint32
 }
 

@@ -20,7 +20,17 @@ var lostPreconditions = map[string]func(*application) func(){
 	},
 	"a binding": func(b *application) func() {
 		b.s.must(b.declare("results", "audit").QueueBind("audit", "", "amq.fanout", false, nil))
-		return func() { b.s.must(b.QueueBind("results", "", "amq.fanout", false, nil)) }
+		return func() {
+			b.s.must(b.QueueBind("results", "", "amq.fanout", false, nil))
+			b.s.must(b.QueueUnbind("audit", "", "amq.fanout", nil))
+		}
+	},
+	"a policy": func(b *application) func() {
+		s, path := b.declare("results").s, "/api/policies/%2f/brief"
+		nodetest.Call(s.T, s.n, "PUT", path, `{"pattern":"results","definition":{"message-ttl":1}}`, 201)
+		return func() {
+			nodetest.Call(s.T, s.n, "PUT", path, `{"pattern":"results","definition":{"message-ttl":60000}}`, 204)
+		}
 	},
 }
 
@@ -138,5 +148,26 @@ func TestNoPublisherContinuesWithoutAQueueThatThePromotionHasLost(t *testing.T) 
 		idle.publish("own", 0, 1)
 		idle.wantOpen()
 		s.wantNumbers("own", 0, 1)
+	})
+}
+
+func TestAWorkerCannotAcknowledgeAJobWhoseResultWasRefused(t *testing.T) {
+	withSite(t, func(s *site) {
+		s.addStandby(false)
+		makeRoom := lostPreconditions["room"](s.bystander())
+		worker, publisher := s.application().declare("jobs"), s.application()
+		s.must(publisher.Confirm(false))
+		worker.publish("jobs", 0, 1)
+		worker.take("jobs")
+		s.loseTail(func() {
+			makeRoom()
+			publisher.publish("results", 0, 1)
+			publisher.wantOpen()
+		}, func() {})
+		worker.wantClosed(320, "results of its jobs")
+		s.wantNumbers("jobs", 0, 1)
+		if stats := s.sidecar.Stats(); stats.Discarded != 1 {
+			s.Errorf("%+v", stats)
+		}
 	})
 }
