@@ -22,5 +22,8 @@ type dialling struct {
 }
 
 func (n dialling) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
+	if n.dialer.open.Err() != nil { // a node that `stop_app` has stopped must still reach the cluster that it joins
+		return n.Network.DialContext(ctx, network, address)
+	}
 	return n.dialer.DialContext(ctx, network, address)
 }
