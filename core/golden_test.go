@@ -42,6 +42,7 @@ var tails = []string{".Granted", ".Given", ".Crashed", ".Waited", ".Annotations.
 	".Answered", ".LastQueue", ".Inherited", ".Origin.Group", ".Origin.Generation", ".Origin.Sessions", ".Origin.Inherited",
 	".DelaysResume", ".LettersResume", ".LettersMultiply", ".NextTurn",
 	".Scheduled", ".Pending.Due",
+	".LastResume", ".Topology", ".InheritedTopology", ".Stub",
 }
 
 // headerTimeout names the header's optional field Timeout, as opposed to a consumer's mandatory
@@ -109,6 +110,21 @@ func TestAttemptsLookAsTheirFormatSays(t *testing.T) {
 	golden.Check(t, "testdata/attempts.golden", fmt.Sprintf("handshakes %x\nsubscriber state %x\n", row.buf, state.buf))
 }
 
+func TestLeasesLookAsTheirFormatSays(t *testing.T) {
+	var now strings.Builder
+	x := new(transcript)
+	for i, field := range fieldsOf(row(x), "") {
+		sample(field.value, i, true)
+		c := rowCoder{encoding: true}
+		if x.codeLease(&c); x.Leased {
+			fmt.Fprintf(&now, "lease up to %s %x\n", field.name, c.buf)
+		}
+	}
+	c := rowCoder{encoding: true}
+	(&channelRow{Void: []voidTags{{300, 301, true}}}).codeTail(&c)
+	golden.Check(t, "testdata/leases.golden", fmt.Sprintf("%svoid tags %x\n", &now, c.buf))
+}
+
 // The golden file has one stored row per table, with a distinct value in each field, under the
 // store's format version.
 func TestRowsLookAsTheirFormatSays(t *testing.T) {
@@ -130,6 +146,12 @@ func TestRowsLookAsTheirFormatSays(t *testing.T) {
 		})
 		if h, ok := o.(*channel); ok {
 			h.Pending[0].Key = nil // TestPendingKeysLookAsTheirFormatSays covers it
+			h.Void = nil           // TestLeasesLookAsTheirFormatSays covers it
+			fields = slices.DeleteFunc(fields, func(x rowField) bool { return strings.HasPrefix(x.name, ".Void.") })
+		}
+		if x, ok := o.(*transcript); ok {
+			x.Dormant = nil // TestLeasesLookAsTheirFormatSays covers it, and the lease
+			fields = fields[:slices.IndexFunc(fields, func(x rowField) bool { return x.name == ".Leased" })]
 		}
 		if k, ok := o.(*handshakes); ok {
 			k.attemptsRow = attemptsRow{} // TestAttemptsLookAsTheirFormatSays covers it

@@ -19,10 +19,12 @@ func (in *importer) transcript() {
 		row.Session = s.ID
 		s.setTranscript(row)
 		in.m.touch(s.transcript)
-		for _, h := range s.channels { // a named session is exact only from now on, which stops these timers
-			in.m.touch(h)
+		if s.parks() { // a named session is exact only from now on, which changes its timers
+			for _, h := range s.channels {
+				in.m.touch(h)
+			}
+			in.m.touch(s)
 		}
-		in.m.touch(s)
 	}
 }
 
