@@ -10,7 +10,9 @@ type sessionRow struct {
 	// with another epoch is ignored.
 	Epoch uint64
 
-	Vhost uint32
+	Vhost     uint32
+	Protocol  entry.Protocol // of its last connection; 0 for both versions of AMQP
+	Abandoned bool           // the client's side ended the last connection: see session_failures.go
 
 	// Node and Incarnation are the registration of the node that has the connection. Both are 0
 	// while the session is detached.
@@ -27,14 +29,12 @@ type sessionRow struct {
 	Key string
 
 	Connection string
-	Failed     bool           // a command was refused with a hard code
-	Barred     ReportSet      // the broker reports that its user may not read
-	FirstID    uint64         // its id before its vhost first moved; 0 if that has not moved
-	Protocol   entry.Protocol // of its last connection; 0 for both versions of AMQP
-	terms                     // only for a named session
+	Failed     bool      // a command was refused with a hard code
+	Barred     ReportSet // the broker reports that its user may not read
+	FirstID    uint64    // its id before its vhost first moved; 0 if that has not moved
+	terms                // only for a named session
 	client
 
-	Abandoned bool       // the client's side ended the last connection: see session_failures.go
 	Bookmarks []bookmark // the positions of ended stream readers, oldest first
 	Stub      string     // from the entry.AttachLeased that made the session exact
 }
