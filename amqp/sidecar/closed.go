@@ -151,6 +151,10 @@ func (c *conn) endClosed(now generation, replicated bool) (ended bool) {
 	case s.ctx.Err() != nil:
 	case now.follows(c.generation):
 		c.resendClosed()
+	case !sameDeployment(now.deployment, c.generation.deployment): // its answer says nothing about this connection's standby
+		if !overdue(c.outage, unwatchedWait) {
+			return false
+		}
 	case replicated:
 		c.mark.Replicated = c.in.end
 	case !c.watchRefused.IsZero() && s.memory.full():
@@ -181,6 +185,7 @@ func (c *conn) watch() (generation, error) {
 	w := c.ownConnection("sidecar: waiting for the standby")
 	defer w.abort()
 	w.watched = &c.generation
+	w.generation.deployment = c.generation.deployment
 	w.addMethod(0, &wire.AccessRequest{})
 	o, err := w.openOwn()
 	if o != nil {

@@ -338,3 +338,7 @@ func (w *world) compare(direct, protected *actor) {
 		worse("half of a transaction applied", got.repeated, control.repeated)
 	}
 }
+
+func TestAnotherDeploymentFreesNoInputOfAClosedConnection(t *testing.T) {
+	compareUnder(t, fault{"dns", "stranger", 2 * time.Second, time.Minute}, fault{"site", "stranger", 5 * time.Second, 8 * time.Second})
+}
