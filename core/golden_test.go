@@ -116,7 +116,8 @@ func TestLeasesLookAsTheirFormatSays(t *testing.T) {
 	for i, field := range fieldsOf(row(x), "") {
 		sample(field.value, i, true)
 		c := rowCoder{encoding: true}
-		if x.codeLease(&c); x.Leased {
+		x.codeLease(&c)
+		if x.Leased {
 			fmt.Fprintf(&now, "lease up to %s %x\n", field.name, c.buf)
 		}
 	}
