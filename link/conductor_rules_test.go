@@ -60,7 +60,7 @@ func TestAPromotionReturnsOnceEveryGroupServes(t *testing.T) {
 	})
 }
 
-// A primary that is told first would serve again beside a standby that may still promote itself.
+// A primary that is notified first would serve again beside a standby that may still promote itself.
 func TestThePrimaryHearsOfACancellationOnlyAfterItsCommit(t *testing.T) {
 	decide(t, "%", "Cancel undo", facts.Table{
 		"cancel=x wait=21s":                    "(the switchover could not be cancelled, and the...) Cancel",

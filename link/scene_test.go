@@ -198,7 +198,7 @@ func (s *scene) call(word string, v facts.Value) any {
 			s.Note("stored", item.Index)
 			return map[facts.Value]error{"full": io.ErrShortWrite}[v]
 		})
-		return facts.Result(facts.If(Refused(err), "for good:"), err)
+		return facts.Result(facts.If(Refused(err), "permanent:"), err)
 	case "tap-file":
 		var file strings.Builder
 		_, closed := io.Pipe()

@@ -14,9 +14,9 @@ func TestABackupStoresOnlyEntriesThatContinueItsLog(t *testing.T) {
 		"bad-entry=hash tap-read":  "(diverged: entry 3 of the primary has rolling hash...) stored=2",
 		"status=purged tap-read":   "(ok)",
 		"down tap-read":            "(no answer from a: down)",
-		"refuses=400 tap-read":     "(for good: the primary refuses: no (400))",
-		"refuses=401 tap-read":     "(for good: the primary refuses the token:...)",
-		"refuses=404 tap-read":     "(for good: the primary does not serve replication:...)",
+		"refuses=400 tap-read":     "(permanent: the primary refuses: no (400))",
+		"refuses=401 tap-read":     "(permanent: the primary refuses the token:...)",
+		"refuses=404 tap-read":     "(permanent: the primary does not serve replication:...)",
 		"refuses=503 tap-read":     "(the primary refuses: no (503))",
 	})
 }

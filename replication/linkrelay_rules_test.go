@@ -69,8 +69,8 @@ func TestAnExportPinsTheLogOfTheNodeThatLendsIt(t *testing.T) {
 		"peer=2 export download download":         "(ok) (23 bytes) (23 bytes) peer-pinned",
 		"peer=2 export close":                     "(ok) (ok)",
 		"peer=2 export wait=2m download":          "(ok) (23 bytes) peer-pinned",
-		"peer=2 export cut wait=2m mend download": "(ok) (0 bytes error)",
-		"peer=2 export cut download mend wait=1s": "(ok) (23 bytes) peer-pinned",
+		"peer=2 export cut wait=2m heal download": "(ok) (0 bytes error)",
+		"peer=2 export cut download heal wait=1s": "(ok) (23 bytes) peer-pinned",
 		"peer=2+fails=Snapshot export":            "(error)",
 		"peer=2+fails=WriteTo export download":    "(ok) (0 bytes error) peer-pinned",
 	})

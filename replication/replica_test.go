@@ -90,7 +90,7 @@ func (r *replica) direct(word string, v facts.Value) bool {
 		r.cluster[v.Number()] = nil
 	case "pause", "resume":
 		r.paused = word == "pause"
-	case "cut", "mend":
+	case "cut", "heal":
 		r.cut.Store(word == "cut")
 	case "wait":
 		time.Sleep(v.Duration())

@@ -137,7 +137,7 @@ func startDrivers(t *testing.T, c *groupstest.Cluster, shape string) (drivers []
 
 func shapeGroup(t *testing.T, c *groupstest.Cluster, id uint64, word string, v facts.Value) {
 	switch word {
-	case "leader", "follower", "own": // a situation that changes its cluster for good has its own
+	case "leader", "follower", "own": // a situation that changes its cluster permanently has its own
 	case "standby":
 		c.MakeStandby(id)
 	case "promoted":
