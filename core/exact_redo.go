@@ -68,7 +68,7 @@ func (m *Machine) noteUnroutable(s *session) {
 // that the promoted cluster has confirmed.
 func (m *Machine) spareNewer(s *session, routes []uint32, body uint64) []uint32 {
 	v := s.vhost
-	return slices.DeleteFunc(routes, func(id uint32) bool {
+	kept := slices.DeleteFunc(routes, func(id uint32) bool {
 		q := v.queueByID(id)
 		if q.stream != nil || q.set.overflow != dropHead || !q.full(body) {
 			return false
@@ -77,11 +77,21 @@ func (m *Machine) spareNewer(s *session, routes []uint32, body uint64) []uint32 
 		newer := q.set.maxBytes != none || s.transcript.LostTopology
 		m.steps += len(q.ready.more)
 		q.ready.heads(func(r ready.Ref) { newer = newer || v.Messages-r.Number < gapWide })
-		if newer {
-			m.noteUndelivered(s)
-		}
 		return newer
 	})
+	if len(kept) < len(routes) {
+		m.noteFullQueue(s)
+	}
+	return kept
+}
+
+// noteFullQueue records that a full queue has not taken a publish. The application takes a repeated publish for
+// stored, so its sidecar must learn of the loss, and stop the workers whose result the publish may be.
+func (m *Machine) noteFullQueue(s *session) {
+	m.noteUndelivered(s)
+	if s.repeats() {
+		m.diverge(s, "the promoted standby has rejected a message that the former primary had taken, because a queue is full").Active = true
+	}
 }
 
 // repeats reports whether a lost primary has applied the session's current command already.

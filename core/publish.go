@@ -123,7 +123,7 @@ func (m *Machine) rejectPublish(h *channel, p *publication, full *queue) {
 	r := m.numberPublish(v, p)
 	countRefusal(h, p)
 	m.turnAway(v, p.routes, r, &p.messageMeta, with)
-	m.noteUndelivered(h.session)
+	m.noteFullQueue(h.session)
 	m.confirm(h, EffectNacked, full.Name)
 	p.routes = p.routes[:0]
 	if p.traced != nil {

@@ -362,7 +362,7 @@ func (m *Machine) commitPublish(h *channel, p *pending, room *int) {
 	with := sideData{parts: p.Parts, annotations: p.Annotations.inQueues(p.Wait)}
 	switch {
 	case refused:
-		m.noteUndelivered(h.session)
+		m.noteFullQueue(h.session)
 		m.turnAway(v, to.routes, r, &x, with)
 	case len(to.routes) > 0:
 		m.enqueueAll(v, to.routes, r, &x, &with)

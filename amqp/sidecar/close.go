@@ -39,6 +39,8 @@ type ending struct {
 	dismissed  time.Time // when the application's last frame was queued
 	left       time.Time // when the application disconnected
 
+	copiedElsewhere bool // another deployment has got the publishes that were not stored
+
 	lost     *closure // for the application, once the node has read the input before lostFrom
 	lostFrom uint64
 	counted  atomic.Bool // Stats.Lost includes the connection
@@ -276,7 +278,7 @@ func (c *conn) reportLeftInput() {
 		reason = "no node has stored them before the sidecar stopped"
 		c.s.unreplicated.Add(c.countPublishes(c.mark.Replicated) - unstored)
 	}
-	if unstored > 0 {
+	if unstored > 0 && !c.copiedElsewhere {
 		c.s.report.discard(unstored, reason, c.login.vhost)
 	}
 }

@@ -5,9 +5,9 @@ import (
 	"net"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
+	"github.com/understudy-mq/understudy/amqp/internal/exact"
 	"github.com/understudy-mq/understudy/amqp/v091/wire"
 	"github.com/understudy-mq/understudy/internal/longlock"
 	"github.com/understudy-mq/understudy/internal/panics"
@@ -31,11 +31,33 @@ const (
 // closedConns has the closed connections whose publishes a standby may not have.
 type closedConns struct {
 	mu      sync.Mutex
-	byVhost map[string][]*conn // a vhost has an entry while its goroutine runs
-	count   atomic.Int64       // includes those that the goroutines have taken
+	byVhost map[string][]*conn   // a vhost has an entry while its goroutine runs
+	all     map[*conn]generation // as of the close; includes those that the goroutines have taken
 }
 
-func (x *closedConns) isEmpty() bool { return x.count.Load() == 0 }
+func (x *closedConns) isEmpty() bool {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	return len(x.all) == 0
+}
+
+// hasOlder reports whether a connection was closed before a promotion.
+func (x *closedConns) hasOlder(promoted generation) bool {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	for _, g := range x.all {
+		if promoted.follows(g) {
+			return true
+		}
+	}
+	return false
+}
+
+func (x *closedConns) remove(c *conn) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	delete(x.all, c)
+}
 
 // headless returns a connection without an application, which logs in as c does.
 func (c *conn) headless() *conn {
@@ -67,13 +89,32 @@ func (c *conn) keepUnreplicated() {
 		s.overflow()
 		return
 	}
+	c.keepInput()
+}
+
+// keepForFormerDeployment passes on the remaining publishes of a connection whose deployment seems replaced. That
+// deployment can still return, or promote a standby that does not have them.
+func (c *conn) keepForFormerDeployment() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.hasUnreplicated() && c.ctx.Err() == nil {
+		c.keepInput()
+	}
+}
+
+// keepInput moves the input to a closed connection, which waits for a watch. c.mu is held.
+func (c *conn) keepInput() {
 	x := c.headless()
 	x.hello = c.hello
 	x.ticket = c.ticket
 	x.hello.Recovering = true
 	x.mark = c.mark
+	// Without the connection's memo, a promoted standby would not notice that it has lost the queues of these publishes.
+	x.keepMemos([]exact.Memo{{Data: c.memos[0]}})
 	x.closeFrame = c.closeFrame
-	x.closeSent = true
+	x.closeSent = c.closeSent
+	x.promised = c.promised
+	x.copiedElsewhere = c.copiedElsewhere
 	x.wantsOk = c.wantsOk
 	x.out.progress = c.out.progress
 	if c.out.writing || c.wantsOk { // a final receipt must return nothing that the application has got
@@ -87,14 +128,14 @@ func (c *conn) keepUnreplicated() {
 	c.in.published = 0
 	x.results = c.results
 	c.results.counted = false
-	s.memory.input.Add(closedBytes)
-	s.keepClosed(x)
+	c.s.memory.input.Add(closedBytes)
+	c.s.keepClosed(x)
 }
 
 func (s *Sidecar) keepClosed(c *conn) {
 	s.closed.mu.Lock()
 	defer s.closed.mu.Unlock()
-	s.closed.count.Add(1)
+	s.closed.all[c] = c.generation
 	vhost := c.login.vhost
 	list, watched := s.closed.byVhost[vhost]
 	s.closed.byVhost[vhost] = append(list, c)
@@ -152,9 +193,12 @@ func (c *conn) endClosed(now generation, replicated bool) (ended bool) {
 	case now.follows(c.generation):
 		c.resendClosed()
 	case !sameDeployment(now.deployment, c.generation.deployment): // its answer says nothing about this connection's standby
-		if !overdue(c.outage, unwatchedWait) {
+		if !overdue(c.outage, keptSession) && !s.memory.full() {
 			return false
 		}
+		s.report.warn("no longer keeps publishes for the former deployment", "its standby may not have them", "vhost", c.login.vhost)
+	case replicated && c.mark.Stored < c.in.end && !c.copiedElsewhere: // the former deployment has returned
+		c.resendClosed()
 	case replicated:
 		c.mark.Replicated = c.in.end
 	case !c.watchRefused.IsZero() && s.memory.full():
@@ -163,7 +207,7 @@ func (c *conn) endClosed(now generation, replicated bool) (ended bool) {
 		return false
 	}
 	c.abort()
-	s.closed.count.Add(-1)
+	s.closed.remove(c)
 	s.memory.input.Add(-closedBytes)
 	return true
 }
@@ -209,11 +253,12 @@ func (c *conn) resendClosed() {
 	o, err := c.reconnect(c.ctx, time.Now())
 	if err != nil {
 		if err = c.cannotResume(nil, err); !errors.Is(err, errClosed) && c.ctx.Err() == nil {
-			c.promised = c.mark.Stored
+			c.promised = max(c.promised, c.mark.Stored)
+			c.copiedElsewhere = false
 			c.mark.Stored = c.mark.Replicated // if the rescue fails too, these publishes count as discarded
 			c.passOnInput(err)
 		}
 	} else if errors.Is(c.carryHeadless(o), errClosed) {
-		c.s.report.warn("resent the publishes of closed connections", "a standby was promoted without them", "vhost", c.login.vhost)
+		c.s.report.warn("resent the publishes of closed connections", "the serving cluster did not have them", "vhost", c.login.vhost)
 	}
 }

@@ -34,7 +34,6 @@ type conn struct {
 	overLoopback bool // the first node was reached over loopback
 	memos        map[uint64][]byte
 	passed       int       // bytes of the nodes' output so far
-	returned     uint64    // the messages that the nodes have returned
 	watchRefused time.Time // when a watch could not use the login of this closed connection
 	ticket       string
 	memoBytes    int

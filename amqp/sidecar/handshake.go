@@ -287,6 +287,7 @@ func (c *conn) appendHello(frames []byte, l *link) []byte {
 		h.Sent = max(h.Sent, c.link.sent)
 	}
 	h.Incomplete = c.mayMissResults()
+	c.results.held = c.results.held || (h.Incomplete && c.takesJobs())
 	h.Gone = !c.listens()
 	h.Unwritten = c.out.dropped || c.out.bytes > 0 || c.hasUnreplicated()
 	frames = exact.Append(frames, h)

@@ -70,6 +70,7 @@ func (c *conn) takeInput() (more bool) {
 	size, methods := 0, 0
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.awaitResults()
 	for more = true; more; {
 		complete, err := f.parse(b[size:], payloadMax)
 		if complete && c.isInput(&f) {
@@ -151,7 +152,7 @@ func (c *conn) noteConsumer(args []byte) {
 // isInput reports whether a frame belongs in the input log. c.mu is held.
 func (c *conn) isInput(f *frame) bool {
 	if f.Channel != 0 || f.Type != wire.FrameMethod {
-		return f.Type != wire.FrameHeartbeat
+		return f.Type != wire.FrameHeartbeat && !c.dropsSettlement(f)
 	}
 	switch f.method() {
 	case wire.IDConnectionClose:
@@ -172,7 +173,7 @@ func (c *conn) takeOwn(f *frame) (more bool) {
 	switch id := f.method(); {
 	case f.Type == wire.FrameHeartbeat && (f.Channel != 0 || len(f.Payload) > 0):
 		c.refuse(wire.ReplyFrameError, "a heartbeat must be empty, and on channel 0")
-	case f.Type == wire.FrameHeartbeat:
+	case f.Type == wire.FrameHeartbeat, c.dropsSettlement(f):
 	case id == wire.IDConnectionCloseOk:
 		return false
 	case id == wire.IDConnectionClose:

@@ -79,7 +79,8 @@ func (c *conn) rescue() {
 	if !needed {
 		return
 	}
-	if c.s.nodes.replaces(c.generation.deployment) {
+	replaced := c.s.nodes.replaces(c.generation.deployment)
+	if replaced {
 		task.Sleep(c.ctx, declarationWait)
 	}
 	x := c.ownConnection("sidecar: resending publishes")
@@ -88,28 +89,39 @@ func (c *conn) rescue() {
 	defer context.AfterFunc(c.ctx, x.cancel)()
 	o, err := x.openOwn()
 	if err != nil || o == nil {
-		return // abort reports the loss
+		if replaced { // a stranger's refusal says nothing about the connection's own deployment
+			c.keepForFormerDeployment()
+		}
+		return // abort reports any loss
 	}
+	elsewhere := o.deployment != c.generation.deployment
 	c.mu.Lock()
 	start := c.mark.Stored // another deployment never gets input that the former one has stored
 	if o.generation().follows(c.generation) {
 		start = c.mark.Replicated
-	} else if o.deployment != c.generation.deployment {
+	} else if elsewhere {
 		start = max(start, c.promised)
 	}
-	moved := c.movePublishes(x, max(start, c.in.first))
+	moved := c.copyPublishes(x, max(start, c.in.first))
+	c.s.results.dropped.Add(1)
+	if elsewhere && c.countPublishes(c.mark.Replicated) > c.countPublishes(start) {
+		c.promised = c.in.end
+		c.copiedElsewhere = true
+	} else {
+		c.in.dropBefore(c.in.end)
+	}
 	c.mu.Unlock()
+	c.keepForFormerDeployment()
 	x.closeFrame = closeWith(wire.ReplyReplySuccess, "the publishes are resent").frame()
 	if errors.Is(x.carryHeadless(o), errClosed) && moved > 0 {
 		c.s.report.warn("resent publishes in a new session, so some may be duplicates", "their own session had ended",
 			"vhost", c.login.vhost)
 	}
-	c.s.report.discard(x.returned, "they were resent in a new session, and reached no queue", c.login.vhost)
 }
 
-// movePublishes moves the publishes from an offset on to a new connection, and returns their number. Each message
+// copyPublishes copies the publishes from an offset on to a new connection, and returns their number. Each message
 // or transaction gets a fresh channel. c.mu is held.
-func (c *conn) movePublishes(to *conn, start uint64) (moved int) {
+func (c *conn) copyPublishes(to *conn, start uint64) (moved int) {
 	var partial uint64
 	open := map[uint16]*transaction{}
 	end := func(channel uint16) {
@@ -147,8 +159,6 @@ func (c *conn) movePublishes(to *conn, start uint64) (moved int) {
 	for _, channel := range slices.Sorted(maps.Keys(open)) {
 		end(channel)
 	}
-	c.s.results.dropped.Add(1)
-	c.in.dropBefore(c.in.end)
 	c.s.report.discard(partial, "their transactions cannot be repeated as a whole", c.login.vhost)
 	return moved
 }

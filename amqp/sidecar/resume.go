@@ -146,12 +146,17 @@ func (c *conn) reconnect(ctx context.Context, since time.Time) (*opening, error)
 		if !c.s.nodes.usable(n) {
 			return nil, errOutdated
 		}
-		return c.handshake(ctx, n)
+		o, err := c.handshake(ctx, n)
+		if err != nil {
+			c.endHold()
+		}
+		return o, err
 	}})
 }
 
 // adopt makes a link the connection's, and resends the input that its node needs.
 func (c *conn) adopt(o *opening) error {
+	defer c.endHold()
 	for _, l := range c.unanswered {
 		l.close()
 	}

@@ -26,7 +26,6 @@ type scan struct {
 	notes                      []byte
 	markedReplies, markedNotes int
 	refused, markedRefused     uint64 // resent publishes
-	returns, markedReturns     uint64
 
 	mark        exact.Mark
 	hasMark     bool
@@ -124,8 +123,6 @@ func (c *conn) scanFrames(l *link, x *scan, b []byte) error {
 func (x *scan) note(f *frame) {
 	if id := f.id(); id != 0 && exact.IsReply(id) {
 		x.replies = append(x.replies, reply{f.Channel, id})
-	} else if id == wire.IDBasicReturn {
-		x.returns++
 	} else if f.Type == wire.FrameHeader && bodySize(&f.Frame) >= largeBytes {
 		x.announced = bodySize(&f.Frame)
 	}
@@ -171,8 +168,6 @@ func (c *conn) scanExtension(l *link, x *scan, kind exact.Kind, f *wire.Frame) (
 		x.markBlocked = x.blocked
 		x.markedReplies = len(x.replies)
 		x.markedNotes = len(x.notes)
-		x.markedReturns += x.returns
-		x.returns = 0
 		x.markedRefused += x.refused
 		x.refused = 0
 		x.announced = 0
@@ -235,11 +230,10 @@ func (c *conn) takeMark(l *link, x *scan, frames []byte) error {
 	}
 	c.out.blocked = x.markBlocked
 	c.passed += x.large.bytes + len(frames)
-	c.returned += x.markedReturns
-	x.markedReturns = 0
-	c.s.report.discard(x.markedRefused, "a node has refused them when they were resent", c.login.vhost)
+	c.s.report.discard(x.markedRefused, "they were resent, and were refused or reached no queue", c.login.vhost)
 	if x.markedRefused > 0 && c.hello.RedoEnd > 0 && !c.results.refused {
 		c.results.refused = true
+		c.s.results.undecided.Add(1)
 		c.spawn(c.closeWorkers)
 	}
 	x.markedRefused = 0

@@ -77,6 +77,7 @@ func New(o Options) (*Sidecar, error) {
 	s := &Sidecar{o: o, resumes: make(chan struct{}, concurrentResumes), conns: map[*conn]bool{}, generations: map[string]generation{}}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.closed.byVhost = map[string][]*conn{}
+	s.closed.all = map[*conn]generation{}
 	s.memory = newMemory(o.MemoryLimit)
 	s.report.log = o.Logger
 	s.nodes = newNodes(s, addresses)
@@ -177,6 +178,10 @@ func (s *Sidecar) noteGeneration(vhost string, g generation) {
 	known := s.generations[vhost]
 	if !known.follows(g) {
 		s.generations[vhost] = g
+	}
+	if g.follows(known) {
+		s.results.undecided.Add(1)
+		s.serving.Go(func() { s.awaitRepeats(g) })
 	}
 	s.mu.Unlock()
 	if !known.sameVhost(g) || known.number == g.number {

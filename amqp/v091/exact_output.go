@@ -161,7 +161,6 @@ func (s *sender) exactEvents(events []session.Event) {
 func (s *sender) exactEvent(e *session.Event) {
 	x := s.exact
 	closes := e.Channel == 0 || (e.Kind == core.EffectRefused && e.Code.Hard())
-	counted := x.countsReturns && e.Kind == core.EffectReturned
 	switch {
 	case e.Command == entry.KindRedo:
 		x.recovering = true // after an ignored refusal, a confirm could name the wrong publish
@@ -170,7 +169,9 @@ func (s *sender) exactEvent(e *session.Event) {
 			s.buf = exact.Append(s.buf, &exact.Notice{Of: exact.KindDiscarded, Reason: e.Text})
 		}
 	case e.Command == entry.KindEcho && s.takeName(e):
-	case (!x.recovering || closes || counted) && s.isNews(e):
+	case x.countsReturns && e.Kind == core.EffectReturned:
+		s.buf = exact.Append(s.buf, &exact.Notice{Of: exact.KindDiscarded, Reason: "the message has reached no queue"})
+	case (!x.recovering || closes) && s.isNews(e):
 		s.event(e)
 		if x.takesNotes && (e.Kind == core.EffectDelivered || e.Kind == core.EffectGot) {
 			s.noteDelivery(e)
@@ -193,13 +194,6 @@ func (s *sender) isNews(e *session.Event) bool {
 	}
 	c := s.channel(e.Channel)
 	news := e.Tag - min(e.Tag, c.confirmed+uint64(c.pending))
-	if news < uint64(e.Count) && e.Kind == core.EffectNacked {
-		const text = "the promoted standby has rejected a message that the former primary had confirmed, because a queue is full: "
-		s.buf = exact.Append(s.buf, &exact.Notice{Of: exact.KindLost, Reason: text + e.Name})
-		for range uint64(e.Count) - news {
-			s.buf = exact.Append(s.buf, &exact.Notice{Of: exact.KindDiscarded, Reason: "a queue is full"})
-		}
-	}
 	e.Count = uint32(news)
 	return news > 0
 }

@@ -24,6 +24,11 @@ func (f fault) String() string {
 	return fmt.Sprintf("%s-%s-%.0f", f.party, f.manner, f.lasts.Seconds())
 }
 
+// outlastsHeartbeats reports whether a fault freezes the application's host until its connections time out.
+func (f fault) outlastsHeartbeats() bool {
+	return (f.party == "application" || f.party == "sidecar") && f.manner == "silent" && f.lasts >= time.Minute
+}
+
 // strike begins a fault at a hop.
 func (w *world) strike(h *hop, manner string) (end func()) {
 	switch manner {

@@ -2,8 +2,10 @@ package sidecartest
 
 import (
 	"context"
+	"fmt"
 	"net"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -48,6 +50,35 @@ type actor struct {
 	accepted []string // the messages that the application takes for sent
 	got      []string // by a reader
 	ended    []string // why its open connections have ended
+
+	sent, received sharedText // the bytes that the other end of its sockets has read and written
+}
+
+// recorder is the far end of an actor's socket.
+type recorder struct {
+	net.Conn
+	a *actor
+}
+
+func (r recorder) Read(b []byte) (int, error) {
+	n, err := r.Conn.Read(b)
+	_, _ = r.a.received.Write(b[:n])
+	return n, err
+}
+
+func (r recorder) Write(b []byte) (int, error) {
+	n, err := r.Conn.Write(b)
+	_, _ = r.a.sent.Write(b[:n])
+	return n, err
+}
+
+// lostInSocket reports whether a lost message had no acknowledgement, and was last in the application's socket.
+func (a *actor) lostInSocket(body string) bool {
+	frame := fmt.Sprintf("\x03\x00\x01\x00\x00\x00%c%s\xce", len(body), body)
+	if a.name == "reader" {
+		return strings.Contains(a.received.String(), frame)
+	}
+	return a.name == "publisher" && !strings.Contains(a.sent.String(), frame)
 }
 
 func (a *actor) jobs() string { return a.front + "." + a.name + ".jobs" }
@@ -98,7 +129,7 @@ func (a *actor) dial(try int) (nc net.Conn, err error) {
 	if err != nil {
 		return nil, err
 	}
-	nc = through(nc, a.w.local)
+	nc = through(recorder{nc, a}, a.w.local)
 	deadline, _ := ctx.Deadline()
 	return nc, nc.SetDeadline(deadline) // the library clears it after the handshake
 }

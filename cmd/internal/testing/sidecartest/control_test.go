@@ -84,6 +84,7 @@ type world struct {
 	actors        []*actor // each direct one precedes its twin
 	fed           []string
 	diedWithInput bool
+	frozen        bool // among other faults, the application's host was frozen until its connections timed out
 	misled        bool // a configured address has led to the stranger
 }
 
@@ -106,6 +107,7 @@ func compareUnder(t *testing.T, faults ...fault) {
 		w.misled = slices.ContainsFunc(faults, func(f fault) bool {
 			return f.manner == "stranger" && slices.Contains([]string{"path", "balancer", "dns", "site"}, f.party)
 		})
+		w.frozen = len(faults) > 1 && slices.ContainsFunc(faults, fault.outlastsHeartbeats)
 		w.play(faults)
 		for pair := range slices.Chunk(w.actors, 2) {
 			w.compare(pair[0], pair[1])
@@ -324,7 +326,12 @@ func (w *world) compare(direct, protected *actor) {
 	worse := func(what string, got, control []string) {
 		w.Errorf("%s: %s through the sidecar: %q; directly: %q", direct.name, what, got, control)
 	}
-	// The sidecar's own death is the one exception.
+	// A direct connection that another fault has just cut or delayed escapes a freeze by luck. The sidecar hides that
+	// fault, and without acknowledgements it cannot save the messages in the application's socket.
+	if w.frozen {
+		got.lost = slices.DeleteFunc(got.lost, protected.lostInSocket)
+	}
+	// The sidecar's own death is the other exception.
 	if len(got.lost) > len(control.lost) && !w.diedWithInput {
 		worse("lost", got.lost, control.lost)
 	}
@@ -341,4 +348,9 @@ func (w *world) compare(direct, protected *actor) {
 
 func TestAnotherDeploymentFreesNoInputOfAClosedConnection(t *testing.T) {
 	compareUnder(t, fault{"dns", "stranger", 2 * time.Second, time.Minute}, fault{"site", "stranger", 5 * time.Second, 8 * time.Second})
+}
+
+func TestALatePromotionGetsThePublishesOfReplacedConnections(t *testing.T) {
+	compareUnder(t, fault{"application", "stranger", 8 * time.Second, time.Second}, fault{"site", "stranger", 9 * time.Second, time.Minute},
+		fault{"login", "silent", 7 * time.Second, 8 * time.Second})
 }

@@ -279,3 +279,10 @@ func cutAtClose(_ *link, f *wire.Frame, _ bool) verdict {
 	}
 	return pass
 }
+
+func cutAtPublish(_ *link, f *wire.Frame, _ bool) verdict {
+	if methodOf(f) == wire.IDBasicPublish {
+		return cutBefore
+	}
+	return pass
+}

@@ -171,3 +171,58 @@ func TestAWorkerCannotAcknowledgeAJobWhoseResultWasRefused(t *testing.T) {
 		}
 	})
 }
+
+func TestAWorkerWaitsUntilItsResultsAreRepeated(t *testing.T) {
+	for _, lost := range []string{"room", "a queue"} {
+		for _, kind := range []string{"plain", "confirmed", "transacted"} {
+			for end, closes := range map[string]bool{"open": false, "closed": true} {
+				t.Run(lost+"/"+kind+"/"+end, func(t *testing.T) {
+					withSite(t, func(s *site) { s.acknowledgeBeforeTheRepeat(lost, kind, closes) })
+				})
+			}
+		}
+	}
+}
+
+func (s *site) acknowledgeBeforeTheRepeat(lost, kind string, closes bool) {
+	s.addStandby(false)
+	provide := lostPreconditions[lost](s.bystander())
+	worker, publisher := s.application().declare("jobs", "later"), s.application()
+	worker.publish("jobs", 0, 1)
+	job := worker.take("jobs")
+	time.Sleep(3 * time.Second)
+	s.failOver(func() {
+		provide()
+		publisher.publishResult(kind)
+		if closes {
+			s.must(publisher.conn.Close())
+		}
+		time.Sleep(lag)
+		s.relay.set(cutAtPublish)
+	})
+	time.Sleep(4 * time.Second)
+	s.must(job.Ack(false))
+	worker.publish("later", 0, 1)
+	time.Sleep(time.Second)
+	s.relay.set(nil)
+	worker.wantClosed(320, "results of its jobs")
+	s.wantNumbers("jobs", 0, 1)
+	s.wantNumbers("later", 0, 1)
+	if stats := s.sidecar.Stats(); stats.Discarded != 1 {
+		s.Errorf("%+v", stats)
+	}
+}
+
+func (a *application) publishResult(kind string) {
+	switch kind {
+	case "confirmed":
+		a.s.must(a.Confirm(false))
+	case "transacted":
+		a.s.must(a.Tx())
+	}
+	a.publish("results", 0, 1)
+	if kind == "transacted" {
+		a.s.must(a.TxCommit())
+	}
+	a.wantOpen()
+}
