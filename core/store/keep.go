@@ -15,7 +15,8 @@ import (
 // keeper writes the state machine's changes to streams into files. It belongs to the apply
 // goroutine.
 type keeper struct {
-	set *streams.Set
+	set    *streams.Set
+	loaded uint64 // the entry at which the state was loaded
 	// older lists contents of earlier entries that were copied into stream files. The log must keep
 	// them until the next checkpoint is on disk, because a restart copies them again.
 	older []older
@@ -47,6 +48,7 @@ func (k *keeper) unsaved(durable uint64) []older {
 func (g *Group) openStreams() error {
 	fs := g.db.fs
 	g.kept.set = streams.New(fs, fs.PathJoin(g.db.o.Streams, strconv.FormatUint(g.id, 10)), g.db.o.Wanted)
+	g.kept.loaded, _ = g.Applied()
 	g.kept.set.ReportTo(g.db.o.Damage)
 	if g.db.o.Linked {
 		g.kept.set.Linked()
@@ -170,6 +172,8 @@ func (g *Group) olderContent(index uint64, c ref) ([]byte, error) {
 // collectFiles adds the changed rows about stream files to a checkpoint's batch.
 func collectFiles(g *Group, b *pebble.Batch) *streams.Unsaved {
 	prefix := filesPrefix(g.id)
+	applied, _ := g.Applied()
+	g.kept.set.Advanced(g.kept.loaded, applied)
 	files, err := g.kept.set.Collect(
 		func(key, value []byte) { b.Set(append(prefix, key...), value, nil) },
 		func(key []byte) { b.Delete(append(prefix, key...), nil) })

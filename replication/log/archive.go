@@ -117,11 +117,7 @@ func (a *Archive) scan(p Part) (l located, err error) {
 			if r.index < l.first || r.index > l.first+uint64(len(l.slots)) {
 				l.first = r.index
 			}
-			place := makeSlot(r.term, raftpb.EntryType(r.entryType), int(r.size))
-			place.segment = uint32(p.Segment.ID)
-			place.offset = uint32(r.offset)
-			place.crc = r.dataCRC
-			l.slots = append(l.slots[:r.index-l.first], place)
+			l.slots = append(l.slots[:r.index-l.first], r.slotIn(p.Segment.ID))
 		}
 		return a.pace()
 	})

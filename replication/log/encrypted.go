@@ -73,7 +73,7 @@ func (l *Log) replaceStaleSpares() (err error) {
 		return err
 	}
 	for _, s := range l.spares {
-		err = errors.Join(err, l.o.FS.Remove(l.sparePath(s.number)), s.file.Close())
+		err = errors.Join(err, l.removeTemporary(l.sparePath(s.number)), s.file.Close())
 	}
 	l.spares = []spare{fresh}
 	return err

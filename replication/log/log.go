@@ -40,11 +40,13 @@ type Log struct {
 	fullMu   sync.Mutex // orders the calls of Options.Full
 	fullTold bool
 
-	segmentsMu sync.RWMutex // guards segments
+	segmentsMu sync.RWMutex // guards segments and absent
 	segments   []*segment   // ascending by id; after recovery, all but the last are sealed
+	absent     []seal       // the other files that may have missing entries; changed only under dropMu
 
-	dropMu longlock.Mutex // lets one Drop or Retire run at a time, and guards open
+	dropMu longlock.Mutex // lets one Drop or Retire run at a time, and guards open and unused
 	open   []*segment     // the retired segments whose files are open
+	unused []uint64       // the files that are not in segments, because they are unreadable or unlisted
 
 	sparesMu  sync.Mutex // guards the next three fields
 	spares    []spare
@@ -56,8 +58,8 @@ type Log struct {
 	marked    syncedEnd   // as the directory has it; belongs to the keepSpare goroutine
 	anyDamage atomic.Bool // a segment has been found damaged since Open
 	loss      Loss        // found by recovery
+	offers    []offer     // found by recovery
 	missed    error       // why recovery has missed records since the last intact header, or nil
-	ruined    []uint64    // the segment files in which recovery has found no record
 
 	keeperWake chan struct{}
 	stop       chan struct{}
@@ -204,9 +206,11 @@ func (l *Log) Stats() Stats {
 func (l *Log) seals() []seal {
 	l.segmentsMu.RLock()
 	defer l.segmentsMu.RUnlock()
-	out := make([]seal, len(l.segments))
-	for i, s := range l.segments {
-		out[i] = seal{id: s.id, end: s.end, chain: s.chain}
+	out := slices.Clone(l.absent)
+	for _, s := range l.segments {
+		if !s.unlisted {
+			out = append(out, seal{id: s.id, end: s.end, chain: s.chain})
+		}
 	}
 	return out
 }

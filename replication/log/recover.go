@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -55,12 +54,14 @@ func (l *Log) recover() (*writer, error) {
 		return nil, err
 	}
 	l.o.Retired = nil
-	l.segments = slices.Collect(maps.Values(unread))
+	for _, s := range unread {
+		l.segments = append(l.segments, s.segment)
+	}
 	l.marked = found.end
 	if n := len(found.segments); n > 0 && found.segments[n-1] > found.end.segment {
 		found.end = syncedEnd{segment: found.segments[n-1]}
 	}
-	scanners, err := l.openScanners(slices.DeleteFunc(found.segments, func(id uint64) bool { return unread[id] != nil }))
+	scanners, err := l.openScanners(slices.DeleteFunc(found.segments, func(id uint64) bool { return unread[id].segment != nil }))
 	for _, s := range scanners {
 		l.segments = append(l.segments, &segment{id: s.header.id, header: s.header, file: s.file, size: s.limit,
 			sealed: true, ranges: map[uint64]GroupRange{}})
@@ -78,9 +79,9 @@ func (l *Log) recover() (*writer, error) {
 
 // follow replays the existing segments, which must reach the given end, and starts a new segment for
 // writing.
-func (w *writer) follow(scanners []*scanner, synced syncedEnd) error {
+func (w *writer) follow(all []*scanner, synced syncedEnd) error {
 	l := w.log
-	scanners, ends := live(scanners)
+	scanners, ends := live(all)
 	newest, tail, err := l.findEnds(scanners, ends)
 	if err != nil {
 		return err
@@ -89,27 +90,45 @@ func (w *writer) follow(scanners []*scanner, synced syncedEnd) error {
 		return err
 	}
 	skim(scanners, ends, l.o.CheckBytes)
-	for _, s := range scanners {
-		s.skims = s.skims || s == newest // findTail has just verified that segment's data
-		if err := l.replaySegment(l.segment(s.header.id), s, ends[s.header.id]); err != nil {
-			return err
-		}
-	}
-	if err := l.removeSegments(func(s *segment) bool {
-		_, live := ends[s.id]
-		return !live
-	}); err != nil {
+	if err := l.replayAll(all, ends, newest); err != nil {
 		return err
 	}
+	l.recordAbsent(ends)
 	w.number = tail.number
 	if err := w.renew(newest, tail); err != nil {
 		return err
 	}
+	l.offers = nil
 	l.noteMissing()
-	if err := l.removeSegments(func(s *segment) bool { return s.sealed && len(s.ranges)+len(s.groups) == 0 }); err != nil {
+	if err := l.settleGroups(); err != nil {
 		return err
 	}
-	return cmp.Or(l.removeRuined(), l.settleGroups())
+	if err := l.removeEmptySegments(); err != nil {
+		return err
+	}
+	return l.releaseAbsent()
+}
+
+// replayAll replays the segments up to their ends, and offers all other entries.
+func (l *Log) replayAll(scanners []*scanner, ends map[uint64]seal, newest *scanner) error {
+	for _, s := range scanners {
+		seg := l.segment(s.header.id)
+		end, listed := ends[seg.id]
+		if !listed {
+			if err := l.offerUnlisted(seg, s); err != nil {
+				return err
+			}
+			continue
+		}
+		s.skims = s.skims || s == newest // findTail has just verified that segment's data
+		if err := l.replaySegment(seg, s, end); err != nil {
+			return err
+		}
+		if s != newest && s.tolerant {
+			l.offerAfterSeal(seg, s)
+		}
+	}
+	return nil
 }
 
 // findEnds adds to ends the segments that no intact header lists, usually only the newest. It returns
@@ -136,7 +155,7 @@ func (l *Log) findEnds(scanners []*scanner, ends map[uint64]seal) (newest *scann
 func (l *Log) removeSpares(numbers []uint64) error {
 	for _, n := range numbers {
 		l.spareNext = n
-		if err := l.o.FS.Remove(l.sparePath(n)); err != nil {
+		if err := l.removeTemporary(l.sparePath(n)); err != nil {
 			return fmt.Errorf("log: removing a spare file: %w", err)
 		}
 	}
@@ -172,8 +191,7 @@ func (l *Log) openScanners(ids []uint64) (out []*scanner, err error) {
 }
 
 // live returns the segments that the newest intact header lists, followed by its own and later ones,
-// and the recorded ends of the sealed ones. Any other file is a dropped segment whose removal a
-// crash interrupted.
+// and the recorded ends of the sealed ones.
 func live(scanners []*scanner) ([]*scanner, map[uint64]seal) {
 	newest := new(header)
 	for _, s := range scanners {
@@ -204,15 +222,15 @@ func skim(scanners []*scanner, ends map[uint64]seal, bytes int64) {
 	}
 }
 
-// removeSegments removes the segments for which needless returns true. A segment without entries is
-// safe to remove once a newer header has the groups' state.
-func (l *Log) removeSegments(needless func(s *segment) bool) error {
+// removeEmptySegments removes the segments without entries. That is safe once a newer header has the
+// groups' state.
+func (l *Log) removeEmptySegments() error {
 	for _, s := range slices.Clone(l.segments) {
-		if !needless(s) {
+		if !s.sealed || len(s.ranges)+len(s.groups) > 0 {
 			continue
 		}
 		l.o.Logger.Info("log segment is not needed", "segment", s.id)
-		if err := l.remove(s); err != nil {
+		if err := l.remove(s, l.consumed(s.info())); err != nil {
 			return err
 		}
 	}
@@ -298,16 +316,12 @@ func (l *Log) replay(seg *segment, r record) {
 	p := position{r.index, r.term}
 	switch r.kind {
 	case KindEntry:
-		s := makeSlot(r.term, raftpb.EntryType(r.entryType), int(r.size))
-		s.segment = uint32(seg.id)
-		s.offset = uint32(r.offset)
-		s.crc = r.dataCRC
 		seg.note(r.group, r.index)
 		if g.interrupted || (r.index > g.index.last()+1 && l.o.Tolerance != nil) {
 			g.anchorAtEntry(r, seg)
 		}
 		if r.index > g.index.truncated.index {
-			g.index.put(r.index, s)
+			g.index.put(r.index, r.slotIn(seg.id))
 		}
 	case KindHardState:
 		if g.interrupted { // the commit index may refer to entries that have replaced the known ones

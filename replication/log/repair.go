@@ -11,6 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/understudy-mq/understudy/internal/atrest"
+	"github.com/understudy-mq/understudy/internal/discard"
 	"github.com/understudy-mq/understudy/replication/durable"
 )
 
@@ -88,7 +89,7 @@ func (l *Log) LeaveDamaged() error {
 // together with Drop or Retire of that segment.
 func (l *Log) Rewrite(id uint64, fetch func(group, index uint64) ([]byte, error)) error {
 	s := l.segment(id)
-	if s == nil || s.incomplete || s.retired.Load() {
+	if s == nil || s.incomplete || s.adopted || s.retired.Load() {
 		return fmt.Errorf("log: segment %d cannot be rewritten", id)
 	}
 	temporary := l.temporaryPath()
@@ -100,10 +101,10 @@ func (l *Log) Rewrite(id uint64, fetch func(group, index uint64) ([]byte, error)
 		err = f.Sync()
 	}
 	if err == nil {
-		err = l.o.FS.Rename(temporary, l.segmentPath(id))
+		err = discard.Replace(l.o.FS, l.segmentPath(id), temporary, s.end)
 	}
 	if err != nil {
-		return errors.Join(err, f.Close(), l.o.FS.Remove(temporary))
+		return errors.Join(err, f.Close(), l.removeTemporary(temporary))
 	}
 	l.replaceFile(s, f)
 	if err := l.syncDir(); err != nil {

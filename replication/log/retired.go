@@ -8,6 +8,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"go.etcd.io/raft/v3"
+
+	"github.com/understudy-mq/understudy/internal/discard"
 )
 
 // A retired segment has only truncated entries, and is kept for an Archive. A log may have
@@ -78,10 +80,10 @@ func (l *Log) shrink(s *segment) error {
 		err = errors.Join(err, f.Sync(), f.Close())
 	}
 	if err == nil {
-		err = l.o.FS.Rename(temporary, l.segmentPath(s.id)) // both files have the records, so the rename needs no sync
+		err = discard.Replace(l.o.FS, l.segmentPath(s.id), temporary, s.end) // both files have the records, so the rename needs no sync
 	}
 	if err != nil {
-		l.o.FS.Remove(temporary) //nolint:errcheck // err is the error to report
+		l.removeTemporary(temporary) //nolint:errcheck // err is the error to report
 		return fmt.Errorf("log: freeing the unused part of segment %d: %w", s.id, err)
 	}
 	l.segmentsMu.Lock()
@@ -148,10 +150,16 @@ func (l *Log) Delete(id uint64) error {
 	return l.Drop(id)
 }
 
+// unreadSegment is a retired segment, with the evidence that its entries are truncated.
+type unreadSegment struct {
+	*segment
+	consumed discard.Evidence
+}
+
 // unread returns, by id, the segments of Options.Retired that recovery need not read, because the
 // newest segment's header lists them and proves that their entries are truncated. To recovery they
 // are like dropped segments.
-func (l *Log) unread(ids []uint64) (map[uint64]*segment, error) {
+func (l *Log) unread(ids []uint64) (map[uint64]unreadSegment, error) {
 	if len(ids) == 0 || len(l.o.Retired) == 0 {
 		return nil, nil
 	}
@@ -171,16 +179,20 @@ func (l *Log) unread(ids []uint64) (map[uint64]*segment, error) {
 	for _, g := range newest.header.groups {
 		truncated[g.group] = g.truncated.index
 	}
-	out := map[uint64]*segment{}
+	out := map[uint64]unreadSegment{}
 	for _, r := range l.o.Retired {
-		needed := slices.ContainsFunc(r.Groups, func(g GroupRange) bool { return g.Last > truncated[g.Group] })
-		if needed || !sealed[seal{r.ID, r.Bytes, r.Chain}] {
+		var parts []discard.Evidence
+		for _, g := range r.Groups {
+			parts = append(parts, discard.Consumed(g.Last, truncated[g.Group]))
+		}
+		consumed := discard.Each(parts...)
+		if consumed.Check(l.o.FS, l.segmentPath(r.ID)) != nil || !sealed[seal{r.ID, r.Bytes, r.Chain}] {
 			continue
 		}
 		if info, err := l.o.FS.Stat(l.segmentPath(r.ID)); err == nil {
 			s := &segment{id: r.ID, groups: r.Groups, end: r.Bytes, chain: r.Chain, sealed: true, size: info.Size()}
 			s.retired.Store(true)
-			out[r.ID] = s
+			out[r.ID] = unreadSegment{s, consumed}
 		}
 	}
 	return out, newest.file.Close()
@@ -196,8 +208,8 @@ func RemoveRetired(fs vfs.FS, dir string, retired []Retired) error {
 	l := &Log{o: Options{FS: fs, Dir: dir, Retired: retired}}
 	unread, err := l.unread(found.segments)
 	for _, id := range found.segments {
-		if err == nil && unread[id] != nil {
-			err = fs.Remove(l.segmentPath(id))
+		if s, ok := unread[id]; ok && err == nil {
+			err = discard.Remove(fs, l.segmentPath(id), s.consumed)
 		}
 	}
 	return err

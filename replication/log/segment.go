@@ -13,6 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"golang.org/x/sys/unix"
 
+	"github.com/understudy-mq/understudy/internal/discard"
 	"github.com/understudy-mq/understudy/replication/durable"
 )
 
@@ -38,6 +39,8 @@ type segment struct {
 
 	damaged    atomic.Bool
 	incomplete bool // recovery has assigned missing entries to the segment
+	unlisted   bool // no header lists the segment, which only supplies missing entries
+	adopted    bool // the segment has entries that no header covers
 
 	retired atomic.Bool
 	groups  []GroupRange // replaces ranges in a retired segment; guarded by Log.segmentsMu
@@ -163,7 +166,7 @@ func (l *Log) makeSpare(size int64) (spare, error) {
 		}
 		err = errors.Join(err, f.Close())
 	}
-	l.o.FS.Remove(name) //nolint:errcheck // the file has no data, and err is the error to report
+	l.removeTemporary(name) //nolint:errcheck // the file has no data, and err is the error to report
 	if why := durable.OutOfFiles(err); why != nil {
 		err = fmt.Errorf("%w: %w", ErrNoFile, why)
 	} else if durable.IsFull(err) {
@@ -211,47 +214,60 @@ func (l *Log) Drop(id uint64) error {
 	if !info.Sealed {
 		return fmt.Errorf("log: segment %d is being written: %w", s.id, ErrNeeded)
 	}
-	if err := l.settle(info); err != nil {
+	info, err := l.settle(info)
+	if err != nil {
 		return err
 	}
-	err := l.remove(s)
+	err = l.remove(s, l.consumed(info))
+	if err == nil {
+		err = l.releaseAbsent()
+	}
 	if err != nil && !durable.IsFull(err) {
 		l.fail(err)
 	}
 	return err
 }
 
-// settle returns nil once no group needs an entry of the segment, and the truncations and
-// overwrites that made them obsolete are on disk.
-func (l *Log) settle(s SegmentInfo) error {
-	points := make([]uint64, len(s.Groups))
+// settle succeeds once no group needs an entry of the segment, and the truncations and overwrites that
+// made them obsolete are on disk. It returns the segment without the overwritten entries.
+func (l *Log) settle(s SegmentInfo) (SegmentInfo, error) {
+	truncated := SegmentInfo{ID: s.ID, Groups: slices.Clone(s.Groups)}
 	durable := true
 	for i, r := range s.Groups {
 		g := l.Group(r.Group)
 		var needed bool
-		if points[i], needed = g.needs(r, s.ID); needed {
-			return fmt.Errorf("log: segment %d holds entries that group %d keeps: %w", s.ID, r.Group, ErrNeeded)
+		if truncated.Groups[i].Last, needed = g.needs(r, s.ID); needed {
+			return s, fmt.Errorf("log: segment %d holds entries that group %d keeps: %w", s.ID, r.Group, ErrNeeded)
 		}
 		durable = durable && g.durable.Load() >= r.Last
 	}
 	if durable {
-		return nil
+		return truncated, nil
 	}
 	if err := l.flush(); err != nil {
-		return err
+		return s, err
 	}
 	for i, r := range s.Groups {
-		if !l.Group(r.Group).settled(r, points[i]) { // on a full disk, flush does not write everything
-			return fmt.Errorf("log: segment %d holds entries of group %d whose truncation is not on disk yet: %w", s.ID, r.Group, ErrNeeded)
+		if !l.Group(r.Group).settled(r, truncated.Groups[i].Last) { // on a full disk, flush does not write everything
+			return s, fmt.Errorf("log: segment %d holds entries of group %d whose truncation is not on disk yet: %w", s.ID, r.Group, ErrNeeded)
 		}
 	}
-	return nil
+	return truncated, nil
+}
+
+// consumed returns the evidence that the truncation of a segment's entries is on disk.
+func (l *Log) consumed(s SegmentInfo) discard.Evidence {
+	var parts []discard.Evidence
+	for _, r := range s.Groups {
+		parts = append(parts, discard.Consumed(r.Last, l.Group(r.Group).durable.Load()))
+	}
+	return discard.Each(parts...)
 }
 
 // remove takes a segment out of the log, and recycles or deletes its file. If the disk is too full
 // even for that, nothing changes.
-func (l *Log) remove(s *segment) error {
-	gone, err := l.takeOut(s)
+func (l *Log) remove(s *segment, consumed discard.Evidence) error {
+	gone, err := l.takeOut(s, consumed)
 	if gone != nil {
 		gone.Close() //nolint:errcheck // the file is already deleted
 	}
@@ -261,16 +277,23 @@ func (l *Log) remove(s *segment) error {
 // takeOut recycles or deletes a segment's file under sparesMu. It returns a deleted file for the
 // caller to close outside the lock, because closing takes milliseconds, during which the writer may
 // need a spare file.
-func (l *Log) takeOut(s *segment) (gone vfs.File, err error) {
+func (l *Log) takeOut(s *segment, consumed discard.Evidence) (gone vfs.File, err error) {
 	l.sparesMu.Lock()
 	defer l.sparesMu.Unlock()
 	suits := s.end <= s.size && (len(l.spares) == 0 || s.size == l.spareBytes())
 	again := s.own && suits && len(l.spares) < sparesMax+l.surplus && !stale(s.file) && !s.damaged.Load()
-	if again {
+	// The evidence covers only the entries that recovery has found in the file.
+	suspect := s.damaged.Load() || len(s.ranges)+len(s.groups) == 0
+	stays := s.unlisted || (suspect && !l.isReplaced(s.id))
+	switch {
+	case stays:
+		again = false
+		l.leaveUnused(s)
+	case again:
 		l.spareNext++
-		err = l.o.FS.Rename(l.segmentPath(s.id), l.sparePath(l.spareNext))
-	} else {
-		err = l.o.FS.Remove(l.segmentPath(s.id))
+		err = discard.Move(l.o.FS, l.segmentPath(s.id), l.sparePath(l.spareNext), consumed)
+	default:
+		err = discard.Remove(l.o.FS, l.segmentPath(s.id), consumed)
 	}
 	if errors.Is(err, os.ErrNotExist) {
 		again = false
@@ -285,7 +308,9 @@ func (l *Log) takeOut(s *segment) (gone vfs.File, err error) {
 	l.segmentsMu.Lock()
 	l.segments = slices.DeleteFunc(l.segments, func(o *segment) bool { return o == s })
 	l.segmentsMu.Unlock()
-	l.o.Damage.Repaired(l.segmentPath(s.id))
+	if !stays {
+		l.o.Damage.Repaired(l.segmentPath(s.id))
+	}
 	s.readers.Lock()
 	f := s.file
 	s.file = nil

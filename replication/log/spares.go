@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"errors"
 	"slices"
+
+	"github.com/understudy-mq/understudy/internal/discard"
 )
 
 // The spare files are also the node's ballast. As the disk fills, they are replaced by smaller ones,
@@ -102,8 +104,12 @@ func (l *Log) shedSpares() (shed bool) {
 	return shed
 }
 
+func (l *Log) removeTemporary(path string) error {
+	return discard.Remove(l.o.FS, path, discard.Temporary())
+}
+
 func (l *Log) deleteSpare(s spare) {
-	if err := errors.Join(l.o.FS.Remove(l.sparePath(s.number)), s.file.Close()); err != nil {
+	if err := errors.Join(l.removeTemporary(l.sparePath(s.number)), s.file.Close()); err != nil {
 		l.o.Logger.Warn("cannot remove a spare log file; the next start removes it", "error", err)
 	}
 }

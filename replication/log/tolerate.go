@@ -72,21 +72,10 @@ func (l *Log) openTolerantly(id uint64) (*scanner, error) {
 		return s, nil
 	}
 	if err == nil {
-		l.ruined = append(l.ruined, id)
+		l.unused = append(l.unused, id)
 		l.o.Damage.Found(s.path, s.damage)
 	}
 	return nil, errors.Join(err, f.Close())
-}
-
-// removeRuined removes the files in which no record was found.
-func (l *Log) removeRuined() error {
-	for _, id := range l.ruined {
-		if err := l.o.FS.Remove(l.segmentPath(id)); err != nil {
-			return fmt.Errorf("log: removing segment %d: %w", id, err)
-		}
-		l.o.Damage.Repaired(l.segmentPath(id)) // a later segment stands for its missing entries
-	}
-	return nil
 }
 
 func isDamage(err error) bool {
@@ -187,7 +176,7 @@ func (g *Group) anchor(p position, seg *segment) {
 	between := p.term
 	if x.lastPosition().term != p.term {
 		between = 0
-		x.dropFrom(max(g.hard.GetCommit(), x.truncated.index) + 1)
+		g.offerAfter(max(g.hard.GetCommit(), x.truncated.index))
 	}
 	if p.index-x.last() > missingEntriesKept {
 		x.reset(p)
@@ -212,18 +201,22 @@ func (g *Group) anchorAtEntry(r record, seg *segment) {
 }
 
 // acceptLoss runs when all records are replayed. It continues each group's log up to its stored state,
-// in the segment seg, and passes any loss to the caller of Open.
+// in the segment seg, adopts the files that have returned, and passes any loss to the caller of Open.
 func (l *Log) acceptLoss(seg *segment) error {
 	t := l.o.Tolerance
 	if t == nil {
 		return nil
 	}
 	_ = l.loseEnd(l.missed)
+	for _, id := range t.Groups {
+		index, term := t.Applied(id)
+		l.Group(id).reach(position{index, term}, seg)
+	}
+	l.takeOffers()
 	var unusable []uint64
 	for _, id := range t.Groups {
 		g := l.Group(id)
-		index, term := t.Applied(id)
-		g.reach(position{index, term}, seg)
+		index, _ := t.Applied(id)
 		committed := g.index.upTo(max(index, g.hard.GetCommit()))
 		if slices.ContainsFunc(g.index.slots[len(committed):], func(s slot) bool { return s.term == 0 }) {
 			unusable = append(unusable, id)

@@ -381,6 +381,9 @@ func (w *writer) name(spare uint64) error {
 		return fmt.Errorf("log: fsync of the new segment %d: %w", s.id, durable.OfSync(err))
 	}
 	if err := w.log.retryWhileFull("naming", s.id, func() error {
+		if err := w.log.keepUnlisted(s.id); err != nil { // a file that was missing together with the end mark may be back
+			return err
+		}
 		return w.log.o.FS.Rename(w.log.sparePath(spare), w.log.segmentPath(s.id))
 	}); err != nil {
 		return err

@@ -1,8 +1,11 @@
 package streams
 
 import (
+	"math"
 	"slices"
 	"strconv"
+
+	"github.com/understudy-mq/understudy/internal/discard"
 )
 
 // Capture is a set's messages at one moment. Their files stay on disk until Close, even if
@@ -59,22 +62,22 @@ func (c Capture) Close() {
 	postponed := s.postponed
 	s.postponed = nil
 	s.mu.Unlock()
-	for _, path := range postponed {
-		if !s.postpone(path) {
-			s.removeUnused(path)
+	for _, r := range postponed {
+		if !s.postpone(r) {
+			s.removeUnused(r)
 		}
 	}
 }
 
 // postpone reports whether a Capture needs a file or directory, and then leaves its removal to
 // Capture.Close.
-func (s *Set) postpone(path string) bool {
+func (s *Set) postpone(r removal) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	id, first, isFile := s.parsePath(path)
+	id, first, isFile := s.parsePath(r.path)
 	for _, view := range s.captured {
 		if x := view.streams[id]; x != nil && (!isFile || x.hasFile(first)) {
-			s.postponed = append(s.postponed, path)
+			s.postponed = append(s.postponed, r)
 			return true
 		}
 	}
@@ -83,18 +86,25 @@ func (s *Set) postpone(path string) bool {
 
 // removeUnused removes a file or directory, unless its name is in use again: a replica that was
 // discarded may have returned, and fetched the same messages.
-func (s *Set) removeUnused(path string) {
+func (s *Set) removeUnused(r removal) {
+	id, first, isFile := s.parsePath(r.path)
+	if !s.repairing.TryLock() { // a repair may be writing a file of that name, which the stream does not list yet
+		if isFile {
+			s.addStray(id, r.path, discard.Span{To: math.MaxUint64})
+		}
+		return
+	}
+	defer s.repairing.Unlock()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	id, first, isFile := s.parsePath(path)
 	if x := s.streams[id]; x != nil {
 		x.mu.Lock()
 		defer x.mu.Unlock()
-		if !isFile || slices.ContainsFunc(x.files, startsAt(first)) {
+		if !isFile || slices.ContainsFunc(x.files, startsAt(first)) || slices.ContainsFunc(x.absent, startsAt(first)) {
 			return
 		}
 	}
-	_ = s.fs.Remove(path) // the next start removes a file without a row
+	_ = discard.Remove(s.fs, r.path, r.evidence) // the next start finds a file without a row
 }
 
 // parsePath returns the stream of a path that this set has made, and the first offset of a file.
@@ -103,7 +113,10 @@ func (s *Set) parsePath(path string) (id, first uint64, isFile bool) {
 	name := s.fs.PathBase(path)
 	isFile = len(name) != directoryNameBytes
 	if isFile {
-		first, _ = strconv.ParseUint(name, 10, 64)
+		var err error
+		if first, err = strconv.ParseUint(name, 10, 64); err != nil {
+			first = math.MaxUint64 // no file in use has such a name
+		}
 		name = s.fs.PathBase(s.fs.PathDir(path))
 	}
 	id, _ = strconv.ParseUint(name, 16, 64)

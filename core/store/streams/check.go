@@ -100,16 +100,24 @@ func (x *Stream) filesFrom(offset uint64) []*file {
 func (r *Reader) checkBlock() (more bool, err error) {
 	r.block = nil
 	more, err = r.nextBlock(false)
-	for rest := r.block; len(rest) > 0; {
-		var record []byte
-		if record, rest, _ = take(rest); len(record) == 0 { // the message was unreadable when it was written
-			return false, r.damaged()
-		}
+	if hasEmptyMessage(r.block) {
+		return false, r.damaged()
 	}
 	if r.block != nil {
 		r.next = r.due
 	}
 	return more, err
+}
+
+// hasEmptyMessage reports whether a block's payload has a message that was unreadable when it was written.
+func hasEmptyMessage(payload []byte) bool {
+	for len(payload) > 0 {
+		var record []byte
+		if record, payload, _ = take(payload); len(record) == 0 {
+			return true
+		}
+	}
+	return false
 }
 
 // restoreHeader rewrites an encrypted file that only its open handles can still read.

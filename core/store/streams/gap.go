@@ -198,6 +198,8 @@ func (s *Set) Fill(id uint64, blocks []byte) error {
 	}
 	var f *file
 	extends := at > 0 && x.files[at-1].next == b.first && x.files[at-1].bytes < x.set.fileBytes
+	// Extending a file that is absent in part would overwrite that part.
+	extends = extends && !slices.ContainsFunc(x.absent, startsAt(x.files[at-1].first))
 	if extends && (at < len(x.files) || x.files[at-1].filled) {
 		f = x.files[at-1]
 	} else {
@@ -213,14 +215,17 @@ func (x *Stream) put(f *file, blocks []byte, b *brought) error {
 	x.mu.Lock()
 	from := f.bytes
 	x.mu.Unlock()
+	if from == 0 {
+		if err := x.keepStray(f); err != nil {
+			return err
+		}
+	}
 	err := x.write(f, blocks, from)
 	switch {
-	case errors.Is(err, atrest.ErrOverwrite) && from > 0:
+	case err != nil && from == 0:
+		return errors.Join(err, x.removeUnfinished(f))
+	case errors.Is(err, atrest.ErrOverwrite):
 		return x.putAfter(f, blocks, b)
-	case errors.Is(err, atrest.ErrOverwrite): // an older file with the same name still exists
-		if err = x.set.fs.Remove(x.path(f)); err == nil {
-			err = x.write(f, blocks, from)
-		}
 	}
 	if err != nil {
 		return err
@@ -235,8 +240,8 @@ func (x *Stream) put(f *file, blocks []byte, b *brought) error {
 	f.until = b.until
 	f.changed = true
 	x.filledUp(b.first, b.next)
+	x.set.markSideChanged(x) // under the lock, so that a checkpoint that sees the gap closed has the row
 	x.mu.Unlock()
-	x.set.markSideChanged(x)
 	x.wake()
 	return nil
 }

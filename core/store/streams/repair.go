@@ -23,7 +23,7 @@ func (x *Stream) repair(f *file, at int64, first uint64, cause error) error {
 	}
 	err = errors.Join(err, copied.close(x.set.fs))
 	if rest != nil && x.lost(rest) {
-		_ = x.set.fs.Remove(x.path(rest))
+		_ = x.removeUnfinished(rest)
 	}
 	return err
 }
@@ -64,6 +64,9 @@ func (x *Stream) copyTail(f *file, at int64, first uint64) (rest *file, c tailCo
 			continue
 		}
 		rest = &file{first: h.first, since: h.stamp, bytes: place} // truncate turns this position into the length
+		if err := x.keepStray(rest); err != nil {
+			return nil, c, err
+		}
 		c.end, c.directories = place, x.directories()
 		if c.to, err = x.set.fs.Create(x.path(rest), category); err == nil {
 			err = c.catchUp(x, f)
@@ -156,12 +159,12 @@ func (x *Stream) truncate(f *file, at int64, first uint64, rest *file, copied in
 		l.to = rest.first
 		x.files = slices.Insert(x.files, i+1, rest)
 	}
+	x.recordAbsent(f, l.to)
 	x.gaps = append(x.gaps, l)
 	slices.SortFunc(x.gaps, func(a, b gap) int { return cmp.Compare(a.from, b.from) })
 	if at == 0 {
 		x.files = slices.Delete(x.files, i, i+1)
 		x.rowless = append(x.rowless, f.first)
-		_ = x.set.fs.Remove(x.path(f)) // if this fails, the fetched messages overwrite the file
 	} else {
 		left := *f
 		left.marks = slices.DeleteFunc(slices.Clone(f.marks), func(m mark) bool { return m.at >= at })

@@ -12,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/understudy-mq/understudy/internal/damage"
+	"github.com/understudy-mq/understudy/internal/discard"
 )
 
 // Set is a node's files of one group's streams.
@@ -24,8 +25,8 @@ type Set struct {
 
 	mu        sync.Mutex // guards the next three fields
 	streams   map[uint64]*Stream
-	captured  []*Set   // the view of each open Capture
-	postponed []string // paths to remove once no Capture needs them
+	captured  []*Set    // the view of each open Capture
+	postponed []removal // paths to remove once no Capture needs them
 
 	origin *Set // the set of which this one is a captured view, or nil
 
@@ -36,10 +37,13 @@ type Set struct {
 	unwritten []*Stream // streams with buffered messages
 	changed   []*Stream // streams changed since the last Collect
 	ended     []*Stream // streams deleted since the last Collect
-	gone      []string  // paths whose removal RemoveLater has postponed
+	gone      []removal // paths whose removal RemoveLater has postponed
 
-	sideMu      sync.Mutex // guards sideChanged
-	sideChanged []*Stream  // streams changed outside the writer goroutine since the last Collect
+	continued discard.Evidence // see Advanced
+
+	sideMu      sync.Mutex // guards the next two fields
+	strays      []stray
+	sideChanged []*Stream // streams changed outside the writer goroutine since the last Collect
 }
 
 // fetchedBytes limits the size of a file of fetched messages, because retention deletes only entire
@@ -70,6 +74,10 @@ func (s *Set) Load(key, value []byte) error {
 	}
 	x := s.Stream(binary.BigEndian.Uint64(key))
 	n := func(i int) uint64 { return binary.BigEndian.Uint64(value[1+8*i:]) }
+	if first := binary.BigEndian.Uint64(key[8:]); first&absentBit != 0 {
+		x.absent = append(x.absent, &file{first: first &^ absentBit, next: n(0)})
+		return nil
+	}
 	x.files = append(x.files, &file{
 		linked: s.linked,
 		first:  binary.BigEndian.Uint64(key[8:]),
@@ -81,25 +89,23 @@ func (s *Set) Load(key, value []byte) error {
 	return nil
 }
 
-// Loaded finishes loading. It deletes files without a row, and forgets rows whose file is missing.
+// Loaded finishes loading. It records the files that are missing, and adopts those that have returned.
 // A file that is too short keeps its complete blocks.
 func (s *Set) Loaded() error {
 	there, err := s.list(s.dir)
 	if err != nil {
 		return err
 	}
+	for _, x := range s.streams {
+		x.compare()
+	}
 	for _, name := range there {
 		id, err := strconv.ParseUint(name, 16, 64)
-		if err != nil || len(name) != 16 || s.streams[id] != nil {
-			continue // not a stream's directory, or still in use
+		if err != nil || len(name) != 16 {
+			continue // not a stream's directory
 		}
-		if err := s.removeAll(s.fs.PathJoin(s.dir, name)); err != nil {
+		if err := s.findStrays(id, s.fs.PathJoin(s.dir, name)); err != nil {
 			return fmt.Errorf("%s: %w", s.fs.PathJoin(s.dir, name), err)
-		}
-	}
-	for _, x := range s.streams {
-		if err := x.compare(); err != nil {
-			return err
 		}
 	}
 	return nil
@@ -114,21 +120,8 @@ func (s *Set) list(dir string) ([]string, error) {
 	return names, err
 }
 
-func (s *Set) removeAll(dir string) error {
-	names, err := s.list(dir)
-	for _, name := range names {
-		err = errors.Join(err, s.fs.Remove(s.fs.PathJoin(dir, name)))
-	}
-	return errors.Join(err, s.fs.Remove(dir))
-}
-
 // compare reconciles the stream's rows with the files in its directory.
-func (x *Stream) compare() error {
-	names, err := x.set.list(x.dir)
-	if err != nil {
-		return err
-	}
-	known := map[string]bool{}
+func (x *Stream) compare() {
 	x.files = slices.DeleteFunc(x.files, func(f *file) bool {
 		name := x.path(f)
 		info, err := x.set.fs.Stat(name)
@@ -136,24 +129,19 @@ func (x *Stream) compare() error {
 		lost := errors.Is(err, os.ErrNotExist)
 		if lost || (err == nil && info.Size() < f.bytes) {
 			x.set.damage.Found(x.dir, fmt.Errorf("%s is missing or too short", name))
-			x.change()
+			x.recordAbsent(f, f.next)
 			lost = lost || !x.keepStart(f, info.Size())
 		}
 		if !lost {
-			known[x.set.fs.PathBase(name)] = true
 			return false
 		}
 		x.rowless = append(x.rowless, f.first)
 		return true
 	})
-	for _, name := range names {
-		if !known[name] {
-			if err := x.set.fs.Remove(x.set.fs.PathJoin(x.dir, name)); err != nil {
-				return err
-			}
-		}
+	for _, f := range x.absent {
+		x.adopt(f)
+		x.change()
 	}
-	return nil
 }
 
 // find returns the stream with the id, or nil.
@@ -210,12 +198,13 @@ type Unsaved struct {
 	set         *Set
 	files       []vfs.File
 	directories []string
-	gone        []string // paths to remove; files come before their directory
+	gone        []removal // paths to remove; files come before their directory
 }
 
 // Collect reports the files that changed since its last call, as rows to put and delete. It returns
 // the files to sync before those rows are written, or nil.
 func (s *Set) Collect(put func(key, value []byte), del func(key []byte)) (*Unsaved, error) {
+	s.gone = append(s.gone, s.collectStrays()...)
 	s.sideMu.Lock()
 	for _, x := range s.sideChanged {
 		x.change()
@@ -232,7 +221,7 @@ func (s *Set) Collect(put func(key, value []byte), del func(key []byte)) (*Unsav
 	s.gone = nil
 	for _, x := range s.ended {
 		x.collect(u, put, del)
-		u.gone = append(u.gone, x.dir)
+		u.gone = append(u.gone, removal{path: x.dir, evidence: discard.Empty()})
 	}
 	for _, x := range s.changed {
 		if x.changed = false; !x.over {
@@ -271,13 +260,18 @@ func syncDirectories(fs vfs.FS, directories []string) error {
 }
 
 // Remove deletes the files whose rows were deleted. Call it once that change is on disk. Files that
-// it fails to delete are deleted at the next start, by Loaded.
+// it fails to delete are deleted after the next start.
 func (u *Unsaved) Remove() {
-	if u != nil {
-		for _, name := range u.gone {
-			if !u.set.postpone(name) {
-				_ = u.set.fs.Remove(name)
-			}
+	if u == nil {
+		return
+	}
+	for _, r := range u.gone {
+		switch {
+		case u.set.postpone(r):
+		case r.reusable:
+			u.set.removeUnused(r)
+		default:
+			_ = discard.Remove(u.set.fs, r.path, r.evidence)
 		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/understudy-mq/understudy/internal/atrest"
+	"github.com/understudy-mq/understudy/internal/discard"
 )
 
 // category is the label of this package's writes in Pebble's disk statistics.
@@ -41,7 +42,8 @@ type Stream struct {
 	mu      sync.Mutex // guards what follows
 	files   []*file    // by offset
 	gaps    []gap      // by offset
-	dropped []uint64   // first offsets of the files to delete, with their rows, at the next Collect
+	absent  []*file    // the files that had messages of the gaps
+	dropped []removal  // the files to delete after the next checkpoint
 	rowless []uint64   // first offsets of deleted files whose rows remain; a new file may reuse the name
 	over    bool
 	waiting map[*Reader]func()
@@ -201,9 +203,8 @@ func (x *Stream) leaveEncrypted(f *file, at int64, h head) error {
 	}
 	if at > 0 {
 		x.roll(h.first, h.stamp)
-		return nil
 	}
-	return x.set.fs.Remove(x.path(f)) // an older file with the same name still exists
+	return nil
 }
 
 // written records that the buffer was written to f at position at, unless a repair truncated f
@@ -257,6 +258,11 @@ func (x *Stream) openTail(f *file) (err error) {
 		}
 		x.made = true
 	}
+	if x.isNew(f) {
+		if err = x.removeUnfinished(f); err != nil {
+			return err
+		}
+	}
 	if f.linked {
 		if err = x.own(f); err != nil {
 			return err
@@ -266,6 +272,12 @@ func (x *Stream) openTail(f *file) (err error) {
 		x.tailOf = f
 	}
 	return err
+}
+
+func (x *Stream) isNew(f *file) bool {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	return f.bytes == 0
 }
 
 // own replaces a hard-linked file by a private copy of its first f.bytes bytes.
@@ -286,7 +298,7 @@ func (x *Stream) own(f *file) error {
 		return err
 	}
 	f.linked = false
-	return fs.Rename(part, name)
+	return discard.Replace(fs, name, part, f.bytes)
 }
 
 // KeepFrom drops the files whose messages are all before offset. They are deleted after the next
@@ -299,11 +311,12 @@ func (x *Stream) KeepFrom(offset uint64) error {
 	defer x.mu.Unlock()
 	n := 0
 	for n < len(x.files) && x.files[n].next <= offset {
-		x.drop(x.files[n])
+		x.drop(x.files[n], discard.Consumed(x.files[n].next, offset))
 		n++
 	}
 	if len(x.gaps) > 0 {
 		x.filledUp(0, offset)
+		x.change()
 	}
 	if n == 0 {
 		return nil
@@ -317,36 +330,49 @@ func (x *Stream) KeepFrom(offset uint64) error {
 	return nil
 }
 
-func (x *Stream) drop(f *file) { x.dropped = append(x.dropped, f.first) }
+// drop deletes a file's row with the next checkpoint, and then the file. The evidence does not cover an
+// absent part, so such a file stays. The caller holds x.mu.
+func (x *Stream) drop(f *file, evidence discard.Evidence) {
+	x.rowless = append(x.rowless, f.first)
+	if !slices.ContainsFunc(x.absent, startsAt(f.first)) {
+		x.dropped = append(x.dropped, removal{path: x.path(f), evidence: evidence})
+	}
+}
+
+// collectRow reports a file's row if it has changed.
+func (f *file) collectRow(key []byte, put func(key, value []byte)) {
+	if !f.changed {
+		return
+	}
+	value := append(make([]byte, 0, rowBytes), version)
+	for _, n := range []uint64{f.next, uint64(f.bytes), uint64(f.since), uint64(f.until)} {
+		value = binary.BigEndian.AppendUint64(value, n)
+	}
+	put(key, value)
+	f.changed = false
+}
 
 // collect reports one stream's changed files as rows for a checkpoint.
 func (x *Stream) collect(u *Unsaved, put func(key, value []byte), del func(key []byte)) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
+	x.releaseAbsent()
 	if x.over {
 		for _, f := range x.files {
-			x.drop(f)
+			x.drop(f, discard.Deleted())
 		}
 		x.files = nil
 	}
 	key := binary.BigEndian.AppendUint64(make([]byte, 0, 16), x.id)
-	for _, first := range x.dropped {
-		del(binary.BigEndian.AppendUint64(key, first))
-		u.gone = append(u.gone, x.path(&file{first: first}))
-	}
+	u.gone = append(u.gone, x.dropped...)
 	for _, first := range x.rowless {
 		del(binary.BigEndian.AppendUint64(key, first))
 	}
 	for _, f := range x.files {
-		if !f.changed {
-			continue
-		}
-		value := append(make([]byte, 0, rowBytes), version)
-		for _, n := range []uint64{f.next, uint64(f.bytes), uint64(f.since), uint64(f.until)} {
-			value = binary.BigEndian.AppendUint64(value, n)
-		}
-		put(binary.BigEndian.AppendUint64(key, f.first), value)
-		f.changed = false
+		f.collectRow(binary.BigEndian.AppendUint64(key, f.first), put)
+	}
+	for _, f := range x.absent {
+		f.collectRow(binary.BigEndian.AppendUint64(key, f.first|absentBit), put)
 	}
 	u.files = append(u.files, x.full...)
 	if x.tail != nil {

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+
+	"github.com/understudy-mq/understudy/internal/discard"
 )
 
 // A snapshot for another cluster or for a backup includes the messages of streams. Whole exports
@@ -133,6 +135,11 @@ func (s *Set) Take(id uint64, blocks []byte, begins bool) error {
 		x.files = append(x.files, f)
 	}
 	x.mu.Unlock()
+	if f.bytes == 0 {
+		if err := x.removeUnfinished(f); err != nil {
+			return err
+		}
+	}
 	return x.put(f, blocks, &b)
 }
 
@@ -145,7 +152,10 @@ func (s *Set) Clear() error {
 	defer s.sideMu.Unlock()
 	var err error
 	for id, x := range s.streams {
-		err = errors.Join(err, s.removeAll(x.dir))
+		for _, f := range x.files {
+			err = errors.Join(err, x.removeUnfinished(f))
+		}
+		_ = discard.Remove(s.fs, x.dir, discard.Empty()) // it may have files that the import has not written
 		delete(s.streams, id)
 	}
 	s.sideChanged = nil

@@ -39,6 +39,7 @@ var pastVFS = map[string]string{
 // replication/durable. Each has its reason.
 var plain = map[string]string{
 	"replication/durable":          "it is the place for it",
+	"internal/discard":             "its callers place the syncs among their other steps",
 	"internal/diskfault":           "tests",
 	"core/store":                   "it only syncs the folder that Pebble writes in",
 	"replication/log":              "it keeps its folder open, and places its syncs among its other steps",

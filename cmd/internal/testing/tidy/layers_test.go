@@ -54,6 +54,7 @@ var exceptions = map[[2]string]string{
 	{"core/store", "internal/replay"}:                    "a test runs in simulated time",
 	{"core/store", "internal/atrest"}:                    "it checks the headers of open files",
 	{"core/store/streams", "internal/damage"}:            "it reports damaged files",
+	{"core/store/streams", "internal/discard"}:           "it removes files",
 	{"core/store", "internal/panics"}:                    "it runs the machine, and reports a panic of it",
 	{"core/store/streams", "internal/atrest"}:            "it starts a new file where encryption cannot continue one",
 	{"core/store/streams", "internal/atrest/atresttest"}: "its tests look for a reused keystream",

@@ -1,0 +1,114 @@
+package streams
+
+import (
+	"cmp"
+	"errors"
+	"io"
+	"slices"
+
+	"github.com/understudy-mq/understudy/internal/discard"
+)
+
+// A file that is missing, too short or damaged may return intact. A second row therefore records which
+// messages it had, until the stream lacks none of them. Each start reads such a file again.
+
+// absentBit marks the offset in the key of that row. Older releases find no file of that name, and delete the row.
+const absentBit = 1 << 63
+
+func (f *file) span() discard.Span { return discard.Span{From: f.first, To: f.next} }
+
+// recordAbsent records that f had the messages before next. The caller holds x.mu.
+func (x *Stream) recordAbsent(f *file, next uint64) {
+	i := slices.IndexFunc(x.absent, startsAt(f.first))
+	if i < 0 {
+		i = len(x.absent)
+		x.absent = append(x.absent, &file{first: f.first})
+	}
+	x.absent[i].next = max(x.absent[i].next, next)
+	x.absent[i].changed = true
+}
+
+// missing returns the stream's gaps. The caller holds x.mu.
+func (x *Stream) missing() (spans []discard.Span) {
+	for _, l := range x.gaps {
+		spans = append(spans, discard.Span{From: l.from, To: l.to})
+	}
+	return spans
+}
+
+// releaseAbsent forgets the absent files of which no message is missing any more. The caller holds x.mu.
+func (x *Stream) releaseAbsent() {
+	x.absent = slices.DeleteFunc(x.absent, func(f *file) bool {
+		if !x.over && slices.ContainsFunc(x.missing(), f.span().Overlaps) {
+			return false
+		}
+		x.rowless = append(x.rowless, f.first|absentBit)
+		x.set.addStray(x.id, x.path(f), f.span())
+		return true
+	})
+}
+
+// adopt takes back the messages of an absent file that can be read again. Any bytes after the recorded
+// messages are ignored, because the entries that wrote them may never have become durable.
+func (x *Stream) adopt(absent *file) {
+	end := absent.next
+	for _, f := range x.files {
+		if f.next >= absent.next {
+			end = min(end, f.first)
+		}
+	}
+	back := x.readIntact(absent.first, end)
+	covers := func(f *file) bool { return f.first <= back.first && back.next <= f.next }
+	if back.bytes == 0 || back.next > absent.next || slices.ContainsFunc(x.files, covers) {
+		return
+	}
+	// Fetched files give way. Otherwise the repair of one file could need the name of another.
+	files := []*file{back}
+	for _, f := range x.files {
+		switch {
+		case back.first <= f.first && f.next <= back.next:
+			x.rowless = append(x.rowless, f.first)
+			continue
+		case f.first < back.first && back.first < f.next:
+			if start := x.readIntact(f.first, back.first); start.next >= back.first {
+				f = start
+			}
+		}
+		files = append(files, f)
+	}
+	slices.SortFunc(files, func(a, b *file) int { return cmp.Compare(a.first, b.first) })
+	x.files = files
+}
+
+// readIntact describes the intact blocks at the start of a file, as far as they begin before the offset end.
+// An error only shortens the result, and the next start tries again.
+func (x *Stream) readIntact(first, end uint64) *file {
+	f := &file{first: first, next: first, changed: true, linked: x.set.linked}
+	from, err := x.set.fs.Open(x.path(f))
+	if err != nil {
+		return f
+	}
+	defer from.Close()
+	info, err := from.Stat()
+	if err != nil {
+		return f
+	}
+	for f.next < end {
+		h, ok := headAt(from, f.bytes, info.Size())
+		if !ok || h.first != f.next {
+			break
+		}
+		block := make([]byte, headBytes+int(h.length))
+		_, err := from.ReadAt(block, f.bytes)
+		if (err != nil && !errors.Is(err, io.EOF)) || !h.whole(block) || hasEmptyMessage(block[headBytes:]) {
+			break
+		}
+		if f.bytes == 0 {
+			f.since = h.stamp
+		}
+		f.until = h.stamp
+		f.next += uint64(h.count)
+		f.bytes += int64(len(block))
+	}
+	return f
+}
