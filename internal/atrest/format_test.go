@@ -10,7 +10,7 @@ import (
 
 func TestAnEncryptedFileLooksAsItsFormatSays(t *testing.T) {
 	k := KeyOf([KeyBytes]byte{1, 2, 3})
-	c := codecOf(k, header{k.ID, [saltBytes]byte{4, 5, 6}})
+	c := codecOf(k, header{key: k.ID, salt: [saltBytes]byte{4, 5, 6}})
 	text := []byte("forty bytes, so that three blocks count.")
 	c.streamAt(1<<32+5).XORKeyStream(text, text)
 	golden.Check(t, "testdata/format.golden", fmt.Sprintf("%d header %x\n%d content %x\n", headerVersion, c.encode(), headerVersion, text))

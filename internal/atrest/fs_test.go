@@ -350,3 +350,20 @@ func TestRandomOperationsMatchAModel(t *testing.T) {
 		}
 	}
 }
+
+func TestAFlippedBitInTheHeaderIsCorrectedAndReported(t *testing.T) {
+	disk, key := vfs.NewMem(), atrest.NewKey()
+	must(t, create(t, atrest.New(disk, key), "/intact", text(100)).Close())
+	for bit := range 8 * atrest.HeaderBytes {
+		stored := read(t, disk, "/intact")
+		stored[bit/8] ^= 1 << (bit % 8)
+		must(t, create(t, disk, "/f", stored).Close())
+		fs := atrest.New(disk, key)
+		f, err := fs.Open("/f")
+		must(t, err)
+		if err := atrest.CheckHeader(fs, "/f"); !errors.Is(err, atrest.ErrHeader) || !bytes.Equal(read(t, fs, "/f"), text(100)) {
+			t.Fatalf("bit %d: the content is wrong, or the check returns %v", bit, err)
+		}
+		must(t, errors.Join(atrest.RestoreHeader(fs, "/f", noStep), atrest.CheckHeader(fs, "/f"), f.Close()))
+	}
+}

@@ -30,6 +30,8 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 type header struct {
 	key  KeyID
 	salt [saltBytes]byte
+
+	corrected bool // one bit is wrong on the disk
 }
 
 func (h header) plain() bool { return h.key == KeyID{} }
@@ -49,8 +51,8 @@ func (h header) encode() []byte {
 	return binary.LittleEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
 }
 
-// readHeader returns the zero header unless the file starts with an intact one. A damaged header
-// thus reads as damaged content, which every caller detects and handles already.
+// readHeader returns the zero header unless the file starts with one that has at most one wrong bit. Any
+// other damage reads as damaged content, which every caller detects and handles already.
 func readHeader(f io.ReaderAt) (h header, empty bool, err error) {
 	var b [HeaderBytes]byte
 	n, err := f.ReadAt(b[:], 0)
@@ -60,28 +62,50 @@ func readHeader(f io.ReaderAt) (h header, empty bool, err error) {
 		}
 		return h, n == 0, err
 	}
-	if string(b[:8]) != headerMagic || crc32.Checksum(b[:60], castagnoli) != binary.LittleEndian.Uint32(b[60:]) {
+	corrected := !intactHeader(b[:])
+	if corrected && !correctHeader(b[:]) {
 		return h, false, nil
 	}
 	if v := binary.LittleEndian.Uint32(b[8:]); v != headerVersion {
 		return h, false, fmt.Errorf("it has encryption format %d, and this version reads %d", v, headerVersion)
 	}
-	return header{KeyID(b[12:20]), [saltBytes]byte(b[20:52])}, false, nil
+	return header{KeyID(b[12:20]), [saltBytes]byte(b[20:52]), corrected}, false, nil
+}
+
+func intactHeader(b []byte) bool {
+	return string(b[:8]) == headerMagic && crc32.Checksum(b[:60], castagnoli) == binary.LittleEndian.Uint32(b[60:])
+}
+
+// correctHeader undoes one flipped bit, which would otherwise cost the whole file.
+func correctHeader(b []byte) bool {
+	for bit := range 8 * len(b) {
+		b[bit/8] ^= 1 << (bit % 8)
+		if intactHeader(b) {
+			return true
+		}
+		b[bit/8] ^= 1 << (bit % 8)
+	}
+	return false
 }
 
 // Inspect returns the id of a file's data key, which is zero for a plain file. It needs no key. fs
 // is the file system below any encryption. The file must not be one that the process has locked.
 func Inspect(fs vfs.FS, name string) (KeyID, error) {
+	h, err := storedHeader(fs, name)
+	return h.key, err
+}
+
+func storedHeader(fs vfs.FS, name string) (header, error) {
 	f, err := fs.Open(name)
 	if err != nil {
-		return KeyID{}, err
+		return header{}, err
 	}
 	defer f.Close()
 	h, _, err := readHeader(f)
 	if err != nil {
-		return KeyID{}, fmt.Errorf("%s: %w", name, err)
+		return header{}, fmt.Errorf("%s: %w", name, err)
 	}
-	return h.key, nil
+	return h, nil
 }
 
 // codec encrypts and decrypts one file.
@@ -117,8 +141,8 @@ func (c *codec) streamAt(offset int64) cipher.Stream {
 // ErrHeader means that an open file's header has changed on the disk.
 var ErrHeader = errors.New("the header of its encryption is damaged")
 
-// CheckHeader returns an error if an open file could not be decrypted after a restart, because it has
-// lost its name or its header. Its handles do not notice that. Without encryption it does nothing.
+// CheckHeader returns an error if an open file has lost its name, or if its header is damaged.
+// Its handles do not notice that. Without encryption it does nothing.
 func CheckHeader(disk vfs.FS, name string) error {
 	fs := layerOf(disk)
 	if fs == nil {
@@ -134,8 +158,8 @@ func CheckHeader(disk vfs.FS, name string) error {
 	}
 	n.swap.RLock()
 	defer n.swap.RUnlock()
-	key, err := Inspect(fs.FS, name)
-	if err == nil && key != n.header().key {
+	h, err := storedHeader(fs.FS, name)
+	if err == nil && (h.corrected || h.key != n.header().key) {
 		return fmt.Errorf("%s: %w", name, ErrHeader)
 	}
 	return err
