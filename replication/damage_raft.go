@@ -6,13 +6,15 @@ import (
 	"fmt"
 	"sync/atomic"
 
+	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/understudy-mq/understudy/internal/task"
 )
 
 // Raft panics if its storage fails, and the group's goroutine must not wait for peers. So Raft gets no
-// entries while a damaged one is being fetched, and asks again later.
+// entries while a damaged one is being fetched, and asks again later. raft.Storage does not allow that,
+// so damage_raft_test.go pins the library's version and its reactions.
 
 // sentEntriesBytes limits the entries of one message. The limit for committed entries is higher, which lets
 // Entries recognize Raft's search for membership changes.
@@ -50,13 +52,19 @@ func (g *Group) advance() bool {
 	if !g.raw.HasReady() {
 		return false
 	}
+	rd := g.takeReady()
+	idle := g.awaited.blocked && len(rd.Messages) == 0
+	g.ready(rd)
+	return !idle
+}
+
+// takeReady returns Raft's next Ready. Entries must know that Raft is collecting it, or the invented entry would be applied.
+func (g *Group) takeReady() raft.Ready {
 	g.awaited.blocked = false
 	g.awaited.applying = true
 	rd := g.raw.Ready()
 	g.awaited.applying = false
-	idle := g.awaited.blocked && len(rd.Messages) == 0
-	g.ready(rd)
-	return !idle
+	return rd
 }
 
 // awaitEntry fetches a damaged entry in the background, unless another is being fetched.
