@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-
-	pb "go.etcd.io/raft/v3/raftpb"
 )
 
 const (
@@ -91,7 +89,8 @@ func (g *Group) tickAmnesia() {
 	if g.syncing.recorded != markLost || g.syncing.recording { // a crash must not end the amnesia
 		return
 	}
-	view := g.bestTestimony()
+	a.answers[g.env.self] = g.testify()
+	view := a.bestTestimony()
 	if !a.unused || !g.soleVoter() {
 		g.seekFloor(view)
 	}
@@ -136,12 +135,11 @@ func (g *Group) askForTestimony(members membership) {
 }
 
 // bestTestimony returns the answer with the newest membership, which may be this replica's own.
-func (g *Group) bestTestimony() testimony {
-	answers := g.amnesia.answers
-	answers[g.env.self] = g.testify()
+func (a *amnesia) bestTestimony() testimony {
 	var best, leader testimony
-	for _, id := range slices.Sorted(maps.Keys(answers)) {
-		t := answers[id]
+	for _, id := range slices.Sorted(maps.Keys(a.answers)) {
+		t := a.answers[id]
+		// An emptied node has made up its first membership from its settings, which may name the wrong voters.
 		if t.hasReplica() && t.applied > best.applied && (!t.lost || t.applied > firstIndex) {
 			best = t
 		}
@@ -149,7 +147,8 @@ func (g *Group) bestTestimony() testimony {
 			leader = t
 		}
 	}
-	for id, t := range answers {
+	for id, t := range a.answers {
+		// A deposed leader may lack committed entries, so its log must not become the floor.
 		if t.end.term > leader.term || (t.term > leader.term && leader.members.votes(id)) {
 			leader.leads = false
 		}
@@ -168,18 +167,7 @@ func (g *Group) seekFloor(view testimony) {
 	if a.waiting = a.obstacle(g.env.self, view); a.waiting != "" {
 		return
 	}
-	floor, term := logEnd{}, view.term
-	if view.leads { // otherwise it may be a learner's log, which no candidate can reach
-		floor = view.end
-	}
-	for id, t := range a.answers {
-		if view.members.votes(id) || (!view.leads && view.members.member(id)) {
-			term = max(term, t.term)
-		}
-		if !view.leads && t.hasReplica() && (view.members.votes(id) || t.members.votes(id)) && floor.before(t.end) {
-			floor = t.end
-		}
-	}
+	floor, term := a.bounds(view)
 	if floor.index == 0 {
 		a.waiting = "no voter has a replica"
 	} else if a.floor == nil {
@@ -191,6 +179,24 @@ func (g *Group) seekFloor(view testimony) {
 	} else if floor.before(*a.floor) {
 		a.floor = &floor
 	}
+}
+
+// bounds returns the floor, and the newest term in which the replica may have taken part.
+func (a *amnesia) bounds(view testimony) (floor logEnd, term uint64) {
+	term = view.term
+	if view.leads { // otherwise it may be a learner's log, which no candidate can reach
+		floor = view.end
+	}
+	for id, t := range a.answers {
+		// Without a leader, a learner may have become a voter, and may hold a forgotten vote.
+		if view.members.votes(id) || (!view.leads && view.members.member(id)) {
+			term = max(term, t.term)
+		}
+		if !view.leads && t.hasReplica() && (view.members.votes(id) || t.members.votes(id)) && floor.before(t.end) {
+			floor = t.end
+		}
+	}
+	return floor, term
 }
 
 // obstacle returns the reason why the answers prove no floor yet, or "".
@@ -241,25 +247,6 @@ func (g *Group) endAmnesia(view testimony) {
 	if g.leader == 0 {
 		g.stand(0)
 	}
-}
-
-// forbids reports whether a peer's message must be kept from Raft.
-func (g *Group) forbids(from uint64, m *pb.Message) bool {
-	a := g.amnesia
-	a.contacts[from] = true
-	early := a.floor == nil || m.GetTerm() <= a.term
-	candidate := logEnd{m.GetLogTerm(), m.GetIndex()}
-	switch m.GetType() {
-	case pb.MsgPreVote:
-		return a.floor == nil || candidate.before(*a.floor)
-	case pb.MsgVote:
-		return early || candidate.before(*a.floor)
-	case pb.MsgApp, pb.MsgHeartbeat, pb.MsgSnap:
-		return early
-	case pb.MsgReadIndexResp:
-		return early && !g.remote()
-	}
-	return true
 }
 
 // amnesiaObstacle returns the reason why this replica has been unable to begin its recovery, or "".

@@ -102,11 +102,11 @@ func TestRaftSendsNothingInPlaceOfAnAwaitedEntryAndAsksAgain(t *testing.T) {
 			g.injectRaft(fromNode(2, kind))
 		}
 		g.takeReady()
-		lacks := fromNode(2, pb.MsgAppResp)
-		lacks.Reject = new(true)
-		lacks.Index = new(uint64(2))
-		lacks.RejectHint = new(uint64(1))
-		g.injectRaft(lacks)
+		refusal := fromNode(2, pb.MsgAppResp)
+		refusal.Reject = new(true)
+		refusal.Index = new(uint64(2))
+		refusal.RejectHint = new(uint64(1))
+		g.injectRaft(refusal)
 		if got := entriesFor(g, 2); got != nil {
 			t.Errorf("Raft sends %v", got)
 		}

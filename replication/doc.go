@@ -107,6 +107,7 @@
 //	amnesia        replicas that may have lost their votes too, or all their data
 //	reminders      detection of a data directory that is empty or an older copy
 //	solo           the check that an only voter is not a copy from before its group grew
+//	standing       the rules by which a replica may vote, campaign and take entries
 //	survey         a starting voter's search for a longer log
 //	formation      whether the first members may elect their first leader
 //	clock          the timestamps of a group's entries

@@ -193,23 +193,6 @@ func (g *Group) tickDoubt() {
 	}
 }
 
-// doubts reports whether a peer's message must be kept from Raft.
-func (g *Group) doubts(from uint64, m *pb.Message) bool {
-	d := g.doubt
-	switch m.GetType() {
-	case pb.MsgVote, pb.MsgPreVote:
-		return d.floor == nil || logEnd{m.GetLogTerm(), m.GetIndex()}.before(*d.floor)
-	case pb.MsgTimeoutNow:
-		return true
-	case pb.MsgApp, pb.MsgHeartbeat, pb.MsgSnap:
-		if g.ticks%bulletinTicks == 0 && m.GetType() == pb.MsgHeartbeat {
-			g.sendLogEnd(from, true) // the leader may be a voter that this replica does not know yet
-		}
-		return m.GetTerm() <= d.term
-	}
-	return false
-}
-
 // endTerm forces a new term after node has lost entries, because Raft never resends entries that a
 // node has acknowledged to this leader.
 func (g *Group) endTerm(node uint64) {

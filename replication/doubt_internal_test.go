@@ -3,6 +3,7 @@ package replication
 import (
 	"testing"
 
+	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
@@ -24,11 +25,15 @@ func TestADoubtfulReplicaVotesOnlyForALogThatHasReachedItsFloor(t *testing.T) {
 		{5, endLeads, pb.MsgApp, 6, 0, false},
 	} {
 		g, _ := bare(1)
+		disk := raft.NewMemoryStorage()
+		_ = disk.Append([]*pb.Entry{{Index: new(uint64(firstIndex))}}) // without it, no vote is granted
+		g.log = memoryLog{disk}
 		g.term = 5
 		g.beginDoubt()
 		g.takeLogEnd(2, c.reportTerm, logEnd{4, 10}, c.flags)
 		g.takeLogEnd(3, c.reportTerm, logEnd{}, c.flags) // a floor never changes
-		if g.doubts(3, &pb.Message{Type: &c.kind, Term: &c.term, LogTerm: &c.term, Index: &c.index}) != c.ignored {
+		m := &pb.Message{Type: &c.kind, Term: &c.term, LogTerm: &c.term, Index: &c.index}
+		if g.may(actOf(m), m) == c.ignored {
 			t.Errorf("%+v: the opposite holds", c)
 		}
 	}

@@ -5,8 +5,6 @@ import (
 	"strings"
 	"time"
 
-	pb "go.etcd.io/raft/v3/raftpb"
-
 	"github.com/understudy-mq/understudy/internal/founding"
 )
 
@@ -93,16 +91,4 @@ func (n *Node) refusalBy(peer uint64) string {
 		return reason
 	}
 	return ""
-}
-
-// mayCampaign reports whether this node may send a request for a vote.
-func (g *Group) mayCampaign(m *pb.Message) bool {
-	return !g.doubtful() && g.surveyAllows(m) && (m.GetIndex() > firstIndex || g.env.formation.Load() == formationAllowed)
-}
-
-// mayVote reports whether Raft may see a request for a vote. A node without any log has never been a
-// voter, or has lost its data.
-func (g *Group) mayVote(m *pb.Message) bool {
-	hasFloor := g.logEnd().index > 0 || g.amnesia != nil // forbids has compared the candidate with the floor
-	return hasFloor && g.surveyAllows(m) && (m.GetIndex() > firstIndex || g.env.formation.Load() != formationForbidden)
 }

@@ -325,7 +325,7 @@ func (g *Group) tick() {
 	if g.lead != nil {
 		g.contact = 0
 	}
-	if !g.soloMustWait() {
+	if g.mayTimeOut() {
 		g.raw.Tick()
 	}
 	g.tickClock()

@@ -56,7 +56,7 @@ func (g *Group) tickElection() {
 }
 
 func (g *Group) campaign() {
-	if g.leader == 0 && g.role != raft.StateLeader && !g.soloMustWait() {
+	if g.leader == 0 && g.role != raft.StateLeader && g.mayTimeOut() {
 		if err := g.raw.Campaign(); err != nil {
 			g.logger.Debug("cannot start an election", "error", err)
 		}

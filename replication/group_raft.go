@@ -8,12 +8,21 @@ import (
 // receiveRaft passes a peer's message to Raft. If Raft refuses it, for example because the sender
 // is not a member, that is only logged.
 func (g *Group) receiveRaft(from uint64, m *pb.Message) {
-	if g.amnesia != nil && g.forbids(from, m) {
+	if g.amnesia != nil {
+		g.amnesia.contacts[from] = true
+	}
+	if g.doubt != nil && g.ticks%bulletinTicks == 0 && m.GetType() == pb.MsgHeartbeat {
+		g.sendLogEnd(from, true) // the leader may be a voter that this replica does not know yet
+	}
+	if campaigns(m) && !g.remind(from, true) { // an older copy must know that before it counts the vote
+		return
+	}
+	if !g.may(actOf(m), m) {
 		return
 	}
 	// The first membership of a node that has lost its data may differ from the one that the log continues.
 	needsSnapshot := g.remote() || (g.amnesia != nil && g.logEnd().index == firstIndex)
-	if (needsSnapshot && g.refusesEntries(from, m)) || (g.doubt != nil && g.doubts(from, m)) {
+	if needsSnapshot && g.refusesEntries(from, m) {
 		return
 	}
 	switch m.GetType() {
@@ -36,10 +45,6 @@ func (g *Group) receiveRaft(from uint64, m *pb.Message) {
 		g.clock.live = true
 		if len(m.GetEntries()) > 0 && g.savesLastSpace() {
 			return // the leader repeats the entries
-		}
-	case pb.MsgPreVote, pb.MsgVote:
-		if !g.remind(from, true) || !g.mayVote(m) {
-			return
 		}
 	case pb.MsgVoteResp:
 		g.loss.takeVote(m)
@@ -92,7 +97,7 @@ func (g *Group) ready(rd raft.Ready) {
 		case raft.LocalApplyThread:
 			g.storageApply(m)
 		default:
-			if campaigns(m) && (!g.mayCampaign(m) || !g.remind(m.GetTo(), true)) {
+			if campaigns(m) && (!g.may(actCampaign, m) || !g.remind(m.GetTo(), true)) {
 				continue
 			}
 			if m.GetType() == pb.MsgVote {

@@ -181,11 +181,6 @@ func (g *Group) beginSolo() {
 	g.unchecked = !g.env.solo.checked.Load()
 }
 
-// soloMustWait reports whether this replica could elect itself, but must not.
-func (g *Group) soloMustWait() bool {
-	return (g.unchecked || g.amnesia != nil) && g.lead == nil && g.soleVoter()
-}
-
 // campaignAlone elects the only voter at once.
 func (g *Group) campaignAlone() {
 	if g.soleVoter() {

@@ -1,7 +1,5 @@
 package replication
 
-import pb "go.etcd.io/raft/v3/raftpb"
-
 // surveyTimeouts is the number of election timeouts after which a survey ends, because the voter with
 // the longest log may be unable to win an election.
 const surveyTimeouts = 5
@@ -23,7 +21,8 @@ func (g *Group) tickSurvey() {
 	if g.survey == nil {
 		return
 	}
-	if g.leadsSurvey(g.logEnd()) || g.ticks >= uint64(surveyTimeouts*g.env.opts.ElectionTicks) {
+	best, waiting := g.surveyResult()
+	if (!waiting && !g.logEnd().before(best)) || g.ticks >= uint64(surveyTimeouts*g.env.opts.ElectionTicks) {
 		g.survey = nil
 		if g.leader == 0 {
 			g.stand(0)
@@ -37,21 +36,19 @@ func (g *Group) tickSurvey() {
 	}
 }
 
-// leadsSurvey reports whether the survey is complete, and has found no reachable log beyond end.
-func (g *Group) leadsSurvey(end logEnd) bool {
+// surveyResult returns the best log of a reachable voter, and whether the survey still waits for an answer.
+func (g *Group) surveyResult() (best logEnd, waiting bool) {
+	if g.survey == nil {
+		return best, false
+	}
 	for _, id := range g.members.raft.GetVoters() {
 		theirs, answered := g.survey[id]
 		if !answered && g.ticks < uint64(g.env.opts.ElectionTicks) {
-			return false
+			waiting = true
 		}
-		if end.before(theirs) && g.env.silence(id) < g.env.electionTime() {
-			return false
+		if best.before(theirs) && g.env.silence(id) < g.env.electionTime() {
+			best = theirs
 		}
 	}
-	return true
-}
-
-// surveyAllows reports whether this replica may send or grant a request for a vote.
-func (g *Group) surveyAllows(m *pb.Message) bool {
-	return g.survey == nil || g.leadsSurvey(logEnd{m.GetLogTerm(), m.GetIndex()})
+	return best, waiting
 }

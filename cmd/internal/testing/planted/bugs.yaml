@@ -380,9 +380,9 @@
 
 - name: amnesia-in-old-term
   breaks: A replica that may have lost its vote takes no part in a term in which it may have voted.
-  file: replication/amnesia.go
-  old: 'm.GetTerm() <= a.term'
-  new: 'm.GetTerm() < a.term || (!planted() && m.GetTerm() == a.term)'
+  file: replication/standing.go
+  old: 'i.term <= s.lostTerm'
+  new: 'i.term < s.lostTerm || (!planted() && i.term == s.lostTerm)'
   test: replication TestAReplicaWithAmnesiaTakesNoPartInItsOldTerms
 
 - name: evacuation-frees-too-much

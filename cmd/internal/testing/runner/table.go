@@ -107,6 +107,8 @@ func failoverSuites(o options) []suite {
 		{name: "growth-model", group: "growth", shared: true, tests: []goTest{
 			{dir: "replication/simtest", flags: "-run=NoTermHasTwoLeaders", args: []string{"-move-runs=" + cmp.Or(o.runs, "300")}},
 			{dir: "replication/simtest", flags: "-run=VolumeFaults", args: []string{"-volume-runs=" + cmp.Or(o.runs, "300")}},
+			{dir: "replication", flags: "-run=NoStateOfThreeReplicas", args: []string{"-model-terms=3"}},
+			{dir: "replication", flags: "-run=NoStateOfThreeReplicas", args: []string{"-model-entries=3"}},
 			{dir: "cmd/internal/cluster/placement", args: seeded},
 		}},
 		{name: "sidecar", needs: "sidecar", tests: []goTest{
