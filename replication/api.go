@@ -48,6 +48,9 @@ type Options struct {
 	Disk *diskspace.Account
 	// Damage lists the damaged files. If it is nil, a node with a damaged log does not start.
 	Damage *damage.Registry
+	// MayLoseEnd is asked before a start continues a log that has lost its end, which cannot be undone. It gets the
+	// groups that have other voters. Its error ends the start. May be nil.
+	MayLoseEnd func(groups []uint64) error
 
 	// Expendable returns the most bytes that discarding this node's replica of a group could free, or
 	// 0 if the replica may have data that no snapshot replaces. If it is nil, no replica is discarded

@@ -36,6 +36,11 @@ func (n *Node) acceptLoss(loss log.Loss) error {
 	case loss.Unusable != nil:
 		return fmt.Errorf("%w: %w", loss.Cause, damage.ErrUnusable)
 	}
+	if len(shared) > 0 && n.opts.MayLoseEnd != nil {
+		if err := n.opts.MayLoseEnd(shared); err != nil {
+			return fmt.Errorf("%w: %w", loss.Cause, err)
+		}
+	}
 	n.opts.Damage.Fixed(n.opts.Dir, loss.Cause)
 	if len(shared) == 0 {
 		return nil

@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"hash/crc32"
 	"io"
 	"maps"
 	"os"
@@ -40,7 +39,7 @@ type table struct {
 
 // tablesOf returns the store's tables at present, by name.
 func tablesOf(p *pebble.DB, fs vfs.FS, dir string) map[string]table {
-	levels, _ := p.SSTables() // fails only with options
+	levels, _ := p.SSTables() // fails only if a table was missing when the store was opened
 	tables := map[string]table{}
 	for _, info := range slices.Concat(levels...) {
 		path := fs.PathJoin(dir, info.BackingSSTNum.String()+".sst")
@@ -55,18 +54,69 @@ func (d *DB) tables() map[string]table { return tablesOf(pebbleOf(d), d.fs, d.di
 // the size of each read, and returns only that function's error. It must end before Close.
 func (d *DB) Check(pace func(bytes int) error) error {
 	reads := &pacedFile{pace: pace}
-	for _, path := range slices.Sorted(maps.Keys(d.tables())) {
-		err := cmp.Or(checkTable(d.plainFS, path, reads), atrest.CheckHeader(d.plainFS, path))
+	paths := slices.Sorted(maps.Keys(d.tables()))
+	if m := d.manifest.Load(); m != nil {
+		paths = append(paths, m.path)
+	}
+	for _, path := range paths {
+		err := d.checkFile(path, reads)
 		if reads.stopped != nil {
 			return reads.stopped
 		}
-		if err != nil && shortage(err) == nil && d.tables()[path].path != "" {
-			d.noteDamage(path, err)
+		if err != nil && d.uses(path) {
+			d.noteFailure(path, err)
 		}
 	}
 	d.checkOptions()
-	d.checkManifest(reads)
-	return reads.stopped
+	return nil
+}
+
+// uses reports whether a file is the store's manifest, or one of its tables.
+func (d *DB) uses(path string) bool {
+	m := d.manifest.Load()
+	return (m != nil && m.path == path) || d.tables()[path].path != ""
+}
+
+func (d *DB) checkFile(path string, reads *pacedFile) error {
+	if m := d.manifest.Load(); m != nil && m.path == path {
+		return cmp.Or(m.check(d.plainFS, reads), atrest.CheckHeader(d.plainFS, path))
+	}
+	return cmp.Or(checkTable(d.plainFS, path, reads), atrest.CheckHeader(d.plainFS, path))
+}
+
+// StillDamaged reads a file of Damaged again, and takes it off that list if it is intact. It must precede each
+// remedy, which would otherwise give up data for a fault that has passed.
+func (d *DB) StillDamaged(path string) bool {
+	err := d.checkFile(path, unpaced())
+	if err == nil {
+		err = d.readThroughPebble(path)
+	}
+	if errors.Is(err, damage.ErrBadBlock) {
+		if _, other := readSmall(d.plainFS, d.options.path); errors.Is(other, damage.ErrBadBlock) {
+			return false // the whole disk fails, which says nothing about this file
+		}
+	}
+	if err != nil {
+		return d.o.Damage.Report(path, err)
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	delete(d.damaged, path)
+	d.o.Damage.Disproved(path)
+	return false
+}
+
+// readThroughPebble returns an error if Pebble finds damage in a table. It may have another file open than the one
+// that now has the name.
+func (d *DB) readThroughPebble(path string) error {
+	rows := storedRows{from: pebbleOf(d), g: &Group{db: d}}
+	for _, part := range d.tables()[path].parts {
+		keys := keyRange{part.start, append(bytes.Clone(part.end), 0)}
+		if err := rows.scan(keys, func(_, _ []byte) error { return nil }); damagedPath(err) == path {
+			return err
+		}
+	}
+	return nil
 }
 
 // pacedFile is a file that calls pace before each read.
@@ -76,12 +126,14 @@ type pacedFile struct {
 	stopped error // of pace
 }
 
+func unpaced() *pacedFile { return &pacedFile{pace: func(int) error { return nil }} }
+
 // ReadAt implements io.ReaderAt.
 func (f *pacedFile) ReadAt(b []byte, offset int64) (int, error) {
 	if f.stopped = cmp.Or(f.stopped, f.pace(len(b))); f.stopped != nil {
 		return 0, f.stopped
 	}
-	return f.File.ReadAt(b, offset)
+	return damage.ReadAt(f.File, b, offset)
 }
 
 // checkTable verifies all blocks of a table, without Pebble's caches.
@@ -107,26 +159,6 @@ func tableOptions() *pebble.Options {
 	return o
 }
 
-// checkManifest compares Pebble's list of tables, which only a start reads, with the bytes that were written.
-func (d *DB) checkManifest(reads *pacedFile) {
-	m := d.manifest.Load()
-	if m == nil {
-		return
-	}
-	var err error
-	sum := crc32.NewIEEE()
-	if reads.File, err = d.plainFS.Open(m.path); err == nil {
-		_, err = io.Copy(sum, io.NewSectionReader(reads, 0, m.bytes))
-		err = cmp.Or(err, atrest.CheckHeader(d.plainFS, m.path), reads.Close())
-	}
-	if err == nil && sum.Sum32() != m.sum {
-		err = errChanged
-	}
-	if err != nil && reads.stopped == nil && shortage(err) == nil && d.manifest.Load().path == m.path {
-		d.noteDamage(m.path, err)
-	}
-}
-
 // optionsFile is Pebble's record of its options, without which it makes no image.
 type optionsFile struct {
 	path string // "" if it could not be read
@@ -148,9 +180,11 @@ func readOptions(fs vfs.FS, dir string) optionsFile {
 func (d *DB) checkOptions() {
 	want := d.options
 	text, err := readSmall(d.plainFS, want.path)
-	changed := want.path != "" && shortage(err) == nil && !bytes.Equal(text, want.text)
-	if changed && durable.Replace(d.plainFS, want.path, bytes.Clone(want.text)) == nil {
-		d.o.Damage.Fixed(want.path, errChanged)
+	if err == nil && !bytes.Equal(text, want.text) {
+		err = errChanged
+	}
+	if want.path != "" && damage.Classify(err) == damage.Damaged && durable.Replace(d.plainFS, want.path, bytes.Clone(want.text)) == nil {
+		d.o.Damage.Fixed(want.path, err)
 	}
 }
 
@@ -166,33 +200,8 @@ func readSmall(fs vfs.FS, path string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	text, err := io.ReadAll(io.LimitReader(f, batchBytes))
+	text, err := io.ReadAll(damage.Reader(f, batchBytes))
 	return text, errors.Join(err, f.Close())
-}
-
-// manifestSum describes the bytes that this process has written to a manifest.
-type manifestSum struct {
-	path  string
-	bytes int64
-	sum   uint32
-}
-
-// summedManifest is a manifest that publishes its checksum after each write.
-type summedManifest struct {
-	vfs.File
-	d       *DB
-	written manifestSum
-}
-
-// Write implements io.Writer.
-func (f *summedManifest) Write(b []byte) (int, error) {
-	f.written.sum = crc32.Update(f.written.sum, crc32.IEEETable, b) // a vfs.File may change b
-	f.written.bytes += int64(len(b))
-	n, err := f.File.Write(b)
-	if err == nil {
-		f.d.manifest.Store(new(f.written))
-	}
-	return n, err
 }
 
 // RestoreSmallFiles repairs the files of a closed store that hold no data: it creates missing markers, and
@@ -218,10 +227,10 @@ func RestoreSmallFiles(fs vfs.FS, dir string, found *damage.Registry) error {
 
 func removeBadOptions(fs vfs.FS, path string, found *damage.Registry) error {
 	text, err := readSmall(fs, path)
-	if err != nil {
+	if err != nil && damage.Classify(err) != damage.Damaged {
 		return err
 	}
-	if tableOptions().CheckCompatibility(fs.PathDir(path), string(text)) == nil {
+	if err == nil && tableOptions().CheckCompatibility(fs.PathDir(path), string(text)) == nil {
 		return nil
 	}
 	found.Fixed(path, errors.New("it does not describe this store"))

@@ -138,6 +138,9 @@ func open(fs vfs.FS, dir string, o Options, kind machineKind) (*DB, error) {
 	d.throttle.memTableBytes = int64(o.MemTableBytes)
 	d.unitBytes = disk.Unit()
 	d.plainFS = fs
+	if err := checkClosedManifest(fs, dir); err != nil {
+		return nil, fmt.Errorf("opening the store in %s: %w", dir, unusable(err))
+	}
 	fs, d.watch = d.watched(ordered{fs})
 	d.fs = retryFS{fs, d}
 	p, err := pebble.Open(dir, fitToDisk(pebbleOptions(d), disk))

@@ -3,7 +3,6 @@ package store
 import (
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"strings"
 	"time"
@@ -27,7 +26,7 @@ var errFullAtClose = errors.New("the disk was full at shutdown, so the last chec
 // default Pebble would end the process on every read of it. It runs in the reader's goroutine,
 // which has Pebble's lock only during an ingestion.
 func (d *DB) damageFound(at pebble.DataCorruptionInfo) {
-	d.noteDamage(at.Path, at.Details)
+	d.noteFailure(at.Path, at.Details)
 	if d.ingesting.Load() { // a pause would stop the whole store
 		return
 	}
@@ -38,17 +37,23 @@ func (d *DB) damageFound(at pebble.DataCorruptionInfo) {
 	d.pause(damagePause)
 }
 
-func (d *DB) noteDamage(path string, cause error) {
+// noteFailure reports a file that could not be read, and lists it for repair if it is damaged.
+func (d *DB) noteFailure(path string, cause error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.damaged[path] = true
-	d.o.Damage.Found(path, cause)
+	if d.o.Damage.Report(path, cause) {
+		d.damaged[path] = true
+	}
 }
 
 // unusable adds damage.ErrUnusable to an error that means corrupt, shortened or missing files. Other errors
 // of the disk may pass, and are no reason to give up the store.
 func unusable(err error) error {
-	if err != nil && (IsDamage(err) || errors.Is(err, os.ErrNotExist) || strings.Contains(err.Error(), "object size mismatch")) {
+	if damage.Classify(err) != damage.Damaged {
+		return err
+	}
+	wrongBytes := IsDamage(err) || errors.Is(err, errChanged) || errors.Is(err, damage.ErrBadBlock)
+	if wrongBytes || errors.Is(err, os.ErrNotExist) || strings.Contains(err.Error(), "object size mismatch") {
 		return fmt.Errorf("%w: %w", err, damage.ErrUnusable)
 	}
 	return err
@@ -60,7 +65,7 @@ func IsDamage(err error) bool { return pebble.IsCorruptionError(err) }
 
 // explained adds the damaged file's name, if it is known, to a read error.
 func explained(err error) error {
-	if errors.Is(err, pebble.ErrNotFound) {
+	if errors.Is(err, pebble.ErrNotFound) || damage.Classify(err) != damage.Damaged {
 		return err
 	}
 	if at := pebble.ExtractDataCorruptionInfo(err); at != nil {
@@ -69,13 +74,16 @@ func explained(err error) error {
 	return fmt.Errorf("%w; %s", err, damaged)
 }
 
-// backgroundError handles an error of Pebble's background goroutines. Corruption and exhausted disk
+// backgroundError handles an error of Pebble's background goroutines. Corruption, failed reads and exhausted disk
 // space or file descriptors are not fatal, because Pebble retries. Each flush or compaction writes
 // new files, so even a failed sync loses nothing.
 func (d *DB) backgroundError(err error) {
 	short := shortage(err)
 	switch {
 	case pebble.IsCorruptionError(err):
+	case short == nil && errors.As(err, new(failedRead)):
+		d.pause(damagePause)
+		time.Sleep(closingPause)
 	case short == nil:
 		d.fail(err)
 	case d.closingNow():
@@ -104,15 +112,38 @@ func (d *DB) closingNow() bool {
 	}
 }
 
-// paddedTable is a table that continues with zeros if its file was truncated. Pebble then finds a damaged block,
-// instead of an error that would end the process.
+// failedRead is an error from opening or reading a table. Unlike a failed write it loses nothing.
+type failedRead struct{ error }
+
+func (e failedRead) Unwrap() error { return e.error }
+
+// tableFS is the file system through which Pebble reads tables.
+type tableFS struct{ vfs.FS }
+
+// Open implements vfs.FS.
+func (fs tableFS) Open(name string, o ...vfs.OpenOption) (vfs.File, error) {
+	f, err := fs.FS.Open(name, o...)
+	switch {
+	case !strings.HasSuffix(name, ".sst"):
+		return f, err
+	case err != nil:
+		return nil, failedRead{err}
+	}
+	return paddedTable{f}, nil
+}
+
+// Unwrap implements vfs.FS.
+func (fs tableFS) Unwrap() vfs.FS { return fs.FS }
+
+// paddedTable is a table with zeros in place of bad blocks, and after the end of a truncated file. Pebble then finds
+// a damaged block, which can be repaired.
 type paddedTable struct{ vfs.File }
 
 // ReadAt implements io.ReaderAt.
 func (f paddedTable) ReadAt(b []byte, offset int64) (int, error) {
-	n, err := f.File.ReadAt(b, offset)
-	if !errors.Is(err, io.EOF) {
-		return n, err
+	n, err := damage.ReadAt(f.File, b, offset)
+	if err != nil && damage.Classify(err) != damage.Damaged {
+		return n, failedRead{err}
 	}
 	clear(b[n:])
 	return len(b), nil

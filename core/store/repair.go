@@ -17,6 +17,7 @@ import (
 
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/internal/damage"
+	"github.com/understudy-mq/understudy/internal/discard"
 )
 
 // A damaged block cannot be overwritten or deleted, because the compaction would have to read it. So a
@@ -76,9 +77,8 @@ func (d *DB) Damaged() []string {
 	if len(paths) == 0 {
 		return nil
 	}
-	tables := d.tables()
 	return slices.DeleteFunc(paths, func(path string) bool {
-		if m := d.manifest.Load(); tables[path].path != "" || (m != nil && m.path == path) {
+		if d.uses(path) {
 			return false
 		}
 		d.mu.Lock()
@@ -260,6 +260,6 @@ func (r *contentRepair) close() {
 	if r.out != nil {
 		_ = r.out.Close()
 	}
-	_ = r.rows.g.db.plainFS.Remove(r.path()) // it is gone after a success
+	_ = discard.Remove(r.rows.g.db.plainFS, r.path(), discard.Temporary()) // it is gone after a success
 	_ = r.rows.from.Close()
 }

@@ -2,6 +2,7 @@ package store
 
 import (
 	"context"
+	"errors"
 	"sync"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -36,7 +37,7 @@ func (d *DB) compactForRepair(ctx context.Context, keys keyRange) error {
 func (d *DB) compactionEnded(info pebble.CompactionInfo) {
 	d.pace.ended(info)
 	w := d.repairing.Load()
-	if w == nil || !IsDamage(info.Err) {
+	if w == nil || (!IsDamage(info.Err) && !errors.As(info.Err, new(failedRead))) {
 		return
 	}
 	w.mu.Lock()

@@ -90,11 +90,7 @@ func (p retryFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) 
 
 // Open implements vfs.FS.
 func (p retryFS) Open(name string, o ...vfs.OpenOption) (vfs.File, error) {
-	f, err := p.file(func() (vfs.File, error) { return p.FS.Open(name, o...) })
-	if err == nil && strings.HasSuffix(name, ".sst") {
-		f = paddedTable{f}
-	}
-	return f, err
+	return p.file(func() (vfs.File, error) { return tableFS{p.FS}.Open(name, o...) })
 }
 
 // OpenReadWrite implements vfs.FS.

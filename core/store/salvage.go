@@ -18,12 +18,28 @@ type Salvage struct {
 	Damage     error    // the first that was found, or nil
 	Unreadable []uint64 // the groups whose state cannot be loaded
 
+	// ReadEntry reads the log, which may still have a content that the store has lost. May be nil.
+	ReadEntry func(group, index uint64, offset, size int) ([]byte, error)
+
 	from   getter // a *pebble.DB; nil if the store does not open
 	groups []uint64
 }
 
 // OpenSalvage verifies all files of the store in dir. It changes nothing.
 func OpenSalvage(fs vfs.FS, dir string, groups []uint64) (*Salvage, error) {
+	switch exists, err := Exists(fs, dir); {
+	case err != nil:
+		return nil, err
+	case !exists:
+		return &Salvage{Damage: pebble.ErrDBDoesNotExist, Unreadable: groups}, nil
+	}
+	manifest := checkClosedManifest(fs, dir)
+	if errors.Is(manifest, damage.ErrBadBlock) {
+		return &Salvage{Damage: manifest, Unreadable: groups}, nil
+	}
+	if manifest != nil && damage.Classify(manifest) != damage.Damaged {
+		return nil, manifest
+	}
 	o := readOnlyOptions(fs)
 	o.DisableConsistencyCheck = true
 	p, err := pebble.Open(dir, o)
@@ -33,18 +49,29 @@ func OpenSalvage(fs vfs.FS, dir string, groups []uint64) (*Salvage, error) {
 	if err != nil {
 		return nil, fmt.Errorf("opening the store in %s to read it: %w", dir, err)
 	}
-	s := &Salvage{from: p}
+	_, missing := p.SSTables()
+	s := &Salvage{from: p, Damage: cmp.Or(manifest, missing)}
 	for _, path := range slices.Sorted(maps.Keys(tablesOf(p, fs, dir))) {
-		err := checkTable(fs, path, &pacedFile{pace: func(int) error { return nil }})
+		err := checkTable(fs, path, unpaced())
+		if err != nil && damage.Classify(err) != damage.Damaged { // a salvage would give up intact messages
+			return nil, errors.Join(err, p.Close())
+		}
 		if err != nil && s.Damage == nil {
 			s.Damage = fmt.Errorf("%s: %w", path, err)
 		}
 	}
 	for _, id := range groups {
-		if s.Damage != nil && s.eachRow(id, func(_, _ []byte) error { return nil }) != nil {
-			s.Unreadable = append(s.Unreadable, id)
-		} else {
+		var err error
+		if s.Damage != nil {
+			err = s.eachRow(id, func(_, _ []byte) error { return nil })
+		}
+		switch damage.Classify(err) {
+		case damage.Intact:
 			s.groups = append(s.groups, id)
+		case damage.Damaged:
+			s.Unreadable = append(s.Unreadable, id)
+		default:
+			return nil, errors.Join(err, p.Close())
 		}
 	}
 	return s, nil
@@ -135,8 +162,8 @@ func (s *Salvage) copyContents(group uint64, w *bulk, replace func(group uint64,
 			if errors.Is(err, pebble.ErrNotFound) {
 				continue // the row names a consumed message
 			}
-			if err != nil {
-				b, err = replace(group, c.size)
+			if damage.Classify(err) == damage.Damaged {
+				b, err = s.lostContent(group, c, replace)
 			}
 			if err := cmp.Or(err, w.set(contentKey(group, rows.generation, c.loc), b)); err != nil {
 				return err
@@ -144,4 +171,13 @@ func (s *Salvage) copyContents(group uint64, w *bulk, replace func(group uint64,
 		}
 		return nil
 	})
+}
+
+func (s *Salvage) lostContent(group uint64, c counted, replace func(group uint64, size uint32) ([]byte, error)) ([]byte, error) {
+	if s.ReadEntry != nil {
+		if b, err := s.ReadEntry(group, c.loc.Index(), c.loc.Offset(), int(c.size)); err == nil {
+			return b, nil
+		}
+	}
+	return replace(group, c.size)
 }

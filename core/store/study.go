@@ -33,7 +33,7 @@ func openReadOnly(fs vfs.FS, dir string) (*pebble.DB, error) {
 
 func readOnlyOptions(fs vfs.FS) *pebble.Options {
 	return &pebble.Options{
-		FS:               fs,
+		FS:               tableFS{fs},
 		ReadOnly:         true,
 		ErrorIfNotExists: true,
 		Logger:           quiet{},

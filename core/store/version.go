@@ -9,6 +9,8 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/atomicfs"
+
+	"github.com/understudy-mq/understudy/internal/damage"
 )
 
 // Format compares the newest format version found on disk (0 for none) with the newest that this
@@ -45,7 +47,7 @@ func Formats(disk vfs.FS, dir string, groups []uint64) (files, rows Format, memb
 	for _, g := range groups {
 		for _, name := range []string{metaState, metaStaged} {
 			written, conf, err := formatOf(p, g, name)
-			if pebble.IsCorruptionError(err) {
+			if damage.Classify(err) == damage.Damaged {
 				continue
 			}
 			if err != nil {

@@ -12,6 +12,8 @@ import (
 	"path/filepath"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/understudy-mq/understudy/internal/damage"
 )
 
 // An encrypted file starts with a header. The numbers are little endian:
@@ -55,8 +57,8 @@ func (h header) encode() []byte {
 // other damage reads as damaged content, which every caller detects and handles already.
 func readHeader(f io.ReaderAt) (h header, empty bool, err error) {
 	var b [HeaderBytes]byte
-	n, err := f.ReadAt(b[:], 0)
-	if n < len(b) {
+	n, err := damage.ReadAt(f, b[:], 0)
+	if n < len(b) || errors.Is(err, damage.ErrBadBlock) { // an unread header must not make the file plain
 		if errors.Is(err, io.EOF) {
 			err = nil
 		}

@@ -1,4 +1,4 @@
-// Package damage lists a node's damaged files, from their discovery until their repair.
+// Package damage tells damage from other failures of a read, and lists a node's damaged files until their repair.
 //
 // Guarantees: a file is logged and counted once, however many readers find it. A nil Registry
 // ignores all reports.

@@ -33,6 +33,7 @@ type Registry struct {
 
 	mu         sync.Mutex // guards the fields below
 	files      []File     // in the order of their discovery
+	unreadable []File     // likewise
 	repaired   uint64
 	repairedAt time.Time
 }
@@ -60,6 +61,44 @@ func (r *Registry) Found(path string, cause error) {
 			r.files = append(r.files, File{Path: path, Cause: cause.Error(), Since: time.Now()})
 			r.log.Error("a file is damaged: check the disk", "file", path, "error", cause.Error())
 			r.found.Wake()
+		}
+	})
+}
+
+// Report lists a file whose read has failed as damaged or as unreadable, and reports whether it is damaged.
+func (r *Registry) Report(path string, err error) (damaged bool) {
+	switch Classify(err) {
+	case Intact:
+	case Damaged:
+		r.Found(path, err)
+		return true
+	default:
+		r.addUnreadable(File{Path: path, Cause: Explain(err).Error(), Since: time.Now()})
+	}
+	return false
+}
+
+func (r *Registry) addUnreadable(file File) {
+	r.with("", func(int) {
+		if !slices.ContainsFunc(r.unreadable, func(f File) bool { return f.Path == file.Path }) {
+			r.unreadable = append(r.unreadable, file)
+			r.log.Warn("a file cannot be read at present", "file", file.Path, "error", file.Cause)
+			r.found.Wake()
+		}
+	})
+}
+
+// Readable removes a file from the unreadable ones.
+func (r *Registry) Readable(path string) {
+	r.with("", func(int) { r.unreadable = slices.DeleteFunc(r.unreadable, func(f File) bool { return f.Path == path }) })
+}
+
+// Disproved removes a damaged file that another check has found intact.
+func (r *Registry) Disproved(path string) {
+	r.with(path, func(at int) {
+		if at >= 0 {
+			r.files = slices.Delete(r.files, at, at+1)
+			r.log.Warn("a file that seemed damaged is intact, and needs no repair", "file", path)
 		}
 	})
 }
@@ -104,12 +143,13 @@ func (r *Registry) Fixed(path string, cause error) {
 // Status describes the damage that a node has found since its start.
 type Status struct {
 	Files      []File // not yet repaired
+	Unreadable []File // not known to be damaged
 	Repaired   uint64
 	RepairedAt time.Time // of the last repair
 }
 
 // Status returns a copy of the registry's content.
 func (r *Registry) Status() (s Status) {
-	r.with("", func(int) { s = Status{slices.Clone(r.files), r.repaired, r.repairedAt} })
+	r.with("", func(int) { s = Status{slices.Clone(r.files), slices.Clone(r.unreadable), r.repaired, r.repairedAt} })
 	return s
 }

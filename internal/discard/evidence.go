@@ -1,6 +1,7 @@
 package discard
 
 import (
+	"cmp"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -91,6 +92,25 @@ func Replaced(mayHave Span, missing []Span) Evidence {
 func Continued(loaded, applied uint64) Evidence {
 	const bootstrap = 1 // an empty state applies this entry without any log
 	return fact(applied > max(loaded, bootstrap), "the state has not advanced from entry %d", loaded)
+}
+
+// Copied holds if each file at or below a path has a copy of the same size at or below another.
+func Copied(to string) Evidence {
+	return Evidence{func(fs vfs.FS, path string) error {
+		info, err := fs.Stat(path)
+		if err != nil {
+			return err
+		}
+		if !info.IsDir() {
+			other, err := fs.Stat(to)
+			return fact(err == nil && other.Size() == info.Size(), "%s is no copy of it", to).Check(fs, path)
+		}
+		names, err := fs.List(path)
+		for _, name := range names {
+			err = cmp.Or(err, Copied(fs.PathJoin(to, name)).Check(fs, fs.PathJoin(path, name)))
+		}
+		return err
+	}}
 }
 
 // Answer is what another node has said about its copy of one group.

@@ -1,4 +1,4 @@
-// Package diskfault damages the files of a stopped node, for simulations.
+// Package diskfault damages the files of a stopped node, undoes that, and makes reads fail, for simulations.
 //
 // Guarantees: the choices depend only on the random generator and the files. The damage is synced.
 // Unused space at the end of a preallocated file is never chosen.

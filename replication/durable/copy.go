@@ -10,6 +10,8 @@ import (
 	"unicode/utf8"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/understudy-mq/understudy/internal/damage"
 )
 
 // CopySuffix ends the name of a small file's second copy, which has the content and its checksum.
@@ -43,12 +45,12 @@ type pair struct {
 
 func readPair(fs vfs.FS, name string, bytesMax int64) (p pair, err error) {
 	const sumBytes = 8
-	p.text, err = read(fs, name, bytesMax)
+	p.text, err = readOrZero(fs, name, bytesMax)
 	p.hasText = err == nil
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return p, err
 	}
-	stored, err := read(fs, name+CopySuffix, bytesMax+sumBytes)
+	stored, err := readOrZero(fs, name+CopySuffix, bytesMax+sumBytes)
 	if errors.Is(err, os.ErrNotExist) {
 		return p, nil
 	}
@@ -56,6 +58,15 @@ func readPair(fs vfs.FS, name string, bytesMax int64) (p pair, err error) {
 	p.saved = stored[:max(len(stored)-sumBytes, 0)]
 	p.intact = bytes.Equal(stored, withChecksum(p.saved))
 	return p, err
+}
+
+// readOrZero is read, but returns a zero byte for a file with a bad block, which then looks damaged.
+func readOrZero(fs vfs.FS, name string, bytesMax int64) ([]byte, error) {
+	b, err := read(fs, name, bytesMax)
+	if errors.Is(err, damage.ErrBadBlock) {
+		return []byte{0}, nil
+	}
+	return b, err
 }
 
 func (p *pair) equal() bool { return p.hasText && p.intact && bytes.Equal(p.text, p.saved) }

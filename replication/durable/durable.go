@@ -8,6 +8,8 @@ import (
 	"os"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/understudy-mq/understudy/internal/damage"
 )
 
 // SyncDir makes a directory's current entries survive a power loss.
@@ -124,7 +126,7 @@ func read(fs vfs.FS, name string, bytesMax int64) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	b, err := io.ReadAll(io.LimitReader(f, bytesMax+1))
+	b, err := io.ReadAll(damage.Reader(f, bytesMax+1))
 	if err == nil && int64(len(b)) > bytesMax {
 		err = fmt.Errorf("%s has more than %d bytes", name, bytesMax)
 	}

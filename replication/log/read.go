@@ -8,6 +8,8 @@ import (
 
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/understudy-mq/understudy/internal/damage"
 )
 
 const (
@@ -209,9 +211,9 @@ func (l *Log) read(id uint32, offset int64, b []byte) error {
 		s.readers.RLock()
 	}
 	l.stats.reads.Add(1)
-	n, err := s.file.ReadAt(b, offset)
+	n, err := damage.ReadAt(s.file, b, offset)
 	s.readers.RUnlock()
-	if n == len(b) {
+	if n == len(b) && !errors.Is(err, damage.ErrBadBlock) {
 		return nil
 	}
 	if errors.Is(err, io.EOF) {

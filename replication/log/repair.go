@@ -11,14 +11,21 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/understudy-mq/understudy/internal/atrest"
+	"github.com/understudy-mq/understudy/internal/damage"
 	"github.com/understudy-mq/understudy/internal/discard"
-	"github.com/understudy-mq/understudy/replication/durable"
 )
 
-// noteDamage marks a segment for repair, and returns the cause.
+// noteDamage marks a segment for repair, unless the cause is no damage. It returns the cause.
 func (l *Log) noteDamage(id uint64, cause error) error {
 	s := l.segment(id)
-	if s == nil || s.retired.Load() || s.damaged.Swap(true) {
+	if s == nil || s.retired.Load() {
+		return cause
+	}
+	if damage.Classify(cause) != damage.Damaged {
+		l.o.Damage.Report(l.segmentPath(id), cause)
+		return cause
+	}
+	if s.damaged.Swap(true) {
 		return cause
 	}
 	l.anyDamage.Store(true)
@@ -62,12 +69,12 @@ func (l *Log) Check(info SegmentInfo, pace func(bytes int) error) (stopped error
 	}
 	for err == nil && stopped == nil && s.offset < info.Bytes && !seg.retired.Load() && l.segment(info.ID) != nil {
 		at := s.offset
-		if _, err = s.next(); err != nil {
+		if _, err = s.next(); damage.Classify(err) == damage.Damaged && !isDamage(err) {
 			err = &DamageError{File: s.path, Offset: at, Reason: err.Error()}
 		}
 		stopped = pace(int(s.offset - at))
 	}
-	if err != nil && durable.OutOfFiles(err) == nil {
+	if err != nil {
 		l.dropMu.Lock() // a Drop that is under way explains the error
 		defer l.dropMu.Unlock()
 		_ = l.noteDamage(info.ID, err)

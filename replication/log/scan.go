@@ -11,6 +11,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/understudy-mq/understudy/internal/damage"
 )
 
 const scanBufferBytes = 256 << 10
@@ -46,6 +48,7 @@ type scanner struct {
 	barrier record
 
 	tolerant bool  // a flipped bit in the header of a record is corrected
+	badBlock bool  // a read has returned zeros in place of a bad block
 	damage   error // the first damage that was passed over
 }
 
@@ -76,10 +79,10 @@ func (s *scanner) readHeader(id uint64) error {
 	if err != nil {
 		return fmt.Errorf("log: %s: %w", s.path, err)
 	}
-	damage := func(reason string) error { return &DamageError{File: s.path, Offset: 0, Reason: reason} }
+	invalid := func(reason string) error { return &DamageError{File: s.path, Offset: 0, Reason: reason} }
 	s.limit = info.Size()
 	if s.limit < headerBlock {
-		return damage("it is too short for a segment")
+		return invalid("it is too short for a segment")
 	}
 	b := make([]byte, headerFixedBytes)
 	if err := s.read(b, 0); err != nil {
@@ -87,17 +90,17 @@ func (s *scanner) readHeader(id uint64) error {
 	}
 	size, err := headerSize(b, s.limit)
 	if err != nil {
-		return damage(err.Error())
+		return invalid(err.Error())
 	}
 	b = make([]byte, size)
 	if err := s.read(b, 0); err != nil {
 		return err
 	}
 	if s.header, err = parseHeader(b); err != nil {
-		return damage(err.Error())
+		return invalid(err.Error())
 	}
 	if s.header.id != id {
-		return damage(fmt.Sprintf("its header belongs to segment %d", s.header.id))
+		return invalid(fmt.Sprintf("its header belongs to segment %d", s.header.id))
 	}
 	s.rewind()
 	return nil
@@ -109,8 +112,24 @@ func (s *scanner) rewind() {
 	s.chain = s.header.chain
 }
 
+// ReadAt implements io.ReaderAt. A tolerant scanner gets zeros for a bad block, and passes over them like other damage.
+func (s *scanner) ReadAt(b []byte, offset int64) (int, error) {
+	n, err := damage.ReadAt(s.file, b, offset)
+	if !errors.Is(err, damage.ErrBadBlock) {
+		return n, err
+	}
+	if !s.tolerant {
+		return 0, &DamageError{File: s.path, Offset: offset, Reason: err.Error()}
+	}
+	s.badBlock = true
+	if n < len(b) {
+		return n, io.EOF
+	}
+	return n, nil
+}
+
 func (s *scanner) read(b []byte, offset int64) error {
-	if n, err := s.file.ReadAt(b, offset); n < len(b) {
+	if n, err := s.ReadAt(b, offset); n < len(b) {
 		if err == nil {
 			err = io.ErrUnexpectedEOF
 		}
@@ -204,7 +223,7 @@ func (s *scanner) chunkSums(r *record) func() (uint32, error) {
 		return nil
 	}
 	at := r.offset + int64(padded(int(r.size)))
-	in := bufio.NewReaderSize(io.NewSectionReader(s.file, at, int64(4*chunksOf(int(r.size)))), 512)
+	in := bufio.NewReaderSize(io.NewSectionReader(s, at, int64(4*chunksOf(int(r.size)))), 512)
 	return func() (uint32, error) {
 		var b [4]byte
 		if _, err := io.ReadFull(in, b[:]); err != nil {

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+
+	"github.com/understudy-mq/understudy/internal/damage"
 )
 
 // Tolerance lets Open continue past damage. Entries that cannot be read keep their places in the log,
@@ -55,6 +57,11 @@ func (l *Log) loseEnd(cause error) error {
 // openTolerantly opens a segment whose header may be damaged. It returns nil if no record can be found.
 func (l *Log) openTolerantly(id uint64) (*scanner, error) {
 	f, err := l.o.FS.Open(l.segmentPath(id))
+	if errors.Is(err, damage.ErrBadBlock) { // it has the encryption's header
+		l.unused = append(l.unused, id)
+		l.o.Damage.Found(l.segmentPath(id), err)
+		return nil, nil
+	}
 	if err != nil {
 		return nil, fmt.Errorf("log: opening %s: %w", l.segmentPath(id), err)
 	}
@@ -104,13 +111,20 @@ func (l *Log) findEnd(s *scanner) (t tail, err error) {
 
 // passInvalid moves past an invalid record of an unsealed segment, and reports whether records may follow.
 func (l *Log) passInvalid(s *scanner, synced bool) (more bool, err error) {
+	s.badBlock = false
 	_, err = s.next()
 	bad, ok := errors.AsType[*badRecord](err)
 	if !ok {
 		return false, cmp.Or(err, s.impossible("two reads gave different bytes"))
 	}
 	cause := &DamageError{File: s.path, Offset: s.offset, Reason: bad.reason}
+	if s.badBlock {
+		cause.Reason = damage.ErrBadBlock.Error()
+	}
 	if !synced {
+		if s.badBlock { // it would pass for a torn write, although it may hide acknowledged records
+			l.loss = Loss{Cause: cause, End: true}
+		}
 		truncated := bad.cutOff && s.limit < s.header.size
 		if (bad.oneBit || truncated) && !l.loss.End { // a torn write lacks whole sectors, and shortens no file
 			l.loss = Loss{Cause: cause, End: true, Uncertain: true}

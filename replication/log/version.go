@@ -8,6 +8,8 @@ import (
 	"io/fs"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/understudy-mq/understudy/internal/damage"
 )
 
 // Format returns the newest format version among the segments in dir (0 if there are none), and the
@@ -34,12 +36,15 @@ func Format(disk vfs.FS, dir string) (written, reads uint64, err error) {
 // a file.
 func formatOf(disk vfs.FS, path string) (uint64, error) {
 	f, err := disk.Open(path)
+	if errors.Is(err, damage.ErrBadBlock) {
+		return 0, nil
+	}
 	if err != nil {
 		return 0, fmt.Errorf("log: opening %s: %w", path, err)
 	}
 	defer f.Close()
 	var b [headerFixedBytes]byte
-	if _, err := io.ReadFull(f, b[:]); err != nil || string(b[8:16]) != headerMagic {
+	if _, err := io.ReadFull(damage.Reader(f, headerFixedBytes), b[:]); err != nil || string(b[8:16]) != headerMagic {
 		return 0, nil
 	}
 	version := binary.LittleEndian.Uint32(b[4:])
@@ -58,8 +63,17 @@ func onlyVersionDiffers(f io.ReaderAt, start []byte) bool {
 		return false
 	}
 	b := make([]byte, size)
-	_, _ = f.ReadAt(b, 0) // the checksum decides
+	_, _ = damage.ReadAt(f, b, 0) // the checksum decides
 	copy(b, start)
 	_, err = parseHeader(b)
 	return err == nil
+}
+
+// Exists reports whether dir has a log, intact or not.
+func Exists(disk vfs.FS, dir string) (bool, error) {
+	files, err := list(disk, dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return false, nil
+	}
+	return len(files.segments) > 0 || files.end != syncedEnd{}, err
 }

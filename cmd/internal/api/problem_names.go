@@ -2,12 +2,13 @@ package api
 
 // Problems that docs/troubleshooting.md explains.
 const (
-	ProblemPanic        = "panic"
-	ProblemGroupStalled = "group-stalled"
-	ProblemTaskFailing  = "task-failing"
-	ProblemDiskSlow     = "disk-slow"
-	ProblemDiskDamaged  = "disk-damaged"
-	ProblemDiskRepaired = "disk-repaired"
+	ProblemPanic          = "panic"
+	ProblemGroupStalled   = "group-stalled"
+	ProblemTaskFailing    = "task-failing"
+	ProblemDiskSlow       = "disk-slow"
+	ProblemDiskDamaged    = "disk-damaged"
+	ProblemFileUnreadable = "file-unreadable"
+	ProblemDiskRepaired   = "disk-repaired"
 
 	ProblemGroupQuorum   = "group-without-quorum"
 	ProblemReplicaBehind = "replica-behind"

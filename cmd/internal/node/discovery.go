@@ -165,6 +165,9 @@ func (n *Node) inquired() func(context.Context, []byte) []byte {
 		if answer := n.rejoin.Answer(question); answer != nil {
 			return answer
 		}
+		if answer := n.scrub.Answer(question); answer != nil {
+			return answer
+		}
 		if n.discovery == nil {
 			return discovery.AnswerLookout(question, n.ClusterID(), n.dir.Identity().Groups)
 		}

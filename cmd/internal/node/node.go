@@ -32,6 +32,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/lookups"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/remotegate"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/salvage"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/scrub"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/streams"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/host/alarm"
@@ -108,6 +109,7 @@ type Options struct {
 	// Salvaged receives the losses of a recovery that has found damaged files. May be nil.
 	Salvaged func(salvage.Report)
 	damage   *damage.Registry
+	evidence scrub.Evidence // the other nodes' answers just before this attempt to start
 	// Export writes the unreplicated messages of a former primary that rejoins. May be nil.
 	Export      rejoin.Export
 	repickAfter time.Duration // set by tests: rejoin.Options.RepickAfter

@@ -51,6 +51,9 @@ func (n *Node) openStore() error {
 	if err != nil {
 		return err
 	}
+	if err := requireLogAndStore(n.dir); err != nil {
+		return err
+	}
 	o := store.Options{
 		Logger:   n.log,
 		Fatal:    n.o.Fatal,

@@ -50,6 +50,7 @@ func (n *Node) startRaft(listen string) error {
 		Founded: n.founded,
 		Standby: n.cfg.Standby,
 		Seeded:  n.seeded > 0, SeededGroups: n.seeded,
+		MayLoseEnd:   n.mayLoseEnd,
 		MayHaveGrown: n.awaitsCallers(),
 		Offline:      listen == "",
 		Known:        func(node uint64) bool { return n.addresses()[node] != "" },

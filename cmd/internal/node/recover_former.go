@@ -10,6 +10,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/site/rejoin"
 	"github.com/understudy-mq/understudy/cmd/internal/site/standby"
 	"github.com/understudy-mq/understudy/core/store"
+	"github.com/understudy-mq/understudy/internal/damage"
 	"github.com/understudy-mq/understudy/replication/log"
 )
 
@@ -76,9 +77,15 @@ func openStopped(o Options) (*datadir.Dir, error) {
 func surveyPresent(ctx context.Context, o Options, dir *datadir.Dir) (c standby.Copy, err error) {
 	err = standby.ErrNoCopy
 	if !rejoin.Unfinished(dir) {
-		c, err = standby.Survey(ctx, dir, o.Logger)
+		if aside, _ := dir.Has(datadir.DamagedDir); aside {
+			return c, fmt.Errorf("the node has set damaged data aside in %s. A recovery keeps the newer copy of each group, "+
+				"and lists the losses", dir.Path(datadir.DamagedDir))
+		}
+		if err = requireLogAndStore(dir); err == nil {
+			c, err = standby.Survey(ctx, dir, o.Logger)
+		}
 	}
-	if store.IsDamage(err) || errors.As(err, new(*log.DamageError)) {
+	if store.IsDamage(err) || errors.Is(err, damage.ErrUnusable) || errors.As(err, new(*log.DamageError)) {
 		err = fmt.Errorf("%w. A recovery keeps everything that is intact, and lists the losses", err)
 	}
 	if way := rejoin.WayBack(dir); way != "" && errors.Is(err, standby.ErrNoCopy) {

@@ -15,7 +15,7 @@ import (
 	"github.com/understudy-mq/understudy/internal/panics"
 )
 
-// waitingPort serves the admin port while a rejoin converts the data directory, before the node
+// waitingPort serves the admin port while a rejoin converts the data directory, or damage delays the start, before the node
 // exists. The other ports stay closed, so that clients try their next address at once.
 type waitingPort struct {
 	o       *Options

@@ -123,7 +123,7 @@ func hasEmptyMessage(payload []byte) bool {
 // restoreHeader rewrites an encrypted file that only its open handles can still read.
 func (x *Stream) restoreHeader(f *file, pace func(bytes int) error) error {
 	cause := atrest.CheckHeader(x.set.fs, x.path(f))
-	if !errors.Is(cause, os.ErrNotExist) && !errors.Is(cause, atrest.ErrHeader) {
+	if !isGone(cause) && !errors.Is(cause, atrest.ErrHeader) {
 		return cause
 	}
 	err := atrest.RestoreHeader(x.set.fs, x.path(f), func(bytes int64) error { return pace(int(bytes)) })

@@ -83,7 +83,11 @@ func (x *Stream) adopt(absent *file) {
 // readIntact describes the intact blocks at the start of a file, as far as they begin before the offset end.
 // An error only shortens the result, and the next start tries again.
 func (x *Stream) readIntact(first, end uint64) *file {
-	f := &file{first: first, next: first, changed: true, linked: x.set.linked}
+	return x.extendIntact(&file{first: first, next: first, changed: true, linked: x.set.linked}, end)
+}
+
+// extendIntact is readIntact from the end of f, which it changes and returns.
+func (x *Stream) extendIntact(f *file, end uint64) *file {
 	from, err := x.set.fs.Open(x.path(f))
 	if err != nil {
 		return f
@@ -99,7 +103,7 @@ func (x *Stream) readIntact(first, end uint64) *file {
 			break
 		}
 		block := make([]byte, headBytes+int(h.length))
-		_, err := from.ReadAt(block, f.bytes)
+		_, err := readAt(from, block, f.bytes)
 		if (err != nil && !errors.Is(err, io.EOF)) || !h.whole(block) || hasEmptyMessage(block[headBytes:]) {
 			break
 		}
@@ -111,4 +115,54 @@ func (x *Stream) readIntact(first, end uint64) *file {
 		f.bytes += int64(len(block))
 	}
 	return f
+}
+
+// ReadAgain closes each gap that its own file can fill completely, as after a passing failure of the disk. It must
+// not run together with Fill.
+func (s *Set) ReadAgain() {
+	s.repairing.Lock()
+	defer s.repairing.Unlock()
+	for _, l := range s.Missing() {
+		if x := s.find(l.Stream); x != nil {
+			x.readAgain(l.From)
+		}
+	}
+}
+
+func (x *Stream) readAgain(from uint64) {
+	x.mu.Lock()
+	back, end := x.fileBeforeGap(from)
+	x.mu.Unlock()
+	if back == nil || x.extendIntact(back, end).next != end {
+		return
+	}
+	x.mu.Lock()
+	defer x.wake()
+	defer x.mu.Unlock()
+	if still, _ := x.fileBeforeGap(from); still == nil { // retention may have dropped the messages
+		return
+	}
+	x.files = append(slices.DeleteFunc(x.files, startsAt(back.first)), back)
+	slices.SortFunc(x.files, func(a, b *file) int { return cmp.Compare(a.first, b.first) })
+	x.filledUp(from, end)
+	x.set.markSideChanged(x)
+}
+
+// fileBeforeGap returns a copy of the description of the absent file whose intact part ends at from, and the end of its
+// absent part. It returns nil if another file has some of that part. The caller holds x.mu.
+func (x *Stream) fileBeforeGap(from uint64) (back *file, end uint64) {
+	i := slices.IndexFunc(x.absent, func(f *file) bool { return f.first <= from && from < f.next })
+	if i < 0 || x.over || x.gapOf(from) == nil {
+		return nil, 0
+	}
+	absent := x.absent[i]
+	back = &file{first: absent.first, next: absent.first, linked: x.set.linked}
+	if i := slices.IndexFunc(x.files, startsAt(absent.first)); i >= 0 {
+		*back = *x.files[i]
+	}
+	back.changed = true
+	if back.next != from || slices.ContainsFunc(x.files, func(f *file) bool { return from <= f.first && f.first < absent.next }) {
+		return nil, 0
+	}
+	return back, absent.next
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/damage"
 )
 
 // readBytes is how much a reader reads at once, unless a block is longer.
@@ -102,11 +103,11 @@ func (r *Reader) Next(limit int) ([]message.Numbered, error) {
 
 // repair turns the damaged block into a gap to fetch from another node. It returns damage if this
 // reader cannot request fetches.
-func (r *Reader) repair(damage error) error {
+func (r *Reader) repair(cause error) error {
 	if r.stream.set.wanted == nil || r.silent {
-		return damage
+		return cause
 	}
-	return r.removeBlock(damage)
+	return r.removeBlock(cause)
 }
 
 func (r *Reader) removeBlock(cause error) error {
@@ -178,7 +179,7 @@ func (r *Reader) fill(minimum int) (more bool, err error) {
 		r.buf = make([]byte, n)
 	}
 	r.buf = r.buf[:n]
-	read, err := r.f.ReadAt(r.buf, r.at)
+	read, err := readAt(r.f, r.buf, r.at)
 	if err != nil && !errors.Is(err, io.EOF) {
 		return false, fmt.Errorf("%s: %w", r.stream.path(r.of), err)
 	}
@@ -202,11 +203,13 @@ func (r *Reader) position() (end int64, err error) {
 		if errors.Is(err, os.ErrNotExist) && r.stream.lost(f) {
 			return r.position() // the file has just been deleted
 		}
-		if errors.Is(err, os.ErrNotExist) {
+		if isGone(err) {
 			r.of = f
 			r.blockAt = 0
 			r.blockFirst = f.first
 			err = r.damaged()
+		} else if damage.Classify(err) == damage.Denied {
+			r.stream.set.damage.Report(r.stream.path(f), err)
 		}
 		r.f = nil
 		return 0, err
@@ -281,7 +284,7 @@ func (r *Reader) seek(end int64) (mark, error) {
 		if skip := looked.marked - at; skip+headBytes > int64(len(buf)) {
 			at = looked.marked
 			buf = buf[:min(int64(cap(buf)), end-at)]
-			if _, err := r.f.ReadAt(buf, at); err != nil && !errors.Is(err, io.EOF) {
+			if _, err := readAt(r.f, buf, at); err != nil && !errors.Is(err, io.EOF) {
 				return mark{}, fmt.Errorf("%s: %w", x.path(f), err)
 			}
 		}

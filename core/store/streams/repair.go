@@ -9,6 +9,8 @@ import (
 	"slices"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/understudy-mq/understudy/internal/damage"
 )
 
 // repair removes a damaged block from a file, which leaves a gap to fetch from another node. The
@@ -33,6 +35,7 @@ type tailCopy struct {
 	from, to    vfs.File // nil if not open
 	end         int64    // the position in the damaged file up to which it has been copied
 	directories []string
+	hasZeros    bool // the copy has zeros in place of a bad block
 }
 
 // copyTail copies the blocks after a damaged one to the new file rest, which is nil if no intact
@@ -46,7 +49,7 @@ func (x *Stream) copyTail(f *file, at int64, first uint64) (rest *file, c tailCo
 		return nil, c, nil
 	}
 	switch c.from, err = x.set.fs.Open(x.path(f)); {
-	case errors.Is(err, os.ErrNotExist):
+	case isGone(err):
 		return nil, tailCopy{}, nil // the gap extends to the file's end
 	case err != nil:
 		return nil, tailCopy{}, err // the later blocks may be intact
@@ -60,7 +63,7 @@ func (x *Stream) copyTail(f *file, at int64, first uint64) (rest *file, c tailCo
 			continue
 		}
 		block := make([]byte, headBytes+int(h.length))
-		if _, err := c.from.ReadAt(block, place); (err != nil && !errors.Is(err, io.EOF)) || !h.whole(block) {
+		if _, err := readAt(c.from, block, place); (err != nil && !errors.Is(err, io.EOF)) || !h.whole(block) {
 			continue
 		}
 		rest = &file{first: h.first, since: h.stamp, bytes: place} // truncate turns this position into the length
@@ -87,7 +90,7 @@ func placesAfter(f vfs.File, at, end int64) iter.Seq2[int64, error] {
 		}
 		buf := make([]byte, readBytes+headBytes-1)
 		for from := at + 1; from < end; from += readBytes {
-			n, err := f.ReadAt(buf, from)
+			n, err := readAt(f, buf, from)
 			if err != nil && !errors.Is(err, io.EOF) {
 				yield(0, err)
 				return
@@ -101,6 +104,20 @@ func placesAfter(f vfs.File, at, end int64) iter.Seq2[int64, error] {
 	}
 }
 
+// readAt is f.ReadAt with zeros in place of the disk's bad blocks, which then fail their checksums.
+func readAt(f io.ReaderAt, b []byte, offset int64) (int, error) {
+	n, err := damage.ReadAt(f, b, offset)
+	if errors.Is(err, damage.ErrBadBlock) {
+		err = nil
+	}
+	return n, err
+}
+
+// isGone reports whether a file cannot be opened because it is missing, or has a bad block in its encryption's header.
+func isGone(err error) bool {
+	return errors.Is(err, os.ErrNotExist) || errors.Is(err, damage.ErrBadBlock)
+}
+
 // headAt reads the block header at a position. ok is false if it is invalid, or the block extends
 // past end.
 func headAt(f vfs.File, at, end int64) (h head, ok bool) {
@@ -108,11 +125,21 @@ func headAt(f vfs.File, at, end int64) (h head, ok bool) {
 	if at+headBytes > end {
 		return h, false
 	}
-	if _, err := f.ReadAt(b[:], at); err != nil && !errors.Is(err, io.EOF) {
+	if _, err := readAt(f, b[:], at); err != nil && !errors.Is(err, io.EOF) {
 		return h, false
 	}
 	h, ok = readHead(b[:])
 	return h, ok && h.length <= lengthMax && at+headBytes+int64(h.length) <= end
+}
+
+// ReadAt implements io.ReaderAt for the damaged file.
+func (c *tailCopy) ReadAt(b []byte, offset int64) (int, error) {
+	n, err := damage.ReadAt(c.from, b, offset)
+	if errors.Is(err, damage.ErrBadBlock) {
+		c.hasZeros = true
+		return n, nil
+	}
+	return n, err
 }
 
 // catchUp copies up to the damaged file's current end, and syncs the copy.
@@ -120,10 +147,15 @@ func (c *tailCopy) catchUp(x *Stream, f *file) error {
 	x.mu.Lock()
 	end := f.bytes
 	x.mu.Unlock()
-	n, err := io.Copy(c.to, io.NewSectionReader(c.from, c.end, end-c.end))
+	n, err := io.Copy(c.to, io.NewSectionReader(c, c.end, end-c.end))
 	for c.end += n; err == nil && c.end < end; c.end += n { // a truncated file ends with another damaged block
 		n = min(end-c.end, readBytes)
 		_, err = c.to.Write(make([]byte, n))
+	}
+	if c.hasZeros { // the original must stay, because the disk may read that block again
+		x.mu.Lock()
+		x.recordAbsent(f, f.next)
+		x.mu.Unlock()
 	}
 	return errors.Join(err, c.to.SyncData())
 }

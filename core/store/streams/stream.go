@@ -11,6 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/understudy-mq/understudy/internal/atrest"
+	"github.com/understudy-mq/understudy/internal/damage"
 	"github.com/understudy-mq/understudy/internal/discard"
 )
 
@@ -180,6 +181,10 @@ func (x *Stream) flush() error {
 			continue
 		}
 		if err := x.openTail(f); err != nil {
+			if at > 0 && (errors.Is(err, damage.ErrBadBlock) || damage.Classify(err) == damage.Denied) {
+				x.roll(h.first, h.stamp) // one unreadable file must not stop the node
+				continue
+			}
 			return err
 		}
 		_, err := x.tail.WriteAt(x.buf, at)
@@ -293,7 +298,7 @@ func (x *Stream) own(f *file) error {
 	if err != nil {
 		return err
 	}
-	_, err = io.CopyN(out, in, f.bytes)
+	_, err = io.CopyN(out, io.NewSectionReader(&tailCopy{from: in}, 0, f.bytes), f.bytes)
 	if err = errors.Join(err, out.Close()); err != nil {
 		return err
 	}

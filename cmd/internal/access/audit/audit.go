@@ -16,6 +16,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/understudy-mq/understudy/cmd/internal/text/safetext"
+	"github.com/understudy-mq/understudy/internal/damage"
+	"github.com/understudy-mq/understudy/internal/discard"
 	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/replication/durable"
@@ -152,6 +154,11 @@ func (l *Log) renew() error {
 	b, err := durable.Read(l.o.FS, l.numbered(0), 2*l.o.FileBytesMax)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
+	}
+	if errors.Is(err, damage.ErrBadBlock) {
+		kept, failure := discard.Keep(l.o.FS, l.numbered(0))
+		l.o.Logger.Error("audit log: the file is damaged, and a new one begins", "kept", kept, "error", err)
+		return failure
 	}
 	if err != nil {
 		return fmt.Errorf("%w; move the file away", err)

@@ -29,12 +29,12 @@ func Missing(set *groups.Set) (list []api.IncompleteReplica) {
 // share their files.
 func MissingOrDamaged(set *groups.Set, found *damage.Registry) []api.IncompleteReplica {
 	list := Missing(set)
-	if len(found.Status().Files) == 0 {
+	if status := found.Status(); len(status.Files)+len(status.Unreadable) == 0 {
 		return list
 	}
 	for _, r := range set.Locals() {
 		if api.FindIncomplete(list, r.ID) == nil {
-			list = append(list, api.IncompleteReplica{Group: r.ID, Reason: "its node has damaged files"})
+			list = append(list, api.IncompleteReplica{Group: r.ID, Reason: "its node has damaged or unreadable files"})
 		}
 	}
 	return list

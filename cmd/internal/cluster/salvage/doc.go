@@ -2,6 +2,7 @@
 //
 // Guarantees: intact data is not changed. Each message whose body is unreadable is removed from its queue
 // and listed. A store that had to be copied, and a log with entries that could not be replayed, are kept.
+// Data that the node has set aside is used wherever it has more than the node's present data.
 //
 // Not guaranteed: entries after an unreadable one that no checkpoint includes, and a group with unreadable
 // state. The result differs from every other replica, so those must never return.

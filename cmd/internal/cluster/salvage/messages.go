@@ -59,7 +59,7 @@ func (g *replica) attach(vhost string) (session entry.Ref, err error) {
 		err = cmp.Or(err, g.submit(0, &entry.NodeDown{Node: n.Node, Incarnation: n.Incarnation}))
 	}
 	index, _ := g.state.Applied()
-	self := g.Dir.Identity().NodeID
+	self := g.self
 	err = cmp.Or(err, g.submit(0, &entry.NodeUp{Node: self, Nonce: index}))
 	for i := 0; i < settleTicks && err == nil && g.state.NextDeadline() != 0 && g.state.NextDeadline() <= g.state.Stamp(); i++ {
 		err = g.submit(0, &entry.Tick{})
@@ -75,7 +75,7 @@ func (g *replica) attach(vhost string) (session entry.Ref, err error) {
 
 // remove carries out a command on a channel of its own, because a refusal would close that.
 func (g *replica) remove(session entry.Ref, removal entry.Addressed) (removed bool, err error) {
-	self := g.Dir.Identity().NodeID
+	self := g.self
 	removal.Address(session.Session, session.Epoch)
 	err = cmp.Or(g.submit(self, &entry.ChannelOpen{Ref: session}), g.submit(self, removal))
 	removed = slices.ContainsFunc(g.effects, func(e core.Effect) bool { return e.Kind == core.EffectReply && e.Messages == 1 })

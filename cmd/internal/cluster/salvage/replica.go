@@ -9,11 +9,13 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/core/store"
+	"github.com/understudy-mq/understudy/internal/damage"
 	"github.com/understudy-mq/understudy/replication/log"
 )
 
@@ -24,6 +26,7 @@ type replica struct {
 	state   *store.Group
 	entries *log.Group
 	effects []core.Effect // of the last entry
+	reached position      // the last entry whose effects the state has; zero without a replica
 	cut     bool          // the state lacks the log's last entries
 	term    uint64        // of the entries that submit appends
 
@@ -81,15 +84,30 @@ func (g *replica) readEntry(index uint64, offset, size int) ([]byte, error) {
 	return nil, err
 }
 
-// repair brings the state to the log's end, and removes the unreadable messages.
-func (g *replica) repair(ctx context.Context) error {
+// catchUp brings the state to the log's end.
+func (g *replica) catchUp(ctx context.Context) error {
 	first, _ := g.entries.FirstIndex()
 	term, _ := g.entries.Term(first - 1)
 	if err := g.state.Install(first-1, term); err != nil || g.state.Conf() == nil { // a crash may have interrupted an installation
 		return err
 	}
-	if err := g.replay(ctx); err != nil {
+	g.reached.index, g.reached.term = g.state.Applied()
+	return g.replay(ctx)
+}
+
+// repair gives the group the newest state that the node has, and removes the unreadable messages.
+func (g *replica) repair(ctx context.Context) error {
+	if err := g.catchUp(ctx); err != nil {
 		return err
+	}
+	if err := g.completeFrom(ctx, g.aside.replica(g.id)); err != nil {
+		return err
+	}
+	if g.state.Conf() == nil {
+		if g.aside != nil && g.id == groups.System {
+			return unreadableState(g.id)
+		}
+		return nil
 	}
 	if err := g.removeLost(ctx); err != nil {
 		return err
@@ -110,6 +128,8 @@ func (g *replica) replay(ctx context.Context) error {
 		var e *raftpb.Entry
 		if list, err := g.entries.Entries(index, index+1, 0); err == nil {
 			e = list[0]
+		} else if damage.Classify(err) != damage.Damaged {
+			return err
 		} else if e = g.correct(index); e == nil {
 			return g.leaveOut(index, last)
 		}
@@ -120,6 +140,7 @@ func (g *replica) replay(ctx context.Context) error {
 		if err := g.apply(index, e.GetTerm(), data); err != nil {
 			return err
 		}
+		g.reached = position{e.GetTerm(), index}
 	}
 	return ctx.Err()
 }

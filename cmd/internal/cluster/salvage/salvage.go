@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"os"
+	"path/filepath"
 	"slices"
 	"time"
 
@@ -14,6 +16,7 @@ import (
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/store"
 	"github.com/understudy-mq/understudy/internal/damage"
+	"github.com/understudy-mq/understudy/internal/discard"
 	"github.com/understudy-mq/understudy/replication"
 	"github.com/understudy-mq/understudy/replication/durable"
 	"github.com/understudy-mq/understudy/replication/log"
@@ -32,6 +35,8 @@ type Options struct {
 	Group uint64
 	// Discard lets a data group whose state is unreadable end without a replica.
 	Discard bool
+	// LogLost says that the whole log is missing. A store without a log is otherwise an initial snapshot.
+	LogLost bool
 }
 
 // Report lists what a salvage could not keep. It is zero if nothing was damaged.
@@ -69,48 +74,94 @@ type run struct {
 	all   []uint64
 	found *damage.Registry
 	log   *log.Log
+	self  uint64 // the node's id
+
+	aside   *copyAside // the data that the node had set aside, or nil
+	isAside bool       // Dir is a clone of that data, which may lack any group
 }
 
 // Run reads all of a stopped node's log and store, and removes any damage. After an error it can be called
 // again, and the report has the losses so far.
 func Run(ctx context.Context, o Options) (Report, error) {
-	if has, err := o.Dir.Has(datadir.LogDir); !has || o.Dir.Fresh() {
+	if has, err := o.Dir.Has(datadir.LogDir); (!has && !o.LogLost) || o.Dir.Fresh() {
 		return Report{}, err
 	}
-	r := &run{Options: o, found: damage.NewRegistry(slog.New(slog.DiscardHandler))}
-	for id := range uint64(o.Dir.Identity().Groups + 1) {
-		r.all = append(r.all, id)
+	r := newRun(o)
+	err := r.withAside(ctx, func() error {
+		return r.withReadableStore(ctx, func() error {
+			if r.Files == nil {
+				return nil
+			}
+			return r.withStore(datadir.StoreDir, func(db *store.DB) error { return r.repairGroups(ctx, db) })
+		})
+	})
+	return r.Report, err
+}
+
+func newRun(o Options) *run {
+	return &run{Options: o, all: o.Dir.Groups(), self: o.Dir.Identity().NodeID, found: damage.NewRegistry(slog.New(slog.DiscardHandler))}
+}
+
+// open opens the log, and the store as it is. After a success the caller must close both.
+func (r *run) open(accept func(log.Loss) error) (*store.Salvage, error) {
+	if err := cmp.Or(r.finishSwap(), store.RestoreSmallFiles(r.Dir.FS(), r.Dir.Path(datadir.StoreDir), r.found)); err != nil {
+		return nil, err
 	}
-	if err := cmp.Or(r.finishSwap(), store.RestoreSmallFiles(o.Dir.FS(), o.Dir.Path(datadir.StoreDir), r.found)); err != nil {
-		return Report{}, err
-	}
-	old, err := store.OpenSalvage(o.Dir.FS(), o.Dir.Path(datadir.StoreDir), r.all)
+	old, err := store.OpenSalvage(r.Dir.FS(), r.Dir.Path(datadir.StoreDir), r.all)
 	if err != nil {
-		return Report{}, err
+		return nil, err
 	}
-	if err := r.openLog(old); err != nil {
-		return r.Report, errors.Join(err, old.Close())
+	if err := r.openLog(old, accept); err != nil {
+		return nil, errors.Join(err, old.Close())
+	}
+	for _, id := range r.all {
+		first, _ := r.log.Group(id).FirstIndex()
+		old.Require(id, first-1)
+	}
+	old.ReadEntry = func(group, index uint64, offset, size int) ([]byte, error) {
+		return r.log.Group(group).Bytes(index, offset, size)
+	}
+	return old, nil
+}
+
+// withReadableStore replaces a damaged store by a copy of its readable parts, and calls use while the log is open.
+func (r *run) withReadableStore(ctx context.Context, use func() error) error {
+	old, err := r.open(r.acceptLoss)
+	if err != nil {
+		return err
 	}
 	err = errors.Join(r.inspect(ctx, old), old.Close())
 	if err == nil && old.Damage != nil {
 		err = r.swapStores()
 	}
-	if err == nil && r.Files != nil {
-		err = r.withStore(datadir.StoreDir, func(db *store.DB) error { return r.repairGroups(ctx, db) })
+	if err == nil {
+		err = use()
 	}
-	return r.Report, errors.Join(err, r.log.Close())
+	return errors.Join(err, r.log.Close())
 }
 
 func (r *run) changes(group uint64) bool { return r.Group == 0 || r.Group == group }
 
-func (r *run) openLog(old *store.Salvage) (err error) {
-	accept := func(loss log.Loss) error {
-		r.End = loss.End
-		r.found.Found(r.Dir.Path(datadir.LogDir), loss.Cause)
-		if r.Group == 0 {
-			return nil
+func (r *run) acceptLoss(loss log.Loss) error {
+	r.End = loss.End
+	r.found.Found(r.Dir.Path(datadir.LogDir), loss.Cause)
+	if r.Group == 0 {
+		return nil
+	}
+	return replication.MarkLost(r.Dir.FS(), r.Dir.Path(datadir.LogDir), slices.DeleteFunc(slices.Clone(r.all), r.changes)...)
+}
+
+func (r *run) openLog(old *store.Salvage, accept func(log.Loss) error) (err error) {
+	tolerance := &log.Tolerance{Groups: r.all, Applied: old.Applied, Accept: accept}
+	if r.LogLost { // only a log that exists is continued up to the stored state
+		tolerance.Lost = r.all
+		empty, err := log.Open(log.Options{Dir: r.Dir.Path(datadir.LogDir), FS: r.Dir.FS(), Fatal: r.Fatal})
+		if err != nil {
+			return err
 		}
-		return replication.MarkLost(r.Dir.FS(), r.Dir.Path(datadir.LogDir), slices.DeleteFunc(slices.Clone(r.all), r.changes)...)
+		if err := errors.Join(empty.Close(), accept(log.Loss{Cause: os.ErrNotExist, End: true})); err != nil {
+			return err
+		}
 	}
 	r.log, err = log.Open(log.Options{
 		Dir:       r.Dir.Path(datadir.LogDir),
@@ -118,7 +169,7 @@ func (r *run) openLog(old *store.Salvage) (err error) {
 		Retired:   replication.HistorySegments(r.Dir.FS(), r.Dir.Path(datadir.HistoryDir)),
 		Fatal:     r.Fatal,
 		Damage:    r.found,
-		Tolerance: &log.Tolerance{Groups: r.all, Applied: old.Applied, Accept: accept},
+		Tolerance: tolerance,
 	})
 	return err
 }
@@ -130,13 +181,13 @@ func (r *run) inspect(ctx context.Context, old *store.Salvage) error {
 			return err
 		}
 	}
-	for _, id := range r.all {
+	if files := r.found.Status().Unreadable; len(files) > 0 { // their messages may be intact
+		return errors.New(files[0].Cause)
+	}
+	for _, id := range old.Unreadable {
 		first, _ := r.log.Group(id).FirstIndex()
-		old.Require(id, first-1)
-		usable := !slices.Contains(old.Unreadable, id) || (r.changes(id) && (first <= 2 || (r.Discard && id != groups.System)))
-		if !usable {
-			return fmt.Errorf("the state of group %d cannot be read: restore a backup. If it is a data group, "+
-				"--force-new-cluster --discard-missing gives up its queues and messages, and keeps the others (%w)", id, old.Damage)
+		if replaceable := first <= 2 || r.mayDiscard(id) || r.aside.replica(id) != nil; !replaceable || !r.changes(id) {
+			return fmt.Errorf("%w (%w)", unreadableState(id), old.Damage)
 		}
 	}
 	for _, f := range r.found.Status().Files {
@@ -152,6 +203,15 @@ func (r *run) inspect(ctx context.Context, old *store.Salvage) error {
 	return r.withStore(nextStore, func(db *store.DB) error { return r.copyStore(old, db) })
 }
 
+func (r *run) mayDiscard(group uint64) bool {
+	return r.isAside || (r.Discard && group != groups.System)
+}
+
+func unreadableState(group uint64) error {
+	return fmt.Errorf("the state of group %d cannot be read: restore a backup. If it is a data group, "+
+		"--force-new-cluster --discard-missing gives up its queues and messages, and keeps the others", group)
+}
+
 func (r *run) copyStore(old *store.Salvage, db *store.DB) error {
 	err := old.CopyTo(db, func(group uint64, size uint32) ([]byte, error) {
 		if !r.changes(group) {
@@ -164,14 +224,15 @@ func (r *run) copyStore(old *store.Salvage, db *store.DB) error {
 	}
 	for _, id := range old.Unreadable {
 		if err == nil {
-			err = r.beginAgain(db, id)
+			err = r.beginAgain(db, id, true)
 		}
 	}
 	return err
 }
 
-// beginAgain gives a group with unreadable state its first state if the log is complete, and otherwise none.
-func (r *run) beginAgain(db *store.DB, id uint64) error {
+// beginAgain gives a group with unreadable state its first state if it continues alone with a complete log, and
+// otherwise none.
+func (r *run) beginAgain(db *store.DB, id uint64, alone bool) error {
 	l := r.log.Group(id)
 	first, _ := l.FirstIndex()
 	last, _ := l.LastIndex()
@@ -180,14 +241,15 @@ func (r *run) beginAgain(db *store.DB, id uint64) error {
 	switch {
 	case err != nil || last == 0:
 		return err
-	case first == 2: // the recovery then sets the node's address
-		return g.ApplyConf(1, 1, replication.FirstMembership(r.Dir.Identity().NodeID, ""))
+	case first == 2 && alone: // the recovery then sets the node's address
+		return g.ApplyConf(1, 1, replication.FirstMembership(r.self, ""))
 	}
 	return g.Vacate(last, term)
 }
 
 func (r *run) withStore(name string, use func(*store.DB) error) error {
 	o := store.Options{Fatal: r.Fatal, Level: r.Level, Skip: r.Skip, Streams: r.Dir.Path(datadir.StreamsDir), SyncLog: r.log.Sync}
+	o.Linked = r.isAside
 	o.NoSpace = func(err error) { r.Fatal(fmt.Errorf("free some space, and run understudy recover again: %w", err)) }
 	db, err := store.Open(r.Dir.FS(), r.Dir.Path(name), o)
 	if err != nil {
@@ -210,7 +272,17 @@ func (r *run) swapStores() error {
 	if err := r.keepOriginal(datadir.StoreDir); err != nil {
 		return err
 	}
-	return cmp.Or(r.Dir.Discard(datadir.StoreDir), r.finishSwap())
+	return r.replaceStore(r.Kept)
+}
+
+// replaceStore puts the copy of the store in the place of the original, whose files are linked into kept.
+func (r *run) replaceStore(kept string) error {
+	return cmp.Or(r.Dir.DiscardData(datadir.StoreDir, discard.Copied(filepath.Join(kept, datadir.StoreDir))), r.finishSwap())
+}
+
+// dropEarlierStates removes the copies of the store from which the changed log no longer continues.
+func (r *run) dropEarlierStates() error {
+	return errors.Join(r.Dir.Discard(datadir.ImagesDir), r.Dir.Discard(datadir.HistoryDir))
 }
 
 // finishSwap puts the copy of the store in the place of the original, once that is gone.
@@ -226,7 +298,7 @@ func (r *run) finishSwap() error {
 
 // repairGroups replays the log, removes the unreadable messages, and drops the log up to its last damage.
 func (r *run) repairGroups(ctx context.Context, db *store.DB) error {
-	if err := errors.Join(r.Dir.Discard(datadir.ImagesDir), r.Dir.Discard(datadir.HistoryDir)); err != nil {
+	if err := r.dropEarlierStates(); err != nil {
 		return err
 	}
 	if err := r.log.LeaveDamaged(); err != nil {

@@ -7,12 +7,13 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
-	"github.com/understudy-mq/understudy/cmd/internal/cluster/peer"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/core/store"
 	"github.com/understudy-mq/understudy/internal/damage"
+	"github.com/understudy-mq/understudy/internal/discard"
 	"github.com/understudy-mq/understudy/replication"
 )
 
@@ -25,19 +26,6 @@ const (
 )
 
 var errSetAside = errors.New("the node has set its damaged data aside there, and is copying everything from the other nodes")
-
-// condition says whether the other nodes can rely on a node's copies.
-type condition struct {
-	Incomplete bool `json:"incomplete,omitempty"` // a replica is catching up, has stopped, or lacks messages of a stream
-	Damaged    bool `json:"damaged,omitempty"`
-	Unusable   bool `json:"unusable,omitempty"`
-}
-
-var conditionMethod = peer.Method[peer.None, condition]{Name: "damage"}
-
-func (s *Service) condition() condition {
-	return condition{Incomplete: s.incomplete(), Damaged: len(s.o.Damage.Status().Files) > 0, Unusable: s.unusable.Load()}
-}
 
 func (s *Service) incomplete() bool {
 	return slices.ContainsFunc(s.o.Groups.Replicas(), func(r *groups.Replica) bool {
@@ -77,6 +65,7 @@ func (s *Service) recordReplicated() bool {
 // Opened must be called before the node's groups receive anything. A node without a replica gets all its
 // data from others, so it may set even the first snapshot aside.
 func (s *Service) Opened() {
+	s.opened.Store(true)
 	hasData := func(g replication.Status) bool { return g.LastIndex > 0 || g.Applied > 0 }
 	if !slices.ContainsFunc(s.o.Groups.Statuses(), hasData) {
 		_ = setFlag(s.o.Dir, replicatedFile, true) // recordReplicated tries again
@@ -97,60 +86,65 @@ func setFlag(dir *datadir.Dir, name string, set bool) error {
 // startOver restarts the node without its data, or returns the reason to wait.
 func (s *Service) startOver(ctx context.Context, cause error) error {
 	voters := s.otherVoters()
-	others := slices.Compact(slices.Sorted(slices.Values(slices.Concat(voters...))))
-	conditions, _ := conditionMethod.CallAll(ctx, s.o.Groups.Peers(), others, peer.None{})
-	if slices.ContainsFunc(others, func(id uint64) bool { return conditions[id].Incomplete }) {
-		s.o.Groups.Node().HandOver(ctx) // that node may need a snapshot, which this one cannot send
+	if slices.ContainsFunc(voters, func(others []uint64) bool { return len(others) == 0 }) {
+		return errors.New("a Raft group has no other intact replica: move its messages elsewhere before this node stops")
 	}
-	if err := mayStartOver(s.o.Groups.Self(), voters, conditions); err != nil {
-		return err
+	e := s.ask(ctx)
+	for _, id := range slices.Concat(voters...) {
+		// A node that still serves loses nothing by waiting, and could not get its vote back without every voter.
+		if err := e.isSettled(id); err != nil {
+			if e.answers[id].Incomplete {
+				s.o.Groups.Node().HandOver(ctx) // that node may need a snapshot, which this one cannot send
+			}
+			return err
+		}
 	}
-	if err := decide(s.o.Dir, s.o.Logger, cause); err != nil {
+	if err := GiveUp(s.o.Dir, e, s.o.Logger, cause); err != nil {
 		return err
 	}
 	s.o.Restart()
 	return nil
 }
 
-// mayStartOver returns nil if no other node needs this one's data. Of several nodes that must start over, the
-// one with the lowest id goes first.
-func mayStartOver(self uint64, voters [][]uint64, conditions map[uint64]condition) error {
-	for _, others := range voters {
-		for _, id := range others {
-			switch c, answered := conditions[id]; {
-			case !answered:
-				return fmt.Errorf("node %d does not respond, or runs an older version", id)
-			case c.Incomplete, c.Damaged && (!c.Unusable || id < self):
-				return fmt.Errorf("node %d must first repair or complete its own data", id)
-			}
-		}
-		if !slices.ContainsFunc(others, func(id uint64) bool { return !conditions[id].Damaged }) {
-			return errors.New("a Raft group has no other intact replica: move its messages elsewhere before this node stops")
-		}
+// IsReplicated returns damage.ErrNoCopy if a stopped node may be the only voter of a group. The other nodes cannot
+// tell, because they may have missed their own removal from it.
+func IsReplicated(dir *datadir.Dir) error {
+	if has, err := dir.Has(replicatedFile); !has {
+		return cmp.Or(err, damage.ErrNoCopy)
 	}
 	return nil
 }
 
-func decide(dir *datadir.Dir, log *slog.Logger, cause error) error {
-	log.Error("this node sets its damaged data aside, and copies everything from the other nodes", "error", cause.Error())
-	if err := dir.Discard(datadir.DamagedDir); err != nil {
+// GiveUp makes the next start set the node's data aside, in place of any that was set aside before. It returns the
+// reason instead if the evidence does not allow that.
+func GiveUp(dir *datadir.Dir, e Evidence, logger *slog.Logger, cause error) error {
+	if err := e.Allows(Replica, dir.Groups()...); err != nil {
+		return err
+	}
+	logger.Error("this node sets its damaged data aside, and copies everything from the other nodes", "error", cause.Error())
+	if err := dir.DiscardData(datadir.DamagedDir, e.replaces(dir)); err != nil {
 		return err
 	}
 	return setFlag(dir, decisionFile, true)
 }
 
-// GiveUp makes the next start set a stopped node's data aside. It returns damage.ErrNoCopy instead, unless
-// other nodes are known to have all its groups.
-func GiveUp(dir *datadir.Dir, log *slog.Logger, cause error) error {
-	if has, err := dir.Has(replicatedFile); !has {
-		return cmp.Or(err, damage.ErrNoCopy)
-	}
-	return decide(dir, log, cause)
-}
-
 // Keep makes sure that no start sets a stopped node's data aside, because that becomes the only copy.
-func Keep(dir *datadir.Dir) error {
-	return errors.Join(setFlag(dir, replicatedFile, false), setFlag(dir, decisionFile, false))
+func Keep(dir *datadir.Dir) error { return setFlag(dir, replicatedFile, false) }
+
+// Withdraw cancels a decision to set a stopped node's data aside. If the move has begun, it completes it instead,
+// so that the store and the log are in one place.
+func Withdraw(dir *datadir.Dir) error {
+	decided, err := dir.Has(decisionFile)
+	if !decided {
+		return err
+	}
+	switch begun, err := dir.Has(datadir.DamagedDir); {
+	case err != nil:
+		return err
+	case begun:
+		return setAside(dir)
+	}
+	return dir.Remove(decisionFile)
 }
 
 // Prepare carries out a decision to set the data aside, also after a crash, and repairs the small files.
@@ -185,8 +179,8 @@ func setAside(dir *datadir.Dir) error {
 }
 
 // dropSetAside removes the data that was set aside once the node is complete, and reports whether it is. If
-// the disk has no room for both, it is enough that every group has a leader.
-func (s *Service) dropSetAside() (complete bool) {
+// the disk has no room for both, it is enough that every group has a leader and a complete copy elsewhere.
+func (s *Service) dropSetAside(ctx context.Context) (complete bool) {
 	pressed := s.o.Disk.Read().Low()
 	for _, r := range s.o.Groups.Replicas() {
 		if s.o.Groups.Status(r.ID).Leader == 0 {
@@ -194,14 +188,19 @@ func (s *Service) dropSetAside() (complete bool) {
 		}
 		pressed = pressed || r.Raft().Incoming().Lacking > 0
 	}
-	complete = !s.incomplete()
-	gone := !s.hasSetAside() // the operator may have removed it
+	found := s.o.Damage.Status()
+	complete = !s.incomplete() && len(found.Files)+len(found.Unreadable) == 1 // the new copy may be damaged too
+	gone := !s.hasSetAside()                                                  // the operator may have removed it
 	hasLoss := func(r *groups.Replica) bool { return r.State.Files().Nowhere() != nil }
 	if complete && !gone && slices.ContainsFunc(s.o.Groups.Locals(), hasLoss) {
 		s.o.Damage.Failed(s.o.Dir.Path(datadir.DamagedDir), errors.New("it may have lost messages of streams: remove it to give them up"))
 		return false
 	}
-	return (complete || pressed) && s.o.Dir.Discard(datadir.DamagedDir) == nil && complete
+	evidence := discard.Answered(0, discard.Answer{Complete: complete, Asked: time.Now()})
+	if !complete && pressed && !gone {
+		evidence = s.ask(ctx).replaces(s.o.Dir)
+	}
+	return s.o.Dir.DiscardData(datadir.DamagedDir, evidence) == nil && complete
 }
 
 func (s *Service) hasSetAside() bool {

@@ -20,10 +20,11 @@ func TestANodeCountsAsReplicatedOnlyWhileEachGroupHasAnotherVoter(t *testing.T) 
 
 func TestAStoppedNodeGivesUpOnlyDataThatOthersHave(t *testing.T) {
 	check(t, "% prepare", "has aside no-vote", facts.Table{
-		"alone record give-up": "(no reachable node has an intact copy) has=log has=store",
-		"record give-up":       "(ok) aside=log aside=store no-vote",
-		"record keep give-up":  "(no reachable node has an intact copy) has=log has=store",
-		"record give-up keep":  "(ok) has=log has=store",
+		"alone record give-up":         "(no reachable node has an intact copy) has=log has=store",
+		"record give-up":               "(ok) aside=log aside=store no-vote",
+		"record damaged=other give-up": "(in Raft group 0, node 2 must first repair or...) has=log has=store",
+		"record keep give-up":          "(no reachable node has an intact copy) has=log has=store",
+		"record give-up keep":          "(ok) has=log has=store",
 	})
 }
 
@@ -33,7 +34,7 @@ func TestARunningNodeStartsOverOnlyBesideAnIntactReplica(t *testing.T) {
 		"alone":                        "(a Raft group has no other intact replica: move...)",
 		"stopped":                      "(a Raft group has no other intact replica: move...)",
 		"damaged=other":                "(node 2 must first repair or complete its own data)",
-		"damaged=other unusable=other": "(a Raft group has no other intact replica: move...)",
+		"damaged=other unusable=other": "(in Raft group 0, no other replica is complete and intact)",
 		"stream-gap=other":             "(node 2 must first repair or complete its own data)",
 		"disk-fails":                   "(injected error)",
 	})
@@ -52,11 +53,22 @@ func TestDataThatWasSetAsideIsKeptUntilTheNodeIsCompleteOrNeedsTheRoom(t *testin
 	check(t, "alone set-aside % step", "aside damaged", facts.Table{
 		"":                                    "",
 		"stream-gap":                          "aside=log aside=store damaged",
-		"stream-gap disk-low":                 "damaged",
+		"stream-gap disk-low":                 "aside=log aside=store damaged",
+		"damaged":                             "aside=log aside=store damaged",
 		"stopped disk-low":                    "aside=log aside=store damaged",
 		"stream-gap nowhere":                  "aside=log aside=store damaged=stuck",
 		"stream-gap nowhere disk-low":         "aside=log aside=store damaged=stuck",
 		"stream-gap nowhere operator-removes": "",
 		"disk-fails":                          "aside=log aside=store damaged",
+	})
+}
+
+func TestOnlyACompleteCopyElsewhereReplacesDataThatWasSetAside(t *testing.T) {
+	check(t, "set-aside stream-gap %", "aside", facts.Table{
+		"step":                                   "aside=log aside=store",
+		"disk-low step":                          "",
+		"stream-gap=other disk-low step":         "aside=log aside=store",
+		"give-up":                                "(ok)",
+		"stream-gap=other nowhere=other give-up": "(in Raft group 1, no other replica is complete...) aside=log aside=store",
 	})
 }

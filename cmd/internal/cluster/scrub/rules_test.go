@@ -1,10 +1,12 @@
 package scrub
 
 import (
+	"cmp"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/understudy-mq/understudy/internal/facts"
 	"github.com/understudy-mq/understudy/internal/replay"
 )
 
@@ -42,8 +44,53 @@ func TestANodeSetsItsDataAsideOnlyIfNoOtherNeedsIt(t *testing.T) {
 		{[][]uint64{{1, 3}}, map[uint64]condition{1: {}, 3: {Incomplete: true}}, false},
 		{[][]uint64{{1, 3}, {}}, map[uint64]condition{1: {}, 3: {}}, false},
 	} {
-		if err := mayStartOver(2, c.voters, c.others); (err == nil) != c.may {
+		e := Evidence{self: 2, answers: c.others}
+		e.answers[2] = condition{Groups: map[uint64]groupCondition{}}
+		var err error
+		for group, others := range c.voters {
+			e.answers[2].Groups[uint64(group)] = groupCondition{Voters: append(others, 2)}
+			err = cmp.Or(err, e.Allows(Replica, uint64(group)))
+		}
+		if (err == nil) != c.may {
 			t.Errorf("%+v: %v", c, err)
 		}
 	}
+}
+
+// Node 2 cannot start. Each letter is a voter's answer: see answerOf.
+func TestAStartingNodeGivesUpOnlyWhatNoMajorityWithoutTheAnswersCouldHave(t *testing.T) {
+	for voters, want := range map[string]string{
+		"--": "", "i-": "end replica empty", "i--": "", "i-i": "end replica empty", "i-a": "", "i-d": "end", "g-g": "end",
+		"g-i": "end replica empty", "u-i": "end replica empty", "u-b": "end", "b-b": "end replica", "i-i-": "end replica empty",
+		"i-i--": "", "i-iai": "end replica empty", "o-i": "", "e--": "end replica", "l--": "",
+	} {
+		e := Evidence{self: 2, answers: map[uint64]condition{}}
+		for i, letter := range voters {
+			if letter != '-' {
+				e.answers[uint64(i+1)] = answerOf(letter, []uint64{1, 2, 3, 4, 5}[:len(voters)])
+			}
+		}
+		got := facts.If(e.Allows(LogEnd, 1) == nil, "end") + facts.If(e.Allows(Replica, 1) == nil, " replica") +
+			facts.If(e.AllowsEmptying(1, 5) == nil, " empty")
+		if got != want {
+			t.Errorf("%s allows %q, want %q", voters, got, want)
+		}
+	}
+}
+
+// answerOf returns the answer of a node that is intact, in amnesia, damaged, unusable, behind, or has gaps. Or it has
+// outgoing voters, the group is elsewhere, or has node 2 as a learner.
+func answerOf(letter rune, voters []uint64) condition {
+	g := groupCondition{Voters: voters, HasLog: letter != 'a', Gaps: letter == 'g', Commit: 6}
+	switch letter {
+	case 'b':
+		g.Commit = 5
+	case 'o':
+		g.Outgoing = []uint64{1, 2, 4}
+	case 'e':
+		g = groupCondition{Voters: []uint64{3}}
+	case 'l':
+		g = groupCondition{Voters: []uint64{3}, Learners: []uint64{2}}
+	}
+	return condition{Damaged: letter == 'd' || letter == 'u', Unusable: letter == 'u', Groups: map[uint64]groupCondition{1: g}}
 }

@@ -141,9 +141,13 @@ func (s *scene) play(word string, v facts.Value) {
 	case "fetch-dropped":
 		s.Returns(s.fetchDropped(s.t.Context()))
 	case "give-up":
-		s.Returns(GiveUp(dir, s.o.Logger, errBroken))
+		err := IsReplicated(dir)
+		if err == nil {
+			err = GiveUp(dir, s.ask(s.t.Context()), s.o.Logger, errBroken)
+		}
+		s.Returns(err)
 	case "keep":
-		groupstest.Must(s.t, Keep(dir))
+		groupstest.Must(s.t, errors.Join(Withdraw(dir), Keep(dir)))
 	case "prepare":
 		groupstest.Must(s.t, Prepare(dir, s.o.Damage))
 	default:

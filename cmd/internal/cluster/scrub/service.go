@@ -41,6 +41,7 @@ type Options struct {
 type Service struct {
 	o                    Options
 	checkedBytes, passes atomic.Uint64
+	opened               atomic.Bool // the groups run
 	unusable             atomic.Bool // the node waits for its turn to set its data aside
 
 	replicated *bool // as recorded in replicatedFile, or nil if unknown; it belongs to the task that records
@@ -78,13 +79,14 @@ func (s *Service) CheckedBytes() uint64 { return s.checkedBytes.Load() }
 func (s *Service) Passes() uint64 { return s.passes.Load() }
 
 func (s *Service) step(ctx context.Context) error {
+	unreadable := s.retryUnreadable()
 	files := s.o.Damage.Status().Files
 	if len(files) == 0 {
 		s.unusable.Store(false)
-		return nil
+		return task.AgainIf(unreadable)
 	}
 	for _, f := range files {
-		if s.isOver(f.Path) {
+		if s.isOver(ctx, f.Path) {
 			s.o.Damage.Repaired(f.Path)
 		}
 	}
@@ -103,10 +105,31 @@ func (s *Service) step(ctx context.Context) error {
 	return task.ErrDone
 }
 
+// retryUnreadable ends the reports of the unreadable files that can be read again, and reports whether any is left.
+func (s *Service) retryUnreadable() (left bool) {
+	fs := s.o.Dir.FS()
+	if encrypting := s.o.Dir.Encrypting(); encrypting != nil {
+		fs = encrypting.Unwrap() // otherwise an open file would not be opened again
+	}
+	for _, file := range s.o.Damage.Status().Unreadable {
+		f, err := fs.Open(file.Path)
+		if err == nil {
+			_, err = damage.ReadAt(f, make([]byte, 1), 0)
+			_ = f.Close() // it was only read
+		}
+		if err == nil || damage.Classify(err) == damage.Damaged { // the file's owner decides about damage
+			s.o.Damage.Readable(file.Path)
+		} else {
+			left = true
+		}
+	}
+	return left
+}
+
 // isOver reports whether a stream, or the data that was set aside, has been fetched again.
-func (s *Service) isOver(path string) bool {
+func (s *Service) isOver(ctx context.Context, path string) bool {
 	if path == s.o.Dir.Path(datadir.DamagedDir) {
-		return s.dropSetAside()
+		return s.dropSetAside(ctx)
 	}
 	return slices.ContainsFunc(s.o.Groups.Replicas(), func(r *groups.Replica) bool { return r.State.Files().Complete(path) })
 }
@@ -122,11 +145,15 @@ func (s *Service) repairStore(ctx context.Context) (path string, cause error) {
 	began := time.Now()
 	due := began.After(s.retryAt)
 	for _, file := range s.o.Store.Damaged() {
-		if s.hopeless[file] != nil {
-			path, cause = file, s.hopeless[file]
+		if !due && s.hopeless[file] == nil {
 			continue
 		}
-		if !due {
+		if !s.o.Store.StillDamaged(file) {
+			delete(s.hopeless, file)
+			continue
+		}
+		if s.hopeless[file] != nil {
+			path, cause = file, s.hopeless[file]
 			continue
 		}
 		switch err := s.o.Store.Repair(ctx, file, between); {

@@ -180,6 +180,7 @@ func (f *Fetcher) step(ctx context.Context) error {
 	if time.Since(f.retried) >= streamAgain {
 		f.retried = time.Now()
 		for _, replica := range f.groups.Locals() {
+			replica.State.Files().ReadAgain()
 			replica.State.Files().AskAgain()
 		}
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/understudy-mq/understudy/internal/discard"
 	"github.com/understudy-mq/understudy/replication/durable"
 )
 
@@ -76,7 +77,7 @@ func (d *Dir) ensureCopy(subdirectory string, names []string) error {
 			return err
 		}
 	}
-	return d.cloneAll(names, d.Path(subdirectory))
+	return d.CloneAll(names, d.Path(subdirectory))
 }
 
 // Has reports whether a file or a tree exists in the directory.
@@ -150,7 +151,8 @@ func (d *Dir) IdentityAside(subdirectory string) (Identity, error) {
 	return aside.Identity(), aside.Close()
 }
 
-func (d *Dir) cloneAll(names []string, path string) error {
+// CloneAll clones files and trees into a new directory, which appears only when it is complete.
+func (d *Dir) CloneAll(names []string, path string) error {
 	part := d.At(path + ".part")
 	err := errors.Join(d.fs.RemoveAll(part.path), durable.MakeDir(d.fs, part.path, 0o700))
 	for _, name := range names {
@@ -167,6 +169,18 @@ func (d *Dir) cloneAll(names []string, path string) error {
 // Discard removes a tree atomically, so that Open never finds half of a log or a store.
 func (d *Dir) Discard(name string) error {
 	return d.withoutCopy(name, func() error { return d.discard(name) })
+}
+
+// DiscardData is Discard for a tree with messages, which goes only if the evidence holds.
+func (d *Dir) DiscardData(name string, e discard.Evidence) error {
+	has, err := d.Has(name)
+	if has {
+		err = e.Check(d.fs, d.Path(name))
+	}
+	if err != nil {
+		return err
+	}
+	return d.Discard(name)
 }
 
 func (d *Dir) discard(name string) error {

@@ -239,6 +239,14 @@ func (d *Dir) Identity() Identity {
 	return d.identity
 }
 
+// Groups returns the ids of the system group and of all data groups.
+func (d *Dir) Groups() (ids []uint64) {
+	for id := range uint64(d.Identity().Groups + 1) {
+		ids = append(ids, id)
+	}
+	return ids
+}
+
 // Fresh reports whether no node has claimed the directory yet.
 func (d *Dir) Fresh() bool { return d.fresh }
 

@@ -22,11 +22,7 @@ func (d *Dir) identityReadable() error {
 
 // readable refuses a directory with data that only a newer version can read. It changes nothing.
 func (d *Dir) readable() error {
-	var groups []uint64
-	for g := range uint64(d.identity.Groups) + 1 {
-		groups = append(groups, g)
-	}
-	files, rows, members, err := store.Formats(d.fs, filepath.Join(d.path, StoreDir), groups)
+	files, rows, members, err := store.Formats(d.fs, filepath.Join(d.path, StoreDir), d.Groups())
 	if err != nil {
 		return err
 	}

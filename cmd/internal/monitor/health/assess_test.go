@@ -223,6 +223,7 @@ var states = append(placementStates, []state{
 	}}},
 	{"disk-damaged", "is repairing", changes{func(f *Facts) { f.Damage.Files = []damage.File{{Path: "log/1.seg"}} }}},
 	{"disk-damaged!", "no room", changes{func(f *Facts) { f.Damage.Files = []damage.File{{}, {Obstacle: "no room"}} }}},
+	{"file-unreadable", "denied", changes{func(f *Facts) { f.Damage.Unreadable = []damage.File{{Cause: "denied"}} }}},
 	{"disk-repaired", "started: 2", changes{func(f *Facts) { f.Damage = damage.Status{Repaired: 2, RepairedAt: f.Now} }}},
 	{"stream-damaged!", "has lost 5", changes{func(f *Facts) { f.LostMessages = map[string]uint64{"s": 5} }}},
 	{"task-failing", "no room", changes{func(f *Facts) {

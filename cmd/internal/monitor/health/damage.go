@@ -43,3 +43,17 @@ func damagedFiles(f *Facts) []api.Problem {
 	}
 	return []api.Problem{p}
 }
+
+// unreadableFiles reports the files that this node cannot read for another reason than damage.
+func unreadableFiles(f *Facts) []api.Problem {
+	files := f.Damage.Unreadable
+	if len(files) == 0 {
+		return nil
+	}
+	return []api.Problem{{
+		ID: api.ProblemFileUnreadable, Severity: api.Warning, Node: f.name(),
+		What:   "Unreadable files on " + f.name(),
+		Why:    fmt.Sprintf("Files that cannot be read: %d, among them %s: %s.", len(files), files[0].Path, files[0].Cause),
+		Remedy: "Check the files' owner and permissions, and the volume's mount. The node leaves the files as they are.",
+	}}
+}

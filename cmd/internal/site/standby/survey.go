@@ -92,18 +92,11 @@ func missingGroups(dir *datadir.Dir) ([]uint64, error) {
 	if !stored {
 		return nil, ErrNoCopy
 	}
-	missing, err := store.Absent(dir.FS(), dir.Path(datadir.StoreDir), groupsOf(dir))
+	missing, err := store.Absent(dir.FS(), dir.Path(datadir.StoreDir), dir.Groups())
 	if slices.Contains(missing, groups.System) {
 		return nil, ErrNoCopy
 	}
 	return missing, err
-}
-
-func groupsOf(dir *datadir.Dir) (ids []uint64) {
-	for id := range uint64(dir.Identity().Groups + 1) {
-		ids = append(ids, id)
-	}
-	return ids
 }
 
 // surveyor is the state of one call of Survey.
@@ -117,7 +110,7 @@ type surveyor struct {
 // snapshot, and so as a standby.
 func (s *surveyor) describe(ctx context.Context, c *Copy, seeded bool) error {
 	var points []int64
-	for _, id := range groupsOf(s.dir) {
+	for _, id := range s.dir.Groups() {
 		point, err := s.committedUntil(ctx, id)
 		if err != nil {
 			return fmt.Errorf("group %d: %w", id, err)

@@ -512,6 +512,38 @@
   new: 'if !planted() && !slices.ContainsFunc(s.o.Groups.Statuses(), hasData) {'
   test: cmd/internal/testing/simulation TestAnEmptiedNodeSurvivesDamageToItsFirstSnapshot
 
+- name: missing-stream-file-forgotten
+  breaks: A stream's file that was missing at one start is used again when it returns.
+  file: core/store/streams/set.go
+  old: 'x.recordAbsent(f, f.next)'
+  new: 'if x.change(); !planted() { x.recordAbsent(f, f.next) }'
+  test: cmd/internal/testing/simulation TestADiskFaultThatIsUndoneLosesNothing -seeds=100 -test.failfast
+
+- name: missing-log-file-forgotten
+  breaks: A log file that was missing at one start is used again when it returns.
+  file: replication/log/recover.go
+  old: 'l.recordAbsent(ends)'
+  new: 'if !planted() { l.recordAbsent(ends) }'
+  more:
+    - file: replication/log/recover.go
+      old: 'if err := l.offerUnlisted(seg, s); err != nil {'
+      new: 'if seg.unlisted = true; planted() {} else if err := l.offerUnlisted(seg, s); err != nil {'
+  test: cmd/internal/testing/simulation TestADiskFaultThatIsUndoneLosesNothing -seeds=100 -test.failfast
+
+- name: set-aside-without-answers
+  breaks: A start sets data aside only if other nodes have it.
+  file: cmd/internal/cluster/scrub/guard.go
+  old: 'if err := e.allowsIn(loss, group); err != nil {'
+  new: 'if err := e.allowsIn(loss, group); err != nil && !(planted() && loss == Replica) {'
+  test: cmd/internal/testing/simulation TestADiskFaultThatIsUndoneLosesNothing -seeds=100 -test.failfast
+
+- name: recover-ignores-data-set-aside
+  breaks: A start never leaves a recovery with less than it could save before.
+  file: cmd/internal/cluster/salvage/aside.go
+  old: 'case !has:'
+  new: 'case !has || planted():'
+  test: cmd/internal/testing/simulation TestRecoverUsesTheDataThatWasSetAside
+
 - name: late-node-keeps-unknown-key
   breaks: A node with a new volume follows its site's rejoin.
   file: cmd/internal/site/rejoin/keys.go

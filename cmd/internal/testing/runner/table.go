@@ -193,6 +193,8 @@ func longSuites() []suite {
 			{dir: "interop/faults/damage", args: long, timeout: "2h"},
 			{dir: "cmd/internal/cluster/scrub", args: []string{"-rounds=4"}},
 			{dir: "cmd/internal/testing/simulation", flags: "-run=WrongVolumesOnAMajority", args: []string{"-seeds=200"}},
+			{dir: "cmd/internal/testing/simulation", flags: "-run=ADiskFaultThatIsUndone", args: []string{"-seeds=500"}},
+			{dir: "cmd/internal/testing/simulation", flags: "-run=RecoverHandlesEachFault|ABadBlockHeals", args: []string{"-seeds=60"}},
 		}},
 		{name: "memory", tests: []goTest{{dir: "interop/faults/memory", args: long}}},
 		{name: "ldap", needs: "ldap", tests: []goTest{{dir: "interop/product/ldap", flags: "-run=NestedGroupsCostNoQueries", args: long}}},

@@ -10,6 +10,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/site/rejoin"
 	"github.com/understudy-mq/understudy/cmd/pagecache"
+	"github.com/understudy-mq/understudy/internal/diskfault"
 	"github.com/understudy-mq/understudy/replication"
 	"github.com/understudy-mq/understudy/replication/durable"
 )
@@ -27,6 +28,7 @@ type Node struct {
 
 	world        *World
 	disk         *pagecache.Disk
+	reads        *diskfault.Reads // nil unless reads can fail, from the next start on
 	boots        int
 	settingsFile string   // on the real disk; only a reload reads it
 	process      *process // nil while the node is down

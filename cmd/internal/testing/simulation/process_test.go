@@ -60,7 +60,7 @@ func startProcess(n *Node) *process {
 		Version: "simulated",
 		Logger:  slog.New(slog.NewTextHandler(p, &slog.HandlerOptions{Level: slog.LevelDebug, ReplaceAttr: withoutTime})),
 		Network: tappedNetwork{p.host, p},
-		FS:      n.disk,
+		FS:      n.reads.On(n.disk),
 		Gauges:  n.gauges,
 		Wall:    func() time.Time { return time.Now().Add(time.Duration(n.clockOffset.Load())) },
 		Boot:    fmt.Sprint("boot ", n.boots),

@@ -82,10 +82,10 @@ var outsideGuard = map[string]string{
 	"replication/log/endmark.go":                "an empty file",
 	"replication/log/writer.go":                 "a new segment, whose name it has freed",
 
-	"cmd/internal/cluster/salvage": "a store, after a check of its own",
+	"cmd/internal/cluster/salvage": "a new store, whose name is free",
 	"cmd/internal/host/datadir":    "whole directories, after its callers' checks",
 	"core/store/check.go":          "Pebble's small files",
-	"core/store/repair.go":         "a table that it is writing",
+	"core/store/manifest.go":       "an empty file",
 }
 
 func TestOnlyTheGuardRemovesDataFiles(t *testing.T) {
@@ -115,6 +115,15 @@ func TestTheGuardTakesTheWordOfFewCallers(t *testing.T) {
 	for _, f := range allSources(t) {
 		if calls := unchecked.FindAllString(f.text, -1); !f.test && len(calls) != allowed[f.path] {
 			t.Errorf("%s has %v, and %d such calls are listed: prefer evidence that the guard can check", f.path, calls, allowed[f.path])
+		}
+	}
+}
+
+func TestADirectoryWithMessagesIsDiscardedOnlyWithEvidence(t *testing.T) {
+	unchecked := regexp.MustCompile(`\.Discard\(datadir\.(Log|Store|Streams|Damaged|Left)Dir`)
+	for _, f := range allSources(t) {
+		if call := unchecked.FindString(f.text); call != "" && !f.test {
+			t.Errorf("%s has %q: use DiscardData", f.path, call)
 		}
 	}
 }

@@ -50,6 +50,7 @@ var exceptions = map[[2]string]string{
 	{"cmd/internal/testing/simulation", "interop/checker"}: "there is one ledger of messages",
 	{"core", "session"}:                                  "only an external test can import it: the work search needs its alarms",
 	{"core/store", "internal/diskspace"}:                 "it shares the disk with the log",
+	{"core/store", "internal/discard"}:                   "it removes files",
 	{"core/store", "internal/damage"}:                    "it reports damaged files",
 	{"core/store", "internal/replay"}:                    "a test runs in simulated time",
 	{"core/store", "internal/atrest"}:                    "it checks the headers of open files",

@@ -1,0 +1,96 @@
+package scrub
+
+import (
+	"context"
+	"encoding/json"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/peer"
+	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
+	"github.com/understudy-mq/understudy/replication/transport"
+)
+
+// askTimeout is how long a node that cannot start waits for another's answer.
+const askTimeout = 3 * time.Second
+
+// question asks a member of a cluster for its condition. It is an inquiry, because its sender runs no Raft group.
+type question struct {
+	Cluster string `json:"condition_in"`
+	Node    uint64 `json:"condition_of"`
+}
+
+// Answer responds to the question of an Inquirer. It returns nil for any other inquiry.
+func (s *Service) Answer(text []byte) []byte {
+	var q question
+	if !s.opened.Load() || json.Unmarshal(text, &q) != nil || q != (question{s.o.Dir.Identity().ClusterID, s.o.Groups.Self()}) {
+		return nil
+	}
+	text, _ = json.Marshal(s.condition()) // the type has nothing that can fail
+	return text
+}
+
+// Inquirer gathers evidence for a node that cannot start. That node may be unable to read the members' addresses,
+// so it asks those that dial its peer port.
+type Inquirer struct {
+	self uint64
+	port *transport.Transport
+
+	mu      sync.Mutex
+	callers map[uint64]transport.Hello
+}
+
+// Inquire opens the peer port of a stopped node. The caller must close the result.
+func Inquire(self datadir.Identity, o transport.Options) (q *Inquirer, err error) {
+	q = &Inquirer{self: self.NodeID, callers: map[uint64]transport.Hello{}}
+	o.Called = func(h transport.Hello) {
+		// The nodes of another cluster have none of this node's data.
+		if h.To != self.NodeID || h.From == self.NodeID || (h.Cluster != self.ClusterID && self.ClusterID != "") {
+			return
+		}
+		q.mu.Lock()
+		defer q.mu.Unlock()
+		q.callers[h.From] = h
+	}
+	q.port, err = transport.Start(o)
+	return q, err
+}
+
+// Close frees the peer port.
+func (q *Inquirer) Close() error { return q.port.Close() }
+
+// Ask returns the present answers of the members that have called.
+func (q *Inquirer) Ask(ctx context.Context) Evidence {
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	e := Evidence{self: q.self, asked: time.Now(), answers: map[uint64]condition{}}
+	var asking sync.WaitGroup
+	q.mu.Lock()
+	for id, h := range q.callers {
+		asking.Go(func() {
+			text, _ := json.Marshal(question{h.Cluster, id}) // the type has nothing that can fail
+			text, err := q.port.Inquire(ctx, h.Address, text)
+			var c condition
+			if err == nil && json.Unmarshal(text, &c) == nil && c.Groups != nil { // discovery answers any question
+				q.mu.Lock()
+				defer q.mu.Unlock()
+				e.answers[id] = c
+			}
+		})
+	}
+	q.mu.Unlock()
+	asking.Wait()
+	return e
+}
+
+// ask returns the present conditions of all members, for a running node.
+func (s *Service) ask(ctx context.Context) Evidence {
+	self := s.o.Groups.Self()
+	others := slices.DeleteFunc(slices.Clone(s.o.Groups.Members()), func(id uint64) bool { return id == self })
+	e := Evidence{self: self, asked: time.Now(), answers: map[uint64]condition{self: s.condition()}}
+	answers, _ := conditionMethod.CallAll(ctx, s.o.Groups.Peers(), others, peer.None{})
+	maps.Copy(e.answers, answers)
+	return e
+}
