@@ -47,7 +47,8 @@ func requireLogAndStore(dir *datadir.Dir) error {
 		return err
 	}
 	applied, _ := store.Checkpointed(dir.FS(), dir.Path(datadir.StoreDir), dir.Groups()) // opening the store reports the error
-	if seed != nil {                                                                     // only an initial snapshot gives a group a state before it has a log
+	// Only an initial snapshot gives a group a state before it has a log.
+	if seed != nil {
 		for _, f := range seed.Seed.Files {
 			if applied[f.Position.Group] <= f.Position.Index {
 				delete(applied, f.Position.Group)

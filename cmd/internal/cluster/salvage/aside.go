@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -16,6 +17,7 @@ import (
 	"github.com/understudy-mq/understudy/core/store"
 	"github.com/understudy-mq/understudy/core/store/streams"
 	"github.com/understudy-mq/understudy/internal/discard"
+	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/replication/log"
 )
 
@@ -148,8 +150,10 @@ func (g *replica) stage(ctx context.Context, other *replica) error {
 	from, to := io.Pipe()
 	var writing sync.WaitGroup
 	writing.Go(func() {
-		_, err := snapshot.WriteTo(to)
-		to.CloseWithError(err)
+		to.CloseWithError(panics.Try(slog.New(slog.DiscardHandler), panics.Task, func() error {
+			_, err := snapshot.WriteTo(to)
+			return err
+		}))
 	})
 	_, _, _, err = g.state.Stage(ctx, from)
 	from.CloseWithError(err)

@@ -3,6 +3,7 @@ package scrub
 import (
 	"context"
 	"encoding/json"
+	"log/slog"
 	"maps"
 	"slices"
 	"sync"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/peer"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
+	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/replication/transport"
 )
 
@@ -36,6 +38,7 @@ func (s *Service) Answer(text []byte) []byte {
 // so it asks those that dial its peer port.
 type Inquirer struct {
 	self uint64
+	log  *slog.Logger
 	port *transport.Transport
 
 	mu      sync.Mutex
@@ -44,7 +47,7 @@ type Inquirer struct {
 
 // Inquire opens the peer port of a stopped node. The caller must close the result.
 func Inquire(self datadir.Identity, o transport.Options) (q *Inquirer, err error) {
-	q = &Inquirer{self: self.NodeID, callers: map[uint64]transport.Hello{}}
+	q = &Inquirer{self: self.NodeID, log: o.Logger, callers: map[uint64]transport.Hello{}}
 	o.Called = func(h transport.Hello) {
 		// The nodes of another cluster have none of this node's data.
 		if h.To != self.NodeID || h.From == self.NodeID || (h.Cluster != self.ClusterID && self.ClusterID != "") {
@@ -70,6 +73,7 @@ func (q *Inquirer) Ask(ctx context.Context) Evidence {
 	q.mu.Lock()
 	for id, h := range q.callers {
 		asking.Go(func() {
+			defer panics.Recover(q.log, panics.Peer, nil)
 			text, _ := json.Marshal(question{h.Cluster, id}) // the type has nothing that can fail
 			text, err := q.port.Inquire(ctx, h.Address, text)
 			var c condition

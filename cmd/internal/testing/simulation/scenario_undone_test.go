@@ -72,8 +72,12 @@ func endAll(nodes []*Node, random *rand.Rand) {
 // wantNoLessToRecover fails the run if a recovery of a stopped node loses a message that it would have kept from an
 // earlier copy of the volume.
 func (s *stock) wantNoLessToRecover(n *Node, earlier *pagecache.Disk) {
-	lost := s.recoverCopy(n, n.disk).missing
-	if lost == nil {
+	now := s.recoverCopy(n, n.disk)
+	lost := now.missing
+	// A start does not read the bodies in the store. Until the node finds their damage, it reclaims the log as usual,
+	// although that may still have their earlier copies.
+	onlyBodies := slices.Equal(now.report.Files, []string{dataDir + "/" + datadir.StoreDir}) && len(now.report.Messages) == len(lost)
+	if lost == nil || (onlyBodies && n.timesLogged("damaged") == 0) {
 		return
 	}
 	lostAnyway := s.recoverCopy(n, earlier).missing
@@ -107,7 +111,7 @@ func TestRecoverHandlesEachFaultInEachFile(t *testing.T) {
 			w.Must("damage the file", err)
 			if fault.Text != "" {
 				w.Eventf("the copy has %s", fault.Text)
-				if err := s.recoverCopy(n, disk).judge(name); err != nil {
+				if err := s.recoverCopy(n, disk).validate(name); err != nil {
 					w.Errorf("with %s: %v", fault.Text, err)
 				}
 			}
@@ -115,8 +119,8 @@ func TestRecoverHandlesEachFaultInEachFile(t *testing.T) {
 	})
 }
 
-// judge returns an error unless the recovery has lost only what the damaged file explains, and has admitted that.
-func (r recovery) judge(damaged string) error {
+// validate returns an error unless the recovery has lost only what the damaged file explains, and has admitted that.
+func (r recovery) validate(damaged string) error {
 	inLog := strings.HasSuffix(damaged, ".seg") || strings.HasSuffix(damaged, datadir.LogDir)
 	ofQueue := slices.DeleteFunc(slices.Clone(r.missing), func(m stocked) bool { return m.queue == "stream" })
 	switch {
