@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/streams"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/core/store"
 	"github.com/understudy-mq/understudy/internal/damage"
@@ -196,6 +197,7 @@ func (s *Service) dropSetAside(ctx context.Context) (complete bool) {
 		s.o.Damage.Failed(s.o.Dir.Path(datadir.DamagedDir), errors.New("it may have lost messages of streams: remove it to give them up"))
 		return false
 	}
+	complete = complete && !slices.ContainsFunc(s.o.Groups.Locals(), func(r *groups.Replica) bool { return !streams.Save(ctx, r) })
 	evidence := discard.Answered(0, discard.Answer{Complete: complete, Asked: time.Now()})
 	if !complete && pressed && !gone {
 		evidence = s.ask(ctx).replaces(s.o.Dir)

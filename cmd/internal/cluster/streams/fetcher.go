@@ -51,6 +51,8 @@ type Fetcher struct {
 	woken     task.Signal // a reader waits for missing messages
 	retried   time.Time   // when lost messages were last requested again
 	allowance int64       // see renewAllowance
+
+	unsaved []*groups.Replica // have fetched messages since their last checkpoint
 }
 
 // NewFetcher returns a Fetcher, and registers its handlers for the other nodes.
@@ -191,6 +193,7 @@ func (f *Fetcher) step(ctx context.Context) error {
 			f.renewAllowance()
 		}
 	}
+	f.unsaved = slices.DeleteFunc(f.unsaved, func(r *groups.Replica) bool { return !r.Local() || Save(ctx, r) })
 	return nil
 }
 
@@ -226,6 +229,9 @@ func (f *Fetcher) fetch(ctx context.Context) bool {
 			f.log.Warn("cannot store stream messages from another node", "node", id, "error", err)
 			silent = true
 			continue
+		}
+		if !slices.Contains(f.unsaved, group) {
+			f.unsaved = append(f.unsaved, group)
 		}
 		return true
 	}

@@ -207,6 +207,8 @@ func TestRecoverUsesTheDataThatWasSetAside(t *testing.T) {
 				copies = append(copies, n.disk.Cut())
 			}
 		}
+		n.awaitIntact()
+		copies = append(copies, n.disk.Cut()) // the new copy must be durable once the old one is gone
 		stopAll(s.Nodes...)
 		if len(copies) < 5 {
 			w.Errorf("only %d copies have data that was set aside", len(copies))
