@@ -420,6 +420,14 @@ func (a *audit) sessionsOf(v *vhost) {
 		a.must(slices.Equal(s.generated, generated), "queues that session %d had named", s.ID)
 	})
 	same(a, v.sessions.len(), n, "sessions of the vhost")
+	waiting := uint32(0)
+	v.sessions.each(func(s *session) {
+		if s.WaitBegan != 0 {
+			waiting++
+			a.must(s.attached(), "session %d waits without a connection", s.ID)
+		}
+	})
+	same(a, v.WaitingClients, waiting, "waiting clients of the vhost")
 	same(a, v.detached, detached, "detached sessions of the vhost")
 	a.must(maps.Equal(v.detachedOf, detachedOf), "detached sessions by user are %v, counted %v", v.detachedOf, detachedOf)
 	a.must(v.kept == kept && maps.Equal(v.keptOf, keptOf), "%d kept sessions by user are %v, counted %v", v.kept, v.keptOf, keptOf)
@@ -615,10 +623,10 @@ func (a *audit) session(s *session) {
 		h.flight.Each(func(_ uint64, r *ledger.Record) {
 			counted.flying++
 			counted.noAck += count(r.Flags&flagNoAck != 0)
-			counted.reserved += count(r.Flags&flagGathered != 0)
+			counted.reserved += int32(count(r.Flags&flagGathered != 0))
 		})
 		for i := range h.Pending {
-			counted.pending += h.Pending[i].weight()
+			counted.pending += int32(h.Pending[i].weight())
 		}
 	}
 	same(a, s.holdings, counted, "holdings of session %d", s.ID)

@@ -48,7 +48,7 @@ func (a *audit) topics(v *vhost) {
 	})
 	for q := range v.queues.all() {
 		noLocal += count(q.set.noLocal != "")
-		a.must(slices.Equal(q.scans, scans[q.ID]), "queue %s has the wrong scans", q.Name)
+		a.must(slices.Equal(q.scanning(), scans[q.ID]), "queue %s has the wrong scans", q.Name)
 	}
 	same(a, v.noLocal, noLocal, "no-local queues and subscriptions")
 	a.must(maps.EqualFunc(v.filters, rebuilt.filters, sameUses), "the index of filters differs from the subscriptions")

@@ -207,7 +207,7 @@ func (m *Machine) applyGet(x *entry.Get) {
 		m.refuse(h, entry.KindGet, code, text)
 		return
 	}
-	m.use(q)
+	m.useBy(q, h.session)
 	if h.OwedGets > 0 {
 		m.steps += h.flight.Len() * stepsVisit
 		m.returnOwedGets(h, q)

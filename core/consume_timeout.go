@@ -78,6 +78,7 @@ func (c *rowCoder) runs(v *[]run, epochs bool) {
 // flown records the time of a delivery that needs a settlement. c is nil for a get.
 func (m *Machine) flown(h *channel, q *queue, c *consumer, tag uint64) {
 	if n := len(h.Runs); n == 0 || m.header.Stamp-h.Runs[n-1].Stamp >= runMillis {
+		m.excuseSession(h.session)
 		h.beginRun(tag, m.header.Stamp)
 	}
 	m.allow(h, m.header.timeoutOf(q, c))
@@ -146,7 +147,7 @@ func (h *channel) timing() *timer { return &h.timer }
 // deadline returns the earliest time at which a delivery could time out, assuming the channel's
 // shortest timeout. due does the exact check.
 func (h *channel) deadline() int64 {
-	if h.Dead || len(h.Runs) == 0 || h.flight.Len() == 0 || h.awaitsResume() {
+	if h.Dead || len(h.Runs) == 0 || h.flight.Len() == 0 || h.awaitsResume() || h.session.vhost.Stopped != 0 {
 		return 0
 	}
 	shortest := int64(consumerTimeout)
@@ -167,6 +168,11 @@ func (h *channel) due(m *Machine) {
 	if h.gone || h.Dead || len(h.Runs) == 0 || h.awaitsResume() {
 		return
 	}
+	if until := h.session.waitsUntil(); until != 0 { // the acknowledgement may be among the commands that wait
+		h.Checked = until
+		m.touch(h)
+		return
+	}
 	h.Checked = m.header.Stamp + consumerTimeout
 	if t := h.task(taskFindLate, late); !m.findLate(h, &t) {
 		m.addTask(h.session.vhost, t, nil)
@@ -178,6 +184,7 @@ func (h *channel) due(m *Machine) {
 // whether the search is finished.
 func (m *Machine) findLate(h *channel, t *task) (done bool) {
 	m.touch(h)
+	m.excuseSession(h.session)
 	for tag := h.flight.Next(max(t.Cursor, 1)); tag != 0; tag = h.flight.Next(tag + 1) {
 		t.Cursor = tag
 		switch action, c, limit := m.dueAction(h, tag); {

@@ -205,6 +205,7 @@ func (m *Machine) admitNext(b []byte) (rest []byte, err error) {
 	if row.Size > 0 {
 		row.Loc = m.locOf(rest, int(row.Size))
 	}
+	m.useWhenDeferred(session, cmd)
 	m.payer = nil
 	m.deferCommand(v, row)
 	return rest, nil

@@ -1,6 +1,7 @@
 package core
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/understudy-mq/understudy/core/entry"
@@ -79,7 +80,13 @@ func (s *session) kept() bool { return s.exact() && s.transcript.Kept }
 // one for an exchange that has ended with another session's lease.
 func (s *session) recovers(kind entry.Kind) bool {
 	t := s.transcript
-	return t != nil && (t.Again || t.Recovering || (kind == entry.KindPublish && s.vhost.header.Stamp < t.BacklogEnd))
+	return t != nil && (t.Again || t.Recovering || (kind == entry.KindPublish && s.sendsBacklog()))
+}
+
+// sendsBacklog reports whether the time up to BacklogEnd is still running, without the broker's own delays.
+func (s *session) sendsBacklog() bool {
+	end := s.transcript.BacklogEnd
+	return end != 0 && cmp.Or(s.WaitBegan, s.vhost.header.Stamp) < end+s.unexcused()
 }
 
 // leaseMillis returns the duration of a leased session's running timer.
@@ -222,6 +229,7 @@ func (m *Machine) renewLease(s *session, x *entry.Attach) {
 	x.KeepOnClose = s.KeepOnClose
 	t := s.transcript
 	if t.Kept {
+		m.excuseSession(s)
 		t.BacklogEnd = m.header.Stamp + backlogWait
 	}
 	t.Kept = false

@@ -43,6 +43,8 @@ var tails = []string{".Granted", ".Given", ".Crashed", ".Waited", ".Annotations.
 	".DelaysResume", ".LettersResume", ".LettersMultiply", ".NextTurn",
 	".Scheduled", ".Pending.Due",
 	".LastResume", ".Topology", ".InheritedTopology", ".Stub",
+	".WatchesStalls", ".Downtime", ".Stopped", ".Lag", ".LagCounted", ".LagEnds", ".WaitingClients",
+	".Excused", ".ExcusedLag", ".LastUser", ".WaitBegan", ".Renewed", ".Extension",
 }
 
 // headerTimeout names the header's optional field Timeout, as opposed to a consumer's mandatory
@@ -128,6 +130,22 @@ func TestLeasesLookAsTheirFormatSays(t *testing.T) {
 
 // The golden file has one stored row per table, with a distinct value in each field, under the
 // store's format version.
+func TestDelaysOfTheBrokerLookAsTheirFormatSays(t *testing.T) {
+	var now strings.Builder
+	for _, row := range []codable{
+		&headerRow{WatchesStalls: true},
+		&vhostRow{vhostDelays: vhostDelays{300, 301, 302, 303, 304, 305}},
+		&sessionRow{sessionDelays: sessionDelays{300, 301, 302}},
+		&queueRow{queueDelays: queueDelays{300, 301, 302}},
+		&windowRow{Extension: 300, Excused: 301},
+	} {
+		c := rowCoder{encoding: true}
+		row.code(&c)
+		fmt.Fprintf(&now, "%T %x\n", row, c.buf)
+	}
+	golden.Check(t, "testdata/timers.golden", now.String())
+}
+
 func TestRowsLookAsTheirFormatSays(t *testing.T) {
 	var now strings.Builder
 	seen := map[byte]bool{}

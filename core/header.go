@@ -31,6 +31,8 @@ type headerRow struct {
 	// Topology counts the new queues, bindings and policies, and wraps around. InheritedTopology is its value at the
 	// last promotion.
 	Topology, InheritedTopology uint32
+
+	WatchesStalls bool // see entry.WatchStalls
 }
 
 type header struct {
@@ -51,8 +53,8 @@ func (h *headerRow) code(c *rowCoder) {
 	forLeases := h.LastResume != 0 || h.Topology != 0 || h.InheritedTopology != 0
 	hasRules := h.Rules != entry.QuorumRules{} || h.Inherited != 0 || forLeases
 	hasQuotas := h.Quotas != entry.Quotas{} || hasRules
-	if c.tail(h.Predates || h.Relaxes || h.Overdrawn || h.Tagged || h.Timeout != 0 || hasQuotas) {
-		c.booleans(&h.Predates, &h.Relaxes, &h.Overdrawn, &h.Tagged)
+	if c.tail(h.Predates || h.Relaxes || h.Overdrawn || h.Tagged || h.WatchesStalls || h.Timeout != 0 || hasQuotas) {
+		c.booleans(&h.Predates, &h.Relaxes, &h.Overdrawn, &h.Tagged, &h.WatchesStalls)
 	}
 	if c.tail(h.Timeout != 0 || hasQuotas) {
 		c.i64(&h.Timeout)

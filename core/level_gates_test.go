@@ -100,6 +100,10 @@ var gateProbes = map[string]func(*testing.T, *coretest.Driver) any{
 		d.Control(&entry.VhostCreate{ID: other.Vhost, Name: other.Vhost}, other)
 		return d.Machine.Link().Confirms == entry.GateUp
 	},
+	"the group watches for stalls": func(_ *testing.T, d *coretest.Driver) any {
+		d.Control(&entry.WatchStalls{})
+		return d.Machine.WatchesStalls()
+	},
 	"number of dead letters to read": func(_ *testing.T, d *coretest.Driver) any {
 		d.Batch(1, &entry.Settle{Ref: ref, Outcome: entry.Rejected, First: 1, Last: 1})
 		return len(d.Letters(1))

@@ -267,6 +267,7 @@ func (m *Machine) run(index uint64, data []byte, r entry.Reader, fx *Effects) (e
 	m.dueLeft = m.bounds.dues
 	m.clearLeft = m.bounds.clears
 	if r.Stamp > m.header.Stamp {
+		m.noteDowntime(r.Stamp)
 		m.header.Stamp = r.Stamp
 		m.touch(&m.header)
 	}
@@ -427,6 +428,10 @@ func (m *Machine) apply(cmd entry.Command) {
 		m.applyQuorumRules(x)
 	case *entry.Quotas:
 		m.applyQuotas(x)
+	case *entry.WatchStalls:
+		m.applyWatchStalls()
+	case *entry.Waiting:
+		m.applyWaiting(x)
 	case *entry.Tick:
 		m.applyTick()
 	case *entry.ClusterInit:

@@ -31,10 +31,11 @@ type letterPause struct {
 	NextTurn int64 // the queue's timer does not run before this time; see yieldQueue
 }
 
-func (p *letterPause) code(c *rowCoder) {
+// code encodes or decodes the pause. more says that further fields follow.
+func (p *letterPause) code(c *rowCoder, more bool) {
 	c.i64(&p.LettersResume)
 	c.boolean(&p.LettersMultiply)
-	if c.tail(p.NextTurn != 0) {
+	if c.tail(p.NextTurn != 0 || more) {
 		c.i64(&p.NextTurn)
 	}
 }
@@ -76,14 +77,21 @@ func (m *Machine) pauseAfterLetter(v *vhost, x *delayedRow, routes []uint32, del
 	if piled == 0 || (why != reasonExpired && why != reasonMaxLength) {
 		return
 	}
-	if q := v.queue[x.Queue]; q != nil {
+	if q := v.queue[x.Queue]; q != nil && (piled > 1 || !q.endsWithClient()) {
 		if !q.lettersPaused() {
 			q.LettersResume = m.header.Stamp + pauseMillis
+			m.noteLag(v, pauseMillis)
 		}
 		q.LettersMultiply = q.LettersMultiply || piled > 1
 		m.touch(q)
 		m.schedule(q)
 	}
+}
+
+// endsWithClient reports whether a client's departure deletes a queue. A pause would let that destroy the
+// overdue messages, so such a queue pauses only if its dead letters multiply.
+func (q *queue) endsWithClient() bool {
+	return (q.Owner != 0 || (q.AutoDelete && q.consumers.len() > 0)) && q.vhost.has(feature.FairTimers)
 }
 
 // resumeLetters ends a queue's pause if its time is up.
@@ -98,6 +106,7 @@ func (m *Machine) resumeLetters(q *queue) {
 func (m *Machine) pauseDelays(v *vhost, piled int) {
 	if piled > copiesOfADelay {
 		v.DelaysResume = m.header.Stamp + pauseMillis
+		m.noteLag(v, pauseMillis)
 		m.touch(v)
 		m.representDelays(v)
 	}

@@ -203,7 +203,7 @@ func (o *observation) deleting(q *queue) {
 		return
 	case q.vhost.Deleted:
 		text = "deleted with its vhost"
-	case wait != none && q.Used+wait <= q.vhost.header.Stamp:
+	case q.unusedTooLong():
 		text += ", which was unused for too long (" + q.settingText("expires", wait) + ")"
 	case q.AutoDelete:
 		text += ", an auto-delete queue whose last client had left"

@@ -182,7 +182,9 @@ func (s *session) info() SessionInfo {
 		}
 	}
 	if !s.attached() {
-		x.ExpiresAt = s.expires()
+		if at := s.expires(); at != 0 {
+			x.ExpiresAt = at + s.unexcused()
+		}
 	}
 	return x
 }

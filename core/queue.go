@@ -70,6 +70,7 @@ type queueRow struct {
 	reserveRow
 	groupsRow
 	letterPause
+	queueDelays
 }
 
 // queue is a classic queue, a quorum queue or a stream.
@@ -173,7 +174,7 @@ type queue struct {
 	// Invariant: the number of dead letters in delayed that have overBudget set.
 	heldBack int32
 
-	scans []*subscription // subscriptions that still get retained messages, by name
+	scans *[]*subscription // see scanning; a pointer, because few queues have any
 
 	counters QueueCounters
 }
@@ -209,7 +210,8 @@ func (q *queueRow) code(c *rowCoder) {
 	fragmented := q.milestones != milestones{}
 	marked := q.reportAccess != reportAccess{}
 	voided := q.KeysAfter != 0
-	reserved := q.reserveRow != reserveRow{} || q.letterPause != letterPause{}
+	delayed := q.queueDelays != queueDelays{}
+	reserved := q.reserveRow != reserveRow{} || q.letterPause != letterPause{} || delayed
 	grouped := q.groupsRow != groupsRow{}
 	if !c.tail(q.Paused || q.Behind || named || fragmented || marked || voided || q.Stretched || reserved || grouped) {
 		return // keeps the row format of version 0.1.0
@@ -235,8 +237,11 @@ func (q *queueRow) code(c *rowCoder) {
 	if c.tail(reserved) {
 		q.reserveRow.code(c)
 	}
-	if c.tail(q.letterPause != letterPause{}) {
-		q.letterPause.code(c)
+	if c.tail(q.letterPause != letterPause{} || delayed) {
+		q.letterPause.code(c, delayed)
+	}
+	if c.tail(delayed) {
+		q.queueDelays.code(c)
 	}
 }
 
@@ -406,7 +411,7 @@ func (m *Machine) applyQueueDeclare(x *entry.QueueDeclare) {
 		q = m.newQueue(h.session, x, policies)
 		h.session.counters().QueuesCreated++
 	}
-	m.use(q)
+	m.useBy(q, h.session)
 	if !x.Passive {
 		h.session.counters().QueuesDeclared++
 		m.claimName(h, q)

@@ -270,20 +270,17 @@ const abandonedExpiry = 24 * 3600 * 1000
 func (m *Machine) use(q *queue) {
 	switch {
 	case q.set.expires != none:
-		q.Used = m.header.Stamp
+		m.countDownFrom(q, m.header.Stamp)
 	case q.Used != 0 && m.has(feature.AbandonedQueuesExpire):
 		q.Used = 0
-	default:
-		return
+		m.touch(q)
 	}
-	m.touch(q)
 }
 
 // spare restarts the countdown to an unused queue's deletion.
 func (m *Machine) spare(q *queue) {
 	if q.set.expires != none || (q.Used != 0 && m.has(feature.AbandonedQueuesExpire)) {
-		q.Used = m.header.Stamp
-		m.touch(q)
+		m.countDownFrom(q, m.header.Stamp)
 	}
 }
 
@@ -296,8 +293,7 @@ func (m *Machine) doubt(q *queue) {
 	transient := !q.Durable && q.Owner == 0
 	expiring := q.set.expires != none || q.Used != 0
 	if transient && !expiring && q.consumers.len() == 0 {
-		q.Used = m.header.Stamp
-		m.touch(q)
+		m.countDownFrom(q, m.header.Stamp)
 	}
 }
 
@@ -310,6 +306,11 @@ func (q *queue) unusedFor() int64 {
 		return abandonedExpiry
 	}
 	return q.set.expires
+}
+
+func (q *queue) unusedTooLong() bool {
+	wait := q.unusedFor()
+	return wait != none && q.Used+wait <= q.vhost.header.Stamp
 }
 
 // deadline returns when the queue must next drop messages, continue its deliveries or be deleted.
@@ -346,12 +347,14 @@ func (q *queue) deadline() int64 {
 func (q *queue) due(m *Machine) {
 	m.resumeLetters(q)
 	m.setNextTurn(q, 0)
-	wait := q.unusedFor()
+	if !q.gone && q.unusedTooLong() && m.has(feature.FairTimers) {
+		m.excuseQueue(q)
+	}
 	switch {
 	case q.gone:
 	case q.Behind:
 		m.catchUp(q)
-	case wait != none && q.Used+wait <= m.header.Stamp:
+	case q.unusedTooLong():
 		if m.deleteQueueLater(q) {
 			m.spare(q) // restart the expiry, so that the timer does not fire again during the deletion
 		} else {

@@ -33,11 +33,11 @@ type lanes struct {
 	zero   ready.List
 	more   []ready.List // lanes 1 and up
 	used   [4]uint64    // a bit for each lane that has messages; unused if the queue has only one lane
-	n      int
+	n      uint32
 	ranked bool // the lanes are a quorum queue's priorities, rotated so that the default is lane 0
 }
 
-func (l *lanes) len() int { return l.n }
+func (l *lanes) len() int { return int(l.n) }
 
 // open creates the lanes for the priorities up to limit.
 func (l *lanes) open(limit uint8) {
@@ -214,7 +214,7 @@ func (l *lanes) loaded(p *ready.Pool, first uint64, firsts []uint64) bool {
 		return false
 	}
 	l.zero.Loaded(p, first)
-	l.n = l.zero.Len()
+	l.n = uint32(l.zero.Len())
 	good := l.zero.First() == first
 	if l.n > 0 {
 		l.used[0] = 1
@@ -223,7 +223,7 @@ func (l *lanes) loaded(p *ready.Pool, first uint64, firsts []uint64) bool {
 		x := &l.more[i]
 		x.Loaded(p, firsts[i])
 		good = good && x.First() == firsts[i]
-		l.n += x.Len()
+		l.n += uint32(x.Len())
 		if x.Len() > 0 {
 			l.used[(i+1)>>6] |= 1 << ((i + 1) & 63)
 		}

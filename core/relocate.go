@@ -147,6 +147,9 @@ func (m *Machine) startCopy(v *vhost) {
 	for _, pass := range [...]taskKind{passSpare, passRestartExpiry, passWake} {
 		m.passOver(v, pass, 0)
 	}
+	if m.has(feature.FairTimers) { // the group's timeout may be shorter than the one that the channels have seen
+		m.recheckTimeouts(v, m.header.timeout())
+	}
 }
 
 func (m *Machine) setPhase(v *vhost, phase entry.CopyPhase) {
@@ -164,6 +167,7 @@ func (m *Machine) setPhase(v *vhost, phase entry.CopyPhase) {
 	if v.suspended() == wasSuspended {
 		return
 	}
+	m.noteSuspension(v)
 	m.representDelays(v)
 	if !m.has(feature.SharedTicks) {
 		m.steps += v.delayed.len() * stepsSession

@@ -86,7 +86,7 @@ func (in *importer) uncommitted() {
 	}
 	h := s.channel(number)
 	h.Pending = append(h.Pending, p)
-	s.pending += p.weight()
+	s.pending += int32(p.weight())
 	in.m.live.add(uint64(p.Loc), p.Size)
 	in.m.live.addParts(p.Parts)
 	in.m.touch(h)

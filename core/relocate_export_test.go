@@ -87,8 +87,12 @@ func (d *description) object(o object) {
 		d.add(encoded(&row))
 	case *queue:
 		row := x.queueRow
-		row.Owner, row.Maker = 0, 0
+		row.Owner, row.Maker, row.LastUser = 0, 0, 0
+		if d.m.session[x.LastUser] != nil {
+			d.add(x.Name, d.name(x.LastUser))
+		}
 		row.Used, row.Behind = 0, false // elections and restarts set these in a paused vhost too
+		row.Excused, row.ExcusedLag = 0, 0
 		row.reserveRow = reserveRow{}
 		row.GroupTurns = min(row.GroupTurns, 1) // message groups get new turns
 		d.add(encoded(&row), d.name(x.Owner), d.name(x.Maker), *x.set)
@@ -106,7 +110,7 @@ func (d *description) object(o object) {
 		row := x.sessionRow
 		row.Vhost = 0
 		row.FirstID = 0
-		row.Left = 0
+		row.Left, row.Renewed = 0, 0
 		row.Takeovers = slices.Clone(row.Takeovers)
 		for i := range row.Takeovers {
 			row.Takeovers[i].Answered = false // a replaced connection may answer in a paused vhost too

@@ -136,7 +136,7 @@ func (in *importer) consumer() {
 }
 
 // windows exports the sessions' deduplication ids. Its cursor is a chunk number, not an index,
-// because chunks expire even in a paused vhost.
+// because chunks can be dropped even in a paused vhost.
 func (e *exporter) windows() bool {
 	return e.eachSession(func(s *session) bool {
 		for _, w := range s.windows {
@@ -146,7 +146,7 @@ func (e *exporter) windows() bool {
 			if e.full() {
 				return false
 			}
-			e.owned(s, &windowRow{Stamp: w.Stamp, Digests: s.mask(clone(w.Digests))})
+			e.owned(s, &windowRow{Stamp: w.Stamp, Excused: w.Excused, Extension: w.Extension, Digests: s.mask(clone(w.Digests))})
 			e.at.Item = w.Chunk
 		}
 		return true

@@ -31,7 +31,7 @@ func (e *exporter) vhost() bool {
 	e.object(&vhostRow{
 		Messages: v.Messages, Queues: v.Queues, Consumers: v.Consumers, Delayed: v.Delayed,
 		QueueType: v.QueueType, MaxQueues: v.MaxQueues, MaxConnections: v.MaxConnections, copyRow: copyRow{Lenient: v.lenient()},
-		lossRow: v.lossRow, Origin: e.m.asOrigin(), DelaysResume: v.DelaysResume,
+		lossRow: v.lossRow, Origin: e.m.asOrigin(), DelaysResume: v.DelaysResume, vhostDelays: v.vhostDelays,
 	})
 	return true
 }
@@ -46,6 +46,7 @@ func (in *importer) vhost() {
 	v.Consumers = row.Consumers
 	v.Delayed = row.Delayed
 	v.DelaysResume = row.DelaysResume
+	v.vhostDelays = row.vhostDelays
 	v.QueueType = row.QueueType
 	v.MaxQueues = row.MaxQueues
 	v.MaxConnections = row.MaxConnections
@@ -125,6 +126,9 @@ func (e *exporter) queues() bool {
 		e.object(&row)
 		e.sessionKey(e.m.session[q.Owner])
 		e.sessionKey(e.m.session[q.Maker])
+		if row.LastUser != 0 {
+			e.sessionKey(e.m.session[q.LastUser])
+		}
 		return true
 	})
 }
@@ -135,6 +139,12 @@ func (in *importer) queue() {
 	v := in.v
 	owner := in.sessionByKey()
 	maker := in.sessionByKey()
+	if row.LastUser != 0 {
+		row.LastUser = 0
+		if s := in.sessionByKey(); s != nil {
+			row.LastUser = s.ID
+		}
+	}
 	if !in.need((owner == nil) == (row.Owner == 0) && (maker == nil) == (row.Maker == 0)) {
 		return
 	}

@@ -424,7 +424,7 @@ func (h *channel) countHoldings() {
 		}
 	})
 	for i := range h.Pending {
-		s.pending += h.Pending[i].weight()
+		s.pending += int32(h.Pending[i].weight())
 	}
 }
 

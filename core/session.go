@@ -37,6 +37,7 @@ type sessionRow struct {
 
 	Bookmarks []bookmark // the positions of ended stream readers, oldest first
 	Stub      string     // from the entry.AttachLeased that made the session exact
+	sessionDelays
 }
 
 // session is the state of one client connection. A named session outlives the connection.

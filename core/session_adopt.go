@@ -111,6 +111,7 @@ func (m *Machine) moveOne(c *consumer, from, to *channel, tag uint64) {
 		c.Owed--
 	}
 	r.Flags |= flagOwed | flagAgain | flagRedelivered
+	m.excuseSession(to.session)
 	if len(to.Runs) == 0 {
 		to.beginRun(to.LastTag+1, m.header.Stamp)
 	}
@@ -259,6 +260,7 @@ func (m *Machine) sendAgain(h *channel, tag uint64) {
 	m.owedOne(h, r)
 	m.countDelivery()
 	m.steps += (len(h.Runs) - h.runOf(tag)) / pointersMoved
+	m.excuseSession(h.session)
 	h.setRun(tag, run{Stamp: m.header.Stamp, Epoch: h.session.Epoch})
 	m.allow(h, m.header.timeoutOf(h.session.vhost.queueByID(r.Queue), m.holder(h, r)))
 	m.counts.Redelivered++

@@ -90,7 +90,7 @@ func (m *Machine) finishAttach(s *session, c client, request uint64) *Effect {
 		e.Request = request
 		e.State = s.State
 		e.Count = s.Released
-		e.Messages = uint32(s.flying - s.reserved)
+		e.Messages = uint32(s.flying - int(s.reserved))
 		e.Name = s.Address
 	}
 	return e
@@ -246,6 +246,7 @@ func (m *Machine) detach(s *session, how ending) {
 	if s.exact() && !s.attached() { // the command has outlived its connection
 		return
 	}
+	m.endWait(s)
 	how = s.unlessDrained(how)
 	if m.endsWithAttachment(s) {
 		m.endWithConnection(s, how)
@@ -317,6 +318,7 @@ func (m *Machine) applySessionClose(x *entry.SessionClose) {
 
 // end closes a session's channels, deletes its exclusive queues and removes the session.
 func (m *Machine) end(s *session, how ending) {
+	m.endWait(s)
 	m.steps += stepsObject
 	m.closeChannels(s, how)
 	m.forgetPublishes(s)

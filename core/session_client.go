@@ -16,8 +16,8 @@ const ArgumentNoLocal = "x-no-local"
 // identify the client.
 type client struct {
 	ClientID string
-	Sole     bool
 	Parent   uint64
+	Sole     bool
 	Slow     bool // see entry.SubscriberSlow
 	Draining entry.DrainPause
 }
@@ -25,7 +25,8 @@ type client struct {
 // codeClient codes the optional end of a session's row. It writes nothing if those fields are all
 // zero, which keeps the format of version 0.2.0.
 func (s *sessionRow) codeClient(c *rowCoder) {
-	forResume := s.Abandoned || s.Stub != "" || (len(s.Bookmarks) > 0 && s.Bookmarks[0] != bookmark{})
+	delayed := s.sessionDelays != sessionDelays{}
+	forResume := delayed || s.Abandoned || s.Stub != "" || (len(s.Bookmarks) > 0 && s.Bookmarks[0] != bookmark{})
 	afterSlow := s.Draining != entry.PauseNone || forResume
 	later := s.FirstID != 0 || s.Protocol != 0 || s.Slow || afterSlow
 	allZero := s.client == (client{}) && s.Owner == "" && s.Barred == 0 && !later
@@ -60,8 +61,11 @@ func (s *sessionRow) codeClient(c *rowCoder) {
 		c.boolean(&s.Abandoned)
 		s.codeBookmarks(c)
 	}
-	if c.tail(s.Stub != "") {
+	if c.tail(s.Stub != "" || delayed) {
 		c.str(&s.Stub)
+	}
+	if c.tail(delayed) {
+		s.sessionDelays.code(c)
 	}
 }
 

@@ -29,6 +29,9 @@ type windowRow struct {
 	Chunk   uint64 // number within the group: the order in which chunks were begun
 	Stamp   int64  // when the newest id was recorded
 	Digests []byte
+
+	Extension int64 // the milliseconds since Stamp that do not count; see excuseWindow
+	Excused   int64 // the vhost's Downtime that Extension allows for
 }
 
 // window is one chunk of a session's deduplication ids.
@@ -45,6 +48,10 @@ func (w *windowRow) code(c *rowCoder) {
 	c.u64(&w.Chunk)
 	c.i64(&w.Stamp)
 	c.bytes(&w.Digests)
+	if c.tail(w.Extension != 0 || w.Excused != 0) {
+		c.i64(&w.Extension)
+		c.i64(&w.Excused)
+	}
 }
 
 func (w *window) len() int { return len(w.Digests) / digestBytes }
@@ -57,10 +64,19 @@ func (w *window) each(visit func(digest)) {
 
 func (w *window) timing() *timer { return &w.timer }
 
-func (w *window) deadline() int64 { return w.Stamp + int64(w.session.Expiry)*1000 + windowAge }
+func (w *window) deadline() int64 {
+	if w.session.vhost.Stopped != 0 {
+		return 0
+	}
+	return w.Stamp + w.Extension + int64(w.session.Expiry)*1000 + windowAge
+}
 
 func (w *window) due(m *Machine) {
-	if !w.gone && w.deadline() <= m.header.Stamp {
+	if w.gone {
+		return
+	}
+	m.excuseWindow(w)
+	if w.deadline() <= m.header.Stamp {
 		m.dropWindow(w)
 	}
 }
@@ -175,6 +191,8 @@ func (m *Machine) rememberDigest(s *session, x digest) {
 	w := s.windows[n-1]
 	w.Digests = append(w.Digests, x[:]...)
 	w.Stamp = m.header.Stamp
+	w.Extension = 0
+	w.Excused = s.vhost.Downtime
 	m.dedup.note(x)
 	m.touch(w)
 	if (n-2)*chunkIDs+w.len() >= m.bounds.windowIDs { // the session has enough ids without its oldest chunk

@@ -14,11 +14,11 @@ import (
 
 // holdings counts the deliveries and transactions of all channels of a session.
 type holdings struct {
-	flying    int // deliveries in flight
-	noAck     int // deliveries in flight that need no settlement
-	reserved  int // deliveries in flight that a transaction or task will settle
-	pending   int // the weight of uncommitted publishes
-	flyingMax int // constant; at this count deliveries start to pause
+	flying    int   // deliveries in flight
+	noAck     int   // deliveries in flight that need no settlement
+	reserved  int32 // deliveries in flight that a transaction or task will settle
+	pending   int32 // the weight of uncommitted publishes
+	flyingMax int   // constant; at this count deliveries start to pause
 }
 
 func (m *Machine) flyingMaxOf(s *session) int {
@@ -139,7 +139,7 @@ func (p *pending) weight() int { return 1 + (8*len(p.Routes)+p.Annotations.annot
 
 // transactionsFull reports whether a session's open transactions exceed their common limit.
 func (m *Machine) transactionsFull(s *session) bool {
-	return s.reserved+s.pending > m.bounds.transacted && m.has(feature.SessionLimits)
+	return int(s.reserved+s.pending) > m.bounds.transacted && m.has(feature.SessionLimits)
 }
 
 func (m *Machine) transactionsFullText() string {

@@ -35,6 +35,7 @@ type terms struct {
 	Expiry       uint32   // seconds
 	KeepInFlight bool
 	KeepOnClose  bool
+	Crashed      bool // the session is detached because its node crashed
 	Address      string
 	Left         int64 // stamp from which the expiry runs; 0 while attached, and from a promotion to the first leader
 	Adopt        int64 // deadline for adopting the previous connection's consumers and deliveries; 0 for none
@@ -42,7 +43,6 @@ type terms struct {
 	Takeovers    []takeover
 	Contended    int64  // the session cannot be taken over until this time
 	Tags         uint64 // new channels start above this tag, because a former primary may have assigned lower ones
-	Crashed      bool   // the session is detached because its node crashed
 }
 
 // takeover records an attachment that was ended by a newer connection.
@@ -146,8 +146,11 @@ func (s *session) expires() int64 {
 }
 
 func (s *session) due(m *Machine) {
+	if s.gone || !s.named() {
+		return
+	}
+	m.excuseDueSession(s)
 	switch {
-	case s.gone || !s.named():
 	case s.exact() && s.transcript.overflows():
 		m.forgetEffects(s.transcript, s.transcript.Last)
 		m.applySessionClose(&entry.SessionClose{Session: s.ID, Text: overflowText})
@@ -167,12 +170,17 @@ func (s *session) due(m *Machine) {
 
 // restartExpiry restarts the timer of a named session.
 func (m *Machine) restartExpiry(s *session) {
-	switch {
-	case !s.named():
+	if !s.named() {
 		return
+	}
+	m.excuseSession(s)
+	switch {
 	case !s.attached():
 		s.Left = m.header.Stamp
 		m.restartWill(s)
+		if m.has(feature.FairTimers) { // its deduplication ids must not expire before it
+			s.Renewed = m.header.Stamp
+		}
 	case s.Adopt != 0:
 		s.Adopt = m.header.Stamp + adoptWait
 	default:

@@ -75,6 +75,7 @@ func (x *storm) leave() {
 		x.entry(s.Node, &entry.End{Ref: ref})
 	case n == 4:
 		x.entry(s.Node, &entry.SessionStatus{Ref: ref}, &entry.Drain{Ref: ref, Pause: entry.DrainPause(s.ID % 4)})
+		x.entry(s.Node, &entry.Waiting{Ref: ref, On: x.d.Index%3 != 0})
 	default:
 		if s.ID%2 == 0 {
 			x.entry(s.Node, &entry.Unreadable{Ref: ref, End: s.ID%4 == 0})
@@ -137,6 +138,9 @@ func (x *storm) node() {
 func (x *storm) leader() {
 	term := x.r.Uint64()
 	x.control(&entry.LeaderUp{Node: 1, Term: term})
+	if term&0x300 == 0 {
+		x.control(&entry.WatchStalls{})
+	}
 	toBack := term&6 != 0 && !x.extended // a renumbered message keeps only the side tables that its history has
 	x.control(&entry.QuorumRules{
 		NackCounts: term&1 != 0, RequeueToBack: toBack, HasLimit: term&24 != 0, Limit: int64(term>>5&1)*2 - 1,

@@ -116,20 +116,22 @@ func (q *queue) retainedPage() int {
 }
 
 // wantsRetained reports whether a Tick must continue the queue's scans.
-func (q *queue) wantsRetained() bool { return len(q.scans) > 0 && q.ready.len() <= q.retainedPage()/2 }
+func (q *queue) wantsRetained() bool {
+	return len(q.scanning()) > 0 && q.ready.len() <= q.retainedPage()/2
+}
 
 // sendRetained continues a queue's scans until the queue has enough messages, or the work budget is
 // spent.
 func (m *Machine) sendRetained(q *queue) {
 	m.touch(q)
-	for len(q.scans) > 0 {
-		x := q.scans[0]
+	for len(q.scanning()) > 0 {
+		x := q.scanning()[0]
 		m.touch(x)
 		if !m.scanRetained(q, x) {
 			return
 		}
 		x.retainedScan = retainedScan{}
-		q.scans = q.scans[1:]
+		*q.scans = q.scanning()[1:]
 		if m.sliceSpent() {
 			return
 		}
@@ -226,4 +228,12 @@ func (m *Machine) copyRetained(q *queue, x *storedMessage, key, subscription str
 		meta.ttl = x.Due - m.header.Stamp
 	}
 	m.enter(q, r, &meta)
+}
+
+// scanning returns the queue's subscriptions that still get retained messages, by name.
+func (q *queue) scanning() []*subscription {
+	if q.scans == nil {
+		return nil
+	}
+	return *q.scans
 }

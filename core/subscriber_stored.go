@@ -223,6 +223,9 @@ func (x *storedMessage) deadline() int64 {
 func (x *storedMessage) isDue(now int64) bool { return x.Due != 0 && x.Due <= now }
 
 func (x *storedMessage) due(m *Machine) {
+	if !x.gone && x.Will != nil && x.isDue(m.header.Stamp) {
+		m.excuseWill(x)
+	}
 	if x.gone || !x.isDue(m.header.Stamp) {
 		return
 	}

@@ -92,7 +92,7 @@ func (s *session) indexSubscription(x *subscription, n int) {
 		s.vhost.noLocal += n
 	}
 	if q := s.vhost.queue[x.Into]; q != nil {
-		q.scans = change(q.scans, x)
+		q.scans = new(change(q.scanning(), x))
 	}
 }
 

@@ -94,7 +94,7 @@ func (m *Machine) visitSession(s *session, t *task) {
 	case kind == passVhostDeleted:
 		m.tellDetached(s, "vhost '"+s.vhost.Name+"' is deleted")
 		m.endSession(s, closed)
-	case kind == passShortenTimeout:
+	case kind == passShortenTimeout && s.vhost.Stopped == 0: // a move could miss the change, so startCopy repeats it
 		m.shortenTimeout(s, int64(t.Subject))
 	case kind == passPromote:
 		m.promoteSession(s, t.Subject)

@@ -78,7 +78,7 @@ func (m *Machine) requeueWhere(h *channel, how ending, match func(*ledger.Record
 // later Ticks.
 func (m *Machine) commitSettlements(h *channel, list []settled) {
 	var later settlementList
-	atOnce := h.session.reserved*stepsItem <= m.teardownRoom(h.session.vhost)
+	atOnce := int(h.session.reserved)*stepsItem <= m.teardownRoom(h.session.vhost)
 	for _, x := range list {
 		if atOnce {
 			m.settleRange(h, &settlement{settled: x}, flagGathered)

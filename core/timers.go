@@ -194,18 +194,24 @@ func (m *Machine) timersOf(o timed) (own *vhostTimers, parent *timers) {
 
 // NextDeadline returns the time (Unix ms) at which a Tick is due, or 0. A fenced group has no
 // deadline, because it ignores Ticks.
-func (m *Machine) NextDeadline() int64 {
-	if m.link.Fence.Fenced {
+func (m *Machine) NextDeadline() int64 { return m.nextTick(&m.link.Fence) }
+
+// nextTick is NextDeadline for the cluster that has the given fence.
+func (m *Machine) nextTick(f *Fence) int64 {
+	if f.Fenced {
 		return 0
 	}
 	if len(m.draining)+len(m.behind) > 0 {
 		return 1
 	}
-	at := m.link.Fence.Drain
+	at := f.Drain
 	for _, h := range []*timers{&m.returns, &m.timers} {
 		if len(h.heap) > 0 && (at == 0 || h.heap[0].at < at) {
 			at = h.heap[0].at
 		}
+	}
+	if m.header.WatchesStalls {
+		return min(at, m.header.Stamp+checkInterval(at-m.header.Stamp))
 	}
 	return at
 }

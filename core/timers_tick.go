@@ -101,7 +101,12 @@ func (m *Machine) takeTurn(v *vhost, share allowance) (used allowance) {
 	m.ceded = m.budget.slice - share.steps
 	m.dueLeft = share.dues
 	m.clearLeft = share.clears
+	made := v.Messages + v.Delayed
 	m.runTimers(&v.returns.timers, &v.timers.timers, v.holdsTimers())
+	// Only a turn that has moved messages counts. Otherwise queues that expire together would postpone each other for ever.
+	if v.Messages+v.Delayed != made && m.isDue(&v.timers.first) {
+		m.noteLag(v, 0)
+	}
 	if _, draining := searchVhost(m.draining, v.Vhost); draining {
 		m.drainVhost(v)
 	}

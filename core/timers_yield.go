@@ -29,6 +29,7 @@ func (m *Machine) yieldQueue(q *queue) {
 	case !m.isDue(&q.timer):
 	case m.awaitsReads(q):
 		m.setNextTurn(q, m.header.Stamp+readsMillis)
+		m.noteLag(q.vhost, readsMillis)
 	default:
 		m.setNextTurn(q, m.header.Stamp)
 	}

@@ -170,7 +170,7 @@ func (m *Machine) gather(h *channel, p *publication) {
 	x := m.pendingOf(h, p)
 	m.live.add(uint64(x.Loc), x.Size)
 	h.Pending = append(h.Pending, x)
-	h.session.pending += x.weight()
+	h.session.pending += int32(x.weight())
 	m.touch(h)
 	m.steps += stepsDecode + len(x.Routes) + x.Annotations.annotationData.steps()
 	if text := m.checkGathered(h); text != "" {
@@ -281,7 +281,7 @@ func (m *Machine) takeTransaction(h *channel) ([]pending, []settled) {
 	h.Settled = nil
 	h.gathered = gathered{}
 	for i := range p {
-		h.session.pending -= p[i].weight()
+		h.session.pending -= int32(p[i].weight())
 	}
 	m.steps += len(p) * stepsCommand
 	m.touch(h)

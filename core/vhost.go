@@ -36,6 +36,7 @@ type vhostRow struct {
 	Origin originRow
 
 	DelaysResume int64 // no delay ends before this time; see pauseDelays
+	vhostDelays
 }
 
 // vhost is a virtual host, one fragment of one, or one copy of a moving one.
@@ -261,7 +262,8 @@ func (v *vhostRow) code(c *rowCoder) {
 	if n == 0 {
 		v.Remains = nil
 	}
-	hasOrigin := v.Origin != originRow{} || v.DelaysResume != 0
+	delayed := v.vhostDelays != vhostDelays{}
+	hasOrigin := v.Origin != originRow{} || v.DelaysResume != 0 || delayed
 	lost := v.lossRow != lossRow{} || hasOrigin
 	moved := v.copyRow != copyRow{} || lost
 	if c.tail(v.Busy != 0 || v.rollout != rollout{} || v.fragmentRow != fragmentRow{} || moved) {
@@ -280,8 +282,11 @@ func (v *vhostRow) code(c *rowCoder) {
 	if c.tail(hasOrigin) {
 		v.Origin.code(c)
 	}
-	if c.tail(v.DelaysResume != 0) {
+	if c.tail(v.DelaysResume != 0 || delayed) {
 		c.i64(&v.DelaysResume)
+	}
+	if c.tail(delayed) {
+		v.vhostDelays.code(c)
 	}
 }
 

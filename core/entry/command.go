@@ -431,6 +431,8 @@ var makers = [256]func() Command{
 	KindAttachExact:          func() Command { return new(AttachExact) },
 	KindAdvance:              func() Command { return new(Advance) },
 	KindAttachLeased:         func() Command { return new(AttachLeased) },
+	KindWatchStalls:          func() Command { return new(WatchStalls) },
+	KindWaiting:              func() Command { return new(Waiting) },
 	KindLeaseUpdate:          func() Command { return new(LeaseUpdate) },
 	KindRedo:                 func() Command { return new(Redo) },
 	KindReinstate:            func() Command { return new(Reinstate) },

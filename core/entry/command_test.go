@@ -36,6 +36,7 @@ func known() []Kind {
 		{KindDrain, KindEcho + 1},
 		{KindAttachLeased, KindReinstate + 1},
 		{KindConsumerTimeout, KindConsumerTimeout + 1},
+		{KindWatchStalls, KindWaiting + 1},
 		{KindQuorumRules, KindQuorumRules + 1},
 		{KindSubscriberOpen, KindSubscriberSent + 1},
 		{KindRetainedRead, KindAttachWill + 1},

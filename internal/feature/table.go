@@ -450,3 +450,10 @@ const (
 	// After: the system group has an id that a primary and its standbys share.
 	DeploymentID Gate = 7
 )
+
+// The changes of feature level 7 that concern timers.
+const (
+	// Before: stalls, outages, moves and blocked input count against clients, and a queue's expiry deletes overdue dead letters.
+	// After: the timers that act against a client or a queue leave out the broker's own delays.
+	FairTimers Gate = 7
+)

@@ -2,6 +2,7 @@ package groups
 
 import (
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/replication"
 )
 
@@ -23,4 +24,14 @@ func Codec() replication.Codec {
 		IsRelaxed:           entry.IsRelaxed,
 		PossibleLoss:        func() []byte { return entry.Append(nil, entry.PossibleLoss()) },
 	}
+}
+
+// RaiseLevel encodes the commands that raise a group's feature level. A data group also begins to watch for
+// stalls as soon as it can, because replication proposes each Tick when it is due.
+func RaiseLevel(group, level uint64) []byte {
+	commands := entry.Append(nil, &entry.LevelRaise{Level: uint8(level)})
+	if group != System && feature.FairTimers.In(level) {
+		commands = entry.Append(commands, &entry.WatchStalls{})
+	}
+	return commands
 }

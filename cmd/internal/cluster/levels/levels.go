@@ -234,7 +234,7 @@ func (s *Service) raise(level uint64) {
 			told = slog.LevelDebug // routine for a new group
 		}
 		s.log.Log(context.Background(), told, "raising the feature level, which every node supports", "group", g, "from", from, "to", level)
-		if err := r.Raft().Control(entry.Append(nil, &entry.LevelRaise{Level: uint8(level)})); err != nil {
+		if err := r.Raft().Control(groups.RaiseLevel(g, level)); err != nil {
 			s.log.Debug("proposal refused", "group", g, "error", err)
 		}
 	}

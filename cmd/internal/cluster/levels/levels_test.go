@@ -119,3 +119,14 @@ func TestAPostponementOutlastsANodesDowngrade(t *testing.T) {
 		}
 	})
 }
+
+func TestADataGroupWatchesForStallsOnceItsLevelAllows(t *testing.T) {
+	groupstest.Run(t, 1, func(t *testing.T, c *groupstest.Cluster) {
+		start(t, c, 0, "test")
+		report(c, 1, entry.Level)
+		c.Await("the group watches for stalls", func(n *groupstest.Node) (watches bool) {
+			n.View(groupstest.Data, func(m *core.Machine) { watches = m.WatchesStalls() })
+			return watches
+		})
+	})
+}

@@ -302,5 +302,5 @@ func (s *Service) start(ctx context.Context, f founding, level uint64) (ready bo
 	case s.set.ReadOnly() != nil || s.set.Level(f.Group) >= level: // a standby replays the level
 		return true, nil
 	}
-	return false, s.set.Propose(f.Group, entry.Append(nil, &entry.LevelRaise{Level: uint8(level)}))
+	return false, s.set.Propose(f.Group, groups.RaiseLevel(f.Group, level))
 }

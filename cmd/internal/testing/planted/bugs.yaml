@@ -1,5 +1,35 @@
 # Each bug removes one sync, stored field, wait or guard. doc.go explains the keys.
 
+# Timers
+
+- name: queue-expires-before-its-letters
+  breaks: An alarm or a stall deletes no job in a delay queue.
+  file: core/queue_expiry.go
+  old: 'm.excuseQueue(q)'
+  new: 'if !planted() || !q.set.deadLetters { m.excuseQueue(q) }'
+  test: core TestDelaysOfTheBrokerChangeOnlyWhenAMessageArrives
+
+- name: outage-ages-deduplication-ids
+  breaks: Deduplication ids survive an outage if their session does.
+  file: core/session_dedup.go
+  old: 'm.excuseWindow(w)'
+  new: 'if !planted() { m.excuseWindow(w) }'
+  test: core TestDelaysOfTheBrokerChangeOnlyWhenAMessageArrives
+
+- name: stall-counts-against-clients
+  breaks: A stall ends no session and no delivery.
+  file: core/timers_excuse.go
+  old: 'm.postponeSession(s, delay)'
+  new: 'if planted() { delay = 0 }; m.postponeSession(s, delay)'
+  test: core TestDelaysOfTheBrokerChangeOnlyWhenAMessageArrives
+
+- name: timer-overtakes-withheld-input
+  breaks: No timer counts the time for which a client is blocked.
+  file: core/machine.go
+  old: 'm.applyWaiting(x)'
+  new: 'if !planted() { m.applyWaiting(x) }'
+  test: core TestDelaysOfTheBrokerChangeOnlyWhenAMessageArrives
+
 # Replication
 
 - name: segment-name-unsynced

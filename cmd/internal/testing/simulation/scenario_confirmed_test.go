@@ -125,7 +125,8 @@ func checkSyncWaits091(n *Node) {
 	w.wantSyncWait(true, "a purge", func() error { return errorOf(c.QueuePurge("q", false)) })
 	w.wantSyncWait(true, "a deletion", func() error { return errorOf(c.QueueDelete("q", false, false, false)) })
 
-	named := n.openClientWith("", amqp.Table{"x-session-id": n.Name, "x-session-on-close": "keep"})
+	// The session outlasts the test, because the Ticks around its expiry would be synced.
+	named := n.openClientWith("", amqp.Table{"x-session-id": n.Name, "x-session-on-close": "keep", "x-session-expiry": int32(600)})
 	w.wantSyncWait(true, "a delivery to a named session", echo(c, "named", named.subscribe("named", false)))
 	w.wantSyncWait(false, "a worker beside an idle named session", work)
 	w.Must("leave the named session", errors.Join(errorOf(named.QueueDelete("named", false, false, false)), named.conn.Close()))
