@@ -108,6 +108,7 @@ type Session struct {
 
 	drainAnswers   []chan Jobs // in the order of their commands; guarded by group.mu
 	detachDeferred bool
+	keptWaiting    bool // as of the last ReportWaiting
 
 	pause pause
 	ahead readAhead

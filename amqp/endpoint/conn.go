@@ -36,6 +36,9 @@ type Protocol struct {
 	EndsByEOF bool
 	// Intake is the Receiver's. If it is nil, Conn.Disconnect closes the connection at once.
 	Intake *session.Intake
+	// DeniesCredit reports whether a publisher is blocked by a lack of credit. It belongs to the reading
+	// goroutine, and is nil for a protocol without credit.
+	DeniesCredit func() bool
 	// Joined returns the sessions from Conn.Join that are still in use. It belongs to the reading
 	// goroutine, and may be nil.
 	Joined func() []Session
@@ -124,6 +127,11 @@ type Conn struct {
 	readers   *Readers
 	status    Status
 
+	// These belong to the reading goroutine.
+	readUntil time.Time // the deadline of the current read
+	quiet     silenceCheck
+	waiting   bool // as of the last reportWaiting
+
 	releaseSecret func()      // set while a large token is read; belongs to the reading goroutine
 	subscriber    *subscriber // nil without a subscriber session; belongs to the reading goroutine
 
@@ -134,6 +142,7 @@ type Conn struct {
 
 	silence  atomic.Int64 // time.Duration between the client's heartbeats; 0 disables the timeout
 	beat     atomic.Int64 // time.Duration within which the client expects a heartbeat; 0 for none
+	answered atomic.Int64 // time.Duration from since to the last answer to a request
 	received atomic.Uint64
 
 	published atomic.Uint64 // messages of all its sessions
@@ -285,6 +294,7 @@ func (c *Conn) closeWrite() bool {
 func (c *Conn) Events(events []session.Event) {
 	defer c.contain() // the caller is the group's apply goroutine
 	c.status.pacer.Observe(events)
+	c.noteAnswers(events)
 	c.out.Push(events)
 }
 

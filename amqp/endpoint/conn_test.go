@@ -91,6 +91,7 @@ func (s *toySender) Closed() bool         { return s.closed }
 type silentSender struct{ toySender }
 
 func (*silentSender) Send([]session.Event, []Notice) error { return nil }
+func (*silentSender) Heartbeat() error                     { return nil }
 func (*silentSender) Report(bool) bool                     { return false }
 
 func TestARoundOfTheWriterAllocatesNothing(t *testing.T) {
@@ -250,6 +251,46 @@ func TestLoginTimeDoesNotCountTowardsTheHandshakeTimeout(t *testing.T) {
 		}
 		x.finish()
 	})
+}
+
+func TestBatchesWithoutOutputPostponeNoHeartbeat(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
+		x := connect(t, func(x *toy) { x.recv.beat = 8 * time.Second })
+		x.send("a")
+		for range 9 {
+			time.Sleep(time.Second)
+			x.conn.Outbox().Notify("")
+		}
+		if got := x.taken(); got != "SHH" {
+			t.Errorf("the client has received %q", got)
+		}
+		x.finish()
+	})
+}
+
+func TestSilenceCountsFromTheEndOfABlockOrFromTheLastAnswer(t *testing.T) {
+	replay.Test(t, func(t *testing.T) {
+		began := time.Now()
+		x := connect(t, func(x *toy) { x.recv.silence = 5 * time.Second })
+		x.send("a")
+		x.conn.Status().Blocked.Store(true)
+		time.Sleep(55 * time.Second)
+		x.conn.Status().Blocked.Store(false)
+		x.conn.flowChanged()
+		time.Sleep(9 * time.Second)
+		x.conn.Events([]session.Event{{Kind: core.EffectConfirmed}})
+		<-x.served
+		if d := time.Since(began); d != 74*time.Second {
+			t.Errorf("the connection has ended after %v", d)
+		}
+	})
+}
+
+func TestATimeoutThatAStallHasDelayedIsExcusedOnce(t *testing.T) {
+	c := &Conn{opts: &Options{}, readUntil: time.Now().Add(-time.Second)}
+	if first, second := c.excusesSilence(), c.excusesSilence(); !first || second {
+		t.Errorf("the timeouts are excused: %v and %v", first, second)
+	}
 }
 
 func TestHeartbeatsAreSentAndExpectedAtSeparateIntervals(t *testing.T) {

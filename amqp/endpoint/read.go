@@ -33,6 +33,7 @@ func (c *Conn) read() error {
 		c.status.owed = 0
 		c.received.Add(uint64(n))
 		if n > 0 {
+			c.quiet = silenceCheck{}
 			if intake := c.protocol.Intake; intake != nil && intake.Closing() {
 				intake.Count(n)
 			}
@@ -48,7 +49,9 @@ func (c *Conn) read() error {
 		case receiver.Finished():
 			return nil
 		case err != nil && !timedOut && !c.interrupted(err):
-			return err
+			if !errors.Is(err, os.ErrDeadlineExceeded) || !c.excusesSilence() {
+				return err
+			}
 		case n == 0 && c.subscriber.hasSuccessors() && !c.interrupted(err):
 			c.subscriber.releaseSuccessors()
 		}
@@ -92,7 +95,9 @@ func (c *Conn) burst() {
 			return
 		}
 		c.out.await()
-		if !receiver.Full() {
+		full := receiver.Full() // it can find that a part of a frame is blocked
+		c.reportWaiting()
+		if !full {
 			return
 		}
 		select {
@@ -170,9 +175,12 @@ func (c *Conn) setReadDeadline(timeout time.Duration) (called bool) {
 		until = c.due
 	case timeout > 0:
 		until = time.Now().Add(timeout)
+	case c.quiet.recheck > 0:
+		until = time.Now().Add(c.quiet.recheck)
 	case d > 0:
 		until = time.Now().Add(2 * d)
 	}
+	c.readUntil = until
 	_ = c.nc.SetReadDeadline(until)
 	return false
 }

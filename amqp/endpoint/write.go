@@ -83,7 +83,7 @@ func (c *Conn) turn(events []session.Event, notices []Notice) error {
 		if err := sender.Send(events, notices); err != nil {
 			return err
 		}
-		clock.sent(time.Now())
+		clock.worked(time.Now(), c.sent.Load())
 	} else {
 		clock.now = time.Now()
 	}
@@ -100,6 +100,7 @@ func (c *Conn) turn(events []session.Event, notices []Notice) error {
 			return err
 		}
 		clock.wrote = clock.now
+		clock.bytes = c.sent.Load()
 	}
 	due := clock.reportDue()
 	some := sender.Report(due)
@@ -145,15 +146,17 @@ func (c *Conn) readOn() error {
 	if len(events) == 0 {
 		return nil
 	}
-	c.clock.sent(c.clock.now)
-	return c.protocol.Sender.Send(events, nil)
+	err = c.protocol.Sender.Send(events, nil)
+	c.clock.worked(c.clock.now, c.sent.Load())
+	return err
 }
 
 // pace tracks the writer's deadlines for heartbeats, delivery reports and going idle.
 type pace struct {
 	now    time.Time // time of the current round
-	busy   time.Time // last write other than a heartbeat
+	busy   time.Time // last batch of events
 	wrote  time.Time // last write of any kind
+	bytes  uint64    // the bytes written up to then
 	report time.Time // deadline of the next delivery report; zero if there is none
 	ended  bool      // a close was written: nothing is due any more
 
@@ -161,10 +164,15 @@ type pace struct {
 	calls time.Time   // when the timer fires, or last fired
 }
 
-func (p *pace) sent(now time.Time) {
+// worked records a batch, after which the socket has had so many bytes in all. A batch without output must
+// not postpone the heartbeat, or a client that only publishes would get none.
+func (p *pace) worked(now time.Time, bytes uint64) {
 	p.now = now
 	p.busy = now
-	p.wrote = now
+	if bytes != p.bytes {
+		p.bytes = bytes
+		p.wrote = now
+	}
 }
 
 func (p *pace) heartbeatDue(interval time.Duration) bool {

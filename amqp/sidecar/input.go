@@ -5,6 +5,8 @@ import (
 	"cmp"
 	"errors"
 	"net"
+	"os"
+	"slices"
 	"syscall"
 	"time"
 
@@ -32,6 +34,9 @@ const (
 	joinedBytes = 4 << 10 // up to this size, a receipt and the input are copied into one write
 )
 
+// lateWake is the lateness of a read's timeout from which the sidecar counts as having stood still.
+const lateWake = 100 * time.Millisecond
+
 // readApplication reads until the application disconnects, or answers a close.
 func (c *conn) readApplication() {
 	reason := "the application has disconnected"
@@ -41,7 +46,7 @@ func (c *conn) readApplication() {
 	}
 	reset := false
 	for c.takeInput() && c.awaitRoom() {
-		if err := c.app.fill(silence); err != nil {
+		if err := c.awaitInput(silence); err != nil {
 			reset = errors.Is(err, syscall.ECONNRESET)
 			if isTimeout(err) {
 				reason = "the application has missed two heartbeats"
@@ -60,6 +65,40 @@ func (c *conn) readApplication() {
 	c.sendLater()
 	c.endInput(closeWith(wire.ReplyConnectionForced, "%s", reason).frame())
 	c.changed.Broadcast()
+}
+
+// awaitInput reads once. The application may be silent for the given time, or for ever if that is 0.
+func (c *conn) awaitInput(silence time.Duration) error {
+	stalled := false
+	for timeout := silence; ; {
+		began := time.Now()
+		err := c.app.fill(timeout)
+		if !errors.Is(err, os.ErrDeadlineExceeded) {
+			return err
+		}
+		if time.Since(began) > timeout+lateWake && !stalled { // its heartbeats may be waiting in the socket
+			stalled = true
+			continue
+		}
+		if timeout = silence - c.sinceServed(); timeout <= 0 {
+			return err
+		}
+	}
+}
+
+// sinceServed returns for how long the application has had no reason to wait for a node. Some libraries send
+// no heartbeats while they wait for a confirm or a reply.
+func (c *conn) sinceServed() time.Duration {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	taken := c.mark.Stored
+	if len(c.in.incomplete) > 0 { // such a message is never stored, so a dead application would stay for ever
+		taken = c.mark.Read
+	}
+	if !c.isApplied(taken) && !c.finished {
+		return 0
+	}
+	return time.Since(c.progressed)
 }
 
 // takeInput sends the complete frames of the read buffer, and reports whether to read on.
@@ -116,6 +155,7 @@ func (c *conn) noteInput(f *frame, offset uint64) {
 		return
 	}
 	id := f.id()
+	c.in.noteIncomplete(f)
 	if id == 0 {
 		c.in.noteContent(&f.Frame, offset+uint64(len(f.raw)))
 		return
@@ -132,6 +172,31 @@ func (c *conn) noteInput(f *frame, offset uint64) {
 		c.noteConsumer(f.Payload[4:])
 	case wire.IDQueueDeclare, wire.IDQueueBind, wire.IDExchangeDeclare, wire.IDExchangeBind:
 		c.in.declared = offset + uint64(len(f.raw))
+	}
+}
+
+// incompleteMessage is a publish whose last frame the application has yet to send.
+type incompleteMessage struct {
+	channel uint16
+	missing uint64 // bytes of the body; 0 before the content header
+}
+
+func (l *inputLog) noteIncomplete(f *frame) {
+	m := incompleteMessage{channel: f.Channel}
+	if i := slices.IndexFunc(l.incomplete, func(x incompleteMessage) bool { return x.channel == f.Channel }); i >= 0 {
+		m = l.incomplete[i]
+		l.incomplete = slices.Delete(l.incomplete, i, i+1)
+	}
+	switch f.Type {
+	case wire.FrameHeader:
+		m.missing = bodySize(&f.Frame)
+	case wire.FrameBody:
+		m.missing -= min(m.missing, uint64(len(f.Payload)))
+	default:
+		m.missing = 0
+	}
+	if m.missing > 0 || f.id() == wire.IDBasicPublish {
+		l.incomplete = append(l.incomplete, m)
 	}
 }
 

@@ -28,6 +28,8 @@ type inputLog struct {
 	freed   time.Time // when full last changed
 	large   []largeMessage
 	waiting reservation
+
+	incomplete []incompleteMessage
 }
 
 // chunk has whole frames, and never changes.

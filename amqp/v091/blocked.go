@@ -127,6 +127,15 @@ func (r *receiver) tellBlocked() {
 	}
 }
 
+// tellUnblocked reverses tellBlocked.
+func (r *receiver) tellUnblocked() {
+	if r.blocked.notified {
+		r.out.Notify(&wire.ConnectionUnblocked{})
+	}
+	r.blocked.notified = false
+	r.shared.Blocked.Store(false)
+}
+
 // FlowChanged processes the withheld frames if publishers are no longer blocked.
 func (r *receiver) FlowChanged() {
 	if r.intake.Closing() {
@@ -136,11 +145,7 @@ func (r *receiver) FlowChanged() {
 	if _, blocked := r.intake.Blocked(); blocked {
 		return
 	}
-	if r.blocked.notified {
-		r.out.Notify(&wire.ConnectionUnblocked{})
-	}
-	r.blocked.notified = false
-	r.shared.Blocked.Store(false)
+	r.tellUnblocked()
 	if r.blocked.admissible {
 		r.release()
 	}
@@ -158,8 +163,15 @@ func (r *receiver) release() {
 	}
 	if r.exact != nil {
 		r.releaseExact()
-		return
+	} else {
+		r.releasePlain()
 	}
+	if !r.blocked.admissible { // php-amqplib would refuse to publish the result of its next job
+		r.tellUnblocked()
+	}
+}
+
+func (r *receiver) releasePlain() {
 	for frames := r.takeWithheld(); len(frames) > 0 && r.phase == running; {
 		var f wire.Frame
 		n, err := wire.Parse(frames, r.payloadMax(), &f)

@@ -105,6 +105,15 @@ func TestAcknowledgementsAdmitWithheldPublishesAndOtherChannelsContinue(t *testi
 	}
 }
 
+func TestAConnectionIsBlockedExactlyWhileItsPublishesAreWithheld(t *testing.T) {
+	g := alarmed(t, 1)
+	for tag := range uint64(2) {
+		want(t, "at a publish", g.in(published(1, "result")), blockedFrame)
+		want(t, "once it is admitted", g.in(frame(1, &wire.BasicAck{DeliveryTag: tag + 1})), unblockedFrame)
+	}
+	want(t, "after the alarm", g.clear())
+}
+
 func TestFramesAfterAWithheldPublishKeepTheirOrder(t *testing.T) {
 	g := alarmed(t, 1)
 	g.in(published(1, "a"), frame(1, &wire.QueuePurge{Queue: "q"}), frame(1, &wire.ChannelClose{}))

@@ -141,6 +141,9 @@ func (r *receiver) openExact(ok *wire.ConnectionOpenOk) {
 	r.out.Notify(ok)
 	r.blocked.notified = out.memo.blocked
 	r.out.Notify(out)
+	if len(r.exact.oldGaps) == 0 { // the former connection may have admitted the input, and lost its notice
+		r.tellUnblocked()
+	}
 	g.memos = nil
 	g.requests = nil
 	g.request.Resumption = nil

@@ -243,8 +243,7 @@ func (x *exactOutput) noteReplicated() {
 	x.unreplicated = slices.Delete(x.unreplicated, 0, n)
 }
 
-// markIfDue ends a batch. Progress alone waits for other output or a heartbeat, unless the client needs it.
-// Every batch postpones the heartbeat, so a run of batches without output needs marks too.
+// markIfDue ends a batch. Progress alone waits for other output, a heartbeat or markInterval, unless the client needs it.
 func (s *sender) markIfDue() {
 	x := s.exact
 	advanced := x.Read-x.told.Read >= markBytes || x.Stored-x.told.Stored >= markBytes

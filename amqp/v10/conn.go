@@ -48,11 +48,12 @@ func speak(c *endpoint.Conn, opts *endpoint.Options, begins phase) endpoint.Prot
 	out.receivedTime = opts.ReceivedTime
 	out.traced = c.Traced()
 	return endpoint.Protocol{
-		Name:     "AMQP 1-0",
-		Receiver: r,
-		Sender:   out,
-		Intake:   &r.intake,
-		Joined:   r.joined,
+		Name:         "AMQP 1-0",
+		Receiver:     r,
+		Sender:       out,
+		Intake:       &r.intake,
+		Joined:       r.joined,
+		DeniesCredit: func() bool { return r.blocked && r.publishes },
 		Close: func(e *session.Error) any {
 			return closeNotice{&wire.Close{Error: wire.Append(nil, errorOf(refusal(e)))}}
 		},
