@@ -196,6 +196,20 @@ func (x *Exact) attach(ctx context.Context) error {
 	return why
 }
 
+// retriesAuthorization ends a resumed connection whose authorization service has just failed, and reports whether it has.
+// The resume has lost the cached permissions, with which a direct connection would continue. Nothing more is
+// submitted, so the client sends the same input again.
+func (s *Session) retriesAuthorization() bool {
+	if s.exact == nil || !s.exact.Resumes || s.access == nil {
+		return false
+	}
+	err := s.access.Remote().RecentFailure()
+	if err != nil && s.err == nil {
+		s.err = unavailable(err)
+	}
+	return err != nil
+}
+
 // admitChannel passes a resumed channel and its consumers through the guard.
 func (x *Exact) admitChannel(h *core.ResumedChannel) *Error {
 	s := x.session

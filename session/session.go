@@ -324,6 +324,9 @@ func (s *Session) reportDenial(text string) {
 
 // refuse encodes a refusal in a command's place.
 func (s *Session) refuse(channel uint16, kind entry.Kind, code core.Code, text string) {
+	if code == core.CodeAccessRefused && s.retriesAuthorization() {
+		return
+	}
 	s.catchUp()
 	if code != core.CodePreconditionFailed && code != core.CodeNotFound && code != core.CodeResourceError {
 		s.reportDenial(text)

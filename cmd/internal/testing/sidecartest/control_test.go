@@ -354,3 +354,9 @@ func TestALatePromotionGetsThePublishesOfReplacedConnections(t *testing.T) {
 	compareUnder(t, fault{"application", "stranger", 8 * time.Second, time.Second}, fault{"site", "stranger", 9 * time.Second, time.Minute},
 		fault{"login", "silent", 7 * time.Second, 8 * time.Second})
 }
+
+func TestAResumedConnectionWaitsForItsAuthorizationService(t *testing.T) {
+	const lasts = 8 * time.Second
+	compareUnder(t, fault{"login", "dead", 8 * time.Second, lasts}, fault{"dns", "slow", 5 * time.Second, lasts},
+		fault{"application", "slow", 2 * time.Second, lasts})
+}
