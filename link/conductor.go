@@ -10,10 +10,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/google/uuid"
-
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/internal/panics"
+	"github.com/understudy-mq/understudy/internal/switchid"
 	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/link/wire"
 )
@@ -185,7 +184,7 @@ func (c *Conductor) primary(system uint64, first Standing) (SourceNode, bool) {
 // follow accepts a switchover once the primary has fenced every group for it, and then promotes the
 // system group.
 func (c *Conductor) follow(groups []uint64, first Standing) {
-	id := first.Fence
+	id := c.ownFence(first)
 	if id == "" || !first.Leads || (first.Cancelled && first.Switch == id) {
 		return
 	}
@@ -199,6 +198,15 @@ func (c *Conductor) follow(groups []uint64, first Standing) {
 		return
 	}
 	c.propose(groups[0], c.promotion(first, id))
+}
+
+// ownFence returns the switchover for which the primary is fenced, or "" if that is another standby's. Every standby
+// replays the fence, so all of them would otherwise promote themselves.
+func (c *Conductor) ownFence(first Standing) string {
+	if switchid.Excludes(first.Fence, c.cluster.ID()) {
+		return ""
+	}
+	return first.Fence
 }
 
 // complete promotes the data groups that this node leads, after the system group's promotion.
@@ -301,12 +309,15 @@ func (c *Conductor) allPromoted() bool {
 // primary does not answer or ctx ends first, the switchover is cancelled where that is still
 // possible. The errors include ErrNoStandby, and ErrCancelled with the reason.
 func (c *Conductor) Switchover(ctx context.Context, drain time.Duration) error {
-	id := uuid.NewString()
+	id := ""
 	last := time.Time{}
 	begun := c.now()
 	heard := false
 	var lastErr error
 	err := c.promote(ctx, func(first Standing) error {
+		if id == "" { // a cluster that is still forming has no id of its own
+			id = switchid.New(c.cluster.ID())
+		}
 		if first.Cancelled && first.Switch == id {
 			return ErrCancelled
 		}
@@ -323,7 +334,7 @@ func (c *Conductor) Switchover(ctx context.Context, drain time.Duration) error {
 		return errNotYet // Conductor.follow promotes once the primary's fences are replayed
 	})
 	switch {
-	case err == nil || errors.Is(err, ErrNoStandby) || errors.Is(err, ErrCancelled):
+	case err == nil || id == "" || errors.Is(err, ErrNoStandby) || errors.Is(err, ErrCancelled):
 		return err
 	case lastErr == nil:
 		lastErr = errors.New("it did not finish in time")
@@ -338,6 +349,9 @@ func (c *Conductor) Switchover(ctx context.Context, drain time.Duration) error {
 // for it, and the primary resumes service. An error means that the promotion has happened or may
 // still happen.
 func (c *Conductor) Cancel(id string) error {
+	if switchid.Excludes(id, c.cluster.ID()) { // the primary would serve again, while the other standby promotes itself
+		return errors.New("this switchover belongs to another standby: cancel it there")
+	}
 	err := c.cancel(id, errors.New("an operator cancelled it"))
 	switch {
 	case errors.Is(err, ErrCancelled):
@@ -456,7 +470,7 @@ func (c *Conductor) finishFencing(ctx context.Context) {
 	seen := ""
 	for ; ctx.Err() == nil; task.Sleep(ctx, fencePause) {
 		first := c.cluster.Standing(c.cluster.Groups()[0])
-		open := first.Role == Standby && first.Fence != "" && first.Switch != first.Fence // neither accepted nor cancelled
+		open := first.Role == Standby && c.ownFence(first) != "" && first.Switch != first.Fence // neither accepted nor cancelled
 		if open && first.Leads && first.Fence == seen {
 			d := wire.Drain{Standby: c.cluster.ID(), Cluster: first.Source, Switch: first.Fence, Hosts: c.cluster.Hosts()}
 			if err := c.drain(ctx, d); err != nil {

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/understudy-mq/understudy/internal/facts"
+	"github.com/understudy-mq/understudy/internal/switchid"
 )
 
 func TestAGroupIsAttachedByItsLeaderToAKnownPrimary(t *testing.T) {
@@ -43,6 +44,14 @@ func TestASwitchoverPromotesOnlyAfterEveryFenceAndTheAcceptance(t *testing.T) {
 		"accepted=x conduct wait=1s":        "#Accept=0 #switch=0",
 		"promoted conduct wait=1s":          "#Accept=0 #switch=0",
 		"fence= accepted=y conduct wait=1s": "#Accept=0 #switch=0",
+	})
+}
+
+func TestAnotherStandbysSwitchoverIsNeitherAcceptedNorContinuedNorCancelled(t *testing.T) {
+	id := switchid.New("another standby")
+	decide(t, "commits fence="+id+" % wait=2s", "Accept Promote Cancel switch undo", facts.Table{
+		"conduct":      "",
+		"cancel=" + id: "(this switchover belongs to another standby: cancel it...)",
 	})
 }
 

@@ -440,6 +440,13 @@ const (
 	ExactResume Gate = 6
 )
 
+// The changes of feature level 7 that concern standbys.
+const (
+	// Before: a standby promotes itself for every switchover whose fences it replays.
+	// After: it does so only for its own.
+	TargetedFences Gate = 7
+)
+
 // The changes of feature level 7 that concern exact sessions.
 const (
 	// Before: entry.AttachLeased is ignored, so an exact session has one timer, and no name.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/internal/feature"
+	"github.com/understudy-mq/understudy/internal/switchid"
 	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/link/wire"
 	"github.com/understudy-mq/understudy/replication"
@@ -44,6 +45,10 @@ func (s *Server) read(w http.ResponseWriter, r *http.Request) {
 	if !s.decode(w, r, &q) || !s.checkReader(w, r, q.Reader, q.Standby) {
 		return
 	}
+	if s.mistakesFence(q) {
+		s.refuse(w, r, http.StatusConflict, "this cluster is switching over to another standby")
+		return
+	}
 	log := s.o.CurrentLogs()[q.After.Group]
 	if log == nil {
 		s.refuse(w, r, http.StatusConflict, "this cluster has no such Raft group: both clusters need the same --groups")
@@ -59,6 +64,11 @@ func (s *Server) read(w http.ResponseWriter, r *http.Request) {
 	s.await(r.Context(), log, q)
 	s.answered(q)
 	s.answer(w, log, q)
+}
+
+// mistakesFence reports whether a standby of an older release would promote itself for another standby's switchover.
+func (s *Server) mistakesFence(q wire.ReadRequest) bool {
+	return !feature.TargetedFences.In(q.Level) && !wire.IsBackup(q.Reader) && switchid.Excludes(s.o.Identity().Switch, q.Standby)
 }
 
 // acknowledges reports whether a request for entries also acknowledges the earlier ones, which

@@ -47,6 +47,8 @@ type Identity struct {
 	Former     string // the cluster in whose place this one was promoted
 	Role       string // primary, standby, promoted
 	Fenced     bool
+	// Switch is the switchover for which the cluster drains or is fenced, or "".
+	Switch string
 	// Joining is set until the node has received its cluster's state. Only Cluster is valid meanwhile.
 	Joining bool
 }

@@ -5,9 +5,11 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/link/source"
 	"github.com/understudy-mq/understudy/link/wire"
@@ -140,4 +142,28 @@ func TestOfTwoSwitchesTheOneThatHasFencedTheSystemGroupFencesTheOthers(t *testin
 			t.Errorf("it says of the switch: %+v", s)
 		}
 	})
+}
+
+func TestOnlyOneOfTwoStandbysTakesOver(t *testing.T) {
+	for _, command := range []string{"switchover", "promote"} {
+		t.Run(command, func(t *testing.T) {
+			simulate(t, func(t *testing.T) {
+				from, to := pair(t)
+				_, third := pair(t)
+				third.LinkSource = from.Link
+				n, chosen, other := start(t, from), start(t, to), start(t, third)
+				ready(t, n, chosen, other)
+				follows(t, n, chosen)
+				follows(t, n, other)
+				nodetest.Call(t, chosen, "POST", "/api/link/"+command, "{}", 200)
+				time.Sleep(5 * time.Second)
+				nodetest.Call(t, other, "POST", "/api/link/switchover", "{}", 409)
+				nodetest.Call(t, other, "POST", "/api/link/promote", "", 409)
+				if !other.groups.IsStandby() || !other.site.Facts().PassedOver || !n.groups.Fenced() {
+					t.Errorf("the other standby: %+v", other.site.Link())
+				}
+				nodetest.Call(t, other, "POST", "/api/link/promote?force=true", "", 200)
+			})
+		})
+	}
 }

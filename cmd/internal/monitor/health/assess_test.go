@@ -355,6 +355,7 @@ var states = append(placementStates, []state{
 	{"primary-unhealthy!", "its no-leader", changes{asStandby, behind, alert(api.ProblemNoLeader)}},
 	{"primary-unhealthy", "its node-silent", changes{asStandby, alert(api.ProblemNoLeader, api.ProblemNodeSilent)}},
 	{"confirms-blocked!", "On the primary: Its remedy.", changes{asStandby, behind, alert(api.ProblemConfirmsBlocked)}},
+	{"link-halted", "handed over to another standby", changes{asStandby, func(f *Facts) { f.Link.PassedOver = true }}},
 	{"confirms-degraded", "The primary reports", changes{asStandby, behind, alert(api.ProblemConfirmsDegraded)}},
 }...)
 

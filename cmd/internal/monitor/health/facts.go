@@ -205,6 +205,8 @@ type Link struct {
 	Primary   string // cluster id
 	Sources   []Source
 	Followers []api.LinkGroup
+	// PassedOver is set if the primary is fenced in favour of another standby.
+	PassedOver bool
 }
 
 // Policy says whether a vhost's publisher confirms should wait for a standby, and whether they do

@@ -45,7 +45,7 @@ func (l *Link) halted() *api.LinkGroup {
 // loss returns at most how many seconds' worth of confirmed messages a failover would lose, or nil
 // if that is not known.
 func (l *Link) loss() (seconds *float64) {
-	if l.Divergence.Found() {
+	if l.Divergence.Found() || l.PassedOver {
 		return nil
 	}
 	if a := l.Automatic; a != nil && a.Protected && len(a.LossyVhosts) == 0 && l.heardWithin(a.AfterSeconds) {
@@ -79,7 +79,7 @@ func (l *Link) standbyState() api.Replication {
 		s.LagEntries += g.LagEntries
 	}
 	switch {
-	case l.halted() != nil, l.Divergence.Found():
+	case l.halted() != nil, l.Divergence.Found(), l.PassedOver:
 		s.State = api.ReplicationHalted
 	case !l.connected() && l.refusing() != nil:
 		s.State = api.ReplicationRefused
@@ -156,6 +156,11 @@ func (l *Link) haltedReplication() api.Problem {
 		ID: api.ProblemLinkHalted, Severity: api.Critical, What: "Replication has halted on ",
 		Why:    sentence("The reason: " + DescribeLoss(l.Ahead, l.Divergence)),
 		Remedy: "Give the standby a new initial snapshot: " + newSnapshotRemedy,
+	}
+	if l.PassedOver {
+		p.Why = "The primary has handed over to another standby, whose messages this one does not receive."
+		p.Remedy = "Once that site serves, set this one up as its standby, with empty data directories. Keep the old ones until it has caught up."
+		return p
 	}
 	g := l.halted()
 	if g != nil {

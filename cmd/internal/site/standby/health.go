@@ -62,6 +62,7 @@ func (s *Site) Facts() health.Link {
 // addPrimary adds what a standby knows about its primary to the input of the health checks.
 func (s *Site) addPrimary(l *health.Link) {
 	l.Primary, l.Followers = s.groups.Link(groups.System).Source, s.linkGroups()
+	l.PassedOver = s.passedOver()
 	if s.follow == nil {
 		return
 	}

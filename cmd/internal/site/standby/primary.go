@@ -73,6 +73,7 @@ func (s *Site) Identity() source.Identity {
 		Former:     state.Source,
 		Role:       state.Role.String(),
 		Fenced:     s.groups.Fenced(),
+		Switch:     state.Fence.Switch,
 		Joining:    applied == 0,
 	}
 	if s.groups.IsStandby() { // also while it is waiting to become one

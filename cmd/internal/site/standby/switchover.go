@@ -106,7 +106,7 @@ func (h *switchover) fits(d wire.Drain) error {
 			return fmt.Errorf("%w: cluster %s has already been promoted in its place", source.ErrConflict, by.Cluster)
 		}
 	}
-	return nil
+	return checkTarget(d, h.s.groups.Node().Holds(), h.s.groups.Level(groups.System))
 }
 
 func (h *switchover) length(d wire.Drain) time.Duration {

@@ -68,6 +68,9 @@ func (t *takeover) state() (running bool, err error) {
 
 // Promote makes the standby a primary, and returns once it serves.
 func (s *Site) Promote(ctx context.Context) (api.Promotion, error) {
+	if s.passedOver() {
+		return api.Promotion{}, errPassedOver
+	}
 	if err := s.failover.MayPromote(ctx); err != nil {
 		return api.Promotion{}, err
 	}
@@ -83,6 +86,9 @@ func (s *Site) promoteStandby(ctx context.Context) (api.Promotion, error) {
 
 // Switchover drains and fences the primary, then promotes this cluster, and returns once it serves.
 func (s *Site) Switchover(ctx context.Context, planned api.Switchover) (api.Promotion, error) {
+	if s.passedOver() {
+		return api.Promotion{}, errPassedOver
+	}
 	if standby, d := s.divergence(); d.Found() && s.groups.IsStandby() {
 		return api.Promotion{}, api.Conflict{Err: errors.New(health.DescribeLoss(standby, d) + ". See `understudy problems`")}
 	}

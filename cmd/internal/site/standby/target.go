@@ -1,0 +1,48 @@
+package standby
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/monitor/health"
+	"github.com/understudy-mq/understudy/internal/feature"
+	"github.com/understudy-mq/understudy/internal/switchid"
+	"github.com/understudy-mq/understudy/link/source"
+	"github.com/understudy-mq/understudy/link/wire"
+	"github.com/understudy-mq/understudy/replication"
+)
+
+// This file keeps a second standby from becoming a second primary.
+
+// checkTarget returns an error if a request could promote another standby than its own, or lift another standby's fence.
+// level is the cluster's feature level.
+func checkTarget(d wire.Drain, holds []replication.Hold, level uint64) error {
+	if switchid.Excludes(d.Switch, d.Standby) {
+		return fmt.Errorf("%w: this switchover belongs to another standby", source.ErrConflict)
+	}
+	if d.Cancelled {
+		return nil
+	}
+	for _, h := range holds {
+		other := kindOf(h.Name) == health.KindStandby && h.Name != ReaderName(d.Standby) && h.State != replication.HoldLost
+		// An older standby takes every fence for its own, unless the log is too new for it.
+		respects := switchid.HasTarget(d.Switch) && feature.TargetedFences.In(max(h.Level, level))
+		if other && !respects {
+			return fmt.Errorf("%w: the switchover would also promote %s. Upgrade all standbys first. "+
+				"If that standby is permanently gone, run at the primary: understudy standby forget %[2]s", source.ErrConflict, h.Name)
+		}
+	}
+	return nil
+}
+
+// passedOver reports whether this standby's primary is fenced in favour of another standby.
+func (s *Site) passedOver() bool {
+	fence, own := s.groups.Link(groups.System).SourceFence, s.o.Node.ClusterID()
+	replaced := fence.By.Number > 0 && fence.By.Cluster != own
+	return s.groups.IsStandby() && fence.Fenced && (replaced || switchid.Excludes(fence.Switch, own))
+}
+
+var errPassedOver = api.Conflict{Err: errors.New("the primary has handed over to another standby, which may be serving clients. " +
+	"Only if that site is permanently lost, run: understudy standby promote --force")}
