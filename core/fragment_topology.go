@@ -79,7 +79,7 @@ func (m *Machine) applyToFragment(cmd entry.Command) bool {
 	switch x := cmd.(type) {
 	case *entry.FragmentCreate:
 		m.applyVhostCreate(&x.VhostCreate, x.Fragments)
-		m.regateGuarded(entry.KindVhostCreate)
+		m.refreshModes(entry.KindVhostCreate)
 	case *entry.TopologyProbe:
 		m.applyTopologyProbe(x)
 	case *entry.TopologyRequest:

@@ -41,6 +41,7 @@ var tails = []string{".Granted", ".Given", ".Crashed", ".Waited", ".Annotations.
 	".Bookmarks.Offset", ".Bookmarks.NotBefore",
 	".Answered", ".LastQueue", ".Inherited", ".Origin.Group", ".Origin.Generation", ".Origin.Sessions", ".Origin.Inherited",
 	".DelaysResume", ".LettersResume", ".LettersMultiply", ".NextTurn",
+	".ClusterMode", ".ModeAsOf",
 	".Scheduled", ".Pending.Due",
 	".LastResume", ".Topology", ".InheritedTopology", ".Stub",
 	".WatchesStalls", ".Downtime", ".Stopped", ".Lag", ".LagCounted", ".LagEnds", ".WaitingClients",
@@ -253,4 +254,10 @@ func sample(v reflect.Value, i int, yes bool) {
 	default:
 		panic("a row has a field of kind " + v.Kind().String())
 	}
+}
+
+func TestTheReplicationModeLooksAsItsFormatSays(t *testing.T) {
+	c := rowCoder{encoding: true}
+	(&headerRow{ClusterMode: "table", ModeAsOf: 300}).code(&c)
+	golden.Check(t, "testdata/mode.golden", fmt.Sprintf("%x\n", c.buf))
 }

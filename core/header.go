@@ -33,6 +33,9 @@ type headerRow struct {
 	Topology, InheritedTopology uint32
 
 	WatchesStalls bool // see entry.WatchStalls
+
+	ClusterMode string // the cluster's replication mode, from entry.ReplicationMode
+	ModeAsOf    int64
 }
 
 type header struct {
@@ -50,7 +53,8 @@ func (h *headerRow) code(c *rowCoder) {
 	c.u64(&h.Generation)
 	c.u64(&h.Chunks)
 	c.u64(&h.Level)
-	forLeases := h.LastResume != 0 || h.Topology != 0 || h.InheritedTopology != 0
+	hasMode := h.ClusterMode != "" || h.ModeAsOf != 0
+	forLeases := h.LastResume != 0 || h.Topology != 0 || h.InheritedTopology != 0 || hasMode
 	hasRules := h.Rules != entry.QuorumRules{} || h.Inherited != 0 || forLeases
 	hasQuotas := h.Quotas != entry.Quotas{} || hasRules
 	if c.tail(h.Predates || h.Relaxes || h.Overdrawn || h.Tagged || h.WatchesStalls || h.Timeout != 0 || hasQuotas) {
@@ -73,6 +77,10 @@ func (h *headerRow) code(c *rowCoder) {
 		c.i64(&h.LastResume)
 		c.u32(&h.Topology)
 		c.u32(&h.InheritedTopology)
+	}
+	if c.tail(hasMode) {
+		c.str(&h.ClusterMode)
+		c.i64(&h.ModeAsOf)
 	}
 }
 

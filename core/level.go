@@ -40,6 +40,9 @@ func (m *Machine) applyLevelRaise(x *entry.LevelRaise) {
 	m.header.Level = uint64(x.Level)
 	m.touch(&m.header)
 	m.nameDeployment()
+	if m.has(feature.ClusterReplicationMode) && !m.replaying && len(m.Confirms()) > 0 { // a displaced policy may apply now
+		m.linked(x.Kind(), "")
+	}
 	for _, v := range m.vhosts {
 		if !v.Deleted {
 			m.reinterpret(v, from)

@@ -93,6 +93,10 @@ var gateProbes = map[string]func(*testing.T, *coretest.Driver) any{
 	"readers of reports need a tag": func(_ *testing.T, d *coretest.Driver) any { return d.Machine.TagsReportReaders() },
 	"fingerprint":                   func(_ *testing.T, d *coretest.Driver) any { return d.Machine.Fingerprint() },
 	"number of policies":            func(_ *testing.T, d *coretest.Driver) any { return len(d.Machine.Policies("/")) },
+	"confirms wait by the mode of the cluster": func(_ *testing.T, d *coretest.Driver) any {
+		d.Control(clusterMode(1, "link-confirm", "sync"))
+		return len(d.Machine.Confirms()) > 0
+	},
 	"confirms wait after another vhost gets a policy": func(_ *testing.T, d *coretest.Driver) any {
 		own, other := confirmPolicy("p", ".*", "link-confirm", "sync"), confirmPolicy("p", ".*", "link-confirm", "async")
 		other.Vhost = "neighbour"

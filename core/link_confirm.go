@@ -45,14 +45,19 @@ type Confirm struct {
 const defaultMaxLag = 5000
 
 // Confirms lists the vhosts whose confirms wait for a standby in some way. Under automatic failover
-// it returns GuardedConfirms.
+// it returns GuardedConfirms. Otherwise, if the cluster's mode makes confirms wait, the list begins with that mode
+// for the vhost "". So a group waits for the standby before it gets its first vhost.
 func (m *Machine) Confirms() []Confirm {
 	if m.link.Guard.On() {
 		return m.GuardedConfirms()
 	}
 	var list []Confirm
+	cluster := m.clusterMode()
+	if m.clusterWaits() {
+		list = append(list, modeSources{cluster}.confirm(""))
+	}
 	for _, v := range m.vhosts {
-		if c := v.confirm(); c.Mode != ConfirmAsync && m.vhost[v.Name] == v {
+		if c := v.modeSources(cluster).confirm(v.Name); c.Mode != ConfirmAsync && m.vhost[v.Name] == v {
 			list = append(list, c)
 		}
 	}
@@ -89,24 +94,16 @@ func (m *Machine) StreamVhost(stream uint64) string {
 // since the machine was loaded.
 func (m *Machine) Applying() uint64 { return m.index }
 
-// confirm returns the vhost's confirm settings. Keys of an operator policy override those of a
-// policy.
-func (v *vhost) confirm() Confirm {
-	c := Confirm{Vhost: v.Name, MaxLag: defaultMaxLag, Degrade: none}
-	own, operator := v.ownPolicies()
-	get := func(key string) (any, bool) {
-		if value, ok := operator.table().Get(key); ok {
-			return value, true
-		}
-		return own.table().Get(key)
-	}
-	if value, ok := get(policyConfirm); ok {
+// confirm returns a vhost's confirm settings.
+func (s modeSources) confirm(vhost string) Confirm {
+	c := Confirm{Vhost: vhost, MaxLag: defaultMaxLag, Degrade: none}
+	if value, ok := s.get(policyConfirm); ok {
 		c.Mode, _ = confirmMode(value)
 	}
-	if value, ok := get(policyMaxLag); ok {
+	if value, ok := s.get(policyMaxLag); ok {
 		c.MaxLag, _ = duration(value)
 	}
-	if value, ok := get(policyOnLoss); ok {
+	if value, ok := s.get(policyOnLoss); ok {
 		c.Degrade, _ = onLoss(value)
 	}
 	return c
@@ -181,7 +178,10 @@ func checkConfirm(t message.Table) error {
 // regateChanged is regate for a policy of v that has changed. A group has one gate, which stays as it
 // is while the confirms of another vhost depend on it.
 func (m *Machine) regateChanged(v *vhost, p *policy, cmd entry.Kind) {
-	isOther := func(c Confirm) bool { return c.Vhost != v.Name }
+	// A policy without link-confirm can still change the other keys of the mode.
+	_, setsMode := p.table().Get(policyConfirm)
+	keepsMode := !setsMode && m.has(feature.ClusterReplicationMode)
+	isOther := func(c Confirm) bool { return c.Vhost != v.Name || keepsMode }
 	if p.ApplyTo == "vhost" && !m.replaying && m.has(feature.SharedGate) && slices.ContainsFunc(m.Confirms(), isOther) {
 		m.linked(cmd, "")
 		return
@@ -192,7 +192,7 @@ func (m *Machine) regateChanged(v *vhost, p *policy, cmd entry.Kind) {
 // regate lets confirms stop waiting for the standby when a policy with link-confirm changes. The
 // new mode takes effect when a standby next catches up.
 func (m *Machine) regate(p *policy, cmd entry.Kind) {
-	if p != nil && p.ApplyTo == "vhost" && m.regateGuarded(cmd) {
+	if p != nil && p.ApplyTo == "vhost" && m.refreshModes(cmd) {
 		return
 	}
 	if _, ok := p.table().Get(policyConfirm); !ok || p.ApplyTo != "vhost" || m.replaying {

@@ -104,39 +104,33 @@ func (m *Machine) applyLinkGuard(x *entry.LinkGuard) {
 // is sync. A policy of async is the operator's consent to loss, and acts as bounded. A Degrade of 0
 // stands for failover's default.
 func (m *Machine) GuardedConfirms() (list []Confirm) {
+	cluster := m.clusterMode()
 	for _, v := range m.vhosts {
 		if m.vhost[v.Name] == v {
-			list = append(list, v.guardedConfirm())
+			list = append(list, v.modeSources(cluster).guardedConfirm(v.Name))
 		}
 	}
 	return list
 }
 
-func (v *vhost) guardedConfirm() Confirm {
-	c := v.confirm()
+func (s modeSources) guardedConfirm(vhost string) Confirm {
+	c := s.confirm(vhost)
 	if c.Mode != ConfirmAsync {
 		return c
 	}
-	if c.Mode = ConfirmSync; v.policyHas(policyConfirm) {
+	if c.Mode = ConfirmSync; s.has(policyConfirm) {
 		c.Mode = ConfirmBounded
 	}
-	if !v.policyHas(policyOnLoss) {
+	if !s.has(policyOnLoss) {
 		c.Degrade = 0
 	}
 	return c
 }
 
-func (v *vhost) policyHas(key string) bool {
-	own, operator := v.ownPolicies()
-	_, inOwn := own.table().Get(key)
-	_, inOperator := operator.table().Get(key)
-	return inOwn || inOperator
-}
-
-// regateGuarded reports whether automatic failover is on, and if so makes the nodes read the
-// vhosts' confirm modes again. It does not change the gate's state, which failover controls.
-func (m *Machine) regateGuarded(cmd entry.Kind) bool {
-	on := !m.replaying && m.link.Guard.On()
+// refreshModes reports whether automatic failover or the cluster's mode makes confirms wait, and if so makes the nodes
+// read the vhosts' modes again. No policy may then change the gate's state.
+func (m *Machine) refreshModes(cmd entry.Kind) bool {
+	on := !m.replaying && (m.link.Guard.On() || m.clusterWaits())
 	if on {
 		m.linked(cmd, "")
 	}

@@ -424,6 +424,8 @@ func (m *Machine) apply(cmd entry.Command) {
 		m.applySyncPoint()
 	case *entry.ConsumerTimeout:
 		m.applyConsumerTimeout(x)
+	case *entry.ReplicationMode:
+		m.applyReplicationMode(x)
 	case *entry.QuorumRules:
 		m.applyQuorumRules(x)
 	case *entry.Quotas:
@@ -438,7 +440,7 @@ func (m *Machine) apply(cmd entry.Command) {
 		m.applyClusterInit(x)
 	case *entry.VhostCreate:
 		m.applyVhostCreate(x, "")
-		m.regateGuarded(x.Kind())
+		m.refreshModes(x.Kind())
 	case *entry.VhostDelete:
 		m.applyVhostDelete(x)
 	case *entry.VhostLimit:

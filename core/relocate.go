@@ -255,9 +255,10 @@ func (m *Machine) Copies(id string) (list []CopyInfo) {
 		if !wanted || v.Deleted || v.restoring() {
 			continue
 		}
+		mode := v.modeSources(m.clusterMode()).confirm(v.Name).Mode
 		x := CopyInfo{
 			CopyKey: entry.CopyKey{ID: v.ID, Copy: v.Copy}, Vhost: v.Vhost, Move: v.MoveOf, Phase: v.Phase, Still: v.still(),
-			Sync: v.confirm().Mode == ConfirmSync, Messages: v.ready + v.unacked + uint64(v.delayed.len()), Unacknowledged: v.unacked,
+			Sync: mode == ConfirmSync, Messages: v.ready + v.unacked + uint64(v.delayed.len()), Unacknowledged: v.unacked,
 			Imported: v.Imported, Bindings: len(v.bindings), StagedBytes: v.Staged, Broken: v.Imported.Section == sectionBroken,
 			Fragments: v.Fragments,
 		}

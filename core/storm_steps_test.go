@@ -142,6 +142,9 @@ func (x *storm) leader() {
 		x.control(&entry.WatchStalls{})
 	}
 	toBack := term&6 != 0 && !x.extended // a renumbered message keeps only the side tables that its history has
+	if term&0xc00 == 0 {
+		x.control(clusterMode(int64(term>>12&7), "link-confirm", core.ConfirmMode(term>>15%3).String()))
+	}
 	x.control(&entry.QuorumRules{
 		NackCounts: term&1 != 0, RequeueToBack: toBack, HasLimit: term&24 != 0, Limit: int64(term>>5&1)*2 - 1,
 		TimeoutReleases: term&64 != 0,

@@ -22,7 +22,7 @@ const promoteTimeout = 3 * time.Minute
 
 func standbyCommand() *cobra.Command {
 	return group("standby", "Set up, test and promote a standby cluster at another site",
-		replicationStatusCommand(), inviteCommand(), linkPlan(), drillCommand(), promoteCommand(),
+		replicationStatusCommand(), inviteCommand(), modeCommand(), linkPlan(), drillCommand(), promoteCommand(),
 		switchoverCommand(), cancelSwitchover(), rejoinCommand(), lostTailCommand(),
 		removeStandbyCommand(), alias("delete", forgetCommand()))
 }
@@ -174,6 +174,7 @@ func linkStatus(c *client, _ []string) error {
 		fmt.Fprintln(c.out, "no standby has connected since this node started, and no log is retained for one")
 	}
 	printReplication(c, &s)
+	c.printModes()
 	c.printVerdict(&s)
 	if !c.verbose {
 		return replicationSummary(c, &l)
@@ -263,6 +264,7 @@ func linkPlan() *cobra.Command {
 			}
 			c.printFailover(p.Failover)
 			printPlan(c, &p)
+			c.printModes()
 			c.printVerdict(&s)
 			if !c.verbose {
 				return lossSummary(c, &p)

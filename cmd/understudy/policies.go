@@ -2,6 +2,7 @@ package main
 
 import (
 	"encoding/json"
+	"fmt"
 	"net/url"
 
 	"github.com/spf13/cobra"
@@ -77,7 +78,11 @@ func setPolicy() *cobra.Command {
 		if err := parseObject("DEFINITION", args[2], `'{"max-length":1000}'`, &p.Definition); err != nil {
 			return err
 		}
-		return c.Put(path(args[0]), p)
+		err := c.Put(path(args[0]), p)
+		if _, setsMode := p.Definition["link-confirm"]; err == nil && setsMode {
+			fmt.Fprintln(c.Progress, "This policy applies only to the vhost of --vhost. For all vhosts, use: understudy standby mode")
+		}
+		return err
 	})
 	cmd.Long = `Create or replace a policy. PATTERN is a regular expression for the names of queues and exchanges.
 DEFINITION is a JSON object such as {"max-length":1000,"overflow":"reject-publish"}. For each name,
@@ -88,8 +93,8 @@ With --apply-to connections, PATTERN matches connection names and DEFINITION giv
 named sessions: {"session":"connection-name","session-expiry":120}. The other keys are session-user
 (a pattern), session-inflight, session-dedup and session-dedup-headers.
 
-With --apply-to vhost, PATTERN matches vhost names and DEFINITION sets whether confirms wait for a
-standby: {"link-confirm":"sync","link-on-loss":"degrade(30s)"}.`
+With --apply-to vhost, PATTERN must match the name of --vhost, and DEFINITION overrides that one vhost's
+replication mode (understudy standby mode): {"link-confirm":"sync","link-on-loss":"degrade(30s)"}.`
 	cmd.Flags().StringVar(&apply, "apply-to", "all", "what the policy applies to: all, queues, classic_queues, quorum_queues, exchanges, connections or vhost")
 	cmd.Flags().Int64Var(&rank, "priority", 0, "if several policies match, the one with the highest priority applies")
 	path = policyFlags(cmd, "/")

@@ -414,6 +414,7 @@ var makers = [256]func() Command{
 	KindLetterRead:           func() Command { return new(LetterRead) },
 	KindRetainedRead:         func() Command { return new(RetainedRead) },
 	KindRetainedDelete:       func() Command { return new(RetainedDelete) },
+	KindReplicationMode:      func() Command { return new(ReplicationMode) },
 	KindQuorumRules:          func() Command { return new(QuorumRules) },
 	KindQuotas:               func() Command { return new(Quotas) },
 	KindAttachWill:           func() Command { return new(AttachWill) },

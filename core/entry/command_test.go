@@ -37,7 +37,7 @@ func known() []Kind {
 		{KindAttachLeased, KindReinstate + 1},
 		{KindConsumerTimeout, KindConsumerTimeout + 1},
 		{KindWatchStalls, KindWaiting + 1},
-		{KindQuorumRules, KindQuorumRules + 1},
+		{KindQuorumRules, KindReplicationMode + 1},
 		{KindSubscriberOpen, KindSubscriberSent + 1},
 		{KindRetainedRead, KindAttachWill + 1},
 		{KindSyncPoint, KindSyncPoint + 1},

@@ -121,13 +121,13 @@ groups:
         for: 10s
         annotations:
           summary: "Publisher confirms wait for a standby that does not keep up"
-          remedy: "Restore replication, or delete the link-confirm policy."
+          remedy: "Restore replication, or change the mode that understudy standby mode shows."
 
       - alert: UnderstudyConfirmsDegraded
         expr: max by (cluster_id, problem, severity, nodes) (understudy_problem{problem="confirms-degraded"})
         for: 30s
         annotations:
-          summary: "A failover can lose confirmed messages despite the link-confirm policy"
+          summary: "A failover can lose confirmed messages despite the replication mode"
           remedy: "Restore replication."
 
       - alert: UnderstudyNotProtected

@@ -445,6 +445,10 @@ const (
 	// Before: a standby promotes itself for every switchover whose fences it replays.
 	// After: it does so only for its own.
 	TargetedFences Gate = 7
+
+	// Before: entry.ReplicationMode is ignored, and any policy of a higher priority displaces one with link-confirm.
+	// After: the cluster has a replication mode, and only a policy with link-confirm changes a vhost's.
+	ClusterReplicationMode Gate = 7
 )
 
 // The changes of feature level 7 that concern exact sessions.

@@ -160,7 +160,7 @@ func (g *group) slow(slow map[string]string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for _, c := range g.confirms {
-		if g.behind[c.Vhost] {
+		if g.behind[c.Vhost] && c.Vhost != unknownVhost {
 			slow[c.Vhost] = fmt.Sprintf("%s is more than %v behind (link-max-lag)",
 				g.link.ConfirmsFor, time.Duration(c.MaxLag)*time.Millisecond)
 		}

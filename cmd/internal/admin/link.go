@@ -25,6 +25,8 @@ type Link interface {
 	Cancel(ctx context.Context) error
 	// Promotion returns the report of this cluster's promotion, or false if there was none.
 	Promotion() (api.Promotion, bool)
+	// Modes returns the replication mode of every vhost.
+	Modes(ctx context.Context) []api.VhostMode
 	// HasPublish returns whether this cluster has also accepted a publish that the former primary did
 	// not replicate: api.Yes, api.No or api.Unknown.
 	HasPublish(api.LostPublish) string
@@ -34,6 +36,7 @@ func (h *Handler) linkRoutes() router {
 	return router{
 		{"GET", "/api/link", h.monitors(func(w http.ResponseWriter, _ *http.Request) { answer(w, http.StatusOK, h.o.Link.Link()) })},
 		{"GET", "/api/link/plan", h.monitors(h.linkPlan)},
+		{"GET", "/api/link/modes", h.monitors(h.linkModes)},
 		{"POST", "/api/link/drill", h.administrators(h.beginDrill)},
 		{"GET", "/api/link/drill", h.monitors(h.drill)},
 		{"GET", "/api/link/drill/report", h.monitors(h.drillReport)},
@@ -46,6 +49,10 @@ func (h *Handler) linkRoutes() router {
 		{"DELETE", "/api/link/switchover", h.administrators(h.cancelSwitchover)},
 		{"DELETE", "/api/link/readers/{name}", h.administrators(h.forgetReader)},
 	}
+}
+
+func (h *Handler) linkModes(w http.ResponseWriter, r *http.Request) {
+	answer(w, http.StatusOK, h.o.Link.Modes(r.Context()))
 }
 
 // linkPlan serves the report on whether this standby can be promoted now. The report calls the

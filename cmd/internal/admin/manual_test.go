@@ -76,6 +76,7 @@ var purposes = map[string]string{
 	"/api/backup/download":              "takes a single backup, and returns it as a tar archive; `{\"encrypt_to\"}` lists age public keys",
 	"/api/backup/download/receipt":      "records that a downloaded backup `{\"cluster\",\"until\"}` is stored, for the age of the last backup",
 	"/api/link/drill/report":            "the report of this node's last drill (test failover)",
+	"/api/link/modes":                   "the replication mode of each vhost, and the mode that is in force",
 	"/api/link/pair":                    "the keys and replication addresses that this cluster has recorded by pairing",
 	"/api/link/invitations":             "issues an [invitation](standby.md#set-up-a-standby) for a standby",
 	"/api/link/plan":                    "whether a switchover or failover is possible, and what it would lose",

@@ -248,3 +248,16 @@ type LinkLoss struct {
 
 // StandbyReason is the text with which a standby refuses clients and changes.
 const StandbyReason = "standby, not promoted"
+
+// ModeParameter is the global parameter with the cluster's replication mode. It has the keys of a link-confirm policy.
+const ModeParameter = "replication-mode"
+
+// VhostMode is a row of /api/link/modes.
+type VhostMode struct {
+	Vhost string `json:"vhost"`
+	Mode  string `json:"mode"` // async, bounded or sync; unknown if the vhost's Raft group does not answer
+	// InForce is async while confirms do not wait for a standby despite Mode. Only a primary can know that they wait.
+	InForce string `json:"in_force"`
+	Policy  string `json:"policy,omitempty"`  // the policy that overrides the cluster's mode
+	Standby string `json:"standby,omitempty"` // the standby for which confirms wait
+}

@@ -144,6 +144,7 @@ const (
 	ProblemStandbyUnhealthy   = "standby-unhealthy"
 	ProblemPrimaryUnhealthy   = "primary-unhealthy"
 	ProblemConfirmsBlocked    = "confirms-blocked"
+	ProblemAsyncVhosts        = "asynchronous-vhosts"
 	ProblemConfirmsDegraded   = "confirms-degraded"
 	ProblemFenced             = "fenced"
 	ProblemRejoinBlocked      = "rejoin-blocked"

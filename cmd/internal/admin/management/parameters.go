@@ -12,6 +12,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/linkmode"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/placement"
 	"github.com/understudy-mq/understudy/cmd/internal/text/jsontext"
 	"github.com/understudy-mq/understudy/core"
@@ -48,7 +49,14 @@ func (c *Cluster) SetGlobalParameter(ctx context.Context, by, name string, value
 	if text == "" {
 		event = "parameter_cleared"
 	}
-	return c.accounts.SetParameter(ctx, audit.Event{Event: event, By: by, Text: name}, entry.Parameter{Name: name, Value: text})
+	err = c.accounts.SetParameter(ctx, audit.Event{Event: event, By: by, Text: name}, entry.Parameter{Name: name, Value: text})
+	if err != nil || name != api.ModeParameter {
+		return err
+	}
+	if err := linkmode.Spread(ctx, c.groups, c.groups.Data()); err != nil {
+		return api.Unavailable{Err: err}
+	}
+	return nil
 }
 
 // parameterText validates a parameter, and returns its value as the compact JSON that is stored.
@@ -92,6 +100,12 @@ func (c *Cluster) ProtectVhost(ctx context.Context, by, name string, protected b
 func (c *Cluster) checkGlobal(name string, value json.RawMessage) error {
 	if name == placement.Parameter {
 		return c.o.Mover.CheckRules(value)
+	}
+	if name == api.ModeParameter && value != nil {
+		if _, err := linkmode.Parse(value); err != nil {
+			return err
+		}
+		return api.CheckLevel(feature.ClusterReplicationMode.Level(), c.groups.Level(groups.System))
 	}
 	return c.accounts.CheckRules(name, value)
 }

@@ -307,6 +307,7 @@ var states = append(placementStates, []state{
 	{"confirms-blocked!", "token", changes{policy(-1, true), standbyGone, refused}},
 	{"confirms-blocked!", "lacks 40", changes{policy(60_000, false), lagging}},
 	{"confirms-blocked!", "standby-s is not connected", changes{policy(-1, false), func(f *Facts) { f.Link.Readers = nil }}},
+	{"asynchronous-vhosts", "'shop'", changes{func(f *Facts) { f.Link.Overlooked = []string{"shop"} }}},
 	{"confirms-degraded", "can lose confirmed messages", changes{policy(8000, true), standbyGone}},
 	{"confirms-degraded", "No standby has connected", changes{policy(-1, false), func(f *Facts) {
 		f.Link.Readers, f.Link.Policies[0].Standby = nil, ""

@@ -129,6 +129,7 @@ var kinds = map[string]kind{
 	api.ProblemStandbyUnhealthy:   {delay: time.Second},
 	api.ProblemPrimaryUnhealthy:   {delay: time.Second},
 	api.ProblemConfirmsBlocked:    {delay: settle, relayed: true, explains: unconfirmed},
+	api.ProblemAsyncVhosts:        {common: true, relayed: true, acceptable: true},
 	api.ProblemConfirmsDegraded:   {delay: settle, relayed: true, explains: unconfirmed},
 	api.ProblemFenced:             {delay: settle, relayed: true},
 	api.ProblemLostTail:           {delay: settle, explains: []string{api.ProblemFenced, api.ProblemStandbyAbsent}},

@@ -83,7 +83,24 @@ func primarySide(f *Facts) (found []api.Problem) {
 			found = append(found, laggingStandby(r))
 		}
 	}
-	return append(found, confirms(l)...)
+	return slices.Concat(found, confirms(l), overlookedVhosts(l))
+}
+
+func overlookedVhosts(l *Link) []api.Problem {
+	if len(l.Overlooked) == 0 {
+		return nil
+	}
+	policies := make([]Policy, len(l.Overlooked))
+	for i, name := range l.Overlooked {
+		policies[i].Vhost = name
+	}
+	return []api.Problem{{
+		ID: api.ProblemAsyncVhosts, Severity: api.Warning, What: "Replication is asynchronous in " + vhosts(policies),
+		Why: "The link-confirm policy of the vhost '/' matches other vhosts' names, but a policy applies only to its own vhost. " +
+			"A failover can lose their confirmed messages.",
+		Remedy: "If that is intended, change the policy's pattern to ^/$. " +
+			"Otherwise finalize any upgrade, and protect all vhosts: understudy standby mode sync",
+	}}
 }
 
 func refusedStandby(host string) api.Problem {
@@ -196,7 +213,7 @@ func confirms(l *Link) (found []api.Problem) {
 		cause := l.cause(degraded[0].Standby)
 		found = append(found, api.Problem{
 			ID: api.ProblemConfirmsDegraded, Severity: api.Warning, What: "Confirms do not wait for a standby in " + vhosts(degraded),
-			Why: "Despite the link-confirm policy, a failover now can lose confirmed messages. " + cause.Why, Remedy: cause.Remedy,
+			Why: "Despite the replication mode, a failover now can lose confirmed messages. " + cause.Why, Remedy: cause.Remedy,
 		})
 	}
 	return found
@@ -206,8 +223,9 @@ func blockedConfirms(l *Link, blocked []Policy) api.Problem {
 	cause := l.cause(blocked[0].Standby)
 	p := api.Problem{
 		ID: api.ProblemConfirmsBlocked, Severity: api.Critical, What: "Confirms are blocked in " + vhosts(blocked),
-		Why:    "The link-confirm policy makes them wait for the standby. " + cause.Why,
-		Remedy: sentence(cause.Remedy) + " To confirm without the standby, delete the policy.",
+		Why: "The replication mode makes them wait for the standby. " + cause.Why,
+		Remedy: sentence(cause.Remedy) + " To confirm without the standby, delete the policy that understudy standby mode shows, " +
+			"and run: understudy standby mode default",
 	}
 	if l.Automatic != nil && slices.ContainsFunc(blocked, func(p Policy) bool { return p.Degrade >= 0 }) {
 		p.Why = "With automatic failover they wait for the standby, until the witness has recorded that it may not take over. " + cause.Why

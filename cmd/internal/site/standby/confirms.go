@@ -4,7 +4,9 @@ import (
 	"context"
 	"time"
 
+	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/linkmode"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/internal/task"
@@ -24,6 +26,21 @@ func (s *Site) gateTask() task.Task {
 		waits = s.SlowPublishers(waits)
 		return task.AgainIf(len(waits) > 0 || s.gate.Wants(groups.System))
 	}}
+}
+
+// Modes implements admin.Link.
+func (s *Site) Modes(ctx context.Context) []api.VhostMode { return linkmode.List(ctx, s.groups) }
+
+// overlookedInterval is how often the vhosts are compared with the policy of the vhost "/".
+const overlookedInterval = 5 * time.Second
+
+func (s *Site) overlookedTask() task.Task {
+	step := func(ctx context.Context) error {
+		names, asked := linkmode.Overlooked(ctx, s.groups)
+		s.overlooked.Store(&names)
+		return task.AgainIf(asked)
+	}
+	return task.Task{Name: "asynchronous vhosts", Interval: overlookedInterval, On: s.groups.Changes(), Step: step}
 }
 
 // HandingOver is the reason for blocking publishers once this cluster is fenced.

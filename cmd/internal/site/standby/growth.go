@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/linkmode"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/health"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/link/source"
@@ -25,6 +26,9 @@ const guardTimeout = 5 * time.Second
 // new group does not do at first.
 func (s *Site) Enter(ctx context.Context, group uint64) error {
 	if err := s.groups.Enter(ctx, group); err != nil {
+		return err
+	}
+	if err := linkmode.Enter(ctx, s.groups, group); err != nil {
 		return err
 	}
 	guarded := func() bool {

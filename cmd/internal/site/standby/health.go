@@ -44,6 +44,9 @@ func (s *Site) Facts() health.Link {
 		s.addPrimary(&l)
 		return l
 	}
+	if names := s.overlooked.Load(); names != nil {
+		l.Overlooked = *names
+	}
 	if s.source != nil {
 		contacts := s.source.Contacts()
 		l.Refused = contacts.Refused
@@ -92,6 +95,9 @@ func (s *Site) policies() (list []health.Policy) {
 				gate.ConfirmsFor = ""
 			}
 			for _, c := range m.Confirms() {
+				if c.Vhost == "" { // the cluster's mode
+					continue
+				}
 				list = append(list, health.Policy{Confirm: c, Standby: gate.ConfirmsFor, Degraded: gate.Confirms == entry.GateDegraded})
 			}
 		})

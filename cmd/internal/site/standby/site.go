@@ -11,6 +11,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/drain"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/linkmode"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/site/failover/driver"
@@ -106,6 +107,7 @@ type Site struct {
 	degraded   degradation
 	progress   progress
 	tail       tail
+	overlooked atomic.Pointer[[]string] // the last result of linkmode.Overlooked
 	loss       atomic.Pointer[sightedLoss]
 
 	follow    *link.Link      // nil if no primary is configured
@@ -167,7 +169,7 @@ func (s *Site) Start(tasks *task.Runner, routes map[string]http.HandlerFunc) err
 	if err := s.serveLink(routes); err != nil {
 		return err
 	}
-	tasks.Start(append(s.failover.Tasks(), s.gateTask())...)
+	tasks.Start(append(s.failover.Tasks(), s.gateTask(), linkmode.Task(s.groups), s.overlookedTask())...)
 	if s.o.Founding {
 		tasks.Start(task.Once("first check of the witness", panics.Link, s.awaitWitnessCheck))
 	}

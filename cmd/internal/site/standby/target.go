@@ -7,6 +7,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/health"
+	"github.com/understudy-mq/understudy/cmd/internal/text/safetext"
 	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/internal/switchid"
 	"github.com/understudy-mq/understudy/link/source"
@@ -31,7 +32,8 @@ func checkTarget(d wire.Drain, holds []replication.Hold, level uint64) error {
 		respects := switchid.HasTarget(d.Switch) && feature.TargetedFences.In(max(h.Level, level))
 		if other && !respects {
 			return fmt.Errorf("%w: the switchover would also promote %s. Upgrade all standbys first. "+
-				"If that standby is permanently gone, run at the primary: understudy standby forget %[2]s", source.ErrConflict, h.Name)
+				"If that standby is permanently gone, run at the primary: understudy standby forget %s",
+				source.ErrConflict, h.Name, safetext.ShellWord(h.Name))
 		}
 	}
 	return nil

@@ -84,7 +84,7 @@ type world struct {
 	actors        []*actor // each direct one precedes its twin
 	fed           []string
 	diedWithInput bool
-	frozen        bool // among other faults, the application's host was frozen until its connections timed out
+	timedOut      bool // among other faults, the application's host was frozen until its connections timed out
 	misled        bool // a configured address has led to the stranger
 }
 
@@ -107,7 +107,7 @@ func compareUnder(t *testing.T, faults ...fault) {
 		w.misled = slices.ContainsFunc(faults, func(f fault) bool {
 			return f.manner == "stranger" && slices.Contains([]string{"path", "balancer", "dns", "site"}, f.party)
 		})
-		w.frozen = len(faults) > 1 && slices.ContainsFunc(faults, fault.outlastsHeartbeats)
+		w.timedOut = len(faults) > 1 && slices.ContainsFunc(faults, fault.outlastsHeartbeats)
 		w.play(faults)
 		for pair := range slices.Chunk(w.actors, 2) {
 			w.compare(pair[0], pair[1])
@@ -328,7 +328,7 @@ func (w *world) compare(direct, protected *actor) {
 	}
 	// A direct connection that another fault has just cut or delayed escapes a freeze by luck. The sidecar hides that
 	// fault, and without acknowledgements it cannot save the messages in the application's socket.
-	if w.frozen {
+	if w.timedOut {
 		got.lost = slices.DeleteFunc(got.lost, protected.lostInSocket)
 	}
 	// The sidecar's own death is the other exception.

@@ -254,3 +254,11 @@ func TestAFailedRequestOrAnotherProductIsAnError(t *testing.T) {
 		t.Errorf("RabbitMQ: %v", err)
 	}
 }
+
+func TestTheVhostsWithoutAReplicationModeAreNamed(t *testing.T) {
+	const policies = `{"vhost":"/","definition":{"link-confirm":"sync"}},{"vhost":"logs","definition":{"link-confirm":"async"}}`
+	text := defined(`"vhosts":[{"name":"/"},{"name":"logs"},{"name":"shop"}],"policies":[` + policies + `]`)
+	if got := verdicts(t, at(6, responses{"definitions": text}))["asynchronous-vhosts"]; got != Applies+" vhost 'shop'" {
+		t.Error(got)
+	}
+}

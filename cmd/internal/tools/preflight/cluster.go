@@ -25,6 +25,7 @@ type cluster struct {
 type definitions struct {
 	Product    string   `json:"product_name"`
 	Version    string   `json:"product_version"`
+	Vhosts     []object `json:"vhosts"`
 	Users      []object `json:"users"`
 	Exchanges  []object `json:"exchanges"`
 	Policies   []object `json:"policies"`

@@ -112,6 +112,10 @@ var rules = map[string][]rule{
 		{"unchanged-moves", "to renew a TTL", cannotSee(scripts)},
 		{"vhost-prompt", "`vhosts delete`", cannotSee(scripts)},
 	},
+	"0.6.0": {
+		{"asynchronous-vhosts", "`link-confirm` policy in only some", certain(vhostsWithoutMode)},
+		{"several-standbys", "several standbys", possible("how many standbys there are", pair)},
+	},
 }
 
 // A search returns the names of the objects that it finds in a cluster.

@@ -40,6 +40,19 @@ func synchronousPolicies(c *cluster) []string {
 	return matching("policy", c.Policies, func(p object) bool { return p.Definition["link-confirm"] == "sync" })
 }
 
+// vhostsWithoutMode finds the vhosts without a link-confirm policy, if another vhost has one that makes confirms wait.
+func vhostsWithoutMode(c *cluster) []string {
+	hasMode := map[string]bool{}
+	waits := false
+	for _, p := range c.Policies {
+		if mode, ok := p.Definition["link-confirm"]; ok {
+			hasMode[p.Vhost] = true
+			waits = waits || mode != "async"
+		}
+	}
+	return matching("vhost", c.Vhosts, func(v object) bool { return waits && !hasMode[v.Name] })
+}
+
 func messageIDPolicies(c *cluster) []string {
 	return matching("policy", c.Policies, func(p object) bool { return p.Definition["session-dedup"] == "message-id" })
 }
