@@ -241,3 +241,19 @@ func TestANodeThatIsBackGetsNewConnections(t *testing.T) {
 		r.want(all.String(), "second")
 	})
 }
+
+// After half a frame, further input would reach the node as garbage.
+func TestAFailedWriteBreaksTheLink(t *testing.T) {
+	withSidecar(t, Options{URLs: []string{"a"}}, func(r *rig) {
+		app, node := net.Pipe()
+		c := newConn(r.Sidecar, app)
+		c.link = &link{socket: socket{Conn: node}}
+		_ = node.Close()
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.send(c.link)
+		if c.link.broken == nil {
+			r.t.Error("the link is still in use")
+		}
+	})
+}
