@@ -41,11 +41,11 @@ var tails = []string{".Granted", ".Given", ".Crashed", ".Waited", ".Annotations.
 	".Bookmarks.Offset", ".Bookmarks.NotBefore",
 	".Answered", ".LastQueue", ".Inherited", ".Origin.Group", ".Origin.Generation", ".Origin.Sessions", ".Origin.Inherited",
 	".DelaysResume", ".LettersResume", ".LettersMultiply", ".NextTurn",
-	".ClusterMode", ".ModeAsOf",
 	".Scheduled", ".Pending.Due",
 	".LastResume", ".Topology", ".InheritedTopology", ".Stub",
 	".WatchesStalls", ".Downtime", ".Stopped", ".Lag", ".LagCounted", ".LagEnds", ".WaitingClients",
 	".Excused", ".ExcusedLag", ".LastUser", ".WaitBegan", ".Renewed", ".Extension",
+	".ClusterMode", ".ModeAsOf",
 }
 
 // headerTimeout names the header's optional field Timeout, as opposed to a consumer's mandatory
@@ -129,8 +129,6 @@ func TestLeasesLookAsTheirFormatSays(t *testing.T) {
 	golden.Check(t, "testdata/leases.golden", fmt.Sprintf("%svoid tags %x\n", &now, c.buf))
 }
 
-// The golden file has one stored row per table, with a distinct value in each field, under the
-// store's format version.
 func TestDelaysOfTheBrokerLookAsTheirFormatSays(t *testing.T) {
 	var now strings.Builder
 	for _, row := range []codable{
@@ -147,6 +145,8 @@ func TestDelaysOfTheBrokerLookAsTheirFormatSays(t *testing.T) {
 	golden.Check(t, "testdata/timers.golden", now.String())
 }
 
+// The golden file has one stored row per table, with a distinct value in each field, under the
+// store's format version.
 func TestRowsLookAsTheirFormatSays(t *testing.T) {
 	var now strings.Builder
 	seen := map[byte]bool{}
@@ -254,10 +254,4 @@ func sample(v reflect.Value, i int, yes bool) {
 	default:
 		panic("a row has a field of kind " + v.Kind().String())
 	}
-}
-
-func TestTheReplicationModeLooksAsItsFormatSays(t *testing.T) {
-	c := rowCoder{encoding: true}
-	(&headerRow{ClusterMode: "table", ModeAsOf: 300}).code(&c)
-	golden.Check(t, "testdata/mode.golden", fmt.Sprintf("%x\n", c.buf))
 }

@@ -302,7 +302,7 @@ var states = append(placementStates, []state{
 	{"link-refused", "10.0.0.9", changes{standbyGone, refused}},
 	{"standby-lagging", "lag is 9s", changes{lagging}},
 	{"standby-unhealthy", "its no-leader", changes{lagging, alert(api.ProblemNoLeader)}},
-	{"confirms-blocked!", "vhost '/' The link-confirm policy makes them wait for the standby. standby-s has not called",
+	{"confirms-blocked!", "vhost '/' The replication mode makes them wait for the standby. standby-s has not called",
 		changes{policy(-1, false), standbyGone}},
 	{"confirms-blocked!", "token", changes{policy(-1, true), standbyGone, refused}},
 	{"confirms-blocked!", "lacks 40", changes{policy(60_000, false), lagging}},
@@ -356,7 +356,7 @@ var states = append(placementStates, []state{
 	{"primary-unhealthy!", "its no-leader", changes{asStandby, behind, alert(api.ProblemNoLeader)}},
 	{"primary-unhealthy", "its node-silent", changes{asStandby, alert(api.ProblemNoLeader, api.ProblemNodeSilent)}},
 	{"confirms-blocked!", "On the primary: Its remedy.", changes{asStandby, behind, alert(api.ProblemConfirmsBlocked)}},
-	{"link-halted", "handed over to another standby", changes{asStandby, func(f *Facts) { f.Link.PassedOver = true }}},
+	{"link-halted!", "handed over to another standby", changes{asStandby, func(f *Facts) { f.Link.PassedOver = true }}},
 	{"confirms-degraded", "The primary reports", changes{asStandby, behind, alert(api.ProblemConfirmsDegraded)}},
 }...)
 

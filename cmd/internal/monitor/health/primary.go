@@ -266,7 +266,7 @@ func (l *Link) cause(name string) api.Problem {
 		p.Why = p.What + ": its replication token is missing or wrong."
 		return p
 	case name == "":
-		return api.Problem{Why: "No standby has connected.", Remedy: "Set up a standby, or delete the policy."}
+		return api.Problem{Why: "No standby has connected.", Remedy: "Set up a standby, or change the replication mode."}
 	case r != nil && r.Kind == KindFormerPrimary:
 		return api.Problem{
 			Why:    "The former primary has not rejoined as a standby.",
