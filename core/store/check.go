@@ -205,7 +205,7 @@ func readSmall(fs vfs.FS, path string) ([]byte, error) {
 }
 
 // RestoreSmallFiles repairs the files of a closed store that hold no data: it creates missing markers, and
-// removes a record of Pebble's options that keeps the store from opening.
+// removes a record of Pebble's options or a write-ahead log that keeps the store from opening.
 func RestoreSmallFiles(fs vfs.FS, dir string, found *damage.Registry) error {
 	names := listInOrder(fs, dir)
 	var manifest string
@@ -213,6 +213,9 @@ func RestoreSmallFiles(fs vfs.FS, dir string, found *damage.Registry) error {
 	for _, name := range names {
 		if strings.HasPrefix(name, manifestPrefix) {
 			manifest = name
+		}
+		if strings.HasSuffix(name, ".log") {
+			err = cmp.Or(err, removeBadWAL(fs, fs.PathJoin(dir, name), found))
 		}
 		if strings.HasPrefix(name, optionsPrefix) {
 			err = cmp.Or(err, removeBadOptions(fs, fs.PathJoin(dir, name), found))
@@ -234,6 +237,16 @@ func removeBadOptions(fs vfs.FS, path string, found *damage.Registry) error {
 		return nil
 	}
 	found.Fixed(path, errors.New("it does not describe this store"))
+	return fs.Remove(path)
+}
+
+// removeBadWAL removes a write-ahead log with a bad block. Pebble creates and reads one although it is turned off.
+func removeBadWAL(fs vfs.FS, path string, found *damage.Registry) error {
+	_, err := readSmall(fs, path)
+	if !errors.Is(err, damage.ErrBadBlock) {
+		return err
+	}
+	found.Fixed(path, err)
 	return fs.Remove(path)
 }
 
