@@ -16,6 +16,7 @@ import (
 	"github.com/understudy-mq/understudy/internal/diskspace"
 	"github.com/understudy-mq/understudy/internal/peersecret"
 	"github.com/understudy-mq/understudy/internal/platform"
+	"github.com/understudy-mq/understudy/replication/log"
 )
 
 const heartbeatTicks = 2
@@ -48,6 +49,8 @@ type Options struct {
 	Disk *diskspace.Account
 	// Damage lists the damaged files. If it is nil, a node with a damaged log does not start.
 	Damage *damage.Registry
+	// Companions, together with Damage, lets a start notice that the log is an older copy than these directories. May be zero.
+	Companions log.Companions
 	// MayLoseEnd is asked before a start continues a log that has lost its end, which cannot be undone. It gets the
 	// groups that have other voters. Its error ends the start. May be nil.
 	MayLoseEnd func(groups []uint64) error

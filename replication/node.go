@@ -87,7 +87,7 @@ func Start(o Options) (*Node, error) {
 	l, err := log.Open(log.Options{
 		Dir: o.Dir, FS: o.FS, Disk: o.Disk, SegmentBytes: o.SegmentBytes, Logger: o.Logger,
 		Fatal: n.fatal, Full: n.diskFull, Synced: o.Observer.Synced, Retired: n.history.readRecord(),
-		Tolerance: n.tolerance(), Damage: o.Damage,
+		Tolerance: n.tolerance(), Damage: o.Damage, Companions: o.Companions, MarkCompanions: true,
 	})
 	if err != nil {
 		n.cancel()

@@ -22,6 +22,10 @@ type syncedEnd struct {
 
 func (e syncedEnd) name() string { return fmt.Sprintf(endMarkFormat, e.segment, e.offset, e.digest) }
 
+func (e syncedEnd) before(o syncedEnd) bool {
+	return e.segment < o.segment || (e.segment == o.segment && e.offset < o.offset)
+}
+
 func parseEndMark(name string) (e syncedEnd, ok bool) {
 	_, err := fmt.Sscanf(name, endMarkFormat, &e.segment, &e.offset, &e.digest)
 	return e, err == nil && name == e.name()
@@ -46,25 +50,35 @@ func (l *Log) markEnd() {
 	if l.o.Tolerance == nil || end == l.marked || l.hasFailed() {
 		return
 	}
-	err := l.o.FS.Rename(l.path(l.marked.name()), l.path(end.name()))
-	if errors.Is(err, os.ErrNotExist) {
-		var f vfs.File
-		if f, err = l.o.FS.Create(l.path(end.name()), category); err == nil {
-			f.Close() //nolint:errcheck // the file is empty
-		}
-	}
-	if err != nil {
+	if !l.moveMark(l.o.Dir, l.marked.name(), end.name()) {
 		return
 	}
 	l.marked = end
-	if err := l.syncDir(); err != nil {
+	err := l.syncDir()
+	if err == nil {
+		err = l.markCompanions()
+	}
+	if err != nil {
 		l.fail(err)
 	}
 }
 
+// moveMark renames or creates an empty file, and reports whether that has succeeded.
+func (l *Log) moveMark(dir, from, to string) bool {
+	fs := l.o.FS
+	err := fs.Rename(fs.PathJoin(dir, from), fs.PathJoin(dir, to))
+	if errors.Is(err, os.ErrNotExist) {
+		var f vfs.File
+		if f, err = fs.Create(fs.PathJoin(dir, to), category); err == nil {
+			f.Close() //nolint:errcheck // the file is empty
+		}
+	}
+	return err == nil
+}
+
 // checkEnd returns a DamageError if the log ends before the place m.
 func (l *Log) checkEnd(end, m syncedEnd) error {
-	if end.segment < m.segment || (end.segment == m.segment && end.offset < m.offset) {
+	if end.before(m) {
 		return &DamageError{File: l.segmentPath(m.segment), Offset: m.offset, Reason: "the log was synced up to there, but ends earlier"}
 	}
 	return nil

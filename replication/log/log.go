@@ -61,6 +61,8 @@ type Log struct {
 	offers    []offer     // found by recovery
 	missed    error       // why recovery has missed records since the last intact header, or nil
 
+	companions companionMarks // belongs to the keepSpare goroutine
+
 	keeperWake chan struct{}
 	stop       chan struct{}
 	stopped    chan struct{} // closed when the writer has ended

@@ -34,6 +34,10 @@ type Options struct {
 	Retired []Retired
 	// Tolerance, if set, lets Open continue past damage, and makes the log keep a mark of its end.
 	Tolerance *Tolerance
+	// Companions show how far the log has reached, even if its own directory is an older copy. May be zero.
+	Companions Companions
+	// MarkCompanions makes a log with a Tolerance keep their marks up to date. Otherwise it only reads them.
+	MarkCompanions bool
 	// Damage lists the damaged segments. May be nil.
 	Damage *damage.Registry
 

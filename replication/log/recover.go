@@ -58,8 +58,8 @@ func (l *Log) recover() (*writer, error) {
 		l.segments = append(l.segments, s.segment)
 	}
 	l.marked = found.end
-	if n := len(found.segments); n > 0 && found.segments[n-1] > found.end.segment {
-		found.end = syncedEnd{segment: found.segments[n-1]}
+	if found.end, err = l.knownEnd(found); err != nil {
+		return nil, err
 	}
 	scanners, err := l.openScanners(slices.DeleteFunc(found.segments, func(id uint64) bool { return unread[id].segment != nil }))
 	for _, s := range scanners {

@@ -72,9 +72,34 @@ func (l *Log) readEnds(newest uint64) (map[uint64]int64, error) {
 		ends[newest] = end
 	}
 	for _, sealed := range s.header.seals {
-		ends[sealed.id] = sealed.end
+		if end, known := l.endAfterSeal(sealed); known {
+			ends[sealed.id] = end
+		}
 	}
 	return ends, nil
+}
+
+// endAfterSeal returns the offset after the last record of a sealed segment, unless the file is unreadable or has nothing to free.
+// A segment that was sealed while half of it was missing has the only copy of the records after its seal.
+func (l *Log) endAfterSeal(sealed seal) (end int64, known bool) {
+	path := l.segmentPath(sealed.id)
+	if info, err := l.o.FS.Stat(path); err != nil || info.Size() < sealed.end+headerBlock {
+		return 0, false
+	}
+	s, err := openScanner(l.o.FS, path, sealed.id)
+	if err != nil {
+		return 0, false
+	}
+	defer s.file.Close()
+	s.tolerant = true
+	more := true
+	for more && err == nil {
+		end = s.offset
+		if _, more, err = s.nextHeader(); !more && err == nil && end < sealed.end {
+			return 0, false // the damage may hide later records, and may yet be undone
+		}
+	}
+	return end, err == nil
 }
 
 // endOfInvalid returns the offset after the invalid record that follows a tail. Recovery takes a file

@@ -68,6 +68,29 @@ func TestFreeingTheUnusedSpaceKeepsTheEntriesAfterDamageInTheLastWrite(t *testin
 	}
 }
 
+func TestFreeingTheUnusedSpaceKeepsTheReturnedRestOfASegment(t *testing.T) {
+	const entries, size = 20, 2000
+	o := tolerant(t, vfs.Default, new(Loss))
+	o.Dir = t.TempDir()
+	l := mustOpen(t, o)
+	for i := range uint64(entries) {
+		appendSync(t, l.Group(1), Write{Entries: testEntries(1, i+1, i+1, 4, size)})
+	}
+	mustClose(t, l)
+	path := filepath.Join(o.Dir, segmentName(1))
+	whole := readFile(t, o.FS, path)
+	if err := os.Truncate(path, entries*size/2); err != nil {
+		t.Fatal(err)
+	}
+	mustClose(t, mustOpen(t, o))
+	if err := errors.Join(os.WriteFile(path, whole, 0o600), FreeUnused(o.FS, o.Dir)); err != nil {
+		t.Fatal(err)
+	}
+	l = mustOpen(t, o)
+	wantLog(t, l.Group(1), 1, entries, always(4), size)
+	mustClose(t, l)
+}
+
 func TestOpeningALongLogTakesLittleMemoryForEachSegment(t *testing.T) {
 	const segments = 100
 	o := testOptions(t, vfs.NewMem())

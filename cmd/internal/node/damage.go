@@ -86,5 +86,8 @@ func salvageData(ctx context.Context, o Options, dir *datadir.Dir, group uint64,
 	if err != nil {
 		return damage.Explain(err)
 	}
+	if err := dir.Companions().AcceptStore(dir.FS(), dir.Path(datadir.LogDir)); err != nil {
+		return err
+	}
 	return scrub.Keep(dir)
 }

@@ -54,6 +54,9 @@ func (n *Node) openStore() error {
 	if err := requireLogAndStore(n.dir); err != nil {
 		return err
 	}
+	if err := n.dir.Companions().CheckStore(n.dir.FS(), n.dir.Path(datadir.LogDir)); err != nil {
+		return err
+	}
 	o := store.Options{
 		Logger:   n.log,
 		Fatal:    n.o.Fatal,

@@ -50,6 +50,7 @@ func (n *Node) startRaft(listen string) error {
 		Founded: n.founded,
 		Standby: n.cfg.Standby,
 		Seeded:  n.seeded > 0, SeededGroups: n.seeded,
+		Companions:   n.dir.Companions(),
 		MayLoseEnd:   n.mayLoseEnd,
 		MayHaveGrown: n.awaitsCallers(),
 		Offline:      listen == "",

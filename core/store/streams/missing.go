@@ -24,7 +24,10 @@ func (x *Stream) recordAbsent(f *file, next uint64) {
 		i = len(x.absent)
 		x.absent = append(x.absent, &file{first: f.first})
 	}
-	x.absent[i].next = max(x.absent[i].next, next)
+	if next > x.absent[i].next {
+		x.absent[i].next = next
+		x.absent[i].until = f.until
+	}
 	x.absent[i].changed = true
 }
 

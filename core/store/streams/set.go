@@ -75,7 +75,7 @@ func (s *Set) Load(key, value []byte) error {
 	x := s.Stream(binary.BigEndian.Uint64(key))
 	n := func(i int) uint64 { return binary.BigEndian.Uint64(value[1+8*i:]) }
 	if first := binary.BigEndian.Uint64(key[8:]); first&absentBit != 0 {
-		x.absent = append(x.absent, &file{first: first &^ absentBit, next: n(0)})
+		x.absent = append(x.absent, &file{first: first &^ absentBit, next: n(0), until: int64(n(3))})
 		return nil
 	}
 	x.files = append(x.files, &file{
@@ -125,6 +125,9 @@ func (x *Stream) compare() {
 	x.files = slices.DeleteFunc(x.files, func(f *file) bool {
 		name := x.path(f)
 		info, err := x.set.fs.Stat(name)
+		if err == nil {
+			x.measure(f, info.Size())
+		}
 		// After any other error the file may be intact, and the only copy. Reading it reports a lasting fault.
 		lost := errors.Is(err, os.ErrNotExist)
 		if lost || (err == nil && info.Size() < f.bytes) {
@@ -138,10 +141,7 @@ func (x *Stream) compare() {
 		x.rowless = append(x.rowless, f.first)
 		return true
 	})
-	for _, f := range x.absent {
-		x.adopt(f)
-		x.change()
-	}
+	x.adoptAll()
 }
 
 // find returns the stream with the id, or nil.

@@ -170,6 +170,8 @@ func (r *run) openLog(old *store.Salvage, accept func(log.Loss) error) (err erro
 		Fatal:     r.Fatal,
 		Damage:    r.found,
 		Tolerance: tolerance,
+
+		Companions: r.Dir.Companions(),
 	})
 	return err
 }

@@ -75,11 +75,12 @@ func Survey(ctx context.Context, dir *datadir.Dir, logger *slog.Logger) (c Copy,
 // openStoppedLog opens the log of a stopped node, without reading the segments of its message history.
 func openStoppedLog(dir *datadir.Dir, logger *slog.Logger, fatal func(error)) (*log.Log, error) {
 	return log.Open(log.Options{
-		Dir:     dir.Path(datadir.LogDir),
-		FS:      dir.FS(),
-		Retired: replication.HistorySegments(dir.FS(), dir.Path(datadir.HistoryDir)),
-		Logger:  logger,
-		Fatal:   fatal,
+		Dir:        dir.Path(datadir.LogDir),
+		Companions: dir.Companions(),
+		FS:         dir.FS(),
+		Retired:    replication.HistorySegments(dir.FS(), dir.Path(datadir.HistoryDir)),
+		Logger:     logger,
+		Fatal:      fatal,
 	})
 }
 

@@ -21,11 +21,18 @@ func TestADiskFaultThatIsUndoneLosesNothing(t *testing.T) {
 	Run(t, 9, func(w *World) {
 		random := w.Random("undone fault")
 		s := newStock(w, Pick(random, []int{1, 1, 2, 3, 3, 3}), random.IntN(3) == 0, random.IntN(2) == 0).fill()
+		var older undoableFault
+		if w.seed%3 == 0 {
+			older = s.olderParts(w.seed/3, random)
+		}
 		if len(s.Nodes) == 3 && random.IntN(2) == 0 {
 			s.leaveBehind(s.Nodes[2])
 		}
 		endAll(s.Nodes, random)
 		fault := pickUndoableFault(random)
+		if older != nil {
+			fault = older
+		}
 		var undo []func()
 		for _, n := range s.Nodes[:Pick(random, []int{1 + random.IntN(len(s.Nodes)), len(s.Nodes)})] {
 			n.MayRefuse = true
