@@ -223,6 +223,7 @@ const (
 	crashed                 // its node crashed or lost its registration
 	relocated               // its vhost moves to another group
 	drained                 // a planned operation or a damaged disk has closed its connection
+	hindered                // like late, but the broker has kept clients waiting meanwhile
 )
 
 // outcome returns how an ending channel's deliveries are requeued. From
@@ -232,7 +233,10 @@ func (m *Machine) outcome(how ending) entry.Outcome {
 	if how == late && m.has(feature.ClosingTimeoutsCount) {
 		return entry.Modified
 	}
-	blameless := how == detached || how == late || how == relocated || how == drained
+	if how == crashed && m.has(feature.FairTimers) {
+		return entry.Released
+	}
+	blameless := how == detached || how == late || how == relocated || how == drained || how == hindered
 	if blameless || (how == closed && !m.has(feature.CloseCountsAsFailure)) {
 		return entry.Released
 	}

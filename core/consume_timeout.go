@@ -168,7 +168,7 @@ func (h *channel) due(m *Machine) {
 	if h.gone || h.Dead || len(h.Runs) == 0 || h.awaitsResume() {
 		return
 	}
-	if until := h.session.waitsUntil(); until != 0 { // the acknowledgement may be among the commands that wait
+	if until := h.session.settlementsWaitUntil(); until != 0 { // the acknowledgement may be among the commands that wait
 		h.Checked = until
 		m.touch(h)
 		return
@@ -189,7 +189,7 @@ func (m *Machine) findLate(h *channel, t *task) (done bool) {
 		t.Cursor = tag
 		switch action, c, limit := m.dueAction(h, tag); {
 		case action == actionClose:
-			m.refuseAs(h, 0, CodePreconditionFailed, fmt.Sprintf(timedOutText, h.Number, limit), late)
+			m.refuseAs(h, 0, CodePreconditionFailed, fmt.Sprintf(timedOutText, h.Number, limit), h.timeoutEnding(tag))
 			return true
 		case action == actionRelease && m.mustQueue(h.session.vhost):
 			return false
@@ -208,6 +208,15 @@ func (m *Machine) findLate(h *channel, t *task) (done bool) {
 		return m.findLate(h, t)
 	}
 	return m.cancelSuspended(h)
+}
+
+// timeoutEnding returns how a late delivery ends its channel. The consumer may have been waiting for a
+// blocked publish on another connection, which must not bring the message closer to its delivery limit.
+func (h *channel) timeoutEnding(tag uint64) ending {
+	if h.session.vhost.waitedSince(h.madeBy(tag)) {
+		return hindered
+	}
+	return late
 }
 
 // dueAction returns the action that a delivery is due for, if any, with its consumer and its timeout.

@@ -44,7 +44,7 @@ var tails = []string{".Granted", ".Given", ".Crashed", ".Waited", ".Annotations.
 	".Scheduled", ".Pending.Due",
 	".LastResume", ".Topology", ".InheritedTopology", ".Stub",
 	".WatchesStalls", ".Downtime", ".Stopped", ".Lag", ".LagCounted", ".LagEnds", ".WaitingClients",
-	".Excused", ".ExcusedLag", ".LastUser", ".WaitBegan", ".Renewed", ".Extension",
+	".Excused", ".ExcusedLag", ".LastUser", ".WaitBegan", ".Renewed", ".Extension", ".WaitEnded", ".MaySettle", ".SeveralUsers",
 	".ClusterMode", ".ModeAsOf",
 }
 
@@ -133,9 +133,9 @@ func TestDelaysOfTheBrokerLookAsTheirFormatSays(t *testing.T) {
 	var now strings.Builder
 	for _, row := range []codable{
 		&headerRow{WatchesStalls: true},
-		&vhostRow{vhostDelays: vhostDelays{300, 301, 302, 303, 304, 305}},
-		&sessionRow{sessionDelays: sessionDelays{300, 301, 302}},
-		&queueRow{queueDelays: queueDelays{300, 301, 302}},
+		&vhostRow{vhostDelays: vhostDelays{300, 301, 302, 303, 304, 305, 306}},
+		&sessionRow{MaySettle: true, sessionDelays: sessionDelays{300, 301, 302}},
+		&queueRow{queueDelays: queueDelays{300, 301, true, 302}},
 		&windowRow{Extension: 300, Excused: 301},
 	} {
 		c := rowCoder{encoding: true}

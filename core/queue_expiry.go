@@ -354,6 +354,7 @@ func (q *queue) due(m *Machine) {
 	case q.gone:
 	case q.Behind:
 		m.catchUp(q)
+	case q.unusedTooLong() && m.has(feature.FairTimers) && !q.wantsRetained() && m.keepForLetters(q):
 	case q.unusedTooLong():
 		if m.deleteQueueLater(q) {
 			m.spare(q) // restart the expiry, so that the timer does not fire again during the deletion
@@ -361,15 +362,20 @@ func (q *queue) due(m *Machine) {
 			m.deleteQueue(q)
 		}
 	default:
-		if q.trims {
-			m.trim(q)
-		}
-		m.expire(q)
-		if q.wantsRetained() {
-			m.sendRetained(q)
-		}
-		m.wait(q)
+		m.dropDue(q)
 	}
+}
+
+// dropDue drops a queue's overflowing and expired messages, and continues its deliveries.
+func (m *Machine) dropDue(q *queue) {
+	if q.trims {
+		m.trim(q)
+	}
+	m.expire(q)
+	if q.wantsRetained() {
+		m.sendRetained(q)
+	}
+	m.wait(q)
 }
 
 // reason is why a message left its queue without being accepted.

@@ -227,7 +227,8 @@ func TestFailedDeliveriesOfAQuorumQueueAreShownAndLimited(t *testing.T) {
 // messages that this command created must not mix the two.
 func TestDeadLettersOfOneVhostAreNotTakenForACascadeInAnother(t *testing.T) {
 	many := core.CascadeMost + 100
-	d := coretest.New(t)
+	d := coretest.NewReleased(t)
+	d.Control(&entry.LevelRaise{Level: 6}) // the last level at which the loss of a node makes dead letters
 	d.Control(&entry.NodeUp{Node: 1, Nonce: 7}, &entry.VhostCreate{ID: "few", Name: "few"}, &entry.VhostCreate{ID: "many", Name: "many"})
 	limited := message.AppendTable(nil, message.Table{{Key: "x-queue-type", Value: "quorum"}, {Key: "x-delivery-limit", Value: int32(0)},
 		{Key: "x-dead-letter-exchange", Value: ""}, {Key: "x-dead-letter-routing-key", Value: "dead"}})

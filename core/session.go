@@ -13,6 +13,7 @@ type sessionRow struct {
 	Vhost     uint32
 	Protocol  entry.Protocol // of its last connection; 0 for both versions of AMQP
 	Abandoned bool           // the client's side ended the last connection: see session_failures.go
+	MaySettle bool           // from the entry.Waiting of the current wait
 
 	// Node and Incarnation are the registration of the node that has the connection. Both are 0
 	// while the session is detached.

@@ -108,6 +108,7 @@ type wSession struct {
 	former                 []string
 	expiry                 int64 // ms
 	keep, keepOnClose      bool
+	outcome                entry.Outcome // of its deliveries if it expires
 	left, adopt, contended int64
 	takeovers              []wTakeover
 	channels               map[uint16]*wChannel
@@ -296,9 +297,10 @@ func (h *wChannel) rollback() {
 	}
 }
 
-func (w *world) detach(s *wSession) {
+func (w *world) detach(s *wSession, how entry.Outcome) {
+	s.outcome = how
 	if s.key == "" || s.expiry == 0 {
-		w.end(s, entry.Modified)
+		w.end(s, how)
 		return
 	}
 	w.park(s)
@@ -427,7 +429,7 @@ func (w *world) pass(now int64) {
 	for _, s := range w.byID() {
 		switch {
 		case s.node == 0 && s.left+s.expiry <= now:
-			w.end(s, entry.Modified)
+			w.end(s, s.outcome)
 		case s.node != 0 && s.adopt != 0 && s.adopt <= now:
 			w.giveUp(s)
 		case len(s.seen) > 0 && s.seenAt+s.expiry+600_000 <= now:

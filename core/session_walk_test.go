@@ -256,7 +256,7 @@ func (x *ramble) lose(s *wSession) {
 		x.note("s%d abandoned", s.id)
 		x.validate(x.d.Batch(node, &entry.Abandoned{Ref: ref}))
 	}
-	x.w.detach(s)
+	x.w.detach(s, entry.Modified)
 	x.note("s%d detach", s.id)
 	x.validate(x.d.Batch(node, &entry.Detach{Ref: ref}))
 }
@@ -265,7 +265,7 @@ func (x *ramble) end() {
 	if s := x.session(); s != nil && s.node != 0 {
 		ref, node := entry.Ref{Session: s.id, Epoch: s.epoch}, s.node
 		if s.keepOnClose && s.expiry > 0 {
-			x.w.detach(s)
+			x.w.detach(s, entry.Modified)
 		} else {
 			x.w.end(s, entry.Modified)
 		}
@@ -291,7 +291,7 @@ func (x *ramble) down(node uint64) {
 	for _, s := range x.w.byID() {
 		if s.node == node {
 			x.w.say("s%d detached from %d.%d", s.id, s.node, s.epoch)
-			x.w.detach(s)
+			x.w.detach(s, entry.Released)
 		}
 	}
 	incarnation, _, _ := x.d.Machine.Incarnation(node)

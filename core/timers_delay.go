@@ -34,6 +34,7 @@ type vhostDelays struct {
 
 	// Invariant: the number of the vhost's sessions that have a WaitBegan.
 	WaitingClients uint32
+	WaitEnded      int64 // the stamp at which a client last ceased to wait
 }
 
 func (d *vhostDelays) code(c *rowCoder) {
@@ -43,6 +44,7 @@ func (d *vhostDelays) code(c *rowCoder) {
 	c.i64(&d.LagCounted)
 	c.i64(&d.LagEnds)
 	c.u32(&d.WaitingClients)
+	c.i64(&d.WaitEnded)
 }
 
 // sessionDelays is the part of a session's row that measures delays.
@@ -124,22 +126,33 @@ func (v *vhost) totalLag() int64 {
 // after a number of milliseconds.
 func (m *Machine) noteLag(v *vhost, millis int64) {
 	if m.has(feature.FairTimers) {
-		v.Lag = v.totalLag()
-		v.LagCounted = m.header.Stamp
+		m.countLag(v)
 		v.LagEnds = max(v.LagEnds, m.header.Stamp+millis+stallMillis) // a later Tick counts as downtime
-		m.touch(v)
 	}
 }
+
+// countLag must precede each change of what vhost.lags depends on.
+func (m *Machine) countLag(v *vhost) {
+	v.Lag = v.totalLag()
+	v.LagCounted = m.header.Stamp
+	m.touch(v)
+}
+
+// waitedSince reports whether any client of the vhost has waited after a stamp.
+func (v *vhost) waitedSince(stamp int64) bool { return v.WaitingClients > 0 || v.WaitEnded > stamp }
 
 func (m *Machine) applyWaiting(x *entry.Waiting) {
 	switch s := m.sessionOf(&x.Ref); {
 	case s == nil || !s.attached() || !m.has(feature.FairTimers):
 	case !x.On:
 		m.endWait(s)
-	case s.WaitBegan == 0:
-		m.noteLag(s.vhost, 0)
-		s.vhost.WaitingClients++
-		s.WaitBegan = max(m.header.Stamp, 1)
+	default:
+		if s.WaitBegan == 0 {
+			m.countLag(s.vhost)
+			s.vhost.WaitingClients++
+			s.WaitBegan = max(m.header.Stamp, 1)
+		}
+		s.MaySettle = x.MaySettle
 		m.touch(s)
 	}
 }
@@ -150,10 +163,12 @@ func (m *Machine) endWait(s *session) {
 	if s.WaitBegan == 0 {
 		return
 	}
-	m.noteLag(s.vhost, 0)
+	m.countLag(s.vhost)
+	s.vhost.WaitEnded = m.header.Stamp
 	s.vhost.WaitingClients--
 	m.postponeSession(s, m.header.Stamp-s.WaitBegan)
 	s.WaitBegan = 0
+	s.MaySettle = false
 	s.Renewed = m.header.Stamp
 }
 
@@ -168,4 +183,13 @@ func (s *session) waitsUntil() int64 {
 		return now + shortCheckMillis
 	}
 	return 0
+}
+
+// settlementsWaitUntil is waitsUntil for the consumer timeout. A hung consumer must not keep its
+// deliveries for a whole alarm, merely because it has published.
+func (s *session) settlementsWaitUntil() int64 {
+	if s.MaySettle && s.vhost.lines[s.ID] == nil {
+		return 0
+	}
+	return s.waitsUntil()
 }

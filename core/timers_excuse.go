@@ -98,13 +98,16 @@ func (m *Machine) excuseWindow(w *window) {
 
 // queueDelays is the part of a queue's row that excuses delays in the countdown to its deletion.
 type queueDelays struct {
-	Excused, ExcusedLag int64  // the vhost's totals that queueRow.Used allows for
-	LastUser            uint64 // the session that is most likely to use the queue again; it may have ended
+	Excused      int64  // the vhost's Downtime that queueRow.Used allows for
+	ExcusedLag   uint32 // the same for the low bits of its Lag
+	SeveralUsers bool   // two sessions have used the queue while both existed
+	LastUser     uint64 // the session that is most likely to use the queue again; it may have ended
 }
 
 func (d *queueDelays) code(c *rowCoder) {
 	c.i64(&d.Excused)
-	c.i64(&d.ExcusedLag)
+	c.u32(&d.ExcusedLag)
+	c.boolean(&d.SeveralUsers)
 	c.u64(&d.LastUser)
 }
 
@@ -112,7 +115,7 @@ func (d *queueDelays) code(c *rowCoder) {
 func (m *Machine) countDownFrom(q *queue, start int64) {
 	q.Used = start
 	q.Excused = q.vhost.Downtime
-	q.ExcusedLag = q.vhost.totalLag()
+	q.ExcusedLag = uint32(q.vhost.totalLag())
 	m.touch(q)
 }
 
@@ -123,7 +126,9 @@ func (m *Machine) useBy(q *queue, s *session) {
 	if q.Used == 0 || !m.has(feature.FairTimers) {
 		return
 	}
-	if last := m.session[q.LastUser]; last == nil || last.waitsUntil() == 0 {
+	last := m.session[q.LastUser]
+	q.SeveralUsers = q.SeveralUsers || (last != nil && last != s)
+	if last == nil || last.waitsUntil() == 0 {
 		q.LastUser = s.ID
 	}
 }
@@ -149,30 +154,82 @@ func (m *Machine) useWhenDeferred(session uint64, cmd entry.Command) {
 
 // excuseQueue postpones the deletion of a queue whose countdown has ended, as far as the broker is the cause.
 func (m *Machine) excuseQueue(q *queue) {
-	v := q.vhost
+	v, now := q.vhost, m.header.Stamp
+	user := m.session[q.LastUser]
+	forClients := q.mayServeOthers(user)
 	delay := v.Downtime - q.Excused
-	if q.passesOn() {
-		delay += v.totalLag() - q.ExcusedLag
+	if (forClients && v.waitedSince(q.Used)) || (q.passesOn() && v.LagEnds > q.Used) {
+		delay += int64(uint32(v.totalLag()) - q.ExcusedLag)
 	}
 	start := m.postponed(q.Used, delay)
-	if s := m.session[q.LastUser]; s != nil {
-		start = max(start, s.Renewed, s.waitsUntil())
+	switch {
+	case user != nil:
+		start = max(start, user.Renewed, user.waitsUntil())
+	case q.LastUser != 0: // the user may have waited before it left
+		start = max(start, v.WaitEnded)
+		q.LastUser = 0 // or the waits of other clients could keep the queue for ever
 	}
-	if q.passesOn() && (v.lags() || m.owesLetters(q)) { // the deletion would destroy messages that are only late
-		start = max(start, m.header.Stamp+shortCheckMillis-q.unusedFor())
+	if (forClients && v.WaitingClients > 0) || (q.passesOn() && now < v.LagEnds) { // late messages may be on their way
+		start = max(start, now+shortCheckMillis-q.unusedFor())
 	}
 	m.countDownFrom(q, start)
 }
 
-// passesOn reports whether a queue may be a stage of a delay or a retry. Any other queue expires during
-// a lag, because its messages may be the cause of the alarm.
-func (q *queue) passesOn() bool {
-	return q.set.deadLetters && (q.ready.len() == 0 || q.notes.Len() > 0 || q.trims)
+// mayServeOthers reports whether a queue must outlast the wait of any client, and not only that of its last
+// user, which may be nil. A large queue does not, because its expiry may end the alarm.
+func (q *queue) mayServeOthers(user *session) bool {
+	const smallBytes = 64 << 10
+	if q.passesOn() {
+		return q.SeveralUsers || user != nil
+	}
+	return q.SeveralUsers && q.bytes <= smallBytes
 }
 
-// owesLetters reports whether a queue has messages that should have left as dead letters by now.
-func (m *Machine) owesLetters(q *queue) bool {
-	owes := q.unread > 0 || (q.trims && q.over())
-	q.ready.heads(func(r ready.Ref) { owes = owes || m.isExpired(q, &r, false) })
-	return owes
+// passesOn reports whether a queue may be a stage of a delay or a retry, whose messages leave by themselves.
+func (q *queue) passesOn() bool {
+	if !q.set.deadLetters || q.trims {
+		return q.set.deadLetters
+	}
+	return q.set.ttl < q.unusedFor() && (q.ready.len() == 0 || q.notes.Len() > 0)
+}
+
+// nextOwedLetter returns when an expired queue can make the next dead letter that must precede its
+// deletion, or 0 if it owes none. A stall between two checks goes unnoticed, but can separate a delay queue's
+// declaration from its message. So the queue also owes the messages that expire up to that much too late.
+// The limit is fixed, or steady publishes would keep an abandoned queue for ever.
+func (m *Machine) nextOwedLetter(q *queue) (at int64) {
+	if !q.set.deadLetters {
+		return 0
+	}
+	if q.trims && q.over() {
+		return max(q.LettersResume, 1)
+	}
+	wait := q.unusedFor()
+	limit := q.Used + wait
+	if m.header.WatchesStalls {
+		limit += min(checkInterval(wait)+stallMillis, wait/4)
+	}
+	q.ready.heads(func(r ready.Ref) {
+		if expires := q.expiresAt(&r); expires != 0 && expires <= limit {
+			limit = expires
+			at = max(expires, q.LettersResume)
+		}
+	})
+	return at
+}
+
+// keepForLetters reports whether an expired queue must stay for its dead letters, and then makes those that are due.
+func (m *Machine) keepForLetters(q *queue) bool {
+	now := m.header.Stamp
+	switch at := m.nextOwedLetter(q); {
+	case at > now:
+		m.setNextTurn(q, min(at, now+shortCheckMillis))
+	case at != 0:
+		m.dropDue(q)
+	case q.unread > 0:
+		m.setNextTurn(q, now+readsMillis)
+	default:
+		return false
+	}
+	return true
 }

@@ -104,3 +104,84 @@ func TestAMovedDeliveryGetsTheConsumerTimeoutOfItsNewGroup(t *testing.T) {
 		t.Errorf("the delivery is next checked after %d ms", wait)
 	}
 }
+
+// otherClient attaches a second session, and returns a function that sends its commands.
+func (x *tenant) otherClient() func(entry.Addressed) {
+	x.sessions(1, false, func(entry.Ref) []entry.Command { return nil })
+	return func(command entry.Addressed) {
+		command.Address(2, 1)
+		x.send(command)
+	}
+}
+
+func TestABlockedClientKeepsOnlyTheQueuesThatItMayNeed(t *testing.T) {
+	for _, c := range []struct {
+		ttl                      int32
+		messages                 int
+		shared, userStays, stays bool
+	}{
+		{ttl: 1000},
+		{ttl: 1000, messages: 1},
+		{ttl: 1000, userStays: true, stays: true},
+		{ttl: 1000, shared: true, stays: true},
+		{ttl: 900_000, messages: 1},
+		{ttl: 900_000, messages: 1, userStays: true},
+		{ttl: 900_000, messages: 1, shared: true, stays: true},
+		{ttl: 900_000, messages: 10_000, shared: true},
+	} {
+		x := newTenant(t, entry.Level)
+		other := x.otherClient()
+		x.fillQueue("q", c.messages, deadLettersTo("amq.fanout", "x-message-ttl", c.ttl, "x-expires", int32(5000)))
+		if c.shared {
+			other(&entry.QueueDeclare{Ref: ref, Name: "q", Passive: true})
+			x.do(&entry.QueueDeclare{Ref: ref, Name: "q", Passive: true})
+		}
+		if !c.userStays {
+			x.do(&entry.End{Ref: ref})
+		}
+		other(&entry.Waiting{On: true})
+		x.live(12_000)
+		during := x.hasQueue("q")
+		other(&entry.Waiting{})
+		x.live(6000)
+		if during != c.stays || x.hasQueue("q") {
+			t.Errorf("%+v: the queue exists during the wait: %v, and after it: %v", c, during, x.hasQueue("q"))
+		}
+	}
+}
+
+func TestSteadyDeadLettersDoNotKeepAnAbandonedQueue(t *testing.T) {
+	x := newTenant(t, entry.Level)
+	x.control(&entry.WatchStalls{})
+	x.fillQueue("q", 0, deadLettersTo("amq.fanout", "x-message-ttl", int32(1000), "x-expires", int32(8000)))
+	for range 110 {
+		x.do(publishTo("", "q", nil))
+		x.wait(100)
+	}
+	if x.hasQueue("q") {
+		t.Error("the queue has not expired")
+	}
+}
+
+func TestOnlyAConsumersOwnFailureCountsTowardTheDeliveryLimit(t *testing.T) {
+	for name, c := range map[string]struct {
+		event       func(*tenant)
+		ready, held int
+	}{
+		"hung":                     {event: func(*tenant) {}},
+		"node restarted":           {event: func(x *tenant) { x.control(&entry.NodeUp{Node: 1, Nonce: 99}) }, ready: 1},
+		"other connection blocked": {event: func(x *tenant) { x.otherClient()(&entry.Waiting{On: true}) }, ready: 1},
+		"blocked and hung":         {event: func(x *tenant) { x.do(&entry.Waiting{Ref: ref, On: true, MaySettle: true}) }, ready: 1},
+		"blocked":                  {event: func(x *tenant) { x.do(&entry.Waiting{Ref: ref, On: true}) }, held: 1},
+	} {
+		x := newTenant(t, entry.Level)
+		arguments := table("x-queue-type", "quorum", "x-delivery-limit", int32(0), "x-consumer-timeout", int32(2000))
+		x.do(&entry.QueueDeclare{Ref: ref, Name: "jobs", Durable: true, Arguments: arguments})
+		x.do(publishTo("", "jobs", nil), &entry.Get{Ref: ref, Queue: "jobs"})
+		c.event(x)
+		x.live(65_000) // beyond the expiry of a detached session
+		if q, _ := x.m.Queue("/", "jobs"); q.Ready != c.ready || q.Unacknowledged != c.held {
+			t.Errorf("%s: %d jobs are ready, and %d unacknowledged", name, q.Ready, q.Unacknowledged)
+		}
+	}
+}

@@ -109,6 +109,23 @@ var timedPrograms = map[string]func(*timedProgram){
 			p.sleep(p.random.Int64N(8000))
 		}
 	},
+	"symfony with a long delay": func(p *timedProgram) { // a stall can fit between two checks
+		p.attach.Key = ""
+		queue := p.stage(".delay", p.name, "x-message-ttl", int32(300_000), "x-expires", int32(310_000))
+		p.sleep(6000)
+		p.publish("", queue, message.Properties{})
+	},
+	"a connection for each request": func(p *timedProgram) {
+		p.attach.Key = ""
+		mailbox := p.queue(".mailbox", "x-expires", int32(14_000))
+		for range 3 {
+			p.sleep(2000)
+			p.do(p.job("", mailbox, message.Properties{}))
+			p.do(&entry.Detach{})
+			p.sleep(7000)
+			p.do(&entry.QueueDeclare{Ref: ref, Name: mailbox, Passive: true})
+		}
+	},
 	"celery and nservicebus": func(p *timedProgram) {
 		p.levels("x-queue-type", "quorum", "x-overflow", "reject-publish", "x-dead-letter-strategy", "at-least-once")
 	},

@@ -133,7 +133,7 @@ func (x *timedRun) follow(effects []core.Effect) {
 			x.harm = append(x.harm, e.Text)
 		case core.EffectAttached:
 			c := x.clients[e.Request]
-			if c.session != 0 && e.State == core.StateNew {
+			if c.session != 0 && c.attach.Key != "" && e.State == core.StateNew {
 				x.harm = append(x.harm, c.name+" has lost its session")
 			}
 			c.session, c.epoch = e.Session, e.Epoch

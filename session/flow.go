@@ -15,7 +15,7 @@ const blockedBytesMax = 64 << 20
 // protocol allows. Operations that free space continue. Flow is safe from any goroutine, and its
 // zero value blocks nobody.
 type Flow struct {
-	waits    atomic.Pointer[waits] // nil if no publisher is blocked
+	waits    atomic.Pointer[waits] // nil if no client is blocked or delayed
 	blocked  atomic.Int64          // bytes that endpoints buffer for blocked publishers
 	mu       sync.Mutex            // guards changes
 	watchers map[*func()]struct{}
@@ -29,6 +29,8 @@ type waits struct {
 	all    string            // the reason that blocks every vhost, or ""
 	vhosts map[string]string // reasons that block a single vhost, by vhost
 	alarms map[string]string // alarms on the nodes of a vhost's Raft group, by vhost
+
+	delayed map[string]bool // see SetDelayed
 }
 
 // Blocked reports whether the publishers of a vhost have to wait, and why ("low on disk", in
@@ -95,14 +97,15 @@ func (f *Flow) change(set func(*waits)) {
 	}
 	next := was
 	set(&next)
-	if next.all == was.all && maps.Equal(next.vhosts, was.vhosts) && maps.Equal(next.alarms, was.alarms) {
+	sameReasons := next.all == was.all && maps.Equal(next.vhosts, was.vhosts) && maps.Equal(next.alarms, was.alarms)
+	if sameReasons && maps.Equal(next.delayed, was.delayed) {
 		return
 	}
 	if next.all == "" && len(next.alarms) == 0 {
 		f.allowance.renew()
 		f.admissions.renew()
 	}
-	if next.all == "" && len(next.vhosts)+len(next.alarms) == 0 {
+	if next.all == "" && len(next.vhosts)+len(next.alarms)+len(next.delayed) == 0 {
 		f.waits.Store(nil)
 	} else {
 		f.waits.Store(&next)

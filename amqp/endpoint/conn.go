@@ -39,6 +39,9 @@ type Protocol struct {
 	// DeniesCredit reports whether a publisher is blocked by a lack of credit. It belongs to the reading
 	// goroutine, and is nil for a protocol without credit.
 	DeniesCredit func() bool
+	// AwaitsNothing reports whether all withheld input is publishes that get no answer. It belongs to the
+	// reading goroutine, and may be nil.
+	AwaitsNothing func() bool
 	// Joined returns the sessions from Conn.Join that are still in use. It belongs to the reading
 	// goroutine, and may be nil.
 	Joined func() []Session

@@ -96,7 +96,7 @@ func (c *Conn) burst() {
 		}
 		c.out.await()
 		full := receiver.Full() // it can find that a part of a frame is blocked
-		c.reportWaiting()
+		c.reportWaiting(full)
 		if !full {
 			return
 		}

@@ -36,18 +36,30 @@ func (c *Conn) withholds() bool {
 	return c.status.Blocked.Load()
 }
 
-// reportWaiting tells the state machine when the client begins or ceases to wait for the node.
-func (c *Conn) reportWaiting() {
+// maySettle reports whether a blocked client has no known reason to delay its settlements.
+func (c *Conn) maySettle() bool {
+	p := &c.protocol
+	if p.AwaitsNothing != nil {
+		return p.AwaitsNothing()
+	}
+	return p.DeniesCredit != nil && p.Intake.Withheld() == 0
+}
+
+// reportWaiting tells the state machine when the client begins or ceases to wait for the node. full says
+// that the socket is not being read.
+func (c *Conn) reportWaiting(full bool) {
 	if !c.attached {
 		return
 	}
 	// Input also waits briefly for a commit. Reports of that would keep a busy vhost's delay queues for ever.
 	_, blocked := c.opts.Flow.Blocked(c.vhost)
-	waiting := blocked && (c.withholds() || c.opts.Flow.AwaitsStandby(c.vhost))
+	standby := c.opts.Flow.AwaitsStandby(c.vhost)
+	waiting := standby || (blocked && c.withholds())
 	if waiting || c.waiting {
 		c.waiting = waiting
+		maySettle := waiting && !standby && !full && c.maySettle()
 		for _, s := range c.sessions() {
-			s.ReportWaiting(waiting)
+			s.ReportWaiting(waiting, maySettle)
 		}
 	}
 }

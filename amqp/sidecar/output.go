@@ -83,6 +83,7 @@ type output struct {
 	blocked     bool      // the application has had the node's connection.blocked
 	unblocked   time.Time // when that ended
 	blockedHere bool      // it has had the sidecar's
+	unstored    time.Time // since when a publish waits for a node that stores nothing; zero if none does
 
 	progress
 	unreportedBytes int
@@ -299,21 +300,34 @@ func (c *conn) credit(l *link) uint32 {
 	return smallCreditBytes
 }
 
-// blockPublisher tells an application when an outage has kept its publishes for long. c.mu is held.
+// blockPublisher tells an application when an outage or a stalled node has kept its publishes for long. c.mu is held.
 func (c *conn) blockPublisher() {
 	o := &c.out
-	waits := overdue(c.outage, shortOutage) && c.in.published > c.mark.Stored
+	pending := c.in.published > c.mark.Stored
+	switch {
+	case !pending || o.blocked || len(c.in.incomplete) > 0: // an incomplete message waits for the application
+		o.unstored = time.Time{}
+	case o.unstored.IsZero():
+		o.unstored = time.Now()
+	}
+	waits := pending && (overdue(c.outage, shortOutage) || overdue(o.unstored, shortOutage))
 	if waits && c.login.hearsBlocked && !o.blocked && !o.blockedHere {
 		o.blockedHere = true
 		c.queue(wire.AppendMethod(nil, 0, &wire.ConnectionBlocked{Reason: "sidecar: no node serves"}))
 	}
 }
 
-// endOutage reverses blockPublisher. c.mu is held.
+// endOutage records that a node serves again. c.mu is held.
 func (c *conn) endOutage() {
 	c.outage = time.Time{}
-	if c.out.blockedHere {
-		c.out.blockedHere = false
+	c.unblockPublisher()
+}
+
+// unblockPublisher reverses blockPublisher, unless the node has blocked the application since. c.mu is held.
+func (c *conn) unblockPublisher() {
+	if c.out.blockedHere && !c.out.blocked {
 		c.queue(wire.AppendMethod(nil, 0, &wire.ConnectionUnblocked{}))
 	}
+	c.out.blockedHere = false
+	c.out.unstored = time.Time{}
 }

@@ -219,6 +219,9 @@ func (c *conn) takeMark(l *link, x *scan, frames []byte) error {
 	if m.Read > c.mark.Read || m.Stored > c.mark.Stored {
 		c.progressed = time.Now()
 	}
+	if m.Stored > c.mark.Stored {
+		c.unblockPublisher()
+	}
 	if m.Stored > c.mark.Stored || len(frames) > 0 || m.Stored == c.in.end {
 		c.linkTimeout = suspicionTimeout
 	}

@@ -166,3 +166,29 @@ func (g *group) slow(slow map[string]string) {
 		}
 	}
 }
+
+// noticeableLag is the lag from which clients count as waiting. Each of them reports that with a command,
+// so the ordinary round trip must stay below it.
+const noticeableLag = 2 * time.Second
+
+// Delayed returns a new set of the vhosts whose replies have been waiting for the standby for long.
+func (x *Gate) Delayed(now time.Time) map[string]bool {
+	delayed := map[string]bool{}
+	for _, g := range *x.groups.Load() {
+		if g.on.Load() {
+			g.delayed(now, delayed)
+		}
+	}
+	return delayed
+}
+
+func (g *group) delayed(now time.Time, delayed map[string]bool) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.lag(now) < noticeableLag {
+		return
+	}
+	for _, b := range g.held {
+		delayed[b.vhost] = true
+	}
+}

@@ -183,7 +183,8 @@ func (r *receiver) attach(c *wire.ConnectPacket, vhost, user string) *wire.Error
 	r.commands = r.Status().Commands(s)
 	r.intake.Open(vhost, user, s.Impersonates)
 	r.session.OpenSubscriber(x)
-	r.Heartbeats(keepAlive*3/4, 0) // two such intervals are the standard's one and a half
+	r.interval = keepAlive * 3 / 4 // two such intervals are the standard's one and a half
+	r.Heartbeats(r.interval, 0)
 	return nil
 }
 

@@ -1,6 +1,8 @@
 package mqtt
 
 import (
+	"time"
+
 	"github.com/understudy-mq/understudy/amqp/internal/mqtt/wire"
 	"github.com/understudy-mq/understudy/session"
 )
@@ -15,9 +17,12 @@ type receiver struct {
 	topics  map[uint16][]byte // by the client's alias
 	encoder encoder
 
+	interval time.Duration // of the heartbeats
+
 	blocked []byte // a PUBLISH that the Intake withholds, and the packets that must not pass it
 	acks    int    // acknowledgements since the last urgent submit
 	wakes   bool   // the sender gets a wake at the end of the burst
+	full    bool   // as of the last call of Full
 }
 
 // Start implements endpoint.Receiver. The client speaks first.
@@ -149,8 +154,20 @@ func (r *receiver) takeBlocked() []byte {
 	return packets
 }
 
-// Full implements endpoint.Receiver.
-func (r *receiver) Full() bool { return r.intake.Full() }
+// Full implements endpoint.Receiver. While the client's pings are not read, the sender answers them unseen.
+// The client would otherwise disconnect, and lose its publishes.
+func (r *receiver) Full() bool {
+	full := r.intake.Full()
+	switch {
+	case full == r.full:
+	case full:
+		r.Heartbeats(r.interval, r.interval)
+	default:
+		r.Heartbeats(r.interval, 0)
+	}
+	r.full = full
+	return full
+}
 
 // Finished implements endpoint.Receiver.
 func (r *receiver) Finished() bool { return r.finished }

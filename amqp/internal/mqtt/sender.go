@@ -243,8 +243,12 @@ func (s *sender) hosts() (list []string) {
 	return list
 }
 
-// Heartbeat implements endpoint.Sender. In MQTT only the client sends pings.
-func (s *sender) Heartbeat() error { return nil }
+// Heartbeat implements endpoint.Sender. It runs only while the receiver is full.
+func (s *sender) Heartbeat() error {
+	s.notice(pong{})
+	s.flush()
+	return nil
+}
 
 // Report implements endpoint.Sender.
 func (s *sender) Report(all bool) (left bool) { return s.reports.Tell(all, s.session) }

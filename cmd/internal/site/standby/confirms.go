@@ -24,7 +24,9 @@ func (s *Site) gateTask() task.Task {
 		s.uncoverShortened(applied)
 		s.gate.Decide()
 		waits = s.SlowPublishers(waits)
-		return task.AgainIf(len(waits) > 0 || s.gate.Wants(groups.System))
+		delayed := s.gate.Delayed(time.Now())
+		s.o.Broker.Flow().SetDelayed(delayed)
+		return task.AgainIf(len(waits)+len(delayed) > 0 || s.gate.Wants(groups.System))
 	}}
 }
 

@@ -181,12 +181,19 @@ func TestASilentPublisherOutlastsAnOutageBehindTheSidecar(t *testing.T) {
 }
 
 func TestAnAbsentStandbyCostsNoConnectionAndNoDelivery(t *testing.T) {
-	onBothPaths(t, "get", false, func(s *site, address string) {
+	testAbsentStandby(t, "5s")
+	testAbsentStandby(t, "60s") // publishers are never blocked
+}
+
+func testAbsentStandby(t *testing.T, maxLag string) {
+	onBothPaths(t, maxLag, false, func(s *site, address string) {
 		a := s.bystander()
 		_, err := a.QueueDeclare("q", true, false, false, false, amqp.Table{"x-consumer-timeout": 8000})
 		s.must(err)
 		a.publish("q", 0, 1)
-		s.addStandby(true)
+		nodetest.Call(s.T, s.n, "PUT", "/api/policies/%2F/sync",
+			`{"pattern":".*","apply-to":"vhost","definition":{"link-confirm":"sync","link-max-lag":"`+maxLag+`"}}`, 201)
+		s.addStandby(false)
 		c, ch := s.dialTapped(address)
 		nodetest.Stop(s.T, s.standby)
 		c.mute.Store(true)
@@ -244,5 +251,39 @@ func TestAWorkerIsUnblockedBeforeItsNextJob(t *testing.T) {
 				s.Fatalf("between two jobs, the connection was blocked: %v", states)
 			}
 		}
+	})
+}
+
+func TestABlockedConsumerTimesOutUnlessItAwaitsAConfirm(t *testing.T) {
+	for requeued, confirms := range []bool{true, false} {
+		onBothPaths(t, fmt.Sprint("confirms ", confirms), false, func(s *site, address string) {
+			a := s.applicationAt(address, nil)
+			_, err := a.QueueDeclare("q", true, false, false, false, amqp.Table{"x-consumer-timeout": 5000})
+			s.must(err)
+			a.publish("q", 0, 1)
+			a.next(a.consume("q", false))
+			if confirms {
+				s.must(a.Confirm(false))
+			}
+			s.setAlarm(true)
+			s.must(a.Publish("", "results", false, false, amqp.Publishing{}))
+			time.Sleep(8 * time.Second)
+			s.wantMessages(requeued)
+			s.setAlarm(false)
+		})
+	}
+}
+
+func TestAnMQTTPublisherHearsFromANodeThatHasStoppedReading(t *testing.T) {
+	onBothPaths(t, "alarm", true, func(s *site, address string) {
+		c, _ := oneWayClients["MQTT"](s, address)
+		s.setAlarm(true)
+		packet := "\x30\x80\x08\x00\x01t" + strings.Repeat("x", 1021)
+		go c.Write([]byte(strings.Repeat(packet, 3000))) //nolint:errcheck // it may end with the connection
+		s.wantEnded(c, 5*heartbeat, false)
+		if silence := time.Since(time.UnixMilli(c.heard.Load())); silence > heartbeat {
+			s.Errorf("the broker has been silent for %v", silence)
+		}
+		s.setAlarm(false)
 	})
 }
