@@ -38,7 +38,7 @@ func (r *recovery) noteDamage(report salvage.Report) {
 		_ = table(out, []string{"VHOST", "QUEUE OR EXCHANGE", "MESSAGE", "OUTCOME"}, rows) // the final output reports a failed write
 	}
 	if report.Kept != "" {
-		fmt.Fprintf(out, "The original files are in %s, which can be deleted.\n", report.Kept)
+		fmt.Fprintf(out, "The original log, store and streams are in %s. Delete it once you accept the losses.\n", report.Kept)
 	}
 	fmt.Fprintln(out)
 }

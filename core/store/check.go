@@ -9,6 +9,7 @@ import (
 	"maps"
 	"os"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -205,7 +206,7 @@ func readSmall(fs vfs.FS, path string) ([]byte, error) {
 }
 
 // RestoreSmallFiles repairs the files of a closed store that hold no data: it creates missing markers, and
-// removes a record of Pebble's options or a write-ahead log that keeps the store from opening.
+// removes a marker, a record of Pebble's options or a write-ahead log that keeps the store from opening.
 func RestoreSmallFiles(fs vfs.FS, dir string, found *damage.Registry) error {
 	names := listInOrder(fs, dir)
 	var manifest string
@@ -224,7 +225,7 @@ func RestoreSmallFiles(fs vfs.FS, dir string, found *damage.Registry) error {
 	if manifest == "" || !slices.ContainsFunc(names, func(name string) bool { return strings.HasSuffix(name, ".sst") }) {
 		return err // the store is being created
 	}
-	return cmp.Or(err, restoreMarker(fs, dir, manifestMarker, manifest, found),
+	return cmp.Or(err, removeOutdatedMarkers(fs, dir, names), restoreMarker(fs, dir, manifestMarker, manifest, found),
 		restoreMarker(fs, dir, formatMarker, format.String(), found))
 }
 
@@ -248,6 +249,30 @@ func removeBadWAL(fs vfs.FS, path string, found *damage.Registry) error {
 	}
 	found.Fixed(path, err)
 	return fs.Remove(path)
+}
+
+// removeOutdatedMarkers leaves only the marker of the newest manifest. Pebble follows the one with the highest counter,
+// but a restored marker counts from 1 again. So one that returns would select a deleted manifest, or an older state.
+func removeOutdatedMarkers(fs vfs.FS, dir string, names []string) error {
+	markers := slices.DeleteFunc(slices.Clone(names), func(name string) bool {
+		return !strings.HasPrefix(name, markerPrefix+manifestMarker+".")
+	})
+	if len(markers) < 2 {
+		return nil
+	}
+	manifest := func(marker string) uint64 {
+		_, digits, _ := strings.Cut(marker, "-")
+		number, _ := strconv.ParseUint(digits, 10, 64) // 0 if it names no manifest
+		return number
+	}
+	slices.SortStableFunc(markers, func(a, b string) int { return cmp.Compare(manifest(a), manifest(b)) })
+	err := durable.SyncDir(fs, dir) // a crash may have left the newest marker unsynced
+	for _, name := range markers[:len(markers)-1] {
+		if err == nil {
+			err = fs.Remove(fs.PathJoin(dir, name))
+		}
+	}
+	return err
 }
 
 func restoreMarker(fs vfs.FS, dir, name, value string, found *damage.Registry) error {

@@ -87,6 +87,15 @@ func (s *Salvage) Applied(group uint64) (index, term uint64) {
 	return 0, 0
 }
 
+// Conf returns the membership of a readable group's state, or nil.
+func (s *Salvage) Conf(group uint64) []byte {
+	if !slices.Contains(s.groups, group) {
+		return nil
+	}
+	state, _, _ := readState(s.from.(pebble.Reader), group, metaState) // it is zero after an error
+	return state.conf
+}
+
 // Require adds a group to the unreadable ones if the store has forgotten its state at an index.
 func (s *Salvage) Require(group, index uint64) {
 	at := slices.Index(s.groups, group)
@@ -175,8 +184,8 @@ func (s *Salvage) copyContents(group uint64, w *bulk, replace func(group uint64,
 
 func (s *Salvage) lostContent(group uint64, c counted, replace func(group uint64, size uint32) ([]byte, error)) ([]byte, error) {
 	if s.ReadEntry != nil {
-		if b, err := s.ReadEntry(group, c.loc.Index(), c.loc.Offset(), int(c.size)); err == nil {
-			return b, nil
+		if b, err := s.ReadEntry(group, c.loc.Index(), c.loc.Offset(), int(c.size)); damage.Classify(err) != damage.Damaged {
+			return b, err
 		}
 	}
 	return replace(group, c.size)

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 
+	"go.etcd.io/raft/v3/raftpb"
+
 	"github.com/understudy-mq/understudy/internal/damage"
 )
 
@@ -19,6 +21,8 @@ type Tolerance struct {
 	Groups []uint64
 	// Lost lists the groups that have not yet recovered from a loss which an earlier Open has found.
 	Lost []uint64
+	// Alone lists the groups that have had no other member up to their stored state.
+	Alone []uint64
 	// Accept is called if records may be lost, before Open removes the evidence. Its error ends Open.
 	Accept func(Loss) error
 }
@@ -190,7 +194,7 @@ func (g *Group) anchor(p position, seg *segment) {
 	between := p.term
 	if x.lastPosition().term != p.term {
 		between = 0
-		g.offerAfter(max(g.hard.GetCommit(), x.truncated.index))
+		g.offerAfter(g.lastCertain())
 	}
 	if p.index-x.last() > missingEntriesKept {
 		x.reset(p)
@@ -200,6 +204,22 @@ func (g *Group) anchor(p position, seg *segment) {
 		x.put(x.last()+1, missingSlot(between, seg))
 	}
 	x.put(p.index, missingSlot(p.term, seg))
+}
+
+// lastCertain returns the last entry that no leader can have replaced. A group's only member commits all that it
+// writes, until an entry changes the membership.
+func (g *Group) lastCertain() uint64 {
+	last := max(g.hard.GetCommit(), g.index.truncated.index)
+	t := g.log.o.Tolerance
+	if !slices.Contains(t.Alone, g.id) {
+		return last
+	}
+	alone, _ := t.Applied(g.id)
+	for alone = max(alone, 1); ; alone++ { // the first state stands for entry 1
+		if s, err := g.index.at(alone + 1); err != nil || s.missing() || s.entryType() != raftpb.EntryNormal {
+			return max(last, alone)
+		}
+	}
 }
 
 // anchorAtEntry is anchor for the first entry after a gap.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/salvage"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/scrub"
@@ -63,6 +64,32 @@ func requireLogAndStore(dir *datadir.Dir) error {
 	return nil
 }
 
+// requireUsableData ends a start before it changes data that only the operator can complete. A founder that has lost its
+// log and its store would otherwise found an empty cluster, which a recovery would take for the real one.
+func (n *Node) requireUsableData() error {
+	if err := salvage.RequireFinished(n.dir); err != nil {
+		return err
+	}
+	id := n.dir.Identity()
+	hasPeers := id.Joined || strings.Contains(n.cfg.Cluster, ",") || scrub.IsReplicated(n.dir) == nil
+	if id.ClusterID == "" || hasPeers || (n.seed != nil && !n.seed.Taken) {
+		return nil
+	}
+	hasLog, unlisted := log.Exists(n.dir.FS(), n.dir.Path(datadir.LogDir))
+	hasStore, err := store.Exists(n.dir.FS(), n.dir.Path(datadir.StoreDir))
+	if err := cmp.Or(unlisted, err); err != nil || hasLog || hasStore {
+		return err
+	}
+	return fmt.Errorf("%s and %s are missing or empty, but the node belongs to cluster %s. Put them back, restore a backup, "+
+		"or start with an empty data directory", n.dir.Path(datadir.LogDir), n.dir.Path(datadir.StoreDir), id.ClusterID)
+}
+
+// watchReads must precede the opening of a directory for salvageData.
+func (o *Options) watchReads() {
+	o.watched = salvage.NewDisk(o.FS)
+	o.FS = o.watched
+}
+
 // salvageData removes the damage from the data of a stopped node, which becomes the only copy of one group, or
 // with group 0 of all.
 func salvageData(ctx context.Context, o Options, dir *datadir.Dir, group uint64, discard bool) error {
@@ -77,7 +104,7 @@ func salvageData(ctx context.Context, o Options, dir *datadir.Dir, group uint64,
 		return err
 	}
 	report, err := salvage.Run(ctx, salvage.Options{
-		Dir: dir, Fatal: o.Fatal, Level: o.program().Level, Skip: skip, Group: group, Discard: discard,
+		Dir: dir, Disk: o.watched, Fatal: o.Fatal, Level: o.program().Level, Skip: skip, Group: group, Discard: discard,
 		LogLost: errors.Is(requireLogAndStore(dir), errNoLog),
 	})
 	if o.Salvaged != nil && report.Files != nil {

@@ -108,6 +108,7 @@ type Options struct {
 	NoBridges bool
 	// Salvaged receives the losses of a recovery that has found damaged files. May be nil.
 	Salvaged func(salvage.Report)
+	watched  *salvage.Disk // FS, during a recovery
 	damage   *damage.Registry
 	evidence scrub.Evidence // the other nodes' answers just before this attempt to start
 	// Export writes the unreplicated messages of a former primary that rejoins. May be nil.

@@ -37,6 +37,7 @@ type Recovered struct {
 // called again. o.Config needs Data and Peer. Groups of which the node has no replica are an error,
 // unless discard lets them begin empty.
 func ForceNewCluster(ctx context.Context, o Options, discard bool) (r Recovered, err error) {
+	o.watchReads()
 	dir, err := openStopped(o)
 	if err != nil {
 		return r, err
@@ -100,6 +101,7 @@ func (n *Node) beginEmpty(g replication.Machine) error {
 
 // offline opens the store of a stopped node for work on a group, whose damage it removes first.
 func offline(ctx context.Context, o Options, group uint64, discard bool, work func(*Node) error) error {
+	o.watchReads()
 	dir, err := datadir.OpenUsed(o.FS, o.Config.Data, o.program())
 	if err != nil {
 		return err

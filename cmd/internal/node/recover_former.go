@@ -86,7 +86,7 @@ func surveyPresent(ctx context.Context, o Options, dir *datadir.Dir) (c standby.
 		}
 	}
 	if store.IsDamage(err) || errors.Is(err, damage.ErrUnusable) || errors.As(err, new(*log.DamageError)) {
-		err = fmt.Errorf("%w. A recovery keeps everything that is intact, and lists the losses", err)
+		err = fmt.Errorf("%w. A recovery keeps the usable data and the original files, and lists the losses", err)
 	}
 	if way := rejoin.WayBack(dir); way != "" && errors.Is(err, standby.ErrNoCopy) {
 		err = unfinishedRejoin(fmt.Sprintf("the node in %s has not finished its rejoin, and has no data of its new cluster. %s", dir.Path(), way))

@@ -117,6 +117,7 @@ func (n *Node) startSteps(ctx context.Context) []step {
 		func() error { return n.fetchSeed(ctx) },
 		func() error { return n.discover(ctx) },
 		func() error { return n.claim(ctx) },
+		n.requireUsableData,
 		n.finishDiscovery,
 		n.loader.keepDefinitions,
 		n.openAudit,

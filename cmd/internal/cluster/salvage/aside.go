@@ -66,7 +66,7 @@ func (r *run) withAside(ctx context.Context, use func() error) error {
 	if err != nil || r.Group != 0 { // the node's other groups may still need the data
 		return err
 	}
-	if err := r.keepOriginal(datadir.DamagedDir); err != nil {
+	if err := r.Dir.Clone(datadir.DamagedDir, r.Dir.At(r.Kept)); err != nil {
 		return err
 	}
 	return r.Dir.DiscardData(datadir.DamagedDir, discard.Copied(filepath.Join(r.Kept, datadir.DamagedDir)))
@@ -117,6 +117,9 @@ func (g *replica) completeFrom(ctx context.Context, other *replica) error {
 
 // install replaces the state and the log by a snapshot of another replica.
 func (g *replica) install(ctx context.Context, other *replica) error {
+	if err := g.setUnfinished(datadir.StoreDir, g.id, true); err != nil { // the snapshot may have placeholders
+		return err
+	}
 	index, term := other.state.Applied()
 	if applied, _ := g.state.Applied(); applied >= index { // the store would ignore the snapshot
 		if err := g.state.Vacate(0, 0); err != nil {

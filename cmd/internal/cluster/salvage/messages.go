@@ -28,23 +28,35 @@ func (g *replica) removeLost(ctx context.Context) error {
 	var vhosts []core.VhostInfo
 	g.state.View(func(m *core.Machine) { vhosts = m.Vhosts() })
 	for _, v := range vhosts {
-		if g.findLost(ctx, v.Name) == nil {
-			continue
-		}
-		session, err := g.attach(v.Name)
-		if err != nil {
+		if err := g.removeLostOf(ctx, v.Name); err != nil {
 			return err
 		}
-		for _, l := range g.findLost(ctx, v.Name) { // unacknowledged messages are ready now
-			if session.Session != 0 {
-				if l.Removed, err = g.remove(session, l.removal); err != nil {
-					return err
-				}
-			}
-			g.Messages = append(g.Messages, l.Message)
-		}
 	}
+	slices.Sort(g.intact)
 	return ctx.Err()
+}
+
+func (g *replica) removeLostOf(ctx context.Context, vhost string) error {
+	if losses, err := g.findLost(ctx, vhost); losses == nil || err != nil {
+		return err
+	}
+	session, err := g.attach(vhost)
+	if err != nil {
+		return err
+	}
+	losses, err := g.findLost(ctx, vhost) // unacknowledged messages are ready now
+	if err != nil {
+		return err
+	}
+	for _, l := range losses {
+		if session.Session != 0 {
+			if l.Removed, err = g.remove(session, l.removal); err != nil {
+				return err
+			}
+		}
+		g.Messages = append(g.Messages, l.Message)
+	}
+	return nil
 }
 
 // attach ends the connections that the group still knows, and opens a session. It returns zero if the
@@ -92,7 +104,7 @@ type search struct {
 	losses []loss
 }
 
-func (g *replica) findLost(ctx context.Context, vhost string) []loss {
+func (g *replica) findLost(ctx context.Context, vhost string) ([]loss, error) {
 	s := search{replica: g, ctx: ctx, vhost: vhost, seen: map[Message]bool{}}
 	g.state.View(func(m *core.Machine) { s.m = m }) // only this goroutine changes the state
 	var queues, exchanges core.Place
@@ -107,7 +119,7 @@ func (g *replica) findLost(ctx context.Context, vhost string) []loss {
 			s.retained(x.Name)
 		}
 	}
-	return s.losses
+	return s.losses, g.Disk.failure()
 }
 
 func (s *search) holdings(q core.HoldingSearch) {
@@ -142,6 +154,9 @@ func (s *search) retained(exchange string) {
 func (s *search) examine(l loss, loc message.Loc, size uint32, parts []message.Part) {
 	lost := func(p message.Part) bool {
 		b, err := s.state.Content(p.Loc, p.Size)
+		if err == nil {
+			s.intact = append(s.intact, p.Loc)
+		}
 		return err != nil || bytes.Equal(b, placeholder(p.Size))
 	}
 	if !s.seen[l.Message] && (lost(message.Part{Loc: loc, Size: size}) || slices.ContainsFunc(parts, lost)) {

@@ -3,6 +3,7 @@ package salvage
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"time"
@@ -10,7 +11,6 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
-	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
@@ -29,6 +29,7 @@ type replica struct {
 	reached position      // the last entry whose effects the state has; zero without a replica
 	cut     bool          // the state lacks the log's last entries
 	term    uint64        // of the entries that submit appends
+	intact  []message.Loc // the contents that removeLost could read, in order
 
 	mu        sync.Mutex // guards the next two fields
 	lastIndex uint64     // the last damaged entry that was read
@@ -39,10 +40,19 @@ func (r *run) openReplica(db *store.DB, id uint64) (g *replica, err error) {
 	g = &replica{run: r, id: id, entries: r.log.Group(id)}
 	g.state, err = db.Group(id, store.GroupOptions{
 		ReadEntry: g.readEntry,
-		Fetch:     func(contents []message.Part) ([][]byte, error) { return [][]byte{placeholder(contents[0].Size)}, nil },
+		Fetch:     g.replaceLost,
 		OnEffects: func(_ uint64, fx *core.Effects) { g.effects = slices.Clone(fx.List) },
 	})
 	return g, err
+}
+
+// replaceLost supplies a placeholder for the first of some contents, which could not be read. It refuses one that
+// removeLost has read, because that message is still queued, and would be delivered with zeros.
+func (g *replica) replaceLost(contents []message.Part) ([][]byte, error) {
+	if _, queued := slices.BinarySearch(g.intact, contents[0].Loc); queued {
+		return nil, errors.New("the message was intact a moment ago: check the disk, and run understudy recover again")
+	}
+	return [][]byte{placeholder(contents[0].Size)}, g.Disk.failure()
 }
 
 // placeholder returns a record of the given size, without a routing key or properties, whose body is zeros.
@@ -75,8 +85,8 @@ func (g *replica) correct(index uint64) *raftpb.Entry {
 
 func (g *replica) readEntry(index uint64, offset, size int) ([]byte, error) {
 	b, err := g.entries.Bytes(index, offset, size)
-	if err == nil {
-		return b, nil
+	if damage.Classify(err) != damage.Damaged {
+		return b, err
 	}
 	if data := g.correct(index).GetData(); offset+size <= len(data) {
 		return data[offset : offset+size], nil
@@ -97,6 +107,9 @@ func (g *replica) catchUp(ctx context.Context) error {
 
 // repair gives the group the newest state that the node has, and removes the unreadable messages.
 func (g *replica) repair(ctx context.Context) error {
+	if err := g.keepTails(g.state.Files()); err != nil {
+		return err
+	}
 	if err := g.catchUp(ctx); err != nil {
 		return err
 	}
@@ -146,7 +159,7 @@ func (g *replica) replay(ctx context.Context) error {
 }
 
 func (g *replica) leaveOut(first, last uint64) error {
-	if err := g.keepOriginal(datadir.LogDir); err != nil {
+	if err := g.Disk.failure(); err != nil {
 		return err
 	}
 	g.cut = true
@@ -159,7 +172,7 @@ func (g *replica) apply(index, term uint64, data []byte) error {
 	g.effects = nil
 	err := g.state.Apply(index, term, data)
 	g.state.Round()
-	return err
+	return cmp.Or(err, g.Disk.failure()) // a stream omits a message that it cannot read
 }
 
 // submit appends and applies a command of a node, or with node 0 a control command. Its term is new, so that

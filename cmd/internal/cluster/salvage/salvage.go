@@ -1,6 +1,7 @@
 package salvage
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -28,6 +29,7 @@ const nextStore = datadir.StoreDir + ".next"
 // Options configure Run.
 type Options struct {
 	Dir   *datadir.Dir
+	Disk  *Disk // the file system on which Dir was opened; only Run needs it
 	Fatal func(error)
 	Level uint64 // the highest feature level to read
 	Skip  func(id core.CommandID, rest []byte) bool
@@ -76,6 +78,8 @@ type run struct {
 	log   *log.Log
 	self  uint64 // the node's id
 
+	logFiles []string // the names in the log's directory before it was opened
+
 	aside   *copyAside // the data that the node had set aside, or nil
 	isAside bool       // Dir is a clone of that data, which may lack any group
 }
@@ -95,7 +99,7 @@ func Run(ctx context.Context, o Options) (Report, error) {
 			return r.withStore(datadir.StoreDir, func(db *store.DB) error { return r.repairGroups(ctx, db) })
 		})
 	})
-	return r.Report, err
+	return r.Report, cmp.Or(r.Disk.failure(), err)
 }
 
 func newRun(o Options) *run {
@@ -104,7 +108,7 @@ func newRun(o Options) *run {
 
 // open opens the log, and the store as it is. After a success the caller must close both.
 func (r *run) open(accept func(log.Loss) error) (*store.Salvage, error) {
-	if err := cmp.Or(r.finishSwap(), store.RestoreSmallFiles(r.Dir.FS(), r.Dir.Path(datadir.StoreDir), r.found)); err != nil {
+	if err := cmp.Or(r.listLog(), r.finishSwap(), store.RestoreSmallFiles(r.Dir.FS(), r.Dir.Path(datadir.StoreDir), r.found)); err != nil {
 		return nil, err
 	}
 	old, err := store.OpenSalvage(r.Dir.FS(), r.Dir.Path(datadir.StoreDir), r.all)
@@ -131,11 +135,15 @@ func (r *run) withReadableStore(ctx context.Context, use func() error) error {
 		return err
 	}
 	err = errors.Join(r.inspect(ctx, old), old.Close())
+	if err == nil && r.Files != nil {
+		err = r.keepOriginals()
+	}
 	if err == nil && old.Damage != nil {
-		err = r.swapStores()
+		err = r.replaceStore(r.Kept)
 	}
 	if err == nil {
-		err = use()
+		r.Disk.expectIntact(nil, r.Dir.Path(datadir.StoreDir))
+		err = cmp.Or(use(), r.Disk.failure())
 	}
 	return errors.Join(err, r.log.Close())
 }
@@ -143,16 +151,36 @@ func (r *run) withReadableStore(ctx context.Context, use func() error) error {
 func (r *run) changes(group uint64) bool { return r.Group == 0 || r.Group == group }
 
 func (r *run) acceptLoss(loss log.Loss) error {
+	if err := r.keepOriginals(); err != nil {
+		return err
+	}
 	r.End = loss.End
-	r.found.Found(r.Dir.Path(datadir.LogDir), loss.Cause)
+	r.noteDamaged(r.Dir.Path(datadir.LogDir))
 	if r.Group == 0 {
 		return nil
 	}
 	return replication.MarkLost(r.Dir.FS(), r.Dir.Path(datadir.LogDir), slices.DeleteFunc(slices.Clone(r.all), r.changes)...)
 }
 
+func (r *run) noteDamaged(path string) {
+	if !slices.Contains(r.Files, path) {
+		r.Files = append(r.Files, path)
+	}
+}
+
+// wasAlwaysAlone reports whether a membership has only this node, and has never lost another.
+func (r *run) wasAlwaysAlone(conf []byte) bool {
+	addresses, err := replication.MemberAddresses(conf)
+	return err == nil && bytes.Equal(conf, replication.FirstMembership(r.self, addresses[r.self]))
+}
+
 func (r *run) openLog(old *store.Salvage, accept func(log.Loss) error) (err error) {
 	tolerance := &log.Tolerance{Groups: r.all, Applied: old.Applied, Accept: accept}
+	for _, id := range r.all {
+		if r.wasAlwaysAlone(old.Conf(groups.System)) && r.wasAlwaysAlone(old.Conf(id)) {
+			tolerance.Alone = append(tolerance.Alone, id)
+		}
+	}
 	if r.LogLost { // only a log that exists is continued up to the stored state
 		tolerance.Lost = r.all
 		empty, err := log.Open(log.Options{Dir: r.Dir.Path(datadir.LogDir), FS: r.Dir.FS(), Fatal: r.Fatal})
@@ -193,12 +221,15 @@ func (r *run) inspect(ctx context.Context, old *store.Salvage) error {
 		}
 	}
 	for _, f := range r.found.Status().Files {
-		r.Files = append(r.Files, f.Path)
+		r.noteDamaged(f.Path)
 	}
+	if old.Damage != nil || RequireFinished(r.Dir) != nil {
+		r.noteDamaged(r.Dir.Path(datadir.StoreDir))
+	}
+	r.Disk.expectIntact(r.Files, r.Dir.Path(datadir.LogDir))
 	if old.Damage == nil {
 		return nil
 	}
-	r.Files = append(r.Files, r.Dir.Path(datadir.StoreDir))
 	if err := r.Dir.Discard(nextStore); err != nil {
 		return err
 	}
@@ -219,10 +250,12 @@ func (r *run) copyStore(old *store.Salvage, db *store.DB) error {
 		if !r.changes(group) {
 			return nil, fmt.Errorf("group %d is damaged too: start the node, and let it repair that group first", group)
 		}
-		return placeholder(size), nil
+		return placeholder(size), r.setUnfinished(nextStore, group, true)
 	})
-	if err == nil && old.Unreadable != nil {
-		err = r.keepOriginal(datadir.StreamsDir)
+	for _, id := range r.all {
+		if has, unknown := r.Dir.Has(unfinishedFile(datadir.StoreDir, id)); has || unknown != nil {
+			err = cmp.Or(err, unknown, r.setUnfinished(nextStore, id, true))
+		}
 	}
 	for _, id := range old.Unreadable {
 		if err == nil {
@@ -258,23 +291,6 @@ func (r *run) withStore(name string, use func(*store.DB) error) error {
 		return err
 	}
 	return errors.Join(use(db), db.Close())
-}
-
-// keepOriginal links a directory's files into r.Kept, unless they are there.
-func (r *run) keepOriginal(name string) error {
-	r.Kept = cmp.Or(r.Kept, r.Dir.Path(datadir.LeftDir, "damaged-"+time.Now().UTC().Format("20060102-150405.000")))
-	kept := r.Dir.At(r.Kept)
-	if has, err := kept.Has(name); has || err != nil {
-		return err
-	}
-	return r.Dir.Clone(name, kept)
-}
-
-func (r *run) swapStores() error {
-	if err := r.keepOriginal(datadir.StoreDir); err != nil {
-		return err
-	}
-	return r.replaceStore(r.Kept)
 }
 
 // replaceStore puts the copy of the store in the place of the original, whose files are linked into kept.
@@ -314,6 +330,9 @@ func (r *run) repairGroups(ctx context.Context, db *store.DB) error {
 		g, err := r.openReplica(db, id)
 		if err == nil {
 			err = g.repair(ctx)
+		}
+		if err == nil {
+			err = r.setUnfinished(datadir.StoreDir, id, false)
 		}
 		if err != nil {
 			return fmt.Errorf("group %d: %w", id, err)

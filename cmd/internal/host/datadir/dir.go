@@ -177,6 +177,9 @@ func (d *Dir) lockDir() error {
 // lockExclusively locks a file. On the operating system's file system it uses flock, as every
 // release does: the fcntl lock of vfs.Default would not exclude them.
 func lockExclusively(fs vfs.FS, name string) (io.Closer, error) {
+	if watcher, ok := fs.(interface{ Watched() vfs.FS }); ok {
+		fs = watcher.Watched()
+	}
 	if fs != vfs.Default {
 		return fs.Lock(name)
 	}

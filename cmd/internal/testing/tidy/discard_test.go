@@ -82,7 +82,7 @@ var outsideGuard = map[string]string{
 	"replication/log/endmark.go":                "an empty file",
 	"replication/log/writer.go":                 "a new segment, whose name it has freed",
 
-	"cmd/internal/cluster/salvage": "a new store, whose name is free",
+	"cmd/internal/cluster/salvage": "a new store, whose name is free, and links that it replaces by copies",
 	"cmd/internal/host/datadir":    "whole directories, after its callers' checks",
 	"core/store/check.go":          "Pebble's small files",
 	"core/store/manifest.go":       "an empty file",
