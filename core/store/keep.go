@@ -10,6 +10,7 @@ import (
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/core/store/streams"
+	"github.com/understudy-mq/understudy/internal/damage"
 )
 
 // keeper writes the state machine's changes to streams into files. It belongs to the apply
@@ -118,13 +119,16 @@ func (g *Group) keepOne(index uint64, x *core.Kept) error {
 	if err != nil {
 		return err
 	}
-	s.Added(g.appendKept(buf, index, x))
+	if buf, err = g.appendKept(buf, index, x); err != nil {
+		return err
+	}
+	s.Added(buf)
 	return nil
 }
 
 // appendKept appends a stream message to dst as consumers receive it: reassembled, and with the
-// broker's headers. If the message is unreadable, it logs that and appends nothing.
-func (g *Group) appendKept(dst []byte, index uint64, x *core.Kept) []byte {
+// broker's headers. If the message is damaged, it logs that and appends nothing.
+func (g *Group) appendKept(dst []byte, index uint64, x *core.Kept) ([]byte, error) {
 	k := &g.kept
 	record, err := x.Record, error(nil)
 	if record == nil {
@@ -142,11 +146,15 @@ func (g *Group) appendKept(dst []byte, index uint64, x *core.Kept) []byte {
 	if err == nil {
 		err = message.ParseRecord(record, r)
 	}
+	// The message is intact, and a restart copies it. An empty one in its place would be permanent.
+	if class := damage.Classify(err); class == damage.Denied || class == damage.Passing {
+		return nil, damage.Explain(err)
+	}
 	if err != nil {
 		if g.db.o.Logger != nil {
 			g.db.o.Logger.Error("a message of a stream cannot be read", "group", g.id, "offset", x.Offset, "error", err)
 		}
-		return dst
+		return dst, nil
 	}
 	core.Render(r, x.Extra)
 	k.props = message.AppendWithNumber(k.props[:0], r.Properties, message.HeaderOffset, int64(x.Offset))
@@ -156,7 +164,7 @@ func (g *Group) appendKept(dst []byte, index uint64, x *core.Kept) []byte {
 		dst = append(dst, p...)
 	}
 	clear(k.parts)
-	return append(dst, r.Body...)
+	return append(dst, r.Body...), nil
 }
 
 // olderContent reads a content for a stream. If it is in an entry before the current one, it is

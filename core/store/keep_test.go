@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"syscall"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -262,4 +263,26 @@ func diskSize(t *testing.T, fs vfs.FS, dir string) (bytes int64) {
 		bytes += info.Size()
 	}
 	return bytes
+}
+
+func TestAFailedReadLeavesNoEmptyMessageInAStream(t *testing.T) {
+	b := newStreams(t, vfs.NewMem())
+	b.do(&entry.Publish{Ref: channelTwo, Record: coretest.Record("", "s", nil, "intact")})
+	b.db.o.Fatal = func(error) {}
+	b.g.o.ReadEntry = func(uint64, int, int) ([]byte, error) { return nil, syscall.ESTALE }
+	_, _, seq := b.g.Incarnation(1)
+	commit := coretest.Entry(b.stamp, entry.Batch{Node: 1, Incarnation: 1, Seq: seq + 1, Commands: encode(&entry.TxCommit{Ref: channelTwo})})
+	index := b.log.append(commit)
+	if err := b.g.Apply(index, 1, commit); !errors.Is(err, syscall.ESTALE) {
+		t.Fatalf("the commit: %v", err)
+	}
+	_ = b.db.Close() // the store has failed
+	b.open()
+	for at, _ := b.g.Applied(); at < index; at++ {
+		b.must(b.g.Apply(at+1, 1, b.log.entries[at+1]))
+	}
+	b.g.Round()
+	if got := fmt.Sprint(b.bodies()); got != "[intact]" {
+		t.Errorf("after a restart, the stream has %s", got)
+	}
 }
