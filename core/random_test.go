@@ -259,15 +259,15 @@ func (w *walk) reopen(h *modelChannel) {
 }
 
 func (w *walk) replaceSession(h *modelChannel) {
-	w.forget(h.id.session)
+	w.forget(h.id.session, entry.Modified)
 	w.do(h, &entry.Detach{Ref: h.ref()})
 	w.attach(w.d.LastSession + 1)
 }
 
-func (w *walk) forget(session uint64) {
+func (w *walk) forget(session uint64, how entry.Outcome) {
 	for n := uint16(1); n <= 2; n++ {
 		id := modelID{session, n}
-		w.m.release(w.m.channels[id], entry.Modified)
+		w.m.release(w.m.channels[id], how)
 		delete(w.m.channels, id)
 	}
 }
@@ -278,7 +278,7 @@ func (w *walk) failNode(h *modelChannel) {
 	node := nodeOf(h.id.session)
 	for id := range maps.Clone(w.m.channels) {
 		if nodeOf(id.session) == node && id.number == 1 {
-			w.forget(id.session)
+			w.forget(id.session, entry.Released)
 		}
 	}
 	if incarnation, _, _ := w.d.Machine.Incarnation(node); w.pick("down first", 2) == 0 {

@@ -200,6 +200,7 @@ func pairSubcommands() map[string]subcommand {
 		"standby unpair":   standbyRemoval(),
 		"failover pause":   plainRequest(api.RolePrimary, http.MethodPost, failoverPath+"pause", api.FailoverChange{}),
 		"failover resume":  plainRequest(api.RolePrimary, http.MethodPost, failoverPath+"resume", api.FailoverChange{}),
+		"standby mode":     {role: api.RolePrimary, invent: oneOf("sync", "default"), run: (*disasterRun).setClusterMode},
 		"policies set": {
 			routes: []string{"/api/policies/{}/{} PUT"}, role: api.RolePrimary, invent: oneOf("async", "bounded", "sync"),
 			run: (*disasterRun).setLinkPolicy,
@@ -362,4 +363,13 @@ func (d *disasterRun) setLinkPolicy(at *Node, line commandLine) error {
 	d.histories.asynchronous[queueVhost] = d.histories.asynchronous[queueVhost] || mode != "sync"
 	policy := map[string]any{"pattern": ".*", "apply-to": "vhost", "definition": map[string]string{"link-confirm": mode}}
 	return d.send(at, http.MethodPut, "/api/policies/"+queueVhost+"/link", policy, nil)
+}
+
+func (d *disasterRun) setClusterMode(at *Node, line commandLine) error {
+	const path = "/api/global-parameters/" + api.ModeParameter
+	if line.word(0) != "sync" {
+		return d.send(at, http.MethodDelete, path, nil, nil)
+	}
+	keys := map[string]string{"link-confirm": "sync", "link-on-loss": "degrade(4s)"}
+	return d.send(at, http.MethodPut, path, map[string]any{"value": keys}, nil)
 }
