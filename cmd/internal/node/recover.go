@@ -42,6 +42,9 @@ func ForceNewCluster(ctx context.Context, o Options, discard bool) (r Recovered,
 	if err != nil {
 		return r, err
 	}
+	if err := requireOwnLog(ctx, o, dir); err != nil {
+		return r, errors.Join(err, dir.Close())
+	}
 	if err := salvageData(ctx, o, dir, groups.System, discard); err != nil {
 		return r, errors.Join(err, dir.Close())
 	}

@@ -31,6 +31,9 @@ func PlanRecovery(ctx context.Context, o Options, former string) (p RecoveryPlan
 	defer func() { err = errors.Join(err, dir.Close()) }()
 	p.SetAside = rejoin.SetAside(dir)
 	if former == "" || (former == dir.Identity().ClusterID && !rejoin.Unfinished(dir)) {
+		if err := requireOwnLog(ctx, o, dir); err != nil {
+			return p, err
+		}
 		p.Copy, err = surveyPresent(ctx, o, dir)
 		return p, err
 	}
@@ -92,6 +95,20 @@ func surveyPresent(ctx context.Context, o Options, dir *datadir.Dir) (c standby.
 		err = unfinishedRejoin(fmt.Sprintf("the node in %s has not finished its rejoin, and has no data of its new cluster. %s", dir.Path(), way))
 	}
 	return c, err
+}
+
+// requireOwnLog refuses the empty cluster that nodes found when all of them start without their logs and stores.
+// A recovery would report that it keeps everything, and delete the real cluster's streams.
+func requireOwnLog(ctx context.Context, o Options, dir *datadir.Dir) error {
+	if !dir.StreamsKnowSeveralLogs() { // an interrupted recovery also leaves another cluster id
+		return nil
+	}
+	if c, _ := standby.Survey(ctx, dir, o.Logger); !c.Foreign { // the recovery reports any error
+		return nil
+	}
+	return fmt.Errorf("%s and %s were created after the loss of the real ones, and have no data of cluster %s. "+
+		"Put the real ones back, choose another survivor, or restore a backup. To continue with these, first move %s away",
+		dir.Path(datadir.LogDir), dir.Path(datadir.StoreDir), dir.Identity().ClusterID, dir.Path(datadir.StreamsDir))
 }
 
 // unfinishedRejoin is a standby.ErrNoCopy with a remedy of its own.

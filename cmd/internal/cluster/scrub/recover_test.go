@@ -216,6 +216,28 @@ func TestAStartWithoutLogAndStoreFoundsNoClusterForRecoverToKeep(t *testing.T) {
 	}
 }
 
+// Three nodes that all start without their logs and stores leave such a directory.
+func TestARecoveryRefusesAnotherClustersLogBesideTheStreams(t *testing.T) {
+	simulate(t, "one node", func(t *testing.T) {
+		c, m := threeRuns(t)
+		other, founded := threeRuns(t)
+		c.stop()
+		other.stop()
+		streams := m.files("streams/*/*/*")
+		for _, name := range slices.Concat(founded.files("log"), founded.files("store"), founded.files("streams/*.reached")) {
+			to := m.o.Config.Data + strings.TrimPrefix(name, founded.o.Config.Data)
+			must(t, os.RemoveAll(to))
+			must(t, os.Rename(name, to))
+		}
+		if _, err := m.recoverOn(m.o.FS); err == nil || !strings.Contains(err.Error(), "Put the real ones back") {
+			t.Errorf("the recovery ends with %v", err)
+		}
+		if left := m.files("streams/*/*/*"); len(left) == 0 || !slices.Equal(left, streams) {
+			t.Errorf("the streams had the files %q, and have %q", streams, left)
+		}
+	})
+}
+
 func TestARecoveryTakesTheSameLockAsANode(t *testing.T) {
 	path := t.TempDir()
 	running, err := datadir.Open(nil, path, datadir.Program{})

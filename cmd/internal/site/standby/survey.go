@@ -35,6 +35,8 @@ type Copy struct {
 	// group was idle, because a single node cannot know that it has missed nothing there.
 	Newest  int64
 	Missing []uint64 // the groups of which the node has no replica
+	// Foreign is set if the log and the store do not have the cluster id of the node's directory.
+	Foreign bool
 }
 
 // WholeSeed returns the record of a data directory's initial snapshot, or nil unless it has a
@@ -102,9 +104,10 @@ func missingGroups(dir *datadir.Dir) ([]uint64, error) {
 
 // surveyor is the state of one call of Survey.
 type surveyor struct {
-	dir    *datadir.Dir
-	log    *log.Log
-	system core.Link // after the last entry in the system group's log
+	dir     *datadir.Dir
+	log     *log.Log
+	cluster string    // the id in the system group
+	system  core.Link // after the last entry in the system group's log
 }
 
 // describe fills in the role and the recovery point. seeded means that the node began with an initial
@@ -118,6 +121,7 @@ func (s *surveyor) describe(ctx context.Context, c *Copy, seeded bool) error {
 		}
 		points = append(points, point)
 	}
+	c.Foreign = s.cluster != c.Cluster
 	c.Newest = slices.Max(points)
 	switch {
 	case s.system.Fence.Fenced:
@@ -160,6 +164,7 @@ func (s *surveyor) committedUntil(ctx context.Context, id uint64) (point int64, 
 	})
 	if id == groups.System {
 		s.system = m.Link()
+		s.cluster = m.ClusterID()
 	}
 	return point, err
 }
