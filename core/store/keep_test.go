@@ -271,7 +271,8 @@ func TestAFailedReadLeavesNoEmptyMessageInAStream(t *testing.T) {
 	b.db.o.Fatal = func(error) {}
 	b.g.o.ReadEntry = func(uint64, int, int) ([]byte, error) { return nil, syscall.ESTALE }
 	_, _, seq := b.g.Incarnation(1)
-	commit := coretest.Entry(b.stamp, entry.Batch{Node: 1, Incarnation: 1, Seq: seq + 1, Commands: encode(&entry.TxCommit{Ref: channelTwo})})
+	commands := encode(&entry.TxCommit{Ref: channelTwo})
+	commit := coretest.Entry(b.stamp, entry.Batch{Node: 1, Incarnation: 1, Seq: seq + 1, Commands: commands})
 	index := b.log.append(commit)
 	if err := b.g.Apply(index, 1, commit); !errors.Is(err, syscall.ESTALE) {
 		t.Fatalf("the commit: %v", err)

@@ -942,6 +942,13 @@ declare namespace api {
     lag_entries: number;
     loss_seconds: number | null;
   }
+  interface VhostMode {
+    vhost: string;
+    mode: string;
+    in_force: string;
+    policy?: string;
+    standby?: string;
+  }
   interface LostPublish {
     vhost: string;
     user: string;

@@ -51,7 +51,9 @@ func checkAgainstSource(t *testing.T, test goTest) {
 	}
 	for _, arg := range test.args {
 		name, value, _ := strings.Cut(arg[1:], "=")
-		if !regexp.MustCompile(`flag\.\w+\("` + name + `"`).MatchString(source) {
+		walk, ofWalk := strings.CutSuffix(name, "-operations")
+		declared := ofWalk && strings.Contains(source, `NewWalks("`+walk+`"`)
+		if !declared && !regexp.MustCompile(`flag\.\w+\("`+name+`"`).MatchString(source) {
 			t.Errorf("%s has no flag -%s", test.dir, name)
 		}
 		if name == "only" && !strings.Contains(source, `"`+value+`"`) {

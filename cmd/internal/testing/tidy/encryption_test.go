@@ -29,6 +29,7 @@ var pastEncryption = map[string]string{
 	"cmd/understudy/definitions.go":             "an export, to the caller's path",
 	"cmd/internal/tools/contexts/contexts.go":   "a file in the caller's home directory",
 	"cmd/internal/tools/localpair/pair.go":      "the demo's token",
+	"cmd/internal/cluster/salvage/disk.go":      "the file system below the encryption",
 	"cmd/internal/tools/daemon/faults.go":       "the file system below the encryption",
 	"cmd/understudy/migrate.go":                 "translated settings, to the caller's path",
 	"cmd/understudy/vhosts_restore.go":          "below the encryption of a temporary restore; an export, to the caller's path",
