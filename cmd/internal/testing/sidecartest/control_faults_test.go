@@ -81,6 +81,7 @@ func (w *world) failApplication(manner string) (end func()) {
 	case "dead": // during an outage, in which messages arrive for it
 		time.AfterFunc(2*time.Second, w.path.cut(defect{refuses: true}))
 		time.Sleep(500 * time.Millisecond)
+		return w.local.cut(defect{refuses: true, killsCallers: true})
 	case "stranger": // another process takes its place at once
 		return w.local.cut(defect{})
 	}

@@ -16,7 +16,7 @@ type hop struct {
 	mu      sync.Mutex
 	changed chan struct{}
 	defects map[*defect]bool
-	sockets map[net.Conn]bool
+	sockets map[net.Conn]bool // true for the ends that face the callers
 }
 
 // defect is a fault of a hop.
@@ -25,6 +25,7 @@ type defect struct {
 	holdsUp, holdsDown bool
 	delay              time.Duration
 	leadsTo            string // for new connections
+	killsCallers       bool   // cut closes only their ends, so the bytes that they have sent still arrive
 }
 
 func newHop() *hop {
@@ -49,8 +50,10 @@ func (h *hop) cut(t defect) (end func()) {
 	end = h.begin(t)
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	for nc := range h.sockets {
-		_ = nc.Close()
+	for nc, facesCaller := range h.sockets {
+		if facesCaller || !t.killsCallers {
+			_ = nc.Close()
+		}
 	}
 	return end
 }
@@ -60,8 +63,8 @@ func (h *hop) state() (sum defect, changed <-chan struct{}) {
 	defer h.mu.Unlock()
 	for t := range h.defects {
 		sum = defect{
-			sum.refuses || t.refuses, sum.holdsUp || t.holdsUp, sum.holdsDown || t.holdsDown,
-			max(sum.delay, t.delay), max(sum.leadsTo, t.leadsTo),
+			refuses: sum.refuses || t.refuses, holdsUp: sum.holdsUp || t.holdsUp, holdsDown: sum.holdsDown || t.holdsDown,
+			delay: max(sum.delay, t.delay), leadsTo: max(sum.leadsTo, t.leadsTo),
 		}
 	}
 	return sum, h.changed
@@ -108,7 +111,7 @@ func through(far net.Conn, hops ...*hop) net.Conn {
 		for _, h := range hops {
 			h.mu.Lock()
 			for _, nc := range []net.Conn{near, far} {
-				h.sockets[nc] = true
+				h.sockets[nc] = nc == near
 				if !open {
 					delete(h.sockets, nc)
 				}

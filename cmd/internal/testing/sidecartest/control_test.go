@@ -360,3 +360,7 @@ func TestAResumedConnectionWaitsForItsAuthorizationService(t *testing.T) {
 	compareUnder(t, fault{"login", "dead", 8 * time.Second, lasts}, fault{"dns", "slow", 5 * time.Second, lasts},
 		fault{"application", "slow", 2 * time.Second, lasts})
 }
+
+func TestAStalledSidecarDeliversThePublishesOfAnApplicationThatHasDied(t *testing.T) {
+	compareUnder(t, fault{"application", "dead", 0, 8 * time.Second}, fault{"sidecar", "silent", time.Millisecond, 8 * time.Second})
+}
