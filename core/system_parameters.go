@@ -64,7 +64,9 @@ func (m *Machine) applyParameter(x *entry.Parameter) {
 		}
 		m.changedVhosts() // nodes must reload their information about the vhost
 	}
-	m.setParameter(parameterRow{x.Vhost, x.Name, x.Value})
+	if !m.outdatedSites(x) {
+		m.setParameter(parameterRow{x.Vhost, x.Name, x.Value})
+	}
 	m.answerAccess(entry.KindParameter, x.Request, CodeOK, "")
 }
 

@@ -27,9 +27,10 @@ type Cuts struct {
 func AskCuts(ctx context.Context, o SeedOptions, former string) (told Cuts, err error) {
 	c := newClient(o.Host, o.TokenFile, o.TLS, nil)
 	defer c.http.CloseIdleConnections()
+	q := wire.RewindRequest{Reader: o.Reader, Standby: o.Standby, Cluster: former, OtherStandby: o.OtherStandby}
 	var refused, failed []error
 	for _, a := range o.Addresses {
-		r, err := c.cuts(ctx, a, wire.RewindRequest{Reader: o.Reader, Standby: o.Standby, Cluster: former}, &told.Bytes)
+		r, err := c.cuts(ctx, a, q, &told.Bytes)
 		switch no := (*refusal)(nil); {
 		case err == nil:
 			told.Rewind = r

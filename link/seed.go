@@ -49,6 +49,8 @@ type SeedOptions struct {
 	Logger   *slog.Logger
 	Compress bool   // ask the primary to compress
 	Source   string // the only cluster whose snapshot is accepted, or "" for any
+	// OtherStandby is for AskCuts; see wire.RewindRequest.
+	OtherStandby bool
 }
 
 // Fetched describes an initial snapshot, and the node of the primary that serves it.

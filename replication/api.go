@@ -115,6 +115,9 @@ type Options struct {
 	Image    func(dir string) error
 	ImageDir string
 	Fenced   func() bool
+	// OneOfSeveral reports whether this cluster is one of several standbys. It then keeps an image that is at least
+	// ImageInterval old, to be rewound if another standby is promoted. It may be nil.
+	OneOfSeveral func() bool
 
 	History HistoryOptions
 

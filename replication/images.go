@@ -223,11 +223,18 @@ func (k *keeper) image(ctx context.Context, written uint64) {
 	}
 	f := following{fenced: n.opts.Fenced(), pressed: n.holds.pressed(), written: written}
 	f.at, f.followed = n.holds.reached(idsOf(n.all())) // all groups: an image may include one whose replica has moved away
-	drop, more := x.plan(f)
-	k.dropImages(drop)
 	// The log written between two images must be kept, so heavy writing makes the next image due
 	// sooner.
 	early := n.mono()-x.tried < n.opts.ImageInterval && written-x.written < imageEvery*uint64(n.opts.CheckpointBytes)
+	if n.opts.OneOfSeveral != nil && n.opts.OneOfSeveral() {
+		f.followed = true
+		f.at = nil
+		if !early { // the other standbys' positions are unknown, so assume that they have reached the images by now
+			f.at = n.applied()
+		}
+	}
+	drop, more := x.plan(f)
+	k.dropImages(drop)
 	if !more || (x.tried != 0 && early) {
 		return
 	}

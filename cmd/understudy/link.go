@@ -176,6 +176,9 @@ func linkStatus(c *client, _ []string) error {
 	printReplication(c, &s)
 	c.printModes()
 	c.printVerdict(&s)
+	if err := printSites(c, l.Roster); err != nil {
+		return err
+	}
 	if !c.verbose {
 		return replicationSummary(c, &l)
 	}

@@ -19,13 +19,17 @@ const (
 
 func modeCommand() *cobra.Command {
 	var onLoss, maxLag string
+	var sites []string
 	cmd := verb("mode [MODE]", "Show the replication mode of each vhost, or set that of the cluster", cobra.MaximumNArgs(1),
 		func(c *client, args []string) error {
-			keys := map[string]string{"link-on-loss": onLoss, "link-max-lag": maxLag}
-			maps.DeleteFunc(keys, func(_, value string) bool { return value == "" })
+			keys := map[string]any{"link-on-loss": onLoss, "link-max-lag": maxLag}
+			maps.DeleteFunc(keys, func(_ string, value any) bool { return value == "" })
+			if len(sites) > 0 {
+				keys[api.ModeSites] = sites
+			}
 			switch {
 			case len(keys) > 0 && (len(args) == 0 || args[0] == "default"):
-				return console.Usagef("--on-loss and --max-lag need a MODE: sync, bounded or async")
+				return console.Usagef("--sites, --on-loss and --max-lag need a MODE: sync, bounded or async")
 			case len(args) == 0:
 				return c.listModes()
 			}
@@ -37,10 +41,11 @@ MODE is sync, bounded, async or default. Set it at the primary. It applies to al
 link-confirm policy, once a standby has caught up. The default is async, or sync with automatic failover.`
 	cmd.Flags().StringVar(&onLoss, "on-loss", "", "while the standby is unreachable: block (the default), or degrade(TIME) to continue alone")
 	cmd.Flags().StringVar(&maxLag, "max-lag", "", "the replication lag that blocks publishers; 5s by default")
+	cmd.Flags().StringSliceVar(&sites, "sites", nil, "the site-name of each site that may be the synchronous standby; any by default")
 	return cmd
 }
 
-func (c *client) setMode(mode string, keys map[string]string) error {
+func (c *client) setMode(mode string, keys map[string]any) error {
 	if !slices.Contains([]string{"sync", "bounded", "async", "default"}, mode) {
 		return console.Usagef("MODE must be sync, bounded, async or default")
 	}
@@ -50,6 +55,11 @@ func (c *client) setMode(mode string, keys map[string]string) error {
 	}
 	if mode == "default" {
 		return c.clearMode()
+	}
+	if sites, ok := keys[api.ModeSites].([]string); ok {
+		if err := c.checkSites(sites); err != nil {
+			return err
+		}
 	}
 	keys["link-confirm"] = mode
 	return c.Put(modeParameterPath, map[string]any{"value": keys})

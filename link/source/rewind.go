@@ -24,7 +24,9 @@ func (s *Server) rewind(w http.ResponseWriter, r *http.Request) {
 			places[i] = c.Here
 		}
 		s.note(q.Reader, q.Standby, 0, places)
-		s.o.Notes.Returned(q.Cluster)
+		if !q.OtherStandby {
+			s.o.Notes.Returned(q.Cluster)
+		}
 	}
 	id := s.o.Identity()
 	s.reply(w, r, wire.Rewind{Cluster: id.Cluster, Generation: id.Generation, Cuts: cuts}, err)

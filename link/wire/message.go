@@ -210,6 +210,8 @@ type RewindRequest struct {
 	Reader  string `json:"reader"`
 	Standby string `json:"standby,omitempty"` // the UUID that the former primary will have as a standby
 	Cluster string `json:"cluster"`
+	// OtherStandby means that the caller was a standby of Cluster, whose own log retention must continue.
+	OtherStandby bool `json:"other_standby,omitempty"`
 }
 
 // Rewind tells a former primary to which positions it must rewind, and from where it then

@@ -2,6 +2,8 @@ package gate
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/understudy-mq/understudy/core"
@@ -81,7 +83,7 @@ func (g *group) lag(now time.Time) time.Duration {
 // a change.
 func (g *group) evaluate(now time.Time) (state entry.GateState, standby, why string) {
 	l := &g.link
-	switch {
+	switch next := g.replacement(now); {
 	case l.Guard.On(): // with automatic failover, only the failover guard changes the gate
 	case len(g.confirms) == 0:
 		return entry.GateOff, "", "no policy asks for it"
@@ -89,6 +91,8 @@ func (g *group) evaluate(now time.Time) (state entry.GateState, standby, why str
 		if name, ok := g.candidate(now); ok {
 			return entry.GateUp, name, "the standby has caught up"
 		}
+	case next != "":
+		return entry.GateUp, next, "an operator has chosen this standby"
 	case l.Confirms == entry.GateUp:
 		if after, ok := g.shortestTimeout(); ok && g.lag(now) > after {
 			return entry.GateDegraded, l.ConfirmsFor, fmt.Sprintf("the standby is more than %v behind", after)
@@ -129,11 +133,31 @@ func (g *group) candidate(now time.Time) (string, bool) {
 				break
 			}
 		}
-		if near && now.Sub(s.heard) < silentAfter && (best == "" || name < best) {
+		if near && x.o.Eligible(name) && now.Sub(s.heard) < silentAfter && (best == "" || name < best) {
 			best = name
 		}
 	}
 	return best, best != ""
+}
+
+// replacement returns an eligible standby that has caught up, if the synchronous one is not eligible, and otherwise "".
+// The samples cannot show that, because they end where the synchronous standby is.
+func (g *group) replacement(now time.Time) string {
+	x := g.gate
+	if g.link.Confirms == entry.GateOff || x.o.Eligible(g.link.ConfirmsFor) {
+		return ""
+	}
+	if now.Sub(g.goal.at) >= caughtUp {
+		g.goal = sample{g.index(), now}
+	}
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	for _, name := range slices.Sorted(maps.Keys(x.standbys)) {
+		if s := x.standbys[name]; x.o.Eligible(name) && s.covered[g.id] >= g.goal.index && now.Sub(s.heard) < silentAfter {
+			return name
+		}
+	}
+	return ""
 }
 
 // present reports whether a standby has reported its position recently.

@@ -37,6 +37,8 @@ type Options struct {
 	// VhostOf returns the vhost of an effect's session, on a node without a replica of the group. If
 	// it is nil, the group's strictest replication policy applies to all vhosts there.
 	VhostOf func(group uint64, e *core.Effect) string
+	// Eligible reports whether a standby may become the synchronous one. It must not block. Nil allows any.
+	Eligible func(standby string) bool
 }
 
 // Gate holds a node's effects until a standby has their entries. See the package documentation.
@@ -84,6 +86,7 @@ type group struct {
 	samples  []sample                    // when each entry that the standby lacks was applied
 	fx       core.Effects                // scratch
 	decided  decision
+	goal     sample // what a standby must reach to replace the synchronous one
 }
 
 // unknownVhost stands for the vhost of a session or stream that the state machine has already
@@ -117,6 +120,9 @@ func New(o Options) *Gate {
 	}
 	if o.Disconnect == nil {
 		o.Disconnect = func(uint64, uint64, string) {}
+	}
+	if o.Eligible == nil {
+		o.Eligible = func(string) bool { return true }
 	}
 	if o.VhostOf == nil {
 		o.VhostOf = func(uint64, *core.Effect) string { return unknownVhost }

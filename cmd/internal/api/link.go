@@ -13,6 +13,8 @@ type Link struct {
 	Contest *Contest `json:"contest,omitempty"`
 	// Sites has the names that the other sites have reported to this node, by cluster id.
 	Sites map[string]string `json:"sites,omitempty"`
+	// Roster is the replicated list of all sites. It is absent until a standby has connected, and during an upgrade from 0.6.0.
+	Roster []LinkSite `json:"roster,omitempty"`
 	// SourceGeneration is the generation of a standby's primary.
 	SourceGeneration uint64 `json:"source_generation,omitempty"`
 

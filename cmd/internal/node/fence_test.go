@@ -151,8 +151,11 @@ func TestOnlyOneOfTwoStandbysTakesOver(t *testing.T) {
 				from, to := pair(t)
 				_, third := pair(t)
 				third.LinkSource = from.Link
-				n, chosen, other := start(t, from), start(t, to), start(t, third)
-				ready(t, n, chosen, other)
+				n, chosen := start(t, from), start(t, to)
+				ready(t, n, chosen)
+				nodetest.Eventually(t, "the first standby is the successor", func() bool { return len(chosen.site.Roster()) == 2 })
+				other := start(t, third)
+				ready(t, other)
 				follows(t, n, chosen)
 				follows(t, n, other)
 				nodetest.Call(t, chosen, "POST", "/api/link/"+command, "{}", 200)

@@ -29,6 +29,7 @@ func (n *Node) openRejoin() (err error) {
 		Keys:          n.keys,
 		Introduce:     n.pairing.Introduce,
 		Logger:        n.log,
+		Name:          func() string { return n.o.Live.Now().SiteName },
 		Ready:         n.Ready,
 		Restart:       n.restart,
 		RepickAfter:   n.o.repickAfter,

@@ -19,7 +19,7 @@ import (
 func (n *Node) Site() *standby.Site { return n.site }
 
 func (n *Node) startSite() error {
-	return n.site.Start(n.runner, map[string]http.HandlerFunc{rejoin.Pattern: n.rejoin.ServeHTTP})
+	return n.site.Start(n.runner, n.rejoin.AddRoutes)
 }
 
 // ServeLink implements standby.Node.

@@ -29,6 +29,10 @@ func Parse(value []byte) (string, error) {
 	if json.Unmarshal(value, &keys) != nil {
 		return "", fmt.Errorf(`the parameter '%s' must be an object such as {"link-confirm":"sync"}`, api.ModeParameter)
 	}
+	if _, err := Sites(value); err != nil {
+		return "", err
+	}
+	delete(keys, api.ModeSites) // the data groups do not need it
 	table, err := jsontable.Encode(keys)
 	if err == nil {
 		err = core.CheckReplicationMode(table)

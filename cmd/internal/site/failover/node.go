@@ -104,6 +104,8 @@ func (n *Node) Observe(s *Site, now Time) {
 func (n *Node) unfit(s *Site, now Time) string {
 	set := s.State.Settings
 	switch {
+	case !s.eligible(n.Peer.Cluster):
+		return "no standby of the sites that the replication mode names is reachable"
 	case !within(n.PeerAt, set.lease(), now):
 		return "no standby is reachable"
 	case !n.Peer.Witness:
@@ -208,6 +210,9 @@ func (n *Node) HearStandby(s *Site, note Note, at Time) (counts bool) {
 	top := s.top()
 	guarded := note.Cluster == top.Standby
 	if top.Holds() && !guarded {
+		return false
+	}
+	if !top.Holds() && !s.eligible(note.Cluster) {
 		return false
 	}
 	if note.Cluster != n.Peer.Cluster {

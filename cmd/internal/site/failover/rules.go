@@ -115,7 +115,8 @@ func decideHeld(s *Site, n *Node, top entry.Guard, now Time) Action {
 	set := s.State.Settings
 	waived := s.State.Waived >= top.Number
 	paired := n.Peer.Cluster == top.Standby
-	lost := !set.Enabled || now-max(n.Heard, n.Leads) >= s.OnLoss || s.Lag >= s.OnLoss || torn(s, top)
+	replaced := len(s.Chosen) > 0 && !s.eligible(top.Standby)
+	lost := !set.Enabled || replaced || now-max(n.Heard, n.Leads) >= s.OnLoss || s.Lag >= s.OnLoss || torn(s, top)
 	even := entry.Guard{Number: top.Number + 1, Off: !set.Enabled}
 	switch {
 	case !waived && paired && n.Peer.Waiver >= top.Number: // rule Waive: record the standby's promise not to take over

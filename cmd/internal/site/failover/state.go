@@ -130,6 +130,10 @@ type Site struct {
 	State  State
 	Hosts  string
 
+	// Restricted means that an operator has chosen the sites that may take over. Chosen has those that are standbys.
+	Restricted bool
+	Chosen     []string
+
 	HasWitness bool // this node has a witness setting
 	Founding   bool // this node has formed a new primary, and has never found the witness without a record
 
@@ -191,6 +195,11 @@ func (s *Site) On() bool {
 // that.
 func (s *Site) Retracts(r Record) bool {
 	return !s.Standby && !s.On() && s.owns(r) && r.Generation == s.Generation && r.Guard < s.top().Number
+}
+
+// eligible reports whether a standby may become the one that takes over.
+func (s *Site) eligible(standby string) bool {
+	return !s.Restricted || slices.Contains(s.Chosen, standby)
 }
 
 // owns reports whether a witness record names this cluster as the active one.

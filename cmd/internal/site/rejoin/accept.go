@@ -14,13 +14,16 @@ import (
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/internal/task"
+	"github.com/understudy-mq/understudy/link/source"
 	"github.com/understudy-mq/understudy/link/wire"
 	"github.com/understudy-mq/understudy/replication"
 )
 
-// Pattern is the HTTP route of rejoin requests on the link port. Callers need the permission to
-// fence this cluster.
-const Pattern = "POST " + route
+// AddRoutes adds this package's routes to the link port.
+func (s *Service) AddRoutes(port *source.Server) {
+	port.HandleFencing("POST "+route, s.ServeHTTP)
+	port.HandleReading("POST "+sitesRoute, s.serveSites)
+}
 
 // ServeHTTP answers a request to rejoin as a standby, and accepts it if this node may leave its
 // cluster.

@@ -22,10 +22,7 @@ type keyQuestion struct {
 func (s *Service) exchangeKeys(ctx context.Context, id uint64) error {
 	ctx, cancel := context.WithTimeout(ctx, lateInterval)
 	defer cancel()
-	q := keyQuestion{Node: id, Pair: s.o.Keys.Pair()}
-	for _, p := range s.joined.predecessors() {
-		q.Formers = append(q.Formers, p.Cluster)
-	}
+	q := keyQuestion{Node: id, Pair: s.o.Keys.Pair(), Formers: s.joined.formers()}
 	text, _ := json.Marshal(q) // the type has nothing that can fail
 	text, err := s.groups.Node().Inquire(ctx, s.joined.Plan.Members[id], text)
 	if err != nil {

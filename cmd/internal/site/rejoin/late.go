@@ -43,6 +43,14 @@ func (r *record) predecessors() []predecessor {
 	return all[max(0, len(all)-predecessorsKept):]
 }
 
+// formers returns the ids of the predecessors.
+func (r *record) formers() (ids []string) {
+	for _, p := range r.predecessors() {
+		ids = append(ids, p.Cluster)
+	}
+	return ids
+}
+
 // fetchLateNodes asks the members that have missed the rejoin, and still run in a former cluster,
 // to join this one. Every node does so, because the leader may have been added later and have no
 // record of the rejoin.

@@ -16,6 +16,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/host/certs"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/site/pairing"
+	"github.com/understudy-mq/understudy/cmd/internal/site/roster"
 	"github.com/understudy-mq/understudy/cmd/internal/site/standby"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/internal/longlock"
@@ -46,6 +47,7 @@ type Options struct {
 	LinkAddress string
 	// Automatic reports whether automatic failover is enabled.
 	Automatic func() bool
+	Name      func() string // returns the setting site-name
 	Ready     func() error
 	Restart   func()
 	Audit     func(audit.Event)
@@ -71,6 +73,7 @@ type Options struct {
 type Service struct {
 	o        Options
 	groups   *groups.Set
+	roster   *roster.Store
 	log      *slog.Logger
 	joined   *record              // the plan by which this node came to its cluster, or nil
 	added    map[uint64]time.Time // when addMembers added each node
@@ -90,6 +93,7 @@ type Service struct {
 func New(o Options) (*Service, error) {
 	s, err := newCaller(o)
 	if err == nil {
+		s.roster = roster.NewStore(o.Groups)
 		linkAddressMethod.Serve(o.Groups.Peers(), func(peer.None) []byte { return []byte(s.linkAddress()) })
 		inheritMethod.Serve(o.Groups.Peers(), s.shareAddresses)
 	}
@@ -156,19 +160,25 @@ func (s *Service) Tasks() []task.Task {
 			return nil
 		}, Close: s.closeCallers},
 		{Name: "the primary's addresses", Interval: offerInterval, On: s.groups.Changes(), Step: s.inherit},
+		s.rosterTask(),
 		task.Every("removal of a former primary's data", time.Hour, func(context.Context) { s.formerData().removeExpired() }),
 	}
 }
 
 func (s *Service) call(ctx context.Context, address string, o offer) (r reply, err error) {
+	err = s.post(ctx, address, route, o, &r)
+	return r, err
+}
+
+// post sends a request to another site's link port, with the credentials for that site.
+func (s *Service) post(ctx context.Context, address, path string, request, response any) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	caller := s.caller
 	if s.o.Keys.Applies(&config.Config{LinkSource: address, LinkTokenFile: tokenFile(&s.o.Config), LinkTLSCA: s.o.Config.LinkTLSCA}) {
 		caller = s.pinned
 	}
-	err = caller.Call(ctx, address, route, o, &r)
-	return r, err
+	return caller.Call(ctx, address, path, request, response)
 }
 
 // otherSite returns the link addresses of the other cluster, as far as this node knows them.

@@ -191,7 +191,7 @@ func (s *Site) AdoptFences(addresses []string) {
 // Forget stops retaining this node's log for a standby or backup, and reports whether it was
 // retained.
 func (s *Site) Forget(name string) bool {
-	known := false
+	known := s.unlist(name)
 	for _, h := range s.groups.Node().Holds() {
 		if h.Name == name || (name == EveryStandby && kindOf(h.Name) != health.KindBackup) {
 			known = true

@@ -15,7 +15,7 @@ const SeedsDir = "link-seeds"
 
 // serveLink serves the link port. Unless it is configured, it stays closed until the cluster is
 // paired.
-func (s *Site) serveLink(routes map[string]http.HandlerFunc) error {
+func (s *Site) serveLink(addRoutes func(*source.Server)) error {
 	secure, err := s.linkServerTLS()
 	if err != nil {
 		return err
@@ -45,9 +45,7 @@ func (s *Site) serveLink(routes map[string]http.HandlerFunc) error {
 		}
 	}
 	s.source = source.New(o)
-	for pattern, handler := range routes {
-		s.source.HandleFencing(pattern, handler)
-	}
+	addRoutes(s.source)
 	s.o.Node.ServeLink(s.o.Pairing.Guard(s.source), s.o.Pairing.Keyring().ShareTLS(secure))
 	return nil
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/site/failover/driver"
 	"github.com/understudy-mq/understudy/cmd/internal/site/pairing"
+	"github.com/understudy-mq/understudy/cmd/internal/site/roster"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/store"
@@ -96,6 +97,7 @@ type Site struct {
 	dir    *datadir.Dir
 	groups *groups.Set
 	gate   *gate.Gate
+	roster *roster.Store
 
 	failover *driver.Driver
 	clients  driver.Clients
@@ -119,7 +121,7 @@ type Site struct {
 
 // New returns a Site. It is called before the Raft groups start, and Start afterwards.
 func New(o Options) *Site {
-	s := &Site{o: o, cfg: o.Config, log: o.Logger, dir: o.Dir, groups: o.Groups}
+	s := &Site{o: o, cfg: o.Config, log: o.Logger, dir: o.Dir, groups: o.Groups, roster: roster.NewStore(o.Groups)}
 	s.switchover = &switchover{s: s}
 	data := map[uint64]gate.Group{}
 	for _, r := range s.groups.Replicas()[1:] {
@@ -127,7 +129,7 @@ func New(o Options) *Site {
 	}
 	s.gate = gate.New(gate.Options{
 		Groups: data, System: s.groups.System().State, Leads: s.groups.Leads, Propose: s.groups.ProposeLocal,
-		Cluster: o.Node.ClusterID, Changed: s.gateChanged,
+		Cluster: o.Node.ClusterID, Changed: s.gateChanged, Eligible: s.eligible,
 		Dispatch: o.Broker.Dispatch, Connected: o.Broker.Connected, Disconnect: o.Broker.Disconnect, VhostOf: o.Broker.VhostOf,
 	})
 	s.groups.OnAdded(func(r *groups.Replica) { s.gate.AddGroup(r.ID, gated{r.State}) })
@@ -160,13 +162,13 @@ func (s *Site) Gate() *gate.Gate { return s.gate }
 func (s *Site) Switch() source.Switch { return s.switchover }
 
 // Start serves standbys and replicates from a primary, as configured, until the tasks are stopped.
-// routes are further routes of the link port, by pattern, for callers that may fence.
-func (s *Site) Start(tasks *task.Runner, routes map[string]http.HandlerFunc) error {
+// addRoutes adds further routes to the link port.
+func (s *Site) Start(tasks *task.Runner, addRoutes func(*source.Server)) error {
 	s.takeover.work = tasks.Context()
 	if err := s.failover.Open(); err != nil {
 		return err
 	}
-	if err := s.serveLink(routes); err != nil {
+	if err := s.serveLink(addRoutes); err != nil {
 		return err
 	}
 	tasks.Start(append(s.failover.Tasks(), s.gateTask(), linkmode.Task(s.groups), s.overlookedTask())...)

@@ -35,6 +35,7 @@ func (s *Site) Link() api.Link {
 	l.Failover = s.failover.Status()
 	l.Contest = s.failover.Contest()
 	l.Sites = s.siteNames()
+	l.Roster = s.Roster()
 	for _, h := range s.groups.Node().Holds() {
 		l.Holds = append(l.Holds, linkHold(h))
 	}

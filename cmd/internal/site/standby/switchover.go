@@ -56,6 +56,9 @@ func (h *switchover) Drain(ctx context.Context, d wire.Drain) (wire.DrainAnswer,
 		h.s.o.Drain.End(ctx, d.Switch)
 		return wire.DrainAnswer{State: "cancelled"}, err
 	}
+	if err := h.s.checkOthers(d.Standby); err != nil {
+		return wire.DrainAnswer{}, err
+	}
 	pause := &entry.LinkDrain{Cluster: d.Cluster, Switch: d.Switch, Millis: (h.length(d) + drainSlack).Milliseconds()}
 	err := h.everywhere(ctx, func(uint64) entry.Command { return pause },
 		// A group that drains for another switchover still needs this command. The state machine keeps
@@ -81,6 +84,9 @@ func (h *switchover) fence(ctx context.Context, d wire.Drain) (wire.DrainAnswer,
 			return wire.DrainAnswer{State: "fencing"}, err
 		}
 		if err := h.fencedFor(d.Switch, ids); err != nil {
+			return wire.DrainAnswer{}, err
+		}
+		if err := h.s.checkOthers(d.Standby); err != nil {
 			return wire.DrainAnswer{}, err
 		}
 	}

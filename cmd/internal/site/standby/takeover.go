@@ -74,6 +74,9 @@ func (s *Site) Promote(ctx context.Context) (api.Promotion, error) {
 	if err := s.failover.MayPromote(ctx); err != nil {
 		return api.Promotion{}, err
 	}
+	if s.passedOver() { // the node may have caught up meanwhile
+		return api.Promotion{}, errPassedOver
+	}
 	if NeedsRevival(s.groups) {
 		return api.Promotion{}, api.Conflict{Err: errors.New("this cluster is fenced. " + health.RevivalRemedy(s.successor().cluster))}
 	}
@@ -91,6 +94,9 @@ func (s *Site) Switchover(ctx context.Context, planned api.Switchover) (api.Prom
 	}
 	if standby, d := s.divergence(); d.Found() && s.groups.IsStandby() {
 		return api.Promotion{}, api.Conflict{Err: errors.New(health.DescribeLoss(standby, d) + ". See `understudy problems`")}
+	}
+	if err := s.failover.MaySwitchTo(s.o.Node.ClusterID()); err != nil && s.OneOfSeveral() {
+		return api.Promotion{}, err
 	}
 	drain := time.Duration(planned.DrainSeconds * float64(time.Second))
 	return s.promoted(ctx, func(ctx context.Context, c *link.Conductor) error {

@@ -3,6 +3,7 @@ package standby
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
@@ -48,3 +49,25 @@ func (s *Site) passedOver() bool {
 
 var errPassedOver = api.Conflict{Err: errors.New("the primary has handed over to another standby, which may be serving clients. " +
 	"Only if that site is permanently lost, run: understudy standby promote --force")}
+
+// checkOthers returns an error while another standby than the target of a switchover could take over without force.
+// The successor refuses that once it has the system group's fence, so the data groups' fences wait until then.
+func (s *Site) checkOthers(target string) error {
+	if err := s.failover.MaySwitchTo(target); err != nil {
+		return fmt.Errorf("%w: %w", source.ErrConflict, err)
+	}
+	sites := s.roster.Await()
+	if sites.Primary != s.o.Node.ClusterID() || sites.Successor == "" || sites.Successor == target {
+		return nil
+	}
+	reader := ReaderName(sites.Successor)
+	informed := slices.ContainsFunc(s.readers(), func(r health.Reader) bool { return r.Name == reader && r.Connected() })
+	if fence := s.groups.Link(groups.System).Fence; fence.Fenced {
+		informed = s.gate.Position(reader, groups.System) >= fence.FencedAt
+	}
+	if informed {
+		return nil
+	}
+	return fmt.Errorf("the successor %[1]s must learn of the switchover, or it could be promoted too. Start that standby. "+
+		"If it is permanently gone, run at the primary: understudy standby forget %[1]s", safetext.ShellWord(reader))
+}

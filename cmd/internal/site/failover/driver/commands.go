@@ -23,10 +23,12 @@ const commandTimeout = 25 * time.Second
 // race is the standby's part in a test in which both sites write to the witness concurrently. The
 // primary sends the test's name, and the standby's leader returns the result.
 type race struct {
-	Name  string `json:"name,omitempty"`
-	Done  bool   `json:"done,omitempty"`
-	Wins  int    `json:"wins,omitempty"`
-	Error string `json:"error,omitempty"`
+	Name string `json:"name,omitempty"`
+	// Standby takes part alone, because the writes of a second one would look like a fault of the witness.
+	Standby string `json:"standby,omitempty"`
+	Done    bool   `json:"done,omitempty"`
+	Wins    int    `json:"wins,omitempty"`
+	Error   string `json:"error,omitempty"`
 }
 
 func conflict(format string, args ...any) error {
@@ -194,7 +196,8 @@ func (d *Driver) testWitness(ctx context.Context) error {
 	if err := witness.Check(ctx, store, name); err != nil {
 		return err
 	}
-	d.setRace(race{Name: name})
+	_, node := d.snapshot()
+	d.setRace(race{Name: name, Standby: node.Peer.Cluster})
 	defer d.setRace(race{})
 	wins := 0
 	for theirs := (race{}); !theirs.Done; theirs = d.getRace() {

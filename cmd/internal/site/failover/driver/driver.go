@@ -12,6 +12,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/site/failover"
+	"github.com/understudy-mq/understudy/cmd/internal/site/roster"
 	"github.com/understudy-mq/understudy/cmd/internal/site/witness"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/internal/longlock"
@@ -58,6 +59,7 @@ type Driver struct {
 	o       Options
 	witness *witness.Witness // nil if no witness is configured
 	clients Clients
+	roster  *roster.Store
 	began   time.Time
 	process uint64 // distinguishes this process's timestamps from those of an earlier process
 
@@ -117,7 +119,7 @@ func New(o Options) *Driver {
 	d := &Driver{
 		lifetime: lifetime, stop: stop, offered: map[uint64]failover.Time{},
 		o: o, began: time.Now(), process: rand.Uint64(), echoes: map[string]stamp{}, members: map[uint64]failover.Time{},
-		lent: map[uint64]failover.Time{}, groupPolicies: map[uint64]groupPolicies{},
+		lent: map[uint64]failover.Time{}, groupPolicies: map[uint64]groupPolicies{}, roster: roster.NewStore(o.Groups),
 	}
 	digestMethod.ServeFrom(o.Groups.Peers(), d.answerDigest)
 	relayMethod.ServeFrom(o.Groups.Peers(), d.relay)
@@ -245,6 +247,9 @@ func (d *Driver) refresh() failover.Site {
 	d.readState(&s.State)
 	d.mirror.read(set)
 	d.mirror.inherit(&s.State.Settings)
+	sites := d.roster.Read()
+	s.Restricted = len(sites.Names) > 0
+	s.Chosen = sites.Chosen(sites.Names)
 	s.HasWitness = d.witness != nil
 	s.Founding = d.o.Founding && !d.vacant && s.Source == ""
 	if s.Term, s.Led = 0, 0; status.Leader == set.Self() {

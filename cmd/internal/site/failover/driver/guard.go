@@ -71,6 +71,9 @@ func (d *Driver) needsForce() bool {
 	if s.On() {
 		return failover.Unprotected(s, n, now) != ""
 	}
+	if !d.roster.Last().MayPromote(s.Cluster, s.Source) {
+		return true
+	}
 	return s.HasWitness && failover.Unaware(s, n, d.glanced) != ""
 }
 

@@ -85,7 +85,8 @@ func (d *Driver) hear(address string, note []byte) bool {
 	if d.node.HearPrimary(&d.site, e.Note, d.now()) {
 		d.echoes[address] = e.Stamp
 	}
-	if e.Race.Name != "" && e.Race.Name != d.race.Name && d.site.Term != 0 {
+	invited := e.Race.Standby == "" || e.Race.Standby == d.site.Cluster
+	if invited && e.Race.Name != "" && e.Race.Name != d.race.Name && d.site.Term != 0 {
 		d.race = race{Name: e.Race.Name}
 	}
 	return true

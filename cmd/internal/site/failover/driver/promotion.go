@@ -24,6 +24,9 @@ func (d *Driver) MayPromote(ctx context.Context) error {
 	case s.On():
 		return d.awaitFailover(ctx, &s)
 	}
+	if err := d.checkSuccessor(ctx, &s); err != nil {
+		return err
+	}
 	if reason, _ := d.unaware(ctx); reason != "" {
 		return promotionRefusal(&s, "automatic failover may be on: "+reason)
 	}

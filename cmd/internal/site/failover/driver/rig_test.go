@@ -176,7 +176,7 @@ func newRig(t *testing.T, c *groupstest.Cluster, drivers []*Driver) *rig {
 			Audit:     func(event, _ string) { r.events = append(r.events, event) },
 		}
 		*d = Driver{
-			o: o, lifetime: d.lifetime, began: time.Now(), process: 7, clients: r,
+			o: o, lifetime: d.lifetime, began: time.Now(), process: 7, clients: r, roster: d.roster,
 			witness: &witness.Witness{Record: &r.key, Scratch: &r.scratch},
 			offered: map[uint64]failover.Time{}, members: map[uint64]failover.Time{}, lent: map[uint64]failover.Time{},
 			echoes: map[string]stamp{}, groupPolicies: map[uint64]groupPolicies{},

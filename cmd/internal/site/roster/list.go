@@ -1,0 +1,176 @@
+package roster
+
+import (
+	"slices"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/core/entry"
+)
+
+const (
+	// sitesKept and promotionsKept bound the list. The primary retains its log for fewer standbys.
+	sitesKept      = 32
+	promotionsKept = 16
+)
+
+// Site is a cluster of the deployment, as it describes itself.
+type Site struct {
+	Cluster string   `json:"cluster"`
+	Name    string   `json:"name,omitempty"`
+	Source  string   `json:"source,omitempty"`  // the cluster that it replicates; "" for a present or former primary
+	Links   []string `json:"links,omitempty"`   // the addresses of its link ports
+	Formers []string `json:"formers,omitempty"` // the clusters whose place it has taken
+	Paired  bool     `json:"paired,omitempty"`  // it replicates with pinned keys
+	// ReadOnly means that the site may not fence its primary.
+	ReadOnly bool `json:"read_only,omitempty"`
+}
+
+// Promotion records which part of a former primary's log the deployment has kept.
+type Promotion struct {
+	Former   string            `json:"former"`
+	Cuts     map[uint64]uint64 `json:"cuts"` // the last entry, by group
+	Lossless bool              `json:"lossless,omitempty"`
+}
+
+// List is the list of sites. The zero List has none.
+type List struct {
+	Revision   uint64           `json:"revision"`
+	Deployment string           `json:"deployment"`
+	Primary    string           `json:"primary"`
+	Generation entry.Generation `json:"generation"`
+	Sites      []Site           `json:"sites"`                // the oldest first
+	Promotions []Promotion      `json:"promotions,omitempty"` // those from which Primary descends
+	// Synchronous is the standby for which confirms wait.
+	Synchronous string `json:"synchronous,omitempty"`
+	// Successor is the standby that may be promoted without force. Unless Withdrawn is 0, that permission has
+	// ended with this revision, but the standby may not know it yet.
+	Successor string `json:"successor,omitempty"`
+	Withdrawn uint64 `json:"withdrawn,omitempty"`
+}
+
+func (l *List) index(cluster string) int {
+	return slices.IndexFunc(l.Sites, func(s Site) bool { return s.Cluster == cluster })
+}
+
+// Site returns a cluster's entry, or the zero Site.
+func (l *List) Site(cluster string) Site {
+	if i := l.index(cluster); i >= 0 {
+		return l.Sites[i]
+	}
+	return Site{}
+}
+
+// Promotion returns the promotion that has replaced a primary.
+func (l *List) Promotion(former string) (Promotion, bool) {
+	i := slices.IndexFunc(l.Promotions, func(p Promotion) bool { return p.Former == former })
+	if i < 0 {
+		return Promotion{}, false
+	}
+	return l.Promotions[i], true
+}
+
+// Lead records the primary's own entry. from is its promotion, or nil if it has replaced no primary by one.
+func (l *List) Lead(own Site, generation entry.Generation, from *Promotion) {
+	if l.Primary != own.Cluster || l.Generation != generation {
+		if from != nil && generation.Over(l.Generation) {
+			l.Promotions = append(l.Promotions[max(0, len(l.Promotions)+1-promotionsKept):], *from)
+		} else { // no standby can continue after a revival or a recovery
+			l.Sites = nil
+		}
+		l.Primary = own.Cluster
+		l.Generation = generation
+		l.Synchronous = ""
+		l.vacate()
+	}
+	l.Enter(own)
+}
+
+// Enter adds or updates a site's entry, and reports whether the list has room for it. A new cluster takes the place
+// of the site's earlier ones.
+func (l *List) Enter(s Site) bool {
+	if i := l.index(s.Cluster); i >= 0 {
+		s.Formers = l.Sites[i].Formers
+		l.Sites[i] = s
+		return true
+	}
+	// Two running sites with equal names would otherwise replace each other for ever.
+	returned := slices.ContainsFunc(l.Sites, func(x Site) bool { return slices.Contains(x.Formers, s.Cluster) })
+	place := len(l.Sites)
+	for i, old := range slices.Backward(slices.Clone(l.Sites)) {
+		if returned || old.Cluster == l.Primary || !s.replaces(old) {
+			continue
+		}
+		if !slices.Contains(s.Formers, old.Cluster) {
+			s.Formers = append(slices.Clip(s.Formers), old.Cluster)
+		}
+		l.Remove(old.Cluster)
+		place = i
+	}
+	if len(l.Sites) >= sitesKept {
+		return false
+	}
+	l.Sites = slices.Insert(l.Sites, place, s)
+	return true
+}
+
+// replaces reports whether s is a new cluster at the site of old.
+func (s *Site) replaces(old Site) bool {
+	if s.ReadOnly && !old.ReadOnly { // a token that may only read must not remove the successor
+		return false
+	}
+	sameName := s.Name != "" && s.Name == old.Name
+	pairedAnew := s.Paired && old.Paired && s.Source == old.Source
+	return sameName || pairedAnew || slices.Contains(s.Formers, old.Cluster) || overlap(s.Formers, old.Formers) || overlap(s.Links, old.Links)
+}
+
+func overlap(a, b []string) bool {
+	return slices.ContainsFunc(a, func(x string) bool { return slices.Contains(b, x) })
+}
+
+// Replaced reports whether the site of a cluster, which had the given former ones, has formed another cluster.
+func (l *List) Replaced(cluster string, formers []string) bool {
+	own := append(slices.Clip(formers), cluster)
+	return l.index(cluster) < 0 &&
+		slices.ContainsFunc(l.Sites, func(s Site) bool { return !slices.Contains(own, s.Cluster) && overlap(s.Formers, own) })
+}
+
+// Remove drops a site that is permanently gone.
+func (l *List) Remove(cluster string) {
+	l.Sites = slices.DeleteFunc(l.Sites, func(s Site) bool { return s.Cluster == cluster })
+	if l.Successor == cluster {
+		l.vacate()
+	}
+}
+
+// LinksBesides returns the link addresses of all sites but one.
+func (l *List) LinksBesides(cluster string) (addresses []string) {
+	for _, s := range l.Sites {
+		if s.Cluster != cluster {
+			addresses = append(addresses, s.Links...)
+		}
+	}
+	return addresses
+}
+
+// Rows returns the list for the API. chosen is the value of api.ModeSites.
+func (l *List) Rows(chosen []string) (rows []api.LinkSite) {
+	for _, s := range l.Sites {
+		rows = append(rows, api.LinkSite{
+			Cluster: s.Cluster, Name: s.Name, Role: l.role(s), Chosen: slices.Contains(chosen, s.Name),
+			Synchronous: s.Cluster == l.Synchronous, Successor: s.Cluster == l.Successor && l.Withdrawn == 0,
+		})
+	}
+	return rows
+}
+
+func (l *List) role(s Site) string {
+	switch {
+	case s.Cluster == l.Primary:
+		return api.RolePrimary
+	case s.Source == l.Primary:
+		return api.RoleStandby
+	case s.Source == "":
+		return api.RoleFormerPrimary
+	}
+	return api.RoleFormerStandby
+}

@@ -1,0 +1,108 @@
+package roster
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/linkmode"
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/entry"
+)
+
+const commitTimeout = 4 * time.Second
+
+// View is a node's copy of the list. Do not change it.
+type View struct {
+	List
+	// Names is the value of api.ModeSites.
+	Names []string
+
+	stored stored
+}
+
+// stored has the parameters of the system group from which a View is made.
+type stored struct{ sites, mode, deployment string }
+
+// Store reads and changes the list in the system group.
+type Store struct {
+	set  *groups.Set
+	last atomic.Pointer[View]
+}
+
+// NewStore returns a Store.
+func NewStore(set *groups.Set) *Store {
+	s := &Store{set: set}
+	s.last.Store(new(View))
+	return s
+}
+
+// Last returns the result of the latest read, and takes no lock.
+func (s *Store) Last() *View { return s.last.Load() }
+
+// Read returns the list as this node has applied it. While the system group is stuck, it returns Last.
+func (s *Store) Read() *View {
+	s.set.TryView(groups.System, s.load)
+	return s.Last()
+}
+
+// Await is Read for a decision that an outdated list would make unsafe. It waits for a group that is stuck.
+func (s *Store) Await() *View {
+	s.set.View(groups.System, s.load)
+	return s.Last()
+}
+
+func (s *Store) load(m *core.Machine) {
+	now := stored{m.Parameter("", core.ParameterSites), m.Parameter("", api.ModeParameter), m.Deployment()}
+	if now == s.Last().stored {
+		return
+	}
+	v := &View{List: now.list(), stored: now}
+	if now.deployment != "" {
+		v.Names, _ = linkmode.Sites([]byte(now.mode)) // the parameter may be missing
+	}
+	s.last.Store(v)
+}
+
+func (x stored) list() (l List) {
+	_, text, _ := strings.Cut(x.sites, " ")
+	_ = json.Unmarshal([]byte(text), &l) // the parameter may be missing
+	if l.Deployment != x.deployment {    // standbys must not give up their data for a restored cluster's older one
+		return List{Revision: l.Revision, Deployment: x.deployment}
+	}
+	return l
+}
+
+func (l *List) encode() string {
+	text, _ := json.Marshal(l) // the type has nothing that can fail
+	return fmt.Sprintf("%020d %s", l.Revision, text)
+}
+
+// Change applies an idempotent edit to a primary's list, and appoints the successor. It does nothing until the
+// cluster has a deployment id, because older nodes would not compare the revisions.
+func (s *Store) Change(ctx context.Context, edit func(*List)) error {
+	ctx, cancel := context.WithTimeout(ctx, commitTimeout)
+	defer cancel()
+	for {
+		was := s.Await()
+		next := was.stored.list()
+		edit(&next)
+		next.Appoint(was.Names)
+		if was.Deployment == "" || next.encode() == was.encode() {
+			return nil
+		}
+		if err := s.set.ReadOnly(); err != nil {
+			return err
+		}
+		next.Revision++
+		cmd := entry.Append(nil, &entry.Parameter{Name: core.ParameterSites, Value: next.encode()})
+		if err := s.set.Commit(ctx, groups.System, cmd, func() bool { return s.Await().Revision > was.Revision }); err != nil {
+			return fmt.Errorf("the list of sites cannot be changed now: %w", err)
+		}
+	}
+}

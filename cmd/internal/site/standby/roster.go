@@ -1,0 +1,46 @@
+package standby
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/site/roster"
+	"github.com/understudy-mq/understudy/core"
+)
+
+// Roster returns the replicated list of sites, which may be empty. It never waits for a stalled group.
+func (s *Site) Roster() []api.LinkSite {
+	v := s.roster.Read()
+	return v.Rows(v.Names)
+}
+
+// OneOfSeveral reports whether this cluster is a standby, and its primary has another.
+func (s *Site) OneOfSeveral() bool {
+	own := s.groups.Link(groups.System)
+	return own.Role == core.RoleStandby && len(s.roster.Read().OtherStandbys(s.o.Node.ClusterID(), own.Source)) > 0
+}
+
+// eligible reports whether the operator's choice allows confirms to wait for a reader.
+func (s *Site) eligible(reader string) bool {
+	v := s.roster.Last()
+	return len(v.Names) == 0 || slices.Contains(v.Chosen(v.Names), strings.TrimPrefix(reader, ReaderName("")))
+}
+
+// unlist removes the sites that a name of Forget selects from the list, and reports whether there were any.
+func (s *Site) unlist(name string) (listed bool) {
+	err := s.roster.Change(s.takeover.work, func(l *roster.List) {
+		for _, x := range slices.Clone(l.Sites) {
+			names := []string{EveryStandby, ReaderName(x.Cluster), FormerName(x.Cluster)}
+			if x.Cluster != l.Primary && x.Cluster != s.o.Node.ClusterID() && slices.Contains(names, name) {
+				l.Remove(x.Cluster)
+				listed = true
+			}
+		}
+	})
+	if err != nil {
+		s.log.Warn("a site stays in the list of sites: repeat the command at the primary", "name", name, "error", err)
+	}
+	return listed && err == nil
+}
