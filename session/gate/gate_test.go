@@ -29,6 +29,7 @@ var ref = entry.Ref{Session: 1, Epoch: 1, Channel: 1}
 
 // rig is a node with one data group, which it leads, and a client with a session in it.
 type rig struct {
+	chosen string // the only eligible standby, or "" for any
 	t      *testing.T
 	data   machine
 	system machine
@@ -64,6 +65,7 @@ func (r *rig) start() {
 		},
 		Connected:  func(_, _ uint64) bool { return !r.gone },
 		Disconnect: func(_, _ uint64, _ string) { r.gone = true },
+		Eligible:   func(name string) bool { return r.chosen == "" || r.chosen == name },
 		Cluster:    func() string { return "" },
 		Now:        func() time.Time { return r.now },
 		Changed:    func(_ uint64, s entry.GateState, _, _ string) { r.states = append(r.states, s) },
@@ -429,4 +431,19 @@ func TestASnapshotThatIsInstalledChangesTheGateToo(t *testing.T) {
 	r.gate.Refresh(dataGroup)
 	r.publish()
 	r.wantHeard("after it")
+}
+
+func TestConfirmsWaitForTheChosenStandbyOnceItHasCaughtUp(t *testing.T) {
+	r := newRig(t, "link-confirm", "sync")
+	for _, step := range []struct{ chosen, current, want string }{
+		{"near", "far", ""}, {"near", "near", "near"}, {"far", "near", "near"}, {"far", "far", "far"}, {"", "near", "far"},
+	} {
+		r.chosen = step.chosen
+		r.publish()
+		r.cover(step.current)
+		r.pass(200 * time.Millisecond)
+		if got := r.data.Machine.Link().ConfirmsFor; got != step.want {
+			t.Errorf("%+v: confirms wait for %q", step, got)
+		}
+	}
 }

@@ -23,7 +23,7 @@ import (
 )
 
 // startOnce is Start with the data as it is.
-func startOnce(ctx context.Context, o Options) (*Node, error) {
+func startOnce(ctx context.Context, o Options) (_ *Node, failure error) {
 	dir, err := datadir.Open(o.FS, o.Config.Data, o.program())
 	if err != nil {
 		return nil, err
@@ -43,6 +43,13 @@ func startOnce(ctx context.Context, o Options) (*Node, error) {
 	defer closeDialer()
 	ctx, stopReporting := rejoin.ReportProgress(ctx, host, dir, o.Config, o.Logger)
 	defer stopReporting()
+	ctx, stopWatching := rejoin.WatchPrimary(ctx, host, dir, o.Config, o.Logger)
+	defer func() {
+		stopWatching()
+		if cause := context.Cause(ctx); failure != nil && errors.Is(cause, rejoin.ErrRedirected) {
+			failure = cause
+		}
+	}()
 	if err := prepareRejoin(ctx, host, &o, dir); err != nil {
 		return nil, errors.Join(err, dir.Close())
 	}

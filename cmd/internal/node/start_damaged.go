@@ -13,6 +13,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/salvage"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/scrub"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
+	"github.com/understudy-mq/understudy/cmd/internal/site/rejoin"
 	"github.com/understudy-mq/understudy/cmd/internal/text/safetext"
 	"github.com/understudy-mq/understudy/internal/damage"
 	"github.com/understudy-mq/understudy/internal/task"
@@ -38,6 +39,10 @@ func Start(ctx context.Context, o Options) (*Node, error) {
 	d := damagedStart{o: o, retry: retryFirst}
 	for {
 		n, err := startOnce(ctx, d.o)
+		if errors.Is(err, rejoin.ErrRedirected) {
+			o.Logger.Warn("the node starts again", "reason", err)
+			continue
+		}
 		if !errors.Is(err, damage.ErrUnusable) && !errors.As(err, new(lostEnd)) {
 			return n, d.explain(err)
 		}

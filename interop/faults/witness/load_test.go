@@ -21,11 +21,11 @@ type traffic struct {
 
 // startTraffic returns once the clients are served, and the pair is protected if failover is on.
 // One queue keeps its messages until the end.
-func (r *rig) startTraffic() traffic {
+func (r *rig) startTraffic(furtherURLs ...string) traffic {
 	ctx, cancel := context.WithTimeout(r.t.Context(), harness.Patience)
 	defer cancel()
 	l, err := load.Start(ctx, load.Options{
-		URLs:   slices.Concat(r.sites[first].URLs(), r.sites[second].URLs()),
+		URLs:   slices.Concat(r.sites[first].URLs(), r.sites[second].URLs(), furtherURLs),
 		Queues: []load.Queue{{Name: "consumed", Producers: 1, Consumers: 1}, {Name: "kept", Producers: 1}},
 		Rate:   10,
 		Dial:   (&net.Dialer{Timeout: 300 * time.Millisecond}).DialContext, // clients then try the next node

@@ -40,6 +40,8 @@ var elsewhere = map[string]string{
 	"rabbitmqctl stop_app":                          "cmd/understudy joins nodes with these commands",
 	"understudy migrate":                            "interop/rabbitmq/migration migrates from RabbitMQ",
 	"understudy parameters set federation-upstream": "cmd/internal/node federates two brokers",
+
+	"understudy standby mode sync --on-loss 'degrade(30s)' --sites": "interop/faults/witness runs three sites",
 }
 
 // before lists commands that prepare the state that a code block of the manual needs, by a prefix

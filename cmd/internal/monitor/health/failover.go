@@ -77,6 +77,7 @@ func automaticFailover(f *Facts) (found []api.Problem) {
 			p.Why = "The standby does not take over until " + time.UnixMilli(a.PausedUntil).UTC().Format(time.RFC3339) + "."
 		}
 		found = append(found, p)
+	case f.Link.connected() && a.Standby != "" && a.Standby != f.Link.Cluster: // another standby protects this one's primary
 	case !a.Protected:
 		p := api.Problem{
 			ID: api.ProblemExposed, Severity: api.Warning, What: "The pair is not protected by automatic failover", Why: a.Summary,

@@ -159,7 +159,8 @@ func (l *Link) haltedReplication() api.Problem {
 	}
 	if l.PassedOver {
 		p.Why = "The primary has handed over to another standby, whose messages this one does not receive."
-		p.Remedy = "Once that site serves, set this one up as its standby, with empty data directories. Keep the old ones until it has caught up."
+		p.Remedy = "This site follows that one once it serves. If this lasts, start all nodes here, and check that they reach its link port with their token. " +
+			"Otherwise set this site up again with empty data directories, and keep the old ones until it has caught up."
 		return p
 	}
 	g := l.halted()

@@ -150,6 +150,11 @@ func (s *Service) consider(ctx context.Context, o offer) (err error) {
 	if err != nil || o.Plan == nil {
 		return err
 	}
+	return s.accept(o)
+}
+
+// accept saves a plan, and makes the node restart to carry it out.
+func (s *Service) accept(o offer) error {
 	s.leaving.Lock()
 	defer s.leaving.Unlock()
 	select {
@@ -175,7 +180,11 @@ func (s *Service) consider(ctx context.Context, o offer) (err error) {
 	if err := r.write(s.o.Dir); err != nil {
 		return fmt.Errorf("cannot save the plan: %w", err)
 	}
-	s.log.Warn("this node of the former primary rejoins as a standby", "primary", o.Primary,
+	event := "this node of the former primary rejoins as a standby"
+	if o.Replayed != "" {
+		event = "another standby was promoted, and this node restarts to follow it"
+	}
+	s.log.Warn(event, "primary", o.Primary,
 		"standby", o.Plan.Standby, "first_node", o.Plan.First)
 	s.o.Audit(audit.Event{
 		Event: "rejoin",

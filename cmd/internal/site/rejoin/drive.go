@@ -62,15 +62,20 @@ func (s *Service) load() (p progress, revision uint64, ok bool) {
 
 // save commits the rejoin's progress, and reports whether it is the stored value now.
 func (s *Service) save(ctx context.Context, p *progress, revision uint64) bool {
+	return s.swap(ctx, register, p, revision)
+}
+
+// swap replaces the value of a register that is at a revision, and reports whether it is the stored value now.
+func (s *Service) swap(ctx context.Context, name string, content any, revision uint64) bool {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	value, _ := json.Marshal(p) // it cannot fail
+	value, _ := json.Marshal(content) // it cannot fail
 	var stored string
 	_ = s.groups.CommitLocal(ctx, groups.System, &entry.LinkRegister{
-		Cluster: s.o.Dir.Identity().ClusterID, Name: register, Revision: revision + 1, Value: value,
+		Cluster: s.o.Dir.Identity().ClusterID, Name: name, Revision: revision + 1, Value: value,
 	}, func() bool {
 		var now uint64
-		s.groups.View(groups.System, func(m *core.Machine) { stored, now = m.Register(register) })
+		s.groups.View(groups.System, func(m *core.Machine) { stored, now = m.Register(name) })
 		return now > revision
 	})
 	return stored == string(value)
@@ -223,6 +228,10 @@ func (s *Service) newOffer(p *progress) offer {
 	o := offer{
 		Former: p.Former, Primary: s.o.Dir.Identity().ClusterID, Generation: s.groups.Link(groups.System).Generation,
 		Sources: p.Sources, Cuts: map[uint64]uint64{}, Lossless: s.o.Lossless(), Revived: p.Revival > 0,
+	}
+	if sites := s.roster.Read(); len(sites.Sites) > pairSites {
+		o.Deployment = sites.Deployment
+		o.Others = sites.LinksBesides(p.Former)
 	}
 	if o.Revived {
 		o.Pair = s.o.Pair()

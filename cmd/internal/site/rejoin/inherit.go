@@ -7,11 +7,14 @@ import (
 	"io/fs"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/peer"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
+	"github.com/understudy-mq/understudy/cmd/internal/site/roster"
 	"github.com/understudy-mq/understudy/internal/task"
 )
 
@@ -24,28 +27,30 @@ const inheritedFile = "primary-addresses.json"
 type inherited struct {
 	Cluster   string `json:"cluster"`
 	Addresses string `json:"addresses"` // as in the setting link-source
+	// Overrides is set if that setting names another site than the primary.
+	Overrides bool `json:"overrides,omitempty"`
 }
 
 var inheritMethod = peer.Method[peer.None, inherited]{Name: "primary-addresses", Timeout: time.Second}
 
-// readInherited returns the addresses that the node has got from its present cluster, or "".
-func readInherited(dir *datadir.Dir) (string, error) {
+// readInherited returns the addresses that the node has got from its present cluster, if any.
+func readInherited(dir *datadir.Dir) (inherited, error) {
 	text, err := dir.ReadFile(inheritedFile)
 	if errors.Is(err, fs.ErrNotExist) {
-		return "", nil
+		return inherited{}, nil
 	}
 	var x inherited
 	if err != nil || json.Unmarshal(text, &x) != nil || x.Cluster != dir.Identity().ClusterID {
-		return "", err
+		return inherited{}, err
 	}
-	return x.Addresses, nil
+	return x, nil
 }
 
 // applyInherited adds those addresses to settings that name no primary.
 func applyInherited(dir *datadir.Dir, cfg *config.Config) error {
-	addresses, err := readInherited(dir)
-	if addresses != "" && cfg.LinkSource == "" {
-		cfg.LinkSource = addresses
+	x, err := readInherited(dir)
+	if x.Addresses != "" && (cfg.LinkSource == "" || x.Overrides) {
+		cfg.LinkSource = x.Addresses
 		cfg.LinkTokenFile = tokenFile(cfg)
 	}
 	return err
@@ -54,7 +59,7 @@ func applyInherited(dir *datadir.Dir, cfg *config.Config) error {
 // shareAddresses returns the primary's addresses if they come from a rejoin.
 func (s *Service) shareAddresses(peer.None) inherited {
 	own, _ := readInherited(s.o.Dir) // another node can answer instead
-	if s.o.Keys.Paired() || (s.joined == nil && own == "") {
+	if s.o.Keys.Paired() || (s.joined == nil && own.Addresses == "") {
 		return inherited{}
 	}
 	return inherited{Cluster: s.o.Dir.Identity().ClusterID, Addresses: s.o.Config.LinkSource}
@@ -83,6 +88,28 @@ func (s *Service) inherit(ctx context.Context) error {
 		}
 	}
 	s.log.Info("this node has learnt the primary's addresses from its cluster, and restarts to use them")
+	s.o.Restart()
+	return task.ErrDone
+}
+
+// correctSources restarts a standby's node whose settings name a site that has since become another standby. That
+// happens to a node that was added, or got a new volume, after its site had followed a new primary.
+func (s *Service) correctSources(sites *roster.List) error {
+	primary := s.groups.Link(groups.System).Source
+	wanted := sites.Site(primary).Links
+	known := func(address string) bool { return slices.Contains(s.otherSite(), address) }
+	misled := len(wanted) > 0 && !slices.ContainsFunc(wanted, known) && slices.ContainsFunc(sites.LinksBesides(primary), known)
+	if !misled || s.joined != nil || sites.Primary != primary || s.o.Ready() != nil {
+		return nil
+	}
+	if own, err := readInherited(s.o.Dir); own.Overrides || err != nil {
+		return err
+	}
+	text, _ := json.Marshal(inherited{s.o.Dir.Identity().ClusterID, strings.Join(wanted, ","), true}) // it cannot fail
+	if err := s.o.Dir.Replace(inheritedFile, text); err != nil {
+		return err
+	}
+	s.log.Info("this node's settings name a former primary, and it restarts to replicate from the present one")
 	s.o.Restart()
 	return task.ErrDone
 }

@@ -16,6 +16,8 @@ type keyQuestion struct {
 	Node    uint64   `json:"late_node"`
 	Formers []string `json:"former_clusters"` // of this site
 	Pair    api.Pair `json:"pair"`
+	// Offer is set instead of Formers and Pair by summon.
+	Offer *offer `json:"offer,omitempty"`
 }
 
 // exchangeKeys sends both sites' keys to a late node, and pins that node's key.
@@ -41,6 +43,10 @@ func (s *Service) Answer(text []byte) []byte {
 	var q keyQuestion
 	if json.Unmarshal(text, &q) != nil || q.Node != s.groups.Self() || !s.running.Load() {
 		return nil
+	}
+	if q.Offer != nil {
+		s.summoned(*q.Offer)
+		return []byte("{}")
 	}
 	if own := s.o.Dir.Identity().ClusterID; own == "" || !slices.Contains(q.Formers, own) || !s.leaderless() {
 		return nil

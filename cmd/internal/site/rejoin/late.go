@@ -28,6 +28,7 @@ type predecessor struct {
 	Cluster  string            `json:"cluster"`
 	Cuts     map[uint64]uint64 `json:"cuts,omitempty"`     // the last replicated entry, by group
 	Lossless bool              `json:"lossless,omitempty"` // no confirmed message follows the cuts
+	Replayed string            `json:"replayed,omitempty"` // see offer
 }
 
 // predecessors returns the clusters that this site's nodes belonged to before their rejoins, oldest
@@ -38,7 +39,7 @@ func (r *record) predecessors() []predecessor {
 	}
 	all := slices.Clone(r.Earlier)
 	if !slices.ContainsFunc(all, func(p predecessor) bool { return p.Cluster == r.Former }) {
-		all = append(all, predecessor{r.Former, r.Cuts, r.Lossless})
+		all = append(all, predecessor{r.Former, r.Cuts, r.Lossless, r.Replayed})
 	}
 	return all[max(0, len(all)-predecessorsKept):]
 }
@@ -67,6 +68,10 @@ func (s *Service) fetchLateNodes(ctx context.Context) {
 			}
 		})
 	}
+	if s.joined.Unasked {
+		task.Each(s.log, panics.Link, late, func(_ int, id uint64) { s.summon(ctx, id) })
+		return
+	}
 	if len(late) == 0 || !s.planIsFinal() {
 		return
 	}
@@ -78,7 +83,7 @@ func (s *Service) fetchLateNodes(ctx context.Context) {
 		if r.Undone && slices.Contains(reverted, r.Node) { // the operator wants that data
 			return
 		}
-		o, ok := s.lateOffer(r)
+		o, ok := s.lateOffer(r.Node).leaving(r.Cluster, r.Former)
 		if !ok {
 			return
 		}
@@ -110,22 +115,28 @@ func (s *Service) planIsFinal() bool {
 	return founders == 1 || len(s.groups.Status(groups.System).Voters) > 1 || s.groups.Link(groups.System).Role == core.RolePromoted
 }
 
-// lateOffer returns the rejoin request for a node that still runs in a former cluster of this site,
-// or in the standby of an abandoned attempt to rejoin.
-func (s *Service) lateOffer(r reply) (o offer, ok bool) {
-	o = s.joined.offer
+// lateOffer returns the rejoin request for a node that has missed the rejoin, before leaving completes it.
+func (s *Service) lateOffer(node uint64) offer {
+	o := s.joined.offer
 	o.Earlier = s.joined.predecessors()
 	o.LateGroups = s.joined.Groups
-	if r.Node == o.Plan.First { // it must not found the cluster again
+	if node == o.Plan.First { // it must not found the cluster again
 		o.Plan = new(*o.Plan)
 		o.Plan.First = s.groups.Self()
 	}
-	for _, cluster := range []string{r.Cluster, r.Former} {
+	return o
+}
+
+// leaving adapts a late offer to a node that still runs in a former cluster of this site, or in the standby of
+// an abandoned attempt to rejoin from former.
+func (o offer) leaving(present, former string) (_ offer, ok bool) {
+	for _, cluster := range []string{present, former} {
 		if i := slices.IndexFunc(o.Earlier, func(p predecessor) bool { return p.Cluster == cluster }); i >= 0 {
 			o.Former = cluster
 			o.Cuts = o.Earlier[i].Cuts
 			o.Lossless = o.Earlier[i].Lossless
-			return o, r.Cluster != o.Plan.Standby
+			o.Replayed = o.Earlier[i].Replayed
+			return o, present != o.Plan.Standby
 		}
 	}
 	return o, false

@@ -54,6 +54,13 @@ type offer struct {
 	// Heartbeat is the only field set when the new standby's first node reports its progress to the
 	// primary.
 	Heartbeat *heartbeat `json:"heartbeat,omitempty"`
+	// Unasked means that the site has made the plan itself, to follow a new primary.
+	Unasked bool `json:"unasked,omitempty"`
+	// Replayed is set if Former was a standby. It is that standby's primary, in whose log the Cuts are.
+	Replayed string `json:"replayed,omitempty"`
+	// Deployment and Others, the link addresses of the other sites, serve to find a successor of Primary.
+	Deployment string   `json:"deployment,omitempty"`
+	Others     []string `json:"others,omitempty"`
 	// LateGroups is the rejoined cluster's number of data groups. It is set only when that cluster
 	// calls one of its own nodes that has missed the rejoin.
 	LateGroups int `json:"late_groups,omitempty"`

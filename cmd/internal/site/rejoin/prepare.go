@@ -79,7 +79,7 @@ func Prepare(
 		return err
 	}
 	id := dir.Identity().ClusterID
-	if !dir.Fresh() && id != r.Plan.Standby && (id != r.Left || r.Undone != "") {
+	if r.abandoned(dir) {
 		return r.keepLink(dir, cfg)
 	}
 	cfg.NodeID = r.Node
@@ -92,6 +92,9 @@ func Prepare(
 	if !r.Configured || cfg.LinkSource == "" {
 		cfg.LinkSource = strings.Join(r.Sources, ",")
 	}
+	if err := standby.RedirectSeed(dir, r.Primary, r.Plan.Standby); err != nil {
+		return err
+	}
 	if id == r.Plan.Standby {
 		return nil
 	}
@@ -100,6 +103,12 @@ func Prepare(
 		return fmt.Errorf("cannot rejoin as a standby: %w (the next start continues; the old data is in %s)", err, dir.Path(formerDir))
 	}
 	return nil
+}
+
+// abandoned reports whether an operator has taken the node out of the plan.
+func (r *record) abandoned(dir *datadir.Dir) bool {
+	id := dir.Identity().ClusterID
+	return !dir.Fresh() && id != r.Plan.Standby && (id != r.Left || r.Undone != "")
 }
 
 // keepLink adjusts cfg for a node that an operator has taken out of the plan, by recover. The node
@@ -161,6 +170,11 @@ func (p *preparation) useFormer(ctx context.Context, first bool) error {
 		return err
 	}
 	defer former.Close()
+	if p.Replayed != "" {
+		if err := standby.MarkReplayed(former, p.Replayed); err != nil {
+			return err
+		}
+	}
 	if err := p.exportTail(ctx, former); err != nil {
 		p.log.Error("cannot export the unreplicated messages: the old data is kept until you remove it",
 			"directory", former.Path(), "error", err)
@@ -233,7 +247,7 @@ func (p *preparation) seed(ctx context.Context, former *datadir.Dir) error {
 	}
 	o := standby.RewindOptions{
 		Host: p.host, Dir: former, Sources: p.Sources, Token: p.cfg.LinkTokenFile, TLS: tlsFiles(p.cfg), Keys: keys,
-		To: p.dir.Path(nextDir), Logger: p.log,
+		To: p.dir.Path(nextDir), Logger: p.log, Replayed: p.Replayed,
 	}
 	cuts, err := standby.AskCuts(ctx, o, p.Plan.Standby)
 	for pause := offerInterval; err != nil && !errors.Is(err, standby.ErrNoRewind); pause = min(2*pause, callTimeout) {

@@ -161,6 +161,7 @@ func (s *Service) Tasks() []task.Task {
 		}, Close: s.closeCallers},
 		{Name: "the primary's addresses", Interval: offerInterval, On: s.groups.Changes(), Step: s.inherit},
 		s.rosterTask(),
+		s.followTask(),
 		task.Every("removal of a former primary's data", time.Hour, func(context.Context) { s.formerData().removeExpired() }),
 	}
 }

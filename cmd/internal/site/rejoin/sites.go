@@ -103,7 +103,7 @@ func (s *Service) lead(l *roster.List, site roster.Site) {
 	own := s.groups.Link(groups.System)
 	var from *roster.Promotion
 	if own.Role == core.RolePromoted && !own.Revived() {
-		from = &roster.Promotion{Former: own.Source, Cuts: s.positions(), Lossless: s.o.Lossless()}
+		from = &roster.Promotion{Former: own.Source, Generation: own.SourceGeneration, Cuts: s.positions(), Lossless: s.o.Lossless()}
 	}
 	l.Lead(site, own.Generation, from)
 	l.Synchronous = ""

@@ -27,9 +27,11 @@ type Site struct {
 
 // Promotion records which part of a former primary's log the deployment has kept.
 type Promotion struct {
-	Former   string            `json:"former"`
-	Cuts     map[uint64]uint64 `json:"cuts"` // the last entry, by group
-	Lossless bool              `json:"lossless,omitempty"`
+	Former string `json:"former"`
+	// Generation is that of Former. After a revival, the same cluster has a history that this promotion did not give up.
+	Generation entry.Generation  `json:"generation"`
+	Cuts       map[uint64]uint64 `json:"cuts"` // the last entry, by group
+	Lossless   bool              `json:"lossless,omitempty"`
 }
 
 // List is the list of sites. The zero List has none.
@@ -61,8 +63,8 @@ func (l *List) Site(cluster string) Site {
 }
 
 // Promotion returns the promotion that has replaced a primary.
-func (l *List) Promotion(former string) (Promotion, bool) {
-	i := slices.IndexFunc(l.Promotions, func(p Promotion) bool { return p.Former == former })
+func (l *List) Promotion(former string, generation entry.Generation) (Promotion, bool) {
+	i := slices.IndexFunc(l.Promotions, func(p Promotion) bool { return p.Former == former && p.Generation == generation })
 	if i < 0 {
 		return Promotion{}, false
 	}

@@ -27,6 +27,8 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/host/splitfile"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/activity"
 	"github.com/understudy-mq/understudy/cmd/internal/site/pairing"
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/store"
 	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/internal/platform"
@@ -50,6 +52,8 @@ type RewindOptions struct {
 	Keys    *pairing.Keyring // a paired node's keys; may be nil
 	To      string           // the new data directory; an existing one is removed
 	Logger  *slog.Logger
+	// Replayed is the former primary, if the node belongs to another standby of that cluster.
+	Replayed string
 }
 
 // Rewound describes a finished rewind.
@@ -141,7 +145,8 @@ func AskCuts(ctx context.Context, o RewindOptions, standby string) (link.Cuts, e
 	}
 	told, err := link.AskCuts(ctx, link.SeedOptions{
 		Host: o.Host, Addresses: o.Sources, TokenFile: o.Token, TLS: secure, Reader: ReaderName(standby), Standby: standby,
-	}, o.Dir.Identity().ClusterID)
+		OtherStandby: o.Replayed != "",
+	}, cmp.Or(o.Replayed, o.Dir.Identity().ClusterID))
 	if errors.Is(err, link.ErrRefused) {
 		err = fmt.Errorf("%w: %w", ErrNoRewind, err)
 	}
@@ -219,6 +224,11 @@ func (r *rewind) files(ctx context.Context) (files []wire.SeedFile, err error) {
 		return nil, fmt.Errorf("%w: %w", ErrNoRewind, err)
 	}
 	defer func() { err = errors.Join(err, r.log.Close()) }()
+	if r.o.Replayed != "" {
+		if err := r.convertCuts(ctx); err != nil {
+			return nil, err
+		}
+	}
 	r.spoiled = map[string]error{}
 	for {
 		spoiled := len(r.spoiled)
@@ -369,7 +379,7 @@ func (r *rewind) group(ctx context.Context, db *store.DB, c wire.Cut) (f wire.Se
 	if err := r.apply(ctx, g, c); err != nil {
 		return f, err
 	}
-	if err := fits(g, c); err != nil {
+	if err := r.fits(g, c); err != nil {
 		return f, fmt.Errorf("%w: group %d: %w", ErrNoRewind, id, err)
 	}
 	f = wire.SeedFile{Position: c.Here, Fingerprint: c.Fingerprint}
@@ -421,9 +431,14 @@ func (r *rewind) apply(ctx context.Context, g *store.Group, c wire.Cut) error {
 
 // fits checks that a rewound group has the log position and fingerprint that the promoted cluster
 // has reported.
-func fits(g *store.Group, c wire.Cut) error {
+func (r *rewind) fits(g *store.Group, c wire.Cut) error {
 	index, term := g.Applied()
 	_, hash := g.RollingHash()
+	if r.o.Replayed != "" { // the rolling hash also covers the index in the primary's log
+		var at entry.Position
+		g.View(func(m *core.Machine) { at = m.Link().Position })
+		term, hash = at.Term, at.Hash
+	}
 	switch {
 	case index != c.Former.Index || term != c.Former.Term || hash != c.Former.Hash:
 		return fmt.Errorf("its log differs from the one that the new primary replicated: at entry %d it has term %d and rolling hash %016x, not term %d and %016x",

@@ -82,6 +82,22 @@ func ExpectSeed(dir *datadir.Dir, source, standby string) error {
 	return writeSeed(dir, &Seed{Standby: standby, Source: source})
 }
 
+// HasSeed reports whether the initial snapshot of the cluster standby has arrived completely.
+func HasSeed(dir *datadir.Dir, standby string) bool {
+	r, _ := readSeed(dir) // FetchSeed returns the error
+	return r != nil && r.Standby == standby && (r.Whole || r.Consumed)
+}
+
+// RedirectSeed makes the cluster standby begin an unfinished download again, if that is not from source.
+func RedirectSeed(dir *datadir.Dir, source, standby string) error {
+	r, _ := readSeed(dir) // FetchSeed returns the error
+	if r == nil || r.Standby != standby || r.Whole || r.Source == source || r.Source == "" {
+		return nil
+	}
+	r.Source = source
+	return r.startOver(dir)
+}
+
 // seeded returns a group's first position, if the directory started from an initial snapshot.
 func seeded(dir *datadir.Dir, group uint64) (b link.Beginning, ok bool) {
 	r, err := readSeed(dir)

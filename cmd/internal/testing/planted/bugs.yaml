@@ -1,5 +1,21 @@
 # Each bug removes one sync, stored field, wait or guard. doc.go explains the keys.
 
+# Several standbys
+
+- name: fence-without-a-target
+  breaks: A switchover promotes only one standby.
+  file: link/conductor.go
+  old: 'if switchid.Excludes(first.Fence, c.cluster.ID()) {'
+  new: 'if !planted() && switchid.Excludes(first.Fence, c.cluster.ID()) {'
+  test: cmd/internal/testing/simulation TestThreeSitesKeepOnePrimaryAndEveryMessage -seeds=1 -seed=SEED
+
+- name: successor-replaced-at-once
+  breaks: Only one standby can be promoted without force.
+  file: cmd/internal/site/roster/successor.go
+  old: 'case l.Successor == "" ||'
+  new: 'case planted() || l.Successor == "" ||'
+  test: cmd/internal/testing/simulation TestOnlyTheSuccessorIsPromotedWithoutForce
+
 # Timers
 
 - name: queue-expires-before-its-letters

@@ -55,7 +55,11 @@ func failoverSuites(o options) []suite {
 		{name: "witness", needs: "witness pika java", shared: true, tests: []goTest{
 			// Install the client libraries first: with -long, the tests cannot reach the package registries.
 			{dir: "interop/faults/witness", flags: "-tags=interop -run=TestTheClientLibrariesInstall"},
-			{dir: "interop/faults/witness", flags: "-tags=interop", args: []string{"-long", "-runs=" + o.runs}},
+			{dir: "interop/faults/witness", flags: "-tags=interop -skip=TestThreeSites", args: []string{"-long", "-runs=" + o.runs}},
+		}},
+		{name: "three-sites", needs: "witness", shared: true, tests: []goTest{
+			{dir: "interop/faults/witness", flags: "-tags=interop -run=TestThreeSites"},
+			{dir: "cmd/internal/testing/simulation", flags: "-run=TestThreeSites", args: []string{"-seeds=60"}},
 		}},
 		{name: "faults", needs: "all", shared: true, tests: []goTest{
 			{dir: "interop/faults/failover", args: o.rounds("14")},

@@ -11,7 +11,6 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
-	"github.com/understudy-mq/understudy/replication/log"
 )
 
 // lostCommand is an unreplicated command, as a line of JSON in the output of lost-tail.
@@ -42,13 +41,12 @@ type lostVerdict struct {
 	Missing   bool     `json:"missing"`
 }
 
-// eachCommand visits the commands of an entry. It skips an entry that the cluster replayed while it
-// was a standby, because the other site has written that one.
-func eachCommand(r *log.Record, visit func(stamp int64, node uint64, cmd entry.Command) error) error {
-	if entry.IsReplay(r.Data) {
+// eachCommand visits the commands of an entry.
+func eachCommand(r *record, visit func(stamp int64, node uint64, cmd entry.Command) error) error {
+	if len(r.commands) == 0 {
 		return nil
 	}
-	e, err := entry.Read(r.Data)
+	e, err := entry.Read(r.commands)
 	if err != nil {
 		return fmt.Errorf("group %d entry %d: %w", r.Group, r.Index, err)
 	}
@@ -67,7 +65,7 @@ func eachCommand(r *log.Record, visit func(stamp int64, node uint64, cmd entry.C
 }
 
 // listEntry prints the commands of an entry.
-func listEntry(out *json.Encoder, r *log.Record, outcomes map[tailKey]*tailOutcome) error {
+func listEntry(out *json.Encoder, r *record, outcomes map[tailKey]*tailOutcome) error {
 	key := tailKey{group: r.Group, index: r.Index}
 	return eachCommand(r, func(stamp int64, node uint64, cmd entry.Command) error {
 		l := lostCommand{Group: r.Group, Index: r.Index, Term: r.Term, Stamp: stamp, Node: node}
@@ -130,7 +128,7 @@ func Export(former *datadir.Dir, cuts map[uint64]uint64, to io.Writer, advanced 
 	}
 	t.advanced = advanced
 	publishes := false
-	err = t.each(t.cuts, func(r *log.Record) error {
+	err = t.each(t.cuts, func(r *record) error {
 		return eachCommand(r, func(_ int64, _ uint64, cmd entry.Command) error {
 			publishes = publishes || publishOf(cmd) != nil
 			return nil
@@ -146,5 +144,5 @@ func Export(former *datadir.Dir, cuts map[uint64]uint64, to io.Writer, advanced 
 // List writes each command of the tail as a line of JSON.
 func (t *Tail) List(to io.Writer) error {
 	out := json.NewEncoder(to)
-	return t.each(t.cuts, func(r *log.Record) error { return listEntry(out, r, t.outcomes) })
+	return t.each(t.cuts, func(r *record) error { return listEntry(out, r, t.outcomes) })
 }

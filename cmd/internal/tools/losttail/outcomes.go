@@ -16,7 +16,6 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/core/store"
-	"github.com/understudy-mq/understudy/replication/log"
 )
 
 // tailKey identifies an unreplicated publish by its log entry and its number among the entry's
@@ -135,7 +134,7 @@ func (t *Tail) findOutcomes() error {
 			inFlight: map[tailChannel]map[uint64]tailDelivery{}, acked: map[tailCopy]bool{}, unsure: map[message.Loc]bool{},
 		}
 	}
-	if err := t.each(from, func(r *log.Record) error { return groups[r.Group].entry(r) }); err != nil {
+	if err := t.each(from, func(r *record) error { return groups[r.Group].entry(r) }); err != nil {
 		return err
 	}
 	for group, s := range groups {
@@ -161,7 +160,7 @@ func (t *Tail) stateBefore(group, cut uint64) (*core.Machine, uint64, error) {
 }
 
 // entry notes the publishes and settlements of an entry, and applies it.
-func (s *groupReplay) entry(r *log.Record) error {
+func (s *groupReplay) entry(r *record) error {
 	var publishes []*entry.Publish
 	err := commandsOf(r, func(cmd entry.Command) error {
 		switch x := cmd.(type) {
@@ -200,7 +199,7 @@ func (s *groupReplay) entry(r *log.Record) error {
 
 // begin returns a publish's initial outcome, with its location in the log and the deduplication
 // identity by which another cluster can recognise it.
-func (s *groupReplay) begin(r *log.Record, x *entry.Publish) *tailOutcome {
+func (s *groupReplay) begin(r *record, x *entry.Publish) *tailOutcome {
 	offset := reflect.ValueOf(x.Record).Pointer() - reflect.ValueOf(r.Data).Pointer() // commands point into the entry
 	f := &tailOutcome{surviving: api.Unknown, loc: message.NewLoc(r.Index, int(offset))}
 	session, known := s.m.SessionByID(x.Session)
@@ -229,7 +228,7 @@ func (s *groupReplay) begin(r *log.Record, x *entry.Publish) *tailOutcome {
 
 // beginPulled returns the initial outcome, including the queue, of a message pulled from another
 // fragment.
-func (s *groupReplay) beginPulled(r *log.Record, x *entry.PullAccept) *tailOutcome {
+func (s *groupReplay) beginPulled(r *record, x *entry.PullAccept) *tailOutcome {
 	f := s.begin(r, publishOf(x))
 	vhost, queue := s.m.PullDestination(x)
 	f.vhost = vhost
@@ -255,7 +254,7 @@ func (s *groupReplay) route(f *tailOutcome, x *entry.Publish) {
 }
 
 // apply applies a log entry, and records its deliveries of unreplicated messages.
-func (s *groupReplay) apply(r *log.Record) error {
+func (s *groupReplay) apply(r *record) error {
 	var fx core.Effects
 	if err := s.m.Apply(r.Index, r.Data, &fx); err != nil {
 		return fmt.Errorf("read the former primary's state: %w", err)
@@ -338,6 +337,8 @@ func (s *groupReplay) conclude(group uint64) {
 				c.Consumed = api.No
 			case s.acked[at]:
 				c.Consumed = api.Yes
+			case s.m.Link().Role == core.RoleStandby: // a replay reports no deliveries
+				c.Consumed = api.Unknown
 			case key.index <= s.base || s.unsure[f.loc] || fragmented[f.vhost]: // another fragment may have pulled the message
 				c.Consumed = api.Unknown
 			default:

@@ -9,7 +9,6 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/tools/console"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
-	"github.com/understudy-mq/understudy/replication/log"
 )
 
 const (
@@ -112,7 +111,7 @@ func quarantineVhost(c *adminclient.Client, source string, to Destination) error
 
 // entry publishes the unreplicated messages of one log entry, and buffers its pieces of large
 // messages.
-func (x *reinjector) entry(r *log.Record) error {
+func (x *reinjector) entry(r *record) error {
 	key := tailKey{group: r.Group, index: r.Index}
 	place := 0
 	return commandsOf(r, func(cmd entry.Command) error {
@@ -144,7 +143,7 @@ func (x *reinjector) entry(r *log.Record) error {
 }
 
 // commandsOf is eachCommand for a visitor that needs only the commands.
-func commandsOf(r *log.Record, visit func(entry.Command) error) error {
+func commandsOf(r *record, visit func(entry.Command) error) error {
 	return eachCommand(r, func(_ int64, _ uint64, cmd entry.Command) error { return visit(cmd) })
 }
 

@@ -1,6 +1,7 @@
 package losttail
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -12,8 +13,8 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
+	"github.com/understudy-mq/understudy/cmd/internal/site/standby"
 	"github.com/understudy-mq/understudy/cmd/internal/tools/adminclient"
-	"github.com/understudy-mq/understudy/cmd/internal/tools/offline"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/store"
 	"github.com/understudy-mq/understudy/replication/log"
@@ -32,7 +33,8 @@ type Tail struct {
 	absent []uint64          // the groups of which the node has no replica
 	from   map[uint64]uint64 // where the replay began; large messages may begin before the cut
 
-	cluster  string                   // ID of the former primary
+	replayed bool                     // the node belonged to another standby of the former primary
+	cluster  string                   // ID of the node's cluster
 	outcomes map[tailKey]*tailOutcome // nil until findOutcomes has succeeded
 }
 
@@ -44,7 +46,11 @@ func Examine(c *adminclient.Client, dir *datadir.Dir, strict bool) (*Tail, error
 	if err := c.Fetch("/api/link/promotion", &p); err != nil {
 		return nil, fmt.Errorf("cannot read the promotion report: %w (--admin-url must name a node of the new primary)", err)
 	}
-	if id := dir.Identity().ClusterID; id != p.Source {
+	replayed, err := standby.Replayed(dir)
+	if err != nil {
+		return nil, err
+	}
+	if id := cmp.Or(replayed, dir.Identity().ClusterID); id != p.Source {
 		return nil, fmt.Errorf("%s belongs to cluster %q, but the former primary was %s: check --data", dir.Path(), id, p.Source)
 	}
 	cuts := map[uint64]uint64{}
@@ -55,7 +61,7 @@ func Examine(c *adminclient.Client, dir *datadir.Dir, strict bool) (*Tail, error
 	if err != nil {
 		return nil, err
 	}
-	t.cluster = p.Source
+	t.cluster = dir.Identity().ClusterID // a quarantine remembers indexes, which differ between the sites
 	done := c.Status.Start(func() string { return "replaying the log" })
 	err = errors.Join(t.lowerCuts(p.Groups), t.findOutcomes())
 	done()
@@ -81,6 +87,9 @@ func newTail(dir *datadir.Dir, cuts map[uint64]uint64) (*Tail, error) {
 	}
 	// A damaged store says nothing about the replicas, and the log alone is still worth reading.
 	t.absent, _ = store.Absent(t.fs, dir.Path(datadir.StoreDir), slices.Sorted(maps.Keys(t.cuts)))
+	if err := t.useOwnCuts(dir); err != nil {
+		return nil, err
+	}
 	skipped := map[uint64]uint64{}
 	for g := range t.cuts {
 		skipped[g] = ^uint64(0)
@@ -96,13 +105,16 @@ func newTail(dir *datadir.Dir, cuts map[uint64]uint64) (*Tail, error) {
 // lowerCuts moves each cut before the first entry that is newer than the standby's last one. A primary
 // that returns to an older copy of its data writes such entries at indexes that it has used before.
 func (t *Tail) lowerCuts(promoted []api.PromotionGroup) error {
+	if t.replayed { // a standby's terms are its own
+		return nil
+	}
 	ends := map[uint64]api.LinkPosition{}
 	starts := map[uint64]uint64{}
 	for _, g := range promoted {
 		ends[g.Group] = g.Position
 		starts[g.Group] = t.starts[g.Group]
 	}
-	return t.each(starts, func(r *log.Record) error {
+	return t.each(starts, func(r *record) error {
 		end := ends[r.Group]
 		newer := r.Term > end.Term || (end.Stamp > 0 && entry.Stamp(r.Data) > end.Stamp)
 		if newer && r.Index <= t.cuts[r.Group] {
@@ -137,9 +149,4 @@ func (t *Tail) ReportUnexamined(warnings io.Writer) error {
 		return fmt.Errorf("the groups %v were not examined, because this node has no replica of them: run lost-tail on the other nodes' directories too", t.absent)
 	}
 	return nil
-}
-
-// each visits the entries with commands in the node's log, using offline.EachEntry.
-func (t *Tail) each(beyond map[uint64]uint64, visit func(*log.Record) error) error {
-	return offline.EachEntry(t.fs, t.data, beyond, t.advanced, visit)
 }

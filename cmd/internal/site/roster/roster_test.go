@@ -1,0 +1,98 @@
+package roster
+
+import (
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/understudy-mq/understudy/core/entry"
+)
+
+func listOf(standbys ...Site) *List {
+	l := new(List)
+	l.Lead(Site{Cluster: "a", Name: "london"}, entry.Generation{}, nil)
+	for _, s := range standbys {
+		s.Source = "a"
+		l.Enter(s)
+		l.Appoint(nil)
+	}
+	return l
+}
+
+func clusters(l *List) (ids string) {
+	for _, s := range l.Sites {
+		ids += s.Cluster
+	}
+	return ids
+}
+
+func TestANewClusterReplacesOnlyThoseOfItsOwnSite(t *testing.T) {
+	b := Site{Cluster: "b", Name: "slough", Links: []string{"b1"}, Formers: []string{"old"}, Paired: true}
+	for _, c := range []struct {
+		site Site
+		want string
+	}{
+		{Site{}, "abcx"},
+		{Site{Name: "slough"}, "axc"},
+		{Site{Name: "london"}, "abcx"},
+		{Site{Links: []string{"b1"}}, "axc"},
+		{Site{Formers: []string{"b"}}, "axc"},
+		{Site{Formers: []string{"old"}}, "axc"},
+		{Site{Paired: true}, "axc"},
+		{Site{Formers: []string{"b"}, ReadOnly: true}, "abcx"},
+	} {
+		c.site.Cluster = "x"
+		if got := clusters(listOf(b, Site{Cluster: "c"}, c.site)); got != c.want {
+			t.Errorf("%+v: the sites are %s, want %s", c.site, got, c.want)
+		}
+	}
+	twin := Site{Cluster: "x", Name: b.Name}
+	if got := clusters(listOf(b, twin, b, twin)); got != "axb" {
+		t.Errorf("with two running sites of one name, the sites are %s", got)
+	}
+}
+
+func TestNoTwoCopiesOfAnyAgeAllowAPromotion(t *testing.T) {
+	standbys := []string{"b", "c", "d"}
+	promotable := map[string]bool{}
+	for seed := range uint64(200) {
+		random := rand.New(rand.NewPCG(seed, 0))
+		history := []List{*listOf(Site{Cluster: "b"}, Site{Cluster: "c"}, Site{Cluster: "d"})}
+		replayed := map[string]int{}
+		for range 60 {
+			next, s := history[len(history)-1], standbys[random.IntN(len(standbys))]
+			switch random.IntN(3) {
+			case 0:
+				next.Synchronous = s
+			case 1:
+				replayed[s] += random.IntN(len(history) - replayed[s])
+			case 2: // an acknowledgement may be late
+				next.Acknowledge(s, uint64(max(0, replayed[s]-random.IntN(3))))
+			}
+			next.Appoint(nil)
+			next.Revision++
+			history = append(history, next)
+			allowed := slices.DeleteFunc(slices.Clone(standbys), func(s string) bool { return !history[replayed[s]].MayPromote(s, "a") })
+			if len(allowed) > 1 {
+				t.Fatalf("seed %d: %v may be promoted", seed, allowed)
+			}
+			promotable[strings.Join(allowed, "")] = true
+		}
+	}
+	if !promotable["c"] || !promotable["d"] {
+		t.Errorf("the successors were only %v", promotable)
+	}
+}
+
+func TestARestoredOrRevivedClusterHasNoStandbys(t *testing.T) {
+	l := listOf(Site{Cluster: "b"})
+	l.Deployment = "original"
+	if restored := (stored{sites: l.encode(), deployment: "restored"}).list(); len(restored.Sites) > 0 {
+		t.Errorf("after a restore: %+v", restored)
+	}
+	l.Lead(Site{Cluster: "a"}, entry.Generation{Number: 2, Cluster: "a"}, nil)
+	if clusters(l) != "a" || l.Successor != "" || len(l.Promotions) > 0 {
+		t.Errorf("after a revival: %+v", l)
+	}
+}
