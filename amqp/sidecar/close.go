@@ -263,6 +263,9 @@ func (c *conn) abort() {
 	c.reportLeftInput()
 	if c.hasUnreplicated() {
 		c.s.results.dropped.Add(1)
+		if c.s.results.undecided.Load() > 0 { // workers are waiting for these publishes
+			c.noteLostResults()
+		}
 	}
 	c.in.dropBefore(c.in.end)
 	c.in.published = 0

@@ -24,6 +24,8 @@ const (
 	watchDelay = time.Second
 	// unwatchedWait is how long the input is kept if no watch can log in.
 	unwatchedWait = 10 * time.Minute
+	// limitPause is the wait between two watches that a connection limit refuses.
+	limitPause = 10 * time.Second
 	// closedBytes is about the memory of a closed connection without its input.
 	closedBytes = 4 << 10
 )
@@ -164,7 +166,7 @@ func (s *Sidecar) watchClosed(vhost string) {
 // it returns the generation that the open connections have seen.
 func (s *Sidecar) watchAny(vhost string, batch []*conn) (_ generation, answered bool) {
 	for _, c := range slices.Backward(batch) {
-		if !c.watchRefused.IsZero() {
+		if !c.watchRefused.IsZero() && !(c.watchAtLimit && overdue(c.watchRefused, limitPause)) {
 			continue
 		}
 		now, err := c.watch()
@@ -177,8 +179,9 @@ func (s *Sidecar) watchAny(vhost string, batch []*conn) (_ generation, answered 
 		}
 		s.report.warn("cannot find out whether the standby has the publishes of closed connections", refusal.Error(), "vhost", vhost)
 		for _, other := range batch { // more logins could lock the account
-			if other.watchRefused.IsZero() && other.loginKey(nil) == c.loginKey(nil) {
+			if (other.watchRefused.IsZero() || other.watchAtLimit) && other.loginKey(nil) == c.loginKey(nil) {
 				other.watchRefused = time.Now()
+				other.watchAtLimit = refusal.namesConnectionLimit()
 			}
 		}
 	}
@@ -203,7 +206,7 @@ func (c *conn) endClosed(now generation, replicated bool) (ended bool) {
 		c.mark.Replicated = c.in.end
 	case !c.watchRefused.IsZero() && s.memory.full():
 		s.overflow()
-	case !overdue(c.watchRefused, unwatchedWait):
+	case c.watchAtLimit || !overdue(c.watchRefused, unwatchedWait):
 		return false
 	}
 	c.abort()

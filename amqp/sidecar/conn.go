@@ -35,6 +35,7 @@ type conn struct {
 	memos        map[uint64][]byte
 	passed       int       // bytes of the nodes' output so far
 	watchRefused time.Time // when a watch could not use the login of this closed connection
+	watchAtLimit bool      // a connection limit has refused it, so a later watch can succeed
 	ticket       string
 	memoBytes    int
 	linkTimeout  time.Duration // the silence after which a link is suspected

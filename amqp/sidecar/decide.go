@@ -23,6 +23,7 @@ type situation struct {
 
 	refusal    uint16        // the reply code of the right cluster's last refusal; 0 if it has given none
 	refusedFor time.Duration // from its first refusal to that one
+	atLimit    bool          // that refusal names a connection limit
 
 	waited, outageTimeout time.Duration
 }
@@ -40,7 +41,9 @@ const (
 func decide(s situation) verdict {
 	expired := s.waited >= s.outageTimeout
 	if s.opening {
-		if s.refusal != 0 || expired {
+		// A sidecar's watch may have taken the last connection for a moment.
+		triesAgain := s.atLimit && s.refusedFor < refusalPause
+		if (s.refusal != 0 && !triesAgain) || expired {
 			return giveUp
 		}
 		return keepTrying
@@ -51,7 +54,7 @@ func decide(s situation) verdict {
 	switch {
 	case s.refusal == wire.ReplyNotFound, replaced: // the session is gone, and waiting cannot bring it back
 		return giveUp
-	case refused && (s.refusal == wire.ReplyAccessRefused || s.refusedFor >= s.outageTimeout):
+	case refused && !s.atLimit && (s.refusal == wire.ReplyAccessRefused || s.refusedFor >= s.outageTimeout):
 		return giveUp // more logins could lock the account
 	case !refused && !expired:
 		return keepTrying

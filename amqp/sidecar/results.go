@@ -13,6 +13,7 @@ import (
 // them late or never. Repeating the worker's acknowledgements there would then lose both the jobs and their results.
 
 // repeatWait limits a worker's wait for other connections. An alarm can withhold their publishes until it has worked.
+// The worker is then closed, so that its jobs return and it can start again.
 const repeatWait = 10 * time.Second
 
 // results follows the publishes of all connections that a standby may lack.
@@ -26,11 +27,11 @@ type results struct {
 // resultsView is a connection's part of results.
 type resultsView struct {
 	counted           bool // in results.unreplicated
-	refused           bool // a promoted standby has refused a repeated publish
+	lost              bool // a promoted standby will never have one of its publishes
 	dropped, repeated suspectInput
 	repeatEnd         uint64 // the end of the publishes that it has last had to repeat
 	held              bool   // new input waits until the other connections have repeated their publishes
-	keepsJobs         bool   // new settlements are dropped, because the connection is closed for a refused result
+	keepsJobs         bool   // new settlements are dropped, because the connection is closed for a missing result
 }
 
 // suspectInput says which input of a connection is older than the last change of a counter.
@@ -85,10 +86,8 @@ func (c *conn) takesJobs() bool { return c.consumes || c.gets }
 // awaitRepeats returns when a promoted standby has stored or refused the publishes that it has missed.
 func (s *Sidecar) awaitRepeats(promoted generation) {
 	defer s.results.undecided.Add(-1)
-	ctx, cancel := context.WithTimeout(s.ctx, repeatWait)
-	defer cancel()
 	left := s.connections()
-	await(ctx, func() bool {
+	await(s.ctx, func() bool {
 		left = slices.DeleteFunc(left, func(c *conn) bool { return !c.repeats(promoted) })
 		return len(left) == 0 && !s.closed.hasOlder(promoted)
 	})
@@ -97,7 +96,7 @@ func (s *Sidecar) awaitRepeats(promoted generation) {
 func (c *conn) repeats(promoted generation) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.hasUnreplicated() && (promoted.follows(c.generation) || c.mark.Stored < c.results.repeatEnd)
+	return c.in.published > c.mark.Replicated && (promoted.follows(c.generation) || c.mark.Stored < c.results.repeatEnd)
 }
 
 // endHold lets a worker continue after an attempt to resume. After a promotion, the worker first waits for the other
@@ -110,13 +109,20 @@ func (c *conn) endHold() {
 	}
 	attempt := c.hello.Attempt
 	c.spawn(func() {
-		await(c.ctx, func() bool { return c.s.results.undecided.Load() == 0 })
+		ctx, cancel := context.WithTimeout(c.ctx, repeatWait)
+		defer cancel()
+		decided := func() bool { return c.s.results.undecided.Load() == 0 }
+		await(ctx, decided)
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		if c.hello.Attempt == attempt {
-			c.results.held = false
-			c.changed.Broadcast()
+		if c.hello.Attempt != attempt || c.over {
+			return
 		}
+		if !decided() {
+			c.closeKeepingJobs("a promoted standby has not yet accepted publishes that may be the results of its jobs")
+		}
+		c.results.held = false
+		c.changed.Broadcast()
 	})
 }
 
@@ -134,17 +140,34 @@ func (c *conn) dropsSettlement(f *frame) bool {
 	return c.results.keepsJobs && slices.Contains([]wire.ID{wire.IDBasicAck, wire.IDBasicNack, wire.IDBasicReject, wire.IDTxCommit}, f.id())
 }
 
-// closeWorkers ends the vhost's other connections that take jobs, after a promoted standby has refused publishes of
-// this one. They could still acknowledge the jobs whose results those were.
+// noteLostResults records that a promoted standby has refused publishes of the connection, or cannot get them.
+// c.mu is held.
+func (c *conn) noteLostResults() {
+	if !c.results.lost && c.s.ctx.Err() == nil {
+		c.results.lost = true
+		c.s.results.undecided.Add(1)
+		c.s.serving.Go(c.closeWorkers)
+	}
+}
+
+// closeWorkers ends the vhost's other connections that take jobs. They could still acknowledge the jobs whose
+// results are lost.
 func (c *conn) closeWorkers() {
 	defer c.s.results.undecided.Add(-1)
 	for _, other := range c.s.connections() {
 		other.mu.Lock()
 		works := other.takesJobs() && other.login.vhost == c.login.vhost
-		if other != c && works && other.closeFrame == nil {
-			other.results.keepsJobs = true
-			other.dismiss(other.reportLost("a promoted standby has refused publishes that may be the results of its jobs").frame())
+		if other != c && works {
+			other.closeKeepingJobs("a promoted standby is missing publishes that may be the results of its jobs")
 		}
 		other.mu.Unlock()
+	}
+}
+
+// closeKeepingJobs closes a worker's connection, and drops the settlements that it has not passed on. c.mu is held.
+func (c *conn) closeKeepingJobs(reason string) {
+	if c.closeFrame == nil {
+		c.results.keepsJobs = true
+		c.dismiss(c.reportLost(reason).frame())
 	}
 }

@@ -165,6 +165,7 @@ func (c *conn) adopt(o *opening) error {
 	r := o.resumed
 	c.mu.Lock()
 	if r.From < c.in.first || r.From > c.in.end {
+		c.noteLostResults()
 		c.mu.Unlock()
 		_ = o.put(closeWith(wire.ReplyConnectionForced, "the connection cannot be resumed").frame()) // ends the session at once
 		o.close()

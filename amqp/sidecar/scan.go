@@ -234,10 +234,8 @@ func (c *conn) takeMark(l *link, x *scan, frames []byte) error {
 	c.out.blocked = x.markBlocked
 	c.passed += x.large.bytes + len(frames)
 	c.s.report.discard(x.markedRefused, "they were resent, and were refused or reached no queue", c.login.vhost)
-	if x.markedRefused > 0 && c.hello.RedoEnd > 0 && !c.results.refused {
-		c.results.refused = true
-		c.s.results.undecided.Add(1)
-		c.spawn(c.closeWorkers)
+	if x.markedRefused > 0 && c.hello.RedoEnd > 0 {
+		c.noteLostResults()
 	}
 	x.markedRefused = 0
 	c.takeRepliesAndNotes(x)

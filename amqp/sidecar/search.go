@@ -3,6 +3,7 @@ package sidecar
 import (
 	"context"
 	"errors"
+	"strings"
 	"time"
 
 	"github.com/understudy-mq/understudy/amqp/v091/wire"
@@ -90,6 +91,7 @@ func (c *conn) applyVerdict(x *search) error {
 	}
 	if x.refusal != nil {
 		s.refusal = max(x.refusal.ReplyCode, 1)
+		s.atLimit = x.refusal.namesConnectionLimit()
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -110,6 +112,11 @@ func (c *conn) applyVerdict(x *search) error {
 	}
 	c.dismiss(c.reportLost(reasonOf(why)).frame())
 	return nil
+}
+
+// namesConnectionLimit reports whether a refusal ends when another connection of the user or the vhost closes.
+func (x *closure) namesConnectionLimit() bool {
+	return x.ReplyCode == wire.ReplyNotAllowed && strings.Contains(x.ReplyText, "connection limit (")
 }
 
 // directTimeout returns the silence after which a direct connection ends: two heartbeats, or else TCP's keepalive.

@@ -289,7 +289,7 @@ func TestAJobStaysIfItsResultWasDroppedAtTheMemoryLimit(t *testing.T) {
 			publisher.publish("results", 0, 20)
 			s.must(job.Ack(false))
 		}, func() {})
-		worker.wantOpen()
+		worker.wantClosed(320, "results of its jobs") // it could hold further jobs
 		s.wantNumbers("jobs", 0, 1)
 	})
 }

@@ -177,14 +177,20 @@ func TestAWorkerWaitsUntilItsResultsAreRepeated(t *testing.T) {
 		for _, kind := range []string{"plain", "confirmed", "transacted"} {
 			for end, closes := range map[string]bool{"open": false, "closed": true} {
 				t.Run(lost+"/"+kind+"/"+end, func(t *testing.T) {
-					withSite(t, func(s *site) { s.acknowledgeBeforeTheRepeat(lost, kind, closes) })
+					withSite(t, func(s *site) { s.acknowledgeBeforeTheRepeat(lost, kind, closes, time.Second) })
 				})
 			}
 		}
 	}
 }
 
-func (s *site) acknowledgeBeforeTheRepeat(lost, kind string, closes bool) {
+func TestAJobStaysIfItsResultIsRefusedLate(t *testing.T) {
+	for _, closes := range []bool{false, true} {
+		withSite(t, func(s *site) { s.acknowledgeBeforeTheRepeat("room", "confirmed", closes, 15*time.Second) })
+	}
+}
+
+func (s *site) acknowledgeBeforeTheRepeat(lost, kind string, closes bool, delay time.Duration) {
 	s.addStandby(false)
 	provide := lostPreconditions[lost](s.bystander())
 	worker, publisher := s.application().declare("jobs", "later"), s.application()
@@ -203,8 +209,9 @@ func (s *site) acknowledgeBeforeTheRepeat(lost, kind string, closes bool) {
 	time.Sleep(4 * time.Second)
 	s.must(job.Ack(false))
 	worker.publish("later", 0, 1)
-	time.Sleep(time.Second)
+	time.Sleep(delay)
 	s.relay.set(nil)
+	time.Sleep(delay)
 	worker.wantClosed(320, "results of its jobs")
 	s.wantNumbers("jobs", 0, 1)
 	s.wantNumbers("later", 0, 1)
@@ -225,4 +232,22 @@ func (a *application) publishResult(kind string) {
 		a.s.must(a.TxCommit())
 	}
 	a.wantOpen()
+}
+
+func TestAJobStaysIfItsPublisherCannotLogInAtThePromotedStandby(t *testing.T) {
+	withSite(t, func(s *site) {
+		s.addStandby(false)
+		worker := s.application().declare("jobs", "results")
+		worker.publish("jobs", 0, 1)
+		worker.take("jobs")
+		s.loseTail(func() {
+			nodetest.Call(s.T, s.n, "PUT", "/api/users/ann", `{"password":"first","tags":""}`, 201)
+			nodetest.Call(s.T, s.n, "PUT", "/api/permissions/%2f/ann", `{"configure":".*","write":".*","read":".*"}`, 201)
+			publisher := s.applicationAt("ann:first@"+s.address, nil)
+			publisher.publishResult("confirmed")
+		}, func() {})
+		time.Sleep(10 * time.Second)
+		worker.wantClosed(320, "results of its jobs")
+		s.wantNumbers("jobs", 0, 1)
+	})
 }
