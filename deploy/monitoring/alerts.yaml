@@ -1,5 +1,6 @@
 # Prometheus alert rules for Understudy. List this file under rule_files, and scrape /metrics of every
-# node of the primary and of the standby in a job whose name contains "understudy".
+# node of the primary and of the standby in a job whose name contains "understudy". Scrape the sidecars too.
+# If one Prometheus watches several deployments, give each one's targets a label "broker".
 #
 # The nodes decide what is a problem, and how severe it is, so the alerts always agree with
 # "understudy problems". The label "problem" is a heading of docs/troubleshooting.md.
@@ -15,6 +16,77 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} does not answer Prometheus"
           remedy: "Start the node, or repair the network."
+
+      # This rule and the next need no living node.
+      - alert: UnderstudyNoActiveSite
+        expr: |
+          group by (broker) (last_over_time(understudy_active[1d]))
+            unless on (broker) understudy_active == 1
+        for: 30s
+        labels:
+          severity: critical
+        annotations:
+          summary: "No node is known to serve clients"
+          remedy: "Start the nodes. If a standby runs, understudy problems there shows how to fail over."
+
+      - alert: UnderstudyMetricsAbsent
+        expr: absent(understudy_active)
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Prometheus has no metrics of any node"
+          remedy: "Start the nodes, or repair the scrape job."
+
+      - alert: UnderstudyPromoted
+        expr: |
+          max by (broker) (understudy_link_generation)
+            > max by (broker) (max_over_time(understudy_link_generation[1d] offset 10m))
+        labels:
+          severity: warning
+        annotations:
+          summary: "A standby has become the primary"
+          remedy: "Run understudy status there, which shows the time and the loss."
+
+      - alert: UnderstudySidecarWaiting
+        expr: understudy_sidecar_waiting_connections > 0
+        for: 30s
+        labels:
+          severity: critical
+        annotations:
+          summary: "Applications at {{ $labels.instance }} are waiting for a node"
+          remedy: "The sidecar's log says why each address fails. Start the nodes, or repair the network."
+
+      # The second line catches a counter that has risen before its first scrape.
+      - alert: UnderstudySidecarDiscardedPublishes
+        expr: |
+          increase(understudy_sidecar_discarded_publishes_total[10m]) > 0
+            or (understudy_sidecar_discarded_publishes_total > 0 unless understudy_sidecar_discarded_publishes_total offset 10m)
+        labels:
+          severity: critical
+        annotations:
+          summary: "The sidecar at {{ $labels.instance }} has discarded publishes"
+          remedy: "Find the vhost and the reason in the sidecar's log, and publish the messages again."
+
+      - alert: UnderstudySidecarLostConnections
+        expr: |
+          increase(understudy_sidecar_lost_connections_total[10m]) > 0
+            or (understudy_sidecar_lost_connections_total > 0 unless understudy_sidecar_lost_connections_total offset 10m)
+        labels:
+          severity: warning
+        annotations:
+          summary: "The sidecar at {{ $labels.instance }} has closed connections that could not resume"
+          remedy: "Check that the applications have reconnected. The sidecar's log has the reason."
+
+      - alert: UnderstudySidecarOverflow
+        expr: |
+          increase(understudy_sidecar_overflows_total[10m]) > 0
+            or (understudy_sidecar_overflows_total > 0 unless understudy_sidecar_overflows_total offset 10m)
+        labels:
+          severity: warning
+        annotations:
+          summary: "The sidecar at {{ $labels.instance }} cannot keep the publishes that a standby is missing"
+          remedy: "Restore replication, or raise the sidecar's --memory-limit."
 
       - alert: UnderstudyHealthUnknown
         expr: max by (cluster_id) (understudy_health{verdict="unknown"}) == 1
@@ -93,7 +165,7 @@ groups:
         for: 10s
         annotations:
           summary: "Standby {{ $labels.cluster_id }} cannot reach its primary"
-          remedy: "Repair the primary or the network, or fail over with understudy standby promote."
+          remedy: "Repair the primary or the network, or run understudy problems at the standby for the command that fails over."
 
       - alert: UnderstudyReplicationStopped
         expr: max by (cluster_id, problem, severity, nodes) (understudy_problem{problem=~"standby-absent|link-refused|link-halted|hold-running-out"})

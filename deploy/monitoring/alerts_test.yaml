@@ -5,6 +5,7 @@ tests:
   - name: a healthy node, a short outage and another job's target raise nothing
     interval: 5s
     input_series:
+      - {series: 'understudy_active', values: 1x80}
       - {series: 'up{job="understudy", instance="a"}', values: 1 1 0 0 0 1x30}
       - {series: 'up{job="postgres", instance="b"}', values: 0x35}
       - {series: 'understudy_health{cluster_id="c", verdict="ok"}', values: 1 1 0 0 0 1x30}
@@ -16,6 +17,7 @@ tests:
   - name: three nodes that report one problem raise one alert, which ends with the problem
     interval: 5s
     input_series:
+      - {series: 'understudy_active', values: 1x80}
       - {series: 'understudy_problem{instance="a", cluster_id="c", problem="disk", severity="critical", nodes="understudy@2"}', values: 1x5 stale}
       - {series: 'understudy_problem{instance="b", cluster_id="c", problem="disk", severity="critical", nodes="understudy@2"}', values: 1x5 stale}
       - {series: 'understudy_problem{instance="c", cluster_id="c", problem="disk", severity="critical", nodes="understudy@2"}', values: 1x5 stale}
@@ -33,6 +35,7 @@ tests:
   - name: an unprotected pair raises a warning and then a critical alert, unless failover is paused
     interval: 5s
     input_series:
+      - {series: 'understudy_active', values: 1x80}
       - {series: 'understudy_health{instance="a", cluster_id="exposed", verdict="ok"}', values: 0x80}
       - {series: 'understudy_link_protected{instance="a"}', values: 0x69 1x10}
       - {series: 'understudy_problem{instance="a", cluster_id="exposed", problem="exposed"}', values: 1x69 stale}
@@ -57,6 +60,7 @@ tests:
   - name: each state raises exactly one alert
     interval: 5s
     input_series:
+      - {series: 'understudy_active', values: 1x80}
       - {series: 'up{job="understudy"}', values: 0x20}
       - {series: 'understudy_health{verdict="unknown"}', values: 1x20}
       - {series: 'understudy_problem{problem="no-leader"}', values: 1x20}
@@ -143,3 +147,75 @@ tests:
           - {labels: '{alertname="UnderstudyRecentWritesLost", problem="recent-writes-lost"}', value: 1}
           - {labels: '{alertname="UnderstudyProblem", problem="certificate-expires"}', value: 1}
           - {labels: '{alertname="UnderstudyProblem", problem="of-a-later-release"}', value: 1}
+
+  - name: all nodes vanish with their targets
+    interval: 10s
+    input_series:
+      - {series: 'understudy_active{instance="a"}', values: 1x5 stale}
+      - {series: 'understudy_active{instance="b"}', values: 0x5 stale}
+    promql_expr_test:
+      - expr: &firing count by (alertname, severity) (ALERTS{alertstate="firing"})
+        eval_time: 50s
+        exp_samples: []
+      - expr: *firing
+        eval_time: 100s
+        exp_samples:
+          - {labels: '{alertname="UnderstudyNoActiveSite", severity="critical"}', value: 1}
+      - expr: *firing
+        eval_time: 4m
+        exp_samples:
+          - {labels: '{alertname="UnderstudyNoActiveSite", severity="critical"}', value: 1}
+          - {labels: '{alertname="UnderstudyMetricsAbsent", severity="critical"}', value: 1}
+
+  - name: only a standby is left of one of two deployments
+    interval: 10s
+    input_series:
+      - {series: 'understudy_active{broker="x"}', values: 1x20}
+      - {series: 'understudy_active{broker="y"}', values: 0x20}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 1m
+        exp_samples:
+          - {labels: '{alertname="UnderstudyNoActiveSite", severity="critical"}', value: 1}
+
+  - name: a quick failover raises only a passing warning
+    interval: 10s
+    input_series:
+      - {series: 'understudy_active{instance="a"}', values: 1x70 stale}
+      - {series: 'understudy_active{instance="b"}', values: 0x71 1x90}
+      - {series: 'understudy_link_generation{instance="a"}', values: 0x70 stale}
+      - {series: 'understudy_link_generation{instance="b"}', values: 0x71 1x90}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 11m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 13m
+        exp_samples:
+          - {labels: '{alertname="UnderstudyPromoted", severity="warning"}', value: 1}
+      - expr: *firing
+        eval_time: 24m
+        exp_samples: []
+
+  - name: sidecars wait, lose connections and discard publishes
+    interval: 10s
+    input_series:
+      - {series: 'understudy_active{instance="a"}', values: 1x100}
+      - {series: 'understudy_sidecar_waiting_connections', values: 0 3 0 0 2x10 0x90}
+      - {series: 'understudy_sidecar_lost_connections_total', values: 0x6 1x95}
+      - {series: 'understudy_sidecar_overflows_total', values: 0x6 1x95}
+      - {series: 'understudy_sidecar_discarded_publishes_total', values: _x6 7x95}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 50s
+        exp_samples: []
+      - expr: *firing
+        eval_time: 2m
+        exp_samples:
+          - {labels: '{alertname="UnderstudySidecarWaiting", severity="critical"}', value: 1}
+          - {labels: '{alertname="UnderstudySidecarLostConnections", severity="warning"}', value: 1}
+          - {labels: '{alertname="UnderstudySidecarOverflow", severity="warning"}', value: 1}
+          - {labels: '{alertname="UnderstudySidecarDiscardedPublishes", severity="critical"}', value: 1}
+      - expr: *firing
+        eval_time: 15m
+        exp_samples: []

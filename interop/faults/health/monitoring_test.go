@@ -54,6 +54,7 @@ func TestTheAlertRulesPassTheirPromtoolTests(t *testing.T) {
 // check that those match the broker.
 func TestEveryMetricLabelAndProblemOfTheRulesAndTheDashboardExists(t *testing.T) {
 	metrics := "\n" + string(read(t, "../../../cmd/internal/testing/tidy/testdata/metrics.txt"))
+	metrics += string(read(t, "../../../cmd/internal/testing/tidy/testdata/sidecar-metrics.txt"))
 	problems := ""
 	files, err := filepath.Glob("../../../cmd/internal/api/*.go")
 	must(t, err)
