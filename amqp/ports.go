@@ -15,6 +15,7 @@ import (
 	"github.com/understudy-mq/understudy/amqp/internal/stomp"
 	"github.com/understudy-mq/understudy/amqp/internal/websocket"
 	"github.com/understudy-mq/understudy/amqp/listener"
+	"github.com/understudy-mq/understudy/amqp/v10"
 )
 
 // The values of Port.Protocol.
@@ -81,7 +82,7 @@ func (p *servedPort) options(base *endpoint.Options) *endpoint.Options {
 
 // openAMQP reads a client's protocol header, and returns its endpoint, or nil on failure.
 func (s *Server) openAMQP(nc net.Conn, o *endpoint.Options, since time.Time) *endpoint.Conn {
-	speak, err := sniff(nc, s.protocols, since.Add(o.HandshakeTimeout))
+	p, err := sniff(nc, s.protocols, since.Add(o.HandshakeTimeout))
 	if err != nil {
 		if input, ok := errors.AsType[headerError](err); ok {
 			s.opts.Balancers.ExplainRefusal(nc, string(input))
@@ -89,7 +90,12 @@ func (s *Server) openAMQP(nc net.Conn, o *endpoint.Options, since time.Time) *en
 		s.opts.Logger.Debug("not an AMQP client", "peer", nc.RemoteAddr().String(), "error", err)
 		return nil
 	}
-	return s.newConn(nc, since, o, speak)
+	// A refusal in AMQP 1.0 must follow an open, after which Qpid Proton never tries its next address.
+	if (p.header == v10.Header || p.header == v10.HeaderSASL) && s.opts.TurnsAway != nil && s.opts.TurnsAway() {
+		s.opts.Logger.Debug("turned an AMQP 1.0 client away, because this node serves no clients", "peer", nc.RemoteAddr().String())
+		return nil
+	}
+	return s.newConn(nc, since, o, p.speak)
 }
 
 // open returns the endpoint of a client whose TLS handshake, if any, is complete, or nil on

@@ -40,6 +40,9 @@ type Options struct {
 	// Runnable returns the number of goroutines that wait for a processor, and of the processors. New
 	// and lost connections are handled more slowly while many wait. nil handles them at once.
 	Runnable func() (goroutines, processors int)
+	// TurnsAway reports whether clients must try another node. Those of AMQP 1.0 are then disconnected after their
+	// protocol header. It may be nil.
+	TurnsAway func() bool
 }
 
 // ConnectionInfo is what listings show of a connection.

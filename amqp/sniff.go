@@ -38,7 +38,7 @@ func (e headerError) Error() string { return fmt.Sprintf("protocol header begins
 // sniff reads a connection's protocol header and returns the matching protocol. As soon as the
 // input cannot be a supported header, it replies with the header of AMQP 0-9-1 and returns an error
 // that quotes the input.
-func sniff(c net.Conn, protocols []protocol, until time.Time) (speaker, error) {
+func sniff(c net.Conn, protocols []protocol, until time.Time) (*protocol, error) {
 	_ = c.SetDeadline(until)
 	var b [len(v091.Header)]byte
 	for n := 0; ; {
@@ -50,7 +50,7 @@ func sniff(c net.Conn, protocols []protocol, until time.Time) (speaker, error) {
 			return nil, headerError(b[:n])
 		}
 		if n == len(b) {
-			return protocols[at].speak, c.SetDeadline(time.Time{})
+			return &protocols[at], c.SetDeadline(time.Time{})
 		}
 		if err != nil {
 			return nil, fmt.Errorf("after %d bytes of the protocol header: %w", n, err)

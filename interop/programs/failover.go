@@ -31,7 +31,7 @@ const (
 //	reconnected          the broker was reached anew
 //	done                 all is confirmed and received; it keeps consuming redeliveries, until it is killed
 //
-// ledger.faults checks the output. In `make interop` the program then runs against proxies too.
+// ledger.faults checks the output. In `make interop` the program then runs against proxies, and a standby.
 func (c Client) Failover(t *testing.T) {
 	t.Helper()
 	t.Run("three nodes", func(t *testing.T) {
@@ -40,6 +40,7 @@ func (c Client) Failover(t *testing.T) {
 	})
 	if withProxies {
 		t.Run("proxies", func(t *testing.T) { c.failoverAtProxies(t, false) })
+		t.Run("standby first", c.standbyFirst)
 	}
 }
 
@@ -76,6 +77,21 @@ func (c Client) failoverAtProxies(t *testing.T, known bool, env ...string) {
 			t.Errorf("proxy %d has closed its clients when another node died", n.ID)
 		}
 	}
+}
+
+// standbyFirst gives the program a standby's address before the primary's, and restarts the primary. A library that
+// takes one address gets the primary's, as from a balancer with a health check.
+func (c Client) standbyFirst(t *testing.T) {
+	t.Helper()
+	pair := harness.StartPair(t, harness.PairOptions{Direct: true})
+	primary, standby := pair.Source.Node(1), pair.Standby.Node(1)
+	env := []string{"AMQP_URL=" + standby.URL(), "AMQP_URLS=" + standby.URL() + "," + primary.URL(), "AMQP_BALANCED=" + primary.URL()}
+	c.failover(t, pair.Source, newLedger(failoverCount), env, func() {
+		primary.Kill9()
+		if err := primary.Start(); err != nil {
+			t.Fatal(err)
+		}
+	})
 }
 
 // failover runs the client program "failover", and calls the next function of kills after every

@@ -88,6 +88,7 @@ func (n *Node) openClients() error {
 		},
 		Balancers:      listener.NewBalancers(balancers, n.log),
 		Runnable:       n.o.Runnable,
+		TurnsAway:      n.site.TurnsAway,
 		ConnectionsMax: n.ClientsMax,
 		Logger:         n.log,
 	})

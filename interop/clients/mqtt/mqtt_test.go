@@ -116,3 +116,12 @@ func TestMosquittosClients(t *testing.T) {
 		run("sub -t NAME/+ -q 2 -F %p,%q -C 1", "20,0")
 	}
 }
+
+func TestClientsWithSeveralAddressesPassOverAStandby(t *testing.T) {
+	pair := harness.StartPair(t, harness.PairOptions{Direct: true, FrontEnds: true})
+	primary, standby := pair.Source.Node(1).MQTT, pair.Standby.Node(1).MQTT
+	programs.Node(t, "mqttjs-"+mqttJS, "mqtt@"+mqttJS).Start(t, nil, "addresses", standby, primary).Says("connected")
+	for _, program := range []string{"resume3", "resume5"} {
+		programs.Java(t).Start(t, nil, program, "tcp://"+standby+",tcp://"+primary, program).Says("before 0")
+	}
+}

@@ -67,3 +67,12 @@ func TestStompJSInChromium(t *testing.T) {
 		t.Errorf("the page has received %q (%v), want %q", got, err, want)
 	}
 }
+
+func TestStompPyPassesOverAStandby(t *testing.T) {
+	client := programs.StompPy(t)
+	pair := harness.StartPair(t, harness.PairOptions{Direct: true, FrontEnds: true})
+	primary := pair.Source.Node(1).STOMP
+	p := client.Start(t, nil, "addresses", pair.Standby.Node(1).STOMP, primary)
+	p.Says("connected to " + primary)
+	p.Ends()
+}

@@ -58,6 +58,14 @@ func (s *Site) RefusesAll() bool {
 	return s.groups.IsStandby() || s.Superseded() || (!s.groups.Registered(groups.System) && !s.JustPromoted())
 }
 
+// TurnsAway reports whether clients should go to another site at once.
+func (s *Site) TurnsAway() bool {
+	if s.groups.IsStandby() {
+		return s.cfg.StandbyClients != config.ClientsPark
+	}
+	return s.Superseded() || s.failover.Refusal() != nil
+}
+
 // Referrals returns the client addresses to which this node refers the clients that it cannot
 // serve. A standby knows those of its primary only from the witness.
 func (s *Site) Referrals() []string {

@@ -6,7 +6,7 @@ import org.eclipse.paho.mqttv5.client.persist.MemoryPersistence;
 import org.eclipse.paho.mqttv5.common.MqttSubscription;
 import org.eclipse.paho.mqttv5.common.packet.MqttProperties;
 
-/** Subscribes once with MQTT 5.0, and lets Paho reconnect. The arguments are the broker's URL and a client id. */
+/** Subscribes once with MQTT 5.0, and lets Paho reconnect. The arguments are the nodes' URLs and a client id. */
 public final class Resume5 {
     private Resume5() {}
 
@@ -14,7 +14,8 @@ public final class Resume5 {
         LogManager.getLogManager().reset(); // Paho logs every PUBCOMP
         var options = new MqttConnectionOptionsBuilder().username("guest").password("guest".getBytes())
             .cleanStart(false).sessionExpiryInterval(600L).automaticReconnect(true).build();
-        var client = new MqttAsyncClient(args[0], args[1], new MemoryPersistence());
+        options.setServerURIs(args[0].split(","));
+        var client = new MqttAsyncClient(options.getServerURIs()[0], args[1], new MemoryPersistence());
         client.connect(options).waitForCompletion();
         var properties = new MqttProperties();
         properties.setSubscriptionIdentifiers(List.of(0)); // Paho then assigns an identifier
