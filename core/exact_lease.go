@@ -70,6 +70,9 @@ func (t *transcriptRow) codeLease(c *rowCoder) {
 	c.u64(&t.Group)
 	c.u64(&t.Epoch)
 	c.bytes(&t.Dormant)
+	if c.tail(t.Reached != "") {
+		c.str(&t.Reached)
+	}
 }
 
 func (s *session) leased() bool { return s.exact() && s.transcript.Leased }
@@ -234,6 +237,7 @@ func (m *Machine) renewLease(s *session, x *entry.Attach) {
 	}
 	t.Kept = false
 	t.Extended = 0
+	t.Reached = ""
 	t.Credit = 0 // the application may be gone, or its buffered input may cancel its consumers
 	m.header.LastResume = m.header.Stamp
 	m.touch(&m.header)

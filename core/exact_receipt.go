@@ -79,6 +79,7 @@ func (m *Machine) applyLeaseUpdate(x *entry.LeaseUpdate) {
 	stalled := t.stalls()
 	t.Credit = x.Credit
 	t.Clean = x.Clean
+	t.Reached = x.Reached
 	if x.Credit > 0 { // the node grants credit only after the last repeated command
 		t.Diverged = false
 		t.Promoted = false

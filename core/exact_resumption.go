@@ -1,6 +1,10 @@
 package core
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/understudy-mq/understudy/internal/feature"
+)
 
 // Resumption is the state from which a node continues the connection of an exact session.
 type Resumption struct {
@@ -114,6 +118,9 @@ func (m *Machine) lastJump(s *streamState) (from, to uint64) {
 			return x.Next, to
 		}
 		to = x.First
+	}
+	if to < gapWide && m.has(feature.KeptOffsets) { // the offsets have never jumped
+		return 0, 0
 	}
 	return to - min(to, gapWide), to
 }

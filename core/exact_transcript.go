@@ -53,6 +53,7 @@ type transcriptRow struct {
 
 	leaseRow
 	Dormant []byte // the rows of a kept session's consumers
+	Reached string // from the last entry.LeaseUpdate of this connection
 }
 
 // fork says that the effects after Last were made by a promoted cluster. Its former primary may have given

@@ -170,7 +170,8 @@ func TestRowsLookAsTheirFormatSays(t *testing.T) {
 			fields = slices.DeleteFunc(fields, func(x rowField) bool { return strings.HasPrefix(x.name, ".Void.") })
 		}
 		if x, ok := o.(*transcript); ok {
-			x.Dormant = nil // TestLeasesLookAsTheirFormatSays covers it, and the lease
+			x.Reached = ""
+			x.Dormant = nil // TestLeasesLookAsTheirFormatSays covers both, and the lease
 			fields = fields[:slices.IndexFunc(fields, func(x rowField) bool { return x.name == ".Leased" })]
 		}
 		if k, ok := o.(*handshakes); ok {

@@ -2,6 +2,7 @@ package core
 
 import (
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // gapWide and gapNarrow are how far 64-bit and 32-bit counters jump at a promotion, so that numbers
@@ -38,7 +39,7 @@ func (m *Machine) applyLinkPromote(x *entry.LinkPromote) {
 	m.fx = &m.nowhere
 	m.nowhere.Node = ^uint64(0)
 	m.nowhere.List = m.nowhere.List[:0]
-	m.beginPromoted(x.Generation.Number)
+	m.beginPromoted(x.Generation.Number, x.Switch)
 	m.fx = fx
 	m.linked(x.Kind(), "")
 }
@@ -53,16 +54,16 @@ func (m *Machine) replayPromotion(x *entry.LinkPromote) {
 	l.Rewound = false
 	l.SourceFence = Fence{}
 	m.fence = &l.SourceFence
-	m.beginPromoted(x.Generation.Number)
+	m.beginPromoted(x.Generation.Number, x.Switch)
 }
 
 // beginPromoted turns the replicated state of the former primary into the promoted cluster's
-// initial state.
-func (m *Machine) beginPromoted(generation uint64) {
+// initial state. kind is entry.LinkPromote.Switch.
+func (m *Machine) beginPromoted(generation uint64, kind string) {
 	m.disown()
 	m.promoteSessions(generation)
 	m.header.InheritedTopology = m.header.Topology
-	m.jump()
+	m.jump(kind)
 	m.liftFence(m.fence)
 	m.serve()
 	m.sealTranscripts() // these effects are for the former primary's nodes
@@ -80,7 +81,7 @@ func (m *Machine) disown() {
 
 // jump advances every counter past the numbers that the former primary may have assigned in
 // unreplicated entries.
-func (m *Machine) jump() {
+func (m *Machine) jump(kind string) {
 	m.header.Sessions += gapWide
 	m.header.Vhosts += gapNarrow
 	m.touch(&m.header)
@@ -95,10 +96,25 @@ func (m *Machine) jump() {
 			p.Pulled += gapWide
 			m.touch(p)
 		}
+		if m.keepsOffsets(v, kind) {
+			continue
+		}
 		for q := range v.queues.all() {
 			if q.stream != nil {
 				m.jumpStream(q.stream)
 			}
 		}
 	}
+}
+
+// keepsOffsets reports whether a promotion has kept every message that a reader of a vhost's streams can have seen.
+// Otherwise a reader with a stored offset would skip the new messages that reuse the lost offsets.
+func (m *Machine) keepsOffsets(v *vhost, kind string) bool {
+	switch {
+	case !m.has(feature.KeptOffsets):
+		return false
+	case kind == entry.PromotionGuarded:
+		return v.modeSources(m.clusterMode()).guardedConfirm(v.Name).Mode == ConfirmSync
+	}
+	return kind == entry.PromotionPlanned
 }

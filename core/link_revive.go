@@ -30,8 +30,8 @@ func (m *Machine) applyLinkRevive(x *entry.LinkRevive) {
 	m.passOverGroup(passRestartExpiry, 0)
 	// The lost cluster's counters jumped once at its promotion, so this cluster's counters must
 	// jump further.
-	m.jump()
-	m.jump()
+	m.jump("")
+	m.jump("")
 	m.fence.Cancelled = cmp.Or(m.fence.Switch, m.fence.Cancelled) // so that late commands of that switchover are ignored
 	m.liftFence(m.fence)
 	m.linked(x.Kind(), "")

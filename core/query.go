@@ -169,6 +169,8 @@ type SessionInfo struct {
 	AtLimit bool
 	// NamedExact is set while a session with a name of its own is also an exact one.
 	NamedExact bool `json:",omitempty"`
+	// Reached is from the last entry.LeaseUpdate of an exact session.
+	Reached string `json:",omitempty"`
 }
 
 func (s *session) info() SessionInfo {
@@ -176,6 +178,9 @@ func (s *session) info() SessionInfo {
 		Node: s.Node, Incarnation: s.Incarnation, InFlight: s.inFlight(), Attached: s.attached(),
 		Process: s.Process, Expiry: s.Expiry, KeepInFlight: s.KeepInFlight, AtLimit: s.pressure() != belowLimit,
 		NamedExact: s.exact() && s.parks()}
+	if s.exact() {
+		x.Reached = s.transcript.Reached
+	}
 	for _, h := range s.channels {
 		if !h.Parked {
 			x.Channels++

@@ -147,7 +147,7 @@ func (c *Conductor) duties() {
 	case Standby:
 		c.follow(groups, first)
 	case Promoted:
-		c.complete(groups[1:], first.Generation)
+		c.complete(groups[1:], first)
 	}
 }
 
@@ -210,10 +210,10 @@ func (c *Conductor) ownFence(first Standing) string {
 }
 
 // complete promotes the data groups that this node leads, after the system group's promotion.
-func (c *Conductor) complete(groups []uint64, generation entry.Generation) {
+func (c *Conductor) complete(groups []uint64, first Standing) {
 	for _, g := range groups {
 		if s := c.cluster.Standing(g); s.Role == Standby && s.Leads {
-			c.propose(g, &entry.LinkPromote{Cluster: c.cluster.ID(), Generation: generation})
+			c.propose(g, &entry.LinkPromote{Cluster: c.cluster.ID(), Generation: first.Generation, Switch: c.promotionKind(first, s)})
 		}
 	}
 }

@@ -46,6 +46,10 @@ type Options struct {
 	Logger *slog.Logger
 	// Alert returns this node's worst problem for the primary, or nil. May be nil.
 	Alert func() *wire.Alert
+	// Obstacle returns wire.Readiness.Obstacle. If it is nil, heartbeats carry no readiness.
+	Obstacle func() string
+	// BackedUp receives the recovery point of the primary's last backup, in Unix ms. May be nil.
+	BackedUp func(until int64)
 	// Site returns the name of this cluster's site. May be nil.
 	Site func() string
 	// Clients has the client addresses of both clusters. May be nil.
@@ -103,6 +107,8 @@ type SourceNode struct {
 
 	// Divergence is set if the node has found that this standby has entries which the primary has lost.
 	Divergence wire.Divergence
+
+	clock clockReading
 }
 
 // New returns a Link, which does nothing until Run is called.
@@ -259,7 +265,7 @@ func (l *Link) beat(outer context.Context, i int) error {
 		Reader: l.o.Name(), Standby: l.o.Cluster(), Cluster: first.Source, Level: l.o.Level(),
 		Positions: positions, Remote: remote, Prove: l.toProve(i, slices.Concat(positions, remote)),
 		Alert: l.o.Alert(), Failover: l.o.Failover(l.o.Addresses[i]), Encrypted: l.o.Encrypts != nil && l.o.Encrypts(),
-		Site: l.o.Site(), Clients: clients,
+		Site: l.o.Site(), Clients: clients, Readiness: l.readiness(i),
 	}, &a)
 	if err == nil && l.o.Clients != nil && a.Clients != nil && a.Cluster == first.Source {
 		l.o.Clients.Heard(a.Cluster, *a.Clients)
@@ -279,7 +285,7 @@ func (l *Link) beat(outer context.Context, i int) error {
 	}
 	*n = SourceNode{
 		Address: n.Address, Answered: asked, Cluster: a.Cluster, Role: a.Role, Fenced: a.Fenced, Generation: a.Generation, Hold: a.Hold,
-		Alert: a.Alert, Site: a.Site, Divergence: a.Divergence,
+		Alert: a.Alert, Site: a.Site, Divergence: a.Divergence, clock: clockReading{a.Now, time.Now()},
 	}
 	if first.Source != "" && a.Cluster != first.Source {
 		n.Error = "this node belongs to cluster " + a.Cluster
@@ -289,6 +295,7 @@ func (l *Link) beat(outer context.Context, i int) error {
 	}
 	l.logChange(i)
 	l.recordProgress(i, asked, &a)
+	l.inheritBackup(asked, &a)
 	return nil
 }
 

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"slices"
 	"time"
+
+	"github.com/understudy-mq/understudy/internal/reach"
 )
 
 // An address is not an identity: it can pass to an unrelated cluster, or to a site that was deployed again without
@@ -76,6 +78,10 @@ func (x *nodes) greeted(l *link, w wish) bool {
 	if l.deployment != "" || !l.unavailable { // otherwise the node may not know its deployment yet
 		n.greeted = true
 		n.deployment = l.deployment
+	}
+	if site := reach.Site(l.site); site != n.site {
+		n.site = site
+		x.reviewReach()
 	}
 	if l.deployment == x.known {
 		x.missedSince = time.Time{}

@@ -47,6 +47,7 @@ type link struct {
 	// The handshake sets these.
 	greeting
 	deployment  string
+	site        string
 	version     int32 // of the exact resume
 	capable     bool  // the node has the exact resume
 	unavailable bool
@@ -144,6 +145,8 @@ func (l *link) greet() error {
 	l.version, _ = version.(int32)
 	deployment, _ := properties.Get(exact.PropertyDeployment)
 	l.deployment, _ = deployment.(string)
+	site, _ := properties.Get(exact.PropertySite)
+	l.site, _ = site.(string)
 	_, l.unavailable = properties.Get(exact.PropertyUnavailable)
 	if _, ours := properties.Get("understudy"); !ours && !l.node.configured {
 		return errors.New("another product has this address now")

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/understudy-mq/understudy/internal/dialer"
@@ -49,6 +50,7 @@ type node struct {
 	greeted    bool // deployment is valid
 	greetedAt  time.Time
 	deployment string
+	site       string // "" unless it was unavailable at its last greeting, as a standby is
 
 	probing, probingLong, lookingUp bool
 	probeAt, lookedUp               time.Time
@@ -65,6 +67,7 @@ type nodes struct {
 	configuredHost string
 	resolver       *dialer.Dialer // nil if Options.DialContext resolves names
 	tasks          sync.WaitGroup
+	reached        atomic.Pointer[string] // nil until the first probes have had their time
 
 	mu          sync.Mutex
 	closed      bool

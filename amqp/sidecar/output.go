@@ -278,6 +278,7 @@ func (c *conn) receipt(l *link) exact.Receipt {
 		r.ReceiptV2 = exact.ReceiptV2{
 			Written: o.written, Credit: c.credit(l), Deliveries: o.deliveries,
 			Final: !c.listens() && !o.writing, Release: c.released, Clean: c.wantsOk,
+			Reached: c.s.nodes.reachReport(),
 		}
 	}
 	return r

@@ -34,13 +34,15 @@ func (x *nodes) background(running *bool, run func()) {
 	})
 }
 
-// keepUp looks for nodes that are back, so that they get their share of new connections.
+// keepUp looks for nodes that are back, so that they get their share of new connections. It greets the standbys too.
 func (x *nodes) keepUp() {
+	x.update(func() { x.probeAll(wish{}) })
 	for task.Sleep(x.s.ctx, upkeepPause) {
 		x.update(func() {
 			for _, n := range x.all {
 				maps.DeleteFunc(n.refusing, func(_ string, next time.Time) bool { return time.Since(next) > upkeepPause })
 			}
+			x.reviewReach()
 			x.noteOutage(x.best(wish{}) == nil)
 			x.probeAll(wish{})
 		})

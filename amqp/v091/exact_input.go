@@ -11,6 +11,7 @@ import (
 	"github.com/understudy-mq/understudy/amqp/v091/wire"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/reach"
 	"github.com/understudy-mq/understudy/session"
 )
 
@@ -137,7 +138,7 @@ func (r *receiver) answerEarly(f wire.Frame) {
 func (r *receiver) takeReceipt(f *wire.Frame, last bool) {
 	x := r.exact
 	x.receipt = exact.Receipt{}
-	if !exact.Decode(f, &x.receipt) {
+	if !exact.Decode(f, &x.receipt) || len(x.receipt.Reached) > reach.MaxBytes {
 		r.refused(0, refuse(core.CodeSyntaxError, 0, "malformed receipt of an exact session"))
 		return
 	}
@@ -251,6 +252,7 @@ func (r *receiver) updateLease() {
 	x := r.exact
 	p := &x.receipt
 	update := entry.LeaseUpdate{Credit: p.Credit, Final: p.Final, Deliveries: p.Deliveries, Release: p.Release, Clean: p.Clean}
+	update.Reached = p.Reached
 	if x.redo != nil || x.recovering { // a new delivery could take the tag or the message of a lost one
 		update.Credit = 0
 	}

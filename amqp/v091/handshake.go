@@ -16,6 +16,7 @@ import (
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/internal/limits"
+	"github.com/understudy-mq/understudy/internal/reach"
 	"github.com/understudy-mq/understudy/session"
 )
 
@@ -57,6 +58,7 @@ func (r *receiver) serverProperties() message.Table {
 	}
 	if r.opts.Unavailable != nil && r.opts.Unavailable() {
 		properties = append(properties, message.Field{Key: exact.PropertyUnavailable, Value: true})
+		properties = append(properties, message.Field{Key: exact.PropertySite, Value: reach.Site(r.opts.ClusterName())})
 	}
 	if r.opts.Deployment != nil {
 		if id := r.opts.Deployment(); id != "" {

@@ -25,6 +25,8 @@ func statusCommand() *cobra.Command {
 				Cluster api.Cluster `json:"cluster"`
 				Groups  []api.Group `json:"groups"`
 				Status  api.Status  `json:"status"`
+
+				Protection *api.Protection `json:"protection,omitempty"`
 			}
 			if s.Status, err = c.Verdict(); err != nil {
 				return err
@@ -35,13 +37,14 @@ func statusCommand() *cobra.Command {
 			if err := c.Fetch("/api/groups", &s.Groups); err != nil {
 				return err
 			}
+			s.Protection = c.protection()
 			if c.json {
 				return json.NewEncoder(c.out).Encode(s)
 			}
 			if c.Pinned {
 				fmt.Fprintf(c.out, "connected to %s by a saved context\n", c.URL)
 			}
-			printStatus(c, &s.Cluster, &s.Status)
+			printStatus(c, &s.Cluster, s.Protection, &s.Status)
 			fmt.Fprintln(c.out)
 			if err := memberTable(c, s.Cluster.Members); err != nil {
 				return err
@@ -51,7 +54,7 @@ func statusCommand() *cobra.Command {
 		}))
 }
 
-func printStatus(c *client, cluster *api.Cluster, s *api.Status) {
+func printStatus(c *client, cluster *api.Cluster, protection *api.Protection, s *api.Status) {
 	ready := "ready"
 	if !cluster.Ready {
 		ready = "not ready: " + cluster.Reason
@@ -65,6 +68,10 @@ func printStatus(c *client, cluster *api.Cluster, s *api.Status) {
 		fmt.Fprintf(c.out, "role: %s; this node %s; %d of %d voters reachable\n", s.Role, serves, s.Quorum.Reachable, s.Quorum.Voters)
 	}
 	printReplication(c, s)
+	if len(s.Replication) > 0 || (protection != nil && protection.LastPromotion != "") {
+		c.printProtection(protection, s.Failover)
+		c.printCost(protection)
+	}
 	fmt.Fprintf(c.out, "last good backup: %s\n", backupAge(cluster.BackupAge))
 	printHistoryReach(c, s)
 	printCapacity(c, s, "memory", func(x *api.Capacity) *api.ResourceUse { return x.Memory })

@@ -130,6 +130,8 @@ func (c *client) promotionTable(p api.Promotion) error {
 		missing := "nothing"
 		switch {
 		case p.NothingCanMissing:
+		case p.Incomplete != "":
+			missing = "not known: " + p.Incomplete
 		case g.MissingSince != nil:
 			missing = "confirmed after " + console.Time(*g.MissingSince)
 		case g.Position.Stamp > 0:
@@ -154,7 +156,8 @@ func linkStatus(c *client, _ []string) error {
 	if i := slices.IndexFunc(s.Replication, func(r api.Replication) bool { return r.Role == api.RolePrimary }); i >= 0 && !c.verbose {
 		l.Source = cmp.Or(s.Replication[i].Site, s.Replication[i].Name, l.Source) // the name that the plan and the problems use
 	}
-	c.printFailover(l.Failover)
+	protection := c.protection()
+	c.printProtection(protection, l.Failover)
 	fmt.Fprintf(c.out, "%s, generation %d", l.Role, max(l.Generation, l.SourceGeneration))
 	step := ""
 	if l.Switch != nil {
@@ -174,7 +177,8 @@ func linkStatus(c *client, _ []string) error {
 		fmt.Fprintln(c.out, "no standby has connected since this node started, and no log is retained for one")
 	}
 	printReplication(c, &s)
-	c.printModes()
+	c.printCost(protection)
+	c.printLastBackup(protection)
 	c.printVerdict(&s)
 	if err := printSites(c, l.Roster); err != nil {
 		return err
@@ -265,9 +269,14 @@ func linkPlan() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			c.printFailover(p.Failover)
+			protection := c.protection()
+			c.printProtection(protection, p.Failover)
 			printPlan(c, &p)
-			c.printModes()
+			if protection == nil {
+				c.printConnections(p.Connections)
+			}
+			c.printCost(protection)
+			c.printLastBackup(protection)
 			c.printVerdict(&s)
 			if !c.verbose {
 				return lossSummary(c, &p)
@@ -299,9 +308,6 @@ func printPlan(c *client, p *api.LinkPlan) {
 		fmt.Fprintln(c.out, "failover: loses nothing that was confirmed")
 	default:
 		fmt.Fprintf(c.out, "failover: loses at most what the primary confirmed in the last %.1f seconds\n", *p.Loss)
-	}
-	if x := p.Connections; x != nil {
-		fmt.Fprintf(c.out, "connections: %d will notice, and %d will resume through a sidecar\n", x.Noticing, x.Exact)
 	}
 }
 

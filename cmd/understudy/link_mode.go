@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -84,27 +83,4 @@ func (c *client) listModes() error {
 	return table(c.out, []string{"VHOST", "MODE", "IN FORCE", "POLICY", "WAITS FOR"}, rowsOf(modes, func(m api.VhostMode) []any {
 		return []any{m.Vhost, m.Mode, m.InForce, m.Policy, m.Standby}
 	}))
-}
-
-// printModes counts the vhosts by their replication mode.
-func (c *client) printModes() {
-	var modes []api.VhostMode
-	if c.Fetch(modesPath, &modes) != nil {
-		fmt.Fprintln(c.out, "vhosts by replication mode: unknown")
-		return
-	}
-	counts := map[string]int{}
-	for _, m := range modes {
-		if m.InForce != m.Mode {
-			m.Mode += " (in force: " + m.InForce + ")"
-		}
-		counts[m.Mode]++
-	}
-	var parts []string
-	for _, mode := range slices.Sorted(maps.Keys(counts)) {
-		parts = append(parts, fmt.Sprintf("%d %s", counts[mode], console.Cell(mode)))
-	}
-	if len(parts) > 0 {
-		fmt.Fprintln(c.out, "vhosts by replication mode: "+strings.Join(parts, ", "))
-	}
 }

@@ -41,6 +41,8 @@ type LeaseUpdate struct {
 
 	Release bool // the lease ends now
 	Clean   bool // the application itself closes the connection
+
+	Reached string // the standbys that the client can reach; opaque to the state machine
 }
 
 // Kind implements Command.
@@ -52,7 +54,9 @@ func (x *LeaseUpdate) code(c *coder) {
 	c.boolean(&x.Final)
 	c.u32(&x.Deliveries)
 	c.boolean(&x.Release)
-	c.boolean(&x.Clean)
+	if c.booleanAndMore(&x.Clean, x.Reached != "") {
+		c.str(&x.Reached)
+	}
 }
 
 // Redo describes a leased session's next commands, up to another Redo or the end of the submit.

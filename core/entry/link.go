@@ -106,7 +106,7 @@ type (
 	LinkPromote struct {
 		Cluster    string
 		Generation Generation // the new generation
-		Switch     string     // "" for a promotion that is forced
+		Switch     string     // "" for a promotion that is forced; a data group can also have PromotionPlanned or PromotionGuarded
 	}
 	// LinkDrain stops deliveries for Millis (from its entry's stamp) at most; a second one can only
 	// shorten that.
@@ -266,3 +266,9 @@ func Stamp(data []byte) int64 {
 	}
 	return int64(binary.BigEndian.Uint64(data[1:]))
 }
+
+// These values of LinkPromote.Switch say which vhosts of a data group have lost nothing that a client has seen.
+const (
+	PromotionPlanned = "planned" // all, because the primary was fenced first
+	PromotionGuarded = "guarded" // the synchronous ones, because the witness has allowed the promotion
+)

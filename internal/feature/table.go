@@ -449,6 +449,10 @@ const (
 	// Before: entry.ReplicationMode is ignored, and any policy of a higher priority displaces one with link-confirm.
 	// After: the cluster has a replication mode, and only a policy with link-confirm changes a vhost's.
 	ClusterReplicationMode Gate = 7
+
+	// Before: every promotion makes the offsets of all streams jump.
+	// After: they continue in the vhosts that have lost nothing.
+	KeptOffsets Gate = 7
 )
 
 // The changes of feature level 7 that concern exact sessions.

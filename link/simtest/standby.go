@@ -112,7 +112,9 @@ func (w *World) carries(group uint64, cmd entry.Command) {
 		if s.Role != link.Standby || (x.Switch != "" && s.Switch == x.Switch && s.Cancelled) {
 			return
 		}
-		if x.Switch != "" {
+		if x.Switch == entry.PromotionPlanned {
+			w.closedAt(s.Fence)
+		} else if x.Switch != "" {
 			w.closedAt(x.Switch)
 		}
 		s.Role = link.Promoted

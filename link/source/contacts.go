@@ -28,6 +28,8 @@ type Contacts struct {
 	Plain, Encrypting []string
 	// Sites has the name that each standby last reported for its site, however long ago.
 	Sites map[string]string
+	// Readiness has each standby's own account.
+	Readiness map[string]wire.Readiness
 }
 
 // storage records whether a standby or backup encrypts the log that it stores.
@@ -53,7 +55,8 @@ type contacts struct {
 	refused, unfenced dated[string]
 	alerts            map[string]dated[*wire.Alert] // by node and reader
 	storages          map[storage]time.Time
-	sites             map[string]string // by reader
+	sites             map[string]string                 // by reader
+	readiness         map[string]dated[*wire.Readiness] // by reader
 }
 
 func (c *contacts) noteRefusal(now time.Time, r *http.Request, status int) {
@@ -80,6 +83,26 @@ func (c *contacts) noteAlert(now time.Time, q *wire.Beat) {
 	maps.DeleteFunc(c.alerts, func(_ string, a dated[*wire.Alert]) bool { return a.current(now) == nil })
 	if len(c.alerts) < readersMax {
 		c.alerts[q.Alert.Node+" "+q.Reader] = dated[*wire.Alert]{q.Alert, now}
+	}
+}
+
+// noteReadiness keeps a standby's best recent account. Each of its nodes speaks for the whole site, but one that is
+// cut off or has just started knows less than the others.
+func (c *contacts) noteReadiness(now time.Time, q *wire.Beat) {
+	if q.Readiness == nil {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.readiness == nil {
+		c.readiness = map[string]dated[*wire.Readiness]{}
+	}
+	maps.DeleteFunc(c.readiness, func(_ string, r dated[*wire.Readiness]) bool { return r.current(now) == nil })
+	known := c.readiness[q.Reader].value
+	switch {
+	case known == nil && len(c.readiness) >= readersMax:
+	case known == nil, known.Obstacle != "", q.Readiness.Obstacle == "" && q.Readiness.CompleteUntil >= known.CompleteUntil:
+		c.readiness[q.Reader] = dated[*wire.Readiness]{q.Readiness, now}
 	}
 }
 
@@ -115,6 +138,14 @@ func (c *contacts) at(now time.Time) Contacts {
 	for _, key := range slices.Sorted(maps.Keys(c.alerts)) {
 		if a := c.alerts[key].current(now); a != nil {
 			all.Alerts = append(all.Alerts, *a)
+		}
+	}
+	for reader, dated := range c.readiness {
+		if r := dated.current(now); r != nil {
+			if all.Readiness == nil {
+				all.Readiness = map[string]wire.Readiness{}
+			}
+			all.Readiness[reader] = *r
 		}
 	}
 	for s, at := range c.storages {

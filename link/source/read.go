@@ -236,6 +236,7 @@ func (s *Server) beat(w http.ResponseWriter, r *http.Request) {
 	} else if q.Cluster == "" || q.Cluster == id.Cluster {
 		s.contacts.noteAlert(time.Now(), &q)
 		s.contacts.noteSite(&q)
+		s.contacts.noteReadiness(time.Now(), &q)
 		s.contacts.noteStorage(time.Now(), &q)
 		compared, divergence = s.notePositions(r, &q)
 	}
@@ -259,6 +260,9 @@ func (s *Server) beat(w http.ResponseWriter, r *http.Request) {
 	}
 	if s.o.Site != nil {
 		a.Site = s.o.Site()
+	}
+	if s.o.LastBackup != nil {
+		a.LastBackup = s.o.LastBackup()
 	}
 	if s.o.Alert != nil {
 		a.Alert = s.o.Alert()

@@ -83,6 +83,8 @@ type Beat struct {
 	Site string `json:"site,omitempty"`
 	// Clients has the addresses at which the standby would serve clients. It may be nil.
 	Clients *ClientAddresses `json:"clients,omitempty"`
+	// Readiness is nil for a backup, and for a standby of release 0.6.0 or older.
+	Readiness *Readiness `json:"readiness,omitempty"`
 	// Alert is the worst problem of the standby's node; nil for none.
 	Alert *Alert `json:"alert,omitempty"`
 	// Failover is a message of automatic failover, which this package does not interpret.
@@ -111,6 +113,8 @@ type BeatAnswer struct {
 	Divergence Divergence `json:"divergence,omitzero"`
 	// Clients has the addresses at which the primary serves clients. It may be nil.
 	Clients *ClientAddresses `json:"clients,omitempty"`
+	// LastBackup is the recovery point of the last good backup in Unix ms, or 0.
+	LastBackup int64 `json:"last_backup,omitempty"`
 	// Alert is the worst problem of the answering node; nil for none.
 	Alert *Alert `json:"alert,omitempty"`
 	// Failover is a message of automatic failover, which this package does not interpret.

@@ -87,6 +87,8 @@ type group struct {
 	fx       core.Effects                // scratch
 	decided  decision
 	goal     sample // what a standby must reach to replace the synchronous one
+
+	synchronous synchronous
 }
 
 // unknownVhost stands for the vhost of a session or stream that the state machine has already
@@ -340,6 +342,7 @@ func (g *group) set(now time.Time) (changed bool) {
 	}
 	changed = !maps.Equal(modes, g.modes)
 	g.modes = modes
+	g.noteSynchronous(now)
 	g.behind = behind
 	g.strict.Store(modes[unknownVhost] == core.ConfirmSync)
 	return changed

@@ -14,6 +14,8 @@ const (
 	PropertyUnavailable = "x-unavailable"
 	// PropertyDeployment is a text that all sites of one deployment share. A node that does not know it has none.
 	PropertyDeployment = "x-deployment"
+	// PropertySite identifies the cluster of an unavailable node, for ReceiptV2.Reached.
+	PropertySite = "x-site"
 )
 
 // PropertyTicket is the client property with ResumedV2.Ticket.

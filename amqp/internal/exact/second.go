@@ -69,6 +69,8 @@ type ReceiptV2 struct {
 	Final   bool // the application gets no more output
 	Release bool // the session's deliveries, consumers and exclusive queues are to be freed now
 	Clean   bool // the application itself closes the connection
+
+	Reached string // the standbys that the client can reach, as reach.Report writes them
 }
 
 func (x *ReceiptV2) code(c *Coder) {
@@ -77,6 +79,9 @@ func (x *ReceiptV2) code(c *Coder) {
 		Small(c, &x.Credit)
 		Small(c, &x.Deliveries)
 		c.Flags(&x.Final, &x.Release, &x.Clean)
+	}
+	if c.Optional(x.Reached != "") {
+		c.Text(&x.Reached)
 	}
 }
 

@@ -162,6 +162,8 @@ func (f *fake) Service() api.Status {
 	}
 	return api.Status{Role: api.RolePrimary, Ready: true, Active: true}
 }
+func (f *fake) Protection(context.Context) (p api.Protection) { return p }
+
 func (f *fake) Plan(context.Context) (p api.LinkPlan) { return p }
 func (f *fake) Forget(context.Context, string) error  { return nil }
 func (f *fake) Audit(_ context.Context, ask api.AuditAsk) []api.AuditLine {

@@ -37,6 +37,7 @@ func (h *Handler) linkRoutes() router {
 		{"GET", "/api/link", h.monitors(func(w http.ResponseWriter, _ *http.Request) { answer(w, http.StatusOK, h.o.Link.Link()) })},
 		{"GET", "/api/link/plan", h.monitors(h.linkPlan)},
 		{"GET", "/api/link/modes", h.monitors(h.linkModes)},
+		{"GET", "/api/link/protection", h.monitors(h.protection)},
 		{"POST", "/api/link/drill", h.administrators(h.beginDrill)},
 		{"GET", "/api/link/drill", h.monitors(h.drill)},
 		{"GET", "/api/link/drill/report", h.monitors(h.drillReport)},
@@ -49,6 +50,10 @@ func (h *Handler) linkRoutes() router {
 		{"DELETE", "/api/link/switchover", h.administrators(h.cancelSwitchover)},
 		{"DELETE", "/api/link/readers/{name}", h.administrators(h.forgetReader)},
 	}
+}
+
+func (h *Handler) protection(w http.ResponseWriter, r *http.Request) {
+	answer(w, http.StatusOK, h.o.Health.Protection(r.Context()))
 }
 
 func (h *Handler) linkModes(w http.ResponseWriter, r *http.Request) {

@@ -79,6 +79,7 @@ var purposes = map[string]string{
 	"/api/link/modes":                   "the replication mode of each vhost, and the mode that is in force",
 	"/api/link/pair":                    "the keys and replication addresses that this cluster has recorded by pairing",
 	"/api/link/invitations":             "issues an [invitation](standby.md#set-up-a-standby) for a standby",
+	"/api/link/protection":              "what the loss of the primary's site would cost now",
 	"/api/link/plan":                    "whether a switchover or failover is possible, and what it would lose",
 
 	startupProbePath: "200 while the node is ready, and the cluster has the size in RabbitMQ's configuration; " +

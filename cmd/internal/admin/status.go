@@ -19,6 +19,7 @@ type Health interface {
 	// cheap.
 	Service() api.Status
 	Plan(ctx context.Context) api.LinkPlan
+	Protection(ctx context.Context) api.Protection
 	// Forget stops retaining the log for the named standby or backup. Errors: api.Conflict,
 	// api.NotFound, api.Unavailable.
 	Forget(ctx context.Context, name string) error

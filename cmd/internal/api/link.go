@@ -142,6 +142,8 @@ type Promotion struct {
 	// CompleteUntil is the time before which everything that either site confirmed is present here, in
 	// Unix ms. It is absent if unknown.
 	CompleteUntil *int64 `json:"complete_until,omitempty"`
+	// Incomplete says why messages of any age may be missing, as LinkPlan.Incomplete did.
+	Incomplete string `json:"incomplete,omitempty"`
 }
 
 // PromotionRevived is the Kind of a fenced cluster's promotion. Source is the cluster that was given
@@ -230,6 +232,8 @@ type LinkPlan struct {
 	Next *NextCommand `json:"next,omitempty"`
 	// SourceSite is the primary's setting site-name, if it has one. It then replaces Source.
 	SourceSite string `json:"source_site,omitempty"`
+	// Incomplete says why this standby cannot serve all that it has replayed. The loss is then unknown.
+	Incomplete string `json:"incomplete,omitempty"`
 	// Connections is absent if this cluster is no standby, or one of its groups does not answer.
 	Connections *PlanConnections `json:"connections,omitempty"`
 }
@@ -238,6 +242,11 @@ type LinkPlan struct {
 type PlanConnections struct {
 	Exact    int `json:"exact"`    // a sidecar resumes them
 	Noticing int `json:"noticing"` // their applications must reconnect
+	// Stranded connections have a sidecar that cannot reach the standby. Those of Unverified have not reported on that.
+	Stranded   int `json:"stranded,omitempty"`
+	Unverified int `json:"unverified,omitempty"`
+	// StrandedHosts has some hosts of the stranded connections.
+	StrandedHosts []string `json:"stranded_hosts,omitempty"`
 }
 
 // LinkLoss is the data of one group that a forced promotion would lose.
@@ -262,4 +271,6 @@ type VhostMode struct {
 	InForce string `json:"in_force"`
 	Policy  string `json:"policy,omitempty"`  // the policy that overrides the cluster's mode
 	Standby string `json:"standby,omitempty"` // the standby for which confirms wait
+	// Fragmented is set for a vhost in several Raft groups.
+	Fragmented bool `json:"fragmented,omitempty"`
 }

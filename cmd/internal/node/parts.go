@@ -179,6 +179,7 @@ func (n *Node) openSite() error {
 		Disk:       n.space,
 		Encrypts:   n.encryption.Encrypts,
 		BackedUp:   n.backedUp.Note,
+		LastBackup: n.backedUp.Until,
 	})
 	n.onClose(n.site.Close)
 	n.gate = n.site.Gate()

@@ -25,6 +25,7 @@ spec:
             - --keep={{ include "understudy.text" .Values.backup.keep }}
             - {{ printf "--to=%s" .Values.backup.to | quote }}
             - --source={{ range $i := until (int .Values.nodes) }}{{ if $i }},{{ end }}{{ $name }}-{{ add1 $i }}.{{ $domain }}:7500{{ end }}
+              {{- range (.Values.replication | default dict).otherSite }},{{ . }}{{ end }}
             {{- with .Values.backup.encryptTo }}
             - {{ printf "--encrypt-to=%s" (join "," .) | quote }}
             {{- end }}

@@ -107,7 +107,7 @@ spec:
             - --link-tls-cert=/etc/understudy/node/tls.crt
             - --link-tls-key=/etc/understudy/node/tls.key
             {{- end }}
-            {{- if .Values.backup.to }}
+            {{- if or .Values.backup.to (and .Values.backup.tokenSecret $pair.otherSite) }}
             - --link-serve-token-file=/etc/understudy/token/token
             {{- end }}
             {{- if $pair.otherSite }}

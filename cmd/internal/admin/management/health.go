@@ -99,6 +99,28 @@ func (h *Health) Alert() *wire.Alert {
 	return v.Alert()
 }
 
+// Fitness returns whether this site could take over, as of the latest assessment.
+func (h *Health) Fitness() health.Fitness {
+	v, at := h.assessment.get()
+	if at.IsZero() {
+		return health.Unassessed
+	}
+	return v.Fitness
+}
+
+// Protection returns what the loss of the primary's site would cost now.
+func (h *Health) Protection(ctx context.Context) api.Protection {
+	survey := health.Survey{
+		Modes:            h.o.Link.Modes(ctx),
+		Sites:            h.o.Link.Roster(),
+		SynchronousSince: h.o.Link.SynchronousSince,
+		Connections:      func(standby string) *api.PlanConnections { return h.o.Link.Connections(ctx, standby) },
+	}
+	f := h.facts()
+	f.Now = time.Now()
+	return health.Protection(f, survey)
+}
+
 // Plan reports whether this standby can switch over or fail over now. It also checks that the
 // primary accepts the credentials for a switchover.
 func (h *Health) Plan(ctx context.Context) api.LinkPlan {

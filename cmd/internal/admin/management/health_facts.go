@@ -33,6 +33,11 @@ type Link interface {
 	// has confirmed that it is fenced.
 	ConfirmedFences() []string
 	AdoptFences(addresses []string)
+	// These four supply a health.Survey.
+	Roster() []api.LinkSite
+	Modes(ctx context.Context) []api.VhostMode
+	SynchronousSince(standby string) map[string]time.Time
+	Connections(ctx context.Context, standby string) *api.PlanConnections
 	// Forget stops retaining the log for a standby or backup, and reports whether it was retained.
 	Forget(name string) bool
 }
@@ -151,6 +156,7 @@ func (h *Health) memberFacts() health.Cluster {
 	f.Standby = f.Standby || h.o.Groups.IsStandby() // a starting node may have been ready as a standby
 	f.DiskSpeed = h.o.Disk.Report()
 	f.IncompleteReplicas = complete.Missing(h.o.Groups)
+	f.Unusable = complete.MissingOrDamaged(h.o.Groups, h.o.Damage)
 	faults := map[uint64]*health.Exclusion{}
 	for _, x := range h.o.Groups.Node().Faults() {
 		faults[x.Node] = &health.Exclusion{Cause: x.Cause(), Remedy: x.Remedy()}

@@ -811,6 +811,7 @@ declare namespace api {
     failover?: Failover;
     contest?: Contest;
     sites?: Record<string, string>;
+    roster?: LinkSite[];
     source_generation?: number;
     role: string;
     cluster: string;
@@ -898,6 +899,7 @@ declare namespace api {
     nothing_can_be_missing: boolean;
     fragmented_vhosts?: string[];
     complete_until?: number;
+    incomplete?: string;
   }
   interface PromotionGroup {
     group: number;
@@ -930,11 +932,15 @@ declare namespace api {
     switch: LinkSwitch | null;
     next?: NextCommand;
     source_site?: string;
+    incomplete?: string;
     connections?: PlanConnections;
   }
   interface PlanConnections {
     exact: number;
     noticing: number;
+    stranded?: number;
+    unverified?: number;
+    stranded_hosts?: string[];
   }
   interface LinkLoss {
     group: number;
@@ -948,6 +954,7 @@ declare namespace api {
     in_force: string;
     policy?: string;
     standby?: string;
+    fragmented?: boolean;
   }
   interface LostPublish {
     vhost: string;
@@ -1325,6 +1332,21 @@ declare namespace api {
   interface NewLimit {
     value: number | null;
   }
+  interface Protection {
+    protected: boolean;
+    summary: string;
+    gaps: string[];
+    standby?: string;
+    site?: string;
+    automatic: boolean;
+    vhosts: VhostLoss[];
+    connections: PlanConnections | null;
+    backup_age_seconds: number | null;
+    last_promotion?: string;
+  }
+  interface VhostLoss extends VhostMode {
+    loss_seconds: number | null;
+  }
   interface Rejoin {
     state: string;
     reason?: string;
@@ -1408,6 +1430,14 @@ declare namespace api {
     forbidden: number;
     why?: string;
     next?: string;
+  }
+  interface LinkSite {
+    cluster: string;
+    name?: string;
+    role: string;
+    chosen?: boolean;
+    synchronous?: boolean;
+    successor?: boolean;
   }
   interface Route {
     queues: string[];

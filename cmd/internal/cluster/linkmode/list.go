@@ -73,6 +73,7 @@ func List(ctx context.Context, set *groups.Set) []api.VhostMode {
 			return slices.Index(strength, a.InForce) - slices.Index(strength, b.InForce)
 		})
 		rows[i].Vhost = v.Name
+		rows[i].Fragmented = v.Fragments != ""
 	}
 	slices.SortFunc(rows, func(a, b api.VhostMode) int { return cmp.Compare(a.Vhost, b.Vhost) })
 	return rows

@@ -15,6 +15,9 @@ type Verdict struct {
 	sites    map[string]string // Link.Sites
 	history  *api.HistoryReach // Facts.History
 	capacity *api.Capacity     // Facts.Capacity
+	accounts map[string]Account
+
+	Fitness Fitness
 
 	api.Status
 	// Findings are all results of this node's own health checks, including those that are not shown
@@ -34,7 +37,7 @@ var rules = []func(*Facts) []api.Problem{
 	failingBridges, strandedMessages, overruns, reachedLimits, staleBackups, failingAutoBackup, unverifiedBackups, silentBackends,
 	unencryptedCopies, unusableKeys, unhonouredKeys, loneNode, redeliveryLoops, sessionConflicts, ignoredArguments, shortTTLs,
 	splitBrain, fencedCluster, relayedAlert, primarySide, standbySide, automaticFailover, otherSite, blockedRejoin, lostTailFiles,
-	standbyAhead, pausedQueues, weakPasswords, weakPeerSecret, twoVoters,
+	standbyAhead, pausedQueues, weakPasswords, weakPeerSecret, twoVoters, strandedSidecars, endedBackups, unfitStandbys,
 }
 
 // Assess returns the verdict on a cluster as one of its nodes knows it.
@@ -49,6 +52,8 @@ func Assess(f *Facts) Verdict {
 	v.Replication, v.Unknown = replications(f), unknowns(f, v.Nodes, pending)
 	v.Site = f.Site
 	v.sites = f.Link.Sites
+	v.accounts = f.ownAccounts()
+	v.Fitness = f.fitness()
 	v.addHistory(f)
 	v.addCapacity(f)
 	v.Problems = []api.Problem{}
@@ -233,6 +238,7 @@ func (c *Cluster) Report(now time.Time, findings []api.Problem, age time.Duratio
 	}
 	r.Encrypted = c.Encrypted
 	r.IncompleteReplicas = c.IncompleteReplicas
+	r.Unusable = c.Unusable
 	r.DiskSpeed = c.DiskSpeed
 	for _, m := range c.Members {
 		if m.ID != c.Self {

@@ -307,6 +307,13 @@ var states = append(placementStates, []state{
 	{"confirms-blocked!", "token", changes{policy(-1, true), standbyGone, refused}},
 	{"confirms-blocked!", "lacks 40", changes{policy(60_000, false), lagging}},
 	{"confirms-blocked!", "standby-s is not connected", changes{policy(-1, false), func(f *Facts) { f.Link.Readers = nil }}},
+	{"standby-cannot-serve", "no copy", changes{accounts("no copy", time.Second)}},
+	{"sidecar-cannot-reach-standby", "10.0.0.9", changes{asStandby, func(f *Facts) { f.Link.Connections = stranded }}},
+	{"backup-ended", "a week", changes{func(f *Facts) { f.BackupAge = new(1e6) }}},
+	{"backup-ended", "promoted", changes{func(f *Facts) {
+		f.BackupAge = new(200.0)
+		f.Link.Promotion = &api.Promotion{At: start.Add(-2 * time.Minute).UnixMilli()}
+	}}},
 	{"asynchronous-vhosts", "'shop'", changes{func(f *Facts) { f.Link.Overlooked = []string{"shop"} }}},
 	{"confirms-degraded", "can lose confirmed messages", changes{policy(8000, true), standbyGone}},
 	{"confirms-degraded", "No standby has connected", changes{policy(-1, false), func(f *Facts) {

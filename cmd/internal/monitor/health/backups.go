@@ -55,6 +55,31 @@ func staleBackups(f *Facts) (found []api.Problem) {
 	return []api.Problem{p}
 }
 
+// backupForgotten is the age at which even a weekly backup counts as ended, unless backup-age-max is set.
+const backupForgotten = 8 * 24 * time.Hour
+
+// endedBackups reports an outside backup that has run, but no longer does.
+func endedBackups(f *Facts) []api.Problem {
+	if f.role() != api.RolePrimary || f.BackupAge == nil || f.AutoBackup.State != "" {
+		return nil
+	}
+	age, promotion := duration(*f.BackupAge), f.Link.Promotion
+	p := api.Problem{
+		ID: api.ProblemBackupEnded, Severity: api.Warning, Why: fmt.Sprintf("The last backup is %v old.", rounded(*f.BackupAge)),
+		Remedy: "Check the job that runs the backup, and list the nodes of all sites in its --source. " +
+			"Automatic backups continue after a promotion: see understudy backup set --help",
+	}
+	switch {
+	case promotion != nil && f.Now.Add(-age).UnixMilli() <= promotion.At && f.Now.Sub(time.UnixMilli(promotion.At)) > time.Minute:
+		p.What = "No backup has run since this cluster was promoted"
+	case f.BackupAgeMax == 0 && age > backupForgotten:
+		p.What = "No backup has run for over a week"
+	default:
+		return nil
+	}
+	return []api.Problem{p}
+}
+
 // failingAutoBackup reports automatic backups that are paused, fail or are overdue.
 func failingAutoBackup(f *Facts) []api.Problem {
 	b := f.AutoBackup

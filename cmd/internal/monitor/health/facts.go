@@ -87,8 +87,10 @@ type Cluster struct {
 	DiskSpeed diskspeed.Report
 	// IncompleteReplicas are the node's replicas that do not count as copies.
 	IncompleteReplicas []api.IncompleteReplica
-	Filling            string // see api.Status
-	AwaitsPeers        bool   // see api.Status
+	// Unusable is IncompleteReplicas with those whose files may be damaged.
+	Unusable    []api.IncompleteReplica
+	Filling     string // see api.Status
+	AwaitsPeers bool   // see api.Status
 }
 
 // Member is a voter or learner of the system group. Silence, Failed and Report are unused for the
@@ -202,11 +204,17 @@ type Link struct {
 	Successor string
 	// Failover is set if this cluster was promoted without a switchover.
 	Failover *api.Promotion
+	// Promotion is set if this cluster was promoted in any way.
+	Promotion *api.Promotion
+	// Readiness has the accounts that the standbys have just sent to this node, by Reader.Name.
+	Readiness map[string]wire.Readiness
 
 	// The following fields are set only on a standby.
 	Primary   string // cluster id
 	Sources   []Source
 	Followers []api.LinkGroup
+	// Connections is nil except at the leader.
+	Connections *api.PlanConnections
 	// PassedOver is set if the primary is fenced in favour of another standby.
 	PassedOver bool
 }
@@ -269,4 +277,8 @@ type Report struct {
 	// History and Sites are the sender's Facts.History and Link.Sites; nil from an older release.
 	History *api.HistoryReach `json:"history,omitempty"`
 	Sites   map[string]string `json:"sites,omitempty"`
+	// Unusable is the sender's Cluster.Unusable; nil from an older release.
+	Unusable []api.IncompleteReplica `json:"unusable,omitempty"`
+	// Standbys has the accounts that the sender had at its last assessment.
+	Standbys map[string]Account `json:"standbys,omitempty"`
 }

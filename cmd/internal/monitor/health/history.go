@@ -49,4 +49,5 @@ func (v *Verdict) Extend(r *Report) {
 	r.History = v.history
 	r.Capacity = v.capacity
 	r.Sites = v.sites
+	r.Standbys = v.accounts
 }

@@ -80,8 +80,8 @@ var kinds = map[string]kind{
 	api.ProblemPanic:       {},
 	api.ProblemTaskFailing: {canWait: true},
 
-	api.ProblemMemoryFilling: {acceptable: true},
-	api.ProblemDiskFilling:   {acceptable: true},
+	api.ProblemMemoryFilling: {acceptable: true, relayed: true},
+	api.ProblemDiskFilling:   {acceptable: true, relayed: true},
 
 	api.ProblemFewReplicas:  {delay: 8 * time.Second, ownView: true, relayed: true},
 	api.ProblemUnpromoted:   {delay: 5 * time.Second, ownView: true, acceptable: true},
@@ -129,6 +129,9 @@ var kinds = map[string]kind{
 	api.ProblemStandbyUnhealthy:   {delay: time.Second},
 	api.ProblemPrimaryUnhealthy:   {delay: time.Second},
 	api.ProblemConfirmsBlocked:    {delay: settle, relayed: true, explains: unconfirmed},
+	api.ProblemStandbyUnfit:       {delay: 10 * time.Second},
+	api.ProblemSidecarStranded:    {delay: 10 * time.Second, relayed: true, acceptable: true},
+	api.ProblemBackupEnded:        {delay: 10 * time.Second, acceptable: true},
 	api.ProblemAsyncVhosts:        {common: true, relayed: true, acceptable: true},
 	api.ProblemConfirmsDegraded:   {delay: settle, relayed: true, explains: unconfirmed},
 	api.ProblemFenced:             {delay: settle, relayed: true},

@@ -2,7 +2,6 @@ package health
 
 import (
 	"fmt"
-	"slices"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
@@ -19,8 +18,9 @@ func Plan(f *Facts, probe error) api.LinkPlan {
 		p.Missing = append(p.Missing, "This cluster is not a standby.")
 		return p
 	}
-	p.Source, p.Silent, p.Loss = l.Primary[:min(len(l.Primary), shortID)], l.contactAge(), l.loss()
+	p.Source, p.Silent, p.Loss = l.Primary[:min(len(l.Primary), shortID)], l.contactAge(), f.loss()
 	p.SourceSite = f.siteOf(l.Primary)
+	p.Incomplete = f.incomplete()
 	p.Refused = l.refusing() != nil
 	for _, g := range l.Followers {
 		p.Groups = append(p.Groups, api.LinkLoss{Group: g.Group, State: g.State, LagEntries: g.LagEntries, Seconds: g.CompleteAge})
@@ -39,12 +39,11 @@ func Plan(f *Facts, probe error) api.LinkPlan {
 // without the delay after which health problems are reported.
 func blocker(f *Facts, probe error) string {
 	l := &f.Link
-	halted := standbySide(f)
-	for _, m := range f.answering() { // only a group's leader notices that it has halted
-		halted = append(halted, m.Report.Findings...)
+	if p := f.halt(); p != nil {
+		return "Replication has halted. " + p.Why
 	}
-	if i := slices.IndexFunc(halted, func(p api.Problem) bool { return p.ID == api.ProblemLinkHalted }); i >= 0 {
-		return "Replication has halted. " + halted[i].Why
+	if why := f.incomplete(); why != "" {
+		return sentence("This standby could not serve all messages: " + why)
 	}
 	switch s, t := l.standbyState(), l.alert(); {
 	case s.State == api.ReplicationRefused:

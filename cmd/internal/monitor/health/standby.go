@@ -44,13 +44,24 @@ func (l *Link) halted() *api.LinkGroup {
 
 // loss returns at most how many seconds' worth of confirmed messages a failover would lose, or nil
 // if that is not known.
-func (l *Link) loss() (seconds *float64) {
+func (l *Link) loss() *float64 {
 	if l.Divergence.Found() || l.PassedOver {
 		return nil
 	}
-	if a := l.Automatic; a != nil && a.Protected && len(a.LossyVhosts) == 0 && l.heardWithin(a.AfterSeconds) {
-		return new(0.0) // the primary confirms nothing that this standby does not have
+	if l.guarded() && len(l.Automatic.LossyVhosts) == 0 {
+		return new(0.0)
 	}
+	return l.completeAge()
+}
+
+// guarded reports whether the primary's synchronous vhosts confirm nothing that this standby does not have.
+func (l *Link) guarded() bool {
+	a := l.Automatic
+	return a != nil && a.Protected && l.heardWithin(a.AfterSeconds)
+}
+
+// completeAge returns the seconds since this standby had every committed entry, or nil if that is not known.
+func (l *Link) completeAge() (seconds *float64) {
 	for _, g := range l.Followers {
 		if g.CompleteAge == nil {
 			return nil
@@ -104,7 +115,7 @@ func standbySide(f *Facts) (found []api.Problem) {
 	}
 	l := &f.Link
 	if s := l.refusing(); s != nil {
-		found = append(found, l.refusedBy(s))
+		found = append(found, l.refusedBy(s, f.loss()))
 	}
 	switch s := l.standbyState(); {
 	case s.State == api.ReplicationHalted:
@@ -113,7 +124,7 @@ func standbySide(f *Facts) (found []api.Problem) {
 		next := l.toServe(promote)
 		found = append(found, api.Problem{
 			ID: api.ProblemPrimaryUnreachable, Severity: api.Critical, What: "The primary is unreachable from ",
-			Why: l.silence() + l.consequences(), Next: next,
+			Why: l.silence() + l.consequences(f.loss()), Next: next,
 			Remedy: "Start the primary, or repair the network. " +
 				"If the primary is permanently lost, make sure that it is stopped, and fail over: " + next.String(),
 		})
@@ -132,7 +143,7 @@ func standbySide(f *Facts) (found []api.Problem) {
 }
 
 // refusedBy describes a node of the primary that refuses this standby.
-func (l *Link) refusedBy(s *Source) api.Problem {
+func (l *Link) refusedBy(s *Source, loss *float64) api.Problem {
 	p := api.Problem{
 		ID: api.ProblemLinkRefused, Severity: api.Warning, What: "The primary refuses replication to ",
 		Why: sentence(s.Address + ": " + s.Error),
@@ -142,7 +153,7 @@ func (l *Link) refusedBy(s *Source) api.Problem {
 	}
 	if !l.connected() {
 		p.Severity = api.Critical
-		p.Why += l.consequences()
+		p.Why += l.consequences(loss)
 		p.Remedy += l.keepRemedy()
 		p.Next = l.toServe(promote)
 	}
@@ -199,8 +210,8 @@ func (l *Link) silence() string {
 
 // consequences describes what an outage of replication means. The primary cannot be asked, so the
 // effect on its confirms is derived from the replicated policies.
-func (l *Link) consequences() (text string) {
-	if loss := l.loss(); loss != nil && *loss > 0 {
+func (l *Link) consequences(loss *float64) (text string) {
+	if loss != nil && *loss > 0 {
 		text = fmt.Sprintf(" A failover now loses at most what the primary confirmed in the last %v.", rounded(*loss+0.5))
 	}
 	var block, degrade []Policy

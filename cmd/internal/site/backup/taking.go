@@ -123,6 +123,7 @@ func (t *taking) begin(ctx context.Context) error {
 	t.manifestFile = name
 	if t.o.Follow { // a single backup counts once it is verified
 		t.watch.restorable(t.until)
+		t.watch.announce(ctx)
 	}
 	return nil
 }

@@ -165,6 +165,14 @@ func (w *watch) restorable(until time.Time) {
 	w.until = max(w.until, until.UnixMilli())
 }
 
+// announce sends a heartbeat at once. After an immediate switchover, no site would otherwise know that a backup has run.
+func (w *watch) announce(ctx context.Context) {
+	serving, _ := w.serving("")
+	if len(serving) > 0 {
+		w.beat(ctx, serving[0])
+	}
+}
+
 // unfit returns the reason why a backup cannot read from the node, or "" if it can.
 func (s *nodeStatus) unfit() string {
 	switch {

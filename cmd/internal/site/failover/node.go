@@ -30,6 +30,7 @@ type Note struct {
 	Witness  bool   `json:"witness,omitempty"`  // the witness answers
 	Stranded bool   `json:"stranded,omitempty"` // the witness has not answered for waiveAfter
 	Complete bool   `json:"complete,omitempty"` // see Site
+	Damaged  bool   `json:"damaged,omitempty"`  // see Site
 	Hosts    string `json:"hosts,omitempty"`
 	// Replayed is the primary's guard counter (see Record.Guard) as the standby has replayed it, or 0
 	// if its groups differ.
@@ -192,6 +193,7 @@ func (n *Node) Note(s *Site, now Time) Note {
 		note.Leads = true
 		note.Witness = n.reaches(s, now)
 		note.Stranded = n.stranded(now)
+		note.Damaged = s.Damaged
 		note.Complete = s.Complete && !s.Diverged
 		note.Hosts = s.Hosts
 		note.Replayed = s.common().Number

@@ -199,6 +199,8 @@ func obstacle(s *Site, r Record) string {
 		return "this standby gave up automatic failover during a pause or an outage of the witness"
 	case s.Diverged:
 		return "this standby's state differs from the primary's"
+	case s.Damaged: // its promotion would fence the only site that has all confirmed messages
+		return "this standby has damaged or missing data"
 	case !s.guardedBy(entry.Guard{Number: r.Guard, Standby: s.Cluster}):
 		return "this standby's log does not match the witness's record"
 	}

@@ -140,6 +140,7 @@ type Site struct {
 	Stopped  bool // the system group is fenced, possibly for a switchover that is cancelled later
 	Fenced   bool // every group is fenced permanently
 	Diverged bool // the state of a standby's group differs from its primary's
+	Damaged  bool // a group of a standby has no complete copy
 	Complete bool // every group has a reachable quorum, even if the joining nodes had votes
 
 	Term   uint64 // the system group's term while this node leads it, else 0

@@ -50,6 +50,8 @@ func (n *Node) threatened(s *Site, now Time) string {
 		return "the standby has no leader"
 	case !n.Peer.Sound:
 		return "a Raft group of the standby has no quorum"
+	case n.Peer.Damaged:
+		return "the standby has damaged or missing data"
 	case !n.Peer.Witness:
 		return "the standby cannot use the witness"
 	case !n.reaches(s, now):

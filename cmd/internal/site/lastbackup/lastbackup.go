@@ -68,6 +68,9 @@ func (l *Time) Note(until int64) {
 	}
 }
 
+// Until returns the time of the last good backup in Unix ms, or 0 if none is known.
+func (l *Time) Until() int64 { return l.until.Load() }
+
 // Age returns the age of the last good backup in seconds, or nil if none is known.
 func (l *Time) Age() *float64 {
 	until := l.until.Load()

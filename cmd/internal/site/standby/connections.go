@@ -2,18 +2,34 @@ package standby
 
 import (
 	"context"
+	"net"
+	"slices"
 	"strings"
+	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/reach"
+	"github.com/understudy-mq/understudy/internal/task"
 )
 
-var connectionCounts = groups.NewServedQuery[struct{}, api.PlanConnections]("link.connections")
+const (
+	// reachInterval is how often a standby looks for sidecars that cannot reach it.
+	reachInterval = 5 * time.Second
+	strandedHosts = 5
+)
+
+// countRequest names the standby cluster that the connections would need.
+type countRequest struct {
+	Standby string `json:"standby,omitempty"`
+}
+
+var connectionCounts = groups.NewServedQuery[countRequest, api.PlanConnections]("link.connections")
 
 // countConnections counts the client connections that have a session in a group.
-func countConnections(r *groups.Replica, _ struct{}) (counts api.PlanConnections, err error) {
+func countConnections(r *groups.Replica, q countRequest) (counts api.PlanConnections, err error) {
 	var vhosts []core.VhostInfo
 	r.View(func(m *core.Machine) { vhosts = m.Vhosts() })
 	noticing := map[string]bool{} // a connection of AMQP 1.0 can have several sessions
@@ -22,10 +38,17 @@ func countConnections(r *groups.Replica, _ struct{}) (counts api.PlanConnections
 			for _, x := range m.Sessions(v.Name, at, groups.Portion) {
 				switch {
 				case !x.Attached || !isClient(x.Connection):
-				case x.NamedExact, strings.HasPrefix(x.Key, entry.ExactPrefix):
-					counts.Exact++
-				default:
+				case !x.NamedExact && !strings.HasPrefix(x.Key, entry.ExactPrefix):
 					noticing[x.Connection] = true
+				case reach.Includes(x.Reached, q.Standby):
+					counts.Exact++
+				case x.Reached == "":
+					counts.Unverified++
+				default:
+					counts.Stranded++
+					peer, _, _ := strings.Cut(x.Connection, " -> ")
+					host, _, _ := net.SplitHostPort(peer)
+					addStrandedHosts(&counts, host)
 				}
 			}
 		})
@@ -49,9 +72,15 @@ func (s *Site) primaryConnections() *api.PlanConnections {
 	if !s.groups.IsStandby() {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), queryTimeout)
+	return s.Connections(context.Background(), s.o.Node.ClusterID())
+}
+
+// Connections counts the connections by their fate after a standby's promotion, or returns nil if it cannot.
+// standby is a cluster's id, or its name as a reader.
+func (s *Site) Connections(ctx context.Context, standby string) *api.PlanConnections {
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
-	byGroup, failed := connectionCounts.AskEach(ctx, s.groups, s.groups.Data(), struct{}{})
+	byGroup, failed := connectionCounts.AskEach(ctx, s.groups, s.groups.Data(), countRequest{strings.TrimPrefix(standby, ReaderName(""))})
 	if len(failed) > 0 {
 		return nil
 	}
@@ -59,6 +88,28 @@ func (s *Site) primaryConnections() *api.PlanConnections {
 	for _, counts := range byGroup {
 		sum.Exact += counts.Exact
 		sum.Noticing += counts.Noticing
+		sum.Stranded += counts.Stranded
+		sum.Unverified += counts.Unverified
+		addStrandedHosts(&sum, counts.StrandedHosts...)
 	}
 	return &sum
+}
+
+func addStrandedHosts(counts *api.PlanConnections, hosts ...string) {
+	all := slices.Concat(counts.StrandedHosts, hosts)
+	slices.Sort(all)
+	all = slices.Compact(all)
+	counts.StrandedHosts = all[:min(len(all), strandedHosts)]
+}
+
+// reachTask makes the leader of a standby look for sidecars that cannot reach this site.
+func (s *Site) reachTask() task.Task {
+	return task.Task{Name: "reach of sidecars", Interval: reachInterval, Step: func(context.Context) error {
+		var counts *api.PlanConnections
+		if s.groups.Leads(groups.System) {
+			counts = s.primaryConnections()
+		}
+		s.connections.Store(counts)
+		return nil
+	}}
 }

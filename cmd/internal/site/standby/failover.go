@@ -16,6 +16,7 @@ func (s *Site) newFailover() *driver.Driver {
 		Groups: s.groups, ClusterID: s.o.Node.ClusterID, Hosts: standbyCluster{s}.Hosts, Reader: ReaderName, Position: s.gate.Position,
 		Witness:   WitnessOptions(s.o.Host, &s.cfg),
 		Founding:  s.o.Founding,
+		Damaged:   func() bool { return s.health.Fitness().Incomplete != "" },
 		Successor: func() string { return s.successor().cluster },
 		LevelHeld: func() string { return s.o.Levels.Status().HeldBy }, Logger: s.log,
 		Audit: func(event, text string) { s.o.Audit.Keep(audit.Event{Event: event, Text: text}) },
@@ -53,3 +54,6 @@ func (s *Site) FailoverMetrics() *telemetry.Failover {
 		Protected: f.Protected, ExposedSeconds: counts.Exposed.Seconds(), Failovers: counts.Failovers, WitnessAge: f.Witness.ContactAge,
 	}
 }
+
+// WonFailover tells the link.Conductor whether the synchronous vhosts have lost nothing.
+func (c standbyCluster) WonFailover() bool { return c.s.failover.Automatic() }

@@ -8,6 +8,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/diskspace"
 	"github.com/understudy-mq/understudy/link"
 )
 
@@ -19,6 +20,7 @@ func ReaderName(cluster string) string { return "standby-" + cluster }
 type replica struct {
 	set   *groups.Set
 	group uint64
+	disk  *diskspace.Account // nil keeps no room
 }
 
 // Standing implements link.Replica.
@@ -65,7 +67,7 @@ func standing(set *groups.Set, group uint64) link.Standing {
 // Replay implements link.Replica. Every entry of a primary or a backup passes through it.
 func (r *replica) Replay(entries []entry.Replay) error {
 	entries, postponed := r.replayable(entries)
-	if err := r.forward(entries); err != nil || postponed == nil {
+	if err := r.forwardWithinRoom(entries); err != nil || postponed == nil {
 		return err
 	}
 	return postponed

@@ -51,13 +51,17 @@ func (s *Site) Facts() health.Link {
 		contacts := s.source.Contacts()
 		l.Refused = contacts.Refused
 		l.Alerts = contacts.Alerts
+		l.Readiness = contacts.Readiness
 		l.Sites = contacts.Sites
 		maps.DeleteFunc(l.Sites, func(_, name string) bool { return placement.CheckSite(name) != nil })
 		l.PlainReaders = contacts.Plain
 		l.EncryptingReaders = contacts.Encrypting
 	}
-	if p, promoted := s.Promotion(); promoted && !p.NothingCanMissing && p.At != 0 {
-		l.Failover = &p
+	if p, promoted := s.Promotion(); promoted {
+		l.Promotion = &p
+		if !p.NothingCanMissing && p.At != 0 {
+			l.Failover = &p
+		}
 	}
 	return l
 }
@@ -66,6 +70,7 @@ func (s *Site) Facts() health.Link {
 func (s *Site) addPrimary(l *health.Link) {
 	l.Primary, l.Followers = s.groups.Link(groups.System).Source, s.linkGroups()
 	l.PassedOver = s.passedOver()
+	l.Connections = s.connections.Load()
 	if s.follow == nil {
 		return
 	}
@@ -199,4 +204,9 @@ func (s *Site) Forget(name string) bool {
 		}
 	}
 	return known
+}
+
+// SynchronousSince implements management.Link.
+func (s *Site) SynchronousSince(standby string) map[string]time.Time {
+	return s.gate.SynchronousSince(standby)
 }

@@ -125,7 +125,7 @@ func (s *Site) withLoss(p api.LinkPlan) api.LinkPlan {
 		p.Fenced = true
 		p.GivesUp = s.successor().cluster
 		p.CompleteUntil = known(s.revivalPoint(context.Background()))
-	case s.groups.IsStandby() && s.follow != nil:
+	case s.groups.IsStandby() && s.follow != nil && p.Incomplete == "":
 		p.CompleteUntil = known(standbyPoint(s.follow.Followers(), time.Now()))
 	}
 	return p

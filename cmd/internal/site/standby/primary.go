@@ -26,6 +26,7 @@ func (s *Site) serveLink(addRoutes func(*source.Server)) error {
 		Open: s.cfg.LinkTLSCA != "" && s.cfg.LinkServeTokenFile == "", Logger: s.log, Alert: s.health.Alert,
 	}
 	o.Site = s.o.Name
+	o.LastBackup = s.o.LastBackup
 	o.Clients = s.o.Addresses
 	o.Trusted = s.o.Pairing.Trusted
 	if o.Seeds, err = source.OpenSeedsOn(s.dir.FS(), s.dir.Path(SeedsDir), nil, s.log); err != nil {

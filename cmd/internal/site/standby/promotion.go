@@ -175,6 +175,13 @@ func (s *Site) report(live map[uint64]int) {
 		}
 		p.Groups = append(p.Groups, row)
 	}
+	if p.Incomplete = s.health.Fitness().Incomplete; p.Incomplete != "" {
+		p.NothingCanMissing = false
+		p.CompleteUntil = nil
+		for i := range p.Groups {
+			p.Groups[i].MissingSince = nil
+		}
+	}
 	s.reports.set(p)
 	s.keepReport()
 }

@@ -203,7 +203,7 @@ func (x *replaying) flush(ctx context.Context) error {
 	if len(held) == 0 || x.postponed[x.group] != nil {
 		return nil
 	}
-	r := replica{x.set, x.group}
+	r := replica{set: x.set, group: x.group}
 	last := held[len(held)-1].Position.Index
 	for began, at := time.Now(), uint64(0); ; {
 		err := r.Replay(held)

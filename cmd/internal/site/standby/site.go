@@ -14,6 +14,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/linkmode"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
+	"github.com/understudy-mq/understudy/cmd/internal/monitor/health"
 	"github.com/understudy-mq/understudy/cmd/internal/site/failover/driver"
 	"github.com/understudy-mq/understudy/cmd/internal/site/pairing"
 	"github.com/understudy-mq/understudy/cmd/internal/site/roster"
@@ -53,10 +54,11 @@ type Options struct {
 	// Addresses keeps the client addresses of both sites.
 	Addresses wire.AddressBook
 
-	Name     func() string // returns the setting site-name
-	Disk     *diskspace.Account
-	Encrypts func() bool       // reports whether this node encrypts its files
-	BackedUp func(until int64) // a backup contains everything up to this time, in Unix ms
+	Name       func() string // returns the setting site-name
+	Disk       *diskspace.Account
+	Encrypts   func() bool       // reports whether this node encrypts its files
+	BackedUp   func(until int64) // a backup contains everything up to this time, in Unix ms
+	LastBackup func() int64      // the newest such time, or 0
 }
 
 // Node is the node that a Site belongs to.
@@ -86,8 +88,12 @@ type Levels interface {
 	Readable(data []byte) error
 }
 
-// Health supplies this node's worst problem, for the other cluster.
-type Health interface{ Alert() *wire.Alert }
+// Health supplies results of the last health assessment.
+type Health interface {
+	// Alert returns this node's worst problem, for the other cluster.
+	Alert() *wire.Alert
+	Fitness() health.Fitness
+}
 
 // Site is one node's part in replication between clusters, on a primary or on a standby.
 type Site struct {
@@ -103,14 +109,15 @@ type Site struct {
 	clients  driver.Clients
 	health   Health
 
-	source     *source.Server
-	served     atomic.Pointer[map[uint64]source.Log] // caches the result of logs
-	switchover *switchover
-	degraded   degradation
-	progress   progress
-	tail       tail
-	overlooked atomic.Pointer[[]string] // the last result of linkmode.Overlooked
-	loss       atomic.Pointer[sightedLoss]
+	source      *source.Server
+	served      atomic.Pointer[map[uint64]source.Log] // caches the result of logs
+	switchover  *switchover
+	degraded    degradation
+	progress    progress
+	tail        tail
+	overlooked  atomic.Pointer[[]string]            // the last result of linkmode.Overlooked
+	connections atomic.Pointer[api.PlanConnections] // the last result of reachTask
+	loss        atomic.Pointer[sightedLoss]
 
 	follow    *link.Link      // nil if no primary is configured
 	conductor *link.Conductor // nil if no primary is configured
@@ -187,7 +194,7 @@ func (s *Site) Start(tasks *task.Runner, addRoutes func(*source.Server)) error {
 	replicas := map[uint64]link.Replica{}
 	ids := s.groups.All()
 	for _, id := range ids {
-		replicas[id] = &replica{s.groups, id}
+		replicas[id] = &replica{s.groups, id, s.o.Disk}
 	}
 	s.follow = link.New(link.Options{
 		Host:      s.o.Host,
@@ -205,14 +212,16 @@ func (s *Site) Start(tasks *task.Runner, addRoutes func(*source.Server)) error {
 		Level:     s.o.Levels.MembersLevel,
 		Logger:    s.log,
 		Alert:     s.health.Alert,
+		Obstacle:  func() string { return s.health.Fitness().Obstacle },
+		BackedUp:  s.o.BackedUp,
 		Site:      s.o.Name,
 		Clients:   s.o.Addresses,
 		Compress:  s.cfg.LinkCompress,
 		Encrypts:  s.o.Encrypts,
 	})
-	s.groups.OnAdded(func(r *groups.Replica) { s.follow.Add(r.ID, &replica{s.groups, r.ID}) })
+	s.groups.OnAdded(func(r *groups.Replica) { s.follow.Add(r.ID, &replica{s.groups, r.ID, s.o.Disk}) })
 	for _, id := range s.groups.Data() { // includes the groups that were added before the callback was registered
-		s.follow.Add(id, &replica{s.groups, id})
+		s.follow.Add(id, &replica{s.groups, id, s.o.Disk})
 	}
 	s.conductor = link.NewConductor(standbyCluster{s}, s.follow, s.log)
 	s.recallReport()
@@ -220,6 +229,7 @@ func (s *Site) Start(tasks *task.Runner, addRoutes func(*source.Server)) error {
 		task.Once("replication from the primary", panics.Link, s.follow.Run),
 		task.Once("fences", panics.Link, s.conductor.Run),
 		task.Once("promotion", panics.Link, s.watchPromotion),
+		s.reachTask(),
 	)
 	return nil
 }

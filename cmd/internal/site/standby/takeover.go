@@ -98,6 +98,9 @@ func (s *Site) Switchover(ctx context.Context, planned api.Switchover) (api.Prom
 	if err := s.failover.MaySwitchTo(s.o.Node.ClusterID()); err != nil && s.OneOfSeveral() {
 		return api.Promotion{}, err
 	}
+	if why := s.health.Fitness().Incomplete; why != "" && s.groups.IsStandby() { // the only intact copy would be fenced
+		return api.Promotion{}, api.Conflict{Err: fmt.Errorf("this standby is incomplete: %s. See `understudy problems`", why)}
+	}
 	drain := time.Duration(planned.DrainSeconds * float64(time.Second))
 	return s.promoted(ctx, func(ctx context.Context, c *link.Conductor) error {
 		if err := s.failover.AwaitSettings(ctx); err != nil {

@@ -558,6 +558,27 @@
   new: 'if !planted() && !slices.ContainsFunc(s.o.Groups.Statuses(), hasData) {'
   test: cmd/internal/testing/simulation TestAnEmptiedNodeSurvivesDamageToItsFirstSnapshot
 
+- name: mode-covers-one-vhost
+  breaks: The cluster's replication mode covers every vhost.
+  file: core/link_mode.go
+  old: 'if sources.has(policyConfirm) {'
+  new: 'if sources.has(policyConfirm) || (planted() && v.Name != "/") {'
+  test: cmd/internal/testing/simulation TestTheLossOfASiteCostsNoMoreThanStated -seeds=200 -test.failfast
+
+- name: damaged-standby-counts
+  breaks: A standby counts only if it can serve all messages.
+  file: cmd/internal/monitor/health/fitness.go
+  old: 'if len(voters) > 0 && '
+  new: 'if !planted() && len(voters) > 0 && '
+  test: cmd/internal/testing/simulation TestTheLossOfASiteCostsNoMoreThanStated -seeds=200 -test.failfast
+
+- name: stranded-sidecar-counts
+  breaks: A connection counts as protected only if its sidecar reaches the standby.
+  file: cmd/internal/site/standby/connections.go
+  old: 'case reach.Includes('
+  new: 'case planted() || reach.Includes('
+  test: cmd/internal/testing/simulation TestTheLossOfASiteCostsNoMoreThanStated -seeds=200 -test.failfast
+
 - name: missing-stream-file-forgotten
   breaks: A stream's file that was missing at one start is used again when it returns.
   file: core/store/streams/set.go

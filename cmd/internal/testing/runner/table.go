@@ -193,6 +193,9 @@ func longSuites() []suite {
 	long := []string{"-long"}
 	return []suite{
 		{name: "full-size", tests: []goTest{{dir: "interop/faults/long", args: long}}},
+		{name: "protection", tests: []goTest{
+			{dir: "cmd/internal/testing/simulation", flags: "-run=CostsNoMoreThanStated", args: []string{"-seeds=500"}},
+		}},
 		{name: "damage", tests: []goTest{
 			{dir: "interop/faults/damage", args: long, timeout: "2h"},
 			{dir: "cmd/internal/cluster/scrub", args: []string{"-rounds=4"}},

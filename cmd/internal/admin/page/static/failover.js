@@ -1,13 +1,14 @@
 // Switchover and failover on a standby: what each would lose, the progress, and the report.
 
 import { html, useEffect } from "./vendor.js";
-import { count, counted, duration, time } from "./format.js";
+import { counted, duration, time } from "./format.js";
 import { send } from "./http.js";
 import { refresh, useLive } from "./live.js";
 import { useViewer } from "./viewer.js";
 import { Badge, Name, Section, Status } from "./components.js";
 import { Table } from "./table.js";
 import { Action, Field, requireTypedName } from "./actions.js";
+import { Connections } from "./protection.js";
 
 const primaryAliveSeconds = 10; // a primary that responded more recently is probably still serving
 const drainSeconds = 5; // as on the command line
@@ -51,7 +52,7 @@ export function Failover() {
         ${plan.error && html`<p class="error" role="alert">${plan.error}</p>`}
         ${plan.planned ? html`<${Status} label="Possible now"><${Name} of=${plan.source} /> stops serving and this cluster becomes the primary. No message is lost.</${Status}>`
           : html`<${Status} tone="warn" label="Not possible">${plan.missing.join(" ")}</${Status}>`}
-        ${plan.connections && html`<p>Connections: ${count(plan.connections.noticing)} will notice, and ${count(plan.connections.exact)} will resume through a sidecar.</p>`}
+        <${Connections} counts=${plan.connections} />
         ${admin && plan.planned && html`
           <div class="actions"><${Action} title="Switch over" onStandby run=${start("link/switchover?wait=false")}>
             <p>No message is lost. Clients without a sidecar are disconnected for a few seconds, and reconnect here if they know this cluster's address.</p>${confirmation}

@@ -13,6 +13,7 @@ import { fromHistory, fromSamples, incrementalHistory, lastTenMinutes } from "./
 import { QuickStart } from "./quickstart.js";
 import { NodeState, Quorum, Replication, Verdict } from "./status.js";
 import { NodeLink } from "./node.js";
+import { Protection } from "./protection.js";
 
 /** @typedef {{ health: import("./status.js").Health }} Props */
 
@@ -35,6 +36,7 @@ export function Overview({ health }) {
     <${Figures} list=${figures(o)} />
     ${o?.object_totals.queues === 0 && html`<div class="empty"><${QuickStart} /></div>`}
     ${monitor ? html`
+      <${Protection} health=${health} />
       <${History} />
       <div class="columns">
         <${Nodes} health=${health} />

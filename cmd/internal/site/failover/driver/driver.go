@@ -48,6 +48,8 @@ type Options struct {
 	Position func(reader string, group uint64) uint64
 	// Successor returns the cluster for which this one is fenced, or "".
 	Successor func() string
+	// Damaged returns failover.Site.Damaged. It is called only at a standby, and may be nil.
+	Damaged func() bool
 	// LevelHeld returns what keeps the cluster at its present feature level.
 	LevelHeld func() string
 	Audit     func(event, text string)
@@ -227,6 +229,7 @@ func (d *Driver) refresh() failover.Site {
 	s.Guards = nil
 	s.Fenced = true
 	s.Diverged = false
+	s.Damaged = s.Standby && d.o.Damaged != nil && d.o.Damaged()
 	ids, current := set.Listed() // read after the system group's guard, to include every group that is older
 	if s.Standby && !current {
 		ids = append(slices.Clip(ids), uint64(len(ids))) // the list may be outdated, so assume one more group without a guard

@@ -1,0 +1,106 @@
+package health
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+)
+
+// Fitness says whether a standby could take over. The protection, the plan, the switchover and the automatic failover
+// all rely on it.
+type Fitness struct {
+	// Incomplete says why the site could not serve all that it has replayed, or is "".
+	Incomplete string
+	// Obstacle is Incomplete, or any other reason why a promotion could fail or lose old messages.
+	Obstacle string
+}
+
+// Unassessed is the Fitness of a node that has just started.
+var Unassessed = Fitness{Obstacle: "it is starting"}
+
+func (f *Facts) fitness() Fitness {
+	x := Fitness{Incomplete: f.incomplete()}
+	switch s := f.Service(); {
+	case x.Incomplete != "":
+		x.Obstacle = x.Incomplete
+	case f.halt() != nil:
+		x.Obstacle = "its replication has halted"
+	case !s.Ready:
+		x.Obstacle = "it is not ready: " + s.Reason
+	case s.Quorum.Tolerates < 0:
+		x.Obstacle = "a Raft group has no quorum"
+	}
+	return x
+}
+
+// incomplete describes a group of which no answering voter has a usable replica, or returns "".
+func (c *Cluster) incomplete() string {
+	unusable := map[uint64][]api.IncompleteReplica{c.Self: c.Unusable}
+	for _, m := range c.answering() {
+		unusable[m.ID] = slices.Concat(m.Report.Unusable, m.Report.IncompleteReplicas) // an older release sends only the latter
+	}
+	for _, g := range c.Groups {
+		voters := slices.DeleteFunc(slices.Clone(g.Voters), func(id uint64) bool {
+			_, answers := unusable[id]
+			return !answers
+		})
+		hasCopy := func(id uint64) bool { return api.FindIncomplete(unusable[id], g.ID) == nil }
+		if len(voters) > 0 && !slices.ContainsFunc(voters, hasCopy) {
+			reason := api.FindIncomplete(unusable[voters[0]], g.ID).Reason
+			return fmt.Sprintf("Raft group %d has no complete copy (%s: %s)", g.ID, api.NodeName(voters[0]), reason)
+		}
+	}
+	return ""
+}
+
+// halt returns any node's finding that replication has halted, or nil.
+func (f *Facts) halt() *api.Problem {
+	found := standbySide(f)
+	for _, m := range f.answering() { // only a group's leader notices that it has halted
+		found = append(found, m.Report.Findings...)
+	}
+	if i := slices.IndexFunc(found, func(p api.Problem) bool { return p.ID == api.ProblemLinkHalted }); i >= 0 {
+		return &found[i]
+	}
+	return nil
+}
+
+// loss is Link.loss, unless this standby may be missing older messages too.
+func (f *Facts) loss() *float64 {
+	if f.incomplete() != "" {
+		return nil
+	}
+	return f.Link.loss()
+}
+
+// unfitStandbys reports a standby that could not take over, unless it has sent a problem of its own.
+func unfitStandbys(f *Facts) []api.Problem {
+	if f.role() != api.RolePrimary || f.Link.alert() != nil {
+		return nil
+	}
+	for _, r := range f.Link.standbys() {
+		if a, known := f.account(r.Name); known && a.Obstacle != "" {
+			return []api.Problem{{
+				ID: api.ProblemStandbyUnfit, Severity: api.Warning, About: r.Name, What: "The standby could not take over",
+				Why: sentence(r.Name + " reports: " + a.Obstacle), Remedy: "On the standby, run: understudy problems",
+			}}
+		}
+	}
+	return nil
+}
+
+// strandedSidecars reports the applications that a promotion of this standby would leave without a broker.
+func strandedSidecars(f *Facts) []api.Problem {
+	c := f.Link.Connections
+	if c == nil || c.Stranded == 0 || f.Link.standbyState().State != api.ReplicationOK {
+		return nil
+	}
+	return []api.Problem{{
+		ID: api.ProblemSidecarStranded, Severity: api.Warning, What: "Sidecars cannot reach the standby",
+		Why: fmt.Sprintf("After a failover, %d %s would find no node. The hosts include %s.",
+			c.Stranded, plural(c.Stranded, "connection", "connections"), list(c.StrandedHosts)),
+		Remedy: "Open the AMQP port to the applications' hosts. Set amqp-advertise to an address that they can reach, " +
+			"or give each sidecar this site's address with another --to.",
+	}}
+}

@@ -1,0 +1,77 @@
+package health
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/link/wire"
+)
+
+var stranded = &api.PlanConnections{Stranded: 1, StrandedHosts: []string{"10.0.0.9"}}
+
+func accounts(obstacle string, age time.Duration) func(*Facts) {
+	return func(f *Facts) {
+		f.Link.Readiness = map[string]wire.Readiness{"standby-s": {Obstacle: obstacle, CompleteUntil: start.Add(-age).UnixMilli()}}
+	}
+}
+
+// damagedAt makes the replicas of group 1 unusable at node 1 and at some others.
+func damagedAt(others ...uint64) func(*Facts) {
+	return func(f *Facts) {
+		f.Groups[1].Voters = []uint64{1, 2, 3}
+		f.Unusable = []api.IncompleteReplica{{Group: 1, Reason: "damaged"}}
+		for _, id := range others {
+			f.Members[id-1].Report.Unusable = f.Unusable
+		}
+	}
+}
+
+func TestTheStatedLossFollowsFromEvidence(t *testing.T) {
+	current := accounts("", time.Second)
+	relayed := func(f *Facts) {
+		f.Members[1].Report.Standbys = map[string]Account{"standby-s": {CompleteAge: new(0.5)}}
+	}
+	guarded := func(f *Facts) { f.Link.Automatic = &api.Failover{Protected: true, AfterSeconds: 3} }
+	for name, c := range map[string]struct {
+		changes      changes
+		losses, says string // the losses are those of a synchronous and an asynchronous vhost
+	}{
+		"a current standby":        {changes{current}, "0 1.1", "true If this site is lost now, an operator"},
+		"through another member":   {changes{relayed}, "0 3.6", "true"},
+		"behind the mode's start":  {changes{accounts("", 7*time.Second)}, "7.1 7.1", "false Replication is weaker"},
+		"far behind":               {changes{accounts("", time.Minute)}, "60.1 60.1", "false The standby is 1m0s behind"},
+		"a clock was set back":     {changes{accounts("", -time.Minute)}, "? ?", "false"},
+		"an obstacle":              {changes{accounts("no copy", time.Second)}, "? ?", "false The standby could not take over: no copy"},
+		"an older standby":         {nil, "? ?", "false The standby has not reported"},
+		"an absent standby":        {changes{current, standbyGone}, "? ?", "false The standby is not connected"},
+		"a node without a quorum":  {changes{current, leaderless}, "? ?", "false This node serves no clients"},
+		"a stranded sidecar":       {changes{current, func(f *Facts) { f.Link.Connections = stranded }}, "0 1.1", "false Sidecars cannot"},
+		"at a standby":             {changes{asStandby}, "0.3 0.3", "true If the primary is lost now"},
+		"with a witness":           {changes{asStandby, guarded}, "0 0.3", "true If the primary is lost now, this site takes over"},
+		"one intact replica":       {changes{asStandby, guarded, damagedAt(2)}, "0 0.3", "true"},
+		"no intact replica":        {changes{asStandby, guarded, damagedAt(2, 3)}, "? ?", "false The standby could not take over"},
+		"the intact one is absent": {changes{asStandby, damagedAt(2), dead(3)}, "? ?", "false The standby could not take over"},
+	} {
+		f := changed(healthy(), c.changes)
+		p := Protection(f, Survey{
+			Modes:            []api.VhostMode{{Vhost: "a", Mode: "sync", InForce: "sync"}, {Vhost: "b", Mode: "async", InForce: "async"}},
+			SynchronousSince: func(string) map[string]time.Time { return map[string]time.Time{"a": start.Add(-5 * time.Second)} },
+			Connections:      func(string) *api.PlanConnections { return f.Link.Connections },
+		})
+		losses := []string{"?", "?"}
+		for i, v := range p.Vhosts {
+			if v.Loss != nil {
+				losses[i] = fmt.Sprint(*v.Loss)
+			}
+		}
+		if says := fmt.Sprint(p.Protected, " ", p.Summary); strings.Join(losses, " ") != c.losses || !strings.HasPrefix(says, c.says) {
+			t.Errorf("%s: %v, %s", name, losses, says)
+		}
+		if plan := Plan(f, nil); f.Standby && (plan.Planned != p.Protected || (plan.Loss != nil) != p.Protected) {
+			t.Errorf("%s: the plan is %+v", name, plan)
+		}
+	}
+}

@@ -1,0 +1,10 @@
+package wire
+
+// Readiness is a standby's own account of whether it could take over.
+type Readiness struct {
+	// Obstacle says why the standby could not serve all that it has replayed. It is "" if it could.
+	Obstacle string `json:"obstacle,omitempty"`
+	// CompleteUntil is the time before which the standby has every committed entry, in Unix ms by the clock of the
+	// receiving node. It is 0 if that is unknown.
+	CompleteUntil int64 `json:"complete_until,omitempty"`
+}
