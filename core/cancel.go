@@ -62,7 +62,7 @@ func (m *Machine) removeConsumer(c *consumer) {
 	}
 	delete(q.vhost.consumer, c.Number)
 	q.vhost.lastConsumer = nil
-	m.useBy(q, c.channel.session)
+	m.use(q)
 	if q.consumers.len() <= 1 {
 		m.shrinkReserve(q)
 	}

@@ -222,7 +222,7 @@ const (
 	lost                    // the connection was lost while its node stayed up, and the client did not resume
 	crashed                 // its node crashed or lost its registration
 	relocated               // its vhost moves to another group
-	drained                 // a planned operation or a damaged disk has closed its connection
+	drained                 // a planned operation, a damaged disk or the broker's delay has ended its connection
 	hindered                // like late, but the broker has kept clients waiting meanwhile
 )
 

@@ -98,6 +98,9 @@ func (m *Machine) taken(q *queue, r *ready.Ref) {
 	} else {
 		q.bodies -= q.bodyOf(r)
 	}
+	if q.Slack != nil {
+		m.shrinkSlack(q)
+	}
 	if q.grouped() {
 		m.leaveGroup(q, r)
 	} else if m.header.Relaxes {
@@ -207,7 +210,7 @@ func (m *Machine) applyGet(x *entry.Get) {
 		m.refuse(h, entry.KindGet, code, text)
 		return
 	}
-	m.useBy(q, h.session)
+	m.use(q)
 	if h.OwedGets > 0 {
 		m.steps += h.flight.Len() * stepsVisit
 		m.returnOwedGets(h, q)

@@ -16,6 +16,9 @@ import (
 // group says otherwise, in milliseconds. Deliveries with longer timeouts are checked this often.
 const consumerTimeout = 30 * 60 * 1000
 
+// graceMillis extends the timeout of a delivery during which the broker has hindered any client of the vhost.
+const graceMillis = 60_000
+
 // timeout returns the group's acknowledgement timeout in milliseconds.
 func (h *header) timeout() int64 { return cmp.Or(h.Timeout, consumerTimeout) }
 
@@ -213,7 +216,7 @@ func (m *Machine) findLate(h *channel, t *task) (done bool) {
 // timeoutEnding returns how a late delivery ends its channel. The consumer may have been waiting for a
 // blocked publish on another connection, which must not bring the message closer to its delivery limit.
 func (h *channel) timeoutEnding(tag uint64) ending {
-	if h.session.vhost.waitedSince(h.madeBy(tag)) {
+	if h.session.vhost.hinderedSince(h.madeBy(tag)) {
 		return hindered
 	}
 	return late
@@ -228,7 +231,11 @@ func (m *Machine) dueAction(h *channel, tag uint64) (action timeoutAction, c *co
 	}
 	q, c := v.queueByID(r.Queue), v.consumerByNumber(r.Consumer)
 	limit = m.header.timeoutOf(q, c)
-	switch at := h.madeBy(tag) + limit; {
+	at := h.madeBy(tag) + limit
+	if at <= m.header.Stamp && h.timeoutEnding(tag) == hindered {
+		at += graceMillis
+	}
+	switch {
 	case c != nil && c.suspended():
 		action = actionRelease
 	case r.Flags&flagOwed != 0:

@@ -35,6 +35,19 @@ func (l *letterRow) code(c *rowCoder) {
 // deadLetter disposes of a rejected, expired or dropped message, and dead-letters it if its queue
 // has a dead-letter exchange.
 func (m *Machine) deadLetter(q *queue, r *ready.Ref, why reason) {
+	m.noteDeath(q, r, why)
+	if q.set.deadLetters && !q.vhost.Deleted {
+		x := m.letterOf(q, r, why)
+		if missing := m.post(q, &x); missing != nothing {
+			m.keepLetter(q.vhost, &x, missing)
+			return
+		}
+	}
+	m.dispose(q.vhost, q, r)
+}
+
+// noteDeath counts and traces the end of a message in its queue.
+func (m *Machine) noteDeath(q *queue, r *ready.Ref, why reason) {
 	if m.observer != nil {
 		m.observer.died(q, *r, why)
 	}
@@ -48,27 +61,24 @@ func (m *Machine) deadLetter(q *queue, r *ready.Ref, why reason) {
 		m.ends(StepDropped, q.vhost, r, q.ID, TroubleDeliveryLimit)
 	}
 	q.vhost.deadLettered.count(q, why)
-	if q.set.deadLetters && !q.vhost.Deleted {
-		m.steps += stepsLetter
-		x := delayedRow{
-			Vhost:     q.Vhost,
-			Queue:     q.ID,
-			Number:    r.Number,
-			Loc:       message.Loc(r.Loc),
-			Size:      r.Size,
-			Flags:     r.Flags,
-			Body:      q.bodyOf(r),
-			Reports:   q.Holds,
-			Skips:     q.vhost.carried(q.Shuns),
-			letterRow: letterRow{Died: max(m.header.Stamp, 1), Reason: uint8(why), From: q.Name},
-		}
-		q.address(&x)
-		if missing := m.post(q, &x); missing != nothing {
-			m.keepLetter(q.vhost, &x, missing)
-			return
-		}
+}
+
+func (m *Machine) letterOf(q *queue, r *ready.Ref, why reason) delayedRow {
+	m.steps += stepsLetter
+	x := delayedRow{
+		Vhost:     q.Vhost,
+		Queue:     q.ID,
+		Number:    r.Number,
+		Loc:       message.Loc(r.Loc),
+		Size:      r.Size,
+		Flags:     r.Flags,
+		Body:      q.bodyOf(r),
+		Reports:   q.Holds,
+		Skips:     q.vhost.carried(q.Shuns),
+		letterRow: letterRow{Died: max(m.header.Stamp, 1), Reason: uint8(why), From: q.Name},
 	}
-	m.dispose(q.vhost, q, r)
+	q.address(&x)
+	return x
 }
 
 // address sets a dead letter's exchange and routing key from the queue's settings.
@@ -180,7 +190,7 @@ func (m *Machine) publishLetter(v *vhost, x *delayedRow, said *annotationData) m
 			ring = true
 			return true
 		}
-		refuses := to.turnsAway(x.Body)
+		refuses := to.turnsAway(x.Body) && !to.excusesLetter(x)
 		full = full || refuses
 		return refuses && !noLoss
 	})
@@ -225,7 +235,11 @@ func (m *Machine) deliverLetter(v *vhost, x *delayedRow, p *annotationData, rout
 	meta.body = x.Body
 	for _, id := range routes {
 		m.live.add(n.Loc, n.Size)
-		m.enter(v.queueByID(id), n, &meta)
+		to := v.queueByID(id)
+		if to.excusesLetter(x) {
+			m.addSlack(to, n.Number, x.Body)
+		}
+		m.enter(to, n, &meta)
 	}
 }
 

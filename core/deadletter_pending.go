@@ -119,6 +119,7 @@ func (m *Machine) postpone(x *delayed, missing missingPart) {
 	x.vhost.countUnread(x, -1)
 	x.Until = m.waitOfLetter(x.vhost, &x.delayedRow, missing)
 	x.vhost.countUnread(x, 1)
+	m.paceLeftLetters(x)
 	x.markOverBudget(missing == needsBudget)
 	m.fx.Unread = m.fx.Unread || missing == needsRead
 	m.touch(x)

@@ -173,7 +173,8 @@ func (m *Machine) tellDeferred(session uint64, waits bool) {
 }
 
 // admitNext applies the next command of b, or defers it if its vhost has used up its
-// share of the group's time. It replaces applyNext while any vhost has.
+// share of the group's time. It replaces applyNext while any vhost has, and for commands that may
+// have to wait for overdue messages.
 func (m *Machine) admitNext(b []byte) (rest []byte, err error) {
 	var cmd entry.Command
 	switch entry.Kind(b[0]) {
@@ -190,7 +191,7 @@ func (m *Machine) admitNext(b []byte) (rest []byte, err error) {
 		return nil, err
 	}
 	v, session := m.lineOf(cmd)
-	if v == nil || (len(v.deferred) == 0 && !m.overShare(v.Busy)) {
+	if v == nil || (v.mayPass(session) && !m.overShare(v.Busy) && !m.holdForOverdue(v, b)) {
 		return m.applyNext(b)
 	}
 	row := deferredRow{Session: session, Epoch: m.header.Generation, Command: clone(b[:len(b)-len(rest)])}
@@ -205,7 +206,6 @@ func (m *Machine) admitNext(b []byte) (rest []byte, err error) {
 	if row.Size > 0 {
 		row.Loc = m.locOf(rest, int(row.Size))
 	}
-	m.useWhenDeferred(session, cmd)
 	m.payer = nil
 	m.deferCommand(v, row)
 	return rest, nil
@@ -280,12 +280,18 @@ func (m *Machine) workOff() {
 	}
 	for i, total := 0, 0; i < len(vhosts) && total < limit; i++ {
 		v, own := vhosts[(turn+i)%len(vhosts)], 0
-		for at := turn / len(vhosts); len(v.deferred) > 0 && own <= m.budget.slice/len(vhosts); at++ {
+		held := 0 // consecutive lines that wait for overdue messages
+		for at := turn / len(vhosts); len(v.deferred) > held && own <= m.budget.slice/len(vhosts); at++ {
 			l, place := v.lines[v.deferred[at%len(v.deferred)]], 0
 			if v.tearingDown() {
 				l = v.lines[teardownLine]
 				place = max(l.firstTeardown(), 0)
+			} else if m.holdForOverdue(v, l[0].Command) {
+				held++
+				own += stepsVisit
+				continue
 			}
+			held = 0
 			own += place*stepsVisit + m.resumeFirst(l[place])
 		}
 		total += own
@@ -339,6 +345,10 @@ func (m *Machine) endDeferred(x *deferredCommand) {
 		at, _ := searchVhost(m.behind, v.Vhost)
 		m.behind = slices.Delete(m.behind, at, at+1)
 		v.lines = nil
+		if v.HoldEnds != 0 {
+			v.HoldEnds = 0
+			m.touch(v)
+		}
 	}
 	if x.Size > 0 {
 		m.live.remove(uint64(x.Loc), x.Size)

@@ -175,6 +175,8 @@ func (x *delayed) due(m *Machine) {
 		q, r := v.queue[x.Queue], x.ref()
 		if x.isOwnScheduled() {
 			r = m.renumber(q, &r)
+		} else if q.excusesArrivals(false) {
+			m.addSlack(q, r.Number, q.bodyOf(&r))
 		}
 		m.enqueue(q, r)
 		return
@@ -234,7 +236,7 @@ func (m *Machine) arrive(x *delayed, key *messageKey, routes []uint32) {
 		with.annotations = x.Annotations.waited()
 		with.annotations.Spread = spread
 	}
-	if v.firstRefusing(routes, meta.body) != nil {
+	if !m.makeRoom(v, routes, r.Number, meta.body) {
 		m.turnAway(v, routes, r, &meta, with)
 		return
 	}

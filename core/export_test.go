@@ -92,6 +92,9 @@ func NewSliced(steps, inFlight int) func(group uint64) *Machine {
 	}
 }
 
+// Defers reports whether any vhost has deferred commands or tasks.
+func Defers(m *Machine) bool { return len(m.behind) > 0 }
+
 // TaskKinds is the number of kinds of deferred teardown work.
 const TaskKinds = int(taskKinds) - 1
 
@@ -165,6 +168,9 @@ func TableBytes(m *Machine) map[string]int {
 // of batches, and the work that is charged to vhosts.
 func FingerprintWithout(m *Machine, node uint64) uint64 {
 	sum := m.fingerprint - m.node(node).hash
+	h := m.header
+	h.Unchecked = 0 // any batch asks for a Tick
+	sum += m.rowHash(&h) - m.header.hash
 	for _, v := range m.vhosts {
 		busy := v.Busy
 		v.Busy = 0

@@ -334,6 +334,7 @@ var derived = map[string]string{
 	"vhost.annotations":            "the objects themselves are rows",
 	"vhost.remarks":                "the objects themselves are rows",
 	"remarks.at":                   "place in a list without order",
+	"current.horizon":              "of the timer at hand",
 	"current.notBefore":            "of the command at hand",
 	"annotations.vhost":            "found by its number",
 	"annotations.at":               "place in a list without order",

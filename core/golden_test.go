@@ -44,8 +44,9 @@ var tails = []string{".Granted", ".Given", ".Crashed", ".Waited", ".Annotations.
 	".Scheduled", ".Pending.Due",
 	".LastResume", ".Topology", ".InheritedTopology", ".Stub",
 	".WatchesStalls", ".Downtime", ".Stopped", ".Lag", ".LagCounted", ".LagEnds", ".WaitingClients",
-	".Excused", ".ExcusedLag", ".LastUser", ".WaitBegan", ".Renewed", ".Extension", ".WaitEnded", ".MaySettle", ".SeveralUsers",
+	".Excused", ".ExcusedLag", ".WaitBegan", ".Renewed", ".Extension", ".WaitEnded",
 	".ClusterMode", ".ModeAsOf",
+	".Unchecked", ".StallEnded", ".Alarmed", ".BurstEnds", ".HoldEnds", ".Slack.Messages", ".Slack.Bytes", ".Slack.Ends", ".Slack.LastLate",
 }
 
 // headerTimeout names the header's optional field Timeout, as opposed to a consumer's mandatory
@@ -132,10 +133,10 @@ func TestLeasesLookAsTheirFormatSays(t *testing.T) {
 func TestDelaysOfTheBrokerLookAsTheirFormatSays(t *testing.T) {
 	var now strings.Builder
 	for _, row := range []codable{
-		&headerRow{WatchesStalls: true},
-		&vhostRow{vhostDelays: vhostDelays{300, 301, 302, 303, 304, 305, 306}},
-		&sessionRow{MaySettle: true, sessionDelays: sessionDelays{300, 301, 302}},
-		&queueRow{queueDelays: queueDelays{300, 301, true, 302}},
+		&headerRow{WatchesStalls: true, Unchecked: 300, StallEnded: 301},
+		&vhostRow{vhostDelays: vhostDelays{300, 301, 302, 303, 304, 305, 306, true, 307, 308}},
+		&sessionRow{ExcusedLag: 303, sessionDelays: sessionDelays{300, 301, 302}},
+		&queueRow{queueDelays: queueDelays{300, 301, &queueSlack{302, 303, 304, 305}}},
 		&windowRow{Extension: 300, Excused: 301},
 	} {
 		c := rowCoder{encoding: true}

@@ -32,7 +32,9 @@ type headerRow struct {
 	// last promotion.
 	Topology, InheritedTopology uint32
 
-	WatchesStalls bool // see entry.WatchStalls
+	WatchesStalls bool  // see entry.WatchStalls
+	Unchecked     int64 // the stamp of the clients' first batch since the last Tick, or 0
+	StallEnded    int64 // the stamp up to which downtime was last counted
 
 	ClusterMode string // the cluster's replication mode, from entry.ReplicationMode
 	ModeAsOf    int64
@@ -53,7 +55,8 @@ func (h *headerRow) code(c *rowCoder) {
 	c.u64(&h.Generation)
 	c.u64(&h.Chunks)
 	c.u64(&h.Level)
-	hasMode := h.ClusterMode != "" || h.ModeAsOf != 0
+	checks := h.Unchecked != 0 || h.StallEnded != 0
+	hasMode := h.ClusterMode != "" || h.ModeAsOf != 0 || checks
 	forLeases := h.LastResume != 0 || h.Topology != 0 || h.InheritedTopology != 0 || hasMode
 	hasRules := h.Rules != entry.QuorumRules{} || h.Inherited != 0 || forLeases
 	hasQuotas := h.Quotas != entry.Quotas{} || hasRules
@@ -81,6 +84,10 @@ func (h *headerRow) code(c *rowCoder) {
 	if c.tail(hasMode) {
 		c.str(&h.ClusterMode)
 		c.i64(&h.ModeAsOf)
+	}
+	if c.tail(checks) {
+		c.i64(&h.Unchecked)
+		c.i64(&h.StallEnded)
 	}
 }
 

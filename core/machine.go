@@ -164,6 +164,7 @@ type current struct {
 	actor      string           // the user of the command, for events; "" for the broker
 	multiple   bool             // the settlement covers all tags up to its last one
 	notBefore  int64            // stamp before which requeued messages stay delayed; 0 for none
+	horizon    int64            // messages that expired after this stamp wait for an earlier timer; 0 for none
 	standIn    standIn
 }
 
@@ -309,6 +310,7 @@ func (m *Machine) applyBatch(b entry.Batch) error {
 		}
 		n.Seq = b.Seq
 		m.touch(n)
+		m.askForCheck()
 	}
 	m.steps = 0
 	for rest := b.Commands; len(rest) > 0; {
@@ -319,7 +321,7 @@ func (m *Machine) applyBatch(b entry.Batch) error {
 			rest, err = m.skipNext(rest)
 		case m.fence.Fenced:
 			rest, err = m.applyFenced(rest)
-		case m.wary:
+		case m.wary || endsRoutes[rest[0]]:
 			rest, err = m.admitNext(rest)
 		default:
 			rest, err = m.applyNext(rest)

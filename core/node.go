@@ -59,8 +59,7 @@ func (m *Machine) applyNodeUp(x *entry.NodeUp) {
 	n.Nonce = x.Nonce
 	n.Seq = 0
 	n.Up = true
-	n.Alarms = 0
-	m.touch(n)
+	m.setAlarms(n, 0)
 	m.fx.List = append(m.fx.List, Effect{Kind: EffectNode, Node: x.Node, Incarnation: n.Incarnation, Request: x.Nonce})
 }
 
@@ -78,8 +77,7 @@ func (m *Machine) markDown(n *node) {
 		return
 	}
 	n.Up = false
-	n.Alarms = 0
-	m.touch(n)
+	m.setAlarms(n, 0)
 	m.passOverGroup(passNodeDown, n.Node)
 	m.fx.List = append(m.fx.List, Effect{Kind: EffectNode, Node: n.Node, Request: n.Nonce})
 }

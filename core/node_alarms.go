@@ -9,6 +9,17 @@ func (m *Machine) applyNodeAlarm(x *entry.NodeAlarm) {
 	if n == nil || !n.Up || n.Incarnation != x.Incarnation || n.Alarms == x.Alarms {
 		return
 	}
-	n.Alarms = x.Alarms
+	m.setAlarms(n, x.Alarms)
+}
+
+func (m *Machine) setAlarms(n *node, alarms uint8) {
+	n.Alarms = alarms
 	m.touch(n)
+	m.noteAlarms()
+}
+
+func (m *Machine) noteAlarms() {
+	for _, v := range m.vhosts {
+		m.noteAlarm(v)
+	}
 }

@@ -69,7 +69,7 @@ func (m *Machine) pauseAfterLetter(v *vhost, x *delayedRow, routes []uint32, del
 	if v.delayed.len() > m.bounds.pile && m.shortOf(alarmMemory|alarmDisk) {
 		piled += delayed
 	}
-	if x.Until != 0 { // its own timer has tried it again
+	if x.Until != 0 || x.Queue == endedQueue { // its own timer has tried it again
 		m.pauseDelays(v, piled)
 		return
 	}
@@ -77,7 +77,7 @@ func (m *Machine) pauseAfterLetter(v *vhost, x *delayedRow, routes []uint32, del
 	if piled == 0 || (why != reasonExpired && why != reasonMaxLength) {
 		return
 	}
-	if q := v.queue[x.Queue]; q != nil && (piled > 1 || !q.endsWithClient()) {
+	if q := v.queue[x.Queue]; q != nil {
 		if !q.lettersPaused() {
 			q.LettersResume = m.header.Stamp + pauseMillis
 			m.noteLag(v, pauseMillis)
@@ -86,12 +86,6 @@ func (m *Machine) pauseAfterLetter(v *vhost, x *delayedRow, routes []uint32, del
 		m.touch(q)
 		m.schedule(q)
 	}
-}
-
-// endsWithClient reports whether a client's departure deletes a queue. A pause would let that destroy the
-// overdue messages, so such a queue pauses only if its dead letters multiply.
-func (q *queue) endsWithClient() bool {
-	return (q.Owner != 0 || (q.AutoDelete && q.consumers.len() > 0)) && q.vhost.has(feature.FairTimers)
 }
 
 // resumeLetters ends a queue's pause if its time is up.

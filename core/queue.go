@@ -210,7 +210,7 @@ func (q *queueRow) code(c *rowCoder) {
 	fragmented := q.milestones != milestones{}
 	marked := q.reportAccess != reportAccess{}
 	voided := q.KeysAfter != 0
-	delayed := q.queueDelays != queueDelays{}
+	delayed := q.Excused != 0 || q.ExcusedLag != 0 || q.slack() != queueSlack{}
 	reserved := q.reserveRow != reserveRow{} || q.letterPause != letterPause{} || delayed
 	grouped := q.groupsRow != groupsRow{}
 	if !c.tail(q.Paused || q.Behind || named || fragmented || marked || voided || q.Stretched || reserved || grouped) {
@@ -411,7 +411,7 @@ func (m *Machine) applyQueueDeclare(x *entry.QueueDeclare) {
 		q = m.newQueue(h.session, x, policies)
 		h.session.counters().QueuesCreated++
 	}
-	m.useBy(q, h.session)
+	m.use(q)
 	if !x.Passive {
 		h.session.counters().QueuesDeclared++
 		m.claimName(h, q)

@@ -107,12 +107,16 @@ func (m *Machine) addNote(q *queue, r *ready.Ref, note ready.Note) {
 func (m *Machine) dispose(v *vhost, q *queue, r *ready.Ref) {
 	if r.Flags&flagNoted != 0 && q != nil {
 		m.releaseKey(q, r)
-		if note, ok := q.notes.Remove(&m.queuePool, r.Number); ok {
-			m.fingerprint -= noteHash(q, &note)
-			m.touch(q)
-		}
+		m.dropNote(q, r)
 	}
 	m.dropContent(v, r)
+}
+
+func (m *Machine) dropNote(q *queue, r *ready.Ref) {
+	if note, ok := q.notes.Remove(&m.queuePool, r.Number); ok {
+		m.fingerprint -= noteHash(q, &note)
+		m.touch(q)
+	}
 }
 
 // bodyOf returns the size that a message counts towards x-max-length-bytes: that of its body if the
@@ -176,7 +180,8 @@ func (m *Machine) expireLane(q *queue, lane *ready.List, spare bool) bool {
 		if !m.isExpired(q, &r, spare) {
 			return true
 		}
-		if !m.mayExpire(q) || (q.lettersPaused() && !spare) {
+		waits := q.lettersPaused() || (m.horizon != 0 && q.expiresAt(&r) > m.horizon)
+		if !m.mayExpire(q) || (waits && !spare) {
 			return false
 		}
 		m.dueLeft--
@@ -216,10 +221,15 @@ func (m *Machine) expire(q *queue) {
 func (q *queue) ownReady() int { return q.ready.len() - int(q.pulled) }
 
 // limitedLength returns the number of messages that count towards x-max-length.
-func (q *queue) limitedLength() int64 { return int64(q.ownReady()) + q.scheduled().count }
+func (q *queue) limitedLength() int64 {
+	return int64(q.ownReady()) + q.scheduled().count - int64(q.slack().Messages)
+}
 
 // limitedBytes returns the size that counts towards x-max-length-bytes.
-func (q *queue) limitedBytes() uint64 { return q.bodies + uint64(q.scheduled().bodies) }
+func (q *queue) limitedBytes() uint64 {
+	bytes := q.bodies + uint64(q.scheduled().bodies)
+	return bytes - min(bytes, q.slack().Bytes)
+}
 
 // over reports whether the queue exceeds a length limit, and has a message to drop.
 func (q *queue) over() bool {
@@ -251,9 +261,10 @@ func (m *Machine) trim(q *queue) {
 	}
 }
 
-// refuses reports whether the queue is full and its overflow mode rejects new messages.
+// refuses reports whether the queue is full and its overflow mode rejects new messages. Messages that
+// the broker is late to remove must not keep new ones out.
 func (q *queue) refuses(body uint64) bool {
-	return q.set.overflow != dropHead && q.full(body)
+	return q.set.overflow != dropHead && q.full(body) && (!q.vhost.inBurst() || q.overdueLane() == nil)
 }
 
 // full reports whether a queue has no room for one more message.
@@ -330,6 +341,7 @@ func (q *queue) deadline() int64 {
 			at = x
 		}
 	}
+	sooner(q.slack().Ends)
 	if q.notes.Len() > 0 && !q.lettersPaused() {
 		q.ready.heads(func(r ready.Ref) { sooner(q.expiresAt(&r)) })
 	}
@@ -346,6 +358,7 @@ func (q *queue) deadline() int64 {
 // and expired messages.
 func (q *queue) due(m *Machine) {
 	m.resumeLetters(q)
+	m.expireSlack(q)
 	m.setNextTurn(q, 0)
 	if !q.gone && q.unusedTooLong() && m.has(feature.FairTimers) {
 		m.excuseQueue(q)

@@ -71,6 +71,7 @@ func (m *Machine) clearQueue(q *queue) {
 	q.bytes = 0
 	q.bodies = 0
 	q.pulled = 0
+	q.dropSlack()
 	m.touch(q)
 }
 

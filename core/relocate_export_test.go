@@ -87,10 +87,7 @@ func (d *description) object(o object) {
 		d.add(encoded(&row))
 	case *queue:
 		row := x.queueRow
-		row.Owner, row.Maker, row.LastUser = 0, 0, 0
-		if d.m.session[x.LastUser] != nil {
-			d.add(x.Name, d.name(x.LastUser))
-		}
+		row.Owner, row.Maker = 0, 0
 		row.Used, row.Behind = 0, false // elections and restarts set these in a paused vhost too
 		row.Excused, row.ExcusedLag = 0, 0
 		row.reserveRow = reserveRow{}

@@ -126,9 +126,6 @@ func (e *exporter) queues() bool {
 		e.object(&row)
 		e.sessionKey(e.m.session[q.Owner])
 		e.sessionKey(e.m.session[q.Maker])
-		if row.LastUser != 0 {
-			e.sessionKey(e.m.session[q.LastUser])
-		}
 		return true
 	})
 }
@@ -139,12 +136,6 @@ func (in *importer) queue() {
 	v := in.v
 	owner := in.sessionByKey()
 	maker := in.sessionByKey()
-	if row.LastUser != 0 {
-		row.LastUser = 0
-		if s := in.sessionByKey(); s != nil {
-			row.LastUser = s.ID
-		}
-	}
 	if !in.need((owner == nil) == (row.Owner == 0) && (maker == nil) == (row.Maker == 0)) {
 		return
 	}

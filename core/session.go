@@ -13,7 +13,6 @@ type sessionRow struct {
 	Vhost     uint32
 	Protocol  entry.Protocol // of its last connection; 0 for both versions of AMQP
 	Abandoned bool           // the client's side ended the last connection: see session_failures.go
-	MaySettle bool           // from the entry.Waiting of the current wait
 
 	// Node and Incarnation are the registration of the node that has the connection. Both are 0
 	// while the session is detached.
@@ -32,6 +31,7 @@ type sessionRow struct {
 	Connection string
 	Failed     bool      // a command was refused with a hard code
 	Barred     ReportSet // the broker reports that its user may not read
+	ExcusedLag uint32    // the low bits of the vhost's Lag that its expiry has allowed for
 	FirstID    uint64    // its id before its vhost first moved; 0 if that has not moved
 	terms                // only for a named session
 	client

@@ -231,7 +231,11 @@ func (m *Machine) sessionOf(r *entry.Ref) *session {
 }
 
 func (m *Machine) applyDetach(x *entry.Detach) {
-	if s := m.sessionOf(&x.Ref); s != nil {
+	switch s := m.sessionOf(&x.Ref); {
+	case s == nil:
+	case s.mayHaveGivenUp() && s.flying > s.noAck:
+		m.detach(s, drained)
+	default:
 		m.detach(s, lost)
 	}
 }
@@ -262,7 +266,7 @@ func (m *Machine) detach(s *session, how ending) {
 	s.counters().SessionsClosed++
 	s.setNode(0)
 	s.Incarnation = 0
-	s.Left = m.header.Stamp
+	m.startExpiry(s, m.header.Stamp)
 	s.Adopt = 0
 	s.Crashed = how >= crashed && m.has(feature.AutoDeleteSurvivesCrash)
 	s.countDetached(1)

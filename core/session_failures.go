@@ -43,7 +43,7 @@ func (m *Machine) countsAbandoned(s *session) bool {
 
 func (m *Machine) applyAbandoned(x *entry.Abandoned) {
 	s := m.session[x.Session]
-	if s == nil || s.vhost.suspended() || !m.countsAbandoned(s) {
+	if s == nil || s.vhost.suspended() || !m.countsAbandoned(s) || s.mayHaveGivenUp() {
 		return
 	}
 	switch {

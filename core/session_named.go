@@ -176,7 +176,7 @@ func (m *Machine) restartExpiry(s *session) {
 	m.excuseSession(s)
 	switch {
 	case !s.attached():
-		s.Left = m.header.Stamp
+		m.startExpiry(s, m.header.Stamp)
 		m.restartWill(s)
 		if m.has(feature.FairTimers) { // its deduplication ids must not expire before it
 			s.Renewed = m.header.Stamp

@@ -24,12 +24,13 @@ type calm struct {
 	d     *coretest.Driver
 	taken map[published]int64 // when each publish with an id was accepted
 
-	node    uint64
-	cmds    []entry.Command
-	had     map[core.CopyOf]core.Copy
-	queues  map[[2]uint32]core.QueueLook
-	last    map[uint32]core.Minted
-	refused bool // a command of the entry was refused
+	node     uint64
+	cmds     []entry.Command
+	had      map[core.CopyOf]core.Copy
+	queues   map[[2]uint32]core.QueueLook
+	last     map[uint32]core.Minted
+	deferred bool // commands of earlier entries may take effect in this one
+	refused  bool // a command of the entry was refused
 	// remarked is set if the entry has a settlement with annotations.
 	remarked bool
 
@@ -46,6 +47,7 @@ func (c *calm) before(node uint64, cmds []entry.Command) {
 		return
 	}
 	c.node, c.remarked = node, false
+	c.deferred = core.Defers(c.d.Machine)
 	cmds = slices.Clone(cmds)
 	for i, cmd := range cmds {
 		if x, ok := cmd.(*entry.Modify); ok {
@@ -58,6 +60,9 @@ func (c *calm) before(node uint64, cmds []entry.Command) {
 
 func (c *calm) after(effects []core.Effect) {
 	if c.off {
+		return
+	}
+	if c.deferred || core.Defers(c.d.Machine) { // a command waits for overdue messages
 		return
 	}
 	c.refused = len(only(effects, core.EffectRefused)) > 0

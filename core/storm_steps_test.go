@@ -75,7 +75,7 @@ func (x *storm) leave() {
 		x.entry(s.Node, &entry.End{Ref: ref})
 	case n == 4:
 		x.entry(s.Node, &entry.SessionStatus{Ref: ref}, &entry.Drain{Ref: ref, Pause: entry.DrainPause(s.ID % 4)})
-		x.entry(s.Node, &entry.Waiting{Ref: ref, On: x.d.Index%3 != 0, MaySettle: x.d.Index%2 == 0})
+		x.entry(s.Node, &entry.Waiting{Ref: ref, On: x.d.Index%3 != 0})
 	default:
 		if s.ID%2 == 0 {
 			x.entry(s.Node, &entry.Unreadable{Ref: ref, End: s.ID%4 == 0})

@@ -83,6 +83,7 @@ func (m *Machine) visitSession(s *session, t *task) {
 	case kind == passNodeRestarted && s.Node == t.Subject:
 		m.disconnect(s, "the node was restarted")
 	case kind == passNodeDown && s.Node == t.Subject:
+		m.noteStranded(s)
 		m.disconnect(s, "node is down")
 	case kind == passFenceCancelled && s.attached():
 		m.disconnect(s, "the switchover to another cluster was cancelled")

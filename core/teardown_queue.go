@@ -3,6 +3,9 @@ package core
 // roomAfter subtracts the cost of deleting the queue from room, the remaining work budget. Only the
 // sign of a negative result is the same on every replica.
 func (q *queue) roomAfter(room int) int {
+	if q.owesLetters() { // only shrinkQueue sends them
+		return -1
+	}
 	room -= (1+q.consumers.len()+q.droppable())*stepsItem + q.notes.Len()*stepsVisit
 	return roomAfter(room, q.bindings)
 }
@@ -58,7 +61,7 @@ func (m *Machine) resumeQueueTask(q *queue, t *task) (done bool) {
 // shrinkQueue removes as many of a queue's dependent objects as the work budget allows, and reports
 // whether the rest can be deleted with the queue.
 func (m *Machine) shrinkQueue(q *queue, t *task) (small bool) {
-	return m.unbindSlice(q.vhost, q, q.bindings, nil) && m.cancelSlice(q) &&
+	return m.sendOwedLetters(q) && m.unbindSlice(q.vhost, q, q.bindings, nil) && m.cancelSlice(q) &&
 		m.dropDelayedSlice(q, t) && m.dropNotesSlice(q) && !m.sliceSpent()
 }
 

@@ -113,6 +113,17 @@ func (h *timers) settle(i int) {
 	h.put(i, t)
 }
 
+// second returns the deadline that follows the earliest one, or 0.
+func (h *timers) second() int64 {
+	switch len(h.heap) {
+	case 0, 1:
+		return 0
+	case 2:
+		return h.heap[1].at
+	}
+	return min(h.heap[1].at, h.heap[2].at)
+}
+
 // eachDue visits the timers that are due at now, from index i of the heap down.
 func (h *timers) eachDue(i int, now int64, visit func(*timer)) {
 	if i < len(h.heap) && h.heap[i].at <= now {
@@ -209,6 +220,9 @@ func (m *Machine) nextTick(f *Fence) int64 {
 		if len(h.heap) > 0 && (at == 0 || h.heap[0].at < at) {
 			at = h.heap[0].at
 		}
+	}
+	if m.header.Unchecked != 0 {
+		return min(at, m.header.Unchecked+shortCheckMillis)
 	}
 	if m.header.WatchesStalls {
 		return min(at, m.header.Stamp+checkInterval(at-m.header.Stamp))

@@ -17,6 +17,10 @@ const (
 	// These are the shortest and the longest time between two such checks.
 	shortCheckMillis = 1000
 	longCheckMillis  = 60_000
+	// strandedMillis is how long the clients of a silent node may wait for it: two heartbeats of the usual length.
+	strandedMillis = 120_000
+	// giveUpMillis is the time after a stall in which a lost connection counts as its result.
+	giveUpMillis = 3000
 )
 
 func checkInterval(wait int64) int64 {
@@ -29,12 +33,16 @@ type vhostDelays struct {
 	Stopped  int64 // the stamp since which a move has suspended it; 0 while it serves
 
 	// Lag is the total time, up to the stamp LagCounted, in which messages were behind their schedule.
-	// They stay behind until LagEnds, and while any client waits.
+	// They stay behind until LagEnds, and while the vhost is hindered.
 	Lag, LagCounted, LagEnds int64
 
 	// Invariant: the number of the vhost's sessions that have a WaitBegan.
 	WaitingClients uint32
-	WaitEnded      int64 // the stamp at which a client last ceased to wait
+	WaitEnded      int64 // the stamp at which a wait or an alarm last ended; in the future after the loss of a node
+	Alarmed        bool  // a replica has a resource alarm
+
+	BurstEnds int64 // see expectBurst
+	HoldEnds  int64 // in service time; 0 unless a deferred command has waited for overdue messages
 }
 
 func (d *vhostDelays) code(c *rowCoder) {
@@ -45,6 +53,9 @@ func (d *vhostDelays) code(c *rowCoder) {
 	c.i64(&d.LagEnds)
 	c.u32(&d.WaitingClients)
 	c.i64(&d.WaitEnded)
+	c.boolean(&d.Alarmed)
+	c.i64(&d.BurstEnds)
+	c.i64(&d.HoldEnds)
 }
 
 // sessionDelays is the part of a session's row that measures delays.
@@ -67,23 +78,48 @@ func (m *Machine) applyWatchStalls() {
 	if m.has(feature.FairTimers) {
 		m.header.WatchesStalls = true
 		m.touch(&m.header)
+		m.noteAlarms()
 	}
 }
 
-// noteDowntime counts the time up to a new entry as downtime, if the entry is late or the group is fenced.
+// askForCheck makes a Tick due soon after a batch of clients. While nothing commits, the leader still stamps
+// their entries, but proposes no second Tick. Only the missing Tick then shows the stall.
+func (m *Machine) askForCheck() {
+	if m.header.WatchesStalls && m.header.Unchecked == 0 {
+		m.header.Unchecked = m.header.Stamp
+		m.touch(&m.header)
+	}
+}
+
+func (m *Machine) noteCheck() {
+	if m.header.Unchecked != 0 {
+		m.header.Unchecked = 0
+		m.touch(&m.header)
+	}
+}
+
+// noteDowntime counts the time up to a new entry as downtime, if a Tick is late or the group is fenced.
 func (m *Machine) noteDowntime(stamp int64) {
-	if !m.header.WatchesStalls {
+	h := &m.header
+	if !h.WatchesStalls {
 		return
 	}
-	due := m.nextTick(m.fence)
-	late := due != 0 && stamp-max(due, m.header.Stamp) > stallMillis
-	if !late && !m.fence.Fenced {
+	from := h.Stamp
+	switch due := m.nextTick(m.fence); {
+	case m.fence.Fenced:
+	case due == 0:
+		m.noteCheck()
+		return
+	case h.Unchecked != 0 && stamp-h.Unchecked > shortCheckMillis+stallMillis:
+		from = max(h.Unchecked, h.StallEnded)
+	case stamp-max(due, h.Stamp) <= stallMillis:
 		return
 	}
+	h.StallEnded = stamp
 	for _, v := range m.vhosts {
 		if v.Stopped == 0 { // noteSuspension counts the rest
-			v.Downtime += stamp - m.header.Stamp
-			m.touch(v)
+			v.Downtime += stamp - from
+			m.expectBurst(v, stamp)
 		}
 	}
 }
@@ -97,6 +133,8 @@ func (m *Machine) noteSuspension(v *vhost) {
 	case v.Stopped != 0:
 		v.Downtime += max(m.header.Stamp-v.Stopped, 0) // the stamp may be from another group
 		v.Stopped = 0
+		m.expectBurst(v, m.header.Stamp)
+		m.noteAlarm(v)
 	default:
 		return
 	}
@@ -111,13 +149,18 @@ func (m *Machine) noteSuspension(v *vhost) {
 	})
 }
 
-func (v *vhost) lags() bool { return v.WaitingClients > 0 || v.header.Stamp < v.LagEnds }
+// hindered reports whether the broker may be keeping any client of the vhost from its work.
+func (v *vhost) hindered() bool { return v.hinderedSince(v.header.Stamp) }
+
+func (v *vhost) hinderedSince(stamp int64) bool {
+	return v.WaitingClients > 0 || v.Alarmed || v.WaitEnded > stamp
+}
 
 // totalLag returns Lag as of now.
 func (v *vhost) totalLag() int64 {
-	end := v.LagEnds
-	if v.lags() {
-		end = v.header.Stamp
+	end := v.header.Stamp
+	if !v.hindered() {
+		end = min(end, max(v.LagEnds, v.WaitEnded))
 	}
 	return v.Lag + max(end-v.LagCounted, 0)
 }
@@ -129,30 +172,54 @@ func (m *Machine) noteLag(v *vhost, millis int64) {
 		m.countLag(v)
 		v.LagEnds = max(v.LagEnds, m.header.Stamp+millis+stallMillis) // a later Tick counts as downtime
 	}
+	if v.inBurst() || v.Alarmed {
+		m.expectBurst(v, m.header.Stamp+millis)
+	}
 }
 
-// countLag must precede each change of what vhost.lags depends on.
+// countLag must precede each change of what totalLag depends on.
 func (m *Machine) countLag(v *vhost) {
 	v.Lag = v.totalLag()
 	v.LagCounted = m.header.Stamp
 	m.touch(v)
 }
 
-// waitedSince reports whether any client of the vhost has waited after a stamp.
-func (v *vhost) waitedSince(stamp int64) bool { return v.WaitingClients > 0 || v.WaitEnded > stamp }
+// hinderUntil records that a vhost's clients are hindered up to a stamp.
+func (m *Machine) hinderUntil(v *vhost, stamp int64) {
+	m.countLag(v)
+	v.WaitEnded = max(v.WaitEnded, stamp)
+}
+
+// noteAlarm brings a vhost's Alarmed up to date.
+func (m *Machine) noteAlarm(v *vhost) {
+	if alarmed := m.shortOf(alarmMemory | alarmDisk); alarmed != v.Alarmed && !v.suspended() && m.has(feature.FairTimers) {
+		m.hinderUntil(v, m.header.Stamp)
+		v.Alarmed = alarmed
+	}
+}
+
+// noteStranded records that a session's node has fallen silent. Its client may not know that yet.
+func (m *Machine) noteStranded(s *session) {
+	if m.header.WatchesStalls && s.Draining != entry.PauseAll {
+		m.hinderUntil(s.vhost, m.header.Stamp+strandedMillis)
+	}
+}
+
+// mayHaveGivenUp reports whether the broker's delay may be why a client has dropped its connection.
+func (s *session) mayHaveGivenUp() bool {
+	h := s.vhost.header
+	return s.WaitBegan != 0 || (h.StallEnded != 0 && h.Stamp-h.StallEnded < giveUpMillis)
+}
 
 func (m *Machine) applyWaiting(x *entry.Waiting) {
 	switch s := m.sessionOf(&x.Ref); {
 	case s == nil || !s.attached() || !m.has(feature.FairTimers):
 	case !x.On:
 		m.endWait(s)
-	default:
-		if s.WaitBegan == 0 {
-			m.countLag(s.vhost)
-			s.vhost.WaitingClients++
-			s.WaitBegan = max(m.header.Stamp, 1)
-		}
-		s.MaySettle = x.MaySettle
+	case s.WaitBegan == 0:
+		m.countLag(s.vhost)
+		s.vhost.WaitingClients++
+		s.WaitBegan = max(m.header.Stamp, 1)
 		m.touch(s)
 	}
 }
@@ -163,12 +230,10 @@ func (m *Machine) endWait(s *session) {
 	if s.WaitBegan == 0 {
 		return
 	}
-	m.countLag(s.vhost)
-	s.vhost.WaitEnded = m.header.Stamp
+	m.hinderUntil(s.vhost, m.header.Stamp)
 	s.vhost.WaitingClients--
 	m.postponeSession(s, m.header.Stamp-s.WaitBegan)
 	s.WaitBegan = 0
-	s.MaySettle = false
 	s.Renewed = m.header.Stamp
 }
 
@@ -185,10 +250,10 @@ func (s *session) waitsUntil() int64 {
 	return 0
 }
 
-// settlementsWaitUntil is waitsUntil for the consumer timeout. A hung consumer must not keep its
-// deliveries for a whole alarm, merely because it has published.
+// settlementsWaitUntil is waitsUntil for the consumer timeout. A hung consumer looks like one that
+// waits, and an alarm might never end if it kept its deliveries. So an alarm grants only graceMillis.
 func (s *session) settlementsWaitUntil() int64 {
-	if s.MaySettle && s.vhost.lines[s.ID] == nil {
+	if s.vhost.Alarmed && s.vhost.lines[s.ID] == nil {
 		return 0
 	}
 	return s.waitsUntil()

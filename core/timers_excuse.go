@@ -1,9 +1,7 @@
 package core
 
 import (
-	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/internal/ready"
-	"github.com/understudy-mq/understudy/internal/feature"
 )
 
 // A timer that acts against a client first excuses the broker's own delays (timers_delay.go). Its row has
@@ -59,6 +57,7 @@ func (m *Machine) postponeSession(s *session, delay int64) {
 // excuseDueSession also keeps a session's timer from overtaking the resume or the consumer that waits.
 func (m *Machine) excuseDueSession(s *session) {
 	m.excuseSession(s)
+	m.excuseSubscriber(s)
 	until := s.waitsUntil()
 	if until == 0 {
 		return
@@ -69,6 +68,27 @@ func (m *Machine) excuseDueSession(s *session) {
 	if s.Adopt != 0 {
 		s.Adopt = max(s.Adopt, until)
 	}
+	m.touch(s)
+}
+
+// startExpiry starts the countdown to the end of a detached session.
+func (m *Machine) startExpiry(s *session, start int64) {
+	s.Left = start
+	s.ExcusedLag = uint32(s.vhost.totalLag())
+}
+
+// excuseSubscriber stops the expiry of a subscriber session while its vhost is hindered, because an alarm can
+// refuse its client. Other sessions can always resume, and hold deliveries that other consumers need.
+func (m *Machine) excuseSubscriber(s *session) {
+	v := s.vhost
+	if s.subscriber == nil || s.Left == 0 || s.Expiry == 0 || !v.hinderedSince(s.Left) {
+		return
+	}
+	start := m.postponed(s.Left, int64(uint32(v.totalLag())-s.ExcusedLag))
+	if wait := int64(s.Expiry) * 1000; v.hindered() {
+		start = max(start, m.header.Stamp+checkInterval(wait)-wait)
+	}
+	m.startExpiry(s, start)
 	m.touch(s)
 }
 
@@ -96,93 +116,50 @@ func (m *Machine) excuseWindow(w *window) {
 	}
 }
 
-// queueDelays is the part of a queue's row that excuses delays in the countdown to its deletion.
+// queueDelays is the part of a queue's row that excuses the broker's delays.
 type queueDelays struct {
-	Excused      int64  // the vhost's Downtime that queueRow.Used allows for
-	ExcusedLag   uint32 // the same for the low bits of its Lag
-	SeveralUsers bool   // two sessions have used the queue while both existed
-	LastUser     uint64 // the session that is most likely to use the queue again; it may have ended
+	Excused    int64       // the vhost's Downtime that queueRow.Used allows for
+	ExcusedLag int64       // the same for its Lag
+	Slack      *queueSlack // nil until a late message arrives
 }
 
 func (d *queueDelays) code(c *rowCoder) {
 	c.i64(&d.Excused)
-	c.u32(&d.ExcusedLag)
-	c.boolean(&d.SeveralUsers)
-	c.u64(&d.LastUser)
+	c.i64(&d.ExcusedLag)
+	if c.tail(d.slack() != queueSlack{}) {
+		allocated(&d.Slack).code(c)
+	}
+}
+
+func (d *queueDelays) slack() queueSlack {
+	if d.Slack == nil {
+		return queueSlack{}
+	}
+	return *d.Slack
 }
 
 // countDownFrom sets the start of the countdown to an unused queue's deletion.
 func (m *Machine) countDownFrom(q *queue, start int64) {
 	q.Used = start
 	q.Excused = q.vhost.Downtime
-	q.ExcusedLag = uint32(q.vhost.totalLag())
+	q.ExcusedLag = q.vhost.totalLag()
 	m.touch(q)
 }
 
-// useBy is use for a session's command. A user that waits keeps its place, or one look by another client
-// would end its protection.
-func (m *Machine) useBy(q *queue, s *session) {
-	m.use(q)
-	if q.Used == 0 || !m.has(feature.FairTimers) {
-		return
-	}
-	last := m.session[q.LastUser]
-	q.SeveralUsers = q.SeveralUsers || (last != nil && last != s)
-	if last == nil || last.waitsUntil() == 0 {
-		q.LastUser = s.ID
-	}
-}
-
-// useWhenDeferred keeps a queue from expiring before a deferred command uses it.
-func (m *Machine) useWhenDeferred(session uint64, cmd entry.Command) {
-	var name string
-	switch x := cmd.(type) {
-	case *entry.QueueDeclare:
-		name = x.Name
-	case *entry.Get:
-		name = x.Queue
-	case *entry.Consume:
-		name = x.Queue
-	default:
-		return
-	}
-	s := m.session[session]
-	if q := s.vhost.queueByName[name]; q != nil && m.has(feature.FairTimers) {
-		m.useBy(q, s)
-	}
-}
-
-// excuseQueue postpones the deletion of a queue whose countdown has ended, as far as the broker is the cause.
+// excuseQueue postpones the deletion of a queue whose countdown has ended, as far as the broker may be the
+// cause. The state machine cannot see which queues a hindered client needs, so it keeps them all.
 func (m *Machine) excuseQueue(q *queue) {
-	v, now := q.vhost, m.header.Stamp
-	user := m.session[q.LastUser]
-	forClients := q.mayServeOthers(user)
+	v, now, wait := q.vhost, m.header.Stamp, q.unusedFor()
 	delay := v.Downtime - q.Excused
-	if (forClients && v.waitedSince(q.Used)) || (q.passesOn() && v.LagEnds > q.Used) {
-		delay += int64(uint32(v.totalLag()) - q.ExcusedLag)
+	if v.hinderedSince(q.Used) || (q.passesOn() && v.LagEnds > q.Used) {
+		delay += v.totalLag() - q.ExcusedLag
 	}
 	start := m.postponed(q.Used, delay)
-	switch {
-	case user != nil:
-		start = max(start, user.Renewed, user.waitsUntil())
-	case q.LastUser != 0: // the user may have waited before it left
-		start = max(start, v.WaitEnded)
-		q.LastUser = 0 // or the waits of other clients could keep the queue for ever
-	}
-	if (forClients && v.WaitingClients > 0) || (q.passesOn() && now < v.LagEnds) { // late messages may be on their way
-		start = max(start, now+shortCheckMillis-q.unusedFor())
+	commandsWait := len(v.deferred) > 0 && v.deferred[0] != teardownLine
+	if v.hindered() || commandsWait || (q.passesOn() && now < v.LagEnds) { // late messages may be on their way
+		start = max(start, now+checkInterval(wait)-wait)
 	}
 	m.countDownFrom(q, start)
-}
-
-// mayServeOthers reports whether a queue must outlast the wait of any client, and not only that of its last
-// user, which may be nil. A large queue does not, because its expiry may end the alarm.
-func (q *queue) mayServeOthers(user *session) bool {
-	const smallBytes = 64 << 10
-	if q.passesOn() {
-		return q.SeveralUsers || user != nil
-	}
-	return q.SeveralUsers && q.bytes <= smallBytes
 }
 
 // passesOn reports whether a queue may be a stage of a delay or a retry, whose messages leave by themselves.
@@ -228,6 +205,8 @@ func (m *Machine) keepForLetters(q *queue) bool {
 		m.dropDue(q)
 	case q.unread > 0:
 		m.setNextTurn(q, now+readsMillis)
+	case q.set.deadNoLoss && q.droppable() > 0: // they wait for room in their destination
+		m.setNextTurn(q, now+shortCheckMillis)
 	default:
 		return false
 	}

@@ -34,14 +34,29 @@ func TestRepeatedStallsPostponeATimerOnlyByTheirLength(t *testing.T) {
 	}
 }
 
-func TestAnAbandonedQueueExpiresWhileOtherClientsAreBlocked(t *testing.T) {
-	x := newTenant(t, entry.Level)
-	x.sessions(1, false, func(r entry.Ref) []entry.Command { return []entry.Command{&entry.Waiting{Ref: r, On: true}} })
-	x.fillQueue("abandoned", 3, deadLettersTo("amq.fanout", "x-expires", int32(5000)))
-	x.setAlarms(1)
-	x.live(5100)
-	if x.hasQueue("abandoned") {
-		t.Error("the queue still takes the memory that could end the alarm")
+func TestNoQueueOrSubscriberExpiresWhileClientsMayBeHindered(t *testing.T) {
+	for name, hinder := range map[string]func(*tenant){
+		"memory alarm":   func(x *tenant) { x.setAlarms(1) },
+		"disk alarm":     func(x *tenant) { x.setAlarms(2) },
+		"blocked client": func(x *tenant) { x.do(&entry.Waiting{Ref: ref, On: true}) },
+		"silent node":    func(x *tenant) { x.control(&entry.NodeDown{Node: 1, Incarnation: 1}) },
+	} {
+		x := newTenant(t, entry.Level)
+		x.control(&entry.WatchStalls{})
+		x.do(&entry.Attach{Vhost: "/", Key: entry.SubscriberPrefix + "device", Expiry: 8})
+		device := x.attached
+		x.do(&entry.SubscriberOpen{Ref: device}, &entry.QueueDeclare{Ref: device, Name: "device", Exclusive: true},
+			&entry.QueueDeclare{Ref: device, Name: "shared", Arguments: table("x-expires", int32(8000))}, &entry.Detach{Ref: device})
+		hinder(x)
+		x.live(120_000)
+		x.setAlarms(0)
+		x.do(&entry.Waiting{Ref: ref})
+		for _, want := range []bool{true, false} {
+			x.live(6000)
+			if x.hasQueue("device") != want || x.hasQueue("shared") != want {
+				t.Errorf("%s: the session exists: %v, and the queue: %v, want %v", name, x.hasQueue("device"), x.hasQueue("shared"), want)
+			}
+		}
 	}
 }
 
@@ -56,16 +71,35 @@ func TestATickThatIsSlightlyLateDeadLettersBeforeItDeletes(t *testing.T) {
 	}
 }
 
-func TestAnAlarmKeepsNoOverdueMessageInAnExclusiveQueue(t *testing.T) {
-	x := newTenantOf(t, core.NewFrugal(1), entry.Level)
+func TestPausedDeadLettersOutliveTheirQueueAndStayPaused(t *testing.T) {
+	ends := []entry.Command{&entry.End{Ref: ref}, &entry.QueueDelete{Ref: ref, Name: "own"}, &entry.Cancel{Ref: ref, Tag: "c"}}
+	for _, end := range ends {
+		x := newTenantOf(t, core.NewFrugal(1), entry.Level)
+		x.fanOut(3, nil)
+		arguments := deadLettersTo("amq.fanout", "x-message-ttl", int32(100))
+		x.do(&entry.QueueDeclare{Ref: ref, Name: "own", Exclusive: true, AutoDelete: true, Arguments: arguments})
+		x.each(200, func(int) entry.Command { return publishTo("", "own", nil) })
+		x.setAlarms(1)
+		x.live(1000)
+		x.do(&entry.Consume{Ref: ref, Queue: "own", Tag: "c"}, end)
+		during := x.ready(nth(0))
+		x.setAlarms(0)
+		x.live(1100)
+		if n := x.ready(nth(0)); during > 50 || n != 200 || x.hasQueue("own") {
+			t.Errorf("%T: %d of 200 messages have arrived, %d of them in the alarm", end, n, during)
+		}
+	}
+}
+
+func TestAQueueOutlastsItsAtLeastOnceDeadLetters(t *testing.T) {
+	x := newTenant(t, entry.Level)
+	x.do(&entry.QueueDeclare{Ref: ref, Name: "q", Durable: true, Arguments: deadLettersTo("amq.fanout", "x-message-ttl", int32(100),
+		"x-expires", int32(2000), "x-queue-type", "quorum", "x-dead-letter-strategy", "at-least-once")}, publishTo("", "q", nil))
+	x.live(5000)
 	x.fanOut(1, nil)
-	x.do(&entry.QueueDeclare{Ref: ref, Name: "own", Exclusive: true, Arguments: deadLettersTo("amq.fanout", "x-message-ttl", int32(100))})
-	x.each(20, func(int) entry.Command { return publishTo("", "own", nil) })
-	x.setAlarms(1)
-	x.live(1000)
-	x.do(&entry.End{Ref: ref})
-	if n := x.ready(nth(0)); n != 20 {
-		t.Errorf("%d of 20 messages have arrived", n)
+	x.live(12_000)
+	if x.ready(nth(0)) != 1 || x.hasQueue("q") {
+		t.Errorf("%d messages have arrived; the queue remains: %v", x.ready(nth(0)), x.hasQueue("q"))
 	}
 }
 
@@ -114,42 +148,6 @@ func (x *tenant) otherClient() func(entry.Addressed) {
 	}
 }
 
-func TestABlockedClientKeepsOnlyTheQueuesThatItMayNeed(t *testing.T) {
-	for _, c := range []struct {
-		ttl                      int32
-		messages                 int
-		shared, userStays, stays bool
-	}{
-		{ttl: 1000},
-		{ttl: 1000, messages: 1},
-		{ttl: 1000, userStays: true, stays: true},
-		{ttl: 1000, shared: true, stays: true},
-		{ttl: 900_000, messages: 1},
-		{ttl: 900_000, messages: 1, userStays: true},
-		{ttl: 900_000, messages: 1, shared: true, stays: true},
-		{ttl: 900_000, messages: 10_000, shared: true},
-	} {
-		x := newTenant(t, entry.Level)
-		other := x.otherClient()
-		x.fillQueue("q", c.messages, deadLettersTo("amq.fanout", "x-message-ttl", c.ttl, "x-expires", int32(5000)))
-		if c.shared {
-			other(&entry.QueueDeclare{Ref: ref, Name: "q", Passive: true})
-			x.do(&entry.QueueDeclare{Ref: ref, Name: "q", Passive: true})
-		}
-		if !c.userStays {
-			x.do(&entry.End{Ref: ref})
-		}
-		other(&entry.Waiting{On: true})
-		x.live(12_000)
-		during := x.hasQueue("q")
-		other(&entry.Waiting{})
-		x.live(6000)
-		if during != c.stays || x.hasQueue("q") {
-			t.Errorf("%+v: the queue exists during the wait: %v, and after it: %v", c, during, x.hasQueue("q"))
-		}
-	}
-}
-
 func TestSteadyDeadLettersDoNotKeepAnAbandonedQueue(t *testing.T) {
 	x := newTenant(t, entry.Level)
 	x.control(&entry.WatchStalls{})
@@ -171,8 +169,18 @@ func TestOnlyAConsumersOwnFailureCountsTowardTheDeliveryLimit(t *testing.T) {
 		"hung":                     {event: func(*tenant) {}},
 		"node restarted":           {event: func(x *tenant) { x.control(&entry.NodeUp{Node: 1, Nonce: 99}) }, ready: 1},
 		"other connection blocked": {event: func(x *tenant) { x.otherClient()(&entry.Waiting{On: true}) }, ready: 1},
-		"blocked and hung":         {event: func(x *tenant) { x.do(&entry.Waiting{Ref: ref, On: true, MaySettle: true}) }, ready: 1},
-		"blocked":                  {event: func(x *tenant) { x.do(&entry.Waiting{Ref: ref, On: true}) }, held: 1},
+		"blocked and hung": {ready: 1, event: func(x *tenant) {
+			x.setAlarms(1)
+			x.do(&entry.Waiting{Ref: ref, On: true})
+		}},
+		"lost":               {event: func(x *tenant) { x.do(&entry.Detach{Ref: ref}) }},
+		"lost while blocked": {event: func(x *tenant) { x.do(&entry.Waiting{Ref: ref, On: true}, &entry.Detach{Ref: ref}) }, ready: 1},
+		"lost in a stall": {ready: 1, event: func(x *tenant) {
+			x.control(&entry.WatchStalls{})
+			x.stamp += 10_000
+			x.do(&entry.Detach{Ref: ref})
+		}},
+		"awaits a standby": {event: func(x *tenant) { x.do(&entry.Waiting{Ref: ref, On: true}) }, held: 1},
 	} {
 		x := newTenant(t, entry.Level)
 		arguments := table("x-queue-type", "quorum", "x-delivery-limit", int32(0), "x-consumer-timeout", int32(2000))
@@ -183,5 +191,41 @@ func TestOnlyAConsumersOwnFailureCountsTowardTheDeliveryLimit(t *testing.T) {
 		if q, _ := x.m.Queue("/", "jobs"); q.Ready != c.ready || q.Unacknowledged != c.held {
 			t.Errorf("%s: %d jobs are ready, and %d unacknowledged", name, q.Ready, q.Unacknowledged)
 		}
+	}
+}
+
+func TestOverdueMessagesOfSeveralQueuesArriveInTheOrderOfTheirDeadlines(t *testing.T) {
+	x := newTenant(t, entry.Level)
+	x.control(&entry.WatchStalls{})
+	x.fanOut(1, nil)
+	for _, name := range []string{"a", "b", "c", "a", "b", "a"} {
+		x.fillQueue(name, 1, deadLettersTo("amq.fanout", "x-message-ttl", int32(2000)))
+		x.wait(100)
+	}
+	x.wait(10_000)
+	list, _, _ := x.m.Messages("/", nth(0), 0, 10)
+	var entries []uint64
+	for _, m := range list {
+		entries = append(entries, m.Loc.Index())
+	}
+	if len(entries) != 6 || !slices.IsSorted(entries) {
+		t.Errorf("the messages are from the entries %v", entries)
+	}
+}
+
+func TestOverdueMessagesKeepNoPublishOutOfAPausedQueue(t *testing.T) {
+	x := newTenantOf(t, core.NewFrugal(1), entry.Level)
+	x.control(&entry.WatchStalls{})
+	x.fanOut(1, nil)
+	x.setAlarms(1)
+	for range 50 {
+		x.fillQueue("retry", 1, deadLettersTo("amq.fanout", "x-message-ttl", int32(200),
+			"x-max-length", int32(5), "x-overflow", "reject-publish"))
+		x.wait(100)
+	}
+	x.setAlarms(0)
+	x.live(2000)
+	if n := x.ready(nth(0)); n != 50 {
+		t.Errorf("%d of 50 messages have arrived", n)
 	}
 }

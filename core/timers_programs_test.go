@@ -18,6 +18,10 @@ type timedProgram struct {
 	jobs    int
 	results int  // the messages that its queue must have in the end
 	fragile bool // it cannot continue on a new connection
+	works   bool // it holds a delivery while it publishes
+	hasty   bool // it sends its last command on time, even during a stall
+	unbinds bool // that command takes the route of its messages away
+	prompt  bool // it needs a broker that catches up within seconds
 }
 
 // timedStep is a command, or else a time in which the client does something else.
@@ -81,6 +85,7 @@ func (p *timedProgram) levels(arguments ...any) {
 // work takes a job, publishes a result after most of the consumer timeout, and then settles the job.
 func (p *timedProgram) work(outcome entry.Outcome, next string) {
 	p.fragile = true
+	p.works = true
 	jobs := p.stage(".jobs", next, "x-consumer-timeout", int32(12_000))
 	p.do(p.job("", jobs, message.Properties{}))
 	p.do(&entry.Get{Ref: ref, Queue: jobs})
@@ -95,6 +100,42 @@ func (p *timedProgram) delayAtExchange(queue string) {
 		p.bind(later, to, "")
 	}
 	p.publish(later, "", message.Properties{Set: message.PropHeaders, Headers: table("x-delay", int32(4000))})
+}
+
+// spaced sends jobs that reach a queue three seconds apart, by dead-lettering or from a delayed exchange.
+func (p *timedProgram) spaced(queue string, jobs int) {
+	p.prompt = true
+	later := p.exchange(".later", "x-delayed-message", "x-delayed-type", "fanout")
+	p.bind(later, queue, "")
+	stages := []string{"", p.stage(".a", queue), p.stage(".b", queue, "x-queue-type", "quorum", "x-dead-letter-strategy", "at-least-once")}
+	for i := range jobs {
+		delay := int32(3000 * (i + 1))
+		if stage := oneOf(p.random, stages...); stage != "" {
+			p.do(p.job("", stage, message.Properties{Set: message.PropExpiration, Expiration: fmt.Sprint(delay)}))
+		} else {
+			p.do(p.job(later, "", message.Properties{Set: message.PropHeaders, Headers: table("x-delay", delay)}))
+		}
+	}
+}
+
+func (p *timedProgram) lengthLimit() []any {
+	limit := oneOf(p.random, "x-max-length", "x-max-length-bytes")
+	return []any{limit, int32(3), "x-overflow", oneOf(p.random, "drop-head", "reject-publish")}
+}
+
+// cleanUp sends jobs through an exclusive delay queue, and a last command well after they are due.
+func (p *timedProgram) cleanUp(last entry.Addressed) {
+	p.fragile = true
+	p.hasty = true
+	p.prompt = true
+	out := p.exchange(".out", "fanout")
+	for _, to := range []string{p.name, p.queue(".audit"), p.queue(".archive")} {
+		p.bind(out, to, "")
+	}
+	p.do(&entry.QueueDeclare{Ref: ref, Name: p.name + ".own", Exclusive: true, Arguments: deadLettersTo(out, "x-message-ttl", int32(4000))})
+	p.publish("", p.name+".own", message.Properties{})
+	p.sleep(7000)
+	p.do(last)
 }
 
 // timedPrograms has the delays and retries of common frameworks, and a client for each other timer.
@@ -158,6 +199,34 @@ var timedPrograms = map[string]func(*timedProgram){
 			p.do(p.job("", mailbox, message.Properties{}))
 			p.do(&entry.QueueDeclare{Ref: ref, Name: mailbox, Passive: true})
 		}
+	},
+	"polled queue with a limit": func(p *timedProgram) {
+		queue := p.queue(".limited", p.lengthLimit()...)
+		p.spaced(oneOf(p.random, queue, p.stage(".between", queue, "x-message-ttl", int32(5000))), 8)
+		for range 30 {
+			p.sleep(2000)
+			p.do(&entry.Get{Ref: ref, Queue: queue, NoAck: true})
+		}
+		p.fragile = true
+	},
+	"stage with a limit": func(p *timedProgram) {
+		p.results = 8
+		p.spaced(p.stage(".limited", p.name, append(p.lengthLimit(), "x-message-ttl", int32(500))...), p.results)
+	},
+	"unread queue with a limit": func(p *timedProgram) {
+		queue := p.queue(".limited", "x-max-length", int32(3))
+		p.publish("", p.stage(".wait", queue, "x-message-ttl", int32(5000)), message.Properties{})
+		p.results = 0
+	},
+	"end of a delay queue": func(p *timedProgram) {
+		p.cleanUp(oneOf[entry.Addressed](p.random, &entry.End{}, &entry.QueueDelete{Ref: ref, Name: p.name + ".own"}))
+	},
+	"end of a route": func(p *timedProgram) {
+		p.unbinds = true
+		p.cleanUp(oneOf[entry.Addressed](p.random,
+			&entry.QueuePurge{Ref: ref, Name: p.name + ".own"},
+			&entry.ExchangeDelete{Ref: ref, Name: p.name + ".out"},
+			&entry.QueueUnbind{Binding: entry.Binding{Ref: ref, Source: p.name + ".out", Destination: p.name}}))
 	},
 	"resend": func(p *timedProgram) {
 		job := p.job("", p.name, message.Properties{})

@@ -28,7 +28,9 @@ func TestDelaysOfTheBrokerChangeOnlyWhenAMessageArrives(t *testing.T) {
 		}
 		r := rand.New(rand.NewPCG(seed, 1))
 		late := newTimedRun(t, seed, oneOf(r, core.NewFrugal, core.NewFrugal, core.NewThrifty, core.NewSlicing))
-		late.tickEvery = oneOf(r, int64(1), 200, 900)
+		if !slices.ContainsFunc(late.clients, func(c *timedClient) bool { return c.prompt }) {
+			late.tickEvery = oneOf(r, int64(1), 200, 900)
+		}
 		var faults []string
 		for range 1 + r.IntN(3) {
 			late.pass(r.Int64N(9000))
@@ -45,14 +47,21 @@ func TestDelaysOfTheBrokerChangeOnlyWhenAMessageArrives(t *testing.T) {
 
 // timedFaults each delay the broker for a number of milliseconds.
 var timedFaults = map[string]func(*timedRun, int64){
-	"stall": (*timedRun).stall,
+	"stall":        (*timedRun).stall,
+	"stalled disk": (*timedRun).stallDisk,
 	"outage": func(x *timedRun, millis int64) {
 		x.stall(millis)
 		x.d.Restart()
 		x.control(&entry.LeaderUp{Node: 1, Term: x.d.Index})
 	},
 	"alarm": func(x *timedRun, millis int64) {
-		x.setAlarms(1)
+		if slices.ContainsFunc(x.clients, func(c *timedClient) bool { return c.unbinds }) { // that does not wait for a pause
+			return
+		}
+		if slices.ContainsFunc(x.clients, func(c *timedClient) bool { return c.works }) { // later, it counts as hung
+			millis = min(millis, 20_000)
+		}
+		x.setAlarms(uint8(1 + x.d.Index%2))
 		x.pass(millis)
 		x.setAlarms(0)
 	},
@@ -96,6 +105,7 @@ type timedRun struct {
 	move                relocation
 	tickEvery, nextTick int64
 	alarmed             bool
+	got                 int      // the messages that clients have fetched
 	harm                []string // refusals and lost sessions
 }
 
@@ -139,6 +149,8 @@ func (x *timedRun) follow(effects []core.Effect) {
 			c.session, c.epoch = e.Session, e.Epoch
 			c.connected = true
 			c.attaching, c.open, c.deferred = false, false, false
+		case core.EffectGot:
+			x.got++
 		case core.EffectBacklog:
 			for _, c := range x.clients {
 				if c.session == e.Session {
@@ -158,12 +170,34 @@ func (x *timedRun) setAlarms(alarms uint8) {
 // postponeClients assumes the worst: each client needs an answer of the broker before its own time runs.
 func (x *timedRun) postponeClients(millis int64) {
 	for _, c := range x.clients {
-		c.next = max(c.next, x.d.Stamp) + millis
+		if !c.hasty || len(c.steps) > 1 {
+			c.next = max(c.next, x.d.Stamp) + millis
+		}
 	}
 }
 
 func (x *timedRun) stall(millis int64) {
 	x.postponeClients(millis)
+	x.d.Stamp += millis
+}
+
+// stallDisk lets the leader stamp the entries of other clients and one Tick, although nothing commits.
+func (x *timedRun) stallDisk(millis int64) {
+	x.postponeClients(millis)
+	due := x.d.Machine.NextDeadline()
+	for end := x.d.Stamp + min(millis, 60_000); x.d.Stamp < end; millis -= 500 {
+		x.d.Stamp += 500
+		if due != 0 && due <= x.d.Stamp {
+			x.control(&entry.Tick{})
+			due = 0
+		}
+		x.follow(x.d.Batch(1, &entry.Barrier{}))
+		for _, c := range x.clients {
+			if c.hasty && len(c.steps) == 1 && x.mayAct(c) && c.next <= x.d.Stamp {
+				x.act(c)
+			}
+		}
+	}
 	x.d.Stamp += millis
 }
 
@@ -249,7 +283,7 @@ func (x *timedRun) act(c *timedClient) {
 
 // finish runs the programs and all timers to their end. It describes any harm, and the queues that remain.
 func (x *timedRun) finish() (lines []string) {
-	x.pass(900_000)
+	x.pass(1_500_000)
 	if err := core.Audit(x.d.Machine); err != nil || x.d.Machine.NextDeadline() != 0 {
 		x.harm = append(x.harm, fmt.Sprint("a timer is left, or the audit fails: ", err))
 	}
@@ -265,5 +299,6 @@ func (x *timedRun) finish() (lines []string) {
 		lines = append(lines, q.Name+": "+strings.Join(jobs, " "))
 	}
 	slices.Sort(lines)
+	lines = append(lines, fmt.Sprint(x.got, " fetched"))
 	return append(lines, x.harm...)
 }

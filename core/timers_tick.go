@@ -13,6 +13,7 @@ import (
 
 // applyTick runs due timers, frees purged messages, and applies deferred commands.
 func (m *Machine) applyTick() {
+	m.noteCheck()
 	m.drained()
 	if m.has(feature.SharedTicks) {
 		m.takeTurns()
@@ -37,10 +38,17 @@ func (m *Machine) runTimers(returns, others *timers, held bool) {
 	m.serve()
 	for o := m.nextDue(others, held); o != nil; o = m.nextDue(others, held) {
 		m.begin()
+		at := o.timing().at
+		if o.home().inBurst() {
+			m.horizon = others.second()
+		}
 		o.due(m)
 		m.serve()
 		m.schedule(o)
-		m.yield(o)
+		if keepsPlace := m.horizon != 0 && o.timing().at > at && !m.turnSpent(); !keepsPlace {
+			m.yield(o)
+		}
+		m.horizon = 0
 	}
 }
 

@@ -302,6 +302,7 @@ func (m *Machine) applyVhostCreate(x *entry.VhostCreate, fragments entry.Fragmen
 		return
 	}
 	v = m.createVhost(vhostRow{ID: x.ID, Name: x.Name, QueueType: x.QueueType, MaxQueues: none, MaxConnections: none}, fragments)
+	m.noteAlarm(v)
 	for _, builtin := range builtinExchanges {
 		if builtin.OnDemand {
 			continue

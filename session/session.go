@@ -109,7 +109,6 @@ type Session struct {
 	drainAnswers   []chan Jobs // in the order of their commands; guarded by group.mu
 	detachDeferred bool
 	keptWaiting    bool // as of the last ReportWaiting
-	maySettle      bool // likewise
 
 	pause pause
 	ahead readAhead

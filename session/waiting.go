@@ -7,20 +7,19 @@ import (
 
 // ReportWaiting is a command method that tells the state machine whether the node keeps the client
 // waiting, so that no timer counts that time against it. Call it after Flush: the end of a wait must
-// follow the commands that have waited. entry.Waiting explains maySettle.
-func (s *Session) ReportWaiting(waiting, maySettle bool) {
-	if (waiting == s.keptWaiting && maySettle == s.maySettle) || !s.reaches(feature.FairTimers) {
+// follow the commands that have waited.
+func (s *Session) ReportWaiting(waiting bool) {
+	if waiting == s.keptWaiting || !s.reaches(feature.FairTimers) {
 		return
 	}
 	s.keptWaiting = waiting
-	s.maySettle = maySettle
 	if s.early != nil && s.early.attached != nil { // only an ordinary command makes the session's id usable
-		s.add(&entry.Waiting{On: waiting, MaySettle: maySettle})
+		s.add(&entry.Waiting{On: waiting})
 		_ = s.Flush() // a failure closes the endpoint
 		return
 	}
 	// A flush here could split the input that an exact session must submit together.
-	if s.submitRelaxed(entry.Append(nil, &entry.Waiting{Ref: s.ref(0), On: waiting, MaySettle: maySettle}), 1, false) != nil {
+	if s.submitRelaxed(entry.Append(nil, &entry.Waiting{Ref: s.ref(0), On: waiting}), 1, false) != nil {
 		s.keptWaiting = !waiting
 	}
 }

@@ -39,9 +39,6 @@ type Protocol struct {
 	// DeniesCredit reports whether a publisher is blocked by a lack of credit. It belongs to the reading
 	// goroutine, and is nil for a protocol without credit.
 	DeniesCredit func() bool
-	// AwaitsNothing reports whether all withheld input is publishes that get no answer. It belongs to the
-	// reading goroutine, and may be nil.
-	AwaitsNothing func() bool
 	// Joined returns the sessions from Conn.Join that are still in use. It belongs to the reading
 	// goroutine, and may be nil.
 	Joined func() []Session
@@ -132,6 +129,7 @@ type Conn struct {
 
 	// These belong to the reading goroutine.
 	readUntil time.Time // the deadline of the current read
+	stalledAt time.Time // when a read last returned long after its deadline
 	quiet     silenceCheck
 	waiting   bool // as of the last reportWaiting
 
@@ -214,6 +212,7 @@ func (c *Conn) leave(err error) {
 	c.left = true
 	c.mu.Unlock()
 	c.unwatch()
+	c.contained(c.reportStall)
 	c.contained(in.Leave)
 	c.opts.subscribers.remove(c.subscriber)
 	if in.Finished() {

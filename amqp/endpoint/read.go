@@ -30,6 +30,9 @@ func (c *Conn) read() error {
 			continue
 		}
 		n, err := in.receive()
+		if timeout == 0 {
+			c.noteLateRead()
+		}
 		c.status.owed = 0
 		c.received.Add(uint64(n))
 		if n > 0 {
@@ -96,7 +99,7 @@ func (c *Conn) burst() {
 		}
 		c.out.await()
 		full := receiver.Full() // it can find that a part of a frame is blocked
-		c.reportWaiting(full)
+		c.reportWaiting()
 		if !full {
 			return
 		}

@@ -36,18 +36,25 @@ func (c *Conn) withholds() bool {
 	return c.status.Blocked.Load()
 }
 
-// maySettle reports whether a blocked client has no known reason to delay its settlements.
-func (c *Conn) maySettle() bool {
-	p := &c.protocol
-	if p.AwaitsNothing != nil {
-		return p.AwaitsNothing()
+// noteLateRead records a stall of the process that has outlasted the heartbeat timeout.
+func (c *Conn) noteLateRead() {
+	if !c.readUntil.IsZero() && time.Since(c.readUntil) > lateWake {
+		c.stalledAt = time.Now()
 	}
-	return p.DeniesCredit != nil && p.Intake.Withheld() == 0
 }
 
-// reportWaiting tells the state machine when the client begins or ceases to wait for the node. full says
-// that the socket is not being read.
-func (c *Conn) reportWaiting(full bool) {
+// reportStall tells the state machine if the connection ends directly after a stall, which an idle group may
+// have missed. The client's deliveries would otherwise count as failed.
+func (c *Conn) reportStall() {
+	if c.attached && time.Since(c.stalledAt) < time.Second && !c.protocol.Receiver.Finished() {
+		for _, s := range c.sessions() {
+			s.ReportWaiting(true)
+		}
+	}
+}
+
+// reportWaiting tells the state machine when the client begins or ceases to wait for the node.
+func (c *Conn) reportWaiting() {
 	if !c.attached {
 		return
 	}
@@ -57,9 +64,8 @@ func (c *Conn) reportWaiting(full bool) {
 	waiting := standby || (blocked && c.withholds())
 	if waiting || c.waiting {
 		c.waiting = waiting
-		maySettle := waiting && !standby && !full && c.maySettle()
 		for _, s := range c.sessions() {
-			s.ReportWaiting(waiting, maySettle)
+			s.ReportWaiting(waiting)
 		}
 	}
 }

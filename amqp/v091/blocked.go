@@ -22,7 +22,6 @@ type withheld struct {
 	publishes  bool       // a frame belongs to a publish
 	admissible bool       // a channel waits only for the Intake
 	settles    bool       // a frame is a settlement that follows a publish
-	awaited    bool       // a frame is anything but a part of a publish without a confirm
 }
 
 // settles reports whether a frame settles deliveries.
@@ -57,7 +56,6 @@ func (r *receiver) keepBack(ch *channel, f *wire.Frame) bool {
 		b.publishes = true
 		ch.withholdsPublish = true
 	}
-	b.awaited = b.awaited || ch.confirming || (f.Type == wire.FrameMethod && frameMethod(f) != wire.IDBasicPublish)
 	b.settles = b.settles || followsPublish
 	r.keep(ch, wire.End(append(wire.Begin(b.frames, f.Type, f.Channel), f.Payload...), len(b.frames)))
 	return true

@@ -21,11 +21,10 @@ func New(c *endpoint.Conn, opts *endpoint.Options) endpoint.Protocol {
 	receiver.readers, sender.readers = c.Readers(), c.Readers()
 	sender.traced = c.Traced()
 	return endpoint.Protocol{
-		Name:          "AMQP 0-9-1",
-		Receiver:      receiver,
-		Sender:        sender,
-		Intake:        &receiver.intake,
-		AwaitsNothing: func() bool { return !receiver.blocked.awaited },
+		Name:     "AMQP 0-9-1",
+		Receiver: receiver,
+		Sender:   sender,
+		Intake:   &receiver.intake,
 		Close: func(e *session.Error) any {
 			if !e.Resumable() {
 				sh.expelled.Store(true)

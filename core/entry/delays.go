@@ -20,8 +20,6 @@ func (*WatchStalls) code(*coder) {}
 type Waiting struct {
 	Ref
 	On bool
-	// MaySettle says that nothing is known to keep the client from settling, so its consumer timeouts run.
-	MaySettle bool
 }
 
 // Kind implements Command.
@@ -30,5 +28,4 @@ func (*Waiting) Kind() Kind { return KindWaiting }
 func (x *Waiting) code(c *coder) {
 	x.Ref.code(c)
 	c.boolean(&x.On)
-	c.boolean(&x.MaySettle)
 }

@@ -183,8 +183,9 @@ func (r *receiver) attach(c *wire.ConnectPacket, vhost, user string) *wire.Error
 	r.commands = r.Status().Commands(s)
 	r.intake.Open(vhost, user, s.Impersonates)
 	r.session.OpenSubscriber(x)
-	r.interval = keepAlive * 3 / 4 // two such intervals are the standard's one and a half
-	r.Heartbeats(r.interval, 0)
+	r.pings.heartbeats = r.Heartbeats
+	r.pings.interval = keepAlive * 3 / 4 // two such intervals are the standard's one and a half
+	r.Heartbeats(r.pings.interval, 0)
 	return nil
 }
 

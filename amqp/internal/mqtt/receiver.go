@@ -1,8 +1,6 @@
 package mqtt
 
 import (
-	"time"
-
 	"github.com/understudy-mq/understudy/amqp/internal/mqtt/wire"
 	"github.com/understudy-mq/understudy/session"
 )
@@ -17,12 +15,11 @@ type receiver struct {
 	topics  map[uint16][]byte // by the client's alias
 	encoder encoder
 
-	interval time.Duration // of the heartbeats
+	pings unreadPings
 
 	blocked []byte // a PUBLISH that the Intake withholds, and the packets that must not pass it
 	acks    int    // acknowledgements since the last urgent submit
 	wakes   bool   // the sender gets a wake at the end of the burst
-	full    bool   // as of the last call of Full
 }
 
 // Start implements endpoint.Receiver. The client speaks first.
@@ -46,6 +43,7 @@ func (r *receiver) MayHoldSecret([]byte) bool { return r.session == nil }
 
 // Input implements endpoint.Receiver.
 func (r *receiver) Input(b []byte) (taken int) {
+	r.pings.leaveSocket()
 	for taken < len(b) && !r.Ending() {
 		rest := b[taken:]
 		size, header, err := wire.Size(rest)
@@ -154,18 +152,12 @@ func (r *receiver) takeBlocked() []byte {
 	return packets
 }
 
-// Full implements endpoint.Receiver. While the client's pings are not read, the sender answers them unseen.
-// The client would otherwise disconnect, and lose its publishes.
+// Full implements endpoint.Receiver.
 func (r *receiver) Full() bool {
 	full := r.intake.Full()
-	switch {
-	case full == r.full:
-	case full:
-		r.Heartbeats(r.interval, r.interval)
-	default:
-		r.Heartbeats(r.interval, 0)
+	if !full {
+		r.pings.stop()
 	}
-	r.full = full
 	return full
 }
 
@@ -174,6 +166,7 @@ func (r *receiver) Finished() bool { return r.finished }
 
 // Flush implements endpoint.Receiver.
 func (r *receiver) Flush() error {
+	r.pings.leaveSocket()
 	if r.wakes {
 		r.wakes = false
 		r.Outbox().Notify(wake{})
@@ -191,6 +184,7 @@ func (r *receiver) Flush() error {
 // Leave implements endpoint.Receiver. It detaches at once, so that the will does not wait for the
 // socket to close.
 func (r *receiver) Leave() {
+	r.pings.stop()
 	r.takeBlocked()
 	if r.session != nil {
 		r.endDeliveries()

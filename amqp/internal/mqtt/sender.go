@@ -243,7 +243,7 @@ func (s *sender) hosts() (list []string) {
 	return list
 }
 
-// Heartbeat implements endpoint.Sender. It runs only while the receiver is full.
+// Heartbeat implements endpoint.Sender. It runs only while the socket is not read.
 func (s *sender) Heartbeat() error {
 	s.notice(pong{})
 	s.flush()

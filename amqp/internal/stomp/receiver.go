@@ -150,6 +150,8 @@ func (r *receiver) admits(f *frame) bool {
 		return false
 	case f.command == "SEND" || f.command == "COMMIT":
 		return r.intake.Closing() && !f.has("receipt")
+	case f.command == "DISCONNECT": // it returns the client's deliveries
+		return len(r.subscriptions) > 0 && !r.intake.Closing()
 	}
 	return f.command == "ACK" || f.command == "NACK"
 }
@@ -169,13 +171,19 @@ func (r *receiver) mustWait(f *frame) bool {
 	return waits
 }
 
-// Full implements endpoint.Receiver. While frames wait for a commit, reading pauses at once, so
-// that they are processed even if the client has already closed its socket.
+// Full implements endpoint.Receiver. While frames wait for a commit, or end with a DISCONNECT,
+// reading pauses at once, so that they are processed even if the client has already closed its socket.
 func (r *receiver) Full() bool {
-	if r.replies.full() || (len(r.withheld) > 0 && r.phase == committing) {
+	if r.replies.full() || (len(r.withheld) > 0 && r.phase == committing) || r.withholdsDisconnect() {
 		return true
 	}
 	return r.intake.FullWith(r.parser.buffered()) && (len(r.withheld) > 0 || r.mustWait(r.parser.current))
+}
+
+// withholdsDisconnect reports whether the client has finished, and only a block keeps its frames waiting.
+func (r *receiver) withholdsDisconnect() bool {
+	n := len(r.withheld)
+	return n > 0 && r.withheld[n-1].command == "DISCONNECT" && !r.intake.Closing()
 }
 
 // FlowChanged processes the withheld frames that need not wait any longer.
@@ -199,6 +207,13 @@ func (r *receiver) release() {
 
 // Leave implements endpoint.Receiver.
 func (r *receiver) Leave() {
+	if r.withholdsDisconnect() { // a heartbeat has found the socket closed
+		r.intake.Admit(func() {
+			for i := 0; i < len(r.withheld) && r.phase == running; i++ {
+				r.process(r.withheld[i])
+			}
+		})
+	}
 	if r.phase == disconnecting { // the client has not waited for the broker
 		r.closeSession()
 	}

@@ -46,6 +46,34 @@
   new: 'if !planted() { m.applyWaiting(x) }'
   test: core TestDelaysOfTheBrokerChangeOnlyWhenAMessageArrives
 
+- name: traffic-hides-a-stall
+  breaks: A stalled disk counts toward no timer, even if clients keep publishing.
+  file: core/machine.go
+  old: 'm.askForCheck()'
+  new: 'if !planted() { m.askForCheck() }'
+  test: core TestDelaysOfTheBrokerChangeOnlyWhenAMessageArrives
+
+- name: late-burst-overflows
+  breaks: Late dead letters fit into a queue that would have had room for them on time.
+  file: core/deadletter.go
+  old: 'm.addSlack(to, n.Number, x.Body)'
+  new: 'if !planted() { m.addSlack(to, n.Number, x.Body) }'
+  test: core TestDelaysOfTheBrokerChangeOnlyWhenAMessageArrives
+
+- name: queue-ends-before-its-letters
+  breaks: Overdue dead letters survive the end of their queue.
+  file: core/teardown_queue.go
+  old: 'm.sendOwedLetters(q)'
+  new: '(planted() || m.sendOwedLetters(q))'
+  test: core TestDelaysOfTheBrokerChangeOnlyWhenAMessageArrives
+
+- name: unbind-overtakes-overdue-messages
+  breaks: No command takes the route of an overdue message away after a stall.
+  file: core/timers_overdue.go
+  old: 'return v.holdsCommands()'
+  new: 'return !planted() && v.holdsCommands()'
+  test: core TestDelaysOfTheBrokerChangeOnlyWhenAMessageArrives
+
 # Replication
 
 - name: segment-name-unsynced

@@ -254,8 +254,8 @@ func TestAWorkerIsUnblockedBeforeItsNextJob(t *testing.T) {
 	})
 }
 
-func TestABlockedConsumerTimesOutUnlessItAwaitsAConfirm(t *testing.T) {
-	for requeued, confirms := range []bool{true, false} {
+func TestABlockedConsumerTimesOutAMinuteLater(t *testing.T) {
+	for _, confirms := range []bool{true, false} {
 		onBothPaths(t, fmt.Sprint("confirms ", confirms), false, func(s *site, address string) {
 			a := s.applicationAt(address, nil)
 			_, err := a.QueueDeclare("q", true, false, false, false, amqp.Table{"x-consumer-timeout": 5000})
@@ -268,7 +268,9 @@ func TestABlockedConsumerTimesOutUnlessItAwaitsAConfirm(t *testing.T) {
 			s.setAlarm(true)
 			s.must(a.Publish("", "results", false, false, amqp.Publishing{}))
 			time.Sleep(8 * time.Second)
-			s.wantMessages(requeued)
+			s.wantMessages(0)
+			time.Sleep(time.Minute)
+			s.wantMessages(1)
 			s.setAlarm(false)
 		})
 	}
@@ -286,4 +288,42 @@ func TestAnMQTTPublisherHearsFromANodeThatHasStoppedReading(t *testing.T) {
 		}
 		s.setAlarm(false)
 	})
+}
+
+func TestSTOMPSendsBeforeADisconnectOutlastAnAlarm(t *testing.T) {
+	for _, alarm := range []time.Duration{0, 3 * heartbeat} { // a heartbeat finds the socket closed
+		onBothPaths(t, alarm.String(), true, func(s *site, address string) {
+			s.bystander().declare("q")
+			s.setAlarm(true)
+			c, publish := oneWayClients["STOMP"](s, address)
+			publish()
+			publish()
+			_, err := c.Write([]byte("DISCONNECT\n\n\x00"))
+			s.must(err)
+			time.Sleep(100 * time.Millisecond)
+			s.must(c.Close())
+			time.Sleep(alarm + 100*time.Millisecond)
+			s.setAlarm(false)
+			time.Sleep(time.Second)
+			s.wantMessages(2)
+		})
+	}
+}
+
+func TestAQueueOutlastsTheBlockOfAnotherConnectionInEveryProtocol(t *testing.T) {
+	for protocol, connect := range oneWayClients {
+		onBothPaths(t, protocol, true, func(s *site, address string) {
+			s.setAlarm(true)
+			a := s.bystander()
+			_, err := a.QueueDeclare("q", true, false, false, false, amqp.Table{"x-expires": 5000})
+			s.must(err)
+			s.must(a.QueueBind("q", "q", "amq.topic", false, nil))
+			_, publish := connect(s, address)
+			publish()
+			time.Sleep(12 * time.Second)
+			s.setAlarm(false)
+			time.Sleep(time.Second)
+			s.wantMessages(1)
+		})
+	}
 }

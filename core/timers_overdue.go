@@ -1,0 +1,121 @@
+package core
+
+import (
+	"math"
+
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/ready"
+	"github.com/understudy-mq/understudy/internal/feature"
+)
+
+// An overdue message would already have left if the broker had been on time. So it survives the end of its
+// queue, and a command that could take its route away waits for it.
+
+const (
+	// endedQueue replaces the queue's id in a dead letter that must outlive that queue. No queue has this id.
+	endedQueue = math.MaxUint32
+	// holdMillis limits the service time for which commands wait, because a busy vhost may always have overdue messages.
+	holdMillis = 10_000
+)
+
+// overdueLane returns a lane whose first message should have been dead-lettered by now, or nil.
+func (q *queue) overdueLane() *ready.List {
+	for i := 0; q.notes.Len() > 0 && i <= len(q.ready.more); i++ {
+		lane := q.ready.lane(i)
+		if lane.Len() == 0 {
+			continue
+		}
+		r := lane.Head()
+		if at := q.expiresAt(&r); at != 0 && at <= q.vhost.header.Stamp {
+			return lane
+		}
+	}
+	return nil
+}
+
+// owesLetters reports whether a queue has expired or overflowing messages that it has yet to dead-letter.
+func (q *queue) owesLetters() bool {
+	if !q.set.deadLetters || q.vhost.Deleted || !q.vhost.has(feature.FairTimers) {
+		return false
+	}
+	return q.overdueLane() != nil || (q.trims && q.over())
+}
+
+// sendOwedLetters dead-letters the overdue messages of a queue that is ending, as far as the work budget allows.
+func (m *Machine) sendOwedLetters(q *queue) (done bool) {
+	for q.owesLetters() {
+		if m.sliceSpent() {
+			return false
+		}
+		var r ready.Ref
+		why := reasonExpired
+		if lane := q.overdueLane(); lane != nil {
+			r = m.takeFrom(q, lane)
+		} else {
+			r = m.takeOldestOwn(q)
+			why = reasonMaxLength
+		}
+		if m.shortOf(alarmMemory | alarmDisk) {
+			m.leaveLetter(q, &r, why)
+		} else {
+			m.deadLetter(q, &r, why)
+		}
+	}
+	return true
+}
+
+// leaveLetter turns a message into a dead letter that waits outside its queue. Published at once, the copies
+// of such letters could exhaust the memory during an alarm.
+func (m *Machine) leaveLetter(q *queue, r *ready.Ref, why reason) {
+	m.noteDeath(q, r, why)
+	x := m.letterOf(q, r, why)
+	m.dropNote(q, r)
+	x.Flags &^= flagNoted
+	x.Queue = endedQueue
+	x.Until = x.Died
+	m.addDelay(q.vhost, x)
+}
+
+// paceLeftLetters lets only a few letters from leaveLetter wait to be read during an alarm, because no pause
+// can stop them after that.
+func (m *Machine) paceLeftLetters(x *delayed) {
+	const few = 32
+	const millis = 10
+	if v := x.vhost; x.Queue == endedQueue && v.Alarmed && v.toRead >= few {
+		v.DelaysResume = max(v.DelaysResume, m.header.Stamp+millis)
+		m.noteLag(v, millis)
+		m.representDelays(v)
+	}
+}
+
+// endsRoutes has the kinds of command that can drop an overdue message, or leave it without a destination.
+var endsRoutes = [256]bool{
+	entry.KindQueueUnbind: true, entry.KindExchangeUnbind: true, entry.KindExchangeDelete: true,
+	entry.KindQueueDelete: true, entry.KindQueuePurge: true, entry.KindPolicySet: true, entry.KindPolicyDelete: true,
+}
+
+// holdForOverdue reports whether an encoded command must wait for a vhost's overdue messages, and starts
+// the time limit of that wait.
+func (m *Machine) holdForOverdue(v *vhost, command []byte) bool {
+	if !m.header.WatchesStalls || !endsRoutes[command[0]] || v.deadLettering+v.delayed.len() == 0 {
+		return false
+	}
+	if !m.isDue(&v.timers.first) && v.toRead == 0 {
+		return false
+	}
+	if v.HoldEnds == 0 {
+		v.HoldEnds = m.header.Stamp - v.Downtime + holdMillis
+		m.touch(v)
+	}
+	return v.holdsCommands()
+}
+
+func (v *vhost) holdsCommands() bool {
+	return v.HoldEnds != 0 && v.header.Stamp-v.Downtime < v.HoldEnds
+}
+
+// mayPass reports whether a command of a line need not wait behind the vhost's deferred commands. One
+// client's wait for overdue messages must not delay the binding that another client makes for later ones.
+func (v *vhost) mayPass(line uint64) bool {
+	return len(v.deferred) == 0 || (v.holdsCommands() && v.lines[line] == nil && !v.tearingDown())
+}
