@@ -29,6 +29,8 @@ func (r *rig) startTraffic(furtherURLs ...string) traffic {
 		Queues: []load.Queue{{Name: "consumed", Producers: 1, Consumers: 1}, {Name: "kept", Producers: 1}},
 		Rate:   10,
 		Dial:   (&net.Dialer{Timeout: 300 * time.Millisecond}).DialContext, // clients then try the next node
+
+		BacklogMax: 1 << 20, // the kept messages must not pause the producers
 	})
 	check(r.t, err)
 	r.t.Cleanup(l.Stop)

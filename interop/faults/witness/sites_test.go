@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	amqp "github.com/rabbitmq/amqp091-go"
+
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
@@ -126,7 +128,12 @@ func TestThreeSitesRecoverTheMessagesThatOnlyTheFarOneHas(t *testing.T) {
 			return nil
 		})
 	}
-	ch := primary.observe(first)
+	conn, err := amqp.Dial(primary.node(first).URL())
+	check(t, err)
+	defer conn.Close()
+	ch, err := conn.Channel()
+	check(t, err)
+	check(t, ch.Confirm(false))
 	primary.declare(ch, "orders")
 	primary.send(ch, "orders", "at all sites")
 	awaitMessages(near, "%2F", 1)

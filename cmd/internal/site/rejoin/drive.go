@@ -229,7 +229,7 @@ func (s *Service) newOffer(p *progress) offer {
 		Former: p.Former, Primary: s.o.Dir.Identity().ClusterID, Generation: s.groups.Link(groups.System).Generation,
 		Sources: p.Sources, Cuts: map[uint64]uint64{}, Lossless: s.o.Lossless(), Revived: p.Revival > 0,
 	}
-	if sites := s.roster.Read(); len(sites.Sites) > pairSites {
+	if sites := s.roster.Read(); sites.HasThirdSite() {
 		o.Deployment = sites.Deployment
 		o.Others = sites.LinksBesides(p.Former)
 	}

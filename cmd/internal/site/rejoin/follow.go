@@ -30,7 +30,7 @@ func (s *Service) followTask() task.Task {
 	var reached map[uint64]uint64
 	step := func(ctx context.Context) error {
 		sites, own := s.roster.Read(), s.groups.Link(groups.System)
-		several := len(sites.Sites) > pairSites
+		several := sites.HasThirdSite()
 		if sites.Deployment == "" || (own.Role != core.RoleStandby && (!several || s.groups.IsStandby())) {
 			return nil
 		}
@@ -45,7 +45,7 @@ func (s *Service) followTask() task.Task {
 		o := s.offerToFollow(ctx, &sites.List, own)
 		before := reached
 		reached = s.positions()
-		if o == nil || (lacks(reached, o.Cuts) && !maps.Equal(before, reached)) { // the rest of the log saves a download
+		if o == nil || (beforeCuts(reached, o.Cuts) && !maps.Equal(before, reached)) { // the rest of the log saves a download
 			return task.Again
 		}
 		return s.follow(ctx, o, revision)
@@ -53,8 +53,8 @@ func (s *Service) followTask() task.Task {
 	return task.Task{Name: "search for a new primary", Interval: searchInterval, On: s.groups.Changes(), Step: step, Close: s.closeCallers}
 }
 
-// lacks reports whether some group has not reached its cut.
-func lacks(positions, cuts map[uint64]uint64) bool {
+// beforeCuts reports whether some group has not reached its cut.
+func beforeCuts(positions, cuts map[uint64]uint64) bool {
 	for id, index := range positions {
 		if index < cuts[id] {
 			return true

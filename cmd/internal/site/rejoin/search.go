@@ -11,8 +11,6 @@ import (
 )
 
 const (
-	// pairSites is the number of sites up to which a promotion leaves no third one behind.
-	pairSites = 2
 	// searchInterval is how often a site asks the others whether its primary was replaced.
 	searchInterval = time.Second
 	// rareSearchInterval replaces it in a pair's standby, which may have missed the arrival of a third site.

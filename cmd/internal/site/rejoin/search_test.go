@@ -27,7 +27,9 @@ func TestASiteFollowsOnlyAServingDescendantOfItsPrimary(t *testing.T) {
 		"another primary was replaced":  func(q *search, _ *siteReport) { q.primary = "x" },
 		"its primary was revived since": func(q *search, _ *siteReport) { q.generation.Number = 2 },
 		"it is the new primary":         func(q *search, _ *siteReport) { q.cluster = "b" },
-		"it has a newer cluster":        func(_ *search, r *siteReport) { r.List.Sites[0] = roster.Site{Cluster: "x", Formers: []string{"old"}} },
+		"it has a newer cluster": func(_ *search, r *siteReport) {
+			r.List.Sites[0] = roster.Site{Cluster: "x", Formers: []string{"old"}}
+		},
 	} {
 		if accepts(change) {
 			t.Errorf("the site follows although %s", name)

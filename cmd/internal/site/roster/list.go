@@ -62,6 +62,9 @@ func (l *List) Site(cluster string) Site {
 	return Site{}
 }
 
+// HasThirdSite reports whether a promotion can leave a site behind that takes no part in it.
+func (l *List) HasThirdSite() bool { return len(l.Sites) > 2 }
+
 // Promotion returns the promotion that has replaced a primary.
 func (l *List) Promotion(former string, generation entry.Generation) (Promotion, bool) {
 	i := slices.IndexFunc(l.Promotions, func(p Promotion) bool { return p.Former == former && p.Generation == generation })
@@ -122,7 +125,8 @@ func (s *Site) replaces(old Site) bool {
 	}
 	sameName := s.Name != "" && s.Name == old.Name
 	pairedAnew := s.Paired && old.Paired && s.Source == old.Source
-	return sameName || pairedAnew || slices.Contains(s.Formers, old.Cluster) || overlap(s.Formers, old.Formers) || overlap(s.Links, old.Links)
+	rejoined := slices.Contains(s.Formers, old.Cluster) || overlap(s.Formers, old.Formers)
+	return sameName || pairedAnew || rejoined || overlap(s.Links, old.Links)
 }
 
 func overlap(a, b []string) bool {

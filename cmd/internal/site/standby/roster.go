@@ -16,10 +16,9 @@ func (s *Site) Roster() []api.LinkSite {
 	return v.Rows(v.Names)
 }
 
-// OneOfSeveral reports whether this cluster is a standby, and its primary has another.
+// OneOfSeveral reports whether this cluster is a standby, and another site besides its primary is one or may become one.
 func (s *Site) OneOfSeveral() bool {
-	own := s.groups.Link(groups.System)
-	return own.Role == core.RoleStandby && len(s.roster.Read().OtherStandbys(s.o.Node.ClusterID(), own.Source)) > 0
+	return s.groups.Link(groups.System).Role == core.RoleStandby && s.roster.Read().HasThirdSite()
 }
 
 // eligible reports whether the operator's choice allows confirms to wait for a reader.

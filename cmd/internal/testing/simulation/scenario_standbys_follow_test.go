@@ -41,7 +41,8 @@ func TestAStandbyFollowsThePromotedOneFromAnyPosition(t *testing.T) {
 		w.AwaitStandbys(b, c)
 		b.contact().storeWork(1)
 		c.contact().awaitWorkCount(want.kept + 1)
-		if rewinds := c.contact().timesLogged("rewound to the promotion"); int(exported.Load()) != want.exported || rewinds != want.rewinds {
+		rewinds := c.contact().timesLogged("rewound to the promotion")
+		if int(exported.Load()) != want.exported || rewinds != want.rewinds {
 			w.Errorf("%d messages were exported, with %d rewinds; want %+v", exported.Load(), rewinds, want)
 		}
 		w.Must("the log is retained for the former primary", b.contact().shows("/api/link", true, "former-source-"))

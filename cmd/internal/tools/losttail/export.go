@@ -41,29 +41,6 @@ type lostVerdict struct {
 	Missing   bool     `json:"missing"`
 }
 
-// eachCommand visits the commands of an entry.
-func eachCommand(r *record, visit func(stamp int64, node uint64, cmd entry.Command) error) error {
-	if len(r.commands) == 0 {
-		return nil
-	}
-	e, err := entry.Read(r.commands)
-	if err != nil {
-		return fmt.Errorf("group %d entry %d: %w", r.Group, r.Index, err)
-	}
-	for b, ok := e.Next(); ok; b, ok = e.Next() {
-		for rest := b.Commands; len(rest) > 0; {
-			var cmd entry.Command
-			if cmd, rest, err = entry.Next(rest); err != nil {
-				return fmt.Errorf("group %d entry %d: %w", r.Group, r.Index, err)
-			}
-			if err := visit(e.Stamp, b.Node, cmd); err != nil {
-				return err
-			}
-		}
-	}
-	return e.Err()
-}
-
 // listEntry prints the commands of an entry.
 func listEntry(out *json.Encoder, r *record, outcomes map[tailKey]*tailOutcome) error {
 	key := tailKey{group: r.Group, index: r.Index}
