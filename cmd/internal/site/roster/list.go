@@ -79,6 +79,9 @@ func (l *List) Lead(own Site, generation entry.Generation, from *Promotion) {
 	if l.Primary != own.Cluster || l.Generation != generation {
 		if from != nil && generation.Over(l.Generation) {
 			l.Promotions = append(l.Promotions[max(0, len(l.Promotions)+1-promotionsKept):], *from)
+			if i := l.index(from.Former); i >= 0 { // this copy may be from before that cluster's own promotion
+				l.Sites[i].Source = ""
+			}
 		} else { // no standby can continue after a revival or a recovery
 			l.Sites = nil
 		}

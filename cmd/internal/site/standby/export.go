@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/link/source"
 	"github.com/understudy-mq/understudy/replication"
@@ -42,9 +43,14 @@ func (s *Site) exporters() map[uint64]source.Exporter {
 	all := map[uint64]source.Exporter{}
 	for _, id := range s.groups.All() {
 		all[id] = exporter{
-			log:     s.linkLog(id),
-			catchUp: func(ctx context.Context) { s.catchUpAfterStart(ctx, id) },
-			link:    func() core.Link { return s.groups.Link(id) },
+			log: s.linkLog(id),
+			catchUp: func(ctx context.Context) {
+				s.catchUpAfterStart(ctx, id)
+				if id == groups.System {
+					s.awaitRoster(ctx)
+				}
+			},
+			link: func() core.Link { return s.groups.Link(id) },
 		}
 	}
 	return all

@@ -1,6 +1,7 @@
 package standby
 
 import (
+	"context"
 	"slices"
 	"strings"
 
@@ -42,4 +43,15 @@ func (s *Site) unlist(name string) (listed bool) {
 		s.log.Warn("a site stays in the list of sites: repeat the command at the primary", "name", name, "error", err)
 	}
 	return listed && err == nil
+}
+
+// awaitRoster gives a new primary the time to enter itself in the list. With the earlier list in its snapshot, a
+// standby would refuse a promotion because of sites that are gone.
+func (s *Site) awaitRoster(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, exportCatchUpTimeout)
+	defer cancel()
+	_ = s.groups.Await(ctx, groups.System, func() bool { // a cluster that does not serve is exported as it is
+		v := s.roster.Read()
+		return len(v.Sites) == 0 || (v.Primary == s.o.Node.ClusterID() && v.Generation == s.groups.Link(groups.System).Generation)
+	})
 }

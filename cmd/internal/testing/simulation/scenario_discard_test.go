@@ -90,7 +90,13 @@ func TestAStandbyThatKeepsAnOldCopySaysSoAndCatchesUp(t *testing.T) {
 	runCases(t, movesBehindStandby, func(w *World, moves []string) {
 		p, widen := moveBehindStandby(w, moves)
 		n := p.standby.contact()
-		n.awaitText("/api/link", "keeping the old copy of the moved vhost")
+		// Two groups that share the narrow path get their ballast at nearly the same time, so the wait can be brief.
+		says := func() error { return n.shows("/api/link", true, "keeping the old copy of the moved vhost") }
+		err := says()
+		for end := time.Now().Add(Timeout); err != nil && time.Now().Before(end); err = says() {
+			time.Sleep(pollInterval / 10)
+		}
+		w.Must("the standby says why it waits", err)
 		widen()
 		p.awaitCaughtUp()
 		p.primary.contact().PowerOff()
