@@ -57,7 +57,7 @@ type leaseRow struct {
 }
 
 func (t *transcriptRow) codeLease(c *rowCoder) {
-	if !c.tail(t.leaseRow != leaseRow{} || len(t.Dormant) > 0) {
+	if !c.tail(t.leaseRow != leaseRow{} || len(t.Dormant) > 0 || t.Reached != "") {
 		return
 	}
 	c.booleans(&t.Leased, &t.Kept, &t.Released, &t.Promoted, &t.Clean, &t.Again, &t.Closed, &t.Diverged, &t.Redoing, &t.LostTopology)

@@ -47,6 +47,7 @@ var tails = []string{".Granted", ".Given", ".Crashed", ".Waited", ".Annotations.
 	".Excused", ".ExcusedLag", ".WaitBegan", ".Renewed", ".Extension", ".WaitEnded",
 	".ClusterMode", ".ModeAsOf",
 	".Unchecked", ".StallEnded", ".Alarmed", ".BurstEnds", ".HoldEnds", ".Slack.Messages", ".Slack.Bytes", ".Slack.Ends", ".Slack.LastLate",
+	".Continued",
 }
 
 // headerTimeout names the header's optional field Timeout, as opposed to a consumer's mandatory

@@ -96,11 +96,13 @@ func (m *Machine) jump(kind string) {
 			p.Pulled += gapWide
 			m.touch(p)
 		}
-		if m.keepsOffsets(v, kind) {
-			continue
-		}
+		keeps := m.keepsOffsets(v, kind)
 		for q := range v.queues.all() {
-			if q.stream != nil {
+			switch {
+			case q.stream == nil:
+			case keeps:
+				m.continueStream(q.stream)
+			default:
 				m.jumpStream(q.stream)
 			}
 		}

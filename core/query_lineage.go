@@ -1,6 +1,7 @@
 package core
 
 import (
+	"encoding/binary"
 	"strconv"
 	"strings"
 
@@ -20,6 +21,7 @@ type Lineage struct {
 	next              uint64
 	nextPulled        uint64 // the next number for a pulled message; 0 unless the vhost is fragmented
 	present, previous entry.Generation
+	continued         string // streamRow.Continued
 }
 
 // Lineage returns the Lineage of a stream (Kept.Stream), or of the vhost's queues if stream is 0.
@@ -30,7 +32,7 @@ func (m *Machine) Lineage(vhost string, stream uint64) (Lineage, bool) {
 	if v == nil {
 		return Lineage{}, false
 	}
-	l := Lineage{v.ID + "/" + strconv.FormatUint(stream, 36), v.Messages + 1, 0, m.link.Generation, m.link.SourceGeneration}
+	l := Lineage{v.ID + "/" + strconv.FormatUint(stream, 36), v.Messages + 1, 0, m.link.Generation, m.link.SourceGeneration, ""}
 	if v.pulls != nil {
 		l.nextPulled = v.pulls.Pulled + 1
 	}
@@ -42,6 +44,7 @@ func (m *Machine) Lineage(vhost string, stream uint64) (Lineage, bool) {
 		return Lineage{}, false
 	}
 	l.next = q.stream.Next
+	l.continued = q.stream.Continued
 	return l, true
 }
 
@@ -53,7 +56,7 @@ func (l Lineage) Origin(number uint64) string {
 	if l.nextPulled != 0 && number < ready.High {
 		next = l.nextPulled
 	}
-	switch age := (next - min(number, next)) / gapWide; age {
+	switch age := (next-min(number, next))/gapWide + l.continuedAfter(number); age {
 	case l.present.Number: // the message predates all promotions
 	case 0:
 		history = l.present.Cluster
@@ -63,6 +66,27 @@ func (l Lineage) Origin(number uint64) string {
 		history = unknownHistory + l.present.Cluster
 	}
 	return l.name + " " + history + " " + strconv.FormatUint(number, 10)
+}
+
+// continuedBytes is the longest streamRow.Continued. The messages from before its promotions have an unknown history.
+const continuedBytes = 16 * 8
+
+// continueStream records a promotion that keeps a stream's offsets. Its messages would otherwise get new names, and a
+// shovel would deliver some of them twice.
+func (m *Machine) continueStream(s *streamState) {
+	all := binary.BigEndian.AppendUint64([]byte(s.Continued), s.Next)
+	s.Continued = string(all[max(len(all)-continuedBytes, 0):])
+	m.touch(s)
+}
+
+// continuedAfter counts the promotions without a jump that a stream's message has outlived.
+func (l Lineage) continuedAfter(offset uint64) (count uint64) {
+	for rest := l.continued; len(rest) >= 8; rest = rest[8:] {
+		if offset < binary.BigEndian.Uint64([]byte(rest[:8])) {
+			count++
+		}
+	}
+	return count
 }
 
 // CompareOrigins reports whether two message names from Lineage.Origin belong to the same stream,

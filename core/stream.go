@@ -69,6 +69,9 @@ type streamRow struct {
 	Next         uint64 // offset of the message that comes next
 	Block        uint64 // offset of the first message of the last entry that appended any
 	segment             // the open segment
+
+	// Continued has Next at each recent promotion that made no jump, 8 bytes each. Lineage counts these as jumps.
+	Continued string
 }
 
 type streamState struct {
@@ -94,6 +97,9 @@ func (s *streamRow) code(c *rowCoder) {
 	c.u64(&s.Next)
 	c.u64(&s.Block)
 	s.segment.code(c)
+	if c.tail(s.Continued != "") {
+		c.str(&s.Continued)
+	}
 }
 
 // openStream creates the stream state of a queue.

@@ -1,6 +1,9 @@
 package core
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
 
 func TestAReadersLagCountsOnlyExistingMessages(t *testing.T) {
 	s := &streamState{streamRow: streamRow{Next: 100, segment: segment{First: 80}}, closed: []*closedSegment{
@@ -10,6 +13,31 @@ func TestAReadersLagCountsOnlyExistingMessages(t *testing.T) {
 	for offset, want := range map[uint64]uint64{0: 80, 10: 80, 60: 30, 75: 20, 90: 10, 100: 0, 200: 0} {
 		if got := s.from(offset); got != want {
 			t.Errorf("from %d on there are %d, want %d", offset, got, want)
+		}
+	}
+}
+
+func TestAStreamsMessagesHaveOneHistoryWithAndWithoutAJump(t *testing.T) {
+	m := populated(t)
+	jumping, continuing := new(streamState), new(streamState)
+	var offsets [][2]uint64
+	for number, cluster := range []string{"b", "c", "d"} {
+		offsets = append(offsets, [2]uint64{jumping.Next, continuing.Next})
+		jumping.Next += 1 + gapWide
+		continuing.Next++
+		m.continueStream(continuing)
+		a := Lineage{next: jumping.Next}
+		a.present.Number = uint64(number + 1)
+		a.present.Cluster = cluster
+		a.previous.Cluster = "before-" + cluster
+		b := a
+		b.next = continuing.Next
+		b.continued = continuing.Continued
+		for _, pair := range append(offsets, [2]uint64{a.next, b.next}) {
+			want, got := a.Origin(pair[0]), b.Origin(pair[1])
+			if strings.Split(want, " ")[1] != strings.Split(got, " ")[1] {
+				t.Errorf("%q, but after jumps %q", got, want)
+			}
 		}
 	}
 }
