@@ -28,3 +28,8 @@ func (x *Caller) Call(ctx context.Context, address, path string, request, respon
 
 // Close closes the idle connections.
 func (x *Caller) Close() { x.c.http.CloseIdleConnections() }
+
+// Call is Caller.Call with this standby's credentials.
+func (l *Link) Call(ctx context.Context, address, path string, request, response any) error {
+	return l.shared.client.call(ctx, address, path, request, response)
+}

@@ -54,7 +54,10 @@ func (r *Replica) fetchDamaged(contents []message.Part) ([][]byte, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*peer.DefaultTimeout)
 	defer cancel()
 	list, err := r.fetchContents(ctx, contents)
-	if err != nil {
+	if site := r.set.OtherSite(); err != nil && site != nil {
+		list = site.Contents(context.Background(), r.ID, contents)
+	}
+	if len(list) == 0 {
 		return nil, damage.ErrNoCopy
 	}
 	return list, nil

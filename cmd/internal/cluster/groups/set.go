@@ -35,8 +35,9 @@ type Set struct {
 	changes  task.Changes
 	receiver struct{ Receiver } // the stores refer to this field, which Connect fills
 
-	served   sync.Map                  // the functions of Query.Serve, by name
-	joinedAt atomic.Pointer[time.Time] // when this node last registered in the system group
+	served    sync.Map // the functions of Query.Serve, by name
+	otherSite atomic.Pointer[OtherSite]
+	joinedAt  atomic.Pointer[time.Time] // when this node last registered in the system group
 
 	handlers sync.Map      // Handler by kind
 	fetching chan struct{} // a semaphore that limits concurrent calls of TryFetch

@@ -225,15 +225,17 @@ func (f *Fetcher) fetch(ctx context.Context) bool {
 		if len(answer) == 0 {
 			continue
 		}
-		if err := f.fill(ctx, files, l.Stream, answer); err != nil {
+		if err := f.fill(ctx, group, l.Stream, answer); err != nil {
 			f.log.Warn("cannot store stream messages from another node", "node", id, "error", err)
 			silent = true
 			continue
 		}
-		if !slices.Contains(f.unsaved, group) {
-			f.unsaved = append(f.unsaved, group)
-		}
 		return true
+	}
+	if site := f.groups.OtherSite(); site != nil {
+		if answer := site.Stream(ctx, group.ID, l.Stream, l.From, l.To); len(answer) > 0 {
+			return f.fill(ctx, group, l.Stream, answer) == nil
+		}
 	}
 	if !silent {
 		f.log.Error("stream messages are lost: no node has them", "group", group.ID, "stream", l.Stream, "from", l.From, "to", l.To-1)
@@ -243,7 +245,7 @@ func (f *Fetcher) fetch(ctx context.Context) bool {
 }
 
 // fill stores fetched messages in reserved space.
-func (f *Fetcher) fill(ctx context.Context, files *stored.Set, stream uint64, part []byte) error {
+func (f *Fetcher) fill(ctx context.Context, group *groups.Replica, stream uint64, part []byte) error {
 	bytes := int64(len(part))
 	release, err := f.disk.TryReserveCopy(0, bytes)
 	if err != nil {
@@ -252,7 +254,10 @@ func (f *Fetcher) fill(ctx context.Context, files *stored.Set, stream uint64, pa
 	defer release()
 	f.allowance -= bytes
 	f.disk.AwaitBorrowed(ctx, bytes)
-	return files.Fill(stream, part)
+	if !slices.Contains(f.unsaved, group) {
+		f.unsaved = append(f.unsaved, group)
+	}
+	return group.State.Files().Fill(stream, part)
 }
 
 // nextGap returns the range of missing stream messages to fetch first.

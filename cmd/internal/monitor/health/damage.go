@@ -41,6 +41,14 @@ func damagedFiles(f *Facts) []api.Problem {
 		p.Remedy = "Consume the messages that can be read. Then restore a backup, or stop the node and run " +
 			"\"understudy recover --force-new-cluster\", which keeps everything intact and lists the lost messages."
 	}
+	switch {
+	case f.Standby:
+		p.Remedy = "Keep the primary reachable, and all nodes running. If the repair still waits, " +
+			"give the standby a new initial snapshot: " + newSnapshotRemedy
+	case len(f.Link.standbys()) > 0:
+		p.Remedy = "Keep the standby connected, which supplies damaged messages. If the repair still waits, switch over to it. " +
+			"Without the standby: " + p.Remedy
+	}
 	return []api.Problem{p}
 }
 

@@ -182,7 +182,8 @@ func (s *Site) Start(tasks *task.Runner, addRoutes func(*source.Server)) error {
 	if s.o.Founding {
 		tasks.Start(task.Once("first check of the witness", panics.Link, s.awaitWitnessCheck))
 	}
-	defer s.startPairing(tasks) // deferred, because it needs s.follow
+	defer s.startPairing(tasks) // these are deferred, because they need s.follow
+	defer s.startRepairs(tasks)
 	if len(s.cfg.LinkSources()) == 0 {
 		tasks.Start(task.Once("promotion", panics.Link, s.watchReplayedPromotion))
 		return nil

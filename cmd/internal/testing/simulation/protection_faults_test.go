@@ -56,7 +56,10 @@ var insuredFaults = []func(x *insured, standby *Site) time.Duration{
 			return 0
 		}
 		for _, n := range x.someNodes(s) {
-			n.damageBody(timedBody("early", 0))
+			n.damageBody(datadir.LogDir, timedBody("early", 0))
+		}
+		if x.random.IntN(2) == 0 { // otherwise the primary supplies the body
+			partition(x.World, Names(x.primary.Nodes), Names(s.Nodes))
 		}
 		return damageDetection
 	},
@@ -77,21 +80,23 @@ func (x *insured) someNodes(s *Site) []*Node {
 	return nodes[:min(len(nodes), 1+x.random.IntN(4))]
 }
 
-// damageBody overwrites a message's body in a node's log, after a restart that empties its caches.
-func (n *Node) damageBody(body string) {
+// damageBody overwrites some bodies in a node's directory, after a restart that empties its caches.
+func (n *Node) damageBody(dir string, bodies ...string) {
 	w := n.world
 	n.Stop()
 	n.Start()
 	time.Sleep(3 * time.Second)
-	names, err := diskfault.FilesBelow(n.disk, dataDir+"/"+datadir.LogDir)
-	w.Must("list the log", err)
+	names, err := diskfault.FilesBelow(n.disk, dataDir+"/"+dir)
+	w.Must("list "+dir, err)
 	for _, name := range names {
 		f, err := n.disk.OpenReadWrite(name, "")
 		w.Must("open "+name, err)
 		data, err := io.ReadAll(f)
-		if at := bytes.Index(data, []byte(body)); at >= 0 {
-			_, err = f.WriteAt(make([]byte, len(body)), int64(at))
-			w.Eventf("%s of %s is damaged", name, n.Name)
+		for _, body := range bodies {
+			if at := bytes.Index(data, []byte(body)); at >= 0 && err == nil {
+				_, err = f.WriteAt(make([]byte, len(body)), int64(at))
+				w.Eventf("%s of %s is damaged", name, n.Name)
+			}
 		}
 		w.Must("damage "+name, errors.Join(err, f.Close()))
 	}
