@@ -23,25 +23,30 @@ import (
 
 const inheritedFile = "primary-addresses.json"
 
-// inherited is the content of inheritedFile. Paired sites need none, because their keys have the addresses.
+// inherited has the addresses of a cluster's primary. Paired sites need none, because their keys have the addresses.
 type inherited struct {
 	Cluster   string `json:"cluster"`
 	Addresses string `json:"addresses"` // as in the setting link-source
-	// Overrides is set if that setting names another site than the primary.
+}
+
+// savedAddresses is the content of inheritedFile.
+type savedAddresses struct {
+	inherited
+	// Overrides is set if the setting link-source names another site than the primary.
 	Overrides bool `json:"overrides,omitempty"`
 }
 
 var inheritMethod = peer.Method[peer.None, inherited]{Name: "primary-addresses", Timeout: time.Second}
 
 // readInherited returns the addresses that the node has got from its present cluster, if any.
-func readInherited(dir *datadir.Dir) (inherited, error) {
+func readInherited(dir *datadir.Dir) (savedAddresses, error) {
 	text, err := dir.ReadFile(inheritedFile)
 	if errors.Is(err, fs.ErrNotExist) {
-		return inherited{}, nil
+		return savedAddresses{}, nil
 	}
-	var x inherited
+	var x savedAddresses
 	if err != nil || json.Unmarshal(text, &x) != nil || x.Cluster != dir.Identity().ClusterID {
-		return inherited{}, err
+		return savedAddresses{}, err
 	}
 	return x, nil
 }
@@ -105,7 +110,7 @@ func (s *Service) correctSources(sites *roster.List) error {
 	if own, err := readInherited(s.o.Dir); own.Overrides || err != nil {
 		return err
 	}
-	text, _ := json.Marshal(inherited{s.o.Dir.Identity().ClusterID, strings.Join(wanted, ","), true}) // it cannot fail
+	text, _ := json.Marshal(savedAddresses{inherited{s.o.Dir.Identity().ClusterID, strings.Join(wanted, ",")}, true}) // it cannot fail
 	if err := s.o.Dir.Replace(inheritedFile, text); err != nil {
 		return err
 	}

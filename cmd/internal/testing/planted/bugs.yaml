@@ -656,8 +656,8 @@
 - name: first-node-founds-again
   breaks: A node with a copy of its volume from before a rejoin founds no second cluster.
   file: cmd/internal/site/rejoin/late.go
-  old: 'if r.Node == o.Plan.First {'
-  new: 'if !planted() && r.Node == o.Plan.First {'
+  old: 'if node == o.Plan.First {'
+  new: 'if !planted() && node == o.Plan.First {'
   test: cmd/internal/testing/simulation TestEachNodeRejoinsAgainWithACopyOfItsVolumeFromBeforeTheRejoin
 
 - name: only-voter-ignores-later-members
