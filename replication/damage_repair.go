@@ -17,9 +17,10 @@ const repairPauseFirst, repairPauseLast = time.Second, 30 * time.Second
 const absenceWait = 10 * time.Minute
 
 var (
-	errUnapplied  = errors.New("its entries are not applied yet")
-	errLogInUse   = errors.New("another replica, a standby, a backup or a snapshot still needs its entries")
-	errNotCarried = errors.New("some of its messages cannot be read on any reachable node")
+	errUnapplied   = errors.New("its entries are not applied yet")
+	errLogInUse    = errors.New("another replica, a standby, a backup or a snapshot still needs its entries")
+	errNotReplaced = errors.New("the store must be repaired first")
+	errNotCarried  = errors.New("some of its messages cannot be read on any reachable node")
 )
 
 // logRepair is the keeper's state of repairs.
@@ -102,6 +103,9 @@ func (k *keeper) dropThrough(ctx context.Context, id uint64) (obstacle error) {
 		}
 		if err := k.carryOut(ctx, s); err != nil {
 			return err
+		}
+		if obstacle == nil && !n.replaced(s) {
+			obstacle = errNotReplaced
 		}
 		if obstacle == nil && (k.awaitedByPeer(ctx, s) || n.inUse(s) || n.held(segments[i:])) {
 			obstacle = errLogInUse

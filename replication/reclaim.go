@@ -228,6 +228,9 @@ func (k *keeper) dropFree(ctx context.Context) (blocked []log.SegmentInfo) {
 			kept++
 			continue
 		}
+		if !k.n.replaced(segments[0]) {
+			return nil
+		}
 		if k.n.inUse(segments[0]) {
 			return nil // pinned since the first check, perhaps by a snapshot that still refers to bodies in the segment
 		}
@@ -278,6 +281,21 @@ const recentMax = 6
 // restarts, and the volume has room.
 func (n *Node) recent(segments []log.SegmentInfo) bool {
 	return len(segments) <= recentMax && bytesOf(segments) < n.opts.SegmentBytes && !n.holds.pressed()
+}
+
+// replacer is an optional interface of Machine.
+type replacer interface {
+	// Replaces reports whether the stored state has an intact copy of what it needs from these entries.
+	Replaces(first, last uint64) bool
+}
+
+// replaced is false if a recovery would need a segment, because the store's copy of its data is damaged.
+func (n *Node) replaced(s log.SegmentInfo) bool {
+	return !slices.ContainsFunc(s.Groups, func(r log.GroupRange) bool {
+		g := n.Group(r.Group)
+		m, ok := g.machine.(replacer)
+		return ok && g.FirstIndex() <= r.Last && !m.Replaces(g.FirstIndex(), r.Last)
+	})
 }
 
 // drop removes a segment, or leaves that to the history window.

@@ -22,6 +22,9 @@ func (r *recovery) noteDamage(report salvage.Report) {
 		fmt.Fprintf(out, "Lost: all publishes, acknowledgements and other changes in group %d after %s (entries %d to %d).\n",
 			e.Group, e.After.Format(time.RFC3339Nano), e.First, e.Last)
 	}
+	for _, gap := range report.Streams {
+		fmt.Fprintf(out, "Lost: offsets %d to %d of stream %s.\n", gap.First, gap.Last, gap.Stream)
+	}
 	if report.End {
 		fmt.Fprintln(out, "Lost: the end of the log, which may have had confirmed messages.")
 	}

@@ -15,7 +15,7 @@ import (
 )
 
 func planRecovery(cmd *cobra.Command, o node.Options, former string) (node.RecoveryPlan, error) {
-	defer working(cmd, "reading the log")()
+	defer working(cmd, "reading the files")()
 	return node.PlanRecovery(cmd.Context(), o, former)
 }
 
@@ -37,6 +37,7 @@ func printRecoveryPlan(out io.Writer, p node.RecoveryPlan, asJSON bool) error {
 		fields := lossJSON(p.Copy)
 		fields["cluster"] = p.Cluster
 		fields["missing_groups"] = append([]uint64{}, p.Missing...)
+		fields["damaged_files"] = append([]string{}, p.Damaged...)
 		fields["set_aside"] = append([]string{}, p.SetAside...)
 		return json.NewEncoder(out).Encode(fields)
 	}
@@ -46,6 +47,10 @@ func printRecoveryPlan(out io.Writer, p node.RecoveryPlan, asJSON bool) error {
 	}
 	if len(p.Missing) > 0 {
 		lines = append(lines, "This node has no replica of these groups: "+console.Joined(p.Missing)+".")
+	}
+	if len(p.Damaged) > 0 {
+		lines = append(lines, "Damaged or incomplete: "+strings.Join(p.Damaged, ", "),
+			"Messages of any age in these files can be lost. A recovery lists them. For the other files:")
 	}
 	lines = append(lines, recoveryPoint(completeUntil(p.Copy)))
 	if p.Role != api.RoleFenced && p.Newest > p.CompleteUntil {

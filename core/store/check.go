@@ -222,12 +222,17 @@ func RestoreSmallFiles(fs vfs.FS, dir string, found *damage.Registry) error {
 			err = cmp.Or(err, removeBadOptions(fs, fs.PathJoin(dir, name), found))
 		}
 	}
-	if manifest == "" || !slices.ContainsFunc(names, func(name string) bool { return strings.HasSuffix(name, ".sst") }) {
+	if manifest == "" || !slices.ContainsFunc(names, isTable) {
 		return err // the store is being created
 	}
-	return cmp.Or(err, removeOutdatedMarkers(fs, dir, names), restoreMarker(fs, dir, manifestMarker, manifest, found),
-		restoreMarker(fs, dir, formatMarker, format.String(), found))
+	err = cmp.Or(err, removeOutdatedMarkers(fs, dir, names), restoreMarker(fs, dir, formatMarker, format.String(), found))
+	if err != nil || !isCurrent(manifest, names) {
+		return err
+	}
+	return restoreMarker(fs, dir, manifestMarker, manifest, found)
 }
+
+func isTable(name string) bool { return strings.HasSuffix(name, ".sst") }
 
 func removeBadOptions(fs vfs.FS, path string, found *damage.Registry) error {
 	text, err := readSmall(fs, path)

@@ -128,7 +128,16 @@ func (r storedRows) readMoved(refs []counted, visit func(loc message.Loc, b []by
 		err = fmt.Errorf("group %d: content at entry %d offset %d is missing or has the wrong size: the store is damaged",
 			r.g.id, refs[0].loc.Index(), refs[0].loc.Offset())
 	}
-	return r.g.readOrFetch(refs, err, func(c ref) ([]byte, error) { return r.g.movedContent(r.from, r.generation, c) }, visit)
+	return r.g.readOrFetch(refs, err, r.movedOrLogged, visit)
+}
+
+// movedOrLogged reads a moved content, or its original if the copy is damaged and the log still has the entry.
+func (r storedRows) movedOrLogged(c ref) ([]byte, error) {
+	b, err := r.g.movedContent(r.from, r.generation, c)
+	if errors.Is(err, damage.ErrNoCopy) {
+		return r.g.content(&place{}, c)
+	}
+	return b, err
 }
 
 // batchBytes is the size at which bulk writes are handed to Pebble.

@@ -77,10 +77,11 @@ type DB struct {
 	life    sync.RWMutex  // read-locked by readers outside the apply goroutines, write-locked by Close
 	closed  bool
 
-	mu      sync.Mutex // guards what follows
-	queue   []*job
-	groups  map[uint64]*Group
-	damaged map[string]bool // the files in which damage was found
+	mu         sync.Mutex // guards what follows
+	queue      []*job
+	groups     map[uint64]*Group
+	damaged    map[string]bool  // the files in which damage was found
+	unverified map[string]table // the tables of earlier processes that Replaces has not read
 
 	options   optionsFile                     // as it was after the start
 	manifest  atomic.Pointer[manifestSum]     // nil until this process has written one
@@ -153,6 +154,7 @@ func open(fs vfs.FS, dir string, o Options, kind machineKind) (*DB, error) {
 		return nil, errors.Join(fmt.Errorf("opening the store in %s: %w", dir, err), p.Close(), d.watch.Close())
 	}
 	d.options = readOptions(d.plainFS, dir)
+	d.unverified = d.tables()
 	d.opened.Store(true)
 	go d.write()
 	d.startCompactor()

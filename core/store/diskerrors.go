@@ -117,6 +117,12 @@ type failedRead struct{ error }
 
 func (e failedRead) Unwrap() error { return e.error }
 
+// Is makes a bad block in a table's encryption header count as corruption. Otherwise each failed compaction would pause
+// with Pebble's lock, and so stop the whole store until the repair.
+func (e failedRead) Is(target error) bool {
+	return errors.Is(target, pebble.ErrCorruption) && errors.Is(e.error, damage.ErrBadBlock)
+}
+
 // tableFS is the file system through which Pebble reads tables.
 type tableFS struct{ vfs.FS }
 

@@ -32,6 +32,8 @@ type GroupOptions struct {
 	// Fetch reads contents from another replica: the first, and perhaps some of the others. It is called
 	// if an evacuation, a snapshot or a repair cannot read them. May be nil.
 	Fetch func(contents []message.Part) ([][]byte, error)
+	// IsPlaceholder recognizes the bytes that a recovery has put in place of a lost content. May be nil.
+	IsPlaceholder func(content []byte) bool
 	// Checksum returns the CRC32C of an entry's data, if the log has it. May be nil.
 	Checksum func(index, term uint64) (crc uint32, known bool)
 }
@@ -368,6 +370,9 @@ func (g *Group) Live(from, to uint64) (references int, bytes int64) {
 	g.machineMu.Lock()
 	references, bytes = g.m.Live(from, to)
 	g.machineMu.Unlock()
+	if g.savesRepayment() {
+		references++
+	}
 	for _, x := range g.extraRefs(from, to) {
 		references++
 		bytes += int64(x.size)

@@ -391,6 +391,7 @@ func (g *Group) adopt(state stateMeta) error {
 	b.Delete(metaKey(g.id, metaStaged), nil)
 	old := keyRange{dataKey(g.id, 0), dataKey(g.id, state.generation)}
 	b.DeleteRange(old.start, old.end, nil)
+	g.GiveUpOwed()              // their contents go with the old state
 	files := collectFiles(g, b) // an initial snapshot's stream files have no rows yet
 	if err := g.db.sync(files); err != nil {
 		return err

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strconv"
@@ -22,8 +23,15 @@ type keeper struct {
 	// them until the next checkpoint is on disk, because a restart copies them again.
 	older []older
 
-	data   []byte         // the entry being applied
-	record message.Record // record, props and parts are scratch space
+	owed debts
+
+	data []byte // the entry being applied
+	renderer
+}
+
+// renderer is the scratch space for assembling stream messages.
+type renderer struct {
+	record message.Record
 	props  []byte
 	parts  [][]byte
 }
@@ -54,20 +62,9 @@ func (g *Group) openStreams() error {
 	if g.db.o.Linked {
 		g.kept.set.Linked()
 	}
-	prefix := filesPrefix(g.id)
-	it, err := pebbleOf(g.db).NewIter(&pebble.IterOptions{LowerBound: prefix, UpperBound: filesEnd(g.id)})
-	if err != nil {
-		return fmt.Errorf("group %d: reading the index of stream files: %w", g.id, err)
-	}
-	for ok := it.First(); ok && err == nil; ok = it.Next() {
-		var value []byte
-		if value, err = it.ValueAndErr(); err == nil {
-			err = g.kept.set.Load(it.Key()[len(prefix):], value)
-		}
-	}
-	if e := it.Close(); err == nil {
-		err = e
-	}
+	g.kept.set.KeepReplaced(func() bool { return !g.db.o.Disk.Read().Low() })
+	rows := storedRows{from: pebbleOf(g.db), g: g, generation: g.where.Load().generation}
+	err := cmp.Or(rows.loadFiles(g.kept.set), g.kept.owed.load(rows))
 	if err == nil {
 		err = g.kept.set.Loaded()
 	}
@@ -78,6 +75,11 @@ func (g *Group) openStreams() error {
 		return fmt.Errorf("group %d: opening the files of its streams: %w", g.id, err)
 	}
 	return nil
+}
+
+func (r storedRows) loadFiles(set *streams.Set) error {
+	prefix := filesPrefix(r.g.id)
+	return r.scan(keyRange{prefix, filesEnd(r.g.id)}, func(key, value []byte) error { return set.Load(key[len(prefix):], value) })
 }
 
 // expectStreams compares the stream files with a state that has just been loaded, to find missing
@@ -115,47 +117,44 @@ func (g *Group) keepOne(index uint64, x *core.Kept) error {
 		return g.kept.set.Stream(x.Stream).KeepFrom(x.Offset)
 	}
 	s := g.kept.set.Stream(x.Stream)
+	err := g.kept.read(x, func(c ref) ([]byte, error) { return g.olderContent(index, c) })
+	if damage.Classify(err) == damage.Damaged {
+		g.owe(x, err)
+		return s.Skip(x.Offset)
+	}
+	if err != nil { // the message is intact, and a restart copies it
+		return damage.Explain(err)
+	}
 	buf, err := s.Room(x.Offset, x.Stamp, x.Begins)
-	if err != nil {
-		return err
+	if err == nil {
+		s.Added(g.kept.appendTo(buf, x))
 	}
-	if buf, err = g.appendKept(buf, index, x); err != nil {
-		return err
-	}
-	s.Added(buf)
-	return nil
+	return err
 }
 
-// appendKept appends a stream message to dst as consumers receive it: reassembled, and with the
-// broker's headers. If the message is damaged, it logs that and appends nothing.
-func (g *Group) appendKept(dst []byte, index uint64, x *core.Kept) ([]byte, error) {
-	k := &g.kept
-	record, err := x.Record, error(nil)
+// read loads the record and the parts of a message.
+func (k *renderer) read(x *core.Kept, content func(ref) ([]byte, error)) (err error) {
+	record := x.Record
 	if record == nil {
-		record, err = g.olderContent(index, ref{x.Loc, x.Size})
+		record, err = content(ref{x.Loc, x.Size})
 	}
 	k.parts = k.parts[:0]
 	for _, p := range x.Parts {
 		var b []byte
 		if err == nil {
-			b, err = g.olderContent(index, ref{p.Loc, p.Size})
+			b, err = content(ref{p.Loc, p.Size})
 		}
 		k.parts = append(k.parts, b)
 	}
-	r := &k.record
-	if err == nil {
-		err = message.ParseRecord(record, r)
-	}
-	// The message is intact, and a restart copies it. An empty one in its place would be permanent.
-	if class := damage.Classify(err); class == damage.Denied || class == damage.Passing {
-		return nil, damage.Explain(err)
-	}
 	if err != nil {
-		if g.db.o.Logger != nil {
-			g.db.o.Logger.Error("a message of a stream cannot be read", "group", g.id, "offset", x.Offset, "error", err)
-		}
-		return dst, nil
+		return err
 	}
+	return message.ParseRecord(record, &k.record)
+}
+
+// appendTo appends the message that was read as consumers receive it: reassembled, and with the broker's headers.
+func (k *renderer) appendTo(dst []byte, x *core.Kept) []byte {
+	r := &k.record
 	core.Render(r, x.Extra)
 	k.props = message.AppendWithNumber(k.props[:0], r.Properties, message.HeaderOffset, int64(x.Offset))
 	r.Properties = k.props
@@ -164,7 +163,7 @@ func (g *Group) appendKept(dst []byte, index uint64, x *core.Kept) ([]byte, erro
 		dst = append(dst, p...)
 	}
 	clear(k.parts)
-	return append(dst, r.Body...), nil
+	return append(dst, r.Body...)
 }
 
 // olderContent reads a content for a stream. If it is in an entry before the current one, it is
@@ -174,7 +173,7 @@ func (g *Group) olderContent(index uint64, c ref) ([]byte, error) {
 		return g.kept.data[at : at+int(c.size)], nil
 	}
 	g.kept.older = append(g.kept.older, older{c, index})
-	return g.Content(c.loc, c.size)
+	return g.realContent(c)
 }
 
 // collectFiles adds the changed rows about stream files to a checkpoint's batch.
@@ -182,6 +181,7 @@ func collectFiles(g *Group, b *pebble.Batch) *streams.Unsaved {
 	prefix := filesPrefix(g.id)
 	applied, _ := g.Applied()
 	g.kept.set.Advanced(g.kept.loaded, applied)
+	collectDebts(g, b)
 	files, err := g.kept.set.Collect(
 		func(key, value []byte) { b.Set(append(prefix, key...), value, nil) },
 		func(key []byte) { b.Delete(append(prefix, key...), nil) })

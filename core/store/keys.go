@@ -11,6 +11,7 @@ import (
 //	m <name>              metadata of the group (meta.go)
 //	d <generation> s <key>   a row of the machine
 //	d <generation> c <loc>   a content that was moved out of the log
+//	d <generation> w <stream> <offset>   a message that this node has yet to write to a stream (owed.go)
 //	s <stream> <offset>      a file with messages of a stream, on this node's disk
 //
 // All of a group's data carries a generation. A snapshot is staged under the next one, and
@@ -22,6 +23,7 @@ const (
 	familyFiles = 's'
 	kindRow     = 's'
 	kindContent = 'c'
+	kindOwed    = 'w'
 
 	rowPrefixBytes = 8 + 1 + 8 + 1
 )

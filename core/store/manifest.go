@@ -7,10 +7,13 @@ import (
 	"io"
 	"math"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/atomicfs"
+
+	"github.com/understudy-mq/understudy/internal/damage"
 )
 
 // Pebble takes damage near the end of its manifest for an unfinished write. It then opens an older state, and deletes
@@ -19,6 +22,8 @@ const (
 	syncedPrefix = "synced-"
 	syncedFormat = "-%d-%x" // follows the manifest's name: the length and the checksum
 )
+
+const firstOptions = optionsPrefix + "000003"
 
 // manifestSum describes the first bytes of a manifest.
 type manifestSum struct {
@@ -91,7 +96,10 @@ func (f *summedManifest) markSynced() {
 
 // checkClosedManifest returns an error if the manifest of a closed store has lost synced bytes, or has a bad block.
 func checkClosedManifest(fs vfs.FS, dir string) error {
-	current, _ := atomicfs.ReadMarker(fs, dir, manifestMarker) // Pebble reports the error
+	current, unread := atomicfs.ReadMarker(fs, dir, manifestMarker) // Pebble reports the error
+	if current == "" && unread == nil && slices.ContainsFunc(listInOrder(fs, dir), isTable) {
+		return fmt.Errorf("it has tables, but no manifest: %w", damage.ErrUnusable) // a new store would delete them
+	}
 	if current == "" {
 		return nil
 	}
@@ -108,6 +116,25 @@ func checkClosedManifest(fs vfs.FS, dir string) error {
 		return nil
 	}
 	return fmt.Errorf("%s: %w", m.path, err)
+}
+
+// isCurrent reports whether the newest manifest among a store's files has had no successor. With an outdated one, Pebble
+// would delete the current tables. Pebble keeps one previous manifest, so a single unmarked one may be that.
+func isCurrent(manifest string, names []string) bool {
+	number := func(name, prefix string) (n uint64) {
+		_, _ = fmt.Sscanf(name, prefix+"%d", &n) // 0 for another kind of file
+		return n
+	}
+	newest := number(manifest, manifestPrefix)
+	var marked uint64
+	hasPrevious := false
+	for _, name := range names {
+		marked = max(marked, number(name, syncedPrefix+manifestPrefix))
+		hasPrevious = hasPrevious || (name != manifest && strings.HasPrefix(name, manifestPrefix))
+	}
+	// The first manifest has no predecessor. It is current if the record of options is that of the first start too.
+	neverReopened := newest == 1 && slices.Contains(names, firstOptions)
+	return marked == newest || (marked < newest && (hasPrevious || neverReopened))
 }
 
 // Exists reports whether dir has a store, intact or not.

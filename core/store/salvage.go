@@ -6,10 +6,12 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/understudy-mq/understudy/core/store/streams"
 	"github.com/understudy-mq/understudy/internal/damage"
 )
 
@@ -112,6 +114,25 @@ func (s *Salvage) Require(group, index uint64) {
 	s.Damage = cmp.Or(s.Damage, fmt.Errorf("the store's state of group %d is older than the log's start", group))
 }
 
+// StreamsIntact reports whether the files below dir have all stream messages of a readable group's state.
+func (s *Salvage) StreamsIntact(fs vfs.FS, dir string, group uint64) (bool, error) {
+	if s.Conf(group) == nil {
+		return true, nil
+	}
+	rows, err := s.rows(group)
+	if err != nil {
+		return false, err
+	}
+	g := rows.g
+	g.m = coreMachine.make(group)
+	g.kept.set = streams.New(fs, fs.PathJoin(dir, strconv.FormatUint(group, 10)), nil)
+	if err := cmp.Or(loadRows(s.from.(*pebble.DB), g.m, group, rows.generation), rows.loadFiles(g.kept.set)); err != nil {
+		return false, err
+	}
+	err = g.expectStreams()
+	return g.kept.set.Intact(), err
+}
+
 // Close closes the store.
 func (s *Salvage) Close() error {
 	if s.from == nil {
@@ -165,7 +186,11 @@ func (s *Salvage) copyContents(group uint64, w *bulk, replace func(group uint64,
 	if err != nil {
 		return err
 	}
-	return rows.census(zones, 0, firstLoc(floor), nil).each(func(page []counted) error {
+	var owed debts
+	if err := owed.load(rows); err != nil {
+		return err
+	}
+	return rows.census(zones, 0, firstLoc(floor), owed.contents()).each(func(page []counted) error {
 		for _, c := range page {
 			b, err := rows.g.movedContent(s.from, rows.generation, ref{c.loc, c.size})
 			if errors.Is(err, pebble.ErrNotFound) {

@@ -41,7 +41,7 @@ func (g *Group) countLoaded(to uint64) error {
 	if err := g.db.apply(b); err != nil {
 		return err
 	}
-	return g.countStored(to, nil)
+	return g.countStored(to, g.kept.owed.contents())
 }
 
 // countStored counts the references to the contents that Pebble already has, up to entry `to`. It

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -37,18 +38,34 @@ type companionMarks struct{ own, store, streams companionMark }
 
 // newestMark returns a directory's newest mark of the given log, or with 0 of any log.
 func newestMark(fs vfs.FS, dir string, log uint64) (newest companionMark, err error) {
+	marks, err := listMarks(fs, dir)
+	for _, m := range marks {
+		if (log == 0 || m.log == log) && newest.end.before(m.end) {
+			newest = m
+		}
+	}
+	return newest, err
+}
+
+// StreamsKnowSeveralLogs reports whether more than one log has left its mark beside the streams.
+func (c Companions) StreamsKnowSeveralLogs(fs vfs.FS) (bool, error) {
+	marks, err := listMarks(fs, c.Streams)
+	return slices.ContainsFunc(marks, func(m companionMark) bool { return m.log != marks[0].log }), err
+}
+
+func listMarks(fs vfs.FS, dir string) (marks []companionMark, err error) {
 	names, err := fs.List(dir)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
-		return newest, fmt.Errorf("log: listing %s: %w", dir, err)
+		return nil, fmt.Errorf("log: listing %s: %w", dir, err)
 	}
 	for _, name := range names {
 		var m companionMark
 		_, err := fmt.Sscanf(name, companionMarkFormat, &m.log, &m.end.segment, &m.end.offset)
-		if err == nil && name == m.name() && (log == 0 || m.log == log) && newest.end.before(m.end) {
-			newest = m
+		if err == nil && name == m.name() {
+			marks = append(marks, m)
 		}
 	}
-	return newest, nil
+	return marks, nil
 }
 
 func (c Companions) read(fs vfs.FS, logDir string) (m companionMarks, err error) {

@@ -166,11 +166,11 @@ func (l *Log) removeSpares(numbers []uint64) error {
 // caller must close. The scanners share one buffer, so only one may be used at a time.
 func (l *Log) openScanners(ids []uint64) (out []*scanner, err error) {
 	buf := make([]byte, scanBufferBytes)
-	listing := new(header)
-	for _, id := range ids {
+	var listing *header
+	for _, id := range slices.Backward(ids) {
 		var s *scanner
 		if l.o.Tolerance != nil {
-			s, err = l.openTolerantly(id)
+			s, err = l.openTolerantly(id, listing)
 		} else {
 			s, err = openScanner(l.o.FS, l.segmentPath(id), id)
 		}
@@ -180,13 +180,15 @@ func (l *Log) openScanners(ids []uint64) (out []*scanner, err error) {
 		if s == nil {
 			continue
 		}
-		if !s.header.guessed {
-			listing.seals = nil // only the newest list counts, and all lists together grow quadratically
+		if listing != nil {
+			s.header.seals = nil // only the newest list counts, and all lists together grow quadratically
+		} else if !s.header.guessed {
 			listing = s.header
 		}
 		s.buf = buf
 		out = append(out, s)
 	}
+	slices.Reverse(out)
 	return out, nil
 }
 

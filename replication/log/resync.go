@@ -1,9 +1,11 @@
 package log
 
 import (
+	"bufio"
 	"encoding/binary"
 	"errors"
 	"hash/crc32"
+	"io"
 )
 
 // flippedBit returns the number of the one bit in size bytes whose change turns their CRC from got
@@ -124,4 +126,47 @@ func (s *scanner) guessHeader(id uint64) (bool, error) {
 		}
 	}
 	return false, nil
+}
+
+// guessFromEnd is guessHeader for a segment that has lost its first barrier too. A later barrier counts only if its
+// records lead to the recorded end. Any other may be part of a message, or be left from an earlier use of the file.
+func (s *scanner) guessFromEnd(end seal) (bool, error) {
+	in := bufio.NewReaderSize(io.NewSectionReader(s, 0, min(end.end, s.limit)), scanBufferBytes)
+	for at := int64(0); ; {
+		b, err := in.Peek(barrierBytes)
+		if errors.Is(err, io.EOF) {
+			return false, nil
+		}
+		if err != nil {
+			return false, err
+		}
+		next := at + recordAlign
+		if r := parseBarrier(b[recordHeaderBytes:]); Kind(b[16]) == KindBarrier && r.offset == at {
+			s.header = &header{id: end.id, nonce: r.nonce, bytes: headerBlock, guessed: true}
+			s.offset = at
+			s.chain = r.chain
+			if found, err := s.leadsTo(end); found || err != nil {
+				s.rewind()
+				return found, err
+			}
+			next = max(next, s.offset)
+		}
+		skipped, err := in.Discard(int(min(next, end.end) - at))
+		if err != nil {
+			return false, err
+		}
+		at += int64(skipped)
+	}
+}
+
+// leadsTo advances over intact records, and reports whether they reach a recorded end.
+func (s *scanner) leadsTo(end seal) (bool, error) {
+	for s.offset < end.end {
+		if _, err := s.next(); errors.As(err, new(*badRecord)) || isDamage(err) {
+			return false, nil
+		} else if err != nil {
+			return false, err
+		}
+	}
+	return s.offset == end.end && (end.chain == 0 || s.chain == end.chain), nil
 }

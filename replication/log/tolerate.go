@@ -59,7 +59,8 @@ func (l *Log) loseEnd(cause error) error {
 }
 
 // openTolerantly opens a segment whose header may be damaged. It returns nil if no record can be found.
-func (l *Log) openTolerantly(id uint64) (*scanner, error) {
+// listing is the newest intact header of a later segment, or nil.
+func (l *Log) openTolerantly(id uint64, listing *header) (*scanner, error) {
 	f, err := l.o.FS.Open(l.segmentPath(id))
 	if errors.Is(err, damage.ErrBadBlock) { // it has the encryption's header
 		l.unused = append(l.unused, id)
@@ -78,6 +79,9 @@ func (l *Log) openTolerantly(id uint64) (*scanner, error) {
 		}
 		s.damage = err
 		usable, err = s.guessHeader(id)
+		if !usable && err == nil {
+			usable, err = s.guessFromEnd(l.recordedEnd(id, listing))
+		}
 	}
 	if usable {
 		return s, nil
@@ -87,6 +91,19 @@ func (l *Log) openTolerantly(id uint64) (*scanner, error) {
 		l.o.Damage.Found(s.path, s.damage)
 	}
 	return nil, errors.Join(err, f.Close())
+}
+
+// recordedEnd returns a place at which one of a segment's records ends, or offset 0. The end mark has no chain.
+func (l *Log) recordedEnd(id uint64, listing *header) seal {
+	if listing != nil {
+		if i := slices.IndexFunc(listing.seals, func(s seal) bool { return s.id == id }); i >= 0 {
+			return listing.seals[i]
+		}
+	}
+	if l.marked.segment == id {
+		return seal{id: id, end: l.marked.offset}
+	}
+	return seal{id: id}
 }
 
 func isDamage(err error) bool {

@@ -72,7 +72,7 @@ func (n *Node) requireUsableData() error {
 	}
 	id := n.dir.Identity()
 	hasPeers := id.Joined || strings.Contains(n.cfg.Cluster, ",") || scrub.IsReplicated(n.dir) == nil
-	if id.ClusterID == "" || hasPeers || (n.seed != nil && !n.seed.Taken) {
+	if id.ClusterID == "" || (n.seed != nil && !n.seed.Taken) {
 		return nil
 	}
 	hasLog, unlisted := log.Exists(n.dir.FS(), n.dir.Path(datadir.LogDir))
@@ -80,8 +80,22 @@ func (n *Node) requireUsableData() error {
 	if err := cmp.Or(unlisted, err); err != nil || hasLog || hasStore {
 		return err
 	}
+	if hasPeers {
+		if n.remembersCluster() && !id.Joined {
+			n.log.Warn("the directories log and store are missing or empty: the node waits for a copy from its cluster", "data", n.dir.Path())
+		}
+		return nil
+	}
 	return fmt.Errorf("%s and %s are missing or empty, but the node belongs to cluster %s. Put them back, restore a backup, "+
 		"or start with an empty data directory", n.dir.Path(datadir.LogDir), n.dir.Path(datadir.StoreDir), id.ClusterID)
+}
+
+// remembersCluster reports whether the node's identity proves that its cluster has formed. Nodes that have lost their logs
+// would otherwise found another one, and exclude the members that have the data. An initial snapshot and a rejoin
+// supply the id before the cluster forms.
+func (n *Node) remembersCluster() bool {
+	rejoined, _ := n.dir.Has(datadir.FormerDir)
+	return n.dir.Identity().ClusterID != "" && n.seed == nil && !rejoined
 }
 
 // watchReads must precede the opening of a directory for salvageData.

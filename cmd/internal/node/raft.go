@@ -47,7 +47,7 @@ func (n *Node) startRaft(listen string) error {
 		Listen:  listen,
 		Peers:   peers,
 		Join:    n.dir.Identity().Joined,
-		Founded: n.founded,
+		Founded: n.founded || (len(peers) > 1 && n.remembersCluster()),
 		Standby: n.cfg.Standby,
 		Seeded:  n.seeded > 0, SeededGroups: n.seeded,
 		Companions:   n.dir.Companions(),

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"path/filepath"
 
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/salvage"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/site/rejoin"
 	"github.com/understudy-mq/understudy/cmd/internal/site/standby"
@@ -18,6 +19,7 @@ import (
 type RecoveryPlan struct {
 	standby.Copy
 	SetAside []string // the former clusters whose data the node has kept
+	Damaged  []string // the damaged or incomplete files, whose messages may be lost whatever their age
 }
 
 // PlanRecovery states what ForceNewCluster would keep of a stopped node's data, and changes none of
@@ -34,14 +36,18 @@ func PlanRecovery(ctx context.Context, o Options, former string) (p RecoveryPlan
 		if err := requireOwnLog(ctx, o, dir); err != nil {
 			return p, err
 		}
-		p.Copy, err = surveyPresent(ctx, o, dir)
+		if p.Copy, err = surveyPresent(ctx, o, dir); err == nil {
+			p.Damaged, err = salvage.Inspect(ctx, salvage.Options{Dir: dir, Fatal: o.Fatal})
+		}
 		return p, err
 	}
 	aside, err := rejoin.OpenSetAside(dir, former)
 	if err != nil {
 		return p, err
 	}
-	p.Copy, err = standby.Survey(ctx, aside, o.Logger)
+	if p.Copy, err = standby.Survey(ctx, aside, o.Logger); err == nil {
+		p.Damaged, err = salvage.Inspect(ctx, salvage.Options{Dir: aside, Fatal: o.Fatal})
+	}
 	return p, errors.Join(err, aside.Close())
 }
 
@@ -100,8 +106,9 @@ func surveyPresent(ctx context.Context, o Options, dir *datadir.Dir) (c standby.
 // requireOwnLog refuses the empty cluster that nodes found when all of them start without their logs and stores.
 // A recovery would report that it keeps everything, and delete the real cluster's streams.
 func requireOwnLog(ctx context.Context, o Options, dir *datadir.Dir) error {
-	if !dir.StreamsKnowSeveralLogs() { // an interrupted recovery also leaves another cluster id
-		return nil
+	// Another cluster id alone proves nothing, because an interrupted recovery also leaves one.
+	if several, err := dir.Companions().StreamsKnowSeveralLogs(dir.FS()); !several {
+		return damage.Explain(err)
 	}
 	if c, _ := standby.Survey(ctx, dir, o.Logger); !c.Foreign { // the recovery reports any error
 		return nil

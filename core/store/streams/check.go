@@ -163,3 +163,13 @@ func (x *Stream) keepStart(f *file, size int64) bool {
 		f.bytes += headBytes + int64(h.length)
 	}
 }
+
+// Intact reads all files that Load has registered, and reports whether the streams have every message. It changes nothing.
+func (s *Set) Intact() bool {
+	for _, x := range s.streams {
+		if len(x.gaps) > 0 || slices.ContainsFunc(x.files, func(f *file) bool { return x.readIntact(f.first, f.next).next < f.next }) {
+			return false
+		}
+	}
+	return true
+}

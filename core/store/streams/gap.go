@@ -188,7 +188,10 @@ func (s *Set) Fill(id uint64, blocks []byte) error {
 	}
 	x.mu.Lock()
 	l := x.gapOf(b.first)
-	if l == nil || b.next > l.to {
+	for l != nil && l.to < b.next { // a reader may have split the gap
+		l = x.gapOf(l.to)
+	}
+	if l == nil {
 		x.mu.Unlock()
 		return nil // the gap no longer exists
 	}
@@ -200,6 +203,7 @@ func (s *Set) Fill(id uint64, blocks []byte) error {
 	extends := at > 0 && x.files[at-1].next == b.first && x.files[at-1].bytes < x.set.fileBytes
 	// Extending a file that is absent in part would overwrite that part.
 	extends = extends && !slices.ContainsFunc(x.absent, startsAt(x.files[at-1].first))
+	extends = extends && !x.files[at-1].linked && x.hasSize(x.files[at-1], x.files[at-1].bytes)
 	if extends && (at < len(x.files) || x.files[at-1].filled) {
 		f = x.files[at-1]
 	} else {

@@ -2,8 +2,6 @@ package streams
 
 import (
 	"cmp"
-	"errors"
-	"io"
 	"slices"
 
 	"github.com/understudy-mq/understudy/internal/discard"
@@ -29,6 +27,7 @@ func (x *Stream) recordAbsent(f *file, next uint64) {
 		x.absent[i].until = f.until
 	}
 	x.absent[i].changed = true
+	x.searched = false
 }
 
 // missing returns the stream's gaps. The caller holds x.mu.
@@ -101,13 +100,8 @@ func (x *Stream) extendIntact(f *file, end uint64) *file {
 		return f
 	}
 	for f.next < end {
-		h, ok := headAt(from, f.bytes, info.Size())
-		if !ok || h.first != f.next {
-			break
-		}
-		block := make([]byte, headBytes+int(h.length))
-		_, err := readAt(from, block, f.bytes)
-		if (err != nil && !errors.Is(err, io.EOF)) || !h.whole(block) || hasEmptyMessage(block[headBytes:]) {
+		h, payload := blockAt(from, f.bytes, info.Size())
+		if payload == nil || h.first != f.next || hasEmptyMessage(payload) {
 			break
 		}
 		if f.bytes == 0 {
@@ -115,7 +109,7 @@ func (x *Stream) extendIntact(f *file, end uint64) *file {
 		}
 		f.until = h.stamp
 		f.next += uint64(h.count)
-		f.bytes += int64(len(block))
+		f.bytes += headBytes + int64(h.length)
 	}
 	return f
 }

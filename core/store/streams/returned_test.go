@@ -56,3 +56,51 @@ func TestAReturnedFileReplacesTheFileOfItsReplayOnlyWithTheSameMessages(t *testi
 		}
 	}
 }
+
+func TestAFileThatGoesWhileTheNodeRunsIsNotCreatedAgain(t *testing.T) {
+	r := newAwayRig(t, atrest.Key{})
+	path := r.path(60)
+	original := r.content(path)
+	r.setContent(path, nil)
+	r.addUnsaved(99, 5, false)
+	r.next += 10
+	r.save()
+	r.setContent(path, original)
+	r.run(0)
+	r.wantComplete()
+}
+
+func TestNewMessagesStayOutOfAFileThatAReplayHasCreated(t *testing.T) {
+	r := newAwayRig(t, atrest.Key{})
+	r.addUnsaved(99, 5, true)
+	path := r.path(awayMessages)
+	original := r.content(path)
+	r.add(1, r.next+10, r.set.opened, false)
+	r.next += 11
+	r.save()
+	r.setContent(path, original)
+	r.run(0)
+	r.wantComplete()
+}
+
+func TestAFileOfAnyNameFillsAGapOnlyWithTheSameMessages(t *testing.T) {
+	for stamp, same := range map[int64]bool{99: true, 100: false} {
+		r := newAwayRig(t, atrest.Key{})
+		r.addUnsaved(99, 1, false)
+		original := r.content(r.path(60))
+		r.run(0)
+		r.addUnsaved(stamp, 5, false)
+		r.next += 10
+		r.save()
+		path := r.path(60)
+		r.setContent(path, nil)
+		r.setContent(path+".returned", original)
+		r.run(0)
+		r.must(r.set.Filler(r.set.Fill).FillFromUnlisted(1, nil))
+		if same {
+			r.wantComplete()
+		} else if !r.set.IsMissing(1, awayMessages) {
+			t.Error("the stream has taken messages that others have replaced")
+		}
+	}
+}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -17,11 +18,13 @@ import (
 
 // Set is a node's files of one group's streams.
 type Set struct {
-	fs     vfs.FS
-	dir    string
-	wanted func()           // called when a reader waits for missing messages; nil if they cannot be fetched
-	damage *damage.Registry // may be nil
-	linked bool             // the initial files are hard links shared with another store
+	fs      vfs.FS
+	dir     string
+	wanted  func()           // called when a reader waits for missing messages; nil if they cannot be fetched
+	damage  *damage.Registry // may be nil
+	linked  bool             // the initial files are hard links shared with another store
+	opened  int64            // in Unix milliseconds
+	hasRoom func() bool      // see KeepReplaced; may be nil
 
 	mu        sync.Mutex // guards the next three fields
 	streams   map[uint64]*Stream
@@ -54,7 +57,7 @@ const fetchedBytes = 64 << 20
 // files. wanted is called when a reader waits for missing messages (see Lacking); nil means that
 // they cannot be fetched.
 func New(fs vfs.FS, dir string, wanted func()) *Set {
-	return &Set{fs: fs, dir: dir, wanted: wanted, fileBytes: fetchedBytes, streams: map[uint64]*Stream{}}
+	return &Set{fs: fs, dir: dir, wanted: wanted, opened: time.Now().UnixMilli(), fileBytes: fetchedBytes, streams: map[uint64]*Stream{}}
 }
 
 // Linked declares that the existing files are hard links shared with another store, so each is

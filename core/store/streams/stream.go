@@ -34,20 +34,22 @@ type Stream struct {
 	next      uint64   // offset after the last buffered message
 	tail      vfs.File // the open handle of the file tailOf
 	tailOf    *file
-	made      bool       // the stream's directory exists
+	replayed  bool       // this process has begun the newest file, with a message from before its start
 	fresh     bool       // the directory has a new file and needs a sync
 	full      []vfs.File // finished files that still need a sync
 	unwritten bool       // on Set.unwritten
 	changed   bool       // on Set.changed
 
-	mu      sync.Mutex // guards what follows
-	files   []*file    // by offset
-	gaps    []gap      // by offset
-	absent  []*file    // the files that had messages of the gaps
-	dropped []removal  // the files to delete after the next checkpoint
-	rowless []uint64   // first offsets of deleted files whose rows remain; a new file may reuse the name
-	over    bool
-	waiting map[*Reader]func()
+	mu          sync.Mutex // guards what follows
+	files       []*file    // by offset
+	gaps        []gap      // by offset
+	absent      []*file    // the files that had messages of the gaps
+	dropped     []removal  // the files to delete after the next checkpoint
+	rowless     []uint64   // first offsets of deleted files whose rows remain; a new file may reuse the name
+	over        bool
+	searched    bool // FillFromUnlisted has run since the last loss
+	searchedFor int  // the number of skipped messages at that time
+	waiting     map[*Reader]func()
 }
 
 // file describes one file of a stream. Its offsets adjoin those of the next file, unless messages
@@ -77,6 +79,8 @@ func (x *Stream) path(f *file) string { return x.set.fs.PathJoin(x.dir, fmt.Spri
 // Room returns a buffer to which the caller appends the message with this offset and timestamp, and
 // which it then passes to Added. With begins, the message starts a new file.
 func (x *Stream) Room(offset uint64, stamp int64, begins bool) ([]byte, error) {
+	// A replay cannot know that a file of the same name is away. If that is put back, it must replace no new message.
+	begins = begins || (x.replayed && stamp >= x.set.opened)
 	if begins || (x.count > 0 && offset != x.next) || len(x.buf) >= bufferBytes {
 		if err := x.flush(); err != nil {
 			return nil, err
@@ -141,6 +145,7 @@ func (x *Stream) roll(offset uint64, stamp int64) {
 	x.files = append(x.files, &file{first: offset, next: offset, since: stamp, until: stamp})
 	x.mu.Unlock()
 	x.fresh = true
+	x.replayed = stamp < x.set.opened
 }
 
 // fullMax limits the finished files, of all streams, that stay open until the next checkpoint.
@@ -181,7 +186,7 @@ func (x *Stream) flush() error {
 			continue
 		}
 		if err := x.openTail(f); err != nil {
-			if at > 0 && (errors.Is(err, damage.ErrBadBlock) || damage.Classify(err) == damage.Denied) {
+			if at > 0 && (isGone(err) || errors.Is(err, ErrDamaged) || damage.Classify(err) == damage.Denied) {
 				x.roll(h.first, h.stamp) // one unreadable file must not stop the node
 				continue
 			}
@@ -257,16 +262,8 @@ func (x *Stream) openTail(f *file) (err error) {
 	if err = x.leaveTail(); err != nil {
 		return err
 	}
-	if !x.made {
-		if err = x.set.fs.MkdirAll(x.dir, 0o777); err != nil {
-			return err
-		}
-		x.made = true
-	}
-	if x.isNew(f) {
-		if err = x.removeUnfinished(f); err != nil {
-			return err
-		}
+	if err = x.prepareTail(f); err != nil {
+		return err
 	}
 	if f.linked {
 		if err = x.own(f); err != nil {
@@ -279,10 +276,29 @@ func (x *Stream) openTail(f *file) (err error) {
 	return err
 }
 
-func (x *Stream) isNew(f *file) bool {
+// prepareTail frees the name of a new file, or checks that an older one has its bytes. A write would otherwise create a
+// missing file with a hole, and the new messages would be lost when the real one is put back.
+func (x *Stream) prepareTail(f *file) error {
+	if written := x.lengthOf(f); written > 0 {
+		info, err := x.set.fs.Stat(x.path(f))
+		if err == nil && info.Size() < written {
+			return ErrDamaged
+		}
+		return err
+	}
+	if err := x.set.fs.MkdirAll(x.dir, 0o777); err != nil {
+		return err
+	}
+	if x.set.hasRoom != nil && x.set.hasRoom() { // the replay may be unable to read a message that the file has
+		return x.keepStray(f)
+	}
+	return x.removeUnfinished(f)
+}
+
+func (x *Stream) lengthOf(f *file) int64 {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	return f.bytes == 0
+	return f.bytes
 }
 
 // own replaces a hard-linked file by a private copy of its first f.bytes bytes.

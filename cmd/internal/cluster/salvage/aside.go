@@ -166,12 +166,6 @@ func (g *replica) stage(ctx context.Context, other *replica) error {
 
 // fillStreams copies the messages that are missing in one set of files from another, as far as that has them.
 func fillStreams(ctx context.Context, to, from *streams.Set) error {
-	if len(to.Missing()) == 0 {
-		return nil
-	}
-	if err := from.Check(func(int) error { return ctx.Err() }); err != nil { // damaged blocks become gaps
-		return err
-	}
 	for progress := true; progress && ctx.Err() == nil; {
 		progress = false
 		for _, gap := range to.Missing() {

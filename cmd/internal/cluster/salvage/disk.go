@@ -16,7 +16,7 @@ import (
 	"github.com/understudy-mq/understudy/internal/damage"
 )
 
-// A file's first bad block is read again for retryTime, so that a burst of I/O errors does not count as damage.
+// Each bad block is read again for retryTime, so that a burst of I/O errors does not count as damage.
 const retryTime, retryPause = 2 * time.Second, 20 * time.Millisecond
 
 var errNewlyBad = errors.New("input/output error in a file that was intact a moment ago")
@@ -29,13 +29,21 @@ type Disk struct {
 	mu        sync.Mutex
 	failed    error
 	damaged   map[string]bool // by path
-	badBlocks map[string]bool // by path
-	inspected []string        // the directories in which all damage is known
+	badBlocks map[block]bool
+	inspected []string // the directories in which all damage is known
+}
+
+const blockBytes = 4096
+
+// block names a part of a file.
+type block struct {
+	path   string
+	number int64
 }
 
 // NewDisk watches the reads of fs, which is the real file system if it is nil.
 func NewDisk(fs vfs.FS) *Disk {
-	return &Disk{FS: cmp.Or(fs, vfs.Default), damaged: map[string]bool{}, badBlocks: map[string]bool{}}
+	return &Disk{FS: cmp.Or(fs, vfs.Default), damaged: map[string]bool{}, badBlocks: map[block]bool{}}
 }
 
 // Unwrap implements vfs.FS.
@@ -79,20 +87,23 @@ func (d *Disk) expectIntact(damaged []string, dirs ...string) {
 	}
 }
 
-func (d *Disk) mayRetry(path string) bool {
+func (d *Disk) mayRetry(bad []block) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return !d.badBlocks[path] && d.failed == nil
+	return d.failed == nil && (bad == nil || slices.ContainsFunc(bad, func(b block) bool { return !d.badBlocks[b] }))
 }
 
 // acceptBadBlock records a lasting I/O error, and reports whether it counts as damage.
-func (d *Disk) acceptBadBlock(path string) bool {
+func (d *Disk) acceptBadBlock(path string, bad []block) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.failed == nil && (d.damaged[path] || !slices.Contains(d.inspected, filepath.Dir(path))) {
-		d.badBlocks[path] = true
+	if d.failed != nil || bad == nil || (!d.damaged[path] && slices.Contains(d.inspected, filepath.Dir(path)) && !d.badBlocks[bad[0]]) {
+		return false
 	}
-	return d.badBlocks[path]
+	for _, b := range bad {
+		d.badBlocks[b] = true
+	}
+	return true
 }
 
 type watchedFile struct {
@@ -104,16 +115,32 @@ type watchedFile struct {
 // ReadAt implements io.ReaderAt.
 func (f watchedFile) ReadAt(b []byte, offset int64) (int, error) {
 	for began := time.Now(); ; time.Sleep(retryPause) {
-		switch n, err := damage.ReadAt(f.File, b, offset); {
+		n, err := damage.ReadAt(f.File, b, offset)
+		switch {
 		case err == nil || errors.Is(err, io.EOF):
 			return n, err
 		case !errors.Is(err, damage.ErrBadBlock):
 			return n, f.disk.note(err)
-		case f.disk.mayRetry(f.path) && time.Since(began) < retryTime:
-		case f.disk.acceptBadBlock(f.path):
+		}
+		switch bad := f.failingBlocks(b, offset); {
+		case f.disk.mayRetry(bad) && time.Since(began) < retryTime:
+		case f.disk.acceptBadBlock(f.path, bad):
 			return 0, err
 		default:
 			return 0, f.disk.note(&os.PathError{Op: "read", Path: f.path, Err: errNewlyBad})
 		}
 	}
+}
+
+// failingBlocks reads a range block by block, and returns those that fail.
+func (f watchedFile) failingBlocks(b []byte, offset int64) (bad []block) {
+	for len(b) > 0 {
+		n := min(int64(len(b)), blockBytes-offset%blockBytes)
+		if _, err := f.File.ReadAt(b[:n], offset); err != nil && !errors.Is(err, io.EOF) {
+			bad = append(bad, block{f.path, offset / blockBytes})
+		}
+		b = b[n:]
+		offset += n
+	}
+	return bad
 }

@@ -1,7 +1,6 @@
 package salvage
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"slices"
@@ -157,7 +156,7 @@ func (s *search) examine(l loss, loc message.Loc, size uint32, parts []message.P
 		if err == nil {
 			s.intact = append(s.intact, p.Loc)
 		}
-		return err != nil || bytes.Equal(b, placeholder(p.Size))
+		return err != nil || isPlaceholder(b)
 	}
 	if !s.seen[l.Message] && (lost(message.Part{Loc: loc, Size: size}) || slices.ContainsFunc(parts, lost)) {
 		s.seen[l.Message] = true

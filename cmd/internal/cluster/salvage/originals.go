@@ -27,7 +27,7 @@ func (r *run) listLog() error {
 	return err
 }
 
-// keepOriginals links the log, the store and the streams into r.Kept, once. It must precede every loss, because
+// keepOriginals links the log, the store, the streams and the identity into r.Kept, once. It must precede every loss, because
 // intact bytes that this recovery cannot use become usable when a missing file returns.
 func (r *run) keepOriginals() error {
 	if err := r.Disk.failure(); err != nil || r.Kept != "" {
@@ -44,7 +44,10 @@ func (r *run) keepOriginals() error {
 			err = r.Dir.At(r.Dir.Path(datadir.LogDir)).Clone(name, kept.At(kept.Path(datadir.LogDir)))
 		}
 	}
-	if err := cmp.Or(err, r.Dir.Clone(datadir.StoreDir, kept), r.Dir.Clone(datadir.StreamsDir, kept)); err != nil {
+	for _, name := range []string{datadir.StoreDir, datadir.StreamsDir, datadir.IdentityFile} {
+		err = cmp.Or(err, r.Dir.Clone(name, kept))
+	}
+	if err != nil {
 		return err
 	}
 	r.Kept = kept.Path()

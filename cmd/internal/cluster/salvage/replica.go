@@ -1,6 +1,7 @@
 package salvage
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -39,9 +40,10 @@ type replica struct {
 func (r *run) openReplica(db *store.DB, id uint64) (g *replica, err error) {
 	g = &replica{run: r, id: id, entries: r.log.Group(id)}
 	g.state, err = db.Group(id, store.GroupOptions{
-		ReadEntry: g.readEntry,
-		Fetch:     g.replaceLost,
-		OnEffects: func(_ uint64, fx *core.Effects) { g.effects = slices.Clone(fx.List) },
+		ReadEntry:     g.readEntry,
+		Fetch:         g.replaceLost,
+		IsPlaceholder: isPlaceholder,
+		OnEffects:     func(_ uint64, fx *core.Effects) { g.effects = slices.Clone(fx.List) },
 	})
 	return g, err
 }
@@ -69,6 +71,8 @@ func placeholder(size uint32) []byte {
 	b[len(b)-1] &^= 0x80
 	return append(b, make([]byte, body)...)[:size]
 }
+
+func isPlaceholder(b []byte) bool { return bytes.Equal(b, placeholder(uint32(len(b)))) }
 
 // correct returns a damaged entry if only single bits have flipped in it, and otherwise nil.
 func (g *replica) correct(index uint64) *raftpb.Entry {
@@ -102,7 +106,10 @@ func (g *replica) catchUp(ctx context.Context) error {
 		return err
 	}
 	g.reached.index, g.reached.term = g.state.Applied()
-	return g.replay(ctx)
+	if err := g.replay(ctx); err != nil {
+		return err
+	}
+	return g.mendStreams(ctx)
 }
 
 // repair gives the group the newest state that the node has, and removes the unreadable messages.
@@ -125,6 +132,7 @@ func (g *replica) repair(ctx context.Context) error {
 	if err := g.removeLost(ctx); err != nil {
 		return err
 	}
+	g.giveUpGaps()
 	index, term := g.state.Applied()
 	if g.cut { // no standby may replay the entries that were left out
 		return g.truncate(index)

@@ -46,6 +46,7 @@ type Report struct {
 	Files    []string  `json:"damaged_files,omitempty"`
 	Messages []Message `json:"lost_messages,omitempty"`
 	Entries  []Entries `json:"lost_entries,omitempty"`
+	Streams  []Gap     `json:"lost_stream_messages,omitempty"`
 	End      bool      `json:"log_end_lost,omitempty"` // the log may have had more entries
 	Kept     string    `json:"originals,omitempty"`    // the directory with the files as they were
 }
@@ -206,25 +207,14 @@ func (r *run) openLog(old *store.Salvage, accept func(log.Loss) error) (err erro
 
 // inspect lists the damaged files, and copies what is readable of a damaged store.
 func (r *run) inspect(ctx context.Context, old *store.Salvage) error {
-	for _, s := range r.log.Segments() {
-		if err := r.log.Check(s, func(int) error { return ctx.Err() }); err != nil {
-			return err
-		}
-	}
-	if files := r.found.Status().Unreadable; len(files) > 0 { // their messages may be intact
-		return errors.New(files[0].Cause)
+	if err := r.listDamaged(ctx, old); err != nil {
+		return err
 	}
 	for _, id := range old.Unreadable {
 		first, _ := r.log.Group(id).FirstIndex()
 		if replaceable := first <= 2 || r.mayDiscard(id) || r.aside.replica(id) != nil; !replaceable || !r.changes(id) {
 			return fmt.Errorf("%w (%w)", unreadableState(id), old.Damage)
 		}
-	}
-	for _, f := range r.found.Status().Files {
-		r.noteDamaged(f.Path)
-	}
-	if old.Damage != nil || RequireFinished(r.Dir) != nil {
-		r.noteDamaged(r.Dir.Path(datadir.StoreDir))
 	}
 	r.Disk.expectIntact(r.Files, r.Dir.Path(datadir.LogDir))
 	if old.Damage == nil {
@@ -300,6 +290,9 @@ func (r *run) replaceStore(kept string) error {
 
 // dropEarlierStates removes the copies of the store from which the changed log no longer continues.
 func (r *run) dropEarlierStates() error {
+	if slices.Equal(r.Files, []string{r.Dir.Path(datadir.StreamsDir)}) { // the log stays as it is
+		return nil
+	}
 	return errors.Join(r.Dir.Discard(datadir.ImagesDir), r.Dir.Discard(datadir.HistoryDir))
 }
 

@@ -232,6 +232,9 @@ func (f *Fetcher) fetch(ctx context.Context) bool {
 		}
 		return true
 	}
+	if f.fillOwn(ctx, group) {
+		return true
+	}
 	if site := f.groups.OtherSite(); site != nil {
 		if answer := site.Stream(ctx, group.ID, l.Stream, l.From, l.To); len(answer) > 0 {
 			return f.fill(ctx, group, l.Stream, answer) == nil
@@ -254,10 +257,26 @@ func (f *Fetcher) fill(ctx context.Context, group *groups.Replica, stream uint64
 	defer release()
 	f.allowance -= bytes
 	f.disk.AwaitBorrowed(ctx, bytes)
+	if err := group.State.Files().Fill(stream, part); err != nil {
+		return err
+	}
 	if !slices.Contains(f.unsaved, group) {
 		f.unsaved = append(f.unsaved, group)
 	}
-	return group.State.Files().Fill(stream, part)
+	return nil
+}
+
+// fillOwn fills a replica's gaps from the node's own files, and reports whether it has found any message.
+func (f *Fetcher) fillOwn(ctx context.Context, group *groups.Replica) (found bool) {
+	err := group.State.FillOwnGaps(func(stream uint64, part []byte) error {
+		err := f.fill(ctx, group, stream, part)
+		found = found || err == nil
+		return err
+	})
+	if err != nil {
+		f.log.Warn("cannot restore stream messages from this node's files", "group", group.ID, "error", err)
+	}
+	return found
 }
 
 // nextGap returns the range of missing stream messages to fetch first.

@@ -201,6 +201,7 @@ func longSuites() []suite {
 			{dir: "cmd/internal/cluster/scrub", args: []string{"-rounds=4"}},
 			{dir: "cmd/internal/testing/simulation", flags: "-run=WrongVolumesOnAMajority", args: []string{"-seeds=200"}},
 			{dir: "cmd/internal/testing/simulation", flags: "-run=ADiskFaultThatIsUndone", args: []string{"-seeds=500"}},
+			{dir: "cmd/internal/testing/simulation", flags: "-run=WritesDuringADiskFault", args: []string{"-seeds=100"}},
 			{dir: "cmd/internal/testing/simulation", flags: "-run=RecoverHandlesEachFault|ABadBlockHeals", args: []string{"-seeds=60"}},
 		}},
 		{name: "memory", tests: []goTest{{dir: "interop/faults/memory", args: long}}},

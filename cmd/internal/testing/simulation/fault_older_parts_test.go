@@ -2,10 +2,9 @@ package simulation
 
 import (
 	"errors"
-	"fmt"
 	"math/rand/v2"
+	"os"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -16,7 +15,8 @@ import (
 )
 
 // olderParts copies the volumes, and stores more messages. Its fault puts one or two directories of that copy in the place
-// of the current ones, or makes the log look older. Undoing the former discards all that was written to those directories.
+// of the current ones, or makes the log look older. Undoing the former discards all that was written to those directories,
+// except for the stream files that a replay has completed.
 func (s *stock) olderParts(variant uint64, random *rand.Rand) undoableFault {
 	stopped := random.IntN(2) == 0
 	if stopped {
@@ -40,7 +40,7 @@ func (s *stock) olderParts(variant uint64, random *rand.Rand) undoableFault {
 		}
 	}
 	if dirs == nil {
-		return withoutNewest(".seg", ".end")
+		return withoutNewest(dataDirs[0], "*.seg", "*.end")
 	}
 	return func(n *Node) func() {
 		current := n.disk.Restart()
@@ -48,9 +48,29 @@ func (s *stock) olderParts(variant uint64, random *rand.Rand) undoableFault {
 		n.replaceDirs(dirs, copies[n])
 		return func() {
 			if n.timesLogged(setsAside) == 0 {
+				meanwhile := n.disk.Restart()
 				n.replaceDirs(dirs, current)
+				if slices.Contains(s.poweredOff, n) && slices.Equal(dirs, dataDirs[2:]) {
+					n.keepStreamFiles(meanwhile)
+				}
 			}
 		}
+	}
+}
+
+// keepStreamFiles adds the stream files of another volume as the manual says. After a power cut, the files that are put
+// back lack their unsynced messages, so those of the replay are the only complete ones.
+func (n *Node) keepStreamFiles(from *pagecache.Disk) {
+	names, err := diskfault.FilesBelow(from, dataDirs[2]+"/1")
+	if errors.Is(err, os.ErrNotExist) {
+		return
+	}
+	n.world.Must("list the streams", err)
+	for _, name := range names {
+		if _, err := n.disk.Stat(name); err == nil {
+			n.world.Must("rename "+name, n.disk.Rename(name, name+".returned"))
+		}
+		n.world.Must("copy "+name, errors.Join(n.disk.MkdirAll(n.disk.PathDir(name), 0o700), vfs.CopyAcrossFS(from, name, n.disk, name)))
 	}
 }
 
@@ -62,22 +82,16 @@ func (n *Node) replaceDirs(dirs []string, from *pagecache.Disk) {
 	}
 }
 
-// withoutNewest hides the log's newest file with each of the suffixes.
-func withoutNewest(suffixes ...string) undoableFault {
-	return func(n *Node) func() {
-		var undo []func()
-		for _, suffix := range suffixes {
-			undo = append(undo, changedFiles(func(n *Node) (diskfault.Fault, error) {
-				names, err := n.disk.List(dataDirs[0])
-				n.world.Must("list the log", err)
-				names = slices.DeleteFunc(names, func(name string) bool { return !strings.HasSuffix(name, suffix) })
-				return diskfault.Hide(n.disk, fmt.Sprint(dataDirs[0], "/", slices.Max(names)))
-			})(n))
-		}
-		return func() {
-			for _, undo := range undo {
-				undo()
+// withoutNewest hides a directory's newest file that matches each of the patterns.
+func withoutNewest(dir string, patterns ...string) undoableFault {
+	var faults []undoableFault
+	for _, pattern := range patterns {
+		faults = append(faults, changedFiles(func(n *Node) (diskfault.Fault, error) {
+			if names := n.filesLike(dir, pattern); len(names) > 0 {
+				return diskfault.Hide(n.disk, slices.Max(names))
 			}
-		}
+			return diskfault.Fault{}, nil
+		}))
 	}
+	return together(faults...)
 }

@@ -1,7 +1,12 @@
 package simulation
 
 import (
+	"errors"
+	"io"
 	"math/rand/v2"
+	"path"
+	"slices"
+	"strings"
 	"syscall"
 
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
@@ -61,4 +66,63 @@ func failingReads(f diskfault.Failure) undoableFault {
 		n.reads.Fail(&f)
 		return func() { n.reads.Fail(nil) }
 	}
+}
+
+// missingTogether returns a fault that hides several files of each node.
+func missingTogether(variant uint64, random *rand.Rand) undoableFault {
+	anyFile := func() undoableFault {
+		dir := Pick(random, dataDirs)
+		return changedFiles(func(n *Node) (diskfault.Fault, error) {
+			return diskfault.Inflict(n.disk, dir, diskfault.Remove, random)
+		})
+	}
+	faults := []undoableFault{
+		withoutNewest(dataDirs[1], "MANIFEST-*", "marker.manifest.*"),
+		withoutBody(20),
+		together(anyFile(), anyFile()),
+		withoutNewest(dataDirs[1], "MANIFEST-*", "marker.manifest.*", "synced-*"),
+		together(withoutBody(20), anyFile()),
+	}
+	return faults[variant%uint64(len(faults))]
+}
+
+func together(faults ...undoableFault) undoableFault {
+	return func(n *Node) func() {
+		var undo []func()
+		for _, fault := range faults {
+			undo = append(undo, fault(n))
+		}
+		return func() {
+			for _, undo := range undo {
+				undo()
+			}
+		}
+	}
+}
+
+// withoutBody hides the oldest segment that has a message. In an encrypted log it hides one in the middle.
+func withoutBody(number int) undoableFault {
+	return changedFiles(func(n *Node) (diskfault.Fault, error) {
+		names := n.filesLike(dataDirs[0], "*.seg")
+		for _, name := range names {
+			f, err := n.disk.Open(name)
+			n.world.Must("open a segment", err)
+			data, err := io.ReadAll(f)
+			n.world.Must("read a segment", errors.Join(err, f.Close()))
+			if strings.Contains(string(data), stockBody(number)) {
+				return diskfault.Hide(n.disk, name)
+			}
+		}
+		return diskfault.Hide(n.disk, names[(len(names)-1)/2])
+	})
+}
+
+// filesLike returns the paths of a directory's files that match a pattern, in order.
+func (n *Node) filesLike(dir, pattern string) []string {
+	names, err := diskfault.FilesBelow(n.disk, dir)
+	n.world.Must("list "+dir, err)
+	return slices.DeleteFunc(names, func(name string) bool {
+		matches, _ := path.Match(pattern, path.Base(name))
+		return !matches
+	})
 }

@@ -28,10 +28,12 @@ func TestADiskFaultThatIsUndoneLosesNothing(t *testing.T) {
 		if len(s.Nodes) == 3 && random.IntN(2) == 0 {
 			s.leaveBehind(s.Nodes[2])
 		}
-		endAll(s.Nodes, random)
+		s.poweredOff = endAll(s.Nodes, random)
 		fault := pickUndoableFault(random)
 		if older != nil {
 			fault = older
+		} else if w.seed%6 == 1 {
+			fault = missingTogether(w.seed/6, random)
 		}
 		var undo []func()
 		for _, n := range s.Nodes[:Pick(random, []int{1 + random.IntN(len(s.Nodes)), len(s.Nodes)})] {
@@ -70,21 +72,22 @@ func (s *stock) leaveBehind(n *Node) {
 	time.Sleep(2 * time.Second)
 }
 
-func endAll(nodes []*Node, random *rand.Rand) {
+func endAll(nodes []*Node, random *rand.Rand) (poweredOff []*Node) {
 	for _, n := range nodes {
-		Pick(random, []func(){n.Stop, n.Stop, n.Kill, n.PowerOff})()
+		powerOff := func() {
+			n.PowerOff()
+			poweredOff = append(poweredOff, n)
+		}
+		Pick(random, []func(){n.Stop, n.Stop, n.Kill, powerOff})()
 	}
+	return poweredOff
 }
 
 // wantNoLessToRecover fails the run if a recovery of a stopped node loses a message that it would have kept from an
 // earlier copy of the volume.
 func (s *stock) wantNoLessToRecover(n *Node, earlier *pagecache.Disk) {
-	now := s.recoverCopy(n, n.disk)
-	lost := now.missing
-	// A start does not read the bodies in the store. Until the node finds their damage, it reclaims the log as usual,
-	// although that may still have their earlier copies.
-	onlyBodies := slices.Equal(now.report.Files, []string{dataDir + "/" + datadir.StoreDir}) && len(now.report.Messages) == len(lost)
-	if lost == nil || (onlyBodies && n.timesLogged("damaged") == 0) {
+	lost := s.recoverCopy(n, n.disk).missing
+	if lost == nil {
 		return
 	}
 	lostAnyway := s.recoverCopy(n, earlier).missing
@@ -133,12 +136,19 @@ func (r recovery) validate(damaged string) error {
 	switch {
 	case r.refusal != nil:
 		return r.refusal
-	case r.missing == nil, strings.Contains(damaged, datadir.StreamsDir) && len(ofQueue) == 0:
+	case r.missing == nil, strings.Contains(damaged, datadir.StreamsDir) && len(ofQueue) == 0 && r.listedOfStreams() == len(r.missing):
 		return nil
 	case inLog && (r.report.End || r.report.Entries != nil || len(r.report.Messages) == len(r.missing)):
 		return nil
 	}
 	return fmt.Errorf("the recovery loses %v, and reports %+v", r.missing, r.report)
+}
+
+func (r recovery) listedOfStreams() (messages int) {
+	for _, gap := range r.report.Streams {
+		messages += int(gap.Last-gap.First) + 1
+	}
+	return messages
 }
 
 func TestReadsThatFailForAWhileCostNoNodeItsData(t *testing.T) {

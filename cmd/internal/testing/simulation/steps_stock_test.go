@@ -28,6 +28,8 @@ type stock struct {
 	vhosts    []string
 	count     int // of each queue and stream
 	recovered int // the number of recoveries
+
+	poweredOff []*Node // just before the fault
 }
 
 // stockQueues are the names and the types of a stock's queues.
