@@ -40,7 +40,7 @@ func (c Client) Failover(t *testing.T) {
 	})
 	if withProxies {
 		t.Run("proxies", func(t *testing.T) { c.failoverAtProxies(t, false) })
-		t.Run("standby first", c.standbyFirst)
+		t.Run("standby first", func(t *testing.T) { c.standbyFirst(t, false) })
 	}
 }
 
@@ -81,12 +81,17 @@ func (c Client) failoverAtProxies(t *testing.T, known bool, env ...string) {
 
 // standbyFirst gives the program a standby's address before the primary's, and restarts the primary. A library that
 // takes one address gets the primary's, as from a balancer with a health check.
-func (c Client) standbyFirst(t *testing.T) {
+func (c Client) standbyFirst(t *testing.T, known bool, env ...string) {
 	t.Helper()
 	pair := harness.StartPair(t, harness.PairOptions{Direct: true})
 	primary, standby := pair.Source.Node(1), pair.Standby.Node(1)
-	env := []string{"AMQP_URL=" + standby.URL(), "AMQP_URLS=" + standby.URL() + "," + primary.URL(), "AMQP_BALANCED=" + primary.URL()}
-	c.failover(t, pair.Source, newLedger(failoverCount), env, func() {
+	env = append(env, "AMQP_URL="+standby.URL(), "AMQP_URLS="+standby.URL()+","+primary.URL(), "AMQP_BALANCED="+primary.URL())
+	l := newLedger(failoverCount)
+	l.known = known
+	if known {
+		nameSessions(t, primary)
+	}
+	c.failover(t, pair.Source, l, env, func() {
 		primary.Kill9()
 		if err := primary.Start(); err != nil {
 			t.Fatal(err)

@@ -199,7 +199,7 @@ func (c Client) failovers10(t *testing.T, known bool, env ...string) {
 	}
 	if withProxies {
 		t.Run("proxies", func(t *testing.T) { c.failoverAtProxies(t, known, env...) })
-		t.Run("standby first", c.standbyFirst)
+		t.Run("standby first", func(t *testing.T) { c.standbyFirst(t, known, env...) })
 	}
 }
 

@@ -3,6 +3,22 @@
 require "bunny"
 require "uri"
 
+# bunny tries its next address only after a failure of TCP, so this module turns a standby's refusal into one.
+module PassOverStandby
+  def open_connection
+    handler = @session_error_handler
+    @session_error_handler = Kernel # raises in this thread
+    super
+  rescue Bunny::ConnectionForced => e
+    @status = :connecting
+    maybe_shutdown_heartbeat_sender
+    raise Bunny::TCPConnectionFailed, e.message
+  ensure
+    @session_error_handler = handler
+  end
+end
+Bunny::Session.prepend(PassOverStandby)
+
 $stdout.sync = true
 count = Integer(ARGV[0])
 recovering = false
