@@ -175,6 +175,10 @@ func (s *Site) WithProgress(p api.LinkPlan) api.LinkPlan {
 	if p.Running = running; err != nil {
 		p.Error = err.Error()
 	}
+	if err := s.failover.MaySwitchTo(s.o.Node.ClusterID()); err != nil && s.OneOfSeveral() {
+		p.Planned = false
+		p.Missing = append(p.Missing, "The switchover would be refused: "+err.Error())
+	}
 	p.Connections = s.primaryConnections()
 	p.Next = s.failover.ToServe()
 	return s.withLoss(p)
