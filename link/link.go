@@ -46,8 +46,8 @@ type Options struct {
 	Logger *slog.Logger
 	// Alert returns this node's worst problem for the primary, or nil. May be nil.
 	Alert func() *wire.Alert
-	// Obstacle returns wire.Readiness.Obstacle. If it is nil, heartbeats carry no readiness.
-	Obstacle func() string
+	// Readiness returns the account for heartbeats, without its recovery point. May be nil.
+	Readiness func() wire.Readiness
 	// BackedUp receives the recovery point of the primary's last backup, in Unix ms. May be nil.
 	BackedUp func(until int64)
 	// Site returns the name of this cluster's site. May be nil.
@@ -107,6 +107,8 @@ type SourceNode struct {
 
 	// Divergence is set if the node has found that this standby has entries which the primary has lost.
 	Divergence wire.Divergence
+	// Repairs is wire.BeatAnswer.Repairs.
+	Repairs bool
 
 	clock clockReading
 }
@@ -285,7 +287,7 @@ func (l *Link) beat(outer context.Context, i int) error {
 	}
 	*n = SourceNode{
 		Address: n.Address, Answered: asked, Cluster: a.Cluster, Role: a.Role, Fenced: a.Fenced, Generation: a.Generation, Hold: a.Hold,
-		Alert: a.Alert, Site: a.Site, Divergence: a.Divergence, clock: clockReading{a.Now, time.Now()},
+		Alert: a.Alert, Site: a.Site, Divergence: a.Divergence, Repairs: a.Repairs, clock: clockReading{a.Now, time.Now()},
 	}
 	if first.Source != "" && a.Cluster != first.Source {
 		n.Error = "this node belongs to cluster " + a.Cluster

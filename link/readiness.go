@@ -23,7 +23,7 @@ func (r clockReading) earliest(moment time.Time) int64 {
 // readiness returns the account for the primary's node i. With an age instead of a time, a slow path would understate
 // the possible loss.
 func (l *Link) readiness(i int) *wire.Readiness {
-	if l.o.Obstacle == nil {
+	if l.o.Readiness == nil {
 		return nil
 	}
 	point := time.Now()
@@ -32,10 +32,11 @@ func (l *Link) readiness(i int) *wire.Readiness {
 			point = f.Lag.CaughtUp
 		}
 	}
-	obstacle := l.o.Obstacle()
+	r := l.o.Readiness()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return &wire.Readiness{Obstacle: obstacle, CompleteUntil: l.sources[i].clock.earliest(point)}
+	r.CompleteUntil = l.sources[i].clock.earliest(point)
+	return &r
 }
 
 // inheritBackup passes on the time of the primary's last backup, so that a backup cannot end unnoticed at a promotion.

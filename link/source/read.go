@@ -261,6 +261,7 @@ func (s *Server) beat(w http.ResponseWriter, r *http.Request) {
 	if s.o.Site != nil {
 		a.Site = s.o.Site()
 	}
+	a.Repairs = s.o.Repairs != nil && s.o.Repairs()
 	if s.o.LastBackup != nil {
 		a.LastBackup = s.o.LastBackup()
 	}

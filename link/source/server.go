@@ -102,6 +102,8 @@ type Options struct {
 	Trusted func(*http.Request) bool
 	// Alert returns this node's worst problem for its standbys, or nil. May be nil.
 	Alert func() *wire.Alert
+	// Repairs returns wire.BeatAnswer.Repairs. May be nil.
+	Repairs func() bool
 	// LastBackup returns wire.BeatAnswer.LastBackup. May be nil.
 	LastBackup func() int64
 	// Site returns the name of this cluster's site. May be nil.

@@ -113,6 +113,8 @@ type BeatAnswer struct {
 	Divergence Divergence `json:"divergence,omitzero"`
 	// Clients has the addresses at which the primary serves clients. It may be nil.
 	Clients *ClientAddresses `json:"clients,omitempty"`
+	// Repairs is set while the node waits for a standby to supply damaged messages.
+	Repairs bool `json:"repairs,omitempty"`
 	// LastBackup is the recovery point of the last good backup in Unix ms, or 0.
 	LastBackup int64 `json:"last_backup,omitempty"`
 	// Alert is the worst problem of the answering node; nil for none.

@@ -7,4 +7,8 @@ type Readiness struct {
 	// CompleteUntil is the time before which the standby has every committed entry, in Unix ms by the clock of the
 	// receiving node. It is 0 if that is unknown.
 	CompleteUntil int64 `json:"complete_until,omitempty"`
+	// Hindrance says why the standby would refuse or block some clients, or is "".
+	Hindrance string `json:"hindrance,omitempty"`
+	// Logins lists its login backends, separated by spaces.
+	Logins string `json:"logins,omitempty"`
 }

@@ -27,21 +27,21 @@ func (g *group) noteSynchronous(now time.Time) {
 	}
 }
 
-// SynchronousSince returns, by vhost, the time from which all confirms have waited for a standby. The standby may
+// SynchronousFor returns, by vhost, for how long all confirms of a group have waited for a standby. The standby may
 // still be missing messages that were confirmed earlier.
-func (x *Gate) SynchronousSince(standby string) map[string]time.Time {
-	all := map[string]time.Time{}
-	for _, g := range *x.groups.Load() {
-		g.mu.Lock()
-		for vhost, since := range g.synchronous.since {
-			if g.synchronous.standby != standby { // a fragment that waits for another standby
-				since = x.o.Now()
-			}
-			if since.After(all[vhost]) {
-				all[vhost] = since
-			}
-		}
-		g.mu.Unlock()
+func (x *Gate) SynchronousFor(group uint64, standby string) map[string]time.Duration {
+	g := x.group(group)
+	if g == nil {
+		return nil
 	}
-	return all
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	ages := map[string]time.Duration{}
+	for vhost, since := range g.synchronous.since {
+		ages[vhost] = 0
+		if g.synchronous.standby == standby {
+			ages[vhost] = x.o.Now().Sub(since)
+		}
+	}
+	return ages
 }

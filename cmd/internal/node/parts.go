@@ -180,6 +180,7 @@ func (n *Node) openSite() error {
 		Encrypts:   n.encryption.Encrypts,
 		BackedUp:   n.backedUp.Note,
 		LastBackup: n.backedUp.Until,
+		BackupRuns: n.backedUp.SetRunning,
 	})
 	n.onClose(n.site.Close)
 	n.gate = n.site.Gate()

@@ -81,6 +81,7 @@ func (h *Health) facts() *health.Facts {
 	f.Link.RejoinRefusal = h.o.Rejoin.Refusal()
 	f.LostTails = h.o.Rejoin.LostTails()
 	f.BackupAge = h.o.Backup.Age()
+	f.BackupWasContinuous = h.o.Backup.Continuous()
 	f.AutoBackup = h.o.AutoBackup.Facts()
 	for _, g := range h.o.Groups.All() {
 		h.o.Groups.TryView(g, func(m *core.Machine) {

@@ -98,11 +98,14 @@ type Options struct {
 	Disk       *diskspeed.Monitor
 	Capacity   func() *api.Capacity
 
-	Node       Node
-	Alarms     Alarms
-	Standby    Standby
-	Rejoin     Rejoin
-	Backup     interface{ Age() *float64 } // seconds since the last good backup; nil if there is none
+	Node    Node
+	Alarms  Alarms
+	Standby Standby
+	Rejoin  Rejoin
+	Backup  interface {
+		Age() *float64 // seconds since the last good backup; nil if there is none
+		Continuous() bool
+	}
 	AutoBackup interface{ Facts() api.BackupStatus }
 	Logins     interface{ Attempts() []api.LoginAttempts }
 	Link       Link

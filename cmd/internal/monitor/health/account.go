@@ -2,11 +2,13 @@ package health
 
 import (
 	"time"
+
+	"github.com/understudy-mq/understudy/link/wire"
 )
 
-// Account is a standby's wire.Readiness without a clock, so that the primary's nodes can share it.
+// Account is a standby's wire.Readiness with an age, so that the primary's nodes can share it.
 type Account struct {
-	Obstacle string `json:"obstacle,omitempty"`
+	wire.Readiness
 	// CompleteAge is the time since the standby had every committed entry; nil if that is unknown.
 	CompleteAge *float64 `json:"complete_age_seconds,omitempty"`
 }
@@ -21,7 +23,7 @@ func (a Account) betterThan(b Account) bool {
 func (f *Facts) ownAccounts() map[string]Account {
 	all := map[string]Account{}
 	for name, r := range f.Link.Readiness {
-		a := Account{Obstacle: r.Obstacle}
+		a := Account{Readiness: r}
 		if age := f.Now.Sub(time.UnixMilli(r.CompleteUntil)); r.CompleteUntil > 0 && age > 0 { // else the clock was set back
 			a.CompleteAge = new(age.Seconds())
 		}

@@ -309,6 +309,10 @@ var states = append(placementStates, []state{
 	{"confirms-blocked!", "standby-s is not connected", changes{policy(-1, false), func(f *Facts) { f.Link.Readers = nil }}},
 	{"standby-cannot-serve", "no copy", changes{accounts("no copy", time.Second)}},
 	{"sidecar-cannot-reach-standby", "10.0.0.9", changes{asStandby, func(f *Facts) { f.Link.Connections = stranded }}},
+	{"backup-ended", "continuous", changes{func(f *Facts) {
+		f.BackupAge = new(700.0)
+		f.BackupWasContinuous = true
+	}}},
 	{"backup-ended", "a week", changes{func(f *Facts) { f.BackupAge = new(1e6) }}},
 	{"backup-ended", "promoted", changes{func(f *Facts) {
 		f.BackupAge = new(200.0)

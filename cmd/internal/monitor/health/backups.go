@@ -58,6 +58,9 @@ func staleBackups(f *Facts) (found []api.Problem) {
 // backupForgotten is the age at which even a weekly backup counts as ended, unless backup-age-max is set.
 const backupForgotten = 8 * 24 * time.Hour
 
+// continuousSilence is twice the time after which an idle continuous backup moves its recovery point.
+const continuousSilence = 10 * time.Minute
+
 // endedBackups reports an outside backup that has run, but no longer does.
 func endedBackups(f *Facts) []api.Problem {
 	if f.role() != api.RolePrimary || f.BackupAge == nil || f.AutoBackup.State != "" {
@@ -72,6 +75,8 @@ func endedBackups(f *Facts) []api.Problem {
 	switch {
 	case promotion != nil && f.Now.Add(-age).UnixMilli() <= promotion.At && f.Now.Sub(time.UnixMilli(promotion.At)) > time.Minute:
 		p.What = "No backup has run since this cluster was promoted"
+	case f.BackupWasContinuous && age > continuousSilence: // staleBackups notices that sooner, but only while log is retained
+		p.What = "The continuous backup has stopped"
 	case f.BackupAgeMax == 0 && age > backupForgotten:
 		p.What = "No backup has run for over a week"
 	default:

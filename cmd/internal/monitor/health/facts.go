@@ -67,6 +67,8 @@ type Facts struct {
 	Panics       map[panics.Scope]panics.Summary
 	FailingTasks []task.Failure
 
+	BackupWasContinuous bool
+
 	ShortExpiries []core.ShortExpiry // without the queues that are known to have no consumer in another fragment
 }
 

@@ -2,9 +2,12 @@ package health
 
 import (
 	"fmt"
+	"maps"
 	"slices"
+	"strings"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/link/wire"
 )
 
 // Fitness says whether a standby could take over. The protection, the plan, the switchover and the automatic failover
@@ -12,20 +15,27 @@ import (
 type Fitness struct {
 	// Incomplete says why the site could not serve all that it has replayed, or is "".
 	Incomplete string
-	// Obstacle is Incomplete, or any other reason why a promotion could fail or lose old messages.
-	Obstacle string
+	// Its Obstacle is Incomplete, or any other reason why a promotion could fail or lose old messages.
+	wire.Readiness
 }
 
 // Unassessed is the Fitness of a node that has just started.
-var Unassessed = Fitness{Obstacle: "it is starting"}
+var Unassessed = Fitness{Readiness: wire.Readiness{Obstacle: "it is starting"}}
 
 func (f *Facts) fitness() Fitness {
 	x := Fitness{Incomplete: f.incomplete()}
+	x.Logins = strings.Join(slices.Sorted(maps.Keys(f.LoginProbes)), " ")
+	hindrances := []string{api.ProblemMemory, api.ProblemDisk, api.ProblemLoginBackend}
+	if p := f.anyFinding(slices.Concat(shortages(f), silentBackends(f)), hindrances...); p != nil {
+		x.Hindrance = p.What
+	}
 	switch s := f.Service(); {
 	case x.Incomplete != "":
 		x.Obstacle = x.Incomplete
 	case f.halt() != nil:
 		x.Obstacle = "its replication has halted"
+	case f.anyFinding(damagedStreams(f), api.ProblemStreamLost) != nil:
+		x.Obstacle = "it has lost messages of a stream"
 	case !s.Ready:
 		x.Obstacle = "it is not ready: " + s.Reason
 	case s.Quorum.Tolerates < 0:
@@ -54,13 +64,15 @@ func (c *Cluster) incomplete() string {
 	return ""
 }
 
-// halt returns any node's finding that replication has halted, or nil.
-func (f *Facts) halt() *api.Problem {
-	found := standbySide(f)
-	for _, m := range f.answering() { // only a group's leader notices that it has halted
+// halt returns the finding that replication has halted, or nil. Only a group's leader notices that.
+func (f *Facts) halt() *api.Problem { return f.anyFinding(standbySide(f), api.ProblemLinkHalted) }
+
+// anyFinding returns a finding with one of the ids, from those given or from another member's report, or nil.
+func (f *Facts) anyFinding(found []api.Problem, ids ...string) *api.Problem {
+	for _, m := range f.answering() {
 		found = append(found, m.Report.Findings...)
 	}
-	if i := slices.IndexFunc(found, func(p api.Problem) bool { return p.ID == api.ProblemLinkHalted }); i >= 0 {
+	if i := slices.IndexFunc(found, func(p api.Problem) bool { return slices.Contains(ids, p.ID) }); i >= 0 {
 		return &found[i]
 	}
 	return nil

@@ -104,7 +104,7 @@ var kinds = map[string]kind{
 	api.ProblemRedelivery:   {common: true, acceptable: true},
 	api.ProblemQueuePaused:  {common: true, acceptable: true, canWait: true},
 	api.ProblemIgnored:      {common: true, acceptable: true, canWait: true},
-	api.ProblemBackupStale:  {delay: 2 * time.Second},
+	api.ProblemBackupStale:  {delay: 2 * time.Second, explains: []string{api.ProblemBackupEnded}},
 
 	api.ProblemBackupUnverified: {delay: 2 * time.Second},
 

@@ -3,6 +3,7 @@ package health
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"strings"
@@ -57,7 +58,7 @@ func (p *protection) atStandby(f *Facts) {
 	l := &f.Link
 	p.Standby = l.Cluster
 	p.Site = f.Site
-	account := Account{Obstacle: f.fitness().Obstacle, CompleteAge: l.completeAge()}
+	account := Account{Readiness: f.fitness().Readiness, CompleteAge: l.completeAge()}
 	if !p.accept(f, account) {
 		return
 	}
@@ -119,6 +120,7 @@ func (p *protection) accept(f *Facts, a Account) bool {
 	case duration(*a.CompleteAge) > 2*laggingAfter: // the age includes the account's way
 		p.gap("The standby is %v behind", rounded(*a.CompleteAge))
 	}
+	p.addHindrances(f, a)
 	if failover := f.Link.Automatic; failover != nil && a.usable() {
 		p.Automatic = failover.Protected && strings.HasSuffix(p.Standby, failover.Standby)
 		if another := f.Standby && failover.Standby != "" && failover.Standby != p.Standby; !p.Automatic && !another {
@@ -126,6 +128,18 @@ func (p *protection) accept(f *Facts, a Account) bool {
 		}
 	}
 	return a.usable()
+}
+
+// addHindrances adds the reasons why a standby that has the messages would still fail some applications.
+func (p *protection) addHindrances(f *Facts, a Account) {
+	if a.Hindrance != "" {
+		p.gap("The standby would block or refuse clients: %s", a.Hindrance)
+	}
+	for _, backend := range slices.Sorted(maps.Keys(f.LoginProbes)) {
+		if a.usable() && !slices.Contains(strings.Fields(a.Logins), backend) {
+			p.gap("The standby has no settings for the login backend %s", backend)
+		}
+	}
 }
 
 func isSync(mode string) bool { return mode == core.ConfirmSync.String() }

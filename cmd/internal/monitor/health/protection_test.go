@@ -34,6 +34,12 @@ func TestTheStatedLossFollowsFromEvidence(t *testing.T) {
 	relayed := func(f *Facts) {
 		f.Members[1].Report.Standbys = map[string]Account{"standby-s": {CompleteAge: new(0.5)}}
 	}
+	ldap := func(f *Facts) { f.LoginProbes = map[string]string{"ldap": ""} }
+	alarmed := func(f *Facts) {
+		r := changed(healthy(), changes{asStandby, func(f *Facts) { f.Disk.Alarm = true }}).fitness().Readiness
+		r.CompleteUntil = start.Add(-time.Second).UnixMilli()
+		f.Link.Readiness = map[string]wire.Readiness{"standby-s": r}
+	}
 	guarded := func(f *Facts) { f.Link.Automatic = &api.Failover{Protected: true, AfterSeconds: 3} }
 	for name, c := range map[string]struct {
 		changes      changes
@@ -49,6 +55,8 @@ func TestTheStatedLossFollowsFromEvidence(t *testing.T) {
 		"an absent standby":        {changes{current, standbyGone}, "? ?", "false The standby is not connected"},
 		"a node without a quorum":  {changes{current, leaderless}, "? ?", "false This node serves no clients"},
 		"a stranded sidecar":       {changes{current, func(f *Facts) { f.Link.Connections = stranded }}, "0 1.1", "false Sidecars cannot"},
+		"a missing login backend":  {changes{current, ldap}, "0 1.1", "false The standby has no settings for the login backend ldap"},
+		"an alarm at the standby":  {changes{alarmed}, "0 1.1", "false The standby would block"},
 		"at a standby":             {changes{asStandby}, "0.3 0.3", "true If the primary is lost now"},
 		"with a witness":           {changes{asStandby, guarded}, "0 0.3", "true If the primary is lost now, this site takes over"},
 		"one intact replica":       {changes{asStandby, guarded, damagedAt(2)}, "0 0.3", "true"},

@@ -34,7 +34,9 @@ type Time struct {
 	log     *slog.Logger
 	until   atomic.Int64 // Unix ms, 0 for no backup
 	changed task.Signal
-	saved   int64 // the value of until in the file
+	saved   savedRecord // the content of the file
+	// unfinished is the last time that a running backup has reported to this node, or 0 once that backup has finished.
+	unfinished atomic.Int64
 }
 
 // Open reads the saved time of the last backup, and registers the handler for the other nodes.
@@ -48,8 +50,9 @@ func Open(set *groups.Set, dir *datadir.Dir, log *slog.Logger) *Time {
 // savedRecord is the time of the last backup, as saved on disk and as returned to another node.
 // Earlier releases ignore a response without Want.
 type savedRecord struct {
-	Want  string `json:"want"`
-	Until int64  `json:"until"`
+	Want       string `json:"want"`
+	Until      int64  `json:"until"`
+	Unfinished int64  `json:"unfinished,omitempty"`
 }
 
 // backupRecord is the request that sends the time of the last backup to another node.
@@ -67,6 +70,20 @@ func (l *Time) Note(until int64) {
 		}
 	}
 }
+
+// SetRunning records whether the backup that has reported last is still running.
+func (l *Time) SetRunning(running bool) {
+	var until int64
+	if running {
+		until = l.until.Load()
+	}
+	if l.unfinished.Swap(until) != until {
+		l.changed.Wake()
+	}
+}
+
+// Continuous reports whether the last good backup was meant to continue.
+func (l *Time) Continuous() bool { return l.until.Load() > 0 && l.unfinished.Load() == l.until.Load() }
 
 // Until returns the time of the last good backup in Unix ms, or 0 if none is known.
 func (l *Time) Until() int64 { return l.until.Load() }
@@ -88,11 +105,13 @@ func (l *Time) exchange(theirs backupRecord) savedRecord {
 	return l.record()
 }
 
-func (l *Time) record() savedRecord { return savedRecord{lastBackupMethod.Name, l.until.Load()} }
+func (l *Time) record() savedRecord {
+	return savedRecord{lastBackupMethod.Name, l.until.Load(), l.unfinished.Load()}
+}
 
 // load reads the saved time of the last backup. A damaged file does not stop the node.
 func (l *Time) load() {
-	var saved backupRecord
+	var saved savedRecord
 	b, err := durable.Read(l.dir.FS(), l.dir.Path(File), 1<<10)
 	if err == nil {
 		err = json.Unmarshal(b, &saved)
@@ -101,7 +120,8 @@ func (l *Time) load() {
 		l.log.Warn("the time of the last backup cannot be read", "file", File, "error", jsontext.Explain(err))
 	}
 	l.until.Store(saved.Until)
-	l.saved = saved.Until
+	l.unfinished.Store(saved.Unfinished)
+	l.saved = l.record()
 }
 
 // Task returns the task that saves the time of the last backup and exchanges it with the other
@@ -112,7 +132,7 @@ func (l *Time) Task() task.Task {
 
 func (l *Time) share(ctx context.Context) error {
 	l.save()
-	if l.saved != 0 {
+	if l.saved.Until != 0 {
 		records, _ := lastBackupMethod.CallAll(ctx, l.groups.Peers(), l.groups.Members(), backupRecord{l.until.Load()})
 		for _, theirs := range records {
 			l.Note(theirs.Until)
@@ -123,7 +143,7 @@ func (l *Time) share(ctx context.Context) error {
 
 func (l *Time) save() {
 	record := l.record()
-	if record.Until == l.saved {
+	if record == l.saved {
 		return
 	}
 	text, _ := json.Marshal(record) // a string and a number cannot fail
@@ -131,5 +151,5 @@ func (l *Time) save() {
 		l.log.Warn("the time of the last backup cannot be saved", "error", err)
 		return
 	}
-	l.saved = record.Until
+	l.saved = record
 }

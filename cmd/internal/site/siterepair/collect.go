@@ -35,6 +35,8 @@ func (s *Service) askStandby(ctx context.Context, q request) page {
 	defer s.complete(result{ID: o.ID})
 	select {
 	case s.orders <- o:
+	case <-time.After(4 * collectWait):
+		return page{}
 	case <-ctx.Done():
 	}
 	select {
@@ -43,6 +45,16 @@ func (s *Service) askStandby(ctx context.Context, q request) page {
 	case <-ctx.Done():
 		return page{}
 	}
+}
+
+// Waits reports whether this node has an open order. s may be nil.
+func (s *Service) Waits() bool {
+	if s == nil {
+		return false
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.awaited) > 0
 }
 
 func (s *Service) complete(r result) {
@@ -61,9 +73,6 @@ func (s *Service) serveCollect(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	s.complete(last)
-	s.mu.Lock()
-	s.collectedAt = time.Now()
-	s.mu.Unlock()
 	var next order
 	select {
 	case next = <-s.orders:
@@ -73,14 +82,14 @@ func (s *Service) serveCollect(w http.ResponseWriter, r *http.Request) {
 	wire.WriteJSON(w, http.StatusOK, next)
 }
 
-// Task makes the leader of a standby fill the orders of the primary's nodes that report a problem.
+// Task makes the leader of a standby fill the orders of the primary's nodes.
 func (s *Service) Task() task.Task {
 	return task.Task{Name: "repairs of the primary", Interval: collectWait, Step: func(ctx context.Context) error {
 		if !s.o.Groups.IsStandby() || !s.o.Groups.Leads(groups.System) {
 			return nil
 		}
 		for _, n := range s.answering() {
-			if n.Alert != nil {
+			if n.Repairs {
 				s.collect(ctx, n.Address)
 			}
 		}

@@ -31,6 +31,8 @@ type Options struct {
 	// Primary returns the id of the cluster whose history this one has, which may be its own. It returns "" if the sites'
 	// histories may differ, because one number could then name two messages.
 	Primary func() string
+	// HasStandby reports whether a standby that knows about repairs is connected to this node.
+	HasStandby func() bool
 	// Sources returns the nodes of a standby's primary, and Call calls one. Both are used only at a standby.
 	Sources func() []link.SourceNode
 	Call    func(ctx context.Context, address, path string, request, response any) error
@@ -41,9 +43,8 @@ type Service struct {
 	o      Options
 	orders chan order
 
-	mu          sync.Mutex
-	awaited     map[string]chan page // by order.ID
-	collectedAt time.Time
+	mu      sync.Mutex
+	awaited map[string]chan page // by order.ID
 }
 
 // New returns a Service, and makes it the groups' last source of repairs.
@@ -95,9 +96,7 @@ func (s *Service) available() bool {
 	if s.o.Groups.IsStandby() {
 		return len(s.answering()) > 0
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return time.Since(s.collectedAt) < pageTimeout
+	return s.o.HasStandby()
 }
 
 // answering returns the nodes of a standby's primary that have answered their last heartbeat.

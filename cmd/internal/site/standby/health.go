@@ -204,13 +204,11 @@ func (s *Site) Forget(name string) bool {
 	for _, h := range s.groups.Node().Holds() {
 		if h.Name == name || (name == EveryStandby && kindOf(h.Name) != health.KindBackup) {
 			known = true
+			if wire.IsBackup(h.Name) {
+				s.o.BackupRuns(false)
+			}
 			s.groups.Node().Unhold(h.Name)
 		}
 	}
 	return known
-}
-
-// SynchronousSince implements management.Link.
-func (s *Site) SynchronousSince(standby string) map[string]time.Time {
-	return s.gate.SynchronousSince(standby)
 }

@@ -26,6 +26,7 @@ func (s *Site) serveLink(addRoutes func(*source.Server)) error {
 		Open: s.cfg.LinkTLSCA != "" && s.cfg.LinkServeTokenFile == "", Logger: s.log, Alert: s.health.Alert,
 	}
 	o.Site = s.o.Name
+	o.Repairs = func() bool { return s.repairs.Load().Waits() }
 	o.LastBackup = s.o.LastBackup
 	o.Clients = s.o.Addresses
 	o.Trusted = s.o.Pairing.Trusted
@@ -123,10 +124,16 @@ func (x linkNotes) Note(reader, _ string, level uint64, positions []wire.Positio
 }
 
 // BackedUp records the time up to which a backup of this cluster can be restored.
-func (x linkNotes) BackedUp(until int64) { x.s.o.BackedUp(until) }
+func (x linkNotes) BackedUp(until int64) {
+	x.s.o.BackedUp(until)
+	x.s.o.BackupRuns(true)
+}
 
 // Done implements source.Notes.
-func (x linkNotes) Done(reader string) { x.s.groups.Node().UnholdEverywhere(reader) }
+func (x linkNotes) Done(reader string) {
+	x.s.groups.Node().UnholdEverywhere(reader)
+	x.s.o.BackupRuns(false)
+}
 
 // Held implements source.Notes.
 func (x linkNotes) Held(reader string) *wire.Hold {

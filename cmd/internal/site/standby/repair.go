@@ -10,12 +10,14 @@ import (
 // startRepairs lets this site and the others repair each other's messages.
 func (s *Site) startRepairs(tasks *task.Runner) {
 	o := siterepair.Options{Groups: s.groups, Primary: s.sharedHistory, Sources: func() []link.SourceNode { return nil }}
+	o.HasStandby = func() bool { return len(s.source.Contacts().Readiness) > 0 }
 	if s.follow != nil {
 		o.Sources = s.follow.Sources
 		o.Call = s.follow.Call
 	}
 	service := siterepair.New(o)
 	service.AddRoutes(s.source)
+	s.repairs.Store(service)
 	if s.follow != nil {
 		tasks.Start(service.Task())
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/site/failover/driver"
 	"github.com/understudy-mq/understudy/cmd/internal/site/pairing"
 	"github.com/understudy-mq/understudy/cmd/internal/site/roster"
+	"github.com/understudy-mq/understudy/cmd/internal/site/siterepair"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/store"
@@ -59,6 +60,7 @@ type Options struct {
 	Encrypts   func() bool       // reports whether this node encrypts its files
 	BackedUp   func(until int64) // a backup contains everything up to this time, in Unix ms
 	LastBackup func() int64      // the newest such time, or 0
+	BackupRuns func(bool)        // that backup continues, or has finished
 }
 
 // Node is the node that a Site belongs to.
@@ -117,6 +119,7 @@ type Site struct {
 	tail        tail
 	overlooked  atomic.Pointer[[]string]            // the last result of linkmode.Overlooked
 	connections atomic.Pointer[api.PlanConnections] // the last result of reachTask
+	repairs     atomic.Pointer[siterepair.Service]
 	loss        atomic.Pointer[sightedLoss]
 
 	follow    *link.Link      // nil if no primary is configured
@@ -140,6 +143,7 @@ func New(o Options) *Site {
 		Dispatch: o.Broker.Dispatch, Connected: o.Broker.Connected, Disconnect: o.Broker.Disconnect, VhostOf: o.Broker.VhostOf,
 	})
 	s.groups.OnAdded(func(r *groups.Replica) { s.gate.AddGroup(r.ID, gated{r.State}) })
+	synchronousAges.Serve(s.groups, s.synchronousAges)
 	connectionCounts.Serve(s.groups, countConnections)
 	s.failover = s.newFailover()
 	return s
@@ -213,7 +217,7 @@ func (s *Site) Start(tasks *task.Runner, addRoutes func(*source.Server)) error {
 		Level:     s.o.Levels.MembersLevel,
 		Logger:    s.log,
 		Alert:     s.health.Alert,
-		Obstacle:  func() string { return s.health.Fitness().Obstacle },
+		Readiness: func() wire.Readiness { return s.health.Fitness().Readiness },
 		BackedUp:  s.o.BackedUp,
 		Site:      s.o.Name,
 		Clients:   s.o.Addresses,

@@ -75,8 +75,18 @@ type idleApplication struct {
 
 func startIdleApplication(host string, n *Node) *idleApplication {
 	w := n.world
+	known := []*Node{n}
+	listsAll := w.Random("addresses of "+host).IntN(3) == 0
+	if listsAll {
+		known = w.Nodes()
+	}
+	var addresses []string
+	for _, name := range Names(known) {
+		addresses = append(addresses, name+amqpPort)
+	}
 	s, err := sidecar.New(sidecar.Options{
-		URLs:        []string{n.Name + amqpPort},
+		URLs:        addresses,
+		NoDiscovery: listsAll,
 		DialContext: w.Network.Host(host).DialContext,
 		Logger:      slog.New(slog.NewTextHandler(journalWriter{w, host}, &slog.HandlerOptions{ReplaceAttr: withoutTime})),
 	})

@@ -194,3 +194,14 @@ func (x *insured) takeOver(target *Site, automatic bool) {
 		}
 	}
 }
+
+func TestANodeWithoutReplicasKnowsThatThePairIsProtected(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		p := startWitnessedSites(w, 1)
+		proxy := p.primary.AddJoiner()
+		proxy.Config.Role = "proxy"
+		proxy.Config.Witness = p.primary.Nodes[0].Config.Witness
+		proxy.Start()
+		proxy.awaitText(protectionPath, "the other takes over and nothing is lost")
+	})
+}

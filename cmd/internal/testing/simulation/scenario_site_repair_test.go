@@ -42,6 +42,10 @@ func TestEachSiteRepairsItsMessagesFromTheOther(t *testing.T) {
 			}
 			n.damageBody(d.dir, bodies[1][20:60], bodies[3][20:60])
 		}
+		if struck == p.primary && d.dir == datadir.StreamsDir { // a reader finds the damage before any problem is reported
+			time.Sleep(10 * time.Second)
+			wantBodies(struck.contact().openClient(""), "stream", bodies)
+		}
 		time.Sleep(damageDetection)
 		for _, n := range struck.Nodes {
 			n.awaitText("/api/problems", "Damaged files were repaired on "+memberName(n))
@@ -51,14 +55,18 @@ func TestEachSiteRepairsItsMessagesFromTheOther(t *testing.T) {
 		}
 		w.Sites[1-d.site].killNodes()
 		c = struck.contact().openClient("")
-		for kind, arguments := range map[string]amqp.Table{"quorum": nil, "stream": {"x-stream-offset": "first"}} {
-			deliveries, err := c.Consume(kind, "", false, false, false, false, arguments)
-			w.Must("consume "+kind, err)
-			for i, body := range bodies {
-				if got := nextFrom(w, fmt.Sprint("message ", i), deliveries).Body; string(got) != body {
-					w.Errorf("message %d of the %s queue differs, and has %d bytes", i, kind, len(got))
-				}
-			}
-		}
+		wantBodies(c, "quorum", bodies)
+		wantBodies(c, "stream", bodies)
 	})
+}
+
+func wantBodies(c scriptedClient, kind string, bodies []string) {
+	arguments := map[string]amqp.Table{"stream": {"x-stream-offset": "first"}}[kind]
+	deliveries, err := c.Consume(kind, "", false, false, false, false, arguments)
+	c.world.Must("consume "+kind, err)
+	for i, body := range bodies {
+		if got := nextFrom(c.world, fmt.Sprint("message ", i), deliveries).Body; string(got) != body {
+			c.world.Errorf("message %d of the %s queue differs, and has %d bytes", i, kind, len(got))
+		}
+	}
 }
