@@ -6,6 +6,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/core/store"
+	"github.com/understudy-mq/understudy/internal/damage"
 	"github.com/understudy-mq/understudy/replication/log"
 )
 
@@ -35,7 +36,9 @@ func (r *run) listDamaged(ctx context.Context, old *store.Salvage) error {
 	for _, f := range r.found.Status().Files {
 		r.noteDamaged(f.Path)
 	}
-	if old.Damage != nil || RequireFinished(r.Dir) != nil {
+	// An older copy may have messages whose bodies the log has dropped since. They would block their queues.
+	older := errors.Is(r.Dir.Companions().CheckStore(r.Dir.FS(), r.Dir.Path(datadir.LogDir)), damage.ErrUnusable)
+	if old.Damage != nil || older || RequireFinished(r.Dir) != nil {
 		r.noteDamaged(r.Dir.Path(datadir.StoreDir))
 	}
 	for _, id := range r.all {

@@ -209,6 +209,9 @@ func (s *stock) recoverCopy(of *Node, disk *pagecache.Disk) (r recovery) {
 		w.Eventf("the recovery exits: %v", err)
 	}
 	r.missing = s.missingAt(n)
+	if n.timesLogged("cannot read a message") > 0 {
+		w.Errorf("a recovery of %s has left a message without its body", of.Name)
+	}
 	w.Eventf("a recovery of %s loses %d messages, and reports %+v", of.Name, len(r.missing), r.report)
 	return r
 }
