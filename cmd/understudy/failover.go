@@ -121,6 +121,10 @@ func removeStandbyCommand() *cobra.Command {
 		if err := c.Post("/api/link/standby/unpair", api.StandbyRemoval{Force: force}); err != nil {
 			return err
 		}
+		var l api.Link
+		if c.Fetch("/api/link", &l) == nil && len(l.Roster) > 1 {
+			return c.result(struct{}{}, "The former primary is removed, and automatic failover is off. The standbys with tokens stay.")
+		}
 		return c.result(struct{}{}, "This cluster has no standby now, and automatic failover is off.")
 	})
 	cmd.Long = `Remove the standby or the former primary permanently. Stop it first, and run this against the primary. Automatic failover is

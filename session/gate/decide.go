@@ -92,7 +92,7 @@ func (g *group) evaluate(now time.Time) (state entry.GateState, standby, why str
 			return entry.GateUp, name, "the standby has caught up"
 		}
 	case next != "":
-		return entry.GateUp, next, "an operator has chosen this standby"
+		return entry.GateUp, next, "this standby replaces the previous one"
 	case l.Confirms == entry.GateUp:
 		if after, ok := g.shortestTimeout(); ok && g.lag(now) > after {
 			return entry.GateDegraded, l.ConfirmsFor, fmt.Sprintf("the standby is more than %v behind", after)
@@ -147,13 +147,16 @@ func (g *group) replacement(now time.Time) string {
 	if g.link.Confirms == entry.GateOff || x.o.Eligible(g.link.ConfirmsFor) {
 		return ""
 	}
-	if now.Sub(g.goal.at) >= caughtUp {
-		g.goal = sample{g.index(), now}
+	if now.Sub(g.goalAt) >= caughtUp {
+		g.goal = g.applied()
+		g.goalAt = now
 	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	for _, name := range slices.Sorted(maps.Keys(x.standbys)) {
-		if s := x.standbys[name]; x.o.Eligible(name) && s.covered[g.id] >= g.goal.index && now.Sub(s.heard) < silentAfter {
+		s := x.standbys[name]
+		reached := g.goal.within(position{s.covered[g.id], s.covered[systemGroup]})
+		if reached && x.o.Eligible(name) && now.Sub(s.heard) < silentAfter {
 			return name
 		}
 	}

@@ -39,6 +39,8 @@ type Options struct {
 	VhostOf func(group uint64, e *core.Effect) string
 	// Eligible reports whether a standby may become the synchronous one. It must not block. Nil allows any.
 	Eligible func(standby string) bool
+	// Promotable returns the standby that could be promoted without force, or "". It must not block, and may be nil.
+	Promotable func() string
 }
 
 // Gate holds a node's effects until a standby has their entries. See the package documentation.
@@ -86,7 +88,9 @@ type group struct {
 	samples  []sample                    // when each entry that the standby lacks was applied
 	fx       core.Effects                // scratch
 	decided  decision
-	goal     sample // what a standby must reach to replace the synchronous one
+	goal     position // what a standby must reach to replace the synchronous one
+	goalAt   time.Time
+	rival    string // a standby besides the synchronous one that could be promoted
 
 	synchronous synchronous
 }
@@ -125,6 +129,9 @@ func New(o Options) *Gate {
 	}
 	if o.Eligible == nil {
 		o.Eligible = func(string) bool { return true }
+	}
+	if o.Promotable == nil {
+		o.Promotable = func() string { return "" }
 	}
 	if o.VhostOf == nil {
 		o.VhostOf = func(uint64, *core.Effect) string { return unknownVhost }
@@ -272,7 +279,7 @@ func (g *group) visible() position {
 	return at
 }
 
-// covered returns the synchronous standby's position. g.mu is held.
+// covered returns the synchronous standby's position, or its rival's if that is behind. g.mu is held.
 func (g *group) covered() position {
 	x := g.gate
 	x.mu.Lock()
@@ -281,7 +288,23 @@ func (g *group) covered() position {
 	if s == nil || g.unknown {
 		return position{}
 	}
-	return position{s.covered[g.id], s.covered[systemGroup]}
+	rival := s
+	if g.rival != "" {
+		rival = x.standbys[g.rival]
+	}
+	if rival == nil {
+		return position{}
+	}
+	return position{min(s.covered[g.id], rival.covered[g.id]), min(s.covered[systemGroup], rival.covered[systemGroup])}
+}
+
+// findRival returns a standby that could be promoted although the group waits for another, or "". The group may have
+// chosen before this node knew of it. Unless confirms wait for both, two sites confirm after its promotion. g.mu is held.
+func (g *group) findRival() string {
+	if name := g.gate.o.Promotable(); name != g.link.ConfirmsFor && !g.link.Guard.On() {
+		return name
+	}
+	return ""
 }
 
 const systemGroup = 0
@@ -340,7 +363,9 @@ func (g *group) set(now time.Time) (changed bool) {
 	if g.link.Guard.Holds() || g.unknown {
 		modes[unknownVhost] = core.ConfirmSync
 	}
-	changed = !maps.Equal(modes, g.modes)
+	rival := g.findRival()
+	changed = !maps.Equal(modes, g.modes) || rival != g.rival
+	g.rival = rival
 	g.modes = modes
 	g.noteSynchronous(now)
 	g.behind = behind

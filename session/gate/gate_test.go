@@ -29,6 +29,7 @@ var ref = entry.Ref{Session: 1, Epoch: 1, Channel: 1}
 
 // rig is a node with one data group, which it leads, and a client with a session in it.
 type rig struct {
+	rival  string // the standby that could be promoted
 	chosen string // the only eligible standby, or "" for any
 	t      *testing.T
 	data   machine
@@ -66,6 +67,7 @@ func (r *rig) start() {
 		Connected:  func(_, _ uint64) bool { return !r.gone },
 		Disconnect: func(_, _ uint64, _ string) { r.gone = true },
 		Eligible:   func(name string) bool { return r.chosen == "" || r.chosen == name },
+		Promotable: func() string { return r.rival },
 		Cluster:    func() string { return "" },
 		Now:        func() time.Time { return r.now },
 		Changed:    func(_ uint64, s entry.GateState, _, _ string) { r.states = append(r.states, s) },
@@ -445,5 +447,22 @@ func TestConfirmsWaitForTheChosenStandbyOnceItHasCaughtUp(t *testing.T) {
 		if got := r.data.Machine.Link().ConfirmsFor; got != step.want {
 			t.Errorf("%+v: confirms wait for %q", step, got)
 		}
+	}
+}
+
+func TestConfirmsAlsoWaitForAnotherStandbyThatCouldBePromoted(t *testing.T) {
+	r := newRig(t, "link-confirm", "sync")
+	r.cover("near")
+	r.pass(200 * time.Millisecond)
+	r.hear() // the replies to the setup
+	r.rival = "far"
+	r.pass(200 * time.Millisecond)
+	for _, release := range []func(){func() { r.cover("far") }, func() { r.rival = "" }} {
+		r.publish()
+		r.cover("near")
+		r.wantHeard("with one standby")
+		release()
+		r.pass(200 * time.Millisecond)
+		r.wantHeard("afterwards", core.EffectConfirmed)
 	}
 }

@@ -234,6 +234,9 @@ type Reader struct {
 	api.LinkHold
 	Kind ReaderKind
 	Lag  Lag
+
+	Excluded   bool // the replication mode names only other sites
+	Promotable bool // it is the one of several standbys that could be promoted without force
 }
 
 // ReaderKind says whether a reader of the primary's log is a standby, a backup or a former primary.

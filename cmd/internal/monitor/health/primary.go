@@ -249,14 +249,32 @@ func (l *Link) blocks(p Policy) bool {
 		limit = max(limit, time.Duration(p.MaxLag)*time.Millisecond)
 	}
 	r := l.reader(p.Standby)
-	return r == nil || !r.Connected() || r.Lag.Age > limit
+	return r == nil || !r.Connected() || r.Lag.Age > limit || l.absentSuccessor() != nil
+}
+
+// absentSuccessor returns the disconnected standby that keeps confirms from relying on another one, or nil.
+func (l *Link) absentSuccessor() *Reader {
+	i := slices.IndexFunc(l.Readers, func(r Reader) bool { return r.Promotable && !r.Connected() })
+	if i < 0 || l.Automatic != nil {
+		return nil
+	}
+	return &l.Readers[i]
 }
 
 // cause describes why a standby does not keep up; name is empty if none has ever caught up.
 func (l *Link) cause(name string) api.Problem {
 	r := l.reader(name)
-	if all := l.standbys(); name == "" && len(all) > 0 {
-		r, name = all[0], all[0].Name
+	allowed := slices.DeleteFunc(l.standbys(), func(r *Reader) bool { return r.Excluded })
+	if r == nil && len(allowed) == 0 && len(l.standbys()) > 0 {
+		return api.Problem{
+			Why:    "No standby is at one of the sites that the replication mode names.",
+			Remedy: "Set up a standby at such a site, or set the mode again with other names in --sites.",
+		}
+	}
+	if absent := l.absentSuccessor(); absent != nil {
+		r, name = absent, absent.Name
+	} else if name == "" && len(allowed) > 0 {
+		r, name = allowed[0], allowed[0].Name
 	}
 	switch {
 	case r != nil && r.Connected():

@@ -7,7 +7,6 @@ import (
 	"io"
 	"net/http"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/google/uuid"
@@ -15,9 +14,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/placement"
 	"github.com/understudy-mq/understudy/cmd/internal/site/roster"
-	"github.com/understudy-mq/understudy/cmd/internal/site/standby"
 	"github.com/understudy-mq/understudy/core"
-	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/link/wire"
 )
@@ -98,7 +95,7 @@ func (s *Service) enter(ctx context.Context, a announcement, mayFence bool) (ref
 	return cmp.Or(err, refusal)
 }
 
-// lead records this cluster as the primary, with its promotion and its synchronous standby.
+// lead records this cluster as the primary, with its promotion.
 func (s *Service) lead(l *roster.List, site roster.Site) {
 	own := s.groups.Link(groups.System)
 	var from *roster.Promotion
@@ -106,12 +103,6 @@ func (s *Service) lead(l *roster.List, site roster.Site) {
 		from = &roster.Promotion{Former: own.Source, Generation: own.SourceGeneration, Cuts: s.positions(), Lossless: s.o.Lossless()}
 	}
 	l.Lead(site, own.Generation, from)
-	l.Synchronous = ""
-	for _, id := range s.groups.Data() {
-		if g := s.groups.Link(id); l.Synchronous == "" && g.Confirms != entry.GateOff {
-			l.Synchronous = strings.TrimPrefix(g.ConfirmsFor, standby.ReaderName(""))
-		}
-	}
 }
 
 // positions returns the last entry that each group has replayed.

@@ -44,6 +44,9 @@ type List struct {
 	Promotions []Promotion      `json:"promotions,omitempty"` // those from which Primary descends
 	// Synchronous is the standby for which confirms wait.
 	Synchronous string `json:"synchronous,omitempty"`
+	// Awaited is the only standby for which a group may begin to wait: the successor, or else the next one. It is
+	// empty until this primary has had a third site.
+	Awaited string `json:"awaited,omitempty"`
 	// Successor is the standby that may be promoted without force. Unless Withdrawn is 0, that permission has
 	// ended with this revision, but the standby may not know it yet.
 	Successor string `json:"successor,omitempty"`
@@ -88,6 +91,7 @@ func (l *List) Lead(own Site, generation entry.Generation, from *Promotion) {
 		l.Primary = own.Cluster
 		l.Generation = generation
 		l.Synchronous = ""
+		l.Awaited = ""
 		l.vacate()
 	}
 	l.Enter(own)

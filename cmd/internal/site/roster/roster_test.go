@@ -15,7 +15,7 @@ func listOf(standbys ...Site) *List {
 	for _, s := range standbys {
 		s.Source = "a"
 		l.Enter(s)
-		l.Appoint(nil)
+		l.Appoint(Facts{})
 	}
 	return l
 }
@@ -60,17 +60,18 @@ func TestNoTwoCopiesOfAnyAgeAllowAPromotion(t *testing.T) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		history := []List{*listOf(Site{Cluster: "b"}, Site{Cluster: "c"}, Site{Cluster: "d"})}
 		replayed := map[string]int{}
+		var f Facts
 		for range 60 {
 			next, s := history[len(history)-1], standbys[random.IntN(len(standbys))]
 			switch random.IntN(3) {
 			case 0:
-				next.Synchronous = s
+				f.Gates = []string{s}
 			case 1:
 				replayed[s] += random.IntN(len(history) - replayed[s])
 			case 2: // an acknowledgement may be late
 				next.Acknowledge(s, uint64(max(0, replayed[s]-random.IntN(3))))
 			}
-			next.Appoint(nil)
+			next.Appoint(f)
 			next.Revision++
 			history = append(history, next)
 			allowed := slices.DeleteFunc(slices.Clone(standbys), func(s string) bool { return !history[replayed[s]].MayPromote(s, "a") })
@@ -94,5 +95,43 @@ func TestARestoredOrRevivedClusterHasNoStandbys(t *testing.T) {
 	l.Lead(Site{Cluster: "a"}, entry.Generation{Number: 2, Cluster: "a"}, nil)
 	if clusters(l) != "a" || l.Successor != "" || len(l.Promotions) > 0 {
 		t.Errorf("after a revival: %+v", l)
+	}
+}
+
+func TestNoGroupWaitsForOneStandbyWhileAnotherMayBePromoted(t *testing.T) {
+	standbys := []string{"b", "c"}
+	handedOver := false
+	for seed := range uint64(200) {
+		random := rand.New(rand.NewPCG(seed, 0))
+		l := listOf(Site{Cluster: "b", Name: "b"}, Site{Cluster: "c", Name: "c"})
+		copies := map[string]List{"b": *l, "c": *l}
+		f := Facts{Gates: make([]string, 2)}
+		for range 100 {
+			s, group := standbys[random.IntN(2)], random.IntN(2)
+			switch step := random.IntN(10); {
+			case step == 0:
+				f.Names = []string{s}[:random.IntN(2)]
+			case step == 1:
+				f.Connected = []string{s}
+			case step == 2:
+				f.Gates[group] = ""
+			case step < 6:
+				copies[s] = *l
+				l.Acknowledge(s, l.Revision)
+			case l.MayAwait(s, f.Names):
+				f.Gates[group] = s
+			}
+			l.Appoint(f)
+			l.Revision++
+			for i, s := range standbys {
+				if known := copies[s]; known.MayPromote(s, "a") && slices.Contains(f.Gates, standbys[1-i]) {
+					t.Fatalf("seed %d: %s may be promoted, and the groups wait for %q", seed, s, f.Gates)
+				}
+			}
+			handedOver = handedOver || (l.Successor == "c" && l.Synchronous == "c")
+		}
+	}
+	if !handedOver {
+		t.Error("the second standby never became the synchronous successor")
 	}
 }

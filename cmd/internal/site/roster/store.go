@@ -15,7 +15,11 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-const commitTimeout = 4 * time.Second
+const (
+	commitTimeout = 4 * time.Second
+	// absentAfter is the silence after which a standby no longer counts as connected.
+	absentAfter = 5 * time.Second
+)
 
 // View is a node's copy of the list. Do not change it.
 type View struct {
@@ -92,7 +96,9 @@ func (s *Store) Change(ctx context.Context, edit func(*List)) error {
 		was := s.Await()
 		next := was.stored.list()
 		edit(&next)
-		next.Appoint(was.Names)
+		if !s.set.IsStandby() {
+			next.Appoint(s.facts(was.Names))
+		}
 		if was.Deployment == "" || next.encode() == was.encode() {
 			return nil
 		}
@@ -106,3 +112,28 @@ func (s *Store) Change(ctx context.Context, edit func(*List)) error {
 		}
 	}
 }
+
+// facts returns what this node of the primary knows about the standbys.
+func (s *Store) facts(names []string) Facts {
+	f := Facts{Names: names, Guarded: s.set.Link(groups.System).Guard.On()}
+	for _, id := range s.set.Data() {
+		if l := s.set.Link(id); l.Confirms != entry.GateOff {
+			f.Gates = append(f.Gates, ClusterOf(l.ConfirmsFor))
+		}
+	}
+	if len(names) == 0 { // the connections matter only among chosen sites
+		return f
+	}
+	for _, h := range s.set.Node().Holds() {
+		if h.Silent < absentAfter.Seconds() {
+			f.Connected = append(f.Connected, ClusterOf(h.Name))
+		}
+	}
+	return f
+}
+
+// ReaderPrefix and its cluster's id make the name under which a standby reads the primary's log.
+const ReaderPrefix = "standby-"
+
+// ClusterOf returns the cluster of the standby that reads under a name.
+func ClusterOf(reader string) string { return strings.TrimPrefix(reader, ReaderPrefix) }

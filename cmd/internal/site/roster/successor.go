@@ -1,6 +1,7 @@
 package roster
 
 import (
+	"cmp"
 	"slices"
 )
 
@@ -19,15 +20,50 @@ func (l *List) MayPromote(cluster, primary string) bool {
 	return named || len(l.OtherStandbys(cluster, primary)) == 0
 }
 
-// Appoint takes the next step towards the best successor. chosen is the value of api.ModeSites.
-func (l *List) Appoint(chosen []string) {
-	switch best := l.best(chosen); {
+// Facts are what the choice of the successor depends on, besides the list.
+type Facts struct {
+	Names     []string // the value of api.ModeSites
+	Gates     []string // for each data group that has a synchronous standby, its cluster
+	Connected []string // the clusters that have replicated recently
+	Guarded   bool     // automatic failover chooses the synchronous standby
+}
+
+// Appoint takes the next step towards the best successor. First the previous one gives up its permission, then all
+// groups begin to wait for the next one, and then that one is named.
+func (l *List) Appoint(f Facts) {
+	gates := slices.DeleteFunc(slices.Clone(f.Gates), func(cluster string) bool { return l.index(cluster) < 0 })
+	l.Synchronous = cmp.Or(gates...)
+	if slices.Contains(gates, l.Awaited) {
+		l.Synchronous = l.Awaited
+	}
+	best := l.best(f)
+	switch {
+	case l.Successor == "" && slices.ContainsFunc(gates, func(cluster string) bool { return cluster != best }):
+		// A promotion would lose what those groups confirm.
 	case l.Successor == "" || l.Successor == best:
 		l.Successor = best
 		l.Withdrawn = 0
 	case l.Withdrawn == 0: // both standbys could be promoted if the next one were named at once
 		l.Withdrawn = l.Revision + 1
 	}
+	if l.directsGates() {
+		l.Awaited = cmp.Or(l.Successor, best)
+	}
+}
+
+// directsGates reports whether the list decides for which standby confirms wait. In a pair, each group does.
+func (l *List) directsGates() bool { return l.Awaited != "" || l.HasThirdSite() }
+
+// Excludes reports whether the operator has chosen only other sites. names is the value of api.ModeSites.
+func (l *List) Excludes(cluster string, names []string) bool {
+	return len(names) > 0 && !slices.Contains(l.Chosen(names), cluster)
+}
+
+// MayAwait reports whether a group may begin to wait for a standby. If it waited for any other, the primary would
+// still confirm after the successor's promotion.
+func (l *List) MayAwait(cluster string, names []string) bool {
+	directed := cluster == l.Awaited && l.Withdrawn == 0
+	return !l.Excludes(cluster, names) && (directed || !l.directsGates())
 }
 
 // Acknowledge records that a standby has replayed a revision of the list.
@@ -46,10 +82,14 @@ func (l *List) vacate() {
 }
 
 // best returns the oldest of the standbys whose promotion would lose least, or "".
-func (l *List) best(chosen []string) string {
+func (l *List) best(f Facts) string {
+	chosen := func(s Site) bool { return slices.Contains(f.Names, s.Name) }
 	for _, prefers := range []func(Site) bool{
+		func(s Site) bool { return s.Cluster == l.Synchronous && (f.Guarded || chosen(s)) },
+		// If the synchronous standby gave way to an absent one, there would be no successor until that returns.
+		func(s Site) bool { return l.Synchronous != "" && chosen(s) && slices.Contains(f.Connected, s.Cluster) },
 		func(s Site) bool { return s.Cluster == l.Synchronous },
-		func(s Site) bool { return slices.Contains(chosen, s.Name) },
+		chosen,
 		func(s Site) bool { return !s.ReadOnly },
 		func(Site) bool { return true },
 	} {

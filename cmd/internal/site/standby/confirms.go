@@ -22,7 +22,7 @@ func (s *Site) gateTask() task.Task {
 	applied := map[uint64]uint64{}
 	return task.Task{Name: "synchronous replication", Interval: gateInterval, On: s.groups.Changes(), Step: func(context.Context) error {
 		s.uncoverShortened(applied)
-		s.roster.Read() // for eligible
+		s.readRoster()
 		s.gate.Decide()
 		waits = s.SlowPublishers(waits)
 		delayed := s.gate.Delayed(time.Now())

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/site/roster"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/internal/diskspace"
@@ -13,7 +14,7 @@ import (
 )
 
 // ReaderName is a standby's name on its primary. All nodes of the standby use the same one.
-func ReaderName(cluster string) string { return "standby-" + cluster }
+func ReaderName(cluster string) string { return roster.ReaderPrefix + cluster }
 
 // replica adapts a group to link.Replica. The group may be stored only on other nodes, or not be
 // open yet.

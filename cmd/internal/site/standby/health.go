@@ -115,7 +115,7 @@ func (s *Site) readers() (list []health.Reader) {
 	standbys := slices.DeleteFunc(slices.Clone(holds), func(h replication.Hold) bool { return kindOf(h.Name) != health.KindStandby })
 	lags := s.progress.lags(s.groups.Statuses(), standbys)
 	for _, h := range holds {
-		list = append(list, health.Reader{LinkHold: linkHold(h), Kind: kindOf(h.Name), Lag: lags[h.Name]})
+		list = append(list, s.withChoice(health.Reader{LinkHold: linkHold(h), Kind: kindOf(h.Name), Lag: lags[h.Name]}))
 	}
 	return list
 }

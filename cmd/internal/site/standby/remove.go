@@ -50,6 +50,9 @@ func (s *Site) RemoveStandby(ctx context.Context, force bool) (reader string, er
 		return "", err
 	}
 	if !s.awaitDisconnection(ctx, removalTimeout) {
+		if lost := s.lostPrimary(); lost != "" { // the standby is a third site, which stays
+			return FormerName(lost), nil
+		}
 		return "", api.Conflict{Err: errors.New("the standby still replicates, with a token or a certificate. " +
 			"Stop the standby, or withdraw its credentials, and run again: understudy standby unpair")}
 	}
@@ -59,6 +62,15 @@ func (s *Site) RemoveStandby(ctx context.Context, force bool) (reader string, er
 		return "", api.Unavailable{Err: err}
 	}
 	return EveryStandby, nil
+}
+
+// lostPrimary returns the former primary, if it is one of three or more sites and is not known to be fenced, or else "".
+func (s *Site) lostPrimary() string {
+	sites := s.roster.Read()
+	if !sites.HasThirdSite() || s.conductor == nil || s.sourceIsFenced() {
+		return ""
+	}
+	return sites.Site(s.groups.Link(groups.System).Source).Cluster
 }
 
 // mayRemove returns why the other site may serve clients after its removal, or nil.

@@ -3,10 +3,10 @@ package standby
 import (
 	"context"
 	"slices"
-	"strings"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/monitor/health"
 	"github.com/understudy-mq/understudy/cmd/internal/site/roster"
 	"github.com/understudy-mq/understudy/core"
 )
@@ -22,10 +22,33 @@ func (s *Site) OneOfSeveral() bool {
 	return s.groups.Link(groups.System).Role == core.RoleStandby && s.roster.Read().HasThirdSite()
 }
 
-// eligible reports whether the operator's choice allows confirms to wait for a reader.
+// eligible reports whether confirms may begin to wait for a reader.
 func (s *Site) eligible(reader string) bool {
 	v := s.roster.Last()
-	return len(v.Names) == 0 || slices.Contains(v.Chosen(v.Names), strings.TrimPrefix(reader, ReaderName("")))
+	return v.MayAwait(roster.ClusterOf(reader), v.Names)
+}
+
+// readRoster updates the answers of eligible and promotable, which must not block.
+func (s *Site) readRoster() {
+	reader := ""
+	if v := s.roster.Read(); v.Awaited != "" && v.Successor != "" && v.Primary == s.o.Node.ClusterID() {
+		reader = ReaderName(v.Successor)
+	}
+	s.promotableReader.Store(reader)
+}
+
+// promotable returns the reader that could be promoted without force, if this primary has had several, or else "".
+func (s *Site) promotable() string {
+	reader, _ := s.promotableReader.Load().(string)
+	return reader
+}
+
+// withChoice adds what the list of sites says about a reader.
+func (s *Site) withChoice(r health.Reader) health.Reader {
+	v := s.roster.Last()
+	r.Excluded = r.Kind == health.KindStandby && v.Excludes(roster.ClusterOf(r.Name), v.Names)
+	r.Promotable = r.Name == s.promotable()
+	return r
 }
 
 // unlist removes the sites that a name of Forget selects from the list, and reports whether there were any.

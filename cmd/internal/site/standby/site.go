@@ -106,6 +106,8 @@ type Site struct {
 	groups *groups.Set
 	gate   *gate.Gate
 	roster *roster.Store
+	// promotableReader is the string that promotable returns.
+	promotableReader atomic.Value
 
 	failover *driver.Driver
 	clients  driver.Clients
@@ -139,7 +141,7 @@ func New(o Options) *Site {
 	}
 	s.gate = gate.New(gate.Options{
 		Groups: data, System: s.groups.System().State, Leads: s.groups.Leads, Propose: s.groups.ProposeLocal,
-		Cluster: o.Node.ClusterID, Changed: s.gateChanged, Eligible: s.eligible,
+		Cluster: o.Node.ClusterID, Changed: s.gateChanged, Eligible: s.eligible, Promotable: s.promotable,
 		Dispatch: o.Broker.Dispatch, Connected: o.Broker.Connected, Disconnect: o.Broker.Disconnect, VhostOf: o.Broker.VhostOf,
 	})
 	s.groups.OnAdded(func(r *groups.Replica) { s.gate.AddGroup(r.ID, gated{r.State}) })

@@ -105,6 +105,7 @@ func (d *Driver) Beat(standby string, note []byte) {
 		d.node.Extend(min(e.Stamp.At, now))
 	}
 	if e.Race.Done && e.Race.Name == d.race.Name {
+		e.Race.Standby = d.race.Standby // or else the other standbys would join, and their writes would not be counted
 		d.race = e.Race
 	}
 }

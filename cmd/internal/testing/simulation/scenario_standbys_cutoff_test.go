@@ -1,0 +1,106 @@
+package simulation
+
+import (
+	"net/http"
+	"testing"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+)
+
+// blockWithout makes all confirms of this primary wait, without a time limit, for a standby at the given site.
+func (s *Site) blockWithout(chosen *Site) {
+	s.contact().awaitSubmit(http.MethodPut, "/api/global-parameters/"+api.ModeParameter,
+		`{"value":{"link-confirm":"sync","link-on-loss":"block","sites":["`+s.Name+`","`+chosen.Name+`"]}}`)
+}
+
+func (s *Site) readerName() string {
+	return "standby-" + mustGet[api.Link](s.contact(), "/api/link").Cluster
+}
+
+// waitsForNoneBut checks, after the time that a change would take, that no vhost waits for another standby.
+func (s *Site) waitsForNoneBut(standby *Site) {
+	time.Sleep(10 * time.Second)
+	for _, m := range mustGet[[]api.VhostMode](s.contact(), "/api/link/modes") {
+		if m.Standby != "" && m.Standby != standby.readerName() {
+			s.world.Errorf("a vhost waits for another site than %s: %+v", standby.Name, m)
+		}
+	}
+}
+
+func TestOtherSitesAreChosenWhileTheSuccessorIsCutOff(t *testing.T) {
+	runCases(t, map[string]bool{"it returns": true, "it is forgotten": false}, func(w *World, returns bool) {
+		a, b, c := threeSites(w)
+		a.blockWithout(b)
+		a.awaitSynchronous(b)
+		client := a.contact().openClient("")
+		client.declare("classic", "work")
+		heal := partition(w, Names(a.Nodes), Names(b.Nodes))
+		a.blockWithout(c)
+		pending := client.send("work", "a job")
+		a.waitsForNoneBut(b)
+		if pending.Acked() {
+			w.Errorf("a message is confirmed without site b, which could be promoted")
+		}
+		if returns {
+			heal()
+		} else {
+			a.contact().awaitSubmit(http.MethodDelete, "/api/link/readers/"+b.readerName(), "")
+		}
+		a.awaitSynchronous(c)
+		nextFrom(w, "the confirm", pending.Done())
+	})
+}
+
+func TestTheSuccessorStaysWhileTheChosenSiteIsCutOff(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		a, b, c := threeSites(w)
+		a.blockWithout(b)
+		a.awaitSynchronous(b)
+		heal := partition(w, Names(a.Nodes), Names(c.Nodes))
+		a.blockWithout(c)
+		a.waitsForNoneBut(b)
+		a.awaitSynchronous(b)
+		a.contact().storeWork(1)
+		heal()
+		a.awaitSynchronous(c)
+	})
+}
+
+func TestPoliciesThatAreSetWhileAStandbyIsCutOffWaitForTheSuccessor(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		a, b, c := threeSites(w)
+		a.createVhost("shop", "")
+		for i, vhost := range []string{"%2F", "shop"} {
+			heal := partition(w, Names(a.Nodes), Names(w.Sites[1+i].Nodes))
+			time.Sleep(3 * time.Second)
+			a.contact().mustSubmit(http.MethodPut, "/api/policies/"+vhost+"/link",
+				`{"pattern":".*","apply-to":"vhost","definition":{"link-confirm":"sync","link-on-loss":"block"}}`)
+			a.waitsForNoneBut(b)
+			heal()
+			w.AwaitStandbys(a, b, c)
+		}
+		gone := b.readerName()
+		a.contact().awaitText("/api/link/modes", gone)
+		b.killNodes()
+		a.contact().awaitSubmit(http.MethodDelete, "/api/link/readers/"+gone, "")
+		a.waitsForNoneBut(c)
+		a.contact().awaitText("/api/link/modes", c.readerName())
+	})
+}
+
+func TestTheAdviceAfterAFailoverKeepsTheThirdSite(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		a, b, c := threeSites(w)
+		a.ChooseSynchronous(a, b)
+		a.awaitSynchronous(b)
+		a.killNodes()
+		b.contact().mustSubmit(http.MethodPost, plainPromotion, "")
+		w.AwaitStandbys(b, c)
+		b.contact().awaitText("/api/problems", "standby unpair --force")
+		b.contact().mustSubmit(http.MethodPost, removalPath, `{"force":true}`)
+		b.contact().awaitText("/api/problems", "other names in --sites")
+		b.ChooseSynchronous(b, c)
+		b.awaitSynchronous(c)
+	})
+}
