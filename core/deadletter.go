@@ -190,7 +190,7 @@ func (m *Machine) publishLetter(v *vhost, x *delayedRow, said *annotationData) m
 			ring = true
 			return true
 		}
-		refuses := to.turnsAway(x.Body) && !to.excusesLetter(x)
+		refuses := to.turnsAway(x.Body) && !m.excusesLetter(to, x)
 		full = full || refuses
 		return refuses && !noLoss
 	})
@@ -236,7 +236,7 @@ func (m *Machine) deliverLetter(v *vhost, x *delayedRow, p *annotationData, rout
 	for _, id := range routes {
 		m.live.add(n.Loc, n.Size)
 		to := v.queueByID(id)
-		if to.excusesLetter(x) {
+		if m.excusesLetter(to, x) {
 			m.addSlack(to, n.Number, x.Body)
 		}
 		m.enter(to, n, &meta)
@@ -361,6 +361,7 @@ func (m *Machine) delayLetter(v *vhost, x *delayedRow, exchange string, p, old, 
 		TTL:         none,
 		Body:        x.Body,
 		Skips:       x.Skips,
+		Late:        v.inBurst() || v.wasLate(x),
 		Annotations: annotationsRow{sideRow{Vhost: v.Vhost}, &waiting},
 	}
 	if t := v.contents.of[x.Number]; t != nil {

@@ -36,6 +36,7 @@ type delayedRow struct {
 	Skips   ReportSet // the message must not enter a queue that holds these reports
 
 	Scheduled bool // it waits in Queue for its delivery time, and Body is set
+	Late      bool // the broker has delayed it on its way to a delayed exchange
 }
 
 type delayed struct {
@@ -67,7 +68,7 @@ func (x *delayedRow) code(c *rowCoder) {
 	c.u64(&x.Body)
 	c.parts(&x.Parts)
 	x.Annotations.code(c)
-	reports := x.Reports|x.Skips != 0 || x.Scheduled
+	reports := x.Reports|x.Skips != 0 || x.Scheduled || x.Late
 	pulled := x.transit != transit{} || reports
 	traced := x.tracing != tracing{}
 	if c.tail(x.letterRow != letterRow{} || traced || pulled) {
@@ -82,11 +83,14 @@ func (x *delayedRow) code(c *rowCoder) {
 	if c.tail(reports) {
 		c.u8((*uint8)(&x.Reports))
 	}
-	if c.tail(x.Skips != 0 || x.Scheduled) {
+	if c.tail(x.Skips != 0 || x.Scheduled || x.Late) {
 		c.u8((*uint8)(&x.Skips))
 	}
-	if c.tail(x.Scheduled) {
+	if c.tail(x.Scheduled || x.Late) {
 		c.boolean(&x.Scheduled)
+	}
+	if c.tail(x.Late) {
+		c.boolean(&x.Late)
 	}
 }
 
@@ -175,7 +179,7 @@ func (x *delayed) due(m *Machine) {
 		q, r := v.queue[x.Queue], x.ref()
 		if x.isOwnScheduled() {
 			r = m.renumber(q, &r)
-		} else if q.excusesArrivals(false) {
+		} else if m.excusesArrivals(q, false) {
 			m.addSlack(q, r.Number, q.bodyOf(&r))
 		}
 		m.enqueue(q, r)
@@ -236,7 +240,7 @@ func (m *Machine) arrive(x *delayed, key *messageKey, routes []uint32) {
 		with.annotations = x.Annotations.waited()
 		with.annotations.Spread = spread
 	}
-	if !m.makeRoom(v, routes, r.Number, meta.body) {
+	if !m.makeRoom(v, routes, r.Number, meta.body, x.Late) {
 		m.turnAway(v, routes, r, &meta, with)
 		return
 	}

@@ -48,6 +48,7 @@ var tails = []string{".Granted", ".Given", ".Crashed", ".Waited", ".Annotations.
 	".ClusterMode", ".ModeAsOf",
 	".Unchecked", ".StallEnded", ".Alarmed", ".BurstEnds", ".HoldEnds", ".Slack.Messages", ".Slack.Bytes", ".Slack.Ends", ".Slack.LastLate",
 	".Continued",
+	".Slack.Shortest", ".Slack.AwaitsUntil", ".Late",
 }
 
 // headerTimeout names the header's optional field Timeout, as opposed to a consumer's mandatory
@@ -137,7 +138,7 @@ func TestDelaysOfTheBrokerLookAsTheirFormatSays(t *testing.T) {
 		&headerRow{WatchesStalls: true, Unchecked: 300, StallEnded: 301},
 		&vhostRow{vhostDelays: vhostDelays{300, 301, 302, 303, 304, 305, 306, true, 307, 308}},
 		&sessionRow{ExcusedLag: 303, sessionDelays: sessionDelays{300, 301, 302}},
-		&queueRow{queueDelays: queueDelays{300, 301, &queueSlack{302, 303, 304, 305}}},
+		&queueRow{queueDelays: queueDelays{300, 301, &queueSlack{302, 303, 304, 305, 306, 307}}},
 		&windowRow{Extension: 300, Excused: 301},
 	} {
 		c := rowCoder{encoding: true}

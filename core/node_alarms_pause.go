@@ -57,6 +57,9 @@ func (m *Machine) piledCopies(v *vhost, routes []uint32) int {
 		if q.stream != nil { // it stores the body again
 			return m.shortOf(alarmDisk)
 		}
+		if q.usesSlack() { // an alarm limits slack, and a pause would keep the source's backlog and with it the alarm
+			return false
+		}
 		dropsAnother := q.trims && !q.set.deadLetters && q.over()
 		return (q.ready.len()-1)*len(routes) > m.bounds.pile && !dropsAnother
 	})

@@ -252,6 +252,7 @@ func (m *Machine) trim(q *queue) {
 	if q.Owner != 0 {
 		m.setStretched(q, q.excess() > 0 && q.waitsForBroker())
 	}
+	m.excuseOverflow(q)
 	for old := 0; old < m.bounds.trims && q.over() && m.mayTrim(q); {
 		r := m.takeOldestOwn(q)
 		if !m.isFresh(q.vhost, &r) {
@@ -367,6 +368,11 @@ func (q *queue) due(m *Machine) {
 	case q.gone:
 	case q.Behind:
 		m.catchUp(q)
+	case q.unusedTooLong() && q.prolongsAlarm() && m.header.Stamp < q.Used+q.unusedFor()+graceMillis:
+		m.dropDue(q)
+		if q.overdueLane() == nil || q.set.deadLetters { // otherwise the next Tick drops more
+			m.setNextTurn(q, m.header.Stamp+shortCheckMillis)
+		}
 	case q.unusedTooLong() && m.has(feature.FairTimers) && !q.wantsRetained() && m.keepForLetters(q):
 	case q.unusedTooLong():
 		if m.deleteQueueLater(q) {

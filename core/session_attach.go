@@ -252,6 +252,9 @@ func (m *Machine) detach(s *session, how ending) {
 	}
 	m.endWait(s)
 	how = s.unlessDrained(how)
+	if how >= crashed {
+		m.awaitConsumers(s)
+	}
 	if m.endsWithAttachment(s) {
 		m.endWithConnection(s, how)
 		return

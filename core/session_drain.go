@@ -47,6 +47,7 @@ func (m *Machine) applyDrain(x *entry.Drain) {
 	}
 	if pause := min(x.Pause, entry.PauseAll); pause > s.Draining {
 		s.Draining = pause
+		m.awaitConsumers(s) // the client may close its connection by itself
 		m.touch(s)
 	}
 	unsettled, autoAck := m.countJobs(s)

@@ -149,6 +149,8 @@ func (m *Machine) noteSuspension(v *vhost) {
 	})
 }
 
+func (v *vhost) serviceTime() int64 { return v.header.Stamp - v.Downtime }
+
 // hindered reports whether the broker may be keeping any client of the vhost from its work.
 func (v *vhost) hindered() bool { return v.hinderedSince(v.header.Stamp) }
 

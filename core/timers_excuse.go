@@ -1,6 +1,8 @@
 package core
 
 import (
+	"slices"
+
 	"github.com/understudy-mq/understudy/core/internal/ready"
 )
 
@@ -84,6 +86,9 @@ func (m *Machine) excuseSubscriber(s *session) {
 	if s.subscriber == nil || s.Left == 0 || s.Expiry == 0 || !v.hinderedSince(s.Left) {
 		return
 	}
+	if slices.ContainsFunc(s.exclusive, (*queue).prolongsAlarm) {
+		return
+	}
 	start := m.postponed(s.Left, int64(uint32(v.totalLag())-s.ExcusedLag))
 	if wait := int64(s.Expiry) * 1000; v.hindered() {
 		start = max(start, m.header.Stamp+checkInterval(wait)-wait)
@@ -147,19 +152,43 @@ func (m *Machine) countDownFrom(q *queue, start int64) {
 }
 
 // excuseQueue postpones the deletion of a queue whose countdown has ended, as far as the broker may be the
-// cause. The state machine cannot see which queues a hindered client needs, so it keeps them all.
+// cause. The state machine cannot see which queues a hindered client needs, so it keeps all that do no harm.
 func (m *Machine) excuseQueue(q *queue) {
 	v, now, wait := q.vhost, m.header.Stamp, q.unusedFor()
 	delay := v.Downtime - q.Excused
+	commandsWait := len(v.deferred) > 0 && v.deferred[0] != teardownLine
+	if q.prolongsAlarm() && !commandsWait { // ExcusedLag stays, in case the alarm ends within graceMillis
+		q.Used = m.postponed(q.Used, delay)
+		q.Excused = v.Downtime
+		m.touch(q)
+		return
+	}
 	if v.hinderedSince(q.Used) || (q.passesOn() && v.LagEnds > q.Used) {
 		delay += v.totalLag() - q.ExcusedLag
 	}
 	start := m.postponed(q.Used, delay)
-	commandsWait := len(v.deferred) > 0 && v.deferred[0] != teardownLine
 	if v.hindered() || commandsWait || (q.passesOn() && now < v.LagEnds) { // late messages may be on their way
 		start = max(start, now+checkInterval(wait)-wait)
 	}
 	m.countDownFrom(q, start)
+}
+
+// prolongsAlarm reports whether an alarm might never end if an unused queue outlasted it. A stage of a delay
+// does not count, because its messages leave by themselves.
+func (q *queue) prolongsAlarm() bool {
+	const largeMessages = 10_000
+	const largeBytes = 16 << 20
+	if !q.vhost.Alarmed || (q.ready.len() < largeMessages && q.bytes < largeBytes) {
+		return false
+	}
+	stage := false
+	if wait := q.unusedFor(); q.set.deadLetters && q.set.ttl <= wait {
+		q.ready.heads(func(r ready.Ref) {
+			at := q.expiresAt(&r)
+			stage = stage || (at != 0 && at <= q.vhost.header.Stamp+wait)
+		})
+	}
+	return !stage
 }
 
 // passesOn reports whether a queue may be a stage of a delay or a retry, whose messages leave by themselves.

@@ -229,3 +229,34 @@ func TestOverdueMessagesKeepNoPublishOutOfAPausedQueue(t *testing.T) {
 		t.Errorf("%d of 50 messages have arrived", n)
 	}
 }
+
+func TestOnlyALargeBacklogExpiresInALongAlarm(t *testing.T) {
+	x := newTenantOf(t, core.NewPausing(1), entry.Level)
+	x.control(&entry.WatchStalls{})
+	x.fanOut(1, nil)
+	x.fillQueue("small", 100, table("x-expires", int32(8000)))
+	x.fillQueue("large", 10_000, table("x-expires", int32(8000)))
+	x.fillQueue("stage", 11_000, deadLettersTo("amq.fanout", "x-message-ttl", int32(4000), "x-expires", int32(8000)))
+	x.setAlarms(2)
+	for _, want := range []bool{true, false} {
+		x.live(40_000)
+		if x.hasQueue("large") != want || x.ready("small") != 100 || x.ready("stage") < 10_000 {
+			t.Errorf("at %d, the queues have %d, %d and %d messages", x.stamp, x.ready("small"), x.ready("large"), x.ready("stage"))
+		}
+	}
+}
+
+func TestTheEndOfAnUnrelatedQueueRemovesNoLaterMessage(t *testing.T) {
+	for _, end := range []entry.Addressed{&entry.QueueDelete{Ref: ref, Name: "q"}, &entry.QueuePurge{Ref: ref, Name: "q"}} {
+		x := newLimitedTenant(t, 10, "drop-head")
+		other := x.otherClient()
+		x.fillQueue("q", 1, nil)
+		x.delayJobs(5)
+		x.stamp += 10_000
+		other(end)
+		x.do(&entry.QueueDeclare{Ref: ref, Name: "q"}, publishTo("", "q", nil))
+		if n := x.ready("q"); n != 1 {
+			t.Errorf("%T: the queue has %d messages", end, n)
+		}
+	}
+}

@@ -14,8 +14,9 @@ import (
 const (
 	// endedQueue replaces the queue's id in a dead letter that must outlive that queue. No queue has this id.
 	endedQueue = math.MaxUint32
-	// holdMillis limits the service time for which commands wait, because a busy vhost may always have overdue messages.
-	holdMillis = 10_000
+	// holdMillis limits the service time for which commands wait. It is below the timeouts of clients, because
+	// a command that runs after its client has given up would undo what that client has done since.
+	holdMillis = 1000
 )
 
 // overdueLane returns a lane whose first message should have been dead-lettered by now, or nil.
@@ -100,18 +101,32 @@ func (m *Machine) holdForOverdue(v *vhost, command []byte) bool {
 	if !m.header.WatchesStalls || !endsRoutes[command[0]] || v.deadLettering+v.delayed.len() == 0 {
 		return false
 	}
-	if !m.isDue(&v.timers.first) && v.toRead == 0 {
+	if (!m.isDue(&v.timers.first) && v.toRead == 0) || !v.gainsByWaiting(command) {
 		return false
 	}
 	if v.HoldEnds == 0 {
-		v.HoldEnds = m.header.Stamp - v.Downtime + holdMillis
+		v.HoldEnds = v.serviceTime() + holdMillis
 		m.touch(v)
 	}
 	return v.holdsCommands()
 }
 
+// gainsByWaiting exempts most deletions and purges, which would also remove the messages that arrive during
+// their wait. A deleted queue sends its own overdue messages.
+func (v *vhost) gainsByWaiting(command []byte) bool {
+	cmd, _, _ := entry.Next(command) // cannot fail: the command was decoded before
+	switch x := cmd.(type) {
+	case *entry.QueueDelete:
+		return x.IfEmpty
+	case *entry.QueuePurge:
+		q := v.queueByName[x.Name]
+		return q != nil && (q.owesLetters() || q.unread > 0)
+	}
+	return true
+}
+
 func (v *vhost) holdsCommands() bool {
-	return v.HoldEnds != 0 && v.header.Stamp-v.Downtime < v.HoldEnds
+	return v.HoldEnds != 0 && v.serviceTime() < v.HoldEnds
 }
 
 // mayPass reports whether a command of a line need not wait behind the vhost's deferred commands. One

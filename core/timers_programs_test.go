@@ -102,15 +102,23 @@ func (p *timedProgram) delayAtExchange(queue string) {
 	p.publish(later, "", message.Properties{Set: message.PropHeaders, Headers: table("x-delay", int32(4000))})
 }
 
-// spaced sends jobs that reach a queue three seconds apart, by dead-lettering or from a delayed exchange.
+// spaced sends jobs that reach a queue three seconds apart, by dead-lettering, from a delayed exchange, or both.
 func (p *timedProgram) spaced(queue string, jobs int) {
 	p.prompt = true
 	later := p.exchange(".later", "x-delayed-message", "x-delayed-type", "fanout")
 	p.bind(later, queue, "")
-	stages := []string{"", p.stage(".a", queue), p.stage(".b", queue, "x-queue-type", "quorum", "x-dead-letter-strategy", "at-least-once")}
+	before := p.queue(".c", "x-dead-letter-exchange", later)
+	quorum := p.stage(".b", queue, "x-queue-type", "quorum", "x-dead-letter-strategy", "at-least-once")
+	stages := []string{"", before, p.stage(".a", queue), quorum}
 	for i := range jobs {
 		delay := int32(3000 * (i + 1))
-		if stage := oneOf(p.random, stages...); stage != "" {
+		if stage := oneOf(p.random, stages...); stage == before && delay > 6000 {
+			p.do(p.job("", stage, message.Properties{
+				Set:        message.PropExpiration | message.PropHeaders,
+				Expiration: fmt.Sprint(delay - 6000),
+				Headers:    table("x-delay", int32(6000)),
+			}))
+		} else if stage != "" {
 			p.do(p.job("", stage, message.Properties{Set: message.PropExpiration, Expiration: fmt.Sprint(delay)}))
 		} else {
 			p.do(p.job(later, "", message.Properties{Set: message.PropHeaders, Headers: table("x-delay", delay)}))

@@ -4,12 +4,20 @@ import "cmp"
 
 // After a delay, dead letters and delayed messages arrive in a burst, which a consumer would have kept up with
 // if they had been on time. So they do not count toward their destination's length limits while it drains.
+// Neither do the messages that pile up while the broker keeps a queue's consumers away.
 
 const (
 	// burstMillis is how long arrivals count as late after a delay, or after the last Tick that left some overdue.
 	burstMillis = 3000
 	// slackMillis is the time without progress after which a queue's limits apply in full again.
 	slackMillis = 5 * 60_000
+	// returnMillis is the service time for which a queue awaits a consumer that the broker has disconnected.
+	returnMillis = 15_000
+
+	// An alarm limits the slack of a queue, and the sum in a vhost. More could keep the alarm from ending.
+	alarmSlackMessages      = 1000
+	alarmSlackBytes         = 4 << 20
+	alarmSlackVhostMessages = 200_000
 )
 
 // queueSlack is the part of a queue's row that makes room for late messages.
@@ -17,6 +25,8 @@ type queueSlack struct {
 	Messages, Bytes uint64 // the messages and body bytes that its limits leave out
 	Ends            int64  // 0 exactly if Messages is 0
 	LastLate        uint64 // the number of the last late message, if a TTL will pass the burst on
+	Shortest        uint64 // the queue's lowest length since its slack last grew
+	AwaitsUntil     int64  // in service time; see awaitConsumers
 }
 
 func (s *queueSlack) code(c *rowCoder) {
@@ -24,6 +34,8 @@ func (s *queueSlack) code(c *rowCoder) {
 	c.u64(&s.Bytes)
 	c.i64(&s.Ends)
 	c.u64(&s.LastLate)
+	c.u64(&s.Shortest)
+	c.i64(&s.AwaitsUntil)
 }
 
 // expectBurst records that a vhost's overdue messages begin to move at a stamp.
@@ -36,13 +48,67 @@ func (m *Machine) expectBurst(v *vhost, stamp int64) {
 
 func (v *vhost) inBurst() bool { return v.header.Stamp < v.BurstEnds }
 
+// allowsSlack reports whether a queue may have so much slack.
+func (q *queue) allowsSlack(messages, bytes uint64) bool {
+	v := q.vhost
+	if q.stream != nil || q.set.maxLength == 0 || q.set.maxBytes == 0 {
+		return false
+	}
+	small := messages < alarmSlackMessages && bytes < alarmSlackBytes
+	return !v.Alarmed || (small && messages*uint64(v.queues.len()) < alarmSlackVhostMessages)
+}
+
+// usesSlack reports whether only its slack keeps a queue within its limits.
+func (q *queue) usesSlack() bool {
+	s := q.slack()
+	tooLong := q.set.maxLength != none && q.excess()+int64(s.Messages) > 0
+	tooLarge := q.set.maxBytes != none && q.bodies > uint64(q.set.maxBytes)
+	return s.Messages > 0 && (tooLong || tooLarge) && !q.over()
+}
+
+// awaitConsumers marks the queues of a session whose connection ends through the broker's fault.
+func (m *Machine) awaitConsumers(s *session) {
+	if !m.header.WatchesStalls {
+		return
+	}
+	for _, h := range s.channels {
+		m.steps += len(h.consumers) * stepsVisit
+		for _, c := range h.consumers {
+			if q := c.queue; q.Owner == 0 && (q.trims || q.rejects()) {
+				allocated(&q.Slack).AwaitsUntil = s.vhost.serviceTime() + returnMillis
+				m.touch(q)
+			}
+		}
+	}
+}
+
+// keepsConsumersAway reports whether the broker has paused a queue's consumers for a drain, or has just disconnected one.
+func (m *Machine) keepsConsumersAway(q *queue) bool {
+	if until := q.slack().AwaitsUntil; until != 0 && q.vhost.serviceTime() < until {
+		return true
+	}
+	if !m.header.WatchesStalls || q.consumers.len() == 0 {
+		return false
+	}
+	return m.handsOver(q) || q.consumers.oldest().channel.session.drains(q) || q.consumers.newest().channel.session.drains(q)
+}
+
+// excuseOverflow turns the messages of an overflowing queue into slack, if the broker keeps its consumers away.
+func (m *Machine) excuseOverflow(q *queue) {
+	if length := uint64(q.ownReady()); q.over() && m.keepsConsumersAway(q) && q.allowsSlack(length, q.bodies) {
+		m.setSlack(q, length, q.bodies, length)
+	}
+}
+
 // excusesArrivals reports whether the broker's delay may be what fills a queue. late says that the message
 // was delayed at an earlier stage.
-func (q *queue) excusesArrivals(late bool) bool {
+func (m *Machine) excusesArrivals(q *queue, late bool) bool {
 	v := q.vhost
 	switch {
-	case q.stream != nil || q.set.maxLength == 0 || q.set.maxBytes == 0:
+	case !q.allowsSlack(q.slack().Messages, q.slack().Bytes):
 		return false
+	case m.keepsConsumersAway(q):
+		return true
 	case q.consumers.len() > 0:
 		return late || v.inBurst() || v.WaitingClients > 0
 	case q.trims && q.set.maxLength == 1 && q.Turns == 0: // a reader of the last value must not get an older one
@@ -54,24 +120,30 @@ func (q *queue) excusesArrivals(late bool) bool {
 }
 
 // excusesLetter is excusesArrivals for a dead letter.
-func (q *queue) excusesLetter(x *delayedRow) bool {
-	from := q.vhost.queue[x.Queue]
-	if from == nil {
-		return q.excusesArrivals(x.Queue == endedQueue)
-	}
-	if x.Until != 0 { // it can wait on, or each stall would empty an at-least-once backlog into the full queue
+func (m *Machine) excusesLetter(q *queue, x *delayedRow) bool {
+	// A retried letter waits on, or each stall would empty an at-least-once backlog into the full queue.
+	if x.Until != 0 && q.vhost.queue[x.Queue] != nil {
 		return false
 	}
-	return q.excusesArrivals(reason(x.Reason) == reasonExpired && x.Number <= from.slack().LastLate)
+	return m.excusesArrivals(q, q.vhost.wasLate(x))
+}
+
+// wasLate reports whether the broker has delayed a dead letter at an earlier stage.
+func (v *vhost) wasLate(x *delayedRow) bool {
+	from := v.queue[x.Queue]
+	if from == nil {
+		return x.Queue == endedQueue
+	}
+	return reason(x.Reason) == reasonExpired && x.Number <= from.slack().LastLate
 }
 
 // makeRoom reports whether all queues in routes take a message whose delay has ended, and adds slack if it is late.
-func (m *Machine) makeRoom(v *vhost, routes []uint32, number, body uint64) bool {
-	if countQueues(v, routes, func(q *queue) bool { return q.refuses(body) && !q.excusesArrivals(false) }) > 0 {
+func (m *Machine) makeRoom(v *vhost, routes []uint32, number, body uint64, late bool) bool {
+	if countQueues(v, routes, func(q *queue) bool { return q.refuses(body) && !m.excusesArrivals(q, late) }) > 0 {
 		return false
 	}
 	for _, id := range routes {
-		if q := v.queueByID(id); q.excusesArrivals(false) {
+		if q := v.queueByID(id); m.excusesArrivals(q, late) {
 			m.addSlack(q, number, body)
 		}
 	}
@@ -85,28 +157,37 @@ func (m *Machine) addSlack(q *queue, number, body uint64) {
 		s.LastLate = max(s.LastLate, number)
 	}
 	if q.trims || q.rejects() {
-		allocated(&q.Slack).Messages++
-		q.Slack.Bytes += body
-		q.Slack.Ends = cmp.Or(q.Slack.Ends, m.header.Stamp+slackMillis) // or frequent stalls would lift the limit for ever
+		m.setSlack(q, q.slack().Messages+1, q.slack().Bytes+body, uint64(q.ownReady())+1)
 	}
+	m.touch(q)
+}
+
+func (m *Machine) setSlack(q *queue, messages, bytes, length uint64) {
+	s := allocated(&q.Slack)
+	s.Messages = messages
+	s.Bytes = bytes
+	s.Shortest = length
+	s.Ends = cmp.Or(s.Ends, m.header.Stamp+slackMillis) // or frequent stalls would lift an unread queue's limit for ever
 	m.touch(q)
 }
 
 // shrinkSlack follows the removal of ready messages from a queue that has slack.
 func (m *Machine) shrinkSlack(q *queue) {
-	q.Slack.Bytes = min(q.Slack.Bytes, q.bodies)
-	switch left := uint64(q.ownReady()); {
-	case left == 0:
+	s, left := q.Slack, uint64(q.ownReady())
+	s.Bytes = min(s.Bytes, q.bodies)
+	s.Messages = min(s.Messages, left)
+	switch {
+	case s.Messages == 0:
 		q.dropSlack()
-	case left < q.Slack.Messages:
-		q.Slack.Messages = left
-		q.Slack.Ends = m.header.Stamp + slackMillis
+	case left < s.Shortest && q.allowsSlack(s.Messages, s.Bytes):
+		s.Shortest = left
+		s.Ends = m.header.Stamp + slackMillis
 	}
 }
 
 func (q *queue) dropSlack() {
 	if q.Slack != nil {
-		*q.Slack = queueSlack{LastLate: q.Slack.LastLate}
+		*q.Slack = queueSlack{LastLate: q.Slack.LastLate, AwaitsUntil: q.Slack.AwaitsUntil}
 	}
 }
 
@@ -115,7 +196,7 @@ func (m *Machine) expireSlack(q *queue) {
 	switch {
 	case q.slack().Messages == 0 || q.Slack.Ends > m.header.Stamp:
 		return
-	case q.excusesArrivals(false):
+	case m.excusesArrivals(q, false):
 		q.Slack.Ends = m.header.Stamp + slackMillis
 	default:
 		q.dropSlack()

@@ -42,6 +42,12 @@ func (a *admissions) take(user string, bytes int, closing bool) bool {
 	return true
 }
 
+func (a *admissions) halfUsed(user string) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.byUser[user] >= userAdmittedBytesMax/2 || a.total >= nodeAdmittedBytesMax/2
+}
+
 func (a *admissions) renew() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -75,6 +81,14 @@ func (in *Intake) Admit(process func()) bool {
 	process()
 	in.admitting = false
 	return true
+}
+
+// AdmitLast is Admit for a client that disconnects. Such clients get only half of the room, because
+// workers could not end an alarm without the rest.
+func (in *Intake) AdmitLast(process func()) {
+	if _, blocked := in.Blocked(); !blocked || in.closing || !in.flow.admissions.halfUsed(in.user) {
+		in.Admit(process)
+	}
 }
 
 // Exempt unblocks the client for as long as the node has room for the input that Count reports.

@@ -39,6 +39,9 @@ type Protocol struct {
 	// DeniesCredit reports whether a publisher is blocked by a lack of credit. It belongs to the reading
 	// goroutine, and is nil for a protocol without credit.
 	DeniesCredit func() bool
+	// Consumes reports whether the client has a consumer. It belongs to the reading goroutine, and is nil
+	// for a protocol without credit.
+	Consumes func() bool
 	// Joined returns the sessions from Conn.Join that are still in use. It belongs to the reading
 	// goroutine, and may be nil.
 	Joined func() []Session

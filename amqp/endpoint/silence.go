@@ -36,6 +36,13 @@ func (c *Conn) withholds() bool {
 	return c.status.Blocked.Load()
 }
 
+// mayBeHungConsumer reports whether a consumer is denied credit, but has sent nothing that waits. If its
+// silence were excused, it would keep its deliveries throughout an alarm.
+func (c *Conn) mayBeHungConsumer() bool {
+	p := &c.protocol
+	return p.Consumes != nil && p.Consumes() && (p.Intake == nil || p.Intake.Withheld() == 0)
+}
+
 // noteLateRead records a stall of the process that has outlasted the heartbeat timeout.
 func (c *Conn) noteLateRead() {
 	if !c.readUntil.IsZero() && time.Since(c.readUntil) > lateWake {
@@ -96,7 +103,7 @@ func (c *Conn) excusesSilence() bool {
 	if !c.attached || (s != nil && s.IsExact()) { // a sidecar sends heartbeats while it waits
 		return false
 	}
-	if c.withholds() {
+	if c.withholds() && !c.mayBeHungConsumer() {
 		*check = silenceCheck{}
 		return true
 	}

@@ -100,3 +100,15 @@ func (r *receiver) takeWithheld() []byte {
 	r.intake.Release(len(frames))
 	return frames
 }
+
+// consumes reports whether the client has a link that receives from a queue.
+func (r *receiver) consumes() bool {
+	for _, s := range r.sessions {
+		for _, l := range s.links {
+			if !l.publisher && !l.at.management {
+				return true
+			}
+		}
+	}
+	return false
+}

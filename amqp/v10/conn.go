@@ -54,6 +54,7 @@ func speak(c *endpoint.Conn, opts *endpoint.Options, begins phase) endpoint.Prot
 		Intake:       &r.intake,
 		Joined:       r.joined,
 		DeniesCredit: func() bool { return r.blocked && r.publishes },
+		Consumes:     r.consumes,
 		Close: func(e *session.Error) any {
 			return closeNotice{&wire.Close{Error: wire.Append(nil, errorOf(refusal(e)))}}
 		},

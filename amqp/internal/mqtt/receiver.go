@@ -96,8 +96,11 @@ func (r *receiver) packet(b []byte, header int) *wire.Error {
 		r.Outbox().Notify(pong{})
 		return in.End()
 	case wire.Disconnect:
-		if r.intake.Closing() { // the client awaits no acknowledgements
-			r.intake.Admit(r.release)
+		if r.blocked != nil { // the client awaits no acknowledgements
+			r.intake.AdmitLast(r.release)
+		}
+		if r.finished { // a withheld packet was refused
+			return nil
 		}
 		return r.disconnect(&in)
 	}

@@ -327,3 +327,37 @@ func TestAQueueOutlastsTheBlockOfAnotherConnectionInEveryProtocol(t *testing.T) 
 		})
 	}
 }
+
+func TestMQTTPublishesBeforeADisconnectOutlastAnAlarm(t *testing.T) {
+	onBothPaths(t, "QoS 0", true, func(s *site, address string) {
+		s.must(s.bystander().declare("q").QueueBind("q", "q", "amq.topic", false, nil))
+		s.setAlarm(true)
+		c, publish := oneWayClients["MQTT"](s, address)
+		publish()
+		publish()
+		const disconnect = 0xe0
+		_, err := c.Write([]byte{disconnect, 0})
+		s.must(err)
+		time.Sleep(time.Second)
+		s.setAlarm(false)
+		s.wantMessages(2)
+	})
+}
+
+func TestAHungConsumerWithASendingLinkIsDroppedDuringAnAlarm(t *testing.T) {
+	onBothPaths(t, "AMQP 1.0", true, func(s *site, address string) {
+		s.bystander().declare("q")
+		c := &tap{Conn: s.connect(address)}
+		conn, err := amqp10.NewConn(s.Context(), c, &amqp10.ConnOptions{SASLType: amqp10.SASLTypePlain("guest", "guest")})
+		s.must(err)
+		session, err := conn.NewSession(s.Context(), nil)
+		s.must(err)
+		_, err = session.NewSender(s.Context(), "/queues/q", nil)
+		s.must(err)
+		_, err = session.NewReceiver(s.Context(), "/queues/q", nil)
+		s.must(err)
+		s.setAlarm(true)
+		c.mute.Store(true)
+		s.wantEnded(c, 4*heartbeat, true)
+	})
+}
