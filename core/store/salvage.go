@@ -129,8 +129,10 @@ func (s *Salvage) StreamsIntact(fs vfs.FS, dir string, group uint64) (bool, erro
 	if err := cmp.Or(loadRows(s.from.(*pebble.DB), g.m, group, rows.generation), rows.loadFiles(g.kept.set)); err != nil {
 		return false, err
 	}
-	err = g.expectStreams()
-	return g.kept.set.Intact(), err
+	if err := g.expectStreams(); err != nil {
+		return false, err
+	}
+	return g.kept.set.Intact()
 }
 
 // Close closes the store.

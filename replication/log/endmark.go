@@ -47,7 +47,7 @@ func (l *Log) markEnd() {
 	l.syncedMu.Lock()
 	end := l.synced
 	l.syncedMu.Unlock()
-	if l.o.Tolerance == nil || end == l.marked || l.hasFailed() {
+	if l.o.Tolerance == nil || l.o.ReadOnly || end == l.marked || l.hasFailed() {
 		return
 	}
 	if !l.moveMark(l.o.Dir, l.marked.name(), end.name()) {

@@ -84,6 +84,9 @@ func Open(o Options) (*Log, error) {
 	if err := o.Validate(); err != nil {
 		return nil, err
 	}
+	if o.ReadOnly {
+		return openReadOnly(o)
+	}
 	l, w, err := load(o)
 	if err != nil {
 		return nil, err
@@ -95,11 +98,16 @@ func Open(o Options) (*Log, error) {
 	return l, nil
 }
 
-// load locks and recovers the log in o.Dir, without starting any goroutine.
-func load(o Options) (*Log, *writer, error) {
+func unopenedLog(o Options) *Log {
 	l := &Log{o: o, groups: map[uint64]*Group{}, keeperWake: make(chan struct{}, 1),
 		stop: make(chan struct{}), stopped: make(chan struct{}), keeperDone: make(chan struct{})}
 	l.awake.L = &l.mu
+	return l
+}
+
+// load locks and recovers the log in o.Dir, without starting any goroutine.
+func load(o Options) (*Log, *writer, error) {
+	l := unopenedLog(o)
 	err := durable.MakeDir(o.FS, o.Dir, 0o750)
 	if err == nil {
 		l.dir, err = o.FS.OpenDir(o.Dir)
@@ -137,7 +145,10 @@ func (l *Log) release() error {
 	for _, s := range l.spares {
 		errs = append(errs, s.file.Close())
 	}
-	return errors.Join(append(errs, l.dir.Close(), l.lock.Close())...)
+	if !l.o.ReadOnly {
+		errs = append(errs, l.dir.Close(), l.lock.Close())
+	}
+	return errors.Join(errs...)
 }
 
 // Close writes and syncs the queued appends, stops the writer and unlocks the directory. No

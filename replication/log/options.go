@@ -38,6 +38,8 @@ type Options struct {
 	Companions Companions
 	// MarkCompanions makes a log with a Tolerance keep their marks up to date. Otherwise it only reads them.
 	MarkCompanions bool
+	// ReadOnly makes Open change no file, and take no lock. The log can then only be read and closed.
+	ReadOnly bool
 	// Damage lists the damaged segments. May be nil.
 	Damage *damage.Registry
 
@@ -87,7 +89,7 @@ func (o *Options) Validate() error {
 	if o.TailBytes < 0 {
 		faults = append(faults, fmt.Errorf("log: tail size %d is negative", o.TailBytes))
 	}
-	if o.Fatal == nil {
+	if o.Fatal == nil && !o.ReadOnly {
 		faults = append(faults, errors.New("log: no Fatal function given"))
 	}
 	return errors.Join(faults...)

@@ -49,24 +49,7 @@ func (l *Log) recover() (*writer, error) {
 	if err := l.removeSpares(found.spares); err != nil {
 		return nil, err
 	}
-	unread, err := l.unread(found.segments)
-	if err != nil {
-		return nil, err
-	}
-	l.o.Retired = nil
-	for _, s := range unread {
-		l.segments = append(l.segments, s.segment)
-	}
-	l.marked = found.end
-	if found.end, err = l.knownEnd(found); err != nil {
-		return nil, err
-	}
-	scanners, err := l.openScanners(slices.DeleteFunc(found.segments, func(id uint64) bool { return unread[id].segment != nil }))
-	for _, s := range scanners {
-		l.segments = append(l.segments, &segment{id: s.header.id, header: s.header, file: s.file, size: s.limit,
-			sealed: true, ranges: map[uint64]GroupRange{}})
-	}
-	slices.SortFunc(l.segments, func(a, b *segment) int { return cmp.Compare(a.id, b.id) })
+	scanners, err := l.openSegments(&found)
 	if err != nil {
 		return nil, err
 	}
@@ -77,23 +60,37 @@ func (l *Log) recover() (*writer, error) {
 	return w, w.follow(scanners, found.end)
 }
 
+// openSegments registers the segments, and moves found.end to the furthest place that the log is known to have reached.
+func (l *Log) openSegments(found *listing) ([]*scanner, error) {
+	unread, err := l.unread(found.segments)
+	if err != nil {
+		return nil, err
+	}
+	l.o.Retired = nil
+	for _, s := range unread {
+		l.segments = append(l.segments, s.segment)
+	}
+	l.marked = found.end
+	if found.end, err = l.knownEnd(*found); err != nil {
+		return nil, err
+	}
+	scanners, err := l.openScanners(slices.DeleteFunc(found.segments, func(id uint64) bool { return unread[id].segment != nil }))
+	for _, s := range scanners {
+		l.segments = append(l.segments, &segment{id: s.header.id, header: s.header, file: s.file, size: s.limit,
+			sealed: true, ranges: map[uint64]GroupRange{}})
+	}
+	slices.SortFunc(l.segments, func(a, b *segment) int { return cmp.Compare(a.id, b.id) })
+	return scanners, err
+}
+
 // follow replays the existing segments, which must reach the given end, and starts a new segment for
 // writing.
 func (w *writer) follow(all []*scanner, synced syncedEnd) error {
 	l := w.log
-	scanners, ends := live(all)
-	newest, tail, err := l.findEnds(scanners, ends)
+	newest, tail, err := l.replayInPlace(all, synced)
 	if err != nil {
 		return err
 	}
-	if err := l.loseEnd(l.checkEnd(syncedEnd{segment: tail.id, offset: tail.end}, synced)); err != nil {
-		return err
-	}
-	skim(scanners, ends, l.o.CheckBytes)
-	if err := l.replayAll(all, ends, newest); err != nil {
-		return err
-	}
-	l.recordAbsent(ends)
 	w.number = tail.number
 	if err := w.renew(newest, tail); err != nil {
 		return err
@@ -107,6 +104,27 @@ func (w *writer) follow(all []*scanner, synced syncedEnd) error {
 		return err
 	}
 	return l.releaseAbsent()
+}
+
+// replayInPlace replays the records that stay in their files. It returns the newest segment and its tail.
+func (l *Log) replayInPlace(all []*scanner, synced syncedEnd) (*scanner, tail, error) {
+	scanners, ends := live(all)
+	newest, t, err := l.findEnds(scanners, ends)
+	if err != nil {
+		return nil, t, err
+	}
+	if err := l.loseEnd(l.checkEnd(syncedEnd{segment: t.id, offset: t.end}, synced)); err != nil {
+		return nil, t, err
+	}
+	if l.o.ReadOnly { // no new segment takes the tail
+		ends[t.id] = seal{t.id, t.end, t.endChain}
+	}
+	skim(scanners, ends, l.o.CheckBytes)
+	if err := l.replayAll(all, ends, newest); err != nil {
+		return nil, t, err
+	}
+	l.recordAbsent(ends)
+	return newest, t, nil
 }
 
 // replayAll replays the segments up to their ends, and offers all other entries.

@@ -21,13 +21,16 @@ const scanBufferBytes = 256 << 10
 type badRecord struct {
 	reason string
 	oneBit bool // a single flipped bit explains the wrong checksum of the data
+	atEnd  bool // that bit is so near the data's end that a torn write may differ in nothing else
 	cutOff bool // the file ends within the record
 }
 
 // badData returns the error for size bytes of data with a wrong checksum.
 func badData(reason string, got, want uint32, size int) error {
-	_, oneBit := flippedBit(got, want, min(size, chunkBytes))
-	return &badRecord{reason: reason, oneBit: oneBit}
+	const endBytes = 16
+	size = min(size, chunkBytes)
+	bit, oneBit := flippedBit(got, want, size)
+	return &badRecord{reason: reason, oneBit: oneBit, atEnd: oneBit && bit/8 >= size-endBytes}
 }
 
 func (e *badRecord) Error() string { return e.reason }

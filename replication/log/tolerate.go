@@ -23,6 +23,8 @@ type Tolerance struct {
 	Lost []uint64
 	// Alone lists the groups that have had no other member up to their stored state.
 	Alone []uint64
+	// CorrectsBits keeps a last entry with a flipped bit in the log, because the caller will correct it.
+	CorrectsBits bool
 	// Accept is called if records may be lost, before Open removes the evidence. Its error ends Open.
 	Accept func(Loss) error
 }
@@ -142,13 +144,13 @@ func (l *Log) passInvalid(s *scanner, synced bool) (more bool, err error) {
 	if s.badBlock {
 		cause.Reason = damage.ErrBadBlock.Error()
 	}
-	if !synced {
+	if correctable := bad.oneBit && l.o.Tolerance != nil && l.o.Tolerance.CorrectsBits; !synced && !correctable {
 		if s.badBlock { // it would pass for a torn write, although it may hide acknowledged records
 			l.loss = Loss{Cause: cause, End: true}
 		}
 		truncated := bad.cutOff && s.limit < s.header.size
 		if (bad.oneBit || truncated) && !l.loss.End { // a torn write lacks whole sectors, and shortens no file
-			l.loss = Loss{Cause: cause, End: true, Uncertain: true}
+			l.loss = Loss{Cause: cause, End: true, Uncertain: bad.atEnd}
 		}
 		return false, nil
 	}

@@ -165,11 +165,28 @@ func (x *Stream) keepStart(f *file, size int64) bool {
 }
 
 // Intact reads all files that Load has registered, and reports whether the streams have every message. It changes nothing.
-func (s *Set) Intact() bool {
+// It fails if access to a file is denied, which is no damage.
+func (s *Set) Intact() (bool, error) {
 	for _, x := range s.streams {
-		if len(x.gaps) > 0 || slices.ContainsFunc(x.files, func(f *file) bool { return x.readIntact(f.first, f.next).next < f.next }) {
-			return false
+		if len(x.gaps) > 0 {
+			return false, nil
+		}
+		for _, f := range x.files {
+			if x.readIntact(f.first, f.next).next < f.next {
+				return false, x.checkAccess(f)
+			}
 		}
 	}
-	return true
+	return true, nil
+}
+
+func (x *Stream) checkAccess(f *file) error {
+	opened, err := x.set.fs.Open(x.path(f))
+	if err == nil {
+		return opened.Close()
+	}
+	if damage.Classify(err) == damage.Denied {
+		return err
+	}
+	return nil
 }

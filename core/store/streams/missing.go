@@ -20,7 +20,7 @@ func (x *Stream) recordAbsent(f *file, next uint64) {
 	i := slices.IndexFunc(x.absent, startsAt(f.first))
 	if i < 0 {
 		i = len(x.absent)
-		x.absent = append(x.absent, &file{first: f.first})
+		x.absent = append(x.absent, &file{first: f.first, since: f.since})
 	}
 	if next > x.absent[i].next {
 		x.absent[i].next = next
@@ -50,6 +50,12 @@ func (x *Stream) releaseAbsent() {
 	})
 }
 
+// isStartOf reports whether f fits the record of an absent file. Blocks do not name their stream, so only the timestamps
+// keep another stream's file from being delivered. After a repair, the recorded last one is only an upper bound.
+func (f *file) isStartOf(absent *file) bool {
+	return f.since == absent.since && (f.next < absent.next || (f.next == absent.next && f.until <= absent.until))
+}
+
 // adopt takes back the messages of an absent file that can be read again. Any bytes after the recorded
 // messages are ignored, because the entries that wrote them may never have become durable.
 func (x *Stream) adopt(absent *file) {
@@ -61,7 +67,7 @@ func (x *Stream) adopt(absent *file) {
 	}
 	back := x.readIntact(absent.first, end)
 	covers := func(f *file) bool { return f.first <= back.first && back.next <= f.next }
-	if back.bytes == 0 || back.next > absent.next || slices.ContainsFunc(x.files, covers) {
+	if back.bytes == 0 || !back.isStartOf(absent) || slices.ContainsFunc(x.files, covers) {
 		return
 	}
 	// Fetched files give way. Otherwise the repair of one file could need the name of another.
@@ -128,9 +134,9 @@ func (s *Set) ReadAgain() {
 
 func (x *Stream) readAgain(from uint64) {
 	x.mu.Lock()
-	back, end := x.fileBeforeGap(from)
+	back, absent := x.fileBeforeGap(from)
 	x.mu.Unlock()
-	if back == nil || x.extendIntact(back, end).next != end {
+	if back == nil || x.extendIntact(back, absent.next).next != absent.next || !back.isStartOf(&absent) {
 		return
 	}
 	x.mu.Lock()
@@ -141,25 +147,25 @@ func (x *Stream) readAgain(from uint64) {
 	}
 	x.files = append(slices.DeleteFunc(x.files, startsAt(back.first)), back)
 	slices.SortFunc(x.files, func(a, b *file) int { return cmp.Compare(a.first, b.first) })
-	x.filledUp(from, end)
+	x.filledUp(from, absent.next)
 	x.set.markSideChanged(x)
 }
 
-// fileBeforeGap returns a copy of the description of the absent file whose intact part ends at from, and the end of its
+// fileBeforeGap returns a copy of the description of the absent file whose intact part ends at from, and the record of its
 // absent part. It returns nil if another file has some of that part. The caller holds x.mu.
-func (x *Stream) fileBeforeGap(from uint64) (back *file, end uint64) {
+func (x *Stream) fileBeforeGap(from uint64) (back *file, absent file) {
 	i := slices.IndexFunc(x.absent, func(f *file) bool { return f.first <= from && from < f.next })
 	if i < 0 || x.over || x.gapOf(from) == nil {
-		return nil, 0
+		return nil, absent
 	}
-	absent := x.absent[i]
+	absent = *x.absent[i]
 	back = &file{first: absent.first, next: absent.first, linked: x.set.linked}
 	if i := slices.IndexFunc(x.files, startsAt(absent.first)); i >= 0 {
 		*back = *x.files[i]
 	}
 	back.changed = true
 	if back.next != from || slices.ContainsFunc(x.files, func(f *file) bool { return from <= f.first && f.first < absent.next }) {
-		return nil, 0
+		return nil, absent
 	}
-	return back, absent.next
+	return back, absent
 }

@@ -78,7 +78,7 @@ func (s *Set) Load(key, value []byte) error {
 	x := s.Stream(binary.BigEndian.Uint64(key))
 	n := func(i int) uint64 { return binary.BigEndian.Uint64(value[1+8*i:]) }
 	if first := binary.BigEndian.Uint64(key[8:]); first&absentBit != 0 {
-		x.absent = append(x.absent, &file{first: first &^ absentBit, next: n(0), until: int64(n(3))})
+		x.absent = append(x.absent, &file{first: first &^ absentBit, next: n(0), since: int64(n(2)), until: int64(n(3))})
 		return nil
 	}
 	x.files = append(x.files, &file{

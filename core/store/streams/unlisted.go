@@ -50,22 +50,33 @@ func (x *Stream) beginSearch(stamps map[uint64]int64) (known map[uint64]int64, l
 	}
 	x.searched = true
 	x.searchedFor = len(stamps)
-	known = map[uint64]int64{}
-	maps.Copy(known, stamps)
-	for _, f := range x.absent {
-		known[f.next-1] = f.until
-	}
-	if len(known) == 0 {
+	if len(stamps)+len(x.absent) == 0 {
 		return nil, nil
 	}
 	listed = map[string]int64{}
 	for _, f := range x.files {
 		listed[x.path(f)] = f.bytes
-		if _, has := known[f.next-1]; !has && f.bytes > 0 {
+	}
+	known = x.knownStamps()
+	maps.Copy(known, stamps)
+	return known, listed
+}
+
+// knownStamps returns the recorded timestamps by offset. A file's first one takes precedence, because a repair
+// leaves the last one too late. The caller holds x.mu.
+func (x *Stream) knownStamps() map[uint64]int64 {
+	known := map[uint64]int64{}
+	for _, f := range slices.Concat(x.files, x.absent) {
+		if f.next > f.first {
 			known[f.next-1] = f.until
 		}
 	}
-	return known, listed
+	for _, f := range x.files {
+		if f.next > f.first {
+			known[f.first] = f.since
+		}
+	}
+	return known
 }
 
 func (w *Filler) searchFile(id uint64, path string, known map[uint64]int64) error {
@@ -105,7 +116,7 @@ func (w *Filler) searchFile(id uint64, path string, known map[uint64]int64) erro
 
 func (h *head) matches(known map[uint64]int64) bool {
 	for i := range uint64(h.count) {
-		if stamp, ok := known[h.first+i]; ok && stamp == h.stamp {
+		if stamp, ok := known[h.first+i]; ok && (stamp == h.stamp || stamp == anyStamp) {
 			return true
 		}
 	}

@@ -10,13 +10,17 @@ import (
 	"github.com/understudy-mq/understudy/replication/log"
 )
 
-// Inspect reads all of a stopped node's log, store and streams, and returns the damaged or incomplete ones. It gives up nothing.
+// Inspect reads all of a stopped node's log, store and streams, and returns the damaged or incomplete ones. It changes nothing.
 func Inspect(ctx context.Context, o Options) ([]string, error) {
 	if has, err := o.Dir.Has(datadir.LogDir); !has {
 		return nil, err
 	}
 	r := newRun(o)
-	old, err := r.open(func(loss log.Loss) error { return loss.Cause })
+	r.readOnly = true
+	old, err := r.open(func(log.Loss) error {
+		r.noteDamaged(r.Dir.Path(datadir.LogDir))
+		return nil
+	})
 	if err != nil {
 		return nil, err
 	}

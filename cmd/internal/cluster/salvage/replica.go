@@ -129,6 +129,9 @@ func (g *replica) repair(ctx context.Context) error {
 		}
 		return nil
 	}
+	if err := g.searchAside(); err != nil {
+		return err
+	}
 	if err := g.removeLost(ctx); err != nil {
 		return err
 	}

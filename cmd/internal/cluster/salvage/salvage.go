@@ -79,6 +79,7 @@ type run struct {
 	log   *log.Log
 	self  uint64 // the node's id
 
+	readOnly bool     // the run only inspects the files
 	logFiles []string // the names in the log's directory before it was opened
 
 	aside   *copyAside // the data that the node had set aside, or nil
@@ -107,9 +108,16 @@ func newRun(o Options) *run {
 	return &run{Options: o, all: o.Dir.Groups(), self: o.Dir.Identity().NodeID, found: damage.NewRegistry(slog.New(slog.DiscardHandler))}
 }
 
+func (r *run) prepareFiles() error {
+	if r.readOnly {
+		return nil
+	}
+	return cmp.Or(r.listLog(), r.finishSwap(), store.RestoreSmallFiles(r.Dir.FS(), r.Dir.Path(datadir.StoreDir), r.found))
+}
+
 // open opens the log, and the store as it is. After a success the caller must close both.
 func (r *run) open(accept func(log.Loss) error) (*store.Salvage, error) {
-	if err := cmp.Or(r.listLog(), r.finishSwap(), store.RestoreSmallFiles(r.Dir.FS(), r.Dir.Path(datadir.StoreDir), r.found)); err != nil {
+	if err := r.prepareFiles(); err != nil {
 		return nil, err
 	}
 	old, err := store.OpenSalvage(r.Dir.FS(), r.Dir.Path(datadir.StoreDir), r.all)
@@ -177,6 +185,7 @@ func (r *run) wasAlwaysAlone(conf []byte) bool {
 
 func (r *run) openLog(old *store.Salvage, accept func(log.Loss) error) (err error) {
 	tolerance := &log.Tolerance{Groups: r.all, Applied: old.Applied, Accept: accept}
+	tolerance.CorrectsBits = r.Disk != nil // only Run replays the entries
 	for _, id := range r.all {
 		if r.wasAlwaysAlone(old.Conf(groups.System)) && r.wasAlwaysAlone(old.Conf(id)) {
 			tolerance.Alone = append(tolerance.Alone, id)
@@ -199,6 +208,7 @@ func (r *run) openLog(old *store.Salvage, accept func(log.Loss) error) (err erro
 		Fatal:     r.Fatal,
 		Damage:    r.found,
 		Tolerance: tolerance,
+		ReadOnly:  r.readOnly,
 
 		Companions: r.Dir.Companions(),
 	})

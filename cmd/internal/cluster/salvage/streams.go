@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"strconv"
 
+	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/core"
 )
 
@@ -22,6 +24,12 @@ func (g *replica) mendStreams(ctx context.Context) error {
 		return err
 	}
 	return cmp.Or(g.state.FillOwnGaps(files.Fill), g.Disk.failure())
+}
+
+// searchAside fills gaps from the stream files that were set aside, even if the store that lists them is unreadable.
+func (g *replica) searchAside() error {
+	dir := g.Dir.Path(datadir.DamagedDir, datadir.StreamsDir, strconv.FormatUint(g.id, 10))
+	return cmp.Or(g.state.Files().FillFromCopy(dir), g.Disk.failure())
 }
 
 // giveUpGaps lists the messages that the streams still lack.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"syscall"
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
@@ -165,8 +166,14 @@ func setAside(dir *datadir.Dir) error {
 	if dir.Fresh() {
 		return dir.Remove(decisionFile) // the node has left that cluster meanwhile
 	}
-	for _, name := range []string{datadir.StoreDir, datadir.StreamsDir, datadir.LogDir} {
-		if err := dir.MoveInto(datadir.DamagedDir, name); err != nil {
+	names := []string{datadir.StoreDir, datadir.StreamsDir, datadir.LogDir}
+	for i, name := range names {
+		err := dir.MoveInto(datadir.DamagedDir, name)
+		if errors.Is(err, syscall.EBUSY) || errors.Is(err, syscall.EXDEV) {
+			return cmp.Or(cancelMove(dir, names[:i]),
+				fmt.Errorf("%w. A mount point cannot be moved: put the intact files back, or empty all of the node's volumes", err))
+		}
+		if err != nil {
 			return err
 		}
 	}
@@ -179,8 +186,16 @@ func setAside(dir *datadir.Dir) error {
 	return dir.Remove(decisionFile)
 }
 
+// cancelMove ends a move that can never finish. Its decision would otherwise stop every start, even with intact files.
+func cancelMove(dir *datadir.Dir, moved []string) error {
+	if err := dir.MoveBack(datadir.DamagedDir, moved); err != nil {
+		return err
+	}
+	return dir.Remove(decisionFile)
+}
+
 // dropSetAside removes the data that was set aside once the node is complete, and reports whether it is. If
-// the disk has no room for both, it is enough that every group has a leader and a complete copy elsewhere.
+// the disk has no room for both, a leader and a complete copy elsewhere in every group are enough for the log and the store.
 func (s *Service) dropSetAside(ctx context.Context) (complete bool) {
 	pressed := s.o.Disk.Read().Low()
 	for _, r := range s.o.Groups.Replicas() {
@@ -201,8 +216,24 @@ func (s *Service) dropSetAside(ctx context.Context) (complete bool) {
 	evidence := discard.Answered(0, discard.Answer{Complete: complete, Asked: time.Now()})
 	if !complete && pressed && !gone {
 		evidence = s.ask(ctx).replaces(s.o.Dir)
+		aside := s.o.Dir.At(s.o.Dir.Path(datadir.DamagedDir))
+		if has, err := aside.HasStreams(); has || err != nil {
+			s.keepOnlyStreams(aside, evidence)
+			return false
+		}
 	}
 	return s.o.Dir.DiscardData(datadir.DamagedDir, evidence) == nil && complete
+}
+
+// keepOnlyStreams makes room without the streams that were set aside. The other nodes may not have read their own files
+// for days, so their answers do not show that those are intact.
+func (s *Service) keepOnlyStreams(aside *datadir.Dir, evidence discard.Evidence) {
+	if has, err := aside.Has(datadir.LogDir); !has && err == nil {
+		s.o.Damage.Failed(aside.Path(), errors.New("disk space is low: add some, or remove it to rely on the other nodes' streams"))
+	}
+	if aside.DiscardData(datadir.StoreDir, evidence) == nil {
+		_ = aside.DiscardData(datadir.LogDir, evidence) // the next step tries again
+	}
 }
 
 func (s *Service) hasSetAside() bool {

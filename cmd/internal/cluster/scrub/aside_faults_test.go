@@ -3,6 +3,7 @@ package scrub
 import (
 	"errors"
 	"sync/atomic"
+	"syscall"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -38,5 +39,23 @@ func TestADecisionToSetDataAsideDoesNotOutliveItsCluster(t *testing.T) {
 	groupstest.Must(t, errors.Join(setFlag(dir, decisionFile, true), Prepare(dir, nil)))
 	if got := contents(dir); got != nil {
 		t.Errorf("the new directory has %v", got)
+	}
+}
+
+func TestAMountPointCancelsTheDecisionToSetDataAside(t *testing.T) {
+	for _, mounted := range []string{"/data/store", "/data/streams", "/data/log"} {
+		dir := usedDir(t, errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
+			if op.Kind == errorfs.OpRename && op.Path == mounted {
+				return syscall.EBUSY
+			}
+			return nil
+		})))
+		groupstest.Must(t, setFlag(dir, decisionFile, true))
+		if err := Prepare(dir, nil); !errors.Is(err, syscall.EBUSY) {
+			t.Errorf("%s: the first start ends with %v", mounted, err)
+		}
+		if got := facts.Result(contents(dir), Prepare(dir, nil)); got != "[has=log has=store]" {
+			t.Errorf("%s: the directory has %s", mounted, got)
+		}
 	}
 }

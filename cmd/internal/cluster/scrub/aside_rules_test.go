@@ -72,3 +72,12 @@ func TestOnlyACompleteCopyElsewhereReplacesDataThatWasSetAside(t *testing.T) {
 		"stream-gap=other nowhere=other give-up": "(in Raft group 1, no other replica is complete...) aside=log aside=store",
 	})
 }
+
+func TestStreamsThatWereSetAsideStayUntilTheyAreCopied(t *testing.T) {
+	check(t, "stream-files set-aside disk-low % step", "aside damaged", facts.Table{
+		"":                            "",
+		"stream-gap":                  "aside=streams damaged",
+		"stream-gap step":             "aside=streams damaged=stuck",
+		"stream-gap stream-gap=other": "aside=log aside=store aside=streams damaged",
+	})
+}

@@ -94,3 +94,39 @@ func TestARecoveryOutlastsABurstOfErrorsInAFileWithABadBlock(t *testing.T) {
 		must(t, err, f.Close())
 	})
 }
+
+func TestThePlanOfARecoveryChangesNoFile(t *testing.T) {
+	simulate(t, "one node", func(t *testing.T) {
+		c, m := threeRuns(t)
+		c.kill()
+		before := m.files("*/*")
+		_, err := node.PlanRecovery(t.Context(), m.o, "")
+		if after := m.files("*/*"); err != nil || !slices.Equal(before, after) {
+			t.Errorf("the files were %q, and are %q (error: %v)", before, after, err)
+		}
+	})
+}
+
+func TestAStartWithOnlyStreamsIsRefused(t *testing.T) {
+	simulate(t, "one node", func(t *testing.T) {
+		c, m := threeRuns(t)
+		c.stop()
+		streams := m.files("streams")[0]
+		m.o.Config.Data = t.TempDir()
+		must(t, os.Rename(streams, filepath.Join(m.o.Config.Data, "streams")))
+		m.wantRefusedStart("has files of streams")
+	})
+}
+
+func TestARecoveryUsesStreamsThatWereSetAsideWithoutAStore(t *testing.T) {
+	simulate(t, "one node", func(t *testing.T) {
+		c, m := threeRuns(t)
+		c.stop()
+		must(t, os.CopyFS(filepath.Join(m.o.Config.Data, "damaged", "streams"), os.DirFS(m.files("streams")[0])))
+		m.damageBody(streamFiles, 25, zeroBytes)
+		_, err := m.recoverOn(m.o.FS)
+		must(t, err)
+		c.start()
+		c.wantIntact(m)
+	})
+}

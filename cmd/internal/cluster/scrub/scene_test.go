@@ -56,6 +56,7 @@ func contents(dir *datadir.Dir) (words []string) {
 		"replicated": replicatedFile, "decided": decisionFile, "no-vote": datadir.LogDir + "/unsynced",
 		"has=log": datadir.LogDir + "/data", "aside=log": datadir.DamagedDir + "/" + datadir.LogDir + "/data",
 		"has=store": datadir.StoreDir + "/data", "aside=store": datadir.DamagedDir + "/" + datadir.StoreDir + "/data",
+		"aside=streams": datadir.DamagedDir + "/" + datadir.StreamsDir,
 	} {
 		if has, _ := dir.Has(name); has {
 			words = append(words, word)
@@ -122,6 +123,8 @@ func (s *scene) play(word string, v facts.Value) {
 	case "demote":
 		groupstest.Must(s.t, s.o.Groups.Node().Change(s.t.Context(), groupstest.Data, replication.Demote, 2, ""))
 		groupstest.Settle()
+	case "stream-files":
+		groupstest.Must(s.t, dir.FS().MkdirAll(dir.Path(datadir.StreamsDir, "1", "stream"), 0o700))
 	case "set-aside":
 		groupstest.Must(s.t, setAside(dir))
 		s.o.Damage.Found(dir.Path(datadir.DamagedDir), errSetAside)

@@ -206,3 +206,16 @@ func (d *Dir) OpenAside(subdirectory string) (*Dir, error) {
 	aside.program = d.program
 	return aside.open(func() error { return nil }) // it has this directory's file system
 }
+
+// MoveBack undoes MoveInto for some trees, and removes the subdirectory, which must then be empty.
+func (d *Dir) MoveBack(subdirectory string, names []string) error {
+	for _, name := range names {
+		if err := d.takeBack(subdirectory, name); err != nil {
+			return err
+		}
+	}
+	if err := discard.Remove(d.fs, d.Path(subdirectory), discard.Empty()); err != nil {
+		return err
+	}
+	return durable.SyncDir(d.fs, d.path)
+}

@@ -225,14 +225,19 @@ func (d *Dir) read() error {
 }
 
 // refuseForeign refuses a directory that has a Raft log or a store but no identity file. They may
-// be another node's, and two nodes must not vote with the same log.
+// be another node's, and two nodes must not vote with the same log. It also refuses the files of streams,
+// which a new cluster would delete.
 func (d *Dir) refuseForeign() error {
 	for _, name := range []string{LogDir, StoreDir} {
 		if _, err := d.fs.Stat(filepath.Join(d.path, name)); err == nil {
 			return fmt.Errorf("data directory %s has a %s but no %s: restore that file, or use an empty --data", d.path, name, IdentityFile)
 		}
 	}
-	return nil
+	if has, err := d.HasStreams(); !has {
+		return err
+	}
+	return fmt.Errorf("data directory %s has files of streams but no %s: mount or restore the rest of the data, or empty %s to give them up",
+		d.path, IdentityFile, d.Path(StreamsDir))
 }
 
 // Identity returns the record of which node and cluster the directory belongs to.

@@ -38,7 +38,7 @@ func Replayed(former *datadir.Dir) (primary string, err error) {
 // whose state has entries after the cut that are not in the log.
 func OwnCuts(dir *datadir.Dir, cuts map[uint64]uint64) (own map[uint64]uint64, err error) {
 	s := surveyor{dir: dir}
-	s.log, err = openStoppedLog(dir, slog.New(slog.DiscardHandler), func(error) {}) // only writes are fatal
+	s.log, err = openStoppedLog(dir, slog.New(slog.DiscardHandler))
 	if err != nil {
 		return nil, err
 	}

@@ -218,8 +218,7 @@ func (r *rewind) finish(s *Seed) error {
 
 // files writes each group's snapshot as of the last entry that the promoted cluster replicated.
 func (r *rewind) files(ctx context.Context) (files []wire.SeedFile, err error) {
-	failed := make(chan error, 1)
-	r.log, err = openStoppedLog(r.o.Dir, r.o.Logger, func(err error) { failed <- err })
+	r.log, err = openStoppedLog(r.o.Dir, r.o.Logger)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrNoRewind, err)
 	}

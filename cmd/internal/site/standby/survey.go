@@ -65,8 +65,7 @@ func Survey(ctx context.Context, dir *datadir.Dir, logger *slog.Logger) (c Copy,
 		return c, err
 	}
 	s := surveyor{dir: dir}
-	ignore := func(error) {} // only writes are fatal, and nothing is appended
-	s.log, err = openStoppedLog(dir, logger, ignore)
+	s.log, err = openStoppedLog(dir, logger)
 	if err != nil {
 		return c, err
 	}
@@ -74,15 +73,15 @@ func Survey(ctx context.Context, dir *datadir.Dir, logger *slog.Logger) (c Copy,
 	return c, errors.Join(err, s.log.Close())
 }
 
-// openStoppedLog opens the log of a stopped node, without reading the segments of its message history.
-func openStoppedLog(dir *datadir.Dir, logger *slog.Logger, fatal func(error)) (*log.Log, error) {
+// openStoppedLog opens the log of a stopped node for reading, without the segments of its message history.
+func openStoppedLog(dir *datadir.Dir, logger *slog.Logger) (*log.Log, error) {
 	return log.Open(log.Options{
 		Dir:        dir.Path(datadir.LogDir),
 		Companions: dir.Companions(),
 		FS:         dir.FS(),
 		Retired:    replication.HistorySegments(dir.FS(), dir.Path(datadir.HistoryDir)),
 		Logger:     logger,
-		Fatal:      fatal,
+		ReadOnly:   true,
 	})
 }
 
