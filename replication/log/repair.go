@@ -58,7 +58,7 @@ func (l *Log) Path(id uint64) string { return l.segmentPath(id) }
 // of each record, and returns only that function's error.
 func (l *Log) Check(info SegmentInfo, pace func(bytes int) error) (stopped error) {
 	seg := l.segment(info.ID)
-	if seg == nil || seg.damaged.Load() {
+	if seg == nil || seg.damaged.Load() || seg.retired.Load() {
 		return nil
 	}
 	s, err := openScanner(l.o.FS, l.segmentPath(info.ID), info.ID)
