@@ -180,3 +180,7 @@ func FingerprintWithout(m *Machine, node uint64) uint64 {
 	}
 	return sum
 }
+
+func (m *Machine) KeepsOffsets(kind string) bool {
+	return m.keepsOffsets(nil, kind)
+}

@@ -93,6 +93,9 @@ var gateProbes = map[string]func(*testing.T, *coretest.Driver) any{
 	"readers of reports need a tag": func(_ *testing.T, d *coretest.Driver) any { return d.Machine.TagsReportReaders() },
 	"fingerprint":                   func(_ *testing.T, d *coretest.Driver) any { return d.Machine.Fingerprint() },
 	"number of policies":            func(_ *testing.T, d *coretest.Driver) any { return len(d.Machine.Policies("/")) },
+	"a switchover keeps offsets": func(_ *testing.T, d *coretest.Driver) any {
+		return d.Machine.KeepsOffsets(entry.PromotionPlanned)
+	},
 	"confirms wait by the mode of the cluster": func(_ *testing.T, d *coretest.Driver) any {
 		d.Control(clusterMode(1, "link-confirm", "sync"))
 		return len(d.Machine.Confirms()) > 0

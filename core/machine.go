@@ -433,7 +433,7 @@ func (m *Machine) apply(cmd entry.Command) {
 	case *entry.Quotas:
 		m.applyQuotas(x)
 	case *entry.WatchStalls:
-		m.applyWatchStalls()
+		m.applyWatchStalls(x)
 	case *entry.Waiting:
 		m.applyWaiting(x)
 	case *entry.Tick:

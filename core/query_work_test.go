@@ -37,6 +37,8 @@ var unboundedReads = map[string]string{
 	"Listeners": "it visits only the consumers of the broker's reports",
 	"Streams":   "it tests one pointer for each queue, for checkpoints and snapshots",
 
+	"NamedContents": "a repair calls it only for bodies that no replica of a site can read",
+
 	"Excerpt":       "it stops at the work limit of the command that imports it",
 	"Explain":       "it stops at the work limit of one message",
 	"SessionPolicy": "it stops at the work limit of one message",

@@ -74,11 +74,18 @@ func (d *sessionDelays) code(c *rowCoder) {
 // WatchesStalls reports whether the group has applied an entry.WatchStalls.
 func (m *Machine) WatchesStalls() bool { return m.header.WatchesStalls }
 
-func (m *Machine) applyWatchStalls() {
-	if m.has(feature.FairTimers) {
-		m.header.WatchesStalls = true
-		m.touch(&m.header)
-		m.noteAlarms()
+func (m *Machine) applyWatchStalls(x *entry.WatchStalls) {
+	if !m.has(feature.FairTimers) {
+		return
+	}
+	m.header.WatchesStalls = true
+	m.touch(&m.header)
+	m.noteAlarms()
+	for _, v := range m.vhosts {
+		if x.Silence && !v.suspended() { // the node's clients can neither acknowledge nor declare
+			m.hinderUntil(v, m.header.Stamp+burstMillis)
+			m.expectBurst(v, m.header.Stamp)
+		}
 	}
 }
 

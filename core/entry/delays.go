@@ -8,12 +8,15 @@ const (
 
 // WatchStalls promises that the group's leaders propose each Tick when it is due. From then on, a late
 // entry shows that the group has stood still.
-type WatchStalls struct{}
+type WatchStalls struct {
+	// Silence says that a registered node has stopped answering. The leader repeats that until the node is marked down.
+	Silence bool
+}
 
 // Kind implements Command.
 func (*WatchStalls) Kind() Kind { return KindWatchStalls }
 
-func (*WatchStalls) code(*coder) {}
+func (x *WatchStalls) code(c *coder) { c.boolean(&x.Silence) }
 
 // Waiting says that a node has begun or ceased to keep a session's client waiting, for example by
 // withholding its input during an alarm. The wait also ends with the connection.

@@ -44,8 +44,18 @@ func Protection(f *Facts, s Survey) api.Protection {
 	}
 	p.Protected = len(p.Gaps) == 0
 	p.Summary = p.summary(f.Standby)
+	if p.Protected && !p.Automatic && needsForce(s.Sites, p.Standby) {
+		p.Summary += " That needs --force, because the list of sites does not name that standby as the successor."
+	}
 	p.LastPromotion = describePromotion(f.Link.Promotion)
 	return p.Protection
+}
+
+// needsForce reports whether a standby is one of several, and not the successor.
+func needsForce(sites []api.LinkSite, standby string) bool {
+	is := func(x api.LinkSite) bool { return strings.HasSuffix(standby, x.Cluster) }
+	hasOthers := slices.ContainsFunc(sites, func(x api.LinkSite) bool { return x.Role == api.RoleStandby && !is(x) })
+	return hasOthers && !slices.ContainsFunc(sites, func(x api.LinkSite) bool { return x.Successor && is(x) })
 }
 
 type protection struct{ api.Protection }

@@ -1,0 +1,53 @@
+package upkeep
+
+import (
+	"context"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/task"
+)
+
+const (
+	// A node that runs sends something every second. It is marked down before silenceEnds.
+	silenceBegins = 1500 * time.Millisecond
+	silenceEnds   = 10 * time.Second
+	silencePause  = time.Second
+)
+
+// SilenceTask tells the groups that this node leads when another node stalls. Their timers would otherwise act
+// against that node's clients.
+func SilenceTask(set *groups.Set) task.Task {
+	return task.Task{Name: "silent nodes", Interval: silencePause, Step: func(context.Context) error {
+		wait := silenceBegins
+		for _, node := range set.Members() {
+			switch silence := set.Node().Silence(node); {
+			case node == set.Self(), silence > silenceEnds:
+			case silence < silenceBegins:
+				wait = min(wait, silenceBegins-silence)
+			default:
+				reportSilence(set, node)
+				wait = min(wait, silencePause)
+			}
+		}
+		return task.After(wait)
+	}}
+}
+
+func reportSilence(set *groups.Set, node uint64) {
+	for _, group := range set.Data() {
+		if !set.Leads(group) || set.ReadOnly() != nil {
+			continue
+		}
+		concerned := false
+		set.View(group, func(m *core.Machine) {
+			_, nonce, _ := m.Incarnation(node)
+			concerned = nonce != 0 && m.WatchesStalls()
+		})
+		if concerned {
+			_ = set.Propose(group, entry.Append(nil, &entry.WatchStalls{Silence: true})) // the next step repeats it
+		}
+	}
+}
