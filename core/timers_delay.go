@@ -90,9 +90,10 @@ func (m *Machine) applyWatchStalls(x *entry.WatchStalls) {
 }
 
 // askForCheck makes a Tick due soon after a batch of clients. While nothing commits, the leader still stamps
-// their entries, but proposes no second Tick. Only the missing Tick then shows the stall.
+// their entries, but proposes no second Tick. Only the missing Tick then shows the stall. A relaxed entry waits for no
+// disk, and a Tick would make the next ones wait.
 func (m *Machine) askForCheck() {
-	if m.header.WatchesStalls && m.header.Unchecked == 0 {
+	if m.header.WatchesStalls && m.header.Unchecked == 0 && !m.relaxed {
 		m.header.Unchecked = m.header.Stamp
 		m.touch(&m.header)
 	}

@@ -46,7 +46,7 @@ func (s *Site) setSync(value string) {
 // wantSyncWait fails the run unless a step waits for a slowLogSync exactly if it should.
 func (w *World) wantSyncWait(want bool, name string, step func() error) {
 	w.t.Helper()
-	time.Sleep(5 * slowLogSync) // a write would wait for a delayed sync that is under way
+	time.Sleep(10 * slowLogSync) // a write would wait for a delayed sync, or for that of the check after a synced entry
 	began := time.Now()
 	w.Must(name, step())
 	if took := time.Since(began); (took >= slowLogSync) != want {
