@@ -20,7 +20,7 @@ const (
 // SilenceTask tells the groups that this node leads when another node stalls. Their timers would otherwise act
 // against that node's clients.
 func SilenceTask(set *groups.Set) task.Task {
-	return task.Task{Name: "silent nodes", Interval: silencePause, Step: func(context.Context) error {
+	return task.Task{Name: "unresponsive nodes", Interval: silencePause, Step: func(context.Context) error {
 		wait := silenceBegins
 		for _, node := range set.Members() {
 			switch silence := set.Node().Silence(node); {

@@ -80,7 +80,7 @@ func damagedStreams(f *Facts) (found []api.Problem) {
 			About:    name,
 			What:     fmt.Sprintf("The stream %s has lost %d messages", name, n),
 			Why:      "No node has an intact copy. Readers that reach them are cancelled, and new backups and initial snapshots omit them.",
-			Remedy: "If another site exists, keep it connected: it is asked every minute. " +
+			Remedy: "If another site exists, keep it connected: the node requests them there every minute. " +
 				"Start readers after the gap: the nodes' logs have the offsets. An older backup may contain the messages.",
 		})
 	}
