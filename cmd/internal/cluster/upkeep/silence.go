@@ -17,14 +17,18 @@ const (
 	silencePause  = time.Second
 )
 
-// SilenceTask tells the groups that this node leads when another node stalls. Their timers would otherwise act
+// SilenceTask tells the groups when another node stalls, or this node's disk. Their timers would otherwise act
 // against that node's clients.
 func SilenceTask(set *groups.Set) task.Task {
 	return task.Task{Name: "unresponsive nodes", Interval: silencePause, Step: func(context.Context) error {
 		wait := silenceBegins
 		for _, node := range set.Members() {
-			switch silence := set.Node().Silence(node); {
-			case node == set.Self(), silence > silenceEnds:
+			silence := set.Node().Silence(node)
+			if node == set.Self() {
+				silence = set.Node().DiskWait()
+			}
+			switch {
+			case silence > silenceEnds:
 			case silence < silenceBegins:
 				wait = min(wait, silenceBegins-silence)
 			default:
@@ -38,7 +42,8 @@ func SilenceTask(set *groups.Set) task.Task {
 
 func reportSilence(set *groups.Set, node uint64) {
 	for _, group := range set.Data() {
-		if !set.Leads(group) || set.ReadOnly() != nil {
+		// The leader reports the others. Its own stall shows in its Ticks.
+		if set.Leads(group) == (node == set.Self()) || set.ReadOnly() != nil {
 			continue
 		}
 		concerned := false

@@ -8,7 +8,14 @@ import (
 )
 
 func TestAQueueOutlastsTheSilenceOfItsUsersNode(t *testing.T) {
-	Run(t, 1, func(w *World) {
+	stalls := map[string]func(*Node) (end func()){
+		"network": func(n *Node) func() { return partition(n.world, []string{n.Name}, peersOf(n)) },
+		"disk": func(n *Node) func() {
+			(&Site{Nodes: []*Node{n}}).delayLogSyncs(3 * time.Second)
+			return func() { (&Site{Nodes: []*Node{n}}).delayLogSyncs(0) }
+		},
+	}
+	runCases(t, stalls, func(w *World, stall func(*Node) func()) {
 		s := w.addSiteOfGroups("a", 3, 1)
 		s.Start()
 		w.AwaitReady()
@@ -17,7 +24,8 @@ func TestAQueueOutlastsTheSilenceOfItsUsersNode(t *testing.T) {
 		follower := leader.neighbour()
 		_, err := follower.openClient("").QueueDeclare("brief", true, false, false, false, amqp.Table{"x-expires": int32(2500)})
 		w.Must("declare the queue", err)
-		heal := partition(w, []string{follower.Name}, peersOf(follower))
+		heal := stall(follower)
+		leader.storeWork(1)
 		time.Sleep(4 * time.Second)
 		heal()
 		_, err = leader.openClient("").QueueDeclarePassive("brief", true, false, false, false, nil)
