@@ -132,6 +132,9 @@ func (g *replica) repair(ctx context.Context) error {
 	if err := g.searchAside(); err != nil {
 		return err
 	}
+	if err := g.fillFromLog(ctx); err != nil {
+		return err
+	}
 	if err := g.removeLost(ctx); err != nil {
 		return err
 	}

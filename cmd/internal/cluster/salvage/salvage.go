@@ -283,7 +283,11 @@ func (r *run) beginAgain(db *store.DB, id uint64, alone bool) error {
 }
 
 func (r *run) withStore(name string, use func(*store.DB) error) error {
-	o := store.Options{Fatal: r.Fatal, Level: r.Level, Skip: r.Skip, Streams: r.Dir.Path(datadir.StreamsDir), SyncLog: r.log.Sync}
+	return r.withStoreAndStreams(name, datadir.StreamsDir, use)
+}
+
+func (r *run) withStoreAndStreams(name, streams string, use func(*store.DB) error) error {
+	o := store.Options{Fatal: r.Fatal, Level: r.Level, Skip: r.Skip, Streams: r.Dir.Path(streams), SyncLog: r.log.Sync}
 	o.Linked = r.isAside
 	o.NoSpace = func(err error) { r.Fatal(fmt.Errorf("free some space, and run understudy recover again: %w", err)) }
 	db, err := store.Open(r.Dir.FS(), r.Dir.Path(name), o)
