@@ -2,6 +2,7 @@ package upkeep
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
@@ -46,13 +47,28 @@ func reportSilence(set *groups.Set, node uint64) {
 		if set.Leads(group) == (node == set.Self()) || set.ReadOnly() != nil {
 			continue
 		}
-		concerned := false
-		set.View(group, func(m *core.Machine) {
-			_, nonce, _ := m.Incarnation(node)
-			concerned = nonce != 0 && m.WatchesStalls()
-		})
-		if concerned {
+		if hasClients(set.Replica(group), node) {
 			_ = set.Propose(group, entry.Append(nil, &entry.WatchStalls{Silence: true})) // the next step repeats it
 		}
 	}
+}
+
+// hasClients reports whether a node has sessions in a group that watches for stalls. r may be nil.
+func hasClients(r *groups.Replica, node uint64) (found bool) {
+	if r == nil {
+		return false
+	}
+	var vhosts []core.VhostInfo
+	r.View(func(m *core.Machine) {
+		if _, nonce, _ := m.Incarnation(node); nonce != 0 && m.WatchesStalls() {
+			vhosts = m.Vhosts()
+		}
+	})
+	there := func(s core.SessionInfo) bool { return s.Attached && s.Node == node }
+	for i := 0; i < len(vhosts) && !found; i++ {
+		_ = r.ViewPortions(func(m *core.Machine, at *core.Place) { // the next step tries again
+			found = slices.ContainsFunc(m.Sessions(vhosts[i].Name, at, groups.Portion), there) || found
+		})
+	}
+	return found
 }
