@@ -48,7 +48,7 @@ func TestPromoteOnATerminalAsksForTheNameOfALivePrimary(t *testing.T) {
 		if !strings.Contains(prompt, `"prod-eu" is running`) || (err == nil) != (c.role == "promoted") {
 			t.Fatalf("typing %q: %v\n%s", c.typed, err, prompt)
 		}
-		must(t, route(t.Context(), standby, "/api/link", true, `{"role":"`+c.role))
+		must(t, route(t.Context(), standby, "/api/link", true, `"role":"`+c.role+`","cluster"`))
 	}
 	if prompt, err := onTerminal(t, "", args...); err != nil || prompt != "" {
 		t.Errorf("once promoted: %v\n%s", err, prompt)

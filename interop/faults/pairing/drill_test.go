@@ -201,8 +201,10 @@ func TestADrillFailsOnAMessageThatIsDamagedOnTheStandbysDisk(t *testing.T) {
 	n := second.Node(1)
 	segments, err := filepath.Glob(filepath.Join(n.Data, "log", "*"))
 	must(t, err)
+	atPrimary, err := filepath.Glob(filepath.Join(first.Node(1).Data, "log", "*")) // or the primary would repair the message
+	must(t, err)
 	damaged := 0
-	for _, path := range segments {
+	for _, path := range append(segments, atPrimary...) {
 		b, _ := os.ReadFile(path)
 		if at := bytes.Index(b, []byte("an order an order")); at >= 0 {
 			f, err := os.OpenFile(path, os.O_WRONLY, 0)
