@@ -26,13 +26,19 @@ func TestMessageGroupsKeepTheirOrderThroughFailures(t *testing.T) {
 		g := startGroups(w)
 		w.workloads = []Clients{g}
 		g.AwaitProgress()
+		g.await("a consumer has timed out", func(*groupHistory) error { // the loss of a node delays the next ones
+			if g.timeouts == 0 {
+				return errors.New("none has")
+			}
+			return nil
+		})
 		disturbPrimary(w, random)
 		if twoSites(w) {
 			failOver(w, random)
 		}
 		disturbPrimary(w, random)
 		g.await("the message groups have been put to the test", func(h *groupHistory) error {
-			if n := h.count(); n.redeliveries < 5 || n.handOvers < 20 || n.keptBySessions == 0 || g.timeouts == 0 {
+			if n := h.count(); n.redeliveries < 5 || n.handOvers < 20 || n.keptBySessions == 0 {
 				return fmt.Errorf("the counts are %+v, with %d timeouts", n, g.timeouts)
 			}
 			return nil
