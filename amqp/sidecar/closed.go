@@ -85,10 +85,12 @@ func (c *conn) keepUnreplicated() {
 	declares := c.leased && min(c.in.declared, c.mark.Stored) > max(c.in.first, c.mark.Replicated)
 	c.mark.Stored = c.in.end // the session has ended in order, so only incomplete messages are not stored
 	if !c.hasUnreplicated() && !declares {
+		c.noteForgotten()
 		return
 	}
 	if s.memory.full() {
 		s.overflow()
+		c.noteForgotten()
 		return
 	}
 	c.keepInput()
@@ -208,6 +210,9 @@ func (c *conn) endClosed(now generation, replicated bool) (ended bool) {
 		s.overflow()
 	case c.watchAtLimit || !overdue(c.watchRefused, unwatchedWait):
 		return false
+	}
+	if !now.follows(c.generation) {
+		c.noteForgotten()
 	}
 	c.abort()
 	s.closed.remove(c)

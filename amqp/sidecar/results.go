@@ -3,6 +3,7 @@ package sidecar
 import (
 	"context"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -22,6 +23,7 @@ type results struct {
 	dropped      atomic.Uint64 // how often the sidecar has forgotten some
 	repeated     atomic.Uint64 // how often a connection has had to repeat some
 	undecided    atomic.Int64  // the running calls of awaitRepeats and closeWorkers
+	forgotten    sync.Map      // has the vhosts of noteForgotten, until their next promotion
 }
 
 // resultsView is a connection's part of results.
@@ -69,6 +71,14 @@ func (s *Sidecar) overflow() {
 	s.report.overflow()
 }
 
+// noteForgotten records a closed connection whose publishes are no longer kept, if a standby may not have them. No
+// resume would reveal their loss, so a worker could acknowledge their jobs after a promotion.
+func (c *conn) noteForgotten() {
+	if c.in.published > c.mark.Replicated {
+		c.s.results.forgotten.Store(c.login.vhost, true)
+	}
+}
+
 // mayMissResults reports whether a promoted standby must not repeat the connection's acknowledgements. The cluster
 // itself checks the connection's own publishes. c.mu is held.
 func (c *conn) mayMissResults() bool {
@@ -84,8 +94,11 @@ func (c *conn) mayMissResults() bool {
 func (c *conn) takesJobs() bool { return c.consumes || c.gets }
 
 // awaitRepeats returns when a promoted standby has stored or refused the publishes that it has missed.
-func (s *Sidecar) awaitRepeats(promoted generation) {
+func (s *Sidecar) awaitRepeats(vhost string, promoted generation) {
 	defer s.results.undecided.Add(-1)
+	if _, forgotten := s.results.forgotten.LoadAndDelete(vhost); forgotten {
+		s.closeWorkers(vhost, nil)
+	}
 	left := s.connections()
 	await(s.ctx, func() bool {
 		left = slices.DeleteFunc(left, func(c *conn) bool { return !c.repeats(promoted) })
@@ -146,18 +159,20 @@ func (c *conn) noteLostResults() {
 	if !c.results.lost && c.s.ctx.Err() == nil {
 		c.results.lost = true
 		c.s.results.undecided.Add(1)
-		c.s.serving.Go(c.closeWorkers)
+		c.s.serving.Go(func() {
+			defer c.s.results.undecided.Add(-1)
+			c.s.closeWorkers(c.login.vhost, c)
+		})
 	}
 }
 
 // closeWorkers ends the vhost's other connections that take jobs. They could still acknowledge the jobs whose
 // results are lost.
-func (c *conn) closeWorkers() {
-	defer c.s.results.undecided.Add(-1)
-	for _, other := range c.s.connections() {
+func (s *Sidecar) closeWorkers(vhost string, except *conn) {
+	for _, other := range s.connections() {
 		other.mu.Lock()
-		works := other.takesJobs() && other.login.vhost == c.login.vhost
-		if other != c && works {
+		works := other.takesJobs() && other.login.vhost == vhost
+		if other != except && works {
 			other.closeKeepingJobs("a promoted standby is missing publishes that may be the results of its jobs")
 		}
 		other.mu.Unlock()

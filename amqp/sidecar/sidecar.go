@@ -181,7 +181,7 @@ func (s *Sidecar) noteGeneration(vhost string, g generation) {
 	}
 	if g.follows(known) {
 		s.results.undecided.Add(1)
-		s.serving.Go(func() { s.awaitRepeats(g) })
+		s.serving.Go(func() { s.awaitRepeats(vhost, g) })
 	}
 	s.mu.Unlock()
 	if !known.sameVhost(g) || known.number == g.number {

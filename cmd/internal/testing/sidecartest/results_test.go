@@ -6,6 +6,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"github.com/understudy-mq/understudy/amqp/sidecar"
 	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
 )
 
@@ -247,6 +248,25 @@ func TestAJobStaysIfItsPublisherCannotLogInAtThePromotedStandby(t *testing.T) {
 			publisher.publishResult("confirmed")
 		}, func() {})
 		time.Sleep(10 * time.Second)
+		worker.wantClosed(320, "results of its jobs")
+		s.wantNumbers("jobs", 0, 1)
+	})
+}
+
+func TestAJobStaysIfTheMemoryLimitHasDroppedTheResultOfAClosedConnection(t *testing.T) {
+	withSite(t, func(s *site) {
+		s.addStandby(false)
+		s.startSidecar(sidecar.Options{MemoryLimit: 2000})
+		worker, publisher := s.application().declare("jobs", "results"), s.application()
+		s.must(publisher.Confirm(false))
+		publisher.publish("jobs", 0, 1)
+		worker.take("jobs")
+		time.Sleep(2 * time.Second)
+		s.loseTail(func() {
+			s.must(publisher.Publish("", "results", false, false, amqp.Publishing{Body: make([]byte, 3000)}))
+			time.Sleep(2 * time.Second)
+			s.must(publisher.conn.Close())
+		}, func() {})
 		worker.wantClosed(320, "results of its jobs")
 		s.wantNumbers("jobs", 0, 1)
 	})
