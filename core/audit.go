@@ -70,6 +70,7 @@ func (a *audit) lists() {
 		holds := 0
 		v.eachDeferred(func(x *deferredCommand) { holds += count(x.Kind.holdsTimers()) })
 		same(a, v.timerHolds, holds, "tasks that hold the timers of vhost %d", v.Vhost)
+		a.excuses(v)
 		purges := len(v.pendingPurges) > 0 && !v.staging()
 		same(a, slices.Contains(m.draining, v), v.Deleted || purges, "vhost %d is to be drained", v.Vhost)
 	}
@@ -420,14 +421,6 @@ func (a *audit) sessionsOf(v *vhost) {
 		a.must(slices.Equal(s.generated, generated), "queues that session %d had named", s.ID)
 	})
 	same(a, v.sessions.len(), n, "sessions of the vhost")
-	waiting := uint32(0)
-	v.sessions.each(func(s *session) {
-		if s.WaitBegan != 0 {
-			waiting++
-			a.must(s.attached(), "session %d waits without a connection", s.ID)
-		}
-	})
-	same(a, v.WaitingClients, waiting, "waiting clients of the vhost")
 	same(a, v.detached, detached, "detached sessions of the vhost")
 	a.must(maps.Equal(v.detachedOf, detachedOf), "detached sessions by user are %v, counted %v", v.detachedOf, detachedOf)
 	a.must(v.kept == kept && maps.Equal(v.keptOf, keptOf), "%d kept sessions by user are %v, counted %v", v.kept, v.keptOf, keptOf)

@@ -234,6 +234,7 @@ func (m *Machine) addConsumer(c *consumer, q *queue, h *channel) {
 	m.touch(v)
 	c.Number = v.Consumers
 	m.linkConsumer(c, q, h)
+	m.setOverstay(q, 0)
 	m.reportConsumer(c)
 	if q.set.singleActive && q.Active == 0 {
 		q.Active = c.Number

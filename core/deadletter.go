@@ -77,6 +77,9 @@ func (m *Machine) letterOf(q *queue, r *ready.Ref, why reason) delayedRow {
 		Skips:     q.vhost.carried(q.Shuns),
 		letterRow: letterRow{Died: max(m.header.Stamp, 1), Reason: uint8(why), From: q.Name},
 	}
+	if why == reasonExpired {
+		x.Overdue = q.overdueFor(r)
+	}
 	q.address(&x)
 	return x
 }
@@ -160,7 +163,7 @@ func (m *Machine) publishLetter(v *vhost, x *delayedRow, said *annotationData) m
 	}
 	p := afterDeath(x, old)
 	p.EarlierFailures = m.failuresAtDeath(q, x, old)
-	key := m.screenLetter(v, said)
+	key := m.screenLetter(v, x, said)
 	routes := m.routeLetter(v, x, p, old, said)
 	v.router.Screen(nil)
 	m.deadLetterRoutes = routes[:0]
@@ -362,6 +365,7 @@ func (m *Machine) delayLetter(v *vhost, x *delayedRow, exchange string, p, old, 
 		Body:        x.Body,
 		Skips:       x.Skips,
 		Late:        v.inBurst() || v.wasLate(x),
+		Overdue:     v.lateness(x),
 		Annotations: annotationsRow{sideRow{Vhost: v.Vhost}, &waiting},
 	}
 	if t := v.contents.of[x.Number]; t != nil {

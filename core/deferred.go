@@ -42,13 +42,15 @@ type deferredRow struct {
 	Epoch       uint64         // the settlement's epoch if Rest is set; otherwise the cluster's generation
 	task                       // only in the teardown line
 	Parts       []message.Part // the earlier pieces of a fan-out's large body
+	Held        bool           // the command has waited for overdue messages
 }
 
 // deferredCommand is a command that waits for its vhost's turn, or a task.
 type deferredCommand struct {
 	meta
 	deferredRow
-	vhost *vhost
+	vhost   *vhost
+	decoded entry.Command // only if Held is set
 }
 
 func (x *deferredCommand) key(dst []byte) []byte {
@@ -68,11 +70,14 @@ func (x *deferredRow) code(c *rowCoder) {
 	c.u32(&x.Size)
 	c.boolean(&x.Rest)
 	c.u64(&x.Epoch)
-	if c.tail(x.task != task{}) {
-		x.task.code(c)
+	if c.tail(x.task != task{} || x.Held) {
+		x.task.code(c, x.Held)
 	}
-	if c.tail(len(x.Parts) > 0) {
+	if c.tail(len(x.Parts) > 0 || x.Held) {
 		c.parts(&x.Parts)
+	}
+	if c.tail(x.Held) {
+		c.boolean(&x.Held)
 	}
 }
 
@@ -109,6 +114,9 @@ func (m *Machine) addDeferred(x *deferredCommand) {
 		v.deferred = slices.Insert(v.deferred, at, x.Session)
 	}
 	v.lines[x.Session] = append(v.lines[x.Session], x)
+	if x.Held {
+		v.listHeld(x)
+	}
 }
 
 func searchVhost(list []*vhost, number uint32) (at int, ok bool) {
@@ -191,10 +199,15 @@ func (m *Machine) admitNext(b []byte) (rest []byte, err error) {
 		return nil, err
 	}
 	v, session := m.lineOf(cmd)
-	if v == nil || (v.mayPass(session) && !m.overShare(v.Busy) && !m.holdForOverdue(v, b)) {
+	if v == nil {
 		return m.applyNext(b)
 	}
-	row := deferredRow{Session: session, Epoch: m.header.Generation, Command: clone(b[:len(b)-len(rest)])}
+	first := v.mayPass(session) && !m.overShare(v.Busy)
+	held := first && m.holdForOverdue(v, b)
+	if first && !held && !v.followsHeld(cmd, &m.steps) {
+		return m.applyNext(b)
+	}
+	row := deferredRow{Session: session, Epoch: m.header.Generation, Command: clone(b[:len(b)-len(rest)]), Held: held}
 	switch x := cmd.(type) {
 	case *entry.Publish:
 		row.Size = uint32(len(x.Record))
@@ -286,9 +299,8 @@ func (m *Machine) workOff() {
 			if v.tearingDown() {
 				l = v.lines[teardownLine]
 				place = max(l.firstTeardown(), 0)
-			} else if m.holdForOverdue(v, l[0].Command) {
+			} else if m.keepWaiting(l[0], &own) {
 				held++
-				own += stepsVisit
 				continue
 			}
 			held = 0
@@ -349,6 +361,9 @@ func (m *Machine) endDeferred(x *deferredCommand) {
 			v.HoldEnds = 0
 			m.touch(v)
 		}
+	}
+	if x.Held {
+		v.held = slices.DeleteFunc(v.held, func(other *deferredCommand) bool { return other == x })
 	}
 	if x.Size > 0 {
 		m.live.remove(uint64(x.Loc), x.Size)

@@ -37,6 +37,10 @@ type delayedRow struct {
 
 	Scheduled bool // it waits in Queue for its delivery time, and Body is set
 	Late      bool // the broker has delayed it on its way to a delayed exchange
+
+	// Overdue is the length of the broker's delay before Died, or before the wait at a delayed exchange. It is in
+	// milliseconds, and only set in a vhost that deduplicates.
+	Overdue int64
 }
 
 type delayed struct {
@@ -68,7 +72,8 @@ func (x *delayedRow) code(c *rowCoder) {
 	c.u64(&x.Body)
 	c.parts(&x.Parts)
 	x.Annotations.code(c)
-	reports := x.Reports|x.Skips != 0 || x.Scheduled || x.Late
+	late := x.Late || x.Overdue != 0
+	reports := x.Reports|x.Skips != 0 || x.Scheduled || late
 	pulled := x.transit != transit{} || reports
 	traced := x.tracing != tracing{}
 	if c.tail(x.letterRow != letterRow{} || traced || pulled) {
@@ -83,14 +88,17 @@ func (x *delayedRow) code(c *rowCoder) {
 	if c.tail(reports) {
 		c.u8((*uint8)(&x.Reports))
 	}
-	if c.tail(x.Skips != 0 || x.Scheduled || x.Late) {
+	if c.tail(x.Skips != 0 || x.Scheduled || late) {
 		c.u8((*uint8)(&x.Skips))
 	}
-	if c.tail(x.Scheduled || x.Late) {
+	if c.tail(x.Scheduled || late) {
 		c.boolean(&x.Scheduled)
 	}
-	if c.tail(x.Late) {
+	if c.tail(late) {
 		c.boolean(&x.Late)
+	}
+	if c.tail(x.Overdue != 0) {
+		c.i64(&x.Overdue)
 	}
 }
 
@@ -186,7 +194,7 @@ func (x *delayed) due(m *Machine) {
 		return
 	}
 	p := x.Annotations.annotationData
-	key := m.keyOfAnnotated(v, p)
+	key := m.keyOfAnnotated(v, &x.delayedRow, p)
 	v.screen(key, true)
 	v.router.Waited(true)
 	routes := m.routeKeys(v, x.Exchange, p.Key, p.tableOfHeaders, m.laterRoutes[:0], p.CC, p.BCC)

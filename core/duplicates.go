@@ -20,7 +20,8 @@ const headerDeduplication = "x-deduplication-header"
 // the header has a nil key.
 type messageKey struct {
 	keyRow
-	atExchanges, atQueues int // how many exchanges and queues found the message a duplicate
+	atExchanges, atQueues int   // how many exchanges and queues found the message a duplicate
+	late                  int64 // see vhost.lateness
 }
 
 // keyRow is the part of a messageKey that waits in a transaction.
@@ -64,7 +65,7 @@ func (m *Machine) keyOfRecord(r *message.Record) *messageKey {
 }
 
 // keyOfAnnotated returns the key of a dead letter or delayed message. p may be nil.
-func (m *Machine) keyOfAnnotated(v *vhost, p *annotationData) *messageKey {
+func (m *Machine) keyOfAnnotated(v *vhost, x *delayedRow, p *annotationData) *messageKey {
 	if v.keys.users == 0 || p == nil {
 		return nil
 	}
@@ -72,7 +73,19 @@ func (m *Machine) keyOfAnnotated(v *vhost, p *annotationData) *messageKey {
 	headers := p.tableOfHeaders()
 	value, _ := headers.Get(headerDeduplication)
 	ttl, _ := headers.Get(argumentCacheTTL)
-	return m.newKey(value, ttl)
+	k := m.newKey(value, ttl)
+	if k != nil {
+		k.late = v.lateness(x)
+	}
+	return k
+}
+
+// remembers reports whether an exchange's cache has a message's key. It compares the times at which both
+// messages were due. Otherwise a stall would bring two together that are further apart than x-cache-ttl,
+// and the second would be dropped.
+func (v *vhost) remembers(cache uint32, k *messageKey) bool {
+	held := v.liveKey(cache, k.Digest)
+	return held != nil && (held.Expires == 0 || held.Expires-held.Late > v.header.Stamp-k.late)
 }
 
 // screen makes the router stop a message at the exchanges that remember its key, and note the other
@@ -83,7 +96,7 @@ func (v *vhost) screen(k *messageKey, enforce bool) {
 		return
 	}
 	v.router.Screen(func(cache uint32) bool {
-		if enforce && v.liveKey(cache, k.Digest) != nil {
+		if enforce && v.remembers(cache, k) {
 			k.atExchanges++
 			return true
 		}
@@ -109,14 +122,14 @@ func (m *Machine) routeKeyed(h *channel, p *publication) (Code, string) {
 
 // screenLetter makes the router stop a duplicate dead letter, and returns the letter's key. If the
 // letter's headers are not read yet, reaching a deduplicating exchange sets m.unread.
-func (m *Machine) screenLetter(v *vhost, said *annotationData) *messageKey {
+func (m *Machine) screenLetter(v *vhost, x *delayedRow, said *annotationData) *messageKey {
 	if said == nil && v.keys.users > 0 {
 		v.router.Screen(func(uint32) bool {
 			m.unread = true
 			return false
 		})
 	}
-	k := m.keyOfAnnotated(v, said)
+	k := m.keyOfAnnotated(v, x, said)
 	v.screen(k, true)
 	return k
 }
@@ -189,6 +202,7 @@ func (m *Machine) concludeKey(v *vhost, k *messageKey, reached int) {
 		row := storedKeyRow{Cache: uint32(id), Digest: k.Digest}
 		if ttl := cmp.Or(k.TTL, c.ttl); ttl != 0 {
 			row.Expires = m.header.Stamp + ttl
+			row.Late = k.late
 		}
 		m.storeKey(v, row)
 	}

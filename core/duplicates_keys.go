@@ -27,6 +27,7 @@ type storedKeyRow struct {
 	Number  uint64 // the message that holds a queue's key; 0 for an exchange's key
 	Expires int64  // Unix ms; 0 for never
 	Digest  string
+	Late    int64 // for how many milliseconds the broker had delayed the message of an exchange's key
 }
 
 type storedKey struct {
@@ -45,6 +46,9 @@ func (k *storedKeyRow) code(c *rowCoder) {
 	c.u64(&k.Number)
 	c.i64(&k.Expires)
 	c.str(&k.Digest)
+	if c.tail(k.Late != 0) {
+		c.i64(&k.Late)
+	}
 }
 
 // keyCache has the keys of one exchange or queue.

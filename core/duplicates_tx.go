@@ -60,7 +60,7 @@ func (m *Machine) commitKey(s *session, p *pending, to *destinations, room *int)
 	}
 	v := s.vhost
 	k := &messageKey{keyRow: p.Key.keyRow}
-	repeats := slices.ContainsFunc(k.Passed, func(id uint64) bool { return v.liveKey(uint32(id), k.Digest) != nil })
+	repeats := slices.ContainsFunc(k.Passed, func(id uint64) bool { return v.remembers(uint32(id), k) })
 	if repeats && *room > 0 {
 		if again, routes := m.reroute(v, p.Key, room); *room >= 0 {
 			k = again

@@ -48,7 +48,7 @@ var tails = []string{".Granted", ".Given", ".Crashed", ".Waited", ".Annotations.
 	".ClusterMode", ".ModeAsOf",
 	".Unchecked", ".StallEnded", ".Alarmed", ".BurstEnds", ".HoldEnds", ".Slack.Messages", ".Slack.Bytes", ".Slack.Ends", ".Slack.LastLate",
 	".Continued",
-	".Slack.Shortest", ".Slack.AwaitsUntil", ".Late",
+	".Slack.Shortest", ".Slack.AwaitsUntil", ".Late", ".Overdue", ".Slack.Overstay", ".Held",
 }
 
 // headerTimeout names the header's optional field Timeout, as opposed to a consumer's mandatory
@@ -71,7 +71,7 @@ func TestTasksLookAsTheirFormatSays(t *testing.T) {
 		passFenceCancelled, passDisown, passVhostDeleted, passShortenTimeout, passPromote, passRestartExpiry, passSpare,
 		passDoubt, passWake, passVhostMoves, taskFanOut} {
 		c := rowCoder{encoding: true}
-		(&task{Ending: lost, Kind: kind, Subject: 300, Channel: 301, Cursor: 302, Begun: true}).code(&c)
+		(&task{Ending: lost, Kind: kind, Subject: 300, Channel: 301, Cursor: 302, Begun: true}).code(&c, false)
 		fmt.Fprintf(&now, "task %x\n", c.buf)
 	}
 	c := rowCoder{encoding: true}
@@ -138,7 +138,7 @@ func TestDelaysOfTheBrokerLookAsTheirFormatSays(t *testing.T) {
 		&headerRow{WatchesStalls: true, Unchecked: 300, StallEnded: 301},
 		&vhostRow{vhostDelays: vhostDelays{300, 301, 302, 303, 304, 305, 306, true, 307, 308}},
 		&sessionRow{ExcusedLag: 303, sessionDelays: sessionDelays{300, 301, 302}},
-		&queueRow{queueDelays: queueDelays{300, 301, &queueSlack{302, 303, 304, 305, 306, 307}}},
+		&queueRow{queueDelays: queueDelays{300, 301, &queueSlack{302, 303, 304, 305, 306, 307, 0}}},
 		&windowRow{Extension: 300, Excused: 301},
 	} {
 		c := rowCoder{encoding: true}

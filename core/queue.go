@@ -291,6 +291,7 @@ func (v *vhost) addQueue(row queueRow, policies chosen) *queue {
 		q.openStream()
 	}
 	v.queues.add(q)
+	v.overstays.replace(0, q.slack().Overstay)
 	v.queue[q.ID] = q
 	v.queueByName[q.Name] = q
 	v.router.Name(q.Name, q.ID)
@@ -597,6 +598,7 @@ func (m *Machine) dissolveQueue(q *queue) {
 		v.replies--
 	}
 	v.countQueue(q, -1)
+	v.overstays.replace(q.slack().Overstay, 0)
 	v.lastQueue = nil
 	if s := m.session[q.Owner]; s != nil && len(s.exclusive) > 0 { // an ending session has already cleared its list
 		at, _ := searchQueue(s.exclusive, q.ID)

@@ -280,6 +280,7 @@ const abandonedExpiry = 24 * 3600 * 1000
 
 // use records that a client has used a queue, which restarts or cancels its expiry.
 func (m *Machine) use(q *queue) {
+	m.setOverstay(q, 0)
 	switch {
 	case q.set.expires != none:
 		m.countDownFrom(q, m.header.Stamp)

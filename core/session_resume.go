@@ -166,6 +166,7 @@ func (m *Machine) resume(s *session, x *entry.AttachOwned) {
 // connect makes the node of the current batch that of an existing session.
 func (m *Machine) connect(s *session, x *entry.Attach) {
 	m.endWait(s)
+	m.endOverstays(s)
 	m.agree(s, x)
 	s.Epoch++
 	s.setNode(m.batch.Node)

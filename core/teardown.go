@@ -72,9 +72,10 @@ type task struct {
 	Begun   bool   // a slice has run
 }
 
-func (t *task) code(c *rowCoder) {
+// code encodes or decodes the task. more says that further fields follow.
+func (t *task) code(c *rowCoder, more bool) {
 	c.u8((*uint8)(&t.Ending))
-	if !c.tail(*t != task{Ending: t.Ending}) {
+	if !c.tail(*t != task{Ending: t.Ending} || more) {
 		return
 	}
 	c.u8((*uint8)(&t.Kind))

@@ -86,6 +86,9 @@ func (m *Machine) excuseSubscriber(s *session) {
 	if s.subscriber == nil || s.Left == 0 || s.Expiry == 0 || !v.hinderedSince(s.Left) {
 		return
 	}
+	for _, q := range s.exclusive {
+		m.noteOverstay(q)
+	}
 	if slices.ContainsFunc(s.exclusive, (*queue).prolongsAlarm) {
 		return
 	}
@@ -125,7 +128,7 @@ func (m *Machine) excuseWindow(w *window) {
 type queueDelays struct {
 	Excused    int64       // the vhost's Downtime that queueRow.Used allows for
 	ExcusedLag int64       // the same for its Lag
-	Slack      *queueSlack // nil until a late message arrives
+	Slack      *queueSlack // nil until the queue needs it
 }
 
 func (d *queueDelays) code(c *rowCoder) {
@@ -157,6 +160,7 @@ func (m *Machine) excuseQueue(q *queue) {
 	v, now, wait := q.vhost, m.header.Stamp, q.unusedFor()
 	delay := v.Downtime - q.Excused
 	commandsWait := len(v.deferred) > 0 && v.deferred[0] != teardownLine
+	m.noteOverstay(q)
 	if q.prolongsAlarm() && !commandsWait { // ExcusedLag stays, in case the alarm ends within graceMillis
 		q.Used = m.postponed(q.Used, delay)
 		q.Excused = v.Downtime
@@ -171,24 +175,6 @@ func (m *Machine) excuseQueue(q *queue) {
 		start = max(start, now+checkInterval(wait)-wait)
 	}
 	m.countDownFrom(q, start)
-}
-
-// prolongsAlarm reports whether an alarm might never end if an unused queue outlasted it. A stage of a delay
-// does not count, because its messages leave by themselves.
-func (q *queue) prolongsAlarm() bool {
-	const largeMessages = 10_000
-	const largeBytes = 16 << 20
-	if !q.vhost.Alarmed || (q.ready.len() < largeMessages && q.bytes < largeBytes) {
-		return false
-	}
-	stage := false
-	if wait := q.unusedFor(); q.set.deadLetters && q.set.ttl <= wait {
-		q.ready.heads(func(r ready.Ref) {
-			at := q.expiresAt(&r)
-			stage = stage || (at != 0 && at <= q.vhost.header.Stamp+wait)
-		})
-	}
-	return !stage
 }
 
 // passesOn reports whether a queue may be a stage of a delay or a retry, whose messages leave by themselves.

@@ -2,9 +2,11 @@ package core_test
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/coretest"
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
@@ -257,6 +259,100 @@ func TestTheEndOfAnUnrelatedQueueRemovesNoLaterMessage(t *testing.T) {
 		x.do(&entry.QueueDeclare{Ref: ref, Name: "q"}, publishTo("", "q", nil))
 		if n := x.ready("q"); n != 1 {
 			t.Errorf("%T: the queue has %d messages", end, n)
+		}
+	}
+}
+
+// Each pair of commands has the same result as on a broker that is on time, although the first one waits.
+func TestACommandThatWaitsForOverdueMessagesUndoesNoLaterOne(t *testing.T) {
+	binding := entry.Binding{Ref: ref, Source: "out", Destination: "result"}
+	onward := entry.Binding{Ref: ref, Source: "amq.direct", Destination: "out"}
+	job := func(exchange, key string) entry.Command { return publishTo(exchange, key, nil) }
+	for name, c := range map[string]struct {
+		first       entry.Addressed
+		later, last entry.Command
+		queue       string
+		want        int
+	}{
+		"purge": {first: &entry.QueuePurge{Ref: ref, Name: "delay"}, later: job("", "delay"), queue: "delay", want: 1},
+		"requeue": {
+			first: &entry.QueuePurge{Ref: ref, Name: "delay"},
+			later: &entry.Settle{Ref: ref, Outcome: entry.Released, First: 1, Last: 1}, queue: "result", want: 6,
+		},
+		"unbind": {
+			first: &entry.QueueUnbind{Binding: binding},
+			later: &entry.QueueBind{Binding: binding}, last: job("out", ""), queue: "result", want: 6,
+		},
+		"unbind of an exchange": {
+			first: &entry.ExchangeUnbind{Binding: onward},
+			later: &entry.ExchangeBind{Binding: onward}, last: job("amq.direct", ""), queue: "result", want: 6,
+		},
+		"deletion of an exchange": {
+			first: &entry.ExchangeDelete{Ref: ref, Name: "out"},
+			later: &entry.ExchangeDeclare{Ref: ref, Name: "out", Type: "fanout"}, last: job("out", ""), queue: "result", want: 5,
+		},
+		"deletion of a queue": {
+			first: &entry.QueueDelete{Ref: ref, Name: "empty", IfEmpty: true},
+			later: &entry.QueueDeclare{Ref: ref, Name: "empty"}, last: job("", "empty"), queue: "empty", want: 1,
+		},
+	} {
+		d := started(t)
+		other := entry.Ref{Session: 2, Epoch: 1, Channel: 1}
+		d.Control(&entry.WatchStalls{})
+		d.Batch(1, &entry.Attach{Vhost: "/"}, &entry.ChannelOpen{Ref: other},
+			&entry.ExchangeDeclare{Ref: ref, Name: "out", Type: "fanout"}, &entry.QueueDeclare{Ref: ref, Name: "empty"},
+			&entry.QueueDeclare{Ref: ref, Name: "result"}, &entry.QueueBind{Binding: binding}, &entry.ExchangeBind{Binding: onward},
+			&entry.QueueDeclare{Ref: ref, Name: "delay", Arguments: deadLettersTo("out", "x-message-ttl", int32(2000))})
+		d.Batch(1, append(slices.Repeat([]entry.Command{job("", "delay")}, 6), &entry.Get{Ref: ref, Queue: "delay"})...)
+		d.Stamp += 10_000
+		c.first.Address(other.Session, other.Epoch)
+		d.Batch(1, c.first)
+		d.Restart()
+		d.Batch(1, c.later)
+		d.Control(&entry.Tick{})
+		catchUp(d)
+		if c.last != nil {
+			refusals := only(d.Batch(1, c.last), core.EffectRefused)
+			if len(refusals) > 0 {
+				t.Errorf("%s: %s", name, refusals[0].Text)
+			}
+		}
+		if q, _ := d.Machine.Queue("/", c.queue); q.Ready != c.want {
+			t.Errorf("%s: the queue %s has %d messages, want %d", name, c.queue, q.Ready, c.want)
+		}
+	}
+}
+
+func TestManyAbandonedQueuesDoNotOutlastALongAlarm(t *testing.T) {
+	const queues = 100
+	large := &entry.Publish{Ref: ref, Record: coretest.Record("amq.fanout", "", nil, strings.Repeat("x", 100_000))}
+	for name, abandon := range map[string]func(*tenant, string){
+		"queues": func(x *tenant, queue string) { x.fillQueue(queue, 0, table("x-expires", int32(8000))) },
+		"subscribers": func(x *tenant, queue string) {
+			x.do(&entry.Attach{Vhost: "/", Key: entry.SubscriberPrefix + queue, Expiry: 8})
+			device := x.attached
+			x.do(&entry.SubscriberOpen{Ref: device}, &entry.QueueDeclare{Ref: device, Name: queue, Exclusive: true},
+				&entry.QueueBind{Binding: entry.Binding{Ref: device, Source: "amq.fanout", Destination: queue}}, &entry.Detach{Ref: device})
+		},
+	} {
+		x := newTenant(t, entry.Level)
+		x.control(&entry.WatchStalls{})
+		for i := range queues {
+			abandon(x, nth(i))
+			if name == "queues" {
+				x.do(bindTo("amq.fanout", nth(i), "", nil))
+			}
+		}
+		x.do(slices.Repeat([]entry.Command{large}, 10)...)
+		x.fillQueue("mailbox", 3, table("x-expires", int32(8000)))
+		x.setAlarms(2)
+		x.live(100_000)
+		left := 0
+		for i := range queues {
+			left += x.ready(nth(i)) / 10
+		}
+		if err := core.Audit(x.m); err != nil || left != 16 || x.ready("mailbox") != 3 {
+			t.Errorf("%s: %d queues of 1 MB are left, and %d messages in the mailbox: %v", name, left, x.ready("mailbox"), err)
 		}
 	}
 }

@@ -2,6 +2,7 @@ package core
 
 import (
 	"math"
+	"slices"
 
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/internal/ready"
@@ -133,4 +134,89 @@ func (v *vhost) holdsCommands() bool {
 // client's wait for overdue messages must not delay the binding that another client makes for later ones.
 func (v *vhost) mayPass(line uint64) bool {
 	return len(v.deferred) == 0 || (v.holdsCommands() && v.lines[line] == nil && !v.tearingDown())
+}
+
+func (v *vhost) listHeld(x *deferredCommand) {
+	x.decoded, _, _ = entry.Next(x.Command) // cannot fail: the command was decoded before
+	v.held = append(v.held, x)
+}
+
+// keepWaiting reports whether the first command of a line must wait for overdue messages, or for a command
+// that does. It adds its work to steps.
+func (m *Machine) keepWaiting(x *deferredCommand, steps *int) bool {
+	v := x.vhost
+	if m.holdForOverdue(v, x.Command) {
+		*steps += stepsVisit
+		if !x.Held {
+			x.Held = true
+			v.listHeld(x)
+			m.touch(x)
+		}
+		return true
+	}
+	if len(v.held) == 0 {
+		return false
+	}
+	*steps += stepsDecode
+	cmd, _, _ := entry.Next(x.Command) // cannot fail: the command was decoded before
+	return v.followsHeld(cmd, steps)
+}
+
+// followsHeld reports whether a command must wait for a held command of another client. If it went ahead, the
+// held purge would remove its message, or the held unbind its binding, although it came later. It adds its
+// work to steps.
+func (v *vhost) followsHeld(later entry.Command, steps *int) bool {
+	const compared = 64 // more held commands delay all others, which bounds the work
+	switch {
+	case len(v.held) == 0 || endsRoutes[later.Kind()]: // two such commands would wait for each other
+		return false
+	case len(v.held) > compared:
+		return true
+	}
+	*steps += len(v.held) * stepsVisit
+	return slices.ContainsFunc(v.held, func(x *deferredCommand) bool { return undoes(x.decoded, later) })
+}
+
+// undoes reports whether a held command could take back the effect of a later one.
+func undoes(held, later entry.Command) bool {
+	same := func(a, b *entry.Binding) bool {
+		return a.Source == b.Source && a.Destination == b.Destination && a.Key == b.Key
+	}
+	switch x := later.(type) {
+	case *entry.QueueBind:
+		end, ok := held.(*entry.QueueUnbind)
+		return ok && same(&end.Binding, &x.Binding)
+	case *entry.ExchangeBind:
+		end, ok := held.(*entry.ExchangeUnbind)
+		return ok && same(&end.Binding, &x.Binding)
+	case *entry.QueueDeclare:
+		end, ok := held.(*entry.QueueDelete)
+		return ok && end.Name == x.Name
+	case *entry.ExchangeDeclare:
+		end, ok := held.(*entry.ExchangeDelete)
+		return ok && end.Name == x.Name
+	}
+	return held.Kind() == entry.KindQueuePurge // most other commands can publish or requeue a message
+}
+
+// lateness returns for how many milliseconds the broker has delayed a dead letter or a delayed message that is
+// about to be routed. Only deduplication needs that, so the result is 0 in a vhost without it.
+func (v *vhost) lateness(x *delayedRow) int64 {
+	retried := x.Died != 0 && x.Until != 0 // it has waited for a route
+	if !v.header.WatchesStalls || v.keys.users == 0 || retried {
+		return 0
+	}
+	if late := x.Overdue + v.header.Stamp - max(x.Died, x.Until); late > stallMillis {
+		return late
+	}
+	return 0
+}
+
+// overdueFor returns for how long a delay of the broker has kept an expired message in its queue, or 0.
+func (q *queue) overdueFor(r *ready.Ref) int64 {
+	v := q.vhost
+	if v.keys.users == 0 || !v.inBurst() {
+		return 0
+	}
+	return max(v.header.Stamp-q.expiresAt(r), 0)
 }

@@ -236,6 +236,27 @@ var timedPrograms = map[string]func(*timedProgram){
 			&entry.ExchangeDelete{Ref: ref, Name: p.name + ".out"},
 			&entry.QueueUnbind{Binding: entry.Binding{Ref: ref, Source: p.name + ".out", Destination: p.name}}))
 	},
+	"repeated key": func(p *timedProgram) { // each job is sent twice, and the next has the same key
+		p.prompt = true
+		once := p.exchange(".once", "x-message-deduplication", "x-cache-size", int32(10), "x-cache-ttl", int32(2000))
+		p.bind(once, p.name, "")
+		later := p.exchange(".later", "x-delayed-message", "x-delayed-type", "fanout")
+		p.do(&entry.ExchangeBind{Binding: entry.Binding{Ref: ref, Source: later, Destination: once}})
+		wait := p.queue(".wait", "x-dead-letter-exchange", once)
+		expires := p.random.IntN(2) == 0
+		for delay := int32(4000); delay <= 20_000; delay += 4000 {
+			properties := message.Properties{Set: message.PropHeaders, Headers: table("x-deduplication-header", "key", "x-delay", delay)}
+			job := p.job(later, "", properties)
+			if expires {
+				properties.Set |= message.PropExpiration
+				properties.Expiration = fmt.Sprint(delay)
+				job = p.job("", wait, properties)
+			}
+			p.results++
+			p.do(job)
+			p.do(job)
+		}
+	},
 	"resend": func(p *timedProgram) {
 		job := p.job("", p.name, message.Properties{})
 		job.DedupID = []byte("id")

@@ -218,11 +218,19 @@ func (x *timedRun) mayAct(c *timedClient) bool {
 	return len(c.steps) > 0 && !waits
 }
 
+// due returns when the leader must next propose a Tick or the records of dead letters, or 0.
+func (x *timedRun) due() int64 {
+	if len(x.d.Machine.Unread(1)) > 0 {
+		return x.d.Stamp
+	}
+	return x.d.Machine.NextDeadline()
+}
+
 // pass lets a number of milliseconds go by. The clients come after a Tick that is due at the same time.
 func (x *timedRun) pass(millis int64) {
 	d := x.d
 	for end := d.Stamp + millis; d.Stamp < end; {
-		if due := d.Machine.NextDeadline(); due != 0 && max(due, x.nextTick) <= d.Stamp {
+		if due := x.due(); due != 0 && max(due, x.nextTick) <= d.Stamp {
 			x.control(append(d.Letters(100), &entry.Tick{})...)
 			x.nextTick = d.Stamp + x.tickEvery
 		}
@@ -235,7 +243,7 @@ func (x *timedRun) pass(millis int64) {
 				next = min(next, c.next)
 			}
 		}
-		if due := d.Machine.NextDeadline(); due != 0 {
+		if due := x.due(); due != 0 {
 			next = min(next, max(due, x.nextTick))
 		}
 		d.Stamp = max(d.Stamp+1, next)

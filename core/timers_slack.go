@@ -20,13 +20,14 @@ const (
 	alarmSlackVhostMessages = 200_000
 )
 
-// queueSlack is the part of a queue's row that makes room for late messages.
+// queueSlack is the part of a queue's row that makes room for late messages, or for the queue itself in an alarm.
 type queueSlack struct {
 	Messages, Bytes uint64 // the messages and body bytes that its limits leave out
 	Ends            int64  // 0 exactly if Messages is 0
 	LastLate        uint64 // the number of the last late message, if a TTL will pass the burst on
 	Shortest        uint64 // the queue's lowest length since its slack last grew
 	AwaitsUntil     int64  // in service time; see awaitConsumers
+	Overstay        uint64 // see noteOverstay
 }
 
 func (s *queueSlack) code(c *rowCoder) {
@@ -36,6 +37,9 @@ func (s *queueSlack) code(c *rowCoder) {
 	c.u64(&s.LastLate)
 	c.u64(&s.Shortest)
 	c.i64(&s.AwaitsUntil)
+	if c.tail(s.Overstay != 0) {
+		c.u64(&s.Overstay)
+	}
 }
 
 // expectBurst records that a vhost's overdue messages begin to move at a stamp.
@@ -187,7 +191,7 @@ func (m *Machine) shrinkSlack(q *queue) {
 
 func (q *queue) dropSlack() {
 	if q.Slack != nil {
-		*q.Slack = queueSlack{LastLate: q.Slack.LastLate, AwaitsUntil: q.Slack.AwaitsUntil}
+		*q.Slack = queueSlack{LastLate: q.Slack.LastLate, AwaitsUntil: q.Slack.AwaitsUntil, Overstay: q.Slack.Overstay}
 	}
 }
 

@@ -89,6 +89,9 @@ type vhost struct {
 	// Invariant: the number of deferred tasks for which taskKind.holdsTimers is true.
 	timerHolds int
 
+	held      []*deferredCommand // those that have Held set, in no order
+	overstays overstays
+
 	unbinding  *unbinding        // of the teardown that is under way
 	parameters []*vhostParameter // by component and name
 	router     *route.Router

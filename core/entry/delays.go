@@ -9,7 +9,7 @@ const (
 // WatchStalls promises that the group's leaders propose each Tick when it is due. From then on, a late
 // entry shows that the group has stood still.
 type WatchStalls struct {
-	// Silence says that a registered node has stopped answering. The leader repeats that until the node is marked down.
+	// Silence says that a registered node does not answer, or is too slow for its clients. It is repeated while that lasts.
 	Silence bool
 }
 
