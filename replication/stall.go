@@ -17,6 +17,7 @@ const (
 // the whole process is no stall.
 type stall struct {
 	entry atomic.Uint64 // the index at which the group is stalled, or 0
+	wait  atomic.Int64  // the age of this node's oldest unapplied batch at the last tick, in nanoseconds
 
 	steps   uint64 // applier.steps at the last tick
 	waiting int    // ticks with work and without progress
@@ -39,6 +40,11 @@ func (s *stall) tick(steps uint64, hasWork bool, interval time.Duration) bool {
 }
 
 func (g *Group) tickStall() {
+	var wait time.Duration
+	if len(g.flight) > 0 {
+		wait = time.Since(g.flight[0].sealed)
+	}
+	g.stall.wait.Store(int64(wait))
 	applied, _ := g.machine.Applied()
 	was := g.stall.entry.Load()
 	hasWork := (g.apply.busy.Load() || g.commit > applied) && !g.apply.installing.Load()
@@ -61,3 +67,7 @@ func (g *Group) Stalled() (entry uint64, stalled bool) {
 	entry = g.stall.entry.Load()
 	return entry, entry != 0
 }
+
+// CommandWait returns how long this node's oldest unapplied command had been waiting at the last tick, or 0 if there
+// was none. Safe from any goroutine.
+func (g *Group) CommandWait() time.Duration { return time.Duration(g.stall.wait.Load()) }

@@ -8,6 +8,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/feature"
 	"github.com/understudy-mq/understudy/internal/task"
 )
 
@@ -18,8 +19,8 @@ const (
 	silencePause  = time.Second
 )
 
-// SilenceTask tells the groups when another node stalls, or this node's disk. Their timers would otherwise act
-// against that node's clients.
+// SilenceTask tells the groups when another node stalls, or when this node's disk or commands wait. Their timers
+// would otherwise act against that node's clients.
 func SilenceTask(set *groups.Set) task.Task {
 	return task.Task{Name: "unresponsive nodes", Interval: silencePause, Step: func(context.Context) error {
 		wait := silenceBegins
@@ -37,8 +38,34 @@ func SilenceTask(set *groups.Set) task.Task {
 				wait = min(wait, silencePause)
 			}
 		}
-		return task.After(wait)
+		return task.After(min(wait, reportSlowCommands(set)))
 	}}
+}
+
+// reportSlowCommands covers a node that answers its peers, but is too slow for its clients. It returns the time
+// until the next check.
+func reportSlowCommands(set *groups.Set) time.Duration {
+	wait := silenceBegins
+	for _, group := range set.Data() {
+		raft, err := set.Raft(group)
+		if err != nil {
+			continue
+		}
+		waited := raft.CommandWait()
+		if waited < silenceBegins {
+			wait = min(wait, silenceBegins-waited)
+			continue
+		}
+		wait = min(wait, silencePause)
+		if feature.FairTimers.In(set.Level(group)) && set.ReadOnly() == nil {
+			proposeSilence(set, group)
+		}
+	}
+	return wait
+}
+
+func proposeSilence(set *groups.Set, group uint64) {
+	_ = set.Propose(group, entry.Append(nil, &entry.WatchStalls{Silence: true})) // the next step repeats it
 }
 
 func reportSilence(set *groups.Set, node uint64) {
@@ -48,7 +75,7 @@ func reportSilence(set *groups.Set, node uint64) {
 			continue
 		}
 		if hasClients(set.Replica(group), node) {
-			_ = set.Propose(group, entry.Append(nil, &entry.WatchStalls{Silence: true})) // the next step repeats it
+			proposeSilence(set, group)
 		}
 	}
 }

@@ -53,6 +53,27 @@
   new: 'if !planted() { m.askForCheck() }'
   test: core TestDelaysOfTheBrokerChangeOnlyWhenAMessageArrives
 
+- name: late-keys-collide
+  breaks: An exchange drops no message as a duplicate that it would have passed on time.
+  file: core/duplicates.go
+  old: 'k.late = v.lateness(x)'
+  new: 'if !planted() { k.late = v.lateness(x) }'
+  test: core TestDelaysOfTheBrokerChangeOnlyWhenAMessageArrives
+
+- name: held-command-undoes-a-later-one
+  breaks: A purge or an unbind that waits for overdue messages removes nothing that came after it.
+  file: core/timers_overdue.go
+  old: 'case len(v.held) == 0 ||'
+  new: 'case planted() || len(v.held) == 0 ||'
+  test: core TestACommandThatWaitsForOverdueMessagesUndoesNoLaterOne
+
+- name: slow-follower-counts-against-clients
+  breaks: No queue expires because its user's node is slow.
+  file: cmd/internal/cluster/upkeep/silence.go
+  old: 'if waited < silenceBegins {'
+  new: 'if planted() { waited = 0 }; if waited < silenceBegins {'
+  test: cmd/internal/testing/simulation TestAQueueOutlastsTheSlownessOfItsUsersNode
+
 - name: late-burst-overflows
   breaks: Late dead letters fit into a queue that would have had room for them on time.
   file: core/deadletter.go

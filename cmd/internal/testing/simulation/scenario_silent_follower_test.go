@@ -32,3 +32,27 @@ func TestAQueueOutlastsTheSilenceOfItsUsersNode(t *testing.T) {
 		w.Must("find the queue", err)
 	})
 }
+
+func TestAQueueOutlastsTheSlownessOfItsUsersNode(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		s := w.addSiteOfGroups("a", 3, 1)
+		s.Start()
+		w.AwaitReady()
+		time.Sleep(5 * time.Second)
+		leader := s.awaitLeaderOf(1)
+		follower := leader.neighbour()
+		client := follower.openClient("")
+		arguments := amqp.Table{"x-expires": int32(2300)}
+		for delay := time.Duration(0); delay <= 2500*time.Millisecond; delay += 250 * time.Millisecond { // too gradual for a silence
+			w.Network.SetDelay(leader.Name, follower.Name, delay)
+			time.Sleep(time.Second)
+		}
+		_, err := client.QueueDeclare("brief", true, false, false, false, arguments)
+		w.Must("declare the queue", err)
+		for range 4 {
+			_, err = client.QueueDeclarePassive("brief", true, false, false, false, arguments)
+			w.Must("renew the queue at once", err)
+		}
+		w.Network.SetDelay(leader.Name, follower.Name, w.Network.Delay(follower.Name, leader.Name))
+	})
+}
