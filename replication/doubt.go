@@ -106,9 +106,7 @@ func (g *Group) takeLogEnd(from, term uint64, end logEnd, flags uint64) {
 	if flags&endVotes == 0 && g.members.learner(from) {
 		end = logEnd{} // ignore a learner's log, because a learner cannot be elected
 	}
-	if g.survey != nil {
-		g.survey[from] = end
-	}
+	g.noteSurveyAnswer(from, term, end)
 	if d := g.doubt; d != nil && d.floor == nil {
 		if d.ends[from] = end; flags&endLeads != 0 && term >= d.term {
 			d.floor = &end

@@ -129,6 +129,8 @@ type Group struct {
 
 	syncing syncing
 	survey  survey // nil once it has ended
+
+	surveyedTerm uint64 // see standing; it outlasts the survey
 	// doubt is not nil while this replica may have lost acknowledged entries. Only newGroup sets it,
 	// and tickDoubt clears it. The node does not campaign meanwhile.
 	doubt    *doubt

@@ -97,7 +97,7 @@ func (g *Group) ready(rd raft.Ready) {
 		case raft.LocalApplyThread:
 			g.storageApply(m)
 		default:
-			if campaigns(m) && (!g.may(actCampaign, m) || !g.remind(m.GetTo(), true)) {
+			if campaigns(m) && (!g.mayAsk(m) || !g.remind(m.GetTo(), true)) {
 				continue
 			}
 			if m.GetType() == pb.MsgVote {

@@ -5,7 +5,8 @@ import pb "go.etcd.io/raft/v3/raftpb"
 // may gathers the replica's standing, and reports whether that allows an act. m is the message that the
 // replica would take or send, or nil.
 func (g *Group) may(a act, m *pb.Message) bool {
-	s := standing{lostEntries: g.doubtful(), noReplica: g.remote(), unchecked: g.unchecked}
+	s := standing{lostEntries: g.doubtful(), noReplica: g.remote(), unchecked: g.unchecked, surveyedTerm: g.surveyedTerm}
+	s.surveyed, s.surveying = g.surveyResult()
 	if g.amnesia != nil {
 		s.lostVotes = true
 		s.lostTerm = g.amnesia.term
@@ -16,7 +17,6 @@ func (g *Group) may(a act, m *pb.Message) bool {
 	}
 	if campaigns(m) { // only elections need these facts, which would cost every entry a lock
 		s.noLog = g.logEnd().index == 0
-		s.surveyed, s.surveying = g.surveyResult()
 		s.formation = g.env.formation.Load()
 	}
 	return s.objections(intent{a, m.GetTerm(), logEnd{m.GetLogTerm(), m.GetIndex()}}) == 0
@@ -31,12 +31,22 @@ func actOf(m *pb.Message) act {
 		return actPreVote
 	case pb.MsgTimeoutNow:
 		return actTakeOver
-	case pb.MsgApp, pb.MsgHeartbeat, pb.MsgSnap:
+	case pb.MsgApp, pb.MsgSnap:
 		return actTakeEntries
+	case pb.MsgHeartbeat:
+		return actTakeHeartbeat
 	case pb.MsgReadIndexResp:
 		return actTakeCommit
 	}
 	return actTakeAnswer
+}
+
+// mayAsk reports whether the replica may send a request for a vote or a pre-vote.
+func (g *Group) mayAsk(m *pb.Message) bool {
+	if m.GetType() == pb.MsgPreVote {
+		return g.may(actPreCampaign, m)
+	}
+	return g.may(actCampaign, m)
 }
 
 // mayTimeOut reports whether Raft may start an election. Any other than the only voter's is stopped at its messages.

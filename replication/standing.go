@@ -34,6 +34,15 @@ const (
 	electionAwaitsSurvey
 	// A and B commit an entry, which B's disk erases without a trace. B elects C, although A reports a longer log.
 	candidateLeadsSurvey
+	// B elects A, and starts from a copy without that vote. A answers the survey, and B elects C in the same term.
+	voteAfterSurveyedTerm
+	// C elects B, which starts from a copy without its candidacy. B stands in the same term, and C elects it again.
+	campaignAfterSurveyedTerm
+	// B elects C to succeed A, and starts from a copy without that vote. Before C has answered the survey, B takes
+	// an entry from A. A commits that entry, which C lacks.
+	entriesAwaitSurvey
+	// The same, but B takes the entry after C has answered with its newer term.
+	entriesInSurveyedTerm
 	// A and B found the cluster and commit an entry. B's volume is emptied, and C elects it as a first leader.
 	foundingNeedsConsent
 	// A and B found the cluster and commit an entry. B's volume is emptied, and it elects C as a first leader.
@@ -51,14 +60,16 @@ const (
 type act int
 
 const (
-	actVote        act = iota
-	actPreVote         // say that it would vote, which binds it to nothing
-	actCampaign        // ask for a vote
-	actTakeOver        // campaign at the leader's request
-	actElectItself     // as the only voter
-	actTakeEntries     // or a snapshot, or a heartbeat
-	actTakeAnswer      // or any other message for a candidate or a leader
-	actTakeCommit      // the leader's answer to a request for its commit index
+	actVote          act = iota
+	actPreVote           // say that it would vote, which binds it to nothing
+	actCampaign          // ask for a vote
+	actPreCampaign       // ask whether it would get one
+	actTakeOver          // campaign at the leader's request
+	actElectItself       // as the only voter
+	actTakeEntries       // or a snapshot
+	actTakeHeartbeat     // whose answer acknowledges no entry
+	actTakeAnswer        // or any other message for a candidate or a leader
+	actTakeCommit        // the leader's answer to a request for its commit index
 )
 
 // intent is an act with its circumstances.
@@ -75,12 +86,13 @@ type standing struct {
 	lostTerm    uint64  // the newest term of those entries and votes; with amnesia it is known only with floor
 	floor       *logEnd // the end of a log with every committed entry, or nil while that is unknown
 
-	noLog     bool
-	noReplica bool
-	surveying bool   // a voter may still answer the survey
-	surveyed  logEnd // the best log that a reachable voter has reported to the survey
-	formation int32
-	unchecked bool // no handshake has shown yet whether the directory is an older copy
+	noLog        bool
+	noReplica    bool
+	surveying    bool   // a voter may still answer the survey
+	surveyed     logEnd // the best log that a reachable voter has reported to the survey
+	surveyedTerm uint64 // the newest term in the voters' first answers, which bounds any vote that an older copy lacks
+	formation    int32
+	unchecked    bool // no handshake has shown yet whether the directory is an older copy
 }
 
 // objections returns the rules that forbid an act, or 0. It depends on nothing but its arguments.
@@ -95,10 +107,12 @@ func (s standing) objections(i intent) rule {
 			voteNeedsFloor.brokenIf(s.lostEntries && s.floor == nil) |
 			candidateReachesFloor.brokenIf(s.floor != nil && i.candidate.before(*s.floor)) |
 			voteInNewTerm.brokenIf(s.lostVotes && oldTerm && i.act == actVote) |
+			voteAfterSurveyedTerm.brokenIf(i.term <= s.surveyedTerm && i.act == actVote) |
 			voteNeedsLog.brokenIf(s.noLog && !s.lostVotes) | // with amnesia, the floor stands for the log
 			noSecondFounding.brokenIf(founds && s.formation == formationForbidden)
-	case actCampaign:
+	case actCampaign, actPreCampaign: // the refusal of a pre-vote is how a replica with the longest log learns the term
 		return survey |
+			campaignAfterSurveyedTerm.brokenIf(i.term <= s.surveyedTerm && i.act == actCampaign) |
 			campaignNeedsRecovery.brokenIf(s.lostEntries) |
 			foundingNeedsConsent.brokenIf(founds && s.formation != formationAllowed)
 	case actTakeOver:
@@ -106,6 +120,8 @@ func (s standing) objections(i intent) rule {
 	case actElectItself:
 		return onlyVoterAwaitsPeers.brokenIf(s.unchecked) | onlyVoterNeedsRecovery.brokenIf(s.lostVotes)
 	case actTakeEntries:
+		return entries | entriesAwaitSurvey.brokenIf(s.surveying) | entriesInSurveyedTerm.brokenIf(i.term < s.surveyedTerm)
+	case actTakeHeartbeat: // a leader must not step down while this replica waits for a dead voter's answer
 		return entries
 	case actTakeCommit: // only a replica that has forgotten its term could believe a deposed leader
 		return entries.brokenIf(s.lostVotes && !s.noReplica)

@@ -101,6 +101,8 @@ type modelState struct {
 	stage     modelStage
 	onlyVoter bool // B's membership says so
 	ledTwice  bool
+
+	surveyedTerm uint8 // outlasts B's survey, but not a restart
 	modelMemory
 }
 
@@ -139,6 +141,8 @@ func (m *model) allows(s *modelState, node int, a act, term uint8, candidate mod
 		noLog:       m.hasNoLog(s),
 		formation:   int32(s.formation),
 		unchecked:   s.stage == unaware,
+
+		surveyedTerm: uint64(s.surveyedTerm),
 	}
 	if s.hasFloor {
 		b.floor = new(s.floor.real())
@@ -197,6 +201,9 @@ func (m *model) successors(s modelState) {
 func (s modelState) begin(stage modelStage) modelState {
 	s.stage = stage
 	s.modelMemory = modelMemory{}
+	if stage != recovered {
+		s.surveyedTerm = 0
+	}
 	if stage == inDoubt {
 		s.lostTerm = s.nodes[nodeB].term
 	}
@@ -293,6 +300,9 @@ func (m *model) takeEntries(s modelState, node int, term, count uint8) {
 func (m *model) ask(s modelState, node int) {
 	n := s.nodes[node]
 	answer := modelAnswer{given: true, end: n.log.end()}
+	if s.stage == inSurvey && !s.answers[node-nodeA].given {
+		s.surveyedTerm = max(s.surveyedTerm, n.term)
+	}
 	mayLead := n.role == leads && s.stage == inDoubt && n.term >= s.lostTerm
 	if s.stage == inAmnesia {
 		answer.term = n.term

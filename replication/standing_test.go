@@ -49,6 +49,10 @@ var modelFaults = []modelFault{
 	},
 	{name: "a loss of power", loses: losesEntries, stage: inDoubt, needs: campaignNeedsRecovery},
 	{name: "erased entries, reachable peers", loses: losesEntries, stage: inSurvey, needs: electionAwaitsSurvey | candidateLeadsSurvey},
+	{
+		name: "an older copy that nobody has seen further on, reachable peers", loses: losesRecentState, stage: inSurvey,
+		needs: voteAfterSurveyedTerm | campaignAfterSurveyedTerm | entriesAwaitSurvey | entriesInSurveyedTerm,
+	},
 	{name: "the emptied volume of a node that has joined", stage: unaware, noLog: true, reminds: peersWithData, needs: voteNeedsLog},
 	{
 		name: "the emptied volume of a founder", stage: unaware, formation: formationDelayed,
@@ -124,10 +128,11 @@ func TestEachRuleOfStandingIsNeeded(t *testing.T) {
 	}
 }
 
-// The guarantees list these faults as undetectable. If a rule comes to cover one, move it to modelFaults.
+// The guarantees list these faults as undetectable. In each, B and the node that it reaches have the same state as
+// after a harmless restart or at a first start. A rule against them would keep two of three nodes from serving.
 func TestALossWithoutEvidenceCanBreakRaft(t *testing.T) {
 	for _, fault := range []modelFault{
-		{name: "an older copy that nobody has seen further on", loses: losesRecentState, stage: inSurvey},
+		{name: "an older copy whose survey ends without an answer", loses: losesRecentState, stage: recovered},
 		{
 			name: "an emptied founder that reaches only an empty node", stage: unaware, formation: formationDelayed,
 			afterCommit: true, reminds: peersWithData,

@@ -7,14 +7,25 @@ const surveyTimeouts = 5
 // survey has the ends of the other voters' logs, for which a replica asks when it starts.
 //
 // A last write that the disk has erased looks like one that was never completed. So a starting replica
-// supports no candidate while it can reach a voter with a longer log. Unlike a doubt, a survey waits
+// supports no candidate while it can reach a voter with a longer log. An older copy may also lack a vote, so
+// the replica casts none in the terms that the voters have reached. Unlike a doubt, a survey waits
 // only one election timeout for answers, so a majority is still enough for an election.
 type survey map[uint64]logEnd
 
 func (g *Group) beginSurvey() {
-	if g.logEnd().index > firstIndex && g.members.votes(g.env.self) && !g.soleVoter() && !g.doubtful() {
+	if g.logEnd().index > firstIndex && g.members.votes(g.env.self) && !g.soleVoter() && g.amnesia == nil {
 		g.survey = survey{g.env.self: {}}
 	}
+}
+
+func (g *Group) noteSurveyAnswer(from, term uint64, end logEnd) {
+	if g.survey == nil {
+		return
+	}
+	if _, answered := g.survey[from]; !answered { // a later answer could exclude the replica from each new election
+		g.surveyedTerm = max(g.surveyedTerm, term)
+	}
+	g.survey[from] = end
 }
 
 func (g *Group) tickSurvey() {
