@@ -30,6 +30,9 @@ func (n *Node) Detour(peer uint64) (via uint64) {
 	return n.wires.Detour(peer)
 }
 
+// Stuck reports whether small packets reach a peer directly, but data does not.
+func (n *Node) Stuck(peer uint64) bool { return n.wires != nil && n.wires.Stuck(peer) }
+
 // Inquire sends a question to Options.Inquired of the node at a peer address, which may belong to another
 // cluster, and returns the answer.
 func (n *Node) Inquire(ctx context.Context, address string, question []byte) ([]byte, error) {

@@ -34,6 +34,8 @@ type path struct {
 	cuts     int
 	delay    time.Duration
 
+	packetLimits []int // the sizes above which a write does not arrive
+
 	limits    []int     // of the bandwidth, in bytes per second
 	busyUntil time.Time // when the last queued segment leaves
 	enqueued  uint64    // the number of the last queued segment
@@ -104,11 +106,34 @@ func (n *Network) Cut(from, to string) (heal func()) {
 	return sync.OnceFunc(func() { count(-1) })
 }
 
-// Reaches reports whether data can travel from one machine to another.
+// LimitPackets stalls a connection in one direction at its first write of more than a number of bytes, as a
+// wrong MTU does. The data arrives after lift. Further calls of lift do nothing.
+func (n *Network) LimitPackets(from, to string, bytes int) (lift func()) {
+	change := func(edit func([]int) []int) {
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		p := n.path(n.machine(from), n.machine(to))
+		n.changePaths(func() { p.packetLimits = edit(p.packetLimits) })
+	}
+	change(func(limits []int) []int { return append(limits, bytes) })
+	return sync.OnceFunc(func() {
+		change(func(limits []int) []int {
+			i := slices.Index(limits, bytes)
+			return slices.Delete(limits, i, i+1)
+		})
+	})
+}
+
+func (p *path) drops(bytes int) bool {
+	return len(p.packetLimits) > 0 && bytes > slices.Min(p.packetLimits)
+}
+
+// Reaches reports whether data of any size can travel from one machine to another.
 func (n *Network) Reaches(from, to string) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.path(n.machine(from), n.machine(to)).open()
+	p := n.path(n.machine(from), n.machine(to))
+	return p.open() && len(p.packetLimits) == 0
 }
 
 // Partition cuts both directions between each machine of one side and each machine of the other.

@@ -110,6 +110,9 @@ func (s *stream) advance(now time.Time) (next time.Time) {
 		if x.due.After(now) {
 			return x.due
 		}
+		if s.path.drops(len(x.data)) {
+			break
+		}
 		s.underWay[0] = segment{}
 		s.underWay = s.underWay[1:]
 		s.arrived.Write(x.data)

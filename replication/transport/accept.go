@@ -67,7 +67,7 @@ func (t *Transport) incoming(accepted net.Conn, place *fair.Place) {
 			err = t.forward(conn, fr)
 		default:
 			t.dialBack(h)
-			err = t.takeFrames(conn, h.From, fr)
+			err = t.takeFrames(&ponger{conn: conn, bulk: h.role == roleBulk}, h.From, fr)
 		}
 	}
 	if hungUp(err) && fr != nil {
@@ -91,36 +91,41 @@ func hungUp(err error) bool {
 	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET)
 }
 
-func (t *Transport) takeFrames(conn net.Conn, from uint64, fr *frameReader) error {
-	if err := conn.SetWriteDeadline(time.Time{}); err != nil {
-		return err
-	}
-	for {
-		if err := conn.SetReadDeadline(time.Now().Add(silenceMax)); err != nil {
-			return err
-		}
+func (t *Transport) takeFrames(pongs *ponger, from uint64, fr *frameReader) error {
+	fr.r = pongs
+	sender := t.peer(from)
+	for skipped := false; ; {
 		f, err := fr.next()
 		if err != nil {
 			return err
 		}
-		if f.Kind == Append {
-			if err := t.adoptClusterOf(from); err != nil {
-				return err
-			}
+		if sender == nil || sender.ctx.Err() != nil { // it has not been a peer yet, or was removed
+			sender = t.peer(from)
 		}
+		cut := sender != nil && sender.cut()
 		switch {
+		case skipped && !cut: // the sender repeats lost frames only on a new connection
+			err = errSkipped
 		case f.Kind == kindPing:
-			if err := conn.SetWriteDeadline(time.Now().Add(writeMax)); err != nil {
-				return err
-			}
-			err = writeFrame(conn, Frame{Kind: kindPong})
-		case f.Kind >= Raft && f.Kind < kindsEnd:
-			err = t.opts.Receive(from, f)
-		default:
+			err = t.answerPing(pongs, f)
+		case f.Kind < Raft || f.Kind >= kindsEnd:
 			err = errUnexpected
+		case cut:
+			skipped = true
+		default:
+			err = t.pass(from, f)
 		}
 		if err != nil {
 			return err
 		}
 	}
+}
+
+func (t *Transport) pass(from uint64, f Frame) error {
+	if f.Kind == Append {
+		if err := t.adoptClusterOf(from); err != nil {
+			return err
+		}
+	}
+	return t.opts.Receive(from, f)
 }

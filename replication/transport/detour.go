@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"net"
 	"slices"
 	"sync"
@@ -49,7 +48,7 @@ func (t *Transport) reachesDirectly(id uint64) bool {
 	}
 	p.bulk.mu.Lock()
 	defer p.bulk.mu.Unlock()
-	return p.bulk.up && p.bulk.via == 0 && time.Since(p.bulk.since) >= forwardAfter
+	return p.bulk.conn != nil && p.bulk.via == 0 && time.Since(p.bulk.since) >= forwardAfter
 }
 
 // forwarders returns the nodes that may be able to forward a connection to a peer.
@@ -57,10 +56,7 @@ func (t *Transport) forwarders(to uint64) []uint64 {
 	if refusal, _ := t.Refusal(to); refusal != "" || t.opts.Detours == nil || !t.opts.Detours() {
 		return nil
 	}
-	t.mu.Lock()
-	ids := slices.Sorted(maps.Keys(t.peers))
-	t.mu.Unlock()
-	return slices.DeleteFunc(ids, func(id uint64) bool { return id == to || !t.reachesDirectly(id) })
+	return slices.DeleteFunc(t.peerIDs(), func(id uint64) bool { return id == to || !t.reachesDirectly(id) })
 }
 
 // beginDetours tries, in the background, to connect to the peer through other nodes. end stops that
@@ -83,7 +79,7 @@ func (p *pipe) runDetours(ctx context.Context) {
 			continue
 		}
 		via := ids[turn%uint64(len(ids))]
-		conn, fr, err := p.t.dial(ctx, p.to, via, p.role)
+		conn, fr, err := p.dial(ctx, via)
 		if err == nil {
 			pause = firstDetourPause
 			err = p.serve(ctx, conn, fr, via)

@@ -14,6 +14,11 @@ import (
 func triangle(t *testing.T, detours bool) (ends []*end, heal func()) {
 	network := simnet.New(time.Millisecond)
 	heal = network.Partition([]string{"n1"}, []string{"n2"})
+	return connectThree(t, network, detours), heal
+}
+
+// connectThree starts the nodes 1 to 3 on the machines n1 to n3.
+func connectThree(t *testing.T, network *simnet.Network, detours bool) (ends []*end) {
 	for id := uint64(1); id <= 3; id++ {
 		e := newEnd(id)
 		e.opts.Listen = ":7400"
@@ -26,7 +31,7 @@ func triangle(t *testing.T, detours bool) (ends []*end, heal func()) {
 		ends = append(ends, e)
 	}
 	time.Sleep(10 * time.Second)
-	return ends, heal
+	return ends
 }
 
 func TestFramesAndSnapshotsTakeADetourUntilTheDirectPathWorks(t *testing.T) {

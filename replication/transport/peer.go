@@ -1,7 +1,9 @@
 package transport
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"net"
 	"sync"
 	"time"
@@ -22,6 +24,7 @@ type peer struct {
 	cancel context.CancelFunc
 	bulk   *pipe
 	urgent *pipe
+	stuckness
 
 	mu      sync.Mutex
 	address string
@@ -31,8 +34,8 @@ func newPeer(t *Transport, id uint64, address string) *peer {
 	p := &peer{id: id, address: address}
 	p.ctx, p.cancel = context.WithCancel(t.ctx)
 	shared := &errorLog{begun: time.Now()}
-	p.bulk = newPipe(t, id, roleBulk, bulkBytesMax, shared)
-	p.urgent = newPipe(t, id, roleUrgent, urgentBytesMax, shared)
+	p.bulk = newPipe(t, p, roleBulk, bulkBytesMax, shared)
+	p.urgent = newPipe(t, p, roleUrgent, urgentBytesMax, shared)
 	return p
 }
 
@@ -58,6 +61,7 @@ func (p *peer) currentAddress() string {
 // pipe is one outgoing connection and the frames that wait for it.
 type pipe struct {
 	t     *Transport
+	peer  *peer
 	to    uint64
 	role  role
 	limit int
@@ -65,24 +69,24 @@ type pipe struct {
 	errorLog *errorLog   // shared by the peer's two pipes
 	redial   task.Signal // ends the pause between two dials
 
-	mu     sync.Mutex // guards the fields from up to bytes
-	up     bool       // the connection is open; each change discards the queue
-	since  time.Time  // when up last changed
+	mu     sync.Mutex // guards the fields from conn to bytes
+	conn   net.Conn   // nil unless the connection is open; each change discards the queue
+	since  time.Time  // when conn last changed
 	via    uint64     // the node that forwards the connection; 0 for none
 	dialed error      // the result of the last direct dial
-	queue  []Frame    // empty unless up is set
+	queue  []Frame    // empty unless conn is set
 	bytes  int        // the size of the queued frames; a frame that would take it above limit is dropped
 	wake   chan struct{}
 }
 
-func newPipe(t *Transport, to uint64, r role, limit int, shared *errorLog) *pipe {
-	return &pipe{t: t, to: to, role: r, limit: limit, errorLog: shared, redial: task.NewSignal(), wake: make(chan struct{}, 1)}
+func newPipe(t *Transport, to *peer, r role, limit int, shared *errorLog) *pipe {
+	return &pipe{t: t, peer: to, to: to.id, role: r, limit: limit, errorLog: shared, redial: task.NewSignal(), wake: make(chan struct{}, 1)}
 }
 
 func (p *pipe) put(f Frame) bool {
 	size := f.size()
 	p.mu.Lock()
-	if !p.up || p.bytes+size > p.limit {
+	if p.conn == nil || p.bytes+size > p.limit {
 		p.mu.Unlock()
 		return false
 	}
@@ -105,14 +109,24 @@ func (p *pipe) take(spare []Frame) []Frame {
 	return frames
 }
 
-func (p *pipe) set(up bool, via uint64) {
+func (p *pipe) set(conn net.Conn, via uint64) {
 	p.mu.Lock()
-	p.up = up
+	p.conn = conn
 	p.queue = nil
 	p.bytes = 0
 	p.since = time.Now()
 	p.via = via
 	p.mu.Unlock()
+}
+
+// hangUp closes the connection, if it is open. The pipe then dials again.
+func (p *pipe) hangUp() {
+	p.mu.Lock()
+	conn := p.conn
+	p.mu.Unlock()
+	if conn != nil {
+		_ = conn.Close()
+	}
 }
 
 // run connects, and connects again, until ctx ends.
@@ -139,7 +153,7 @@ func (p *pipe) awaitDirect(ctx context.Context) (net.Conn, *frameReader) {
 	endDetours := p.beginDetours(ctx)
 	defer endDetours()
 	for wait := backoffMin; ; wait = min(2*wait, backoffMax) {
-		conn, fr, err := p.t.dial(ctx, p.to, 0, p.role)
+		conn, fr, err := p.dial(ctx, 0)
 		p.mu.Lock()
 		p.dialed = err
 		p.mu.Unlock()
@@ -191,10 +205,17 @@ func (p *pipe) stand(ctx context.Context, conn net.Conn, fr *frameReader) error 
 func (p *pipe) serve(ctx context.Context, conn net.Conn, fr *frameReader, via uint64) error {
 	failed := make(chan error, 1)
 	go func() {
-		failed <- panics.Try(p.t.opts.Logger, panics.Peer, func() error { return readPongs(conn, fr) })
+		err := panics.Try(p.t.opts.Logger, panics.Peer, func() error { return p.readPongs(conn, fr) })
+		failed <- err
+		if errors.Is(err, errStuck) { // a write may be waiting
+			_ = conn.Close()
+		}
 	}()
 	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
-	p.set(true, via)
+	p.set(conn, via)
+	if p.role == roleBulk {
+		p.peer.cutFrom.Store(nil)
+	}
 	switch {
 	case via != 0 && p.role == roleBulk:
 		p.t.opts.Logger.Warn("a peer is reached only through another node: check the network", "peer", p.to, "via", via)
@@ -207,29 +228,15 @@ func (p *pipe) serve(ctx context.Context, conn net.Conn, fr *frameReader, via ui
 		}
 		return p.send(conn, failed)
 	})
-	p.set(false, 0)
+	p.set(nil, 0)
 	stop()
 	_ = conn.Close()
-	if err == nil {
-		return <-failed
+	readErr := <-failed
+	if errors.Is(readErr, errStuck) {
+		p.noteStuck()
+		return readErr
 	}
-	<-failed
-	return err
-}
-
-func readPongs(conn net.Conn, fr *frameReader) error {
-	for {
-		if err := conn.SetReadDeadline(time.Now().Add(silenceMax)); err != nil {
-			return err
-		}
-		f, err := fr.next()
-		if err != nil {
-			return err
-		}
-		if f.Kind != kindPong {
-			return errUnexpected
-		}
-	}
+	return cmp.Or(err, readErr)
 }
 
 // send writes all queued frames in one vectored write each time it is woken. It returns nil if the
@@ -239,14 +246,15 @@ func (p *pipe) send(conn net.Conn, failed chan error) error {
 	defer ping.Stop()
 	var frames []Frame
 	var out writer
-	for {
+	for pings := 0; ; {
 		select {
 		case err := <-failed:
 			failed <- err
 			return nil
 		case <-ping.C:
 			ping.Reset(task.UntilTick(p.t.ctx, pingEvery))
-			frames = append(p.take(frames), Frame{Kind: kindPing})
+			pings++
+			frames = append(p.take(frames), p.ping(pings))
 		case <-p.wake:
 			frames = p.take(frames)
 		}

@@ -8,7 +8,9 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"maps"
 	"net"
+	"slices"
 	"sync"
 	"time"
 
@@ -46,7 +48,8 @@ type Options struct {
 	// Connected is called for each new connection that carries bulk data, such as entries, to a peer.
 	Connected func(peer uint64)
 	// HungUp is called when a peer closes the connection that carries its heartbeats and votes, as
-	// happens when its process dies. May be nil.
+	// happens when its process dies. It is also called when a peer is cut off, because only small packets
+	// reach it. May be nil.
 	HungUp func(peer uint64)
 	// Snapshot receives a snapshot, and returns nil once it is on disk.
 	Snapshot func(ctx context.Context, from, group uint64, header []byte, r io.ReadCloser) error
@@ -131,7 +134,7 @@ func (t *Transport) Addr() net.Addr {
 // Send queues a frame. It never blocks; false means that it was dropped.
 func (t *Transport) Send(to uint64, f Frame) bool {
 	p := t.peer(to)
-	if p == nil {
+	if p == nil || p.cut() {
 		return false
 	}
 	return p.pipe(f.Urgent).put(f)
@@ -212,6 +215,12 @@ func (t *Transport) peer(id uint64) *peer {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.peers[id]
+}
+
+func (t *Transport) peerIDs() []uint64 {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return slices.Sorted(maps.Keys(t.peers))
 }
 
 // connect opens a connection to a peer's address, without the handshake.

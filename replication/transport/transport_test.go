@@ -192,11 +192,11 @@ func TestConnectedIsCalledAgainAfterAReconnect(t *testing.T) {
 }
 
 func TestFullQueueDropsAndSaysSo(t *testing.T) {
-	p := newPipe(nil, 2, roleBulk, 1000, nil)
+	p := newPipe(nil, &peer{id: 2}, roleBulk, 1000, nil)
 	if p.put(Frame{Payload: make([]byte, 10)}) {
 		t.Error("a frame was taken without a connection")
 	}
-	p.set(true, 0)
+	p.set(new(net.TCPConn), 0)
 	if !p.put(Frame{Payload: make([]byte, 600)}) || p.put(Frame{Payload: make([]byte, 600)}) {
 		t.Error("the bound on the queue does not hold")
 	}

@@ -166,6 +166,7 @@ func (h *Health) memberFacts() health.Cluster {
 		m := health.Member{ID: id, Address: system.Addresses[id], Voter: i < len(system.Voters), Fault: faults[id]}
 		m.Zone, m.Proxy, m.Draining = h.o.Mover.Member(id)
 		m.Detour = h.o.Groups.Node().Detour(id) != 0
+		m.Stuck = h.o.Groups.Node().Stuck(id)
 		h.contacts.fill(&m)
 		f.Members = append(f.Members, m)
 	}

@@ -109,6 +109,7 @@ type Member struct {
 	Silence time.Duration
 	Failed  bool       // the latest request to the member failed
 	Detour  bool       // this node reaches it only through another
+	Stuck   bool       // small packets reach it, but data does not
 	Report  *Report    // the member's last report; nil if there was none
 	Fault   *Exclusion // nil unless it runs but cannot take part
 }

@@ -188,14 +188,25 @@ func unreachableNodes(f *Facts) (found []api.Problem) {
 		if f.excluded() || f.heardByOthers(m.ID) {
 			continue
 		}
-		found = append(found, api.Problem{
+		p := api.Problem{
 			ID: api.ProblemNodeSilent, Severity: api.Warning, Node: api.NodeName(m.ID), What: api.NodeName(m.ID) + " is unreachable",
 			Why: fmt.Sprintf("It has not answered at %s for %v. It is stopped, frozen or cut off.%s",
 				m.Address, m.Silence.Round(time.Second), f.dispensable(m)),
 			Remedy: fmt.Sprintf("Start the node, or repair the network. If it is permanently lost: understudy nodes delete %d", m.ID),
-		})
+		}
+		if m.Stuck {
+			p.Why = fmt.Sprintf("Small packets reach it at %s, but data does not.%s", m.Address, f.dispensable(m))
+			p.Remedy = stuckRemedy
+		}
+		found = append(found, p)
 	}
 	return found
+}
+
+const stuckRemedy = "Check the MTU and the packet loss of the network between the nodes, and of any VPN or overlay."
+
+func (f *Facts) anyStuck() bool {
+	return slices.ContainsFunc(f.Members, func(m Member) bool { return m.Stuck })
 }
 
 // partitions reports pairs of running nodes that cannot reach each other.
@@ -217,6 +228,9 @@ func partitions(f *Facts) []api.Problem {
 		ID: api.ProblemPartition, Severity: api.Warning, Nodes: nodes, What: "Network partition between " + list(nodes),
 		Why:    strings.Join(pairs, " ") + " Other nodes reach them.",
 		Remedy: "Check the firewalls and routes between the peer ports of these nodes.",
+	}
+	if f.anyStuck() {
+		p.Remedy = stuckRemedy
 	}
 	if slices.ContainsFunc(f.in(api.NodeNotReady), func(m *Member) bool { return slices.Contains(nodes, api.NodeName(m.ID)) }) {
 		p.Severity = api.Critical
@@ -256,6 +270,10 @@ func leaderlessGroups(f *Facts) []api.Problem {
 		p.What = fmt.Sprintf("No quorum: %d of %d nodes reachable", f.Service().Quorum.Reachable, f.voterCount())
 		p.Why = fmt.Sprintf("%s cannot reach %s, so it cannot commit anything.", f.name(), list(p.Nodes))
 		p.Remedy = "Start those nodes, or repair the network. If they are permanently lost, promote a standby, or stop this node and run: understudy recover --data DIR --force-new-cluster"
+	}
+	if f.anyStuck() {
+		p.Why += " Small packets reach other nodes, but data does not."
+		p.Remedy = stuckRemedy
 	}
 	return []api.Problem{p}
 }

@@ -16,6 +16,15 @@
   new: 'case planted() || l.Successor == "" ||'
   test: cmd/internal/testing/simulation TestOnlyTheSuccessorIsPromotedWithoutForce
 
+# Limping parts
+
+- name: heartbeats-pass-a-stuck-path
+  breaks: Healthy nodes replace a leader that gets only small packets.
+  file: replication/transport/stuck.go
+  old: 'case watched &&'
+  new: 'case !planted() && watched &&'
+  test: cmd/internal/testing/simulation TestHealthyNodesServeBesideOneThatGetsOnlySmallPackets
+
 # Timers
 
 - name: queue-expires-before-its-letters

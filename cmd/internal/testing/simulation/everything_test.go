@@ -54,6 +54,7 @@ var everything = Catalog{
 		{ResetConnections, anyWorld},
 		{FlapPeerConnections, severalNodes},
 		{ThrottleNode, severalNodes},
+		{DropLargePackets, severalNodes},
 		{CrashAfterVote, severalNodes},
 		{CrashAfterAcknowledgement, severalNodes},
 		{CrashAfterReply, anyWorld},

@@ -59,7 +59,7 @@ func loseHarmlessly(n *Node, how func(*Node), workloads []Clients) (end func()) 
 		groups = append(groups, v.groups...)
 	}
 	how(n)
-	if congested(n.world.Nodes()) {
+	if n.world.mayMisjudge() {
 		n.world.awaitProgressWithQuorum()
 		return n.Start
 	}

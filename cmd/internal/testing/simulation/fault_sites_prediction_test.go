@@ -150,7 +150,7 @@ func (n *Node) probe(ctx context.Context) error {
 // protectedPrimary waits until the status must reflect the faults, and returns a node of the
 // primary if any node says that the pair is protected.
 func protectedPrimary(w *World, random *rand.Rand) *Node {
-	if congested(w.Nodes()) {
+	if w.mayMisjudge() {
 		w.Eventf("the status may be outdated, because a link or a disk is slow")
 		return nil
 	}

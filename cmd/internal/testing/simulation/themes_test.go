@@ -17,6 +17,7 @@ var themeFlag = flag.String("theme", "", "give every world of a search this them
 var themes = map[string]Catalog{
 	"moves": movesTheme, "feeds": feedsTheme, "pulls": pullsTheme, "quorums": quorumsTheme, "rejoins": rejoinsTheme,
 	"vhosts": vhostsTheme, "witness": witnessTheme, "message-groups": messageGroupsTheme(), "careless": carelessTheme(),
+	"limping": limpingTheme(),
 }
 
 // messageGroupsTheme lets message groups meet every shape and fault.
@@ -38,6 +39,24 @@ func carelessTheme() Catalog {
 		{RequeuedGroups, anyWorld},
 	}
 	c.Faults = append(slices.Repeat([]Part[Fault]{{RaiseAlarm, anyWorld}}, 5), c.Faults...)
+	return c
+}
+
+// limpingTheme has parts that half work, beside the loss of a node.
+func limpingTheme() Catalog {
+	c := everything
+	c.Brief = true
+	c.Shapes = []Shape{Cluster(3), Cluster(3), Cluster(3), feedsTheme.Shapes[0], unequalPair(3, 1), unequalPair(1, 3)}
+	c.Faults = []Part[Fault]{
+		{DropLargePackets, severalNodes},
+		{DropLargePackets, severalNodes},
+		{DropLargePackets, severalNodes},
+		{ThrottleNode, severalNodes},
+		{SlowDisk, exactReplay},
+		{PauseNode, exactReplay},
+		{KillNode, anyWorld},
+	}
+	c.PairFaults = []Part[Fault]{{ThrottleSites, twoSites}, {SlowWitness, withWitness}}
 	return c
 }
 

@@ -58,6 +58,8 @@ type World struct {
 	sendBuffer int  // of the nodes' connections, in bytes; 0 is the network's default
 	cleanups   []func()
 	running    sync.WaitGroup // servers and processes, including those that have crashed
+
+	mtuNoticed atomic.Int64 // the Unix time by which the nodes must know of every wrong MTU
 }
 
 func newWorld(t *testing.T, seed uint64, j *journal) *World {

@@ -1,0 +1,217 @@
+package transport
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"sync/atomic"
+	"time"
+
+	"github.com/understudy-mq/understudy/internal/task"
+)
+
+// With a wrong MTU, small packets pass and large ones do not. Heartbeats would then keep a leader in office
+// that can commit nothing. So a peer whose bulk connection is stuck is cut off altogether, until a large
+// frame passes again. Elections, detours and readiness then treat the fault like any other partition.
+
+const (
+	// A receiver that gets bytes sends a pong at least this often, because a ping may wait behind much data.
+	progressEvery = 500 * time.Millisecond
+	// stuckAfter is the time without a pong after which a bulk connection is stuck, if the urgent one has pongs.
+	stuckAfter = pingEvery + 1500*time.Millisecond
+	// cutAfter is the time in which a new connection or a detour can replace a stuck one unnoticed.
+	cutAfter = time.Second
+	// largePingBytes fills at least one packet, even a jumbo frame.
+	largePingBytes = 9 << 10
+	// Of this many pings, one is large. Otherwise an idle path would count as sound until a node's loss needs it.
+	largePingEvery = 10
+)
+
+// The flags of pings and pongs are sent as the frame's group, which older releases ignore.
+const (
+	pingAsksCheck     = 1 << iota // the receiver should send a large ping to each of its peers
+	pongShowsProgress             // the sender also sends pongs while bytes arrive
+	pongAnswersLarge
+)
+
+var (
+	errStuck   = errors.New("small packets reach the peer, but data does not: check the MTU of the network")
+	errSkipped = errors.New("frames were dropped while the peer was cut off")
+)
+
+var largePing = Frame{Kind: kindPing, Payload: make([]byte, largePingBytes)}
+
+// ping returns a connection's ping with a number, which counts from 1.
+func (p *pipe) ping(number int) Frame {
+	if p.role == roleBulk && number%largePingEvery == 0 {
+		return largePing
+	}
+	return Frame{Kind: kindPing}
+}
+
+// stuckness is what a node knows about the passage of data to a peer.
+type stuckness struct {
+	// stuck is set from a stuck connection until a large ping has passed on a direct one.
+	stuck atomic.Bool
+	// cutFrom is nil unless a stuck connection has not been replaced. From that time on, no frame passes either way.
+	cutFrom    atomic.Pointer[time.Time]
+	urgentPong atomic.Pointer[time.Time]
+}
+
+func (s *stuckness) cut() bool {
+	from := s.cutFrom.Load()
+	return from != nil && !time.Now().Before(*from)
+}
+
+// Stuck reports whether small packets have reached a peer directly, while its data has not.
+func (t *Transport) Stuck(id uint64) bool {
+	p := t.peer(id)
+	return p != nil && p.stuck.Load()
+}
+
+// readPongs returns when the connection fails, or its pongs stop.
+func (p *pipe) readPongs(conn net.Conn, fr *frameReader) error {
+	last := time.Now()
+	watched := false // an older release sends no pong while a large frame arrives
+	for wait := silenceMax; ; {
+		flags, err := readPong(conn, fr, last.Add(wait))
+		watched = watched || flags&pongShowsProgress != 0
+		switch {
+		case err == nil && p.role == roleUrgent:
+			last = time.Now()
+			p.peer.urgentPong.Store(new(last))
+		case err == nil:
+			last = time.Now()
+			if watched {
+				wait = stuckAfter
+			}
+		case !errors.Is(err, os.ErrDeadlineExceeded):
+			return err
+		case watched && p.role == roleBulk && p.peer.answeredSince(last.Add(stuckAfter-pingEvery)):
+			return errStuck
+		case wait < silenceMax: // the whole peer is silent, for example because its process is paused
+			wait = silenceMax
+		default:
+			return err
+		}
+	}
+}
+
+func readPong(conn net.Conn, fr *frameReader, deadline time.Time) (flags uint64, err error) {
+	if err := conn.SetReadDeadline(deadline); err != nil {
+		return 0, err
+	}
+	f, err := fr.next()
+	if err == nil && f.Kind != kindPong {
+		err = errUnexpected
+	}
+	return f.Group, err
+}
+
+func (s *stuckness) answeredSince(at time.Time) bool {
+	last := s.urgentPong.Load()
+	return last != nil && last.After(at)
+}
+
+// noteStuck schedules the cut. It also has all nodes check their own paths, because an idle follower would not
+// notice the fault, and would refuse its vote.
+func (p *pipe) noteStuck() {
+	from := new(time.Now().Add(cutAfter))
+	p.peer.stuck.Store(true)
+	p.peer.cutFrom.Store(from)
+	p.t.toEachPeer(Frame{Kind: kindPing, Group: pingAsksCheck, Urgent: true})
+	p.t.wait.Go(func() {
+		if !task.Sleep(p.peer.ctx, cutAfter) || p.peer.cutFrom.Load() != from {
+			return
+		}
+		p.t.opts.Logger.Warn("a peer counts as unreachable", "peer", p.to, "error", errStuck)
+		p.peer.urgent.hangUp() // the peer need not wait for an election timeout either
+		if p.t.opts.HungUp != nil {
+			p.t.opts.HungUp(p.to)
+		}
+	})
+}
+
+func (t *Transport) toEachPeer(f Frame) {
+	for _, id := range t.peerIDs() {
+		t.Send(id, f)
+	}
+}
+
+// dial connects to the peer, through the node via unless that is 0. After a stuck connection, the new one must
+// carry a large ping. Otherwise each small handshake would end the cut.
+func (p *pipe) dial(ctx context.Context, via uint64) (net.Conn, *frameReader, error) {
+	conn, fr, err := p.t.dial(ctx, p.to, via, p.role)
+	if p.role != roleBulk || !p.peer.stuck.Load() {
+		return conn, fr, err
+	}
+	if err != nil {
+		if via == 0 && !p.peer.answeredSince(time.Now().Add(-silenceMax)) { // the peer is simply down
+			p.peer.stuck.Store(false)
+		}
+		return nil, nil, err
+	}
+	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
+	defer stop()
+	if err := passLargePing(conn, fr); err != nil {
+		_ = conn.Close()
+		return nil, nil, fmt.Errorf("%w (%w)", errStuck, err)
+	}
+	if via == 0 {
+		p.peer.stuck.Store(false)
+	}
+	return conn, fr, nil
+}
+
+func passLargePing(conn net.Conn, fr *frameReader) error {
+	if err := errors.Join(conn.SetWriteDeadline(time.Now().Add(writeMax)), writeFrame(conn, largePing)); err != nil {
+		return err
+	}
+	for {
+		flags, err := readPong(conn, fr, time.Now().Add(stuckAfter))
+		if err != nil || flags&pongAnswersLarge != 0 || flags == 0 { // an older release only answers pings
+			return err
+		}
+	}
+}
+
+// ponger reads an incoming connection, and tells its sender that bytes arrive.
+type ponger struct {
+	conn   net.Conn
+	bulk   bool // an urgent connection only answers pings
+	ponged time.Time
+}
+
+// Read sends the pong for the bytes of the previous call, unless those were a ping, which has had its own.
+func (p *ponger) Read(b []byte) (int, error) {
+	now := time.Now()
+	if p.bulk && now.Sub(p.ponged) >= progressEvery {
+		if err := p.pong(0); err != nil {
+			return 0, err
+		}
+	}
+	if err := p.conn.SetReadDeadline(now.Add(silenceMax)); err != nil {
+		return 0, err
+	}
+	return p.conn.Read(b)
+}
+
+func (p *ponger) pong(flags uint64) error {
+	p.ponged = time.Now()
+	if err := p.conn.SetWriteDeadline(p.ponged.Add(writeMax)); err != nil {
+		return err
+	}
+	return writeFrame(p.conn, Frame{Kind: kindPong, Group: pongShowsProgress | flags})
+}
+
+func (t *Transport) answerPing(p *ponger, ping Frame) error {
+	if ping.Group&pingAsksCheck != 0 {
+		t.toEachPeer(largePing)
+	}
+	if len(ping.Payload) > 0 {
+		return p.pong(pongAnswersLarge)
+	}
+	return p.pong(0)
+}
