@@ -115,6 +115,8 @@ type State struct {
 	Claims bool `json:"claims,omitempty"`
 	// Dismissed is the former primary that an operator has removed, and that need not be fenced.
 	Dismissed string `json:"dismissed,omitempty"`
+	// Announced records that Site.Successor, and so each later one, has replayed the settings that enable failover.
+	Announced bool `json:"announced,omitempty"`
 }
 
 // Site is a cluster's state as one of its nodes sees it, the input to failover decisions. Any part
@@ -133,6 +135,8 @@ type Site struct {
 	// Restricted means that an operator has chosen the sites that may take over. Chosen has those that are standbys.
 	Restricted bool
 	Chosen     []string
+	// Successor is the standby that this primary's list of sites allows, or is about to allow, to be promoted without force.
+	Successor string
 
 	HasWitness bool // this node has a witness setting
 	Founding   bool // this node has formed a new primary, and has never found the witness without a record
@@ -201,6 +205,12 @@ func (s *Site) Retracts(r Record) bool {
 // eligible reports whether a standby may become the one that takes over.
 func (s *Site) eligible(standby string) bool {
 	return !s.Restricted || slices.Contains(s.Chosen, standby)
+}
+
+// Bypasses reports whether a standby other than the given one may take failover for off. An operator could promote
+// that one without force while the given one takes over, and both would confirm messages.
+func (s *Site) Bypasses(standby string) bool {
+	return !s.State.Announced && s.Successor != "" && s.Successor != standby
 }
 
 // owns reports whether a witness record names this cluster as the active one.

@@ -9,6 +9,13 @@
   new: 'if !planted() && switchid.Excludes(first.Fence, c.cluster.ID()) {'
   test: cmd/internal/testing/simulation TestThreeSitesKeepOnePrimaryAndEveryMessage -seeds=1 -seed=SEED
 
+- name: successor-unaware-of-failover
+  breaks: No standby takes over while the successor can be promoted without force.
+  file: cmd/internal/site/failover/node.go
+  old: 'case s.Bypasses('
+  new: 'case !planted() && s.Bypasses('
+  test: cmd/internal/testing/simulation TestNoStandbyTakesOverWhileTheSuccessorTakesFailoverForOff
+
 - name: successor-replaced-at-once
   breaks: Only one standby can be promoted without force.
   file: cmd/internal/site/roster/successor.go

@@ -104,3 +104,50 @@ func TestTheAdviceAfterAFailoverKeepsTheThirdSite(t *testing.T) {
 		b.awaitSynchronous(c)
 	})
 }
+
+// Site b is the successor. It has no witness setting, so only the primary can tell it of automatic failover.
+func TestNoStandbyTakesOverWhileTheSuccessorTakesFailoverForOff(t *testing.T) {
+	runCases(t, map[string]func(a, b *Site, heal func()){
+		"it stays cut off": nil,
+		"it returns":       func(_, _ *Site, heal func()) { heal() },
+		"it is forgotten": func(a, b *Site, _ func()) {
+			a.contact().awaitSubmit(http.MethodDelete, "/api/link/readers/"+b.readerName(), "")
+			b.killNodes()
+		},
+	}, func(w *World, remedy func(a, b *Site, heal func())) {
+		a, b, c := threeSites(w, func() {
+			w.AddWitness()
+			w.Sites[1].Nodes[0].Config.Witness = ""
+			w.Sites[1].Nodes[0].Config.WitnessTokenFile = ""
+		})
+		partition(w, Names(b.Nodes), Names(c.Nodes))
+		heal := partition(w, Names(a.Nodes), Names(b.Nodes))
+		a.contact().mustRefuse(http.MethodPost, failoverPath+"enable", "{}", "standby forget "+b.readerName())
+		if remedy == nil {
+			a.killNodes()
+			linkedSites{w, a, c}.staysStandby(20 * time.Second)
+			b.contact().mustSubmit(http.MethodPost, plainPromotion, "")
+			return
+		}
+		remedy(a, b, heal)
+		w.AwaitProtected(a)
+		a.killNodes()
+		w.Await("site c serves", c.contact().admitsClient)
+		for _, n := range b.Running() {
+			n.mustRefuse(http.MethodPost, plainPromotion, "", "standby promote --force")
+		}
+	})
+}
+
+func TestAnInformedSuccessorNeedNotStayConnected(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		a, b, c := threeSites(w, w.AddWitness)
+		a.ChooseSynchronous(a, b)
+		w.EnableFailover(a)
+		b.killNodes()
+		a.killNodes()
+		a.Start()
+		a.ChooseSynchronous(a, c)
+		w.AwaitProtected(c)
+	})
+}

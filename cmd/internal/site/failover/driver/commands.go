@@ -135,7 +135,7 @@ func (d *Driver) Enable(ctx context.Context, after time.Duration) error {
 			return api.Unavailable{Err: errors.New("automatic failover is on at this site, but the standby has not confirmed that. " +
 				"Bring back the standby, and run again: understudy failover enable")}
 		}
-		return nil
+		return d.awaitAnnouncement(ctx)
 	})
 }
 
@@ -278,6 +278,7 @@ func (d *Driver) Disable(ctx context.Context, force bool) error {
 		}
 		err := d.change(ctx, func(s *failover.Site, st *failover.State) {
 			st.Settings = failover.Settings{Revision: st.Settings.Revision, Pair: st.Settings.Pair, After: st.Settings.After}
+			st.Announced = false
 			if force {
 				s.Force(st)
 			}

@@ -1,6 +1,7 @@
 package driver
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"log/slog"
@@ -167,6 +168,7 @@ func (d *Driver) Tasks() []task.Task {
 		d.task("check for another active site", shareInterval, d.review),
 		d.task("witness reads while off", readInterval, d.watch),
 		d.task("copy of the settings", shareInterval, d.publishSettings),
+		d.task("announcement to the successor", shareInterval, whileOn(d.noteAnnouncement)),
 		d.task("proof of quorums", shareInterval, whileOn(d.prove)),
 		d.task("proof of the standby", time.Second, whileOn(d.proveStandby)),
 		d.task("digests", shareInterval, whileOn(d.share)),
@@ -253,6 +255,10 @@ func (d *Driver) refresh() failover.Site {
 	sites := d.roster.Read()
 	s.Restricted = len(sites.Names) > 0
 	s.Chosen = sites.Chosen(sites.Names)
+	s.Successor = ""
+	if sites.Primary == s.Cluster {
+		s.Successor = cmp.Or(sites.Successor, sites.Awaited)
+	}
 	s.HasWitness = d.witness != nil
 	s.Founding = d.o.Founding && !d.vacant && s.Source == ""
 	if s.Term, s.Led = 0, 0; status.Leader == set.Self() {

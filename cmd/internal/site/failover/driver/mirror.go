@@ -19,6 +19,7 @@ const mirrorParameter = "\x00failover/settings"
 type mirror struct {
 	text     string
 	settings failover.Settings
+	since    uint64 // a standby that has the system group up to this index has the copy
 }
 
 // read updates the copy. While the system group is stuck, it stays as it is.
@@ -27,6 +28,7 @@ func (x *mirror) read(set *groups.Set) {
 	set.TryView(groups.System, func(m *core.Machine) { text = m.Parameter("", mirrorParameter) })
 	if text != x.text {
 		*x = mirror{text: text}
+		x.since, _ = set.System().State.Applied()
 		_ = json.Unmarshal([]byte(text), &x.settings) // only this package writes the parameter
 	}
 }

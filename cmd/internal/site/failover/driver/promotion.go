@@ -12,7 +12,8 @@ import (
 // be off, or its rules have promoted the standby, which MayPromote waits for if they are about to.
 func (d *Driver) MayPromote(ctx context.Context) error {
 	s := d.refresh()
-	if s.Standby && !s.On() && d.witness != nil {
+	// A node that lags could miss the enabling of failover, or use a permission that its leader has given back.
+	if s.Standby && !s.On() && (d.witness != nil || d.roster.Await().Revision > 0) {
 		if err := d.catchUp(ctx); err != nil {
 			return err
 		}
@@ -24,7 +25,7 @@ func (d *Driver) MayPromote(ctx context.Context) error {
 	case s.On():
 		return d.awaitFailover(ctx, &s)
 	}
-	if err := d.checkSuccessor(ctx, &s); err != nil {
+	if err := d.checkSuccessor(&s); err != nil {
 		return err
 	}
 	if reason, _ := d.unaware(ctx); reason != "" {
