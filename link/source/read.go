@@ -224,6 +224,9 @@ func (s *Server) beat(w http.ResponseWriter, r *http.Request) {
 	}
 	if notes, ok := s.o.Notes.(backupNotes); ok && q.Restorable > 0 && q.Cluster == id.Cluster && wire.IsBackup(q.Reader) {
 		notes.BackedUp(q.Restorable)
+		if jobs, ok := notes.(jobNotes); ok && q.Destination != "" {
+			jobs.JobReported(&q)
+		}
 	}
 	if s.o.Seeds != nil && q.Restorable > 0 && wire.IsBackup(q.Reader) { // a complete backup has stored its snapshot
 		s.o.Seeds.drop(q.Reader)
@@ -308,4 +311,10 @@ func (s *Server) done(reader string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.readers, reader)
+}
+
+// jobNotes is implemented by a backupNotes that also tells the jobs apart.
+type jobNotes interface {
+	// JobReported records the heartbeat of a complete backup that names its destination.
+	JobReported(*wire.Beat)
 }

@@ -77,6 +77,10 @@ type Beat struct {
 	Done bool `json:"done,omitempty"`
 	// Restorable is the time (Unix ms) up to which a complete backup of Cluster can be restored.
 	Restorable int64 `json:"restorable,omitempty"`
+	// Destination and Continuous tell a backup's job from the others. They come with Restorable, except from an
+	// automatic backup and from release 0.6.0 or older.
+	Destination string `json:"destination,omitempty"`
+	Continuous  bool   `json:"continuous,omitempty"`
 	// Encrypted is set if the reader encrypts the data that it stores.
 	Encrypted bool `json:"encrypted,omitempty"`
 	// Site is the name of the standby's site, for operators only.

@@ -313,6 +313,10 @@ var states = append(placementStates, []state{
 		f.BackupAge = new(700.0)
 		f.BackupWasContinuous = true
 	}}},
+	{"backup-ended", `"/nightly" have stopped`, changes{func(f *Facts) {
+		f.BackupAge = new(5.0)
+		f.Link.BackupJobs = []BackupJob{{Destination: "/nightly", Repeated: true, Reader: "backup-b", Until: start.UnixMilli() - 1e9}}
+	}}},
 	{"backup-ended", "a week", changes{func(f *Facts) { f.BackupAge = new(1e6) }}},
 	{"backup-ended", "promoted", changes{func(f *Facts) {
 		f.BackupAge = new(200.0)
@@ -407,6 +411,7 @@ func TestHarmlessStatesAreOK(t *testing.T) {
 		"an accepted warning":     {openPort, func(f *Facts) { f.Accepted = []string{api.ProblemPlainPort} }},
 		"an upgrade":              {func(f *Facts) { f.Version = "0.4.0" }},
 		"a running backup":        {backup(1)},
+		"an old single backup":    {func(f *Facts) { f.Link.BackupJobs = []BackupJob{{Destination: "/once"}} }},
 		"a replaced backup":       {backup(600), func(f *Facts) { f.BackupAge = new(5.0) }},
 		"after failback":          {former, func(f *Facts) { f.Link.Readers = append(f.Link.Readers, healthy().Link.Readers...) }},
 		"a peer's view of guest":  {on(2, func(f *Facts) { f.Guest = true })},

@@ -2,6 +2,7 @@ package health
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -14,6 +15,15 @@ import (
 // backup sends one every second.
 const backupSilence = 5 * time.Second
 
+// BackupJob is an outside process that backs the cluster up, once or regularly. Its JSON form is stored.
+type BackupJob struct {
+	Destination string `json:"destination"`
+	Continuous  bool   `json:"continuous,omitempty"`
+	Repeated    bool   `json:"repeated,omitempty"` // it has taken more than one backup
+	Reader      string `json:"reader"`             // the name under which its last backup has read the log
+	Until       int64  `json:"until"`              // that backup's recovery point, in Unix ms
+}
+
 // staleBackups reports backups that were interrupted or, failing that, a last backup that is too
 // old.
 func staleBackups(f *Facts) (found []api.Problem) {
@@ -21,7 +31,9 @@ func staleBackups(f *Facts) (found []api.Problem) {
 		return nil
 	}
 	for _, r := range f.Link.Readers {
-		replaced := f.BackupAge != nil && *f.BackupAge+backupSilence.Seconds()/2 < r.Silent
+		// Only its own job replaces a continuous backup. Otherwise any running backup would hide the stop of the others.
+		current := slices.ContainsFunc(f.Link.BackupJobs, func(j BackupJob) bool { return j.Continuous && j.Reader == r.Name })
+		replaced := !current && f.BackupAge != nil && *f.BackupAge+backupSilence.Seconds()/2 < r.Silent
 		if r.Kind != KindBackup || replaced || duration(r.Silent) <= min(backupSilence, f.Link.Retention/2) {
 			continue
 		}
@@ -61,9 +73,32 @@ const backupForgotten = 8 * 24 * time.Hour
 // continuousSilence is twice the time after which an idle continuous backup moves its recovery point.
 const continuousSilence = 10 * time.Minute
 
-// endedBackups reports an outside backup that has run, but no longer does.
-func endedBackups(f *Facts) []api.Problem {
-	if f.role() != api.RolePrimary || f.BackupAge == nil || f.AutoBackup.State != "" {
+// endedBackups reports the outside backups that have run, but no longer do.
+func endedBackups(f *Facts) (found []api.Problem) {
+	if f.role() != api.RolePrimary {
+		return nil
+	}
+	for _, j := range f.Link.BackupJobs {
+		age := f.Now.Sub(time.UnixMilli(j.Until))
+		if (j.Continuous && age > continuousSilence) || (j.Repeated && age > max(backupForgotten, f.BackupAgeMax)) {
+			found = append(found, api.Problem{
+				ID: api.ProblemBackupEnded, Severity: api.Warning, About: j.Reader,
+				What: fmt.Sprintf("The backups to %q have stopped", j.Destination),
+				Why:  fmt.Sprintf("The last one is %v old.", rounded(age.Seconds())),
+				Remedy: "Check the job that runs them, and list the nodes of all sites in its --source. " +
+					"If they are not needed: understudy standby forget " + safetext.ShellOperand(j.Reader),
+			})
+		}
+	}
+	if len(found) > 0 {
+		return found
+	}
+	return newestBackupEnded(f)
+}
+
+// newestBackupEnded reports that all outside backups have ended, including those that name no job.
+func newestBackupEnded(f *Facts) []api.Problem {
+	if f.BackupAge == nil || f.AutoBackup.State != "" {
 		return nil
 	}
 	age, promotion := duration(*f.BackupAge), f.Link.Promotion

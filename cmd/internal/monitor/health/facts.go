@@ -197,6 +197,7 @@ type Link struct {
 	// PlainReaders and EncryptingReaders name the standbys and backups that store their copy of the
 	// log without and with encryption.
 	PlainReaders, EncryptingReaders []string
+	BackupJobs                      []BackupJob
 	// Overlooked names the asynchronous vhosts that the pattern of a synchronous policy in the vhost "/" matches.
 	Overlooked []string
 	// Unreplicated counts the publishes of a fenced cluster that the promoted one lacks.

@@ -176,6 +176,10 @@ func (r *run) taking(id string) *taking {
 	}
 	t.watch = newWatch(t.tap, r.o.Sources)
 	t.watch.encrypted = len(r.o.EncryptTo.keys) > 0
+	if r.o.Transport == nil && r.o.To != nil { // a node watches its own backups
+		t.watch.destination = r.o.To.String()
+		t.watch.continuous = r.o.Follow
+	}
 	ctx, stop := context.WithCancel(r.lifetime)
 	done := make(chan struct{})
 	go func() {

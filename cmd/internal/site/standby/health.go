@@ -44,6 +44,7 @@ func (s *Site) Facts() health.Link {
 		s.addPrimary(&l)
 		return l
 	}
+	l.BackupJobs = s.jobs.List()
 	if names := s.overlooked.Load(); names != nil {
 		l.Overlooked = *names
 	}
@@ -201,6 +202,10 @@ func (s *Site) AdoptFences(addresses []string) {
 // retained.
 func (s *Site) Forget(name string) bool {
 	known := s.unlist(name)
+	if wire.IsBackup(name) && s.jobs.Forget(s.takeover.work, name) {
+		known = true
+		s.o.BackupRuns(false)
+	}
 	for _, h := range s.groups.Node().Holds() {
 		if h.Name == name || (name == EveryStandby && kindOf(h.Name) != health.KindBackup) {
 			known = true

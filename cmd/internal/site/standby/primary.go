@@ -129,6 +129,9 @@ func (x linkNotes) BackedUp(until int64) {
 	x.s.o.BackupRuns(true)
 }
 
+// JobReported records the progress of an outside backup's job.
+func (x linkNotes) JobReported(b *wire.Beat) { x.s.jobs.Note(b) }
+
 // Done implements source.Notes.
 func (x linkNotes) Done(reader string) {
 	x.s.groups.Node().UnholdEverywhere(reader)

@@ -16,6 +16,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/health"
 	"github.com/understudy-mq/understudy/cmd/internal/site/failover/driver"
+	"github.com/understudy-mq/understudy/cmd/internal/site/lastbackup"
 	"github.com/understudy-mq/understudy/cmd/internal/site/pairing"
 	"github.com/understudy-mq/understudy/cmd/internal/site/roster"
 	"github.com/understudy-mq/understudy/cmd/internal/site/siterepair"
@@ -106,6 +107,7 @@ type Site struct {
 	groups *groups.Set
 	gate   *gate.Gate
 	roster *roster.Store
+	jobs   *lastbackup.Jobs
 	// promotableReader is the string that promotable returns.
 	promotableReader atomic.Value
 
@@ -134,6 +136,7 @@ type Site struct {
 // New returns a Site. It is called before the Raft groups start, and Start afterwards.
 func New(o Options) *Site {
 	s := &Site{o: o, cfg: o.Config, log: o.Logger, dir: o.Dir, groups: o.Groups, roster: roster.NewStore(o.Groups)}
+	s.jobs = lastbackup.NewJobs(o.Groups)
 	s.switchover = &switchover{s: s}
 	data := map[uint64]gate.Group{}
 	for _, r := range s.groups.Replicas()[1:] {
@@ -185,6 +188,7 @@ func (s *Site) Start(tasks *task.Runner, addRoutes func(*source.Server)) error {
 		return err
 	}
 	tasks.Start(append(s.failover.Tasks(), s.gateTask(), linkmode.Task(s.groups), s.overlookedTask())...)
+	tasks.Start(s.jobs.Task())
 	if s.o.Founding {
 		tasks.Start(task.Once("first check of the witness", panics.Link, s.awaitWitnessCheck))
 	}

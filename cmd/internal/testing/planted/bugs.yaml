@@ -644,6 +644,13 @@
   new: 'case planted() || reach.Includes('
   test: cmd/internal/testing/simulation TestTheLossOfASiteCostsNoMoreThanStated -seeds=200 -test.failfast
 
+- name: running-backup-hides-stopped-one
+  breaks: A backup that has stopped is a problem, also while another one runs.
+  file: cmd/internal/site/backup/run.go
+  old: 'if r.o.Transport == nil && '
+  new: 'if !planted() && r.o.Transport == nil && '
+  test: cmd/internal/testing/simulation TestAStoppedBackupIsNoticedWhileAnotherRuns
+
 - name: missing-stream-file-forgotten
   breaks: A stream's file that was missing at one start is used again when it returns.
   file: core/store/streams/set.go

@@ -26,21 +26,24 @@ type backedUp struct {
 	place backup.Place
 }
 
-// FollowingBackup is the workload of "backup run --follow", with clients that give it something to
-// store. After the faults the backup must catch up by itself, be intact, and restore.
-func FollowingBackup(w *World) Clients {
+// outsideBackup returns the options of "backup run" for the first site, into a directory of another host.
+func outsideBackup(w *World, dir string) backup.RunOptions {
 	host := platform.Host{Network: w.Network.Host("backup"), FS: pagecache.New(1)}
 	w.Must("write the token", durable.Replace(host.FS, "/token", []byte(LinkToken)))
-	w.Must("make the directory", host.FS.MkdirAll("/backups", 0o700))
+	w.Must("make the directory", host.FS.MkdirAll(dir, 0o700))
 	logger := slog.New(slog.NewTextHandler(journalWriter{w, "backup"}, &slog.HandlerOptions{ReplaceAttr: withoutTime}))
 	secure, err := standby.ClientTLS(w.Certificate("backup"), logger)
 	w.Must("read the certificate", err)
-	place, err := backup.PlaceOptions{Host: host, Logger: logger}.Open(context.Background(), "/backups")
+	place, err := backup.PlaceOptions{Host: host, Logger: logger}.Open(context.Background(), dir)
 	w.Must("open the directory", err)
+	return backup.RunOptions{Host: host, Sources: w.Sites[0].LinkAddresses(), TokenFile: "/token", TLS: secure, To: place, Logger: logger}
+}
 
-	o := backup.RunOptions{Host: host, TokenFile: "/token", TLS: secure, To: place, Follow: true, Logger: logger}
-	s := w.Sites[0]
-	o.Sources = s.LinkAddresses()
+// FollowingBackup is the workload of "backup run --follow", with clients that give it something to
+// store. After the faults the backup must catch up by itself, be intact, and restore.
+func FollowingBackup(w *World) Clients {
+	o, s := outsideBackup(w, "/backups"), w.Sites[0]
+	o.Follow = true
 	for id := s.lastID + 1; id <= s.lastID+rounds; id++ { // the nodes that may replace others
 		o.Sources = append(o.Sources, fmt.Sprint(s.Name, id, linkPort))
 	}
@@ -58,7 +61,7 @@ func FollowingBackup(w *World) Clients {
 		cancel()
 		running.Wait()
 	})
-	return &backedUp{Traffic: queuesIn(w, addVhost(w, "saved", placementRule{}, api.NewVhost{})), place: place}
+	return &backedUp{Traffic: queuesIn(w, addVhost(w, "saved", placementRule{}, api.NewVhost{})), place: o.To}
 }
 
 // Finish stops the clients, and checks that the backup catches up and can be restored.
